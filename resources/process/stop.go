@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"math"
 	"time"
 
 	"golang.org/x/sys/unix"
@@ -99,9 +100,15 @@ func (h *Supervisor) find(ctx context.Context, s Stopping) (failed bool, mistake
 	if known, same := p.pidFilesAgree(); hangs || p.allAlive() && known && same {
 		return false, nil
 	}
-	says, _ := h.ask(ctx, s)
+	// The status is run up to twice. One that hangs must leave time for the service's own stop.
+	third := timeLeft(ctx, math.MaxInt64) / 3
+	asking, cancel := context.WithTimeout(ctx, third)
+	defer cancel()
+	says, _ := h.ask(asking, s)
 	if says == Runs || says == Unsure && p.Up {
-		if x := h.search(ctx, s.Resource, s.Look); len(x.found) == 0 {
+		searching, cancel := context.WithTimeout(ctx, third)
+		defer cancel()
+		if x := h.search(searching, s.Resource, s.Look); len(x.found) == 0 {
 			mistaken = h.wrongProcess(s.Resource, s.Look, x.saw)
 		}
 	}

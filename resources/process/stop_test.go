@@ -3,6 +3,8 @@ package process
 import (
 	"context"
 	"errors"
+	"fmt"
+	"os"
 	"testing"
 	"time"
 )
@@ -56,5 +58,37 @@ func TestLastRung(t *testing.T) {
 		if err != nil || stops != c.stops {
 			t.Errorf("%s: its own stop was run %d times, want %d: %v", c.what, stops, c.stops, err)
 		}
+	}
+}
+
+// TestHangingStatusLeavesTimeToStop: the status is asked before a stop, twice if it gives no answer. The service's own
+// stop has its turn all the same, and before anything is killed.
+func TestHangingStatusLeavesTimeToStop(t *testing.T) {
+	t.Parallel()
+	const db = "script:/etc/init.d/db"
+	h := host(t, Options{Dir: t.TempDir(), Space: fmt.Sprintf("hanging-%d", os.Getpid()), NoCgroup: true})
+	if err := h.note(db, history{Up: true, SeenAlive: true}); err != nil {
+		t.Fatal(err)
+	}
+	ctx, cancel := context.WithTimeout(t.Context(), 12*time.Second)
+	defer cancel()
+	var stops []error
+	err := h.TakeDown(ctx, Stopping{
+		Resource: db,
+		Stop: func(ctx context.Context) error {
+			stops = append(stops, ctx.Err())
+			return ctx.Err()
+		},
+		Ask: func(ctx context.Context) (Answer, error) {
+			if len(stops) > 0 {
+				return Gone, nil
+			}
+			<-ctx.Done()
+			return Unsure, errors.New("status did not end in time")
+		},
+		Look: Job{Resource: db, Action: "status", Path: script(t, "exec sleep 1000"), Args: []string{"status"}, Env: plainEnv},
+	})
+	if err != nil || len(stops) != 1 || stops[0] != nil {
+		t.Errorf("its own stop was begun with %v, want once and in time: %v", stops, err)
 	}
 }

@@ -7,7 +7,6 @@ import (
 	"os"
 	"strings"
 	"time"
-	"unsafe"
 
 	"golang.org/x/sys/unix"
 
@@ -57,11 +56,10 @@ func BootClock() time.Duration { return read(unix.CLOCK_BOOTTIME) }
 // rawClock reads CLOCK_MONOTONIC_RAW (clock_gettime(2)): nothing slews it, and it does not count suspended time.
 func rawClock() time.Duration { return read(unix.CLOCK_MONOTONIC_RAW) }
 
-// read reads a clock. The call never blocks, so Go's scheduler need not know of it: they are hundreds a second.
-func read(clock uintptr) time.Duration {
+func read(clock int32) time.Duration {
 	var ts unix.Timespec
-	if _, _, no := unix.RawSyscall(unix.SYS_CLOCK_GETTIME, clock, uintptr(unsafe.Pointer(&ts)), 0); no != 0 {
-		panic("clock_gettime: " + no.Error())
+	if err := unix.ClockGettime(clock, &ts); err != nil {
+		panic("clock_gettime: " + err.Error())
 	}
 	return time.Duration(ts.Nano())
 }

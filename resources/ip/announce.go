@@ -47,6 +47,9 @@ type announcer struct {
 	// former are the hardware addresses of the machine that still has the address and gives it up. Its answers are no
 	// conflict.
 	former []net.HardwareAddr
+	// askedBefore are those of a machine that had the address when a preparation asked. Its answer to that question may
+	// still be on its way.
+	askedBefore []net.HardwareAddr
 }
 
 func newAnnouncer(a *Address, l link) (*announcer, error) {
@@ -129,8 +132,8 @@ func (v *announcer) probeWith(ctx context.Context, e *listener, wait time.Durati
 		return err
 	}
 	said, err := v.waitReply(ctx, e, question, wait)
-	if err == nil && said.late {
-		// The last announcement of the former owner may come late, as through the queue of a macvlan. Whoever really
+	if err == nil && v.mayBeLate(said) {
+		// The last word of the former owner may come late, as through the queue of a macvlan. Whoever really
 		// has the address answers again; two questions are sent, since one frame may be lost.
 		if said, err = v.skipLate(ctx, e); err == nil && said.who == nil {
 			if err = v.socket.write(question); err == nil {
@@ -176,6 +179,9 @@ func (v *announcer) waitReply(ctx context.Context, e *listener, question frame, 
 	}
 }
 
+// mayBeLate reports whether a reply may be older than the question.
+func (v *announcer) mayBeLate(said reply) bool { return said.late || hasMAC(v.askedBefore, said.who) }
+
 // skipLate ignores for a moment replies that may be older than the question, and returns the first that is not.
 func (v *announcer) skipLate(ctx context.Context, e *listener) (reply, error) {
 	timer := time.NewTimer(lateFor)
@@ -183,7 +189,7 @@ func (v *announcer) skipLate(ctx context.Context, e *listener) (reply, error) {
 	for {
 		select {
 		case said := <-e.replies:
-			if !said.late {
+			if !v.mayBeLate(said) {
 				return said, nil
 			}
 		case <-ctx.Done():

@@ -277,7 +277,8 @@ func (a *Address) claim(l link) {
 
 // add probes for the address, unless Prepare has just done so, and adds it.
 func (a *Address) add(ctx context.Context, v *announcer, l link) error {
-	if !a.prepared(ctx) {
+	if free, former := a.prepared(ctx); !free {
+		v.askedBefore = former
 		if err := v.probe(ctx, a.opt.ProbeWait); err != nil {
 			return err
 		}

@@ -2,6 +2,7 @@ package ip
 
 import (
 	"context"
+	"net"
 	"sync"
 	"time"
 )
@@ -14,6 +15,7 @@ const fresh = 250 * time.Millisecond
 type preparation struct {
 	answered chan struct{} // closed when there is an answer
 	stop     context.CancelFunc
+	former   []net.HardwareAddr // of the machine that gives the address up; set before answered is closed
 
 	mu       sync.Mutex
 	err      error
@@ -50,6 +52,7 @@ func (a *Address) Prepare(ctx context.Context) {
 		defer v.close() // closing a packet socket takes some ten milliseconds: nobody waits for it
 		if a.opt.FormerMACs != nil {
 			v.former = a.opt.FormerMACs(ctx)
+			p.former = v.former
 		}
 		v.probeAndListen(ctx, p)
 	}()
@@ -121,18 +124,19 @@ func (p *preparation) good() bool {
 	return p.err == nil && (p.listener == nil || !p.listener.heard.Load()) && (p.until.IsZero() || time.Since(p.until) < fresh)
 }
 
-// prepared waits for the newest Prepare, if there is one, and reports whether nobody has the address.
-func (a *Address) prepared(ctx context.Context) bool {
+// prepared waits for the newest Prepare, if there is one, and reports whether nobody has the address. former is the
+// machine that had it when Prepare asked.
+func (a *Address) prepared(ctx context.Context) (free bool, former []net.HardwareAddr) {
 	p := a.takePreparation()
 	if p == nil {
-		return false
+		return false, nil
 	}
 	defer p.stop()
 	select {
 	case <-p.answered:
-		return p.good()
+		return p.good(), p.former
 	case <-ctx.Done():
-		return false
+		return false, nil
 	}
 }
 

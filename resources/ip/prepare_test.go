@@ -129,3 +129,41 @@ func planned(t *testing.T, p netip.Prefix, who string) {
 	}
 	wantErr(t, a.Start(t.Context(), 1, false), p.Addr().String()+" is in use by "+l.client.mac("eth0").String()+" on eth0")
 }
+
+// TestPrepareAnsweredLate: the former owner's answer to the question of a preparation may come while the start asks
+// again. It is a conflict only if the former owner answers once more.
+func TestPrepareAnsweredLate(t *testing.T) {
+	for name, keeps := range map[string]bool{"it has given the address up": false, "it still has it": true} {
+		t.Run(name, func(t *testing.T) {
+			l := newLab(t)
+			o, was := l.n2.observe("eth0"), l.n2.mac("eth0")
+			owner, stranger := l.n2.address(Options{}), l.client.address(Options{DAD: DADOff})
+			a := l.n1.address(Options{
+				ProbeWait:  500 * time.Millisecond,
+				FormerMACs: func(context.Context) []net.HardwareAddr { return []net.HardwareAddr{was} },
+			})
+			start(t, stranger) // so that the start has to ask again
+			a.Prepare(t.Context())
+			a.background.Wait()
+			stop(t, stranger)
+			if keeps {
+				start(t, owner)
+				wantErr(t, a.Start(t.Context(), 1, false), "192.168.60.200 is in use by "+was.String()+" on eth0")
+				return
+			}
+			v, err := owner.ready()
+			l.n2.must(err)
+			defer v.close()
+			answer, err := encode(arp.OperationReply, was, vip, l.n1.mac("eth0"), none)
+			l.n2.must(err)
+			wait.Until(t, 5*time.Second, "the first question", func() bool { return probes(l, o) > 0 })
+			n, started := probes(l, o), make(chan error)
+			go func() { started <- a.Start(t.Context(), 1, false) }()
+			wait.Until(t, 5*time.Second, "the question of the start", func() bool { return probes(l, o) > n })
+			l.n2.must(v.socket.write(answer))
+			if err := <-started; err != nil {
+				t.Error(err)
+			}
+		})
+	}
+}

@@ -240,7 +240,7 @@ func (w *sharedSocket) handleFrame(b []byte) {
 		}
 		own := sync.OnceValue(func() bool { return w.isOwnMAC(who) }) // of a thousand expected answers none asks the kernel
 		for e := range w.listeners[addr] {
-			if e.isFormer(who) || own() {
+			if hasMAC(e.former, who) || own() {
 				continue
 			}
 			e.heard.Store(true)
@@ -252,7 +252,6 @@ func (w *sharedSocket) handleFrame(b []byte) {
 	}
 }
 
-// isFormer reports whether a hardware address is one of the machine that gives the address up.
-func (e *listener) isFormer(who net.HardwareAddr) bool {
-	return slices.ContainsFunc(e.former, func(hw net.HardwareAddr) bool { return bytes.Equal(hw, who) })
+func hasMAC(list []net.HardwareAddr, who net.HardwareAddr) bool {
+	return slices.ContainsFunc(list, func(hw net.HardwareAddr) bool { return bytes.Equal(hw, who) })
 }

@@ -15,6 +15,8 @@ func WayOut(err error, path string) string {
 	switch {
 	case err == nil:
 		return ""
+	case fullBelow(err, path):
+		return "there was no room for " + path + ", though df shows some: look at dmesg whether the storage under it is full (a thin pool, a sparse image), and give that room"
 	case noRoom(err):
 		return "the file system of " + path + " is full: free some space there (df -h and df -i show it); nothing that was promised is lost"
 	case errors.Is(err, unix.EROFS):
@@ -26,6 +28,16 @@ func WayOut(err error, path string) string {
 }
 
 func noRoom(err error) bool { return errors.Is(err, unix.ENOSPC) || errors.Is(err, unix.EDQUOT) }
+
+// fullBelow reports whether there was no room although the file system has some. A device that has promised more than it
+// has fails a write with ENOSPC (BLK_STS_NOSPC in block/blk-core.c), and fsync(2) hands that on. btrfs, which may be
+// full with room in df, counts no inodes and so is left out.
+func fullBelow(err error, path string) bool {
+	const ample = 2 * reserved // more than the store asks for at once
+	var st unix.Statfs_t
+	return errors.Is(err, unix.ENOSPC) && unix.Statfs(path, &st) == nil && st.Bavail*uint64(st.Bsize) > ample &&
+		st.Ffree > 0
+}
 
 // withWayOut adds to an error what to do about it, once.
 func withWayOut(err error, path, anew string) error {

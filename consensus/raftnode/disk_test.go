@@ -202,6 +202,26 @@ func TestFullDisk(t *testing.T) {
 	live(t, dir, 0).kept(t, first)
 }
 
+// Who is told to free space must find that df agrees: a thin pool under a file system is full while that has room.
+func TestWayOutOfNoRoom(t *testing.T) {
+	t.Parallel()
+	if !testns.Apart(t, unix.CLONE_NEWNS) {
+		return
+	}
+	dir := t.TempDir()
+	mountTmpfs(t, dir, "32m")
+	if way := WayOut(unix.ENOSPC, dir); !strings.Contains(way, "thin pool") {
+		t.Errorf("with room in the file system: %s", way)
+	}
+	if way := WayOut(unix.EDQUOT, dir); strings.Contains(way, "thin pool") {
+		t.Errorf("over a quota: %s", way)
+	}
+	fill(t, dir)
+	if way := WayOut(unix.ENOSPC, dir); !strings.Contains(way, "is full: free some space") {
+		t.Errorf("without room in the file system: %s", way)
+	}
+}
+
 // The disk under the file system fails while it writes back: fsync says so, the process ends, and what
 // a later life shows is what the disk holds. ext4 on a loop device on a tmpfs that is too small.
 func TestFsyncError(t *testing.T) {

@@ -544,3 +544,28 @@ func TestUnknownName(t *testing.T) {
 		}
 	}
 }
+
+// Refused logins keep slots of the BMC for a while. Once the password is right again, two nodes get in at once.
+func TestTwoLoginsAfterRefusals(t *testing.T) {
+	r := newRig(t)
+	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+	defer cancel()
+	r.b.SetFaults(bmcsim.Faults{RejectLogin: true})
+	for range 4 {
+		if _, err := r.d.Verify(ctx); call.FaultOf(err) != call.FaultLogin {
+			t.Fatalf("with a wrong password: %v", err)
+		}
+	}
+	r.b.SetFaults(bmcsim.Faults{})
+	first, err := r.d.login(ctx, func(*wire) bool { return true })
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer first.Close()
+	if _, err := r.device().Verify(ctx); err != nil {
+		t.Errorf("the second login: %v", err)
+	}
+	if on, err := first.On(ctx); err != nil || !on {
+		t.Errorf("the first session, after the second login: on is %v, %v", on, err)
+	}
+}

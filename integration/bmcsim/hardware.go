@@ -211,12 +211,9 @@ func (b *BMC) watchSessions(next handlers.Handler) handlers.Handler {
 	})
 }
 
-// makeRoom drops the least recently used session when all slots are taken. go-ipmi's server drops
-// pending sessions only and would refuse everybody for a minute after four crashed consoles.
+// makeRoom drops the least recently used session when all slots are taken by finished logins. go-ipmi's server
+// drops unfinished ones only, and would refuse everybody for a minute after four crashed consoles.
 func (b *BMC) makeRoom() {
-	if b.bmc.Sessions.Count() < b.bmc.Sessions.Cap() {
-		return
-	}
 	b.mu.Lock()
 	var oldest uint32
 	var when time.Time
@@ -229,9 +226,12 @@ func (b *BMC) makeRoom() {
 			oldest, when = id, used
 		}
 	}
-	delete(b.sessions, oldest)
+	full := len(b.sessions) >= b.bmc.Sessions.Cap()
+	if full {
+		delete(b.sessions, oldest)
+	}
 	b.mu.Unlock()
-	if oldest != 0 {
+	if full {
 		_ = b.bmc.Sessions.Close(oldest) // an error means it closed itself first
 	}
 }

@@ -7,6 +7,7 @@ import (
 	"os"
 	"sort"
 	"sync"
+	"time"
 )
 
 // bridges of the switch; the link of a node tells its bridge.
@@ -146,32 +147,36 @@ type cable struct {
 func (s *netswitch) pull(node string, links ...string) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	var lines []string
+	var ports []string
 	for _, l := range links {
 		if p := port(node, l); s.ports[p] {
 			if err := s.removeRelay(p); err != nil {
 				return err
 			}
 			delete(s.ports, p)
-			// A veth dies with its namespace, which the kernel clears away when it likes: the
-			// port may be gone already, and that is no error.
+			ports = append(ports, p)
+		}
+	}
+	// A veth dies with its namespace, which the kernel clears away when it likes. A port may be gone already, or
+	// half gone: ip does not find it, and skips the ports after it, while /proc still shows it.
+	for end := time.Now().Add(pullPatience); ; time.Sleep(time.Millisecond) {
+		var lines []string
+		for _, p := range ports {
 			if _, err := os.Stat("/proc/sys/net/ipv4/conf/" + p); err == nil {
 				lines = append(lines, "link del "+p)
 			}
 		}
-	}
-	if len(lines) == 0 {
-		return nil
-	}
-	if err := s.sh.ip(nil, lines...); err != nil {
-		for _, l := range links {
-			if _, serr := os.Stat("/proc/sys/net/ipv4/conf/" + port(node, l)); serr == nil {
-				return err
-			}
+		if len(lines) == 0 {
+			return nil
+		}
+		if err := s.sh.ip(nil, lines...); err == nil || time.Now().After(end) {
+			return err
 		}
 	}
-	return nil
 }
+
+// pullPatience is how long the kernel may take to remove a port.
+const pullPatience = 10 * time.Second
 
 // cut makes one cable faulty. A second cut of the same cable replaces the first.
 func (s *netswitch) cut(node string, c Cut) error {

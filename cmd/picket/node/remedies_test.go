@@ -259,16 +259,25 @@ func (y *yard) pastes(args, groups []string) {
 }
 
 // lostAddresses follows the service addresses of all machines; the func it returns ends that, and says which went away.
+// One that is set anew stays on its NIC as a /32 meanwhile, and is not lost.
 func (y *yard) lostAddresses() func() []string {
 	y.t.Helper()
 	updates, done := make(chan netlink.AddrUpdate, 256), make(chan struct{})
 	if err := netlink.AddrSubscribe(updates, done); err != nil {
 		y.t.Fatal(err)
 	}
+	there := y.addresses()
 	return func() (lost []string) {
 		close(done)
 		for u := range updates {
-			if ip := u.LinkAddress.IP.To4(); !u.NewAddr && ip != nil && int(ip[1]) == y.net && ip[0] == 10 {
+			ip, prefix := u.LinkAddress.IP.To4(), u.LinkAddress.String()
+			if ip == nil || ip[0] != 10 || int(ip[1]) != y.net {
+				continue
+			}
+			there = slices.DeleteFunc(there, func(p string) bool { return p == prefix })
+			if u.NewAddr {
+				there = append(there, prefix)
+			} else if !slices.ContainsFunc(there, func(p string) bool { return strings.HasPrefix(p, ip.String()+"/") }) {
 				lost = append(lost, ip.String())
 			}
 		}

@@ -67,10 +67,8 @@ func BenchmarkGroups(b *testing.B) {
 		b.Fatal(err)
 	}
 	t.sizes(b)
-	for _, leads := range []bool{false, true} {
-		if err := t.idle(b, "fast", leads); err != nil {
-			b.Fatal(err)
-		}
+	if err := t.idle(b, "fast"); err != nil {
+		b.Fatal(err)
 	}
 	b.ReportMetric(0, "ns/op")
 }

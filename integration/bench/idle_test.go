@@ -39,10 +39,8 @@ func BenchmarkIdle(b *testing.B) {
 				return
 			}
 			t := restingBed(b, buildPicket(b), timing)
-			for _, leads := range []bool{false, true} {
-				if err := t.idle(b, timing, leads); err != nil {
-					b.Fatal(err)
-				}
+			if err := t.idle(b, timing); err != nil {
+				b.Fatal(err)
 			}
 			b.ReportMetric(0, "ns/op")
 		})
@@ -91,13 +89,14 @@ func restingBed(b *testing.B, picket, timing string) *bed {
 	return t
 }
 
-func (t *bed) idle(b *testing.B, timing string, leads bool) error {
+func (t *bed) idle(b *testing.B, timing string) error {
 	ctx, began := b.Context(), check.Now()
-	st, err := t.place(ctx, func(o, l string) bool { return (o == l) == leads })
+	// At rest no owner leads: it hands the leadership over.
+	st, err := t.place(ctx, func(owner, leader string) bool { return owner != leader })
 	if err != nil {
 		return err
 	}
-	// The burst of announcements and the checks are over, and the daemons rest (cmd/picket/realtime).
+	// The burst of announcements and the checks are over.
 	if err := harness.Pause(ctx, 20*time.Second); err != nil {
 		return err
 	}
@@ -114,7 +113,6 @@ func (t *bed) idle(b *testing.B, timing string, leads bool) error {
 		if err != nil {
 			return err
 		}
-		// A leader that owns hands over after a minute: it led for the longest part.
 		election, err := t.Elected(ctx, began, st, after)
 		if err == nil && (election != "" || after.Group(cluster.Web).Epoch != st.Group(cluster.Web).Epoch) {
 			return fmt.Errorf("the cluster was not idle: term %d -> %d; %s", st.Term, after.Term, election)

@@ -144,6 +144,9 @@ func TestPrepareAnsweredLate(t *testing.T) {
 			})
 			start(t, stranger) // so that the start has to ask again
 			a.Prepare(t.Context())
+			if <-a.preparation.answered; a.preparation.good() {
+				t.Fatal("the preparation has not found the stranger")
+			}
 			a.background.Wait()
 			stop(t, stranger)
 			if keeps {

@@ -72,6 +72,8 @@ type Supervisor struct {
 	otherInstances map[ids.Resource][]knownProc
 	// slowestAnswer is the longest that the programs that look at services have taken to answer; guarded by mu.
 	slowestAnswer map[ids.Resource]time.Duration
+	// longestCutOff is the longest that one of them had, and gave no answer; guarded by mu.
+	longestCutOff map[ids.Resource]time.Duration
 	// graces are those of stops that took longer; guarded by mu.
 	graces map[ids.Resource]*meter.Grace
 }
@@ -124,6 +126,7 @@ func NewSupervisor(opt Options) (*Supervisor, error) {
 		reads:          map[string]bool{},
 		searched:       map[ids.Resource]bool{},
 		slowestAnswer:  map[ids.Resource]time.Duration{},
+		longestCutOff:  map[ids.Resource]time.Duration{},
 		graces:         map[ids.Resource]*meter.Grace{},
 		lastWhole:      map[ids.Resource]time.Time{},
 		otherInstances: map[ids.Resource][]knownProc{},

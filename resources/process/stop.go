@@ -100,13 +100,12 @@ func (h *Supervisor) find(ctx context.Context, s Stopping) (failed bool, mistake
 	if known, same := p.pidFilesAgree(); hangs || p.allAlive() && known && same {
 		return false, nil
 	}
-	// The status is run up to twice. One that hangs must leave time for the service's own stop.
-	third := timeLeft(ctx, math.MaxInt64) / 3
-	asking, cancel := context.WithTimeout(ctx, third)
+	each := h.timeBeforeStop(s.Resource, timeLeft(ctx, math.MaxInt64))
+	asking, cancel := context.WithTimeout(ctx, each)
 	defer cancel()
 	says, _ := h.ask(asking, s)
 	if says == Runs || says == Unsure && p.Up {
-		searching, cancel := context.WithTimeout(ctx, third)
+		searching, cancel := context.WithTimeout(ctx, each)
 		defer cancel()
 		if x := h.search(searching, s.Resource, s.Look); len(x.found) == 0 {
 			mistaken = h.wrongProcess(s.Resource, s.Look, x.saw)

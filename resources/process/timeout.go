@@ -18,12 +18,18 @@ const (
 // StatusTimeout is how long a program that looks at a service may take until that counts as no answer: least, and four
 // times the longest that it has taken.
 func (h *Supervisor) StatusTimeout(r ids.Resource, least time.Duration) time.Duration {
-	h.mu.Lock()
-	defer h.mu.Unlock()
-	if took, ok := h.slowestAnswer[r]; ok {
+	if took := h.slowest(r); took != 0 {
 		return least + 4*took
 	}
 	return firstStatusTime
+}
+
+// timeBeforeStop is how long each of the two runs of a status before a stop may take. One that hangs leaves a third of
+// the time to the service's own stop. One that is only slow is waited for: it may know of a service that runs elsewhere.
+func (h *Supervisor) timeBeforeStop(r ids.Resource, left time.Duration) time.Duration {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	return max(left/3, minStatusTime+2*h.slowestAnswer[r])
 }
 
 // noteAnswer notes how long an answer took.
@@ -35,14 +41,16 @@ func (h *Supervisor) noteAnswer(r ids.Resource, d time.Duration) {
 
 // noteTimeout notes how long a program had that has answered before, and was cut off: it takes at least that now.
 func (h *Supervisor) noteTimeout(r ids.Resource, d time.Duration) {
-	if h.slowest(r) != 0 {
-		h.noteAnswer(r, min(d, maxCounted))
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	if h.slowestAnswer[r] != 0 {
+		h.longestCutOff[r] = max(h.longestCutOff[r], min(d, maxCounted))
 	}
 }
 
-// slowest is how long the slowest answer of a program that looks at a service took; 0 where none has answered.
+// slowest is how long the slowest run of a program that looks at a service took; 0 where none has answered.
 func (h *Supervisor) slowest(r ids.Resource) time.Duration {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	return h.slowestAnswer[r]
+	return max(h.slowestAnswer[r], h.longestCutOff[r])
 }

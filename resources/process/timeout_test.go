@@ -28,3 +28,23 @@ func TestPatienceGrows(t *testing.T) {
 		t.Errorf("it was cut off after some 0.35 s, and has %s now", got)
 	}
 }
+
+// TestTimeBeforeStop: a status that has hung does not get the time of the stop; one that answers late is not cut off.
+func TestTimeBeforeStop(t *testing.T) {
+	const id = "script:/etc/picket/scripts/db"
+	for _, c := range []struct {
+		what                         string
+		answered, cutOff, left, want time.Duration
+	}{
+		{"it has hung", 10 * time.Millisecond, 10 * time.Second, 30 * time.Second, 10 * time.Second},
+		{"it answers late", 12 * time.Second, 0, 30 * time.Second, 26 * time.Second},
+		{"the end of a lease", 400 * time.Millisecond, 0, 900 * time.Millisecond, 2800 * time.Millisecond},
+	} {
+		h := host(t, Options{Dir: t.TempDir(), Space: "before", NoCgroup: true})
+		h.noteAnswer(id, c.answered)
+		h.noteTimeout(id, c.cutOff)
+		if got := h.timeBeforeStop(id, c.left); got != c.want {
+			t.Errorf("%s: it has %v of %v, want %v", c.what, got, c.left, c.want)
+		}
+	}
+}

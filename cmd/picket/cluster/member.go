@@ -18,6 +18,7 @@ type Member struct {
 	Name    ids.Node
 	Replica *Replica
 	Raft    *raftnode.Node
+	Now     func() time.Time // the wall clock
 }
 
 var _ Cluster = (*Member)(nil)
@@ -39,7 +40,7 @@ func (c *Member) Leader() ids.Node {
 
 // Propose appends a command on this node, which must lead.
 func (c *Member) Propose(ctx context.Context, cmd state.Command) (uint64, error) {
-	b, err := state.Encode(state.Entry{At: time.Now().UnixMilli(), Cmd: cmd})
+	b, err := state.Encode(state.Entry{At: c.Now().UnixMilli(), Cmd: cmd})
 	if err != nil {
 		return 0, err
 	}

@@ -157,6 +157,7 @@ func (d *daemon) start(ctx context.Context) (*node.Node, error) {
 	n, err := node.New(node.Options{
 		Paths:    d.o.Paths,
 		Logger:   log,
+		Now:      calendar,
 		Trial:    reloadTrial(d.binary, d.o.Paths),
 		Watchdog: d.nodeWatchdog(),
 		Turns:    d.liveness.reporter(),

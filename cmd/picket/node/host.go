@@ -64,8 +64,6 @@ func read(clock int32) time.Duration {
 	return time.Duration(ts.Nano())
 }
 
-func wallMS() int64 { return time.Now().UnixMilli() }
-
 // session draws the mark of this process, never zero.
 func session() (uint64, error) {
 	var b [8]byte

@@ -60,7 +60,7 @@ type Options struct {
 	CheckDevices time.Duration
 	// CheckCertificate is the interval between two looks at the node's certificate; 1 h unless given.
 	CheckCertificate time.Duration
-	// Now is the wall clock that certificates are measured with; time.Now unless given.
+	// Now is the wall clock: of certificates, tokens, entries and events; time.Now unless given.
 	Now func() time.Time
 }
 

@@ -70,7 +70,7 @@ func (n *Node) openCore() error {
 	o := driver.Options{
 		Logger:  n.log,
 		Clock:   BootClock,
-		Wall:    wallMS,
+		Wall:    func() int64 { return n.opt.Now().UnixMilli() },
 		Raw:     rawClock,
 		Decided: n.decisions.Offer,
 		OnTurn:  n.meters.LoopLate(status.LoopCore),
@@ -131,7 +131,7 @@ func (n *Node) openLog() error {
 	n.life.OnEnd("raft", n.raft.Shutdown)
 	n.peers.Open(n.raft)
 	n.driver.SetStart(n.raft.StartCounter())
-	n.cluster = &cluster.Member{Caller: n.calls, Name: n.self, Replica: n.replica, Raft: n.raft}
+	n.cluster = &cluster.Member{Caller: n.calls, Name: n.self, Replica: n.replica, Raft: n.raft, Now: n.opt.Now}
 	n.past = &cluster.Past{Member: n.cluster, Committed: func() uint64 { return max(n.chronicle.Known, n.stores.Applied()) }}
 	return nil
 }

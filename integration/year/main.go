@@ -1,0 +1,147 @@
+// Year plays a year of ordinary life on a real cluster in about an hour, and has it judged by what is not picket.
+//
+//	go run ./integration/year -seed 7                  the year of that seed
+//	go run ./integration/year -seed 7 -print           only shows it
+//	go run ./integration/year FILE.story               plays a story
+package main
+
+import (
+	"context"
+	"errors"
+	"flag"
+	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/picket-ha/picket/integration/harness"
+	"github.com/picket-ha/picket/integration/netlab"
+)
+
+// options is the command line.
+type options struct {
+	picket, out, timing  string
+	seed                 uint64
+	years, weeks         int
+	print, kinds, shrink bool
+}
+
+func main() {
+	netlab.Reexec()
+	runProgram()
+	var o options
+	flag.StringVar(&o.picket, "picket", "", "picket binary (default: built from this tree, with a clock that can be set)")
+	flag.StringVar(&o.out, "out", "out/year", "directory of the results")
+	flag.StringVar(&o.timing, "timing", "default", "timing of the cluster file")
+	flag.Uint64Var(&o.seed, "seed", 1, "seed of the first year")
+	flag.IntVar(&o.years, "years", 1, "years that are played side by side, each with the next seed")
+	flag.IntVar(&o.weeks, "weeks", weeksOfYear, "weeks of each")
+	flag.BoolVar(&o.print, "print", false, "show the stories, and play nothing")
+	flag.BoolVar(&o.kinds, "kinds", false, "list the kinds of trouble")
+	flag.BoolVar(&o.shrink, "shrink", true, "shrink what fails")
+	flag.Parse()
+	harness.Main("year", func(ctx context.Context) (bool, error) { return run(ctx, o, flag.Args()) })
+}
+
+// chosen returns the stories to play, and their names.
+func chosen(o options, files []string) (names []string, stories []story, err error) {
+	for _, file := range files {
+		text, err := os.ReadFile(file)
+		if err != nil {
+			return nil, nil, err
+		}
+		s, err := parseStory(file, string(text))
+		if err != nil {
+			return nil, nil, err
+		}
+		name := fmt.Sprintf("%s-%d", strings.TrimSuffix(filepath.Base(file), ".story"), len(names)+1)
+		names, stories = append(names, name), append(stories, s)
+	}
+	for seed := o.seed; len(files) == 0 && seed < o.seed+uint64(o.years); seed++ {
+		names, stories = append(names, fmt.Sprintf("year-%d", seed)), append(stories, generate(seed, o.weeks))
+	}
+	return names, stories, nil
+}
+
+func run(ctx context.Context, o options, files []string) (bool, error) {
+	names, stories, err := chosen(o, files)
+	switch {
+	case err != nil:
+		return false, err
+	case o.kinds:
+		listKinds()
+		return true, nil
+	case o.print:
+		for i, s := range stories {
+			fmt.Printf("# %s\n%s", names[i], s)
+		}
+		return true, nil
+	}
+	if o.out, err = filepath.Abs(o.out); err != nil {
+		return false, err
+	}
+	if err := os.MkdirAll(o.out, 0o755); err != nil {
+		return false, err
+	}
+	st, end, err := newStage(ctx, o.out, o.picket, o.timing, stories)
+	if err != nil {
+		return false, err
+	}
+	defer end()
+	began, t, errs := time.Now(), &tally{}, make([]error, len(stories))
+	var wg sync.WaitGroup
+	for i, s := range stories {
+		wg.Go(func() { errs[i] = playAll(ctx, o, st, names[i], s, t) })
+	}
+	wg.Wait()
+	text := t.String() + "\n" + harness.Source("go run ./integration/year "+strings.Join(os.Args[1:], " "), began) + "\n"
+	return len(t.broken) == 0, errors.Join(append(errs, harness.Write(o.out, "year", text))...)
+}
+
+func listKinds() {
+	weight := weights()
+	for _, f := range families {
+		var names []string
+		for _, k := range f.kinds {
+			names = append(names, k.name)
+		}
+		fmt.Printf("%s (%d reports): %s\n", f.name, weight[f.name], strings.Join(names, ", "))
+	}
+}
+
+// playAll plays a story, keeps the weeks that fail, and shrinks each afterwards.
+func playAll(ctx context.Context, o options, st *stage, name string, s story, t *tally) error {
+	lab := filepath.Join(o.out, "lab-"+name)
+	place := func(v verdict) string { return filepath.Join(o.out, fmt.Sprintf("%s-week-%d", name, v.week+1)) }
+	var failed []verdict
+	var errs []error
+	err := st.tell(ctx, lab, s, func(v verdict) {
+		said, void := "well", false
+		if len(v.found) > 0 {
+			errs, said = append(errs, v.keep(place(v))), fmt.Sprintf("%s (%s)", v.found[0], place(v))
+			if why := st.stood(v.facts.began); why != "" {
+				said += "; " + why
+			}
+			failed = append(failed, v)
+		}
+		t.add(v.facts, v.found, void)
+		fmt.Printf("%s week %d, %.0f s: %s\n", name, v.week+1, v.facts.end.Seconds(), said)
+	})
+	for _, v := range slices.DeleteFunc(failed, func(verdict) bool { return !o.shrink || err != nil }) {
+		short, again := shrink(v.sofar, v.alone, shrinkTries, func(s story) bool { return st.breaks(ctx, lab, s, v.found[0].rule) })
+		if !again {
+			fmt.Printf("%s week %d did not fail again\n", name, v.week+1)
+			continue
+		}
+		file := filepath.Join(place(v), "shortest.story")
+		fmt.Printf("%s week %d is shrunk to %s:\n%s", name, v.week+1, file, short)
+		errs = append(errs, os.WriteFile(file, []byte(v.told(short)), 0o644))
+	}
+	if err != nil && ctx.Err() == nil {
+		errs = append(errs, fmt.Errorf("%s: %w", name, err))
+	}
+	return errors.Join(errs...)
+}

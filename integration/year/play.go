@@ -1,0 +1,198 @@
+package main
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/picket-ha/picket/integration/check"
+)
+
+const (
+	// After the last trouble the administrator comes at once where all services are served. Else he comes late, or he
+	// would hide that picket does not serve what it could.
+	comesLate = bound + 5*time.Second
+	// adviceEvery is how often he reads status; givesUp is when he has had enough.
+	adviceEvery = 2 * time.Second
+	givesUp     = 100 * time.Second
+	// calm is how long all has to stay well.
+	calm = 3 * time.Second
+)
+
+// playing is a week that is being played.
+type playing struct {
+	*world
+	began int64 // check.Now
+
+	mu       sync.Mutex
+	troubles []*trouble
+	inUse    map[string]bool
+	remedies []remark
+}
+
+func (p *playing) now() time.Duration { return time.Duration(check.Now() - p.began) }
+
+// play plays a week, has it mended, and returns what was seen.
+func (w *world) play(ctx context.Context, events week) (*facts, error) {
+	p := &playing{world: w, began: check.Now(), inUse: map[string]bool{}}
+	f := &facts{wall: time.Now(), members: w.members, mixed: !w.finalized.Load(), placed: map[string]string{}}
+	for _, g := range groups {
+		f.placed[g.name] = w.seen.owner(g.name)
+	}
+	turns, cancel := context.WithCancel(ctx)
+	defer cancel()
+	var wg sync.WaitGroup
+	var over time.Duration
+	node := ""
+	for _, e := range events {
+		sleep(ctx, e.at-p.now())
+		node, over = p.resolve(e, node), max(over, e.at+e.lasts)
+		t := &turn{world: w, event: e, ctx: turns, node: node, g: groupNamed(e.group)}
+		if tr := p.admit(t); tr != nil {
+			wg.Go(func() { p.take(t, tr) })
+		}
+	}
+	sleep(ctx, over-p.now())
+	f.unwell = p.mend(ctx)
+	cancel()
+	wg.Wait()
+	if ctx.Err() != nil {
+		return nil, ctx.Err()
+	}
+	return f, p.gather(ctx, f)
+}
+
+// resolve finds the node of an event.
+func (p *playing) resolve(e event, before string) string {
+	at := p.seen.owner(e.group)
+	switch {
+	case slices.Contains(nodes, e.where):
+		return e.where
+	case e.where == leader:
+		return p.seen.leader()
+	case e.where == same && before != "":
+		return before
+	case e.where == spare:
+		others := slices.DeleteFunc(slices.Clone(groupNamed(e.group).nodes), func(n string) bool { return n == at || !slices.Contains(p.members, n) })
+		return others[e.n/8%len(others)] // mostly the one that would take over
+	}
+	return at
+}
+
+// claims names what a turn changes.
+func claims(t *turn) (list []string) {
+	k := kindNamed(t.kind)
+	for _, what := range strings.Fields(k.uses) {
+		for _, n := range nodes {
+			if n == t.node || k.harm&everywhere != 0 {
+				list = append(list, n+" "+what)
+			}
+		}
+	}
+	return list
+}
+
+// admit notes that a trouble begins, unless another has what it would change.
+func (p *playing) admit(t *turn) *trouble {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if slices.ContainsFunc(claims(t), func(c string) bool { return p.inUse[c] }) {
+		return nil
+	}
+	for _, c := range claims(t) {
+		p.inUse[c] = true
+	}
+	tr := &trouble{event: t.event, node: t.node, harm: kindNamed(t.kind).harm, from: p.now(), to: never}
+	p.troubles = append(p.troubles, tr)
+	return tr
+}
+
+// take plays a turn, and notes when it was over.
+func (p *playing) take(t *turn, tr *trouble) {
+	err := kindNamed(t.kind).play(t)
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if tr.done, tr.err = true, err; tr.harm&lingers == 0 || refused(err) {
+		tr.to = p.now()
+		for _, c := range claims(t) {
+			delete(p.inUse, c)
+		}
+	}
+}
+
+// goesOn names a trouble that is still being played, or undone.
+func (p *playing) goesOn() string {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	for _, t := range p.troubles {
+		if !t.done {
+			return t.kind + " is not undone"
+		}
+	}
+	return ""
+}
+
+// mend follows the remedies until all is well, or says what is not when the administrator gives up.
+func (p *playing) mend(ctx context.Context) string {
+	came, wellSince := p.now(), never
+	for round := 0; ctx.Err() == nil; round++ {
+		what := p.goesOn()
+		if what == "" {
+			what = p.unwell(ctx)
+		}
+		switch {
+		case what == "" && p.now()-wellSince >= calm:
+			return ""
+		case what == "":
+			wellSince = min(wellSince, p.now())
+			sleep(ctx, calm)
+			continue
+		case p.now()-came > givesUp:
+			return what
+		}
+		wellSince = never
+		if p.lingering() || p.now()-came > comesLate || !slices.ContainsFunc(groups, func(g group) bool { return !p.seen.served(g.name) }) {
+			for _, s := range p.advised(ctx, nodes[round%len(nodes)]) {
+				if at, did := p.now(), p.follow(ctx, s); did != "" {
+					p.remedies = append(p.remedies, remark{at, did})
+				}
+			}
+		}
+		sleep(ctx, adviceEvery)
+	}
+	return ctx.Err().Error()
+}
+
+// lingering reports whether there was a trouble that only a remedy ends.
+func (p *playing) lingering() bool {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return slices.ContainsFunc(p.troubles, func(t *trouble) bool { return t.to == never && t.done })
+}
+
+// gather completes the facts with what the observers have seen.
+func (p *playing) gather(ctx context.Context, f *facts) error {
+	h, err := p.Lab.History(ctx)
+	if err != nil {
+		return err
+	}
+	entries, looks, err := p.seen.take()
+	if err != nil {
+		return err
+	}
+	f.began, f.end, f.remedies, f.looks = p.began, p.now(), p.remedies, looks
+	for _, t := range p.troubles {
+		f.troubles = append(f.troubles, *t)
+	}
+	f.readDiary(entries)
+	f.readRecords(h.Window(p.began, 0).Records)
+	rep := check.Run(h, check.Options{Since: p.began, MaxGap: 5 * time.Second, LockGrace: time.Second})
+	if len(rep.NotObserved) > 0 {
+		return fmt.Errorf("the observers have failed: %s", strings.Join(rep.NotObserved, "; "))
+	}
+	f.addresses = slices.DeleteFunc(rep.Violations, func(v check.Violation) bool { return v.At < p.began })
+	return nil
+}

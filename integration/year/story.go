@@ -1,0 +1,139 @@
+package main
+
+import (
+	"fmt"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+)
+
+// story is what happens to one cluster: a year, or the little of it that shows a fault.
+type story struct {
+	// witness makes node3 a witness.
+	witness bool
+	// release is the commit that the cluster is made with; "" for today's.
+	release string
+	// placed says where groups are moved before it begins.
+	placed map[string]string
+	weeks  []week
+}
+
+// week is troubles that overlap, in the order of their beginnings. After them all has to be well again.
+type week []event
+
+// event is one trouble.
+type event struct {
+	at    time.Duration // since the week began
+	kind  string
+	group string
+	// where is a node, or a role that is looked up when the time has come: see roles.
+	where string
+	lasts time.Duration
+	// n chooses among the variants of the kind.
+	n int
+}
+
+// Roles of nodes. A role holds when other events are taken out of a story, and a name does not.
+const (
+	owner  = "owner"  // where clients last reached the group
+	spare  = "spare"  // another member
+	leader = "leader" // whom status last called so
+	same   = "same"   // the node of the event before
+)
+
+var roles = []string{owner, spare, leader, same}
+
+func (e event) String() string {
+	return fmt.Sprintf("%7s %-24s %-3s %-6s %6s %d", e.at, e.kind, e.group, e.where, e.lasts, e.n)
+}
+
+// String is the form that parseStory reads.
+func (s story) String() string {
+	var b strings.Builder
+	if s.witness {
+		b.WriteString("witness\n")
+	}
+	if s.release != "" {
+		fmt.Fprintf(&b, "release %s\n", s.release)
+	}
+	for _, g := range groups {
+		if n := s.placed[g.name]; n != "" {
+			fmt.Fprintf(&b, "placed %s %s\n", g.name, n)
+		}
+	}
+	for _, w := range s.weeks {
+		b.WriteString("week\n")
+		for _, e := range w {
+			fmt.Fprintln(&b, e)
+		}
+	}
+	return b.String()
+}
+
+// events counts the events of all weeks.
+func (s story) events() int { return len(slices.Concat(s.weeks...)) }
+
+// parseStory reads a story. What follows a # is a comment.
+func parseStory(name, text string) (story, error) {
+	var s story
+	for i, line := range strings.Split(text, "\n") {
+		line, _, _ = strings.Cut(line, "#")
+		if err := s.parseLine(strings.Fields(line)); err != nil {
+			return s, fmt.Errorf("%s:%d: %w", name, i+1, err)
+		}
+	}
+	if s.events() == 0 {
+		return s, fmt.Errorf("%s: nothing happens in this story", name)
+	}
+	return s, nil
+}
+
+func (s *story) parseLine(f []string) error {
+	switch {
+	case len(f) == 0:
+	case len(f) == 1 && f[0] == "witness":
+		s.witness = true
+	case len(f) == 1 && f[0] == "week":
+		s.weeks = append(s.weeks, nil)
+	case len(f) == 2 && f[0] == "release":
+		s.release = f[1]
+	case len(f) == 3 && f[0] == "placed" && groupNamed(f[1]) != nil && slices.Contains(nodes, f[2]):
+		if s.placed == nil {
+			s.placed = map[string]string{}
+		}
+		s.placed[f[1]] = f[2]
+	case len(f) == 6 && len(s.weeks) > 0:
+		e, err := parseEvent(f)
+		w := &s.weeks[len(s.weeks)-1]
+		if err == nil && len(*w) > 0 && e.at < (*w)[len(*w)-1].at {
+			err = fmt.Errorf("%s is before the line above: write events in their order", e.at)
+		}
+		*w = append(*w, e)
+		return err
+	default:
+		return fmt.Errorf("write witness, release COMMIT, placed GROUP NODE, week, or after that: TIME KIND GROUP WHERE LASTS VARIANT")
+	}
+	return nil
+}
+
+func parseEvent(f []string) (e event, err error) {
+	e = event{kind: f[1], group: f[2], where: f[3]}
+	if e.at, err = time.ParseDuration(f[0]); err != nil {
+		return e, err
+	}
+	if e.lasts, err = time.ParseDuration(f[4]); err != nil {
+		return e, err
+	}
+	switch e.n, err = strconv.Atoi(f[5]); {
+	case err != nil || e.n < 0:
+		return e, fmt.Errorf("the variant %q is no number from 0 on", f[5])
+	case kindNamed(e.kind) == nil:
+		return e, fmt.Errorf("there is no kind %q: -kinds lists them", e.kind)
+	case groupNamed(e.group) == nil:
+		return e, fmt.Errorf("there is no group %q: use web, db or app", e.group)
+	case !slices.Contains(roles, e.where) && !slices.Contains(nodes, e.where):
+		return e, fmt.Errorf("%q is no node: use %s", e.where, strings.Join(slices.Concat(roles, nodes), ", "))
+	}
+	return e, nil
+}

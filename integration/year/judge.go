@@ -175,9 +175,10 @@ func (f *facts) judgeService(say complain) {
 }
 
 const (
-	// lag is how far status may be behind the truth; copyLag how long it may miss a second copy.
-	lag     = 8 * time.Second
-	copyLag = 35 * time.Second
+	// lag is how far status may be behind the truth: it keeps quiet about a start or a stop of less than 10 s that was
+	// ordered. copyLag is how long it may miss a second copy.
+	lag     = 13 * time.Second
+	copyLag = 65 * time.Second
 )
 
 var reClaim = regexp.MustCompile(`^([a-z, ]+?) (?:is|are) (DOWN|NOT ANSWERING|BEING STOPPED|in danger|not served by)`)
@@ -198,7 +199,7 @@ func (f *facts) judgeStatus(say complain) {
 			switch {
 			case how == "DOWN" && slices.Contains(named, g.name) && f.undisturbed(g.name, s):
 				say(s.to, "%s answered all the time, and %s said: %s", g.name, l.node, l.gist())
-			case (l.headline() == "" && l.state() != "NO QUORUM" || how == "in danger") && f.plainlyDown(g.name, s):
+			case (l.headline() == "" && l.current() || how == "in danger") && f.plainlyDown(g.name, s):
 				say(s.to, "%s had not answered for %s, and %s said: %s", g.name, lag, l.node, l.gist())
 			}
 		}

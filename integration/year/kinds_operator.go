@@ -17,9 +17,21 @@ func edit(change func(t *turn, f *clusterFile)) func(*turn) error {
 			t.wait()
 		}
 		t.edits.Delete(t)
-		t.insist(func() error { return t.apply(t.ctx, t.n, "--force") })
+		t.putBack()
 		return err
 	}
+}
+
+// putBack applies the file as it should be, by force where a node lacks something just now.
+func (t *turn) putBack() {
+	t.insist(func() error {
+		err := t.apply(t.ctx, t.n, "")
+		if refused(err) {
+			err = t.apply(t.ctx, t.n, "--force")
+		}
+		t.n++ // another node may answer
+		return err
+	})
 }
 
 // next is the node after one, among those.
@@ -41,7 +53,7 @@ func slip(t *turn) error {
 		[2]string{"after: db", "after: bd"}, [2]string{"eth0", "eht0"}, [2]string{"scripts/web", "scripts/wbe"})
 	text := strings.ReplaceAll(t.clusterFile().String(), wrong[0], wrong[1])
 	if err := t.applyText(t.ctx, t.n, text, ""); err == nil {
-		t.insist(func() error { return t.apply(t.ctx, t.n, "--force") }) // some node could not be asked
+		t.putBack() // some node could not be asked
 	}
 	return nil
 }
@@ -65,8 +77,8 @@ var editKinds = []kind{
 	{name: "edit-drops-node", harm: interrupts | unfit, lasts: long, uses: "nodes", play: edit(func(t *turn, f *clusterFile) {
 		f.without[t.group] = t.node
 	})},
-	{name: "edit-wrong-bmc", harm: unprovable, lasts: long, then: silences, play: edit(func(t *turn, f *clusterFile) {
-		f.bmc[t.node] = next(nodes, t.node)
+	{name: "edit-swaps-bmcs", harm: unprovable | everywhere, uses: "bmcs", lasts: long, then: silences, play: edit(func(t *turn, f *clusterFile) {
+		f.bmc["node1"], f.bmc["node2"] = "node2", "node1"
 	})},
 	{name: "edit-slip", play: slip},
 	{name: "two-colleagues", harm: everywhere, play: each(func(t *turn) error {

@@ -144,6 +144,11 @@ func (l look) state() string {
 	return ""
 }
 
+// current reports whether status speaks for the cluster, and not only for a node that knows itself to be behind.
+func (l look) current() bool {
+	return l.state() != "NO QUORUM" && strings.Contains(l.text, "from the leader") && !strings.Contains(l.text, "[CATCHING_UP]")
+}
+
 // gist is the look in one line.
 func (l look) gist() string {
 	if m := reCondition.FindStringSubmatch(l.text); m != nil && l.headline() == "" {

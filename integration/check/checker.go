@@ -246,7 +246,7 @@ func (c *checker) arp() {
 					c.violate(RuleOldMAC, r.VIP, r.T, "%s: %s answered ARP again after %s had taken over, without acquiring it anew", r.VIP, node, c.h.who(was.mac))
 				}
 			}
-			cur[r.VIP] = seen{mac, r.T}
+			cur[r.VIP] = seen{mac, r.From} // T is the end of the window: with rare probes, long after the answer
 		}
 	}
 }

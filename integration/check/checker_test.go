@@ -359,3 +359,19 @@ func TestTimelineIsBounded(t *testing.T) {
 		t.Errorf("%d lines", n)
 	}
 }
+
+// A rare probe is written down long after its answer: an address that went back meanwhile was acquired anew.
+func TestRareProbes(t *testing.T) {
+	s := newStory()
+	s.boot(0, "node1", "a")
+	s.boot(0, "node2", "b")
+	s.holds(0, 400, "node1", "a", true)
+	s.holds(450, 600, "node2", "b", true)
+	s.holds(650, 1500, "node1", "a", true)
+	for i, mac := range []string{"m1", "m2", "m1"} {
+		s.add(Record{T: ms(500*i + 500), From: ms(500 * i), Stream: StreamARP, Kind: KindProbe, VIP: vip, MACs: []string{mac}})
+	}
+	if r := Run(s.h, Options{}); !r.OK() {
+		t.Error(r.Violations, r.NotObserved)
+	}
+}

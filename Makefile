@@ -124,6 +124,10 @@ soak: namespaces build ## every scene of the demonstration again and again, judg
 stress: namespaces build ## a healthy cluster under busy loops and an fsync storm, with and without realtime (STRESS=10m each, TIMING=default)
 	go run ./integration/stress -picket bin/picket -for $${STRESS:-10m} -timing $${TIMING:-default}
 
+.PHONY: endurance
+endurance: namespaces build ## hours of churn on one cluster: memory, descriptors, goroutines and disk stay flat (FOR=2h)
+	go run ./integration/endurance -picket bin/picket -for $${FOR:-2h}
+
 .PHONY: vm
 vm: go namespaces ## tier 4 alone: three QEMU machines with kernels, BMCs and disks of their own
 	@packaging/host.sh all

@@ -1,0 +1,149 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net/netip"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/picket-ha/picket/integration/harness"
+	"github.com/picket-ha/picket/integration/netlab"
+	"github.com/picket-ha/picket/integration/netlab/cluster"
+)
+
+const (
+	victim      = "node3"
+	metricsPort = 6941
+	dummy       = "/usr/lib/ocf/resource.d/heartbeat/Dummy"
+)
+
+var (
+	lasting = []string{"node1", "node2"}
+	nodes   = []string{"node1", "node2", victim}
+	// services are groups with a process. addresses are groups that cost little to move, and so fill the log.
+	services  = []string{"svc-a", "svc-b", "svc-c"}
+	addresses = []string{cluster.Web, "ip-1", "ip-2", "ip-3", "ip-4", "ip-5", "ip-6", "ip-7", "ip-8", "ip-9", "ip-10", "ip-11"}
+	groups    = slices.Concat(services, addresses)
+)
+
+// timing is patient with a node, so that a busy machine does not end a daemon that has to last, and impatient with a
+// leader, so that a short pause brings another one.
+const timing = `timing: {profile: cautious, drain: 1s, raft_heartbeat: 400ms, raft_election: 400ms, raft_lease: 200ms}
+heartbeat: {dead: 4s}`
+
+// service is an init script. A file NAME.fail makes its next start fail, NAME.hang its next three checks hang.
+const service = `#!/bin/sh
+at=/run/${0##*/}
+runs() { [ -e $at.pid ] && read pid <$at.pid && kill -0 $pid 2>/dev/null; }
+case $1 in
+start)
+	[ -e $at.fail ] && { rm $at.fail; echo "told to fail" >&2; exit 1; }
+	runs && exit 0
+	sleep 1000000 </dev/null >/dev/null 2>&1 &
+	echo $! >$at.pid ;;
+stop)
+	runs && kill $pid
+	rm -f $at.pid $at.hang* ;;
+status)
+	for f in $at.hang*; do [ -e $f ] && { rm $f; sleep 60; }; done
+	runs || exit 3 ;;
+esac
+exit 0
+`
+
+// clusterFile has the groups that stay, and passing ones of those numbers: no number comes twice, so neither does a
+// name or an address.
+func clusterFile(passing ...int) string {
+	head, _, _ := strings.Cut(cluster.File(nodes, "", ""), "groups:\n")
+	var b strings.Builder
+	b.WriteString(strings.Replace(head, "timing: fast", timing, 1))
+	b.WriteString("alerts:\n  - program: /etc/picket/scripts/alert\ngroups:\n")
+	group := func(name string, i int, address string) {
+		// A stop that is late on a busy machine must not cost a node its power.
+		fmt.Fprintf(&b, "  %s:\n    nodes: [%s, %s, %s]\n    on_stop_fail: block\n    restarts: 2 in 1m\n    resources:\n",
+			name, nodes[i%3], nodes[(i+1)%3], nodes[(i+2)%3])
+		fmt.Fprintf(&b, "      - {ip: %s, interface: eth0}\n", address)
+	}
+	for i, name := range addresses {
+		group(name, i, fmt.Sprintf("192.168.60.%d/24", 200+i))
+	}
+	for i, name := range services {
+		group(name, i, fmt.Sprintf("192.168.60.%d/24", 180+i))
+		fmt.Fprintf(&b, "      - {script: /etc/picket/scripts/%s, monitor: {interval: 2s, timeout: 1s}}\n", name)
+	}
+	_, noAgent := os.Stat(dummy)
+	for _, n := range passing {
+		name := fmt.Sprintf("passing-%d", n)
+		group(name, n, fmt.Sprintf("%s/32", netip.AddrFrom4([4]byte{10, 99, byte(n / 250), byte(1 + n%250)})))
+		if noAgent == nil && n%2 == 0 {
+			fmt.Fprintf(&b, "      - {ocf: \"heartbeat:Dummy\", name: %s, monitor: 10s}\n", name)
+		}
+	}
+	return b.String()
+}
+
+// etc is where a file of a node's /etc/picket lies in a lab.
+func etc(lab, node, name string) string { return filepath.Join(lab, "nodes", node, "etc", name) }
+
+func form(ctx context.Context, o options) (*harness.Bed, error) {
+	dir := filepath.Join(o.out, "lab")
+	var failed error
+	return harness.Form(ctx, dir, cluster.Options{
+		Lab:  netlab.Options{Picket: o.picket, EchoEvery: 500 * time.Millisecond},
+		File: clusterFile(),
+		// Between init or join and the daemon's start: later it would take a reload.
+		Ran: func(node string, argv []string, _ netlab.Output) {
+			if argv[1] == "init" || argv[1] == "join" {
+				failed = errors.Join(failed, furnish(dir, node))
+			}
+		},
+		Ready: func(context.Context, *cluster.Cluster) error { return failed },
+	})
+}
+
+func metricsAt(node string) string {
+	return fmt.Sprintf("%s:%d", netlab.Addr(slices.Index(nodes, node), netlab.LinkPublic), metricsPort)
+}
+
+// furnish gives a node its scripts, and has it serve metrics.
+func furnish(lab, node string) error {
+	file, err := os.ReadFile(etc(lab, node, "node.yaml"))
+	if err != nil {
+		return err
+	}
+	err = errors.Join(
+		os.WriteFile(etc(lab, node, "node.yaml"), fmt.Appendf(file, "metrics: %s\n", metricsAt(node)), 0o644),
+		os.MkdirAll(etc(lab, node, "scripts"), 0o755),
+		os.WriteFile(etc(lab, node, "scripts/alert"), []byte("#!/bin/sh\necho \"$PICKET_alert_code\" >>/etc/picket/alerts.log\n"), 0o755))
+	for _, name := range services {
+		err = errors.Join(err, os.WriteFile(etc(lab, node, "scripts/"+name), []byte(service), 0o755))
+	}
+	return err
+}
+
+// settle takes back what the churn has left, as an operator would, and waits until all is well.
+func settle(ctx context.Context, bed *harness.Bed) error {
+	var err error
+	for range 4 { // an order may be refused while a node comes back: the status at the end decides
+		_ = bed.Lab.Heal(ctx, "", "")
+		_ = revive(ctx, bed)
+		for _, n := range nodes {
+			_, _ = bed.Ask(ctx, lasting[0], "node", "online", n)
+			_, _ = bed.Ask(ctx, lasting[0], "fence", "test", n)
+		}
+		for _, g := range groups {
+			for _, verb := range []string{"manage", "unban", "cleanup", "start"} {
+				_, _ = bed.Ask(ctx, lasting[0], "group", verb, g)
+			}
+		}
+		if _, err = bed.AwaitOK(ctx, 45*time.Second); err == nil {
+			break
+		}
+	}
+	return err
+}

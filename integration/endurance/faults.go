@@ -1,0 +1,99 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"math/rand/v2"
+	"time"
+
+	"github.com/picket-ha/picket/integration/bmcsim"
+	"github.com/picket-ha/picket/integration/harness"
+	"github.com/picket-ha/picket/integration/netlab"
+	"github.com/picket-ha/picket/integration/netlab/cluster"
+)
+
+// faults hit machines, cables and BMCs. One is over before the next begins: two together could take the majority, and
+// with it a daemon that has to last.
+func faults(bed *harness.Bed) []step {
+	lab := bed.Lab
+	// ends has the victim's daemon end, and waits for the next one.
+	ends := func(how func(context.Context) error) func(context.Context, *rand.Rand) error {
+		return func(ctx context.Context, _ *rand.Rand) error {
+			return errors.Join(how(ctx), harness.Pause(ctx, time.Second), revive(ctx, bed))
+		}
+	}
+	return []step{
+		{"daemon killed", 1, ends(func(ctx context.Context) error { return lab.Kill(ctx, victim) })},
+		{"daemon restarted", 1, ends(func(ctx context.Context) error { return lab.StopDaemon(ctx, victim) })},
+		{"daemon reloaded", 1, ends(func(ctx context.Context) error {
+			_, err := bed.Must(ctx, victim, "reload")
+			return err
+		})},
+		{"power cut", 2, ends(func(ctx context.Context) error {
+			return errors.Join(lab.Power(ctx, victim, false), harness.Pause(ctx, 6*time.Second))
+		})},
+		{"fence", 3, ends(func(ctx context.Context) error {
+			_, err := bed.Must(ctx, lasting[0], "fence", victim, "--confirm", victim, "--reason", "endurance")
+			return err
+		})},
+		{"leader changes", 2, func(ctx context.Context, _ *rand.Rand) error { return unseat(ctx, bed) }},
+		{"cable flaps", 2, func(ctx context.Context, r *rand.Rand) error {
+			node, link := pick(r, nodes), pick(r, []string{netlab.LinkPublic, netlab.LinkHeartbeat})
+			err := lab.Impair(ctx, node, netlab.Cut{Link: link, Carrier: r.IntN(2) == 0})
+			return errors.Join(err, harness.Pause(ctx, 5*time.Second), lab.Heal(context.WithoutCancel(ctx), "", ""))
+		}},
+		{"BMC fails", 1, func(ctx context.Context, r *rand.Rand) error {
+			node := pick(r, nodes)
+			err := lab.BMC(ctx, node, pick(r, []bmcsim.Faults{{Dead: true}, {RejectLogin: true}, {Slow: 300 * time.Millisecond}}))
+			_, _ = bed.Ask(ctx, lasting[0], "fence", "test", node) // the daemons meet the fault
+			err = errors.Join(err, lab.BMC(context.WithoutCancel(ctx), node, bmcsim.Faults{}))
+			_, _ = bed.Ask(ctx, lasting[0], "fence", "test", node) // and see it mended
+			return err
+		}},
+	}
+}
+
+// revive waits until the victim is a full member, and switches on and starts what is off meanwhile.
+func revive(ctx context.Context, bed *harness.Bed) error {
+	return cluster.Until(ctx, time.Minute, func() (string, error) {
+		n, err := bed.Lab.Node(ctx, victim)
+		switch {
+		case err != nil:
+			return "", err
+		case n.Power != "on":
+			return "it is off", bed.Lab.Power(ctx, victim, true)
+		case n.Daemon != "running":
+			return "it has no daemon", bed.Lab.StartDaemon(ctx, victim)
+		}
+		s, err := bed.StatusOf(ctx, victim)
+		if err != nil || !whole(s) {
+			return s.Line(), err
+		}
+		return "", nil
+	})
+}
+
+func whole(s cluster.Status) bool {
+	return s.Current() && s.Quorum.Reachable == len(nodes) && s.NodeNamed(victim).State == "online"
+}
+
+// unseat stops the leader for longer than its followers wait for a leader, and much shorter than they wait for a node.
+func unseat(ctx context.Context, bed *harness.Bed) error {
+	before, err := bed.StatusOf(ctx, lasting[0])
+	if err != nil || !whole(before) {
+		return errors.Join(errors.New("the cluster is not whole"), err)
+	}
+	err = errors.Join(bed.Lab.Pause(ctx, before.Leader), harness.Pause(ctx, 1500*time.Millisecond),
+		bed.Lab.Resume(context.WithoutCancel(ctx), before.Leader))
+	if err != nil {
+		return err
+	}
+	return cluster.Until(ctx, 5*time.Second, func() (string, error) {
+		s, err := bed.StatusOf(ctx, lasting[0])
+		if s.Term <= before.Term || !s.Current() {
+			return fmt.Sprintf("no leader after term %d", before.Term), err
+		}
+		return "", err
+	})
+}

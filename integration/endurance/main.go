@@ -1,0 +1,100 @@
+// Endurance keeps one cluster of three real daemons busy for hours and shows that what they use stays flat: memory,
+// descriptors, goroutines, processes, disk.
+//
+//	go run ./integration/endurance -picket bin/picket -for 2h -out out/endurance
+//
+// The daemons of node1 and node2 live as long as the run, and are the ones that are measured: a restart would hide a
+// leak. node3 takes the faults that end a daemon. samples.csv and steps.log grow meanwhile, to be watched.
+package main
+
+import (
+	"context"
+	"flag"
+	"fmt"
+	"os"
+	"path/filepath"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/picket-ha/picket/integration/check"
+	"github.com/picket-ha/picket/integration/harness"
+	"github.com/picket-ha/picket/integration/netlab"
+)
+
+// options is the command line.
+type options struct {
+	picket, out   string
+	length, every time.Duration
+	seed          uint64
+}
+
+func main() {
+	netlab.Reexec()
+	var o options
+	flag.StringVar(&o.picket, "picket", "bin/picket", "picket binary")
+	flag.StringVar(&o.out, "out", "out/endurance", "directory of the results")
+	flag.DurationVar(&o.length, "for", 2*time.Hour, "how long the churn lasts")
+	flag.DurationVar(&o.every, "every", 10*time.Second, "time between two samples")
+	flag.Uint64Var(&o.seed, "seed", 1, "chooses the steps")
+	flag.Parse()
+	harness.Main("endurance", func(ctx context.Context) (bool, error) {
+		r, err := endure(ctx, o)
+		return len(r.failures()) == 0, err
+	})
+}
+
+// endure plays the run and writes its report. What was played counts even if it was cut short.
+func endure(ctx context.Context, o options) (result, error) {
+	r := result{opt: o, began: time.Now()}
+	if err := os.MkdirAll(o.out, 0o755); err != nil {
+		return r, fmt.Errorf("make the directory of the results: %w", err)
+	}
+	log, err := os.Create(filepath.Join(o.out, "steps.log"))
+	if err != nil {
+		return r, err
+	}
+	defer log.Close()
+	csv, err := os.Create(filepath.Join(o.out, "samples.csv"))
+	if err != nil {
+		return r, err
+	}
+	defer csv.Close()
+	bed, err := form(ctx, o)
+	if err != nil {
+		return r, err
+	}
+	defer bed.End()
+
+	s := &sampler{bed: bed, opt: o, csv: csv}
+	t := &tally{log: log, counts: map[string]count{}}
+	playing, stop := context.WithTimeout(ctx, o.length)
+	defer stop()
+	var wg sync.WaitGroup
+	for i, l := range lanes(bed) {
+		wg.Go(func() { l.play(playing, o.seed, uint64(i), t) })
+	}
+	s.run(playing)
+	wg.Wait()
+	r.samples, r.steps, r.interrupted = s.samples, t.counts, ctx.Err() != nil
+
+	ctx = context.WithoutCancel(ctx)
+	s.profile(ctx, "end")
+	if err := settle(ctx, bed); err != nil {
+		r.unwell = err.Error()
+	}
+	s.sameDaemons(ctx)
+	r.restarted = s.restarted
+	// The observers look rarely and share a busy machine for hours: two stays that overlap are a proof all the same.
+	r.seen, err = bed.Judge(ctx, check.Options{LockGrace: 5 * time.Second, MaxGap: time.Minute})
+	if err != nil {
+		r.seen.NotObserved = []string{err.Error()}
+	}
+	err = harness.Write(o.out, "endurance", r.markdown())
+	if broken := r.failures(); len(broken) > 0 {
+		var seen strings.Builder
+		_ = r.seen.Write(&seen) // a strings.Builder does not fail
+		fmt.Println("the lab is kept in", bed.Keep(ctx, filepath.Join(o.out, "failure"), "endurance", broken, []string{seen.String()}))
+	}
+	return r, err
+}

@@ -1,0 +1,43 @@
+package main
+
+import (
+	"errors"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"testing"
+	"time"
+
+	"github.com/picket-ha/picket/integration/netlab"
+)
+
+func TestMain(m *testing.M) {
+	netlab.Reexec()
+	os.Exit(m.Run())
+}
+
+// A brief run is too short to call anything flat, but it plays, measures and reports.
+func TestBriefRun(t *testing.T) {
+	if os.Getenv("PICKET_STORIES_LONG") == "" {
+		t.Skip("set PICKET_STORIES_LONG=1 for a run on real daemons")
+	}
+	o := options{picket: filepath.Join(t.TempDir(), "picket"), out: t.TempDir(), length: 15 * time.Second, every: 2 * time.Second, seed: 1}
+	if out, err := exec.Command("go", "build", "-o", o.picket, "../../cmd/picket").CombinedOutput(); err != nil {
+		t.Fatalf("build picket: %v\n%s", err, out)
+	}
+	r, err := endure(t.Context(), o)
+	if errors.Is(err, netlab.ErrUnsupported) {
+		t.Skip(err)
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+	if len(r.samples) < 2 || r.allSteps().ok == 0 || len(r.restarted) > 0 || r.unwell != "" || !r.seen.OK() {
+		t.Errorf("%d samples; %q", len(r.samples), r.failures())
+	}
+	for _, name := range []string{"endurance.md", "samples.csv", "node1-end.pprof", "node2-end.metrics"} {
+		if st, err := os.Stat(filepath.Join(o.out, name)); err != nil || st.Size() == 0 {
+			t.Errorf("%s is missing or empty: %v", name, err)
+		}
+	}
+}

@@ -1,0 +1,53 @@
+package main
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/picket-ha/picket/integration/harness"
+)
+
+func (r result) markdown() string {
+	var b strings.Builder
+	fmt.Fprintf(&b, "## Endurance\n\n%s\n\n", harness.Source(fmt.Sprintf("FOR=%s make endurance", r.opt.length), r.began))
+	warm, _ := warmUp(r.samples, r.opt.length)
+	fmt.Fprintf(&b, "After a warm-up of %s: the floor (10th percentile) of the first third of the rest, that of its last third, "+
+		"and the most of the whole run.\n\n", warm.Round(time.Second))
+	rows := [][]string{{"figure"}}
+	for _, node := range lasting {
+		rows[0] = append(rows[0], node+" first", "last", "most")
+	}
+	rows[0] = append(rows[0], "may rise by")
+	for _, f := range figures {
+		row := []string{f.name}
+		for _, node := range lasting {
+			t := trendOf(r.samples, node, f.name, warm)
+			row = append(row, fmt.Sprintf("%.0f", t.early), fmt.Sprintf("%.0f", t.late), fmt.Sprintf("%.0f", t.most))
+		}
+		rows = append(rows, append(row, fmt.Sprintf("%.0f", f.tolerance)))
+	}
+	b.WriteString(harness.Table(rows...))
+
+	var steps []string
+	for _, name := range slices.Sorted(maps.Keys(r.steps)) {
+		steps = append(steps, fmt.Sprintf("%s %d/%d", name, r.steps[name].ok, r.steps[name].played))
+	}
+	all, index := r.allSteps(), 0.0
+	for _, s := range r.samples {
+		index = max(index, s.index)
+	}
+	fmt.Fprintf(&b, "\n%d of %d steps succeeded (seed %d) and made %.0f entries of the log: %s.\n\n",
+		all.ok, all.played, r.opt.seed, index, strings.Join(steps, "; "))
+	fmt.Fprintf(&b, "The observers: %s\n\n", r.seen.Summary())
+	failures := r.failures()
+	for _, f := range failures {
+		fmt.Fprintf(&b, "* NOT held: %s\n", f)
+	}
+	if len(failures) == 0 {
+		b.WriteString("All is flat, both daemons lasted, and the cluster was well at the end.\n")
+	}
+	return b.String()
+}

@@ -1,0 +1,170 @@
+package main
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/picket-ha/picket/integration/check"
+	"github.com/picket-ha/picket/integration/harness"
+)
+
+// What is measured of a daemon and its node.
+const (
+	rss         = "RSS KiB"
+	anonymous   = "anonymous RSS KiB"
+	heap        = "heap in use KiB"
+	heapGoal    = "heap goal KiB"
+	threads     = "threads"
+	descriptors = "descriptors"
+	goroutines  = "goroutines"
+	processes   = "processes of the node"
+	dead        = "zombies"
+	logSize     = "raft log KiB"
+	stateSize   = "rest of /var/lib/picket KiB"
+	stateFiles  = "files in /var/lib/picket"
+	runSize     = "/run/picket KiB"
+	runFiles    = "files in /run/picket"
+)
+
+// figure is something that has to stay flat, and by how much it may rise all the same.
+type figure struct {
+	name      string
+	tolerance float64
+}
+
+var figures = []figure{
+	{rss, 6 << 10}, // the log's file is mapped, and counts
+	{anonymous, 3 << 10},
+	{heap, 2 << 10},
+	{heapGoal, 2 << 10}, // twice what the last collection found alive: no garbage in it
+	{threads, 3},        // Go keeps as many as it ever needed at once
+	{descriptors, 3},
+	{goroutines, 8},
+	{processes, 3},
+	{dead, 0},
+	{logSize, 5 << 10}, // it never shrinks, and grows by a little over 4 MiB when a snapshot comes later than ever
+	{stateSize, 1 << 10},
+	{stateFiles, 2},
+	{runSize, 16},
+	{runFiles, 3},
+}
+
+const (
+	// fullAfter is the snapshot that first cuts the log. One is taken 8192 entries after the last and leaves 10240, so
+	// the log has nearly its greatest length before the second. The ring and the files of events have filled by then;
+	// the history of 64 fences takes 25 minutes.
+	fullAfter = 2
+	// fewestSamples is what each of the two parts that are compared needs.
+	fewestSamples = 20
+	// leastOK is the share of the steps that has to succeed: orders collide with faults, and are refused then.
+	leastOK = 0.75
+)
+
+// sample is one look at one daemon.
+type sample struct {
+	at             time.Duration
+	node           string
+	index, entries float64 // of the log: the newest entry, and those since the last snapshot
+	values         map[string]float64
+}
+
+// warmUp is how long what is bounded took to fill: until every log was full, and a third of the run at least.
+func warmUp(samples []sample, length time.Duration) (time.Duration, bool) {
+	entries, snapshots, full := map[string]float64{}, map[string]int{}, 0
+	for _, s := range samples {
+		if s.entries < entries[s.node]/2 {
+			if snapshots[s.node]++; snapshots[s.node] == fullAfter {
+				full++
+			}
+		}
+		entries[s.node] = s.entries
+		if full == len(lasting) {
+			return max(s.at, length/3), true
+		}
+	}
+	return length / 3, false
+}
+
+// trend is a figure of one daemon in the first and the last third of the time after the warm-up.
+type trend struct {
+	early, late, most float64
+	samples           int // of the third that has fewer
+}
+
+// trendOf compares floors, the lowest tenth: garbage, rotating files and work under way come on top of a floor and go
+// again, while a leak lifts it.
+func trendOf(samples []sample, node, name string, warm time.Duration) trend {
+	var t trend
+	var early, late []float64
+	for _, s := range samples {
+		if s.node != node {
+			continue
+		}
+		end, v := samples[len(samples)-1].at, s.values[name]
+		t.most = max(t.most, v)
+		switch third := (end - warm) / 3; {
+		case s.at < warm:
+		case s.at <= warm+third:
+			early = append(early, v)
+		case s.at >= end-third:
+			late = append(late, v)
+		}
+	}
+	slices.Sort(early)
+	slices.Sort(late)
+	t.early, t.late, t.samples = harness.Quantile(early, 0.1), harness.Quantile(late, 0.1), min(len(early), len(late))
+	return t
+}
+
+// result is all that a run found.
+type result struct {
+	opt         options
+	began       time.Time
+	interrupted bool
+	samples     []sample
+	steps       map[string]count
+	restarted   []string
+	unwell      string
+	seen        check.Report
+}
+
+func (r result) allSteps() (all count) {
+	for _, c := range r.steps {
+		all.played += c.played
+		all.ok += c.ok
+	}
+	return all
+}
+
+// failures is the verdict: what did not hold.
+func (r result) failures() []string {
+	var list []string
+	fail := func(when bool, format string, args ...any) {
+		if when {
+			list = append(list, fmt.Sprintf(format, args...))
+		}
+	}
+	fail(r.interrupted, "the run was interrupted")
+	warm, full := warmUp(r.samples, r.opt.length)
+	for _, node := range lasting {
+		fail(slices.Contains(r.restarted, node), "the daemon of %s did not last", node)
+		if !full || trendOf(r.samples, node, rss, warm).samples < fewestSamples {
+			fail(true, "too few samples of %s after the warm-up to call anything flat", node)
+			continue
+		}
+		for _, f := range figures {
+			t := trendOf(r.samples, node, f.name, warm)
+			fail(t.late-t.early > f.tolerance, "%s: %s rose from %.0f to %.0f", node, f.name, t.early, t.late)
+		}
+	}
+	all := r.allSteps()
+	fail(all.ok == 0 || float64(all.ok) < leastOK*float64(all.played), "only %d of %d steps succeeded", all.ok, all.played)
+	for _, name := range slices.Sorted(maps.Keys(r.steps)) {
+		fail(r.steps[name].ok == 0, "the step %q never succeeded", name)
+	}
+	fail(!r.seen.OK() || r.seen.MaxOwners != 1, "the observers object: %s", r.seen.Summary())
+	fail(r.unwell != "", "the cluster is not well at the end: %s", r.unwell)
+	return list
+}

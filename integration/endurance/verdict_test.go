@@ -1,0 +1,72 @@
+package main
+
+import (
+	"math"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/picket-ha/picket/integration/check"
+)
+
+// twoHours is a good run in which one figure of node2 has a shape, by the minute. Its log is cut every 21 minutes.
+func twoHours(name string, shape func(minute float64) float64) result {
+	r := result{opt: options{length: 2 * time.Hour}, steps: map[string]count{"move": {100, 90}, "fence": {10, 10}},
+		seen: check.Report{MaxOwners: 1, Observations: 1}}
+	for at := time.Duration(0); at < r.opt.length; at += 20 * time.Second {
+		entries := 400 * math.Mod(at.Minutes(), 21)
+		r.samples = append(r.samples, sample{at: at, node: "node1", entries: entries},
+			sample{at: at, node: "node2", entries: entries, values: map[string]float64{name: shape(at.Minutes())}})
+	}
+	return r
+}
+
+func TestShapes(t *testing.T) {
+	saw := func(m float64) float64 { return 10000 + 8000*math.Mod(m, 11)/11 }
+	for name, c := range map[string]struct {
+		figure string
+		shape  func(float64) float64
+		flat   bool
+	}{
+		"sawtooth":             {heap, saw, true},
+		"fills in the warm-up": {heap, func(m float64) float64 { return 1000 * min(m, 42) }, true},
+		"burst at the end":     {goroutines, func(m float64) float64 { return 100 + 50*max(0, m-115) }, true},
+		"falls":                {heap, func(m float64) float64 { return 20000 - 100*m }, true},
+		"leak below a saw":     {heap, func(m float64) float64 { return saw(m) + 60*m }, false},
+		"one in ten minutes":   {descriptors, func(m float64) float64 { return 40 + math.Floor(m/10) }, false},
+		"a zombie that stays":  {dead, func(m float64) float64 { return math.Floor(m / 80) }, false},
+	} {
+		got := twoHours(c.figure, c.shape).failures()
+		if c.flat != (len(got) == 0) || !c.flat && !strings.HasPrefix(got[0], "node2: "+c.figure+" rose") {
+			t.Errorf("%s: %q", name, got)
+		}
+	}
+}
+
+func TestWarmUp(t *testing.T) {
+	samples := twoHours(heap, math.Sqrt).samples
+	for length, want := range map[time.Duration]time.Duration{2 * time.Hour: 42 * time.Minute, 3 * time.Hour: time.Hour} {
+		if got, full := warmUp(samples, length); got != want || !full {
+			t.Errorf("of %s: %s, %t", length, got, full)
+		}
+	}
+}
+
+func TestFailures(t *testing.T) {
+	for want, change := range map[string]func(*result){
+		"interrupted":        func(r *result) { r.interrupted = true },
+		"node1 did not last": func(r *result) { r.restarted = []string{"node1"} },
+		"samples of node1":   func(r *result) { r.samples = nil },
+		"samples of node2":   func(r *result) { r.samples = r.samples[:2*3*50] },
+		"only 60 of 110":     func(r *result) { r.steps["move"] = count{100, 50} },
+		"only 0 of 0":        func(r *result) { r.steps = nil },
+		"never succeeded":    func(r *result) { r.steps["fence"] = count{10, 0} },
+		"observers object":   func(r *result) { r.seen.MaxOwners = 2 },
+		"not well":           func(r *result) { r.unwell = "web is held" },
+	} {
+		r := twoHours(heap, math.Sqrt)
+		if change(&r); !strings.Contains(strings.Join(r.failures(), "\n"), want) || !strings.Contains(r.markdown(), "NOT held") {
+			t.Errorf("no %q in %q", want, r.failures())
+		}
+	}
+}

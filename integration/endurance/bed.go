@@ -132,6 +132,7 @@ func settle(ctx context.Context, bed *harness.Bed) error {
 	for range 4 { // an order may be refused while a node comes back: the status at the end decides
 		_ = bed.Lab.Heal(ctx, "", "")
 		_ = revive(ctx, bed)
+		_ = bed.Apply(ctx, clusterFile()) // a file that should be refused is taken while a node cannot be asked
 		for _, n := range nodes {
 			_, _ = bed.Ask(ctx, lasting[0], "node", "online", n)
 			_, _ = bed.Ask(ctx, lasting[0], "fence", "test", n)

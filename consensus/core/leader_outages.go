@@ -13,6 +13,7 @@ import (
 type outage struct {
 	since  time.Duration
 	failed bool
+	older  bool // than this process: it was read from the log, or from a snapshot
 }
 
 // outages notes which groups are served once an entry is applied. Every node keeps it: who comes to lead tells for how
@@ -42,7 +43,7 @@ func (d *leader) outages(cmd state.Command) {
 		}
 		x, known := d.marks.outage[g.Name]
 		if !known {
-			x.since = d.now
+			x.since, x.older = d.now, d.inc.Gen == 0
 			if dead {
 				x.since -= max(0, d.peers.of(g.Owner.Node).Quiet)
 			}
@@ -60,12 +61,12 @@ func (d *leader) unserved() (out []plan.Unserved) {
 		g := &d.st.Groups[i]
 		x, known := d.marks.outage[g.Name]
 		if !known && g.Phase != state.PhaseStarted && !g.Stopped {
-			x = outage{d.now, plan.Failing(g)}
+			x = outage{d.now, plan.Failing(g), true}
 			d.marks.outage[g.Name] = x
 		} else if !known {
 			continue
 		}
-		out = append(out, plan.Unserved{Group: g.Name, Age: d.now - x.since, Failed: x.failed})
+		out = append(out, plan.Unserved{Group: g.Name, Age: d.now - x.since, Failed: x.failed, Older: x.older})
 	}
 	return out
 }

@@ -33,7 +33,12 @@ type Unserved struct {
 	Group  ids.Group     `json:"group"`
 	Age    time.Duration `json:"age"`
 	Failed bool          `json:"failed,omitempty"`
+	// Older says that it began before the leader's process did, which does not know how long ago.
+	Older bool `json:"older,omitempty"`
 }
+
+// lasts reports whether it is more than the moment that a move takes.
+func (u Unserved) lasts() bool { return u.Failed || u.Older || u.Age >= Lasting }
 
 // Lasting is the time after which also a start or a stop that was ordered is no matter of course: nobody is served
 // meanwhile.

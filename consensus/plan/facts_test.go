@@ -74,7 +74,7 @@ func parseFacts(s state.State, text string) (plan.Facts, error) {
 			f.Doings = append(f.Doings, d)
 		case "unserved":
 			f.Unserved = append(f.Unserved,
-				plan.Unserved{Group: ids.Group(l.Word(1)), Age: l.Dur("for", 0), Failed: l.Has("failed")})
+				plan.Unserved{Group: ids.Group(l.Word(1)), Age: l.Dur("for", 0), Failed: l.Has("failed"), Older: l.Has("older")})
 		case "lapse":
 			f.Lapses = slices.DeleteFunc(f.Lapses, func(x plan.LapseFact) bool { return string(x.Group) == l.Word(1) })
 			f.Lapses = append(f.Lapses, plan.LapseFact{Group: ids.Group(l.Word(1)), Age: l.Dur("age", 0)})

@@ -85,7 +85,7 @@ func Troubles(s state.State, f Facts, p Plan, lose []Survival) []Trouble {
 		gv := root(p.Groups, &p.Groups[i])
 		if g := s.Group(p.Groups[i].Name); g == nil || g.Stopped || s.Config.Group(g.Name) == nil {
 			continue
-		} else if t := trouble(s, f, p, gv, lose); t.Cause != "" {
+		} else if t := trouble(s, f, p, gv, f.unserved(g), lose); t.Cause != "" {
 			if t.rank() > 0 {
 				t.For = f.unserved(g).Age
 			}
@@ -112,7 +112,8 @@ func root(all []GroupView, gv *GroupView) *GroupView {
 	return gv
 }
 
-func trouble(s state.State, f Facts, p Plan, gv *GroupView, lose []Survival) Trouble {
+// trouble is that of a group, or of the one that it waits for. own is the outage of the first.
+func trouble(s state.State, f Facts, p Plan, gv *GroupView, own Unserved, lose []Survival) Trouble {
 	g := s.Group(gv.Name)
 	if g == nil {
 		return Trouble{}
@@ -154,7 +155,9 @@ func trouble(s state.State, f Facts, p Plan, gv *GroupView, lose []Survival) Tro
 		return t
 	case gv.State == "stopping" && !gone.Failed && gone.Age >= Lasting && does != nil:
 		return stopping(g, does, r)
-	case moves && (gone.Failed || gone.Age >= Lasting):
+	case gv.State == "starting" && own.lasts() && !gone.lasts():
+		return Trouble{Down: true, Cause: "it waits for group " + string(g.Name) + ": " + r.Text(), Code: r.Code, Ordered: !own.Failed}
+	case moves && gone.lasts():
 		t := Trouble{Down: true, Cause: r.Text(), Action: r.Action(), Code: r.Code, Ordered: !gone.Failed}
 		if does != nil {
 			t.Cause += "; it waits for resource " + string(does.Resource)
@@ -195,7 +198,7 @@ func down(s state.State, p Plan, g *state.Group, gv *GroupView) Trouble {
 	r := gv.Reason
 	t := Trouble{Down: true, Cause: r.Text(), Action: r.Action(), Code: r.Code}
 	switch {
-	case r.Code == reason.WaitsForInitial || r.Code == reason.WaitsForLog:
+	case r.Code == reason.WaitsForInitial:
 		return Trouble{} // the cluster has just begun: nothing is known against anybody
 	case r.Code == reason.NoCandidate || r.Code == reason.GroupFailed:
 		return without(s, g, gv)

@@ -20,7 +20,7 @@ type groupCourse struct {
 	bad  time.Time // since when it is not served, or was about to fail; zero if nothing happened
 	why  string    // the first cause
 	late bool      // the outage began before bad; only another node can tell how much
-	left string    // why it was last released
+	left string    // why the node that ran it released it
 	gone time.Time // when that was; nobody has served it since
 }
 
@@ -89,7 +89,7 @@ func returns(events []control.Event) (out []Return) {
 				out = append(out, Return{Happening: h, Index: e.Index, Failed: !c.bad.IsZero()})
 			}
 			*c = groupCourse{runs: arg(e, "node")}
-		case strings.Contains(e.Text, " released by "):
+		case c.gone.IsZero() && strings.Contains(e.Text, " released by "): // not by a node on which it never came to run
 			_, c.left, _ = strings.Cut(e.Text, ": ")
 			c.gone = e.Time
 		}

@@ -49,16 +49,17 @@ func TestLately(t *testing.T) {
 		events []reason.Reason
 		want   string
 	}{
-		"a first start":       {[]reason.Reason{runs("web", "node1")}, ""},
-		"a restart in place":  {[]reason.Reason{runs("web", "node1"), fails("web", "node1"), runs("web", "node1")}, "web failed and runs on node1 again: port 80 does not answer on node1 x1 1000"},
-		"a takeover":          {[]reason.Reason{runs("web", "node1"), runs("db", "node2"), silent, reason.New(reason.ProvenOff, "node", "node1"), runs("web", "node2")}, "web failed and went to node2: node1 does not answer on any link x1 2900"},
-		"still down":          {[]reason.Reason{runs("web", "node1"), fails("web", "node1")}, ""},
-		"again and again":     {[]reason.Reason{runs("web", "node1"), fails("web", "node1"), runs("web", "node1"), fails("web", "node1"), runs("web", "node1")}, "web failed and runs on node1 again: port 80 does not answer on node1 x2 1000"},
-		"a move":              {[]reason.Reason{runs("web", "node2"), reason.New(reason.Failback, "group", "web", "node", "node1"), runs("web", "node1")}, "web went from node2 to node1: it goes back to node1, the preferred node: failback is on x1 0"},
-		"a move that failed":  {[]reason.Reason{runs("web", "node2"), reason.New(reason.Failback, "group", "web", "node", "node1"), reason.New(reason.StartFailedHere, "group", "web", "node", "node1", "why", "it hangs"), runs("web", "node2")}, "web failed and runs on node2 again: it hangs on node1 x1 2000"},
-		"the first cause":     {[]reason.Reason{runs("web", "node1"), fails("web", "node1"), silent, runs("web", "node2")}, "web failed and went to node2: port 80 does not answer on node1 x1 2000"},
-		"a fence of others'":  {[]reason.Reason{runs("web", "node2"), silent, runs("web", "node2")}, ""},
-		"the newest is first": {[]reason.Reason{runs("a", "node1"), runs("b", "node1"), silent, runs("a", "node2"), runs("b", "node2")}, "b failed and went to node2: node1 does not answer on any link x1 2900; a failed and went to node2: node1 does not answer on any link x1 1900"},
+		"a first start":                 {[]reason.Reason{runs("web", "node1")}, ""},
+		"a restart in place":            {[]reason.Reason{runs("web", "node1"), fails("web", "node1"), runs("web", "node1")}, "web failed and runs on node1 again: port 80 does not answer on node1 x1 1000"},
+		"a takeover":                    {[]reason.Reason{runs("web", "node1"), runs("db", "node2"), silent, reason.New(reason.ProvenOff, "node", "node1"), runs("web", "node2")}, "web failed and went to node2: node1 does not answer on any link x1 2900"},
+		"a move by way of another node": {[]reason.Reason{runs("web", "node2"), reason.New(reason.Failback, "group", "web", "node", "node1"), reason.New(reason.Failback, "group", "web", "node", "node3"), runs("web", "node1")}, "web went from node2 to node1: it goes back to node1, the preferred node: failback is on x1 0"},
+		"still down":                    {[]reason.Reason{runs("web", "node1"), fails("web", "node1")}, ""},
+		"again and again":               {[]reason.Reason{runs("web", "node1"), fails("web", "node1"), runs("web", "node1"), fails("web", "node1"), runs("web", "node1")}, "web failed and runs on node1 again: port 80 does not answer on node1 x2 1000"},
+		"a move":                        {[]reason.Reason{runs("web", "node2"), reason.New(reason.Failback, "group", "web", "node", "node1"), runs("web", "node1")}, "web went from node2 to node1: it goes back to node1, the preferred node: failback is on x1 0"},
+		"a move that failed":            {[]reason.Reason{runs("web", "node2"), reason.New(reason.Failback, "group", "web", "node", "node1"), reason.New(reason.StartFailedHere, "group", "web", "node", "node1", "why", "it hangs"), runs("web", "node2")}, "web failed and runs on node2 again: it hangs on node1 x1 2000"},
+		"the first cause":               {[]reason.Reason{runs("web", "node1"), fails("web", "node1"), silent, runs("web", "node2")}, "web failed and went to node2: port 80 does not answer on node1 x1 2000"},
+		"a fence of others'":            {[]reason.Reason{runs("web", "node2"), silent, runs("web", "node2")}, ""},
+		"the newest is first":           {[]reason.Reason{runs("a", "node1"), runs("b", "node1"), silent, runs("a", "node2"), runs("b", "node2")}, "b failed and went to node2: node1 does not answer on any link x1 2900; a failed and went to node2: node1 does not answer on any link x1 1900"},
 	} {
 		var got []string
 		for _, h := range recentReturns(told(now, c.events...), now) {

@@ -103,6 +103,10 @@ sim: go ## tier 0 alone, with more seeds (SEEDS=2000)
 	@SEEDS=$${SEEDS:-2000} TIERS=0 OUT=out/sim packaging/tiers.sh
 
 ## Volume
+.PHONY: year
+year: go tools namespaces ## a year of ordinary life in an hour, judged from outside (SEED=1, WEEKS=52; side by side: YEARS=1)
+	go run ./integration/year -seed $${SEED:-1} -weeks $${WEEKS:-52} -years $${YEARS:-1}
+
 .PHONY: sim-long
 sim-long: go ## the simulated cluster for hours (SEEDS=100000)
 	go test -count=1 -timeout 24h ./consensus/sim -seeds $${SEEDS:-100000}

@@ -44,11 +44,3 @@ func expiries(s state.State, f Facts) []Op {
 	}
 	return ops
 }
-
-// raises puts a newer format in force once every node knows it.
-func raises(s state.State) []Op {
-	if to := s.NextFormat(); to != 0 {
-		return []Op{{fmt.Sprintf("raise/%d", to), state.Raise{To: to}}}
-	}
-	return nil
-}

@@ -241,7 +241,7 @@ func Decide(s state.State, f Facts) Plan {
 // act is the part of a decision that does something: all of it that a forecast needs on its way.
 func act(s state.State, f Facts) (Plan, nodeViews, []placement) {
 	v := view(s, f)
-	p := Plan{Ops: slices.Concat(raises(s), expiries(s, f), quarantines(s))}
+	p := Plan{Ops: slices.Concat(expiries(s, f), quarantines(s))}
 	p.Ops = append(p.Ops, fences(s, f, v)...)
 	v.doom(p.Ops)
 	if x := v.get(f.Self); x != nil {

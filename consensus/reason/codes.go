@@ -214,6 +214,7 @@ const (
 	RefusedRestored   Code = "REFUSED_RESTORED"
 	RefusedNoWatchdog Code = "REFUSED_NO_WATCHDOG"
 	RefusedOlder      Code = "REFUSED_OLDER_NODE"
+	RefusedNotFinal   Code = "REFUSED_UPGRADE_NOT_FINAL"
 	RefusedInvariant  Code = "REFUSED_INVARIANT"
 
 	RefusedMaintenance Code = "REFUSED_MAINTENANCE"

@@ -194,6 +194,9 @@ func (w *World) checkEntry(old, st state.State, index uint64, e state.Entry, r s
 	case state.NodeQuarantine:
 		w.stats.Quarantined++
 	case state.NodeUp:
+		if st.NextFormat() != 0 {
+			w.finalize()
+		}
 		w.checkCondemned(old, index, cmd.Node, cmd.Boot, "announces itself")
 	case state.LeaseTick:
 		for _, t := range r.Accepted {

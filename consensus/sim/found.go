@@ -92,6 +92,16 @@ func (w *World) version(m *machine) string {
 	return state.Declare("sim")
 }
 
+// finalize is the operator who ends an upgrade soon after the last node has the new version, and repeats what was lost.
+func (w *World) finalize() {
+	w.after(w.between(0, 2*time.Second), func() {
+		if to := w.ledger.head.NextFormat(); to != 0 {
+			w.operate(state.Raise{To: to})
+			w.after(time.Second, w.finalize)
+		}
+	})
+}
+
 // found writes the beginning of the log on the disks: who is admitted, and the configuration.
 func (w *World) found() {
 	w.ledger = ledger{digests: map[uint64]string{}}
@@ -108,6 +118,9 @@ func (w *World) found() {
 			w.violation("the beginning of the log does not encode: %v", err)
 		}
 		log = append(log, entry{cmd: b})
+	}
+	if !w.opt.Older {
+		add(state.Raise{To: state.Format})
 	}
 	for i, m := range w.machines {
 		hash := strings.Repeat(fmt.Sprintf("%02x", i+1), 32)

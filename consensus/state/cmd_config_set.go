@@ -27,7 +27,7 @@ func (cmd ConfigSet) apply(c ctx) Result {
 		return refuse(reason.RefusedRevision, "have", itoa(c.s.Revision), "want", itoa(cmd.Base))
 	}
 	if f, what := Needs(&cmd.Config); !c.knows(f) {
-		return c.s.tooNew(what, f)
+		return Result{Refused: c.s.TooNew(what, f)}
 	}
 	if err := CheckConfig(&cmd.Config); err != nil {
 		return refuse(reason.RefusedConfig, "why", clip(err.Error()))

@@ -17,7 +17,7 @@ func (cmd Raise) apply(c ctx) Result {
 	case c.knows(cmd.To):
 		return refuse(reason.RefusedOpen, "what", "format "+strconv.Itoa(cmd.To), "why", "it is in force")
 	case cmd.To > c.s.NextFormat():
-		return c.s.tooNew("format "+strconv.Itoa(cmd.To)+" of the log", cmd.To)
+		return Result{Refused: c.s.TooNew("format "+strconv.Itoa(cmd.To)+" of the log", cmd.To)}
 	}
 	if cmd.To >= 7 && !c.knows(7) {
 		c.s.Format = 7 // what has happened is judged as it was noted: by calendars
@@ -35,7 +35,12 @@ func (cmd Raise) apply(c ctx) Result {
 
 func (Raise) what() string { return "newer format of the log" }
 
-func (Raise) news(*State, uint64) News { return News{} }
+func (Raise) news(s *State, _ uint64) News {
+	if len(s.Nodes) == 0 { // a new cluster was not upgraded
+		return News{}
+	}
+	return News{Kind: "config", Text: "the upgrade is final: every node needs picket " + s.Oldest() + " or later"}
+}
 
 // readable refuses a format that this version does not know: what follows in the log would be misread.
 func (cmd Raise) readable() error {

@@ -69,10 +69,13 @@ const NewestKind = len(commands) - 1
 // format is in force: the kinds of commands, and one more for each format after 7. The programs of 0.1.0 compare this
 // number alone, and know nothing of formats there.
 func LogKinds(format int) int {
-	newest := 40 // of format 7
+	if format <= 1 {
+		return 33 // Raise is not in such a log
+	}
+	newest := 0
 	for i, k := range commands {
-		if k.format <= format {
-			newest = max(newest, i)
+		if k.format <= max(format, 7) {
+			newest = i
 		}
 	}
 	return newest + max(0, format-7)

@@ -125,7 +125,7 @@ func (c ctx) mayDrill(n *Node, cmd FenceIntent) Result {
 	nc := c.s.Config.Node(n.Name)
 	switch {
 	case !c.knows(7):
-		return c.s.tooNew("a drill of a fence device", 7)
+		return Result{Refused: c.s.TooNew("a drill of a fence device", 7)}
 	case nc == nil || nc.Device(cmd.Drill) == nil:
 		return refuse(reason.RefusedUnknown, "what", "fence device", "name", clip(cmd.Drill))
 	case cmd.Operator == "":

@@ -13,8 +13,9 @@ import (
 
 // Format is the newest set of rules and fields that this program knows. Nodes of several versions make one state of one
 // log: what came with a format is inert, and no entry has its fields or commands, until every node has declared that it
-// knows the format. Then the leader puts it in force (Raise). Logs begin with format 1. The numbers between 1 and 7 were
-// never released.
+// knows the format, and an operator puts it in force (Raise). Until then every node can go back to its older version.
+// A log has format 1 until it is raised; a founder does that first of all. The numbers between 1 and 7 were never
+// released.
 //
 //	7  leases are granted by a round of the voters, without an entry, and a watchdog's bound counts from the intent;
 //	   an owner has what its resources use, not their names; fence devices are corrected while a fence is open, drilled,
@@ -28,6 +29,18 @@ const Format = 8
 // ReleasedFormat is the format of the newest release, ReleasedKind the newest command that it knows. Where Format is
 // above ReleasedFormat, what is new belongs to it; where they are equal, raise Format first.
 const ReleasedFormat, ReleasedKind = 7, 40
+
+// releases name the first version that knows each format.
+var releases = map[int]string{1: "0.1.0-dev", 7: "0.1.0", 8: "0.2.0"}
+
+// Oldest is the oldest version of picket that reads the log.
+func (s *State) Oldest() string {
+	f := s.Format
+	for f > 1 && releases[f] == "" {
+		f--
+	}
+	return releases[max(f, 1)]
+}
 
 // formatMark precedes the format in the version that a node declares: the only text of NodeUp that format 1 can carry.
 const formatMark = "format"
@@ -63,7 +76,7 @@ func (s *State) NextFormat() int {
 		_, f := Declared(s.Nodes[i].Version) // of one that was never up: 1
 		to = min(to, f)
 	}
-	if s.Knows(to) || len(s.Nodes) == 0 {
+	if s.Knows(to) {
 		return 0
 	}
 	return to
@@ -75,15 +88,15 @@ func (c ctx) knows(format int) bool { return c.s.Knows(format) }
 func (s *State) Older(format int) string {
 	var out []string
 	for i := range s.Nodes {
-		if n := &s.Nodes[i]; !n.declares(format) {
+		if n := &s.Nodes[i]; !n.Knows(format) {
 			out = append(out, fmt.Sprintf("%s (picket %s)", n.Name, cmp.Or(n.Product(), "not started yet")))
 		}
 	}
 	return strings.Join(out, ", ")
 }
 
-// declares reports whether the node's newest process knows a format. One that was never up has declared nothing.
-func (n *Node) declares(format int) bool {
+// Knows reports whether the node's newest process knows a format. One that was never up has declared nothing.
+func (n *Node) Knows(format int) bool {
 	_, f := Declared(n.Version)
 	return f >= format
 }
@@ -92,18 +105,17 @@ func (n *Node) declares(format int) bool {
 // such an entry.
 func (s *State) inForce(cmd Command) Result {
 	if f := commands[numbers[reflect.TypeOf(cmd)]].format; !s.Knows(f) {
-		return s.tooNew(cmd.what(), f)
+		return Result{Refused: s.TooNew(cmd.what(), f)}
 	}
 	return Result{}
 }
 
-// tooNew refuses what belongs to a format that is not in force, and names the nodes that do not know it.
-func (s *State) tooNew(what string, format int) Result {
-	older := s.Older(format)
-	if older == "" {
-		return refuse(reason.RefusedOpen, "what", "the upgrade of the cluster", "why", "the leader ends it in a moment")
+// TooNew is why what belongs to a format that is not in force is refused: nodes do not know it, or may still go back.
+func (s *State) TooNew(what string, format int) reason.Reason {
+	if older := s.Older(format); older != "" {
+		return reason.New(reason.RefusedOlder, "what", what, "nodes", older)
 	}
-	return refuse(reason.RefusedOlder, "what", what, "nodes", older)
+	return reason.New(reason.RefusedNotFinal, "what", what, "version", s.Oldest())
 }
 
 // Product is the version of picket that the node's newest incarnation declared.

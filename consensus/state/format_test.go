@@ -65,6 +65,9 @@ func TestRaise(t *testing.T) {
 	if next := s.NextFormat(); next != state.Format {
 		t.Fatalf("the next format is %d", next)
 	}
+	if r := do(state.Lapse{Group: "web", Epoch: 1}); r.Refused.Code != reason.RefusedNotFinal {
+		t.Errorf("%v: a program that comes back ends on a command that it does not know", r.Refused)
+	}
 	if do(state.Raise{To: state.Format + 1}).OK() || !do(state.Raise{To: 7}).OK() || !s.Knows(7) || s.Knows(8) {
 		t.Fatalf("format %d is in force after it was raised to 7", s.Format)
 	}

@@ -28,6 +28,12 @@ func TestLogKinds(t *testing.T) {
 			t.Errorf("0.1.0 counts to 40, and a log of format %d needs %d", format, got)
 		}
 	}
+	if LogKinds(0) != 33 || LogKinds(1) != 33 || LogKinds(7) != 40 {
+		t.Error("the program of format 1 counts to 33: it must take its own logs, and no others")
+	}
+	if releases[Format] == "" {
+		t.Errorf("the version that brings format %d has no name", Format)
+	}
 	if LogKinds(Format) < LogKinds(Format-1) {
 		t.Error("a later format needs no less")
 	}

@@ -52,6 +52,9 @@ or no quorum, 4 refused.`,
 				r.say("It has not announced itself yet: it needs a quorum. See: picket status")
 				return exitWith(control.ExitDegraded)
 			}
+			if u := after.Upgrade; u != nil {
+				r.say("note: %s; %s", u.Text, u.Action)
+			}
 			return nil
 		}),
 	}

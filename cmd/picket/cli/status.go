@@ -152,6 +152,9 @@ func renderStatus(s control.Status, now time.Time) string {
 	if s.Brief.Survives != "" {
 		labelled(&b, "survives", plain(s.Brief.Survives))
 	}
+	if u := s.Upgrade; u != nil {
+		labelled(&b, "upgrade", plain(u.Text+"; "+u.Action))
+	}
 	for i, h := range s.Lately {
 		if i == maxLately {
 			labelled(&b, "", fmt.Sprintf("%d more: picket status --json, picket events", len(s.Lately)-maxLately))

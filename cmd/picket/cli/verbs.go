@@ -152,7 +152,7 @@ func (r *runner) send(cmd *cobra.Command, op control.Operation) (control.Answer,
 		a, err = r.client().Operate(ctx, op)
 	}
 	if err != nil {
-		return a, err
+		return a, operate.OfOlder(err, op, "the daemon of this node, or the leader,")
 	}
 	for _, w := range a.Warnings {
 		r.warn(w)

@@ -51,7 +51,7 @@ func (r *Replica) Try(data []byte) (done func(), err error) {
 // try returns the state after an entry, or why that must not be in the log.
 func (r *Replica) try(s state.State, e state.Entry) (state.State, reason.Reason) {
 	next, res := state.Apply(s, s.Index+1, e)
-	if res.Refused.Code == reason.RefusedOlder { // the program of a node would end on it
+	if c := res.Refused.Code; c == reason.RefusedOlder || c == reason.RefusedNotFinal { // an older program would end on it
 		return s, res.Refused
 	}
 	if v := r.broken(s, next, e.Cmd); len(v) > 0 {

@@ -68,6 +68,18 @@ type Status struct {
 	Lately []Happening `json:"lately"`
 	// Survives says which losses of one node the cluster survives now; absent where no leader says so.
 	Survives *Promise `json:"survives,omitempty"`
+	// Upgrade is there from the upgrade of the answering node until `picket upgrade finalize`. It is no fault.
+	Upgrade *Upgrade `json:"upgrade,omitempty"`
+}
+
+// Upgrade is an upgrade that is not final: the cluster decides as the older version does, and nodes can go back to it.
+type Upgrade struct {
+	// BackTo is the oldest version that a node can go back to.
+	BackTo string `json:"back_to"`
+	// Older are the nodes that have to be upgraded before it can be made final. Never null.
+	Older  []string `json:"older"`
+	Text   string   `json:"text"`
+	Action string   `json:"action"`
 }
 
 // Brief is Troubles and Conditions without repetitions, for a person.

@@ -70,8 +70,8 @@ func (t *firstBytes) String() string { return string(t.b) }
 // and needs nothing of a daemon that runs. logKinds is state.LogKinds of the running daemon's log; 0 where none runs.
 func Check(p config.Paths, logKinds int) (string, error) {
 	if known := state.LogKinds(state.Format); logKinds > known {
-		return "", fmt.Errorf("this program (%s) is older than the one that runs: it knows %d kinds of log entries, and the log may hold %d",
-			node.Version, known, logKinds)
+		return "", fmt.Errorf("this program (%s) %s: it knows %d kinds of log entries, and the log may hold %d",
+			node.Version, node.OlderThanLog, known, logKinds)
 	}
 	return node.Version, node.Check(p)
 }

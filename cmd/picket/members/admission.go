@@ -164,7 +164,7 @@ func (d *Admission) admit(ctx context.Context, body []byte) ([]byte, error) {
 }
 
 // readsLog refuses a machine whose program does not know the format of the log. It would stop at the first entry
-// that it cannot read.
+// that it cannot read. The programs of formats 1 and 7 send the same request, so under format 7 both are let in.
 func (d *Admission) readsLog(format int) error {
 	s := d.Cluster.State()
 	if s.Knows(8) && format < s.Format {
@@ -226,6 +226,11 @@ func (d *Admission) foundOnce(ctx context.Context, f bootstrapRequest) error {
 		return err
 	}
 	s := d.Cluster.State()
+	if len(s.Nodes) == 0 && !s.Knows(state.Format) { // a new cluster has no version to go back to
+		if _, err := d.Cluster.Propose(ctx, state.Raise{To: state.Format}); err != nil {
+			return err
+		}
+	}
 	if s.Node(d.Cluster.Self()) == nil {
 		founder := state.NodeAdmit{
 			Name:  d.Cluster.Self(),

@@ -11,6 +11,7 @@ import (
 	"log/slog"
 	"slices"
 	"strconv"
+	"strings"
 	"sync"
 	"time"
 
@@ -30,6 +31,9 @@ const handOverPatience = 5 * time.Second
 // ReloadTrial runs the program that a reload would start, to see whether it could run this node, and returns
 // its version.
 type ReloadTrial func(ctx context.Context, logKinds int) (version string, err error)
+
+// OlderThanLog is what the trial of every version says where the log is too new for it.
+const OlderThanLog = "is older than the one that runs"
 
 // ReloadOptions is the node that is to be replaced.
 type ReloadOptions struct {
@@ -91,6 +95,13 @@ func (r *Reloader) Prepare(ctx context.Context) (control.Answer, error) {
 	}
 	s := r.State()
 	version, err := r.Trial(ctx, state.LogKinds(s.Format))
+	if err != nil && strings.Contains(err.Error(), OlderThanLog) {
+		return control.Answer{}, control.Refused(
+			"",
+			"the installed picket cannot take over: it "+OlderThanLog+" and cannot read the log of this cluster, so there is no way back to it",
+			"install picket "+s.Oldest()+" or later; the daemon that runs goes on",
+		)
+	}
 	if err != nil {
 		return control.Answer{}, control.Refused(
 			"",

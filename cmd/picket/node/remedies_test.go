@@ -79,7 +79,7 @@ var judged = map[string][]reason.Code{
 		reason.NICDeaf, reason.NicUnheard, reason.NoCarrier, reason.NoQuorum, reason.NodeConfirmed,
 		reason.NodeFenced, reason.NodeFull, reason.NodeLeftOff, reason.NodeLost, reason.NodeStaysOff,
 		reason.PingLost, reason.PingRefused, reason.PlaceTaken, reason.PowerSupplyOff, reason.ReachesLess,
-		reason.RefusedInvariant, reason.RefusedOlder,
+		reason.RefusedInvariant, reason.RefusedNotFinal, reason.RefusedOlder,
 		reason.ResourceAdvancing, reason.ResourceInTheWay, reason.RestartLasts, reason.RestartedHere,
 		reason.ShadowNowhere, reason.ShadowReset, reason.ShadowTwice, reason.StopFailed, reason.StopLasts,
 		reason.StopTooLong, reason.WaitsForLapse, reason.WatchdogCloses, reason.WatchdogSoft,

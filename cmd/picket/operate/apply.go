@@ -51,6 +51,10 @@ func apply(ctx context.Context, r *Operations, op control.Operation) (control.An
 	if len(c.Secrets) > 0 {
 		return control.Answer{}, control.Usage("%s holds a password: put it into a file of its own, and name that (-f FILE, password_file: FILE)", file)
 	}
+	s, closes, err := withFormat(s, &c.Config)
+	if err != nil {
+		return control.Answer{}, err
+	}
 	if err := r.checkFile(c.Config, s); err != nil {
 		return control.Answer{}, err
 	}
@@ -80,7 +84,16 @@ func apply(ctx context.Context, r *Operations, op control.Operation) (control.An
 	}
 	if op.Kind == ApplyCheck || op.DryRun {
 		a.Text = "the file is fine; nothing was changed"
+		if closes != "" {
+			a.Warnings = append(a.Warnings, "applying it closes "+closes)
+		}
 		return a, nil
+	}
+	if closes != "" {
+		if _, err := r.raise(ctx, s.Format, op); err != nil {
+			return a, err
+		}
+		a.Warnings = append(a.Warnings, "this has closed "+closes)
 	}
 	i, err := r.Propose(ctx, set)
 	now := r.State()
@@ -185,11 +198,6 @@ func (r *Operations) checkFile(c state.Config, s state.State) error {
 		return control.Refused(string(reason.RefusedConfig),
 			fmt.Sprintf("the file is of cluster %q, this is cluster %q", c.Cluster, r.Name),
 			"correct cluster: in the file, or apply it on the right cluster")
-	}
-	if format, what := state.Needs(&c); !s.Knows(format) {
-		return control.Refused(string(reason.RefusedConfig),
-			"the file uses "+what+", which "+s.Older(format)+" does not know",
-			"upgrade picket there, or take "+what+" out of the file until then")
 	}
 	if err := status.FitsDeclared(c, s); err != nil {
 		return control.Refused(string(reason.RefusedConfig), err.Error(), "give that node another timeout in the file (watchdog: {timeout: ...}), or change the timing; on the node: picket doctor")

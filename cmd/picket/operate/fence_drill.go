@@ -40,8 +40,7 @@ func drillDevice(ctx context.Context, r *Operations, op control.Operation) (cont
 	case nc == nil || nc.Device(op.Device) == nil:
 		return control.Answer{}, cluster.Refusal(reason.New(reason.RefusedUnknown, "what", "fence device", "name", op.Device+" of "+op.Node))
 	case !s.Knows(7):
-		return control.Answer{}, control.Refused(string(reason.RefusedOpen),
-			"drills of fence devices are not known to "+s.Older(7), "upgrade picket there first")
+		return control.Answer{}, cluster.Refusal(s.TooNew("a drill of a fence device", 7))
 	}
 	if err := r.refuseInShadow("the drill of a fence device"); err != nil {
 		return control.Answer{}, err

@@ -114,7 +114,7 @@ func TestFenceDrill(t *testing.T) {
 	refused("node9 is not known", func(_ *Operations, op *control.Operation, _ *state.State) { op.Node = "node9" }, nil)
 	refused("ipmi-7 of node2 is not known",
 		func(_ *Operations, op *control.Operation, _ *state.State) { op.Device = "ipmi-7" }, nil)
-	refused("drills of fence devices are not known",
+	refused("does not know a drill of a fence device",
 		func(_ *Operations, _ *control.Operation, s *state.State) { s.Format = 5 }, nil)
 	refused("this node is needed", func(r *Operations, _ *control.Operation, _ *state.State) {
 		r.PrepareDrill = func(context.Context, ids.Node) error { return control.Refused("", "this node is needed", "") }

@@ -126,7 +126,7 @@ func (r *Operations) operateNow(ctx context.Context, op control.Operation) (cont
 	case leader == r.Self():
 		return r.runOnLeader(ctx, op)
 	case errors.As(err, &re):
-		return control.Answer{}, cluster.FromRemote(re)
+		return control.Answer{}, OfOlder(cluster.FromRemote(re), op, string(leader)+", which leads,")
 	case cluster.IsNoLeader(err):
 		return control.Answer{}, err
 	case err != nil:
@@ -192,7 +192,7 @@ func (r *Operations) run(ctx context.Context, op control.Operation) (control.Ans
 		i, err := r.Propose(ctx, cmd)
 		return control.Answer{Text: text, Index: i}, err
 	}
-	return control.Answer{}, control.Usage("this version does not know the command %q", op.Kind)
+	return control.Answer{}, control.Usage(notRun, op.Kind)
 }
 
 // HandOver hands the leadership over before an operation against this node itself. It never passes the

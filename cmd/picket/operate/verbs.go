@@ -4,11 +4,13 @@ package operate
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"strings"
 	"time"
 
 	"github.com/picket-ha/picket/cmd/picket/control"
+	"github.com/picket-ha/picket/consensus/reason"
 	"github.com/picket-ha/picket/consensus/state"
 )
 
@@ -92,7 +94,7 @@ func (r *Operations) ForOperators(kind string) bool { return r.verbs[kind].Opera
 func Check(op control.Operation) *control.Error {
 	v := find(op.Kind)
 	if v == nil {
-		return control.Usage("operation %q is not known", control.Cut(op.Kind, 40))
+		return control.Usage(notKnown, control.Cut(op.Kind, 40))
 	}
 	have := map[string]string{"": "x", "text": op.Text, "node": op.Node, "group": op.Group}[v.Object]
 	switch {
@@ -106,6 +108,24 @@ func Check(op control.Operation) *control.Error {
 	}
 	return v.Check(op)
 }
+
+// OfOlder explains the error of a daemon that does not know an operation which this program knows. Other errors stay
+// as they are.
+func OfOlder(err error, op control.Operation, who string) error {
+	var e *control.Error
+	if !errors.As(err, &e) || e.Class != control.ClassUsage ||
+		e.Text != fmt.Sprintf(notKnown, op.Kind) && e.Text != fmt.Sprintf(notRun, op.Kind) {
+		return err
+	}
+	return control.Refused(string(reason.RefusedOlder), who+" runs an older picket, which does not know this command",
+		"upgrade every node first (picket status shows their versions): install the new picket there, then picket reload")
+}
+
+// What every version answers to an operation that it does not know: on its socket, and as the leader.
+const (
+	notKnown = "operation %q is not known"
+	notRun   = "this version does not know the command %q"
+)
 
 // kindsThatExpire lists the operations that may be given an end.
 func kindsThatExpire() []string {
@@ -149,6 +169,7 @@ var verbs = []Verb{
 	webToken,
 	keyRotate,
 	reload,
+	upgradeFinalize,
 	nodeStandby,
 	nodeMaintenance,
 	nodeOnline,

@@ -31,6 +31,7 @@ func (r *Status) Render(v core.View) control.Status {
 		Agents:     r.Agents(),
 		AsOf:       now,
 		Source:     control.SourceLog,
+		Upgrade:    upgrade(&v.State),
 		Conditions: []control.Condition{},
 		Nodes:      []control.NodeStatus{},
 		Groups:     []control.GroupStatus{},

@@ -167,6 +167,9 @@ func (r *Status) status(ctx context.Context) (control.Status, error) {
 		return own, nil
 	}
 	s.Node, s.Index, s.Version, s.Started, s.AsOf, s.Agents = own.Node, own.Index, own.Version, own.Started, own.AsOf, own.Agents
+	if x := v.State.Node(v.Leader); x != nil && !x.Knows(state.Format) {
+		s.Upgrade = own.Upgrade // an older leader knows nothing of it
+	}
 	if s.Troubles == nil {
 		s.Troubles = []control.Trouble{} // an older leader does not report them
 	}

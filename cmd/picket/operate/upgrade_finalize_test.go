@@ -1,0 +1,96 @@
+package operate
+
+import (
+	"errors"
+	"fmt"
+	"strings"
+	"testing"
+
+	"github.com/picket-ha/picket/cmd/picket/cluster"
+	"github.com/picket-ha/picket/cmd/picket/cluster/clustertest"
+	"github.com/picket-ha/picket/cmd/picket/control"
+	"github.com/picket-ha/picket/consensus/ids"
+	"github.com/picket-ha/picket/consensus/state"
+)
+
+// upgrading is a cluster of a format whose first node has this version, and whose second one declares another.
+func upgrading(format int, other string) state.State {
+	return state.State{
+		Format: format,
+		Nodes:  []state.Node{{Name: "node1", Version: state.Declare("9.0.0")}, {Name: "node2", Version: other}},
+	}
+}
+
+func wantRefused(t *testing.T, err error, want string) {
+	t.Helper()
+	var e *control.Error
+	if !errors.As(err, &e) || e.Exit() != control.ExitRefused || !strings.Contains(e.Error(), want) {
+		t.Errorf("%v, want a refusal with %q", err, want)
+	}
+}
+
+// TestFinalize: only root closes the way back, only when no node needs it, and a second time does no harm.
+func TestFinalize(t *testing.T) {
+	c := &clustertest.Cluster{Name: "node1", Led: "node1"}
+	r, _ := open(c)
+	op := control.Operation{Kind: upgradeFinalize.Kind}
+	if r.ForOperators(op.Kind) {
+		t.Error("it cannot be undone, and is not for root only")
+	}
+	for other, want := range map[string]string{"0.1.0+format7": "node2 (picket 0.1.0)", "": "node2 (picket not started yet)"} {
+		c.Set(upgrading(1, other))
+		_, err := r.Operate(t.Context(), op)
+		wantRefused(t, err, want)
+	}
+	c.Set(upgrading(7, state.Declare("9.0.0")))
+	for _, want := range []string{"no way back to picket 0.1.0", "nothing to do"} {
+		if a, err := r.Operate(t.Context(), op); err != nil || !strings.Contains(a.Text, want) {
+			t.Errorf("%q, %v; want %q", a.Text, err, want)
+		}
+	}
+	if s := c.State(); !s.Knows(state.Format) || len(c.Proposed()) != 1 {
+		t.Errorf("format %d is in force after %v", s.Format, c.Proposed())
+	}
+}
+
+// TestFinalizeAtOlderLeader: that a leader does not know the command is no slip of the operator.
+func TestFinalizeAtOlderLeader(t *testing.T) {
+	for _, text := range []string{`operation "upgrade-finalize" is not known`, `this version does not know the command "upgrade-finalize"`} {
+		c := &clustertest.Cluster{Name: "node1", Led: "node2"}
+		c.Answer = func(ids.Node, string, []byte) ([]byte, error) {
+			return nil, cluster.ToRemote(control.Usage("%s", text))
+		}
+		r, _ := open(c)
+		_, err := r.Operate(t.Context(), control.Operation{Kind: upgradeFinalize.Kind})
+		wantRefused(t, err, "node2, which leads, runs an older picket")
+	}
+}
+
+// TestWithFormat: a file brings format 7 with it, and never a later one.
+func TestWithFormat(t *testing.T) {
+	plain := state.Config{}
+	seven := state.Config{Groups: []state.GroupConfig{{OnStopFail: "block"}}}
+	eight := state.Config{Groups: []state.GroupConfig{{OnStopFail: "block", Resources: []state.ResourceConfig{{MonitorTimeout: 1}}}}}
+	now := state.Declare("9.0.0")
+	for _, x := range []struct {
+		s    state.State
+		c    state.Config
+		want string
+	}{
+		{upgrading(1, now), plain, `format 1, ""`},
+		{upgrading(1, now), seven, `format 7, "the way back to picket 0.1.0-dev, which does not know on_stop_fail; the way back to 0.1.0 stays open"`},
+		{upgrading(1, "0.1.0+format7"), seven, `format 7, "the way back`},
+		{upgrading(7, now), seven, `format 7, ""`},
+		{upgrading(1, "0.1.0-dev"), seven, "does not know on_stop_fail: node2 (picket 0.1.0-dev)"},
+		{upgrading(1, now), eight, "the way back to picket 0.1.0-dev is open; to close it for good: picket upgrade finalize"},
+		{upgrading(7, now), eight, "the way back to picket 0.1.0 is open"},
+		{upgrading(8, now), eight, `format 8, ""`},
+	} {
+		then, closes, err := withFormat(x.s, &x.c)
+		if err != nil {
+			wantRefused(t, err, x.want)
+		} else if got := fmt.Sprintf("format %d, %q", then.Format, closes); !strings.HasPrefix(got, x.want) {
+			t.Errorf("%s, want %s", got, x.want)
+		}
+	}
+}

@@ -1,0 +1,39 @@
+package status
+
+import (
+	"cmp"
+	"slices"
+	"strings"
+
+	"github.com/picket-ha/picket/cmd/picket/control"
+	"github.com/picket-ha/picket/consensus/state"
+)
+
+// upgrade tells of an upgrade that is not final; nil where there is none. It is no condition: a script that waits for
+// none after an upgrade would wait for ever.
+func upgrade(s *state.State) *control.Upgrade {
+	if s.Knows(state.Format) || !slices.ContainsFunc(s.Nodes, func(n state.Node) bool { return n.Knows(state.Format) }) {
+		return nil
+	}
+	u := &control.Upgrade{BackTo: s.Oldest(), Older: []string{}, Action: "to end that: picket upgrade finalize"}
+	var versions []string
+	nodes := map[string][]string{}
+	for _, n := range s.Nodes {
+		v := cmp.Or(n.Product(), "nothing yet")
+		if nodes[v] == nil {
+			versions = append(versions, v)
+		}
+		nodes[v] = append(nodes[v], string(n.Name))
+		if !n.Knows(state.Format) {
+			u.Older = append(u.Older, string(n.Name))
+		}
+	}
+	for i, v := range versions {
+		versions[i] = v + " on " + strings.Join(nodes[v], ", ")
+	}
+	if len(u.Older) > 0 {
+		u.Action = "upgrade " + strings.Join(u.Older, ", ") + ", then: picket upgrade finalize"
+	}
+	u.Text = strings.Join(versions, "; ") + ": the way back to " + u.BackTo + " is open, and the cluster fences and takes over by its rules"
+	return u
+}

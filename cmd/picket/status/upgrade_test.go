@@ -1,0 +1,31 @@
+package status
+
+import (
+	"strings"
+	"testing"
+
+	"github.com/picket-ha/picket/consensus/state"
+)
+
+// TestUpgrade: status says who runs what, how far back the way leads, and what comes next.
+func TestUpgrade(t *testing.T) {
+	now := state.Declare("9.0.0")
+	for _, x := range []struct {
+		format             int
+		second             string
+		text, back, action string
+	}{
+		{1, "0.1.0-dev", "9.0.0 on n1, n3; 0.1.0-dev on n2:", "0.1.0-dev", "upgrade n2, then: picket upgrade finalize"},
+		{7, now, "9.0.0 on n1, n2, n3: the way back to 0.1.0 is open", "0.1.0", "to end that: picket upgrade finalize"},
+	} {
+		s := state.State{Format: x.format, Nodes: []state.Node{{Name: "n1", Version: now}, {Name: "n2", Version: x.second}, {Name: "n3", Version: now}}}
+		if u := upgrade(&s); u == nil || !strings.HasPrefix(u.Text, x.text) || u.BackTo != x.back || u.Action != x.action {
+			t.Errorf("format %d: %+v", x.format, u)
+		}
+	}
+	for _, s := range []state.State{{}, {Format: state.Format, Nodes: []state.Node{{Name: "n1", Version: now}}}} {
+		if u := upgrade(&s); u != nil {
+			t.Errorf("no upgrade is open: %+v", u)
+		}
+	}
+}

@@ -8,6 +8,7 @@ var catalogue = sorted([]Entry{
 	{ResourceAcquired, Info, "acquired {what} in {ms} ms", ""},
 	{ResourceReleasing, Info, "releasing {what}", ""},
 	{ResourceReleased, Info, "released {what} in {ms} ms", ""},
+	{ResourceKilled, Warning, "{resource} did not end in its time on {node}, and was killed: {who}", "its own log on {node} says what it was busy with, and whether it has lost anything; where it needs longer, raise its stop_timeout"},
 	{ResourceInTheWay, Warning, "in the way of the stop of {what}: {who}", "what uses a file system belongs into its group, after it: then it is stopped first, in its own way"},
 	{
 		ResourcePutBack,

@@ -7,6 +7,7 @@ const (
 	ResourceReleasing Code = "RESOURCE_RELEASING"
 	ResourceReleased  Code = "RESOURCE_RELEASED"
 	ResourceTrouble   Code = "RESOURCE_TROUBLE"
+	ResourceKilled    Code = "RESOURCE_KILLED"
 	ResourceInTheWay  Code = "RESOURCE_IN_THE_WAY"
 	ResourcePutBack   Code = "RESOURCE_PUT_BACK"
 	ResourceAdvancing Code = "RESOURCE_ADVANCING"

@@ -70,9 +70,14 @@ type dice struct {
 
 func (d dice) week() week {
 	d.hot = groups[d.IntN(len(groups))].name
+	// Where machines and cables fail, much is excused. So every third week spares them, and excuses little.
+	gentle := d.IntN(3) == 0
 	var w week
 	for range fewest + d.IntN(most-fewest+1) {
 		k := d.kind()
+		for gentle && k.harm&(lost|leaves|noPublic) != 0 {
+			k = d.kind()
+		}
 		e := d.event(k, d.between(0, busy))
 		w = append(w, e)
 		if len(k.then) > 0 && d.IntN(3) > 0 {

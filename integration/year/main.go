@@ -119,7 +119,7 @@ func playAll(ctx context.Context, o options, st *stage, name string, s story, t 
 	var failed []verdict
 	var errs []error
 	err := st.tell(ctx, lab, s, func(v verdict) {
-		said, void := "well", false
+		said := "well"
 		if len(v.found) > 0 {
 			errs, said = append(errs, v.keep(place(v))), fmt.Sprintf("%s (%s)", v.found[0], place(v))
 			if why := st.stood(v.facts.began); why != "" {
@@ -127,7 +127,7 @@ func playAll(ctx context.Context, o options, st *stage, name string, s story, t 
 			}
 			failed = append(failed, v)
 		}
-		t.add(v.facts, v.found, void)
+		t.add(v.facts, v.found)
 		fmt.Printf("%s week %d, %.0f s: %s\n", name, v.week+1, v.facts.end.Seconds(), said)
 	})
 	for _, v := range slices.DeleteFunc(failed, func(verdict) bool { return !o.shrink || err != nil }) {

@@ -77,13 +77,13 @@ func (f *facts) timeline(found []violation) string {
 // tally counts what was played. It is safe for concurrent use.
 type tally struct {
 	mu                                    sync.Mutex
-	weeks, mixed, void                    int
+	weeks, mixed, moments, strict         int
 	answers, looks, lives, outs, remedies int
 	kinds                                 map[string]int
 	broken                                map[string]int
 }
 
-func (t *tally) add(f *facts, found []violation, void bool) {
+func (t *tally) add(f *facts, found []violation) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if t.kinds == nil {
@@ -92,8 +92,12 @@ func (t *tally) add(f *facts, found []violation, void bool) {
 	if t.weeks++; f.mixed {
 		t.mixed++
 	}
-	if void {
-		t.void++
+	for at := time.Second; at < f.end && !f.mixed; at += time.Second {
+		for _, g := range groups {
+			if t.moments++; !f.mayInterrupt(g.name, f.lastNode(g.name, at), at) {
+				t.strict++
+			}
+		}
 	}
 	for _, tr := range f.troubles {
 		if tr.err == nil {
@@ -126,7 +130,8 @@ func (t *tally) String() string {
 	}
 	rows := [][]string{
 		{"played", ""},
-		{"weeks; with a release among the nodes; void, since the computer stood still", fmt.Sprintf("%d; %d; %d", t.weeks, t.mixed, t.void)},
+		{"weeks; of them with a release among the nodes", fmt.Sprintf("%d; %d", t.weeks, t.mixed)},
+		{"time in which nothing excused the loss of a service", fmt.Sprintf("%d %%", 100*t.strict/max(t.moments, 1))},
 		{"troubles", fmt.Sprintf("%d, of %d of %d kinds", played, len(t.kinds), all)},
 		{"starts of services; machines off; remedies followed", fmt.Sprintf("%d; %d; %d", t.lives, t.outs, t.remedies)},
 		{"answers to the client; looks at status", fmt.Sprintf("%d; %d", t.answers, t.looks)},

@@ -48,6 +48,8 @@ type Options struct {
 	NoCgroup bool
 	// Logger receives what was found on the way; nil discards it.
 	Logger *slog.Logger
+	// Killed is told of the processes of a service that did not end in their time, and get SIGKILL. It may be nil.
+	Killed func(r ids.Resource, who string)
 }
 
 // Supervisor runs programs of this machine's resources. Safe for use by several goroutines.
@@ -267,6 +269,7 @@ func (h *Supervisor) clear(ctx context.Context, r ids.Resource, c class) error {
 	began := time.Now()
 	kill := began.Add(timeLeft(ctx, 4*polite) / 4)
 	termed, quiet := false, 0
+	untold := c == service && h.opt.Killed != nil
 	for {
 		found, err := h.look(r, c)
 		if err != nil {
@@ -286,7 +289,10 @@ func (h *Supervisor) clear(ctx context.Context, r ids.Resource, c class) error {
 			h.log.Warn("what was left of a resource is ended", "resource", r, "processes", Name(list))
 			signalAll(list, unix.SIGTERM)
 		case c == probe || time.Now().After(kill):
-			h.kill(r, c, list)
+			if h.kill(r, c, list); untold {
+				h.opt.Killed(r, Name(list))
+			}
+			untold = false
 		}
 		termed = termed || len(list) > 0
 		select {

@@ -7,6 +7,8 @@ import (
 	"os"
 	"testing"
 	"time"
+
+	"github.com/picket-ha/picket/consensus/ids"
 )
 
 // TestSpare: what is ended at the end of a lease is ended in time, and no service loses more than a quarter of an
@@ -90,5 +92,23 @@ func TestHangingStatusLeavesTimeToStop(t *testing.T) {
 	})
 	if err != nil || len(stops) != 1 || stops[0] != nil {
 		t.Errorf("its own stop was begun with %v, want once and in time: %v", stops, err)
+	}
+}
+
+// TestKilledIsTold: whoever asked hears once of a service that had to be killed, and not of one that ended when asked to.
+func TestKilledIsTold(t *testing.T) {
+	t.Parallel()
+	for trap, want := range map[string]int{"-": 0, "''": 1} {
+		const db = "script:/etc/init.d/db"
+		told := 0
+		h := host(t, Options{Dir: t.TempDir(), Space: fmt.Sprintf("killed-%d-%d", os.Getpid(), want), NoCgroup: true,
+			Killed: func(ids.Resource, string) { told++ }})
+		start := Job{Resource: db, Action: "start", Service: true, Path: script(t, "trap "+trap+" TERM; sleep 1000 &"), Env: plainEnv}
+		if _, err := h.Run(t.Context(), start); err != nil {
+			t.Fatal(err)
+		}
+		if err := h.Clear(t.Context(), db); err != nil || told != want {
+			t.Errorf("with trap %s it was told %d times: %v", trap, told, err)
+		}
 	}
 }

@@ -3,8 +3,13 @@ package machine
 import (
 	"context"
 	"path/filepath"
+	"slices"
 	"sync"
 
+	"github.com/picket-ha/picket/cmd/picket/control"
+	"github.com/picket-ha/picket/consensus/ids"
+	"github.com/picket-ha/picket/consensus/reason"
+	"github.com/picket-ha/picket/consensus/state"
 	"github.com/picket-ha/picket/resources/ocf"
 	"github.com/picket-ha/picket/resources/process"
 )
@@ -35,7 +40,7 @@ func (p *programs) get(o ResourceOptions) (*process.Supervisor, error) {
 	if p.supervisor != nil {
 		return p.supervisor, nil
 	}
-	h, err := process.NewSupervisor(process.Options{Dir: filepath.Join(o.Run, agentsDir), Space: string(o.Boot), Logger: o.Log})
+	h, err := process.NewSupervisor(process.Options{Dir: filepath.Join(o.Run, agentsDir), Space: string(o.Boot), Logger: o.Log, Killed: o.reportKilled})
 	if err != nil {
 		return nil, err
 	}
@@ -85,4 +90,18 @@ func (p *programs) tools(dir string) (string, error) {
 	}
 	p.shims = true
 	return dir, nil
+}
+
+// reportKilled tells that a service was killed: it may have lost data, or need a recovery at its next start.
+func (o ResourceOptions) reportKilled(r ids.Resource, who string) {
+	why := reason.New(reason.ResourceKilled, "resource", string(r), "node", string(o.Self), "who", who)
+	ev := control.EventOf("resource", why)
+	ev.Node = string(o.Self)
+	for _, g := range o.State().Config.Groups {
+		if slices.ContainsFunc(g.Resources, func(c state.ResourceConfig) bool { return c.ID == r }) {
+			ev.Group = string(g.Name)
+		}
+	}
+	o.Log.Warn(why.Text(), "group", ev.Group)
+	o.OnEvent(ev)
 }

@@ -21,7 +21,9 @@ type groupCourse struct {
 	why  string    // the first cause
 	late bool      // the outage began before bad; only another node can tell how much
 	left string    // why the node that ran it released it
-	gone time.Time // when that was; nobody has served it since
+	// killed says that it was, where this node has done that.
+	killed string
+	gone   time.Time // when that was; nobody has served it since
 }
 
 // recentReturns lists the services that failed or moved within a day and run again, the newest first. What
@@ -84,6 +86,8 @@ func returns(events []control.Event) (out []Return) {
 			ago, err := time.ParseDuration(arg(e, "ago"))
 			c.late = c.late || c.bad.IsZero() && e.Index != 0 && err != nil
 			c.fails(e.Time.Add(-ago), reason.New(code, "node", c.runs).Text())
+		case code == reason.ResourceKilled:
+			c.killed = "; it did not end in its time on " + arg(e, "node") + ", and was killed"
 		case code == reason.GroupRuns:
 			if h, ok := c.back(e); ok {
 				out = append(out, Return{Happening: h, Index: e.Index, Failed: !c.bad.IsZero()})
@@ -156,10 +160,12 @@ func (c *groupCourse) back(e control.Event) (control.Happening, bool) {
 		h.Text = fmt.Sprintf("%s failed and went to %s: %s", e.Group, node, c.why)
 	case c.runs != "" && node != c.runs:
 		h.Text = strings.TrimSuffix(fmt.Sprintf("%s went from %s to %s: %s", e.Group, c.runs, node, c.left), ": ")
+	case c.killed != "":
+		h.Text = e.Group + " was stopped and runs again"
 	default:
 		return h, false
 	}
-	if !c.bad.IsZero() && !c.late {
+	if h.Text += c.killed; !c.bad.IsZero() && !c.late {
 		h.DownMS = max(e.Time.Sub(c.bad), 0).Milliseconds()
 	}
 	return h, true

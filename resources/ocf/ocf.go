@@ -108,9 +108,12 @@ func (a *Agent) Prepare(ctx context.Context) {
 }
 
 // Start looks for missing parameters, lets the agent check the parameters (validate-all, if it knows that), and starts.
-// With adopt, a service that the agent says is running is taken over.
+// With adopt, a service that runs is taken over: its processes live as before, or the agent says so.
 func (a *Agent) Start(ctx context.Context, epoch ids.Epoch, adopt bool) error {
 	a.epoch.Store(uint64(epoch))
+	if adopt && a.opt.Supervisor.Runs(a.opt.ID) {
+		return nil // its checks go on: an agent that cannot be asked just now is no reason to end it
+	}
 	if err := a.checkParams(ctx); err != nil {
 		a.opt.Supervisor.Refused(a.opt.ID)
 		return err

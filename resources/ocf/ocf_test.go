@@ -155,7 +155,7 @@ func TestLife(t *testing.T) {
 		t.Errorf("adopted: process %s, then %s", pid, s.read("pid"))
 	}
 	want := strings.Join([]string{"monitor 10000 0", "validate-all 0 0", "monitor 0 0", "start 0 0", "monitor 10000 0",
-		"monitor 10000 0", "monitor 10000 10", "monitor 0 0"}, "\n")
+		"monitor 10000 0", "monitor 10000 10"}, "\n")
 	if s.read("calls") != want {
 		t.Errorf("the calls were\n%s\nwant\n%s", s.read("calls"), want)
 	}
@@ -164,6 +164,17 @@ func TestLife(t *testing.T) {
 	if s.runs(pid) {
 		t.Error("the service still runs")
 	}
+}
+
+// A daemon that restarts takes over a service whose agent is broken just then. One that has died is not.
+func TestAdoptedWithoutItsAgent(t *testing.T) {
+	s := newStage(t)
+	a := s.agent("", port)
+	wants(t, "start", a.Start(wait.Context(s.t, time.Minute), 1, false), "")
+	broken := s.agent("syntax error", port)
+	wants(t, "adoption", broken.Start(wait.Context(s.t, time.Minute), 1, true), "")
+	wants(t, "stop", s.agent("", port).Stop(wait.Context(s.t, time.Minute)), "")
+	wants(t, "adoption of nothing", s.agent("syntax error", port).Start(wait.Context(s.t, time.Minute), 1, true), "Syntax error")
 }
 
 // What is missing is refused before anything is started, and what the agent itself refuses. What its metadata has no

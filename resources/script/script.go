@@ -135,6 +135,9 @@ func (s *Script) Describe() string {
 // status counts for nothing: the start is run, and has to do something.
 func (s *Script) Start(ctx context.Context, epoch ids.Epoch, adopt bool) error {
 	s.epoch.Store(uint64(epoch))
+	if adopt && s.opt.Supervisor.Runs(s.opt.ID) {
+		return nil // its checks go on: a script that cannot be asked just now is no reason to end it
+	}
 	st, err := s.statusBefore(ctx)
 	if err != nil {
 		s.opt.Supervisor.Refused(s.opt.ID)

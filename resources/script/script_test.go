@@ -289,3 +289,12 @@ func TestCheckArgs(t *testing.T) {
 		t.Error("styles by directory")
 	}
 }
+
+// A daemon that restarts takes over a service whose script is broken just then. One that has died is not.
+func TestAdoptedWithoutItsScript(t *testing.T) {
+	s := newStage(t)
+	wants(t, "start", s.script(state.StyleLSB, lsb).Start(wait.Context(s.t, time.Minute), 1, false), "")
+	wants(t, "adoption", s.script(state.StyleLSB, "case $1 ni").Start(wait.Context(s.t, time.Minute), 1, true), "")
+	wants(t, "stop", s.script(state.StyleLSB, lsb).Stop(wait.Context(s.t, time.Minute)), "")
+	wants(t, "adoption of nothing", s.script(state.StyleLSB, "case $1 ni").Start(wait.Context(s.t, time.Minute), 1, true), "Syntax error")
+}

@@ -101,7 +101,7 @@ var catalogue = sorted([]Entry{
 		RestartedHere,
 		Warning,
 		"group {group} was restarted on {node}, failure {count} of {limit} within {window}: {why}",
-		"look for the cause; one more than {limit}, and the group moves",
+		"look for the cause: one more than {limit}, and the group moves; once it is mended: picket group cleanup {group}",
 	},
 	{
 		FailedFence,

@@ -40,6 +40,8 @@ type Reach struct {
 	Down    []string `json:"down,omitempty"`
 	Walled  []string `json:"walled,omitempty"`
 	Err     string   `json:"err,omitempty"`
+	// Off are those of Down that are set down.
+	Off []string `json:"off,omitempty"`
 	// Absent are NICs of service addresses that this node does not have, and NICs those that it has instead.
 	Absent []string `json:"absent,omitempty"`
 	NICs   []string `json:"nics,omitempty"`
@@ -48,7 +50,7 @@ type Reach struct {
 func (r Reach) equal(o Reach) bool {
 	return slices.Equal(r.Reached, o.Reached) && slices.Equal(r.Missing, o.Missing) && slices.Equal(r.Up, o.Up) &&
 		slices.Equal(r.Down, o.Down) && slices.Equal(r.Walled, o.Walled) && slices.Equal(r.Absent, o.Absent) &&
-		slices.Equal(r.NICs, o.NICs) && r.Err == o.Err
+		slices.Equal(r.NICs, o.NICs) && slices.Equal(r.Off, o.Off) && r.Err == o.Err
 }
 
 func (r Reach) empty() bool { return r.equal(Reach{}) }
@@ -56,7 +58,7 @@ func (r Reach) empty() bool { return r.equal(Reach{}) }
 // sane reports whether another node's word keeps the bounds.
 func (r Reach) sane() bool {
 	ok := len(r.Err) <= maxReachText
-	for _, list := range [][]string{r.Reached, r.Missing, r.Up, r.Down, r.Walled, r.Absent, r.NICs} {
+	for _, list := range [][]string{r.Reached, r.Missing, r.Up, r.Down, r.Off, r.Walled, r.Absent, r.NICs} {
 		ok = ok && len(list) <= maxReach &&
 			!slices.ContainsFunc(list, func(s string) bool { return s == "" || len(s) > maxReachText })
 	}
@@ -198,6 +200,7 @@ func (v *reach) facts(leads time.Duration, up func(gen uint64) time.Duration) []
 				Missing: w.reach.Missing,
 				Up:      w.reach.Up,
 				Down:    w.reach.Down,
+				Off:     w.reach.Off,
 				Err:     w.reach.Err,
 				Since:   v.now - w.changed,
 				Absent:  w.reach.Absent,
@@ -300,7 +303,7 @@ func (v *reach) tellOf(was, is Reach) {
 	}
 	for _, nic := range is.Down {
 		if !slices.Contains(was.Down, nic) {
-			r := v.about(reason.LinkNoCarrier, "interface", nic)
+			r := plan.NICDown(v.opt.Self, nic, is.Off)
 			if slices.Contains(is.Absent, nic) {
 				r = plan.NoNIC(v.opt.Self, nic, is.NICs)
 			}

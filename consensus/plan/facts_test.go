@@ -81,7 +81,7 @@ func parseFacts(s state.State, text string) (plan.Facts, error) {
 		case "reach":
 			f.Reach = append(f.Reach, plan.ReachFact{Node: ids.Node(l.Word(1)), Reached: names(l.Args["has"]), Missing: names(l.Args["misses"]), Up: names(l.Args["up"]),
 				Down: names(l.Args["down"]), Heard: names(l.Args["heard"]), Unheard: names(l.Args["unheard"]), Passing: l.Dur("passing", time.Minute), Err: l.Args["err"], Since: l.Dur("since", time.Minute), Pending: l.Has("pending"),
-				Absent: names(l.Args["absent"]), NICs: names(l.Args["nics"])})
+				Off: names(l.Args["off"]), Absent: names(l.Args["absent"]), NICs: names(l.Args["nics"])})
 		case "deaf":
 			f.Deaf = append(f.Deaf, plan.DeafFact{Node: ids.Node(l.Word(1)), To: ids.Node(l.Word(2)), TCP: l.Has("tcp")})
 		case "ahead":

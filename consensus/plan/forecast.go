@@ -249,9 +249,9 @@ func survival(s state.State, f Facts, a Assume) Survival {
 	case !r.Quorum:
 		out.Reason = r.noQuorum()
 	case !out.OK:
-		for _, g := range r.Groups {
-			if g.Name == r.Down[0] {
-				out.Reason = g.withoutNode(n)
+		for i := range r.Groups {
+			if r.Groups[i].Name == r.Down[0] {
+				out.Reason = root(r.Groups, &r.Groups[i]).withoutNode(n)
 			}
 		}
 	}

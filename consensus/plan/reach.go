@@ -21,6 +21,8 @@ type ReachFact struct {
 	// Up and Down are the NICs that carry service addresses, with and without carrier, sorted.
 	Up   []string `json:"up,omitempty"`
 	Down []string `json:"down,omitempty"`
+	// Off are those of Down that are set down.
+	Off []string `json:"off,omitempty"`
 	// Heard and Unheard are those of Up on which heartbeats pass both ways between it and other nodes, and on which none
 	// gets in, or none out, sorted; Passing is how long that has been so. One in neither has no link to a living node.
 	Heard   []string      `json:"heard,omitempty"`
@@ -363,6 +365,15 @@ func NoNIC(n ids.Node, nic string, has []string) reason.Reason {
 	return reason.New(reason.LinkNoNIC, "node", string(n), "interface", nic, "have", have)
 }
 
+// NICDown says why a NIC has no carrier. off are the NICs that are set down: no cable helps those.
+func NICDown(node ids.Node, nic string, off []string) reason.Reason {
+	code := reason.LinkNoCarrier
+	if slices.Contains(off, nic) {
+		code = reason.LinkDown
+	}
+	return reason.New(code, "node", string(node), "interface", nic)
+}
+
 // reachConditions says what the nodes miss of their clients' network.
 func reachConditions(s state.State, f Facts, v nodeViews) []Condition {
 	var out []Condition
@@ -387,7 +398,7 @@ func reachConditions(s state.State, f Facts, v nodeViews) []Condition {
 		}
 		for _, nic := range r.Down {
 			if !itself(nic) && !slices.Contains(r.Absent, nic) {
-				add(name+":"+nic, reason.New(reason.LinkNoCarrier, "node", name, "interface", nic))
+				add(name+":"+nic, NICDown(x.node.Name, nic, r.Off))
 			}
 		}
 		for _, nic := range r.Absent {

@@ -26,6 +26,7 @@ type watcher struct {
 	nics     map[string]bool // carrier
 	walled   []string
 	absent   map[string]bool
+	off      []string // set down
 	post     func(core.Reach)
 	announce func(nic string) // called when its carrier is back
 }
@@ -49,11 +50,14 @@ func (w *watcher) reach() core.Reach {
 		} else {
 			r.Down = append(r.Down, nic)
 		}
+		if slices.Contains(w.off, nic) {
+			r.Off = append(r.Off, nic)
+		}
 	}
 	if r.Absent = slices.Collect(maps.Keys(w.absent)); len(r.Absent) > 0 {
 		r.NICs = netif.Names()
 	}
-	for _, list := range [][]string{r.Reached, r.Missing, r.Up, r.Down, r.Absent} {
+	for _, list := range [][]string{r.Reached, r.Missing, r.Up, r.Down, r.Off, r.Absent} {
 		slices.Sort(list)
 	}
 	return r
@@ -80,6 +84,9 @@ func (w *watcher) carrier(e linkmon.Event) bool {
 	up, was := w.nics[e.Interface]
 	if delete(w.absent, e.Interface); !e.Present {
 		w.absent[e.Interface] = true
+	}
+	if w.off = slices.DeleteFunc(w.off, func(nic string) bool { return nic == e.Interface }); e.Present && !e.Up && !e.Carrier {
+		w.off = append(w.off, e.Interface)
 	}
 	if e.Present || was { // of a NIC that was never here the carrier is unknown
 		w.nics[e.Interface] = e.Carrier

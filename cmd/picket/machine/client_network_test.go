@@ -38,6 +38,12 @@ func TestAbsentNIC(t *testing.T) {
 	is("never there", nil, nil, []string{"eth5"})
 	w.changed(linkmon.Event{Interface: "eth5", Present: true, Carrier: true})
 	is("plugged in", []string{"eth5"}, nil, nil)
+	for _, up := range []bool{false, true} {
+		w.changed(linkmon.Event{Interface: "eth5", Present: true, Up: up})
+		if is("without a carrier", nil, []string{"eth5"}, nil); slices.Contains(got.Off, "eth5") == up {
+			t.Errorf("set up: %v; %+v", up, got)
+		}
+	}
 	w.changed(linkmon.Event{Interface: "eth5"})
 	is("pulled out", nil, []string{"eth5"}, []string{"eth5"})
 	w.only(nil)

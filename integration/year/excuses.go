@@ -108,7 +108,11 @@ func (f *facts) mayInterrupt(group, node string, t time.Duration) bool {
 		}
 	}
 	g := groupNamed(group)
-	if g.failback && node != g.nodes[0] {
+	// Failback takes it to the first of its nodes, or to where an operator has once moved it.
+	goesBack := func(l *life) bool {
+		return l.group == group && l.node != node && !l.byHand && l.begin > t && l.begin < t+bound+f.slowed(s)
+	}
+	if g.failback && (node != g.nodes[0] || slices.ContainsFunc(f.lives, goesBack)) {
 		return true
 	}
 	if g.after == "" {

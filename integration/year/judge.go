@@ -216,7 +216,7 @@ func (f *facts) undisturbed(group string, s span) bool {
 		return false
 	}
 	l, before := f.life(list[0].Life), span{-never, s.to}
-	return l != nil && l.asked > s.to && !f.shaken(l.node, span{0, s.to}) && !f.had(unseen|twice, "", group, before)
+	return l != nil && min(l.asked, l.end) > s.to && !f.shaken(l.node, span{0, s.to}) && !f.had(unseen|twice, "", group, before)
 }
 
 // plainlyDown reports whether nothing of a group has answered all the time, for a cause that its nodes can see.

@@ -132,7 +132,7 @@ func (h *Supervisor) Unsure(r ids.Resource, err error) error {
 		return err
 	}
 	kind := resources.ErrUnsure
-	if n := (NotAsked{}); errors.As(err, &n) {
+	if n := (NotAsked{}); errors.As(err, &n) || shortage(err) {
 		kind = resources.ErrNotAsked
 	}
 	return fmt.Errorf("%w; its processes live: %w", kind, err)

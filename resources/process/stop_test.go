@@ -8,7 +8,10 @@ import (
 	"testing"
 	"time"
 
+	"golang.org/x/sys/unix"
+
 	"github.com/picket-ha/picket/consensus/ids"
+	"github.com/picket-ha/picket/resources"
 )
 
 // TestSpare: what is ended at the end of a lease is ended in time, and no service loses more than a quarter of an
@@ -110,5 +113,33 @@ func TestKilledIsTold(t *testing.T) {
 		if err := h.Clear(t.Context(), db); err != nil || told != want {
 			t.Errorf("with trap %s it was told %d times: %v", trap, told, err)
 		}
+	}
+}
+
+// TestShortOfDescriptors: a process table that cannot be read is not an empty one. A check cannot tell, and a stop is not
+// believed.
+func TestShortOfDescriptors(t *testing.T) {
+	const db = "script:/etc/init.d/db"
+	h := host(t, Options{Dir: t.TempDir(), Space: fmt.Sprintf("short-%d", os.Getpid()), NoCgroup: true})
+	start := Job{Resource: db, Action: "start", Service: true, Path: script(t, "sleep 1000 &"), Env: plainEnv}
+	if _, err := h.Run(t.Context(), start); err != nil {
+		t.Fatal(err)
+	}
+	h.Started(db)
+	var was unix.Rlimit
+	if err := errors.Join(unix.Getrlimit(unix.RLIMIT_NOFILE, &was), unix.Setrlimit(unix.RLIMIT_NOFILE, &unix.Rlimit{Max: was.Max})); err != nil {
+		t.Fatal(err)
+	}
+	_, err := h.Run(t.Context(), Job{Resource: db, Action: "status", Path: "/bin/true", Env: plainEnv})
+	check := h.Unsure(db, err)
+	_, left := h.Left(db)
+	if err := unix.Setrlimit(unix.RLIMIT_NOFILE, &was); err != nil {
+		t.Fatal(err)
+	}
+	if !errors.Is(check, resources.ErrNotAsked) || left == nil {
+		t.Errorf("the check: %v; what is left: %v", check, left)
+	}
+	if err := h.Clear(t.Context(), db); err != nil {
+		t.Error(err)
 	}
 }

@@ -1,6 +1,7 @@
 package process
 
 import (
+	"errors"
 	"fmt"
 	"os"
 	"slices"
@@ -54,7 +55,11 @@ func (h *Supervisor) look(r ids.Resource, c class) (procSet, error) {
 	}
 	var outside []knownProc // with what they have begun since
 	for _, x := range h.history(r).Procs {
-		if p, ok := readProc(x.PID); ok && p.is(x) && p.runs() && found.add(p.Proc) {
+		p, ok, err := findProc(x.PID)
+		if err != nil {
+			return found, err
+		}
+		if ok && p.is(x) && p.runs() && found.add(p.Proc) {
 			outside = append(outside, x)
 		}
 	}
@@ -191,20 +196,38 @@ func allProcs() ([]proc, error) {
 		if err != nil {
 			continue
 		}
-		if p, ok := readProc(pid); ok {
+		p, ok, err := findProc(pid)
+		if err != nil {
+			return nil, err
+		}
+		if ok {
 			out = append(out, p)
 		}
 	}
 	return out, nil
 }
 
-// readProc reads one process; it may be gone.
-func readProc(pid int) (proc, bool) {
+// findProc reads one process; it may be gone. The error says that nobody can tell, since this machine or this process is
+// short of something just now.
+func findProc(pid int) (proc, bool, error) {
 	b, err := os.ReadFile(fmt.Sprintf("/proc/%d/stat", pid))
-	if err != nil {
-		return proc{}, false
+	if shortage(err) {
+		return proc{}, false, fmt.Errorf("read the process table: %w", err)
 	}
-	return parseStat(string(b))
+	p, ok := parseStat(string(b))
+	return p, ok, nil
+}
+
+// shortage reports whether an error is one of descriptors, memory or processes (open(2), fork(2)).
+func shortage(err error) bool {
+	var no unix.Errno
+	return errors.As(err, &no) && slices.Contains([]unix.Errno{unix.EMFILE, unix.ENFILE, unix.ENOMEM, unix.EAGAIN}, no)
+}
+
+// readProc is findProc for who does no harm by missing a process.
+func readProc(pid int) (proc, bool) {
+	p, ok, _ := findProc(pid)
+	return p, ok
 }
 
 // parseStat reads a line of /proc/PID/stat (proc(5)). The name may hold blanks and parentheses.
@@ -228,7 +251,10 @@ func parseStat(s string) (proc, bool) {
 
 // alive reports whether that very process still runs: a pid may be another process by now.
 func alive(pid int, start uint64) bool {
-	p, ok := readProc(pid)
+	p, ok, err := findProc(pid)
+	if err != nil {
+		return unix.Kill(pid, 0) == nil // that needs neither descriptor nor memory
+	}
 	return ok && p.start == start && p.runs()
 }
 
@@ -242,7 +268,7 @@ func signalAll(list []Proc, sig unix.Signal) {
 		if err != nil {
 			continue
 		}
-		if p.start != 0 && alive(p.PID, p.start) {
+		if x, ok := readProc(p.PID); ok && x.start == p.start && p.start != 0 && x.runs() {
 			_ = unix.PidfdSendSignal(fd, sig, nil, 0) // it may have ended meanwhile; the next look tells
 		}
 		unix.Close(fd)

@@ -255,11 +255,28 @@ func (w *Links) look(now time.Duration) map[string]reason.Reason {
 			out[string(l.Peer)+":"+l.Interface] = r
 		}
 		if w.damper.Flapping(p) {
-			out[string(l.Peer)+":"+l.Interface] = flapReason(p)
+			if w.allFlap(b.Links, l.Interface) {
+				p.Peer = w.o.Self
+			}
+			out[string(p.Peer)+":"+l.Interface] = flapReason(p)
 		}
 	}
 	w.addClashes(now, out)
 	return out
+}
+
+// allFlap reports whether several links use a NIC, and all come and go: then the fault is at this end.
+func (w *Links) allFlap(links []heartbeat.LinkView, nic string) bool {
+	n := 0
+	for _, l := range links {
+		if l.Interface != nic {
+			continue
+		}
+		if n++; !w.damper.Flapping(heartbeat.Path{Peer: l.Peer, Interface: nic}) {
+			return false
+		}
+	}
+	return n > 1
 }
 
 func flapReason(p heartbeat.Path) reason.Reason {

@@ -154,8 +154,18 @@ func (f *facts) judgePower(say complain) {
 	}
 }
 
-// judgeService: what a majority can serve is served within the bound. Each new trouble that may hit it begins that anew.
+// judgeService: what a majority can serve is served within the bound.
 func (f *facts) judgeService(say complain) {
+	for group, s := range f.waits {
+		if s.to-s.from > bound+f.slowed(s) {
+			say(s.to, "%s has not been served for %s in which a majority could", group, s.to-s.from)
+		}
+	}
+}
+
+// waits yields, for each moment at which a group is not served and could be, since when that has been so. Each new
+// trouble that may hit the group begins it anew.
+func (f *facts) waits(yield func(group string, s span) bool) {
 	for _, g := range groups {
 		var since time.Duration
 		for t := tick; t < f.end; t += tick {
@@ -164,14 +174,23 @@ func (f *facts) judgeService(say complain) {
 				own := tr.harm&(interrupts|unfit) != 0 && slices.Contains(needs(g.name), tr.group)
 				return step.meets(tr.from, tr.from) && (own || tr.harm&(lost|leaves|closed|noPublic) != 0)
 			}
-			switch {
-			case len(f.answered(g.name, step)) > 0 || !f.servable(g.name, t) || slices.ContainsFunc(f.troubles, begins):
+			if len(f.answered(g.name, step)) > 0 || !f.servable(g.name, t) || slices.ContainsFunc(f.troubles, begins) {
 				since = t
-			case t-since > bound+f.slowed(span{since, t}):
-				say(t, "%s has not been served for %s in which a majority could", g.name, t-since)
+			} else if !yield(g.name, span{since, t}) {
+				return
 			}
 		}
 	}
+}
+
+// longestWait is the longest of those while no script was slow.
+func (f *facts) longestWait() (longest time.Duration) {
+	for _, s := range f.waits {
+		if f.slowed(s) == 0 && !f.mixed {
+			longest = max(longest, s.to-s.from)
+		}
+	}
+	return longest
 }
 
 const (

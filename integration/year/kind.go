@@ -86,6 +86,8 @@ type turn struct {
 	ctx  context.Context
 	node string
 	g    *group
+	// gaveUp is why something was not put back.
+	gaveUp error
 }
 
 // wait lets the time of the event pass.
@@ -107,8 +109,13 @@ func (t *turn) order(line string) error { return t.world.order(t.ctx, t.n, t.exp
 
 // insist repeats something until it succeeds, or the week is over: what a person has changed, he puts back.
 func (t *turn) insist(do func() error) {
-	for do() != nil && sleep(t.ctx, 500*time.Millisecond) {
+	err := do()
+	for err != nil && sleep(t.ctx, 500*time.Millisecond) {
+		if last := do(); t.ctx.Err() == nil {
+			err = last
+		}
 	}
+	t.gaveUp = err
 }
 
 // each plays for all nodes side by side, and fails if it came about on none.

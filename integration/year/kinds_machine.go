@@ -3,6 +3,8 @@ package main
 import (
 	"errors"
 	"fmt"
+	"strconv"
+	"strings"
 	"time"
 )
 
@@ -28,6 +30,27 @@ func fillDisk(room int) func(*turn) error {
 	}
 }
 
+// toDaemon is shell with the PID of the node's daemon.
+func toDaemon(do, undo string) func(*turn) error {
+	return func(t *turn) error {
+		n, err := t.Lab.Node(t.ctx, t.node)
+		if err != nil || n.DaemonPID == 0 {
+			return errors.Join(err, errors.New("no daemon runs"))
+		}
+		pid := strings.NewReplacer("PID", strconv.Itoa(n.DaemonPID))
+		return shell(pid.Replace(do), pid.Replace(undo))(t)
+	}
+}
+
+// reinstalled is a machine that has lost picket's files, and joins anew as docs/trouble.md says.
+func reinstalled(t *turn) error {
+	if err := t.sh("find /var/lib/picket -mindepth 1 -delete; rm /etc/picket/node.yaml"); err != nil {
+		return err
+	}
+	t.insist(func() error { t.n++; return t.join(t.ctx, t.n, t.node) })
+	return nil
+}
+
 var diskKinds = []kind{
 	{name: "disk-full", harm: leaves, lasts: long, uses: "disk", play: fillDisk(0)},
 	{name: "disk-almost-full", harm: closed, lasts: long, uses: "disk", play: fillDisk(6 << 20)},
@@ -36,13 +59,8 @@ var diskKinds = []kind{
 	{name: "log-blocked", lasts: long, uses: "log", then: stops, play: shell(
 		"kill -STOP $(cat /run/journal.pid) && { yes '' | timeout 0.2 cat >/run/journal; :; }", "kill -CONT $(cat /run/journal.pid)")},
 	{name: "log-reader-ends", uses: "daemon", lasts: 3 * time.Second, then: []string{"move"}, play: shell("kill $(cat /run/journal.pid)", "sleep 1")},
-	{name: "log-rotated", uses: "daemon", play: func(t *turn) error {
-		n, err := t.Lab.Node(t.ctx, t.node)
-		if err != nil || n.DaemonPID == 0 {
-			return errors.Join(err, errors.New("no daemon runs"))
-		}
-		return t.sh(fmt.Sprintf("for f in /var/lib/picket/events*; do : >$f; done; kill -HUP %d; sleep 1", n.DaemonPID))
-	}},
+	{name: "log-rotated", uses: "daemon", play: toDaemon("for f in /var/lib/picket/events*; do : >$f; done; kill -HUP PID; sleep 1", "")},
+	{name: "disk-replaced", harm: leaves, uses: "daemon disk", play: meanwhile(reinstalled)},
 	{name: "state-file-deleted", play: func(t *turn) error {
 		return t.sh("rm /var/lib/picket/" + pick(t, "peers.json", "timing.json", "seen.json"))
 	}},
@@ -163,6 +181,8 @@ var daemonKinds = []kind{
 	}},
 	{name: "picket-stalls", lasts: 400 * time.Millisecond, uses: "daemon", play: pause},
 	{name: "picket-hangs", harm: lost, lasts: long, uses: "daemon", play: pause},
+	{name: "no-descriptors-left", harm: lost, lasts: short, uses: "daemon",
+		play: toDaemon("prlimit --pid PID --nofile=16:", "prlimit --pid PID --nofile=$(ulimit -Hn):")},
 	{name: "picket-reload", uses: "daemon", play: shell("picket reload", "")},
 	{name: "picket-restart", harm: leaves, uses: "daemon", play: restart},
 	{name: "picket-restart-everywhere", harm: leaves | everywhere, uses: "daemon", play: each(restart)},

@@ -2,6 +2,7 @@ package main
 
 import (
 	"errors"
+	"slices"
 	"time"
 
 	"github.com/picket-ha/picket/integration/bmcsim"
@@ -76,6 +77,14 @@ var networkKinds = []kind{
 	{name: "packets-lost", lasts: long, uses: "eth0 eth1", play: cable(netlab.Cut{What: netlab.WhatLoss, Amount: 3}, public, private)},
 	{name: "small-mtu", lasts: long, uses: "eth0 eth1", then: []string{"edit-comment", "reboot"},
 		play: cable(netlab.Cut{What: netlab.WhatLarge, Amount: 1400}, public, private)},
+	{name: "nic-mtu-lowered", lasts: long, uses: "eth0 eth1", then: []string{"edit-comment", "picket-reload"},
+		play: shell("ip link set eth0 mtu 1280; ip link set eth1 mtu 1280", "ip link set eth0 mtu 1500; ip link set eth1 mtu 1500")},
+	{name: "firewall-reloaded", lasts: 400 * time.Millisecond, uses: "firewall", play: shell(
+		"nft 'table inet wall { chain in { type filter hook input priority 0; policy drop; }; }'", "nft delete table inet wall")},
+	{name: "private-address-taken", harm: noPrivate | everywhere, lasts: long, uses: "eth1", play: func(t *turn) error {
+		taken := netlab.Addr(slices.Index(nodes, next(nodes, t.node)), private).String() + "/32 dev eth1"
+		return shell("ip address add "+taken, "ip address del "+taken)(t)
+	}},
 	{name: "firewall-tcp", harm: lost, lasts: long, uses: "eth0 eth1", play: cable(netlab.Cut{What: netlab.WhatTCP}, public, private)},
 	{name: "firewall-udp", harm: lost, lasts: long, uses: "eth0 eth1", play: cable(netlab.Cut{What: netlab.WhatUDP}, public, private)},
 }
@@ -83,6 +92,7 @@ var networkKinds = []kind{
 var nameKinds = []kind{
 	{name: "name-server-away", harm: unarmed | everywhere, lasts: long, uses: "names", then: silences,
 		play: each(shell("sed -i '/-bmc/s/^/#/' /etc/hosts", "sed -i 's/^#//' /etc/hosts"))},
+	{name: "host-renamed", lasts: long, uses: "names", then: []string{"picket-reload", "picket-killed"}, play: shell("hostname NODE-new", "hostname NODE")},
 	{name: "own-name-is-loopback", lasts: long, uses: "names", then: []string{"picket-reload", "picket-restart"},
 		play: shell("sed -i '1i127.0.1.1 NODE' /etc/hosts", "sed -i /^127.0.1.1/d /etc/hosts")},
 }

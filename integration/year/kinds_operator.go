@@ -80,6 +80,16 @@ var editKinds = []kind{
 	{name: "edit-swaps-bmcs", harm: unprovable | everywhere, uses: "bmcs", lasts: long, then: silences, play: edit(func(t *turn, f *clusterFile) {
 		f.bmc["node1"], f.bmc["node2"] = "node2", "node1"
 	})},
+	{name: "edit-alert-hangs", harm: everywhere, lasts: long, uses: "alerts", then: []string{"crash", "reset"}, play: func(t *turn) error {
+		for _, n := range nodes {
+			if err := t.put(n, "scripts/alert", "#!/bin/sh\nexec sleep 1000\n", 0o755); err != nil {
+				return err
+			}
+		}
+		return edit(func(_ *turn, f *clusterFile) {
+			f.alerts = "[{program: /etc/picket/scripts/alert}, {mail: {to: [admin@example.org], server: mail.example.org}}]"
+		})(t)
+	}},
 	{name: "edit-slip", play: slip},
 	{name: "two-colleagues", harm: everywhere, play: each(func(t *turn) error {
 		return t.sh("picket config show >/tmp/$$.yaml && echo '# NODE was here' >>/tmp/$$.yaml && picket apply /tmp/$$.yaml")
@@ -106,6 +116,7 @@ var orderKinds = []kind{
 	{name: "fence-by-operator", harm: lost, uses: "daemon", lasts: short, play: ordered("fence NODE --confirm NODE --reason drill", "")},
 	{name: "fence-test", play: ordered("fence test NODE", "")},
 	{name: "key-rotate", play: ordered("key rotate", "")},
+	{name: "pager-left-open", lasts: long, play: shell("timeout LASTS picket events --follow | sleep 0.1; timeout LASTS picket status --watch --every 100ms | sleep 5", "")},
 	{name: "curious", play: shell("cd /tmp; picket why GROUP; picket simulate --lose NODE; picket doctor; picket support; rm -f picket-support*", "")},
 }
 

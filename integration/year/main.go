@@ -23,10 +23,10 @@ import (
 
 // options is the command line.
 type options struct {
-	picket, out, timing  string
-	seed                 uint64
-	years, weeks         int
-	print, kinds, shrink bool
+	picket, out, timing           string
+	seed                          uint64
+	years, weeks                  int
+	print, kinds, shrink, verbose bool
 }
 
 func main() {
@@ -42,6 +42,7 @@ func main() {
 	flag.BoolVar(&o.print, "print", false, "show the stories, and play nothing")
 	flag.BoolVar(&o.kinds, "kinds", false, "list the kinds of trouble")
 	flag.BoolVar(&o.shrink, "shrink", true, "shrink what fails")
+	flag.BoolVar(&o.verbose, "v", false, "show the time line of every week")
 	flag.Parse()
 	harness.Main("year", func(ctx context.Context) (bool, error) { return run(ctx, o, flag.Args()) })
 }
@@ -119,13 +120,16 @@ func playAll(ctx context.Context, o options, st *stage, name string, s story, t 
 	var failed []verdict
 	var errs []error
 	err := st.tell(ctx, lab, s, func(v verdict) {
-		said := "well"
+		said := "well; the longest wait was " + v.facts.longestWait().String()
 		if len(v.found) > 0 {
 			errs, said = append(errs, v.keep(place(v))), fmt.Sprintf("%s (%s)", v.found[0], place(v))
 			if why := st.stood(v.facts.began); why != "" {
 				said += "; " + why
 			}
 			failed = append(failed, v)
+		}
+		if o.verbose {
+			fmt.Print(v.facts.timeline(v.found))
 		}
 		t.add(v.facts, v.found)
 		fmt.Printf("%s week %d, %.0f s: %s\n", name, v.week+1, v.facts.end.Seconds(), said)

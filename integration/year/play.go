@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -115,7 +116,7 @@ func (p *playing) take(t *turn, tr *trouble) {
 	err := kindNamed(t.kind).play(t)
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if tr.done, tr.err = true, err; tr.harm&lingers == 0 || refused(err) {
+	if tr.done, tr.err = true, cmp.Or(t.gaveUp, err); tr.harm&lingers == 0 || refused(err) {
 		tr.to = p.now()
 		for _, c := range claims(t) {
 			delete(p.inUse, c)
@@ -155,7 +156,11 @@ func (p *playing) mend(ctx context.Context) string {
 		}
 		wellSince = never
 		if p.lingering() || p.now()-came > comesLate || !slices.ContainsFunc(groups, func(g group) bool { return !p.seen.served(g.name) }) {
-			for _, s := range p.advised(ctx, nodes[round%len(nodes)]) {
+			node := nodes[round%len(nodes)]
+			for _, s := range append(p.advised(ctx, node), p.byTheManual(node)...) {
+				if s.line == "" && p.atWorkOn(s.node) {
+					continue
+				}
 				if at, did := p.now(), p.follow(ctx, s); did != "" {
 					p.remedies = append(p.remedies, remark{at, did})
 				}
@@ -164,6 +169,15 @@ func (p *playing) mend(ctx context.Context) string {
 		sleep(ctx, adviceEvery)
 	}
 	return ctx.Err().Error()
+}
+
+// atWorkOn reports whether a colleague has stopped the machine or the daemon of a node, and is not done with it.
+func (p *playing) atWorkOn(node string) bool {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return slices.ContainsFunc(p.troubles, func(t *trouble) bool {
+		return !t.done && t.harm&(leaves|lost) != 0 && (t.node == node || t.harm&everywhere != 0)
+	})
 }
 
 // lingering reports whether there was a trouble that only a remedy ends.

@@ -42,12 +42,17 @@ func runProgram() {
 	os.Exit(0)
 }
 
+// here is the name of this node, whatever it calls itself just now.
+func here() string {
+	name, _ := os.ReadFile("/etc/hostname") // the lab writes it at each boot
+	return strings.TrimSpace(string(name))
+}
+
 func byHand() bool { return os.Getenv("BY_HAND") != "" }
 
 // note writes a word of a script into the diary: note GROUP WORD.
 func note() error {
-	node, err := os.Hostname()
-	return errors.Join(err, write(nodeShared, entry{Group: os.Args[1], Word: os.Args[2], Node: node, ByHand: byHand()}))
+	return write(nodeShared, entry{Group: os.Args[1], Word: os.Args[2], Node: here(), ByHand: byHand()})
 }
 
 // knob reports whether the year has given the service a fault on this node.
@@ -90,11 +95,7 @@ func (g *group) serve() error {
 
 // begin takes the lock of a new life, and writes down which others have theirs.
 func (g *group) begin() (id string, err error) {
-	node, err := os.Hostname()
-	if err != nil {
-		return "", err
-	}
-	id = fmt.Sprintf("%s.%s.%d", g.name, node, check.Now())
+	id = fmt.Sprintf("%s.%s.%d", g.name, here(), check.Now())
 	// Locked before it can be seen, and open until the process is gone.
 	fd, err := unix.Open(filepath.Join(nodeShared, id), unix.O_CREAT|unix.O_RDWR, 0o644)
 	if err != nil {

@@ -82,6 +82,16 @@ func (w *world) advised(ctx context.Context, node string) []step {
 	return list
 }
 
+// byTheManual is what the releases want after a failure, and do not print.
+func (w *world) byTheManual(node string) (list []step) {
+	for _, g := range groups {
+		if !w.finalized.Load() {
+			list = append(list, step{node, "picket group cleanup " + g.name})
+		}
+	}
+	return list
+}
+
 // follow does a step, and says what that was; "" where there was nothing to do.
 func (w *world) follow(ctx context.Context, s step) string {
 	if s.line != "" {

@@ -79,6 +79,7 @@ type tally struct {
 	mu                                    sync.Mutex
 	weeks, mixed, moments, strict         int
 	answers, looks, lives, outs, remedies int
+	wait                                  time.Duration
 	kinds                                 map[string]int
 	broken                                map[string]int
 }
@@ -112,6 +113,7 @@ func (t *tally) add(f *facts, found []violation) {
 			t.lives++
 		}
 	}
+	t.wait = max(t.wait, f.longestWait())
 	t.looks, t.outs, t.remedies = t.looks+len(f.looks), t.outs+len(f.outs), t.remedies+len(f.remedies)
 	for _, v := range found {
 		t.broken[v.rule]++
@@ -134,6 +136,7 @@ func (t *tally) String() string {
 		{"time in which nothing excused the loss of a service", fmt.Sprintf("%d %%", 100*t.strict/max(t.moments, 1))},
 		{"troubles", fmt.Sprintf("%d, of %d of %d kinds", played, len(t.kinds), all)},
 		{"starts of services; machines off; remedies followed", fmt.Sprintf("%d; %d; %d", t.lives, t.outs, t.remedies)},
+		{"longest wait for a service that a majority could serve, unless scripts were slow", t.wait.String()},
 		{"answers to the client; looks at status", fmt.Sprintf("%d; %d", t.answers, t.looks)},
 	}
 	for _, j := range judges {

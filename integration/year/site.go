@@ -97,6 +97,7 @@ type clusterFile struct {
 	members []string
 	timing  string
 	comment string
+	alerts  string
 	// bmc names the node whose BMC is written in place of a node's own.
 	bmc map[string]string
 	// By group: the node that it lacks, the keys of its check, one more resource.
@@ -115,6 +116,9 @@ func (f clusterFile) String() string {
 		}
 		fmt.Fprintf(&b, "  %s:\n    fence:\n      - ipmitool: -I lanplus -H %s-bmc -U %s -f /etc/picket/%s.bmc -C 17 -L OPERATOR\n",
 			n, of, netlab.BMCUser, n)
+	}
+	if f.alerts != "" {
+		fmt.Fprintf(&b, "alerts: %s\n", f.alerts)
 	}
 	b.WriteString("groups:\n")
 	for _, g := range groups {

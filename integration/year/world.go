@@ -8,6 +8,7 @@ import (
 	"net/netip"
 	"os"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 	"sync"
@@ -248,6 +249,26 @@ func (w *world) order(ctx context.Context, n int, line string) error {
 		return err
 	}
 	return w.sh(ctx, node, "picket "+line)
+}
+
+var reToken = regexp.MustCompile(`picket1\.\w+\.\w+`)
+
+// join lets a node join by a token from another one; n chooses that.
+func (w *world) join(ctx context.Context, n int, node string) error {
+	via, err := w.answering(ctx, n)
+	if err != nil {
+		return err
+	}
+	out, err := w.Must(ctx, via, "token", "create", "--ttl", "1m")
+	if err != nil {
+		return err
+	}
+	i, j, role := w.Index(node), w.Index(via), "member"
+	if node == w.Witness {
+		role = "witness"
+	}
+	return w.sh(ctx, node, fmt.Sprintf("picket join %s,%s --token %s --name %s --role %s --link eth0=%s --link eth1=%s --no-start",
+		netlab.Addr(j, public), netlab.Addr(j, private), reToken.FindString(out.Stdout), node, role, netlab.Addr(i, public), netlab.Addr(i, private)))
 }
 
 // clusterFile is the site's file with the edits that are in force.

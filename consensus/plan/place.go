@@ -269,6 +269,9 @@ func (x nodeView) lostWhy() string {
 	if !x.fact.Ever {
 		return "it has not been heard yet"
 	}
+	if !x.fact.Silent {
+		return "it is back with a new boot, which has not announced itself yet"
+	}
 	return "no heartbeat for " + dur(x.fact.Age)
 }
 

@@ -98,7 +98,7 @@ func (r removal) wayBack(inForce uint64) string {
 // removedLately reports removals for a day. Whoever made one may not know it.
 func removedLately(list []removal, inForce uint64, now time.Time) (out []control.Happening) {
 	for _, r := range list {
-		if now.Sub(At(r.by.At)) >= latelyFor {
+		if !isLately(At(r.by.At), now) {
 			continue
 		}
 		h := control.Happening{Time: At(r.by.At), Text: r.text(inForce), Count: 1}
@@ -115,7 +115,7 @@ func removedOf(list []removal, inForce uint64, group string, now time.Time) (out
 	for _, r := range list {
 		at := At(r.by.At)
 		r.things = slices.DeleteFunc(slices.Clone(r.things), func(t config.Thing) bool { return string(t.Group) != group })
-		if len(r.things) > 0 && now.Sub(at) < latelyFor {
+		if len(r.things) > 0 && isLately(at, now) {
 			out = append(out, control.WhyLine{
 				Name:    string(r.things[0].Resource),
 				Verdict: "taken out",

@@ -14,6 +14,9 @@ import (
 // latelyFor is how long something that is over stays in status.
 const latelyFor = 24 * time.Hour
 
+// isLately reports whether a time is that recent. One far ahead was noted by a clock that was wrong, and would stay for as long.
+func isLately(at, now time.Time) bool { return now.Sub(at) < latelyFor && at.Sub(now) < time.Minute }
+
 // groupCourse is what the events say of a group so far.
 type groupCourse struct {
 	runs string    // the node that ran it last
@@ -31,7 +34,7 @@ type groupCourse struct {
 func recentReturns(events []control.Event, now time.Time) []control.Happening {
 	out := []control.Happening{}
 	for _, r := range returns(events) {
-		if now.Sub(r.Time) < latelyFor {
+		if isLately(r.Time, now) {
 			out = append(out, r.Happening)
 		}
 	}
@@ -109,7 +112,7 @@ func fencedLately(s state.State, now time.Time) []control.Happening {
 		f := &s.Fences[i]
 		x := s.Node(f.Target.Node)
 		back := x != nil && !x.Left && x.Up.Boot != f.Target.Boot && !s.IsCondemned(x.Name, x.Up.Boot)
-		if f.Open() || f.Drill != "" || !back || now.Sub(At(f.DoneAt)) >= latelyFor {
+		if f.Open() || f.Drill != "" || !back || !isLately(At(f.DoneAt), now) {
 			continue
 		}
 		text := fmt.Sprintf("%s was fenced and is up again: %s", x.Name, f.Reason.Brief(string(x.Name)))

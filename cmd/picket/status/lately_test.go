@@ -121,13 +121,14 @@ func TestFencedLately(t *testing.T) {
 		fences []state.Fence
 		want   string
 	}{
-		"none":      {nil, ""},
-		"fenced":    {[]state.Fence{fence("b1", time.Hour, state.PowerOff)}, "node1 was fenced and is up again: node1 does not answer on any link x1"},
-		"twice":     {[]state.Fence{fence("b1", 2*time.Hour, state.PowerOff), fence("b2", time.Hour, state.PowerOff)}, "node1 was fenced and is up again: node1 does not answer on any link x2"},
-		"rebooted":  {[]state.Fence{fence("b1", time.Hour, state.Rebooted)}, "node1 went down without leaving and is up again: node1 does not answer on any link x1"},
-		"yesterday": {[]state.Fence{fence("b1", latelyFor, state.PowerOff)}, ""},
-		"away":      {[]state.Fence{fence("b3", time.Hour, state.PowerOff)}, ""},
-		"a drill":   {[]state.Fence{drill}, ""},
+		"none":                      {nil, ""},
+		"fenced":                    {[]state.Fence{fence("b1", time.Hour, state.PowerOff)}, "node1 was fenced and is up again: node1 does not answer on any link x1"},
+		"twice":                     {[]state.Fence{fence("b1", 2*time.Hour, state.PowerOff), fence("b2", time.Hour, state.PowerOff)}, "node1 was fenced and is up again: node1 does not answer on any link x2"},
+		"rebooted":                  {[]state.Fence{fence("b1", time.Hour, state.Rebooted)}, "node1 went down without leaving and is up again: node1 does not answer on any link x1"},
+		"yesterday":                 {[]state.Fence{fence("b1", latelyFor, state.PowerOff)}, ""},
+		"by a clock that was ahead": {[]state.Fence{fence("b1", -time.Hour, state.PowerOff)}, ""},
+		"away":                      {[]state.Fence{fence("b3", time.Hour, state.PowerOff)}, ""},
+		"a drill":                   {[]state.Fence{drill}, ""},
 	} {
 		s := state.State{Fences: c.fences, Nodes: []state.Node{{Name: "node1", Up: ids.Incarnation{Node: "node1", Boot: "b3"}}}}
 		var got []string

@@ -102,7 +102,8 @@ func (f *facts) mayInterrupt(group, node string, t time.Duration) bool {
 	}
 	// What an order could not do while hands were off, or nobody could take over, is done when that ends.
 	for _, tr := range f.troubles {
-		held := tr.harm&(unmanaged|handsOff|unfit|closed|leaves|lost|noPublic) != 0 && s.meets(tr.to, min(tr.to, f.end))
+		ends := s.meets(tr.to, tr.to) || tr.to == never && slices.ContainsFunc(f.remedies, func(r remark) bool { return s.meets(r.at, r.at) })
+		held := ends && tr.harm&(unmanaged|handsOff|unfit|closed|leaves|lost|noPublic) != 0
 		if before := (span{tr.from - linger, tr.to}); held && (f.had(interrupts, "", group, before) || f.had(closed|noPublic, node, "", before)) {
 			return true
 		}

@@ -102,6 +102,8 @@ func (w *world) furnish() error {
 	}
 	for _, n := range nodes {
 		errs = append(errs, w.install(n, first))
+	}
+	for _, n := range w.members {
 		for _, g := range groups {
 			path, text := g.program()
 			errs = append(errs, w.put(n, g.script, g.source(), 0o755), w.put(n, path, text, 0o755))

@@ -329,6 +329,7 @@ var catalogue = sorted([]Entry{
 	{RefusedExists, Info, "{what} {name} exists already", "choose another one; a node that is gone for good is taken out with: picket node remove NODE"},
 	{RefusedEvidence, Info, "the evidence does not prove {node} dead: {why}", ""},
 	{RefusedIdle, Info, "{node} owns nothing and no operator asked: it is not fenced", ""},
+	{RefusedRepeated, Info, "the same command was carried out before, as entry {index} of the log", ""},
 	{RefusedRevision, Info, "the configuration is at revision {have}, not {want}: read it again and repeat", ""},
 	{RefusedConfig, Info, "the configuration was refused: {why}", ""},
 	{RefusedToken, Info, "the join token was refused: {why}", ""},

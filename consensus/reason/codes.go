@@ -205,6 +205,7 @@ const (
 	RefusedExists     Code = "REFUSED_EXISTS"
 	RefusedEvidence   Code = "REFUSED_EVIDENCE"
 	RefusedIdle       Code = "REFUSED_OWNED_NOTHING"
+	RefusedRepeated   Code = "REFUSED_REPEATED"
 	RefusedRevision   Code = "REFUSED_REVISION"
 	RefusedConfig     Code = "REFUSED_CONFIG"
 	RefusedToken      Code = "REFUSED_TOKEN"

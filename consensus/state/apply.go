@@ -34,6 +34,9 @@ func Apply(s State, index uint64, e Entry) (State, Result) {
 	}
 	next := s
 	c := ctx{s: &next, index: index, at: e.At}
+	if r := c.once(e); !r.OK() {
+		return s, r
+	}
 	r := e.Cmd.apply(c)
 	if !r.OK() {
 		return s, r

@@ -31,7 +31,8 @@ func Encode(e Entry) ([]byte, error) {
 	body, err := json.Marshal(struct {
 		At  int64   `json:"at"`
 		Cmd Command `json:"cmd"`
-	}{e.At, e.Cmd})
+		ID  string  `json:"id,omitempty"`
+	}{e.At, e.Cmd, e.ID})
 	if err != nil {
 		return nil, fmt.Errorf("encode entry: %w", err)
 	}
@@ -58,6 +59,7 @@ func Decode(b []byte) (Entry, error) {
 	var env struct {
 		At  int64           `json:"at"`
 		Cmd json.RawMessage `json:"cmd"`
+		ID  string          `json:"id"`
 	}
 	if err := strictJSON(b[3:], &env); err != nil {
 		return Entry{}, fmt.Errorf("decode entry of kind %d: %w", b[2], err)
@@ -66,7 +68,7 @@ func Decode(b []byte) (Entry, error) {
 	if err != nil {
 		return Entry{}, fmt.Errorf("decode entry of kind %d: command: %w", b[2], err)
 	}
-	return Entry{At: env.At, Cmd: cmd}, nil
+	return Entry{At: env.At, Cmd: cmd, ID: env.ID}, nil
 }
 
 // strictJSON parses one JSON object. A null, or nothing at all, is not one: it would leave v as it is,

@@ -119,6 +119,8 @@ func Holds[T Command](b []byte) bool {
 type Entry struct {
 	At  int64
 	Cmd Command
+	// ID names the command of an operator, which is carried out once however often it is in the log (done.go).
+	ID string
 }
 
 // Only is the one group for whose owner an entry may have changed something; "" where it may be any. What is given back

@@ -52,6 +52,8 @@ type State struct {
 	Format int `json:"format,omitempty"`
 	// Alerts is what was told to those whom Config.Alerts names.
 	Alerts Alerts `json:"alerts,omitzero"`
+	// Done are the newest commands of operators that came with an id, oldest first.
+	Done []Done `json:"done,omitempty"`
 }
 
 // Role says what a node may do.

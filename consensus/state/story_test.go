@@ -20,7 +20,7 @@ import (
 //
 //	new     an empty state
 //	config  [base=N] [running=(GROUP,NODE)] a ConfigSet of the configuration in the input (story.Config)
-//	apply   [at=MS] one command a line (story.Command); each is answered by its index and ok, or by why it
+//	apply   [at=MS] [id=ID] one command a line (story.Command); each is answered by its index and ok, or by why it
 //	        was refused
 //	repeat  n=N the same, N times, with {i} in the lines replaced; answered by the last of each
 //	show    the state
@@ -48,17 +48,18 @@ func TestStories(t *testing.T) {
 					d.ScanArgs(t, "running", &g, &n)
 					set.Running = map[ids.Group]ids.Node{ids.Group(g): ids.Node(n)}
 				}
-				return w.apply(t, 0, set)
+				return w.apply(t, state.Entry{Cmd: set})
 			case "apply":
-				var at int64
-				d.MaybeScanArgs(t, "at", &at)
-				return w.lines(t, at, d.Input)
+				var e state.Entry
+				d.MaybeScanArgs(t, "at", &e.At)
+				d.MaybeScanArgs(t, "id", &e.ID)
+				return w.lines(t, e, d.Input)
 			case "repeat":
 				var n int
 				d.ScanArgs(t, "n", &n)
 				out := ""
 				for i := range n {
-					out = w.lines(t, 0, strings.ReplaceAll(d.Input, "{i}", fmt.Sprint(i)))
+					out = w.lines(t, state.Entry{}, strings.ReplaceAll(d.Input, "{i}", fmt.Sprint(i)))
 				}
 				return out
 			case "show":
@@ -78,7 +79,7 @@ func TestStories(t *testing.T) {
 
 type world struct{ s state.State }
 
-func (w *world) lines(t *testing.T, at int64, input string) string {
+func (w *world) lines(t *testing.T, e state.Entry, input string) string {
 	t.Helper()
 	var b strings.Builder
 	for _, line := range strings.Split(strings.TrimSpace(input), "\n") {
@@ -86,16 +87,17 @@ func (w *world) lines(t *testing.T, at int64, input string) string {
 		if err != nil {
 			t.Fatal(err)
 		}
-		b.WriteString(w.apply(t, at, cmd))
+		e.Cmd = cmd
+		b.WriteString(w.apply(t, e))
 	}
 	return b.String()
 }
 
 // apply applies one command at the next index and re-checks everything.
-func (w *world) apply(t *testing.T, at int64, cmd state.Command) string {
+func (w *world) apply(t *testing.T, e state.Entry) string {
 	t.Helper()
-	before, was := w.s, w.s.Digest()
-	after, r := state.Apply(w.s, w.s.Index+1, state.Entry{At: at, Cmd: cmd})
+	before, was, cmd := w.s, w.s.Digest(), e.Cmd
+	after, r := state.Apply(w.s, w.s.Index+1, e)
 	if before.Digest() != was {
 		t.Fatalf("%#v changed the state it was given", cmd)
 	}

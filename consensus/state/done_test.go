@@ -1,0 +1,67 @@
+package state_test
+
+import (
+	"fmt"
+	"testing"
+
+	"github.com/picket-ha/picket/consensus/reason"
+	"github.com/picket-ha/picket/consensus/state"
+)
+
+// TestDoneOnce: of the entries with one id the first that applies counts, also after a snapshot, until it is forgotten.
+func TestDoneOnce(t *testing.T) {
+	s := state.State{Format: 7, Nodes: []state.Node{{Name: "n1", Role: state.Member, Version: "0.1.0+format7"}}}
+	do := func(id string, cmd state.Command) reason.Code {
+		t.Helper()
+		b, err := state.Encode(state.Entry{Cmd: cmd, ID: id})
+		if err != nil {
+			t.Fatal(err)
+		}
+		e, err := state.Decode(b)
+		if err != nil {
+			t.Fatal(err)
+		}
+		before, was := s, s.Digest()
+		var r state.Result
+		if s, r = state.Apply(s, s.Index+1, e); before.Digest() != was {
+			t.Fatal("the state before was changed")
+		}
+		return r.Refused.Code
+	}
+	standby, online := state.NodeMode{Node: "n1", Standby: true}, state.NodeMode{Node: "n1"}
+	if code := do("a", standby); code != reason.RefusedOlder || s.Done != nil {
+		t.Fatalf("%q: a program of format 7 ends on an id", code)
+	}
+	s.Format = 8
+	if do("a", state.NodeMode{Node: "n9"}) != reason.RefusedUnknown || s.DoneAt("a") != 0 {
+		t.Fatal("what was refused counts as done")
+	}
+	if do("a", standby) != "" || s.DoneAt("a") != s.Index || do("", online) != "" || len(s.Done) != 1 {
+		t.Fatalf("done: %v", s.Done)
+	}
+	b, err := state.EncodeState(s)
+	if err == nil {
+		s, err = state.DecodeState(b)
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+	for i := range state.MaxDone {
+		if do("a", standby) != reason.RefusedRepeated || s.Nodes[0].Standby {
+			t.Fatalf("it was carried out again after %d others", i)
+		}
+		do(fmt.Sprint(i), online)
+	}
+	if len(s.Done) != state.MaxDone || s.DoneAt("a") != 0 {
+		t.Errorf("%d are remembered", len(s.Done))
+	}
+}
+
+// TestBytesOfAnID: they are on disks for good.
+func TestBytesOfAnID(t *testing.T) {
+	b, err := state.Encode(state.Entry{At: 1700000000123, Cmd: state.NodeMode{Node: "n1", Operator: "op"}, ID: "a"})
+	if err != nil {
+		t.Fatal(err)
+	}
+	golden(t, "18_NodeMode_id", b)
+}

@@ -19,13 +19,17 @@ func Refusal(r reason.Reason) *control.Error {
 // Unanswered says what is known of a proposal that failed: it may still happen, or nothing was changed.
 func Unanswered(err error) *control.Error {
 	if errors.Is(err, raftnode.ErrUnknown) || errors.Is(err, context.DeadlineExceeded) {
-		return &control.Error{
-			Class:  control.ClassUnknown,
-			Text:   "the cluster did not answer in time: " + err.Error(),
-			Action: "it may still happen: look at picket status before you repeat it",
-		}
+		return mayStillHappen(err)
 	}
 	return NoLeader()
+}
+
+func mayStillHappen(err error) *control.Error {
+	return &control.Error{
+		Class:  control.ClassUnknown,
+		Text:   "the cluster did not answer in time: " + err.Error(),
+		Action: "it may still happen: look at picket status before you repeat it",
+	}
 }
 
 // NoLeader says that nothing was done for want of a leader.
@@ -42,6 +46,9 @@ func IsNoLeader(err error) bool {
 
 // FromRemote gives an operator the leader's own answer.
 func FromRemote(re *mesh.RemoteError) error {
+	if re.Code == mesh.CodeBusy {
+		return control.Unavailable("", re.Msg, "try again in a moment")
+	}
 	var e control.Error
 	if json.Unmarshal([]byte(re.Msg), &e) == nil && e.Class != "" {
 		return &e
@@ -52,7 +59,11 @@ func FromRemote(re *mesh.RemoteError) error {
 // ToRemote lets an error for an operator cross to the node where he is.
 func ToRemote(err error) error {
 	var e *control.Error
-	if !errors.As(err, &e) {
+	switch {
+	case errors.As(err, &e):
+	case errors.Is(err, context.Canceled), errors.Is(err, context.DeadlineExceeded): // this daemon ends, or is replaced
+		e = mayStillHappen(err)
+	default:
 		e = &control.Error{Class: control.ClassInternal, Text: err.Error()}
 	}
 	b, jerr := json.Marshal(e)

@@ -1,0 +1,30 @@
+package cluster
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"testing"
+
+	"github.com/picket-ha/picket/cmd/picket/control"
+	"github.com/picket-ha/picket/consensus/raftnode/mesh"
+)
+
+// TestClassFromTheLeader: a leader that ends or is busy is no fault of picket, and its class says whether something may have changed.
+func TestClassFromTheLeader(t *testing.T) {
+	for _, c := range []struct {
+		says error
+		want control.Class
+	}{
+		{ToRemote(fmt.Errorf("look: %w", context.Canceled)), control.ClassUnknown},
+		{ToRemote(context.DeadlineExceeded), control.ClassUnknown},
+		{&mesh.RemoteError{Code: mesh.CodeBusy, Msg: "node1 is busy"}, control.ClassUnavailable},
+		{ToRemote(errors.New("a bug")), control.ClassInternal},
+	} {
+		var re *mesh.RemoteError
+		var e *control.Error
+		if !errors.As(c.says, &re) || !errors.As(FromRemote(re), &e) || e.Class != c.want {
+			t.Errorf("%v: %+v, want class %s", c.says, e, c.want)
+		}
+	}
+}

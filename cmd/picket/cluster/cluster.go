@@ -19,9 +19,22 @@ type Cluster interface {
 	// Propose appends a command on this node, which must lead, and returns its log index. What the state machine
 	// refuses, and no answer, are a *control.Error.
 	Propose(ctx context.Context, cmd state.Command) (uint64, error)
+	// ProposeOnce is Propose for the command of an operator. The log refuses an id that it has carried out before, as soon as
+	// every node knows ids. An empty one names nothing.
+	ProposeOnce(ctx context.Context, id string, cmd state.Command) (uint64, error)
+	// CatchUp returns when State holds all that was committed before the call. This node must lead, else it is NoLeader.
+	CatchUp(ctx context.Context) error
 	// Call asks another node once; CallIdempotent asks again over another link where no answer comes.
 	Call(ctx context.Context, to ids.Node, method string, body []byte) ([]byte, error)
 	CallIdempotent(ctx context.Context, to ids.Node, method string, body []byte) ([]byte, error)
+}
+
+// Entry makes the entry of a command. The id is left out while a node would end on it.
+func Entry(s state.State, at int64, id string, cmd state.Command) state.Entry {
+	if !s.Knows(8) {
+		id = ""
+	}
+	return state.Entry{At: at, Cmd: cmd, ID: id}
 }
 
 // Every does something at an interval until ctx ends, the first time after the first interval.

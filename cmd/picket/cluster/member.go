@@ -40,7 +40,12 @@ func (c *Member) Leader() ids.Node {
 
 // Propose appends a command on this node, which must lead.
 func (c *Member) Propose(ctx context.Context, cmd state.Command) (uint64, error) {
-	b, err := state.Encode(state.Entry{At: c.Now().UnixMilli(), Cmd: cmd})
+	return c.ProposeOnce(ctx, "", cmd)
+}
+
+// ProposeOnce is Propose with the id of an operator's command.
+func (c *Member) ProposeOnce(ctx context.Context, id string, cmd state.Command) (uint64, error) {
+	b, err := state.Encode(Entry(c.State(), c.Now().UnixMilli(), id, cmd))
 	if err != nil {
 		return 0, err
 	}
@@ -62,4 +67,13 @@ func (c *Member) Propose(ctx context.Context, cmd state.Command) (uint64, error)
 	}
 	c.Raft.Nudge()
 	return index, nil
+}
+
+// CatchUp waits for an entry that changes nothing. Unlike a round it succeeds wherever a command would, and it comes behind
+// the entries that are under way.
+func (c *Member) CatchUp(ctx context.Context) error {
+	if c.Raft.Barrier(ctx) != nil {
+		return NoLeader()
+	}
+	return nil
 }

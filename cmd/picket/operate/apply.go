@@ -95,7 +95,7 @@ func apply(ctx context.Context, r *Operations, op control.Operation) (control.An
 		}
 		a.Warnings = append(a.Warnings, "this has closed "+closes)
 	}
-	i, err := r.Propose(ctx, set)
+	i, err := r.ProposeOnce(ctx, op.ID, set)
 	now := r.State()
 	if err != nil && op.Revision == 0 && now.Revision > s.Revision && now.Config.Source == c.Config.Source {
 		// The same file is in force by now: this command was sent before, and its answer was lost.

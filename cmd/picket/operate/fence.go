@@ -97,7 +97,7 @@ func condemn(ctx context.Context, r *Operations, op control.Operation) (control.
 	if why == "" {
 		why = "by " + op.Operator
 	}
-	i, err := r.Propose(ctx, state.FenceIntent{
+	i, err := r.ProposeOnce(ctx, op.ID, state.FenceIntent{
 		Target:   x.Up,
 		Operator: operatorName(op),
 		Reason:   reason.New(reason.OperatorFence, "why", why),

@@ -89,7 +89,7 @@ func confirm(ctx context.Context, r *Operations, op control.Operation) (control.
 		return control.Answer{}, control.Refused(string(reason.RefusedOpen),
 			fmt.Sprintf("no fence of %s waits for proof: there is nothing to confirm", op.Node), "see: picket fence history")
 	}
-	i, err := r.Propose(ctx, state.FenceConfirm{
+	i, err := r.ProposeOnce(ctx, op.ID, state.FenceConfirm{
 		Fence:    open.ID,
 		Evidence: state.Evidence{Kind: state.Human, Operator: op.Operator, Why: op.Reason},
 	})

@@ -51,7 +51,7 @@ func drillDevice(ctx context.Context, r *Operations, op control.Operation) (cont
 	if err := r.usable(ctx, name, nc, op.Device); err != nil {
 		return control.Answer{}, err
 	}
-	i, err := r.Propose(ctx, state.FenceIntent{
+	i, err := r.ProposeOnce(ctx, op.ID, state.FenceIntent{
 		Target:   s.Node(name).Up,
 		Operator: operatorName(op),
 		Drill:    op.Device,

@@ -54,7 +54,7 @@ func move(ctx context.Context, r *Operations, op control.Operation) (control.Ans
 	if g.Owner.Node == to && g.Epoch != 0 && op.For == 0 {
 		return control.Answer{Text: fmt.Sprintf("nothing to do: group %s is on %s already", g.Name, to)}, nil
 	}
-	i, err := r.Propose(ctx, state.Move{Group: g.Name, To: to, Operator: operatorName(op), For: op.For})
+	i, err := r.ProposeOnce(ctx, op.ID, state.Move{Group: g.Name, To: to, Operator: operatorName(op), For: op.For})
 	text := fmt.Sprintf("group %s moves to %s", g.Name, to)
 	if op.For != 0 {
 		text += fmt.Sprintf(", which comes first for %v; after that the cluster file decides again", op.For)

@@ -39,7 +39,7 @@ func remove(ctx context.Context, r *Operations, op control.Operation) (control.A
 	if op.Node == string(r.Self()) {
 		return control.Answer{}, r.handOver(ctx)
 	}
-	i, err := r.Propose(ctx, state.NodeRemove{Name: ids.Node(op.Node), Operator: operatorName(op)})
+	i, err := r.ProposeOnce(ctx, op.ID, state.NodeRemove{Name: ids.Node(op.Node), Operator: operatorName(op)})
 	return control.Answer{
 		Text:  op.Node + " is no longer part of the cluster; to use the machine again, stop picket there, remove its node file and state directory and join it",
 		Index: i,

@@ -1,12 +1,10 @@
 package operate
 
 import (
-	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
 	"log/slog"
-	"sync"
 	"time"
 
 	"github.com/picket-ha/picket/cmd/picket/cluster"
@@ -144,7 +142,7 @@ func (r *Operations) operateNow(ctx context.Context, op control.Operation) (cont
 // fromOtherNode carries out an operation that another node passed on.
 func (r *Operations) fromOtherNode(ctx context.Context, c cluster.Call) ([]byte, error) {
 	if v, err := r.View(ctx); err != nil || !v.Leading {
-		return nil, cmp.Or(err, cluster.ToRemote(cluster.NoLeader()))
+		return nil, cluster.ToRemote(cluster.NoLeader())
 	}
 	var op control.Operation
 	if err := json.Unmarshal(c.Body, &op); err != nil {
@@ -169,27 +167,21 @@ func (r *Operations) runOnLeader(ctx context.Context, op control.Operation) (con
 	if op.ID == "" {
 		return r.run(ctx, op)
 	}
-	switch a, err := r.repeats.begin(ctx, op.ID); {
-	case err != nil:
-		return control.Answer{}, err
-	case a != nil:
-		return *a, nil
-	}
-	defer r.repeats.end(op.ID)
-	a, err := r.run(ctx, op)
-	if err == nil {
-		r.repeats.put(op.ID, a)
-	}
-	return a, err
+	return r.once(ctx, op)
 }
 
 func (r *Operations) run(ctx context.Context, op control.Operation) (control.Answer, error) {
 	switch v := r.verbs[op.Kind]; {
 	case v.Run != nil:
+		// It reads the state, and may answer without an entry: "nothing to change", or a refusal. A leader that is new, or
+		// has a successor, would answer by what is no longer so.
+		if err := r.CatchUp(ctx); err != nil {
+			return control.Answer{}, err
+		}
 		return v.Run(ctx, r, op)
 	case v.Command != nil:
 		cmd, text := v.Command(op)
-		i, err := r.Propose(ctx, cmd)
+		i, err := r.ProposeOnce(ctx, op.ID, cmd)
 		return control.Answer{Text: text, Index: i}, err
 	}
 	return control.Answer{}, control.Usage(notRun, op.Kind)
@@ -218,65 +210,4 @@ func (r *Operations) refuseInShadow(what string) error {
 		return nil
 	}
 	return cluster.Refusal(reason.New(reason.RefusedShadow, "what", what))
-}
-
-// repeats answers a repeated operation with the first answer. If the first one is still running, the repeated
-// one waits for it.
-type repeats struct {
-	mu    sync.Mutex
-	order []string
-	m     map[string]control.Answer
-	busy  map[string]chan struct{} // closed when the operation has ended
-}
-
-const remembered = 256
-
-// begin returns the remembered answer, or nil. After nil, end must follow the operation.
-func (o *repeats) begin(ctx context.Context, id string) (*control.Answer, error) {
-	for {
-		o.mu.Lock()
-		if a, ok := o.m[id]; ok {
-			o.mu.Unlock()
-			return &a, nil
-		}
-		first := o.busy[id]
-		if first == nil {
-			if o.busy == nil {
-				o.busy = map[string]chan struct{}{}
-			}
-			o.busy[id] = make(chan struct{})
-		}
-		o.mu.Unlock()
-		if first == nil {
-			return nil, nil
-		}
-		select {
-		case <-first: // if it failed, this one is carried out instead
-		case <-ctx.Done():
-			return nil, cluster.Unanswered(ctx.Err())
-		}
-	}
-}
-
-func (o *repeats) end(id string) {
-	o.mu.Lock()
-	defer o.mu.Unlock()
-	close(o.busy[id])
-	delete(o.busy, id)
-}
-
-func (o *repeats) put(id string, a control.Answer) {
-	o.mu.Lock()
-	defer o.mu.Unlock()
-	if o.m == nil {
-		o.m = map[string]control.Answer{}
-	}
-	if _, ok := o.m[id]; !ok {
-		o.order = append(o.order, id)
-	}
-	o.m[id] = a
-	if len(o.order) > remembered {
-		delete(o.m, o.order[0])
-		o.order = o.order[1:]
-	}
 }

@@ -53,6 +53,7 @@ func createToken(ctx context.Context, r *Operations, op control.Operation) (cont
 		return control.Answer{}, control.Usage("%s", err.Error())
 	}
 	ended := displacedToken(r.State(), time.Now())
+	// Not ProposeOnce: the log has only the hash, so another leader could not tell the token again.
 	i, err := r.Propose(ctx, state.TokenMint{Hash: t.Hash, Expires: t.Expires.UnixMilli(), By: op.Operator})
 	if err != nil {
 		return control.Answer{}, err

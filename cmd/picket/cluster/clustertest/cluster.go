@@ -58,14 +58,27 @@ func (c *Cluster) Proposed() []state.Command {
 }
 
 // Propose applies a command, where this node leads.
-func (c *Cluster) Propose(_ context.Context, cmd state.Command) (uint64, error) {
+func (c *Cluster) Propose(ctx context.Context, cmd state.Command) (uint64, error) {
+	return c.ProposeOnce(ctx, "", cmd)
+}
+
+// CatchUp has nothing to wait for, where this node leads.
+func (c *Cluster) CatchUp(context.Context) error {
+	if !c.Leads() {
+		return cluster.NoLeader()
+	}
+	return nil
+}
+
+// ProposeOnce is Propose with an id.
+func (c *Cluster) ProposeOnce(_ context.Context, id string, cmd state.Command) (uint64, error) {
 	if !c.Leads() {
 		return 0, cluster.NoLeader()
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.cmds = append(c.cmds, cmd)
-	next, res := state.Apply(c.state, c.state.Index+1, state.Entry{At: c.At, Cmd: cmd})
+	next, res := state.Apply(c.state, c.state.Index+1, cluster.Entry(c.state, c.At, id, cmd))
 	c.state = next
 	if !res.OK() {
 		return 0, cluster.Refusal(res.Refused)

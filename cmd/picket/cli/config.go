@@ -104,6 +104,9 @@ func renderHistory(list []control.ConfigRevision) string {
 	}
 	var b strings.Builder
 	table(&b, []string{"revision", "applied", "by", "what changed (* in force)"}, rows)
+	if list[0].LastKnown {
+		b.WriteString(lastKnown + "\n")
+	}
 	return b.String()
 }
 
@@ -275,6 +278,8 @@ func revision(s string) (uint64, error) {
 	return n, nil
 }
 
+const lastKnown = "no leader confirms it now: this is what this node knew last"
+
 func configTalk(t control.ConfigText) string {
 	s := fmt.Sprintf("# revision %d", t.Revision)
 	if !t.Applied.IsZero() {
@@ -284,7 +289,7 @@ func configTalk(t control.ConfigText) string {
 		s += " by " + t.By
 	}
 	if t.LastKnown {
-		s += "; nobody leads the cluster now: this is what this node knew last"
+		s += "; " + lastKnown
 	}
 	return s
 }

@@ -12,7 +12,7 @@ type ConfigText struct {
 	// Applied and By: when, and by whom.
 	Applied time.Time `json:"applied,omitzero"`
 	By      string    `json:"by,omitempty"`
-	// LastKnown says that the answering node knows of no leader: the file is the last one in its own log.
+	// LastKnown says that no leader has confirmed the answer: the file is the last one in the node's own log.
 	LastKnown bool `json:"last_known,omitempty"`
 }
 
@@ -28,4 +28,6 @@ type ConfigRevision struct {
 	Bytes int `json:"bytes"`
 	// InForce is true for the newest one.
 	InForce bool `json:"in_force"`
+	// LastKnown says that no leader has confirmed the list: it is that of the node's own log.
+	LastKnown bool `json:"last_known,omitempty"`
 }

@@ -34,6 +34,7 @@ type Options struct {
 	// Ways is what the mesh knows of TCP, and Raft what raft knows of the other nodes and of its store.
 	Ways func() []mesh.Way
 	Raft interface {
+		Voters
 		StoreStall() time.Duration
 		Followers() []raftnode.Follower
 	}
@@ -57,6 +58,7 @@ type Options struct {
 // Status answers what an operator asks.
 type Status struct {
 	Options
+	*Files
 	sinces  firstSeen
 	removed removals
 	survive promises
@@ -72,27 +74,34 @@ const (
 // New also registers the answers to other nodes.
 func New(o Options, calls cluster.Calls) *Status {
 	r := &Status{Options: o}
-	answer := func(method string, f func(ctx context.Context, v core.View, body []byte) (any, error)) {
+	r.Files = newFiles(o.Past, func(ctx context.Context) (state.State, bool) {
+		v, sure, _ := r.current(ctx)
+		return v.State, sure
+	}, calls)
+	answer := func(method string, f func(ctx context.Context, v core.View, sure bool, body []byte) (any, error)) {
 		calls.On(method, func(ctx context.Context, c cluster.Call) ([]byte, error) {
-			v, err := r.view(ctx)
+			v, sure, err := r.current(ctx)
 			if err != nil {
 				return nil, err
 			}
 			if !v.Leading {
 				return nil, cluster.ToRemote(cluster.NoLeader())
 			}
-			out, err := f(ctx, v, c.Body)
+			out, err := f(ctx, v, sure, c.Body)
 			if err != nil {
 				return nil, cluster.ToRemote(err)
 			}
 			return json.Marshal(out)
 		})
 	}
-	answer(callStatus, func(_ context.Context, v core.View, _ []byte) (any, error) { return r.Render(v), nil })
-	answer(callWhy, func(_ context.Context, v core.View, subject []byte) (any, error) {
-		return r.explain(v, string(subject))
+	answer(callStatus, func(_ context.Context, v core.View, sure bool, _ []byte) (any, error) {
+		return markStatus(r.Render(v), sure), nil
 	})
-	answer(callSimulate, func(ctx context.Context, v core.View, body []byte) (any, error) {
+	answer(callWhy, func(_ context.Context, v core.View, sure bool, subject []byte) (any, error) {
+		e, err := r.explain(v, string(subject))
+		return markExplanation(e, sure), err
+	})
+	answer(callSimulate, func(ctx context.Context, v core.View, _ bool, body []byte) (any, error) {
 		var q control.SimulateQuery
 		if err := json.Unmarshal(body, &q); err != nil {
 			return nil, control.Usage("the question could not be read: %v", err)
@@ -153,7 +162,7 @@ func (r *Status) Lately() []control.Happening {
 }
 
 func (r *Status) status(ctx context.Context) (control.Status, error) {
-	v, err := r.view(ctx)
+	v, sure, err := r.current(ctx)
 	if err != nil {
 		return control.Status{}, err
 	}
@@ -164,7 +173,7 @@ func (r *Status) status(ctx context.Context) (control.Status, error) {
 	}
 	own := r.Render(v)
 	if !answered || err != nil {
-		return own, nil
+		return markStatus(own, sure), nil
 	}
 	s.Node, s.Index, s.Version, s.Started, s.AsOf, s.Agents = own.Node, own.Index, own.Version, own.Started, own.AsOf, own.Agents
 	if x := v.State.Node(v.Leader); x != nil && !x.Knows(state.Format) {
@@ -202,7 +211,7 @@ func (r *Status) Why(ctx context.Context, subject string) (control.Explanation, 
 
 // whyNow asks the current leader, and returns whether one has answered.
 func (r *Status) whyNow(ctx context.Context, subject string) (control.Explanation, bool, error) {
-	v, err := r.view(ctx)
+	v, sure, err := r.current(ctx)
 	if err != nil {
 		return control.Explanation{}, false, err
 	}
@@ -215,6 +224,8 @@ func (r *Status) whyNow(ctx context.Context, subject string) (control.Explanatio
 	e, err := r.explain(v, subject)
 	if !v.Leading {
 		e.Source, e.AgeMS = r.source(v)
+	} else {
+		e = markExplanation(e, sure)
 	}
 	return r.Leaderless.Explain(v.Leader, e), v.Leading, err
 }

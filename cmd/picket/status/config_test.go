@@ -1,0 +1,55 @@
+package status
+
+import (
+	"context"
+	"errors"
+	"testing"
+	"time"
+
+	"github.com/picket-ha/picket/cmd/picket/cluster"
+	"github.com/picket-ha/picket/cmd/picket/cluster/clustertest"
+	"github.com/picket-ha/picket/cmd/picket/control"
+	"github.com/picket-ha/picket/consensus/ids"
+	"github.com/picket-ha/picket/consensus/state"
+)
+
+// TestFilesOfALaggingFollower: it shows what the leader has applied, or says that it shows what it knew last.
+func TestFilesOfALaggingFollower(t *testing.T) {
+	ctx, now, sure := t.Context(), time.Now(), true
+	lead, calls := &clustertest.Cluster{Name: "node1", Led: "node1"}, cluster.Calls{}
+	lead.Set(*history(t, now, "web", "web shop"))
+	leader := newFiles(lead, func(context.Context) (state.State, bool) { return lead.State(), sure }, calls)
+	lags := &clustertest.Cluster{Name: "node2", Led: "node1"}
+	lags.Set(*history(t, now, "web"))
+	lags.Answer = func(_ ids.Node, method string, body []byte) ([]byte, error) {
+		return calls.Answer(ctx, "node2", method, body)
+	}
+	follower := newFiles(lags, nil, cluster.Calls{})
+	shows := func(when string, f *Files, revision uint64, lastKnown bool) {
+		t.Helper()
+		if c, err := f.Config(ctx, 0); err != nil || c.Revision != revision || c.LastKnown != lastKnown || c.Source == "" {
+			t.Errorf("%s: %+v, %v", when, c, err)
+		}
+		h, err := f.ConfigHistory(ctx)
+		if err != nil || len(h) == 0 || h[len(h)-1].Revision != revision || h[0].LastKnown != lastKnown {
+			t.Errorf("%s: %+v, %v", when, h, err)
+		}
+	}
+	shows("the leader", leader, 20, false)
+	shows("a follower", follower, 20, false)
+	if c, err := follower.Config(ctx, 20); err != nil || c.Revision != 20 {
+		t.Errorf("a revision that only the leader has: %+v, %v", c, err)
+	}
+	if _, err := follower.Config(ctx, 15); control.ExitCode(err) != control.ExitRefused {
+		t.Errorf("a revision that nobody has: %v", err)
+	}
+	sure = false
+	shows("a deposed leader", leader, 20, true)
+	shows("its follower", follower, 10, true)
+	calls = cluster.Calls{}
+	shows("under an older leader", follower, 10, true)
+	lags.Answer = func(ids.Node, string, []byte) ([]byte, error) { return nil, errors.New("silence") }
+	shows("cut off", follower, 10, true)
+	lags.Led = ""
+	shows("without a leader", follower, 10, true)
+}

@@ -140,7 +140,7 @@ func (d *Damper) Change(now time.Duration, p Path) (tell, began bool) {
 	return !d.flaps[p], d.flaps[p]
 }
 
-// Forget drops what is known of a peer's links: its machine has booted anew, and what a reboot does to
+// Forget drops what is known of a peer's links: its daemon has started anew, and what that does to
 // a link is no fault of the cable.
 func (d *Damper) Forget(peer ids.Node) {
 	for p := range d.at {

@@ -3,6 +3,8 @@
 package netif
 
 import (
+	"encoding/binary"
+	"fmt"
 	"net"
 	"net/netip"
 	"os"
@@ -80,4 +82,21 @@ func Holding(i *net.Interface, addr netip.Addr) (netip.Prefix, error) {
 		}
 	}
 	return loop, nil
+}
+
+// Unrouted reports whether the main table lacks a route to an IPv4 subnet. In doubt it does not. It takes no lock of the
+// network configuration (fib_route_seq_start in net/ipv4/fib_trie.c), as a question by netlink would.
+func Unrouted(subnet netip.Prefix) bool {
+	b, err := os.ReadFile("/proc/thread-self/net/route")
+	if err != nil || !subnet.Addr().Is4() {
+		return false
+	}
+	hex := func(b []byte) string { return fmt.Sprintf("%08X", binary.NativeEndian.Uint32(b)) }
+	to, mask := hex(subnet.Addr().AsSlice()), hex(net.CIDRMask(subnet.Bits(), 32))
+	for line := range strings.Lines(string(b)) {
+		if f := strings.Fields(line); len(f) > 7 && f[1] == to && f[7] == mask {
+			return false
+		}
+	}
+	return true
 }

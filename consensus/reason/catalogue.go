@@ -292,6 +292,7 @@ var catalogue = sorted([]Entry{
 	{LinkDown, Warning, "{interface} of {node} is set down", "on {node}: ip link set {interface} up"},
 	{LinkNoCarrier, Warning, "{interface} of {node} has no carrier", "check the cable and the switch port of {interface} of {node}"},
 	{LinkNoAddress, Warning, "{interface} of {node} does not have its address {address}", "give {interface} of {node} its address back, or correct the links in its node.yaml"},
+	{LinkNoRoute, Warning, "{node} has no route to {subnet}, the subnet of its {interface}", "on {node}: ip route add {subnet} dev {interface} src {address}; then find out what has removed it: an agent, a script, the network configuration"},
 	{LinkConflict, Critical, "another machine uses {address} of {node}: its MAC is {mac}, seen on {interface}", "find the machine with MAC {mac} and take {address} off there: it belongs to {node}"},
 	{LinkSameMAC, Critical, "another machine, with address {address}, has the MAC of {interface} of {node}: {mac}", "give one of the two another MAC: virtual machines that were copied often share one"},
 	{LinkDeaf, Warning, "{node} hears {self} on {interface}, {self} does not hear it: packets from {node} are lost", "check the cable, the switch port and the firewall for what comes from {node} to {interface} of {self}"},

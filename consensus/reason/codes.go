@@ -167,6 +167,7 @@ const (
 	LinkNoNIC      Code = "LINK_NO_NIC"
 	LinkDown       Code = "LINK_DOWN"
 	LinkNoCarrier  Code = "LINK_NO_CARRIER"
+	LinkNoRoute    Code = "LINK_NO_ROUTE"
 	LinkNoAddress  Code = "LINK_NO_ADDRESS"
 	LinkConflict   Code = "LINK_ADDRESS_CONFLICT"
 	LinkSameMAC    Code = "LINK_SAME_MAC"

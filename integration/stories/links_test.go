@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"os"
 	"slices"
-	"regexp"
 	"strings"
 	"testing"
 	"time"
@@ -341,9 +340,6 @@ func (s *story) fewWords(n string) {
 	told := s.told()
 	if !strings.Contains(told, "[LINK_FLAPS]") {
 		s.Errorf("nobody said that the cable of %s flaps", n)
-	}
-	if !regexp.MustCompile(n + ": link " + n + `:\S+ comes and goes`).MatchString(told) {
-		s.Errorf("%s, all of whose links on that cable flap, did not say that it is its own", n)
 	}
 	for _, from := range s.Nodes {
 		if got := strings.Count(told, fmt.Sprintf("%s: link %s:", from, n)); from != n && got > 14 {

@@ -79,6 +79,8 @@ var networkKinds = []kind{
 		play: cable(netlab.Cut{What: netlab.WhatLarge, Amount: 1400}, public, private)},
 	{name: "nic-mtu-lowered", lasts: long, uses: "eth0 eth1", then: []string{"edit-comment", "picket-reload"},
 		play: shell("ip link set eth0 mtu 1280; ip link set eth1 mtu 1280", "ip link set eth0 mtu 1500; ip link set eth1 mtu 1500")},
+	{name: "route-removed", harm: noPrivate | lingers, uses: "eth1",
+		play: shell("ip route replace default via 10.10.10.1 dev eth1 onlink; ip route del 10.10.10.0/24", "")},
 	{name: "firewall-reloaded", lasts: 400 * time.Millisecond, uses: "firewall", play: shell(
 		"nft 'table inet wall { chain in { type filter hook input priority 0; policy drop; }; }'", "nft delete table inet wall")},
 	{name: "private-address-taken", harm: noPrivate | everywhere, lasts: long, uses: "eth1", play: func(t *turn) error {

@@ -20,14 +20,14 @@ var (
 	reCommand = regexp.MustCompile(`picket (group (?:start|cleanup|manage|unban)|node (?:online|clear)|fence test|alerts test) ([a-z][a-z0-9]*)( --node node\d)?`)
 	reBack    = regexp.MustCompile(`(?:start picket on|bring|switch|look at(?: the power and the network of)?|power of) (node\d)`)
 	reMissing = regexp.MustCompile(`missing`)
-	reStop    = regexp.MustCompile(`^on (node\d), and not on node\d: (.*); then find out`)
+	reLine    = regexp.MustCompile(`^on (node\d)(?:, and not on node\d)?: (.*); then find out`)
 	reStopIt  = regexp.MustCompile(`^stop it on (node\d), and not on`)
 	reOfGroup = regexp.MustCompile(`of group (\w+)`)
 )
 
 // steps reads a remedy that status has printed on a node below a text.
 func steps(node, text, action string) []step {
-	if m := reStop.FindStringSubmatch(action); m != nil {
+	if m := reLine.FindStringSubmatch(action); m != nil {
 		return []step{{m[1], "export BY_HAND=1; " + m[2]}}
 	}
 	if m, of := reStopIt.FindStringSubmatch(action), reOfGroup.FindStringSubmatch(text); m != nil && of != nil && groupNamed(of[1]) != nil {

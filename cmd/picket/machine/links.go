@@ -78,6 +78,8 @@ type Links struct {
 
 	// neighbours returns the addresses of a MAC from the kernel's table. Heartbeats keep the other nodes in it.
 	neighbours func(mac string) []string
+	// unrouted asks the kernel whether the route to a subnet is gone.
+	unrouted func(subnet netip.Prefix) bool
 
 	mu     sync.Mutex
 	nics   map[string]linkmon.Event
@@ -87,7 +89,7 @@ type Links struct {
 	found  map[string]*finding // by subject
 	damper *heartbeat.Damper
 	narrow map[heartbeat.Path]bool
-	boots  map[ids.Node]ids.Boot // the boots for which the damper has counted
+	ups    map[ids.Node]ids.Incarnation // the daemons for which the damper has counted
 }
 
 // NewLinks makes a set that knows no link yet.
@@ -95,13 +97,14 @@ func NewLinks(o LinkOptions) *Links {
 	return &Links{
 		o:          o,
 		neighbours: netif.Neighbours,
+		unrouted:   netif.Unrouted,
 		nics:       map[string]linkmon.Event{},
 		views:      map[ids.Node]peerView{},
 		macs:       map[clash]seenAt{},
 		taken:      map[string]bool{},
 		found:      map[string]*finding{},
 		damper:     heartbeat.NewDamper(flapMost, flapWindow),
-		boots:      map[ids.Node]ids.Boot{},
+		ups:        map[ids.Node]ids.Incarnation{},
 	}
 }
 
@@ -246,6 +249,9 @@ func (w *Links) look(now time.Duration) map[string]reason.Reason {
 				r = plan.NoNIC(w.o.Self, nic, netif.Names())
 			}
 			out[string(w.o.Self)+":"+nic] = r
+		} else if subnet, gone := w.lostRoute(now, b, ways, nic); gone {
+			out[string(w.o.Self)+":"+nic] = reason.New(reason.LinkNoRoute,
+				"node", string(w.o.Self), "interface", nic, "subnet", subnet.String(), "address", f.Addr)
 		}
 	}
 	for _, l := range b.Links {
@@ -263,6 +269,21 @@ func (w *Links) look(now time.Duration) map[string]reason.Reason {
 	}
 	w.addClashes(now, out)
 	return out
+}
+
+// lostRoute reports whether a link on a NIC is faulty while the route to the NIC's own subnet is gone: somebody has removed it,
+// and no cable is at fault.
+func (w *Links) lostRoute(now time.Duration, b heartbeat.Beat, ways map[heartbeat.Path]mesh.Way, nic string) (netip.Prefix, bool) {
+	faulty := func(l heartbeat.LinkView) bool {
+		_, ok := heartbeat.Diagnose(w.facts(now, l, nil, ways))
+		return l.Interface == nic && !ok
+	}
+	for _, p := range w.nics[nic].Addrs {
+		if p.Addr() == w.addrOn(nic) && !p.IsSingleIP() && !p.Addr().IsLoopback() {
+			return p.Masked(), slices.ContainsFunc(b.Links, faulty) && w.unrouted(p.Masked())
+		}
+	}
+	return netip.Prefix{}, false
 }
 
 // allFlap reports whether several links use a NIC, and all come and go: then the fault is at this end.

@@ -81,14 +81,14 @@ func (w *Links) report(peer ids.Node, r reason.Reason, text string) {
 }
 
 // NoteChange notes a change of a link. It returns whether to report it, and whether the link is flapping. A flapping
-// link is reported once, and used last until it has been quiet for a while. The count starts again when the peer
-// has booted: a machine that is fenced three times in a row has no bad cable.
+// link is reported once, and used last until it has been quiet for a while. The count starts again when the peer's
+// daemon does: one that is killed, or fenced, several times in a row has no bad cable.
 func (w *Links) NoteChange(p heartbeat.Path) (tell, flapping bool) {
 	s := w.o.State()
 	w.mu.Lock()
-	if x := s.Node(p.Peer); x != nil && x.Up.Boot != w.boots[p.Peer] {
+	if x := s.Node(p.Peer); x != nil && x.Up != w.ups[p.Peer] {
 		w.damper.Forget(p.Peer)
-		w.boots[p.Peer] = x.Up.Boot
+		w.ups[p.Peer] = x.Up
 	}
 	tell, began := w.damper.Change(w.o.Clock(), p)
 	flapping = w.damper.Flapping(p)

@@ -3,6 +3,7 @@ package machine
 import (
 	"net/netip"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -192,4 +193,54 @@ func TestWhoHasToGiveAnAddressUp(t *testing.T) {
 			t.Errorf("%s, as %s sees it: %q, %q", tc.addr, tc.self, r.Text(), r.Action())
 		}
 	}
+}
+
+// The cable that is named is the one at fault: not that of a peer whose daemon restarts, or of all peers, and none where a
+// route is gone.
+func TestTheRightCableIsNamed(t *testing.T) {
+	s := state.State{Nodes: []state.Node{{Name: "node1"}, {Name: "node2"}, {Name: "node3"}}}
+	heard, routed := heartbeat.LinkUp, false
+	w := NewLinks(LinkOptions{
+		Self:  "node1",
+		Links: []config.Link{{Interface: "eth0", Addr: netip.MustParseAddr("10.0.0.1")}},
+		State: func() state.State { return s },
+		Clock: func() time.Duration { return time.Minute },
+		Tell:  func(core.Journal) {},
+		Mesh:  new(over),
+		Content: func() heartbeat.Beat {
+			return heartbeat.Beat{Links: []heartbeat.LinkView{
+				{Peer: "node2", Interface: "eth0", State: heard}, {Peer: "node3", Interface: "eth0", State: heard},
+			}}
+		},
+	})
+	w.unrouted = func(p netip.Prefix) bool { return !routed && p.String() == "10.0.0.0/24" }
+	w.NIC(linkmon.Event{Interface: "eth0", Present: true, Up: true, Carrier: true, Addrs: []netip.Prefix{netip.MustParsePrefix("10.0.0.1/24")}})
+	is := func(what, want string) {
+		t.Helper()
+		var got []string
+		for subject, r := range w.look(time.Minute) {
+			got = append(got, subject+" "+string(r.Code))
+		}
+		if slices.Sort(got); strings.Join(got, ", ") != want {
+			t.Errorf("%s: %q, want %q", what, got, want)
+		}
+	}
+	is("the route is in another table", "")
+	heard = heartbeat.LinkDead
+	is("the route is gone", "node1:eth0 LINK_NO_ROUTE")
+	routed = true
+	is("the route is there", "node2:eth0 LINK_DEAD, node3:eth0 LINK_DEAD")
+	heard = heartbeat.LinkUp
+	flap := func(peer ids.Node, each func()) {
+		for range flapMost + 1 {
+			each()
+			w.NoteChange(heartbeat.Path{Peer: peer, Interface: "eth0"})
+		}
+	}
+	flap("node2", func() { s.Nodes[1].Up.Gen++ })
+	is("a daemon restarts", "")
+	flap("node2", func() {})
+	is("one link flaps", "node2:eth0 LINK_FLAPS")
+	flap("node3", func() {})
+	is("all links flap", "node1:eth0 LINK_FLAPS")
 }

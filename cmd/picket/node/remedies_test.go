@@ -64,7 +64,7 @@ var judged = map[string][]reason.Code{
 	"commands of the machine": {
 		reason.ClockSkew, reason.ClockWrong, reason.CopyEnded, reason.DiskFull, reason.DiskHangs,
 		reason.DiskReadOnly, reason.LeaveMajority, reason.LinkDown, reason.LinkDuplicate, reason.LinkMTU,
-		reason.LinkNoNIC, reason.LogStands, reason.LostDaemon, reason.MajorityLeaves, reason.NetworkHangs,
+		reason.LinkNoNIC, reason.LinkNoRoute, reason.LogStands, reason.LostDaemon, reason.MajorityLeaves, reason.NetworkHangs,
 		reason.NicGone, reason.NoRoom, reason.NodeLeft, reason.NodeNotUp, reason.NodeSlept, reason.SecondCopy,
 		reason.VoterDown, reason.WatchdogNotFed, reason.WatchdogSystemd, reason.WokeLate,
 	},

@@ -193,7 +193,7 @@ func dropRepeats(list []plan.Condition) []plan.Condition {
 				return x.Reason.Code == reason.DiskHangs && x.Subject == c.Subject
 			case reason.LinkDead:
 				return x.Subject == c.Subject && slices.Contains([]reason.Code{reason.LinkNoNIC, reason.LinkDown,
-					reason.LinkNoCarrier, reason.LinkNoAddress}, x.Reason.Code)
+					reason.LinkNoCarrier, reason.LinkNoAddress, reason.LinkNoRoute}, x.Reason.Code)
 			case reason.SecondCopy:
 				what := c.Reason.Get("what")
 				return x.Reason.Code == reason.LinkConflict && !strings.Contains(what, ", ") &&

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"strings"
@@ -115,7 +116,7 @@ func (t *turn) insist(do func() error) {
 			err = last
 		}
 	}
-	t.gaveUp = err
+	t.gaveUp = cmp.Or(t.gaveUp, err)
 }
 
 // each plays for all nodes side by side, and fails if it came about on none.

@@ -95,7 +95,16 @@ func EncodeState(s State) ([]byte, error) {
 	if err != nil {
 		return nil, fmt.Errorf("encode state: %w", err)
 	}
-	return append([]byte{entryMagic, Version, 0}, b...), nil
+	return append([]byte{entryMagic, snapshotVersion(s.Format), 0}, b...), nil
+}
+
+// snapshotVersion is the format in force, from format 8 on. A snapshot takes the place of the Raise on which an older
+// program would end, and need not have a field that it does not know: it would go on, by other rules than the others.
+func snapshotVersion(format int) byte {
+	if format < 8 {
+		return Version
+	}
+	return byte(format)
 }
 
 // DecodeState parses what EncodeState wrote, strictly.
@@ -103,8 +112,8 @@ func DecodeState(b []byte) (State, error) {
 	if len(b) < 3 || b[0] != entryMagic || b[2] != 0 {
 		return State{}, fmt.Errorf("decode state: not a picket snapshot")
 	}
-	if b[1] != Version {
-		return State{}, fmt.Errorf("decode state: format %d is not known, this version knows %d: upgrade picket on this node", b[1], Version)
+	if b[1] != snapshotVersion(min(int(b[1]), Format)) {
+		return State{}, fmt.Errorf("decode state: format %d is not known, this version knows %d: upgrade picket on this node", b[1], Format)
 	}
 	var s State
 	if err := strictJSON(b[3:], &s); err != nil {

@@ -89,3 +89,17 @@ func TestUnknownFormat(t *testing.T) {
 		t.Fatalf("decoded: %v", err)
 	}
 }
+
+// TestSnapshotOfFormat: a program refuses the snapshot of a format that it does not know, although it knows every field.
+// The releases up to 0.1.0 take those whose second byte is 1.
+func TestSnapshotOfFormat(t *testing.T) {
+	for format, want := range map[int]byte{0: 1, 7: 1, 8: 8, state.Format + 1: state.Format + 1} {
+		b, err := state.EncodeState(state.State{Format: format})
+		if err != nil || b[1] != want {
+			t.Fatalf("format %d: %q, %v", format, b, err)
+		}
+		if _, err := state.DecodeState(b); (err == nil) != (format <= state.Format) {
+			t.Errorf("format %d: %v", format, err)
+		}
+	}
+}

@@ -2,11 +2,13 @@ package sim
 
 import (
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/picket-ha/picket/consensus/core"
 	"github.com/picket-ha/picket/consensus/ids"
 	"github.com/picket-ha/picket/consensus/plan"
+	"github.com/picket-ha/picket/consensus/state"
 	"github.com/picket-ha/picket/fencing"
 )
 
@@ -306,7 +308,7 @@ func (at *attempt) strike(session time.Duration) {
 		return
 	}
 	if at.a.Op == fencing.OpOn {
-		if t.image && !b.tried[at.a.Fence] && !w.lostWord(at.a.Fence) {
+		if t.image && !b.tried[at.a.Fence] && !w.lostWord(at.a.Fence) && !at.givesBackUnheard() {
 			w.violation("%s wakes %s from its image, and no command of fence %d switched it off", at.p.m.name, t.name,
 				at.a.Fence)
 		}
@@ -333,6 +335,14 @@ func (w *World) lostWord(fence uint64) bool {
 		}
 	}
 	return false
+}
+
+// givesBackUnheard is lostWord for a node without a majority that gives power back (I6): its log has a power-off that
+// began, and no leader is left to write how that ended.
+func (at *attempt) givesBackUnheard() bool {
+	f := at.p.raft.st.Fence(at.a.Fence)
+	return at.a.N == 0 && f != nil &&
+		slices.ContainsFunc(f.Attempts, func(a state.Attempt) bool { return a.Op == fencing.OpOff && a.End == 0 })
 }
 
 // finish reports, once.

@@ -79,6 +79,10 @@ func (j *judge) versions() {
 		slices.Sort(parts)
 		j.say("", Warn, "the nodes run different versions ("+strings.Join(parts, "; ")+")", "finish the upgrade: docs/operations.md, Upgrading")
 	}
+	if u := j.f.Status.Upgrade; u != nil { // no warning: a script that upgrades may end with picket doctor
+		j.fine(u.Text + "; " + u.Action)
+		return
+	}
 	j.fine("all nodes run one version")
 }
 

@@ -237,6 +237,9 @@ func (n *Node) Start() (err error) {
 	n.openOperations()
 	n.log.Info("picket starts", "node", n.self, "cluster", n.conf.Cluster, "boot", n.host.Boot, "start", n.raft.StartCounter(), "version", Version, "shadow", n.ca.Shadow)
 	n.refreshPeers()
+	// To open the log may take longer than a node may be silent. One whose kernel refuses connections has restart_grace,
+	// one that takes them and is silent is fenced: so it listens only now.
+	n.mesh.Listen()
 	n.life.Run("heartbeats", n.udp.Run)
 	n.life.Run("link monitor", func(ctx context.Context) error {
 		return linkmon.Run(ctx, linkmon.Options{Interfaces: n.links.NICs(), Logger: n.log, OnEvent: n.linkEvent})

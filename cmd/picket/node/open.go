@@ -37,14 +37,15 @@ func (n *Node) openMesh() error {
 		links = append(links, mesh.Link{Interface: l.Interface, Addr: l.Addr, Bits: n.opt.Bits})
 	}
 	m, err := mesh.New(mesh.Options{
-		Self:       n.self,
-		Identity:   n.identity,
-		Links:      links,
-		Port:       uint16(n.conf.Port),
-		Logger:     n.log,
-		LinkUp:     n.ranks.Rank,
-		Admitted:   n.admitted,
-		OnStranger: func(at netip.AddrPort) { n.strangers.Heard(at.Addr(), "TCP") },
+		Self:        n.self,
+		Identity:    n.identity,
+		Links:       links,
+		Port:        uint16(n.conf.Port),
+		Logger:      n.log,
+		LinkUp:      n.ranks.Rank,
+		Admitted:    n.admitted,
+		ListenLater: true,
+		OnStranger:  func(at netip.AddrPort) { n.strangers.Heard(at.Addr(), "TCP") },
 	})
 	if err != nil {
 		return err

@@ -80,8 +80,20 @@ func (l *link) net() netip.Prefix {
 	return l.subnet
 }
 
+// Listen has every link listen from now on. It returns when each has tried it once.
+func (m *Mesh) Listen() {
+	for _, l := range m.links {
+		tried := make(chan struct{})
+		m.spawn(func() { m.serveLink(l, sync.OnceFunc(func() { close(tried) })) })
+		select {
+		case <-tried:
+		case <-m.ctx.Done():
+		}
+	}
+}
+
 // serveLink listens on one link until Close: never on another address, never giving up.
-func (m *Mesh) serveLink(l *link) {
+func (m *Mesh) serveLink(l *link, tried func()) {
 	wait := retryMin
 	for m.ctx.Err() == nil {
 		ln, index, err := listenTCP(m.ctx, l.Link, m.o.Port)
@@ -92,6 +104,7 @@ func (m *Mesh) serveLink(l *link) {
 				m.log.Info("listening", "link", l.Name, "address", l.Addr.String(), "port", m.o.Port)
 			}
 		}
+		tried()
 		if err != nil {
 			m.pause(l, wait)
 			wait = min(2*wait, retryMax)

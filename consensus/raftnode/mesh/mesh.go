@@ -96,9 +96,10 @@ func New(o Options) (*Mesh, error) {
 		dials: map[path]outcome{}, suspect: map[path]time.Time{}, hearing: map[path]bool{}, ways: map[path]*way{}, hurried: make(chan struct{}, 1)}
 	m.prove(o.Identity)
 	for _, l := range o.Links {
-		s := &link{Link: l, wake: make(chan struct{}, 1)}
-		m.links = append(m.links, s)
-		m.spawn(func() { m.serveLink(s) })
+		m.links = append(m.links, &link{Link: l, wake: make(chan struct{}, 1)})
+	}
+	if !o.ListenLater {
+		m.Listen()
 	}
 	return m, nil
 }

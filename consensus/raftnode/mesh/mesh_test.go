@@ -222,6 +222,27 @@ func TestRefusedMeansDaemonDead(t *testing.T) {
 	}
 }
 
+// TestListenLater: a daemon that is not ready passes for one that is being started.
+func TestListenLater(t *testing.T) {
+	l := newLab(t, nil)
+	a, b := l.peers["node1"], l.peers["node2"]
+	b.Close()
+	o := b.o
+	o.ListenLater = true
+	m, err := New(o)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer m.Close()
+	if refused, err := a.Probe(wait.Context(t, 5*time.Second), "node2"); !refused || err != nil {
+		t.Errorf("before it listens: %v %v", refused, err)
+	}
+	m.Listen()
+	if refused, err := a.Probe(wait.Context(t, 5*time.Second), "node2"); refused || err != nil {
+		t.Errorf("when it listens: %v %v", refused, err)
+	}
+}
+
 func TestHandshakesAreBounded(t *testing.T) {
 	l := newLab(t, func(o *Options) { o.MaxStrangers = 2; o.HandshakeTimeout = 500 * time.Millisecond })
 	a := l.peers["node1"]

@@ -75,6 +75,8 @@ type Options struct {
 	// OnStranger hears that a node of another cluster answers at an address of a peer, or has shown its certificate from
 	// one. It must not block. Optional.
 	OnStranger func(at netip.AddrPort)
+	// ListenLater leaves it to the caller when to call Listen. Until then the kernel refuses connections.
+	ListenLater bool
 
 	DialTimeout      time.Duration // 1 s: until TCP stands on one path; the handshake has HandshakeTimeout then
 	Stagger          time.Duration // 50 ms: head start of a link before the next is tried beside it

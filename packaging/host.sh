@@ -77,6 +77,7 @@ ip:iproute2:every story in namespaces
 nft:nftables:every story that cuts a cable
 unshare:util-linux:every story in namespaces
 nsenter:util-linux:stories without root
+curl:curl:the stories of upgrades, which ask the control socket as a script does
 ipmitool:ipmitool:the tests that let ipmitool speak to our BMC
 mkfs.ext4:e2fsprogs:the tests of a disk that loses writes
 mkfs.xfs:xfsprogs:the tests of file systems of type xfs

@@ -204,10 +204,29 @@ func typeOf(v any) string {
 	return fmt.Sprintf("%T", v)
 }
 
+// How a command line is run. One without an end is interrupted when it has begun to answer.
+const (
+	toItsEnd      = `cd "$(mktemp -d)" && exec "$@"`
+	untilItSpeaks = `cd "$(mktemp -d)"; "$@" >out 2>err & p=$!
+until [ -s out ] || [ -s err ] || ! kill -0 $p; do sleep 0.1; done
+sleep 1; kill -INT $p; wait $p; code=$?; cat out; cat err >&2; exit $code`
+)
+
+// merged is the answer of the first node with the fields of all: some metrics are the leader's, some an owner's.
+func merged(nodes []string, ask func(node string) answer) answer {
+	a := ask(nodes[0])
+	for _, n := range nodes[1:] {
+		maps.Copy(a.shape, ask(n).shape)
+	}
+	return a
+}
+
 // ask gives every command line of a release to a program on the first node. What a line has changed is undone.
 func (s *story) ask(program string, commands []command) map[string]answer {
 	out := map[string]answer{}
+	var refused []string
 	for _, c := range commands {
+		works := false
 		for i := range c.lines("") {
 			name, argv := strings.Join(c.lines("REV")[i], " "), c.lines("REV")[i]
 			if slices.Contains(argv, "REV") {
@@ -215,19 +234,28 @@ func (s *story) ask(program string, commands []command) map[string]answer {
 				s.decode(s.Nodes[0], &conf, "status", "--json")
 				argv = c.lines(strconv.FormatUint(conf.Revision, 10))[i]
 			}
-			limit := "60"
+			script, nodes := toItsEnd, s.Nodes[:1]
 			if slices.Contains(argv, "--follow") || slices.Contains(argv, "--watch") || slices.Contains(argv, "web") {
-				limit = "2" // it runs until it is interrupted
+				script = untilItSpeaks
 			}
-			got, err := s.Lab.Run(s.ctx, s.Nodes[0], slices.Concat([]string{"sh", "-c", `cd "$(mktemp -d)" && exec "$@"`, "sh",
-				"timeout", "--preserve-status", "-s", "INT", limit, program}, argv)...)
-			s.must(err)
-			out["picket "+name] = answer{got.Code, shapeOf(got.Stdout), got.Stderr}
-			if got.Code == 0 && len(c.words) > 0 {
+			if slices.Contains(argv, "metrics") {
+				nodes = s.Nodes
+			}
+			got := merged(nodes, func(n string) answer {
+				got, err := s.Lab.Run(s.ctx, n, slices.Concat([]string{"sh", "-c", script, "sh", program}, argv)...)
+				s.must(err)
+				return answer{got.Code, shapeOf(got.Stdout), got.Stderr}
+			})
+			out["picket "+name] = got
+			if works = works || got.code == 0; got.code == 0 && len(c.words) > 0 {
 				s.undo(c.words)
 			}
 		}
+		if !works {
+			refused = append(refused, strings.Join(c.words, " "))
+		}
 	}
+	s.Logf("of these commands only the refusals are seen: %q", refused)
 	return out
 }
 
@@ -262,7 +290,7 @@ func (s *story) routesOf(program string) []string {
 	found := map[string]bool{}
 	for _, m := range routeInProgram.FindAll(b, -1) {
 		for r := string(m); !strings.HasSuffix(r, "/"); r = r[:len(r)-1] {
-			if s.request(r, "", "{}").code != 404 {
+			if s.request(s.owner, r, "", "{}").code != 404 {
 				found[r] = true
 				break
 			}
@@ -271,14 +299,14 @@ func (s *story) routesOf(program string) []string {
 	return slices.Sorted(maps.Keys(found))
 }
 
-func (s *story) request(route, query, body string) answer {
+func (s *story) request(node, route, query, body string) answer {
 	s.Helper()
 	method, path, _ := strings.Cut(route, " ")
 	argv := []string{"curl", "-sS", "-w", "%{stderr}%{http_code}", "--unix-socket", socket, "http://picket" + path + query}
 	if method == "POST" {
 		argv = append(argv, "-d", body)
 	}
-	out, err := s.Lab.Run(s.ctx, s.Nodes[0], argv...)
+	out, err := s.Lab.Run(s.ctx, node, argv...)
 	s.must(err)
 	code, err := strconv.Atoi(out.Stderr)
 	s.must(err)
@@ -289,8 +317,14 @@ func (s *story) request(route, query, body string) answer {
 func (s *story) call(routes []string) map[string]answer {
 	out := map[string]answer{}
 	for _, r := range routes {
-		out[r+" (bare)"] = s.request(r, "", "{}")
-		out[r] = s.request(r, "?subject=app&lose=node1&kind=heap&since=0", `{"kind":"group-cleanup","group":"idle"}`)
+		nodes := []string{s.well().Leader}
+		if strings.HasSuffix(r, "metrics") {
+			nodes = s.Nodes
+		}
+		out[r+" (bare)"] = merged(nodes, func(n string) answer { return s.request(n, r, "", "{}") })
+		out[r] = merged(nodes, func(n string) answer {
+			return s.request(n, r, "?subject=app&lose=node1&kind=heap&since=0", `{"kind":"group-cleanup","group":"idle"}`)
+		})
 	}
 	return out
 }

@@ -109,9 +109,11 @@ func TestUpgradeOfSnapshots(t *testing.T) {
 	eachRelease(t, func(t *testing.T, old string) {
 		w := formOld(t, old)
 		w.story("a long log", func(s *story) {
-			const entries = 8192 // raftnode.Options.SnapshotThreshold
-			s.on(s.before.Leader, "curl", "-fsSZ", "--unix-socket", socket, "-d", `{"kind":"group-cleanup","group":"idle"}`,
-				fmt.Sprintf("http://picket/v1/operate?n=[1-%d]", entries))
+			const entries = 8192                                     // raftnode.Options.SnapshotThreshold
+			for st := s.before; st.Index <= entries; st = s.well() { // a daemon that is busy refuses some
+				s.on(st.Leader, "curl", "-sSZ", "--parallel-max", "8", "--unix-socket", socket,
+					"-d", `{"kind":"group-cleanup","group":"idle"}`, "http://picket/v1/operate?n=[1-1024]")
+			}
 		})
 		w.story("used", (*story).use)
 		w.story("a snapshot", func(s *story) { // raft looks every two to four minutes

@@ -395,7 +395,7 @@ var catalogue = sorted([]Entry{
 		FilesRewritten,
 		Warning,
 		"somebody deleted files below the running picket of {node}: {files}; picket has written them again",
-		"find out what deletes there (a clean-up job, a person), and keep it away from {dir}",
+		"find out what deletes there (a clean-up job, a person), and keep it away from {dir}; this is told for an hour, or until, on {node}: picket reload",
 	},
 	{NoRoom, Info, "there is no room left for the log on the disk of {node}", "make room on {node}: df -h and df -i show it"},
 	{

@@ -24,7 +24,8 @@ func (r *runner) reload() *cobra.Command {
 		Long: `Replaces this node's daemon by the picket that is installed now, with the node file
 as it is now. Nothing that runs is stopped or moved; the process keeps its pid. Before
 anything happens the new program reads every file; what it cannot read is said with
-its line, and the daemon goes on as it was. A leader hands the leadership over first,
+its line, and the daemon goes on as it was. Reloads of several nodes wait for each
+other. A leader hands the leadership over first,
 and links that changed go to the other nodes first. It returns when the new process
 has announced itself. SIGHUP to the daemon does the same.
 

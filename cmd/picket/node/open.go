@@ -298,6 +298,7 @@ func (n *Node) openOperations() {
 		View:     n.observer.View,
 		Post:     n.driver.Post,
 		Clock:    BootClock,
+		Turn:     newReloadTurn(n.cluster, n.observer.View, n.answers),
 	})
 	n.admission = members.NewAdmission(members.AdmissionOptions{
 		Context:  n.life.Context,

@@ -48,6 +48,8 @@ type ReloadOptions struct {
 	View     func(context.Context) (core.View, error)
 	Post     func(core.Event)
 	Clock    func() time.Duration
+	// Turn keeps the reloads of several nodes apart.
+	Turn *reloadTurn
 }
 
 // Reloader agrees once to a reload.
@@ -83,6 +85,7 @@ func (r *Reloader) Prepare(ctx context.Context) (control.Answer, error) {
 	done := false
 	defer func() {
 		if !done {
+			r.Turn.Drop()
 			r.busy.Unlock()
 		}
 	}()
@@ -108,6 +111,9 @@ func (r *Reloader) Prepare(ctx context.Context) (control.Answer, error) {
 			"the installed picket cannot take over: "+err.Error(),
 			"mend that, then repeat: picket reload; the daemon that runs goes on",
 		)
+	}
+	if err := r.Turn.Take(ctx); err != nil {
+		return control.Answer{}, err
 	}
 	if err := r.nothingUnderWay(); err != nil {
 		return control.Answer{}, err

@@ -10,6 +10,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/picket-ha/picket/cmd/picket/cluster"
 	"github.com/picket-ha/picket/cmd/picket/cluster/clustertest"
 	"github.com/picket-ha/picket/cmd/picket/config"
 	"github.com/picket-ha/picket/consensus/core"
@@ -42,6 +43,7 @@ func TestPrepare(t *testing.T) {
 			},
 			Clock: func() time.Duration { return 1 }},
 	)
+	r.Turn = newReloadTurn(c, r.View, cluster.Calls{})
 	refuses := func(want string) {
 		t.Helper()
 		if _, err := r.Prepare(t.Context()); err == nil || !strings.Contains(err.Error(), want) {

@@ -45,7 +45,7 @@ var judged = map[string][]reason.Code{
 	"commands of picket": {
 		reason.AfterGone, reason.AlertGivenUp, reason.AlertsFail, reason.ClaimKept, reason.DiskKept,
 		reason.FailedHere, reason.FailedOften, reason.FenceDeviceFailed, reason.FenceNoDevice,
-		reason.FenceUnproven, reason.ForeignCluster, reason.GroupBanned, reason.GroupFailed, reason.GroupHalted,
+		reason.FenceUnproven, reason.FilesRewritten, reason.ForeignCluster, reason.GroupBanned, reason.GroupFailed, reason.GroupHalted,
 		reason.GroupStopped, reason.GroupUnmanaged, reason.LastResort, reason.LeaderDeaf, reason.LinksRefused,
 		reason.NoConfig, reason.NodeFencing, reason.NodeMaintenance, reason.NodeNotAdmitted,
 		reason.NodeQuarantined, reason.NodeRemoved, reason.NodeReplaced, reason.NodeShutOut, reason.NodeStandby,
@@ -72,7 +72,7 @@ var judged = map[string][]reason.Code{
 		reason.AddedFailed, reason.CAEnding, reason.CannotStartThere, reason.CarrierWaits, reason.CatchingUp,
 		reason.CertNotRenewed, reason.DaemonFails, reason.FailedFence, reason.FailedIgnored,
 		reason.FenceContradicted, reason.FenceIdentity, reason.FenceNoExecutor, reason.FilesGone,
-		reason.FilesRewritten, reason.KeyRotating, reason.LastKnown, reason.Leaderless, reason.LinkConflict,
+		reason.KeyRotating, reason.LastKnown, reason.Leaderless, reason.LinkConflict,
 		reason.LinkDead, reason.LinkDeaf, reason.LinkFlaps, reason.LinkMute, reason.LinkNoAddress,
 		reason.LinkNoCarrier, reason.LinkSameMAC, reason.LinkTCPBlocked, reason.LinkUDPBlocked,
 		reason.LogUnreached, reason.LoopLate, reason.NodesApart, reason.LostSilent, reason.MemorySetBack, reason.MonitorUnsure,

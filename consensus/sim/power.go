@@ -308,7 +308,7 @@ func (at *attempt) strike(session time.Duration) {
 		return
 	}
 	if at.a.Op == fencing.OpOn {
-		if t.image && !b.tried[at.a.Fence] && !w.lostWord(at.a.Fence) && !at.givesBackUnheard() {
+		if t.image && !b.tried[at.a.Fence] && !w.lostWord(at.a.Fence) && !w.givesBackUnheard(at) {
 			w.violation("%s wakes %s from its image, and no command of fence %d switched it off", at.p.m.name, t.name,
 				at.a.Fence)
 		}
@@ -338,10 +338,10 @@ func (w *World) lostWord(fence uint64) bool {
 }
 
 // givesBackUnheard is lostWord for a node without a majority that gives power back (I6): its log has a power-off that
-// began, and no leader is left to write how that ended.
-func (at *attempt) givesBackUnheard() bool {
-	f := at.p.raft.st.Fence(at.a.Fence)
-	return at.a.N == 0 && f != nil &&
+// began, and no leader is left to write how that ended. The fence must in truth be open: then nobody has taken over.
+func (w *World) givesBackUnheard(at *attempt) bool {
+	f, truth := at.p.raft.st.Fence(at.a.Fence), w.ledger.head.Fence(at.a.Fence)
+	return at.a.N == 0 && f != nil && truth != nil && truth.Open() &&
 		slices.ContainsFunc(f.Attempts, func(a state.Attempt) bool { return a.Op == fencing.OpOff && a.End == 0 })
 }
 

@@ -19,6 +19,7 @@ type step struct{ node, line string }
 var (
 	reCommand = regexp.MustCompile(`picket (group (?:start|cleanup|manage|unban)|node (?:online|clear)|fence test|alerts test) ([a-z][a-z0-9]*)( --node node\d)?`)
 	reBack    = regexp.MustCompile(`(?:start picket on|bring|switch|look at(?: the power and the network of)?|power of) (node\d)`)
+	reReload  = regexp.MustCompile(`on (node\d): picket reload`)
 	reMissing = regexp.MustCompile(`missing`)
 	reLine    = regexp.MustCompile(`^on (node\d)(?:, and not on node\d)?: (.*); then find out`)
 	reStopIt  = regexp.MustCompile(`^stop it on (node\d), and not on`)
@@ -36,6 +37,9 @@ func steps(node, text, action string) []step {
 	var list []step
 	for _, m := range reBack.FindAllStringSubmatch(action, -1) {
 		list = append(list, step{node: m[1]})
+	}
+	if m := reReload.FindStringSubmatch(action); m != nil {
+		list = append(list, step{m[1], "picket reload"})
 	}
 	if reMissing.MatchString(action) {
 		for _, n := range nodes {

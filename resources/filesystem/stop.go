@@ -327,8 +327,12 @@ func (s *stopping) free(ctx context.Context, dev devno, node string, touched boo
 		select {
 		case <-ctx.Done():
 			shown := s.lazy
-			if who == "" {
+			if !s.lazy {
 				who, shown = f.sys.Elsewhere(dev)
+			} else if len(s.last)+len(s.pins) == 0 { // a mount namespace keeps it without any process that uses it
+				if there, is := f.sys.Elsewhere(dev); is {
+					who = there
+				}
 			}
 			err := fmt.Errorf("device %s is not mounted, but in use on this node (%s): end that use", node, who)
 			if !shown {

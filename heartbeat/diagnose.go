@@ -27,6 +27,9 @@ const (
 	TCPStuck   = "stuck"   // they come about, and what is sent over them is lost
 )
 
+// beatDue is more than the time between two beats, in every profile.
+const beatDue = 500 * time.Millisecond
+
 // LinkFacts is everything that one node knows of one of its links to a peer.
 type LinkFacts struct {
 	Self, Peer ids.Node
@@ -78,8 +81,9 @@ func Diagnose(f LinkFacts) (r reason.Reason, ok bool) {
 	port := append(args[:len(args):len(args)], "port", strconv.Itoa(f.Port))
 	switch f.Hear {
 	case LinkDead:
-		// A request that has passed since the last beat proves both directions of the wire.
-		passed := f.TCP == TCPPasses && f.TCPAge >= 0 && (f.HearAge < 0 || f.TCPAge < f.HearAge)
+		// A request that has passed well after the last beat proves both directions of the wire. One that came before the
+		// next beat was due may be the last thing that a daemon did before it hung.
+		passed := f.TCP == TCPPasses && f.TCPAge >= 0 && (f.HearAge < 0 || f.TCPAge+beatDue < f.HearAge)
 		switch {
 		case passed:
 			return reason.New(reason.LinkUDPBlocked, port...), false

@@ -41,6 +41,9 @@ func TestDiagnose(t *testing.T) {
 			f.TCPAge = 4 * time.Second
 		},
 			reason.LinkDeaf, "node2 hears node1 on eth1, node1 does not hear it"},
+		{"a daemon hangs", func(f *LinkFacts) {
+			f.Hear, f.PeerSilent, f.HearAge, f.TCPAge = LinkDead, true, 10*time.Second, 10*time.Second-100*time.Millisecond
+		}, "", ""},
 		{"out only", func(f *LinkFacts) { f.There, f.TCP, f.TCPAge = LinkDead, TCPBlocked, 4*time.Second },
 			reason.LinkMute, "node1 hears node2 on eth1, node2 does not hear it"},
 		{"both ways", func(f *LinkFacts) {

@@ -5,6 +5,7 @@ import (
 	"log/slog"
 	"maps"
 	"slices"
+	"strings"
 	"sync"
 	"time"
 
@@ -26,6 +27,7 @@ type watcher struct {
 	nics     map[string]bool // carrier
 	walled   []string
 	absent   map[string]bool
+	made     []string // by their groups, where those run
 	off      []string // set down
 	post     func(core.Reach)
 	announce func(nic string) // called when its carrier is back
@@ -82,7 +84,10 @@ func (w *watcher) carrier(e linkmon.Event) bool {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	up, was := w.nics[e.Interface]
-	if delete(w.absent, e.Interface); !e.Present {
+	if delete(w.absent, e.Interface); !e.Present && slices.Contains(w.made, e.Interface) {
+		delete(w.nics, e.Interface)
+		was = false
+	} else if !e.Present {
 		w.absent[e.Interface] = true
 	}
 	if w.off = slices.DeleteFunc(w.off, func(nic string) bool { return nic == e.Interface }); e.Present && !e.Up && !e.Carrier {
@@ -95,10 +100,11 @@ func (w *watcher) carrier(e linkmon.Event) bool {
 	return was && !up && e.Carrier
 }
 
-// only forgets all other NICs.
-func (w *watcher) only(nics []string) {
+// only forgets all other NICs. Those that are made are not missed.
+func (w *watcher) only(nics, made []string) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
+	w.made = made
 	for nic := range w.nics {
 		if !slices.Contains(nics, nic) {
 			delete(w.nics, nic)
@@ -133,6 +139,20 @@ func serviceNICs(s state.State) []string {
 	}
 	slices.Sort(out)
 	return out[:min(len(out), linkmon.MaxInterfaces)]
+}
+
+// madeNICs lists the interfaces of service addresses that come behind one of resource-agents' iface agents, which make a VLAN,
+// bridge or macvlan where the group starts, and take it away where it stops.
+func madeNICs(s state.State) (out []string) {
+	for _, g := range s.Config.Groups {
+		made := false
+		for _, r := range g.Resources {
+			if made = made || r.OCF != nil && strings.HasPrefix(r.OCF.Agent, "iface-"); made && r.IP != nil {
+				out = append(out, r.IP.Interface)
+			}
+		}
+	}
+	return out
 }
 
 // ClientNetwork watches the clients' network as the cluster file says.
@@ -182,7 +202,7 @@ func (c *ClientNetwork) Follow(ctx context.Context) error {
 	var wg sync.WaitGroup
 	defer wg.Wait()
 	wg.Go(func() { _ = pings.Run(ctx) })
-	var watched []string
+	var watched, making []string
 	stop := func() {}
 	defer func() { stop() }()
 	for {
@@ -194,10 +214,11 @@ func (c *ClientNetwork) Follow(ctx context.Context) error {
 		if err := pings.SetConfig(pingConfig(s, role)); err != nil {
 			c.log.Error("the ping nodes could not be taken over", "err", err)
 		}
-		if nics := serviceNICs(s); role == state.Member && !slices.Equal(nics, watched) {
+		if nics, made := serviceNICs(s), madeNICs(s); role == state.Member && !(slices.Equal(nics, watched) && slices.Equal(made, making)) {
 			stop()
+			c.watcher.only(nics, made)
 			stop = c.watch(ctx, &wg, nics)
-			watched = nics
+			watched, making = nics, made
 		}
 		select {
 		case <-ctx.Done():
@@ -207,9 +228,8 @@ func (c *ClientNetwork) Follow(ctx context.Context) error {
 	}
 }
 
-// watch follows the carriers of these NICs and no others, until the returned function is called.
+// watch follows the carriers of these NICs until the returned function is called.
 func (c *ClientNetwork) watch(ctx context.Context, wg *sync.WaitGroup, nics []string) func() {
-	c.watcher.only(nics)
 	if len(nics) == 0 {
 		return func() {}
 	}

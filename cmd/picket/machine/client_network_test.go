@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"github.com/picket-ha/picket/consensus/core"
+	"github.com/picket-ha/picket/consensus/state"
 	"github.com/picket-ha/picket/heartbeat/linkmon"
 )
 
@@ -46,6 +47,21 @@ func TestAbsentNIC(t *testing.T) {
 	}
 	w.changed(linkmon.Event{Interface: "eth5"})
 	is("pulled out", nil, []string{"eth5"}, []string{"eth5"})
-	w.only(nil)
+	w.only(nil, nil)
 	is("not asked for", nil, nil, nil)
+
+	// One that its group makes is not missed where that does not run, nor held against a node that it has left.
+	var s state.State
+	s.Config.Groups = []state.GroupConfig{{Resources: []state.ResourceConfig{
+		{IP: &state.IPResource{Interface: "eth0"}}, {OCF: &state.OCFResource{Agent: "iface-macvlan"}}, {IP: &state.IPResource{Interface: "vip0"}},
+	}}}
+	w.only(serviceNICs(s), madeNICs(s))
+	for range 2 {
+		w.changed(linkmon.Event{Interface: "vip0"})
+		is("its group is elsewhere", nil, nil, nil)
+		w.changed(linkmon.Event{Interface: "vip0", Present: true, Carrier: true})
+		is("its group is here", []string{"vip0"}, nil, nil)
+	}
+	w.changed(linkmon.Event{Interface: "eth0"})
+	is("another is missed", []string{"vip0"}, nil, []string{"eth0"})
 }

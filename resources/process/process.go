@@ -49,7 +49,7 @@ type Options struct {
 	// Logger receives what was found on the way; nil discards it.
 	Logger *slog.Logger
 	// Killed is told of the processes of a service that did not end in their time, and get SIGKILL. It may be nil.
-	Killed func(r ids.Resource, who string)
+	Killed func(r ids.Resource, who string) `json:"-"`
 }
 
 // Supervisor runs programs of this machine's resources. Safe for use by several goroutines.

@@ -154,7 +154,7 @@ func gap(lost uint64, at time.Time, seq uint64) Event {
 func (l *EventLog) All() []Event {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	out := slices.Clone(l.past)
+	out := append(make([]Event, 0, len(l.past)+int(min(l.next, uint64(len(l.ring))))), l.past...)
 	for seq := max(l.next, uint64(len(l.ring))+1) - uint64(len(l.ring)); seq < l.next; seq++ {
 		out = append(out, *l.ring[seq%uint64(len(l.ring))])
 	}

@@ -112,6 +112,9 @@ func (r *Reloader) Prepare(ctx context.Context) (control.Answer, error) {
 			"mend that, then repeat: picket reload; the daemon that runs goes on",
 		)
 	}
+	if err := r.awaitRenewal(ctx); err != nil { // without a majority there is no turn to wait for
+		return control.Answer{}, err
+	}
 	if err := r.Turn.Take(ctx); err != nil {
 		return control.Answer{}, err
 	}

@@ -118,9 +118,13 @@ func (n *Node) Answering(within time.Duration) []ids.Node {
 	if !n.IsLeader() {
 		return nil
 	}
+	return n.trans.answering(within)
+}
+
+func (t *transport) answering(within time.Duration) []ids.Node {
 	now := time.Now()
 	var out []ids.Node
-	for s, c := range n.trans.contacts() {
+	for s, c := range t.contacts() {
 		if now.Sub(c.at) < within {
 			out = append(out, s)
 		}

@@ -58,8 +58,9 @@ func (p *progress) silences() int {
 
 // silent reports whether the leader is to be silent now. limit is the age from which an entry is too old,
 // quiet how long a silence lasts. An entry that is too old at the first look only is not: this process may
-// have stood still, and the answer be in a socket.
-func (p *progress) silent(limit, quiet time.Duration) bool {
+// have stood still, and the answer be in a socket. needed reports whether the others would elect nobody without this
+// node: then a silence only uses up the leases.
+func (p *progress) silent(limit, quiet time.Duration, needed func() bool) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	now := p.clock()
@@ -80,7 +81,7 @@ func (p *progress) silent(limit, quiet time.Duration) bool {
 		p.over, p.overAt = p.head, now
 		return false
 	}
-	if now.Sub(p.overAt) < limit/4 || now.Before(p.again) {
+	if now.Sub(p.overAt) < limit/4 || now.Before(p.again) || needed() {
 		return false
 	}
 	if p.pause *= 2; p.pause == 0 || now.Sub(p.again) > maxPause {

@@ -16,9 +16,11 @@ func TestProgress(t *testing.T) {
 	const limit, quiet = 400 * time.Millisecond, 2 * time.Second
 	now := time.Unix(1000, 0)
 	p := newProgress(func() time.Time { return now })
+	alone := false
+	needed := func() bool { return alone }
 	look := func(after time.Duration, want bool, why string) {
 		t.Helper()
-		if now = now.Add(after); p.silent(limit, quiet) != want {
+		if now = now.Add(after); p.silent(limit, quiet, needed) != want {
 			t.Errorf("%v: silent is %t: %s", now.Sub(time.Unix(1000, 0)), !want, why)
 		}
 	}
@@ -37,7 +39,10 @@ func TestProgress(t *testing.T) {
 	end = p.begin()
 	look(limit/4, false, "another entry is the oldest now")
 	look(limit, false, "first look at that one")
-	look(limit/4, true, "still there")
+	alone = true
+	look(limit/4, false, "the others would elect nobody")
+	alone = false
+	look(0, true, "still there")
 	look(quiet-time.Millisecond, true, "the silence lasts")
 	look(time.Millisecond, false, "and ends")
 	look(limit, false, "not again so soon, though nothing moves")
@@ -45,7 +50,7 @@ func TestProgress(t *testing.T) {
 		was, since := p.told, p.until
 		for p.told == was && now.Sub(since) < 2*maxPause {
 			now = now.Add(limit / 4)
-			p.silent(limit, quiet)
+			p.silent(limit, quiet, needed)
 		}
 		if d := now.Sub(since); d < pause || d > pause+limit {
 			t.Fatalf("silent again %v after the last time, not %v", d, pause)
@@ -56,7 +61,7 @@ func TestProgress(t *testing.T) {
 	for range 2000 { // many that come through: the memory of them is bounded
 		p.begin()()
 	}
-	if p.silent(limit, quiet); len(p.open) != 0 || p.head != p.next {
+	if p.silent(limit, quiet, needed); len(p.open) != 0 || p.head != p.next {
 		t.Errorf("%d entries are remembered that have come through", len(p.open))
 	}
 }

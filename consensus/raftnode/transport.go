@@ -80,7 +80,9 @@ func (t *transport) stalled() bool {
 		return true
 	}
 	was := t.progress.silences()
-	silent := t.progress.silent(tm.DiskStall, 2*(tm.RaftHeartbeat+tm.RaftElection))
+	silent := t.progress.silent(tm.DiskStall, 2*(tm.RaftHeartbeat+tm.RaftElection), func() bool {
+		return len(t.answering(tm.RaftHeartbeat)) < 2
+	})
 	if n := t.progress.silences(); n != was {
 		t.log.Warn("entries of this leader do not come through: it falls silent, so that another may lead", "limit", tm.DiskStall, "times", n)
 	}

@@ -262,15 +262,21 @@ func powerMayCome(s state.State, name ids.Node) bool {
 	return false
 }
 
+// Why a node is not here.
+const (
+	neverHeard  = "it has not been heard yet"
+	unannounced = "it is back with a new boot, which has not announced itself yet"
+)
+
 func (x nodeView) lostWhy() string {
 	if !x.why.IsZero() {
 		return x.why.Text()
 	}
 	if !x.fact.Ever {
-		return "it has not been heard yet"
+		return neverHeard
 	}
 	if !x.fact.Silent {
-		return "it is back with a new boot, which has not announced itself yet"
+		return unannounced
 	}
 	return "no heartbeat for " + dur(x.fact.Age)
 }

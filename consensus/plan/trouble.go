@@ -121,7 +121,7 @@ func trouble(s state.State, f Facts, p Plan, gv *GroupView, own Unserved, lose [
 	r, gone, does := gv.Reason, f.unserved(g), f.doing(g)
 	moves := gv.State == "starting" || gv.State == "stopping"
 	switch {
-	case gv.State == "unmanaged" && g.Epoch == 0:
+	case gv.State == "unmanaged" && (g.Epoch == 0 || g.Phase != state.PhaseStarted && gone.lasts()):
 		return Trouble{
 			Down:    true,
 			Cause:   fmt.Sprintf("group %s is unmanaged, and nobody starts it", g.Name),
@@ -160,7 +160,7 @@ func trouble(s state.State, f Facts, p Plan, gv *GroupView, own Unserved, lose [
 	case moves && gone.lasts():
 		t := Trouble{Down: true, Cause: r.Text(), Action: r.Action(), Code: r.Code, Ordered: !gone.Failed}
 		if does != nil {
-			t.Cause += "; it waits for resource " + string(does.Resource)
+			t.Cause += "; " + waitsFor(does, r)
 			if t.Action == "" {
 				t.Action = fmt.Sprintf("look on %s what %s waits for, and end that", g.Owner.Node, does.Resource)
 			}
@@ -169,6 +169,9 @@ func trouble(s state.State, f Facts, p Plan, gv *GroupView, own Unserved, lose [
 	case gv.State == "held" || gv.State == "failed":
 		return down(s, p, g, gv)
 	case gv.State == "running":
+		if t := ownerUnheard(s, f, g); t.Cause != "" {
+			return t
+		}
 		if t := keepsFailing(s, g); t.Cause != "" {
 			return t
 		}
@@ -177,12 +180,36 @@ func trouble(s state.State, f Facts, p Plan, gv *GroupView, own Unserved, lose [
 	return Trouble{}
 }
 
+// ownerUnheard is for the seconds after a power failure in which the log still calls a group running: its owner has not been
+// heard yet, or is with another boot.
+func ownerUnheard(s state.State, f Facts, g *state.Group) Trouble {
+	x, known := f.node(g.Owner.Node)
+	switch name := string(g.Owner.Node); {
+	case !known || g.Owner.Node == f.Self:
+	case x.Ever && !x.Silent && x.Boot != g.Owner.Boot:
+		r := reason.New(reason.NodeLost, "node", name, "why", unannounced)
+		return Trouble{Down: true, Cause: r.Text(), Code: r.Code}
+	case !x.Ever && x.TickAge < 0 && f.Uptime >= timing(s).Dead:
+		r := reason.New(reason.NodeLost, "node", name, "why", neverHeard)
+		return Trouble{Silent: true, Cause: r.Text(), Action: r.Action(), Code: r.Code}
+	}
+	return Trouble{}
+}
+
+// waitsFor names what a start or a stop waits for. A start is not cut short for a stop: it may be a recovery.
+func waitsFor(does *Doing, r reason.Reason) string {
+	if does.Op == "start" && r.Code == reason.Releasing {
+		return "first the start of resource " + string(does.Resource) + " has to end, or to use up its start_timeout"
+	}
+	return "it waits for resource " + string(does.Resource)
+}
+
 // stopping says what an ordered stop waits for. How much of the service is left, nobody can tell: it is not called down.
 func stopping(g *state.Group, does *Doing, r reason.Reason) Trouble {
 	owner := g.Owner.Node
 	t := Trouble{
 		Silent:  true,
-		Cause:   fmt.Sprintf("%s; it waits for resource %s, and may still answer", r.Text(), does.Resource),
+		Cause:   fmt.Sprintf("%s; %s, and may still answer", r.Text(), waitsFor(does, r)),
 		Action:  fmt.Sprintf("look on %s what %s waits for, and end that", owner, does.Resource),
 		Code:    r.Code,
 		Ordered: true,

@@ -57,7 +57,8 @@ func (f *facts) shaken(node string, s span) bool {
 	for t := s.from; t <= s.to; t += tick {
 		now := span{t - settling, t + tick}
 		partner := slices.ContainsFunc(nodes, func(n string) bool { return n != node && f.present(n, now) && f.connected(node, n, now) })
-		if !partner || f.had(lost, node, "", now) {
+		lacking := slices.ContainsFunc(nodes, func(n string) bool { return !f.inMajority(n, now) })
+		if !partner || f.had(lost, node, "", now) || lacking && f.had(blinks, "", "", now) {
 			return true
 		}
 	}

@@ -26,6 +26,7 @@ const (
 
 	lost       // it is silent, so it may lose its power
 	leaves     // it gives everything up, and has no vote
+	blinks     // its daemon is gone for a moment, which only a cluster that has all nodes has to bear
 	closed     // it has to give its groups away
 	handsOff   // nothing there is started, stopped or fenced
 	noPublic   // its cable to the clients does not work

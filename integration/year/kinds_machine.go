@@ -168,8 +168,8 @@ func kill(t *turn) error {
 }
 
 var daemonKinds = []kind{
-	{name: "picket-killed", uses: "daemon", play: kill},
-	{name: "picket-killed-everywhere", harm: everywhere, uses: "daemon", play: each(kill)},
+	{name: "picket-killed", harm: blinks, uses: "daemon", play: kill},
+	{name: "picket-killed-everywhere", harm: blinks | everywhere, uses: "daemon", play: each(kill)},
 	{name: "picket-fails", harm: lost, lasts: long, uses: "daemon", play: func(t *turn) error {
 		restore, err := t.replace(t.node, "knobs/picket-fails", "", 0o644)
 		if err != nil {

@@ -139,13 +139,13 @@ func today(*turn) string { return todays }
 // finalize ends the way back, once every node has today's version.
 func finalize(t *turn) error {
 	t.insist(func() error {
-		var errs []error
+		err := t.order("upgrade finalize")
 		for _, n := range nodes {
-			if t.installed(n) != todays {
-				errs = append(errs, t.install(n, todays), t.world.sh(t.ctx, n, "picket reload"))
+			if refused(err) || t.installed(n) != todays {
+				err = errors.Join(err, t.install(n, todays), t.world.sh(t.ctx, n, "picket reload"))
 			}
 		}
-		return errors.Join(append(errs, t.order("upgrade finalize"))...)
+		return err
 	})
 	t.finalized.Store(true)
 	return nil

@@ -15,8 +15,9 @@ func shrink(s story, lastWeek story, tries int, fails func(story) bool) (story, 
 		tries--
 		return tries >= 0 && s.events() > 0 && fails(s)
 	}
+	alone := try(lastWeek)
 	switch {
-	case try(lastWeek) || try(lastWeek):
+	case alone || try(lastWeek): // a race may need a second play
 		s = lastWeek
 	case len(s.weeks) == 1 || !try(s):
 		return lastWeek, false

@@ -95,8 +95,26 @@ func (s *story) everyPathNarrow() {
 		}
 	}
 	s.bigFile()
+	// Each node finds it, and its end, in its own time, and the leader hears of that some seconds later.
+	each := func(what string, ok func(node string, st cluster.Status) bool) {
+		for _, n := range s.Nodes {
+			s.must(cluster.Until(s.ctx, act, func() (string, error) {
+				st, err := s.StatusOf(s.ctx, n)
+				if ok(n, st) {
+					return "", err
+				}
+				return n + " " + what + ": " + st.Line(), err
+			}))
+		}
+	}
 	s.named("LINK_MTU")
+	each("has not named it", func(n string, st cluster.Status) bool {
+		return slices.ContainsFunc(st.Conditions, func(c cluster.Condition) bool {
+			return c.Code == "LINK_MTU" && strings.Contains(c.Text, "between "+n+" ")
+		})
+	})
 	s.must(s.Lab.Heal(s.ctx, "", ""))
+	each("is not well", func(_ string, st cluster.Status) bool { return st.State == "ok" })
 	st := s.well()
 	s.noElection(st)
 	s.unmoved(st)

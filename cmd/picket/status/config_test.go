@@ -2,6 +2,7 @@ package status
 
 import (
 	"context"
+	"encoding/json"
 	"errors"
 	"testing"
 	"time"
@@ -52,4 +53,27 @@ func TestFilesOfALaggingFollower(t *testing.T) {
 	shows("cut off", follower, 10, true)
 	lags.Led = ""
 	shows("without a leader", follower, 10, true)
+}
+
+// FuzzFiles: whatever a node asks of the leader, or the leader answers, there is an answer, and one that cannot be read is not
+// called current.
+func FuzzFiles(f *testing.F) {
+	for _, seed := range []string{"", "0", "10", "-1", `{"source":"x","revision":7}`, `[{"revision":7}]`, `{"revision":"7"}`} {
+		f.Add([]byte(seed))
+	}
+	f.Fuzz(func(t *testing.T, b []byte) {
+		lead, calls := &clustertest.Cluster{Name: "node1", Led: "node1"}, cluster.Calls{}
+		newFiles(lead, func(context.Context) (state.State, bool) { return lead.State(), true }, calls)
+		if out, err := calls.Answer(t.Context(), "node2", callConfig, b); err == nil && !json.Valid(out) {
+			t.Errorf("the leader answers %q", out)
+		}
+		asks := &clustertest.Cluster{Name: "node2", Led: "node1", Answer: func(ids.Node, string, []byte) ([]byte, error) { return b, nil }}
+		follower := newFiles(asks, nil, cluster.Calls{})
+		if c, err := follower.Config(t.Context(), 0); err != nil || !json.Valid(b) && !c.LastKnown {
+			t.Errorf("%+v, %v", c, err)
+		}
+		if _, err := follower.ConfigHistory(t.Context()); err != nil {
+			t.Error(err)
+		}
+	})
 }

@@ -157,6 +157,7 @@ func (m *machine) boot(source string) error {
 	m.mu.Lock()
 	m.life, m.dying = l, false
 	m.mu.Unlock()
+	go m.watch(l) // from now on it takes orders, and may end itself before its agent runs
 	if m.index >= 0 {
 		m.w.rec.Add(check.Record{Stream: check.StreamPower, Kind: check.KindBoot, Node: m.name, Boot: boot, From: started, Source: source})
 		if err := m.startAgent(l); err != nil {
@@ -164,7 +165,6 @@ func (m *machine) boot(source string) error {
 		}
 		time.AfterFunc(m.w.opt.BootDelay, func() { m.bootDaemon(l) })
 	}
-	go m.watch(l)
 	return nil
 }
 

@@ -34,7 +34,6 @@ type NodeStatus struct {
 
 func (m *machine) status() NodeStatus {
 	m.mu.Lock()
-	defer m.mu.Unlock()
 	s := NodeStatus{
 		Name:    m.name,
 		Witness: m.name == m.w.opt.Witness,
@@ -57,8 +56,10 @@ func (m *machine) status() NodeStatus {
 			s.Daemon = daemonPaused
 		}
 	}
-	if m.bmc != nil {
-		f := m.bmc.sim.Faults()
+	bmc := m.bmc
+	m.mu.Unlock() // the BMC asks the machine for its power while it holds its own lock
+	if bmc != nil {
+		f := bmc.sim.Faults()
 		s.Faults = &f
 	}
 	s.Cuts = m.w.sw.cutsOf(m.name)

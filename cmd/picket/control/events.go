@@ -122,11 +122,9 @@ func (l *EventLog) Remember(list ...Event) {
 		l.sendTap(e)
 	}
 	l.past = append(slices.Clone(l.past), list...) // readers may keep the old one
-	slices.SortStableFunc(l.past, byTime)
+	slices.SortStableFunc(l.past, func(a, b Event) int { return a.Time.Compare(b.Time) })
 	l.trim()
 }
-
-func byTime(a, b Event) int { return a.Time.Compare(b.Time) }
 
 // trim drops the oldest events from before this daemon.
 func (l *EventLog) trim() {
@@ -150,15 +148,18 @@ func gap(lost uint64, at time.Time, seq uint64) Event {
 	return Event{Seq: seq, Kind: "gap", Time: at, Text: fmt.Sprintf("%d older events are no longer kept", lost)}
 }
 
-// All returns every event that is kept, sorted by time.
-func (l *EventLog) All() []Event {
+// All returns every event that is kept, sorted by time. They are not copied, and must not be changed.
+func (l *EventLog) All() []*Event {
 	l.mu.Lock()
-	defer l.mu.Unlock()
-	out := append(make([]Event, 0, len(l.past)+int(min(l.next, uint64(len(l.ring))))), l.past...)
-	for seq := max(l.next, uint64(len(l.ring))+1) - uint64(len(l.ring)); seq < l.next; seq++ {
-		out = append(out, *l.ring[seq%uint64(len(l.ring))])
+	out := make([]*Event, 0, len(l.past)+len(l.ring))
+	for i := range l.past {
+		out = append(out, &l.past[i])
 	}
-	slices.SortStableFunc(out, byTime)
+	for seq := max(l.next, uint64(len(l.ring))+1) - uint64(len(l.ring)); seq < l.next; seq++ {
+		out = append(out, l.ring[seq%uint64(len(l.ring))])
+	}
+	l.mu.Unlock()
+	slices.SortStableFunc(out, func(a, b *Event) int { return a.Time.Compare(b.Time) })
 	return out
 }
 

@@ -115,7 +115,7 @@ func (y *yard) told(code reason.Code, text string) {
 	y.t.Helper()
 	eventually(y.t, patience, "an event "+string(code)+": "+text, func() bool {
 		for _, b := range y.boxes {
-			if n := b.running(); n != nil && slices.ContainsFunc(n.events.All(), func(e control.Event) bool {
+			if n := b.running(); n != nil && slices.ContainsFunc(n.events.All(), func(e *control.Event) bool {
 				return e.Code == string(code) && strings.Contains(e.Text, text) && e.Shadow
 			}) {
 				return true

@@ -73,8 +73,8 @@ func (m *MissedEvents) within(s span) []control.Event {
 		if size += len(e.Text) + 512; size > maxMissed {
 			break
 		}
-		e.Seq = 0
-		out = append(out, e)
+		out = append(out, *e)
+		out[len(out)-1].Seq = 0
 	}
 	slices.Reverse(out)
 	return out

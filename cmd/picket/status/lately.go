@@ -31,7 +31,7 @@ type groupCourse struct {
 
 // recentReturns lists the services that failed or moved within a day and run again, the newest first. What
 // happened several times is one entry.
-func recentReturns(events []control.Event, now time.Time) []control.Happening {
+func recentReturns(events []*control.Event, now time.Time) []control.Happening {
 	out := []control.Happening{}
 	for _, r := range returns(events) {
 		if isLately(r.Time, now) {
@@ -63,7 +63,7 @@ func (r *Status) Returns(after uint64) (out []Return, upto uint64) {
 }
 
 // returns lists all returns in the events.
-func returns(events []control.Event) (out []Return) {
+func returns(events []*control.Event) (out []Return) {
 	groups := map[string]*groupCourse{}
 	for _, e := range events {
 		c := groups[e.Group]
@@ -135,7 +135,7 @@ func condemns(c reason.Code) bool {
 }
 
 // fencedFor is the cause of a fence, in the words of status.
-func fencedFor(e control.Event) string {
+func fencedFor(e *control.Event) string {
 	r := reason.Reason{Code: reason.Code(e.Code)}
 	for _, a := range e.Args {
 		r.Args = append(r.Args, reason.Arg{Key: a.Key, Value: a.Value})
@@ -153,7 +153,7 @@ func (c *groupCourse) fails(at time.Time, why string) {
 }
 
 // back describes what happened to a group that runs again, if it is worth reporting.
-func (c *groupCourse) back(e control.Event) (control.Happening, bool) {
+func (c *groupCourse) back(e *control.Event) (control.Happening, bool) {
 	node := arg(e, "node")
 	h := control.Happening{Time: e.Time, Group: e.Group, Node: node, Count: 1}
 	switch {
@@ -188,7 +188,7 @@ func repeated(list []control.Happening) []control.Happening {
 	return out
 }
 
-func arg(e control.Event, key string) string {
+func arg(e *control.Event, key string) string {
 	for _, a := range e.Args {
 		if a.Key == key {
 			return a.Value

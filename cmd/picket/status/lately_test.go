@@ -14,10 +14,10 @@ import (
 )
 
 // told makes events of reasons, a second apart, the last one a minute before now.
-func told(now time.Time, list ...reason.Reason) []control.Event {
-	var out []control.Event
+func told(now time.Time, list ...reason.Reason) []*control.Event {
+	var out []*control.Event
 	for i, r := range list {
-		e := control.Event{
+		e := &control.Event{
 			Kind:  "group",
 			Index: uint64(i + 1),
 			Time:  now.Add(-time.Minute - time.Duration(len(list)-1-i)*time.Second),
@@ -84,9 +84,11 @@ func TestLatelyWithoutMajority(t *testing.T) {
 		reason.New(reason.GroupRuns, "group", "db", "node", "node1"))
 	list[1].Index, list[1].Time = 0, now.Add(-100*time.Second) // its own event
 	told := slices.Delete(slices.Clone(list), 1, 2)
-	told[1].Args = []control.Arg{{Key: "node", Value: "node1"}, {Key: "ago", Value: "25s"}}
+	logged := *told[1]
+	logged.Args = []control.Arg{{Key: "node", Value: "node1"}, {Key: "ago", Value: "25s"}}
+	told[1] = &logged
 	for _, c := range []struct {
-		events []control.Event
+		events []*control.Event
 		down   int64
 	}{
 		{list, 40_000},

@@ -122,7 +122,10 @@ func (s *namespace) forget(a *Address) {
 	s.servedMu.Lock()
 	defer s.servedMu.Unlock()
 	s.served = slices.DeleteFunc(s.served, func(o *Address) bool { return o == a })
-	s.byAddr[a.opt.Prefix.Addr()]--
+	addr := a.opt.Prefix.Addr()
+	if s.byAddr[addr]--; s.byAddr[addr] == 0 {
+		delete(s.byAddr, addr)
+	}
 }
 
 func (s *namespace) services() []*Address {

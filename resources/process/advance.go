@@ -26,11 +26,7 @@ func (h *Supervisor) writes(r ids.Resource) *meter.Meter {
 func (h *Supervisor) advancing(ctx, cut context.Context, r ids.Resource, m *meter.Meter, failed error) error {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	g := h.graces[r]
-	if g == nil {
-		g = &meter.Grace{}
-		h.graces[r] = g
-	}
+	g := &h.notesOn(r).grace
 	if failed == nil || cut.Err() == nil || ctx.Err() != nil || !g.More(m) {
 		g.End()
 		return nil

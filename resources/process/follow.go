@@ -22,7 +22,7 @@ func (h *Supervisor) Follow(ctx context.Context, r ids.Resource, look Job) error
 		}
 	}
 	h.mu.Lock()
-	calm := h.searched[r]
+	calm := h.notesOn(r).searched
 	h.mu.Unlock()
 	if _, same := p.pidFilesAgree(); p.allAlive() && same || calm {
 		return nil
@@ -42,7 +42,7 @@ func (h *Supervisor) Follow(ctx context.Context, r ids.Resource, look Job) error
 	_, fresh := h.sameProgram(r)
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	h.searched[r] = len(fresh) == 0 // else it is believed for their sake, as long as they run
+	h.notesOn(r).searched = len(fresh) == 0 // else it is believed for their sake, as long as they run
 	return nil
 }
 
@@ -62,9 +62,9 @@ func (h *Supervisor) untrue(ctx context.Context, look Job, lived bool, s searchR
 	if old, fresh := h.sameProgram(look.Resource); lived && len(old) > 0 && len(fresh) == 0 {
 		h.mu.Lock()
 		defer h.mu.Unlock()
-		h.otherInstances[look.Resource] = nil
+		h.notesOn(look.Resource).otherInstances = nil
 		for _, x := range old {
-			h.otherInstances[look.Resource] = append(h.otherInstances[look.Resource], x.known())
+			h.notesOn(look.Resource).otherInstances = append(h.notesOn(look.Resource).otherInstances, x.known())
 		}
 		return fmt.Errorf("no process of the service is left; %s says 'it runs' for the sake of %s, which ran beside it",
 			look.Path, Name(old))
@@ -142,8 +142,12 @@ func (h *Supervisor) Unsure(r ids.Resource, err error) error {
 func (h *Supervisor) others(r ids.Resource) []Proc {
 	var out []Proc
 	for _, x := range h.history(r).Alike {
-		if p, ok := readProc(x.PID); ok && p.is(x) && p.runs() && !slices.Contains(out, p.Proc) {
-			out = append(out, p.Proc)
+		p := Proc{PID: x.PID, Name: "?", start: x.Start}
+		if found, ok := readProc(x.PID); ok {
+			p.Name = found.Name
+		}
+		if alive(x.PID, x.Start) && !slices.Contains(out, p) {
+			out = append(out, p)
 		}
 	}
 	return out

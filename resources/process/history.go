@@ -76,8 +76,8 @@ func (h *Supervisor) history(r ids.Resource) history {
 }
 
 func (h *Supervisor) readHistory(r ids.Resource) history {
-	if p, ok := h.histories[r]; ok {
-		return p
+	if p := h.notesOn(r).history; p != nil {
+		return *p
 	}
 	var p history
 	b, err := os.ReadFile(h.historyPath(r))
@@ -89,7 +89,7 @@ func (h *Supervisor) readHistory(r ids.Resource) history {
 			"error", err)
 		p = history{Up: true}
 	}
-	h.histories[r] = p
+	h.notesOn(r).history = &p
 	return p
 }
 
@@ -110,9 +110,9 @@ func (h *Supervisor) note(r ids.Resource, p history) error {
 	path := h.historyPath(r)
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	delete(h.searched, r)
+	h.notesOn(r).searched = false
 	if old := h.readHistory(r); !p.Up && !old.Up {
-		h.histories[r] = p
+		h.notesOn(r).history = &p
 		return nil
 	}
 	var err error
@@ -129,7 +129,7 @@ func (h *Supervisor) note(r ids.Resource, p history) error {
 	if err != nil {
 		return fmt.Errorf("write down what is started: %w", err)
 	}
-	h.histories[r] = p
+	h.notesOn(r).history = &p
 	return nil
 }
 
@@ -252,7 +252,7 @@ func (h *Supervisor) lives(r ids.Resource) history {
 	p := h.history(r)
 	if p.allAlive() {
 		h.mu.Lock()
-		h.lastWhole[r] = time.Now()
+		h.notesOn(r).lastWhole = time.Now()
 		h.mu.Unlock()
 	}
 	if p.SeenAlive || len(p.Procs) == 0 {

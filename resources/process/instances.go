@@ -15,7 +15,7 @@ import (
 func (h *Supervisor) sameProgram(r ids.Resource) (old, fresh []Proc) {
 	p := h.history(r)
 	h.mu.Lock()
-	seen := h.lastWhole[r]
+	seen := h.notesOn(r).lastWhole
 	h.mu.Unlock()
 	all, _ := allProcs() // where nothing can be read nothing speaks against the status
 	for _, x := range all {
@@ -39,7 +39,7 @@ const tick = 50 * time.Millisecond
 // service here and go on: the service itself has ended since.
 func (h *Supervisor) OnlyOthersRun(r ids.Resource) bool {
 	h.mu.Lock()
-	others := h.otherInstances[r]
+	others := h.notesOn(r).otherInstances
 	h.mu.Unlock()
 	others = slices.DeleteFunc(slices.Clone(others), func(x knownProc) bool { return !alive(x.PID, x.Start) })
 	if len(others) == 0 {

@@ -19,7 +19,6 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/picket-ha/picket/consensus/ids"
-	"github.com/picket-ha/picket/resources/meter"
 )
 
 const (
@@ -62,22 +61,9 @@ type Supervisor struct {
 	// them.
 	inherited []int
 
-	mu        sync.Mutex
-	slots     map[string]chan struct{} // one per resource and class; guarded by mu
-	histories map[ids.Resource]history // as they are on disk; guarded by mu
-	reads     map[string]bool          // pipes of services that are read here; guarded by mu
-	// searched are started services whose processes are not known here, and were looked for; guarded by mu.
-	searched map[ids.Resource]bool
-	// lastWhole is when all main processes of a service were last there; guarded by mu.
-	lastWhole map[ids.Resource]time.Time
-	// otherInstances ran beside a service that has ended; guarded by mu.
-	otherInstances map[ids.Resource][]knownProc
-	// slowestAnswer is the longest that the programs that look at services have taken to answer; guarded by mu.
-	slowestAnswer map[ids.Resource]time.Duration
-	// longestCutOff is the longest that one of them had, and gave no answer; guarded by mu.
-	longestCutOff map[ids.Resource]time.Duration
-	// graces are those of stops that took longer; guarded by mu.
-	graces map[ids.Resource]*meter.Grace
+	mu    sync.Mutex
+	notes map[ids.Resource]*notes // guarded by mu
+	reads map[string]bool         // pipes of services that are read here; guarded by mu
 }
 
 // Job is one program to run.
@@ -120,19 +106,7 @@ func NewSupervisor(opt Options) (*Supervisor, error) {
 	if err := os.MkdirAll(opt.Dir, 0o700); err != nil {
 		return nil, fmt.Errorf("make the directory of running operations: %w", err)
 	}
-	h := &Supervisor{
-		opt:            opt,
-		log:            opt.Logger,
-		slots:          map[string]chan struct{}{},
-		histories:      map[ids.Resource]history{},
-		reads:          map[string]bool{},
-		searched:       map[ids.Resource]bool{},
-		slowestAnswer:  map[ids.Resource]time.Duration{},
-		longestCutOff:  map[ids.Resource]time.Duration{},
-		graces:         map[ids.Resource]*meter.Grace{},
-		lastWhole:      map[ids.Resource]time.Time{},
-		otherInstances: map[ids.Resource][]knownProc{},
-	}
+	h := &Supervisor{opt: opt, log: opt.Logger, notes: map[ids.Resource]*notes{}, reads: map[string]bool{}}
 	if all, err := allProcs(); err == nil {
 		for _, p := range all {
 			if p.parent == os.Getpid() && isKeeper(p.PID, opt.Space) {
@@ -179,7 +153,8 @@ func (h *Supervisor) Containment() string {
 // in time; an exit code is no error. A program that does not end in time gets SIGTERM for its process group, then
 // SIGKILL. If it does not end even so (it hangs in the kernel), it keeps the resource: nothing is begun beside it.
 func (h *Supervisor) Run(ctx context.Context, j Job) (Outcome, error) {
-	lane := h.slot(j)
+	lane, done := h.lane(j)
+	defer done()
 	select {
 	case lane <- struct{}{}:
 	case <-ctx.Done():
@@ -328,16 +303,6 @@ func (h *Supervisor) kill(r ids.Resource, c class, list []Proc) {
 		_ = os.WriteFile(filepath.Join(h.group(r, c), "cgroup.kill"), []byte("1"), 0)
 	}
 	signalAll(list, unix.SIGKILL)
-}
-
-func (h *Supervisor) slot(j Job) chan struct{} {
-	key := string(j.class()) + " " + string(j.Resource)
-	h.mu.Lock()
-	defer h.mu.Unlock()
-	if h.slots[key] == nil {
-		h.slots[key] = make(chan struct{}, 1)
-	}
-	return h.slots[key]
 }
 
 // class tells the service of a resource from the programs that look at it.

@@ -126,6 +126,9 @@ func TestShortOfDescriptors(t *testing.T) {
 		t.Fatal(err)
 	}
 	h.Started(db)
+	const outside = "script:/etc/init.d/outside"
+	me, _ := readProc(os.Getpid())
+	h.notesOn(outside).history = &history{Up: true, Alike: []knownProc{me.known()}}
 	var was unix.Rlimit
 	if err := errors.Join(unix.Getrlimit(unix.RLIMIT_NOFILE, &was), unix.Setrlimit(unix.RLIMIT_NOFILE, &unix.Rlimit{Max: was.Max})); err != nil {
 		t.Fatal(err)
@@ -133,11 +136,12 @@ func TestShortOfDescriptors(t *testing.T) {
 	_, err := h.Run(t.Context(), Job{Resource: db, Action: "status", Path: "/bin/true", Env: plainEnv})
 	check := h.Unsure(db, err)
 	_, left := h.Left(db)
+	alike := h.others(outside)
 	if err := unix.Setrlimit(unix.RLIMIT_NOFILE, &was); err != nil {
 		t.Fatal(err)
 	}
-	if !errors.Is(check, resources.ErrNotAsked) || left == nil {
-		t.Errorf("the check: %v; what is left: %v", check, left)
+	if !errors.Is(check, resources.ErrNotAsked) || left == nil || len(alike) != 1 {
+		t.Errorf("the check: %v; what is left: %v; what looks like a service: %v", check, left, alike)
 	}
 	if err := h.Clear(t.Context(), db); err != nil {
 		t.Error(err)

@@ -29,22 +29,22 @@ func (h *Supervisor) StatusTimeout(r ids.Resource, least time.Duration) time.Dur
 func (h *Supervisor) timeBeforeStop(r ids.Resource, left time.Duration) time.Duration {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	return max(left/3, minStatusTime+2*h.slowestAnswer[r])
+	return max(left/3, minStatusTime+2*h.notesOn(r).slowestAnswer)
 }
 
 // noteAnswer notes how long an answer took.
 func (h *Supervisor) noteAnswer(r ids.Resource, d time.Duration) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	h.slowestAnswer[r] = max(h.slowestAnswer[r], d)
+	h.notesOn(r).slowestAnswer = max(h.notesOn(r).slowestAnswer, d)
 }
 
 // noteTimeout notes how long a program had that has answered before, and was cut off: it takes at least that now.
 func (h *Supervisor) noteTimeout(r ids.Resource, d time.Duration) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	if h.slowestAnswer[r] != 0 {
-		h.longestCutOff[r] = max(h.longestCutOff[r], min(d, maxCounted))
+	if h.notesOn(r).slowestAnswer != 0 {
+		h.notesOn(r).longestCutOff = max(h.notesOn(r).longestCutOff, min(d, maxCounted))
 	}
 }
 
@@ -52,5 +52,5 @@ func (h *Supervisor) noteTimeout(r ids.Resource, d time.Duration) {
 func (h *Supervisor) slowest(r ids.Resource) time.Duration {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	return max(h.slowestAnswer[r], h.longestCutOff[r])
+	return max(h.notesOn(r).slowestAnswer, h.notesOn(r).longestCutOff)
 }

@@ -71,7 +71,11 @@ func (h *Supervisor) look(r ids.Resource, c class) (procSet, error) {
 		return found, err
 	}
 	for _, p := range below(all, outside) {
-		if x, ok := readProc(p.PID); ok && x.is(p) {
+		x, ok, err := findProc(p.PID)
+		if err != nil {
+			return found, err
+		}
+		if ok && x.is(p) {
 			found.add(x.Proc)
 		}
 	}

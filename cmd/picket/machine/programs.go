@@ -69,6 +69,15 @@ func (p *programs) containment() string {
 	return p.supervisor.Containment()
 }
 
+// retain is process.Supervisor.Retain.
+func (p *programs) retain(keep map[ids.Resource]bool) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if p.supervisor != nil {
+		p.supervisor.Retain(keep)
+	}
+}
+
 func (p *programs) close() error {
 	p.mu.Lock()
 	defer p.mu.Unlock()

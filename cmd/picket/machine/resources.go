@@ -77,6 +77,10 @@ type instance struct {
 	formerOwner sharedString
 	// occupant is what somebody else has in the place of this resource.
 	occupant occupant
+	// mayRun says that the newest operation was not a stop that went well.
+	mayRun atomic.Bool
+	// users counts the operations under way; guarded by Resources.mu.
+	users int
 }
 
 // sharedString may be read and written by several goroutines.
@@ -93,12 +97,14 @@ func (l *sharedString) Load() string {
 // Store sets the string.
 func (l *sharedString) Store(s string) { l.v.Store(&s) }
 
-// instanceOf returns the resource of a configuration. It makes a new one when the parameters have changed.
+// instanceOf returns the resource of a configuration. It makes a new one when the parameters have changed. The caller
+// passes it to release afterwards.
 func (r *Resources) instanceOf(c state.ResourceConfig) (*instance, error) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	old := r.m[c.ID]
 	if old != nil && kinds.Same(old.config, c) {
+		old.users++
 		return old, nil
 	}
 	x, err := r.newInstance(c, old)
@@ -108,8 +114,15 @@ func (r *Resources) instanceOf(c state.ResourceConfig) (*instance, error) {
 	if old != nil {
 		_ = old.close()
 	}
-	r.m[c.ID] = x
+	r.m[c.ID], x.users = x, 1
 	return x, nil
+}
+
+// release ends the use of an instance.
+func (r *Resources) release(x *instance) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	x.users--
 }
 
 // errUnknownKind is the error of a resource whose kind this version does not have.

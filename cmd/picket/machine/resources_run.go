@@ -23,6 +23,8 @@ func (r *Resources) RunResource(ctx context.Context, c state.ResourceConfig, req
 	if err != nil {
 		return info, err
 	}
+	defer r.release(x)
+	defer func() { x.mayRun.Store(req.Op != resources.OpStop || err != nil) }()
 	if req.Op != resources.OpStop {
 		x.claim.Store(&claim)
 	}
@@ -173,6 +175,7 @@ func (r *Resources) Prepare(ctx context.Context, c state.ResourceConfig, former 
 	if err != nil {
 		return // the start reports it
 	}
+	defer r.release(x)
 	if p, ok := x.resource.(resources.Preparer); ok {
 		x.formerOwner.Store(string(former))
 		p.Prepare(ctx)

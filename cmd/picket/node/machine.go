@@ -54,6 +54,7 @@ type machineParts struct {
 	// program runs programs that are no resource's; nil in a shadow cluster.
 	program func(context.Context, process.Job) (process.Outcome, error)
 	copies  *machine.SecondCopies // of what other nodes own; nil in a shadow cluster
+	running *machine.Resources    // nil in a shadow cluster
 	clients *machine.ClientNetwork
 	links   *machine.Links
 	fences  *machine.FenceDevices
@@ -81,7 +82,7 @@ func (n *Node) openMachine() {
 		device = shadow.Device
 	} else {
 		r := machine.NewResources(o)
-		n.resources, n.inspector, n.program, n.copies = r, r, r.Program, r.Copies
+		n.resources, n.inspector, n.program, n.copies, n.running = r, r, r.Program, r.Copies, r
 	}
 	n.resources.Register(n.answers)
 	n.life.OnEnd("resources", n.resources.Close)

@@ -288,6 +288,7 @@ func (n *Node) follow(events <-chan *control.Event) {
 	}
 	run("fence device checks", n.fences.Follow)
 	run("second copies", n.copies.Follow)
+	run("removed resources", n.running.ForgetRemoved)
 	run("what nodes lack", n.examiner.Follow)
 	run("TCP checks of the links", func(ctx context.Context) error { n.calls.Watch(ctx, nil); return nil })
 	run("diagnosis of the links", n.links.Follow)

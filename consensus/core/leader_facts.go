@@ -18,6 +18,7 @@ type marks struct {
 	end    map[uint64]time.Duration     // fence -> newest attempt ended
 	proof  map[uint64]time.Duration     // fence -> an attempt that read off ended
 	begin  map[attemptKey]time.Duration // attempt begun
+	over   map[attemptKey]time.Duration // attempt ended; never begins when it is asked for
 	revoke map[ids.Group]time.Duration
 	grant  map[ids.Node]time.Duration // newest grant, or adoption, of a node
 	after  map[uint64]ids.Boot        // fence -> boot of the newest beat since the intent
@@ -32,6 +33,7 @@ func newMarks() marks {
 		map[uint64]time.Duration{},
 		map[uint64]time.Duration{},
 		map[uint64]time.Duration{},
+		map[attemptKey]time.Duration{},
 		map[attemptKey]time.Duration{},
 		map[ids.Group]time.Duration{},
 		map[ids.Node]time.Duration{},
@@ -105,6 +107,7 @@ func (d *leader) mark(e Applied) {
 		}
 	case state.FenceEnd:
 		d.marks.end[cmd.Fence] = d.now
+		since(d.marks.over, attemptKey{cmd.Fence, cmd.N}, d.now)
 		if cmd.Report.Outcome == fencing.OutcomeOff {
 			d.marks.proof[cmd.Fence] = d.now
 		}
@@ -308,7 +311,13 @@ func (d *leader) overdue(f *state.Fence) []int {
 	return out
 }
 
+// lastWord is the latest moment at which an executor can have acted on a leader's word that an attempt stands. It acts on
+// none after it has reported the end, so that a new leader need not wait anew.
 func (d *leader) lastWord(f *state.Fence, a state.Attempt) time.Duration {
 	k := attemptKey{f.ID, a.N}
-	return max(d.marks.begun(k, d.now), d.readyAt, d.stood[k])
+	last := max(d.marks.begun(k, d.now), d.readyAt, d.stood[k])
+	if over, ok := d.marks.over[k]; ok {
+		return min(last, over)
+	}
+	return last
 }

@@ -62,6 +62,7 @@ func (d *leader) prune(a alive) {
 	keep(d.marks.proof, a.fences)
 	keep(d.marks.after, a.fences)
 	keep(d.marks.begin, a.attempts)
+	keep(d.marks.over, a.attempts)
 	keep(d.marks.up, gens)
 	keep(d.marks.ending, endings)
 	keep(d.marks.fail, fails)

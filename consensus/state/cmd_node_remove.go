@@ -31,7 +31,7 @@ func (cmd NodeRemove) apply(c ctx) Result {
 	}
 	if c.s.PendingPower(cmd.Name) {
 		return refuse(reason.RefusedOpen, "what", "a power command",
-			"why", "one may still be on its way to "+string(cmd.Name))
+			"why", "one may still be on its way to "+string(cmd.Name)+"; that ends by itself: try again in two minutes")
 	}
 	c.s.Nodes = slices.DeleteFunc(slices.Clone(c.s.Nodes), func(x Node) bool { return x.Name == cmd.Name })
 	c.s.Keys = c.ring()

@@ -116,6 +116,7 @@ func (d *Admission) admit(ctx context.Context, body []byte) ([]byte, error) {
 		return json.Marshal(reply{Standing: d.standing(q)})
 	}
 	bad := func(err error) error {
+		d.Log.Warn("a machine may not join", "why", err)
 		return &mesh.RemoteError{Code: joinRefused, Msg: err.Error()}
 	}
 	if err := ids.CheckName("node name", q.Name); err != nil {

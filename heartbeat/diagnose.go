@@ -27,8 +27,8 @@ const (
 	TCPStuck   = "stuck"   // they come about, and what is sent over them is lost
 )
 
-// beatDue is more than the time between two beats, in every profile.
-const beatDue = 500 * time.Millisecond
+// beatLate is by how much a beat may come later than its interval.
+const beatLate = 400 * time.Millisecond
 
 // LinkFacts is everything that one node knows of one of its links to a peer.
 type LinkFacts struct {
@@ -36,6 +36,7 @@ type LinkFacts struct {
 	Interface  string
 	Addr       string // the link's own address
 	Port       int
+	Interval   time.Duration // between two beats
 	NIC        NICFacts
 	// Hear is what this node hears of the peer on the link, and HearAge the time since it last did; below zero: never.
 	Hear    LinkState
@@ -83,7 +84,7 @@ func Diagnose(f LinkFacts) (r reason.Reason, ok bool) {
 	case LinkDead:
 		// A request that has passed well after the last beat proves both directions of the wire. One that came before the
 		// next beat was due may be the last thing that a daemon did before it hung.
-		passed := f.TCP == TCPPasses && f.TCPAge >= 0 && (f.HearAge < 0 || f.TCPAge+beatDue < f.HearAge)
+		passed := f.TCP == TCPPasses && f.TCPAge >= 0 && (f.HearAge < 0 || f.TCPAge+f.Interval+beatLate < f.HearAge)
 		switch {
 		case passed:
 			return reason.New(reason.LinkUDPBlocked, port...), false

@@ -44,6 +44,9 @@ func TestDiagnose(t *testing.T) {
 		{"a daemon hangs", func(f *LinkFacts) {
 			f.Hear, f.PeerSilent, f.HearAge, f.TCPAge = LinkDead, true, 10*time.Second, 10*time.Second-100*time.Millisecond
 		}, "", ""},
+		{"a daemon hangs between two slow beats", func(f *LinkFacts) {
+			f.Hear, f.PeerSilent, f.HearAge, f.TCPAge, f.Interval = LinkDead, true, 10*time.Second, 9*time.Second, 2*time.Second
+		}, "", ""},
 		{"out only", func(f *LinkFacts) { f.There, f.TCP, f.TCPAge = LinkDead, TCPBlocked, 4*time.Second },
 			reason.LinkMute, "node1 hears node2 on eth1, node2 does not hear it"},
 		{"both ways", func(f *LinkFacts) {

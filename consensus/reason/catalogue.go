@@ -233,7 +233,7 @@ var catalogue = sorted([]Entry{
 		LostSilent,
 		Warning,
 		"no heartbeat of {node} on any link and no renewal of its lease for {age}",
-		"look at the power and the network of {node}; while it owns nothing it is not fenced",
+		"look at the power, the network and the daemon of {node}; while it owns nothing it is not fenced",
 	},
 	{
 		LostDaemon,

@@ -7,6 +7,7 @@ import (
 	"errors"
 	"flag"
 	"fmt"
+	"io"
 	"log/slog"
 	"net"
 	"os"
@@ -497,6 +498,24 @@ func TestFollowEnds(t *testing.T) {
 	}
 	if err := stop(); err != nil {
 		t.Error(err)
+	}
+}
+
+// TestStatusOfHungDaemon: the kernel accepts connections for a daemon that hangs. Whoever waits is told.
+func TestStatusOfHungDaemon(t *testing.T) {
+	sock := filepath.Join(t.TempDir(), "p.sock")
+	l, err := net.Listen("unix", sock)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer l.Close()
+	ctx, cancel := context.WithCancel(t.Context())
+	defer cancel()
+	var said bytes.Buffer
+	interrupts := io.MultiWriter(&said, &cancelAfter{cancel: cancel})
+	Run(ctx, []string{"--socket", sock, "status"}, nil, io.Discard, interrupts, Hooks{})
+	if first, _, _ := strings.Cut(said.String(), "\n"); !strings.Contains(first, "may hang") {
+		t.Errorf("it said: %s", &said)
 	}
 }
 

@@ -52,11 +52,31 @@ service that should run is down, or does not answer its check.`,
 func (r *runner) showStatus(ctx context.Context, asJSON bool, rows int) (control.Status, error) {
 	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
-	s, err := r.client().Status(ctx)
+	s, err := r.askStatus(ctx)
 	if err != nil {
 		return s, err
 	}
 	return s, r.print(asJSON, s, clipRows(renderStatus(s, r.now()), rows))
+}
+
+// slowStatus is how long a daemon may take for its status before the person who waits is told.
+const slowStatus = 5 * time.Second
+
+// askStatus goes on waiting after it has said that the daemon is slow: on a machine that swaps the answer still comes.
+func (r *runner) askStatus(ctx context.Context) (s control.Status, err error) {
+	done := make(chan struct{})
+	go func() {
+		defer close(done)
+		s, err = r.client().Status(ctx)
+	}()
+	select {
+	case <-done:
+	case <-time.After(slowStatus):
+		r.say("picket: the daemon of this node has not answered for %v, and may hang; still waiting\n"+
+			"  -> run picket status on another node; here: systemctl status picket", slowStatus)
+		<-done
+	}
+	return s, err
 }
 
 // clipRows cuts text to a screen of so many rows (0: no limit) and says how much is missing. Two rows stay free for the

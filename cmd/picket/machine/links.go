@@ -141,6 +141,7 @@ func (w *Links) facts(now time.Duration, l heartbeat.LinkView, silent []ids.Node
 		Peer:       l.Peer,
 		Interface:  l.Interface,
 		Port:       w.o.Port,
+		Interval:   w.o.State().Config.Timing.Interval,
 		Hear:       l.State,
 		HearAge:    l.Age,
 		TCPAge:     -1,

@@ -21,7 +21,7 @@ func groupViews(s state.State, f Facts, v nodeViews, places []placement) []Group
 			if p.group.Epoch != 0 && gv.Nodes[i].Node == p.group.Owner.Node {
 				gv.Nodes[i].Is = "owner"
 				if gv.Nodes[i].Reason.IsZero() || !excludes(gv.Nodes[i].Reason) {
-					gv.Nodes[i].Reason = p.granted()
+					gv.Nodes[i].Reason = p.granted(&s)
 				}
 			} else if p.group.Epoch != 0 && gv.Nodes[i].Is == "chosen" {
 				gv.Nodes[i].Is = "eligible"
@@ -65,7 +65,7 @@ func (p *placement) stands(s state.State, f Facts, v nodeViews) (string, reason.
 	doing := f.doing(g)
 	switch g.Phase {
 	case state.PhaseStarted:
-		why := p.granted()
+		why := p.granted(&s)
 		if doing != nil {
 			return doing.stands(g)
 		}
@@ -102,11 +102,14 @@ func (p *placement) stands(s state.State, f Facts, v nodeViews) (string, reason.
 	return "stopping", reason.New(reason.Releasing, "node", owner, "why", g.Why.Text())
 }
 
-// granted is why a group was given to its owner. That no other node was there may be over.
-func (p *placement) granted() reason.Reason {
+// granted is why a group was given to its owner. That no other node was there may be over, and so may the owner's
+// quarantine.
+func (p *placement) granted(s *state.State) reason.Reason {
 	owner := p.group.Owner.Node
 	other := func(x Verdict) bool { return x.Is != "excluded" && x.Node != owner }
-	if p.group.Why.Code == reason.OnlyCandidate && slices.ContainsFunc(p.nodes, other) {
+	switch code := p.group.Why.Code; {
+	case code == reason.OnlyCandidate && slices.ContainsFunc(p.nodes, other),
+		code == reason.LastResort && s.Node(owner).Quarantined == 0:
 		return reason.New(reason.Eligible, "node", string(owner))
 	}
 	return p.group.Why

@@ -51,6 +51,8 @@ type Peers struct {
 type opened struct {
 	PeersLog
 	stored []storedAdmission
+	// recovered stands in for the addresses of PeersFile, where that is gone.
+	recovered []Peer
 }
 
 // NewPeers starts with the peers that were kept before. They decide about connections while the log is being
@@ -60,7 +62,13 @@ func NewPeers(self ids.Node, before []Peer, state func() state.State) *Peers {
 }
 
 // Open adds the log once it is open.
-func (b *Peers) Open(l PeersLog) { b.log.Store(&opened{l, readAdmissions(l, b.state(), b.before)}) }
+func (b *Peers) Open(l PeersLog) {
+	o := &opened{PeersLog: l, stored: readAdmissions(l, b.state(), b.before)}
+	if servers, _, _ := l.Servers(); len(b.before) == 0 && len(servers) > 1 {
+		o.recovered = readAddresses(l, b.state())
+	}
+	b.log.Store(o)
+}
 
 // Known lists the nodes that were known before this start, or that the cluster named when this node joined.
 func (b *Peers) Known() []Peer { return b.before }
@@ -74,7 +82,11 @@ func (b *Peers) Replayed() bool {
 // Others lists the other nodes.
 func (b *Peers) Others() []Peer {
 	done := b.Replayed() // this must be read before the state
-	return otherNodes(b.self, b.state(), b.before, done)
+	before := b.before
+	if l := b.log.Load(); l != nil && l.recovered != nil {
+		before = l.recovered
+	}
+	return otherNodes(b.self, b.state(), before, done)
 }
 
 // ForNextStart lists the other nodes for the next start. A node that has restarted knows only those log entries that a
@@ -218,6 +230,21 @@ func readAdmissions(r PeersLog, s state.State, before []Peer) []storedAdmission 
 			out = append(out, storedAdmission{a.Name, a.Key, index})
 		}
 	})
+	return out
+}
+
+// readAddresses returns the nodes with the addresses that they have at the end of the log on disk. A node that knew none
+// could not help to elect the leader that would tell it what is committed. The end may not be, so no keys are taken from it.
+func readAddresses(r PeersLog, s state.State) []Peer {
+	r.Stored(s.Index, func(index uint64, data []byte) {
+		if e, err := state.Decode(data); err == nil {
+			s, _ = state.Apply(s, index, e)
+		}
+	})
+	var out []Peer
+	for _, n := range s.Nodes {
+		out = append(out, Peer{Name: n.Name, Links: n.Links})
+	}
 	return out
 }
 

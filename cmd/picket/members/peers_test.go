@@ -46,7 +46,7 @@ func TestBeforeTheLogIsRead(t *testing.T) {
 		{"no file", nil, nil, "node1/k1 node3/old node4/k4"},
 	} {
 		b := NewPeers("node2", c.before, func() state.State { return s })
-		b.log.Store(&opened{unread{}, c.stored})
+		b.log.Store(&opened{PeersLog: unread{}, stored: c.stored})
 		in := ""
 		for _, who := range strings.Fields("node1/k1 node1/k9 node3/old node3/new node3/newest node4/k4 node5/k5") {
 			if name, key, _ := strings.Cut(who, "/"); b.Admits(ids.Node(name), key) {

@@ -65,6 +65,32 @@ func TestKilledInReplay(t *testing.T) {
 	eventually(t, patience, "peers.json names the others again", func() bool { return len(kept()) == 2 })
 }
 
+// TestPeersFileRemovedEverywhere: nodes that have to elect a leader find each other by their logs alone.
+func TestPeersFileRemovedEverywhere(t *testing.T) {
+	t.Parallel()
+	needNetns(t)
+	y := newYard(t, 3)
+	y.formed("prod")
+	y.settled(3)
+	before := y.agree()
+	for _, b := range y.boxes {
+		b.crash()
+		if err := os.Remove(filepath.Join(b.paths.StateDir, members.PeersFile)); err != nil {
+			t.Fatal(err)
+		}
+	}
+	for _, b := range y.boxes[:2] {
+		b.start()
+	}
+	for _, b := range y.boxes[:2] {
+		eventually(t, patience, b.name+" is up again", func() bool {
+			s := b.running().replica.State()
+			x := s.Node(ids.Node(b.name))
+			return x != nil && x.Up.Gen > before.Index
+		})
+	}
+}
+
 // TestAdmissionsOnDisk: a node that starts reads from its own log who was admitted, before a leader tells it what is
 // committed.
 func TestAdmissionsOnDisk(t *testing.T) {

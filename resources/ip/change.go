@@ -90,9 +90,12 @@ func setRequest(index int, p netip.Prefix, how addrConfig) *nl.NetlinkRequest {
 	}
 	r := request(unix.RTM_NEWADDR, unix.NLM_F_CREATE|once|unix.NLM_F_ACK, index, p)
 	flags := uint32(0)
+	if how.noRoute {
+		flags = unix.IFA_F_NOPREFIXROUTE
+	}
 	if p.Addr().Is6() {
 		if !how.kernelDAD {
-			flags = unix.IFA_F_NODAD
+			flags |= unix.IFA_F_NODAD
 		}
 	} else {
 		if p.Bits() < 31 { // RFC 3021
@@ -105,10 +108,7 @@ func setRequest(index int, p netip.Prefix, how addrConfig) *nl.NetlinkRequest {
 		if how.label != "" {
 			r.AddData(nl.NewRtAttr(unix.IFA_LABEL, nl.ZeroTerminated(how.label)))
 		}
-		switch {
-		case how.noRoute:
-			flags = unix.IFA_F_NOPREFIXROUTE
-		case how.lastRoute:
+		if how.lastRoute && !how.noRoute {
 			r.AddData(nl.NewRtAttr(unix.IFA_RT_PRIORITY, nl.Uint32Attr(lastMetric)))
 		}
 	}

@@ -589,3 +589,24 @@ func TestNeighbourMessages(t *testing.T) {
 		}
 	}
 }
+
+// Where a network manager keeps the route of the subnet, a service address is served by that, and leaves none behind.
+func TestNoRouteIsLeft6(t *testing.T) {
+	l := newLab(t)
+	l.client.addr6("eth0", "fd00:60::9/64", unix.IFA_F_NODAD)
+	l.n1.addr6("eth0", "fd00:60::11/64", unix.IFA_F_NODAD|unix.IFA_F_NOPREFIXROUTE)
+	subnet, err := netlink.ParseIPNet("fd00:60::/64")
+	l.n1.must(err)
+	route := &netlink.Route{LinkIndex: l.n1.dev("eth0").Attrs().Index, Dst: subnet, Priority: 100}
+	l.n1.must(l.n1.nl.RouteAdd(route))
+
+	a := l.n1.address(Options{Prefix: netip.PrefixFrom(vip6, 64)})
+	start(t, a)
+	echo6(l.n1, "n1")
+	wait.Until(t, 5*time.Second, "the service", func() bool { return ask6(l.client) == "n1" })
+	stop(t, a)
+	left, err := l.n1.nl.RouteListFiltered(netlink.FAMILY_V6, route, netlink.RT_FILTER_DST)
+	if err != nil || len(left) != 1 || left[0].Priority != 100 {
+		t.Errorf("the routes after the stop: %v, %v", left, err)
+	}
+}

@@ -281,7 +281,7 @@ type addrConfig struct {
 	// node's own traffic does not leave from it while there is another (RFC 6724 5, rule 3). IPv6; of IPv4 the first
 	// address of a subnet is used.
 	deprecated bool
-	// noRoute adds no route to the subnet (IFA_F_NOPREFIXROUTE): another address has it. IPv4.
+	// noRoute adds no route to the subnet (IFA_F_NOPREFIXROUTE): another address has it.
 	noRoute bool
 	// lastRoute gives the route to the subnet the last metric. IPv4.
 	lastRoute bool

@@ -55,14 +55,22 @@ func (s *namespace) beforeOwn(list []ifAddr) []ifAddr {
 // configFor is how the address is to be set on an interface. If the node has an address of its own in a larger subnet
 // there, as 10.1.0.5/16 beside a service address 10.1.0.200/24, the service address gets no route: that of the smaller
 // subnet would win. If another interface has an address in the same subnet, its route comes first as long as it is up.
+//
+// Where a network manager keeps the route of an IPv6 subnet itself, the service address gets none either: the kernel would
+// leave it behind (check_cleanup_prefix_route in net/ipv6/addrconf.c).
 func (a *Address) configFor(l link, all map[netip.Addr][]ifAddr) addrConfig {
 	p := a.opt.Prefix
 	how := addrConfig{label: a.label(l), kernelDAD: a.opt.DAD == DADKernel, deprecated: !a.opt.Source}
-	if p.Addr().Is6() || p.Bits() == 32 {
+	if p.IsSingleIP() {
 		return how
 	}
 	for _, same := range all {
 		for _, f := range same {
+			if p.Addr().Is6() {
+				managed := f.index == l.index && f.prefix().Masked() == p.Masked() && f.flags&unix.IFA_F_NOPREFIXROUTE != 0
+				how.noRoute = how.noRoute || managed && !a.ns.isServiceAddress(f.addr)
+				continue
+			}
 			larger := f.index == l.index && f.bits < p.Bits() && f.prefix().Contains(p.Addr())
 			beside := f.index != l.index && f.prefix().Masked() == p.Masked()
 			if (larger || beside) && !a.ns.isServiceAddress(f.addr) {

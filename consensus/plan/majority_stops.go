@@ -10,7 +10,7 @@ import (
 // majorityStops says that the majority is about to end by clean stops, and names the nodes that take it along; nothing where
 // it stays. Whoever is left then could keep no group: its lease would end, perhaps in the middle of a stop that takes
 // longer than the stop budget. So every group is stopped in order while there is a majority, and none is given to
-// anybody. The nodes that leave wait for that (consensus/core, leave.go).
+// anybody. The nodes that leave wait for that (consensus/core, life_leave.go).
 //
 // A voter counts by its daemon, announced or not: that is what raft's majority is made of. One whose daemon is being
 // started anew is expected back.
@@ -23,8 +23,12 @@ func majorityStops(s state.State, f Facts) reason.Reason {
 			continue
 		}
 		voters++
+		silent := n.Age
+		if !n.Ever {
+			silent = f.Uptime
+		}
 		switch {
-		case n.Refused && !n.Leaving && n.Age < t.RestartGrace:
+		case n.Refused && !n.Leaving && silent < t.RestartGrace:
 			here++
 			stay++
 		case n.Name != f.Self && (!n.Ever || n.Silent || !n.Replicates(t)):

@@ -9,10 +9,11 @@ import (
 	"github.com/picket-ha/picket/consensus/ids"
 	"github.com/picket-ha/picket/consensus/plan"
 	"github.com/picket-ha/picket/consensus/reason"
+	"github.com/picket-ha/picket/resources"
 )
 
 // troubles lists the services that are down or in danger, and why. Only the leader knows. A node without a
-// majority says that it cannot tell, and gives the first of its own conditions as the cause.
+// majority says what it still runs and that it cannot tell of the rest, and gives the first of its own conditions as the cause.
 func (r *Status) troubles(v core.View, q control.Quorum, conditions []control.Condition) []control.Trouble {
 	out := []control.Trouble{}
 	if v.Leading {
@@ -52,17 +53,33 @@ func (r *Status) troubles(v core.View, q control.Quorum, conditions []control.Co
 		return append(out,
 			control.Trouble{Groups: ids.Strings(wanted), State: control.TroubleUnknown, Action: c.Action, Code: c.Code, Text: c.Text})
 	}
-	are := "are"
-	if len(wanted) == 1 {
-		are = "is"
+	var here, unknown []ids.Group
+	for _, g := range wanted {
+		if slices.ContainsFunc(v.Local, func(l core.LocalGroup) bool { return l.Name == g && l.Phase == resources.PhaseRunning }) {
+			here = append(here, g)
+		} else {
+			unknown = append(unknown, g)
+		}
 	}
-	return append(out, control.Trouble{
-		Groups: ids.Strings(wanted),
-		State:  control.TroubleUnknown,
-		Action: c.Action,
-		Code:   c.Code,
-		Text:   fmt.Sprintf("%s %s not served by %s, and it cannot tell whether others do: %s", plan.Named(wanted), are, r.Self(), c.Text),
-	})
+	add := func(groups []ids.Group, state, claim string) {
+		if len(groups) == 0 {
+			return
+		}
+		are := "are"
+		if len(groups) == 1 {
+			are = "is"
+		}
+		out = append(out, control.Trouble{
+			Groups: ids.Strings(groups),
+			State:  state,
+			Action: c.Action,
+			Code:   c.Code,
+			Text:   fmt.Sprintf("%s %s %s: %s", plan.Named(groups), are, claim, c.Text),
+		})
+	}
+	add(unknown, control.TroubleUnknown, fmt.Sprintf("not served by %s, and it cannot tell whether others do", r.Self()))
+	add(here, control.TroubleDanger, fmt.Sprintf("in danger: %s serves only until its lease ends", r.Self()))
+	return out
 }
 
 // byHand returns whether a group without an owner or management runs all the same, as some node reports.

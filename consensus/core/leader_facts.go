@@ -274,7 +274,7 @@ func (d *leader) nodeFact(n *state.Node) plan.NodeFact {
 	if p.Ever && !p.Silent {
 		f.Lag, f.Still = d.peers.lag(n.Name)
 	}
-	f.Mute, f.Answers = d.peers.unanswered(n.Name), d.peers.answers(n.Name)
+	f.Mute, f.Unmuted, f.Answers = d.peers.unanswered(n.Name), d.peers.justUnmuted(n.Name), d.peers.answers(n.Name)
 	if age, ok := d.stamps.Age(d.now, n.Name, n.Up.Boot); ok {
 		f.TickAge = age
 	}

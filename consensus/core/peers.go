@@ -22,6 +22,7 @@ type peers struct {
 	refused map[ids.Node]*refusal
 	paces   map[ids.Node]*pace
 	mute    map[ids.Node]time.Duration // who does not answer raft, and since when
+	unmuted map[ids.Node]time.Duration // when that ended last
 	replies []ids.Node                 // who has just answered raft
 	// relinked says that something has changed on a link, here or by the word of others.
 	relinked bool
@@ -38,6 +39,7 @@ func newPeers(s *shared) *peers {
 		refused: map[ids.Node]*refusal{},
 		paces:   map[ids.Node]*pace{},
 		mute:    map[ids.Node]time.Duration{},
+		unmuted: map[ids.Node]time.Duration{},
 	}
 	p.det = heartbeat.NewDetector(p.detector(), s.now, nil)
 	return p
@@ -193,6 +195,7 @@ func (p *peers) prune(a alive) {
 	keep(p.fell, a.nodes)
 	keep(p.refused, a.nodes)
 	keep(p.paces, a.nodes)
+	keep(p.unmuted, a.nodes)
 }
 
 // leaves reports whether a node is stopping cleanly or has, by its newest heartbeat or by the log: of two that leave at

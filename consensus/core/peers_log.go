@@ -80,6 +80,7 @@ func (p *peers) setMute(list []ids.Node) {
 	for n := range p.mute {
 		if !slices.Contains(list, n) {
 			delete(p.mute, n)
+			p.unmuted[n] = p.now
 		}
 	}
 	for _, n := range list {
@@ -94,6 +95,12 @@ func (p *peers) unanswered(n ids.Node) time.Duration {
 		return p.timing.Dead + p.now - at
 	}
 	return 0
+}
+
+// justUnmuted reports whether a node has answered raft again for less time than an owner may go without a lease.
+func (p *peers) justUnmuted(n ids.Node) bool {
+	at, ok := p.unmuted[n]
+	return ok && !p.passed(at, p.timing.Lost())
 }
 
 // replicates reports whether a node can be counted on to store an entry: it is heard, answers raft as far as this

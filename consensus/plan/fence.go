@@ -52,12 +52,23 @@ func intents(s state.State, f Facts, v nodeViews, x nodeView) []Op {
 		if x.lost && inc.Boot == x.node.Up.Boot {
 			why = x.why
 		}
-		if why.IsZero() || leftAlone(s, inc) || harmless(s, inc) || x.mayReturn(s, f, v, inc) {
+		if why.IsZero() || leftAlone(s, inc) || harmless(s, inc) || x.mayReturn(s, f, v, inc) || x.unreplaceable(s, f, v, inc) {
 			continue
 		}
 		ops = append(ops, Op{"intent/" + string(inc.Node) + "/" + string(inc.Boot), state.FenceIntent{Target: inc, Reason: why}})
 	}
 	return ops
+}
+
+// unreplaceable reports whether an owner is heard, has lost its lease since TCP does not reach it, and has only groups that no
+// other node could run. To cut its power would start nothing, and mend no firewall.
+func (x *nodeView) unreplaceable(s state.State, f Facts, v nodeViews, inc ids.Incarnation) bool {
+	if !x.lost || !x.here || inc.Boot != x.node.Up.Boot || x.fact.Mute == 0 && !x.fact.Unmuted {
+		return false
+	}
+	return !slices.ContainsFunc(s.Groups, func(g state.Group) bool {
+		return g.Epoch != 0 && g.Owner.SameBoot(inc) && (s.Config.Group(g.Name) == nil || heir(s, f, v, &g))
+	})
 }
 
 // mayReturn reports whether a node fell silent together with all others, as happens when a switch restarts, and may not have

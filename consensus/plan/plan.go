@@ -73,6 +73,8 @@ type NodeFact struct {
 	Lag   time.Duration `json:"lag,omitempty"`
 	Still time.Duration `json:"still,omitempty"`
 	Mute  time.Duration `json:"mute,omitempty"`
+	// Unmuted says that Mute has ended so shortly ago that it may not have had the time to renew its lease.
+	Unmuted bool `json:"unmuted,omitempty"`
 	// Answers says that it has just answered the leader's raft, whatever becomes of heartbeats.
 	Answers bool `json:"answers,omitempty"`
 	// Well is for how long nothing has happened to it that would drive a group away.

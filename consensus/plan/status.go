@@ -57,6 +57,9 @@ func (p *placement) stands(s state.State, f Facts, v nodeViews) (string, reason.
 			return "held", reason.New(reason.WaitsForHandsOff, "node", owner, "why", untouched(s, f, g).Text(),
 				"end", strings.TrimPrefix(untouched(s, f, g).Action(), "to end it: "))
 		}
+		if x.unreplaceable(s, f, v, g.Owner) {
+			return "held", reason.New(reason.OwnerUnreached, "node", owner)
+		}
 		return "held", reason.New(reason.WaitsForFence, "node", owner)
 	}
 	if why := untouched(s, f, g); !why.IsZero() && g.Phase != state.PhaseRevoked && g.Phase != state.PhaseStopFailed {

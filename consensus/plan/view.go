@@ -48,6 +48,8 @@ type nodeView struct {
 	quarantine reason.Reason
 	// owns counts what it owns and is about to be given; most is how many that may be, 0 for any number.
 	owns, most int
+	// shutOut: a new boot has been heard for a while, and cannot announce itself: the log does not reach it.
+	shutOut bool
 }
 
 type nodeViews []nodeView
@@ -81,6 +83,7 @@ func view(s state.State, f Facts) nodeViews {
 				v.proof, v.leftOff, v.dark = fe.Evidence, leftOff(fe), staysOff(&s, fe)
 			}
 		}
+		v.shutOut = fact.Ever && !fact.Silent && fact.Boot != n.Up.Boot && fact.Mute > 0 && fact.Lag >= toldAfter*t.Dead
 		v.here = n.Up.Gen != 0 && !n.Left && (v.self || (fact.Ever && !fact.Silent && fact.Boot == n.Up.Boot))
 		if !v.self && !v.here {
 			v.lost, v.why = lost(s, f, n, fact, t)
@@ -230,6 +233,9 @@ func (x nodeView) condemned() bool {
 
 // fenced is the reason of a node whose newest boot was proven dead.
 func (x nodeView) fenced() reason.Reason {
+	if x.shutOut {
+		return reason.New(reason.LogUnreached, "node", string(x.node.Name))
+	}
 	if x.leftOff {
 		return reason.New(reason.NodeLeftOff, "node", string(x.node.Name))
 	}

@@ -113,7 +113,7 @@ var catalogue = sorted([]Entry{
 		MonitorUnsure,
 		Warning,
 		"it cannot be told whether resource {resource} of group {group} runs on {node}: {why}; it is asked again",
-		"nothing yet: it is asked again, and restarted where that goes on; where it comes again and again, {node} has too much to do, or the check needs a longer timeout",
+		"nothing yet: it is asked again, and counts as failed where that goes on; where it comes again and again, {node} has too much to do, or the check needs a longer timeout",
 	},
 	{
 		RestartLasts,
@@ -226,6 +226,12 @@ var catalogue = sorted([]Entry{
 	{NodeStandbyFor, Warning, "{node} is on standby {until}", "to use it again at once: picket node online {node}"},
 	{GroupUnmanaged, Warning, "group {group} is unmanaged {until}: nothing of it is started or stopped", "to end it: picket group manage {group}"},
 	{GroupBanned, Info, "an operator keeps group {group} from {node} {until}", "to let it run on {node} again: picket group unban {group} --node {node}"},
+	{
+		OwnerUnreached,
+		Critical,
+		"its owner {node} is heard, but gets no lease: it does not answer the leader over TCP. It keeps its power, since no other node could take over",
+		"open picket's TCP port (6940) both ways between {node} and the other nodes: a firewall?",
+	},
 	{WaitsForHandsOff, Critical, "its owner {node} is lost and is not fenced now, and nobody takes it over: {why}", "{end} (then {node} is proven off, and another node takes over)"},
 	{NodeFull, Info, "{node} owns {count} of the {max} groups that max_groups allows", "free the node of a group, or raise max_groups in the cluster file"},
 

@@ -100,6 +100,7 @@ const (
 	GroupUnmanaged    Code = "GROUP_UNMANAGED"
 	GroupBanned       Code = "GROUP_BANNED"
 	WaitsForHandsOff  Code = "WAITS_FOR_HANDS_OFF"
+	OwnerUnreached    Code = "OWNER_UNREACHED"
 )
 
 // Detection and fencing.

@@ -75,7 +75,7 @@ var judged = map[string][]reason.Code{
 		reason.KeyRotating, reason.LastKnown, reason.Leaderless, reason.LinkConflict,
 		reason.LinkDead, reason.LinkDeaf, reason.LinkFlaps, reason.LinkMute, reason.LinkNoAddress,
 		reason.LinkNoCarrier, reason.LinkSameMAC, reason.LinkTCPBlocked, reason.LinkUDPBlocked,
-		reason.LogUnreached, reason.LoopLate, reason.NodesApart, reason.LostSilent, reason.MemorySetBack, reason.MonitorUnsure,
+		reason.LogUnreached, reason.OwnerUnreached, reason.LoopLate, reason.NodesApart, reason.LostSilent, reason.MemorySetBack, reason.MonitorUnsure,
 		reason.NICDeaf, reason.NicUnheard, reason.NoCarrier, reason.NoQuorum, reason.NodeConfirmed,
 		reason.NodeFenced, reason.NodeFull, reason.NodeLeftOff, reason.NodeLost, reason.NodeStaysOff,
 		reason.PingLost, reason.PingRefused, reason.PlaceTaken, reason.PowerSupplyOff, reason.ReachesLess,

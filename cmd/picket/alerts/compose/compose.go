@@ -345,6 +345,7 @@ var nodeGoneCodes = []reason.Code{
 	reason.WaitsForWatchdog,
 	reason.WaitsForAgreement,
 	reason.WaitsForHandsOff,
+	reason.OwnerUnreached,
 	reason.FenceUnproven,
 	reason.FenceNoExecutor,
 	reason.RebootUnproven,

@@ -112,7 +112,10 @@ func leaderlessItems(st control.Status) []state.AlertItem {
 		Action:   c.Action,
 	}
 	for _, t := range st.Troubles {
-		i.Text, i.Groups = t.Text, append(i.Groups, groupIDs(t.Groups...)...)
+		i.Groups = append(i.Groups, groupIDs(t.Groups...)...)
+	}
+	if len(st.Troubles) > 0 {
+		i.Text = st.Troubles[0].Text // the worst
 	}
 	return []state.AlertItem{i}
 }

@@ -172,6 +172,9 @@ func trouble(s state.State, f Facts, p Plan, gv *GroupView, own Unserved, lose [
 		if t := ownerUnheard(s, f, g); t.Cause != "" {
 			return t
 		}
+		if r.Code == reason.ReachDamped {
+			return Trouble{Cause: "its clients may not reach it: " + r.Get("why") + "; it moves if that lasts", Code: r.Code}
+		}
 		if t := keepsFailing(s, g); t.Cause != "" {
 			return t
 		}

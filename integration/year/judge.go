@@ -242,7 +242,11 @@ func (f *facts) undisturbed(group string, s span) bool {
 func (f *facts) plainlyDown(group string, s span) bool {
 	before := span{s.from - lag, s.to}
 	hidden := slices.ContainsFunc(needs(group), func(g string) bool { return f.had(suspends|unseen, "", g, before) })
-	return len(f.answered(group, s)) == 0 && !hidden && !f.had(noPublic, f.lastNode(group, s.to), "", before)
+	// It may have begun on a node where no client has reached it yet.
+	cutOff := f.had(noPublic, f.lastNode(group, s.to), "", before) || slices.ContainsFunc(f.lives, func(l *life) bool {
+		return l.group == group && !l.byHand && l.begin < s.to && l.end > s.to && f.had(noPublic, l.node, "", span{s.to, s.to})
+	})
+	return len(f.answered(group, s)) == 0 && !hidden && !cutOff
 }
 
 // plainlyWrong names something that was wrong all the time, and that nobody would call OK.

@@ -121,6 +121,18 @@ func TestJudges(t *testing.T) {
 			s.happens("move", "web", "node1", 29*sec, 29*sec)
 			s.says(46*sec, "db is in danger: why", "DEGRADED")
 		}, ruleStatus},
+		"begun behind a port that forwards nothing": {func(s *scene) {
+			s.serves("web.node1.1", 0, 30*sec)
+			s.word(30*sec, "web.node1.1", wordStopping)
+			s.word(30*sec, "web.node1.1", wordEnd)
+			s.word(40*sec, "web.node2.2", wordBegin)
+			for t := 48 * sec; t < s.end; t += askEvery {
+				s.word(t, "web.node2.2", wordAnswer)
+			}
+			s.happens("move", "web", "node1", 29*sec, 29*sec)
+			s.happens("port-silent", "web", "node2", 39*sec, 48*sec)
+			s.says(46*sec, "web is in danger: why", "DEGRADED")
+		}, ""},
 		"called down": {func(s *scene) {
 			s.moves(48 * sec)
 			s.happens("move", "web", "node1", 29*sec, 29*sec)

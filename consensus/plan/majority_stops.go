@@ -13,9 +13,11 @@ import (
 // anybody. The nodes that leave wait for that (consensus/core, life_leave.go).
 //
 // A voter counts by its daemon, announced or not: that is what raft's majority is made of. One whose daemon is being
-// started anew is expected back.
+// started anew is expected back, and so is one whose disk is busy for a moment.
 func majorityStops(s state.State, f Facts) reason.Reason {
 	t := timing(s)
+	patient := t
+	patient.Dead = min(toldAfter*t.Dead, t.Lost()/2) // who leaves waits for t.Lost()
 	voters, here, stay := 0, 0, 0
 	var leave []string
 	for _, n := range f.Nodes {
@@ -31,7 +33,7 @@ func majorityStops(s state.State, f Facts) reason.Reason {
 		case n.Refused && !n.Leaving && silent < t.RestartGrace:
 			here++
 			stay++
-		case n.Name != f.Self && (!n.Ever || n.Silent || !n.Replicates(t)):
+		case n.Name != f.Self && (!n.Ever || n.Silent || n.Mute >= t.Dead || n.stands(patient)):
 		case n.Leaving:
 			here++
 			leave = append(leave, string(n.Name))

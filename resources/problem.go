@@ -1,6 +1,7 @@
 package resources
 
 import (
+	"slices"
 	"time"
 
 	"github.com/picket-ha/picket/consensus/ids"
@@ -48,12 +49,18 @@ func (r *Runner) noteProblem() {
 	}
 }
 
+// stillStops is said of a resource that is to be started again, and has not stopped yet.
+const stillStops = "its stop has not ended"
+
 func (r *Runner) findProblem() (out Problem, ok bool) {
 	for _, e := range r.entries {
 		l := Problem{ID: e.spec.ID, Err: e.err, Since: r.now}
 		switch {
 		case r.phase == PhaseStarting && !e.dropped && (!e.started || e.redo || e.unsettled) && !r.runsWithout(e):
 			l.Op, l.Failed = OpStart, e.state == StateFailed || e.fails > 0
+			if i := slices.IndexFunc(r.entries, func(o *entry) bool { return o.in(OpStop) }); i >= 0 && l.Err == "" {
+				l.ID, l.Err = r.entries[i].spec.ID, stillStops
+			}
 			return l, true
 		case r.phase == PhaseStopping && e.dirty:
 			l.Op, l.Failed = OpStop, e.fails > 0 || r.undo

@@ -84,6 +84,8 @@ func (d *Doing) stands(g *state.Group) (string, reason.Reason) {
 		return "stopping", r
 	case r.Code == reason.MonitorUnsure || r.Code == reason.FailedIgnored:
 		return "running", r
+	case r.IsZero() && g.RestartAt != 0:
+		r = reason.New(reason.Restarting, "node", owner)
 	case r.IsZero():
 		r = reason.New(reason.Starting, "node", owner)
 	}

@@ -479,7 +479,11 @@ func oneMore(p Plan) Trouble {
 	t := Trouble{Code: reason.VoterDown, Cause: next, Action: "bring back the nodes that are missing"}
 	for _, x := range p.Nodes {
 		if x.State != "online" && !x.Reason.IsZero() {
-			t.Cause = x.Reason.Brief(string(x.Name)) + "; " + t.Cause
+			cause := x.Reason.Brief(string(x.Name))
+			if x.Reason.Code == reason.WaitsForFence { // its text is that of a group that waits
+				cause = unproven(x.Reason, x.Name)
+			}
+			t.Cause = cause + "; " + t.Cause
 			if do := x.Reason.Action(); do != "" {
 				t.Action = do
 			}

@@ -95,7 +95,7 @@ var catalogue = sorted([]Entry{
 		FailedOften,
 		Critical,
 		"it failed {count} times on {node} within {window}: {why}",
-		"mend the cause, then: picket group cleanup {group}; it is tried there again when the window has passed",
+		"mend the cause, then: picket group cleanup {group}; it is tried there again when the window has passed, or sooner where no other node can run it",
 	},
 	{
 		RestartedHere,
@@ -164,6 +164,7 @@ var catalogue = sorted([]Entry{
 	{GroupByHand, Info, "group {group} is unmanaged and has no owner, and runs on {node}: a person has started it there", ""},
 	{GroupsMove, Info, "being started or stopped: {groups}", ""},
 	{Starting, Info, "it is being started on {node}", ""},
+	{Restarting, Info, "it is being stopped and started again on {node}", ""},
 	{Releasing, Info, "{node} is stopping it: {why}", ""},
 	{Removed, Info, "the group was removed from the configuration", ""},
 	{ResourceKept, Warning, "resource {resource} is still reserved to {node}, which has not reported it stopped", "wait until {node} has, or is proven off; if it lasts: picket why {node}"},

@@ -66,6 +66,7 @@ const (
 	GroupRuns       Code = "GROUP_RUNS"
 	StopBlocked     Code = "STOP_BLOCKED"
 	Starting        Code = "STARTING"
+	Restarting      Code = "RESTARTING"
 	Releasing       Code = "RELEASING"
 	Removed         Code = "GROUP_REMOVED"
 	ResourceKept    Code = "RESOURCE_RESERVED"

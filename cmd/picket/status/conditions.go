@@ -70,7 +70,7 @@ func listConditions(v core.View, q control.Quorum, reported, own []plan.Conditio
 			func(x plan.Condition) bool { return x.Subject == string(n) && x.Reason.Code == reason.NodeAway })
 	}
 	for _, s := range v.Servers {
-		if q.OK && q.Reachable < q.Voters && s.Voter && s.Name != v.Inc.Node && !away(s.Name) &&
+		if q.OK && q.Reachable < q.Voters && 2*(q.Reachable-1) <= q.Voters && s.Voter && s.Name != v.Inc.Node && !away(s.Name) &&
 			slices.ContainsFunc(v.Peers, func(p heartbeat.PeerView) bool { return p.Peer == s.Name && p.Silent }) {
 			list = append(list,
 				plan.Condition{Subject: string(s.Name), Reason: reason.New(reason.VoterDown, "node", string(s.Name))})

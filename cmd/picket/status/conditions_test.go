@@ -11,6 +11,7 @@ import (
 	"github.com/picket-ha/picket/consensus/plan"
 	"github.com/picket-ha/picket/consensus/reason"
 	"github.com/picket-ha/picket/consensus/state"
+	"github.com/picket-ha/picket/heartbeat"
 )
 
 // TestDropRepeats: a node's report of its own disk or NIC replaces what others see of them.
@@ -99,5 +100,24 @@ func TestCatchingUp(t *testing.T) {
 	v.CaughtUp, v.Leading = false, true
 	if s := told(); s != "" {
 		t.Errorf("the leader says %q", s)
+	}
+}
+
+// Of five voters two may be lost: only the second is the last.
+func TestVoterDown(t *testing.T) {
+	v := core.View{
+		Leading: true,
+		Leader:  "node1",
+		Servers: []core.Server{{Name: "node2", Voter: true}},
+		Peers:   []heartbeat.PeerView{{Peer: "node2", Silent: true}},
+	}
+	for q, want := range map[control.Quorum]int{
+		{Voters: 3, Reachable: 2, OK: true}: 1,
+		{Voters: 5, Reachable: 4, OK: true}: 0,
+		{Voters: 5, Reachable: 3, OK: true}: 1,
+	} {
+		if got := listConditions(v, q, nil, nil); len(got) != want {
+			t.Errorf("with %d of %d: %v", q.Reachable, q.Voters, got)
+		}
 	}
 }

@@ -36,7 +36,7 @@ func (f Facts) again(fl state.Failure) time.Duration {
 }
 
 // often reports whether a service failed more often on a node than may be answered by a restart: then the node waits
-// for the end of the window.
+// for the end of the window, unless no other can run it (respite).
 func often(conf *state.GroupConfig, f state.Failure) bool {
 	return !f.Start && f.Within() > max(1, conf.RestartLimit().Count)
 }
@@ -59,12 +59,24 @@ func (f Facts) failed(conf *state.GroupConfig, g *state.Group, n ids.Node) reaso
 	return reason.Reason{}
 }
 
+// respite is the time until a group that no other node can run is tried again where it failed too often; 0 when it may be. It
+// counts from the newest failure anywhere, so that the group does not go round the nodes without a pause.
+func (f Facts) respite(g *state.Group) time.Duration {
+	var left time.Duration
+	for _, fl := range g.Failures {
+		if fl.Excludes() && !fl.Start {
+			left = max(left, f.again(fl))
+		}
+	}
+	return left
+}
+
 // tooOften says that a group failed more often on a node than may be answered by a restart.
 func (f Facts) tooOften(conf *state.GroupConfig, g *state.Group, fl state.Failure) reason.Reason {
 	window := conf.RestartLimit().Window
 	args := []string{"group", string(g.Name), "node", string(fl.Node), "count", strconv.Itoa(fl.Within()), "window", dur(window), "why", fl.Why}
 	if len(fl.Recent) > 0 { // else calendars decide
-		args = append(args, "left", max(0, window-f.age(fl.Index)).Round(time.Second).String())
+		args = append(args, "left", min(max(0, window-f.age(fl.Index)), f.respite(g)).Round(time.Second).String())
 	}
 	return reason.New(reason.FailedOften, args...)
 }

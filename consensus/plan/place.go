@@ -71,11 +71,9 @@ func (p *placement) order() []ids.Node {
 }
 
 func (p *placement) place(s state.State, f Facts, v nodeViews, k state.Reserved, r relations, all []placement, at int) {
-	bars := func(n ids.Node) reason.Reason {
-		no := exclusion(f, v, p.conf, p.group, n)
-		if no.IsZero() {
-			no = banned(f, p.group, n)
-		}
+	// besides is what speaks against a node apart from its own state and from what failed there.
+	besides := func(n ids.Node) reason.Reason {
+		no := banned(f, p.group, n)
 		if no.IsZero() {
 			no = r.tied(all, at, n)
 		}
@@ -89,6 +87,12 @@ func (p *placement) place(s state.State, f Facts, v nodeViews, k state.Reserved,
 			no = v.get(n).noRoom(p.group)
 		}
 		return no
+	}
+	bars := func(n ids.Node) reason.Reason {
+		if no := exclusion(f, v, p.conf, p.group, n); !no.IsZero() {
+			return no
+		}
+		return besides(n)
 	}
 	order := p.order()
 	p.sight = p.look(s, f, order, r.nics[at], func(n ids.Node) bool { no := bars(n); return no.IsZero() })
@@ -108,7 +112,7 @@ func (p *placement) place(s state.State, f Facts, v nodeViews, k state.Reserved,
 		}
 		p.nodes = append(p.nodes, ver)
 	}
-	if p.lastResort(s, v); p.best.IsZero() {
+	if p.lastResort(s, f, v, besides); p.best.IsZero() {
 		return
 	}
 	p.why = p.because(v, eligible)

@@ -246,7 +246,8 @@ func (f *facts) plainlyDown(group string, s span) bool {
 	cutOff := f.had(noPublic, f.lastNode(group, s.to), "", before) || slices.ContainsFunc(f.lives, func(l *life) bool {
 		return l.group == group && !l.byHand && l.begin < s.to && l.end > s.to && f.had(noPublic, l.node, "", span{s.to, s.to})
 	})
-	return len(f.answered(group, s)) == 0 && !hidden && !cutOff
+	// Status may know of a start before the client has asked again.
+	return len(f.answered(group, span{s.from, s.to + askEvery})) == 0 && !hidden && !cutOff
 }
 
 // plainlyWrong names something that was wrong all the time, and that nobody would call OK.

@@ -133,6 +133,11 @@ func TestJudges(t *testing.T) {
 			s.happens("port-silent", "web", "node2", 39*sec, 48*sec)
 			s.says(46*sec, "web is in danger: why", "DEGRADED")
 		}, ""},
+		"back between two questions of the client": {func(s *scene) {
+			s.moves(46*sec + askEvery/2)
+			s.happens("move", "web", "node1", 29*sec, 29*sec)
+			s.says(46*sec, "web is in danger: why", "DEGRADED")
+		}, ""},
 		"called down": {func(s *scene) {
 			s.moves(48 * sec)
 			s.happens("move", "web", "node1", 29*sec, 29*sec)

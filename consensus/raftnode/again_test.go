@@ -20,7 +20,7 @@ import (
 func TestWrittenAgain(t *testing.T) {
 	c := newCluster(t, 3, 1)
 	c.patient()
-	c.tune = func(o *Options) { o.SnapshotThreshold, o.TrailingLogs = 20, 5 }
+	c.tune = func(o *Options) { o.TrailingLogs = 5 }
 	c.up()
 	n := 0
 	more := func(k int) {
@@ -130,4 +130,16 @@ func TestAnotherDiskInThePlaceIsLeftAlone(t *testing.T) {
 	if list, err := os.ReadDir(m.dir); err != nil || len(list) > 0 {
 		t.Errorf("left there: %v, %v", list, err)
 	}
+}
+
+// A daemon that does not live for minutes takes its snapshots, too.
+func TestSnapshotComesSoon(t *testing.T) {
+	t.Parallel()
+	c := newCluster(t, 1, 1)
+	c.tune = func(o *Options) { o.SnapshotThreshold = 4 }
+	c.up()
+	for i := range 8 {
+		c.propose(fmt.Sprint(i))
+	}
+	wait.Until(t, time.Minute, "a snapshot", func() bool { return c.members[0].node.Stats()["last_snapshot_index"] != "0" })
 }

@@ -195,7 +195,7 @@ func (n *Node) config(hl *hlog) *raft.Config {
 	c.LocalID = raft.ServerID(n.o.Name)
 	c.HeartbeatTimeout, c.ElectionTimeout, c.LeaderLeaseTimeout = n.o.Timing.RaftHeartbeat, n.o.Timing.RaftElection, n.lease
 	c.CommitTimeout = commitTimeout
-	c.SnapshotThreshold = n.o.SnapshotThreshold
+	c.SnapshotThreshold, c.SnapshotInterval = n.o.SnapshotThreshold, snapshotLook
 	c.TrailingLogs = n.o.TrailingLogs
 	c.NotifyCh = n.notify
 	c.NoLegacyTelemetry = true

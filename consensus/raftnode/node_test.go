@@ -119,7 +119,7 @@ func TestLeaderLossAndRestartLoseNothing(t *testing.T) {
 
 func TestSnapshotAndRestore(t *testing.T) {
 	c := newCluster(t, 3, 1)
-	c.tune = func(o *Options) { o.TrailingLogs = 1; o.SnapshotThreshold = 4 }
+	c.tune = func(o *Options) { o.TrailingLogs = 1 }
 	c.up()
 	for i := range 30 {
 		c.propose(fmt.Sprint(i))

@@ -11,6 +11,11 @@ import (
 // followers are told at once what is committed (pipeline.tell), and a stream that breaks wakes it (Node.wake).
 const commitTimeout = time.Second
 
+// snapshotLook is the least time between two looks whether a snapshot is due, and half of the most (runSnapshots in
+// raft's snapshot.go). With raft's two minutes a daemon that is restarted more often would never take one, and each start
+// would have more to replay.
+const snapshotLook = 5 * time.Second
+
 // heartbeatPause is how long each heartbeat waits in the transport. Raft by itself pauses for a tenth to a fifth of the
 // heartbeat timeout between two of them (heartbeat in replication.go of hashicorp/raft), which is more often than the
 // leader lease needs, and most of what a leader at rest does.

@@ -102,11 +102,19 @@ func (f *facts) judgeKills(say complain) {
 			continue
 		}
 		frozen := slices.ContainsFunc(f.troubles, func(t trouble) bool { return t.kind == "freeze" && t.group == l.group && t.from < l.end })
+		// What is started by hand in the middle of picket's stop has only the rest of that stop's time.
+		asked := l.asked
+		for _, e := range f.diary {
+			at := f.at(e.T)
+			if l.byHand && e.Word == wordStop && !e.ByHand && e.Group == l.group && e.Node == l.node && l.end-at < stopTimeout {
+				asked = min(asked, at)
+			}
+		}
 		switch {
 		case l.signalled == never && !frozen:
 			say(l.end, "%s was killed on %s, and had never been asked to end", l.group, l.node)
-		case l.end-l.asked < stopTimeout/2 && !frozen:
-			say(l.end, "%s was killed on %s %s after it was asked to end; its stop_timeout is %s", l.group, l.node, (l.end - l.asked).Round(grain), stopTimeout)
+		case l.end-asked < stopTimeout/2 && !frozen:
+			say(l.end, "%s was killed on %s %s after it was asked to end; its stop_timeout is %s", l.group, l.node, (l.end - asked).Round(grain), stopTimeout)
 		}
 	}
 }

@@ -88,6 +88,16 @@ func TestJudges(t *testing.T) {
 			s.addresses = []check.Violation{{VIP: groups[0].address, At: int64(30 * sec)}}
 		}, ruleTwo},
 
+		"started by hand at the end of a stop": {func(s *scene) {
+			s.happens("move", "web", "node1", 29*sec, 29*sec)
+			s.serves("web.node1.1", 0, 30*sec)
+			s.entries = append(s.entries, entry{T: int64(30 * sec), Word: wordStop, Group: "web", Node: "node1"})
+			s.word(37*sec, "web.node1.1", wordEnd)
+			s.word(38*sec, "web.node1.2", wordBegin, handStarted)
+			s.word(39*sec, "web.node1.2", wordStopping)
+			s.word(40*sec, "web.node1.2", wordKilled)
+			s.serves("web.node2.3", 41*sec, s.end)
+		}, ""},
 		"killed at once":        {func(s *scene) { killed(s, 31*sec) }, ruleKilled},
 		"killed after its time": {func(s *scene) { killed(s, 39*sec) }, ""},
 

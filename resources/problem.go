@@ -49,8 +49,11 @@ func (r *Runner) noteProblem() {
 	}
 }
 
-// stillStops is said of a resource that is to be started again, and has not stopped yet.
-const stillStops = "its stop has not ended"
+// What is said of a resource that is to be started again, and has not stopped yet.
+const (
+	stillStops = "its stop has not ended"
+	stopFails  = "its stop fails, and is tried again until stop_timeout is over: "
+)
 
 func (r *Runner) findProblem() (out Problem, ok bool) {
 	for _, e := range r.entries {
@@ -61,6 +64,12 @@ func (r *Runner) findProblem() (out Problem, ok bool) {
 			if i := slices.IndexFunc(r.entries, func(o *entry) bool { return o.in(OpStop) }); i >= 0 && l.Err == "" {
 				l.ID, l.Err = r.entries[i].spec.ID, stillStops
 			}
+			if e.fails > 0 {
+				l.Err = stopFails + e.err
+			}
+			return l, true
+		case r.phase == PhaseStopping && e.in(OpStart): // the stop waits for it
+			l.Op = OpStart
 			return l, true
 		case r.phase == PhaseStopping && e.dirty:
 			l.Op, l.Failed = OpStop, e.fails > 0 || r.undo

@@ -2,6 +2,7 @@ package plan
 
 import (
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/picket-ha/picket/consensus/ids"
@@ -25,10 +26,15 @@ type DeviceFact struct {
 // Why says what is wrong with the device, and when a refused login is tried again.
 func (d DeviceFact) Why() string {
 	if d.Wait == 0 {
-		return d.Detail
+		return d.detail()
 	}
-	return d.Detail + "; the login is tried again in " + dur(max(0, d.Wait-d.Age)) +
+	return d.detail() + "; the login is tried again in " + dur(max(0, d.Wait-d.Age)) +
 		", or at once when the password file or the device in the cluster file changes"
+}
+
+// detail is Detail for a reader on any node.
+func (d DeviceFact) detail() string {
+	return strings.Replace(d.Detail, " on this node", " on "+string(d.Executor), 1)
 }
 
 // device returns a node's newest check of a fence device, or nil.

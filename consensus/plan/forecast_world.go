@@ -344,7 +344,7 @@ func (w *world) report(fe *state.Fence, a state.Attempt) fencing.Report {
 	for _, d := range w.f.Devices {
 		if d.Executor == a.Executor && d.Node == fe.Target.Node && d.Device == a.Device {
 			if works = d.OK; !works {
-				r.Detail = cmp.Or(d.Detail, "it failed its newest check from "+string(a.Executor))
+				r.Detail = cmp.Or(d.detail(), "it failed its newest check from "+string(a.Executor))
 			}
 		}
 	}

@@ -153,7 +153,7 @@ func trouble(s state.State, f Facts, p Plan, gv *GroupView, own Unserved, lose [
 		}
 		t.Cause += r.Text()
 		return t
-	case gv.State == "stopping" && !gone.Failed && gone.Age >= Lasting && does != nil:
+	case gv.State == "stopping" && !gone.Failed && gone.Age >= Lasting && does != nil && does.Op != "start":
 		return stopping(g, does, r)
 	case gv.State == "starting" && own.lasts() && !gone.lasts():
 		return Trouble{Down: true, Cause: "it waits for group " + string(g.Name) + ": " + r.Text(), Code: r.Code, Ordered: !own.Failed}
@@ -192,7 +192,7 @@ func ownerUnheard(s state.State, f Facts, g *state.Group) Trouble {
 	case x.Ever && !x.Silent && x.Boot != g.Owner.Boot:
 		r := reason.New(reason.NodeLost, "node", name, "why", unannounced)
 		return Trouble{Down: true, Cause: r.Text(), Code: r.Code}
-	case !x.Ever && x.TickAge < 0 && f.Uptime >= timing(s).Dead:
+	case !x.Ever && !x.Answers && (x.TickAge < 0 || x.TickAge >= timing(s).Dead) && f.Uptime >= timing(s).Dead:
 		r := reason.New(reason.NodeLost, "node", name, "why", neverHeard)
 		return Trouble{Silent: true, Cause: r.Text(), Action: r.Action(), Code: r.Code}
 	}

@@ -48,7 +48,7 @@ type nodeView struct {
 	quarantine reason.Reason
 	// owns counts what it owns and is about to be given; most is how many that may be, 0 for any number.
 	owns, most int
-	// shutOut: a new boot has been heard for a while, and cannot announce itself: the log does not reach it.
+	// shutOut: its daemon has been heard for a while, and the log does not reach it, so that it cannot announce itself.
 	shutOut bool
 }
 
@@ -83,7 +83,7 @@ func view(s state.State, f Facts) nodeViews {
 				v.proof, v.leftOff, v.dark = fe.Evidence, leftOff(fe), staysOff(&s, fe)
 			}
 		}
-		v.shutOut = fact.Ever && !fact.Silent && fact.Boot != n.Up.Boot && fact.Mute > 0 && fact.Lag >= toldAfter*t.Dead
+		v.shutOut = fact.Ever && !fact.Silent && !fact.Leaving && fact.Mute > 0 && fact.Lag >= toldAfter*t.Dead
 		v.here = n.Up.Gen != 0 && !n.Left && (v.self || (fact.Ever && !fact.Silent && fact.Boot == n.Up.Boot))
 		if !v.self && !v.here {
 			v.lost, v.why = lost(s, f, n, fact, t)
@@ -233,7 +233,7 @@ func (x nodeView) condemned() bool {
 
 // fenced is the reason of a node whose newest boot was proven dead.
 func (x nodeView) fenced() reason.Reason {
-	if x.shutOut {
+	if x.shutOut && x.fact.Boot != x.node.Up.Boot {
 		return reason.New(reason.LogUnreached, "node", string(x.node.Name))
 	}
 	if x.leftOff {
@@ -256,7 +256,7 @@ func (x nodeView) reason(f Facts) reason.Reason {
 	case "fenced":
 		return x.fenced()
 	case "left":
-		if x.fact.Ever && !x.fact.Silent && !x.fact.Leaving && !x.stores {
+		if x.shutOut {
 			return reason.New(reason.LogUnreached, "node", name) // it is back, and cannot say so
 		}
 		return reason.New(reason.NodeLeft, "node", name)

@@ -119,7 +119,7 @@ var catalogue = sorted([]Entry{
 		RestartLasts,
 		Critical,
 		"resource {resource} is restarted on {node}, and does not run yet: {why}",
-		"look on {node} what {resource} waits for: its own log, ps; it is started by itself as soon as that ends",
+		"mend on {node} what is named, or look what {resource} waits for: its own log, ps; it is started by itself as soon as that ends",
 	},
 	{
 		StopLasts,

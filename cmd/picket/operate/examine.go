@@ -123,8 +123,7 @@ func hadAlready(g *state.GroupConfig, n ids.Node, r state.ResourceConfig) bool {
 		slices.ContainsFunc(g.Resources, func(o state.ResourceConfig) bool { return state.SameParameters(o, r) })
 }
 
-// askAll asks the nodes at once. A node that does not answer in time, or does not know the question, is named
-// and prevents nothing.
+// askAll asks the nodes at once. A node that does not answer in time, or does not know the question, is named.
 func (r *Examiner) askAll(ctx context.Context, s state.State, asked map[ids.Node]question) nodeAnswers {
 	ctx, cancel := context.WithTimeout(ctx, examineTimeout)
 	defer cancel()
@@ -232,8 +231,15 @@ func (e nodeAnswers) judge(c config.Cluster, old state.Config) verdict {
 				}
 			}
 		}
-		if len(g.Nodes) > 0 && !slices.ContainsFunc(g.Nodes, func(n ids.Node) bool { return !stuck[n] }) {
+		able := slices.DeleteFunc(slices.Clone(g.Nodes), func(n ids.Node) bool { return stuck[n] })
+		answers := func(n ids.Node) bool { return e.silent[n] == "" }
+		switch {
+		case len(able) == len(g.Nodes):
+		case len(able) == 0:
 			v.impossible = append(v.impossible, fmt.Sprintf("no node can run group %s: %s", g.Name, strings.Join(sure, "; ")))
+		case was != nil && !slices.ContainsFunc(able, answers): // a group that is in force would go down for a guess
+			v.impossible = append(v.impossible,
+				fmt.Sprintf("no node that answers can run group %s: %s", g.Name, strings.Join(sure, "; ")))
 		}
 	}
 	e.judgeFence(c, &v)

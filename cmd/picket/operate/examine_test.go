@@ -405,3 +405,24 @@ func TestTwinsRefused(t *testing.T) {
 		t.Errorf("what is in force stays acceptable: %v", err)
 	}
 }
+
+// A slip in a group that is in force is refused also while a node is away: those that are here would stop it for nothing.
+func TestSlipWhileANodeIsAway(t *testing.T) {
+	old, err := config.ParseCluster("c.yaml", []byte(strings.Replace(examinedText, "eth7", "eth0", 1)))
+	if err != nil {
+		t.Fatal(err)
+	}
+	c, err := config.ParseCluster("c.yaml", []byte(examinedText))
+	if err != nil {
+		t.Fatal(err)
+	}
+	nic := resources.Obstacle{Text: "eth7 does not exist on this node", Sure: true, Absent: true}
+	e := nodeAnswers{
+		answers: map[ids.Node]answer{"node1": {Resources: map[ids.Resource]resources.Obstacle{webIP: nic}}},
+		silent:  map[ids.Node]string{"node2": "it is left"},
+	}
+	want := "no node that answers can run group web: c.yaml:9:9: on node1: eth7 does not exist"
+	if got := e.judge(c, old.Config).impossible; len(got) != 1 || got[0] != want {
+		t.Errorf("impossible is %q", got)
+	}
+}

@@ -179,11 +179,13 @@ func trouble(s state.State, f Facts, p Plan, gv *GroupView, own Unserved, lose [
 			return t
 		}
 		return danger(s, p, g, gv, lose)
+	case moves && g.Epoch != 0:
+		return ownerUnheard(s, f, g)
 	}
 	return Trouble{}
 }
 
-// ownerUnheard is for the seconds after a power failure in which the log still calls a group running: its owner has not been
+// ownerUnheard is for the seconds after a power failure in which the log still calls a group running or stopping: its owner has not been
 // heard yet, or is with another boot.
 func ownerUnheard(s state.State, f Facts, g *state.Group) Trouble {
 	x, known := f.node(g.Owner.Node)

@@ -126,7 +126,7 @@ var mutantList = []mutant{
 // changes they may see nothing any more, which costs time and nothing else. The log of TestMutants names the new ones.
 var noticed = map[string]uint64{
 	"a take-over that was cut short releases what it had got to":   277,
-	"an outlet is switched on while another fence switches it off": 60,
+	"an outlet is switched on while another fence switches it off": 186,
 	"a condemned boot may go on":                                   48,
 	"what was released may start again":                            1,
 	"nobody else must agree that a node is lost":                   27,

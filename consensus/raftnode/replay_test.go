@@ -1,6 +1,11 @@
 package raftnode
 
-import "testing"
+import (
+	"testing"
+	"time"
+
+	"github.com/picket-ha/picket/integration/wait"
+)
 
 // A node that was started again knows of its log only what a leader calls committed: until then it has replayed
 // nothing.
@@ -28,8 +33,7 @@ func TestReplayed(t *testing.T) {
 	c.leader()
 	c.agree(2)
 	for _, m := range c.members {
-		if !m.node.Replayed() {
-			t.Errorf("%s has not replayed: applied %d, the newest command on its disk was %d", m.name, m.node.AppliedIndex(), m.node.command)
-		}
+		// The state machine has an entry a moment before that is counted.
+		wait.Until(t, 10*time.Second, "the replay of "+string(m.name), m.node.Replayed)
 	}
 }

@@ -1,0 +1,15 @@
+package plan_test
+
+import (
+	"testing"
+
+	"github.com/picket-ha/picket/consensus/plan"
+)
+
+// What a node found of a fence device is read on the others, too.
+func TestDeviceFactNamesItsNode(t *testing.T) {
+	d := plan.DeviceFact{Executor: "node2", Detail: "password file cannot be opened on this node: no such file"}
+	if got, want := d.Why(), "password file cannot be opened on node2: no such file"; got != want {
+		t.Errorf("got %q, want %q", got, want)
+	}
+}

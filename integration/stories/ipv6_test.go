@@ -68,6 +68,8 @@ func TestIPv6(t *testing.T) {
 		s.picket(s.owner, "group", "stop", cluster.Web)
 		s.await("it is stopped", func(st cluster.Status) bool { return st.Group(cluster.Web).State == "stopped" })
 		s.run(netlab.Client, "ip", "addr", "add", vip6+"/64", "dev", "eth0", "nodad")
+		// Even so it is tentative, and answers no probe, until a worker of the kernel has come to it.
+		s.run(netlab.Client, "sh", "-c", "while ip -6 addr show dev eth0 tentative | grep -q "+vip6+"; do sleep 0.05; done")
 		s.picket(s.owner, "group", "start", cluster.Web)
 		// On every node: a failure that comes after the cleanup would stand until the next one.
 		s.await("the start is refused everywhere", func(st cluster.Status) bool { return st.Group(cluster.Web).State == "failed" })

@@ -251,6 +251,7 @@ func (w *world) react() bool {
 		did = w.power(w.s.Fences[i].ID) || did
 	}
 	did = did || w.expire()
+	did = w.tend() || did
 	groups := slices.Clone(w.s.Groups)
 	if w.order == lastAlone {
 		slices.Reverse(groups)

@@ -1,6 +1,7 @@
 package plan
 
 import (
+	"cmp"
 	"slices"
 	"time"
 
@@ -57,7 +58,7 @@ func placements(s state.State, f Facts, v nodeViews) []placement {
 }
 
 // order lists the group's nodes as they are tried.
-func (p *placement) order() []ids.Node {
+func (p *placement) order(s *state.State) []ids.Node {
 	// A node on which it failed lately comes after those on which it did not: a service that lost its NIC
 	// must not be tried first where the NIC is gone.
 	order := slices.Clone(p.conf.Nodes)
@@ -65,7 +66,7 @@ func (p *placement) order() []ids.Node {
 		if d := failures(p.group, a) - failures(p.group, b); d != 0 {
 			return d
 		}
-		return p.crowded(a) - p.crowded(b)
+		return cmp.Or(cmp.Compare(p.score(s, b), p.score(s, a)), p.crowded(a)-p.crowded(b))
 	})
 	return firstOf(order, p.group.MoveTo)
 }
@@ -74,6 +75,9 @@ func (p *placement) place(s state.State, f Facts, v nodeViews, k state.Reserved,
 	// besides is what speaks against a node apart from its own state and from what failed there.
 	besides := func(n ids.Node) reason.Reason {
 		no := banned(f, p.group, n)
+		if no.IsZero() && len(s.Replicas) > 0 {
+			no = p.copies(&s, n)
+		}
 		if no.IsZero() {
 			no = r.tied(all, at, n)
 		}
@@ -94,7 +98,7 @@ func (p *placement) place(s state.State, f Facts, v nodeViews, k state.Reserved,
 		}
 		return besides(n)
 	}
-	order := p.order()
+	order := p.order(&s)
 	p.sight = p.look(s, f, order, r.nics[at], func(n ids.Node) bool { no := bars(n); return no.IsZero() })
 	order = firstOf(order, p.sight.first(p.group))
 	eligible := 0
@@ -121,7 +125,9 @@ func (p *placement) place(s state.State, f Facts, v nodeViews, k state.Reserved,
 	case p.group.Unmanaged:
 		p.wait = unmanaged(f, p.group)
 	case p.wait.IsZero():
-		p.wait = r.early(s, v, all, at)
+		if p.wait = r.early(s, v, all, at); p.wait.IsZero() {
+			p.wait = p.unseen(&s)
+		}
 	}
 	for i := range p.nodes {
 		if p.nodes[i].Is != "excluded" {
@@ -339,6 +345,9 @@ func (p *placement) leave(s state.State, f Facts, x *nodeView, k state.Reserved,
 		return reason.New(reason.ConfigChanged)
 	}
 	if why := r.parted(s, all, at, x.node.Name); !why.IsZero() {
+		return why
+	}
+	if why := p.deserted(&s); !why.IsZero() {
 		return why
 	}
 	switch {

@@ -42,7 +42,7 @@ func excludes(r reason.Reason) bool {
 func (p *placement) stands(s state.State, f Facts, v nodeViews) (string, reason.Reason) {
 	g := p.group
 	if g.Epoch == 0 {
-		return p.unowned(&s.Config, f)
+		return p.unowned(&s, f)
 	}
 	owner := string(g.Owner.Node)
 	if g.LapseAt != 0 {
@@ -130,18 +130,18 @@ func stoppedBy(c *state.Config, g *state.Group) reason.Reason {
 	}
 }
 
-func (p *placement) unowned(c *state.Config, f Facts) (string, reason.Reason) {
+func (p *placement) unowned(s *state.State, f Facts) (string, reason.Reason) {
 	g := p.group
 	switch {
 	case g.Unmanaged && p.conf != nil:
 		return "unmanaged", unmanaged(f, g)
 	case g.Stopped:
-		return "stopped", stoppedBy(c, g)
+		return "stopped", stoppedBy(&s.Config, g)
 	case p.conf == nil:
 		return "stopped", reason.New(reason.Removed)
 	case g.Halted != "":
 		return "failed", reason.New(reason.GroupHalted, "group", string(g.Name), "why", g.Halted)
-	case p.wait.Code == reason.WaitsForLog:
+	case p.wait.Code == reason.WaitsForLog, p.wait.Code == reason.CopyUnheard:
 		return "starting", p.wait
 	case !p.wait.IsZero():
 		return "held", p.wait
@@ -152,6 +152,9 @@ func (p *placement) unowned(c *state.Config, f Facts) (string, reason.Reason) {
 		if n.Reason.Code == reason.WithNowhere {
 			return "held", n.Reason
 		}
+	}
+	if is, why := p.waitsForCopy(s); is != "" {
+		return is, why
 	}
 	failed := len(p.nodes) > 0
 	for _, n := range p.nodes {
@@ -283,6 +286,7 @@ func conditions(s state.State, f Facts, v nodeViews, groups []GroupView) []Condi
 		}
 	}
 	out = append(out, groupConditions(s, f)...)
+	out = append(out, copyConditions(&s, v)...)
 	for _, gc := range s.Config.Groups {
 		for _, n := range gc.Nodes {
 			if s.Node(n) != nil || s.Config.SingleNode {

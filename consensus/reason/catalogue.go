@@ -500,6 +500,42 @@ var catalogue = sorted([]Entry{
 		"this is a shadow cluster, which touches nothing: {what} is for a real one",
 		"to make a real one: picket shadow end",
 	},
+	{CopyReady, Info, "the copy of {resource} on {node} is ready", ""},
+	{CopyBusy, Info, "the copy of {resource} on {node} is not ready: {why}", ""},
+	{CopyUnheard, Info, "{node} is looking at its copy of {resource}", ""},
+	{CopyFailed, Warning, "the copy of {resource} on {node} has failed: {why}", "mend that on {node}: it is tried again by itself"},
+	{
+		CopyBehind,
+		Warning,
+		"{node} cannot take {group} over, since it may lack writes of {resource}: {why}",
+		"it counts again by itself when it has caught up: picket why {group}",
+	},
+	{CopyComplete, Info, "{node} has every write of {resource}, and can take over", ""},
+	{CopyAnew, Warning, "the copy of {resource} on {node} is brought up to date {how}: {cost}", ""},
+	{
+		SecondPrimary,
+		Critical,
+		"{resource} was a primary on {node}, which does not own {group}: it is demoted, and what was written there does not count",
+		"to choose the primary: picket group move {group}; to work on it by hand: picket group unmanage {group}",
+	},
+	{
+		WaitsForNewer,
+		Critical,
+		"{group} waits for {nodes}: it may have newer writes ({why})",
+		"bring {nodes} back. Or lose {cost}: " + acceptLoss,
+	},
+	{
+		DataUnknown,
+		Critical,
+		"{group} does not know whose data of {resource} counts: {why}",
+		"choose the node whose data is kept, and overwrites that of the others; for {node}: " + acceptLoss,
+	},
+	{LossAccepted, Warning, "{operator} accepted loss {loss}: {group} goes on with the data of {node}", ""},
+	{RefusedLoss, Warning, "with the data of {node}, {group} loses {cost}", "if that is wanted: " + acceptLoss},
+	{RefusedNoLoss, Info, "{node} has every write of {group}: there is no loss to accept", "what the group waits for: picket why {group}"},
+	{Leads, Info, "{resource} says that {node} leads", ""},
+	{LeadsNot, Info, "{node} does not lead: {why}", ""},
+	{NobodyLeads, Info, "it waits for {resource} to say where the leader is: {why}", ""},
 	{AlertsFail, Warning, "alerts do not reach {target} from {node}: {why}", "mend that, then: picket alerts test; they are tried again by themselves"},
 	{AlertGivenUp, Warning, "alert {alert} did not reach {target} and was given up: {why}", "read it with: picket alerts; mend the cause, then: picket alerts test"},
 	{AlertTest, Info, "this is a test of alerts, sent from {node}: nothing is wrong", ""},
@@ -513,3 +549,6 @@ func sorted(e []Entry) []Entry {
 
 // startAgain is the remedy for a group that the cluster file keeps stopped.
 const startAgain = "to start it: take the line 'start: false' of group {group} out of the cluster file, then: picket apply FILE"
+
+// acceptLoss is the way on for a group that no node with every write can serve.
+const acceptLoss = "picket group accept-loss {group} --node {node} --loss {loss}"

@@ -42,6 +42,9 @@ func Apply(s State, index uint64, e Entry) (State, Result) {
 		return s, r
 	}
 	c.forget()
+	if _, set := e.Cmd.(ConfigSet); set || len(next.Replicas) > 0 {
+		c.listReplicas()
+	}
 	return next, r
 }
 

@@ -96,6 +96,9 @@ func checkGroups(c *Config) error {
 	if err := CheckPolicies(c); err != nil {
 		return err
 	}
+	if err := checkCopies(c); err != nil {
+		return err
+	}
 	return checkLimits(c)
 }
 
@@ -272,6 +275,7 @@ func CheckStep(old, new State, cmd Command) []Violation {
 	v = append(v, checkStepHeld(old, new, cmd)...)
 	v = append(v, checkStepDevices(old, new, cmd)...)
 	v = append(v, checkStepClaims(old, new, cmd)...)
+	v = append(v, checkStepReplicas(old, new, cmd)...)
 	return append(append(v, checkStepNodes(old, new, cmd)...), checkStepWatchdogs(old, new, cmd)...)
 }
 

@@ -59,6 +59,9 @@ func (cmd Grant) apply(c ctx) Result {
 	case c.s.PendingPower(cmd.To.Node):
 		return deny("a power command may still be on its way to it")
 	}
+	if r, b := c.s.Lacks(gc, cmd.To.Node); b != nil {
+		return deny("it may lack acknowledged writes of " + string(r))
+	}
 	if why := c.s.policyDenies(gc, cmd.To.Node); why != "" {
 		return deny(why)
 	}
@@ -78,6 +81,7 @@ func (cmd Grant) apply(c ctx) Result {
 			return Result{Refused: why}
 		}
 	}
+	c.found(gc)
 	g = c.group(cmd.Group)
 	g.Owner = cmd.To
 	g.Epoch = ids.Epoch(c.index)

@@ -60,6 +60,16 @@ func (cmd Move) apply(c ctx) Result {
 		case n.Up.IsZero() || n.Left || slices.Contains(n.Condemned, n.Up.Boot):
 			return deny("it is not up")
 		}
+		if r, b := c.s.Lacks(gc, cmd.To); b != nil {
+			return deny("it may lack acknowledged writes of " + string(r) + ": picket why " + string(cmd.Group))
+		}
+		for r := range c.s.Config.Needs(gc) {
+			if x := c.s.Copy(r.ID, cmd.To); r.Copies == Followed && (x == nil || x.Is != CopyReady) {
+				return deny("the group follows " + string(r.ID) + ": make that node the leader there, and it comes by itself")
+			} else if x != nil && x.Is != CopyReady && x.Is != CopyStopped {
+				return deny("its copy of " + string(r.ID) + " is " + string(x.Is) + ": " + x.Why)
+			}
+		}
 	}
 	g := c.group(cmd.Group)
 	g.MoveTo, g.MoveTerm = cmd.To, c.term(cmd.For)

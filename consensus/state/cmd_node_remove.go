@@ -34,6 +34,7 @@ func (cmd NodeRemove) apply(c ctx) Result {
 			"why", "one may still be on its way to "+string(cmd.Name)+"; that ends by itself: try again in two minutes")
 	}
 	c.s.Nodes = slices.DeleteFunc(slices.Clone(c.s.Nodes), func(x Node) bool { return x.Name == cmd.Name })
+	c.dropCopies(cmd.Name)
 	c.s.Keys = c.ring()
 	c.s.Keys.Due = true
 	return Result{}

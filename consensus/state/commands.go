@@ -62,6 +62,10 @@ var commands = [...]kind{
 	40: of[Alerted](7),
 	41: of[CARotate](8),
 	42: of[TokenEnd](8),
+	43: of[ReplicaReport](8),
+	44: of[ReplicaSet](8),
+	45: of[ReplicaAccept](8),
+	46: of[AttributeSet](8),
 }
 
 // NewestKind is the newest kind that this version knows. A log may hold any kind up to it.

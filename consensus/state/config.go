@@ -171,6 +171,8 @@ type GroupConfig struct {
 	With  []ids.Group `json:"with,omitempty"`
 	Apart []ids.Group `json:"apart,omitempty"`
 	After []ids.Group `json:"after,omitempty"`
+	// Beside names groups whose clones have to be well on its node, whoever owns those. Sorted.
+	Beside []ids.Group `json:"beside,omitempty"`
 	// Restarts is how many failures within a window are answered by a restart on the same node, before the group moves; nil stands
 	// for DefaultRestarts, a Count of 0 for none.
 	Restarts *Limit `json:"restarts,omitempty"`
@@ -240,6 +242,8 @@ type ResourceConfig struct {
 	Script     *ScriptResource     `json:"script,omitempty"`
 	OCF        *OCFResource        `json:"ocf,omitempty"`
 	Other      *Other              `json:"other,omitempty"`
+	// Copies says that each node of the group has a copy of it; "": only the owner runs it.
+	Copies Copies `json:"copies,omitempty"`
 	// Twice is the operator's word that it may run on two nodes at once: it holds no data.
 	Twice bool `json:"twice,omitempty"`
 	// OnFail is what a failed monitor comes to, one of the OnFail constants; "" is OnFailRestart.
@@ -280,7 +284,9 @@ func (r ResourceConfig) Kind() string {
 
 // Drains reports whether writes of a dead owner may still land after its death, so that a takeover
 // must wait Timing.Drain after a power-off was read back. An address holds no data: it does not.
-func (r ResourceConfig) Drains() bool { return r.IP == nil && !r.Twice }
+func (r ResourceConfig) Drains() bool {
+	return r.IP == nil && !r.Twice && r.Copies != Cloned && r.Copies != Followed
+}
 
 // IPResource is a service address (resources/ip).
 type IPResource struct {

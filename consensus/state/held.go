@@ -30,7 +30,7 @@ func (c ctx) takeOver() {
 			now = gc.Resources // the very list, as at a grant (SameResources)
 		}
 		dropped := Goes(slices.Concat(g.Dropped, g.Held), now)
-		if len(dropped) > maxDropped || (SameResources(g.Held, now) && g.HeldParallel == gc.Parallel) {
+		if len(dropped) > maxDropped || promotesMore(g.Held, now) || (SameResources(g.Held, now) && g.HeldParallel == gc.Parallel) {
 			continue
 		}
 		g = c.group(g.Name)

@@ -56,6 +56,9 @@ type State struct {
 	Alerts Alerts `json:"alerts,omitzero"`
 	// Done are the newest commands of operators that came with an id, oldest first.
 	Done []Done `json:"done,omitempty"`
+	// Replicas are the resources of which each node of a group has a copy, sorted; Attributes what their agents tell each other.
+	Replicas   []Replica   `json:"replicas,omitempty"`
+	Attributes []Attribute `json:"attributes,omitempty"`
 }
 
 // Role says what a node may do.

@@ -44,6 +44,8 @@ type Kind struct {
 	Deep bool
 	// Paced says that the resource is told the time between two checks, and has to be made anew when that changes.
 	Paced bool
+	// Adjusts says that a copy takes other parameters over while it runs. Otherwise it is stopped for them.
+	Adjusts bool
 	// Asks says that the least time of the resource (resources.Timed) is what its author asks for. Otherwise it is only
 	// usual, and nobody is warned of less.
 	Asks bool
@@ -69,6 +71,9 @@ type Node struct {
 	// Programs runs programs, and Tools is the directory of those that replace Pacemaker's.
 	Programs func() (*process.Supervisor, error)
 	Tools    func() (string, error)
+	// Cluster is given to the one resource of this node that is its copy (state.Copies); New returns a resources.Replica
+	// then. It is nil where a resource is only made to be examined or described.
+	Cluster resources.Cluster
 	// Claim asks the cluster for a disk by its names, which are the same on every node. It returns when this node has
 	// the disk, and an error says who else has it.
 	Claim func(ctx context.Context, names []state.Claim) error

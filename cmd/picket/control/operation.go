@@ -42,6 +42,10 @@ type Operation struct {
 	Force bool `json:"force,omitempty"`
 	// Target is the revision to go back to.
 	Target uint64 `json:"target,omitempty"`
+	// Loss is the number of the loss of data that is accepted.
+	Loss uint64 `json:"loss,omitempty"`
+	// Args are what a program asks of this node's copy of Resource.
+	Args []string `json:"args,omitempty"`
 }
 
 // Check reports what is wrong with an operation of any kind, or nil. What a kind needs its verb knows (operate).
@@ -92,6 +96,8 @@ type Answer struct {
 	// Notes say the same.
 	Notes    []string  `json:"notes,omitempty"`
 	Findings []Finding `json:"findings,omitempty"`
+	// Exit is the exit code of the program that has asked a copy.
+	Exit int `json:"exit,omitempty"`
 	// Examined says that the nodes were asked.
 	Examined bool `json:"examined,omitempty"`
 	// Index is the log index of the change, 0 for a dry run.

@@ -47,7 +47,29 @@ func (e *Inspector) Running(ctx context.Context, c state.ResourceConfig) (bool, 
 	if !ok {
 		return false, fmt.Errorf("resource %s %w", c.ID, errUnknownKind)
 	}
+	if c.Copies == state.Cloned || c.Copies == state.Followed {
+		return false, nil // the owner has nothing that others have not
+	}
 	return k.Running(ctx, c, e.node())
+}
+
+// Replica makes this node's copy of a resource.
+func (e *Inspector) Replica(c state.ResourceConfig, cluster resources.Cluster) (resources.Replica, error) {
+	k, ok := kinds.Of(c.Kind())
+	if !ok {
+		return nil, fmt.Errorf("resource %s %w", c.ID, errUnknownKind)
+	}
+	on := e.node()
+	on.Cluster = cluster
+	r, err := k.New(c, on)
+	if err != nil {
+		return nil, err
+	}
+	x, ok := r.(resources.Replica)
+	if !ok {
+		return nil, fmt.Errorf("resource %s cannot have a copy on each node", c.ID)
+	}
+	return x, nil
 }
 
 // Process names the process of a running resource; empty if the kind cannot tell.

@@ -47,7 +47,9 @@ type ResourceOptions struct {
 // Resources runs the resources of this node. It keeps each one that it has made.
 type Resources struct {
 	*Inspector
-	Copies  *SecondCopies
+	Copies *SecondCopies
+	// Lend returns the owner's part of a resource of which each node has a copy. name describes it.
+	Lend    func(c state.ResourceConfig, name string) resources.Resource
 	formers hardwareCache
 
 	mu sync.Mutex
@@ -135,6 +137,10 @@ func (r *Resources) newInstance(c state.ResourceConfig, old *instance) (*instanc
 		return nil, fmt.Errorf("resource %s %w", c.ID, errUnknownKind)
 	}
 	x := &instance{config: c}
+	if c.Copies != "" {
+		x.resource = r.Lend(c, r.Name(c))
+		return x, nil
+	}
 	on := r.node()
 	on.Claim = x.claimDisk
 	on.KnownNames = func() []state.Claim { return claimedNames(r.o.State(), c) }

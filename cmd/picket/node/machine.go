@@ -2,6 +2,8 @@ package node
 
 import (
 	"context"
+	"log/slog"
+	"os"
 	"path/filepath"
 	"time"
 
@@ -9,6 +11,7 @@ import (
 	"github.com/picket-ha/picket/cmd/picket/config"
 	"github.com/picket-ha/picket/cmd/picket/control"
 	"github.com/picket-ha/picket/cmd/picket/machine"
+	"github.com/picket-ha/picket/cmd/picket/replicas"
 	"github.com/picket-ha/picket/cmd/picket/shadow"
 	"github.com/picket-ha/picket/consensus/backlog"
 	"github.com/picket-ha/picket/consensus/core"
@@ -45,6 +48,7 @@ type resourceInspector interface {
 	LeastTimes(ctx context.Context, c state.ResourceConfig) (config.Least, bool)
 	Agent(ctx context.Context, c state.ResourceConfig) (ocf.Metadata, error)
 	Containment() string
+	Replica(c state.ResourceConfig, cluster resources.Cluster) (resources.Replica, error)
 }
 
 // machineParts is what a node has of its machine.
@@ -82,6 +86,7 @@ func (n *Node) openMachine() {
 		device = shadow.Device
 	} else {
 		r := machine.NewResources(o)
+		r.Lend = n.copiesHere.Resource
 		n.resources, n.inspector, n.program, n.copies, n.running = r, r, r.Program, r.Copies, r
 	}
 	n.resources.Register(n.answers)
@@ -124,6 +129,35 @@ func (n *Node) openMachine() {
 		Within:  func() time.Duration { return n.timing(n.replica.State()).Interval },
 		Tell:    func(e core.Refused) { n.driver.Post(e) },
 	})
+}
+
+// openReplicas makes what keeps this node's copies of resources. It makes none before the machine is open.
+func (n *Node) openReplicas() {
+	program, err := os.Executable()
+	if err != nil {
+		program = "picket"
+	}
+	n.copiesHere = replicas.New(replicas.Options{
+		Cluster: n.cluster,
+		Log:     n.log,
+		Session: n.session,
+		Make: func(c state.ResourceConfig, in resources.Cluster) (resources.Replica, error) {
+			return n.inspector.Replica(c, in)
+		},
+		Silent: n.silent,
+		Tell: func(g ids.Group, why reason.Reason) {
+			ev := control.EventOf("resource", why)
+			ev.Node, ev.Group = string(n.self), string(g)
+			n.events.Append(ev)
+			level := slog.LevelInfo
+			if reason.Explain(why.Code).Severity >= reason.Warning {
+				level = slog.LevelWarn
+			}
+			n.log.Log(n.life.Context, level, why.Text(), "group", g)
+		},
+		Command: []string{program, "--socket", n.opt.Socket},
+		Shadow:  n.ca.Shadow,
+	}, n.answers)
 }
 
 // heard is how long ago this process heard another node last, below zero for never.

@@ -18,6 +18,7 @@ import (
 	"github.com/picket-ha/picket/cmd/picket/machine"
 	"github.com/picket-ha/picket/cmd/picket/members"
 	"github.com/picket-ha/picket/cmd/picket/operate"
+	"github.com/picket-ha/picket/cmd/picket/replicas"
 	"github.com/picket-ha/picket/cmd/picket/shadow"
 	"github.com/picket-ha/picket/cmd/picket/status"
 	"github.com/picket-ha/picket/consensus/backlog"
@@ -110,6 +111,7 @@ type Node struct {
 	past    *cluster.Past
 
 	machineParts
+	copiesHere *replicas.Replicas
 
 	heirs *cluster.Succession
 	udp   *udp.Service
@@ -290,6 +292,7 @@ func (n *Node) follow(events <-chan *control.Event) {
 		run("status scripts", n.alerts.Scripts)
 	}
 	run("fence device checks", n.fences.Follow)
+	run("copies of resources", n.copiesHere.Follow)
 	run("second copies", n.copies.Follow)
 	run("removed resources", n.running.ForgetRemoved)
 	run("what nodes lack", n.examiner.Follow)
@@ -354,6 +357,7 @@ func (n *Node) Shutdown(ctx context.Context) bool {
 	n.driver.Post(core.Shutdown{})
 	select {
 	case clean := <-n.exited:
+		n.copiesHere.Leave(ctx)
 		if n.raft.IsLeader() {
 			ctx, cancel := context.WithTimeout(ctx, 3*time.Second)
 			defer cancel()

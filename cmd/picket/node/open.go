@@ -111,7 +111,11 @@ func (n *Node) openCore() error {
 // openLog opens the replicated log, with this node's votes held back. What it replays goes to the core.
 func (n *Node) openLog() error {
 	n.missed = status.NewMissedEvents(n.events, n.answers)
-	n.replica.Applied, n.replica.Restored, n.replica.Refused = n.driver.Applied, n.driver.Restored, n.driver.EntryRefused
+	n.cluster = &cluster.Member{Caller: n.calls, Name: n.self, Replica: n.replica, Now: n.opt.Now}
+	n.openReplicas()
+	n.replica.Applied = func(a core.Applied) { n.driver.Applied(a); n.copiesHere.Changed() }
+	n.replica.Restored = func(s state.State) { n.driver.Restored(s); n.copiesHere.Changed() }
+	n.replica.Refused = n.driver.EntryRefused
 	n.replica.Changed = func() { cluster.Poke(n.changed) }
 	n.replica.Skipped = func(after, to uint64) { n.missed.Skipped(max(after, n.chronicle.Known), to) }
 	var err error
@@ -134,7 +138,7 @@ func (n *Node) openLog() error {
 	n.life.OnEnd("raft", n.raft.Shutdown)
 	n.peers.Open(n.raft)
 	n.driver.SetStart(n.raft.StartCounter())
-	n.cluster = &cluster.Member{Caller: n.calls, Name: n.self, Replica: n.replica, Raft: n.raft, Now: n.opt.Now}
+	n.cluster.Raft = n.raft
 	n.past = &cluster.Past{Member: n.cluster, Committed: func() uint64 { return max(n.chronicle.Known, n.stores.Applied()) }}
 	return nil
 }
@@ -368,6 +372,7 @@ func (n *Node) openOperations() {
 		StepDown: stepDown,
 		Examine:  n.examiner.File,
 		Agent:    n.inspector.Agent,
+		AskCopy:  n.copiesHere.Answer,
 		Alive:    signs.Alive,
 		Outlived: signs.Outlived,
 		CheckDevice: func(name ids.Node, d state.FenceDevice) plan.DeviceFact {
@@ -393,6 +398,7 @@ func (n *Node) startDriver() {
 		n.udp.Kick() // somebody has fallen silent, or is back
 		n.driver.Doubt()
 		n.heirs.Look()
+		n.copiesHere.Changed()
 	}}
 	network.Register(n.answers, n.driver.Message)
 	log := status.MeteredLog{Log: n.raftLog(), Term: n.raft.Term, Meters: n.meters}

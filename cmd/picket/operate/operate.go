@@ -39,6 +39,8 @@ type Options struct {
 	StepDown func(context.Context) error
 	// Examine asks the nodes about a cluster file, and adds to the answer what they lack.
 	Examine func(context.Context, *config.Cluster, state.State, control.Operation, *control.Answer) (Examined, error)
+	// AskCopy has this node's copy of a resource answer a program.
+	AskCopy func(context.Context, ids.Resource, []string) (out string, code int, err error)
 	// Agent reads the metadata of a resource's agent on this machine.
 	Agent func(context.Context, state.ResourceConfig) (ocf.Metadata, error)
 	// CheckDevice checks a fence device from this node now, and tells the planner.

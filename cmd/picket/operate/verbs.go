@@ -191,6 +191,8 @@ var verbs = []Verb{
 	groupUnmanage,
 	groupManage,
 	groupCleanup,
+	groupAcceptLoss,
+	replicaCall,
 	fence,
 	fenceConfirm,
 	fenceTest,

@@ -1,0 +1,35 @@
+package cli
+
+import (
+	"io"
+
+	"github.com/spf13/cobra"
+
+	"github.com/picket-ha/picket/cmd/picket/control"
+)
+
+// replica has the commands by which programs reach this node's copy of a resource. No person types them.
+func (r *runner) replica() *cobra.Command {
+	c := &cobra.Command{Use: "replica", Hidden: true}
+	c.AddCommand(&cobra.Command{
+		Use:   "call RESOURCE -- ARGUMENT...",
+		Short: "Pass the question of an agent on to this node's copy of a resource",
+		Args:  cobra.MinimumNArgs(1),
+		RunE:  runE(func(cmd *cobra.Command, args []string) error { return r.askCopy(cmd, args[0], args[1:]) }),
+	})
+	return c
+}
+
+// askCopy prints the answer of a copy as it is, and ends with its exit code.
+func (r *runner) askCopy(cmd *cobra.Command, resource string, args []string) error {
+	ctx, cancel := timed(cmd)
+	defer cancel()
+	a, err := r.client().Operate(ctx, control.Operation{Kind: "replica-call", Resource: resource, Args: args})
+	if err != nil {
+		return err
+	}
+	if _, err := io.WriteString(cmd.OutOrStdout(), a.Text); err != nil || a.Exit == 0 {
+		return err
+	}
+	return exitWith(a.Exit)
+}

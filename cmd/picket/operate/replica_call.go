@@ -1,0 +1,20 @@
+package operate
+
+import (
+	"context"
+
+	"github.com/picket-ha/picket/cmd/picket/control"
+	"github.com/picket-ha/picket/consensus/ids"
+)
+
+// replicaCall is how the programs that a copy runs, and the handlers of DRBD, reach that copy.
+var replicaCall = Verb{
+	Kind: "replica-call",
+	RunHere: func(ctx context.Context, r *Operations, op control.Operation) (control.Answer, error) {
+		out, code, err := r.AskCopy(ctx, ids.Resource(op.Resource), op.Args)
+		if err != nil {
+			return control.Answer{}, control.Refused("", err.Error(), "")
+		}
+		return control.Answer{Text: out, Exit: code}, nil
+	},
+}

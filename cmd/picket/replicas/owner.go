@@ -1,0 +1,88 @@
+package replicas
+
+import (
+	"context"
+	"fmt"
+	"time"
+
+	"github.com/picket-ha/picket/consensus/ids"
+	"github.com/picket-ha/picket/consensus/state"
+	"github.com/picket-ha/picket/resources"
+)
+
+// Resource is a replica as the core runs it, in turn with its keeper.
+func (r *Replicas) Resource(c state.ResourceConfig, name string) resources.Resource {
+	return owned{r.keeper(c.ID), c, name}
+}
+
+type owned struct {
+	k    *keeper
+	conf state.ResourceConfig
+	name string
+}
+
+func (o owned) do(ctx context.Context, call func(resources.Replica) error) error {
+	unlock, err := o.k.lock(ctx)
+	if err != nil {
+		return err
+	}
+	defer unlock()
+	x, err := o.k.replica(ctx, o.conf)
+	if err != nil {
+		return err
+	}
+	return call(x)
+}
+
+// Start promotes. The grant has asked for the set; a restart in place, after the loss of a disk, has not.
+func (o owned) Start(ctx context.Context, epoch ids.Epoch, adopt bool) error {
+	defer o.k.Wake()
+	return o.do(ctx, func(x resources.Replica) error {
+		if v := o.k.View(); o.conf.Copies == state.Promoted && !adopt && !v.Node(v.Self).Complete {
+			return fmt.Errorf("%s may lack acknowledged writes of %s", v.Self, o.name)
+		}
+		o.k.change(func(m *made) { m.halted = false })
+		return x.Start(ctx, epoch, adopt)
+	})
+}
+
+// Stop demotes. It does not wait for what the keeper is at: a stop that is late costs the machine its power.
+func (o owned) Stop(ctx context.Context) error {
+	if o.conf.Copies != state.Promoted {
+		return nil
+	}
+	defer o.k.Wake()
+	o.k.mu.Lock()
+	o.k.stops++
+	o.k.mu.Unlock()
+	defer func() {
+		o.k.mu.Lock()
+		o.k.stops--
+		o.k.mu.Unlock()
+	}()
+	o.k.interrupt()
+	return o.do(ctx, func(x resources.Replica) error { return x.Stop(ctx) })
+}
+
+// Monitor checks a primary. How other copies are their keeper tells the log, and the group follows that.
+func (o owned) Monitor(ctx context.Context) error {
+	if o.conf.Copies != state.Promoted {
+		return nil
+	}
+	asked := false
+	err := o.do(ctx, func(x resources.Replica) error { asked = true; return x.Monitor(ctx) })
+	if err != nil && !asked {
+		return fmt.Errorf("%w: %w", resources.ErrNotAsked, err)
+	}
+	return err
+}
+
+// Checks are the times that the author of the replica asks for.
+func (o owned) Checks(ctx context.Context) (interval, timeout time.Duration) {
+	if p, ok := o.k.current().Replica.(resources.Paced); ok {
+		return p.Checks(ctx)
+	}
+	return 0, 0
+}
+
+func (o owned) Describe() string { return o.name }

@@ -1,0 +1,115 @@
+package replicas
+
+import (
+	"net/netip"
+	"slices"
+
+	"github.com/picket-ha/picket/consensus/ids"
+	"github.com/picket-ha/picket/consensus/state"
+	"github.com/picket-ha/picket/resources"
+)
+
+// holder is the group whose owner may have a resource running, and as what; nil for none.
+func holder(s *state.State, id ids.Resource) (*state.Group, *state.ResourceConfig) {
+	for i := range s.Groups {
+		g := &s.Groups[i]
+		for _, list := range [][]state.ResourceConfig{g.Dropped, g.Held} {
+			if j := slices.IndexFunc(list, func(r state.ResourceConfig) bool { return r.ID == id }); j >= 0 {
+				return g, &list[j]
+			}
+		}
+	}
+	return nil, nil
+}
+
+// wanted is the configuration of which a node is to have a copy. An owner keeps what it holds until it has stopped that,
+// and the others keep theirs as long as it is promoted: its writes wait for them.
+func wanted(s *state.State, self ids.Node, id ids.Resource) (state.ResourceConfig, bool) {
+	g, held := holder(s, id)
+	if g != nil && g.Owner.Node == self {
+		return *held, held.Copies != ""
+	}
+	if gc := s.Config.Group(s.GroupOf(id)); gc != nil && gc.Resource(id) != nil {
+		c := *gc.Resource(id)
+		return c, c.Copies != "" && slices.Contains(gc.Nodes, self)
+	}
+	if g != nil && held.Copies == state.Promoted && slices.Contains(s.Replica(id).Complete, self) {
+		return *held, true
+	}
+	return state.ResourceConfig{}, false
+}
+
+// view is what a state says of a resource to a node.
+func view(s *state.State, self ids.Node, id ids.Resource, silent []ids.Node) resources.View {
+	v := resources.View{Self: self, Group: s.GroupOf(id)}
+	x, me := s.Replica(id), s.Node(self)
+	if x == nil || me == nil {
+		return v
+	}
+	g := s.Group(v.Group)
+	if h, _ := holder(s, id); h != nil {
+		v.Owner, v.Epoch = h.Owner.Node, h.Epoch
+		v.Leaving = h.Phase != state.PhaseGranted && h.Phase != state.PhaseStarted
+	}
+	v.Founded, v.Version, v.Accepted = x.Version != 0, x.Version, x.Accepted
+	// A group that was brought as a stopped one may still be run by another cluster manager.
+	v.Passive = g.Unmanaged || me.Maintenance || g.Stopped && g.LastEpoch == 0
+	v.Standby = me.Standby
+	var names []ids.Node
+	if gc := s.Config.Group(v.Group); gc != nil {
+		names = slices.Clone(gc.Nodes)
+	}
+	for _, n := range append(slices.Clone(x.Complete), v.Owner) { // writes wait for these, whatever the file says
+		if !slices.Contains(names, n) {
+			names = append(names, n)
+		}
+	}
+	for _, name := range names {
+		if n := s.Node(name); n != nil {
+			v.Nodes = append(v.Nodes, peer(s, x, n, silent))
+		}
+	}
+	for _, a := range s.Attributes {
+		if s.Holds(a) {
+			v.Attributes = append(v.Attributes, a)
+		}
+	}
+	return v
+}
+
+func peer(s *state.State, x *state.Replica, n *state.Node, silent []ids.Node) resources.Peer {
+	p := resources.Peer{
+		Name:     n.Name,
+		Up:       !n.Up.IsZero() && !n.Left && !s.IsCondemned(n.Name, n.Up.Boot) && !slices.Contains(silent, n.Name),
+		Complete: slices.Contains(x.Complete, n.Name),
+	}
+	if !p.Complete {
+		p.Behind = x.Lacks(n.Name)
+	}
+	if c := s.Copy(x.Resource, n.Name); c != nil {
+		p.Copy = *c
+	}
+	for _, l := range n.Links {
+		if a, err := netip.ParseAddr(l.Addr); err == nil {
+			p.Addrs = append(p.Addrs, a)
+		}
+	}
+	return p
+}
+
+// word is what a node tells the log of a copy that it has looked at in a state. What is not asked for then stays as it
+// was, so that nothing is written while all is well.
+func word(s *state.State, self ids.Node, conf state.ResourceConfig, c resources.Copy) state.Copy {
+	id := conf.ID
+	w := state.Copy{Node: self, Boot: s.Node(self).Up.Boot, Is: c.Is, Why: c.Why, Primary: c.Primary}
+	if was := s.Copy(id, self); was != nil {
+		w.After, w.Score = was.After, was.Score
+	}
+	if g := s.Group(s.GroupOf(id)); g != nil && g.Epoch == 0 && conf.Copies == state.Promoted {
+		w.After, w.Score = g.LastEpoch, c.Score
+	}
+	if x := s.Replica(id); x != nil && x.Version == 0 {
+		w.Origin = c.Origin
+	}
+	return w.Clipped()
+}

@@ -1,0 +1,205 @@
+package plan
+
+import (
+	"cmp"
+	"slices"
+	"strconv"
+
+	"github.com/picket-ha/picket/consensus/ids"
+	"github.com/picket-ha/picket/consensus/reason"
+	"github.com/picket-ha/picket/consensus/state"
+)
+
+// copies says what speaks against a node for the copies that the group needs there.
+func (p *placement) copies(s *state.State, n ids.Node) reason.Reason {
+	owns := p.group.Owner.Node == n
+	if r, b := s.Lacks(p.conf, n); b != nil && (!owns || s.Replica(r).Version != 0) {
+		return b.Reason(p.group.Name, r)
+	}
+	for r := range s.Config.Needs(p.conf) {
+		switch c := s.Copy(r.ID, n); {
+		case c == nil && owns, c != nil && c.Is == state.CopyReady:
+		case c == nil:
+			return reason.New(reason.CopyUnheard, "node", string(n), "resource", string(r.ID))
+		case owns && r.Copies == state.Promoted && c.Is != state.CopyLost:
+			// What is wrong with a primary its monitor says, and on_fail decides.
+		default:
+			return CopyReason(r, *c)
+		}
+	}
+	return reason.Reason{}
+}
+
+// CopyReason says how a copy is that is not ready.
+func CopyReason(r *state.ResourceConfig, c state.Copy) reason.Reason {
+	code := reason.CopyBusy
+	switch {
+	case c.Is == state.CopyFailed || c.Is == state.CopyLost:
+		code = reason.CopyFailed
+	case r.Copies == state.Followed:
+		code = reason.LeadsNot
+	}
+	return reason.New(code, "node", string(c.Node), "resource", string(r.ID), "why", cmp.Or(c.Why, "it is "+string(c.Is)))
+}
+
+// deserted says why an owner has to give the group up for its own copy: always where the leader that it follows is
+// elsewhere, and otherwise where another node can serve.
+func (p *placement) deserted(s *state.State) reason.Reason {
+	owner := p.group.Owner.Node
+	for r := range s.Config.Needs(p.conf) {
+		if c := s.Copy(r.ID, owner); r.Copies == state.Followed && c != nil && c.Is != state.CopyReady {
+			return CopyReason(r, *c)
+		}
+	}
+	if p.best.IsZero() || p.best.Node == owner || !p.wait.IsZero() {
+		return reason.Reason{}
+	}
+	return p.copies(s, owner)
+}
+
+// scored reports whether the scores of the copies choose the next owner. After a failback they do not: they might choose
+// the node that has just given way.
+func (p *placement) scored() bool { return p.group.Epoch == 0 && p.group.Why.Code != reason.Failback }
+
+// score is that of a node's copy of the first resource that is promoted, if it was looked at after the last owner.
+func (p *placement) score(s *state.State, n ids.Node) int64 {
+	for i := range p.conf.Resources {
+		if r := &p.conf.Resources[i]; r.Copies == state.Promoted {
+			if c := s.Copy(r.ID, n); c != nil && p.scored() && c.After == p.group.LastEpoch {
+				return c.Score
+			}
+			break
+		}
+	}
+	return 0
+}
+
+// unseen says whose copy has yet to be looked at since the last owner ended: that of the best node, and where scores
+// choose, those of all that may have the group.
+func (p *placement) unseen(s *state.State) reason.Reason {
+	for r := range s.Config.Needs(p.conf) {
+		for _, ver := range p.nodes {
+			counts := ver.Is == "chosen" || ver.Is == "eligible" && p.scored() && p.group.MoveTo != p.best.Node
+			if c := s.Copy(r.ID, ver.Node); counts && r.Copies == state.Promoted && (c == nil || c.After != p.group.LastEpoch) {
+				return reason.New(reason.CopyUnheard, "node", string(ver.Node), "resource", string(r.ID))
+			}
+		}
+	}
+	return reason.Reason{}
+}
+
+// waitsForCopy says how a group stands that no node may have because of its copies; "" where they are not the reason.
+func (p *placement) waitsForCopy(s *state.State) (string, reason.Reason) {
+	with := func(codes ...reason.Code) *Verdict {
+		if i := slices.IndexFunc(p.nodes, func(v Verdict) bool { return slices.Contains(codes, v.Reason.Code) }); i >= 0 {
+			return &p.nodes[i]
+		}
+		return nil
+	}
+	if v := with(reason.LeadsNot); v != nil {
+		return "stopped", reason.New(reason.NobodyLeads, "resource", v.Reason.Get("resource"), "why", whyNobody(p.nodes))
+	}
+	if v := with(reason.CopyUnheard, reason.CopyBusy); v != nil {
+		return "starting", v.Reason
+	}
+	var least *state.Behind
+	var resource ids.Resource
+	for _, v := range p.nodes {
+		if r, b := s.Lacks(p.conf, v.Node); v.Reason.Code == reason.CopyBehind && (least == nil || b.Since > least.Since) {
+			resource, least = r, b
+		}
+	}
+	if least == nil {
+		return "", reason.Reason{}
+	}
+	nodes, unheard := s.Candidates(p.conf, resource)
+	args := []string{"group", string(p.group.Name), "resource", string(resource), "node", string(least.Node),
+		"loss", strconv.FormatUint(least.Since, 10), "cost", least.Cost()}
+	if len(nodes)+len(unheard) == 0 {
+		return "held", reason.New(reason.DataUnknown, append(args, "why", p.claims(s, resource))...)
+	}
+	var there []Verdict
+	for _, v := range p.nodes {
+		if slices.Contains(nodes, v.Node) || slices.Contains(unheard, v.Node) {
+			if c := s.Copy(resource, v.Node); v.Reason.Code == reason.CopyBehind && c == nil {
+				return "starting", reason.New(reason.CopyUnheard, "node", string(v.Node), "resource", string(resource))
+			} else if v.Reason.Code == reason.CopyBehind && c.Is == state.CopyFailed {
+				v.Reason = CopyReason(p.conf.Resource(resource), *c)
+			}
+			there = append(there, v)
+		}
+	}
+	why := cmp.Or(whyNobody(there), "the group's nodes do not include it")
+	return "held", reason.New(reason.WaitsForNewer, append(args, "nodes", state.Names(slices.Concat(nodes, unheard)), "why", why)...)
+}
+
+// claims says why the copies of a resource do not agree whose data counts.
+func (p *placement) claims(s *state.State, r ids.Resource) string {
+	if s.Replica(r).Version != 0 {
+		return "the last node that had all of it was removed"
+	}
+	var with []ids.Node
+	for _, n := range p.conf.Nodes {
+		if c := s.Copy(r, n); c != nil && c.Origin != "" {
+			with = append(with, n)
+		}
+	}
+	if len(with) == 0 {
+		return "no node says that it has any"
+	}
+	return state.Names(with) + " have different data"
+}
+
+// copyConditions names the copies that could not take over: a group that runs has fewer of them than it seems.
+func copyConditions(s *state.State, v nodeViews) (out []Condition) {
+	for i := range s.Config.Groups {
+		g := &s.Config.Groups[i]
+		for j := range g.Resources {
+			r := &g.Resources[j]
+			if r.Copies == "" {
+				continue
+			}
+			x := s.Replica(r.ID)
+			for _, n := range g.Nodes {
+				switch c, node := s.Copy(r.ID, n), v.get(n); {
+				case node == nil:
+				case c != nil && node.here && (c.Is == state.CopyFailed || c.Is == state.CopyLost):
+					out = append(out, Condition{string(g.Name), CopyReason(r, *c)})
+				case x.Version != 0 && s.Group(g.Name).Epoch != 0 && !slices.Contains(x.Complete, n):
+					out = append(out, Condition{string(g.Name), x.Lacks(n).Reason(g.Name, r.ID)})
+				}
+			}
+		}
+	}
+	return out
+}
+
+// tend lets living nodes look at their copies. One that is there already is as it was; one that a new configuration
+// brings is taken to be well, and the group's first node to have its data.
+func (w *world) tend() (did bool) {
+	for i := range w.s.Config.Groups {
+		gc := &w.s.Config.Groups[i]
+		for _, r := range gc.Resources {
+			for _, n := range gc.Nodes {
+				if r.Copies == "" || !w.alive(n) || w.s.Node(n) == nil {
+					continue
+				}
+				g, was := w.s.Group(gc.Name), w.s.Copy(r.ID, n)
+				c := *cmp.Or(was, &state.Copy{Node: n, Boot: w.s.Node(n).Up.Boot, Is: state.CopyReady})
+				if was == nil && n == cmp.Or(g.MoveTo, gc.Nodes[0]) {
+					c.Origin = "assumed"
+				}
+				if c.Is == state.CopyStopped && !g.Stopped {
+					c.Is, c.Why = state.CopyReady, ""
+				}
+				if g.Epoch == 0 && c.After != g.LastEpoch {
+					c.After, c.Score = g.LastEpoch, 0
+				}
+				if was == nil || c != *was {
+					did = w.enter(state.ReplicaReport{Resource: r.ID, Copy: c}) || did
+				}
+			}
+		}
+	}
+	return did
+}

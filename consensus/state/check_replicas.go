@@ -1,0 +1,71 @@
+package state
+
+import (
+	"fmt"
+	"slices"
+
+	"github.com/picket-ha/picket/consensus/ids"
+)
+
+// MaxReplicas is how many resources of a configuration may have copies: each keeps every node of its group busy.
+const MaxReplicas = 64
+
+// checkCopies re-checks what a configuration says of copies.
+func checkCopies(c *Config) error {
+	count := 0
+	for i := range c.Groups {
+		g := &c.Groups[i]
+		for j := range g.Resources {
+			switch r := &g.Resources[j]; {
+			case r.Copies == "":
+				continue
+			case r.Copies != Promoted && r.Copies != Cloned && r.Copies != Followed:
+				return fmt.Errorf("group %s: the copies of %s are %q", g.Name, r.ID, r.Copies)
+			case r.Copies == Promoted && r.Twice:
+				return fmt.Errorf("group %s: %s must not be promoted on two nodes", g.Name, r.ID)
+			}
+			if count++; count > MaxReplicas {
+				return fmt.Errorf("more than %d resources have a copy on each node", MaxReplicas)
+			}
+		}
+		for _, name := range g.Beside {
+			cloned := func(r ResourceConfig) bool { return r.Copies == Cloned }
+			if o := c.Group(name); o == nil || o == g || !slices.ContainsFunc(o.Resources, cloned) {
+				return fmt.Errorf("group %s runs beside %s, which is no other group with a clone", g.Name, name)
+			}
+		}
+	}
+	return nil
+}
+
+// checkStepReplicas re-checks I9: only a node of the set becomes an owner, and the set grows only by the word of an owner
+// that is in it, or of an operator while nobody is promoted.
+func checkStepReplicas(old, new State, cmd Command) (v []Violation) {
+	bad := func(f string, a ...any) { v = append(v, Violation{"I9", fmt.Sprintf(f, a...)}) }
+	for i := range new.Replicas {
+		n, o := &new.Replicas[i], old.Replica(new.Replicas[i].Resource)
+		was, is := old.promoter(n.Resource), new.promoter(n.Resource)
+		if is != nil && (was == nil || was.Epoch != is.Epoch) && !slices.Contains(n.Complete, is.Owner.Node) {
+			bad("%s is promoted on %s, which may lack acknowledged writes", n.Resource, is.Owner.Node)
+		}
+		if o == nil || o.Version == 0 || !slices.ContainsFunc(n.Complete, func(x ids.Node) bool { return !slices.Contains(o.Complete, x) }) {
+			continue
+		}
+		_, accepted := cmd.(ReplicaAccept)
+		_, changed := cmd.(ReplicaSet)
+		if !(accepted && was == nil || changed && was != nil && slices.Contains(o.Complete, was.Owner.Node)) {
+			bad("%T makes %s of %s, who have every write of %s", cmd, Names(n.Complete), Names(o.Complete), n.Resource)
+		}
+	}
+	return v
+}
+
+// promoter is the group whose owner may have a resource promoted, or nil.
+func (s *State) promoter(r ids.Resource) *Group {
+	for i := range s.Groups {
+		if g := &s.Groups[i]; promotes(g.Held, r) || promotes(g.Dropped, r) {
+			return g
+		}
+	}
+	return nil
+}

@@ -1,0 +1,57 @@
+package state
+
+import (
+	"slices"
+
+	"github.com/picket-ha/picket/consensus/ids"
+	"github.com/picket-ha/picket/consensus/reason"
+)
+
+// ReplicaAccept is an operator's word that the data of a group is what one node has, and the rest is lost. Loss is the
+// number of what that node lacks (Behind.Since): who names it has read what it costs.
+type ReplicaAccept struct {
+	Group    ids.Group `json:"group"`
+	Node     ids.Node  `json:"node"`
+	Loss     uint64    `json:"loss"`
+	Operator string    `json:"operator"`
+}
+
+func (cmd ReplicaAccept) apply(c ctx) Result {
+	gc := c.s.Config.Group(cmd.Group)
+	if gc == nil {
+		return refuse(reason.RefusedUnknown, "what", "group", "name", clip(string(cmd.Group)))
+	}
+	if c.s.Node(cmd.Node) == nil || !slices.Contains(gc.Nodes, cmd.Node) {
+		return refuse(reason.RefusedNotAllowed, "node", clip(string(cmd.Node)), "group", string(cmd.Group), "why", "it is none of the group's nodes")
+	}
+	for _, r := range gc.Resources {
+		if g := c.s.promoter(r.ID); g != nil {
+			return refuse(reason.RefusedOwned, "group", string(g.Name), "owner", string(g.Owner.Node))
+		}
+	}
+	switch _, b := c.s.Lacks(gc, cmd.Node); {
+	case b == nil:
+		return refuse(reason.RefusedNoLoss, "node", string(cmd.Node), "group", string(cmd.Group))
+	case b.Since != cmd.Loss:
+		return refuse(reason.RefusedLoss, "node", string(cmd.Node), "group", string(cmd.Group), "cost", b.Cost(), "loss", itoa(b.Since))
+	}
+	for _, res := range gc.Resources {
+		if res.Copies != Promoted || slices.Contains(c.s.Replica(res.ID).Complete, cmd.Node) {
+			continue
+		}
+		r := c.replica(res.ID)
+		for _, n := range r.Complete {
+			c.exclude(r, n, cmd.Operator+" gave its newer writes up", 0)
+		}
+		c.include(r, cmd.Node)
+		r.Accepted = c.index
+	}
+	return Result{}
+}
+
+func (cmd ReplicaAccept) what() string { return "loss of data of group " + string(cmd.Group) }
+
+func (cmd ReplicaAccept) news(*State, uint64) News {
+	return ofGroup(cmd.Group, reason.New(reason.LossAccepted, "operator", cmd.Operator, "loss", itoa(cmd.Loss),
+		"group", string(cmd.Group), "node", string(cmd.Node)), "")
+}

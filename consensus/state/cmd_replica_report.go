@@ -1,0 +1,50 @@
+package state
+
+import (
+	"slices"
+
+	"github.com/picket-ha/picket/consensus/ids"
+	"github.com/picket-ha/picket/consensus/reason"
+)
+
+// ReplicaReport is the word of a node on its own copy of a resource.
+type ReplicaReport struct {
+	Resource ids.Resource `json:"resource"`
+	Copy     Copy         `json:"copy"`
+}
+
+func (cmd ReplicaReport) apply(c ctx) Result {
+	word := cmd.Copy.Clipped()
+	if n := c.s.Node(word.Node); n == nil || n.Up.Boot != word.Boot {
+		return refuse(reason.RefusedStale, "node", clip(string(word.Node)))
+	}
+	if !slices.Contains([]CopyState{CopyReady, CopyBusy, CopyFailed, CopyLost, CopyStopped}, word.Is) {
+		return refuse(reason.RefusedUnknown, "what", "state of a copy", "name", clip(string(word.Is)))
+	}
+	r := c.replica(cmd.Resource)
+	if r == nil {
+		return refuse(reason.RefusedUnknown, "what", "resource with copies", "name", clip(string(cmd.Resource)))
+	}
+	r.Copies = inOrder(r.Copies, word, func(c Copy) ids.Node { return c.Node })
+	// The last one stays: its disk may come back, and nobody else has what was on it.
+	if word.Is == CopyLost && len(r.Complete) > 1 && slices.Contains(r.Complete, word.Node) {
+		c.exclude(r, word.Node, word.Why, 0)
+	}
+	return Result{}
+}
+
+// Clipped is the word as the log keeps it.
+func (c Copy) Clipped() Copy {
+	c.Why, c.Origin = clip(c.Why), clip(c.Origin)
+	return c
+}
+
+func (cmd ReplicaReport) what() string {
+	return "word of " + string(cmd.Copy.Node) + " on its copy of " + string(cmd.Resource)
+}
+
+// news is nothing: an entry does not know what was before it, so the node itself tells what has changed.
+func (cmd ReplicaReport) news(*State, uint64) News { return News{} }
+
+// Author is the only node that may say it.
+func (cmd ReplicaReport) Author() ids.Node { return cmd.Copy.Node }

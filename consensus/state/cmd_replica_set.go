@@ -1,0 +1,80 @@
+package state
+
+import (
+	"slices"
+
+	"github.com/picket-ha/picket/consensus/ids"
+	"github.com/picket-ha/picket/consensus/reason"
+)
+
+// ReplicaSet is the owner's word that another node has every acknowledged write, or may lack some from now on (I9).
+type ReplicaSet struct {
+	Resource ids.Resource    `json:"resource"`
+	Inc      ids.Incarnation `json:"inc"`
+	Epoch    ids.Epoch       `json:"epoch"`
+	Node     ids.Node        `json:"node"`
+	// Complete puts the node into the set, if that is still of the Version that the owner knew before it looked: a word
+	// that comes late must not undo a newer one.
+	Complete bool   `json:"complete,omitempty"`
+	Version  uint64 `json:"version,omitempty"`
+	// Why it leaves, and how much it lacks at least.
+	Why   string `json:"why,omitempty"`
+	Bytes int64  `json:"bytes,omitempty"`
+}
+
+func (cmd ReplicaSet) apply(c ctx) Result {
+	g := c.s.promoter(cmd.Resource)
+	if g == nil {
+		return refuse(reason.RefusedUnknown, "what", "promoted resource", "name", clip(string(cmd.Resource)))
+	}
+	if r := c.owns(g.Name, cmd.Inc, cmd.Epoch); !r.OK() {
+		return r
+	}
+	// An owner that is about to lose its power would take with it the only copy that counts.
+	if c.s.IsCondemned(cmd.Inc.Node, cmd.Inc.Boot) {
+		return refuse(reason.RefusedFenced, "node", string(cmd.Inc.Node))
+	}
+	if c.s.Node(cmd.Node) == nil || cmd.Node == cmd.Inc.Node {
+		return refuse(reason.RefusedUnknown, "what", "other node", "name", clip(string(cmd.Node)))
+	}
+	r := c.replica(cmd.Resource)
+	others := slices.ContainsFunc(r.Complete, func(n ids.Node) bool { return n != cmd.Node })
+	switch {
+	case cmd.Complete && (cmd.Version != r.Version || !slices.Contains(r.Complete, cmd.Inc.Node)):
+		return refuse(reason.RefusedStale, "node", string(cmd.Inc.Node))
+	case cmd.Complete:
+		c.include(r, cmd.Node)
+	case !others:
+		return refuse(reason.RefusedOpen, "what", "the data of "+string(cmd.Resource), "why", "only "+string(cmd.Node)+" has all of it")
+	default:
+		c.exclude(r, cmd.Node, cmd.Why, cmd.Bytes)
+	}
+	return Result{}
+}
+
+func (cmd ReplicaSet) what() string {
+	return "word of " + string(cmd.Inc.Node) + " on the copy of " + string(cmd.Resource) + " on " + string(cmd.Node)
+}
+
+func (cmd ReplicaSet) news(s *State, index uint64) News {
+	g := s.GroupOf(cmd.Resource)
+	switch b := s.Replica(cmd.Resource).Lacks(cmd.Node); {
+	case cmd.Complete:
+		return ofGroup(g, reason.New(reason.CopyComplete, "node", string(cmd.Node), "resource", string(cmd.Resource)), "")
+	case b.Since == index:
+		return ofGroup(g, b.Reason(g, cmd.Resource), "")
+	}
+	return News{}
+}
+
+// Author is the only node that may say it.
+func (cmd ReplicaSet) Author() ids.Node { return cmd.Inc.Node }
+
+// Reason says that the node cannot take the group over.
+func (b Behind) Reason(g ids.Group, r ids.Resource) reason.Reason {
+	why := b.Why
+	if why == "" {
+		why = "it has not caught up yet"
+	}
+	return reason.New(reason.CopyBehind, "node", string(b.Node), "group", string(g), "resource", string(r), "why", why)
+}

@@ -1,0 +1,326 @@
+package state
+
+import (
+	"cmp"
+	"fmt"
+	"iter"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/picket-ha/picket/consensus/ids"
+)
+
+// Copies says of a resource that each node of its group has a copy, and what the owner's has that the others have not.
+type Copies string
+
+// The values of ResourceConfig.Copies.
+const (
+	// Promoted: the owner's copy is the primary, and the others replicate it.
+	Promoted Copies = "promoted"
+	// Cloned: all copies are alike, and the owner needs its own.
+	Cloned Copies = "cloned"
+	// Followed: somebody else runs the copies and elects one, and the group is only where that one is.
+	Followed Copies = "followed"
+)
+
+// Replica is what the log knows of the copies of one resource. It belongs to the resource and not to its group, so that
+// it outlasts a group's new name.
+type Replica struct {
+	Resource ids.Resource `json:"resource"`
+	// Since is the log index of the configuration that brought the resource.
+	Since uint64 `json:"since"`
+	// Complete are the nodes that have every acknowledged write, sorted (I9). Version is the log index of the newest entry
+	// that spoke of it; 0 before the first grant, and for ever where nothing is promoted.
+	Complete []ids.Node `json:"complete,omitempty"`
+	Version  uint64     `json:"version,omitempty"`
+	// Accepted is the log index at which an operator last gave writes up.
+	Accepted uint64 `json:"accepted,omitempty"`
+	// Behind are the nodes that have left that set, sorted.
+	Behind []Behind `json:"behind,omitempty"`
+	// Copies are what the nodes say of their own, sorted by node.
+	Copies []Copy `json:"copies,omitempty"`
+}
+
+// Behind is a node that may lack acknowledged writes.
+type Behind struct {
+	Node ids.Node `json:"node"`
+	// Since is the log index at which it left the set: the number by which an operator accepts the loss. At is the
+	// proposer's wall clock then (ms since 1970), for display only.
+	Since uint64 `json:"since"`
+	At    int64  `json:"at"`
+	Why   string `json:"why"`
+	// Bytes is how much it lacks at least, by the newest word of an owner; 0 where that is not known.
+	Bytes int64 `json:"bytes,omitempty"`
+}
+
+// CopyState is how a copy is on its node.
+type CopyState string
+
+// The states of a copy. The group goes to no node whose copy is not ready.
+const (
+	CopyReady   CopyState = "ready"
+	CopyBusy    CopyState = "busy"    // no fault: it starts or catches up, or another one leads
+	CopyFailed  CopyState = "failed"  // its data may be whole
+	CopyLost    CopyState = "lost"    // its data is not whole: the node leaves the set, unless it is the last one
+	CopyStopped CopyState = "stopped" // as was ordered
+)
+
+// Copy is the newest word of a node on its copy. It holds for that boot.
+type Copy struct {
+	Node ids.Node  `json:"node"`
+	Boot ids.Boot  `json:"boot"`
+	Is   CopyState `json:"is"`
+	Why  string    `json:"why,omitempty"`
+	// Primary says that it is promoted.
+	Primary bool `json:"primary,omitempty"`
+	// Origin names its data before the first grant, if that may be the newest: equal copies have equal names.
+	Origin string `json:"origin,omitempty"`
+	// After is the newest epoch whose end it had seen when it was looked at, Score how it compared then: higher is newer,
+	// or better.
+	After ids.Epoch `json:"after,omitempty"`
+	Score int64     `json:"score,omitempty"`
+}
+
+// Replica returns what is known of the copies of a resource, or nil.
+func (s *State) Replica(r ids.Resource) *Replica {
+	i := search(len(s.Replicas), string(r), func(i int) string { return string(s.Replicas[i].Resource) })
+	if i < 0 {
+		return nil
+	}
+	return &s.Replicas[i]
+}
+
+// Copy returns what the newest boot of a node has said of its copy, or nil.
+func (s *State) Copy(r ids.Resource, n ids.Node) *Copy {
+	x, node := s.Replica(r), s.Node(n)
+	if x == nil || node == nil {
+		return nil
+	}
+	if i := slices.IndexFunc(x.Copies, func(c Copy) bool { return c.Node == n && c.Boot == node.Up.Boot }); i >= 0 {
+		return &x.Copies[i]
+	}
+	return nil
+}
+
+// Needs yields the resources of which a group needs the copy on its owner: its own, and the clones that it runs beside.
+func (c *Config) Needs(g *GroupConfig) iter.Seq[*ResourceConfig] {
+	return func(yield func(*ResourceConfig) bool) {
+		for i := range g.Resources {
+			if r := &g.Resources[i]; r.Copies != "" && !yield(r) {
+				return
+			}
+		}
+		for _, name := range g.Beside {
+			for i, o := 0, c.Group(name); o != nil && i < len(o.Resources); i++ {
+				if r := &o.Resources[i]; r.Copies == Cloned && !yield(r) {
+					return
+				}
+			}
+		}
+	}
+}
+
+// Candidates are the nodes that may be promoted. Before the first grant the copies have to agree: every node has spoken,
+// and all that claim the newest data claim the same. Where some are promoted, only those count. unheard are the nodes that
+// have yet to speak.
+func (s *State) Candidates(g *GroupConfig, r ids.Resource) (nodes, unheard []ids.Node) {
+	if x := s.Replica(r); x != nil && x.Version != 0 {
+		return x.Complete, nil
+	}
+	var claims []*Copy
+	for _, n := range g.Nodes {
+		switch c := s.Copy(r, n); {
+		case c == nil && s.Node(n) != nil, c != nil && c.Is == CopyFailed && c.Origin == "":
+			unheard = append(unheard, n)
+		case c != nil && c.Origin != "":
+			claims = append(claims, c)
+		}
+	}
+	if slices.ContainsFunc(claims, func(c *Copy) bool { return c.Primary }) {
+		claims = slices.DeleteFunc(claims, func(c *Copy) bool { return !c.Primary })
+	}
+	if len(unheard) > 0 || slices.ContainsFunc(claims, func(c *Copy) bool { return c.Origin != claims[0].Origin }) {
+		return nil, unheard
+	}
+	for _, c := range claims {
+		nodes = append(nodes, c.Node)
+	}
+	slices.Sort(nodes)
+	return nodes, nil
+}
+
+// Lacks says what a node may lack of the data of a group, or nil if it has all of it. Of several resources it is the
+// one that the node has lacked longest.
+func (s *State) Lacks(g *GroupConfig, n ids.Node) (ids.Resource, *Behind) {
+	var which ids.Resource
+	var most *Behind
+	for i := range g.Resources {
+		r := &g.Resources[i]
+		if r.Copies != Promoted {
+			continue
+		}
+		if nodes, _ := s.Candidates(g, r.ID); slices.Contains(nodes, n) {
+			continue
+		}
+		if b := s.Replica(r.ID).Lacks(n); most == nil || b.Since < most.Since {
+			which, most = r.ID, &b
+		}
+	}
+	return which, most
+}
+
+// Lacks is what is known of a node that is not in the set. Of one that never was, At is zero.
+func (r *Replica) Lacks(n ids.Node) Behind {
+	if r == nil {
+		return Behind{Node: n}
+	}
+	if i := slices.IndexFunc(r.Behind, func(b Behind) bool { return b.Node == n }); i >= 0 {
+		return r.Behind[i]
+	}
+	return Behind{Node: n, Since: r.Since}
+}
+
+// Cost says what is lost if the node is promoted.
+func (b Behind) Cost() string {
+	if b.At == 0 {
+		return "all that other nodes have and " + string(b.Node) + " has not"
+	}
+	cost := "all that was written since " + time.UnixMilli(b.At).UTC().Format("2006-01-02 15:04:05 UTC")
+	if b.Bytes > 0 {
+		cost += " (at least " + Size(b.Bytes) + ")"
+	}
+	return cost
+}
+
+// Size is a number of bytes for people, rounded down.
+func Size(bytes int64) string {
+	units := []string{"bytes", "KiB", "MiB", "GiB", "TiB"}
+	for len(units) > 1 && bytes >= 10<<10 {
+		bytes, units = bytes>>10, units[1:]
+	}
+	return fmt.Sprintf("%d %s", bytes, units[0])
+}
+
+// Names lists nodes in a sentence.
+func Names(nodes []ids.Node) string {
+	out := make([]string, len(nodes))
+	for i, n := range nodes {
+		out[i] = string(n)
+	}
+	return strings.Join(out, ", ")
+}
+
+// replica returns one of a cloned list, ready to be changed.
+func (c ctx) replica(r ids.Resource) *Replica {
+	if c.s.Replica(r) == nil {
+		return nil
+	}
+	c.s.Replicas = slices.Clone(c.s.Replicas)
+	return c.s.Replica(r)
+}
+
+// without is a list less what matches, and nil where nothing is left: a state is the same after a snapshot.
+func without[T any](list []T, match func(T) bool) []T {
+	if list = slices.DeleteFunc(slices.Clone(list), match); len(list) == 0 {
+		return nil
+	}
+	return list
+}
+
+// inOrder adds to a list that is sorted by node, in the place of what it has of that node.
+func inOrder[T any](list []T, x T, node func(T) ids.Node) []T {
+	list = append(without(list, func(o T) bool { return node(o) == node(x) }), x)
+	slices.SortFunc(list, func(a, b T) int { return cmp.Compare(node(a), node(b)) })
+	return list
+}
+
+// exclude takes a node out of the set, or says anew how much it lacks.
+func (c ctx) exclude(r *Replica, n ids.Node, why string, bytes int64) {
+	b := r.Lacks(n)
+	if slices.Contains(r.Complete, n) {
+		b = Behind{Node: n, Since: c.index, At: c.at}
+	}
+	b.Why, b.Bytes = cmp.Or(b.Why, clip(why)), max(b.Bytes, bytes)
+	r.Complete, r.Version = without(r.Complete, func(x ids.Node) bool { return x == n }), c.index
+	r.Behind = inOrder(r.Behind, b, func(b Behind) ids.Node { return b.Node })
+}
+
+// include puts a node into the set.
+func (c ctx) include(r *Replica, n ids.Node) {
+	r.Complete, r.Version = inOrder(r.Complete, n, func(n ids.Node) ids.Node { return n }), c.index
+	r.Behind = without(r.Behind, func(b Behind) bool { return b.Node == n })
+}
+
+// found makes the first sets of a group of what its copies have agreed on.
+func (c ctx) found(g *GroupConfig) {
+	for _, r := range g.Resources {
+		if r.Copies == Promoted && c.s.Replica(r.ID).Version == 0 {
+			nodes, _ := c.s.Candidates(g, r.ID)
+			for _, n := range nodes {
+				c.include(c.replica(r.ID), n)
+			}
+		}
+	}
+}
+
+// listReplicas keeps one Replica for each resource with copies that the configuration names or an owner may run.
+func (c ctx) listReplicas() {
+	var list []Replica
+	add := func(resources []ResourceConfig) {
+		for i := range resources {
+			if id := resources[i].ID; resources[i].Copies != "" {
+				list = append(list, *cmp.Or(c.s.Replica(id), &Replica{Resource: id, Since: c.index}))
+			}
+		}
+	}
+	for i := range c.s.Config.Groups {
+		add(c.s.Config.Groups[i].Resources)
+	}
+	for i := range c.s.Groups {
+		add(c.s.Groups[i].Held)
+		add(c.s.Groups[i].Dropped)
+	}
+	slices.SortFunc(list, func(a, b Replica) int { return cmp.Compare(a.Resource, b.Resource) })
+	c.s.Replicas = slices.CompactFunc(list, func(a, b Replica) bool { return a.Resource == b.Resource })
+}
+
+// dropCopies forgets the data of a node that leaves the cluster: another machine may join under its name.
+func (c ctx) dropCopies(n ids.Node) {
+	for _, old := range c.s.Replicas {
+		r := c.replica(old.Resource)
+		if slices.Contains(r.Complete, n) {
+			c.exclude(r, n, "", 0)
+		}
+		r.Behind = without(r.Behind, func(b Behind) bool { return b.Node == n })
+		r.Copies = without(r.Copies, func(x Copy) bool { return x.Node == n })
+	}
+	c.s.Attributes = without(c.s.Attributes, func(a Attribute) bool { return a.Node == n })
+}
+
+// promotes reports whether a list has that resource as one that is promoted.
+func promotes(list []ResourceConfig, id ids.Resource) bool {
+	return slices.ContainsFunc(list, func(r ResourceConfig) bool { return r.ID == id && r.Copies == Promoted })
+}
+
+// promotesMore reports whether a new list of a group has something to promote that the old one has not. Only a grant
+// asks who may be promoted, so an owner never takes that over while it runs.
+func promotesMore(old, now []ResourceConfig) bool {
+	return slices.ContainsFunc(now, func(r ResourceConfig) bool { return r.Copies == Promoted && !promotes(old, r.ID) })
+}
+
+// GroupOf names the group that has a resource: by the configuration, or else by what its owner may still run.
+func (s *State) GroupOf(r ids.Resource) ids.Group {
+	is := func(c ResourceConfig) bool { return c.ID == r }
+	for i := range s.Config.Groups {
+		if g := &s.Config.Groups[i]; slices.ContainsFunc(g.Resources, is) {
+			return g.Name
+		}
+	}
+	for i := range s.Groups {
+		if g := &s.Groups[i]; slices.ContainsFunc(g.Held, is) || slices.ContainsFunc(g.Dropped, is) {
+			return g.Name
+		}
+	}
+	return ""
+}

@@ -102,13 +102,7 @@ func (p *placement) waitsForCopy(s *state.State) (string, reason.Reason) {
 	if v := with(reason.CopyUnheard, reason.CopyBusy); v != nil {
 		return "starting", v.Reason
 	}
-	var least *state.Behind
-	var resource ids.Resource
-	for _, v := range p.nodes {
-		if r, b := s.Lacks(p.conf, v.Node); v.Reason.Code == reason.CopyBehind && (least == nil || b.Since > least.Since) {
-			resource, least = r, b
-		}
-	}
+	resource, least := p.leastBehind(s)
 	if least == nil {
 		return "", reason.Reason{}
 	}
@@ -131,6 +125,36 @@ func (p *placement) waitsForCopy(s *state.State) (string, reason.Reason) {
 	}
 	why := cmp.Or(whyNobody(there), "the group's nodes do not include it")
 	return "held", reason.New(reason.WaitsForNewer, append(args, "nodes", state.Names(slices.Concat(nodes, unheard)), "why", why)...)
+}
+
+// leastBehind is the node whose data an operator may best go on with: a whole copy before one that is not, then the
+// one that has left the set last.
+func (p *placement) leastBehind(s *state.State) (resource ids.Resource, least *state.Behind) {
+	best := -1
+	for _, v := range p.nodes {
+		r, b := s.Lacks(p.conf, v.Node)
+		if v.Reason.Code != reason.CopyBehind || b == nil {
+			continue
+		}
+		whole := 1
+		switch c := s.Copy(r, v.Node); {
+		case c != nil && c.Is == state.CopyLost:
+			whole = 0
+		case c != nil && c.Origin != "" && c.Primary:
+			whole = 3
+		case c != nil && c.Origin != "":
+			whole = 2
+		}
+		if whole > best || whole == best && b.Since > least.Since {
+			resource, least, best = r, b, whole
+		}
+	}
+	return resource, least
+}
+
+// newest reports whether the scores of the copies have put the best node before another that may have the group.
+func (p *placement) newest(s *state.State) bool {
+	return slices.ContainsFunc(p.nodes, func(v Verdict) bool { return v.Is == "eligible" && p.score(s, v.Node) < p.score(s, p.best.Node) })
 }
 
 // claims says why the copies of a resource do not agree whose data counts.

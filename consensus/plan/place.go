@@ -119,7 +119,7 @@ func (p *placement) place(s state.State, f Facts, v nodeViews, k state.Reserved,
 	if p.lastResort(s, f, v, besides); p.best.IsZero() {
 		return
 	}
-	p.why = p.because(v, eligible)
+	p.why = p.because(&s, v, eligible)
 	switch p.wait = p.waits(s, f, v, order, k); {
 	case p.group.Epoch != 0:
 	case p.group.Unmanaged:
@@ -143,7 +143,7 @@ func (p *placement) place(s state.State, f Facts, v nodeViews, k state.Reserved,
 }
 
 // because says why its best node is that, of so many that may have it.
-func (p *placement) because(v nodeViews, eligible int) reason.Reason {
+func (p *placement) because(s *state.State, v nodeViews, eligible int) reason.Reason {
 	best := p.best.Node
 	switch {
 	case !v.get(best).quarantine.IsZero():
@@ -152,6 +152,8 @@ func (p *placement) because(v nodeViews, eligible int) reason.Reason {
 		return p.group.Why
 	case best == p.group.MoveTo:
 		return reason.New(reason.Moved, "node", string(best))
+	case p.newest(s):
+		return reason.New(reason.BestCopy, "node", string(best))
 	case eligible > 1 && p.sight.nodes != nil && p.sight.nodes[0] != best:
 		less := p.sight.verdict(p.sight.nodes[0])
 		if less.IsZero() {

@@ -36,7 +36,8 @@ func groupViews(s state.State, f Facts, v nodeViews, places []placement) []Group
 }
 
 func excludes(r reason.Reason) bool {
-	return r.Code != reason.Eligible && r.Code != reason.PreferredNode && r.Code != reason.OnlyCandidate && r.Code != reason.Moved && r.Code != reason.ReachesMore
+	return r.Code != reason.Eligible && r.Code != reason.PreferredNode && r.Code != reason.OnlyCandidate && r.Code != reason.Moved && r.Code != reason.ReachesMore &&
+		r.Code != reason.BestCopy
 }
 
 func (p *placement) stands(s state.State, f Facts, v nodeViews) (string, reason.Reason) {

@@ -500,6 +500,7 @@ var catalogue = sorted([]Entry{
 		"this is a shadow cluster, which touches nothing: {what} is for a real one",
 		"to make a real one: picket shadow end",
 	},
+	{BestCopy, Info, "{node} has the newest copy, or the one that its agent scores highest", ""},
 	{CopyReady, Info, "the copy of {resource} on {node} is ready", ""},
 	{CopyBusy, Info, "the copy of {resource} on {node} is not ready: {why}", ""},
 	{CopyUnheard, Info, "{node} is looking at its copy of {resource}", ""},

@@ -303,6 +303,7 @@ const (
 	MemorySetBack  Code = "MEMORY_SET_BACK"
 	NodeShutOut    Code = "NODE_SHUT_OUT"
 
+	BestCopy      Code = "BEST_COPY"
 	CopyReady     Code = "COPY_READY"
 	CopyBusy      Code = "COPY_BUSY"
 	CopyUnheard   Code = "COPY_UNHEARD"

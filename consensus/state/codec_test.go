@@ -91,6 +91,11 @@ func every(t testing.TB) []state.Command {
 		state.Alerted{Message: 7, Target: "mail:ann@example.org", Why: "connection refused", By: "n2"},
 		state.CARotate{Authority: state.Authority{Generation: 2, Fingerprint: story.Hash("a")}, Operator: "ann"},
 		state.TokenEnd{Hash: story.Hash("a"), By: "ann"},
+		state.ReplicaReport{Resource: "drbd:r0", Copy: state.Copy{Node: "n1", Boot: inc.Boot, Is: state.CopyBusy, Why: "it catches up",
+			Primary: true, Origin: "4F1A", After: 9, Score: 1 << 40}},
+		state.ReplicaSet{Resource: "drbd:r0", Inc: inc, Epoch: 9, Node: "n2", Complete: true, Version: 11, Why: "not connected", Bytes: 4096},
+		state.ReplicaAccept{Group: "db", Node: "n2", Loss: 11, Operator: "ann"},
+		state.AttributeSet{By: inc, Attribute: state.Attribute{Node: "n1", Name: "master-db", Boot: inc.Boot, Value: "10"}, Delete: true},
 	}
 }
 

@@ -2,6 +2,7 @@ package state_test
 
 import (
 	"bytes"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -36,7 +37,7 @@ func start(t *rapid.T) state.State {
 	}
 	first := 0
 	if s.Knows(state.Format) {
-		first = rapid.SampledFrom([]int{0, 7, 7}).Draw(t, "first")
+		first = rapid.SampledFrom([]int{0, 7, 7, 8}).Draw(t, "first")
 	}
 	c := config(t, first)
 	if s.Knows(state.Format) && rapid.Bool().Draw(t, "alerts") {
@@ -60,6 +61,8 @@ func config(t *rapid.T, n int) state.Config {
 		"node n1\nnode n2 ipmi-1\nnode n3\ngroup db n1,n2 /a@/dev/vdb\ngroup web n2,n1 ip1,/b@/dev/vdc1\n",
 		"node n1\nnode n2 ipmi-1\nnode n3\ngroup db n1,n2 /a@/dev/vdc\ngroup web n2,n1 ip1,/b@/dev/vdb\n",
 		"node n1\nnode n2 ipmi-1\nnode n3\ngroup db n1,n2 disk1,ip3^\ngroup web n2,n1 ip1^,ip2^,svc^\n",
+		"node n1\nnode n2 ipmi-1\nnode n3\ngroup db n1,n2 data1,ip3\ngroup web n2,n1 clone1,ip1\n",
+		"node n1\nnode n2 ipmi-1\nnode n3\ngroup db n1,n2,n3 ip3\ngroup web n2,n1 data1,data2,leader1\n",
 	}[n]
 	c, err := story.Config(text)
 	if err != nil {
@@ -171,7 +174,28 @@ func (g gen) term() time.Duration { return pick(g, 0, time.Minute, time.Hour, -1
 
 func (g gen) num() int { return rapid.IntRange(-1, 5).Draw(g.t, "n") }
 
+// copies is a word on a resource that each node has, mostly one that lets its group go on.
+func (g gen) copies() state.Command {
+	r, n := g.s.Replicas[g.one(len(g.s.Replicas))], pick(g, "n1", "n2", g.node())
+	gr, by := g.s.Group(g.s.GroupOf(r.Resource)), story.Inc(g.s, string(n))
+	switch kind := g.one(6); {
+	case kind == 0:
+		return state.AttributeSet{By: g.inc(), Attribute: state.Attribute{Node: n, Name: pick(g, "a", g.text()), Boot: pick(g, "", by.Boot), Value: g.text()}, Delete: g.odd(4)}
+	case kind == 1:
+		return state.ReplicaReport{Resource: r.Resource, Copy: state.Copy{Node: n, Boot: pick(g, by.Boot, g.boot()),
+			Is: pick(g, state.CopyReady, state.CopyLost, state.CopyFailed, "x"), Why: g.text(), Origin: g.text(), Primary: g.odd(3)}}
+	case gr.Epoch != 0:
+		return state.ReplicaSet{Resource: r.Resource, Inc: gr.Owner, Epoch: gr.Epoch, Node: n, Complete: g.odd(2), Version: pick(g, r.Version, 0), Why: g.text(), Bytes: int64(g.num())}
+	case slices.Contains(r.Complete, n):
+		return state.Grant{Group: gr.Name, To: by, Revision: g.s.Revision}
+	}
+	return state.ReplicaAccept{Group: gr.Name, Node: n, Loss: pick(g, r.Lacks(n).Since, r.Lacks(n).Since, 0), Operator: g.text()}
+}
+
 func (g gen) command() state.Command {
+	if len(g.s.Replicas) > 0 && g.odd(3) {
+		return g.copies()
+	}
 	if g.odd(2) {
 		return g.ownership()
 	}
@@ -198,7 +222,7 @@ func (g gen) command() state.Command {
 	case 5:
 		return state.NodeLeave{Inc: g.inc(), Done: g.odd(2)}
 	case 6:
-		c := config(g.t, rapid.IntRange(0, 7).Draw(g.t, "config"))
+		c := config(g.t, rapid.IntRange(0, 9).Draw(g.t, "config"))
 		if g.odd(6) {
 			c.Groups = append(c.Groups, state.GroupConfig{Name: "z", StartTimeout: g.dur(), StopTimeout: g.dur(), Nodes: []ids.Node{g.node()}, Resources: []state.ResourceConfig{{ID: ids.Resource(g.text())}}})
 		}

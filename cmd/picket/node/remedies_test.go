@@ -46,6 +46,7 @@ var judged = map[string][]reason.Code{
 		reason.AfterGone, reason.AlertGivenUp, reason.AlertsFail, reason.CAEnding, reason.CANotTaken, reason.ClaimKept, reason.DiskKept,
 		reason.FailedHere, reason.FailedOften, reason.FenceDeviceFailed, reason.FenceNoDevice,
 		reason.FenceUnproven, reason.FilesRewritten, reason.ForeignCluster, reason.GroupBanned, reason.GroupFailed, reason.GroupHalted,
+		reason.CopyBehind, reason.DataUnknown, reason.RefusedLoss, reason.RefusedNoLoss, reason.SecondPrimary, reason.WaitsForNewer,
 		reason.GroupStartFalse, reason.NeedsStartFalse, reason.RefusedStartFalse,
 		reason.GroupStopped, reason.GroupUnmanaged, reason.LastResort, reason.LeaderDeaf, reason.LinksRefused,
 		reason.ListenerFails,
@@ -72,7 +73,7 @@ var judged = map[string][]reason.Code{
 	},
 	"words, which stop nothing that serves": {
 		reason.AddedFailed, reason.CannotStartThere, reason.CarrierWaits, reason.CatchingUp,
-		reason.CertNotRenewed, reason.DaemonFails, reason.FailedFence, reason.FailedIgnored,
+		reason.CopyFailed, reason.CertNotRenewed, reason.DaemonFails, reason.FailedFence, reason.FailedIgnored,
 		reason.FenceContradicted, reason.FenceIdentity, reason.FenceNoExecutor, reason.FilesGone,
 		reason.KeyRotating, reason.LastKnown, reason.Leaderless, reason.LinkConflict,
 		reason.LinkDead, reason.LinkDeaf, reason.LinkFlaps, reason.LinkMute, reason.LinkNoAddress,
@@ -92,6 +93,8 @@ var judged = map[string][]reason.Code{
 // silent are the warnings without any advice, and why none is needed.
 var silent = map[reason.Code]string{
 	reason.ResourcePutBack:   "its text names the remedy, which depends on who removes the address",
+	reason.CopyAnew:          "it announces what is under way",
+	reason.LossAccepted:      "an operator has decided it",
 	reason.PowerGivenBack:    "it is done with that",
 	reason.LateAttempt:       "a part of another reason, which goes on by itself",
 	reason.NoCandidate:       "the reasons of the nodes have the advice",

@@ -41,6 +41,9 @@ func Command(s state.State, text string) (state.Command, error) {
 	if cmd == nil {
 		cmd = groupCommand(s, &l)
 	}
+	if cmd == nil {
+		cmd = replicaCommand(s, &l)
+	}
 	switch {
 	case l.Bad != nil:
 		return nil, fmt.Errorf("%s: %w", text, l.Bad)

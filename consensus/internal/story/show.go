@@ -44,6 +44,7 @@ func Show(s state.State) string {
 	for _, g := range s.Groups {
 		showGroup(&b, g)
 	}
+	showReplicas(&b, s)
 	for _, f := range s.Fences {
 		showFence(&b, f)
 	}

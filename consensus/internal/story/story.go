@@ -105,7 +105,7 @@ func UUID(n string) string {
 }
 
 // Resource reads ip1 as the address 10.9.0.1, /srv@/dev/vdb as the file system of that device (UUID:1 for UUID=1), and
-// any other word as a resource that holds data.
+// data1, clone1 and leader1 as resources with a copy on each node, and any other word as a resource that holds data.
 func Resource(w string) state.ResourceConfig {
 	if w, ok := strings.CutSuffix(w, "^"); ok { // it ends by itself, its disk refuses it, or it may run twice
 		r := Resource(w)
@@ -144,6 +144,9 @@ func Resource(w string) state.ResourceConfig {
 			},
 		}
 	}
+	if c := copies[strings.TrimRight(w, "0123456789")]; c != "" && strings.TrimRight(w, "0123456789") != w {
+		return state.ResourceConfig{ID: ids.Resource(w), Monitor: time.Second, Copies: c}
+	}
 	return state.ResourceConfig{ID: ids.Resource("disk:" + w), Monitor: 5 * time.Second}
 }
 
@@ -166,7 +169,7 @@ func policies(g *state.GroupConfig, l *Line) {
 //
 //	node NAME [DEVICE[@LEVEL]]... [trusted] [watchdog | watchdog=D] [max=N]
 //	group NAME NODE,NODE RESOURCE,RESOURCE [stopped] [failback] [noping] [start=D] [stop=D] [with=G,G] [apart=G,G] [after=G,G]
-//	      [restarts=N/D] [onfail=WORD[,WORD]...] [onstopfail=WORD]
+//	      [restarts=N/D] [onfail=WORD[,WORD]...] [onstopfail=WORD] [beside=G,G]
 //	timing PROFILE [drain=D] [lease=D] [tw=D]
 //	quarantine [fences=N in=D]
 //	single
@@ -190,6 +193,7 @@ func Config(text string) (state.Config, error) {
 				StopTimeout:  l.Dur("stop", 10*time.Second),
 			}
 			g.With, g.Apart, g.After = groups(l, "with"), groups(l, "apart"), groups(l, "after")
+			g.Beside = groups(l, "beside")
 			if l.Has("noping") {
 				g.Connectivity = state.ConnectivityIgnore
 			}

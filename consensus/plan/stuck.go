@@ -100,7 +100,8 @@ func Carries(s state.State, f Facts, n ids.Node) bool {
 	return x != nil && carries(v, x)
 }
 
-// heir reports whether another node than its owner could run a group: one where it failed to start is none.
+// heir reports whether another node than its owner could run a group: one where it failed to start is none, nor
+// one whose copy could not take over.
 func heir(s state.State, f Facts, v nodeViews, g *state.Group) bool {
 	conf := s.Config.Group(g.Name)
 	return slices.ContainsFunc(conf.Nodes, func(n ids.Node) bool {
@@ -109,6 +110,9 @@ func heir(s state.State, f Facts, v nodeViews, g *state.Group) bool {
 			return false
 		}
 		no := x.exclusion(s, f)
+		if no.IsZero() && len(s.Replicas) > 0 {
+			no = (&placement{group: g, conf: conf}).copies(&s, n)
+		}
 		if no.IsZero() && !s.Knows(8) {
 			no = s.Quarantine(x.node)
 		}

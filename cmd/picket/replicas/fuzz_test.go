@@ -1,0 +1,29 @@
+package replicas
+
+import (
+	"testing"
+
+	"github.com/picket-ha/picket/cmd/picket/cluster"
+	"github.com/picket-ha/picket/consensus/ids"
+	"github.com/picket-ha/picket/consensus/state"
+)
+
+// FuzzCalls holds that nothing which another node sends ends the daemon, or changes a set that the sender does not own.
+func FuzzCalls(f *testing.F) {
+	word, _ := state.Encode(state.Entry{Cmd: state.ReplicaSet{Resource: data, Node: "n2"}})
+	f.Add(word)
+	f.Add([]byte(`["password"]`))
+	f.Add([]byte(`{"ocf:test:data":{"progress":"3 %","lag":{"n2":1}}}`))
+	f.Fuzz(func(t *testing.T, body []byte) {
+		play(t, func(w *world) {
+			w.grant("n1")
+			ctx, call := w.t.Context(), cluster.Call{From: "n2", Arg: data, Body: body}
+			w.log.Answer = func(ids.Node, string, []byte) ([]byte, error) { return body, nil }
+			_, _ = w.r.answerSay(ctx, call)
+			_, _ = w.r.answerAsk(ctx, call)
+			if len(w.r.Looks(ctx)["n1"]) != 1 || !w.r.keeper(data).View().Node("n1").Complete {
+				w.t.Errorf("n1 has lost its copy by %q", body)
+			}
+		})
+	})
+}

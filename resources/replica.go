@@ -61,6 +61,10 @@ type View struct {
 	Passive bool
 	// Standby says that this node is to serve no client.
 	Standby bool
+	// Config is that of the resource, with the group's times for a start and a stop where it has none of its own.
+	Config state.ResourceConfig
+	// Awaits is a clone that stands before this resource in its group, and is not ready on this node; "" for none.
+	Awaits ids.Resource
 	// Nodes are those of the group, this one too, most preferred first.
 	Nodes []Peer
 	// Attributes are all that hold now.

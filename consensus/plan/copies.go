@@ -43,11 +43,12 @@ func CopyReason(r *state.ResourceConfig, c state.Copy) reason.Reason {
 }
 
 // deserted says why an owner has to give the group up for its own copy: always where the leader that it follows is
-// elsewhere, and otherwise where another node can serve.
+// elsewhere or a clone was stopped, and otherwise where another node can serve.
 func (p *placement) deserted(s *state.State) reason.Reason {
 	owner := p.group.Owner.Node
 	for r := range s.Config.Needs(p.conf) {
-		if c := s.Copy(r.ID, owner); r.Copies == state.Followed && c != nil && c.Is != state.CopyReady {
+		if c := s.Copy(r.ID, owner); c != nil &&
+			(r.Copies == state.Followed && c.Is != state.CopyReady || r.Copies == state.Cloned && c.Is == state.CopyStopped) {
 			return CopyReason(r, *c)
 		}
 	}

@@ -534,6 +534,12 @@ var catalogue = sorted([]Entry{
 	{LossAccepted, Warning, "{operator} accepted loss {loss}: {group} goes on with the data of {node}", ""},
 	{RefusedLoss, Warning, "with the data of {node}, {group} loses {cost}", "if that is wanted: " + acceptLoss},
 	{RefusedNoLoss, Info, "{node} has every write of {group}: there is no loss to accept", "what the group waits for: picket why {group}"},
+	{
+		RefusedEverywhere,
+		Info,
+		"{what} is on every node alike, and a restart is only for what the owner alone runs",
+		"to restart clones on all nodes: picket group stop {group}, then picket group start {group}",
+	},
 	{Leads, Info, "{resource} says that {node} leads", ""},
 	{LeadsNot, Info, "{node} does not lead: {why}", ""},
 	{NobodyLeads, Info, "it waits for {resource} to say where the leader is: {why}", ""},

@@ -321,6 +321,8 @@ const (
 	LeadsNot      Code = "LEADS_NOT"
 	NobodyLeads   Code = "NOBODY_LEADS"
 
+	RefusedEverywhere Code = "REFUSED_EVERYWHERE"
+
 	AlertsFail   Code = "ALERTS_FAIL"
 	AlertGivenUp Code = "ALERT_GIVEN_UP"
 	AlertTest    Code = "ALERT_TEST"

@@ -1,6 +1,7 @@
 package state
 
 import (
+	"cmp"
 	"slices"
 
 	"github.com/picket-ha/picket/consensus/ids"
@@ -32,6 +33,10 @@ func (cmd GroupRestart) apply(c ctx) Result {
 	}
 	if cmd.Resource != "" && !slices.ContainsFunc(g.Held, func(r ResourceConfig) bool { return r.ID == cmd.Resource }) {
 		return refuse(reason.RefusedUnknown, "what", "resource", "name", clip(string(cmd.Resource)))
+	}
+	restarted := func(r ResourceConfig) bool { return !r.Everywhere() && (cmd.Resource == "" || cmd.Resource == r.ID) }
+	if !slices.ContainsFunc(g.Held, restarted) {
+		return refuse(reason.RefusedEverywhere, "what", cmp.Or(string(cmd.Resource), "group "+string(cmd.Group)), "group", string(cmd.Group))
 	}
 	g = c.group(cmd.Group)
 	g.Restart, g.RestartAt = cmd.Resource, c.index

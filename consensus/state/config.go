@@ -284,9 +284,10 @@ func (r ResourceConfig) Kind() string {
 
 // Drains reports whether writes of a dead owner may still land after its death, so that a takeover
 // must wait Timing.Drain after a power-off was read back. An address holds no data: it does not.
-func (r ResourceConfig) Drains() bool {
-	return r.IP == nil && !r.Twice && r.Copies != Cloned && r.Copies != Followed
-}
+func (r ResourceConfig) Drains() bool { return r.IP == nil && !r.Twice && !r.Everywhere() }
+
+// Everywhere reports whether the owner has nothing of the resource that the other nodes of its group have not.
+func (r ResourceConfig) Everywhere() bool { return r.Copies == Cloned || r.Copies == Followed }
 
 // IPResource is a service address (resources/ip).
 type IPResource struct {

@@ -1,6 +1,7 @@
 package state
 
 import (
+	"cmp"
 	"fmt"
 	"reflect"
 	"slices"
@@ -197,6 +198,9 @@ func groupChanges(old, g *GroupConfig, runs bool) []string {
 		if !slices.Equal(was.names, now[i].names) {
 			say("%s", policyChange(was.key, now[i].names))
 		}
+	}
+	if !slices.Equal(old.Beside, g.Beside) {
+		say("runs beside the clones of %s", cmp.Or(join(g.Beside), "no other group"))
 	}
 	if old.OnStopFail != g.OnStopFail {
 		say(

@@ -26,7 +26,7 @@ func (r ResourceConfig) Lapses() (lifetime time.Duration, ok bool) {
 	if t := r.Life(); r.IP != nil || r.Filesystem != nil {
 		return t, t > 0
 	}
-	return 0, r.Twice
+	return 0, r.Twice || r.Everywhere()
 }
 
 // Life is how long what a grant of the lease lets the owner do with a resource lasts: an address that is extended, a
@@ -41,8 +41,12 @@ func (r ResourceConfig) Life() time.Duration {
 	return 0
 }
 
-// lapses is the longest lifetime of some resources, if all of them lapse and one has a lifetime.
+// lapses is the longest lifetime of some resources, if all of them lapse and one has a lifetime. The owner of
+// clones alone has nothing to wait for, and nobody is fenced for them: they count with the least that there is.
 func lapses(list []ResourceConfig) (lifetime time.Duration, ok bool) {
+	if len(list) > 0 && !slices.ContainsFunc(list, func(r ResourceConfig) bool { return !r.Everywhere() }) {
+		return time.Second, true
+	}
 	for _, r := range list {
 		t, ok := r.Lapses()
 		if !ok {

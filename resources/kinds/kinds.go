@@ -6,6 +6,7 @@ import (
 
 	"github.com/picket-ha/picket/consensus/state"
 	"github.com/picket-ha/picket/resources/filesystem"
+	"github.com/picket-ha/picket/resources/follow"
 	"github.com/picket-ha/picket/resources/ip"
 	"github.com/picket-ha/picket/resources/kind"
 	"github.com/picket-ha/picket/resources/ocf"
@@ -20,6 +21,7 @@ var All = []kind.Kind{
 	systemd.Kind,
 	script.Kind,
 	ocf.Kind,
+	follow.Kind,
 }
 
 // Of is the kind of a name; false for one that this version does not have.
@@ -34,6 +36,12 @@ func Of(name string) (kind.Kind, bool) {
 func Asks(c state.ResourceConfig) bool {
 	k, _ := Of(c.Kind())
 	return k.Asks
+}
+
+// Single reports whether a resource is one that this version knows, and that runs on one node only.
+func Single(c state.ResourceConfig) bool {
+	k, ok := Of(c.Kind())
+	return ok && !c.Everywhere() && (k.Shared == nil || !k.Shared(c))
 }
 
 // Same reports whether one resource, made once, serves two configurations.

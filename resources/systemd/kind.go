@@ -28,7 +28,7 @@ var Kind = kind.Kind{
 	Running: here,
 	Process: who,
 	New: func(c state.ResourceConfig, on kind.Node) (resources.Resource, error) {
-		return New(Options{ID: c.ID, Unit: c.Systemd.Unit, Logger: on.Log})
+		return New(Options{ID: c.ID, Unit: c.Systemd.Unit, Clone: c.Copies == state.Cloned, Logger: on.Log})
 	},
 }
 

@@ -238,7 +238,7 @@ func (u *Unit) look(ctx context.Context, m Manager) {
 		}
 	}
 	p, err := m.Unit(ctx, u.opt.Unit)
-	if err != nil {
+	if err != nil || u.opt.Clone {
 		return
 	}
 	family := map[string]bool{ourTarget: true}

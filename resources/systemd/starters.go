@@ -38,8 +38,8 @@ func (u *Unit) load(ctx context.Context, m Manager) (family, error) {
 		return f, err
 	}
 	for i, n := range f.needs() {
-		if i > 0 && !f.top.idle {
-			break // what helps a service may run beside it everywhere
+		if u.opt.Clone || i > 0 && !f.top.idle {
+			break // a clone, and what helps a service, may run everywhere
 		}
 		if err := u.checkStarters(ctx, m, f, n.Props); err != nil {
 			return f, err

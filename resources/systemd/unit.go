@@ -86,6 +86,8 @@ type Props struct {
 type Options struct {
 	ID   ids.Resource
 	Unit string // as CheckUnit takes it
+	// Clone says that every node runs it: no harm comes of it if a boot starts it.
+	Clone bool
 	// Root is put before /run, /proc and /sys; empty but in tests.
 	Root   string
 	Dial   func(ctx context.Context) (Manager, error) // nil: the systemd of this machine

@@ -29,6 +29,7 @@ func (r *clusterReader) compare() {
 	}
 	r.checkSharedBMC()
 	r.checkPolicies()
+	r.checkCopies()
 	r.checkWatchdogs()
 	r.compareResources()
 	r.checkClaims()

@@ -30,7 +30,7 @@ func (r *clusterReader) applyExpiry() {
 	for i := range r.cfg.Groups {
 		g := &r.cfg.Groups[i]
 		at := r.places["proof/"+string(g.Name)]
-		if at == nil {
+		if _, lapses := g.Lapses(); at == nil || lapses { // clones alone need no proof
 			continue
 		}
 		reserved := slices.ContainsFunc(g.Resources, func(res state.ResourceConfig) bool {
@@ -42,6 +42,10 @@ func (r *clusterReader) applyExpiry() {
 		for j := range g.Resources {
 			res := &g.Resources[j]
 			switch {
+			case res.Everywhere():
+			case res.Copies == state.Promoted:
+				r.fail(at, "remove the line: the old primary has to be proven dead",
+					"group %s has 'proof: expiry', and %s must never be a primary on two nodes", g.Name, res.ID)
 			case res.IP != nil:
 				ip := *res.IP
 				ip.Lifetime = r.cfg.Timing.AddressLife()

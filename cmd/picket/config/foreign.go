@@ -75,6 +75,8 @@ var settings = []setting{
 	{"Pacemaker", []string{"resource_stickiness", "stickiness"}, "a group stays where it is unless it has 'failback: true'"},
 	{"Pacemaker", []string{"migration_threshold", "failure_timeout"}, "a group has 'restarts: 3 in 10m'"},
 	{"Pacemaker", []string{"location", "prefers", "score"}, "a group has 'nodes: [node1, node2]', the most preferred first"},
+	{"Pacemaker", []string{"promotable", "master", "ms", "master_max", "promoted_max"}, promoteHint},
+	{"Pacemaker", []string{"clones", "clone_max", "clone_node_max", "interleave"}, "a service with 'clone: true' runs once on each node of its group"},
 	{"Pacemaker", []string{"cidr_netmask"}, "the length stands behind the address, as in 'ip: 192.168.60.200/24'"},
 	{"Pacemaker", []string{"op", "operations"}, "a resource has 'monitor: 10s', 'start_timeout: 1m' and 'stop_timeout: 1m'"},
 	{"Pacemaker", []string{"stonith_enabled"}, "a node has 'fence:', and a group without data may have 'proof: expiry'"},

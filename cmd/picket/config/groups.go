@@ -23,9 +23,9 @@ const keepStopped = "a group that is to stay stopped has 'start: false'"
 
 var groupKeys = keys{
 	known: []string{"nodes", "failback", "start_timeout", "stop_timeout", "connectivity", "resources", "with", "apart", "after",
-		"parallel", "restarts", "on_stop_fail", "proof", "start"},
+		"parallel", "restarts", "on_stop_fail", "proof", "start", "beside"},
 	later: []string{"failure_limit", "managed"},
-	hints: map[string]string{"stopped": keepStopped, "disabled": keepStopped},
+	hints: map[string]string{"stopped": keepStopped, "disabled": keepStopped, "clone": cloneHint, "follow": followHint},
 }
 
 func (r *clusterReader) groups(f field) {
@@ -90,7 +90,7 @@ func (r *clusterReader) group(f field) {
 			r.proof(what, g.Name, k)
 		case "resources":
 			g.Resources = r.resources(what, k)
-		case "with", "apart", "after":
+		case "with", "apart", "after", "beside":
 			r.policy(&g, k)
 		}
 	}
@@ -149,7 +149,7 @@ func (r *clusterReader) groupNodes(group ids.Group, f field) []ids.Node {
 	return out
 }
 
-// policy reads with, apart or after of a group: a list of groups, or a single one.
+// policy reads with, apart, after or beside of a group: a list of groups, or a single one.
 func (r *clusterReader) policy(g *state.GroupConfig, f field) {
 	what := f.name + " of group " + string(g.Name)
 	items := r.names(f.val, what, "names of other groups, such as [db]", "a group's name")
@@ -180,6 +180,8 @@ func (r *clusterReader) policy(g *state.GroupConfig, f field) {
 		g.With = out
 	case "apart":
 		g.Apart = out
+	case "beside":
+		g.Beside = out
 	default:
 		g.After = out
 	}

@@ -50,6 +50,7 @@ func (r *clusterReader) resource(what string, n ast.Node) (state.ResourceConfig,
 	before := len(r.errs) + r.more
 	var res state.ResourceConfig
 	var own []field
+	var clone *field
 	kind, mixed := "", false
 	known := resourceKeys
 	if slices.Contains(keysOf(n), "ocf") {
@@ -66,6 +67,8 @@ func (r *clusterReader) resource(what string, n ast.Node) (state.ResourceConfig,
 	for _, f := range fields {
 		switch {
 		case !r.known(f, what, known):
+		case f.name == "clone":
+			clone = &f
 		case r.operation(what, f, &res):
 		default:
 			if slices.Contains(kindNames, f.name) {
@@ -91,6 +94,12 @@ func (r *clusterReader) resource(what string, n ast.Node) (state.ResourceConfig,
 		k.Read(e, &res)
 		if !e.Bad() && len(res.Deep) > 0 && !k.Deep {
 			r.fail(n, "remove 'depth' from its monitor", "%s is of kind '%s', which has one check only", what, kind)
+		}
+		if !e.Bad() && clone != nil {
+			r.clone(*clone, &res)
+		}
+		if !e.Bad() && res.Everywhere() {
+			r.refuseIdleKeys(fields, &res)
 		}
 	case len(r.errs)+r.more == before:
 		r.fail(n, "write "+ipExample+" or "+fsExample, "%s has no kind: one of the keys %s was expected", what,
@@ -131,7 +140,7 @@ func (r *clusterReader) mountPointElsewhere(fields []field) bool {
 const minMonitor = 200 * time.Millisecond
 
 // operationKeys are the keys that every kind of resource has.
-var operationKeys = []string{"monitor", "start_timeout", "stop_timeout", "on_fail"}
+var operationKeys = []string{"monitor", "start_timeout", "stop_timeout", "on_fail", "clone"}
 
 const onFailWords = "restart, move, stop, fence or ignore"
 

@@ -10,6 +10,7 @@ import (
 	"github.com/picket-ha/picket/cmd/picket/config"
 	"github.com/picket-ha/picket/consensus/state"
 	"github.com/picket-ha/picket/resources"
+	"github.com/picket-ha/picket/resources/clone"
 	"github.com/picket-ha/picket/resources/kind"
 	"github.com/picket-ha/picket/resources/kinds"
 	"github.com/picket-ha/picket/resources/ocf"
@@ -47,7 +48,7 @@ func (e *Inspector) Running(ctx context.Context, c state.ResourceConfig) (bool, 
 	if !ok {
 		return false, fmt.Errorf("resource %s %w", c.ID, errUnknownKind)
 	}
-	if c.Copies == state.Cloned || c.Copies == state.Followed {
+	if c.Everywhere() {
 		return false, nil // the owner has nothing that others have not
 	}
 	return k.Running(ctx, c, e.node())
@@ -64,6 +65,9 @@ func (e *Inspector) Replica(c state.ResourceConfig, cluster resources.Cluster) (
 	r, err := k.New(c, on)
 	if err != nil {
 		return nil, err
+	}
+	if c.Copies == state.Cloned {
+		return clone.New(r, func(ctx context.Context) (bool, error) { return k.Running(ctx, c, on) }, cluster.Wake), nil
 	}
 	x, ok := r.(resources.Replica)
 	if !ok {

@@ -23,10 +23,9 @@ func neverStarted(c state.Config, s state.State) map[ids.Group][]state.ResourceC
 			was = nil // somebody may have started it by hand while the file kept it stopped
 		}
 		for _, r := range gc.Resources {
-			k, ok := kinds.Of(r.Kind())
 			ran := was != nil && was.Resource(r.ID) != nil && g != nil && g.LastEpoch != 0
 			why := kept.Keeps(&s, gc.Name, &r)
-			if ok && !ran && why.IsZero() && (k.Shared == nil || !k.Shared(r)) {
+			if !ran && why.IsZero() && kinds.Single(r) {
 				out[gc.Name] = append(out[gc.Name], r)
 			}
 		}

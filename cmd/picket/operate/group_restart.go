@@ -18,7 +18,7 @@ var groupRestart = Verb{
 		Short:  "Stop and start a group where it runs",
 		Long: `Stops GROUP in order and starts it again on the node that has it, without giving it
 up. With --resource, only that one and what comes after it, which may stand on it;
-"picket status" shows the names.`,
+"picket status" shows the names. Clones go on running.`,
 		Example: "  picket group restart web --resource systemd:nginx.service",
 		Flags: func(f Flags, op *control.Operation) func() error {
 			f.StringVar(&op.Resource, "resource", "", "restart this `RESOURCE` and what stands on it (default: all)")

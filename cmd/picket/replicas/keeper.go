@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"io"
 	"reflect"
+	"slices"
 	"sync"
 	"time"
 
@@ -49,6 +50,7 @@ type made struct {
 	conf              state.ResourceConfig
 	last              resources.Copy
 	halted, passive   bool
+	after             []ids.Resource // the clones that start after it
 }
 
 func (k *keeper) current() made {
@@ -104,7 +106,8 @@ func (k *keeper) wakeIfChanged() {
 // ordersStop reports whether the copy is to be stopped although the cluster file has it.
 func ordersStop(s *state.State, v resources.View) bool {
 	g := s.Group(v.Group)
-	return g != nil && g.Stopped && v.Owner == "" && !v.Passive
+	idle := v.Config.Copies == state.Cloned && v.Standby && !needed(s, v.Self, v.Group)
+	return (idle || g != nil && g.Stopped && v.Owner == "") && !v.Passive
 }
 
 // keep tends the copy until ctx ends.
@@ -197,6 +200,9 @@ func (k *keeper) step(ctx context.Context, s *state.State, conf state.ResourceCo
 	if err != nil {
 		return failed(err)
 	}
+	if gc := s.Config.Group(v.Group); gc != nil && gc.Resource(k.id) != nil && conf.Copies == state.Cloned {
+		k.change(func(m *made) { _, m.after = neighbours(gc, k.id) })
+	}
 	k.Replicas.mu.Lock()
 	leaving := k.leaving && !v.Passive && v.Owner != v.Self
 	k.Replicas.mu.Unlock()
@@ -251,6 +257,9 @@ func (k *keeper) halt(ctx context.Context) error {
 	m := k.current()
 	if m.halted {
 		return nil
+	}
+	for _, id := range slices.Backward(m.after) { // where the same order is for them, they stop first
+		k.keeper(id).tend(ctx)
 	}
 	if err := m.Halt(ctx); err != nil {
 		return fmt.Errorf("it does not stop: %w", err)

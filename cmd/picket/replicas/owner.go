@@ -48,6 +48,10 @@ func (o owned) Start(ctx context.Context, epoch ids.Epoch, adopt bool) error {
 
 // Stop demotes. It does not wait for what the keeper is at: a stop that is late costs the machine its power.
 func (o owned) Stop(ctx context.Context) error {
+	s := o.k.o.Cluster.State()
+	if g, _ := holder(&s, o.conf.ID); g != nil && unclones(g, &o.conf) {
+		return o.do(ctx, func(x resources.Replica) error { return x.Halt(ctx) })
+	}
 	if o.conf.Copies != state.Promoted {
 		return nil
 	}

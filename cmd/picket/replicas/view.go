@@ -1,8 +1,10 @@
 package replicas
 
 import (
+	"cmp"
 	"net/netip"
 	"slices"
+	"time"
 
 	"github.com/picket-ha/picket/consensus/ids"
 	"github.com/picket-ha/picket/consensus/state"
@@ -27,7 +29,7 @@ func holder(s *state.State, id ids.Resource) (*state.Group, *state.ResourceConfi
 func wanted(s *state.State, self ids.Node, id ids.Resource) (state.ResourceConfig, bool) {
 	g, held := holder(s, id)
 	if g != nil && g.Owner.Node == self {
-		return *held, held.Copies != ""
+		return *held, held.Copies != "" && !unclones(g, held)
 	}
 	if gc := s.Config.Group(s.GroupOf(id)); gc != nil && gc.Resource(id) != nil {
 		c := *gc.Resource(id)
@@ -37,6 +39,35 @@ func wanted(s *state.State, self ids.Node, id ids.Resource) (state.ResourceConfi
 		return *held, true
 	}
 	return state.ResourceConfig{}, false
+}
+
+// unclones reports whether the owner is about to run as a plain resource what it holds as a clone.
+func unclones(g *state.Group, held *state.ResourceConfig) bool {
+	plain := func(r state.ResourceConfig) bool { return r.ID == held.ID && r.Copies == "" }
+	return held.Copies == state.Cloned && slices.ContainsFunc(g.Held, plain)
+}
+
+// neighbours are the clones that start before a resource of a group, and those that start after it.
+func neighbours(gc *state.GroupConfig, id ids.Resource) (before, after []ids.Resource) {
+	if gc == nil || gc.Parallel {
+		return nil, nil
+	}
+	list := &before
+	for _, r := range gc.Resources {
+		if r.ID == id {
+			list = &after
+		} else if r.Copies == state.Cloned {
+			*list = append(*list, r.ID)
+		}
+	}
+	return before, after
+}
+
+// needed reports whether a node owns a group that needs the clones of another, or of itself.
+func needed(s *state.State, n ids.Node, clones ids.Group) bool {
+	return slices.ContainsFunc(s.Config.Groups, func(gc state.GroupConfig) bool {
+		return (gc.Name == clones || slices.Contains(gc.Beside, clones)) && s.Group(gc.Name).Owner.Node == n
+	})
 }
 
 // view is what a state says of a resource to a node.
@@ -55,10 +86,19 @@ func view(s *state.State, self ids.Node, id ids.Resource, silent []ids.Node) res
 	// A group that was brought as a stopped one may still be run by another cluster manager.
 	v.Passive = g.Unmanaged || me.Maintenance || g.Stopped && g.LastEpoch == 0
 	v.Standby = me.Standby
+	v.Config, _ = wanted(s, self, id)
+	start, stop := time.Minute, time.Minute
 	var names []ids.Node
 	if gc := s.Config.Group(v.Group); gc != nil {
-		names = slices.Clone(gc.Nodes)
+		names, start, stop = slices.Clone(gc.Nodes), gc.StartTimeout, gc.StopTimeout
+		before, _ := neighbours(gc, id)
+		for _, r := range slices.Backward(before) {
+			if c := s.Copy(r, self); c == nil || c.Is != state.CopyReady {
+				v.Awaits = r
+			}
+		}
 	}
+	v.Config.StartTimeout, v.Config.StopTimeout = cmp.Or(v.Config.StartTimeout, start), cmp.Or(v.Config.StopTimeout, stop)
 	for _, n := range append(slices.Clone(x.Complete), v.Owner) { // writes wait for these, whatever the file says
 		if !slices.Contains(names, n) {
 			names = append(names, n)

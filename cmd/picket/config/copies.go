@@ -1,0 +1,114 @@
+package config
+
+import (
+	"slices"
+	"strings"
+
+	"github.com/picket-ha/picket/consensus/state"
+)
+
+// What to write for words that other cluster managers have for copies, or that stand at the wrong place.
+const (
+	cloneHint   = "write it beside each service that is to run on every node, as in '- {systemd: haproxy, clone: true}'"
+	followHint  = "make it an entry of 'resources:', as in '- follow: http://127.0.0.1:8008/primary'; to follow another group, write 'with'"
+	promoteHint = "an agent is promoted by 'promote: true' beside its 'ocf:'; DRBD is '- drbd: r0', and PostgreSQL '- postgresql: 15/main'"
+)
+
+// ownAddresses are programs that put an address on a NIC.
+var ownAddresses = []string{"ipaddr", "ipv6addr"}
+
+// clone reads the key that has a service run on every node of its group.
+func (r *clusterReader) clone(f field, res *state.ResourceConfig) {
+	shared := strings.Contains(res.Device(), ":/") || strings.HasPrefix(res.Device(), "//")
+	switch {
+	case !r.boolean(f, "clone"), res.Copies == state.Promoted && res.OCF != nil:
+	case res.IP != nil || programIs(res, ownAddresses):
+		r.fail(f.key, r.removal(f)+"; to have the address where a service is well, "+cloneHint, "an address is on one node, and cannot be a clone")
+	case res.Copies != "":
+		r.fail(f.key, r.removal(f), "%s is on every node of its group without 'clone'", res.ID)
+	case res.Filesystem != nil && shared:
+		r.fail(f.key, "mount it by /etc/fstab, or clone 'ocf: heartbeat:Filesystem'", "a resource of kind 'filesystem' cannot be a clone")
+	case res.Systemd == nil && isDisk(res) && !shared:
+		r.fail(f.key, r.removal(f), "%s cannot be a clone: two nodes would destroy its data", res.ID)
+	default:
+		res.Copies = state.Cloned
+	}
+}
+
+// refuseIdleKeys refuses the keys that would have no effect on a clone, or on a check of where a leader is.
+func (r *clusterReader) refuseIdleKeys(fields []field, res *state.ResourceConfig) {
+	does := "a clone that fails is restarted, and groups leave its node if another can serve"
+	if res.Copies == state.Followed {
+		does = "it is only asked, and its group is where it says so"
+	}
+	for _, f := range fields {
+		switch {
+		case f.name == "on_fail", res.Copies == state.Followed && strings.HasSuffix(f.name, "_timeout"):
+			r.fail(f.key, r.removal(f), "'%s' means nothing for %s: %s", f.name, res.ID, does)
+		case f.name == "monitor" && len(res.Deep) > 0:
+			r.fail(f.key, "remove 'depth' from its monitor", "%s is a clone, which has one check only", res.ID)
+		}
+	}
+}
+
+// checkCopies compares what the groups say of resources with a copy on each node.
+func (r *clusterReader) checkCopies() {
+	count := 0
+	for i := range r.cfg.Groups {
+		g := &r.cfg.Groups[i]
+		for _, res := range g.Resources {
+			if res.Copies == "" {
+				continue
+			}
+			if count++; count == state.MaxReplicas+1 {
+				r.fail(r.places["id/"+string(res.ID)], "leave services that no group needs to systemd, or make two clusters of it",
+					"more than %d resources are replicated, cloned or followed", state.MaxReplicas)
+			}
+		}
+		r.checkPromotedFirst(g)
+		r.checkBeside(g)
+	}
+}
+
+// checkPromotedFirst sees that a promotion comes before what uses it.
+func (r *clusterReader) checkPromotedFirst(g *state.GroupConfig) {
+	first := slices.IndexFunc(g.Resources, func(res state.ResourceConfig) bool { return res.Copies == state.Promoted })
+	plain := slices.IndexFunc(g.Resources, func(res state.ResourceConfig) bool { return res.Copies == "" })
+	if first < 0 || plain < 0 {
+		return
+	}
+	promoted, other := g.Resources[first].ID, g.Resources[plain].ID
+	at := r.places["id/"+string(promoted)]
+	onDRBD := func(res state.ResourceConfig) bool { return strings.HasPrefix(res.Device(), "/dev/drbd") }
+	switch disk := slices.IndexFunc(g.Resources[:first], onDRBD); {
+	case g.Parallel:
+		r.fail(at, "remove 'parallel' from the group", "group %s is parallel: %s would not wait until %s is promoted", g.Name, other, promoted)
+	case disk >= 0:
+		r.fail(at, "move this entry above it", "%s is promoted after %s, which needs a primary", promoted, g.Resources[disk].ID)
+	case plain < first:
+		r.warn(at, "move this entry above it", "%s starts before %s is promoted, and stops after it is demoted", other, promoted)
+	}
+}
+
+// checkBeside sees that the clones which a group needs are on all of its nodes.
+func (r *clusterReader) checkBeside(g *state.GroupConfig) {
+	at := r.places["beside/"+string(g.Name)]
+	for _, name := range g.Beside {
+		switch o := r.cfg.Group(name); {
+		case o == nil:
+			r.fail(at, "name a group that has a resource with 'clone: true'", "group %s runs beside '%s', which is not under groups:", g.Name, name)
+		case o == g:
+			r.fail(at, "take it out of the list: a group is only where its own clones are well", "group %s runs beside itself", g.Name)
+		case !slices.ContainsFunc(o.Resources, func(res state.ResourceConfig) bool { return res.Copies == state.Cloned }):
+			r.fail(at, "write 'with: "+string(name)+"' to run on the node that has it, or add 'clone: true' to its services",
+				"group %s runs beside %s, which has no clone", g.Name, name)
+		default:
+			for _, n := range g.Nodes {
+				if !slices.Contains(o.Nodes, n) {
+					r.fail(at, "add it to the nodes of "+string(name)+", or take it out of those of "+string(g.Name),
+						"group %s may run on %s, where %s has no clones", g.Name, n, name)
+				}
+			}
+		}
+	}
+}

@@ -1,0 +1,177 @@
+// Package clone runs a service on every node of its group: it makes a resources.Replica of any resource.
+package clone
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"time"
+
+	"github.com/picket-ha/picket/consensus/ids"
+	"github.com/picket-ha/picket/consensus/state"
+	"github.com/picket-ha/picket/resources"
+)
+
+const (
+	// firstPause is the time between a failure and the next start. It doubles with each failure up to lastPause, and
+	// begins anew once the service has been well for calm.
+	firstPause, lastPause, calm = 500 * time.Millisecond, time.Minute, 10 * time.Minute
+	// maxDoubts is how many checks in a row that cannot tell make a failure, as for any resource.
+	maxDoubts = 3
+)
+
+// Clone is this node's copy of a service. The owner of the group has nothing that others have not.
+type Clone struct {
+	service resources.Resource
+	running func(context.Context) (bool, error)
+	wake    func()
+
+	conf    state.ResourceConfig // of the newest view
+	started bool                 // it was started, or taken as it ran, and has not failed since
+	doubts  int
+	failure error // nil: nothing of a failed service is left to stop
+	pause   time.Duration
+	since   time.Time // of the last start or failure
+}
+
+// New makes a clone of a service. running says whether that runs, whoever has started it; wake has Tend called.
+func New(service resources.Resource, running func(context.Context) (bool, error), wake func()) *Clone {
+	return &Clone{service: service, running: running, wake: wake}
+}
+
+// Tend starts the service, checks it, or restarts it. A failure is told before anything is done about it, so that
+// groups can leave at once.
+func (c *Clone) Tend(ctx context.Context, v resources.View) resources.Copy {
+	c.conf = v.Config
+	switch {
+	case v.Passive:
+		return c.watch(ctx)
+	case c.started:
+		return c.result(c.check(ctx))
+	case c.failure != nil && time.Since(c.since) < c.pause:
+		return failed(c.failure)
+	case c.failure != nil:
+		if err := c.Halt(ctx); err != nil {
+			return c.result(fmt.Errorf("it does not stop: %w", err))
+		}
+	}
+	if v.Awaits != "" && !c.runs(ctx) {
+		return resources.Copy{Is: state.CopyBusy, Why: "it waits for " + string(v.Awaits)}
+	}
+	return c.result(c.start(ctx))
+}
+
+// watch looks at a service that is somebody else's for now. Afterwards it is taken as it is found.
+func (c *Clone) watch(ctx context.Context) resources.Copy {
+	c.started, c.failure = false, nil
+	if !c.runs(ctx) {
+		return resources.Copy{Is: state.CopyBusy, Why: "it does not run, and picket is to start nothing there"}
+	}
+	return resources.Copy{Is: state.CopyReady}
+}
+
+func (c *Clone) runs(ctx context.Context) bool {
+	is, err := c.running(ctx)
+	return is && err == nil
+}
+
+// result notes what a start or a check has come to.
+func (c *Clone) result(err error) resources.Copy {
+	if err == nil {
+		return resources.Copy{Is: state.CopyReady}
+	}
+	if c.started && time.Since(c.since) >= calm {
+		c.pause = 0
+	}
+	c.pause = min(max(2*c.pause, firstPause), lastPause)
+	c.started, c.failure, c.since = false, err, time.Now()
+	time.AfterFunc(c.pause, c.wake)
+	return failed(err)
+}
+
+func failed(err error) resources.Copy { return resources.Copy{Is: state.CopyFailed, Why: err.Error()} }
+
+// start starts the service, or takes it as it runs, and sees that it stays.
+func (c *Clone) start(ctx context.Context) error {
+	limited, cancel := context.WithTimeout(ctx, c.conf.StartTimeout)
+	defer cancel()
+	if err := c.service.Start(limited, 0, true); err != nil {
+		return err
+	}
+	c.started, c.doubts, c.since = true, 0, time.Now()
+	if s, ok := c.service.(resources.Settler); ok && s.Settles() > 0 {
+		select {
+		case <-ctx.Done():
+		case <-time.After(s.Settles()):
+			return c.check(ctx)
+		}
+	}
+	return nil
+}
+
+// check returns an error for a service that counts as failed.
+func (c *Clone) check(ctx context.Context) error {
+	var patience time.Duration
+	if p, ok := c.service.(resources.Paced); ok {
+		_, patience = p.Checks(ctx)
+	}
+	ctx, cancel := context.WithTimeout(ctx, cmp.Or(c.conf.MonitorTimeout, patience, c.conf.Monitor))
+	defer cancel()
+	switch err := c.service.Monitor(ctx); {
+	case err == nil:
+		c.doubts = 0
+	case errors.Is(err, resources.ErrNotAsked), errors.Is(ctx.Err(), context.Canceled):
+	case !errors.Is(err, resources.ErrUnsure) && ctx.Err() == nil:
+		return err
+	default:
+		if c.doubts++; c.doubts >= maxDoubts {
+			return fmt.Errorf("%w, %d times in a row", err, c.doubts)
+		}
+	}
+	return nil
+}
+
+// Halt stops the service.
+func (c *Clone) Halt(ctx context.Context) error {
+	if c.conf.StopTimeout > 0 { // none before the first look
+		var cancel context.CancelFunc
+		ctx, cancel = context.WithTimeout(ctx, c.conf.StopTimeout)
+		defer cancel()
+	}
+	c.started = false
+	err := c.service.Stop(ctx)
+	if err == nil {
+		c.failure = nil
+	}
+	return err
+}
+
+// Start has nothing to do: a group comes only to a node whose clones are well.
+func (c *Clone) Start(context.Context, ids.Epoch, bool) error { return nil }
+
+// Stop leaves the service running.
+func (c *Clone) Stop(context.Context) error { return nil }
+
+// Monitor has nothing to add to Tend.
+func (c *Clone) Monitor(context.Context) error { return nil }
+
+// Describe names the service.
+func (c *Clone) Describe() string { return c.service.Describe() }
+
+// Answer lets the service answer its programs.
+func (c *Clone) Answer(ctx context.Context, from ids.Node, args []string) (string, int, error) {
+	if a, ok := c.service.(resources.Answerer); ok {
+		return a.Answer(ctx, from, args)
+	}
+	return "", 0, fmt.Errorf("%s answers no questions", c.Describe())
+}
+
+// Close releases what the service's resource keeps open.
+func (c *Clone) Close() error {
+	if x, ok := c.service.(io.Closer); ok {
+		return x.Close()
+	}
+	return nil
+}

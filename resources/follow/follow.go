@@ -1,0 +1,195 @@
+// Package follow keeps a group on the node where a leader is that others elect. Each node asks its own service; that
+// the group is on one node only is the log's affair, whatever they say.
+package follow
+
+import (
+	"cmp"
+	"context"
+	"crypto/tls"
+	"crypto/x509"
+	"errors"
+	"fmt"
+	"io"
+	"net"
+	"net/http"
+	"net/url"
+	"os"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/picket-ha/picket/consensus/ids"
+	"github.com/picket-ha/picket/consensus/state"
+	"github.com/picket-ha/picket/resources"
+	"github.com/picket-ha/picket/resources/kind"
+	"github.com/picket-ha/picket/resources/process"
+	"github.com/picket-ha/picket/resources/script"
+)
+
+// maxLate is how many checks in a row without an answer in time make a failure.
+const maxLate = 3
+
+// Follower is the check on this node.
+type Follower struct {
+	id  ids.Resource
+	opt options
+	on  kind.Node
+
+	client *http.Client // nil before the first question, and after one that has failed: the CA may be another by then
+	late   int
+}
+
+// Tend asks whether the leader is here. A leader under load may answer late: its last word stands for a while, unless
+// another node says that it leads.
+func (f *Follower) Tend(ctx context.Context, v resources.View) resources.Copy {
+	limit := cmp.Or(v.Config.MonitorTimeout, timeout)
+	ctx, cancel := context.WithTimeout(ctx, limit)
+	defer cancel()
+	ask := f.run
+	if f.opt.URL != "" {
+		ask = f.get
+	}
+	no, err := ask(ctx)
+	// A program is ended in the last eighth of its time.
+	if end, _ := ctx.Deadline(); err != nil && time.Until(end) <= limit/8 {
+		rival := func(p resources.Peer) bool { return p.Name != v.Self && p.Up && p.Copy.Is == state.CopyReady }
+		f.late++
+		if last := v.Node(v.Self).Copy; f.late < maxLate && last.Is != "" && (f.late == 1 || !slices.ContainsFunc(v.Nodes, rival)) {
+			return resources.Copy{Is: last.Is, Why: last.Why}
+		}
+		return resources.Copy{Is: state.CopyFailed, Why: fmt.Sprintf("it does not answer within %v", limit)}
+	}
+	switch f.late = 0; {
+	case err != nil:
+		return resources.Copy{Is: state.CopyFailed, Why: err.Error()}
+	case no != "":
+		return resources.Copy{Is: state.CopyBusy, Why: no}
+	}
+	return resources.Copy{Is: state.CopyReady}
+}
+
+// get asks the URL. no says why the leader is not here.
+func (f *Follower) get(ctx context.Context) (no string, err error) {
+	if f.client == nil {
+		if f.client, err = f.newClient(); err != nil {
+			return "", err
+		}
+	}
+	req, err := http.NewRequestWithContext(ctx, http.MethodGet, f.opt.URL, nil)
+	if err != nil {
+		return "", err
+	}
+	req.Close = true // a kept connection may outlive the listener that clients need
+	resp, err := f.client.Do(req)
+	if err != nil {
+		f.client = nil
+		return "", cause(err)
+	}
+	defer resp.Body.Close()
+	// Read to its end also where it does not matter, or the server logs a broken pipe five times a second.
+	body, err := io.ReadAll(io.LimitReader(resp.Body, process.MaxTail))
+	switch {
+	case resp.StatusCode != http.StatusOK:
+		return fmt.Sprintf("the check answers %d", resp.StatusCode), nil
+	case err != nil && f.opt.Expect != "":
+		return "", cause(err)
+	}
+	return f.lacks(string(body)), nil
+}
+
+// newClient makes one that takes no proxy and follows no redirect: both would bring the answer of another machine.
+func (f *Follower) newClient() (*http.Client, error) {
+	conf := &tls.Config{}
+	if f.opt.CA != "" {
+		pem, err := os.ReadFile(f.opt.CA)
+		if err != nil {
+			return nil, fmt.Errorf("its CA cannot be read: %w", err)
+		}
+		if conf.RootCAs = x509.NewCertPool(); !conf.RootCAs.AppendCertsFromPEM(pem) {
+			return nil, fmt.Errorf("%s holds no certificate in PEM", f.opt.CA)
+		}
+	}
+	return &http.Client{
+		Transport:     &http.Transport{TLSClientConfig: conf},
+		CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse },
+	}, nil
+}
+
+// cause is an error without what changes from one question to the next, such as a port or the time: each other text is
+// an entry of the log.
+func cause(err error) error {
+	if e, ok := errors.AsType[x509.CertificateInvalidError](err); ok && e.Reason == x509.Expired {
+		return errors.New("its certificate has expired, or is not valid yet")
+	}
+	if e, ok := errors.AsType[*net.DNSError](err); ok {
+		return fmt.Errorf("the name %s cannot be resolved", e.Name)
+	}
+	if e, ok := errors.AsType[*net.OpError](err); ok {
+		return e.Err
+	}
+	if e, ok := errors.AsType[*url.Error](err); ok {
+		return e.Err
+	}
+	return err
+}
+
+// run asks the script. What that prints is not passed on: it may change with each call.
+func (f *Follower) run(ctx context.Context) (no string, err error) {
+	if err := process.CheckProgram(f.opt.Path, script.Dirs()); err != nil {
+		return "", err
+	}
+	programs, err := f.on.Programs()
+	if err != nil {
+		return "", err
+	}
+	out, err := programs.Run(ctx, process.Job{
+		Resource: f.id,
+		Action:   "the check",
+		Path:     f.opt.Path,
+		Args:     f.opt.Args,
+		Env:      process.Environment(f.on.Name, 0),
+	})
+	switch {
+	case err != nil:
+		return "", err
+	case out.Unread():
+		return "", fmt.Errorf("the check cannot be run: %s", out.Say())
+	case out.Code != 0:
+		return fmt.Sprintf("the check ends with %d", out.Code), nil
+	}
+	return f.lacks(out.Stdout), nil
+}
+
+func (f *Follower) lacks(answer string) string {
+	if strings.Contains(answer, f.opt.Expect) {
+		return ""
+	}
+	return "the check does not say '" + f.opt.Expect + "'"
+}
+
+// Examine says what keeps the check from being made on this machine.
+func (f *Follower) Examine(context.Context) *resources.Obstacle {
+	_, err := f.newClient()
+	if f.opt.Path != "" {
+		err = process.CheckProgram(f.opt.Path, script.Dirs())
+	}
+	if err != nil {
+		return &resources.Obstacle{Text: err.Error(), Sure: true}
+	}
+	return nil
+}
+
+// Start does nothing: the service is somebody else's.
+func (f *Follower) Start(context.Context, ids.Epoch, bool) error { return nil }
+
+// Stop does nothing.
+func (f *Follower) Stop(context.Context) error { return nil }
+
+// Halt does nothing.
+func (f *Follower) Halt(context.Context) error { return nil }
+
+// Monitor has nothing to add to Tend.
+func (f *Follower) Monitor(context.Context) error { return nil }
+
+// Describe names the check for people.
+func (f *Follower) Describe() string { return "leader by " + f.opt.String() }

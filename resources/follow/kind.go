@@ -1,0 +1,110 @@
+package follow
+
+import (
+	"context"
+	"net/url"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/picket-ha/picket/consensus/clusterfile"
+	"github.com/picket-ha/picket/consensus/ids"
+	"github.com/picket-ha/picket/consensus/state"
+	"github.com/picket-ha/picket/resources"
+	"github.com/picket-ha/picket/resources/kind"
+	"github.com/picket-ha/picket/resources/script"
+)
+
+// Kind is a check that says where a leader is.
+var Kind = kind.Kind{
+	Name: "follow",
+	Keys: []string{"args", "expect", "ca"},
+	Read: read,
+	New: func(c state.ResourceConfig, on kind.Node) (resources.Resource, error) {
+		f := &Follower{id: c.ID, on: on}
+		return f, c.Other.Into(&f.opt)
+	},
+	Running: func(context.Context, state.ResourceConfig, kind.Node) (bool, error) { return false, nil },
+}
+
+// interval is the time between two checks, and timeout how long one may take, unless the cluster file says otherwise.
+const interval, timeout = 200 * time.Millisecond, time.Second
+
+// options are those of the cluster file. One of URL and Path is set.
+type options struct {
+	URL    string   `json:"url,omitempty"`
+	CA     string   `json:"ca,omitempty"`
+	Path   string   `json:"path,omitempty"`
+	Args   []string `json:"args,omitempty"`
+	Expect string   `json:"expect,omitempty"`
+}
+
+func (o options) String() string {
+	return strings.Join(append([]string{o.URL + o.Path}, o.Args...), " ")
+}
+
+// secret matches an argument, or the query of a URL, that has a secret or announces one.
+var secret = regexp.MustCompile(`(?i)(password|passwd|secret|token)=|^--?(pass|password|passwd|secret|token)$`)
+
+const (
+	example  = "a URL such as http://127.0.0.1:8008/primary, or a script such as /etc/picket/scripts/leads"
+	inScript = "write a script in /etc/picket/scripts that reads it from a file of mode 0600, and follow that"
+)
+
+func read(e *clusterfile.Entry, res *state.ResourceConfig) {
+	var o options
+	at := map[string]clusterfile.Place{}
+	for f := range e.Own {
+		switch at[f.Name] = f.Where(); f.Name {
+		case "follow":
+			if s, ok := e.Text(f, "follow", example); ok {
+				o.URL, o.Path = target(e, f, s)
+			}
+		case "args":
+			o.Args = e.Texts(f, "args of "+e.What, "[6379], the script's arguments", "an argument of "+e.What)
+		case "expect":
+			o.Expect, _ = e.Text(f, "expect", "text that the answer has where the leader is, such as role:master")
+		case "ca":
+			o.CA, _ = e.Text(f, "ca", "a file of certificates, such as /etc/picket/patroni-ca.pem")
+		}
+	}
+	switch {
+	case e.Bad():
+	case o.URL != "" && len(o.Args) > 0:
+		e.Fail(at["args"], "remove it", "'args' is for a script, and this is a URL")
+	case o.CA != "" && !strings.HasPrefix(o.URL, "https:"):
+		e.Fail(at["ca"], "remove it, or follow a URL with https://", "'ca' is for https only")
+	case o.CA != "" && !filepath.IsAbs(o.CA):
+		e.Fail(at["ca"], "write its whole path, such as /etc/picket/patroni-ca.pem", "'ca' is no absolute path")
+	case slices.ContainsFunc(o.Args, secret.MatchString):
+		e.Fail(at["args"], "let the script read it from a file of mode 0600", "an argument is a secret: everyone could read it")
+	default:
+		e.Refuse(at["args"], script.CheckArgs(state.StyleHeartbeat, o.Args))
+	}
+	res.ID = ids.Resource("follow:" + strings.Join(append([]string{o.URL + o.Path}, o.Args...), "::"))
+	res.Other, res.Copies = state.NewOther("follow", o), state.Followed
+	if res.Monitor == 0 {
+		res.Monitor = interval
+	}
+}
+
+// target reads what is asked: a URL, or the path of a script.
+func target(e *clusterfile.Entry, f clusterfile.Field, s string) (address, path string) {
+	u, err := url.Parse(s)
+	switch web := err == nil && (u.Scheme == "http" || u.Scheme == "https"); {
+	case web && (u.User != nil || secret.MatchString(u.RawQuery)):
+		e.Fail(f.Val, inScript, "the URL has a login or a secret: everyone could read it who may see the configuration")
+	case web && u.Hostname() != "" && len(s) <= 200 && !strings.Contains(s, " "):
+		return u.String(), ""
+	case script.CheckPath(s) == nil:
+		return "", s
+	case strings.Contains(s, " ") && script.CheckPath(strings.Fields(s + " .")[0]) == nil:
+		e.Fail(f.Val, "write what stands behind the script as a list of its own: 'args: [...]'", "'follow' takes the script alone")
+	default:
+		e.Fail(f.Val, "write "+example+"; any other command goes into such a script",
+			"'follow' is neither a URL with http:// or https:// of up to 200 bytes, nor a script in %s", strings.Join(script.Dirs(), ", "))
+	}
+	return "", ""
+}

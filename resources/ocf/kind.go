@@ -12,7 +12,7 @@ import (
 // Kind is an agent of the Open Cluster Framework. Whether the agent knows its parameters, the nodes say: they have it.
 var Kind = kind.Kind{
 	Name:    "ocf",
-	Keys:    []string{"params", "name"},
+	Keys:    []string{"params", "name", "promote"},
 	Deep:    true,
 	Paced:   true,
 	Asks:    true,
@@ -40,6 +40,10 @@ func read(e *clusterfile.Entry, res *state.ResourceConfig) {
 			name = s
 		case "params":
 			o.Params = params(e, f)
+		case "promote":
+			if e.Bool(f, "promote") {
+				res.Copies = state.Promoted
+			}
 		}
 	}
 	if e.Bad() {
@@ -47,6 +51,9 @@ func read(e *clusterfile.Entry, res *state.ResourceConfig) {
 	}
 	if err := CheckParams(o.Params); err != nil {
 		e.Fail(e.At, "", "%s", err)
+	}
+	if why, fix := unfit(o, res.Copies == state.Promoted); why != "" {
+		e.Fail(e.At, fix, "the agent %s:%s %s", o.Provider, o.Agent, why)
 	}
 	res.ID, res.OCF = ID(o.Provider, o.Agent, name), &o
 }

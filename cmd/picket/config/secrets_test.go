@@ -14,7 +14,7 @@ import (
 // has to find the file /canary, or the value canary, in each example; TestSupport of package node gets one, too.
 func TestEveryKeyIsJudged(t *testing.T) {
 	harmless := strings.Fields(`identity port timeout user ca_file fingerprint insecure token agent redfish proxmox
-		ip interface dad probe_wait refresh source filesystem device type fsck device_wait reserve systemd script style ocf name
+		ip interface dad probe_wait refresh source filesystem device type fsck device_wait reserve systemd script style ocf name promote
 		program rcd severity groups link to from server tls format
 		cluster cluster_id role links group operators log_level realtime watchdog metrics web`)
 	examples := map[string][]string{

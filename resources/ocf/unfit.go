@@ -1,0 +1,45 @@
+package ocf
+
+import (
+	"slices"
+
+	"github.com/picket-ha/picket/consensus/state"
+)
+
+// Metadata says that an agent can promote, and not that it must, nor what else it needs. So these are known by name.
+var (
+	// onlyPromoted refuse to start, or serve nobody, unless one of their copies is promoted.
+	onlyPromoted = []string{"heartbeat:conntrackd", "heartbeat:mariadb", "heartbeat:rabbitmq-server-ha",
+		"suse:SAPHana", "heartbeat:SAPHana", "suse:SAPHanaController", "heartbeat:SAPHanaController", "ovn:ovndb-servers"}
+	// needDLM work on the lock manager of the kernel, which has its members from Corosync.
+	needDLM = []string{"pacemaker:controld", "pacemaker:o2cb", "ocfs2:o2cb", "heartbeat:clvm", "lvm2:clvmd"}
+	// needPacemaker are parts of Pacemaker itself.
+	needPacemaker = []string{"pacemaker:remote", "pacemaker:ClusterMon", "heartbeat:ClusterMon"}
+)
+
+// unfit says why an agent cannot work as the cluster file has it, and what to do; "" if nothing is known against it.
+func unfit(o state.OCFResource, promote bool) (why, fix string) {
+	name := o.Provider + ":" + o.Agent
+	replicates := func(p state.Param) bool { return p.Name == "rep_mode" && (p.Value == "sync" || p.Value == "async") }
+	const addPromote = "add 'promote: true'"
+	const orNative = addPromote + ", or write 'postgresql: VERSION/CLUSTER' in its place, which loses no acknowledged write"
+	switch {
+	case name == "linbit:drbd":
+		return "has its peer fenced by rules in Pacemaker's configuration", "write 'drbd: RESOURCE' in its place"
+	case name == "heartbeat:galera":
+		return "promotes every node, and picket promotes one",
+			"run Galera's unit with 'clone: true', and give the address a 'follow:' that names one node"
+	case slices.Contains(needDLM, name):
+		return "needs the lock manager of Corosync", "use the disk on one node at a time, with 'filesystem:' and ext4 or xfs"
+	case slices.Contains(needPacemaker, name):
+		return "is a part of Pacemaker", "remove it"
+	case promote:
+	case name == "heartbeat:pgsql" && slices.ContainsFunc(o.Params, replicates):
+		return "replicates with this rep_mode, and one copy has to be promoted", orNative
+	case name == "heartbeat:pgsqlms":
+		return "works only where one copy is promoted", orNative
+	case slices.Contains(onlyPromoted, name):
+		return "works only where one copy is promoted", addPromote
+	}
+	return "", ""
+}

@@ -108,7 +108,7 @@ type Cluster interface {
 	// SetAttribute sets an attribute of a node, or with "" of the cluster, for good or until that node reboots. A nil
 	// value deletes it.
 	SetAttribute(ctx context.Context, n ids.Node, name string, forever bool, value *string) error
-	// Ask has the copy on another node Answer, over mutual TLS.
+	// Ask has the copy on another node Answer, over mutual TLS. The View of each shows then what the other has written.
 	Ask(ctx context.Context, to ids.Node, args ...string) (string, error)
 	// Command is the command line, to which arguments are added, by which a program of root has this copy Answer.
 	Command() []string

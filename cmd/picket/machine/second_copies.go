@@ -154,7 +154,7 @@ func (c *SecondCopies) look(ctx context.Context, gc state.GroupConfig) {
 	is := secondCopy{who: was.who}
 	var names []string
 	for _, r := range gc.Resources {
-		if !kinds.Single(r) {
+		if !kinds.Single(r) || r.Copies != "" { // a second primary its keeper finds, and demotes
 			continue
 		}
 		if c.runs(ctx, r, was) {

@@ -1,7 +1,9 @@
 package replicas
 
 import (
+	"context"
 	"testing"
+	"time"
 
 	"github.com/picket-ha/picket/cmd/picket/cluster"
 	"github.com/picket-ha/picket/consensus/ids"
@@ -12,12 +14,14 @@ import (
 func FuzzCalls(f *testing.F) {
 	word, _ := state.Encode(state.Entry{Cmd: state.ReplicaSet{Resource: data, Node: "n2"}})
 	f.Add(word)
-	f.Add([]byte(`["password"]`))
+	f.Add([]byte(`{"index":1,"args":["password"]}`))
 	f.Add([]byte(`{"ocf:test:data":{"progress":"3 %","lag":{"n2":1}}}`))
 	f.Fuzz(func(t *testing.T, body []byte) {
 		play(t, func(w *world) {
 			w.grant("n1")
-			ctx, call := w.t.Context(), cluster.Call{From: "n2", Arg: data, Body: body}
+			ctx, cancel := context.WithTimeout(w.t.Context(), time.Minute)
+			defer cancel()
+			call := cluster.Call{From: "n2", Arg: data, Body: body}
 			w.log.Answer = func(ids.Node, string, []byte) ([]byte, error) { return body, nil }
 			_, _ = w.r.answerSay(ctx, call)
 			_, _ = w.r.answerAsk(ctx, call)

@@ -175,9 +175,24 @@ func (k *keeper) SetAttribute(ctx context.Context, n ids.Node, name string, fore
 	return k.say(ctx, cmd)
 }
 
+// message is a question to a copy, or its answer, with how far its sender has read the log. Its receiver reads as far
+// first: what a copy has written before it spoke, the other one finds.
+type message struct {
+	Index uint64   `json:"index"`
+	Args  []string `json:"args,omitempty"`
+	Out   []byte   `json:"out,omitempty"`
+}
+
+func (r *Replicas) receive(ctx context.Context, body []byte) (m message, err error) {
+	if err := json.Unmarshal(body, &m); err != nil {
+		return m, err
+	}
+	return m, r.await(ctx, m.Index)
+}
+
 // Ask has the copy on another node answer.
 func (k *keeper) Ask(ctx context.Context, to ids.Node, args ...string) (string, error) {
-	body, err := json.Marshal(args)
+	body, err := json.Marshal(message{Index: k.o.Cluster.State().Index, Args: args})
 	if err != nil {
 		return "", err
 	}
@@ -185,7 +200,11 @@ func (k *keeper) Ask(ctx context.Context, to ids.Node, args ...string) (string, 
 	if remote := (*mesh.RemoteError)(nil); errors.As(err, &remote) {
 		err = fmt.Errorf("%s says: %s", to, remote.Msg)
 	}
-	return string(out), err
+	if err != nil {
+		return "", err
+	}
+	m, err := k.receive(ctx, out)
+	return string(m.Out), err
 }
 
 // Command is how a program has this copy answer.

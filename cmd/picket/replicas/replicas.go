@@ -160,12 +160,15 @@ func (r *Replicas) answer(ctx context.Context, id ids.Resource, from ids.Node, a
 }
 
 func (r *Replicas) answerAsk(ctx context.Context, c cluster.Call) ([]byte, error) {
-	var args []string
-	if err := json.Unmarshal(c.Body, &args); err != nil {
+	m, err := r.receive(ctx, c.Body)
+	if err != nil {
 		return nil, err
 	}
-	out, _, err := r.answer(ctx, ids.Resource(c.Arg), c.From, args)
-	return []byte(out), err
+	out, _, err := r.answer(ctx, ids.Resource(c.Arg), c.From, m.Args)
+	if err != nil {
+		return nil, err
+	}
+	return json.Marshal(message{Index: r.o.Cluster.State().Index, Out: []byte(out)})
 }
 
 // Look is what a node knows of its copy beside the log: it changes too often to be written.

@@ -201,3 +201,6 @@ func ClaimExport(server, dir string, ro bool) Claim {
 	server = strings.ToLower(strings.TrimSuffix(strings.Trim(server, "[]"), "."))
 	return Claim{What: onExport + server + ":" + path.Clean("/"+dir), Shared: ro}
 }
+
+// ClaimDRBD is the claim of whoever promotes a DRBD resource.
+func ClaimDRBD(name string) Claim { return Claim{What: onDRBD + name} }

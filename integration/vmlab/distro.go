@@ -33,6 +33,7 @@ var (
 		"procps", "sysvinit-utils",
 		"bash", "coreutils", "debianutils", "findutils", "grep", "hostname", "sed", "util-linux"}
 	diskPackages = []string{"open-iscsi"} // what logs machines in to a storage server
+	drbdPackages = []string{"drbd-utils", "e2fsprogs"}
 )
 
 // FindDistro returns the small Debian in the cache directory; where there is none it is fetched with apt-get from the

@@ -78,8 +78,7 @@ func (a *archive) close() error {
 	return a.err
 }
 
-// writeInitramfs makes the root of every machine: busybox, picket, the guest and the kernel's modules, and files whose
-// directories are among those that it has.
+// writeInitramfs makes the root of every machine: busybox, picket, the guest and the kernel's modules, and other files.
 func writeInitramfs(path, guest, picket, busybox string, modules []string, files map[string]string) error {
 	a, err := newArchive(path)
 	if err != nil {
@@ -104,6 +103,11 @@ func writeInitramfs(path, guest, picket, busybox string, modules []string, files
 		a.copy("lib/modules/"+filepath.Base(m), m)
 	}
 	for _, to := range slices.Sorted(maps.Keys(files)) {
+		for i, c := range to {
+			if c == '/' {
+				a.dir(to[:i])
+			}
+		}
 		a.copy(to, files[to])
 	}
 	if err := a.close(); err != nil {
@@ -114,4 +118,4 @@ func writeInitramfs(path, guest, picket, busybox string, modules []string, files
 
 // applets are the busybox programs that the lab's stories call by name.
 var applets = []string{"sh", "cat", "ls", "ip", "mount", "umount", "mkdir", "rm", "sleep", "kill", "killall", "ps", "dmesg", "grep", "sync", "date", "echo",
-	"insmod", "rmmod", "touch", "head", "tail", "wc", "dd", "df", "uname", "cut", "sed", "awk", "pidof", "test", "true", "false"}
+	"insmod", "rmmod", "touch", "head", "tail", "wc", "dd", "df", "uname", "cut", "sed", "awk", "pidof", "mv", "test", "true", "false"}

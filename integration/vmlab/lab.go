@@ -31,6 +31,9 @@ const (
 
 var nets = []string{Public, Heartbeat, Mgmt}
 
+// SpareDisk is the empty disk of a machine that has no Distro.
+const SpareDisk = "/dev/vdc"
+
 // Credentials of every BMC.
 const (
 	BMCUser     = "admin"
@@ -76,6 +79,8 @@ type Options struct {
 	Modules []string          // of the kernel, besides those that every machine needs
 	Files   map[string]string // besides, by their paths in the machine: where this computer has them
 	Distro  *Distro           // its systemd is pid 1 of every machine; nil: the guest is
+	Domain  string            // what host names have after the name of the machine, such as .example
+	Spare   bool              // each machine has an empty disk besides, SpareDisk
 	VIP     netip.Addr        // the service address that the observers watch
 	Logger  *slog.Logger
 }
@@ -91,6 +96,8 @@ type Lab struct {
 	shared    string
 	root      string // the image of the Distro, "" for none
 	large     bool   // the machines' first root has more than the usual programs
+	spare     bool
+	domain    string
 	self      string
 	khz       uint64 // of the time stamp counter, 0: unknown
 	pace      time.Duration
@@ -130,6 +137,8 @@ func Start(ctx context.Context, o Options) (_ *Lab, err error) {
 	l := &Lab{
 		Dir:       o.Dir,
 		large:     len(o.Files) > 0,
+		spare:     o.Spare,
+		domain:    o.Domain,
 		kernel:    o.Kernel,
 		self:      self,
 		log:       o.Logger,
@@ -242,6 +251,12 @@ func (l *Lab) install(ctx context.Context, m *Machine) error {
 	}
 	if err := makeDisk(ctx, filepath.Join(m.dir, "disk"), 96<<20, m.Name); err != nil {
 		return err
+	}
+	if l.spare {
+		path := filepath.Join(m.dir, "spare")
+		if err := errors.Join(os.WriteFile(path, nil, 0o600), os.Truncate(path, 24<<20)); err != nil {
+			return err
+		}
 	}
 	for _, n := range nets {
 		if err := l.names.tap(tap(m.Name, n), bridge(n)); err != nil {

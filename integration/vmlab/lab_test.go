@@ -27,6 +27,8 @@ var shared struct {
 	noAgents      error // why no machine has OCF agents
 	disks         Distro
 	noDisks       error // why no machine reaches a storage server
+	drbd          Distro
+	noDRBD        error // why no machine has the tools of DRBD
 	why           error // why there are no machines here
 }
 
@@ -56,6 +58,7 @@ func run(m *testing.M) int {
 		if os.Getenv(askedFor) == "all" {
 			_, _ = FindDistro(context.Background(), cache, os.Getenv(wantedSuite), agentPackages...)
 			_, _ = FindDistro(context.Background(), cache, os.Getenv(wantedSuite), diskPackages...)
+			_, _ = FindDistro(context.Background(), cache, os.Getenv(wantedSuite), drbdPackages...)
 		}
 	}
 	if err := Inside(); err != nil {
@@ -77,6 +80,9 @@ func run(m *testing.M) int {
 	}
 	if shared.noDisks = errors.New("make vm runs the disks that refuse an owner"); os.Getenv(askedFor) == "all" {
 		shared.disks, shared.noDisks = FindDistro(context.Background(), cache, os.Getenv(wantedSuite), diskPackages...)
+	}
+	if shared.noDRBD = errors.New("make vm runs DRBD"); os.Getenv(askedFor) == "all" {
+		shared.drbd, shared.noDRBD = FindDistro(context.Background(), cache, os.Getenv(wantedSuite), drbdPackages...)
 	}
 	if shared.why != nil && !errors.Is(shared.why, ErrUnavailable) {
 		fmt.Fprintln(os.Stderr, shared.why)

@@ -152,6 +152,9 @@ func (m *Machine) args() []string {
 		a = append(a, "-drive", "if=none,id=root,format=raw,snapshot=on,file="+m.lab.root, "-device", "virtio-blk-pci,drive=root,serial=root")
 		root = " systemd.show_status=0 " + proto.ArgRoot + "=" + proto.RootDisk
 	}
+	if m.lab.spare {
+		a = append(a, "-drive", "if=none,id=spare,format=raw,cache=unsafe,file="+filepath.Join(m.dir, "spare"), "-device", "virtio-blk-pci,drive=spare,serial=spare")
+	}
 	if m.lab.root != "" || m.lab.large {
 		a[slices.Index(a, "-m")+1] = "384"
 	}
@@ -162,7 +165,7 @@ func (m *Machine) args() []string {
 	}
 	return append(a, "-append", strings.Join([]string{"console=ttyS0 loglevel=5 panic=-1 tsc=reliable no_timer_check mitigations=off nokaslr",
 		fmt.Sprintf("tsc_early_khz=%d", m.lab.khz),
-		proto.ArgName + "=" + m.Name, proto.ArgModules + "=" + m.lab.modules, proto.ArgAddr + "=" + strings.Join(addrs, ",") + root}, " "))
+		proto.ArgName + "=" + m.Name + m.lab.domain, proto.ArgModules + "=" + m.lab.modules, proto.ArgAddr + "=" + strings.Join(addrs, ",") + root}, " "))
 }
 
 // PowerOff takes the power away and returns when the machine is gone, with everything it might still do.
@@ -215,6 +218,15 @@ func (m *Machine) Plug(net string, in bool) error {
 		return err
 	}
 	return l.qmp.command("set_link", map[string]any{"name": net, "up": in})
+}
+
+// LoseSpare has every request to the spare disk fail, until the machine is switched off.
+func (m *Machine) LoseSpare() error {
+	l, err := m.running()
+	if err != nil {
+		return err
+	}
+	return l.qmp.command("human-monitor-command", map[string]any{"command-line": "drive_del spare"})
 }
 
 func (m *Machine) running() (*life, error) {

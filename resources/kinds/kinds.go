@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"github.com/picket-ha/picket/consensus/state"
+	"github.com/picket-ha/picket/resources/drbd"
 	"github.com/picket-ha/picket/resources/filesystem"
 	"github.com/picket-ha/picket/resources/follow"
 	"github.com/picket-ha/picket/resources/ip"
@@ -22,6 +23,7 @@ var All = []kind.Kind{
 	script.Kind,
 	ocf.Kind,
 	follow.Kind,
+	drbd.Kind,
 }
 
 // Of is the kind of a name; false for one that this version does not have.

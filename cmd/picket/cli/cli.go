@@ -180,7 +180,7 @@ When something is wrong, in this order:
 	f.Var(&r.colour, "color", "colours: `WHEN` is always, never or auto")
 	root.AddGroup(&cobra.Group{ID: "look", Title: "Look:"}, &cobra.Group{ID: "act", Title: "Act:"}, &cobra.Group{ID: "setup", Title: "Set up:"})
 	root.AddCommand(r.status(), r.why(), r.events(), r.alerts(), r.explain(), r.shadow(), r.metrics(), r.doctor(), r.support())
-	root.AddCommand(r.apply(), r.config(), r.simulate(), r.reload(), r.debug(), r.web(), r.replica())
+	root.AddCommand(r.apply(), r.config(), r.simulate(), r.reload(), r.debug(), r.web(), r.replica(), r.drbd())
 	root.AddCommand(r.initCluster(), r.join(), r.daemon(), r.importing(), r.version())
 	root.AddCommand(r.verbs("")...)
 	root.AddCommand(

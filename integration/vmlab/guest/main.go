@@ -65,6 +65,8 @@ func run(verb string, args []string) {
 			fmt.Println(out)
 			os.Exit(0)
 		}
+	case "rows":
+		err = rows(args)
 	case "reset":
 		power(unix.LINUX_REBOOT_CMD_RESTART)
 	case "poweroff":
@@ -74,7 +76,7 @@ func run(verb string, args []string) {
 		fmt.Fprintln(os.Stderr, "guest:", err)
 		os.Exit(1)
 	}
-	fmt.Fprintf(os.Stderr, "guest: %q is no verb: use reset, poweroff, serve, ward or tell\n", verb)
+	fmt.Fprintf(os.Stderr, "guest: %q is no verb: use reset, poweroff, rows, serve, ward or tell\n", verb)
 	os.Exit(2)
 }
 

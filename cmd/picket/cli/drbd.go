@@ -1,0 +1,36 @@
+package cli
+
+import (
+	"os"
+
+	"github.com/spf13/cobra"
+)
+
+// peerOutdated is the exit code of fence-peer that lets writes go on.
+const peerOutdated = 4
+
+// drbd has the handlers of DRBD. The kernel acts on the exit codes 3 to 7 of fence-peer, so no fault may end in one.
+func (r *runner) drbd() *cobra.Command {
+	c := &cobra.Command{Use: "drbd", Hidden: true}
+	for _, handler := range []string{"fence-peer", "after-resync-target"} {
+		c.AddCommand(&cobra.Command{
+			Use:   handler,
+			Short: "Answer DRBD's handler of this name",
+			Args:  cobra.NoArgs,
+			RunE: runE(func(cmd *cobra.Command, _ []string) error {
+				name := os.Getenv("DRBD_RESOURCE")
+				if name == "" {
+					r.say("DRBD_RESOURCE is not set: this command belongs in the section 'handlers' of a DRBD resource")
+					return exitWith(1)
+				}
+				err := r.askCopy(cmd, "drbd:"+name, []string{handler})
+				if err == nil || err == exitWith(peerOutdated) {
+					return err
+				}
+				r.say("%v", err)
+				return exitWith(1)
+			}),
+		})
+	}
+	return c
+}

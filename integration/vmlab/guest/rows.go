@@ -1,0 +1,37 @@
+package main
+
+import (
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"time"
+)
+
+// rows writes numbered lines to a new file until that fails. Each one that fsync has acknowledged is named on the
+// console, which outlives the machine.
+func rows(args []string) error {
+	if len(args) != 1 {
+		return errors.New("rows takes the path of a file")
+	}
+	console, err := os.OpenFile("/dev/console", os.O_WRONLY, 0)
+	if err != nil {
+		return err
+	}
+	defer console.Close()
+	f, err := os.OpenFile(args[0], os.O_CREATE|os.O_EXCL|os.O_WRONLY, 0o644)
+	if err != nil {
+		return err
+	}
+	defer f.Close()
+	for n := 1; ; n++ {
+		if _, err := fmt.Fprintln(f, n); err != nil {
+			return err
+		}
+		if err := f.Sync(); err != nil {
+			return err
+		}
+		fmt.Fprintf(console, "<%s %d>\n", filepath.Base(args[0]), n)
+		time.Sleep(50 * time.Millisecond)
+	}
+}

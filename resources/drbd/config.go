@@ -1,0 +1,90 @@
+package drbd
+
+import (
+	"fmt"
+	"html"
+	"regexp"
+	"slices"
+	"strings"
+)
+
+// config is what DRBD's own files say of a resource, with their section 'common'.
+type config struct {
+	text    string
+	hosts   []string            // the names of each section 'on', with blanks between them
+	options map[string][]string // every value, in whichever section it stands
+}
+
+// The output of dump-xml is not always XML: drbdadm leaves some values as they are. It has an element to a line.
+var (
+	hostLine   = regexp.MustCompile(`(?m)^\s*<host name="(.*)">$`)
+	optionLine = regexp.MustCompile(`(?m)^\s*<option name="([^"]*)"(?: value="(.*)")?/>$`)
+	ourHandler = regexp.MustCompile(`^\S*picket\S*( +--socket[ =]\S+)? +drbd +fence-peer *$`)
+)
+
+// parseConfig reads the output of 'drbdadm --dry-run dump-xml'.
+func parseConfig(text string) config {
+	c := config{text: text, options: map[string][]string{}}
+	for _, m := range hostLine.FindAllStringSubmatch(text, -1) {
+		c.hosts = append(c.hosts, m[1])
+	}
+	for _, m := range optionLine.FindAllStringSubmatch(text, -1) {
+		c.options[m[1]] = append(c.options[m[1]], strings.Trim(html.UnescapeString(m[2]), `"`))
+	}
+	return c
+}
+
+// only reports whether an option has none but these values, or is not set.
+func (c config) only(option string, values ...string) bool {
+	return !slices.ContainsFunc(c.options[option], func(v string) bool { return !slices.Contains(values, v) })
+}
+
+// has reports whether an option is set, and always to one value.
+func (c config) has(option, value string) bool {
+	return len(c.options[option]) > 0 && c.only(option, value)
+}
+
+// check says what has to be changed before no acknowledged write can be lost. program is the path of picket.
+func (c config) check(name string, nine bool, program string) error {
+	var todo []string
+	need := func(ok bool, what string) {
+		if !ok {
+			todo = append(todo, what)
+		}
+	}
+	fencing := "disk"
+	if nine {
+		fencing = "net"
+	}
+	handlers := c.options["fence-peer"]
+	need(len(handlers) > 0 && !slices.ContainsFunc(handlers, func(h string) bool { return !ourHandler.MatchString(h) }),
+		`write handlers { fence-peer "`+program+` drbd fence-peer"; }`)
+	need(c.has("fencing", "resource-and-stonith"), "write "+fencing+" { fencing resource-and-stonith; }")
+	need(c.only("protocol", "C", "c"), "write net { protocol C; }")
+	need(!nine || c.has("auto-promote", "no"), "write options { auto-promote no; }")
+	need(c.only("allow-two-primaries", "no"), "remove allow-two-primaries")
+	need(c.only("become-primary-on"), "remove become-primary-on")
+	// The other policies may throw away what the log calls complete.
+	need(c.only("after-sb-0pri", "disconnect", "discard-zero-changes"), "remove after-sb-0pri")
+	need(c.only("after-sb-1pri", "disconnect", "consensus", "discard-secondary"), "remove after-sb-1pri")
+	for _, h := range []string{"after-resync-target", "unfence-peer"} {
+		need(!strings.Contains(strings.Join(c.options[h], " "), "crm-unfence-peer"), "remove the handler "+h)
+	}
+	// A peer is known by its host.
+	need(!strings.Contains(c.text, "<host floating="), "write 'on HOST' in the place of 'floating'")
+	need(!strings.Contains(c.text, "<connection name="), "remove the names of the connections")
+	if len(todo) > 0 {
+		return fmt.Errorf("%s in /etc/drbd.d could lose writes: %s", name, strings.Join(todo, ", "))
+	}
+	return nil
+}
+
+// leadsTo reports whether a connection of the host self is that to another one.
+func (c config) leadsTo(l link, self, host string) bool {
+	for _, section := range c.hosts {
+		if names := strings.Fields(section); slices.Contains(names, host) && !slices.Contains(names, self) {
+			return l.name == strings.Join(names, "_") || l.id == "" && len(c.hosts) == 2
+		}
+	}
+	return false
+}

@@ -1,0 +1,61 @@
+// Package drbd is a DRBD resource, of the kernel's module 8.4 or of 9, run through drbd-utils: a secondary on each node
+// of its group, and the primary on the owner. DESIGN.md has the traps.
+package drbd
+
+import (
+	"context"
+	"regexp"
+	"time"
+
+	"github.com/picket-ha/picket/consensus/clusterfile"
+	"github.com/picket-ha/picket/consensus/ids"
+	"github.com/picket-ha/picket/consensus/state"
+	"github.com/picket-ha/picket/resources"
+	"github.com/picket-ha/picket/resources/kind"
+)
+
+// Kind is a DRBD resource.
+var Kind = kind.Kind{
+	Name:      "drbd",
+	Read:      read,
+	Programs:  true,
+	Adjusts:   true,
+	Exclusive: func(state.ResourceConfig) bool { return true },
+	New:       func(c state.ResourceConfig, on kind.Node) (resources.Resource, error) { return newReplica(c, on) },
+	Running: func(ctx context.Context, c state.ResourceConfig, on kind.Node) (bool, error) {
+		r, err := newReplica(c, on)
+		if err != nil {
+			return false, err
+		}
+		s, err := r.look(ctx)
+		return s.primary, err
+	},
+}
+
+// options are what the cluster file says. All else is in DRBD's own files.
+type options struct {
+	Name string `json:"name"`
+}
+
+func idOf(name string) ids.Resource { return ids.Resource("drbd:" + name) }
+
+// plainName matches what drbdadm takes for one resource, but for 'all' and 'minor-N'.
+var (
+	plainName = regexp.MustCompile(`^[A-Za-z0-9_][A-Za-z0-9_.+-]{0,63}$`)
+	otherName = regexp.MustCompile(`^(all|minor-[0-9]+)$`)
+)
+
+func read(e *clusterfile.Entry, res *state.ResourceConfig) {
+	for f := range e.Own {
+		name, ok := e.Text(f, "drbd", "the name of a DRBD resource, such as r0")
+		if !ok {
+			continue
+		}
+		if !plainName.MatchString(name) || otherName.MatchString(name) {
+			e.Fail(f.Val, "write the word after 'resource' in its file in /etc/drbd.d, such as r0", "%.70q is not the name of one DRBD resource", name)
+		}
+		res.ID, res.Copies, res.Monitor = idOf(name), state.Promoted, 5*time.Second
+		res.Other = state.NewOther("drbd", options{name})
+		res.Other.Claims = []state.Claim{state.ClaimDRBD(name)}
+	}
+}

@@ -1,0 +1,71 @@
+package drbd
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+
+	"github.com/picket-ha/picket/consensus/ids"
+)
+
+// peerOutdated is the exit code of the handler fence-peer that lets writes go on.
+const peerOutdated = 4
+
+// exclude takes the nodes that do not get the writes out of the set. With anyway it also speaks of those that the view has
+// outside: the view may be old, and only an entry shows that this node still is the owner.
+func (r *replica) exclude(ctx context.Context, s sight, anyway bool) error {
+	if !s.whole() && !s.served() {
+		return errors.New("this node has no good data") // and must not be the last one in the set
+	}
+	for _, p := range s.others() {
+		if l := s.linkTo(p.Name); !l.current() && (p.Complete || anyway) {
+			if err := r.cluster.Exclude(ctx, p.Name, l.why(), l.behind); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
+}
+
+// keep makes the set what the primary sees, and lets writes go on that a handler has left waiting.
+func (r *replica) keep(ctx context.Context, s sight) error {
+	ctx, cancel := context.WithTimeout(ctx, logTimeout)
+	defer cancel()
+	// Any entry on the set also uses up an operator's word, which allows one forced promotion.
+	if err := r.exclude(ctx, s, s.frozen || s.accepted()); err != nil {
+		return err
+	}
+	if s.frozen && !s.held && !slices.ContainsFunc(s.links, func(l link) bool { return !l.idle() && !l.current() }) {
+		return r.adm(ctx, "resume-io")
+	}
+	for _, p := range s.others() {
+		if !p.Complete && s.linkTo(p.Name).current() && r.unsafe == nil && r.adjusted == s.conf.text {
+			_ = r.cluster.Include(ctx, p.Name, s.view) // it is refused after any other entry, and asked for again
+		}
+	}
+	return nil
+}
+
+// Answer answers DRBD's handlers, by their names. All but fence-peer only have the copy tended.
+func (r *replica) Answer(ctx context.Context, from ids.Node, args []string) (string, int, error) {
+	defer r.cluster.Wake()
+	if from != "" || !slices.Equal(args, []string{"fence-peer"}) {
+		return "", 0, nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, logTimeout)
+	defer cancel()
+	s := sight{view: r.cluster.View(), conf: *r.conf.Load()}
+	if r.shadow || s.view.Owner != s.view.Self {
+		return "", 0, fmt.Errorf("%s does not own group %s", s.view.Self, s.view.Group)
+	}
+	// Whichever peer DRBD asks about, it is among those that are not connected.
+	var err error
+	if s.status, err = r.look(ctx); err != nil {
+		return "", 0, err
+	}
+	if err := r.exclude(ctx, s, true); err != nil {
+		return "", 0, err
+	}
+	return "", peerOutdated, nil
+}

@@ -19,7 +19,7 @@ install() {
 	export DEBIAN_FRONTEND=noninteractive
 	# Debian starts what it installs, and again at every boot. A cluster manager of the tests runs in their namespaces only.
 	for p; do
-		case $p in corosync | pacemaker)
+		case $p in corosync | pacemaker | redis-server)
 			mkdir -p /etc/systemd/system && ln -sfn /dev/null "/etc/systemd/system/$p.service" || return 0
 			say "note: $p.service is masked, so that it does not start on this machine (systemctl unmask $p ends that)"
 			;;
@@ -93,6 +93,7 @@ mkfs.btrfs:btrfs-progs:the tests of file systems of type btrfs
 strace:strace:the tests of a disk that fails
 /usr/sbin/keepalived:keepalived:the comparison of its keywords with those that are imported, and the story of a shadow cluster
 /usr/lib/ocf/resource.d/heartbeat/Dummy:resource-agents:the tests that run Debian's own OCF agents
+/usr/lib/ocf/resource.d/pacemaker/Stateful:pacemaker-resource-agents:the story of an agent that promotes
 /usr/sbin/fence_apc_snmp:fence-agents:the tests that run Debian's own fence agents
 /usr/share/pacemaker/alerts/alert_file.sh.sample:pacemaker-common:the run of Pacemaker's own alert agents
 libvirtd:libvirt-daemon:the tests that let Debian's own libvirtd judge the fence device libvirt
@@ -121,6 +122,8 @@ certutil:libnss3-tools:what a browser says of the cluster's certificates
 /usr/lib/cockpit/cockpit-ws:cockpit-ws cockpit-bridge:the page in Cockpit
 /usr/sbin/apache2:apache2-bin:the run of Debian's agent apache
 /usr/sbin/mariadbd:mariadb-server-core mariadb-client-core:the run of Debian's agent mysql
+redis-server:redis-server:the story of Debian's agent redis
+/usr/lib/ocf/resource.d/heartbeat/pgsqlms:resource-agents-paf:the story of the agent pgsqlms
 /usr/sbin/snmpd:snmpd snmp:the test of a fence agent for PDUs
 /usr/sbin/fence_virtd:fence-virt fence-virtd:the test of the fence agent fence_virt
 qemu-system-x86_64:qemu-system-x86:the tests on machines with kernels of their own

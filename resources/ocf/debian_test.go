@@ -416,7 +416,8 @@ Metadata: of %d agents in the package that of %d was read.`, version(), all, all
 	for _, n := range more {
 		line(rows[n])
 	}
-	b.WriteString("\nAgents that need promotion, clones, or attributes that other nodes see (galera, redis, pgsql and mysql as replicas) do not work with picket.\n")
+	b.WriteString("\nWith `promote: true`, pacemaker:Stateful, redis and pgsql are run on clusters of real processes: " +
+		"[the figures](evidence/replicas.md#agents-that-promote). [The manual](replicas.md#agents-that-promote) names the agents that cannot work.\n")
 	return b.String()
 }
 

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io/fs"
 
+	"github.com/picket-ha/picket/consensus/state"
 	"github.com/picket-ha/picket/resources"
 	"github.com/picket-ha/picket/resources/process"
 )
@@ -27,6 +28,12 @@ func (a *Agent) Examine(ctx context.Context) *resources.Obstacle {
 	}
 	if err := m.Check(a.opt.Params); err != nil {
 		return &resources.Obstacle{Text: fmt.Sprintf("%s: %v", a.name(), err), Sure: true}
+	}
+	if a.opt.Copies == state.Promoted && !(m.Has("promote") && m.Has("demote")) {
+		return &resources.Obstacle{
+			Text: a.name() + " cannot promote: remove 'promote: true', or write 'clone: true' to run it on every node",
+			Sure: true,
+		}
 	}
 	if _, _, err := a.params(true); err != nil {
 		return &resources.Obstacle{Text: err.Error(), Sure: true, Absent: errors.Is(err, fs.ErrNotExist)}

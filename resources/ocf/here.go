@@ -14,6 +14,9 @@ func here(ctx context.Context, c state.ResourceConfig, on kind.Node) (bool, erro
 	if err != nil {
 		return false, err
 	}
+	if c.Copies == state.Promoted {
+		return a.isPrimary(ctx)
+	}
 	switch says, err := a.ask(ctx); says {
 	case process.Runs:
 		return true, nil
@@ -22,4 +25,13 @@ func here(ctx context.Context, c state.ResourceConfig, on kind.Node) (bool, erro
 	default:
 		return false, err
 	}
+}
+
+// isPrimary asks by a probe whether the service is promoted here.
+func (a *Agent) isPrimary(ctx context.Context) (bool, error) {
+	out, err := a.call(ctx, call{action: "monitor", probe: true})
+	if err == nil && !runs(out.Code) && out.Code != codeNotRunning {
+		err = a.failed("monitor", out)
+	}
+	return err == nil && promoted(out.Code), err
 }

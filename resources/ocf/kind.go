@@ -17,7 +17,7 @@ var Kind = kind.Kind{
 	Paced:   true,
 	Asks:    true,
 	Read:    read,
-	New:     func(c state.ResourceConfig, on kind.Node) (resources.Resource, error) { return fromConfig(c, on) },
+	New:     newResource,
 	Running: here,
 	// What a node exports it may export all the time: clients come by the address of the group.
 	Shared:   func(c state.ResourceConfig) bool { return c.OCF.Agent == "exportfs" },
@@ -54,6 +54,9 @@ func read(e *clusterfile.Entry, res *state.ResourceConfig) {
 	}
 	if why, fix := unfit(o, res.Copies == state.Promoted); why != "" {
 		e.Fail(e.At, fix, "the agent %s:%s %s", o.Provider, o.Agent, why)
+	}
+	if res.Copies == state.Promoted && len(res.Deep) > 0 {
+		e.Fail(e.At, "remove 'depth' from its monitor", "an agent that is promoted has one check only")
 	}
 	res.ID, res.OCF = ID(o.Provider, o.Agent, name), &o
 }
@@ -131,6 +134,18 @@ func secretName(s string) bool {
 	return s == "pass"
 }
 
+// newResource is the agent, or its copy on this node where one is promoted.
+func newResource(c state.ResourceConfig, on kind.Node) (resources.Resource, error) {
+	a, err := fromConfig(c, on)
+	if err != nil {
+		return nil, err
+	}
+	if c.Copies == state.Promoted && on.Cluster != nil {
+		return newReplica(a, on.Cluster), nil
+	}
+	return a, nil
+}
+
 // fromConfig is the resource of a configuration; nothing is run yet.
 func fromConfig(c state.ResourceConfig, on kind.Node) (*Agent, error) {
 	h, err := on.Programs()
@@ -141,6 +156,9 @@ func fromConfig(c state.ResourceConfig, on kind.Node) (*Agent, error) {
 	if err != nil {
 		return nil, err
 	}
+	if on.Shadow {
+		on.Cluster = nil // its agents write nothing that others read
+	}
 	return New(Options{
 		ID:         c.ID,
 		Provider:   c.OCF.Provider,
@@ -150,6 +168,8 @@ func fromConfig(c state.ResourceConfig, on kind.Node) (*Agent, error) {
 		Node:       on.Name,
 		Interval:   c.Monitor,
 		Places:     Places{Root: Root, Tmp: Tmp, Shims: tools},
+		Copies:     c.Copies,
+		Cluster:    on.Cluster,
 		Supervisor: h,
 		Logger:     on.Log,
 	})

@@ -3,6 +3,8 @@ package ocf
 import (
 	"context"
 	"time"
+
+	"github.com/picket-ha/picket/consensus/state"
 )
 
 // Least is the time that the agent's metadata asks for a start and for a stop: nothing less brings its service up, or
@@ -12,15 +14,20 @@ func (a *Agent) Least(ctx context.Context) (start, stop time.Duration) {
 	if err != nil {
 		return 0, 0 // the start says so
 	}
+	if a.opt.Copies == state.Promoted { // a promotion may have to start it first, and a demotion to stop it
+		return m.timeout("start") + m.timeout("promote"), m.timeout("demote") + m.timeout("stop")
+	}
+	return m.timeout("start"), m.timeout("stop")
+}
+
+// timeout is the longest time that an agent asks for an action; 0 for none.
+func (m Metadata) timeout(action string) (most time.Duration) {
 	for _, x := range m.Actions {
-		switch x.Name {
-		case "start":
-			start = max(start, x.Timeout)
-		case "stop":
-			stop = max(stop, x.Timeout)
+		if x.Name == action {
+			most = max(most, x.Timeout)
 		}
 	}
-	return start, stop
+	return most
 }
 
 // Checks is the longest time that the agent's metadata asks for a monitor, and the shortest interval of those that ask

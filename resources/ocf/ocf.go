@@ -48,6 +48,9 @@ type Options struct {
 	// Interval is the time between two monitors, which agents are told.
 	Interval time.Duration
 	Places   Places
+	// Copies says whether other nodes run it too. Cluster has their attributes; without it those are files of this node.
+	Copies  state.Copies
+	Cluster resources.Cluster
 	// Supervisor runs the agent.
 	Supervisor *process.Supervisor
 	// Logger receives what was found on the way; nil discards it.
@@ -65,8 +68,10 @@ type Agent struct {
 	mu       sync.Mutex
 	meta     Metadata // of the agent's file as it was at seen
 	seen     stamp
-	valid    string // what validate-all has accepted
-	degraded bool   // the last monitor said so
+	valid    string   // what validate-all has accepted
+	degraded bool     // the last monitor said so
+	notice   []string // what the call under way is told of other nodes
+	tools    tools
 }
 
 // stamp tells whether a file has changed.
@@ -297,14 +302,26 @@ func (a *Agent) Monitor(ctx context.Context) error { return a.MonitorDepth(ctx, 
 
 // MonitorDepth asks the agent for a costlier look: OCF_CHECK_LEVEL, 0 to 100.
 func (a *Agent) MonitorDepth(ctx context.Context, depth int) error {
-	out, err := a.call(ctx, call{action: "monitor", depth: depth})
+	_, err := a.monitor(ctx, call{action: "monitor", depth: depth})
+	return err
+}
+
+// monitor returns the exit code of a monitor, and an error unless that means that the service runs.
+func (a *Agent) monitor(ctx context.Context, c call) (code int, err error) {
+	out, err := a.call(ctx, c)
 	if err == nil && (out.Code == codeNotRunning || out.Code == codeError) && !out.Unread() &&
 		a.opt.Supervisor.AskAgain(ctx, a.opt.ID) {
-		out, err = a.call(ctx, call{action: "monitor", depth: depth})
+		out, err = a.call(ctx, c)
 	}
+	if err != nil {
+		return codeError, a.opt.Supervisor.Unsure(a.opt.ID, err)
+	}
+	return out.Code, a.judge(ctx, out)
+}
+
+// judge says what speaks against a service by the outcome of its monitor.
+func (a *Agent) judge(ctx context.Context, out process.Outcome) error {
 	switch {
-	case err != nil:
-		return a.opt.Supervisor.Unsure(a.opt.ID, err)
 	case out.Unread():
 		return a.opt.Supervisor.Unsure(a.opt.ID, process.NotAsked{Err: a.failed("monitor", out)})
 	case unable(out.Code), out.Code > 128 && !runs(out.Code): // the latter: somebody ended the agent
@@ -433,6 +450,7 @@ func (a *Agent) environment(ctx context.Context, c call) []string {
 			env = append(env, "OCF_RESKEY_CRM_meta_"+k+"="+meta[k])
 		}
 	}
+	env = append(env, a.cloneEnvironment()...)
 	return append(env, "OCF_RESKEY_crm_feature_set=3.19.0", "OCF_ROOT="+a.opt.Places.Root, "OCF_RA_VERSION_MAJOR=1", "OCF_RA_VERSION_MINOR=1",
 		"OCF_RESOURCE_INSTANCE="+a.opt.Instance, "OCF_RESOURCE_TYPE="+a.opt.Agent, "OCF_RESOURCE_PROVIDER="+a.opt.Provider,
 		"OCF_CHECK_LEVEL="+strconv.Itoa(c.depth), "OCF_OUTPUT_FORMAT=text", "OCF_EXIT_REASON_PREFIX="+reasonPrefix,

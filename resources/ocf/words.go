@@ -32,6 +32,7 @@ const (
 	codeUnimplemented    = 3
 	codeNotRunning       = 7
 	codeRunningPromoted  = 8
+	codeFailedPromoted   = 9
 	codeDegraded         = 190
 	codeDegradedPromoted = 191
 )
@@ -40,6 +41,9 @@ const (
 func runs(code int) bool {
 	return slices.Contains([]int{codeSuccess, codeRunningPromoted, codeDegraded, codeDegradedPromoted}, code)
 }
+
+// promoted reports whether it means that the resource runs as the primary.
+func promoted(code int) bool { return code == codeRunningPromoted || code == codeDegradedPromoted }
 
 // unable reports whether an exit code means that an agent cannot do anything on this node, or with these parameters: 2
 // to 6 of the standard, and the shell's own for a program that cannot be run.
@@ -64,7 +68,7 @@ func codeWords(code int) string {
 		return "its parameters are wrong on any node"
 	case codeNotRunning:
 		return "it does not run"
-	case 9:
+	case codeFailedPromoted:
 		return "it failed while promoted"
 	case 126, 127:
 		return "a program could not be run"

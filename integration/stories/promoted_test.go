@@ -1,0 +1,317 @@
+package stories
+
+import (
+	"context"
+	"fmt"
+	"os"
+	"strconv"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/picket-ha/picket/integration/netlab/cluster"
+)
+
+// promotable is a service of one of Debian's agents, and the commands of a shell by which a story knows it.
+type promotable struct {
+	needs []string // files of this computer
+	entry string   // of the cluster file
+	// prepare runs on a node before the file is applied.
+	prepare func(node string) string
+	// refusal is the agent's word on a former primary, and mend what its manual asks of an operator then. demotes says
+	// that a move needs none of that.
+	refusal, mend string
+	demotes       bool
+	// primary succeeds on a primary. write stores the number $N there, and read prints what a node has.
+	primary, write, read string
+	// kill ends the service behind the agent's back.
+	kill string
+	// lossless says that a write which was acknowledged is on the other node.
+	lossless bool
+}
+
+const storeAddr = "192.168.60.201"
+
+func TestPromotedStateful(t *testing.T) {
+	playPromoted(t, promotable{
+		needs:   []string{"/usr/lib/ocf/resource.d/pacemaker/Stateful"},
+		entry:   "ocf: pacemaker:Stateful, params: {state: /run/stateful}",
+		primary: "grep -qx Promoted /run/stateful",
+		kill:    "rm /run/stateful",
+	})
+}
+
+func TestPromotedRedis(t *testing.T) {
+	onlyLong(t)
+	const cli = "redis-cli -s /run/redis/redis.sock "
+	playPromoted(t, promotable{
+		needs: []string{"/usr/lib/ocf/resource.d/heartbeat/redis", "/usr/bin/redis-server"},
+		entry: "ocf: heartbeat:redis, params: {config: /etc/picket/redis.conf, user: root}",
+		prepare: func(string) string {
+			return `mkdir /var/lib/picket/redis; printf '%s\n' 'dir /var/lib/picket/redis' 'protected-mode no' 'save ""' \
+				'replicaof no-such-master 6379' 'repl-diskless-sync-delay 0' >/etc/picket/redis.conf`
+		},
+		primary: cli + "role | grep -qx master",
+		write:   cli + "set n $N | grep -qx OK",
+		read:    cli + "get n",
+		kill:    "kill -9 $(cat /run/redis/redis-server.pid)",
+	})
+}
+
+// A node of the lab knows root alone, and PostgreSQL refuses that: its programs get a namespace in which root has another
+// number.
+const (
+	pgBin  = "/usr/lib/postgresql/15/bin"
+	pgData = "/var/lib/picket/pg"
+	pgAs   = "unshare --map-user=1 --map-group=1 " + pgBin
+	pgSQL  = pgBin + "/psql -h /run -U root template1 -Atc "
+)
+
+// pgCopy replaces the data by that of a primary. The agent never finds half of it.
+func pgCopy(from string) string {
+	return fmt.Sprintf("%s/pg_basebackup -c fast --no-sync -U root -h %s -D %[3]s.new; rm -rf %[3]s; mv %[3]s.new %[3]s; ", pgBin, from, pgData)
+}
+
+// postgres has its primary running on node1 when the file is applied. more is said on each node after its data has come.
+func postgres(t *testing.T, agent, params, more string) promotable {
+	onlyLong(t)
+	return promotable{
+		needs: []string{"/usr/lib/ocf/resource.d/heartbeat/" + agent, pgBin + "/pg_ctl"},
+		entry: "ocf: heartbeat:" + agent + ", params: {pgdata: " + pgData + ", " + params + "}",
+		prepare: func(node string) string {
+			wrap := "mkdir /etc/picket/bin; cd /etc/picket/bin; ln -s " + pgBin + "/* .; rm pg_ctl postgres; " +
+				`for p in pg_ctl postgres; do printf '#!/bin/sh\nexec ` + pgAs + `/%s "$@"\n' $p >$p; chmod +x $p; done; `
+			if node != "node1" {
+				return wrap + pgCopy("node1") + more
+			}
+			return wrap + pgAs + "/initdb -N -U root -A trust " + pgData + "; cd " + pgData + `
+				echo 'host replication root samenet trust' >>pg_hba.conf
+				printf '%s\n' "listen_addresses = '*'" "unix_socket_directories = '/run'" 'shared_buffers = 8MB' 'fsync = off' \
+					'wal_keep_size = 64MB' 'wal_retrieve_retry_interval = 500ms' 'wal_receiver_timeout = 3s' \
+					'dynamic_shared_memory_type = mmap' >>postgresql.conf
+				` + more + `
+				/etc/picket/bin/pg_ctl -D . -l ../pg.log start; ` + pgSQL + "'create table t (n int)'"
+		},
+		primary: pgSQL + "'select pg_is_in_recovery()' | grep -qx f",
+		write:   pgSQL + `"insert into t values ($N)"`,
+		read:    pgSQL + "'select max(n) from t'",
+		kill:    "kill -9 $(head -1 " + pgData + "/postmaster.pid)",
+	}
+}
+
+func TestPromotedPgsql(t *testing.T) {
+	p := postgres(t, "pgsql", "rep_mode: sync, node_list: node1 node2, master_ip: "+storeAddr+", pgdba: root, repuser: root, "+
+		"pgctl: /etc/picket/bin/pg_ctl, psql: "+pgBin+"/psql, socketdir: /run, tmpdir: /var/lib/picket/pgtmp, "+
+		"logfile: /var/lib/picket/pg.log, restore_command: 'false'", "")
+	p.lossless, p.refusal = true, "You have to remove"
+	p.mend = pgCopy(storeAddr) + "rm /var/lib/picket/pgtmp/PGSQL.lock"
+	playPromoted(t, p)
+}
+
+func TestPromotedPAF(t *testing.T) {
+	const follow = `echo "primary_conninfo = 'host=` + storeAddr + ` user=root application_name=$(uname -n)'" >` + pgData + "/postgresql.auto.conf"
+	p := postgres(t, "pgsqlms", "bindir: /etc/picket/bin, pghost: /run, system_user: root", follow)
+	p.refusal, p.demotes = "has probably crashed", true
+	p.mend = pgCopy(storeAddr) + follow
+	playPromoted(t, p)
+}
+
+func onlyLong(t *testing.T) {
+	t.Helper()
+	if !long() {
+		t.Skip("a real database plays for minutes: PICKET_STORIES_LONG=1")
+	}
+}
+
+// playPromoted plays the life of a promoted agent on node1 and node2.
+func playPromoted(t *testing.T, p promotable) {
+	for _, file := range p.needs {
+		if _, err := os.Stat(file); err != nil {
+			t.Skipf("%s is not installed (packaging/host.sh all)", file)
+		}
+	}
+	w := form(t)
+	x := &promotedPlay{promotable: p}
+	tell := func(name string, play func(*story)) {
+		w.story(name, func(s *story) {
+			defer x.neverTwo(s)()
+			play(s)
+		})
+	}
+	tell("first start", x.firstStart)
+	tell("move", x.move)
+	tell("crash", x.crash)
+	if long() {
+		tell("killed daemon", x.killedDaemon)
+		tell("killed service", x.killedService)
+		tell("missed writes", x.missedWrites)
+	}
+}
+
+type promotedPlay struct {
+	promotable
+	written int
+}
+
+func (*promotedPlay) does(ctx context.Context, s *story, node, script string) bool {
+	out, err := s.Lab.Run(ctx, node, "sh", "-c", script)
+	return err == nil && out.Code == 0
+}
+
+// neverTwo asks the services themselves until its result is called. One node is asked before and after the other.
+func (x *promotedPlay) neverTwo(s *story) (end func()) {
+	ctx, cancel := context.WithCancel(s.ctx)
+	var wg sync.WaitGroup
+	wg.Go(func() {
+		for ctx.Err() == nil {
+			if x.does(ctx, s, "node1", x.primary) && x.does(ctx, s, "node2", x.primary) && x.does(ctx, s, "node1", x.primary) {
+				s.Broken("node1 and node2 are primaries at once")
+				return
+			}
+			time.Sleep(200 * time.Millisecond)
+		}
+	})
+	return func() { cancel(); wg.Wait() }
+}
+
+// pair is the owner and the other node.
+func (*promotedPlay) pair(st cluster.Status) (owner, other string) {
+	if st.Group("store").Owner == "node1" {
+		return "node1", "node2"
+	}
+	return "node2", "node1"
+}
+
+// runsOn waits until the group runs on a node, whose service is the primary and has what was written.
+func (x *promotedPlay) runsOn(s *story, node string) {
+	s.Helper()
+	s.awaitIn(settle, "store runs on "+node, func(st cluster.Status) bool {
+		return st.Group("store").State == "running" && st.Group("store").Owner == node
+	})
+	if !x.does(s.ctx, s, node, x.primary) {
+		s.Errorf("the service on %s is no primary", node)
+	}
+	if x.written > 0 && !x.has(s, node) {
+		s.Errorf("%s lacks write %d", node, x.written)
+	}
+}
+
+func (x *promotedPlay) has(s *story, node string) bool {
+	return x.does(s.ctx, s, node, fmt.Sprintf(`[ "$(%s)" = %d ]`, x.read, x.written))
+}
+
+// replicates waits until both nodes are in the set, and writes.
+func (x *promotedPlay) replicates(s *story) {
+	s.Helper()
+	owner, other := x.pair(s.well())
+	if x.write == "" {
+		return
+	}
+	x.written++
+	s.on(owner, "sh", "-c", "N="+strconv.Itoa(x.written)+"; "+x.write)
+	if !x.lossless {
+		x.until(s, other+" has the write", func() bool { return x.has(s, other) })
+	}
+}
+
+func (*promotedPlay) until(s *story, what string, ok func() bool) {
+	s.Helper()
+	s.must(cluster.Until(s.ctx, settle, func() (string, error) {
+		if ok() {
+			return "", nil
+		}
+		return what, nil
+	}))
+}
+
+// returns brings a former primary back as a replica.
+func (x *promotedPlay) returns(s *story, node string) {
+	s.Helper()
+	if x.mend != "" {
+		x.until(s, "status says why "+node+" does not start", func() bool {
+			out, err := s.Ask(s.ctx, node, "status")
+			return err == nil && strings.Contains(out.Stdout, x.refusal)
+		})
+		s.on(node, "sh", "-ec", x.mend)
+	}
+	x.replicates(s)
+}
+
+func (x *promotedPlay) firstStart(s *story) {
+	for _, n := range []string{"node1", "node2"} {
+		if x.prepare != nil {
+			s.on(n, "sh", "-ec", x.prepare(n))
+		}
+	}
+	s.must(s.Apply(s.ctx, clusterFile(s.Nodes, "", "")+"  store:\n    nodes: [node1, node2]\n    resources:\n"+
+		"      - {"+x.entry+", promote: true, monitor: 2s}\n      - {ip: "+storeAddr+"/24, interface: eth0}\n"))
+	x.runsOn(s, "node1")
+	x.replicates(s)
+	s.noFence()
+}
+
+func (x *promotedPlay) move(s *story) {
+	owner, other := x.pair(s.before)
+	s.picket("node3", "group", "move", "store", "--to", other)
+	x.runsOn(s, other)
+	if x.demotes {
+		x.replicates(s)
+	} else {
+		x.returns(s, owner)
+	}
+	s.noFence()
+}
+
+func (x *promotedPlay) crash(s *story) {
+	owner, other := x.pair(s.before)
+	s.must(s.Lab.Power(s.ctx, owner, false))
+	x.runsOn(s, other)
+	s.mend()
+	x.returns(s, owner)
+}
+
+// killedDaemon: the next daemon takes the primary as it runs.
+func (x *promotedPlay) killedDaemon(s *story) {
+	owner, _ := x.pair(s.before)
+	s.must(s.Lab.Kill(s.ctx, owner))
+	s.must(s.Lab.StartDaemon(s.ctx, owner))
+	s.await(owner+" is back", func(st cluster.Status) bool {
+		return st.NodeNamed(owner).Incarnation != s.before.NodeNamed(owner).Incarnation
+	})
+	x.runsOn(s, owner)
+	x.replicates(s)
+	if now := s.well().Group("store"); now.Epoch != s.before.Group("store").Epoch {
+		s.Errorf("it was promoted anew, at epoch %d", now.Epoch)
+	}
+	s.noFence()
+}
+
+// killedService: a primary that has crashed may come back empty, so the other node takes over.
+func (x *promotedPlay) killedService(s *story) {
+	owner, other := x.pair(s.before)
+	s.on(owner, "sh", "-c", x.kill)
+	x.runsOn(s, other)
+	x.returns(s, owner)
+	s.picket(other, "group", "cleanup", "store")
+	s.noFence()
+}
+
+// missedWrites: a node that was away is not promoted, whatever score it gives itself.
+func (x *promotedPlay) missedWrites(s *story) {
+	owner, other := x.pair(s.before)
+	s.must(s.Lab.Power(s.ctx, other, false))
+	x.until(s, other+" leaves the set", func() bool { return strings.Contains(s.told(), "COPY_BEHIND") })
+	if x.write != "" {
+		x.written++
+		s.on(owner, "sh", "-c", "N="+strconv.Itoa(x.written)+"; "+x.write)
+	}
+	s.picket(owner, "node", "standby", owner)
+	s.await("nobody has store", func(st cluster.Status) bool { return st.Group("store").Owner == "" })
+	s.mend()
+	s.await("store waits", func(st cluster.Status) bool { return st.Group("store").State == "held" })
+	s.stays("nobody has store", 9*time.Second, func(st cluster.Status) bool { return st.Group("store").Owner == "" })
+	s.picket(owner, "node", "online", owner)
+	x.runsOn(s, owner)
+	x.replicates(s)
+}

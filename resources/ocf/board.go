@@ -1,0 +1,210 @@
+package ocf
+
+import (
+	"fmt"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/picket-ha/picket/consensus/ids"
+	"github.com/picket-ha/picket/consensus/state"
+	"github.com/picket-ha/picket/resources"
+)
+
+// board reads in a view of the log how the copies of one agent stand.
+type board struct {
+	resources.View
+	instance string
+}
+
+func (a *Agent) board() board { return board{a.opt.Cluster.View(), a.opt.Instance} }
+
+// Three attributes of a node, each before the name of the instance, say how its copy stands. The score is the agent's.
+// The role is unpromotedRole or the mark of a promotion, and missing where nothing runs. follows is the mark of the
+// promotion that the agent there knows of.
+const (
+	scoreOf   = "master-"
+	roleOf    = "picket-role-"
+	followsOf = "picket-follows-"
+
+	unpromotedRole = "unpromoted"
+)
+
+// mark names a promotion. Its epoch is 0 for a primary that was found running.
+func mark(n ids.Node, epoch ids.Epoch) string { return fmt.Sprintf("%s %d", n, epoch) }
+
+// attribute returns that of one lifetime.
+func (b board) attribute(n ids.Node, name string, forever bool) (string, bool) {
+	i := slices.IndexFunc(b.Attributes, func(a state.Attribute) bool {
+		return a.Node == n && a.Name == name && (a.Boot == "") == forever
+	})
+	if i < 0 {
+		return "", false
+	}
+	return b.Attributes[i].Value, true
+}
+
+func (b board) role(n ids.Node) string {
+	s, _ := b.attribute(n, roleOf+b.instance, false)
+	return s
+}
+
+func (b board) follows(n ids.Node) string {
+	s, _ := b.attribute(n, followsOf+b.instance, false)
+	return s
+}
+
+// score is the promotion score of a node, and whether it has one. That of this boot comes first.
+func (b board) score(n ids.Node) (int64, bool) {
+	s, ok := b.attribute(n, scoreOf+b.instance, false)
+	if !ok {
+		s, ok = b.attribute(n, scoreOf+b.instance, true)
+	}
+	return parseScore(s), ok
+}
+
+// parseScore reads a number as Pacemaker does, whose infinity is a million. What is none is 0.
+func parseScore(s string) int64 {
+	n, _ := strconv.ParseInt(strings.Replace(strings.TrimSpace(s), "INFINITY", "1000000", 1), 10, 64)
+	return n
+}
+
+// primary is the node whose copy is promoted, and the mark of that; empty for none. Once there is a set only the owner
+// counts: a node that was cut off could not take its mark back.
+func (b board) primary() (ids.Node, string) {
+	for _, p := range b.Nodes {
+		if role := b.role(p.Name); role != "" && role != unpromotedRole && (p.Name == b.Owner || !b.Founded) {
+			return p.Name, role
+		}
+	}
+	return "", ""
+}
+
+// active are the nodes that are heard and run a copy.
+func (b board) active() (nodes []ids.Node) {
+	for _, p := range b.Nodes {
+		runs := b.role(p.Name) != "" || b.Config.Copies == state.Cloned && p.Copy.Is == state.CopyReady
+		if runs && (p.Up || p.Name == b.Self) {
+			nodes = append(nodes, p.Name)
+		}
+	}
+	return nodes
+}
+
+// online says whether agents are to take a node for a member. They leave the score of others alone, so one of the set is
+// a member until it is out of that.
+func (b board) online(p resources.Peer) bool {
+	return p.Up || p.Name == b.Self || p.Complete && b.Owner == b.Self
+}
+
+// unfit says why the owner cannot count on a node to get its writes; "" if it can. A node without a score is fit unless
+// it has had one: some agents give none while there is a primary.
+func (b board) unfit(n ids.Node, hadScore bool) string {
+	_, promotion := b.primary()
+	switch score, has := b.score(n); {
+	case !b.Node(n).Up:
+		return "it is not heard"
+	case b.role(n) == "":
+		return "its copy does not run"
+	case score <= 0 && (has || hadScore):
+		return noScore
+	case promotion != "" && b.follows(n) != promotion:
+		return "it does not follow the primary yet"
+	}
+	return ""
+}
+
+const noScore = "the agent gives it no score above 0"
+
+// copy says whether this node's copy, which runs unpromoted, could be promoted.
+func (b board) copy() resources.Copy {
+	score, has := b.score(b.Self)
+	complete := b.Node(b.Self).Complete
+	switch {
+	case score > 0:
+		return resources.Copy{Is: state.CopyReady, Score: score, Origin: b.origin()}
+	case complete && b.Accepted == b.Version: // an operator has chosen it
+	case complete && !has && b.Owner != "": // the agent will say when there is no primary
+	default:
+		return resources.Copy{Is: state.CopyBusy, Why: noScore}
+	}
+	return resources.Copy{Is: state.CopyReady}
+}
+
+// origin claims for this node the data that counts at the first start: all copies run, and it is the first with the
+// highest score. No second node claims the same, since nothing says that its data is.
+func (b board) origin() string {
+	best, most := ids.Node(""), int64(0)
+	for _, p := range b.Nodes {
+		if b.role(p.Name) == "" {
+			return ""
+		}
+		if score, _ := b.score(p.Name); score > most {
+			best, most = p.Name, score
+		}
+	}
+	if best != b.Self {
+		return ""
+	}
+	return string(best)
+}
+
+// event is an action on one node that all copies are told of. again is one that follows it there.
+type event struct {
+	action string
+	node   ids.Node
+	again  string
+}
+
+// notice is what Pacemaker tells agents of an event (add_notif_keys in its lib/pengine/pe_notif.c): the lists describe
+// the time before it, also afterwards, and an empty one is a blank. when is pre or post, and empty for the action itself.
+func (b board) notice(when string, e event) []string {
+	lists := map[string][]ids.Node{e.action: {e.node}, e.again: {e.node}}
+	primary, _ := b.primary()
+	active := b.active()
+	for _, p := range b.Nodes {
+		runs, leads := slices.Contains(active, p.Name), p.Name == primary
+		if p.Name == e.node {
+			runs, leads = e.action != "start", e.action == "demote"
+		}
+		in := []string{"inactive"}
+		if leads {
+			in = []string{"active", "promoted", "master"}
+		} else if runs {
+			in = []string{"active", "unpromoted", "slave"}
+		}
+		for _, list := range append(in, "available", "all") {
+			lists[list] = append(lists[list], p.Name)
+		}
+	}
+	var env []string
+	add := func(key string, words []string) {
+		if len(words) == 0 {
+			words = []string{" "}
+		}
+		env = append(env, metaPrefix+"notify_"+key+"="+strings.Join(words, " "))
+	}
+	for _, list := range strings.Fields("start stop promote demote active inactive promoted master unpromoted slave available all") {
+		var names, instances []string
+		for _, n := range lists[list] {
+			names, instances = append(names, string(n)), append(instances, fmt.Sprintf("%s:%d", b.instance, b.number(n)))
+		}
+		add(list+"_uname", names)
+		add(list+"_resource", instances)
+	}
+	if when != "" {
+		add("type", []string{when})
+		add("operation", []string{e.action})
+	}
+	return env
+}
+
+// number counts the nodes from 0, by name: another order of preference changes nothing.
+func (b board) number(n ids.Node) (before int) {
+	for _, p := range b.Nodes {
+		if p.Name < n {
+			before++
+		}
+	}
+	return before
+}

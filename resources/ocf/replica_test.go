@@ -1,0 +1,366 @@
+package ocf
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
+	"strconv"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/picket-ha/picket/consensus/ids"
+	"github.com/picket-ha/picket/consensus/reason"
+	"github.com/picket-ha/picket/consensus/state"
+	"github.com/picket-ha/picket/resources"
+)
+
+// memoryLog is the log as node1 sees it, with node2 beside it. Its command prints what it is asked.
+type memoryLog struct {
+	mu      sync.Mutex
+	view    resources.View
+	entries []string
+	down    bool
+}
+
+func (l *memoryLog) with(do func(v *resources.View)) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	do(&l.view)
+}
+
+func (l *memoryLog) View() (v resources.View) {
+	l.with(func(now *resources.View) {
+		v = *now
+		v.Nodes, v.Attributes = slices.Clone(v.Nodes), slices.Clone(v.Attributes)
+	})
+	return v
+}
+
+func (l *memoryLog) commit(entry string, do func(v *resources.View)) (err error) {
+	l.with(func(v *resources.View) {
+		if l.down {
+			err = errors.New("no majority")
+			return
+		}
+		l.entries = append(l.entries, entry)
+		do(v)
+	})
+	return err
+}
+
+func (l *memoryLog) Exclude(_ context.Context, n ids.Node, _ string, _ int64) error {
+	return l.commit("exclude "+string(n), func(v *resources.View) { v.Nodes[1].Complete = false })
+}
+
+func (l *memoryLog) Include(_ context.Context, n ids.Node, _ resources.View) error {
+	return l.commit("include "+string(n), func(v *resources.View) { v.Nodes[1].Complete = true })
+}
+
+func (l *memoryLog) SetAttribute(_ context.Context, n ids.Node, name string, forever bool, value *string) error {
+	if old, ok := (board{View: l.View()}).attribute(n, name, forever); ok == (value != nil) && (!ok || old == *value) {
+		return nil
+	}
+	return l.commit(string(n)+" "+name, func(v *resources.View) {
+		a := state.Attribute{Node: n, Name: name}
+		if !forever {
+			a.Boot = "boot"
+		}
+		v.Attributes = slices.DeleteFunc(v.Attributes, func(o state.Attribute) bool { o.Value = ""; return o == a })
+		if value != nil {
+			a.Value = *value
+			v.Attributes = append(v.Attributes, a)
+		}
+	})
+}
+
+func (*memoryLog) Ask(context.Context, ids.Node, ...string) (string, error) { return "", nil }
+func (*memoryLog) Command() []string                                        { return []string{"echo", "it's"} }
+func (*memoryLog) Wake()                                                    {}
+func (*memoryLog) Tell(reason.Reason)                                       {}
+
+// roles is an agent whose monitor ends with the code in a file.
+const roles = `meta-data) echo '<resource-agent name="Fake"><actions><action name="start"/><action name="stop"/><action name="monitor"/>
+<action name="promote"/><action name="demote"/><action name="notify"/></actions></resource-agent>' ;;
+notify) echo "$OCF_RESKEY_CRM_meta_notify_type-$OCF_RESKEY_CRM_meta_notify_operation" >>$D/did ;;
+monitor) exit $(cat $D/code 2>/dev/null || echo 7) ;;
+start | demote) echo $1 >>$D/did; echo 0 >$D/code ;;
+promote) echo $1 >>$D/did; echo 8 >$D/code ;;
+stop) echo $1 >>$D/did; rm -f $D/code ;;
+`
+
+type pair struct {
+	*stage
+	*replica
+	log *memoryLog
+}
+
+// newPair has both nodes in the set, and the copy of node1 started.
+func newPair(t *testing.T, cases string) *pair {
+	p := &pair{stage: newStage(t), log: &memoryLog{view: resources.View{Self: "node1", Founded: true, Version: 5,
+		Nodes: []resources.Peer{{Name: "node1", Up: true, Complete: true}, {Name: "node2", Up: true, Complete: true}}}}}
+	a := p.agent(cases + "\n" + roles)
+	a.opt.Copies, a.opt.Cluster, a.opt.Interval = state.Promoted, p.log, time.Nanosecond
+	p.replica = newReplica(a, p.log)
+	p.is("node2", roleOf, unpromotedRole)
+	p.tended()
+	p.tended()
+	p.did("start post-start")
+	return p
+}
+
+func (p *pair) is(n ids.Node, of, value string) {
+	p.t.Helper()
+	wants(p.t, of, p.log.SetAttribute(p.t.Context(), n, of+"one", false, &value), "")
+}
+
+func (p *pair) tended() resources.Copy { return p.Tend(p.t.Context(), p.log.View()) }
+
+func (p *pair) owner(n ids.Node, epoch ids.Epoch) {
+	p.log.with(func(v *resources.View) { v.Owner, v.Epoch = n, epoch })
+}
+
+// lead promotes node1, and has node2 follow.
+func (p *pair) lead() {
+	p.t.Helper()
+	p.owner("node1", 7)
+	p.is("node2", followsOf, "node1 7")
+	p.is("node2", scoreOf, "100")
+	wants(p.t, "start", p.Start(p.t.Context(), 7, false), "")
+	p.did("pre-promote promote post-promote")
+	p.log.entries = nil
+}
+
+// did checks what the agent was told since it was last asked, and wrote what the log was.
+func (p *pair) did(want string) {
+	p.t.Helper()
+	if got := strings.Join(strings.Fields(p.read("did")), " "); got != want {
+		p.t.Errorf("the agent did %q, want %q", got, want)
+	}
+	_ = os.Remove(filepath.Join(p.places.Tmp, "did"))
+}
+
+func (p *pair) wrote(want ...string) {
+	p.t.Helper()
+	if !slices.Equal(p.log.entries, want) {
+		p.t.Errorf("the log has %q, want %q", p.log.entries, want)
+	}
+	p.log.entries = nil
+}
+
+func (p *pair) ends(code int) {
+	p.t.Helper()
+	wants(p.t, "code", os.WriteFile(filepath.Join(p.places.Tmp, "code"), []byte(strconv.Itoa(code)), 0o644), "")
+}
+
+func TestANodeThatWasAwayIsToldOnce(t *testing.T) {
+	p := newPair(t, "")
+	p.owner("node2", 7)
+	p.is("node2", roleOf, "node2 7")
+	p.tended()
+	_, _, err := p.Answer(t.Context(), "node2", []string{"post", "", ""})
+	wants(t, "notification", err, "")
+	p.did("post-promote")
+
+	p.owner("", 0)
+	p.log.with(func(v *resources.View) { v.Nodes[1].Up = false })
+	p.tended()
+	p.tended()
+	p.did("post-demote post-stop")
+}
+
+func TestTheSetIsLeftBeforeAScoreIs(t *testing.T) {
+	p := newPair(t, "")
+	p.lead()
+	take := func() error {
+		_, _, err := p.Answer(t.Context(), "", []string{"set", "node2", "master-one", "reboot", "-INFINITY"})
+		return err
+	}
+	p.log.down = true
+	wants(t, "without a majority", take(), "no majority")
+	p.log.down = false
+	wants(t, "with one", take(), "")
+	p.tended()
+	p.wrote("exclude node2", "node2 master-one")
+	p.is("node2", scoreOf, "100")
+	p.tended()
+	p.wrote("node2 master-one", "include node2")
+}
+
+func TestAScoreThatWasLeftBehindCountsForNothing(t *testing.T) {
+	p := newPair(t, "")
+	p.lead()
+	p.log.with(func(v *resources.View) { v.Nodes[1].Up = false })
+	if mon := p.board().crmMon(); !strings.Contains(mon, `<node name="node2" id="2" online="true"`) {
+		t.Errorf("a node of the set is no member:\n%s", mon)
+	}
+	p.tended()
+	p.wrote("exclude node2", "node2 master-one")
+	p.log.with(func(v *resources.View) { v.Nodes[1].Up = true })
+	p.tended()
+	p.wrote()
+}
+
+func TestDemotion(t *testing.T) {
+	for name, c := range map[string]struct{ agent, did string }{
+		"good":          {"", "pre-demote demote post-demote"},
+		"that stops":    {"demote) rm $D/code ;;", "pre-demote stop"},
+		"that fails":    {"demote) exit 1 ;;", "pre-demote pre-stop stop"},
+		"that does not": {"demote) ;;", "pre-demote pre-stop stop"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			p := newPair(t, c.agent)
+			p.lead()
+			wants(t, "stop", p.Stop(t.Context()), "")
+			p.did(c.did)
+			wants(t, "second stop", p.Stop(t.Context()), "")
+			p.did("")
+		})
+	}
+}
+
+func TestADemotionNeedsNoMajority(t *testing.T) {
+	p := newPair(t, "")
+	p.lead()
+	p.log.down = true
+	wants(t, "stop", p.Stop(t.Context()), "")
+	if code := p.read("code"); code != "0" {
+		t.Errorf("its monitor ends with %q", code)
+	}
+}
+
+func TestMonitorOfAPrimary(t *testing.T) {
+	p := newPair(t, "")
+	p.lead()
+	for code, want := range map[int]string{8: "", 191: "", 9: "it failed while promoted", 7: "it does not run"} {
+		p.ends(code)
+		wants(t, fmt.Sprint("code ", code), p.Monitor(t.Context()), want)
+	}
+	p.ends(190)
+	wants(t, "code 190", p.Monitor(t.Context()), "is not promoted")
+	p.log.with(func(v *resources.View) { v.Nodes[1].Copy.Is = state.CopyReady })
+	wants(t, "after a crash", p.Start(t.Context(), 7, false), "the copy on node2 has not")
+}
+
+func TestThePauseBetweenStartsGrows(t *testing.T) {
+	p := newPair(t, `start) [ ! -e $D/broken ] || exit 1; echo $1 >>$D/did; echo 0 >$D/code ;;`)
+	wants(t, "break", os.WriteFile(filepath.Join(p.places.Tmp, "broken"), nil, 0o644), "")
+	p.ends(1)
+	for _, want := range []time.Duration{firstPause, 2 * firstPause, 4 * firstPause} {
+		if c := p.tended(); c.Is != state.CopyFailed || p.pause != want {
+			t.Errorf("it is %+v with a pause of %s, want %s", c, p.pause, want)
+		}
+		p.since = p.since.Add(-p.pause)
+	}
+}
+
+func TestWhoIsReady(t *testing.T) {
+	score := func(n ids.Node, s string) state.Attribute {
+		return state.Attribute{Node: n, Name: "master-one", Value: s}
+	}
+	runs := func(n ids.Node) state.Attribute {
+		return state.Attribute{Node: n, Name: roleOf + "one", Boot: "b", Value: unpromotedRole}
+	}
+	for name, c := range map[string]struct {
+		owner    ids.Node
+		accepted uint64
+		has      []state.Attribute
+		want     string
+	}{
+		"no score beside a primary": {owner: "a", want: "ready 0 "},
+		"no score and no primary":   {want: "busy 0 "},
+		"banned":                    {owner: "a", has: []state.Attribute{score("b", "-INFINITY")}, want: "busy 0 "},
+		"chosen by an operator":     {accepted: 5, has: []state.Attribute{score("b", "-INFINITY")}, want: "ready 0 "},
+		"best":                      {has: []state.Attribute{runs("a"), runs("b"), score("a", "5"), score("b", "INFINITY")}, want: "ready 1000000 b"},
+		"second of equals":          {has: []state.Attribute{runs("a"), runs("b"), score("a", "5"), score("b", "5")}, want: "ready 5 "},
+		"faster than the other":     {has: []state.Attribute{runs("b"), score("b", "5")}, want: "ready 5 "},
+	} {
+		is := board{resources.View{Self: "b", Owner: c.owner, Version: 5, Accepted: c.accepted, Attributes: c.has,
+			Nodes: []resources.Peer{{Name: "a"}, {Name: "b", Complete: true}}}, "one"}.copy()
+		if got := fmt.Sprint(is.Is, " ", is.Score, " ", is.Origin); got != c.want {
+			t.Errorf("%s: %q, want %q", name, got, c.want)
+		}
+	}
+}
+
+func TestANumberThatKeepsChangingIsDamped(t *testing.T) {
+	p := newPair(t, "")
+	p.lead()
+	p.tools.routine.Store(true)
+	p.tools.numbers, p.tools.window = map[key]number{}, time.Now().Add(time.Hour) // one window, however slow this computer is
+	for n := 1; n <= 100; n++ {
+		_, _, err := p.Answer(t.Context(), "", []string{"set", "node2", "lag", "reboot", strconv.Itoa(n)})
+		got, _, _ := p.Answer(t.Context(), "", []string{"get", "node2", "lag", "reboot", ""})
+		if err != nil || got != strconv.Itoa(n) {
+			t.Fatalf("it has set %d, and reads %q: %v", n, got, err)
+		}
+	}
+	p.wrote("node2 lag", "node2 lag", "node2 lag")
+	_, _, err := p.Answer(t.Context(), "", []string{"set", "node2", "lag", "reboot", "0"})
+	wants(t, "0", err, "")
+	p.wrote("node2 lag")
+}
+
+// The calls are those of Debian's agents, of PAF and of SAPHanaSR.
+func TestToolsAskTheCluster(t *testing.T) {
+	p := newPair(t, `promote) { crm_master -Q -l reboot -v 5; crm_master --lifetime forever --node "node2" --quiet --get-value
+crm_attribute -p -v -INFINITY; crm_attribute --promotion -D -N node2
+crm_attribute --type crm_config --name one_REPL_INFO -s redis_replication -v "a b" -q; crm_attribute -N node2 -n readable -v 1
+attrd_updater --private --lifetime reboot --name lsn --update 3; attrd_updater -p -N node2 -n gtid -Q; attrd_updater -R
+crm_node --partition; crm_resource --resource one --meta --get-parameter notify
+env | grep -E 'meta_(clone|master)_max|notify_(promote|slave|master)_uname' | sort | cut -d_ -f5- | sed 's/$/./'; } >$D/said; echo promote >>$D/did; echo 8 >$D/code ;;`)
+	p.lead()
+	want := `it's set node1 master-one reboot 5
+it's get node2 master-one forever 
+it's set node1 master-one reboot -INFINITY
+it's delete node2 master-one reboot 
+it's set  one_REPL_INFO forever a b
+it's set node2 readable forever 1
+it's set node1 lsn reboot 3
+name="gtid" host="node2" value="it's get node2 gtid reboot "
+it's crm_node --partition
+true
+clone_max=2.
+master_max=1.
+notify_master_uname= .
+notify_promote_uname=node1.
+notify_slave_uname=node1 node2.`
+	if got := p.read("said"); got != want {
+		t.Errorf("they said\n%s\nwant\n%s", got, want)
+	}
+}
+
+func TestAnAgentThatCannotPromoteIsRefused(t *testing.T) {
+	a := newStage(t).agent("", port)
+	a.opt.Copies = state.Promoted
+	if o := a.Examine(t.Context()); o == nil || !o.Sure || !strings.Contains(o.Text, "remove 'promote: true'") {
+		t.Errorf("it finds %+v", o)
+	}
+}
+
+func TestUnfitAgents(t *testing.T) {
+	for _, c := range []struct {
+		agent, mode string
+		promote     bool
+		fix         string
+	}{
+		{"heartbeat:pgsql", "none", false, ""},
+		{"heartbeat:pgsql", "sync", false, "add 'promote: true', or write 'postgresql:"},
+		{"heartbeat:pgsql", "sync", true, ""},
+		{"heartbeat:redis", "", false, ""},
+		{"heartbeat:mariadb", "", false, "add 'promote: true'"},
+		{"heartbeat:galera", "", true, "'follow:'"},
+		{"linbit:drbd", "", true, "'drbd: RESOURCE'"},
+		{"pacemaker:controld", "", false, "one node at a time"},
+	} {
+		provider, agent, _ := strings.Cut(c.agent, ":")
+		o := state.OCFResource{Provider: provider, Agent: agent, Params: []state.Param{{Name: "rep_mode", Value: c.mode}}}
+		if why, fix := unfit(o, c.promote); (why == "") != (c.fix == "") || !strings.Contains(fix, c.fix) {
+			t.Errorf("%+v: %q, %q", c, why, fix)
+		}
+	}
+}

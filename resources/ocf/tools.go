@@ -1,0 +1,244 @@
+package ocf
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"html"
+	"slices"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/picket-ha/picket/consensus/ids"
+	"github.com/picket-ha/picket/consensus/state"
+)
+
+const (
+	metaPrefix = "OCF_RESKEY_CRM_meta_"
+	// codeNoSuch is the exit code of Pacemaker's tools for what is not there.
+	codeNoSuch = 105
+	// A number that monitors keep changing is written maxChanges times in a dampWindow.
+	maxChanges, dampWindow = 2, time.Minute
+	// lastWordTimeout is how long the log is waited for while a copy is taken down.
+	lastWordTimeout = 2 * time.Second
+)
+
+// tools is what the stand-ins of Pacemaker's tools remember.
+type tools struct {
+	// routine is set during a recurring monitor beside a primary, ending while the copy is demoted or stopped, and
+	// cutOff once the log has not answered then.
+	routine, ending, cutOff atomic.Bool
+
+	mu      sync.Mutex
+	numbers map[key]number // since the window began
+	window  time.Time
+}
+
+// key names an attribute.
+type key struct {
+	node    ids.Node
+	name    string
+	forever bool
+}
+
+// number is the newest value of an attribute that keeps changing.
+type number struct {
+	value   string
+	changes int
+}
+
+// cloneEnvironment tells an agent of its copies (Pacemaker Administration, "Clone Resource Agent Requirements"), and its
+// tools where to ask.
+func (a *Agent) cloneEnvironment() (env []string) {
+	if a.opt.Copies == "" {
+		return nil
+	}
+	nodes, number := 2, 0 // for a look that knows no cluster
+	if a.opt.Cluster != nil {
+		b, command := a.board(), ""
+		nodes, number = len(b.Nodes), b.number(b.Self)
+		for _, word := range a.opt.Cluster.Command() {
+			command += " '" + strings.ReplaceAll(word, "'", `'\''`) + "'"
+		}
+		env = append(env, "PICKET_ASK="+command)
+	}
+	meta := fmt.Sprintf("clone=%d clone_max=%d clone_node_max=1 globally_unique=false notify=%t", number, nodes, a.opt.Copies == state.Promoted)
+	if a.opt.Copies == state.Promoted {
+		meta += " promotable=true promoted_max=1 promoted_node_max=1 master_max=1 master_node_max=1"
+	}
+	for m := range strings.FieldsSeq(meta) {
+		env = append(env, metaPrefix+m)
+	}
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	return append(env, a.notice...)
+}
+
+// Answer answers shim.sh, which has read the options of the tools for attributes.
+func (a *Agent) Answer(ctx context.Context, from ids.Node, args []string) (string, int, error) {
+	if a.opt.Cluster == nil || from != "" || len(args) == 0 {
+		return "", 0, fmt.Errorf("%s answers the tools of its agent only", a.Describe())
+	}
+	b := a.board()
+	if len(args) == 5 && slices.Contains([]string{"get", "set", "delete"}, args[0]) {
+		k := key{ids.Node(strings.ToLower(args[1])), args[2], args[3] == "forever"}
+		switch args[0] {
+		case "set":
+			return "", 0, a.set(ctx, k, &args[4])
+		case "delete":
+			return "", 0, a.set(ctx, k, nil)
+		}
+		if value, ok := b.attribute(k.node, k.name, k.forever); ok {
+			return a.tools.newest(k, value), 0, nil
+		}
+		return "", codeNoSuch, nil
+	}
+	has := func(options ...string) bool {
+		return slices.ContainsFunc(args[1:], func(s string) bool { return slices.Contains(options, s) })
+	}
+	switch {
+	case args[0] == "crm_node":
+		return b.crmNode(has), 0, nil
+	case args[0] == "crm_mon":
+		return b.crmMon(), 0, nil
+	case args[0] == "cibadmin" && has("-Q", "--query"):
+		return b.cib(args[len(args)-1]), 0, nil
+	case args[0] == "crm_resource" && has("-W", "--locate"):
+		return b.locate(), 0, nil
+	case args[0] == "crm_resource" && has("-B", "--ban"): // pgsql, of a copy that is ahead of the next primary
+		banned := "-INFINITY"
+		return "", 0, a.set(ctx, key{b.Self, scoreOf + b.instance, false}, &banned)
+	}
+	return "", 0, errors.New(args[0] + ": picket decides where resources run; use the command picket")
+}
+
+// set writes an attribute, or deletes it for nil. A node whose score the owner's agent takes away leaves the set first:
+// next the agent lets writes go on without it.
+func (a *Agent) set(ctx context.Context, k key, value *string) error {
+	t, b := &a.tools, a.board()
+	old, had := b.attribute(k.node, k.name, k.forever)
+	if t.ending.Load() {
+		// A node without a majority has to get its primary down, and agents try for ever.
+		if !t.cutOff.Load() {
+			ctx, cancel := context.WithTimeout(ctx, lastWordTimeout)
+			defer cancel()
+			t.cutOff.Store(a.opt.Cluster.SetAttribute(ctx, k.node, k.name, k.forever, value) != nil)
+		}
+		return nil
+	}
+	if t.damps(k, old, value) {
+		return nil
+	}
+	takes := k.name == scoreOf+b.instance && (value == nil || parseScore(*value) <= 0)
+	// An Include that has ended in an error may still be on its way.
+	counts := b.Node(k.node).Complete || had && parseScore(old) > 0
+	if takes && counts && b.Owner == b.Self && k.node != b.Self && b.Node(k.node).Name != "" {
+		if err := a.opt.Cluster.Exclude(ctx, k.node, noScore, 0); err != nil {
+			return err
+		}
+	}
+	return a.opt.Cluster.SetAttribute(ctx, k.node, k.name, k.forever, value)
+}
+
+// damps reports whether a value is kept here in the place of the log: a lag or a time, which changes at every monitor.
+// Only a number above 0 that follows another is, so it decides nothing about the set.
+func (t *tools) damps(k key, old string, value *string) bool {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if value == nil || *value == old || !t.routine.Load() || parseScore(old) <= 0 || parseScore(*value) <= 0 {
+		if n, ok := t.numbers[k]; ok {
+			t.numbers[k] = number{changes: n.changes}
+		}
+		return false
+	}
+	if time.Since(t.window) > dampWindow {
+		t.numbers, t.window = map[key]number{}, time.Now()
+	}
+	n := number{changes: t.numbers[k].changes + 1}
+	if n.changes > maxChanges {
+		n.value = *value
+	}
+	t.numbers[k] = n
+	return n.value != ""
+}
+
+// newest is the value that was kept from the log, or else that of the log.
+func (t *tools) newest(k key, logged string) string {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if n := t.numbers[k]; n.value != "" && t.routine.Load() && parseScore(logged) > 0 && time.Since(t.window) <= dampWindow {
+		return n.value
+	}
+	return logged
+}
+
+func (b board) crmNode(has func(...string) bool) string {
+	var list, members []string
+	for _, p := range b.Nodes {
+		is := "lost"
+		if b.online(p) {
+			is, members = "member", append(members, string(p.Name))
+		}
+		list = append(list, fmt.Sprintf("%d %s %s\n", b.number(p.Name)+1, p.Name, is))
+	}
+	switch {
+	case has("-p", "--partition"):
+		return strings.Join(members, " ") + "\n"
+	case has("-l", "--list"):
+		return strings.Join(list, "")
+	case has("-i", "--cluster-id"):
+		return fmt.Sprintln(b.number(b.Self) + 1)
+	case has("-q", "--quorum"):
+		return "1\n"
+	}
+	return fmt.Sprintln(b.Self)
+}
+
+// roleName is Pacemaker's word for the role of a copy that runs.
+func (b board) roleName(n ids.Node) string {
+	switch primary, _ := b.primary(); {
+	case b.Config.Copies == state.Cloned:
+		return "Started"
+	case n == primary:
+		return "Promoted"
+	}
+	return "Unpromoted"
+}
+
+// crmMon is the XML of crm_mon. Agents search it with grep, so lines and the order of attributes count.
+func (b board) crmMon() string {
+	var s strings.Builder
+	s.WriteString("<pacemaker-result>\n<nodes>\n")
+	for _, p := range b.Nodes {
+		fmt.Fprintf(&s, `<node name="%s" id="%d" online="%t" standby="false" unclean="false" type="member"/>`+"\n",
+			p.Name, b.number(p.Name)+1, b.online(p))
+	}
+	s.WriteString("</nodes>\n<resources>\n")
+	for _, p := range b.Nodes { // a primary whose daemon is away is one still
+		if role := b.roleName(p.Name); role == "Promoted" || slices.Contains(b.active(), p.Name) {
+			fmt.Fprintf(&s, `<resource id="%s" resource_agent="%s" role="%s" active="true" orphaned="false" managed="true" failed="false">`+
+				"\n"+`<node name="%s"/>`+"\n</resource>\n", b.instance, b.Config.ID, role, p.Name)
+		}
+	}
+	return s.String() + "</resources>\n</pacemaker-result>\n"
+}
+
+func (b board) locate() (lines string) {
+	for _, n := range b.active() {
+		lines += fmt.Sprintf("resource %s is running on: %s %s\n", b.instance, n, b.roleName(n))
+	}
+	return lines
+}
+
+// cib answers the one XPath that agents ask: for the attributes of a name on the nodes that are online.
+func (b board) cib(xpath string) string {
+	pairs := ""
+	for _, a := range b.Attributes {
+		if b.Node(a.Node).Up && strings.HasSuffix(xpath, "nvpair[@name='"+a.Name+"']") {
+			pairs += fmt.Sprintf(`<nvpair name="%s" value="%s"/>`+"\n", html.EscapeString(a.Name), html.EscapeString(a.Value))
+		}
+	}
+	return "<cib>\n" + pairs + "</cib>\n"
+}

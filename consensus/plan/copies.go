@@ -12,6 +12,9 @@ import (
 
 // copies says what speaks against a node for the copies that the group needs there.
 func (p *placement) copies(s *state.State, n ids.Node) reason.Reason {
+	if why := p.besideStopped(s); !why.IsZero() {
+		return why
+	}
 	owns := p.group.Owner.Node == n
 	if r, b := s.Lacks(p.conf, n); b != nil && (!owns || s.Replica(r).Version != 0) {
 		return b.Reason(p.group.Name, r)
@@ -19,12 +22,23 @@ func (p *placement) copies(s *state.State, n ids.Node) reason.Reason {
 	for r := range s.Config.Needs(p.conf) {
 		switch c := s.Copy(r.ID, n); {
 		case c == nil && owns, c != nil && c.Is == state.CopyReady:
+		case owns && r.Copies == state.Cloned && c.Is == state.CopyBusy: // it is new, and about to start
 		case c == nil:
 			return reason.New(reason.CopyUnheard, "node", string(n), "resource", string(r.ID))
 		case owns && r.Copies == state.Promoted && c.Is != state.CopyLost:
 			// What is wrong with a primary its monitor says, and on_fail decides.
 		default:
 			return CopyReason(r, *c)
+		}
+	}
+	return reason.Reason{}
+}
+
+// besideStopped names a stopped group whose clones this one needs.
+func (p *placement) besideStopped(s *state.State) reason.Reason {
+	for _, name := range p.conf.Beside {
+		if g := s.Group(name); g != nil && g.Stopped {
+			return reason.New(reason.BesideStopped, "group", string(name))
 		}
 	}
 	return reason.Reason{}
@@ -43,12 +57,14 @@ func CopyReason(r *state.ResourceConfig, c state.Copy) reason.Reason {
 }
 
 // deserted says why an owner has to give the group up for its own copy: always where the leader that it follows is
-// elsewhere or a clone was stopped, and otherwise where another node can serve.
+// elsewhere or its clones are to stop, and otherwise where another node can serve.
 func (p *placement) deserted(s *state.State) reason.Reason {
+	if why := p.besideStopped(s); !why.IsZero() {
+		return why
+	}
 	owner := p.group.Owner.Node
 	for r := range s.Config.Needs(p.conf) {
-		if c := s.Copy(r.ID, owner); c != nil &&
-			(r.Copies == state.Followed && c.Is != state.CopyReady || r.Copies == state.Cloned && c.Is == state.CopyStopped) {
+		if c := s.Copy(r.ID, owner); r.Copies == state.Followed && c != nil && c.Is != state.CopyReady {
 			return CopyReason(r, *c)
 		}
 	}
@@ -77,7 +93,20 @@ func (p *placement) score(s *state.State, n ids.Node) int64 {
 
 // unseen says whose copy has yet to be looked at since the last owner ended: that of the best node, and where scores
 // choose, those of all that may have the group.
+// A new group also waits for the clones of the nodes that it prefers, which are started at the same moment.
 func (p *placement) unseen(s *state.State) reason.Reason {
+	for _, ver := range p.nodes {
+		if ver.Is == "chosen" || p.group.LastEpoch != 0 {
+			break
+		}
+		if ver.Reason.Code == reason.CopyUnheard || ver.Reason.Code == reason.CopyBusy {
+			for r := range s.Config.Needs(p.conf) {
+				if c := s.Copy(r.ID, ver.Node); r.Everywhere() && (c == nil || r.Copies == state.Cloned && c.Is == state.CopyBusy) {
+					return reason.New(reason.CopyUnheard, "node", string(ver.Node), "resource", string(r.ID))
+				}
+			}
+		}
+	}
 	for r := range s.Config.Needs(p.conf) {
 		for _, ver := range p.nodes {
 			counts := ver.Is == "chosen" || ver.Is == "eligible" && p.scored() && p.group.MoveTo != p.best.Node
@@ -96,6 +125,9 @@ func (p *placement) waitsForCopy(s *state.State) (string, reason.Reason) {
 			return &p.nodes[i]
 		}
 		return nil
+	}
+	if why := p.besideStopped(s); !why.IsZero() {
+		return "stopped", why
 	}
 	if v := with(reason.LeadsNot); v != nil {
 		return "stopped", reason.New(reason.NobodyLeads, "resource", v.Reason.Get("resource"), "why", whyNobody(p.nodes))

@@ -540,6 +540,7 @@ var catalogue = sorted([]Entry{
 		"{what} is on every node alike, and a restart is only for what the owner alone runs",
 		"to restart clones on all nodes: picket group stop {group}, then picket group start {group}",
 	},
+	{BesideStopped, Info, "it runs beside the clones of group {group}, which is stopped", "to start both: picket group start {group}"},
 	{Leads, Info, "{resource} says that {node} leads", ""},
 	{LeadsNot, Info, "{node} does not lead: {why}", ""},
 	{NobodyLeads, Info, "it waits for {resource} to say where the leader is: {why}", ""},

@@ -321,6 +321,7 @@ const (
 	LeadsNot      Code = "LEADS_NOT"
 	NobodyLeads   Code = "NOBODY_LEADS"
 
+	BesideStopped     Code = "BESIDE_STOPPED"
 	RefusedEverywhere Code = "REFUSED_EVERYWHERE"
 
 	AlertsFail   Code = "ALERTS_FAIL"

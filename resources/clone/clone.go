@@ -67,7 +67,7 @@ func (c *Clone) Tend(ctx context.Context, v resources.View) resources.Copy {
 func (c *Clone) watch(ctx context.Context) resources.Copy {
 	c.started, c.failure = false, nil
 	if !c.runs(ctx) {
-		return resources.Copy{Is: state.CopyBusy, Why: "it does not run, and picket is to start nothing there"}
+		return resources.Copy{Is: state.CopyStopped, Why: "it does not run, and picket is to start nothing there"}
 	}
 	return resources.Copy{Is: state.CopyReady}
 }

@@ -44,3 +44,13 @@ func TestExamineLinked(t *testing.T) {
 		t.Errorf("%+v", o)
 	}
 }
+
+// A clone runs on every node anyway: its unit may be enabled.
+func TestCloneMayBeEnabled(t *testing.T) {
+	u := newManager(t, Props{ID: web, UnitFileState: "enabled"}).unit(t, web)
+	u.opt.Clone = true
+	ctx := wait.Context(t, time.Minute)
+	if o, err := u.Examine(ctx), u.Start(ctx, 0, true); o != nil || err != nil {
+		t.Errorf("%+v, %v", o, err)
+	}
+}

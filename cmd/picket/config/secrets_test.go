@@ -16,13 +16,14 @@ func TestEveryKeyIsJudged(t *testing.T) {
 	harmless := strings.Fields(`identity port timeout user ca_file fingerprint insecure token agent redfish proxmox
 		ip interface dad probe_wait refresh source filesystem device type fsck device_wait reserve systemd script style ocf name promote
 		drbd program rcd severity groups link to from server tls format
-		cluster cluster_id role links group operators log_level realtime watchdog metrics web`)
+		expect ca cluster cluster_id role links group operators log_level realtime watchdog metrics web`)
 	examples := map[string][]string{
 		"ipmitool":         {"-I lanplus -H h -U a -f /canary", "-I lanplus -H h -U a -P canary", "-I lanplus -H h -k canary"},
 		"libvirt":          {"qemu+ssh://h/system?keyfile=/canary", "qemu+ssh://a:canary@h/system"},
 		"params":           {"{password_file: /canary}", "{identity_file: /canary}", "{a: {file: /canary}}", "{community: canary}", "{o: 'cred=/canary,ro'}"},
 		"options":          {"password=canary", "ro,credentials=/canary"},
 		"args":             {"[--token, canary]", "[--password-file, /canary]"},
+		"follow":           {"https://a:canary@h/primary"},
 		"mail":             {"{password_file: /canary}"},
 		"webhook":          {"https://hooks.slack.com/services/canary"},
 		"url":              {"https://example.org/?key=canary"},

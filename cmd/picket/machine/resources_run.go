@@ -43,6 +43,9 @@ func (r *Resources) RunResource(ctx context.Context, c state.ResourceConfig, req
 	default:
 		return info, onOneLine(check(ctx, x.resource, req.Depth))
 	}
+	if c.Everywhere() { // it neither comes nor goes with the group
+		return info, run()
+	}
 	what := x.resource.Describe()
 	// A failed stop is repeated every second. Only the first failure is an event; each is logged.
 	again := x.failedOp.Load() == string(req.Op)

@@ -53,7 +53,7 @@ var judged = map[string][]reason.Code{
 		reason.NoConfig, reason.NodeFencing, reason.NodeMaintenance, reason.NodeNotAdmitted,
 		reason.NodeQuarantined, reason.NodeRemoved, reason.NodeReplaced, reason.NodeShutOut, reason.NodeStandby,
 		reason.NodeStandbyFor, reason.PageLoginRefused, reason.ReachUnknown, reason.RebootUnproven, reason.RefusedAlive,
-		reason.RefusedEverywhere, reason.RefusedExists, reason.RefusedIdleGroup, reason.RefusedMaintenance, reason.RefusedNoWatchdog, reason.RefusedRestored,
+		reason.BesideStopped, reason.RefusedEverywhere, reason.RefusedExists, reason.RefusedIdleGroup, reason.RefusedMaintenance, reason.RefusedNoWatchdog, reason.RefusedRestored,
 		reason.RefusedShadow, reason.RefusedUnmanaged, reason.ResourceHurried, reason.ResourceKept,
 		reason.ResourceTrouble, reason.RestartedHere, reason.ShadowDiffers, reason.ShadowFence, reason.ShadowIdle,
 		reason.StartFailedHere, reason.StopBlocked, reason.StoreSetBack, reason.TooFewVoters,

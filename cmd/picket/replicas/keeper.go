@@ -106,8 +106,13 @@ func (k *keeper) wakeIfChanged() {
 // ordersStop reports whether the copy is to be stopped although the cluster file has it.
 func ordersStop(s *state.State, v resources.View) bool {
 	g := s.Group(v.Group)
-	idle := v.Config.Copies == state.Cloned && v.Standby && !needed(s, v.Self, v.Group)
-	return (idle || g != nil && g.Stopped && v.Owner == "") && !v.Passive
+	switch {
+	case g == nil || v.Passive:
+		return false
+	case v.Config.Copies == state.Cloned:
+		return (g.Stopped || v.Standby) && !needed(s, v.Self, v.Group)
+	}
+	return g.Stopped && v.Owner == ""
 }
 
 // keep tends the copy until ctx ends.

@@ -36,6 +36,9 @@ func (o owned) do(ctx context.Context, call func(resources.Replica) error) error
 
 // Start promotes. The grant has asked for the set; a restart in place, after the loss of a disk, has not.
 func (o owned) Start(ctx context.Context, epoch ids.Epoch, adopt bool) error {
+	if o.conf.Everywhere() {
+		return nil
+	}
 	defer o.k.Wake()
 	return o.do(ctx, func(x resources.Replica) error {
 		if v := o.k.View(); o.conf.Copies == state.Promoted && !adopt && !v.Node(v.Self).Complete {

@@ -1,0 +1,94 @@
+package follow
+
+import (
+	"encoding/pem"
+	"io"
+	"log"
+	"net/http"
+	"net/http/httptest"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/picket-ha/picket/consensus/state"
+	"github.com/picket-ha/picket/resources"
+)
+
+func serve(w http.ResponseWriter, r *http.Request) {
+	switch r.URL.Path {
+	case "/primary":
+		_, _ = io.WriteString(w, `{"role": "master"}`)
+	case "/moved":
+		http.Redirect(w, r, "/primary", http.StatusTemporaryRedirect)
+	case "/slow":
+		<-r.Context().Done()
+	default:
+		w.WriteHeader(http.StatusServiceUnavailable)
+	}
+}
+
+func TestAnswers(t *testing.T) {
+	plain, gone := httptest.NewServer(http.HandlerFunc(serve)), httptest.NewServer(nil)
+	defer plain.Close()
+	sealed := httptest.NewUnstartedServer(http.HandlerFunc(serve))
+	sealed.Config.ErrorLog = log.New(io.Discard, "", 0)
+	sealed.StartTLS()
+	defer sealed.Close()
+	gone.Close()
+	ca := filepath.Join(t.TempDir(), "ca.pem")
+	if err := os.WriteFile(ca, pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: sealed.Certificate().Raw}), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	for _, c := range []struct {
+		opt options
+		is  state.CopyState
+		why string
+	}{
+		{options{URL: plain.URL + "/primary"}, state.CopyReady, ""},
+		{options{URL: plain.URL + "/primary", Expect: "master"}, state.CopyReady, ""},
+		{options{URL: plain.URL + "/primary", Expect: "replica"}, state.CopyBusy, "does not say 'replica'"},
+		{options{URL: plain.URL + "/replica"}, state.CopyBusy, "503"},
+		{options{URL: plain.URL + "/moved"}, state.CopyBusy, "307"},
+		{options{URL: gone.URL}, state.CopyFailed, "connection refused"},
+		{options{URL: sealed.URL + "/primary", CA: ca}, state.CopyReady, ""},
+		{options{URL: sealed.URL + "/primary"}, state.CopyFailed, "unknown authority"},
+		{options{URL: sealed.URL + "/primary", CA: ca + ".none"}, state.CopyFailed, "cannot be read"},
+		{options{Path: "/etc/picket/scripts/not-installed"}, state.CopyFailed, "not installed"},
+	} {
+		f, v := &Follower{opt: c.opt}, resources.View{Config: state.ResourceConfig{MonitorTimeout: time.Minute}}
+		got, again := f.Tend(t.Context(), v), f.Tend(t.Context(), v)
+		if got.Is != c.is || !strings.Contains(got.Why, c.why) || again.Why != got.Why {
+			t.Errorf("%+v: %+v, then %+v; want %s, %q", c.opt, got, again, c.is, c.why)
+		}
+	}
+}
+
+// A leader that answers late keeps its word for two checks, or for one if another node says that it leads.
+func TestLateAnswers(t *testing.T) {
+	server := httptest.NewServer(http.HandlerFunc(serve))
+	defer server.Close()
+	for _, c := range []struct {
+		mine, other state.CopyState
+		want        string
+	}{
+		{state.CopyReady, state.CopyBusy, "ready ready failed"},
+		{state.CopyReady, state.CopyReady, "ready failed failed"},
+		{state.CopyBusy, state.CopyBusy, "busy busy failed"},
+		{"", state.CopyBusy, "failed failed failed"},
+	} {
+		f := &Follower{opt: options{URL: server.URL + "/slow"}}
+		v := resources.View{Self: "node1", Config: state.ResourceConfig{MonitorTimeout: 20 * time.Millisecond}, Nodes: []resources.Peer{
+			{Name: "node1", Up: true, Copy: state.Copy{Is: c.mine}},
+			{Name: "node2", Up: true, Copy: state.Copy{Is: c.other}},
+		}}
+		var got []string
+		for range maxLate {
+			got = append(got, string(f.Tend(t.Context(), v).Is))
+		}
+		if strings.Join(got, " ") != c.want {
+			t.Errorf("%+v: %v", c, got)
+		}
+	}
+}

@@ -185,7 +185,7 @@ watchdog: {mode: "off"}
 const (
 	patroniDefaults = "ttl: 30, loop_wait: 10, retry_timeout: 10"
 	patroniLeast    = "ttl: 20, loop_wait: 2, retry_timeout: 3"
-	patroniLeads    = `curl -sf -o /dev/null --connect-timeout 0.1 http://$1:8008/primary`
+	patroniLeads    = `curl -sf -o /dev/null --connect-timeout 0.1 --max-time 0.5 http://$1:8008/primary`
 	// asPostgres runs a program under the number of that user: PostgreSQL refuses root, and a node has nobody else.
 	asPostgres   = "unshare --map-user=postgres --map-group=postgres"
 	startPatroni = "setsid " + asPostgres + " patroni /etc/picket/patroni.yml >>/etc/picket/patroni.log 2>&1 &"

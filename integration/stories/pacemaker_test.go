@@ -108,13 +108,18 @@ const pacemakerBMC = `    <primitive id="bmc-%[1]s" class="stonith" type="fence_
 
 // pacemaker makes a cluster of Pacemaker of all nodes, and waits until it serves on node1.
 func pacemaker(ctx context.Context, c *cluster.Cluster) error {
+	return runPacemaker(ctx, c, corosyncFile, pacemakerCIB, "crm_resource --wait && crm_resource --locate --resource shop | grep 'on: node1'")
+}
+
+// runPacemaker starts one with those files, and waits until a command says that it serves.
+func runPacemaker(ctx context.Context, c *cluster.Cluster, corosync, cib, serves string) error {
 	var nodes, bmcs string
 	for i, n := range c.Nodes {
 		nodes += fmt.Sprintf("\tnode {\n\t\tname: %s\n\t\tnodeid: %d\n\t\tring0_addr: %s\n\t}\n", n, i+1, netlab.Addr(i, netlab.LinkHeartbeat))
 		bmcs += fmt.Sprintf(pacemakerBMC, n, netlab.Addr(i, netlab.LinkBMC))
 	}
 	for _, n := range c.Nodes {
-		for name, text := range map[string]string{"corosync.conf": fmt.Sprintf(corosyncFile, nodes), "cib.xml": fmt.Sprintf(pacemakerCIB, bmcs)} {
+		for name, text := range map[string]string{"corosync.conf": fmt.Sprintf(corosync, nodes), "cib.xml": fmt.Sprintf(cib, bmcs)} {
 			if err := os.WriteFile(filepath.Join(c.Lab.Dir(), "nodes", n, "etc", name), []byte(text), 0o600); err != nil {
 				return err
 			}
@@ -126,7 +131,7 @@ func pacemaker(ctx context.Context, c *cluster.Cluster) error {
 	for _, step := range []string{
 		"crm_mon -1 | grep 'Online: . node1 node2 node3 '",
 		"cibadmin --modify --allow-create --scope configuration --xml-file /etc/picket/cib.xml",
-		"crm_resource --wait && crm_resource --locate --resource shop | grep 'on: node1'",
+		serves,
 	} {
 		err := cluster.Until(ctx, settle, func() (string, error) {
 			out, err := c.Lab.Run(ctx, "node1", "sh", "-c", step)

@@ -24,7 +24,7 @@ var (
 	reIntent  = regexp.MustCompile(`^(\S+) must be proven dead: `)
 	reGrant   = regexp.MustCompile(`^group (\S+) granted to (\S+) at epoch (\d+): `)
 	reRuns    = regexp.MustCompile(`^group (\S+) runs on (\S+)$`)
-	reWaits   = regexp.MustCompile(`^group (\S+): its addresses are extended no more: `)
+	reWaits   = regexp.MustCompile(`^group (\S+): its (?:addresses|leases) are extended no more: `)
 	reExpired = regexp.MustCompile(`^the (?:addresses|leases) of group (\S+) have expired on (\S+): .* for (\S+), longer than (\S+) = `)
 	reRelease = regexp.MustCompile(`^group (\S+) (?:released by|failed to start on) (\S+): `)
 )

@@ -63,7 +63,8 @@ type View struct {
 	Standby bool
 	// Config is that of the resource, with the group's times for a start and a stop where it has none of its own.
 	Config state.ResourceConfig
-	// Awaits is a clone that stands before this resource in its group, and is not ready on this node; "" for none.
+	// Awaits is a clone that is not ready on this node, and stands before this resource in its group or in one that it
+	// runs beside; "" for none.
 	Awaits ids.Resource
 	// Nodes are those of the group, this one too, most preferred first.
 	Nodes []Peer

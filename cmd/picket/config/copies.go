@@ -17,6 +17,9 @@ const (
 // ownAddresses are programs that put an address on a NIC.
 var ownAddresses = []string{"ipaddr", "ipv6addr"}
 
+// oneAtATime are programs that take a disk for one node. The daemons that serve or use such disks may run everywhere.
+var oneAtATime = []string{"filesystem", "lvm", "zfs", "drbd", "mdraid", "raid", "virtualdomain", "vdo"}
+
 // clone reads the key that has a service run on every node of its group.
 func (r *clusterReader) clone(f field, res *state.ResourceConfig) {
 	shared := strings.Contains(res.Device(), ":/") || strings.HasPrefix(res.Device(), "//")
@@ -28,7 +31,7 @@ func (r *clusterReader) clone(f field, res *state.ResourceConfig) {
 		r.fail(f.key, r.removal(f), "%s is on every node of its group without 'clone'", res.ID)
 	case res.Filesystem != nil && shared:
 		r.fail(f.key, "mount it by /etc/fstab, or clone 'ocf: heartbeat:Filesystem'", "a resource of kind 'filesystem' cannot be a clone")
-	case res.Systemd == nil && isDisk(res) && !shared:
+	case res.Systemd == nil && programIs(res, oneAtATime) && !shared:
 		r.fail(f.key, r.removal(f), "%s cannot be a clone: two nodes would destroy its data", res.ID)
 	default:
 		res.Copies = state.Cloned

@@ -92,6 +92,9 @@ func view(s *state.State, self ids.Node, id ids.Resource, silent []ids.Node) res
 	if gc := s.Config.Group(v.Group); gc != nil {
 		names, start, stop = slices.Clone(gc.Nodes), gc.StartTimeout, gc.StopTimeout
 		before, _ := neighbours(gc, id)
+		for r := range s.Config.Needs(&state.GroupConfig{Beside: gc.Beside}) {
+			before = append(before, r.ID)
+		}
 		for _, r := range slices.Backward(before) {
 			if c := s.Copy(r, self); c == nil || c.Is != state.CopyReady {
 				v.Awaits = r

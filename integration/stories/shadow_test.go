@@ -3,6 +3,7 @@ package stories
 import (
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"os"
 	"os/exec"
@@ -165,6 +166,56 @@ func TestShadow(t *testing.T) {
 	if sent, err := w.PowerCommands(t.Context(), 0); err != nil || len(sent) > 0 {
 		t.Errorf("power commands: %+v, %v", sent, err)
 	}
+}
+
+// TestShadowOfPromoted: somebody else promotes an agent, and moves the address with it. picket sees which copy is the
+// primary, would have taken over where that one did, follows it back, and promotes nothing.
+func TestShadowOfPromoted(t *testing.T) {
+	if os.Getenv("PICKET_STORIES_LONG") == "" {
+		t.Skip("takes a minute: set PICKET_STORIES_LONG=1")
+	}
+	if _, err := os.Stat("/usr/lib/ocf/resource.d/heartbeat/Stateful"); err != nil {
+		t.Skip("needs resource-agents: ", err)
+	}
+	const (
+		promote = "echo master >/run/role; ip addr add " + cluster.VIP + "/24 dev eth0"
+		demote  = "echo slave >/run/role; ip addr del " + cluster.VIP + "/24 dev eth0; true"
+	)
+	w := form(t, func(o *cluster.Options) {
+		o.Shadow, o.Lab.Witness = true, "node3"
+		o.File = strings.Replace(clusterFile([]string{"node1", "node2", "node3"}, "node3", ""), "    resources:\n",
+			"    resources:\n      - {ocf: heartbeat:Stateful, promote: true, monitor: 1s, params: {state: /run/role}}\n", 1)
+		o.Ready = func(ctx context.Context, c *cluster.Cluster) error {
+			_, err := c.Lab.Run(ctx, "node1", "sh", "-c", promote)
+			_, err2 := c.Lab.Run(ctx, "node2", "sh", "-c", demote)
+			return errors.Join(err, err2, c.Answers(ctx, act))
+		}
+	})
+	both := func(s *story, node string) seen {
+		return s.shadow("node3", "both have it on "+node, func(is seen) bool {
+			return len(is.Groups) == 1 && slices.Equal(is.Groups[0].On, []string{node}) && is.Groups[0].Picket == node
+		})
+	}
+	w.once("the primary dies", func(s *story) {
+		both(s, "node1")
+		s.await("node2 could take over", func(st cluster.Status) bool { return !has(st, "COPY_BEHIND") })
+		s.must(s.Lab.Power(s.ctx, "node1", false))
+		s.shadow("node3", "picket has decided for node2", func(is seen) bool { return len(is.Groups) == 1 && is.Groups[0].Picket == "node2" })
+		if role := s.run("node2", "cat", "/run/role"); strings.TrimSpace(role) != "slave" {
+			s.Errorf("the copy of node2 is %q", role)
+		}
+		s.run("node2", "sh", "-c", promote)
+		both(s, "node2")
+	})
+	w.once("it is promoted elsewhere", func(s *story) {
+		s.must(s.Lab.Power(s.ctx, "node1", true))
+		s.run("node2", "sh", "-c", demote)
+		s.run("node1", "sh", "-c", promote)
+		both(s, "node1")
+		if role := s.run("node1", "cat", "/run/role"); strings.TrimSpace(role) != "master" {
+			s.Errorf("the copy of node1 is %q", role)
+		}
+	})
 }
 
 // once plays a part of a story that cannot be played again: where this computer stood still meanwhile, a failure is a skip.

@@ -174,7 +174,13 @@ func (r *Comparison) lead(ctx context.Context) time.Duration {
 	sights := r.observeAll(ctx, v, j)
 	var groups []Group
 	for _, gc := range v.State.Config.Groups {
-		groups = append(groups, groupNow(v, gc, sights))
+		g := groupNow(v, gc, sights)
+		groups = append(groups, g)
+		if cmd := vouch(&v.State, g); cmd != nil {
+			if _, err := r.Propose(ctx, cmd); err != nil {
+				r.Log.Debug("a copy does not count as complete yet", "group", g.Name, "why", err)
+			}
+		}
 	}
 	now, was := time.Now(), j.positions()
 	found := append(j.CompareGroups(now, groups, past), j.CheckFences(now, v.State, sights, past)...)
@@ -258,6 +264,29 @@ func (r *Comparison) follow(ctx context.Context, f Finding) {
 	if _, err := r.Propose(ctx, state.Move{Group: f.Group, To: f.Follow, Operator: follower}); err != nil {
 		r.Log.Info("picket does not follow the service", "group", f.Group, "to", f.Follow, "why", err)
 	}
+}
+
+// vouch returns the next entry by which a copy of a group counts as having every write, or nil. Here no owner keeps the
+// set: so it is the copies that are ready, and the one that the other cluster manager has promoted.
+func vouch(s *state.State, is Group) state.Command {
+	gc, g := s.Config.Group(is.Name), s.Group(is.Name)
+	if is.Unknown != "" {
+		return nil
+	}
+	for _, n := range gc.Nodes {
+		id, lacks := s.Lacks(gc, n)
+		if lacks == nil || s.Replica(id).Version == 0 {
+			continue
+		}
+		serves := slices.Equal(is.Real, []ids.Node{n})
+		switch c := s.Copy(id, n); {
+		case g.Epoch == 0 && serves:
+			return state.ReplicaAccept{Group: is.Name, Node: n, Loss: lacks.Since, Operator: follower}
+		case g.Epoch != 0 && (serves || c != nil && c.Is == state.CopyReady):
+			return state.ReplicaSet{Resource: id, Inc: g.Owner, Epoch: g.Epoch, Node: n, Complete: true, Version: s.Replica(id).Version}
+		}
+	}
+	return nil
 }
 
 // machineSilent reports whether a node's machine answers nothing at all: no heartbeats, and its kernel does not refuse

@@ -29,6 +29,10 @@ func (r *runner) showImport(res convert.Result) error {
 	r.answer(file)
 	fmt.Fprint(r.err, printable(renderNext(res.Next())))
 	err := r.verdict(res, file)
+	if len(res.Unserved) > 0 {
+		r.say("%s has to go on: the cluster file leaves out replicated data (%s).", res.Manager, convert.List(res.Unserved))
+		return exitWith(control.ExitUnserved)
+	}
 	if s := res.NoTakeover(); s != "" {
 		r.say("warning: %s", s)
 	}

@@ -27,7 +27,8 @@ haresources need not say the network and the NIC of an address: Heartbeat took t
 routing table. Say them for all such addresses with --bits and --interface.
 
 Exit codes: 0 the cluster file can be applied, 1 it lacks something that Heartbeat did or that
-the files do not say, 2 the files cannot be read, 4 the cluster is run by Pacemaker.`,
+the files do not say, 2 the files cannot be read, 4 the cluster is run by Pacemaker, 6 it leaves
+out replicated data, so that Heartbeat has to go on.`,
 		Example: "  picket import heartbeat /etc/ha.d > cluster.yaml",
 		Args:    exactly("DIR"),
 		RunE: runE(func(_ *cobra.Command, args []string) error {

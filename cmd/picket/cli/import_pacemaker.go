@@ -23,7 +23,8 @@ An address may leave its network and its NIC to the routing table. Say them for 
 with --bits and --interface.
 
 Exit codes: 0 the cluster file can be applied, 1 it lacks something that ran or a relation that
-always held (named first) or a value (named last), 2 the text cannot be read.`,
+always held (named first) or a value (named last), 2 the text cannot be read, 6 it leaves out
+replicated data, so that Pacemaker has to go on.`,
 		Example: "  cibadmin -Q | picket import pacemaker - > cluster.yaml",
 		Args:    exactly("FILE"),
 		RunE: runE(func(_ *cobra.Command, args []string) error {

@@ -34,6 +34,7 @@ const (
 	ExitUnavailable = 3 // no daemon, or no quorum
 	ExitRefused     = 4 // understood and refused
 	ExitDown        = 5 // status --check: a service that should run is down
+	ExitUnserved    = 6 // import: a replicated service is left out
 )
 
 // Error is an error that crosses the socket.

@@ -94,7 +94,7 @@ func (g Group) write(b *strings.Builder) {
 	for _, l := range []struct {
 		key    string
 		groups []string
-	}{{"with", g.With}, {"apart", g.Apart}, {"after", g.After}} {
+	}{{"with", g.With}, {"apart", g.Apart}, {"after", g.After}, {"beside", g.Beside}} {
 		switch len(l.groups) {
 		case 0:
 		case 1:

@@ -32,8 +32,9 @@ type Result struct {
 	Fencing bool
 	// Stop says how to end the other cluster manager for good. It is "" if picket takes over nothing.
 	Stop string
-	// Afterwards is what has to be done between that and the apply.
-	Afterwards []string
+	// Unserved are replicated services that ran, and that the cluster file does not run: the other cluster manager has
+	// to stay.
+	Unserved []string
 	// Findings are sorted by grade, file and line.
 	Findings []Finding
 }
@@ -63,7 +64,7 @@ type Group struct {
 	Failback bool
 	Stopped  string // why it has 'start: false'; "" if it starts
 
-	With, Apart, After []string // other groups
+	With, Apart, After, Beside []string // other groups
 
 	Settings  []Pair // all other keys
 	Resources []Resource

@@ -84,6 +84,7 @@ func (e Errors) Error() string {
 type Log struct {
 	Files    []string
 	Findings []Finding
+	Unserved []string // for Result
 	errs     Errors
 	numbers  map[string][]int // of the lines that Read has found, by file
 }

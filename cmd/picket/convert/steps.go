@@ -68,6 +68,13 @@ func (r Result) Next() []string {
 	if r.Stop == "" {
 		return []string{"leave " + r.Manager + " as it is: there is nothing that picket could take over"}
 	}
+	if len(r.Unserved) > 0 {
+		return []string{
+			"leave " + r.Manager + " running, and do not apply the cluster file: " +
+				"it would not look after the replicated data of " + List(r.Unserved),
+			"see at the top what can be done about that; docs/moving.md has the steps from there",
+		}
+	}
 	machines := "on every node"
 	if len(r.Nodes) == 2 {
 		machines = "on both nodes and on a third machine that votes"
@@ -91,15 +98,19 @@ func (r Result) Next() []string {
 	if s := r.NoTakeover(); s != "" {
 		steps = append(steps, s+": "+r.fenceRemedy())
 	}
-	steps = append(steps, "picket apply --dry-run FILE, until no node lacks anything")
+	dryRun := "picket apply --dry-run FILE, until no node lacks anything"
+	if r.has("drbd") {
+		dryRun += " but lines in /etc/drbd.d: leave those as they are while " + r.Manager + " runs"
+	}
+	steps = append(steps, dryRun)
 	if r.Lacks() {
 		steps = append(steps, "do not go on before all that the cluster file lacks (above) has a place, or is not needed")
 	}
-	steps = append(steps, r.Stop)
-	steps = append(steps, r.Afterwards...)
+	before, after := r.handOver()
+	steps = slices.Concat(steps, before, []string{r.Stop}, after)
 	steps = append(steps, "picket apply FILE, then picket status")
 	for _, g := range r.Groups {
-		if g.Stopped == "" && len(g.With) == 0 && len(g.Nodes) > 1 {
+		if g.Stopped == "" && len(g.With) == 0 && !g.has("clone") && len(g.Nodes) > 1 {
 			return append(steps, "try it: picket group move "+g.Name+" --to "+g.Nodes[1])
 		}
 	}

@@ -3,6 +3,7 @@ package heartbeat
 import (
 	"fmt"
 	"math/rand/v2"
+	"regexp"
 	"strings"
 	"testing"
 
@@ -20,8 +21,8 @@ var words = []string{
 	"Filesystem::nas:/web%d::/web/%[1]d::nfs", "Filesystem::nas:/home::/home::nfs::hard", "site::a::%d",
 }
 
-// hidden is what Heartbeat did, too: a file system was mounted over one that lies inside it.
-const hidden = "would be hidden under it"
+// misordered is what Heartbeat did, too: a file system was mounted over one that lies inside it, or before DRBD was primary.
+var misordered = regexp.MustCompile("would be hidden under it|which needs a primary")
 
 // TestAnyLines: whatever lines are made of such words, the cluster file is one that can be applied, and nothing is lost
 // but for what the findings name.
@@ -45,7 +46,7 @@ func TestAnyLines(t *testing.T) {
 		if err != nil {
 			t.Fatalf("seed %d: %v\n%s", seed, err, res.String())
 		}
-		if _, err := config.ParseCluster("x", []byte(r.ClusterFile())); err != nil && !strings.Contains(err.Error(), hidden) {
+		if _, err := config.ParseCluster("x", []byte(r.ClusterFile())); err != nil && !misordered.MatchString(err.Error()) {
 			t.Fatalf("seed %d: %v\n%s\n%s", seed, err, res.String(), r.ClusterFile())
 		}
 		said := strings.ToLower(converttest.Findings(r))
@@ -64,6 +65,8 @@ func mark(w string) string {
 	switch {
 	case parts[0] == scriptFS:
 		return parts[2]
+	case parts[0] == "drbddisk":
+		return "drbd: " + append(parts, "r0")[1]
 	case strings.HasPrefix(parts[0], scriptIP):
 		w = parts[1]
 	default:

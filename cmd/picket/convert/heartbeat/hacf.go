@@ -31,7 +31,6 @@ type haCF struct {
 	watchdogLine int
 	crmLine      int // crm or pacemaker, where it is on
 	ipfailLine   int
-	dopdLine     int
 
 	quorumServer bool
 	stonith      int // how many lines name a device, whatever it is
@@ -306,8 +305,7 @@ func (im *importer) respawn(line int, key string, args []string) {
 	case "ipfail":
 		im.cf.ipfailLine = line
 	case "dopd":
-		im.cf.dopdLine = line
-		im.Dropped("ha.cf", line, "", "dopd marked the copy of DRBD's peer as old, over Heartbeat's links")
+		im.Dropped("ha.cf", line, "", "dopd marked the copy of DRBD's peer as old, over Heartbeat's links: picket's log does that")
 	case "crmd": // 'crm on' stands for this line, among others
 		im.cf.crmLine = cmp.Or(im.cf.crmLine, line)
 	case "ccm", "cib", "lrmd", "stonithd", "attrd", "pengine", "hbagent", "mgmtd", "pingd", "apphbd":

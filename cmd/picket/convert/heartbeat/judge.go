@@ -49,7 +49,7 @@ func (im *importer) judgeFencing() {
 	disk := false
 	for _, g := range im.groups {
 		disk = disk || slices.ContainsFunc(g.resources, func(r resource) bool {
-			return r.Conf.Filesystem != nil || r.replicated() || r.isScript("LVM")
+			return r.Conf.Filesystem != nil || r.Conf.Copies != "" || r.onDRBD() != "" || r.isScript("LVM")
 		})
 	}
 	risk := "both nodes could have the address, and answer in turn"

@@ -60,7 +60,7 @@ func (im *importer) result() convert.Result {
 	for _, m := range im.alerts {
 		r.Alerts = append(r.Alerts, m.Keys())
 	}
-	r.Findings = im.Sorted()
+	r.Findings, r.Unserved = im.Sorted(), im.Unserved
 	return r
 }
 

@@ -117,7 +117,7 @@ func TestInspect(t *testing.T) {
 func TestNext(t *testing.T) {
 	r, err := Import(Files{
 		HACF:      []byte("node ha1 ha2\nbcast eth1\nstonith_host * external/ipmi ha1 10.2.0.1 admin canary lan\n"),
-		Resources: []byte("ha1 drbddisk::r0 10.1.0.1/24/eth0\n"),
+		Resources: []byte("ha1 drbddisk::r0 LVM::vg 10.1.0.1/24/eth0\n"),
 	}, Options{})
 	if err != nil {
 		t.Fatal(err)
@@ -126,8 +126,9 @@ func TestNext(t *testing.T) {
 	for _, want := range []string{
 		"picket init --shadow", "read the cluster file", "install picket",
 		"on ha1: picket init --cluster picket --name ha1 --link eth1=ADDRESS --link eth0=", "on ha2: picket join",
-		"--role witness", "passwords of the BMCs", "picket apply --dry-run", "disable --now heartbeat",
-		"Leave the package installed", "picket apply FILE", "picket group move group1 --to ha2",
+		"--role witness", "passwords of the BMCs", "picket apply --dry-run", "UpToDate", "disable --now heartbeat",
+		"Leave the package installed", "picket drbd fence-peer", "fencing resource-and-stonith", "disable drbd (without --now)",
+		"picket apply FILE", "--to ha2",
 	} {
 		i := strings.Index(all, want)
 		if i < 0 {

@@ -4,7 +4,6 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/picket-ha/picket/cmd/picket/convert"
 	"github.com/picket-ha/picket/consensus/state"
 )
 
@@ -83,12 +82,7 @@ func (im *importer) dropShared(g *group) {
 				"it is left out here, and this line always runs on the node of that one", show(r.word), im.number(o.line))
 	}
 	for _, r := range kept {
-		for _, f := range r.findings {
-			// What holds for all of a kind is said at the first of them.
-			if !r.replicated() || !slices.ContainsFunc(im.Findings, func(o convert.Finding) bool { return o.Text == f.Text }) {
-				im.Findings = append(im.Findings, f)
-			}
-		}
+		im.Findings = append(im.Findings, r.findings...)
 	}
 	g.resources = kept
 }
@@ -115,7 +109,7 @@ var diskScripts = []string{"drbddisk", "drbdupper", "Filesystem", "LinuxSCSI", "
 // storage reports whether a resource is a disk or a file system.
 func (r resource) storage() bool {
 	script, _, _ := strings.Cut(r.word, "::")
-	return r.replicated() || slices.Contains(diskScripts, script)
+	return r.onDRBD() != "" || slices.Contains(diskScripts, script)
 }
 
 // sharedRemedy is what to do about a resource that two lines name.

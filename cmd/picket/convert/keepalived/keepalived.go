@@ -63,6 +63,7 @@ type importer struct {
 	carried    map[netip.Addr]carried
 	everywhere map[string]bool // servers that have to run on all nodes
 	adapted    map[string]bool // the names of the resources that the script adapter runs
+	followed   []string        // the URLs of resources that follow a leader
 	timing     string
 }
 

@@ -135,6 +135,10 @@ func (im *importer) checks(g *group, does effects) (servers, last []convert.Reso
 		default:
 			done[c.test()] = true
 			im.everyNode(g, t)
+			if r, ok := im.follow(c); ok {
+				g.resources = append(g.resources, r)
+				continue
+			}
 			why := im.waitsFor(g, c, does)
 			r, ok := im.keepCheck(g, c, why, len(done))
 			if ok && why != "" {

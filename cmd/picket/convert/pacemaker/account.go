@@ -1,7 +1,6 @@
 package pacemaker
 
 import (
-	"cmp"
 	"fmt"
 	"slices"
 	"strings"
@@ -85,43 +84,9 @@ func (im *importer) resourceVerdict(p *resource) (v verdict, tell bool) {
 	case p.fate == needless:
 		return moot("%s", p.reason), true
 	case p.state == stopped:
-		return moot("stopped (%s), and left out: %s", p.why, cmp.Or(p.reason, cloned)), true
-	case p.fate != everywhere:
-		return verdict{convert.Lost, "left out, and runs nowhere: " + p.reason, ""}, true
-	case p.state == held:
-		return verdict{
-			convert.Lost, "ran on every node, and is left out: " + p.why, "see to that, then " + im.byMachines(p),
-		}, true
-	case im.isChecked(p):
-		return verdict{
-			convert.Todo, "ran on every node, and is left to the machines: the groups that need it ask whether it runs",
-			"when Pacemaker has ended, " + im.byMachines(p),
-		}, true
+		return moot("stopped (%s), and left out: %s", p.why, p.reason), true
 	}
-	return verdict{
-		convert.Lost, "ran on every node, and runs nowhere once Pacemaker has ended: " + cloned,
-		"after that end, " + im.byMachines(p),
-	}, true
-}
-
-// isChecked reports whether a group that is started would show that a primitive does not run.
-func (im *importer) isChecked(p *resource) bool {
-	return slices.ContainsFunc(im.units, func(u *unit) bool { return u.state == started && slices.Contains(u.checks, p) })
-}
-
-// byMachines says how the machines come to run a primitive themselves.
-func (im *importer) byMachines(p *resource) string {
-	where := "on every node"
-	if len(p.nodes) > 0 && len(p.nodes) < len(im.nodes) {
-		where = "on " + convert.List(nodeNames(p.nodes))
-	}
-	switch {
-	case p.class == "systemd", p.class == "service", p.class == "lsb":
-		return where + ": systemctl enable --now " + show(p.agent)
-	case p.is("Filesystem"):
-		return where + ": write " + show(p.params.get("directory")) + " into /etc/fstab, and mount it"
-	}
-	return where + ": let a unit of systemd run what the agent " + show(p.agent) + " ran"
+	return verdict{convert.Lost, "left out, and runs nowhere: " + p.reason, ""}, true
 }
 
 // accountForConstraints gives each constraint one finding, by the worst that has become of its relations. Those with the
@@ -217,19 +182,19 @@ func (im *importer) relationVerdict(r *relation) verdict {
 	switch {
 	case r.a.has(device) && len(r.a.units()) == 0:
 		return moot("fence devices are no resources in picket: any node that is left uses them")
-	case len(r.a.units()) == 0 && r.a.has(everywhere):
-		return machinesVerdict(r)
 	case len(r.a.units()) == 0:
 		return moot("%s is not in the cluster file", a)
 	case r.kind == ticket:
 		return kept("%s has 'start: false' in the place of the ticket", a)
 	case r.kind == at:
 		return im.placeVerdict(r)
-	case r.raises && slices.ContainsFunc(r.a.all(), (*resource).isDRBD) && r.b.has(once):
-		return r.broken(
-			"if it is stacked on another resource of DRBD, write 'drbdupper' for its 'drbddisk'; "+
-				"else see that it comes up at boot",
-			"%s was brought up only where or when %s ran, and picket promotes DRBD, but does not bring it up", a, show(r.b.id))
+	case r.raises && r.b.has(once):
+		return r.broken("see that it does without, on every node",
+			"%s was started only where or when %s ran, and its copies are started on all nodes, at once", a, show(r.b.id))
+	case r.reads && len(r.b.units()) > 0:
+		return r.broken("write 'apart: "+r.b.units()[0].name+"' to group "+r.a.units()[0].name+
+			", and a 'follow:' that asks for a sound replica (docs/replicas.md)",
+			"%s ran where %s is not promoted, and may be on any node, also on the primary's", a, show(r.b.id))
 	case r.kind == exotic:
 		return r.broken("see whether 'nodes', 'with', 'apart' or 'after' come close", "picket cannot say that %s %s", a, r.what)
 	case r.oneOf != nil:
@@ -258,26 +223,6 @@ func (im *importer) relationVerdict(r *relation) verdict {
 	return worst
 }
 
-// machinesVerdict says what has become of a relation of a clone that is left to the machines.
-func machinesVerdict(r *relation) verdict {
-	a := show(r.a.id)
-	switch {
-	case r.kind == ticket:
-		return moot("%s is not in the cluster file", a)
-	case r.kind == at && r.place.unsure == "" && !r.place.pinged:
-		return kept("%s is left to the machines that it may run on", a)
-	case r.kind == at:
-		return r.broken("let its unit of systemd see to it",
-			"%s is left to the machines, and runs whatever the rule says", a)
-	case !r.b.has(once) && !r.b.has(everywhere):
-		return moot("neither %s nor %s is in the cluster file", a, show(r.b.id))
-	case r.kind == with && r.needs && !r.b.has(once):
-		return kept("%s is left to machines that run %s, too", a, show(r.b.id))
-	}
-	return r.broken("let its unit of systemd see to it (After=, Requires=)",
-		"%s is left to the machines, and runs whatever %s does", a, show(r.b.id))
-}
-
 // pairVerdict says whether a relation holds between a primitive of a group and another one. It does not count if nobody
 // misses the other.
 func (im *importer) pairVerdict(r *relation, x, y *resource) (v verdict, counts bool) {
@@ -285,8 +230,6 @@ func (im *importer) pairVerdict(r *relation, x, y *resource) (v verdict, counts 
 	switch {
 	case y.fate == needless, y.fate == device, y.fate == pinger:
 		return v, false
-	case o == nil && r.kind != apart && slices.Contains(u.checks, y):
-		return kept("group %s asks whether %s runs on its node, and moves if not", u.name, b), true
 	case o == nil && r.needs && x.state != started && (y.fate == leftOut || y.state != started):
 		return kept("%s has 'start: false', since it needs %s", a, b), true
 	case o == nil && !r.needs && y.state == stopped:
@@ -295,10 +238,19 @@ func (im *importer) pairVerdict(r *relation, x, y *resource) (v verdict, counts 
 		return r.broken("take its nodes out of 'nodes'", "%s may run beside %s, which picket does not run", a, b), true
 	case o == nil:
 		return r.broken("put a check before it (docs/moving.md)", "%s starts and stays where %s does not run", a, b), true
+	case !r.needs && y.state == stopped && (u.cloned() || o.cloned()):
+		return v, false
+	case u.cloned() || o.cloned():
+		return cloneVerdict(r, x, y), true
 	}
 	switch r.kind {
 	case with:
 		switch {
+		case y.promotes() && !y.isDRBD() && u.beside(o) && !im.followsPrimary(r):
+			return verdict{
+				convert.Todo, a + " ran beside any instance of " + b + ", and runs beside the promoted one",
+				"if any will do, give it a group of its own with a 'follow:' (docs/replicas.md)",
+			}, true
 		case u == o && u.chosen && !im.parallel(u):
 			return kept("on one node in group %s, whose order is chosen", u.name), true
 		case u == o:
@@ -343,6 +295,8 @@ func (im *importer) pairVerdict(r *relation, x, y *resource) (v verdict, counts 
 		return kept("group %s starts after %s ('after')", u.name, o.name), true
 	case !r.needs && y.state == stopped:
 		return moot("%s does not wait for %s, which is stopped", a, b), true
+	case u == o && !r.needs && x.promotes():
+		return moot("%s is stopped before %s is demoted: a group stops in the reverse order of its start", b, a), true
 	case u == o, o.reaches(u, waits):
 		return r.broken("see which constraint is meant",
 			"%s does not wait for %s, since other constraints say the opposite", a, b), true
@@ -361,6 +315,11 @@ func (im *importer) placeVerdict(r *relation) verdict {
 	hasNIC := func(m *resource) bool { return m.out.Conf.IP != nil && m.out.Conf.IP.Interface == p.nic }
 	nodes := "[" + strings.Join(nodeNames(im.owners(u)), ", ") + "]"
 	switch {
+	case r.of.byHandler():
+		return verdict{
+			convert.Todo, "left by DRBD's handler while a copy had old data, and not kept: picket asks DRBD which is up to date",
+			"see that 'drbdadm dstate all' says UpToDate on every node",
+		}
 	case r.needs && u.state != started:
 		return kept("%s has 'start: false', since it needs %s", a, show(r.b.id))
 	case p.unsure == "the time" && byHand:
@@ -390,7 +349,7 @@ func (im *importer) placeVerdict(r *relation) verdict {
 			"if a member was meant, mend 'nodes'",
 		}
 	case p.unpromoted && len(p.scores) == 0:
-		return moot("it is about instances that are not promoted, which picket does not run")
+		return moot("it is about instances that are not promoted, which are on all nodes of the group")
 	case len(u.nodes()) == 0:
 		return kept("the locations leave group %s no node: it has 'start: false', and names all", u.name)
 	case byHand:

@@ -13,9 +13,8 @@ import (
 const (
 	needsDLM = "it needs DLM, which takes its members from Corosync. What has one writer needs no cluster file system: " +
 		"make it ext4 or xfs, and a 'filesystem' of the group that uses it"
-	needsRoles = "it keeps copies of its data on all nodes and has one of them promoted, and picket promotes none. " +
-		"Put its data on a disk that both nodes reach (or on DRBD) and run it " +
-		"as one service of a group, or leave the replication to its own tools"
+	manyPrimaries = "several nodes take writes at once, and picket has one primary. " +
+		"Run its unit of systemd with 'clone: true', and give its address a 'follow:' that names one node (docs/replicas.md)"
 	tellsPacemaker = "it only sets an attribute of the node, for Pacemaker's rules"
 	watchesDisk    = "it told Pacemaker of a disk that fails, and picket sees that only when a resource on it fails"
 )
@@ -23,7 +22,7 @@ const (
 // needlessAgents are agents without which everything else runs, and why.
 var needlessAgents = convert.Reasons(
 	tellsPacemaker, `SysInfo HealthCPU HealthSMART HealthIOWait SystemHealth ifspeed attribute NodeUtilization drbd-attr
-		SAPHanaTopology SAPHanaFilesystem`,
+		SAPHanaFilesystem`,
 	watchesDisk, "diskd storage-mon",
 	"it shows or mails the state of Pacemaker: 'picket status' and 'picket events' tell picket's", "ClusterMon",
 	"picket watches the carrier of the NIC of every service address itself", "ethmonitor",
@@ -34,7 +33,7 @@ var unusedAgents = convert.Reasons(
 	needsDLM, "controld dlm o2cb clvm clvmd lvmlockd cmirrord gfs_controld ocfs2",
 	"it makes a machine a node by pacemaker_remote: install picket on it as a node of its own", "remote",
 	"picket knows no tickets between clusters", "booth-site",
-	needsRoles, "pgsqlms galera redis rabbitmq-cluster SAPHana SAPHanaController ovndb-servers mariadb",
+	manyPrimaries, "galera rabbitmq-cluster",
 )
 
 // clusterFS are file systems that several nodes mount at once.

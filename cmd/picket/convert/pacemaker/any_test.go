@@ -46,7 +46,7 @@ func TestAnyConfiguration(t *testing.T) {
 		seen[fmt.Sprint("lacks: ", r.Lacks())]++
 	}
 	t.Log(seen)
-	for _, what := range []string{"lacks: true", "lacks: false", "stopped", "checked", "with", "apart", "after", "lost"} {
+	for _, what := range []string{"lacks: true", "lacks: false", "stopped", "beside", "promoted", "with", "apart", "after", "lost"} {
 		if seen[what] < int(*seeds/50) {
 			t.Errorf("'%s' was drawn %d times only", what, seen[what])
 		}
@@ -108,12 +108,6 @@ func (j *trial) find(it *item) (*state.GroupConfig, int) {
 		}
 	}
 	return nil, 0
-}
-
-func checks(g *state.GroupConfig, it *item) bool {
-	return slices.ContainsFunc(g.Resources, func(r state.ResourceConfig) bool {
-		return r.Script != nil && r.Script.Args[2] == "systemctl is-active --quiet "+it.id
-	})
 }
 
 // setting is a meta attribute of a primitive, or of what is around it.
@@ -182,18 +176,21 @@ func (j *trial) judgeResources() {
 			if p != top {
 				told = append(told, grades(j.result, top.id)...)
 			}
-			g, _ := j.find(p)
-			checked := slices.ContainsFunc(j.file.Groups, func(g state.GroupConfig) bool { return !g.Stopped && checks(&g, p) })
+			g, i := j.find(p)
+			if left := slices.Contains(j.result.Unserved, top.id); top.kind == "master" && !idle[p] && left == (g != nil && !g.Stopped) {
+				j.fail("%s is replicated, and whether Pacemaker has to stay for it is told wrongly", p.id)
+			}
 			switch starts := g != nil && !g.Stopped; {
-			case (starts || checked) && (idle[p] || p.setting("is-managed", "") != ""):
+			case starts && (idle[p] || p.setting("is-managed", "") != ""):
 				j.fail("%s is started", p.id)
+			case starts && (top.kind == "master") != (g.Resources[i].Copies == state.Promoted):
+				j.fail("%s is in a %s, and its copies are %q", p.id, top.kind, g.Resources[i].Copies)
 			case starts:
+				j.seen[string(g.Resources[i].Copies)]++
 			case len(told) == 0:
 				j.fail("%s is not started, and nothing says so", p.id)
 			case idle[p]:
 				j.seen["stopped"]++
-			case checked && slices.ContainsFunc(j.result.Next(), func(s string) bool { return strings.HasSuffix(s, "--now "+p.id) }):
-				j.seen["checked"]++
 			case !slices.Contains(told, convert.Lost):
 				j.fail("%s ran, is not started, and is not lost", p.id)
 			}
@@ -215,15 +212,21 @@ func (j *trial) holds(score string, a, b *item) bool {
 	ga, ia := j.find(a)
 	gb, ib := j.find(b)
 	with := func(g *state.GroupConfig) []ids.Group { return g.With }
+	cloned := func(g *state.GroupConfig) bool { return g.Resources[0].Copies == state.Cloned }
 	switch {
 	case score == "-INFINITY" && gb == nil:
 		return j.idle()[b]
+	case score == "-INFINITY" && (cloned(ga) || cloned(gb)):
+		return gb.Stopped || !slices.ContainsFunc(ga.Nodes, func(n ids.Node) bool { return slices.Contains(gb.Nodes, n) })
 	case score == "-INFINITY":
 		j.seen["apart"]++
 		return slices.Contains(ga.Apart, gb.Name) || slices.Contains(gb.Apart, ga.Name)
-	case gb == nil:
-		return checks(ga, b)
-	case gb.Stopped:
+	case gb == nil, gb.Stopped:
+		return false
+	case cloned(gb):
+		j.seen["beside"]++
+		return slices.Contains(ga.Beside, gb.Name)
+	case cloned(ga):
 		return false
 	case score == "INFINITY":
 		j.seen["with"]++

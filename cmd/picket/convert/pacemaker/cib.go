@@ -42,7 +42,8 @@ type resource struct {
 	container                 string // of a bundle
 
 	// What becomes of a primitive:
-	nodes []*node // on which it may run
+	nodes  []*node // on which it may run, or be promoted
+	copies []*node // on which an instance of it may run, promoted or not
 	halt
 	fate   fate
 	reason string // why it is left out, or needless

@@ -37,6 +37,8 @@ type relation struct {
 	promoted bool
 	// raises is set if it is about the start of a promotable a, and not about its promotion alone.
 	raises bool
+	// reads is set if a is with an instance of b that is not promoted.
+	reads bool
 	// what is the name of the ticket, or what an exotic relation says.
 	what  string
 	place *placement
@@ -266,8 +268,8 @@ func (im *importer) colocate(c *constraint, a, b *resource, x, y set, n int) {
 	}
 	aRole, bRole := x.attrs.get("role"), y.attrs.get("role")
 	r := relation{kind: with, a: a, b: b, of: c, score: n, promoted: isPromoted(bRole) && b.top().promotable()}
-	// An address that merely likes the promoted instance is of no use anywhere else.
-	r.mandatory = n >= infinity || n <= -infinity || n > 0 && r.promoted
+	// An address that merely likes the promoted instance is of no use anywhere else, nor is one for readers.
+	r.mandatory = n >= infinity || n <= -infinity || n > 0 && (r.promoted || isUnpromoted(bRole) && b.top().promotable())
 	r.needs = r.mandatory && n > 0
 	r.raises = r.needs && r.promoted && a.top().promotable() && !isPromoted(aRole)
 	relation := "runs"
@@ -279,6 +281,7 @@ func (im *importer) colocate(c *constraint, a, b *resource, x, y set, n int) {
 		r.kind, r.needs, r.what = exotic, false, "is not promoted only by where "+show(b.id)+" runs"
 	case isUnpromoted(bRole) && b.top().promotable():
 		r.kind, r.what = exotic, relation+" where "+show(b.id)+" is not promoted"
+		r.reads = n > 0
 	case attr != "" && !im.tellsNodesApart(attr):
 		r.kind, r.what = exotic, relation+" on a node that has the same "+show(attr)+" as that of "+show(b.id)
 	}

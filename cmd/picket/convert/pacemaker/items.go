@@ -14,17 +14,30 @@ import (
 
 // convertResource makes a resource of picket of a primitive.
 func (im *importer) convertResource(r *resource) convert.Resource {
-	if r.is("Filesystem") && convert.OnDRBD(r.params.get("device")) {
-		im.Replicated("", r.line)
+	it := im.convertKind(r)
+	switch {
+	case r.fate == everywhere:
+		it.Keys = slices.Insert(it.Keys, 1, convert.Pair{Key: "clone", Value: "true"})
+	case r.promotes() && it.Conf.OCF != nil:
+		it.Keys = slices.Insert(it.Keys, 1, convert.Pair{Key: "promote", Value: "true"})
 	}
+	return it
+}
+
+func (im *importer) convertKind(r *resource) convert.Resource {
 	switch {
 	case r.isDRBD():
+		im.dropOthers(r, "picket runs DRBD itself, by /etc/drbd.conf", "drbd_resource")
 		return im.DRBD("", r.line, r.params.get("drbd_resource"))
+	case r.promotes() && r.is("pgsql", "pgsqlms"):
+		if it, ok := im.postgresql(r); ok {
+			return it
+		}
 	case r.isAddress():
 		if it, ok := im.address(r); ok {
 			return it
 		}
-	case r.is("Filesystem") && r.provider == "heartbeat":
+	case r.is("Filesystem") && r.provider == "heartbeat" && r.fate == once:
 		if it, ok := im.filesystem(r); ok {
 			return it
 		}

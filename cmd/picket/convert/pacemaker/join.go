@@ -12,6 +12,7 @@ import (
 
 func withs(u *unit) []*unit    { return u.with }
 func afters(u *unit) []*unit   { return u.after }
+func clones(u *unit) []*unit   { return u.clones }
 func waits(u *unit) []*unit    { return slices.Concat(u.with, u.after) }
 func anyEdges(u *unit) []*unit { return slices.Concat(u.with, u.after, u.apart) }
 
@@ -50,8 +51,26 @@ type link struct {
 	*relation
 }
 
-// links are the mandatory relations of a kind that tie two units.
-func (im *importer) links(k kind) (out []link) {
+// links are the mandatory relations of a kind that tie the owners of two units. Who owns a group of clones means nothing.
+func (im *importer) links(k kind) []link {
+	return slices.DeleteFunc(im.allLinks(k), func(l link) bool { return l.a.cloned() || l.b.cloned() })
+}
+
+// putBeside gives each unit the clones that it needs, and those that they need, as far as they are on all of its nodes.
+// A colocation has seen to that; an order asked for an instance on any node.
+func (im *importer) putBeside() {
+	for _, l := range slices.Concat(im.allLinks(with), im.allLinks(after)) {
+		nodes := im.owners(l.a)
+		if l.needs && l.b.cloned() && len(common(nodes, im.owners(l.b))) == len(nodes) && !l.b.reaches(l.a, clones) {
+			l.a.clones = append(l.a.clones, l.b)
+		}
+	}
+	for _, u := range im.units {
+		u.clones = u.reach(clones)[1:]
+	}
+}
+
+func (im *importer) allLinks(k kind) (out []link) {
 	for _, r := range im.relations {
 		if r.kind != k || !r.mandatory || r.oneOf != nil {
 			continue
@@ -242,7 +261,7 @@ func (im *importer) orderMembers(u *unit) {
 // parallel reports whether the members of a unit start side by side: it is a group without an order, and none of them
 // has to wait.
 func (im *importer) parallel(u *unit) bool {
-	return len(u.members) > 1 && len(u.checks) == 0 && u.group != nil && no(u.group.meta.get("ordered")) &&
+	return len(u.members) > 1 && u.group != nil && no(u.group.meta.get("ordered")) &&
 		!slices.ContainsFunc(u.members, func(p *resource) bool { return p.in != u.group }) &&
 		!slices.ContainsFunc(im.relations, func(r *relation) bool {
 			return r.kind == after && r.a.in == u.group && r.b.in == u.group

@@ -46,7 +46,8 @@ func (im *importer) tellNotes() {
 const (
 	bookkeeping = "it is Pacemaker's own bookkeeping"
 	healthy     = "picket does not count the health of nodes: an operator or a script can say 'picket node standby NODE'"
-	cloned      = "picket runs everything once"
+	cloned      = "each node of the group has one copy, and one at most is promoted"
+	notedAnew   = "it is the state of a replication, which is found out anew"
 )
 
 // unusedProperties are properties of the cluster that become nothing, and why.
@@ -229,6 +230,8 @@ func (im *importer) judgeProperty(p nv) {
 	case p.name == "cluster-name":
 		im.mapped(p.line, "give the same name to picket init --cluster",
 			"cluster-name becomes 'cluster: %s'", im.clusterName())
+	case agentsNote.MatchString(p.name):
+		im.note(p.line, "what agents have noted", "the cluster", notedAnew)
 	case unusedProperties[p.name] == bookkeeping:
 		im.note(p.line, show(p.name), "the cluster", bookkeeping)
 	case unusedProperties[p.name] != "":

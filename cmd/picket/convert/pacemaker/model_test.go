@@ -33,7 +33,8 @@ type statement struct {
 
 const (
 	dummy      = "ocf:heartbeat:Dummy"
-	replicated = "ocf:heartbeat:pgsqlms"
+	replicated = "ocf:heartbeat:redis"
+	leftAgent  = "ocf:heartbeat:galera"
 )
 
 func (it *item) leaves() []*item {
@@ -81,7 +82,7 @@ func drawModel(rnd *rand.Rand) *model {
 		case 2:
 			it = draw("clone", "", draw("primitive", dummy))
 		case 3:
-			it = draw("master", "", draw("primitive", replicated))
+			it = draw("master", "", draw("primitive", []string{replicated, replicated, leftAgent}[rnd.IntN(3)]))
 		case 4, 5, 6, 7, 8, 9:
 			var members []*item
 			for range 1 + rnd.IntN(3) {

@@ -115,8 +115,8 @@ func Import(text []byte, o Options) (convert.Result, error) {
 
 	im.makeUnits()
 	im.mergeUnits()
+	im.putBeside()
 	im.tieUnits()
-	im.addChecks()
 	for _, u := range im.units {
 		im.orderMembers(u)
 	}
@@ -128,6 +128,7 @@ func Import(text []byte, o Options) (convert.Result, error) {
 	im.choosePings()
 
 	im.accountForResources()
+	im.accountForCopies()
 	im.accountForConstraints()
 	im.judge()
 	return im.result(), nil
@@ -305,7 +306,13 @@ func (im *importer) findMembers() {
 			im.todo(n.line, "picket node maintenance "+n.name+", before the apply", "%s is in maintenance", n.name)
 		}
 		for _, a := range n.attrs {
-			if a.name != "standby" && a.name != "maintenance" {
+			switch {
+			case strings.HasSuffix(a.name, "-data-status") && a.value != "LATEST" && a.value != "STREAMING|SYNC":
+				im.todo(a.line, "see that it has caught up before the apply",
+					"%s may lack writes of the database: its %s is %s", n.name, show(a.name), show(a.value))
+			case agentsNote.MatchString(a.name):
+				im.note(a.line, "what agents have noted", n.name, notedAnew)
+			case a.name != "standby" && a.name != "maintenance":
 				im.dropped(a.line, "",
 					"attribute %s of %s: picket's nodes have none, and rules are worked out with its present value",
 					show(a.name), n.name)

@@ -21,13 +21,20 @@ type placement struct {
 	stranger string
 	// unpromoted is set if it is about instances that are not promoted.
 	unpromoted bool
+	// promoted is set if it is about the promoted one alone.
+	promoted bool
 }
+
+// byHandler reports whether crm-fence-peer.sh has left a location, to keep a copy of DRBD with old data from promotion.
+func (c *constraint) byHandler() bool { return strings.HasPrefix(c.e.get("id"), "drbd-fence-by-") }
 
 // location makes the relations of a location (pcmk_sched_location.c of Pacemaker 3.0).
 func (im *importer) location(c *constraint) {
 	for _, r := range im.subjects(c) {
 		rel := relation{kind: at, a: r, of: c, place: &placement{scores: map[*node]int{}}}
+		rel.place.promoted = isPromoted(c.e.get("role"))
 		switch host, s := c.e.get("node"), score(c.e.get("score")); {
+		case c.byHandler():
 		case isUnpromoted(c.e.get("role")) && r.top().promotable():
 			rel.place.unpromoted = true
 		case c.e.has("lifetime"):
@@ -100,6 +107,11 @@ func (im *importer) rule(rel *relation, r *elem) {
 		p.unpromoted = true
 		return
 	}
+	if b := im.primaryBy(r); b != nil {
+		rel.kind, rel.b, rel.mandatory, rel.needs, rel.promoted = with, b, true, true, true
+		return
+	}
+	p.promoted = p.promoted || isPromoted(r.get("role"))
 	attr := r.get("score-attribute")
 	for _, n := range im.nodes {
 		holds, unsure := im.holdsFor(r, n, rel)
@@ -125,6 +137,19 @@ func (im *importer) rule(rel *relation, r *elem) {
 			p.scores[n] = addScores(p.scores[n], s)
 		}
 	}
+}
+
+// primaryBy is the resource whose promoted instance a rule is in favour of, by the score that the agents of SAP HANA
+// give to their primary; nil for any other rule.
+func (im *importer) primaryBy(r *elem) *resource {
+	if len(r.kids) != 1 || score(r.get("score")) <= 0 {
+		return nil
+	}
+	e := r.kids[0]
+	if of, ok := strings.CutPrefix(e.get("attribute"), "master-"); ok && e.get("operation") == "eq" && e.get("value") == "150" {
+		return im.byID[of]
+	}
+	return nil
 }
 
 // either joins two lists of things that cannot be known here.
@@ -175,7 +200,7 @@ func (n *node) attribute(name string) (value string, there bool) {
 
 // isSet reports whether the configuration gives some node an attribute. Agents set others while they run.
 func (im *importer) isSet(name string) bool {
-	return slices.ContainsFunc(im.nodes, func(n *node) bool {
+	return !agentsNote.MatchString(name) && slices.ContainsFunc(im.nodes, func(n *node) bool {
 		_, there := n.attribute(name)
 		return there
 	})
@@ -194,7 +219,7 @@ func (im *importer) expression(e *elem, n *node, rel *relation) (holds bool, why
 	case nic != "":
 		rel.place.nic, have, there = nic, "1", true
 	case promotion && im.byID[of] != nil:
-		rel.b, rel.needs, rel.promoted = im.byID[of], true, true
+		rel.b, rel.needs, rel.promoted, rel.mandatory = im.byID[of], true, true, true
 		return false, "the promotion of " + show(of)
 	case !im.isSet(name):
 		return false, "the attribute " + show(name)
@@ -245,7 +270,7 @@ func (im *importer) findNodes() {
 		p *resource
 		n *node
 	}
-	sum, maybe := map[on]int{}, map[on]bool{}
+	sum, maybe, anyRole := map[on]int{}, map[on]bool{}, map[on]int{}
 	for _, r := range im.relations {
 		if r.kind != at {
 			continue
@@ -255,7 +280,9 @@ func (im *importer) findNodes() {
 				if i > 0 && s > -infinity { // the score of a group is that of its first member
 					s = 0
 				}
-				sum[on{p, n}] = addScores(sum[on{p, n}], s)
+				if sum[on{p, n}] = addScores(sum[on{p, n}], s); !r.place.promoted {
+					anyRole[on{p, n}] = addScores(anyRole[on{p, n}], s)
+				}
 			}
 			for _, n := range r.place.maybe {
 				maybe[on{p, n}] = true
@@ -267,6 +294,9 @@ func (im *importer) findNodes() {
 			s, named := sum[on{p, n}]
 			if s >= 0 && (named || !im.optIn()) || s > -infinity && maybe[on{p, n}] {
 				p.nodes = append(p.nodes, n)
+			}
+			if s, named := anyRole[on{p, n}]; s >= 0 && (named || !im.optIn()) {
+				p.copies = append(p.copies, n)
 			}
 		}
 	}
@@ -408,7 +438,7 @@ func (im *importer) owners(u *unit) []*node {
 // failback reports whether a unit went back to the node that it prefers: its score there outweighs its stickiness.
 func (im *importer) failback(u *unit) bool {
 	all := im.owners(u)
-	if len(all) < 2 {
+	if len(all) < 2 || u.cloned() {
 		return false
 	}
 	stays := 0

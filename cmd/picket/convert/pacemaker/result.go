@@ -12,6 +12,12 @@ func (im *importer) clusterName() string {
 	return convert.ClusterName(im.opts.Cluster, im.cib.properties.get("cluster-name"), im.cib.cluster)
 }
 
+// letGo ends Pacemaker where something is promoted. A plain stop would promote it on the node that ends last, and then
+// demote it. Pacemaker's unit has KillMode=process, so what its agents have started outlives it.
+const letGo = "once: crm_attribute --name maintenance-mode --update true; then on every node: " +
+	"systemctl disable --now pacemaker corosync (and sbd, where it runs). All goes on running, the primary too, and " +
+	"nothing is watched until the apply: reboot no node before it. Leave resource-agents and fence-agents installed"
+
 // result makes the result of what was read.
 func (im *importer) result() convert.Result {
 	r := convert.Result{
@@ -26,16 +32,19 @@ func (im *importer) result() convert.Result {
 		Alerts:   im.alerts,
 		Findings: im.Sorted(),
 	}
-	var left []*resource
+	var left, stay []*resource
 	for _, p := range im.primitives {
-		switch {
-		case p.fate == everywhere && im.isChecked(p):
-			r.Afterwards = append(r.Afterwards, im.byMachines(p))
-		case p.fate == everywhere, p.fate == leftOut:
+		if p.fate == leftOut {
 			left = append(left, p)
 		}
+		if p.replicates() && p.state != stopped && (p.fate == leftOut || p.state == held) {
+			stay = append(stay, p)
+		}
+		if p.unit != nil && p.state == started && p.promotes() {
+			r.Stop = letGo
+		}
 	}
-	r.LeftOut = covering(left)
+	r.LeftOut, r.Unserved = covering(left), append(covering(stay), im.Unserved...)
 	for _, b := range im.cib.resources {
 		if b.kind == "bundle" && len(b.members) == 0 {
 			r.LeftOut = append(r.LeftOut, show(b.id))
@@ -70,9 +79,9 @@ func (im *importer) result() convert.Result {
 // asGroup makes the group of the cluster file. pings says that nodes are asked for their connectivity.
 func (im *importer) asGroup(u *unit, pings bool) convert.Group {
 	g := convert.Group{
-		Name: u.name, Failback: im.failback(u), Resources: u.checkResources(),
+		Name: u.name, Failback: im.failback(u),
 		Nodes: nodeNames(im.owners(u)),
-		With:  names(u.with), Apart: names(u.apart), After: names(u.after),
+		With:  names(u.with), Apart: names(u.apart), After: names(u.after), Beside: names(u.clones),
 	}
 	for _, p := range u.members {
 		g.Resources = append(g.Resources, p.out)

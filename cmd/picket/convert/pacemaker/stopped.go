@@ -46,7 +46,7 @@ func (im *importer) findStopped() {
 	}
 	im.spread(stopped)
 	for _, p := range im.primitives {
-		if p.state == started && p.isDRBD() && im.neverPromoted(p) {
+		if p.state == started && im.neverPromoted(p) {
 			p.halt = halt{stopped, "it is not to be promoted", toStart}
 		}
 	}
@@ -111,7 +111,7 @@ func (im *importer) spread(s runState) {
 	lacks := func(r *resource) *resource {
 		for _, p := range r.all() {
 			if s == stopped && p.state == stopped ||
-				s == held && (p.fate == leftOut || p.state == held && (p.fate == once || p.fate == everywhere)) {
+				s == held && (p.fate == leftOut || p.state == held && p.runs()) {
 				return p
 			}
 		}

@@ -3,6 +3,7 @@ package pacemaker
 import (
 	"cmp"
 	"fmt"
+	"maps"
 	"slices"
 	"strconv"
 	"strings"
@@ -65,14 +66,21 @@ func (o op) depth() int {
 	return max(n, 0)
 }
 
+// timeKeys are the keys that bound operations: a promotion is a start, and a demotion a stop.
+var timeKeys = map[string]string{
+	"start": "start_timeout", "promote": "start_timeout", "stop": "stop_timeout", "demote": "stop_timeout",
+}
+
 // times adds the keys that the operations of a resource give.
 func (im *importer) times(r *resource, out *convert.Resource) {
-	address := out.Conf.IP != nil // picket sets it itself, and needs no times
+	// What picket does itself needs none of the times of its agent.
+	native := out.Conf.IP != nil || out.Conf.Copies == state.Promoted
 	add := func(key, v string) {
 		if !slices.ContainsFunc(out.Keys, func(p convert.Pair) bool { return p.Key == key }) {
 			out.Keys = append(out.Keys, convert.Pair{Key: key, Value: v, YAML: true})
 		}
 	}
+	longest := map[string]time.Duration{}
 	for _, o := range r.ops {
 		timeout, _ := duration(o.pairs.get("timeout"))
 		fail := strings.ToLower(o.pairs.get("on-fail"))
@@ -81,29 +89,35 @@ func (im *importer) times(r *resource, out *convert.Resource) {
 			im.note(o.line, "operations that are switched off", r.id,
 				"picket always watches what it runs; 'on_fail: ignore' lets a failure be")
 		case o.name == "monitor":
-			if o.repeats() && o.depth() == 0 && onFail[fail] != "" {
+			if o.repeats() && o.depth() == 0 && onFail[fail] != "" && r.fate == once {
 				add("on_fail", onFail[fail])
 			}
-		case address:
-		case o.name != "start" && o.name != "stop":
-			im.note(o.line, "other operations", r.id, "picket starts, watches and stops, and calls nothing else")
+		case native:
+		case timeKeys[o.name] == "":
+			im.note(o.line, "other operations", r.id, "picket has times for a start, a stop and a check, and no others")
 		case timeout >= 100*time.Millisecond:
-			add(o.name+"_timeout", convert.Time(min(timeout, time.Hour)))
+			longest[timeKeys[o.name]] = max(longest[timeKeys[o.name]], timeout)
+		}
+		if r.fate == everywhere && o.repeats() && onFail[fail] != "" {
+			im.note(o.line, "on-fail", r.id, "a clone that fails is restarted, and groups that need it leave its node")
 		}
 		if o.name == "stop" && fail == "ignore" {
 			im.unsafe(o.line, "",
 				"a stop of %s that failed counted as done: two nodes could have it; picket fences the node", show(r.id))
 		}
 	}
-	if address {
+	if native {
 		return
+	}
+	for _, key := range slices.Sorted(maps.Keys(longest)) {
+		add(key, convert.Time(min(longest[key], time.Hour)))
 	}
 	t, _ := duration(cmp.Or(im.cib.opDefaults.get("timeout"), im.cib.properties.get("default-action-timeout")))
 	if t >= time.Second {
 		add("start_timeout", convert.Time(min(t, time.Hour)))
 		add("stop_timeout", convert.Time(min(t, time.Hour)))
 	}
-	if s := r.monitor(out.Conf.OCF != nil); s != "" {
+	if s := r.monitor(out.Conf.OCF != nil && r.fate == once); s != "" {
 		add("monitor", s)
 	}
 }

@@ -15,7 +15,6 @@ type unit struct {
 	name    string
 	state   runState
 	members []*resource // primitives, in order
-	checks  []*resource // primitives that run on every node, and that it asks for
 	group   *resource   // the group of Pacemaker that it is, or is a part of
 	shared  bool        // several groups stand on it
 	pinged  bool        // a rule asks how many hosts a node reaches
@@ -25,7 +24,14 @@ type unit struct {
 	taken   map[*node]int // scores for the nodes on which those begin that it would rather not be beside
 
 	with, apart, after []*unit
+	clones             []*unit // those that it needs on its node
 }
+
+// cloned reports whether its members run on all of its nodes. No unit has both those and others.
+func (u *unit) cloned() bool { return u.members[0].fate == everywhere }
+
+// runs reports whether a primitive is one of a group.
+func (r *resource) runs() bool { return r.fate == once || r.fate == everywhere }
 
 // units are those that hold the primitives of a resource.
 func (r *resource) units() (out []*unit) {
@@ -37,12 +43,12 @@ func (r *resource) units() (out []*unit) {
 	return out
 }
 
-// convertPrimitives says what runs once in the words of picket. A file must not give one thing to two groups, started or
+// convertPrimitives says what runs in the words of picket. A file must not give one thing to two groups, started or
 // not, so that of a stopped resource and its successor only the latter is kept.
 func (im *importer) convertPrimitives() {
 	var all []*resource
 	for _, p := range im.primitives {
-		if p.fate == once {
+		if p.runs() {
 			p.out = im.convertResource(p)
 			im.times(p, &p.out)
 			all = append(all, p)
@@ -54,7 +60,7 @@ func (im *importer) convertPrimitives() {
 			continue
 		}
 		for _, o := range all[:i] {
-			if o.fate != once || o.top() == p.top() && o.state == stopped {
+			if !o.runs() || o.top() == p.top() && o.state == stopped {
 				continue
 			}
 			if what := state.Clash(&p.out.Conf, &o.out.Conf); what != "" {
@@ -65,21 +71,24 @@ func (im *importer) convertPrimitives() {
 	}
 }
 
-// makeUnits makes a unit of each primitive that runs once, and of each group. Of a group that is started in part, each
+// makeUnits makes a unit of each primitive, and of each group. Of a group that is started in part, each
 // part is a unit.
 func (im *importer) makeUnits() {
 	for _, r := range im.sorted() {
 		var u *unit
 		for _, p := range r.all() {
-			if p.fate != once {
+			if !p.runs() {
 				continue
 			}
 			var group *resource
 			if p.in != nil && p.in.kind == "group" && !no(p.in.meta.get("collocated", "colocated")) {
 				group = p.in
 			}
-			if u == nil || group == nil || u.state != p.state {
+			if u == nil || group == nil || u.state != p.state || u.members[0].fate != p.fate {
 				u = &unit{state: p.state, group: group, score: map[*node]int{}}
+				if r.promotable() { // it is no service of its own, but the head of one
+					u.group = nil
+				}
 				im.units = append(im.units, u)
 			}
 			u.members, p.unit = append(u.members, p), u
@@ -101,13 +110,13 @@ const (
 
 func (r *resource) rank() int {
 	switch {
-	case r.isDRBD(), r.agent == "drbddisk", r.is("iscsi", "sfex"):
+	case r.usesDRBD(), r.is("iscsi", "sfex"):
 		return rankDisk
 	case r.is("LVM", "LVM-activate", "Raid1", "mdraid", "ZFS"):
 		return rankVolume
 	case r.is("Filesystem"):
 		return rankMount
-	case r.is("iSCSITarget"),
+	case r.is("iSCSITarget"), r.promotes(),
 		slices.Contains([]string{"nfsserver", "nfs-server", "nfs-kernel-server", "nfs"}, strings.TrimSuffix(r.agent, ".service")):
 		return rankServer
 	case r.is("exportfs", "iSCSILogicalUnit"):
@@ -128,9 +137,13 @@ func (r *resource) standsOn(o *resource) bool {
 
 func byRank(a, b *resource) int { return cmp.Or(a.rank()-b.rank(), strings.Compare(a.id, b.id)) }
 
-// base is the name of the group that a unit is, with its first member if it is a later part; or else of its last member.
+// base is the name of the group that a unit is, with its first member if it is a later part; or else of its database, or
+// of its last member.
 func (u *unit) base() string {
 	best := slices.MaxFunc(u.members, byRank).id
+	if i := slices.IndexFunc(u.members, func(p *resource) bool { return p.promotes() && !p.isDRBD() }); i >= 0 {
+		best = u.members[i].id
+	}
 	if u.group != nil {
 		best = u.group.id
 		if u.group.units()[0] != u {

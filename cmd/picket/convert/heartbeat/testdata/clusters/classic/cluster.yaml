@@ -24,9 +24,7 @@ groups:
     resources:
       - ip: 10.8.0.100/24
         interface: eth0
-      - script: /etc/ha.d/resource.d/drbddisk
-        style: heartbeat
-        args: [shop]
+      - drbd: shop
       - filesystem: /srv/shop
         device: /dev/drbd0
         type: ext4

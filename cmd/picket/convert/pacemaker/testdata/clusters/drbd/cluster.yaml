@@ -18,10 +18,7 @@ groups:
     nodes: [alice, bob]
     restarts: 2 in 10m
     resources:
-      - script: /etc/ha.d/resource.d/drbddisk
-        style: heartbeat
-        args: [mysql]
-        monitor: {interval: 29s}
+      - drbd: mysql
       - filesystem: /srv/mysql
         device: /dev/drbd0
         type: ext4

@@ -58,6 +58,14 @@ nodes:
         port: 3
         level: 1
 groups:
+  balancer:
+    nodes: [n1, n2, n3]
+    resources:
+      - systemd: haproxy.service
+        clone: true
+        start_timeout: 1m
+        stop_timeout: 1m
+        monitor: {interval: 10s}
   batch:
     nodes: [n3, n2]
     failback: true
@@ -66,10 +74,16 @@ groups:
       - systemd: shop-batch.service
         start_timeout: 1m
         stop_timeout: 1m
-  cache-ip:
+  cache:
     nodes: [n1, n2, n3]
-    start: false # cache_ip: it needs cache, which is left out
     resources:
+      - ocf: heartbeat:redis
+        promote: true
+        name: cache
+        params:
+          bin: /usr/bin/redis-server
+        start_timeout: 1m
+        stop_timeout: 1m
       - ip: 192.168.60.204/24
         interface: eth0
   g-db:
@@ -91,9 +105,9 @@ groups:
           pgdata: /srv/pg/data
           pghost: /run/postgresql
           rep_mode: none
+        on_fail: fence
         start_timeout: 5m
         stop_timeout: 5m
-        on_fail: fence
         monitor: {interval: 30s, timeout: 1m}
       - systemd: shop-app.service
         stop_timeout: 1m30s
@@ -129,6 +143,4 @@ groups:
           email: "root@example.com"
         start_timeout: 1m
         stop_timeout: 1m
-# left out: balancer_clone
-# left out: cache_ms
 # left out: dlm_clone

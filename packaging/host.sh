@@ -19,9 +19,11 @@ install() {
 	export DEBIAN_FRONTEND=noninteractive
 	# Debian starts what it installs, and again at every boot. A cluster manager of the tests runs in their namespaces only.
 	for p; do
-		case $p in corosync | pacemaker | redis-server)
-			mkdir -p /etc/systemd/system && ln -sfn /dev/null "/etc/systemd/system/$p.service" || return 0
-			say "note: $p.service is masked, so that it does not start on this machine (systemctl unmask $p ends that)"
+		case $p in corosync | pacemaker | redis-server | patroni | etcd-server)
+			unit=$p.service
+			[ "$p" != etcd-server ] || unit=etcd.service
+			mkdir -p /etc/systemd/system && ln -sfn /dev/null "/etc/systemd/system/$unit" || return 0
+			say "note: $unit is masked, so that it does not start on this machine (systemctl unmask $unit ends that)"
 			;;
 		esac
 	done
@@ -114,6 +116,7 @@ rsync:rsync:the test of make publish
 dnf:dnf:the installation from the repository of rpms
 shellcheck:shellcheck:the check of the install script
 ssh-keygen:openssh-client:the test of checksums that are signed with an ssh key
+redis-server:redis-server:the stories of Debian's agent redis, and of an address that follows Redis
 modprobe:kmod:the run of Debian's agent Filesystem
 gcc:gcc libc6-dev:the race detector"
 	[ "$1" = tools ] || list="$list
@@ -122,7 +125,6 @@ certutil:libnss3-tools:what a browser says of the cluster's certificates
 /usr/lib/cockpit/cockpit-ws:cockpit-ws cockpit-bridge:the page in Cockpit
 /usr/sbin/apache2:apache2-bin:the run of Debian's agent apache
 /usr/sbin/mariadbd:mariadb-server-core mariadb-client-core:the run of Debian's agent mysql
-redis-server:redis-server:the story of Debian's agent redis
 /usr/lib/ocf/resource.d/heartbeat/pgsqlms:resource-agents-paf:the story of the agent pgsqlms
 /usr/sbin/snmpd:snmpd snmp:the test of a fence agent for PDUs
 /usr/sbin/fence_virtd:fence-virt fence-virtd:the test of the fence agent fence_virt
@@ -133,6 +135,9 @@ xz:xz-utils:the tests on machines with kernels of their own
 /usr/sbin/corosync:corosync:the story of a shadow cluster beside Pacemaker
 /usr/sbin/pacemakerd:pacemaker:the story of a shadow cluster beside Pacemaker
 /usr/sbin/cibadmin:pacemaker-cli-utils:the story of a shadow cluster beside Pacemaker
+patroni:patroni python3-etcd postgresql:the story of an address that follows Patroni, and the comparison with it
+etcd:etcd-server:the stories with Patroni
+/usr/lib/ocf/resource.d/heartbeat/pgsqlms:resource-agents-paf:the comparison with PostgreSQL under Pacemaker
 mmdebstrap:mmdebstrap:the test that types docs/install.md
 lintian:lintian:the check of the deb against the policy of Debian"
 	wanted=$(echo "$list" | while IFS=: read -r tool pkg _; do have "$tool" || printf '%s ' "$pkg"; done)

@@ -43,6 +43,12 @@ type Copy struct {
 	Lag map[ids.Node]int64
 }
 
+// Look is what a node knows of its copy beside the log: it changes too often to be written.
+type Look struct {
+	Progress string             `json:"progress,omitempty"`
+	Lag      map[ids.Node]int64 `json:"lag,omitempty"`
+}
+
 // View is what the log says of a resource with copies.
 type View struct {
 	Self  ids.Node

@@ -119,7 +119,7 @@ func (p *placement) unseen(s *state.State) reason.Reason {
 }
 
 // waitsForCopy says how a group stands that no node may have because of its copies; "" where they are not the reason.
-func (p *placement) waitsForCopy(s *state.State) (string, reason.Reason) {
+func (p *placement) waitsForCopy(s *state.State, v nodeViews) (string, reason.Reason) {
 	with := func(codes ...reason.Code) *Verdict {
 		if i := slices.IndexFunc(p.nodes, func(v Verdict) bool { return slices.Contains(codes, v.Reason.Code) }); i >= 0 {
 			return &p.nodes[i]
@@ -145,6 +145,15 @@ func (p *placement) waitsForCopy(s *state.State) (string, reason.Reason) {
 	if len(nodes)+len(unheard) == 0 {
 		return "held", reason.New(reason.DataUnknown, append(args, "why", p.claims(s, resource))...)
 	}
+	for _, n := range nodes {
+		// Nothing has to be given up for a node that is up with its copy: what keeps the group from it is the cause.
+		if x := v.get(n); x != nil && x.here && !x.lost && !x.condemned() && Usable(s, p.conf, n) {
+			if slices.Contains(p.conf.Nodes, n) {
+				return "", reason.Reason{}
+			}
+			args = append(args, "do", Relist(p.group.Name, n))
+		}
+	}
 	var there []Verdict
 	for _, v := range p.nodes {
 		if slices.Contains(nodes, v.Node) || slices.Contains(unheard, v.Node) {
@@ -158,6 +167,33 @@ func (p *placement) waitsForCopy(s *state.State) (string, reason.Reason) {
 	}
 	why := cmp.Or(whyNobody(there), "the group's nodes do not include it")
 	return "held", reason.New(reason.WaitsForNewer, append(args, "nodes", state.Names(slices.Concat(nodes, unheard)), "why", why)...)
+}
+
+// Usable reports whether a node has every write of a group, and has not said that its copy is broken.
+func Usable(s *state.State, g *state.GroupConfig, n ids.Node) bool {
+	_, lacks := s.Lacks(g, n)
+	return lacks == nil && !slices.ContainsFunc(g.Resources, func(r state.ResourceConfig) bool {
+		return r.Copies == state.Promoted && broken(s.Copy(r.ID, n))
+	})
+}
+
+func broken(c *state.Copy) bool {
+	return c != nil && (c.Is == state.CopyFailed || c.Is == state.CopyLost)
+}
+
+// Relist is the remedy where the cluster file leaves out the node that has the data of a group.
+func Relist(g ids.Group, n ids.Node) string {
+	return "keep " + string(n) + " in the nodes of group " + string(g) + " until another one has caught up, then: picket apply FILE"
+}
+
+// LastCopy names a resource of which only that node has every write, and its group; "" for none.
+func LastCopy(s *state.State, n ids.Node) (ids.Group, ids.Resource) {
+	for _, r := range s.Replicas {
+		if len(r.Complete) == 1 && r.Complete[0] == n {
+			return s.GroupOf(r.Resource), r.Resource
+		}
+	}
+	return "", ""
 }
 
 // leastBehind is the node whose data an operator may best go on with: a whole copy before one that is not, then the
@@ -205,58 +241,4 @@ func (p *placement) claims(s *state.State, r ids.Resource) string {
 		return "no node says that it has any"
 	}
 	return state.Names(with) + " have different data"
-}
-
-// copyConditions names the copies that could not take over: a group that runs has fewer of them than it seems.
-func copyConditions(s *state.State, v nodeViews) (out []Condition) {
-	for i := range s.Config.Groups {
-		g := &s.Config.Groups[i]
-		for j := range g.Resources {
-			r := &g.Resources[j]
-			if r.Copies == "" {
-				continue
-			}
-			x := s.Replica(r.ID)
-			for _, n := range g.Nodes {
-				switch c, node := s.Copy(r.ID, n), v.get(n); {
-				case node == nil:
-				case c != nil && node.here && (c.Is == state.CopyFailed || c.Is == state.CopyLost):
-					out = append(out, Condition{string(g.Name), CopyReason(r, *c)})
-				case x.Version != 0 && s.Group(g.Name).Epoch != 0 && !slices.Contains(x.Complete, n):
-					out = append(out, Condition{string(g.Name), x.Lacks(n).Reason(g.Name, r.ID)})
-				}
-			}
-		}
-	}
-	return out
-}
-
-// tend lets living nodes look at their copies. One that is there already is as it was; one that a new configuration
-// brings is taken to be well, and the group's first node to have its data.
-func (w *world) tend() (did bool) {
-	for i := range w.s.Config.Groups {
-		gc := &w.s.Config.Groups[i]
-		for _, r := range gc.Resources {
-			for _, n := range gc.Nodes {
-				if r.Copies == "" || !w.alive(n) || w.s.Node(n) == nil {
-					continue
-				}
-				g, was := w.s.Group(gc.Name), w.s.Copy(r.ID, n)
-				c := *cmp.Or(was, &state.Copy{Node: n, Boot: w.s.Node(n).Up.Boot, Is: state.CopyReady})
-				if was == nil && n == cmp.Or(g.MoveTo, gc.Nodes[0]) {
-					c.Origin = "assumed"
-				}
-				if c.Is == state.CopyStopped && !g.Stopped {
-					c.Is, c.Why = state.CopyReady, ""
-				}
-				if g.Epoch == 0 && c.After != g.LastEpoch {
-					c.After, c.Score = g.LastEpoch, 0
-				}
-				if was == nil || c != *was {
-					did = w.enter(state.ReplicaReport{Resource: r.ID, Copy: c}) || did
-				}
-			}
-		}
-	}
-	return did
 }

@@ -182,6 +182,7 @@ func (w *world) play() Forecast {
 		w.noQuorum()
 	} else {
 		w.lose()
+		w.loseCopies()
 		for range w.rounds() {
 			if w.assume.Goes != nil && !w.assume.Goes() {
 				break
@@ -264,7 +265,7 @@ func survival(s state.State, f Facts, a Assume) Survival {
 // withoutNode is the reason of a group that nobody serves, for a reader who knows that a node was assumed to be gone: what
 // would be said of that node then is not so.
 func (gv *GroupView) withoutNode(n ids.Node) reason.Reason {
-	if gv.Reason.Code != reason.NoCandidate {
+	if gv.Reason.Code != reason.NoCandidate && gv.Reason.Code != reason.WaitsForNewer {
 		return gv.Reason
 	}
 	rest := slices.DeleteFunc(slices.Clone(gv.Nodes), func(x Verdict) bool { return x.Node == n })
@@ -429,12 +430,16 @@ func (w *world) end() {
 	w.out.Groups = p.Groups
 	for _, g := range p.Groups {
 		if g.State == "held" || g.State == "failed" {
+			text := fmt.Sprintf("group %s is %s: %s", g.Name, g.State, g.Reason.Text())
+			if g.Reason.Code == reason.WaitsForNewer {
+				text += fmt.Sprintf("; to go on with %s would lose %s", g.Reason.Get("node"), g.Reason.Get("cost"))
+			}
 			w.step(Step{
 				Kind:   StepHeld,
 				Group:  g.Name,
 				Node:   w.s.Group(g.Name).Owner.Node,
 				Reason: g.Reason,
-				Text:   fmt.Sprintf("group %s is %s: %s", g.Name, g.State, g.Reason.Text()),
+				Text:   text,
 			})
 		}
 	}

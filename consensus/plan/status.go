@@ -43,7 +43,7 @@ func excludes(r reason.Reason) bool {
 func (p *placement) stands(s state.State, f Facts, v nodeViews) (string, reason.Reason) {
 	g := p.group
 	if g.Epoch == 0 {
-		return p.unowned(&s, f)
+		return p.unowned(&s, f, v)
 	}
 	owner := string(g.Owner.Node)
 	if g.LapseAt != 0 {
@@ -131,7 +131,7 @@ func stoppedBy(c *state.Config, g *state.Group) reason.Reason {
 	}
 }
 
-func (p *placement) unowned(s *state.State, f Facts) (string, reason.Reason) {
+func (p *placement) unowned(s *state.State, f Facts, v nodeViews) (string, reason.Reason) {
 	g := p.group
 	switch {
 	case g.Unmanaged && p.conf != nil:
@@ -154,7 +154,7 @@ func (p *placement) unowned(s *state.State, f Facts) (string, reason.Reason) {
 			return "held", n.Reason
 		}
 	}
-	if is, why := p.waitsForCopy(s); is != "" {
+	if is, why := p.waitsForCopy(s, v); is != "" {
 		return is, why
 	}
 	failed := len(p.nodes) > 0
@@ -266,7 +266,7 @@ func fenceNews(s state.State, f Facts, v nodeViews, fe *state.Fence) reason.Reas
 
 // wrong are the reasons for which a group that runs, or is on its way, is news.
 var wrong = []reason.Code{reason.LastResort, reason.RestartLasts, reason.StopLasts, reason.MonitorUnsure,
-	reason.FailedIgnored}
+	reason.FailedIgnored, reason.NobodyLeads}
 
 // conditions collects what an operator should know, the most damaging first.
 func conditions(s state.State, f Facts, v nodeViews, groups []GroupView) []Condition {

@@ -130,6 +130,10 @@ func trouble(s state.State, f Facts, p Plan, gv *GroupView, own Unserved, lose [
 	r, gone, does := gv.Reason, f.unserved(g), f.doing(g)
 	moves := gv.State == "starting" || gv.State == "stopping"
 	switch {
+	case len(RunsOn(&s, g.Name, p.Nodes)) > 0:
+		return Trouble{} // its clones serve, whoever owns it
+	case r.Code == reason.NobodyLeads && gone.Age >= election:
+		return Trouble{Down: true, Cause: r.Text(), Action: "look at what elects the leader: picket only follows it", Code: r.Code}
 	case gv.State == "unmanaged" && (g.Epoch == 0 || g.Phase != state.PhaseStarted && gone.lasts()):
 		return Trouble{
 			Down:    true,
@@ -255,6 +259,9 @@ func down(s state.State, p Plan, g *state.Group, gv *GroupView) Trouble {
 			} else if x.Reason.Code == reason.NextAfterFence {
 				t.Cause += "; once that is proven, " + string(x.Node) + " takes over"
 			}
+		}
+		if onlyOn(&s, g.Name, owner) {
+			t.Cause += fmt.Sprintf("; then %s waits for %s: it may have newer writes", g.Name, owner)
 		}
 		return t
 	}
@@ -530,6 +537,13 @@ func danger(s state.State, p Plan, g *state.Group, gv *GroupView, lose []Surviva
 	rest := GroupView{Name: g.Name}
 	rest.Nodes = slices.DeleteFunc(slices.Clone(gv.Nodes), func(x Verdict) bool { return x.Node == g.Owner.Node })
 	nobody := "nobody takes over if " + owner + " dies: "
+	for i, x := range rest.Nodes { // its condition knows whether it is a first copy, and what helps
+		for _, c := range p.Conditions {
+			if x.Reason.Code == reason.CopyBehind && c.Subject == string(g.Name) && ofCopy(c.Reason, x.Reason) {
+				rest.Nodes[i].Reason = c.Reason
+			}
+		}
+	}
 	if !slices.ContainsFunc(rest.Nodes, func(x Verdict) bool { return x.Is != "excluded" }) {
 		if w := without(s, &state.Group{Name: g.Name}, &rest); w.Cause != "" {
 			return Trouble{Code: w.Code, Cause: nobody + w.Cause, Action: w.Action}

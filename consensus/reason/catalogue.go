@@ -509,8 +509,9 @@ var catalogue = sorted([]Entry{
 		CopyBehind,
 		Warning,
 		"{node} cannot take {group} over, since it may lack writes of {resource}: {why}",
-		"it counts again by itself when it has caught up: picket why {group}",
+		"it catches up by itself while {group} runs; how far it is, and what hinders it: picket why {group}",
 	},
+	{CopyFirst, Warning, "{node} is getting its first copy of {resource}, and cannot take {group} over yet", "how far it is: picket why {group}"},
 	{CopyComplete, Info, "{node} has every write of {resource}, and can take over", ""},
 	{CopyAnew, Warning, "the copy of {resource} on {node} is brought up to date {how}: {cost}", ""},
 	{
@@ -522,8 +523,8 @@ var catalogue = sorted([]Entry{
 	{
 		WaitsForNewer,
 		Critical,
-		"{group} waits for {nodes}: it may have newer writes ({why})",
-		"bring {nodes} back. Or lose {cost}: " + acceptLoss,
+		"{group} waits for {nodes}: it may have newer writes; {why}",
+		"bring {nodes} back; only if its data is gone for good, lose {cost}: " + acceptLoss,
 	},
 	{
 		DataUnknown,
@@ -532,7 +533,7 @@ var catalogue = sorted([]Entry{
 		"choose the node whose data is kept, and overwrites that of the others; for {node}: " + acceptLoss,
 	},
 	{LossAccepted, Warning, "{operator} accepted loss {loss}: {group} goes on with the data of {node}", ""},
-	{RefusedLoss, Warning, "with the data of {node}, {group} loses {cost}", "if that is wanted: " + acceptLoss},
+	{RefusedLoss, Warning, "with the data of {node}, {group} loses {cost}", "to lose that: " + acceptLoss},
 	{RefusedNoLoss, Info, "{node} has every write of {group}: there is no loss to accept", "what the group waits for: picket why {group}"},
 	{
 		RefusedEverywhere,

@@ -309,6 +309,7 @@ const (
 	CopyUnheard   Code = "COPY_UNHEARD"
 	CopyFailed    Code = "COPY_FAILED"
 	CopyBehind    Code = "COPY_BEHIND"
+	CopyFirst     Code = "COPY_FIRST"
 	CopyComplete  Code = "COPY_COMPLETE"
 	CopyAnew      Code = "COPY_ANEW"
 	SecondPrimary Code = "SECOND_PRIMARY"

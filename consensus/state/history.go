@@ -178,6 +178,8 @@ func groupChanges(old, g *GroupConfig, runs bool) []string {
 	case SameResources(old.Resources, g.Resources):
 	case !runs:
 		say("has other resources: %s", resourceDiffs(old.Resources, g.Resources))
+	case promotesMore(old.Resources, g.Resources):
+		say("is stopped and started again, for only a start promotes: %s", resourceDiffs(old.Resources, g.Resources))
 	case len(Restarts(old.Resources, g.Resources, g.Parallel)) > 0:
 		say("goes on running: %s; what comes after is restarted: %s", resourceDiffs(old.Resources, g.Resources), Listed(Restarts(old.Resources, g.Resources, g.Parallel)))
 	default:

@@ -32,6 +32,7 @@ type moment struct {
 	broken     bool              // app fails on all nodes
 	bmc        string            // the node whose BMC is dead
 	conditions []string          // subjects
+	copy       string            // how the copy of db on node2 is, where it is not complete: behind or first
 	handed     bool              // a new leader was handed the leadership
 }
 
@@ -69,6 +70,14 @@ func (m *moment) leaderSays(put func(value int, format string, a ...any)) {
 	if m.broken {
 		put(1, `picket_group_trouble{group="app",state="down"`)
 		subjects = append(subjects, "app")
+	}
+	if m.copy != "" {
+		put(0, `picket_copy_complete{group="db",resource="r0",node="node2"`)
+		put(1, `picket_group_trouble{group="db",state="danger"`)
+		put(1, `picket_condition{code="COPY_%s",subject="db"`, strings.ToUpper(m.copy))
+		if m.copy == "behind" {
+			put(60, `picket_copy_behind_seconds{group="db",resource="r0",node="node2"`)
+		}
 	}
 	for i := range 2 {
 		g, state, cause := fmt.Sprint("g", i), "danger", m.bmc
@@ -247,6 +256,19 @@ var hours = []struct {
 	}, []page{{`alertname="PicketFenceDeviceFails",node="node3"`, 20 * minute, 95 * minute}}},
 	{"a node is stopped and forgotten", func(m *moment) { m.dead("node3", "left") },
 		[]page{{`alertname="PicketNodeStaysAway",node="node3"`, 35 * minute, 96 * minute}}},
+	{"a copy is behind after a move, and later for an hour and a half, while the leadership moves", func(m *moment) {
+		if m.in(minute, 2*minute) || m.in(5*minute, 95*minute) {
+			m.copy = "behind"
+		}
+		m.handOver(8*minute, "node3")
+		m.handOver(40*minute, "node1")
+	}, []page{{`alertname="PicketCopyOut",group="db",node="node2"`, 10 * minute, 96 * minute}}},
+	{"a node with a copy dies, and catches up when it is back", func(m *moment) {
+		if m.dead("node2", "lost"); m.in(5*minute, 97*minute) {
+			m.copy = "behind"
+		}
+	}, []page{{`alertname="PicketNodeDown",node="node2"`, 11 * minute, 96 * minute}}},
+	{"a first copy takes hours", func(m *moment) { m.copy = "first" }, nil},
 	{"an upgrade by restarts", upgrade(90*time.Second, false), nil},
 	{"an upgrade with half an hour of standby and twenty minutes of reboot for each node", upgrade(30*minute, true), nil},
 	{"nine reloads of the leader", func(m *moment) {

@@ -60,11 +60,26 @@ groups:
       - record: picket:fault
         expr: >-
           max by (cluster, subject) (
-            picket_condition
+            picket_condition{code!~"COPY_(BEHIND|FAILED|FIRST)"}
             or picket_cluster_state{state="degraded"} == 1 and on (cluster, instance) picket:old_leader
               unless on (cluster) (picket:node_down or picket:node_left or picket:service_down)
           )
           or picket:fault and on (cluster) picket:unled
+
+      - record: picket:copy_lacks
+        expr: >-
+          max by (cluster, group, node) (picket_copy_complete == 0)
+          or picket:copy_lacks and on (cluster) picket:unled
+
+      # A first copy is no fault for half a day.
+      - record: picket:copy_out
+        expr: >-
+          count by (cluster, group, node) (
+            picket_copy_behind_seconds
+            or picket_copy_state{state=~"failed|lost"} == 1
+            or picket:copy_lacks and picket:copy_lacks offset 12h
+          )
+          or picket:copy_out and on (cluster) picket:unled
 
       # Where an alert has two halves, the first lets it begin, unless another alert tells its cause. The second keeps
       # it firing until the fault has been gone for a minute, whatever else happens: a new leader needs some seconds to
@@ -157,9 +172,21 @@ groups:
             If that node dies now, its services may be held. picket fence devices says why; after mending it: picket fence
             test {{ $labels.node }}.
 
+      - alert: PicketCopyOut
+        expr: >-
+          max_over_time(picket:copy_out[1m]) unless on (cluster) picket:blind unless on (cluster, group) picket:service_down
+            unless on (cluster, node) (picket:node_down or picket:node_left)
+          or max_over_time(picket:copy_out[1m]) and on (cluster, group, node) ALERTS{alertname="PicketCopyOut", alertstate="firing"}
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.node }} cannot take {{ $labels.group }} of cluster {{ $labels.cluster }} over"
+          description: "Its copy lacks writes, or has failed. picket why {{ $labels.group }} says why, and how far it has caught up."
+
       - alert: PicketServiceInDanger
         expr: >-
-          max_over_time(picket:service_in_danger[1m]) unless on (cluster) picket:blind unless on (cluster, group) picket:cause
+          max_over_time(picket:service_in_danger[1m]) unless on (cluster) picket:blind
+            unless on (cluster, group) (picket:cause or picket:copy_lacks or picket:copy_out)
           or max_over_time(picket:service_in_danger[1m])
             and on (cluster, group) ALERTS{alertname="PicketServiceInDanger", alertstate="firing"}
         for: 15m

@@ -46,6 +46,9 @@ type Kind struct {
 	Paced bool
 	// Adjusts says that a copy takes other parameters over while it runs. Otherwise it is stopped for them.
 	Adjusts bool
+	// Caveat says what a promoted copy may lack although the log counts it as complete; "" or nil for nothing. It follows
+	// the words "has every write".
+	Caveat func(c state.ResourceConfig) string
 	// Asks says that the least time of the resource (resources.Timed) is what its author asks for. Otherwise it is only
 	// usual, and nobody is warned of less.
 	Asks bool

@@ -260,6 +260,9 @@ func snapshotOf(v core.View, st control.Status, back []status.Return, upto uint6
 		if v.State.Group(ids.Group(c.Subject)) != nil {
 			i.Groups = groupIDs(c.Subject)
 		}
+		if passes(&st, c) && !compose.IsOpen(&v.State, i) {
+			continue
+		}
 		if !down[c.Subject] || i.Code == reason.SecondCopy { // that is no effect of the outage, and endangers its data
 			l.Wrong = append(l.Wrong, i)
 		}
@@ -289,6 +292,25 @@ func snapshotOf(v core.View, st control.Status, back []status.Return, upto uint6
 	}
 	l.Happened = append(l.Happened, compose.Services(list)...)
 	return l
+}
+
+// catchUpTime is how long a copy may be behind before somebody is told, and firstCopyTime how long a first one may take.
+const catchUpTime, firstCopyTime = 30 * time.Second, 12 * time.Hour
+
+// passes reports whether a condition is one that work leaves behind for a while: a move, a reboot, a new copy. A copy
+// that is behind for the loss of its node is told with that.
+func passes(st *control.Status, c control.Condition) bool {
+	switch age := st.AsOf.Sub(c.Since); reason.Code(c.Code) {
+	case reason.CopyFirst:
+		return age < firstCopyTime
+	case reason.CopyBehind:
+		if slices.ContainsFunc(st.Nodes, func(n control.NodeStatus) bool { return n.State == "lost" || n.State == "fenced" }) {
+			return false
+		}
+		return age < catchUpTime ||
+			slices.ContainsFunc(st.Conditions, func(o control.Condition) bool { return o.Code == string(reason.NodeAway) })
+	}
+	return false
 }
 
 // fenceItem tells of a completed fence.

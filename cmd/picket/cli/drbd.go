@@ -11,7 +11,7 @@ const peerOutdated = 4
 
 // drbd has the handlers of DRBD. The kernel acts on the exit codes 3 to 7 of fence-peer, so no fault may end in one.
 func (r *runner) drbd() *cobra.Command {
-	c := &cobra.Command{Use: "drbd", Hidden: true}
+	c := &cobra.Command{Use: "drbd", Short: "Answer the handlers of DRBD", Hidden: true}
 	for _, handler := range []string{"fence-peer", "after-resync-target"} {
 		c.AddCommand(&cobra.Command{
 			Use:   handler,

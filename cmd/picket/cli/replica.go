@@ -10,7 +10,7 @@ import (
 
 // replica has the commands by which programs reach this node's copy of a resource. No person types them.
 func (r *runner) replica() *cobra.Command {
-	c := &cobra.Command{Use: "replica", Hidden: true}
+	c := &cobra.Command{Use: "replica", Short: "Let a program reach the copy of a resource", Hidden: true}
 	c.AddCommand(&cobra.Command{
 		Use:   "call RESOURCE -- ARGUMENT...",
 		Short: "Pass the question of an agent on to this node's copy of a resource",

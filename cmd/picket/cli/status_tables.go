@@ -161,7 +161,9 @@ func rowOf(s control.Status, g control.GroupStatus, told []control.Headline) gro
 	if above {
 		r.why = "see above"
 	}
-	if g.Proof != "" {
+	if len(g.RunsOn) > 0 {
+		r.groups[0].Owner, r.state, r.why, ordinary = strings.Join(g.RunsOn, ","), groupState("running"), "it has only clones", true
+	} else if g.Proof != "" {
 		r.why += "; proof: " + plain(g.Proof)
 	}
 	for _, x := range g.Resources {
@@ -261,5 +263,39 @@ func groupState(state string) string {
 		return well(s)
 	default:
 		return s
+	}
+}
+
+// copiesToShow are all copies of data, and of the others those that are not as they should be.
+func copiesToShow(groups []control.GroupStatus, all bool) (out []control.CopyStatus) {
+	for _, g := range groups {
+		for _, c := range g.Copies {
+			if all || c.Kind == "promoted" || c.State == "failed" || c.Kind == "cloned" && c.State != "ready" && g.Wanted != "stopped" {
+				out = append(out, c)
+			}
+		}
+	}
+	return out
+}
+
+// renderCopies names each resource once, above the rows of its nodes: its id may be long.
+func renderCopies(b *strings.Builder, list []control.CopyStatus) {
+	var rows [][]string
+	for i, c := range list {
+		is := orDash(c.State)
+		switch {
+		case c.State == "failed" || c.State == "lost":
+			is = critical(strings.ToUpper(is))
+		case c.Primary:
+			is = well("primary")
+		case c.Cost != "" && c.State == "ready":
+			is = warning("BEHIND")
+		}
+		rows = append(rows, []string{"  " + orDash(c.Node), is, plain(c.Text)})
+		if i == len(list)-1 || list[i+1].Resource != c.Resource {
+			b.WriteString("\n" + hanging("", "copies of "+plain(c.Resource)))
+			table(b, rows[0], rows[1:])
+			rows = nil
+		}
 	}
 }

@@ -126,6 +126,7 @@ func renderStatus(s control.Status, now time.Time, all bool) string {
 		b.WriteString("\n")
 		renderGroups(&b, s, all)
 	}
+	renderCopies(&b, copiesToShow(s.Groups, all))
 	return b.String()
 }
 

@@ -137,7 +137,7 @@ func wrap(text string, n int) []string {
 }
 
 // maxCommand is how many words a command may have that stays on one line.
-const maxCommand = 6
+const maxCommand = 8
 
 // commandNames tell a command in a text ("picket status") from a sentence about picket.
 var commandNames = []string{"alerts", "apply", "config", "doctor", "events", "explain", "fence", "group", "join", "node", "reload",

@@ -68,7 +68,7 @@ func (r *runner) verb(v operate.Verb) *cobra.Command {
 			}
 			note := ""
 			if l.But != nil {
-				note = l.But(r.statusAtHand(cmd.Context()), op.Node)
+				note = l.But(r.statusAtHand(cmd.Context()), op)
 			}
 			a, err := r.send(cmd, op)
 			if err != nil {
@@ -191,7 +191,7 @@ const warningTimeout = 3 * time.Second
 
 // confirmWarning warns a person at a terminal of what a command does to services, and asks for the node's name. Scripts
 // are not asked, but a name that they give has to be the right one.
-func (r *runner) confirmWarning(cmd *cobra.Command, warning func(control.Status, string) string, op control.Operation) error {
+func (r *runner) confirmWarning(cmd *cobra.Command, warning func(control.Status, control.Operation) string, op control.Operation) error {
 	if op.Confirm == "" && !r.terminal() {
 		return nil
 	}
@@ -199,7 +199,7 @@ func (r *runner) confirmWarning(cmd *cobra.Command, warning func(control.Status,
 	if op.Confirm == "" {
 		s = r.statusAtHand(cmd.Context()) // without an answer the name is asked for all the same
 	}
-	return r.ask(operate.Question{Warning: warning(s, op.Node)}, &op)
+	return r.ask(operate.Question{Warning: warning(s, op)}, &op)
 }
 
 // statusAtHand is the status if it comes soon, and otherwise an empty one.

@@ -59,6 +59,7 @@ func renderWhy(e control.Explanation, now time.Time) string {
 		b.WriteString("\n")
 		table(&b, []string{head, "verdict", "source", "why"}, rows)
 	}
+	renderCopies(&b, e.Copies)
 	if len(e.Parts) > 0 {
 		var rows [][]string
 		for _, l := range e.Parts {

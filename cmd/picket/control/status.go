@@ -261,12 +261,40 @@ type GroupStatus struct {
 	Epoch     uint64           `json:"epoch"`
 	Reason    ReasonText       `json:"reason"`
 	Resources []ResourceStatus `json:"resources"`
+	// Copies are those of its resources that every node of the group has, by resource, in the order of its nodes.
+	Copies []CopyStatus `json:"copies,omitempty"`
+	// RunsOn are the nodes that serve a group of clones alone. Its Owner serves no more than they do.
+	RunsOn []string `json:"runs_on,omitempty"`
 	// Proof is expiry where it can be taken over without the death of its owner.
 	Proof string    `json:"proof,omitempty"`
 	Since time.Time `json:"since,omitzero"`
 	// Source and AgeMS: who said so and how old it is, in milliseconds.
 	Source string `json:"source,omitempty"`
 	AgeMS  int64  `json:"age_ms"`
+}
+
+// CopyStatus is the copy of a resource on one node.
+type CopyStatus struct {
+	Resource string `json:"resource"`
+	// Kind is promoted, cloned or followed.
+	Kind string `json:"kind"`
+	Node string `json:"node"`
+	// State is ready, busy, failed, lost, stopped, or unknown (its node is gone, or has not looked yet).
+	State string `json:"state"`
+	// Primary says that it is promoted, or is the leader that the group follows.
+	Primary bool `json:"primary,omitempty"`
+	// Complete says that the log counts it as having every acknowledged write, and Caveat what it may lack all the same.
+	Complete bool   `json:"complete,omitempty"`
+	Caveat   string `json:"caveat,omitempty"`
+	// BehindSince is when it ceased to be complete (RFC 3339); absent where it never was. Cost is what is lost if the group
+	// goes on with it.
+	BehindSince time.Time `json:"behind_since,omitzero"`
+	Cost        string    `json:"cost,omitempty"`
+	// LagBytes is how much it lacks now, where the primary tells. Progress is how far it has come with catching up.
+	LagBytes *int64 `json:"lag_bytes,omitempty"`
+	Progress string `json:"progress,omitempty"`
+	// Text says all that for a person.
+	Text string `json:"text"`
 }
 
 // ReasonText is a reason, rendered.
@@ -301,6 +329,8 @@ type Explanation struct {
 	// Parts has one line per resource of a group that is held: what proves it harmless on its lost owner, or what is
 	// waited for.
 	Parts []WhyLine `json:"parts,omitempty"`
+	// Copies are those of the group, or those on the node.
+	Copies []CopyStatus `json:"copies,omitempty"`
 	// Trouble is that of the group in Status.Troubles, nil where it has none.
 	Trouble *Trouble `json:"trouble,omitempty"`
 	// AsOf, Source and AgeMS as in Status.

@@ -13,6 +13,7 @@ import (
 	"github.com/picket-ha/picket/cmd/picket/control"
 	"github.com/picket-ha/picket/consensus/core"
 	"github.com/picket-ha/picket/consensus/ids"
+	"github.com/picket-ha/picket/consensus/plan"
 	"github.com/picket-ha/picket/consensus/raftnode/mesh"
 	"github.com/picket-ha/picket/consensus/reason"
 	"github.com/picket-ha/picket/consensus/state"
@@ -125,6 +126,11 @@ func mayDrill(s state.State, name ids.Node) error {
 	return checkIdle(s, name)
 }
 
+// alone reports whether a group has no other node, so that there never is another copy.
+func alone(g *state.GroupConfig, name ids.Node) bool {
+	return g != nil && len(g.Nodes) == 1 && g.Nodes[0] == name
+}
+
 // checkIdle refuses the drill of a node on which anything depends.
 func checkIdle(s state.State, name ids.Node) error {
 	x := s.Node(name)
@@ -145,6 +151,10 @@ func checkIdle(s state.State, name ids.Node) error {
 	}
 	if owned := s.Owned(name, x.Up.Boot); len(owned) > 0 {
 		return refuse(reason.RefusedOpen, "wait until they have moved: picket status", "%s still owns %s", name, strings.Join(ids.Strings(owned), ", "))
+	}
+	if g, last := plan.LastCopy(&s, name); last != "" && !alone(s.Config.Group(g), name) {
+		return refuse(reason.RefusedOpen, fmt.Sprintf("let another node catch up, while %s runs on %s: picket why %[1]s", g, name),
+			"only %s has every write of %s", name, last)
 	}
 	for i := range s.Fences {
 		if f := &s.Fences[i]; f.Open() {

@@ -13,6 +13,7 @@ import (
 	"github.com/picket-ha/picket/cmd/picket/machine"
 	"github.com/picket-ha/picket/cmd/picket/replicas"
 	"github.com/picket-ha/picket/cmd/picket/shadow"
+	"github.com/picket-ha/picket/cmd/picket/status"
 	"github.com/picket-ha/picket/consensus/backlog"
 	"github.com/picket-ha/picket/consensus/core"
 	"github.com/picket-ha/picket/consensus/driver"
@@ -159,6 +160,9 @@ func (n *Node) openReplicas() {
 		Shadow:  n.ca.Shadow,
 	}, n.answers)
 }
+
+// looks is what the nodes know of their copies beside the log.
+func (n *Node) looks(ctx context.Context) status.Looks { return n.copiesHere.Looks(ctx) }
 
 // heard is how long ago this process heard another node last, below zero for never.
 func (n *Node) heard(ctx context.Context, name ids.Node) (time.Duration, error) {

@@ -265,6 +265,7 @@ func (n *Node) openStatus() error {
 		Leaderless: n.leaderless,
 		Log:        n.events,
 		Lacks:      n.examiner.Lacks,
+		Looks:      n.looks,
 	}, n.answers)
 	n.alerts = alerts.New(alerts.Options{
 		Cluster: n.cluster,
@@ -282,6 +283,7 @@ func (n *Node) openStatus() error {
 		Look:     n.observer.View,
 		Render:   n.status.Render,
 		Lately:   n.status.Lately,
+		Looks:    n.looks,
 		UDP:      n.udp,
 		Raft:     n.raft,
 		RaftDir:  n.raftDir(),

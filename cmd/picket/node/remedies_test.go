@@ -46,7 +46,7 @@ var judged = map[string][]reason.Code{
 		reason.AfterGone, reason.AlertGivenUp, reason.AlertsFail, reason.CAEnding, reason.CANotTaken, reason.ClaimKept, reason.DiskKept,
 		reason.FailedHere, reason.FailedOften, reason.FenceDeviceFailed, reason.FenceNoDevice,
 		reason.FenceUnproven, reason.FilesRewritten, reason.ForeignCluster, reason.GroupBanned, reason.GroupFailed, reason.GroupHalted,
-		reason.CopyBehind, reason.DataUnknown, reason.RefusedLoss, reason.RefusedNoLoss, reason.SecondPrimary, reason.WaitsForNewer,
+		reason.CopyBehind, reason.CopyFirst, reason.DataUnknown, reason.RefusedLoss, reason.RefusedNoLoss, reason.SecondPrimary, reason.WaitsForNewer,
 		reason.GroupStartFalse, reason.NeedsStartFalse, reason.RefusedStartFalse,
 		reason.GroupStopped, reason.GroupUnmanaged, reason.LastResort, reason.LeaderDeaf, reason.LinksRefused,
 		reason.ListenerFails,

@@ -69,7 +69,8 @@ func apply(ctx context.Context, r *Operations, op control.Operation) (control.An
 	}
 	a := control.Answer{Warnings: c.Warnings, Revision: s.Revision}
 	found, err := r.Examine(ctx, &c, s, op, &a)
-	a.Changes = s.Changes(&c.Config)
+	a.Changes = append(s.Changes(&c.Config), copyChanges(&s, &c.Config)...)
+	a.Warnings = append(a.Warnings, droppedCopies(&s, &c.Config)...)
 	if err != nil {
 		return a, err
 	}

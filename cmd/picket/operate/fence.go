@@ -34,7 +34,7 @@ a fence device works, "picket fence test NODE" tells, which switches nothing.`,
 			f.StringVar(&op.Confirm, "confirm", "", "the `NODE`'s name once more, instead of typing it when asked")
 			return nil
 		},
-		Consequences: fenceConsequences,
+		Consequences: ofNode(fenceConsequences),
 	},
 	Run: condemn,
 }
@@ -71,8 +71,12 @@ func fenceConsequences(s control.Status, node string) string {
 	if len(moves) > 0 {
 		text += fmt.Sprintf("\nCut off there, and started on another node: %s.", strings.Join(moves, ", "))
 	}
-	if len(down)+len(moves) == 0 {
+	copies := copiesLost(s, node)
+	if len(down)+len(moves) == 0 && copies == "" {
 		return text + " It runs no service."
+	}
+	if text += copies; len(down)+len(moves) == 0 {
+		return text
 	}
 	return text + "\nTo have them moved in order instead: picket node standby " + node
 }

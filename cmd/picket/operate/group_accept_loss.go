@@ -1,11 +1,15 @@
 package operate
 
 import (
+	"context"
 	"fmt"
+	"slices"
 	"strconv"
 
 	"github.com/picket-ha/picket/cmd/picket/control"
 	"github.com/picket-ha/picket/consensus/ids"
+	"github.com/picket-ha/picket/consensus/plan"
+	"github.com/picket-ha/picket/consensus/reason"
 	"github.com/picket-ha/picket/consensus/state"
 )
 
@@ -24,7 +28,7 @@ var groupAcceptLoss = Verb{
 		Short:  "Go on with the data of a node that may lack acknowledged writes",
 		Long: `The data of GROUP is from now on what NODE has. What only other nodes have is lost, and is
 overwritten there when they come back. Without --loss nothing is changed: the answer says
-what would be lost, and its number.`,
+what would be lost, and its number. It is refused while a node that has every write is up.`,
 		Example: "  picket group accept-loss db --node node1 --loss 4711",
 		Flags: func(f Flags, op *control.Operation) func() error {
 			var loss string
@@ -38,8 +42,38 @@ what would be lost, and its number.`,
 			}
 		},
 	},
-	Command: func(op control.Operation) (state.Command, string) {
-		return state.ReplicaAccept{Group: ids.Group(op.Group), Node: ids.Node(op.Node), Loss: op.Loss, Operator: operatorName(op)},
-			fmt.Sprintf("group %s goes on with the data of %s", op.Group, op.Node)
-	},
+	Run: acceptLoss,
+}
+
+// acceptLoss gives nothing up that the cluster still has.
+func acceptLoss(ctx context.Context, r *Operations, op control.Operation) (control.Answer, error) {
+	v, err := r.View(ctx)
+	if err != nil {
+		return control.Answer{}, err
+	}
+	s, name, node := r.State(), ids.Group(op.Group), ids.Node(op.Node)
+	if g := s.Config.Group(name); g != nil && slices.Contains(g.Nodes, node) {
+		_, lacks := s.Lacks(g, node)
+		for _, n := range v.Plan.Nodes {
+			if lacks != nil && n.State == "online" && plan.Usable(&s, g, n.Name) {
+				return control.Answer{}, needless(v.Plan, s.Group(name), g, n.Name)
+			}
+		}
+	}
+	i, err := r.ProposeOnce(ctx, op.ID, state.ReplicaAccept{Group: name, Node: node, Loss: op.Loss, Operator: operatorName(op)})
+	text := fmt.Sprintf("group %s goes on with the data of %s; what only other nodes have is overwritten there", name, node)
+	return control.Answer{Text: text, Index: i}, err
+}
+
+// needless refuses a loss for a node that is up with every write, and says how the group is served without one.
+func needless(p plan.Plan, g *state.Group, conf *state.GroupConfig, n ids.Node) error {
+	text := fmt.Sprintf("%s is up and has every write of %s: nothing has to be lost", n, g.Name)
+	do := "the others catch up while it runs there: picket why " + string(g.Name)
+	if why := whyExcluded(p, g.Name, n); !slices.Contains(conf.Nodes, n) {
+		do = plan.Relist(g.Name, n)
+	} else if why != "" && g.Epoch == 0 {
+		do = fmt.Sprintf("end what keeps the group from there (%s): picket why %s", why, g.Name)
+	}
+	return control.Refused(string(reason.RefusedOpen), text,
+		fmt.Sprintf("%s; to give its writes up all the same, stop picket on %s first", do, n))
 }

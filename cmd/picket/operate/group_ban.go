@@ -29,9 +29,21 @@ var groupBan = Verb{
 			f.StringVar(&op.Node, "node", "", "the `NODE` to keep it from")
 			return forFlag(f, op)
 		},
+		Consequences: banConsequences,
+		But:          banConsequences,
 	},
 	Command: func(op control.Operation) (state.Command, string) {
 		return state.GroupBan{Group: ids.Group(op.Group), Node: ids.Node(op.Node), Operator: operatorName(op), For: op.For},
 			fmt.Sprintf("group %s is kept from %s%s", op.Group, op.Node, forHowLong(op))
 	},
+}
+
+// banConsequences says that a group stays down whose copies keep it from all other nodes; "" if they do not.
+func banConsequences(s control.Status, op control.Operation) string {
+	for _, g := range s.Groups {
+		if why := bound(g, op.Node); g.Name == op.Group && why != "" {
+			return fmt.Sprintf("DOWN until the ban ends: %s: %s.", g.Name, why)
+		}
+	}
+	return ""
 }

@@ -9,6 +9,7 @@ import (
 	"github.com/picket-ha/picket/cmd/picket/config"
 	"github.com/picket-ha/picket/cmd/picket/control"
 	"github.com/picket-ha/picket/consensus/ids"
+	"github.com/picket-ha/picket/consensus/plan"
 	"github.com/picket-ha/picket/consensus/reason"
 	"github.com/picket-ha/picket/consensus/state"
 )
@@ -21,8 +22,9 @@ var nodeRemove = Verb{
 		Use:    "remove NODE",
 		Short:  "Take a node out of the cluster for good",
 		Long: `Takes NODE out of the cluster: it votes no more and nobody listens to it. Stop its
-daemon first. Refused while it owns a group, while it is not proven off, or while the
-cluster file still names it in a group. To use the machine again, remove its node
+daemon first. Refused while it owns a group, while it is not proven off, while it
+alone has every write of a replicated resource, or while the cluster file still names
+it in a group. To use the machine again, remove its node
 file and state directory there and join it with a new token. To replace a node, do
 not remove it: its new machine joins under the old name (docs/operations.md).
 
@@ -40,6 +42,12 @@ func remove(ctx context.Context, r *Operations, op control.Operation) (control.A
 				fmt.Sprintf("group %s still names %s in the cluster file", g.Name, op.Node),
 				"take it out of the file and picket apply it first; a machine that is to take its place needs no removal, and joins under its name (docs/operations.md, Replace a node)")
 		}
+	}
+	s := r.State()
+	if g, last := plan.LastCopy(&s, ids.Node(op.Node)); last != "" {
+		return control.Answer{}, control.Refused(string(reason.RefusedOpen),
+			fmt.Sprintf("only %s has every write of %s", op.Node, last),
+			fmt.Sprintf("%s; to give its writes up instead: picket why %s", plan.Relist(g, ids.Node(op.Node)), g))
 	}
 	if op.Node == string(r.Self()) {
 		return control.Answer{}, r.handOver(ctx)

@@ -1,7 +1,9 @@
 package operate
 
 import (
+	"cmp"
 	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/picket-ha/picket/cmd/picket/control"
@@ -26,8 +28,8 @@ you work on a machine.
 
 Where no other node may have a group that runs there, it says so at a terminal first, and asks
 for the node's name.`,
-		Consequences: standbyConsequences,
-		But:          standbyBut,
+		Consequences: ofNode(standbyConsequences),
+		But:          ofNode(standbyBut),
 	},
 	Command: func(op control.Operation) (state.Command, string) {
 		return state.NodeMode{Node: ids.Node(op.Node), Standby: true, Operator: operatorName(op), For: op.For},
@@ -37,15 +39,22 @@ for the node's name.`,
 
 // standbyConsequences names the services that no other node may have, and why; "" if all of them move.
 func standbyConsequences(s control.Status, node string) string {
-	if s.Survives == nil {
-		return ""
-	}
-	for _, n := range s.Survives.Nodes {
-		if n.Node == node && len(n.Down) > 0 && n.Reason != nil && reason.Code(n.Reason.Code) == reason.NoCandidate {
-			return fmt.Sprintf("DOWN until %s is online again: %s: %s.", node, strings.Join(n.Down, ", "), n.Reason.Text)
+	var down []string
+	why := ""
+	for _, n := range cmp.Or(s.Survives, &control.Promise{}).Nodes {
+		if n.Node == node && n.Reason != nil && reason.Code(n.Reason.Code) == reason.NoCandidate {
+			down, why = slices.Clone(n.Down), n.Reason.Text
 		}
 	}
-	return ""
+	for _, g := range s.Groups {
+		if b := bound(g, node); b != "" && !slices.Contains(down, g.Name) {
+			down, why = append(down, g.Name), cmp.Or(why, b)
+		}
+	}
+	if len(down) == 0 {
+		return ""
+	}
+	return fmt.Sprintf("DOWN until %s is online again: %s: %s.", node, strings.Join(down, ", "), why)
 }
 
 // standbyBut names the services that do not move away: those that no other node may have, and those of a lost node.

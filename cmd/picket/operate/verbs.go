@@ -55,12 +55,17 @@ type Line struct {
 	Ask func(op control.Operation) Question
 	// Consequences returns what a person at a terminal reads before he has to type the node's name; "" to ask
 	// nothing. Scripts are never asked.
-	Consequences func(s control.Status, node string) string
+	Consequences func(s control.Status, op control.Operation) string
 	// But says, of the same status, what the answer does not hold for; "" for nothing. Scripts are told it, too. It may be nil.
-	But func(s control.Status, node string) string
+	But func(s control.Status, op control.Operation) string
 	// Show returns what is printed of the answer, and what is said beside it. If it is nil, the text is printed.
 	// A command with Show has --json.
 	Show func(a control.Answer) (answer, talk string)
+}
+
+// ofNode makes Consequences or But of what needs only the node.
+func ofNode(say func(control.Status, string) string) func(control.Status, control.Operation) string {
+	return func(s control.Status, op control.Operation) string { return say(s, op.Node) }
 }
 
 // Flags is the flag set of a command.

@@ -171,17 +171,11 @@ func (r *Replicas) answerAsk(ctx context.Context, c cluster.Call) ([]byte, error
 	return json.Marshal(message{Index: r.o.Cluster.State().Index, Out: []byte(out)})
 }
 
-// Look is what a node knows of its copy beside the log: it changes too often to be written.
-type Look struct {
-	Progress string             `json:"progress,omitempty"`
-	Lag      map[ids.Node]int64 `json:"lag,omitempty"`
-}
-
-func (r *Replicas) looks() map[ids.Resource]Look {
-	out := map[ids.Resource]Look{}
+func (r *Replicas) looks() map[ids.Resource]resources.Look {
+	out := map[ids.Resource]resources.Look{}
 	for _, k := range r.all() {
 		c := k.current().last
-		out[k.id] = Look{c.Progress, c.Lag}
+		out[k.id] = resources.Look{Progress: c.Progress, Lag: c.Lag}
 	}
 	return out
 }
@@ -190,17 +184,17 @@ func (r *Replicas) looks() map[ids.Resource]Look {
 const lookTimeout = 300 * time.Millisecond
 
 // Looks asks every node that is heard. One that does not answer is left out.
-func (r *Replicas) Looks(ctx context.Context) map[ids.Node]map[ids.Resource]Look {
+func (r *Replicas) Looks(ctx context.Context) map[ids.Node]map[ids.Resource]resources.Look {
 	s, self := r.o.Cluster.State(), r.o.Cluster.Self()
 	if len(s.Replicas) == 0 {
 		return nil
 	}
 	ctx, cancel := context.WithTimeout(ctx, lookTimeout)
 	defer cancel()
-	out := map[ids.Node]map[ids.Resource]Look{self: r.looks()}
+	out := map[ids.Node]map[ids.Resource]resources.Look{self: r.looks()}
 	others := cluster.Others(s, append([]ids.Node{self}, r.o.Silent()...)...)
 	for _, a := range cluster.AskAll(ctx, others, r.o.Cluster.CallIdempotent, callLook, nil) {
-		var looks map[ids.Resource]Look
+		var looks map[ids.Resource]resources.Look
 		if a.Err == nil && json.Unmarshal(a.Body, &looks) == nil {
 			out[a.From] = looks
 		}

@@ -37,6 +37,7 @@ var changingArgs = []string{
 	"count",
 	"remedy",
 	"lacks",
+	"cost",
 }
 
 // conditionKey identifies a condition without the arguments that change. All conditions without a leader are

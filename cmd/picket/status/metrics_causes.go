@@ -2,6 +2,7 @@ package status
 
 import (
 	"slices"
+	"strings"
 
 	"github.com/picket-ha/picket/cmd/picket/control"
 	"github.com/picket-ha/picket/consensus/core"
@@ -55,6 +56,8 @@ func isCause(v core.View, t control.Trouble, group ids.Group, n control.NodeStat
 		return owns && (gone || v.State.OpenFence(name, g.Owner.Boot) != nil)
 	case code == reason.StartFailedHere:
 		return false // it fails on the nodes that are there, which somebody has to hear of
+	case code == reason.WaitsForNewer:
+		return gone && slices.Contains(strings.Split(gv.Reason.Get("nodes"), ", "), n.Name)
 	case t.State != control.TroubleDanger:
 		return gv.Reason.Code == reason.NoCandidate && wanted && gone
 	case code == reason.VoterDown:

@@ -12,6 +12,7 @@ import (
 	"github.com/picket-ha/picket/cmd/picket/control"
 	"github.com/picket-ha/picket/consensus/core"
 	"github.com/picket-ha/picket/consensus/raftnode"
+	"github.com/picket-ha/picket/consensus/state"
 	"github.com/picket-ha/picket/heartbeat"
 	"github.com/picket-ha/picket/heartbeat/udp"
 )
@@ -27,6 +28,7 @@ type MetricsSource struct {
 	// Render makes of it what status shows: the two never disagree.
 	Render   func(core.View) control.Status
 	Lately   func() []control.Happening
+	Looks    func(context.Context) Looks
 	UDP      *udp.Service
 	Raft     *raftnode.Node
 	RaftDir  string
@@ -100,12 +102,18 @@ var (
 	rDogFailures = counter("picket_watchdog_feed_failures_total", "Writes to this node's watchdog that failed.")
 	rPing        = gauge("picket_ping_reached", "1 while this node reaches a ping node of connectivity, 0 while it does not; absent while that is not known.", "target")
 	rServiceNIC  = gauge("picket_service_nic_carrier", "1 while a NIC of this node that service addresses are on has a carrier, 0 while it has none.", "interface")
+	rCopy        = gauge("picket_copy_state", "1 for the state of a node's copy of a resource, 0 for the others; known to the leader only, absent elsewhere.", "group", "resource", "node", "state")
+	rComplete    = gauge("picket_copy_complete", "1 while a node has every acknowledged write of a resource that is promoted, 0 while it cannot take over; known to the leader only, absent elsewhere.", "group", "resource", "node")
+	rBehind      = gauge("picket_copy_behind_seconds", "Time since a copy ceased to be complete, in seconds: what was written since is lost if the group goes on with it; absent for a first copy, and on all but the leader.", "group", "resource", "node")
+	rLag         = gauge("picket_copy_lag_bytes", "How much a copy lacks of the primary's, in bytes; absent where the primary does not tell, and on all but the leader.", "group", "resource", "node")
 	allReadings  = []reading{rPing, rServiceNIC, rDogArmed, rDogTimeout, rDogFed, rDogFeeds, rDogFailures, rUp, rSent,
 		rSendErrors, rOpen, rAccepted, rDropped, rQueueFull, rLink, rLinkAge, rNode, rGroup, rOwner, rTrouble, rDown, rOutage, rState, rConditions,
 		rLeaseLeft, rLeaseAge, rTick, rFencesOpen, rDevice, rVoters, rReachable, rQuorum, rLeads, rHasLeader, rRevision,
-		rTerm, rLast, rCommit, rApplied, rEntries, rLogBytes, rSnapBytes, rStall, rCause, rCondition, rElections}
+		rTerm, rLast, rCommit, rApplied, rEntries, rLogBytes, rSnapBytes, rStall, rCause, rCondition, rElections,
+		rCopy, rComplete, rBehind, rLag}
 	nodeStates    = []string{"online", "joining", "lost", "fencing", "fenced", "left"}
 	groupStates   = []string{"running", "starting", "stopping", "stopped", "held", "failed", "unmanaged"}
+	copyStates    = []string{"ready", "busy", "failed", "lost", "stopped", copyUnknown}
 	troubleStates = []string{control.TroubleDown, control.TroubleUnknown, control.TroubleDanger}
 	clusterStates = []string{control.StateOK, control.StateDegraded, control.StateNoQuorum}
 	linkStates    = []string{string(heartbeat.LinkUp), string(heartbeat.LinkLate), string(heartbeat.LinkDead)}
@@ -249,6 +257,26 @@ func (r readings) view(s sink, v core.View) {
 	r.status(s, st)
 	if v.Leading {
 		causes(s, v, st)
+		r.Looks(r.Context).addToAll(st.Groups)
+		copies(s, st)
+	}
+}
+
+func copies(s sink, st control.Status) {
+	for _, g := range st.Groups {
+		for _, c := range g.Copies {
+			labels := []string{g.Name, c.Resource, c.Node}
+			s.oneOf(rCopy, copyStates, c.State, labels...)
+			if c.Kind == string(state.Promoted) {
+				s.put(rComplete, flag(c.Complete), labels...)
+			}
+			if !c.BehindSince.IsZero() {
+				s.put(rBehind, max(0, st.AsOf.Sub(c.BehindSince).Seconds()), labels...)
+			}
+			if c.LagBytes != nil {
+				s.put(rLag, float64(*c.LagBytes), labels...)
+			}
+		}
 	}
 }
 

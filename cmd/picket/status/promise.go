@@ -128,7 +128,7 @@ func timeless(f plan.Facts) plan.Facts {
 // unchanged reports whether two states differ only in lease ticks.
 func unchanged(a, b state.State) bool {
 	if a.Revision != b.Revision || !state.Untouched(a.Groups, b.Groups) || !state.Untouched(a.Fences, b.Fences) ||
-		len(a.Nodes) != len(b.Nodes) {
+		len(a.Nodes) != len(b.Nodes) || !reflect.DeepEqual(a.Replicas, b.Replicas) {
 		return false
 	}
 	for i := range a.Nodes {

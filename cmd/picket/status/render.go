@@ -317,6 +317,7 @@ func renderGroup(v core.View, g *state.Group, source string) control.GroupStatus
 			out.State, out.Reason = p.State, ReasonText(p.Reason)
 		}
 	}
+	out.Copies, out.RunsOn = renderCopies(v, conf), ids.Strings(plan.RunsOn(&v.State, g.Name, v.Plan.Nodes))
 	list := g.Held
 	if c := v.State.Config.Group(g.Name); g.Epoch == 0 && c != nil {
 		list = c.Resources

@@ -54,6 +54,9 @@ type Options struct {
 	Log        *control.EventLog
 	// Lacks lists what groups could not start on other nodes of theirs; nil if this node does not lead.
 	Lacks func() []plan.Cannot
+	// Looks asks the nodes what they know of their copies beside the log. It waits briefly, and asks nobody where no
+	// resource has copies.
+	Looks func(context.Context) Looks
 }
 
 // Status answers what an operator asks.
@@ -148,7 +151,10 @@ func (r *Status) ask(ctx context.Context, method string, body []byte, out any) (
 // Status returns the leader's status with this node's own links. Without a leader it comes from this node's log,
 // and says so.
 func (r *Status) Status(ctx context.Context) (control.Status, error) {
+	looks := make(chan Looks, 1) // beside the question to the leader: a node that has just died delays both
+	go func() { looks <- r.Looks(ctx) }()
 	s, err := r.status(ctx)
+	(<-looks).addToAll(s.Groups)
 	s.Lately = r.Lately()
 	headline.Add(&s)
 	return s, err
@@ -200,6 +206,9 @@ func (r *Status) Why(ctx context.Context, subject string) (control.Explanation, 
 	for end := time.Now().Add(nextPatience); ; {
 		e, led, err := r.whyNow(ctx, subject)
 		if led || err != nil && !cluster.IsNoLeader(err) || !r.Leaderless.JustLost() || time.Now().After(end) {
+			if len(e.Copies) > 0 {
+				r.Looks(ctx).addTo(e.Copies)
+			}
 			return e, err
 		}
 		select {

@@ -62,6 +62,7 @@ func textOf(r reason.Reason) string {
 func explainGroup(v core.View, e control.Explanation, reported []plan.Condition) control.Explanation {
 	e.Kind = "group"
 	g := v.State.Group(ids.Group(e.Subject))
+	e.Copies = renderCopies(v, v.State.Config.Group(g.Name))
 	var gv *plan.GroupView
 	for i := range v.Plan.Groups {
 		if v.Plan.Groups[i].Name == g.Name {
@@ -81,6 +82,9 @@ func explainGroup(v core.View, e control.Explanation, reported []plan.Condition)
 	e.Verdict = fmt.Sprintf("group %s is %s%s: %s", g.Name, gv.State, where, textOf(gv.Reason))
 	if next := gv.Heir(); gv.Reason.Code == reason.WaitsForWatchdog && next != "" {
 		e.Verdict += "; then " + string(next) + " takes over"
+	}
+	if on := plan.RunsOn(&v.State, g.Name, v.Plan.Nodes); len(on) > 0 {
+		e.Verdict = fmt.Sprintf("group %s has only clones, and runs on %s", g.Name, state.Names(on))
 	}
 	e.Code, e.Action = string(gv.Reason.Code), gv.Reason.Action()
 	e.Parts = explainParts(v, g, gv)
@@ -128,6 +132,10 @@ func explainNode(v core.View, e control.Explanation, reported []plan.Condition) 
 	e.Kind = "node"
 	n := v.State.Node(ids.Node(e.Subject))
 	e.Verdict = fmt.Sprintf("%s: nobody leads the cluster now", n.Name)
+	for i := range v.State.Config.Groups {
+		all := renderCopies(v, &v.State.Config.Groups[i])
+		e.Copies = append(e.Copies, slices.DeleteFunc(all, func(c control.CopyStatus) bool { return c.Node != e.Subject })...)
+	}
 	for _, x := range v.Plan.Nodes {
 		if x.Name != n.Name {
 			continue

@@ -362,6 +362,19 @@ func IsOfLostNode(s *state.State, i state.AlertItem) bool {
 	return isNodeGone(i) && s.Node(ids.Node(i.Subject)) != nil
 }
 
+// isOfCopy reports whether an item tells of a copy that cannot take over. One that fails and then catches up is one topic.
+func isOfCopy(i state.AlertItem) bool {
+	return i.Code == reason.CopyFailed || i.Code == reason.CopyBehind || i.Code == reason.CopyFirst
+}
+
+// IsOpen reports whether the topic of an item was told, and its end was not.
+func IsOpen(s *state.State, i state.AlertItem) bool {
+	return slices.ContainsFunc(keys(s, i), func(key string) bool {
+		t := s.Alerts.Topic(key)
+		return t != nil && t.Thread != 0
+	})
+}
+
 // keys are the topics of an item. They stay the same while its stage and its figures change: one for each service that
 // is down, or else one for its subject.
 func keys(s *state.State, i state.AlertItem) (out []string) {
@@ -373,6 +386,8 @@ func keys(s *state.State, i state.AlertItem) (out []string) {
 		return out
 	case IsOfLostNode(s, i):
 		return []string{"node " + i.Subject}
+	case isOfCopy(i):
+		return []string{"copies " + i.Subject}
 	case strings.HasPrefix(string(i.Code), "LINK_") || i.Code == reason.NICDeaf:
 		return []string{"link " + i.Subject}
 	}

@@ -166,7 +166,7 @@ const isBack = " is back"
 var soFar = regexp.MustCompile(` for (\d+[hms])+$`)
 
 var pastTense = strings.NewReplacer(" is ", " was ", " are ", " were ", " has no ", " had no ", " does not ", " did not ",
-	" comes and goes", " came and went")
+	" comes and goes", " came and went", " waits for ", " waited for ")
 
 // InPast is a sentence whose claim is over.
 func InPast(text string) string {
@@ -184,6 +184,21 @@ func ended(s *state.State, i state.AlertItem) state.AlertItem {
 		!s.IsCondemned(n.Name, n.Up.Boot) {
 		i.Text = i.Subject + isBack
 	}
+	if i.Kind == state.AlertWrong && isOfCopy(i) && allReady(s, s.Config.Group(ids.Group(i.Subject))) {
+		i.Text = i.Subject + " has all its copies again"
+	}
 	i.Kind, i.Action = state.AlertOver, ""
 	return i
+}
+
+// allReady reports whether every node of a group could serve it, as far as its copies go. The trouble of a copy is also
+// over when its group is removed.
+func allReady(s *state.State, g *state.GroupConfig) bool {
+	return g != nil && !slices.ContainsFunc(g.Nodes, func(n ids.Node) bool {
+		_, lacks := s.Lacks(g, n)
+		return lacks != nil || slices.ContainsFunc(g.Resources, func(r state.ResourceConfig) bool {
+			c := s.Copy(r.ID, n)
+			return r.Copies != "" && r.Copies != state.Followed && (c == nil || c.Is != state.CopyReady)
+		})
+	})
 }

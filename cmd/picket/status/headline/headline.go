@@ -100,6 +100,9 @@ func Of(s *control.Status, t control.Trouble) control.Headline {
 	case s.State == control.StateNoQuorum && t.Code != string(reason.NodeRemoved) && t.Code != string(reason.NodeReplaced):
 		h.Node = ""
 		withoutLeader(s, &h)
+	case t.Code == string(reason.WaitsForNewer):
+		newer, why := FirstClause(rest)
+		h.Text, h.Detail = first+": "+newer+"; "+h.Text, why
 	case strings.HasPrefix(first, "nobody takes over if "):
 		h.Text, h.Detail = first+"; "+h.Text, rest
 		if h.Node = ""; t.Code == string(reason.FenceUnproven) {
@@ -172,6 +175,9 @@ func withoutLeader(s *control.Status, h *control.Headline) {
 
 // CauseInText reports whether the text of a headline has its cause, so that the remedy may come before the detail.
 func CauseInText(h control.Headline) bool {
+	if slices.Contains(h.Codes, string(reason.WaitsForNewer)) {
+		return true
+	}
 	return h.Node != "" && strings.HasPrefix(h.Text, h.Node+" ") && strings.Contains(h.Text, "; ") && !strings.HasSuffix(h.Text, "in danger")
 }
 
@@ -296,8 +302,10 @@ const justNow = time.Hour
 // well is the headline where nothing is wrong.
 func well(s *control.Status) control.Headline {
 	h := control.Headline{Act: control.ActNone, Text: "all is well"}
-	if i := slices.IndexFunc(s.Conditions, func(c control.Condition) bool { return c.Code == string(reason.GroupsMove) }); i >= 0 {
-		h.Act, h.Text, h.Codes = control.ActWait, s.Conditions[i].Text, []string{s.Conditions[i].Code}
+	if i := slices.IndexFunc(s.Conditions, func(c control.Condition) bool {
+		return c.Code == string(reason.GroupsMove) || c.Code == string(reason.NobodyLeads)
+	}); i >= 0 {
+		h.Act, h.Text, h.Codes = control.ActWait, Worded(s, s.Conditions[i]), []string{s.Conditions[i].Code}
 		tell(s, &h, "", false)
 		return h
 	}
@@ -323,7 +331,7 @@ func Act(t control.Trouble) string {
 	switch {
 	case t.State == control.TroubleDanger && slices.Contains(Ordered, code):
 		return control.ActNone
-	case t.State == control.TroubleDanger:
+	case t.State == control.TroubleDanger && code != reason.CopyFirst:
 		return control.ActSoon
 	case slices.Contains(underWay, code), code == reason.FenceUnproven && strings.Contains(t.Text, believedSoon):
 		return control.ActWait
@@ -360,5 +368,5 @@ var Ordered = []reason.Code{reason.NodeStandby, reason.NodeStandbyFor, reason.No
 var underWay = []reason.Code{
 	reason.WaitsForFence, reason.WaitsForAgreement, reason.WaitsForWatchdog, reason.WaitsForLapse, reason.WaitsForDrain,
 	reason.NodeFencing, reason.Starting, reason.Releasing, reason.Restarting, reason.RestartLasts, reason.StopLasts,
-	reason.NoLeader, reason.CatchingUp, reason.LinkLate,
+	reason.NoLeader, reason.CatchingUp, reason.LinkLate, reason.CopyFirst,
 }

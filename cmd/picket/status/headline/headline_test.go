@@ -121,12 +121,12 @@ func TestHeadlines(t *testing.T) {
 	}
 }
 
-// Wherever a remedy offers fence confirm on a condition, it is set apart, and nothing else is.
+// Wherever a remedy offers fence confirm or a loss of data on a condition, it is set apart, and nothing else is.
 func TestLastResort(t *testing.T) {
 	for _, e := range reason.All() {
 		action := reason.New(e.Code, "node", "node1").Action()
 		harmless, risky := SplitAction(action)
-		offered := strings.Contains(action, "if you") && strings.Contains(action, "picket fence confirm")
+		offered := strings.Contains(action, "if you") && strings.Contains(action, "picket fence confirm") || e.Code == reason.WaitsForNewer
 		if offered != (risky != "") || offered && strings.Contains(harmless, "fence confirm") || join(harmless, risky) != action {
 			t.Errorf("%s: %q and %q", e.Code, harmless, risky)
 		}

@@ -66,8 +66,8 @@ func duration(d time.Duration) string {
 	return d.Round(time.Second).String()
 }
 
-// risky matches the part of a remedy that ends with the one command that can destroy data.
-var risky = regexp.MustCompile(`(?:^|; )((?:only )?if [^;]*: picket fence confirm [^ ;]+)$`)
+// risky matches the part of a remedy that ends with a command that can destroy data.
+var risky = regexp.MustCompile(`(?:^|; )((?:only )?if [^;]*: picket (?:fence confirm [^ ;]+|group accept-loss [^;]+))$`)
 
 // LastResort stands before that part, wherever it is shown.
 const LastResort = "last resort, and a mistake destroys data: "

@@ -2,15 +2,15 @@
 // act is what the reader can do; it is the page's (page.js).
 import { h } from "./dom.js";
 import { cause, fold, stories, trouble } from "./folds.js";
-import { age, clock, count, known, levelOfGroup, levelOfNode, names, sign, worstFirst } from "./words.js";
+import { age, clock, count, known, levelOfGroup, levelOfNode, names, sign, wanting, worstFirst } from "./words.js";
 
 const mark = (level, word) => h("span", { class: "mark " + level },
   h("span", { class: "sign", "aria-hidden": "true" }, sign(level)), h("span", {}, word));
 
 // todo is what the reader may do about something: the harmless action stands out, and the risky one steps back. Only a headline
-// has them apart; any other action may end with the command that vouches for a node's death.
+// has them apart; any other action may end with the command that vouches for a node's death, or gives writes up.
 export function todo(action, risky) {
-  const last = (action || "").match(/(?:^|; )([^;]*\bpicket fence confirm\b.*)$/);
+  const last = (action || "").match(/(?:^|; )([^;]*\bpicket (?:fence confirm|group accept-loss)\b.*)$/);
   if (last && !risky) [action, risky] = [action.slice(0, last.index), last[1]];
   return [
     action && h("p", { class: "todo" }, h("b", {}, "What to do: "), typed(action)),
@@ -120,9 +120,10 @@ export function groups(view, act) {
   const one = (g, why = g.reason.text) => row(view, act, "group " + g.name, levelOfGroup(g), [
     cell("name", g.name),
     cell("state", mark(levelOfGroup(g), stateOf(g))),
-    cell("links", g.owner && (g.state === "held" || levelOfGroup(g) === "unknown" ? "was on " : "on ") + g.owner),
-    cell("why", why, failed(g)),
-  ], () => [aboutGroup(view, g), explained(view, g.name), act.buttons("group", g)]);
+    cell("links", g.runs_on ? "on " + names(g.runs_on) :
+      g.owner && (g.state === "held" || levelOfGroup(g) === "unknown" ? "was on " : "on ") + g.owner),
+    cell("why", g.runs_on ? "it has only clones" : why, failed(g)),
+  ], () => [aboutGroup(view, g), copies(g), explained(view, g.name), act.buttons("group", g)]);
   const several = (key, of) => {
     const level = levelOfGroup(of[0]);
     if (level === "good") return folded(view, act, "groups " + key, level, of.length + " groups run", spread(of), () => of.map((g) => one(g)));
@@ -141,7 +142,7 @@ export function groups(view, act) {
   ];
 }
 
-const stateOf = (g) => levelOfGroup(g) === "unknown" ? "not known" : g.state;
+const stateOf = (g) => levelOfGroup(g) === "unknown" ? "not known" : g.runs_on ? "running" : g.state;
 
 // spread says where groups run.
 function spread(list) {
@@ -150,7 +151,17 @@ function spread(list) {
     owners.map((o) => list.filter((g) => g.owner === o).length + " on " + o).join(", ");
 }
 
-const failed = (g) => g.resources.filter((r) => r.state === "failed").map((r) => "; " + r.id + " failed " + (r.text || ""));
+const failed = (g) => [...g.resources.filter((r) => r.state === "failed").map((r) => "; " + r.id + " failed " + (r.text || "")),
+  ...wanting(g).map((c) => "; " + c.resource + " on " + c.node + (c.cost ? " lacks writes" : " failed"))];
+
+// copies says who has every write, and what the others lack.
+function copies(g) {
+  const level = (c) => c.state === "failed" || c.state === "lost" ? "bad" : c.cost ? "warn" : c.state === "ready" ? "good" : "off";
+  return g.copies && h("div", { class: "scroll" }, h("table", { class: "copies" },
+    h("thead", {}, h("tr", {}, ["Copy of", "On", "State", "What it has"].map((t) => h("th", { scope: "col" }, t)))),
+    h("tbody", {}, g.copies.map((c, i) => h("tr", { key: i }, h("td", {}, c.resource), h("td", {}, c.node),
+      h("td", {}, mark(level(c), c.primary ? "primary" : c.cost && c.state === "ready" ? "behind" : c.state)), h("td", {}, c.text))))));
+}
 
 const more = (act, what, n) => n > 0 && h("button", { type: "button", class: "all", onclick: () => act.all(what) },
   "Show " + n + " more");

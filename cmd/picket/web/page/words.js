@@ -60,14 +60,19 @@ const signs = { plain: "", bad: "✕", warn: "!", good: "✓", busy: "…", off:
 
 export const sign = (level) => signs[level] ?? signs.off;
 
+// wanting are the copies of a group that cannot take over, and should.
+export const wanting = (g) => (g.copies || []).filter((c) => c.cost || c.state === "failed" || c.state === "lost");
+
 export function levelOfGroup(g) {
+  if (g.runs_on) return wanting(g).length ? "warn" : "good";
+  if (g.reason.code === "NOBODY_LEADS") return "busy"; // a headline says when that has lasted
   if (g.reason.code === "LAST_KNOWN" && g.state === "running") return "unknown"; // its node may be dead, and nobody can say so
   switch (g.state) {
     case "held":
     case "failed":
       return "bad";
     case "running":
-      return g.resources.some((r) => r.state === "failed") ? "warn" : "good";
+      return g.resources.some((r) => r.state === "failed") || wanting(g).length ? "warn" : "good";
     case "starting":
     case "stopping":
       return "busy";

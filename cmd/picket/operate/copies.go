@@ -1,0 +1,109 @@
+package operate
+
+import (
+	"fmt"
+	"slices"
+
+	"github.com/picket-ha/picket/cmd/picket/control"
+	"github.com/picket-ha/picket/consensus/ids"
+	"github.com/picket-ha/picket/consensus/plan"
+	"github.com/picket-ha/picket/consensus/state"
+)
+
+// completeElsewhere are the other nodes that have every write of a copy's resource.
+func completeElsewhere(g control.GroupStatus, of control.CopyStatus) (out []ids.Node) {
+	for _, c := range g.Copies {
+		if c.Resource == of.Resource && c.Node != of.Node && c.Complete {
+			out = append(out, ids.Node(c.Node))
+		}
+	}
+	return out
+}
+
+// bound says why the copies of a group that is to run keep it from all other nodes; "" if they do not.
+func bound(g control.GroupStatus, node string) string {
+	for _, c := range g.Copies {
+		switch {
+		case c.Node != node || g.Wanted != "started":
+		case c.Complete && len(completeElsewhere(g, c)) == 0:
+			return fmt.Sprintf("only %s has every write of %s, and nobody catches up meanwhile", node, c.Resource)
+		case c.Kind == string(state.Followed) && c.Primary:
+			return fmt.Sprintf("%s says that %s leads: make another node the leader there first", c.Resource, node)
+		}
+	}
+	return ""
+}
+
+// copiesLost has a line for each complete copy that goes with a node.
+func copiesLost(s control.Status, node string) (text string) {
+	for _, g := range s.Groups {
+		for _, c := range g.Copies {
+			switch others := completeElsewhere(g, c); {
+			case c.Node != node || !c.Complete:
+			case len(others) == 0:
+				text += fmt.Sprintf("\nIt has the LAST COMPLETE COPY of %s: without it, %s starts only with a loss of data.", c.Resource, g.Name)
+			default:
+				text += fmt.Sprintf("\nUntil it has caught up again, every write of %s is only on %s.", c.Resource, state.Names(others))
+			}
+		}
+	}
+	return text
+}
+
+// copyChanges says which copies of data a configuration makes and ends.
+func copyChanges(s *state.State, c *state.Config) (out []string) {
+	was, is := promoted(&s.Config), promoted(c)
+	for _, g := range c.Groups {
+		for _, r := range g.Resources {
+			switch fresh := missing(is[r.ID], was[r.ID]); {
+			case len(fresh) == 0:
+			case was[r.ID] != nil:
+				out = append(out, fmt.Sprintf("%s is copied to %s, which can take over when that is complete", r.ID, state.Names(fresh)))
+			case len(fresh) > 1:
+				out = append(out, fmt.Sprintf("%s is replicated between %s: nodes that lack its data get a copy, and until one is "+
+					"complete nobody can take over (picket status shows how far they are)", r.ID, state.Names(fresh)))
+			}
+		}
+	}
+	for _, x := range s.Replicas {
+		if gone := missing(was[x.Resource], is[x.Resource]); len(gone) > 0 {
+			out = append(out, fmt.Sprintf("%s is stopped on %s; its data stays there, and falls behind", x.Resource, state.Names(gone)))
+		}
+	}
+	return out
+}
+
+// droppedCopies warns of a configuration that leaves out all nodes that have every write of a resource, or that forgets
+// which those are while others lack some.
+func droppedCopies(s *state.State, c *state.Config) (out []string) {
+	is := promoted(c)
+	for _, x := range s.Replicas {
+		switch nodes, g := is[x.Resource], s.GroupOf(x.Resource); {
+		case len(x.Complete) == 0:
+		case nodes == nil && len(x.Behind) > 0:
+			out = append(out, fmt.Sprintf("picket forgets that only %s has every write of %s: note that", state.Names(x.Complete), x.Resource))
+		case nodes != nil && len(missing(x.Complete, nodes)) == len(x.Complete):
+			out = append(out, fmt.Sprintf("only %s has every write of %s, and the file leaves it out: %s would wait for it; %s",
+				state.Names(x.Complete), x.Resource, g, plan.Relist(g, x.Complete[0])))
+		}
+	}
+	return out
+}
+
+// promoted are the nodes of each resource that a configuration promotes.
+func promoted(c *state.Config) map[ids.Resource][]ids.Node {
+	out := map[ids.Resource][]ids.Node{}
+	for _, g := range c.Groups {
+		for _, r := range g.Resources {
+			if r.Copies == state.Promoted {
+				out[r.ID] = g.Nodes
+			}
+		}
+	}
+	return out
+}
+
+// missing are the nodes of a list that another one has not.
+func missing(list, in []ids.Node) []ids.Node {
+	return slices.DeleteFunc(slices.Clone(list), func(n ids.Node) bool { return slices.Contains(in, n) })
+}

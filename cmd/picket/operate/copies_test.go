@@ -1,0 +1,157 @@
+package operate
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/google/go-cmp/cmp"
+
+	"github.com/picket-ha/picket/cmd/picket/cluster/clustertest"
+	"github.com/picket-ha/picket/cmd/picket/control"
+	"github.com/picket-ha/picket/cmd/picket/status/statustest"
+	"github.com/picket-ha/picket/consensus/core"
+	"github.com/picket-ha/picket/consensus/ids"
+	"github.com/picket-ha/picket/consensus/plan"
+	"github.com/picket-ha/picket/consensus/state"
+)
+
+// refusal carries an operation out in a scene, and returns why it was refused and the remedy; "" if it was done.
+func refusal(t *testing.T, scene *statustest.Scene, op control.Operation) string {
+	t.Helper()
+	c := &clustertest.Cluster{Name: "node3", Led: "node3"}
+	c.Set(scene.State)
+	r, _ := open(c)
+	r.View = func(context.Context) (core.View, error) { return scene.View, nil }
+	_, err := r.Operate(t.Context(), op)
+	scene.State = c.State()
+	if e, ok := errors.AsType[*control.Error](err); ok && e.Class == control.ClassRefused {
+		return e.Text + " -> " + e.Action
+	} else if err != nil {
+		t.Fatal(err)
+	}
+	return ""
+}
+
+// withNodes is the configuration of a scene with other nodes for its first group.
+func withNodes(scene *statustest.Scene, nodes ...ids.Node) state.Config {
+	c := scene.State.Config
+	c.Groups = slices.Clone(c.Groups)
+	c.Groups[0].Nodes = nodes
+	return c
+}
+
+// Nothing is given up while a node is up that has it all, and that node is not removed.
+func TestAcceptLoss(t *testing.T) {
+	scene := statustest.Replicated(t).CatchUp().FallBehind()
+	accept := control.Operation{Kind: "group-accept-loss", Group: "db", Node: "node2", Loss: scene.State.Replica(statustest.Data).Lacks("node2").Since}
+	refused := func(op control.Operation, want string) {
+		t.Helper()
+		if got := refusal(t, scene, op); !strings.Contains(got, want) || got == "" {
+			t.Errorf("%s: %q lacks %q", op.Kind, got, want)
+		}
+	}
+	refused(accept, "node1 is up and has every write of db: nothing has to be lost -> the others catch up")
+	scene.Do(state.NodeMode{Node: "node1", Standby: true}).Release("db")
+	refused(accept, "(node1 is on standby): picket why db; to give its writes up all the same, stop picket on node1 first")
+	scene.Do(state.ConfigSet{Base: scene.State.Revision, Config: withNodes(scene, "node2")})
+	refused(accept, "keep node1 in the nodes of group db")
+	scene.Silence("node1")
+	remove := control.Operation{Kind: "node-remove", Node: "node1"}
+	refused(remove, "only node1 has every write of script:/data")
+	refused(control.Operation{Kind: accept.Kind, Group: "db", Node: "node2"}, "loses all that was written since 2026-03-01 03:00:00 UTC (at least 16 MiB)")
+	if got := refusal(t, scene, accept) + refusal(t, scene, remove); got != "" {
+		t.Error(got)
+	}
+	if r, _ := open(&clustertest.Cluster{}); r.ForOperators(accept.Kind) || r.ForOperators("replica-call") {
+		t.Error("somebody who is not root may give writes up, or speak for a copy")
+	}
+}
+
+// A node that is up with a broken copy does not stand in the way.
+func TestAcceptLossOfBrokenCopy(t *testing.T) {
+	scene := statustest.Replicated(t).CatchUp().FallBehind().Release("db")
+	scene.Say(statustest.Data, state.Copy{Node: "node1", Is: state.CopyLost, Why: "its disk is gone"})
+	loss := scene.State.Replica(statustest.Data).Lacks("node2").Since
+	if got := refusal(t, scene, control.Operation{Kind: "group-accept-loss", Group: "db", Node: "node2", Loss: loss}); got != "" {
+		t.Error(got)
+	}
+}
+
+// A call has the words and the exit code of the copy.
+func TestReplicaCall(t *testing.T) {
+	r, _ := open(&clustertest.Cluster{Name: "node1"})
+	r.AskCopy = func(_ context.Context, id ids.Resource, args []string) (string, int, error) {
+		return string(id) + " " + strings.Join(args, " "), 4, nil
+	}
+	a, err := r.Operate(t.Context(), control.Operation{Kind: "replica-call", Resource: "drbd:r0", Args: []string{"fence-peer"}})
+	if err != nil || a.Text != "drbd:r0 fence-peer" || a.Exit != 4 {
+		t.Errorf("%+v, %v", a, err)
+	}
+}
+
+// What keeps a group from its last complete copy, or cuts that off, says so first.
+func TestLastCopyConsequences(t *testing.T) {
+	status := func(second bool) control.Status {
+		return control.Status{
+			Nodes: []control.NodeStatus{{Name: "node1"}, {Name: "node2"}},
+			Groups: []control.GroupStatus{{Name: "db", Wanted: "started", Copies: []control.CopyStatus{
+				{Resource: "r0", Node: "node1", Complete: true}, {Resource: "r0", Node: "node2", Complete: second},
+			}}},
+		}
+	}
+	one, two, ban := status(false), status(true), control.Operation{Group: "db", Node: "node1"}
+	for _, x := range [][2]string{
+		{banConsequences(one, ban), "DOWN until the ban ends: db: only node1 has every write of r0, and nobody catches up meanwhile."},
+		{standbyBut(one, "node1"), "DOWN until node1 is online again: db: only node1 has every write of r0, and nobody catches up meanwhile."},
+		{banConsequences(two, ban) + standbyBut(two, "node1") + standbyBut(one, "node2"), ""},
+		{fenceConsequences(one, "node1"), "node1 will lose its power at once.\nIt has the LAST COMPLETE COPY of r0: without it, db starts only with a loss of data."},
+		{fenceConsequences(two, "node2"), "node2 will lose its power at once.\nUntil it has caught up again, every write of r0 is only on node1."},
+	} {
+		if x[0] != x[1] {
+			t.Errorf("%q, want %q", x[0], x[1])
+		}
+	}
+}
+
+func TestCopyChanges(t *testing.T) {
+	scene := statustest.Replicated(t).CatchUp().FallBehind()
+	told := func(s *state.State, c state.Config, want ...string) {
+		t.Helper()
+		if d := cmp.Diff(want, slices.Concat(copyChanges(s, &c), droppedCopies(s, &c))); d != "" {
+			t.Error(d)
+		}
+	}
+	told(&scene.State, scene.State.Config)
+	told(&state.State{}, scene.State.Config, "script:/data is replicated between node1, node2: nodes that lack its data get a copy, "+
+		"and until one is complete nobody can take over (picket status shows how far they are)")
+	told(&scene.State, withNodes(scene, "node2", "node3"),
+		"script:/data is copied to node3, which can take over when that is complete",
+		"script:/data is stopped on node1; its data stays there, and falls behind",
+		"only node1 has every write of script:/data, and the file leaves it out: db would wait for it; "+
+			"keep node1 in the nodes of group db until another one has caught up, then: picket apply FILE")
+	told(&scene.State, state.Config{},
+		"script:/data is stopped on node1, node2; its data stays there, and falls behind",
+		"picket forgets that only node1 has every write of script:/data: note that")
+}
+
+// The forecast of a file whose copies have not spoken yet starts the group where it runs, whether picket ran it or not.
+func TestForecastOfNewCopies(t *testing.T) {
+	plain := statustest.Copied("db", "script:/plain", "")
+	for name, scene := range map[string]*statustest.Scene{
+		"by hand":   statustest.NewScene(t),
+		"by picket": statustest.NewScene(t, plain).Start("db", "node2"),
+	} {
+		set := state.ConfigSet{Base: scene.State.Revision, Config: scene.State.Config, Running: map[ids.Group]ids.Node{"db": "node2"}}
+		set.Config.Groups = []state.GroupConfig{statustest.Copied("db", statustest.Data, state.Promoted)}
+		then, res := plan.Foresee(scene.State, scene.Facts, state.Entry{Cmd: set}, plan.Assume{})
+		if err := checkNotElsewhere(then, set.Running); !res.OK() || err != nil || then.Owners["db"] != "node2" {
+			t.Errorf("%s: %v, %v, %+v", name, res, err, then.Steps)
+		}
+		if changes := scene.State.Changes(&set.Config); name == "by picket" && !strings.HasPrefix(changes[0], "group db is stopped and started again") {
+			t.Errorf("%q", changes)
+		}
+	}
+}

@@ -1,0 +1,102 @@
+package status
+
+import (
+	"slices"
+	"strings"
+
+	"github.com/picket-ha/picket/cmd/picket/control"
+	"github.com/picket-ha/picket/consensus/core"
+	"github.com/picket-ha/picket/consensus/ids"
+	"github.com/picket-ha/picket/consensus/plan"
+	"github.com/picket-ha/picket/consensus/state"
+	"github.com/picket-ha/picket/resources"
+	"github.com/picket-ha/picket/resources/kinds"
+)
+
+// copyUnknown is the state of a copy whose node is gone, or has not looked at it since it booted.
+const copyUnknown = "unknown"
+
+// renderCopies is what the log says of the copies of a group. A node that has the data is shown although the cluster file
+// leaves it out.
+func renderCopies(v core.View, g *state.GroupConfig) (out []control.CopyStatus) {
+	if g == nil {
+		return nil
+	}
+	for _, r := range g.Resources {
+		if x := v.State.Replica(r.ID); x != nil && r.Copies != "" {
+			unlisted := slices.DeleteFunc(slices.Clone(x.Complete), func(n ids.Node) bool { return slices.Contains(g.Nodes, n) })
+			for _, n := range slices.Concat(g.Nodes, unlisted) {
+				out = append(out, renderCopy(v, r, x, n))
+			}
+		}
+	}
+	return out
+}
+
+func renderCopy(v core.View, r state.ResourceConfig, x *state.Replica, n ids.Node) control.CopyStatus {
+	out := control.CopyStatus{Resource: string(r.ID), Kind: string(r.Copies), Node: string(n), State: copyUnknown}
+	how := ""
+	at := slices.IndexFunc(v.Plan.Nodes, func(p plan.NodeView) bool { return p.Name == n })
+	switch c := v.State.Copy(r.ID, n); {
+	case at >= 0 && v.Plan.Nodes[at].State != "online":
+		how = string(n) + " is not online"
+	case c == nil:
+		how = "it has not been looked at yet"
+	default:
+		out.State, how = string(c.Is), c.Why
+		out.Primary = c.Primary || r.Copies == state.Followed && c.Is == state.CopyReady
+	}
+	switch b := x.Lacks(n); {
+	case r.Copies != state.Promoted:
+	case x.Version == 0:
+		out.Text = "whose data counts is not decided yet"
+	case slices.Contains(x.Complete, n):
+		owns := v.State.Group(v.State.GroupOf(r.ID)).Owner.Node == n
+		if k, _ := kinds.Of(r.Kind()); k.Caveat != nil && !owns && len(x.Complete) > 1 {
+			out.Caveat = k.Caveat(r)
+		}
+		out.Complete, out.Text = true, strings.TrimSpace("has every write "+out.Caveat)
+	case b.At == 0:
+		out.Cost, out.Text = b.Cost(), "has no complete copy yet"
+	default:
+		out.Cost, out.BehindSince = b.Cost(), At(b.At)
+		out.Text = "to go on with it would lose " + out.Cost
+		if b.Why != how {
+			out.Text = clauses(out.Text, b.Why)
+		}
+	}
+	out.Text = clauses(out.Text, how)
+	return out
+}
+
+// clauses joins those that are not empty.
+func clauses(list ...string) string {
+	return strings.Join(slices.DeleteFunc(list, func(s string) bool { return s == "" }), "; ")
+}
+
+// Looks are what the nodes know of their copies beside the log.
+type Looks map[ids.Node]map[ids.Resource]resources.Look
+
+func (l Looks) addToAll(groups []control.GroupStatus) {
+	for _, g := range groups {
+		l.addTo(g.Copies)
+	}
+}
+
+// addTo adds to copies how far they have come, which their nodes tell, and their lag, which the primary does.
+func (l Looks) addTo(copies []control.CopyStatus) {
+	for i := range copies {
+		c := &copies[i]
+		r, n := ids.Resource(c.Resource), ids.Node(c.Node)
+		for _, of := range l {
+			if lag, ok := of[r].Lag[n]; ok && (c.LagBytes == nil || lag > *c.LagBytes) {
+				c.LagBytes = &lag
+			}
+		}
+		if c.LagBytes != nil && *c.LagBytes > 0 {
+			c.Text = clauses(c.Text, "lags by "+state.Size(*c.LagBytes))
+		}
+		c.Progress = l[n][r].Progress
+		c.Text = clauses(c.Text, c.Progress)
+	}
+}

@@ -1,0 +1,187 @@
+package status
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/google/go-cmp/cmp"
+
+	"github.com/picket-ha/picket/cmd/picket/cluster"
+	"github.com/picket-ha/picket/cmd/picket/cluster/clustertest"
+	"github.com/picket-ha/picket/cmd/picket/control"
+	"github.com/picket-ha/picket/cmd/picket/status/headline"
+	"github.com/picket-ha/picket/cmd/picket/status/statustest"
+	"github.com/picket-ha/picket/consensus/ids"
+	"github.com/picket-ha/picket/consensus/plan"
+	"github.com/picket-ha/picket/consensus/state"
+)
+
+// sceneStatus is a Status that renders the views of a scene.
+func sceneStatus() *Status {
+	return &Status{Options: Options{
+		Past:       &cluster.Past{Member: &cluster.Member{Name: "node3"}},
+		Agents:     func() string { return "" },
+		Lacks:      func() []plan.Cannot { return nil },
+		Keys:       func(state.State) []plan.Condition { return nil },
+		Conditions: &Conditions{},
+		Reports:    &Reports{ReportsOptions: ReportsOptions{Cluster: &clustertest.Cluster{Name: "node3"}}},
+		Leaderless: &Leaderless{},
+	}}
+}
+
+// shown is what a person reads of a scene: the headlines, what is survived, and the copies.
+func shown(r *Status, scene *statustest.Scene, looks Looks) string {
+	v := scene.View
+	for r.survive.get(v, nil); ; time.Sleep(time.Millisecond) { // a loaded machine shows the promise before for a while
+		r.survive.mu.Lock()
+		made := r.survive.under == nil
+		r.survive.mu.Unlock()
+		if made {
+			break
+		}
+	}
+	s := control.Status{Quorum: control.Quorum{Voters: 3, Reachable: 3, OK: true}, Source: control.SourceLeader}
+	for _, n := range v.State.Nodes {
+		s.Nodes = append(s.Nodes, r.renderNode(v, n, s.Source))
+	}
+	for i := range v.State.Groups {
+		s.Groups = append(s.Groups, renderGroup(v, &v.State.Groups[i], s.Source))
+	}
+	conditions := r.conditions(v, s.Quorum, time.Now())
+	for _, c := range conditions {
+		s.Conditions = append(s.Conditions, c.render())
+	}
+	s.Survives, s.Troubles = r.survive.get(v, nil), r.troubles(v, s.Quorum, s.Conditions)
+	s.Brief = newBrief(s.Troubles, conditions, s.Survives)
+	looks.addToAll(s.Groups)
+	headline.Add(&s)
+	var lines []string
+	for _, h := range s.Headlines {
+		lines = append(lines, h.Act+": "+h.Text, h.Detail, h.Action, h.Risky)
+	}
+	lines = append(lines, "survives "+s.Survives.Text)
+	for _, g := range s.Groups {
+		for _, c := range g.Copies {
+			lines = append(lines, strings.TrimSpace(fmt.Sprintf("%s %s: %s", c.Node, c.State, c.Text)))
+		}
+		if len(g.RunsOn) > 0 {
+			lines = append(lines, "runs on "+strings.Join(g.RunsOn, ", "))
+		}
+	}
+	return "\n" + strings.Join(slices.DeleteFunc(lines, func(l string) bool { return l == "" }), "\n")
+}
+
+// foretold are the steps after the loss of a node that are about a group, and not those of any takeover.
+func foretold(scene *statustest.Scene, lose ids.Node) (text string) {
+	for _, s := range plan.Simulate(scene.State, scene.Facts, plan.Assume{Lost: []ids.Node{lose}, Proof: plan.ProofChecked}).Steps {
+		if slices.Contains([]string{plan.StepChange, plan.StepUnsure, plan.StepStart, plan.StepHeld}, s.Kind) {
+			text += "\n" + s.Text
+		}
+	}
+	return text
+}
+
+func reads(t *testing.T, got, want string) {
+	t.Helper()
+	if d := cmp.Diff(want, got); d != "" {
+		t.Error(d)
+	}
+}
+
+// One status follows a replica from its first copy to the loss of the last complete one.
+func TestCopies(t *testing.T) {
+	r, scene := sceneStatus(), statustest.Replicated(t)
+	reads(t, shown(r, scene, Looks{"node2": {statustest.Data: {Progress: "40% copied"}}}), `
+wait: nobody takes over if node1 dies; db is in danger
+node2 is getting its first copy of script:/data, and cannot take db over yet
+how far it is: picket why db
+survives the loss of node2 or node3, not of node1 (db would be held: no node may own it now: node2 cannot take db over, since it may lack writes of script:/data: it has not caught up yet)
+node1 ready: has every write
+node2 busy: has no complete copy yet; it is being copied; 40% copied`)
+	reads(t, shown(r, scene.CatchUp(), Looks{"node1": {statustest.Data: {Lag: map[ids.Node]int64{"node2": 0}}}}), `
+none: all is well
+survives the loss of any one node
+node1 ready: has every write
+node2 ready: has every write`)
+	reads(t, foretold(scene, "node2")+foretold(scene, "node1"), `
+node1 goes on without the copy on node2: every write of script:/data is on node1
+node2 starts group db: script:/data`)
+	reads(t, shown(r, scene.FallBehind(), Looks{"node1": {statustest.Data: {Lag: map[ids.Node]int64{"node2": 20 << 20}}}}), `
+soon: nobody takes over if node1 dies; db is in danger
+node2 cannot take db over, since it may lack writes of script:/data: its link is cut
+it catches up by itself while db runs; how far it is, and what hinders it: picket why db
+survives the loss of node2 or node3, not of node1 (db would be held: no node may own it now: node2 cannot take db over, since it may lack writes of script:/data: its link is cut)
+node1 ready: has every write
+node2 ready: to go on with it would lose all that was written since 2026-03-01 03:00:00 UTC (at least 16 MiB); its link is cut; lags by 20 MiB`)
+	reads(t, foretold(scene, "node1"), `
+group db is held: db waits for node1: it may have newer writes; node1 was fenced and is not back yet; to go on with node2 would lose all that was written since 2026-03-01 03:00:00 UTC (at least 16 MiB)`)
+
+	// No loss is offered while the node that has it all is there.
+	reads(t, shown(r, scene.Do(state.NodeMode{Node: "node1", Standby: true}).Release("db"), nil), `
+now: db is DOWN
+node1 is on standby; node2 cannot take db over, since it may lack writes of script:/data: its link is cut
+to use it again: picket node online node1
+survives the loss of any one node
+node1 ready: has every write
+node2 ready: to go on with it would lose all that was written since 2026-03-01 03:00:00 UTC (at least 16 MiB); its link is cut`)
+	reads(t, shown(r, scene.Do(state.NodeMode{Node: "node1"}).Silence("node1"), nil), `
+now: db waits for node1: it may have newer writes; db is DOWN
+node1 is lost: no heartbeat for 1m0s
+bring node1 back
+only if its data is gone for good, lose all that was written since 2026-03-01 03:00:00 UTC (at least 16 MiB): picket group accept-loss db --node node2 --loss 18
+survives the loss of no node (only 1 of 3 voters would be left)
+node1 unknown: has every write; node1 is not online
+node2 ready: to go on with it would lose all that was written since 2026-03-01 03:00:00 UTC (at least 16 MiB); its link is cut`)
+}
+
+func TestFollower(t *testing.T) {
+	const check = "follow:leader"
+	r, scene := sceneStatus(), statustest.NewScene(t, statustest.Copied("pg", check, state.Followed))
+	scene.Say(check, state.Copy{Node: "node1", Is: state.CopyBusy, Why: "503"})
+	scene.Say(check, state.Copy{Node: "node2", Is: state.CopyBusy, Why: "503"})
+	reads(t, shown(r, scene, nil), `
+wait: group pg waits for follow:leader to say where the leader is: node1 does not lead: 503; node2 does not lead: 503
+survives the loss of any one node
+node1 busy: 503
+node2 busy: 503`)
+	scene.Facts.Unserved = []plan.Unserved{{Group: "pg", Age: 2 * time.Minute}}
+	reads(t, shown(r, scene, nil), `
+now: pg is DOWN for 2m0s
+it waits for follow:leader to say where the leader is: node1 does not lead: 503; node2 does not lead: 503
+look at what elects the leader: picket only follows it
+survives the loss of any one node
+node1 busy: 503
+node2 busy: 503`)
+	scene.Facts.Unserved = nil
+	reads(t, shown(r, scene.Say(check, state.Copy{Node: "node1", Is: state.CopyReady}).Start("pg", "node1"), nil), `
+none: all is well
+survives the loss of any one node
+node1 ready:
+node2 busy: 503`)
+	reads(t, foretold(scene, "node1"), `
+group pg waits until follow:leader names a leader; say node2
+node2 starts group pg: follow:leader`)
+}
+
+func TestClonesAlone(t *testing.T) {
+	const proxy = "script:/proxy"
+	r, scene := sceneStatus(), statustest.NewScene(t, statustest.Copied("proxy", proxy, state.Cloned))
+	scene.Say(proxy, state.Copy{Node: "node1", Is: state.CopyReady}).Say(proxy, state.Copy{Node: "node2", Is: state.CopyReady})
+	reads(t, shown(r, scene.Start("proxy", "node1"), nil), `
+none: all is well
+survives the loss of any one node
+node1 ready:
+node2 ready:
+runs on node1, node2`)
+	reads(t, shown(r, scene.Say(proxy, state.Copy{Node: "node2", Is: state.CopyFailed, Why: "exit 1"}), nil), `
+soon: the copy of script:/proxy on node2 has failed
+exit 1
+mend that on node2: it is tried again by itself
+survives the loss of node2 or node3, not of node1 (proxy would be held: no node may own it now: the copy of script:/proxy on node2 has failed: exit 1)
+node1 ready:
+node2 failed: exit 1
+runs on node1`)
+}

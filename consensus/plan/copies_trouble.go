@@ -1,0 +1,81 @@
+package plan
+
+import (
+	"cmp"
+	"slices"
+	"time"
+
+	"github.com/picket-ha/picket/consensus/ids"
+	"github.com/picket-ha/picket/consensus/reason"
+	"github.com/picket-ha/picket/consensus/state"
+)
+
+// election is how long a group may wait for the leader that it follows before it is called down: others elect with
+// time-outs of half a minute.
+const election = time.Minute
+
+// copyConditions names the copies that could not take over: a group that runs has fewer of them than it seems.
+func copyConditions(s *state.State, v nodeViews) (out []Condition) {
+	for i := range s.Config.Groups {
+		g := &s.Config.Groups[i]
+		for j := range g.Resources {
+			for _, n := range g.Nodes {
+				if r, x := &g.Resources[j], v.get(n); r.Copies != "" && x != nil {
+					if why := copyCondition(s, g.Name, r, n, x.here); !why.IsZero() {
+						out = append(out, Condition{string(g.Name), why})
+					}
+				}
+			}
+		}
+	}
+	return out
+}
+
+func copyCondition(s *state.State, g ids.Group, r *state.ResourceConfig, n ids.Node, here bool) reason.Reason {
+	x, c := s.Replica(r.ID), s.Copy(r.ID, n)
+	switch b := x.Lacks(n); {
+	case here && broken(c) && (c.Is == state.CopyFailed || x.Version != 0):
+		return CopyReason(r, *c)
+	case x.Version == 0 || slices.Contains(x.Complete, n):
+		return reason.Reason{}
+	case !here:
+		why := b.Reason(g, r.ID)
+		why.Args = append(why.Args, reason.Arg{Key: "do", Value: "bring " + string(n) + " back: it catches up by itself"})
+		return why
+	case b.At == 0 && b.Since == x.Since && !s.Group(g).Stopped:
+		return reason.New(reason.CopyFirst, "node", string(n), "group", string(g), "resource", string(r.ID))
+	default:
+		return b.Reason(g, r.ID)
+	}
+}
+
+// ofCopy reports whether two reasons are of the same copy.
+func ofCopy(a, b reason.Reason) bool {
+	return a.Get("node") == b.Get("node") && a.Get("resource") == b.Get("resource")
+}
+
+// onlyOn reports whether a group has other nodes, and all of them may lack writes.
+func onlyOn(s *state.State, g ids.Group, owner ids.Node) bool {
+	conf := cmp.Or(s.Config.Group(g), &state.GroupConfig{})
+	return len(conf.Nodes) > 1 && !slices.ContainsFunc(conf.Nodes, func(n ids.Node) bool {
+		_, lacks := s.Lacks(conf, n)
+		return n != owner && lacks == nil
+	})
+}
+
+// RunsOn are the nodes that serve a group of clones alone; nil for any other group.
+func RunsOn(s *state.State, g ids.Group, nodes []NodeView) (out []ids.Node) {
+	conf := s.Config.Group(g)
+	if conf == nil || len(conf.Resources) == 0 {
+		return nil
+	}
+	for _, n := range nodes {
+		if n.State == "online" && slices.Contains(conf.Nodes, n.Name) && !slices.ContainsFunc(conf.Resources, func(r state.ResourceConfig) bool {
+			c := s.Copy(r.ID, n.Name)
+			return r.Copies != state.Cloned || c == nil || c.Is != state.CopyReady
+		}) {
+			out = append(out, n.Name)
+		}
+	}
+	return out
+}

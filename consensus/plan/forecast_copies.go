@@ -1,0 +1,95 @@
+package plan
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+
+	"github.com/picket-ha/picket/consensus/ids"
+	"github.com/picket-ha/picket/consensus/state"
+)
+
+// loseCopies tells what the death of nodes does to the groups of others, and lets leaders that die be elected anew.
+func (w *world) loseCopies() {
+	for _, gc := range w.s.Config.Groups {
+		for _, r := range gc.Resources {
+			for _, n := range w.assume.Lost {
+				switch c := w.s.Copy(r.ID, n); {
+				case r.Copies == state.Promoted:
+					w.goOnWithout(w.s.Group(gc.Name), r.ID, n)
+				case r.Copies == state.Followed && c != nil && c.Is == state.CopyReady:
+					w.elect(gc, r.ID)
+				}
+			}
+		}
+	}
+}
+
+// goOnWithout lets a living owner take a dead node out of the set.
+func (w *world) goOnWithout(g *state.Group, r ids.Resource, n ids.Node) {
+	if g.Epoch == 0 || !w.alive(g.Owner.Node) || !slices.Contains(w.s.Replica(r).Complete, n) ||
+		!w.enter(state.ReplicaSet{Resource: r, Inc: g.Owner, Epoch: g.Epoch, Node: n, Why: "it has died"}) {
+		return
+	}
+	w.step(Step{
+		Kind:  StepChange,
+		Node:  g.Owner.Node,
+		Group: g.Name,
+		Text:  fmt.Sprintf("%s goes on without the copy on %s: every write of %s is on %s", g.Owner.Node, n, r, state.Names(w.s.Replica(r).Complete)),
+	})
+}
+
+// elect takes the first living node whose check works to become the leader that a group follows.
+func (w *world) elect(gc state.GroupConfig, r ids.Resource) bool {
+	for _, n := range firstOf(slices.Clone(gc.Nodes), w.s.Group(gc.Name).MoveTo) {
+		if c := w.s.Copy(r, n); w.alive(n) && c != nil && !broken(c) {
+			return w.apply(state.ReplicaReport{Resource: r, Copy: state.Copy{Node: n, Boot: c.Boot, Is: state.CopyReady}}, Step{
+				Kind:  StepUnsure,
+				Node:  n,
+				Group: gc.Name,
+				Text:  fmt.Sprintf("group %s waits until %s names a leader; say %s", gc.Name, r, n),
+			})
+		}
+	}
+	return false
+}
+
+// tend lets living nodes look at their copies.
+func (w *world) tend() (did bool) {
+	for _, gc := range w.s.Config.Groups {
+		for _, r := range gc.Resources {
+			if r.Copies == "" {
+				continue
+			}
+			fresh := len(w.s.Replica(r.ID).Copies) == 0
+			for _, n := range gc.Nodes {
+				if w.alive(n) && w.s.Node(n) != nil {
+					did = w.lookAt(gc, r, n) || did
+				}
+			}
+			if fresh && r.Copies == state.Followed {
+				did = w.elect(gc, r.ID) || did
+			}
+		}
+	}
+	return did
+}
+
+// lookAt lets a node say how its copy is. One that is there already is as it was. One that a new configuration brings is
+// taken to be well, and the data to be where the group runs, or else on its first node.
+func (w *world) lookAt(gc state.GroupConfig, r state.ResourceConfig, n ids.Node) bool {
+	g, was := w.s.Group(gc.Name), w.s.Copy(r.ID, n)
+	c := *cmp.Or(was, &state.Copy{Node: n, Boot: w.s.Node(n).Up.Boot, Is: state.CopyReady})
+	switch {
+	case was == nil && r.Copies == state.Followed:
+		c.Is = state.CopyBusy
+	case was == nil && n == cmp.Or(w.before[g.Name], g.MoveTo, gc.Nodes[0]):
+		c.Origin = "assumed"
+	case c.Is == state.CopyStopped && !g.Stopped:
+		c.Is, c.Why = state.CopyReady, ""
+	}
+	if g.Epoch == 0 && c.After != g.LastEpoch {
+		c.After, c.Score = g.LastEpoch, 0
+	}
+	return (was == nil || c != *was) && w.enter(state.ReplicaReport{Resource: r.ID, Copy: c})
+}

@@ -36,10 +36,21 @@ resource r0 {
 }
 `
 
+// modules9 names a copy of the kernel's directory of modules that has DRBD 9 in the place of 8.4.
+const modules9 = "PICKET_VM_DRBD9"
+
+// drbdFile is drbdConf for the module that the machines have.
+func drbdFile() string {
+	if os.Getenv(modules9) == "" {
+		return drbdConf
+	}
+	return strings.Replace(drbdConf, "disk { fencing", "options { auto-promote no; }\n\tnet { fencing", 1)
+}
+
 const (
 	drbdGroup = "  db:\n    nodes: [node1, node2]\n    resources:\n      - drbd: r0\n"
 	drbdMount = "      - filesystem: /webdata\n        device: /dev/drbd0\n        type: ext4\n"
-	drbdLimit = 3 * time.Minute
+	drbdLimit = 2 * time.Minute
 )
 
 // mirror is a cluster whose group db has ext4 on DRBD. node3 has a vote, and no copy.
@@ -52,7 +63,7 @@ type mirror struct {
 // drbdFiles are mke2fs, drbd-utils and their files, as a machine has them.
 func drbdFiles(t *testing.T) map[string]string {
 	conf := filepath.Join(t.TempDir(), "drbd.conf")
-	if err := os.WriteFile(conf, []byte(drbdConf), 0o644); err != nil {
+	if err := os.WriteFile(conf, []byte(drbdFile()), 0o644); err != nil {
 		t.Fatal(err)
 	}
 	files := map[string]string{"etc/drbd.conf": conf}
@@ -80,6 +91,9 @@ func TestDRBD(t *testing.T) {
 	defer cancel()
 	l := startWith(t, ctx, func(o *Options) {
 		o.Modules, o.Files, o.Spare, o.Domain, o.VIP = []string{"drbd"}, drbdFiles(t), true, ".example", netip.Addr{}
+		if dir := os.Getenv(modules9); dir != "" {
+			o.Kernel.Modules, o.Modules = dir, []string{"drbd_transport_tcp"}
+		}
 	})
 	s := &mirror{t, &stage{ctx: ctx, l: l}, map[string]*Machine{}}
 	defer s.explain()
@@ -91,10 +105,12 @@ func TestDRBD(t *testing.T) {
 		{"move", (*mirror).move},
 		{"cord", (*mirror).cord},
 		{"leave", (*mirror).leave},
-		{"no-log", (*mirror).noLog},
+		{"handler", (*mirror).handler},
 		{"cable", (*mirror).cable},
 		{"accept", (*mirror).accept},
 		{"disk", (*mirror).disk},
+		{"island", (*mirror).island},
+		{"adopt", (*mirror).adopt},
 	} {
 		ok := t.Run(story.name, func(t *testing.T) {
 			s := &mirror{t, s.stage, s.writers}
@@ -120,19 +136,17 @@ func (s *mirror) setUp() {
 	formWith(s.T, s.ctx, s.l, base)
 	base, _, _ = strings.Cut(base, "  web:")
 
-	write(s, s.ctx, two, "/etc/drbd.conf", strings.Replace(drbdConf, "/bin/picket drbd fence-peer", "/usr/lib/drbd/crm-fence-peer.sh", 1), 0o644)
+	s.configure(strings.Replace(drbdFile(), "/bin/picket drbd fence-peer", "/usr/lib/drbd/crm-fence-peer.sh", 1))
 	write(s, s.ctx, one, "/tmp/cluster.yaml", base+drbdGroup, 0o600)
 	if a := picket(s, s.ctx, one, "apply", "/tmp/cluster.yaml"); a.Exit == 0 || !matches(append(a.Out, a.Err...), `fence-peer "/bin/picket drbd fence-peer";`) {
 		s.Fatalf("Pacemaker's handler is not refused: exit %d: %s%s", a.Exit, a.Out, a.Err)
 	}
-	write(s, s.ctx, two, "/etc/drbd.conf", drbdConf, 0o644)
-	s.picket(one, "apply", "/tmp/cluster.yaml")
-	s.acceptLoss(one)
-	s.runsOn(one)
-	must(s, s.ctx, one, "mke2fs", "-t", "ext4", "-E", "nodiscard", "/dev/drbd0")
-	s.whole()
-	write(s, s.ctx, one, "/tmp/cluster.yaml", base+drbdGroup+drbdMount, 0o600)
-	s.picket(one, "apply", "/tmp/cluster.yaml")
+	s.configure(drbdFile())
+	s.apply(base + drbdGroup)
+	s.acceptLoss()
+	primary, _ := s.whole()
+	must(s, s.ctx, primary, "mke2fs", "-t", "ext4", "-E", "nodiscard", "/dev/drbd0")
+	s.apply(base + drbdGroup + drbdMount)
 }
 
 func (s *mirror) move(primary, peer *Machine) {
@@ -171,8 +185,8 @@ func (s *mirror) leave(primary, peer *Machine) {
 	must(s, s.ctx, peer, "rm", "/run/no-picket")
 }
 
-// noLog: nothing is acknowledged while the log cannot hear of a lost peer, and writes go on when it can.
-func (s *mirror) noLog(primary, peer *Machine) {
+// handler: the daemon does what a handler has failed to do.
+func (s *mirror) handler(primary, peer *Machine) {
 	name := s.write(primary)
 	// The handler does not reach the daemon; the daemon, which watches the kernel, could.
 	must(s, s.ctx, primary, "mv", "/run/picket/picket.sock", "/run/picket/away")
@@ -223,13 +237,13 @@ func (s *mirror) accept(primary, peer *Machine) {
 	s.part(primary, peer)
 	lost := fmt.Sprint("rows", len(s.writers)-1)
 	s.writers[lost] = nil
-	s.acceptLoss(peer)
+	s.acceptLoss()
 	s.runsOn(peer)
 	s.write(peer)
 	s.must(s.l.Heal(peer.Name, Heartbeat))
 	s.plugIn(primary)
 	s.whole()
-	if log := must(s, s.ctx, primary, "dmesg"); !strings.Contains(log, "Split-Brain detected, manually solved") {
+	if log := must(s, s.ctx, primary, "dmesg"); !strings.Contains(log, "manually solved") {
 		s.Errorf("there was no split brain:\n%s", log)
 	}
 	s.move(peer, primary)
@@ -248,6 +262,53 @@ func (s *mirror) disk(primary, peer *Machine) {
 	s.nothingMissing(peer)
 	s.must(primary.PowerOff())
 	s.plugIn(primary)
+}
+
+// island: a primary that reaches neither its peer nor the log acknowledges nothing.
+func (s *mirror) island(primary, peer *Machine) {
+	s.write(primary)
+	for _, net := range []string{Public, Heartbeat} {
+		s.must(s.l.Cut(primary.Name, net, Both))
+	}
+	s.runsOn(peer)
+	s.nothingMissing(peer)
+	for _, net := range []string{Public, Heartbeat} {
+		s.must(s.l.Heal(primary.Name, net))
+	}
+	s.plugIn(primary)
+}
+
+// adopt: a primary that was made by hand is taken over under its writer.
+func (s *mirror) adopt(_, _ *Machine) {
+	one, two := s.l.Machines[0], s.l.Machines[1]
+	whole := must(s, s.ctx, one, "picket", "config", "show") + "\n"
+	without, _, _ := strings.Cut(whole, "groups:")
+	s.apply(without)
+	for _, m := range []*Machine{one, two} {
+		s.until("r0 is down", func() bool { return must(s, s.ctx, m, "drbdsetup", "events2", "--now") == "exists -" })
+	}
+	for _, m := range []*Machine{one, two} {
+		must(s, s.ctx, m, "drbdadm", "up", "r0")
+	}
+	s.until("r0 is connected", func() bool { return must(s, s.ctx, two, "drbdadm", "dstate", "r0") == "UpToDate/UpToDate" })
+	must(s, s.ctx, two, "sh", "-c", "drbdadm primary r0 && mount -t ext4 /dev/drbd0 /webdata")
+	name := s.write(two)
+	s.apply(whole)
+	s.runsOn(two)
+	s.goesOn(name)
+}
+
+func (s *mirror) apply(text string) {
+	s.Helper()
+	write(s, s.ctx, s.l.Machines[0], "/tmp/cluster.yaml", text, 0o600)
+	s.picket(s.l.Machines[0], "apply", "/tmp/cluster.yaml")
+}
+
+func (s *mirror) configure(text string) {
+	s.Helper()
+	for _, m := range s.l.Machines[:2] {
+		write(s, s.ctx, m, "/etc/drbd.conf", text, 0o644)
+	}
 }
 
 func (s *mirror) must(err error) {
@@ -288,11 +349,12 @@ func (s *mirror) runsOn(m *Machine) {
 }
 
 // acceptLoss types the command that picket names.
-func (s *mirror) acceptLoss(m *Machine) {
+func (s *mirror) acceptLoss() {
 	s.Helper()
+	m := s.l.Machines[2]
 	var command string
 	s.until("picket names the loss", func() bool {
-		command = regexp.MustCompile(`group accept-loss db [-a-z0-9 ]*[0-9]`).FindString(string(picket(s, s.ctx, m, "why", "db").Out))
+		command = regexp.MustCompile(`group accept-loss db --node \w+ --loss \d+`).FindString(strings.Join(strings.Fields(string(picket(s, s.ctx, m, "why", "db").Out)), " "))
 		return command != ""
 	})
 	s.picket(m, strings.Fields(command)...)

@@ -15,7 +15,6 @@ import (
 	"time"
 
 	"github.com/picket-ha/picket/integration/check"
-	"github.com/picket-ha/picket/integration/netlab/cluster"
 	"github.com/picket-ha/picket/integration/vmlab/proto"
 )
 
@@ -133,6 +132,9 @@ func (s *mirror) setUp() {
 	}
 	base, _, _ := strings.Cut(file(true), "      - filesystem:")
 	base = strings.Replace(base, "[node1, node2]", "[node1]", 1)
+	// Three machines with DRBD fill two processors: they get more time, and less to do.
+	base = strings.NewReplacer("interval: 500ms, warn: 2s, dead: 4s", "interval: 1s, warn: 3s, dead: 5s",
+		"drain: 2s", "drain: 2s, raft_heartbeat: 2s, raft_election: 2s").Replace(base)
 	formWith(s.T, s.ctx, s.l, base)
 	base, _, _ = strings.Cut(base, "  web:")
 
@@ -152,7 +154,7 @@ func (s *mirror) setUp() {
 func (s *mirror) move(primary, peer *Machine) {
 	s.write(primary)
 	begin := time.Now()
-	s.picket(primary, "group", "move", "db", peer.Name)
+	s.picket(primary, "group", "move", "db", "--to", peer.Name)
 	s.runsOn(peer)
 	s.Logf("moved in %v", time.Since(begin).Round(time.Millisecond))
 	if !s.complete(primary) {
@@ -327,7 +329,7 @@ func (s *mirror) picket(m *Machine, args ...string) {
 
 func (s *mirror) until(what string, is func() bool) {
 	s.Helper()
-	for end := time.Now().Add(drbdLimit); !is(); time.Sleep(pollEvery) {
+	for end := time.Now().Add(drbdLimit); !is(); time.Sleep(2 * pollEvery) {
 		if time.Now().After(end) {
 			s.Fatalf("not in %v: %s", drbdLimit, what)
 		}
@@ -360,19 +362,32 @@ func (s *mirror) acceptLoss() {
 	s.picket(m, strings.Fields(command)...)
 }
 
-// complete reports whether the newest word of the log on a node is that it has every write.
-func (s *mirror) complete(m *Machine) (in bool) {
+// complete reports whether a node is in the set, as the leader or a node close behind it tells.
+func (s *mirror) complete(m *Machine) bool {
 	s.Helper()
-	b, err := s.get(s.l.Machines[2], "/v1/events?since=0")
-	s.must(err)
-	for line := range strings.Lines(string(b)) {
-		var e cluster.Event
-		s.must(json.Unmarshal([]byte(line), &e))
-		if strings.HasPrefix(e.Text, m.Name) && (e.Code == "COPY_COMPLETE" || e.Code == "COPY_BEHIND") {
-			in = e.Code == "COPY_COMPLETE"
+	var st struct {
+		Groups []struct {
+			Copies []struct {
+				Node     string
+				Complete bool
+			}
 		}
 	}
-	return in
+	s.until("a node with a majority tells of the copies", func() bool {
+		teller := s.l.Machine(s.status().Node)
+		if teller == nil {
+			return false
+		}
+		b, err := s.get(teller, "/v1/status")
+		return err == nil && json.Unmarshal(b, &st) == nil && len(st.Groups) == 1
+	})
+	for _, c := range st.Groups[0].Copies {
+		if c.Node == m.Name {
+			return c.Complete
+		}
+	}
+	s.Fatalf("status names no copy on %s", m.Name)
+	return false
 }
 
 // whole waits until the group runs, and the other node has every write.
@@ -412,7 +427,7 @@ func (s *mirror) acknowledged(name string) (n int) {
 func (s *mirror) goesOn(name string) {
 	s.Helper()
 	n := s.acknowledged(name)
-	s.until("writes go on", func() bool { return s.acknowledged(name) >= n+20 })
+	s.until("writes go on", func() bool { return s.acknowledged(name) >= n+10 })
 }
 
 // nothingMissing reads the rows of all writers but those whose loss was accepted.

@@ -83,7 +83,7 @@ func (c config) check(name string, nine bool, program string) error {
 func (c config) leadsTo(l link, self, host string) bool {
 	for _, section := range c.hosts {
 		if names := strings.Fields(section); slices.Contains(names, host) && !slices.Contains(names, self) {
-			return l.name == strings.Join(names, "_") || l.id == "" && len(c.hosts) == 2
+			return len(c.hosts) == 2 || l.name == strings.Join(names, "_")
 		}
 	}
 	return false

@@ -15,9 +15,9 @@ import (
 // The output of drbd-utils 9.22, shortened. That for DRBD 9 is written from its source.
 const (
 	events84 = `exists resource name:r0 role:Primary suspended:no write-ordering:flush
-exists connection name:r0 conn-name:peer connection:Connected role:Secondary congested:no
+exists connection name:r0 peer-node-id:0 conn-name:peer connection:Connected role:Secondary congested:no
 exists device name:r0 volume:0 minor:0 disk:UpToDate size:24536 read:0 written:0
-exists peer-device name:r0 conn-name:peer volume:0 replication:Established peer-disk:UpToDate resync-suspended:no out-of-sync:0
+exists peer-device name:r0 peer-node-id:0 conn-name:peer volume:0 replication:Established peer-disk:UpToDate resync-suspended:no out-of-sync:0
 exists -
 `
 	events9 = `exists resource name:r0 role:Primary suspended:fencing force-io-failures:no may_promote:no promotion_score:10102

@@ -43,7 +43,7 @@ type status struct {
 // link is the connection to one peer.
 type link struct {
 	name       string // the host in DRBD 9, "peer" in 8.4
-	id         string // its node-id in DRBD 9
+	id         string // its node-id in DRBD 9, 0 in 8.4
 	connection string
 	disk       string
 	primary    bool
@@ -113,7 +113,7 @@ func (s *status) add(object string, f map[string]string) {
 
 // link returns the connection of which a line speaks.
 func (s *status) link(f map[string]string) *link {
-	i := slices.IndexFunc(s.links, func(l link) bool { return l.name == f["conn-name"] })
+	i := slices.IndexFunc(s.links, func(l link) bool { return l.id == f["peer-node-id"] })
 	if i < 0 {
 		i, s.links = len(s.links), append(s.links, link{name: f["conn-name"], id: f["peer-node-id"], connection: "StandAlone"})
 	}

@@ -54,7 +54,12 @@ func (s *story) writes() {
 func (s *story) outages(db database) {
 	s.Helper()
 	psql := func(node string) string { return "psql -At -h " + s.addr(node) + " -U postgres -c " }
-	s.succeeds(netlab.Client, psql("node1")+"'create table if not exists acked (n bigint)'")
+	first, second := "node1", "node2"
+	s.succeeds(netlab.Client, psql(first)+"'select 1'")
+	if s.on(netlab.Client, "sh", "-c", psql(first)+"'select pg_is_in_recovery()'") != "f\n" {
+		first, second = second, first
+	}
+	s.succeeds(netlab.Client, psql(first)+"'create table if not exists acked (n bigint)'")
 	for i, host := range db.hosts {
 		s.on(netlab.Client, "sh", "-c", inserter, "-", host, strconv.Itoa(i*1e9))
 	}
@@ -76,13 +81,13 @@ func (s *story) outages(db database) {
 		s.Logf("%s: outage %.2f s, %d acknowledged rows lost so far, load %s", what, longest.Seconds(), len(lost), load)
 	}
 	for round := 1; ; round++ {
-		measure("move", "node2", func() { db.move("node1", "node2") })
-		measure("crash", "node1", func() { s.must(s.Lab.Power(s.ctx, "node2", false)) })
+		measure("move", second, func() { db.move(first, second) })
+		measure("crash", first, func() { s.must(s.Lab.Power(s.ctx, second, false)) })
 		if round == shared.repeat {
 			return
 		}
-		s.must(s.Lab.Power(s.ctx, "node2", true))
-		db.back("node2")
+		s.must(s.Lab.Power(s.ctx, second, true))
+		db.back(second)
 	}
 }
 
@@ -191,9 +196,10 @@ printf "listen_addresses = '*'\nunix_socket_directories = '/run'\ndynamic_shared
 echo "primary_conninfo = 'host=192.168.60.12 user=postgres application_name=node1'" >>data/postgresql.conf
 bin/pg_ctl -D data -l data.log start`
 	pafStandby = `cd /etc/picket
+case $(hostname) in node1) other=192.168.60.12;; *) other=192.168.60.11;; esac
 rm -rf data
-bin/pg_basebackup -N -c fast -h 192.168.60.11 -U postgres -D data
-echo "primary_conninfo = 'host=192.168.60.11 user=postgres application_name=node2'" >>data/postgresql.conf
+bin/pg_basebackup -N -c fast -h $other -U postgres -D data
+echo "primary_conninfo = 'host=$other user=postgres application_name=$(hostname)'" >>data/postgresql.conf
 touch data/standby.signal`
 )
 
@@ -202,7 +208,7 @@ func (s *story) underPacemaker() {
 	s.on("node2", "sh", "-ec", pafPrograms+pafStandby)
 	s.on("node1", "sh", "-ec", "cd /etc/picket; bin/pg_ctl -D data stop")
 	s.must(runPacemaker(s.ctx, s.Cluster, strings.Replace(corosyncFile, "\ttoken: 5000\n", "", 1), pafCIB,
-		"crm_resource --locate --resource address | grep 'on: node1'"))
+		"crm_resource --locate --resource address | grep 'on: node'"))
 	s.outages(database{
 		hosts: []string{cluster.VIP},
 		ready: func(n string) {

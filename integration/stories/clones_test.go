@@ -2,6 +2,7 @@ package stories
 
 import (
 	"fmt"
+	"os"
 	"slices"
 	"strings"
 	"testing"
@@ -154,6 +155,25 @@ func TestClones(t *testing.T) {
 		s.cloned("+proxy", others...)
 		s.apply(clusterFile(w.Nodes, "", ""))
 		s.cloned("-proxy -cache", s.Nodes...)
+	})
+	w.elsewhere("an agent in the group of the address", func(s *story) {
+		const state = "/run/resource-agents/Dummy-Dummy.state"
+		if _, err := os.Stat("/usr/lib/ocf/resource.d/heartbeat/Dummy"); err != nil {
+			s.Skip("needs Debian's resource-agents (packaging/host.sh tools)")
+		}
+		s.apply(following(clusterFile(w.Nodes, "", ""), "{ocf: heartbeat:Dummy, clone: true, monitor: 500ms}"))
+		for _, n := range s.Nodes {
+			s.succeeds(n, "test -e "+state)
+		}
+		s.until(func() string {
+			if strings.Count(s.told(), "[COPY_READY]") < len(s.Nodes) {
+				return "all clones are ready"
+			}
+			return ""
+		})
+		s.unmoved(s.well())
+		s.on(s.owner, "rm", state)
+		s.succeeds(s.owner, "test -e "+state)
 	})
 	w.elsewhere("no fence device", func(s *story) {
 		s.apply(cluster.ByExpiry(clusterFile(w.Nodes, "", "")) + proxyGroup)

@@ -1,86 +1,65 @@
 package stories
 
 import (
+	"os"
+	"regexp"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/picket-ha/picket/integration/netlab/cluster"
 )
 
-// twiceScript is a service that anybody can start on any node. It writes down what it was asked to do.
-const twiceScript = `#!/bin/sh
-P=/run/twice.pid
-[ "$1" = status ] || echo "$1" >> /run/twice.log
-case $1 in
-start) setsid sleep 100000 > /dev/null 2>&1 & echo $! > $P;;
-stop) [ -f $P ] || exit 0; kill $(cat $P) 2> /dev/null; rm -f $P;;
-status) [ -f $P ] && kill -0 $(cat $P) 2> /dev/null || exit 3; echo "twice runs as process $(cat $P)";;
-esac
-`
-
-// Somebody starts by hand, on a second node, what a group runs elsewhere: it is told within a minute, until it is over,
-// and nobody touches it. Where the group then comes to that node, it is no such copy that serves.
-func TestSecondCopy(t *testing.T) {
-	const (
-		script = "/etc/picket/scripts/twice"
-		within = 70 * time.Second // a minute, and what a busy computer takes to show it
-	)
-	w := form(t)
-	w.story("before the cluster", func(s *story) { s.takenOver(w.Nodes, script) })
-	w.story("by hand", func(s *story) {
-		s.everywhere("scripts/twice", twiceScript)
-		s.apply(clusterFile(w.Nodes, "", "") + "  app:\n    nodes: [node1, node2, node3]\n    resources: [{script: " + script + "}]\n")
-		owner := app(s.await("app runs", func(st cluster.Status) bool { return app(st).State == "running" })).Owner
-		other := "node1"
-		if owner == other {
-			other = "node2"
-		}
-		told := func(st cluster.Status) bool { return has(st, "SECOND_COPY") } // until it ends: TestCopies in cmd/picket/machine
-		s.on(other, "sh", "-c", "rm -f /run/twice.log; "+script+" start")
-		st := s.awaitIn(within, "the second copy is told", told)
-		c, _ := st.Has("SECOND_COPY", "")
-		for _, word := range []string{other, owner, "app", "runs as process"} {
-			if !strings.Contains(c.Text, word) {
-				s.Errorf("%q does not say %s", c.Text, word)
+// reads waits until what a command prints has all these texts, wherever its lines break, and returns it as it was printed.
+func (s *story) reads(node, command string, want ...string) (said string) {
+	s.Helper()
+	s.must(cluster.Until(s.ctx, settle, func() (string, error) {
+		out, err := s.Ask(s.ctx, node, strings.Fields(command)...)
+		said = out.Stdout + out.Stderr
+		for _, w := range want {
+			if !strings.Contains(strings.Join(strings.Fields(said), " "), w) {
+				return "picket " + command + " lacks " + w + ":\n" + said, err
 			}
 		}
-		s.picket(owner, "group", "move", "app", "--to", other)
-		s.await("app has moved, and runs once", func(st cluster.Status) bool {
-			return app(st).State == "running" && app(st).Owner == other && !told(st)
-		})
-		if log := strings.Fields(s.seen(other, "/run/twice.log")); strings.Join(log, " ") != "start stop start" {
-			s.Errorf("on %s it was asked for %s", other, log)
-		}
-		s.noFence()
-		s.apply(clusterFile(w.Nodes, "", ""))
-	})
+		return "", err
+	}))
+	s.Logf("picket %s\n%s", command, said)
+	return said
 }
 
-// takenOver: what ran on the second node before the cluster had it goes on running there, as one copy; and what runs on two
-// nodes the cluster does not take.
-func (s *story) takenOver(nodes []string, script string) {
-	s.everywhere("scripts/twice", twiceScript)
-	without := clusterFile(nodes, "", "")
-	file := without + "  app:\n    nodes: [node1, node2, node3]\n    resources: [{script: " + script + "}]\n"
-	s.on("node2", script, "start")
-	process := s.seen("node2", "/run/twice.pid")
-	s.apply(file)
-	s.await("app runs where it ran", func(st cluster.Status) bool { return app(st).State == "running" && app(st).Owner == "node2" })
-	for n, want := range map[string]string{"node1": "", "node2": process} {
-		if is := s.seen(n, "/run/twice.pid"); is != want {
-			s.Errorf("on %s there is process %q, want %q", n, is, want)
+// TestWaitsForNewer is what an operator reads and types, from the first copy to a loss that he accepts.
+func TestWaitsForNewer(t *testing.T) {
+	if _, err := os.Stat("/usr/lib/ocf/resource.d/pacemaker/Stateful"); err != nil {
+		t.Skip("needs the agents of Pacemaker (packaging/host.sh all)")
+	}
+	form(t).story("the last complete copy is lost", func(s *story) {
+		s.must(s.Apply(s.ctx, clusterFile(s.Nodes, "", "")+"  db:\n    nodes: [node1, node2]\n    resources:\n"+
+			"      - {ocf: pacemaker:Stateful, params: {state: /run/stateful}, promote: true, monitor: 1s}\n"))
+		s.reads("node3", "status", "state OK", "node1 primary has every write", "node2 ready has every write as far as its agent knows")
+		s.reads("node3", "simulate --lose node2", "node1 goes on without the copy on node2")
+
+		s.must(s.Lab.Power(s.ctx, "node2", false))
+		s.reads("node3", "status", "DEGRADED", "node2 unknown to go on with it would lose all that was written since")
+		leader := s.await("somebody leads", func(st cluster.Status) bool { return st.Leader != "" && st.Leader != "node2" }).Leader
+		s.reads(leader, "metrics", "picket_copy_behind_seconds{")
+		s.reads("node3", "node standby node1", "DOWN until node1 is online again: db")
+		s.await("nobody has db", func(st cluster.Status) bool { return st.Group("db").Owner == "" })
+		s.mend()
+		s.reads("node3", "status", "db is DOWN", "picket node online node1", "node2 BEHIND")
+		s.reads("node3", "group accept-loss db --node node2", "node1 is up and has every write of db")
+		s.reads("node3", "node remove node1", "group db still names node1")
+
+		s.must(s.Lab.Power(s.ctx, "node1", false))
+		s.reads("node3", "why db", "db waits for node1")
+		said := s.reads("node3", "status", "db waits for node1: it may have newer writes; db is DOWN", "ACT NOW: bring node1 back")
+		typed := regexp.MustCompile(`picket (group accept-loss .*)`).FindStringSubmatch(said)
+		if !strings.HasPrefix(said, "db waits for node1") || typed == nil {
+			s.Fatalf("the wait is not the first thing to read, or has no command on one line:\n%s", said)
 		}
-	}
-	s.apply(without)
-	s.await("app is gone", func(st cluster.Status) bool { return app(st).Name == "" })
-	s.on("node2", script, "start")
-	s.on("node3", script, "start")
-	out, err := s.Lab.RunInput(s.ctx, []byte(file), "node1", "picket", "apply", "-")
-	if s.must(err); out.Code != 4 || !strings.Contains(out.Stderr, script+" on node2; script:"+script+" on node3") {
-		s.Errorf("with two copies the apply ends with %d: %s", out.Code, out.Stderr)
-	}
-	s.on("node2", script, "stop")
-	s.on("node3", script, "stop")
-	s.noFence()
+		s.picket("node3", strings.Fields(typed[1])...)
+		s.reads("node3", "why db", "node2 primary has every write", "gave its newer writes up")
+		s.mend()
+		s.picket("node3", "node", "online", "node1")
+		s.well()
+		s.Log(s.told())
+	})
 }

@@ -198,7 +198,7 @@ func TestShadowOfPromoted(t *testing.T) {
 	}
 	w.once("the primary dies", func(s *story) {
 		both(s, "node1")
-		s.await("node2 could take over", func(st cluster.Status) bool { return !has(st, "COPY_BEHIND") })
+		s.await("node2 could take over", func(st cluster.Status) bool { return !has(st, "COPY_BEHIND") && !has(st, "COPY_FIRST") })
 		s.must(s.Lab.Power(s.ctx, "node1", false))
 		s.shadow("node3", "picket has decided for node2", func(is seen) bool { return len(is.Groups) == 1 && is.Groups[0].Picket == "node2" })
 		if role := s.run("node2", "cat", "/run/role"); strings.TrimSpace(role) != "slave" {

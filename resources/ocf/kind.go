@@ -22,6 +22,7 @@ var Kind = kind.Kind{
 	// What a node exports it may export all the time: clients come by the address of the group.
 	Shared:   func(c state.ResourceConfig) bool { return c.OCF.Agent == "exportfs" },
 	Programs: true,
+	Caveat:   func(state.ResourceConfig) string { return "as far as its agent knows: its replication may lag" },
 }
 
 // read reads the keys of an agent.

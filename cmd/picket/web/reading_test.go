@@ -116,6 +116,22 @@ func TestPageFolds(t *testing.T) {
 	p.says("#groups summary", "customer-42 ✓running on node3")
 }
 
+// TestPageCopies: a group whose copy is behind is not shown as well, and opens to who has what. Clones have no owner to show.
+func TestPageCopies(t *testing.T) {
+	s := healthy(3, 2)
+	s.status.Groups[0].RunsOn = []string{"node1", "node3"}
+	s.status.Groups[1].Copies = []control.CopyStatus{
+		{Resource: "drbd:r0", Node: "node2", State: "ready", Primary: true, Complete: true, Text: "has every write"},
+		{Resource: "drbd:r0", Node: "node1", State: "ready", Cost: "all since 3:00", Text: "lags by 20 MiB"},
+	}
+	p := startChromium(t, t.TempDir()).show(s)
+	p.says("#groups summary", "db !running on node2", "web ✓running on node1, node3 it has only clones")
+	p.run(`document.querySelector("#groups summary").click()`)
+	p.until("the row opens", `!!document.querySelector(".copies")`)
+	p.says(".copies tbody tr", "drbd:r0 node2 ✓primary has every write", "drbd:r0 node1 !behind lags by 20 MiB")
+	p.fits("copies")
+}
+
 // TestPageFoldsEvents: what has one cause is one line with a count, which opens, and stays open while more come. What
 // came long before, and what has no cause in common, stands by itself.
 func TestPageFoldsEvents(t *testing.T) {

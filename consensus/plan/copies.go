@@ -119,7 +119,7 @@ func (p *placement) unseen(s *state.State) reason.Reason {
 }
 
 // waitsForCopy says how a group stands that no node may have because of its copies; "" where they are not the reason.
-func (p *placement) waitsForCopy(s *state.State, v nodeViews) (string, reason.Reason) {
+func (p *placement) waitsForCopy(s *state.State, views nodeViews) (string, reason.Reason) {
 	with := func(codes ...reason.Code) *Verdict {
 		if i := slices.IndexFunc(p.nodes, func(v Verdict) bool { return slices.Contains(codes, v.Reason.Code) }); i >= 0 {
 			return &p.nodes[i]
@@ -147,7 +147,7 @@ func (p *placement) waitsForCopy(s *state.State, v nodeViews) (string, reason.Re
 	}
 	for _, n := range nodes {
 		// Nothing has to be given up for a node that is up with its copy: what keeps the group from it is the cause.
-		if x := v.get(n); x != nil && x.here && !x.lost && !x.condemned() && Usable(s, p.conf, n) {
+		if x := views.get(n); x != nil && x.here && !x.lost && !x.condemned() && Usable(s, p.conf, n) {
 			if slices.Contains(p.conf.Nodes, n) {
 				return "", reason.Reason{}
 			}
@@ -161,6 +161,8 @@ func (p *placement) waitsForCopy(s *state.State, v nodeViews) (string, reason.Re
 				return "starting", reason.New(reason.CopyUnheard, "node", string(v.Node), "resource", string(resource))
 			} else if v.Reason.Code == reason.CopyBehind && c.Is == state.CopyFailed {
 				v.Reason = CopyReason(p.conf.Resource(resource), *c)
+			} else if x := views.get(v.Node); x != nil && x.lost && slices.Contains(commands, v.Reason.Code) {
+				v.Reason = reason.New(reason.NodeLost, "node", string(v.Node), "why", x.lostWhy()) // its standby is not the cause
 			}
 			there = append(there, v)
 		}

@@ -508,7 +508,7 @@ var catalogue = sorted([]Entry{
 	{
 		CopyBehind,
 		Warning,
-		"{node} cannot take {group} over, since it may lack writes of {resource}: {why}",
+		"{node} cannot take {group} over, since it may lack writes of {resource}; the cause was: {why}",
 		"it catches up by itself while {group} runs; how far it is, and what hinders it: picket why {group}",
 	},
 	{CopyFirst, Warning, "{node} is getting its first copy of {resource}, and cannot take {group} over yet", "how far it is: picket why {group}"},
@@ -524,7 +524,7 @@ var catalogue = sorted([]Entry{
 		WaitsForNewer,
 		Critical,
 		"{group} waits for {nodes}: it may have newer writes; {why}",
-		"bring {nodes} back; only if its data is gone for good, lose {cost}: " + acceptLoss,
+		"bring {nodes} back with its data; only if that is gone for good, lose {cost}: " + acceptLoss,
 	},
 	{
 		DataUnknown,

@@ -74,7 +74,7 @@ func (cmd ReplicaSet) Author() ids.Node { return cmd.Inc.Node }
 func (b Behind) Reason(g ids.Group, r ids.Resource) reason.Reason {
 	why := b.Why
 	if why == "" {
-		why = "it has not caught up yet"
+		why = "it never had a complete copy"
 	}
 	return reason.New(reason.CopyBehind, "node", string(b.Node), "group", string(g), "resource", string(r), "why", why)
 }

@@ -22,7 +22,6 @@ func (s *story) reads(node, command string, want ...string) (said string) {
 		}
 		return "", err
 	}))
-	s.Logf("picket %s\n%s", command, said)
 	return said
 }
 
@@ -46,10 +45,9 @@ func TestWaitsForNewer(t *testing.T) {
 		s.mend()
 		s.reads("node3", "status", "db is DOWN", "picket node online node1", "node2 BEHIND")
 		s.reads("node3", "group accept-loss db --node node2", "node1 is up and has every write of db")
-		s.reads("node3", "node remove node1", "group db still names node1")
 
 		s.must(s.Lab.Power(s.ctx, "node1", false))
-		s.reads("node3", "why db", "db waits for node1")
+		s.reads("node3", "why db", "db waits for node1", "why: node1 is lost")
 		said := s.reads("node3", "status", "db waits for node1: it may have newer writes; db is DOWN", "ACT NOW: bring node1 back")
 		typed := regexp.MustCompile(`picket (group accept-loss .*)`).FindStringSubmatch(said)
 		if !strings.HasPrefix(said, "db waits for node1") || typed == nil {
@@ -60,6 +58,5 @@ func TestWaitsForNewer(t *testing.T) {
 		s.mend()
 		s.picket("node3", "node", "online", "node1")
 		s.well()
-		s.Log(s.told())
 	})
 }

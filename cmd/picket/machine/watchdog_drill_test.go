@@ -176,6 +176,9 @@ func TestMayDrill(t *testing.T) {
 		{"owns", func(s *state.State) {
 			s.Groups = []state.Group{{Name: "web", Owner: s.Nodes[0].Up, Epoch: 5, Phase: state.PhaseRevoked}}
 		}, "n1", "still owns web"},
+		{"the last copy", func(s *state.State) { s.Replicas = []state.Replica{{Resource: "r0", Complete: []ids.Node{"n1"}}} },
+			"n1", "only n1 has every write of r0"},
+		{"one of two copies", func(s *state.State) { s.Replicas = []state.Replica{{Resource: "r0", Complete: []ids.Node{"n1", "n2"}}} }, "n1", ""},
 		{"no watchdog", func(s *state.State) { s.Nodes[0].Watchdog = nil }, "n1", "declares no watchdog"},
 		{
 			"a fence",

@@ -61,8 +61,8 @@ func renderCopy(v core.View, r state.ResourceConfig, x *state.Replica, n ids.Nod
 	default:
 		out.Cost, out.BehindSince = b.Cost(), At(b.At)
 		out.Text = "to go on with it would lose " + out.Cost
-		if b.Why != how {
-			out.Text = clauses(out.Text, b.Why)
+		if b.Why != "" && b.Why != how {
+			out.Text += "; the cause was: " + b.Why
 		}
 	}
 	out.Text = clauses(out.Text, how)

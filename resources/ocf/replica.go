@@ -107,6 +107,8 @@ func (r *replica) tend(ctx context.Context, v resources.View) resources.Copy {
 		return r.unpromoted(ctx, v)
 	case v.Passive, !v.Founded && code != codeNotRunning && !r.opt.Supervisor.Known(r.opt.ID): // it may be somebody's primary
 		return resources.Copy{Is: state.CopyFailed, Why: err.Error()}
+	case v.Awaits != "" && code == codeNotRunning && !r.opt.Supervisor.Known(r.opt.ID):
+		return resources.Copy{Is: state.CopyBusy, Why: "it waits for " + string(v.Awaits)}
 	case r.last.Is != state.CopyFailed && r.last.Why != starting.Why:
 		if code != codeNotRunning || r.opt.Supervisor.Known(r.opt.ID) {
 			return r.fail(ctx, err)

@@ -246,6 +246,23 @@ func TestMonitorOfAPrimary(t *testing.T) {
 	wants(t, "after a crash", p.Start(t.Context(), 7, false), "the copy on node2 has not")
 }
 
+func TestACopyStartsAfterItsClones(t *testing.T) {
+	p := newPair(t, "")
+	wants(t, "halt", p.Halt(t.Context()), "")
+	_ = os.Remove(filepath.Join(p.places.Tmp, "did"))
+	p.log.with(func(v *resources.View) { v.Awaits = "ocf:topology" })
+	for range 3 {
+		if c := p.tended(); c.Is != state.CopyBusy || c.Why != "it waits for ocf:topology" {
+			t.Errorf("it is %+v", c)
+		}
+	}
+	p.did("")
+	p.log.with(func(v *resources.View) { v.Awaits = "" })
+	p.tended()
+	p.tended()
+	p.did("start post-start")
+}
+
 func TestThePauseBetweenStartsGrows(t *testing.T) {
 	p := newPair(t, `start) [ ! -e $D/broken ] || exit 1; echo $1 >>$D/did; echo 0 >$D/code ;;`)
 	wants(t, "break", os.WriteFile(filepath.Join(p.places.Tmp, "broken"), nil, 0o644), "")

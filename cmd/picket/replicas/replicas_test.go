@@ -203,6 +203,23 @@ func TestAGroupThatComesStoppedIsOnlyLookedAt(t *testing.T) {
 }
 
 // The writes of a primary wait for the other copies, so those stop after it.
+func TestACopyAwaitsTheClonesBesideIt(t *testing.T) {
+	play(t, func(w *world) {
+		const clone = "systemd:topology.service"
+		w.conf.Groups[0].Beside = []ids.Group{"topology"}
+		w.conf.Groups = append(w.conf.Groups, state.GroupConfig{
+			Name: "topology", Nodes: []ids.Node{"n1", "n2"}, StartTimeout: time.Minute, StopTimeout: time.Minute,
+			Resources: []state.ResourceConfig{{
+				ID: clone, Copies: state.Cloned, Monitor: time.Second, Systemd: &state.SystemdResource{Unit: "topology.service"},
+			}},
+		})
+		w.apply()
+		if here, there := view(w.state(), "n1", data, nil), view(w.state(), "n2", data, nil); here.Awaits != "" || there.Awaits != clone {
+			t.Errorf("n1, whose clone is ready, awaits %q, and n2 %q", here.Awaits, there.Awaits)
+		}
+	})
+}
+
 func TestCopiesStopAfterThePrimary(t *testing.T) {
 	for name, end := range map[string]func(w *world){
 		"group stop": func(w *world) { w.enter(state.GroupMode{Group: "db", Stopped: true}) },

@@ -172,7 +172,7 @@ func TestShadow(t *testing.T) {
 // primary, would have taken over where that one did, follows it back, and promotes nothing.
 func TestShadowOfPromoted(t *testing.T) {
 	if os.Getenv("PICKET_STORIES_LONG") == "" {
-		t.Skip("takes a minute: set PICKET_STORIES_LONG=1")
+		t.Skip("waits for two cluster managers to settle: set PICKET_STORIES_LONG=1")
 	}
 	if _, err := os.Stat("/usr/lib/ocf/resource.d/heartbeat/Stateful"); err != nil {
 		t.Skip("needs resource-agents: ", err)

@@ -67,6 +67,10 @@ func (r Result) handOver() (before, after []string) {
 		before = append(before, "see that 'drbdadm dstate all' says UpToDate/UpToDate of each resource, on every node")
 		after = append(after, drbdFiles, "on every node: systemctl disable drbd (without --now): picket brings DRBD up itself")
 	}
+	if r.has("postgresql") { // they stand behind the line that reads picket's file
+		after = append(after, "on every node, take out of postgresql.conf the lines that end in 'added by pgsql RA', and "+
+			"primary_conninfo and synchronous_standby_names: they would overrule picket's. Do not reload or restart it")
+	}
 	if r.has("postgresql") || r.has("promote") {
 		before = append(before, "see that one node is the primary of each replicated service, and that all others have caught up")
 	}

@@ -110,7 +110,8 @@ func (r Result) Next() []string {
 	steps = slices.Concat(steps, before, []string{r.Stop}, after)
 	steps = append(steps, "picket apply FILE, then picket status")
 	for _, g := range r.Groups {
-		if g.Stopped == "" && len(g.With) == 0 && !g.has("clone") && len(g.Nodes) > 1 {
+		// Some agents need a new copy of the data after each move.
+		if g.Stopped == "" && len(g.With) == 0 && !g.has("clone") && !g.has("promote") && !g.has("follow") && len(g.Nodes) > 1 {
 			return append(steps, "try it: picket group move "+g.Name+" --to "+g.Nodes[1])
 		}
 	}

@@ -20,14 +20,14 @@ func (r *resource) replicates() bool {
 // agentsNote matches the attributes in which agents keep the state of a replication. Their values are of one moment.
 var agentsNote = regexp.MustCompile(`^(master-|hana[_-]|lpa_)|(-data-status|[_-]REPL[_-]INFO|_mysql_master_IP)$`)
 
-// debianData matches the directory in which pg_createcluster puts the data of VERSION/NAME.
-var debianData = regexp.MustCompile(`^/var/lib/postgresql/(\d+/[\w.-]+)$`)
+// debianData matches the directory in which pg_createcluster puts the data of VERSION/NAME, from version 13 on.
+var debianData = regexp.MustCompile(`^/var/lib/postgresql/((?:1[3-9]|[2-9]\d)/\w[\w.-]*)$`)
 
 // postgresql makes picket's own resource of a database that replicates. It is not ok where that has to stay with its agent.
 func (im *importer) postgresql(r *resource) (convert.Resource, bool) {
 	m := debianData.FindStringSubmatch(path.Clean(r.params.get("datadir", "pgdata")))
 	if m == nil {
-		im.mapped(r.line, "", "%s stays with its agent: picket itself runs the clusters of Debian's packages, "+
+		im.mapped(r.line, "", "%s stays with its agent: picket itself runs the clusters of Debian's packages from version 13 on, "+
 			"with their data in /var/lib/postgresql/VERSION/NAME", show(r.id))
 		return convert.Resource{}, false
 	}

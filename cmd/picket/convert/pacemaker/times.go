@@ -75,6 +75,7 @@ var timeKeys = map[string]string{
 func (im *importer) times(r *resource, out *convert.Resource) {
 	// What picket does itself needs none of the times of its agent.
 	native := out.Conf.IP != nil || out.Conf.Copies == state.Promoted
+	copied := r.fate == everywhere || r.promotes()
 	add := func(key, v string) {
 		if !slices.ContainsFunc(out.Keys, func(p convert.Pair) bool { return p.Key == key }) {
 			out.Keys = append(out.Keys, convert.Pair{Key: key, Value: v, YAML: true})
@@ -98,6 +99,10 @@ func (im *importer) times(r *resource, out *convert.Resource) {
 		case timeout >= 100*time.Millisecond:
 			longest[timeKeys[o.name]] = max(longest[timeKeys[o.name]], timeout)
 		}
+		if copied && !native && o.repeats() && o.depth() > 0 {
+			im.lost(r.line, "see what the agent leaves unchecked without it",
+				"%s is checked without OCF_CHECK_LEVEL: a resource with a copy on each node has the usual check only", show(r.id))
+		}
 		if r.fate == everywhere && o.repeats() && onFail[fail] != "" {
 			im.note(o.line, "on-fail", r.id, "a clone that fails is restarted, and groups that need it leave its node")
 		}
@@ -117,7 +122,7 @@ func (im *importer) times(r *resource, out *convert.Resource) {
 		add("start_timeout", convert.Time(min(t, time.Hour)))
 		add("stop_timeout", convert.Time(min(t, time.Hour)))
 	}
-	if s := r.monitor(out.Conf.OCF != nil && r.fate == once); s != "" {
+	if s := r.monitor(out.Conf.OCF != nil && !copied); s != "" {
 		add("monitor", s)
 	}
 }

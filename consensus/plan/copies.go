@@ -161,7 +161,7 @@ func (p *placement) waitsForCopy(s *state.State, views nodeViews) (string, reaso
 				return "starting", reason.New(reason.CopyUnheard, "node", string(v.Node), "resource", string(resource))
 			} else if v.Reason.Code == reason.CopyBehind && c.Is == state.CopyFailed {
 				v.Reason = CopyReason(p.conf.Resource(resource), *c)
-			} else if x := views.get(v.Node); x != nil && x.lost && slices.Contains(commands, v.Reason.Code) {
+			} else if x := views.get(v.Node); x != nil && !x.here && slices.Contains(commands, v.Reason.Code) {
 				v.Reason = reason.New(reason.NodeLost, "node", string(v.Node), "why", x.lostWhy()) // its standby is not the cause
 			}
 			there = append(there, v)

@@ -16,6 +16,7 @@ import (
 // promotable is a service of one of Debian's agents, and the commands of a shell by which a story knows it.
 type promotable struct {
 	needs []string // files of this computer
+	own   string   // the directory of its data
 	entry string   // of the cluster file
 	// prepare runs on a node before the file is applied.
 	prepare func(node string) string
@@ -43,14 +44,14 @@ func TestPromotedStateful(t *testing.T) {
 }
 
 func TestPromotedRedis(t *testing.T) {
-	onlyLong(t)
 	const cli = "redis-cli -s /run/redis/redis.sock "
 	playPromoted(t, promotable{
 		needs: []string{"/usr/lib/ocf/resource.d/heartbeat/redis", "/usr/bin/redis-server"},
-		entry: "ocf: heartbeat:redis, params: {config: /etc/picket/redis.conf, user: root}",
+		entry: "ocf: heartbeat:redis, params: {config: /var/lib/redis/redis.conf}",
+		own:   "/var/lib/redis",
 		prepare: func(string) string {
-			return `mkdir /var/lib/picket/redis; printf '%s\n' 'dir /var/lib/picket/redis' 'protected-mode no' 'save ""' \
-				'replicaof no-such-master 6379' 'repl-diskless-sync-delay 0' >/etc/picket/redis.conf`
+			return `chown redis /var/lib/redis; printf '%s\n' 'dir /var/lib/redis' 'protected-mode no' 'save ""' \
+				'replicaof no-such-master 6379' 'repl-diskless-sync-delay 0' >/var/lib/redis/redis.conf`
 		},
 		primary: cli + "role | grep -qx master",
 		write:   cli + "set n $N | grep -qx OK",
@@ -59,69 +60,60 @@ func TestPromotedRedis(t *testing.T) {
 	})
 }
 
-// A node of the lab knows root alone, and PostgreSQL refuses that: its programs get a namespace in which root has another
-// number.
 const (
-	pgBin  = "/usr/lib/postgresql/15/bin"
-	pgData = "/var/lib/picket/pg"
-	pgAs   = "unshare --map-user=1 --map-group=1 " + pgBin
-	pgSQL  = pgBin + "/psql -h /run -U root template1 -Atc "
+	agentPgBin  = "/usr/lib/postgresql/15/bin"
+	agentPgHome = "/var/lib/postgresql"
+	agentPgData = agentPgHome + "/data"
+	agentPgAs   = "runuser -u postgres -- " + agentPgBin
+	agentPgSQL  = agentPgBin + "/psql -h /tmp -U postgres -Atc "
 )
 
-// pgCopy replaces the data by that of a primary. The agent never finds half of it.
-func pgCopy(from string) string {
-	return fmt.Sprintf("%s/pg_basebackup -c fast --no-sync -U root -h %s -D %[3]s.new; rm -rf %[3]s; mv %[3]s.new %[3]s; ", pgBin, from, pgData)
+// agentPgCopy replaces the data by that of a primary. The agent never finds half of it.
+func agentPgCopy(from string) string {
+	return fmt.Sprintf("%s/pg_basebackup -c fast --no-sync -h %s -D %[3]s.new; rm -rf %[3]s; mv %[3]s.new %[3]s; ", agentPgAs, from, agentPgData)
 }
 
-// postgres has its primary running on node1 when the file is applied. more is said on each node after its data has come.
-func postgres(t *testing.T, agent, params, more string) promotable {
-	onlyLong(t)
+// agentPg has its primary running on node1 when the file is applied. more runs on each node once its data is there.
+func agentPg(agent, params, more string) promotable {
 	return promotable{
-		needs: []string{"/usr/lib/ocf/resource.d/heartbeat/" + agent, pgBin + "/pg_ctl"},
-		entry: "ocf: heartbeat:" + agent + ", params: {pgdata: " + pgData + ", " + params + "}",
+		needs: []string{"/usr/lib/ocf/resource.d/heartbeat/" + agent, agentPgBin + "/pg_ctl"},
+		own:   agentPgHome,
+		entry: "ocf: heartbeat:" + agent + ", params: {pgdata: " + agentPgData + ", " + params + "}",
 		prepare: func(node string) string {
-			wrap := "mkdir /etc/picket/bin; cd /etc/picket/bin; ln -s " + pgBin + "/* .; rm pg_ctl postgres; " +
-				`for p in pg_ctl postgres; do printf '#!/bin/sh\nexec ` + pgAs + `/%s "$@"\n' $p >$p; chmod +x $p; done; `
+			const home = "chown postgres " + agentPgHome + "; "
 			if node != "node1" {
-				return wrap + pgCopy("node1") + more
+				return home + agentPgCopy("node1") + more
 			}
-			return wrap + pgAs + "/initdb -N -U root -A trust " + pgData + "; cd " + pgData + `
-				echo 'host replication root samenet trust' >>pg_hba.conf
-				printf '%s\n' "listen_addresses = '*'" "unix_socket_directories = '/run'" 'shared_buffers = 8MB' 'fsync = off' \
-					'wal_keep_size = 64MB' 'wal_retrieve_retry_interval = 500ms' 'wal_receiver_timeout = 3s' \
+			return home + agentPgAs + "/initdb -N -A trust " + agentPgData + "; cd " + agentPgData + `
+				echo 'host replication postgres samenet trust' >>pg_hba.conf
+				printf '%s\n' "listen_addresses = '*'" "unix_socket_directories = '/tmp'" 'shared_buffers = 8MB' 'fsync = off' \
+					'wal_keep_size = 64MB' 'wal_retrieve_retry_interval = 500ms' 'wal_receiver_timeout = 5s' \
 					'dynamic_shared_memory_type = mmap' >>postgresql.conf
 				` + more + `
-				/etc/picket/bin/pg_ctl -D . -l ../pg.log start; ` + pgSQL + "'create table t (n int)'"
+				` + agentPgAs + "/pg_ctl -D " + agentPgData + " -l ../log start; " + agentPgSQL + "'create table t (n int)'"
 		},
-		primary: pgSQL + "'select pg_is_in_recovery()' | grep -qx f",
-		write:   pgSQL + `"insert into t values ($N)"`,
-		read:    pgSQL + "'select max(n) from t'",
-		kill:    "kill -9 $(head -1 " + pgData + "/postmaster.pid)",
+		primary: agentPgSQL + "'select pg_is_in_recovery()' | grep -qx f",
+		write:   agentPgSQL + `"insert into t values ($N)"`,
+		read:    agentPgSQL + "'select max(n) from t'",
+		kill:    "kill -9 $(head -1 " + agentPgData + "/postmaster.pid)",
 	}
 }
 
 func TestPromotedPgsql(t *testing.T) {
-	p := postgres(t, "pgsql", "rep_mode: sync, node_list: node1 node2, master_ip: "+storeAddr+", pgdba: root, repuser: root, "+
-		"pgctl: /etc/picket/bin/pg_ctl, psql: "+pgBin+"/psql, socketdir: /run, tmpdir: /var/lib/picket/pgtmp, "+
-		"logfile: /var/lib/picket/pg.log, restore_command: 'false'", "")
+	p := agentPg("pgsql", "rep_mode: sync, node_list: node1 node2, master_ip: "+storeAddr+", pgctl: "+agentPgBin+"/pg_ctl, "+
+		"psql: "+agentPgBin+"/psql, socketdir: /tmp, tmpdir: "+agentPgHome+"/tmp, logfile: "+agentPgHome+"/log, restore_command: 'false'",
+		"install -d -o postgres "+agentPgHome+"/tmp; runuser -u postgres touch "+agentPgHome+"/tmp/recovery.conf "+agentPgHome+"/tmp/rep_mode.conf")
 	p.lossless, p.refusal = true, "You have to remove"
-	p.mend = pgCopy(storeAddr) + "rm /var/lib/picket/pgtmp/PGSQL.lock"
+	p.mend = agentPgCopy(storeAddr) + "rm " + agentPgHome + "/tmp/PGSQL.lock"
 	playPromoted(t, p)
 }
 
 func TestPromotedPAF(t *testing.T) {
-	const follow = `echo "primary_conninfo = 'host=` + storeAddr + ` user=root application_name=$(uname -n)'" >` + pgData + "/postgresql.auto.conf"
-	p := postgres(t, "pgsqlms", "bindir: /etc/picket/bin, pghost: /run, system_user: root", follow)
+	const follow = `echo "primary_conninfo = 'host=` + storeAddr + ` application_name=$(uname -n)'" >` + agentPgData + "/postgresql.auto.conf"
+	p := agentPg("pgsqlms", "bindir: "+agentPgBin+", pghost: /tmp", follow)
 	p.refusal, p.demotes = "has probably crashed", true
-	p.mend = pgCopy(storeAddr) + follow
+	p.mend = agentPgCopy(storeAddr) + follow
 	playPromoted(t, p)
-}
-
-func onlyLong(t *testing.T) {
-	t.Helper()
-	if !long() {
-		t.Skip("a real database plays for minutes: PICKET_STORIES_LONG=1")
-	}
 }
 
 // playPromoted plays the life of a promoted agent on node1 and node2.
@@ -131,7 +123,13 @@ func playPromoted(t *testing.T, p promotable) {
 			t.Skipf("%s is not installed (packaging/host.sh all)", file)
 		}
 	}
-	w := form(t)
+	var own []string
+	if p.own != "" {
+		if own = []string{p.own}; !long() || os.Getuid() != 0 {
+			t.Skip("a real database plays for minutes, as a user of its own: PICKET_STORIES_LONG=1, and root")
+		}
+	}
+	w := form(t, func(o *cluster.Options) { o.Lab.Own = own })
 	x := &promotedPlay{promotable: p}
 	tell := func(name string, play func(*story)) {
 		w.story(name, func(s *story) {
@@ -169,7 +167,7 @@ func (x *promotedPlay) neverTwo(s *story) (end func()) {
 				s.Broken("node1 and node2 are primaries at once")
 				return
 			}
-			time.Sleep(200 * time.Millisecond)
+			time.Sleep(400 * time.Millisecond)
 		}
 	})
 	return func() { cancel(); wg.Wait() }

@@ -437,6 +437,9 @@ func (a *Agent) job(ctx context.Context, c call) (process.Job, error) {
 func (a *Agent) environment(ctx context.Context, c call) []string {
 	env := process.Environment(a.opt.Node, ids.Epoch(a.epoch.Load()))
 	env[0] = "PATH=" + a.opt.Places.Shims + ":" + process.Path
+	if a.opt.Copies != "" { // crm_mon_no_validation of ocf-shellfuncs has it run what only bash reads
+		env[slices.Index(env, "SHELL=/bin/sh")] = "SHELL=/bin/bash"
+	}
 	interval := int64(0)
 	if c.action == "monitor" && !c.probe {
 		interval = max(a.opt.Interval.Milliseconds(), 1)

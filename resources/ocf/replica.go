@@ -188,9 +188,9 @@ func (r *replica) look(ctx context.Context) (code int, err error) {
 		// Some agents set a score only in a probe.
 		_, has := b.score(b.Self)
 		probe := b.role(b.Self) == "" || !has && !r.probed
-		r.tools.routine.Store(primary != "")
+		r.tools.monitors(primary != "")
 		code, err = r.monitor(ctx, call{action: "monitor", probe: probe})
-		r.tools.routine.Store(false)
+		r.tools.monitors(false)
 		_, has = r.board().score(b.Self)
 		r.probed = !has
 		switch {
@@ -221,7 +221,7 @@ func (r *replica) take(ctx context.Context, b board, code int) {
 		r.found = r.found || role == ""
 		_ = r.note(ctx, roleOf, unpromotedRole) // the next look tries again
 	case role == "" || role == unpromotedRole:
-		_ = r.note(ctx, roleOf, mark(b.Self, 0))
+		_ = errors.Join(r.note(ctx, followsOf, ""), r.note(ctx, roleOf, mark(b.Self, 0)))
 	}
 }
 

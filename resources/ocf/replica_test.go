@@ -307,8 +307,7 @@ func TestWhoIsReady(t *testing.T) {
 func TestANumberThatKeepsChangingIsDamped(t *testing.T) {
 	p := newPair(t, "")
 	p.lead()
-	p.tools.routine.Store(true)
-	p.tools.numbers, p.tools.window = map[key]number{}, time.Now().Add(time.Hour) // one window, however slow this computer is
+	p.tools.monitors(true)
 	for n := 1; n <= 100; n++ {
 		_, _, err := p.Answer(t.Context(), "", []string{"set", "node2", "lag", "reboot", strconv.Itoa(n)})
 		got, _, _ := p.Answer(t.Context(), "", []string{"get", "node2", "lag", "reboot", ""})

@@ -27,11 +27,11 @@ const (
 
 // tools is what the stand-ins of Pacemaker's tools remember.
 type tools struct {
-	// routine is set during a recurring monitor beside a primary, ending while the copy is demoted or stopped, and
-	// cutOff once the log has not answered then.
-	routine, ending, cutOff atomic.Bool
+	// ending is set while the copy is demoted or stopped, and cutOff once the log has not answered then.
+	ending, cutOff atomic.Bool
 
 	mu      sync.Mutex
+	routine bool
 	numbers map[key]number // since the window began
 	window  time.Time
 }
@@ -142,19 +142,26 @@ func (a *Agent) set(ctx context.Context, k key, value *string) error {
 	return a.opt.Cluster.SetAttribute(ctx, k.node, k.name, k.forever, value)
 }
 
+// monitors says whether a recurring monitor beside a primary is under way. A window does not end within one: PAF waits
+// until it reads what it has set.
+func (t *tools) monitors(is bool) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if t.routine = is; time.Since(t.window) > dampWindow {
+		t.numbers, t.window = map[key]number{}, time.Now()
+	}
+}
+
 // damps reports whether a value is kept here in the place of the log: a lag or a time, which changes at every monitor.
 // Only a number above 0 that follows another is, so it decides nothing about the set.
 func (t *tools) damps(k key, old string, value *string) bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	if value == nil || *value == old || !t.routine.Load() || parseScore(old) <= 0 || parseScore(*value) <= 0 {
+	if value == nil || *value == old || !t.routine || parseScore(old) <= 0 || parseScore(*value) <= 0 {
 		if n, ok := t.numbers[k]; ok {
 			t.numbers[k] = number{changes: n.changes}
 		}
 		return false
-	}
-	if time.Since(t.window) > dampWindow {
-		t.numbers, t.window = map[key]number{}, time.Now()
 	}
 	n := number{changes: t.numbers[k].changes + 1}
 	if n.changes > maxChanges {
@@ -168,7 +175,7 @@ func (t *tools) damps(k key, old string, value *string) bool {
 func (t *tools) newest(k key, logged string) string {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	if n := t.numbers[k]; n.value != "" && t.routine.Load() && parseScore(logged) > 0 && time.Since(t.window) <= dampWindow {
+	if n := t.numbers[k]; n.value != "" && t.routine && parseScore(logged) > 0 {
 		return n.value
 	}
 	return logged

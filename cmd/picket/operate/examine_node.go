@@ -83,6 +83,10 @@ func (r *Examiner) here(ctx context.Context, q question) answer {
 		Fence:     map[string]string{},
 		Running:   map[ids.Resource]bool{},
 	}
+	// The times come first: an agent that is slow to check itself would leave a database the default for its stop.
+	first, cancel := context.WithTimeout(ctx, examineHereTimeout*2/3)
+	defer cancel()
+	out.Times = r.times(first, q.Times)
 	var mu sync.Mutex
 	var wg sync.WaitGroup
 	wg.Go(func() {
@@ -139,7 +143,6 @@ func (r *Examiner) here(ctx context.Context, q question) answer {
 		}
 	}
 	wg.Wait()
-	out.Times = r.times(ctx, q.Times)
 	return out
 }
 

@@ -243,7 +243,7 @@ func (x *promotedPlay) firstStart(s *story) {
 		}
 	}
 	s.must(s.Apply(s.ctx, clusterFile(s.Nodes, "", "")+"  store:\n    nodes: [node1, node2]\n    resources:\n"+
-		"      - {"+x.entry+", promote: true, monitor: 2s}\n      - {ip: "+storeAddr+"/24, interface: eth0}\n"))
+		"      - {"+x.entry+", promote: true, monitor: 2s, start_timeout: 2m, stop_timeout: 2m}\n      - {ip: "+storeAddr+"/24, interface: eth0}\n"))
 	x.runsOn(s, "node1")
 	x.replicates(s)
 	s.noFence()

@@ -180,6 +180,7 @@ func (m *machine) initConfig(bootFile string) initConfig {
 	return initConfig{Hostname: m.name, Root: rootConfig{
 		Etc:       filepath.Join(m.dir, "etc"),
 		Lib:       filepath.Join(m.dir, "lib"),
+		Own:       m.w.opt.Own,
 		BootID:    bootFile,
 		Shared:    filepath.Join(m.w.dir, "shared"),
 		Bin:       filepath.Join(m.w.dir, "bin"),

@@ -103,6 +103,9 @@ type Options struct {
 	// EchoEvery is how often a client asks for an answer of each watched address (default check.DefaultEchoInterval),
 	// and how often the owner's node looks whether it is there still.
 	EchoEvery time.Duration `json:"echo_every,omitempty"`
+	// Own are directories of the host in whose place each machine has an empty one that survives a power cut. With any,
+	// the machines have all users of the host, for services that refuse to run as root: only root can start such a lab.
+	Own []string `json:"own,omitempty"`
 	// Rootless insists on a user namespace. Without it the lab uses one whenever the kernel
 	// lets it, and root may do without.
 	Rootless bool `json:"rootless,omitempty"`

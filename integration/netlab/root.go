@@ -24,6 +24,7 @@ const (
 type rootConfig struct {
 	Etc       string            `json:"etc"` // becomes /etc/picket
 	Lib       string            `json:"lib"` // becomes /var/lib/picket
+	Own       []string          `json:"own"` // directories that are kept below own, beside Lib
 	Shared    string            `json:"shared"`
 	Bin       string            `json:"bin"`
 	BootID    string            `json:"boot_id"` // a file
@@ -43,7 +44,14 @@ func buildRoot(c rootConfig) error {
 	}
 	// Held open across the mount over /tmp, which may hide them.
 	src := make(map[string]string)
-	for name, path := range map[string]string{"etc": c.Etc, "lib": c.Lib, "shared": c.Shared, "bin": c.Bin, "boot": c.BootID, "hosttmp": "/tmp"} {
+	paths := map[string]string{"etc": c.Etc, "lib": c.Lib, "shared": c.Shared, "bin": c.Bin, "boot": c.BootID, "hosttmp": "/tmp"}
+	for _, dir := range c.Own {
+		paths[dir] = filepath.Join(filepath.Dir(c.Lib), "own", dir)
+		if err := os.MkdirAll(paths[dir], 0o755); err != nil {
+			return err
+		}
+	}
+	for name, path := range paths {
 		fd, err := unix.Open(path, unix.O_PATH|unix.O_CLOEXEC, 0)
 		if err != nil {
 			return fmt.Errorf("open %s: %w", path, err)
@@ -58,6 +66,7 @@ func buildRoot(c rootConfig) error {
 	steps := []func() error{
 		func() error { return hostTree(root) },
 		func() error { return stateTree(root, src) },
+		func() error { return ownTree(root, c.Own, src) },
 		func() error { return deviceTree(root) },
 		func() error { return kernelTree(root, src["boot"]) },
 		func() error { return etcFiles(root, c) },
@@ -176,6 +185,16 @@ func stateTree(root string, src map[string]string) error {
 		}
 	}
 	return os.MkdirAll(root+"/run/lock", 0o1777)
+}
+
+// ownTree covers directories below /etc and /var of the host with the node's own.
+func ownTree(root string, dirs []string, src map[string]string) error {
+	for _, dir := range dirs {
+		if err := bind(src[dir], root+"/.host"+dir); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // deviceTree makes a /dev with the harmless devices only. The host's /dev/watchdog above all

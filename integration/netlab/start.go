@@ -127,7 +127,7 @@ func launch(ctx context.Context, o Options, userNS bool) (*Lab, error) {
 	cmd.Dir = "/"
 	cmd.Stdout, cmd.Stderr = log, log
 	cmd.ExtraFiles = []*os.File{theirs}
-	cmd.SysProcAttr = namespaces(userNS)
+	cmd.SysProcAttr = namespaces(userNS, len(o.Own) > 0)
 	if err := cmd.Start(); err != nil {
 		ours.Close()
 		return nil, unsupported(err)
@@ -155,7 +155,7 @@ func launch(ctx context.Context, o Options, userNS bool) (*Lab, error) {
 	return l, nil
 }
 
-func namespaces(userNS bool) *syscall.SysProcAttr {
+func namespaces(userNS, users bool) *syscall.SysProcAttr {
 	a := &syscall.SysProcAttr{
 		// A session of its own: ctrl-C reaches the starter, and the lab ends because it does.
 		Setsid:     true,
@@ -167,6 +167,9 @@ func namespaces(userNS bool) *syscall.SysProcAttr {
 		// and the same for root, so that both run the same lab.
 		a.UidMappings = []syscall.SysProcIDMap{{ContainerID: 0, HostID: os.Getuid(), Size: 1}}
 		a.GidMappings = []syscall.SysProcIDMap{{ContainerID: 0, HostID: os.Getgid(), Size: 1}}
+		if users {
+			a.UidMappings[0].Size, a.GidMappings[0].Size, a.GidMappingsEnableSetgroups = 1<<16, 1<<16, true
+		}
 	}
 	return a
 }

@@ -25,6 +25,7 @@ install() {
 			mkdir -p /etc/systemd/system && ln -sfn /dev/null "/etc/systemd/system/$unit" || return 0
 			say "note: $unit is masked, so that it does not start on this machine (systemctl unmask $unit ends that)"
 			;;
+		postgresql) mkdir -p /etc/postgresql-common/createcluster.d && echo 'create_main_cluster = false' >/etc/postgresql-common/createcluster.d/picket-tests.conf ;;
 		esac
 	done
 	log=$(mktemp)
@@ -96,6 +97,7 @@ strace:strace:the tests of a disk that fails
 /usr/sbin/keepalived:keepalived:the comparison of its keywords with those that are imported, and the story of a shadow cluster
 /usr/lib/ocf/resource.d/heartbeat/Dummy:resource-agents:the tests that run Debian's own OCF agents
 /usr/lib/ocf/resource.d/pacemaker/Stateful:pacemaker-resource-agents:the story of an agent that promotes
+pg_ctlcluster:postgresql:the stories of a replicated PostgreSQL
 /usr/sbin/fence_apc_snmp:fence-agents:the tests that run Debian's own fence agents
 /usr/share/pacemaker/alerts/alert_file.sh.sample:pacemaker-common:the run of Pacemaker's own alert agents
 libvirtd:libvirt-daemon:the tests that let Debian's own libvirtd judge the fence device libvirt

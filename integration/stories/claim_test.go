@@ -192,6 +192,10 @@ func (s *story) takenWhileStopped() {
 
 // claim ends the process when it was started as a machine that claims.
 func claim() {
+	if len(os.Args) > 1 && os.Args[1] == argRows {
+		fmt.Fprintln(os.Stderr, writeRows(os.Args[2:]))
+		os.Exit(1)
+	}
 	if len(os.Args) > 1 && os.Args[1] == argPost {
 		if err := takePost(); err != nil {
 			fmt.Fprintln(os.Stderr, err)

@@ -11,6 +11,7 @@ import (
 	"github.com/picket-ha/picket/resources/ip"
 	"github.com/picket-ha/picket/resources/kind"
 	"github.com/picket-ha/picket/resources/ocf"
+	"github.com/picket-ha/picket/resources/postgresql"
 	"github.com/picket-ha/picket/resources/script"
 	"github.com/picket-ha/picket/resources/systemd"
 )
@@ -22,6 +23,7 @@ var All = []kind.Kind{
 	systemd.Kind,
 	script.Kind,
 	ocf.Kind,
+	postgresql.Kind,
 	follow.Kind,
 	drbd.Kind,
 }

@@ -10,6 +10,7 @@ import (
 	"github.com/picket-ha/picket/consensus/clusterfile"
 	"github.com/picket-ha/picket/resources/kind"
 	"github.com/picket-ha/picket/resources/kinds"
+	"github.com/picket-ha/picket/resources/postgresql"
 )
 
 // clip and printable make text from outside fit for a message.
@@ -126,6 +127,13 @@ func (r *clusterReader) compareResources() {
 	for _, k := range kinds.All {
 		if k.CheckAll != nil {
 			k.CheckAll(fileAdapter{r.doc}, all[k.Name])
+		}
+	}
+	for _, m := range all[postgresql.Kind.Name] {
+		for _, unit := range []string{postgresql.Unit(*m.Conf), "postgresql.service"} {
+			if at := r.places["id/systemd:"+unit]; at != nil {
+				r.fail(at, "remove this entry: picket starts the server itself", "%s would start and stop the server of %s", unit, m.Conf.ID)
+			}
 		}
 	}
 }

@@ -1,0 +1,486 @@
+package stories
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"os"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strconv"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/picket-ha/picket/integration/check"
+	"github.com/picket-ha/picket/integration/netlab"
+	"github.com/picket-ha/picket/integration/netlab/cluster"
+)
+
+// shop is a cluster with the group db, and a client that writes to it.
+type shop struct {
+	*world
+	version string
+	nodes   []string
+	// since is the time before which rows may be missing, as an operator has accepted.
+	since int64
+}
+
+// formShop makes a cluster in which node1 runs a database with rows, node2 Debian's empty one, and node3 has none.
+func formShop(t *testing.T, nodes ...string) *shop {
+	programs, _ := filepath.Glob("/usr/lib/postgresql/*/bin/pg_rewind")
+	if len(programs) == 0 || os.Getuid() != 0 {
+		t.Skip("needs root, and Debian's postgresql (packaging/host.sh tools)")
+	}
+	w := form(t, func(o *cluster.Options) {
+		o.Lab.Own = []string{"/etc/postgresql", "/var/lib/postgresql", "/var/log/postgresql"}
+	})
+	p := &shop{world: w, version: strings.Split(programs[len(programs)-1], "/")[4], nodes: nodes}
+	const common = `chown postgres: /etc/postgresql/ /var/lib/postgresql/; chgrp postgres /var/log/postgresql/; chmod 1775 /var/log/postgresql/; `
+	const create = `pg_createcluster $V main -- --no-sync; `
+	done := make(chan error)
+	for node, script := range map[string]string{
+		"node1": create + `pg_conftool $V main set listen_addresses '*'; pg_conftool $V main set max_connections 120
+			pg_conftool $V main set wal_log_hints on; echo 'host shop shop 192.168.60.0/24 scram-sha-256' >>/etc/postgresql/$V/main/pg_hba.conf
+			pg_ctlcluster $V main start
+			as psql -c "create role shop login password 'shop'" -c 'create database shop owner shop'
+			as psql shop -c 'set role shop; create table rows (n int primary key); insert into rows values (0)'`,
+		"node2": create + `pg_ctlcluster $V main start`,
+		"node3": "",
+	} {
+		go func() { _, err := p.sh(t.Context(), node, common+script); done <- err }()
+	}
+	for range 3 {
+		if err := <-done; err != nil {
+			t.Fatal(err)
+		}
+	}
+	argv := []string{"/proc/1/exe", argRows}
+	for _, n := range nodes {
+		argv = append(argv, netlab.Addr(w.Index(n), netlab.LinkPublic).String())
+	}
+	go func() { _, _ = w.Lab.Run(t.Context(), netlab.Client, argv...) }() // without it no row is acknowledged
+	return p
+}
+
+// sh runs a script on a node, with the version in V, the data directory in D, and "as" for the user postgres.
+func (p *shop) sh(ctx context.Context, node, script string) (string, error) {
+	out, err := p.Lab.Run(ctx, node, "sh", "-ec", "export LC_ALL=C.UTF-8; V="+p.version+`; D=/var/lib/postgresql/$V/main
+		as() { setpriv --reuid postgres --regid postgres --init-groups "$@"; }; `+script)
+	if err == nil && out.Code != 0 {
+		err = fmt.Errorf("%s on %s: %s%s", script, node, out.Stdout, out.Stderr)
+	}
+	return strings.TrimSpace(out.Stdout), err
+}
+
+func (p *shop) file(keys string) string {
+	return clusterFile(p.Nodes, "", "") + fmt.Sprintf(`  db:
+    nodes: [%s]
+    restarts: 20 in 1m
+    resources:
+      - {postgresql: %s/main%s}
+      - {ip: %s/24, interface: eth0}
+`, strings.Join(p.nodes, ", "), p.version, keys, dbAddress)
+}
+
+// dbStory is a story of a shop.
+type dbStory struct {
+	*story
+	p                *shop
+	primary, standby string
+}
+
+// story ends with every node in the set, every acknowledged row on the primary, and never two servers that took writes.
+func (p *shop) story(name string, play func(*dbStory)) {
+	p.world.story(name, func(x *story) {
+		s := &dbStory{story: x, p: p}
+		defer func() {
+			for _, n := range p.nodes {
+				if s.Failed() {
+					b, _ := os.ReadFile(filepath.Join(s.Lab.Dir(), "nodes", n, "own/var/log/postgresql/postgresql-"+p.version+"-main.log"))
+					s.Logf("PostgreSQL on %s:\n%s", n, b[max(0, len(b)-4000):])
+				}
+			}
+		}()
+		s.roles(s.before)
+		play(s)
+		s.mend()
+		s.whole()
+		if lost, _ := s.lost(); len(lost) > 0 {
+			s.Broken("acknowledged rows are missing: %v", lost)
+		}
+		if two := s.noted("two", s.from); len(two) > 0 {
+			s.Broken("two servers took writes: %v", two)
+		}
+		if len(s.noted("one", 0)) == 0 {
+			s.Error("the observer has never seen a server that takes writes")
+		}
+	})
+}
+
+func (s *dbStory) roles(st cluster.Status) {
+	s.primary = st.Group("db").Owner
+	s.standby = s.p.nodes[(slices.Index(s.p.nodes, s.primary)+1)%len(s.p.nodes)]
+}
+
+func (s *dbStory) sh(node, script string) string {
+	s.Helper()
+	out, err := s.p.sh(s.ctx, node, script)
+	s.must(err)
+	return out
+}
+
+func (s *dbStory) sql(node, sql string) string {
+	s.Helper()
+	return s.sh(node, `as psql -XAtq shop -c "`+sql+`"`)
+}
+
+// whole waits until all is well, which it is only with every node in the set, and the client writes.
+func (s *dbStory) whole() {
+	s.Helper()
+	s.awaitIn(settle, "db runs, and every node has all", func(st cluster.Status) bool {
+		s.roles(st)
+		return s.Missing(st) == "" && s.primary != "" && !has(st, "COPY_BEHIND")
+	})
+	s.writes()
+}
+
+// writes waits for some rows more.
+func (s *dbStory) writes() {
+	s.Helper()
+	from := check.Now()
+	s.until("rows are acknowledged", func() bool { return len(s.noted("row", from)) >= 5 })
+}
+
+func (s *dbStory) until(what string, ok func() bool) {
+	s.Helper()
+	s.must(cluster.Until(s.ctx, settle, func() (string, error) {
+		if ok() {
+			return "", nil
+		}
+		return what, nil
+	}))
+}
+
+// tells waits for an event with all of some words.
+func (s *dbStory) tells(words ...string) {
+	s.Helper()
+	s.until(fmt.Sprintf("an event with %q", words), func() bool {
+		return slices.ContainsFunc(strings.Split(s.told(), "\n"), func(line string) bool {
+			return !slices.ContainsFunc(words, func(w string) bool { return !strings.Contains(line, w) })
+		})
+	})
+}
+
+func (s *dbStory) neverTells(word string) {
+	s.Helper()
+	if strings.Contains(s.told(), word) {
+		s.Errorf("an event says %s", word)
+	}
+}
+
+// lost are the acknowledged rows that the primary has not, of how many.
+func (s *dbStory) lost() (lost []string, of int) {
+	s.Helper()
+	rows, there := s.noted("row", s.p.since), map[string]bool{}
+	for _, n := range strings.Fields(s.sql(s.primary, "select n from rows")) {
+		there[n] = true
+	}
+	for _, r := range rows {
+		if !there[r.what] {
+			lost = append(lost, r.what)
+		}
+	}
+	return lost, len(rows)
+}
+
+// outage is the longest time between two acknowledged rows around an action.
+func (s *dbStory) outage(action func()) (longest time.Duration) {
+	s.Helper()
+	from := check.Now()
+	s.writes()
+	action()
+	s.writes()
+	rows := s.noted("row", from)
+	for i := range rows[1:] {
+		longest = max(longest, time.Duration(rows[i+1].at-rows[i].at))
+	}
+	return longest.Round(time.Millisecond)
+}
+
+func (s *dbStory) leaves(node string) {
+	s.Helper()
+	s.roles(s.await("db runs elsewhere than on "+node, func(st cluster.Status) bool {
+		g := st.Group("db")
+		return g.State == "running" && g.Owner != node
+	}))
+}
+
+func (s *dbStory) move() {
+	s.picket(s.primary, "group", "move", "db", s.standby)
+	s.leaves(s.primary)
+}
+
+func (s *dbStory) crash() {
+	s.must(s.Lab.Power(s.ctx, s.primary, false))
+	s.leaves(s.primary)
+}
+
+func (s *dbStory) started(node string) string {
+	return s.sql(node, "select pg_postmaster_start_time()")
+}
+
+// block drops the replication of a standby on some of its cards, until the result is called or the node reboots.
+func (s *dbStory) block(node string, cards ...string) (heal func()) {
+	s.sh(node, `nft add table inet db; nft add chain inet db out '{ type filter hook output priority 0; }'
+		nft add rule inet db out oifname '{ `+strings.Join(cards, ", ")+` }' tcp dport 5432 drop`)
+	return func() { s.sh(node, "nft delete table inet db") }
+}
+
+func (s *dbStory) behind(node string) {
+	s.Helper()
+	s.await(node+" is out of the set", func(st cluster.Status) bool {
+		return slices.ContainsFunc(st.Conditions, func(c cluster.Condition) bool { return c.Code == "COPY_BEHIND" && strings.HasPrefix(c.Text, node) })
+	})
+}
+
+func setUpShop(s *dbStory) {
+	before := s.started("node1")
+	s.must(s.Apply(s.ctx, s.p.file("")))
+	s.whole()
+	if s.primary != "node1" || s.started("node1") != before {
+		s.Errorf("the database of node1 was not taken over as it ran: the primary is %s", s.primary)
+	}
+	password := s.sh("node1", "cut -d: -f5 /etc/postgresql/$V/main/picket.pgpass")
+	for _, n := range s.p.nodes {
+		got := s.sh(n, `stat -c %a /etc/postgresql/$V/main/picket.pgpass; tail -n 1 /etc/postgresql/$V/main/start.conf; ls $D/standby.signal $D/.. | wc -l`)
+		if want := "600\nmanual\n4"; got != want {
+			s.Errorf("%s has %q, not %q", n, got, want)
+		}
+		if len(password) < 20 || strings.Contains(s.told()+s.Logs(1000)+s.sh(n, "cat /var/log/postgresql/*.log"), password) {
+			s.Errorf("the password is short, or shown on %s", n)
+		}
+	}
+}
+
+func moveShop(s *dbStory) {
+	s.Logf("the client waited %s", s.outage(s.move))
+	s.whole()
+	s.neverTells("COPY_ANEW")
+	s.noFence()
+}
+
+// crashShop leaves the primary a write that no standby has: only a rewind brings it back.
+func crashShop(s *dbStory) {
+	old := s.primary
+	s.sh(old, `pkill -STOP -f 'walsende[r]'; as psql shop -c 'set synchronous_commit = local' -c 'insert into rows values (-1)'`)
+	s.crash()
+	s.mend()
+	s.tells("COPY_ANEW", old, "pg_rewind")
+	s.whole()
+	s.neverTells("by a new copy")
+	if got := s.sql(old, "select count(*) from rows where n = -1"); got != "0" {
+		s.Errorf("%s has kept a row that the primary never had", old)
+	}
+}
+
+// A running database is taken over, moves, and outlives its machine.
+func TestPostgreSQL(t *testing.T) {
+	p := formShop(t, "node1", "node2", "node3")
+	p.story("set-up", setUpShop)
+	p.story("move", moveShop)
+	p.story("crash-and-rewind", crashShop)
+}
+
+func longShop(t *testing.T) *shop {
+	if !long() {
+		t.Skip("plays for minutes: PICKET_STORIES_LONG=1")
+	}
+	p := formShop(t, "node1", "node2")
+	p.story("set-up", setUpShop)
+	return p
+}
+
+// What goes wrong on one node, or between two.
+func TestPostgreSQLFaults(t *testing.T) {
+	p := longShop(t)
+	p.story("daemon-killed-and-reloaded", func(s *dbStory) {
+		was, before := s.primary, s.started(s.primary)
+		s.must(s.Lab.Kill(s.ctx, was))
+		s.must(s.Lab.StartDaemon(s.ctx, was))
+		s.whole()
+		s.picket(was, "reload")
+		s.whole()
+		if s.primary != was || s.started(was) != before {
+			s.Error("the server did not outlive the daemon")
+		}
+		s.noFence()
+	})
+	p.story("replication-cut", func(s *dbStory) {
+		var heal func()
+		s.Logf("the client waited %s", s.outage(func() {
+			heal = s.block(s.standby, netlab.LinkPublic, netlab.LinkHeartbeat)
+			s.behind(s.standby)
+		}))
+		s.Logf("%s", s.refused(s.primary, "group", "move", "db", s.standby))
+		heal()
+		s.whole()
+		s.neverTells("COPY_ANEW")
+		s.noFence()
+	})
+	p.story("one-link-cut", func(s *dbStory) {
+		const from = "select client_addr from pg_stat_replication where sync_state = 'sync'"
+		card, before := netlab.LinkHeartbeat, s.sql(s.primary, from)
+		if strings.HasPrefix(before, "192.") {
+			card = netlab.LinkPublic
+		}
+		defer s.block(s.standby, card)()
+		s.until("it streams over the other link", func() bool { now := s.sql(s.primary, from); return now != "" && now != before })
+		s.whole()
+	})
+	p.story("settings-overridden", func(s *dbStory) {
+		s.sh(s.primary, `as psql -c "alter system set synchronous_standby_names = ''" -c 'alter system set synchronous_commit = off' -c 'select pg_reload_conf()'`)
+		s.until("commits wait again", func() bool {
+			return s.sh(s.primary, "grep -c synchronous $D/postgresql.auto.conf || :") == "0" && s.sql(s.primary, "select sync_state from pg_stat_replication") == "sync"
+		})
+	})
+	p.story("postmaster-killed", func(s *dbStory) {
+		s.sh(s.primary, `pkill -STOP -f 'main: sho[p]'; kill -9 $(head -n 1 $D/postmaster.pid)`)
+		s.tells("the server does not run")
+		s.whole()
+		s.noFence()
+	})
+	p.story("postmaster-hangs", func(s *dbStory) {
+		s.sh(s.primary, `kill -STOP $(head -n 1 $D/postmaster.pid)`)
+		s.move()
+		s.noFence()
+	})
+	p.story("standby-emptied", func(s *dbStory) {
+		s.sh(s.standby, "rm -rf $D/global $D/base; rm -rf $D/* || :")
+		s.tells("COPY_ANEW", s.standby, "by a new copy")
+	})
+	p.story("wal-recycled", func(s *dbStory) {
+		heal := s.block(s.standby, netlab.LinkPublic, netlab.LinkHeartbeat)
+		s.behind(s.standby)
+		s.sh(s.primary, `printf 'max_slot_wal_keep_size = 1\nwal_keep_size = 0\n' >/etc/postgresql/$V/main/conf.d/small.conf`)
+		s.until("the slot has lost its WAL", func() bool {
+			return s.sh(s.primary, `as psql -qc 'select pg_switch_wal()' -c checkpoint >/dev/null; grep -c 'invalidating' /var/log/postgresql/*.log || :`) != "0"
+		})
+		s.sh(s.primary, "rm /etc/postgresql/$V/main/conf.d/small.conf")
+		heal()
+		s.tells("COPY_ANEW", s.standby, "does not have the WAL")
+	})
+	p.story("clean-stop", func(s *dbStory) {
+		old := s.primary
+		s.Logf("the client waited %s", s.outage(func() {
+			s.must(s.Lab.StopDaemon(s.ctx, old))
+			s.leaves(old)
+		}))
+		if got := s.sh(old, "pgrep -cx postgres || :"); got != "0" {
+			s.Errorf("%s processes of PostgreSQL are left", got)
+		}
+		if got := s.sh(old, "pg_ctlcluster $V main start; as psql -XAtc 'select pg_is_in_recovery()'"); got != "t" {
+			s.Error("started by hand, it is a primary")
+		}
+		s.mend()
+		s.whole()
+		s.neverTells("COPY_ANEW")
+		s.noFence()
+	})
+	p.story("max-loss", func(s *dbStory) {
+		s.must(s.Apply(s.ctx, p.file(", max_loss: 64kB")))
+		s.until("commits wait for nobody", func() bool { return s.sql(s.primary, "show synchronous_standby_names") == "" })
+		s.sh(s.standby, `pkill -STOP -f 'walreceive[r]'`)
+		s.sql(s.primary, "create table big as select generate_series(1, 20000)")
+		s.tells("COPY_BEHIND", s.standby, "more than max_loss")
+		s.sh(s.standby, `pkill -CONT -f 'walreceive[r]'`)
+		s.whole()
+		s.move()
+		s.must(s.Apply(s.ctx, p.file("")))
+		s.until("commits wait again", func() bool { return s.sql(s.primary, "select sync_state from pg_stat_replication") == "sync" })
+	})
+}
+
+// staleFirst loses every node after the primary has gone on alone, and brings the others back. It returns what db says.
+func staleFirst(s *dbStory) cluster.Group {
+	s.block(s.standby, netlab.LinkPublic, netlab.LinkHeartbeat)
+	s.behind(s.standby)
+	s.writes()
+	s.must(s.Lab.StopDaemon(s.ctx, s.standby))
+	for _, n := range []string{s.standby, "node3"} {
+		s.must(s.Lab.Power(s.ctx, n, false))
+	}
+	s.must(s.Lab.Kill(s.ctx, s.primary))
+	s.must(s.Lab.StopDaemon(s.ctx, s.primary)) // it stays away when its BMC powers it on
+	s.must(s.Lab.Power(s.ctx, s.primary, false))
+	for _, n := range []string{s.standby, "node3"} {
+		s.must(s.Lab.Power(s.ctx, n, true))
+		s.must(cluster.Until(s.ctx, act, func() (string, error) { return "", s.Lab.StartDaemon(s.ctx, n) }))
+	}
+	waits := func(st cluster.Status) bool { return st.Group("db").Reason.Code == "WAITS_FOR_NEWER" }
+	s.awaitIn(settle, "db waits for "+s.primary, waits)
+	g := s.stays("db waits", 3*time.Second, waits).Group("db")
+	s.Logf("%s", g.Reason.Text)
+	if !strings.Contains(g.Reason.Text, "db waits for "+s.primary) || s.sql(s.standby, "select pg_is_in_recovery()") != "t" {
+		s.Errorf("the stale node does not wait: %+v", g)
+	}
+	return g
+}
+
+// After a loss of everything, and with data that is not the group's.
+func TestPostgreSQLLoss(t *testing.T) {
+	p := longShop(t)
+	p.story("the-newer-returns", func(s *dbStory) { staleFirst(s) })
+	p.story("the-loss-is-accepted", func(s *dbStory) {
+		staleFirst(s)
+		newer := s.primary
+		command := regexp.MustCompile(`picket (group accept-loss db --node \S+ --loss \d+)`).FindStringSubmatch(s.picket(s.standby, "why", "db"))
+		if command == nil {
+			s.Fatal("picket why names no command")
+		}
+		s.picket(s.standby, strings.Fields(command[1])...)
+		s.leaves(newer)
+		if lost, _ := s.lost(); len(lost) == 0 {
+			s.Error("nothing was lost: the story proves nothing")
+		}
+		p.since = check.Now()
+		s.mend()
+		s.tells("COPY_ANEW", newer)
+	})
+	p.story("other-data", func(s *dbStory) {
+		n := s.standby
+		s.must(s.Lab.StopDaemon(s.ctx, n))
+		s.sh(n, `rm -r $D; as /usr/lib/postgresql/$V/bin/initdb --no-sync $D; echo 'create table mine ()' | as /usr/lib/postgresql/$V/bin/postgres --single -D $D`)
+		s.mend()
+		s.tells("COPY_FAILED", n, "has other data")
+		s.neverTells("COPY_ANEW")
+		s.sh(n, "pg_ctlcluster $V main stop || :; mv $D $D.old")
+	})
+}
+
+// The primary loses its power 50 times under a numbered writer, and then moves; PICKET_CRASHES is another number.
+func TestPostgreSQLCrashes(t *testing.T) {
+	p := longShop(t)
+	times, _ := strconv.Atoi(os.Getenv("PICKET_CRASHES"))
+	times = cmp.Or(times, 50)
+	var crashes, moves []time.Duration
+	for i := range times {
+		p.story(fmt.Sprint("crash-", i+1), func(s *dbStory) {
+			crashes = append(crashes, s.outage(s.crash))
+			if i%5 == 0 {
+				s.mend()
+				s.whole()
+				moves = append(moves, s.outage(s.move))
+			}
+		})
+	}
+	p.story("count", func(s *dbStory) {
+		lost, of := s.lost()
+		s.Logf("%d crashes: %d of %d acknowledged rows lost", len(crashes), len(lost), of)
+		for what, list := range map[string][]time.Duration{"crash": crashes, "move": moves} {
+			slices.Sort(list)
+			s.Logf("outage of a %s: median %s, worst %s, of %v", what, list[len(list)/2], list[len(list)-1], list)
+		}
+	})
+}

@@ -1,0 +1,74 @@
+package postgresql
+
+import (
+	"context"
+	"fmt"
+	"os"
+	"strings"
+
+	"github.com/picket-ha/picket/resources"
+)
+
+// Examine says what is missing on this node, or else what the takeover of its running database costs.
+func (d *Database) Examine(ctx context.Context) *resources.Obstacle {
+	if !exists(d.program("postgres")) || !exists(ctlCluster) {
+		text := fmt.Sprintf("PostgreSQL %d is not installed as Debian does it: apt install postgresql-%[1]d", d.Version)
+		return &resources.Obstacle{Text: text, Sure: true, Absent: true, Uninstalled: true}
+	}
+	if err := d.load(ctx); err != nil {
+		return &resources.Obstacle{Text: err.Error(), Sure: ctx.Err() == nil}
+	}
+	if !d.inProduction() || d.empty() || d.rec.System != "" {
+		return nil
+	}
+	notes, err := d.takeoverNotes(ctx)
+	if err != nil {
+		return &resources.Obstacle{Text: fmt.Sprintf("the user postgres cannot log in by the socket (%v): put 'local all postgres peer' first in %s/pg_hba.conf", err, d.etc)}
+	}
+	if len(notes) == 0 {
+		return nil
+	}
+	return &resources.Obstacle{Text: strings.Join(notes, "; "), Works: true}
+}
+
+func (d *Database) takeoverNotes(ctx context.Context) (notes []string, err error) {
+	restart, err := d.restartFor(ctx)
+	if err != nil {
+		return nil, err
+	}
+	r, err := d.psql(ctx, `select current_setting('synchronous_standby_names') <> '',
+		current_setting('synchronous_commit') not in ('on', 'remote_apply'),
+		exists (select from pg_db_role_setting, unnest(setconfig) s
+			where s ~* '^synchronous_commit=' and s !~* '=(on|true|yes|1|remote_apply)$')`)
+	if err != nil {
+		return nil, err
+	}
+	note := func(when bool, text string) {
+		if when {
+			notes = append(notes, text)
+		}
+	}
+	note(restart != "", d.Describe()+" is restarted once, since replication needs another "+restart)
+	note(restart == "" && !d.control.rewindable, "until "+d.Describe()+" is restarted or moved it lacks wal_log_hints: after a crash this node needs a whole new copy")
+	note(r[0][0] == "t", "picket replaces its synchronous_standby_names")
+	note(r[0][1] == "t" && d.MaxLoss == 0, "synchronous_commit is set to on, or else write a max_loss")
+	note(r[0][2] == "t" && d.MaxLoss == 0, `a role or database turns synchronous_commit down (\drds in psql), and may lose its commits in a takeover`)
+	return notes, nil
+}
+
+// restartFor names the settings of the running server that do not allow replication.
+func (s *site) restartFor(ctx context.Context) (string, error) {
+	r, err := s.psql(ctx, `select string_agg(name, ', ' order by name) from pg_settings where case
+		when name = 'listen_addresses' then setting !~ '`+everywhere.String()+`'
+		when name = 'wal_level' then setting = 'minimal'
+		when name in ('max_wal_senders', 'max_replication_slots') then setting::int < 4 end`)
+	if err != nil {
+		return "", err
+	}
+	return r[0][0], nil
+}
+
+func exists(path string) bool {
+	_, err := os.Lstat(path)
+	return err == nil
+}

@@ -1,0 +1,237 @@
+package postgresql
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"path/filepath"
+	"time"
+
+	"github.com/picket-ha/picket/consensus/ids"
+	"github.com/picket-ha/picket/resources"
+)
+
+// Start promotes this node's copy, or takes it over where it is the primary.
+func (d *Database) Start(ctx context.Context, epoch ids.Epoch, _ bool) error {
+	if d.on.Shadow {
+		return errors.New("a shadow cluster promotes nothing")
+	}
+	_ = d.Close()
+	if err := d.load(ctx); err != nil {
+		return err
+	}
+	v := d.cluster.View()
+	if d.untouched(v) {
+		if err := d.takeOver(ctx, v); err != nil {
+			return err
+		}
+	}
+	if why := d.lost(); why != "" {
+		return errors.New(why)
+	}
+	if st := d.look(ctx); !st.primary {
+		if err := d.promote(ctx, v, epoch, st); err != nil {
+			return err
+		}
+		if err := d.readControl(ctx); err != nil {
+			return err
+		}
+	}
+	// The server has removed the file, and looks for it only when it starts.
+	if err := d.markStandby(); err != nil {
+		return err
+	}
+	if err := d.makeRoles(ctx); err != nil {
+		return fmt.Errorf("the roles of picket cannot be made: %w", err)
+	}
+	if err := d.remember(func(r *record) { r.Epoch, r.Promoted = epoch, true }); err != nil {
+		return err
+	}
+	d.lead(ctx, d.cluster.View()) // what is wrong the next Tend tells
+	return nil
+}
+
+// takeOver makes the database that is here picket's. One that was a primary is not promoted: it keeps its unlogged tables.
+func (d *Database) takeOver(ctx context.Context, v resources.View) error {
+	d.rec = record{}
+	restart := !exists(filepath.Join(d.data, "standby.signal")) && (d.control.state == "shut down" || d.control.state == "in production")
+	if d.inProduction() {
+		why, err := d.restartFor(ctx)
+		if err != nil {
+			return err
+		}
+		restart = why != ""
+		if restart {
+			d.on.Log.Warn("the database is restarted for its settings", "resource", d.id, "settings", why)
+			_ = removeIn(d.data, "standby.signal")
+		}
+	}
+	if err := d.configure(v, role{}); err != nil {
+		return err
+	}
+	if restart {
+		if err := d.start(ctx); err != nil {
+			return err
+		}
+		if _, err := d.await(ctx, func(st status) bool { return st.answers }); err != nil {
+			return err
+		}
+	}
+	return d.remember(func(r *record) { r.System, r.Accepted = d.control.system, v.Accepted })
+}
+
+// await waits until the server is as wanted.
+func (d *Database) await(ctx context.Context, wanted func(status) bool) (st status, err error) {
+	if !until(ctx, func() bool { st = d.look(ctx); return !st.runs || wanted(st) }) {
+		return st, errors.New("the server has not finished its recovery in time: raise start_timeout")
+	}
+	if !st.runs {
+		return st, d.lastWords()
+	}
+	return st, nil
+}
+
+// promote makes the standby a primary whose first commit already waits for all other nodes of the set.
+func (d *Database) promote(ctx context.Context, v resources.View, epoch ids.Epoch, st status) error {
+	if !v.Node(v.Self).Complete {
+		return fmt.Errorf("%s may lack acknowledged writes", v.Self)
+	}
+	for _, p := range others(v) {
+		if why := absent(p); p.Complete && why != "" {
+			d.exclude(ctx, p.Name, why, 0)
+		}
+	}
+	var names []ids.Node
+	for _, p := range others(d.cluster.View()) {
+		if p.Complete && d.MaxLoss == 0 {
+			names = append(names, p.Name)
+		}
+	}
+	if err := d.configure(v, role{names: names}); err != nil {
+		return err
+	}
+	var err error
+	if st.answers {
+		err = d.inForce(ctx, names)
+		_, _ = d.keepSlots(ctx, others(v)) // they hold the WAL from before the promotion; lead makes those that lack
+	} else if err = d.markStandby(); err == nil {
+		err = d.start(ctx) // only by its start is one that cannot be asked known to have the names
+	}
+	if err != nil {
+		return err
+	}
+	newest, _ := d.timeline()
+	err = d.remember(func(r *record) {
+		if r.Made == nil {
+			r.Made = map[int64]ids.Epoch{}
+		}
+		r.Made[newest] = cmp.Or(r.Made[newest], r.Epoch)
+		r.Made[newest+1], r.Epoch, r.Promoted = epoch, epoch, true
+	})
+	if err != nil {
+		return err
+	}
+	asked := false
+	_, err = d.await(ctx, func(st status) bool {
+		var err error
+		switch {
+		case asked:
+		case st.answers:
+			_, err = d.query(ctx, "select pg_promote(false)")
+		default:
+			_, err = d.run(ctx, d.id, d.program("pg_ctl"), "promote", "--no-wait", "--pgdata", d.data)
+		}
+		asked = err == nil
+		return st.answers && st.primary
+	})
+	return err
+}
+
+// inForce waits until the server has read that commits are to wait for these.
+func (d *Database) inForce(ctx context.Context, names []ids.Node) error {
+	ctx, cancel := context.WithTimeout(ctx, answerTime)
+	defer cancel()
+	if !until(ctx, func() bool {
+		waited, _, err := d.waited(ctx)
+		return err == nil && standbyNames(waited) == standbyNames(names)
+	}) {
+		return fmt.Errorf("the server does not obey %s/%s: see 'select * from pg_file_settings' for an error, or a later file that overrides it", d.etc, confFile)
+	}
+	return nil
+}
+
+// Stop demotes: it ends a server that is a primary, or may become one. Tend starts it again as a standby.
+func (d *Database) Stop(ctx context.Context) error {
+	if d.on.Shadow {
+		return nil
+	}
+	d.resign()
+	loading, cancel := context.WithTimeout(ctx, time.Second)
+	defer cancel()
+	unread := d.load(loading) != nil
+	v := d.cluster.View()
+	if !d.rec.Promoted {
+		if !d.ours() && v.Owner != v.Self && (!unread || d.rec.System == "") {
+			return nil // not the group's database
+		}
+		if d.ours() && d.control.state == "in archive recovery" && !exists(filepath.Join(d.data, "promote")) {
+			return nil
+		}
+	}
+	d.disconnect()
+	if d.ours() {
+		_ = d.markStandby() // picket starts none without it
+	}
+	if err := d.stop(ctx); err != nil {
+		return err
+	}
+	_ = d.remember(func(r *record) { // at worst a standby is stopped once more
+		if !r.Promoted {
+			r.Epoch = 0 // somebody else has promoted it: nothing is known of its timeline
+		}
+		r.Promoted = false
+	})
+	return nil
+}
+
+// knockEvery is how often the monitor makes a connection: the one that is kept outlives a postmaster that hangs.
+const knockEvery = 5 * time.Second
+
+// Monitor checks that the primary answers.
+func (d *Database) Monitor(ctx context.Context) error {
+	if d.data == "" || d.on.Shadow {
+		if err := d.load(ctx); err != nil {
+			return fmt.Errorf("%w: %w", resources.ErrNotAsked, err)
+		}
+	}
+	if d.on.Shadow && d.inProduction() {
+		return nil
+	}
+	if !exists(filepath.Join(d.data, "global/pg_control")) {
+		return fmt.Errorf("%s has no database", d.data)
+	}
+	r, err := d.query(ctx, "select pg_is_in_recovery()")
+	if err == nil && time.Since(d.knocked) > knockEvery {
+		c, e := d.connect(ctx)
+		if err = e; err == nil {
+			d.knocked, _ = time.Now(), c.Close(ctx)
+		}
+	}
+	switch {
+	case err == nil && r[0][0] == "t":
+		return errors.New("the server has restarted, and is a standby")
+	case err == nil:
+		return nil
+	case code(err) == "53300": // too_many_connections
+		return fmt.Errorf("%w: %w", resources.ErrNotAsked, err)
+	case postmaster(d.procs()) == 0:
+		return d.lastWords()
+	}
+	return fmt.Errorf("%w: %w", resources.ErrUnsure, err)
+}
+
+// Checks gives a check the time that a busy server takes for a connection.
+func (d *Database) Checks(context.Context) (every, timeout time.Duration) {
+	return interval, 2 * answerTime
+}

@@ -1,0 +1,104 @@
+package postgresql
+
+import (
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/picket-ha/picket/consensus/ids"
+	"github.com/picket-ha/picket/consensus/state"
+	"github.com/picket-ha/picket/resources"
+)
+
+func TestParseBytes(t *testing.T) {
+	for s, want := range map[string]int64{"0": 0, "100": 100, "16MB": 16 << 20, "16 MiB": 16 << 20, "512kB": 512 << 10, "1G": 1 << 30, "-1": -1, "5s": -1, "1.5MB": -1, "": -1} {
+		if got := parseBytes(s); got != want {
+			t.Errorf("%q is %d, not %d", s, got, want)
+		}
+	}
+}
+
+func TestOnlyPicketsNamesCount(t *testing.T) {
+	nodes := []ids.Node{"db-1", "db.2"}
+	if got := waitedFor(standbyNames(nodes)); !slices.Equal(got, nodes) {
+		t.Errorf("%v", got)
+	}
+	for _, s := range []string{"", "*", `ANY 1 ("a", "b")`, `FIRST 1 ("a", "b")`, `"a"`} {
+		if got := waitedFor(s); got != nil {
+			t.Errorf("%s waits for all of %v", s, got)
+		}
+	}
+	if slot("a-b") == slot("a.b") {
+		t.Error("two nodes have one slot")
+	}
+}
+
+func TestNeeded(t *testing.T) {
+	own := settings{}.read("max_connections = 300 # mine\r\n#wal_level = minimal\r\n  Synchronous_Commit 'local'\r\nlisten_addresses = '10.0.0.0'\r\nmax_slot_wal_keep_size = 5GB\n")
+	primary := settings{"max_connections": "200", "max_worker_processes": "16", "shared_preload_libraries": "it's"}
+	got := settings{}.read(needed(own, primary, settings{"max_prepared_transactions": "5"}, 0, 100<<30).text())
+	for name, want := range (settings{
+		"max_connections": "", "max_worker_processes": "16", "max_prepared_transactions": "5", "shared_preload_libraries": "it's",
+		"synchronous_commit": "on", "listen_addresses": "*", "max_slot_wal_keep_size": "", "wal_level": "",
+	}) {
+		if got[name] != want {
+			t.Errorf("%s is %q, not %q", name, got[name], want)
+		}
+	}
+	if s := needed(settings{}, nil, nil, 1, 100<<30); s["max_slot_wal_keep_size"] != "10240MB" || s["synchronous_commit"] != "" {
+		t.Errorf("with a max_loss: %v", s)
+	}
+}
+
+func TestRulesAreCarried(t *testing.T) {
+	primary := rules("local all picket peer # picket\nlocal  all all peer\r\nhost \"a#b\" all \\\n 10.0.0.0/8 md5 # shop\nhost all @admins ::/0 md5\n")
+	const want = "own # picket\nlocal all all peer\nhost \"a#b\" all 10.0.0.0/8 md5 # picket: as on the primary\n"
+	got := withRules("old # picket\nlocal all all peer\ngone # picket: as on the primary", []string{"own"}, primary)
+	if got != want || withRules(got, []string{"own"}, primary) != want || withRules(got, []string{"own"}, nil) != want {
+		t.Errorf("%q", got)
+	}
+}
+
+func TestJudge(t *testing.T) {
+	well := resources.Peer{Up: true, Copy: state.Copy{Is: state.CopyReady}}
+	for name, c := range map[string]struct {
+		peer             resources.Peer
+		flushed, maxLoss int64
+		gone             bool
+		after            time.Duration
+		why              string
+		near             bool
+	}{
+		"keeps pace":          {peer: well, flushed: 1000, after: interval, near: true},
+		"is late":             {peer: well, flushed: 900, after: patience},
+		"stalls":              {peer: well, flushed: 900, after: patience + 1, why: "its replication does not keep up"},
+		"reconnects":          {peer: well, flushed: 1000, gone: true, after: patience},
+		"stays away":          {peer: well, flushed: 1000, gone: true, after: patience + 1, why: "its replication is not connected"},
+		"is not heard":        {flushed: 2000, why: "it is not heard"},
+		"lags as it may":      {peer: well, flushed: 900, maxLoss: 1100, after: time.Hour},
+		"lags more":           {peer: well, flushed: 899, maxLoss: 1100, why: "it lacks more than max_loss"},
+		"lags half of that":   {peer: well, flushed: 1450, maxLoss: 1100, near: true},
+		"is slow to catch up": {peer: well, flushed: 1000, after: patience},
+	} {
+		began := time.Unix(1, 0)
+		w := watch{target: 1000, since: began}
+		why, near := w.judge(c.peer, sender{!c.gone, !c.gone, c.flushed}, 2000, c.maxLoss, began.Add(c.after))
+		if why != c.why || near != c.near {
+			t.Errorf("%s: %q, near %v", name, why, near)
+		}
+	}
+}
+
+func FuzzOffer(f *testing.F) {
+	f.Add([]byte(`{"timeline":3,"ends":{"1":5,"2":9},"made":{"2":7},"settings":{"wal_level":"a'b"},"rules":{"pg_hba.conf":["x"]}}`))
+	f.Fuzz(func(t *testing.T, b []byte) {
+		o, err := decode[offer](b)
+		r, _ := decode[record](b)
+		if err != nil {
+			return
+		}
+		if why, _ := o.parts(r, 2, 10); why == "" && o.Timeline != 2 && o.Ends[2] < 10 {
+			t.Errorf("a copy follows a primary that lacks its writes: %+v", o)
+		}
+	})
+}

@@ -1,0 +1,358 @@
+package postgresql
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"net/netip"
+	"os"
+	osexec "os/exec"
+	"path/filepath"
+	"slices"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"golang.org/x/sys/unix"
+
+	"github.com/picket-ha/picket/consensus/ids"
+	"github.com/picket-ha/picket/consensus/reason"
+	"github.com/picket-ha/picket/consensus/state"
+	"github.com/picket-ha/picket/integration/testns"
+	"github.com/picket-ha/picket/integration/wait"
+	"github.com/picket-ha/picket/resources"
+	"github.com/picket-ha/picket/resources/kind"
+	"github.com/picket-ha/picket/resources/process"
+)
+
+func TestMain(m *testing.M) {
+	if process.IsKeeper(os.Args) {
+		os.Exit(process.Keep())
+	}
+	os.Exit(m.Run())
+}
+
+// pair is two real servers on one loopback, one of each address family, and what a log would say of them. The test
+// tends them itself, so that it decides what happens between two steps.
+type pair struct {
+	*testing.T
+	a, b    *member
+	version int
+
+	mu   sync.Mutex
+	view resources.View
+	told []string
+	// unheard has an Include be committed, and fail. noLog has every Exclude fail.
+	unheard, noLog bool
+}
+
+// member is a node of a pair, and its resources.Cluster.
+type member struct {
+	resources.Cluster
+	p    *pair
+	name ids.Node
+	db   *Database
+}
+
+func (m *member) View() resources.View {
+	m.p.mu.Lock()
+	defer m.p.mu.Unlock()
+	v := m.p.view
+	v.Self, v.Nodes = m.name, slices.Clone(v.Nodes)
+	return v
+}
+
+func (p *pair) change(n ids.Node, do func(*resources.Peer)) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	do(&p.view.Nodes[slices.IndexFunc(p.view.Nodes, func(o resources.Peer) bool { return o.Name == n })])
+}
+
+func (m *member) Exclude(_ context.Context, n ids.Node, why string, _ int64) error {
+	if m.p.noLog {
+		return errors.New("no majority")
+	}
+	m.p.Logf("%s is out: %s", n, why)
+	m.p.change(n, func(p *resources.Peer) { p.Complete, p.Behind.Since = false, 5 })
+	return nil
+}
+
+func (m *member) Include(_ context.Context, n ids.Node, _ resources.View) error {
+	if m.p.unheard {
+		m.Tell(reason.New(reason.CopyComplete, "node", string(n), "resource", "perhaps"))
+		return errors.New("no answer")
+	}
+	m.p.change(n, func(p *resources.Peer) { p.Complete = true })
+	return nil
+}
+
+func (m *member) Ask(ctx context.Context, to ids.Node, args ...string) (string, error) {
+	out, _, err := map[ids.Node]*member{"a": m.p.a, "b": m.p.b}[to].db.Answer(ctx, m.name, args)
+	return out, err
+}
+
+func (m *member) Wake() {}
+
+func (m *member) Tell(why reason.Reason) {
+	m.p.mu.Lock()
+	defer m.p.mu.Unlock()
+	m.p.Log(why.Text())
+	m.p.told = append(m.p.told, why.Text())
+}
+
+// tells reports whether an event since the last one that was found has some words.
+func (p *pair) tells(words string) bool {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	i := slices.IndexFunc(p.told, func(s string) bool { return strings.Contains(s, words) })
+	p.told = p.told[i+1:]
+	return i >= 0
+}
+
+func (p *pair) must(err error) {
+	p.Helper()
+	if err != nil {
+		p.Fatal(err)
+	}
+}
+
+func (p *pair) sh(script string) {
+	p.Helper()
+	if out, err := osexec.Command("sh", "-ec", fmt.Sprintf("export LC_ALL=C.UTF-8 V=%d; %s", p.version, script)).CombinedOutput(); err != nil {
+		p.Fatalf("%s: %v\n%s", script, err, out)
+	}
+}
+
+func (p *pair) ctx() context.Context { return wait.Context(p, time.Minute) }
+
+// newPair runs the test in namespaces of its own; it returns nil in the run that has only started that one.
+func newPair(t *testing.T) *pair {
+	programs, _ := filepath.Glob("/usr/lib/postgresql/*/bin/pg_rewind")
+	if len(programs) == 0 || os.Getuid() != 0 || testing.Short() {
+		t.Skip("needs root, and Debian's postgresql (packaging/host.sh tools); not with -short")
+	}
+	if !testns.Apart(t, unix.CLONE_NEWNS|unix.CLONE_NEWNET|unix.CLONE_NEWIPC) {
+		return nil
+	}
+	p := &pair{T: t, version: int(number(strings.Split(programs[0], "/")[4]))}
+	p.sh(`ip link set lo up; mount -t tmpfs none /run; mount -t tmpfs none /dev/shm
+		for d in /etc /var/lib /var/log; do mount -t tmpfs -o uid=postgres,gid=postgres,mode=755 none $d/postgresql; done
+		pg_createcluster -p 5432 -s /run/postgresql/a $V a; pg_createcluster -p 5433 -s /run/postgresql/b $V b
+		cd /etc/postgresql/$V; pg_conftool $V b set port 5432
+		echo "listen_addresses = '0.0.0.0'" >>a/postgresql.conf; echo "listen_addresses = '::'" >>b/postgresql.conf`)
+	supervisor, err := process.NewSupervisor(process.Options{Dir: t.TempDir(), Space: fmt.Sprint(os.Getpid()), NoCgroup: true})
+	p.must(err)
+	add := func(name, addr string) *member {
+		m := &member{p: p, name: ids.Node(name)}
+		conf := state.ResourceConfig{ID: ids.Resource("postgresql:" + name), Other: state.NewOther(kindName, options{Version: p.version, Name: name})}
+		r, err := Kind.New(conf, kind.Node{
+			Log: slog.Default(), StateDir: t.TempDir(), Cluster: m,
+			Programs: func() (*process.Supervisor, error) { return supervisor, nil },
+		})
+		p.must(err)
+		m.db = r.(*Database)
+		p.view.Nodes = append(p.view.Nodes, resources.Peer{Name: m.name, Up: true, Addrs: []netip.Addr{netip.MustParseAddr(addr)}, Behind: state.Behind{Since: 1}})
+		t.Cleanup(func() {
+			p.must(errors.Join(m.db.Close(), m.db.stop(p.ctx())))
+			if b, _ := os.ReadFile(fmt.Sprintf("/var/log/postgresql/postgresql-%d-%s.log", p.version, name)); t.Failed() {
+				t.Logf("%s: %+v\n%s", name, m.View().Node(m.name), b[max(0, len(b)-3000):])
+			}
+		})
+		return m
+	}
+	p.a, p.b = add("a", "127.0.0.1"), add("b", "::1")
+	return p
+}
+
+func (m *member) tend() resources.Copy {
+	c := m.db.Tend(m.p.ctx(), m.View())
+	m.p.change(m.name, func(p *resources.Peer) { p.Copy = state.Copy{Is: c.Is, Why: c.Why, Primary: c.Primary, Origin: c.Origin} })
+	return c
+}
+
+// until tends those that are up.
+func (p *pair) until(what string, ok func() bool) {
+	p.Helper()
+	wait.Until(p, 90*time.Second, what, func() bool {
+		<-time.After(soon)
+		for _, m := range []*member{p.a, p.b} {
+			if m.View().Node(m.name).Up {
+				m.tend()
+			}
+		}
+		return ok()
+	})
+}
+
+func (p *pair) whole() {
+	p.Helper()
+	p.until("both have all", func() bool {
+		v := p.a.View()
+		owner := map[ids.Node]*member{"a": p.a, "b": p.b}[v.Owner]
+		return v.Nodes[0].Complete && v.Nodes[1].Complete && owner.sql("select count(*) from pg_stat_replication where sync_state = 'sync' and state = 'streaming'") == "1"
+	})
+}
+
+func (m *member) sql(sql string) string {
+	m.p.Helper()
+	rows, err := m.db.query(m.p.ctx(), sql)
+	m.p.must(err)
+	return strings.Join(slices.Concat(rows...), " ")
+}
+
+// promote grants the group, and starts it.
+func (m *member) promote() {
+	m.p.Helper()
+	m.p.mu.Lock()
+	m.p.view.Owner, m.p.view.Founded = m.name, true
+	m.p.view.Epoch += 10
+	m.p.mu.Unlock()
+	began := time.Now()
+	m.p.must(m.db.Start(m.p.ctx(), m.View().Epoch, false))
+	m.p.Logf("%s is promoted in %s", m.name, time.Since(began))
+	m.p.must(m.db.Monitor(m.p.ctx()))
+}
+
+// crash kills the server, and leaves the group without an owner.
+func (m *member) crash() {
+	wait.Until(m.p, time.Minute, "the server ends", func() bool {
+		list := m.db.procs()
+		for _, x := range list {
+			_ = unix.Kill(x.pid, unix.SIGKILL)
+		}
+		return len(list) == 0
+	})
+	m.p.must(m.db.Close())
+	m.p.change(m.name, func(p *resources.Peer) { p.Up, p.Copy, m.p.view.Owner = false, state.Copy{}, "" })
+}
+
+func (m *member) boot() { m.p.change(m.name, func(p *resources.Peer) { p.Up = true }) }
+
+const unwaited = "set local synchronous_commit = local; "
+
+// The life of two copies, with what a cluster of daemons cannot be made to do at a chosen moment.
+func TestPair(t *testing.T) {
+	p := newPair(t)
+	if p == nil {
+		return
+	}
+	a, b := p.a, p.b
+	if b.tend().Origin != "" || a.tend().Origin == "" {
+		t.Fatal("of two empty clusters only the first counts")
+	}
+	p.sh(`pg_conftool $V a set wal_level minimal; pg_conftool $V a set max_wal_senders 0; pg_conftool $V a set max_connections 130`)
+	p.must(errors.Join(a.db.load(p.ctx()), a.db.start(p.ctx())))
+	_, err := a.db.await(p.ctx(), func(st status) bool { return st.answers })
+	p.must(err)
+	a.sql("create table public.t as select 1 as n")
+	if o := a.db.Examine(p.ctx()); o == nil || !o.Works || !strings.Contains(o.Text, "restarted once, since replication needs another max_wal_senders, wal_level") {
+		t.Errorf("Examine: %+v", o)
+	}
+	p.change("a", func(p *resources.Peer) { p.Complete = true })
+	a.promote()
+
+	t.Log("an Include of which nothing is heard keeps the name until an Exclude has succeeded")
+	p.unheard = true
+	p.until("an Include is tried", func() bool { return p.tells("every write") })
+	b.crash()
+	p.view.Owner, p.noLog, p.unheard = "a", true, false
+	if a.tend(); a.sql("show synchronous_standby_names") != `FIRST 1 ("b")` {
+		t.Fatal("the name has left without an entry")
+	}
+	p.noLog = false
+	if a.tend(); a.sql("show synchronous_standby_names") != "" {
+		t.Fatal("the name stays after the entry")
+	}
+	b.boot()
+	p.whole()
+
+	t.Log("after a move the old primary follows as it is")
+	p.must(b.db.Stop(p.ctx()))
+	if len(b.db.procs()) == 0 {
+		t.Fatal("a standby was stopped for a demotion")
+	}
+	p.must(a.db.Stop(p.ctx()))
+	p.view.Owner = ""
+	b.tend()
+	b.promote()
+	p.whole()
+	if p.tells("brought up to date") || b.sql("show max_connections") != "130" {
+		t.Fatal("it was copied, or the settings were not carried")
+	}
+
+	t.Log("after a crash it is rewound")
+	b.sql("insert into public.t values (2); checkpoint")
+	a.crash()
+	b.sql(unwaited + "insert into public.t values (-1)")
+	b.crash()
+	a.boot()
+	p.until("a is ready", func() bool { return a.tend().Is == state.CopyReady })
+	a.promote()
+	b.boot()
+	p.whole()
+	if !p.tells("by pg_rewind") || p.tells("by a new copy") || b.sql("select n from public.t order by n") != "1 2" {
+		t.Fatal("it was not rewound to what the primary has")
+	}
+
+	t.Log("two promotions take the same timeline")
+	p.must(a.db.Stop(p.ctx()))
+	p.view.Owner = ""
+	b.tend()
+	b.promote()
+	b.sql(unwaited + "insert into public.t values (-2)")
+	taken, _ := b.db.timeline()
+	b.crash()
+	a.tend()
+	a.promote()
+	a.sql("insert into public.t values (3)")
+	if again, _ := a.db.timeline(); again != taken {
+		t.Fatalf("timelines %d and %d: this proves nothing", taken, again)
+	}
+	b.boot()
+	p.whole()
+	p.until("b has replayed", func() bool { return b.sql("select max(n) from public.t") == "3" })
+	if !p.tells(whyAstray) || b.sql("select n from public.t order by n") != "1 2 3" {
+		t.Fatal("it has followed another timeline of the same number")
+	}
+
+	t.Log("an interrupted rewind starts for nobody, and is copied anew, in place where pg_wal is a link")
+	p.must(b.db.Halt(p.ctx()))
+	p.sh(`cd /var/lib/postgresql/$V; mv b/pg_wal wal; ln -s $PWD/wal b/pg_wal`)
+	_, err = writeIn(b.db.etc, unfinishedFile, unfinishedText, 0o644)
+	p.must(err)
+	if b.db.start(p.ctx()) == nil || b.tend().Is != state.CopyLost {
+		t.Fatal("it starts, or counts")
+	}
+	p.until("it is copied", func() bool { return p.tells("in the place of the old one") })
+	p.whole()
+	p.sh(`test -L /var/lib/postgresql/$V/b/pg_wal`)
+
+	t.Log("an older copy of the same database does not count")
+	p.must(b.db.Halt(p.ctx()))
+	p.must(b.db.load(p.ctx()))
+	p.must(b.db.remember(func(r *record) { r.Checkpoint = b.db.control.checkpoint + 1<<20 }))
+	if c := b.tend(); c.Is != state.CopyLost || !strings.Contains(c.Why, "older") {
+		t.Fatalf("%+v", c)
+	}
+
+	t.Log("other data is left alone until a loss is accepted, and is kept then")
+	p.sh(`cd /var/lib/postgresql/$V; rm -r b; as='setpriv --reuid postgres --regid postgres --init-groups'; B=/usr/lib/postgresql/$V/bin
+		$as $B/initdb b; echo 'create table mine ()' | $as $B/postgres --single -D b`)
+	p.until("it is refused", func() bool { return strings.Contains(b.tend().Why, "has other data") })
+	p.mu.Lock()
+	p.view.Accepted = 5
+	p.mu.Unlock()
+	p.whole()
+	p.sh(`test -s /var/lib/postgresql/$V/b.before-*/global/pg_control`)
+
+	t.Log("a primary stops although its standby hangs, and it hangs itself")
+	for _, x := range append(b.db.procs(), proc{pid: postmaster(a.db.procs())}) {
+		_ = unix.Kill(x.pid, unix.SIGSTOP)
+	}
+	if p.must(a.db.Stop(p.ctx())); len(a.db.procs()) > 0 {
+		t.Fatal("processes are left")
+	}
+	b.crash()
+}

@@ -1,0 +1,227 @@
+package postgresql
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"sync/atomic"
+	"time"
+
+	"github.com/picket-ha/picket/consensus/ids"
+	"github.com/picket-ha/picket/consensus/state"
+	"github.com/picket-ha/picket/resources"
+)
+
+const (
+	// askEvery is how often a standby that streams asks for the primary's settings.
+	askEvery = 5 * time.Second
+	// startAgain is the pause after a server did not start, and muteAfter how long one may sleep without taking connections
+	// before it is held to have replayed all.
+	startAgain = 5 * time.Second
+	muteAfter  = 5 * time.Second
+	// stuckAfter is how long a standby may get nothing from a primary that it reaches before it is copied anew.
+	stuckAfter = 15 * time.Second
+	// soon is the pause between two looks at a standby that commits may be waiting for.
+	soon = 50 * time.Millisecond
+)
+
+// follower is what a standby keeps from one look to the next.
+type follower struct {
+	asking *task[*offer]
+	asked  time.Time
+	offer  *offer // the newest answer, if there was one
+
+	started  time.Time // of a server that has not answered since
+	startErr error
+	active   time.Time // when that was last seen at work
+	moved    time.Time // when there was last a reason to hope for WAL
+	position int64
+
+	repair      *task[struct{}]
+	repairEpoch ids.Epoch
+	repairWhy   string
+	progress    *atomic.Pointer[string]
+	repairErr   error
+	repairEnded time.Time
+	rewound     bool // and has not streamed since
+}
+
+// ask returns the newest offer of the owner, or nil, and whether it is new. It never waits: the owner may be dead.
+func (d *Database) ask(v resources.View, streams bool) (o *offer, fresh bool) {
+	if d.asking != nil && d.asking.ended() {
+		d.offer, d.asking, fresh = d.asking.value, nil, true
+	}
+	if d.offer != nil && d.offer.Epoch != v.Epoch {
+		d.offer = nil
+	}
+	owner, every := v.Node(v.Owner), interval
+	if streams && d.offer != nil {
+		every = askEvery
+	}
+	if d.asking == nil && v.Owner != v.Self && owner.Up && owner.Copy.Primary && time.Since(d.asked) >= every*4/5 {
+		d.asked = time.Now()
+		d.asking = begin(d.cluster, func(ctx context.Context) (*offer, error) { return fetch(ctx, d.cluster, v, !streams) })
+	}
+	return d.offer, fresh && d.offer != nil
+}
+
+// follow keeps a standby running. It gets WAL only from a promoted owner whose history it was found to share.
+func (d *Database) follow(ctx context.Context, v resources.View, st status) resources.Copy {
+	if v.Passive {
+		if !st.answers {
+			return waits("it does not run, and picket keeps its hands off")
+		}
+		return resources.Copy{Is: state.CopyReady, Score: st.received}
+	}
+	o, fresh := d.ask(v, st.streams)
+	if o != nil {
+		if err := d.accept(v, o); err != nil {
+			return failed(err)
+		}
+		if o.System != d.rec.System {
+			return d.replace(ctx, v, d.data+" has another database")
+		}
+	}
+	if err := d.configureStandby(v, o); err != nil {
+		return failed(err)
+	}
+	if st.answers && fresh && d.needsRestart(ctx) {
+		st.runs = false
+	}
+	if !st.runs {
+		if st = d.restart(ctx); !st.runs && d.rewound {
+			return d.mend(v, o, "it does not start after pg_rewind", 0)
+		}
+	}
+	if st.answers {
+		d.started, d.startErr = time.Time{}, nil
+	} else if d.active.IsZero() || busy(d.procs()) {
+		d.active = time.Now()
+	}
+	// A standby takes no connections while it lacks WAL that only a primary can give.
+	mute := st.runs && !st.answers && time.Since(d.active) > muteAfter
+	switch {
+	case !st.answers && !mute && d.startErr != nil:
+		return failed(d.startErr)
+	case !st.answers && !mute:
+		return waits("it replays its WAL")
+	case st.slots && v.Owner != v.Self:
+		_, _ = d.keepSlots(ctx, nil) // nobody uses them, and they would hold WAL
+	}
+	c := d.attach(v, o, st, mute)
+	c.Score = cmp.Or(st.received, d.control.end)
+	return c
+}
+
+// accept takes over what a standby needs of its primary.
+func (d *Database) accept(v resources.View, o *offer) error {
+	if o.Port != d.port() && !v.Node(v.Self).Complete {
+		return fmt.Errorf("its port is %s, and that of the primary %s: pg_conftool %d %s set port %[2]s", d.port(), o.Port, d.Version, d.Name)
+	}
+	return errors.Join(d.keepPassword(o.Password), d.remember(func(r *record) {
+		if r.Settings = o.Settings; r.Epoch == o.Epoch {
+			r.Made = o.Made
+		}
+	}))
+}
+
+// configureStandby writes the files of a standby. Its commits are set to wait for everybody, so that none is let through
+// right after a promotion.
+func (d *Database) configureStandby(v resources.View, o *offer) error {
+	var r role
+	for _, p := range others(v) {
+		r.names = append(r.names, p.Name)
+	}
+	if o != nil {
+		r.primary = o.Rules
+	}
+	switch {
+	case v.Owner == "" || v.Owner == v.Self || d.rec.Epoch != v.Epoch:
+	case o != nil && o.host != "":
+		r.upstream = o.source(d.etc, "application_name="+string(v.Self), "options=-cwal_sender_timeout=5s")
+	default:
+		text, _ := readIn(d.etc, confFile)
+		r.upstream = settings{}.read(text)["primary_conninfo"]
+	}
+	return cmp.Or(d.markStandby(), d.configure(v, r))
+}
+
+// needsRestart reports whether a setting that a standby needs waits for one.
+func (d *Database) needsRestart(ctx context.Context) bool {
+	rows, _ := d.query(ctx, "select name from pg_settings where pending_restart")
+	for _, r := range rows {
+		if _, is := limits[r[0]]; is || r[0] == "listen_addresses" || r[0] == "port" {
+			return true
+		}
+	}
+	return false
+}
+
+// restart starts the standby, and waits a moment for it.
+func (d *Database) restart(ctx context.Context) status {
+	if !d.started.IsZero() {
+		if d.startErr = cmp.Or(d.startErr, d.lastWords()); time.Since(d.started) < startAgain {
+			return status{}
+		}
+	}
+	d.disconnect()
+	d.started = time.Now()
+	if err := d.start(ctx); err != nil {
+		d.startErr = err
+		return status{}
+	}
+	_ = d.remember(func(r *record) { r.Promoted = false }) // at worst a standby is stopped once more
+	ctx, cancel := context.WithTimeout(ctx, time.Second)
+	defer cancel()
+	st, err := d.await(ctx, func(st status) bool { return st.answers })
+	if d.active = time.Now(); !st.runs {
+		d.startErr = err
+	}
+	return st
+}
+
+// attach lets a standby stream from the owner, or has it mended.
+func (d *Database) attach(v resources.View, o *offer, st status, mute bool) resources.Copy {
+	attached, complete := d.rec.Epoch == v.Epoch, v.Node(v.Self).Complete
+	if !attached || o == nil || o.host == "" || o.Connected || st.replayed != d.position || d.moved.IsZero() {
+		d.moved, d.position = time.Now(), st.replayed
+	}
+	switch {
+	case v.Owner == "" || v.Owner == v.Self:
+		return ready()
+	case attached && st.streams:
+		d.rewound = d.rewound && (o == nil || !o.Connected)
+		return ready()
+	case attached && time.Since(d.moved) > stuckAfter:
+		return d.mend(v, o, "the primary does not have the WAL that it needs", 0)
+	case attached || o == nil:
+	case mute:
+		return d.mend(v, o, whyAhead, 0)
+	case !st.drained:
+		time.AfterFunc(soon, d.cluster.Wake)
+	default:
+		timeline, _ := d.timeline()
+		if why, ahead := o.parts(d.rec, timeline, st.replayed); why != "" {
+			return d.mend(v, o, why, ahead)
+		}
+		if err := d.remember(func(r *record) { r.Epoch, r.Made = o.Epoch, o.Made }); err != nil {
+			return failed(err)
+		}
+		if err := d.configureStandby(v, o); err != nil {
+			return failed(err)
+		}
+	}
+	if complete { // it has every write, and its primary may be dead
+		return ready()
+	}
+	return unfed(o)
+}
+
+// unfed is a copy outside of the set that gets no WAL.
+func unfed(o *offer) resources.Copy {
+	if o == nil {
+		return waits("it waits for a primary")
+	}
+	return waits(cmp.Or(o.why, "it connects to the primary"))
+}

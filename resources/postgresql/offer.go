@@ -105,8 +105,11 @@ func fetch(ctx context.Context, c resources.Cluster, v resources.View, search bo
 		return nil, err
 	}
 	o, err := decode[offer]([]byte(out))
-	if err != nil || !search {
-		return &o, err
+	if err != nil {
+		return nil, err
+	}
+	if !search {
+		return &o, nil
 	}
 	o.why = "no link reaches port " + o.Port + " of " + string(v.Owner)
 	for _, a := range v.Node(v.Owner).Addrs {

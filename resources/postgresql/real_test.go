@@ -168,7 +168,9 @@ func newPair(t *testing.T) *pair {
 
 func (m *member) tend() resources.Copy {
 	c := m.db.Tend(m.p.ctx(), m.View())
-	m.p.change(m.name, func(p *resources.Peer) { p.Copy = state.Copy{Is: c.Is, Why: c.Why, Primary: c.Primary, Origin: c.Origin} })
+	m.p.change(m.name, func(p *resources.Peer) {
+		p.Copy = state.Copy{Is: c.Is, Why: c.Why, Primary: c.Primary, Origin: c.Origin}
+	})
 	return c
 }
 

@@ -28,9 +28,10 @@ const (
 
 // follower is what a standby keeps from one look to the next.
 type follower struct {
-	asking *task[*offer]
-	asked  time.Time
-	offer  *offer // the newest answer, if there was one
+	asking     *task[*offer]
+	asked      time.Time
+	offer      *offer // the newest answer
+	unanswered bool
 
 	started  time.Time // of a server that has not answered since
 	startErr error
@@ -50,7 +51,10 @@ type follower struct {
 // ask returns the newest offer of the owner, or nil, and whether it is new. It never waits: the owner may be dead.
 func (d *Database) ask(v resources.View, streams bool) (o *offer, fresh bool) {
 	if d.asking != nil && d.asking.ended() {
-		d.offer, d.asking, fresh = d.asking.value, nil, true
+		if err := d.asking.err; err != nil && !d.unanswered {
+			d.on.Log.Warn("the primary does not answer its standby", "resource", d.id, "err", err)
+		}
+		d.offer, d.unanswered, d.asking, fresh = d.asking.value, d.asking.err != nil, nil, true
 	}
 	if d.offer != nil && d.offer.Epoch != v.Epoch {
 		d.offer = nil

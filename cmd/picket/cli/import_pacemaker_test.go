@@ -20,6 +20,7 @@ func TestImportExitCodes(t *testing.T) {
 		{"a wish", web + "primitive db systemd:db\ncolocation c 50: web db", 0, "a wish"},
 		{"runs nowhere", web + "primitive t systemd:backup.timer", 1, "What the cluster file lacks"},
 		{"a primary stays one", web + "primitive db redis\nms dbs db", 0, "maintenance-mode --update true; then on every node"},
+		{"PostgreSQL", web + "primitive db pgsql params pgdata=/var/lib/postgresql/15/main\nms dbs db", 0, "added by pgsql RA"},
 		{"replicated, and left out", web + "primitive db galera\nms dbs db", 6, "leave Pacemaker running"},
 		{"replicated, and not started", web + "primitive db redis\nms dbs db meta is-managed=false", 6, "leave Pacemaker running"},
 		{"left out, and did not run", web + "primitive db galera\nms dbs db meta target-role=Stopped", 0, "can be applied"},

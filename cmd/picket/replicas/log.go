@@ -178,9 +178,11 @@ func (k *keeper) SetAttribute(ctx context.Context, n ids.Node, name string, fore
 // message is a question to a copy, or its answer, with how far its sender has read the log. Its receiver reads as far
 // first: what a copy has written before it spoke, the other one finds.
 type message struct {
-	Index uint64   `json:"index"`
-	Args  []string `json:"args,omitempty"`
-	Out   []byte   `json:"out,omitempty"`
+	// Resource is not in the method of the call, which may have no colon.
+	Resource ids.Resource `json:"resource,omitempty"`
+	Index    uint64       `json:"index"`
+	Args     []string     `json:"args,omitempty"`
+	Out      []byte       `json:"out,omitempty"`
 }
 
 func (r *Replicas) receive(ctx context.Context, body []byte) (m message, err error) {
@@ -192,11 +194,11 @@ func (r *Replicas) receive(ctx context.Context, body []byte) (m message, err err
 
 // Ask has the copy on another node answer.
 func (k *keeper) Ask(ctx context.Context, to ids.Node, args ...string) (string, error) {
-	body, err := json.Marshal(message{Index: k.o.Cluster.State().Index, Args: args})
+	body, err := json.Marshal(message{Index: k.o.Cluster.State().Index, Resource: k.id, Args: args})
 	if err != nil {
 		return "", err
 	}
-	out, err := k.o.Cluster.CallIdempotent(ctx, to, callAsk+string(k.id), body)
+	out, err := k.o.Cluster.CallIdempotent(ctx, to, callAsk, body)
 	if remote := (*mesh.RemoteError)(nil); errors.As(err, &remote) {
 		err = fmt.Errorf("%s says: %s", to, remote.Msg)
 	}

@@ -49,7 +49,7 @@ type Replicas struct {
 // The calls between nodes.
 const (
 	callSay  = "replica-say"  // an entry, to the leader
-	callAsk  = "replica-ask/" // resources.Answerer
+	callAsk  = "replica-ask"  // resources.Answerer
 	callLook = "replica-look" // Looks
 )
 
@@ -164,7 +164,7 @@ func (r *Replicas) answerAsk(ctx context.Context, c cluster.Call) ([]byte, error
 	if err != nil {
 		return nil, err
 	}
-	out, _, err := r.answer(ctx, ids.Resource(c.Arg), c.From, m.Args)
+	out, _, err := r.answer(ctx, m.Resource, c.From, m.Args)
 	if err != nil {
 		return nil, err
 	}

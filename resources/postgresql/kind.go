@@ -39,6 +39,7 @@ var Kind = kind.Kind{
 	Running:  running,
 	Programs: true,
 	Adjusts:  true,
+	Caveat:   caveat,
 	New: func(c state.ResourceConfig, on kind.Node) (resources.Resource, error) {
 		p, err := newPlace(c, on)
 		return &Database{site: site{place: p}, cluster: on.Cluster, watches: map[ids.Node]*watch{}}, err
@@ -79,6 +80,15 @@ func read(e *clusterfile.Entry, res *state.ResourceConfig) {
 	if res.Monitor == 0 {
 		res.Monitor = interval
 	}
+}
+
+// caveat is what max_loss lets a standby lack.
+func caveat(c state.ResourceConfig) string {
+	var o options
+	if c.Other.Into(&o) != nil || o.MaxLoss == 0 {
+		return ""
+	}
+	return "but up to " + state.Size(o.MaxLoss) + " (max_loss)"
 }
 
 // parseBytes reads a size as PostgreSQL does, with 1024 bytes to a kB; -1 for what is none.

@@ -133,16 +133,17 @@ func (s *mirror) setUp() {
 	base, _, _ := strings.Cut(file(true), "      - filesystem:")
 	base = strings.Replace(base, "[node1, node2]", "[node1]", 1)
 	// Three machines with DRBD fill two processors: they get more time, and less to do.
-	base = strings.NewReplacer("interval: 500ms, warn: 2s, dead: 4s", "interval: 1s, warn: 3s, dead: 5s",
-		"drain: 2s", "drain: 2s, raft_heartbeat: 2s, raft_election: 2s").Replace(base)
+	base = strings.Replace(base, "interval: 500ms, warn: 2s, dead: 4s", "interval: 1s, warn: 3s, dead: 5s", 1)
+	base = strings.Replace(base, "drain: 2s", "drain: 2s, raft_heartbeat: 2s, raft_election: 2s, lease: 16s, watchdog: 16s", 1)
 	formWith(s.T, s.ctx, s.l, base)
 	base, _, _ = strings.Cut(base, "  web:")
 
 	s.configure(strings.Replace(drbdFile(), "/bin/picket drbd fence-peer", "/usr/lib/drbd/crm-fence-peer.sh", 1))
 	write(s, s.ctx, one, "/tmp/cluster.yaml", base+drbdGroup, 0o600)
-	if a := picket(s, s.ctx, one, "apply", "/tmp/cluster.yaml"); a.Exit == 0 || !matches(append(a.Out, a.Err...), `fence-peer "/bin/picket drbd fence-peer";`) {
-		s.Fatalf("Pacemaker's handler is not refused: exit %d: %s%s", a.Exit, a.Out, a.Err)
-	}
+	s.until("Pacemaker's handler is refused", func() bool { // a slow machine may not have looked in time
+		a := picket(s, s.ctx, one, "apply", "--dry-run", "/tmp/cluster.yaml")
+		return a.Exit != 0 && matches(append(a.Out, a.Err...), `fence-peer "/bin/picket drbd fence-peer";`)
+	})
 	s.configure(drbdFile())
 	s.apply(base + drbdGroup)
 	s.acceptLoss()

@@ -73,7 +73,7 @@ func (r *replica) Close() error {
 // Examine looks for the tools, the module, and files that keep every write.
 func (r *replica) Examine(ctx context.Context) *resources.Obstacle {
 	if c, err := r.readConfig(ctx); err != nil {
-		return &resources.Obstacle{Text: err.Error(), Sure: !r.shadow, Works: r.shadow && c.text != ""}
+		return &resources.Obstacle{Text: err.Error(), Sure: !r.shadow && ctx.Err() == nil, Works: r.shadow && c.text != ""}
 	}
 	if _, err := os.Lstat("/etc/systemd/system/multi-user.target.wants/drbd.service"); err == nil {
 		return &resources.Obstacle{Works: true, Text: "drbd.service holds up each boot until the peers are there: systemctl disable drbd"}

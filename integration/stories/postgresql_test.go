@@ -347,7 +347,7 @@ func TestPostgreSQLFaults(t *testing.T) {
 	})
 	p.story("postmaster-killed", func(s *dbStory) {
 		s.sh(s.primary, `pkill -STOP -f 'main: sho[p]'; kill -9 $(head -n 1 $D/postmaster.pid)`)
-		s.tells("the server does not run")
+		s.tells("acquired PostgreSQL")
 		s.whole()
 		s.noFence()
 	})

@@ -180,6 +180,7 @@ func (d *Database) Stop(ctx context.Context) error {
 		}
 	}
 	d.disconnect()
+	byOthers := !d.rec.Promoted && d.inProduction()
 	if d.ours() {
 		_ = d.markStandby() // picket starts none without it
 	}
@@ -187,8 +188,8 @@ func (d *Database) Stop(ctx context.Context) error {
 		return err
 	}
 	_ = d.remember(func(r *record) { // at worst a standby is stopped once more
-		if !r.Promoted {
-			r.Epoch = 0 // somebody else has promoted it: nothing is known of its timeline
+		if byOthers {
+			r.Epoch = 0 // nothing is known of its timeline
 		}
 		r.Promoted = false
 	})

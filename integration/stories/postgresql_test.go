@@ -254,8 +254,8 @@ func setUpShop(s *dbStory) {
 	}
 	password := s.sh("node1", "cut -d: -f5 /etc/postgresql/$V/main/picket.pgpass")
 	for _, n := range s.p.nodes {
-		got := s.sh(n, `stat -c %a /etc/postgresql/$V/main/picket.pgpass; tail -n 1 /etc/postgresql/$V/main/start.conf; ls $D/standby.signal $D/.. | wc -l`)
-		if want := "600\nmanual\n4"; got != want {
+		got := s.sh(n, `stat -c %a /etc/postgresql/$V/main/picket.pgpass; tail -n 1 /etc/postgresql/$V/main/start.conf; cd $D; ls standby.signal`)
+		if want := "600\nmanual\nstandby.signal"; got != want {
 			s.Errorf("%s has %q, not %q", n, got, want)
 		}
 		if len(password) < 20 || strings.Contains(s.told()+s.Logs(1000)+s.sh(n, "cat /var/log/postgresql/*.log"), password) {
@@ -451,7 +451,8 @@ func TestPostgreSQLLoss(t *testing.T) {
 	p.story("other-data", func(s *dbStory) {
 		n := s.standby
 		s.must(s.Lab.StopDaemon(s.ctx, n))
-		s.sh(n, `rm -r $D; as /usr/lib/postgresql/$V/bin/initdb --no-sync $D; echo 'create table mine ()' | as /usr/lib/postgresql/$V/bin/postgres --single -D $D`)
+		s.sh(n, `rm -r $D; B=/usr/lib/postgresql/$V/bin; as $B/initdb --no-sync $D; as $B/pg_resetwal -o 20000 $D
+			echo 'create table mine ()' | as $B/postgres --single -D $D`)
 		s.mend()
 		s.tells("COPY_FAILED", n, "has other data")
 		s.neverTells("COPY_ANEW")

@@ -203,11 +203,12 @@ func (m *mender) copy(ctx context.Context, size int64) error {
 	if err := errors.Join(os.RemoveAll(next), os.RemoveAll(old)); err != nil {
 		return err
 	}
-	// An empty cluster may have roles or functions. Only its stop has shown that.
-	keep := m.foreign(m.offer) || m.control.system != m.offer.System && m.control.objectsBefore
+	// A cluster that looks empty may have roles, or tables of single-user mode. It is small, so it is kept too.
+	another := m.control.system != "" && m.control.system != m.offer.System
+	keep := m.foreign(m.offer) || another
 	how, cost := "by a new copy from "+string(m.view.Owner), state.Size(size)+" are copied"
 	if why := m.notBeside(size); why != "" {
-		if keep {
+		if m.foreign(m.offer) || another && m.control.objectsBefore {
 			return fmt.Errorf("%s has other data, and %s: empty it yourself", m.data, why)
 		}
 		m.announce(how, cost+" in the place of the old one, since "+why)

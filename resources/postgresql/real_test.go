@@ -341,13 +341,13 @@ func TestPair(t *testing.T) {
 
 	t.Log("other data is left alone until a loss is accepted, and is kept then")
 	p.sh(`cd /var/lib/postgresql/$V; rm -r b; as='setpriv --reuid postgres --regid postgres --init-groups'; B=/usr/lib/postgresql/$V/bin
-		$as $B/initdb b; echo 'create table mine ()' | $as $B/postgres --single -D b`)
+		$as $B/initdb b; $as $B/pg_resetwal -o 20000 b; echo 'create table mine ()' | $as $B/postgres --single -D b`)
 	p.until("it is refused", func() bool { return strings.Contains(b.tend().Why, "has other data") })
 	p.mu.Lock()
 	p.view.Accepted = 5
 	p.mu.Unlock()
 	p.whole()
-	p.sh(`test -s /var/lib/postgresql/$V/b.before-*/global/pg_control`)
+	p.sh(`ls /var/lib/postgresql/$V/b.before-*/base/*/20000`)
 
 	t.Log("a primary stops although its standby hangs, and it hangs itself")
 	for _, x := range append(b.db.procs(), proc{pid: postmaster(a.db.procs())}) {

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"os"
+	"slices"
 	"strconv"
 	"strings"
 	"sync"
@@ -21,7 +22,7 @@ type promotable struct {
 	// prepare runs on a node before the file is applied.
 	prepare func(node string) string
 	// refusal is the agent's word on a former primary, and mend what its manual asks of an operator then. demotes says
-	// that a move needs none of that.
+	// that only the loss of the machine needs that.
 	refusal, mend string
 	demotes       bool
 	// primary succeeds on a primary. write stores the number $N there, and read prints what a node has.
@@ -224,9 +225,9 @@ func (*promotedPlay) until(s *story, what string, ok func() bool) {
 }
 
 // returns brings a former primary back as a replica.
-func (x *promotedPlay) returns(s *story, node string) {
+func (x *promotedPlay) returns(s *story, node string, refused bool) {
 	s.Helper()
-	if x.mend != "" {
+	if refused && x.mend != "" {
 		x.until(s, "status says why "+node+" does not start", func() bool {
 			out, err := s.Ask(s.ctx, node, "status")
 			return err == nil && strings.Contains(out.Stdout, x.refusal)
@@ -242,8 +243,12 @@ func (x *promotedPlay) firstStart(s *story) {
 			s.on(n, "sh", "-ec", x.prepare(n))
 		}
 	}
+	list := []string{x.entry + ", promote: true, monitor: 2s, start_timeout: 2m, stop_timeout: 2m", "ip: " + storeAddr + "/24, interface: eth0"}
+	if x.own == agentPgHome { // the last writes go to the standby by this address
+		slices.Reverse(list)
+	}
 	s.must(s.Apply(s.ctx, clusterFile(s.Nodes, "", "")+"  store:\n    nodes: [node1, node2]\n    resources:\n"+
-		"      - {"+x.entry+", promote: true, monitor: 2s, start_timeout: 2m, stop_timeout: 2m}\n      - {ip: "+storeAddr+"/24, interface: eth0}\n"))
+		"      - {"+list[0]+"}\n      - {"+list[1]+"}\n"))
 	x.runsOn(s, "node1")
 	x.replicates(s)
 	s.noFence()
@@ -253,11 +258,7 @@ func (x *promotedPlay) move(s *story) {
 	owner, other := x.pair(s.before)
 	s.picket("node3", "group", "move", "store", "--to", other)
 	x.runsOn(s, other)
-	if x.demotes {
-		x.replicates(s)
-	} else {
-		x.returns(s, owner)
-	}
+	x.returns(s, owner, !x.demotes)
 	s.noFence()
 }
 
@@ -266,7 +267,7 @@ func (x *promotedPlay) crash(s *story) {
 	s.must(s.Lab.Power(s.ctx, owner, false))
 	x.runsOn(s, other)
 	s.mend()
-	x.returns(s, owner)
+	x.returns(s, owner, true)
 }
 
 // killedDaemon: the next daemon takes the primary as it runs.
@@ -290,8 +291,8 @@ func (x *promotedPlay) killedService(s *story) {
 	owner, other := x.pair(s.before)
 	s.on(owner, "sh", "-c", x.kill)
 	x.runsOn(s, other)
-	x.returns(s, owner)
 	s.picket(other, "group", "cleanup", "store")
+	x.returns(s, owner, !x.demotes)
 	s.noFence()
 }
 

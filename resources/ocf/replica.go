@@ -118,7 +118,7 @@ func (r *replica) tend(ctx context.Context, v resources.View) resources.Copy {
 	case !v.Founded && slices.ContainsFunc(v.Nodes, func(p resources.Peer) bool { return p.Copy.Is == "" || p.Copy.Primary }):
 		return starting // a start may replace its data by that of a primary, and nobody has said yet which counts
 	}
-	if err := r.restart(ctx, code); err != nil {
+	if err := r.restart(ctx, code, err); err != nil {
 		return r.fail(ctx, err)
 	}
 	return r.unpromoted(ctx, v)
@@ -277,11 +277,11 @@ func (r *replica) include(ctx context.Context, before board) {
 	}
 }
 
-// restart starts a copy whose monitor has ended with a code, after a stop of what may be left of it.
-func (r *replica) restart(ctx context.Context, code int) error {
+// restart starts a copy whose monitor has ended with a code and a failure, after a stop of what may be left of it.
+func (r *replica) restart(ctx context.Context, code int, failure error) error {
 	if code != codeNotRunning || r.opt.Supervisor.Known(r.opt.ID) {
 		if err := r.halt(ctx, "start"); err != nil {
-			return fmt.Errorf("it does not stop: %w", err)
+			return fmt.Errorf("%w; it does not stop: %w", failure, err)
 		}
 	}
 	return r.act(ctx, event{action: "start", node: r.opt.Node}, func(ctx context.Context) error {
@@ -322,7 +322,7 @@ func (r *replica) Start(ctx context.Context, epoch ids.Epoch, _ bool) error {
 	case r.crashed == epoch && i >= 0: // it may come back with less than the others have, and would have them follow that
 		return fmt.Errorf("its primary has crashed, and the copy on %s has not", b.Nodes[i].Name)
 	case err != nil:
-		if err := r.restart(ctx, code); err != nil {
+		if err := r.restart(ctx, code, err); err != nil {
 			return err
 		}
 	}
@@ -361,7 +361,10 @@ func (r *replica) Stop(ctx context.Context) error {
 	defer r.ends()()
 	b := r.board()
 	if !r.leads {
-		if code := r.ask(ctx); code == codeSuccess || code == codeDegraded || code == codeNotRunning && !r.opt.Supervisor.Known(r.opt.ID) {
+		switch code := r.ask(ctx); {
+		case code == codeSuccess, code == codeDegraded, code == codeNotRunning && !r.opt.Supervisor.Known(r.opt.ID):
+			return nil
+		case b.Owner != b.Self && !promoted(code): // PAF cannot stop the remains of a crash: that must not cost the next boot
 			return nil
 		}
 	}

@@ -416,8 +416,8 @@ Metadata: of %d agents in the package that of %d was read.`, version(), all, all
 	for _, n := range more {
 		line(rows[n])
 	}
-	b.WriteString("\nWith `promote: true`, pacemaker:Stateful, redis and pgsql are run on clusters of real processes: " +
-		"[the figures](evidence/replicas.md#agents-that-promote). [The manual](replicas.md#agents-that-promote) names the agents that cannot work.\n")
+	b.WriteString("\nWith `promote: true`, agents are run on clusters of real processes: " +
+		"[which, and how far](evidence/replicas.md#agents-that-promote). [The manual](replicas.md#agents-that-promote) names the agents that cannot work.\n")
 	return b.String()
 }
 

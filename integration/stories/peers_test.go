@@ -19,13 +19,14 @@ import (
 // inserter is the client of a host: it connects anew for each row, and writes down when which one was acknowledged.
 const inserter = `(n=$2
 while n=$((n + 1)); do
-	timeout 1 psql -qw -h $1 -U postgres -c "insert into acked values ($n)" && echo $n $(date +%s%N) >>/run/acked
+	timeout 1 psql -qw -h $1 -d "$3" -c "insert into acked values ($n)" && echo $n $(date +%s%N) >>/run/acked
 	sleep 0.05
 done) >/dev/null 2>&1 &`
 
 // database is PostgreSQL on node1 and node2 under a cluster manager.
 type database struct {
 	hosts []string // where clients look for the primary
+	login string   // a connection string
 	// ready waits until a node could take over, move has the primary go there, and back revives it after a crash.
 	ready, back func(node string)
 	move        func(from, to string)
@@ -53,7 +54,7 @@ func (s *story) writes() {
 // outages logs, for a move and for the death of the primary's machine, the longest time without an acknowledged row.
 func (s *story) outages(db database) {
 	s.Helper()
-	psql := func(node string) string { return "psql -At -h " + s.addr(node) + " -U postgres -c " }
+	psql := func(node string) string { return "psql -At -h " + s.addr(node) + " -d '" + db.login + "' -c " }
 	first, second := "node1", "node2"
 	s.succeeds(netlab.Client, psql(first)+"'select 1'")
 	if s.on(netlab.Client, "sh", "-c", psql(first)+"'select pg_is_in_recovery()'") != "f\n" {
@@ -61,7 +62,7 @@ func (s *story) outages(db database) {
 	}
 	s.succeeds(netlab.Client, psql(first)+"'create table if not exists acked (n bigint)'")
 	for i, host := range db.hosts {
-		s.on(netlab.Client, "sh", "-c", inserter, "-", host, strconv.Itoa(i*1e9))
+		s.on(netlab.Client, "sh", "-c", inserter, "-", host, strconv.Itoa(i*1e9), db.login)
 	}
 	measure := func(what, to string, fault func()) {
 		db.ready(to)
@@ -123,6 +124,21 @@ func TestPeers(t *testing.T) {
 		t.Run(name, func(t *testing.T) { bare(t).once("outages", func(s *story) { s.underPatroni(times) }) })
 	}
 	t.Run("pacemaker", func(t *testing.T) { bare(t).once("outages", (*story).underPacemaker) })
+	t.Run("picket", underPicket)
+}
+
+func underPicket(t *testing.T) {
+	p := formShop(t, "node1", "node2")
+	p.story("set-up", setUpShop)
+	p.once("outages", func(s *story) {
+		s.outages(database{
+			hosts: []string{dbAddress},
+			login: "user=shop password=shop",
+			ready: func(string) { (&dbStory{story: s, p: p}).whole() },
+			move:  func(_, to string) { s.picket("node3", "group", "move", "db", "--to", to) },
+			back:  func(string) { s.mend() },
+		})
+	})
 }
 
 // underPatroni has no address: its clients ask both nodes all the time, which no proxy can beat.
@@ -130,16 +146,19 @@ func (s *story) underPatroni(times string) {
 	s.patroni(times)
 	s.outages(database{
 		hosts: []string{s.addr("node1"), s.addr("node2")},
+		login: "user=postgres",
 		ready: func(n string) { s.succeeds(n, "curl -sf http://127.0.0.1:8008/synchronous") },
 		move:  s.switchover,
 		back:  func(n string) { s.succeeds(n, startPatroni) },
 	})
 }
 
-// pafCIB is the cluster that the manual of the agent pgsqlms describes, with its intervals and time limits.
+// pafCIB is a cluster of the agent pgsqlms. It does not slow down for the load of the computer, which all nodes share.
 const pafCIB = `<configuration>
   <crm_config>
-    <cluster_property_set id="options"><nvpair id="action" name="stonith-action" value="off"/></cluster_property_set>
+    <cluster_property_set id="options">
+      <nvpair id="action" name="stonith-action" value="off"/><nvpair id="load" name="load-threshold" value="10000%%"/>
+    </cluster_property_set>
   </crm_config>
   <nodes/>
   <resources>
@@ -211,6 +230,7 @@ func (s *story) underPacemaker() {
 		"crm_resource --locate --resource address | grep 'on: node'"))
 	s.outages(database{
 		hosts: []string{cluster.VIP},
+		login: "user=postgres",
 		ready: func(n string) {
 			s.succeeds("node3", "crm_resource --wait && crm_attribute -q -G -N "+n+" -n master-pg | grep -x 1000")
 		},

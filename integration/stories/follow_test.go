@@ -232,6 +232,7 @@ func TestFollowPatroni(t *testing.T) {
 		s.rounds(patroniLeads, s.switchover)
 	})
 	w.once("its machine dies", func(s *story) {
+		s.owner = s.webOn(not(""))
 		other := map[string]string{"node1": "node2", "node2": "node1"}[s.owner]
 		s.succeeds(other, "curl -sf http://127.0.0.1:8008/synchronous")
 		began := time.Now()

@@ -221,9 +221,12 @@ func (s *mirror) part(primary, peer *Machine) {
 		}
 	}
 	s.must(primary.PullCord())
-	s.until("the group waits", func() bool { return s.status().Group("db").State == "held" })
-	why := picket(s, s.ctx, peer, "why", "db").Out
-	if s.Logf("%s", why); !matches(why, "waits for "+primary.Name) {
+	var why []byte
+	s.until("the primary is proven dead, and the group waits", func() bool {
+		why = picket(s, s.ctx, peer, "why", "db").Out
+		return matches(why, "WAITS_FOR_NEWER")
+	})
+	if s.Logf("%s", why); !matches(why, `waits\s+for\s+`+primary.Name) {
 		s.Error("it does not say whom it waits for")
 	}
 }

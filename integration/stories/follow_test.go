@@ -23,7 +23,9 @@ func needs(t *testing.T, programs ...string) {
 	}
 }
 
-func (s *story) addr(node string) string { return netlab.Addr(s.Index(node), netlab.LinkPublic).String() }
+func (s *story) addr(node string) string {
+	return netlab.Addr(s.Index(node), netlab.LinkPublic).String()
+}
 
 // succeeds waits until a command of the shell does.
 func (s *story) succeeds(node, command string) {

@@ -141,7 +141,7 @@ func (s *dbStory) whole() {
 	s.Helper()
 	s.awaitIn(settle, "db runs, and every node has all", func(st cluster.Status) bool {
 		s.roles(st)
-		return s.Missing(st) == "" && s.primary != "" && !has(st, "COPY_BEHIND")
+		return s.Missing(st) == "" && s.primary != "" && !has(st, "COPY_BEHIND") && !has(st, "COPY_FIRST")
 	})
 	s.writes()
 }
@@ -218,7 +218,7 @@ func (s *dbStory) leaves(node string) {
 }
 
 func (s *dbStory) move() {
-	s.picket(s.primary, "group", "move", "db", s.standby)
+	s.picket(s.primary, "group", "move", "db", "--to", s.standby)
 	s.leaves(s.primary)
 }
 
@@ -323,7 +323,7 @@ func TestPostgreSQLFaults(t *testing.T) {
 			heal = s.block(s.standby, netlab.LinkPublic, netlab.LinkHeartbeat)
 			s.behind(s.standby)
 		}))
-		s.Logf("%s", s.refused(s.primary, "group", "move", "db", s.standby))
+		s.Logf("%s", s.refused(s.primary, "group", "move", "db", "--to", s.standby))
 		heal()
 		s.whole()
 		s.neverTells("COPY_ANEW")
@@ -411,8 +411,6 @@ func staleFirst(s *dbStory) cluster.Group {
 	for _, n := range []string{s.standby, "node3"} {
 		s.must(s.Lab.Power(s.ctx, n, false))
 	}
-	s.must(s.Lab.Kill(s.ctx, s.primary))
-	s.must(s.Lab.StopDaemon(s.ctx, s.primary)) // it stays away when its BMC powers it on
 	s.must(s.Lab.Power(s.ctx, s.primary, false))
 	for _, n := range []string{s.standby, "node3"} {
 		s.must(s.Lab.Power(s.ctx, n, true))

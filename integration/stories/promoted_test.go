@@ -27,8 +27,8 @@ type promotable struct {
 	demotes       bool
 	// primary succeeds on a primary. write stores the number $N there, and read prints what a node has.
 	primary, write, read string
-	// kill ends the service behind the agent's back.
-	kill string
+	// kill ends the service behind the agent's back, and restart leaves it running as it would after a start.
+	kill, restart string
 	// lossless says that a write which was acknowledged is on the other node.
 	lossless bool
 }
@@ -41,6 +41,7 @@ func TestPromotedStateful(t *testing.T) {
 		entry:   "ocf: pacemaker:Stateful, params: {state: /run/stateful}",
 		primary: "grep -qx Promoted /run/stateful",
 		kill:    "rm /run/stateful",
+		restart: "echo Unpromoted >/run/stateful",
 	})
 }
 
@@ -58,6 +59,7 @@ func TestPromotedRedis(t *testing.T) {
 		write:   cli + "set n $N | grep -qx OK",
 		read:    cli + "get n",
 		kill:    "kill -9 $(cat /run/redis/redis-server.pid)",
+		restart: cli + "replicaof no-such-master 6379; " + cli + "config set replica-read-only no; " + cli + "flushall",
 	})
 }
 
@@ -145,6 +147,9 @@ func playPromoted(t *testing.T, p promotable) {
 		tell("killed daemon", x.killedDaemon)
 		tell("killed service", x.killedService)
 		tell("missed writes", x.missedWrites)
+		if p.restart != "" {
+			tell("restarted service", func(s *story) { x.losesService(s, p.restart) })
+		}
 	}
 }
 
@@ -258,7 +263,7 @@ func (x *promotedPlay) move(s *story) {
 	owner, other := x.pair(s.before)
 	s.picket("node3", "group", "move", "store", "--to", other)
 	x.runsOn(s, other)
-	x.returns(s, owner, !x.demotes)
+	x.returns(s, owner, false) // the agent has not promoted it, and so has left no lock
 	s.noFence()
 }
 
@@ -287,9 +292,11 @@ func (x *promotedPlay) killedDaemon(s *story) {
 }
 
 // killedService: a primary that has crashed may come back empty, so the other node takes over.
-func (x *promotedPlay) killedService(s *story) {
+func (x *promotedPlay) killedService(s *story) { x.losesService(s, x.kill) }
+
+func (x *promotedPlay) losesService(s *story, script string) {
 	owner, other := x.pair(s.before)
-	s.on(owner, "sh", "-c", x.kill)
+	s.on(owner, "sh", "-c", script)
 	x.runsOn(s, other)
 	s.picket(other, "group", "cleanup", "store")
 	x.returns(s, owner, !x.demotes)

@@ -196,6 +196,9 @@ func (r *replica) look(ctx context.Context) (code int, err error) {
 		switch {
 		case owns && (code == codeNotRunning || code == codeFailedPromoted):
 			r.crashed = b.Epoch
+		case owns && err == nil && !promoted(code): // something has restarted it behind the agent's back
+			r.crashed = b.Epoch
+			r.take(ctx, b, code)
 		case err != nil:
 		case owns && promoted(code):
 			if !b.Passive {
@@ -311,6 +314,10 @@ func (r *replica) Start(ctx context.Context, epoch ids.Epoch, _ bool) error {
 	code, err := codeSuccess, error(nil)
 	if b.role(b.Self) != unpromotedRole || r.unwell {
 		code, err = r.look(ctx)
+		// A primary that is slow to answer is not restarted for that.
+		for i := 1; i < maxDoubts && errors.Is(err, resources.ErrUnsure) && ctx.Err() == nil; i++ {
+			code, err = r.look(ctx)
+		}
 	}
 	heir := func(p resources.Peer) bool {
 		return p.Name != b.Self && p.Up && p.Complete && p.Copy.Is == state.CopyReady

@@ -136,6 +136,15 @@ func (s *dbStory) sql(node, sql string) string {
 	return s.sh(node, `as psql -XAtq shop -c "`+sql+`"`)
 }
 
+// answers waits until the primary, which may be restarting, gives an answer.
+func (s *dbStory) answers(sql, want string) {
+	s.Helper()
+	s.until(fmt.Sprintf("%s gives %q", sql, want), func() bool {
+		got, err := s.p.sh(s.ctx, s.primary, `as psql -XAtq shop -c "select 1 where not pg_is_in_recovery()" -c "`+sql+`"`)
+		return err == nil && got == strings.TrimSpace("1\n"+want)
+	})
+}
+
 // whole waits until all is well, which it is only with every node in the set, and the client writes.
 func (s *dbStory) whole() {
 	s.Helper()
@@ -390,7 +399,8 @@ func TestPostgreSQLFaults(t *testing.T) {
 	})
 	p.story("max-loss", func(s *dbStory) {
 		s.must(s.Apply(s.ctx, p.file(", max_loss: 64kB")))
-		s.until("commits wait for nobody", func() bool { return s.sql(s.primary, "show synchronous_standby_names") == "" })
+		s.answers("show synchronous_standby_names", "")
+		s.whole()
 		s.sh(s.standby, `pkill -STOP -f 'walreceive[r]'`)
 		s.sql(s.primary, "create table big as select generate_series(1, 20000)")
 		s.tells("COPY_BEHIND", s.standby, "more than max_loss")
@@ -398,7 +408,7 @@ func TestPostgreSQLFaults(t *testing.T) {
 		s.whole()
 		s.move()
 		s.must(s.Apply(s.ctx, p.file("")))
-		s.until("commits wait again", func() bool { return s.sql(s.primary, "select sync_state from pg_stat_replication") == "sync" })
+		s.answers("select sync_state from pg_stat_replication", "sync")
 	})
 }
 
@@ -417,7 +427,7 @@ func staleFirst(s *dbStory) cluster.Group {
 		s.must(cluster.Until(s.ctx, act, func() (string, error) { return "", s.Lab.StartDaemon(s.ctx, n) }))
 	}
 	waits := func(st cluster.Status) bool { return st.Group("db").Reason.Code == "WAITS_FOR_NEWER" }
-	s.awaitIn(settle, "db waits for "+s.primary, waits)
+	s.awaitIn(2*settle, "db waits for "+s.primary, waits) // after a power failure a BMC is believed after 90 s
 	g := s.stays("db waits", 3*time.Second, waits).Group("db")
 	s.Logf("%s", g.Reason.Text)
 	if !strings.Contains(g.Reason.Text, "db waits for "+s.primary) || s.sql(s.standby, "select pg_is_in_recovery()") != "t" {

@@ -41,7 +41,7 @@ func (d *Database) replace(ctx context.Context, v resources.View, why string) re
 	case o == nil && d.control.system != "" && v.Owner == "" && !exists(filepath.Join(d.etc, unfinishedFile)):
 		return ready() // an operator may choose it
 	case o == nil:
-		return unfed(o)
+		return d.unfed(o)
 	case d.data == "":
 		if err := d.create(ctx, o.Port); err != nil {
 			return failed(err)
@@ -58,7 +58,7 @@ func (d *Database) replace(ctx context.Context, v resources.View, why string) re
 		if err := d.remember(func(r *record) { r.System = o.System }); err != nil {
 			return failed(err)
 		}
-		return unfed(o)
+		return d.unfed(o)
 	}
 	if d.rec.System == "" {
 		why = "it has none of the data yet"
@@ -78,7 +78,7 @@ func (d *Database) mend(v resources.View, o *offer, why string, ahead int64) res
 	case v.Node(v.Self).Complete:
 		return waits(why)
 	case o == nil || o.host == "":
-		return unfed(o)
+		return d.unfed(o)
 	case d.repairErr != nil && time.Since(d.repairEnded) < mendAgain:
 		return failed(d.repairErr)
 	}

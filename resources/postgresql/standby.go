@@ -31,7 +31,7 @@ type follower struct {
 	asking     *task[*offer]
 	asked      time.Time
 	offer      *offer // the newest answer
-	unanswered bool
+	unanswered error  // why there is none, if the primary was asked
 
 	started  time.Time // of a server that has not answered since
 	startErr error
@@ -51,15 +51,18 @@ type follower struct {
 // ask returns the newest offer of the owner, or nil, and whether it is new. It never waits: the owner may be dead.
 func (d *Database) ask(v resources.View, streams bool) (o *offer, fresh bool) {
 	if d.asking != nil && d.asking.ended() {
-		if err := d.asking.err; err != nil && !d.unanswered {
+		if err := d.asking.err; err != nil && d.unanswered == nil {
 			d.on.Log.Warn("the primary does not answer its standby", "resource", d.id, "err", err)
 		}
-		d.offer, d.unanswered, d.asking, fresh = d.asking.value, d.asking.err != nil, nil, true
+		d.offer, d.unanswered, d.asking, fresh = d.asking.value, d.asking.err, nil, true
 	}
 	if d.offer != nil && d.offer.Epoch != v.Epoch {
 		d.offer = nil
 	}
 	owner, every := v.Node(v.Owner), interval
+	if !owner.Up || !owner.Copy.Primary {
+		d.unanswered = nil
+	}
 	if streams && d.offer != nil {
 		every = askEvery
 	}
@@ -219,11 +222,14 @@ func (d *Database) attach(v resources.View, o *offer, st status, mute bool) reso
 	if complete { // it has every write, and its primary may be dead
 		return ready()
 	}
-	return unfed(o)
+	return d.unfed(o)
 }
 
 // unfed is a copy outside of the set that gets no WAL.
-func unfed(o *offer) resources.Copy {
+func (d *Database) unfed(o *offer) resources.Copy {
+	if o == nil && d.unanswered != nil {
+		return waits("the primary does not answer it: " + d.unanswered.Error())
+	}
 	if o == nil {
 		return waits("it waits for a primary")
 	}

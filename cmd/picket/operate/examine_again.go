@@ -72,7 +72,7 @@ func (e nodeAnswers) cannot(c state.Config) []plan.Cannot {
 }
 
 // Lacks lists what groups could not start on a node when it was last asked. A group that runs there by now lacks
-// nothing, whatever the check says.
+// nothing, whatever the check says, and neither does a copy that is ready.
 func (r *Examiner) Lacks() []plan.Cannot {
 	list := r.lacks.Load()
 	if list == nil {
@@ -80,8 +80,8 @@ func (r *Examiner) Lacks() []plan.Cannot {
 	}
 	s := r.State()
 	return slices.DeleteFunc(slices.Clone(*list), func(c plan.Cannot) bool {
-		g := s.Group(c.Group)
-		return g == nil || g.Phase == state.PhaseStarted && g.Owner.Node == c.Node
+		g, x := s.Group(c.Group), s.Copy(c.Resource, c.Node)
+		return g == nil || x != nil && x.Is == state.CopyReady || g.Phase == state.PhaseStarted && g.Owner.Node == c.Node
 	})
 }
 

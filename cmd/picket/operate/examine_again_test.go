@@ -47,4 +47,9 @@ func TestAgain(t *testing.T) {
 	if len(got) != 1 || got[0].Reason.Text() != "group web could not start on node2 if it had to: "+string(webIP)+" lacks something" {
 		t.Errorf("%v", got)
 	}
+	s.Replicas = []state.Replica{{Resource: webIP, Copies: []state.Copy{{Node: "node2", Is: state.CopyReady}}}}
+	peers.Set(s)
+	if got := r.Conditions(); len(got) != 0 {
+		t.Errorf("of a copy that is ready by now: %v", got)
+	}
 }

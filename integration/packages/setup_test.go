@@ -62,8 +62,8 @@ func (s *site) pullCord() time.Duration {
 	return time.Since(began)
 }
 
-// TestInstallPage types docs/install.md on three clean machines, and applies the examples to the cluster that it makes.
-func TestInstallPage(t *testing.T) {
+// cleanSite is three machines with the packages at hand; nil where the test is played by another process.
+func cleanSite(t *testing.T) *site {
 	if os.Getenv("PICKET_STORIES_LONG") == "" {
 		t.Skip("builds packages and boots three Debians: make test-all does, or set PICKET_STORIES_LONG")
 	}
@@ -71,7 +71,7 @@ func TestInstallPage(t *testing.T) {
 		t.Skip("a Debian in namespaces takes root")
 	}
 	if !testns.Apart(t, unix.CLONE_NEWNS) { // for the mounts that outlive a machine
-		return
+		return nil
 	}
 	dir := t.TempDir()
 	build(t, dir, "9.0.0")
@@ -84,6 +84,15 @@ func TestInstallPage(t *testing.T) {
 		return disk
 	})
 	s.download()
+	return s
+}
+
+// TestInstallPage types docs/install.md on three clean machines, and applies the examples to the cluster that it makes.
+func TestInstallPage(t *testing.T) {
+	s := cleanSite(t)
+	if s == nil {
+		return
+	}
 	s.chapterOne()
 	s.follow(steps(t, page, "Chapter two")...)
 	s.trials()
@@ -203,4 +212,50 @@ func (s *site) database() {
 	owner.run("su", "postgres", "-c", `psql -c "alter user postgres password 'p'; create table t as select 'still here' as c"`)
 	_ = owner.PowerOff()
 	s.nodes["node3"].says("still here", "PGPASSWORD=p PGCONNECT_TIMEOUT=2 psql -h 192.168.60.201 -U postgres -tc 'select c from t'")
+}
+
+// TestReplicatedDatabase does what postgresql-replicated.yaml says, under systemd and with the daemon confined. A row
+// outlives a move, a power cut and a reboot, and systemd starts no primary.
+func TestReplicatedDatabase(t *testing.T) {
+	s := cleanSite(t)
+	if s == nil {
+		return
+	}
+	const (
+		client  = "PGPASSWORD=p PGCONNECT_TIMEOUT=2 psql -h 192.168.60.201 -U postgres -Atc "
+		standby = "su postgres -c \"psql -Atc \\\"select 'standby: ' || pg_is_in_recovery()\\\"\""
+	)
+	one, two, three := s.nodes["node1"], s.nodes["node2"], s.nodes["node3"]
+	s.follow(steps(t, page, "Chapter one")...)
+	s.follow(steps(t, page, "Chapter two")...)
+	s.follow(step{on: []string{"node1"}, command: "apt install postgresql"})
+	one.run("su", "postgres", "-c", `psql -c "alter user postgres password 'p'; create table t as select 1 as n"`)
+	s.follow(steps(t, "../../examples/postgresql-replicated.yaml", "")...)
+	s.follow(step{on: []string{"node3"}, command: "picket apply /usr/share/doc/picket/examples/postgresql-replicated.yaml"})
+	t.Log(s.last)
+	three.says("running", "picket status | grep '^db '")
+	s.allRun()
+	one.run("sh", "-c", client+"'insert into t values (2)'")
+
+	three.run("picket", "group", "move", "db", "--to", "node2")
+	two.says("standby: false", standby)
+	s.allRun()
+	one.run("sh", "-c", client+"'insert into t values (3)'")
+	one.run("systemctl", "restart", "postgresql")
+	one.says("standby: true", standby)
+	s.allRun()
+
+	_ = two.PowerOff()
+	one.says("1,2,3", client+`"select string_agg(n::text, ',' order by n) from t"`)
+	one.run("sh", "-c", client+"'insert into t values (4)'")
+	s.backAgain("node2")
+	two.says("standby: true", standby)
+	s.allRun()
+
+	one.run("systemctl", "stop", "picket")
+	two.says("1,2,3,4", client+`"select string_agg(n::text, ',' order by n) from t"`)
+	one.run("systemctl", "start", "postgresql@17-main")
+	one.says("standby: true", standby)
+	one.run("systemctl", "start", "picket")
+	s.allRun()
 }

@@ -232,7 +232,6 @@ func TestReplicatedDatabase(t *testing.T) {
 	one.run("su", "postgres", "-c", `psql -c "alter user postgres password 'p'; create table t as select 1 as n"`)
 	s.follow(steps(t, "../../examples/postgresql-replicated.yaml", "")...)
 	s.follow(step{on: []string{"node3"}, command: "picket apply /usr/share/doc/picket/examples/postgresql-replicated.yaml"})
-	t.Log(s.last)
 	three.says("running", "picket status | grep '^db '")
 	s.allRun()
 	one.run("sh", "-c", client+"'insert into t values (2)'")

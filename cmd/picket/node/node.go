@@ -357,7 +357,6 @@ func (n *Node) Shutdown(ctx context.Context) bool {
 	n.driver.Post(core.Shutdown{})
 	select {
 	case clean := <-n.exited:
-		n.copiesHere.Leave(ctx)
 		if n.raft.IsLeader() {
 			ctx, cancel := context.WithTimeout(ctx, 3*time.Second)
 			defer cancel()
@@ -365,6 +364,8 @@ func (n *Node) Shutdown(ctx context.Context) bool {
 				n.log.Info("the leadership was not handed over", "err", err)
 			}
 		}
+		// Only now, since a copy may take long to stop.
+		n.copiesHere.Leave(ctx)
 		return clean
 	case <-ctx.Done():
 		return false

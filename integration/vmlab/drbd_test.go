@@ -455,7 +455,7 @@ func (s *mirror) nothingMissing(m *Machine) {
 }
 
 func (s *mirror) explain() {
-	for _, m := range s.l.Machines[:2] {
+	for _, m := range s.l.Machines {
 		if s.Failed() && m.Boot() != "" {
 			a, err := m.Exec(s.ctx, "sh", "-c", "picket status; grep -v ' late' /var/log/picket | tail -n 50; dmesg | tail -n 50")
 			s.Logf("%s (%v):\n%s", m.Name, err, a.Out)

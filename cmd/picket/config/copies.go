@@ -3,6 +3,7 @@ package config
 import (
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/picket-ha/picket/consensus/state"
 )
@@ -70,6 +71,22 @@ func (r *clusterReader) checkCopies() {
 		}
 		r.checkPromotedFirst(g)
 		r.checkBeside(g)
+		allowForDRBD(g)
+	}
+}
+
+// drbdStall is how long DRBD may hold up its device until it gives a silent peer up: by its defaults 10.5 s for a cut
+// cable (ping-int, ping-timeout), and 42 s for a disk of the peer that hangs (ko-count times timeout).
+const drbdStall = time.Minute
+
+// allowForDRBD gives that time to the checks of the file systems above it: a cut cable is no failure of theirs.
+func allowForDRBD(g *state.GroupConfig) {
+	above := false
+	for i := range g.Resources {
+		res := &g.Resources[i]
+		if above = above || res.Kind() == "drbd"; above && res.Filesystem != nil && res.MonitorTimeout == 0 {
+			res.MonitorTimeout = drbdStall
+		}
 	}
 }
 

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/picket-ha/picket/consensus/state"
 )
@@ -38,6 +39,16 @@ func TestCopiesAreRead(t *testing.T) {
 	_, warnings = meaning(t, copiesHead+groupOf(anAddress, aPromoted))
 	if !strings.Contains(strings.Join(warnings, "\n"), "starts before ocf:heartbeat:redis is promoted") {
 		t.Errorf("warnings: %q", warnings)
+	}
+}
+
+// A file system that waits while DRBD notices a cut cable has not failed.
+func TestChecksOutlastAStallOfDRBD(t *testing.T) {
+	for keys, want := range map[string]time.Duration{"": drbdStall, ", monitor: {timeout: 3s}": 3 * time.Second} {
+		c, _ := meaning(t, copiesHead+groupOf("{drbd: r0}", "{filesystem: /srv, device: /dev/drbd0, type: ext4"+keys+"}"))
+		if g := c.Group("web"); g.Resources[1].MonitorTimeout != want || g.StopTimeout != DefaultStopTimeout {
+			t.Errorf("with %q a check has %v, and the stop %v", keys, g.Resources[1].MonitorTimeout, g.StopTimeout)
+		}
 	}
 }
 

@@ -223,6 +223,13 @@ groups:
     resources:
       - {filesystem: /mnt/picket-test, device: /dev/picket-none, type: ext4, options: "noatime,pass=` + a.word("filesystem options", passed) + `"}
       - systemd: picket-none.service
+  copies: # these kinds take no secret in the cluster file
+    nodes: [node1]
+    start: false
+    resources:
+      - drbd: picket-none
+      - postgresql: 99/none
+      - follow: http://127.0.0.1:9/primary
 # the BMC of node2: admin / ` + "\x00" + `
 alerts:
   - mail: {to: ann@example.org, from: picket@example.org, server: "` + ln.Addr().String() + `", user: picket, password_file: ` + mailFile + `}

@@ -518,7 +518,7 @@ var catalogue = sorted([]Entry{
 		SecondPrimary,
 		Critical,
 		"{resource} was a primary on {node}, which does not own {group}: it is demoted, and what was written there does not count",
-		"to choose the primary: picket group move {group}; to work on it by hand: picket group unmanage {group}",
+		"promote nothing by hand; to move the primary: picket group move {group}",
 	},
 	{
 		WaitsForNewer,

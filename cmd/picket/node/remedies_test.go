@@ -112,7 +112,7 @@ func rendered(e reason.Entry, node, group string) string {
 	r := reason.Reason{Code: e.Code}
 	for _, place := range strings.Split(e.Action, "{")[1:] {
 		key, _, _ := strings.Cut(place, "}")
-		value := map[string]string{"node": node, "owner": node, "to": node, "group": group}[key]
+		value := map[string]string{"node": node, "owner": node, "to": node, "group": group, "loss": "1"}[key]
 		if value == "" {
 			value = unknown
 		}

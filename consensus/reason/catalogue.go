@@ -539,7 +539,7 @@ var catalogue = sorted([]Entry{
 		RefusedEverywhere,
 		Info,
 		"{what} is on every node alike, and a restart is only for what the owner alone runs",
-		"to restart clones on all nodes: picket group stop {group}, then picket group start {group}",
+		"restart the clones of {group} by hand, on one node after the other: the others serve meanwhile",
 	},
 	{BesideStopped, Info, "it runs beside the clones of group {group}, which is stopped", "to start both: picket group start {group}"},
 	{Leads, Info, "{resource} says that {node} leads", ""},

@@ -53,7 +53,7 @@ var judged = map[string][]reason.Code{
 		reason.NoConfig, reason.NodeFencing, reason.NodeMaintenance, reason.NodeNotAdmitted,
 		reason.NodeQuarantined, reason.NodeRemoved, reason.NodeReplaced, reason.NodeShutOut, reason.NodeStandby,
 		reason.NodeStandbyFor, reason.PageLoginRefused, reason.ReachUnknown, reason.RebootUnproven, reason.RefusedAlive,
-		reason.BesideStopped, reason.RefusedEverywhere, reason.RefusedExists, reason.RefusedIdleGroup, reason.RefusedMaintenance, reason.RefusedNoWatchdog, reason.RefusedRestored,
+		reason.BesideStopped, reason.RefusedExists, reason.RefusedIdleGroup, reason.RefusedMaintenance, reason.RefusedNoWatchdog, reason.RefusedRestored,
 		reason.RefusedShadow, reason.RefusedUnmanaged, reason.ResourceHurried, reason.ResourceKept,
 		reason.ResourceTrouble, reason.RestartedHere, reason.ShadowDiffers, reason.ShadowFence, reason.ShadowIdle,
 		reason.StartFailedHere, reason.StopBlocked, reason.StoreSetBack, reason.TooFewVoters,
@@ -73,7 +73,7 @@ var judged = map[string][]reason.Code{
 	},
 	"words, which stop nothing that serves": {
 		reason.AddedFailed, reason.CannotStartThere, reason.CarrierWaits, reason.CatchingUp,
-		reason.CopyFailed, reason.CertNotRenewed, reason.DaemonFails, reason.FailedFence, reason.FailedIgnored,
+		reason.CopyFailed, reason.RefusedEverywhere, reason.CertNotRenewed, reason.DaemonFails, reason.FailedFence, reason.FailedIgnored,
 		reason.FenceContradicted, reason.FenceIdentity, reason.FenceNoExecutor, reason.FilesGone,
 		reason.KeyRotating, reason.LastKnown, reason.Leaderless, reason.LinkConflict,
 		reason.LinkDead, reason.LinkDeaf, reason.LinkFlaps, reason.LinkMute, reason.LinkNoAddress,

@@ -133,7 +133,7 @@ func trouble(s state.State, f Facts, p Plan, gv *GroupView, own Unserved, lose [
 	case len(RunsOn(&s, g.Name, p.Nodes)) > 0:
 		return Trouble{} // its clones serve, whoever owns it
 	case r.Code == reason.NobodyLeads && gone.Age >= election:
-		return Trouble{Down: true, Cause: r.Text(), Action: "look at what elects the leader: picket only follows it", Code: r.Code}
+		return Trouble{Down: true, Cause: r.Text(), Action: "look at what elects the leader: the group only follows it", Code: r.Code}
 	case gv.State == "unmanaged" && (g.Epoch == 0 || g.Phase != state.PhaseStarted && gone.lasts()):
 		return Trouble{
 			Down:    true,

@@ -151,7 +151,7 @@ node2 busy: 503`)
 	reads(t, shown(r, scene, nil), `
 now: pg is DOWN for 2m0s
 it waits for follow:leader to say where the leader is: node1 does not lead: 503; node2 does not lead: 503
-look at what elects the leader: picket only follows it
+look at what elects the leader: the group only follows it
 survives the loss of any one node
 node1 busy: 503
 node2 busy: 503`)

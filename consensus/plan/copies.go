@@ -130,6 +130,9 @@ func (p *placement) waitsForCopy(s *state.State, views nodeViews) (string, reaso
 		return "stopped", why
 	}
 	if v := with(reason.LeadsNot); v != nil {
+		if with(reason.StartFailedHere, reason.FailedOften) != nil { // that node may be the leader
+			return "", reason.Reason{}
+		}
 		return "stopped", reason.New(reason.NobodyLeads, "resource", v.Reason.Get("resource"), "why", whyNobody(p.nodes))
 	}
 	if v := with(reason.CopyUnheard, reason.CopyBusy); v != nil {

@@ -208,6 +208,9 @@ func (c *Core) stepOther(ev Event) {
 		c.reach.see(e)
 	case Disk:
 		c.roomChanged(e)
+	case Examined:
+		c.examined = e
+		c.changed()
 	case DiskFound:
 		c.owner.disks.found(e)
 	case DisksSeen:

@@ -169,6 +169,7 @@ func (d *leader) facts() plan.Facts {
 		Uptime:     d.now - d.born,
 		SinceAlone: d.peers.sinceAlone(),
 		Devices:    d.exec.deviceFacts(),
+		Cannot:     d.cannot(),
 		Vote:       d.voter.standing(),
 	}
 	for i := range d.st.Nodes {

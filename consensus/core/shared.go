@@ -20,15 +20,16 @@ type shared struct {
 	raw    time.Duration // CLOCK_MONOTONIC_RAW at now
 	rawSet bool          // the caller gives raw; else it is now
 
-	st      state.State
-	timing  state.Timing
-	inc     ids.Incarnation // own incarnation; Gen is zero before the own NodeUp was applied
-	stage   stage           // how far the node has come
-	disk    Disk            // of this node's log
-	leader  ids.Node        // who leads, "" while nobody is known to
-	term    uint64
-	servers []Server
-	vote    vote.Vote // the third one of two nodes; zero for none
+	st       state.State
+	timing   state.Timing
+	inc      ids.Incarnation // own incarnation; Gen is zero before the own NodeUp was applied
+	stage    stage           // how far the node has come
+	disk     Disk            // of this node's log
+	examined Examined
+	leader   ids.Node // who leads, "" while nobody is known to
+	term     uint64
+	servers  []Server
+	vote     vote.Vote // the third one of two nodes; zero for none
 
 	out   []Action
 	wake  time.Duration // when something is to be done next; see reached

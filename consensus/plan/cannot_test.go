@@ -18,7 +18,8 @@ func TestTroubleOfWhatCannotStart(t *testing.T) {
 			list = append(list, plan.Cannot{Group: g.Name, Resource: s.Config.Groups[0].Resources[0].ID, Node: n, Why: "the package is gone"})
 		}
 	}
-	lose := plan.Promise(s, f, plan.Assume{Cannot: list})
+	f.Cannot = list
+	lose := plan.Promise(s, f, plan.Assume{})
 	got := plan.Troubles(s, f, plan.Decide(s, f), lose)
 	if len(got) != 1 || got[0].Down || !strings.Contains(got[0].Cause, "the package is gone") ||
 		!strings.HasPrefix(got[0].Cause, "nobody takes over if "+string(g.Owner.Node)) {

@@ -91,6 +91,8 @@ func parseFacts(s state.State, text string) (plan.Facts, error) {
 			for _, n := range names(l.Args["fails"]) {
 				f.Vote.Obstacles = append(f.Vote.Obstacles, vote.Obstacle{Node: ids.Node(n), Place: f.Vote.Place, Why: "no answer"})
 			}
+		case "cannot":
+			f.Cannot = append(f.Cannot, plan.Cannot{Group: ids.Group(l.Word(1)), Node: ids.Node(l.Word(2)), Resource: ids.Resource(l.Word(3)), Why: "it is not there"})
 		case "deaf":
 			f.Deaf = append(f.Deaf, plan.DeafFact{Node: ids.Node(l.Word(1)), To: ids.Node(l.Word(2)), TCP: l.Has("tcp")})
 		case "ahead":

@@ -26,21 +26,13 @@ type Assume struct {
 	// Lost are the nodes that die at this moment.
 	Lost  []ids.Node
 	Proof Proof
-	// Cannot is what nodes were found to be unable to start.
+	// Cannot is what nodes were found to be unable to start of a new configuration. Simulate goes by the facts.
 	Cannot []Cannot
 	// Watchdogs says of nodes whether they will declare a watchdog once a new configuration asks for one.
 	Watchdogs map[ids.Node]bool
 	// Goes is asked before each round, and false ends the forecast unsettled: whoever asked may be gone, or others have to
 	// have their turn. Nil: it goes on.
 	Goes func() bool
-}
-
-// Cannot is a resource of a group that a node cannot start, and why.
-type Cannot struct {
-	Group    ids.Group
-	Resource ids.Resource
-	Node     ids.Node
-	Why      string
 }
 
 // Kinds of a forecast's steps.
@@ -103,6 +95,7 @@ func (w *world) rounds() int { return 200 + 4*len(w.s.Groups) }
 // Simulate says what would happen from here on if those nodes died now; with none, what the planner still
 // has to do. Neither the state nor the facts are changed.
 func Simulate(s state.State, f Facts, a Assume) Forecast {
+	a.Cannot = f.Cannot
 	return inOrders(func() *world { return newWorld(s, f, a) })
 }
 
@@ -225,7 +218,7 @@ type Survival struct {
 }
 
 // Promise says for every node that is here whether the cluster would survive its loss, with proof as far as
-// the newest checks of its fence devices allow. Of the assumptions Cannot and Goes count.
+// the newest checks of its fence devices allow. Of the assumptions only Goes counts.
 func Promise(s state.State, f Facts, a Assume) []Survival {
 	var out []Survival
 	f = normal(f)
@@ -233,7 +226,7 @@ func Promise(s state.State, f Facts, a Assume) []Survival {
 		if !x.here || x.lost || x.condemned() || !x.stores {
 			continue
 		}
-		out = append(out, survival(s, f, Assume{Lost: []ids.Node{x.node.Name}, Proof: ProofChecked, Cannot: a.Cannot, Goes: a.Goes}))
+		out = append(out, survival(s, f, Assume{Lost: []ids.Node{x.node.Name}, Proof: ProofChecked, Goes: a.Goes}))
 	}
 	return out
 }

@@ -65,8 +65,9 @@ func (v nodeViews) late(s state.State, g *state.Group, n ids.Node) reason.Reason
 
 // lastResort takes, for a group that nobody else may own, a node whose disk is nearly full, or one that is behind in the
 // log and stores it: it will have read of its grant in time. One that is behind by more than a lease could hold none.
-// Where there is none either, a quarantined node serves: it may die again, and nobody serves without it. Last, after a
-// pause, comes one on which the group failed too often: what made it fail may be over.
+// Where there is none either, a quarantined node serves: it may die again, and nobody serves without it. After a
+// pause comes one on which the group failed too often: what made it fail may be over. Even a node that was found
+// to lack something is tried then, since only a start shows for sure.
 func (p *placement) lastResort(s state.State, f Facts, v nodeViews, besides func(ids.Node) reason.Reason) {
 	if p.group.Epoch != 0 || !p.best.IsZero() {
 		return
@@ -84,12 +85,16 @@ func (p *placement) lastResort(s state.State, f Facts, v nodeViews, besides func
 			return
 		}
 	}
-	if !s.Knows(8) || f.respite(p.group) > 0 {
-		return
+	rested := s.Knows(8) && f.respite(p.group) == 0
+	for i, ver := range p.nodes {
+		if x := v.get(ver.Node); rested && ver.Reason.Code == reason.FailedOften && x.full(p.group).IsZero() && besides(ver.Node).IsZero() {
+			p.best, p.nodes[i].Is = x.node.Up, "chosen"
+			return
+		}
 	}
 	for i, ver := range p.nodes {
-		if x := v.get(ver.Node); ver.Reason.Code == reason.FailedOften && x.full(p.group).IsZero() && besides(ver.Node).IsZero() {
-			p.best, p.nodes[i].Is = x.node.Up, "chosen"
+		if ver.Reason.Code == reason.CannotStartThere {
+			p.best, p.nodes[i].Is = v.get(ver.Node).node.Up, "chosen"
 			return
 		}
 	}

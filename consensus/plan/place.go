@@ -90,6 +90,9 @@ func (p *placement) place(s state.State, f Facts, v nodeViews, k state.Reserved,
 		if no.IsZero() {
 			no = v.get(n).noRoom(p.group)
 		}
+		if no.IsZero() {
+			no = p.unable(f, n)
+		}
 		return no
 	}
 	bars := func(n ids.Node) reason.Reason {

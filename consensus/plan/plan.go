@@ -46,6 +46,8 @@ type Facts struct {
 	Doings []Doing `json:"doings,omitempty"`
 	// Unserved are the groups that nobody serves, by the log.
 	Unserved []Unserved `json:"unserved,omitempty"`
+	// Cannot is what nodes were found to be unable to start.
+	Cannot []Cannot `json:"cannot,omitempty"`
 	// Vote is the third one of two nodes; nil where the cluster has no such witness.
 	Vote *vote.Standing `json:"vote,omitempty"`
 }
@@ -239,7 +241,7 @@ func Decide(s state.State, f Facts) Plan {
 			p.Nodes[i].Reason = fenceHold(s, f, v, fe)
 		}
 	}
-	p.Conditions = append(conditions(s, f, v, p.Groups), voteConditions(f)...)
+	p.Conditions = slices.Concat(conditions(s, f, v, p.Groups), voteConditions(f), cannotConditions(f))
 	return p
 }
 
@@ -270,6 +272,8 @@ func normal(f Facts) Facts {
 	f.Ahead = sortedBy(f.Ahead, func(a AheadFact) string { return string(a.Node) + "/" + string(a.Than) })
 	f.Revokes = sortedBy(f.Revokes, func(r RevokeFact) string { return string(r.Group) })
 	f.Lapses = sortedBy(f.Lapses, func(l LapseFact) string { return string(l.Group) })
+	f.Cannot = slices.Clone(f.Cannot)
+	slices.SortStableFunc(f.Cannot, byPlace)
 	f.Failures = slices.Clone(f.Failures)
 	slices.SortFunc(f.Failures, func(a, b FailureFact) int { return cmp.Compare(a.Entry, b.Entry) })
 	f.Endings = slices.Clone(f.Endings)

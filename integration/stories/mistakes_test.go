@@ -4,6 +4,7 @@ import (
 	"os"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -104,6 +105,14 @@ func TestMistakes(t *testing.T) {
 		if s.must(err); !regexp.MustCompile(`"down": \[\s*"app"`).MatchString(out.Stdout) {
 			s.Errorf("the forecast does not know what status knows: %s", out.Stdout)
 		}
+		other := s.Nodes[(slices.Index(s.Nodes, owner)+1)%len(s.Nodes)]
+		out, err = s.Ask(s.ctx, owner, "group", "move", "app", "--to", other)
+		if s.must(err); !strings.Contains(out.Stderr, "is not moved, since it would not start on "+other) {
+			s.Errorf("a service is stopped for a node that is known to lack it: %+v", out)
+		}
+		s.everywhere("scripts/late", lateScript)
+		s.picket(owner, "group", "move", "app", "--to", other) // at once: it does not go by what was found before
+		s.await("app runs there", func(st cluster.Status) bool { return app(st).State == "running" && app(st).Owner == other })
 		s.apply(file)
 		s.everywhere("licence", "")
 	})

@@ -22,7 +22,6 @@ func (n *Node) addConditions() {
 		n.shadow.Conditions,
 		n.fileKeeper.Conditions,
 		n.alerts.Conditions,
-		n.examiner.Conditions,
 		n.resourceConditions,
 		n.hangs,
 		n.timingPending,

@@ -247,6 +247,7 @@ func (n *Node) openStatus() error {
 		Watchdog:  n.guard.Examine,
 		Shadow:    n.ca.Shadow,
 		Look:      n.observer.View,
+		Post:      n.driver.Post,
 		Log:       n.log,
 	}, n.answers)
 	n.status = status.New(status.Options{
@@ -268,7 +269,6 @@ func (n *Node) openStatus() error {
 		Reports:    n.reports,
 		Leaderless: n.leaderless,
 		Log:        n.events,
-		Lacks:      n.examiner.Lacks,
 		Looks:      n.looks,
 	}, n.answers)
 	n.alerts = alerts.New(alerts.Options{
@@ -377,6 +377,7 @@ func (n *Node) openOperations() {
 		Founded:  n.admission.Founded,
 		StepDown: stepDown,
 		Examine:  n.examiner.File,
+		Lacks:    n.examiner.Again,
 		Agent:    n.inspector.Agent,
 		AskCopy:  n.copiesHere.Answer,
 		Alive:    signs.Alive,

@@ -157,8 +157,8 @@ func checkNotElsewhere(then plan.Forecast, running map[ids.Group]ids.Node) error
 		}
 		text := fmt.Sprintf("group %s runs on %s already, and picket would start it on %s", x.Group, at, x.Node)
 		action := fmt.Sprintf("name %s first in its nodes", at)
-		if why := whyExcluded(plan.Plan{Groups: then.Groups}, x.Group, at); why != "" {
-			text, action = text+": "+why, "mend that first"
+		if why := exclusion(plan.Plan{Groups: then.Groups}, x.Group, at); !why.IsZero() {
+			text, action = text+": "+why.Text(), "mend that first"
 		}
 		return control.Refused(string(reason.RefusedConfig), text, action+", or stop it there; --force applies the file all the same")
 	}

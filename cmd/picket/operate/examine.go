@@ -10,7 +10,6 @@ import (
 	"slices"
 	"strings"
 	"sync"
-	"sync/atomic"
 
 	"github.com/picket-ha/picket/cmd/picket/cluster"
 	"github.com/picket-ha/picket/cmd/picket/config"
@@ -43,13 +42,14 @@ type ExaminerOptions struct {
 	// Shadow says that another cluster manager runs the services, so it does not matter where they run.
 	Shadow bool
 	Look   func(context.Context) (core.View, error)
-	Log    *slog.Logger
+	// Post hands the core an event.
+	Post func(core.Event)
+	Log  *slog.Logger
 }
 
 // Examiner asks the nodes whether they have what a cluster file needs.
 type Examiner struct {
 	ExaminerOptions
-	lacks atomic.Pointer[[]plan.Cannot]
 }
 
 // NewExaminer also registers the answers to other nodes.
@@ -62,6 +62,7 @@ func NewExaminer(h ExaminerOptions, t cluster.Calls) *Examiner {
 		}
 		return json.Marshal(r.here(ctx, q))
 	})
+	t.On(callExamined, r.told)
 	return r
 }
 

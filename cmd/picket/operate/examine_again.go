@@ -2,14 +2,14 @@ package operate
 
 import (
 	"context"
-	"slices"
+	"encoding/json"
+	"fmt"
 	"strings"
 	"time"
 
 	"github.com/picket-ha/picket/cmd/picket/cluster"
-	"github.com/picket-ha/picket/consensus/ids"
+	"github.com/picket-ha/picket/consensus/core"
 	"github.com/picket-ha/picket/consensus/plan"
-	"github.com/picket-ha/picket/consensus/reason"
 	"github.com/picket-ha/picket/consensus/state"
 )
 
@@ -23,31 +23,56 @@ const (
 	lacksEvery = 10 * time.Second
 )
 
+// callExamined tells a node what the leader has found.
+const callExamined = "examined"
+
 // Follow asks the nodes again and again while this one leads, until ctx ends.
 func (r *Examiner) Follow(ctx context.Context) error {
 	return cluster.When(ctx, nil, func(bool) time.Duration {
-		s := r.State()
-		if r.Leader() != r.Self() || r.Shadow || len(s.Config.Groups) == 0 {
-			r.lacks.Store(nil)
+		if r.Leader() != r.Self() || r.Shadow || len(r.State().Config.Groups) == 0 {
 			return againEvery / 4
 		}
 		began := time.Now()
-		list := r.again(ctx, s)
-		r.lacks.Store(&list)
+		list := r.Again(ctx)
 		pause := againEvery
 		if len(list) > 0 {
 			pause = lacksEvery
 		}
-		return max(pause, againShare*time.Since(began))
+		pause = max(pause, againShare*time.Since(began))
+		r.tellOthers(ctx, list)
+		return pause
 	})
 }
 
-func (r *Examiner) again(ctx context.Context, s state.State) []plan.Cannot {
+// Again asks the nodes what they could not start, and tells the planner.
+func (r *Examiner) Again(ctx context.Context) []plan.Cannot {
+	s := r.State()
 	asked := questions(s.Config, state.Config{}, s.Nodes, true)
 	for n, q := range asked {
 		asked[n] = question{Resources: q.Resources}
 	}
-	return r.askAll(ctx, s, asked).cannot(s.Config)
+	list := r.askAll(ctx, s, asked).cannot(s.Config)
+	r.Post(core.Examined(list))
+	return list
+}
+
+// tellOthers passes findings on to whoever may lead next. One that misses them, or is too old to know the call, tries
+// the group where it cannot start, and then elsewhere.
+func (r *Examiner) tellOthers(ctx context.Context, list []plan.Cannot) {
+	ctx, cancel := context.WithTimeout(ctx, examineTimeout)
+	defer cancel()
+	if body, err := json.Marshal(list); err == nil {
+		cluster.AskAll(ctx, cluster.Others(r.State(), r.Self()), r.CallIdempotent, callExamined, body)
+	}
+}
+
+func (r *Examiner) told(_ context.Context, c cluster.Call) ([]byte, error) {
+	var list core.Examined
+	if err := json.Unmarshal(c.Body, &list); err != nil {
+		return nil, fmt.Errorf("what was found cannot be read: %w", err)
+	}
+	r.Post(list)
+	return nil, nil
 }
 
 // cannot lists what each node certainly could not start.
@@ -66,45 +91,6 @@ func (e nodeAnswers) cannot(c state.Config) []plan.Cannot {
 					out = append(out, plan.Cannot{Group: g.Name, Resource: r.ID, Node: n, Why: strings.Replace(f.o.Text, " on this node", "", 1)})
 				}
 			}
-		}
-	}
-	return out
-}
-
-// Lacks lists what groups could not start on a node when it was last asked. A group that runs there by now lacks
-// nothing, whatever the check says, and neither does a copy that is ready.
-func (r *Examiner) Lacks() []plan.Cannot {
-	list := r.lacks.Load()
-	if list == nil {
-		return nil
-	}
-	s := r.State()
-	return slices.DeleteFunc(slices.Clone(*list), func(c plan.Cannot) bool {
-		g, x := s.Group(c.Group), s.Copy(c.Resource, c.Node)
-		return g == nil || x != nil && x.Is == state.CopyReady || g.Phase == state.PhaseStarted && g.Owner.Node == c.Node
-	})
-}
-
-// Conditions returns Lacks as conditions, one for each group and node.
-func (r *Examiner) Conditions() []plan.Condition {
-	var out []plan.Condition
-	type place struct {
-		group ids.Group
-		node  ids.Node
-	}
-	told := map[place]bool{}
-	for _, c := range r.Lacks() {
-		if at := (place{c.Group, c.Node}); !told[at] {
-			told[at] = true
-			out = append(out, plan.Condition{
-				Subject: string(c.Group),
-				Reason: reason.New(reason.CannotStartThere,
-					"group", string(c.Group),
-					"node", string(c.Node),
-					"resource", string(c.Resource),
-					"why", c.Why,
-				),
-			})
 		}
 	}
 	return out

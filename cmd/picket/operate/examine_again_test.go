@@ -3,6 +3,7 @@ package operate
 import (
 	"context"
 	"log/slog"
+	"slices"
 	"testing"
 
 	"github.com/picket-ha/picket/cmd/picket/cluster"
@@ -22,12 +23,19 @@ func TestAgain(t *testing.T) {
 	}
 	s := state.State{
 		Config: c.Config,
-		Nodes:  []state.Node{{Name: "node1", Role: state.Member}, {Name: "node2", Role: state.Member}},
+		Nodes:  []state.Node{{Name: "node1", Role: state.Member}, {Name: "node2", Role: state.Member, Up: ids.Incarnation{Node: "node2", Gen: 2}}},
 		Groups: []state.Group{{Name: "web", Epoch: 9, Phase: state.PhaseStarted, Owner: ids.Incarnation{Node: "node1"}}},
 	}
 	look := func(context.Context) (core.View, error) { return core.View{}, nil }
+	known := map[ids.Node]core.Examined{}
 	host := func(name ids.Node) ExaminerOptions {
-		return ExaminerOptions{Cluster: &clustertest.Cluster{Name: name}, Resources: without{webIP}, Look: look, Log: slog.New(slog.DiscardHandler)}
+		return ExaminerOptions{
+			Cluster:   &clustertest.Cluster{Name: name},
+			Resources: without{webIP},
+			Look:      look,
+			Post:      func(e core.Event) { known[name] = e.(core.Examined) },
+			Log:       slog.New(slog.DiscardHandler),
+		}
 	}
 	calls := cluster.Calls{}
 	NewExaminer(host("node2"), calls)
@@ -41,15 +49,23 @@ func TestAgain(t *testing.T) {
 	peers.Set(s)
 	h.Cluster = peers
 	r := NewExaminer(h, cluster.Calls{})
-	list := r.again(t.Context(), s)
-	r.lacks.Store(&list)
-	got := r.Conditions()
-	if len(got) != 1 || got[0].Reason.Text() != "group web could not start on node2 if it had to: "+string(webIP)+" lacks something" {
+	r.tellOthers(t.Context(), r.Again(t.Context()))
+	if !slices.Equal(known["node1"], known["node2"]) {
+		t.Errorf("the next leader would know other things: %v", known)
+	}
+	standing := func() (out []string) {
+		for _, c := range known["node1"] {
+			if c.Stands(&s) {
+				out = append(out, c.Reason().Text())
+			}
+		}
+		return out
+	}
+	if got := standing(); len(got) != 1 || got[0] != "group web could not start on node2 if it had to: "+string(webIP)+" lacks something" {
 		t.Errorf("%v", got)
 	}
 	s.Replicas = []state.Replica{{Resource: webIP, Copies: []state.Copy{{Node: "node2", Is: state.CopyReady}}}}
-	peers.Set(s)
-	if got := r.Conditions(); len(got) != 0 {
+	if got := standing(); len(got) != 0 {
 		t.Errorf("of a copy that is ready by now: %v", got)
 	}
 }

@@ -69,10 +69,10 @@ func acceptLoss(ctx context.Context, r *Operations, op control.Operation) (contr
 func needless(p plan.Plan, g *state.Group, conf *state.GroupConfig, n ids.Node) error {
 	text := fmt.Sprintf("%s is up and has every write of %s: nothing has to be lost", n, g.Name)
 	do := "the others catch up while it runs there: picket why " + string(g.Name)
-	if why := whyExcluded(p, g.Name, n); !slices.Contains(conf.Nodes, n) {
+	if why := exclusion(p, g.Name, n); !slices.Contains(conf.Nodes, n) {
 		do = plan.Relist(g.Name, n)
-	} else if why != "" && g.Epoch == 0 {
-		do = fmt.Sprintf("end what keeps the group from there (%s): picket why %s", why, g.Name)
+	} else if !why.IsZero() && g.Epoch == 0 {
+		do = fmt.Sprintf("end what keeps the group from there (%s): picket why %s", why.Text(), g.Name)
 	}
 	return control.Refused(string(reason.RefusedOpen), text,
 		fmt.Sprintf("%s; to give its writes up all the same, stop picket on %s first", do, n))

@@ -21,16 +21,19 @@ var groupMove = Verb{
 	MayExpire: true,
 	Line: &Line{
 		Parent: "group",
-		Use:    "move GROUP [--to NODE] [--for TIME]",
+		Use:    "move GROUP [--to NODE] [--for TIME] [--force]",
 		Short:  "Move a group to another node",
 		Long: `Stops GROUP where it runs, in order, and starts it on another node. Without --to,
 picket picks the next best node. The group then stays there as long as that node
 may own it; with "failback: true" in the cluster file, until "picket group cleanup".
 With --for, NODE comes first for that time; after it the cluster file decides again,
-and nothing is left of the move.`,
+and nothing is left of the move.
+
+A move to a node that lacks a script, an agent or a unit of the group is refused.`,
 		Example: "  picket group move web --to node2",
 		Flags: func(f Flags, op *control.Operation) func() error {
 			f.StringVar(&op.To, "to", "", "the `NODE` to move to (default: the next best)")
+			f.BoolVar(&op.Force, "force", false, "try it also where the node seems to lack what the group needs")
 			return forFlag(f, op)
 		},
 	},
@@ -59,17 +62,41 @@ func move(ctx context.Context, r *Operations, op control.Operation) (control.Ans
 	if g.Owner.Node == to && g.Epoch != 0 && op.For == 0 {
 		return control.Answer{Text: fmt.Sprintf("nothing to do: group %s is on %s already", g.Name, to)}, nil
 	}
+	no := exclusion(v.Plan, g.Name, to)
+	if no.Code == reason.CannotStartThere {
+		if err := r.stillLacks(ctx, op, no); err != nil {
+			return control.Answer{}, err
+		}
+		no = reason.Reason{}
+	}
 	i, err := r.ProposeOnce(ctx, op.ID, state.Move{Group: g.Name, To: to, Operator: operatorName(op), For: op.For})
 	text := fmt.Sprintf("group %s moves to %s", g.Name, to)
 	if op.For != 0 {
 		text += fmt.Sprintf(", which comes first for %v; after that the cluster file decides again", op.For)
 	}
-	if why := whyExcluded(v.Plan, g.Name, to); why != "" {
-		text += "; it waits until that may own it: " + why
+	if !no.IsZero() {
+		text += "; it waits until that may own it: " + no.Text()
 	} else if others := inTheWay(&s, g.Name, to); len(others) > 0 {
 		text += fmt.Sprintf("; what never runs beside it is stopped there first, and goes where else it may: %s", strings.Join(others, ", "))
 	}
 	return control.Answer{Text: text, Index: i}, err
+}
+
+// stillLacks refuses to stop a service for a node that cannot start it. The nodes are asked again first: the operator
+// may have just mended it.
+func (r *Operations) stillLacks(ctx context.Context, op control.Operation, was reason.Reason) error {
+	if op.Force {
+		return nil
+	}
+	node := was.Get("node")
+	for _, c := range r.Lacks(ctx) {
+		if string(c.Group) == op.Group && string(c.Node) == node {
+			return control.Refused(string(reason.CannotStartThere),
+				fmt.Sprintf("group %s is not moved, since it would not start on %s: %s", op.Group, node, c.Why),
+				fmt.Sprintf("mend that on %s and repeat the command; to try it all the same, add --force", node))
+		}
+	}
+	return nil
 }
 
 // inTheWay lists the groups of a node that are kept apart from a group.
@@ -95,14 +122,14 @@ func nextBest(p plan.Plan, g *state.Group) ids.Node {
 	return ""
 }
 
-// whyExcluded says why a node may not own a group now, or "".
-func whyExcluded(p plan.Plan, g ids.Group, n ids.Node) string {
+// exclusion says why a node may not own a group now, or nothing.
+func exclusion(p plan.Plan, g ids.Group, n ids.Node) reason.Reason {
 	for _, gv := range p.Groups {
 		for _, x := range gv.Nodes {
 			if gv.Name == g && x.Node == n && x.Is == "excluded" {
-				return x.Reason.Text()
+				return x.Reason
 			}
 		}
 	}
-	return ""
+	return reason.Reason{}
 }

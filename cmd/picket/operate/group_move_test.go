@@ -11,8 +11,8 @@ import (
 	"github.com/picket-ha/picket/consensus/state"
 )
 
-// TestWhyExcluded: a move to a node that may not own the group says why it waits.
-func TestWhyExcluded(t *testing.T) {
+// TestExclusion: a move to a node that may not own the group says why it waits.
+func TestExclusion(t *testing.T) {
 	p := plan.Plan{
 		Groups: []plan.GroupView{{
 			Name: "web",
@@ -22,11 +22,11 @@ func TestWhyExcluded(t *testing.T) {
 			},
 		}},
 	}
-	if got := whyExcluded(p, "web", "a"); got != "a is on standby" {
+	if got := exclusion(p, "web", "a").Text(); got != "a is on standby" {
 		t.Errorf("%q", got)
 	}
-	if got := whyExcluded(p, "web", "b") + whyExcluded(p, "db", "a"); got != "" {
-		t.Errorf("%q", got)
+	if b, db := exclusion(p, "web", "b"), exclusion(p, "db", "a"); !b.IsZero() || !db.IsZero() {
+		t.Errorf("%v, %v", b, db)
 	}
 }
 

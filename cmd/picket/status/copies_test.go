@@ -24,7 +24,6 @@ func sceneStatus() *Status {
 	return &Status{Options: Options{
 		Past:       &cluster.Past{Member: &cluster.Member{Name: "node3"}},
 		Agents:     func() string { return "" },
-		Lacks:      func() []plan.Cannot { return nil },
 		Keys:       func(state.State) []plan.Condition { return nil },
 		Conditions: &Conditions{},
 		Reports:    &Reports{ReportsOptions: ReportsOptions{Cluster: &clustertest.Cluster{Name: "node3"}}},
@@ -35,7 +34,7 @@ func sceneStatus() *Status {
 // shown is what a person reads of a scene: the headlines, what is survived, and the copies.
 func shown(r *Status, scene *statustest.Scene, looks Looks) string {
 	v := scene.View
-	for r.survive.get(v, nil); ; time.Sleep(time.Millisecond) { // a loaded machine shows the promise before for a while
+	for r.survive.get(v); ; time.Sleep(time.Millisecond) { // a loaded machine shows the promise before for a while
 		r.survive.mu.Lock()
 		made := r.survive.under == nil
 		r.survive.mu.Unlock()
@@ -54,7 +53,7 @@ func shown(r *Status, scene *statustest.Scene, looks Looks) string {
 	for _, c := range conditions {
 		s.Conditions = append(s.Conditions, c.render())
 	}
-	s.Survives, s.Troubles = r.survive.get(v, nil), r.troubles(v, s.Quorum, s.Conditions)
+	s.Survives, s.Troubles = r.survive.get(v), r.troubles(v, s.Quorum, s.Conditions)
 	s.Brief = newBrief(s.Troubles, conditions, s.Survives)
 	looks.addToAll(s.Groups)
 	headline.Add(&s)

@@ -27,7 +27,6 @@ type promises struct {
 	made  *control.Promise
 	rest  time.Time       // until when it is kept whatever changes
 	lose  []plan.Survival // from which it was made
-	lacks []plan.Cannot   // lacks when it was made
 	under chan struct{}   // closed when the promise that is being made is there; nil if none is
 	count int             // how many were made, for the test
 }
@@ -45,7 +44,7 @@ const (
 )
 
 // get returns the promise for a view of the leader, or nil.
-func (p *promises) get(v core.View, lacks []plan.Cannot) *control.Promise {
+func (p *promises) get(v core.View) *control.Promise {
 	if !v.Leading || v.Facts.Self == "" || len(v.State.Nodes) == 0 {
 		return nil
 	}
@@ -57,10 +56,10 @@ func (p *promises) get(v core.View, lacks []plan.Cannot) *control.Promise {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	current := p.made != nil && (!time.Now().After(p.rest) ||
-		unchanged(p.state, v.State) && slices.Equal(nodes, p.nodes) && slices.Equal(lacks, p.lacks) && reflect.DeepEqual(facts, p.facts))
+		unchanged(p.state, v.State) && slices.Equal(nodes, p.nodes) && reflect.DeepEqual(facts, p.facts))
 	if p.under == nil && !current {
 		p.under = make(chan struct{})
-		go p.make(v, facts, nodes, lacks)
+		go p.make(v, facts, nodes)
 	}
 	if under := p.under; under != nil {
 		p.mu.Unlock()
@@ -74,16 +73,16 @@ func (p *promises) get(v core.View, lacks []plan.Cannot) *control.Promise {
 }
 
 // make makes a promise. Everybody who asks meanwhile waits for the same one.
-func (p *promises) make(v core.View, facts plan.Facts, nodes []string, lacks []plan.Cannot) {
+func (p *promises) make(v core.View, facts plan.Facts, nodes []string) {
 	ctx, stop := context.WithTimeout(context.Background(), promiseTimeout)
 	defer stop()
 	var lose []plan.Survival
 	began := time.Now()
-	err := RunForecast(ctx, func(goes func() bool) { lose = plan.Promise(v.State, v.Facts, plan.Assume{Cannot: lacks, Goes: goes}) })
+	err := RunForecast(ctx, func(goes func() bool) { lose = plan.Promise(v.State, v.Facts, plan.Assume{Goes: goes}) })
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if err == nil {
-		p.state, p.facts, p.nodes, p.lacks = v.State, facts, nodes, lacks
+		p.state, p.facts, p.nodes = v.State, facts, nodes
 		p.lose, p.made = lose, promise(v.State, lose)
 		p.count++
 	}
@@ -95,8 +94,8 @@ func (p *promises) make(v core.View, facts plan.Facts, nodes []string, lacks []p
 }
 
 // losses says what the loss of each node would mean; nil if this node does not lead.
-func (p *promises) losses(v core.View, lacks []plan.Cannot) []plan.Survival {
-	if p.get(v, lacks) == nil {
+func (p *promises) losses(v core.View) []plan.Survival {
+	if p.get(v) == nil {
 		return nil
 	}
 	p.mu.Lock()

@@ -55,7 +55,7 @@ func TestPromiseIsKept(t *testing.T) {
 	v := statustest.View(3)
 	want := func(n int, what, text string) {
 		t.Helper()
-		got := p.get(v, nil)
+		got := p.get(v)
 		if got == nil || p.count != n || got.Text != text {
 			t.Fatalf("%s: %+v, computed %d times, wanted %d", what, got, p.count, n)
 		}
@@ -76,12 +76,12 @@ func TestPromiseIsKept(t *testing.T) {
 	want(2, "a device fails", "the loss of node2 or node3, not of node1 (g0000, g0001, g0002 would be held: node1 could not be proven off: the login failed)")
 	v.State, _ = state.Apply(v.State, v.State.Index+1,
 		state.Entry{Cmd: state.Revoke{Group: "g0000", Epoch: 3, For: time.Second}})
-	p.get(v, nil)
+	p.get(v)
 	if p.count != 3 {
 		t.Error("a change of ownership was not seen")
 	}
 	v.Leading = false
-	if p.get(v, nil) != nil {
+	if p.get(v) != nil {
 		t.Error("a node that does not lead promises something")
 	}
 }
@@ -91,6 +91,6 @@ func BenchmarkPromiseKept(b *testing.B) {
 	var p promises
 	v := statustest.View(200)
 	for b.Loop() {
-		p.get(v, nil)
+		p.get(v)
 	}
 }

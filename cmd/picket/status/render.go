@@ -56,7 +56,7 @@ func (r *Status) Render(v core.View) control.Status {
 	for _, c := range conditions {
 		s.Conditions = append(s.Conditions, c.render())
 	}
-	s.Survives = r.survive.get(v, r.Lacks())
+	s.Survives = r.survive.get(v)
 	s.Troubles = r.troubles(v, s.Quorum, s.Conditions)
 	s.Brief = newBrief(s.Troubles, conditions, s.Survives)
 	s.State = control.StateOK

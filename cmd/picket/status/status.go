@@ -52,8 +52,6 @@ type Options struct {
 	Reports    *Reports
 	Leaderless *Leaderless
 	Log        *control.EventLog
-	// Lacks lists what groups could not start on other nodes of theirs; nil if this node does not lead.
-	Lacks func() []plan.Cannot
 	// Looks asks the nodes what they know of their copies beside the log. It waits briefly, and asks nobody where no
 	// resource has copies.
 	Looks func(context.Context) Looks

@@ -19,7 +19,7 @@ func (r *Status) troubles(v core.View, q control.Quorum, conditions []control.Co
 	out := []control.Trouble{}
 	if v.Leading {
 		byHand := r.byHand(v)
-		for _, t := range plan.Troubles(v.State, v.Facts, v.Plan, r.survive.losses(v, r.Lacks())) {
+		for _, t := range plan.Troubles(v.State, v.Facts, v.Plan, r.survive.losses(v)) {
 			if t.Groups = slices.DeleteFunc(t.Groups, byHand); len(t.Groups) == 0 {
 				continue
 			}

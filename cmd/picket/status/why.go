@@ -105,7 +105,7 @@ func explainGroup(v core.View, e control.Explanation, reported []plan.Condition)
 				l.AgeMS = 0
 			}
 		}
-		for _, c := range reported { // the planner would try it there all the same
+		for _, c := range v.Plan.Conditions { // it would be tried there all the same
 			if r := c.Reason; r.Code == reason.CannotStartThere && r.Get("group") == e.Subject && r.Get("node") == l.Name && x.Is != "excluded" {
 				l.Code, l.Text = string(r.Code), l.Text+", but "+r.Text()
 			}

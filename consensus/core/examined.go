@@ -1,0 +1,20 @@
+package core
+
+import "github.com/picket-ha/picket/consensus/plan"
+
+// Examined is all that nodes were last found to be unable to start. Every node is told, so that the one which leads
+// after the owner's death knows it, too.
+type Examined []plan.Cannot
+
+func (Examined) event() {}
+
+// cannot lists the findings that the log has not overtaken.
+func (d *leader) cannot() []plan.Cannot {
+	var out []plan.Cannot
+	for _, c := range d.examined {
+		if c.Stands(&d.st) {
+			out = append(out, c)
+		}
+	}
+	return out
+}

@@ -111,8 +111,8 @@ sim: go ## tier 0 alone, with more seeds (SEEDS=2000)
 
 ## Volume
 .PHONY: year
-year: go tools namespaces ## a year of ordinary life in an hour, judged from outside (SEED=1, WEEKS=52; side by side: YEARS=1)
-	go run ./integration/year -seed $${SEED:-1} -weeks $${WEEKS:-52} -years $${YEARS:-1}
+year: go tools namespaces ## a year of ordinary life in an hour, judged from outside (SEED=1, WEEKS=52; side by side: YEARS=1; two machines: PAIR=bmc or machine)
+	go run ./integration/year -pair "$$PAIR" -seed $${SEED:-1} -weeks $${WEEKS:-52} -years $${YEARS:-1}
 
 .PHONY: sim-long
 sim-long: go ## the simulated cluster for hours (SEEDS=100000)

@@ -30,9 +30,9 @@ const (
 
 // minio is a real S3 server on the client's machine.
 type minio struct {
-	witnessMachine
-	lab  *netlab.Lab
-	kill func()
+	signals chan os.Signal
+	lab     *netlab.Lab
+	kill    func()
 }
 
 func keyFile(lab *netlab.Lab, node string) string {
@@ -76,6 +76,12 @@ func (m *minio) start() {
 			[]string{"HOME=/run", "MINIO_ROOT_USER=picket", "MINIO_ROOT_PASSWORD=hushhushhush", "MINIO_UPDATE=off", "MINIO_BROWSER=off"},
 			[3]*os.File{null, null, null}, m.signals)
 	}()
+}
+
+// hang stops the server until the returned function is called.
+func (m *minio) hang() (goOn func()) {
+	m.signals <- syscall.SIGSTOP
+	return func() { m.signals <- syscall.SIGCONT }
 }
 
 // cannotVote waits until each node says that just these fail at the witness, with a remedy, and promises to survive the
@@ -190,7 +196,7 @@ func TestTwoMachinesAndABucket(t *testing.T) {
 		s.must(os.Chmod(keyFile(s.Lab, s.standby()), 0o600))
 		s.changeWitness(bucketAddress, bucketAddress)
 		defer m.hang()()
-		s.changeWitness(w.serveWitness().address, witnessPlace)
+		s.changeWitness(w.serveWitness().Address, witnessPlace)
 		s.must(s.Lab.Power(s.ctx, s.owner, false))
 		s.takenOver()
 	})

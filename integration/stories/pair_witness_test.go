@@ -1,55 +1,24 @@
 package stories
 
 import (
-	"context"
 	"os"
 	"path/filepath"
 	"strings"
-	"syscall"
 	"testing"
 
 	"github.com/picket-ha/picket/integration/netlab"
 	"github.com/picket-ha/picket/integration/netlab/cluster"
 )
 
-// witnessMachine is picket witness serve on the client's machine.
-type witnessMachine struct {
-	address string
-	signals chan os.Signal
-}
+const witnessPlace = "picket:192.168.60.250/demo"
 
-const (
-	witnessDir   = "/run/witness"
-	witnessPlace = "picket:192.168.60.250/demo"
-)
-
-func (w *world) serveWitness() *witnessMachine {
-	m := &witnessMachine{signals: make(chan os.Signal)}
-	ctx, cancel := context.WithCancel(context.WithoutCancel(w.t.Context()))
-	done := make(chan struct{})
-	out, err := w.Must(ctx, netlab.Client, "witness", "add", "demo", "--state-dir", witnessDir, "--host", "192.168.60.250")
+func (w *world) serveWitness() *cluster.WitnessMachine {
+	m, err := w.ServeWitness(w.t.Context(), "picket")
 	if err != nil {
 		w.t.Fatal(err)
 	}
-	_, rest, _ := strings.Cut(out.Stdout, "picket witness use ")
-	m.address = strings.Fields(rest)[0]
-	null, err := os.OpenFile(os.DevNull, os.O_RDWR, 0)
-	if err != nil {
-		w.t.Fatal(err)
-	}
-	go func() {
-		defer close(done)
-		defer null.Close()
-		_, _ = w.Lab.Exec(ctx, netlab.Client, []string{"picket", "witness", "serve", "--state-dir", witnessDir}, nil, [3]*os.File{null, null, null}, m.signals)
-	}()
-	w.t.Cleanup(func() { cancel(); <-done })
+	w.t.Cleanup(m.Close)
 	return m
-}
-
-// hang stops the witness until the story ends, or the returned function is called.
-func (m *witnessMachine) hang() (goOn func()) {
-	m.signals <- syscall.SIGSTOP
-	return func() { m.signals <- syscall.SIGCONT }
 }
 
 // changeWitness demands that no client notices that.
@@ -95,10 +64,10 @@ func TestTwoMachinesAndAWitness(t *testing.T) {
 		if err != nil || out.Code != 4 || s.well().Witness.Address != "bmc" {
 			s.Errorf("a witness that is not there was taken: %+v, %v", out, err)
 		}
-		s.changeWitness(m.address, witnessPlace)
+		s.changeWitness(m.Address, witnessPlace)
 	})
 	w.story("witness-hangs", func(s *story) {
-		defer m.hang()()
+		defer m.Hang()()
 		st := s.await("status says so", func(st cluster.Status) bool {
 			_, told := st.Has("WITNESS_FAILS", "")
 			return told && len(st.Survives.Nodes) == 2 && !st.Survives.Nodes[0].OK && !st.Survives.Nodes[1].OK
@@ -112,7 +81,7 @@ func TestTwoMachinesAndAWitness(t *testing.T) {
 	}
 	w.pairStories(func(string) string { return witnessPlace })
 	w.story("witness-hangs-and-owner-dies", func(s *story) {
-		goOn := m.hang()
+		goOn := m.Hang()
 		defer goOn()
 		s.must(s.Lab.Power(s.ctx, s.owner, false))
 		s.waits(s.standby(), "VOTE_NOT_FOUND")
@@ -123,13 +92,13 @@ func TestTwoMachinesAndAWitness(t *testing.T) {
 	w.story("standby-dies-then-witness-hangs", func(s *story) {
 		s.must(s.Lab.Power(s.ctx, s.standby(), false))
 		s.goesOnAlone()
-		defer m.hang()()
+		defer m.Hang()()
 		s.picket(s.owner, "reload")
 		s.await("status says so", func(st cluster.Status) bool { _, told := st.Has("WITNESS_FAILS", ""); return told })
 		s.goesOnAlone()
 	})
 	w.story("witness-hangs-and-standby-leaves", func(s *story) {
-		defer m.hang()()
+		defer m.Hang()()
 		s.must(s.Lab.StopDaemon(s.ctx, s.standby()))
 		s.goesOnAlone()
 		if out, err := s.Picket(s.ctx, s.owner, "witness", "use", "none"); err != nil || out.Code != 4 {
@@ -137,7 +106,7 @@ func TestTwoMachinesAndAWitness(t *testing.T) {
 		}
 	})
 	w.story("who-left-the-vote-comes-back-alone", func(s *story) {
-		defer m.hang()()
+		defer m.Hang()()
 		s.must(s.Lab.StopDaemon(s.ctx, s.standby()))
 		s.goesOnAlone()
 		s.must(s.Lab.Power(s.ctx, s.owner, false))
@@ -162,7 +131,7 @@ func TestTwoMachinesAndAWitness(t *testing.T) {
 		s.takenOver()
 	})
 	w.story("to-the-bmcs-while-the-witness-hangs", func(s *story) {
-		defer m.hang()()
+		defer m.Hang()()
 		s.changeWitness("bmc", "BMC of "+s.owner)
 		s.must(s.Lab.Power(s.ctx, s.owner, false))
 		s.takenOver()

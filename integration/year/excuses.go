@@ -37,28 +37,28 @@ func (f *facts) present(node string, s span) bool {
 
 // connected reports whether one link between two nodes worked all the time.
 func (f *facts) connected(a, b string, s span) bool {
-	if next(nodes, a) == b && f.had(apart, a, "", s) || next(nodes, b) == a && f.had(apart, b, "", s) {
+	if next(f.nodes, a) == b && f.had(apart, a, "", s) || next(f.nodes, b) == a && f.had(apart, b, "", s) {
 		return false
 	}
 	works := func(link harm) bool { return !f.had(link, a, "", s) && !f.had(link, b, "", s) }
 	return works(noPublic) || works(noPrivate)
 }
 
-// inMajority reports whether a node had the same partner all the time: two of three.
-func (f *facts) inMajority(node string, s span) bool {
-	return f.present(node, s) && slices.ContainsFunc(nodes, func(n string) bool {
-		return n != node && f.present(n, s) && f.connected(node, n, s)
-	})
+// backed reports whether a node had a second vote all the time: that of one partner, or the third one of two nodes.
+func (f *facts) backed(node string, s span) bool {
+	return slices.ContainsFunc(f.nodes, func(n string) bool { return n != node && f.present(n, s) && f.connected(node, n, s) }) ||
+		f.third != "" && f.alone(node, s)
 }
+
+func (f *facts) inMajority(node string, s span) bool { return f.present(node, s) && f.backed(node, s) }
 
 // shaken reports whether a node may have lost its lease in a span: at some moment it was lost, or in no majority. A node
 // that leaves in order needs its lease until it has stopped everything.
 func (f *facts) shaken(node string, s span) bool {
 	for t := s.from; t <= s.to; t += tick {
 		now := span{t - settling, t + tick}
-		partner := slices.ContainsFunc(nodes, func(n string) bool { return n != node && f.present(n, now) && f.connected(node, n, now) })
-		lacking := slices.ContainsFunc(nodes, func(n string) bool { return !f.inMajority(n, now) })
-		if !partner || f.had(lost, node, "", now) || lacking && f.had(blinks, "", "", now) {
+		lacking := slices.ContainsFunc(f.nodes, func(n string) bool { return !f.inMajority(n, now) })
+		if !f.backed(node, now) || f.had(lost, node, "", now) || lacking && f.had(blinks, "", "", now) {
 			return true
 		}
 	}

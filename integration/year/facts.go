@@ -15,7 +15,9 @@ const never = time.Duration(math.MaxInt64 / 4)
 // facts is what was done and seen in a week. Times count from its beginning. Nothing in it is picket's word but the
 // looks, which are judged.
 type facts struct {
-	members []string
+	nodes, members []string
+	// third is where two nodes have their third vote; "" for three.
+	third string
 	// mixed says that a release has run in it.
 	mixed  bool
 	placed map[string]string

@@ -48,6 +48,11 @@ func generate(seed uint64, weeks int) story {
 	if seed%2 == 0 {
 		s.release = history.Releases[seed/2%uint64(len(history.Releases))]
 	}
+	return s.lived(seed, weeks)
+}
+
+// lived is the story with the weeks of a seed.
+func (s story) lived(seed uint64, weeks int) story {
 	weight := weights()
 	for i := range weeks {
 		d := dice{Rand: rand.New(rand.NewPCG(seed, uint64(i))), weight: weight}
@@ -55,10 +60,14 @@ func generate(seed uint64, weeks int) story {
 		if s.release != "" && i < mixedWeeks {
 			w = append(w, d.upgrades(i == mixedWeeks-1)...)
 		}
-		slices.SortStableFunc(w, func(a, b event) int { return cmp.Compare(a.at, b.at) })
-		s.weeks = append(s.weeks, w)
+		s.weeks = append(s.weeks, w.sorted())
 	}
 	return s
+}
+
+func (w week) sorted() week {
+	slices.SortStableFunc(w, func(a, b event) int { return cmp.Compare(a.at, b.at) })
+	return w
 }
 
 // dice draws the events of one week.

@@ -74,7 +74,7 @@ func (f *facts) judge() []violation {
 func (f *facts) judgeTwo(say complain) {
 	deceived := func(node string, t time.Duration) bool {
 		s := span{t - bound, t}
-		return f.had(deceives, node, "", s) && slices.ContainsFunc(nodes, func(n string) bool { return f.shaken(n, s) })
+		return f.had(deceives, node, "", s) && slices.ContainsFunc(f.nodes, func(n string) bool { return f.shaken(n, s) })
 	}
 	for _, l := range f.lives {
 		for _, id := range l.beside {

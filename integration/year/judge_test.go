@@ -56,6 +56,11 @@ func (s *scene) says(at time.Duration, headline, state string) {
 	s.looks = append(s.looks, look{"node1", int64(at), int64(at), text})
 }
 
+func (s *scene) pair(third string) *scene {
+	s.nodes, s.members, s.third = nodes[:2], nodes[:2], third
+	return s
+}
+
 func handStarted(e *entry) { e.ByHand = true }
 
 func beside(id string) func(*entry) { return func(e *entry) { e.Beside = []string{id} } }
@@ -158,9 +163,28 @@ func TestJudges(t *testing.T) {
 			s.says(50*sec, "", "OK")
 		}, ruleStatus},
 
+		"of two, the standby dies and costs the owner its service": {func(s *scene) {
+			s.pair(atMachine).happens("power-button", "web", "node2", 29*sec, 31*sec)
+			s.moves(31 * sec)
+		}, ruleOutage},
+		"the same while the witness hangs": {func(s *scene) {
+			s.pair(atMachine).happens("power-button", "web", "node2", 29*sec, 31*sec)
+			s.happens("witness-hangs", "web", "node1", 20*sec, 40*sec)
+			s.moves(31 * sec)
+		}, ""},
+		"of two, not taken over": {func(s *scene) {
+			s.pair(atBMCs).happens("power-button", "web", "node1", 29*sec, 59*sec)
+			s.moves(60 * sec)
+		}, ruleServed},
+		"of two, not taken over by one that had just been away": {func(s *scene) {
+			s.pair(atBMCs).happens("power-button", "web", "node1", 29*sec, 59*sec)
+			s.happens("reboot", "web", "node2", 10*sec, 25*sec)
+			s.moves(60 * sec)
+		}, ""},
+
 		"never well": {func(s *scene) { s.unwell = "node2 is on standby" }, ruleWell},
 	} {
-		s := &scene{facts: facts{members: nodes, end: 100 * sec}, told: map[string]bool{}}
+		s := &scene{facts: facts{nodes: nodes, members: nodes, end: 100 * sec}, told: map[string]bool{}}
 		c.play(s)
 		for _, g := range groups {
 			if !s.told[g.name] {

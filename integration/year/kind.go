@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 )
@@ -35,6 +36,7 @@ const (
 	unprovable // its fence device proves nothing
 	unarmed    // it reaches no fence device
 	deceives   // its fence device calls it off while it runs
+	noVote     // the third vote of two nodes is not to be had
 
 	// everywhere makes all that hold of each node.
 	everywhere
@@ -71,6 +73,9 @@ type kind struct {
 }
 
 func kindNamed(name string) *kind {
+	if i := slices.IndexFunc(pairKinds, func(k kind) bool { return k.name == name }); i >= 0 {
+		return &pairKinds[i]
+	}
 	for _, f := range families {
 		for i := range f.kinds {
 			if f.kinds[i].name == name {
@@ -124,13 +129,13 @@ func (t *turn) insist(do func() error) {
 func each(play func(*turn) error) func(*turn) error {
 	return func(t *turn) error {
 		results := make(chan error)
-		for i, n := range nodes {
+		for i, n := range t.Nodes {
 			one := *t
 			one.node, one.n = n, t.n+i
 			go func() { results <- play(&one) }()
 		}
 		err := <-results
-		for range nodes[1:] {
+		for range t.Nodes[1:] {
 			if <-results == nil {
 				err = nil
 			}

@@ -94,7 +94,7 @@ func cutPower(cord bool) func(*turn) error {
 // inTurns gives each node another part of the event's time.
 func inTurns(play func(*turn) error) func(*turn) error {
 	return each(func(t *turn) error {
-		t.lasts = t.lasts * time.Duration(1+t.n%len(nodes)) / time.Duration(len(nodes))
+		t.lasts = t.lasts * time.Duration(1+t.n%len(t.Nodes)) / time.Duration(len(t.Nodes))
 		return play(t)
 	})
 }
@@ -102,9 +102,9 @@ func inTurns(play func(*turn) error) func(*turn) error {
 // oneByOne plays on each node when the one before is done.
 func oneByOne(play func(*turn) error) func(*turn) error {
 	return func(t *turn) (err error) {
-		t.lasts /= time.Duration(len(nodes))
-		for range nodes {
-			err, t.node = errors.Join(err, play(t)), next(nodes, t.node)
+		t.lasts /= time.Duration(len(t.Nodes))
+		for range t.Nodes {
+			err, t.node = errors.Join(err, play(t)), next(t.Nodes, t.node)
 			sleep(t.ctx, pick(t, 0, time.Second, 3*time.Second))
 		}
 		return err

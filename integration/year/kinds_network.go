@@ -20,7 +20,7 @@ func cable(fault netlab.Cut, links ...string) func(*turn) error {
 		for _, l := range links {
 			c := fault
 			if c.Link = l; c.Peer != "" {
-				c.Peer = next(nodes, t.node)
+				c.Peer = next(t.Nodes, t.node)
 			}
 			err = errors.Join(err, t.Lab.Impair(t.ctx, t.node, c))
 		}
@@ -84,7 +84,7 @@ var networkKinds = []kind{
 	{name: "firewall-reloaded", lasts: 400 * time.Millisecond, uses: "firewall", play: shell(
 		"nft 'table inet wall { chain in { type filter hook input priority 0; policy drop; }; }'", "nft delete table inet wall")},
 	{name: "private-address-taken", harm: noPrivate | everywhere, lasts: long, uses: "eth1", play: func(t *turn) error {
-		taken := netlab.Addr(slices.Index(nodes, next(nodes, t.node)), private).String() + "/32 dev eth1"
+		taken := netlab.Addr(slices.Index(t.Nodes, next(t.Nodes, t.node)), private).String() + "/32 dev eth1"
 		return shell("ip address add "+taken, "ip address del "+taken)(t)
 	}},
 	{name: "firewall-tcp", harm: lost, lasts: long, uses: "eth0 eth1", play: cable(netlab.Cut{What: netlab.WhatTCP}, public, private)},
@@ -119,6 +119,6 @@ var fenceKinds = []kind{
 	{name: "bmc-password-changed", harm: unprovable, lasts: long, uses: "bmc", then: silences, play: bmc(bmcsim.Faults{RejectLogin: true})},
 	{name: "management-cable", harm: unarmed, where: spare, lasts: long, uses: "mgmt0", then: silences, play: cable(silent, netlab.LinkMgmt)},
 	{name: "password-file-missing", harm: unarmed, where: spare, lasts: long, uses: "password", then: silences, play: func(t *turn) error {
-		return t.file(next(nodes, t.node)+".bmc", "", 0)
+		return t.file(next(t.Nodes, t.node)+".bmc", "", 0)
 	}},
 }

@@ -81,7 +81,7 @@ var editKinds = []kind{
 		f.bmc["node1"], f.bmc["node2"] = "node2", "node1"
 	})},
 	{name: "edit-alert-hangs", harm: everywhere, lasts: long, uses: "alerts", then: []string{"crash", "reset"}, play: func(t *turn) error {
-		for _, n := range nodes {
+		for _, n := range t.Nodes {
 			if err := t.put(n, "scripts/alert", "#!/bin/sh\nexec sleep 1000\n", 0o755); err != nil {
 				return err
 			}
@@ -143,7 +143,7 @@ func today(*turn) string { return todays }
 func finalize(t *turn) error {
 	t.insist(func() error {
 		err := t.order("upgrade finalize")
-		for _, n := range nodes {
+		for _, n := range t.Nodes {
 			if refused(err) || t.installed(n) != todays {
 				err = errors.Join(err, t.install(n, todays), t.world.sh(t.ctx, n, "picket reload"))
 			}

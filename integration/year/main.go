@@ -23,7 +23,7 @@ import (
 
 // options is the command line.
 type options struct {
-	picket, out, timing           string
+	picket, out, timing, pair     string
 	seed                          uint64
 	years, weeks                  int
 	print, kinds, shrink, verbose bool
@@ -36,6 +36,7 @@ func main() {
 	flag.StringVar(&o.picket, "picket", "", "picket binary (default: built from this tree, with a clock that can be set)")
 	flag.StringVar(&o.out, "out", "out/year", "directory of the results")
 	flag.StringVar(&o.timing, "timing", "default", "timing of the cluster file")
+	flag.StringVar(&o.pair, "pair", "", "play on two machines, whose third vote lies at: bmc or machine")
 	flag.Uint64Var(&o.seed, "seed", 1, "seed of the first year")
 	flag.IntVar(&o.years, "years", 1, "years that are played side by side, each with the next seed")
 	flag.IntVar(&o.weeks, "weeks", weeksOfYear, "weeks of each")
@@ -49,6 +50,9 @@ func main() {
 
 // chosen returns the stories to play, and their names.
 func chosen(o options, files []string) (names []string, stories []story, err error) {
+	if o.pair != "" && !slices.Contains(thirds, o.pair) {
+		return nil, nil, fmt.Errorf("-pair %s: use %s", o.pair, strings.Join(thirds, " or "))
+	}
 	for _, file := range files {
 		text, err := os.ReadFile(file)
 		if err != nil {
@@ -62,7 +66,11 @@ func chosen(o options, files []string) (names []string, stories []story, err err
 		names, stories = append(names, name), append(stories, s)
 	}
 	for seed := o.seed; len(files) == 0 && seed < o.seed+uint64(o.years); seed++ {
-		names, stories = append(names, fmt.Sprintf("year-%d", seed)), append(stories, generate(seed, o.weeks))
+		name, s := fmt.Sprintf("year-%d", seed), generate(seed, o.weeks)
+		if o.pair != "" {
+			name, s = fmt.Sprintf("%s-%d", o.pair, seed), forPair(o.pair, seed, o.weeks)
+		}
+		names, stories = append(names, name), append(stories, s)
 	}
 	return names, stories, nil
 }
@@ -110,6 +118,9 @@ func listKinds() {
 			names = append(names, k.name)
 		}
 		fmt.Printf("%s (%d reports): %s\n", f.name, weight[f.name], strings.Join(names, ", "))
+	}
+	for _, k := range pairKinds {
+		fmt.Printf("of two machines: %s\n", k.name)
 	}
 }
 

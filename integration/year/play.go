@@ -39,7 +39,7 @@ func (p *playing) now() time.Duration { return time.Duration(check.Now() - p.beg
 // play plays a week, has it mended, and returns what was seen.
 func (w *world) play(ctx context.Context, events week) (*facts, error) {
 	p := &playing{world: w, began: check.Now(), inUse: map[string]bool{}}
-	f := &facts{wall: time.Now(), members: w.members, mixed: !w.finalized.Load(), placed: map[string]string{}}
+	f := &facts{wall: time.Now(), nodes: w.Nodes, members: w.members, third: w.third, mixed: !w.finalized.Load(), placed: map[string]string{}}
 	for _, g := range groups {
 		f.placed[g.name] = w.seen.owner(g.name)
 	}
@@ -70,8 +70,10 @@ func (w *world) play(ctx context.Context, events week) (*facts, error) {
 func (p *playing) resolve(e event, before string) string {
 	at := p.seen.owner(e.group)
 	switch {
-	case slices.Contains(nodes, e.where):
+	case slices.Contains(p.Nodes, e.where):
 		return e.where
+	case slices.Contains(nodes, e.where): // two machines have no node3
+		return p.Nodes[e.n%len(p.Nodes)]
 	case e.where == leader:
 		return p.seen.leader()
 	case e.where == same && before != "":
@@ -87,7 +89,7 @@ func (p *playing) resolve(e event, before string) string {
 func claims(t *turn) (list []string) {
 	k := kindNamed(t.kind)
 	for _, what := range strings.Fields(k.uses) {
-		for _, n := range nodes {
+		for _, n := range t.Nodes {
 			if n == t.node || k.harm&everywhere != 0 {
 				list = append(list, n+" "+what)
 			}
@@ -156,7 +158,7 @@ func (p *playing) mend(ctx context.Context) string {
 		}
 		wellSince = never
 		if p.lingering() || p.now()-came > comesLate || !slices.ContainsFunc(groups, func(g group) bool { return !p.seen.served(g.name) }) {
-			node := nodes[round%len(nodes)]
+			node := p.Nodes[round%len(p.Nodes)]
 			for _, s := range append(p.advised(ctx, node), p.byTheManual(node)...) {
 				if s.line == "" && p.atWorkOn(s.node) {
 					continue

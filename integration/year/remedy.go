@@ -78,7 +78,7 @@ func (w *world) advised(ctx context.Context, node string) []step {
 	var list []step
 	for _, a := range slices.Concat(s.Troubles, s.Conditions) {
 		for _, x := range steps(node, a.Text, a.Action) {
-			if !slices.Contains(list, x) {
+			if slices.Contains(w.Nodes, x.node) && !slices.Contains(list, x) {
 				list = append(list, x)
 			}
 		}
@@ -125,7 +125,7 @@ func (w *world) unwell(ctx context.Context) string {
 	if len(alive) != len(groups) {
 		return "these run: " + strings.Join(alive, ", ")
 	}
-	for _, n := range nodes {
+	for _, n := range w.Nodes {
 		s, err := w.StatusOf(ctx, n)
 		switch {
 		case err != nil:

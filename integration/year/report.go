@@ -50,7 +50,7 @@ func (f *facts) timeline(found []violation) string {
 	for _, l := range f.looks {
 		if key := reNumbers.ReplaceAllString(l.gist(), ""); !said[key] && l.state() != "" {
 			add(f.at(l.to), "    %s says %s", l.node, l.gist())
-			if len(said) == len(nodes) || l.state() == "OK" {
+			if len(said) == len(f.nodes) || l.state() == "OK" {
 				clear(said)
 			}
 			said[key] = true

@@ -12,6 +12,8 @@ import (
 type story struct {
 	// witness makes node3 a witness.
 	witness bool
+	// third makes it a site of two machines, and says where they have their third vote.
+	third string
 	// release is the commit that the cluster is made with; "" for today's.
 	release string
 	// placed says where groups are moved before it begins.
@@ -54,6 +56,9 @@ func (s story) String() string {
 	if s.witness {
 		b.WriteString("witness\n")
 	}
+	if s.third != "" {
+		fmt.Fprintf(&b, "pair %s\n", s.third)
+	}
 	if s.release != "" {
 		fmt.Fprintf(&b, "release %s\n", s.release)
 	}
@@ -94,6 +99,8 @@ func (s *story) parseLine(f []string) error {
 	case len(f) == 0:
 	case len(f) == 1 && f[0] == "witness":
 		s.witness = true
+	case len(f) == 2 && f[0] == "pair" && slices.Contains(thirds, f[1]):
+		s.third = f[1]
 	case len(f) == 1 && f[0] == "week":
 		s.weeks = append(s.weeks, nil)
 	case len(f) == 2 && f[0] == "release":
@@ -112,7 +119,7 @@ func (s *story) parseLine(f []string) error {
 		*w = append(*w, e)
 		return err
 	default:
-		return fmt.Errorf("write witness, release COMMIT, placed GROUP NODE, week, or after that: TIME KIND GROUP WHERE LASTS VARIANT")
+		return fmt.Errorf("write witness, pair bmc, pair machine, release COMMIT, placed GROUP NODE, week, or after that: TIME KIND GROUP WHERE LASTS VARIANT")
 	}
 	return nil
 }

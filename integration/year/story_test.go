@@ -24,6 +24,19 @@ func TestSeed(t *testing.T) {
 	}
 }
 
+// Two machines live through the year of the same seed, and through more.
+func TestPairStory(t *testing.T) {
+	for _, third := range thirds {
+		s := forPair(third, 1, weeksOfYear)
+		if more := s.events() - generate(1, weeksOfYear).events(); more < weeksOfYear/4 || more > weeksOfYear {
+			t.Errorf("%s: %d more events", third, more)
+		}
+		if read, err := parseStory("year", s.String()); err != nil || !reflect.DeepEqual(read, s) {
+			t.Errorf("%s is read as another story: %v", third, err)
+		}
+	}
+}
+
 // Every kind comes up, and families as often as they are reported.
 func TestWeights(t *testing.T) {
 	count := map[string]int{}

@@ -43,9 +43,9 @@ func (w *world) watch(ctx context.Context) (stop func()) {
 		s.ended(ctx, fmt.Errorf("the client has ended: %s %w", out.Stderr, err))
 	})
 	wg.Go(func() { s.ended(ctx, followDiary(ctx, w.shared(), s.add)) })
-	for i, n := range nodes {
+	for i, n := range w.Nodes {
 		wg.Go(func() {
-			for pause := lookEvery * time.Duration(i) / time.Duration(len(nodes)); sleep(ctx, pause); pause = lookEvery {
+			for pause := lookEvery * time.Duration(i) / time.Duration(len(w.Nodes)); sleep(ctx, pause); pause = lookEvery {
 				from := check.Now()
 				if out, err := w.Ask(ctx, n, "status"); err == nil {
 					s.mu.Lock()

@@ -45,6 +45,9 @@ type world struct {
 	*stage
 	members []string
 	release string
+	// third is where two machines have their third vote, and machine the witness where that is one.
+	third   string
+	machine *cluster.WitnessMachine
 	seen    witness
 	stop    func()
 
@@ -59,7 +62,7 @@ func newWorld(ctx context.Context, st *stage, dir string, s story) (*world, erro
 	if _, err := os.Stat("/usr/lib/ocf"); err != nil {
 		return nil, fmt.Errorf("%w: it has no /usr/lib/ocf: install resource-agents", netlab.ErrUnsupported)
 	}
-	w := &world{stage: st, members: nodes, release: s.release}
+	w := &world{stage: st, members: nodes, release: s.release, third: s.third}
 	w.finalized.Store(s.release == "")
 	o := cluster.Options{Lab: netlab.Options{
 		Picket: st.pickets[s.release], Daemon: []string{"sh", "-c", unit}, RestartDaemon: 100 * time.Millisecond,
@@ -67,6 +70,9 @@ func newWorld(ctx context.Context, st *stage, dir string, s story) (*world, erro
 	}}
 	if s.witness {
 		w.members, o.Lab.Witness = nodes[:2], nodes[2]
+	}
+	if s.third != "" {
+		w.members, o.Lab.Nodes, o.Third = nodes[:2], nodes[:2], atBMCs
 	}
 	for _, g := range groups {
 		o.VIPs = append(o.VIPs, netip.MustParseAddr(g.address))
@@ -81,7 +87,13 @@ func newWorld(ctx context.Context, st *stage, dir string, s story) (*world, erro
 		return nil, err
 	}
 	w.stop = w.watch(ctx)
-	if err := w.place(ctx, s.placed); err != nil {
+	if s.third == atMachine {
+		err = w.useWitnessMachine(ctx)
+	}
+	if err == nil {
+		err = w.place(ctx, s.placed)
+	}
+	if err != nil {
 		return nil, errors.Join(err, w.end())
 	}
 	return w, nil
@@ -100,7 +112,7 @@ func (w *world) furnish() error {
 		first = "picket-" + w.release
 		errs = append(errs, copyProgram(w.pickets[w.release], filepath.Join(bin, first)))
 	}
-	for _, n := range nodes {
+	for _, n := range w.Nodes {
 		errs = append(errs, w.install(n, first))
 	}
 	for _, n := range w.members {
@@ -133,6 +145,9 @@ func (w *world) place(ctx context.Context, placed map[string]string) error {
 // end ends the world, and removes its directory.
 func (w *world) end() error {
 	w.stop()
+	if w.machine != nil {
+		w.machine.Close()
+	}
 	return w.End()
 }
 

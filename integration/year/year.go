@@ -67,14 +67,14 @@ func (st *stage) tell(ctx context.Context, dir string, s story, told func(verdic
 			if w, err = newWorld(ctx, st, dir, s); err != nil {
 				return err
 			}
-			sofar = story{witness: s.witness, release: s.release, placed: s.placed}
+			sofar = story{witness: s.witness, third: s.third, release: s.release, placed: s.placed}
 		}
 		f, err := w.play(ctx, events)
 		if err != nil {
 			return errors.Join(err, w.end())
 		}
 		sofar.weeks = append(sofar.weeks, events)
-		alone := story{witness: s.witness, placed: f.placed, weeks: []week{events}}
+		alone := story{witness: s.witness, third: s.third, placed: f.placed, weeks: []week{events}}
 		if f.mixed {
 			alone.release = s.release
 		}
@@ -116,7 +116,7 @@ func (v verdict) told(s story) string {
 func (v verdict) keep(dir string) error {
 	errs := []error{os.MkdirAll(dir, 0o755)}
 	files := map[string]string{"week.story": v.told(v.alone), "timeline.txt": v.facts.timeline(v.found)}
-	for _, n := range nodes {
+	for _, n := range v.world.Nodes {
 		log, err := os.ReadFile(filepath.Join(v.world.Dir, "nodes", n, "daemon.log"))
 		lines := slices.DeleteFunc(strings.Split(string(log), "\n"), func(l string) bool { return l == "" })
 		errs, files[n+".log"] = append(errs, err), strings.Join(lines[max(len(lines)-2000, 0):], "\n")+"\n"

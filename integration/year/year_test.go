@@ -73,7 +73,7 @@ func playStory(x *trial.T, st *stage, s story) {
 	}
 }
 
-// A minute of ordinary life; in make test-all ten, and the weeks in which each release is upgraded.
+// A minute of ordinary life; in make test-all ten, the weeks in which each release is upgraded, and some of two machines.
 func TestYear(t *testing.T) {
 	if !thorough() {
 		playStories(t, []string{"a week"}, []story{generate(1, 1)})
@@ -83,6 +83,9 @@ func TestYear(t *testing.T) {
 	for i := range history.Releases {
 		s := generate(2*uint64(i+len(history.Releases)), mixedWeeks+1)
 		names, stories = append(names, "from "+s.release), append(stories, s)
+	}
+	for _, third := range thirds {
+		names, stories = append(names, "two machines, "+third), append(stories, forPair(third, 1, 5))
 	}
 	playStories(t, names, stories)
 }

@@ -1,0 +1,61 @@
+package cluster
+
+import (
+	"context"
+	"fmt"
+	"os"
+	"strings"
+	"syscall"
+
+	"github.com/picket-ha/picket/integration/netlab"
+)
+
+// WitnessMachine is picket witness serve on the client's machine.
+type WitnessMachine struct {
+	// Address is what picket witness use is given.
+	Address string
+	signals chan os.Signal
+	cancel  func()
+	done    chan struct{}
+}
+
+// ServeWitness starts one with that program, for the cluster demo. It runs until Close.
+func (c *Cluster) ServeWitness(ctx context.Context, picket string) (*WitnessMachine, error) {
+	const dir = "/run/witness"
+	out, err := c.Lab.Run(ctx, netlab.Client, picket, "witness", "add", "demo", "--state-dir", dir, "--host", "192.168.60.250")
+	_, rest, found := strings.Cut(out.Stdout, "picket witness use ")
+	if err != nil || !found {
+		return nil, fmt.Errorf("picket witness add: %+v, %v", out, err)
+	}
+	null, err := os.OpenFile(os.DevNull, os.O_RDWR, 0)
+	if err != nil {
+		return nil, err
+	}
+	m := &WitnessMachine{Address: strings.Fields(rest)[0], signals: make(chan os.Signal), done: make(chan struct{})}
+	ctx, m.cancel = context.WithCancel(context.WithoutCancel(ctx))
+	go func() {
+		defer close(m.done)
+		defer null.Close()
+		_, _ = c.Lab.Exec(ctx, netlab.Client, []string{picket, "witness", "serve", "--state-dir", dir}, nil, [3]*os.File{null, null, null}, m.signals)
+	}()
+	return m, nil
+}
+
+// Hang stops the witness until the returned function is called.
+func (m *WitnessMachine) Hang() (goOn func()) {
+	m.signal(syscall.SIGSTOP)
+	return func() { m.signal(syscall.SIGCONT) }
+}
+
+func (m *WitnessMachine) signal(s os.Signal) {
+	select {
+	case m.signals <- s:
+	case <-m.done:
+	}
+}
+
+// Close ends it.
+func (m *WitnessMachine) Close() {
+	m.cancel()
+	<-m.done
+}

@@ -93,6 +93,19 @@ func (p *placement) score(s *state.State, n ids.Node) int64 {
 	return 0
 }
 
+// ailing counts the copies of a node that the group needs, and that work with a warning.
+func (p *placement) ailing(s *state.State, n ids.Node) (count int) {
+	if len(s.Replicas) == 0 {
+		return 0
+	}
+	for r := range s.Config.Needs(p.conf) {
+		if ails(s.Copy(r.ID, n)) {
+			count++
+		}
+	}
+	return count
+}
+
 // unseen says whose copy has yet to be looked at since the last owner ended: that of the best node, and where scores
 // choose, those of all that may have the group.
 // A new group also waits for the clones of the nodes that it prefers, which are started at the same moment.

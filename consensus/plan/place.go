@@ -66,7 +66,7 @@ func (p *placement) order(s *state.State) []ids.Node {
 		if d := failures(p.group, a) - failures(p.group, b); d != 0 {
 			return d
 		}
-		return cmp.Or(cmp.Compare(p.score(s, b), p.score(s, a)), p.crowded(a)-p.crowded(b))
+		return cmp.Or(cmp.Compare(p.score(s, b), p.score(s, a)), p.ailing(s, a)-p.ailing(s, b), p.crowded(a)-p.crowded(b))
 	})
 	return firstOf(order, p.group.MoveTo)
 }

@@ -417,7 +417,11 @@ func without(s state.State, g *state.Group, gv *GroupView) Trouble {
 		if again == "0s" {
 			again = "a moment"
 		}
-		t.Action += fmt.Sprintf("; it is tried again by itself in %s, or at once: picket group start %s", again, g.Name)
+		then := "it is tried again by itself"
+		if gv.State == "running" { // nothing is tried while it runs elsewhere
+			then = "it may go there again"
+		}
+		t.Action += fmt.Sprintf("; %s in %s, or at once: picket group start %s", then, again, g.Name)
 	} else if len(failed) > 0 {
 		t.Action += fmt.Sprintf(", then: picket group cleanup %s", g.Name)
 	}
@@ -541,7 +545,7 @@ func danger(s state.State, p Plan, g *state.Group, gv *GroupView, lose []Surviva
 		}
 		return oneMore(p)
 	}
-	rest := GroupView{Name: g.Name}
+	rest := GroupView{Name: g.Name, State: "running"}
 	rest.Nodes = slices.DeleteFunc(slices.Clone(gv.Nodes), func(x Verdict) bool { return x.Node == g.Owner.Node })
 	nobody := "nobody takes over if " + owner + " dies: "
 	for i, x := range rest.Nodes { // its condition knows whether it is a first copy, and what helps

@@ -23,7 +23,7 @@ type promises struct {
 	mu    sync.Mutex
 	state state.State
 	facts plan.Facts
-	nodes []string
+	plan  plan.Plan
 	made  *control.Promise
 	rest  time.Time       // until when it is kept whatever changes
 	lose  []plan.Survival // from which it was made
@@ -49,17 +49,13 @@ func (p *promises) get(v core.View) *control.Promise {
 		return nil
 	}
 	facts := timeless(v.Facts.Rested(v.State))
-	var nodes []string
-	for _, x := range v.Plan.Nodes {
-		nodes = append(nodes, string(x.Name)+" "+x.State)
-	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	current := p.made != nil && (!time.Now().After(p.rest) ||
-		unchanged(p.state, v.State) && slices.Equal(nodes, p.nodes) && reflect.DeepEqual(facts, p.facts))
+		unchanged(p.state, v.State) && sameVerdicts(p.plan, v.Plan) && reflect.DeepEqual(facts, p.facts))
 	if p.under == nil && !current {
 		p.under = make(chan struct{})
-		go p.make(v, facts, nodes)
+		go p.make(v, facts)
 	}
 	if under := p.under; under != nil {
 		p.mu.Unlock()
@@ -73,7 +69,7 @@ func (p *promises) get(v core.View) *control.Promise {
 }
 
 // make makes a promise. Everybody who asks meanwhile waits for the same one.
-func (p *promises) make(v core.View, facts plan.Facts, nodes []string) {
+func (p *promises) make(v core.View, facts plan.Facts) {
 	ctx, stop := context.WithTimeout(context.Background(), promiseTimeout)
 	defer stop()
 	var lose []plan.Survival
@@ -82,7 +78,7 @@ func (p *promises) make(v core.View, facts plan.Facts, nodes []string) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if err == nil {
-		p.state, p.facts, p.nodes = v.State, facts, nodes
+		p.state, p.facts, p.plan = v.State, facts, v.Plan
 		p.lose, p.made = lose, promise(v.State, lose)
 		p.count++
 	}
@@ -103,7 +99,14 @@ func (p *promises) losses(v core.View) []plan.Survival {
 	return p.lose
 }
 
-// timeless returns facts without their ages. Ages that matter show in the states of the nodes.
+// sameVerdicts reports whether time has changed nothing between two plans, not even the rest of a pause that a promise tells.
+func sameVerdicts(a, b plan.Plan) bool {
+	return a.Same(b) && slices.EqualFunc(a.Groups, b.Groups, func(g, h plan.GroupView) bool {
+		return slices.EqualFunc(g.Nodes, h.Nodes, func(x, y plan.Verdict) bool { return x.Reason.Get("left") == y.Reason.Get("left") })
+	})
+}
+
+// timeless returns facts without their ages. Ages that matter show in the verdicts of the plan.
 func timeless(f plan.Facts) plan.Facts {
 	f.Settled, f.Uptime, f.Doings, f.Unserved = 0, 0, nil, nil
 	f.Nodes, f.Devices, f.Fences, f.Revokes = slices.Clone(f.Nodes), slices.Clone(f.Devices), slices.Clone(f.Fences), nil

@@ -2,6 +2,7 @@ package status
 
 import (
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -84,6 +85,33 @@ func TestPromiseIsKept(t *testing.T) {
 	if p.get(v) != nil {
 		t.Error("a node that does not lead promises something")
 	}
+}
+
+// The pause after a failed start ends without an entry in the log, and the promise follows it.
+func TestPromiseFollowsAPause(t *testing.T) {
+	var p promises
+	v := statustest.View(1)
+	v.State.Config.Groups[0].Nodes = []ids.Node{"node1", "node2"}
+	v.State.Groups[0].Failures = []state.Failure{{Node: "node2", Index: 9, Start: true, Count: 3, Why: "no disk"}}
+	for _, c := range []struct {
+		age  time.Duration
+		want string
+	}{{0, "tried again in 20s"}, {5 * time.Second, "tried again in 15s"}, {time.Minute, "the loss of any one node"}} {
+		v.Facts.Failures = []plan.FailureFact{{Entry: 9, Age: c.age}}
+		v.Plan = plan.Decide(v.State, v.Facts)
+		for p.get(v); p.busy(); { // a loaded machine shows the promise before for a while
+			time.Sleep(time.Millisecond)
+		}
+		if got := p.get(v); !strings.Contains(got.Text, c.want) {
+			t.Errorf("after %v: %s", c.age, got.Text)
+		}
+	}
+}
+
+func (p *promises) busy() bool {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return p.under != nil
 }
 
 // BenchmarkPromiseKept is the time of a cached promise for 200 groups.

@@ -27,11 +27,11 @@ func upCmd(f *flags) *cobra.Command {
 	var nodes int
 	var witness, picket string
 	var rootless, foreground bool
-	var vips, single []string
+	var vips, single, own []string
 	c := &cobra.Command{
 		Use: "up", Short: "Start a lab; it runs until picket-lab down", Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			o := netlab.Options{Dir: f.dir, Witness: witness, SingleNIC: single, Rootless: rootless, Detach: !foreground, Echo: f.echo()}
+			o := netlab.Options{Dir: f.dir, Witness: witness, SingleNIC: single, Own: own, Rootless: rootless, Detach: !foreground, Echo: f.echo()}
 			for i := range nodes {
 				o.Nodes = append(o.Nodes, fmt.Sprintf("node%d", i+1))
 			}
@@ -64,6 +64,7 @@ func upCmd(f *flags) *cobra.Command {
 	c.Flags().IntVar(&nodes, "nodes", 3, fmt.Sprintf("number of nodes, 1 to %d", netlab.MaxNodes))
 	c.Flags().StringVar(&witness, "witness", "", "node that shall be the witness (for status and demo)")
 	c.Flags().StringSliceVar(&single, "single-nic", nil, "nodes that have eth0 and no other card, as a witness often has")
+	c.Flags().StringSliceVar(&own, "own", nil, "directories of which each node has an empty one; the nodes then have all users of this machine (as root)")
 	c.Flags().StringVar(&picket, "picket", "", "picket binary (default: beside picket-lab, or in PATH)")
 	c.Flags().BoolVar(&rootless, "rootless", false, "insist on a user namespace, also as root")
 	c.Flags().BoolVar(&foreground, "foreground", false, "stay, and end the lab on ctrl-C")
@@ -392,7 +393,7 @@ func outageCmd(f *flags) *cobra.Command {
 				return err
 			}
 			now := check.Now()
-			g, err := h.Outage(a[0], now-int64(last), now)
+			g, err := h.Outage(a[0], max(now-int64(last), h.WatchedSince(a[0])), now)
 			if err != nil {
 				return err
 			}

@@ -337,6 +337,9 @@ func TestOutage(t *testing.T) {
 			t.Errorf("%d..%d: %s open=%v %v, want %s", c.from, c.to, g.Length(), g.Open, err, c.want)
 		}
 	}
+	if late := (History{Records: h.Records[2:]}); late.WatchedSince(vip) != ms(5) {
+		t.Errorf("watched since %d", late.WatchedSince(vip))
+	}
 	if _, err := h.Outage("192.168.60.201", ms(0), ms(2000)); err == nil {
 		t.Error("an address that nobody watched has an outage")
 	}

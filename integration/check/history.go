@@ -171,6 +171,16 @@ func (g Gap) Length() time.Duration { return time.Duration(g.End - g.Start) }
 // ErrNotObserved says that an observer saw nothing, so no verdict may be drawn.
 var ErrNotObserved = errors.New("not observed")
 
+// WatchedSince is when the prober first told of an address; 0 where it never has.
+func (h History) WatchedSince(vip string) int64 {
+	for _, r := range h.Records {
+		if r.Stream == StreamEcho && r.VIP == vip {
+			return r.T
+		}
+	}
+	return 0
+}
+
 // Outage measures the longest gap between successive echo answers of one address in [from, to],
 // in harness time. It wraps ErrNotObserved when the prober was not running there: silence of the
 // observer is not an outage.

@@ -22,7 +22,7 @@ func TestNothingWasStarted(t *testing.T) {
 		"no run bit":                 {"", 0o644, "is not executable: chmod +x"},
 		"not installed":              {"start | stop | monitor | validate-all) exit 5 ;;", 0o755, "validate-all ended with 5, what it needs is not installed on this node"},
 		"not installed, no validate": {"validate-all) exit 3 ;; start | stop | monitor) exit 5 ;;", 0o755, "start ended with 5"},
-		"not configured":             {"start | stop | monitor | validate-all) echo ocf-exit-reason:no config >&2; exit 6 ;;", 0o755, "its parameters are wrong on any node: no config"},
+		"not configured":             {"start | stop | monitor | validate-all) echo ocf-exit-reason:no config >&2; exit 6 ;;", 0o755, "it calls its parameters wrong: no config"},
 		"wrong here":                 {"start | stop | monitor) exit 2 ;;", 0o755, "start ended with 2, its parameters do not fit this node"},
 		"no permission":              {"start | stop | monitor) exit 4 ;;", 0o755, "start ended with 4, it lacks a permission"},
 		"a program is missing":       {"start | stop | monitor) nope-ctl; exit ;;", 0o755, "start ended with 127, a program could not be run"},

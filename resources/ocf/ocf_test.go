@@ -214,7 +214,7 @@ func TestValidation(t *testing.T) {
 		wants(t, "stop", a.Stop(wait.Context(s.t, time.Minute)), "")
 	}
 	a := s.agent(`validate-all) echo "ocf-exit-reason:no such config" >&2; echo later >&2; exit 6 ;;`, port)
-	wants(t, "start", a.Start(wait.Context(s.t, time.Minute), 1, false), "validate-all ended with 6, its parameters are wrong on any node: no such config")
+	wants(t, "start", a.Start(wait.Context(s.t, time.Minute), 1, false), "validate-all ended with 6, it calls its parameters wrong: no such config")
 	a = s.agent("meta-data) echo '<html/>' ;;", port)
 	wants(t, "start", a.Start(wait.Context(s.t, time.Minute), 1, false), "not the XML of an OCF agent")
 	if s.read("pid") != "" {

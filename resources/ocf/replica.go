@@ -327,7 +327,7 @@ func (r *replica) Start(ctx context.Context, epoch ids.Epoch, _ bool) error {
 		r.leads = true
 		return r.inTurn(ctx, func() error { return r.exclude(ctx) })
 	case r.crashed == epoch && i >= 0: // it may come back with less than the others have, and would have them follow that
-		return fmt.Errorf("its primary has crashed, and the copy on %s has not", b.Nodes[i].Name)
+		return fmt.Errorf("it crashed here and may have lost writes that the copy on %s has", b.Nodes[i].Name)
 	case err != nil:
 		if err := r.restart(ctx, code, err); err != nil {
 			return err

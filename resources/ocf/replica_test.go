@@ -243,7 +243,7 @@ func TestMonitorOfAPrimary(t *testing.T) {
 	p.ends(190)
 	wants(t, "code 190", p.Monitor(t.Context()), "is not promoted")
 	p.log.with(func(v *resources.View) { v.Nodes[1].Copy.Is = state.CopyReady })
-	wants(t, "after a crash", p.Start(t.Context(), 7, false), "the copy on node2 has not")
+	wants(t, "after a crash", p.Start(t.Context(), 7, false), "lost writes that the copy on node2 has")
 }
 
 func TestACopyStartsAfterItsClones(t *testing.T) {

@@ -65,7 +65,7 @@ func codeWords(code int) string {
 	case 5:
 		return "what it needs is not installed on this node"
 	case 6:
-		return "its parameters are wrong on any node"
+		return "it calls its parameters wrong"
 	case codeNotRunning:
 		return "it does not run"
 	case codeFailedPromoted:

@@ -288,6 +288,8 @@ func renderCopies(b *strings.Builder, list []control.CopyStatus) {
 			is = critical(strings.ToUpper(is))
 		case c.Primary:
 			is = well("primary")
+		case c.Kind == "followed" && c.State == "busy":
+			is = "not the leader"
 		case c.Cost != "" && c.State == "ready":
 			is = warning("BEHIND")
 		}

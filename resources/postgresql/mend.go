@@ -110,6 +110,7 @@ func (d *Database) mending(v resources.View) (resources.Copy, bool) {
 	if d.repairErr = d.repair.err; stale {
 		d.repairErr = nil
 	}
+	d.recopied = d.recopied && d.repair.err == nil // one that failed is made again
 	d.repair, d.repairEnded = nil, time.Now()
 	d.started, d.startErr, d.moved = time.Time{}, nil, time.Time{}
 	return resources.Copy{}, false

@@ -225,11 +225,13 @@ func (d *Database) Monitor(ctx context.Context) error {
 	}
 	switch {
 	case err == nil && r[0][0] == "t":
-		return errors.New("the server has restarted, and is a standby")
+		return cmp.Or(d.ended, errors.New("the server crashed or was restarted, and came back read-only"))
 	case err == nil:
 		return nil
 	case code(err) == "53300": // too_many_connections
 		return fmt.Errorf("%w: %w", resources.ErrNotAsked, err)
+	case d.ended != nil:
+		return d.ended
 	case postmaster(d.procs()) == 0:
 		return d.lastWords()
 	}

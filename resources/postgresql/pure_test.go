@@ -128,3 +128,19 @@ func FuzzOffer(f *testing.F) {
 		}
 	})
 }
+
+func TestWhyEnded(t *testing.T) {
+	const begins, sessions = "LOG:  starting PostgreSQL 15.1\n", "FATAL:  terminating connection due to administrator command\n"
+	for log, want := range map[string]string{
+		begins + "LOG:  received fast shutdown request\n" + sessions:                                   "it received fast shutdown request",
+		"LOG:  received fast shutdown request\nFATAL:  configuration file contains errors\n":           "configuration file contains errors",
+		"PANIC:  could not locate a valid checkpoint record\n" + begins:                                "",
+		begins + "PANIC:  no space\nFATAL:  the database system is in recovery mode\n":                 "no space",
+		begins + "FATAL:  terminating connection due to unexpected postmaster exit\n":                  "terminating connection due to unexpected postmaster exit",
+		begins + "FATAL:  password authentication failed\nLOG:  received immediate shutdown request\n": "it received immediate shutdown request",
+	} {
+		if got := whyEnded(log); got != want {
+			t.Errorf("%q: %q", log, got)
+		}
+	}
+}

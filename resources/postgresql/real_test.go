@@ -319,6 +319,41 @@ func TestPair(t *testing.T) {
 		t.Fatal("it has followed another timeline of the same number")
 	}
 
+	t.Log("a standby that does not start for a setting is not copied")
+	p.must(b.db.Halt(p.ctx()))
+	p.sh(`echo 'no_such = 1' >/etc/postgresql/$V/b/conf.d/wrong.conf`)
+	p.until("it says what helps", func() bool { return strings.Contains(b.tend().Why, "if its files are damaged") })
+	if p.tells("brought up to date") {
+		t.Fatal("it was copied")
+	}
+	p.sh(`rm /etc/postgresql/$V/b/conf.d/wrong.conf`)
+	p.whole()
+
+	t.Log("a former primary that has lost its WAL is copied anew")
+	p.must(a.db.Stop(p.ctx()))
+	p.view.Owner = ""
+	b.tend()
+	b.promote()
+	p.whole()
+	b.crash()
+	p.sh(`rm /var/lib/postgresql/$V/b/pg_wal/0000*`)
+	a.tend()
+	a.promote()
+	b.boot()
+	p.until("it is copied", func() bool { return p.tells("WAL of its last checkpoint is gone") })
+	p.whole()
+
+	t.Log("a primary that was shut down is said to be, although it has been started as a standby since")
+	p.must(unix.Kill(postmaster(a.db.procs()), unix.SIGQUIT))
+	wait.Until(p, time.Minute, "the server ends", func() bool { return len(a.db.procs()) == 0 })
+	a.tend()
+	if err := a.db.Monitor(p.ctx()); err == nil || !strings.Contains(err.Error(), "received immediate shutdown request") {
+		t.Fatal(err)
+	}
+	p.must(a.db.Start(p.ctx(), a.View().Epoch, false))
+	p.must(a.db.Monitor(p.ctx()))
+	p.whole()
+
 	t.Log("an interrupted rewind starts for nobody, and is copied anew, in place where pg_wal is a link")
 	p.must(b.db.Halt(p.ctx()))
 	p.sh(`cd /var/lib/postgresql/$V; mv b/pg_wal wal; ln -s $PWD/wal b/pg_wal`)

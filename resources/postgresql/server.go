@@ -88,15 +88,33 @@ func (p place) lastWords() error {
 		_, _ = f.Seek(-4096, io.SeekEnd) // a shorter one is read whole
 		tail, _ = io.ReadAll(f)
 	}
-	said := ""
-	for line := range strings.Lines(string(tail)) {
+	said := whyEnded(string(tail))
+	if said != "" {
+		said = ": " + process.Clean(said)
+	}
+	return fmt.Errorf("the server does not run%s (see %s/%s)", said, dir, name)
+}
+
+// whyEnded finds the cause in the end of a log, or "". What sessions say when they are ended is none, unless nothing else
+// is told.
+func whyEnded(log string) (said string) {
+	for line := range strings.Lines(log) {
+		if _, text, ok := strings.Cut(line, "LOG:  "); ok {
+			switch text = strings.TrimSpace(text); {
+			case strings.HasPrefix(text, "starting PostgreSQL"), strings.HasPrefix(text, "database system is ready"):
+				said = ""
+			case strings.HasPrefix(text, "received ") && strings.HasSuffix(text, " shutdown request"):
+				said = "it " + text
+			}
+		}
 		for _, level := range []string{"FATAL: ", "PANIC: "} {
-			if _, text, ok := strings.Cut(line, level); ok && !strings.Contains(text, "the database system is") {
-				said = ": " + process.Clean(strings.TrimSpace(text))
+			_, text, ok := strings.Cut(line, level)
+			if ok && !strings.Contains(text, "the database system is") && (said == "" || !strings.Contains(text, "terminating ")) {
+				said = strings.TrimSpace(text)
 			}
 		}
 	}
-	return fmt.Errorf("the server does not run%s (see %s/%s)", said, dir, name)
+	return said
 }
 
 // proc is a process of the server.

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"strings"
 	"sync/atomic"
 	"time"
 
@@ -46,6 +47,10 @@ type follower struct {
 	repairErr   error
 	repairEnded time.Time
 	rewound     bool // and has not streamed since
+	recopied    bool // since it did not start, and it has not answered since
+
+	// ended is why the primary was found gone, for the monitor: by then it may run again, as a standby.
+	ended error
 }
 
 // ask returns the newest offer of the owner, or nil, and whether it is new. It never waits: the owner may be dead.
@@ -97,12 +102,15 @@ func (d *Database) follow(ctx context.Context, v resources.View, st status) reso
 		st.runs = false
 	}
 	if !st.runs {
+		if d.rec.Promoted && v.Owner == v.Self {
+			d.ended = cmp.Or(d.ended, d.lastWords())
+		}
 		if st = d.restart(ctx); !st.runs && d.rewound {
 			return d.mend(v, o, "it does not start after pg_rewind", 0)
 		}
 	}
 	if st.answers {
-		d.started, d.startErr = time.Time{}, nil
+		d.started, d.startErr, d.recopied = time.Time{}, nil, false
 	} else if d.active.IsZero() || busy(d.procs()) {
 		d.active = time.Now()
 	}
@@ -110,7 +118,7 @@ func (d *Database) follow(ctx context.Context, v resources.View, st status) reso
 	mute := st.runs && !st.answers && time.Since(d.active) > muteAfter
 	switch {
 	case !st.answers && !mute && d.startErr != nil:
-		return failed(d.startErr)
+		return d.unstarted(v, o)
 	case !st.answers && !mute:
 		return waits("it replays its WAL")
 	case st.slots && v.Owner != v.Self:
@@ -119,6 +127,20 @@ func (d *Database) follow(ctx context.Context, v resources.View, st status) reso
 	c := d.attach(v, o, st, mute)
 	c.Score = cmp.Or(st.received, d.control.end)
 	return c
+}
+
+// unstarted is a standby that does not start. One that lacks the WAL of its own checkpoint never will, and is copied
+// anew, once. For any other cause, such as a wrong setting, a copy would cost hours and mend nothing.
+func (d *Database) unstarted(v resources.View, o *offer) resources.Copy {
+	switch {
+	case o == nil || o.host == "" || v.Node(v.Self).Complete:
+		return failed(d.startErr)
+	case strings.Contains(d.startErr.Error(), "checkpoint record") && !d.recopied:
+		c := d.mend(v, o, "it does not start, since the WAL of its last checkpoint is gone or damaged", 0)
+		d.recopied = d.repair != nil
+		return c
+	}
+	return failed(fmt.Errorf("%w; if its files are damaged, it is copied anew after: mv %s %[2]s.old", d.startErr, d.data))
 }
 
 // accept takes over what a standby needs of its primary.

@@ -6,6 +6,8 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"testing/synctest"
+	"time"
 
 	"github.com/google/go-cmp/cmp"
 
@@ -154,4 +156,25 @@ func TestForecastOfNewCopies(t *testing.T) {
 			t.Errorf("%q", changes)
 		}
 	}
+}
+
+// A move to a node whose copy is behind waits for it, and is refused with what to do where it stays behind.
+func TestMoveAwaitsCopy(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		op := control.Operation{Kind: "group-move", Group: "db", To: "node2"}
+		if got := refusal(t, statustest.Replicated(t).CatchUp().FallBehind(), op); !strings.Contains(got, "may lack acknowledged writes") ||
+			!strings.Contains(got, "-> repeat the command when the copy on node2 has caught up") {
+			t.Errorf("%q", got)
+		}
+		behind := statustest.Replicated(t).CatchUp().FallBehind()
+		c := &clustertest.Cluster{Name: "node3", Led: "node3"}
+		c.Set(behind.State)
+		r, _ := open(c)
+		r.View = func(context.Context) (core.View, error) { return behind.View, nil }
+		whole := statustest.Replicated(t).CatchUp().State
+		time.AfterFunc(time.Second, func() { c.Set(whole) })
+		if a, err := r.Operate(t.Context(), op); err != nil || a.Text != "group db moves to node2" {
+			t.Errorf("%+v, %v", a, err)
+		}
+	})
 }

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/picket-ha/picket/cmd/picket/cluster"
 	"github.com/picket-ha/picket/cmd/picket/control"
@@ -29,7 +30,8 @@ may own it; with "failback: true" in the cluster file, until "picket group clean
 With --for, NODE comes first for that time; after it the cluster file decides again,
 and nothing is left of the move.
 
-A move to a node that lacks a script, an agent or a unit of the group is refused.`,
+A move to a node that lacks a script, an agent or a unit of the group is refused.
+One to a node whose replica is catching up waits five seconds for that, and is refused then.`,
 		Example: "  picket group move web --to node2",
 		Flags: func(f Flags, op *control.Operation) func() error {
 			f.StringVar(&op.To, "to", "", "the `NODE` to move to (default: the next best)")
@@ -69,6 +71,12 @@ func move(ctx context.Context, r *Operations, op control.Operation) (control.Ans
 		}
 		no = reason.Reason{}
 	}
+	if no.Code == reason.CopyBehind || no.Code == reason.CopyBusy {
+		if err := r.awaitCopy(ctx, g.Name, to); err != nil {
+			return control.Answer{}, err
+		}
+		no = reason.Reason{}
+	}
 	i, err := r.ProposeOnce(ctx, op.ID, state.Move{Group: g.Name, To: to, Operator: operatorName(op), For: op.For})
 	text := fmt.Sprintf("group %s moves to %s", g.Name, to)
 	if op.For != 0 {
@@ -97,6 +105,28 @@ func (r *Operations) stillLacks(ctx context.Context, op control.Operation, was r
 		}
 	}
 	return nil
+}
+
+// catchUpTime is how long a move waits for the copy of a node: one that was restarted a moment ago needs a second or two.
+const catchUpTime = 5 * time.Second
+
+// awaitCopy waits until the log would take a move to a node whose copy is not ready, and says why not where it still would not.
+func (r *Operations) awaitCopy(ctx context.Context, g ids.Group, to ids.Node) error {
+	ctx, cancel := context.WithTimeout(ctx, catchUpTime)
+	defer cancel()
+	for {
+		s := r.State()
+		_, res := state.Apply(s, s.Index+1, state.Entry{Cmd: state.Move{Group: g, To: to, Operator: "picket"}})
+		if res.OK() {
+			return nil
+		}
+		select {
+		case <-time.After(50 * time.Millisecond):
+		case <-ctx.Done():
+			return control.Refused(string(res.Refused.Code), res.Refused.Text(),
+				fmt.Sprintf("repeat the command when the copy on %s has caught up; picket why %s shows how far it is, or what keeps it", to, g))
+		}
+	}
 }
 
 // inTheWay lists the groups of a node that are kept apart from a group.

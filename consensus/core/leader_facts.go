@@ -165,6 +165,7 @@ func (d *leader) late(lost time.Duration, move func(time.Duration) time.Duration
 func (d *leader) facts() plan.Facts {
 	f := plan.Facts{
 		Self:       d.opt.Self,
+		Boot:       d.opt.Boot,
 		Settled:    d.now - d.settled,
 		Uptime:     d.now - d.born,
 		SinceAlone: d.peers.sinceAlone(),

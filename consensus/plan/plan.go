@@ -19,6 +19,8 @@ import (
 // are values: the same facts give the same plan, in whatever order they were collected.
 type Facts struct {
 	Self ids.Node `json:"self"`
+	// Boot is the leader's own, which it may not have announced yet. Only troubles are told by it.
+	Boot ids.Boot `json:"boot,omitempty"`
 	// Settled is the time since this leader's first applied entry of its term: nothing older is held
 	// against anybody. Here, and in Uptime, Age, TickAge and the age of a revoke, the time does not
 	// count during which this process itself did not run (rule 12).

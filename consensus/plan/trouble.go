@@ -202,9 +202,9 @@ func trouble(s state.State, f Facts, p Plan, gv *GroupView, own Unserved, lose [
 // heard yet, or is with another boot.
 func ownerUnheard(s state.State, f Facts, g *state.Group) Trouble {
 	x, known := f.node(g.Owner.Node)
-	switch name := string(g.Owner.Node); {
-	case !known || g.Owner.Node == f.Self:
-	case x.Ever && !x.Silent && x.Boot != g.Owner.Boot:
+	switch name, self := string(g.Owner.Node), g.Owner.Node == f.Self; {
+	case !known, self && (f.Boot == "" || f.Boot == g.Owner.Boot):
+	case self, x.Ever && !x.Silent && x.Boot != g.Owner.Boot: // a new boot may lead while it looks for what the old one has left
 		r := reason.New(reason.NodeLost, "node", name, "why", unannounced)
 		return Trouble{Down: true, Cause: r.Text(), Code: r.Code}
 	case !x.Ever && !x.Answers && (x.TickAge < 0 || x.TickAge >= timing(s).Dead) && f.Uptime >= timing(s).Dead:

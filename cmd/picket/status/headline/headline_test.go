@@ -81,6 +81,9 @@ func TestHeadlines(t *testing.T) {
 			"group db could not be stopped on node1; node1 was fenced and is not back yet | look at node1: it is off; it rejoins by itself | "},
 		"moved before its last start": {moved(cluster("lost", danger), 2*time.Hour, "web"),
 			"soon | node1 is off; mailer and web are in danger | no further loss is survived | switch it on | "},
+		"moved just after its last start, for the loss before": {
+			moved(cluster("lost", danger), now.Sub(cluster("lost").Nodes[0].Since)-time.Second, "web"),
+			"soon | node1 is off; mailer and web are in danger | no further loss is survived | switch it on | "},
 		"being fenced": {cluster("fencing", trouble(control.TroubleDown, of(reason.WaitsForFence),
 			"web is DOWN: node1 does not answer on any link; node1 is being proven off", "web")),
 			"wait | node1 is lost; web is DOWN | node1 does not answer on any link; node1 is being proven off |  | " +

@@ -51,7 +51,9 @@ func Down(h control.Happening) string {
 // takenOver lists the groups of a node that run again after its newest loss since a time. all has the longest outage.
 func takenOver(list []control.Happening, node string, since time.Time) (groups []string, all control.Happening) {
 	for _, h := range list {
-		if h.Lost != node || h.Group == "" || h.Time.Before(since) || slices.Contains(groups, h.Group) {
+		// What an earlier boot has cost may have ended after this one came up, but has not begun since.
+		began := h.Time.Add(-time.Duration(h.DownMS) * time.Millisecond)
+		if h.Lost != node || h.Group == "" || began.Before(since) || slices.Contains(groups, h.Group) {
 			continue
 		}
 		if len(groups) == 0 {

@@ -118,7 +118,8 @@ func (a *Agent) Prepare(ctx context.Context) {
 func (a *Agent) Start(ctx context.Context, epoch ids.Epoch, adopt bool) error {
 	a.epoch.Store(uint64(epoch))
 	if adopt && a.opt.Supervisor.Runs(a.opt.ID) {
-		return nil // its checks go on: an agent that cannot be asked just now is no reason to end it
+		// Its checks go on: an agent that cannot be asked just now is no reason to end it.
+		return a.opt.Supervisor.Unstopped(a.opt.ID)
 	}
 	if err := a.checkParams(ctx); err != nil {
 		a.opt.Supervisor.Refused(a.opt.ID)

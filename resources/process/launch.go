@@ -204,6 +204,16 @@ func (h *Supervisor) recordPath(r ids.Resource) string {
 	return filepath.Join(h.opt.Dir, escape(string(r))+".json")
 }
 
+// Unstopped is an error while a stop that an earlier daemon has begun is still running: a service that is being stopped
+// cannot be taken over as one that runs.
+func (h *Supervisor) Unstopped(r ids.Resource) error {
+	b, _ := os.ReadFile(h.recordPath(r)) // settle tells of one that cannot be read
+	if rec, err := readRecord(b); err == nil && rec.Action == "stop" && alive(rec.PID, rec.Start) {
+		return errors.New("it was being stopped when picket was restarted")
+	}
+	return nil
+}
+
 // settle waits for an operation that an earlier daemon has begun, so that nothing is done twice at once. After half of
 // the time it is ended.
 func (h *Supervisor) settle(ctx context.Context, r ids.Resource) error {

@@ -136,7 +136,8 @@ func (s *Script) Describe() string {
 func (s *Script) Start(ctx context.Context, epoch ids.Epoch, adopt bool) error {
 	s.epoch.Store(uint64(epoch))
 	if adopt && s.opt.Supervisor.Runs(s.opt.ID) {
-		return nil // its checks go on: a script that cannot be asked just now is no reason to end it
+		// Its checks go on: a script that cannot be asked just now is no reason to end it.
+		return s.opt.Supervisor.Unstopped(s.opt.ID)
 	}
 	st, err := s.statusBefore(ctx)
 	if err != nil {

@@ -298,3 +298,17 @@ func TestAdoptedWithoutItsScript(t *testing.T) {
 	wants(t, "stop", s.script(state.StyleLSB, lsb).Stop(wait.Context(s.t, time.Minute)), "")
 	wants(t, "adoption of nothing", s.script(state.StyleLSB, "case $1 ni").Start(wait.Context(s.t, time.Minute), 1, true), "Syntax error")
 }
+
+// A service whose stop outlives a daemon is not taken for one that runs.
+func TestNotAdoptedWhileItIsStopped(t *testing.T) {
+	s := newStage(t)
+	slow := strings.Replace(lsb, "stop) ", "stop) : >$D/stopping; while [ ! -e $D/go ]; do sleep 0.05; done; ", 1)
+	sc := s.script(state.StyleLSB, slow)
+	wants(t, "start", sc.Start(wait.Context(t, time.Minute), 1, false), "")
+	stopped := make(chan error)
+	go func() { stopped <- sc.Stop(wait.Context(t, time.Minute)) }()
+	wait.Until(t, time.Minute, "the stop has begun", func() bool { _, err := os.Stat(s.dir + "/stopping"); return err == nil })
+	wants(t, "adoption", sc.Start(wait.Context(t, time.Minute), 1, true), "it was being stopped")
+	wants(t, "its end", os.WriteFile(s.dir+"/go", nil, 0o600), "")
+	wants(t, "stop", <-stopped, "")
+}

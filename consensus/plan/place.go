@@ -82,6 +82,9 @@ func (p *placement) place(s state.State, f Facts, v nodeViews, k state.Reserved,
 			no = r.tied(all, at, n)
 		}
 		if no.IsZero() {
+			no = p.cannotAsk(&s, f, n)
+		}
+		if no.IsZero() {
 			no = v.late(s, p.group, n)
 		}
 		if no.IsZero() { // nothing that the log has speaks against it then

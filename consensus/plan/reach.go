@@ -184,6 +184,27 @@ func (p *placement) look(s state.State, f Facts, order []ids.Node, nics []string
 	return out
 }
 
+// cannotAsk keeps a group from a node on which its address would start only because nobody hears the question whether
+// it is free: the address has just failed on a node that is heard. It may be the gateway's.
+func (p *placement) cannotAsk(s *state.State, f Facts, n ids.Node) reason.Reason {
+	for _, fl := range p.group.Failures {
+		i := slices.IndexFunc(p.conf.Resources, func(r state.ResourceConfig) bool { return r.ID == fl.Resource && r.IP != nil })
+		if i < 0 || !fl.Start || p.group.Epoch != 0 || f.again(fl) == 0 {
+			continue
+		}
+		sees := func(n ids.Node) (x seen) {
+			if at := slices.IndexFunc(f.Reach, func(r ReachFact) bool { return r.Node == n }); at >= 0 {
+				x = f.Reach[at].see(s.Config.Connectivity, []string{p.conf.Resources[i].IP.Interface}, p.conf.Connectivity == state.ConnectivityIgnore)
+			}
+			return x
+		}
+		if nic := sees(n).unheardBut(sees(fl.Node)); nic != "" {
+			return reason.New(reason.NicUnheard, "node", string(n), "interface", nic, "to", string(fl.Node))
+		}
+	}
+	return reason.Reason{}
+}
+
 // interfaces lists the NICs of a group's addresses.
 func interfaces(gc *state.GroupConfig) []string {
 	var out []string

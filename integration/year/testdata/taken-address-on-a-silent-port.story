@@ -1,0 +1,6 @@
+# A new group has the client's address. It must not be started on the node whose port is silent, where nobody objects.
+placed web node2
+placed db node3
+week
+     1s port-silent              web node1     10s 0
+     6s edit-bad-group           app node2     20s 1

@@ -69,7 +69,7 @@ func returns(events []*control.Event, conf *state.Config) (out []Return) {
 		switch code := reason.Code(e.Code); {
 		case (e.Kind == "fence" || code == reason.NewBoot) && e.Index != 0 && e.Node != "" && condemns(code):
 			for _, g := range groups {
-				if g.runs == e.Node {
+				if g.runs == e.Node && (g.gone.IsZero() || g.bad != nil) { // one that was stopped in order has lost nothing
 					g.fails(dark.widen(lossOf(e), g.since))
 				}
 			}

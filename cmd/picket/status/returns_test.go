@@ -72,4 +72,9 @@ func TestOutageLength(t *testing.T) {
 	if len(got) != 1 || headline.Down(got[0].Happening) != "3.0s" {
 		t.Errorf("one of two has served alone since a power failure, and dies: %+v", got)
 	}
+	stopped := at(100, "group", "web", reason.GroupStopped)
+	stopped.Text = "group web released by node1: it was stopped"
+	if got := returns([]*control.Event{runs(0, "node1"), stopped, silent(500, "1s"), runs(900, "node1")}, conf); len(got) != 0 {
+		t.Errorf("the loss of the node on which a stopped group ran last: %+v", got)
+	}
 }

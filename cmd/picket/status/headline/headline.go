@@ -27,7 +27,7 @@ func Add(s *control.Status) {
 		s.Brief.Survives += ", of what is served now"
 	}
 	s.Brief.Lately, s.Headlines = foldLately(s.Lately), nil
-	said := Said{}
+	said, unserved := Said{}, 0
 	for _, t := range Alike(s.Troubles) {
 		h := Of(s, t)
 		if i := slices.IndexFunc(s.Headlines, func(o control.Headline) bool { return o.Node == h.Node }); i >= 0 && h.Node != "" &&
@@ -41,7 +41,9 @@ func Add(s *control.Status) {
 		if rest, _ := said.Unsaid(h.Sentence()); len(s.Headlines) > 0 {
 			h.Detail = strings.TrimLeft(strings.TrimPrefix(rest, h.Text), ":; ")
 		}
-		s.Headlines = append(s.Headlines, h)
+		if s.Headlines = append(s.Headlines, h); t.State != control.TroubleDanger {
+			unserved = len(s.Headlines)
+		}
 	}
 	for _, c := range s.Brief.Conditions {
 		if !isTold(s, c) && (c.Severity == "critical" || c.Severity == "warning" && len(s.Headlines) == 0) {
@@ -50,7 +52,10 @@ func Add(s *control.Status) {
 			s.Headlines = append(s.Headlines, h)
 		}
 	}
-	slices.SortStableFunc(s.Headlines, func(a, b control.Headline) int { return slices.Index(acts, a.Act) - slices.Index(acts, b.Act) })
+	// What is not served comes first, also where picket is at it and something else needs a person.
+	for _, part := range [][]control.Headline{s.Headlines[:unserved], s.Headlines[unserved:]} {
+		slices.SortStableFunc(part, func(a, b control.Headline) int { return slices.Index(acts, a.Act) - slices.Index(acts, b.Act) })
+	}
 	if len(s.Headlines) == 0 {
 		s.Headlines = []control.Headline{well(s)}
 	}

@@ -149,3 +149,14 @@ func TestNothingIsHidden(t *testing.T) {
 		t.Errorf("%+v", s.Headlines)
 	}
 }
+
+// A service that is down is told before a node that needs a person.
+func TestDownComesFirst(t *testing.T) {
+	down := control.Trouble{State: control.TroubleDown, Code: string(reason.Starting), Groups: []string{"web"},
+		Text: "web is DOWN: it is being started on node2"}
+	s := with(cluster("fenced", down), "node1", reason.New(reason.NodeQuarantined, "node", "node1", "why", "it was lost"))
+	Add(&s)
+	if len(s.Headlines) != 2 || s.Headlines[0].Text != "web is DOWN" || s.Headlines[1].Act != control.ActNow {
+		t.Errorf("%+v", s.Headlines)
+	}
+}

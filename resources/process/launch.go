@@ -27,6 +27,12 @@ exec "$0" "$@"`
 
 const shell = "/bin/sh"
 
+// errNotBegun says that a program could not be launched. Unlike NotAsked it may pass, and so says nothing of a service.
+var errNotBegun = errors.New("cannot be run")
+
+// actionStop is the Job.Action that ends a service.
+const actionStop = "stop"
+
 // order is a program to launch, complete.
 type order struct {
 	Path   string   `json:"path"`
@@ -59,7 +65,8 @@ func launch(ctx context.Context, o order, files [3]*os.File) (*launcher.Process,
 		return nil, err
 	}
 	if o.Record != "" {
-		if err := writeRecord(o, p.PID); err != nil {
+		// A stop that nobody knows of may be run twice. One that is not run has the service killed.
+		if err := writeRecord(o, p.PID); err != nil && o.Action != actionStop {
 			_ = out.Close() // the gate ends
 			_, werr := p.Wait()
 			return nil, errors.Join(err, werr)
@@ -208,7 +215,7 @@ func (h *Supervisor) recordPath(r ids.Resource) string {
 // cannot be taken over as one that runs.
 func (h *Supervisor) Unstopped(r ids.Resource) error {
 	b, _ := os.ReadFile(h.recordPath(r)) // settle tells of one that cannot be read
-	if rec, err := readRecord(b); err == nil && rec.Action == "stop" && alive(rec.PID, rec.Start) {
+	if rec, err := readRecord(b); err == nil && rec.Action == actionStop && alive(rec.PID, rec.Start) {
 		return errors.New("it was being stopped when picket was restarted")
 	}
 	return nil

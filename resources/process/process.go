@@ -187,7 +187,7 @@ func (h *Supervisor) run(ctx context.Context, j Job) (Outcome, error) {
 	r, err := h.begin(soft, j)
 	if err != nil {
 		<-lane
-		return Outcome{}, fmt.Errorf("%s cannot be run: %w", j.Path, err)
+		return Outcome{}, fmt.Errorf("%s %w: %w", j.Path, errNotBegun, err)
 	}
 	if j.Up != nil && h.waitForeground(ctx, j, r) {
 		<-lane

@@ -148,7 +148,7 @@ func (h *Supervisor) stopAndWait(ctx context.Context, s Stopping, failed bool, m
 		v.left.next = time.Now().Add(keeperGrace)
 	}
 	var unheard NotAsked
-	if errors.As(v.stop, &unheard) {
+	if errors.As(v.stop, &unheard) || errors.Is(v.stop, errNotBegun) {
 		h.terminate(s.Resource, v.stop)
 	}
 	var why error       // what speaks for the service

@@ -312,3 +312,16 @@ func TestNotAdoptedWhileItIsStopped(t *testing.T) {
 	wants(t, "its end", os.WriteFile(s.dir+"/go", nil, 0o600), "")
 	wants(t, "stop", <-stopped, "")
 }
+
+// A full /run is no reason to kill a service: its own stop is run, although that cannot be written down.
+func TestStoppedWithoutARecord(t *testing.T) {
+	s := newStage(t)
+	sc := s.script(state.StyleLSB, lsb)
+	wants(t, "start", sc.Start(wait.Context(t, time.Minute), 1, false), "")
+	wants(t, "no room", os.RemoveAll(s.opt.Dir), "")
+	wants(t, "stop", sc.Stop(wait.Context(t, 20*time.Second)), "")
+	if told := s.tell.String(); !strings.Contains(s.read("calls"), "stop") || strings.Contains(told, "what runs of it is ended") {
+		t.Errorf("it was asked: %s\n%s", s.read("calls"), told)
+	}
+	wants(t, "start", sc.Start(wait.Context(t, time.Minute), 2, false), "no such file")
+}

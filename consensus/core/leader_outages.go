@@ -46,6 +46,8 @@ func (d *leader) outages(cmd state.Command) {
 			x.since, x.older = d.now, d.inc.Gen == 0
 			if dead {
 				x.since -= max(0, d.peers.of(g.Owner.Node).Quiet)
+			} else {
+				x.since -= d.unanswered(g)
 			}
 		}
 		x.failed = x.failed || dead || unstarted.Group == g.Name || g.Phase == state.PhaseStopFailed ||
@@ -53,6 +55,17 @@ func (d *leader) outages(cmd state.Command) {
 			restarts && slices.ContainsFunc(g.Failures, func(f state.Failure) bool { return f.Index == g.RestartAt })
 		d.marks.outage[g.Name] = x
 	}
+}
+
+// unanswered is for how long a check of a group has had no answer: an order to stop it does not begin its outage anew.
+func (d *leader) unanswered(g *state.Group) time.Duration {
+	said := d.doings[g.Owner.Node]
+	for _, x := range said.list {
+		if x.Group == g.Name && x.Epoch == g.Epoch && x.Op == "monitor" && !x.Unasked {
+			return x.For + d.now - said.at
+		}
+	}
+	return 0
 }
 
 // unserved is that as facts. What a snapshot brought is as old as this process knows it.

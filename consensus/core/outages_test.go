@@ -75,3 +75,17 @@ func TestOutageOutlivesItsLeader(t *testing.T) {
 		t.Errorf("got %q", got.Text())
 	}
 }
+
+// The time in which a service did not answer before its stop was ordered is part of its outage.
+func TestOutageBeganBeforeItsStop(t *testing.T) {
+	b := owning(t)
+	b.holdRuns = true
+	d := b.c.lead
+	g := d.st.Group("web")
+	d.doings[g.Owner.Node] = doings{[]plan.Doing{{Group: g.Name, Epoch: g.Epoch, Op: "monitor", For: 8 * secs}}, d.now}
+	b.commit("revoke web why=CONFIG_CHANGED for=5m")
+	b.hear(3*secs, nil)
+	if got := b.told(); got.For < 11*secs {
+		t.Errorf("%q", got.Text())
+	}
+}

@@ -142,7 +142,7 @@ func trouble(s state.State, f Facts, p Plan, gv *GroupView, own Unserved, lose [
 			Code:    r.Code,
 			Ordered: true,
 		}
-	case gv.State == "unmanaged" && does != nil && does.Op == "monitor":
+	case gv.State == "unmanaged" && does != nil && (does.Op == "monitor" || does.Failed):
 		return Trouble{
 			Down:    does.Failed,
 			Silent:  !does.Failed,

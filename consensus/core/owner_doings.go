@@ -35,7 +35,7 @@ func (o *owner) doings() []plan.Doing {
 			Unasked:  x.Unasked,
 			For:      o.now - x.Since,
 		}
-		if l.mayRun { // what an earlier process left running is taken over, and serves meanwhile
+		if l.mayRun && x.Op != resources.OpStop { // what an earlier process left running is taken over, and serves meanwhile
 			if d.Op, d.Failed = string(resources.OpMonitor), false; d.For < plan.Lasting {
 				continue
 			}

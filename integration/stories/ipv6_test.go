@@ -61,10 +61,21 @@ func TestIPv6(t *testing.T) {
 		s.run(netlab.Client, "ip", "addr", "del", own+"/64", "dev", "eth0")
 		s.run(two, "ip", "addr", "del", own+"/64", "dev", "eth0")
 		s.run(two, "ip", "addr", "add", own+"/64", "dev", "eth0", "nodad")
+		for _, n := range s.Nodes { // they would send to the other machine for half a minute more
+			s.run(n, "ip", "-6", "neigh", "flush", "dev", "eth0")
+		}
 	})
 	w.story("address-in-use", func(s *story) {
 		// Somebody gives another machine the service address while nobody runs it: the start is refused
-		// by name, on every node, until that ends.
+		// by name, on every node, until that ends. A node that hears nobody would not be tried.
+		for _, n := range s.Nodes {
+			s.until(func() string {
+				if out, _ := s.Ask(s.ctx, n, "status", "--json"); !strings.Contains(out.Stdout, `"up"`) || strings.Contains(out.Stdout, `"dead"`) {
+					return n + " hears the others on every link"
+				}
+				return ""
+			})
+		}
 		s.picket(s.owner, "group", "stop", cluster.Web)
 		s.await("it is stopped", func(st cluster.Status) bool { return st.Group(cluster.Web).State == "stopped" })
 		s.run(netlab.Client, "ip", "addr", "add", vip6+"/64", "dev", "eth0", "nodad")

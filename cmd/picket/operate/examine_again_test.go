@@ -9,8 +9,10 @@ import (
 	"github.com/picket-ha/picket/cmd/picket/cluster"
 	"github.com/picket-ha/picket/cmd/picket/cluster/clustertest"
 	"github.com/picket-ha/picket/cmd/picket/config"
+	"github.com/picket-ha/picket/cmd/picket/status/statustest"
 	"github.com/picket-ha/picket/consensus/core"
 	"github.com/picket-ha/picket/consensus/ids"
+	"github.com/picket-ha/picket/consensus/plan"
 	"github.com/picket-ha/picket/consensus/state"
 )
 
@@ -68,4 +70,21 @@ func TestAgain(t *testing.T) {
 	if got := standing(); len(got) != 0 {
 		t.Errorf("of a copy that is ready by now: %v", got)
 	}
+}
+
+// FuzzFindings: whatever a node is told to have been found, a decision is made, and no group is stopped for it.
+func FuzzFindings(f *testing.F) {
+	f.Add([]byte(`[{"group":"g0000","resource":"r0","node":"node2","why":"no file"},{"group":"g0000","resource":"r0","node":"node1"}]`))
+	f.Fuzz(func(t *testing.T, b []byte) {
+		v := statustest.View(2)
+		r := &Examiner{ExaminerOptions{Post: func(e core.Event) { v.Facts.Cannot = e.(core.Examined) }}}
+		if _, err := r.told(t.Context(), cluster.Call{Body: b}); err != nil {
+			return
+		}
+		for _, op := range plan.Decide(v.State, v.Facts).Ops {
+			if _, stops := op.Cmd.(state.Revoke); stops {
+				t.Errorf("%+v", op)
+			}
+		}
+	})
 }

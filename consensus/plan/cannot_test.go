@@ -3,9 +3,11 @@ package plan_test
 import (
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/picket-ha/picket/consensus/ids"
 	"github.com/picket-ha/picket/consensus/plan"
+	"github.com/picket-ha/picket/consensus/state"
 )
 
 // TestTroubleOfWhatCannotStart: a service that runs and could start nowhere else is in danger, and it is said for what.
@@ -32,5 +34,23 @@ func TestTroubleOfWhatCannotStart(t *testing.T) {
 		if says := x.Reason.Text(); strings.Contains(says, string(x.Node)) {
 			t.Errorf("the loss of %s is told as if it had happened: %s", x.Node, says)
 		}
+	}
+}
+
+// A finding may be wrong: it does not cost a group the last node, on which it has failed too often.
+func TestFindingLeavesTheLastResort(t *testing.T) {
+	s, f := large(t, 1)
+	s = must(t, s, state.Released{Group: s.Groups[0].Name, Inc: s.Groups[0].Owner, Epoch: s.Groups[0].Epoch})
+	s.Format = 8
+	g, conf := &s.Groups[0], s.Config.Groups[0]
+	for _, n := range conf.Nodes {
+		g.Failures = append(g.Failures, state.Failure{Node: n, Index: 1, Count: 4, Recent: []uint64{1, 1, 1, 1}, Barred: true, Why: "it crashed"})
+		for _, r := range conf.Resources {
+			f.Cannot = append(f.Cannot, plan.Cannot{Group: g.Name, Resource: r.ID, Node: n, Why: "it seems to be gone"})
+		}
+	}
+	f.Failures = []plan.FailureFact{{Entry: 1, Age: time.Minute}}
+	if p := plan.Decide(s, f); p.Groups[0].State != "starting" {
+		t.Error(plan.Render(p))
 	}
 }

@@ -87,7 +87,10 @@ func (p *placement) lastResort(s state.State, f Facts, v nodeViews, besides func
 	}
 	rested := s.Knows(8) && f.respite(p.group) == 0
 	for i, ver := range p.nodes {
-		if x := v.get(ver.Node); rested && ver.Reason.Code == reason.FailedOften && x.full(p.group).IsZero() && besides(ver.Node).IsZero() {
+		if !rested || ver.Reason.Code != reason.FailedOften {
+			continue
+		}
+		if x, no := v.get(ver.Node), besides(ver.Node); x.full(p.group).IsZero() && (no.IsZero() || no.Code == reason.CannotStartThere) {
 			p.best, p.nodes[i].Is = x.node.Up, "chosen"
 			return
 		}

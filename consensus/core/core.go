@@ -306,6 +306,7 @@ func (c *Core) leadership(e Leadership) {
 	c.term = e.Term
 	c.lead.begin()
 	c.reports.anew()
+	c.life.newLeader()
 }
 
 // received takes in a message. Only admitted nodes are listened to.
@@ -330,6 +331,8 @@ func (c *Core) received(e Received) {
 		c.owner.makeReady(*m.Ready)
 	case m.Vote != nil:
 		c.voter.hear(e.From, *m.Vote)
+	case len(m.Cleans) > 0:
+		c.lead.takeCleans(e.From, m.Cleans)
 	case len(m.Devices) > 0:
 		c.exec.hearDevices(e.From, m.Devices)
 	}

@@ -384,6 +384,8 @@ type Message struct {
 	Reach   *ReachReport      `json:"reach,omitempty"`
 	Ready   *Ready            `json:"ready,omitempty"`
 	Vote    *VoteReport       `json:"vote,omitempty"`
+	// Cleans are the groups that a node which has just started is still stopping. It is repeated while there are any.
+	Cleans []ids.Group `json:"cleans,omitempty"`
 }
 
 // Report is a command that a node asks the leader to propose. It is repeated until its effect is seen

@@ -246,6 +246,8 @@ func message(t *testing.T, m Message) string {
 		return fmt.Sprintf("stand %t", m.Stand.OK)
 	case m.Ready != nil:
 		return "ready"
+	case len(m.Cleans) > 0:
+		return fmt.Sprint("cleans ", m.Cleans)
 	}
 	return "devices"
 }

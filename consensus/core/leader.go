@@ -29,6 +29,7 @@ type leading struct {
 	preferred time.Duration      // when it was last handed to such a node
 	renewals  map[ids.Node]Renew // asked for, and no round or tick for them yet
 	doings    map[ids.Node]doings
+	cleans    map[ids.Node]cleans
 	rounds    map[uint64]*round
 	verifying map[uint64]question
 	stood     map[attemptKey]time.Duration // when an attempt was last told that it stands
@@ -70,6 +71,7 @@ func (d *leader) begin() {
 	d.leading = leading{
 		renewals:  map[ids.Node]Renew{},
 		doings:    map[ids.Node]doings{},
+		cleans:    map[ids.Node]cleans{},
 		rounds:    map[uint64]*round{},
 		verifying: map[uint64]question{},
 		stood:     map[attemptKey]time.Duration{},
@@ -126,6 +128,7 @@ func (d *leader) decide() {
 	d.note()
 	d.queue.want(d.readied(d.plan))
 	d.try()
+	d.noteWaits()
 	if d.plan.Yield {
 		d.stepDown()
 		return

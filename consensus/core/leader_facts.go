@@ -97,6 +97,7 @@ func (d *leader) mark(e Applied) {
 		d.marks.grant[cmd.Node] = d.now
 		d.stamps.Taken(d.clock(), cmd.Node)
 		d.peers.began(cmd)
+		delete(d.cleans, cmd.Node)
 		if f := d.st.Fence(e.Index); f != nil {
 			d.marks.intent[e.Index] = d.now
 		}
@@ -250,6 +251,7 @@ func (d *leader) nodeFact(n *state.Node) plan.NodeFact {
 		TickAge: -1,
 		Voter:   d.isVoter(n.Name),
 		Leaving: d.peers.leaves(n.Name),
+		Cleans:  d.cleansNow(n.Name),
 	}
 	disk := d.peers.diskOf(n.Name)
 	f.DiskShort, f.DiskFull = disk.Short, disk.Full
@@ -288,41 +290,4 @@ func (d *leader) nodeFact(n *state.Node) plan.NodeFact {
 		f.TickAge = d.now - at
 	}
 	return f
-}
-
-// expired lists the attempts of a fence whose deadline, counted from the last moment at which this
-// leader or one before it can have said that they stand, and the life of a BMC session are over.
-func (d *leader) expired(f *state.Fence) []int {
-	var out []int
-	for _, a := range f.Attempts {
-		if d.st.Unsettled(a) && d.exceeded(d.lastWord(f, a), a.Deadline+plan.SessionLife) {
-			out = append(out, a.N)
-		}
-	}
-	return out
-}
-
-// overdue lists the open attempts whose deadline is over: another may be tried beside them, although
-// they still bar the target's new boot from owning anything (rule 10).
-func (d *leader) overdue(f *state.Fence) []int {
-	var out []int
-	for _, a := range f.Attempts {
-		p := d.peers.of(a.Executor)
-		gone := a.Executor != d.opt.Self && p.Ever && !d.peers.replicates(a.Executor)
-		if a.End == 0 && (gone || d.exceeded(d.lastWord(f, a), a.Deadline+gateWait)) {
-			out = append(out, a.N)
-		}
-	}
-	return out
-}
-
-// lastWord is the latest moment at which an executor can have acted on a leader's word that an attempt stands. It acts on
-// none after it has reported the end, so that a new leader need not wait anew.
-func (d *leader) lastWord(f *state.Fence, a state.Attempt) time.Duration {
-	k := attemptKey{f.ID, a.N}
-	last := max(d.marks.begun(k, d.now), d.readyAt, d.stood[k])
-	if over, ok := d.marks.over[k]; ok {
-		return min(last, over)
-	}
-	return last
 }

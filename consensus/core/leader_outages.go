@@ -51,8 +51,7 @@ func (d *leader) outages(cmd state.Command) {
 			}
 		}
 		x.failed = x.failed || dead || unstarted.Group == g.Name || g.Phase == state.PhaseStopFailed ||
-			g.Why.Code == reason.MonitorFailed || g.Why.Code == reason.LeaseLost ||
-			restarts && slices.ContainsFunc(g.Failures, func(f state.Failure) bool { return f.Index == g.RestartAt })
+			g.Why.Code == reason.MonitorFailed || g.Why.Code == reason.LeaseLost || d.recovers(g)
 		d.marks.outage[g.Name] = x
 	}
 }

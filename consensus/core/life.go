@@ -42,6 +42,7 @@ type life struct {
 	badLinks []state.LinkAddr    // those that the log has refused
 	badDog   *state.NodeWatchdog // a declaration that it has refused
 
+	cleansAt  time.Duration // when the leader was last told what is being cleaned up, zero before
 	drillSeen time.Duration // when it read that its power is to be cut for a drill, zero before
 
 	going // the clean stop
@@ -62,8 +63,10 @@ func (n *life) step() {
 			}
 			n.configure()
 			n.owner.cleanUp()
+			n.sayCleans()
 		}
 	case lifeCleaning:
+		n.sayCleans()
 		if n.owner.clean() {
 			n.become(lifeAnnounce)
 			n.owner.record() // from now on the record, even an empty one, is the truth about this boot

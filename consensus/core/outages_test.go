@@ -89,3 +89,18 @@ func TestOutageBeganBeforeItsStop(t *testing.T) {
 		t.Errorf("%q", got.Text())
 	}
 }
+
+// TestRestartOutlivesItsLeader: a new leader tells of a restart before the owner's first renewal, which may be seconds away.
+func TestRestartOutlivesItsLeader(t *testing.T) {
+	b := owning(t)
+	for b.holdRuns = true; len(b.runs) == 0; {
+		b.hear(secs, nil)
+	}
+	b.answer("it is gone")
+	b.hear(2*secs, nil)
+	b.step(Leadership{Leader: "n1", Term: 3})
+	b.step(BarrierDone{Term: 3, OK: true})
+	if got := b.told(); !got.Down || got.Ordered || got.For < secs {
+		t.Errorf("%q", got.Text())
+	}
+}

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/picket-ha/picket/consensus/plan"
+	"github.com/picket-ha/picket/consensus/state"
 	"github.com/picket-ha/picket/resources"
 )
 
@@ -57,7 +58,8 @@ type doings struct {
 	at   time.Duration
 }
 
-// doingsNow is what all owners say, as of now.
+// doingsNow is what all owners say, as of now. Of a restart after a failure the log tells where they do not: a new leader
+// has had no renewal yet, and a reloaded owner does not know yet what it has taken over.
 func (d *leader) doingsNow() []plan.Doing {
 	var out []plan.Doing
 	for _, n := range slices.Sorted(maps.Keys(d.doings)) {
@@ -66,5 +68,17 @@ func (d *leader) doingsNow() []plan.Doing {
 			out = append(out, x)
 		}
 	}
+	for i := range d.st.Groups {
+		g := &d.st.Groups[i]
+		said := func(x plan.Doing) bool { return x.Group == g.Name && x.Epoch == g.Epoch }
+		if d.recovers(g) && g.Phase == state.PhaseStarted && !d.st.HandsOff(g) && !slices.ContainsFunc(out, said) {
+			out = append(out, plan.Doing{Group: g.Name, Epoch: g.Epoch, Resource: g.Restart, Op: string(resources.OpStart), Failed: true})
+		}
+	}
 	return out
+}
+
+// recovers reports whether, by the log, a group is being restarted in place since it failed.
+func (d *leader) recovers(g *state.Group) bool {
+	return g.RestartAt != 0 && d.st.Knows(8) && slices.ContainsFunc(g.Failures, func(f state.Failure) bool { return f.Index == g.RestartAt })
 }

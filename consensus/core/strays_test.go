@@ -4,6 +4,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/picket-ha/picket/consensus/ids"
 	"github.com/picket-ha/picket/consensus/internal/story"
 	"github.com/picket-ha/picket/consensus/state"
 	"github.com/picket-ha/picket/resources"
@@ -81,6 +82,44 @@ func TestRightOfStrays(t *testing.T) {
 			if got != c.want {
 				t.Errorf("by right %q, want %q", got, c.want)
 			}
+		})
+	}
+}
+
+// TestCleanUpIsTold: a starting node tells the leader what it still stops, until that has had its time.
+func TestCleanUpIsTold(t *testing.T) {
+	b := newBench(t, "n1", cluster(t, "up n3 boot=c"), Options{})
+	b.holdRuns = true
+	b.follow()
+	want(t, "at once", count(b.did(), "send n3 cleans [web]"), 1)
+	b.wait(5*b.c.timing.Retry, "n3")
+	want(t, "repeated", count(b.did(), "send n3 cleans [web]"), 5)
+	b.wait(b.s.Config.Group("web").StopTimeout, "n3")
+	b.take()
+	b.wait(secs, "n3")
+	want(t, "after its stop_timeout", count(b.did(), "cleans"), 0)
+}
+
+// TestGrantWaitsForCleanUp: a group is not started beside a copy that a starting node is stopping.
+func TestGrantWaitsForCleanUp(t *testing.T) {
+	for name, ends := range map[string]func(*bench){
+		"it announces itself": func(b *bench) { b.commit("up n2 boot=b session=6"); b.hear(100*time.Millisecond, nil) },
+		"it says no more":     func(b *bench) { b.hear(secs, nil) },
+	} {
+		t.Run(name, func(t *testing.T) {
+			b := newBench(t, "n1", cluster(t, "up n2 boot=b", "up n3 boot=c", "want web stopped"), Options{HasRecord: true})
+			b.lead()
+			b.hear(secs, nil)
+			for i := range 10 {
+				b.step(Received{From: "n2", Msg: Message{Cleans: []ids.Group{"web"}}})
+				if i == 0 {
+					b.commit("want web started")
+				}
+				b.hear(b.c.timing.Retry, nil)
+			}
+			want(t, "grants meanwhile", count(b.did(), "propose Grant"), 0)
+			ends(b)
+			want(t, "grants afterwards", count(b.did(), "propose Grant"), 1)
 		})
 	}
 }

@@ -109,6 +109,8 @@ func describeMessage(m core.Message) string {
 		return fmt.Sprintf("ready for %s", m.Ready.Group)
 	case m.Reach != nil:
 		return "reach"
+	case len(m.Cleans) > 0:
+		return fmt.Sprintf("cleans %d groups", len(m.Cleans))
 	}
 	return "devices"
 }

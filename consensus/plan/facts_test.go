@@ -134,6 +134,9 @@ func nodeFact(f *plan.Facts, l story.Line) {
 	n.DiskShort = n.DiskFull || l.Has("short")
 	n.TickAge, n.Answers = l.Dur("tick", n.TickAge), l.Has("answers")
 	n.Lag, n.Still, n.Mute = l.Dur("lag", 0), l.Dur("still", 0), l.Dur("mute", 0)
+	if g := l.Args["cleans"]; g != "" {
+		n.Cleans = []ids.Group{ids.Group(g)}
+	}
 	n.Well = l.Dur("well", n.Well)
 }
 

@@ -181,7 +181,7 @@ func failures(g *state.Group, n ids.Node) int {
 }
 
 // waits says why a group without an owner is not granted although a node could have it: a node that
-// it needs has not joined, a more preferred one may still be booting, or a resource is reserved.
+// it needs has not joined, a more preferred one may still be booting, a node still stops a copy, or a resource is reserved.
 func (p *placement) waits(s state.State, f Facts, v nodeViews, order []ids.Node, k state.Reserved) reason.Reason {
 	if !p.majorityStops.IsZero() {
 		return p.majorityStops
@@ -202,6 +202,11 @@ func (p *placement) waits(s state.State, f Facts, v nodeViews, order []ids.Node,
 		// Only at the cluster's first start of the group: later, service comes before preference.
 		if p.group.LastEpoch == 0 && x.node.Up.Gen == 0 && f.Uptime < t.InitialDead {
 			return reason.New(reason.WaitsForInitial, "node", string(name), "left", dur((t.InitialDead - f.Uptime).Round(time.Second)))
+		}
+	}
+	for i := range v {
+		if _, stops := slices.BinarySearch(v[i].fact.Cleans, p.group.Name); stops && p.group.Epoch == 0 {
+			return reason.New(reason.WaitsForCleanup, "node", string(v[i].node.Name))
 		}
 	}
 	for i := range p.conf.Resources {

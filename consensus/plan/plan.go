@@ -88,6 +88,8 @@ type NodeFact struct {
 	Well time.Duration `json:"well,omitempty"`
 	// Leaving says that its process is stopping cleanly.
 	Leaving bool `json:"leaving,omitempty"`
+	// Cleans are the groups, in order of their names, that its daemon has just started with stopping.
+	Cleans []ids.Group `json:"cleans,omitempty"`
 	// DiskShort says that its log has little room left on its disk, DiskFull that it has none but its own reserve.
 	DiskShort bool `json:"disk_short,omitempty"`
 	DiskFull  bool `json:"disk_full,omitempty"`

@@ -146,7 +146,7 @@ func (p *placement) unowned(s *state.State, f Facts, v nodeViews) (string, reaso
 		return "stopped", reason.New(reason.Removed)
 	case g.Halted != "":
 		return "failed", reason.New(reason.GroupHalted, "group", string(g.Name), "why", g.Halted)
-	case p.wait.Code == reason.WaitsForLog, p.wait.Code == reason.CopyUnheard:
+	case p.wait.Code == reason.WaitsForLog, p.wait.Code == reason.WaitsForCleanup, p.wait.Code == reason.CopyUnheard:
 		return "starting", p.wait
 	case !p.wait.IsZero():
 		return "held", p.wait

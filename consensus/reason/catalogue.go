@@ -263,6 +263,7 @@ var catalogue = sorted([]Entry{
 	{WaitsForAgreement, Warning, "{node} is silent here; no other node has agreed yet", ""},
 	{WaitsForDrain, Info, "{node} is off; writes on their way may still land for {left}", ""},
 	{WaitsForInitial, Info, "{node} has not been heard since the cluster started; it has {left} left", ""},
+	{WaitsForCleanup, Info, "picket has just started on {node}, and first stops what may run of it there", ""},
 	{FenceUnproven, Critical, "{node} is lost and it is not proven off: {why}; {groups} held", "go and look: check the fence device and the power of {node}; only if you have seen that {node} has no power: picket fence confirm {node}"},
 	{FenceNoDevice, Critical, "{node} has no fence device", "add one under nodes: {node}: fence: in the cluster file, then: picket apply FILE"},
 	{FenceNoExecutor, Critical, "no node can reach a fence device of {node}", "check the network between the nodes and the BMC of {node}"},

@@ -118,6 +118,7 @@ const (
 	WaitsForAgreement Code = "WAITS_FOR_AGREEMENT"
 	WaitsForDrain     Code = "WAITS_FOR_DRAIN"
 	WaitsForInitial   Code = "WAITS_FOR_INITIAL_DEAD"
+	WaitsForCleanup   Code = "WAITS_FOR_CLEANUP"
 	FenceUnproven     Code = "FENCE_UNPROVEN"
 	FenceNoDevice     Code = "FENCE_NO_DEVICE"
 	FenceNoExecutor   Code = "FENCE_NO_EXECUTOR"

@@ -102,9 +102,13 @@ func (w *World) tcp(from, to *machine, do func(q *process)) {
 	if w.chance(w.net.loss) {
 		d += w.between(200*time.Millisecond, 600*time.Millisecond) // retransmission
 	}
+	w.carry(from, to, d, do)
+}
+
+func (w *World) carry(from, to *machine, d time.Duration, do func(q *process)) {
 	q := to.proc
 	w.after(d, func() {
-		if to.proc == q && w.stream(from, to) {
+		if q != nil && to.proc == q && w.stream(from, to) {
 			q.deliver(func() { do(q) })
 		}
 	})
@@ -124,6 +128,14 @@ func (p *process) send(a core.Send) {
 	}
 	from := p.m.name
 	arrive := func(q *process) { q.step(core.Received{From: from, Msg: a.Msg}) }
+	if len(a.Msg.Cleans) > 0 {
+		// Every boot says that. So that the stories keep the course that they were chosen for, its way draws no random
+		// number, and it is lost in the first boot, which has nothing to stop.
+		if p.m.boots > 1 {
+			w.carry(p.m, to, w.net.delay, arrive)
+		}
+		return
+	}
 	if !w.opt.Relay || w.stream(p.m, to) {
 		w.tcp(p.m, to, arrive)
 		return

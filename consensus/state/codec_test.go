@@ -97,6 +97,7 @@ func every(t testing.TB) []state.Command {
 		state.ReplicaAccept{Group: "db", Node: "n2", Loss: 11, Operator: "ann"},
 		state.AttributeSet{By: inc, Attribute: state.Attribute{Node: "n1", Name: "master-db", Boot: inc.Boot, Value: "10"}, Delete: true},
 		state.WitnessSet{Address: "nfs:filer:/export/votes", Operator: "ann"},
+		state.FenceWait{Fence: 9, N: 1, Since: state.Uptime{Boot: inc.Boot, Clock: time.Minute}},
 	}
 }
 

@@ -67,6 +67,7 @@ var commands = [...]kind{
 	45: of[ReplicaAccept](8),
 	46: of[AttributeSet](8),
 	47: of[WitnessSet](8),
+	48: of[FenceWait](8),
 }
 
 // NewestKind is the newest kind that this version knows. A log may hold any kind up to it.

@@ -27,7 +27,7 @@ import (
 //	   an entry has the id of an operator's command, which is carried out once; webhooks have formats, and alerts a link;
 //	   the CA can be replaced; a join token can be ended; the cluster file can keep a group stopped;
 //	   nobody reserves a directory of devices; resources with a copy on each node, and who of those has every write;
-//	   the third vote of two nodes lies in a store
+//	   the third vote of two nodes lies in a store; the wait for a late power command outlasts its leader
 const Format = 8
 
 // ReleasedFormat is the format of the newest release, ReleasedKind the newest command that it knows. Where Format is

@@ -345,6 +345,9 @@ func (g gen) ownership() state.Command {
 		return c
 	}
 	f := g.fence()
+	if g.odd(12) {
+		return state.FenceWait{Fence: f.ID, N: f.Begun, Since: state.Uptime{Boot: g.boot(), Clock: g.dur()}}
+	}
 	switch g.one(5) {
 	case 0:
 		return state.FenceBegin{Fence: f.ID, N: f.Begun + pick(g, 1, 1, 1, 0, 2), Executor: g.node(), Device: pick(g, "ipmi-1", "ipmi-1", "ipmi-2", g.text()),

@@ -310,6 +310,8 @@ type Attempt struct {
 	// Settled is the log index at which the life of the BMC's session was waited out, for an attempt that
 	// ended with a command sent and nothing read off: until then the command may still strike.
 	Settled uint64 `json:"settled,omitempty"`
+	// EndedBy is a moment at which the attempt had ended, on the clock of the machine that waits for that (format 8).
+	EndedBy Uptime `json:"ended_by,omitzero"`
 	// Struck is the log index at which a later boot was found silent when the command was over: it may have been hit.
 	Struck uint64 `json:"struck,omitempty"`
 	At     int64  `json:"at"`

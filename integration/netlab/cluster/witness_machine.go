@@ -38,6 +38,11 @@ func (c *Cluster) ServeWitness(ctx context.Context, picket string) (*WitnessMach
 		defer null.Close()
 		_, _ = c.Lab.Exec(ctx, netlab.Client, []string{picket, "witness", "serve", "--state-dir", dir}, nil, [3]*os.File{null, null, null}, m.signals)
 	}()
+	const listens = "until ss -Hltn 'sport = :6943' | grep -q .; do sleep 0.05; done"
+	if out, err := c.Lab.Run(ctx, netlab.Client, "timeout", "20", "sh", "-c", listens); err != nil || out.Code != 0 {
+		m.Close()
+		return nil, fmt.Errorf("the witness does not listen: %+v, %v", out, err)
+	}
 	return m, nil
 }
 

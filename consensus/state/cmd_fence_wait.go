@@ -1,0 +1,50 @@
+package state
+
+import (
+	"slices"
+	"time"
+
+	"github.com/picket-ha/picket/consensus/ids"
+	"github.com/picket-ha/picket/consensus/reason"
+)
+
+// Uptime is a reading of the clock of one boot, CLOCK_BOOTTIME. It is compared with later readings of that boot only.
+type Uptime struct {
+	Boot  ids.Boot      `json:"boot"`
+	Clock time.Duration `json:"clock"`
+}
+
+// FenceWait notes by when an attempt had ended whose command may still strike, on the clock of the machine that it bars.
+// So the wait for that command goes on across restarts of daemons and changes of leader (rule 10).
+type FenceWait struct {
+	Fence uint64 `json:"fence"`
+	N     int    `json:"n"`
+	Since Uptime `json:"since"`
+}
+
+func (cmd FenceWait) apply(c ctx) Result {
+	f := c.s.Fence(cmd.Fence)
+	if f == nil {
+		return refuse(reason.RefusedUnknown, "what", "fence", "name", itoa(cmd.Fence))
+	}
+	i := slices.IndexFunc(f.Attempts, func(a Attempt) bool { return a.N == cmd.N })
+	if i < 0 || cmd.Since.Clock <= 0 || !c.s.NeedsWait(f, f.Attempts[i], cmd.Since.Boot) {
+		return refuse(reason.RefusedStale, "node", string(f.Target.Node))
+	}
+	f = c.fence(cmd.Fence)
+	f.Attempts = slices.Clone(f.Attempts)
+	f.Attempts[i].EndedBy = cmd.Since
+	return Result{}
+}
+
+// NeedsWait reports whether an attempt that has ended bars that boot, the newest of its machine, and has no reading of
+// its clock yet.
+func (s *State) NeedsWait(f *Fence, a Attempt, boot ids.Boot) bool {
+	n := s.Node(f.Target.Node)
+	return s.Knows(8) && a.End != 0 && a.MayStrike() && n != nil && n.Up.Boot == boot && boot != f.Target.Boot &&
+		a.EndedBy.Boot != boot
+}
+
+func (FenceWait) what() string { return "wait for a power command" }
+
+func (FenceWait) news(*State, uint64) News { return News{} }

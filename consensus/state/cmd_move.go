@@ -73,7 +73,9 @@ func (cmd Move) apply(c ctx) Result {
 	}
 	g := c.group(cmd.Group)
 	g.MoveTo, g.MoveTerm = cmd.To, c.term(cmd.For)
-	if cmd.To == "" || (g.Owner.Node == cmd.To && !gc.Failback && cmd.For == 0) {
+	// An owner that is stopping the group has to get it anew.
+	stays := g.Owner.Node == cmd.To && (g.Phase != PhaseRevoked || !c.knows(8))
+	if cmd.To == "" || (stays && !gc.Failback && cmd.For == 0) {
 		g.MoveTo, g.MoveTerm = "", Term{}
 	}
 	g.Failures = slices.DeleteFunc(slices.Clone(g.Failures), func(f Failure) bool { return f.Node == cmd.To })

@@ -451,3 +451,16 @@ func FuzzWords(f *testing.F) {
 		}
 	})
 }
+
+// A service whose stop outlives a daemon is not taken for one that runs.
+func TestNotAdoptedWhileItIsStopped(t *testing.T) {
+	s := newStage(t)
+	a := s.agent("stop) : >$D/stopping; until [ -e $D/go ]; do sleep 0.05; done; kill -9 $(cat $D/pid); rm $D/pid ;;\n", port)
+	wants(t, "start", a.Start(wait.Context(t, time.Minute), 1, false), "")
+	stopped := make(chan error)
+	go func() { stopped <- a.Stop(wait.Context(t, time.Minute)) }()
+	wait.Until(t, time.Minute, "the stop has begun", func() bool { _, err := os.Stat(s.places.Tmp + "/stopping"); return err == nil })
+	wants(t, "adoption", a.Start(wait.Context(t, time.Minute), 1, true), "it was being stopped")
+	wants(t, "its end", os.WriteFile(s.places.Tmp+"/go", nil, 0o600), "")
+	wants(t, "stop", <-stopped, "")
+}

@@ -61,7 +61,8 @@ func move(ctx context.Context, r *Operations, op control.Operation) (control.Ans
 				fmt.Sprintf("no other node may own group %s now", g.Name), "see: picket why "+op.Group)
 		}
 	}
-	if g.Owner.Node == to && g.Epoch != 0 && op.For == 0 {
+	leaves := g.Phase == state.PhaseRevoked || g.MoveTo != "" && g.MoveTo != to
+	if g.Owner.Node == to && g.Epoch != 0 && op.For == 0 && !leaves {
 		return control.Answer{Text: fmt.Sprintf("nothing to do: group %s is on %s already", g.Name, to)}, nil
 	}
 	no := exclusion(v.Plan, g.Name, to)
@@ -140,16 +141,22 @@ func inTheWay(s *state.State, g ids.Group, n ids.Node) (out []string) {
 	return out
 }
 
-// nextBest returns the first node, apart from the owner, that may have a group now, or "".
+// nextBest returns the first node, apart from the owner, that may have a group now; else one that only seems to lack
+// something; or "".
 func nextBest(p plan.Plan, g *state.Group) ids.Node {
+	var lacking ids.Node
 	for _, gv := range p.Groups {
 		for _, x := range gv.Nodes {
-			if gv.Name == g.Name && x.Is != "excluded" && x.Node != g.Owner.Node {
+			switch {
+			case gv.Name != g.Name || x.Node == g.Owner.Node:
+			case x.Is != "excluded":
 				return x.Node
+			case x.Reason.Code == reason.CannotStartThere && lacking == "":
+				lacking = x.Node
 			}
 		}
 	}
-	return ""
+	return lacking
 }
 
 // exclusion says why a node may not own a group now, or nothing.

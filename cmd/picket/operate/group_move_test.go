@@ -1,10 +1,16 @@
 package operate
 
 import (
+	"context"
+	"log/slog"
 	"slices"
+	"strings"
 	"testing"
 
+	"github.com/picket-ha/picket/cmd/picket/cluster"
+	"github.com/picket-ha/picket/cmd/picket/cluster/clustertest"
 	"github.com/picket-ha/picket/cmd/picket/control"
+	"github.com/picket-ha/picket/consensus/core"
 	"github.com/picket-ha/picket/consensus/ids"
 	"github.com/picket-ha/picket/consensus/plan"
 	"github.com/picket-ha/picket/consensus/reason"
@@ -59,6 +65,65 @@ func TestStandbyBut(t *testing.T) {
 	} {
 		if got := standbyBut(s, node); got != want {
 			t.Errorf("%s: %q", node, got)
+		}
+	}
+}
+
+// moving is a cluster whose group web is on node1, and in which node2 lacks its script if asked for.
+func moving(phase state.Phase, to ids.Node, lacks bool) (*clustertest.Cluster, *Operations) {
+	up := func(n ids.Node) ids.Incarnation { return ids.Incarnation{Node: n, Boot: "a", Gen: 1} }
+	c := &clustertest.Cluster{Name: "node1", Led: "node1"}
+	c.Set(state.State{
+		Format: state.Format,
+		Nodes:  []state.Node{{Name: "node1", Role: state.Member, Up: up("node1")}, {Name: "node2", Role: state.Member, Up: up("node2")}},
+		Config: state.Config{Groups: []state.GroupConfig{{Name: "web", Nodes: []ids.Node{"node2", "node1"}}}},
+		Groups: []state.Group{{Name: "web", Owner: up("node1"), Epoch: 1, Phase: phase, MoveTo: to}},
+	})
+	found := plan.Cannot{Group: "web", Node: "node2", Why: "its script is missing"}
+	other := plan.Verdict{Node: "node2", Is: "eligible"}
+	if lacks {
+		other.Is, other.Reason = "excluded", found.Reason()
+	}
+	return c, New(Options{
+		Cluster: c,
+		Log:     slog.New(slog.DiscardHandler),
+		Founded: func(context.Context) bool { return true },
+		Lacks:   func(context.Context) []plan.Cannot { return []plan.Cannot{found} },
+		View: func(context.Context) (core.View, error) {
+			return core.View{Leading: true, Plan: plan.Plan{Groups: []plan.GroupView{{Name: "web", Nodes: []plan.Verdict{other}}}}}, nil
+		},
+	}, cluster.Calls{})
+}
+
+// Of two moves the later one counts, also where it names the node that has not let go yet.
+func TestMoveBack(t *testing.T) {
+	for _, x := range []struct {
+		phase      state.Phase
+		to, wanted ids.Node
+		text       string
+	}{
+		{state.PhaseStarted, "", "", "nothing to do"},
+		{state.PhaseStarted, "node2", "", "moves to node1"},
+		{state.PhaseRevoked, "node2", "node1", "moves to node1"},
+	} {
+		c, r := moving(x.phase, x.to, false)
+		a, err := r.Operate(t.Context(), control.Operation{Kind: groupMove.Kind, Group: "web", To: "node1"})
+		if got := c.State().Groups[0].MoveTo; err != nil || !strings.Contains(a.Text, x.text) || got != x.wanted {
+			t.Errorf("%s, on its way to %q: %q, %v; it is to go to %q", x.phase, x.to, a.Text, err, got)
+		}
+	}
+}
+
+// A node that lacks something takes --force, whether the operator names it or it is the only other one.
+func TestMoveByForce(t *testing.T) {
+	for _, to := range []string{"node2", ""} {
+		c, r := moving(state.PhaseStarted, "", true)
+		op := control.Operation{Kind: groupMove.Kind, Group: "web", To: to}
+		_, err := r.Operate(t.Context(), op)
+		wantRefused(t, err, "its script is missing")
+		op.Force = true
+		if _, err := r.Operate(t.Context(), op); err != nil || c.State().Groups[0].MoveTo != "node2" {
+			t.Errorf("--to %q --force: %v", to, err)
 		}
 	}
 }

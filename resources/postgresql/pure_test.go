@@ -135,6 +135,8 @@ func TestWhyEnded(t *testing.T) {
 		begins + "LOG:  received fast shutdown request\n" + sessions:                                   "it received fast shutdown request",
 		"LOG:  received fast shutdown request\nFATAL:  configuration file contains errors\n":           "configuration file contains errors",
 		"PANIC:  could not locate a valid checkpoint record\n" + begins:                                "",
+		begins + "[7] picket@postgres FATAL:  role \"picket\" does not exist\n":                        "",
+		begins + "[7] app@shop PANIC:  no space\n":                                                     "no space",
 		begins + "PANIC:  no space\nFATAL:  the database system is in recovery mode\n":                 "no space",
 		begins + "FATAL:  terminating connection due to unexpected postmaster exit\n":                  "terminating connection due to unexpected postmaster exit",
 		begins + "FATAL:  password authentication failed\nLOG:  received immediate shutdown request\n": "it received immediate shutdown request",

@@ -96,7 +96,7 @@ func (p place) lastWords() error {
 }
 
 // whyEnded finds the cause in the end of a log, or "". What sessions say when they are ended is none, unless nothing else
-// is told.
+// is told; why one was refused is none at all. Debian's log_line_prefix names user@database in the lines of sessions.
 func whyEnded(log string) (said string) {
 	for line := range strings.Lines(log) {
 		if _, text, ok := strings.Cut(line, "LOG:  "); ok {
@@ -108,8 +108,10 @@ func whyEnded(log string) (said string) {
 			}
 		}
 		for _, level := range []string{"FATAL: ", "PANIC: "} {
-			_, text, ok := strings.Cut(line, level)
-			if ok && !strings.Contains(text, "the database system is") && (said == "" || !strings.Contains(text, "terminating ")) {
+			prefix, text, ok := strings.Cut(line, level)
+			ended := strings.Contains(text, "terminating ")
+			refused := strings.Contains(text, "the database system is") || level == "FATAL: " && !ended && strings.Contains(prefix, "@")
+			if ok && !refused && (said == "" || !ended) {
 				said = strings.TrimSpace(text)
 			}
 		}

@@ -217,7 +217,9 @@ func (v voter) on(is mesh.TCP) []string {
 // leaderOf is the leader that the other voters report, or "". A node whose disk hangs may name one that is gone.
 func leaderOf(all []voter) ids.Node {
 	for _, v := range all {
-		if !v.self && v.word != nil && !v.word.hangs() && v.word.Leader != "" {
+		// Who names this node has not noticed yet that it was away.
+		own := func(o voter) bool { return o.self && o.name == v.word.Leader }
+		if !v.self && v.word != nil && !v.word.hangs() && v.word.Leader != "" && !slices.ContainsFunc(all, own) {
 			return v.word.Leader
 		}
 	}

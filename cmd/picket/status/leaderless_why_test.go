@@ -85,6 +85,8 @@ func TestWhyLeaderless(t *testing.T) {
 		"a firewall with old connections": {[]voter{me, {name: "node4", votes: true, heard: true, answers: true}, mute("node3", mesh.TCPBlocked)},
 			"TCP 6940 to node3 is blocked on eth0 and eth1, while heartbeats pass; node2 answer each other and elect nobody",
 			"open TCP 6940 to and from node3 on eth0", "node3"},
+		"others name this one": {[]voter{me, gone, says("node3", logReport{Leader: "node2"})},
+			"node2 and node3 answer each other and elect nobody", "journalctl", ""},
 		"others have one": {[]voter{joined, says("node3", logReport{Leader: "node1", Shut: []ids.Node{"node2"}})},
 			"node1 leads the others; TCP 6940 from node3 to node2 is blocked", "open TCP 6940 on node2 for node3", "node3"},
 		"nobody is known": {[]voter{{name: "node2", self: true}}, "", "", ""},

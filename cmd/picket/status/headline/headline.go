@@ -340,6 +340,8 @@ func Act(t control.Trouble) string {
 		return control.ActSoon
 	case slices.Contains(underWay, code), code == reason.FenceUnproven && strings.Contains(t.Text, believedSoon):
 		return control.ActWait
+	case code == reason.MonitorUnsure: // it counts as failed where that goes on
+		return control.ActWait
 	case t.Action == "" && (code != reason.StartFailedHere || t.ForMS < triedEnough.Milliseconds()):
 		return control.ActWait
 	}

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/picket-ha/picket/consensus/internal/story"
+	"github.com/picket-ha/picket/consensus/reason"
 	"github.com/picket-ha/picket/consensus/state"
 )
 
@@ -35,5 +36,35 @@ func TestWaitForAddresses(t *testing.T) {
 		if got := l.c.lead.stamps.Since(l.c.clock(), g.Owner.Node, g.Owner.Boot, g.LapseAt); got != c.want {
 			t.Errorf("%s: %v are over already, want %v", name, got, c.want)
 		}
+	}
+}
+
+// TestAddressesExpireWithinTheLease: a node knows that its addresses are gone while its lease holds, and tells of it when
+// they are back.
+func TestAddressesExpireWithinTheLease(t *testing.T) {
+	conf, err := story.Config("node n1 ipmi-1\nnode n2 ipmi-1\ngroup web n1,n2 ip1^\n")
+	if err != nil {
+		t.Fatal(err)
+	}
+	conf.Timing.Lease = 30 * secs
+	b := newBench(t, "n1", cluster(t, "up n3 boot=c"), Options{HasRecord: true})
+	b.commitCmd(state.ConfigSet{Base: b.s.Revision, Config: conf})
+	b.own()
+	expired := func() bool { return b.c.View().Local[0].Expired }
+	if b.wait(2*secs, "n3"); expired() {
+		t.Error("expired within its lifetime of 3 s")
+	}
+	if b.wait(2*secs, "n3"); !expired() {
+		t.Error("not expired after 4 s")
+	}
+	b.grantAll()
+	told := 0
+	for _, a := range b.take() {
+		if j, ok := a.(Journal); ok && j.Reason.Code == reason.AddressesExpired {
+			told++
+		}
+	}
+	if told != 1 || expired() {
+		t.Errorf("after a grant: told %d times, expired %t", told, expired())
 	}
 }

@@ -358,7 +358,8 @@ func (o *owner) viewLease() *LeaseView {
 // view is what this node runs, for status.
 func (o *owner) view() (out []LocalGroup) {
 	for _, l := range o.locals() {
-		out = append(out, LocalGroup{l.name, l.runner.Phase(), !l.stray && !l.final && !l.atRest(), l.runner.Resources()})
+		out = append(out, LocalGroup{l.name, l.runner.Phase(), !l.stray && !l.final && !l.atRest(), o.expiredFor(l) > 0,
+			l.runner.Resources()})
 	}
 	return out
 }

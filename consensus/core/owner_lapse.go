@@ -6,7 +6,9 @@ import (
 
 	"github.com/picket-ha/picket/consensus/ids"
 	"github.com/picket-ha/picket/consensus/lease"
+	"github.com/picket-ha/picket/consensus/reason"
 	"github.com/picket-ha/picket/consensus/state"
+	"github.com/picket-ha/picket/resources"
 )
 
 // extend hands a new grant on to the groups whose addresses expire without one, and whose disks are registered with
@@ -25,13 +27,37 @@ func (o *owner) extend() {
 			g.LapseAt != 0 || !expires(l) {
 			continue
 		}
-		l.extended = at
+		if l.extended = at; o.now <= at+reachOf(l.held) {
+			o.keep(l)
+		}
 		list, reach = append(list, l.name), min(reach, reachOf(l.held), reachOf(l.dropped))
 	}
 	if len(list) > 0 {
 		slices.Sort(list)
 		o.do(Extend{Until: at + reach, Groups: list})
 	}
+}
+
+// keep notes a grant that has come in time to extend a group's addresses, and tells where they were gone before it.
+func (o *owner) keep(l *local) {
+	if gone := o.expiredFor(l); gone > 0 {
+		o.journal("group", 0, o.about(reason.AddressesExpired, "group", string(l.name), "for", ms(gone)), string(l.name), "")
+	}
+	l.kept = o.now
+}
+
+// expiredFor is for how long an address of a running group has been past its lifetime: a lease may be longer than that.
+func (o *owner) expiredFor(l *local) time.Duration {
+	if l.kept == 0 || l.runner.Phase() != resources.PhaseRunning {
+		return 0
+	}
+	var gone time.Duration
+	for _, r := range l.held {
+		if r.IP != nil && r.Life() > 0 {
+			gone = max(gone, o.now-l.kept-r.Life())
+		}
+	}
+	return gone
 }
 
 // reachOf is how long after the sending of a renewal its grant may extend any address of some resources, or have this

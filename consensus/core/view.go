@@ -73,6 +73,7 @@ type LocalGroup struct {
 	Name      ids.Group
 	Phase     resources.Phase
 	MayRun    bool // something of it may run under the lease; also what the process before left, until it is taken over
+	Expired   bool // its addresses have had no grant for their lifetime
 	Resources []resources.ResourceState
 }
 

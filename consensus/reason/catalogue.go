@@ -184,6 +184,7 @@ var catalogue = sorted([]Entry{
 	},
 	{MonitorFailed, Warning, "resource {resource} failed on {node}: {why}", ""},
 	{LeaseLost, Warning, "{node} lost its lease and stopped it", ""},
+	{AddressesExpired, Warning, "the addresses of group {group} had expired on {node} for up to {for}: no majority extended them", ""},
 	{StopTooLong, Critical, "group {group} still ran on {node} at the end of its lease, {budget} after its stop had to begin", "{node} resets itself; a stop that takes longer than the stop budget ends like this whenever a lease is lost"},
 	{WokeLate, Critical, "{node} did not run for {gap} (asleep for {slept}) and its watchdog of {timeout} should have reset it", "{node} resets itself; suspend must be masked there: systemctl mask suspend.target hibernate.target"},
 	{WatchdogFailed, Critical, "the watchdog of {node} cannot guard anything: {why}", "on {node}: picket doctor; it owns nothing until its watchdog can be armed"},

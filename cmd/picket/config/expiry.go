@@ -72,6 +72,16 @@ func (r *clusterReader) applyExpiry() {
 		r.warn(at, "",
 			"group %s has 'proof: expiry': a machine that its hypervisor pauses has its addresses for up to %s more when it wakes up%s",
 			g.Name, r.cfg.Timing.AddressLife(), mayRunTwice(twice, data, reserved))
+		r.warnOfLease(g.Name)
+	}
+}
+
+// warnOfLease says that a long lease does not keep addresses that expire.
+func (r *clusterReader) warnOfLease(g ids.Group) {
+	t := r.cfg.Timing
+	if at := r.timingPlaces["lease"]; at != nil && t.Lease > 2*t.AddressLife() {
+		r.warn(at, "to keep them longer, raise 'grant_latency' in 'timing' by that time; a takeover then comes as much later",
+			"the lease is %s, but without a majority the addresses of group %s expire after %s", t.Lease, g, t.AddressLife())
 	}
 }
 

@@ -59,3 +59,17 @@ func TestProofByReservation(t *testing.T) {
 		}
 	}
 }
+
+// TestLongLeaseKeepsNoAddress: who sets a long lease is told that it does not keep an address that expires, and what does.
+func TestLongLeaseKeepsNoAddress(t *testing.T) {
+	for timing, want := range map[string]bool{"default": false, "{lease: 30s}": true, "{lease: 30s, grant_latency: 15s}": false} {
+		got, err := ParseCluster("c.yaml", []byte("cluster: prod\ntiming: "+timing+"\nnodes: {node1: , node2: }\ngroups:\n"+
+			"  web: {nodes: [node1, node2], proof: expiry, resources: [{ip: 10.0.0.9/24, interface: eth0}]}\n"))
+		if err != nil {
+			t.Fatal(err)
+		}
+		if said := strings.Join(got.Warnings, "\n"); strings.Contains(said, "raise 'grant_latency'") != want {
+			t.Errorf("%s: %s", timing, said)
+		}
+	}
+}

@@ -101,6 +101,7 @@ var silent = map[reason.Code]string{
 	reason.LateAttempt:       "a part of another reason, which goes on by itself",
 	reason.NoCandidate:       "the reasons of the nodes have the advice",
 	reason.MonitorFailed:     "the reason of a restart or a move, which follow",
+	reason.AddressesExpired:  "told when it is over; what kept the node from renewing has its own condition",
 	reason.LeaseLost:         "the reason of a stop; what kept the node from renewing has its own condition",
 	reason.LostLease:         "the reason of a fence, which follows",
 	reason.WaitsForAgreement: "it lasts for a second",

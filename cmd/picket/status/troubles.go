@@ -66,7 +66,8 @@ func (r *Status) troubles(v core.View, q control.Quorum, conditions []control.Co
 	}
 	var here, unknown []ids.Group
 	for _, g := range wanted {
-		if slices.ContainsFunc(v.Local, func(l core.LocalGroup) bool { return l.Name == g && l.Phase == resources.PhaseRunning }) {
+		serves := func(l core.LocalGroup) bool { return l.Name == g && l.Phase == resources.PhaseRunning && !l.Expired }
+		if slices.ContainsFunc(v.Local, serves) {
 			here = append(here, g)
 		} else {
 			unknown = append(unknown, g)

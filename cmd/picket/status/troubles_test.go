@@ -13,9 +13,11 @@ import (
 	"github.com/picket-ha/picket/resources"
 )
 
-// TestTroublesWithoutMajority: what a node still runs on its lease is not said to be unserved.
+// TestTroublesWithoutMajority: what a node still runs on its lease is not said to be unserved, unless its
+// addresses have expired.
 func TestTroublesWithoutMajority(t *testing.T) {
-	v := core.View{Local: []core.LocalGroup{{Name: "db", Phase: resources.PhaseStopping}, {Name: "web", Phase: resources.PhaseRunning}}}
+	v := core.View{Local: []core.LocalGroup{{Name: "db", Phase: resources.PhaseStopping}, {Name: "web", Phase: resources.PhaseRunning},
+		{Name: "mail", Phase: resources.PhaseRunning, Expired: true}}}
 	for _, g := range []ids.Group{"db", "mail", "web"} {
 		v.State.Groups = append(v.State.Groups, state.Group{Name: g})
 		v.State.Config.Groups = append(v.State.Config.Groups, state.GroupConfig{Name: g})

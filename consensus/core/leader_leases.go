@@ -125,7 +125,7 @@ func (d *leader) takeRenewal(from ids.Node, r Renew) {
 	if len(r.Doings)+len(d.doings[r.Inc.Node].list) > 0 {
 		d.changed()
 	}
-	d.doings[r.Inc.Node] = doings{r.Doings, d.now}
+	d.doings[r.Inc.Node] = d.doings[r.Inc.Node].after(r, d.now)
 }
 
 // takeAdvances notes what the owner of a group says of its stop.

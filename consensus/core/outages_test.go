@@ -4,6 +4,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/picket-ha/picket/consensus/ids"
 	"github.com/picket-ha/picket/consensus/plan"
 	"github.com/picket-ha/picket/consensus/state"
 )
@@ -82,7 +83,7 @@ func TestOutageBeganBeforeItsStop(t *testing.T) {
 	b.holdRuns = true
 	d := b.c.lead
 	g := d.st.Group("web")
-	d.doings[g.Owner.Node] = doings{[]plan.Doing{{Group: g.Name, Epoch: g.Epoch, Op: "monitor", For: 8 * secs}}, d.now}
+	d.doings[g.Owner.Node] = doings{list: []plan.Doing{{Group: g.Name, Epoch: g.Epoch, Op: "monitor", For: 8 * secs}}, at: d.now}
 	b.commit("revoke web why=CONFIG_CHANGED for=5m")
 	b.hear(3*secs, nil)
 	if got := b.told(); got.For < 11*secs {
@@ -102,5 +103,21 @@ func TestRestartOutlivesItsLeader(t *testing.T) {
 	b.step(BarrierDone{Term: 3, OK: true})
 	if got := b.told(); !got.Down || got.Ordered || got.For < secs {
 		t.Errorf("%q", got.Text())
+	}
+}
+
+// A reload of its owner does not make a service answer; the word of the process that asked does.
+func TestUnansweredOutlivesAReload(t *testing.T) {
+	old, next := ids.Incarnation{Node: "n1", Boot: "a", Gen: 1}, ids.Incarnation{Node: "n1", Boot: "a", Gen: 2}
+	d := doings{}.after(Renew{Inc: old, Doings: []plan.Doing{{Group: "web", Op: "monitor", For: 2 * secs}}}, 100*secs)
+	if got := d.after(Renew{Inc: old}, 101*secs).list; len(got) != 0 {
+		t.Errorf("it has answered: %+v", got)
+	}
+	d = d.after(Renew{Inc: next}, 101*secs).after(Renew{Inc: next}, 103*secs)
+	if len(d.list) != 1 || d.list[0].For != 5*secs {
+		t.Errorf("2 s after the reload: %+v", d.list)
+	}
+	if got := d.after(Renew{Inc: next}, 101*secs+inherited).list; len(got) != 0 {
+		t.Errorf("the new process says nothing of it: %+v", got)
 	}
 }

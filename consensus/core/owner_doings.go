@@ -6,6 +6,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/picket-ha/picket/consensus/ids"
 	"github.com/picket-ha/picket/consensus/plan"
 	"github.com/picket-ha/picket/consensus/state"
 	"github.com/picket-ha/picket/resources"
@@ -56,6 +57,29 @@ func (o *owner) doings() []plan.Doing {
 type doings struct {
 	list []plan.Doing
 	at   time.Duration
+	inc  ids.Incarnation
+	// replaced is when that process first spoke in the place of another.
+	replaced time.Duration
+}
+
+// inherited is for how long a check that had no answer counts against a group after its owner's daemon was replaced: the
+// next one has not asked yet.
+const inherited = plan.Lasting / 2
+
+// after is what holds once an owner has renewed.
+func (was doings) after(r Renew, now time.Duration) doings {
+	is := doings{list: r.Doings, at: now, inc: r.Inc, replaced: was.replaced}
+	if was.inc != r.Inc {
+		is.replaced = now
+	}
+	for _, x := range was.list {
+		said := func(y plan.Doing) bool { return y.Group == x.Group }
+		if now-is.replaced < inherited && (was.inc != r.Inc || x.Inherited) && x.Op == "monitor" && !slices.ContainsFunc(r.Doings, said) {
+			x.For, x.Inherited = x.For+now-was.at, true
+			is.list = append(slices.Clip(is.list), x)
+		}
+	}
+	return is
 }
 
 // doingsNow is what all owners say, as of now. Of a restart after a failure the log tells where they do not: a new leader

@@ -21,6 +21,8 @@ type Doing struct {
 	Failed bool `json:"failed,omitempty"`
 	// Unasked says that the service could not be asked, and runs by the word of the kernel.
 	Unasked bool `json:"unasked,omitempty"`
+	// Inherited says that the process before the owner's said it.
+	Inherited bool `json:"inherited,omitempty"`
 	// Why is what went wrong last; empty for nothing yet.
 	Why string `json:"why,omitempty"`
 	// For is how long it has lasted.

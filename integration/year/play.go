@@ -19,6 +19,8 @@ const (
 	// adviceEvery is how often he reads status; givesUp is when he has had enough.
 	adviceEvery = 2 * time.Second
 	givesUp     = 100 * time.Second
+	// upgrades is when he goes on with an upgrade that is half done: a release does not see all that today's version does.
+	upgrades = 45 * time.Second
 	// calm is how long all has to stay well.
 	calm = 3 * time.Second
 )
@@ -159,7 +161,11 @@ func (p *playing) mend(ctx context.Context) string {
 		wellSince = never
 		if p.lingering() || p.now()-came > comesLate || !slices.ContainsFunc(groups, func(g group) bool { return !p.seen.served(g.name) }) {
 			node := p.Nodes[round%len(p.Nodes)]
-			for _, s := range append(p.advised(ctx, node), p.byTheManual(node)...) {
+			steps := append(p.advised(ctx, node), p.byTheManual(node)...)
+			if p.now()-came > upgrades && p.installed(node) != todays && p.install(node, todays) == nil {
+				steps = append(steps, step{node, "picket reload"})
+			}
+			for _, s := range steps {
 				if s.line == "" && p.atWorkOn(s.node) {
 					continue
 				}

@@ -1,0 +1,6 @@
+# A release sees neither a second copy nor a missing route. Once upgraded, the node tells of both.
+release c1918b1
+placed db node2
+week
+     1s route-removed            db  node3      0s 10
+     2s automation-starts-all    db  owner      0s 3

@@ -38,6 +38,7 @@ func (cmd ConfigSet) apply(c ctx) Result {
 		if gc := cmd.Config.Group(g.Name); gc != nil || g.Epoch != 0 {
 			g.unlist(gc)
 			c.corrected(&g, c.s.Config.Group(g.Name), gc)
+			c.addsOnTheWay(&g, c.s.Config.Group(g.Name), gc)
 			g.share(gc)
 			groups = append(groups, g)
 		}

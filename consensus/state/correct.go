@@ -76,3 +76,20 @@ func (c ctx) adds(g *Group, now []ResourceConfig) {
 		}
 	}
 }
+
+// addsOnTheWay does the same for a group that is on its way from one owner to the next, for what is put at the end of its
+// list. What stands before another resource may be needed by that, and is started in its order.
+func (c ctx) addsOnTheWay(g *Group, old, now *GroupConfig) {
+	if !c.knows(8) || g.Phase != PhaseRevoked && g.Phase != PhaseGranted || g.Stopped || old == nil || now == nil {
+		return
+	}
+	had := len(old.Resources)
+	if len(now.Resources) <= had || !SameResources(old.Resources, now.Resources[:had]) || promotesMore(old.Resources, now.Resources) {
+		return
+	}
+	for _, r := range now.Resources[had:] {
+		if find(g.Held, r.ID) == nil && g.AddedAs(r.ID) == nil {
+			g.Added = append(slices.Clone(g.Added), Added{Resource: r.ID})
+		}
+	}
+}

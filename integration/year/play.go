@@ -20,7 +20,7 @@ const (
 	adviceEvery = 2 * time.Second
 	givesUp     = 100 * time.Second
 	// upgrades is when he goes on with an upgrade that is half done: a release does not see all that today's version does.
-	upgrades = 45 * time.Second
+	upgrades = 30 * time.Second
 	// calm is how long all has to stay well.
 	calm = 3 * time.Second
 )

@@ -315,6 +315,8 @@ func (s *story) request(node, route, query, body string) answer {
 
 // call asks every route: with nothing, and with what any of them may want.
 func (s *story) call(routes []string) map[string]answer {
+	// Right after a fence or a reload status has fields that it leaves out at rest.
+	s.await("any one node may be lost", func(st cluster.Status) bool { return st.Survives.AnyOne })
 	out := map[string]answer{}
 	for _, r := range routes {
 		nodes := []string{s.well().Leader}

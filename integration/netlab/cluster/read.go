@@ -41,7 +41,8 @@ type (
 		Groups     []Group     `json:"groups"`
 		Source     string      `json:"source"`
 		Survives   struct {
-			Nodes []struct {
+			AnyOne bool `json:"any_one"`
+			Nodes  []struct {
 				Node string `json:"node"`
 				OK   bool   `json:"ok"`
 			} `json:"nodes"`

@@ -3,4 +3,4 @@ release c1918b1
 placed db node2
 week
      1s route-removed            db  node3      0s 10
-     2s automation-starts-all    db  owner      0s 3
+     2s start-elsewhere          db  node1      0s 3

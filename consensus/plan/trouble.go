@@ -179,6 +179,12 @@ func trouble(s state.State, f Facts, p Plan, gv *GroupView, own Unserved, lose [
 			}
 		}
 		return t
+	case r.Code == reason.WaitsForFence && g.Phase == state.PhaseStarted && inGrace(s, f, g.Owner):
+		return Trouble{
+			Cause:  fmt.Sprintf("it runs on unwatched; %s is fenced unless picket is back there within %s", g.Owner.Node, dur(timing(s).RestartGrace)),
+			Action: fmt.Sprintf("see why it has ended, on %s: journalctl -u picket", g.Owner.Node),
+			Code:   r.Code,
+		}
 	case gv.State == "held" || gv.State == "failed":
 		return down(s, p, g, gv)
 	case gv.State == "running":
@@ -196,6 +202,12 @@ func trouble(s state.State, f Facts, p Plan, gv *GroupView, own Unserved, lose [
 		return ownerUnheard(s, f, g)
 	}
 	return Trouble{}
+}
+
+// inGrace reports whether the machine of an owner runs, and its daemon still has time to come back.
+func inGrace(s state.State, f Facts, owner ids.Incarnation) bool {
+	x, _ := f.node(owner.Node)
+	return x.Refused && x.Boot == owner.Boot && x.Age < timing(s).RestartGrace && !s.IsCondemned(owner.Node, owner.Boot)
 }
 
 // ownerUnheard is for the seconds after a power failure in which the log still calls a group running or stopping: its owner has not been

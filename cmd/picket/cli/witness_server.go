@@ -17,6 +17,7 @@ import (
 
 	"github.com/picket-ha/picket/cmd/picket/control"
 	"github.com/picket-ha/picket/cmd/picket/witnessd"
+	"github.com/picket-ha/picket/consensus/backlog"
 	"github.com/picket-ha/picket/consensus/ids"
 	"github.com/picket-ha/picket/consensus/vote/witness"
 )
@@ -55,6 +56,7 @@ Prometheus, to everybody who reaches that address.`,
 			return err
 		}
 		defer nodes.Close()
+		backlog.OutliveReader()
 		if *page != "" {
 			ln, err := listenTCP(*page, "--page")
 			if err != nil {

@@ -12,6 +12,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/picket-ha/picket/consensus/backlog"
 	"github.com/picket-ha/picket/consensus/launcher"
 	"github.com/picket-ha/picket/resources/process"
 )
@@ -38,6 +39,7 @@ func Launcher(args []string) (code int, ok bool) {
 	if args[2] == launcherCheck {
 		return 0, true
 	}
+	backlog.OutliveReader()
 	_ = process.Seal() // systemd passes none; old kernels lack the call
 	ctx, stop := signal.NotifyContext(context.Background(), unix.SIGTERM, unix.SIGINT)
 	defer stop()

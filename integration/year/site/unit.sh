@@ -1,6 +1,7 @@
 # What a boot and a service manager do before picket runs.
 K=/etc/picket/knobs
 if [ ! -e /run/booted ]; then
+	trap 'stopped=1' TERM # a stop of the daemon does not cut the machine's boot short
 	: >/run/booted
 	mkdir -p $K /etc/picket/ocf
 	mount --bind /etc/picket/ocf /usr/lib/ocf
@@ -12,6 +13,8 @@ if [ ! -e /run/booted ]; then
 	# The journal: a reader of the daemon's output that can hang, or end.
 	mkfifo /run/journal
 	setsid sh -c 'while :; do cat <>/run/journal & echo $! >/run/journal.pid; wait; sleep 1; done' &
+	trap - TERM
+	[ -z "${stopped:-}" ] || exit 0
 fi
 [ -e $K/picket-fails ] && sleep 0.5 && exit 1
 exec picket daemon >/run/journal 2>&1

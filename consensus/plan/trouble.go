@@ -181,7 +181,7 @@ func trouble(s state.State, f Facts, p Plan, gv *GroupView, own Unserved, lose [
 		return t
 	case r.Code == reason.WaitsForFence && g.Phase == state.PhaseStarted && inGrace(s, f, g.Owner):
 		return Trouble{
-			Cause:  fmt.Sprintf("it runs on unwatched; %s is fenced unless picket is back there within %s", g.Owner.Node, dur(timing(s).RestartGrace)),
+			Cause:  fmt.Sprintf("it runs on unwatched; %s is fenced unless its daemon is back within %s", g.Owner.Node, dur(timing(s).RestartGrace)),
 			Action: fmt.Sprintf("see why it has ended, on %s: journalctl -u picket", g.Owner.Node),
 			Code:   r.Code,
 		}

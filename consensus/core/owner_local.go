@@ -56,9 +56,10 @@ type local struct {
 	next  time.Duration
 	due   time.Duration // the next moment of its runner; -1 for none
 	noted bool          // the newest Record has it
-	// extended is the sending of the newest renewal whose grant was handed on to its addresses, and kept when one last came
-	// in time for that.
-	extended, kept time.Duration
+	// extended is the sending of the newest renewal whose grant was handed on to its addresses.
+	extended time.Duration
+	// kept is when a grant last came in time to extend them; 0 for never.
+	kept time.Duration
 	// watched is when monitors of it were begun last; 0 for never.
 	watched time.Duration
 }

@@ -88,7 +88,7 @@ type NodeFact struct {
 	Well time.Duration `json:"well,omitempty"`
 	// Leaving says that its process is stopping cleanly.
 	Leaving bool `json:"leaving,omitempty"`
-	// Cleans are the groups, in order of their names, that its daemon has just started with stopping.
+	// Cleans are the groups, sorted by name, that its daemon is stopping there before it announces itself.
 	Cleans []ids.Group `json:"cleans,omitempty"`
 	// DiskShort says that its log has little room left on its disk, DiskFull that it has none but its own reserve.
 	DiskShort bool `json:"disk_short,omitempty"`

@@ -103,6 +103,7 @@ var testOnly = map[string]string{
 	"integration/terminal":     "a terminal to type at",
 	"integration/testlog":      "what is logged while a test looks at it",
 	"integration/testns":       "namespaces of a test's own: network, mounts",
+	"integration/tier":         "the choice between the default and the slow tier of tests",
 	"integration/wait":         "waiting for what others do, with a bound",
 
 	"cmd/picket/convert/converttest": "what the tests of all readers check",

@@ -1,0 +1,6 @@
+//go:build !slow
+
+package tier
+
+// Slow reports whether the tests were built with the build tag "slow".
+const Slow = false

@@ -15,23 +15,28 @@ import (
 	"strings"
 	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"go.uber.org/goleak"
 
 	"github.com/picket-ha/picket/fencing/call"
 	"github.com/picket-ha/picket/fencing/device"
+	"github.com/picket-ha/picket/fencing/internal/memnet"
 )
 
 // TestMain fails where a goroutine is left.
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
+// patient lifts the limit on a request, for tests in real time that are not about that limit.
+var patient = device.Use{Timeout: time.Hour}
+
 // client speaks to a server that shows what it likes.
-func client(t *testing.T, at net.Addr) (*Client, *call.Counter) {
+func client(t *testing.T, at net.Addr, use device.Use) (*Client, *call.Counter) {
 	t.Helper()
 	line := &call.Counter{}
 	a := netip.MustParseAddrPort(at.String())
-	c, err := New(&call.Server{Kind: "BMC", Address: at.String(), SilentHint: "check the cable"}, device.Use{}, line,
+	c, err := New(&call.Server{Kind: "BMC", Address: at.String(), SilentHint: "check the cable"}, use, line,
 		Address{Host: a.Addr().String(), Port: a.Port()}, Trust{Insecure: true})
 	if err != nil {
 		t.Fatal(err)
@@ -67,7 +72,7 @@ func TestCommand(t *testing.T) {
 	h := &told{}
 	s := httptest.NewTLSServer(h)
 	defer s.Close()
-	c, line := client(t, s.Listener.Addr())
+	c, line := client(t, s.Listener.Addr(), patient)
 	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
 	defer cancel()
 	for range 20 {
@@ -104,17 +109,13 @@ func TestWhatAnswers(t *testing.T) {
 	old.TLS = &tls.Config{MinVersion: tls.VersionTLS10, MaxVersion: tls.VersionTLS11}
 	old.StartTLS()
 	defer old.Close()
-	deaf, err := net.Listen("tcp", "127.0.0.1:0")
+	// The local port of a connection stays reserved, and nothing listens on it.
+	gone, err := net.Dial("tcp", plain.Listener.Addr().String())
 	if err != nil {
 		t.Fatal(err)
 	}
-	defer deaf.Close()
-	gone, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
-	_ = gone.Close()
-	var b bytes.Buffer // packed beforehand: the client does not wait that long for an answer
+	defer gone.Close()
+	var b bytes.Buffer
 	z := gzip.NewWriter(&b)
 	_, _ = z.Write(make([]byte, 2*maxBody))
 	_ = z.Close()
@@ -134,22 +135,29 @@ func TestWhatAnswers(t *testing.T) {
 	}{
 		"plain HTTP":  {plain.Listener.Addr(), call.FaultProtocol, "speaks no TLS"},
 		"old TLS":     {old.Listener.Addr(), call.FaultSuite, "update its firmware"},
-		"deaf":        {deaf.Addr(), call.FaultTimeout, "takes connections"},
-		"nobody":      {gone.Addr(), call.FaultRefused, "refuses connections"},
+		"nobody":      {gone.LocalAddr(), call.FaultRefused, "refuses connections"},
 		"gzip bomb":   {bomb.Listener.Addr(), call.FaultProtocol, "more than 4 MiB"},
 		"long header": {header.Listener.Addr(), call.FaultProtocol, "makes sense"},
 	} {
-		cl, _ := client(t, c.at)
+		cl, _ := client(t, c.at, patient)
 		ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
-		if name == "deaf" {
-			ctx, cancel = context.WithTimeout(context.Background(), 200*time.Millisecond)
-		}
 		_, err := cl.Get(ctx, "/")
 		cancel()
 		if call.FaultOf(err) != c.want || !strings.Contains(err.Error(), c.text) {
 			t.Errorf("%s: %q, %v; want %q, %q", name, call.FaultOf(err), err, c.want, c.text)
 		}
 	}
+	// In virtual time the connection is always made before the request times out.
+	synctest.Test(t, func(t *testing.T) {
+		network := &memnet.Network{}
+		deaf := network.Listen()
+		defer deaf.Close()
+		cl, _ := client(t, deaf.Addr(), device.Use{Dial: network.Dial})
+		_, err := cl.Get(t.Context(), "/")
+		if call.FaultOf(err) != call.FaultTimeout || !strings.Contains(err.Error(), "takes connections") {
+			t.Errorf("deaf: %q, %v; want %q, %q", call.FaultOf(err), err, call.FaultTimeout, "takes connections")
+		}
+	})
 }
 
 // TestPaths: a path that a server has given leads nowhere else.
@@ -157,7 +165,7 @@ func TestPaths(t *testing.T) {
 	h := &told{}
 	s := httptest.NewTLSServer(h)
 	defer s.Close()
-	c, _ := client(t, s.Listener.Addr())
+	c, _ := client(t, s.Listener.Addr(), patient)
 	for _, p := range []string{"", "x", "@127.0.0.1:1/", ":1/", "https://127.0.0.1:1/", "/\n"} {
 		if _, err := c.Post(context.Background(), p, "text/plain", "x"); call.FaultOf(err) != call.FaultProtocol {
 			t.Errorf("%q: %v", p, err)

@@ -3,6 +3,7 @@ package ipmi
 import (
 	"context"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/picket-ha/picket/consensus/state"
@@ -22,19 +23,21 @@ func TestAlreadyOff(t *testing.T) {
 		"it read on a moment ago and refuses": {seen: true, refuses: true},
 	} {
 		t.Run(name, func(t *testing.T) {
-			r := newRig(t)
-			r.m.on.Store(false)
-			r.d.SeenOn, r.d.Awake = c.seen, c.awake
-			r.b.SetFaults(bmcsim.Faults{RefuseOff: c.refuses})
-			asked := 0
-			rep := r.power(fencing.OpOff, 5*time.Second, func(context.Context) error { asked++; return nil })
-			r.expect(rep, fencing.OutcomeOff, fencing.IdentityMatched, 1, "already", "down")
-			if !rep.AlreadyOff || rep.OffReadings < 2 || asked != 1 {
-				t.Errorf("the gate was asked %d times: %+v", asked, rep)
-			}
-			if waited := rep.Power >= r.d.Settle; waited != c.waits {
-				t.Errorf("proven after %v: a machine is given %v", rep.Power, r.d.Settle)
-			}
+			synctest.Test(t, func(t *testing.T) {
+				r := newRig(t)
+				r.m.on.Store(false)
+				r.d.SeenOn, r.d.Awake = c.seen, c.awake
+				r.b.SetFaults(bmcsim.Faults{RefuseOff: c.refuses})
+				asked := 0
+				rep := r.power(fencing.OpOff, 5*time.Second, func(context.Context) error { asked++; return nil })
+				r.expect(rep, fencing.OutcomeOff, fencing.IdentityMatched, 1, "already", "down")
+				if !rep.AlreadyOff || rep.OffReadings < 2 || asked != 1 {
+					t.Errorf("the gate was asked %d times: %+v", asked, rep)
+				}
+				if waited := rep.Power >= r.d.Settle; waited != c.waits {
+					t.Errorf("proven after %v: a machine is given %v", rep.Power, r.d.Settle)
+				}
+			})
 		})
 	}
 }
@@ -43,32 +46,38 @@ func TestAlreadyOff(t *testing.T) {
 // that knows better it is.
 func TestUnsure(t *testing.T) {
 	t.Run("it boots", func(t *testing.T) {
-		r := newRig(t)
-		r.m.on.Store(false)
-		r.d.Unsure = true
-		time.AfterFunc(200*time.Millisecond, func() { r.m.on.Store(true) })
-		rep := r.power(fencing.OpOff, 5*time.Second, open)
-		if r.expect(rep, fencing.OutcomeOff, fencing.IdentityMatched, 1, "", "down"); rep.AlreadyOff {
-			t.Error("it counts as off before the command, and would not be switched on again")
-		}
+		synctest.Test(t, func(t *testing.T) {
+			r := newRig(t)
+			r.m.on.Store(false)
+			r.d.Unsure = true
+			time.AfterFunc(200*time.Millisecond, func() { r.m.on.Store(true) })
+			rep := r.power(fencing.OpOff, 5*time.Second, open)
+			if r.expect(rep, fencing.OutcomeOff, fencing.IdentityMatched, 1, "", "down"); rep.AlreadyOff {
+				t.Error("it counts as off before the command, and would not be switched on again")
+			}
+		})
 	})
 	t.Run("it ran a moment ago", func(t *testing.T) {
-		r := newRig(t)
-		r.b.SetFaults(deaf(bmcsim.Faults{}))
-		r.d.Unsure, r.d.Restarted, r.d.HeardLately = true, true, true
-		rep := r.power(fencing.OpOff, 5*time.Second, open)
-		if r.expect(rep, fencing.OutcomeOff, fencing.IdentityMatched, 1, "", "down"); rep.AlreadyOff || rep.Power < r.d.Settle {
-			t.Errorf("it was switched off, and given the time for it: %+v", rep)
-		}
+		synctest.Test(t, func(t *testing.T) {
+			r := newRig(t)
+			r.b.SetFaults(deaf(bmcsim.Faults{}))
+			r.d.Unsure, r.d.Restarted, r.d.HeardLately = true, true, true
+			rep := r.power(fencing.OpOff, 5*time.Second, open)
+			if r.expect(rep, fencing.OutcomeOff, fencing.IdentityMatched, 1, "", "down"); rep.AlreadyOff || rep.Power < r.d.Settle {
+				t.Errorf("it was switched off, and given the time for it: %+v", rep)
+			}
+		})
 	})
 	t.Run("it stays off", func(t *testing.T) {
-		r := newRig(t)
-		r.m.on.Store(false)
-		r.d.Unsure = true
-		rep := r.power(fencing.OpOff, time.Second, open)
-		if r.expect(rep, fencing.OutcomeExpired, fencing.IdentityMatched, 0, "may not know yet", ""); rep.OffReadings == 0 {
-			t.Error("it passes for a BMC that is too slow to be asked")
-		}
+		synctest.Test(t, func(t *testing.T) {
+			r := newRig(t)
+			r.m.on.Store(false)
+			r.d.Unsure = true
+			rep := r.power(fencing.OpOff, time.Second, open)
+			if r.expect(rep, fencing.OutcomeExpired, fencing.IdentityMatched, 0, "may not know yet", ""); rep.OffReadings == 0 {
+				t.Error("it passes for a BMC that is too slow to be asked")
+			}
+		})
 	})
 }
 
@@ -78,62 +87,74 @@ func deaf(f bmcsim.Faults) bmcsim.Faults { f.StaleOff = true; return f }
 // A BMC that has not learned the state since its own restart says off for a machine that runs. When off is reported,
 // the machine is off, though it took its time and the status never showed it.
 func TestStaleOff(t *testing.T) {
-	r := newRig(t)
-	r.m.delay.Store(int64(200 * time.Millisecond))
-	r.b.SetFaults(deaf(bmcsim.Faults{}))
-	rep := r.power(fencing.OpOff, 5*time.Second, open)
-	if r.m.On() {
-		t.Fatal("it was reported off and runs")
-	}
-	r.expect(rep, fencing.OutcomeOff, fencing.IdentityMatched, 1, "", "down")
+	synctest.Test(t, func(t *testing.T) {
+		r := newRig(t)
+		r.m.delay.Store(int64(200 * time.Millisecond))
+		r.b.SetFaults(deaf(bmcsim.Faults{}))
+		rep := r.power(fencing.OpOff, 5*time.Second, open)
+		if r.m.On() {
+			t.Fatal("it was reported off and runs")
+		}
+		r.expect(rep, fencing.OutcomeOff, fencing.IdentityMatched, 1, "", "down")
+	})
 }
 
 // While the status is in doubt, a command that was not taken proves nothing, whatever the readings say.
 func TestStaleOffRefused(t *testing.T) {
 	t.Run("no privilege", func(t *testing.T) {
-		r := newRig(t)
-		r.b.SetFaults(deaf(bmcsim.Faults{RefuseControl: 0xd4}))
-		rep := r.power(fencing.OpOff, 5*time.Second, open)
-		r.expect(rep, fencing.OutcomeFailed, fencing.IdentityMatched, 1, "does not allow", "down")
+		synctest.Test(t, func(t *testing.T) {
+			r := newRig(t)
+			r.b.SetFaults(deaf(bmcsim.Faults{RefuseControl: 0xd4}))
+			rep := r.power(fencing.OpOff, 5*time.Second, open)
+			r.expect(rep, fencing.OutcomeFailed, fencing.IdentityMatched, 1, "does not allow", "down")
+		})
 	})
 	t.Run("off, as it believes", func(t *testing.T) {
-		r := newRig(t)
-		r.b.SetFaults(deaf(bmcsim.Faults{RefuseControl: 0xd5}))
-		rep := r.power(fencing.OpOff, 5*time.Second, open)
-		r.expect(rep, fencing.OutcomeFailed, fencing.IdentityMatched, 3, "proves nothing", "down down down")
-	})
-	for what, code := range map[string]byte{"busy": 0xc0, "no answer now": 0xce, "it still starts": 0xd2} {
-		t.Run(what, func(t *testing.T) {
+		synctest.Test(t, func(t *testing.T) {
 			r := newRig(t)
-			r.b.SetFaults(deaf(bmcsim.Faults{RefuseControl: code}))
+			r.b.SetFaults(deaf(bmcsim.Faults{RefuseControl: 0xd5}))
 			rep := r.power(fencing.OpOff, 5*time.Second, open)
 			r.expect(rep, fencing.OutcomeFailed, fencing.IdentityMatched, 3, "proves nothing", "down down down")
 		})
+	})
+	for what, code := range map[string]byte{"busy": 0xc0, "no answer now": 0xce, "it still starts": 0xd2} {
+		t.Run(what, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				r := newRig(t)
+				r.b.SetFaults(deaf(bmcsim.Faults{RefuseControl: code}))
+				rep := r.power(fencing.OpOff, 5*time.Second, open)
+				r.expect(rep, fencing.OutcomeFailed, fencing.IdentityMatched, 3, "proves nothing", "down down down")
+			})
+		})
 	}
 	t.Run("answers lost", func(t *testing.T) {
-		r := newRig(t, func(o *state.IPMIOpts, _ *bmcsim.Options) { o.Interval = 100 * time.Millisecond })
-		r.m.on.Store(false)
-		gate := func(context.Context) error { r.b.SetFaults(bmcsim.Faults{DropResponses: 1}); return nil }
-		rep := r.power(fencing.OpOff, 5*time.Second, gate)
-		r.expect(rep, fencing.OutcomeFailed, fencing.IdentityMatched, 3, "proves nothing", "down down down")
+		synctest.Test(t, func(t *testing.T) {
+			r := newRig(t, func(o *state.IPMIOpts, _ *bmcsim.Options) { o.Interval = 100 * time.Millisecond })
+			r.m.on.Store(false)
+			gate := func(context.Context) error { r.b.SetFaults(bmcsim.Faults{DropResponses: 1}); return nil }
+			rep := r.power(fencing.OpOff, 5*time.Second, gate)
+			r.expect(rep, fencing.OutcomeFailed, fencing.IdentityMatched, 3, "proves nothing", "down down down")
+		})
 	})
 }
 
 // TestLoginRefused: a refusal is told from silence, and one call costs one refused login: many BMCs block an address
 // after three.
 func TestLoginRefused(t *testing.T) {
-	r := newRig(t, func(_ *state.IPMIOpts, o *bmcsim.Options) { o.Lockout, o.BlockFor = 3, time.Hour })
-	r.b.SetFaults(bmcsim.Faults{RejectLogin: true})
-	for i := 1; i <= 3; i++ {
-		rep := r.power(fencing.OpOff, 5*time.Second, open)
-		if rep.Outcome != fencing.OutcomeFailed || !r.d.LoginRefused() || r.b.Logins() != i {
-			t.Errorf("%d: %d logins, refused %t: %+v", i, r.b.Logins(), r.d.LoginRefused(), rep)
+	synctest.Test(t, func(t *testing.T) {
+		r := newRig(t, func(_ *state.IPMIOpts, o *bmcsim.Options) { o.Lockout, o.BlockFor = 3, time.Hour })
+		r.b.SetFaults(bmcsim.Faults{RejectLogin: true})
+		for i := 1; i <= 3; i++ {
+			rep := r.power(fencing.OpOff, 5*time.Second, open)
+			if rep.Outcome != fencing.OutcomeFailed || !r.d.LoginRefused() || r.b.Logins() != i {
+				t.Errorf("%d: %d logins, refused %t: %+v", i, r.b.Logins(), r.d.LoginRefused(), rep)
+			}
 		}
-	}
-	r.b.SetFaults(bmcsim.Faults{})
-	if _, err := r.verify(300 * time.Millisecond); err == nil || r.d.LoginRefused() {
-		t.Errorf("a blocked address: refused %t, %v", r.d.LoginRefused(), err)
-	}
+		r.b.SetFaults(bmcsim.Faults{})
+		if _, err := r.verify(300 * time.Millisecond); err == nil || r.d.LoginRefused() {
+			t.Errorf("a blocked address: refused %t, %v", r.d.LoginRefused(), err)
+		}
+	})
 }
 
 // TestGUIDFails: a BMC that answers the question for its GUID by an error proves nothing, unless the operator trusts
@@ -141,9 +162,11 @@ func TestLoginRefused(t *testing.T) {
 func TestGUIDFails(t *testing.T) {
 	for trust, want := range map[bool]fencing.Identity{false: fencing.IdentityUnproven, true: fencing.IdentityTrusted} {
 		t.Run(string(want), func(t *testing.T) {
-			r := newRig(t, func(o *state.IPMIOpts, _ *bmcsim.Options) { o.TrustIdentity = trust })
-			r.b.SetFaults(bmcsim.Faults{FailGUID: true})
-			r.expect(r.power(fencing.OpOff, 5*time.Second, open), fencing.OutcomeOff, want, 1, "", "down")
+			synctest.Test(t, func(t *testing.T) {
+				r := newRig(t, func(o *state.IPMIOpts, _ *bmcsim.Options) { o.TrustIdentity = trust })
+				r.b.SetFaults(bmcsim.Faults{FailGUID: true})
+				r.expect(r.power(fencing.OpOff, 5*time.Second, open), fencing.OutcomeOff, want, 1, "", "down")
+			})
 		})
 	}
 }

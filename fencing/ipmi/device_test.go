@@ -12,6 +12,7 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"go.uber.org/goleak"
@@ -20,6 +21,7 @@ import (
 	"github.com/picket-ha/picket/fencing"
 	"github.com/picket-ha/picket/fencing/call"
 	"github.com/picket-ha/picket/fencing/device"
+	"github.com/picket-ha/picket/fencing/internal/memnet"
 	"github.com/picket-ha/picket/integration/bmcsim"
 )
 
@@ -42,7 +44,8 @@ func (m *machine) PowerOff() error {
 }
 func (m *machine) PowerOn() error { m.on.Store(true); return nil }
 
-// rig is one BMC on loopback and one device that talks to it.
+// rig is one BMC and one device that talks to it. They are connected in memory, for tests in virtual time, unless the
+// BMC is given a socket.
 type rig struct {
 	t    *testing.T
 	b    *bmcsim.BMC
@@ -51,6 +54,7 @@ type rig struct {
 	opts state.IPMIOpts
 	uuid string
 	logs *strings.Builder
+	net  *memnet.Network // nil with a real socket
 }
 
 func passFile(t *testing.T, text string) string {
@@ -64,13 +68,18 @@ func passFile(t *testing.T, text string) string {
 
 func newRig(t *testing.T, change ...func(*state.IPMIOpts, *bmcsim.Options)) *rig {
 	t.Helper()
-	t.Cleanup(func() { goleak.VerifyNone(t) }) // runs last
 	r := &rig{t: t, m: &machine{}, uuid: testGUID, logs: &strings.Builder{}}
 	r.m.on.Store(true)
-	opt := bmcsim.Options{Addr: "127.0.0.1:0", User: testUser, Password: testPass, GUID: testGUID, Chassis: r.m}
+	opt := bmcsim.Options{User: testUser, Password: testPass, GUID: testGUID, Chassis: r.m}
 	r.opts = state.IPMIOpts{User: testUser, PasswordFile: passFile(t, testPass+"\n"), Privilege: Operator, Suite: 17, Interval: 300 * time.Millisecond, Retries: 4}
 	for _, f := range change {
 		f(&r.opts, &opt)
+	}
+	if opt.Conn == nil {
+		r.net = &memnet.Network{}
+		opt.Conn = r.net.ListenPacket()
+	} else {
+		t.Cleanup(func() { goleak.VerifyNone(t) }) // In virtual time, synctest detects leaked goroutines.
 	}
 	b, err := bmcsim.New(opt)
 	if err != nil {
@@ -86,7 +95,11 @@ func newRig(t *testing.T, change ...func(*state.IPMIOpts, *bmcsim.Options)) *rig
 
 func (r *rig) device() *Device {
 	h := slog.NewTextHandler(&lockedWriter{b: r.logs}, &slog.HandlerOptions{Level: slog.LevelDebug})
-	d := New(r.opts, device.Use{Node: "node2", UUID: func() string { return r.uuid }, Log: slog.New(h)})
+	use := device.Use{Node: "node2", UUID: func() string { return r.uuid }, Log: slog.New(h)}
+	if r.net != nil {
+		use.Dial = r.net.Dial
+	}
+	d := New(r.opts, use)
 	d.PollMin, d.PollMax, d.Settle = 20*time.Millisecond, 60*time.Millisecond, 300*time.Millisecond
 	r.t.Cleanup(func() {
 		ctx, cancel := context.WithTimeout(context.Background(), 5*time.Second)
@@ -118,7 +131,7 @@ func (r *rig) power(op fencing.Op, within time.Duration, gate fencing.Gate) fenc
 	defer cancel()
 	start := time.Now()
 	rep := r.d.Power(ctx, op, gate)
-	if took := time.Since(start); took > within+100*time.Millisecond && !testing.Short() {
+	if took := time.Since(start); took > within {
 		r.t.Errorf("returned after %v: the deadline was %v", took, within)
 	}
 	if err := rep.Check(); err != nil {
@@ -153,178 +166,204 @@ func TestOff(t *testing.T) {
 	for _, suite := range []int{3, 17} {
 		for _, order := range []bmcsim.GUIDOrder{bmcsim.OrderSMBIOS, bmcsim.OrderRFC4122, bmcsim.OrderIPMI} {
 			t.Run(fmt.Sprintf("suite %d order %d", suite, order), func(t *testing.T) {
-				r := newRig(t, func(o *state.IPMIOpts, b *bmcsim.Options) { o.Suite, b.Order = suite, order })
-				rep := r.power(fencing.OpOff, 5*time.Second, open)
-				r.expect(rep, fencing.OutcomeOff, fencing.IdentityMatched, 1, "reads off", "down")
-				if rep.OffReadings < 2 || rep.AlreadyOff || rep.Login <= 0 || rep.Power <= 0 || !fencing.MatchUUID(rep.GUID, testGUID) {
-					t.Errorf("%+v", rep)
-				}
-				if r.m.On() {
-					t.Error("the machine runs")
-				}
+				synctest.Test(t, func(t *testing.T) {
+					r := newRig(t, func(o *state.IPMIOpts, b *bmcsim.Options) { o.Suite, b.Order = suite, order })
+					rep := r.power(fencing.OpOff, 5*time.Second, open)
+					r.expect(rep, fencing.OutcomeOff, fencing.IdentityMatched, 1, "reads off", "down")
+					if rep.OffReadings < 2 || rep.AlreadyOff || rep.Login <= 0 || rep.Power <= 0 || !fencing.MatchUUID(rep.GUID, testGUID) {
+						t.Errorf("%+v", rep)
+					}
+					if r.m.On() {
+						t.Error("the machine runs")
+					}
+				})
 			})
 		}
 	}
 }
 
 func TestOffSlowMachine(t *testing.T) {
-	r := newRig(t)
-	const delay = 400 * time.Millisecond
-	r.m.delay.Store(int64(delay))
-	rep := r.power(fencing.OpOff, 5*time.Second, open)
-	r.expect(rep, fencing.OutcomeOff, fencing.IdentityMatched, 1, "", "down")
-	if rep.Power < delay {
-		t.Errorf("off after %v: the machine took %v", rep.Power, delay)
-	}
+	synctest.Test(t, func(t *testing.T) {
+		r := newRig(t)
+		const delay = 400 * time.Millisecond
+		r.m.delay.Store(int64(delay))
+		rep := r.power(fencing.OpOff, 5*time.Second, open)
+		r.expect(rep, fencing.OutcomeOff, fencing.IdentityMatched, 1, "", "down")
+		if rep.Power < delay {
+			t.Errorf("off after %v: the machine took %v", rep.Power, delay)
+		}
+	})
 }
 
 func TestOn(t *testing.T) {
-	r := newRig(t)
-	r.m.on.Store(false)
-	rep := r.power(fencing.OpOn, 5*time.Second, open)
-	r.expect(rep, fencing.OutcomeOn, fencing.IdentityMatched, 1, "reads on", "up")
-	rep = r.power(fencing.OpOn, 5*time.Second, open)
-	r.expect(rep, fencing.OutcomeOn, fencing.IdentityMatched, 0, "already", "up")
+	synctest.Test(t, func(t *testing.T) {
+		r := newRig(t)
+		r.m.on.Store(false)
+		rep := r.power(fencing.OpOn, 5*time.Second, open)
+		r.expect(rep, fencing.OutcomeOn, fencing.IdentityMatched, 1, "reads on", "up")
+		rep = r.power(fencing.OpOn, 5*time.Second, open)
+		r.expect(rep, fencing.OutcomeOn, fencing.IdentityMatched, 0, "already", "up")
+	})
 }
 
 func TestVerify(t *testing.T) {
-	r := newRig(t)
-	for _, want := range []bool{true, false} {
-		r.m.on.Store(want)
-		ctx, cancel := context.WithTimeout(t.Context(), 5*time.Second)
-		st, err := r.d.Verify(ctx)
-		cancel()
-		if err != nil || st.On != want || st.Identity != fencing.IdentityMatched || st.GUID == "" || st.Took <= 0 {
-			t.Errorf("%+v, %v", st, err)
+	synctest.Test(t, func(t *testing.T) {
+		r := newRig(t)
+		for _, want := range []bool{true, false} {
+			r.m.on.Store(want)
+			ctx, cancel := context.WithTimeout(t.Context(), 5*time.Second)
+			st, err := r.d.Verify(ctx)
+			cancel()
+			if err != nil || st.On != want || st.Identity != fencing.IdentityMatched || st.GUID == "" || st.Took <= 0 {
+				t.Errorf("%+v, %v", st, err)
+			}
 		}
-	}
-	if c := r.commands(); c != "" {
-		t.Errorf("verify sent %q", c)
-	}
+		if c := r.commands(); c != "" {
+			t.Errorf("verify sent %q", c)
+		}
+	})
 }
 
 func TestGateRefuses(t *testing.T) {
-	r := newRig(t)
-	rep := r.power(fencing.OpOff, 5*time.Second, func(context.Context) error { return errors.New("not the leader any more") })
-	r.expect(rep, fencing.OutcomeRefused, fencing.IdentityMatched, 0, "not the leader any more", "")
-	if rep := r.d.Power(t.Context(), fencing.OpOff, nil); rep.Outcome != fencing.OutcomeRefused {
-		t.Errorf("no gate: %+v", rep)
-	}
-	if rep := r.d.Power(t.Context(), "cycle", open); rep.Outcome != fencing.OutcomeRefused {
-		t.Errorf("cycle: %+v", rep)
-	}
-	if c := r.commands(); c != "" || !r.m.On() {
-		t.Errorf("commands %q", c)
-	}
+	synctest.Test(t, func(t *testing.T) {
+		r := newRig(t)
+		rep := r.power(fencing.OpOff, 5*time.Second, func(context.Context) error { return errors.New("not the leader any more") })
+		r.expect(rep, fencing.OutcomeRefused, fencing.IdentityMatched, 0, "not the leader any more", "")
+		if rep := r.d.Power(t.Context(), fencing.OpOff, nil); rep.Outcome != fencing.OutcomeRefused {
+			t.Errorf("no gate: %+v", rep)
+		}
+		if rep := r.d.Power(t.Context(), "cycle", open); rep.Outcome != fencing.OutcomeRefused {
+			t.Errorf("cycle: %+v", rep)
+		}
+		if c := r.commands(); c != "" || !r.m.On() {
+			t.Errorf("commands %q", c)
+		}
+	})
 }
 
 // The gate is asked before each command, with exactly the earlier commands on record; and a gate
 // that changes its mind stops the rest.
 func TestGateBeforeEachCommand(t *testing.T) {
-	r := newRig(t)
-	r.b.SetFaults(bmcsim.Faults{LieOK: true})
-	r.d.ResendAfter = 50 * time.Millisecond
-	asked := 0
-	rep := r.power(fencing.OpOff, 5*time.Second, func(context.Context) error {
-		if n := len(r.b.PowerCommands()); n != asked {
-			t.Errorf("gate %d asked with %d commands on record", asked, n)
-		}
-		if asked++; asked == 3 {
-			return errors.New("deposed")
-		}
-		return nil
+	synctest.Test(t, func(t *testing.T) {
+		r := newRig(t)
+		r.b.SetFaults(bmcsim.Faults{LieOK: true})
+		r.d.ResendAfter = 50 * time.Millisecond
+		asked := 0
+		rep := r.power(fencing.OpOff, 5*time.Second, func(context.Context) error {
+			if n := len(r.b.PowerCommands()); n != asked {
+				t.Errorf("gate %d asked with %d commands on record", asked, n)
+			}
+			if asked++; asked == 3 {
+				return errors.New("deposed")
+			}
+			return nil
+		})
+		r.expect(rep, fencing.OutcomeRefused, fencing.IdentityMatched, 2, "no further power command", "down down")
 	})
-	r.expect(rep, fencing.OutcomeRefused, fencing.IdentityMatched, 2, "no further power command", "down down")
 }
 
 // A gate that hangs must not hold the caller, and nothing is sent when it comes round.
 func TestGateHangs(t *testing.T) {
-	r := newRig(t)
-	release := make(chan struct{})
-	rep := r.power(fencing.OpOff, 300*time.Millisecond, func(context.Context) error { <-release; return nil })
-	r.expect(rep, fencing.OutcomeExpired, fencing.IdentityMatched, 0, "still stands", "")
-	rep = r.power(fencing.OpOff, 200*time.Millisecond, open)
-	r.expect(rep, fencing.OutcomeExpired, fencing.IdentityUnproven, 0, "earlier call", "")
-	close(release)
-	if err := r.d.Close(t.Context()); err != nil {
-		t.Fatal(err)
-	}
-	if c := r.commands(); c != "" || !r.m.On() {
-		t.Errorf("a late shot: %q", c)
-	}
+	synctest.Test(t, func(t *testing.T) {
+		r := newRig(t)
+		release := make(chan struct{})
+		rep := r.power(fencing.OpOff, 300*time.Millisecond, func(context.Context) error { <-release; return nil })
+		r.expect(rep, fencing.OutcomeExpired, fencing.IdentityMatched, 0, "still stands", "")
+		rep = r.power(fencing.OpOff, 200*time.Millisecond, open)
+		r.expect(rep, fencing.OutcomeExpired, fencing.IdentityUnproven, 0, "earlier call", "")
+		close(release)
+		if err := r.d.Close(t.Context()); err != nil {
+			t.Fatal(err)
+		}
+		if c := r.commands(); c != "" || !r.m.On() {
+			t.Errorf("a late shot: %q", c)
+		}
+	})
 }
 
 func TestLieOK(t *testing.T) {
-	r := newRig(t)
-	r.b.SetFaults(bmcsim.Faults{LieOK: true})
-	r.d.ResendAfter = 100 * time.Millisecond
-	rep := r.power(fencing.OpOff, time.Second, open)
-	r.expect(rep, fencing.OutcomeFailed, fencing.IdentityMatched, 3, "the BMC said OK to power off but still reads on", "down down down")
+	synctest.Test(t, func(t *testing.T) {
+		r := newRig(t)
+		r.b.SetFaults(bmcsim.Faults{LieOK: true})
+		r.d.ResendAfter = 100 * time.Millisecond
+		rep := r.power(fencing.OpOff, time.Second, open)
+		r.expect(rep, fencing.OutcomeFailed, fencing.IdentityMatched, 3, "the BMC said OK to power off but still reads on", "down down down")
+	})
 }
 
 // A BMC that lies twice over (says OK, does nothing, reads off) is believed here: nothing that is
 // asked of the BMC alone can tell. The heartbeats of the machine that still runs block the confirm.
 func TestLieOffIsBelieved(t *testing.T) {
-	r := newRig(t)
-	r.b.SetFaults(bmcsim.Faults{LieOff: true})
-	rep := r.power(fencing.OpOff, 5*time.Second, open)
-	r.expect(rep, fencing.OutcomeOff, fencing.IdentityMatched, 1, "reads off", "down")
-	if !r.m.On() {
-		t.Error("the machine went off")
-	}
+	synctest.Test(t, func(t *testing.T) {
+		r := newRig(t)
+		r.b.SetFaults(bmcsim.Faults{LieOff: true})
+		rep := r.power(fencing.OpOff, 5*time.Second, open)
+		r.expect(rep, fencing.OutcomeOff, fencing.IdentityMatched, 1, "reads off", "down")
+		if !r.m.On() {
+			t.Error("the machine went off")
+		}
+	})
 }
 
 func TestDead(t *testing.T) {
-	r := newRig(t)
-	r.b.SetFaults(bmcsim.Faults{Dead: true})
-	rep := r.power(fencing.OpOff, 500*time.Millisecond, open)
-	r.expect(rep, fencing.OutcomeExpired, fencing.IdentityUnproven, 0, "does not answer", "")
-	ctx, cancel := context.WithCancel(t.Context())
-	time.AfterFunc(100*time.Millisecond, cancel)
-	start := time.Now()
-	if _, err := r.d.Verify(ctx); call.FaultOf(err) != call.FaultUnreachable && call.FaultOf(err) != call.FaultBusy {
-		t.Errorf("verify: %v", err)
-	}
-	if took := time.Since(start); took > 200*time.Millisecond && !testing.Short() {
-		t.Errorf("cancel took %v", took)
-	}
-	r.b.SetFaults(bmcsim.Faults{})
-	rep = r.power(fencing.OpOff, 5*time.Second, open)
-	r.expect(rep, fencing.OutcomeOff, fencing.IdentityMatched, 1, "", "down")
+	synctest.Test(t, func(t *testing.T) {
+		r := newRig(t)
+		r.b.SetFaults(bmcsim.Faults{Dead: true})
+		rep := r.power(fencing.OpOff, 500*time.Millisecond, open)
+		r.expect(rep, fencing.OutcomeExpired, fencing.IdentityUnproven, 0, "does not answer", "")
+		ctx, cancel := context.WithCancel(t.Context())
+		time.AfterFunc(100*time.Millisecond, cancel)
+		start := time.Now()
+		if _, err := r.d.Verify(ctx); call.FaultOf(err) != call.FaultUnreachable && call.FaultOf(err) != call.FaultBusy {
+			t.Errorf("verify: %v", err)
+		}
+		if took := time.Since(start); took > 100*time.Millisecond {
+			t.Errorf("cancel took %v", took)
+		}
+		r.b.SetFaults(bmcsim.Faults{})
+		rep = r.power(fencing.OpOff, 5*time.Second, open)
+		r.expect(rep, fencing.OutcomeOff, fencing.IdentityMatched, 1, "", "down")
+	})
 }
 
 // Without a deadline of the caller's a silent BMC still ends the call.
 func TestDeadWithoutDeadline(t *testing.T) {
-	r := newRig(t)
-	r.b.SetFaults(bmcsim.Faults{Dead: true})
-	r.d.Limit = 300 * time.Millisecond
-	if rep := r.d.Power(context.Background(), fencing.OpOff, open); rep.Outcome != fencing.OutcomeExpired || rep.Took > 400*time.Millisecond {
-		t.Errorf("%+v", rep)
-	}
+	synctest.Test(t, func(t *testing.T) {
+		r := newRig(t)
+		r.b.SetFaults(bmcsim.Faults{Dead: true})
+		r.d.Limit = 300 * time.Millisecond
+		if rep := r.d.Power(context.Background(), fencing.OpOff, open); rep.Outcome != fencing.OutcomeExpired || rep.Took > r.d.Limit {
+			t.Errorf("%+v", rep)
+		}
+	})
 }
 
 // The BMC dies at the moment of the command: the report must not say off.
 func TestDiesAfterGate(t *testing.T) {
-	r := newRig(t)
-	rep := r.power(fencing.OpOff, 700*time.Millisecond, func(context.Context) error {
-		r.b.SetFaults(bmcsim.Faults{Dead: true})
-		return nil
+	synctest.Test(t, func(t *testing.T) {
+		r := newRig(t)
+		rep := r.power(fencing.OpOff, 700*time.Millisecond, func(context.Context) error {
+			r.b.SetFaults(bmcsim.Faults{Dead: true})
+			return nil
+		})
+		r.expect(rep, fencing.OutcomeExpired, fencing.IdentityMatched, 1, "answered, but the time was up", "")
 	})
-	r.expect(rep, fencing.OutcomeExpired, fencing.IdentityMatched, 1, "answered, but the time was up", "")
 }
 
 func TestSlow(t *testing.T) {
 	for _, slow := range []time.Duration{50 * time.Millisecond, 450 * time.Millisecond} { // below and above Interval
 		t.Run(slow.String(), func(t *testing.T) {
-			r := newRig(t)
-			r.b.SetFaults(bmcsim.Faults{Slow: slow})
-			rep := r.power(fencing.OpOff, 30*time.Second, open)
-			if rep.Outcome != fencing.OutcomeOff || rep.Identity != fencing.IdentityMatched || r.m.On() {
-				t.Errorf("%+v", rep)
-			}
-			if got := len(r.b.PowerCommands()); got != rep.Sent {
-				t.Errorf("%d commands on record, %d reported", got, rep.Sent)
-			}
+			synctest.Test(t, func(t *testing.T) {
+				r := newRig(t)
+				r.b.SetFaults(bmcsim.Faults{Slow: slow})
+				rep := r.power(fencing.OpOff, 30*time.Second, open)
+				if rep.Outcome != fencing.OutcomeOff || rep.Identity != fencing.IdentityMatched || r.m.On() {
+					t.Errorf("%+v", rep)
+				}
+				if got := len(r.b.PowerCommands()); got != rep.Sent {
+					t.Errorf("%d commands on record, %d reported", got, rep.Sent)
+				}
+			})
 		})
 	}
 }
@@ -332,36 +371,42 @@ func TestSlow(t *testing.T) {
 func TestDroppedResponses(t *testing.T) {
 	for n := 1; n <= 4; n++ {
 		t.Run(fmt.Sprintf("login %d", n), func(t *testing.T) {
-			r := newRig(t)
-			r.b.SetFaults(bmcsim.Faults{DropResponses: n})
-			rep := r.power(fencing.OpOff, 20*time.Second, open)
-			r.expect(rep, fencing.OutcomeOff, fencing.IdentityMatched, 1, "", "down")
+			synctest.Test(t, func(t *testing.T) {
+				r := newRig(t)
+				r.b.SetFaults(bmcsim.Faults{DropResponses: n})
+				rep := r.power(fencing.OpOff, 20*time.Second, open)
+				r.expect(rep, fencing.OutcomeOff, fencing.IdentityMatched, 1, "", "down")
+			})
 		})
 		t.Run(fmt.Sprintf("command %d", n), func(t *testing.T) {
-			r := newRig(t)
-			once := sync.Once{}
-			rep := r.power(fencing.OpOff, 20*time.Second, func(context.Context) error {
-				once.Do(func() { r.b.SetFaults(bmcsim.Faults{DropResponses: n}) })
-				return nil
+			synctest.Test(t, func(t *testing.T) {
+				r := newRig(t)
+				once := sync.Once{}
+				rep := r.power(fencing.OpOff, 20*time.Second, func(context.Context) error {
+					once.Do(func() { r.b.SetFaults(bmcsim.Faults{DropResponses: n}) })
+					return nil
+				})
+				r.expect(rep, fencing.OutcomeOff, fencing.IdentityMatched, 1, "", "down")
 			})
-			r.expect(rep, fencing.OutcomeOff, fencing.IdentityMatched, 1, "", "down")
 		})
 	}
 }
 
 func TestWrongPassword(t *testing.T) {
-	r := newRig(t)
-	r.b.SetFaults(bmcsim.Faults{RejectLogin: true})
-	rep := r.power(fencing.OpOff, 10*time.Second, open)
-	r.expect(rep, fencing.OutcomeFailed, fencing.IdentityUnproven, 0, "check -U and the password file", "")
-	if rep.Took > time.Second {
-		t.Errorf("took %v", rep.Took)
-	}
-	r.b.SetFaults(bmcsim.Faults{})
-	r.opts.User = "nobody"
-	r.d = r.device()
-	rep = r.power(fencing.OpOff, 10*time.Second, open)
-	r.expect(rep, fencing.OutcomeFailed, fencing.IdentityUnproven, 0, "user nobody", "")
+	synctest.Test(t, func(t *testing.T) {
+		r := newRig(t)
+		r.b.SetFaults(bmcsim.Faults{RejectLogin: true})
+		rep := r.power(fencing.OpOff, 10*time.Second, open)
+		r.expect(rep, fencing.OutcomeFailed, fencing.IdentityUnproven, 0, "check -U and the password file", "")
+		if rep.Took > time.Second {
+			t.Errorf("took %v", rep.Took)
+		}
+		r.b.SetFaults(bmcsim.Faults{})
+		r.opts.User = "nobody"
+		r.d = r.device()
+		rep = r.power(fencing.OpOff, 10*time.Second, open)
+		r.expect(rep, fencing.OutcomeFailed, fencing.IdentityUnproven, 0, "user nobody", "")
+	})
 }
 
 func TestIdentity(t *testing.T) {
@@ -386,143 +431,153 @@ func TestIdentity(t *testing.T) {
 		{"upper case", bmcsim.Faults{}, strings.ToUpper(testGUID), true, fencing.OutcomeOff, fencing.IdentityMatched, 1, "", "down"},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			r := newRig(t, func(o *state.IPMIOpts, _ *bmcsim.Options) { o.TrustIdentity = c.trust })
-			r.b.SetFaults(c.faults)
-			r.uuid = c.declared
-			rep := r.power(fencing.OpOff, 5*time.Second, open)
-			r.expect(rep, c.outcome, c.id, c.sent, c.detail, c.record)
-			if c.faults.NoGUID != (rep.GUID == "") {
-				t.Errorf("guid %q", rep.GUID)
-			}
-			if _, err := r.d.Verify(t.Context()); (call.FaultOf(err) == call.FaultIdentity) != (c.id == fencing.IdentityMismatch) {
-				t.Errorf("verify: %v", err)
-			}
+			synctest.Test(t, func(t *testing.T) {
+				r := newRig(t, func(o *state.IPMIOpts, _ *bmcsim.Options) { o.TrustIdentity = c.trust })
+				r.b.SetFaults(c.faults)
+				r.uuid = c.declared
+				rep := r.power(fencing.OpOff, 5*time.Second, open)
+				r.expect(rep, c.outcome, c.id, c.sent, c.detail, c.record)
+				if c.faults.NoGUID != (rep.GUID == "") {
+					t.Errorf("guid %q", rep.GUID)
+				}
+				if _, err := r.d.Verify(t.Context()); (call.FaultOf(err) == call.FaultIdentity) != (c.id == fencing.IdentityMismatch) {
+					t.Errorf("verify: %v", err)
+				}
+			})
 		})
 	}
 }
 
 // Calls are carried out one after the other, and each sends its one command.
 func TestConcurrentCalls(t *testing.T) {
-	r := newRig(t)
-	var wg sync.WaitGroup
-	for range 8 {
-		wg.Go(func() {
-			ctx, cancel := context.WithTimeout(t.Context(), 10*time.Second)
-			defer cancel()
-			if rep := r.d.Power(ctx, fencing.OpOff, open); rep.Outcome != fencing.OutcomeOff {
-				t.Errorf("%+v", rep)
-			}
-		})
-	}
-	wg.Wait()
-	if c := r.commands(); c != strings.TrimSpace(strings.Repeat("down ", 8)) {
-		t.Errorf("record %q", c)
-	}
-	if err := r.d.Close(t.Context()); err != nil || r.b.OpenSessions() != 0 {
-		t.Errorf("%v, %d sessions left open", err, r.b.OpenSessions())
-	}
+	synctest.Test(t, func(t *testing.T) {
+		r := newRig(t)
+		var wg sync.WaitGroup
+		for range 8 {
+			wg.Go(func() {
+				ctx, cancel := context.WithTimeout(t.Context(), 10*time.Second)
+				defer cancel()
+				if rep := r.d.Power(ctx, fencing.OpOff, open); rep.Outcome != fencing.OutcomeOff {
+					t.Errorf("%+v", rep)
+				}
+			})
+		}
+		wg.Wait()
+		if c := r.commands(); c != strings.TrimSpace(strings.Repeat("down ", 8)) {
+			t.Errorf("record %q", c)
+		}
+		if err := r.d.Close(t.Context()); err != nil || r.b.OpenSessions() != 0 {
+			t.Errorf("%v, %d sessions left open", err, r.b.OpenSessions())
+		}
+	})
 }
 
 // Consoles that crash without logging out must not lock the fence out.
 func TestCrashedConsoles(t *testing.T) {
-	r := newRig(t)
-	for range 6 {
-		s, err := r.d.login(t.Context(), func(*wire) bool { return true })
-		if err != nil {
-			t.Fatal(err)
+	synctest.Test(t, func(t *testing.T) {
+		r := newRig(t)
+		for range 6 {
+			s, err := r.d.login(t.Context(), func(*wire) bool { return true })
+			if err != nil {
+				t.Fatal(err)
+			}
+			s.w.shutdown() // the console is gone; the BMC does not know
+			s.Close()      // ends the library's keep-alive
 		}
-		s.w.shutdown() // the console is gone; the BMC does not know
-		s.Close()      // ends the library's keep-alive
-	}
-	if n := r.b.OpenSessions(); n != 4 {
-		t.Errorf("%d sessions on the BMC", n)
-	}
-	rep := r.power(fencing.OpOff, 5*time.Second, open)
-	r.expect(rep, fencing.OutcomeOff, fencing.IdentityMatched, 1, "", "down")
+		if n := r.b.OpenSessions(); n != 4 {
+			t.Errorf("%d sessions on the BMC", n)
+		}
+		rep := r.power(fencing.OpOff, 5*time.Second, open)
+		r.expect(rep, fencing.OutcomeOff, fencing.IdentityMatched, 1, "", "down")
+	})
 }
 
 func TestNothingListens(t *testing.T) {
-	r := newRig(t)
-	if err := r.b.Close(); err != nil {
+	// A connected socket holds the port, and the kernel refuses datagrams from anyone but its peer.
+	peer, err := net.ListenPacket("udp", "127.0.0.1:0")
+	if err != nil {
 		t.Fatal(err)
 	}
-	rep := r.power(fencing.OpOff, 5*time.Second, open)
-	r.expect(rep, fencing.OutcomeFailed, fencing.IdentityUnproven, 0, "refuses connections", "")
-	r.opts.Host = "no-such-host.invalid"
+	defer peer.Close()
+	held, err := net.DialUDP("udp", nil, peer.LocalAddr().(*net.UDPAddr))
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer held.Close()
+	r := newRig(t, func(_ *state.IPMIOpts, b *bmcsim.Options) { b.Conn = peer })
+	r.opts.Port = uint16(held.LocalAddr().(*net.UDPAddr).Port)
 	r.d = r.device()
-	ctx, cancel := context.WithTimeout(t.Context(), 3*time.Second)
-	defer cancel()
-	if _, err := r.d.Verify(ctx); call.FaultOf(err) != call.FaultUnreachable {
+	rep := r.power(fencing.OpOff, time.Minute, open)
+	r.expect(rep, fencing.OutcomeFailed, fencing.IdentityUnproven, 0, "refuses connections", "")
+
+	r.opts.Host = "no-such-host.invalid"
+	dialer := net.Dialer{Resolver: &net.Resolver{PreferGo: true, Dial: func(context.Context, string, string) (net.Conn, error) {
+		return nil, errors.New("no name server")
+	}}}
+	d := New(r.opts, device.Use{Node: "node2", Dial: dialer.DialContext})
+	if _, err := d.Verify(t.Context()); call.FaultOf(err) != call.FaultUnreachable {
 		t.Errorf("no such host: %v", err)
 	}
-}
-
-func TestIPv6(t *testing.T) {
-	pc, err := net.ListenPacket("udp", "[::1]:0")
-	if err != nil {
-		t.Skip("needs IPv6 on loopback: ", err)
-	}
-	r := newRig(t, func(_ *state.IPMIOpts, b *bmcsim.Options) { b.Conn = pc })
-	rep := r.power(fencing.OpOff, 5*time.Second, open)
-	r.expect(rep, fencing.OutcomeOff, fencing.IdentityMatched, 1, "", "down")
-	if want := "ipmi [::1]:"; !strings.HasPrefix(r.d.Describe(), want) || !strings.HasSuffix(r.d.Describe(), " as admin") {
-		t.Errorf("describe %q", r.d.Describe())
+	if err := d.Close(t.Context()); err != nil {
+		t.Error(err)
 	}
 }
 
 func TestPasswordSources(t *testing.T) {
-	r := newRig(t)
-	verify := func(o func(*state.IPMIOpts)) error {
-		opts := r.opts
-		o(&opts)
-		d := New(opts, device.Use{Node: "node2", UUID: func() string { return testGUID }})
-		ctx, cancel := context.WithTimeout(t.Context(), 5*time.Second)
-		defer cancel()
-		_, err := d.Verify(ctx)
-		if err := d.Close(ctx); err != nil {
-			t.Error(err)
+	synctest.Test(t, func(t *testing.T) {
+		r := newRig(t)
+		verify := func(o func(*state.IPMIOpts)) error {
+			opts := r.opts
+			o(&opts)
+			d := New(opts, device.Use{Node: "node2", UUID: func() string { return testGUID }, Dial: r.net.Dial})
+			ctx, cancel := context.WithTimeout(t.Context(), 5*time.Second)
+			defer cancel()
+			_, err := d.Verify(ctx)
+			if err := d.Close(ctx); err != nil {
+				t.Error(err)
+			}
+			return err
 		}
-		return err
-	}
-	file := func(text string, mode os.FileMode) func(*state.IPMIOpts) {
-		f := passFile(t, text)
-		if err := os.Chmod(f, mode); err != nil {
-			t.Fatal(err)
+		file := func(text string, mode os.FileMode) func(*state.IPMIOpts) {
+			f := passFile(t, text)
+			if err := os.Chmod(f, mode); err != nil {
+				t.Fatal(err)
+			}
+			return func(o *state.IPMIOpts) { o.PasswordFile = f }
 		}
-		return func(o *state.IPMIOpts) { o.PasswordFile = f }
-	}
-	for _, c := range []struct {
-		name string
-		o    func(*state.IPMIOpts)
-		want string
-	}{
-		{"plain", file(testPass, 0o600), ""},
-		{"newline", file(testPass+"\r\n", 0o400), ""},
-		{"with an editor's mark", file("\ufeff"+testPass+"\r\n", 0o600), ""},
-		{"UTF-16", file("\xff\xfea\x00", 0o600), "save it as UTF-8"},
-		{"group readable", file(testPass, 0o640), "chmod 600"},
-		{"world readable", file(testPass, 0o604), "chmod 600"},
-		{"too long", file(testPass+"-and-more", 0o600), "IPMI 2.0 allows 20"},
-		{"empty", file("\n", 0o600), "empty"},
-		{"two lines", file(testPass+"\nx\n", 0o600), "more than one line"},
-		{"zero byte", file("a\x00b", 0o600), "zero byte"},
-		{"directory", func(o *state.IPMIOpts) { o.PasswordFile = t.TempDir() }, "not a regular file"},
-		{"missing", func(o *state.IPMIOpts) { o.PasswordFile = "/nonexistent/p" }, "cannot be opened"},
-		{"nothing", func(o *state.IPMIOpts) { o.PasswordFile = "" }, "add -f FILE"},
-		{"environment unset", func(o *state.IPMIOpts) { o.PasswordFile, o.PasswordEnv = "", true }, "neither IPMITOOL_PASSWORD"},
-	} {
-		err := verify(c.o)
-		if c.want == "" && err != nil || c.want != "" && (call.FaultOf(err) != call.FaultPassword || !strings.Contains(err.Error(), c.want)) {
-			t.Errorf("%s: %v, want %q", c.name, err, c.want)
+		for _, c := range []struct {
+			name string
+			o    func(*state.IPMIOpts)
+			want string
+		}{
+			{"plain", file(testPass, 0o600), ""},
+			{"newline", file(testPass+"\r\n", 0o400), ""},
+			{"with an editor's mark", file("\ufeff"+testPass+"\r\n", 0o600), ""},
+			{"UTF-16", file("\xff\xfea\x00", 0o600), "save it as UTF-8"},
+			{"group readable", file(testPass, 0o640), "chmod 600"},
+			{"world readable", file(testPass, 0o604), "chmod 600"},
+			{"too long", file(testPass+"-and-more", 0o600), "IPMI 2.0 allows 20"},
+			{"empty", file("\n", 0o600), "empty"},
+			{"two lines", file(testPass+"\nx\n", 0o600), "more than one line"},
+			{"zero byte", file("a\x00b", 0o600), "zero byte"},
+			{"directory", func(o *state.IPMIOpts) { o.PasswordFile = t.TempDir() }, "not a regular file"},
+			{"missing", func(o *state.IPMIOpts) { o.PasswordFile = "/nonexistent/p" }, "cannot be opened"},
+			{"nothing", func(o *state.IPMIOpts) { o.PasswordFile = "" }, "add -f FILE"},
+			{"environment unset", func(o *state.IPMIOpts) { o.PasswordFile, o.PasswordEnv = "", true }, "neither IPMITOOL_PASSWORD"},
+		} {
+			err := verify(c.o)
+			if c.want == "" && err != nil || c.want != "" && (call.FaultOf(err) != call.FaultPassword || !strings.Contains(err.Error(), c.want)) {
+				t.Errorf("%s: %v, want %q", c.name, err, c.want)
+			}
+			if err != nil && strings.Contains(err.Error(), testPass) {
+				t.Errorf("%s: leaks: %v", c.name, err)
+			}
 		}
-		if err != nil && strings.Contains(err.Error(), testPass) {
-			t.Errorf("%s: leaks: %v", c.name, err)
+		t.Setenv("IPMI_PASSWORD", testPass)
+		if err := verify(func(o *state.IPMIOpts) { o.PasswordFile, o.PasswordEnv = "", true }); err != nil {
+			t.Errorf("environment: %v", err)
 		}
-	}
-	t.Setenv("IPMI_PASSWORD", testPass)
-	if err := verify(func(o *state.IPMIOpts) { o.PasswordFile, o.PasswordEnv = "", true }); err != nil {
-		t.Errorf("environment: %v", err)
-	}
+	})
 }
 
 // TestUnknownName: a fence that fails for want of DNS blames that, and not the BMC.
@@ -547,25 +602,27 @@ func TestUnknownName(t *testing.T) {
 
 // Refused logins keep slots of the BMC for a while. Once the password is right again, two nodes get in at once.
 func TestTwoLoginsAfterRefusals(t *testing.T) {
-	r := newRig(t)
-	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
-	defer cancel()
-	r.b.SetFaults(bmcsim.Faults{RejectLogin: true})
-	for range 4 {
-		if _, err := r.d.Verify(ctx); call.FaultOf(err) != call.FaultLogin {
-			t.Fatalf("with a wrong password: %v", err)
+	synctest.Test(t, func(t *testing.T) {
+		r := newRig(t)
+		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+		defer cancel()
+		r.b.SetFaults(bmcsim.Faults{RejectLogin: true})
+		for range 4 {
+			if _, err := r.d.Verify(ctx); call.FaultOf(err) != call.FaultLogin {
+				t.Fatalf("with a wrong password: %v", err)
+			}
 		}
-	}
-	r.b.SetFaults(bmcsim.Faults{})
-	first, err := r.d.login(ctx, func(*wire) bool { return true })
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer first.Close()
-	if _, err := r.device().Verify(ctx); err != nil {
-		t.Errorf("the second login: %v", err)
-	}
-	if on, err := first.On(ctx); err != nil || !on {
-		t.Errorf("the first session, after the second login: on is %v, %v", on, err)
-	}
+		r.b.SetFaults(bmcsim.Faults{})
+		first, err := r.d.login(ctx, func(*wire) bool { return true })
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer first.Close()
+		if _, err := r.device().Verify(ctx); err != nil {
+			t.Errorf("the second login: %v", err)
+		}
+		if on, err := first.On(ctx); err != nil || !on {
+			t.Errorf("the first session, after the second login: on is %v, %v", on, err)
+		}
+	})
 }

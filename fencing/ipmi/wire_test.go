@@ -5,6 +5,7 @@ import (
 	"net"
 	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/bougou/go-ipmi/pkg/command/chassis"
@@ -20,37 +21,39 @@ import (
 // relay is a bad network between console and BMC: it passes everything on, and lets evil add to
 // what goes to the console, before and after each genuine answer.
 type relay struct {
-	front, back *net.UDPConn
-	mu          sync.Mutex
-	console     *net.UDPAddr
-	wg          sync.WaitGroup
+	front   net.PacketConn
+	mu      sync.Mutex
+	console net.Addr
+	wg      sync.WaitGroup
 }
 
-func newRelay(t *testing.T, bmc net.Addr, before, after func(genuine []byte) [][]byte) *relay {
+// tap returns a socket for the console to talk to, and a connection to the BMC.
+func (r *rig) tap() (front net.PacketConn, back net.Conn) {
+	r.t.Helper()
+	back, err := r.net.Dial(r.t.Context(), "udp", r.b.Addr().String())
+	if err != nil {
+		r.t.Fatal(err)
+	}
+	return r.net.ListenPacket(), back
+}
+
+func newRelay(t *testing.T, front net.PacketConn, back net.Conn, before, after func(genuine []byte) [][]byte) *relay {
 	t.Helper()
-	front, err := net.ListenUDP("udp", &net.UDPAddr{IP: net.IPv4(127, 0, 0, 1)})
-	if err != nil {
-		t.Fatal(err)
-	}
-	back, err := net.DialUDP("udp", nil, bmc.(*net.UDPAddr))
-	if err != nil {
-		t.Fatal(err)
-	}
-	r := &relay{front: front, back: back}
+	r := &relay{front: front}
 	send := func(ps ...[]byte) {
 		r.mu.Lock()
 		to := r.console
 		r.mu.Unlock()
 		for _, p := range ps {
 			if to != nil {
-				_, _ = front.WriteToUDP(p, to)
+				_, _ = front.WriteTo(p, to)
 			}
 		}
 	}
 	r.wg.Go(func() {
 		buf := make([]byte, 4096)
 		for {
-			n, from, err := front.ReadFromUDP(buf)
+			n, from, err := front.ReadFrom(buf)
 			if err != nil {
 				return
 			}
@@ -79,7 +82,8 @@ func newRelay(t *testing.T, bmc net.Addr, before, after func(genuine []byte) [][
 
 func (r *rig) through(before, after func([]byte) [][]byte) {
 	r.t.Helper()
-	rel := newRelay(r.t, r.b.Addr(), before, after)
+	front, back := r.tap()
+	rel := newRelay(r.t, front, back, before, after)
 	r.opts.Port = uint16(rel.front.LocalAddr().(*net.UDPAddr).Port)
 	r.d = r.device()
 }
@@ -114,114 +118,117 @@ func forged() (all [][]byte) {
 }
 
 func TestForgedOffIsNotBelieved(t *testing.T) {
-	r := newRig(t)
-	r.b.SetFaults(bmcsim.Faults{LieOK: true})
-	lies := forged()
-	r.through(func([]byte) [][]byte { return lies }, none)
-	rep := r.power(fencing.OpOff, 1500*time.Millisecond, open)
-	if rep.Outcome == fencing.OutcomeOff || rep.OffReadings > 0 || rep.AlreadyOff {
-		t.Errorf("believed a forger: %+v", rep)
-	}
-	if rep.Sent == 0 {
-		t.Errorf("the session did not get through the noise: %+v", rep)
-	}
+	synctest.Test(t, func(t *testing.T) {
+		r := newRig(t)
+		r.b.SetFaults(bmcsim.Faults{LieOK: true})
+		lies := forged()
+		r.through(func([]byte) [][]byte { return lies }, none)
+		rep := r.power(fencing.OpOff, 1500*time.Millisecond, open)
+		if rep.Outcome == fencing.OutcomeOff || rep.OffReadings > 0 || rep.AlreadyOff {
+			t.Errorf("believed a forger: %+v", rep)
+		}
+		if rep.Sent == 0 {
+			t.Errorf("the session did not get through the noise: %+v", rep)
+		}
+	})
 }
 
 // Packets that made go-ipmi's client panic, before each genuine one.
 func TestPoisonIsDropped(t *testing.T) {
-	r := newRig(t)
-	var poison [][]byte
-	for _, n := range []int{0, 1, 15, 16, 17, 31, 33, 47} {
-		p := []byte{6, 0, 0xff, 7, 6, 0xc0, 0xa3, 0xa2, 0xa1, 0xa0, 9, 0, 0, 0, byte(n), 0}
-		p = append(p, make([]byte, n)...)
-		poison = append(poison, p, append(append([]byte(nil), p...), make([]byte, 32)...))
-	}
-	for _, n := range []int{0, 1, 4, 13, 14, 15} {
-		poison = append(poison, append([]byte{6, 0, 0xff, 7, 6, 0xc0, 1, 1, 1, 1, 1, 1, 1, 1, 255, 255}, 0)[:n])
-	}
-	for _, typ := range []byte{0x11, 0x13, 0x15, 0x01, 0x02, 0xc1} {
-		poison = append(poison, []byte{6, 0, 0xff, 7, 6, typ, 0, 0, 0, 0, 0, 0, 0, 0, 1, 0, 0})
-	}
-	r.through(func([]byte) [][]byte { return poison }, none)
-	rep := r.power(fencing.OpOff, 5*time.Second, open)
-	r.expect(rep, fencing.OutcomeOff, fencing.IdentityMatched, 1, "", "down")
+	synctest.Test(t, func(t *testing.T) {
+		r := newRig(t)
+		var poison [][]byte
+		for _, n := range []int{0, 1, 15, 16, 17, 31, 33, 47} {
+			p := []byte{6, 0, 0xff, 7, 6, 0xc0, 0xa3, 0xa2, 0xa1, 0xa0, 9, 0, 0, 0, byte(n), 0}
+			p = append(p, make([]byte, n)...)
+			poison = append(poison, p, append(append([]byte(nil), p...), make([]byte, 32)...))
+		}
+		for _, n := range []int{0, 1, 4, 13, 14, 15} {
+			poison = append(poison, append([]byte{6, 0, 0xff, 7, 6, 0xc0, 1, 1, 1, 1, 1, 1, 1, 1, 255, 255}, 0)[:n])
+		}
+		for _, typ := range []byte{0x11, 0x13, 0x15, 0x01, 0x02, 0xc1} {
+			poison = append(poison, []byte{6, 0, 0xff, 7, 6, typ, 0, 0, 0, 0, 0, 0, 0, 0, 1, 0, 0})
+		}
+		r.through(func([]byte) [][]byte { return poison }, none)
+		rep := r.power(fencing.OpOff, 5*time.Second, open)
+		r.expect(rep, fencing.OutcomeOff, fencing.IdentityMatched, 1, "", "down")
+	})
 }
 
 // A network that delivers everything twice, and old answers again, changes nothing.
 func TestDuplicatedAnswers(t *testing.T) {
-	r := newRig(t)
-	var mu sync.Mutex
-	var old [][]byte
-	r.through(func([]byte) [][]byte {
-		mu.Lock()
-		defer mu.Unlock()
-		return old
-	}, func(p []byte) [][]byte {
-		mu.Lock()
-		defer mu.Unlock()
-		old = append(old, p)
-		return [][]byte{p, p}
+	synctest.Test(t, func(t *testing.T) {
+		r := newRig(t)
+		var mu sync.Mutex
+		var old [][]byte
+		r.through(func([]byte) [][]byte {
+			mu.Lock()
+			defer mu.Unlock()
+			return old
+		}, func(p []byte) [][]byte {
+			mu.Lock()
+			defer mu.Unlock()
+			old = append(old, p)
+			return [][]byte{p, p}
+		})
+		rep := r.power(fencing.OpOff, 5*time.Second, open)
+		r.expect(rep, fencing.OutcomeOff, fencing.IdentityMatched, 1, "", "down")
 	})
-	rep := r.power(fencing.OpOff, 5*time.Second, open)
-	r.expect(rep, fencing.OutcomeOff, fencing.IdentityMatched, 1, "", "down")
 }
 
 // Somebody in between talks the session down to no authentication and no encryption.
 func TestDowngradeIsRefused(t *testing.T) {
-	r := newRig(t, func(o *state.IPMIOpts, _ *bmcsim.Options) { o.Interval, o.Retries = 100*time.Millisecond, 0 })
-	front, err := net.ListenUDP("udp", &net.UDPAddr{IP: net.IPv4(127, 0, 0, 1)})
-	if err != nil {
-		t.Fatal(err)
-	}
-	back, err := net.DialUDP("udp", nil, r.b.Addr().(*net.UDPAddr))
-	if err != nil {
-		t.Fatal(err)
-	}
-	var wg sync.WaitGroup
-	wg.Go(func() {
-		buf := make([]byte, 4096)
-		for {
-			n, from, err := front.ReadFromUDP(buf)
-			if err != nil {
-				return
+	synctest.Test(t, func(t *testing.T) {
+		r := newRig(t, func(o *state.IPMIOpts, _ *bmcsim.Options) { o.Interval, o.Retries = 100*time.Millisecond, 0 })
+		front, back := r.tap()
+		var wg sync.WaitGroup
+		wg.Go(func() {
+			buf := make([]byte, 4096)
+			for {
+				n, from, err := front.ReadFrom(buf)
+				if err != nil {
+					return
+				}
+				_, _ = back.Write(buf[:n])
+				_ = back.SetReadDeadline(time.Now().Add(time.Second))
+				if n, err = back.Read(buf); err != nil {
+					return
+				}
+				if n > 50 && buf[5] == 0x11 {
+					buf[offData+16], buf[offData+24], buf[offData+32] = 0, 0, 0
+				}
+				_, _ = front.WriteTo(buf[:n], from)
 			}
-			_, _ = back.Write(buf[:n])
-			_ = back.SetReadDeadline(time.Now().Add(time.Second))
-			if n, err = back.Read(buf); err != nil {
-				return
-			}
-			if n > 50 && buf[5] == 0x11 {
-				buf[offData+16], buf[offData+24], buf[offData+32] = 0, 0, 0
-			}
-			_, _ = front.WriteToUDP(buf[:n], from)
-		}
+		})
+		t.Cleanup(func() { front.Close(); back.Close(); wg.Wait() })
+		r.opts.Port = uint16(front.LocalAddr().(*net.UDPAddr).Port)
+		r.d = r.device()
+		rep := r.power(fencing.OpOff, 3*time.Second, open)
+		r.expect(rep, fencing.OutcomeFailed, fencing.IdentityUnproven, 0, "weaker algorithms", "")
 	})
-	t.Cleanup(func() { front.Close(); back.Close(); wg.Wait() })
-	r.opts.Port = uint16(front.LocalAddr().(*net.UDPAddr).Port)
-	r.d = r.device()
-	rep := r.power(fencing.OpOff, 3*time.Second, open)
-	r.expect(rep, fencing.OutcomeFailed, fencing.IdentityUnproven, 0, "weaker algorithms", "")
 }
 
 func TestPrivilegeAndSuite(t *testing.T) {
-	r := newRig(t, func(o *state.IPMIOpts, b *bmcsim.Options) { b.OperatorOnly, b.Suites = true, []int{3}; o.Suite = 3 })
-	rep := r.power(fencing.OpOff, 5*time.Second, open)
-	r.expect(rep, fencing.OutcomeOff, fencing.IdentityMatched, 1, "", "down")
-	r.opts.Privilege = Administrator
-	r.d = r.device()
-	if _, err := r.d.Verify(t.Context()); call.FaultOf(err) != call.FaultPrivilege {
-		t.Errorf("privilege: %v", err)
-	}
-	r.opts.Privilege, r.opts.Suite = Operator, 17
-	r.d = r.device()
-	if _, err := r.d.Verify(t.Context()); call.FaultOf(err) != call.FaultSuite {
-		t.Errorf("suite: %v", err)
-	}
-	r.opts.Suite = 0x0f
-	r.d = r.device()
-	if _, err := r.d.Verify(t.Context()); call.FaultOf(err) != call.FaultSuite {
-		t.Errorf("bad suite: %v", err)
-	}
+	synctest.Test(t, func(t *testing.T) {
+		r := newRig(t, func(o *state.IPMIOpts, b *bmcsim.Options) { b.OperatorOnly, b.Suites = true, []int{3}; o.Suite = 3 })
+		rep := r.power(fencing.OpOff, 5*time.Second, open)
+		r.expect(rep, fencing.OutcomeOff, fencing.IdentityMatched, 1, "", "down")
+		r.opts.Privilege = Administrator
+		r.d = r.device()
+		if _, err := r.d.Verify(t.Context()); call.FaultOf(err) != call.FaultPrivilege {
+			t.Errorf("privilege: %v", err)
+		}
+		r.opts.Privilege, r.opts.Suite = Operator, 17
+		r.d = r.device()
+		if _, err := r.d.Verify(t.Context()); call.FaultOf(err) != call.FaultSuite {
+			t.Errorf("suite: %v", err)
+		}
+		r.opts.Suite = 0x0f
+		r.d = r.device()
+		if _, err := r.d.Verify(t.Context()); call.FaultOf(err) != call.FaultSuite {
+			t.Errorf("bad suite: %v", err)
+		}
+	})
 }
 
 // tape is a socket that keeps what is written.

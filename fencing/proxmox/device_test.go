@@ -9,6 +9,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"go.uber.org/goleak"
@@ -17,6 +18,7 @@ import (
 	"github.com/picket-ha/picket/fencing/call"
 	"github.com/picket-ha/picket/fencing/device"
 	"github.com/picket-ha/picket/fencing/https"
+	"github.com/picket-ha/picket/fencing/internal/memnet"
 	"github.com/picket-ha/picket/integration/httpsim"
 	"github.com/picket-ha/picket/integration/proxmoxsim"
 	"github.com/picket-ha/picket/integration/testlog"
@@ -30,7 +32,8 @@ const (
 	long       = 20 * time.Second // never reached
 )
 
-// rig is a cluster of Proxmox on loopback, one of its nodes that answers, and a device.
+// rig is a cluster of Proxmox, one of its nodes that answers, and a device. Tests connect them in memory and run in
+// virtual time; benchmarks use loopback.
 type rig struct {
 	t     testing.TB
 	c     *proxmoxsim.Cluster
@@ -40,6 +43,7 @@ type rig struct {
 	trust bool
 	d     Device
 	logs  *testlog.Log
+	net   *memnet.Network // nil on loopback
 }
 
 // TestMain fails where a goroutine is left.
@@ -53,6 +57,10 @@ func newRig(t testing.TB, change func(*rig)) *rig {
 		UUID:     func() string { return testUUID },
 		Takeover: true,
 		Log:      slog.New(slog.NewTextHandler(r.logs, &slog.HandlerOptions{Level: slog.LevelDebug})),
+	}
+	if _, bench := t.(*testing.B); !bench {
+		r.net = &memnet.Network{}
+		r.use.Dial = r.net.Dial
 	}
 	r.c = &proxmoxsim.Cluster{Token: testToken + "=" + testSecret, VMs: []*proxmoxsim.VM{
 		{ID: 100, Host: "pve1", UUID: other, On: true}, {ID: 101, Host: "pve2", UUID: testUUID, On: true},
@@ -71,7 +79,11 @@ func newRig(t testing.TB, change func(*rig)) *rig {
 
 // serve starts another node that answers.
 func (r *rig) serve() *httpsim.Server {
-	s, err := r.c.Serve()
+	serve := r.c.Serve
+	if r.net != nil {
+		serve = func() (*httpsim.Server, error) { return httpsim.On(r.net.Listen(), r.c, httpsim.Certificate{}) }
+	}
+	s, err := serve()
 	if err != nil {
 		r.t.Fatal(err)
 	}
@@ -233,35 +245,38 @@ func TestPower(t *testing.T) {
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
-			t.Parallel()
-			r := newRig(t, c.with)
-			r.s.Break(c.fault...)
-			if c.identity == "" {
-				c.identity = fencing.IdentityMatched
-			}
-			if c.within == 0 {
-				c.within = long
-			}
-			rep := r.power(fencing.OpOff, c.within)
-			if rep.Outcome != c.outcome || rep.Identity != c.identity || !strings.Contains(rep.Detail, c.detail) {
-				t.Errorf("got %s, %s, %q; want %s, %s, %q", rep.Outcome, rep.Identity, rep.Detail, c.outcome,
-					c.identity, c.detail)
-			}
-			if got := r.c.Commands(); !slices.Equal(got, c.commands) {
-				t.Errorf("Proxmox was told %q, want %q", got, c.commands)
-			}
-			if !r.c.Running(0) || !r.c.Running(2) {
-				t.Error("another machine was switched off")
-			}
+			synctest.Test(t, func(t *testing.T) {
+				r := newRig(t, c.with)
+				r.s.Break(c.fault...)
+				if c.identity == "" {
+					c.identity = fencing.IdentityMatched
+				}
+				if c.within == 0 {
+					c.within = long
+				}
+				rep := r.power(fencing.OpOff, c.within)
+				if rep.Outcome != c.outcome || rep.Identity != c.identity || !strings.Contains(rep.Detail, c.detail) {
+					t.Errorf("got %s, %s, %q; want %s, %s, %q", rep.Outcome, rep.Identity, rep.Detail, c.outcome,
+						c.identity, c.detail)
+				}
+				if got := r.c.Commands(); !slices.Equal(got, c.commands) {
+					t.Errorf("Proxmox was told %q, want %q", got, c.commands)
+				}
+				if !r.c.Running(0) || !r.c.Running(2) {
+					t.Error("another machine was switched off")
+				}
+			})
 		})
 	}
 }
 
 func TestOn(t *testing.T) {
-	r := newRig(t, func(r *rig) { r.c.VMs[1].On = false })
-	if rep := r.power(fencing.OpOn, long); rep.Outcome != fencing.OutcomeOn || !r.c.Running(1) {
-		t.Errorf("%+v", rep)
-	}
+	synctest.Test(t, func(t *testing.T) {
+		r := newRig(t, func(r *rig) { r.c.VMs[1].On = false })
+		if rep := r.power(fencing.OpOn, long); rep.Outcome != fencing.OutcomeOn || !r.c.Running(1) {
+			t.Errorf("%+v", rep)
+		}
+	})
 }
 
 // TestVerify: what a check says.
@@ -310,26 +325,27 @@ func TestVerify(t *testing.T) {
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
-			t.Parallel()
-			r := newRig(t, c.with)
-			if name == "another certificate" {
-				r.o.Trust.Fingerprints = r.o.Trust.Fingerprints[:1]
-			}
-			r.use.Takeover = false
-			r.again()
-			ctx, cancel := context.WithTimeout(context.Background(), long)
-			defer cancel()
-			st, err := r.d.Verify(ctx)
-			r.clean(fmt.Sprint(st, err))
-			if call.FaultOf(err) != c.want || err != nil && !strings.Contains(err.Error(), c.detail) {
-				t.Errorf("got %q, %v; want %q, %q", call.FaultOf(err), err, c.want, c.detail)
-			}
-			if c.want == "" && (!st.On || st.Identity != fencing.IdentityMatched) {
-				t.Errorf("%+v", st)
-			}
-			if len(r.c.Commands()) > 0 {
-				t.Errorf("a check has sent %q", r.c.Commands())
-			}
+			synctest.Test(t, func(t *testing.T) {
+				r := newRig(t, c.with)
+				if name == "another certificate" {
+					r.o.Trust.Fingerprints = r.o.Trust.Fingerprints[:1]
+				}
+				r.use.Takeover = false
+				r.again()
+				ctx, cancel := context.WithTimeout(context.Background(), long)
+				defer cancel()
+				st, err := r.d.Verify(ctx)
+				r.clean(fmt.Sprint(st, err))
+				if call.FaultOf(err) != c.want || err != nil && !strings.Contains(err.Error(), c.detail) {
+					t.Errorf("got %q, %v; want %q, %q", call.FaultOf(err), err, c.want, c.detail)
+				}
+				if c.want == "" && (!st.On || st.Identity != fencing.IdentityMatched) {
+					t.Errorf("%+v", st)
+				}
+				if len(r.c.Commands()) > 0 {
+					t.Errorf("a check has sent %q", r.c.Commands())
+				}
+			})
 		})
 	}
 }
@@ -339,28 +355,31 @@ func TestManyServers(t *testing.T) {
 	for name, f := range map[string]httpsim.Fault{"silent": {Silent: true}, "cut": {Cut: true}, "gone": {},
 		"without quorum": {Status: 500}} {
 		t.Run(name, func(t *testing.T) {
-			t.Parallel()
-			r := newRig(t, nil)
-			r.serve()
-			r.s.Break(f)
-			if name == "gone" {
-				r.s.Close()
-			}
-			r.again()
-			if rep := r.power(fencing.OpOff, long); rep.Outcome != fencing.OutcomeOff {
-				t.Errorf("%+v", rep)
-			}
+			synctest.Test(t, func(t *testing.T) {
+				r := newRig(t, nil)
+				r.serve()
+				r.s.Break(f)
+				if name == "gone" {
+					r.s.Close()
+				}
+				r.again()
+				if rep := r.power(fencing.OpOff, long); rep.Outcome != fencing.OutcomeOff {
+					t.Errorf("%+v", rep)
+				}
+			})
 		})
 	}
-	r := newRig(t, func(r *rig) { r.serve().Close(); r.serve().Close() })
-	r.o.Servers = r.o.Servers[:2]
-	r.again()
-	if _, err := r.d.Verify(context.Background()); call.FaultOf(err) != call.FaultRefused {
-		t.Error(err)
-	}
-	r.o.Servers = nil
-	r.again()
-	if _, err := r.d.Verify(context.Background()); err == nil || !strings.Contains(err.Error(), "this version cannot") {
-		t.Error(err)
-	}
+	synctest.Test(t, func(t *testing.T) {
+		r := newRig(t, func(r *rig) { r.serve().Close(); r.serve().Close() })
+		r.o.Servers = r.o.Servers[:2]
+		r.again()
+		if _, err := r.d.Verify(context.Background()); call.FaultOf(err) != call.FaultRefused {
+			t.Error(err)
+		}
+		r.o.Servers = nil
+		r.again()
+		if _, err := r.d.Verify(context.Background()); err == nil || !strings.Contains(err.Error(), "this version cannot") {
+			t.Error(err)
+		}
+	})
 }

@@ -10,6 +10,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"go.uber.org/goleak"
@@ -18,6 +19,7 @@ import (
 	"github.com/picket-ha/picket/fencing/call"
 	"github.com/picket-ha/picket/fencing/device"
 	"github.com/picket-ha/picket/fencing/https"
+	"github.com/picket-ha/picket/fencing/internal/memnet"
 	"github.com/picket-ha/picket/integration/httpsim"
 	"github.com/picket-ha/picket/integration/redfishsim"
 	"github.com/picket-ha/picket/integration/testlog"
@@ -30,7 +32,8 @@ const (
 	other    = "11d7a6de-7a3a-4c64-8d0a-5cf4a70c2f5e"
 )
 
-// rig is a BMC on loopback and a device that talks to it.
+// rig is a BMC and a device that talks to it. Tests connect them in memory and run in virtual time; benchmarks use
+// loopback.
 type rig struct {
 	t     testing.TB
 	b     *redfishsim.BMC
@@ -54,6 +57,10 @@ func newRig(t testing.TB, change ...func(*rig, *redfishsim.Options)) *rig {
 		User:     testUser,
 		Password: testPass,
 		Systems:  []*redfishsim.System{{ID: "1", UUID: testUUID, On: true}},
+	}
+	if _, bench := t.(*testing.B); !bench {
+		network := &memnet.Network{}
+		opt.Listener, r.use.Dial = network.Listen(), network.Dial
 	}
 	r.o = Options{User: testUser, PasswordFile: filepath.Join(t.TempDir(), "bmc")}
 	if err := os.WriteFile(r.o.PasswordFile, []byte(testPass+"\n"), 0o600); err != nil {
@@ -139,23 +146,25 @@ const (
 )
 
 func TestOffAndOn(t *testing.T) {
-	r := newRig(t)
-	r.expect(r.power(fencing.OpOff, long), fencing.OutcomeOff, fencing.IdentityMatched, "reads off after 1", off)
-	if r.b.Running(0) {
-		t.Error("the machine runs")
-	}
-	if want := []string{"GET /redfish/v1/Systems", "GET /redfish/v1/Systems/1",
-		"POST /redfish/v1/Systems/1/Actions/ComputerSystem.Reset", "GET /redfish/v1/Systems/1",
-		"GET /redfish/v1/Systems/1"}; !slices.Equal(r.b.Asked(), want) {
-		t.Errorf("asked %q", r.b.Asked())
-	}
-	rep := r.power(fencing.OpOn, long)
-	if rep.Outcome != fencing.OutcomeOn || !r.b.Running(0) {
-		t.Errorf("%+v", rep)
-	}
-	if _, n := r.b.Traffic(); n != 2 {
-		t.Errorf("%d connections for two calls", n)
-	}
+	synctest.Test(t, func(t *testing.T) {
+		r := newRig(t)
+		r.expect(r.power(fencing.OpOff, long), fencing.OutcomeOff, fencing.IdentityMatched, "reads off after 1", off)
+		if r.b.Running(0) {
+			t.Error("the machine runs")
+		}
+		if want := []string{"GET /redfish/v1/Systems", "GET /redfish/v1/Systems/1",
+			"POST /redfish/v1/Systems/1/Actions/ComputerSystem.Reset", "GET /redfish/v1/Systems/1",
+			"GET /redfish/v1/Systems/1"}; !slices.Equal(r.b.Asked(), want) {
+			t.Errorf("asked %q", r.b.Asked())
+		}
+		rep := r.power(fencing.OpOn, long)
+		if rep.Outcome != fencing.OutcomeOn || !r.b.Running(0) {
+			t.Errorf("%+v", rep)
+		}
+		if _, n := r.b.Traffic(); n != 2 {
+			t.Errorf("%d connections for two calls", n)
+		}
+	})
 }
 
 // TestPower: what a BMC does, and what the report says of it.
@@ -302,26 +311,27 @@ func TestPower(t *testing.T) {
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
-			t.Parallel()
-			if c.with == nil {
-				c.with = func(*rig, *redfishsim.Options) {}
-			}
-			r := newRig(t, c.with)
-			r.b.Break(c.fault...)
-			if c.identity == "" {
-				c.identity = fencing.IdentityMatched
-			}
-			if c.within == 0 {
-				c.within = long
-			}
-			rep := r.power(fencing.OpOff, c.within)
-			if rep.Outcome == fencing.OutcomeOff && r.b.Running(0) {
-				t.Error("the machine runs, and counts as off")
-			}
-			if name == "may not" { // it left, and the simulated refusal is in front of the BMC's record
-				rep.Sent--
-			}
-			r.expect(rep, c.outcome, c.identity, c.detail, c.commands...)
+			synctest.Test(t, func(t *testing.T) {
+				if c.with == nil {
+					c.with = func(*rig, *redfishsim.Options) {}
+				}
+				r := newRig(t, c.with)
+				r.b.Break(c.fault...)
+				if c.identity == "" {
+					c.identity = fencing.IdentityMatched
+				}
+				if c.within == 0 {
+					c.within = long
+				}
+				rep := r.power(fencing.OpOff, c.within)
+				if rep.Outcome == fencing.OutcomeOff && r.b.Running(0) {
+					t.Error("the machine runs, and counts as off")
+				}
+				if name == "may not" { // it left, and the simulated refusal is in front of the BMC's record
+					rep.Sent--
+				}
+				r.expect(rep, c.outcome, c.identity, c.detail, c.commands...)
+			})
 		})
 	}
 }
@@ -411,144 +421,155 @@ func TestVerify(t *testing.T) {
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
-			t.Parallel()
-			if c.with == nil {
-				c.with = func(*rig, *redfishsim.Options) {}
-			}
-			r := newRig(t, c.with)
-			if c.fault.Status != 0 || c.fault.Cut {
-				r.b.Break(c.fault)
-			}
-			ctx, cancel := context.WithTimeout(context.Background(), long)
-			defer cancel()
-			st, err := r.d.Verify(ctx)
-			r.clean(fmt.Sprint(st, err))
-			if call.FaultOf(err) != c.want || err != nil && !strings.Contains(err.Error(), c.detail) {
-				t.Errorf("got %q, %v; want %q, %q", call.FaultOf(err), err, c.want, c.detail)
-			}
-			if c.want == "" && (!st.On || st.Identity != fencing.IdentityMatched) {
-				t.Errorf("%+v", st)
-			}
-			r.idle()
-			if n := r.b.Sessions(); n != 0 {
-				t.Errorf("%d sessions are left", n)
-			}
-			if refused := r.b.Refused(); c.want == call.FaultLogin && (refused != 1 || !r.d.LoginRefused()) {
-				t.Errorf("%d logins with a wrong password", refused)
-			}
-			if len(r.b.Commands()) > 0 {
-				t.Errorf("a check has sent %q", r.b.Commands())
-			}
+			synctest.Test(t, func(t *testing.T) {
+				if c.with == nil {
+					c.with = func(*rig, *redfishsim.Options) {}
+				}
+				r := newRig(t, c.with)
+				if c.fault.Status != 0 || c.fault.Cut {
+					r.b.Break(c.fault)
+				}
+				ctx, cancel := context.WithTimeout(context.Background(), long)
+				defer cancel()
+				st, err := r.d.Verify(ctx)
+				r.clean(fmt.Sprint(st, err))
+				if call.FaultOf(err) != c.want || err != nil && !strings.Contains(err.Error(), c.detail) {
+					t.Errorf("got %q, %v; want %q, %q", call.FaultOf(err), err, c.want, c.detail)
+				}
+				if c.want == "" && (!st.On || st.Identity != fencing.IdentityMatched) {
+					t.Errorf("%+v", st)
+				}
+				r.idle()
+				if n := r.b.Sessions(); n != 0 {
+					t.Errorf("%d sessions are left", n)
+				}
+				if refused := r.b.Refused(); c.want == call.FaultLogin && (refused != 1 || !r.d.LoginRefused()) {
+					t.Errorf("%d logins with a wrong password", refused)
+				}
+				if len(r.b.Commands()) > 0 {
+					t.Errorf("a check has sent %q", r.b.Commands())
+				}
+			})
 		})
 	}
 }
 
 // TestWhichSystem: with several machines the node's UUID tells, and the others are left alone.
 func TestWhichSystem(t *testing.T) {
-	blade := func(_ *rig, o *redfishsim.Options) {
-		o.Systems = []*redfishsim.System{{ID: "a", UUID: other, On: true}, {ID: "b", UUID: testUUID, On: true}}
-	}
-	r := newRig(t, blade)
-	r.b.Break(httpsim.Fault{Path: "Systems/a", Times: 1, Status: 500})
-	r.expect(r.power(fencing.OpOff, long), fencing.OutcomeOff, fencing.IdentityMatched, "", "ForceOff of b")
-	r.o.System = "a"
-	r.again()
-	rep := r.power(fencing.OpOff, long)
-	if rep.Outcome != fencing.OutcomeRefused || !r.b.Running(0) {
-		t.Errorf("%+v", rep)
-	}
-	r.o.System, r.use.UUID = "", func() string { return "" }
-	r.again()
-	_, err := r.d.Verify(context.Background())
-	if err == nil || !strings.Contains(err.Error(), "name the right one with 'port'") {
-		t.Error(err)
-	}
+	synctest.Test(t, func(t *testing.T) {
+		blade := func(_ *rig, o *redfishsim.Options) {
+			o.Systems = []*redfishsim.System{{ID: "a", UUID: other, On: true}, {ID: "b", UUID: testUUID, On: true}}
+		}
+		r := newRig(t, blade)
+		r.b.Break(httpsim.Fault{Path: "Systems/a", Times: 1, Status: 500})
+		r.expect(r.power(fencing.OpOff, long), fencing.OutcomeOff, fencing.IdentityMatched, "", "ForceOff of b")
+		r.o.System = "a"
+		r.again()
+		rep := r.power(fencing.OpOff, long)
+		if rep.Outcome != fencing.OutcomeRefused || !r.b.Running(0) {
+			t.Errorf("%+v", rep)
+		}
+		r.o.System, r.use.UUID = "", func() string { return "" }
+		r.again()
+		_, err := r.d.Verify(context.Background())
+		if err == nil || !strings.Contains(err.Error(), "name the right one with 'port'") {
+			t.Error(err)
+		}
+	})
 }
 
 // TestPages: a list that comes in pages is read whole, and no longer than it may be.
 func TestPages(t *testing.T) {
-	many := func(n int) func(*rig, *redfishsim.Options) {
-		return func(_ *rig, o *redfishsim.Options) {
-			o.Page, o.Systems = 2, nil
-			for i := range n {
-				o.Systems = append(o.Systems, &redfishsim.System{ID: fmt.Sprint("blade", i), UUID: other, On: true})
+	synctest.Test(t, func(t *testing.T) {
+		many := func(n int) func(*rig, *redfishsim.Options) {
+			return func(_ *rig, o *redfishsim.Options) {
+				o.Page, o.Systems = 2, nil
+				for i := range n {
+					o.Systems = append(o.Systems, &redfishsim.System{ID: fmt.Sprint("blade", i), UUID: other, On: true})
+				}
+				o.Systems[n-1].UUID = testUUID
 			}
-			o.Systems[n-1].UUID = testUUID
 		}
-	}
-	r := newRig(t, many(5))
-	r.expect(r.power(fencing.OpOff, long), fencing.OutcomeOff, fencing.IdentityMatched, "", "ForceOff of blade4")
-	r = newRig(t, many(maxSystems+1))
-	_, err := r.d.Verify(context.Background())
-	if want := "has more than 32 systems, and none of these with the UUID"; err == nil ||
-		!strings.Contains(err.Error(), want) {
-		t.Errorf("got %v, want %s", err, want)
-	}
-	for _, next := range []string{"/redfish/v1/Systems", "https://elsewhere/", "/redfish/v1/nothing"} {
-		r = newRig(t)
-		r.b.Break(httpsim.Fault{Path: "Systems/1", Delay: time.Millisecond}, httpsim.Fault{
-			Path:   "Systems",
-			Status: 200,
-			Body:   `{"Members":[{"@odata.id":"/redfish/v1/Systems/1"}],"Members@odata.nextLink":"` + next + `"}`,
-		})
-		if _, err := r.d.Verify(context.Background()); err != nil || len(r.b.Asked()) > 3 {
-			t.Errorf("behind the list is %s: %v after %d requests", next, err, len(r.b.Asked()))
+		r := newRig(t, many(5))
+		r.expect(r.power(fencing.OpOff, long), fencing.OutcomeOff, fencing.IdentityMatched, "", "ForceOff of blade4")
+		r = newRig(t, many(maxSystems+1))
+		_, err := r.d.Verify(context.Background())
+		if want := "has more than 32 systems, and none of these with the UUID"; err == nil ||
+			!strings.Contains(err.Error(), want) {
+			t.Errorf("got %v, want %s", err, want)
 		}
-	}
+		for _, next := range []string{"/redfish/v1/Systems", "https://elsewhere/", "/redfish/v1/nothing"} {
+			r = newRig(t)
+			r.b.Break(httpsim.Fault{Path: "Systems/1", Delay: time.Millisecond}, httpsim.Fault{
+				Path:   "Systems",
+				Status: 200,
+				Body:   `{"Members":[{"@odata.id":"/redfish/v1/Systems/1"}],"Members@odata.nextLink":"` + next + `"}`,
+			})
+			if _, err := r.d.Verify(context.Background()); err != nil || len(r.b.Asked()) > 3 {
+				t.Errorf("behind the list is %s: %v after %d requests", next, err, len(r.b.Asked()))
+			}
+		}
+	})
 }
 
 // TestForgets: a UUID that the BMC does not know while the machine is off makes no other machine of it.
 func TestForgets(t *testing.T) {
-	r := newRig(t)
-	const zeros = `{"UUID":"00000000-0000-0000-0000-000000000000","PowerState":"Off"}`
-	r.b.Break(httpsim.Fault{Path: "GET /redfish/v1/Systems/1", Times: 1, Delay: time.Millisecond},
-		httpsim.Fault{Path: "GET /redfish/v1/Systems/1", Status: 200, Body: zeros})
-	r.expect(r.power(fencing.OpOff, long), fencing.OutcomeOff, fencing.IdentityMatched, "", off)
+	synctest.Test(t, func(t *testing.T) {
+		r := newRig(t)
+		const zeros = `{"UUID":"00000000-0000-0000-0000-000000000000","PowerState":"Off"}`
+		r.b.Break(httpsim.Fault{Path: "GET /redfish/v1/Systems/1", Times: 1, Delay: time.Millisecond},
+			httpsim.Fault{Path: "GET /redfish/v1/Systems/1", Status: 200, Body: zeros})
+		r.expect(r.power(fencing.OpOff, long), fencing.OutcomeOff, fencing.IdentityMatched, "", off)
+	})
 }
 
 // TestNothingAfterTheEnd: a command that waits for its connection or its gate when the call ends is never sent.
 func TestNothingAfterTheEnd(t *testing.T) {
-	r := newRig(t)
-	ctx, cancel := context.WithTimeout(context.Background(), 300*time.Millisecond)
-	defer cancel()
-	rep := r.d.Power(ctx, fencing.OpOff, func(ctx context.Context) error { <-ctx.Done(); return nil })
-	r.idle()
-	r.expect(rep, fencing.OutcomeExpired, fencing.IdentityMatched, "")
-	rep = r.d.Power(context.Background(), fencing.OpOff, func(context.Context) error { return errors.New("deposed") })
-	r.expect(rep, fencing.OutcomeRefused, fencing.IdentityMatched, "deposed")
+	synctest.Test(t, func(t *testing.T) {
+		r := newRig(t)
+		ctx, cancel := context.WithTimeout(context.Background(), 300*time.Millisecond)
+		defer cancel()
+		rep := r.d.Power(ctx, fencing.OpOff, func(ctx context.Context) error { <-ctx.Done(); return nil })
+		r.idle()
+		r.expect(rep, fencing.OutcomeExpired, fencing.IdentityMatched, "")
+		rep = r.d.Power(context.Background(), fencing.OpOff, func(context.Context) error { return errors.New("deposed") })
+		r.expect(rep, fencing.OutcomeRefused, fencing.IdentityMatched, "deposed")
+	})
 }
 
 // TestCertificate: the message of a certificate that is not known has what makes it known.
 func TestCertificate(t *testing.T) {
-	for name, c := range map[string]httpsim.Certificate{
-		"nobody vouches for": {}, "expired": {Expired: true}, "another name": {Names: []string{"idrac-1"}},
-	} {
-		r := newRig(t, func(_ *rig, o *redfishsim.Options) { o.Certificate = c })
-		r.o.Trust = https.Trust{}
-		if name != "nobody vouches for" {
-			r.o.Trust.CAFile = filepath.Join(t.TempDir(), "ca.pem")
-			if err := os.WriteFile(r.o.Trust.CAFile, r.b.PEM(), 0o644); err != nil {
+	synctest.Test(t, func(t *testing.T) {
+		for name, c := range map[string]httpsim.Certificate{
+			"nobody vouches for": {}, "expired": {Expired: true}, "another name": {Names: []string{"idrac-1"}},
+		} {
+			r := newRig(t, func(_ *rig, o *redfishsim.Options) { o.Certificate = c })
+			r.o.Trust = https.Trust{}
+			if name != "nobody vouches for" {
+				r.o.Trust.CAFile = filepath.Join(t.TempDir(), "ca.pem")
+				if err := os.WriteFile(r.o.Trust.CAFile, r.b.PEM(), 0o644); err != nil {
+					t.Fatal(err)
+				}
+			}
+			r.again()
+			_, err := r.d.Verify(context.Background())
+			if call.FaultOf(err) != call.FaultIdentity || !strings.Contains(err.Error(), name) {
+				t.Errorf("%s: %v", name, err)
+				continue
+			}
+			if len(r.b.Asked()) > 0 {
+				t.Errorf("%s: a server that is not known was asked %q", name, r.b.Asked())
+			}
+			_, seen, _ := strings.Cut(fencing.ClipDetail(err.Error()), "fingerprint: ")
+			p, err := https.ParseFingerprint(seen)
+			if err != nil {
 				t.Fatal(err)
 			}
+			r.o.Trust = https.Trust{Fingerprints: []string{p}}
+			r.again()
+			if _, err := r.d.Verify(context.Background()); err != nil {
+				t.Errorf("%s, with the fingerprint that was shown: %v", name, err)
+			}
 		}
-		r.again()
-		_, err := r.d.Verify(context.Background())
-		if call.FaultOf(err) != call.FaultIdentity || !strings.Contains(err.Error(), name) {
-			t.Errorf("%s: %v", name, err)
-			continue
-		}
-		if len(r.b.Asked()) > 0 {
-			t.Errorf("%s: a server that is not known was asked %q", name, r.b.Asked())
-		}
-		_, seen, _ := strings.Cut(fencing.ClipDetail(err.Error()), "fingerprint: ")
-		p, err := https.ParseFingerprint(seen)
-		if err != nil {
-			t.Fatal(err)
-		}
-		r.o.Trust = https.Trust{Fingerprints: []string{p}}
-		r.again()
-		if _, err := r.d.Verify(context.Background()); err != nil {
-			t.Errorf("%s, with the fingerprint that was shown: %v", name, err)
-		}
-	}
+	})
 }

@@ -1,0 +1,207 @@
+// Package memnet is an in-memory network for tests of fence devices.
+//
+// A goroutine that waits on one of its connections is durably blocked in the sense of [testing/synctest], so a device
+// and its simulated server can run in virtual time. Unlike with [net.Pipe], writes never block.
+package memnet
+
+import (
+	"bytes"
+	"context"
+	"io"
+	"net"
+	"net/netip"
+	"os"
+	"sync"
+	"syscall"
+	"time"
+)
+
+// dialTime is how long Dial takes, so that a login has a duration in virtual time.
+const dialTime = time.Millisecond
+
+// A Network connects the sockets that are made by its methods. The zero value is ready to use.
+type Network struct {
+	mu      sync.Mutex
+	port    uint16
+	sockets map[string]*socket
+}
+
+// A message is a datagram, a part of a stream, or a connection that waits to be accepted.
+type message struct {
+	data []byte
+	from *socket
+}
+
+// A socket is a listener, a datagram socket or one end of a stream.
+type socket struct {
+	network *Network
+	addr    net.Addr
+	peer    *socket // nil unless the socket is connected
+	stream  bool
+
+	mu          sync.Mutex
+	changed     *sync.Cond
+	queue       []message
+	closed, eof bool
+	deadline    time.Time
+}
+
+// open returns a socket with a new port of 127.0.0.1.
+func (n *Network) open(stream bool) *socket {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	if n.sockets == nil {
+		n.sockets, n.port = map[string]*socket{}, 1024
+	}
+	n.port++
+	at := netip.AddrPortFrom(netip.AddrFrom4([4]byte{127, 0, 0, 1}), n.port)
+	s := &socket{network: n, addr: net.UDPAddrFromAddrPort(at), stream: stream}
+	if stream {
+		s.addr = net.TCPAddrFromAddrPort(at)
+	}
+	s.changed = sync.NewCond(&s.mu)
+	n.sockets[at.String()] = s
+	return s
+}
+
+func (n *Network) lookup(addr string) *socket {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	return n.sockets[addr]
+}
+
+// Listen returns a listener for streams.
+func (n *Network) Listen() net.Listener { return n.open(true) }
+
+// ListenPacket returns a datagram socket.
+func (n *Network) ListenPacket() net.PacketConn { return n.open(false) }
+
+// Dial connects to the socket at addr, whose kind determines that of the connection. It fails with ECONNREFUSED if
+// there is none.
+func (n *Network) Dial(ctx context.Context, network, addr string) (net.Conn, error) {
+	select {
+	case <-ctx.Done():
+		return nil, &net.OpError{Op: "dial", Net: network, Err: ctx.Err()}
+	case <-time.After(dialTime):
+	}
+	if to := n.lookup(addr); to != nil {
+		near := n.open(to.stream)
+		if near.peer = to; !to.stream {
+			return near, nil
+		}
+		far := n.open(true)
+		near.peer, far.peer = far, near
+		if to.deliver(message{from: far}) {
+			return near, nil
+		}
+	}
+	return nil, &net.OpError{Op: "dial", Net: network, Err: syscall.ECONNREFUSED}
+}
+
+// update changes the socket and wakes its readers.
+func (s *socket) update(f func()) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	f()
+	s.changed.Broadcast()
+}
+
+// deliver queues a message and reports whether the socket is open.
+func (s *socket) deliver(m message) (ok bool) {
+	s.update(func() {
+		if ok = !s.closed; ok {
+			s.queue = append(s.queue, m)
+		}
+	})
+	return ok
+}
+
+// receive waits for a message and copies its data to p. The rest of a stream's message stays in the queue.
+func (s *socket) receive(p []byte) (n int, from *socket, err error) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for {
+		switch {
+		case s.closed:
+			return 0, nil, net.ErrClosed
+		case !s.deadline.IsZero() && !time.Now().Before(s.deadline):
+			return 0, nil, &net.OpError{Op: "read", Net: s.addr.Network(), Err: os.ErrDeadlineExceeded}
+		case len(s.queue) > 0:
+			m := &s.queue[0]
+			n = copy(p, m.data)
+			if m.data = m.data[n:]; len(m.data) == 0 || !s.stream {
+				s.queue = s.queue[1:]
+			}
+			return n, m.from, nil
+		case s.eof:
+			return 0, nil, io.EOF
+		case s.deadline.IsZero():
+			s.changed.Wait()
+		default:
+			wake := time.AfterFunc(time.Until(s.deadline), func() { s.update(func() {}) })
+			s.changed.Wait()
+			wake.Stop()
+		}
+	}
+}
+
+// send passes a copy of p to another socket. It is lost if that one is nil or closed.
+func (s *socket) send(p []byte, to *socket) (int, error) {
+	s.mu.Lock()
+	closed := s.closed
+	s.mu.Unlock()
+	if closed {
+		return 0, net.ErrClosed
+	}
+	if to != nil && (len(p) > 0 || !s.stream) {
+		to.deliver(message{data: bytes.Clone(p), from: s})
+	}
+	return len(p), nil
+}
+
+func (s *socket) Accept() (net.Conn, error) {
+	_, c, err := s.receive(nil)
+	if err != nil {
+		return nil, err
+	}
+	return c, nil
+}
+
+func (s *socket) Read(p []byte) (int, error) {
+	n, _, err := s.receive(p)
+	return n, err
+}
+
+func (s *socket) ReadFrom(p []byte) (int, net.Addr, error) {
+	n, from, err := s.receive(p)
+	if err != nil {
+		return 0, nil, err
+	}
+	return n, from.addr, nil
+}
+
+func (s *socket) Write(p []byte) (int, error) { return s.send(p, s.peer) }
+
+func (s *socket) WriteTo(p []byte, to net.Addr) (int, error) {
+	return s.send(p, s.network.lookup(to.String()))
+}
+
+func (s *socket) Close() error {
+	s.update(func() { s.closed = true })
+	if s.stream && s.peer != nil {
+		s.peer.update(func() { s.peer.eof = true })
+	}
+	return nil
+}
+
+func (s *socket) Addr() net.Addr       { return s.addr }
+func (s *socket) LocalAddr() net.Addr  { return s.addr }
+func (s *socket) RemoteAddr() net.Addr { return s.peer.addr }
+
+func (s *socket) SetDeadline(t time.Time) error    { return s.SetReadDeadline(t) }
+func (s *socket) SetWriteDeadline(time.Time) error { return nil }
+
+func (s *socket) SetReadDeadline(t time.Time) error {
+	s.update(func() { s.deadline = t })
+	return nil
+}

@@ -1,0 +1,27 @@
+//go:build integration
+
+package ipmi
+
+import (
+	"net"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/picket-ha/picket/consensus/state"
+	"github.com/picket-ha/picket/fencing"
+	"github.com/picket-ha/picket/integration/bmcsim"
+)
+
+func TestIPv6(t *testing.T) {
+	pc, err := net.ListenPacket("udp", "[::1]:0")
+	if err != nil {
+		t.Skip("needs IPv6 on loopback: ", err)
+	}
+	r := newRig(t, func(_ *state.IPMIOpts, b *bmcsim.Options) { b.Conn = pc })
+	rep := r.power(fencing.OpOff, time.Minute, open)
+	r.expect(rep, fencing.OutcomeOff, fencing.IdentityMatched, 1, "", "down")
+	if want := "ipmi [::1]:"; !strings.HasPrefix(r.d.Describe(), want) || !strings.HasSuffix(r.d.Describe(), " as admin") {
+		t.Errorf("describe %q", r.d.Describe())
+	}
+}

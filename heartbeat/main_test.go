@@ -1,20 +1,19 @@
 package heartbeat
 
 import (
-	"os/exec"
+	"go/build"
 	"slices"
-	"strings"
 	"testing"
 )
 
 // TestPure keeps clocks, randomness and the system out of this package, its own imports only; reason is pure data.
 func TestPure(t *testing.T) {
-	out, err := exec.Command("go", "list", "-f", `{{join .Imports " "}}`, ".").Output()
+	pkg, err := build.ImportDir(".", 0)
 	if err != nil {
-		t.Skip("needs the go command:", err)
+		t.Fatal(err)
 	}
 	allowed := []string{"cmp", "slices", "strconv", "time", "github.com/picket-ha/picket/consensus/ids", "github.com/picket-ha/picket/consensus/reason"}
-	for _, i := range strings.Fields(string(out)) {
+	for _, i := range pkg.Imports {
 		if !slices.Contains(allowed, i) {
 			t.Errorf("imports %s: time and randomness are inputs here", i)
 		}

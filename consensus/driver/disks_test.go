@@ -3,6 +3,7 @@ package driver
 import (
 	"context"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/picket-ha/picket/consensus/core"
@@ -26,37 +27,39 @@ func TestClaim(t *testing.T) {
 		{"the group stops", []core.DiskAnswer{{Why: kept}, {Final: true, Why: "it stops"}}, false, "it stops"},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			w := newWorld(t)
-			ctx, cancel := context.WithCancel(t.Context())
-			defer cancel()
-			done := make(chan error, 1)
-			go func() { done <- w.d.claim(core.Run{Serial: 3})(ctx, state.Disk{Device: "/dev/vdb"}) }()
-			read := func() bool { // the loop does not run: nobody else answers
-				w.d.mu.Lock()
-				defer w.d.mu.Unlock()
-				return w.d.disks[1] != nil && len(w.d.disks[1]) == 0
-			}
-			for _, a := range c.answers {
-				wait.Until(t, 10*time.Second, "it asks, and has read the answer before", read)
-				a.Token = 1
-				w.d.answerDisk(a)
-			}
-			if c.cut {
-				wait.Until(t, 10*time.Second, "it has read the last answer", read)
-				cancel()
-			}
-			got := ""
-			ends(t, 5*time.Second, "the wait", func() {
-				if err := <-done; err != nil {
-					got = err.Error()
+			synctest.Test(t, func(t *testing.T) {
+				w := newWorld(t)
+				ctx, cancel := context.WithCancel(t.Context())
+				defer cancel()
+				done := make(chan error, 1)
+				go func() { done <- w.d.claim(core.Run{Serial: 3})(ctx, state.Disk{Device: "/dev/vdb"}) }()
+				read := func() bool { // the loop does not run: nobody else answers
+					w.d.mu.Lock()
+					defer w.d.mu.Unlock()
+					return w.d.disks[1] != nil && len(w.d.disks[1]) == 0
+				}
+				for _, a := range c.answers {
+					wait.Until(t, 10*time.Second, "it asks, and has read the answer before", read)
+					a.Token = 1
+					w.d.answerDisk(a)
+				}
+				if c.cut {
+					wait.Until(t, 10*time.Second, "it has read the last answer", read)
+					cancel()
+				}
+				got := ""
+				ends(t, 5*time.Second, "the wait", func() {
+					if err := <-done; err != nil {
+						got = err.Error()
+					}
+				})
+				if got != c.want {
+					t.Errorf("it came to %q, want %q", got, c.want)
+				}
+				if len(w.d.disks) != 0 || len(w.d.queue) != 1 {
+					t.Errorf("%d questions are left, and %d events came of it", len(w.d.disks), len(w.d.queue))
 				}
 			})
-			if got != c.want {
-				t.Errorf("it came to %q, want %q", got, c.want)
-			}
-			if len(w.d.disks) != 0 || len(w.d.queue) != 1 {
-				t.Errorf("%d questions are left, and %d events came of it", len(w.d.disks), len(w.d.queue))
-			}
 		})
 	}
 }

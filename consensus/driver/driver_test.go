@@ -12,6 +12,7 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"go.uber.org/goleak"
@@ -254,31 +255,33 @@ func (w *world) state() state.State {
 // TestLife takes a node alone through its life: it announces itself, and leaves when asked to. The
 // answers of its first proposals are lost, and nothing is done twice for it.
 func TestLife(t *testing.T) {
-	w := newWorld(t)
-	w.alone()
-	w.mu.Lock()
-	w.lose = 3
-	w.mu.Unlock()
-	wait.Until(t, 10*time.Second, "it is up", func() bool { s := w.state(); return !s.Node("a").Up.IsZero() })
-	var v core.View
-	wait.Until(t, 10*time.Second, "it leads and knows of it", func() bool {
-		if err := w.d.Do(t.Context(), func(c *core.Core) { v = c.View() }); err != nil {
-			t.Fatal(err)
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t)
+		w.alone()
+		w.mu.Lock()
+		w.lose = 3
+		w.mu.Unlock()
+		wait.Until(t, 10*time.Second, "it is up", func() bool { s := w.state(); return !s.Node("a").Up.IsZero() })
+		var v core.View
+		wait.Until(t, 10*time.Second, "it leads and knows of it", func() bool {
+			if err := w.d.Do(t.Context(), func(c *core.Core) { v = c.View() }); err != nil {
+				t.Fatal(err)
+			}
+			return v.Leading && v.Inc.Gen != 0
+		})
+		if s := w.state(); s.Node("a").Up.Gen != v.Inc.Gen {
+			t.Errorf("it calls itself %v, the log says %v", v.Inc, s.Node("a").Up)
 		}
-		return v.Leading && v.Inc.Gen != 0
+		wait.Until(t, 10*time.Second, "heartbeats carry the generation", func() bool { return w.d.Content().Gen == v.Inc.Gen })
+		w.d.Post(core.Shutdown{})
+		wait.Until(t, 10*time.Second, "it has left", func() bool { return slices.Contains(w.notes(), "exit clean=true") })
+		if s := w.state(); !s.Node("a").Left {
+			t.Error("the log does not know that it left")
+		}
+		if len(w.fatal)+len(w.resets) > 0 {
+			t.Errorf("fatal %v, resets %v", w.fatal, w.resets)
+		}
 	})
-	if s := w.state(); s.Node("a").Up.Gen != v.Inc.Gen {
-		t.Errorf("it calls itself %v, the log says %v", v.Inc, s.Node("a").Up)
-	}
-	wait.Until(t, 10*time.Second, "heartbeats carry the generation", func() bool { return w.d.Content().Gen == v.Inc.Gen })
-	w.d.Post(core.Shutdown{})
-	wait.Until(t, 10*time.Second, "it has left", func() bool { return slices.Contains(w.notes(), "exit clean=true") })
-	if s := w.state(); !s.Node("a").Left {
-		t.Error("the log does not know that it left")
-	}
-	if len(w.fatal)+len(w.resets) > 0 {
-		t.Errorf("fatal %v, resets %v", w.fatal, w.resets)
-	}
 }
 
 // sending is a fence device that asks before its one command.
@@ -319,132 +322,146 @@ func TestGate(t *testing.T) {
 		{"yes", true, time.Minute, 1},
 	} {
 		t.Run(c.name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				w := newWorld(t)
+				var sent atomic.Int32
+				w.power = sending(&sent, nil)
+				w.d.power(shot)
+				w.answer(1, c.ok, w.d.o.Clock()+c.until)
+				ends(t, 5*time.Second, "the attempt", w.d.wg.Wait)
+				if n := len(w.d.queue); n != 2 { // asked, and done
+					t.Errorf("%d events came of it", n)
+				}
+				if sent.Load() != c.sends {
+					t.Errorf("%d commands were sent, wanted %d", sent.Load(), c.sends)
+				}
+				if len(w.d.gates) != 0 {
+					t.Error("the gate waits still")
+				}
+			})
+		})
+	}
+	t.Run("unknown to core", func(t *testing.T) { // the loop runs, and core knows of no such attempt
+		synctest.Test(t, func(t *testing.T) {
+			w := newWorld(t)
+			var sent atomic.Int32
+			w.power = sending(&sent, nil)
+			w.alone()
+			done := make(chan fencing.Report, 1)
+			inner := w.power
+			w.power = func(ctx context.Context, p core.Power, g fencing.Gate) fencing.Report {
+				r := inner(ctx, p, g)
+				done <- r
+				return r
+			}
+			w.d.power(shot)
+			if r := <-done; r.Outcome != fencing.OutcomeRefused || sent.Load() != 0 {
+				t.Errorf("report %+v, %d sent", r, sent.Load())
+			}
+		})
+	})
+	t.Run("deadline", func(t *testing.T) {
+		synctest.Test(t, func(t *testing.T) {
+			w := newWorld(t)
+			var sent atomic.Int32
+			ended := make(chan time.Duration, 1)
+			w.power = sending(&sent, func(ctx context.Context) { // the BMC never answers
+				<-ctx.Done()
+				ended <- w.d.o.Clock()
+			})
+			w.d.power(shot)
+			until := w.d.o.Clock() + 200*time.Millisecond
+			w.answer(1, true, until)
+			if at := <-ended; at != until {
+				t.Errorf("the device was stopped %v after its deadline", at-until)
+			}
+		})
+	})
+	t.Run("never answered", func(t *testing.T) { // a short deadline: the attempt ends 5 s after it at the latest
+		synctest.Test(t, func(t *testing.T) {
+			w := newWorld(t)
+			var sent atomic.Int32
+			w.power = func(ctx context.Context, p core.Power, gate fencing.Gate) fencing.Report {
+				gctx, cancel := context.WithTimeout(ctx, 50*time.Millisecond)
+				defer cancel()
+				return sending(&sent, nil)(gctx, p, gate)
+			}
+			w.d.power(shot)
+			ends(t, 5*time.Second, "the attempt", w.d.wg.Wait)
+			if sent.Load() != 0 {
+				t.Error("a command was sent without an answer")
+			}
+		})
+	})
+	t.Run("stopped", func(t *testing.T) {
+		synctest.Test(t, func(t *testing.T) {
 			w := newWorld(t)
 			var sent atomic.Int32
 			w.power = sending(&sent, nil)
 			w.d.power(shot)
-			w.answer(1, c.ok, w.d.o.Clock()+c.until)
-			ends(t, 5*time.Second, "the attempt", w.d.wg.Wait)
-			if n := len(w.d.queue); n != 2 { // asked, and done
-				t.Errorf("%d events came of it", n)
-			}
-			if sent.Load() != c.sends {
-				t.Errorf("%d commands were sent, wanted %d", sent.Load(), c.sends)
-			}
-			if len(w.d.gates) != 0 {
-				t.Error("the gate waits still")
+			wait.Until(t, 10*time.Second, "the gate asks", func() bool { return len(w.d.queue) == 1 })
+			ends(t, 2*time.Second, "the stop", w.d.Stop)
+			if sent.Load() != 0 {
+				t.Error("a command was sent by a driver that stops")
 			}
 		})
-	}
-	t.Run("unknown to core", func(t *testing.T) { // the loop runs, and core knows of no such attempt
-		w := newWorld(t)
-		var sent atomic.Int32
-		w.power = sending(&sent, nil)
-		w.alone()
-		done := make(chan fencing.Report, 1)
-		inner := w.power
-		w.power = func(ctx context.Context, p core.Power, g fencing.Gate) fencing.Report {
-			r := inner(ctx, p, g)
-			done <- r
-			return r
-		}
-		w.d.power(shot)
-		if r := <-done; r.Outcome != fencing.OutcomeRefused || sent.Load() != 0 {
-			t.Errorf("report %+v, %d sent", r, sent.Load())
-		}
-	})
-	t.Run("deadline", func(t *testing.T) {
-		w := newWorld(t)
-		var sent atomic.Int32
-		ended := make(chan time.Duration, 1)
-		w.power = sending(&sent, func(ctx context.Context) { // the BMC never answers
-			<-ctx.Done()
-			ended <- w.d.o.Clock()
-		})
-		w.d.power(shot)
-		until := w.d.o.Clock() + 200*time.Millisecond
-		w.answer(1, true, until)
-		if at := <-ended; at < until || at > until+2*time.Second {
-			t.Errorf("the device was stopped %v after its deadline", at-until)
-		}
-	})
-	t.Run("never answered", func(t *testing.T) { // a short deadline: the attempt ends 5 s after it at the latest
-		w := newWorld(t)
-		var sent atomic.Int32
-		w.power = func(ctx context.Context, p core.Power, gate fencing.Gate) fencing.Report {
-			gctx, cancel := context.WithTimeout(ctx, 50*time.Millisecond)
-			defer cancel()
-			return sending(&sent, nil)(gctx, p, gate)
-		}
-		w.d.power(shot)
-		ends(t, 5*time.Second, "the attempt", w.d.wg.Wait)
-		if sent.Load() != 0 {
-			t.Error("a command was sent without an answer")
-		}
-	})
-	t.Run("stopped", func(t *testing.T) {
-		w := newWorld(t)
-		var sent atomic.Int32
-		w.power = sending(&sent, nil)
-		w.d.power(shot)
-		wait.Until(t, 10*time.Second, "the gate asks", func() bool { return len(w.d.queue) == 1 })
-		ends(t, 2*time.Second, "the stop", w.d.Stop)
-		if sent.Load() != 0 {
-			t.Error("a command was sent by a driver that stops")
-		}
 	})
 }
 
 // TestDeadPeer: what goes to a peer that swallows everything is bounded and delays nobody else.
 func TestDeadPeer(t *testing.T) {
-	w := newWorld(t)
-	w.send = func(ctx context.Context, to ids.Node) error {
-		if to == "dead" {
-			<-ctx.Done()
-			return ctx.Err()
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t)
+		w.send = func(ctx context.Context, to ids.Node) error {
+			if to == "dead" {
+				<-ctx.Done()
+				return ctx.Err()
+			}
+			return nil
 		}
-		return nil
-	}
-	w.servers = []core.Server{{Name: "a"}, {Name: "dead"}}
-	w.d.Start(w, w, w)
-	took := ends(t, 2*time.Second, "sending to a dead peer", func() {
-		for range 10 * sendQueue {
-			w.d.send(core.Send{To: "dead", Msg: core.Message{Report: &core.Report{}}})
+		w.servers = []core.Server{{Name: "a"}, {Name: "dead"}}
+		w.d.Start(w, w, w)
+		took := ends(t, 2*time.Second, "sending to a dead peer", func() {
+			for range 10 * sendQueue {
+				w.d.send(core.Send{To: "dead", Msg: core.Message{Report: &core.Report{}}})
+			}
+		})
+		t.Logf("%d messages were queued or lost in %v", 10*sendQueue, took)
+		w.d.mu.Lock()
+		if n := len(w.d.out[way{"dead", false}]); n > sendQueue {
+			t.Errorf("%d messages wait", n)
 		}
+		w.d.mu.Unlock()
+		for range 100 {
+			w.d.send(core.Send{To: "b", Msg: core.Message{Report: &core.Report{}}})
+		}
+		wait.Until(t, 10*time.Second, "the living peer gets all of its messages", func() bool {
+			w.mu.Lock()
+			defer w.mu.Unlock()
+			return w.sent["b"] == 100
+		})
+		ends(t, 2*time.Second, "the stop", w.d.Stop)
 	})
-	t.Logf("%d messages were queued or lost in %v", 10*sendQueue, took)
-	w.d.mu.Lock()
-	if n := len(w.d.out[way{"dead", false}]); n > sendQueue {
-		t.Errorf("%d messages wait", n)
-	}
-	w.d.mu.Unlock()
-	for range 100 {
-		w.d.send(core.Send{To: "b", Msg: core.Message{Report: &core.Report{}}})
-	}
-	wait.Until(t, 10*time.Second, "the living peer gets all of its messages", func() bool {
-		w.mu.Lock()
-		defer w.mu.Unlock()
-		return w.sent["b"] == 100
-	})
-	ends(t, 2*time.Second, "the stop", w.d.Stop)
 }
 
 // TestRelay: what cannot be sent goes by way of another server.
 func TestRelay(t *testing.T) {
-	w := newWorld(t)
-	w.send = func(context.Context, ids.Node) error { return errLost }
-	w.servers = []core.Server{{Name: "a"}, {Name: "b"}, {Name: "c"}}
-	w.d.Start(w, w, w)
-	msg := core.Message{Ask: &core.Ask{Fence: 3, N: 1, Nonce: 2}}
-	w.d.send(core.Send{To: "b", Msg: msg})
-	body, err := json.Marshal(msg)
-	if err != nil {
-		t.Fatal(err)
-	}
-	wait.Until(t, 10*time.Second, "it is relayed by c", func() bool {
-		w.mu.Lock()
-		defer w.mu.Unlock()
-		return slices.Equal(w.relayed, []string{"c>b " + string(body)})
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t)
+		w.send = func(context.Context, ids.Node) error { return errLost }
+		w.servers = []core.Server{{Name: "a"}, {Name: "b"}, {Name: "c"}}
+		w.d.Start(w, w, w)
+		msg := core.Message{Ask: &core.Ask{Fence: 3, N: 1, Nonce: 2}}
+		w.d.send(core.Send{To: "b", Msg: msg})
+		body, err := json.Marshal(msg)
+		if err != nil {
+			t.Fatal(err)
+		}
+		wait.Until(t, 10*time.Second, "it is relayed by c", func() bool {
+			w.mu.Lock()
+			defer w.mu.Unlock()
+			return slices.Equal(w.relayed, []string{"c>b " + string(body)})
+		})
 	})
 }
 
@@ -466,56 +483,60 @@ func TestLookMute(t *testing.T) {
 // TestOverflow: with the queue full, beats and other observations that come again are dropped, a
 // message is refused so that its sender knows, and what must not be lost waits.
 func TestOverflow(t *testing.T) {
-	w := newWorld(t)
-	ends(t, 5*time.Second, "filling the queue", func() {
-		for range queueLen + 100 {
-			w.d.Beat(core.Beat{Interface: "eth0", Beat: heartbeat.Beat{From: "b"}})
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t)
+		ends(t, 5*time.Second, "filling the queue", func() {
+			for range queueLen + 100 {
+				w.d.Beat(core.Beat{Interface: "eth0", Beat: heartbeat.Beat{From: "b"}})
+			}
+		})
+		if n := w.d.dropped.Load(); n != 100 || len(w.d.queue) != queueLen {
+			t.Errorf("%d beats were dropped, %d wait", n, len(w.d.queue))
+		}
+		if err := w.d.Message("b", []byte(`{}`)); err == nil {
+			t.Error("a message was taken into a full queue")
+		}
+		w.d.Poke() // must not block
+		w.mu.Lock()
+		w.leader = "b"
+		w.mu.Unlock()
+		posted := make(chan struct{})
+		go func() {
+			defer close(posted)
+			w.d.Applied(core.Applied{Index: 4, Entry: state.Entry{Cmd: state.NoteCmd{}}, State: state.State{Index: 4}})
+		}()
+		select {
+		case <-posted:
+			t.Fatal("an applied entry did not wait for room")
+		case <-time.After(50 * time.Millisecond):
+		}
+		w.d.Start(w, w, w)
+		<-posted
+		wait.Until(t, 10*time.Second, "the applied entry arrives", func() bool { return w.d.Content().Applied == 4 })
+		if n := w.d.dropped.Load(); n != 100 {
+			t.Errorf("%d were dropped", n)
 		}
 	})
-	if n := w.d.dropped.Load(); n != 100 || len(w.d.queue) != queueLen {
-		t.Errorf("%d beats were dropped, %d wait", n, len(w.d.queue))
-	}
-	if err := w.d.Message("b", []byte(`{}`)); err == nil {
-		t.Error("a message was taken into a full queue")
-	}
-	w.d.Poke() // must not block
-	w.mu.Lock()
-	w.leader = "b"
-	w.mu.Unlock()
-	posted := make(chan struct{})
-	go func() {
-		defer close(posted)
-		w.d.Applied(core.Applied{Index: 4, Entry: state.Entry{Cmd: state.NoteCmd{}}, State: state.State{Index: 4}})
-	}()
-	select {
-	case <-posted:
-		t.Fatal("an applied entry did not wait for room")
-	case <-time.After(50 * time.Millisecond):
-	}
-	w.d.Start(w, w, w)
-	<-posted
-	wait.Until(t, 10*time.Second, "the applied entry arrives", func() bool { return w.d.Content().Applied == 4 })
-	if n := w.d.dropped.Load(); n != 100 {
-		t.Errorf("%d were dropped", n)
-	}
 }
 
 func TestMessage(t *testing.T) {
-	w := newWorld(t)
-	for _, b := range [][]byte{nil, []byte("x"), []byte(`[]`), []byte(`{"report":5}`), bytes.Repeat([]byte("["), 1<<16)} {
-		if err := w.d.Message("b", b); err == nil {
-			t.Errorf("%.20q was taken for a message", b)
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t)
+		for _, b := range [][]byte{nil, []byte("x"), []byte(`[]`), []byte(`{"report":5}`), bytes.Repeat([]byte("["), 1<<16)} {
+			if err := w.d.Message("b", b); err == nil {
+				t.Errorf("%.20q was taken for a message", b)
+			}
 		}
-	}
-	w.alone()
-	for _, s := range []string{`{}`, `{"report":{}}`, `{"renew":{}}`, `{"ask":{"fence":1}}`, `{"stand":{"nonce":77}}`, `{"renewed":{}}`, `{"devices":[{}]}`, `{"report":{"Entry":"AAAA"}}`} {
-		if err := w.d.Message("b", []byte(s)); err != nil {
-			t.Errorf("%s: %v", s, err)
+		w.alone()
+		for _, s := range []string{`{}`, `{"report":{}}`, `{"renew":{}}`, `{"ask":{"fence":1}}`, `{"stand":{"nonce":77}}`, `{"renewed":{}}`, `{"devices":[{}]}`, `{"report":{"Entry":"AAAA"}}`} {
+			if err := w.d.Message("b", []byte(s)); err != nil {
+				t.Errorf("%s: %v", s, err)
+			}
 		}
-	}
-	if err := w.d.Do(t.Context(), func(*core.Core) {}); err != nil {
-		t.Error(err)
-	}
+		if err := w.d.Do(t.Context(), func(*core.Core) {}); err != nil {
+			t.Error(err)
+		}
+	})
 }
 
 // TestRecordFails: what cannot be recorded is not started.
@@ -534,44 +555,48 @@ func TestRecordFails(t *testing.T) {
 
 // TestLate: a loop that did not run says so before it judges anything else.
 func TestLate(t *testing.T) {
-	w := newWorld(t)
-	w.freeze()
-	w.d.Start(w, w, w)
-	ready := make(chan struct{})
-	hold := make(chan struct{})
-	w.d.queue <- func() { close(ready); <-hold }
-	<-ready
-	w.jump(turnTime + lateAfter + 150*time.Millisecond) // the process was paused
-	w.d.queue <- func() { w.note("event") }
-	close(hold)
-	wait.Until(t, 10*time.Second, "the event", func() bool { return slices.Contains(w.notes(), "event") })
-	if got := w.notes(); !slices.Equal(got, []string{"journal LOOP_LATE", "event"}) {
-		t.Errorf("order: %v", got)
-	}
-	w.jump(turnTime + lateAfter/2) // not late enough to speak of
-	if err := w.d.Do(t.Context(), func(*core.Core) {}); err != nil {
-		t.Fatal(err)
-	}
-	if got := w.notes(); len(got) != 2 {
-		t.Errorf("order: %v", got)
-	}
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t)
+		w.freeze()
+		w.d.Start(w, w, w)
+		ready := make(chan struct{})
+		hold := make(chan struct{})
+		w.d.queue <- func() { close(ready); <-hold }
+		<-ready
+		w.jump(turnTime + lateAfter + 150*time.Millisecond) // the process was paused
+		w.d.queue <- func() { w.note("event") }
+		close(hold)
+		wait.Until(t, 10*time.Second, "the event", func() bool { return slices.Contains(w.notes(), "event") })
+		if got := w.notes(); !slices.Equal(got, []string{"journal LOOP_LATE", "event"}) {
+			t.Errorf("order: %v", got)
+		}
+		w.jump(turnTime + lateAfter/2) // not late enough to speak of
+		if err := w.d.Do(t.Context(), func(*core.Core) {}); err != nil {
+			t.Fatal(err)
+		}
+		if got := w.notes(); len(got) != 2 {
+			t.Errorf("order: %v", got)
+		}
+	})
 }
 
 // TestStopped: after Stop nothing blocks and nothing runs.
 func TestStopped(t *testing.T) {
-	w := newWorld(t)
-	w.alone()
-	w.d.Stop()
-	ends(t, 2*time.Second, "calls after the stop", func() {
-		for range queueLen + 10 {
-			w.d.Applied(core.Applied{})
-			w.d.Post(core.Shutdown{})
-		}
-		w.d.Restored(state.State{})
-		if err := w.d.Do(t.Context(), func(*core.Core) {}); err == nil {
-			t.Error("Do ran after the stop")
-		}
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t)
+		w.alone()
 		w.d.Stop()
+		ends(t, 2*time.Second, "calls after the stop", func() {
+			for range queueLen + 10 {
+				w.d.Applied(core.Applied{})
+				w.d.Post(core.Shutdown{})
+			}
+			w.d.Restored(state.State{})
+			if err := w.d.Do(t.Context(), func(*core.Core) {}); err == nil {
+				t.Error("Do ran after the stop")
+			}
+			w.d.Stop()
+		})
 	})
 }
 

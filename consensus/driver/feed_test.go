@@ -8,6 +8,7 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/picket-ha/picket/consensus/core"
@@ -130,277 +131,301 @@ func (w *dog) want(what string, calls ...string) []core.Event {
 // TestFeeding is a life of the loop: nothing is fed before it is held, then for newer grants only and once for
 // each, until it is relaxed.
 func TestFeeding(t *testing.T) {
-	w := newDogLoop(t, false)
-	go w.g.run()
-	w.do(core.WatchdogFeed{Sent: w.tick()})
-	if ev := w.want("a grant before the hold"); len(ev) != 1 {
-		t.Errorf("at the start the facts are told once: %v", ev)
-	}
-	held := w.tick()
-	w.do(core.WatchdogHold{})
-	ev := w.want("the hold", "hold set")
-	if r, ok := ev[0].(core.WatchdogReady); len(ev) != 1 || !ok || !r.OK || r.At != held || r.Facts == nil {
-		t.Fatalf("the answer: %+v", ev)
-	}
-	w.do(core.WatchdogFeed{Sent: held})
-	w.want("a renewal sent when it was opened, not after")
-	sent := w.tick()
-	fed := w.tick()
-	w.do(core.WatchdogFeed{Sent: sent})
-	w.want("a newer grant", "feed")
-	w.do(core.WatchdogFeed{Sent: sent})
-	w.do(core.WatchdogFeed{Sent: fed})
-	w.want("grants of renewals that were sent before the last feed")
-	w.do(core.WatchdogHold{})
-	if r := w.want("a hold of what is held")[0].(core.WatchdogReady); !r.OK || r.At != held {
-		t.Errorf("the answer to a second hold: %+v", r)
-	}
-	w.tick()
-	w.do(core.WatchdogRelax{})
-	w.want("at rest", "relax")
-	w.do(core.WatchdogFeed{Sent: w.tick()})
-	w.want("a grant after it was disarmed")
+	synctest.Test(t, func(t *testing.T) {
+		w := newDogLoop(t, false)
+		go w.g.run()
+		w.do(core.WatchdogFeed{Sent: w.tick()})
+		if ev := w.want("a grant before the hold"); len(ev) != 1 {
+			t.Errorf("at the start the facts are told once: %v", ev)
+		}
+		held := w.tick()
+		w.do(core.WatchdogHold{})
+		ev := w.want("the hold", "hold set")
+		if r, ok := ev[0].(core.WatchdogReady); len(ev) != 1 || !ok || !r.OK || r.At != held || r.Facts == nil {
+			t.Fatalf("the answer: %+v", ev)
+		}
+		w.do(core.WatchdogFeed{Sent: held})
+		w.want("a renewal sent when it was opened, not after")
+		sent := w.tick()
+		fed := w.tick()
+		w.do(core.WatchdogFeed{Sent: sent})
+		w.want("a newer grant", "feed")
+		w.do(core.WatchdogFeed{Sent: sent})
+		w.do(core.WatchdogFeed{Sent: fed})
+		w.want("grants of renewals that were sent before the last feed")
+		w.do(core.WatchdogHold{})
+		if r := w.want("a hold of what is held")[0].(core.WatchdogReady); !r.OK || r.At != held {
+			t.Errorf("the answer to a second hold: %+v", r)
+		}
+		w.tick()
+		w.do(core.WatchdogRelax{})
+		w.want("at rest", "relax")
+		w.do(core.WatchdogFeed{Sent: w.tick()})
+		w.want("a grant after it was disarmed")
+	})
 }
 
 // TestFeedingIsAsLateAsItsWrite: a write that takes long ends when it ends. The grant of a renewal that was sent
 // while it was under way is no newer than it.
 func TestFeedingIsAsLateAsItsWrite(t *testing.T) {
-	w := newDogLoop(t, true)
-	go w.g.run()
-	sent := w.tick()
-	var during time.Duration
-	w.during = func(call string) {
-		if call == "feed" && during == 0 {
-			during = w.tick()
-			w.tick()
+	synctest.Test(t, func(t *testing.T) {
+		w := newDogLoop(t, true)
+		go w.g.run()
+		sent := w.tick()
+		var during time.Duration
+		w.during = func(call string) {
+			if call == "feed" && during == 0 {
+				during = w.tick()
+				w.tick()
+			}
 		}
-	}
-	w.do(core.WatchdogFeed{Sent: sent})
-	w.do(core.WatchdogFeed{Sent: during})
-	w.want("a renewal sent during the write", "feed")
+		w.do(core.WatchdogFeed{Sent: sent})
+		w.do(core.WatchdogFeed{Sent: during})
+		w.want("a renewal sent during the write", "feed")
+	})
 }
 
 // TestInherited: a device that an earlier process left open is fed for grants of renewals sent after this process
 // began, without any hold.
 func TestInherited(t *testing.T) {
-	w := newDogLoop(t, true)
-	began := time.Duration(w.now.Load())
-	go w.g.run()
-	w.do(core.WatchdogFeed{Sent: began})
-	w.want("a renewal of the process before")
-	w.do(core.WatchdogFeed{Sent: w.tick()})
-	w.want("a renewal of this process", "feed")
+	synctest.Test(t, func(t *testing.T) {
+		w := newDogLoop(t, true)
+		began := time.Duration(w.now.Load())
+		go w.g.run()
+		w.do(core.WatchdogFeed{Sent: began})
+		w.want("a renewal of the process before")
+		w.do(core.WatchdogFeed{Sent: w.tick()})
+		w.want("a renewal of this process", "feed")
+	})
 }
 
 // TestNewestGrantStands: grants that come while the device hangs are one.
 func TestNewestGrantStands(t *testing.T) {
-	w := newDogLoop(t, true)
-	inside, end := make(chan struct{}, 1), make(chan struct{})
-	w.during = func(call string) {
-		if call == "feed" {
-			select {
-			case inside <- struct{}{}:
-				<-end
-			default:
+	synctest.Test(t, func(t *testing.T) {
+		w := newDogLoop(t, true)
+		inside, end := make(chan struct{}, 1), make(chan struct{})
+		w.during = func(call string) {
+			if call == "feed" {
+				select {
+				case inside <- struct{}{}:
+					<-end
+				default:
+				}
 			}
 		}
-	}
-	go w.g.run()
-	w.g.d.watchdog(core.WatchdogFeed{Sent: w.tick()})
-	<-inside
-	for range 1000 {
-		w.g.d.watchdog(core.WatchdogFeed{Sent: w.tick()}) // never blocks
-	}
-	w.g.mu.Lock()
-	if n := len(w.g.orders); n != 1 {
-		t.Errorf("%d orders wait for a device that hangs", n)
-	}
-	w.g.mu.Unlock()
-	close(end)
-	w.do(nil)
-	w.want("grants that came during one write are no newer than it", "feed")
+		go w.g.run()
+		w.g.d.watchdog(core.WatchdogFeed{Sent: w.tick()})
+		<-inside
+		for range 1000 {
+			w.g.d.watchdog(core.WatchdogFeed{Sent: w.tick()}) // never blocks
+		}
+		w.g.mu.Lock()
+		if n := len(w.g.orders); n != 1 {
+			t.Errorf("%d orders wait for a device that hangs", n)
+		}
+		w.g.mu.Unlock()
+		close(end)
+		w.do(nil)
+		w.want("grants that came during one write are no newer than it", "feed")
+	})
 }
 
 // TestFree: where it cannot be disarmed it is fed by itself, and not any more once it is held.
 func TestFree(t *testing.T) {
-	w := newDogLoop(t, false)
-	w.stays = true
-	w.facts.Timeout = time.Second // fed every 250 ms
-	var feeds atomic.Int64
-	w.during = func(call string) {
-		if call == "feed" {
-			feeds.Add(1)
+	synctest.Test(t, func(t *testing.T) {
+		w := newDogLoop(t, false)
+		w.stays = true
+		w.facts.Timeout = time.Second // fed every 250 ms
+		var feeds atomic.Int64
+		w.during = func(call string) {
+			if call == "feed" {
+				feeds.Add(1)
+			}
 		}
-	}
-	go w.g.run()
-	w.do(core.WatchdogHold{})
-	w.do(core.WatchdogRelax{})
-	for until := time.Now().Add(20 * time.Second); feeds.Load() < 4; time.Sleep(10 * time.Millisecond) {
-		if time.Now().After(until) {
-			t.Fatalf("fed %d times", feeds.Load())
+		go w.g.run()
+		w.do(core.WatchdogHold{})
+		w.do(core.WatchdogRelax{})
+		for until := time.Now().Add(20 * time.Second); feeds.Load() < 4; time.Sleep(10 * time.Millisecond) {
+			if time.Now().After(until) {
+				t.Fatalf("fed %d times", feeds.Load())
+			}
 		}
-	}
-	w.do(core.WatchdogHold{})
-	w.take()
-	n := feeds.Load()
-	time.Sleep(600 * time.Millisecond)
-	if now := feeds.Load(); now != n {
-		t.Errorf("fed %d times without a grant while it is held", now-n)
-	}
+		w.do(core.WatchdogHold{})
+		w.take()
+		n := feeds.Load()
+		time.Sleep(600 * time.Millisecond)
+		if now := feeds.Load(); now != n {
+			t.Errorf("fed %d times without a grant while it is held", now-n)
+		}
+	})
 }
 
 // TestHoldFails: a device that could not be armed does not strike a machine on which it guards nothing, and is
 // left to run out where an earlier process left it armed.
 func TestHoldFails(t *testing.T) {
-	w := newDogLoop(t, false)
-	w.holdErr = errors.New("it took 60 s")
-	go w.g.run()
-	w.do(core.WatchdogHold{})
-	ev := w.want("nothing was guarded", "hold set", "relax")
-	if r := ev[len(ev)-1].(core.WatchdogReady); r.OK || r.Facts != nil || !strings.Contains(r.Err, "60 s") {
-		t.Errorf("the answer: %+v", r)
-	}
-	w.do(core.WatchdogHold{Adopt: true})
-	w.want("something may run under it", "hold")
-	w.do(core.WatchdogFeed{Sent: w.tick()})
-	w.want("nothing feeds what could not be held")
-	w.holdErr = nil
-	w.do(core.WatchdogHold{Adopt: true})
-	w.do(core.WatchdogFeed{Sent: w.tick()})
-	w.want("and then it can be", "hold", "feed")
+	synctest.Test(t, func(t *testing.T) {
+		w := newDogLoop(t, false)
+		w.holdErr = errors.New("it took 60 s")
+		go w.g.run()
+		w.do(core.WatchdogHold{})
+		ev := w.want("nothing was guarded", "hold set", "relax")
+		if r := ev[len(ev)-1].(core.WatchdogReady); r.OK || r.Facts != nil || !strings.Contains(r.Err, "60 s") {
+			t.Errorf("the answer: %+v", r)
+		}
+		w.do(core.WatchdogHold{Adopt: true})
+		w.want("something may run under it", "hold")
+		w.do(core.WatchdogFeed{Sent: w.tick()})
+		w.want("nothing feeds what could not be held")
+		w.holdErr = nil
+		w.do(core.WatchdogHold{Adopt: true})
+		w.do(core.WatchdogFeed{Sent: w.tick()})
+		w.want("and then it can be", "hold", "feed")
+	})
 }
 
 // TestFailedWriteCounts: nobody knows whether it fed. The facts are looked at again.
 func TestFailedWriteCounts(t *testing.T) {
-	w := newDogLoop(t, true)
-	go w.g.run()
-	w.do(nil)
-	w.take()
-	w.feedErr = errors.New("EIO")
-	sent, later := w.tick(), w.tick()
-	w.during = func(string) {
-		w.mu.Lock()
-		defer w.mu.Unlock()
-		w.facts, w.why = nil, "it cannot be fed"
-	}
-	w.do(core.WatchdogFeed{Sent: sent})
-	w.do(core.WatchdogFeed{Sent: later})
-	ev := w.want("a failed write", "feed")
-	if f, ok := ev[0].(core.WatchdogFacts); !ok || len(ev) != 1 || f.Facts != nil || f.Err == "" {
-		t.Errorf("told: %+v", ev)
-	}
+	synctest.Test(t, func(t *testing.T) {
+		w := newDogLoop(t, true)
+		go w.g.run()
+		w.do(nil)
+		w.take()
+		w.feedErr = errors.New("EIO")
+		sent, later := w.tick(), w.tick()
+		w.during = func(string) {
+			w.mu.Lock()
+			defer w.mu.Unlock()
+			w.facts, w.why = nil, "it cannot be fed"
+		}
+		w.do(core.WatchdogFeed{Sent: sent})
+		w.do(core.WatchdogFeed{Sent: later})
+		ev := w.want("a failed write", "feed")
+		if f, ok := ev[0].(core.WatchdogFacts); !ok || len(ev) != 1 || f.Facts != nil || f.Err == "" {
+			t.Errorf("told: %+v", ev)
+		}
+	})
 }
 
 // TestFactsAreToldOnce: when they change, and not before anything is known.
 func TestFactsAreToldOnce(t *testing.T) {
-	w := newDogLoop(t, false)
-	w.blind = true
-	go w.g.run()
-	w.do(nil)
-	if ev := w.want("before the first look"); len(ev) != 0 {
-		t.Errorf("told: %+v", ev)
-	}
-	set := func(f *state.Watchdog) {
-		w.mu.Lock()
-		w.blind, w.facts = false, f
-		w.mu.Unlock()
-		w.g.d.LookAtWatchdog()
+	synctest.Test(t, func(t *testing.T) {
+		w := newDogLoop(t, false)
+		w.blind = true
+		go w.g.run()
 		w.do(nil)
-	}
-	set(&state.Watchdog{Timeout: time.Second})
-	set(&state.Watchdog{Timeout: time.Second})
-	set(&state.Watchdog{Timeout: 2 * time.Second})
-	if ev := w.want("changes"); len(ev) != 2 {
-		t.Errorf("told: %+v", ev)
-	}
+		if ev := w.want("before the first look"); len(ev) != 0 {
+			t.Errorf("told: %+v", ev)
+		}
+		set := func(f *state.Watchdog) {
+			w.mu.Lock()
+			w.blind, w.facts = false, f
+			w.mu.Unlock()
+			w.g.d.LookAtWatchdog()
+			w.do(nil)
+		}
+		set(&state.Watchdog{Timeout: time.Second})
+		set(&state.Watchdog{Timeout: time.Second})
+		set(&state.Watchdog{Timeout: 2 * time.Second})
+		if ev := w.want("changes"); len(ev) != 2 {
+			t.Errorf("told: %+v", ev)
+		}
+	})
 }
 
 // TestRelaxAgain: core's word is repeated, unless it has asked for the watchdog since.
 func TestRelaxAgain(t *testing.T) {
-	w := newDogLoop(t, false)
-	go w.g.run()
-	w.do(core.WatchdogRelax{})
-	w.g.d.RelaxWatchdog()
-	w.do(nil)
-	w.want("nothing was asked since", "relax", "relax")
-	w.do(core.WatchdogHold{})
-	w.g.d.RelaxWatchdog()
-	w.do(nil)
-	w.want("it is held", "hold set")
-	w = newDogLoop(t, false)
-	w.holdErr = errors.New("busy")
-	w.g.d.watchdog(core.WatchdogRelax{})
-	w.g.d.RelaxWatchdog()
-	w.g.d.watchdog(core.WatchdogHold{Adopt: true})
-	go w.g.run()
-	w.do(nil)
-	w.want("asked for by the time its turn came", "relax", "hold")
+	synctest.Test(t, func(t *testing.T) {
+		w := newDogLoop(t, false)
+		go w.g.run()
+		w.do(core.WatchdogRelax{})
+		w.g.d.RelaxWatchdog()
+		w.do(nil)
+		w.want("nothing was asked since", "relax", "relax")
+		w.do(core.WatchdogHold{})
+		w.g.d.RelaxWatchdog()
+		w.do(nil)
+		w.want("it is held", "hold set")
+		w = newDogLoop(t, false)
+		w.holdErr = errors.New("busy")
+		w.g.d.watchdog(core.WatchdogRelax{})
+		w.g.d.RelaxWatchdog()
+		w.g.d.watchdog(core.WatchdogHold{Adopt: true})
+		go w.g.run()
+		w.do(nil)
+		w.want("asked for by the time its turn came", "relax", "hold")
+	})
 }
 
 // TestRelaxUntilDisarmed: a watchdog that an earlier process left armed, and that cannot be opened for a while, is
 // disarmed as soon as it can.
 func TestRelaxUntilDisarmed(t *testing.T) {
-	w := newDogLoop(t, false)
-	w.shut = 2
-	go w.g.run()
-	w.do(core.WatchdogRelax{})
-	var calls []string
-	for len(calls) < 3 {
-		time.Sleep(10 * time.Millisecond)
+	synctest.Test(t, func(t *testing.T) {
+		w := newDogLoop(t, false)
+		w.shut = 2
+		go w.g.run()
+		w.do(core.WatchdogRelax{})
+		var calls []string
+		for len(calls) < 3 {
+			time.Sleep(10 * time.Millisecond)
+			c, _ := w.take()
+			calls = append(calls, c...)
+		}
+		time.Sleep(2 * againAfter) // it is disarmed: nothing comes any more
 		c, _ := w.take()
-		calls = append(calls, c...)
-	}
-	time.Sleep(2 * againAfter) // it is disarmed: nothing comes any more
-	c, _ := w.take()
-	if calls = append(calls, c...); !slices.Equal(calls, []string{"relax", "relax", "relax"}) {
-		t.Errorf("the device saw %q", calls)
-	}
+		if calls = append(calls, c...); !slices.Equal(calls, []string{"relax", "relax", "relax"}) {
+			t.Errorf("the device saw %q", calls)
+		}
+	})
 }
 
 // TestHangs: a device that hangs holds up neither the orders nor the end.
 func TestHangs(t *testing.T) {
-	w := newDogLoop(t, true)
-	inside, end := make(chan struct{}, 1), make(chan struct{})
-	w.during = func(string) { inside <- struct{}{}; <-end }
-	go w.g.run()
-	w.g.d.began.Store(true)
-	w.g.d.watchdog(core.WatchdogFeed{Sent: w.tick()})
-	<-inside
-	began := time.Now()
-	w.g.d.Stop()
-	if took := time.Since(began); took < endPatience {
-		t.Errorf("Stop took %v", took)
-	}
-	close(end)
+	synctest.Test(t, func(t *testing.T) {
+		w := newDogLoop(t, true)
+		inside, end := make(chan struct{}, 1), make(chan struct{})
+		w.during = func(string) { inside <- struct{}{}; <-end }
+		go w.g.run()
+		w.g.d.began.Store(true)
+		w.g.d.watchdog(core.WatchdogFeed{Sent: w.tick()})
+		<-inside
+		began := time.Now()
+		w.g.d.Stop()
+		if took := time.Since(began); took < endPatience {
+			t.Errorf("Stop took %v", took)
+		}
+		close(end)
+	})
 }
 
 // TestCleanExitWaits: a clean stop ends after the watchdog was disarmed, one that is not clean at once.
 func TestCleanExitWaits(t *testing.T) {
-	w := newDogLoop(t, true)
-	m := w.g.d.machine.(*world)
-	end := make(chan struct{})
-	w.during = func(call string) {
-		if call == "relax" {
-			<-end
-			m.note("disarmed")
+	synctest.Test(t, func(t *testing.T) {
+		w := newDogLoop(t, true)
+		m := w.g.d.machine.(*world)
+		end := make(chan struct{})
+		w.during = func(call string) {
+			if call == "relax" {
+				<-end
+				m.note("disarmed")
+			}
 		}
-	}
-	go w.g.run()
-	w.g.d.watchdog(core.WatchdogRelax{})
-	w.g.d.exit(true)
-	time.Sleep(50 * time.Millisecond)
-	if n := m.notes(); len(n) != 0 {
-		t.Errorf("the process ended before: %q", n)
-	}
-	close(end)
-	w.g.d.wg.Wait()
-	if n := m.notes(); !slices.Equal(n, []string{"disarmed", "exit clean=true"}) {
-		t.Errorf("in the order %q", n)
-	}
-	w.g.d.exit(false)
-	if n := m.notes(); len(n) != 3 || n[2] != "exit clean=false" {
-		t.Errorf("an end that is not clean waits: %q", n)
-	}
+		go w.g.run()
+		w.g.d.watchdog(core.WatchdogRelax{})
+		w.g.d.exit(true)
+		time.Sleep(50 * time.Millisecond)
+		if n := m.notes(); len(n) != 0 {
+			t.Errorf("the process ended before: %q", n)
+		}
+		close(end)
+		w.g.d.wg.Wait()
+		if n := m.notes(); !slices.Equal(n, []string{"disarmed", "exit clean=true"}) {
+			t.Errorf("in the order %q", n)
+		}
+		w.g.d.exit(false)
+		if n := m.notes(); len(n) != 3 || n[2] != "exit clean=false" {
+			t.Errorf("an end that is not clean waits: %q", n)
+		}
+	})
 }
 
 // TestNoWatchdog: core is told so, and nothing hangs.
@@ -436,29 +461,31 @@ func TestClocks(t *testing.T) {
 // TestDrill: a drill has the device to itself, nothing is armed for a start meanwhile, and it ends in a device that is
 // relaxed. One that guards something is not drilled.
 func TestDrill(t *testing.T) {
-	w := newDogLoop(t, false)
-	go w.g.run()
-	w.do(nil)
-	in, out := make(chan struct{}), make(chan struct{})
-	ended := make(chan error, 1)
-	go func() {
-		ended <- w.g.d.Drill(func() error {
-			close(in)
-			<-out
-			return errors.New("still here")
-		})
-	}()
-	<-in
-	w.g.d.watchdog(core.WatchdogHold{})
-	w.want("in the drill")
-	close(out)
-	if err := <-ended; err == nil || err.Error() != "still here" {
-		t.Error(err)
-	}
-	w.do(nil)
-	w.want("after it", "relax", "hold set")
-	if err := w.g.d.Drill(func() error { t.Error("drilled"); return nil }); err == nil || !strings.Contains(err.Error(), "guards") {
-		t.Error(err)
-	}
-	w.want("guarded")
+	synctest.Test(t, func(t *testing.T) {
+		w := newDogLoop(t, false)
+		go w.g.run()
+		w.do(nil)
+		in, out := make(chan struct{}), make(chan struct{})
+		ended := make(chan error, 1)
+		go func() {
+			ended <- w.g.d.Drill(func() error {
+				close(in)
+				<-out
+				return errors.New("still here")
+			})
+		}()
+		<-in
+		w.g.d.watchdog(core.WatchdogHold{})
+		w.want("in the drill")
+		close(out)
+		if err := <-ended; err == nil || err.Error() != "still here" {
+			t.Error(err)
+		}
+		w.do(nil)
+		w.want("after it", "relax", "hold set")
+		if err := w.g.d.Drill(func() error { t.Error("drilled"); return nil }); err == nil || !strings.Contains(err.Error(), "guards") {
+			t.Error(err)
+		}
+		w.want("guarded")
+	})
 }

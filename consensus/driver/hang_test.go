@@ -3,6 +3,7 @@ package driver
 import (
 	"slices"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/picket-ha/picket/consensus/core"
@@ -15,36 +16,40 @@ import (
 // TestHangHoldsNobodyElse: operations that hang, a hundred of one group, keep none of another group waiting; each of them
 // ends with its own time.
 func TestHangHoldsNobodyElse(t *testing.T) {
-	w := newWorld(t)
-	run := func(seq uint64, group ids.Group, id ids.Resource, timeout time.Duration) {
-		w.d.do(core.Run{Serial: seq, Resource: state.ResourceConfig{ID: id},
-			Request: resources.Request{Seq: seq, Group: group, Resource: id, Op: resources.OpMonitor, Timeout: timeout}})
-	}
-	for i := range uint64(100) {
-		run(i+1, "a", "ocf:hangs", time.Hour)
-	}
-	run(101, "b", "ocf:well", time.Hour)
-	wait.Until(t, 10*time.Second, "the other group's operation is done", func() bool { return slices.Contains(w.notes(), "ran ocf:well") })
-	run(102, "a", "ocf:hangs", time.Millisecond)
-	answered := func() int { return len(w.d.queue) }
-	wait.Until(t, 10*time.Second, "one that is out of time is answered", func() bool { return answered() == 2 })
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t)
+		run := func(seq uint64, group ids.Group, id ids.Resource, timeout time.Duration) {
+			w.d.do(core.Run{Serial: seq, Resource: state.ResourceConfig{ID: id},
+				Request: resources.Request{Seq: seq, Group: group, Resource: id, Op: resources.OpMonitor, Timeout: timeout}})
+		}
+		for i := range uint64(100) {
+			run(i+1, "a", "ocf:hangs", time.Hour)
+		}
+		run(101, "b", "ocf:well", time.Hour)
+		wait.Until(t, 10*time.Second, "the other group's operation is done", func() bool { return slices.Contains(w.notes(), "ran ocf:well") })
+		run(102, "a", "ocf:hangs", time.Millisecond)
+		answered := func() int { return len(w.d.queue) }
+		wait.Until(t, 10*time.Second, "one that is out of time is answered", func() bool { return answered() == 2 })
+	})
 }
 
 // TestStandsStill: whoever asks beside the loop hears that it hangs in a turn, from disk_stall on, and until it goes on.
 func TestStandsStill(t *testing.T) {
-	w := newWorld(t)
-	w.d.Start(w, w, w)
-	w.freeze()
-	fast, _ := state.Profile("fast")
-	hangs, goOn := make(chan struct{}), make(chan struct{})
-	go w.d.Do(t.Context(), func(*core.Core) { close(hangs); <-goOn }) //nolint:errcheck // the test ends it
-	<-hangs
-	if w.jump(fast.DiskStall); w.d.StandsStill(fast) {
-		t.Error("it is called a standstill too soon")
-	}
-	if w.jump(1); !w.d.StandsStill(fast) {
-		t.Error("it is not called a standstill")
-	}
-	close(goOn)
-	wait.Until(t, 10*time.Second, "the loop goes on", func() bool { return !w.d.StandsStill(fast) })
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t)
+		w.d.Start(w, w, w)
+		w.freeze()
+		fast, _ := state.Profile("fast")
+		hangs, goOn := make(chan struct{}), make(chan struct{})
+		go w.d.Do(t.Context(), func(*core.Core) { close(hangs); <-goOn }) //nolint:errcheck // the test ends it
+		<-hangs
+		if w.jump(fast.DiskStall); w.d.StandsStill(fast) {
+			t.Error("it is called a standstill too soon")
+		}
+		if w.jump(1); !w.d.StandsStill(fast) {
+			t.Error("it is not called a standstill")
+		}
+		close(goOn)
+		wait.Until(t, 10*time.Second, "the loop goes on", func() bool { return !w.d.StandsStill(fast) })
+	})
 }

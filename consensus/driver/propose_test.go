@@ -6,6 +6,7 @@ import (
 	"slices"
 	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/picket-ha/picket/consensus/core"
@@ -40,31 +41,33 @@ func (q *queue) Submit(ctx context.Context, data []byte) (func() error, error) {
 // TestEntriesKeepTheirOrder: the log is given entries in the order in which core asked for them, however slowly it
 // takes them, and none of them waits for the outcome of another.
 func TestEntriesKeepTheirOrder(t *testing.T) {
-	w := newWorld(t)
-	q := &queue{world: w, take: make(chan struct{})}
-	w.d.Start(q, w, w)
-	var want []string
-	for step := range 20 {
-		var acts []core.Action
-		for i := range step % 4 {
-			want = append(want, fmt.Sprintf("%d/%d", step, i))
-			acts = append(acts, core.Propose{ID: uint64(1000 + len(want)), Cmd: state.NoteCmd{Operator: "x", Text: want[len(want)-1]}})
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t)
+		q := &queue{world: w, take: make(chan struct{})}
+		w.d.Start(q, w, w)
+		var want []string
+		for step := range 20 {
+			var acts []core.Action
+			for i := range step % 4 {
+				want = append(want, fmt.Sprintf("%d/%d", step, i))
+				acts = append(acts, core.Propose{ID: uint64(1000 + len(want)), Cmd: state.NoteCmd{Operator: "x", Text: want[len(want)-1]}})
+			}
+			if err := w.d.Do(t.Context(), func(*core.Core) { w.d.carry(acts) }); err != nil {
+				t.Fatal(err)
+			}
 		}
-		if err := w.d.Do(t.Context(), func(*core.Core) { w.d.carry(acts) }); err != nil {
-			t.Fatal(err)
+		for range want {
+			q.take <- struct{}{}
 		}
-	}
-	for range want {
-		q.take <- struct{}{}
-	}
-	var got []string
-	wait.Until(t, 10*time.Second, "the log has all", func() bool {
-		q.mu.Lock()
-		defer q.mu.Unlock()
-		got = slices.Clone(q.got)
-		return len(got) == len(want)
+		var got []string
+		wait.Until(t, 10*time.Second, "the log has all", func() bool {
+			q.mu.Lock()
+			defer q.mu.Unlock()
+			got = slices.Clone(q.got)
+			return len(got) == len(want)
+		})
+		if !slices.Equal(got, want) {
+			t.Errorf("the log was given %v, want %v", got, want)
+		}
 	})
-	if !slices.Equal(got, want) {
-		t.Errorf("the log was given %v, want %v", got, want)
-	}
 }

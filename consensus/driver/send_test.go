@@ -3,6 +3,7 @@ package driver
 import (
 	"context"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/picket-ha/picket/consensus/core"
@@ -13,51 +14,53 @@ import (
 // TestRenewalsPass: a renewal waits neither behind what this node has still to take in, nor behind what it has to tell
 // a peer.
 func TestRenewalsPass(t *testing.T) {
-	w := newWorld(t)
-	renewal, report := core.Message{Renew: &core.Renew{}}, core.Message{Report: &core.Report{}}
-	began, hold := make(chan struct{}), make(chan struct{})
-	w.d.queue <- func() { close(began); <-hold }
-	w.d.Start(w, w, w)
-	<-began
-	for range 100 {
-		w.d.queueOf(report) <- func() { w.note("report") }
-	}
-	w.d.queueOf(renewal) <- func() { w.note("renewal") }
-	close(hold)
-	wait.Until(t, 10*time.Second, "everything is taken in", func() bool { return len(w.notes()) == 101 })
-	if got := w.notes(); got[0] != "renewal" {
-		t.Errorf("the first thing that was taken in is a %s", got[0])
-	}
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t)
+		renewal, report := core.Message{Renew: &core.Renew{}}, core.Message{Report: &core.Report{}}
+		began, hold := make(chan struct{}), make(chan struct{})
+		w.d.queue <- func() { close(began); <-hold }
+		w.d.Start(w, w, w)
+		<-began
+		for range 100 {
+			w.d.queueOf(report) <- func() { w.note("report") }
+		}
+		w.d.queueOf(renewal) <- func() { w.note("renewal") }
+		close(hold)
+		wait.Until(t, 10*time.Second, "everything is taken in", func() bool { return len(w.notes()) == 101 })
+		if got := w.notes(); got[0] != "renewal" {
+			t.Errorf("the first thing that was taken in is a %s", got[0])
+		}
 
-	busy := make(chan struct{})
-	calls := make(chan struct{}, 16)
-	first := true
-	w.mu.Lock()
-	w.send = func(ctx context.Context, _ ids.Node) error {
+		busy := make(chan struct{})
+		calls := make(chan struct{}, 16)
+		first := true
 		w.mu.Lock()
-		slow := first
-		first = false
+		w.send = func(ctx context.Context, _ ids.Node) error {
+			w.mu.Lock()
+			slow := first
+			first = false
+			w.mu.Unlock()
+			calls <- struct{}{}
+			if slow {
+				<-busy
+			}
+			return ctx.Err()
+		}
 		w.mu.Unlock()
-		calls <- struct{}{}
-		if slow {
-			<-busy
+		next := func(what string) {
+			t.Helper()
+			select {
+			case <-calls:
+			case <-time.After(20 * time.Second):
+				t.Fatalf("%s was not sent", what)
+			}
 		}
-		return ctx.Err()
-	}
-	w.mu.Unlock()
-	next := func(what string) {
-		t.Helper()
-		select {
-		case <-calls:
-		case <-time.After(20 * time.Second):
-			t.Fatalf("%s was not sent", what)
-		}
-	}
-	w.d.send(core.Send{To: "b", Msg: report})
-	next("a report")
-	w.d.send(core.Send{To: "b", Msg: report})
-	w.d.send(core.Send{To: "b", Msg: renewal})
-	next("the renewal, while a report is on its way,")
-	close(busy)
-	next("the other report")
+		w.d.send(core.Send{To: "b", Msg: report})
+		next("a report")
+		w.d.send(core.Send{To: "b", Msg: report})
+		w.d.send(core.Send{To: "b", Msg: renewal})
+		next("the renewal, while a report is on its way,")
+		close(busy)
+		next("the other report")
+	})
 }

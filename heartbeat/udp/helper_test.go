@@ -12,44 +12,31 @@ import (
 	"time"
 
 	"go.uber.org/goleak"
-	"golang.org/x/sys/unix"
 
 	"github.com/picket-ha/picket/consensus/ids"
 	"github.com/picket-ha/picket/heartbeat"
 	"github.com/picket-ha/picket/heartbeat/wire"
-	"github.com/picket-ha/picket/integration/freeport"
 	"github.com/picket-ha/picket/integration/testlog"
-	"github.com/picket-ha/picket/integration/testns"
 	"github.com/picket-ha/picket/integration/wait"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
+// boottime stands in for CLOCK_BOOTTIME. It is derived from time.Now so that it follows the clock of a synctest bubble,
+// which starts in the year 2000.
 func boottime() time.Duration {
-	var ts unix.Timespec
-	if err := unix.ClockGettime(unix.CLOCK_BOOTTIME, &ts); err != nil {
-		panic(err)
+	if now := time.Now(); now.Before(started) {
+		return now.Sub(time.Date(1999, 12, 31, 0, 0, 0, 0, time.UTC))
 	}
-	return time.Duration(ts.Nano())
+	return 24*time.Hour + time.Since(started)
 }
+
+var started = time.Now()
 
 // patience bounds what is to happen; no bound of the product.
 const patience = 10 * time.Second
 
 func testKey() wire.Key { return wire.Key{ID: 1, Secret: [wire.KeySize]byte{1, 2, 3}} }
-
-// inNS opens sockets in a namespace; the poller does not mind which one they belong to.
-type inNS struct{ ns *testns.NS }
-
-func (i inNS) Open(ctx context.Context, l Link, port uint16) (s socket, p netip.Prefix, err error) {
-	err = i.ns.Do(func() error {
-		s, p, err = linux{}.Open(ctx, l, port)
-		return err
-	})
-	return s, p, err
-}
-
-func (i inNS) Holds(l Link) error { return i.ns.Do(func() error { return linux{}.Holds(l) }) }
 
 // host is one node under test: a Service and the detector that hears it.
 type host struct {
@@ -187,36 +174,79 @@ func (h *host) setPeers(t *testing.T, peers ...Peer) {
 	}
 }
 
-// freePort is freeport.Find; without loopback the test is skipped.
-func freePort(t *testing.T) uint16 {
-	t.Helper()
-	if ifi, err := net.InterfaceByName("lo"); err != nil || ifi.Flags&net.FlagUp == 0 {
-		t.Skipf("needs a loopback interface that is up: ip link set lo up (%v)", err)
-	}
-	return freeport.Find(t)
-}
-
 func lo(addr string) Link { return Link{Interface: "lo", Addr: netip.MustParseAddr(addr)} }
 
-// duo starts two nodes on loopback that know each other.
-func duo(t *testing.T, net string, interval time.Duration) (a, b *host, port uint16) {
+// testPort is the port of hosts on a memSystem.
+const testPort = 6940
+
+// duo starts two nodes that know each other on a new memSystem. It must be called in a synctest bubble.
+func duo(t *testing.T, net string, interval time.Duration) (a, b *host) {
 	t.Helper()
-	port = freePort(t)
+	return duoOn(t, &memSystem{}, testPort, net, interval)
+}
+
+// duoOn starts two nodes that know each other on the loopback interface of a system.
+func duoOn(t *testing.T, sys system, port uint16, net string, interval time.Duration) (a, b *host) {
+	t.Helper()
 	la, lb := lo("127."+net+".1"), lo("127."+net+".2")
-	a = startHost(t, hostConfig{name: "a", links: []Link{la}, port: port, session: 100, start: 1, interval: interval})
-	b = startHost(t, hostConfig{name: "b", links: []Link{lb}, port: port, session: 200, start: 1, interval: interval})
+	a = startHost(t, hostConfig{name: "a", links: []Link{la}, port: port, session: 100, start: 1, interval: interval, system: sys})
+	b = startHost(t, hostConfig{name: "b", links: []Link{lb}, port: port, session: 200, start: 1, interval: interval, system: sys})
 	for _, h := range []*host{a, b} {
-		wait.Until(t, patience, "socket open", func() bool { return h.Status()[0].Open || skipLo(t, h) })
+		wait.Until(t, patience, "socket open", func() bool { return h.Status()[0].Open })
 	}
 	a.setPeers(t, Peer{Name: "b", Links: []Link{lb}})
 	b.setPeers(t, Peer{Name: "a", Links: []Link{la}})
-	return a, b, port
+	return a, b
 }
 
-func skipLo(t *testing.T, h *host) bool {
-	t.Helper()
-	if p := h.Status()[0].Problem; bytes.Contains([]byte(p), []byte("permitted")) {
-		t.Skipf("needs the right to bind to a device: %s", p)
+// memSystem is an in-memory loopback interface. A goroutine that reads a real socket would stop the clock of a synctest
+// bubble.
+type memSystem struct {
+	sockets sync.Map // netip.AddrPort to *memSocket
+}
+
+type memSocket struct {
+	sys    *memSystem
+	addr   netip.Addr
+	queue  chan datagram
+	closed chan struct{}
+	once   sync.Once
+}
+
+type datagram struct {
+	from netip.Addr
+	data []byte
+}
+
+func (m *memSystem) Open(_ context.Context, l Link, port uint16) (socket, netip.Prefix, error) {
+	s := &memSocket{sys: m, addr: l.Addr, queue: make(chan datagram, 256), closed: make(chan struct{})}
+	m.sockets.Store(netip.AddrPortFrom(l.Addr, port), s)
+	return s, netip.MustParsePrefix("127.0.0.0/8"), nil
+}
+
+func (*memSystem) Holds(Link) error { return nil }
+
+func (s *memSocket) Read(buf []byte) (int, netip.Addr, error) {
+	select {
+	case d := <-s.queue:
+		copy(buf, d.data)
+		return len(d.data), d.from, nil
+	case <-s.closed:
+		return 0, netip.Addr{}, net.ErrClosed
 	}
-	return false
+}
+
+func (s *memSocket) Send(packet []byte, to netip.AddrPort) error {
+	if peer, ok := s.sys.sockets.Load(to); ok {
+		select {
+		case peer.(*memSocket).queue <- datagram{s.addr, bytes.Clone(packet)}:
+		default: // a full queue drops the packet
+		}
+	}
+	return nil
+}
+
+func (s *memSocket) Close() error {
+	s.once.Do(func() { close(s.closed) })
+	return nil
 }

@@ -2,6 +2,7 @@ package udp
 
 import (
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/picket-ha/picket/heartbeat/wire"
@@ -11,21 +12,23 @@ import (
 // TestOffPath: a peer whose address lies in none of our subnets sends to us all the same, as it does where our netmask
 // is wrong. It has no link, and is told of.
 func TestOffPath(t *testing.T) {
-	a, _, _ := duo(t, "0.17", 50*time.Millisecond)
-	wait.Until(t, patience, "b is heard", func() bool { return a.peer("b").Up == 1 })
-	a.setPeers(t, Peer{Name: "b", Links: []Link{lo("192.0.2.2")}})
-	newest := func() uint64 {
-		a.mu.Lock()
-		defer a.mu.Unlock()
-		if len(a.off) == 0 {
-			return 0
+	synctest.Test(t, func(t *testing.T) {
+		a, _ := duo(t, "0.17", 50*time.Millisecond)
+		wait.Until(t, patience, "b is heard", func() bool { return a.peer("b").Up == 1 })
+		a.setPeers(t, Peer{Name: "b", Links: []Link{lo("192.0.2.2")}})
+		newest := func() uint64 {
+			a.mu.Lock()
+			defer a.mu.Unlock()
+			if len(a.off) == 0 {
+				return 0
+			}
+			return a.off[len(a.off)-1].Seq
 		}
-		return a.off[len(a.off)-1].Seq
-	}
-	wait.Until(t, patience, "b is told of", func() bool { return newest() > 0 })
-	was := newest()
-	wait.Until(t, patience, "b is told of again", func() bool { return newest() > was })
-	if a.peer("b").Total != 0 || a.Counters().Of(wire.Unknown) == 0 {
-		t.Errorf("b has %d links at a", a.peer("b").Total)
-	}
+		wait.Until(t, patience, "b is told of", func() bool { return newest() > 0 })
+		was := newest()
+		wait.Until(t, patience, "b is told of again", func() bool { return newest() > was })
+		if a.peer("b").Total != 0 || a.Counters().Of(wire.Unknown) == 0 {
+			t.Errorf("b has %d links at a", a.peer("b").Total)
+		}
+	})
 }

@@ -11,6 +11,7 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/google/go-cmp/cmp"
@@ -18,44 +19,50 @@ import (
 	"github.com/picket-ha/picket/consensus/ids"
 	"github.com/picket-ha/picket/heartbeat"
 	"github.com/picket-ha/picket/heartbeat/wire"
+	"github.com/picket-ha/picket/integration/freeport"
 	"github.com/picket-ha/picket/integration/wait"
 )
 
 func TestTwoFreshProcessesMeet(t *testing.T) {
-	const interval = 400 * time.Millisecond
-	a, b, _ := duo(t, "0.11", interval)
-	both := func() bool { return a.peer("b").Up == 1 && b.peer("a").Up == 1 }
-	took := wait.Until(t, patience, "both see each other", both)
-	t.Logf("met after %v at an interval of %v", took, interval)
-	if took > 2*interval && !testing.Short() {
-		t.Errorf("met after %v: more than two intervals of %v", took, interval)
-	}
-	v := a.peer("b")
-	if d := cmp.Diff([]ids.Node{"y", "z"}, v.Beat.Silent); d != "" || v.Beat.Applied != 7 || v.Beat.From != "b" {
-		t.Errorf("content (-want +got)\n%s%+v", d, v.Beat)
-	}
-	if want := []heartbeat.Path{{Peer: "b", Interface: "lo"}}; !slices.Equal(a.Paths(), want) {
-		t.Errorf("paths %v, want %v", a.Paths(), want)
-	}
+	synctest.Test(t, func(t *testing.T) {
+		const interval = 400 * time.Millisecond
+		a, b := duo(t, "0.11", interval)
+		both := func() bool { return a.peer("b").Up == 1 && b.peer("a").Up == 1 }
+		took := wait.Until(t, patience, "both see each other", both)
+		t.Logf("met after %v at an interval of %v", took, interval)
+		if took > 2*interval {
+			t.Errorf("met after %v: more than two intervals of %v", took, interval)
+		}
+		v := a.peer("b")
+		if d := cmp.Diff([]ids.Node{"y", "z"}, v.Beat.Silent); d != "" || v.Beat.Applied != 7 || v.Beat.From != "b" {
+			t.Errorf("content (-want +got)\n%s%+v", d, v.Beat)
+		}
+		if want := []heartbeat.Path{{Peer: "b", Interface: "lo"}}; !slices.Equal(a.Paths(), want) {
+			t.Errorf("paths %v, want %v", a.Paths(), want)
+		}
+	})
 }
 
 func TestPeerRestarts(t *testing.T) {
-	const interval = 400 * time.Millisecond
-	a, b, port := duo(t, "0.12", interval)
-	wait.Until(t, patience, "both see each other", func() bool { return a.peer("b").Up == 1 && b.peer("a").Up == 1 })
-	b.stop()
-	b = startHost(t, hostConfig{name: "b", links: b.opts.Links, port: port, session: 201, start: 2, interval: interval})
-	wait.Until(t, patience, "socket open", func() bool { return b.Status()[0].Open })
-	b.setPeers(t, Peer{Name: "a", Links: a.opts.Links})
-	took := wait.Until(t, patience, "both see the new process", func() bool {
-		return a.peer("b").Beat.Session == 201 && b.peer("a").Up == 1
+	synctest.Test(t, func(t *testing.T) {
+		const interval = 400 * time.Millisecond
+		a, b := duo(t, "0.12", interval)
+		wait.Until(t, patience, "both see each other", func() bool { return a.peer("b").Up == 1 && b.peer("a").Up == 1 })
+		b.stop()
+		b = startHost(t, hostConfig{name: "b", links: b.opts.Links, port: testPort, session: 201, start: 2, interval: interval,
+			system: b.opts.system})
+		wait.Until(t, patience, "socket open", func() bool { return b.Status()[0].Open })
+		b.setPeers(t, Peer{Name: "a", Links: a.opts.Links})
+		took := wait.Until(t, patience, "both see the new process", func() bool {
+			return a.peer("b").Beat.Session == 201 && b.peer("a").Up == 1
+		})
+		t.Logf("new process accepted after %v at an interval of %v", took, interval)
+		if took > 2*interval {
+			t.Errorf("accepted after %v: more than two intervals", took)
+		}
+		b.stop()
+		wait.Until(t, patience, "a peer that stopped is dead", func() bool { return a.peer("b").Silent })
 	})
-	t.Logf("new process accepted after %v at an interval of %v", took, interval)
-	if took > 2*interval && !testing.Short() {
-		t.Errorf("accepted after %v: more than two intervals", took)
-	}
-	b.stop()
-	wait.Until(t, patience, "a peer that stopped is dead", func() bool { return a.peer("b").Silent })
 }
 
 // TestSetBack: a process that a machine's snapshot brings back, the peer's newest or an earlier one, learns from the
@@ -63,86 +70,95 @@ func TestPeerRestarts(t *testing.T) {
 func TestSetBack(t *testing.T) {
 	for net, session := range map[string]uint64{"0.61": 200, "0.62": 199} {
 		t.Run(fmt.Sprint(session), func(t *testing.T) {
-			a, b, port := duo(t, net, 20*time.Second) // regular beats come too late to tell it
-			a.term.Store(7)
-			wait.Until(t, patience, "both see each other", func() bool { a.Kick(); return a.peer("b").Up == 1 && b.peer("a").Up == 1 })
-			b.stop()
-			back := boottime() / 2
-			b = startHost(t, hostConfig{
-				name:     "b",
-				links:    b.opts.Links,
-				port:     port,
-				session:  session,
-				start:    1,
-				interval: 20 * time.Second,
-				back:     back,
+			synctest.Test(t, func(t *testing.T) {
+				a, b := duo(t, net, 20*time.Second) // regular beats come too late to tell it
+				a.term.Store(7)
+				wait.Until(t, patience, "both see each other", func() bool { a.Kick(); return a.peer("b").Up == 1 && b.peer("a").Up == 1 })
+				b.stop()
+				back := boottime() / 2
+				b = startHost(t, hostConfig{
+					name:     "b",
+					links:    b.opts.Links,
+					port:     testPort,
+					system:   b.opts.system,
+					session:  session,
+					start:    1,
+					interval: 20 * time.Second,
+					back:     back,
+				})
+				wait.Until(t, patience, "socket open", func() bool { return b.Status()[0].Open })
+				b.setPeers(t, Peer{Name: "a", Links: a.opts.Links})
+				wait.Until(t, patience, "it is told", func() bool {
+					return time.Duration(b.peer("a").Beat.Heard) > boottime()-back
+				})
+				if v := a.peer("b"); v.Beat.Session != 200 || time.Duration(v.Beat.Seq) <= boottime()-back {
+					t.Errorf("it is believed: %+v", v.Beat)
+				}
 			})
-			wait.Until(t, patience, "socket open", func() bool { return b.Status()[0].Open })
-			b.setPeers(t, Peer{Name: "a", Links: a.opts.Links})
-			wait.Until(t, patience, "it is told", func() bool {
-				return time.Duration(b.peer("a").Beat.Heard) > boottime()-back
-			})
-			if v := a.peer("b"); v.Beat.Session != 200 || time.Duration(v.Beat.Seq) <= boottime()-back {
-				t.Errorf("it is believed: %+v", v.Beat)
-			}
 		})
 	}
 }
 
 // TestSetBackIsTold: where it lives on all the same, the others are told of it, and it counts for nothing.
 func TestSetBackIsTold(t *testing.T) {
-	a, b, port := duo(t, "0.63", 20*time.Millisecond)
-	wait.Until(t, patience, "both see each other", func() bool { return a.peer("b").Up == 1 && b.peer("a").Up == 1 })
-	b.stop()
-	b = startHost(t, hostConfig{
-		name:     "b",
-		links:    b.opts.Links,
-		port:     port,
-		session:  200,
-		start:    1,
-		interval: 20 * time.Millisecond,
-		back:     boottime() / 2,
+	synctest.Test(t, func(t *testing.T) {
+		a, b := duo(t, "0.63", 20*time.Millisecond)
+		wait.Until(t, patience, "both see each other", func() bool { return a.peer("b").Up == 1 && b.peer("a").Up == 1 })
+		b.stop()
+		b = startHost(t, hostConfig{
+			name:     "b",
+			links:    b.opts.Links,
+			port:     testPort,
+			system:   b.opts.system,
+			session:  200,
+			start:    1,
+			interval: 20 * time.Millisecond,
+			back:     boottime() / 2,
+		})
+		b.term.Store(7)
+		b.setPeers(t, Peer{Name: "a", Links: a.opts.Links})
+		wait.Until(t, patience, "it is told of", func() bool {
+			a.mu.Lock()
+			defer a.mu.Unlock()
+			return len(a.past) > 0 && a.past[0].From == "b"
+		})
+		wait.Until(t, patience, "it is silent", func() bool { return a.peer("b").Silent })
 	})
-	b.term.Store(7)
-	b.setPeers(t, Peer{Name: "a", Links: a.opts.Links})
-	wait.Until(t, patience, "it is told of", func() bool {
-		a.mu.Lock()
-		defer a.mu.Unlock()
-		return len(a.past) > 0 && a.past[0].From == "b"
-	})
-	wait.Until(t, patience, "it is silent", func() bool { return a.peer("b").Silent })
 }
 
 func TestKick(t *testing.T) {
-	a, b, _ := duo(t, "0.13", 5*time.Second)
-	wait.Until(t, patience, "both see each other", func() bool { a.Kick(); return a.peer("b").Up == 1 && b.peer("a").Up == 1 })
-	before := b.peer("a").Beat.Seq
-	a.Kick()
-	if took := wait.Until(t, patience, "the kicked beat", func() bool { return b.peer("a").Beat.Seq > before }); took > time.Second &&
-		!testing.Short() {
-		t.Errorf("a kick took %v", took)
-	}
+	synctest.Test(t, func(t *testing.T) {
+		a, b := duo(t, "0.13", 5*time.Second)
+		wait.Until(t, patience, "both see each other", func() bool { a.Kick(); return a.peer("b").Up == 1 && b.peer("a").Up == 1 })
+		before := b.peer("a").Beat.Seq
+		a.Kick()
+		if took := wait.Until(t, patience, "the kicked beat", func() bool { return b.peer("a").Beat.Seq > before }); took > time.Second {
+			t.Errorf("a kick took %v", took)
+		}
+	})
 }
 
 // TestAsk: who asks gets a beat back at once, which says what was heard and, read after that, the term; a node without
 // a word says none of it.
 func TestAsk(t *testing.T) {
-	const interval = 5 * time.Second
-	a, b, _ := duo(t, "0.14", interval)
-	wait.Until(t, patience, "both see each other", func() bool { a.Kick(); return a.peer("b").Up == 1 && b.peer("a").Up == 1 })
-	if w := a.peer("b").Beat.Word; w != (heartbeat.Word{}) {
-		t.Errorf("a word without a term: %+v", w)
-	}
-	for i := range uint64(20) {
-		a.term.Store(1)
-		b.term.Store(i + 1)
-		mark := a.Mark()
-		a.Ask()
-		wait.Until(t, patience, "the answer", func() bool { return a.peer("b").Beat.Heard > mark })
-		if w := a.peer("b").Beat.Word; w.Term != i+1 || w.Ask || w.Leads || w.Heard > a.Mark() {
-			t.Fatalf("mark %d: the answer says %+v", mark, w)
+	synctest.Test(t, func(t *testing.T) {
+		const interval = 5 * time.Second
+		a, b := duo(t, "0.14", interval)
+		wait.Until(t, patience, "both see each other", func() bool { a.Kick(); return a.peer("b").Up == 1 && b.peer("a").Up == 1 })
+		if w := a.peer("b").Beat.Word; w != (heartbeat.Word{}) {
+			t.Errorf("a word without a term: %+v", w)
 		}
-	}
+		for i := range uint64(20) {
+			a.term.Store(1)
+			b.term.Store(i + 1)
+			mark := a.Mark()
+			a.Ask()
+			wait.Until(t, patience, "the answer", func() bool { return a.peer("b").Beat.Heard > mark })
+			if w := a.peer("b").Beat.Word; w.Term != i+1 || w.Ask || w.Leads || w.Heard > a.Mark() {
+				t.Fatalf("mark %d: the answer says %+v", mark, w)
+			}
+		}
+	})
 }
 
 // hostile is one packet that somebody may throw at a node, and what must become of it.
@@ -205,7 +221,8 @@ func hostilePackets(t *testing.T) []hostile {
 
 // TestHostile throws packets at a node's socket and wants each counted by its cause and dropped.
 func TestHostile(t *testing.T) {
-	a, _, port := duo(t, "0.14", 50*time.Millisecond)
+	port := freeport.Find(t)
+	a, _ := duoOn(t, linux{}, port, "0.14", 50*time.Millisecond)
 	wait.Until(t, patience, "b is heard", func() bool { return a.peer("b").Up == 1 })
 	// c is a peer that only this test speaks for.
 	a.setPeers(t, Peer{Name: "b", Links: []Link{lo("127.0.14.2")}}, Peer{Name: "c", Links: []Link{lo("127.0.14.3")}})
@@ -230,9 +247,8 @@ func TestHostile(t *testing.T) {
 			t.Errorf("%s: reached the detector", tc.name)
 		}
 	}
-	if a.peer("b").Up != 1 {
-		t.Error("b is no longer heard")
-	}
+	last := a.peer("b").Beat.Seq
+	wait.Until(t, patience, "b is still heard", func() bool { v := a.peer("b"); return v.Up == 1 && v.Beat.Seq > last })
 	if !strings.Contains(a.log.String(), "cause=forged") {
 		t.Error("a forged packet is not in the log")
 	}
@@ -240,7 +256,7 @@ func TestHostile(t *testing.T) {
 
 // muted is a system whose sockets swallow what they should send while the flag is set.
 type muted struct {
-	linux
+	system
 	mute *atomic.Bool
 }
 
@@ -250,7 +266,7 @@ type mutedSocket struct {
 }
 
 func (m muted) Open(ctx context.Context, l Link, port uint16) (socket, netip.Prefix, error) {
-	s, p, err := m.linux.Open(ctx, l, port)
+	s, p, err := m.system.Open(ctx, l, port)
 	if err != nil {
 		return nil, p, err
 	}
@@ -266,69 +282,73 @@ func (m mutedSocket) Send(packet []byte, to netip.AddrPort) error {
 
 // TestOneWay cuts the way from a to b only, restarts a during the cut, and heals it.
 func TestOneWay(t *testing.T) {
-	const interval = 50 * time.Millisecond
-	var mute atomic.Bool
-	port := freePort(t)
-	la, lb := []Link{lo("127.0.16.1")}, []Link{lo("127.0.16.2")}
-	ca := hostConfig{name: "a", links: la, port: port, session: 100, start: 1, interval: interval, system: muted{mute: &mute}}
-	a := startHost(t, ca)
-	b := startHost(t, hostConfig{name: "b", links: lb, port: port, session: 200, start: 1, interval: interval})
-	wait.Until(t, patience, "sockets open", func() bool { return a.Status()[0].Open && b.Status()[0].Open || skipLo(t, b) })
-	a.setPeers(t, Peer{"b", lb})
-	b.setPeers(t, Peer{"a", la})
-	wait.Until(t, patience, "both see each other", func() bool { return a.peer("b").Up == 1 && b.peer("a").Up == 1 })
+	synctest.Test(t, func(t *testing.T) {
+		const interval = 50 * time.Millisecond
+		var mute atomic.Bool
+		sys := &memSystem{}
+		la, lb := []Link{lo("127.0.16.1")}, []Link{lo("127.0.16.2")}
+		ca := hostConfig{name: "a", links: la, port: testPort, session: 100, start: 1, interval: interval, system: muted{sys, &mute}}
+		a := startHost(t, ca)
+		b := startHost(t, hostConfig{name: "b", links: lb, port: testPort, session: 200, start: 1, interval: interval, system: sys})
+		wait.Until(t, patience, "sockets open", func() bool { return a.Status()[0].Open && b.Status()[0].Open })
+		a.setPeers(t, Peer{"b", lb})
+		b.setPeers(t, Peer{"a", la})
+		wait.Until(t, patience, "both see each other", func() bool { return a.peer("b").Up == 1 && b.peer("a").Up == 1 })
 
-	mute.Store(true)
-	wait.Until(t, patience, "b no longer hears a", func() bool { return b.peer("a").Silent })
-	if v := a.peer("b"); v.Up != 1 {
-		t.Errorf("a hears b well and sees %+v", v)
-	}
-	a.stop()
-	ca.session, ca.start = 101, 2
-	a = startHost(t, ca)
-	a.setPeers(t, Peer{"b", lb})
-	wait.Until(t, patience, "b's beats prove nothing to the new process", func() bool {
-		return a.Counters().Of(wire.Unverified) > 10 && a.peer("b").Silent
+		mute.Store(true)
+		wait.Until(t, patience, "b no longer hears a", func() bool { return b.peer("a").Silent })
+		if v := a.peer("b"); v.Up != 1 {
+			t.Errorf("a hears b well and sees %+v", v)
+		}
+		a.stop()
+		ca.session, ca.start = 101, 2
+		a = startHost(t, ca)
+		a.setPeers(t, Peer{"b", lb})
+		wait.Until(t, patience, "b's beats prove nothing to the new process", func() bool {
+			return a.Counters().Of(wire.Unverified) > 10 && a.peer("b").Silent
+		})
+		if a.peer("b").Ever {
+			t.Error("a beat that echoes an earlier process was accepted")
+		}
+		mute.Store(false)
+		wait.Until(t, patience, "both see each other again", func() bool { return a.peer("b").Up == 1 && b.peer("a").Beat.Session == 101 })
 	})
-	if a.peer("b").Ever {
-		t.Error("a beat that echoes an earlier process was accepted")
-	}
-	mute.Store(false)
-	wait.Until(t, patience, "both see each other again", func() bool { return a.peer("b").Up == 1 && b.peer("a").Beat.Session == 101 })
 }
 
 // TestOwnLateness holds the sending loop up once and wants it said as an administrator knows it.
 func TestOwnLateness(t *testing.T) {
-	var hold atomic.Bool
-	port := freePort(t)
-	a := startHost(t, hostConfig{
-		name:     "a",
-		links:    []Link{lo("127.0.15.1")},
-		port:     port,
-		session:  1,
-		interval: 20 * time.Millisecond,
-		source: func() {
-			if hold.CompareAndSwap(true, false) {
-				<-time.After(150 * time.Millisecond)
-			}
-		},
-	})
-	wait.Until(t, patience, "socket open", func() bool { return a.Status()[0].Open || skipLo(t, a) })
-	a.setPeers(t, Peer{Name: "b", Links: []Link{lo("127.0.15.2")}})
-	hold.Store(true)
-	wait.Until(t, patience, "lateness is told", func() bool {
-		a.mu.Lock()
-		defer a.mu.Unlock()
-		return slices.ContainsFunc(a.late, func(by time.Duration) bool { return by > 100*time.Millisecond })
-	})
-	wait.Until(t, patience, "lateness is logged", func() bool {
-		log := a.log.String()
-		return strings.Contains(log, "heartbeat loop ran 1") && strings.Contains(log, "ms late (> 50 ms)")
+	synctest.Test(t, func(t *testing.T) {
+		var hold atomic.Bool
+		a := startHost(t, hostConfig{
+			name:     "a",
+			links:    []Link{lo("127.0.15.1")},
+			port:     testPort,
+			system:   &memSystem{},
+			session:  1,
+			interval: 20 * time.Millisecond,
+			source: func() {
+				if hold.CompareAndSwap(true, false) {
+					<-time.After(150 * time.Millisecond)
+				}
+			},
+		})
+		wait.Until(t, patience, "socket open", func() bool { return a.Status()[0].Open })
+		a.setPeers(t, Peer{Name: "b", Links: []Link{lo("127.0.15.2")}})
+		hold.Store(true)
+		wait.Until(t, patience, "lateness is told", func() bool {
+			a.mu.Lock()
+			defer a.mu.Unlock()
+			return slices.ContainsFunc(a.late, func(by time.Duration) bool { return by > 100*time.Millisecond })
+		})
+		wait.Until(t, patience, "lateness is logged", func() bool {
+			log := a.log.String()
+			return strings.Contains(log, "heartbeat loop ran 1") && strings.Contains(log, "ms late (> 50 ms)")
+		})
 	})
 }
 
 func TestAbsentInterface(t *testing.T) {
-	port := freePort(t)
+	port := freeport.Find(t)
 	a := startHost(t, hostConfig{
 		name:     "a",
 		port:     port,

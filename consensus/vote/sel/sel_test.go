@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"net"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"strings"
 	"sync/atomic"
@@ -56,7 +55,16 @@ func options(t *testing.T, host string, port uint16) Options {
 		BMC: state.IPMIOpts{Host: host, Port: port, User: user, PasswordFile: file, Suite: 3, Interval: 5 * time.Second, Retries: 4}}
 }
 
+// start starts a BMC on an in-memory network. It must be called within inBubble.
 func start(t *testing.T, l *bmcsim.Log) *bench {
+	socket := newMemSocket()
+	b := startOn(t, l, socket)
+	b.o.Use.Dial = socket.dial
+	return b
+}
+
+// startOn starts a BMC on a socket, or on a UDP port of the loopback interface if that is nil.
+func startOn(t *testing.T, l *bmcsim.Log, socket net.PacketConn) *bench {
 	b := &bench{t: t, log: l}
 	l.Before = func() {
 		if b.commands.Add(1) == b.when.Load() {
@@ -64,8 +72,8 @@ func start(t *testing.T, l *bmcsim.Log) *bench {
 		}
 	}
 	var err error
-	b.BMC, err = bmcsim.New(bmcsim.Options{Addr: "127.0.0.1:0", User: user, Password: password, GUID: uuid, Sessions: 16,
-		OperatorOnly: true, Chassis: running{}, Log: l})
+	b.BMC, err = bmcsim.New(bmcsim.Options{Addr: "127.0.0.1:0", Conn: socket, User: user, Password: password, GUID: uuid,
+		Sessions: 16, OperatorOnly: true, Chassis: running{}, Log: l})
 	must(t, err)
 	t.Cleanup(func() { b.Close() })
 	b.o = options(t, "127.0.0.1", uint16(b.Addr().(*net.UDPAddr).Port))
@@ -115,21 +123,25 @@ func takes(t *testing.T, s vote.Store, c vote.Claim) bool {
 func TestContract(t *testing.T) {
 	for name, habit := range habits {
 		t.Run(name, func(t *testing.T) {
-			b := start(t, &bmcsim.Log{Capacity: 64, WhenFull: habit})
-			if habit != bmcsim.Refuse {
-				b.log.Fill(100)
-			}
-			votetest.Contract(t, 10, b.open)
-			if got := b.PowerCommands(); len(got) > 0 {
-				t.Errorf("power commands: %+v", got)
-			}
+			inBubble(t, func(t *testing.T) {
+				b := start(t, &bmcsim.Log{Capacity: 64, WhenFull: habit})
+				if habit != bmcsim.Refuse {
+					b.log.Fill(100)
+				}
+				votetest.Contract(t, 10, b.open)
+				if got := b.PowerCommands(); len(got) > 0 {
+					t.Errorf("power commands: %+v", got)
+				}
+			})
 		})
 	}
 	for name, f := range map[string]bmcsim.Faults{"twice": {DoubleEntries: true}, "late": {LateEntries: 20 * time.Millisecond}} {
 		t.Run(name, func(t *testing.T) {
-			b := start(t, &bmcsim.Log{})
-			b.SetFaults(f)
-			votetest.Contract(t, 3, b.open)
+			inBubble(t, func(t *testing.T) {
+				b := start(t, &bmcsim.Log{})
+				b.SetFaults(f)
+				votetest.Contract(t, 3, b.open)
+			})
 		})
 	}
 }
@@ -139,146 +151,159 @@ func TestTheLogChangesAtAnyMoment(t *testing.T) {
 	const capacity = 12
 	for name, habit := range habits {
 		t.Run(name, func(t *testing.T) {
-			b := start(t, &bmcsim.Log{Capacity: capacity, WhenFull: habit})
-			first, second := b.open(node1), b.open(node2).(*store)
-			for events := range capacity + 1 { // 0: it is cleared
-				for n, reached := 1, true; reached; n++ {
-					b.log.Clear()
-					b.log.Fill(capacity - 4)
-					must(t, first.Offer(t.Context(), epoch))
-					if second.reader = (reader{log: second.log}); n%2 == events%2 { // else it has just booted
-						stands(t, second, vote.Note{Offered: true})
-					}
-					b.log.Fill(1)
-					if !takes(t, first, claim1) {
-						t.Fatal("the first did not get it")
-					}
-					b.log.Add(newBody(kindClaim+1, second.key(epoch), claim2.Entry).record()) // it lost a race
-					b.before(n, func() {
-						if events == 0 {
-							b.log.Clear()
+			inBubble(t, func(t *testing.T) {
+				b := start(t, &bmcsim.Log{Capacity: capacity, WhenFull: habit})
+				first, second := b.open(node1), b.open(node2).(*store)
+				for events := range capacity + 1 { // 0: it is cleared
+					for n, reached := 1, true; reached; n++ {
+						b.log.Clear()
+						b.log.Fill(capacity - 4)
+						must(t, first.Offer(t.Context(), epoch))
+						if second.reader = (reader{log: second.log}); n%2 == events%2 { // else it has just booted
+							stands(t, second, vote.Note{Offered: true})
 						}
-						b.log.Fill(events)
-					})
-					won := takes(t, second, claim2)
-					reached = b.when.Swap(0) <= b.commands.Load()
-					if won || takes(t, second, claim2) {
-						t.Fatalf("%d events before command %d: both have the vote", events, n)
+						b.log.Fill(1)
+						if !takes(t, first, claim1) {
+							t.Fatal("the first did not get it")
+						}
+						b.log.Add(newBody(kindClaim+1, second.key(epoch), claim2.Entry).record()) // it lost a race
+						b.before(n, func() {
+							if events == 0 {
+								b.log.Clear()
+							}
+							b.log.Fill(events)
+						})
+						won := takes(t, second, claim2)
+						reached = b.when.Swap(0) <= b.commands.Load()
+						if won || takes(t, second, claim2) {
+							t.Fatalf("%d events before command %d: both have the vote", events, n)
+						}
 					}
 				}
-			}
+			})
 		})
 	}
 }
 
 // The log is cleared during a Take, and filled again up to the same ids. Nobody gets the vote.
 func TestClearedDuringATake(t *testing.T) {
-	b := start(t, &bmcsim.Log{})
-	s, other := b.open(node1), b.open(node2)
-	s.(*store).looks = 2
-	for n := 1; ; n++ {
-		b.log.Clear()
-		b.log.Fill(2)
-		must(t, s.Offer(t.Context(), epoch))
-		stands(t, other, vote.Note{Offered: true})
-		b.before(n, func() { b.log.Clear(); b.log.Fill(3) })
-		won := takes(t, s, claim1)
-		if b.when.Swap(0) > b.commands.Load() {
-			if !won {
-				t.Fatal("nothing happened, and the vote was not given")
+	inBubble(t, func(t *testing.T) {
+		b := start(t, &bmcsim.Log{})
+		s, other := b.open(node1), b.open(node2)
+		s.(*store).looks = 2
+		for n := 1; ; n++ {
+			b.log.Clear()
+			b.log.Fill(2)
+			must(t, s.Offer(t.Context(), epoch))
+			stands(t, other, vote.Note{Offered: true})
+			b.before(n, func() { b.log.Clear(); b.log.Fill(3) })
+			won := takes(t, s, claim1)
+			if b.when.Swap(0) > b.commands.Load() {
+				if !won {
+					t.Fatal("nothing happened, and the vote was not given")
+				}
+				return
 			}
-			return
+			if won || takes(t, other, claim2) {
+				t.Fatalf("cleared before command %d: the vote was given", n)
+			}
 		}
-		if won || takes(t, other, claim2) {
-			t.Fatalf("cleared before command %d: the vote was given", n)
-		}
-	}
+	})
 }
 
 // A copy of the offer is stored behind the claim, and is still there when the claim is gone.
 func TestALateCopyOfAnOffer(t *testing.T) {
-	b := start(t, &bmcsim.Log{Capacity: 8, WhenFull: bmcsim.Wrap})
-	s := b.open(node1)
-	must(t, s.Offer(t.Context(), epoch))
-	offer := b.log.Entries()[1]
-	if !takes(t, s, claim1) {
-		t.Fatal("the first did not get it")
-	}
-	b.log.Fill(1)
-	b.log.Add(offer)
-	other := b.open(node2)
-	for i := range 9 {
-		if b.log.Fill(1); takes(t, other, claim2) {
-			t.Fatalf("after %d events both have the vote", i+1)
+	inBubble(t, func(t *testing.T) {
+		b := start(t, &bmcsim.Log{Capacity: 8, WhenFull: bmcsim.Wrap})
+		s := b.open(node1)
+		must(t, s.Offer(t.Context(), epoch))
+		offer := b.log.Entries()[1]
+		if !takes(t, s, claim1) {
+			t.Fatal("the first did not get it")
 		}
-	}
-	b.log.Clear()
-	b.log.Add(offer)
-	stands(t, other, vote.Note{})
+		b.log.Fill(1)
+		b.log.Add(offer)
+		other := b.open(node2)
+		for i := range 9 {
+			if b.log.Fill(1); takes(t, other, claim2) {
+				t.Fatalf("after %d events both have the vote", i+1)
+			}
+		}
+		b.log.Clear()
+		b.log.Add(offer)
+		stands(t, other, vote.Note{})
+	})
 }
 
 // A node that has read on knows what one does that has just booted.
 func TestAnOfferOutOfItsPlace(t *testing.T) {
-	b := start(t, &bmcsim.Log{Capacity: 4, WhenFull: bmcsim.Wrap})
-	s := b.open(node1).(*store)
-	claim := newBody(kindClaim, s.key(epoch), 1)
-	for name, change := range map[string]func(was [][16]byte){
-		"what it followed is gone": func([][16]byte) { b.log.Fill(2) },
-		"only the offer is gone": func(was [][16]byte) {
+	inBubble(t, func(t *testing.T) {
+		b := start(t, &bmcsim.Log{Capacity: 4, WhenFull: bmcsim.Wrap})
+		s := b.open(node1).(*store)
+		claim := newBody(kindClaim, s.key(epoch), 1)
+		for name, change := range map[string]func(was [][16]byte){
+			"what it followed is gone": func([][16]byte) { b.log.Fill(2) },
+			"only the offer is gone": func(was [][16]byte) {
+				b.log.Clear()
+				b.log.Add(was[0])
+				b.log.Fill(1)
+				b.log.Add(was[2])
+			},
+			"it follows a claim": func(was [][16]byte) {
+				b.log.Clear()
+				b.log.Add(claim.record())
+				b.log.Add(was[0])
+				b.log.Add(was[1])
+			},
+		} {
 			b.log.Clear()
-			b.log.Add(was[0])
 			b.log.Fill(1)
-			b.log.Add(was[2])
-		},
-		"it follows a claim": func(was [][16]byte) {
-			b.log.Clear()
-			b.log.Add(claim.record())
-			b.log.Add(was[0])
-			b.log.Add(was[1])
-		},
-	} {
-		b.log.Clear()
-		b.log.Fill(1)
-		must(t, s.Offer(t.Context(), epoch))
-		b.log.Fill(1)
-		stands(t, s, vote.Note{Offered: true})
-		change(b.log.Entries())
-		t.Run(name, func(t *testing.T) {
+			must(t, s.Offer(t.Context(), epoch))
+			b.log.Fill(1)
+			stands(t, s, vote.Note{Offered: true})
+			change(b.log.Entries())
+			t.Log(name)
 			stands(t, s, vote.Note{})
 			stands(t, b.open(node2), vote.Note{})
-		})
-	}
+		}
+	})
 }
 
 func TestAnEmptyLogAnswersWithAnyCode(t *testing.T) {
-	b := start(t, &bmcsim.Log{Absent: 0xc9})
-	stands(t, b.open(node1), vote.Note{})
-	must(t, b.open(node1).Offer(t.Context(), epoch))
+	inBubble(t, func(t *testing.T) {
+		b := start(t, &bmcsim.Log{Absent: 0xc9})
+		stands(t, b.open(node1), vote.Note{})
+		must(t, b.open(node1).Offer(t.Context(), epoch))
+	})
 }
 
 func TestAnEventComesBeforeTheOffer(t *testing.T) {
-	b := start(t, &bmcsim.Log{})
-	b.log.Fill(1)
-	b.before(2, func() { b.log.Fill(1) })
-	must(t, b.open(node1).Offer(t.Context(), epoch))
-	stands(t, b.open(node2), vote.Note{Offered: true})
-	if n := len(b.log.Entries()); n != 4 {
-		t.Errorf("%d entries, want two events and two offers", n)
-	}
+	inBubble(t, func(t *testing.T) {
+		b := start(t, &bmcsim.Log{})
+		b.log.Fill(1)
+		b.before(2, func() { b.log.Fill(1) })
+		must(t, b.open(node1).Offer(t.Context(), epoch))
+		stands(t, b.open(node2), vote.Note{Offered: true})
+		if n := len(b.log.Entries()); n != 4 {
+			t.Errorf("%d entries, want two events and two offers", n)
+		}
+	})
 }
 
 func TestClustersAreApart(t *testing.T) {
-	b := start(t, &bmcsim.Log{})
-	ours := b.open(node1)
-	must(t, ours.Offer(t.Context(), epoch))
-	b.o.Cluster = "decaf"
-	theirs := b.open(node2)
-	stands(t, theirs, vote.Note{})
-	must(t, theirs.Offer(t.Context(), epoch))
-	if !takes(t, theirs, claim2) {
-		t.Fatal("they did not get their own")
-	}
-	stands(t, ours, vote.Note{Offered: true})
+	inBubble(t, func(t *testing.T) {
+		b := start(t, &bmcsim.Log{})
+		ours := b.open(node1)
+		must(t, ours.Offer(t.Context(), epoch))
+		b.o.Cluster = "decaf"
+		theirs := b.open(node2)
+		stands(t, theirs, vote.Note{})
+		must(t, theirs.Offer(t.Context(), epoch))
+		if !takes(t, theirs, claim2) {
+			t.Fatal("they did not get their own")
+		}
+		stands(t, ours, vote.Note{Offered: true})
+	})
 }
 
 // What is in logs today has to be read by every later version.
@@ -290,6 +315,13 @@ func TestGoldenRecord(t *testing.T) {
 }
 
 func TestFull(t *testing.T) {
+	inBubble(t, func(t *testing.T) {
+		fillLog(t, start)
+	})
+}
+
+// fillLog checks a store while its log fills up, and returns the error of Check for the full log.
+func fillLog(t *testing.T, start func(*testing.T, *bmcsim.Log) *bench) (*bench, vote.Store, error) {
 	ctx := t.Context()
 	b := start(t, &bmcsim.Log{Capacity: 40})
 	s := b.open(node1)
@@ -313,34 +345,21 @@ func TestFull(t *testing.T) {
 	err := s.Check(ctx)
 	fails(t, err, "has a full event log")
 	stands(t, s, vote.Note{Offered: true, Claim: claim1})
-
-	if _, err := exec.LookPath("ipmitool"); err != nil {
-		t.Skip("needs ipmitool to do what the remedy says")
-	}
-	_, remedy, _ := strings.Cut(err.Error(), "clear it: ")
-	tool := fmt.Sprintf("ipmitool -I lanplus -C 3 -L OPERATOR -H 127.0.0.1 -p %d -U %s -f %s", b.o.BMC.Port, user, b.o.BMC.PasswordFile)
-	cmd := exec.CommandContext(ctx, "sh", "-c", strings.ReplaceAll(remedy, "ipmitool", tool))
-	cmd.Dir = t.TempDir()
-	if out, err := cmd.CombinedOutput(); err != nil {
-		t.Fatalf("%s: %v: %s", remedy, err, out)
-	}
-	if saved, err := os.ReadFile(filepath.Join(cmd.Dir, "FILE")); err != nil || strings.Count(string(saved), "\n") < 40 {
-		t.Errorf("saved: %q, %v", saved, err)
-	}
-	must(t, s.Check(ctx))
-	stands(t, s, vote.Note{})
+	return b, s, err
 }
 
 func TestALogThatOverwritesIsNotFull(t *testing.T) {
-	b := start(t, &bmcsim.Log{Capacity: 40, WhenFull: bmcsim.Wrap})
-	b.log.Fill(50)
-	s := b.open(node1)
-	must(t, s.Check(t.Context()))
-	was := b.log.Entries()[0]
-	must(t, s.Check(t.Context()))
-	if b.log.Entries()[0] != was {
-		t.Error("each check writes an entry")
-	}
+	inBubble(t, func(t *testing.T) {
+		b := start(t, &bmcsim.Log{Capacity: 40, WhenFull: bmcsim.Wrap})
+		b.log.Fill(50)
+		s := b.open(node1)
+		must(t, s.Check(t.Context()))
+		was := b.log.Entries()[0]
+		must(t, s.Check(t.Context()))
+		if b.log.Entries()[0] != was {
+			t.Error("each check writes an entry")
+		}
+	})
 }
 
 func TestEntriesAreNotKept(t *testing.T) {
@@ -355,142 +374,162 @@ func TestEntriesAreNotKept(t *testing.T) {
 		"not allowed":     {bmcsim.Faults{RefuseEntries: 0xd4}, "does not allow user admin Add SEL Entry"},
 	} {
 		t.Run(name, func(t *testing.T) {
-			b := start(t, &bmcsim.Log{})
-			b.log.Fill(1)
-			b.SetFaults(c.Faults)
-			s := b.open(node1)
-			s.(*store).looks = 2
-			for range 10 {
-				fails(t, s.Offer(t.Context(), epoch), c.says)
-				fails(t, s.Check(t.Context()), c.says)
-			}
-			if n := len(b.log.Entries()); n > 4 {
-				t.Errorf("%d entries: it fills the log", n)
-			}
-			stands(t, s, vote.Note{})
+			inBubble(t, func(t *testing.T) {
+				b := start(t, &bmcsim.Log{})
+				b.log.Fill(1)
+				b.SetFaults(c.Faults)
+				s := b.open(node1)
+				s.(*store).looks = 2
+				for range 10 {
+					fails(t, s.Offer(t.Context(), epoch), c.says)
+					fails(t, s.Check(t.Context()), c.says)
+				}
+				if n := len(b.log.Entries()); n > 4 {
+					t.Errorf("%d entries: it fills the log", n)
+				}
+				stands(t, s, vote.Note{})
+			})
 		})
 	}
 }
 
 func TestThousandsOfEntries(t *testing.T) {
-	const entries = 4000
-	b := start(t, &bmcsim.Log{Capacity: entries + 100})
-	b.log.Fill(entries)
-	s := b.open(node1)
-	pieces := 0
-	for done := false; !done; pieces++ {
-		ctx, cancel := context.WithCancel(t.Context())
-		b.before(500, cancel)
-		_, err := s.Offered(ctx, epoch)
-		done = err == nil
-		if cancel(); pieces > 20 {
-			t.Fatalf("the first look does not end: %v", err)
+	inBubble(t, func(t *testing.T) {
+		const entries = 4000
+		b := start(t, &bmcsim.Log{Capacity: entries + 100})
+		b.log.Fill(entries)
+		s := b.open(node1)
+		pieces := 0
+		for done := false; !done; pieces++ {
+			ctx, cancel := context.WithCancel(t.Context())
+			b.before(500, cancel)
+			_, err := s.Offered(ctx, epoch)
+			done = err == nil
+			if cancel(); pieces > 20 {
+				t.Fatalf("the first look does not end: %v", err)
+			}
 		}
-	}
-	b.when.Store(0)
-	if n := b.commands.Load(); pieces < 2 || n > entries+100 {
-		t.Errorf("the first look took %d commands in %d pieces", n, pieces)
-	}
-	must(t, s.Offer(t.Context(), epoch))
-	must(t, s.Check(t.Context()))
-	count := func(what string, most int64, f func()) {
-		before := b.commands.Load()
-		f()
-		n := b.commands.Load() - before
-		if t.Logf("%s: %d commands", what, n); n > most {
-			t.Errorf("%s: want at most %d", what, most)
+		b.when.Store(0)
+		if n := b.commands.Load(); pieces < 2 || n > entries+100 {
+			t.Errorf("the first look took %d commands in %d pieces", n, pieces)
 		}
-	}
-	count("a look and a check", 8, func() {
-		stands(t, s, vote.Note{Offered: true})
+		must(t, s.Offer(t.Context(), epoch))
 		must(t, s.Check(t.Context()))
-	})
-	count("a take", 18, func() {
-		if !takes(t, s, claim1) {
-			t.Error("the vote was not given")
+		count := func(what string, most int64, f func()) {
+			before := b.commands.Load()
+			f()
+			n := b.commands.Load() - before
+			if t.Logf("%s: %d commands", what, n); n > most {
+				t.Errorf("%s: want at most %d", what, most)
+			}
 		}
+		count("a look and a check", 8, func() {
+			stands(t, s, vote.Note{Offered: true})
+			must(t, s.Check(t.Context()))
+		})
+		count("a take", 18, func() {
+			if !takes(t, s, claim1) {
+				t.Error("the vote was not given")
+			}
+		})
 	})
 }
 
 func TestSessions(t *testing.T) {
-	t.Parallel()
-	b := start(t, &bmcsim.Log{})
-	s := b.open(node1)
-	must(t, s.Offer(t.Context(), epoch))
-	if !takes(t, s, claim1) || b.Logins() > 2 { // a busy computer may pause for one
-		t.Errorf("%d logins", b.Logins())
-	}
-	wait.Until(t, time.Minute, "the logout", func() bool { return b.OpenSessions() == 0 })
-	stands(t, s, vote.Note{Offered: true, Claim: claim1})
+	inBubble(t, func(t *testing.T) {
+		b := start(t, &bmcsim.Log{})
+		s := b.open(node1)
+		must(t, s.Offer(t.Context(), epoch))
+		if !takes(t, s, claim1) || b.Logins() != 1 {
+			t.Errorf("%d logins", b.Logins())
+		}
+		wait.Until(t, time.Minute, "the logout", func() bool { return b.OpenSessions() == 0 })
+		stands(t, s, vote.Note{Offered: true, Claim: claim1})
 
-	b.SetFaults(bmcsim.Faults{Dead: true})
-	_, err := s.Offered(wait.Context(t, 100*time.Millisecond), epoch)
-	fails(t, err, "BMC at 127.0.0.1")
-	b.SetFaults(bmcsim.Faults{})
-	stands(t, s, vote.Note{Offered: true, Claim: claim1})
+		b.SetFaults(bmcsim.Faults{Dead: true})
+		_, err := s.Offered(wait.Context(t, 100*time.Millisecond), epoch)
+		fails(t, err, "BMC at 127.0.0.1")
+		b.SetFaults(bmcsim.Faults{})
+		stands(t, s, vote.Note{Offered: true, Claim: claim1})
+	})
 }
 
 // The answer to an entry is lost, and it is sent again.
 func TestALostAnswer(t *testing.T) {
-	t.Parallel()
-	b := start(t, &bmcsim.Log{})
-	b.o.BMC.Interval = time.Second
-	b.log.Fill(1)
-	b.before(2, func() { b.SetFaults(bmcsim.Faults{DropResponses: 1}) })
-	s := b.open(node1)
-	err := s.Offer(t.Context(), epoch)
-	if err != nil { // a BMC may drop a packet whose number it has seen
-		t.Log(err)
-		must(t, s.Offer(t.Context(), epoch))
-	}
-	if !takes(t, b.open(node2), claim2) || takes(t, s, claim1) {
-		t.Error("the first claim did not win")
-	}
+	inBubble(t, func(t *testing.T) {
+		b := start(t, &bmcsim.Log{})
+		b.o.BMC.Interval = time.Second
+		b.log.Fill(1)
+		b.before(2, func() { b.SetFaults(bmcsim.Faults{DropResponses: 1}) })
+		s := b.open(node1)
+		err := s.Offer(t.Context(), epoch)
+		if err != nil { // a BMC may drop a packet whose number it has seen
+			t.Log(err)
+			must(t, s.Offer(t.Context(), epoch))
+		}
+		if !takes(t, b.open(node2), claim2) || takes(t, s, claim1) {
+			t.Error("the first claim did not win")
+		}
+	})
 }
 
 func TestARefusedLoginIsNotRepeated(t *testing.T) {
-	b := start(t, &bmcsim.Log{})
-	must(t, os.WriteFile(b.o.BMC.PasswordFile, []byte("wrong"), 0o600))
-	s := b.open(node1)
-	fails(t, s.Check(t.Context()), "does not accept user admin")
-	logins := b.Logins()
-	for range 20 {
+	inBubble(t, func(t *testing.T) {
+		b := start(t, &bmcsim.Log{})
+		must(t, os.WriteFile(b.o.BMC.PasswordFile, []byte("wrong"), 0o600))
+		s := b.open(node1)
 		fails(t, s.Check(t.Context()), "does not accept user admin")
-	}
-	if b.Logins() > logins+1 {
-		t.Errorf("%d logins", b.Logins())
-	}
-	must(t, os.WriteFile(b.o.BMC.PasswordFile, []byte(password+"\r\n"), 0o600))
-	must(t, s.Check(t.Context()))
+		logins := b.Logins()
+		for range 20 {
+			fails(t, s.Check(t.Context()), "does not accept user admin")
+		}
+		if b.Logins() > logins+1 {
+			t.Errorf("%d logins", b.Logins())
+		}
+		must(t, os.WriteFile(b.o.BMC.PasswordFile, []byte(password+"\r\n"), 0o600))
+		must(t, s.Check(t.Context()))
+	})
 }
 
 func TestAnotherMachinesBMC(t *testing.T) {
-	for _, f := range []bmcsim.Faults{{WrongGUID: true}, {NoGUID: true}} {
-		b := start(t, &bmcsim.Log{})
-		b.SetFaults(f)
-		fails(t, b.open(node1).Offer(t.Context(), epoch), "say identity: trusted")
-		if b.commands.Load() > 0 {
-			t.Error("its log was asked")
+	inBubble(t, func(t *testing.T) {
+		for _, f := range []bmcsim.Faults{{WrongGUID: true}, {NoGUID: true}} {
+			b := start(t, &bmcsim.Log{})
+			b.SetFaults(f)
+			fails(t, b.open(node1).Offer(t.Context(), epoch), "say identity: trusted")
+			if b.commands.Load() > 0 {
+				t.Error("its log was asked")
+			}
+			b.o.BMC.TrustIdentity = true
+			must(t, b.open(node1).Offer(t.Context(), epoch))
 		}
-		b.o.BMC.TrustIdentity = true
-		must(t, b.open(node1).Offer(t.Context(), epoch))
-	}
+	})
 }
 
 func TestPatience(t *testing.T) {
-	own, other := start(t, &bmcsim.Log{}), start(t, &bmcsim.Log{})
-	own.SetFaults(bmcsim.Faults{Dead: true})
-	other.SetFaults(bmcsim.Faults{Dead: true})
-	own.o.Other, own.o.Patience = &other.o.BMC, time.Hour
-	s := own.open(node1).(*store)
-	fails(t, s.awaitLAN(wait.Context(t, 50*time.Millisecond)), "lets the other node go first")
-	other.SetFaults(bmcsim.Faults{})
-	must(t, s.awaitLAN(wait.Context(t, time.Minute)))
-	if n := other.Logins(); n > 0 {
-		t.Errorf("%d logins at the other BMC", n)
-	}
+	inBubble(t, func(t *testing.T) {
+		own, other := start(t, &bmcsim.Log{}), start(t, &bmcsim.Log{})
+		own.SetFaults(bmcsim.Faults{Dead: true})
+		other.SetFaults(bmcsim.Faults{Dead: true})
+		own.o.Other, own.o.Patience = &other.o.BMC, time.Hour
+		other.o.BMC.Host = "127.0.0.2"
+		dialOwn := own.o.Use.Dial
+		own.o.Use.Dial = func(ctx context.Context, network, addr string) (net.Conn, error) {
+			if strings.HasPrefix(addr, other.o.BMC.Host+":") {
+				return other.o.Use.Dial(ctx, network, addr)
+			}
+			return dialOwn(ctx, network, addr)
+		}
+		s := own.open(node1).(*store)
+		fails(t, s.awaitLAN(wait.Context(t, 50*time.Millisecond)), "lets the other node go first")
+		other.SetFaults(bmcsim.Faults{})
+		must(t, s.awaitLAN(wait.Context(t, time.Minute)))
+		if n := other.Logins(); n > 0 {
+			t.Errorf("%d logins at the other BMC", n)
+		}
 
-	other.SetFaults(bmcsim.Faults{Dead: true})
-	s.o.Patience = 200 * time.Millisecond
-	wait.Until(t, time.Minute, "short waits add up", func() bool { return s.awaitLAN(wait.Context(t, 20*time.Millisecond)) == nil })
+		other.SetFaults(bmcsim.Faults{Dead: true})
+		s.o.Patience = 200 * time.Millisecond
+		wait.Until(t, time.Minute, "short waits add up", func() bool { return s.awaitLAN(wait.Context(t, 20*time.Millisecond)) == nil })
+	})
 }

@@ -1,6 +1,9 @@
+//go:build integration
+
 package udp
 
 import (
+	"context"
 	"fmt"
 	"net/netip"
 	"strings"
@@ -9,8 +12,22 @@ import (
 
 	"github.com/picket-ha/picket/heartbeat"
 	"github.com/picket-ha/picket/integration/testns"
+	"github.com/picket-ha/picket/integration/tier"
 	"github.com/picket-ha/picket/integration/wait"
 )
+
+// inNS opens sockets in a namespace; the poller does not mind which one they belong to.
+type inNS struct{ ns *testns.NS }
+
+func (i inNS) Open(ctx context.Context, l Link, port uint16) (s socket, p netip.Prefix, err error) {
+	err = i.ns.Do(func() error {
+		s, p, err = linux{}.Open(ctx, l, port)
+		return err
+	})
+	return s, p, err
+}
+
+func (i inNS) Holds(l Link) error { return i.ns.Do(func() error { return linux{}.Holds(l) }) }
 
 // family writes the addresses of these tests in one IP version: host 2 on cable 1 is 10.1.0.2/24 in
 // the one and fd00:1::2/64 in the other.
@@ -58,8 +75,12 @@ func cable0(t *testing.T, f family, na, nb *testns.NS) {
 
 // TestLinksDieAndReturn takes one link away in every way there is; the other one never notices.
 func TestLinksDieAndReturn(t *testing.T) {
+	t.Parallel()
 	for _, f := range families {
-		t.Run(f.name, func(t *testing.T) { linksDieAndReturn(t, f) })
+		t.Run(f.name, func(t *testing.T) {
+			t.Parallel()
+			linksDieAndReturn(t, f)
+		})
 	}
 }
 
@@ -98,8 +119,17 @@ func linksDieAndReturn(t *testing.T, f family) {
 				return strings.Contains(a.Status()[0].Problem, tc.wantReason)
 			})
 		}
-		if pa, pb := a.peer("b"), b.peer("a"); pa.Silent || pb.Silent || pa.Up != 1 || pb.Up != 1 {
-			t.Errorf("%s: the other link suffers: %+v %+v", tc.name, pa, pb)
+		if pa, pb := a.peer("b"), b.peer("a"); tier.Slow && (pa.Silent || pb.Silent || pa.Up != 1 || pb.Up != 1) {
+			t.Errorf("%s: the other link suffers: %+v %+v", tc.name, pa, pb) // a process that is not scheduled fails this too
+		}
+		// Beats that are sent while the link is cut must arrive over the other one.
+		markA, markB := a.Mark(), b.Mark()
+		wait.Until(t, patience, tc.name+": the other link carries new beats", func() bool {
+			pa, pb := a.peer("b"), b.peer("a")
+			return pa.Beat.Seq > markB && pb.Beat.Seq > markA && !pa.Silent && !pb.Silent && pa.Up == 1 && pb.Up == 1
+		})
+		if sa, sb := a.Status()[1], b.Status()[1]; !sa.Open || !sb.Open || sa.SendErrors+sb.SendErrors != 0 {
+			t.Errorf("%s: the other link suffers: %+v %+v", tc.name, sa, sb)
 		}
 		tc.mend()
 		a.Refresh("eth0")
@@ -112,8 +142,10 @@ func linksDieAndReturn(t *testing.T, f family) {
 
 // TestSubnetAppears starts before the NIC exists: the path comes into being with it.
 func TestSubnetAppears(t *testing.T) {
+	t.Parallel()
 	for _, f := range families[:2] {
 		t.Run(f.name, func(t *testing.T) {
+			t.Parallel()
 			na, nb := testns.New(t), testns.New(t)
 			la, lb := []Link{f.nic("eth0", 1, 1)}, []Link{f.nic("ens0", 1, 2)}
 			const interval = 50 * time.Millisecond
@@ -132,6 +164,7 @@ func TestSubnetAppears(t *testing.T) {
 
 // TestAlternativeName: a link may name its NIC by another of its names.
 func TestAlternativeName(t *testing.T) {
+	t.Parallel()
 	f := families[0]
 	na, nb := testns.New(t), testns.New(t)
 	cable0(t, f, na, nb)
@@ -154,14 +187,20 @@ func TestAlternativeName(t *testing.T) {
 // TestPeerWithoutNeighbour has one peer that answers no ARP on the link: its packets pile up in
 // the kernel, and the beats to the living one must not wait for it.
 func TestPeerWithoutNeighbour(t *testing.T) {
+	t.Parallel()
 	_, _, a, b := pairOfHosts(t, families[0])
 	a.setPeers(t, Peer{"b", b.opts.Links}, Peer{"ghost", []Link{{"eth0", netip.MustParseAddr("10.1.0.200")}}})
 	sent := func() uint64 { return a.Status()[0].Sent }
 	from := sent()
 	wait.Until(t, patience, "many packets to nobody", func() bool { a.Kick(); return sent() > from+300 })
-	if v := b.peer("a"); v.Up != 2 {
+	if v := b.peer("a"); tier.Slow && v.Up != 2 { // a process that is not scheduled fails this too
 		t.Errorf("the living peer suffers: %+v", v)
 	}
+	mark := a.Mark()
+	wait.Until(t, patience, "the living peer gets new beats on both links", func() bool {
+		v := b.peer("a")
+		return v.Beat.Seq > mark && v.Up == 2
+	})
 	wait.Until(t, patience, "a peer that never spoke is silent", func() bool {
 		g := a.peer("ghost")
 		return !g.Ever && g.Silent

@@ -1,3 +1,5 @@
+//go:build integration
+
 package ping
 
 import (
@@ -26,8 +28,10 @@ func mtu(t *testing.T, ns *testns.NS, name string, size int) {
 // Full frames that vanish are noticed; a path that says how narrow it is, and a machine that does not answer, are no
 // such thing.
 func TestFramesLost(t *testing.T) {
+	t.Parallel()
 	for kind, groups := range map[string]string{"ping-socket": "0 0", "raw": "1 0"} {
 		t.Run(kind, func(t *testing.T) {
+			t.Parallel()
 			a, router, far := testns.New(t), testns.New(t), testns.New(t)
 			sysctl(t, a, "ipv4/ping_group_range", groups)
 			sysctl(t, router, "ipv4/ip_forward", "1")

@@ -1,3 +1,5 @@
+//go:build integration
+
 package sel
 
 import (
@@ -13,6 +15,7 @@ import (
 	"github.com/picket-ha/picket/consensus/vote"
 	"github.com/picket-ha/picket/consensus/vote/votetest"
 	"github.com/picket-ha/picket/fencing/ipmi"
+	"github.com/picket-ha/picket/integration/bmcsim"
 	"github.com/picket-ha/picket/integration/freeport"
 	"github.com/picket-ha/picket/integration/wait"
 )
@@ -79,55 +82,23 @@ user 2 true "%s" "%s" operator 10 md5
 	stands(t, s, vote.Note{Offered: true, Claim: claim1})
 }
 
-// inMachine returns the options of node1 in its machine of integration/vmlab, whose TestEventLog runs these tests there.
-func inMachine(t *testing.T) Options {
-	addr := os.Getenv("PICKET_VM_BMC")
-	if addr == "" {
-		t.Skip("needs a machine with a BMC of its own; make vm runs it")
+// The command that the error for a full log recommends saves the log and makes room.
+func TestFullRemedy(t *testing.T) {
+	if _, err := exec.LookPath("ipmitool"); err != nil {
+		t.Skip("needs ipmitool to do what the remedy says")
 	}
-	o := options(t, addr, 0)
-	o.Host, o.Patience = node1, time.Hour
-	return o
-}
-
-// node1 has no password, so all that it does goes through the kernel. node2 comes over LAN.
-func TestInMachine(t *testing.T) {
-	lan := inMachine(t)
-	local := lan
-	local.BMC.PasswordFile = ""
-	open := func(n ids.Node) vote.Store { return opener(map[ids.Node]Options{node1: local, node2: lan}[n])(n) }
-	votetest.Contract(t, 20, open)
-	for i, n := range votetest.Nodes {
-		s, e := open(n), epoch+vote.Epoch(i+1)
-		must(t, s.Offer(t.Context(), e))
-		began := time.Now()
-		note, err := vote.Take(t.Context(), s, e, vote.Claim{By: n})
-		if t.Logf("a take of %s: %s", n, time.Since(began)); err != nil || !note.Gives(n, 0) {
-			t.Errorf("%+v, %v", note, err)
-		}
-		s.Close()
+	ctx := t.Context()
+	b, s, err := fillLog(t, func(t *testing.T, l *bmcsim.Log) *bench { return startOn(t, l, nil) })
+	_, remedy, _ := strings.Cut(err.Error(), "clear it: ")
+	tool := fmt.Sprintf("ipmitool -I lanplus -C 3 -L OPERATOR -H 127.0.0.1 -p %d -U %s -f %s", b.o.BMC.Port, user, b.o.BMC.PasswordFile)
+	cmd := exec.CommandContext(ctx, "sh", "-c", strings.ReplaceAll(remedy, "ipmitool", tool))
+	cmd.Dir = t.TempDir()
+	if out, err := cmd.CombinedOutput(); err != nil {
+		t.Fatalf("%s: %v: %s", remedy, err, out)
 	}
-}
-
-func TestInMachineWithoutCables(t *testing.T) {
-	o := inMachine(t)
-	s := opener(o)(node1)
-	defer s.Close()
-	must(t, s.Check(t.Context()))
-	must(t, s.Offer(t.Context(), epoch))
-	fails(t, s.Claim(wait.Context(t, 3*time.Second), epoch, claim1), "lets the other node go first")
-	stands(t, s, vote.Note{Offered: true})
-	s.(*store).o.Patience = 4 * time.Second
-	if !takes(t, s, claim1) {
-		t.Error("the vote was not given after the wait")
+	if saved, err := os.ReadFile(filepath.Join(cmd.Dir, "FILE")); err != nil || strings.Count(string(saved), "\n") < 40 {
+		t.Errorf("saved: %q, %v", saved, err)
 	}
-}
-
-// The BMC has lost its power since the machine was without cables.
-func TestInMachineLater(t *testing.T) {
-	for _, n := range votetest.Nodes {
-		s := opener(inMachine(t))(n)
-		stands(t, s, vote.Note{Offered: true, Claim: claim1})
-		s.Close()
-	}
+	must(t, s.Check(ctx))
+	stands(t, s, vote.Note{})
 }

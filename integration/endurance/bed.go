@@ -17,19 +17,33 @@ import (
 )
 
 const (
-	victim      = "node3"
+	// voters counts three nodes, or two nodes and the witness vote.
+	voters      = 3
 	metricsPort = 6941
 	dummy       = "/usr/lib/ocf/resource.d/heartbeat/Dummy"
+	stateful    = "/usr/lib/ocf/resource.d/heartbeat/Stateful"
+	// replicated is a group with a promotable agent, and cloned is a group with a service that runs on every node.
+	replicated, cloned = "replicated", "cloned"
 )
 
 var (
+	// The daemons of the lasting nodes are measured. The victim takes the faults that end a daemon.
 	lasting = []string{"node1", "node2"}
+	victim  = "node3"
 	nodes   = []string{"node1", "node2", victim}
+	// witness is where a two-node cluster stores its witness vote. It is empty for three nodes.
+	witness string
 	// services are groups with a process. addresses are groups that cost little to move, and so fill the log.
 	services  = []string{"svc-a", "svc-b", "svc-c"}
 	addresses = []string{cluster.Web, "ip-1", "ip-2", "ip-3", "ip-4", "ip-5", "ip-6", "ip-7", "ip-8", "ip-9", "ip-10", "ip-11"}
-	groups    = slices.Concat(services, addresses)
+	groups    = slices.Concat(services, addresses, []string{replicated, cloned})
 )
+
+// useTwoNodes selects a two-node cluster that stores its witness vote in the BMCs. Every loss of the victim then makes
+// the other node take the vote. It must be called before the cluster is formed.
+func useTwoNodes() {
+	lasting, victim, nodes, witness = []string{"node1"}, "node2", []string{"node1", "node2"}, "bmc"
+}
 
 // timing is patient with a node, so that a busy machine does not end a daemon that has to last, and impatient with a
 // leader, so that a short pause brings another one.
@@ -64,9 +78,10 @@ func clusterFile(passing ...int) string {
 	b.WriteString(strings.Replace(head, "timing: fast", timing, 1))
 	b.WriteString("alerts:\n  - program: /etc/picket/scripts/alert\ngroups:\n")
 	group := func(name string, i int, address string) {
+		first := i % len(nodes)
 		// A stop that is late on a busy machine must not cost a node its power.
-		fmt.Fprintf(&b, "  %s:\n    nodes: [%s, %s, %s]\n    on_stop_fail: block\n    restarts: 2 in 1m\n    resources:\n",
-			name, nodes[i%3], nodes[(i+1)%3], nodes[(i+2)%3])
+		fmt.Fprintf(&b, "  %s:\n    nodes: [%s]\n    on_stop_fail: block\n    restarts: 2 in 1m\n    resources:\n",
+			name, strings.Join(slices.Concat(nodes[first:], nodes[:first]), ", "))
 		fmt.Fprintf(&b, "      - {ip: %s, interface: eth0}\n", address)
 	}
 	for i, name := range addresses {
@@ -76,11 +91,14 @@ func clusterFile(passing ...int) string {
 		group(name, i, fmt.Sprintf("192.168.60.%d/24", 180+i))
 		fmt.Fprintf(&b, "      - {script: /etc/picket/scripts/%s, monitor: {interval: 2s, timeout: 1s}}\n", name)
 	}
-	_, noAgent := os.Stat(dummy)
+	group(replicated, 0, "192.168.60.190/24")
+	b.WriteString("      - {ocf: \"heartbeat:Stateful\", promote: true, monitor: 5s, params: {state: /run/stateful}}\n")
+	fmt.Fprintf(&b, "  %s:\n    nodes: [%s]\n    resources:\n", cloned, strings.Join(nodes, ", "))
+	fmt.Fprintf(&b, "      - {script: /etc/picket/scripts/%s, clone: true, monitor: {interval: 2s, timeout: 1s}}\n", cloned)
 	for _, n := range passing {
 		name := fmt.Sprintf("passing-%d", n)
 		group(name, n, fmt.Sprintf("%s/32", netip.AddrFrom4([4]byte{10, 99, byte(n / 250), byte(1 + n%250)})))
-		if noAgent == nil && n%2 == 0 {
+		if n%2 == 0 {
 			fmt.Fprintf(&b, "      - {ocf: \"heartbeat:Dummy\", name: %s, monitor: 10s}\n", name)
 		}
 	}
@@ -91,11 +109,17 @@ func clusterFile(passing ...int) string {
 func etc(lab, node, name string) string { return filepath.Join(lab, "nodes", node, "etc", name) }
 
 func form(ctx context.Context, o options) (*harness.Bed, error) {
+	for _, agent := range []string{dummy, stateful} {
+		if _, err := os.Stat(agent); err != nil {
+			return nil, fmt.Errorf("%w: the package resource-agents is required: %w", netlab.ErrUnsupported, err)
+		}
+	}
 	dir := filepath.Join(o.out, "lab")
 	var failed error
 	return harness.Form(ctx, dir, cluster.Options{
-		Lab:  netlab.Options{Picket: o.picket, EchoEvery: 500 * time.Millisecond},
-		File: clusterFile(),
+		Lab:   netlab.Options{Picket: o.picket, Nodes: nodes, EchoEvery: 500 * time.Millisecond},
+		File:  clusterFile(),
+		Third: witness,
 		// Between init or join and the daemon's start: later it would take a reload.
 		Ran: func(node string, argv []string, _ netlab.Output) {
 			if argv[1] == "init" || argv[1] == "join" {
@@ -120,7 +144,7 @@ func furnish(lab, node string) error {
 		os.WriteFile(etc(lab, node, "node.yaml"), fmt.Appendf(file, "metrics: %s\n", metricsAt(node)), 0o644),
 		os.MkdirAll(etc(lab, node, "scripts"), 0o755),
 		os.WriteFile(etc(lab, node, "scripts/alert"), []byte("#!/bin/sh\necho \"$PICKET_alert_code\" >>/etc/picket/alerts.log\n"), 0o755))
-	for _, name := range services {
+	for _, name := range slices.Concat(services, []string{cloned}) {
 		err = errors.Join(err, os.WriteFile(etc(lab, node, "scripts/"+name), []byte(service), 0o755))
 	}
 	return err

@@ -75,7 +75,7 @@ func revive(ctx context.Context, bed *harness.Bed) error {
 }
 
 func whole(s cluster.Status) bool {
-	return s.Current() && s.Quorum.Reachable == len(nodes) && s.NodeNamed(victim).State == "online"
+	return s.Current() && s.Quorum.Reachable == voters && s.NodeNamed(victim).State == "online"
 }
 
 // unseat stops the leader for longer than its followers wait for a leader, and much shorter than they wait for a node.

@@ -5,6 +5,7 @@
 //
 // The daemons of node1 and node2 live as long as the run, and are the ones that are measured: a restart would hide a
 // leak. node3 takes the faults that end a daemon. samples.csv and steps.log grow meanwhile, to be watched.
+// With -pair the cluster has two nodes and a witness vote: node1 is measured, and node2 takes those faults.
 package main
 
 import (
@@ -37,7 +38,11 @@ func main() {
 	flag.DurationVar(&o.length, "for", 2*time.Hour, "how long the churn lasts")
 	flag.DurationVar(&o.every, "every", 10*time.Second, "time between two samples")
 	flag.Uint64Var(&o.seed, "seed", 1, "chooses the steps")
+	pair := flag.Bool("pair", false, "use two nodes and a witness vote instead of three nodes")
 	flag.Parse()
+	if *pair {
+		useTwoNodes()
+	}
 	harness.Main("endurance", func(ctx context.Context) (bool, error) {
 		r, err := endure(ctx, o)
 		return len(r.failures()) == 0, err

@@ -1,3 +1,5 @@
+//go:build integration && slow
+
 package main
 
 import (
@@ -18,9 +20,6 @@ func TestMain(m *testing.M) {
 
 // A brief run is too short to call anything flat, but it plays, measures and reports.
 func TestBriefRun(t *testing.T) {
-	if os.Getenv("PICKET_STORIES_LONG") == "" {
-		t.Skip("set PICKET_STORIES_LONG=1 for a run on real daemons")
-	}
 	o := options{picket: filepath.Join(t.TempDir(), "picket"), out: t.TempDir(), length: 15 * time.Second, every: 2 * time.Second, seed: 1}
 	if out, err := exec.Command("go", "build", "-o", o.picket, "../../cmd/picket").CombinedOutput(); err != nil {
 		t.Fatalf("build picket: %v\n%s", err, out)

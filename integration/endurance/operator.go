@@ -47,6 +47,9 @@ func (o *operator) steps() []step {
 		{"rollback", 1, o.rollback},
 		{"service crashes", 2, o.breaks("kill -9 $(cat $0.pid)")},
 		{"start fails", 1, o.breaks("touch $0.fail; kill -9 $(cat $0.pid)")},
+		{"switchover", 2, o.says("group move " + replicated + " --for 5s")},
+		{"replica crashes", 1, o.onAnyNode("rm -f /run/stateful")},
+		{"clone crashes", 1, o.onAnyNode("kill -9 $(cat /run/" + cloned + ".pid)")},
 		{"check hangs", 1, o.breaks("touch $0.hang1 $0.hang2 $0.hang3")},
 	}
 }
@@ -67,6 +70,13 @@ func (o *operator) says(commands ...string) func(context.Context, *rand.Rand) er
 func (o *operator) exits(command string, codes ...int) func(context.Context, *rand.Rand) error {
 	return func(ctx context.Context, r *rand.Rand) error {
 		return run(ctx, o.bed, pick(r, lasting), codes, strings.Fields("picket "+command)...)
+	}
+}
+
+// onAnyNode runs a shell command on a randomly chosen node.
+func (o *operator) onAnyNode(command string) func(context.Context, *rand.Rand) error {
+	return func(ctx context.Context, r *rand.Rand) error {
+		return run(ctx, o.bed, pick(r, nodes), []int{0}, "sh", "-c", command)
 	}
 }
 

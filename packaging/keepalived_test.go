@@ -1,3 +1,5 @@
+//go:build integration
+
 package packaging_test
 
 import (
@@ -6,20 +8,23 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"golang.org/x/sys/unix"
+
+	"github.com/picket-ha/picket/integration/testns"
 )
 
 // TestKeepalivedScript: a check runs where its command succeeds, once it was started; notify programs are run as it
 // starts and stops. Beside keepalived nothing was started, and the command alone tells.
 func TestKeepalivedScript(t *testing.T) {
-	dir := t.TempDir()
-	name := filepath.Base(dir) + "-" + filepath.Base(filepath.Dir(dir))
-	defer os.Remove("/run/picket-check-" + name)
-	defer os.Remove("/run/picket-watch-" + name)
-	defer os.Remove("/run/picket-notify-" + name)
-	if err := os.WriteFile("/run/picket-check-"+name, nil, 0o600); err != nil {
-		t.Skipf("needs to write to /run, as root does: %v", err)
+	if !testns.Apart(t, unix.CLONE_NEWNS) {
+		return
 	}
-	os.Remove("/run/picket-check-" + name)
+	dir := t.TempDir()
+	if err := unix.Mount("tmpfs", "/run", "tmpfs", 0, ""); err != nil { // the script keeps its state there
+		t.Fatal(err)
+	}
+	const name = "web"
 	ask := func(env string, args ...string) string {
 		t.Helper()
 		c := exec.Command("./keepalived.sh", args...)

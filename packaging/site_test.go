@@ -1,3 +1,5 @@
+//go:build integration
+
 package packaging_test
 
 import (
@@ -41,7 +43,7 @@ func need(t *testing.T, tools string) {
 	t.Helper()
 	for tool := range strings.FieldsSeq(tools) {
 		if _, err := exec.LookPath(tool); err != nil {
-			t.Skipf("needs %s: packaging/host.sh tools installs it", tool)
+			t.Skipf("needs %s: make test provides it", tool)
 		}
 	}
 }

@@ -1,3 +1,5 @@
+//go:build integration && slow
+
 package bench
 
 import (
@@ -43,7 +45,7 @@ func BenchmarkDevices(b *testing.B) {
 				return
 			}
 			if _, err := exec.LookPath("fence_apc_snmp"); err != nil && way.name == "agent" {
-				b.Skip("needs fence_apc_snmp: packaging/host.sh tools")
+				b.Skip("needs fence_apc_snmp: make bench provides it")
 			}
 			if way.name == "libvirt" {
 				host = t.hypervisor(b)
@@ -75,7 +77,7 @@ func (t *bed) hypervisor(b *testing.B) (uri string) {
 	b.Helper()
 	for _, p := range []string{"libvirtd", "virsh"} {
 		if _, err := exec.LookPath(p); err != nil {
-			b.Skipf("needs %s: packaging/host.sh tools", p)
+			b.Skipf("needs %s: make bench provides it", p)
 		}
 	}
 	dir := filepath.Join(t.Lab.Dir(), "shared", "host") // every node has it, elsewhere

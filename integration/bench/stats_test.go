@@ -1,3 +1,5 @@
+//go:build integration && slow
+
 package bench
 
 import (
@@ -89,7 +91,7 @@ func source(b *testing.B, began time.Time, load string) string {
 	name, _, _ := strings.Cut(strings.TrimPrefix(b.Name(), "Benchmark"), "-") // the processors
 	return fmt.Sprintf(
 		"\n%s Load %s.\n",
-		harness.Source("go test -run '^$' -bench '"+name+"$' ./integration/bench", began),
+		harness.Source("go test -tags integration,slow -run '^$' -bench '"+name+"$' ./integration/bench", began),
 		load,
 	)
 }

@@ -1,3 +1,5 @@
+//go:build integration
+
 package bmcsim
 
 import (
@@ -296,22 +298,6 @@ func TestOwnSocketAndClose(t *testing.T) {
 	}
 }
 
-func TestBadOptions(t *testing.T) {
-	m := &machine{}
-	for name, opt := range map[string]Options{
-		"no chassis":    {Addr: "127.0.0.1:0", User: "u", Password: "p"},
-		"no user":       {Addr: "127.0.0.1:0", Password: "p", Chassis: m},
-		"long password": {Addr: "127.0.0.1:0", User: "u", Password: strings.Repeat("x", 21), Chassis: m},
-		"bad guid":      {Addr: "127.0.0.1:0", User: "u", Password: "p", Chassis: m, GUID: "nope"},
-		"bad address":   {Addr: "192.0.2.1:1", User: "u", Password: "p", Chassis: m},
-	} {
-		if b, err := New(opt); err == nil {
-			b.Close()
-			t.Errorf("%s: accepted", name)
-		}
-	}
-}
-
 func TestIpmitoolReadsTheLog(t *testing.T) {
 	l := &Log{Capacity: 3}
 	b, _ := start(t, Options{Log: l})
@@ -331,4 +317,20 @@ func TestIpmitoolReadsTheLog(t *testing.T) {
 	says("Overflow         : true", "sel info")
 	says("Clearing SEL", "sel clear")
 	says("SEL has no entries", "sel list")
+}
+
+func TestBadOptions(t *testing.T) {
+	m := &machine{}
+	for name, opt := range map[string]Options{
+		"no chassis":    {Addr: "127.0.0.1:0", User: "u", Password: "p"},
+		"no user":       {Addr: "127.0.0.1:0", Password: "p", Chassis: m},
+		"long password": {Addr: "127.0.0.1:0", User: "u", Password: strings.Repeat("x", 21), Chassis: m},
+		"bad guid":      {Addr: "127.0.0.1:0", User: "u", Password: "p", Chassis: m, GUID: "nope"},
+		"bad address":   {Addr: "192.0.2.1:1", User: "u", Password: "p", Chassis: m},
+	} {
+		if b, err := New(opt); err == nil {
+			b.Close()
+			t.Errorf("%s: accepted", name)
+		}
+	}
 }

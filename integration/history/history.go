@@ -12,23 +12,36 @@ import (
 )
 
 // Releases are the commits whose programs and files every later version goes on working with, oldest first.
-var Releases = []string{"ad1f0a1", "c1918b1"}
+var Releases = []string{"ad1f0a1", "c1918b1", "31651f6"}
+
+// Formats holds the format of the Raft log that each release writes.
+var Formats = map[string]int{"ad1f0a1": 1, "c1918b1": 7, "31651f6": 8}
 
 // ErrAbsent says that this tree has no such commit: it is a shallow clone, or none.
 var ErrAbsent = errors.New("is not in the history of this clone")
 
+// Extract unpacks the source tree of a commit into the existing directory dir. The working directory must be inside
+// the repository.
+func Extract(ctx context.Context, commit, dir string) error {
+	archive, err := filepath.Abs(filepath.Join(dir, "picket.tar"))
+	if err != nil {
+		return err
+	}
+	defer os.Remove(archive)
+	top, err := run(ctx, "git", "rev-parse", "--show-toplevel")
+	if err == nil {
+		_, err = run(ctx, "git", "-C", top, "archive", "-o", archive, commit)
+	}
+	if err != nil {
+		return fmt.Errorf("commit %s %w: %w", commit, ErrAbsent, err)
+	}
+	_, err = run(ctx, "tar", "-C", dir, "-xf", archive)
+	return err
+}
+
 // Build builds picket as it was at a commit, below dir, and returns the program. It is called from within the
 // repository.
 func Build(ctx context.Context, commit, dir string) (string, error) {
-	run := func(name string, args ...string) (string, error) {
-		cmd := exec.CommandContext(ctx, name, args...)
-		cmd.Env = append(os.Environ(), "CGO_ENABLED=0", "GOFLAGS=-buildvcs=false -trimpath")
-		out, err := cmd.CombinedOutput()
-		if err != nil {
-			return "", fmt.Errorf("%s %s: %w\n%s", name, strings.Join(args, " "), err, out)
-		}
-		return strings.TrimSpace(string(out)), nil
-	}
 	dir, err := filepath.Abs(dir)
 	if err != nil {
 		return "", err
@@ -38,17 +51,20 @@ func Build(ctx context.Context, commit, dir string) (string, error) {
 		return "", err
 	}
 	defer os.RemoveAll(source)
-	tar, program := filepath.Join(source, "picket.tar"), filepath.Join(dir, "picket-"+commit)
-	top, err := run("git", "rev-parse", "--show-toplevel")
-	if err == nil {
-		_, err = run("git", "-C", top, "archive", "-o", tar, commit)
-	}
-	if err != nil {
-		return "", fmt.Errorf("commit %s %w: %w", commit, ErrAbsent, err)
-	}
-	if _, err := run("tar", "-C", source, "-xf", tar); err != nil {
+	if err := Extract(ctx, commit, source); err != nil {
 		return "", err
 	}
-	_, err = run("go", "-C", source, "build", "-o", program, "./cmd/picket")
+	program := filepath.Join(dir, "picket-"+commit)
+	_, err = run(ctx, "go", "-C", source, "build", "-o", program, "./cmd/picket")
 	return program, err
+}
+
+func run(ctx context.Context, name string, args ...string) (string, error) {
+	cmd := exec.CommandContext(ctx, name, args...)
+	cmd.Env = append(os.Environ(), "CGO_ENABLED=0", "GOFLAGS=-buildvcs=false -trimpath")
+	out, err := cmd.CombinedOutput()
+	if err != nil {
+		return "", fmt.Errorf("%s %s: %w\n%s", name, strings.Join(args, " "), err, out)
+	}
+	return strings.TrimSpace(string(out)), nil
 }

@@ -1,3 +1,5 @@
+//go:build integration
+
 package linear
 
 import (
@@ -18,10 +20,10 @@ import (
 
 	"github.com/anishathalye/porcupine"
 
-	"github.com/picket-ha/picket/integration/check"
 	"github.com/picket-ha/picket/integration/netlab"
 	"github.com/picket-ha/picket/integration/netlab/cluster"
-	"github.com/picket-ha/picket/integration/trial"
+	"github.com/picket-ha/picket/integration/stall"
+	"github.com/picket-ha/picket/integration/tier"
 )
 
 // bound ends the wait for what must come.
@@ -35,7 +37,7 @@ var enough = map[string]int{
 	countDone: 60, countApplied: 8, countRefused: 5, countLost: 5, countRepeats: 10, countElsewhere: 3, countReads: 150,
 }
 
-var seedFlag = flag.Uint64("seed", 0, "play this seed alone (0: new ones)")
+var seedFlag = flag.Uint64("seed", 0, "run only this seed")
 
 func TestMain(m *testing.M) {
 	netlab.Reexec()
@@ -44,30 +46,19 @@ func TestMain(m *testing.M) {
 
 // TestLinearizable: whatever happens to nodes and cables, one order of all operations explains every answer.
 func TestLinearizable(t *testing.T) {
-	if testing.Short() {
-		t.Skip("it plays for half a minute: not with -short")
+	seeds, decks := []uint64{1}, 1
+	if tier.Slow {
+		seeds, decks = []uint64{1, 2, 3, 4}, 3
 	}
-	seeds, decks := 1, 1
-	if os.Getenv("PICKET_STORIES_LONG") != "" {
-		seeds, decks = 4, 3
+	if *seedFlag != 0 {
+		seeds = []uint64{*seedFlag}
 	}
 	picket := build(t)
-	for range seeds {
-		seed := *seedFlag
-		if seed == 0 {
-			seed = 1 + rand.Uint64N(1_000_000)
-		}
+	for _, seed := range seeds {
 		t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) {
-			watch, err := trial.Open(t.TempDir(), check.Now)
-			if err != nil {
-				t.Fatal(err)
-			}
-			defer watch.Close()
-			trial.Play(t, check.Now, watch.Stood, func(x *trial.T) { play(x, picket, seed, decks*len(faults)) })
+			stall.Report(t)
+			play(t, picket, seed, decks*len(faults))
 		})
-		if *seedFlag != 0 {
-			return
-		}
 	}
 }
 
@@ -86,7 +77,7 @@ func build(t *testing.T) string {
 }
 
 // play forms a cluster, lets clients use it during that many faults, and judges what they were told.
-func play(t *trial.T, picket string, seed uint64, strikes int) {
+func play(t *testing.T, picket string, seed uint64, strikes int) {
 	ctx, cancel := context.WithTimeout(t.Context(), 6*time.Minute)
 	defer cancel()
 	c, err := cluster.Form(ctx, cluster.Options{
@@ -143,7 +134,7 @@ func play(t *trial.T, picket string, seed uint64, strikes int) {
 		t.Errorf("seed %d: %s", seed, w)
 	}
 	for _, v := range judge(file, book.history, bound) {
-		t.Broken("seed %d: the history of %q is %s, at %s: %s", seed, v.object, v.result, v.stuck(book.history), draw(v, seed, n.made))
+		t.Errorf("seed %d: the history of %q is %s, at %s: %s", seed, v.object, v.result, v.stuck(book.history), draw(v, seed, n.made))
 	}
 }
 

@@ -1,3 +1,5 @@
+//go:build integration && slow
+
 package packages
 
 import (
@@ -113,9 +115,6 @@ func (m needy) fences(traits string) {
 
 // TestConfined: the daemon has limits and its services have none, whatever becomes of the launcher.
 func TestConfined(t *testing.T) {
-	if os.Getenv("PICKET_STORIES_LONG") == "" {
-		t.Skip("builds packages and boots a Debian: make test-all does, or set PICKET_STORIES_LONG")
-	}
 	dir := t.TempDir()
 	deb, _ := build(t, dir, "9.0.0")
 	if err := errors.Join(os.CopyFS(dir, os.DirFS("testdata")), os.WriteFile(dir+"/cluster.yaml", []byte(needyFile), 0o644)); err != nil {

@@ -1,3 +1,5 @@
+//go:build integration && slow
+
 // Package packages installs what `make packages` makes, as an administrator does.
 package packages
 
@@ -42,9 +44,6 @@ groups:
 
 // TestInstall takes a clean Debian from the first installation to the removal. What runs must not notice the upgrade.
 func TestInstall(t *testing.T) {
-	if os.Getenv("PICKET_STORIES_LONG") == "" {
-		t.Skip("builds packages and boots a Debian: make test-all does, or set PICKET_STORIES_LONG")
-	}
 	dir := t.TempDir()
 	deb, rpm := build(t, dir, "9.0.0")
 	next, _ := build(t, dir, "9.0.1")

@@ -1,3 +1,5 @@
+//go:build integration && slow
+
 package packages
 
 import (
@@ -23,15 +25,12 @@ func shell(t *testing.T, script string, args ...string) string {
 func needs(t *testing.T, program string) {
 	t.Helper()
 	if _, err := exec.LookPath(program); err != nil {
-		t.Skipf("needs %s: packaging/host.sh all installs it", program)
+		t.Skipf("needs %s: make test-all provides it", program)
 	}
 }
 
 // TestPolicy asks of the packages what a distribution does.
 func TestPolicy(t *testing.T) {
-	if os.Getenv("PICKET_STORIES_LONG") == "" {
-		t.Skip("builds packages: make test-all does, or set PICKET_STORIES_LONG")
-	}
 	needs(t, "dpkg-deb")
 	dir, root := t.TempDir(), t.TempDir()
 	deb, rpm := build(t, dir, "9.0.0")

@@ -1,3 +1,5 @@
+//go:build integration && slow
+
 package packages
 
 import (
@@ -64,9 +66,6 @@ func (s *site) pullCord() time.Duration {
 
 // cleanSite is machines with the packages at hand; nil where the test is played by another process.
 func cleanSite(t *testing.T, names []string) *site {
-	if os.Getenv("PICKET_STORIES_LONG") == "" {
-		t.Skip("builds packages and boots Debians: make test-all does, or set PICKET_STORIES_LONG")
-	}
 	if os.Getuid() != 0 {
 		t.Skip("a Debian in namespaces takes root")
 	}

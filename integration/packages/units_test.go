@@ -1,3 +1,5 @@
+//go:build integration && slow
+
 package packages
 
 import (
@@ -103,9 +105,6 @@ func (s serving) follow(message, after string) {
 
 // TestUnitsAfterUpgrade begins with each way in which a node can have got its unit, and ends under the package's.
 func TestUnitsAfterUpgrade(t *testing.T) {
-	if os.Getenv("PICKET_STORIES_LONG") == "" {
-		t.Skip("builds packages and boots a Debian: make test-all does, or set PICKET_STORIES_LONG")
-	}
 	dir := t.TempDir()
 	deb, _ := build(t, dir, "9.0.0")
 	old, next := "/packages/"+firstRelease(t, dir), "/packages/"+deb

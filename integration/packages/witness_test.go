@@ -1,8 +1,9 @@
+//go:build integration && slow
+
 package packages
 
 import (
 	"errors"
-	"os"
 	"regexp"
 	"runtime"
 	"testing"
@@ -18,9 +19,6 @@ import (
 
 // TestWitness makes a clean Debian a witness with one command. A vote outlasts SIGKILL and an upgrade, and no restore.
 func TestWitness(t *testing.T) {
-	if os.Getenv("PICKET_STORIES_LONG") == "" {
-		t.Skip("builds packages and boots a Debian: make test-all does, or set PICKET_STORIES_LONG")
-	}
 	dir := t.TempDir()
 	deb, _ := build(t, dir, "9.0.0")
 	m := boot(t, clean(t), dir, 1)

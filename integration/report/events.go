@@ -268,7 +268,7 @@ func sorted(m map[string]*test) []*test {
 	return out
 }
 
-// dump writes a log at once: other tiers write to the same place.
+// dump writes the log of a test.
 func dump(w io.Writer, x *test) {
 	var b strings.Builder
 	fmt.Fprintf(&b, "-- log of %s\n", x.label())

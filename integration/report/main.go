@@ -92,7 +92,6 @@ func runTier(ctx context.Context, verb string, args []string, stdout, stderr io.
 	out := fs.String("out", "", "file of events (step appends)")
 	name := fs.String("tier", "", "name of the tier")
 	check := fs.String("name", "", "name of the check (step)")
-	aside := fs.Bool("aside", false, "leave the processors to whoever else wants them")
 	if err := fs.Parse(args); err != nil {
 		return err
 	}
@@ -114,45 +113,22 @@ func runTier(ctx context.Context, verb string, args []string, stdout, stderr io.
 	rec := newRecorder(f, *name, stdout)
 	begin := time.Now()
 	if verb == "step" {
-		return runStep(ctx, rec, *check, command(ctx, *aside, fs.Args()), begin)
+		return runStep(ctx, rec, *check, command(ctx, fs.Args()), begin)
 	}
-	return runGo(ctx, rec, command(ctx, *aside, fs.Args()), begin)
-}
-
-// child is a command of a tier. Start is exec.Cmd's, and for one that computes aside also sees to its share.
-type child struct {
-	*exec.Cmd
-	aside bool
+	return runGo(ctx, rec, command(ctx, fs.Args()), begin)
 }
 
 // command prepares a child that is asked to end (SIGTERM) when ctx ends, and killed 20 s later:
 // namespace tests take their labs down meanwhile.
-func command(ctx context.Context, aside bool, argv []string) child {
-	c := child{exec.CommandContext(ctx, argv[0], argv[1:]...), aside}
+func command(ctx context.Context, argv []string) *exec.Cmd {
+	c := exec.CommandContext(ctx, argv[0], argv[1:]...)
 	c.Cancel = func() error { return c.Process.Signal(syscall.SIGTERM) }
-	if aside {
-		// A terminal's ctrl-C does not reach another session.
-		c.SysProcAttr = &syscall.SysProcAttr{Setsid: true}
-		c.Cancel = func() error { return syscall.Kill(-c.Process.Pid, syscall.SIGTERM) }
-	}
 	c.WaitDelay = 20 * time.Second
 	return c
 }
 
-// run runs it to its end. Linux shares processors out among sessions first, and heeds nice(1) only within one
-// (sched(7), "The autogroup feature"): what computes aside has a session of its own, and that the least share.
-func (c child) run() error {
-	if err := c.Start(); err != nil {
-		return err
-	}
-	if c.aside { // a kernel without the feature has no such file, and heeds nice everywhere
-		_ = os.WriteFile(fmt.Sprintf("/proc/%d/autogroup", c.Process.Pid), []byte("19"), 0)
-	}
-	return c.Wait()
-}
-
-// cpu is how long processors worked for it.
-func (c child) cpu() time.Duration {
+// cpuTime returns the processor time that a finished command used, including the children that it waited for.
+func cpuTime(c *exec.Cmd) time.Duration {
 	if c.ProcessState == nil {
 		return 0
 	}
@@ -160,27 +136,27 @@ func (c child) cpu() time.Duration {
 }
 
 // runGo runs `go test -json` and shows packages as they end, and the whole log of what failed.
-func runGo(ctx context.Context, rec *recorder, c child, begin time.Time) error {
+func runGo(ctx context.Context, rec *recorder, c *exec.Cmd, begin time.Time) error {
 	fmt.Fprintf(rec.show, "\n== tier %s\n   %s\n", rec.tier.name, strings.Join(c.Args, " "))
 	r, w := io.Pipe()
 	c.Stdout, c.Stderr = w, w // go's own complaints are events too: lines that are not JSON
 	done := make(chan error, 1)
 	go func() {
-		err := c.run()
+		err := c.Run()
 		w.Close()
 		done <- err
 	}()
 	readErr := rec.copy(r)
 	r.CloseWithError(readErr)
 	err := <-done
-	return errors.Join(readErr, rec.end(ctx, err, time.Since(begin), c.cpu()))
+	return errors.Join(readErr, rec.end(ctx, err, time.Since(begin), cpuTime(c)))
 }
 
 // runStep runs a plain command as one test.
-func runStep(ctx context.Context, rec *recorder, check string, c child, begin time.Time) error {
+func runStep(ctx context.Context, rec *recorder, check string, c *exec.Cmd, begin time.Time) error {
 	var out bytes.Buffer
 	c.Stdout, c.Stderr = &out, &out
-	err := c.run()
+	err := c.Run()
 	if ctx.Err() != nil {
 		return ctx.Err()
 	}
@@ -193,5 +169,5 @@ func runStep(ctx context.Context, rec *recorder, check string, c child, begin ti
 		action = "fail"
 		fmt.Fprintf(&out, "%s: %v\n", strings.Join(c.Args, " "), err)
 	}
-	return rec.step(check, action, out.String(), time.Since(begin), c.cpu())
+	return rec.step(check, action, out.String(), time.Since(begin), cpuTime(c))
 }

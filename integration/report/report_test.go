@@ -59,13 +59,6 @@ func TestSummary(t *testing.T) {
 			has:  []string{"  p/b T/two (failed)\n    x_test.go:3: boom\n", "| x_test.go:3: boom", "-- log of p/b T/two"},
 			hide: []string{"p/b T (failed)"},
 		},
-		"a story that was played again is noted": {
-			script: pass + `printf "%s\n" '{"Action":"run","Package":"p/b","Test":"T"}
-{"Action":"output","Package":"p/b","Test":"T","Output":"    x_test.go:3: played again: the computer stood still; what failed was this\n"}
-{"Action":"pass","Package":"p/b","Test":"T"}'`,
-			last: "2 passed, 0 failed, 0 skipped",
-			has:  []string{"noted:\n  played again: p/b T: the computer stood still\n"},
-		},
 		"a subtest's name may hold slashes": {
 			script: pass + `printf "%s\n" '{"Action":"run","Package":"p/b","Test":"T"}
 {"Action":"run","Package":"p/b","Test":"T/01/one"}
@@ -170,11 +163,13 @@ func TestSteps(t *testing.T) {
 	}
 }
 
-// TestTotals: tiers add up, and one bad tier is a bad end.
+// TestTotals: tiers add up, a test that passes in two tiers counts once, and one bad tier is a bad end.
 func TestTotals(t *testing.T) {
 	_, good := record(t, `printf "%s\n" '{"Action":"run","Package":"p","Test":"T"}
 {"Action":"pass","Package":"p","Test":"T"}'`)
-	text, code := summarise(t, good, good)
+	_, other := record(t, `printf "%s\n" '{"Action":"run","Package":"q","Test":"T"}
+{"Action":"pass","Package":"q","Test":"T"}'`)
+	text, code := summarise(t, good, other, good)
 	if code != 0 || !strings.HasSuffix(text, "\n2 passed, 0 failed, 0 skipped\n") {
 		t.Errorf("code %d:\n%s", code, text)
 	}

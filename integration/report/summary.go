@@ -38,15 +38,12 @@ func (t *test) why() string {
 	return strings.Join(lines, " ")
 }
 
-// playedAgain is how a story says that it was played once more (integration/trial), and why.
-var playedAgain = regexp.MustCompile(`played again: ([^;\n]*)`)
-
 // maxSaid bounds what the summary repeats of a failed test: so many messages, so many bytes of each. Whoever keeps no
 // more than the end of the log must still know what to look for.
 const maxSaid, maxSaidOfPackage, maxSaidBytes = 3, 16, 300
 
 // said are the last messages of a failed test. Errors look like other messages in the events of go test, but what ends
-// a test comes last, and so do the failures of a story (integration/trial); only the logs of its nodes follow.
+// a test comes last; only the logs of its nodes follow.
 // Of a package that failed outside of its tests they are its first lines: the goroutine that was left, or the panic.
 func (t *test) said() (out []string) {
 	if t.name == "" {
@@ -72,7 +69,8 @@ func summary(w io.Writer, tiers []*tier) bool {
 	ok := true
 	var total counts
 	var cpu float64
-	var from, to time.Time // of the whole run: tiers run side by side
+	var from, to time.Time      // of the whole run
+	passed := map[string]bool{} // tiers overlap, and the total counts each test once
 	var failed, skipped, notes []string
 	fmt.Fprintf(w, "\n== summary\n\n%-28s %7s %7s %7s %8s %8s\n", "tier", "passed", "failed", "skipped", "time", "CPU")
 	for _, t := range tiers {
@@ -108,13 +106,17 @@ func summary(w io.Writer, tiers []*tier) bool {
 			}
 			notes = append(notes, fmt.Sprintf("no test files (tier %s): %s", t.name, strings.Join(t.empty, ", ")))
 		}
-		for _, x := range sorted(t.tests) {
-			for _, m := range playedAgain.FindAllStringSubmatch(strings.Join(x.output, ""), -1) {
-				notes = append(notes, fmt.Sprintf("played again: %s: %s", x.label(), m[1]))
-			}
-		}
 		ok = ok && c.failed == 0
 		total.add(c)
+		for key, x := range t.tests {
+			if x.name == "" || x.action != "pass" || x.children {
+				continue
+			}
+			if passed[key] {
+				total.passed--
+			}
+			passed[key] = true
+		}
 		cpu += t.cpu
 		if from.IsZero() || t.from.Before(from) {
 			from = t.from

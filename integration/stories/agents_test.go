@@ -1,3 +1,5 @@
+//go:build integration
+
 package stories
 
 import (
@@ -81,7 +83,7 @@ func TestAgents(t *testing.T) {
 	if ocf {
 		file += dummy
 	} else {
-		t.Log("Debian's resource-agents is not installed (packaging/host.sh tools): the story is played without an OCF agent")
+		t.Log("Debian's resource-agents is not installed (make test provides it): the story is played without an OCF agent")
 	}
 	w := form(t)
 	for _, n := range w.Nodes {
@@ -103,8 +105,8 @@ func TestAgents(t *testing.T) {
 	w.story("secret", func(s *story) { s.secretHidden(ocf) })
 	w.story("another file", func(s *story) { s.changes(file, ocf) })
 	w.story("talks", func(s *story) { s.talksWithoutEnd() })
-	w.story("leaves a process", func(s *story) { s.leavesProcess() })
-	w.story("hangs", func(s *story) { s.hangs() })
+	w.slowStory("leaves a process", func(s *story) { s.leavesProcess() })
+	w.slowStory("hangs", func(s *story) { s.hangs() })
 }
 
 func (s *story) daemonKilled(ocf bool) {

@@ -1,3 +1,5 @@
+//go:build integration
+
 package stories
 
 import (
@@ -152,7 +154,7 @@ func TestAddressTaken(t *testing.T) {
 		s.forgotten("LINK_SAME_MAC")
 		s.must(s.Answers(s.ctx, act))
 	})
-	w.elsewhere("link-address-of-another", func(s *story) {
+	w.slowStory("link-address-of-another", func(s *story) {
 		s.linkAddressTaken(s.others()[0], func() {
 			st := s.stays("the service is owned", quietly, running)
 			s.unmoved(st)
@@ -162,7 +164,7 @@ func TestAddressTaken(t *testing.T) {
 		s.forgotten("LINK_ADDRESS_CONFLICT")
 	})
 	// What is said of it is tested in cmd/picket/machine (TestWhoHasToGiveAnAddressUp).
-	w.elsewhere("by-hand-on-another-node", func(s *story) {
+	w.slowStory("by-hand-on-another-node", func(s *story) {
 		other := s.others()[0]
 		mac := netlab.MAC(s.Index(other), netlab.LinkPublic)
 		s.claimed(cluster.VIP, mac, func() {

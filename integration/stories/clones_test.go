@@ -1,3 +1,5 @@
+//go:build integration
+
 package stories
 
 import (
@@ -100,14 +102,14 @@ func TestClones(t *testing.T) {
 		s.picket(s.owner, "node", "online", s.owner)
 		s.cloned("+cache +proxy", s.owner)
 	})
-	w.elsewhere("stop", func(s *story) {
+	w.slowStory("stop", func(s *story) {
 		s.picket(s.owner, "group", "stop", "proxy")
 		s.cloned("-proxy -cache", s.Nodes...)
 		s.await("the address waits", func(st cluster.Status) bool { return st.Group(cluster.Web).State == "stopped" })
 		s.picket(s.owner, "group", "start", "proxy")
 		s.cloned("+cache +proxy", s.Nodes...)
 	})
-	w.elsewhere("all fail", func(s *story) {
+	w.slowStory("all fail", func(s *story) {
 		for _, n := range append(s.others(), s.owner) {
 			s.on(n, "sh", "-c", crash)
 			s.cloned("-proxy", n)
@@ -118,7 +120,7 @@ func TestClones(t *testing.T) {
 			s.cloned("+proxy", n)
 		}
 	})
-	w.elsewhere("unmanaged", func(s *story) {
+	w.slowStory("unmanaged", func(s *story) {
 		n := s.others()[0]
 		s.picket(n, "group", "unmanage", "proxy")
 		s.on(n, proxy, "stop")
@@ -132,7 +134,7 @@ func TestClones(t *testing.T) {
 		s.picket(n, "group", "manage", "proxy")
 		s.cloned("+proxy", n)
 	})
-	w.elsewhere("daemon", func(s *story) {
+	w.slowStory("daemon", func(s *story) {
 		was := s.before.NodeNamed(s.owner).Incarnation
 		s.must(s.Lab.Kill(s.ctx, s.owner))
 		s.must(s.Lab.StartDaemon(s.ctx, s.owner))
@@ -144,7 +146,7 @@ func TestClones(t *testing.T) {
 		s.must(s.Lab.StartDaemon(s.ctx, s.owner))
 		s.cloned("+cache +proxy", s.owner)
 	})
-	w.elsewhere("a plain resource, and gone", func(s *story) {
+	w.slowStory("a plain resource, and gone", func(s *story) {
 		owner := s.before.Group("proxy").Owner
 		others := slices.DeleteFunc(slices.Clone(s.Nodes), is(owner))
 		s.apply(strings.Replace(file, "proxy, clone: true", "proxy", 1))
@@ -156,10 +158,10 @@ func TestClones(t *testing.T) {
 		s.apply(clusterFile(w.Nodes, "", ""))
 		s.cloned("-proxy -cache", s.Nodes...)
 	})
-	w.elsewhere("an agent in the group of the address", func(s *story) {
+	w.slowStory("an agent in the group of the address", func(s *story) {
 		const state = "/run/resource-agents/Dummy-Dummy.state"
 		if _, err := os.Stat("/usr/lib/ocf/resource.d/heartbeat/Dummy"); err != nil {
-			s.Skip("needs Debian's resource-agents (packaging/host.sh tools)")
+			s.Skip("needs Debian's resource-agents (make test provides it)")
 		}
 		s.apply(following(clusterFile(w.Nodes, "", ""), "{ocf: heartbeat:Dummy, clone: true, monitor: 500ms}"))
 		for _, n := range s.Nodes {
@@ -175,7 +177,7 @@ func TestClones(t *testing.T) {
 		s.on(s.owner, "rm", state)
 		s.succeeds(s.owner, "test -e "+state)
 	})
-	w.elsewhere("no fence device", func(s *story) {
+	w.slowStory("no fence device", func(s *story) {
 		s.apply(cluster.ByExpiry(clusterFile(w.Nodes, "", "")) + proxyGroup)
 		s.cloned("+cache +proxy", s.Nodes...)
 		dead := s.well().Group("proxy").Owner

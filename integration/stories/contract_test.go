@@ -1,3 +1,5 @@
+//go:build integration
+
 package stories
 
 import (
@@ -70,7 +72,8 @@ func commandsOf(t *testing.T, program string, words ...string) []command {
 
 // Every command, flag and code of every release is there.
 func TestOldCommands(t *testing.T) {
-	eachRelease(t, func(t *testing.T, old string) {
+	eachRelease(t, func(t *testing.T, r release) {
+		old := r.program
 		was, is, flags := commandsOf(t, old), commandsOf(t, shared.picket), 0
 		for _, c := range was {
 			i := slices.IndexFunc(is, func(x command) bool { return slices.Equal(x.words, c.words) })
@@ -351,37 +354,6 @@ func (s *story) answersAs(was, is map[string]answer) {
 		}
 	}
 	s.Logf("%d answers are compared, %d of them successes, with %d fields", len(was), fine, fields)
-}
-
-// Every command line and route of a release is given to its cluster, and again after the upgrade: by the new program
-// while the way back is open, and by the old one when it is closed.
-func TestOldScripts(t *testing.T) {
-	eachRelease(t, func(t *testing.T, old string) {
-		commands := commandsOf(t, old)
-		w := formOld(t, old)
-		var routes []string
-		var lines, calls map[string]answer
-		w.story("the release", func(s *story) {
-			s.install(old, "picket-old")
-			s.inputs()
-			routes = s.routesOf(old)
-			lines, calls = s.ask("picket", commands), s.call(routes)
-			if s.Logf("routes: %v", routes); len(routes) == 0 {
-				s.Error("no routes were found")
-			}
-		})
-		w.story("upgraded", func(s *story) {
-			s.replaceAll(shared.picket, s.byReload)
-			s.atRest()
-			s.answersAs(lines, s.ask("picket", commands))
-			s.answersAs(calls, s.call(routes))
-		})
-		w.story("final, and the old program", func(s *story) {
-			s.picket(s.owner, "upgrade", "finalize")
-			s.answersAs(lines, s.ask("picket-old", commands))
-			s.answersAs(calls, s.call(routes))
-		})
-	})
 }
 
 // inputs writes the files that command lines read: of other cluster managers, and a decision that the release has saved.

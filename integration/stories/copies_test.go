@@ -1,3 +1,5 @@
+//go:build integration
+
 package stories
 
 import (
@@ -28,7 +30,7 @@ func (s *story) reads(node, command string, want ...string) (said string) {
 // TestWaitsForNewer is what an operator reads and types, from the first copy to a loss that he accepts.
 func TestWaitsForNewer(t *testing.T) {
 	if _, err := os.Stat("/usr/lib/ocf/resource.d/pacemaker/Stateful"); err != nil {
-		t.Skip("needs the agents of Pacemaker (packaging/host.sh all)")
+		t.Skip("needs the agents of Pacemaker (make test-all provides it)")
 	}
 	form(t).story("the last complete copy is lost", func(s *story) {
 		s.must(s.Apply(s.ctx, clusterFile(s.Nodes, "", "")+"  db:\n    nodes: [node1, node2]\n    resources:\n"+

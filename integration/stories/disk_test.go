@@ -1,3 +1,5 @@
+//go:build integration && slow
+
 package stories
 
 import (
@@ -72,7 +74,7 @@ func TestFullDisk(t *testing.T) {
 		})
 		s.noFence()
 	}
-	w.elsewhere("idle", func(s *story) { // what the owner of the next story is once its group has moved
+	w.story("idle", func(s *story) { // what the owner of the next story is once its group has moved
 		n := s.others()[0]
 		s.fillUp(n, lib)
 		defer s.free(n, lib)

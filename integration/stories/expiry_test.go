@@ -1,3 +1,5 @@
+//go:build integration
+
 package stories
 
 import (
@@ -49,7 +51,7 @@ func TestExpiry(t *testing.T) {
 		})
 	}
 	// Nobody renews the addresses of a killed daemon, nor of one that is stopped.
-	lose(w.elsewhere, "killed", false, func(s *story) { s.must(s.Lab.Kill(s.ctx, s.owner)) },
+	lose(w.slowStory, "killed", false, func(s *story) { s.must(s.Lab.Kill(s.ctx, s.owner)) },
 		func(s *story) { s.must(s.Lab.StartDaemon(s.ctx, s.owner)) })
 	lose(w.story, "stopped", false, func(s *story) { s.must(s.Lab.Pause(s.ctx, s.owner)) },
 		func(s *story) { s.must(s.Lab.Resume(s.ctx, s.owner)) })

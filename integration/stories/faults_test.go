@@ -1,3 +1,5 @@
+//go:build integration
+
 package stories
 
 import (
@@ -10,6 +12,7 @@ import (
 	"github.com/picket-ha/picket/integration/check"
 	"github.com/picket-ha/picket/integration/netlab"
 	"github.com/picket-ha/picket/integration/netlab/cluster"
+	"github.com/picket-ha/picket/integration/tier"
 )
 
 // quietly is how long a story watches for what must not happen. It is longer than any detection: a lease that is not
@@ -36,10 +39,10 @@ func TestNobodyFencesTheIdle(t *testing.T) {
 			s.noOutage()
 		})
 	}
-	lose(w.elsewhere, "kill", func(s *story, n string) { s.must(s.Lab.Kill(s.ctx, n)) }) // leader-lost
+	lose(w.slowStory, "kill", func(s *story, n string) { s.must(s.Lab.Kill(s.ctx, n)) }) // leader-lost
 	lose(w.story, "cord", func(s *story, n string) { s.must(s.Lab.Unplug(s.ctx, n)) })
-	lose(w.elsewhere, "cut", func(s *story, n string) { s.split(n, netlab.Both) })
-	lose(w.elsewhere, "power", func(s *story, n string) { s.must(s.Lab.Power(s.ctx, n, false)) })
+	lose(w.slowStory, "cut", func(s *story, n string) { s.split(n, netlab.Both) })
+	lose(w.slowStory, "power", func(s *story, n string) { s.must(s.Lab.Power(s.ctx, n, false)) })
 	w.story("leader-lost", func(s *story) {
 		// The leader shall own nothing, so that its loss is the loss of a leader alone.
 		for range 5 {
@@ -120,7 +123,7 @@ func TestLyingBMC(t *testing.T) {
 		s.noPower(s.owner)
 	})
 	// Another machine's BMC switches nothing either, and the scene "cord" has one that does not answer.
-	w.elsewhere("refuses-the-password", func(s *story) {
+	w.slowStory("refuses-the-password", func(s *story) {
 		s.must(s.Lab.BMC(s.ctx, s.owner, bmcsim.Faults{RejectLogin: true}))
 		s.split(s.owner, netlab.Both)
 		s.await("the group is held", func(st cluster.Status) bool { _, ok := st.Has("FENCE_UNPROVEN", s.owner); return ok && held(st) })
@@ -176,14 +179,14 @@ func TestPartitions(t *testing.T) {
 // Ends and beginnings of daemons and nodes.
 func TestDaemonsComeAndGo(t *testing.T) {
 	w := form(t)
-	w.elsewhere("carrier", func(s *story) { // TestClientsNetwork
+	w.slowStory("carrier", func(s *story) { // TestClientsNetwork
 		s.must(s.Lab.CutCarrier(s.ctx, s.owner, netlab.LinkPublic))
 		s.await("it runs on another node", func(st cluster.Status) bool { return running(st) && st.Group(cluster.Web).Owner != s.owner })
 		s.noFence()
 		s.must(s.Answers(s.ctx, act))
 		g, err := s.Outage(s.ctx, s.from, check.Now())
 		s.must(err)
-		if long() && g.Length() > 3*time.Second { // it is well under a second on an idle machine; a monitor is 5 s away
+		if tier.Slow && g.Length() > 3*time.Second { // it is well under a second on an idle machine; a monitor is 5 s away
 			s.Errorf("a pulled cable cost the client %s", g.Length())
 		}
 		s.Logf("outage %d ms; why: %s", g.Length().Milliseconds(), s.picket(s.others()[0], "why", cluster.Web))

@@ -1,3 +1,5 @@
+//go:build integration
+
 package stories
 
 import (
@@ -12,7 +14,7 @@ import (
 func TestFenceAgent(t *testing.T) {
 	for _, p := range []string{"fence_apc_snmp", "ipmitool"} {
 		if _, err := exec.LookPath(p); err != nil {
-			t.Skipf("needs %s: not installed (packaging/host.sh tools)", p)
+			t.Skipf("needs %s: not installed (make test provides it)", p)
 		}
 	}
 	w := form(t)

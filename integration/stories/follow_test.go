@@ -1,3 +1,5 @@
+//go:build integration
+
 package stories
 
 import (
@@ -7,10 +9,10 @@ import (
 	"strconv"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/picket-ha/picket/integration/netlab"
 	"github.com/picket-ha/picket/integration/netlab/cluster"
+	"github.com/picket-ha/picket/integration/tier"
 )
 
 // needs skips a test on a machine that lacks a program.
@@ -18,7 +20,7 @@ func needs(t *testing.T, programs ...string) {
 	t.Helper()
 	for _, p := range programs {
 		if _, err := exec.LookPath(p); err != nil {
-			t.Skipf("needs %s: packaging/host.sh all installs it", p)
+			t.Skipf("needs %s: make test-all provides it", p)
 		}
 	}
 }
@@ -69,7 +71,7 @@ func (s *story) follows(leads, to string, elect func()) int {
 func (s *story) rounds(leads string, elect func(from, to string)) {
 	s.Helper()
 	var times []int
-	for i := 0; i == 0 || long() && i < 10; i++ {
+	for i := 0; i == 0 || tier.Slow && i < 10; i++ {
 		from := s.webOn(not(""))
 		to := map[bool]string{true: "node2", false: "node1"}[from == "node1"]
 		times = append(times, s.follows(leads, to, func() { elect(from, to) }))
@@ -143,7 +145,7 @@ func TestFollowRedis(t *testing.T) {
 		s.webOn(is(third))
 		s.noFence()
 	})
-	w.elsewhere("sentinel", func(s *story) {
+	w.slowStory("sentinel", func(s *story) {
 		s.everywhere("scripts/redis-leads", sentinelScript)
 		for _, n := range s.others() {
 			replicate(s, n, s.owner)
@@ -218,29 +220,4 @@ func (s *story) switchover(from, to string) {
 	s.Helper()
 	s.succeeds(to, "curl -sf http://127.0.0.1:8008/synchronous")
 	s.succeeds(from, fmt.Sprintf(`curl -sf http://127.0.0.1:8008/switchover -d '{"leader":%q,"candidate":%q}'`, from, to))
-}
-
-// An address without a fence device is where Debian's Patroni says that its primary is.
-func TestFollowPatroni(t *testing.T) {
-	if !long() {
-		t.Skip("waits for Patroni for minutes: set PICKET_STORIES_LONG")
-	}
-	needs(t, "patroni", "etcd", "psql", "curl")
-	w := form(t)
-	w.once("switchovers", func(s *story) {
-		s.patroni(patroniLeast)
-		file := cluster.ByExpiry(clusterFile([]string{"node1", "node2"}, "", ""))
-		s.apply(following(file, "follow: http://127.0.0.1:8008/primary"))
-		s.rounds(patroniLeads, s.switchover)
-	})
-	w.once("its machine dies", func(s *story) {
-		s.owner = s.webOn(not(""))
-		other := map[string]string{"node1": "node2", "node2": "node1"}[s.owner]
-		s.succeeds(other, "curl -sf http://127.0.0.1:8008/synchronous")
-		began := time.Now()
-		ms := s.follows(patroniLeads, other, func() { s.must(s.Lab.Power(s.ctx, s.owner, false)) })
-		s.Logf("a leader after %v, at the address %d ms later", time.Since(began).Round(time.Second), ms)
-		s.must(s.Lab.Power(s.ctx, s.owner, true))
-		s.succeeds(s.owner, startPatroni)
-	})
 }

@@ -1,3 +1,5 @@
+//go:build integration
+
 package stories
 
 import (
@@ -10,6 +12,7 @@ import (
 
 	"github.com/picket-ha/picket/integration/netlab"
 	"github.com/picket-ha/picket/integration/netlab/cluster"
+	"github.com/picket-ha/picket/integration/tier"
 )
 
 // Points at which a daemon, or a join, is killed. They are spread evenly over what it takes on an idle
@@ -23,7 +26,7 @@ const (
 
 // some is how many of the points are taken.
 func some(points int) int {
-	if long() {
+	if tier.Slow {
 		return points
 	}
 	return points / 10

@@ -1,3 +1,5 @@
+//go:build integration
+
 package stories
 
 import (
@@ -17,7 +19,8 @@ import (
 	"github.com/picket-ha/picket/integration/check"
 	"github.com/picket-ha/picket/integration/netlab"
 	"github.com/picket-ha/picket/integration/netlab/cluster"
-	"github.com/picket-ha/picket/integration/trial"
+	"github.com/picket-ha/picket/integration/stall"
+	"github.com/picket-ha/picket/integration/tier"
 )
 
 // settle bounds the wait for a cluster to be well; act bounds the wait for what must come.
@@ -43,7 +46,6 @@ const echoEvery = 50 * time.Millisecond
 type setup struct {
 	picket string // the binary under test
 	repeat int    // how often the scenes are played
-	alone  bool   // one cluster at a time: the host of this computer gives its processors to others
 }
 
 // shared is set once by TestMain, before any test runs.
@@ -74,12 +76,6 @@ func run(m *testing.M, repeat int) int {
 	}
 	defer os.RemoveAll(dir)
 	shared = setup{picket: os.Getenv("PICKET_BINARY"), repeat: repeat}
-	watch, err := trial.Open(dir, check.Now)
-	if err != nil {
-		fmt.Fprintln(os.Stderr, err)
-		return 1
-	}
-	began := check.Now()
 	if shared.picket == "" {
 		shared.picket = filepath.Join(dir, "picket")
 		build := exec.Command("go", "build", "-ldflags", "-s -w", "-o", shared.picket, "../../cmd/picket")
@@ -89,67 +85,43 @@ func run(m *testing.M, repeat int) int {
 			return 1
 		}
 	}
-	if why := watch.Starved(began); why != "" { // the build has kept them busy
-		fmt.Fprintf(os.Stderr, "%s: one cluster at a time\n", why)
-		shared.alone = true
-	}
-	watch.Close()
 	return m.Run()
 }
 
 // world is one cluster that several stories share.
 type world struct {
 	*cluster.Cluster
-	t     *testing.T
-	watch *trial.Watch // of this computer
-	dead  bool         // a story left it in a state from which it did not recover
+	t    *testing.T
+	dead bool // a story left it in a state from which it did not recover
 }
 
 // form makes a cluster for the stories of one test, and judges it at the end. Such tests run side by side, as many as there are processors: a
 // cluster waits most of its time, and shares nothing with another.
 func form(t *testing.T, change ...func(*cluster.Options)) *world {
 	t.Helper()
-	if !shared.alone {
-		t.Parallel()
-	}
+	t.Parallel()
 	return formAlone(t, change...)
 }
 
 // formAlone is form for a cluster that computes most of its time. No other story plays beside it.
 func formAlone(t *testing.T, change ...func(*cluster.Options)) *world {
 	t.Helper()
-	if testing.Short() {
-		t.Skip("stories play for minutes: not with -short")
+	stall.Report(t)
+	o := cluster.Options{
+		Timing: timing,
+		Lab:    netlab.Options{Dir: filepath.Join(t.TempDir(), "lab"), Picket: shared.picket, EchoEvery: echoEvery},
 	}
-	watch, err := trial.Open(t.TempDir(), check.Now)
+	for _, f := range change {
+		f(&o)
+	}
+	c, err := cluster.Form(t.Context(), o)
+	if errors.Is(err, netlab.ErrUnsupported) {
+		t.Skipf("needs namespaces, ip and nft: %v", err)
+	}
 	if err != nil {
-		t.Fatal(err)
+		t.Fatalf("form a cluster: %v", err)
 	}
-	t.Cleanup(watch.Close)
-	var c *cluster.Cluster
-	for try := 1; ; try++ {
-		o := cluster.Options{
-			Timing: timing,
-			Lab:    netlab.Options{Dir: filepath.Join(t.TempDir(), "lab"), Picket: shared.picket, EchoEvery: echoEvery},
-		}
-		for _, f := range change {
-			f(&o)
-		}
-		from := check.Now()
-		c, err = cluster.Form(t.Context(), o)
-		if err == nil {
-			break
-		}
-		if errors.Is(err, netlab.ErrUnsupported) {
-			t.Skipf("needs namespaces, ip and nft: %v", err)
-		}
-		why := watch.Stood(from)
-		if why == "" || try == trial.Tries {
-			t.Fatalf("form a cluster: %v", err)
-		}
-		t.Logf("%s%s; the cluster did not form: %v", trial.Word, why, err)
-	}
-	w := &world{Cluster: c, t: t, watch: watch}
+	w := &world{Cluster: c, t: t}
 	t.Cleanup(func() {
 		if err := c.Lab.Close(); err != nil {
 			t.Errorf("close the lab: %v", err)
@@ -161,7 +133,7 @@ func formAlone(t *testing.T, change ...func(*cluster.Options)) *world {
 // story is one story that is being played.
 type story struct {
 	*cluster.Cluster
-	*trial.T
+	*testing.T
 	ctx    context.Context
 	before cluster.Status
 	owner  string // who owned the group when the story began
@@ -169,32 +141,32 @@ type story struct {
 	fences int    // fences in the history before
 }
 
-// story plays one story on a cluster that is well, and once more where it failed while this computer stood still.
+// story plays one story on a cluster that is well.
 func (w *world) story(name string, play func(*story)) {
 	w.t.Run(name, func(t *testing.T) {
 		if w.dead {
 			t.Fatal("not played: the cluster did not recover from an earlier story")
 		}
-		trial.Play(t, check.Now, w.watch.Stood, func(x *trial.T) { w.play(x, play) })
+		w.play(t, play)
 	})
 }
 
-// elsewhere is a story that another one tells already, of another node or cable: make test-all plays it.
-func (w *world) elsewhere(name string, play func(*story)) {
-	if long() {
+// slowStory is a story that runs only in the slow tier, because it takes long or is a variation of another story.
+func (w *world) slowStory(name string, play func(*story)) {
+	if tier.Slow {
 		w.story(name, play)
 	}
 }
 
-// play plays a story once, and afterwards brings the cluster back, compares the log with the BMCs and lets the observers judge.
-func (w *world) play(x *trial.T, play func(*story)) {
-	ctx, cancel := context.WithTimeout(x.Context(), 5*time.Minute)
+// play plays a story, and afterwards brings the cluster back, compares the log with the BMCs and lets the observers judge.
+func (w *world) play(t *testing.T, play func(*story)) {
+	ctx, cancel := context.WithTimeout(t.Context(), 5*time.Minute)
 	defer cancel()
-	s := &story{Cluster: w.Cluster, T: x, ctx: ctx}
+	s := &story{Cluster: w.Cluster, T: t, ctx: ctx}
 	var err error
 	if s.before, err = w.AwaitOK(ctx, settle); err != nil {
 		w.dead = true
-		x.Fatalf("before the story: %v\n%s", err, w.Logs(40))
+		t.Fatalf("before the story: %v\n%s", err, w.Logs(40))
 	}
 	w.dead = false
 	s.from = check.Now()
@@ -204,12 +176,12 @@ func (w *world) play(x *trial.T, play func(*story)) {
 		s.mend()
 		if _, err := w.AwaitOK(ctx, settle); err != nil {
 			w.dead = true
-			x.Errorf("after the story: %v", err)
+			t.Errorf("after the story: %v", err)
 		}
 		s.audit()
 		s.judge()
-		if x.Failed() {
-			x.Logf("events:\n%s\n%s", s.told(), w.Logs(40))
+		if t.Failed() {
+			t.Logf("events:\n%s\n%s", s.told(), w.Logs(40))
 		}
 	}()
 	play(s)
@@ -228,14 +200,10 @@ func (s *story) judge() {
 	if !rep.OK() {
 		var b strings.Builder
 		_ = rep.Write(&b) // a strings.Builder does not fail
-		complain := s.Errorf
-		if len(rep.Violations) > 0 {
-			complain = s.Broken
-		}
-		complain("the observers object:\n%s", b.String())
+		s.Errorf("the observers object:\n%s", b.String())
 	}
 	if rep.MaxOwners > 1 {
-		s.Broken("the address had %d owners at one time", rep.MaxOwners)
+		s.Errorf("the address had %d owners at one time", rep.MaxOwners)
 	}
 	if check.Run(h.Window(s.from, 0), check.Options{}).Observations == 0 {
 		s.Errorf("the observers saw nothing of this story")
@@ -273,7 +241,7 @@ func (s *story) audit() {
 	powers, err := s.PowerCommands(s.ctx, 0)
 	s.must(err)
 	for _, b := range cluster.Audit(events, powers) {
-		s.Broken("audit: %s", b)
+		s.Errorf("audit: %s", b)
 	}
 }
 
@@ -397,7 +365,7 @@ func (s *story) noOutage() {
 	s.must(s.Answers(s.ctx, act))
 	g, err := s.Outage(s.ctx, s.from, check.Now())
 	s.must(err)
-	if g.Length() >= cluster.NoOutage && long() {
+	if g.Length() >= cluster.NoOutage && tier.Slow {
 		s.Errorf("the client had no answer for %s", g.Length())
 	}
 	touched, err := s.Untouched(s.ctx, s.from)
@@ -458,4 +426,51 @@ func (s *story) others() []string {
 		}
 	}
 	return list
+}
+
+func (s *story) apply(text string) {
+	s.Helper()
+	s.must(s.Apply(s.ctx, text))
+}
+
+func has(st cluster.Status, code string) bool {
+	_, is := st.Has(code, "")
+	return is
+}
+
+// everywhere writes, or with an empty text removes, a file below /etc/picket of every node.
+func (s *story) everywhere(name, text string) {
+	s.Helper()
+	for _, n := range s.Nodes {
+		file := filepath.Join(s.Lab.Dir(), "nodes", n, "etc", name)
+		if text == "" {
+			s.must(os.RemoveAll(file))
+			continue
+		}
+		s.must(os.MkdirAll(filepath.Dir(file), 0o755))
+		s.must(os.WriteFile(file, []byte(text), 0o755))
+	}
+}
+
+// once runs one step of a scenario whose steps build on each other. Unlike story, it does not repair the cluster afterwards.
+func (w *world) once(name string, play func(*story)) {
+	w.t.Run(name, func(t *testing.T) {
+		if w.dead {
+			t.Skip("an earlier step did not finish")
+		}
+		defer func() { // also after Fatal
+			if w.dead = t.Failed() || t.Skipped(); t.Failed() {
+				t.Log(w.Logs(40))
+			}
+		}()
+		play(&story{Cluster: w.Cluster, T: t, ctx: t.Context()})
+	})
+}
+
+// pause lets time go by in which a fault lasts.
+func (s *story) pause(d time.Duration) {
+	select {
+	case <-s.ctx.Done():
+	case <-time.After(d):
+	}
 }

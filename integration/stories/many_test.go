@@ -1,3 +1,5 @@
+//go:build integration && slow
+
 package stories
 
 import (
@@ -9,18 +11,11 @@ import (
 	"testing"
 	"time"
 
-	"github.com/picket-ha/picket/integration/check"
 	"github.com/picket-ha/picket/integration/netlab/cluster"
-	"github.com/picket-ha/picket/integration/trial"
 )
 
-// many is how many groups a cluster may have (docs/cluster-file.md), or fewer where nobody has hours.
-func many() int {
-	if long() {
-		return 256
-	}
-	return 100
-}
+// many is the largest number of groups that a cluster may have (docs/cluster-file.md).
+const many = 256
 
 // manyWait bounds the wait for all of them: it is there for a cluster that never comes to rest, and judges nothing.
 const manyWait = 3 * time.Minute
@@ -41,31 +36,29 @@ func manyGroups(nodes []string, n int) string {
 // they would judge thousands of announcements of addresses that are not theirs.
 func TestManyGroups(t *testing.T) {
 	w := formAlone(t)
-	trial.Play(t, check.Now, w.watch.Stood, func(x *trial.T) {
-		ctx, cancel := context.WithTimeout(x.Context(), 4*manyWait)
-		defer cancel()
-		s := &story{Cluster: w.Cluster, T: x, ctx: ctx}
-		defer func() {
-			if x.Failed() {
-				x.Logf("%s", w.Logs(40))
-			}
-		}()
-		s.must(s.Apply(s.ctx, manyGroups(s.Nodes, many())))
-		owner := s.allOn("all groups have come up", "")
-		s.picket(owner, "node", "standby", owner)
-		next := s.allOn("all groups have left "+owner, owner)
-		s.picket(owner, "node", "online", owner)
-		s.leaseKept()
-		if list := s.history(); len(list) != 0 {
-			s.Errorf("somebody was fenced: %+v", list)
+	ctx, cancel := context.WithTimeout(t.Context(), 4*manyWait)
+	defer cancel()
+	s := &story{Cluster: w.Cluster, T: t, ctx: ctx}
+	defer func() {
+		if t.Failed() {
+			t.Logf("%s", w.Logs(40))
 		}
-		s.must(s.Lab.Power(s.ctx, next, false))
-		s.allOn("all groups were taken over from "+next, next)
-		s.leaseKept()
-		if list := s.history(); len(list) != 1 || list[0].Node != next {
-			s.Errorf("fences: %+v", list)
-		}
-	})
+	}()
+	s.must(s.Apply(s.ctx, manyGroups(s.Nodes, many)))
+	owner := s.allOn("all groups have come up", "")
+	s.picket(owner, "node", "standby", owner)
+	next := s.allOn("all groups have left "+owner, owner)
+	s.picket(owner, "node", "online", owner)
+	s.leaseKept()
+	if list := s.history(); len(list) != 0 {
+		s.Errorf("somebody was fenced: %+v", list)
+	}
+	s.must(s.Lab.Power(s.ctx, next, false))
+	s.allOn("all groups were taken over from "+next, next)
+	s.leaseKept()
+	if list := s.history(); len(list) != 1 || list[0].Node != next {
+		s.Errorf("fences: %+v", list)
+	}
 }
 
 // allOn waits until every group runs, none of them on a node that they have left, and returns the owner of web.
@@ -77,7 +70,7 @@ func (s *story) allOn(what, left string) string {
 				return false
 			}
 		}
-		return len(st.Groups) == many()
+		return len(st.Groups) == many
 	})
 	return st.Group(cluster.Web).Owner
 }

@@ -1,8 +1,8 @@
+//go:build integration && slow
+
 package stories
 
 import (
-	"os"
-	"path/filepath"
 	"regexp"
 	"slices"
 	"strings"
@@ -30,30 +30,6 @@ status) [ -e /run/stuck ] || exit 3 ;;
 esac
 `
 )
-
-func (s *story) apply(text string) {
-	s.Helper()
-	s.must(s.Apply(s.ctx, text))
-}
-
-func has(st cluster.Status, code string) bool {
-	_, is := st.Has(code, "")
-	return is
-}
-
-// everywhere writes, or with an empty text removes, a file below /etc/picket of every node.
-func (s *story) everywhere(name, text string) {
-	s.Helper()
-	for _, n := range s.Nodes {
-		file := filepath.Join(s.Lab.Dir(), "nodes", n, "etc", name)
-		if text == "" {
-			s.must(os.RemoveAll(file))
-			continue
-		}
-		s.must(os.MkdirAll(filepath.Dir(file), 0o755))
-		s.must(os.WriteFile(file, []byte(text), 0o755))
-	}
-}
 
 // A mistake with one group costs no other group its service, and no node its power but the one that a stop may cost.
 func TestMistakes(t *testing.T) {

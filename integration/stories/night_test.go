@@ -1,3 +1,5 @@
+//go:build integration && slow
+
 package stories
 
 import (
@@ -46,14 +48,6 @@ func (s *story) sh(node, line string) {
 }
 
 func (s *story) crash() { s.sh("node1", "rm /run/shop") }
-
-// pause lets time go by in which a fault lasts.
-func (s *story) pause(d time.Duration) {
-	select {
-	case <-s.ctx.Done():
-	case <-time.After(d):
-	}
-}
 
 func troubles() []trouble {
 	const (
@@ -105,10 +99,7 @@ func troubles() []trouble {
 // say service and cause. With -v it prints how many characters a reader needs until the remedy is known, too;
 // PICKET_SHOTS=DIR keeps what was shown.
 func TestNight(t *testing.T) {
-	for i, x := range troubles() {
-		if !long() && i != 3 {
-			continue
-		}
+	for _, x := range troubles() {
 		t.Run(x.name, func(t *testing.T) {
 			w := form(t)
 			b := w.opens()
@@ -142,9 +133,7 @@ func (s *story) night(b *mailbox, x trouble) {
 	out, err := s.Ask(s.ctx, "node3", "status")
 	s.must(err)
 	shown := map[string]string{"status": out.Stdout}
-	if long() {
-		s.pause(quietFor)
-	}
+	s.pause(quietFor)
 	var alarms []string
 	for _, p := range b.got("mail") {
 		shown["mail"] += p.Title + "\n" + p.Text + "\n"

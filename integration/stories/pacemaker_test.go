@@ -1,3 +1,5 @@
+//go:build integration && slow
+
 package stories
 
 import (
@@ -158,12 +160,9 @@ func (s *story) traces(node string) string {
 // TestShadowBesidePacemaker: Debian's Pacemaker and Corosync run the service, and a shadow cluster has the file that
 // the import makes of their live CIB. It says what it would have done, follows, and changes nothing.
 func TestShadowBesidePacemaker(t *testing.T) {
-	if !long() {
-		t.Skip("waits for Pacemaker for minutes: set PICKET_STORIES_LONG")
-	}
 	for _, program := range []string{"corosync", "pacemakerd", "cibadmin", "fence_ipmilan", "ipmitool"} {
 		if _, err := exec.LookPath(program); err != nil {
-			t.Skipf("needs %s: packaging/host.sh all installs it", program)
+			t.Skipf("needs %s: make test-all provides it", program)
 		}
 	}
 	w := form(t, func(o *cluster.Options) { o.Shadow, o.Ready = true, pacemaker })

@@ -1,3 +1,5 @@
+//go:build integration && slow
+
 package stories
 
 import (
@@ -93,9 +95,6 @@ func (p *paged) ends(s *story, told ...string) {
 func isDown(node string) string { return "admins: " + node + " of cluster prod is down" }
 
 func formPaged(t *testing.T, change ...func(*cluster.Options)) *world {
-	if !long() {
-		t.Skip("waits for alerts to come due: set PICKET_STORIES_LONG")
-	}
 	pager.Need(t, "prometheus", "prometheus-alertmanager")
 	return form(t, change...)
 }
@@ -159,14 +158,11 @@ func TestPages(t *testing.T) {
 // An upgrade from the newest release and the way back are nothing that somebody is told of. Faults before it is
 // final are, and so is a leader that is lost again and again.
 func TestPagesOfUpgrade(t *testing.T) {
-	old := shared.picket
-	if long() {
-		var err error
-		if old, err = history.Build(t.Context(), history.Releases[len(history.Releases)-1], t.TempDir()); errors.Is(err, history.ErrAbsent) {
-			t.Skip(err)
-		} else if err != nil {
-			t.Fatal(err)
-		}
+	old, err := history.Build(t.Context(), history.Releases[len(history.Releases)-1], t.TempDir())
+	if errors.Is(err, history.ErrAbsent) {
+		t.Skip(err)
+	} else if err != nil {
+		t.Fatal(err)
 	}
 	w := formPaged(t, func(o *cluster.Options) { o.Lab.Picket = old })
 	p := w.watched()

@@ -1,3 +1,5 @@
+//go:build integration && slow
+
 package stories
 
 import (
@@ -118,8 +120,8 @@ func (s *story) cannotVote(remedy string, nodes ...string) {
 func TestTwoMachinesAndABucket(t *testing.T) {
 	servers := filepath.SplitList(os.Getenv("PICKET_S3_SERVERS"))
 	i := slices.IndexFunc(servers, func(p string) bool { return filepath.Base(p) == "minio" })
-	if !long() || i < 0 {
-		t.Skip("set PICKET_STORIES_LONG, and name a minio in PICKET_S3_SERVERS; Debian has none")
+	if i < 0 {
+		t.Skip("needs MinIO, which Debian does not package: name the program in PICKET_S3_SERVERS")
 	}
 	var m minio
 	w := form(t, twoMachines(bucketAddress), func(o *cluster.Options) {

@@ -1,3 +1,5 @@
+//go:build integration
+
 package stories
 
 import (
@@ -9,6 +11,7 @@ import (
 	"github.com/picket-ha/picket/integration/check"
 	"github.com/picket-ha/picket/integration/netlab"
 	"github.com/picket-ha/picket/integration/netlab/cluster"
+	"github.com/picket-ha/picket/integration/tier"
 )
 
 // twoMachines makes two nodes whose third vote lies at an address.
@@ -101,7 +104,7 @@ func (w *world) pairStories(at func(owner string) string) {
 		s.goesOnAlone()
 		s.waits(s.standby(), "OTHER_WENT_ON")
 	})
-	if !long() {
+	if !tier.Slow {
 		return
 	}
 	play("owner-isolated", func(s *story) {
@@ -163,14 +166,14 @@ func TestTwoMachinesAlone(t *testing.T) {
 	w := form(t, twoMachines("bmc"))
 	at := func(owner string) string { return "BMC of " + owner }
 	w.pairStories(at)
-	w.elsewhere("owner-loses-its-cord", func(s *story) {
+	w.slowStory("owner-loses-its-cord", func(s *story) {
 		s.settledAt(at(s.owner))
 		s.must(s.Lab.Unplug(s.ctx, s.owner))
 		s.overrule(s.standby(), s.waits(s.standby(), "VOTE_NOT_FOUND"))
 		s.takenOver()
 		s.await("its own BMC has the vote", func(st cluster.Status) bool { return st.Witness.Place == "the "+at(s.standby()) })
 	})
-	w.elsewhere("who-went-on-is-overruled", func(s *story) {
+	w.slowStory("who-went-on-is-overruled", func(s *story) {
 		s.settledAt(at(s.owner))
 		s.part()
 		s.goesOnAlone()
@@ -182,7 +185,7 @@ func TestTwoMachinesAlone(t *testing.T) {
 		s.overrule(s.standby(), why)
 		s.takenOver()
 	})
-	w.elsewhere("slow-bmcs", func(s *story) {
+	w.slowStory("slow-bmcs", func(s *story) {
 		s.settledAt(at(s.owner))
 		for _, n := range []string{s.owner, s.standby()} {
 			s.must(s.Lab.BMC(s.ctx, n, bmcsim.Faults{Slow: 300 * time.Millisecond}))
@@ -190,7 +193,7 @@ func TestTwoMachinesAlone(t *testing.T) {
 		s.must(s.Lab.Power(s.ctx, s.standby(), false))
 		s.awaitIn(settle, "the owner gets the vote late, and serves", func(st cluster.Status) bool { return st.Witness.Holder == s.owner && running(st) })
 	})
-	w.elsewhere("log-cleared", func(s *story) {
+	w.slowStory("log-cleared", func(s *story) {
 		s.settledAt(at(s.owner))
 		was := s.well().Witness.Epoch
 		s.must(s.Lab.ClearLog(s.ctx, s.owner))
@@ -204,7 +207,7 @@ func TestTwoMachinesAlone(t *testing.T) {
 		"log-full": func(s *story) { s.must(s.Lab.FillLog(s.ctx, s.owner, 1<<16)) },
 		"bmc-dead": func(s *story) { s.must(s.Lab.BMC(s.ctx, s.owner, bmcsim.Faults{Dead: true})) },
 	} {
-		w.elsewhere(name, func(s *story) {
+		w.slowStory(name, func(s *story) {
 			s.settledAt(at(s.owner))
 			defer func() { s.must(s.Lab.ClearLog(s.ctx, s.owner)) }()
 			spoil(s)

@@ -1,3 +1,5 @@
+//go:build integration
+
 package stories
 
 import (
@@ -8,6 +10,7 @@ import (
 
 	"github.com/picket-ha/picket/integration/netlab"
 	"github.com/picket-ha/picket/integration/netlab/cluster"
+	"github.com/picket-ha/picket/integration/tier"
 )
 
 const witnessPlace = "picket:192.168.60.250/demo"
@@ -76,7 +79,7 @@ func TestTwoMachinesAndAWitness(t *testing.T) {
 		s.noElection(st)
 		s.noOutage()
 	})
-	if !long() {
+	if !tier.Slow {
 		return
 	}
 	w.pairStories(func(string) string { return witnessPlace })
@@ -135,27 +138,5 @@ func TestTwoMachinesAndAWitness(t *testing.T) {
 		s.changeWitness("bmc", "BMC of "+s.owner)
 		s.must(s.Lab.Power(s.ctx, s.owner, false))
 		s.takenOver()
-	})
-}
-
-// Three nodes become two, and three again, beside their service.
-func TestThirdNodeGoesAndComes(t *testing.T) {
-	if !long() {
-		t.Skip("the simulator plays it, too: set PICKET_STORIES_LONG")
-	}
-	w := form(t, func(o *cluster.Options) { o.Lab.Witness = "node3" })
-	w.story("and-back", func(s *story) {
-		if said := s.picket(s.owner, "witness", "use", "bmc"); !strings.Contains(said, "once there are two") {
-			s.Errorf("it said:\n%s", said)
-		}
-		s.must(s.Lab.StopDaemon(s.ctx, "node3"))
-		s.eventually(s.owner, "node", "remove", "node3")
-		s.wipe("node3")
-		s.settledAt("BMC of " + s.owner)
-		s.must(s.Lab.Unplug(s.ctx, s.standby()))
-		s.goesOnAlone()
-		s.joinAnew("node3", "witness") // while the standby is away
-		s.await("three nodes vote", func(st cluster.Status) bool { return st.NodeNamed("node3").Voter && st.Witness.Epoch == "" })
-		s.noOutage()
 	})
 }

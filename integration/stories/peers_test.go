@@ -1,3 +1,5 @@
+//go:build integration && slow
+
 package stories
 
 import (
@@ -10,10 +12,9 @@ import (
 	"testing"
 	"time"
 
-	"github.com/picket-ha/picket/integration/check"
 	"github.com/picket-ha/picket/integration/netlab"
 	"github.com/picket-ha/picket/integration/netlab/cluster"
-	"github.com/picket-ha/picket/integration/trial"
+	"github.com/picket-ha/picket/integration/stall"
 )
 
 // inserter is the client of a host: it connects anew for each row, and writes down when which one was acknowledged.
@@ -95,11 +96,7 @@ func (s *story) outages(db database) {
 // bare is a lab whose nodes run no picket.
 func bare(t *testing.T) *world {
 	t.Helper()
-	watch, err := trial.Open(t.TempDir(), check.Now)
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(watch.Close)
+	stall.Report(t)
 	nodes := []string{"node1", "node2", "node3"}
 	lab, err := netlab.Start(t.Context(), netlab.Options{Dir: filepath.Join(t.TempDir(), "lab"), Nodes: nodes, EchoEvery: echoEvery})
 	if err != nil {
@@ -110,7 +107,7 @@ func bare(t *testing.T) *world {
 			t.Errorf("close the lab: %v", err)
 		}
 	})
-	return &world{Cluster: &cluster.Cluster{Lab: lab, Nodes: nodes}, t: t, watch: watch}
+	return &world{Cluster: &cluster.Cluster{Lab: lab, Nodes: nodes}, t: t}
 }
 
 // TestPeers measures what a client of PostgreSQL sees under each cluster manager, -repeat times. It judges nothing

@@ -1,3 +1,5 @@
+//go:build integration && slow
+
 package stories
 
 import (
@@ -48,9 +50,6 @@ const debianCIB = `<configuration>
 
 // A database that Pacemaker runs comes to picket by the steps that the import prints, under its client.
 func TestPostgreSQLFromPacemaker(t *testing.T) {
-	if !long() {
-		t.Skip("waits for Pacemaker for minutes: PICKET_STORIES_LONG=1")
-	}
 	for _, agent := range []struct{ name, params, prepare string }{
 		{
 			"pgsqlms", "bindir=/usr/lib/postgresql/$V/bin pgdata=/etc/postgresql/$V/main datadir=/var/lib/postgresql/$V/main pghost=/var/run/postgresql",

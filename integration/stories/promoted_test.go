@@ -1,3 +1,5 @@
+//go:build integration
+
 package stories
 
 import (
@@ -12,6 +14,7 @@ import (
 	"time"
 
 	"github.com/picket-ha/picket/integration/netlab/cluster"
+	"github.com/picket-ha/picket/integration/tier"
 )
 
 // promotable is a service of one of Debian's agents, and the commands of a shell by which a story knows it.
@@ -42,24 +45,6 @@ func TestPromotedStateful(t *testing.T) {
 		primary: "grep -qx Promoted /run/stateful",
 		kill:    "rm /run/stateful",
 		restart: "echo Unpromoted >/run/stateful",
-	})
-}
-
-func TestPromotedRedis(t *testing.T) {
-	const cli = "redis-cli -s /run/redis/redis.sock "
-	playPromoted(t, promotable{
-		needs: []string{"/usr/lib/ocf/resource.d/heartbeat/redis", "/usr/bin/redis-server"},
-		entry: "ocf: heartbeat:redis, params: {config: /var/lib/redis/redis.conf}",
-		own:   "/var/lib/redis",
-		prepare: func(string) string {
-			return `chown redis /var/lib/redis; printf '%s\n' 'dir /var/lib/redis' 'protected-mode no' 'save ""' \
-				'replicaof no-such-master 6379' 'repl-diskless-sync-delay 0' >/var/lib/redis/redis.conf`
-		},
-		primary: cli + "role | grep -qx master",
-		write:   cli + "set n $N | grep -qx OK",
-		read:    cli + "get n",
-		kill:    "kill -9 $(cat /run/redis/redis-server.pid)",
-		restart: cli + "replicaof no-such-master 6379; " + cli + "config set replica-read-only no; " + cli + "flushall",
 	})
 }
 
@@ -102,34 +87,17 @@ func agentPg(agent, params, more string) promotable {
 	}
 }
 
-func TestPromotedPgsql(t *testing.T) {
-	p := agentPg("pgsql", "rep_mode: sync, node_list: node1 node2, master_ip: "+storeAddr+", pgctl: "+agentPgBin+"/pg_ctl, "+
-		"psql: "+agentPgBin+"/psql, socketdir: /tmp, tmpdir: "+agentPgHome+"/tmp, logfile: "+agentPgHome+"/log, restore_command: 'false'",
-		"install -d -o postgres "+agentPgHome+"/tmp; runuser -u postgres touch "+agentPgHome+"/tmp/recovery.conf "+agentPgHome+"/tmp/rep_mode.conf")
-	p.lossless, p.refusal = true, "You have to remove"
-	p.mend = agentPgCopy(storeAddr) + "rm " + agentPgHome + "/tmp/PGSQL.lock"
-	playPromoted(t, p)
-}
-
-func TestPromotedPAF(t *testing.T) {
-	const follow = `echo "primary_conninfo = 'host=` + storeAddr + ` application_name=$(uname -n)'" >` + agentPgData + "/postgresql.auto.conf"
-	p := agentPg("pgsqlms", "bindir: "+agentPgBin+", pghost: /tmp", follow)
-	p.refusal, p.demotes = "has probably crashed", true
-	p.mend = agentPgCopy(storeAddr) + follow
-	playPromoted(t, p)
-}
-
 // playPromoted plays the life of a promoted agent on node1 and node2.
 func playPromoted(t *testing.T, p promotable) {
 	for _, file := range p.needs {
 		if _, err := os.Stat(file); err != nil {
-			t.Skipf("%s is not installed (packaging/host.sh all)", file)
+			t.Skipf("%s is not installed (make test-all provides it)", file)
 		}
 	}
 	var own []string
 	if p.own != "" {
-		if own = []string{p.own}; !long() || os.Getuid() != 0 {
-			t.Skip("a real database plays for minutes, as a user of its own: PICKET_STORIES_LONG=1, and root")
+		if own = []string{p.own}; os.Getuid() != 0 {
+			t.Skip("needs root, to run the database as its own user")
 		}
 	}
 	w := form(t, func(o *cluster.Options) { o.Lab.Own = own })
@@ -143,7 +111,7 @@ func playPromoted(t *testing.T, p promotable) {
 	tell("first start", x.firstStart)
 	tell("move", x.move)
 	tell("crash", x.crash)
-	if long() {
+	if tier.Slow {
 		tell("killed daemon", x.killedDaemon)
 		tell("killed service", x.killedService)
 		tell("missed writes", x.missedWrites)
@@ -170,7 +138,7 @@ func (x *promotedPlay) neverTwo(s *story) (end func()) {
 	wg.Go(func() {
 		for ctx.Err() == nil {
 			if x.does(ctx, s, "node1", x.primary) && x.does(ctx, s, "node2", x.primary) && x.does(ctx, s, "node1", x.primary) {
-				s.Broken("node1 and node2 are primaries at once")
+				s.Errorf("node1 and node2 are primaries at once")
 				return
 			}
 			time.Sleep(400 * time.Millisecond)

@@ -1,3 +1,5 @@
+//go:build integration && slow
+
 package stories
 
 import (
@@ -95,8 +97,7 @@ func (s *story) clientsCut(code string, cut func() error) {
 	g, err := s.Outage(s.ctx, s.from, check.Now())
 	s.must(err)
 	s.Logf("%s: the client had no answer for %d ms", code, g.Length().Milliseconds())
-	if long() &&
-		g.Length() > 10*time.Second { // the figures stand in docs/evidence/bench.md; this only tells that nobody waited for a monitor or a human
+	if g.Length() > 10*time.Second { // the figures stand in docs/evidence/bench.md; this only tells that nobody waited for a monitor or a human
 		s.Errorf("the client had no answer for %s", g.Length())
 	}
 	if c, ok := st.Has("FAILED_HERE", cluster.Web); ok {

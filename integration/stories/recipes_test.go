@@ -1,3 +1,5 @@
+//go:build integration
+
 package stories
 
 import (
@@ -130,7 +132,7 @@ func TestRecipes(t *testing.T) {
 			s.Errorf("the join ended with %d: %s%s", out.Code, out.Stdout, out.Stderr)
 		}
 	})
-	w.elsewhere("replace a node that died with its BMC", func(s *story) {
+	w.slowStory("replace a node that died with its BMC", func(s *story) {
 		s.serveOn("node3")
 		s.must(s.Lab.Unplug(s.ctx, "node3"))
 		s.await("the service waits for proof", func(st cluster.Status) bool { return st.Group(cluster.Web).State == "held" })
@@ -188,7 +190,7 @@ func TestRecipes(t *testing.T) {
 		}
 		s.noFence()
 	})
-	w.elsewhere("rename a node", func(s *story) {
+	w.slowStory("rename a node", func(s *story) {
 		s.serveOn("node3")
 		steps := s.recipe("Rename a node")
 		s.types(steps, `s/node3([],:])/db3\1/`)

@@ -1,3 +1,5 @@
+//go:build integration
+
 package stories
 
 import (
@@ -6,6 +8,7 @@ import (
 	"time"
 
 	"github.com/picket-ha/picket/integration/netlab/cluster"
+	"github.com/picket-ha/picket/integration/tier"
 )
 
 // The scenes of the demonstration, each as often as asked for, on one cluster: they must also hold
@@ -14,7 +17,7 @@ func TestScenes(t *testing.T) {
 	w := form(t)
 	for i := range shared.repeat {
 		for _, sc := range cluster.Scenes() {
-			if sc.Key != "one-cable" || shared.repeat > 1 || long() {
+			if sc.Key != "one-cable" || shared.repeat > 1 || tier.Slow {
 				w.scene(fmt.Sprintf("%02d/%s", i+1, sc.Key), sc)
 			}
 		}
@@ -24,7 +27,7 @@ func TestScenes(t *testing.T) {
 // scene plays a scene as a story.
 func (w *world) scene(name string, sc cluster.Scene) {
 	w.story(name, func(s *story) {
-		st := &cluster.Stage{C: s.Cluster, Hold: quietly, Patient: !long()}
+		st := &cluster.Stage{C: s.Cluster, Hold: quietly, Patient: !tier.Slow}
 		r, err := st.Play(s.ctx, sc)
 		for _, c := range r.Checks {
 			if !c.OK {
@@ -40,17 +43,6 @@ func (w *world) scene(name string, sc cluster.Scene) {
 		}
 		s.Logf("outage %d ms", r.Outage.Milliseconds())
 	})
-}
-
-// Two nodes and a witness: the same. TestSmallWitness has what a witness with fewer cables may do and not do.
-func TestWitness(t *testing.T) {
-	if !long() {
-		t.Skip("TestScenes and TestSmallWitness tell as much: set PICKET_STORIES_LONG")
-	}
-	w := form(t, func(o *cluster.Options) { o.Lab.Witness = "node3" })
-	for _, sc := range cluster.Scenes() {
-		w.scene(sc.Key, sc)
-	}
 }
 
 // witnessNeverOwns: neither an operator nor the want of other nodes gives a group to the witness.

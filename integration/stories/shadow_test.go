@@ -1,3 +1,5 @@
+//go:build integration && slow
+
 package stories
 
 import (
@@ -12,9 +14,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/picket-ha/picket/integration/check"
 	"github.com/picket-ha/picket/integration/netlab/cluster"
-	"github.com/picket-ha/picket/integration/trial"
 )
 
 // keepalivedFile has the service address on the node of the highest priority; ten looks a second for three make one
@@ -171,9 +171,6 @@ func TestShadow(t *testing.T) {
 // TestShadowOfPromoted: somebody else promotes an agent, and moves the address with it. picket sees which copy is the
 // primary, would have taken over where that one did, follows it back, and promotes nothing.
 func TestShadowOfPromoted(t *testing.T) {
-	if os.Getenv("PICKET_STORIES_LONG") == "" {
-		t.Skip("waits for two cluster managers to settle: set PICKET_STORIES_LONG=1")
-	}
 	if _, err := os.Stat("/usr/lib/ocf/resource.d/heartbeat/Stateful"); err != nil {
 		t.Skip("needs resource-agents: ", err)
 	}
@@ -215,25 +212,5 @@ func TestShadowOfPromoted(t *testing.T) {
 		if role := s.run("node1", "cat", "/run/role"); strings.TrimSpace(role) != "master" {
 			s.Errorf("the copy of node1 is %q", role)
 		}
-	})
-}
-
-// once plays a part of a story that cannot be played again: where this computer stood still meanwhile, a failure is a skip.
-func (w *world) once(name string, play func(*story)) {
-	never := func(int64) string { return "" }
-	w.t.Run(name, func(t *testing.T) {
-		if w.dead {
-			t.Skip("an earlier part was not played to its end")
-		}
-		w.dead = true
-		trial.PlayWhole(t, check.Now, never, w.watch.Stood, func(x *trial.T) {
-			s := &story{Cluster: w.Cluster, T: x, ctx: x.Context()}
-			defer func() { // also after Fatal
-				if w.dead = x.Failed(); w.dead {
-					x.Log(w.Logs(40))
-				}
-			}()
-			play(s)
-		})
 	})
 }

@@ -1,3 +1,5 @@
+//go:build integration && slow
+
 package stories
 
 import (
@@ -14,8 +16,8 @@ import (
 func TestOldTokens(t *testing.T) {
 	varying := regexp.MustCompile(`picket1\.[a-z0-9]+\.[a-z0-9]+|\d+(\.\d+){3}`) // the token, and the leader's addresses
 	shape := func(line string) string { return varying.ReplaceAllString(line, "X") }
-	eachRelease(t, func(t *testing.T, old string) {
-		w := formOld(t, old)
+	eachRelease(t, func(t *testing.T, old release) {
+		w := formOld(t, old.program)
 		w.story("upgraded", func(s *story) {
 			ofRelease := s.picket(s.owner, "token", "create")
 			s.replaceAll(shared.picket, s.byReload)

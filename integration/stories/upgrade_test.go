@@ -1,3 +1,5 @@
+//go:build integration
+
 package stories
 
 import (
@@ -15,16 +17,28 @@ import (
 	"testing"
 	"time"
 
+	"github.com/picket-ha/picket/consensus/state"
 	"github.com/picket-ha/picket/integration/history"
 	"github.com/picket-ha/picket/integration/netlab/cluster"
+	"github.com/picket-ha/picket/integration/tier"
 )
 
-// eachRelease runs a test with the program of every release.
-func eachRelease(t *testing.T, test func(t *testing.T, old string)) {
-	if !long() {
-		t.Skip("builds the releases first: set PICKET_STORIES_LONG")
+// release is a released version of picket.
+type release struct {
+	program string
+	// sameFormat reports whether it writes the same log format as this version. An upgrade from such a release needs
+	// no "picket upgrade finalize", and a downgrade to it remains possible.
+	sameFormat bool
+}
+
+// eachRelease runs a test with the latest release, and in the slow tier with every release.
+func eachRelease(t *testing.T, test func(t *testing.T, old release)) {
+	t.Parallel()
+	commits := history.Releases
+	if !tier.Slow {
+		commits = commits[len(commits)-1:]
 	}
-	for _, commit := range history.Releases {
+	for _, commit := range commits {
 		t.Run(commit, func(t *testing.T) {
 			old, err := history.Build(t.Context(), commit, t.TempDir())
 			if errors.Is(err, history.ErrAbsent) {
@@ -32,7 +46,7 @@ func eachRelease(t *testing.T, test func(t *testing.T, old string)) {
 			} else if err != nil {
 				t.Fatal(err)
 			}
-			test(t, old)
+			test(t, release{program: old, sameFormat: history.Formats[commit] == state.Format})
 		})
 	}
 }
@@ -64,85 +78,11 @@ func formOld(t *testing.T, old string) *world {
 	return w
 }
 
-// A cluster of each release is used, and upgraded under clients and operators. It is used again and goes back, in each
-// of the ways in which a daemon is replaced; then the upgrade is made final. Nothing of what it held is lost.
-func TestUpgrade(t *testing.T) {
-	eachRelease(t, func(t *testing.T, old string) {
-		w := formOld(t, old)
-		w.story("used", (*story).use)
-		w.story("upgrade", func(s *story) {
-			s.unnoticed(func() {
-				s.install(shared.picket, "picket")
-				if said := s.refused(s.owner, "upgrade", "finalize"); !strings.Contains(said, "older picket") {
-					s.Errorf("finalize where an older daemon runs: %s", said)
-				}
-				s.upgradeBehindTheLeader()
-			})
-		})
-		w.story("used with the new one", (*story).use)
-		w.story("back by reload", func(s *story) { s.unnoticed(func() { s.replaceAll(old, s.byReload) }) })
-		for _, way := range []struct {
-			name string
-			of   func(*story) func(string)
-		}{
-			{"crash", func(s *story) func(string) { return s.byCrash }},
-			{"stop and start", func(s *story) func(string) { return s.byRestart }},
-			{"reboot", func(s *story) func(string) { return s.byReboot }},
-		} {
-			w.story("back by "+way.name, func(s *story) {
-				s.replaceAll(shared.picket, s.byReload)
-				s.moveApp() // what the new one has started is the old one's to stop
-				before := s.records()
-				s.replaceAll(old, way.of(s))
-				s.moveApp()
-				s.stillThere(before, s.records())
-				s.noFence()
-			})
-		}
-		w.story("final", func(s *story) { s.final(old) })
-		w.story("used at last", (*story).use)
-	})
-}
-
-// The snapshots of each release are read by this version, and those of this version by the release.
-func TestUpgradeOfSnapshots(t *testing.T) {
-	eachRelease(t, func(t *testing.T, old string) {
-		w := formOld(t, old)
-		w.story("a long log", func(s *story) {
-			const entries = 8192                                     // raftnode.Options.SnapshotThreshold
-			for st := s.before; st.Index <= entries; st = s.well() { // a daemon that is busy refuses some
-				s.on(st.Leader, "curl", "-sSZ", "--parallel-max", "8", "--unix-socket", socket,
-					"-d", `{"kind":"group-cleanup","group":"idle"}`, "http://picket/v1/operate?n=[1-1024]")
-			}
-		})
-		w.story("used", (*story).use)
-		w.story("a snapshot", func(s *story) { // raft looks every two to four minutes
-			s.awaitIn(4*time.Minute+act, "a node has a snapshot", func(cluster.Status) bool { return len(s.snapshots()) > 0 })
-		})
-		w.story("upgrade", func(s *story) { s.unnoticed(func() { s.replaceAll(shared.picket, s.byReload) }) })
-		w.story("used with the new one", (*story).use)
-		w.story("back", func(s *story) {
-			s.unnoticed(func() {
-				for _, was := range s.snapshots() { // a daemon makes a snapshot in the place of one that is deleted
-					s.must(os.RemoveAll(was))
-					s.await("a new snapshot is made", func(cluster.Status) bool {
-						return slices.ContainsFunc(s.snapshots(), func(is string) bool { return filepath.Dir(is) == filepath.Dir(was) })
-					})
-				}
-				_, err := s.Events(s.ctx) // for the audit: the first release tells nothing of the time before its snapshot
-				s.must(err)
-				s.replaceAll(old, s.byReload)
-			})
-		})
-		w.story("final", func(s *story) { s.final(old) })
-	})
-}
-
 // What 0.1.0 brought needs no finalize: a script of that time upgrades the first release, and applies such a file. That
 // closes the way back to the first release, and no other.
 func TestUpgradeByFile(t *testing.T) {
-	eachRelease(t, func(t *testing.T, old string) {
-		w := form(t, func(o *cluster.Options) { o.Lab.Picket = old })
+	eachRelease(t, func(t *testing.T, old release) {
+		w := form(t, func(o *cluster.Options) { o.Lab.Picket = old.program })
 		w.story("apply", func(s *story) {
 			s.everywhere("newer.yaml", clusterFile(s.Nodes, "", "    on_stop_fail: block\n"))
 			known, err := s.Ask(s.ctx, s.owner, "config", "validate", "/etc/picket/newer.yaml")
@@ -155,30 +95,53 @@ func TestUpgradeByFile(t *testing.T) {
 				}
 			}
 			s.byReload(s.owner)
-			was := s.upgrade(s.owner)
-			for _, args := range [][]string{{"--dry-run"}, nil} {
-				if is := s.upgrade(s.owner); is == nil || was == nil || is.BackTo != was.BackTo {
-					s.Fatalf("before the file is applied the way back was %+v and is %+v", was, is)
-				}
-				out, err := s.Must(s.ctx, s.owner, append([]string{"apply", "/etc/picket/newer.yaml"}, args...)...)
-				s.must(err)
-				if strings.Contains(out.Stderr, "the way back to picket "+was.BackTo) != (known.Code != 0) {
-					s.Errorf("apply %v says: %s", args, out.Stderr)
-				}
-			}
-			if is := s.upgrade(s.owner); is == nil || (is.BackTo == was.BackTo) != (known.Code == 0) {
-				s.Errorf("the way back was %+v and is %+v", was, is)
-			}
-			if known.Code == 0 {
-				s.replaceAll(old, s.byReload)
+			if old.sameFormat {
+				s.picket(s.owner, "apply", "/etc/picket/newer.yaml")
+				s.nothingToFinalize(s.owner)
+				s.replaceAll(old.program, s.byReload)
 			} else {
-				s.noWayBack(old)
+				s.applyDuringUpgrade(old, known.Code == 0)
 			}
 			s.unmoved(s.well())
 			s.noFence()
 			s.noOutage()
 		})
 	})
+}
+
+// applyDuringUpgrade applies newer.yaml before the upgrade is finalized. That must rule out a downgrade, with a warning,
+// exactly if the old release does not know the file's keys.
+func (s *story) applyDuringUpgrade(old release, known bool) {
+	was := s.upgrade(s.owner)
+	for _, args := range [][]string{{"--dry-run"}, nil} {
+		if is := s.upgrade(s.owner); is == nil || was == nil || is.BackTo != was.BackTo {
+			s.Fatalf("before the file is applied the way back was %+v and is %+v", was, is)
+		}
+		out, err := s.Must(s.ctx, s.owner, append([]string{"apply", "/etc/picket/newer.yaml"}, args...)...)
+		s.must(err)
+		if strings.Contains(out.Stderr, "the way back to picket "+was.BackTo) == known {
+			s.Errorf("apply %v says: %s", args, out.Stderr)
+		}
+	}
+	if is := s.upgrade(s.owner); is == nil || (is.BackTo == was.BackTo) != known {
+		s.Errorf("the way back was %+v and is %+v", was, is)
+	}
+	if known {
+		s.replaceAll(old.program, s.byReload)
+	} else {
+		s.noWayBack(old.program)
+	}
+}
+
+// nothingToFinalize checks that a node reports no upgrade in progress, and that finalizing changes nothing.
+func (s *story) nothingToFinalize(node string) {
+	s.Helper()
+	if said := s.picket(node, "upgrade", "finalize"); !strings.Contains(said, "nothing to do") {
+		s.Errorf("finalize on %s, with an unchanged format: %s", node, said)
+	}
+	if u := s.upgrade(node); u != nil {
+		s.Errorf("%s reports an upgrade, with an unchanged format: %+v", node, u)
+	}
 }
 
 // refusedFile demands that a cluster file is refused while a node runs an older version: by a newer leader for that
@@ -265,7 +228,7 @@ func (s *story) byReboot(n string) {
 
 // upgradeBehindTheLeader upgrades the leader last. It keeps the leadership until then, each node knows that all the time,
 // and nothing is made final.
-func (s *story) upgradeBehindTheLeader() {
+func (s *story) upgradeBehindTheLeader(old release) {
 	lead := s.before.Leader
 	for _, n := range s.Nodes {
 		if n == lead {
@@ -278,6 +241,10 @@ func (s *story) upgradeBehindTheLeader() {
 			}
 			time.Sleep(300 * time.Millisecond)
 		}
+		if old.sameFormat {
+			s.nothingToFinalize(n)
+			continue
+		}
 		if said := s.refused(n, "upgrade", "finalize"); !strings.Contains(said, lead+", which leads, runs an older picket") {
 			s.Errorf("finalize behind an older leader: %s", said)
 		}
@@ -288,10 +255,16 @@ func (s *story) upgradeBehindTheLeader() {
 	s.byReload(lead)
 }
 
-// final upgrades, and closes the way back.
-func (s *story) final(old string) {
+// final upgrades every node and finalizes the upgrade. A downgrade is then refused, unless the format is unchanged.
+func (s *story) final(old release) {
 	s.unnoticed(func() {
 		s.replaceAll(shared.picket, s.byReload)
+		if old.sameFormat {
+			s.nothingToFinalize(s.owner)
+			s.replaceAll(old.program, s.byReload)
+			s.replaceAll(shared.picket, s.byReload)
+			return
+		}
 		for _, n := range s.Nodes {
 			if u := s.upgrade(n); u == nil || len(u.Older) != 0 {
 				s.Errorf("%s says of the upgrade: %+v", n, u)
@@ -305,7 +278,7 @@ func (s *story) final(old string) {
 		if u := s.upgrade(s.owner); u != nil {
 			s.Errorf("after finalize: %+v", u)
 		}
-		s.noWayBack(old)
+		s.noWayBack(old.program)
 	})
 }
 

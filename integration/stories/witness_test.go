@@ -1,3 +1,5 @@
+//go:build integration
+
 package stories
 
 import (
@@ -34,7 +36,7 @@ func TestSmallWitness(t *testing.T) {
 		s.fencedOnce(s.owner)
 		s.must(s.Answers(s.ctx, act))
 	})
-	w.elsewhere("owner-isolated", func(s *story) {
+	w.slowStory("owner-isolated", func(s *story) {
 		s.split(s.owner, netlab.Both)
 		s.await("the other member has it", moved(s))
 		s.fencedOnce(s.owner)
@@ -48,7 +50,7 @@ func TestSmallWitness(t *testing.T) {
 		s.noFence()
 		s.noOutage()
 	})
-	w.elsewhere("heartbeat-cable", func(s *story) {
+	w.slowStory("heartbeat-cable", func(s *story) {
 		s.cut(s.owner, netlab.Both, netlab.LinkHeartbeat)
 		s.await("the dead link is shown", func(st cluster.Status) bool { _, ok := st.Cable(); return ok })
 		st := s.stays("the service runs on", quietly, running)
@@ -57,7 +59,7 @@ func TestSmallWitness(t *testing.T) {
 		s.noFence()
 		s.noOutage()
 	})
-	w.story("public-net-of-the-owner", func(s *story) {
+	w.slowStory("public-net-of-the-owner", func(s *story) {
 		// Only the heartbeat cable is left: the owner and the other member still hear each other, and the
 		// two are a majority without the witness. That hears the other member, too: so the clients do, and the
 		// group goes there; nobody may be fenced for that.
@@ -70,7 +72,7 @@ func TestSmallWitness(t *testing.T) {
 		s.must(s.Lab.Heal(s.ctx, "", ""))
 		s.must(s.Answers(s.ctx, act))
 	})
-	w.story("members-cut-from-each-other", func(s *story) {
+	w.slowStory("members-cut-from-each-other", func(s *story) {
 		// Each hears the witness and not the other member.
 		for _, l := range []string{netlab.LinkPublic, netlab.LinkHeartbeat} {
 			s.must(s.Lab.Impair(s.ctx, s.owner, netlab.Cut{Link: l, Peer: s.others()[0]}))
@@ -80,7 +82,7 @@ func TestSmallWitness(t *testing.T) {
 		s.await("it runs", running)
 		s.must(s.Answers(s.ctx, act))
 	})
-	w.elsewhere("witness-leads", func(s *story) {
+	w.slowStory("witness-leads", func(s *story) {
 		s.witnessLeads()
 		s.must(s.Lab.Power(s.ctx, s.owner, false))
 		s.await("the other member has it", moved(s))

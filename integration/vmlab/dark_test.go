@@ -1,3 +1,5 @@
+//go:build vm
+
 package vmlab
 
 import (
@@ -33,7 +35,7 @@ func (s *story) proven(teller, node, code string, death int64) (cluster.Event, t
 		from, to, err := s.node(teller).Harness(e.Time)
 		s.must(err)
 		if from < death {
-			s.Broken("%s: %s was proven dead (%s) %v to %v before it was", teller, node, code, time.Duration(death-to), time.Duration(death-from))
+			s.Errorf("%s: %s was proven dead (%s) %v to %v before it was", teller, node, code, time.Duration(death-to), time.Duration(death-from))
 		}
 		return e, time.Duration(from - death)
 	}
@@ -216,7 +218,7 @@ func killedForGood(s *story) {
 	}
 	for _, what := range []string{vip, Disk} {
 		if seen := s.sightings("node2", what, s.begin); len(seen) > 0 && seen[0].From < death {
-			s.Broken("%s: node2 had it %v before node1 was dead", what, time.Duration(death-seen[0].From))
+			s.Errorf("%s: node2 had it %v before node1 was dead", what, time.Duration(death-seen[0].From))
 		}
 	}
 	// The BMC stays dark: the new boot, or the bound, is the only proof.

@@ -1,3 +1,5 @@
+//go:build vm
+
 package vmlab
 
 import (
@@ -9,6 +11,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/picket-ha/picket/integration/tier"
 )
 
 // figuresFile names the file that make vm-figures has written; without it TestFigures does not run. figuresRounds says
@@ -21,7 +25,7 @@ const (
 
 // TestFigures plays the stories again and again on one cluster, with every assertion of theirs, and writes what they
 // measured as a table. Five rounds and twenty cuts take about 45 minutes on two calm cores, and 15 more with
-// PICKET_VM=all, the long ones.
+// -tags slow, which adds the long ones.
 func TestFigures(t *testing.T) {
 	path := os.Getenv(figuresFile)
 	if path == "" {
@@ -41,7 +45,7 @@ func TestFigures(t *testing.T) {
 	}()
 	for range rounds {
 		for _, p := range played {
-			if !p.long || os.Getenv(askedFor) == "all" {
+			if !p.long || tier.Slow {
 				g.play(t, p.name, p.f)
 			}
 		}

@@ -1,3 +1,5 @@
+//go:build vm
+
 package vmlab
 
 import (
@@ -36,18 +38,10 @@ var shared struct {
 
 func TestMain(m *testing.M) { os.Exit(run(m)) }
 
-// askedFor is set by make vm and make test-all (to all) and by make vm-figures (to 1: without the long stories).
-// Without it nothing here runs: an ordinary go test ./... must neither fetch a kernel nor boot machines for minutes.
-const askedFor = "PICKET_VM"
-
 // wantedSuite names the suite of Debian whose systemd is taken, such as bookworm; the newest unless given.
 const wantedSuite = "PICKET_VM_SUITE"
 
 func run(m *testing.M) int {
-	if os.Getenv(askedFor) == "" && os.Getenv(insideEnv) == "" && !isChassis() {
-		shared.why = fmt.Errorf("%w: %s is not set; make vm runs these tests", ErrUnavailable, askedFor)
-		return m.Run()
-	}
 	cache, err := os.UserCacheDir()
 	if err != nil {
 		cache = os.TempDir()
@@ -57,11 +51,8 @@ func run(m *testing.M) int {
 		// The kernel is fetched over this machine's network, which the lab does not see.
 		_, _ = FindKernel(context.Background(), cache)
 		_, _ = FindDistro(context.Background(), cache, os.Getenv(wantedSuite))
-		if os.Getenv(askedFor) == "all" {
-			_, _ = FindDistro(context.Background(), cache, os.Getenv(wantedSuite), agentPackages...)
-			_, _ = FindDistro(context.Background(), cache, os.Getenv(wantedSuite), diskPackages...)
-			_, _ = FindDistro(context.Background(), cache, os.Getenv(wantedSuite), drbdPackages...)
-			_, _ = FindDistro(context.Background(), cache, os.Getenv(wantedSuite), filerPackages...)
+		for _, packages := range [][]string{agentPackages, diskPackages, drbdPackages, filerPackages} {
+			_, _ = FindDistro(context.Background(), cache, os.Getenv(wantedSuite), packages...)
 		}
 	}
 	if err := Inside(); err != nil {
@@ -78,18 +69,10 @@ func run(m *testing.M) int {
 		shared.why = build(dir)
 	}
 	shared.distro, shared.noDistro = FindDistro(context.Background(), cache, os.Getenv(wantedSuite))
-	if shared.noAgents = errors.New("make vm runs the agents that need a machine: they are 60 MB of packages"); os.Getenv(askedFor) == "all" {
-		shared.agents, shared.noAgents = FindDistro(context.Background(), cache, os.Getenv(wantedSuite), agentPackages...)
-	}
-	if shared.noDisks = errors.New("make vm runs the disks that refuse an owner"); os.Getenv(askedFor) == "all" {
-		shared.disks, shared.noDisks = FindDistro(context.Background(), cache, os.Getenv(wantedSuite), diskPackages...)
-	}
-	if shared.noDRBD = errors.New("make vm runs DRBD"); os.Getenv(askedFor) == "all" {
-		shared.drbd, shared.noDRBD = FindDistro(context.Background(), cache, os.Getenv(wantedSuite), drbdPackages...)
-	}
-	if shared.noFilers = errors.New("make vm runs the stores of a third vote"); os.Getenv(askedFor) == "all" {
-		shared.filers, shared.noFilers = FindDistro(context.Background(), cache, os.Getenv(wantedSuite), filerPackages...)
-	}
+	shared.agents, shared.noAgents = FindDistro(context.Background(), cache, os.Getenv(wantedSuite), agentPackages...)
+	shared.disks, shared.noDisks = FindDistro(context.Background(), cache, os.Getenv(wantedSuite), diskPackages...)
+	shared.drbd, shared.noDRBD = FindDistro(context.Background(), cache, os.Getenv(wantedSuite), drbdPackages...)
+	shared.filers, shared.noFilers = FindDistro(context.Background(), cache, os.Getenv(wantedSuite), filerPackages...)
 	if shared.why != nil && !errors.Is(shared.why, ErrUnavailable) {
 		fmt.Fprintln(os.Stderr, shared.why)
 		return 1

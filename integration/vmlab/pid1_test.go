@@ -1,10 +1,11 @@
+//go:build vm
+
 package vmlab
 
 import (
 	"context"
 	"encoding/json"
 	"fmt"
-	"os"
 	"strconv"
 	"strings"
 	"testing"
@@ -12,7 +13,7 @@ import (
 
 	"github.com/picket-ha/picket/integration/check"
 	"github.com/picket-ha/picket/integration/netlab/cluster"
-	"github.com/picket-ha/picket/integration/trial"
+	"github.com/picket-ha/picket/integration/stall"
 	"github.com/picket-ha/picket/integration/vmlab/proto"
 )
 
@@ -57,39 +58,36 @@ func TestSystemd(t *testing.T) {
 	major, _, _ := strings.Cut(shared.distro.Systemd, ".")
 	p := &pid1{story: &story{stage: &stage{ctx: ctx, l: l}, name: "systemd", begin: check.Now()}, m: l.Machines[0], keeps: atoi(t, major) >= 254}
 	t.Logf("systemd %s of Debian %s; it keeps descriptors over a stop: %t", shared.distro.Systemd, shared.distro.Suite, p.keeps)
-	watch, err := trial.Open(t.TempDir(), check.Now)
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer watch.Close()
+	stall.Report(t)
 	defer func() {
 		if t.Failed() {
 			a, err := p.m.Exec(ctx, "sh", "-c", "systemctl --no-pager --failed; systemctl status --no-pager -l -n 0 picket; journalctl --no-pager -o short-monotonic -u picket | tail -n 80")
 			t.Logf("%v: %s%s", err, a.Out, a.Err)
 		}
 	}()
-	for _, s := range []struct {
-		name  string
-		f     func()
-		long  bool
-		again bool // it can be played again when this computer stood still
-	}{{"boot", p.boots, false, true}, {"picket init", p.founds, false, false}, {"units that must not be started", p.refused, false, false}, {"the unit", p.runsUnit, false, true},
-		{"kill -9", p.killed, false, true}, {"systemctl daemon-reexec", p.reexecs, true, true},
-		{"systemctl reload", p.reloads, true, true}, {"systemctl restart", p.restarts, true, true},
-		{"systemctl reboot", p.reboots, true, true}, {"kill -9 for good", p.dies, true, true}, {"systemctl stop", p.stops, false, true}} {
-		if s.long && os.Getenv(askedFor) != "all" {
-			continue
-		}
-		stood := watch.Stood
-		if !s.again {
-			stood = func(int64) string { return "" }
-		}
+	p.T = t
+	for _, step := range []struct {
+		name string
+		run  func()
+	}{
+		{"boot", p.boots},
+		{"picket init", p.founds},
+		{"units that must not be started", p.refused},
+		{"the unit", p.runsUnit},
+		{"kill -9", p.killed},
+		{"systemctl daemon-reexec", p.reexecs},
+		{"systemctl reload", p.reloads},
+		{"systemctl restart", p.restarts},
+		{"systemctl reboot", p.reboots},
+		{"kill -9 for good", p.dies},
+		{"systemctl stop", p.stops},
+	} {
 		began := time.Now()
-		trial.PlayWhole(t, check.Now, stood, watch.Starved, func(x *trial.T) {
-			p.story.T = x
-			s.f()
-		})
-		t.Logf("%s: %v", s.name, time.Since(began).Round(100*time.Millisecond))
+		step.run()
+		if t.Failed() {
+			t.Fatalf("the step %q failed", step.name)
+		}
+		t.Logf("%s: %v", step.name, time.Since(began).Round(100*time.Millisecond))
 	}
 }
 

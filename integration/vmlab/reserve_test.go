@@ -1,3 +1,5 @@
+//go:build vm
+
 package vmlab
 
 import (
@@ -110,7 +112,7 @@ func TestReservedPaths(t *testing.T) {
 	ctx, cancel := context.WithTimeout(context.Background(), 10*time.Minute)
 	defer cancel()
 	program := filepath.Join(t.TempDir(), "reservation")
-	build := exec.CommandContext(ctx, "go", "test", "-c", "-o", program, "../../resources/reservation")
+	build := exec.CommandContext(ctx, "go", "test", "-c", "-tags", "integration,slow,vm", "-o", program, "../../resources/reservation")
 	build.Env = append(os.Environ(), "CGO_ENABLED=0")
 	if out, err := build.CombinedOutput(); err != nil {
 		t.Fatalf("%v: %s", err, out)

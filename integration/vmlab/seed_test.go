@@ -1,9 +1,10 @@
+//go:build vm
+
 package vmlab
 
 import (
 	"context"
 	"fmt"
-	"os"
 	"testing"
 	"time"
 
@@ -16,7 +17,7 @@ import (
 const takeoverLimit = 90 * time.Second
 
 // played are the stories, by the seed's numbers. The long ones, most of which wait for a bound or a drill once more,
-// are left to make vm and make vm-figures.
+// are left out of the repetitions of make vm-figures.
 var played = []struct {
 	name string
 	f    func(*story)
@@ -50,12 +51,6 @@ func TestSeed(t *testing.T) {
 	form(t, ctx, l)
 	g := &stage{ctx: ctx, l: l}
 	for _, p := range played {
-		if p.long && os.Getenv(askedFor) != "all" {
-			t.Run(p.name, func(t *testing.T) {
-				t.Skip("make vm plays it: tier 4 has eight minutes")
-			})
-			continue
-		}
 		g.play(t, p.name, p.f)
 	}
 	diskTells(t, ctx, l)
@@ -204,7 +199,7 @@ func (s *story) idle(node string, since int64) {
 	s.Helper()
 	for _, what := range []string{vip, Disk} {
 		if seen := s.sightings(node, what, since); len(seen) > 0 {
-			s.Broken("%s was seen on %s, which has no word in the cluster", what, node)
+			s.Errorf("%s was seen on %s, which has no word in the cluster", what, node)
 		}
 	}
 }

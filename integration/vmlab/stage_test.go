@@ -1,3 +1,5 @@
+//go:build vm
+
 package vmlab
 
 import (
@@ -14,7 +16,7 @@ import (
 
 	"github.com/picket-ha/picket/integration/check"
 	"github.com/picket-ha/picket/integration/netlab/cluster"
-	"github.com/picket-ha/picket/integration/trial"
+	"github.com/picket-ha/picket/integration/stall"
 	"github.com/picket-ha/picket/integration/vmlab/proto"
 )
 
@@ -29,7 +31,6 @@ type stage struct {
 	ctx     context.Context
 	l       *Lab
 	figures []figure
-	robbed  bool // the last story was skipped because the host of this computer took it away
 }
 
 // figure is one thing that a story measured.
@@ -40,7 +41,7 @@ type figure struct {
 
 // story is one of them.
 type story struct {
-	*trial.T
+	*testing.T
 	*stage
 	name   string
 	begin  int64 // harness time
@@ -48,36 +49,20 @@ type story struct {
 	fences map[uint64]bool // intents of earlier stories
 }
 
-// play runs one story on a cluster that is well, and then asks the observers. It is played again where it failed while
-// this computer stood still, and skipped where its host took too much of it away.
+// play runs one story on a cluster that is well, and then asks the observers.
 func (g *stage) play(t *testing.T, name string, f func(*story)) {
 	t.Run(name, func(t *testing.T) {
-		watch, err := trial.Open(t.TempDir(), check.Now)
-		if err != nil {
-			t.Fatal(err)
+		stall.Report(t)
+		s := &story{T: t, stage: g, name: name, fences: map[uint64]bool{}}
+		st := s.well()
+		s.begin, s.index = check.Now(), st.Index
+		for _, f := range s.history() {
+			s.fences[f.Intent] = true
 		}
-		defer watch.Close()
-		if g.robbed { // each story would wait for minutes for a cluster that cannot be well
-			time.Sleep(5 * time.Second)
-			if why := watch.Starved(0); why != "" {
-				t.Skip(why)
-			}
-		}
-		defer func() { g.robbed = t.Skipped() }()
-		measured := len(g.figures)
-		trial.PlayWhole(t, check.Now, watch.Stood, watch.Starved, func(x *trial.T) {
-			g.figures = g.figures[:measured]
-			s := &story{T: x, stage: g, name: name, fences: map[uint64]bool{}}
-			st := s.well()
-			s.begin, s.index = check.Now(), st.Index
-			for _, f := range s.history() {
-				s.fences[f.Intent] = true
-			}
-			defer s.restore()
-			defer s.explain()
-			f(s)
-			s.safe()
-		})
+		defer s.restore()
+		defer s.explain()
+		f(s)
+		s.safe()
 	})
 }
 
@@ -351,7 +336,7 @@ func (s *story) notBefore(node string, death int64) int64 {
 			first = seen[0].From
 		}
 		if seen[0].From < death {
-			s.Broken("%s: %s had it %v before the old owner was dead", what, node, time.Duration(death-seen[0].From))
+			s.Errorf("%s: %s had it %v before the old owner was dead", what, node, time.Duration(death-seen[0].From))
 		}
 	}
 	return first
@@ -399,7 +384,7 @@ func (s *story) safe() {
 	for _, v := range rep.Violations {
 		// The agents of machines look too seldom to tell when an address came back to its former owner; ARP does not.
 		if v.Rule != check.RuleOldMAC {
-			s.Broken("%s: %s", v.Rule, v.Text)
+			s.Errorf("%s: %s", v.Rule, v.Text)
 		}
 	}
 	for _, n := range rep.NotObserved {

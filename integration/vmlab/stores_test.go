@@ -1,3 +1,5 @@
+//go:build vm
+
 package vmlab
 
 import (
@@ -22,7 +24,7 @@ func TestStores(t *testing.T) {
 		t.Skip(cmp.Or(shared.why, shared.noFilers))
 	}
 	program := filepath.Join(t.TempDir(), "stores.test")
-	build := exec.Command("go", "test", "-c", "-ldflags=-s", "-o", program, "./stores")
+	build := exec.Command("go", "test", "-c", "-tags", "vm", "-ldflags=-s", "-o", program, "./stores")
 	build.Env = append(os.Environ(), "CGO_ENABLED=0")
 	if out, err := build.CombinedOutput(); err != nil {
 		t.Fatalf("%v: %s", err, out)

@@ -12,7 +12,7 @@ import (
 
 	"github.com/picket-ha/picket/integration/check"
 	"github.com/picket-ha/picket/integration/history"
-	"github.com/picket-ha/picket/integration/trial"
+	"github.com/picket-ha/picket/integration/stall"
 )
 
 // shrinkTries bounds the plays of one shrinking.
@@ -37,7 +37,7 @@ func newStage(ctx context.Context, dir, picket, timing string, stories []story) 
 			}
 		}
 	}
-	watch, err := trial.Open(dir, check.Now)
+	watch, err := stall.Open(dir, check.Now)
 	if err != nil {
 		return nil, nil, err
 	}

@@ -1,3 +1,5 @@
+//go:build integration && slow
+
 package main
 
 import (
@@ -6,10 +8,9 @@ import (
 	"path/filepath"
 	"testing"
 
-	"github.com/picket-ha/picket/integration/check"
 	"github.com/picket-ha/picket/integration/history"
 	"github.com/picket-ha/picket/integration/netlab"
-	"github.com/picket-ha/picket/integration/trial"
+	"github.com/picket-ha/picket/integration/stall"
 )
 
 func TestMain(m *testing.M) {
@@ -18,14 +19,8 @@ func TestMain(m *testing.M) {
 	os.Exit(m.Run())
 }
 
-// thorough is true in make test-all.
-func thorough() bool { return os.Getenv("PICKET_STORIES_LONG") != "" }
-
-// playStories plays stories side by side. One that fails while this computer stands still is played again.
+// playStories plays stories side by side.
 func playStories(t *testing.T, names []string, stories []story) {
-	if testing.Short() {
-		t.Skip("a week lasts a minute: not with -short")
-	}
 	st, end, err := newStage(t.Context(), t.TempDir(), "", patient, stories)
 	if errors.Is(err, history.ErrAbsent) {
 		t.Skip(err)
@@ -39,46 +34,40 @@ func playStories(t *testing.T, names []string, stories []story) {
 			t.Parallel()
 			labs <- struct{}{}
 			defer func() { <-labs }()
-			trial.Play(t, check.Now, st.stood, func(x *trial.T) { playStory(x, st, s) })
+			stall.Report(t)
+			playStory(t, st, s)
 		})
 	}
 }
 
-func playStory(x *trial.T, st *stage, s story) {
+func playStory(t *testing.T, st *stage, s story) {
 	played := 0
-	err := st.tell(x.Context(), filepath.Join(x.TempDir(), "lab"), s, func(v verdict) {
+	err := st.tell(t.Context(), filepath.Join(t.TempDir(), "lab"), s, func(v verdict) {
 		for _, tr := range v.facts.troubles {
 			if tr.err == nil {
 				played++
 			}
 		}
 		for _, found := range v.found {
-			complain := x.Errorf
-			if found.rule == ruleTwo {
-				complain = x.Broken
-			}
-			complain("week %d: %s", v.week+1, found)
+			t.Errorf("week %d: %s", v.week+1, found)
 		}
 		if len(v.found) > 0 {
-			x.Errorf("%s\n%s\n%s", v.alone, v.facts.timeline(v.found), v.world.Logs(60))
+			t.Errorf("%s\n%s\n%s", v.alone, v.facts.timeline(v.found), v.world.Logs(60))
 		}
 	})
 	switch {
 	case errors.Is(err, netlab.ErrUnsupported):
-		x.Skip(err)
+		t.Skip(err)
 	case err != nil:
-		x.Fatal(err)
+		t.Fatal(err)
 	case played < (s.events()+1)/2:
-		x.Errorf("only %d of %d troubles came about", played, s.events())
+		t.Errorf("only %d of %d troubles came about", played, s.events())
 	}
 }
 
-// A minute of ordinary life; in make test-all ten, the weeks in which each release is upgraded, and some of two machines.
+// TestYear runs eleven weeks on three nodes, the weeks in which each release is upgraded, and five weeks on each kind of
+// two-node cluster.
 func TestYear(t *testing.T) {
-	if !thorough() {
-		playStories(t, []string{"a week"}, []story{generate(1, 1)})
-		return
-	}
 	names, stories := []string{"ten minutes"}, []story{generate(1, 11)}
 	for i := range history.Releases {
 		s := generate(2*uint64(i+len(history.Releases)), mixedWeeks+1)
@@ -99,9 +88,6 @@ func TestFound(t *testing.T) {
 	names, stories, err := chosen(options{}, files)
 	if err != nil {
 		t.Fatal(err)
-	}
-	if !thorough() {
-		t.Skip("plays for minutes: set PICKET_STORIES_LONG")
 	}
 	playStories(t, names, stories)
 }

@@ -1,3 +1,5 @@
+//go:build vm
+
 // Package stores_test holds shares and disks to the contract of a vote, against the kernel's own servers and Samba. It
 // changes the machine that it runs on: TestStores of vmlab gives it one.
 package stores_test

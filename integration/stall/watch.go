@@ -1,4 +1,9 @@
-package trial
+// Package stall detects pauses of the machine that runs a test cluster: processors or a disk that do not respond, and
+// processor time that a hypervisor takes away.
+//
+// A cluster reacts to such a pause as it would to a failure, so a test that fails reports the pauses that happened
+// while it ran. The report helps to find the cause. It never changes the result of a test.
+package stall
 
 import (
 	"context"
@@ -8,10 +13,11 @@ import (
 	"strconv"
 	"strings"
 	"sync"
+	"testing"
 	"time"
 )
 
-// How long a processor or the disk must fail to answer in order to excuse a story, and how often they are asked. The
+// How long a processor or the disk must fail to answer in order to be reported, and how often they are asked. The
 // fast profile calls a node late after 250 ms and elects after 300 ms; a daemon commits nothing while its disk stands
 // still.
 const (
@@ -64,6 +70,27 @@ func Open(dir string, now func() int64) (*Watch, error) {
 	})
 	return w, nil
 }
+
+// Report watches the machine until the test ends, and logs what stalled if the test has failed.
+func Report(t testing.TB) {
+	t.Helper()
+	began := time.Now()
+	w, err := Open(t.TempDir(), func() int64 { return int64(time.Since(began)) })
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() {
+		w.Close()
+		for _, finding := range []string{w.Stood(0), w.Starved(0)} {
+			if finding != "" && t.Failed() {
+				t.Log(LogPrefix + finding)
+			}
+		}
+	})
+}
+
+// LogPrefix begins the messages of Report.
+const LogPrefix = "while this test ran, "
 
 // Close ends the watch.
 func (w *Watch) Close() {

@@ -1,0 +1,74 @@
+//go:build integration
+
+package main
+
+import (
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+
+	"golang.org/x/sys/unix"
+
+	"github.com/picket-ha/picket/integration/netlab"
+)
+
+// One real scene, and an interruption that leaves nothing behind.
+func TestDemo(t *testing.T) {
+	bin := filepath.Join(t.TempDir(), "picket")
+	build := exec.Command("go", "build", "-ldflags", "-s -w", "-o", bin, "../picket")
+	build.Env = append(os.Environ(), "CGO_ENABLED=0")
+	if out, err := build.CombinedOutput(); err != nil {
+		t.Fatalf("build picket: %v\n%s", err, out)
+	}
+	start := func(args ...string) (*exec.Cmd, *strings.Builder, string) {
+		tmp := t.TempDir()
+		cmd := exec.Command("/proc/self/exe", append([]string{"demo", "--picket", bin}, args...)...)
+		cmd.Env = append(os.Environ(), "PICKET_LAB_TEST_MAIN=1", "TMPDIR="+tmp)
+		out := &strings.Builder{}
+		cmd.Stdout, cmd.Stderr = out, out
+		if err := cmd.Start(); err != nil {
+			t.Fatal(err)
+		}
+		return cmd, out, tmp
+	}
+	empty := func(dir, text string) {
+		left, err := os.ReadDir(dir)
+		if err != nil || len(left) != 0 {
+			t.Errorf("left behind: %v, %v\n%s", left, err, text)
+		}
+	}
+	cmd, out, tmp := start("--scene", "one-cable")
+	err := cmd.Wait()
+	if strings.Contains(out.String(), netlab.ErrUnsupported.Error()) {
+		t.Skipf("needs namespaces, ip and nft: %s", out)
+	}
+	if err != nil || !strings.Contains(out.String(), "Everything held.") {
+		t.Errorf("%v\n%s", err, out)
+	}
+	plainText(t, out.String())
+	empty(tmp, out.String())
+
+	cmd, out, tmp = start()
+	deadline := time.Now().Add(20 * time.Second)
+	for {
+		if dirs, _ := filepath.Glob(tmp + "/picket-demo-*/lab/nodes/node2/daemon.log"); len(dirs) > 0 || time.Now().After(deadline) {
+			break
+		}
+		time.Sleep(20 * time.Millisecond) // a poll: the loop has a deadline
+	}
+	if err := cmd.Process.Signal(unix.SIGINT); err != nil {
+		t.Fatal(err)
+	}
+	if err := cmd.Wait(); err == nil || !strings.Contains(out.String(), "interrupted") {
+		t.Errorf("an interrupted demonstration: %v\n%s", err, out)
+	}
+	empty(tmp, out.String())
+
+	cmd, out, _ = start("--scene", "no-such")
+	if _ = cmd.Wait(); cmd.ProcessState.ExitCode() != 2 {
+		t.Errorf("exit code %d: %s", cmd.ProcessState.ExitCode(), out)
+	}
+}

@@ -1,0 +1,72 @@
+package stall
+
+import (
+	"strings"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/picket-ha/picket/integration/wait"
+)
+
+// A stop is told once it is long enough, with its length, to those whom it concerns.
+func TestStood(t *testing.T) {
+	var clock atomic.Int64
+	clock.Store(int64(time.Hour))
+	w := &Watch{now: clock.Load}
+	at := func(d time.Duration) int64 { return int64(time.Hour + d) }
+	w.add("processors", at(0), at(still-1))
+	if s := w.Stood(0); s != "" {
+		t.Errorf("%v is long: %s", still-1, s)
+	}
+	w.add("processors", at(0), at(300*time.Millisecond))
+	w.add("disk", at(time.Second), at(2*time.Second))
+	if s := w.Stood(at(0)); s != "the computer stood still, its processors 1 times, up to 300ms and its disk 1 times, up to 1s" {
+		t.Error(s)
+	}
+	if s := w.Stood(at(2 * time.Second)); s != "" {
+		t.Errorf("what was over is told: %s", s)
+	}
+	w.asked(at(3 * time.Second))
+	clock.Store(at(8 * time.Second))
+	if s := w.Stood(at(2 * time.Second)); !strings.HasSuffix(s, "its disk 1 times, up to 5s") {
+		t.Errorf("a disk that has not answered yet: %q", s)
+	}
+	for range 2 * maxKept {
+		w.add("disk", at(0), at(time.Second))
+	}
+	if len(w.stops) != maxKept {
+		t.Errorf("%d stops are kept", len(w.stops))
+	}
+}
+
+// The watch of a real computer sees its own disk and processors, and ends.
+func TestOpen(t *testing.T) {
+	begin := time.Now()
+	w, err := Open(t.TempDir(), func() int64 { return int64(time.Since(begin)) })
+	if err != nil {
+		t.Fatal(err)
+	}
+	wait.Until(t, time.Minute, "the processor times are read", func() bool {
+		w.mu.Lock()
+		defer w.mu.Unlock()
+		return len(w.taken) > 0
+	})
+	w.Close()
+	if _, err := Open("/nowhere", nil); err == nil || !strings.Contains(err.Error(), "watch the disk") {
+		t.Errorf("a directory that is not there: %v", err)
+	}
+}
+
+// What the host took away is told as a share of the time since then, from a fifth on.
+func TestRobbed(t *testing.T) {
+	if s := processorTime("cpu  100 1 50 800 9 0 10 30 7 0\ncpu0 1 2 3\n"); s.stolen != 30 || s.time != 1000 {
+		t.Errorf("stolen %v of %v, want 30 of 1000", s.stolen, s.time)
+	}
+	w := &Watch{taken: []taken{{10, 0, 1000}, {20, 100, 1200}, {30, 130, 1400}}}
+	for since, want := range map[int64]string{0: "the host of this computer took 32 % of its processors away", 25: "", 30: ""} {
+		if got := w.Starved(since); got != want {
+			t.Errorf("since %d: %q, want %q", since, got, want)
+		}
+	}
+}

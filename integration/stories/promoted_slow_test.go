@@ -1,0 +1,42 @@
+//go:build integration && slow
+
+package stories
+
+import (
+	"testing"
+)
+
+func TestPromotedRedis(t *testing.T) {
+	const cli = "redis-cli -s /run/redis/redis.sock "
+	playPromoted(t, promotable{
+		needs: []string{"/usr/lib/ocf/resource.d/heartbeat/redis", "/usr/bin/redis-server"},
+		entry: "ocf: heartbeat:redis, params: {config: /var/lib/redis/redis.conf}",
+		own:   "/var/lib/redis",
+		prepare: func(string) string {
+			return `chown redis /var/lib/redis; printf '%s\n' 'dir /var/lib/redis' 'protected-mode no' 'save ""' \
+				'replicaof no-such-master 6379' 'repl-diskless-sync-delay 0' >/var/lib/redis/redis.conf`
+		},
+		primary: cli + "role | grep -qx master",
+		write:   cli + "set n $N | grep -qx OK",
+		read:    cli + "get n",
+		kill:    "kill -9 $(cat /run/redis/redis-server.pid)",
+		restart: cli + "replicaof no-such-master 6379; " + cli + "config set replica-read-only no; " + cli + "flushall",
+	})
+}
+
+func TestPromotedPgsql(t *testing.T) {
+	p := agentPg("pgsql", "rep_mode: sync, node_list: node1 node2, master_ip: "+storeAddr+", pgctl: "+agentPgBin+"/pg_ctl, "+
+		"psql: "+agentPgBin+"/psql, socketdir: /tmp, tmpdir: "+agentPgHome+"/tmp, logfile: "+agentPgHome+"/log, restore_command: 'false'",
+		"install -d -o postgres "+agentPgHome+"/tmp; runuser -u postgres touch "+agentPgHome+"/tmp/recovery.conf "+agentPgHome+"/tmp/rep_mode.conf")
+	p.lossless, p.refusal = true, "You have to remove"
+	p.mend = agentPgCopy(storeAddr) + "rm " + agentPgHome + "/tmp/PGSQL.lock"
+	playPromoted(t, p)
+}
+
+func TestPromotedPAF(t *testing.T) {
+	const follow = `echo "primary_conninfo = 'host=` + storeAddr + ` application_name=$(uname -n)'" >` + agentPgData + "/postgresql.auto.conf"
+	p := agentPg("pgsqlms", "bindir: "+agentPgBin+", pghost: /tmp", follow)
+	p.refusal, p.demotes = "has probably crashed", true
+	p.mend = agentPgCopy(storeAddr) + follow
+	playPromoted(t, p)
+}

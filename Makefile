@@ -19,6 +19,8 @@ DESTDIR ?=
 BIN ?= bin
 PROGRAMS ?= picket picket-lab
 SHARE = $(PREFIX)/share
+# Runs a command with a set of test tools, which root gets privately if they are not installed.
+WITH := packaging/with-tools.sh
 UNITS := $(wildcard $(addprefix packaging/picket*.,service socket slice))
 
 .PHONY: help
@@ -37,7 +39,7 @@ demo: ## watch three nodes fail over for about a minute (root or not)
 	@echo 'and breaks it in six ways. Ctrl-C ends it at any time.'
 	@$(MAKE) --no-print-directory namespaces build
 	@echo
-	@$(BIN)/picket-lab demo
+	@$(WITH) lab $(BIN)/picket-lab demo
 
 # A binary for another machine does not run here.
 COMPLETION = $(if $(GOARCH),env -u GOARCH go run ./cmd/picket,$(BIN)/picket) completion
@@ -81,74 +83,84 @@ packages: go ## a deb and an rpm in out/packages (elsewhere: OUT=DIR; for anothe
 
 ## Test it
 .PHONY: test
-test: go tools ## what finds faults in minutes: simulator, packages, stories, checks (25 minutes on 2 cores)
-	@packaging/tiers.sh
+test: go ## static checks, unit tests and the most valuable integration tests (under 10 minutes on 2 cores)
+	@$(WITH) test packaging/test.sh checks unit integration
 
 .PHONY: test-all
-test-all: go ## everything: more seeds, mutants, long stories, big agents, machines of QEMU too (an hour and more)
-	@packaging/host.sh all
-	@ALL=1 OUT=out/test-all packaging/tiers.sh
+test-all: go ## every test: adds the race detector, the slow tests and the virtual machines (hours)
+	@OUT=out/test-all $(WITH) all packaging/test.sh checks race slow vm
 
 .PHONY: quick
-quick: go ## the packages that changed, and those beside them that import them (under 2 minutes)
-	@packaging/quick.sh
+quick: go ## gofmt, and the unit tests that your changes affect; Go reuses the results of the others
+	@packaging/verify.sh gofmt
+	go test ./...
 
 .PHONY: verify
-verify: go ## gofmt, go vet, staticcheck, house rules, module file, known vulnerabilities, systemd unit
-	@TIERS=3 OUT=out/verify packaging/tiers.sh
+verify: go ## only the static checks: gofmt, go vet, staticcheck, go.mod, known vulnerabilities, systemd units
+	@OUT=out/verify packaging/test.sh checks
 
 .PHONY: unit
-unit: go ## tier 1 alone: every package
-	@TIERS=1 OUT=out/unit packaging/tiers.sh
+unit: go ## only the unit tests
+	@OUT=out/unit packaging/test.sh unit
+
+.PHONY: integration
+integration: go ## only the integration tests of make test
+	@OUT=out/integration $(WITH) test packaging/test.sh integration
+
+.PHONY: race
+race: go ## only the tests under the race detector
+	@OUT=out/race $(WITH) test packaging/test.sh race
+
+.PHONY: slow
+slow: go ## the unit and integration tests, including the slow ones
+	@OUT=out/slow $(WITH) all packaging/test.sh slow
+
+.PHONY: vm
+vm: go ## only the tests on QEMU machines, which have their own kernels, BMCs and disks
+	@OUT=out/vm $(WITH) vm packaging/test.sh vm
 
 .PHONY: stories
-stories: go tools namespaces ## tier 2 alone: real processes in namespaces
-	@TIERS=2 OUT=out/stories packaging/tiers.sh
+stories: go ## only the cluster scenarios of make test
+	$(WITH) test go test -count=1 -tags integration -parallel 4 ./integration/stories
 
 .PHONY: sim
-sim: go ## tier 0 alone, with more seeds (SEEDS=2000)
-	@SEEDS=$${SEEDS:-2000} TIERS=0 OUT=out/sim packaging/tiers.sh
+sim: go ## the simulator with more seeds (SEEDS=2000)
+	go test -count=1 -timeout 24h ./consensus/sim -seeds $${SEEDS:-2000}
 
 ## Volume
 .PHONY: year
-year: go tools namespaces ## a year of ordinary life in an hour, judged from outside (SEED=1, WEEKS=52; side by side: YEARS=1; two machines: PAIR=bmc or machine)
-	go run ./integration/year -pair "$$PAIR" -seed $${SEED:-1} -weeks $${WEEKS:-52} -years $${YEARS:-1}
+year: go namespaces ## a year of ordinary life in an hour, judged from outside (SEED=1, WEEKS=52; side by side: YEARS=1; two machines: PAIR=bmc or machine)
+	$(WITH) test go run ./integration/year -pair "$$PAIR" -seed $${SEED:-1} -weeks $${WEEKS:-52} -years $${YEARS:-1}
 
 .PHONY: sim-long
 sim-long: go ## the simulated cluster for hours (SEEDS=100000)
-	go test -count=1 -timeout 24h ./consensus/sim -seeds $${SEEDS:-100000}
+	go test -count=1 -tags slow -timeout 24h ./consensus/sim -seeds $${SEEDS:-100000}
 
 .PHONY: model
 model: go ## every schedule of a small cluster, over the real state machine (DEPTH=8: minutes and gigabytes)
 	go test -count=1 -timeout 24h -v ./consensus/model -run EverySchedule -depth $${DEPTH:-8}
 
 .PHONY: stories-long
-stories-long: go tools namespaces ## every story in namespaces again and again (COUNT=20)
-	PICKET_STORIES_LONG=1 PICKET_STORIES_REPEAT=$${COUNT:-20} go test -count=1 -p 1 -timeout 24h -v ./integration/stories
-	go test -count=$${COUNT:-20} -p 1 -timeout 24h ./integration/netlab/... ./cmd/picket-lab
+stories-long: go namespaces ## every story in namespaces again and again (COUNT=20)
+	PICKET_STORIES_REPEAT=$${COUNT:-20} $(WITH) all go test -count=1 -tags integration,slow -timeout 24h -v ./integration/stories
+	$(WITH) all go test -count=$${COUNT:-20} -tags integration,slow -p 1 -timeout 24h ./integration/netlab/... ./cmd/picket-lab
 
 .PHONY: soak
 soak: namespaces build ## every scene of the demonstration again and again, judged by the observers (COUNT=50)
-	go run ./integration/soak -picket bin/picket -count $${COUNT:-50}
+	$(WITH) lab go run ./integration/soak -picket bin/picket -count $${COUNT:-50}
 
 .PHONY: stress
 stress: namespaces build ## a healthy cluster under busy loops and an fsync storm, with and without realtime (STRESS=10m each, TIMING=default)
-	go run ./integration/stress -picket bin/picket -for $${STRESS:-10m} -timing $${TIMING:-default}
+	$(WITH) lab go run ./integration/stress -picket bin/picket -for $${STRESS:-10m} -timing $${TIMING:-default}
 
 .PHONY: endurance
-endurance: namespaces build ## hours of churn on one cluster: memory, descriptors, goroutines and disk stay flat (FOR=2h)
-	go run ./integration/endurance -picket bin/picket -for $${FOR:-2h}
-
-.PHONY: vm
-vm: go namespaces ## tier 4 alone: three QEMU machines with kernels, BMCs and disks of their own
-	@packaging/host.sh all
-	PICKET_VM=all go test -count=1 -timeout 120m -v ./integration/vmlab
+endurance: namespaces build ## hours of churn on one cluster: memory, descriptors, goroutines and disk stay flat (FOR=2h; two nodes: PAIR=1)
+	$(WITH) test go run ./integration/endurance -picket bin/picket -for $${FOR:-2h} $${PAIR:+-pair -out out/endurance-pair}
 
 .PHONY: vm-figures
 vm-figures: go namespaces ## the stories on machines many times, and a table of them (ROUNDS=5, CUTS=20; about 50 minutes)
-	@packaging/host.sh all
 	@mkdir -p out
-	PICKET_VM=1 PICKET_VM_FIGURES=$(CURDIR)/out/vmlab.md PICKET_VM_ROUNDS=$${ROUNDS:-5} PICKET_VM_CUTS=$${CUTS:-20} go test -count=1 -timeout 5h -v -run TestFigures ./integration/vmlab
+	PICKET_VM_FIGURES=$(CURDIR)/out/vmlab.md PICKET_VM_ROUNDS=$${ROUNDS:-5} PICKET_VM_CUTS=$${CUTS:-20} $(WITH) vm go test -count=1 -tags vm -timeout 5h -v -run TestFigures ./integration/vmlab
 	@cat out/vmlab.md
 
 .PHONY: fuzz
@@ -156,9 +168,9 @@ fuzz: go ## every fuzz target for a while (FUZZTIME=20s), or 10^7 and 10^6 execu
 	@packaging/fuzz.sh
 
 .PHONY: bench
-bench: go tools namespaces ## figures: takeover split into its parts (out/bench), and the packages' benchmarks
-	go test -run '^$$' -bench . -benchtime 1x -timeout 120m ./integration/bench
-	go test -run '^$$' -bench . -benchtime $${BENCHTIME:-1s} -p 1 -timeout 60m $$(go list ./... | grep -v /integration/bench)
+bench: go namespaces ## figures: takeover split into its parts (out/bench), and the packages' benchmarks
+	$(WITH) test go test -tags integration,slow -run '^$$' -bench . -benchtime 1x -timeout 120m ./integration/bench
+	$(WITH) test go test -tags integration,slow -run '^$$' -bench . -benchtime $${BENCHTIME:-1s} -p 1 -timeout 60m $$(go list -tags integration,slow ./... | grep -v /integration/bench)
 
 .PHONY: golden
 golden: go ## rewrite golden files and stories, then show what changed: read it before you commit it
@@ -179,12 +191,10 @@ clean: ## remove what was built and what tests left in out/
 	rm -rf bin out
 
 # What a target needs, in one sentence when it is missing.
-.PHONY: linux go namespaces tools
+.PHONY: linux go namespaces
 linux:
 	@packaging/host.sh linux
 go: linux
 	@packaging/host.sh go
 namespaces: linux
-	@packaging/host.sh namespaces
-tools: linux
-	@packaging/host.sh tools
+	@$(WITH) lab packaging/host.sh namespaces

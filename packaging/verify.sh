@@ -1,8 +1,10 @@
 #!/bin/bash
-# One check of the tree: gofmt, vet, staticcheck, rules, module, vulnerabilities or unit. Exit status 77: skipped, the
-# last line says why.
+# Runs one static check of the source tree. Exit status 77 means that the check was skipped; the last line says why.
 set -u
 cd "$(dirname "$0")/.." || exit 2
+
+# Go files are checked without build tags and with all of them, which together covers every file.
+tags=integration,slow,vm,shiftclock
 
 case "${1:-}" in
 gofmt)
@@ -10,7 +12,7 @@ gofmt)
 	[ -z "$bad" ] || { printf 'not formatted (gofmt -w mends it):\n%s\n' "$bad"; exit 1; }
 	;;
 vet)
-	go vet ./...
+	go vet ./... && go vet -tags $tags ./...
 	;;
 staticcheck)
 	tool=honnef.co/go/tools/cmd/staticcheck@${STATICCHECK:?run it through make}
@@ -20,15 +22,11 @@ staticcheck)
 		echo "needs $tool, which cannot be fetched: $(tail -n 1 <<<"$err")"
 		exit 77
 	fi
-	go run "$tool" ./...
-	;;
-rules)
-	# Imports per package, and what pure packages may not use.
-	go test -count=1 ./consensus
+	printf 'default:\ntagged: -tags=%s\n' $tags | go run "$tool" -matrix ./...
 	;;
 module)
 	# go.mod is complete, for the tests too, and nothing in the cache was tampered with.
-	go mod verify && go list -mod=readonly -deps -test ./... >/dev/null
+	go mod verify && go list -mod=readonly -tags $tags -deps -test ./... >/dev/null
 	;;
 vulnerabilities)
 	# Known ones that the programs can reach, in modules and in this Go. VULNDB: a mirror of the database, or file:///DIR.
@@ -46,7 +44,7 @@ vulnerabilities)
 	fi
 	go run "$tool" -db "$db" ./cmd/...
 	;;
-unit)
+systemd-units)
 	command -v systemd-analyze >/dev/null || { echo "needs systemd-analyze: not installed"; exit 77; }
 	systemd-analyze --help | grep -q -e --threshold || { echo "needs systemd-analyze of systemd 250 or later, which scores a file"; exit 77; }
 	# The daemon's exposure, in tenths: a unit without limits has 96.
@@ -69,7 +67,7 @@ unit)
 	exit 1
 	;;
 *)
-	echo "usage: verify.sh gofmt|vet|staticcheck|rules|module|vulnerabilities|unit"
+	echo "usage: verify.sh gofmt|vet|staticcheck|module|vulnerabilities|systemd-units"
 	exit 2
 	;;
 esac

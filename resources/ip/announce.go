@@ -172,7 +172,15 @@ func (v *announcer) waitReply(ctx context.Context, e *listener, question frame, 
 			timer.Stop()
 			return reply{}, ctx.Err()
 		case <-timer.C:
-			if left <= probeGap {
+			if left > probeGap {
+				continue
+			}
+			// A reply that arrived in time counts, even if this process was not scheduled until now.
+			v.socket.drain()
+			select {
+			case said := <-e.replies:
+				return said, nil
+			default:
 				return reply{}, nil
 			}
 		}

@@ -1,3 +1,5 @@
+//go:build integration
+
 package ip
 
 import (
@@ -9,12 +11,18 @@ import (
 
 	"github.com/picket-ha/picket/integration/wait"
 	"github.com/picket-ha/picket/resources/deadline"
+	"github.com/picket-ha/picket/resources/internal/proctest"
 )
 
 // leased is a node's lease as an address sees it.
 type leased struct{ until atomic.Int64 }
 
-func (l *leased) grant() { l.until.Store(int64(deadline.Now() + 300*time.Millisecond)) }
+// grant gives a grant that lasts until lapse is called. With a short one the kernel would kill the test program
+// whenever that is not scheduled in time (see deadline.Timer).
+func (l *leased) grant() { l.until.Store(int64(deadline.Now() + time.Hour)) }
+
+// lapse ends the grant.
+func (l *leased) lapse() { l.until.Store(int64(deadline.Now())) }
 
 func (l *leased) options(o Options) Options {
 	o.Lifetime, o.GrantedUntil = 2*time.Second, func() time.Duration { return time.Duration(l.until.Load()) }
@@ -24,9 +32,11 @@ func (l *leased) options(o Options) Options {
 // TestExpires: an address is there for as long as grants extend it, and its kernel removes it after the last one. The
 // next grant brings it back, as long as it is started.
 func TestExpires(t *testing.T) {
+	t.Parallel()
+	g := proctest.NewGroup(t)
+	defer g.Wait()
 	for name, prefix := range map[string]string{"IPv4": "192.168.60.200/24", "IPv6": "fd00:60::200/64"} {
-		t.Run(name, func(t *testing.T) {
-			t.Parallel()
+		g.Run(name, func(t *testing.T) {
 			l, grants := newLab(t), &leased{}
 			l.n1.addr("eth0", ownAddr, "")
 			p := netip.MustParsePrefix(prefix)
@@ -49,6 +59,7 @@ func TestExpires(t *testing.T) {
 				a.Extend()
 				l.n1.must(a.Monitor(t.Context()))
 			}
+			grants.lapse()
 			gone := func() bool { return !there() }
 			wait.Until(t, time.Second, "it is there as long as it is extended", there)
 			wait.Until(t, 20*time.Second, "it ends with its lifetime", gone)
@@ -83,5 +94,6 @@ func TestExpiresOnceAdopted(t *testing.T) {
 	l.n1.must(l.n1.address(Options{Prefix: p, DAD: DADOff}).Start(t.Context(), 1, false))
 	grants.grant()
 	l.n1.must(l.n1.address(grants.options(Options{Prefix: p, DAD: DADOff})).Start(t.Context(), 1, true))
+	grants.lapse()
 	wait.Until(t, 20*time.Second, "it ends", func() bool { return !l.n1.has("eth0", p.String()) })
 }

@@ -1,3 +1,5 @@
+//go:build integration
+
 package ip
 
 import (
@@ -351,6 +353,7 @@ func TestNoOwnAddress(t *testing.T) {
 
 // The machine answers its own question on its other interface (arp_ignore 0): that is no other machine.
 func TestOwnAnswer(t *testing.T) {
+	t.Parallel()
 	l := newLab(t)
 	l.n1.plug(l.sw, "eth1", "p1b")
 	l.n1.addr("eth1", "192.168.60.200/24", "")
@@ -377,6 +380,7 @@ func TestOwnAnswer(t *testing.T) {
 
 // Who has given the address up may be heard of late: he does not answer, and the address is free.
 func TestLateAnnouncement(t *testing.T) {
+	t.Parallel()
 	for _, p := range []string{"192.168.60.200/24", "fd00:60::200/64"} {
 		l := newLab(t)
 		o, o6 := l.client.observe("eth0"), l.client.observe6("eth0", l.n1.mac("eth0"))

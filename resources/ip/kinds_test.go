@@ -1,3 +1,5 @@
+//go:build integration
+
 package ip
 
 import (
@@ -24,6 +26,7 @@ func (r *testNode) alias(name, other string) {
 
 // On every kind of interface, by whichever of its names, an address starts, is watched, comes back, and moves.
 func TestKinds(t *testing.T) {
+	t.Parallel()
 	vlan := func(name string) func(r *testNode) {
 		return func(r *testNode) {
 			on := netlink.LinkAttrs{Name: name, ParentIndex: r.dev("eth0").Attrs().Index}

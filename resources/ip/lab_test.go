@@ -1,3 +1,5 @@
+//go:build integration
+
 package ip
 
 import (
@@ -22,26 +24,12 @@ import (
 	"github.com/picket-ha/picket/integration/wait"
 )
 
-func TestMain(m *testing.M) {
-	if os.Geteuid() != 0 {
-		_ = testns.Program(unix.CLONE_NEWNET | unix.CLONE_NEWNS) // where that cannot be each test says so
-	}
-	goleak.VerifyTestMain(m)
-}
-
 // testNode is one network namespace of a test.
 type testNode struct {
 	t  testing.TB
 	do func(func() error) error
 	ns netns.NsHandle
 	nl *netlink.Handle
-}
-
-// newTestNode makes an empty network namespace that ends with the test.
-func newTestNode(t testing.TB) *testNode {
-	t.Helper()
-	n := testns.New(t)
-	return &testNode{t: t, do: n.Do, ns: n.Handle, nl: n.Link}
 }
 
 // in runs f on a thread of the namespace.
@@ -61,9 +49,6 @@ func (r *testNode) dev(name string) netlink.Link {
 	return l
 }
 
-func (r *testNode) up(name string)   { r.t.Helper(); r.must(r.nl.LinkSetUp(r.dev(name))) }
-func (r *testNode) down(name string) { r.t.Helper(); r.must(r.nl.LinkSetDown(r.dev(name))) }
-
 func (r *testNode) addr(name, cidr, label string) {
 	r.t.Helper()
 	a, err := netlink.ParseAddr(cidr)
@@ -71,6 +56,23 @@ func (r *testNode) addr(name, cidr, label string) {
 	a.Label = label
 	r.must(r.nl.AddrAdd(r.dev(name), a))
 }
+
+func TestMain(m *testing.M) {
+	if os.Geteuid() != 0 {
+		_ = testns.Program(unix.CLONE_NEWNET | unix.CLONE_NEWNS) // where that cannot be each test says so
+	}
+	goleak.VerifyTestMain(m)
+}
+
+// newTestNode makes an empty network namespace that ends with the test.
+func newTestNode(t testing.TB) *testNode {
+	t.Helper()
+	n := testns.New(t)
+	return &testNode{t: t, do: n.Do, ns: n.Handle, nl: n.Link}
+}
+
+func (r *testNode) up(name string)   { r.t.Helper(); r.must(r.nl.LinkSetUp(r.dev(name))) }
+func (r *testNode) down(name string) { r.t.Helper(); r.must(r.nl.LinkSetDown(r.dev(name))) }
 
 // addrs lists the IPv4 addresses of an interface as the kernel has them.
 func (r *testNode) addrs(name string) []string {

@@ -1,3 +1,5 @@
+//go:build integration
+
 package ip
 
 import (
@@ -30,6 +32,33 @@ func taken(t *testing.T, a *Address) {
 	a.opt.ProbeWait = DefaultProbeWait
 }
 
+// inUse checks that a start names the machine that has the address. The probe waits for as long as the reply takes.
+func inUse(t *testing.T, a *Address, by net.HardwareAddr) {
+	t.Helper()
+	if a.opt.ProbeWait != time.Hour { // A preparation may still be reading it.
+		a.opt.ProbeWait = time.Hour
+	}
+	wantErr(t, a.Start(wait.Context(t, time.Minute), 1, false), a.opt.Prefix.Addr().String()+" is in use by "+by.String()+" on eth0")
+}
+
+// TestProbeWithStarvedReader checks that a reply counts when the goroutine that reads the socket never gets to run.
+func TestProbeWithStarvedReader(t *testing.T) {
+	t.Parallel()
+	l := newLab(t)
+	l.n2.addr("eth0", "192.168.60.200/24", "")
+	a := l.n1.address(Options{})
+	v, err := a.ready()
+	l.n1.must(err)
+	defer v.close()
+	shared := v.socket
+	defer func() { v.socket = shared }()
+	v.socket = &sharedSocket{protocol: shared.protocol, link: shared.link, isOwnMAC: shared.isOwnMAC,
+		listeners: map[netip.Addr]map[*listener]bool{}}
+	l.n1.must(a.ns.inside(v.socket.open))
+	defer v.socket.conn.Close()
+	wantErr(t, v.probe(t.Context(), 2*probeGap), "192.168.60.200 is in use by "+l.n2.mac("eth0").String()+" on eth0")
+}
+
 // TestPrepare sees a Start take the answer of a Prepare, and nothing configured by the Prepare alone.
 func TestPrepare(t *testing.T) {
 	l := newLab(t)
@@ -37,7 +66,8 @@ func TestPrepare(t *testing.T) {
 	a := l.n1.address(Options{})
 	a.Prepare(t.Context())
 	<-a.preparation.answered
-	if got := l.n1.addrs("eth0"); len(got) != 0 || probes(l, o) == 0 {
+	wait.Until(t, 5*time.Second, "the probe of the preparation", func() bool { return probes(l, o) > 0 })
+	if got := l.n1.addrs("eth0"); len(got) != 0 {
 		t.Fatalf("a preparation configured %q, after %d questions", got, probes(l, o))
 	}
 	taken(t, a)
@@ -50,6 +80,7 @@ func TestPrepare(t *testing.T) {
 
 // TestPrepareStale sees that a start asks again when nobody has listened for a while.
 func TestPrepareStale(t *testing.T) {
+	t.Parallel()
 	l := newLab(t)
 	o := l.client.observe("eth0")
 	a := l.n1.address(Options{})
@@ -77,14 +108,14 @@ func TestPrepareLate(t *testing.T) {
 	<-a.preparation.answered
 	stop(t, a)
 	l.n2.addr("eth0", "192.168.60.200/24", "")
-	wantErr(t, a.Start(t.Context(), 1, false), "192.168.60.200 is in use by "+l.n2.mac("eth0").String()+" on eth0")
+	inUse(t, a, l.n2.mac("eth0"))
 }
 
 // TestPrepareConflict sees that a start after a conflict asks by itself, and that it names the other.
 func TestPrepareConflict(t *testing.T) {
 	l := newLab(t)
 	l.n2.addr("eth0", "192.168.60.200/24", "")
-	a := l.n1.address(Options{})
+	a := l.n1.address(Options{ProbeWait: time.Hour})
 	a.Prepare(t.Context())
 	wantErr(t, a.Start(t.Context(), 1, false), "192.168.60.200 is in use by "+l.n2.mac("eth0").String()+" on eth0")
 	if got := l.n1.addrs("eth0"); len(got) != 0 {
@@ -95,6 +126,7 @@ func TestPrepareConflict(t *testing.T) {
 // TestPreparePlanned prepares while the other node still has the address: its answers are expected, those of anybody
 // else are a conflict, also of one who comes between the question and the start.
 func TestPreparePlanned(t *testing.T) {
+	t.Parallel()
 	for _, p := range []string{"192.168.60.200/24", "fd00:60::200/64"} {
 		for _, who := range []string{"nobody", "from the beginning", "at the last moment"} {
 			t.Run(p+", a stranger: "+who, func(t *testing.T) { planned(t, netip.MustParsePrefix(p), who) })
@@ -111,6 +143,7 @@ func planned(t *testing.T, p netip.Prefix, who string) {
 	}})
 	if who == "from the beginning" {
 		start(t, stranger)
+		a.opt.ProbeWait = time.Hour // The stranger's reply ends the wait.
 	}
 	a.Prepare(t.Context())
 	asked := a.preparation
@@ -127,12 +160,13 @@ func planned(t *testing.T, p netip.Prefix, who string) {
 		start(t, stranger)
 		wait.Until(t, 5*time.Second, "the stranger's word", func() bool { return !asked.good() })
 	}
-	wantErr(t, a.Start(t.Context(), 1, false), p.Addr().String()+" is in use by "+l.client.mac("eth0").String()+" on eth0")
+	inUse(t, a, l.client.mac("eth0"))
 }
 
 // TestPrepareAnsweredLate: the former owner's answer to the question of a preparation may come while the start asks
 // again. It is a conflict only if the former owner answers once more.
 func TestPrepareAnsweredLate(t *testing.T) {
+	t.Parallel()
 	for name, keeps := range map[string]bool{"it has given the address up": false, "it still has it": true} {
 		t.Run(name, func(t *testing.T) {
 			l := newLab(t)

@@ -28,6 +28,10 @@ type sharedSocket struct {
 	done     chan struct{} // closed when nobody reads any more
 	users    int           // guarded by the namespace's socketsMu
 
+	// readMu is held from the receipt of a frame until its listeners have it. It is locked before mu.
+	readMu sync.Mutex
+	buf    [512]byte
+
 	mu        sync.Mutex
 	listeners map[netip.Addr]map[*listener]bool
 	next      time.Time // when the next repeated announcement may be sent
@@ -212,11 +216,8 @@ func (w *sharedSocket) setFilter(f []bpf.Instruction) error {
 // read gives each frame to those who wait for an address that it names, until the socket is closed.
 func (w *sharedSocket) read() {
 	defer close(w.done)
-	buf := make([]byte, 512)
 	for {
-		n, _, err := w.conn.ReadFrom(buf)
-		if err == nil {
-			w.handleFrame(buf[:n])
+		if w.awaitFrame() == nil {
 			continue
 		}
 		select {
@@ -225,6 +226,49 @@ func (w *sharedSocket) read() {
 		case <-time.After(readRetry): // the interface is down, or gone: packet(7) says so once, and it may come back
 		}
 	}
+}
+
+// awaitFrame waits for a frame and handles it.
+func (w *sharedSocket) awaitFrame() error {
+	c, err := w.conn.SyscallConn()
+	if err != nil {
+		return err
+	}
+	var received error
+	err = c.Read(func(fd uintptr) bool {
+		received = w.receive(fd)
+		return !errors.Is(received, unix.EAGAIN)
+	})
+	return errors.Join(err, received)
+}
+
+// maxDrained bounds drain, so that a flood of frames cannot hold up a start.
+const maxDrained = 4096
+
+// drain handles the frames that have arrived. On a busy machine read may not have run since.
+func (w *sharedSocket) drain() {
+	c, err := w.conn.SyscallConn()
+	if err != nil {
+		return // The socket is closed.
+	}
+	_ = c.Control(func(fd uintptr) {
+		for range maxDrained {
+			if w.receive(fd) != nil {
+				return
+			}
+		}
+	})
+}
+
+// receive handles one frame without waiting. It returns EAGAIN if there is none.
+func (w *sharedSocket) receive(fd uintptr) error {
+	w.readMu.Lock()
+	defer w.readMu.Unlock()
+	n, _, err := unix.Recvfrom(int(fd), w.buf[:], unix.MSG_DONTWAIT)
+	if err == nil {
+		w.handleFrame(w.buf[:n])
+	}
+	return err
 }
 
 func (w *sharedSocket) handleFrame(b []byte) {

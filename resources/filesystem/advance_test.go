@@ -3,13 +3,9 @@ package filesystem
 import (
 	"context"
 	"errors"
-	"fmt"
 	"os"
-	"path/filepath"
 	"testing"
-	"time"
-
-	"golang.org/x/sys/unix"
+	"testing/synctest"
 
 	"github.com/picket-ha/picket/resources"
 	"github.com/picket-ha/picket/resources/meter"
@@ -33,40 +29,41 @@ func TestAdvancing(t *testing.T) {
 		{"the look at all processes hangs", "holders", 4096, 31, false},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			t.Parallel()
-			f := newFake()
-			f.add("/dev/vdb", "/webdata")
-			if c.holder != 0 {
-				f.holders, f.immortal = []holder{{pid: c.holder, name: "db", how: "file"}}, c.holder
-			}
-			stuck := make(chan struct{})
-			if c.hang != "" {
-				f.hang[c.hang] = stuck
-			}
-			ctx, cancel := context.WithCancel(t.Context())
-			defer cancel()
-			looks, bytes := 0, uint64(0)
-			f.writes = func() uint64 { // by the meter alone
-				if looks++; looks == 4 {
-					cancel() // the time is over
+			synctest.Test(t, func(t *testing.T) {
+				f := newFake()
+				f.add("/dev/vdb", "/webdata")
+				if c.holder != 0 {
+					f.holders, f.immortal = []holder{{pid: c.holder, name: "db", how: "file"}}, c.holder
 				}
-				bytes += c.rise
-				return bytes
-			}
-			r := webdata(t, f, nil)
-			stop := r.Stop
-			if c.hang == "" { // it has a moment less than its caller, and says by itself what is in its way
-				stop = func(ctx context.Context) error {
-					m := meter.Follow(r.written, 1)
-					defer m.Close()
-					return r.advancing(ctx, r.stop(ctx), m)
+				stuck := make(chan struct{})
+				if c.hang != "" {
+					f.hang[c.hang] = stuck
 				}
-			}
-			err := stop(ctx)
-			close(stuck)
-			if err == nil || errors.Is(err, resources.ErrAdvancing) != c.advancing {
-				t.Errorf("the stop ended with %v", err)
-			}
+				ctx, cancel := context.WithCancel(t.Context())
+				defer cancel()
+				looks, bytes := 0, uint64(0)
+				f.writes = func() uint64 { // by the meter alone
+					if looks++; looks == 4 {
+						cancel() // the time is over
+					}
+					bytes += c.rise
+					return bytes
+				}
+				r := webdata(t, f, nil)
+				stop := r.Stop
+				if c.hang == "" { // it has a moment less than its caller, and says by itself what is in its way
+					stop = func(ctx context.Context) error {
+						m := meter.Follow(r.written, 1)
+						defer m.Close()
+						return r.advancing(ctx, r.stop(ctx), m)
+					}
+				}
+				err := stop(ctx)
+				close(stuck)
+				if err == nil || errors.Is(err, resources.ErrAdvancing) != c.advancing {
+					t.Errorf("the stop ended with %v", err)
+				}
+			})
 		})
 	}
 }
@@ -97,61 +94,5 @@ func TestSent(t *testing.T) {
 		if got := sent(mountstats, point); got != want {
 			t.Errorf("%s: %d bytes, want %d", point, got, want)
 		}
-	}
-}
-
-// TestWritten reads the kernel's count of a real device, where this machine has one.
-func TestWritten(t *testing.T) {
-	var st unix.Stat_t
-	if err := unix.Stat("/", &st); err != nil {
-		t.Fatal(err)
-	}
-	table, err := (&kernel{}).Mounts()
-	if err != nil {
-		t.Fatal(err)
-	}
-	for _, m := range table {
-		d := m.dev
-		if m.disk != (devno{}) {
-			d = m.disk
-		}
-		if d.major != 0 && (&kernel{}).Written(d, "") > 0 {
-			return
-		}
-	}
-	t.Skip("no disk of this machine was ever written to")
-}
-
-// TestSlowDisk: a disk that takes a megabyte a second is given more than was in memory when the stop came.
-func TestSlowDisk(t *testing.T) {
-	const throttle = "/sys/fs/cgroup/blkio/blkio.throttle.write_bps_device"
-	r, node, point := diskOf(t, "ext4", 64<<20, []string{"-q", "-F"}, "noatime")
-	d, err := blockNumber(node)
-	if err != nil {
-		t.Fatal(err)
-	}
-	limit := func(bytes int) error {
-		return os.WriteFile(throttle, fmt.Appendf(nil, "%d:%d %d", d.major, d.minor, bytes), 0)
-	}
-	if err := r.Start(lasting(t, patience), 1, false); err != nil {
-		t.Fatal(err)
-	}
-	if err := limit(1 << 20); err != nil {
-		t.Skipf("no disk can be made slow here: %v", err)
-	}
-	defer limit(0) //nolint:errcheck // the device goes with the test
-	if err := os.WriteFile(filepath.Join(point, "rows"), make([]byte, 20<<20), 0o600); err != nil {
-		t.Fatal(err)
-	}
-	for range 2 {
-		if err := r.Stop(lasting(t, 4*time.Second)); !errors.Is(err, resources.ErrAdvancing) {
-			t.Errorf("while 20 MiB go to the disk: %v", err)
-		}
-	}
-	if err := limit(0); err != nil {
-		t.Fatal(err)
-	}
-	if err := r.Stop(lasting(t, patience)); err != nil || mounted(t, point) {
-		t.Errorf("once the disk is quick: %v", err)
 	}
 }

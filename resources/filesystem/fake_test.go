@@ -345,3 +345,12 @@ func lasting(t *testing.T, d time.Duration) context.Context {
 	t.Cleanup(cancel)
 	return ctx
 }
+
+// patience bounds what is to succeed: a busy machine's disk may take seconds for an unmount.
+const patience = 30 * time.Second
+
+// blocked checks the error of a stop that cannot succeed and has the time d, which must be virtual.
+func blocked(t *testing.T, r *Filesystem, d time.Duration, words string) {
+	t.Helper()
+	says(t, r.Stop(lasting(t, d)), words)
+}

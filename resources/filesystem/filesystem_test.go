@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/google/go-cmp/cmp"
@@ -133,45 +134,49 @@ func TestStart(t *testing.T) {
 		"kernel refuses":         {set: func(f *fake) { f.mountErr = unix.EUCLEAN }, err: "run fsck"},
 	} {
 		t.Run(name, func(t *testing.T) {
-			f := newFake()
-			if x.set != nil {
-				x.set(f)
-			}
-			before := points(f.table)
-			r := webdata(t, f, x.opt)
-			err := r.Start(lasting(t, time.Second), 7, false)
-			says(t, err, x.err)
-			if err == nil {
-				says(t, r.Monitor(t.Context()), "")
-			} else if diff := cmp.Diff(before, points(f.table)); diff != "" {
-				t.Errorf("a refused start changed the table: %s", diff)
-			}
-			if x.stop == "" {
-				says(t, r.Stop(lasting(t, patience)), "")
-			} else {
-				blocked(t, r, 100*time.Millisecond, x.stop)
-			}
-			if top(f.table, "/") == nil {
-				t.Fatal("the machine's own file system was unmounted")
-			}
-			if name == "another is there" && top(f.table, "/webdata") == nil {
-				t.Error("a stop unmounted what the start had refused as never ours")
-			}
-			if x.stop == "" && slices.ContainsFunc(f.table, func(m mount) bool { return m.dev == vdb }) {
-				t.Error("the stop said that it is gone, but the disk is mounted")
-			}
+			synctest.Test(t, func(t *testing.T) {
+				f := newFake()
+				if x.set != nil {
+					x.set(f)
+				}
+				before := points(f.table)
+				r := webdata(t, f, x.opt)
+				err := r.Start(lasting(t, time.Second), 7, false)
+				says(t, err, x.err)
+				if err == nil {
+					says(t, r.Monitor(t.Context()), "")
+				} else if diff := cmp.Diff(before, points(f.table)); diff != "" {
+					t.Errorf("a refused start changed the table: %s", diff)
+				}
+				if x.stop == "" {
+					says(t, r.Stop(lasting(t, patience)), "")
+				} else {
+					blocked(t, r, 100*time.Millisecond, x.stop)
+				}
+				if top(f.table, "/") == nil {
+					t.Fatal("the machine's own file system was unmounted")
+				}
+				if name == "another is there" && top(f.table, "/webdata") == nil {
+					t.Error("a stop unmounted what the start had refused as never ours")
+				}
+				if x.stop == "" && slices.ContainsFunc(f.table, func(m mount) bool { return m.dev == vdb }) {
+					t.Error("the stop said that it is gone, but the disk is mounted")
+				}
+			})
 		})
 	}
 }
 
 // TestDamaged: a file system that is marked as damaged is mounted, and said.
 func TestDamaged(t *testing.T) {
-	f := newFake()
-	f.claim.head[extState] = 1 | extError
-	if !f.claim.damaged() {
-		t.Fatal("the mark was not seen")
-	}
-	says(t, webdata(t, f, nil).Start(lasting(t, time.Second), 1, false), "")
+	synctest.Test(t, func(t *testing.T) {
+		f := newFake()
+		f.claim.head[extState] = 1 | extError
+		if !f.claim.damaged() {
+			t.Fatal("the mark was not seen")
+		}
+		says(t, webdata(t, f, nil).Start(lasting(t, time.Second), 1, false), "")
+	})
 }
 
 // TestMonitor: each way in which the file system is no longer what was started.
@@ -191,9 +196,11 @@ func TestMonitor(t *testing.T) {
 		"a directory":  {func(_ *fake, at *mount) { at.root = "/sub" }, "only the directory /sub"},
 	} {
 		t.Run(name, func(t *testing.T) {
-			f := newFake()
-			x.set(f, f.add("/dev/vdb", "/webdata"))
-			says(t, webdata(t, f, nil).Monitor(lasting(t, time.Second)), x.err)
+			synctest.Test(t, func(t *testing.T) {
+				f := newFake()
+				x.set(f, f.add("/dev/vdb", "/webdata"))
+				says(t, webdata(t, f, nil).Monitor(lasting(t, time.Second)), x.err)
+			})
 		})
 	}
 }
@@ -234,154 +241,187 @@ func TestTakeDown(t *testing.T) {
 
 // TestHolders: SIGTERM, then SIGKILL, in the budget; never process 1, never picket itself.
 func TestHolders(t *testing.T) {
-	f := newFake()
-	f.add("/dev/vdb", "/webdata")
-	f.holders = []holder{{41, "nginx", "file"}, {42, "stuck", "cwd"}, {os.Getpid(), "picket", "cwd"}}
-	f.stubborn[42] = true
-	r := webdata(t, f, nil)
-	began := time.Now()
-	says(t, r.Stop(lasting(t, 2*time.Second)), "")
-	if diff := cmp.Diff([]string{"41 SIGTERM", "42 SIGTERM", "42 SIGKILL"}, f.signals); diff != "" {
-		t.Error(diff)
-	}
-	if took := time.Since(began); took < termWait || took > time.Second && !testing.Short() {
-		t.Errorf("took %v: SIGKILL after %v was expected", took, termWait)
-	}
-	if !f.left || f.synced == 0 {
-		t.Errorf("left its working directory: %v; synced %d times", f.left, f.synced)
-	}
+	synctest.Test(t, func(t *testing.T) {
+		f := newFake()
+		f.add("/dev/vdb", "/webdata")
+		f.holders = []holder{{41, "nginx", "file"}, {42, "stuck", "cwd"}, {os.Getpid(), "picket", "cwd"}}
+		f.stubborn[42] = true
+		r := webdata(t, f, nil)
+		began := time.Now()
+		says(t, r.Stop(lasting(t, 2*time.Second)), "")
+		if diff := cmp.Diff([]string{"41 SIGTERM", "42 SIGTERM", "42 SIGKILL"}, f.signals); diff != "" {
+			t.Error(diff)
+		}
+		if took := time.Since(began); took < termWait || took > time.Second {
+			t.Errorf("took %v: SIGKILL after %v was expected", took, termWait)
+		}
+		if !f.left || f.synced == 0 {
+			t.Errorf("left its working directory: %v; synced %d times", f.left, f.synced)
+		}
 
-	f.add("/dev/vdb", "/webdata")
-	f.signals, f.holders = nil, []holder{{1, "systemd", "file"}, {os.Getpid(), "picket", "exe"}}
-	blocked(t, r, 400*time.Millisecond, "/webdata is still in use: held by systemd (pid 1, file), picket")
-	if len(f.signals) != 0 {
-		t.Errorf("signalled %v", f.signals)
-	}
-	f.holders = []holder{{43, "dstate", "file"}}
-	f.stubborn[43] = true
-	began = time.Now()
-	says(t, r.Stop(lasting(t, 200*time.Millisecond)), "")
-	if took := time.Since(began); took > 190*time.Millisecond && !testing.Short() {
-		t.Errorf("with a budget of 200 ms SIGKILL came too late: %v", took)
-	}
+		f.add("/dev/vdb", "/webdata")
+		f.signals, f.holders = nil, []holder{{1, "systemd", "file"}, {os.Getpid(), "picket", "exe"}}
+		blocked(t, r, 400*time.Millisecond, "/webdata is still in use: held by systemd (pid 1, file), picket")
+		if len(f.signals) != 0 {
+			t.Errorf("signalled %v", f.signals)
+		}
+		f.holders = []holder{{43, "dstate", "file"}}
+		f.stubborn[43] = true
+		began = time.Now()
+		says(t, r.Stop(lasting(t, 200*time.Millisecond)), "")
+		if took := time.Since(began); took > 190*time.Millisecond {
+			t.Errorf("with a budget of 200 ms SIGKILL came too late: %v", took)
+		}
+	})
 }
 
 // TestStrayMount: the disk mounted somewhere else goes when nobody uses it, and nobody is ended for it.
 func TestStrayMount(t *testing.T) {
-	f := newFake()
-	f.add("/dev/vdb", "/mnt")
-	r := webdata(t, f, nil)
-	f.holders = []holder{{44, "bash", "cwd"}}
-	says(t, r.Stop(lasting(t, time.Second)), "mounted on /mnt, where picket did not mount it")
-	if len(f.signals) != 0 {
-		t.Errorf("signalled %v", f.signals)
-	}
-	f.holders = nil
-	says(t, r.Stop(lasting(t, time.Second)), "")
-	if len(f.table) != 1 {
-		t.Errorf("left: %v", points(f.table))
-	}
+	synctest.Test(t, func(t *testing.T) {
+		f := newFake()
+		f.add("/dev/vdb", "/mnt")
+		r := webdata(t, f, nil)
+		f.holders = []holder{{44, "bash", "cwd"}}
+		says(t, r.Stop(lasting(t, time.Second)), "mounted on /mnt, where picket did not mount it")
+		if len(f.signals) != 0 {
+			t.Errorf("signalled %v", f.signals)
+		}
+		f.holders = nil
+		says(t, r.Stop(lasting(t, time.Second)), "")
+		if len(f.table) != 1 {
+			t.Errorf("left: %v", points(f.table))
+		}
+	})
 }
 
 // TestBusyView: another view of the file system is in use, by a process that does not heed SIGTERM, while the mount
 // point itself can go at once: the view is ours all the same, and its user is ended.
 func TestBusyView(t *testing.T) {
-	f := newFake()
-	f.add("/dev/vdb", "/webdata")
-	f.add("/dev/vdb", "/var/www").root = "/www"
-	f.holders, f.only = []holder{{45, "httpd", "cwd"}}, "/var/www"
-	f.stubborn[45] = true
-	says(t, webdata(t, f, nil).Stop(lasting(t, patience)), "")
-	if diff := cmp.Diff([]string{"/"}, points(f.table)); diff != "" {
-		t.Error(diff)
-	}
-	if diff := cmp.Diff([]string{"45 SIGTERM", "45 SIGKILL"}, f.signals); diff != "" {
-		t.Error(diff)
-	}
+	synctest.Test(t, func(t *testing.T) {
+		f := newFake()
+		f.add("/dev/vdb", "/webdata")
+		f.add("/dev/vdb", "/var/www").root = "/www"
+		f.holders, f.only = []holder{{45, "httpd", "cwd"}}, "/var/www"
+		f.stubborn[45] = true
+		says(t, webdata(t, f, nil).Stop(lasting(t, patience)), "")
+		if diff := cmp.Diff([]string{"/"}, points(f.table)); diff != "" {
+			t.Error(diff)
+		}
+		if diff := cmp.Diff([]string{"45 SIGTERM", "45 SIGKILL"}, f.signals); diff != "" {
+			t.Error(diff)
+		}
+	})
 }
 
 // TestElsewhere: unmounted here, but a container still has it: that is no success.
 func TestElsewhere(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f := newFake()
+		f.add("/dev/vdb", "/webdata")
+		f.inUse["/dev/vdb"] = true
+		r := webdata(t, f, nil)
+		blocked(t, r, 60*time.Millisecond, "not mounted, but in use on this node (mounted in the mount namespace of box, pid 77)")
+		f.inUse["/dev/vdb"] = false
+		says(t, r.Stop(lasting(t, time.Second)), "")
+	})
+}
+
+// slowSearch is a machine that is so busy that the search of all mount namespaces takes longer than replyTime.
+type slowSearch struct{ system }
+
+func (s slowSearch) Elsewhere(dev devno) (string, bool) {
+	time.Sleep(5 * replyTime)
+	return s.system.Elsewhere(dev)
+}
+
+// TestElsewhereOnBusyMachine checks that a stop names the container that keeps the device, and does not blame the disk,
+// when the search for it is slow.
+func TestElsewhereOnBusyMachine(t *testing.T) {
 	f := newFake()
 	f.add("/dev/vdb", "/webdata")
 	f.inUse["/dev/vdb"] = true
 	r := webdata(t, f, nil)
-	blocked(t, r, 60*time.Millisecond, "not mounted, but in use on this node (mounted in the mount namespace of box, pid 77)")
-	f.inUse["/dev/vdb"] = false
-	says(t, r.Stop(lasting(t, time.Second)), "")
+	r.sys = slowSearch{f}
+	blocked(t, r, 3*time.Second, "mounted in the mount namespace of box, pid 77")
 }
 
 // TestRenamed: the disk is mounted and has another name by now, or none: it is unmounted all the same, and
 // must be free under the name that it was mounted by.
 func TestRenamed(t *testing.T) {
-	f := newFake()
-	f.devices["/dev/vdc"] = devno{254, 32}
-	f.add("/dev/vdc", "/webdata")
-	f.inUse["/dev/vdc"] = true
-	r := webdata(t, f, nil)
-	stuck := make(chan struct{})
-	f.hang["unmount /webdata"] = stuck
-	says(t, r.Stop(lasting(t, 50*time.Millisecond)), "has not returned from the kernel")
-	close(stuck) // it is unmounted behind the back of the next stop, which asks for the disk all the same
-	blocked(t, r, 80*time.Millisecond, "device /dev/vdc is not mounted, but in use")
-	f.inUse["/dev/vdc"] = false
-	says(t, r.Stop(lasting(t, time.Second)), "")
-	f.add("/dev/vdc", "/webdata")
-	delete(f.devices, "/dev/vdb")
-	says(t, r.Stop(lasting(t, time.Second)), "")
-	if len(f.table) != 1 {
-		t.Errorf("left: %v", points(f.table))
-	}
-	// A directory of the machine's own disk, bound there: the group never had that.
-	f.add("/dev/vda", "/webdata").root = "/srv"
-	says(t, r.Stop(lasting(t, time.Second)), "")
-	if diff := cmp.Diff([]string{"/", "/webdata"}, points(f.table)); diff != "" {
-		t.Error(diff)
-	}
+	synctest.Test(t, func(t *testing.T) {
+		f := newFake()
+		f.devices["/dev/vdc"] = devno{254, 32}
+		f.add("/dev/vdc", "/webdata")
+		f.inUse["/dev/vdc"] = true
+		r := webdata(t, f, nil)
+		stuck := make(chan struct{})
+		f.hang["unmount /webdata"] = stuck
+		says(t, r.Stop(lasting(t, 50*time.Millisecond)), "has not returned from the kernel")
+		close(stuck) // it is unmounted behind the back of the next stop, which asks for the disk all the same
+		blocked(t, r, 80*time.Millisecond, "device /dev/vdc is not mounted, but in use")
+		f.inUse["/dev/vdc"] = false
+		says(t, r.Stop(lasting(t, time.Second)), "")
+		f.add("/dev/vdc", "/webdata")
+		delete(f.devices, "/dev/vdb")
+		says(t, r.Stop(lasting(t, time.Second)), "")
+		if len(f.table) != 1 {
+			t.Errorf("left: %v", points(f.table))
+		}
+		// A directory of the machine's own disk, bound there: the group never had that.
+		f.add("/dev/vda", "/webdata").root = "/srv"
+		says(t, r.Stop(lasting(t, time.Second)), "")
+		if diff := cmp.Diff([]string{"/", "/webdata"}, points(f.table)); diff != "" {
+			t.Error(diff)
+		}
+	})
 }
 
 // TestHangs: a mount that hangs is told in time, and nothing is begun beside it; when it returns, the stop
 // takes it down. A hung look keeps no stop away.
 func TestHangs(t *testing.T) {
-	f := newFake()
-	stuck := make(chan struct{})
-	f.hang["mount"] = stuck
-	r := webdata(t, f, nil)
-	says(t, r.Start(lasting(t, 50*time.Millisecond), 1, false), "the mount of /dev/vdb on /webdata has not returned from the kernel (mount(2))")
-	same, err := r.Again(Options{ID: "filesystem:/webdata", Mount: "/webdata", Device: "/dev/vdb", Type: "ext4", Flags: "noatime"})
-	if err != nil {
-		t.Fatal(err)
-	}
-	says(t, same.Start(lasting(t, 50*time.Millisecond), 2, false), "an earlier mount of /dev/vdb on /webdata has not returned")
-	says(t, same.Stop(lasting(t, 50*time.Millisecond)), "an earlier mount")
-	close(stuck)
-	says(t, same.Stop(lasting(t, time.Second)), "")
-	if n := len(slices.DeleteFunc(slices.Clone(f.calls), func(c string) bool { return c != "mount" })); n != 1 || len(f.table) != 1 {
-		t.Errorf("%d mounts, left %v", n, points(f.table))
-	}
+	synctest.Test(t, func(t *testing.T) {
+		f := newFake()
+		stuck := make(chan struct{})
+		f.hang["mount"] = stuck
+		r := webdata(t, f, nil)
+		says(t, r.Start(lasting(t, 50*time.Millisecond), 1, false), "the mount of /dev/vdb on /webdata has not returned from the kernel (mount(2))")
+		same, err := r.Again(Options{ID: "filesystem:/webdata", Mount: "/webdata", Device: "/dev/vdb", Type: "ext4", Flags: "noatime"})
+		if err != nil {
+			t.Fatal(err)
+		}
+		says(t, same.Start(lasting(t, 50*time.Millisecond), 2, false), "an earlier mount of /dev/vdb on /webdata has not returned")
+		says(t, same.Stop(lasting(t, 50*time.Millisecond)), "an earlier mount")
+		close(stuck)
+		says(t, same.Stop(lasting(t, time.Second)), "")
+		if n := len(slices.DeleteFunc(slices.Clone(f.calls), func(c string) bool { return c != "mount" })); n != 1 || len(f.table) != 1 {
+			t.Errorf("%d mounts, left %v", n, points(f.table))
+		}
 
-	f.hang["mount"] = nil
-	says(t, r.Start(lasting(t, time.Second), 3, false), "")
-	look := make(chan struct{})
-	defer close(look)
-	f.mu.Lock()
-	f.hang["probe"] = look
-	f.mu.Unlock()
-	says(t, r.Monitor(lasting(t, 30*time.Millisecond)), "the look at /webdata has not returned from the kernel (statfs(2))")
-	says(t, r.Monitor(lasting(t, 30*time.Millisecond)), "an earlier look at /webdata has not returned")
-	says(t, r.Stop(lasting(t, time.Second)), "")
+		f.hang["mount"] = nil
+		says(t, r.Start(lasting(t, time.Second), 3, false), "")
+		look := make(chan struct{})
+		defer close(look)
+		f.mu.Lock()
+		f.hang["probe"] = look
+		f.mu.Unlock()
+		says(t, r.Monitor(lasting(t, 30*time.Millisecond)), "the look at /webdata has not returned from the kernel (statfs(2))")
+		says(t, r.Monitor(lasting(t, 30*time.Millisecond)), "an earlier look at /webdata has not returned")
+		says(t, r.Stop(lasting(t, time.Second)), "")
+	})
 }
 
 // TestLate: a start whose time is over before its mount does not mount.
 func TestLate(t *testing.T) {
-	f := newFake()
-	slow := make(chan struct{})
-	f.hang["claim"] = slow
-	r := webdata(t, f, nil)
-	says(t, r.Start(lasting(t, 30*time.Millisecond), 1, false), "has not returned from the kernel")
-	close(slow)
-	says(t, r.Stop(lasting(t, time.Second)), "")
-	if slices.Contains(f.calls, "mount") {
-		t.Error("it was mounted after its time")
-	}
+	synctest.Test(t, func(t *testing.T) {
+		f := newFake()
+		slow := make(chan struct{})
+		f.hang["claim"] = slow
+		r := webdata(t, f, nil)
+		says(t, r.Start(lasting(t, 30*time.Millisecond), 1, false), "has not returned from the kernel")
+		close(slow)
+		says(t, r.Stop(lasting(t, time.Second)), "")
+		if slices.Contains(f.calls, "mount") {
+			t.Error("it was mounted after its time")
+		}
+	})
 }

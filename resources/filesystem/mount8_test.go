@@ -1,11 +1,28 @@
+//go:build integration
+
 package filesystem
 
 import (
 	"fmt"
 	"os/exec"
+	"path/filepath"
 	"slices"
 	"testing"
 )
+
+// shown lists the options of what is mounted on a path.
+func shown(t *testing.T, point string) []string {
+	t.Helper()
+	table, err := (&kernel{}).Mounts()
+	if err != nil {
+		t.Fatal(err)
+	}
+	at := top(table, point)
+	if at == nil {
+		t.Fatalf("nothing is mounted on %s", point)
+	}
+	return append(slices.Clone(at.opts), at.super...)
+}
 
 // TestAsMount: what picket mounts with some options has the same ones in the kernel's table as what mount(8) mounts
 // with them.
@@ -13,6 +30,7 @@ func TestAsMount(t *testing.T) {
 	if _, err := exec.LookPath("mount"); err != nil {
 		t.Skip("needs mount(8)")
 	}
+	t.Setenv("LIBMOUNT_UTAB", filepath.Join(t.TempDir(), "utab")) // Otherwise mount(8) writes to /run.
 	for i, o := range []string{
 		"defaults", "noatime,X-mount.mkdir", "noatime,x-systemd.automount,nofail", "iversion", "user,noauto", "users,exec", "group,suid",
 		"usrquota,grpquota", "user_xattr,acl,errors=remount-ro,barrier=1", "ro,noexec,nodiratime", "lazytime,nosymfollow,sync",
@@ -38,18 +56,4 @@ func TestAsMount(t *testing.T) {
 			}
 		})
 	}
-}
-
-// shown lists the options of what is mounted on a path.
-func shown(t *testing.T, point string) []string {
-	t.Helper()
-	table, err := (&kernel{}).Mounts()
-	if err != nil {
-		t.Fatal(err)
-	}
-	at := top(table, point)
-	if at == nil {
-		t.Fatalf("nothing is mounted on %s", point)
-	}
-	return append(slices.Clone(at.opts), at.super...)
 }

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/picket-ha/picket/consensus/state"
@@ -36,61 +37,67 @@ func (f *fake) attach() {
 // TestSnapshotAttached: a snapshot that is attached to the owner takes the link away, and changes nothing of what is
 // mounted: neither a monitor nor a stop takes it for the disk.
 func TestSnapshotAttached(t *testing.T) {
-	f, r := byName(t)
-	f.attach()
-	if err := r.Monitor(t.Context()); err != nil {
-		t.Errorf("monitor: %v", err)
-	}
-	f.add("/dev/vdc", "/mnt/backup")
-	if err := r.Stop(lasting(t, time.Second)); err != nil {
-		t.Fatal(err)
-	}
-	if top(f.table, "/webdata") != nil || top(f.table, "/mnt/backup") == nil {
-		t.Errorf("mounted after the stop: %v", f.table)
-	}
-	err := r.Start(t.Context(), 2, false)
-	if err == nil || !strings.Contains(err.Error(), "/dev/vdc") || !strings.Contains(err.Error(), "/dev/vdb") {
-		t.Errorf("a start with two disks of one UUID: %v", err)
-	}
-	if top(f.table, "/webdata") != nil {
-		t.Error("one of the two was mounted")
-	}
+	synctest.Test(t, func(t *testing.T) {
+		f, r := byName(t)
+		f.attach()
+		if err := r.Monitor(t.Context()); err != nil {
+			t.Errorf("monitor: %v", err)
+		}
+		f.add("/dev/vdc", "/mnt/backup")
+		if err := r.Stop(lasting(t, time.Second)); err != nil {
+			t.Fatal(err)
+		}
+		if top(f.table, "/webdata") != nil || top(f.table, "/mnt/backup") == nil {
+			t.Errorf("mounted after the stop: %v", f.table)
+		}
+		err := r.Start(t.Context(), 2, false)
+		if err == nil || !strings.Contains(err.Error(), "/dev/vdc") || !strings.Contains(err.Error(), "/dev/vdb") {
+			t.Errorf("a start with two disks of one UUID: %v", err)
+		}
+		if top(f.table, "/webdata") != nil {
+			t.Error("one of the two was mounted")
+		}
+	})
 }
 
 // TestSnapshotAndRestart: a restarted daemon takes over what is mounted, wherever the link leads by now, and its stop
 // sets that free.
 func TestSnapshotAndRestart(t *testing.T) {
-	f, _ := byName(t)
-	f.attach()
-	r := webdata(t, f, func(o *Options) { o.Device = "UUID=1" })
-	if o := r.obstacle(); o != nil && strings.Contains(o.Text, "vdc") {
-		t.Errorf("an obstacle where it is mounted: %s", o.Text)
-	}
-	if err := r.Start(t.Context(), 1, true); err != nil {
-		t.Fatal(err)
-	}
-	if err := r.Monitor(t.Context()); err != nil {
-		t.Errorf("monitor: %v", err)
-	}
-	if err := r.Stop(lasting(t, time.Second)); err != nil || top(f.table, "/webdata") != nil {
-		t.Errorf("stop: %v", err)
-	}
+	synctest.Test(t, func(t *testing.T) {
+		f, _ := byName(t)
+		f.attach()
+		r := webdata(t, f, func(o *Options) { o.Device = "UUID=1" })
+		if o := r.obstacle(); o != nil && strings.Contains(o.Text, "vdc") {
+			t.Errorf("an obstacle where it is mounted: %s", o.Text)
+		}
+		if err := r.Start(t.Context(), 1, true); err != nil {
+			t.Fatal(err)
+		}
+		if err := r.Monitor(t.Context()); err != nil {
+			t.Errorf("monitor: %v", err)
+		}
+		if err := r.Stop(lasting(t, time.Second)); err != nil || top(f.table, "/webdata") != nil {
+			t.Errorf("stop: %v", err)
+		}
+	})
 }
 
 // TestStopOfTwoAlike: of two disks with one name, of which none is on the mount point, a stop leaves alone what
 // others have mounted, and insists on what somebody uses unseen.
 func TestStopOfTwoAlike(t *testing.T) {
-	f := newFake()
-	f.attach()
-	f.add("/dev/vdc", "/mnt/backup")
-	r := webdata(t, f, func(o *Options) { o.Device = "UUID=1" })
-	if err := r.Stop(lasting(t, time.Second)); err != nil || top(f.table, "/mnt/backup") == nil {
-		t.Errorf("stop with the snapshot mounted elsewhere: %v; %v", err, f.table)
-	}
-	f.inUse["/dev/vdb"] = true
-	if err := r.Stop(lasting(t, 200*time.Millisecond)); err == nil {
-		t.Error("the stop went well while something on this machine has the disk")
-	}
+	synctest.Test(t, func(t *testing.T) {
+		f := newFake()
+		f.attach()
+		f.add("/dev/vdc", "/mnt/backup")
+		r := webdata(t, f, func(o *Options) { o.Device = "UUID=1" })
+		if err := r.Stop(lasting(t, time.Second)); err != nil || top(f.table, "/mnt/backup") == nil {
+			t.Errorf("stop with the snapshot mounted elsewhere: %v; %v", err, f.table)
+		}
+		f.inUse["/dev/vdb"] = true
+		if err := r.Stop(lasting(t, 200*time.Millisecond)); err == nil {
+			t.Error("the stop went well while something on this machine has the disk")
+		}
+	})
 }
 
 // TestDiskGone: a disk that is pulled out fails the monitor, also where another one has its name now.
@@ -106,41 +113,43 @@ func TestDiskGone(t *testing.T) {
 // TestClaimed: nothing is mounted, nor checked by fsck, before the cluster has given the disk; then it is looked at
 // anew, since another node may have written to it until that moment.
 func TestClaimed(t *testing.T) {
-	f := newFake()
-	f.names = []state.Claim{{What: "disk 7"}}
-	copy(f.claim.head[extSuper+0x68:], "0123456789abcdef")
-	var asked []state.Claim
-	answer := errors.New("group data has it on node1")
-	r := webdata(t, f, func(o *Options) {
-		o.Fsck = FsckPreen
-		o.Claim = func(_ context.Context, names []state.Claim) error {
-			asked = names
-			return answer
+	synctest.Test(t, func(t *testing.T) {
+		f := newFake()
+		f.names = []state.Claim{{What: "disk 7"}}
+		copy(f.claim.head[extSuper+0x68:], "0123456789abcdef")
+		var asked []state.Claim
+		answer := errors.New("group data has it on node1")
+		r := webdata(t, f, func(o *Options) {
+			o.Fsck = FsckPreen
+			o.Claim = func(_ context.Context, names []state.Claim) error {
+				asked = names
+				return answer
+			}
+		})
+		if err := r.Start(t.Context(), 1, false); err == nil || !strings.Contains(err.Error(), answer.Error()) {
+			t.Errorf("start: %v", err)
+		}
+		if top(f.table, "/webdata") != nil || f.checked != 0 {
+			t.Errorf("mounted, or checked %d times, without the cluster's word", f.checked)
+		}
+		uuid := state.ClaimUUID("30313233-3435-3637-3839-616263646566")
+		uuid.Shared = true // a copy of disk 7 has it, too
+		want := []state.Claim{uuid, {What: "disk 7"}}
+		if !slices.Equal(asked, want) {
+			t.Errorf("claimed %v, want %v", asked, want)
+		}
+		answer, f.calls = nil, nil
+		if err := r.Start(t.Context(), 2, false); err != nil {
+			t.Fatal(err)
+		}
+		if n := strings.Count(strings.Join(f.calls, " "), "claim"); n != 2 {
+			t.Errorf("the disk was looked at %d times: %v", n, f.calls)
+		}
+		asked = nil
+		if err := r.Monitor(t.Context()); err != nil || !slices.Equal(asked, want) {
+			t.Errorf("monitor: %v, claimed %v", err, asked)
 		}
 	})
-	if err := r.Start(t.Context(), 1, false); err == nil || !strings.Contains(err.Error(), answer.Error()) {
-		t.Errorf("start: %v", err)
-	}
-	if top(f.table, "/webdata") != nil || f.checked != 0 {
-		t.Errorf("mounted, or checked %d times, without the cluster's word", f.checked)
-	}
-	uuid := state.ClaimUUID("30313233-3435-3637-3839-616263646566")
-	uuid.Shared = true // a copy of disk 7 has it, too
-	want := []state.Claim{uuid, {What: "disk 7"}}
-	if !slices.Equal(asked, want) {
-		t.Errorf("claimed %v, want %v", asked, want)
-	}
-	answer, f.calls = nil, nil
-	if err := r.Start(t.Context(), 2, false); err != nil {
-		t.Fatal(err)
-	}
-	if n := strings.Count(strings.Join(f.calls, " "), "claim"); n != 2 {
-		t.Errorf("the disk was looked at %d times: %v", n, f.calls)
-	}
-	asked = nil
-	if err := r.Monitor(t.Context()); err != nil || !slices.Equal(asked, want) {
-		t.Errorf("monitor: %v, claimed %v", err, asked)
-	}
 }
 
 // TestCopies: two devices with one UUID are one disk unless both say otherwise by themselves.

@@ -3,6 +3,7 @@ package filesystem
 import (
 	"slices"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"golang.org/x/sys/unix"
@@ -13,38 +14,42 @@ func nas(o *Options) { o.Device, o.Type = "192.168.60.5:/export", "nfs" }
 // TestRemote: a server's file system is mounted by the newest version that both speak, with the server's address; it is
 // watched, and a stop is done when no other mount namespace shows it.
 func TestRemote(t *testing.T) {
-	f := newFake()
-	f.refuse = map[string]error{"vers=4.2": unix.EPROTONOSUPPORT}
-	r := webdata(t, f, func(o *Options) { nas(o); o.Flags = "noatime,soft" })
-	if err := r.Start(lasting(t, time.Second), 1, false); err != nil {
-		t.Fatal(err)
-	}
-	if !slices.Equal(f.data, []string{"soft,addr=192.168.60.5,vers=4.2", "soft,addr=192.168.60.5,vers=4.1"}) {
-		t.Errorf("mount(2) was given %q", f.data)
-	}
-	says(t, r.Monitor(lasting(t, time.Second)), "")
-	says(t, r.Start(lasting(t, time.Second), 1, true), "") // another life of the daemon
-	f.shown = "mounted on /webdata in the mount namespace of box, pid 77"
-	blocked(t, r, 100*time.Millisecond, "namespace of box")
-	f.shown = ""
-	f.add("192.168.60.6:/export", "/webdata").kind = "nfs4"
-	says(t, r.Monitor(lasting(t, time.Second)), "192.168.60.6:/export, and not 192.168.60.5:/export")
-	says(t, r.Start(lasting(t, time.Second), 1, false), "192.168.60.6:/export is mounted on /webdata")
-	says(t, r.Stop(lasting(t, time.Second)), "") // what a start refused was never ours
-	if top(f.table, "/webdata") == nil {
-		t.Error("somebody else's mount is gone")
-	}
+	synctest.Test(t, func(t *testing.T) {
+		f := newFake()
+		f.refuse = map[string]error{"vers=4.2": unix.EPROTONOSUPPORT}
+		r := webdata(t, f, func(o *Options) { nas(o); o.Flags = "noatime,soft" })
+		if err := r.Start(lasting(t, time.Second), 1, false); err != nil {
+			t.Fatal(err)
+		}
+		if !slices.Equal(f.data, []string{"soft,addr=192.168.60.5,vers=4.2", "soft,addr=192.168.60.5,vers=4.1"}) {
+			t.Errorf("mount(2) was given %q", f.data)
+		}
+		says(t, r.Monitor(lasting(t, time.Second)), "")
+		says(t, r.Start(lasting(t, time.Second), 1, true), "") // another life of the daemon
+		f.shown = "mounted on /webdata in the mount namespace of box, pid 77"
+		blocked(t, r, 100*time.Millisecond, "namespace of box")
+		f.shown = ""
+		f.add("192.168.60.6:/export", "/webdata").kind = "nfs4"
+		says(t, r.Monitor(lasting(t, time.Second)), "192.168.60.6:/export, and not 192.168.60.5:/export")
+		says(t, r.Start(lasting(t, time.Second), 1, false), "192.168.60.6:/export is mounted on /webdata")
+		says(t, r.Stop(lasting(t, time.Second)), "") // what a start refused was never ours
+		if top(f.table, "/webdata") == nil {
+			t.Error("somebody else's mount is gone")
+		}
+	})
 }
 
 // TestRemoteVersion: a version in the options is the only one that is tried.
 func TestRemoteVersion(t *testing.T) {
-	f := newFake()
-	f.refuse = map[string]error{"vers": unix.EPROTONOSUPPORT}
-	r := webdata(t, f, func(o *Options) { nas(o); o.Flags = "nfsvers=3,nolock" })
-	says(t, r.Start(lasting(t, time.Second), 1, false), "speaks no version that was asked for")
-	if !slices.Equal(f.data, []string{"nfsvers=3,nolock,addr=192.168.60.5"}) {
-		t.Errorf("mount(2) was given %q", f.data)
-	}
-	says(t, CheckSource("/dev/vdb", "nfs"), "lies on a server")
-	says(t, CheckSource("nas:/x", "ext4"), "is a server's")
+	synctest.Test(t, func(t *testing.T) {
+		f := newFake()
+		f.refuse = map[string]error{"vers": unix.EPROTONOSUPPORT}
+		r := webdata(t, f, func(o *Options) { nas(o); o.Flags = "nfsvers=3,nolock" })
+		says(t, r.Start(lasting(t, time.Second), 1, false), "speaks no version that was asked for")
+		if !slices.Equal(f.data, []string{"nfsvers=3,nolock,addr=192.168.60.5"}) {
+			t.Errorf("mount(2) was given %q", f.data)
+		}
+		says(t, CheckSource("/dev/vdb", "nfs"), "lies on a server")
+		says(t, CheckSource("nas:/x", "ext4"), "is a server's")
+	})
 }

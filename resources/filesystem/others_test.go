@@ -1,13 +1,10 @@
 package filesystem
 
 import (
-	"os"
-	"syscall"
 	"testing"
-	"time"
+	"testing/synctest"
 
 	"github.com/google/go-cmp/cmp"
-	"golang.org/x/sys/unix"
 
 	"github.com/picket-ha/picket/consensus/state"
 )
@@ -56,31 +53,33 @@ func TestStopOwn(t *testing.T) {
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
-			f := newFake()
-			f.devices["/dev/vdc"] = vdc
-			f.names = x.has
-			f.add("/dev/vdb", "/webdata")
-			if x.set != nil {
-				x.set(f)
-			}
-			f.holders = []holder{{41, "postgres", "file"}}
-			before := points(f.table)
-			r := webdata(t, f, func(o *Options) { o.Known = func() []state.Claim { return x.known } })
-			says(t, r.StopOwn(lasting(t, patience), x.listed), "")
-			if x.gone {
-				before = []string{"/"}
-			}
-			if d := cmp.Diff(before, points(f.table)); d != "" || !x.gone && len(f.signals) > 0 {
-				t.Errorf("signals %v, mounts: %s", f.signals, d)
-			}
-			if got := r.Others(t.Context(), x.listed); got != x.left {
-				t.Errorf("left alone is %q, want %q", got, x.left)
-			}
-			if x.listed && !x.gone { // nor is it taken for the group's, or mounted over
-				if err := r.Start(lasting(t, patience), 1, false); err == nil || len(f.table) != len(before) {
-					t.Errorf("started on top of it: %v, %v", err, points(f.table))
+			synctest.Test(t, func(t *testing.T) {
+				f := newFake()
+				f.devices["/dev/vdc"] = vdc
+				f.names = x.has
+				f.add("/dev/vdb", "/webdata")
+				if x.set != nil {
+					x.set(f)
 				}
-			}
+				f.holders = []holder{{41, "postgres", "file"}}
+				before := points(f.table)
+				r := webdata(t, f, func(o *Options) { o.Known = func() []state.Claim { return x.known } })
+				says(t, r.StopOwn(lasting(t, patience), x.listed), "")
+				if x.gone {
+					before = []string{"/"}
+				}
+				if d := cmp.Diff(before, points(f.table)); d != "" || !x.gone && len(f.signals) > 0 {
+					t.Errorf("signals %v, mounts: %s", f.signals, d)
+				}
+				if got := r.Others(t.Context(), x.listed); got != x.left {
+					t.Errorf("left alone is %q, want %q", got, x.left)
+				}
+				if x.listed && !x.gone { // nor is it taken for the group's, or mounted over
+					if err := r.Start(lasting(t, patience), 1, false); err == nil || len(f.table) != len(before) {
+						t.Errorf("started on top of it: %v, %v", err, points(f.table))
+					}
+				}
+			})
 		})
 	}
 }
@@ -104,63 +103,21 @@ func TestStopLeavesOthers(t *testing.T) {
 		}, []string{"/", "/webdata/db"}},
 	} {
 		t.Run(name, func(t *testing.T) {
-			f := newFake()
-			f.devices["/dev/vdc"] = vdc
-			r := webdata(t, f, nil)
-			says(t, r.Start(lasting(t, patience), 1, false), "")
-			x.set(f)
-			if len(x.want) > 1 {
-				f.holders = []holder{{41, "postgres", "file"}}
-			}
-			says(t, r.Stop(lasting(t, patience)), "")
-			if d := cmp.Diff(x.want, points(f.table)); d != "" || len(f.signals) > 0 {
-				t.Errorf("signals %v, mounts: %s", f.signals, d)
-			}
+			synctest.Test(t, func(t *testing.T) {
+				f := newFake()
+				f.devices["/dev/vdc"] = vdc
+				r := webdata(t, f, nil)
+				says(t, r.Start(lasting(t, patience), 1, false), "")
+				x.set(f)
+				if len(x.want) > 1 {
+					f.holders = []holder{{41, "postgres", "file"}}
+				}
+				says(t, r.Stop(lasting(t, patience)), "")
+				if d := cmp.Diff(x.want, points(f.table)); d != "" || len(f.signals) > 0 {
+					t.Errorf("signals %v, mounts: %s", f.signals, d)
+				}
+			})
 		})
-	}
-}
-
-// TestRealLazily: somebody has unmounted the group's file system lazily, and a process goes on writing to it: the stop
-// ends that, or the next owner's would be the second one.
-func TestRealLazily(t *testing.T) {
-	r, node, point := disk(t, "")
-	says(t, r.Start(lasting(t, patience), 1, false), "")
-	user := run(t, point, "sh", "-c", "exec 3>log; echo; exec sleep 60")
-	if err := unix.Unmount(point, unix.MNT_DETACH); err != nil {
-		t.Fatal(err)
-	}
-	says(t, r.Stop(lasting(t, patience)), "")
-	if (&kernel{}).InUse(node) {
-		t.Error("the disk is still in use after the stop")
-	}
-	if err := user.Process.Signal(syscall.Signal(0)); err == nil {
-		t.Error("its user still runs")
-	}
-}
-
-// TestRealOthers: the same with real disks: one that the administrator has mounted by hand in the place of the group's
-// stays, with its user, through a stop and a start that is refused.
-func TestRealOthers(t *testing.T) {
-	r, _, point := disk(t, "")
-	_, theirs, _ := disk(t, "")
-	says(t, r.Start(lasting(t, patience), 1, false), "")
-	if err := unix.Unmount(point, 0); err != nil {
-		t.Fatal(err)
-	}
-	if err := unix.Mount(theirs, point, "ext4", 0, ""); err != nil {
-		t.Fatal(err)
-	}
-	user := run(t, point, "sh", "-c", "echo; exec sleep 60")
-	says(t, r.Monitor(lasting(t, patience)), theirs+", and not ")
-	says(t, r.Stop(lasting(t, patience)), "")
-	says(t, r.Start(lasting(t, patience), 2, false), theirs+" is mounted on "+point)
-	says(t, r.Stop(lasting(t, patience)), "")
-	says(t, r.StopOwn(lasting(t, patience), true), "")
-	if err := user.Process.Signal(syscall.Signal(0)); err != nil || !mounted(t, theirs+" "+point+" ext4") {
-		t.Errorf("the administrator's disk is gone, or who used it: %v", err)
-	}
-	if got, want := r.Others(t.Context(), true), theirs+" (ext4) is mounted on "+point; got != want {
-		t.Errorf("%q, want %q", got, want)
 	}
 }
 
@@ -179,52 +136,6 @@ func TestAtBoot(t *testing.T) {
 	} {
 		if o := r.atBoot("/dev/vda / ext4 defaults 0 1\n" + line + "\n"); (o != nil) != found || found && !o.Works {
 			t.Errorf("%q: %+v", line, o)
-		}
-	}
-}
-
-// TestRealCovered: a shell in the directory that became the mount point has its path, and nothing of the file system.
-func TestRealCovered(t *testing.T) {
-	r, _, point := disk(t, "")
-	if err := os.Mkdir(point, 0o755); err != nil {
-		t.Fatal(err)
-	}
-	shell := run(t, point, "sh", "-c", "exec 3>notes; echo; exec sleep 60")
-	says(t, r.Start(lasting(t, patience), 1, false), "")
-	run(t, point, "sh", "-c", "echo; exec sleep 60")
-	says(t, r.Stop(lasting(t, patience)), "")
-	time.Sleep(50 * time.Millisecond) // it would be dead, and waited for
-	if err := shell.Process.Signal(syscall.Signal(0)); err != nil {
-		t.Errorf("a process that did not use the file system was ended: %v", err)
-	}
-}
-
-// TestRealStopOwn: a disk of this machine under the name and on the mount point of the group's, with a process on it.
-// It stays on a node that is none of the group's, and on one that is where the group's disk has another UUID.
-func TestRealStopOwn(t *testing.T) {
-	r, node, point := disk(t, "")
-	var known []state.Claim
-	r.opt.Known = func() []state.Claim { return known }
-	if err := os.Mkdir(point, 0o755); err != nil {
-		t.Fatal(err)
-	}
-	if err := unix.Mount(node, point, "ext4", 0, ""); err != nil {
-		t.Fatal(err)
-	}
-	user := run(t, point, "sh", "-c", "echo; exec sleep 60")
-	own, err := Names(lasting(t, patience), node)
-	if err != nil || len(own) == 0 {
-		t.Fatalf("the disk has no names: %v %v", own, err)
-	}
-	for _, x := range []struct {
-		known  []state.Claim
-		listed bool
-		stays  bool
-	}{{nil, false, true}, {own, false, true}, {[]state.Claim{state.ClaimUUID("7")}, true, true}, {own, true, false}} {
-		known = x.known
-		says(t, r.StopOwn(lasting(t, patience), x.listed), "")
-		if is := mounted(t, node+" "+point+" ext4"); is != x.stays || x.stays && user.Process.Signal(syscall.Signal(0)) != nil {
-			t.Errorf("%+v: mounted %t", x, is)
 		}
 	}
 }

@@ -1,3 +1,5 @@
+//go:build integration
+
 package filesystem
 
 import (
@@ -9,12 +11,22 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
-	"time"
 
 	"golang.org/x/sys/unix"
 
 	"github.com/picket-ha/picket/integration/testns"
+	"github.com/picket-ha/picket/integration/wait"
 )
+
+// mounted asks the kernel, not the product.
+func mounted(t *testing.T, what string) bool {
+	t.Helper()
+	b, err := os.ReadFile("/proc/self/mounts")
+	if err != nil {
+		t.Fatal(err)
+	}
+	return strings.Contains(string(b), what+" ")
+}
 
 // errMounts says why the tests have no mount table of their own.
 var errMounts = errors.New("needs root, for a mount table of its own")
@@ -26,19 +38,40 @@ func TestMain(m *testing.M) {
 	os.Exit(m.Run())
 }
 
-// patience bounds what is to succeed: a busy machine's disk may take seconds for an unmount.
-const patience = 30 * time.Second
+// attempts is a system that gives up on a stop once that has found the device in use, or has gone through SIGTERM and
+// SIGKILL and looked for users once more.
+type attempts struct {
+	system
+	looks  int
+	giveUp context.CancelFunc
+}
 
-// blocked is a stop that cannot succeed; one that only met a slow disk is asked again.
-func blocked(t *testing.T, r *Filesystem, d time.Duration, words string) {
-	t.Helper()
-	for end := time.Now().Add(patience); ; {
-		err := r.Stop(lasting(t, d))
-		if err == nil || !strings.Contains(err.Error(), "has not returned from the kernel") || time.Now().After(end) {
-			says(t, err, words)
-			return
-		}
+func (a *attempts) InUse(node string) bool {
+	used := a.system.InUse(node)
+	if used {
+		a.giveUp()
 	}
+	return used
+}
+
+func (a *attempts) Holders(ctx context.Context, points []string, devs []devno) ([]holder, error) {
+	list, err := a.system.Holders(ctx, points, devs)
+	if a.looks++; a.looks == 3 {
+		a.giveUp()
+	}
+	return list, err
+}
+
+// stopFails checks the error of a stop that cannot succeed. The stop ends after its attempts instead of at a deadline,
+// which a slow disk could use up first.
+func stopFails(t *testing.T, r *Filesystem, words string) {
+	t.Helper()
+	ctx, cancel := context.WithTimeout(t.Context(), patience)
+	defer cancel()
+	sys := r.sys
+	r.sys = &attempts{system: sys, giveUp: cancel}
+	defer func() { r.sys = sys }()
+	says(t, r.stop(ctx), words)
 }
 
 // disk makes a small ext4 on a loop device that ends with the test, and a resource for it.
@@ -88,16 +121,6 @@ func diskOf(t testing.TB, kind string, size int64, args []string, options string
 		t.Fatal(err)
 	}
 	return r, node, point
-}
-
-// mounted asks the kernel, not the product.
-func mounted(t *testing.T, what string) bool {
-	t.Helper()
-	b, err := os.ReadFile("/proc/self/mounts")
-	if err != nil {
-		t.Fatal(err)
-	}
-	return strings.Contains(string(b), what+" ")
 }
 
 // run starts a process that ends with the test.
@@ -172,7 +195,7 @@ func TestRealRefusals(t *testing.T) {
 		t.Fatal(err)
 	}
 	says(t, r.Start(lasting(t, patience), 1, false), "in use on this node")
-	blocked(t, r, time.Second, "in use on this node")
+	stopFails(t, r, "in use on this node")
 	unix.Close(fd)
 	says(t, r.Stop(lasting(t, patience)), "")
 
@@ -216,9 +239,7 @@ func TestRealHolders(t *testing.T) {
 			if mounted(t, point) {
 				t.Fatal("the stop said that it is gone")
 			}
-			if by.Process.Signal(unix.Signal(0)) == nil && name == "stubborn" {
-				time.Sleep(50 * time.Millisecond) // it is dead, and being waited for
-			}
+			wait.Until(t, patience, "its user has ended", func() bool { return by.Process.Signal(unix.Signal(0)) != nil })
 			if err := bystander.Process.Signal(unix.Signal(0)); err != nil {
 				t.Errorf("a process that had nothing to do with it was ended: %v", err)
 			}
@@ -234,8 +255,11 @@ func TestRealHolders(t *testing.T) {
 		if out, err := exec.Command("cp", sleep, point+"/mysleep").CombinedOutput(); err != nil {
 			t.Fatalf("%v: %s", err, out)
 		}
-		run(t, "/", "sh", "-c", "echo; exec "+point+"/mysleep 60")
-		time.Sleep(50 * time.Millisecond) // until the exec is done
+		user := run(t, "/", "sh", "-c", "echo; exec "+point+"/mysleep 60")
+		wait.Until(t, patience, "the program runs", func() bool {
+			exe, _ := os.Readlink(fmt.Sprintf("/proc/%d/exe", user.Process.Pid))
+			return exe == point+"/mysleep"
+		})
 		says(t, r.Stop(lasting(t, patience)), "")
 	})
 	t.Run("picket itself", func(t *testing.T) {
@@ -252,7 +276,7 @@ func TestRealHolders(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		blocked(t, r, 2*time.Second, "is still in use: held by")
+		stopFails(t, r, "is still in use: held by")
 		h.Close()
 		says(t, r.Stop(lasting(t, patience)), "")
 	})
@@ -294,7 +318,7 @@ func TestRealNamespace(t *testing.T) {
 	r, _, point := disk(t, "")
 	says(t, r.Start(lasting(t, patience), 1, false), "")
 	box := run(t, "/", "unshare", "-m", "sh", "-c", "echo; exec sleep 60")
-	blocked(t, r, 3*time.Second, fmt.Sprintf("pid %d", box.Process.Pid))
+	stopFails(t, r, fmt.Sprintf("pid %d", box.Process.Pid))
 	if mounted(t, point) {
 		t.Error("it is still mounted here")
 	}

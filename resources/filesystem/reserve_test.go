@@ -4,6 +4,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"testing/synctest"
 
 	"github.com/picket-ha/picket/consensus/ids"
 	"github.com/picket-ha/picket/resources/reservation"
@@ -14,36 +15,38 @@ func reserving(o *Options) { o.Reserve = true }
 // TestReserve: the disk refuses the owner before when it is checked and mounted, and goes on refusing it when it is
 // unmounted; a restarted daemon goes on with it, and a newer owner is seen.
 func TestReserve(t *testing.T) {
-	f := newFake()
-	f.keys = &keys{f: f, others: reservation.KeyOf(7)}
-	r := webdata(t, f, func(o *Options) { o.Reserve, o.Fsck = true, FsckPreen })
-	if err := r.Start(lasting(t, patience), 9, false); err != nil {
-		t.Fatal(err)
-	}
-	want := []string{"register", "preempt", "fsck", "mount"}
-	got := slices.DeleteFunc(slices.Clone(f.calls), func(c string) bool { return !slices.Contains(want, c) })
-	if got = slices.Compact(got); !slices.Equal(got, want) {
-		t.Errorf("the order is %v, want %v", got, want)
-	}
-	if err := r.Monitor(lasting(t, patience)); err != nil {
-		t.Error(err)
-	}
-	r = webdata(t, f, reserving)
-	if err := r.Start(lasting(t, patience), 12, true); err != nil || f.keys.mine != reservation.KeyOf(12) {
-		t.Errorf("a restarted daemon has the key %v: %v", f.keys.mine, err)
-	}
-	f.keys.mine, f.keys.others = 0, reservation.KeyOf(15)
-	if err := r.Monitor(lasting(t, patience)); err == nil ||
-		!strings.Contains(err.Error(), "a later owner has taken it") {
-		t.Errorf("the disk was taken: %v", err)
-	}
-	if err := webdata(t, f, reserving).Start(lasting(t, patience), 14, true); err == nil {
-		t.Error("a daemon adopts what another owner has had since")
-	}
-	f.keys.mine, f.keys.others = reservation.KeyOf(12), 0
-	if err := r.Stop(lasting(t, patience)); err != nil || f.keys.mine == 0 {
-		t.Errorf("a stop opens the disk to all: %v", err)
-	}
+	synctest.Test(t, func(t *testing.T) {
+		f := newFake()
+		f.keys = &keys{f: f, others: reservation.KeyOf(7)}
+		r := webdata(t, f, func(o *Options) { o.Reserve, o.Fsck = true, FsckPreen })
+		if err := r.Start(lasting(t, patience), 9, false); err != nil {
+			t.Fatal(err)
+		}
+		want := []string{"register", "preempt", "fsck", "mount"}
+		got := slices.DeleteFunc(slices.Clone(f.calls), func(c string) bool { return !slices.Contains(want, c) })
+		if got = slices.Compact(got); !slices.Equal(got, want) {
+			t.Errorf("the order is %v, want %v", got, want)
+		}
+		if err := r.Monitor(lasting(t, patience)); err != nil {
+			t.Error(err)
+		}
+		r = webdata(t, f, reserving)
+		if err := r.Start(lasting(t, patience), 12, true); err != nil || f.keys.mine != reservation.KeyOf(12) {
+			t.Errorf("a restarted daemon has the key %v: %v", f.keys.mine, err)
+		}
+		f.keys.mine, f.keys.others = 0, reservation.KeyOf(15)
+		if err := r.Monitor(lasting(t, patience)); err == nil ||
+			!strings.Contains(err.Error(), "a later owner has taken it") {
+			t.Errorf("the disk was taken: %v", err)
+		}
+		if err := webdata(t, f, reserving).Start(lasting(t, patience), 14, true); err == nil {
+			t.Error("a daemon adopts what another owner has had since")
+		}
+		f.keys.mine, f.keys.others = reservation.KeyOf(12), 0
+		if err := r.Stop(lasting(t, patience)); err != nil || f.keys.mine == 0 {
+			t.Errorf("a stop opens the disk to all: %v", err)
+		}
+	})
 }
 
 // TestTwin: only a disk that is reserved minds two machines that it takes for one.
@@ -66,12 +69,14 @@ func TestReserveRefused(t *testing.T) {
 		"foreign": {0xabc, 9, "somebody else than picket has registered the key 0xabc"},
 	} {
 		t.Run(name, func(t *testing.T) {
-			f := newFake()
-			f.keys = &keys{f: f, others: c.others}
-			err := webdata(t, f, reserving).Start(lasting(t, patience), c.epoch, false)
-			if err == nil || !strings.Contains(err.Error(), c.want) || slices.Contains(f.calls, "mount") {
-				t.Errorf("%v after %v", err, f.calls)
-			}
+			synctest.Test(t, func(t *testing.T) {
+				f := newFake()
+				f.keys = &keys{f: f, others: c.others}
+				err := webdata(t, f, reserving).Start(lasting(t, patience), c.epoch, false)
+				if err == nil || !strings.Contains(err.Error(), c.want) || slices.Contains(f.calls, "mount") {
+					t.Errorf("%v after %v", err, f.calls)
+				}
+			})
 		})
 	}
 	f := newFake()

@@ -21,6 +21,8 @@ const (
 	// file system.
 	unmountPause = 10 * time.Millisecond
 	holdersPause = 150 * time.Millisecond
+	// searchLead is how long before the end of a stop, at most, the search for other mounts of a busy device begins.
+	searchLead = 2 * time.Second
 	// detachAfter is how often new processes may come in the place of killed ones, also after their cgroup was killed,
 	// before the path is taken away from them.
 	detachAfter = 3
@@ -299,10 +301,37 @@ func (s *stopping) usersText() string {
 	return "held by " + describeUsers(s.last, s.pins)
 }
 
+// searchAhead returns a function like system.Elsewhere for the moment when ctx ends. Reading the mount tables of all
+// processes can take longer than replyTime on a busy machine, and the stop would then blame the disk instead of naming
+// the namespace. So the search is also run in the background shortly before the deadline, unless cancel is called.
+func (f *Filesystem) searchAhead(ctx context.Context, dev devno) (elsewhere func() (string, bool), cancel func()) {
+	found := make(chan string, 1)
+	cancel = func() {}
+	if end, ok := ctx.Deadline(); ok {
+		left := time.Until(end)
+		timer := time.AfterFunc(left-min(left/2, searchLead), func() {
+			if who, shown := f.sys.Elsewhere(dev); shown {
+				found <- who
+			}
+		})
+		cancel = func() { timer.Stop() }
+	}
+	return func() (string, bool) {
+		select {
+		case who := <-found:
+			return who, true
+		default:
+			return f.sys.Elsewhere(dev)
+		}
+	}, cancel
+}
+
 // free verifies that nothing on this machine has the device any more: a mount namespace that was made while the file
 // system was mounted (a container) may still show it, and the disk would be written from here.
 func (s *stopping) free(ctx context.Context, dev devno, node string, touched bool) error {
 	f := s.f
+	elsewhere, cancel := f.searchAhead(ctx, dev)
+	defer cancel()
 	for {
 		f.lane.enter("open(2) of the device")
 		if s.lazy { // the table proves nothing then: only an exclusive open of the disk does
@@ -328,9 +357,9 @@ func (s *stopping) free(ctx context.Context, dev devno, node string, touched boo
 		case <-ctx.Done():
 			shown := s.lazy
 			if !s.lazy {
-				who, shown = f.sys.Elsewhere(dev)
+				who, shown = elsewhere()
 			} else if len(s.last)+len(s.pins) == 0 { // a mount namespace keeps it without any process that uses it
-				if there, is := f.sys.Elsewhere(dev); is {
+				if there, is := elsewhere(); is {
 					who = there
 				}
 			}

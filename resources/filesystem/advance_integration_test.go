@@ -1,0 +1,31 @@
+//go:build integration
+
+package filesystem
+
+import (
+	"testing"
+
+	"golang.org/x/sys/unix"
+)
+
+// TestWritten reads the kernel's count of a real device, where this machine has one.
+func TestWritten(t *testing.T) {
+	var st unix.Stat_t
+	if err := unix.Stat("/", &st); err != nil {
+		t.Fatal(err)
+	}
+	table, err := (&kernel{}).Mounts()
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, m := range table {
+		d := m.dev
+		if m.disk != (devno{}) {
+			d = m.disk
+		}
+		if d.major != 0 && (&kernel{}).Written(d, "") > 0 {
+			return
+		}
+	}
+	t.Skip("no disk of this machine was ever written to")
+}

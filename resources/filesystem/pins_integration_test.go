@@ -1,0 +1,206 @@
+//go:build integration
+
+package filesystem
+
+import (
+	"bytes"
+	"log/slog"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+
+	"golang.org/x/sys/unix"
+)
+
+// TestRealTypes: every type that the kernel has and whose mkfs is here: mounted, watched by reading and writing,
+// refused under another type's name, unmounted, and free.
+func TestRealTypes(t *testing.T) {
+	for kind, x := range map[string]struct {
+		size         int64
+		args         []string
+		flags, other string
+	}{"ext3": {16 << 20, []string{"-q", "-F"}, "noatime,data=ordered", "xfs"}, "ext4": {16 << 20, []string{"-q", "-F"}, "noatime,data=ordered", "btrfs"},
+		"xfs": {320 << 20, []string{"-q", "-f"}, "noatime,nouuid", "ext4"}, "btrfs": {128 << 20, []string{"-q", "-f"}, "noatime,compress=lzo", "ext3"}} {
+		t.Run(kind, func(t *testing.T) {
+			r, node, point := diskOf(t, kind, x.size, x.args, x.flags)
+			says(t, r.Start(lasting(t, patience), 1, false), "")
+			if !mounted(t, node+" "+point+" "+kind) && !(kind == "ext3" && mounted(t, node+" "+point+" ext4")) {
+				t.Fatal("not mounted")
+			}
+			says(t, r.Monitor(lasting(t, patience)), "")
+			says(t, r.MonitorDepth(lasting(t, patience), DepthWrite), "")
+			if list, _ := os.ReadDir(point); len(list) > 1 {
+				t.Errorf("the write test left something behind: %v", list)
+			}
+			if err := os.WriteFile(point+"/page", []byte("hello"), 0o600); err != nil {
+				t.Fatal(err)
+			}
+			if f, err := os.Open(point + "/page"); err == nil {
+				holds := r.users(lasting(t, patience))
+				if !strings.Contains(holds, "file)") {
+					t.Errorf("the users of it are %q", holds)
+				}
+				f.Close()
+			}
+			run(t, point, "sh", "-c", "echo; exec sleep 60")
+			says(t, r.Stop(lasting(t, patience)), "")
+			if mounted(t, point) || r.sys.InUse(node) {
+				t.Fatal("the stop said that it is gone")
+			}
+			wrong := r.opt
+			wrong.Type, wrong.Flags = x.other, ""
+			w, err := r.Again(wrong)
+			if err != nil {
+				t.Fatal(err)
+			}
+			says(t, w.Start(lasting(t, patience), 2, false), "holds no "+x.other)
+			says(t, r.Start(lasting(t, patience), 3, false), "")
+			if b, err := os.ReadFile(point + "/page"); string(b) != "hello" {
+				t.Errorf("%q, %v", b, err)
+			}
+			says(t, r.Stop(lasting(t, patience)), "")
+		})
+	}
+}
+
+// TestRealFsck: a real e2fsck: nothing to do, something that it repairs, something that it leaves to a person.
+func TestRealFsck(t *testing.T) {
+	r, node, point := disk(t, "")
+	r.opt.Fsck = FsckPreen
+	if _, err := exec.LookPath("fsck.ext4"); err != nil {
+		t.Skip("needs fsck.ext4")
+	}
+	says(t, r.Start(lasting(t, patience), 1, false), "")
+	says(t, r.Stop(lasting(t, patience)), "")
+	damage := func(commands ...string) {
+		t.Helper()
+		for _, c := range commands {
+			if out, err := exec.Command("debugfs", "-w", "-R", c, node).CombinedOutput(); err != nil {
+				t.Skipf("needs debugfs: %v %s", err, out)
+			}
+		}
+	}
+	damage("ssv state 2", "ssv free_blocks_count 1") // "errors were noted": checked whole, counts are mended
+	says(t, r.Start(lasting(t, patience), 2, false), "")
+	if c, err := r.sys.Claim(node); err == nil {
+		t.Errorf("claimed while it is mounted: %v", c.contents())
+	}
+	says(t, r.Stop(lasting(t, patience)), "")
+	if c, err := r.sys.Claim(node); err != nil || c.damaged() {
+		t.Errorf("fsck left the mark of an error: %v", err)
+	}
+	damage("ssv state 2", "clri <2>") // the root directory is gone: that is for a person
+	says(t, r.Start(lasting(t, patience), 3, false), "does not repair by itself")
+	if mounted(t, point) {
+		t.Error("it was mounted")
+	}
+}
+
+// alwaysBusy has a user at every attempt to unmount, as happens by luck where enough of them come again.
+type alwaysBusy struct{ system }
+
+func (alwaysBusy) Unmount(string) error { return unix.EBUSY }
+
+// TestRealLazy: processes that others start again, which are no users themselves, and are in picket's own cgroup.
+func TestRealLazy(t *testing.T) {
+	r, node, point := disk(t, "")
+	says(t, r.Start(lasting(t, patience), 1, false), "")
+	if err := os.WriteFile(filepath.Join(point, "file"), nil, 0o600); err != nil {
+		t.Fatal(err)
+	}
+	for range 12 { // while one is ended the others come back
+		run(t, "/", "sh", "-c", "echo; while :; do (exec sleep 1000 <"+point+"/file) 2>/dev/null || sleep 0.01; done")
+	}
+	for r.users(lasting(t, patience)) == "" {
+		time.Sleep(time.Millisecond)
+	}
+	r.sys = alwaysBusy{r.sys}
+	var log bytes.Buffer
+	r.log = slog.New(slog.NewTextHandler(&log, nil))
+	says(t, r.Stop(lasting(t, patience)), "")
+	if mounted(t, point) || r.sys.InUse(node) {
+		t.Fatal("the stop said that it is gone")
+	}
+	if !strings.Contains(log.String(), "unmounted lazily") {
+		t.Errorf("it went without the last rung:\n%s", log.String())
+	}
+}
+
+// TestRealLoop: a loop device of a file on it is named, and detached.
+func TestRealLoop(t *testing.T) {
+	r, _, point := disk(t, "")
+	says(t, r.Start(lasting(t, patience), 1, false), "")
+	file := filepath.Join(point, "inner")
+	if err := os.WriteFile(file, make([]byte, 1<<20), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	out, err := exec.Command("losetup", "--find", "--show", file).CombinedOutput()
+	if err != nil {
+		t.Skipf("needs a second loop device: %s", out)
+	}
+	inner := strings.TrimSpace(string(out))
+	t.Cleanup(func() { _ = exec.Command("losetup", "-d", inner).Run() })
+	if got := r.users(lasting(t, patience)); !strings.Contains(got, "the loop device "+inner+" of "+file) {
+		t.Errorf("%q", got)
+	}
+	fd, err := unix.Open(inner, unix.O_RDONLY|unix.O_EXCL|unix.O_CLOEXEC, 0) // somebody uses it: it is left
+	if err != nil {
+		t.Fatal(err)
+	}
+	stopFails(t, r, "the loop device "+inner)
+	unix.Close(fd)
+	says(t, r.Stop(lasting(t, patience)), "")
+}
+
+// TestRealCgroup: the cgroup of a user of the file system is ended as a whole, with a process that is no user itself;
+// that of a process that uses nothing is left alone, and so is picket's own.
+func TestRealCgroup(t *testing.T) {
+	r, _, point := disk(t, "")
+	root, err := cgroupRoot()
+	if err != nil {
+		t.Skip(err)
+	}
+	group := filepath.Join(root, "picket-filesystem-test-"+filepath.Base(filepath.Dir(filepath.Dir(point))))
+	if err := os.Mkdir(group, 0o755); err != nil {
+		t.Skipf("needs a cgroup of its own: %v", err)
+	}
+	t.Cleanup(func() {
+		_ = os.WriteFile(group+"/cgroup.kill", []byte("1"), 0)
+		for end := time.Now().Add(patience); os.Remove(group) != nil && time.Now().Before(end); {
+			time.Sleep(10 * time.Millisecond)
+		}
+	})
+	if err := unix.Access(group+"/cgroup.kill", unix.W_OK); err != nil {
+		t.Skipf("needs cgroup.kill (Linux 5.14): %v", err)
+	}
+	says(t, r.Start(lasting(t, patience), 1, false), "")
+	enter := "echo 0 >" + group + "/cgroup.procs && "
+	idle := run(t, "/", "sh", "-c", enter+"echo; exec sleep 1000")
+	user := run(t, "/", "sh", "-c", enter+"cd "+point+" && echo; exec sleep 1000")
+	own := run(t, point, "sh", "-c", "echo; exec sleep 1000")
+	points := []string{point}
+	if _, err := r.sys.KillGroup(idle.Process.Pid, points, nil); err == nil {
+		t.Fatal("a cgroup was ended for a process that uses nothing")
+	}
+	if _, err := r.sys.KillGroup(own.Process.Pid, points, nil); err == nil {
+		t.Fatal("picket's own cgroup was ended")
+	}
+	name, err := r.sys.KillGroup(user.Process.Pid, points, nil)
+	if err != nil || !strings.HasSuffix(group, name) {
+		t.Fatalf("%q: %v", name, err)
+	}
+	for _, p := range []*exec.Cmd{idle, user} {
+		for end := time.Now().Add(patience); p.Process.Signal(unix.Signal(0)) == nil; time.Sleep(10 * time.Millisecond) {
+			if time.Now().After(end) {
+				t.Fatal("a process of the cgroup lives")
+			}
+		}
+	}
+	if own.Process.Signal(unix.Signal(0)) != nil {
+		t.Error("a process of another cgroup was ended")
+	}
+	says(t, r.Stop(lasting(t, patience)), "")
+}

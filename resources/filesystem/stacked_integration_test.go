@@ -1,0 +1,74 @@
+//go:build integration
+
+package filesystem
+
+import (
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"golang.org/x/sys/unix"
+)
+
+// The cluster file names a whole disk whose partition is in use on this node: the start fails, nothing is touched, and
+// the stop is a good one.
+func TestWholeDisk(t *testing.T) {
+	if errMounts != nil {
+		t.Skip(errMounts)
+	}
+	dir, err := filepath.EvalSymlinks(t.TempDir())
+	if err != nil {
+		t.Fatal(err)
+	}
+	image, point := filepath.Join(dir, "image"), filepath.Join(dir, "own")
+	if err := os.WriteFile(image, nil, 0o600); err != nil {
+		t.Fatal(err)
+	}
+	if err := os.Truncate(image, 32<<20); err != nil {
+		t.Fatal(err)
+	}
+	out, err := exec.Command("losetup", "--find", "--show", image).CombinedOutput()
+	if err != nil {
+		t.Skipf("needs a loop device: %s", out)
+	}
+	disk := strings.TrimSpace(string(out))
+	t.Cleanup(func() {
+		_ = unix.Unmount(point, unix.MNT_DETACH)
+		_ = exec.Command("delpart", disk, "1").Run() // it would outlive the device's use
+		if out, err := exec.Command("losetup", "-d", disk).CombinedOutput(); err != nil {
+			t.Errorf("%v: %s", err, out)
+		}
+	})
+	if out, err := exec.Command("addpart", disk, "1", "2048", "32768").CombinedOutput(); err != nil {
+		t.Skipf("needs partitions of loop devices: %s", out)
+	}
+	text, err := os.ReadFile("/sys/block/" + filepath.Base(disk) + "/" + filepath.Base(disk) + "p1/dev")
+	number, ok := parseDevno(strings.TrimSpace(string(text)), 10)
+	if err != nil || !ok {
+		t.Fatalf("its partition: %q %v", text, err)
+	}
+	part := filepath.Join(dir, "part") // without udev there is no node for it
+	if err := unix.Mknod(part, unix.S_IFBLK|0o600, int(unix.Mkdev(number.major, number.minor))); err != nil {
+		t.Skip("needs to make device nodes: ", err)
+	}
+	if out, err := exec.Command("mkfs.ext4", "-q", "-F", part).CombinedOutput(); err != nil {
+		t.Skipf("needs mkfs.ext4: %s", out)
+	}
+	if err := os.Mkdir(point, 0o755); err != nil {
+		t.Fatal(err)
+	}
+	if err := unix.Mount(part, point, "ext4", 0, ""); err != nil {
+		t.Fatal(err)
+	}
+	r, err := New(Options{ID: "filesystem:/webdata", Mount: filepath.Join(dir, "webdata"), Device: disk, Type: "ext4"})
+	if err != nil {
+		t.Fatal(err)
+	}
+	says(t, r.Start(lasting(t, patience), 1, false), "is in use on this node")
+	says(t, r.Stop(lasting(t, patience)), "")
+	if !mounted(t, point) {
+		t.Error("the machine's own file system was unmounted")
+	}
+}

@@ -1,3 +1,5 @@
+//go:build integration
+
 package ocf
 
 import (
@@ -15,11 +17,15 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/picket-ha/picket/consensus/ids"
 	"github.com/picket-ha/picket/consensus/state"
 	"github.com/picket-ha/picket/integration/testns"
+	"github.com/picket-ha/picket/integration/tier"
 	"github.com/picket-ha/picket/integration/wait"
 	"github.com/picket-ha/picket/resources/process"
 )
+
+func value(name, v string) state.Param { return state.Param{Name: name, Value: v} }
 
 var update = flag.Bool("update", false, "rewrite docs/agents.md: the table of what was run on this machine")
 
@@ -34,27 +40,25 @@ var asked = []string{"Dummy", "Stateful", "Delay", "IPaddr2", "Filesystem", "pgs
 type play struct {
 	params  []state.Param
 	needs   string // a program; without it the agent is not run
-	prepare func(t *testing.T, s *stage) []state.Param
+	prepare func(t *testing.T, s *debianStage) []state.Param
 	// seen reports whether the resource is there, without asking the agent.
-	seen  func(t *testing.T, s *stage) bool
+	seen  func(t *testing.T, s *debianStage) bool
 	shown string // what seen looks at, for the table
 	depth int
-	big   bool                            // it needs a big package: make test-all runs it
-	rows  func(*testing.T, *stage) string // what an orderly stop must not lose
+	big   bool                                  // it needs a big package: make test-all runs it
+	rows  func(*testing.T, *debianStage) string // what an orderly stop must not lose
 }
-
-func value(name, v string) state.Param { return state.Param{Name: name, Value: v} }
 
 // plays are the agents that run in namespaces on an ordinary machine.
 func plays() map[string]play {
-	exists := func(name string) func(*testing.T, *stage) bool {
-		return func(_ *testing.T, s *stage) bool {
+	exists := func(name string) func(*testing.T, *debianStage) bool {
+		return func(_ *testing.T, s *debianStage) bool {
 			_, err := os.Stat(filepath.Join(s.places.Tmp, name))
 			return err == nil
 		}
 	}
-	prints := func(want string, argv ...string) func(*testing.T, *stage) bool {
-		return func(t *testing.T, _ *stage) bool {
+	prints := func(want string, argv ...string) func(*testing.T, *debianStage) bool {
+		return func(t *testing.T, _ *debianStage) bool {
 			out, err := exec.Command(argv[0], argv[1:]...).CombinedOutput()
 			if err != nil {
 				t.Fatalf("%v: %v: %s", argv, err, out)
@@ -69,7 +73,7 @@ func plays() map[string]play {
 		"IPaddr2": {
 			params: []state.Param{value("ip", "192.168.77.200"), value("cidr_netmask", "24"), value("nic", "pub0")},
 			needs:  "ip",
-			prepare: func(t *testing.T, _ *stage) []state.Param {
+			prepare: func(t *testing.T, _ *debianStage) []state.Param {
 				for _, c := range []string{"link add pub0 type veth peer name pub1", "address add 192.168.77.11/24 dev pub0", "link set pub0 up", "link set pub1 up", "link set lo up"} {
 					if out, err := exec.Command("ip", strings.Fields(c)...).CombinedOutput(); err != nil {
 						t.Fatalf("ip %s: %v: %s", c, err, out)
@@ -83,12 +87,12 @@ func plays() map[string]play {
 		},
 		"Filesystem": {
 			needs: "modprobe",
-			prepare: func(t *testing.T, s *stage) []state.Param {
+			prepare: func(t *testing.T, s *debianStage) []state.Param {
 				from, to := t.TempDir(), t.TempDir()
 				s.mark = to
 				return []state.Param{value("device", from), value("directory", to), value("fstype", "none"), value("options", "bind")}
 			},
-			seen: func(t *testing.T, s *stage) bool {
+			seen: func(t *testing.T, s *debianStage) bool {
 				b, err := os.ReadFile("/proc/self/mountinfo")
 				return err == nil && strings.Contains(string(b), " "+s.mark+" ")
 			},
@@ -96,11 +100,11 @@ func plays() map[string]play {
 			depth: 20,
 		},
 		"symlink": {
-			prepare: func(t *testing.T, s *stage) []state.Param {
+			prepare: func(t *testing.T, s *debianStage) []state.Param {
 				s.mark = filepath.Join(t.TempDir(), "link")
 				return []state.Param{value("link", s.mark), value("target", "/etc/hostname")}
 			},
-			seen:  func(_ *testing.T, s *stage) bool { _, err := os.Lstat(s.mark); return err == nil },
+			seen:  func(_ *testing.T, s *debianStage) bool { _, err := os.Lstat(s.mark); return err == nil },
 			shown: "the link",
 		},
 		"apache": {
@@ -137,7 +141,7 @@ func plays() map[string]play {
 
 // sessions asks a PostgreSQL for the rows of a table that is emptied where the server was not stopped in order
 // (UNLOGGED), and makes it with one row first.
-func sessions(t *testing.T, s *stage) string {
+func sessions(t *testing.T, s *debianStage) string {
 	out, err := exec.Command("psql", "-h", s.mark, "-p", "54399", "-U", "postgres", "-Atqc",
 		"CREATE UNLOGGED TABLE IF NOT EXISTS sessions AS SELECT 7; SELECT count(*) FROM sessions").CombinedOutput()
 	if err != nil {
@@ -147,7 +151,7 @@ func sessions(t *testing.T, s *stage) string {
 }
 
 // sleeps reports whether the resource has a process that is known to be its own.
-func sleeps(t *testing.T, s *stage) bool {
+func sleeps(t *testing.T, s *debianStage) bool {
 	list, err := s.host.Left(s.id)
 	if err != nil {
 		t.Fatal(err)
@@ -156,7 +160,7 @@ func sleeps(t *testing.T, s *stage) bool {
 }
 
 // database makes an empty one, as the user postgres.
-func database(t *testing.T, s *stage) []state.Param {
+func database(t *testing.T, s *debianStage) []state.Param {
 	dir, err := os.MkdirTemp("/tmp", "picket-pg-")
 	if err != nil {
 		t.Fatal(err)
@@ -180,7 +184,7 @@ func loopback(t *testing.T) {
 }
 
 // webserver writes the least configuration of an Apache that tells its status.
-func webserver(t *testing.T, _ *stage) []state.Param {
+func webserver(t *testing.T, _ *debianStage) []state.Param {
 	loopback(t)
 	dir := t.TempDir()
 	conf := "ServerRoot " + dir + "\nPidFile " + dir + "/pid\nErrorLog " + dir + "/error.log\nListen 127.0.0.1:8088\nServerName localhost\n"
@@ -195,7 +199,7 @@ func webserver(t *testing.T, _ *stage) []state.Param {
 }
 
 // mariadb makes an empty database.
-func mariadb(t *testing.T, _ *stage) []state.Param {
+func mariadb(t *testing.T, _ *debianStage) []state.Param {
 	dir, err := os.MkdirTemp("/tmp", "picket-mysql-")
 	if err != nil {
 		t.Fatal(err)
@@ -219,13 +223,14 @@ type row struct{ name, meta, params, run string }
 // Debian's agents, as they are: what they say of themselves is understood, and those that can run in namespaces are
 // run, and seen from outside.
 func TestDebianAgents(t *testing.T) {
+	t.Parallel()
 	if _, err := os.Stat(Root + "/resource.d/heartbeat/Dummy"); err != nil {
 		t.Skip("Debian's resource-agents is not installed: packaging/host.sh tools does it where it may; not one of its agents was run")
 	}
 	if os.Geteuid() != 0 {
 		t.Skip("needs root: agents are run in namespaces of their own")
 	}
-	if !testns.Apart(t, unix.CLONE_NEWNS|unix.CLONE_NEWNET) {
+	if !apart(t) {
 		return
 	}
 	rows := map[string]row{}
@@ -235,13 +240,14 @@ func TestDebianAgents(t *testing.T) {
 	}
 	list = slices.DeleteFunc(list, func(e os.DirEntry) bool { return e.Name()[0] == '.' }) // links for agents of old
 	played := plays()
-	if testing.Short() {
+	if !tier.Slow {
 		list = slices.DeleteFunc(list,
 			func(e os.DirEntry) bool { return played[e.Name()].shown == "" && !slices.Contains(asked, e.Name()) })
 	}
 	var bad []string
+	s := real(t)
 	for _, e := range list {
-		r := describe(t, e.Name())
+		r := s.describe(e.Name())
 		rows[e.Name()] = r
 		if r.meta != "yes" {
 			bad = append(bad, e.Name()+": "+r.meta)
@@ -255,11 +261,11 @@ func TestDebianAgents(t *testing.T) {
 	t.Logf("the metadata of %d of %d agents was read; not of: %s", len(list)-len(bad), len(list), strings.Join(bad, "; "))
 	skipped := false
 	for name, p := range played {
+		if p.big && !tier.Slow {
+			skipped = true
+			continue
+		}
 		t.Run(name, func(t *testing.T) {
-			if p.big && testing.Short() {
-				skipped = true
-				t.Skipf("%s needs a big package: make test-all runs it", name)
-			}
 			if _, err := exec.LookPath(p.needs); p.needs != "" && err != nil {
 				skipped = true
 				t.Skipf("%s is not run: it needs %s", name, p.needs)
@@ -284,18 +290,39 @@ func TestDebianAgents(t *testing.T) {
 	case skipped || !strings.Contains(string(have), version()):
 		t.Logf("docs/agents.md was made with other packages than this machine has: it is not compared")
 	case !t.Failed():
-		t.Errorf("docs/agents.md is not what was seen here: go test ./resources/ocf -run DebianAgents -update, and read the difference")
+		t.Errorf("docs/agents.md is not what was seen here: go test -tags integration,slow ./resources/ocf -run DebianAgents -update, and read the difference")
 	}
 }
 
-// real is a stage with Debian's own OCF_ROOT.
-func real(t *testing.T) *stage {
-	s := newStage(t)
-	s.places.Root = Root
-	return s
+// apart runs the calling test again in namespaces of its own, and reports whether this is that run. Debian's agents
+// write to /run and /var/log, which are empty there, and they look for the system's programs.
+func apart(t *testing.T) bool {
+	if !testns.Apart(t, unix.CLONE_NEWNS|unix.CLONE_NEWNET) {
+		return false
+	}
+	for _, dir := range []string{"/run", "/var/log"} {
+		if err := unix.Mount("none", dir, "tmpfs", 0, "mode=755"); err != nil {
+			t.Fatal(err)
+		}
+	}
+	programs = systemPrograms
+	return true
 }
 
-func (s *stage) debian(name string, params []state.Param) *Agent {
+// debianStage is a stage with Debian's own OCF_ROOT.
+type debianStage struct {
+	*stage
+	id   ids.Resource // of the agent that is run
+	mark string       // what that agent makes
+}
+
+func real(t *testing.T) *debianStage {
+	s := newStage(t)
+	s.places.Root = Root
+	return &debianStage{stage: s}
+}
+
+func (s *debianStage) debian(name string, params []state.Param) *Agent {
 	s.t.Helper()
 	s.id = ID("heartbeat", name, "")
 	a, err := New(Options{ID: s.id, Provider: "heartbeat", Agent: name, Instance: name, Params: params, Node: "node1", Interval: 10 * time.Second, Places: s.places, Supervisor: s.host})
@@ -305,8 +332,7 @@ func (s *stage) debian(name string, params []state.Param) *Agent {
 	return a
 }
 
-func describe(t *testing.T, name string) row {
-	s := real(t)
+func (s *debianStage) describe(name string) row {
 	m, err := s.debian(name, nil).Metadata(wait.Context(s.t, time.Minute))
 	if err != nil {
 		return row{name: name, meta: err.Error()}
@@ -360,7 +386,7 @@ func (p play) run(t *testing.T, name string) string {
 }
 
 // kept stops a service within the time that its agent asks for, and starts it again: it has the rows that it had.
-func (p play) kept(t *testing.T, s *stage, a *Agent) {
+func (p play) kept(t *testing.T, s *debianStage, a *Agent) {
 	was := p.rows(t, s)
 	_, stop := a.Least(wait.Context(s.t, time.Minute))
 	wants(t, "planned stop", a.Stop(wait.Context(s.t, stop*4/3)), "")
@@ -384,7 +410,7 @@ func page(rows map[string]row, all int, bad []string) string {
 	fmt.Fprintf(&b, `# Agents that were run
 
 Debian's resource-agents %s, unchanged, by resources/ocf. This page is made by the test that runs them
-(`+"`go test ./resources/ocf -run DebianAgents -update`"+`), in a network and a mount namespace; what the agent says is compared with what is seen from
+(`+"`go test -tags integration,slow ./resources/ocf -run DebianAgents -update`"+`), in a network and a mount namespace; what the agent says is compared with what is seen from
 outside. `+"`make test-all`"+` runs them again.
 
 Metadata: of %d agents in the package that of %d was read.`, version(), all, all-len(bad))

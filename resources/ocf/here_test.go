@@ -9,6 +9,7 @@ import (
 
 // TestProbe: what the look at a foreign service rests on asks for a probe, and for nothing else.
 func TestProbe(t *testing.T) {
+	t.Parallel()
 	s := newStage(t)
 	a := s.agent("")
 	if says, err := a.ask(t.Context()); says != process.Gone {

@@ -11,22 +11,23 @@ import (
 
 // The times come from the metadata, by the same cache as a start.
 func TestLeast(t *testing.T) {
+	t.Parallel()
 	s := newStage(t)
 	a := s.agent("meta-data) exit 1 ;;\n", port)
-	if start, stop := a.Least(wait.Context(s.t, 10*time.Second)); start != 0 || stop != 0 {
+	if start, stop := a.Least(wait.Context(s.t, time.Minute)); start != 0 || stop != 0 {
 		t.Errorf("without metadata: %v, %v", start, stop)
 	}
 	a = s.agent("", port)
-	a.Prepare(wait.Context(s.t, 10*time.Second))
+	a.Prepare(wait.Context(s.t, time.Minute))
 	for range 2 {
-		if start, stop := a.Least(wait.Context(s.t, 10*time.Second)); start != 20*time.Second || stop != time.Minute {
+		if start, stop := a.Least(wait.Context(s.t, time.Minute)); start != 20*time.Second || stop != time.Minute {
 			t.Errorf("%v, %v", start, stop)
 		}
 	}
 	if err := os.Remove(filepath.Join(s.dir(), "Fake")); err != nil {
 		t.Fatal(err)
 	}
-	if start, stop := a.Least(wait.Context(s.t, 10*time.Second)); start != 0 || stop != 0 {
+	if start, stop := a.Least(wait.Context(s.t, time.Minute)); start != 0 || stop != 0 {
 		t.Errorf("without the agent: %v, %v", start, stop)
 	}
 }

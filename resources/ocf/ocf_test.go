@@ -7,21 +7,26 @@ import (
 	"log/slog"
 	"os"
 	"path/filepath"
-	"strconv"
 	"strings"
 	"testing"
 	"time"
 
-	"github.com/picket-ha/picket/consensus/ids"
 	"github.com/picket-ha/picket/consensus/state"
+	"github.com/picket-ha/picket/integration/tier"
 	"github.com/picket-ha/picket/integration/wait"
+	"github.com/picket-ha/picket/resources/internal/proctest"
 	"github.com/picket-ha/picket/resources/process"
 )
+
+// systemPrograms is the value of programs outside of tests.
+var systemPrograms []string
 
 func TestMain(m *testing.M) {
 	if process.IsKeeper(os.Args) {
 		os.Exit(process.Keep())
 	}
+	// Every stage would make hundreds of links to these programs, which few tests need.
+	systemPrograms, programs = programs, nil
 	os.Exit(m.Run())
 }
 
@@ -31,17 +36,17 @@ type stage struct {
 	places Places
 	host   *process.Supervisor
 	log    *strings.Builder
-	id     ids.Resource // of Debian's agent that is run
-	mark   string       // what that agent makes
+	grace  *proctest.Grace
 }
 
 func newStage(t *testing.T) *stage {
 	t.Helper()
-	h, err := process.NewSupervisor(process.Options{Dir: t.TempDir(), Space: fmt.Sprintf("t%d-%x", os.Getpid(), time.Now().UnixNano()), NoCgroup: true, Logger: slog.New(slog.NewTextHandler(t.Output(), nil))})
+	grace := &proctest.Grace{RealDeadlines: tier.Slow}
+	h, err := process.NewSupervisor(process.Options{ShortenGrace: grace.Shorten, ExtraStatusTime: time.Minute, Dir: t.TempDir(), Space: fmt.Sprintf("t%d-%x", os.Getpid(), time.Now().UnixNano()), NoCgroup: true, Logger: slog.New(slog.NewTextHandler(t.Output(), nil))})
 	if err != nil {
 		t.Fatal(err)
 	}
-	s := &stage{t: t, places: Places{Root: t.TempDir(), Tmp: t.TempDir(), Shims: t.TempDir()}, host: h, log: &strings.Builder{}}
+	s := &stage{t: t, places: Places{Root: t.TempDir(), Tmp: t.TempDir(), Shims: t.TempDir()}, host: h, log: &strings.Builder{}, grace: grace}
 	if err := errors.Join(InstallShims(s.places.Shims), os.MkdirAll(s.dir(), 0o755)); err != nil {
 		t.Fatal(err)
 	}
@@ -64,7 +69,7 @@ func (s *stage) agent(cases string, params ...state.Param) *Agent {
 	s.t.Helper()
 	text := "#!/bin/sh\nD=$HA_RSCTMP\n[ $1 = meta-data ] || echo \"$1 $OCF_RESKEY_CRM_meta_interval $OCF_CHECK_LEVEL\" >>$D/calls\ncase $1 in\n" + cases + good
 	text = strings.ReplaceAll(text, "sleep 1000", forever(s.places.Tmp))
-	if err := os.WriteFile(filepath.Join(s.dir(), "Fake"), []byte(text), 0o755); err != nil {
+	if err := proctest.WriteFile(filepath.Join(s.dir(), "Fake"), []byte(text), 0o755); err != nil {
 		s.t.Fatal(err)
 	}
 	a, err := New(Options{
@@ -118,169 +123,9 @@ func wants(t *testing.T, what string, err error, text string) {
 	}
 }
 
-// runs reports whether the process whose pid the agent has written runs.
-func (s *stage) runs(pid string) bool {
-	n, err := strconv.Atoi(pid)
-	if err != nil {
-		return false
-	}
-	b, err := os.ReadFile(fmt.Sprintf("/proc/%d/stat", n))
-	return err == nil && !strings.Contains(string(b), ") Z ")
-}
-
-// The life of a resource, and what its agent is told.
-func TestLife(t *testing.T) {
-	s := newStage(t)
-	a := s.agent("", port)
-	if a.Describe() != "agent ocf:test:Fake (one)" || a.opt.ID != "ocf:test:Fake:one" || Instance(a.opt.ID) != "one" {
-		t.Error(a.Describe(), a.opt.ID)
-	}
-	wants(t, "monitor before", a.Monitor(wait.Context(s.t, time.Minute)), "ocf:test:Fake: monitor ended with 7, it does not run")
-	a.Prepare(wait.Context(s.t, time.Minute))
-	if strings.Contains(s.read("calls"), "start") {
-		t.Error("the preparation has started something")
-	}
-	wants(t, "start", a.Start(wait.Context(s.t, time.Minute), 4102, false), "")
-	for _, v := range []string{"OCF_RESKEY_port=8080", "OCF_ROOT=" + s.places.Root, "OCF_RA_VERSION_MAJOR=1", "OCF_RESOURCE_INSTANCE=one", "OCF_RESOURCE_TYPE=Fake", "OCF_RESOURCE_PROVIDER=test",
-		"OCF_RESKEY_CRM_meta_interval=0", "OCF_RESKEY_CRM_meta_name=start", "OCF_RESKEY_CRM_meta_on_node=node1", "PICKET_EPOCH=4102", "PICKET_NODE=node1", "HA_RSCTMP=" + s.places.Tmp, "OCF_RESKEY_CRM_meta_timeout="} {
-		if !strings.Contains("\n"+s.read("env")+"\n", "\n"+v) {
-			t.Errorf("the agent was not told %s; it got\n%s", v, s.read("env"))
-		}
-	}
-	pid := s.read("pid")
-	wants(t, "monitor", a.Monitor(wait.Context(s.t, time.Minute)), "")
-	wants(t, "deep monitor", a.MonitorDepth(wait.Context(s.t, time.Minute), 10), "")
-	wants(t, "adoption", a.Start(wait.Context(s.t, time.Minute), 4103, true), "")
-	if s.read("pid") != pid || !s.runs(pid) {
-		t.Errorf("adopted: process %s, then %s", pid, s.read("pid"))
-	}
-	want := strings.Join([]string{"monitor 10000 0", "validate-all 0 0", "monitor 0 0", "start 0 0", "monitor 10000 0",
-		"monitor 10000 0", "monitor 10000 10"}, "\n")
-	if s.read("calls") != want {
-		t.Errorf("the calls were\n%s\nwant\n%s", s.read("calls"), want)
-	}
-	wants(t, "stop", a.Stop(wait.Context(s.t, time.Minute)), "")
-	wants(t, "second stop", a.Stop(wait.Context(s.t, time.Minute)), "")
-	if s.runs(pid) {
-		t.Error("the service still runs")
-	}
-}
-
-// A daemon that restarts takes over a service whose agent is broken just then. One that has died is not.
-func TestAdoptedWithoutItsAgent(t *testing.T) {
-	s := newStage(t)
-	a := s.agent("", port)
-	wants(t, "start", a.Start(wait.Context(s.t, time.Minute), 1, false), "")
-	broken := s.agent("syntax error", port)
-	wants(t, "adoption", broken.Start(wait.Context(s.t, time.Minute), 1, true), "")
-	wants(t, "stop", s.agent("", port).Stop(wait.Context(s.t, time.Minute)), "")
-	wants(t, "adoption of nothing", s.agent("syntax error", port).Start(wait.Context(s.t, time.Minute), 1, true), "Syntax error")
-}
-
-// What is missing is refused before anything is started, and what the agent itself refuses. What its metadata has no
-// word for is told, and given to it.
-func TestValidation(t *testing.T) {
-	s := newStage(t)
-	for want, params := range map[string][]state.Param{
-		"it needs the parameter 'port'": nil,
-		"it needs the parameter 'port'; it knows no parameter 'prot': write one of port, mode, deep, passwo": {
-			{Name: "prot", Value: "1"},
-		},
-	} {
-		wants(t, "start", s.agent("", params...).Start(wait.Context(s.t, time.Minute), 1, false), want)
-	}
-	for want, p := range map[string]state.Param{
-		"it knows no parameter 'prot': write one of port": {Name: "prot", Value: "1"},
-		"its parameter 'port' is a whole number":          {Name: "port", Value: "http"},
-		"its parameter 'mode' is one of a, b, not 'safe'": {Name: "mode", Value: "safe"},
-		"its parameter 'deep' is true or false":           {Name: "deep", Value: "maybe"},
-		"":                                                {Name: "trace_ra", Value: "1"},
-	} {
-		s.log.Reset()
-		params := []state.Param{port, p}
-		if p.Name == port.Name {
-			params = params[1:]
-		}
-		a := s.agent("", params...)
-		o := a.Examine(wait.Context(s.t, time.Minute))
-		if (o == nil) != (want == "") || o != nil && (!o.Works || !strings.Contains(o.Text, want)) {
-			t.Errorf("%s: %+v", p.Name, o)
-		}
-		wants(t, "start", a.Start(wait.Context(s.t, time.Minute), 1, false), "")
-		if !strings.Contains(s.read("env"), "OCF_RESKEY_"+p.Name+"="+p.Value) ||
-			!strings.Contains(s.log.String(), want) {
-			t.Errorf("%s: %s", p.Name, s.log)
-		}
-		wants(t, "stop", a.Stop(wait.Context(s.t, time.Minute)), "")
-	}
-	a := s.agent(`validate-all) echo "ocf-exit-reason:no such config" >&2; echo later >&2; exit 6 ;;`, port)
-	wants(t, "start", a.Start(wait.Context(s.t, time.Minute), 1, false), "validate-all ended with 6, it calls its parameters wrong: no such config")
-	a = s.agent("meta-data) echo '<html/>' ;;", port)
-	wants(t, "start", a.Start(wait.Context(s.t, time.Minute), 1, false), "not the XML of an OCF agent")
-	if s.read("pid") != "" {
-		t.Error("something was started all the same")
-	}
-}
-
-// An agent whose start returns before the service is ready has the time of the start; one whose service dies does not
-// use it up.
-func TestReadyLater(t *testing.T) {
-	const slow = `start) setsid sh -c "sleep 1; %; exec sleep 1000" >/dev/null 2>&1 & echo $! >$D/pid ;;
-monitor) [ -e $D/ready ] && exit 0; exit 7 ;;`
-	for name, c := range map[string]struct{ end, want string }{
-		"slow": {": >$D/ready", ""},
-		"dead": {"exit", "start succeeded, but ocf:test:Fake: monitor ended with 7"},
-	} {
-		t.Run(name, func(t *testing.T) {
-			t.Parallel()
-			s := newStage(t)
-			a := s.agent(strings.Replace(slow, "%", c.end, 1), port)
-			wants(t, "start", a.Start(wait.Context(s.t, 10*time.Minute), 1, false), c.want)
-			if err := os.RemoveAll(filepath.Join(s.places.Tmp, "ready")); err != nil {
-				t.Fatal(err)
-			}
-			wants(t, "stop", a.Stop(wait.Context(s.t, time.Minute)), "")
-		})
-	}
-}
-
-// A failed or hanging stop, one that lies, and one that leaves a process: nothing is left, or it is an error.
-func TestStop(t *testing.T) {
-	for name, c := range map[string]struct{ cases, want string }{
-		"leaves a process": {"stop) mv $D/pid $D/left ;;", ""},
-		"fails":            {"stop) [ -e $D/pid ] || exit 0; kill -0 $(cat $D/pid) && exit 1; rm -f $D/pid ;;", ""},
-		"hangs":            {"stop) while kill -0 $(cat $D/pid); do sleep 0.01; done; rm -f $D/pid ;;", ""},
-		"lies":             {"stop) touch $D/lie ;; monitor) exit 0 ;;", ""},
-		"lacks a program":  {"stop) kill -9 $(cat $D/pid); exit 5 ;;", ""},
-		"always fails": {
-			"stop) touch $D/bad; echo ocf-exit-reason:no >&2; exit 1 ;; monitor) [ ! -e $D/bad ] ; exit ;;",
-			"stop ended with 1, an error: no",
-		},
-	} {
-		t.Run(name, func(t *testing.T) {
-			t.Parallel()
-			s := newStage(t)
-			a := s.agent(c.cases, port)
-			wants(t, "start", a.Start(wait.Context(s.t, time.Minute), 1, false), "")
-			pid := s.read("pid")
-			wants(t, "stop", a.Stop(wait.Context(s.t, 16*time.Second)), c.want)
-			if pid == "" || s.runs(pid) {
-				t.Errorf("process %s still runs", pid)
-			}
-		})
-	}
-	// Not installed here: only processes could be left.
-	s := newStage(t)
-	a := s.agent("", port)
-	if err := os.Remove(a.path); err != nil {
-		t.Fatal(err)
-	}
-	wants(t, "stop of nothing", a.Stop(wait.Context(s.t, time.Minute)), "")
-	wants(t, "start of nothing", a.Start(wait.Context(s.t, time.Minute), 1, false), "not installed on this node")
-}
-
 // A secret comes from a file, goes to the agent, and is shown nowhere: not in an error, a log, or an argument.
 func TestSecret(t *testing.T) {
+	t.Parallel()
 	s := newStage(t)
 	file := filepath.Join(t.TempDir(), "secret")
 	if err := os.WriteFile(file, []byte("canary\n"), 0o600); err != nil {
@@ -302,6 +147,7 @@ func TestSecret(t *testing.T) {
 
 // Agents outside the directory of their provider are not run, wherever a link leads.
 func TestAllowedDirectory(t *testing.T) {
+	t.Parallel()
 	s := newStage(t)
 	a := s.agent("", port)
 	outside := filepath.Join(t.TempDir(), "evil")
@@ -319,6 +165,7 @@ func TestAllowedDirectory(t *testing.T) {
 
 // The tools in place of Pacemaker's answer for this node, and keep attributes of this boot.
 func TestShims(t *testing.T) {
+	t.Parallel()
 	s := newStage(t)
 	a := s.agent(`start) { crm_node -n; crm_node -l; $HA_SBIN_DIR/crm_node -i
 crm_attribute -N node1 -n a -l reboot -q -G; echo $?; crm_attribute -n a -G -q -d none; crm_attribute --node=node1 --name=a --lifetime=reboot -v "1 2"; crm_attribute -N x -n a -l reboot --query --quiet; crm_attribute --name a --query
@@ -356,7 +203,7 @@ name="b" host="node1" value="3"
 func TestSbin(t *testing.T) {
 	was := programs
 	t.Cleanup(func() { programs = was })
-	programs = append([]string{t.TempDir()}, was...)
+	programs = append([]string{t.TempDir()}, systemPrograms...)
 	s := newStage(t)
 	look := func(name string) string {
 		t.Helper()
@@ -371,7 +218,7 @@ func TestSbin(t *testing.T) {
 		t.Error(got)
 	}
 	program := filepath.Join(programs[0], "sm-notify-of-a-test")
-	if err := os.WriteFile(program, []byte("#!/bin/sh\n"), 0o755); err != nil {
+	if err := proctest.WriteFile(program, []byte("#!/bin/sh\n"), 0o755); err != nil {
 		t.Fatal(err)
 	}
 	if got := look("sm-notify-of-a-test"); got != "<nil>" {
@@ -387,6 +234,7 @@ func TestSbin(t *testing.T) {
 
 // A degraded resource runs; the log says it once.
 func TestDegraded(t *testing.T) {
+	t.Parallel()
 	s := newStage(t)
 	a := s.agent("monitor) echo 'ocf-exit-reason:one disk of two' >&2; exit 190 ;;", port)
 	for range 3 {
@@ -450,17 +298,4 @@ func FuzzWords(f *testing.F) {
 			t.Errorf("%q", s)
 		}
 	})
-}
-
-// A service whose stop outlives a daemon is not taken for one that runs.
-func TestNotAdoptedWhileItIsStopped(t *testing.T) {
-	s := newStage(t)
-	a := s.agent("stop) : >$D/stopping; until [ -e $D/go ]; do sleep 0.05; done; kill -9 $(cat $D/pid); rm $D/pid ;;\n", port)
-	wants(t, "start", a.Start(wait.Context(t, time.Minute), 1, false), "")
-	stopped := make(chan error)
-	go func() { stopped <- a.Stop(wait.Context(t, time.Minute)) }()
-	wait.Until(t, time.Minute, "the stop has begun", func() bool { _, err := os.Stat(s.places.Tmp + "/stopping"); return err == nil })
-	wants(t, "adoption", a.Start(wait.Context(t, time.Minute), 1, true), "it was being stopped")
-	wants(t, "its end", os.WriteFile(s.places.Tmp+"/go", nil, 0o600), "")
-	wants(t, "stop", <-stopped, "")
 }

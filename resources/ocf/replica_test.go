@@ -158,6 +158,7 @@ func (p *pair) ends(code int) {
 }
 
 func TestANodeThatWasAwayIsToldOnce(t *testing.T) {
+	t.Parallel()
 	p := newPair(t, "")
 	p.owner("node2", 7)
 	p.is("node2", roleOf, "node2 7")
@@ -174,6 +175,7 @@ func TestANodeThatWasAwayIsToldOnce(t *testing.T) {
 }
 
 func TestTheSetIsLeftBeforeAScoreIs(t *testing.T) {
+	t.Parallel()
 	p := newPair(t, "")
 	p.lead()
 	take := func() error {
@@ -192,6 +194,7 @@ func TestTheSetIsLeftBeforeAScoreIs(t *testing.T) {
 }
 
 func TestAScoreThatWasLeftBehindCountsForNothing(t *testing.T) {
+	t.Parallel()
 	p := newPair(t, "")
 	p.lead()
 	p.log.with(func(v *resources.View) { v.Nodes[1].Up = false })
@@ -206,6 +209,7 @@ func TestAScoreThatWasLeftBehindCountsForNothing(t *testing.T) {
 }
 
 func TestDemotion(t *testing.T) {
+	t.Parallel()
 	for name, c := range map[string]struct{ agent, did string }{
 		"good":          {"", "pre-demote demote post-demote"},
 		"that stops":    {"demote) rm $D/code ;;", "pre-demote stop"},
@@ -224,6 +228,7 @@ func TestDemotion(t *testing.T) {
 }
 
 func TestADemotionNeedsNoMajority(t *testing.T) {
+	t.Parallel()
 	p := newPair(t, "")
 	p.lead()
 	p.log.down = true
@@ -234,6 +239,7 @@ func TestADemotionNeedsNoMajority(t *testing.T) {
 }
 
 func TestMonitorOfAPrimary(t *testing.T) {
+	t.Parallel()
 	p := newPair(t, "")
 	p.lead()
 	for code, want := range map[int]string{8: "", 191: "", 9: "it failed while promoted", 7: "it does not run"} {
@@ -247,6 +253,7 @@ func TestMonitorOfAPrimary(t *testing.T) {
 }
 
 func TestACopyStartsAfterItsClones(t *testing.T) {
+	t.Parallel()
 	p := newPair(t, "")
 	wants(t, "halt", p.Halt(t.Context()), "")
 	_ = os.Remove(filepath.Join(p.places.Tmp, "did"))
@@ -264,6 +271,7 @@ func TestACopyStartsAfterItsClones(t *testing.T) {
 }
 
 func TestThePauseBetweenStartsGrows(t *testing.T) {
+	t.Parallel()
 	p := newPair(t, `start) [ ! -e $D/broken ] || exit 1; echo $1 >>$D/did; echo 0 >$D/code ;;`)
 	wants(t, "break", os.WriteFile(filepath.Join(p.places.Tmp, "broken"), nil, 0o644), "")
 	p.ends(1)
@@ -305,6 +313,7 @@ func TestWhoIsReady(t *testing.T) {
 }
 
 func TestANumberThatKeepsChangingIsDamped(t *testing.T) {
+	t.Parallel()
 	p := newPair(t, "")
 	p.lead()
 	p.tools.monitors(true)
@@ -321,36 +330,8 @@ func TestANumberThatKeepsChangingIsDamped(t *testing.T) {
 	p.wrote("node2 lag")
 }
 
-// The calls are those of Debian's agents, of PAF and of SAPHanaSR.
-func TestToolsAskTheCluster(t *testing.T) {
-	p := newPair(t, `promote) { crm_master -Q -l reboot -v 5; crm_master --lifetime forever --node "node2" --quiet --get-value
-crm_attribute -p -v -INFINITY; crm_attribute --promotion -D -N node2
-crm_attribute --type crm_config --name one_REPL_INFO -s redis_replication -v "a b" -q; crm_attribute -N node2 -n readable -v 1
-attrd_updater --private --lifetime reboot --name lsn --update 3; attrd_updater -p -N node2 -n gtid -Q; attrd_updater -R
-crm_node --partition; crm_resource --resource one --meta --get-parameter notify
-env | grep -E 'meta_(clone|master)_max|notify_(promote|slave|master)_uname' | sort | cut -d_ -f5- | sed 's/$/./'; } >$D/said; echo promote >>$D/did; echo 8 >$D/code ;;`)
-	p.lead()
-	want := `it's set node1 master-one reboot 5
-it's get node2 master-one forever 
-it's set node1 master-one reboot -INFINITY
-it's delete node2 master-one reboot 
-it's set  one_REPL_INFO forever a b
-it's set node2 readable forever 1
-it's set node1 lsn reboot 3
-name="gtid" host="node2" value="it's get node2 gtid reboot "
-it's crm_node --partition
-true
-clone_max=2.
-master_max=1.
-notify_master_uname= .
-notify_promote_uname=node1.
-notify_slave_uname=node1 node2.`
-	if got := p.read("said"); got != want {
-		t.Errorf("they said\n%s\nwant\n%s", got, want)
-	}
-}
-
 func TestAnAgentThatCannotPromoteIsRefused(t *testing.T) {
+	t.Parallel()
 	a := newStage(t).agent("", port)
 	a.opt.Copies = state.Promoted
 	if o := a.Examine(t.Context()); o == nil || !o.Sure || !strings.Contains(o.Text, "remove 'promote: true'") {

@@ -1,3 +1,5 @@
+//go:build integration
+
 package ocf
 
 import (
@@ -13,6 +15,7 @@ import (
 
 // TestUnsure: an agent that cannot say, or is late, says nothing against a service whose processes live.
 func TestUnsure(t *testing.T) {
+	t.Parallel()
 	s := newStage(t)
 	a := s.agent("monitor) [ -e $D/say ] && . $D/say; [ -e $D/pid ] && kill -0 $(cat $D/pid) 2>/dev/null && exit 0; exit 7 ;;", port)
 	wants(t, "start", a.Start(wait.Context(t, time.Minute), 1, false), "")
@@ -30,7 +33,11 @@ func TestUnsure(t *testing.T) {
 		if err := os.WriteFile(filepath.Join(s.places.Tmp, "say"), []byte(say+"\n"), 0o644); err != nil {
 			t.Fatal(err)
 		}
-		err := a.Monitor(wait.Context(t, 3*time.Second))
+		limit := time.Minute
+		if say == "sleep 1000" {
+			limit = 3 * time.Second
+		}
+		err := a.Monitor(wait.Context(t, limit))
 		if err == nil || errors.Is(err, resources.ErrUnsure) != (want != nil) ||
 			errors.Is(err, resources.ErrNotAsked) != errors.Is(want, resources.ErrNotAsked) {
 			t.Errorf("%s: %v, want %v", say, err, want)
@@ -44,6 +51,7 @@ func TestUnsure(t *testing.T) {
 
 // TestMissedOnce: an agent that misses its service once is asked again while the processes live.
 func TestMissedOnce(t *testing.T) {
+	t.Parallel()
 	for _, code := range []string{"1", "7"} {
 		s := newStage(t)
 		a := s.agent("monitor) [ -e $D/gone ] && exit 7; [ -e $D/miss ] && rm $D/miss && exit "+code+

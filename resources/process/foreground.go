@@ -10,7 +10,7 @@ import (
 // then although the start has not ended: many scripts run their server in the foreground. Their program is the service
 // then, and no longer an operation that a stop, or the next daemon, has to wait for.
 func (h *Supervisor) waitForeground(ctx context.Context, j Job, r *running) bool {
-	by, cancel := reserveKillTime(ctx, 0)
+	by, cancel := h.gracePeriod(ctx, 0)
 	defer cancel()
 	select {
 	case <-r.ended:

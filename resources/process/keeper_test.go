@@ -1,3 +1,5 @@
+//go:build integration
+
 package process
 
 import (
@@ -17,6 +19,7 @@ import (
 // A service keeps the standard output of the script that started it, and writes more there than any pipe holds: it
 // neither waits nor fails, whatever became of the daemon.
 func TestOutputIsAlwaysRead(t *testing.T) {
+	t.Parallel()
 	// Each stream gets 4 MiB in large and small pieces, then the file tells how it went.
 	const chatter = `talk() {
 	head -c 4000000 /dev/zero || return
@@ -119,6 +122,7 @@ func exists(path string) bool {
 // What leaves the control group, as su(1) does for a session of the user, loses its environment and its parent, is
 // found all the same, also when its keeper was killed.
 func TestAnotherControlGroup(t *testing.T) {
+	t.Parallel()
 	both(t, func(t *testing.T, opt Options) {
 		h := host(t, opt)
 		if h.base == "" {

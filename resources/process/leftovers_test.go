@@ -1,3 +1,5 @@
+//go:build integration
+
 package process
 
 import (
@@ -14,18 +16,24 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/picket-ha/picket/consensus/ids"
+	"github.com/picket-ha/picket/integration/testlog"
+	"github.com/picket-ha/picket/integration/tier"
 	"github.com/picket-ha/picket/integration/wait"
+	"github.com/picket-ha/picket/resources/internal/proctest"
 )
 
 // TestLeftovers: what outlives a service's own stop is asked to end where nobody else ends it, and is killed only when
 // the time is over.
 func TestLeftovers(t *testing.T) {
 	t.Parallel()
+	proctest.Need(t, "bash", "setsid")
 	var fs unix.Statfs_t
 	if err := unix.Statfs(t.TempDir(), &fs); err != nil {
 		t.Fatal(err)
 	}
 	const db = ids.Resource("script:/etc/init.d/db")
+	g := proctest.NewGroup(t)
+	defer g.Wait()
 	for name, c := range map[string]struct {
 		start string // $D is its directory, and main the pid file of its main process
 		crash bool   // the main process is killed before the stop
@@ -65,14 +73,15 @@ func TestLeftovers(t *testing.T) {
 			late:  true,
 		},
 	} {
-		t.Run(name, func(t *testing.T) {
-			t.Parallel()
+		g.Run(name, func(t *testing.T) {
 			if c.plain && fs.Type == unix.TMPFS_MAGIC {
 				t.Skip("the files of this test are in memory: nothing is written to a disk there")
 			}
-			both(t, func(t *testing.T, opt Options) {
-				dir, log := t.TempDir(), &strings.Builder{}
+			bothAtOnce(t, func(t *testing.T, opt Options) {
+				dir, log := t.TempDir(), &testlog.Log{}
 				opt.Logger = slog.New(slog.NewTextHandler(io.MultiWriter(t.Output(), log), nil))
+				grace := &proctest.Grace{RealDeadlines: tier.Slow}
+				opt.ShortenGrace = grace.Shorten
 				h, file := host(t, opt), filepath.Join(dir, "main")
 				path := script(t, "export D="+dir+"\n"+c.start+"\nuntil [ -s $D/main ]; do sleep 0.01; done\n")
 				start := Job{Resource: db, Service: true, Action: "start", Path: path, Env: plainEnv}
@@ -108,18 +117,21 @@ func TestLeftovers(t *testing.T) {
 					},
 					Look: Job{Resource: db, Action: "status", Path: script(t, "exit 3"), Env: plainEnv},
 				}
-				limit := 10 * time.Minute
+				stop := func(ctx context.Context) error { return h.TakeDown(ctx, down) }
+				wasAsked := func() bool { return strings.Contains(log.String(), "they are asked to end") }
+				var err error
 				if c.late {
-					limit = 16 * time.Second
+					err = grace.ExpireWhen(t, 16*time.Second, wasAsked, stop)
+				} else {
+					err = stop(wait.Context(t, 10*time.Minute))
 				}
-				err := h.TakeDown(wait.Context(t, limit), down)
 				left, lerr := h.Left(db)
 				ended, _ := os.ReadFile(filepath.Join(dir, "ended"))
 				if err != nil || lerr != nil || len(left) > 0 || strings.TrimSpace(string(ended)) != c.want {
 					t.Errorf("the stop: %v; left %v %v; it ended %q, want %q", err, left, lerr, ended, c.want)
 				}
 				late := strings.Contains(log.String(), "it has not ended in its time")
-				asked := strings.Contains(log.String(), "they are asked to end")
+				asked := wasAsked()
 				if late != c.late || asked == c.plain {
 					t.Errorf("asked to end: %v, want %v; killed: %v, want %v; the log says %s", asked, !c.plain, late, c.late, log)
 				}

@@ -1,7 +1,9 @@
 package process
 
 import (
+	"fmt"
 	"maps"
+	"os"
 	"slices"
 	"testing"
 
@@ -10,7 +12,7 @@ import (
 
 // TestRetain: a daemon that lives for years keeps nothing of resources that are gone, and all of those that may run.
 func TestRetain(t *testing.T) {
-	h := host(t, Options{Dir: t.TempDir(), NoCgroup: true})
+	h := host(t, Options{Dir: t.TempDir(), Space: fmt.Sprint("retain-", os.Getpid()), NoCgroup: true})
 	for _, r := range []ids.Resource{"gone", "kept"} {
 		if _, err := h.Run(t.Context(), Job{Resource: r, Action: "status", Path: "/bin/true", Env: plainEnv}); err != nil {
 			t.Fatal(err)

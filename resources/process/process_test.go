@@ -7,12 +7,11 @@ import (
 	"io/fs"
 	"log/slog"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"runtime"
 	"slices"
-	"strconv"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -20,6 +19,7 @@ import (
 
 	"github.com/picket-ha/picket/consensus/launcher"
 	"github.com/picket-ha/picket/integration/wait"
+	"github.com/picket-ha/picket/resources/internal/proctest"
 )
 
 // lifeEnv makes this binary a daemon that begins one service and is killed by the test.
@@ -59,41 +59,65 @@ func life(s string) int {
 	return 0
 }
 
-// both runs a test with each way of containment.
+// ways are the kinds of containment that are tested. The integration tier adds control groups.
+var ways = []string{"tree"}
+
+// both runs a test with each kind of containment, one after the other.
 func both(t *testing.T, f func(t *testing.T, opt Options)) {
-	for _, way := range []string{"group", "tree"} {
-		t.Run(way, func(t *testing.T) {
-			// The space is this test's own, as that of a node is its boot's.
-			space := fmt.Sprintf("%x-%d", time.Now().UnixNano()%(1<<24), os.Getpid())
-			opt := Options{Dir: t.TempDir(), Space: space, NoCgroup: way == "tree", Logger: slog.New(slog.NewTextHandler(t.Output(), nil))}
-			h := host(t, opt)
-			if way == "group" && h.base == "" {
-				t.Skip("no control group can be made here: " + h.Containment())
-			}
-			if h.base != "" {
-				t.Cleanup(func() { // of the services that were not ended, too
-					var dirs []string
-					_ = filepath.WalkDir(h.base, func(path string, d fs.DirEntry, err error) error {
-						if err == nil && d.IsDir() {
-							dirs = append(dirs, path)
-						}
-						return nil
-					})
-					for _, d := range slices.Backward(dirs) {
-						err := unix.Rmdir(d)
-						for end := time.Now().Add(20 * time.Second); err != nil && time.Now().Before(end); err = unix.Rmdir(d) {
-							_ = os.WriteFile(filepath.Join(d, "cgroup.kill"), []byte("1"), 0) // what a failed test has left
-							time.Sleep(look)
-						}
-						if err != nil {
-							t.Errorf("the control group %s is left: %v", d, err)
-						}
-					}
-				})
-			}
-			f(t, opt)
-		})
+	for _, way := range ways {
+		t.Run(way, func(t *testing.T) { f(t, contained(t, way)) })
 	}
+}
+
+// spaces counts the spaces that were made.
+var spaces atomic.Int32
+
+// contained returns options for one kind of containment, with a space that no other test has.
+func contained(t *testing.T, way string) Options {
+	space := fmt.Sprintf("%x-%x", os.Getpid(), spaces.Add(1))
+	opt := Options{Dir: t.TempDir(), Space: space, NoCgroup: way == "tree", Logger: slog.New(slog.NewTextHandler(t.Output(), nil))}
+	if opt.NoCgroup {
+		return opt
+	}
+	h := host(t, opt)
+	if h.base == "" {
+		t.Skip("no control group can be made here: " + h.Containment())
+	}
+	t.Cleanup(func() { // of the services that were not ended, too
+		var dirs []string
+		_ = filepath.WalkDir(h.base, func(path string, d fs.DirEntry, err error) error {
+			if err == nil && d.IsDir() {
+				dirs = append(dirs, path)
+			}
+			return nil
+		})
+		for _, d := range slices.Backward(dirs) {
+			err := unix.Rmdir(d)
+			for end := time.Now().Add(20 * time.Second); err != nil && time.Now().Before(end); err = unix.Rmdir(d) {
+				_ = os.WriteFile(filepath.Join(d, "cgroup.kill"), []byte("1"), 0) // what a failed test has left
+				time.Sleep(look)
+			}
+			if err != nil {
+				t.Errorf("the control group %s is left: %v", d, err)
+			}
+		}
+	})
+	return opt
+}
+
+// hurried is a context whose deadline is always near, but which ends only with its parent. The supervisor then cuts
+// programs off soon, and still has all the time that it needs to see them end.
+type hurried struct {
+	context.Context
+	left  time.Duration
+	while func() bool // If it is set, the deadline is near only while it reports true.
+}
+
+func (h hurried) Deadline() (time.Time, bool) {
+	if h.while != nil && !h.while() {
+		return h.Context.Deadline()
+	}
+	return time.Now().Add(h.left), true
 }
 
 func host(t *testing.T, opt Options) *Supervisor {
@@ -109,7 +133,7 @@ func host(t *testing.T, opt Options) *Supervisor {
 func script(t *testing.T, text string) string {
 	t.Helper()
 	path := filepath.Join(t.TempDir(), "agent")
-	if err := os.WriteFile(path, []byte("#!/bin/sh\n"+text), 0o755); err != nil {
+	if err := proctest.WriteFile(path, []byte("#!/bin/sh\n"+text), 0o755); err != nil {
 		t.Fatal(err)
 	}
 	return path
@@ -130,7 +154,7 @@ func TestRun(t *testing.T) {
 		j := Job{
 			Resource: "script:/etc/init.d/x",
 			Action:   "status",
-			Path:     script(t, `ls /proc/$$/fd >`+fds+`; echo "args: $*"; pwd; umask; env | grep -v ^_= | sort; cut -d' ' -f41 /proc/$$/stat; echo trouble >&2; exit 7`),
+			Path:     script(t, `ls /proc/$$/fd >`+fds+`; echo "args: $*"; pwd; umask; env -u _ | sort; cut -d' ' -f41 /proc/$$/stat; echo trouble >&2; exit 7`),
 			Args:     []string{"a b", "status"},
 			Env:      append(plainEnv, "X=1"),
 		}
@@ -155,105 +179,9 @@ func TestRun(t *testing.T) {
 	})
 }
 
-// A start whose program goes on in the background: it lives on, also without the daemon, and is found by the next life
-// however it hides: another session, no parent, no environment, deaf to SIGTERM. Clear ends all of it.
-func TestServiceOutlivesTheDaemon(t *testing.T) {
-	both(t, func(t *testing.T, opt Options) {
-		pids := filepath.Join(t.TempDir(), "pids")
-		body := `trap '' TERM; setsid env -i /bin/sh -c 'trap "" TERM; echo $$ >>` + pids + `; (while :; do sleep 0.05; done) & echo $! >>` + pids + `; while :; do echo chatter; sleep 0.01; done' & exit 0`
-		h := host(t, opt)
-		j := Job{Resource: "script:/etc/init.d/hiding", Action: "start", Service: true, Path: script(t, body), Args: []string{"start"}, Env: plainEnv}
-		out, err := h.Run(wait.Context(t, time.Minute), j)
-		if err != nil || out.Code != 0 {
-			t.Fatal(out, err)
-		}
-		for len(readPids(t, pids)) < 2 {
-			time.Sleep(look)
-		}
-		next := host(t, opt) // another life of the daemon
-		if next.base != h.base {
-			t.Errorf("the next life looks in %s, not in %s", next.base, h.base)
-		}
-		list, err := next.Left(j.Resource)
-		if err != nil || len(list) < 2 {
-			t.Errorf("left: %v %v", list, err)
-		}
-		if other, err := next.Left("script:/etc/init.d/other"); err != nil || len(other) != 0 {
-			t.Errorf("of another resource there is left: %v %v", other, err)
-		}
-		// With no time at all it says what there is; with time it ends it.
-		soon, cancel := context.WithTimeout(t.Context(), time.Millisecond)
-		defer cancel()
-		if err := next.Clear(soon, j.Resource); err == nil || !strings.Contains(err.Error(), "there still runs: ") {
-			t.Errorf("without time: %v", err)
-		}
-		for _, p := range readPids(t, pids) {
-			if _, ok := readProc(p); !ok {
-				t.Errorf("process %d has ended: it was to outlive the daemon's pipes", p)
-			}
-		}
-		if err := next.Clear(wait.Context(t, time.Minute), j.Resource); err != nil {
-			t.Error(err)
-		}
-		for _, p := range readPids(t, pids) {
-			if x, ok := readProc(p); ok && x.state != 'Z' && x.state != 'X' {
-				t.Errorf("%v still runs", x)
-			}
-		}
-		if list, err := next.Left(j.Resource); err != nil || len(list) != 0 {
-			t.Errorf("left: %v %v", list, err)
-		}
-	})
-}
-
-func readPids(t *testing.T, file string) []int {
-	t.Helper()
-	b, err := os.ReadFile(file)
-	if err != nil {
-		return nil
-	}
-	var out []int
-	for _, f := range strings.Fields(string(b)) {
-		n, err := strconv.Atoi(f)
-		if err != nil {
-			t.Fatal(err)
-		}
-		out = append(out, n)
-	}
-	return out
-}
-
-// A program that does not end is ended, also when it is deaf to SIGTERM, and what a check has started with it; another
-// resource does not wait for it.
-func TestTimeout(t *testing.T) {
-	both(t, func(t *testing.T, opt Options) {
-		h := host(t, opt)
-		hang := Job{Resource: "ocf:heartbeat:Hangs", Action: "monitor", Path: script(t, `trap '' TERM; setsid sleep 1000 & echo began >&2; while :; do sleep 0.01; done`), Env: plainEnv}
-		done := make(chan error, 1)
-		var out Outcome
-		began := time.Now()
-		ctx := wait.Context(t, 3*time.Second)
-		go func() {
-			var err error
-			out, err = h.Run(ctx, hang)
-			done <- err
-		}()
-		quick := Job{Resource: "ocf:heartbeat:Quick", Action: "monitor", Path: script(t, "exit 0"), Env: plainEnv}
-		if _, err := h.Run(wait.Context(t, time.Minute), quick); err != nil || ctx.Err() != nil {
-			t.Errorf("another resource waited: %v, %v", err, time.Since(began))
-		}
-		err := <-done
-		if err == nil || err.Error() != "monitor did not end in time" || out.Stderr != "began" {
-			t.Errorf("%v %+v", err, out)
-		}
-		if list, err := h.list(hang.Resource, probe); err != nil || len(list) != 0 {
-			t.Errorf("left: %v %v", list, err)
-		}
-	})
-}
-
 // What a program writes without end fills neither memory nor anything else, and its last words are kept.
 func TestOutputIsBounded(t *testing.T) {
+	t.Parallel()
 	both(t, func(t *testing.T, opt Options) {
 		h := host(t, opt)
 		j := Job{Resource: "ocf:heartbeat:Talks", Action: "monitor", Path: script(t, `head -c 20000000 /dev/zero | tr '\0' x; echo; echo the end; echo bad >&2; exit 1`), Env: plainEnv}
@@ -262,50 +190,6 @@ func TestOutputIsBounded(t *testing.T) {
 			t.Errorf("%d bytes, code %d, %v", len(out.Stdout), out.Code, err)
 		}
 	})
-}
-
-// A daemon is killed in the middle of a start. The next one waits for that start and does not begin a second beside it;
-// one that hangs is ended first.
-func TestOneOperationAtATime(t *testing.T) {
-	for _, c := range []struct{ name, body string }{
-		{"ends", `echo begin >>$LOG; sleep 0.7; echo end >>$LOG`},
-		{"hangs", `echo begin >>$LOG; [ -e $LOG.hung ] || { : >$LOG.hung; trap '' TERM; while :; do sleep 0.01; done; }; echo end >>$LOG`},
-	} {
-		t.Run(c.name, func(t *testing.T) {
-			both(t, func(t *testing.T, opt Options) {
-				t.Parallel() // each waits for seconds
-				log := filepath.Join(t.TempDir(), "log")
-				j := Job{Resource: "ocf:heartbeat:Slow", Action: "start", Service: true, Path: script(t, c.body), Env: append(plainEnv, "LOG="+log)}
-				kept := opt
-				kept.Logger = nil
-				spec, err := json.Marshal(map[string]any{"Opt": kept, "Job": j})
-				if err != nil {
-					t.Fatal(err)
-				}
-				daemon := exec.Command(os.Args[0])
-				daemon.Env = append(os.Environ(), lifeEnv+"="+string(spec))
-				if err := daemon.Start(); err != nil {
-					t.Fatal(err)
-				}
-				for logged(log) == "" {
-					time.Sleep(look)
-				}
-				_ = daemon.Process.Kill()
-				_ = daemon.Wait()
-				out, err := host(t, opt).Run(wait.Context(t, 16*time.Second), j)
-				if err != nil || out.Code != 0 {
-					t.Fatal(out, err)
-				}
-				want := "begin end begin end"
-				if c.name == "hangs" {
-					want = "begin begin end"
-				}
-				if got := logged(log); got != want {
-					t.Errorf("it was %s, want %s", got, want)
-				}
-			})
-		})
-	}
 }
 
 func logged(file string) string {
@@ -337,7 +221,7 @@ func TestCheckProgram(t *testing.T) {
 	for _, d := range []string{dir, other} {
 		for _, n := range []string{"good", "open", "plain"} {
 			mode := map[string]os.FileMode{"good": 0o755, "open": 0o777, "plain": 0o644}[n]
-			if err := os.WriteFile(filepath.Join(d, n), []byte("#!/bin/sh\n"), mode); err != nil {
+			if err := proctest.WriteFile(filepath.Join(d, n), []byte("#!/bin/sh\n"), mode); err != nil {
 				t.Fatal(err)
 			}
 			if err := os.Chmod(filepath.Join(d, n), mode); err != nil {

@@ -60,7 +60,7 @@ func (h *Supervisor) TakeDown(ctx context.Context, s Stopping) error {
 	if !h.lives(s.Resource).SeenAlive {
 		s.Ask = rememberRunning(s.Ask)
 	}
-	by, cancel := reserveKillTime(ctx, h.slowest(s.Resource))
+	by, cancel := h.gracePeriod(ctx, h.slowest(s.Resource))
 	defer cancel()
 	m := h.writes(s.Resource)
 	defer m.Close()
@@ -96,7 +96,7 @@ func (h *Supervisor) TakeDown(ctx context.Context, s Stopping) error {
 // ended. mistaken names a process that its own stop would end instead.
 func (h *Supervisor) find(ctx context.Context, s Stopping) (failed bool, mistaken error) {
 	p := h.history(s.Resource)
-	hangs := p.refused && h.StatusTimeout(s.Resource, minStatusTime) == firstStatusTime // nothing of it has ever answered
+	hangs := p.refused && h.StatusTimeout(s.Resource, minStatusTime) == firstStatusTime+h.opt.ExtraStatusTime // nothing of it has ever answered
 	if known, same := p.pidFilesAgree(); hangs || p.allAlive() && known && same {
 		return false, nil
 	}
@@ -259,6 +259,16 @@ func (h *Supervisor) stopAgain(ctx context.Context, s Stopping, failed error) er
 		return fmt.Errorf("%w; once its processes were ended: %w", failed, errors.Join(v.stop, err))
 	}
 	return nil
+}
+
+// gracePeriod returns a context that ends when a service has had its time to end by itself.
+func (h *Supervisor) gracePeriod(ctx context.Context, slowest time.Duration) (context.Context, context.CancelFunc) {
+	ctx, cancel := reserveKillTime(ctx, slowest)
+	if h.opt.ShortenGrace == nil {
+		return ctx, cancel
+	}
+	short, end := h.opt.ShortenGrace(ctx)
+	return short, func() { end(); cancel() }
 }
 
 // reserveKillTime returns a context that ends earlier than ctx. The rest of the time is for killing what has not ended

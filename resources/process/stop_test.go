@@ -6,11 +6,13 @@ import (
 	"fmt"
 	"os"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"golang.org/x/sys/unix"
 
 	"github.com/picket-ha/picket/consensus/ids"
+	"github.com/picket-ha/picket/integration/tier"
 	"github.com/picket-ha/picket/resources"
 )
 
@@ -35,45 +37,59 @@ func TestSpare(t *testing.T) {
 // TestLastRung: where little time is left, a status that denies the service spares its own stop, if the service was
 // seen to run as processes: one that runs elsewhere is stopped in any case.
 func TestLastRung(t *testing.T) {
-	const db = "script:/etc/init.d/db"
-	for _, c := range []struct {
-		what  string
-		was   history
-		left  time.Duration
-		says  Answer
-		stops int
-	}{
-		{"the end of a lease", history{Up: true, SeenAlive: true}, brief - time.Millisecond, Gone, 0},
-		{"its status says nothing certain", history{Up: true, SeenAlive: true}, brief - time.Millisecond, Unsure, 1},
-		{"it may run elsewhere", history{Up: true}, brief - time.Millisecond, Gone, 1},
-		{"an ordinary stop", history{Up: true, SeenAlive: true}, time.Minute, Gone, 1},
-	} {
-		h := host(t, Options{Dir: t.TempDir(), Space: "last", NoCgroup: true})
-		if err := h.note(db, c.was); err != nil {
-			t.Fatal(err)
+	synctest.Test(t, func(t *testing.T) {
+		const db = "script:/etc/init.d/db"
+		for _, c := range []struct {
+			what  string
+			was   history
+			left  time.Duration
+			says  Answer
+			stops int
+		}{
+			{"the end of a lease", history{Up: true, SeenAlive: true}, brief - time.Millisecond, Gone, 0},
+			{"its status says nothing certain", history{Up: true, SeenAlive: true}, brief - time.Millisecond, Unsure, 1},
+			{"it may run elsewhere", history{Up: true}, brief - time.Millisecond, Gone, 1},
+			{"an ordinary stop", history{Up: true, SeenAlive: true}, time.Minute, Gone, 1},
+		} {
+			h := host(t, Options{Dir: t.TempDir(), Space: "last", NoCgroup: true})
+			if err := h.note(db, c.was); err != nil {
+				t.Fatal(err)
+			}
+			ctx, cancel := context.WithTimeout(t.Context(), c.left)
+			stops := 0
+			err := h.stopAgain(ctx, Stopping{
+				Resource: db,
+				Stop:     func(context.Context) error { stops++; return nil },
+				Ask:      func(context.Context) (Answer, error) { return c.says, nil },
+			}, errors.New("stop did not end in time"))
+			cancel()
+			if err != nil || stops != c.stops {
+				t.Errorf("%s: its own stop was run %d times, want %d: %v", c.what, stops, c.stops, err)
+			}
 		}
-		ctx, cancel := context.WithTimeout(t.Context(), c.left)
-		stops := 0
-		err := h.stopAgain(ctx, Stopping{
-			Resource: db,
-			Stop:     func(context.Context) error { stops++; return nil },
-			Ask:      func(context.Context) (Answer, error) { return c.says, nil },
-		}, errors.New("stop did not end in time"))
-		cancel()
-		if err != nil || stops != c.stops {
-			t.Errorf("%s: its own stop was run %d times, want %d: %v", c.what, stops, c.stops, err)
-		}
-	}
+	})
 }
 
 // TestHangingStatusLeavesTimeToStop: the status is asked before a stop, twice if it gives no answer. The service's own
 // stop has its turn all the same, and before anything is killed.
 func TestHangingStatusLeavesTimeToStop(t *testing.T) {
-	t.Parallel()
+	// In virtual time no program can run. The status hangs all the same, behind an earlier one that has not ended.
+	synctest.Test(t, func(t *testing.T) { stopWithHangingStatus(t, true) })
+	if tier.Slow {
+		stopWithHangingStatus(t, false)
+	}
+}
+
+func stopWithHangingStatus(t *testing.T, blocked bool) {
 	const db = "script:/etc/init.d/db"
 	h := host(t, Options{Dir: t.TempDir(), Space: fmt.Sprintf("hanging-%d", os.Getpid()), NoCgroup: true})
 	if err := h.note(db, history{Up: true, SeenAlive: true}); err != nil {
 		t.Fatal(err)
+	}
+	if blocked {
+		lane, done := h.lane(Job{Resource: db})
+		lane <- struct{}{}
+		done()
 	}
 	ctx, cancel := context.WithTimeout(t.Context(), 12*time.Second)
 	defer cancel()

@@ -19,9 +19,9 @@ const (
 // times the longest that it has taken.
 func (h *Supervisor) StatusTimeout(r ids.Resource, least time.Duration) time.Duration {
 	if took := h.slowest(r); took != 0 {
-		return least + 4*took
+		return least + 4*took + h.opt.ExtraStatusTime
 	}
-	return firstStatusTime
+	return firstStatusTime + h.opt.ExtraStatusTime
 }
 
 // timeBeforeStop is how long each of the two runs of a status before a stop may take. One that hangs leaves a third of

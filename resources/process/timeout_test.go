@@ -1,14 +1,16 @@
 package process
 
 import (
-	"context"
+	"fmt"
+	"os"
 	"testing"
 	"time"
 )
 
 // TestPatienceGrows: a status that was cut off counts with the time that it had, so that the next one has more.
 func TestPatienceGrows(t *testing.T) {
-	h, err := NewSupervisor(Options{Dir: t.TempDir(), Space: "patience", NoCgroup: true})
+	t.Parallel()
+	h, err := NewSupervisor(Options{Dir: t.TempDir(), Space: fmt.Sprint("patience-", os.Getpid()), NoCgroup: true})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -19,8 +21,7 @@ func TestPatienceGrows(t *testing.T) {
 	if _, err := h.Run(t.Context(), Job{Resource: id, Action: "status", Path: "/bin/true"}); err != nil {
 		t.Fatal(err)
 	}
-	ctx, cancel := context.WithTimeout(t.Context(), 400*time.Millisecond)
-	defer cancel()
+	ctx := hurried{Context: t.Context(), left: 400 * time.Millisecond}
 	if _, err := h.Run(ctx, Job{Resource: id, Action: "status", Path: "/bin/sleep", Args: []string{"60"}}); err == nil {
 		t.Fatal("it ended by itself")
 	}

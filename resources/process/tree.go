@@ -25,7 +25,11 @@ type proc struct {
 	Proc
 	parent, session int
 	state           byte
+	kernel          bool // It is a kernel thread, which has neither arguments nor an environment.
 }
+
+// flagKernelThread is PF_KTHREAD of include/linux/sched.h.
+const flagKernelThread = 0x00200000
 
 // procSet is what one look finds of a resource.
 type procSet struct {
@@ -145,7 +149,7 @@ func treeProcs(space string, r ids.Resource, c class) (procSet, error) {
 	want := []string{markSpace + space, markResource + string(r), markClass + string(c)}
 	for _, p := range all {
 		switch {
-		case p.PID == 1 || p.PID == self:
+		case p.PID == 1 || p.PID == self || p.kernel:
 		case isKeeper(p.PID, space, string(r), string(c)):
 			keepers[p.PID] = true
 		case marked(p.PID, want):
@@ -164,7 +168,7 @@ func treeProcs(space string, r ids.Resource, c class) (procSet, error) {
 
 // marked reports whether a process was begun with all those variables (proc(5), environ).
 func marked(pid int, want []string) bool {
-	b, err := os.ReadFile(fmt.Sprintf("/proc/%d/environ", pid))
+	b, err := readProcFile(pid, "environ")
 	if err != nil || len(b) == 0 {
 		return false
 	}
@@ -179,7 +183,7 @@ func marked(pid int, want []string) bool {
 
 // isKeeper reports whether a process is a keeper whose arguments begin like that.
 func isKeeper(pid int, args ...string) bool {
-	b, err := os.ReadFile(fmt.Sprintf("/proc/%d/cmdline", pid))
+	b, err := readProcFile(pid, "cmdline")
 	return err == nil && strings.HasPrefix(string(b), strings.Join(append([]string{keeperName}, args...), "\x00")+"\x00")
 }
 
@@ -214,12 +218,39 @@ func allProcs() ([]proc, error) {
 // findProc reads one process; it may be gone. The error says that nobody can tell, since this machine or this process is
 // short of something just now.
 func findProc(pid int) (proc, bool, error) {
-	b, err := os.ReadFile(fmt.Sprintf("/proc/%d/stat", pid))
+	b, err := readProcFile(pid, "stat")
 	if shortage(err) {
 		return proc{}, false, fmt.Errorf("read the process table: %w", err)
 	}
 	p, ok := parseStat(string(b))
 	return p, ok, nil
+}
+
+// readProcFile reads /proc/PID/NAME. It needs fewer than half the system calls of os.ReadFile, which matters because
+// every look at a process tree reads up to three files of each process on the machine.
+func readProcFile(pid int, name string) ([]byte, error) {
+	path := "/proc/" + strconv.Itoa(pid) + "/" + name
+	fd, err := unix.Open(path, unix.O_RDONLY|unix.O_CLOEXEC, 0)
+	for errors.Is(err, unix.EINTR) {
+		fd, err = unix.Open(path, unix.O_RDONLY|unix.O_CLOEXEC, 0)
+	}
+	if err != nil {
+		return nil, &os.PathError{Op: "open", Path: path, Err: err}
+	}
+	defer unix.Close(fd)
+	var data []byte
+	var buf [4096]byte
+	for {
+		switch n, err := unix.Read(fd, buf[:]); {
+		case errors.Is(err, unix.EINTR):
+		case err != nil:
+			return nil, &os.PathError{Op: "read", Path: path, Err: err}
+		case n == 0:
+			return data, nil
+		default:
+			data = append(data, buf[:n]...)
+		}
+	}
 }
 
 // shortage reports whether an error is one of descriptors, memory or processes (open(2), fork(2)).
@@ -246,6 +277,8 @@ func parseStat(s string) (proc, bool) {
 		return proc{}, false
 	}
 	p := proc{Proc: Proc{PID: pid, Name: Clean(s[open+1 : end])}, state: f[0][0]}
+	flags, err := strconv.ParseUint(f[6], 10, 32)
+	p.kernel = err == nil && flags&flagKernelThread != 0
 	var e1, e2, e3 error
 	p.parent, e1 = strconv.Atoi(f[1])
 	p.session, e2 = strconv.Atoi(f[3])

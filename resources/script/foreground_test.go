@@ -1,6 +1,9 @@
+//go:build integration
+
 package script
 
 import (
+	"context"
 	"os"
 	"path/filepath"
 	"testing"
@@ -8,6 +11,7 @@ import (
 
 	"github.com/picket-ha/picket/consensus/state"
 	"github.com/picket-ha/picket/integration/wait"
+	"github.com/picket-ha/picket/resources/internal/proctest"
 )
 
 // foreground is a script whose start becomes its server.
@@ -22,13 +26,15 @@ esac
 // another life of the daemon, does not wait for it.
 func TestStartInForeground(t *testing.T) {
 	t.Parallel()
+	g := proctest.NewGroup(t)
+	defer g.Wait()
 	for name, again := range map[string]bool{"the same life": false, "another life of the daemon": true} {
-		t.Run(name, func(t *testing.T) {
-			t.Parallel()
+		g.Run(name, func(t *testing.T) {
 			s := newStage(t)
 			s.sleeps()
 			sc := s.script(state.StyleLSB, foreground)
-			wants(t, "start", sc.Start(wait.Context(t, 12*time.Second), 1, false), "")
+			wants(t, "start", s.grace.ExpireWhen(t, 12*time.Second, func() bool { return s.runs("pid") },
+				func(ctx context.Context) error { return sc.Start(ctx, 1, false) }), "")
 			if !s.runs("pid") {
 				t.Fatal("the server was ended")
 			}
@@ -57,7 +63,5 @@ func TestStartHangs(t *testing.T) {
 	s.sleeps()
 	sc := s.script(state.StyleLSB, "case $1 in\nstart) echo $$ >$D/pid; exec $D/appd 1000 ;;\nstatus) exit 3 ;;\nesac\n")
 	wants(t, "start", sc.Start(wait.Context(t, 4*time.Second), 1, false), "start did not end in time")
-	if s.runs("pid") {
-		t.Error("it still runs")
-	}
+	wait.Until(t, time.Minute, "the start is ended", func() bool { return !s.runs("pid") })
 }

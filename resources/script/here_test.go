@@ -10,6 +10,7 @@ import (
 
 // TestHere: what somebody else has started is found by the status alone, and no other action is ever asked for.
 func TestHere(t *testing.T) {
+	t.Parallel()
 	const text = `echo "$1" >>$D/asked
 case "$1" in
 status) [ -e $D/up ] && { echo "foo is running"; exit 0; }; echo "foo is stopped"; exit 3 ;;
@@ -39,6 +40,7 @@ touch $D/touched
 // TestHereUnsaid: a script that does the same whatever it is asked is never run, and one that says nothing is no
 // answer.
 func TestHereUnsaid(t *testing.T) {
+	t.Parallel()
 	for name, x := range map[string]struct{ style, text string }{
 		"always does harm": {state.StyleLSB, "kill -9 $$\n"},
 		"says nothing":     {state.StyleHeartbeat, "case \"$1\" in\nstart) touch $D/touched ;;\nesac\n"},
@@ -59,6 +61,7 @@ func exists(path string) bool {
 // TestHereShadow: only beside another cluster manager a script that remembers its starts goes by what runs. Elsewhere
 // what it has not started is no second copy.
 func TestHereShadow(t *testing.T) {
+	t.Parallel()
 	for _, shadow := range []bool{false, true} {
 		s := newStage(t)
 		sc := s.script(state.StyleHeartbeat, `case "$1" in

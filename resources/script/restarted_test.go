@@ -1,3 +1,5 @@
+//go:build integration
+
 package script
 
 import (
@@ -12,12 +14,14 @@ import (
 
 	"github.com/picket-ha/picket/consensus/state"
 	"github.com/picket-ha/picket/integration/wait"
+	"github.com/picket-ha/picket/resources/internal/proctest"
 	"github.com/picket-ha/picket/resources/process"
 )
 
 // database is a script whose service writes out for a while after SIGTERM, and whose stop does not wait for it.
 const database = `case $1 in
-start) setsid $D/db >/dev/null 2>&1 </dev/null & echo $! >$D/pid; echo $! >>$D/all ;;
+start) setsid $D/db >/dev/null 2>&1 </dev/null & echo $! >$D/pid; echo $! >>$D/all
+	until [ "$(cat $D/ready 2>/dev/null)" = $! ]; do sleep 0.05; done ;;
 stop) [ -f $D/pid ] && kill $(cat $D/pid) 2>/dev/null; exit 0 ;;
 restart) $0 stop; while kill -0 $(cat $D/pid) 2>/dev/null; do sleep 0.05; done; $0 start ;;
 status) [ -f $D/pid ] && kill -0 $(cat $D/pid) 2>/dev/null && exit 0; exit 3 ;;
@@ -27,9 +31,9 @@ esac
 // database installs the service beside its script.
 func (s *stage) database(text string) *Script {
 	s.t.Helper()
-	db := "#!/bin/bash\ntrap 'end=1' TERM\nwhile [ -z \"$end\" ]; do sleep 0.05; done\n" +
-		"sleep 3\necho good >>" + s.dir + "/ended\n"
-	if err := os.WriteFile(filepath.Join(s.dir, "db"), []byte(db), 0o755); err != nil {
+	db := "#!/bin/bash\ntrap 'end=1' TERM\necho $$ >" + s.dir + "/ready\nwhile [ -z \"$end\" ]; do sleep 0.2; done\n" +
+		"[ -e " + s.dir + "/slow ] && sleep 3\necho good >>" + s.dir + "/ended\n"
+	if err := proctest.WriteFile(filepath.Join(s.dir, "db"), []byte(db), 0o755); err != nil {
 		s.t.Fatal(err)
 	}
 	return s.script(state.StyleLSB, text)
@@ -49,8 +53,11 @@ func (s *stage) byHand(sc *Script, action string) {
 // script's stop says of it.
 func TestStoppedMeansEnded(t *testing.T) {
 	t.Parallel()
+	proctest.Need(t, "bash")
 	again := func(s *stage, sc *Script) { s.byHand(sc, "restart") }
 	look := func(s *stage, sc *Script) { wants(s.t, "monitor", sc.Monitor(wait.Context(s.t, time.Minute)), "") }
+	g := proctest.NewGroup(t)
+	defer g.Wait()
 	for name, c := range map[string]struct {
 		text  string
 		atime bool // it is started at boot, before picket
@@ -76,8 +83,7 @@ func TestStoppedMeansEnded(t *testing.T) {
 			strings.Replace(database, "2>/dev/null; exit 0", "2>/dev/null; rm -f $D/pid", 1),
 			true, nil, "good"},
 	} {
-		t.Run(name, func(t *testing.T) {
-			t.Parallel()
+		g.Run(name, func(t *testing.T) {
 			s := newStage(t)
 			sc := s.database(c.text)
 			if c.atime {
@@ -87,6 +93,8 @@ func TestStoppedMeansEnded(t *testing.T) {
 			for _, f := range c.meet {
 				f(s, sc)
 			}
+			// Only this stop tests the waiting, so the service ends at once until now.
+			wants(t, "slowing it down", os.WriteFile(filepath.Join(s.dir, "slow"), nil, 0o644), "")
 			wants(t, "stop", sc.Stop(wait.Context(t, 2*time.Minute)), "")
 			if got := s.read("ended"); got != c.ends {
 				t.Errorf("its services ended %q, want %q", got, c.ends)
@@ -107,6 +115,7 @@ func (s *stage) life() {
 
 // TestOnlyItsOwn: what only looks like the service is never signalled.
 func TestOnlyItsOwn(t *testing.T) {
+	t.Parallel()
 	s := newStage(t)
 	s.sleeps()
 	sc := s.script(state.StyleLSB, daemon)
@@ -159,6 +168,7 @@ func TestOnlyItsOwn(t *testing.T) {
 // TestHeldByALookAlike: a service that somebody else has started, without anything that shows whose it is, is waited
 // for, and is not ended.
 func TestHeldByALookAlike(t *testing.T) {
+	t.Parallel()
 	s := newStage(t)
 	s.sleeps()
 	// Its status asks the service itself, which only answers whether it is there.
@@ -178,8 +188,8 @@ esac
 	ended := make(chan error, 1)
 	go func() { ended <- cmd.Wait() }()
 	name := fmt.Sprintf("appd (pid %d)", cmd.Process.Pid)
-	wants(t, "stop", sc.Stop(wait.Context(t, 8*time.Second)), name)
-	wants(t, "second stop", sc.Stop(wait.Context(t, 8*time.Second)), name)
+	wants(t, "stop", s.grace.Expire(t, 8*time.Second, sc.Stop), name)
+	wants(t, "second stop", s.grace.Expire(t, 8*time.Second, sc.Stop), name)
 	select {
 	case err := <-ended:
 		t.Fatalf("it was ended: %v", err)

@@ -1,3 +1,5 @@
+//go:build integration
+
 package script
 
 import (
@@ -16,6 +18,7 @@ import (
 // TestOldPidFile: a pid file that a crash of the machine has left names another process by now. That one is not the
 // service: it is not stopped, and not taken for one that runs.
 func TestOldPidFile(t *testing.T) {
+	t.Parallel()
 	for name, c := range map[string]struct {
 		age  time.Duration
 		ends bool

@@ -1,3 +1,5 @@
+//go:build integration
+
 package script
 
 import (
@@ -8,16 +10,22 @@ import (
 	"time"
 
 	"github.com/picket-ha/picket/consensus/state"
+	"github.com/picket-ha/picket/integration/tier"
 	"github.com/picket-ha/picket/integration/wait"
 	"github.com/picket-ha/picket/resources"
+	"github.com/picket-ha/picket/resources/internal/proctest"
 )
 
 // TestCannotBeAsked: a script that cannot be read, or gives no answer, says nothing against a service whose processes
 // live, nor for one whose processes are gone.
 func TestCannotBeAsked(t *testing.T) {
+	t.Parallel()
+	proctest.Need(t, "bash")
 	replace := func(old, new string) func(string) string {
 		return func(s string) string { return strings.Replace(s, old, new, 1) }
 	}
+	g := proctest.NewGroup(t)
+	defer g.Wait()
 	for name, c := range map[string]struct {
 		edit func(string) string
 		mode os.FileMode
@@ -36,9 +44,12 @@ func TestCannotBeAsked(t *testing.T) {
 		"it hangs":                   {replace("status) ", "status) sleep 1000; "), 0o755, resources.ErrUnsure},
 		"it says that it is dead":    {replace("status) ", "status) exit 2; "), 0o755, nil},
 	} {
-		t.Run(name, func(t *testing.T) {
-			t.Parallel()
+		g.Run(name, func(t *testing.T) {
 			s := newStage(t)
+			if name == "it hangs" {
+				s.opt.ExtraStatusTime = 0
+				s.life()
+			}
 			s.sleeps()
 			sc := s.script(state.StyleLSB, daemon)
 			wants(t, "start", sc.Start(wait.Context(t, time.Minute), 1, false), "")
@@ -48,12 +59,16 @@ func TestCannotBeAsked(t *testing.T) {
 				t.Fatal(err)
 			}
 			write := func(text string, mode os.FileMode) {
-				if err := errors.Join(os.WriteFile(sc.opt.Path, []byte(text), mode), os.Chmod(sc.opt.Path, mode)); err != nil {
+				if err := errors.Join(proctest.WriteFile(sc.opt.Path, []byte(text), mode), os.Chmod(sc.opt.Path, mode)); err != nil {
 					t.Fatal(err)
 				}
 			}
 			write(c.edit(string(good)), c.mode)
-			err = sc.Monitor(wait.Context(t, 3*time.Second))
+			limit := time.Minute
+			if name == "it hangs" {
+				limit = 3 * time.Second
+			}
+			err = sc.Monitor(wait.Context(t, limit))
 			if err == nil || errors.Is(err, resources.ErrUnsure) != (c.want != nil) ||
 				errors.Is(err, resources.ErrNotAsked) != errors.Is(c.want, resources.ErrNotAsked) {
 				t.Errorf("while it runs: %v, want %v", err, c.want)
@@ -65,10 +80,16 @@ func TestCannotBeAsked(t *testing.T) {
 			for s.runs("pid") {
 				time.Sleep(time.Millisecond)
 			}
-			if err := sc.Monitor(wait.Context(t, 3*time.Second)); err == nil || errors.Is(err, resources.ErrUnsure) {
+			if err := sc.Monitor(wait.Context(t, limit)); err == nil || errors.Is(err, resources.ErrUnsure) {
 				t.Errorf("once it has died: %v", err)
 			}
-			wants(t, "stop", sc.Stop(wait.Context(t, 20*time.Second)), "")
+			if name == "it hangs" && !tier.Slow {
+				write(string(good), 0o755) // A stop would wait for the hanging status three times.
+			}
+			if limit = time.Minute; name == "it hangs" && tier.Slow {
+				limit = 20 * time.Second
+			}
+			wants(t, "stop", sc.Stop(wait.Context(t, limit)), "")
 		})
 	}
 }

@@ -1,0 +1,109 @@
+// Package proctest helps to test resources that run real programs, which cannot be done in virtual time.
+package proctest
+
+import (
+	"context"
+	"os"
+	"os/exec"
+	"sync"
+	"sync/atomic"
+	"syscall"
+	"testing"
+	"time"
+)
+
+// maxConcurrent bounds the running subtests of a group. Each of them polls the process table, which grows with their number.
+const maxConcurrent = 6
+
+// A Group runs subtests concurrently, regardless of the -parallel flag. It is for subtests that spend nearly all their
+// time waiting.
+type Group struct {
+	t     *testing.T
+	wg    sync.WaitGroup
+	slots chan struct{}
+}
+
+// NewGroup returns a group of subtests of t. The test must call Wait before it returns.
+func NewGroup(t *testing.T) *Group { return &Group{t: t, slots: make(chan struct{}, maxConcurrent)} }
+
+// Run starts f as a subtest, which must not call t.Parallel.
+func (g *Group) Run(name string, f func(t *testing.T)) {
+	g.wg.Go(func() {
+		g.slots <- struct{}{}
+		defer func() { <-g.slots }()
+		g.t.Run(name, f)
+	})
+}
+
+// Wait waits for all subtests.
+func (g *Group) Wait() { g.wg.Wait() }
+
+// WriteFile is os.WriteFile for a file that will be executed. It keeps other goroutines from forking meanwhile: their
+// child would hold the file open for writing, and executing it would fail with ETXTBSY.
+func WriteFile(name string, data []byte, perm os.FileMode) error {
+	syscall.ForkLock.RLock()
+	defer syscall.ForkLock.RUnlock()
+	return os.WriteFile(name, data, perm)
+}
+
+// A Grace ends the period in which a supervisor waits for a service independently of the deadline of the operation, so
+// that what follows that period has ample time. The zero value shortens nothing.
+type Grace struct {
+	// RealDeadlines makes operations run against their real timeouts instead. The slow tier sets it.
+	RealDeadlines bool
+
+	over atomic.Pointer[shortening]
+}
+
+type shortening func(context.Context) (context.Context, context.CancelFunc)
+
+// Shorten is the value for process.Options.ShortenGrace.
+func (g *Grace) Shorten(ctx context.Context) (context.Context, context.CancelFunc) {
+	if f := g.over.Load(); f != nil {
+		return (*f)(ctx)
+	}
+	return context.WithCancel(ctx)
+}
+
+// Expire runs an operation that is expected to use up its grace period, which lasts a moment. The result of op must not
+// depend on how much happens in that moment. With RealDeadlines op must finish within the given timeout instead.
+func (g *Grace) Expire(t *testing.T, timeout time.Duration, op func(context.Context) error) error {
+	return g.run(t, timeout, op, func(ctx context.Context) (context.Context, context.CancelFunc) {
+		return context.WithTimeout(ctx, 1500*time.Millisecond)
+	})
+}
+
+// ExpireWhen is like Expire, but the grace period lasts until over reports true.
+func (g *Grace) ExpireWhen(t *testing.T, timeout time.Duration, over func() bool, op func(context.Context) error) error {
+	return g.run(t, timeout, op, func(ctx context.Context) (context.Context, context.CancelFunc) {
+		ctx, cancel := context.WithCancel(ctx)
+		go func() {
+			defer cancel()
+			for ctx.Err() == nil && !over() {
+				time.Sleep(20 * time.Millisecond)
+			}
+		}()
+		return ctx, cancel
+	})
+}
+
+func (g *Grace) run(t *testing.T, timeout time.Duration, op func(context.Context) error, f shortening) error {
+	if !g.RealDeadlines {
+		timeout = 2 * time.Minute
+		g.over.Store(&f)
+		defer g.over.Store(nil)
+	}
+	ctx, cancel := context.WithTimeout(t.Context(), timeout)
+	defer cancel()
+	return op(ctx)
+}
+
+// Need skips the test unless all of the programs are installed.
+func Need(t *testing.T, programs ...string) {
+	t.Helper()
+	for _, p := range programs {
+		if _, err := exec.LookPath(p); err != nil {
+			t.Skipf("needs %s: %v", p, err)
+		}
+	}
+}

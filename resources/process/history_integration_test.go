@@ -1,0 +1,77 @@
+//go:build integration
+
+package process
+
+import (
+	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/picket-ha/picket/integration/wait"
+	"github.com/picket-ha/picket/resources/internal/proctest"
+)
+
+// Which scripts heed what they are asked.
+func TestDeaf(t *testing.T) {
+	t.Parallel()
+	proctest.Need(t, "bash", "perl")
+	h, err := NewSupervisor(Options{Dir: t.TempDir(), Space: fmt.Sprint("deaf-", os.Getpid()), NoCgroup: true})
+	if err != nil {
+		t.Fatal(err)
+	}
+	dir := t.TempDir()
+	on := filepath.Join(dir, "on")
+	if err := os.WriteFile(on, nil, 0o644); err != nil {
+		t.Fatal(err)
+	}
+	for name, c := range map[string]struct {
+		text  string
+		deaf  bool
+		lacks string
+	}{
+		"Debian's skeleton": {"#!/bin/sh\nDAEMON=/nope/appd\n[ -x \"$DAEMON\" ] || exit 0\ncase $1 in status) exit 3;; esac\n", true, ": /nope/appd is not installed on this node"},
+		"by if":             {"#!/bin/bash -e\nif ! test -x /nope/appd; then echo 'not installed'; exit 0; fi\ncase $1 in status) exit 3;; esac\n", true, ": /nope/appd is not installed on this node"},
+		"switched off":      {"#!/usr/bin/env bash\nENABLED=no\n[ \"$ENABLED\" = yes ] || exit 0\ncase $1 in status) exit 3;; esac\n", true, ""},
+		"masked":            {"#!/bin/sh\nstate=masked\n[ \"$state\" = masked ] && exit 0\ncase $1 in status) exit 3;; esac\n", true, ": systemd has the unit of that name masked (systemctl unmask)"},
+		"a constant":        {"#!/bin/sh\ncase $1 in status) echo running; exit 0;; *) echo usage; exit 2;; esac\n", true, ""},
+		"broken":            {"#!/bin/sh\n. /nope/functions\ncase $1 in status) exit 3;; esac\n", true, ""},
+		"it looks":          {"#!/bin/sh\ncase $1 in status) [ -e " + on + " ] && exit 0; exit 3;; esac\n", false, ""},
+		"it asks another":   {"#!/bin/sh\nctl() { [ $1 = status ]; }\nctl $1 2>/dev/null\nexit 0\n", false, ""},
+		"it hides":          {"#!/bin/sh\nexec 2>/dev/null\ncase $1 in status) [ -e " + on + " ];; esac\nexit 0\n", false, ""},
+		"it hides a part": {
+			"#!/bin/sh\ncase $1 in status) { [ -e " + on + " ]; } 2>/dev/null && exit 0; exit 3;; esac\n",
+			false,
+			"",
+		},
+		"it reads": {
+			"#!/bin/bash\ncase $1 in status) case $(<" + on + ") in '') exit 0;; esac; exit 3;; esac\n",
+			false,
+			"",
+		},
+		"no exit":  {"#!/bin/sh\ncase $1 in status) echo OK;; esac\n", true, ""},
+		"no shell": {"#!/usr/bin/perl\nexit 0;\n", true, ""},
+		"no shell, and it looks": {
+			"#!/usr/bin/perl\nexit($ARGV[0] eq 'status' ? 0 : 2);\n",
+			false,
+			"",
+		},
+	} {
+		path := filepath.Join(dir, "script")
+		if err := proctest.WriteFile(path, []byte(c.text), 0o755); err != nil {
+			t.Fatal(err)
+		}
+		trail, deaf := h.IgnoresAction(wait.Context(t, time.Minute),
+			Job{Resource: "x", Action: "status", Path: path, Args: []string{"status"}, Env: []string{"PATH=" + Path}})
+		if deaf != c.deaf || deaf && trail.Lacks() != c.lacks {
+			t.Errorf("%s: deaf %v, lacks %q; it did %q", name, deaf, trail.Lacks(), trail)
+		}
+	}
+	if tr, said := follow("+ a=1\nhello\n++ hostname\n+ [ status = start ]\n"); !slices.Equal(tr,
+		[]string{"a=1", "hostname", "[ ACTION = ACTION ]"}) ||
+		said != "hello\n" {
+		t.Errorf("%q %q", tr, said)
+	}
+}

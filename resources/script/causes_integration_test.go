@@ -1,0 +1,217 @@
+//go:build integration
+
+package script
+
+import (
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/picket-ha/picket/consensus/state"
+	"github.com/picket-ha/picket/integration/wait"
+	"github.com/picket-ha/picket/resources/internal/proctest"
+)
+
+// daemon is a script around a real process; $D/appd is its program.
+const daemon = `case $1 in
+start) setsid $D/appd 1000 >/dev/null 2>&1 & echo $! >$D/pid; exit 0;;
+stop) [ -f $D/pid ] && kill $(cat $D/pid) 2>/dev/null; rm -f $D/pid; exit 0;;
+status) [ -f $D/pid ] && kill -0 $(cat $D/pid) 2>/dev/null && exit 0; exit 3;;
+esac
+`
+
+// A start that cannot succeed on this node says why in one sentence, and the stop that follows is a good one: nothing
+// runs, so that there is nothing to fence for.
+func TestNothingWasStarted(t *testing.T) {
+	t.Parallel()
+	for name, c := range map[string]struct {
+		style, text string
+		mode        os.FileMode
+		want        string
+	}{
+		"no run bit":                {state.StyleLSB, daemon, 0o644, "is not executable: chmod +x"},
+		"anybody's to write":        {state.StyleLSB, daemon, 0o777, "can be written by others"},
+		"program missing, LSB 5":    {state.StyleLSB, "[ -x $D/nope ] || exit 5\n" + daemon, 0o755, "start ended with 5, what it needs is not installed on this node"},
+		"not configured, LSB 6":     {state.StyleLSB, "[ -e $D/nope.conf ] || { echo 'no nope.conf' >&2; exit 6; }\n" + daemon, 0o755, "start ended with 6, it is not configured on this node: no nope.conf"},
+		"a code for each action":    {state.StyleLSB, "echo 'no vm.xml'; case $1 in start) exit 6;; stop) exit 5;; esac; exit 4", 0o755, "start ended with 6"},
+		"the same, without a word":  {state.StyleLSB, "case $1 in start) exit 6;; stop) exit 5;; esac; exit 4", 0o755, "start ended with 6"},
+		"one word for all":          {state.StyleLSB, "echo 'no vm.xml'; [ $1 = status ] && exit 4; exit 1", 0o755, "start ended with 1"},
+		"Debian's skeleton":         {state.StyleLSB, "[ -x $D/nope ] || exit 0\n" + daemon, 0o755, "ends with 0 whatever it is asked, and starts nothing: "},
+		"switched off":              {state.StyleLSB, "ENABLED=no\n[ $ENABLED = yes ] || exit 0\n" + daemon, 0o755, "ends with 0 whatever it is asked, and starts nothing"},
+		"a library is missing":      {state.StyleLSB, ". $D/nope\n" + daemon, 0o755, "start ended with 2"},
+		"it fails at everything":    {state.StyleLSB, "exit 1", 0o755, "start ended with 1"},
+		"it never knows":            {state.StyleLSB, "case $1 in start) exit 1;; stop) exit 0;; esac; exit 4", 0o755, "start ended with 1"},
+		"it never knows, nor stops": {state.StyleLSB, "echo 'no licence server' >&2; [ $1 = status ] && exit 4; exit 4", 0o755, "start ended with 4, it lacks a permission: no licence server"},
+		"interpreter missing":       {state.StyleLSB, "", 0o755, "start ended with 12"},
+		"Heartbeat, no run bit":     {state.StyleHeartbeat, daemon, 0o644, "is not executable: chmod +x"},
+		"Heartbeat, not installed":  {state.StyleHeartbeat, "[ -x $D/nope ] || { echo 'NOT running'; exit 1; }\n" + daemon, 0o755, "start ended with 1"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			s := newStage(t)
+			sc := s.script(c.style, c.text)
+			if c.text == "" {
+				if err := proctest.WriteFile(sc.opt.Path, []byte("#!/nope/interpreter\n"), 0o755); err != nil {
+					t.Fatal(err)
+				}
+			}
+			if err := os.Chmod(sc.opt.Path, c.mode); err != nil {
+				t.Fatal(err)
+			}
+			wants(t, "start", sc.Start(wait.Context(s.t, time.Minute), 1, false), c.want)
+			wants(t, "stop", sc.Stop(wait.Context(s.t, time.Minute)), "")
+		})
+	}
+}
+
+// sleeps installs the program.
+func (s *stage) sleeps() {
+	b, err := os.ReadFile("/bin/sleep")
+	if err == nil {
+		err = proctest.WriteFile(filepath.Join(s.dir, "appd"), b, 0o755)
+	}
+	if err != nil {
+		s.t.Fatal(err)
+	}
+}
+
+// What ran well and lost its script, its program or its manners while it ran: its processes are known, and when they
+// are gone it is stopped.
+func TestLostWhileItRan(t *testing.T) {
+	t.Parallel()
+	proctest.Need(t, "perl")
+	g := proctest.NewGroup(t)
+	defer g.Wait()
+	for name, lose := range map[string]func(s *stage, path string) error{
+		"the script":  func(_ *stage, path string) error { return os.Remove(path) },
+		"its run bit": func(_ *stage, path string) error { return os.Chmod(path, 0o644) },
+		"the program, and the script ends with 0 then": func(s *stage, _ string) error { return os.Remove(filepath.Join(s.dir, "appd")) },
+		"an honest status": func(_ *stage, path string) error {
+			return proctest.WriteFile(path, []byte("#!/usr/bin/env perl\nexit 0;\n"), 0o755)
+		},
+	} {
+		g.Run(name, func(t *testing.T) {
+			s := newStage(t)
+			s.sleeps()
+			sc := s.script(state.StyleLSB, "[ -x $D/appd ] || exit 0\n"+daemon)
+			wants(t, "start", sc.Start(wait.Context(s.t, time.Minute), 1, false), "")
+			wants(t, "monitor", sc.Monitor(wait.Context(s.t, time.Minute)), "")
+			if !s.runs("pid") {
+				t.Fatal("nothing runs")
+			}
+			if err := lose(s, sc.opt.Path); err != nil {
+				t.Fatal(err)
+			}
+			wants(t, "stop", s.grace.Expire(t, 40*time.Second, sc.Stop), "")
+			if s.runs("pid") {
+				t.Error("the service still runs")
+			}
+		})
+	}
+}
+
+// Where something may still run the stop goes on failing: a service without processes of its own here is known by its
+// script's word alone.
+func TestMayStillRun(t *testing.T) {
+	t.Parallel()
+	const elsewhere = "[ -e $D/away ] && { echo 'Cannot connect to the daemon'; exit 1; }\ncase $1 in start) : >$D/on;; stop) [ -e $D/stuck ] || rm -f $D/on;; status) [ -e $D/on ] || exit 3;; esac\n"
+	g := proctest.NewGroup(t)
+	defer g.Wait()
+	for name, c := range map[string]struct {
+		lose func(s *stage, path string) error
+		want string
+	}{
+		"the stop does nothing": {func(s *stage, _ string) error { return os.WriteFile(filepath.Join(s.dir, "stuck"), nil, 0o644) }, "still says that it runs"},
+		"its daemon is gone":    {func(s *stage, _ string) error { return os.WriteFile(filepath.Join(s.dir, "away"), nil, 0o644) }, "no proof, from a program that fails"},
+		"the script is gone":    {func(_ *stage, path string) error { return os.Remove(path) }, "not installed"},
+		"its run bit is gone":   {func(_ *stage, path string) error { return os.Chmod(path, 0o644) }, "is not executable"},
+		"it ends with 0 whatever it is asked": {func(_ *stage, path string) error {
+			return proctest.WriteFile(path, []byte("#!/bin/sh\n[ -x /nope ] || exit 0\n"), 0o755)
+		}, "still says that it runs"},
+	} {
+		g.Run(name, func(t *testing.T) {
+			s := newStage(t)
+			sc := s.script(state.StyleLSB, elsewhere)
+			wants(t, "start", sc.Start(wait.Context(s.t, time.Minute), 1, false), "")
+			if err := c.lose(s, sc.opt.Path); err != nil {
+				t.Fatal(err)
+			}
+			wants(t, "stop", s.grace.Expire(t, 12*time.Second, sc.Stop), c.want)
+			// Another try knows as much.
+			wants(t, "second stop", s.grace.Expire(t, 12*time.Second, sc.Stop), c.want)
+		})
+	}
+	// Started at boot, by somebody else, and deaf to its stop.
+	g.Run("somebody else has started it", func(t *testing.T) {
+		s := newStage(t)
+		sc := s.script(state.StyleLSB, "echo $1 >>$D/calls\n"+strings.Replace(elsewhere, "rm -f $D/on", ":", 1))
+		if err := os.WriteFile(filepath.Join(s.dir, "on"), nil, 0o644); err != nil {
+			t.Fatal(err)
+		}
+		// Only its status speaks for it, so that must have answered once after the stop.
+		answered := func() bool { return strings.Contains(s.read("calls"), "stop status status") }
+		wants(t, "stop of what somebody else has started", s.grace.ExpireWhen(t, 12*time.Second, answered, sc.Stop), "still says that it runs")
+		wants(t, "start", sc.Start(wait.Context(s.t, time.Minute), 1, false), "")
+		wants(t, "stop of what was taken as found", s.grace.Expire(t, 12*time.Second, sc.Stop), "still says that it runs")
+	})
+}
+
+// A status that is always good does not hide that the service has died.
+func TestDiedUnnoticed(t *testing.T) {
+	t.Parallel()
+	g := proctest.NewGroup(t)
+	defer g.Wait()
+	for name, text := range map[string]string{
+		"a constant":            strings.Replace(daemon, "status) ", "status) echo 'appd is up'; exit 0; ", 1),
+		"an honest one":         daemon,
+		"an honest one, wrong":  strings.Replace(daemon, "status) ", "status) [ -f $D/pid ] && exit 0; ", 1),
+		"its program went away": "[ -x $D/appd ] || exit 0\n" + daemon,
+	} {
+		g.Run(name, func(t *testing.T) {
+			s := newStage(t)
+			s.sleeps()
+			sc := s.script(state.StyleLSB, text)
+			wants(t, name+": start", sc.Start(wait.Context(s.t, time.Minute), 1, false), "")
+			wants(t, name+": monitor", sc.Monitor(wait.Context(s.t, time.Minute)), "")
+			s.kill("pid")
+			if err := os.Remove(filepath.Join(s.dir, "appd")); err != nil {
+				t.Fatal(err)
+			}
+			for s.runs("pid") {
+				time.Sleep(time.Millisecond)
+			}
+			want := map[string]string{
+				"an honest one":        "it does not run",
+				"an honest one, wrong": "for the sake of a file",
+			}[name]
+			if strings.HasPrefix(name, "a constant") || strings.HasPrefix(name, "its program") {
+				want = "no process of the service is left"
+			}
+			wants(t, name+": monitor of what has died", sc.Monitor(wait.Context(s.t, time.Minute)), want)
+			wants(t, name+": stop", sc.Stop(wait.Context(s.t, time.Minute)), "")
+		})
+	}
+}
+
+// A script of another language whose status always ends with 0, and says the truth in words.
+func TestStatusInWords(t *testing.T) {
+	t.Parallel()
+	s := newStage(t)
+	s.sleeps()
+	sc := s.script(
+		state.StyleLSB,
+		strings.Replace(daemon, "status) ",
+			"status) exec 2>/dev/null; kill -0 $(cat $D/pid) && echo 'appd [Running]' || echo 'appd [Not Running]'; exit 0; ",
+			1),
+	)
+	wants(t, "start", sc.Start(wait.Context(s.t, time.Minute), 1, false), "")
+	if !s.runs("pid") {
+		t.Error("nothing was started")
+	}
+	wants(t, "stop", sc.Stop(wait.Context(s.t, time.Minute)), "")
+	if s.runs("pid") {
+		t.Error("the service still runs")
+	}
+}

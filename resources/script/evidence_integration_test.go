@@ -1,0 +1,185 @@
+//go:build integration
+
+package script
+
+import (
+	"errors"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/picket-ha/picket/consensus/state"
+	"github.com/picket-ha/picket/integration/wait"
+	"github.com/picket-ha/picket/resources/internal/proctest"
+)
+
+// mydb is a service without a status.
+const mydb = `echo $1 >>$D/calls
+case $1 in
+start) setsid sleep 1000 >/dev/null 2>&1 & echo $! >$D/pid ;;
+stop) [ -e $D/pid ] && kill -9 $(cat $D/pid); rm -f $D/pid ;;
+`
+
+// A service whose status tells nothing runs as long as its processes do, and no longer.
+func TestJudgedByTheKernel(t *testing.T) {
+	t.Parallel()
+	g := proctest.NewGroup(t)
+	defer g.Wait()
+	for name, c := range map[string]struct{ style, status string }{
+		"Heartbeat, no status":        {state.StyleHeartbeat, ""},
+		"Heartbeat, a word on stderr": {state.StyleHeartbeat, "status) echo running >&2 ;;"},
+		"Heartbeat, the usage":        {state.StyleHeartbeat, "*) echo 'usage: mydb start|stop' ;;"},
+		"Heartbeat, always stopped":   {state.StyleHeartbeat, "status) echo stopped ;;"},
+		"Heartbeat, it looks at a wrong file": {
+			state.StyleHeartbeat,
+			"status) [ -e $D/nope ] && echo running || echo stopped ;;",
+		},
+		"Heartbeat, always OK": {state.StyleHeartbeat, "status) echo OK ;;"},
+		"LSB, the usage":       {state.StyleLSB, "*) echo 'usage: mydb start|stop'; exit 1 ;;"},
+		"LSB, always good":     {state.StyleLSB, "status) exit 0 ;;"},
+		"LSB, good by its code alone": {
+			state.StyleLSB,
+			"status) echo 'it is not running in debug mode'; [ -e $D/pid ] || exit 3 ;;",
+		},
+		"LSB, always good, of another language": {state.StyleLSB, "perl"},
+		"LSB, always stopped":                   {state.StyleLSB, "status) exit 3 ;;"},
+	} {
+		g.Run(name, func(t *testing.T) {
+			if c.status == "perl" {
+				proctest.Need(t, "perl")
+			}
+			s := newStage(t)
+			text := mydb + c.status + "\nesac"
+			if c.status == "perl" {
+				text = mydb + "esac"
+			}
+			sc := s.script(c.style, text)
+			if c.status == "perl" {
+				s.perl(sc.opt.Path)
+			}
+			wants(t, "start", sc.Start(wait.Context(s.t, time.Minute), 1, false), "")
+			if !s.runs("pid") || !strings.Contains(s.log.String(), "judged by its processes") {
+				t.Errorf("nothing runs, or nobody is told: %s", s.log)
+			}
+			wants(t, "monitor", sc.Monitor(wait.Context(s.t, time.Minute)), "")
+			// The next life of the daemon takes it as it is.
+			wants(t, "adoption", sc.Start(wait.Context(s.t, time.Minute), 2, true), "")
+			if n := strings.Count(s.read("calls"), "start"); n != 1 {
+				t.Errorf("it was started %d times", n)
+			}
+			s.kill("pid")
+			for s.runs("pid") {
+				time.Sleep(time.Millisecond)
+			}
+			if err := sc.Monitor(wait.Context(s.t, time.Minute)); err == nil {
+				t.Error("it has died, and its monitor is good")
+			}
+			wants(t, "stop", sc.Stop(wait.Context(s.t, time.Minute)), "")
+			wants(t, "another start", sc.Start(wait.Context(s.t, time.Minute), 3, false), "")
+			wants(t, "its stop", sc.Stop(wait.Context(s.t, time.Minute)), "")
+			if s.runs("pid") {
+				t.Error("it still runs")
+			}
+		})
+	}
+}
+
+// perl puts a script of that language in the place of a shell's, which it runs for all but a status.
+func (s *stage) perl(path string) {
+	s.t.Helper()
+	text := "#!/usr/bin/perl\nexec '/bin/sh', '" + path + ".sh', @ARGV if $ARGV[0] =~ /^st(art|op)$/;\n" +
+		"die \"usage: $0 start|stop\\n\" unless @ARGV;\nexit 0;\n"
+	if err := errors.Join(os.Rename(path, path+".sh"), proctest.WriteFile(path, []byte(text), 0o755)); err != nil {
+		s.t.Fatal(err)
+	}
+}
+
+// Where no process is there and the status tells nothing, nothing is called running; a script that only sets something
+// leaves none, and is stopped when its stop went well.
+func TestWithoutProcesses(t *testing.T) {
+	t.Parallel()
+	const set = "case $1 in start) touch $D/on;; stop) [ -e $D/stuck ] && exit 1; rm -f $D/on;; esac"
+	g := proctest.NewGroup(t)
+	defer g.Wait()
+	for name, c := range map[string]struct{ style, text, start string }{
+		"it sets something": {state.StyleHeartbeat, set, ""},
+		"LSB, always good":  {state.StyleLSB, set, ""},
+		"its program does not start": {
+			state.StyleHeartbeat,
+			"case $1 in start) $D/nope 2>/dev/null; exit 0;; esac",
+			"no process of the service is there",
+		},
+		"its program dies at once": {
+			state.StyleHeartbeat,
+			"case $1 in start) sleep 0.3 & exit 0;; esac",
+			"no process of the service is there",
+		},
+		"the same, always good": {
+			state.StyleLSB,
+			"case $1 in start) sleep 0.3 & exit 0;; esac",
+			"no process of the service is there",
+		},
+		"it does not start, and good": {
+			state.StyleLSB,
+			"case $1 in start) $D/nope 2>/dev/null; exit 0;; esac",
+			"no process of the service is there",
+		},
+		"it does nothing": {
+			state.StyleHeartbeat,
+			"case $1 in start) echo started;; esac",
+			"no process of the service is there",
+		},
+	} {
+		g.Run(name, func(t *testing.T) {
+			s := newStage(t)
+			sc := s.script(c.style, c.text)
+			wants(t, "start", sc.Start(wait.Context(s.t, time.Minute), 1, false), c.start)
+			if c.start == "" {
+				wants(t, "monitor", sc.Monitor(wait.Context(s.t, time.Minute)), "")
+				if err := os.WriteFile(filepath.Join(s.dir, "stuck"), nil, 0o644); err != nil {
+					t.Fatal(err)
+				}
+				wants(t, "a stop that fails", sc.Stop(wait.Context(s.t, time.Minute)), "stop ended with 1")
+				if err := os.Remove(filepath.Join(s.dir, "stuck")); err != nil {
+					t.Fatal(err)
+				}
+			}
+			wants(t, "stop", sc.Stop(wait.Context(s.t, time.Minute)), "")
+			if s.read("on") != "" {
+				t.Error("what it has set is still there")
+			}
+		})
+	}
+}
+
+// A service that is ready later than its script returns has the time of the start; one that has died does not use it
+// up.
+func TestReadyLater(t *testing.T) {
+	t.Parallel()
+	const slow = `case $1 in
+start) setsid sh -c 'sleep 6; %; exec sleep 1000' >/dev/null 2>&1 & echo $! >$D/pid ;;
+stop) [ -e $D/pid ] && kill $(cat $D/pid); rm -f $D/pid $D/ready ;;
+status) [ -e $D/ready ] && kill -0 $(cat $D/pid) && exit 0; exit 3 ;;
+esac`
+	g := proctest.NewGroup(t)
+	defer g.Wait()
+	for name, c := range map[string]struct{ end, want string }{
+		"slow": {": >$D/ready", ""},
+		"dead": {"exit", "no process of the service is there"},
+		"none": {"", "no process of the service is there"},
+	} {
+		g.Run(name, func(t *testing.T) {
+			s := newStage(t)
+			text := strings.Replace("export D\n"+slow, "%", c.end, 1)
+			if c.end == "" {
+				text = strings.Replace(slow, "setsid", "$D/nope", 1)
+			}
+			sc := s.script(state.StyleLSB, text)
+			ctx := wait.Context(s.t, 10*time.Minute)
+			wants(t, "start", sc.Start(ctx, 1, false), c.want)
+			wants(t, "stop", sc.Stop(wait.Context(s.t, time.Minute)), "")
+		})
+	}
+}

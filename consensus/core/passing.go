@@ -65,16 +65,20 @@ func (v *reach) passes(n *state.Node, a state.LinkAddr, unheard bool) (pass, kno
 		if !told && l.State == heartbeat.LinkUp && v.peers.of(o.Name).Silent {
 			back, told = l, true // it hears one that this node does not: a witness may have that link alone
 		}
-		if !told || !unheard && !comes(l) && v.longUnheard(o.Name, far) {
+		// A NIC that was already known to be faulty explains the silence in either direction.
+		excused := !unheard && v.longUnheard(o.Name, far)
+		if !told || excused && !comes(l) {
 			continue
 		}
 		in.add(l)
-		out.add(back)
+		if !excused || comes(back) {
+			out.add(back)
+		}
 	}
 	switch {
 	case in.pass > 0 && out.pass > 0:
 		return true, true
-	case in.links > 0 && (in.dead == in.links || out.dead == out.links):
+	case in.allDead() || out.allDead():
 		return false, true
 	}
 	return false, false
@@ -99,6 +103,9 @@ func (t *tally) add(l heartbeat.LinkView) {
 		t.pass++
 	}
 }
+
+// allDead reports whether there are links and all of them are dead.
+func (t *tally) allDead() bool { return t.links > 0 && t.dead == t.links }
 
 // comes reports whether heartbeats have come over a link, and not too long ago.
 func comes(l heartbeat.LinkView) bool { return l.State != heartbeat.LinkDead && l.Age >= 0 }

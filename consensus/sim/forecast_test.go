@@ -62,6 +62,21 @@ func TestForecast(t *testing.T) {
 	}
 }
 
+// TestForecastRegressions plays the scenes in which a forecast once differed from what happened.
+func TestForecastRegressions(t *testing.T) {
+	for _, c := range []struct {
+		seed uint64
+		pair bool
+	}{
+		{28, false}, // One node receives nothing on a NIC, and the third node, which showed whose fault that is, dies.
+	} {
+		s := newScene(c.seed, c.pair)
+		if diff := s.play(); diff != "" {
+			t.Errorf("seed %d: %s\n%s\n%s", s.seed, s.act, strings.Join(s.told(), "\n"), diff)
+		}
+	}
+}
+
 // perScene is how many seeds of TestSeeds cost as much as a scene here, about.
 const perScene = 10
 

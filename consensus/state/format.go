@@ -32,7 +32,9 @@ const Format = 8
 
 // ReleasedFormat is the format of the newest release, ReleasedKind the newest command that it knows. Where Format is
 // above ReleasedFormat, what is new belongs to it; where they are equal, raise Format first.
-const ReleasedFormat, ReleasedKind = 7, 40
+//
+// The released commits are ad1f0a1 (format 1), c1918b1 (format 7) and 31651f6 (format 8). Their formats are frozen.
+const ReleasedFormat, ReleasedKind = 8, 48
 
 // releases name the first version that knows each format.
 var releases = map[int]string{1: "0.1.0-dev", 7: "0.1.0", 8: "0.2.0"}

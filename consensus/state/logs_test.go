@@ -11,8 +11,9 @@ import (
 	"github.com/picket-ha/picket/consensus/state"
 )
 
-// TestReleasedLogs replays the logs of real clusters of the released versions. Each entry must give the state that those
-// versions made of it: in an upgrade, nodes of both read one log.
+// TestReleasedLogs replays logs that the released versions wrote; the first line of each file gives its origin. Each entry
+// must give the state that those versions made of it: in an upgrade, nodes of both read one log. The digest is the hash
+// of the snapshot, so this also shows that the snapshots of those versions can be restored.
 func TestReleasedLogs(t *testing.T) {
 	files, err := filepath.Glob("testdata/logs/*.txt")
 	if err != nil || len(files) == 0 {
@@ -56,6 +57,13 @@ func replayed(t *testing.T, s state.State, line string) state.State {
 	next, _ := state.Apply(s, index, e)
 	if got := next.Digest(); !strings.HasPrefix(got, digest) {
 		t.Fatalf("entry %d (%T) gives the state %.12s, and gave %s", index, e.Cmd, got, digest)
+	}
+	snapshot, err := state.EncodeState(next)
+	if err != nil {
+		t.Fatalf("entry %d: %v", index, err)
+	}
+	if restored, err := state.DecodeState(snapshot); err != nil || !strings.HasPrefix(restored.Digest(), digest) {
+		t.Fatalf("the snapshot after entry %d is not restored to the same state: %v", index, err)
 	}
 	for _, v := range append(state.CheckStep(s, next, e.Cmd), state.Check(next)...) {
 		t.Errorf("entry %d (%T): %s: %s", index, e.Cmd, v.Rule, v.Text)

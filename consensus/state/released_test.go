@@ -8,6 +8,9 @@ func TestFormatsOfCommands(t *testing.T) {
 	if Format < ReleasedFormat {
 		t.Errorf("format %d is older than that of the newest release", Format)
 	}
+	if kind := LogKinds(8) - 1; kind != 48 {
+		t.Errorf("format 8 ends with command %d, but was released with 48 commands; raise Format for a new command", kind)
+	}
 	for i, k := range commands {
 		switch {
 		case i == 0 || i < 35 && k.format == 1:
@@ -15,13 +18,15 @@ func TestFormatsOfCommands(t *testing.T) {
 			t.Errorf("%v came with format %d, and the newest is %d", k.is, k.format, Format)
 		case i > ReleasedKind && k.format <= ReleasedFormat:
 			t.Errorf("%v came with format %d: the newest release has that and does not know it; raise Format", k.is, k.format)
+		case i <= ReleasedKind && k.format > ReleasedFormat:
+			t.Errorf("%v has format %d, but the newest release, of format %d, already knows it", k.is, k.format, ReleasedFormat)
 		case i >= 35 && k.format < commands[i-1].format && commands[i-1].format != 1:
 			t.Errorf("%v came with format %d, after one of format %d", k.is, k.format, commands[i-1].format)
 		}
 	}
 }
 
-// TestLogKinds: the newest release reads its own logs, and not those of a later format.
+// TestLogKinds: release 0.1.0 reads its own logs, and not those of a later format.
 func TestLogKinds(t *testing.T) {
 	for format, reads := range map[int]bool{1: true, 7: true, 8: false} {
 		if got := LogKinds(format); got <= 40 != reads {

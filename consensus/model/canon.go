@@ -52,19 +52,38 @@ func of(kind uint64, node int, value uint64) uint64 { return kind | uint64(node+
 // order counts, among those of one node or group, and those in which the second and the third node have changed
 // places.
 type form struct {
-	exact  bool // what Apply refuses for ever counts, too: it may have a check less
-	w      *world
-	node   int // that is being written
-	out    []uint64
-	parts  [nodes + 2]int // where each node begins, and the groups, and where these end
-	ranked []uint64
-	fields map[reflect.Type][]field
+	exact   bool // what Apply refuses for ever counts, too: it may have a check less
+	w       *world
+	node    int // that is being written
+	out     []uint64
+	parts   [nodes + 2]int // where each node begins, and the groups, and where these end
+	ranked  []uint64
+	layouts map[reflect.Type]*layout
+}
+
+// layout is what write needs to know about a type. It is computed once, because comparing types is expensive.
+type layout struct {
+	special special
+	fields  []field // of a struct, without the inert ones
+	elem    *layout // of a slice or a pointer
 }
 
 type field struct {
-	i    int
-	once bool
+	i      int
+	once   bool
+	layout *layout
 }
+
+// special identifies the types that are not written according to their kind.
+type special int
+
+const (
+	byKind special = iota
+	asReason
+	asIncarnation
+	asEpoch
+	asBoots
+)
 
 // sum is the fingerprint of a world. Among n worlds two that are not alike have the same by chance with n^2 / 2^65.
 func (f *form) sum(w *world) uint64 {
@@ -154,49 +173,51 @@ func (f *form) machine(m *machine) {
 	}
 }
 
-var (
-	bootsType  = reflect.TypeFor[[]ids.Boot]()
-	incType    = reflect.TypeFor[ids.Incarnation]()
-	epochType  = reflect.TypeFor[ids.Epoch]()
-	reasonType = reflect.TypeFor[reason.Reason]()
-)
+var specials = map[reflect.Type]special{
+	reflect.TypeFor[reason.Reason]():   asReason,
+	reflect.TypeFor[ids.Incarnation](): asIncarnation,
+	reflect.TypeFor[ids.Epoch]():       asEpoch,
+	reflect.TypeFor[[]ids.Boot]():      asBoots,
+}
 
 // write writes any value of the log's state.
-func (f *form) write(v reflect.Value) {
-	switch t := v.Type(); t {
-	case reasonType:
+func (f *form) write(v reflect.Value) { f.writeAs(v, f.layoutOf(v.Type())) }
+
+func (f *form) writeAs(v reflect.Value, l *layout) {
+	switch l.special {
+	case asReason:
 		return
-	case incType:
-		inc := v.Interface().(ids.Incarnation)
+	case asIncarnation:
+		inc, _ := reflect.TypeAssert[ids.Incarnation](v)
 		i := nodeOfName(inc.Node)
 		f.out = append(f.out, of(itself, i, 0), bootToken(i, inc.Boot), of(index, i, inc.Gen))
 		return
-	case epochType:
+	case asEpoch:
 		f.out = append(f.out, of(epoch, f.node, v.Uint()))
 		return
-	case bootsType: // of old boots only those matter that somebody may still speak of
+	case asBoots: // of old boots only those matter that somebody may still speak of
 		m := &f.w.machines[f.node]
 		f.out = append(f.out, flags(has(v, bootIDs[f.node][m.boot]), has(v, f.w.log.Nodes[f.node].Up.Boot)))
 		return
 	}
 	switch v.Kind() {
 	case reflect.Struct:
-		for _, x := range f.counts(v.Type()) {
+		for _, x := range l.fields {
 			if x.once {
 				f.out = append(f.out, flags(v.Field(x.i).IsZero()))
 			} else {
-				f.write(v.Field(x.i))
+				f.writeAs(v.Field(x.i), x.layout)
 			}
 		}
 	case reflect.Slice:
 		f.out = append(f.out, uint64(v.Len()))
 		for i := range v.Len() {
-			f.write(v.Index(i))
+			f.writeAs(v.Index(i), l.elem)
 		}
 	case reflect.Pointer:
 		f.out = append(f.out, flags(v.IsNil()))
 		if !v.IsNil() {
-			f.write(v.Elem())
+			f.writeAs(v.Elem(), l.elem)
 		}
 	case reflect.Uint64:
 		if n := v.Uint(); n>>32 != 0 {
@@ -234,18 +255,24 @@ func bootToken(node int, b ids.Boot) uint64 {
 	return of(boot, node, n)
 }
 
-// counts are the fields of a type that are not inert.
-func (f *form) counts(t reflect.Type) []field {
-	list, ok := f.fields[t]
-	if !ok {
+// layoutOf returns the layout of a type.
+func (f *form) layoutOf(t reflect.Type) *layout {
+	if l := f.layouts[t]; l != nil {
+		return l
+	}
+	l := &layout{special: specials[t]}
+	f.layouts[t] = l
+	switch t.Kind() {
+	case reflect.Struct:
 		for i := range t.NumField() {
-			if name := t.Field(i).Name; !slices.Contains(inert[t], name) {
-				list = append(list, field{i, slices.Contains(once[t], name)})
+			if x := t.Field(i); !slices.Contains(inert[t], x.Name) {
+				l.fields = append(l.fields, field{i, slices.Contains(once[t], x.Name), f.layoutOf(x.Type)})
 			}
 		}
-		f.fields[t] = list
+	case reflect.Slice, reflect.Pointer:
+		l.elem = f.layoutOf(t.Elem())
 	}
-	return list
+	return l
 }
 
 // rank replaces numbers of which only the order counts by their place in it. 0 stands for none, and stays.

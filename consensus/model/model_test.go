@@ -2,13 +2,31 @@ package model
 
 import (
 	"flag"
+	"runtime/debug"
 	"strings"
 	"testing"
 
 	"github.com/picket-ha/picket/consensus/state"
+	"github.com/picket-ha/picket/integration/tier"
 )
 
-var depth = flag.Int("depth", 6, "how many steps the schedules of TestEverySchedule have")
+var depth = flag.Int("depth", tierDepth(6), "how many steps the schedules of TestEverySchedule have")
+
+// tierDepth returns depth in the slow tier and one step less otherwise. Each step multiplies the cost of a walk.
+func tierDepth(depth int) int {
+	if tier.Slow {
+		return depth
+	}
+	return depth - 1
+}
+
+func TestMain(m *testing.M) {
+	flag.Parse()
+	if *depth <= 6 {
+		debug.SetGCPercent(400) // A walk allocates much. Deeper walks keep gigabytes and cannot afford this.
+	}
+	m.Run()
+}
 
 // TestEverySchedule: no schedule of the product ends with a machine that runs what the log does not give it.
 func TestEverySchedule(t *testing.T) {
@@ -40,8 +58,8 @@ func TestInvariants(t *testing.T) {
 // TestFurther goes further where less happens: to one owner alone, and to the power of a machine with two power supplies.
 func TestFurther(t *testing.T) {
 	for name, opt := range map[string]Options{
-		"owner": {Depth: 9, From: Scenes[1:2], Steps: []string{"n2"}},
-		"power": {Depth: 8, From: []Scene{fenced, Scenes[2]}, Steps: []string{"outlet", "it was read off"}},
+		"owner": {Depth: tierDepth(9), From: Scenes[1:2], Steps: []string{"n2"}},
+		"power": {Depth: tierDepth(8), From: []Scene{fenced, Scenes[2]}, Steps: []string{"outlet", "it was read off"}},
 	} {
 		found, err := Walk(opt)
 		if err != nil {

@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"github.com/picket-ha/picket/consensus/state"
+	"github.com/picket-ha/picket/integration/tier"
 )
 
 var (
@@ -28,7 +29,7 @@ var (
 	late = []string{"switched off", "read off", "left of n1 goes on"}
 )
 
-// longest are the rules whose walks take the longest.
+// longest are the rules whose walks take as long as all others together. They run only in the slow tier.
 var longest = []Rule{NoWord, SessionOver, OneClock}
 
 // TestRules: where one rule is kept by nobody, two machines run one group. Some need a long schedule: those walks begin
@@ -49,13 +50,11 @@ func TestRules(t *testing.T) {
 		SessionOver:  {From: Scenes[2:], Steps: append(late, "command")},
 		NoWord:       {},
 	} {
+		if !tier.Slow && slices.Contains(longest, r) {
+			continue
+		}
 		opt.Without = r
-		t.Run(string(r), func(t *testing.T) {
-			if testing.Short() && slices.Contains(longest, r) {
-				t.Skip("its schedules take as long as those of all other rules: make test-all walks them")
-			}
-			breaks(t, opt)
-		})
+		t.Run(string(r), func(t *testing.T) { breaks(t, opt) })
 	}
 }
 

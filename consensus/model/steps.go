@@ -21,6 +21,8 @@ func (s step) String() string { return fmt.Sprintf(s.text+"%.0[1]s%.0[2]s", node
 type walker struct {
 	opt   Options
 	yield func(step, *world)
+	// takes, if set, reports whether a step is wanted. It saves applying entries whose result would be discarded.
+	takes func(step) bool
 }
 
 func (k *walker) keeps(r Rule) bool { return k.opt.Without != r }
@@ -69,6 +71,9 @@ func (k *walker) decisive(w *world) {
 
 // entry yields the world after an entry of the log, unless it is refused. physics is what has become true besides.
 func (k *walker) entry(w *world, s step, cmd state.Command, physics func(*world)) {
+	if k.takes != nil && !k.takes(s) {
+		return
+	}
 	log, r := k.opt.Apply(*w.log, w.log.Index+1, state.Entry{Cmd: cmd})
 	if !r.OK() {
 		return

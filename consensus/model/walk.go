@@ -43,7 +43,7 @@ type place struct {
 
 // Walk takes every schedule of up to Depth steps from every scene, breadth first.
 func Walk(opt Options) (Found, error) {
-	s := search{form: form{fields: map[reflect.Type][]field{}, exact: opt.Apply != nil}, seen: map[uint64]struct{}{}}
+	s := search{form: form{layouts: map[reflect.Type]*layout{}, exact: opt.Apply != nil}, seen: map[uint64]struct{}{}}
 	if opt.Apply == nil {
 		opt.Apply = state.Apply
 	}
@@ -58,7 +58,7 @@ func Walk(opt Options) (Found, error) {
 		}
 		begin = append(begin, place{w, &trace{name: sc.Name}})
 	}
-	s.opt = opt
+	s.opt, s.taken = opt, map[step]bool{}
 	bad := s.walk(begin, opt.Depth, (*world).astray)
 	out := Found{Worlds: len(s.seen), Steps: s.steps}
 	if bad.w == nil {
@@ -81,6 +81,7 @@ type search struct {
 	opt   Options
 	form  form
 	seen  map[uint64]struct{}
+	taken map[step]bool
 	steps int
 }
 
@@ -136,12 +137,24 @@ func (s *search) walk(level []place, depth int, bad func(*world) bool) place {
 	return place{}
 }
 
+// takes reports whether Options.Steps admits a step. The answer is cached, because formatting the step is expensive.
+func (s *search) takes(st step) bool {
+	if s.opt.Steps == nil {
+		return true
+	}
+	taken, ok := s.taken[st]
+	if !ok {
+		taken = slices.ContainsFunc(s.opt.Steps, func(part string) bool { return strings.Contains(st.String(), part) })
+		s.taken[st] = taken
+	}
+	return taken
+}
+
 // successors yields what may follow; of what comes last only what may be bad.
 func (s *search) successors(p place, last bool, yield func(place)) {
-	k := walker{opt: s.opt}
+	k := walker{opt: s.opt, takes: s.takes}
 	k.yield = func(st step, w *world) {
-		taken := func(part string) bool { return strings.Contains(st.String(), part) }
-		if s.opt.Steps != nil && !slices.ContainsFunc(s.opt.Steps, taken) {
+		if !s.takes(st) {
 			return
 		}
 		s.steps++

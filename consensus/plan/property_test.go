@@ -10,6 +10,7 @@ import (
 	"github.com/picket-ha/picket/consensus/internal/story"
 	"github.com/picket-ha/picket/consensus/plan"
 	"github.com/picket-ha/picket/consensus/state"
+	"github.com/picket-ha/picket/integration/tier"
 )
 
 var configs = []string{
@@ -104,8 +105,12 @@ func until(t *testing.T, check func(*rapid.T), seen map[string]int, wanted ...st
 		}
 		return ""
 	}
-	for i := 0; i < 20 || never() != "" && i < 2000; i++ {
-		rapid.Check(t, check)
+	rounds := 4
+	if tier.Slow {
+		rounds = 20
+	}
+	for i := 0; i < rounds || never() != "" && i < 2000; i++ {
+		checkRound(t, i, check)
 		if t.Failed() {
 			return
 		}

@@ -2,6 +2,8 @@ package sim
 
 import (
 	"fmt"
+	"maps"
+	"slices"
 	"time"
 
 	"github.com/picket-ha/picket/consensus/core"
@@ -130,14 +132,11 @@ func (w *World) checkLease(p *process) {
 }
 
 func (m *machine) sortedRuns() []ids.Resource {
-	var out []ids.Resource
-	for r := range m.runs {
-		i := len(out)
-		for i > 0 && out[i-1] > r {
-			i--
-		}
-		out = append(out[:i], append([]ids.Resource{r}, out[i:]...)...)
+	if len(m.runs) == 0 {
+		return nil
 	}
+	out := slices.AppendSeq(make([]ids.Resource, 0, len(m.runs)), maps.Keys(m.runs))
+	slices.Sort(out)
 	return out
 }
 

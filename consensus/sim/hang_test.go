@@ -4,17 +4,22 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/picket-ha/picket/integration/tier"
 )
 
 // TestStandstills has the core of one node stand still in a healthy cluster, for any time. While another node's does,
 // no owner loses its lease. Without a service manager that watches, the services of a node are lost with its core. The
 // log says what each costs.
 func TestStandstills(t *testing.T) {
+	spans := []time.Duration{200 * time.Millisecond, 4 * time.Second}
+	if tier.Slow {
+		spans = append(spans, time.Second, 3*time.Second, 30*time.Second)
+	}
 	for _, profile := range []string{"fast", "default"} {
 		for _, who := range []string{"leader", "owner"} {
 			for _, watched := range []bool{true, false} {
-				for _, d := range []time.Duration{
-					200 * time.Millisecond, time.Second, 3 * time.Second, 4 * time.Second, 30 * time.Second} {
+				for _, d := range spans {
 					standstill(t, profile, who, watched, d)
 				}
 			}

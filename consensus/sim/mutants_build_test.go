@@ -7,7 +7,6 @@ import (
 	"go/parser"
 	"go/token"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"strings"
 )
@@ -193,14 +192,4 @@ func overlay(dir string, list []mutant) (string, error) {
 	}
 	to := filepath.Join(dir, "overlay.json")
 	return to, os.WriteFile(to, b, 0o600)
-}
-
-// build builds the tests of a package, seen from this one, with all mutants.
-func build(dir, overlay, pkg string) (string, error) {
-	program := filepath.Join(dir, filepath.Base(pkg)+".test")
-	out, err := exec.Command("go", "test", "-c", "-overlay", overlay, "-o", program, pkg).CombinedOutput()
-	if err != nil {
-		return "", fmt.Errorf("the mutants do not build: %w\n%s", err, out)
-	}
-	return program, nil
 }

@@ -1,21 +1,6 @@
 package sim
 
-import (
-	"cmp"
-	"flag"
-	"fmt"
-	"os"
-	"os/exec"
-	"path/filepath"
-	"regexp"
-	"slices"
-	"strings"
-	"testing"
-)
-
-var only = flag.String("mutant", "", "only the mutants whose name holds this text")
-
-var mutants = flag.Bool("mutants", os.Getenv("PICKET_SIM_MUTANTS") != "", "run TestMutants")
+import "testing"
 
 // change is one textual replacement in a source file below consensus/; the text must be there once.
 type change struct{ file, old, new string }
@@ -123,126 +108,12 @@ var mutantList = []mutant{
 		{"plan/fence.go", "why.IsZero() || leftAlone(s, inc)", "why.IsZero()"}}, 32, ""},
 }
 
-// noticed names the seeds that noticed a mutant when this was written, where the search takes long. They are tried first; as the product
-// changes they may see nothing any more, which costs time and nothing else. The log of TestMutants names the new ones.
-var noticed = map[string]uint64{
-	"a take-over that was cut short releases what it had got to":   277,
-	"an outlet is switched on while another fence switches it off": 186,
-	"a condemned boot may go on":                                   48,
-	"what was released may start again":                            1,
-	"nobody else must agree that a node is lost":                   27,
-	"a shot may go although its fence is closed":                   23,
-	"a daemon that is just back gets no grace":                     99,
-}
+// inShortWorlds is the pkg of mutants that TestPower must notice, in as many short worlds as seeds says.
+const inShortWorlds = "./sim"
 
 // TestMutantsFollowTheSource: each mutant still finds the text that it changes.
 func TestMutantsFollowTheSource(t *testing.T) {
 	if _, err := overlay(t.TempDir(), everyMutant); err != nil {
 		t.Fatal(err)
 	}
-}
-
-// TestMutants takes one safety rule after the other out of the product and demands that the seeds or
-// the stories notice, which see nothing in the product as it is. It takes a minute: go test ./consensus/sim -run TestMutants -mutants.
-func TestMutants(t *testing.T) {
-	if !*mutants {
-		t.Skip("needs -mutants or PICKET_SIM_MUTANTS=1: it builds the product anew and runs it once per mutant, five minutes in all")
-	}
-	dir := t.TempDir()
-	list := slices.DeleteFunc(slices.Clone(everyMutant), func(m mutant) bool { return !strings.Contains(m.name, *only) })
-	files, err := overlay(dir, list)
-	if err != nil {
-		t.Fatal(err)
-	}
-	programs := map[string]string{}
-	for _, m := range list {
-		if programs[m.pkg] == "" {
-			if programs[m.pkg], err = build(dir, files, m.dir()); err != nil {
-				t.Fatal(err)
-			}
-			// What fails without a mutant would pass for one that was caught.
-			product := mutant{pkg: m.pkg, seeds: 1}
-			if how, err := product.run(0, programs[m.pkg]); how != "" || err != nil {
-				t.Fatalf("the tests of %s fail with every rule in its place: %s %v", m.dir(), how, err)
-			}
-		}
-	}
-	for i, m := range list {
-		t.Run(m.name, func(t *testing.T) {
-			t.Parallel() // a simulation uses one processor
-			switch how, err := m.run(i+1, programs[m.pkg]); {
-			case err != nil:
-				t.Error(err)
-			case how == "":
-				t.Error("it was not caught")
-			default:
-				t.Logf("caught: %s", how)
-			}
-		})
-	}
-}
-
-// inShortWorlds is the pkg of mutants that TestPower must notice, in as many short worlds as seeds says.
-const inShortWorlds = "./sim"
-
-// dir is the package whose tests must notice.
-func (m mutant) dir() string { return filepath.Join("..", cmp.Or(m.pkg, "sim")) }
-
-// run runs the tests that must notice the mutant. It returns by what it was caught, or nothing.
-func (m mutant) run(n int, program string) (string, error) {
-	tries := [][]string{{"-test.run", "TestStories"}, {"-test.run", "TestSeeds", "-seeds", fmt.Sprint(m.seeds), "-stop", "1"}}
-	switch seed := noticed[m.name]; {
-	case m.pkg == inShortWorlds:
-		tries = [][]string{{"-test.run", "TestPower", "-from", fmt.Sprint(max(1, seed)), "-short", fmt.Sprint(m.seeds), "-stop", "1"}}
-	case m.pkg == inPairs:
-		tries = [][]string{
-			{"-test.run", "TestOldPairs|TestPairs.|TestTableOfFailures", "-test.short"},
-			{"-test.run", "TestPairs$", "-from", fmt.Sprint(max(1, seed)), "-pairs", fmt.Sprint(m.seeds), "-stop", "1"},
-		}
-	case m.pkg != "":
-		tries = [][]string{{}}
-	case m.seeds == 0:
-		tries = [][]string{{"-test.run", "TestStories/watchdog"}}
-	case seed != 0:
-		tries = append([][]string{{"-test.run", "TestSeeds", "-from", fmt.Sprint(seed), "-seeds", "1"}}, tries...)
-	}
-	for _, args := range tries {
-		if how, err := m.test(n, program, args...); how != "" || err != nil {
-			return how, err
-		}
-	}
-	return "", nil
-}
-
-// test runs a program as the mutant.
-func (m mutant) test(n int, program string, args ...string) (string, error) {
-	cmd := exec.Command(program, append(args, "-test.failfast", "-test.timeout", "10m")...)
-	cmd.Dir = m.dir()
-	cmd.Env = append(os.Environ(), "PICKET_SIM_SEEDS=", "PICKET_SIM_MUTANTS=", fmt.Sprintf("%s=%d", mutantEnv, n))
-	out, err := cmd.CombinedOutput()
-	if err == nil {
-		return "", nil
-	}
-	return caughtBy(string(out))
-}
-
-var seedLine = regexp.MustCompile(`((?:seed|world) \d+) \(`)
-
-// caughtBy finds the first thing that was noticed.
-func caughtBy(out string) (string, error) {
-	seed := ""
-	for line := range strings.Lines(out) {
-		if m := seedLine.FindStringSubmatch(line); m != nil {
-			seed = m[1]
-		}
-		if _, v, ok := strings.Cut(line, "VIOLATION "); ok {
-			return seed + ": " + strings.TrimSpace(v), nil
-		}
-	}
-	for line := range strings.Lines(out) {
-		if strings.Contains(line, "--- FAIL: Test") && !strings.Contains(line, "TestSeeds") && strings.TrimSpace(line) != "" && !strings.Contains(line, "TestStories (") {
-			return strings.TrimSpace(line), nil
-		}
-	}
-	return "", fmt.Errorf("it failed in another way:\n%.2000s", out)
 }

@@ -1,7 +1,6 @@
 package sim
 
 import (
-	"fmt"
 	"slices"
 	"time"
 
@@ -64,7 +63,7 @@ func (p *process) setPaths() {
 	p.step(core.Paths{Paths: paths})
 }
 
-func nicName(i int) string { return fmt.Sprintf("eth%d", i) }
+func nicName(i int) string { return [...]string{"eth0", "eth1"}[i] }
 
 // beat sends one heartbeat per NIC per peer.
 func (p *process) beat() {

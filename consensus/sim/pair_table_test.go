@@ -13,6 +13,7 @@ import (
 	"github.com/picket-ha/picket/consensus/ids"
 	"github.com/picket-ha/picket/consensus/state"
 	"github.com/picket-ha/picket/consensus/vote"
+	"github.com/picket-ha/picket/integration/tier"
 )
 
 // failure is one thing that fails, or is mended, in a world whose group runs on its first machine.
@@ -156,7 +157,7 @@ func fate(t *testing.T, o Options, list []failure) string {
 }
 
 // TestTableOfFailures plays each failure and each pair against each way of two machines, and holds the manual's table
-// against that. With -short: the single failures.
+// against that. The pairs of failures are played only in the slow tier and with -rewrite.
 func TestTableOfFailures(t *testing.T) {
 	const page, head = "../../docs/evidence/two-machines.md", "| fails | witness node | witness machine or store | BMCs alone |\n|---|---|---|---|\n"
 	var rows [][]failure
@@ -165,7 +166,7 @@ func TestTableOfFailures(t *testing.T) {
 	}
 	for i, f := range failures {
 		for _, g := range failures[i+1:] {
-			if !testing.Short() && !(f.name == "all cables of the owner" && g.name == "the switch") {
+			if (tier.Slow || rewriting()) && !(f.name == "all cables of the owner" && g.name == "the switch") {
 				rows = append(rows, []failure{f, g})
 			}
 		}
@@ -200,7 +201,7 @@ func TestTableOfFailures(t *testing.T) {
 	}
 	before, rest, _ := strings.Cut(string(b), head)
 	table := strings.Join(lines, "")
-	if rewriting() && !testing.Short() {
+	if rewriting() {
 		_, after, _ := strings.Cut("\n"+rest, "\n\n")
 		err = os.WriteFile(page, []byte(before+head+table+"\n"+after), 0o644)
 	} else if !strings.HasPrefix(rest, table) {

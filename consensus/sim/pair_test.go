@@ -4,7 +4,6 @@ import (
 	"flag"
 	"fmt"
 	"runtime"
-	"runtime/debug"
 	"slices"
 	"strings"
 	"sync"
@@ -18,13 +17,12 @@ import (
 )
 
 var (
-	pairs = flag.Int("pairs", 100, "how many worlds TestPairs plays of each way")
+	pairs = flag.Int("pairs", byTier(25, 100), "how many worlds TestPairs plays of each way")
 	way   = flag.String("way", "", "only this way of two machines: node, store or bmc")
 )
 
 // each runs f for n seeds, on all processors, until it returns false too often.
 func each(n int, f func(seed uint64) bool) {
-	defer debug.SetGCPercent(debug.SetGCPercent(1600)) // a world is small, and makes much garbage
 	var next, bad atomic.Int64
 	var wg sync.WaitGroup
 	for range runtime.GOMAXPROCS(0) {

@@ -4,7 +4,6 @@ import (
 	"flag"
 	"fmt"
 	"runtime"
-	"runtime/debug"
 	"strings"
 	"sync"
 	"testing"
@@ -15,19 +14,15 @@ import (
 	"github.com/picket-ha/picket/fencing"
 )
 
-var shortWorlds = flag.Int("short", 150, "how many short worlds TestPower plays")
+var shortWorlds = flag.Int("short", byTier(50, 150), "how many short worlds TestPower plays")
 
 // TestPower plays short worlds in which machines lose their power, or are cut off, while their fence devices are slow, away or
 // just back. Nobody switches anything off or on by hand. Two owners are a violation as everywhere; and in the end every
 // machine runs that has power: none is left off for nothing.
 func TestPower(t *testing.T) {
-	defer debug.SetGCPercent(debug.SetGCPercent(1600)) // a world is small, and makes much garbage
 	var mu sync.Mutex
 	var wg sync.WaitGroup
 	worlds := *shortWorlds
-	if testing.Short() {
-		worlds = min(worlds, 50)
-	}
 	next, bad, fences, late := *from, 0, 0, 0
 	for range runtime.GOMAXPROCS(0) {
 		wg.Go(func() {

@@ -116,7 +116,10 @@ func (s *server) take(m appendMsg) (ok bool, match, hint uint64) {
 			w.violation("raft model: %s would overwrite committed entry %d", s.p.m.name, e.index)
 			return false, 0, s.commit
 		}
-		s.d.log = append(slices.Clone(s.d.log[:e.index-s.d.snapIndex-1]), e)
+		if keep := int(e.index - s.d.snapIndex - 1); keep < len(s.d.log) {
+			s.d.log = slices.Clone(s.d.log[:keep])
+		}
+		s.d.log = append(s.d.log, e)
 		s.p.m.stored = w.now
 	}
 	s.configure()
@@ -183,7 +186,7 @@ func (s *server) advance() {
 	if s.role != leading || len(vs) == 0 {
 		return
 	}
-	var have []uint64
+	have := make([]uint64, 0, 4)
 	for _, v := range vs {
 		have = append(have, s.match[v])
 	}

@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"os"
 	"runtime"
-	"runtime/debug"
 	"strconv"
 	"strings"
 	"sync"
@@ -14,7 +13,7 @@ import (
 )
 
 var (
-	seeds = flag.Int("seeds", 200, "how many seeds TestSeeds runs; PICKET_SIM_SEEDS overrides the default")
+	seeds = flag.Int("seeds", byTier(50, 1000), "how many seeds TestSeeds runs; PICKET_SIM_SEEDS overrides the default")
 	from  = flag.Uint64("from", 1, "the first seed of TestSeeds")
 	stop  = flag.Int("stop", 5, "TestSeeds ends after this many bad seeds")
 	span  = flag.Duration("span", 0, "simulated time under faults of each seed of TestSeeds; 0: as Run has it")
@@ -29,7 +28,6 @@ func TestSeeds(t *testing.T) {
 		n = v
 	}
 	begun := time.Now()
-	defer debug.SetGCPercent(debug.SetGCPercent(1600)) // a world is small, and makes much garbage
 	var mu sync.Mutex
 	var sum Stats
 	var wg sync.WaitGroup

@@ -13,11 +13,8 @@ import (
 // take long to stop. All of them end in order: nobody is fenced, no machine resets itself, nothing is left running, and
 // every daemon says so.
 func TestLeaveTogether(t *testing.T) {
-	seeds := uint64(40)
-	if testing.Short() {
-		seeds = 20 // every profile with every mix of groups, witness and watchdog
-	}
-	for seed := range seeds {
+	// Twenty seeds cover every profile with every mix of groups, witness and watchdog.
+	for seed := range uint64(byTier(20, 40)) {
 		w := newWorld(
 			seed,
 			Options{

@@ -9,6 +9,7 @@ import (
 
 	"github.com/picket-ha/picket/consensus/core"
 	"github.com/picket-ha/picket/consensus/state"
+	"github.com/picket-ha/picket/integration/tier"
 )
 
 // sees has a daemon say what its machine sees of the clients' network: the carrier of the NIC with the service
@@ -49,10 +50,16 @@ func TestNothingWanders(t *testing.T) {
 		},
 		"gateway": nil, // see below
 	}
+	// The default tier covers each fault, each pause and both kinds of leadership. The slow tier covers every combination.
+	sample := []string{"carrier7s true", "port50s false", "machine15s false", "disk7s false", "gateway15s true"}
 	for what, fault := range faults {
 		for _, pause := range []time.Duration{7 * time.Second, 15 * time.Second, 50 * time.Second} {
 			for _, elects := range []bool{false, true} {
-				t.Run(fmt.Sprint(what, pause, elects), func(t *testing.T) {
+				name := fmt.Sprint(what, pause, elects)
+				if !tier.Slow && !slices.Contains(sample, name) {
+					continue
+				}
+				t.Run(name, func(t *testing.T) {
 					t.Parallel()
 					w := newWorld(1, Options{Groups: 1, Failback: true, Sound: true})
 					w.quiet = true
@@ -146,6 +153,43 @@ func TestWhosePort(t *testing.T) {
 			if moved := g.Epoch != was; moved != strings.HasSuffix(name, "tells") || g.Phase != state.PhaseStarted {
 				t.Errorf("it is %s on %s: %s", g.Phase, g.Owner, g.Why)
 			}
+		})
+	}
+}
+
+// TestFaultyNICStaysAvoided breaks the service NIC of the preferred node and then powers off the third node, which had
+// shown whose NIC is at fault. The healthy node must not share the blame: a group that is placed afterwards goes there.
+func TestFaultyNICStaysAvoided(t *testing.T) {
+	for name, fault := range map[string]nic{
+		"receives nothing": {inCut: true},
+		"sends nothing":    {outCut: true},
+		"both":             {inCut: true, outCut: true},
+	} {
+		t.Run(name, func(t *testing.T) {
+			w := newWorld(1, Options{Groups: 1, Sound: true})
+			w.quiet = true
+			w.start()
+			run := func(seconds int) {
+				for range seconds {
+					for _, m := range w.machines {
+						m.sees()
+					}
+					w.run(time.Second)
+				}
+			}
+			run(10)
+			w.machines[0].setNIC(0, fault)
+			run(10)
+			w.machines[2].powerOff("power cut")
+			run(10)
+			for _, stopped := range []bool{true, false} {
+				w.operate(state.GroupMode{Group: groupName(0), Stopped: stopped, Operator: "root"})
+				run(2)
+			}
+			if g := w.ledger.head.Groups[0]; g.Owner.Node != "node2" || g.Phase != state.PhaseStarted {
+				w.violation("the group is %s on %s, want it started on node2", g.Phase, g.Owner.Node)
+			}
+			w.judge(t, 1)
 		})
 	}
 }

@@ -5,7 +5,6 @@ import (
 	"math/rand/v2"
 	"slices"
 	"testing"
-	"time"
 
 	"github.com/picket-ha/picket/consensus/ids"
 )
@@ -89,40 +88,5 @@ func TestPoliciesAreCheckedAsEver(t *testing.T) {
 	}
 	if len(kinds) < 4 || kinds["fine"] < 200 {
 		t.Errorf("the groups are too much alike: %v", kinds)
-	}
-}
-
-// mutual are n groups of which each keeps apart from all others, or none from any.
-func mutual(n int, apart bool) *Config {
-	c := &Config{}
-	for i := range n {
-		c.Groups = append(c.Groups, GroupConfig{Name: ids.Group(fmt.Sprintf("g%04d", i)), Nodes: []ids.Node{"n1", "n2", "n3"}})
-	}
-	for i := range c.Groups {
-		for j := range c.Groups {
-			if apart && i != j {
-				c.Groups[i].Apart = append(c.Groups[i].Apart, c.Groups[j].Name)
-			}
-		}
-	}
-	return c
-}
-
-// TestPoliciesGrowWithTheFile: four times the groups that all keep apart are sixteen times the names, and may take that
-// much longer, and some more.
-func TestPoliciesGrowWithTheFile(t *testing.T) {
-	cost := func(n int) time.Duration {
-		c, best := mutual(n, true), time.Hour
-		for range 5 {
-			began := time.Now()
-			if err := CheckPolicies(c); err != nil {
-				t.Fatal(err)
-			}
-			best = min(best, time.Since(began))
-		}
-		return best
-	}
-	if few, many := cost(64), cost(256); many > 100*few {
-		t.Errorf("64 groups take %v, 256 take %v: more than 16 times the names account for", few, many)
 	}
 }

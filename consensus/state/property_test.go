@@ -381,8 +381,8 @@ func TestApplyAnything(t *testing.T) {
 		}
 		return out
 	}
-	for round := 0; round == 0 || (round < 10 && !testing.Short() && !t.Failed() && len(missing()) > 0); round++ {
-		rapid.Check(t, func(t *rapid.T) {
+	for round := 0; round == 0 || (round < 10 && !t.Failed() && len(missing()) > 0); round++ {
+		checkRound(t, round, func(t *rapid.T) {
 			s := start(t)
 			var old []state.Command
 			for range rapid.IntRange(50, 90).Draw(t, "steps") {
@@ -396,7 +396,7 @@ func TestApplyAnything(t *testing.T) {
 			}
 		})
 	}
-	if m := missing(); len(m) > 0 && !testing.Short() {
+	if m := missing(); len(m) > 0 {
 		t.Errorf("no random %v was ever applied: %v", m, applied)
 	}
 }
@@ -426,14 +426,15 @@ func step(t *rapid.T, s state.State, cmd state.Command, applied map[string]int) 
 	} else {
 		applied[strings.TrimPrefix(typeName(cmd), "*")]++
 	}
-	if size := len(encodeState(t, next)); size > 1<<20 {
-		t.Fatalf("the state has grown to %d bytes", size)
+	snapshot := encodeState(t, next)
+	if len(snapshot) > 1<<20 {
+		t.Fatalf("the state has grown to %d bytes", len(snapshot))
 	}
-	restored, err := state.DecodeState(encodeState(t, next))
+	restored, err := state.DecodeState(snapshot)
 	if err != nil {
 		t.Fatal(err)
 	}
-	if restored.Digest() != next.Digest() {
+	if !bytes.Equal(encodeState(t, restored), snapshot) {
 		t.Fatalf("a snapshot changes the digest after %#v", cmd)
 	}
 	if rapid.IntRange(0, 3).Draw(t, "restore") == 0 {

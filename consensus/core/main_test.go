@@ -1,0 +1,11 @@
+package core
+
+import (
+	"runtime/debug"
+	"testing"
+)
+
+func TestMain(m *testing.M) {
+	debug.SetGCPercent(800) // The tests keep little memory and allocate much.
+	m.Run()
+}

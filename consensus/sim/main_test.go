@@ -1,0 +1,21 @@
+package sim
+
+import (
+	"runtime/debug"
+	"testing"
+
+	"github.com/picket-ha/picket/integration/tier"
+)
+
+func TestMain(m *testing.M) {
+	debug.SetGCPercent(1600) // A world keeps little memory and allocates much.
+	m.Run()
+}
+
+// byTier returns the number of cases for the selected tier of tests.
+func byTier(normal, slow int) int {
+	if tier.Slow {
+		return slow
+	}
+	return normal
+}

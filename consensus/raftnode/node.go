@@ -166,6 +166,7 @@ func (n *Node) run() error {
 		m:         n.o.Mesh,
 		log:       n.log,
 		wake:      n.wake,
+		sendMore:  n.sendMore,
 		forks:     n.forks,
 		busy:      &n.store.busy,
 		progress:  n.progress,
@@ -195,7 +196,7 @@ func (n *Node) config(hl *hlog) *raft.Config {
 	c := raft.DefaultConfig()
 	c.LocalID = raft.ServerID(n.o.Name)
 	c.HeartbeatTimeout, c.ElectionTimeout, c.LeaderLeaseTimeout = n.o.Timing.RaftHeartbeat, n.o.Timing.RaftElection, n.lease
-	c.CommitTimeout = commitTimeout
+	c.CommitTimeout, c.MaxAppendEntries = commitTimeout, maxBatch
 	c.SnapshotThreshold, c.SnapshotInterval = n.o.SnapshotThreshold, snapshotLook
 	c.TrailingLogs = n.o.TrailingLogs
 	c.NotifyCh = n.notify

@@ -9,6 +9,9 @@ import (
 	"github.com/picket-ha/picket/consensus/ids"
 )
 
+// maxBatch is the most entries that raft sends in one request.
+const maxBatch = 64
+
 // pipeline is raft's stream of entries to one follower. It falls silent with its leader's disk: followers take what
 // comes over it for heartbeats. And it tells the follower what is committed as soon as this node knows, where raft
 // would wait for the next entry or CommitTimeout (replicate in replication.go of hashicorp/raft).
@@ -63,6 +66,9 @@ func (p *pipeline) AppendEntries(req *raft.AppendEntriesRequest, resp *raft.Appe
 	p.sent(req)
 	p.open++
 	p.mu.Unlock()
+	if r := p.t.raft.Load(); r != nil && len(req.Entries) == maxBatch && req.Entries[maxBatch-1].Index < r.LastIndex() {
+		p.t.sendMore()
+	}
 	return p.AppendPipeline.AppendEntries(req, resp)
 }
 
@@ -163,6 +169,16 @@ func (p *pipeline) Close() error {
 	p.t.mu.Unlock()
 	p.t.wake()
 	return p.AppendPipeline.Close()
+}
+
+// sendMore makes raft send its followers another batch by appending an entry that no FSM sees.
+//
+// Raft sends a single batch on a stream each time it is notified of new entries, and notifications that arrive while it
+// sends are merged (pipelineReplicate in replication.go of hashicorp/raft). After a burst, each remaining batch would
+// wait for CommitTimeout, and the leader would give up its office because its entries do not commit. Node.wake is too
+// slow for this, because it backs off.
+func (n *Node) sendMore() {
+	n.spawn(func() { n.trans.raft.Load().Barrier(enqueueTimeout) })
 }
 
 // Nudge tells the followers at once what is committed. It waits for nothing, and does nothing on a node that does not

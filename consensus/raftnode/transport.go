@@ -29,6 +29,7 @@ type transport struct {
 	log      *slog.Logger
 	raft     atomic.Pointer[raft.Raft] // nil until it runs
 	wake     func()                    // has raft look at its followers now
+	sendMore func()                    // Node.sendMore
 	timing   atomic.Pointer[state.Timing]
 	pause    time.Duration // heartbeatPause
 	busy     *stall

@@ -13,38 +13,41 @@ import (
 
 // A node that is shut down while committed entries wait for a slow FSM ends, and so do those who wait for the entries.
 func TestShutdownBeforeTheFSM(t *testing.T) {
-	c := newCluster(t, 1, 1)
-	c.up()
-	m := c.members[0]
-	m.fsm.mu.Lock()
-	var open []*Pending
-	for i := range 30 {
-		before := m.node.raft.CommitIndex()
-		p, err := m.node.Submit(wait.Context(t, 10*time.Second), fmt.Append(nil, i))
-		if err != nil {
-			t.Fatal(err)
+	inBubble(t, func(t *testing.T) {
+		c := newCluster(t, 1, 1)
+		c.up()
+		m := c.members[0]
+		gate := make(chan struct{})
+		m.fsm.gate.Store(&gate)
+		var open []*Pending
+		for i := range 30 {
+			before := m.node.raft.CommitIndex()
+			p, err := m.node.Submit(wait.Context(t, 10*time.Second), fmt.Append(nil, i))
+			if err != nil {
+				t.Fatal(err)
+			}
+			open = append(open, p)
+			// Each commit of its own is one more message to the FSM.
+			wait.Until(t, 10*time.Second, "it is committed", func() bool { return m.node.raft.CommitIndex() > before })
 		}
-		open = append(open, p)
-		// Each commit of its own is one more message to the FSM.
-		wait.Until(t, 10*time.Second, "it is committed", func() bool { return m.node.raft.CommitIndex() > before })
-	}
-	node := m.node
-	m.node = nil // it is shut down here
-	ended := make(chan error, 1)
-	go func() { ended <- node.Shutdown() }()
-	wait.Until(t, 10*time.Second, "raft ends", func() bool { return node.raft.State() == raft.Shutdown })
-	m.fsm.mu.Unlock()
-	select {
-	case err := <-ended:
-		if err != nil {
-			t.Error(err)
+		node := m.node
+		m.node = nil // it is shut down here
+		ended := make(chan error, 1)
+		go func() { ended <- node.Shutdown() }()
+		wait.Until(t, 10*time.Second, "raft ends", func() bool { return node.raft.State() == raft.Shutdown })
+		close(gate)
+		select {
+		case err := <-ended:
+			if err != nil {
+				t.Error(err)
+			}
+		case <-time.After(30 * time.Second):
+			t.Fatal("the node does not end")
 		}
-	case <-time.After(30 * time.Second):
-		t.Fatal("the node does not end")
-	}
-	for i, p := range open {
-		if _, _, err := p.Wait(t.Context()); err != nil && !errors.Is(err, ErrUnknown) {
-			t.Errorf("entry %d: %v", i, err)
+		for i, p := range open {
+			if _, _, err := p.Wait(t.Context()); err != nil && !errors.Is(err, ErrUnknown) {
+				t.Errorf("entry %d: %v", i, err)
+			}
 		}
-	}
+	})
 }

@@ -1,83 +1,35 @@
 package raftnode
 
 import (
-	"bufio"
-	"encoding/json"
-	"fmt"
-	"io"
-	"os"
-	"os/exec"
-	"syscall"
 	"testing"
 	"time"
 
-	"golang.org/x/sys/unix"
-
-	"github.com/picket-ha/picket/consensus/raftnode/pki"
-	"github.com/picket-ha/picket/integration/freeport"
-	"github.com/picket-ha/picket/integration/testns"
 	"github.com/picket-ha/picket/integration/wait"
 )
 
-// apart is a cluster of three of which node3 is a process of its own.
-type apart struct {
-	CA   pki.CA
-	Port uint16
-}
-
-const apartEnv = "PICKET_TEST_NODE3"
-
-// TestNode3 is node3 of TestHandoverToTheSilent, until its input ends.
-func TestNode3(t *testing.T) {
-	var a apart
-	if err := json.Unmarshal([]byte(os.Getenv(apartEnv)), &a); err != nil {
-		t.Skip("it is run by TestHandoverToTheSilent")
-	}
-	c := newPart(t, a.CA, a.Port, 3, 1, func(m *member) bool { return m.name == "node3" })
-	c.start(c.members[2])
-	fmt.Println("READY")
-	_, _ = io.Copy(io.Discard, os.Stdin)
-}
-
-// TestHandoverToTheSilent: a hand-over to a follower that is cut off, or whose process is stopped, in the moment after
-// it answered, keeps the leader from taking entries for one election timeout and no longer, and the next ones to it do
-// not.
-func TestHandoverToTheSilent(t *testing.T) {
-	t.Parallel()
-	if _, err := exec.LookPath("nft"); err != nil {
-		t.Skip(err)
-	}
-	if !testns.Apart(t, unix.CLONE_NEWNET) {
-		return
-	}
-	run(t, "ip", "link", "set", "lo", "up")
-	run(t, "nft", "add table inet cut; add chain inet cut in { type filter hook input priority 0; }")
-	t.Run("stopped", func(t *testing.T) {
-		silentHeir(t, func(to *member, pid int) {
-			if err := syscall.Kill(pid, syscall.SIGSTOP); err != nil {
-				t.Fatal(err)
-			}
-		})
-	})
-	t.Run("cut-off", func(t *testing.T) {
-		silentHeir(t, func(to *member, pid int) {
-			run(t, "nft", fmt.Sprintf("add rule inet cut in ip saddr %s drop; add rule inet cut in ip daddr %s drop", to.addrs[0], to.addrs[0]))
-		})
+// TestHandoverToTheSilentInVirtualTime checks that a transfer to a follower that was just cut off interrupts proposals
+// only briefly. TestHandoverToTheSilent does the same with real packet loss and with a stopped process.
+func TestHandoverToTheSilentInVirtualTime(t *testing.T) {
+	inBubble(t, func(t *testing.T) {
+		c := newCluster(t, 3, 1)
+		c.start(c.members[2])
+		if gap := silentHeir(t, c, func(to *member) { c.net.Cut(to.addrs[0]) }); gap > 2*c.timing.RaftElection {
+			t.Errorf("no entry was accepted for %v", gap)
+		}
 	})
 }
 
-// silentHeir hands the leadership three times to a follower that off silences. Should that come back, it would still
-// read that it is to lead: so each has a cluster of its own.
-func silentHeir(t *testing.T, off func(to *member, pid int)) {
-	a := apart{newCA(t, "test"), freeport.Find(t)}
-	c := newPart(t, a.CA, a.Port, 3, 1, func(m *member) bool { return m.name != "node3" })
-	pid := runNode3(t, a)
+// silentHeir transfers the leadership three times to node3, which must be running and which off silences. It returns
+// the longest time in which the leader accepted no entry. The cluster cannot be used again: if node3 came back, it would
+// still read the request to take over.
+func silentHeir(t *testing.T, c *cluster, off func(to *member)) (longest time.Duration) {
 	lead, to := c.members[0], c.members[2]
 	c.start(lead)
 	c.start(c.members[1])
 	if err := lead.node.Bootstrap(); err != nil {
 		t.Fatal(err)
 	}
+	lead.node.Stand(0)
 	wait.Until(t, 10*time.Second, "node1 leads", lead.node.IsLeader)
 	for _, m := range c.members[1:] {
 		if err := lead.node.AddVoter(wait.Context(t, 10*time.Second), m.name); err != nil {
@@ -93,7 +45,7 @@ func silentHeir(t *testing.T, off func(to *member, pid int)) {
 		return false
 	})
 	has := lead.node.LastIndex()
-	off(to, pid)
+	off(to)
 	for i := range 3 {
 		lead.node.trans.mu.Lock() // it has just answered, as far as the leader can know
 		lead.node.trans.followerLocked(to.name).contact = contact{time.Now().Add(time.Minute), has}
@@ -102,10 +54,9 @@ func silentHeir(t *testing.T, off func(to *member, pid int)) {
 		go func() { done <- lead.node.Transfer(wait.Context(t, 30*time.Second), to.name) }()
 		gap := refused(t, lead, done)
 		t.Logf("hand-over %d: no entry for %v", i+1, gap)
-		if gap > 2*c.timing.RaftElection && !testing.Short() {
-			t.Errorf("hand-over %d: no entry for %v", i+1, gap)
-		}
+		longest = max(longest, gap)
 	}
+	return longest
 }
 
 // refused proposes until a hand-over is over and an entry was taken after it, and returns the longest time without one.
@@ -126,42 +77,9 @@ func refused(t *testing.T, lead *member, done <-chan error) (longest time.Durati
 			if over = true; err == nil {
 				t.Error("the leadership went to a node that is silent")
 			}
-		case <-time.After(time.Millisecond):
+		case <-time.After(5 * time.Millisecond):
 		}
 	}
 	t.Fatal("the leader takes no entry any more")
-	return 0
-}
-
-func runNode3(t *testing.T, a apart) (pid int) {
-	t.Helper()
-	b, err := json.Marshal(a)
-	if err != nil {
-		t.Fatal(err)
-	}
-	cmd := exec.Command(os.Args[0], "-test.run=^TestNode3$", "-test.count=1")
-	cmd.Env = append(os.Environ(), apartEnv+"="+string(b))
-	in, err := cmd.StdinPipe()
-	if err != nil {
-		t.Fatal(err)
-	}
-	out, err := cmd.StdoutPipe()
-	if err != nil {
-		t.Fatal(err)
-	}
-	if err := cmd.Start(); err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() {
-		_ = cmd.Process.Signal(syscall.SIGCONT)
-		in.Close()
-		_ = cmd.Wait()
-	})
-	for s := bufio.NewScanner(out); s.Scan(); {
-		if s.Text() == "READY" {
-			return cmd.Process.Pid
-		}
-	}
-	t.Fatal("node3 does not start")
 	return 0
 }

@@ -10,12 +10,15 @@ import (
 	"os"
 	"path/filepath"
 	"sync"
+	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"go.uber.org/goleak"
 
 	"github.com/picket-ha/picket/consensus/ids"
+	"github.com/picket-ha/picket/consensus/raftnode/internal/memnet"
 	"github.com/picket-ha/picket/consensus/raftnode/mesh"
 	"github.com/picket-ha/picket/consensus/raftnode/pki"
 	"github.com/picket-ha/picket/consensus/state"
@@ -23,18 +26,48 @@ import (
 	"github.com/picket-ha/picket/integration/wait"
 )
 
-func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
+// childEnv names the entry of children that this process runs instead of the tests.
+const childEnv = "PICKET_TEST_CHILD"
+
+// children are the programs that integration tests run as child processes.
+var children = map[string]func(*testing.T){}
+
+func TestMain(m *testing.M) {
+	if name := os.Getenv(childEnv); name != "" {
+		matchAll := func(_, _ string) (bool, error) { return true, nil }
+		testing.Main(matchAll, []testing.InternalTest{{Name: name, F: children[name]}}, nil, nil) // exits
+	}
+	goleak.VerifyTestMain(m)
+}
+
+// inBubble runs a test in virtual time. Computing and disk writes take no time there, so the load of the machine cannot
+// cause an election.
+//
+// Such tests must not call t.Parallel. Parallel integration tests fork, a forked child holds the locks of all open
+// stores until it calls exec, and a node that restarts would wait for that only in virtual time.
+func inBubble(t *testing.T, test func(*testing.T)) {
+	t.Helper()
+	synctest.Test(t, func(t *testing.T) {
+		// The clock stops when the test ends, so let goroutines that are still asleep finish first.
+		t.Cleanup(func() { time.Sleep(time.Minute) })
+		test(t)
+	})
+}
 
 // listFSM keeps every entry in order.
 type listFSM struct {
 	mu      sync.Mutex
 	entries []string
-	seen    chan struct{} // closed and replaced at each Apply
+	seen    chan struct{}                 // closed and replaced at each Apply
+	gate    atomic.Pointer[chan struct{}] // if set, Apply waits until it is closed
 }
 
 func newFSM() *listFSM { return &listFSM{seen: make(chan struct{})} }
 
 func (f *listFSM) Apply(index, _ uint64, data []byte) any {
+	if gate := f.gate.Load(); gate != nil {
+		<-*gate
+	}
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	f.entries = append(f.entries, string(data))
@@ -93,6 +126,7 @@ func (m *member) fatals() []error {
 
 type cluster struct {
 	t       testing.TB
+	net     *memnet.Network // nil for real sockets
 	port    uint16
 	links   int
 	timing  state.Timing
@@ -126,20 +160,27 @@ func newID(t testing.TB, ca pki.CA, name ids.Node) *pki.Identity {
 	return id
 }
 
-// newCluster makes n members with their meshes on 127.77.LINK.NODE; nothing runs raft yet.
+// newCluster makes n members with their meshes on an in-memory network; nothing runs raft yet. It must be called
+// within inBubble.
 func newCluster(t testing.TB, n, links int) *cluster {
 	t.Helper()
-	return newPart(t, newCA(t, "test"), freeport.Find(t), n, links, func(*member) bool { return true })
+	return newPart(t, memnet.New(), newCA(t, "test"), mesh.DefaultPort, n, links, func(*member) bool { return true })
+}
+
+// newTCPCluster is like newCluster, but uses real time and real sockets on 127.77.LINK.NODE.
+func newTCPCluster(t testing.TB, n, links int) *cluster {
+	t.Helper()
+	return newPart(t, nil, newCA(t, "test"), freeport.Find(t), n, links, func(*member) bool { return true })
 }
 
 // newPart makes the members that run in this process; the others of the cluster run in others.
-func newPart(t testing.TB, ca pki.CA, port uint16, n, links int, here func(*member) bool) *cluster {
+func newPart(t testing.TB, network *memnet.Network, ca pki.CA, port uint16, n, links int, here func(*member) bool) *cluster {
 	t.Helper()
 	timing, err := state.Profile("default")
 	if err != nil {
 		t.Fatal(err)
 	}
-	c := &cluster{t: t, port: port, links: links, timing: timing}
+	c := &cluster{t: t, net: network, port: port, links: links, timing: timing}
 	for i := range n {
 		m := &member{name: ids.Node(fmt.Sprintf("node%d", i+1)), dir: filepath.Join(t.TempDir(), "raft"), ranks: map[string]mesh.Rank{}}
 		m.id = newID(t, ca, m.name)
@@ -166,14 +207,9 @@ func newPart(t testing.TB, ca pki.CA, port uint16, n, links int, here func(*memb
 	return c
 }
 
-// patient is for tests in which nobody is to be elected again, however busy the machine is. It comes before up.
-func (c *cluster) patient() {
-	c.t.Helper()
-	timing, err := state.Profile("cautious")
-	if err != nil {
-		c.t.Fatal(err)
-	}
-	c.timing = timing
+// setRaftTimeouts sets the leader lease, the heartbeat timeout and the election timeout.
+func setRaftTimeouts(o *Options, d time.Duration) {
+	o.Timing.RaftLease, o.Timing.RaftHeartbeat, o.Timing.RaftElection = d, d, d
 }
 
 var linkNames = [2]string{"la", "lb"}
@@ -193,6 +229,9 @@ func (c *cluster) startMesh(m *member) {
 			defer m.mu.Unlock()
 			return m.ranks[link]
 		}}
+	if c.net != nil {
+		o.Network = c.net
+	}
 	for l := range c.links {
 		o.Links = append(o.Links, mesh.Link{Interface: "lo", Addr: m.addrs[l], Bits: 24, Name: linkNames[l]})
 	}
@@ -274,6 +313,7 @@ func (c *cluster) up() {
 			c.t.Fatal(err)
 		}
 		wait.Until(c.t, 10*time.Second, string(m.name)+" has caught up", func() bool {
+			first.trans.question(m.name, newTally(first.leading(), 1, m.name)) // the next heartbeat may be seconds away
 			for _, f := range first.Followers() {
 				if f.Name == m.name && f.LastContact >= 0 && f.LastIndex >= first.LastIndex() {
 					return true

@@ -10,42 +10,43 @@ import (
 
 // TestLateVoter: two voters elect a leader although one of them has not read yet that the other votes.
 func TestLateVoter(t *testing.T) {
-	t.Parallel()
-	c := newCluster(t, 3, 1)
-	for _, m := range c.members {
-		c.start(m)
-	}
-	first, behind, new := c.members[0], c.members[1], c.members[2]
-	if err := first.node.Bootstrap(); err != nil {
-		t.Fatal(err)
-	}
-	wait.Until(t, 10*time.Second, "the first leads", first.node.IsLeader)
-	ctx := wait.Context(t, 30*time.Second)
-	must := func(err error) {
-		t.Helper()
-		if err != nil {
+	inBubble(t, func(t *testing.T) {
+		c := newCluster(t, 3, 1)
+		for _, m := range c.members {
+			c.start(m)
+		}
+		first, behind, new := c.members[0], c.members[1], c.members[2]
+		if err := first.node.Bootstrap(); err != nil {
 			t.Fatal(err)
 		}
-	}
-	read := func(m *member) {
-		t.Helper()
-		wait.Until(t, 10*time.Second, string(m.name)+" has read all", func() bool {
-			return m.node.LastIndex() >= first.node.LastIndex()
-		})
-	}
-	for _, n := range []ids.Node{behind.name, new.name} {
-		must(first.node.AddNonvoter(ctx, n))
-	}
-	must(first.node.AddVoter(ctx, behind.name))
-	read(behind)
-	read(new)
-	c.stop(behind)
-	must(first.node.AddVoter(ctx, new.name))
-	read(new)
-	c.stop(first)
-	c.start(behind)
-	if l := c.leader(); l != new {
-		t.Errorf("%s leads, with the shorter log", l.name)
-	}
-	c.propose("they go on")
+		wait.Until(t, 10*time.Second, "the first leads", first.node.IsLeader)
+		ctx := wait.Context(t, 30*time.Second)
+		must := func(err error) {
+			t.Helper()
+			if err != nil {
+				t.Fatal(err)
+			}
+		}
+		read := func(m *member) {
+			t.Helper()
+			wait.Until(t, 10*time.Second, string(m.name)+" has read all", func() bool {
+				return m.node.LastIndex() >= first.node.LastIndex()
+			})
+		}
+		for _, n := range []ids.Node{behind.name, new.name} {
+			must(first.node.AddNonvoter(ctx, n))
+		}
+		must(first.node.AddVoter(ctx, behind.name))
+		read(behind)
+		read(new)
+		c.stop(behind)
+		must(first.node.AddVoter(ctx, new.name))
+		read(new)
+		c.stop(first)
+		c.start(behind)
+		if l := c.leader(); l != new {
+			t.Errorf("%s leads, with the shorter log", l.name)
+		}
+		c.propose("they go on")
+	})
 }

@@ -10,7 +10,7 @@ import (
 
 // BenchmarkFollowerApply measures how long after Propose a follower has applied the entry.
 func BenchmarkFollowerApply(b *testing.B) {
-	c := newCluster(b, 3, 2)
+	c := newTCPCluster(b, 3, 2)
 	c.up()
 	lead, other := c.leader(), c.members[1]
 	if other == lead {

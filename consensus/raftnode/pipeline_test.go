@@ -54,53 +54,56 @@ func TestPipelineTellsNoMoreThanRaft(t *testing.T) {
 
 // TestCommitsAreTold: followers apply an entry at once, and the log does not grow for it.
 func TestCommitsAreTold(t *testing.T) {
-	c := newCluster(t, 3, 1)
-	c.patient()
-	c.up()
-	lead := c.leader()
-	c.propose("zero")
-	c.agree(1)
-	time.Sleep(10 * wakePause) // what woke raft while the cluster came up is over
-	var all []time.Duration
-	for range 50 {
-		last := lead.node.LastIndex()
-		begin := time.Now()
-		index, _, err := lead.node.Propose(wait.Context(t, 5*time.Second), []byte("x"))
-		if err != nil {
-			t.Fatal(err)
-		}
-		for _, m := range c.members {
-			for m.node.AppliedIndex() < index {
-				if time.Since(begin) > 10*time.Second {
-					t.Fatalf("%s does not apply %d", m.name, index)
+	inBubble(t, func(t *testing.T) {
+		c := newCluster(t, 3, 1)
+		c.up()
+		lead := c.leader()
+		c.propose("zero")
+		c.agree(1)
+		time.Sleep(10 * wakePause) // what woke raft while the cluster came up is over
+		var all []time.Duration
+		for range 50 {
+			last := lead.node.LastIndex()
+			begin := time.Now()
+			index, _, err := lead.node.Propose(wait.Context(t, 5*time.Second), []byte("x"))
+			if err != nil {
+				t.Fatal(err)
+			}
+			for _, m := range c.members {
+				for m.node.AppliedIndex() < index {
+					if time.Since(begin) > 10*time.Second {
+						t.Fatalf("%s does not apply %d", m.name, index)
+					}
+					time.Sleep(50 * time.Microsecond)
 				}
-				time.Sleep(50 * time.Microsecond)
+			}
+			all = append(all, time.Since(begin))
+			if lead.node.LastIndex() != last+1 {
+				t.Errorf("the log grew by %d for one entry", lead.node.LastIndex()-last)
 			}
 		}
-		all = append(all, time.Since(begin))
-		if lead.node.LastIndex() != last+1 {
-			t.Errorf("the log grew by %d for one entry", lead.node.LastIndex()-last)
+		slices.Sort(all)
+		t.Logf("applied by all after %v, at most %v", all[len(all)/2], all[len(all)-1])
+		if all[len(all)/2] > commitTimeout/4 {
+			t.Error("followers wait for CommitTimeout")
 		}
-	}
-	slices.Sort(all)
-	t.Logf("applied by all after %v, at most %v", all[len(all)/2], all[len(all)-1])
-	if all[len(all)/2] > commitTimeout/4 {
-		t.Error("followers wait for CommitTimeout")
-	}
+	})
 }
 
 // TestReturnIsNoticed: a follower that was restarted while nothing happened knows soon what is committed.
 func TestReturnIsNoticed(t *testing.T) {
-	c := newCluster(t, 3, 1)
-	c.up()
-	lead, late := c.leader(), c.members[1]
-	if late == lead {
-		late = c.members[2]
-	}
-	c.propose("one")
-	c.agree(1)
-	c.stop(late)
-	c.start(late)
-	took := wait.Until(t, 10*time.Second, "it has applied everything", func() bool { return late.fsm.digest() == lead.fsm.digest() })
-	t.Logf("after %v", took)
+	inBubble(t, func(t *testing.T) {
+		c := newCluster(t, 3, 1)
+		c.up()
+		lead, late := c.leader(), c.members[1]
+		if late == lead {
+			late = c.members[2]
+		}
+		c.propose("one")
+		c.agree(1)
+		c.stop(late)
+		c.start(late)
+		took := wait.Until(t, 10*time.Second, "it has applied everything", func() bool { return late.fsm.digest() == lead.fsm.digest() })
+		t.Logf("after %v", took)
+	})
 }

@@ -80,70 +80,74 @@ func (s slow) StoreLogs(ls []*raft.Log) error {
 // A leader with a slow disk, whose single writes all end in time, must hand over when its own entries
 // do not come through.
 func TestLeaderWithoutProgressIsReplaced(t *testing.T) {
-	var each atomic.Int64
-	c := newCluster(t, 3, 1)
-	c.tune = func(o *Options) {
-		if o.Name == "node1" {
-			o.wrap = func(in inner) inner { return slow{in, &each} }
-		}
-	}
-	c.up()
-	if old := c.leader(); old.name != "node1" {
-		t.Fatalf("%s leads", old.name)
-	}
-	stall := c.timing.DiskStall
-	each.Store(int64(stall * 8 / 10))
-	defer each.Store(0)
-	var wg sync.WaitGroup
-	defer wg.Wait()
-	stop := make(chan struct{})
-	defer close(stop)
-	for range 4 { // while one batch is written the next one gathers: its entries wait nearly twice as long
-		wg.Go(func() {
-			for {
-				select {
-				case <-stop:
-					return
-				default:
-				}
-				_, _, err := c.members[0].node.Propose(wait.Context(t, 5*time.Second), []byte("slow"))
-				if err != nil {
-					time.Sleep(20 * time.Millisecond)
-				}
+	inBubble(t, func(t *testing.T) {
+		var each atomic.Int64
+		c := newCluster(t, 3, 1)
+		c.tune = func(o *Options) {
+			if o.Name == "node1" {
+				o.wrap = func(in inner) inner { return slow{in, &each} }
 			}
+		}
+		c.up()
+		if old := c.leader(); old.name != "node1" {
+			t.Fatalf("%s leads", old.name)
+		}
+		stall := c.timing.DiskStall
+		each.Store(int64(stall * 8 / 10))
+		defer each.Store(0)
+		var wg sync.WaitGroup
+		defer wg.Wait()
+		stop := make(chan struct{})
+		defer close(stop)
+		for range 4 { // while one batch is written the next one gathers: its entries wait nearly twice as long
+			wg.Go(func() {
+				for {
+					select {
+					case <-stop:
+						return
+					default:
+					}
+					_, _, err := c.members[0].node.Propose(wait.Context(t, 5*time.Second), []byte("slow"))
+					if err != nil {
+						time.Sleep(20 * time.Millisecond)
+					}
+				}
+			})
+		}
+		var worst time.Duration
+		began := time.Now()
+		wait.Until(t, 30*time.Second, "another node leads", func() bool {
+			worst = max(worst, c.members[0].node.StoreStall())
+			return c.members[1].node.IsLeader() || c.members[2].node.IsLeader()
 		})
-	}
-	var worst time.Duration
-	began := time.Now()
-	wait.Until(t, 30*time.Second, "another node leads", func() bool {
-		worst = max(worst, c.members[0].node.StoreStall())
-		return c.members[1].node.IsLeader() || c.members[2].node.IsLeader()
+		t.Logf("after %v, silent %d times", time.Since(began), c.members[0].node.progress.silences())
+		if worst > stall {
+			t.Errorf("a single write took %v, more than %v, so the test does not exercise the progress rule", worst, stall)
+		}
 	})
-	t.Logf("after %v, silent %d times", time.Since(began), c.members[0].node.progress.silences())
-	if worst > stall {
-		t.Skipf("a single write took %v on this machine, more than %v: the other half of the rule replaced it", worst, stall)
-	}
 }
 
 // Entries that wait because the followers are slow cause one election at most, and then a pause.
 func TestSlowFollowersCauseNoStorm(t *testing.T) {
-	var each atomic.Int64
-	c := newCluster(t, 3, 1)
-	c.tune = func(o *Options) {
-		if o.Name != "node1" {
-			o.wrap = func(in inner) inner { return slow{in, &each} }
+	inBubble(t, func(t *testing.T) {
+		var each atomic.Int64
+		c := newCluster(t, 3, 1)
+		c.tune = func(o *Options) {
+			if o.Name != "node1" {
+				o.wrap = func(in inner) inner { return slow{in, &each} }
+			}
 		}
-	}
-	c.up()
-	c.propose("before")
-	term := c.leader().node.Term()
-	each.Store(int64(c.timing.DiskStall * 8 / 10))
-	for end := time.Now().Add(4 * time.Second); time.Now().Before(end); {
-		c.propose("slow")
-	}
-	each.Store(0)
-	if now := c.leader().node.Term(); now > term+3 {
-		t.Errorf("%d terms in 4 s", now-term)
-	}
-	c.propose("after")
+		c.up()
+		c.propose("before")
+		term := c.leader().node.Term()
+		each.Store(int64(c.timing.DiskStall * 8 / 10))
+		for end := time.Now().Add(4 * time.Second); time.Now().Before(end); {
+			c.propose("slow")
+		}
+		each.Store(0)
+		if now := c.leader().node.Term(); now > term+3 {
+			t.Errorf("%d terms in 4 s", now-term)
+		}
+		c.propose("after")
+	})
 }

@@ -10,30 +10,32 @@ import (
 // A node that was started again knows of its log only what a leader calls committed: until then it has replayed
 // nothing.
 func TestReplayed(t *testing.T) {
-	c := newCluster(t, 3, 1)
-	c.up()
-	for _, m := range c.members {
-		if !m.node.Replayed() {
-			t.Errorf("%s: the store was empty, and is not replayed", m.name)
+	inBubble(t, func(t *testing.T) {
+		c := newCluster(t, 3, 1)
+		c.up()
+		for _, m := range c.members {
+			if !m.node.Replayed() {
+				t.Errorf("%s: the store was empty, and is not replayed", m.name)
+			}
 		}
-	}
-	c.propose("one")
-	c.propose("two")
-	c.agree(2)
-	for _, m := range c.members {
-		c.stop(m)
-	}
-	a := c.members[0]
-	c.start(a)
-	if a.node.Replayed() || a.node.AppliedIndex() >= a.node.command || a.node.command == 0 || a.node.command > a.node.OpenedAt() {
-		t.Errorf("alone, it has replayed: applied %d, the newest command on its disk is %d of %d", a.node.AppliedIndex(), a.node.command, a.node.OpenedAt())
-	}
-	c.start(c.members[1])
-	c.start(c.members[2])
-	c.leader()
-	c.agree(2)
-	for _, m := range c.members {
-		// The state machine has an entry a moment before that is counted.
-		wait.Until(t, 10*time.Second, "the replay of "+string(m.name), m.node.Replayed)
-	}
+		c.propose("one")
+		c.propose("two")
+		c.agree(2)
+		for _, m := range c.members {
+			c.stop(m)
+		}
+		a := c.members[0]
+		c.start(a)
+		if a.node.Replayed() || a.node.AppliedIndex() >= a.node.command || a.node.command == 0 || a.node.command > a.node.OpenedAt() {
+			t.Errorf("alone, it has replayed: applied %d, the newest command on its disk is %d of %d", a.node.AppliedIndex(), a.node.command, a.node.OpenedAt())
+		}
+		c.start(c.members[1])
+		c.start(c.members[2])
+		c.leader()
+		c.agree(2)
+		for _, m := range c.members {
+			// The state machine has an entry a moment before that is counted.
+			wait.Until(t, 10*time.Second, "the replay of "+string(m.name), m.node.Replayed)
+		}
+	})
 }

@@ -8,7 +8,7 @@ import (
 
 // BenchmarkRest measures what raft costs three nodes in which nothing happens.
 func BenchmarkRest(b *testing.B) {
-	c := newCluster(b, 3, 2)
+	c := newTCPCluster(b, 3, 2)
 	c.up()
 	time.Sleep(2 * time.Second) // the way up is over
 	lead := c.leader()

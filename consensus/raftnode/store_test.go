@@ -17,6 +17,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"github.com/picket-ha/picket/integration/tier"
 	"github.com/picket-ha/picket/integration/wait"
 )
 
@@ -43,20 +44,22 @@ func (f failing) Set(k, v []byte) error {
 }
 
 func TestStoreErrorIsFatal(t *testing.T) {
-	var armed atomic.Bool
-	c := newCluster(t, 1, 1)
-	c.tune = func(o *Options) { o.wrap = func(in inner) inner { return failing{in, &armed} } }
-	c.up()
-	c.propose("good")
-	armed.Store(true)
-	_, _, err := c.members[0].node.Propose(wait.Context(t, 5*time.Second), []byte("bad"))
-	if !errors.Is(err, ErrUnknown) {
-		t.Errorf("got %v", err)
-	}
-	got := c.members[0].fatals()
-	if len(got) != 1 || !errors.Is(got[0], errDisk) || !strings.Contains(got[0].Error(), "raft.db") {
-		t.Errorf("fatal: %v", got)
-	}
+	inBubble(t, func(t *testing.T) {
+		var armed atomic.Bool
+		c := newCluster(t, 1, 1)
+		c.tune = func(o *Options) { o.wrap = func(in inner) inner { return failing{in, &armed} } }
+		c.up()
+		c.propose("good")
+		armed.Store(true)
+		_, _, err := c.members[0].node.Propose(wait.Context(t, 5*time.Second), []byte("bad"))
+		if !errors.Is(err, ErrUnknown) {
+			t.Errorf("got %v", err)
+		}
+		got := c.members[0].fatals()
+		if len(got) != 1 || !errors.Is(got[0], errDisk) || !strings.Contains(got[0].Error(), "raft.db") {
+			t.Errorf("fatal: %v", got)
+		}
+	})
 }
 
 // hanging lets writes wait until it is released.
@@ -75,35 +78,37 @@ func (h hanging) StoreLogs(ls []*raft.Log) error {
 
 // A leader whose disk hangs must fall silent, so that the others elect one that works.
 func TestStalledLeaderIsReplaced(t *testing.T) {
-	var armed atomic.Bool
-	gate := make(chan struct{})
-	c := newCluster(t, 3, 1)
-	c.tune = func(o *Options) {
-		if o.Name == "node1" {
-			o.wrap = func(in inner) inner { return hanging{in, &armed, gate} }
+	inBubble(t, func(t *testing.T) {
+		var armed atomic.Bool
+		gate := make(chan struct{})
+		c := newCluster(t, 3, 1)
+		c.tune = func(o *Options) {
+			if o.Name == "node1" {
+				o.wrap = func(in inner) inner { return hanging{in, &armed, gate} }
+			}
 		}
-	}
-	c.up()
-	old := c.leader()
-	if old.name != "node1" {
-		t.Fatalf("%s leads", old.name)
-	}
-	release := sync.OnceFunc(func() { armed.Store(false); close(gate) })
-	t.Cleanup(release)
-	armed.Store(true)
-	p, err := old.node.Submit(wait.Context(t, time.Second), []byte("stuck"))
-	if err != nil {
-		t.Fatal(err)
-	}
-	wait.Until(t, 10*time.Second, "another node leads", func() bool {
-		return c.members[1].node.IsLeader() || c.members[2].node.IsLeader()
+		c.up()
+		old := c.leader()
+		if old.name != "node1" {
+			t.Fatalf("%s leads", old.name)
+		}
+		release := sync.OnceFunc(func() { armed.Store(false); close(gate) })
+		t.Cleanup(release)
+		armed.Store(true)
+		p, err := old.node.Submit(wait.Context(t, time.Second), []byte("stuck"))
+		if err != nil {
+			t.Fatal(err)
+		}
+		wait.Until(t, 10*time.Second, "another node leads", func() bool {
+			return c.members[1].node.IsLeader() || c.members[2].node.IsLeader()
+		})
+		release()
+		if _, _, err := p.Wait(wait.Context(t, 10*time.Second)); err == nil {
+			t.Error("an entry of the deposed leader committed under it")
+		}
+		c.propose("after")
+		c.agree(1)
 	})
-	release()
-	if _, _, err := p.Wait(wait.Context(t, 10*time.Second)); err == nil {
-		t.Error("an entry of the deposed leader committed under it")
-	}
-	c.propose("after")
-	c.agree(1)
 }
 
 // build makes a one-node store with n entries and closes it.
@@ -121,79 +126,85 @@ func build(t *testing.T, n int) (*cluster, *member) {
 // Any byte that is flipped in the store is either harmless (free space, a time stamp) or refuses the
 // start; it never shows as other data.
 func TestFlippedBytes(t *testing.T) {
-	c, m := build(t, 40)
-	path := filepath.Join(m.dir, dbName)
-	good, err := os.ReadFile(path)
-	if err != nil {
-		t.Fatal(err)
-	}
-	m.mesh.Close()
-	var want []string
-	refused, harmless := 0, 0
-	seed := time.Now().UnixNano()
-	rng := rand.New(rand.NewSource(seed))
-	t.Logf("seed %d", seed)
-	live := livePages(t, path)
-	for range 400 {
-		bad := slices.Clone(good)
-		at := live[rng.Intn(len(live))]*os.Getpagesize() + rng.Intn(os.Getpagesize())
-		if rng.Intn(2) == 0 { // heads of pages hold what matters
-			at = at/os.Getpagesize()*os.Getpagesize() + rng.Intn(200)
-		}
-		bad[at] ^= 1 << rng.Intn(8)
-		if err := os.WriteFile(path, bad, 0o600); err != nil { // in place: the inode stays
+	inBubble(t, func(t *testing.T) {
+		_, m := build(t, 40)
+		path := filepath.Join(m.dir, dbName)
+		good, err := os.ReadFile(path)
+		if err != nil {
 			t.Fatal(err)
 		}
-		entries, err := readAll(m.dir, path)
-		switch {
-		case errors.Is(err, ErrDamaged):
-			refused++
-		case err != nil:
-			t.Fatalf("byte %d: another error: %v", at, err)
-		default:
-			harmless++
-			if want == nil {
-				want = entries
+		m.mesh.Close()
+		var want []string
+		refused, harmless := 0, 0
+		seed := int64(1)
+		if tier.Slow {
+			seed = rand.Int63()
+		}
+		rng := rand.New(rand.NewSource(seed))
+		t.Logf("seed %d", seed)
+		live := livePages(t, path)
+		for range 400 {
+			bad := slices.Clone(good)
+			at := live[rng.Intn(len(live))]*os.Getpagesize() + rng.Intn(os.Getpagesize())
+			if rng.Intn(2) == 0 { // heads of pages hold what matters
+				at = at/os.Getpagesize()*os.Getpagesize() + rng.Intn(200)
 			}
-			if !slices.Equal(entries, want) || len(entries) < 40 {
-				t.Fatalf("byte %d: silently wrong: %v", at, entries)
+			bad[at] ^= 1 << rng.Intn(8)
+			if err := os.WriteFile(path, bad, 0o600); err != nil { // in place: the inode stays
+				t.Fatal(err)
+			}
+			entries, err := readAll(m.dir, path)
+			switch {
+			case errors.Is(err, ErrDamaged):
+				refused++
+			case err != nil:
+				t.Fatalf("byte %d: another error: %v", at, err)
+			default:
+				harmless++
+				if want == nil {
+					want = entries
+				}
+				if !slices.Equal(entries, want) || len(entries) < 40 {
+					t.Fatalf("byte %d: silently wrong: %v", at, entries)
+				}
 			}
 		}
-	}
-	t.Logf("%d flips refused, %d harmless", refused, harmless)
-	if refused == 0 || harmless == 0 {
-		t.Errorf("%d refused, %d harmless: the test sees nothing", refused, harmless)
-	}
-	_ = c
+		t.Logf("%d flips refused, %d harmless", refused, harmless)
+		if refused == 0 || harmless == 0 {
+			t.Errorf("%d refused, %d harmless: the test sees nothing", refused, harmless)
+		}
+	})
 }
 
 // TestFlippedHeads flips every bit of the head of every page in use, one by one: a count that is too small
 // would let the newest entries disappear without a trace.
 func TestFlippedHeads(t *testing.T) {
-	_, m := build(t, 80)
-	path := filepath.Join(m.dir, dbName)
-	good, err := os.ReadFile(path)
-	if err != nil {
-		t.Fatal(err)
-	}
-	m.mesh.Close()
-	want, err := readAll(m.dir, path)
-	if err != nil {
-		t.Fatal(err)
-	}
-	for _, page := range livePages(t, path)[2:] { // the metas have a checksum
-		for bit := range pageHead * 8 {
-			bad := slices.Clone(good)
-			at := page*os.Getpagesize() + bit/8
-			bad[at] ^= 1 << (bit % 8)
-			if err := os.WriteFile(path, bad, 0o600); err != nil { // in place: the inode stays
-				t.Fatal(err)
-			}
-			if got, err := readAll(m.dir, path); !errors.Is(err, ErrDamaged) && (err != nil || !slices.Equal(got, want)) {
-				t.Fatalf("page %d, bit %d of its head: %v, %d of %d entries and values", page, bit, err, len(got), len(want))
+	inBubble(t, func(t *testing.T) {
+		_, m := build(t, 80)
+		path := filepath.Join(m.dir, dbName)
+		good, err := os.ReadFile(path)
+		if err != nil {
+			t.Fatal(err)
+		}
+		m.mesh.Close()
+		want, err := readAll(m.dir, path)
+		if err != nil {
+			t.Fatal(err)
+		}
+		for _, page := range livePages(t, path)[2:] { // the metas have a checksum
+			for bit := range pageHead * 8 {
+				bad := slices.Clone(good)
+				at := page*os.Getpagesize() + bit/8
+				bad[at] ^= 1 << (bit % 8)
+				if err := os.WriteFile(path, bad, 0o600); err != nil { // in place: the inode stays
+					t.Fatal(err)
+				}
+				if got, err := readAll(m.dir, path); !errors.Is(err, ErrDamaged) && (err != nil || !slices.Equal(got, want)) {
+					t.Fatalf("page %d, bit %d of its head: %v, %d of %d entries and values", page, bit, err, len(got), len(want))
+				}
 			}
 		}
-	}
+	})
 }
 
 func livePages(t *testing.T, path string) []int {
@@ -312,29 +323,31 @@ func readAll(dir, path string) ([]string, error) {
 
 // A byte of an entry that is flipped on disk refuses the start with a sentence that helps.
 func TestDamagedEntryRefusesToStart(t *testing.T) {
-	c, m := build(t, 5)
-	path := filepath.Join(m.dir, dbName)
-	b, err := os.ReadFile(path)
-	if err != nil {
-		t.Fatal(err)
-	}
-	n := 0
-	for i := range b {
-		if strings.HasPrefix(string(b[i:min(i+8, len(b))]), "entry-3 ") {
-			b[i+6] = '4'
-			n++
+	inBubble(t, func(t *testing.T) {
+		c, m := build(t, 5)
+		path := filepath.Join(m.dir, dbName)
+		b, err := os.ReadFile(path)
+		if err != nil {
+			t.Fatal(err)
 		}
-	}
-	if n == 0 {
-		t.Fatal("the entry is not in the file")
-	}
-	if err := os.WriteFile(path, b, 0o600); err != nil {
-		t.Fatal(err)
-	}
-	err = c.open(m)
-	if !errors.Is(err, ErrDamaged) || !strings.Contains(err.Error(), "join it again") || !strings.Contains(err.Error(), path) {
-		t.Errorf("got %v", err)
-	}
+		n := 0
+		for i := range b {
+			if strings.HasPrefix(string(b[i:min(i+8, len(b))]), "entry-3 ") {
+				b[i+6] = '4'
+				n++
+			}
+		}
+		if n == 0 {
+			t.Fatal("the entry is not in the file")
+		}
+		if err := os.WriteFile(path, b, 0o600); err != nil {
+			t.Fatal(err)
+		}
+		err = c.open(m)
+		if !errors.Is(err, ErrDamaged) || !strings.Contains(err.Error(), "join it again") || !strings.Contains(err.Error(), path) {
+			t.Errorf("got %v", err)
+		}
+	})
 }
 
 func copyDir(t *testing.T, from, to string) {
@@ -345,135 +358,143 @@ func copyDir(t *testing.T, from, to string) {
 }
 
 func TestCopiedOrRestoredStoreIsRefused(t *testing.T) {
-	c, m := build(t, 3)
-	orig, backup := m.dir, filepath.Join(t.TempDir(), "backup")
-	copyDir(t, orig, backup)
-	refuse := func(what string) {
-		t.Helper()
-		err := c.open(m)
-		if !errors.Is(err, ErrMoved) || !strings.Contains(err.Error(), "join it again") {
-			t.Errorf("%s: got %v", what, err)
+	inBubble(t, func(t *testing.T) {
+		c, m := build(t, 3)
+		orig, backup := m.dir, filepath.Join(t.TempDir(), "backup")
+		copyDir(t, orig, backup)
+		refuse := func(what string) {
+			t.Helper()
+			err := c.open(m)
+			if !errors.Is(err, ErrMoved) || !strings.Contains(err.Error(), "join it again") {
+				t.Errorf("%s: got %v", what, err)
+			}
+			if err == nil {
+				c.stop(m)
+			}
 		}
-		if err == nil {
-			c.stop(m)
-		}
-	}
-	m.dir = backup
-	refuse("copy")
+		m.dir = backup
+		refuse("copy")
 
-	m.dir = orig
-	c.start(m) // the original still works
-	c.stop(m)
+		m.dir = orig
+		c.start(m) // the original still works
+		c.stop(m)
 
-	old, err := os.ReadFile(filepath.Join(backup, dbName))
-	if err != nil {
-		t.Fatal(err)
-	}
-	now, err := os.ReadFile(filepath.Join(orig, dbName))
-	if err != nil {
-		t.Fatal(err)
-	}
-	write := func(b []byte) {
-		t.Helper()
-		if err := os.WriteFile(filepath.Join(orig, dbName), b, 0o600); err != nil {
+		old, err := os.ReadFile(filepath.Join(backup, dbName))
+		if err != nil {
 			t.Fatal(err)
 		}
-	}
-	write(old) // restored in place: same inode, older content
-	refuse("restored in place")
-	write(now)
-	c.start(m)
-	c.stop(m)
+		now, err := os.ReadFile(filepath.Join(orig, dbName))
+		if err != nil {
+			t.Fatal(err)
+		}
+		write := func(b []byte) {
+			t.Helper()
+			if err := os.WriteFile(filepath.Join(orig, dbName), b, 0o600); err != nil {
+				t.Fatal(err)
+			}
+		}
+		write(old) // restored in place: same inode, older content
+		refuse("restored in place")
+		write(now)
+		c.start(m)
+		c.stop(m)
 
-	c.tune = func(o *Options) { o.MachineID = "another machine" }
-	refuse("another machine")
-	refuse("leave the original alone")
-	c.tune = nil
+		c.tune = func(o *Options) { o.MachineID = "another machine" }
+		refuse("another machine")
+		refuse("leave the original alone")
+		c.tune = nil
 
-	if err := os.Remove(filepath.Join(orig, identityName)); err != nil {
-		t.Fatal(err)
-	}
-	refuse("no identity")
+		if err := os.Remove(filepath.Join(orig, identityName)); err != nil {
+			t.Fatal(err)
+		}
+		refuse("no identity")
+	})
 }
 
 func TestLostStoreIsRefused(t *testing.T) {
-	c, m := build(t, 1)
-	if err := os.Remove(filepath.Join(m.dir, dbName)); err != nil {
-		t.Fatal(err)
-	}
-	if err := c.open(m); !errors.Is(err, ErrDamaged) {
-		t.Errorf("got %v", err)
-	}
-	if _, err := os.Stat(filepath.Join(m.dir, dbName)); !errors.Is(err, fs.ErrNotExist) {
-		t.Error("an empty store was put in the place of the lost one: it would vote again")
-	}
+	inBubble(t, func(t *testing.T) {
+		c, m := build(t, 1)
+		if err := os.Remove(filepath.Join(m.dir, dbName)); err != nil {
+			t.Fatal(err)
+		}
+		if err := c.open(m); !errors.Is(err, ErrDamaged) {
+			t.Errorf("got %v", err)
+		}
+		if _, err := os.Stat(filepath.Join(m.dir, dbName)); !errors.Is(err, fs.ErrNotExist) {
+			t.Error("an empty store was put in the place of the lost one: it would vote again")
+		}
+	})
 }
 
 // A crash at any step of raising the start counter must not look like a restored backup.
 func TestCrashWhileCountingStarts(t *testing.T) {
-	c, m := build(t, 1)
-	id, err := readIdentity(m.dir)
-	if err != nil {
-		t.Fatal(err)
-	}
-	id.Starts, id.Opening = id.Starts+1, true // announced, not counted
-	if err := id.write(m.dir); err != nil {
-		t.Fatal(err)
-	}
-	c.start(m)
-	if m.node.StartCounter() != id.Starts {
-		t.Errorf("counter %d, want %d", m.node.StartCounter(), id.Starts)
-	}
-	c.stop(m)
-	if id, err = readIdentity(m.dir); err != nil {
-		t.Fatal(err)
-	}
-	id.Opening = true // counted, not confirmed
-	if err := id.write(m.dir); err != nil {
-		t.Fatal(err)
-	}
-	c.start(m)
-	if m.node.StartCounter() != id.Starts+1 {
-		t.Errorf("counter %d, want %d", m.node.StartCounter(), id.Starts+1)
-	}
+	inBubble(t, func(t *testing.T) {
+		c, m := build(t, 1)
+		id, err := readIdentity(m.dir)
+		if err != nil {
+			t.Fatal(err)
+		}
+		id.Starts, id.Opening = id.Starts+1, true // announced, not counted
+		if err := id.write(m.dir); err != nil {
+			t.Fatal(err)
+		}
+		c.start(m)
+		if m.node.StartCounter() != id.Starts {
+			t.Errorf("counter %d, want %d", m.node.StartCounter(), id.Starts)
+		}
+		c.stop(m)
+		if id, err = readIdentity(m.dir); err != nil {
+			t.Fatal(err)
+		}
+		id.Opening = true // counted, not confirmed
+		if err := id.write(m.dir); err != nil {
+			t.Fatal(err)
+		}
+		c.start(m)
+		if m.node.StartCounter() != id.Starts+1 {
+			t.Errorf("counter %d, want %d", m.node.StartCounter(), id.Starts+1)
+		}
+	})
 }
 
 func TestDamagedSnapshotIsRefused(t *testing.T) {
 	for _, file := range []string{"state.bin", "meta.json"} {
 		t.Run(file, func(t *testing.T) {
-			c := newCluster(t, 1, 1)
-			c.tune = func(o *Options) { o.TrailingLogs = 1 }
-			c.up()
-			m := c.members[0]
-			for i := range 10 {
-				c.propose(fmt.Sprint("state", i))
-			}
-			if err := m.node.Snapshot(wait.Context(t, 5*time.Second)); err != nil {
-				t.Fatal(err)
-			}
-			c.stop(m)
-			found, err := filepath.Glob(filepath.Join(m.dir, snapDir, "*", file))
-			if err != nil || len(found) != 1 {
-				t.Fatalf("snapshots: %v %v", found, err)
-			}
-			b, err := os.ReadFile(found[0])
-			if err != nil {
-				t.Fatal(err)
-			}
-			from, to := "state3", "state4"
-			if file == "meta.json" {
-				from, to = `"Term":2`, `"Term":3`
-			}
-			bad := strings.Replace(string(b), from, to, 1)
-			if bad == string(b) {
-				t.Fatalf("%q is not in %s", from, b)
-			}
-			if err := os.WriteFile(found[0], []byte(bad), 0o600); err != nil {
-				t.Fatal(err)
-			}
-			if err := c.open(m); !errors.Is(err, ErrDamaged) {
-				t.Errorf("got %v", err)
-			}
+			inBubble(t, func(t *testing.T) {
+				c := newCluster(t, 1, 1)
+				c.tune = func(o *Options) { o.TrailingLogs = 1 }
+				c.up()
+				m := c.members[0]
+				for i := range 10 {
+					c.propose(fmt.Sprint("state", i))
+				}
+				if err := m.node.Snapshot(wait.Context(t, 5*time.Second)); err != nil {
+					t.Fatal(err)
+				}
+				c.stop(m)
+				found, err := filepath.Glob(filepath.Join(m.dir, snapDir, "*", file))
+				if err != nil || len(found) != 1 {
+					t.Fatalf("snapshots: %v %v", found, err)
+				}
+				b, err := os.ReadFile(found[0])
+				if err != nil {
+					t.Fatal(err)
+				}
+				from, to := "state3", "state4"
+				if file == "meta.json" {
+					from, to = `"Term":2`, `"Term":3`
+				}
+				bad := strings.Replace(string(b), from, to, 1)
+				if bad == string(b) {
+					t.Fatalf("%q is not in %s", from, b)
+				}
+				if err := os.WriteFile(found[0], []byte(bad), 0o600); err != nil {
+					t.Fatal(err)
+				}
+				if err := c.open(m); !errors.Is(err, ErrDamaged) {
+					t.Errorf("got %v", err)
+				}
+			})
 		})
 	}
 }

@@ -35,24 +35,29 @@ func TestTimingsWithinTheLease(t *testing.T) {
 
 // TestReload: a leader keeps its office while the timing changes from any profile to any other.
 func TestReload(t *testing.T) {
-	c := newCluster(t, 3, 1)
-	c.patient()
-	c.up()
-	lead := c.leader()
-	term := lead.node.Term()
-	for _, name := range []string{"fast", "cautious", "default", "cautious"} {
-		timing, err := state.Profile(name)
-		if err != nil {
+	inBubble(t, func(t *testing.T) {
+		c := newCluster(t, 3, 1)
+		var err error
+		if c.timing, err = state.Profile("cautious"); err != nil {
 			t.Fatal(err)
 		}
-		for _, m := range c.members {
-			if err := m.node.Reload(timing); err != nil {
-				t.Fatalf("%s: %v", name, err)
+		c.up()
+		lead := c.leader()
+		term := lead.node.Term()
+		for _, name := range []string{"fast", "cautious", "default", "cautious"} {
+			timing, err := state.Profile(name)
+			if err != nil {
+				t.Fatal(err)
+			}
+			for _, m := range c.members {
+				if err := m.node.Reload(timing); err != nil {
+					t.Fatalf("%s: %v", name, err)
+				}
+			}
+			time.Sleep(time.Second)
+			if _, _, err := lead.node.Propose(wait.Context(t, 5*time.Second), []byte(name)); err != nil || lead.node.Term() != term {
+				t.Fatalf("%s: %v, term %d, was %d", name, err, lead.node.Term(), term)
 			}
 		}
-		time.Sleep(time.Second)
-		if _, _, err := lead.node.Propose(wait.Context(t, 5*time.Second), []byte(name)); err != nil || lead.node.Term() != term {
-			t.Fatalf("%s: %v, term %d, was %d", name, err, lead.node.Term(), term)
-		}
-	}
+	})
 }

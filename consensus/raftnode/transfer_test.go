@@ -14,52 +14,56 @@ import (
 // TestTransferToTheDead: the leadership is not handed to a follower that has just gone, however often, and proposals go
 // on.
 func TestTransferToTheDead(t *testing.T) {
-	c := newCluster(t, 3, 1)
-	c.up()
-	lead := c.leader()
-	late := c.members[0]
-	if late == lead {
-		late = c.members[1]
-	}
-	c.propose("zero")
-	c.stop(late)
-	for i := range 3 {
-		if err := lead.node.Transfer(wait.Context(t, 5*time.Second), late.name); !errors.Is(err, ErrStays) {
-			t.Errorf("hand-over %d: %v", i+1, err)
-		}
-		if _, _, err := lead.node.Propose(wait.Context(t, 5*time.Second), fmt.Append(nil, i)); err != nil {
-			t.Errorf("an entry after hand-over %d: %v", i+1, err)
-		}
-	}
-	c.start(late)
-	wait.Until(t, 30*time.Second, "the leadership goes to who is back", func() bool {
+	inBubble(t, func(t *testing.T) {
+		c := newCluster(t, 3, 1)
+		c.up()
 		lead := c.leader()
-		return lead == late || lead.node.Transfer(wait.Context(t, 5*time.Second), late.name) == nil
+		late := c.members[0]
+		if late == lead {
+			late = c.members[1]
+		}
+		c.propose("zero")
+		c.stop(late)
+		for i := range 3 {
+			if err := lead.node.Transfer(wait.Context(t, 5*time.Second), late.name); !errors.Is(err, ErrStays) {
+				t.Errorf("hand-over %d: %v", i+1, err)
+			}
+			if _, _, err := lead.node.Propose(wait.Context(t, 5*time.Second), fmt.Append(nil, i)); err != nil {
+				t.Errorf("an entry after hand-over %d: %v", i+1, err)
+			}
+		}
+		c.start(late)
+		wait.Until(t, 30*time.Second, "the leadership goes to who is back", func() bool {
+			lead := c.leader()
+			return lead == late || lead.node.Transfer(wait.Context(t, 5*time.Second), late.name) == nil
+		})
 	})
 }
 
 // TestElections: a leadership that was handed over is no election, and one that was taken after a loss is.
 func TestElections(t *testing.T) {
-	c := newCluster(t, 3, 1)
-	c.tune = func(o *Options) { // they stand only when told to
-		if o.Name != "node1" {
-			o.Timing.RaftLease, o.Timing.RaftHeartbeat, o.Timing.RaftElection = time.Hour, time.Hour, time.Hour
+	inBubble(t, func(t *testing.T) {
+		c := newCluster(t, 3, 1)
+		c.tune = func(o *Options) { // they stand only when told to
+			if o.Name != "node1" {
+				setRaftTimeouts(o, time.Hour)
+			}
 		}
-	}
-	c.up()
-	heir, last := c.members[1], c.members[2]
-	if err := c.leader().node.Transfer(wait.Context(t, 30*time.Second), heir.name); err != nil {
-		t.Fatal(err)
-	}
-	wait.Until(t, 30*time.Second, "the heir leads", heir.node.IsLeader)
-	c.propose("one")
-	c.agree(1)
-	if n := heir.node.Elections(); n != 0 {
-		t.Errorf("%d elections by a hand-over", n)
-	}
-	c.stop(heir)
-	last.node.Stand(0)
-	wait.Until(t, 30*time.Second, "an election is counted", func() bool { return last.node.Elections() == 1 })
+		c.up()
+		heir, last := c.members[1], c.members[2]
+		if err := c.leader().node.Transfer(wait.Context(t, 30*time.Second), heir.name); err != nil {
+			t.Fatal(err)
+		}
+		wait.Until(t, 30*time.Second, "the heir leads", heir.node.IsLeader)
+		c.propose("one")
+		c.agree(1)
+		if n := heir.node.Elections(); n != 0 {
+			t.Errorf("%d elections by a hand-over", n)
+		}
+		c.stop(heir)
+		last.node.Stand(0)
+		wait.Until(t, 30*time.Second, "an election is counted", func() bool { return last.node.Elections() == 1 })
+	})
 }
 
 // TestHandover: one at a time, to who has answered since it was asked for, and, after one that failed, stored an entry
@@ -105,37 +109,41 @@ func TestHandover(t *testing.T) {
 // TestTransferEnds: a follower that says yes and does not take over holds entries up for one election timeout, and no
 // longer.
 func TestTransferEnds(t *testing.T) {
-	c := newCluster(t, 3, 1)
-	c.up()
-	lead := c.leader()
-	c.propose("zero")
-	to := c.members[0]
-	if to == lead {
-		to = c.members[1]
-	}
-	to.node.trans.votes.held.Store(true) // it asks nobody for a vote
-	err := lead.node.Transfer(wait.Context(t, 10*time.Second), to.name)
-	if err == nil {
-		t.Fatalf("%s took over without a vote", to.name)
-	}
-	wait.Until(t, 10*time.Second, "entries are taken again", func() bool {
-		_, _, err := lead.node.Propose(wait.Context(t, time.Second), []byte("one"))
-		return err == nil || !lead.node.IsLeader()
+	inBubble(t, func(t *testing.T) {
+		c := newCluster(t, 3, 1)
+		c.up()
+		lead := c.leader()
+		c.propose("zero")
+		to := c.members[0]
+		if to == lead {
+			to = c.members[1]
+		}
+		to.node.trans.votes.held.Store(true) // it asks nobody for a vote
+		err := lead.node.Transfer(wait.Context(t, 10*time.Second), to.name)
+		if err == nil {
+			t.Fatalf("%s took over without a vote", to.name)
+		}
+		wait.Until(t, 10*time.Second, "entries are taken again", func() bool {
+			_, _, err := lead.node.Propose(wait.Context(t, time.Second), []byte("one"))
+			return err == nil || !lead.node.IsLeader()
+		})
+		to.node.trans.votes.held.Store(false)
 	})
-	to.node.trans.votes.held.Store(false)
 }
 
 // TestHangingHandover: a process whose raft goes on refusing entries after a hand-over ends: no election would free it.
 func TestHangingHandover(t *testing.T) {
-	c := newCluster(t, 1, 1)
-	c.up()
-	m := c.leader()
-	c.propose("zero")
-	if len(m.fatals()) != 0 {
-		t.Fatal(m.fatals())
-	}
-	wait.Until(t, 30*time.Second, "the process is told to end", func() bool {
-		m.node.took(fmt.Errorf("%w: %w", ErrNotLeader, raft.ErrLeadershipTransferInProgress))
-		return len(m.fatals()) == 1 && errors.Is(m.fatals()[0], errHandsOver)
+	inBubble(t, func(t *testing.T) {
+		c := newCluster(t, 1, 1)
+		c.up()
+		m := c.leader()
+		c.propose("zero")
+		if len(m.fatals()) != 0 {
+			t.Fatal(m.fatals())
+		}
+		wait.Until(t, 30*time.Second, "the process is told to end", func() bool {
+			m.node.took(fmt.Errorf("%w: %w", ErrNotLeader, raft.ErrLeadershipTransferInProgress))
+			return len(m.fatals()) == 1 && errors.Is(m.fatals()[0], errHandsOver)
+		})
 	})
 }

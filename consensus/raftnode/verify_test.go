@@ -2,16 +2,11 @@ package raftnode
 
 import (
 	"errors"
-	"fmt"
-	"os/exec"
 	"sync"
 	"testing"
 	"time"
 
-	"golang.org/x/sys/unix"
-
 	"github.com/picket-ha/picket/consensus/ids"
-	"github.com/picket-ha/picket/integration/testns"
 	"github.com/picket-ha/picket/integration/wait"
 )
 
@@ -87,74 +82,78 @@ func TestRoundsAreShared(t *testing.T) {
 // TestVerify: alone, with heartbeats that tell whether this process was set back, and while those are lost. A node
 // whose votes are held back does not count.
 func TestVerify(t *testing.T) {
-	c := newCluster(t, 3, 1)
-	c.up()
-	lead := c.leader()
-	ask := func() error { return lead.node.VerifyLeader(wait.Context(t, 5*time.Second)) }
-	verify := func(what string) {
-		t.Helper()
-		t.Logf("%s: %v", what, wait.Until(t, 10*time.Second, what, func() bool { return ask() == nil }))
-	}
-	verify("without heartbeats")
-	e := c.speak(c.timing.Interval)
-	time.Sleep(2 * c.timing.Interval)
-	verify("with heartbeats")
-	verify("with heartbeats, again")
-	e.cut(func(ids.Node, ids.Node) bool { return true })
-	verify("while all heartbeats are lost")
-	e.cut(nil)
-	var wg sync.WaitGroup
-	for range 100 {
-		wg.Go(func() {
-			if err := ask(); err != nil {
-				t.Error(err)
+	inBubble(t, func(t *testing.T) {
+		c := newCluster(t, 3, 1)
+		c.up()
+		lead := c.leader()
+		ask := func() error { return lead.node.VerifyLeader(wait.Context(t, 5*time.Second)) }
+		verify := func(what string) {
+			t.Helper()
+			t.Logf("%s: %v", what, wait.Until(t, 10*time.Second, what, func() bool { return ask() == nil }))
+		}
+		verify("without heartbeats")
+		e := c.speak(c.timing.Interval)
+		time.Sleep(2 * c.timing.Interval)
+		verify("with heartbeats")
+		verify("with heartbeats, again")
+		e.cut(func(ids.Node, ids.Node) bool { return true })
+		verify("while all heartbeats are lost")
+		e.cut(nil)
+		var wg sync.WaitGroup
+		for range 100 {
+			wg.Go(func() {
+				if err := ask(); err != nil {
+					t.Error(err)
+				}
+			})
+		}
+		wg.Wait()
+		for _, m := range c.members {
+			if m == lead {
+				continue
 			}
-		})
-	}
-	wg.Wait()
-	for _, m := range c.members {
-		if m == lead {
-			continue
+			if err := m.node.VerifyLeader(wait.Context(t, time.Second)); !errors.Is(err, ErrNotLeader) {
+				t.Errorf("%s does not lead: %v", m.name, err)
+			}
+			m.node.trans.votes.held.Store(true)
 		}
-		if err := m.node.VerifyLeader(wait.Context(t, time.Second)); !errors.Is(err, ErrNotLeader) {
-			t.Errorf("%s does not lead: %v", m.name, err)
+		if err := lead.node.VerifyLeader(wait.Context(t, 300*time.Millisecond)); err == nil {
+			t.Error("the word of nodes whose votes are held back counts")
 		}
-		m.node.trans.votes.held.Store(true)
-	}
-	if err := lead.node.VerifyLeader(wait.Context(t, 300*time.Millisecond)); err == nil {
-		t.Error("the word of nodes whose votes are held back counts")
-	}
+	})
 }
 
 // TestDeposedCannotVerify: a leader that was cut off, and does not know yet that another was elected, completes no
 // round that it begins after the election: not during the cut, not after it, and not by what was on its way meanwhile.
 func TestDeposedCannotVerify(t *testing.T) {
-	t.Parallel()
-	for _, tool := range []string{"nft", "ip"} {
-		if _, err := exec.LookPath(tool); err != nil {
-			t.Skipf("needs %s to cut a node off: %v", tool, err)
-		}
-	}
-	if !testns.Apart(t, unix.CLONE_NEWNET) {
-		return
-	}
-	run(t, "ip", "link", "set", "lo", "up")
-	run(t, "nft", "add table inet cut; add chain inet cut in { type filter hook input priority 0; }")
-	c := newCluster(t, 3, 1)
+	inBubble(t, func(t *testing.T) {
+		c := newCluster(t, 3, 1)
+		testDeposedCannotVerify(t, c, c.net)
+	})
+}
+
+func testDeposedCannotVerify(t *testing.T, c *cluster, network cutter) {
 	old := c.members[0]
-	c.tune = func(o *Options) { // it believes to lead for as long as the test needs
+	c.tune = func(o *Options) {
+		o.Timing.DiskStall = 0
+		setRaftTimeouts(o, time.Hour) // a follower stands for election only when the test tells it to
 		if o.Name == old.name {
-			o.Timing.RaftLease, o.Timing.RaftHeartbeat, o.Timing.RaftElection = 15*time.Second, 15*time.Second, 15*time.Second
+			setRaftTimeouts(o, 15*time.Second) // it believes that it leads for as long as the test needs
 		}
 	}
 	c.up()
+	wait.Until(t, 30*time.Second, "both followers have the whole log", func() bool {
+		last := old.node.LastIndex()
+		return c.members[1].node.LastIndex() == last && c.members[2].node.LastIndex() == last
+	})
 	if !old.node.IsLeader() {
-		t.Skip("the machine is too busy: another node leads")
+		t.Fatal("node1 lost the leadership before the cut")
 	}
-	run(t, "nft", fmt.Sprintf("add rule inet cut in ip saddr %s drop; add rule inet cut in ip daddr %s drop", old.addrs[0], old.addrs[0]))
+	network.Cut(old.addrs[0])
 	before := make(chan error, 1) // a round that begins before the election may end either way
 	go func() { before <- old.node.VerifyLeader(wait.Context(t, 30*time.Second)) }()
 	wait.Until(t, 30*time.Second, "another leads", func() bool {
+		c.members[1].node.Stand(0) // it does nothing once the node is a candidate or the leader
 		for _, m := range c.members[1:] {
 			if m.node.IsLeader() && m.node.VerifyLeader(wait.Context(t, time.Second)) == nil {
 				return true
@@ -169,7 +168,7 @@ func TestDeposedCannotVerify(t *testing.T) {
 	for range cap(tries) / 2 {
 		go func() { tries <- old.node.VerifyLeader(wait.Context(t, 10*time.Second)) }()
 	}
-	run(t, "nft", "flush chain inet cut in")
+	network.Restore()
 	for range cap(tries) / 2 {
 		go func() { tries <- old.node.VerifyLeader(wait.Context(t, 10*time.Second)) }()
 	}

@@ -49,86 +49,88 @@ func (c *cluster) decidesNothing(m *member, why string) {
 
 // TestThirdVote: either of two nodes goes on alone with the vote of its configuration, and with no other (rule 16).
 func TestThirdVote(t *testing.T) {
-	t.Parallel()
 	for _, survivor := range []string{"leader", "follower"} {
 		t.Run(survivor, func(t *testing.T) {
-			t.Parallel()
-			c, stays, goes := pair(t)
-			if (c.leader() == stays) != (survivor == "leader") {
-				stays, goes = goes, stays
-			}
-			if list, _, _ := stays.node.Servers(); len(list) != 2 || stays.node.Vote() != someVote {
-				t.Fatalf("servers %v, vote %v", list, stays.node.Vote())
-			}
-			c.stop(goes)
-			stays.node.Hold([]vote.Vote{nextVote}, 0)
-			c.decidesNothing(stays, "by another vote than its configuration's")
-			stays.node.Hold([]vote.Vote{someVote}, 0)
-			c.propose("alone")
-			if err := stays.node.Snapshot(wait.Context(t, 10*time.Second)); err != nil {
-				t.Fatal(err)
-			}
-			c.stop(stays)
-			c.start(stays)
-			stays.node.Hold([]vote.Vote{someVote}, 0)
-			c.propose("alone again")
-			c.start(goes)
-			c.agree(3)
-			c.change(someVote, nextVote)
-			c.stop(goes)
-			c.decidesNothing(stays, "by a vote that was replaced")
+			inBubble(t, func(t *testing.T) {
+				c, stays, goes := pair(t)
+				if (c.leader() == stays) != (survivor == "leader") {
+					stays, goes = goes, stays
+				}
+				if list, _, _ := stays.node.Servers(); len(list) != 2 || stays.node.Vote() != someVote {
+					t.Fatalf("servers %v, vote %v", list, stays.node.Vote())
+				}
+				c.stop(goes)
+				stays.node.Hold([]vote.Vote{nextVote}, 0)
+				c.decidesNothing(stays, "by another vote than its configuration's")
+				stays.node.Hold([]vote.Vote{someVote}, 0)
+				c.propose("alone")
+				if err := stays.node.Snapshot(wait.Context(t, 10*time.Second)); err != nil {
+					t.Fatal(err)
+				}
+				c.stop(stays)
+				c.start(stays)
+				stays.node.Hold([]vote.Vote{someVote}, 0)
+				c.propose("alone again")
+				c.start(goes)
+				c.agree(3)
+				c.change(someVote, nextVote)
+				c.stop(goes)
+				c.decidesNothing(stays, "by a vote that was replaced")
+			})
 		})
 	}
 }
 
 func TestThirdVoteMovesInTwoSteps(t *testing.T) {
-	t.Parallel()
-	c, _, _ := pair(t)
-	if err := c.leader().node.ChangeVote(wait.Context(t, 5*time.Second), someVote, nextVote); !errors.Is(err, ErrBusy) {
-		t.Fatalf("a vote that is free was replaced in one step: %v", err)
-	}
-	nowhere := vote.Vote{Epoch: vote.NewEpoch(2, 3)}
-	c.change(someVote, nowhere)
-	c.change(nowhere, nextVote)
-	c.change(nextVote, vote.Vote{})
-	c.propose("two voters")
+	inBubble(t, func(t *testing.T) {
+		c, _, _ := pair(t)
+		if err := c.leader().node.ChangeVote(wait.Context(t, 5*time.Second), someVote, nextVote); !errors.Is(err, ErrBusy) {
+			t.Fatalf("a vote that is free was replaced in one step: %v", err)
+		}
+		nowhere := vote.Vote{Epoch: vote.NewEpoch(2, 3)}
+		c.change(someVote, nowhere)
+		c.change(nowhere, nextVote)
+		c.change(nextVote, vote.Vote{})
+		c.propose("two voters")
+	})
 }
 
 // TestOverruled: one node went on alone, and a person gave the other one the vote all the same. The first one forgets
 // what it decided, or, where a snapshot has that, ends.
 func TestOverruled(t *testing.T) {
-	t.Parallel()
-	for _, snapshot := range []bool{false, true} {
-		c, a, b := pair(t)
-		c.stop(b)
-		a.node.Hold([]vote.Vote{someVote}, 0)
-		c.propose("forgotten")
-		if snapshot {
-			if err := a.node.Snapshot(wait.Context(t, 10*time.Second)); err != nil {
-				t.Fatal(err)
+	inBubble(t, func(t *testing.T) {
+		for _, snapshot := range []bool{false, true} {
+			c, a, b := pair(t)
+			c.stop(b)
+			a.node.Hold([]vote.Vote{someVote}, 0)
+			c.propose("forgotten")
+			if snapshot {
+				if err := a.node.Snapshot(wait.Context(t, 10*time.Second)); err != nil {
+					t.Fatal(err)
+				}
 			}
-		}
-		c.stop(a)
-		c.start(b)
-		b.node.Hold([]vote.Vote{someVote}, b.node.Term()+1000)
-		c.propose("by word")
-		c.propose("by word, too")
-		if term := b.node.Term(); term < 1000 {
-			t.Fatalf("it leads in term %d, which the other one may have had", term)
-		}
-		c.start(a)
-		if snapshot {
-			wait.Until(t, 30*time.Second, "it ends", func() bool { return len(a.fatals()) > 0 })
-			if err := a.fatals()[0]; !errors.Is(err, ErrDamaged) {
-				t.Fatal(err)
+			c.stop(a)
+			c.start(b)
+			b.node.Hold([]vote.Vote{someVote}, b.node.Term()+1000)
+			c.propose("by word")
+			c.propose("by word, too")
+			if term := b.node.Term(); term < 1000 {
+				t.Fatalf("it leads in term %d, which the other one may have had", term)
 			}
-			a.mu.Lock()
-			a.fatal = nil
-			a.mu.Unlock()
-		} else if got := c.agree(3); slices.Contains(got, "forgotten") {
-			t.Fatalf("both have %q", got)
+			c.start(a)
+			if snapshot {
+				wait.Until(t, 30*time.Second, "it ends", func() bool { return len(a.fatals()) > 0 })
+				if err := a.fatals()[0]; !errors.Is(err, ErrDamaged) {
+					t.Fatal(err)
+				}
+				a.mu.Lock()
+				a.fatal = nil
+				a.mu.Unlock()
+			} else if got := c.agree(3); slices.Contains(got, "forgotten") {
+				t.Fatalf("both have %q", got)
+			}
+			c.stop(a)
+			c.stop(b)
 		}
-		c.stop(a)
-		c.stop(b)
-	}
+	})
 }

@@ -10,46 +10,48 @@ import (
 // TestHeldVotes: a node whose votes are held neither gives nor asks for one, nobody is elected by it, and it
 // follows a leader as ever.
 func TestHeldVotes(t *testing.T) {
-	c := newCluster(t, 3, 1)
-	c.up()
-	c.propose("one")
-	c.agree(1)
-	for _, m := range c.members {
-		c.stop(m)
-	}
-	c.tune = func(o *Options) { o.HoldVotes = o.Name != "node1" }
-	a, b, d := c.members[0], c.members[1], c.members[2]
-	c.start(a)
-	c.start(b)
-	terms := []uint64{a.node.Term(), b.node.Term()}
-	for end := time.Now().Add(3 * time.Second); time.Now().Before(end); time.Sleep(5 * time.Millisecond) {
-		if a.node.IsLeader() || b.node.IsLeader() {
-			t.Fatal("a node was elected with a vote that was held back")
+	inBubble(t, func(t *testing.T) {
+		c := newCluster(t, 3, 1)
+		c.up()
+		c.propose("one")
+		c.agree(1)
+		for _, m := range c.members {
+			c.stop(m)
 		}
-	}
-	if a.node.Term() != terms[0] || b.node.Term() != terms[1] {
-		t.Errorf("held votes raised the terms %v to %d and %d", terms, a.node.Term(), b.node.Term())
-	}
-	if !b.node.VotesHeld() {
-		t.Error("the votes are not held")
-	}
-	b.node.ReleaseVotes()
-	c.leader()
+		c.tune = func(o *Options) { o.HoldVotes = o.Name != "node1" }
+		a, b, d := c.members[0], c.members[1], c.members[2]
+		c.start(a)
+		c.start(b)
+		terms := []uint64{a.node.Term(), b.node.Term()}
+		for end := time.Now().Add(3 * time.Second); time.Now().Before(end); time.Sleep(5 * time.Millisecond) {
+			if a.node.IsLeader() || b.node.IsLeader() {
+				t.Fatal("a node was elected with a vote that was held back")
+			}
+		}
+		if a.node.Term() != terms[0] || b.node.Term() != terms[1] {
+			t.Errorf("held votes raised the terms %v to %d and %d", terms, a.node.Term(), b.node.Term())
+		}
+		if !b.node.VotesHeld() {
+			t.Error("the votes are not held")
+		}
+		b.node.ReleaseVotes()
+		c.leader()
 
-	// The third holds its votes, and follows.
-	c.start(d)
-	c.propose("two")
-	c.agree(2)
-	l := c.leader()
-	if l == d {
-		t.Fatal("a node that does not vote leads")
-	}
-	if err := l.node.Transfer(wait.Context(t, 2*time.Second), d.name); err == nil {
-		t.Error("the leadership was handed to a node that does not vote")
-	}
-	if d.node.IsLeader() {
-		t.Error("it leads")
-	}
-	c.propose("three")
-	c.agree(3)
+		// The third holds its votes, and follows.
+		c.start(d)
+		c.propose("two")
+		c.agree(2)
+		l := c.leader()
+		if l == d {
+			t.Fatal("a node that does not vote leads")
+		}
+		if err := l.node.Transfer(wait.Context(t, 2*time.Second), d.name); err == nil {
+			t.Error("the leadership was handed to a node that does not vote")
+		}
+		if d.node.IsLeader() {
+			t.Error("it leads")
+		}
+		c.propose("three")
+		c.agree(3)
+	})
 }

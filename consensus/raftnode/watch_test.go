@@ -12,33 +12,35 @@ import (
 // TestOnChange: whoever asks who leads each time that it is told so, and never else, knows the new leader of a new
 // term.
 func TestOnChange(t *testing.T) {
-	type known struct {
-		leader ids.Node
-		term   uint64
-	}
-	c := newCluster(t, 3, 1)
-	c.up()
-	old := c.leader()
-	newest := map[*member]*atomic.Pointer[known]{}
-	for _, m := range c.members {
-		p, n := new(atomic.Pointer[known]), m.node
-		n.OnChange(func() {
-			l, term := n.Leader()
-			p.Store(&known{l, term})
-		})
-		newest[m] = p
-	}
-	c.stop(old)
-	wait.Until(t, 15*time.Second, "both that are left know of a new leader", func() bool {
-		for _, m := range c.members {
-			if m == old {
-				continue
-			}
-			k := newest[m].Load()
-			if l, term := m.node.Leader(); k == nil || l == "" || l == old.name || *k != (known{l, term}) {
-				return false
-			}
+	inBubble(t, func(t *testing.T) {
+		type known struct {
+			leader ids.Node
+			term   uint64
 		}
-		return true
+		c := newCluster(t, 3, 1)
+		c.up()
+		old := c.leader()
+		newest := map[*member]*atomic.Pointer[known]{}
+		for _, m := range c.members {
+			p, n := new(atomic.Pointer[known]), m.node
+			n.OnChange(func() {
+				l, term := n.Leader()
+				p.Store(&known{l, term})
+			})
+			newest[m] = p
+		}
+		c.stop(old)
+		wait.Until(t, 15*time.Second, "both that are left know of a new leader", func() bool {
+			for _, m := range c.members {
+				if m == old {
+					continue
+				}
+				k := newest[m].Load()
+				if l, term := m.node.Leader(); k == nil || l == "" || l == old.name || *k != (known{l, term}) {
+					return false
+				}
+			}
+			return true
+		})
 	})
 }

@@ -7,76 +7,81 @@ import (
 	"time"
 
 	"github.com/picket-ha/picket/consensus/ids"
+	"github.com/picket-ha/picket/consensus/raftnode/internal/memnet"
 	"github.com/picket-ha/picket/integration/wait"
 )
 
 // TestCallsShareAConnection: calls that come together, and calls that are given up, cost one handshake in all.
 func TestCallsShareAConnection(t *testing.T) {
-	l := newLab(t, nil)
-	a, b := l.peers["node1"], l.peers["node2"]
-	srv, err := ServeCalls(b.Mesh, func(ctx context.Context, _ ids.Node, method string, _ []byte) ([]byte, error) {
-		if method == "wait" {
-			<-ctx.Done()
-		}
-		return nil, ctx.Err()
-	})
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer srv.Close()
-	c := NewCaller(a.Mesh)
-	defer c.Close()
-	var all sync.WaitGroup
-	for i := range 16 {
-		all.Go(func() {
-			ctx, method := wait.Context(t, 5*time.Second), "quick"
-			if i%2 == 0 {
-				var cancel context.CancelFunc
-				ctx, cancel = context.WithTimeout(ctx, 100*time.Millisecond)
-				defer cancel()
-				method = "wait"
+	withNetwork(t, func(t *testing.T, network *memnet.Network) {
+		l := newLab(t, network, nil)
+		a, b := l.peers["node1"], l.peers["node2"]
+		srv, err := ServeCalls(b.Mesh, func(ctx context.Context, _ ids.Node, method string, _ []byte) ([]byte, error) {
+			if method == "wait" {
+				<-ctx.Done()
 			}
-			if _, err := c.Call(ctx, "node2", method, nil); (err == nil) != (method == "quick") {
-				t.Errorf("%s: %v", method, err)
-			}
+			return nil, ctx.Err()
 		})
-	}
-	all.Wait()
-	if c.http.IdleConnTimeout != 0 {
-		t.Error("net/http begins a new connection whenever this is over, in use or not")
-	}
-	if n := a.Stats().Dialled; n != 1 {
-		t.Errorf("%d connections", n)
-	}
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer srv.Close()
+		c := NewCaller(a.Mesh)
+		defer c.Close()
+		var all sync.WaitGroup
+		for i := range 16 {
+			all.Go(func() {
+				ctx, method := wait.Context(t, 5*time.Second), "quick"
+				if i%2 == 0 {
+					var cancel context.CancelFunc
+					ctx, cancel = context.WithTimeout(ctx, 100*time.Millisecond)
+					defer cancel()
+					method = "wait"
+				}
+				if _, err := c.Call(ctx, "node2", method, nil); (err == nil) != (method == "quick") {
+					t.Errorf("%s: %v", method, err)
+				}
+			})
+		}
+		all.Wait()
+		if c.http.IdleConnTimeout != 0 {
+			t.Error("net/http begins a new connection whenever this is over, in use or not")
+		}
+		if n := a.Stats().Dialled; n != 1 {
+			t.Errorf("%d connections", n)
+		}
+	})
 }
 
 // TestCallsAfterLostConnections: connections may die at any point of any number of calls, and there is always a next one.
 func TestCallsAfterLostConnections(t *testing.T) {
-	l := newLab(t, nil)
-	a, b := l.peers["node1"], l.peers["node2"]
-	srv, err := ServeCalls(b.Mesh, func(context.Context, ids.Node, string, []byte) ([]byte, error) { return nil, nil })
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer srv.Close()
-	c := NewCaller(a.Mesh)
-	defer c.Close()
-	for i := range 100 {
-		var all sync.WaitGroup
-		for range 4 {
-			all.Go(func() { _, _ = c.Call(wait.Context(t, 5*time.Second), "node2", "quick", nil) })
-			all.Go(func() { _, _ = c.CallIdempotent(wait.Context(t, 5*time.Second), "node2", "quick", nil) })
+	withNetwork(t, func(t *testing.T, network *memnet.Network) {
+		l := newLab(t, network, nil)
+		a, b := l.peers["node1"], l.peers["node2"]
+		srv, err := ServeCalls(b.Mesh, func(context.Context, ids.Node, string, []byte) ([]byte, error) { return nil, nil })
+		if err != nil {
+			t.Fatal(err)
 		}
-		time.Sleep(time.Duration(i%20) * 250 * time.Microsecond)
-		side := []*peer{a, b}[i%2]
-		for _, link := range []string{"a", "b"} {
-			side.DropLink(map[*peer]ids.Node{a: "node2", b: "node1"}[side], link)
-		}
-		all.Wait()
-		if _, err := c.Call(wait.Context(t, 5*time.Second), "node2", "quick", nil); err != nil {
-			if _, err = c.Call(wait.Context(t, 5*time.Second), "node2", "quick", nil); err != nil { // the other side's kill may have been on its way
-				t.Fatalf("round %d: %v", i, err)
+		defer srv.Close()
+		c := NewCaller(a.Mesh)
+		defer c.Close()
+		for i := range 100 {
+			var all sync.WaitGroup
+			for range 4 {
+				all.Go(func() { _, _ = c.Call(wait.Context(t, 5*time.Second), "node2", "quick", nil) })
+				all.Go(func() { _, _ = c.CallIdempotent(wait.Context(t, 5*time.Second), "node2", "quick", nil) })
+			}
+			time.Sleep(time.Duration(i%20) * 250 * time.Microsecond)
+			side := []*peer{a, b}[i%2]
+			for _, link := range []string{"a", "b"} {
+				side.DropLink(map[*peer]ids.Node{a: "node2", b: "node1"}[side], link)
+			}
+			all.Wait()
+			if _, err := c.Call(wait.Context(t, 5*time.Second), "node2", "quick", nil); err != nil {
+				if _, err = c.Call(wait.Context(t, 5*time.Second), "node2", "quick", nil); err != nil { // the other side's kill may have been on its way
+					t.Fatalf("round %d: %v", i, err)
+				}
 			}
 		}
-	}
+	})
 }

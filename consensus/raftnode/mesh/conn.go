@@ -12,7 +12,7 @@ import (
 type Conn struct {
 	net.Conn
 	alpn string
-	raw  *net.TCPConn
+	raw  socket
 	mesh *Mesh
 	peer ids.Node // "" on a join connection
 	key  string   // hash of the key that the peer has shown

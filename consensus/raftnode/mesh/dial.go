@@ -229,7 +229,7 @@ func (m *Mesh) connect(ctx context.Context, p path, alpn string, connected func(
 	i := slices.IndexFunc(m.o.Links, func(l Link) bool { return l.Name == p.link })
 	dialling, cancel := context.WithTimeout(ctx, m.o.DialTimeout)
 	defer cancel()
-	raw, err := dialTCP(dialling, m.o.Links[i], p.to, m.o.DeadAfter)
+	raw, err := m.dialTCP(dialling, m.o.Links[i], p.to)
 	m.note(ctx, p, err)
 	if err != nil {
 		return nil, err
@@ -349,7 +349,7 @@ func (m *Mesh) Answers(ctx context.Context, peer ids.Node) ([]Answer, error) {
 	for _, p := range ps {
 		ok := m.spawn(func() {
 			i := slices.IndexFunc(m.o.Links, func(l Link) bool { return l.Name == p.link })
-			raw, err := dialTCP(ctx, m.o.Links[i], p.to, m.o.DeadAfter)
+			raw, err := m.dialTCP(ctx, m.o.Links[i], p.to)
 			m.note(ctx, p, err)
 			if err == nil {
 				raw.Close()

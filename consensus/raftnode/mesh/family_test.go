@@ -1,23 +1,21 @@
 package mesh
 
 import (
-	"errors"
 	"fmt"
 	"net/netip"
 	"os"
-	"os/exec"
-	"strings"
 	"testing"
+	"testing/synctest"
+	"time"
 
 	"github.com/vishvananda/netlink"
 	"go.uber.org/goleak"
-	"golang.org/x/sys/unix"
 
-	"github.com/picket-ha/picket/integration/testns"
+	"github.com/picket-ha/picket/consensus/raftnode/internal/memnet"
 )
 
-// familyEnv names the IP versions of the lab's two links: 44 (where it is not set), 66, or 46 for one
-// of each.
+// familyEnv is set by TestFamilies. It names the IP versions of the lab's two links: 44, 66, or 46 for one of each.
+// Without it both links use IPv4.
 const familyEnv = "PICKET_MESH_FAMILY"
 
 // linkAddr is a node's address on a link: 127.78.LINK.NODE, or fd00:78:LINK::NODE.
@@ -61,31 +59,17 @@ func furnish() error {
 	return nil
 }
 
-// TestFamilies runs the tests of this package once more in a network namespace of their own, with IPv6
-// addresses on both links, and with one link of each version.
-func TestFamilies(t *testing.T) {
+// withNetwork runs a test whose outcome depends on timeouts. It runs in virtual time on an in-memory network, so load
+// cannot change the outcome. Only under TestFamilies does it use real sockets, and network is then nil.
+func withNetwork(t *testing.T, test func(t *testing.T, network *memnet.Network)) {
+	t.Helper()
 	if os.Getenv(familyEnv) != "" {
-		t.Skip("this is the inner run")
+		test(t, nil)
+		return
 	}
-	if testing.Short() {
-		t.Skip("runs the package's tests twice more")
-	}
-	for _, f := range []string{"66", "46"} {
-		cmd := exec.Command(os.Args[0], "-test.v", "-test.timeout=2m", "-test.skip=^TestFamilies$|^Fuzz")
-		cmd.Env = append(os.Environ(), familyEnv+"="+f)
-		var out strings.Builder
-		cmd.Stdout, cmd.Stderr = &out, &out
-		err := testns.Run(cmd, unix.CLONE_NEWNET)
-		if errors.Is(err, testns.ErrNone) {
-			t.Skip(err)
-		}
-		for _, want := range []string{"TestRefusedMeansDaemonDead", "TestJoin", "TestDialPrefersLiveLinksAndDropLinkCloses"} {
-			if !strings.Contains(out.String(), "--- PASS: "+want) {
-				t.Errorf("links %s: %s did not pass", f, want)
-			}
-		}
-		if err != nil {
-			t.Errorf("links %s: %v\n%s", f, err, &out)
-		}
-	}
+	synctest.Test(t, func(t *testing.T) {
+		// The clock stops when the test ends, so let goroutines that are still asleep finish first.
+		t.Cleanup(func() { time.Sleep(time.Minute) })
+		test(t, memnet.New())
+	})
 }

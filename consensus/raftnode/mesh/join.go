@@ -111,22 +111,31 @@ var (
 // said (*RemoteError). now is compared with the certificates that the node shows, before anything is
 // sent (*pki.ClockError); zero leaves that out.
 func JoinCall(ctx context.Context, addrs []netip.AddrPort, token pki.Token, body []byte, now time.Time) ([]byte, error) {
-	return openCall(ctx, addrs, pki.PinConfig(token.CA, ALPNJoin), body, now)
+	return openCall(ctx, dialJoin, addrs, pki.PinConfig(token.CA, ALPNJoin), body, now)
 }
 
 // AskAsNode is JoinCall for a machine that has joined once. It believes whom its identity believes.
 func AskAsNode(ctx context.Context, addrs []netip.AddrPort, id *pki.Identity, body []byte) ([]byte, error) {
-	return openCall(ctx, addrs, id.OpenConfig(ALPNJoin), body, time.Time{})
+	return openCall(ctx, dialJoin, addrs, id.OpenConfig(ALPNJoin), body, time.Time{})
 }
 
-func openCall(ctx context.Context, addrs []netip.AddrPort, conf *tls.Config, body []byte, now time.Time) ([]byte, error) {
+// dialFunc connects to an address from any local address.
+type dialFunc func(context.Context, netip.AddrPort) (net.Conn, error)
+
+func dialJoin(ctx context.Context, to netip.AddrPort) (net.Conn, error) {
+	d := net.Dialer{Control: shortSegments}
+	return d.DialContext(ctx, "tcp", to.String())
+}
+
+func openCall(ctx context.Context, dial dialFunc, addrs []netip.AddrPort, conf *tls.Config, body []byte,
+	now time.Time) ([]byte, error) {
 	if len(addrs) == 0 || len(addrs) > maxJoinTo {
 		return nil, fmt.Errorf("join: %d addresses given: 1 to %d are allowed", len(addrs), maxJoinTo)
 	}
 	var odd error
 	var silent []string
 	for _, a := range addrs {
-		conn, err := joinConn(ctx, a, conf)
+		conn, err := joinConn(ctx, dial, a, conf)
 		switch {
 		case err == nil && !now.IsZero():
 			if err := pki.CheckClock(conn.ConnectionState().PeerCertificates, now); err != nil {
@@ -151,11 +160,10 @@ func openCall(ctx context.Context, addrs []netip.AddrPort, conf *tls.Config, bod
 		ErrUnreachable, strings.Join(silent, "; "), addrs[0].Port())
 }
 
-func joinConn(ctx context.Context, to netip.AddrPort, conf *tls.Config) (*tls.Conn, error) {
+func joinConn(ctx context.Context, dial dialFunc, to netip.AddrPort, conf *tls.Config) (*tls.Conn, error) {
 	ctx, cancel := context.WithTimeout(ctx, joinDial)
 	defer cancel()
-	d := net.Dialer{Control: shortSegments}
-	raw, err := d.DialContext(ctx, "tcp", to.String())
+	raw, err := dial(ctx, to)
 	if err != nil {
 		return nil, err
 	}

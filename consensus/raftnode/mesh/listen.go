@@ -96,7 +96,7 @@ func (m *Mesh) Listen() {
 func (m *Mesh) serveLink(l *link, tried func()) {
 	wait := retryMin
 	for m.ctx.Err() == nil {
-		ln, index, err := listenTCP(m.ctx, l.Link, m.o.Port)
+		ln, index, err := m.listenTCP(l.Link)
 		if l.set(err) && m.ctx.Err() == nil {
 			if err != nil {
 				m.log.Warn("cannot listen on a link yet; it is tried again until it works", "link", l.Name, "address", l.Addr.String(), "error", err)
@@ -161,13 +161,13 @@ func (m *Mesh) acceptOn(l *link, ln net.Listener, index int) {
 			m.pause(l, retryMin)
 			continue
 		}
-		m.admit(l, c.(*net.TCPConn))
+		m.admit(l, asSocket(c))
 	}
 }
 
 // admit starts the handshake of an inbound connection. Strangers have a lobby of their own, so that a flood from
 // outside displaces no peer.
-func (m *Mesh) admit(l *link, raw *net.TCPConn) {
+func (m *Mesh) admit(l *link, raw socket) {
 	from := addrOf(raw.RemoteAddr())
 	m.mu.Lock()
 	known := m.addrs[from.Addr()]
@@ -217,7 +217,7 @@ func quiet(err error) bool {
 
 // handshake completes an inbound connection. Where turns are given, it computes only while it has one.
 func (m *Mesh) handshake(ctx context.Context, c *Conn, turns chan struct{}) error {
-	if err := tune(c.raw, m.o.DeadAfter); err != nil {
+	if err := c.raw.SetUserTimeout(m.o.DeadAfter); err != nil {
 		return err
 	}
 	prove := m.proof.Load()

@@ -7,20 +7,26 @@ import (
 	"io"
 	"net"
 	"net/netip"
-	"os"
 	"sync"
 	"testing"
 	"time"
 
 	"github.com/picket-ha/picket/consensus/ids"
+	"github.com/picket-ha/picket/consensus/raftnode/internal/memnet"
 	"github.com/picket-ha/picket/consensus/raftnode/pki"
+	"github.com/picket-ha/picket/integration/tier"
 	"github.com/picket-ha/picket/integration/wait"
 )
 
 // TestSilentStrangers: hundreds of connections that stop at any point before a whole request keep out neither a machine
 // that joins nor a peer, whether they come from its own address or from others. None of their handshakes times out.
 func TestSilentStrangers(t *testing.T) {
-	const crowd = 400
+	// The crowd must overflow both lobbies. Each stranger costs a TLS handshake, so only the slow tier has lobbies of
+	// the default size.
+	crowd, maxPeers, maxStrangers := 50, 8, 2*strangerTurns
+	if tier.Slow {
+		crowd, maxPeers, maxStrangers = 400, 0, 0
+	}
 	joining := func(c net.Conn, pin pki.Fingerprint, text string) error {
 		s := tls.Client(c, pki.PinConfig(pin, ALPNJoin))
 		if err := s.Handshake(); err != nil {
@@ -49,18 +55,20 @@ func TestSilentStrangers(t *testing.T) {
 	for way, begin := range ways {
 		for source, from := range sources {
 			t.Run(way+" from "+source, func(t *testing.T) {
-				l := newCrowdLab(t)
-				for i := range crowd {
-					c, err := l.dialFrom(t.Context(), from(i))
-					if err != nil {
-						t.Fatal(err)
+				withNetwork(t, func(t *testing.T, network *memnet.Network) {
+					l := newCrowdLab(t, network, maxPeers, maxStrangers)
+					for i := range crowd {
+						c, err := l.dialFrom(t.Context(), from(i), l.addr("node1", 0))
+						if err != nil {
+							t.Fatal(err)
+						}
+						defer c.Close()
+						if err := begin(c, l.ca.Fingerprint()); err != nil {
+							t.Fatalf("stranger %d: %v", i, err)
+						}
 					}
-					defer c.Close()
-					if err := begin(c, l.ca.Fingerprint()); err != nil {
-						t.Fatalf("stranger %d: %v", i, err)
-					}
-				}
-				l.letsIn(t)
+					l.letsIn(t)
+				})
 			})
 		}
 	}
@@ -68,27 +76,29 @@ func TestSilentStrangers(t *testing.T) {
 
 // TestStrangersWhoComeBack: those who connect again as soon as they are closed only displace each other.
 func TestStrangersWhoComeBack(t *testing.T) {
-	l := newCrowdLab(t)
-	ctx, cancel := context.WithCancel(t.Context())
-	var wg sync.WaitGroup
-	defer wg.Wait()
-	defer cancel()
-	for i := range 400 {
-		wg.Go(func() {
-			for ctx.Err() == nil {
-				c, err := l.dialFrom(ctx, netip.AddrFrom4([4]byte{127, 79, 0, byte(1 + i%20)}))
-				if err != nil {
-					continue
+	withNetwork(t, func(t *testing.T, network *memnet.Network) {
+		l := newCrowdLab(t, network, 0, 0)
+		ctx, cancel := context.WithCancel(t.Context())
+		var wg sync.WaitGroup
+		defer wg.Wait()
+		defer cancel()
+		for i := range 400 {
+			wg.Go(func() {
+				for ctx.Err() == nil {
+					c, err := l.dialFrom(ctx, netip.AddrFrom4([4]byte{127, 79, 0, byte(1 + i%20)}), l.addr("node1", 0))
+					if err != nil {
+						continue
+					}
+					stop := context.AfterFunc(ctx, func() { c.Close() })
+					_, _ = c.Read(make([]byte, 1))
+					stop()
+					c.Close()
 				}
-				stop := context.AfterFunc(ctx, func() { c.Close() })
-				_, _ = c.Read(make([]byte, 1))
-				stop()
-				c.Close()
-			}
-		})
-	}
-	wait.Until(t, time.Minute, "strangers displace each other", func() bool { return l.peers["node1"].Stats().Busy > 1000 })
-	l.letsIn(t)
+			})
+		}
+		wait.Until(t, time.Minute, "strangers displace each other", func() bool { return l.peers["node1"].Stats().Busy > 1000 })
+		l.letsIn(t)
+	})
 }
 
 // crowdLab is a lab whose node1 answers joins and takes the connections of peers.
@@ -97,12 +107,13 @@ type crowdLab struct {
 	calls net.Listener
 }
 
-func newCrowdLab(t *testing.T) crowdLab {
+// newCrowdLab makes a lab with lobbies of the given sizes; zero selects the default.
+func newCrowdLab(t *testing.T, network *memnet.Network, maxPeers, maxStrangers int) crowdLab {
 	t.Helper()
-	if os.Getenv(familyEnv) != "" {
-		t.Skip("the strangers have addresses of 127.0.0.0/8")
-	}
-	l := newLab(t, func(o *Options) { o.HandshakeTimeout, o.DialTimeout, o.DeadAfter = time.Hour, time.Minute, time.Minute })
+	l := newLab(t, network, func(o *Options) {
+		o.HandshakeTimeout, o.DialTimeout, o.DeadAfter = time.Hour, time.Minute, time.Minute
+		o.MaxPeers, o.MaxStrangers = maxPeers, maxStrangers
+	})
 	srv, err := ServeJoin(l.peers["node1"].Mesh, func(_ context.Context, _ netip.AddrPort, body []byte) ([]byte, error) {
 		return fmt.Appendf(nil, "welcome %s", body), nil
 	})
@@ -117,16 +128,11 @@ func newCrowdLab(t *testing.T) crowdLab {
 	return crowdLab{l, calls}
 }
 
-func (l crowdLab) dialFrom(ctx context.Context, from netip.Addr) (net.Conn, error) {
-	d := net.Dialer{LocalAddr: net.TCPAddrFromAddrPort(netip.AddrPortFrom(from, 0))}
-	return d.DialContext(ctx, "tcp", l.addr("node1", 0).String())
-}
-
 // letsIn demands that a join and a peer come through at the first try, over the link of the strangers.
 func (l crowdLab) letsIn(t *testing.T) {
 	t.Helper()
 	ctx := wait.Context(t, time.Minute)
-	out, err := JoinCall(ctx, []netip.AddrPort{l.addr("node1", 0)}, pki.Token{CA: l.ca.Fingerprint()}, []byte("me"), time.Time{})
+	out, err := l.join(ctx, "me")
 	if err != nil || string(out) != "welcome me" {
 		t.Errorf("the join: %q, %v", out, err)
 	}

@@ -46,7 +46,7 @@ type Mesh struct {
 	peers   map[ids.Node][]PeerLink
 	addrs   map[netip.Addr]bool
 	conns   map[*Conn]struct{}
-	shaking map[*net.TCPConn]path // dialled, and not authenticated yet; the address is left out
+	shaking map[socket]path // dialled, and not authenticated yet; the address is left out
 	perPeer map[ids.Node]int
 	serving map[string]*streams
 	dials   map[path]outcome
@@ -92,7 +92,7 @@ func New(o Options) (*Mesh, error) {
 	ctx, cancel := context.WithCancel(context.Background())
 	m := &Mesh{o: o, log: o.Logger, ctx: ctx, cancel: cancel, start: time.Now(),
 		lobbyPeers: lobby{size: o.MaxPeers}, lobbyStrangers: lobby{size: o.MaxStrangers}, turns: make(chan struct{}, strangerTurns),
-		peers: map[ids.Node][]PeerLink{}, addrs: map[netip.Addr]bool{}, conns: map[*Conn]struct{}{}, shaking: map[*net.TCPConn]path{},
+		peers: map[ids.Node][]PeerLink{}, addrs: map[netip.Addr]bool{}, conns: map[*Conn]struct{}{}, shaking: map[socket]path{},
 		perPeer: map[ids.Node]int{}, serving: map[string]*streams{},
 		dials: map[path]outcome{}, suspect: map[path]time.Time{}, hearing: map[path]bool{}, ways: map[path]*way{}, hurried: make(chan struct{}, 1)}
 	m.prove(o.Identity)

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/picket-ha/picket/consensus/ids"
+	"github.com/picket-ha/picket/consensus/raftnode/internal/memnet"
 	"github.com/picket-ha/picket/consensus/raftnode/pki"
 	"github.com/picket-ha/picket/integration/freeport"
 	"github.com/picket-ha/picket/integration/wait"
@@ -26,6 +27,7 @@ type peer struct {
 
 // lab is two nodes with two links each, addressed by linkAddr.
 type lab struct {
+	net   *memnet.Network // nil for real sockets
 	ca    pki.CA
 	port  uint16
 	peers map[ids.Node]*peer
@@ -49,13 +51,25 @@ func identity(t *testing.T, ca pki.CA, name ids.Node) *pki.Identity {
 	return id
 }
 
-func newLab(t *testing.T, tune func(*Options)) *lab {
+// newTCPLab makes a lab on real sockets, whose timeouts only end a test that hangs.
+func newTCPLab(t *testing.T) *lab {
+	t.Helper()
+	return newLab(t, nil, func(o *Options) {
+		o.DialTimeout, o.HandshakeTimeout, o.DeadAfter = time.Minute, time.Minute, time.Minute
+	})
+}
+
+// newLab makes a lab on the given network, or on real sockets if that is nil.
+func newLab(t *testing.T, network *memnet.Network, tune func(*Options)) *lab {
 	t.Helper()
 	ca, err := pki.NewCluster("lab", time.Now())
 	if err != nil {
 		t.Fatal(err)
 	}
-	l := &lab{ca: ca, port: freeport.Find(t), peers: map[ids.Node]*peer{}, known: map[ids.Node][]PeerLink{}}
+	l := &lab{net: network, ca: ca, port: DefaultPort, peers: map[ids.Node]*peer{}, known: map[ids.Node][]PeerLink{}}
+	if network == nil {
+		l.port = freeport.Find(t)
+	}
 	for i, n := range []ids.Node{"node1", "node2"} {
 		p := &peer{id: identity(t, ca, n)}
 		o := Options{Self: n, Identity: p.id, Port: l.port, LinkUp: func(_ ids.Node, link string) Rank {
@@ -65,6 +79,9 @@ func newLab(t *testing.T, tune func(*Options)) *lab {
 			addr, bits := linkAddr(k, i+1)
 			o.Links = append(o.Links, Link{Interface: "lo", Addr: addr, Bits: bits, Name: name})
 			l.known[n] = append(l.known[n], PeerLink{Interface: name, Addr: addr})
+		}
+		if network != nil {
+			o.Network = network
 		}
 		if tune != nil {
 			tune(&o)
@@ -86,6 +103,37 @@ func (l *lab) addr(n ids.Node, link int) netip.AddrPort {
 	return netip.AddrPortFrom(l.known[n][link].Addr, l.port)
 }
 
+// dialFrom makes a bare TCP connection from the given address.
+func (l *lab) dialFrom(ctx context.Context, from netip.Addr, to netip.AddrPort) (net.Conn, error) {
+	if l.net != nil {
+		return l.net.Dial(ctx, from, to)
+	}
+	d := net.Dialer{LocalAddr: net.TCPAddrFromAddrPort(netip.AddrPortFrom(from, 0))}
+	return d.DialContext(ctx, "tcp", to.String())
+}
+
+// dial makes a bare TCP connection as a machine that is not a peer.
+func (l *lab) dial(ctx context.Context, to netip.AddrPort) (net.Conn, error) {
+	if l.net != nil {
+		return l.net.Dial(ctx, netip.AddrFrom4([4]byte{127, 0, 0, 1}), to)
+	}
+	return dialJoin(ctx, to)
+}
+
+// listen makes a bare TCP listener.
+func (l *lab) listen(at netip.AddrPort) (net.Listener, error) {
+	if l.net != nil {
+		return l.net.Listen(at)
+	}
+	return net.Listen("tcp", at.String())
+}
+
+// join is JoinCall to the first link of node1, over the lab's network.
+func (l *lab) join(ctx context.Context, body string) ([]byte, error) {
+	conf := pki.PinConfig(l.ca.Fingerprint(), ALPNJoin)
+	return openCall(ctx, l.dial, []netip.AddrPort{l.addr("node1", 0)}, conf, []byte(body), time.Time{})
+}
+
 func linkOf(t *testing.T, c net.Conn) string {
 	t.Helper()
 	_, link, ok := PeerOf(c)
@@ -96,113 +144,117 @@ func linkOf(t *testing.T, c net.Conn) string {
 }
 
 func TestDialPrefersLiveLinksAndDropLinkCloses(t *testing.T) {
-	l := newLab(t, nil)
-	a, b := l.peers["node1"], l.peers["node2"]
-	ln, err := b.Accept(ALPNRaft)
-	if err != nil {
-		t.Fatal(err)
-	}
-	c, err := a.Dial(wait.Context(t, 5*time.Second), "node2", ALPNRaft)
-	if err != nil {
-		t.Fatal(err)
-	}
-	if got := linkOf(t, c); got != "a" {
-		t.Errorf("dialled over %s", got)
-	}
-	in, err := ln.Accept()
-	if err != nil {
-		t.Fatal(err)
-	}
-	if p, link, _ := PeerOf(in); p != "node1" || link != "a" {
-		t.Errorf("inbound from %s over %s", p, link)
-	}
-	ended := make(chan error, 1)
-	go func() { _, err := in.Read(make([]byte, 1)); ended <- err }()
-	a.ranks[0].Store(int64(RankDead))
-	a.DropLink("node2", "a")
-	if err := <-ended; err == nil {
-		t.Error("the connection lives on")
-	}
-	c2, err := a.Dial(wait.Context(t, 5*time.Second), "node2", ALPNRaft)
-	if err != nil || linkOf(t, c2) != "b" {
-		t.Errorf("redial: %v", err)
-	}
-	a.ranks[1].Store(int64(RankDead)) // all dead: still tried, as a last resort
-	if c, err := a.Dial(wait.Context(t, 5*time.Second), "node2", ALPNRaft); err != nil {
-		t.Error(err)
-	} else {
-		c.Close()
-	}
-	a.ranks[0].Store(0)
-	a.ranks[1].Store(0)
-	a.Suspect("node2", "a")
-	if c, err := a.Dial(wait.Context(t, 5*time.Second), "node2", ALPNRaft); err != nil || linkOf(t, c) != "b" {
-		t.Errorf("a suspect link was preferred: %v", err)
-	}
+	withNetwork(t, func(t *testing.T, network *memnet.Network) {
+		l := newLab(t, network, nil)
+		a, b := l.peers["node1"], l.peers["node2"]
+		ln, err := b.Accept(ALPNRaft)
+		if err != nil {
+			t.Fatal(err)
+		}
+		c, err := a.Dial(wait.Context(t, 5*time.Second), "node2", ALPNRaft)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if got := linkOf(t, c); got != "a" {
+			t.Errorf("dialled over %s", got)
+		}
+		in, err := ln.Accept()
+		if err != nil {
+			t.Fatal(err)
+		}
+		if p, link, _ := PeerOf(in); p != "node1" || link != "a" {
+			t.Errorf("inbound from %s over %s", p, link)
+		}
+		ended := make(chan error, 1)
+		go func() { _, err := in.Read(make([]byte, 1)); ended <- err }()
+		a.ranks[0].Store(int64(RankDead))
+		a.DropLink("node2", "a")
+		if err := <-ended; err == nil {
+			t.Error("the connection lives on")
+		}
+		c2, err := a.Dial(wait.Context(t, 5*time.Second), "node2", ALPNRaft)
+		if err != nil || linkOf(t, c2) != "b" {
+			t.Errorf("redial: %v", err)
+		}
+		a.ranks[1].Store(int64(RankDead)) // all dead: still tried, as a last resort
+		if c, err := a.Dial(wait.Context(t, 5*time.Second), "node2", ALPNRaft); err != nil {
+			t.Error(err)
+		} else {
+			c.Close()
+		}
+		a.ranks[0].Store(0)
+		a.ranks[1].Store(0)
+		a.Suspect("node2", "a")
+		if c, err := a.Dial(wait.Context(t, 5*time.Second), "node2", ALPNRaft); err != nil || linkOf(t, c) != "b" {
+			t.Errorf("a suspect link was preferred: %v", err)
+		}
+	})
 }
 
 func TestRefusals(t *testing.T) {
-	var admitted atomic.Bool
-	admitted.Store(true)
-	l := newLab(t, func(o *Options) { o.Admitted = func(ids.Node, string) bool { return admitted.Load() } })
-	a := l.peers["node1"]
-	if _, err := a.Accept(ALPNRaft); err != nil {
-		t.Fatal(err)
-	}
-	other, err := pki.NewCluster("lab", time.Now())
-	if err != nil {
-		t.Fatal(err)
-	}
-	try := func(cfg *tls.Config) error {
-		raw, err := net.Dial("tcp", l.addr("node1", 0).String())
+	withNetwork(t, func(t *testing.T, network *memnet.Network) {
+		var admitted atomic.Bool
+		admitted.Store(true)
+		l := newLab(t, network, func(o *Options) { o.Admitted = func(ids.Node, string) bool { return admitted.Load() } })
+		a := l.peers["node1"]
+		if _, err := a.Accept(ALPNRaft); err != nil {
+			t.Fatal(err)
+		}
+		other, err := pki.NewCluster("lab", time.Now())
 		if err != nil {
+			t.Fatal(err)
+		}
+		try := func(cfg *tls.Config) error {
+			raw, err := l.dial(t.Context(), l.addr("node1", 0))
+			if err != nil {
+				return err
+			}
+			defer raw.Close()
+			_ = raw.SetDeadline(time.Now().Add(300 * time.Millisecond))
+			c := tls.Client(raw, cfg)
+			if err := c.Handshake(); err != nil {
+				return err
+			}
+			_, err = c.Read(make([]byte, 1))
+			var ne net.Error
+			if errors.As(err, &ne) && ne.Timeout() {
+				return nil // let in: the server just has nothing to say
+			}
 			return err
 		}
-		defer raw.Close()
-		_ = raw.SetDeadline(time.Now().Add(300 * time.Millisecond))
-		c := tls.Client(raw, cfg)
-		if err := c.Handshake(); err != nil {
-			return err
+		good := func() *tls.Config { return identity(t, l.ca, "node2").ClientConfig("node1", ALPNRaft) }
+		if err := try(good()); err != nil {
+			t.Errorf("a good peer was refused: %v", err)
 		}
-		_, err = c.Read(make([]byte, 1))
-		var ne net.Error
-		if errors.As(err, &ne) && ne.Timeout() {
-			return nil // let in: the server just has nothing to say
+		bare, old := good(), good()
+		bare.Certificates = nil
+		old.MinVersion, old.MaxVersion = tls.VersionTLS12, tls.VersionTLS12
+		foreign := good()
+		foreign.Certificates = identity(t, other, "node2").ClientConfig("node1", ALPNRaft).Certificates
+		for name, cfg := range map[string]*tls.Config{"no certificate": bare, "TLS 1.2": old, "another CA": foreign} {
+			if err := try(cfg); err == nil {
+				t.Errorf("%s was let in", name)
+			}
 		}
-		return err
-	}
-	good := func() *tls.Config { return identity(t, l.ca, "node2").ClientConfig("node1", ALPNRaft) }
-	if err := try(good()); err != nil {
-		t.Errorf("a good peer was refused: %v", err)
-	}
-	bare, old := good(), good()
-	bare.Certificates = nil
-	old.MinVersion, old.MaxVersion = tls.VersionTLS12, tls.VersionTLS12
-	foreign := good()
-	foreign.Certificates = identity(t, other, "node2").ClientConfig("node1", ALPNRaft).Certificates
-	for name, cfg := range map[string]*tls.Config{"no certificate": bare, "TLS 1.2": old, "another CA": foreign} {
-		if err := try(cfg); err == nil {
-			t.Errorf("%s was let in", name)
+		if err := try(identity(t, l.ca, "node2").ClientConfig("node3", ALPNRaft)); !errors.Is(err, pki.ErrWrongName) {
+			t.Errorf("node1 passed for node3: %v", err)
 		}
-	}
-	if err := try(identity(t, l.ca, "node2").ClientConfig("node3", ALPNRaft)); !errors.Is(err, pki.ErrWrongName) {
-		t.Errorf("node1 passed for node3: %v", err)
-	}
-	admitted.Store(false)
-	if err := try(good()); err == nil {
-		t.Error("a node that is not admitted was let in")
-	}
-	if _, err := a.Dial(wait.Context(t, 5*time.Second), "node2", ALPNRaft); !errors.Is(err, ErrNotAdmitted) {
-		t.Errorf("dial: %v", err)
-	}
-	admitted.Store(true)
-	if _, err := a.Dial(wait.Context(t, 5*time.Second), "node7", ALPNRaft); !errors.Is(err, ErrUnknownPeer) {
-		t.Errorf("dial: %v", err)
-	}
+		admitted.Store(false)
+		if err := try(good()); err == nil {
+			t.Error("a node that is not admitted was let in")
+		}
+		if _, err := a.Dial(wait.Context(t, 5*time.Second), "node2", ALPNRaft); !errors.Is(err, ErrNotAdmitted) {
+			t.Errorf("dial: %v", err)
+		}
+		admitted.Store(true)
+		if _, err := a.Dial(wait.Context(t, 5*time.Second), "node7", ALPNRaft); !errors.Is(err, ErrUnknownPeer) {
+			t.Errorf("dial: %v", err)
+		}
+	})
 }
 
 func TestRefusedMeansDaemonDead(t *testing.T) {
-	l := newLab(t, nil)
+	l := newTCPLab(t)
 	a, b := l.peers["node1"], l.peers["node2"]
 	if age := a.Lived("node2"); age >= 0 {
 		t.Errorf("nobody was asked, and node2 lived %v ago", age)
@@ -211,10 +263,11 @@ func TestRefusedMeansDaemonDead(t *testing.T) {
 		t.Errorf("alive: %v %v", refused, err)
 	}
 	b.Close()
+	probed := time.Now()
 	if refused, err := a.Probe(wait.Context(t, 5*time.Second), "node2"); !refused || err != nil {
 		t.Errorf("daemon dead: %v %v", refused, err)
 	}
-	if refused, age := a.Refused("node2"); !refused || age > time.Second {
+	if refused, age := a.Refused("node2"); !refused || age > time.Since(probed) {
 		t.Errorf("Refused: %v %v", refused, age)
 	}
 	if a.Lived("node2") < 0 || a.Lived("node3") >= 0 {
@@ -224,7 +277,7 @@ func TestRefusedMeansDaemonDead(t *testing.T) {
 
 // TestListenLater: a daemon that is not ready passes for one that is being started.
 func TestListenLater(t *testing.T) {
-	l := newLab(t, nil)
+	l := newTCPLab(t)
 	a, b := l.peers["node1"], l.peers["node2"]
 	b.Close()
 	o := b.o
@@ -244,30 +297,32 @@ func TestListenLater(t *testing.T) {
 }
 
 func TestHandshakesAreBounded(t *testing.T) {
-	l := newLab(t, func(o *Options) { o.MaxStrangers = 2; o.HandshakeTimeout = 500 * time.Millisecond })
-	a := l.peers["node1"]
-	for range 6 { // 127.0.0.1 is no peer's address
-		c, err := net.Dial("tcp", l.addr("node1", 0).String())
+	withNetwork(t, func(t *testing.T, network *memnet.Network) {
+		l := newLab(t, network, func(o *Options) { o.MaxStrangers = 2; o.HandshakeTimeout = 500 * time.Millisecond })
+		a := l.peers["node1"]
+		for range 6 { // 127.0.0.1 is no peer's address
+			c, err := l.dial(t.Context(), l.addr("node1", 0))
+			if err != nil {
+				t.Fatal(err)
+			}
+			defer c.Close()
+		}
+		wait.Until(t, 10*time.Second, "four closed, two timed out", func() bool { s := a.Stats(); return s.Busy == 4 && s.Failed == 2 })
+		ln, err := a.Accept(ALPNCall) // and peers come in all the same
 		if err != nil {
 			t.Fatal(err)
 		}
-		defer c.Close()
-	}
-	wait.Until(t, 10*time.Second, "four closed, two timed out", func() bool { s := a.Stats(); return s.Busy == 4 && s.Failed == 2 })
-	ln, err := a.Accept(ALPNCall) // and peers come in all the same
-	if err != nil {
-		t.Fatal(err)
-	}
-	if _, err := l.peers["node2"].Dial(wait.Context(t, 5*time.Second), "node1", ALPNCall); err != nil {
-		t.Error(err)
-	}
-	if _, err := ln.Accept(); err != nil {
-		t.Error(err)
-	}
+		if _, err := l.peers["node2"].Dial(wait.Context(t, 5*time.Second), "node1", ALPNCall); err != nil {
+			t.Error(err)
+		}
+		if _, err := ln.Accept(); err != nil {
+			t.Error(err)
+		}
+	})
 }
 
 func TestAbsentAddressIsRetried(t *testing.T) {
-	l := newLab(t, nil)
+	l := newTCPLab(t)
 	id := identity(t, l.ca, "node3")
 	blocker, err := net.Listen("tcp", netip.AddrPortFrom(netip.MustParseAddr("127.78.0.3"), l.port).String())
 	if err != nil {
@@ -292,78 +347,80 @@ func TestAbsentAddressIsRetried(t *testing.T) {
 }
 
 func TestCalls(t *testing.T) {
-	l := newLab(t, nil)
-	a, b := l.peers["node1"], l.peers["node2"]
-	var ran atomic.Int64
-	block := make(chan struct{})
-	srv, err := ServeCalls(b.Mesh, func(ctx context.Context, from ids.Node, method string, body []byte) ([]byte, error) {
-		ran.Add(1)
-		switch method {
-		case "echo":
-			return fmt.Appendf(nil, "%s %s", from, body), nil
-		case "no":
-			return nil, &RemoteError{"REFUSED_STALE", "not the newest"}
-		case "wait":
-			select {
-			case <-block:
-			case <-ctx.Done():
+	withNetwork(t, func(t *testing.T, network *memnet.Network) {
+		l := newLab(t, network, nil)
+		a, b := l.peers["node1"], l.peers["node2"]
+		var ran atomic.Int64
+		block := make(chan struct{})
+		srv, err := ServeCalls(b.Mesh, func(ctx context.Context, from ids.Node, method string, body []byte) ([]byte, error) {
+			ran.Add(1)
+			switch method {
+			case "echo":
+				return fmt.Appendf(nil, "%s %s", from, body), nil
+			case "no":
+				return nil, &RemoteError{"REFUSED_STALE", "not the newest"}
+			case "wait":
+				select {
+				case <-block:
+				case <-ctx.Done():
+				}
+				return nil, errors.New("waited")
 			}
-			return nil, errors.New("waited")
+			return make([]byte, MaxBody+1), nil
+		})
+		if err != nil {
+			t.Fatal(err)
 		}
-		return make([]byte, MaxBody+1), nil
-	})
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer srv.Close()
-	c := NewCaller(a.Mesh)
-	defer c.Close()
-	for range 20 {
-		if out, err := c.Call(wait.Context(t, 5*time.Second), "node2", "echo", []byte("hi")); err != nil || string(out) != "node1 hi" {
-			t.Fatalf("%q %v", out, err)
+		defer srv.Close()
+		c := NewCaller(a.Mesh)
+		defer c.Close()
+		for range 20 {
+			if out, err := c.Call(wait.Context(t, 5*time.Second), "node2", "echo", []byte("hi")); err != nil || string(out) != "node1 hi" {
+				t.Fatalf("%q %v", out, err)
+			}
 		}
-	}
-	if n := a.Stats().Dialled; n != 1 {
-		t.Errorf("%d connections for 20 calls", n)
-	}
-	if out, err := c.CallIdempotent(wait.Context(t, 5*time.Second), "node2", "echo", []byte("hi")); err != nil || string(out) != "node1 hi" {
-		t.Errorf("%q %v", out, err)
-	}
-	var re *RemoteError
-	if _, err := c.Call(wait.Context(t, 5*time.Second), "node2", "no", nil); !errors.As(err, &re) || re.Code != "REFUSED_STALE" || re.Msg != "not the newest" {
-		t.Errorf("got %v", err)
-	}
-	if _, err := c.Call(wait.Context(t, 5*time.Second), "node2", "big", nil); !errors.As(err, &re) || re.Code != CodeTooLarge {
-		t.Errorf("got %v", err)
-	}
-	var ce *CallError
-	if _, err := c.Call(wait.Context(t, 5*time.Second), "node2", "echo", make([]byte, MaxBody+1)); !errors.As(err, &ce) || ce.MayHaveRun {
-		t.Errorf("too large: %v", err)
-	}
-	before := ran.Load()
-	res := make(chan error, 1)
-	go func() { _, err := c.Call(wait.Context(t, 5*time.Second), "node2", "wait", nil); res <- err }()
-	wait.Until(t, 10*time.Second, "the call runs", func() bool { return ran.Load() > before })
-	a.DropLink("node2", "a")
-	a.DropLink("node2", "b")
-	if err := <-res; !errors.As(err, &ce) || !ce.MayHaveRun {
-		t.Errorf("dropped: %v", err)
-	}
-	close(block)
-	if out, err := c.Call(wait.Context(t, 5*time.Second), "node2", "echo", nil); err != nil { // redials
-		t.Errorf("%q %v", out, err)
-	}
-	srv.Close()
-	b.Close()
-	// The first call may find a kept connection that is about to end, and then cannot tell.
-	wait.Until(t, 10*time.Second, "calls know that they were not delivered", func() bool {
-		_, err := c.Call(wait.Context(t, 5*time.Second), "node2", "echo", nil)
-		return errors.As(err, &ce) && !ce.MayHaveRun
+		if n := a.Stats().Dialled; n != 1 {
+			t.Errorf("%d connections for 20 calls", n)
+		}
+		if out, err := c.CallIdempotent(wait.Context(t, 5*time.Second), "node2", "echo", []byte("hi")); err != nil || string(out) != "node1 hi" {
+			t.Errorf("%q %v", out, err)
+		}
+		var re *RemoteError
+		if _, err := c.Call(wait.Context(t, 5*time.Second), "node2", "no", nil); !errors.As(err, &re) || re.Code != "REFUSED_STALE" || re.Msg != "not the newest" {
+			t.Errorf("got %v", err)
+		}
+		if _, err := c.Call(wait.Context(t, 5*time.Second), "node2", "big", nil); !errors.As(err, &re) || re.Code != CodeTooLarge {
+			t.Errorf("got %v", err)
+		}
+		var ce *CallError
+		if _, err := c.Call(wait.Context(t, 5*time.Second), "node2", "echo", make([]byte, MaxBody+1)); !errors.As(err, &ce) || ce.MayHaveRun {
+			t.Errorf("too large: %v", err)
+		}
+		before := ran.Load()
+		res := make(chan error, 1)
+		go func() { _, err := c.Call(wait.Context(t, 5*time.Second), "node2", "wait", nil); res <- err }()
+		wait.Until(t, 10*time.Second, "the call runs", func() bool { return ran.Load() > before })
+		a.DropLink("node2", "a")
+		a.DropLink("node2", "b")
+		if err := <-res; !errors.As(err, &ce) || !ce.MayHaveRun {
+			t.Errorf("dropped: %v", err)
+		}
+		close(block)
+		if out, err := c.Call(wait.Context(t, 5*time.Second), "node2", "echo", nil); err != nil { // redials
+			t.Errorf("%q %v", out, err)
+		}
+		srv.Close()
+		b.Close()
+		// The first call may find a kept connection that is about to end, and then cannot tell.
+		wait.Until(t, 10*time.Second, "calls know that they were not delivered", func() bool {
+			_, err := c.Call(wait.Context(t, 5*time.Second), "node2", "echo", nil)
+			return errors.As(err, &ce) && !ce.MayHaveRun
+		})
 	})
 }
 
 func TestJoin(t *testing.T) {
-	l := newLab(t, nil)
+	l := newTCPLab(t)
 	a := l.peers["node1"]
 	srv, err := ServeJoin(a.Mesh, func(_ context.Context, remote netip.AddrPort, body []byte) ([]byte, error) {
 		if string(body) == "bad" {
@@ -415,13 +472,25 @@ func TestJoin(t *testing.T) {
 	if _, err := JoinCall(wait.Context(t, 5*time.Second), []netip.AddrPort{at}, tok, nil, time.Time{}); !errors.Is(err, ErrNotPicket) {
 		t.Errorf("got %v", err)
 	}
-	busy := 0
-	for range 30 {
-		if _, err := JoinCall(wait.Context(t, 5*time.Second), []netip.AddrPort{l.addr("node1", 0)}, tok, []byte("me"), time.Time{}); errors.As(err, &re) && re.Code == CodeBusy {
-			busy++
+}
+
+func TestJoinRateIsLimited(t *testing.T) {
+	withNetwork(t, func(t *testing.T, network *memnet.Network) {
+		l := newLab(t, network, nil)
+		srv, err := ServeJoin(l.peers["node1"].Mesh, func(context.Context, netip.AddrPort, []byte) ([]byte, error) { return nil, nil })
+		if err != nil {
+			t.Fatal(err)
 		}
-	}
-	if busy == 0 {
-		t.Error("30 joins at once and none was told to wait")
-	}
+		defer srv.Close()
+		busy := 0
+		for range 30 {
+			var re *RemoteError
+			if _, err := l.join(wait.Context(t, 5*time.Second), "me"); errors.As(err, &re) && re.Code == CodeBusy {
+				busy++
+			}
+		}
+		if busy == 0 {
+			t.Error("30 joins at once and none was told to wait")
+		}
+	})
 }

@@ -79,6 +79,8 @@ type Options struct {
 	OnStranger func(at netip.AddrPort)
 	// ListenLater leaves it to the caller when to call Listen. Until then the kernel refuses connections.
 	ListenLater bool
+	// Network replaces the kernel's TCP sockets in tests of this module. It is nil in production.
+	Network testNetwork
 
 	DialTimeout      time.Duration // 1 s: until TCP stands on one path; the handshake has HandshakeTimeout then
 	Stagger          time.Duration // 50 ms: head start of a link before the next is tried beside it

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/picket-ha/picket/consensus/ids"
+	"github.com/picket-ha/picket/consensus/raftnode/internal/memnet"
 	"github.com/picket-ha/picket/consensus/raftnode/pki"
 	"github.com/picket-ha/picket/integration/wait"
 )
@@ -16,96 +17,100 @@ import (
 // TestRenewedIdentity: a connection outlives the certificate it was made with, handshakes from then on show
 // the new one, and a peer that has an old one is still let in.
 func TestRenewedIdentity(t *testing.T) {
-	l := newLab(t, nil)
-	a, b := l.peers["node1"], l.peers["node2"]
-	ln, err := b.Accept(ALPNRaft)
-	if err != nil {
-		t.Fatal(err)
-	}
-	pair := func() (out, in net.Conn) {
-		t.Helper()
-		c, err := a.Dial(wait.Context(t, 5*time.Second), "node2", ALPNRaft)
+	withNetwork(t, func(t *testing.T, network *memnet.Network) {
+		l := newLab(t, network, nil)
+		a, b := l.peers["node1"], l.peers["node2"]
+		ln, err := b.Accept(ALPNRaft)
 		if err != nil {
 			t.Fatal(err)
 		}
-		if in, err = ln.Accept(); err != nil {
+		pair := func() (out, in net.Conn) {
+			t.Helper()
+			c, err := a.Dial(wait.Context(t, 5*time.Second), "node2", ALPNRaft)
+			if err != nil {
+				t.Fatal(err)
+			}
+			if in, err = ln.Accept(); err != nil {
+				t.Fatal(err)
+			}
+			return c, in
+		}
+		carries := func(out, in net.Conn) {
+			t.Helper()
+			buf := make([]byte, 4)
+			if _, err := out.Write([]byte("ping")); err != nil {
+				t.Fatal(err)
+			}
+			if _, err := in.Read(buf); err != nil || string(buf) != "ping" {
+				t.Fatalf("read %q: %v", buf, err)
+			}
+		}
+		shown := func(c net.Conn) string {
+			return pki.KeyHash(c.(*Conn).Conn.(*tls.Conn).ConnectionState().PeerCertificates[0])
+		}
+		out, in := pair()
+		old := shown(out)
+		next := identity(t, l.ca, "node2") // of another key, to tell them apart
+		if err := b.SetIdentity(next); err != nil {
 			t.Fatal(err)
 		}
-		return c, in
-	}
-	carries := func(out, in net.Conn) {
-		t.Helper()
-		buf := make([]byte, 4)
-		if _, err := out.Write([]byte("ping")); err != nil {
+		carries(out, in)
+		out2, in2 := pair()
+		carries(out2, in2)
+		if got := shown(out2); got != next.KeyHash || got == old {
+			t.Error("a new connection shows the old certificate")
+		}
+		carries(out, in)
+		if d := b.Stats().Dropped + a.Stats().Dropped; d != 0 {
+			t.Errorf("%d connections were dropped", d)
+		}
+		other, err := pki.NewCluster("lab", time.Now())
+		if err != nil {
 			t.Fatal(err)
 		}
-		if _, err := in.Read(buf); err != nil || string(buf) != "ping" {
-			t.Fatalf("read %q: %v", buf, err)
+		for _, id := range []*pki.Identity{identity(t, l.ca, "node1"), identity(t, other, "node2")} {
+			if b.SetIdentity(id) == nil {
+				t.Error("another node's or another cluster's certificate was taken")
+			}
 		}
-	}
-	shown := func(c net.Conn) string {
-		return pki.KeyHash(c.(*Conn).Conn.(*tls.Conn).ConnectionState().PeerCertificates[0])
-	}
-	out, in := pair()
-	old := shown(out)
-	next := identity(t, l.ca, "node2") // of another key, to tell them apart
-	if err := b.SetIdentity(next); err != nil {
-		t.Fatal(err)
-	}
-	carries(out, in)
-	out2, in2 := pair()
-	carries(out2, in2)
-	if got := shown(out2); got != next.KeyHash || got == old {
-		t.Error("a new connection shows the old certificate")
-	}
-	carries(out, in)
-	if d := b.Stats().Dropped + a.Stats().Dropped; d != 0 {
-		t.Errorf("%d connections were dropped", d)
-	}
-	other, err := pki.NewCluster("lab", time.Now())
-	if err != nil {
-		t.Fatal(err)
-	}
-	for _, id := range []*pki.Identity{identity(t, l.ca, "node1"), identity(t, other, "node2")} {
-		if b.SetIdentity(id) == nil {
-			t.Error("another node's or another cluster's certificate was taken")
-		}
-	}
+	})
 }
 
 // TestAnotherMachine: a good certificate of the right name with another key is refused in both directions.
 func TestAnotherMachine(t *testing.T) {
-	var key atomic.Value
-	key.Store("")
-	l := newLab(t, func(o *Options) {
-		if o.Self == "node1" {
-			o.Admitted = func(_ ids.Node, hash string) bool { return hash == "" || key.Load() == "" || key.Load() == hash }
+	withNetwork(t, func(t *testing.T, network *memnet.Network) {
+		var key atomic.Value
+		key.Store("")
+		l := newLab(t, network, func(o *Options) {
+			if o.Self == "node1" {
+				o.Admitted = func(_ ids.Node, hash string) bool { return hash == "" || key.Load() == "" || key.Load() == hash }
+			}
+		})
+		a, b := l.peers["node1"], l.peers["node2"]
+		for _, p := range []*peer{a, b} {
+			if _, err := p.Accept(ALPNCall); err != nil {
+				t.Fatal(err)
+			}
 		}
+		key.Store(b.id.KeyHash)
+		if c, err := a.Dial(wait.Context(t, 5*time.Second), "node2", ALPNCall); err != nil {
+			t.Fatalf("the machine that was admitted: %v", err)
+		} else {
+			c.Close()
+		}
+		key.Store(identity(t, l.ca, "node2").KeyHash)
+		if _, err := a.Dial(wait.Context(t, 5*time.Second), "node2", ALPNCall); !errors.Is(err, ErrNotAdmitted) {
+			t.Errorf("dialled another machine of that name: %v", err)
+		}
+		before := a.Stats()
+		c, err := b.Dial(wait.Context(t, 5*time.Second), "node1", ALPNCall)
+		if err == nil { // TLS 1.3: the client learns of it with its first read
+			defer c.Close()
+			_ = c.SetReadDeadline(time.Now().Add(2 * time.Second))
+			if _, err = c.Read(make([]byte, 1)); err == nil {
+				t.Error("another machine of that name was let in")
+			}
+		}
+		wait.Until(t, 10*time.Second, "the refusal is counted", func() bool { return a.Stats().Failed > before.Failed })
 	})
-	a, b := l.peers["node1"], l.peers["node2"]
-	for _, p := range []*peer{a, b} {
-		if _, err := p.Accept(ALPNCall); err != nil {
-			t.Fatal(err)
-		}
-	}
-	key.Store(b.id.KeyHash)
-	if c, err := a.Dial(wait.Context(t, 5*time.Second), "node2", ALPNCall); err != nil {
-		t.Fatalf("the machine that was admitted: %v", err)
-	} else {
-		c.Close()
-	}
-	key.Store(identity(t, l.ca, "node2").KeyHash)
-	if _, err := a.Dial(wait.Context(t, 5*time.Second), "node2", ALPNCall); !errors.Is(err, ErrNotAdmitted) {
-		t.Errorf("dialled another machine of that name: %v", err)
-	}
-	before := a.Stats()
-	c, err := b.Dial(wait.Context(t, 5*time.Second), "node1", ALPNCall)
-	if err == nil { // TLS 1.3: the client learns of it with its first read
-		defer c.Close()
-		_ = c.SetReadDeadline(time.Now().Add(2 * time.Second))
-		if _, err = c.Read(make([]byte, 1)); err == nil {
-			t.Error("another machine of that name was let in")
-		}
-	}
-	wait.Until(t, 10*time.Second, "the refusal is counted", func() bool { return a.Stats().Failed > before.Failed })
 }

@@ -7,33 +7,36 @@ import (
 	"time"
 
 	"github.com/picket-ha/picket/consensus/ids"
+	"github.com/picket-ha/picket/consensus/raftnode/internal/memnet"
 	"github.com/picket-ha/picket/integration/wait"
 )
 
 // TestReplacedMachine: another machine joins under a node's name, and the others read its removal and the new admission
 // in one go. The old machine's connection is closed, and nobody answers it.
 func TestReplacedMachine(t *testing.T) {
-	var key atomic.Value
-	key.Store("")
-	l := newLab(t, func(o *Options) {
-		if o.Self == "node1" {
-			o.Admitted = func(_ ids.Node, hash string) bool { return hash == "" || key.Load() == "" || key.Load() == hash }
+	withNetwork(t, func(t *testing.T, network *memnet.Network) {
+		var key atomic.Value
+		key.Store("")
+		l := newLab(t, network, func(o *Options) {
+			if o.Self == "node1" {
+				o.Admitted = func(_ ids.Node, hash string) bool { return hash == "" || key.Load() == "" || key.Load() == hash }
+			}
+		})
+		s, err := ServeCalls(l.peers["node1"].Mesh,
+			func(_ context.Context, from ids.Node, _ string, _ []byte) ([]byte, error) { return []byte(from), nil })
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer s.Close()
+		old := NewCaller(l.peers["node2"].Mesh)
+		defer old.Close()
+		if out, err := old.Call(wait.Context(t, 5*time.Second), "node1", "x", nil); err != nil || string(out) != "node2" {
+			t.Fatalf("%q, %v", out, err)
+		}
+		key.Store(identity(t, l.ca, "node2").KeyHash) // of the new machine
+		l.peers["node1"].SetPeers(l.known)
+		if out, err := old.Call(wait.Context(t, 5*time.Second), "node1", "x", nil); err == nil {
+			t.Errorf("the replaced machine was answered: %q", out)
 		}
 	})
-	s, err := ServeCalls(l.peers["node1"].Mesh,
-		func(_ context.Context, from ids.Node, _ string, _ []byte) ([]byte, error) { return []byte(from), nil })
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer s.Close()
-	old := NewCaller(l.peers["node2"].Mesh)
-	defer old.Close()
-	if out, err := old.Call(wait.Context(t, 5*time.Second), "node1", "x", nil); err != nil || string(out) != "node2" {
-		t.Fatalf("%q, %v", out, err)
-	}
-	key.Store(identity(t, l.ca, "node2").KeyHash) // of the new machine
-	l.peers["node1"].SetPeers(l.known)
-	if out, err := old.Call(wait.Context(t, 5*time.Second), "node1", "x", nil); err == nil {
-		t.Errorf("the replaced machine was answered: %q", out)
-	}
 }

@@ -2,7 +2,6 @@ package mesh
 
 import (
 	"maps"
-	"net"
 	"slices"
 	"time"
 
@@ -59,14 +58,14 @@ func (m *Mesh) swallows(on path) bool {
 		return false
 	}
 	after := m.unacked(on)
-	maps.DeleteFunc(after, func(c *net.TCPConn, acked uint64) bool { was, ok := before[c]; return !ok || was != acked })
+	maps.DeleteFunc(after, func(c socket, acked uint64) bool { was, ok := before[c]; return !ok || was != acked })
 	return len(after) > 0
 }
 
 // unacked returns the connections over a link on which something is on its way, each with the number of bytes that were acknowledged so far.
-func (m *Mesh) unacked(on path) map[*net.TCPConn]uint64 {
+func (m *Mesh) unacked(on path) map[socket]uint64 {
 	m.mu.Lock()
-	var list []*net.TCPConn
+	var list []socket
 	for c := range m.conns {
 		if c.peer == on.peer && c.link == on.link {
 			list = append(list, c.raw)
@@ -78,9 +77,9 @@ func (m *Mesh) unacked(on path) map[*net.TCPConn]uint64 {
 		}
 	}
 	m.mu.Unlock()
-	out := map[*net.TCPConn]uint64{}
+	out := map[socket]uint64{}
 	for _, c := range list {
-		if i, err := tcpInfo(c); err == nil && i.Unacked > 0 { // an error: it was closed just now
+		if i, err := c.TCPInfo(); err == nil && i.Unacked > 0 { // an error: it was closed just now
 			out[c] = i.Bytes_acked
 		}
 	}
@@ -88,13 +87,13 @@ func (m *Mesh) unacked(on path) map[*net.TCPConn]uint64 {
 }
 
 // shakes notes a connection whose handshake begins, shaken that it ended.
-func (m *Mesh) shakes(c *net.TCPConn, on path) {
+func (m *Mesh) shakes(c socket, on path) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	m.shaking[c] = on
 }
 
-func (m *Mesh) shaken(c *net.TCPConn) {
+func (m *Mesh) shaken(c socket) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	delete(m.shaking, c)
@@ -104,15 +103,15 @@ func (m *Mesh) shaken(c *net.TCPConn) {
 // or acknowledged something just now.
 func (m *Mesh) shakesWell(on path) bool {
 	m.mu.Lock()
-	var list []*net.TCPConn
+	var list []socket
 	for c, p := range m.shaking {
 		if p.peer == on.peer && p.link == on.link {
 			list = append(list, c)
 		}
 	}
 	m.mu.Unlock()
-	return slices.ContainsFunc(list, func(c *net.TCPConn) bool {
-		i, err := tcpInfo(c)
+	return slices.ContainsFunc(list, func(c socket) bool {
+		i, err := c.TCPInfo()
 		return err == nil && (i.Unacked == 0 || time.Duration(i.Last_ack_recv)*time.Millisecond < 2*ackWithin)
 	})
 }

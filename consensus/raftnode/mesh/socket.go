@@ -19,6 +19,31 @@ import (
 // new tunnel, loses all larger ones.
 const segment = 1280 - 40 - 20
 
+// testNetwork is an in-memory replacement for the kernel's TCP. Its connections implement socket.
+type testNetwork interface {
+	Listen(at netip.AddrPort) (net.Listener, error)
+	Dial(ctx context.Context, from netip.Addr, to netip.AddrPort) (net.Conn, error)
+}
+
+// socket is a TCP connection with the options that the mesh uses.
+type socket interface {
+	net.Conn
+	SetLinger(sec int) error
+	SetUserTimeout(dead time.Duration) error
+	TCPInfo() (*unix.TCPInfo, error)
+}
+
+// kernelSocket implements socket for a real connection.
+type kernelSocket struct{ *net.TCPConn }
+
+// asSocket converts a connection of the kernel or of a testNetwork.
+func asSocket(c net.Conn) socket {
+	if t, ok := c.(*net.TCPConn); ok {
+		return kernelSocket{t}
+	}
+	return c.(socket)
+}
+
 // control returns a net.Dialer or net.ListenConfig hook that binds the socket to a NIC before it is
 // bound or connected: an address that moved to another NIC must fail, not silently use that one.
 func control(iface string) func(network, address string, c syscall.RawConn) error {
@@ -49,10 +74,10 @@ func shortSegments(_, _ string, c syscall.RawConn) error {
 	return nil
 }
 
-// tune makes a half-open connection die: unacknowledged data after dead (TCP_USER_TIMEOUT, RFC 5482),
+// SetUserTimeout makes a half-open connection die: unacknowledged data after dead (TCP_USER_TIMEOUT, RFC 5482),
 // an idle connection after keepalive probes that go unanswered for about as long. Keepalive counts in
 // whole seconds, so an idle connection lives at least 2 s.
-func tune(c *net.TCPConn, dead time.Duration) error {
+func (c kernelSocket) SetUserTimeout(dead time.Duration) error {
 	secs := max(dead.Round(time.Second), time.Second)
 	if err := c.SetKeepAliveConfig(net.KeepAliveConfig{Enable: true, Idle: secs, Interval: secs, Count: 2}); err != nil {
 		return fmt.Errorf("set keepalive: %w", err)
@@ -71,8 +96,8 @@ func tune(c *net.TCPConn, dead time.Duration) error {
 	return nil
 }
 
-// tcpInfo asks the kernel about a connection (TCP_INFO, tcp(7)).
-func tcpInfo(c *net.TCPConn) (info *unix.TCPInfo, err error) {
+// TCPInfo asks the kernel about a connection (TCP_INFO, tcp(7)).
+func (c kernelSocket) TCPInfo() (info *unix.TCPInfo, err error) {
 	raw, err := c.SyscallConn()
 	if err != nil {
 		return nil, err
@@ -85,32 +110,43 @@ func tcpInfo(c *net.TCPConn) (info *unix.TCPInfo, err error) {
 }
 
 // dialTCP connects from the link's address, bound to its NIC.
-func dialTCP(ctx context.Context, l Link, to netip.AddrPort, dead time.Duration) (*net.TCPConn, error) {
-	d := net.Dialer{
-		LocalAddr: net.TCPAddrFromAddrPort(netip.AddrPortFrom(l.Addr, 0)),
-		Control:   control(l.Interface),
-		KeepAlive: -1, // tune sets it
+func (m *Mesh) dialTCP(ctx context.Context, l Link, to netip.AddrPort) (socket, error) {
+	var c net.Conn
+	var err error
+	if m.o.Network != nil {
+		c, err = m.o.Network.Dial(ctx, l.Addr, to)
+	} else {
+		d := net.Dialer{
+			LocalAddr: net.TCPAddrFromAddrPort(netip.AddrPortFrom(l.Addr, 0)),
+			Control:   control(l.Interface),
+			KeepAlive: -1, // SetUserTimeout sets it
+		}
+		c, err = d.DialContext(ctx, network(l.Addr), to.String())
 	}
-	c, err := d.DialContext(ctx, network(l.Addr), to.String())
 	if err != nil {
 		return nil, err
 	}
-	tc := c.(*net.TCPConn)
-	if err := tune(tc, dead); err != nil {
-		tc.Close()
+	s := asSocket(c)
+	if err := s.SetUserTimeout(m.o.DeadAfter); err != nil {
+		s.Close()
 		return nil, err
 	}
-	return tc, nil
+	return s, nil
 }
 
 // listenTCP listens on the link's address, bound to its NIC, and returns the NIC's index.
-func listenTCP(ctx context.Context, l Link, port uint16) (net.Listener, int, error) {
+func (m *Mesh) listenTCP(l Link) (net.Listener, int, error) {
 	index, subnet, err := nic(l)
 	if err != nil {
 		return nil, 0, err
 	}
+	at := netip.AddrPortFrom(l.Addr, m.o.Port)
+	if m.o.Network != nil {
+		ln, err := m.o.Network.Listen(at)
+		return ln, index, err
+	}
 	lc := net.ListenConfig{Control: control(l.Interface), KeepAlive: -1}
-	ln, err := lc.Listen(ctx, network(l.Addr), netip.AddrPortFrom(l.Addr, port).String())
+	ln, err := lc.Listen(m.ctx, network(l.Addr), at.String())
 	if errors.Is(err, unix.EADDRNOTAVAIL) && l.Addr.Is6() && subnet.IsValid() {
 		err = fmt.Errorf("%w: the kernel still asks whether another machine has the address, or one has it (ip -6 addr show dev %s: tentative, dadfailed)", err, l.Interface)
 	}

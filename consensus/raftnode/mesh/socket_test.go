@@ -1,7 +1,9 @@
 package mesh
 
 import (
+	"context"
 	"net"
+	"sync"
 	"testing"
 	"time"
 
@@ -11,11 +13,11 @@ import (
 // Segments are short in both directions, whichever end asks for it: a node of a version that does not is helped as
 // well.
 func TestSegmentsPassEveryPath(t *testing.T) {
-	l := newLab(t, nil)
+	l := newTCPLab(t)
 	a, b := l.peers["node1"], l.peers["node2"]
-	short := func(what string, c *net.TCPConn) {
+	short := func(what string, c net.Conn) {
 		t.Helper()
-		i, err := tcpInfo(c)
+		i, err := asSocket(c).TCPInfo()
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -43,7 +45,7 @@ func TestSegmentsPassEveryPath(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer older.Close()
-	short("an older node that dials", older.(*net.TCPConn))
+	short("an older node that dials", older)
 
 	link, addr := a.o.Links[0], l.addr("node1", 0).Addr().String()
 	plain, err := net.Listen("tcp", net.JoinHostPort(addr, "0"))
@@ -51,7 +53,7 @@ func TestSegmentsPassEveryPath(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer plain.Close()
-	out, err := dialTCP(wait.Context(t, 5*time.Second), link, addrOf(plain.Addr()), time.Second)
+	out, err := a.dialTCP(wait.Context(t, 5*time.Second), link, addrOf(plain.Addr()))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -61,5 +63,33 @@ func TestSegmentsPassEveryPath(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer answers.Close()
-	short("an older node that listens", answers.(*net.TCPConn))
+	short("an older node that listens", answers)
+}
+
+// The kernel's TCP_INFO must show that a peer acknowledges a handshake which its daemon does not answer. The tests in
+// virtual time assume this of their network.
+func TestKernelAcknowledgesForBusyPeer(t *testing.T) {
+	l := newTCPLab(t)
+	a := l.peers["node1"]
+	l.peers["node2"].Close()
+	mute, err := l.listen(l.addr("node2", 0))
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer mute.Close()
+	ctx, cancel := context.WithCancel(t.Context())
+	var wg sync.WaitGroup
+	defer wg.Wait()
+	defer cancel()
+	wg.Go(func() { _, _ = a.DialLink(ctx, "node2", "a", ALPNRaft) })
+	in, err := mute.Accept()
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer in.Close()
+	if _, err := in.Read(make([]byte, 1)); err != nil {
+		t.Fatal(err)
+	}
+	on := path{peer: "node2", link: "a"}
+	wait.Until(t, 30*time.Second, "the hello is acknowledged", func() bool { return len(a.unacked(on)) == 0 && a.shakesWell(on) })
 }

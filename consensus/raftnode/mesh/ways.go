@@ -55,7 +55,7 @@ const (
 	// that matter more.
 	checkFirst = 3 * time.Second
 	// checkRest is the time between two checks of a way that works. Where nothing passes any more the kernel notices within
-	// 3 s, by the keepalive probes of the connection that the checks keep open (tune), and wakes nobody until then. So a check
+	// 3 s, by the keepalive probes of the connection that the checks keep open (SetUserTimeout), and wakes nobody until then. So a check
 	// finds only that large packets are lost on a link that nothing large is sent over.
 	checkRest = 30 * time.Second
 	// checkGood and checkBad are the times between two checks of a way that nobody needs now, and of one that is out of order.

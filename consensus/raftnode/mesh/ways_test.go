@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/picket-ha/picket/consensus/ids"
+	"github.com/picket-ha/picket/consensus/raftnode/internal/memnet"
 	"github.com/picket-ha/picket/integration/wait"
 )
 
@@ -34,193 +35,207 @@ func watch(t *testing.T, m *Mesh) {
 // Every link is checked with more than one segment, without any handler's help, and a link whose
 // connections come about and carry nothing is dialled last, whatever heartbeats say of it.
 func TestWaysAreCheckedAndTheStuckOneComesLast(t *testing.T) {
-	l := newLab(t, nil)
-	a, b := l.peers["node1"], l.peers["node2"]
-	srv, err := ServeCalls(b.Mesh, func(context.Context, ids.Node, string, []byte) ([]byte, error) {
-		t.Error("a check reached the handler")
-		return nil, nil
+	withNetwork(t, func(t *testing.T, network *memnet.Network) {
+		l := newLab(t, network, nil)
+		a, b := l.peers["node1"], l.peers["node2"]
+		srv, err := ServeCalls(b.Mesh, func(context.Context, ids.Node, string, []byte) ([]byte, error) {
+			t.Error("a check reached the handler")
+			return nil, nil
+		})
+		if err != nil {
+			t.Fatal(err)
+		}
+		watch(t, a.Mesh)
+		wait.Until(t, 10*time.Second, "both links work", func() bool { return tcpOf(a.Mesh, "a") == TCPOK && tcpOf(a.Mesh, "b") == TCPOK })
+		if links, alive := a.LinksTo("node2"); links[0] != "a" || alive != 2 {
+			t.Errorf("links %v, %d alive", links, alive)
+		}
+		srv.Close()
+		b.Close()
+		mute, err := l.listen(l.addr("node2", 0)) // its kernel accepts, and nobody speaks
+		if err != nil {
+			t.Fatal(err)
+		}
+		a.CheckSoon("node2", "a")
+		a.CheckSoon("node2", "b")
+		wait.Until(t, 10*time.Second, "a is tried last and b refuses", func() bool {
+			links, _ := a.LinksTo("node2")
+			return links[0] == "b" && tcpOf(a.Mesh, "b") == TCPRefused
+		})
+		if got := tcpOf(a.Mesh, "a"); got != TCPOK {
+			t.Errorf("a is called %s: its kernel acknowledges everything, so the wire is not to blame", got)
+		}
+		if links, alive := a.LinksTo("node2"); !slices.Equal(links, []string{"b", "a"}) || alive != 1 {
+			t.Errorf("links %v, %d alive: the mute one must come last", links, alive)
+		}
+		mute.Close()
+		wait.Until(t, 10*time.Second, "a refuses too, which is no fault of the wire", func() bool { return tcpOf(a.Mesh, "a") == TCPRefused })
+		if links, alive := a.LinksTo("node2"); links[0] != "a" || alive != 2 {
+			t.Errorf("links %v, %d alive", links, alive)
+		}
 	})
-	if err != nil {
-		t.Fatal(err)
-	}
-	watch(t, a.Mesh)
-	wait.Until(t, 10*time.Second, "both links work", func() bool { return tcpOf(a.Mesh, "a") == TCPOK && tcpOf(a.Mesh, "b") == TCPOK })
-	if links, alive := a.LinksTo("node2"); links[0] != "a" || alive != 2 {
-		t.Errorf("links %v, %d alive", links, alive)
-	}
-	srv.Close()
-	b.Close()
-	mute, err := net.Listen("tcp", l.addr("node2", 0).String()) // its kernel accepts, and nobody speaks
-	if err != nil {
-		t.Fatal(err)
-	}
-	a.CheckSoon("node2", "a")
-	a.CheckSoon("node2", "b")
-	wait.Until(t, 10*time.Second, "a is tried last and b refuses", func() bool {
-		links, _ := a.LinksTo("node2")
-		return links[0] == "b" && tcpOf(a.Mesh, "b") == TCPRefused
-	})
-	if got := tcpOf(a.Mesh, "a"); got != TCPOK {
-		t.Errorf("a is called %s: its kernel acknowledges everything, so the wire is not to blame", got)
-	}
-	if links, alive := a.LinksTo("node2"); !slices.Equal(links, []string{"b", "a"}) || alive != 1 {
-		t.Errorf("links %v, %d alive: the mute one must come last", links, alive)
-	}
-	mute.Close()
-	wait.Until(t, 10*time.Second, "a refuses too, which is no fault of the wire", func() bool { return tcpOf(a.Mesh, "a") == TCPRefused })
-	if links, alive := a.LinksTo("node2"); links[0] != "a" || alive != 2 {
-		t.Errorf("links %v, %d alive", links, alive)
-	}
 }
 
 // What the kernel calls a time-out of an open connection counts at once, and a check mends it.
 func TestTimedOutConnectionMakesItsLinkTheLast(t *testing.T) {
-	l := newLab(t, nil)
-	a, b := l.peers["node1"], l.peers["node2"]
-	a.timedOut("node2", "a", net.ErrClosed)
-	if tcpOf(a.Mesh, "a") != TCPUnknown {
-		t.Error("any error of a connection counts as a fault of the wire")
-	}
-	a.timedOut("node2", "a", &net.OpError{Op: "read", Err: syscall.ETIMEDOUT})
-	if links, alive := a.LinksTo("node2"); links[0] != "b" || alive != 1 || tcpOf(a.Mesh, "a") != TCPUnknown {
-		t.Errorf("after a time-out: %v, links %v", a.Ways(), links)
-	}
-	srv, err := ServeCalls(b.Mesh, func(context.Context, ids.Node, string, []byte) ([]byte, error) { return nil, nil })
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer srv.Close()
-	watch(t, a.Mesh)
-	wait.Until(t, 10*time.Second, "a check clears it", func() bool { links, _ := a.LinksTo("node2"); return links[0] == "a" })
+	withNetwork(t, func(t *testing.T, network *memnet.Network) {
+		l := newLab(t, network, nil)
+		a, b := l.peers["node1"], l.peers["node2"]
+		a.timedOut("node2", "a", net.ErrClosed)
+		if tcpOf(a.Mesh, "a") != TCPUnknown {
+			t.Error("any error of a connection counts as a fault of the wire")
+		}
+		a.timedOut("node2", "a", &net.OpError{Op: "read", Err: syscall.ETIMEDOUT})
+		if links, alive := a.LinksTo("node2"); links[0] != "b" || alive != 1 || tcpOf(a.Mesh, "a") != TCPUnknown {
+			t.Errorf("after a time-out: %v, links %v", a.Ways(), links)
+		}
+		srv, err := ServeCalls(b.Mesh, func(context.Context, ids.Node, string, []byte) ([]byte, error) { return nil, nil })
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer srv.Close()
+		watch(t, a.Mesh)
+		wait.Until(t, 10*time.Second, "a check clears it", func() bool { links, _ := a.LinksTo("node2"); return links[0] == "a" })
+	})
 }
 
 // What is open over a link on which large packets are lost is closed, so that the next large one goes another way;
 // where there is no other, small ones still pass, and it stays.
 func TestOpenConnectionsLeaveAStuckWay(t *testing.T) {
-	l := newLab(t, nil)
-	a, b := l.peers["node1"], l.peers["node2"]
-	ln, err := b.Accept(ALPNRaft)
-	if err != nil {
-		t.Fatal(err)
-	}
-	open := func(link string) chan error {
-		c, err := a.Dial(wait.Context(t, 5*time.Second), "node2", ALPNRaft)
-		if err != nil || linkOf(t, c) != link {
-			t.Fatalf("not over %s: %v", link, err)
-		}
-		in, err := ln.Accept()
+	withNetwork(t, func(t *testing.T, network *memnet.Network) {
+		l := newLab(t, network, nil)
+		a, b := l.peers["node1"], l.peers["node2"]
+		ln, err := b.Accept(ALPNRaft)
 		if err != nil {
 			t.Fatal(err)
 		}
-		ended := make(chan error, 1)
-		go func() { _, err := in.Read(make([]byte, 1)); ended <- err }()
-		return ended
-	}
-	stuck := func(i int) {
-		p := a.paths("node2")[i]
-		for range checkTwice {
-			if a.checked(p, TCPStuck) {
-				a.leaveStuck(p)
+		open := func(link string) chan error {
+			c, err := a.Dial(wait.Context(t, 5*time.Second), "node2", ALPNRaft)
+			if err != nil || linkOf(t, c) != link {
+				t.Fatalf("not over %s: %v", link, err)
+			}
+			in, err := ln.Accept()
+			if err != nil {
+				t.Fatal(err)
+			}
+			ended := make(chan error, 1)
+			go func() { _, err := in.Read(make([]byte, 1)); ended <- err }()
+			return ended
+		}
+		stuck := func(i int) {
+			p := a.paths("node2")[i]
+			for range checkTwice {
+				if a.checked(p, TCPStuck) {
+					a.leaveStuck(p)
+				}
 			}
 		}
-	}
-	first := open("a")
-	stuck(0)
-	select {
-	case <-first:
-	case <-wait.Context(t, 5*time.Second).Done():
-		t.Error("the connection stays where large packets are lost")
-	}
-	second := open("b")
-	stuck(1)
-	select {
-	case <-second:
-		t.Error("the last way was given up")
-	case <-time.After(100 * time.Millisecond):
-	}
+		first := open("a")
+		stuck(0)
+		select {
+		case <-first:
+		case <-wait.Context(t, 5*time.Second).Done():
+			t.Error("the connection stays where large packets are lost")
+		}
+		second := open("b")
+		stuck(1)
+		select {
+		case <-second:
+			t.Error("the last way was given up")
+		case <-time.After(100 * time.Millisecond):
+		}
+	})
 }
 
 // One failed check is not enough, two in a row are.
 func TestOneFailedCheckIsNoNews(t *testing.T) {
-	l := newLab(t, nil)
-	a := l.peers["node1"].Mesh
-	p := a.paths("node2")[0]
-	for i, c := range []struct {
-		is   TCP
-		want TCP
-	}{{TCPOK, TCPOK}, {TCPBlocked, TCPOK}, {TCPOK, TCPOK}, {TCPStuck, TCPOK}, {TCPBlocked, TCPBlocked}, {TCPStuck, TCPStuck}, {TCPOK, TCPOK}, {TCPUnknown, TCPOK}, {TCPUnknown, TCPOK}} {
-		a.checked(p, c.is)
-		if got := tcpOf(a, p.link); got != c.want {
-			t.Errorf("step %d: %q, not %q", i, got, c.want)
+	withNetwork(t, func(t *testing.T, network *memnet.Network) {
+		l := newLab(t, network, nil)
+		a := l.peers["node1"].Mesh
+		p := a.paths("node2")[0]
+		for i, c := range []struct {
+			is   TCP
+			want TCP
+		}{{TCPOK, TCPOK}, {TCPBlocked, TCPOK}, {TCPOK, TCPOK}, {TCPStuck, TCPOK}, {TCPBlocked, TCPBlocked}, {TCPStuck, TCPStuck}, {TCPOK, TCPOK}, {TCPUnknown, TCPOK}, {TCPUnknown, TCPOK}} {
+			a.checked(p, c.is)
+			if got := tcpOf(a, p.link); got != c.want {
+				t.Errorf("step %d: %q, not %q", i, got, c.want)
+			}
 		}
-	}
-	if a.checked(path{peer: "node9"}, TCPOK) || time.Since(a.Ways()[0].OK) > time.Minute {
-		t.Error("a stranger's check counts, or a good one has no time")
-	}
+		if a.checked(path{peer: "node9"}, TCPOK) || time.Since(a.Ways()[0].OK) > time.Minute {
+			t.Error("a stranger's check counts, or a good one has no time")
+		}
+	})
 }
 
 // A peer whose kernel takes everything in while its daemon is slow is spared a second handshake, for a second: it would be as slow on the
 // other link.
 func TestBusyPeerIsSparedHandshakes(t *testing.T) {
-	l := newLab(t, nil)
-	a := l.peers["node1"]
-	l.peers["node2"].Close()
-	asked := make(chan time.Time, 8) // when the second link was dialled
-	for i := range 2 {
-		mute, err := net.Listen("tcp", l.addr("node2", i).String())
-		if err != nil {
-			t.Fatal(err)
-		}
-		defer mute.Close()
-		go func() {
-			for {
-				c, err := mute.Accept()
-				if err != nil {
-					return
+	withNetwork(t, func(t *testing.T, network *memnet.Network) {
+		l := newLab(t, network, nil)
+		a := l.peers["node1"]
+		l.peers["node2"].Close()
+		asked := make(chan time.Time, 8) // when the second link was dialled
+		for i := range 2 {
+			mute, err := l.listen(l.addr("node2", i))
+			if err != nil {
+				t.Fatal(err)
+			}
+			defer mute.Close()
+			go func() {
+				for {
+					c, err := mute.Accept()
+					if err != nil {
+						return
+					}
+					defer c.Close()
+					if i == 1 {
+						asked <- time.Now()
+					}
 				}
+			}()
+		}
+		for name, dial := range map[string]func(context.Context) error{
+			"Dial": func(ctx context.Context) error {
+				c, err := a.Dial(ctx, "node2", ALPNRaft)
+				if err == nil {
+					c.Close()
+				}
+				return err
+			},
+			"CallIdempotent": func(ctx context.Context) error {
+				c := NewCaller(a.Mesh)
 				defer c.Close()
-				if i == 1 {
-					asked <- time.Now()
+				_, err := c.CallIdempotent(ctx, "node2", "x", nil)
+				return err
+			},
+		} {
+			ctx, cancel := context.WithTimeout(t.Context(), 2*handshakePatience)
+			began := time.Now()
+			if dial(ctx) == nil {
+				t.Errorf("%s: a mute peer answers", name)
+			}
+			cancel()
+			select {
+			case at := <-asked:
+				if d := at.Sub(began); d < handshakePatience*9/10 {
+					t.Errorf("%s: the second link is dialled after %v", name, d)
 				}
+			default:
+				t.Errorf("%s: the second link is never tried", name)
 			}
-		}()
-	}
-	for name, dial := range map[string]func(context.Context) error{
-		"Dial": func(ctx context.Context) error {
-			c, err := a.Dial(ctx, "node2", ALPNRaft)
-			if err == nil {
-				c.Close()
-			}
-			return err
-		},
-		"CallIdempotent": func(ctx context.Context) error {
-			c := NewCaller(a.Mesh)
-			defer c.Close()
-			_, err := c.CallIdempotent(ctx, "node2", "x", nil)
-			return err
-		},
-	} {
-		ctx, cancel := context.WithTimeout(t.Context(), 2*handshakePatience)
-		began := time.Now()
-		if dial(ctx) == nil {
-			t.Errorf("%s: a mute peer answers", name)
 		}
-		cancel()
-		select {
-		case at := <-asked:
-			if d := at.Sub(began); d < handshakePatience*9/10 {
-				t.Errorf("%s: the second link is dialled after %v", name, d)
-			}
-		default:
-			t.Errorf("%s: the second link is never tried", name)
-		}
-	}
+	})
 }
 
 // swallow listens on an address and never takes a connection: once the queue is full the kernel answers nobody, as a
 // firewall does that drops.
-func swallow(t *testing.T, at netip.AddrPort) {
+func (l *lab) swallow(t *testing.T, at netip.AddrPort) {
 	t.Helper()
+	if l.net != nil {
+		l.net.Cut(at.Addr())
+		return
+	}
 	family, sock := syscall.AF_INET, syscall.Sockaddr(nil)
 	if at.Addr().Is4() {
 		sock = &syscall.SockaddrInet4{Addr: at.Addr().As4(), Port: int(at.Port())}
@@ -249,22 +264,24 @@ func swallow(t *testing.T, at netip.AddrPort) {
 // A link that swallows every connection is called blocked also while others use it: a check that comes while one of
 // theirs is being made waits for that, and has little time left for its own.
 func TestBlockedWhileOthersDial(t *testing.T) {
-	l := newLab(t, nil)
-	a := l.peers["node1"]
-	l.peers["node2"].Close()
-	swallow(t, l.addr("node2", 0))
-	c := NewCaller(a.Mesh)
-	defer c.Close()
-	p := a.paths("node2")[0]
-	for i := range 3 {
-		ctx, cancel := context.WithTimeout(t.Context(), 5*time.Second)
-		other := make(chan error, 1)
-		go func() { _, err := c.call(ctx, "node2", "node2:1000", "x", nil); other <- err }()
-		time.Sleep(time.Duration(i) * 300 * time.Millisecond)
-		if is := c.check(t.Context(), p); is != TCPBlocked {
-			t.Errorf("%d ms after another's dial began: %q", 300*i, is)
+	withNetwork(t, func(t *testing.T, network *memnet.Network) {
+		l := newLab(t, network, nil)
+		a := l.peers["node1"]
+		l.peers["node2"].Close()
+		l.swallow(t, l.addr("node2", 0))
+		c := NewCaller(a.Mesh)
+		defer c.Close()
+		p := a.paths("node2")[0]
+		for i := range 3 {
+			ctx, cancel := context.WithTimeout(t.Context(), 5*time.Second)
+			other := make(chan error, 1)
+			go func() { _, err := c.call(ctx, "node2", "node2:1000", "x", nil); other <- err }()
+			time.Sleep(time.Duration(i) * 300 * time.Millisecond)
+			if is := c.check(t.Context(), p); is != TCPBlocked {
+				t.Errorf("%d ms after another's dial began: %q", 300*i, is)
+			}
+			cancel()
+			<-other
 		}
-		cancel()
-		<-other
-	}
+	})
 }

@@ -1,3 +1,5 @@
+//go:build integration
+
 package raftnode
 
 import (
@@ -19,11 +21,16 @@ import (
 // On a full disk the log goes on in the room that it has kept: for many more entries than a node needs to give up all
 // that it owns.
 func TestReserve(t *testing.T) {
+	t.Parallel()
 	if !testns.Apart(t, unix.CLONE_NEWNS) {
 		return
 	}
 	for kind, size := range map[string]int64{"tmpfs": 24 << 20, "ext4": 64 << 20, "btrfs": 128 << 20} {
-		t.Run(kind, func(t *testing.T) { testReserve(t, kind, size) })
+		t.Run(kind, func(t *testing.T) {
+			base := filepath.Join(t.TempDir(), "lib")
+			mountDisk(t, base, kind, size)
+			inBubble(t, func(t *testing.T) { testReserve(t, base) })
+		})
 	}
 }
 
@@ -48,9 +55,7 @@ func mountDisk(t *testing.T, dir, kind string, size int64) {
 	t.Cleanup(func() { _ = exec.Command("umount", dir).Run() })
 }
 
-func testReserve(t *testing.T, kind string, size int64) {
-	base := filepath.Join(t.TempDir(), "lib")
-	mountDisk(t, base, kind, size)
+func testReserve(t *testing.T, base string) {
 	c := newCluster(t, 1, 1)
 	m := c.members[0]
 	m.dir = filepath.Join(base, "raft")

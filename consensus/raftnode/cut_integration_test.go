@@ -1,0 +1,184 @@
+//go:build integration
+
+package raftnode
+
+import (
+	"bufio"
+	"encoding/json"
+	"fmt"
+	"io"
+	"net/netip"
+	"os"
+	"os/exec"
+	"strings"
+	"syscall"
+	"testing"
+	"time"
+
+	"golang.org/x/sys/unix"
+
+	"github.com/picket-ha/picket/consensus/raftnode/pki"
+	"github.com/picket-ha/picket/integration/freeport"
+	"github.com/picket-ha/picket/integration/testns"
+	"github.com/picket-ha/picket/integration/tier"
+)
+
+// firewall is a cutter that uses nftables in the test's own network namespace.
+type firewall struct{ t *testing.T }
+
+// withFirewall runs the calling test again in a new network namespace. It reports true only in that second run.
+func withFirewall(t *testing.T) bool {
+	t.Helper()
+	for _, tool := range []string{"nft", "ip"} {
+		if _, err := exec.LookPath(tool); err != nil {
+			t.Skipf("needs %s to cut a link: %v", tool, err)
+		}
+	}
+	if !testns.Apart(t, unix.CLONE_NEWNET) {
+		return false
+	}
+	run(t, "ip", "link", "set", "lo", "up")
+	run(t, "nft", "add table inet cut; add chain inet cut in { type filter hook input priority 0; }")
+	return true
+}
+
+func (f firewall) Cut(addr netip.Addr) {
+	run(f.t, "nft", fmt.Sprintf("add rule inet cut in ip saddr %s drop; add rule inet cut in ip daddr %[1]s drop", addr))
+}
+
+func (f firewall) Restore() { run(f.t, "nft", "flush chain inet cut in") }
+
+func run(t *testing.T, name string, args ...string) {
+	t.Helper()
+	if out, err := exec.Command(name, args...).CombinedOutput(); err != nil {
+		t.Fatalf("%s %s: %v: %s", name, strings.Join(args, " "), err, out)
+	}
+}
+
+// tolerateLoad is a cluster.tune for tests in real time. With the default profile, a process that gets no CPU for
+// 300 ms, or a write that takes 500 ms, rightly causes an election.
+func tolerateLoad(o *Options) {
+	o.Timing.DiskStall = 0
+	setRaftTimeouts(o, time.Hour)
+	if o.Name == "node1" {
+		setRaftTimeouts(o, 3*time.Second)
+	}
+}
+
+// TestSilentCut drops every packet of one of the leader's two links with the kernel's firewall. Only the slow tier
+// holds it to the default profile, because that needs an idle machine; see also TestSilentCutInVirtualTime.
+func TestSilentCut(t *testing.T) {
+	t.Parallel()
+	if !withFirewall(t) {
+		return
+	}
+	c := newTCPCluster(t, 3, 2)
+	if tier.Slow {
+		testSilentCut(t, c, firewall{t}, []int{0, 1, 0, 1}, 3*time.Second)
+		return
+	}
+	c.tune = tolerateLoad
+	testSilentCut(t, c, firewall{t}, []int{0, 1}, time.Minute)
+}
+
+// TestDeposedCannotVerifyOverTCP is TestDeposedCannotVerify with real packet loss and retransmission.
+func TestDeposedCannotVerifyOverTCP(t *testing.T) {
+	t.Parallel()
+	if withFirewall(t) {
+		testDeposedCannotVerify(t, newTCPCluster(t, 3, 1), firewall{t})
+	}
+}
+
+// apart is a cluster of three of which node3 is a process of its own.
+type apart struct {
+	CA   pki.CA
+	Port uint16
+}
+
+const apartEnv = "PICKET_TEST_NODE3"
+
+func init() { children["node3"] = node3Child }
+
+// node3Child is node3 of TestHandoverToTheSilent, until its input ends.
+func node3Child(t *testing.T) {
+	var a apart
+	if err := json.Unmarshal([]byte(os.Getenv(apartEnv)), &a); err != nil {
+		t.Fatal(err)
+	}
+	c := a.part(t, func(m *member) bool { return m.name == "node3" })
+	c.start(c.members[2])
+	fmt.Println("READY")
+	_, _ = io.Copy(io.Discard, os.Stdin)
+}
+
+// part makes the members that run in this process.
+func (a apart) part(t *testing.T, here func(*member) bool) *cluster {
+	c := newPart(t, nil, a.CA, a.Port, 3, 1, here)
+	if !tier.Slow {
+		c.tune = tolerateLoad
+	}
+	return c
+}
+
+// TestHandoverToTheSilent: a hand-over to a follower that is cut off, or whose process is stopped, in the moment after
+// it answered, keeps the leader from taking entries for one election timeout and no longer, and the next ones to it do
+// not.
+//
+// Only the slow tier checks the duration in real time; see also TestHandoverToTheSilentInVirtualTime.
+func TestHandoverToTheSilent(t *testing.T) {
+	t.Parallel()
+	if !withFirewall(t) {
+		return
+	}
+	test := func(t *testing.T, off func(to *member, pid int)) {
+		a := apart{newCA(t, "test"), freeport.Find(t)}
+		c := a.part(t, func(m *member) bool { return m.name != "node3" })
+		pid := runNode3(t, a)
+		if gap := silentHeir(t, c, func(to *member) { off(to, pid) }); tier.Slow && gap > 2*c.timing.RaftElection {
+			t.Errorf("no entry was accepted for %v", gap)
+		}
+	}
+	t.Run("stopped", func(t *testing.T) {
+		test(t, func(_ *member, pid int) {
+			if err := syscall.Kill(pid, syscall.SIGSTOP); err != nil {
+				t.Fatal(err)
+			}
+		})
+	})
+	t.Run("cut-off", func(t *testing.T) {
+		test(t, func(to *member, _ int) { firewall{t}.Cut(to.addrs[0]) })
+	})
+}
+
+func runNode3(t *testing.T, a apart) (pid int) {
+	t.Helper()
+	b, err := json.Marshal(a)
+	if err != nil {
+		t.Fatal(err)
+	}
+	cmd := exec.Command(os.Args[0])
+	cmd.Env = append(os.Environ(), childEnv+"=node3", apartEnv+"="+string(b))
+	in, err := cmd.StdinPipe()
+	if err != nil {
+		t.Fatal(err)
+	}
+	out, err := cmd.StdoutPipe()
+	if err != nil {
+		t.Fatal(err)
+	}
+	if err := cmd.Start(); err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() {
+		_ = cmd.Process.Signal(syscall.SIGCONT)
+		in.Close()
+		_ = cmd.Wait()
+	})
+	for s := bufio.NewScanner(out); s.Scan(); {
+		if s.Text() == "READY" {
+			return cmd.Process.Pid
+		}
+	}
+	t.Fatal("node3 does not start")
+	return 0
+}

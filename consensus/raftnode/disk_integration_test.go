@@ -1,0 +1,356 @@
+//go:build integration
+
+package raftnode
+
+import (
+	"errors"
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"golang.org/x/sys/unix"
+
+	"github.com/picket-ha/picket/integration/testns"
+	"github.com/picket-ha/picket/integration/wait"
+)
+
+// Environment of the child that is a daemon on a disk of its own, as far as its store goes.
+const (
+	diskDir  = "PICKET_TEST_DISK_DIR"
+	diskSize = "PICKET_TEST_DISK_ENTRY" // bytes of an entry; 0 only reads
+)
+
+func init() {
+	children["disk"] = func(t *testing.T) { inBubble(t, diskChild) }
+}
+
+// diskChild is one life of a node whose store lies in a given directory. It commits entries until
+// the store fails, says which were committed, and ends as the daemon does. Its output is what a test reads.
+func diskChild(t *testing.T) {
+	dir := os.Getenv(diskDir)
+	size := 0
+	_, _ = fmt.Sscan(os.Getenv(diskSize), &size)
+	c := newCluster(t, 1, 1)
+	m := c.members[0]
+	m.dir = dir
+	c.tune = func(o *Options) {
+		o.Fatal = func(err error) {
+			fmt.Printf("\nFATAL %v\n", err)
+			os.Exit(71)
+		}
+	}
+	if err := c.open(m); err != nil {
+		fmt.Printf("\nREFUSED %v\n", err)
+		os.Exit(70)
+	}
+	if !m.node.Bootstrapped() {
+		if err := m.node.Bootstrap(); err != nil {
+			t.Fatal(err)
+		}
+	}
+	wait.Until(t, 10*time.Second, "it leads", m.node.IsLeader)
+	if err := m.node.Barrier(wait.Context(t, 10*time.Second)); err != nil {
+		t.Fatal(err)
+	}
+	for _, e := range m.fsm.list() {
+		fmt.Printf("\nHAS %s\n", name(e))
+	}
+	for i := len(m.fsm.list()); size > 0 && i < 4000; i++ {
+		e := fmt.Sprintf("entry-%d %s", i, strings.Repeat("x", size))
+		if _, _, err := m.node.Propose(wait.Context(t, 20*time.Second), []byte(e)); err != nil {
+			time.Sleep(time.Second) // the store ends the process
+			t.Fatal(err)
+		}
+		fmt.Printf("\nCOMMITTED %s\n", name(e))
+	}
+	fmt.Print("\nWELL\n")
+	c.stop(m)
+}
+
+// name is the first word of an entry, which the FSM of the tests keeps behind its index.
+func name(e string) string {
+	i := strings.Index(e, "entry-")
+	return strings.Fields(e[max(i, 0):])[0]
+}
+
+// life is what a child said.
+type life struct {
+	code       int
+	word       string // its last word: FATAL, REFUSED or WELL
+	text       string
+	has, ended []string
+	out        string
+}
+
+func live(t *testing.T, dir string, size int, before ...string) life {
+	t.Helper()
+	args := append(slices.Clone(before), os.Args[0], "-test.v", "-test.timeout=100s")
+	cmd := exec.Command(args[0], args[1:]...)
+	cmd.Env = append(os.Environ(), childEnv+"=disk", diskDir+"="+dir, fmt.Sprintf("%s=%d", diskSize, size))
+	out, _ := cmd.CombinedOutput()
+	l := life{code: cmd.ProcessState.ExitCode(), out: string(out)}
+	for line := range strings.Lines(l.out) {
+		word, rest, _ := strings.Cut(strings.TrimSpace(line), " ")
+		switch word {
+		case "HAS":
+			l.has = append(l.has, rest)
+		case "COMMITTED":
+			l.ended = append(l.ended, rest)
+		case "FATAL", "REFUSED", "WELL":
+			l.word, l.text = word, rest
+		}
+	}
+	t.Logf("exit %d, %d there before, %d committed: %s %s", l.code, len(l.has), len(l.ended), l.word, l.text)
+	return l
+}
+
+// stopped demands that the store ended the process, with a sentence that holds the words.
+func (l life) stopped(t *testing.T, words ...string) {
+	t.Helper()
+	if l.word != "FATAL" || l.code != 71 {
+		t.Fatalf("the process did not end by its store: %d %q\n%s", l.code, l.word, l.out)
+	}
+	l.says(t, words...)
+}
+
+func (l life) says(t *testing.T, words ...string) {
+	t.Helper()
+	for _, w := range words {
+		if !strings.Contains(l.text, w) {
+			t.Errorf("%s %q does not say %q", l.word, l.text, w)
+		}
+	}
+}
+
+// kept demands that a later life has everything that earlier ones had committed.
+func (l life) kept(t *testing.T, earlier ...life) {
+	t.Helper()
+	if l.word != "WELL" {
+		t.Fatalf("it did not start: %s %s\n%s", l.word, l.text, l.out)
+	}
+	for _, e := range earlier {
+		for _, x := range append(e.has, e.ended...) {
+			if !slices.Contains(l.has, x) {
+				t.Fatalf("%s was committed and is lost", x)
+			}
+		}
+	}
+}
+
+func mountTmpfs(t *testing.T, dir, size string) {
+	t.Helper()
+	if err := os.MkdirAll(dir, 0o700); err != nil {
+		t.Fatal(err)
+	}
+	if err := unix.Mount("tmpfs", dir, "tmpfs", 0, "size="+size); err != nil {
+		t.Skipf("needs to mount a tmpfs: %v", err)
+	}
+	t.Cleanup(func() { _ = unix.Unmount(dir, unix.MNT_DETACH) })
+}
+
+// fill leaves no byte free.
+func fill(t *testing.T, dir string) {
+	t.Helper()
+	f, err := os.Create(filepath.Join(dir, "filler"))
+	if err != nil {
+		return // not even that
+	}
+	defer f.Close()
+	for _, n := range []int{64 << 10, 4 << 10, 1} {
+		for err = nil; err == nil; {
+			_, err = f.Write(make([]byte, n))
+		}
+		if !errors.Is(err, unix.ENOSPC) {
+			t.Fatal(err)
+		}
+	}
+}
+
+// A full disk ends the process with a sentence, does so at every start until there is room, and then
+// nothing that was committed is missing.
+func TestFullDisk(t *testing.T) {
+	t.Parallel()
+	if !testns.Apart(t, unix.CLONE_NEWNS) {
+		return
+	}
+	base := filepath.Join(t.TempDir(), "lib")
+	mountTmpfs(t, base, "2m")
+	dir := filepath.Join(base, "raft")
+	first := live(t, dir, 4<<10)
+	first.stopped(t, "raft.db", "is full", dir)
+	if len(first.ended) < 10 {
+		t.Errorf("only %d entries were committed before the disk was full: the test saw nothing", len(first.ended))
+	}
+	fill(t, base)
+	for range 2 {
+		again := live(t, dir, 4<<10)
+		if again.word != "REFUSED" {
+			t.Fatalf("it started on a full disk: %s", again.out)
+		}
+		again.says(t, "no space left on device", "is full", dir)
+	}
+	if err := os.Remove(filepath.Join(base, "filler")); err != nil {
+		t.Fatal(err)
+	}
+	if err := unix.Mount("tmpfs", base, "tmpfs", unix.MS_REMOUNT, "size=16m"); err != nil {
+		t.Fatal(err)
+	}
+	live(t, dir, 0).kept(t, first)
+}
+
+// Who is told to free space must find that df agrees: a thin pool under a file system is full while that has room.
+func TestWayOutOfNoRoom(t *testing.T) {
+	t.Parallel()
+	if !testns.Apart(t, unix.CLONE_NEWNS) {
+		return
+	}
+	dir := t.TempDir()
+	mountTmpfs(t, dir, "32m")
+	if way := WayOut(unix.ENOSPC, dir); !strings.Contains(way, "thin pool") {
+		t.Errorf("with room in the file system: %s", way)
+	}
+	if way := WayOut(unix.EDQUOT, dir); strings.Contains(way, "thin pool") {
+		t.Errorf("over a quota: %s", way)
+	}
+	fill(t, dir)
+	if way := WayOut(unix.ENOSPC, dir); !strings.Contains(way, "is full: free some space") {
+		t.Errorf("without room in the file system: %s", way)
+	}
+}
+
+// The disk under the file system fails while it writes back: fsync says so, the process ends, and what
+// a later life shows is what the disk holds. ext4 on a loop device on a tmpfs that is too small.
+func TestFsyncError(t *testing.T) {
+	t.Parallel()
+	for _, tool := range []string{"mkfs.ext4", "mount", "umount"} {
+		if _, err := exec.LookPath(tool); err != nil {
+			t.Skipf("needs %s: %v", tool, err)
+		}
+	}
+	if os.Geteuid() != 0 {
+		t.Skip("needs root, to mount a file system on a loop device")
+	}
+	if !testns.Apart(t, unix.CLONE_NEWNS) {
+		return
+	}
+	base := t.TempDir()
+	under, on := filepath.Join(base, "under"), filepath.Join(base, "on")
+	mountTmpfs(t, under, "12m")
+	img := filepath.Join(under, "img")
+	if err := os.WriteFile(img, nil, 0o600); err != nil {
+		t.Fatal(err)
+	}
+	if err := errors.Join(os.Truncate(img, 64<<20), os.Mkdir(on, 0o700)); err != nil {
+		t.Fatal(err)
+	}
+	run(t, "mkfs.ext4", "-q", "-F", "-J", "size=4", img)
+	if out, err := exec.Command("mount", "-o", "loop", img, on).CombinedOutput(); err != nil {
+		t.Skipf("needs a loop device: %v: %s", err, out)
+	}
+	t.Cleanup(func() { _ = exec.Command("umount", on).Run() }) // the loop device goes with the last mount
+	dir := filepath.Join(on, "raft")
+	first := live(t, dir, 32<<10)
+	first.stopped(t, "raft.db", "dmesg")
+	if len(first.ended) < 5 {
+		t.Errorf("only %d entries were committed: the test saw nothing", len(first.ended))
+	}
+	// At once, with the kernel's cache as the failed write left it: whatever it does, it invents nothing.
+	if again := live(t, dir, 32<<10); again.word == "WELL" || (again.word == "FATAL" && len(again.has) > 0 && len(again.has) < len(first.ended)) {
+		t.Errorf("a life on a failing disk: %s, with %d of %d entries", again.word, len(again.has), len(first.ended))
+	}
+	if err := unix.Mount("tmpfs", under, "tmpfs", unix.MS_REMOUNT, "size=128m"); err != nil {
+		t.Fatal(err)
+	}
+	run(t, "umount", on)
+	run(t, "mount", "-o", "loop", img, on)
+	live(t, dir, 0).kept(t, first)
+}
+
+// One failed fdatasync among many is enough. strace(1) injects it.
+func TestInjectedFsyncError(t *testing.T) {
+	t.Parallel()
+	if _, err := exec.LookPath("strace"); err != nil {
+		t.Skipf("needs strace to inject an error: %v", err)
+	}
+	if out, err := exec.Command("strace", "-o", "/dev/null", "true").CombinedOutput(); err != nil {
+		t.Skipf("needs to trace a process: %v: %s", err, out)
+	}
+	dir := filepath.Join(t.TempDir(), "raft")
+	strace := []string{"strace", "-f", "-o", "/dev/null", "-e", "trace=fdatasync,fsync", "-e", "inject=fdatasync:error=EIO:when=40"}
+	first := live(t, dir, 1<<10, strace...)
+	first.stopped(t, "raft.db", "input/output error", "the disk under", dir)
+	if len(first.ended) == 0 {
+		t.Error("nothing was committed before: the test saw nothing")
+	}
+	live(t, dir, 0).kept(t, first)
+}
+
+// A snapshot that the disk has no room for is given up without a trace, and the log it was to replace is whole.
+func TestFullDiskAtSnapshot(t *testing.T) {
+	t.Parallel()
+	if !testns.Apart(t, unix.CLONE_NEWNS) {
+		return
+	}
+	inBubble(t, func(t *testing.T) {
+		base := filepath.Join(t.TempDir(), "lib")
+		mountTmpfs(t, base, "4m")
+		c := newCluster(t, 1, 1)
+		m := c.members[0]
+		m.dir = filepath.Join(base, "raft")
+		c.up()
+		for i := range 20 {
+			c.propose(fmt.Sprintf("entry-%d", i))
+		}
+		fill(t, base)
+		if err := m.node.Snapshot(wait.Context(t, 10*time.Second)); err == nil {
+			t.Error("a snapshot was taken on a full disk")
+		}
+		if got := m.fatals(); len(got) != 0 {
+			t.Errorf("fatal: %v", got)
+		}
+		if left, err := os.ReadDir(filepath.Join(m.dir, snapDir)); err != nil || len(left) != 0 {
+			t.Errorf("something of the snapshot was left: %v, %v", left, err)
+		}
+		c.stop(m)
+		if err := os.Remove(filepath.Join(base, "filler")); err != nil {
+			t.Fatal(err)
+		}
+		if err := c.open(m); err != nil {
+			t.Fatalf("with room again: %v", err)
+		}
+		wait.Until(t, 10*time.Second, "everything is there", func() bool { return len(m.fsm.list()) >= 20 })
+	})
+}
+
+// Where the file system is gone that the files were on, nothing is written: it comes back with a store of today.
+func TestAnotherDiskInThePlaceIsLeftAlone(t *testing.T) {
+	t.Parallel()
+	if !testns.Apart(t, unix.CLONE_NEWNS) {
+		return
+	}
+	inBubble(t, func(t *testing.T) {
+		c := newCluster(t, 1, 1)
+		m := c.members[0]
+		if err := os.MkdirAll(m.dir, 0o700); err != nil {
+			t.Fatal(err)
+		}
+		if err := unix.Mount("tmpfs", m.dir, "tmpfs", 0, "size=50m"); err != nil {
+			t.Skip("needs to mount: ", err)
+		}
+		c.up()
+		if err := unix.Unmount(m.dir, unix.MNT_DETACH); err != nil {
+			t.Fatal(err)
+		}
+		if err := m.node.WriteAgain(); !errors.Is(err, ErrOther) {
+			t.Errorf("written to another disk: %v", err)
+		}
+		if list, err := os.ReadDir(m.dir); err != nil || len(list) > 0 {
+			t.Errorf("left there: %v, %v", list, err)
+		}
+	})
+}

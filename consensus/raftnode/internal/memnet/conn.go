@@ -1,0 +1,228 @@
+package memnet
+
+import (
+	"bytes"
+	"io"
+	"net"
+	"net/netip"
+	"os"
+	"sync"
+	"syscall"
+	"time"
+
+	"golang.org/x/sys/unix"
+)
+
+// segment is data in flight, or the end of the stream.
+type segment struct {
+	data []byte
+	end  error // io.EOF for FIN, ECONNRESET for RST
+	sent time.Time
+}
+
+// conn is one end of a connection. Network.mu guards its fields.
+type conn struct {
+	n             *Network
+	local, remote netip.AddrPort
+	peer          *conn
+	readable      *sync.Cond
+
+	received bytes.Buffer
+	eof      bool  // the peer has closed its end
+	err      error // why this end can no longer be used
+
+	unacked      []segment
+	transmitting bool // a call of transmit is scheduled
+	bytesAcked   uint64
+	lastAck      time.Time
+
+	resetOnClose                bool
+	userTimeout                 time.Duration
+	readDeadline, writeDeadline time.Time
+	readTimer                   *time.Timer
+}
+
+func (n *Network) newConn(local, remote netip.AddrPort) *conn {
+	c := &conn{n: n, local: local, remote: remote, readable: sync.NewCond(&n.mu), lastAck: time.Now()}
+	n.conns[c] = struct{}{}
+	return c
+}
+
+func expired(deadline time.Time) bool { return !deadline.IsZero() && !time.Now().Before(deadline) }
+
+func (c *conn) opError(op string, err error) error {
+	return &net.OpError{Op: op, Net: "tcp", Source: c.LocalAddr(), Addr: c.RemoteAddr(), Err: err}
+}
+
+func (c *conn) Read(b []byte) (int, error) {
+	c.n.mu.Lock()
+	defer c.n.mu.Unlock()
+	for ; ; c.readable.Wait() {
+		switch {
+		case c.err == net.ErrClosed:
+			return 0, c.opError("read", c.err)
+		case expired(c.readDeadline):
+			return 0, c.opError("read", os.ErrDeadlineExceeded)
+		case c.received.Len() > 0:
+			return c.received.Read(b)
+		case c.eof:
+			return 0, io.EOF
+		case c.err != nil:
+			return 0, c.opError("read", c.err)
+		}
+	}
+}
+
+func (c *conn) Write(b []byte) (int, error) {
+	c.n.mu.Lock()
+	defer c.n.mu.Unlock()
+	switch {
+	case c.err != nil:
+		return 0, c.opError("write", c.err)
+	case expired(c.writeDeadline):
+		return 0, c.opError("write", os.ErrDeadlineExceeded)
+	}
+	c.send(segment{data: bytes.Clone(b)})
+	return len(b), nil
+}
+
+func (c *conn) Close() error {
+	c.n.mu.Lock()
+	defer c.n.mu.Unlock()
+	switch {
+	case c.err == net.ErrClosed:
+		return c.opError("close", c.err)
+	case c.resetOnClose:
+		c.abort(net.ErrClosed)
+	case c.err == nil:
+		c.send(segment{end: io.EOF})
+	}
+	c.fail(net.ErrClosed)
+	return nil
+}
+
+// fail makes this end unusable.
+func (c *conn) fail(err error) {
+	c.err = err
+	delete(c.n.conns, c)
+	c.readable.Broadcast()
+}
+
+// abort fails this end, discards its data in flight and resets the peer.
+func (c *conn) abort(err error) {
+	if c.err != nil {
+		return
+	}
+	c.fail(err)
+	c.unacked = nil
+	c.send(segment{end: syscall.ECONNRESET})
+}
+
+func (c *conn) send(s segment) {
+	s.sent = time.Now()
+	c.unacked = append(c.unacked, s)
+	c.transmitAfter(Latency)
+}
+
+func (c *conn) transmitAfter(d time.Duration) {
+	if !c.transmitting {
+		c.transmitting = true
+		c.n.after(d, c.transmit)
+	}
+}
+
+// transmit delivers, in order, the segments that are due.
+func (c *conn) transmit() {
+	c.transmitting = false
+	for len(c.unacked) > 0 {
+		s := c.unacked[0]
+		age := time.Since(s.sent)
+		if age < Latency {
+			c.transmitAfter(Latency - age)
+			return
+		}
+		if c.n.drops(c.local.Addr(), c.remote.Addr()) {
+			c.transmitAfter(retransmitAfter)
+			if c.userTimeout > 0 && age >= c.userTimeout {
+				c.abort(syscall.ETIMEDOUT)
+			}
+			return
+		}
+		c.unacked = c.unacked[1:]
+		c.bytesAcked, c.lastAck = c.bytesAcked+uint64(len(s.data)), time.Now()
+		c.peer.receive(s)
+	}
+}
+
+func (c *conn) receive(s segment) {
+	switch {
+	case c.err != nil:
+		if s.end == nil {
+			c.send(segment{end: syscall.ECONNRESET})
+		}
+	case s.end == io.EOF:
+		c.eof = true
+	case s.end != nil:
+		c.fail(s.end)
+	default:
+		c.received.Write(s.data)
+	}
+	c.readable.Broadcast()
+}
+
+func (c *conn) LocalAddr() net.Addr  { return net.TCPAddrFromAddrPort(c.local) }
+func (c *conn) RemoteAddr() net.Addr { return net.TCPAddrFromAddrPort(c.remote) }
+
+func (c *conn) SetDeadline(t time.Time) error {
+	_ = c.SetReadDeadline(t)
+	return c.SetWriteDeadline(t)
+}
+
+func (c *conn) SetReadDeadline(t time.Time) error {
+	c.n.mu.Lock()
+	defer c.n.mu.Unlock()
+	if c.readTimer != nil {
+		c.readTimer.Stop()
+	}
+	if c.readDeadline = t; !t.IsZero() {
+		c.readTimer = c.n.after(time.Until(t), c.readable.Broadcast)
+	}
+	return nil
+}
+
+func (c *conn) SetWriteDeadline(t time.Time) error {
+	c.n.mu.Lock()
+	defer c.n.mu.Unlock()
+	c.writeDeadline = t
+	return nil
+}
+
+// SetLinger with zero makes Close reset the connection.
+func (c *conn) SetLinger(sec int) error {
+	c.n.mu.Lock()
+	defer c.n.mu.Unlock()
+	c.resetOnClose = sec == 0
+	return nil
+}
+
+// SetUserTimeout sets TCP_USER_TIMEOUT and enables keepalive.
+func (c *conn) SetUserTimeout(d time.Duration) error {
+	c.n.mu.Lock()
+	defer c.n.mu.Unlock()
+	c.userTimeout = d
+	return nil
+}
+
+// TCPInfo returns the fields of TCP_INFO that describe acknowledgements.
+func (c *conn) TCPInfo() (*unix.TCPInfo, error) {
+	c.n.mu.Lock()
+	defer c.n.mu.Unlock()
+	if c.err != nil {
+		return nil, c.err
+	}
+	return &unix.TCPInfo{
+		Unacked:       uint32(len(c.unacked)),
+		Bytes_acked:   c.bytesAcked,
+		Last_ack_recv: uint32(time.Since(c.lastAck).Milliseconds()),
+	}, nil
+}

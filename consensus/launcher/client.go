@@ -49,8 +49,18 @@ type Client struct {
 	Spare func() error
 	Log   *slog.Logger
 
+	testPatience time.Duration // replaces patience if it is not zero
+
 	mu    sync.Mutex
 	asked time.Time // when Spare was last called; guarded by mu
+}
+
+// maxSilence returns how long a launcher may be silent. The receiver may be nil.
+func (c *Client) maxSilence() time.Duration {
+	if c != nil && c.testPatience != 0 {
+		return c.testPatience
+	}
+	return patience
 }
 
 var client atomic.Pointer[Client]
@@ -127,7 +137,7 @@ func (c *Client) start(ctx context.Context, p Program, files []*os.File) (*Proce
 	}
 	var a answer
 	answers := gob.NewDecoder(conn)
-	_ = conn.SetDeadline(time.Now().Add(patience))
+	_ = conn.SetDeadline(time.Now().Add(c.maxSilence()))
 	if _, _, err = conn.WriteMsgUnix([]byte{0}, unix.UnixRights(fds...), nil); err == nil {
 		err = gob.NewEncoder(conn).Encode(p)
 	}
@@ -183,7 +193,7 @@ func (c *Client) wait(conn *net.UnixConn, answers *gob.Decoder, proc *os.Process
 		case <-look.C:
 			if hasEnded(proc) {
 				look.Stop()
-				_ = conn.SetDeadline(time.Now().Add(patience))
+				_ = conn.SetDeadline(time.Now().Add(c.maxSilence()))
 			}
 		case err := <-told:
 			if err == nil {

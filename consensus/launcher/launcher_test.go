@@ -102,8 +102,10 @@ func TestRun(t *testing.T) {
 			t.Setenv("SECRET", "x")
 			parent := os.Getpid()
 			if way != "forked" {
-				if _, socket := confined(t); way == "launched" {
+				if c, socket := confined(t); way == "launched" {
 					parent = serving(t, socket).Process.Pid
+				} else {
+					c.testPatience = pause // no launcher will ever answer
 				}
 			}
 			p := shell(`echo $PPID $SECRET$X; pwd; cat; ls /proc/$$/fd >&2; exit 3`)
@@ -173,10 +175,11 @@ func TestKilled(t *testing.T) {
 func TestHung(t *testing.T) {
 	for _, owes := range []string{"start", "code"} {
 		t.Run(owes, func(t *testing.T) {
-			_, socket := confined(t)
+			c, socket := confined(t)
 			l := serving(t, socket)
 			proc, in := waiting(t, false)
 			freeze(t, l)
+			c.testPatience = pause // the launcher will never answer again
 			var err error
 			if owes == "start" {
 				_, err = Start(t.Context(), shell("true"))

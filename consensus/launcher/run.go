@@ -18,7 +18,7 @@ const drainTimeout = 200 * time.Millisecond
 func Run(ctx context.Context, p Program, input string, stdout, stderr io.Writer) (int, error) {
 	p.Tied = true
 	start := func(files []*os.File) (*Process, error) {
-		within := patience
+		within := client.Load().maxSilence()
 		if end, ok := ctx.Deadline(); ok {
 			within = min(within, time.Until(end)/2)
 		}

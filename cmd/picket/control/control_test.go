@@ -16,6 +16,7 @@ import (
 	"strings"
 	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"go.uber.org/goleak"
@@ -213,6 +214,7 @@ func TestOperationCheck(t *testing.T) {
 
 // TestBadRequests sends raw bytes.
 func TestBadRequests(t *testing.T) {
+	t.Parallel()
 	path := serve(t, &fake{EventLog: NewEventLog(8)}, Options{PeerOf: as(0), ReadTimeout: time.Minute})
 	for _, c := range []struct{ req, want string }{
 		{"GET /nothing HTTP/1.1\r\nHost: x\r\n\r\n", "404"},
@@ -242,93 +244,95 @@ func post(body string) string {
 }
 
 func TestSlowRequestOutlivesReadTimeout(t *testing.T) {
-	f := &fake{
-		EventLog: NewEventLog(8),
-		operate: func(ctx context.Context, _ Operation) (Answer, error) {
-			select {
-			case <-ctx.Done():
-				return Answer{}, ctx.Err()
-			case <-time.After(400 * time.Millisecond):
-				return Answer{Text: "done"}, nil
-			}
-		},
-	}
-	c := NewClient(serve(t, f, Options{PeerOf: as(0), ReadTimeout: 100 * time.Millisecond}))
-	if a, err := c.Operate(context.Background(), Operation{Kind: "fence", Node: "n"}); err != nil || a.Text != "done" {
-		t.Errorf("%+v %v", a, err)
-	}
+	synctest.Test(t, func(t *testing.T) {
+		f := &fake{
+			EventLog: NewEventLog(8),
+			operate: func(ctx context.Context, _ Operation) (Answer, error) {
+				select {
+				case <-ctx.Done():
+					return Answer{}, ctx.Err()
+				case <-time.After(400 * time.Millisecond):
+					return Answer{Text: "done"}, nil
+				}
+			},
+		}
+		c := servePipes(t, f, Options{ReadTimeout: 100 * time.Millisecond}).client()
+		if a, err := c.Operate(context.Background(), Operation{Kind: "fence", Node: "n"}); err != nil || a.Text != "done" {
+			t.Errorf("%+v %v", a, err)
+		}
+	})
 }
 
 func TestRequestTimeout(t *testing.T) {
-	f := &fake{EventLog: NewEventLog(8), status: func(ctx context.Context) (Status, error) { <-ctx.Done(); return Status{}, ctx.Err() }}
-	c := NewClient(serve(t, f, Options{RequestTimeout: 50 * time.Millisecond}))
-	if _, err := c.Status(context.Background()); ExitCode(err) != ExitUnavailable {
-		t.Errorf("%v", err)
-	}
+	synctest.Test(t, func(t *testing.T) {
+		f := &fake{EventLog: NewEventLog(8), status: func(ctx context.Context) (Status, error) { <-ctx.Done(); return Status{}, ctx.Err() }}
+		c := servePipes(t, f, Options{RequestTimeout: 50 * time.Millisecond}).client()
+		if _, err := c.Status(context.Background()); ExitCode(err) != ExitUnavailable {
+			t.Errorf("%v", err)
+		}
+	})
 }
 
 func TestEventsFollow(t *testing.T) {
-	l := NewEventLog(8)
-	for i := range 20 {
-		l.Append(Event{Kind: "node", Text: fmt.Sprint(i)})
-	}
-	c := NewClient(serve(t, &fake{EventLog: l}, Options{ReadTimeout: 50 * time.Millisecond}))
-	var got []Event
-	if err := c.Events(context.Background(), 0, false, func(e Event) error { got = append(got, e); return nil }); err != nil {
-		t.Fatal(err)
-	}
-	if len(got) != 9 || got[0].Kind != "gap" || got[1].Seq != 13 || got[8].Seq != 20 {
-		t.Errorf("got %+v", got)
-	}
-	ctx, cancel := context.WithTimeout(context.Background(), 10*time.Second)
-	defer cancel()
-	// The first event is there before the follower; two more come later than the read timeout.
-	enough := errors.New("enough")
-	n := 0
-	err := c.Events(ctx, 19, true, func(e Event) error {
-		if n++; n == 3 {
-			return enough
+	synctest.Test(t, func(t *testing.T) {
+		l := NewEventLog(8)
+		for i := range 20 {
+			l.Append(Event{Kind: "node", Text: fmt.Sprint(i)})
 		}
-		time.AfterFunc(150*time.Millisecond, func() { l.Append(Event{Kind: "node"}) })
-		return nil
+		c := servePipes(t, &fake{EventLog: l}, Options{ReadTimeout: 50 * time.Millisecond}).client()
+		var got []Event
+		if err := c.Events(context.Background(), 0, false, func(e Event) error { got = append(got, e); return nil }); err != nil {
+			t.Fatal(err)
+		}
+		if len(got) != 9 || got[0].Kind != "gap" || got[1].Seq != 13 || got[8].Seq != 20 {
+			t.Errorf("got %+v", got)
+		}
+		ctx, cancel := context.WithTimeout(context.Background(), 10*time.Second)
+		defer cancel()
+		// The first event is there before the follower; two more come later than the read timeout.
+		enough := errors.New("enough")
+		n := 0
+		err := c.Events(ctx, 19, true, func(e Event) error {
+			if n++; n == 3 {
+				return enough
+			}
+			time.AfterFunc(150*time.Millisecond, func() { l.Append(Event{Kind: "node"}) })
+			return nil
+		})
+		if !errors.Is(err, enough) || n != 3 {
+			t.Errorf("followed %d events: %v", n, err)
+		}
 	})
-	if !errors.Is(err, enough) || n != 3 {
-		t.Errorf("followed %d events: %v", n, err)
-	}
 }
 
 // TestSlowReader shows that a reader who stops reading is disconnected while Append never waits.
 func TestSlowReader(t *testing.T) {
-	l := NewEventLog(64)
-	path := serve(t, &fake{EventLog: l}, Options{WriteTimeout: 100 * time.Millisecond})
-	conn, err := net.Dial("unix", path)
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer conn.Close()
-	if _, err := io.WriteString(conn, "GET /v1/events?follow=1 HTTP/1.1\r\nHost: x\r\n\r\n"); err != nil {
-		t.Fatal(err)
-	}
-	line, _ := bufio.NewReaderSize(conn, 16).ReadString('\n')
-	if !strings.Contains(line, "200") {
-		t.Fatalf("answer %q", line)
-	}
-	big := strings.Repeat("x", 10_000)
-	deadline := time.Now().Add(20 * time.Second)
-	for i := 0; ; i++ {
-		began := time.Now()
-		l.Append(Event{Kind: "node", Text: big})
-		if d := time.Since(began); d > time.Second {
+	synctest.Test(t, func(t *testing.T) {
+		const writeTimeout = 100 * time.Millisecond
+		l := NewEventLog(64)
+		conn := servePipes(t, &fake{EventLog: l}, Options{WriteTimeout: writeTimeout}).dial()
+		defer conn.Close()
+		if _, err := io.WriteString(conn, "GET /v1/events?follow=1 HTTP/1.1\r\nHost: x\r\n\r\n"); err != nil {
+			t.Fatal(err)
+		}
+		line, _ := bufio.NewReader(conn).ReadString('\n')
+		if !strings.Contains(line, "200") {
+			t.Fatalf("answer %q", line)
+		}
+		began, big := time.Now(), strings.Repeat("x", 10_000)
+		for range 128 {
+			l.Append(Event{Kind: "node", Text: big})
+			synctest.Wait()
+		}
+		if d := time.Since(began); d > 0 {
 			t.Fatalf("Append took %v", d)
 		}
-		// A write to a connection the server has closed fails: that is how the disconnect shows.
-		if _, err := conn.Write([]byte(" ")); err != nil {
-			return
+		time.Sleep(writeTimeout)
+		synctest.Wait()
+		if _, err := conn.Write([]byte(" ")); err == nil {
+			t.Fatal("a reader that reads nothing is still connected after the write timeout")
 		}
-		if time.Now().After(deadline) {
-			t.Fatal("a reader that reads nothing is still connected after 20 s")
-		}
-	}
+	})
 }
 
 func TestTooManyFollowers(t *testing.T) {

@@ -36,6 +36,7 @@ func (u *users) of(net.Conn) Peer { return Peer{UID: u.Load(), Known: true} }
 // Connections that say nothing, or half of something, keep nobody from an answer: not another user, and not even their
 // own.
 func TestSilentClients(t *testing.T) {
+	t.Parallel()
 	for _, say := range []string{"", "GET /v1/status HTTP/1.1\r\nHost: x\r\n", "POST /v1/operate HTTP/1.1\r\nHost: x\r\nContent-Length: 100\r\n\r\n{"} {
 		u := &users{}
 		path := serve(t, &fake{EventLog: NewEventLog(8)}, Options{PeerOf: u.of})
@@ -54,6 +55,7 @@ func TestSilentClients(t *testing.T) {
 
 // As many users as one likes keep neither root nor one more user from an answer.
 func TestManyUsers(t *testing.T) {
+	t.Parallel()
 	u := &users{}
 	path := serve(t, &fake{EventLog: NewEventLog(8)}, Options{PeerOf: u.of})
 	for uid := range uint32(8) {

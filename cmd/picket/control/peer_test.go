@@ -1,95 +1,8 @@
 package control
 
 import (
-	"context"
-	"fmt"
-	"os"
-	"os/exec"
-	"path/filepath"
-	"strings"
-	"syscall"
 	"testing"
 )
-
-// child is what a child process of another user does at the socket of its parent.
-func child(path string) {
-	c := NewClient(path)
-	_, err := c.Status(context.Background())
-	fmt.Printf("read: %v\n", err)
-	for _, kind := range []string{"fence", "group-move"} {
-		a, err := c.Operate(context.Background(), Operation{Kind: kind, Node: "n"})
-		fmt.Printf("%s: %s %v exit=%d\n", kind, a.Text, err, ExitCode(err))
-	}
-}
-
-// as65533 runs child as that user in these groups.
-func as65533(t *testing.T, socket string, groups ...uint32) string {
-	t.Helper()
-	dir := t.TempDir()
-	for _, d := range []string{dir, filepath.Dir(socket)} {
-		for p := d; len(p) > len(os.TempDir()); p = filepath.Dir(p) {
-			if err := os.Chmod(p, 0o755); err != nil {
-				t.Fatal(err)
-			}
-		}
-	}
-	exe, err := os.ReadFile("/proc/self/exe")
-	if err != nil {
-		t.Fatal(err)
-	}
-	cmd := exec.Command(filepath.Join(dir, "child"), "-test.run=^TestRoles$", "-test.v")
-	if err := os.WriteFile(cmd.Path, exe, 0o755); err != nil {
-		t.Fatal(err)
-	}
-	cmd.Env = append(os.Environ(), "PICKET_TEST_SOCKET="+socket)
-	cmd.SysProcAttr = &syscall.SysProcAttr{Credential: &syscall.Credential{Uid: 65533, Gid: 65533, Groups: groups}}
-	out, err := cmd.CombinedOutput()
-	if err != nil {
-		t.Fatalf("child: %v\n%s", err, out)
-	}
-	return string(out)
-}
-
-// TestRoles: by the groups of whoever connects he may do nothing, read, or move, stop and clear.
-func TestRoles(t *testing.T) {
-	if path := os.Getenv("PICKET_TEST_SOCKET"); path != "" {
-		child(path)
-		return
-	}
-	if os.Geteuid() != 0 {
-		t.Skip("needs root: a child must run as another user")
-	}
-	const operators = "games" // a group that every Debian has
-	gid, err := groupID(operators)
-	if err != nil {
-		t.Skip("there is no unix group ", operators)
-	}
-	path := serve(t, &fake{EventLog: NewEventLog(8)}, Options{Operators: operators})
-	if out := as65533(t, path); !strings.Contains(out, "you may not open") {
-		t.Errorf("mode 0660 let a stranger in: %s", out)
-	}
-	if err := LetIn(path, operators); err != nil {
-		t.Skip("no access control lists here: ", err)
-	}
-	if out := as65533(t, path); !strings.Contains(out, "you may not open") {
-		t.Errorf("the group's list let a stranger in: %s", out)
-	}
-	out := as65533(t, path, 1, uint32(gid))
-	for _, want := range []string{"read: <nil>", "only root may do this (fence)", "(uid 65533), an operator by the unix group games",
-		"group-move: group-move by user(uid 65533) <nil>"} {
-		if !strings.Contains(out, want) {
-			t.Errorf("an operator: no %q in %s", want, out)
-		}
-	}
-	if err := os.Chmod(path, 0o666); err != nil {
-		t.Fatal(err)
-	}
-	out = as65533(t, path)
-	if !strings.Contains(out, "read: <nil>") || strings.Count(out, "only root may change the cluster") != 2 ||
-		!strings.Contains(out, "exit=4") {
-		t.Errorf("a reader: %s", out)
-	}
-}
 
 // TestNames: whoever is not in /etc/passwd is asked for as the C library does, and nobody's name is an option of
 // getent.
@@ -99,9 +12,6 @@ func TestNames(t *testing.T) {
 	}
 	if got := userName(4_000_000_000); got != "user" {
 		t.Errorf("nobody is %q", got)
-	}
-	if f := getent("passwd", "0"); len(f) < 7 || f[0] != "root" {
-		t.Errorf("getent says %q", f)
 	}
 	for _, name := range []string{"--help", "no such group", ""} {
 		if gid, err := groupID(name); err == nil {

@@ -8,6 +8,7 @@ import (
 )
 
 func TestProfile(t *testing.T) {
+	t.Parallel()
 	ctx := context.Background()
 	path := serve(t, &fake{EventLog: NewEventLog(8)}, Options{PeerOf: as(0)})
 	c := NewClient(path)

@@ -1,8 +1,11 @@
+//go:build integration
+
 package machine
 
 import (
 	"bytes"
 	"encoding/json"
+	"fmt"
 	"log/slog"
 	"os"
 	"os/exec"
@@ -22,11 +25,18 @@ type urgent struct {
 	Log string
 }
 
-// TestUrgentProcess is not a test by itself: see becomeUrgent.
-func TestUrgentProcess(t *testing.T) {
+func TestMain(m *testing.M) {
 	if os.Getenv(urgentEnv) == "" {
-		return // run by the tests below
+		os.Exit(m.Run())
 	}
+	if err := reportUrgent(); err != nil {
+		fmt.Fprintln(os.Stderr, err)
+		os.Exit(1)
+	}
+}
+
+// reportUrgent is the child process of becomeUrgent.
+func reportUrgent() error {
 	var log bytes.Buffer
 	TuneRuntime()
 	RaisePriority(slog.New(slog.NewTextHandler(&log, nil)))
@@ -44,7 +54,7 @@ func TestUrgentProcess(t *testing.T) {
 	is, err := SchedulingOf(os.Getpid())
 	close(hold)
 	if err != nil {
-		t.Fatal(err)
+		return err
 	}
 	// The heap must still grow, and shrink, under the lock.
 	big := make([]byte, 100<<20)
@@ -52,21 +62,19 @@ func TestUrgentProcess(t *testing.T) {
 		big[i] = 1
 	}
 	runtime.GC()
-	if err := json.NewEncoder(os.Stderr).Encode(urgent{is, log.String()}); err != nil {
-		t.Fatal(err)
-	}
+	return json.NewEncoder(os.Stderr).Encode(urgent{is, log.String()})
 }
 
 // becomeUrgent makes another process of this binary ask for everything that the daemon asks for.
 func becomeUrgent(t *testing.T, attr *syscall.SysProcAttr) urgent {
 	t.Helper()
-	cmd := exec.Command(os.Args[0], "-test.run", "^TestUrgentProcess$")
+	cmd := exec.Command(os.Args[0])
 	cmd.Env = append(os.Environ(), urgentEnv+"=1", "GORACE=atexit_sleep_ms=0")
 	cmd.SysProcAttr = attr
 	var out, errs bytes.Buffer
 	cmd.Stdout, cmd.Stderr = &out, &errs
 	if err := cmd.Run(); err != nil {
-		if attr.Cloneflags != 0 && out.Len() == 0 {
+		if attr.Cloneflags != 0 && cmd.Process == nil {
 			t.Skipf("needs user namespaces: %v", err)
 		}
 		t.Fatalf("%v\n%s%s", err, out.String(), errs.String())

@@ -11,6 +11,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/picket-ha/picket/cmd/picket/status/statustest"
@@ -31,78 +32,82 @@ func drillable(t *testing.T) *guardTest {
 // TestDrillMeasures: the machine is reset while stamps are written, and the daemon of the next boot declares the
 // measured time.
 func TestDrillMeasures(t *testing.T) {
-	k := drillable(t)
-	ctx, cancel := context.WithCancel(context.Background())
-	defer cancel()
-	begun, ended := make(chan string, 1), make(chan error, 1)
-	go func() { ended <- k.g.drillNow(ctx, begun) }()
-	if what := <-begun; !strings.Contains(what, "/dev/watchdog0") {
-		t.Error(what)
-	}
-	start := time.Now()
-	for !k.f.Dead() {
-		if time.Sleep(time.Millisecond); time.Since(start) > 30*time.Second {
-			t.Fatal("the watchdog was fed")
+	synctest.Test(t, func(t *testing.T) {
+		k := drillable(t)
+		ctx, cancel := context.WithCancel(context.Background())
+		defer cancel()
+		begun, ended := make(chan string, 1), make(chan error, 1)
+		go func() { ended <- k.g.drillNow(ctx, begun) }()
+		if what := <-begun; !strings.Contains(what, "/dev/watchdog0") {
+			t.Error(what)
 		}
-	}
-	path := filepath.Join(k.g.dir, drillStamps)
-	disk, err := os.ReadFile(path) // what a disk has at the reset
-	if err != nil {
-		t.Fatal(err)
-	}
-	cancel()
-	if err := <-ended; !errors.Is(err, context.Canceled) {
-		t.Error(err)
-	}
-	if _, err := os.Stat(path); err == nil {
-		t.Error("a drill that was cut short by a stop left its stamps")
-	}
+		start := time.Now()
+		for !k.f.Dead() {
+			if time.Sleep(time.Millisecond); time.Since(start) > 30*time.Second {
+				t.Fatal("the watchdog was fed")
+			}
+		}
+		path := filepath.Join(k.g.dir, drillStamps)
+		disk, err := os.ReadFile(path) // what a disk has at the reset
+		if err != nil {
+			t.Fatal(err)
+		}
+		cancel()
+		if err := <-ended; !errors.Is(err, context.Canceled) {
+			t.Error(err)
+		}
+		if _, err := os.Stat(path); err == nil {
+			t.Error("a drill that was cut short by a stop left its stamps")
+		}
 
-	if err := os.WriteFile(path, append(disk, "12345"...), 0o600); err != nil { // and a torn line
-		t.Fatal(err)
-	}
-	b := drillable(t)
-	b.g.dir, b.g.boot = k.g.dir, "c"
-	b.g.readDrillOutcome()
-	b.g.look(context.Background())
-	d := readDrill(b.g.dir)
-	if d.Measured < 950*time.Millisecond || d.Measured > 1500*time.Millisecond || d.Error < drillEvery || d.Failed ||
-		d.At == 0 ||
-		d.Timeout != time.Second {
-		t.Errorf("%+v", d)
-	}
-	if !slices.Equal(b.told, []reason.Code{reason.WatchdogDrilled}) {
-		t.Errorf("told %v", b.told)
-	}
-	b.want(t, "drilled", fmt.Sprintf("1s/2s measured=%v", d.Measured))
-	b.told = nil
-	if b.g.readDrillOutcome(); len(b.told) != 0 {
-		t.Errorf("told again: %v", b.told)
-	}
-	b.st.Config.Nodes[0].Watchdog.Timeout = 2 * time.Second
-	b.want(t, "another timeout", fmt.Sprintf("measured=%v", lease.Drill{Timeout: time.Second, Measured: d.Measured}.At(2*time.Second)))
+		if err := os.WriteFile(path, append(disk, "12345"...), 0o600); err != nil { // and a torn line
+			t.Fatal(err)
+		}
+		b := drillable(t)
+		b.g.dir, b.g.boot = k.g.dir, "c"
+		b.g.readDrillOutcome()
+		b.g.look(context.Background())
+		d := readDrill(b.g.dir)
+		if d.Measured < 950*time.Millisecond || d.Measured > 1500*time.Millisecond || d.Error < drillEvery || d.Failed ||
+			d.At == 0 ||
+			d.Timeout != time.Second {
+			t.Errorf("%+v", d)
+		}
+		if !slices.Equal(b.told, []reason.Code{reason.WatchdogDrilled}) {
+			t.Errorf("told %v", b.told)
+		}
+		b.want(t, "drilled", fmt.Sprintf("1s/2s measured=%v", d.Measured))
+		b.told = nil
+		if b.g.readDrillOutcome(); len(b.told) != 0 {
+			t.Errorf("told again: %v", b.told)
+		}
+		b.st.Config.Nodes[0].Watchdog.Timeout = 2 * time.Second
+		b.want(t, "another timeout", fmt.Sprintf("measured=%v", lease.Drill{Timeout: time.Second, Measured: d.Measured}.At(2*time.Second)))
+	})
 }
 
 // TestDrillFails: a watchdog that does not reset the machine is disarmed and reported. It proves nothing until a
 // drill succeeds.
 func TestDrillFails(t *testing.T) {
-	k := drillable(t)
-	// The fake machine dies, and this test does not.
-	if err := k.g.drillNow(context.Background(), make(chan string, 1)); err != nil {
-		t.Fatal(err)
-	}
-	if !slices.Equal(k.told, []reason.Code{reason.WatchdogArmed, reason.WatchdogDrill, reason.WatchdogDrillFailed}) {
-		t.Errorf("told %v", k.told)
-	}
-	k.want(t, "failed", "measured=0s held=false [WATCHDOG_UNVERIFIED]")
-	if _, err := os.Stat(filepath.Join(k.g.dir, drillStamps)); err == nil {
-		t.Error("it left its stamps")
-	}
-	if open, err := k.g.Relax(); open || err != nil || k.f.Running() {
-		t.Error("it cannot be disarmed: ", open, err)
-	}
-	k.g.look(context.Background()) // from the file
-	k.want(t, "still failed", "[WATCHDOG_UNVERIFIED]")
+	synctest.Test(t, func(t *testing.T) {
+		k := drillable(t)
+		// The fake machine dies, and this test does not.
+		if err := k.g.drillNow(context.Background(), make(chan string, 1)); err != nil {
+			t.Fatal(err)
+		}
+		if !slices.Equal(k.told, []reason.Code{reason.WatchdogArmed, reason.WatchdogDrill, reason.WatchdogDrillFailed}) {
+			t.Errorf("told %v", k.told)
+		}
+		k.want(t, "failed", "measured=0s held=false [WATCHDOG_UNVERIFIED]")
+		if _, err := os.Stat(filepath.Join(k.g.dir, drillStamps)); err == nil {
+			t.Error("it left its stamps")
+		}
+		if open, err := k.g.Relax(); open || err != nil || k.f.Running() {
+			t.Error("it cannot be disarmed: ", open, err)
+		}
+		k.g.look(context.Background()) // from the file
+		k.want(t, "still failed", "[WATCHDOG_UNVERIFIED]")
+	})
 }
 
 // TestReadStamps: what the stamps of an earlier boot prove, and when they prove nothing.

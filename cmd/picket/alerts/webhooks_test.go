@@ -21,6 +21,7 @@ import (
 	"github.com/picket-ha/picket/consensus/reason"
 	"github.com/picket-ha/picket/consensus/state"
 	"github.com/picket-ha/picket/integration/hooksim"
+	"github.com/picket-ha/picket/integration/tier"
 )
 
 // pagers keep incidents, and keepers are those with the one that keeps picket's own keys.
@@ -380,7 +381,11 @@ func TestLeaderlessPages(t *testing.T) {
 // TestNothingStaysOpen: whatever comes and goes, whoever leads and whenever receivers are away, what lasts is open at
 // the pagers, and nothing is anywhere once all is well.
 func TestNothingStaysOpen(t *testing.T) {
-	for seed := range uint64(25) {
+	seeds := uint64(10)
+	if tier.Slow {
+		seeds = 25
+	}
+	for seed := range seeds {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				w, dice := openWard(t), rand.New(rand.NewPCG(seed, 0))

@@ -1,3 +1,5 @@
+//go:build integration
+
 package send
 
 import (
@@ -56,6 +58,7 @@ func write(t *testing.T, path, text string) string {
 // TestRealAlertmanager: it tells its own receiver of one alert and of the end of the same one, also where the node's clock
 // is ahead. Its resolve_timeout ends nothing.
 func TestRealAlertmanager(t *testing.T) {
+	t.Parallel()
 	for _, lasted := range []time.Duration{0, time.Minute} { // the end of a short one is dated before its beginning
 		t.Run(lasted.String(), func(t *testing.T) { realAlertmanager(t, lasted) })
 	}
@@ -116,6 +119,7 @@ func realAlertmanager(t *testing.T, lasted time.Duration) {
 
 // TestRealNtfy: the longest message is a message, and its title is as it was written.
 func TestRealNtfy(t *testing.T) {
+	t.Parallel()
 	at := start(t, "ntfy", "/v1/health", func(at, dir string) []string {
 		return []string{"serve", "--config", write(t, filepath.Join(dir, "conf.yml"), "{}"), "--listen-http", at}
 	})

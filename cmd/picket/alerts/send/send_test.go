@@ -12,6 +12,7 @@ import (
 	"net/http/httptest"
 	"os"
 	"path/filepath"
+	"regexp"
 	"strings"
 	"testing"
 	"time"
@@ -32,15 +33,20 @@ const hostile = "it failed\r\nBcc: eve@example.org\r\n\r\n<b>$(touch /tmp/x)</b>
 // letter is an alert whose every text comes from outside.
 func letter(t *testing.T) compose.Letter {
 	t.Helper()
+	return letterWith(hostile)
+}
+
+// letterWith returns an alert that has the given text in every field.
+func letterWith(text string) compose.Letter {
 	item := state.AlertItem{
 		Kind:     state.AlertWrong,
-		Code:     reason.Code(hostile),
+		Code:     reason.Code(text),
 		Severity: reason.Critical,
-		Text:     hostile,
-		Action:   hostile,
-		Subject:  hostile,
-		Node:     hostile,
-		Groups:   []ids.Group{hostile},
+		Text:     text,
+		Action:   text,
+		Subject:  text,
+		Node:     ids.Node(text),
+		Groups:   []ids.Group{ids.Group(text)},
 	}
 	s := state.State{Config: state.Config{Cluster: "prod"}}
 	m := state.AlertMessage{ID: 12, At: 1700000000000, Thread: 7, Items: []state.AlertItem{item}}
@@ -201,17 +207,20 @@ func program(t *testing.T, text string) *state.AlertTarget {
 
 // TestProgram: texts reach a program in its environment, each on one line, and no shell runs what is in them.
 func TestProgram(t *testing.T) {
-	target := program(t, `env | grep -c . >>"$CRM_alert_recipient"; env | grep -c "^Bcc\|^MAIL" >>"$CRM_alert_recipient"
-echo "$CRM_alert_kind $CRM_alert_desc $community" >>"$CRM_alert_recipient"`)
-	if err := sender(t).Send(t.Context(), target, letter(t)); err != nil {
+	marker := filepath.Join(t.TempDir(), "x")
+	target := program(t, `echo "$CRM_alert_kind $CRM_alert_desc $community" >"$CRM_alert_recipient"; env >"$CRM_alert_recipient.env"`)
+	if err := sender(t).Send(t.Context(), target, letterWith(strings.ReplaceAll(hostile, "/tmp/x", marker))); err != nil {
 		t.Fatal(err)
 	}
 	b, err := os.ReadFile(target.Program.Recipient)
-	if lines := strings.Split(string(b), "\n"); err != nil || len(lines) != 4 || lines[1] != "0" ||
-		!strings.HasPrefix(lines[2], "resource it failed Bcc: eve@example.org <b>$(touch /tmp/x)</b> `id`") || !strings.HasSuffix(lines[2], canary) {
+	if lines := strings.Split(string(b), "\n"); err != nil || len(lines) != 2 ||
+		!strings.HasPrefix(lines[0], "resource it failed Bcc: eve@example.org <b>$(touch "+marker+")</b> `id`") || !strings.HasSuffix(lines[0], canary) {
 		t.Errorf("%v: %q", err, b)
 	}
-	if _, err := os.Stat("/tmp/x"); err == nil {
+	if b, err = os.ReadFile(target.Program.Recipient + ".env"); err != nil || regexp.MustCompile(`(?m)^(Bcc|MAIL)`).Match(b) {
+		t.Errorf("a text starts a line of the environment: %v: %q", err, b)
+	}
+	if _, err := os.Stat(marker); err == nil {
 		t.Error("a text was run")
 	}
 	target = program(t, `echo "no route for $community" >&2; exit 3`)
@@ -219,64 +228,9 @@ echo "$CRM_alert_kind $CRM_alert_desc $community" >>"$CRM_alert_recipient"`)
 		t.Errorf("%v", err)
 	}
 	target = program(t, "sleep 3600 & wait")
-	target.Program.Timeout = time.Second // a busy machine may not even begin it
+	target.Program.Timeout = 200 * time.Millisecond // the result is the same if it has not even started by then
 	var f *Failure
 	if err := sender(t).Send(t.Context(), target, letter(t)); !errors.As(err, &f) || !f.Maybe {
 		t.Errorf("a program that hangs: %v", err)
-	}
-}
-
-// TestPacemakersAgents runs those that Pacemaker ships as examples, unchanged.
-func TestPacemakersAgents(t *testing.T) {
-	const dir = "/usr/share/pacemaker/alerts/"
-	text, err := os.ReadFile(dir + "alert_file.sh.sample")
-	if err != nil {
-		t.Skipf("Pacemaker's agents are not installed (packaging/host.sh tools): %v", err)
-	}
-	_, text2, _ := strings.Cut(string(text), "\n")
-	target := program(t, text2)
-	l := letter(t)
-	l.NodeIDs = map[ids.Node]uint64{"node1": 3}
-	l.Items = []state.AlertItem{{Kind: state.AlertFence, Code: reason.LostSilent, Text: "node1 was lost", Subject: "node1", Node: "node1"},
-		{Kind: state.AlertService, Code: reason.GroupRuns, Text: "web went to node2", Node: "node2", Groups: []ids.Group{"web"}},
-		{Kind: state.AlertWrong, Code: reason.DiskFull, Text: "the disk of node2 is almost full", Subject: "node2"},
-		{Kind: state.AlertOver, Code: reason.NodeFenced, Text: "node1 was fenced", Subject: "node1"}}
-	if err := sender(t).Send(t.Context(), target, l); err != nil {
-		t.Fatal(err)
-	}
-	b, err := os.ReadFile(target.Program.Recipient)
-	if err != nil {
-		t.Fatal(err)
-	}
-	var got []string
-	for line := range strings.SplitSeq(strings.TrimSpace(string(b)), "\n") {
-		_, said, _ := strings.Cut(line, ": ")
-		got = append(got, said)
-	}
-	want := []string{"Node 'node1' is now 'lost'", "Fencing Operation off of node1 by node2 for picket@node2: OK (node1 was lost)",
-		"Resource operation 'start' for 'web' on 'node2': ok", "Resource operation 'monitor' for 'node2' on '': the disk of node2 is almost full",
-		"Node 'node1' is now 'member'"}
-	if strings.Join(got, "\n") != strings.Join(want, "\n") {
-		t.Errorf("%s", b)
-	}
-}
-
-// TestPacemakersTraps runs the agent that sends SNMP traps, with a program in the place of snmptrap.
-func TestPacemakersTraps(t *testing.T) {
-	text, err := os.ReadFile("/usr/share/pacemaker/alerts/alert_snmp.sh.sample")
-	if err != nil {
-		t.Skipf("Pacemaker's agents are not installed (packaging/host.sh tools): %v", err)
-	}
-	_, rest, _ := strings.Cut(string(text), "\n")
-	target := program(t, rest)
-	out := target.Program.Recipient
-	trap := program(t, `printf '%s|' "$@" >>`+out+`; echo >>`+out).Program.Path
-	target.Program.Params = []state.Param{{Name: "trap_binary", Value: trap}, {Name: "trap_snmp_persistent_dir", Value: t.TempDir()}}
-	if err := sender(t).Send(t.Context(), target, letter(t)); err != nil {
-		t.Fatal(err)
-	}
-	b, err := os.ReadFile(out)
-	if err != nil || strings.Count(string(b), "\n") != 1 || !strings.Contains(string(b), "NotificationDescription|s|it failed Bcc: eve@example.org <b>$(touch /tmp/x)</b>") {
-		t.Errorf("%v: %s", err, b)
 	}
 }

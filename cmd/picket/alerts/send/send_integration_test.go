@@ -1,0 +1,68 @@
+//go:build integration
+
+package send
+
+import (
+	"os"
+	"strings"
+	"testing"
+
+	"github.com/picket-ha/picket/consensus/ids"
+	"github.com/picket-ha/picket/consensus/reason"
+	"github.com/picket-ha/picket/consensus/state"
+)
+
+// TestPacemakersAgents runs those that Pacemaker ships as examples, unchanged.
+func TestPacemakersAgents(t *testing.T) {
+	const dir = "/usr/share/pacemaker/alerts/"
+	text, err := os.ReadFile(dir + "alert_file.sh.sample")
+	if err != nil {
+		t.Skipf("Pacemaker's agents are not installed: %v", err)
+	}
+	_, text2, _ := strings.Cut(string(text), "\n")
+	target := program(t, text2)
+	l := letter(t)
+	l.NodeIDs = map[ids.Node]uint64{"node1": 3}
+	l.Items = []state.AlertItem{{Kind: state.AlertFence, Code: reason.LostSilent, Text: "node1 was lost", Subject: "node1", Node: "node1"},
+		{Kind: state.AlertService, Code: reason.GroupRuns, Text: "web went to node2", Node: "node2", Groups: []ids.Group{"web"}},
+		{Kind: state.AlertWrong, Code: reason.DiskFull, Text: "the disk of node2 is almost full", Subject: "node2"},
+		{Kind: state.AlertOver, Code: reason.NodeFenced, Text: "node1 was fenced", Subject: "node1"}}
+	if err := sender(t).Send(t.Context(), target, l); err != nil {
+		t.Fatal(err)
+	}
+	b, err := os.ReadFile(target.Program.Recipient)
+	if err != nil {
+		t.Fatal(err)
+	}
+	var got []string
+	for line := range strings.SplitSeq(strings.TrimSpace(string(b)), "\n") {
+		_, said, _ := strings.Cut(line, ": ")
+		got = append(got, said)
+	}
+	want := []string{"Node 'node1' is now 'lost'", "Fencing Operation off of node1 by node2 for picket@node2: OK (node1 was lost)",
+		"Resource operation 'start' for 'web' on 'node2': ok", "Resource operation 'monitor' for 'node2' on '': the disk of node2 is almost full",
+		"Node 'node1' is now 'member'"}
+	if strings.Join(got, "\n") != strings.Join(want, "\n") {
+		t.Errorf("%s", b)
+	}
+}
+
+// TestPacemakersTraps runs the agent that sends SNMP traps, with a program in the place of snmptrap.
+func TestPacemakersTraps(t *testing.T) {
+	text, err := os.ReadFile("/usr/share/pacemaker/alerts/alert_snmp.sh.sample")
+	if err != nil {
+		t.Skipf("Pacemaker's agents are not installed: %v", err)
+	}
+	_, rest, _ := strings.Cut(string(text), "\n")
+	target := program(t, rest)
+	out := target.Program.Recipient
+	trap := program(t, `printf '%s|' "$@" >>`+out+`; echo >>`+out).Program.Path
+	target.Program.Params = []state.Param{{Name: "trap_binary", Value: trap}, {Name: "trap_snmp_persistent_dir", Value: t.TempDir()}}
+	if err := sender(t).Send(t.Context(), target, letter(t)); err != nil {
+		t.Fatal(err)
+	}
+	b, err := os.ReadFile(out)
+	if err != nil || strings.Count(string(b), "\n") != 1 || !strings.Contains(string(b), "NotificationDescription|s|it failed Bcc: eve@example.org <b>$(touch /tmp/x)</b>") {
+		t.Errorf("%v: %s", err, b)
+	}
+}

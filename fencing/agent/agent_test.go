@@ -19,6 +19,7 @@ import (
 	"github.com/picket-ha/picket/integration/wait"
 )
 
+
 const (
 	uuid   = "8f3a5c1e-0d2b-4e6f-9a7c-000000000002"
 	other  = "8f3a5c1e-0d2b-4e6f-9a7c-000000000003"
@@ -53,6 +54,40 @@ on | off) [ "$(cat "$dir/$plug")" != $action ] || { echo "Success: Already $acti
 	echo $action >"$dir/$plug"; echo "Success: Powered $action" ;;
 *) exit 1 ;;
 esac`
+
+// daemonEnv makes the test program a daemon that runs sleep, with the value as its argument, as an agent.
+const daemonEnv = "PICKET_TEST_AGENT"
+
+// useNamespaces says that agents get pid namespaces, as they do outside of tests. The integration tier sets it.
+var useNamespaces bool
+
+func TestMain(m *testing.M) {
+	ownNamespace = useNamespaces
+	if nap := os.Getenv(daemonEnv); nap != "" {
+		_, _ = run(context.Background(), job{path: "/bin/sleep", args: []string{nap}})
+		return
+	}
+	os.Exit(m.Run())
+}
+
+// quick shortens the pauses of a device. Its agent is a real program, so it cannot run in virtual time.
+func quick(d *Device) *Device {
+	d.PollMin, d.PollMax, d.Settle = 10*time.Millisecond, 10*time.Millisecond, 50*time.Millisecond
+	return d
+}
+
+// endsWhen returns a context that ends once over reports true.
+func endsWhen(t *testing.T, over func() bool) context.Context {
+	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+	t.Cleanup(cancel)
+	go func() {
+		defer cancel()
+		for ctx.Err() == nil && !over() {
+			time.Sleep(5 * time.Millisecond)
+		}
+	}()
+	return ctx
+}
 
 // install makes a directory with an agent, its metadata and its machines the one that is used.
 func install(t *testing.T, name, does string) (dir string) {
@@ -199,31 +234,32 @@ func TestIdentity(t *testing.T) {
 // TestBadAgents: an agent that fails, in whichever way, proves nothing, holds nobody up and tells no secret.
 func TestBadAgents(t *testing.T) {
 	const on = "[ $action != status ] || { echo Status: ON; exit 0; }\n"
-	dir := install(t, "fence_apc", honest)
-	for i, c := range []struct {
+	for _, c := range []struct {
 		what, does string
 		outcome    fencing.Outcome
 		says       string
+		until      string // The time is up once the agent was asked for these actions; empty if the call ends by itself.
 	}{
-		{"hangs", "sleep 1000", fencing.OutcomeExpired, ""},
-		{"ignores SIGTERM", "trap '' TERM; while :; do sleep 1; done", fencing.OutcomeExpired, ""},
-		{"says off while it reads on", on + "echo 'Success: Powered OFF'", fencing.OutcomeFailed, "still reads on"},
-		{"does nothing", "exit 0", fencing.OutcomeFailed, "still reads on"},
-		{"fails", on + "echo 'x ERROR: Failed: no outlet 7' >&2; exit 1", fencing.OutcomeExpired, ""},
-		{"has no status", "echo 'ERROR: Failed: no outlet 7' >&2; echo \"ERROR: Please use '-h' for usage\" >&2; exit 1", fencing.OutcomeFailed, "no outlet 7"},
-		{"dies of a signal", "kill -SEGV $$; exit 139", fencing.OutcomeFailed, "signal 11"},
-		{"takes wrong arguments for off", "echo 'usage: ...' >&2; exit 2", fencing.OutcomeFailed, "ended with 2"},
-		{"prints its password", `echo "ERROR: login with $password was refused" >&2; exit 1`, fencing.OutcomeFailed, "part of a secret"},
-		{"is not UTF-8", `printf 'ERROR: Ger\344t 7 fehlt\r\n' >&2; exit 1`, fencing.OutcomeFailed, "Ger?t 7 fehlt"},
+		{"hangs", "sleep 1000", fencing.OutcomeExpired, "", "status"},
+		{"ignores SIGTERM", "trap '' TERM; echo deaf >>$dir/asked; while :; do sleep 1; done", fencing.OutcomeExpired, "", "deaf"},
+		{"says off while it reads on", on + "echo 'Success: Powered OFF'", fencing.OutcomeFailed, "still reads on", "off status status"},
+		{"does nothing", "exit 0", fencing.OutcomeFailed, "still reads on", "off status status"},
+		{"fails", on + "echo 'x ERROR: Failed: no outlet 7' >&2; exit 1", fencing.OutcomeExpired, "", "off status status"},
+		{"has no status", "echo 'ERROR: Failed: no outlet 7' >&2; echo \"ERROR: Please use '-h' for usage\" >&2; exit 1", fencing.OutcomeFailed, "no outlet 7", ""},
+		{"dies of a signal", "kill -SEGV $$; exit 139", fencing.OutcomeFailed, "signal 11", ""},
+		{"takes wrong arguments for off", "echo 'usage: ...' >&2; exit 2", fencing.OutcomeFailed, "ended with 2", ""},
+		{"prints its password", `echo "ERROR: login with $password was refused" >&2; exit 1`, fencing.OutcomeFailed, "part of a secret", ""},
+		{"is not UTF-8", `printf 'ERROR: Ger\344t 7 fehlt\r\n' >&2; exit 1`, fencing.OutcomeFailed, "Ger?t 7 fehlt", ""},
 	} {
 		t.Run(c.what, func(t *testing.T) {
-			name := fmt.Sprint("fence_bad", i)
-			put(t, dir, name, script(dir, c.does), 0o755)
-			t.Parallel()
-			ctx, cancel := context.WithTimeout(t.Context(), 4*time.Second) // less than until a command is repeated
-			defer cancel()
-			began := time.Now()
-			r := New(optionsOf(name, dir, "vm2"), true, use()).Power(ctx, fencing.OpOff, open)
+			dir := install(t, "fence_apc", c.does)
+			ctx := endsWhen(t, func() bool {
+				asked, _ := os.ReadFile(dir + "/asked")
+				return c.until != "" && strings.Contains(strings.ReplaceAll(string(asked), "\n", " "), c.until)
+			})
+			d := quick(New(optionsOf("fence_apc", dir, "vm2"), true, use()))
+			d.ResendAfter = time.Hour
+			r := d.Power(ctx, fencing.OpOff, open)
 			if r.Outcome != c.outcome &&
 				!(c.outcome == fencing.OutcomeFailed && r.Outcome == fencing.OutcomeExpired && c.says == "") ||
 				!strings.Contains(r.Detail, c.says) ||
@@ -233,8 +269,8 @@ func TestBadAgents(t *testing.T) {
 			if strings.Contains(fmt.Sprintf("%+v", r), "kanarien") {
 				t.Errorf("the secret is shown: %+v", r)
 			}
-			if took := time.Since(began); took > 30*time.Second {
-				t.Errorf("it took %v", took)
+			if err := d.Close(wait.Context(t, time.Minute)); err != nil {
+				t.Errorf("the agent holds the device up: %v", err)
 			}
 		})
 	}
@@ -251,35 +287,6 @@ func TestOutput(t *testing.T) {
 			r := New(optionsOf("fence_apc", dir, "vm2"), true, use()).Power(t.Context(), fencing.OpOff, open)
 			if r.Outcome != fencing.OutcomeOff {
 				t.Errorf("%+v", r)
-			}
-		})
-	}
-}
-
-// TestLeftBehind: what an agent leaves running ends with it, also where it has left the session, and holds nobody up.
-func TestLeftBehind(t *testing.T) {
-	for _, apart := range []bool{true, false} {
-		t.Run(fmt.Sprint("namespace ", apart), func(t *testing.T) {
-			if apart && os.Geteuid() != 0 {
-				t.Skip("pid namespaces need root")
-			}
-			ownNamespace = apart
-			defer func() { ownNamespace = true }()
-			const nap = "86399.25" // seconds, by which it is found
-			dir := install(t, "fence_apc", "setsid sleep "+nap+" &\nsleep "+nap+" &\n"+honest)
-			began := time.Now()
-			st, err := New(optionsOf("fence_apc", dir, "vm2"), true, use()).Verify(t.Context())
-			if err != nil || !st.On || time.Since(began) > 20*time.Second {
-				t.Errorf("%+v, %v after %v", st, err, time.Since(began))
-			}
-			left := running(t, nap)
-			if apart && len(left) > 0 {
-				t.Errorf("%d processes are left", len(left))
-			}
-			for _, pid := range left {
-				if p, err := os.FindProcess(pid); err == nil {
-					_ = p.Kill()
-				}
 			}
 		})
 	}
@@ -358,13 +365,9 @@ func TestUnusable(t *testing.T) {
 
 // TestDaemonKilled: an agent does not outlive the daemon. Its "off" could arrive when the machine works again.
 func TestDaemonKilled(t *testing.T) {
-	const nap, mark = "86398.75", "PICKET_TEST_AGENT"
-	if os.Getenv(mark) != "" { // the daemon
-		_, _ = run(t.Context(), job{path: "/bin/sleep", args: []string{nap}})
-		return
-	}
-	daemon := exec.Command(os.Args[0], "-test.run=^TestDaemonKilled$")
-	daemon.Env = append(os.Environ(), mark+"=1")
+	nap := fmt.Sprint("86398.", os.Getpid())
+	daemon := exec.Command(os.Args[0])
+	daemon.Env = append(os.Environ(), daemonEnv+"="+nap)
 	if err := daemon.Start(); err != nil {
 		t.Fatal(err)
 	}

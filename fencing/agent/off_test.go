@@ -60,7 +60,7 @@ func TestOffByItself(t *testing.T) {
 				}
 			}
 			put(t, dir, "vm2", "off", 0o644)
-			r := New(o, true, c.use).Power(t.Context(), fencing.OpOff, open)
+			r := quick(New(o, true, c.use)).Power(t.Context(), fencing.OpOff, open)
 			if r.Check() != nil || (r.Outcome == fencing.OutcomeOff) != c.proves {
 				t.Errorf("%+v, %v", r, r.Check())
 			}
@@ -244,11 +244,20 @@ func TestEarly(t *testing.T) {
 		u := use()
 		u.Boot = c.boot
 		d := New(o, true, u)
+		key := (&session{d: d, port: "vm2"}).key()
+		updateHistory(key, func(p *history) { p.offSince = p.offSince.Add(-c.age) })
+		ctx := t.Context()
 		if c.want != fencing.OutcomeOff {
-			d.Limit = time.Second
+			// The time is up shortly after the machine has first been called off.
+			var called time.Time
+			ctx = endsWhen(t, func() bool {
+				if called.IsZero() && historyOf(key).offBoot == c.boot {
+					called = time.Now()
+				}
+				return !called.IsZero() && time.Since(called) > 300*time.Millisecond
+			})
 		}
-		updateHistory((&session{d: d, port: "vm2"}).key(), func(p *history) { p.offSince = p.offSince.Add(-c.age) })
-		if r := d.Power(t.Context(), fencing.OpOff, open); r.Outcome != c.want || r.Check() != nil {
+		if r := d.Power(ctx, fencing.OpOff, open); r.Outcome != c.want || r.Check() != nil {
 			t.Errorf("%s: %+v", c.what, r)
 		}
 	}

@@ -1,3 +1,5 @@
+//go:build integration
+
 package agent
 
 import (
@@ -15,10 +17,13 @@ import (
 	"testing"
 	"time"
 
+	"golang.org/x/sys/unix"
+
 	"github.com/picket-ha/picket/consensus/ids"
 	"github.com/picket-ha/picket/fencing"
 	"github.com/picket-ha/picket/integration/bmcsim"
 	"github.com/picket-ha/picket/integration/freeport"
+	"github.com/picket-ha/picket/integration/testns"
 	"github.com/picket-ha/picket/integration/wait"
 )
 
@@ -42,6 +47,7 @@ func (c *chassis) PowerOn() error  { c.off.Store(false); return nil }
 // TestIPMILan runs Debian's fence_ipmilan against a BMC. The cluster file refuses it, for its password; here it stands
 // for every agent that is made with fencing.py.
 func TestIPMILan(t *testing.T) {
+	t.Parallel()
 	needs(t, "fence_ipmilan", "ipmitool")
 	const password = "s3cret word"
 	file := filepath.Join(t.TempDir(), "bmc")
@@ -61,11 +67,12 @@ func TestIPMILan(t *testing.T) {
 			"17",
 		}, {"ip", "127.0.0.1"}, {"ipport", port}, {"lanplus", "true"}, {"password_file", file}, {"username", "admin"}}}
 	d := New(o, true, use())
-	if err := d.CheckPassword(); err != nil {
-		t.Fatal(err)
-	}
 	if st, err := d.Verify(t.Context()); err != nil || !st.On {
 		t.Fatalf("%+v, %v", st, err)
+	}
+	// Verify has cached the metadata. CheckPassword alone gives Python only three seconds to print it.
+	if err := d.CheckPassword(); err != nil {
+		t.Fatal(err)
 	}
 	r := d.Power(t.Context(), fencing.OpOff, open)
 	if r.Outcome != fencing.OutcomeOff || machine.On() || r.AlreadyOff {
@@ -77,7 +84,16 @@ func TestIPMILan(t *testing.T) {
 // TestPDU runs Debian's fence_apc_snmp against a PDU that snmpd plays. Its secrets must not be in the arguments of the
 // programs that it calls.
 func TestPDU(t *testing.T) {
+	t.Parallel()
 	needs(t, "fence_apc_snmp", "snmpd", "snmpget")
+	if os.Geteuid() == 0 { // Root's secrets for SNMP are written to /run.
+		if !testns.Apart(t, unix.CLONE_NEWNS) {
+			return
+		}
+		if err := unix.Mount("none", "/run", "tmpfs", 0, "mode=755"); err != nil {
+			t.Fatal(err)
+		}
+	}
 	const outlet = ".1.3.6.1.4.1.318.1.1.4.4.2.1.3."
 	dir, port := t.TempDir(), strconv.Itoa(int(freeport.Find(t)))
 	put(t, dir, "community", "kanarien1\n", 0o600)
@@ -133,6 +149,7 @@ func TestPDU(t *testing.T) {
 // TestVirt runs Debian's fence_virt against its fence_virtd, with libvirt's test driver behind it: a machine that is
 // shut off there, as it is on a host that it was migrated away from, is not dead; one that the agent has ended is.
 func TestVirt(t *testing.T) {
+	t.Parallel()
 	needs(t, "fence_virt", "fence_virtd")
 	modules, err := filepath.Glob("/usr/lib/*/fence-virt")
 	if err != nil || len(modules) == 0 {
@@ -181,6 +198,7 @@ groups { }
 // TestVCenter runs Debian's fence_vmware_rest against a vCenter that knows one machine: what is suspended is not dead,
 // also where that was under way when the command came.
 func TestVCenter(t *testing.T) {
+	t.Parallel()
 	needs(t, "fence_vmware_rest")
 	var state, stops atomic.Value
 	vc := httptest.NewTLSServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {

@@ -6,6 +6,7 @@ import (
 	"net"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/digitalocean/go-libvirt"
@@ -29,7 +30,7 @@ func node1() *guest {
 // at makes the device of node1 at a fake hypervisor, as for a takeover soon after a check that read on.
 func at(f *fake, domain string) *Device {
 	return New(Options{URI: "qemu+unix:///system?socket=" + f.path, Domain: domain, Node: "node1"}, false,
-		device.Use{Node: "node1", UUID: func() string { return nodeUUID }, Takeover: true, SeenOn: true, Awake: true})
+		device.Use{Dial: f.dial, Node: "node1", UUID: func() string { return nodeUUID }, Takeover: true, SeenOn: true, Awake: true})
 }
 
 // power runs one attempt and holds what must be true of every report.
@@ -47,17 +48,17 @@ func power(t *testing.T, d *Device, op fencing.Op, within time.Duration) fencing
 
 func TestOffAndOn(t *testing.T) {
 	g := node1()
-	f := newFake(t, g)
+	f := newUnixFake(t, g)
 	d := at(f, "")
-	st, err := d.Verify(wait.Context(t, 10*time.Second))
+	st, err := d.Verify(wait.Context(t, time.Minute))
 	if err != nil || !st.On || st.Identity != fencing.IdentityMatched || st.GUID != nodeUUID {
 		t.Fatalf("%+v, %v", st, err)
 	}
-	r := power(t, d, fencing.OpOff, 10*time.Second)
+	r := power(t, d, fencing.OpOff, time.Minute)
 	if r.Outcome != fencing.OutcomeOff || r.Identity != fencing.IdentityMatched || r.Sent != 1 || r.AlreadyOff {
 		t.Errorf("%+v", r)
 	}
-	r = power(t, d, fencing.OpOn, 10*time.Second)
+	r = power(t, d, fencing.OpOn, time.Minute)
 	if r.Outcome != fencing.OutcomeOn || r.Sent != 1 {
 		t.Errorf("%+v", r)
 	}
@@ -68,46 +69,52 @@ func TestOffAndOn(t *testing.T) {
 
 // The machine is found by its UUID in whatever order its node read it, and by the name that the operator wrote.
 func TestFound(t *testing.T) {
-	orders := fencing.Orders(nodeUUID)
-	for _, o := range orders {
-		g := &guest{name: "x", uuid: fencing.FormatUUID(o), state: 1}
-		f := newFake(t, &guest{name: "other", uuid: otherUUID}, g)
-		if r := power(t, at(f, ""), fencing.OpOff, 10*time.Second); r.Outcome != fencing.OutcomeOff {
-			t.Errorf("%+v", r)
+	synctest.Test(t, func(t *testing.T) {
+		orders := fencing.Orders(nodeUUID)
+		for _, o := range orders {
+			g := &guest{name: "x", uuid: fencing.FormatUUID(o), state: 1}
+			f := newFake(t, &guest{name: "other", uuid: otherUUID}, g)
+			if r := power(t, at(f, ""), fencing.OpOff, 10*time.Second); r.Outcome != fencing.OutcomeOff {
+				t.Errorf("%+v", r)
+			}
 		}
-	}
-	for _, name := range []string{"node1-vm", nodeUUID, strings.ToUpper(nodeUUID)} {
-		f := newFake(t, node1())
-		if r := power(t, at(f, name), fencing.OpOff, 10*time.Second); r.Outcome != fencing.OutcomeOff {
-			t.Errorf("%s: %+v", name, r)
+		for _, name := range []string{"node1-vm", nodeUUID, strings.ToUpper(nodeUUID)} {
+			f := newFake(t, node1())
+			if r := power(t, at(f, name), fencing.OpOff, 10*time.Second); r.Outcome != fencing.OutcomeOff {
+				t.Errorf("%s: %+v", name, r)
+			}
 		}
-	}
+	})
 }
 
 // Another machine is never touched, whatever port: says.
 func TestAnotherMachine(t *testing.T) {
-	f := newFake(t, &guest{name: "node1-vm", uuid: otherUUID, state: 1})
-	for _, name := range []string{"node1-vm", otherUUID, "", "node9", nodeUUID} {
-		r := power(t, at(f, name), fencing.OpOff, 10*time.Second)
-		if r.Outcome == fencing.OutcomeOff || r.Sent != 0 || f.count(procDestroy) != 0 {
-			t.Errorf("%q: %+v", name, r)
+	synctest.Test(t, func(t *testing.T) {
+		f := newFake(t, &guest{name: "node1-vm", uuid: otherUUID, state: 1})
+		for _, name := range []string{"node1-vm", otherUUID, "", "node9", nodeUUID} {
+			r := power(t, at(f, name), fencing.OpOff, 10*time.Second)
+			if r.Outcome == fencing.OutcomeOff || r.Sent != 0 || f.count(procDestroy) != 0 {
+				t.Errorf("%q: %+v", name, r)
+			}
+			t.Log(r.Detail)
 		}
-		t.Log(r.Detail)
-	}
+	})
 }
 
 // A node that never declared its UUID has no machine that could be searched for; one with a name is not proven.
 func TestUndeclared(t *testing.T) {
-	f := newFake(t, node1())
-	for _, name := range []string{"", "node1-vm"} {
-		d := New(Options{URI: "qemu+unix:///system?socket=" + f.path, Domain: name, Node: "node1"}, false,
-			device.Use{Node: "node1"})
-		st, err := d.Verify(wait.Context(t, 10*time.Second))
-		if (err == nil) != (name != "") || st.Identity != fencing.IdentityUnproven {
-			t.Errorf("%q: %+v, %v", name, st, err)
+	synctest.Test(t, func(t *testing.T) {
+		f := newFake(t, node1())
+		for _, name := range []string{"", "node1-vm"} {
+			d := New(Options{URI: "qemu+unix:///system?socket=" + f.path, Domain: name, Node: "node1"}, false,
+				device.Use{Dial: f.dial, Node: "node1"})
+			st, err := d.Verify(wait.Context(t, 10*time.Second))
+			if (err == nil) != (name != "") || st.Identity != fencing.IdentityUnproven {
+				t.Errorf("%q: %+v, %v", name, st, err)
+			}
+			_ = d.Close(wait.Context(t, 10*time.Second))
 		}
-		_ = d.Close(wait.Context(t, 10*time.Second))
-	}
+	})
 }
 
 // What is no proof that the machine ended on its newest host is none of its death, and nothing is sent.
@@ -125,132 +132,143 @@ func TestOffThatProvesNothing(t *testing.T) {
 		{"coming", int32(libvirt.DomainPaused), int32(libvirt.DomainPausedStartingUp), call.FaultBusy},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			f := newFake(t, &guest{name: "node1-vm", uuid: nodeUUID, state: uint32(c.state), reason: uint32(c.reason)})
-			d := at(f, "")
-			_, err := d.Verify(wait.Context(t, 10*time.Second))
-			if call.FaultOf(err) != c.fault || len(err.Error()) > fencing.MaxDetail {
-				t.Errorf("%v (%s)", err, call.FaultOf(err))
-			}
-			t.Log(err)
-			for _, op := range []fencing.Op{fencing.OpOff, fencing.OpOn} {
-				if r := power(t, d, op, 10*time.Second); r.Outcome != fencing.OutcomeFailed || r.Sent != 0 {
-					t.Errorf("%+v", r)
+			synctest.Test(t, func(t *testing.T) {
+				f := newFake(t, &guest{name: "node1-vm", uuid: nodeUUID, state: uint32(c.state), reason: uint32(c.reason)})
+				d := at(f, "")
+				_, err := d.Verify(wait.Context(t, 10*time.Second))
+				if call.FaultOf(err) != c.fault || len(err.Error()) > fencing.MaxDetail {
+					t.Errorf("%v (%s)", err, call.FaultOf(err))
 				}
-			}
-			if n := f.count(procDestroy) + f.count(procCreate); n != 0 {
-				t.Errorf("%d power commands", n)
-			}
+				t.Log(err)
+				for _, op := range []fencing.Op{fencing.OpOff, fencing.OpOn} {
+					if r := power(t, d, op, 10*time.Second); r.Outcome != fencing.OutcomeFailed || r.Sent != 0 {
+						t.Errorf("%+v", r)
+					}
+				}
+				if n := f.count(procDestroy) + f.count(procCreate); n != 0 {
+					t.Errorf("%d power commands", n)
+				}
+			})
 		})
 	}
 }
 
 // A machine that ended on this host long ago may have been started on another one since.
 func TestOffLongAgo(t *testing.T) {
-	t.Parallel()
-	g := node1()
-	g.state, g.reason = uint32(libvirt.DomainShutoff), uint32(libvirt.DomainShutoffShutdown)
-	f := newFake(t, g)
-	r := power(t, at(f, ""), fencing.OpOff, 10*time.Second)
-	if r.Outcome != fencing.OutcomeOff || !r.AlreadyOff || r.Sent != 1 {
-		t.Errorf("it was on a moment ago: %+v", r)
-	}
-	d := New(Options{URI: "qemu+unix:///system?socket=" + f.path, Node: "node1"}, false,
-		device.Use{Node: "node1", UUID: func() string { return nodeUUID }, Takeover: true, Awake: true})
-	if r := power(t, d, fencing.OpOff, 30*time.Second); r.Outcome != fencing.OutcomeFailed || r.Sent != 0 {
-		t.Errorf("%+v", r)
-	} else {
-		t.Log(r.Detail)
-	}
-	seen := device.Use{Node: "node1", UUID: func() string { return nodeUUID }, Takeover: true, SeenBoot: true}
-	if r := power(t, New(Options{URI: "qemu+unix:///system?socket=" + f.path, Node: "node1"}, false, seen), fencing.OpOff,
-		30*time.Second); r.Outcome != fencing.OutcomeOff {
-		t.Errorf("that boot ran there: %+v", r)
-	}
-	if r := power(t, d, fencing.OpOn, 30*time.Second); r.Outcome != fencing.OutcomeOn {
-		t.Errorf("%+v", r)
-	}
+	synctest.Test(t, func(t *testing.T) {
+		g := node1()
+		g.state, g.reason = uint32(libvirt.DomainShutoff), uint32(libvirt.DomainShutoffShutdown)
+		f := newFake(t, g)
+		r := power(t, at(f, ""), fencing.OpOff, 10*time.Second)
+		if r.Outcome != fencing.OutcomeOff || !r.AlreadyOff || r.Sent != 1 {
+			t.Errorf("it was on a moment ago: %+v", r)
+		}
+		d := New(Options{URI: "qemu+unix:///system?socket=" + f.path, Node: "node1"}, false,
+			device.Use{Dial: f.dial, Node: "node1", UUID: func() string { return nodeUUID }, Takeover: true, Awake: true})
+		if r := power(t, d, fencing.OpOff, 30*time.Second); r.Outcome != fencing.OutcomeFailed || r.Sent != 0 {
+			t.Errorf("%+v", r)
+		} else {
+			t.Log(r.Detail)
+		}
+		seen := device.Use{Dial: f.dial, Node: "node1", UUID: func() string { return nodeUUID }, Takeover: true, SeenBoot: true}
+		if r := power(t, New(Options{URI: "qemu+unix:///system?socket=" + f.path, Node: "node1"}, false, seen), fencing.OpOff,
+			30*time.Second); r.Outcome != fencing.OutcomeOff {
+			t.Errorf("that boot ran there: %+v", r)
+		}
+		if r := power(t, d, fencing.OpOn, 30*time.Second); r.Outcome != fencing.OutcomeOn {
+			t.Errorf("%+v", r)
+		}
+	})
 }
 
 // A machine that moves has a device at each host. Only the one where it runs switches it off.
 func TestMovingMachine(t *testing.T) {
-	was, is := node1(), node1()
-	was.state, was.reason = uint32(libvirt.DomainShutoff), uint32(libvirt.DomainShutoffMigrated)
-	left, here := newFake(t, was), newFake(t, is)
-	if r := power(t, at(left, ""), fencing.OpOff, 10*time.Second); r.Outcome != fencing.OutcomeFailed || r.Sent != 0 {
-		t.Errorf("%+v", r)
-	}
-	if r := power(t, at(here, ""), fencing.OpOff, 10*time.Second); r.Outcome != fencing.OutcomeOff {
-		t.Errorf("%+v", r)
-	}
+	synctest.Test(t, func(t *testing.T) {
+		was, is := node1(), node1()
+		was.state, was.reason = uint32(libvirt.DomainShutoff), uint32(libvirt.DomainShutoffMigrated)
+		left, here := newFake(t, was), newFake(t, is)
+		if r := power(t, at(left, ""), fencing.OpOff, 10*time.Second); r.Outcome != fencing.OutcomeFailed || r.Sent != 0 {
+			t.Errorf("%+v", r)
+		}
+		if r := power(t, at(here, ""), fencing.OpOff, 10*time.Second); r.Outcome != fencing.OutcomeOff {
+			t.Errorf("%+v", r)
+		}
+	})
 }
 
 // The machine's memory reaches another host between the status and the command.
 func TestMovedMeanwhile(t *testing.T) {
-	g := node1()
-	f := newFake(t, g)
-	r := at(f, "").Power(wait.Context(t, 10*time.Second), fencing.OpOff, func(context.Context) error {
-		f.mu.Lock()
-		defer f.mu.Unlock()
-		g.state, g.reason = uint32(libvirt.DomainPaused), uint32(libvirt.DomainPausedMigration)
-		return nil
+	synctest.Test(t, func(t *testing.T) {
+		g := node1()
+		f := newFake(t, g)
+		r := at(f, "").Power(wait.Context(t, 10*time.Second), fencing.OpOff, func(context.Context) error {
+			f.mu.Lock()
+			defer f.mu.Unlock()
+			g.state, g.reason = uint32(libvirt.DomainPaused), uint32(libvirt.DomainPausedMigration)
+			return nil
+		})
+		if r.Outcome != fencing.OutcomeFailed || r.Sent != 0 || f.count(procDestroy) != 0 {
+			t.Errorf("%+v", r)
+		}
 	})
-	if r.Outcome != fencing.OutcomeFailed || r.Sent != 0 || f.count(procDestroy) != 0 {
-		t.Errorf("%+v", r)
-	}
 }
 
 // A transient machine is gone with its run. That proves its death only to who ended it.
 func TestTransient(t *testing.T) {
-	g := node1()
-	g.transient = true
-	f := newFake(t, g)
-	d := at(f, "")
-	if r := power(t, d, fencing.OpOff, 10*time.Second); r.Outcome != fencing.OutcomeOff || r.OffReadings < 2 {
-		t.Errorf("%+v", r)
-	}
-	if r := power(t, d, fencing.OpOff, 10*time.Second); r.Outcome != fencing.OutcomeFailed || r.Sent != 0 {
-		t.Errorf("%+v", r)
-	}
-	f = newFake(t, g)
-	g.state = uint32(libvirt.DomainRunning)
-	r := at(f, "").Power(wait.Context(t, 2*time.Second), fencing.OpOff, func(context.Context) error {
-		f.mu.Lock()
-		defer f.mu.Unlock()
-		f.guests = nil // another ended it, or moved it
-		return nil
+	synctest.Test(t, func(t *testing.T) {
+		g := node1()
+		g.transient = true
+		f := newFake(t, g)
+		d := at(f, "")
+		if r := power(t, d, fencing.OpOff, 10*time.Second); r.Outcome != fencing.OutcomeOff || r.OffReadings < 2 {
+			t.Errorf("%+v", r)
+		}
+		if r := power(t, d, fencing.OpOff, 10*time.Second); r.Outcome != fencing.OutcomeFailed || r.Sent != 0 {
+			t.Errorf("%+v", r)
+		}
+		f = newFake(t, g)
+		g.state = uint32(libvirt.DomainRunning)
+		r := at(f, "").Power(wait.Context(t, 2*time.Second), fencing.OpOff, func(context.Context) error {
+			f.mu.Lock()
+			defer f.mu.Unlock()
+			f.guests = nil // another ended it, or moved it
+			return nil
+		})
+		if r.Outcome == fencing.OutcomeOff {
+			t.Errorf("%+v", r)
+		}
+		t.Log(r.Detail)
 	})
-	if r.Outcome == fencing.OutcomeOff {
-		t.Errorf("%+v", r)
-	}
-	t.Log(r.Detail)
 }
 
 // A qemu that does not die is on.
 func TestStubborn(t *testing.T) {
-	t.Parallel()
-	g := node1()
-	g.stubborn = true
-	r := power(t, at(newFake(t, g), ""), fencing.OpOff, 2*time.Second)
-	if r.Outcome == fencing.OutcomeOff || r.Sent == 0 {
-		t.Errorf("%+v", r)
-	}
-	t.Log(r.Detail)
+	synctest.Test(t, func(t *testing.T) {
+		g := node1()
+		g.stubborn = true
+		r := power(t, at(newFake(t, g), ""), fencing.OpOff, 2*time.Second)
+		if r.Outcome == fencing.OutcomeOff || r.Sent == 0 {
+			t.Errorf("%+v", r)
+		}
+		t.Log(r.Detail)
+	})
 }
 
 func TestPasswordWanted(t *testing.T) {
-	f := newFake(t, node1())
-	f.auth = []uint32{authSASL}
-	d := at(f, "")
-	_, err := d.Verify(wait.Context(t, 10*time.Second))
-	if call.FaultOf(err) != call.FaultLogin || !strings.Contains(err.Error(), "SASL") || !d.LoginRefused() {
-		t.Error(err)
-	}
-	_ = d.Close(wait.Context(t, 10*time.Second))
+	synctest.Test(t, func(t *testing.T) {
+		f := newFake(t, node1())
+		f.auth = []uint32{authSASL}
+		d := at(f, "")
+		_, err := d.Verify(wait.Context(t, 10*time.Second))
+		if call.FaultOf(err) != call.FaultLogin || !strings.Contains(err.Error(), "SASL") || !d.LoginRefused() {
+			t.Error(err)
+		}
+		_ = d.Close(wait.Context(t, 10*time.Second))
+	})
 }
 
 // Whatever the server sends or does not send, a call ends in time, with a sentence, and leaves nothing behind.
 func TestBadServer(t *testing.T) {
-	t.Parallel()
 	hostile := func(size uint32, more ...byte) func(net.Conn, uint32, uint32) bool {
 		return func(c net.Conn, proc, serial uint32) bool {
 			p := packet(proc, serial, 0, more)
@@ -290,36 +308,40 @@ func TestBadServer(t *testing.T) {
 		}), ""},
 	} {
 		t.Run(name, func(t *testing.T) {
-			f := newFake(t, node1())
-			f.answer = c.answer
-			d := at(f, "")
-			within := 10 * time.Second
-			if strings.HasPrefix(name, "silent") {
-				within = 200 * time.Millisecond
-			}
-			_, err := d.Verify(wait.Context(t, within))
-			if call.FaultOf(err) != c.fault {
-				t.Errorf("%v (%s)", err, call.FaultOf(err))
-			}
-			t.Log(err)
-			if err := d.Close(wait.Context(t, 10*time.Second)); err != nil {
-				t.Error(err)
-			}
+			synctest.Test(t, func(t *testing.T) {
+				f := newFake(t, node1())
+				f.answer = c.answer
+				d := at(f, "")
+				within := 10 * time.Second
+				if strings.HasPrefix(name, "silent") {
+					within = 200 * time.Millisecond
+				}
+				_, err := d.Verify(wait.Context(t, within))
+				if call.FaultOf(err) != c.fault {
+					t.Errorf("%v (%s)", err, call.FaultOf(err))
+				}
+				t.Log(err)
+				if err := d.Close(wait.Context(t, 10*time.Second)); err != nil {
+					t.Error(err)
+				}
+			})
 		})
 	}
 }
 
 // Who gives up while the connection is made is not followed by a command.
 func TestGivenUp(t *testing.T) {
-	f := newFake(t, node1())
-	ctx, cancel := context.WithCancel(context.Background())
-	cancel()
-	if r := at(f, "").Power(ctx, fencing.OpOff, open); r.Outcome != fencing.OutcomeExpired || r.Sent != 0 {
-		t.Errorf("%+v", r)
-	}
-	r := at(f, "").Power(wait.Context(t, 10*time.Second), fencing.OpOff,
-		func(context.Context) error { return context.Canceled })
-	if r.Outcome != fencing.OutcomeRefused || f.count(procDestroy) != 0 {
-		t.Errorf("%+v", r)
-	}
+	synctest.Test(t, func(t *testing.T) {
+		f := newFake(t, node1())
+		ctx, cancel := context.WithCancel(context.Background())
+		cancel()
+		if r := at(f, "").Power(ctx, fencing.OpOff, open); r.Outcome != fencing.OutcomeExpired || r.Sent != 0 {
+			t.Errorf("%+v", r)
+		}
+		r := at(f, "").Power(wait.Context(t, 10*time.Second), fencing.OpOff,
+			func(context.Context) error { return context.Canceled })
+		if r.Outcome != fencing.OutcomeRefused || f.count(procDestroy) != 0 {
+			t.Errorf("%+v", r)
+		}
+	})
 }

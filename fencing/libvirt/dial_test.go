@@ -48,7 +48,7 @@ wMq0Om5AJcjxR6fA==
 `
 
 func TestSSHRefused(t *testing.T) {
-	f, dir := newFake(t, node1()), t.TempDir()
+	f, dir := newUnixFake(t, node1()), t.TempDir()
 	s := newSSHD(t, dir)
 	_, secret, err := ed25519.GenerateKey(rand.Reader)
 	if err != nil {
@@ -85,27 +85,4 @@ func TestSocketRefused(t *testing.T) {
 	refusedBy(t, "qemu:///system?socket="+t.TempDir()+"/none", call.FaultRefused, "libvirtd.socket")
 	refusedBy(t, fmt.Sprintf("qemu+tcp://127.0.0.1:%d/system", freeport.Find(t)), call.FaultRefused,
 		"libvirtd-tcp.socket")
-}
-
-// Debian's own libvirtd, and certificates that do not fit.
-func TestTLSRefused(t *testing.T) {
-	t.Parallel()
-	d := newDaemon(t)
-	other := newPKI(t, t.TempDir())
-	mixed := t.TempDir() // the right authority, and a certificate that it did not issue
-	for from, name := range map[string]string{d.pki.file("cacert.pem"): "cacert.pem",
-		other.file("clientcert.pem"): "clientcert.pem",
-		other.file("clientkey.pem"):  "clientkey.pem"} {
-		text, err := os.ReadFile(from)
-		if err != nil {
-			t.Fatal(err)
-		}
-		write(t, filepath.Join(mixed, name), text)
-	}
-	uri := func(host, pki string) string { return "qemu+tls://" + host + ":" + d.tls + "/system?pkipath=" + pki }
-	refusedBy(t, uri("localhost", other.dir), call.FaultLogin, "another authority")
-	refusedBy(t, uri("127.0.0.1", d.pki.dir), call.FaultLogin, "subjectAltName")
-	refusedBy(t, uri("localhost", mixed), call.FaultLogin, "refuses this node's certificate")
-	refusedBy(t, uri("localhost", t.TempDir()), call.FaultPassword, "no such file")
-	refusedBy(t, "qemu+tls://localhost:"+d.tcp+"/system?pkipath="+d.pki.dir, call.FaultProtocol, "does not speak TLS")
 }

@@ -1,6 +1,7 @@
 package libvirt
 
 import (
+	"context"
 	"encoding/binary"
 	"io"
 	"net"
@@ -11,6 +12,7 @@ import (
 	"github.com/digitalocean/go-libvirt"
 
 	"github.com/picket-ha/picket/fencing"
+	"github.com/picket-ha/picket/fencing/internal/memnet"
 )
 
 const (
@@ -34,6 +36,7 @@ type guest struct {
 type fake struct {
 	t    testing.TB
 	path string
+	dial func(ctx context.Context, network, addr string) (net.Conn, error) // nil with a real socket
 
 	mu      sync.Mutex
 	guests  []*guest
@@ -43,19 +46,30 @@ type fake struct {
 	packets int
 }
 
+// newFake starts a fake in memory, for tests in virtual time.
 func newFake(t testing.TB, guests ...*guest) *fake {
-	t.Helper()
-	f := &fake{
-		t:      t,
-		path:   filepath.Join(t.TempDir(), "sock"),
-		guests: guests,
-		auth:   []uint32{0},
-		calls:  map[uint32]int{},
+	network := &memnet.Network{}
+	l := network.Listen()
+	f := serveFake(t, l, guests)
+	f.path = "/libvirt-sock"
+	f.dial = func(ctx context.Context, kind, _ string) (net.Conn, error) {
+		return network.Dial(ctx, kind, l.Addr().String())
 	}
-	l, err := net.Listen("unix", f.path)
+	return f
+}
+
+// newUnixFake starts a fake on a real socket.
+func newUnixFake(t testing.TB, guests ...*guest) *fake {
+	t.Helper()
+	l, err := net.Listen("unix", filepath.Join(t.TempDir(), "sock"))
 	if err != nil {
 		t.Fatal(err)
 	}
+	return serveFake(t, l, guests)
+}
+
+func serveFake(t testing.TB, l net.Listener, guests []*guest) *fake {
+	f := &fake{t: t, path: l.Addr().String(), guests: guests, auth: []uint32{0}, calls: map[uint32]int{}}
 	f.serve(l)
 	return f
 }

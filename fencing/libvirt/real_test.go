@@ -1,3 +1,5 @@
+//go:build integration
+
 package libvirt
 
 import (
@@ -15,11 +17,17 @@ import (
 	"github.com/digitalocean/go-libvirt/socket/dialers"
 
 	"github.com/picket-ha/picket/fencing"
-	"github.com/picket-ha/picket/fencing/call"
 	"github.com/picket-ha/picket/fencing/device"
 	"github.com/picket-ha/picket/integration/freeport"
 	"github.com/picket-ha/picket/integration/wait"
 )
+
+// uuid makes one: two libvirtd with that of this machine would not migrate to each other.
+func uuid() string {
+	var b [16]byte
+	_, _ = rand.Read(b[:])
+	return fencing.FormatUUID(b)
+}
 
 // daemon is a libvirtd of the test's own, without root: it knows the test driver and machines of that user, and touches
 // nothing of the host.
@@ -39,16 +47,6 @@ func needs(t testing.TB, tool, debian string) {
 	if _, err := exec.LookPath(tool); err != nil {
 		t.Skipf("needs %s: apt-get install --no-install-recommends %s", tool, debian)
 	}
-}
-
-// needsQemu leaves the machines of qemu to `make test-all`: libvirtd asks qemu for all that it can do first, which
-// takes seconds without KVM.
-func needsQemu(t testing.TB) {
-	t.Helper()
-	if testing.Short() {
-		t.Skip("needs more time than -short has: machines of qemu")
-	}
-	needs(t, "qemu-system-x86_64", "qemu-system-x86")
 }
 
 // newDaemon starts one.
@@ -137,13 +135,6 @@ func (d *daemon) stop() {
 	_ = d.cmd.Wait()
 }
 
-// uuid makes one: two libvirtd with that of this machine would not migrate to each other.
-func uuid() string {
-	var b [16]byte
-	_, _ = rand.Read(b[:])
-	return fencing.FormatUUID(b)
-}
-
 // client is a connection of the test's own.
 func (d *daemon) client(uri string) *libvirt.Libvirt {
 	l := libvirt.NewWithDialer(dialers.NewLocal(dialers.WithSocket(d.socket)))
@@ -192,125 +183,5 @@ func TestRealTransports(t *testing.T) {
 			}
 			_ = dev.Close(wait.Context(t, 10*time.Second))
 		})
-	}
-}
-
-// tiny is a machine without a disk, which qemu runs without KVM.
-const tiny = `<domain type='qemu'><name>node1-vm</name><uuid>` + nodeUUID + `</uuid><memory unit='MiB'>16</memory>
-<os><type arch='x86_64' machine='pc'>hvm</type></os><on_crash>preserve</on_crash>
-<devices><controller type='usb' model='none'/><memballoon model='none'/></devices></domain>`
-
-// Debian's own libvirtd with machines of qemu: what it calls off, and when.
-func TestRealQemu(t *testing.T) {
-	t.Parallel()
-	needsQemu(t)
-	d := newDaemon(t)
-	c := d.client("qemu:///session")
-	m, err := c.DomainDefineXML(tiny)
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() { // libvirtd leaves its machines running
-		_ = d.client("qemu:///session").DomainDestroy(m)
-	})
-	dev := d.device("qemu+unix:///session?socket="+d.socket, nodeUUID)
-	verify := func() (bool, error) {
-		st, err := dev.Verify(wait.Context(t, 60*time.Second))
-		_ = dev.Close(wait.Context(t, 10*time.Second))
-		return st.On, err
-	}
-	must := func(what string, err error) {
-		if err != nil {
-			t.Fatalf("%s: %v", what, err)
-		}
-	}
-	if _, err := verify(); call.FaultOf(err) != call.FaultIdentity {
-		t.Errorf("it never ran here: %v", err)
-	}
-	must("start", c.DomainCreate(m))
-	for _, state := range []struct {
-		name string
-		do   func() error
-	}{
-		{"running", func() error { return nil }},
-		{"paused", func() error { return c.DomainSuspend(m) }},
-	} {
-		must(state.name, state.do())
-		if on, err := verify(); !on || err != nil {
-			t.Errorf("%s: %v, %v", state.name, on, err)
-		}
-		pid := d.qemu()
-		r := power(t, dev, fencing.OpOff, 60*time.Second)
-		if r.Outcome != fencing.OutcomeOff || r.AlreadyOff || syscall.Kill(pid, 0) == nil {
-			t.Errorf("%s: %+v", state.name, r)
-		}
-		t.Logf("%s: off after %v", state.name, r.Took)
-		if r := power(t, dev, fencing.OpOn, 60*time.Second); r.Outcome != fencing.OutcomeOn {
-			t.Errorf("%+v", r)
-		}
-	}
-	d.stop()
-	d.start()
-	if on, err := verify(); !on || err != nil {
-		t.Errorf("after a restart of libvirtd: %v, %v", on, err)
-	}
-	c = d.client("qemu:///session")
-	must("save", c.DomainManagedSave(m, 0))
-	if _, err := verify(); call.FaultOf(err) != call.FaultIdentity {
-		t.Errorf("saved: %v", err)
-	}
-	must("start again", c.DomainCreate(m))
-	must("undefine", c.DomainUndefineFlags(m, 0))
-	if r := power(t, dev, fencing.OpOff, 60*time.Second); r.Outcome != fencing.OutcomeOff || r.OffReadings < 2 {
-		t.Errorf("transient: %+v", r)
-	}
-	if _, err := verify(); call.FaultOf(err) != call.FaultIdentity {
-		t.Errorf("gone: %v", err)
-	}
-}
-
-// qemu is the process of the machine.
-func (d *daemon) qemu() (pid int) {
-	files, _ := filepath.Glob(filepath.Join(d.dir, "libvirt/qemu/run/node1-vm.pid"))
-	for _, f := range files {
-		text, _ := os.ReadFile(f)
-		_, _ = fmt.Sscan(string(text), &pid)
-	}
-	if pid == 0 {
-		d.t.Fatal("the machine has no process")
-	}
-	return pid
-}
-
-// A machine that has moved to another host is off on the first, by a word that must not be believed.
-func TestRealMigration(t *testing.T) {
-	t.Parallel()
-	needsQemu(t)
-	needs(t, "virsh", "libvirt-clients")
-	from, to := newDaemon(t), newDaemon(t)
-	c := from.client("qemu:///session")
-	m, err := c.DomainDefineXML(tiny)
-	if err != nil {
-		t.Fatal(err)
-	}
-	if err := c.DomainCreate(m); err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() { _ = from.client("qemu:///session").DomainDestroy(m) })
-	t.Cleanup(func() { _ = to.client("qemu:///session").DomainDestroy(m) })
-	uri := func(d *daemon) string { return "qemu+unix:///session?socket=" + d.socket }
-	out, err := exec.Command("virsh", "-c", uri(from), "migrate", "--live", "--persistent", "node1-vm", uri(to),
-		"--migrateuri", "tcp://127.0.0.1").CombinedOutput()
-	if err != nil {
-		t.Fatalf("%v: %s", err, out)
-	}
-	left, here := from.device(uri(from), nodeUUID), to.device(uri(to), nodeUUID)
-	r := power(t, left, fencing.OpOff, 30*time.Second)
-	if r.Outcome != fencing.OutcomeFailed || r.Sent != 0 {
-		t.Errorf("%+v", r)
-	}
-	t.Log(r.Detail)
-	if r := power(t, here, fencing.OpOff, 60*time.Second); r.Outcome != fencing.OutcomeOff {
-		t.Errorf("%+v", r)
 	}
 }

@@ -19,6 +19,7 @@ import (
 	"github.com/picket-ha/picket/consensus/state"
 	"github.com/picket-ha/picket/fencing"
 	"github.com/picket-ha/picket/fencing/device"
+	"github.com/picket-ha/picket/integration/wait"
 )
 
 // TestMain fails where a goroutine is left.
@@ -114,6 +115,11 @@ func (p prober) Power(context.Context, fencing.Op, fencing.Gate) fencing.Report 
 	return fencing.Report{}
 }
 
+// hurried is a context whose deadline is always near, but which ends only with its parent.
+type hurried struct{ context.Context }
+
+func (hurried) Deadline() (time.Time, bool) { return time.Now().Add(200 * time.Millisecond), true }
+
 // TestRemembered: the address of a device that was seen to be the right one is used while no name server knows better,
 // also after a restart.
 func TestRemembered(t *testing.T) {
@@ -131,8 +137,10 @@ func TestRemembered(t *testing.T) {
 		dev := b.Device(func(_ state.FenceDevice, use device.Use) device.Device {
 			return prober{use: use, addr: net.JoinHostPort(bmc, port), id: id}
 		}, func(d state.FenceDevice) device.About { return device.About{Certified: d.IPMI == nil} })(d, device.Use{})
-		ctx, cancel := context.WithTimeout(t.Context(), 3*time.Second)
-		defer cancel()
+		ctx := wait.Context(t, time.Minute)
+		if dns.how.Load() == "silent" && d.IPMI != nil {
+			ctx = hurried{ctx} // This lookup is expected to time out.
+		}
 		_, err := dev.Verify(ctx)
 		return err
 	}

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"golang.org/x/sys/unix"
@@ -135,6 +136,10 @@ func TestReadSystemd(t *testing.T) {
 	base := map[string]string{"proc/1/comm": "systemd", "proc/self/ns/pid": "->" + firstNamespace}
 	ask := func() Systemd { return lay(t, base).ReadSystemd(context.Background()) }
 
+	if systemctlTimeout != 2*time.Second {
+		t.Errorf("systemctl has %v to answer, want 2s", systemctlTimeout)
+	}
+	setSystemctlTimeout(t, time.Minute)
 	script(`printf 'RuntimeWatchdogUSec=0\nRebootWatchdogUSec=0\nKExecWatchdogUSec=0\n'`)
 	if got := ask(); got.Safe() != nil || !got.Is {
 		t.Errorf("a systemd that keeps off: %+v", got)
@@ -144,11 +149,14 @@ func TestReadSystemd(t *testing.T) {
 		t.Errorf("the defaults of systemd: %+v", got)
 	}
 	script("exit 1")
-	if got := ask(); got.Safe() == nil || !strings.Contains(got.Why, "does not answer") {
-		t.Errorf("a systemctl that fails: %+v", got)
-	}
+	synctest.Test(t, func(t *testing.T) { // The clock stands still while systemctl runs, and skips the pauses.
+		if got := ask(); got.Safe() == nil || !strings.Contains(got.Why, "does not answer") {
+			t.Errorf("a systemctl that fails: %+v", got)
+		}
+	})
+	setSystemctlTimeout(t, 100*time.Millisecond)
 	script("exec sleep 60")
-	if got := ask(); got.Safe() == nil || !strings.Contains(got.Why, "within 2s") {
+	if got := ask(); got.Safe() == nil || !strings.Contains(got.Why, "within 100ms") {
 		t.Errorf("a systemctl that hangs: %+v", got)
 	}
 	base["proc/1/comm"] = "busybox"

@@ -4,10 +4,19 @@ import (
 	"os"
 	"strings"
 	"testing"
+	"time"
 )
+
+// setSystemctlTimeout changes systemctlTimeout until the test ends.
+func setSystemctlTimeout(t *testing.T, d time.Duration) {
+	old := systemctlTimeout
+	t.Cleanup(func() { systemctlTimeout = old })
+	systemctlTimeout = d
+}
 
 // TestSystemctlAgain: systemd that is executed anew answers the second question.
 func TestSystemctlAgain(t *testing.T) {
+	setSystemctlTimeout(t, 10*time.Second) // The pause before the second question is a twentieth of it.
 	dir := t.TempDir()
 	const script = "#!/bin/sh\n[ -e DIR/again ] || { : > DIR/again; echo 'Connection reset by peer' >&2; exit 1; }\necho RuntimeWatchdogUSec=0\n"
 	if err := os.WriteFile(dir+"/systemctl", []byte(strings.ReplaceAll(script, "DIR", dir)), 0o755); err != nil {

@@ -11,8 +11,8 @@ import (
 	"time"
 )
 
-// systemctlTimeout bounds one question to systemd.
-const systemctlTimeout = 2 * time.Second
+// systemctlTimeout bounds one question to systemd. Tests change it.
+var systemctlTimeout = 2 * time.Second
 
 // Systemd is what matters of PID 1. Where it is systemd, it feeds watchdogs of its own accord: at any time with
 // RuntimeWatchdogSec=, and in the middle of a shutdown or a kexec with the other two (systemd-system.conf(5)).

@@ -1,0 +1,38 @@
+//go:build integration && slow
+
+package libvirt
+
+import (
+	"testing"
+	"time"
+)
+
+// A fence takes less time than the programs that agents run for it, at the same libvirtd.
+func TestFasterThanPrograms(t *testing.T) {
+	all := rivals(t, false)
+	if len(all) < 2 {
+		t.Skip("needs virsh: apt-get install --no-install-recommends libvirt-clients")
+	}
+	best := map[string]time.Duration{}
+	for range 3 { // by turns: what else the machine does hits each
+		for name, r := range all {
+			start := time.Now()
+			if err := r.off(); err != nil {
+				t.Fatalf("%s: %v", name, err)
+			}
+			took := time.Since(start)
+			if old, ok := best[name]; !ok || took < old {
+				best[name] = took
+			}
+			if err := r.on(); err != nil {
+				t.Fatalf("%s: %v", name, err)
+			}
+		}
+	}
+	t.Log(best)
+	for name, took := range best {
+		if took < best["picket"] {
+			t.Errorf("%s takes %v, picket %v", name, took, best["picket"])
+		}
+	}
+}

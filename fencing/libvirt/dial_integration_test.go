@@ -1,0 +1,34 @@
+//go:build integration
+
+package libvirt
+
+import (
+	"os"
+	"path/filepath"
+	"testing"
+
+	"github.com/picket-ha/picket/fencing/call"
+)
+
+// Debian's own libvirtd, and certificates that do not fit.
+func TestTLSRefused(t *testing.T) {
+	t.Parallel()
+	d := newDaemon(t)
+	other := newPKI(t, t.TempDir())
+	mixed := t.TempDir() // the right authority, and a certificate that it did not issue
+	for from, name := range map[string]string{d.pki.file("cacert.pem"): "cacert.pem",
+		other.file("clientcert.pem"): "clientcert.pem",
+		other.file("clientkey.pem"):  "clientkey.pem"} {
+		text, err := os.ReadFile(from)
+		if err != nil {
+			t.Fatal(err)
+		}
+		write(t, filepath.Join(mixed, name), text)
+	}
+	uri := func(host, pki string) string { return "qemu+tls://" + host + ":" + d.tls + "/system?pkipath=" + pki }
+	refusedBy(t, uri("localhost", other.dir), call.FaultLogin, "another authority")
+	refusedBy(t, uri("127.0.0.1", d.pki.dir), call.FaultLogin, "subjectAltName")
+	refusedBy(t, uri("localhost", mixed), call.FaultLogin, "refuses this node's certificate")
+	refusedBy(t, uri("localhost", t.TempDir()), call.FaultPassword, "no such file")
+	refusedBy(t, "qemu+tls://localhost:"+d.tcp+"/system?pkipath="+d.pki.dir, call.FaultProtocol, "does not speak TLS")
+}

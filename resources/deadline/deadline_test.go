@@ -2,6 +2,7 @@ package deadline
 
 import (
 	"errors"
+	"fmt"
 	"os"
 	"os/exec"
 	"syscall"
@@ -9,15 +10,15 @@ import (
 	"time"
 	"unsafe"
 
-	"github.com/picket-ha/picket/integration/wait"
 	"golang.org/x/sys/unix"
+
+	"github.com/picket-ha/picket/integration/wait"
 )
 
 // lateEnv has the test's own program stop itself while it does what must be in time.
 const lateEnv = "PICKET_TEST_LATE"
 
-// TestDeadline: a process that is stopped while it does what must be in time is ended by the kernel, and never goes on.
-func TestDeadline(t *testing.T) {
+func TestMain(m *testing.M) {
 	if os.Getenv(lateEnv) != "" {
 		var d Timer
 		err := ErrLate
@@ -28,10 +29,15 @@ func TestDeadline(t *testing.T) {
 				return nil
 			})
 		}
-		t.Fatalf("it went on: %v", err)
+		panic(fmt.Sprint("it went on: ", err))
 	}
+	os.Exit(m.Run())
+}
+
+// TestDeadline: a process that is stopped while it does what must be in time is ended by the kernel, and never goes on.
+func TestDeadline(t *testing.T) {
 	ctx := wait.Context(t, time.Minute)
-	cmd := exec.CommandContext(ctx, os.Args[0], "-test.run", "^TestDeadline$")
+	cmd := exec.CommandContext(ctx, os.Args[0])
 	cmd.Env = append(os.Environ(), lateEnv+"=1")
 	out, err := cmd.CombinedOutput() // it is never continued
 	var exit *exec.ExitError

@@ -242,15 +242,7 @@ func TestTakenMeanwhile(t *testing.T) {
 	start(t, a)
 	l.n1.take("eth0", "192.168.60.200/24")
 	l.n2.addr("eth0", "192.168.60.200/24", "")
-	// A question may be lost on a busy machine: then the address is put back, and taken once more.
-	for range backMost {
-		if err := a.Monitor(t.Context()); err != nil {
-			wantErr(t, err, "192.168.60.200 is in use by "+l.n2.mac("eth0").String()+" on eth0")
-			return
-		}
-		l.n1.take("eth0", "192.168.60.200/24")
-	}
-	t.Error("it was put back beside another machine's")
+	wantErr(t, a.Monitor(wait.Context(t, time.Minute)), "192.168.60.200 is in use by "+l.n2.mac("eth0").String()+" on eth0")
 }
 
 // An interface that vanishes and comes back, as when its driver is loaded anew.

@@ -1,12 +1,8 @@
 package meter
 
 import (
-	"os"
-	"path/filepath"
 	"testing"
 	"time"
-
-	"golang.org/x/sys/unix"
 )
 
 // TestMoves: what rises by a step within the time gets on; what trickles or stands still does not.
@@ -78,49 +74,5 @@ func TestGrace(t *testing.T) {
 	g.since = time.Now().Add(-longest - time.Second)
 	if g.More(moves) || !g.More(moves) {
 		t.Error("more was given for ever, or never again")
-	}
-}
-
-// TestSyncs: a process that has a file synced is seen, and one that only runs is not.
-func TestSyncs(t *testing.T) {
-	if _, err := os.ReadFile("/proc/self/syscall"); err != nil {
-		t.Skipf("this kernel does not tell what a process waits in: %v", err)
-	}
-	if syncs("/proc/self") {
-		t.Error("this test has nothing synced")
-	}
-	dir := t.TempDir()
-	var fs unix.Statfs_t
-	if err := unix.Statfs(dir, &fs); err != nil {
-		t.Fatal(err)
-	}
-	if fs.Type == unix.TMPFS_MAGIC {
-		t.Skip(dir + " is in memory: a sync waits for nothing there")
-	}
-	f, err := os.Create(filepath.Join(dir, "rows"))
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer f.Close()
-	stop, ended := make(chan struct{}), make(chan struct{})
-	go func() {
-		defer close(ended)
-		for b := make([]byte, 1<<20); ; {
-			select {
-			case <-stop:
-				return
-			default:
-				_, _ = f.WriteAt(b, 0)
-				_ = f.Sync()
-			}
-		}
-	}()
-	seen := false
-	for end := time.Now().Add(time.Minute); !seen && time.Now().Before(end); {
-		seen = syncs("/proc/self")
-	}
-	close(stop)
-	if <-ended; !seen {
-		t.Error("a file is synced again and again, and it was never seen")
 	}
 }

@@ -29,6 +29,7 @@ func (s *stage) runs(pid string) bool {
 // The life of a resource, and what its agent is told.
 func TestLife(t *testing.T) {
 	t.Parallel()
+	proctest.Need(t, "setsid")
 	s := newStage(t)
 	a := s.agent("", port)
 	if a.Describe() != "agent ocf:test:Fake (one)" || a.opt.ID != "ocf:test:Fake:one" || Instance(a.opt.ID) != "one" {
@@ -68,6 +69,7 @@ func TestLife(t *testing.T) {
 // A daemon that restarts takes over a service whose agent is broken just then. One that has died is not.
 func TestAdoptedWithoutItsAgent(t *testing.T) {
 	t.Parallel()
+	proctest.Need(t, "setsid")
 	s := newStage(t)
 	a := s.agent("", port)
 	wants(t, "start", a.Start(wait.Context(s.t, time.Minute), 1, false), "")
@@ -81,6 +83,7 @@ func TestAdoptedWithoutItsAgent(t *testing.T) {
 // word for is told, and given to it.
 func TestValidation(t *testing.T) {
 	t.Parallel()
+	proctest.Need(t, "setsid")
 	s := newStage(t)
 	for want, params := range map[string][]state.Param{
 		"it needs the parameter 'port'": nil,
@@ -127,6 +130,7 @@ func TestValidation(t *testing.T) {
 // use it up.
 func TestReadyLater(t *testing.T) {
 	t.Parallel()
+	proctest.Need(t, "setsid")
 	const slow = `start) setsid sh -c "sleep 1; %; exec sleep 1000" >/dev/null 2>&1 & echo $! >$D/pid ;;
 monitor) [ -e $D/ready ] && exit 0; exit 7 ;;`
 	g := proctest.NewGroup(t)
@@ -150,6 +154,7 @@ monitor) [ -e $D/ready ] && exit 0; exit 7 ;;`
 // A failed or hanging stop, one that lies, and one that leaves a process: nothing is left, or it is an error.
 func TestStop(t *testing.T) {
 	t.Parallel()
+	proctest.Need(t, "setsid")
 	g := proctest.NewGroup(t)
 	defer g.Wait()
 	for name, c := range map[string]struct{ cases, want string }{
@@ -187,6 +192,7 @@ func TestStop(t *testing.T) {
 // A service whose stop outlives a daemon is not taken for one that runs.
 func TestNotAdoptedWhileItIsStopped(t *testing.T) {
 	t.Parallel()
+	proctest.Need(t, "setsid")
 	s := newStage(t)
 	a := s.agent("stop) : >$D/stopping; until [ -e $D/go ]; do sleep 0.05; done; kill -9 $(cat $D/pid); rm $D/pid ;;\n", port)
 	wants(t, "start", a.Start(wait.Context(t, time.Minute), 1, false), "")

@@ -2,11 +2,16 @@
 
 package ocf
 
-import "testing"
+import (
+	"testing"
+
+	"github.com/picket-ha/picket/resources/internal/proctest"
+)
 
 // The calls are those of Debian's agents, of PAF and of SAPHanaSR.
 func TestToolsAskTheCluster(t *testing.T) {
 	t.Parallel()
+	proctest.Need(t, "grep", "sed")
 	p := newPair(t, `promote) { crm_master -Q -l reboot -v 5; crm_master --lifetime forever --node "node2" --quiet --get-value
 crm_attribute -p -v -INFINITY; crm_attribute --promotion -D -N node2
 crm_attribute --type crm_config --name one_REPL_INFO -s redis_replication -v "a b" -q; crm_attribute -N node2 -n readable -v 1

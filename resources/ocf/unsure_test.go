@@ -11,11 +11,13 @@ import (
 
 	"github.com/picket-ha/picket/integration/wait"
 	"github.com/picket-ha/picket/resources"
+	"github.com/picket-ha/picket/resources/internal/proctest"
 )
 
 // TestUnsure: an agent that cannot say, or is late, says nothing against a service whose processes live.
 func TestUnsure(t *testing.T) {
 	t.Parallel()
+	proctest.Need(t, "setsid")
 	s := newStage(t)
 	a := s.agent("monitor) [ -e $D/say ] && . $D/say; [ -e $D/pid ] && kill -0 $(cat $D/pid) 2>/dev/null && exit 0; exit 7 ;;", port)
 	wants(t, "start", a.Start(wait.Context(t, time.Minute), 1, false), "")
@@ -52,6 +54,7 @@ func TestUnsure(t *testing.T) {
 // TestMissedOnce: an agent that misses its service once is asked again while the processes live.
 func TestMissedOnce(t *testing.T) {
 	t.Parallel()
+	proctest.Need(t, "setsid")
 	for _, code := range []string{"1", "7"} {
 		s := newStage(t)
 		a := s.agent("monitor) [ -e $D/gone ] && exit 7; [ -e $D/miss ] && rm $D/miss && exit "+code+

@@ -1,3 +1,5 @@
+//go:build integration && slow
+
 package postgresql
 
 import (
@@ -130,8 +132,8 @@ func (p *pair) ctx() context.Context { return wait.Context(p, time.Minute) }
 // newPair runs the test in namespaces of its own; it returns nil in the run that has only started that one.
 func newPair(t *testing.T) *pair {
 	programs, _ := filepath.Glob("/usr/lib/postgresql/*/bin/pg_rewind")
-	if len(programs) == 0 || os.Getuid() != 0 || testing.Short() {
-		t.Skip("needs root, and Debian's postgresql (packaging/host.sh tools); not with -short")
+	if len(programs) == 0 || os.Getuid() != 0 {
+		t.Skip("needs root, and Debian's postgresql (packaging/host.sh tools)")
 	}
 	if !testns.Apart(t, unix.CLONE_NEWNS|unix.CLONE_NEWNET|unix.CLONE_NEWIPC) {
 		return nil

@@ -14,6 +14,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/picket-ha/picket/integration/wait"
+	"github.com/picket-ha/picket/resources/internal/proctest"
 )
 
 // A service keeps the standard output of the script that started it, and writes more there than any pipe holds: it
@@ -123,6 +124,7 @@ func exists(path string) bool {
 // found all the same, also when its keeper was killed.
 func TestAnotherControlGroup(t *testing.T) {
 	t.Parallel()
+	proctest.Need(t, "setsid")
 	both(t, func(t *testing.T, opt Options) {
 		h := host(t, opt)
 		if h.base == "" {

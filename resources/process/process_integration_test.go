@@ -32,6 +32,7 @@ func init() { ways = append(ways, "group") }
 // however it hides: another session, no parent, no environment, deaf to SIGTERM. Clear ends all of it.
 func TestServiceOutlivesTheDaemon(t *testing.T) {
 	t.Parallel()
+	proctest.Need(t, "setsid")
 	bothAtOnce(t, func(t *testing.T, opt Options) {
 		pids := filepath.Join(t.TempDir(), "pids")
 		body := `trap '' TERM; setsid env -i /bin/sh -c 'trap "" TERM; echo $$ >>` + pids + `; (while :; do sleep 0.05; done) & echo $! >>` + pids + `; while :; do echo chatter; sleep 0.01; done' & exit 0`
@@ -101,6 +102,7 @@ func readPids(t *testing.T, file string) []int {
 // resource does not wait for it.
 func TestTimeout(t *testing.T) {
 	t.Parallel()
+	proctest.Need(t, "setsid")
 	bothAtOnce(t, func(t *testing.T, opt Options) {
 		h, began := host(t, opt), filepath.Join(t.TempDir(), "began")
 		hang := Job{Resource: "ocf:heartbeat:Hangs", Action: "monitor", Path: script(t, `trap '' TERM; setsid sleep 1000 & echo began >&2; : >`+began+`; while :; do sleep 0.1; done`), Env: plainEnv}

@@ -2,6 +2,7 @@ package reservation
 
 import (
 	"context"
+	"encoding/json"
 	"errors"
 	"os"
 	"path/filepath"
@@ -114,8 +115,16 @@ func TestTwin(t *testing.T) {
 // TestNotes: they are bounded, and a file that was damaged notes nothing.
 func TestNotes(t *testing.T) {
 	n := Notes(filepath.Join(t.TempDir(), "keys"))
-	for k := range Key(mostNotes + 2) {
-		if err := n.add(k + 1); err != nil {
+	var old []Key // Each add syncs the file, so it starts nearly full.
+	for k := range Key(mostNotes - 1) {
+		old = append(old, k+1)
+	}
+	b, err := json.Marshal(old)
+	if err := errors.Join(err, os.WriteFile(string(n), b, 0o600)); err != nil {
+		t.Fatal(err)
+	}
+	for k := Key(mostNotes); k <= mostNotes+2; k++ {
+		if err := n.add(k); err != nil {
 			t.Fatal(err)
 		}
 	}

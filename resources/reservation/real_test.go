@@ -1,6 +1,8 @@
 package reservation
 
 import (
+	"context"
+	"fmt"
 	"log/slog"
 	"os"
 	"strconv"
@@ -10,31 +12,37 @@ import (
 	"github.com/picket-ha/picket/consensus/ids"
 )
 
-// TestReal takes a disk of this machine for an epoch, by all paths that are named: "7 8:0 8:16". Machines of
-// integration/vmlab run it.
-func TestReal(t *testing.T) {
+// TestMain takes a disk of this machine instead of running the tests if PICKET_TAKE names an epoch and the paths of the
+// disk, as in "7 8:0 8:16". The machines of integration/vmlab run it that way.
+func TestMain(m *testing.M) {
 	words := strings.Fields(os.Getenv("PICKET_TAKE"))
-	if len(words) < 2 {
-		t.Skip("no disk is named")
+	if len(words) == 0 {
+		os.Exit(m.Run())
 	}
-	epoch, err := strconv.ParseUint(words[0], 10, 64)
+	if err := takeReal(words[0], words[1:]); err != nil {
+		fmt.Fprintln(os.Stderr, err)
+		os.Exit(1)
+	}
+}
+
+// takeReal takes a disk for an epoch by all paths with the given device numbers.
+func takeReal(epoch string, numbers []string) error {
+	e, err := strconv.ParseUint(epoch, 10, 64)
 	if err != nil {
-		t.Fatal(err)
+		return err
 	}
 	many := Disk{Name: "disk"}
-	for _, number := range words[1:] {
+	for _, number := range numbers {
 		disks, err := Find("", number)
 		if err != nil {
-			t.Fatal(err)
+			return err
 		}
 		many.Paths = append(many.Paths, disks[0].Paths...)
 	}
 	h := &Hold{
-		Key:  KeyOf(ids.Epoch(epoch)),
-		Log:  slog.New(slog.NewTextHandler(t.Output(), nil)),
+		Key:  KeyOf(ids.Epoch(e)),
+		Log:  slog.New(slog.NewTextHandler(os.Stderr, nil)),
 		Find: func() ([]Disk, error) { return []Disk{many}, nil },
 	}
-	if err := h.Take(t.Context()); err != nil {
-		t.Error(err)
-	}
+	return h.Take(context.Background())
 }

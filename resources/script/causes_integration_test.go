@@ -26,6 +26,7 @@ esac
 // runs, so that there is nothing to fence for.
 func TestNothingWasStarted(t *testing.T) {
 	t.Parallel()
+	proctest.Need(t, "setsid")
 	for name, c := range map[string]struct {
 		style, text string
 		mode        os.FileMode
@@ -81,7 +82,7 @@ func (s *stage) sleeps() {
 // are gone it is stopped.
 func TestLostWhileItRan(t *testing.T) {
 	t.Parallel()
-	proctest.Need(t, "perl")
+	proctest.Need(t, "setsid", "perl")
 	g := proctest.NewGroup(t)
 	defer g.Wait()
 	for name, lose := range map[string]func(s *stage, path string) error{
@@ -161,6 +162,7 @@ func TestMayStillRun(t *testing.T) {
 // A status that is always good does not hide that the service has died.
 func TestDiedUnnoticed(t *testing.T) {
 	t.Parallel()
+	proctest.Need(t, "setsid")
 	g := proctest.NewGroup(t)
 	defer g.Wait()
 	for name, text := range map[string]string{
@@ -198,6 +200,7 @@ func TestDiedUnnoticed(t *testing.T) {
 // A script of another language whose status always ends with 0, and says the truth in words.
 func TestStatusInWords(t *testing.T) {
 	t.Parallel()
+	proctest.Need(t, "setsid")
 	s := newStage(t)
 	s.sleeps()
 	sc := s.script(

@@ -25,6 +25,7 @@ stop) [ -e $D/pid ] && kill -9 $(cat $D/pid); rm -f $D/pid ;;
 // A service whose status tells nothing runs as long as its processes do, and no longer.
 func TestJudgedByTheKernel(t *testing.T) {
 	t.Parallel()
+	proctest.Need(t, "setsid")
 	g := proctest.NewGroup(t)
 	defer g.Wait()
 	for name, c := range map[string]struct{ style, status string }{
@@ -158,6 +159,7 @@ func TestWithoutProcesses(t *testing.T) {
 // up.
 func TestReadyLater(t *testing.T) {
 	t.Parallel()
+	proctest.Need(t, "setsid")
 	const slow = `case $1 in
 start) setsid sh -c 'sleep 6; %; exec sleep 1000' >/dev/null 2>&1 & echo $! >$D/pid ;;
 stop) [ -e $D/pid ] && kill $(cat $D/pid); rm -f $D/pid $D/ready ;;

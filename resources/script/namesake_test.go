@@ -11,6 +11,7 @@ import (
 
 	"github.com/picket-ha/picket/consensus/state"
 	"github.com/picket-ha/picket/integration/wait"
+	"github.com/picket-ha/picket/resources/internal/proctest"
 )
 
 // byName is a script whose status finds any process of its service's name.
@@ -25,6 +26,7 @@ esac
 // started since may be it.
 func TestNamesake(t *testing.T) {
 	t.Parallel()
+	proctest.Need(t, "setsid", "grep")
 	s := newStage(t)
 	s.sleeps()
 	sc := s.script(state.StyleLSB, byName)

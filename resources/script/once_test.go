@@ -11,6 +11,7 @@ import (
 
 	"github.com/picket-ha/picket/consensus/state"
 	"github.com/picket-ha/picket/integration/wait"
+	"github.com/picket-ha/picket/resources/internal/proctest"
 )
 
 // misses is a script whose status misses its service as often as a file says.
@@ -21,6 +22,7 @@ var misses = strings.Replace(daemon, "status) ",
 // processes are gone nothing is asked again.
 func TestMissedOnce(t *testing.T) {
 	t.Parallel()
+	proctest.Need(t, "setsid")
 	s := newStage(t)
 	s.sleeps()
 	sc := s.script(state.StyleLSB, misses)

@@ -53,7 +53,7 @@ func (s *stage) byHand(sc *Script, action string) {
 // script's stop says of it.
 func TestStoppedMeansEnded(t *testing.T) {
 	t.Parallel()
-	proctest.Need(t, "bash")
+	proctest.Need(t, "setsid", "bash")
 	again := func(s *stage, sc *Script) { s.byHand(sc, "restart") }
 	look := func(s *stage, sc *Script) { wants(s.t, "monitor", sc.Monitor(wait.Context(s.t, time.Minute)), "") }
 	g := proctest.NewGroup(t)
@@ -116,6 +116,7 @@ func (s *stage) life() {
 // TestOnlyItsOwn: what only looks like the service is never signalled.
 func TestOnlyItsOwn(t *testing.T) {
 	t.Parallel()
+	proctest.Need(t, "setsid")
 	s := newStage(t)
 	s.sleeps()
 	sc := s.script(state.StyleLSB, daemon)
@@ -169,6 +170,7 @@ func TestOnlyItsOwn(t *testing.T) {
 // for, and is not ended.
 func TestHeldByALookAlike(t *testing.T) {
 	t.Parallel()
+	proctest.Need(t, "setsid")
 	s := newStage(t)
 	s.sleeps()
 	// Its status asks the service itself, which only answers whether it is there.

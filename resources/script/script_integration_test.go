@@ -41,6 +41,7 @@ func (s *stage) kill(name string) {
 
 func TestLSB(t *testing.T) {
 	t.Parallel()
+	proctest.Need(t, "setsid")
 	s := newStage(t)
 	sc := s.script(state.StyleLSB, lsb)
 	wants(t, "monitor before", sc.Monitor(wait.Context(s.t, time.Minute)), "status 3, it does not run: foo is stopped")
@@ -67,6 +68,7 @@ func TestLSB(t *testing.T) {
 // A stop that succeeds and leaves a process: the process is ended, or the stop has failed.
 func TestNothingRemains(t *testing.T) {
 	t.Parallel()
+	proctest.Need(t, "setsid")
 	s := newStage(t)
 	sc := s.script(state.StyleLSB, strings.ReplaceAll(lsb, "stop) alive && kill -9 $(cat $D/pid); rm -f $D/pid", "stop) cp $D/pid $D/left; rm -f $D/pid"))
 	wants(t, "start", sc.Start(wait.Context(s.t, time.Minute), 1, false), "")
@@ -79,6 +81,7 @@ func TestNothingRemains(t *testing.T) {
 // A stop that fails, that hangs, that says nothing true: its processes are ended, and it is asked once more.
 func TestLadder(t *testing.T) {
 	t.Parallel()
+	proctest.Need(t, "setsid")
 	g := proctest.NewGroup(t)
 	defer g.Wait()
 	for name, c := range map[string]struct{ stop, want string }{
@@ -117,6 +120,7 @@ func TestStartFails(t *testing.T) {
 // A daemon that restarts takes over a service whose script is broken just then. One that has died is not.
 func TestAdoptedWithoutItsScript(t *testing.T) {
 	t.Parallel()
+	proctest.Need(t, "setsid")
 	s := newStage(t)
 	wants(t, "start", s.script(state.StyleLSB, lsb).Start(wait.Context(s.t, time.Minute), 1, false), "")
 	wants(t, "adoption", s.script(state.StyleLSB, "case $1 ni").Start(wait.Context(s.t, time.Minute), 1, true), "")
@@ -127,6 +131,7 @@ func TestAdoptedWithoutItsScript(t *testing.T) {
 // A service whose stop outlives a daemon is not taken for one that runs.
 func TestNotAdoptedWhileItIsStopped(t *testing.T) {
 	t.Parallel()
+	proctest.Need(t, "setsid")
 	s := newStage(t)
 	slow := strings.Replace(lsb, "stop) ", "stop) : >$D/stopping; while [ ! -e $D/go ]; do sleep 0.05; done; ", 1)
 	sc := s.script(state.StyleLSB, slow)
@@ -142,6 +147,7 @@ func TestNotAdoptedWhileItIsStopped(t *testing.T) {
 // A full /run is no reason to kill a service: its own stop is run, although that cannot be written down.
 func TestStoppedWithoutARecord(t *testing.T) {
 	t.Parallel()
+	proctest.Need(t, "setsid")
 	s := newStage(t)
 	sc := s.script(state.StyleLSB, lsb)
 	wants(t, "start", sc.Start(wait.Context(t, time.Minute), 1, false), "")

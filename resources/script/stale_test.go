@@ -13,12 +13,14 @@ import (
 
 	"github.com/picket-ha/picket/consensus/state"
 	"github.com/picket-ha/picket/integration/wait"
+	"github.com/picket-ha/picket/resources/internal/proctest"
 )
 
 // TestOldPidFile: a pid file that a crash of the machine has left names another process by now. That one is not the
 // service: it is not stopped, and not taken for one that runs.
 func TestOldPidFile(t *testing.T) {
 	t.Parallel()
+	proctest.Need(t, "setsid")
 	for name, c := range map[string]struct {
 		age  time.Duration
 		ends bool

@@ -20,7 +20,7 @@ import (
 // live, nor for one whose processes are gone.
 func TestCannotBeAsked(t *testing.T) {
 	t.Parallel()
-	proctest.Need(t, "bash")
+	proctest.Need(t, "setsid", "bash")
 	replace := func(old, new string) func(string) string {
 		return func(s string) string { return strings.Replace(s, old, new, 1) }
 	}

@@ -1,3 +1,5 @@
+//go:build integration
+
 package systemd
 
 import (
@@ -13,23 +15,32 @@ import (
 	"github.com/picket-ha/picket/integration/wait"
 )
 
-// TestInside plays operations on units under a real systemd, of which this is the only user.
-func TestInside(t *testing.T) {
-	if os.Getenv(inside) == "" {
-		t.Skip("TestReal runs it, under a systemd of its own")
-	}
+// A scenario is a series of operations on units under a real systemd.
+type scenario struct {
+	name string
+	run  func(*testing.T)
+}
+
+// machines lists the scenarios by the systemd that they share. Those of one machine run in order, and may depend on
+// what the earlier ones have installed.
+var machines = map[string][]scenario{
+	"wrappers":  {{"a wrapper", wrapper}, {"an instance behind a wrapper", instance}},
+	"refusals":  {{"remedies", remedies}},
+	"processes": {{"an init script", initScript}, {"oneshots", oneshots}, {"a login session", session}},
+	"overrides": {{"an override", override}},
+	"upgrades":  {{"systemd is executed anew", reexecuted}},
+	"order": {
+		{"a restart by hand", restarted}, {"the order of a shutdown", shutdown},
+		{"a socket that the service needs", socket},
+	},
+}
+
+// playInside runs scenarios under a real systemd, of which this process is the only user.
+func playInside(t *testing.T, list []scenario) {
 	sh(t, "systemctl is-system-running --wait || systemctl --failed --no-legend")
-	t.Run("a wrapper", wrapper)
-	t.Run("an instance behind a wrapper", instance)
-	t.Run("remedies", remedies)
-	t.Run("an init script", initScript)
-	t.Run("oneshots", oneshots)
-	t.Run("a login session", session)
-	t.Run("an override", override)
-	t.Run("systemd is executed anew", reexecuted)
-	t.Run("a restart by hand", restarted)
-	t.Run("the order of a shutdown", shutdown)
-	t.Run("a socket that the service needs", socket)
+	for _, s := range list {
+		t.Run(s.name, s.run)
+	}
 }
 
 // sh runs a line of shell, which must succeed.

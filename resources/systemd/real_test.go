@@ -1,3 +1,5 @@
+//go:build integration
+
 package systemd
 
 import (
@@ -14,21 +16,37 @@ import (
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/picket-ha/picket/integration/tier"
+	"github.com/picket-ha/picket/resources/internal/proctest"
 )
 
-// inside is set for the test program that runs beside a systemd of its own.
+// inside names one of machines for the test program that runs beside a systemd of its own.
 const inside = "PICKET_SYSTEMD_INSIDE"
 
-// TestReal plays TestInside under this machine's systemd, started as pid 1 of namespaces of its own. It takes root.
+// TestReal runs the scenarios under this machine's systemd, started as pid 1 of namespaces of its own. It takes root.
 func TestReal(t *testing.T) {
-	if os.Getenv(inside) != "" {
-		t.Skip("this is the inside")
+	if name := os.Getenv(inside); name != "" {
+		playInside(t, machines[name])
+		return
 	}
+	g := proctest.NewGroup(t)
+	defer g.Wait()
+	for name := range machines {
+		if name == "upgrades" && !tier.Slow {
+			continue // It keeps systemd busy for many seconds. TestReexec and TestCutOff cover the same with a fake.
+		}
+		g.Run(name, func(t *testing.T) { bootAndPlay(t, name) })
+	}
+}
+
+// bootAndPlay starts a systemd and runs this test again beside it.
+func bootAndPlay(t *testing.T, machine string) {
 	pid := bootSystemd(t)
 	cmd := exec.Command("nsenter", "-t", fmt.Sprint(pid), "-m", "-p", "-n", "-u", "-i", "-C", "--", "/run/test",
-		"-test.run=^TestInside$", "-test.v", "-test.timeout=5m")
+		"-test.run=^TestReal$", "-test.v", "-test.timeout=5m")
 	cmd.Dir = "/"
-	cmd.Env = []string{inside + "=1", "PATH=/usr/sbin:/usr/bin:/sbin:/bin", "LC_ALL=C", "SYSTEMD_PAGER="}
+	cmd.Env = []string{inside + "=" + machine, "PATH=/usr/sbin:/usr/bin:/sbin:/bin", "LC_ALL=C", "SYSTEMD_PAGER="}
 	cmd.Stdout, cmd.Stderr = t.Output(), t.Output()
 	if err := cmd.Run(); err != nil {
 		t.Error(err)
@@ -97,7 +115,7 @@ func bootSystemd(t *testing.T) int {
 		default:
 		}
 		if time.Now().After(end) {
-			t.Skip("systemd did not come up in its namespaces within a minute")
+			t.Fatal("systemd did not come up in its namespaces within a minute")
 		}
 	}
 }
@@ -123,7 +141,7 @@ func ownGroup(t *testing.T) (*os.File, error) {
 			if !ok {
 				continue
 			}
-			dir := filepath.Join(w[4], below, fmt.Sprintf("picket-test-%d", os.Getpid()))
+			dir := filepath.Join(w[4], below, fmt.Sprintf("picket-test-%d-%s", os.Getpid(), filepath.Base(t.Name())))
 			if err := os.Mkdir(dir, 0o755); err != nil {
 				return nil, err
 			}

@@ -9,6 +9,7 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/picket-ha/picket/integration/wait"
@@ -35,43 +36,45 @@ func TestNames(t *testing.T) {
 
 // TestLife starts, watches and stops a unit, and looks at what systemd was asked for.
 func TestLife(t *testing.T) {
-	m := newManager(t, Props{ID: web, Type: "notify", UnitFileState: "disabled"})
-	u, ctx := m.unit(t, web), wait.Context(t, time.Minute)
-	if err := u.Monitor(ctx); err == nil || err.Error() != "web.service is inactive" {
-		t.Errorf("monitor before the start: %v", err)
-	}
-	for range 2 {
-		if err := u.Start(ctx, 1, false); err != nil {
-			t.Fatal(err)
+	synctest.Test(t, func(t *testing.T) {
+		m := newManager(t, Props{ID: web, Type: "notify", UnitFileState: "disabled"})
+		u, ctx := m.unit(t, web), wait.Context(t, time.Minute)
+		if err := u.Monitor(ctx); err == nil || err.Error() != "web.service is inactive" {
+			t.Errorf("monitor before the start: %v", err)
 		}
-		if err := u.Monitor(ctx); err != nil {
-			t.Error(err)
+		for range 2 {
+			if err := u.Start(ctx, 1, false); err != nil {
+				t.Fatal(err)
+			}
+			if err := u.Monitor(ctx); err != nil {
+				t.Error(err)
+			}
+			if err := u.Stop(ctx); err != nil {
+				t.Fatal(err)
+			}
+			if err := u.Stop(ctx); err != nil {
+				t.Errorf("a second stop: %v", err)
+			}
 		}
-		if err := u.Stop(ctx); err != nil {
-			t.Fatal(err)
+		if n := m.called("reload"); n != 1 {
+			t.Errorf("systemd read its files %d times anew, want once: the drop-in stays", n)
 		}
-		if err := u.Stop(ctx); err != nil {
-			t.Errorf("a second stop: %v", err)
+		if n := m.called("stop web.service replace"); n != 2 {
+			t.Errorf("%d stops, want 2: what rests is not stopped again", n)
 		}
-	}
-	if n := m.called("reload"); n != 1 {
-		t.Errorf("systemd read its files %d times anew, want once: the drop-in stays", n)
-	}
-	if n := m.called("stop web.service replace"); n != 2 {
-		t.Errorf("%d stops, want 2: what rests is not stopped again", n)
-	}
-	b, err := os.ReadFile(m.root + "/run/systemd/system/web.service.d/~picket.conf")
-	if err != nil || !strings.Contains(string(b), "\nRestart=no\n") ||
-		!strings.Contains(string(b), "\nBefore=picket-resources.target\n") {
-		t.Errorf("the drop-in: %v\n%s", err, b)
-	}
-	if b, err = os.ReadFile(m.root + "/run/systemd/system/picket-resources.target"); err != nil ||
-		!strings.Contains(string(b), "\nBefore=picket.service\n") {
-		t.Errorf("the target: %v\n%s", err, b)
-	}
-	if !m.has("start picket-resources.target") {
-		t.Error("the target is not active: it orders nothing when the machine goes down")
-	}
+		b, err := os.ReadFile(m.root + "/run/systemd/system/web.service.d/~picket.conf")
+		if err != nil || !strings.Contains(string(b), "\nRestart=no\n") ||
+			!strings.Contains(string(b), "\nBefore=picket-resources.target\n") {
+			t.Errorf("the drop-in: %v\n%s", err, b)
+		}
+		if b, err = os.ReadFile(m.root + "/run/systemd/system/picket-resources.target"); err != nil ||
+			!strings.Contains(string(b), "\nBefore=picket.service\n") {
+			t.Errorf("the target: %v\n%s", err, b)
+		}
+		if !m.has("start picket-resources.target") {
+			t.Error("the target is not active: it orders nothing when the machine goes down")
+		}
+	})
 }
 
 // TestRefused: what starts without picket is not started by it.
@@ -139,99 +142,107 @@ func TestStartFails(t *testing.T) {
 		{"oneshot", "done", "inactive", Props{ID: web, Type: "oneshot"}, "RemainAfterExit=yes"},
 		{"ends at once", "done", "failed", Props{ID: web, Result: "signal"}, "(signal)"}} {
 		t.Run(c.name, func(t *testing.T) {
-			m := newManager(t, c.unit)
-			m.start, m.after = c.result, c.after
-			if err := m.unit(t, web).Start(wait.Context(t, time.Minute), 1, false); err == nil ||
-				!strings.Contains(err.Error(), c.want) {
-				t.Errorf("%v, want %q", err, c.want)
-			}
+			synctest.Test(t, func(t *testing.T) {
+				m := newManager(t, c.unit)
+				m.start, m.after = c.result, c.after
+				if err := m.unit(t, web).Start(wait.Context(t, time.Minute), 1, false); err == nil ||
+					!strings.Contains(err.Error(), c.want) {
+					t.Errorf("%v, want %q", err, c.want)
+				}
+			})
 		})
 	}
 	t.Run("after a failure", func(t *testing.T) {
-		m := newManager(t, Props{ID: web, ActiveState: "failed", Result: "start-limit-hit"})
-		if err := m.unit(t, web).Start(wait.Context(t, time.Minute), 1, false); err != nil ||
-			!m.has("reset-failed web.service") {
-			t.Errorf("%v; the start limit of systemd was reset: %t", err, m.has("reset-failed web.service"))
-		}
+		synctest.Test(t, func(t *testing.T) {
+			m := newManager(t, Props{ID: web, ActiveState: "failed", Result: "start-limit-hit"})
+			if err := m.unit(t, web).Start(wait.Context(t, time.Minute), 1, false); err != nil ||
+				!m.has("reset-failed web.service") {
+				t.Errorf("%v; the start limit of systemd was reset: %t", err, m.has("reset-failed web.service"))
+			}
+		})
 	})
 	t.Run("hangs", func(t *testing.T) {
-		m := newManager(t, Props{ID: web})
-		m.start = ""
-		if err := m.unit(t, web).Start(wait.Context(t, 300*time.Millisecond), 1, false); err == nil ||
-			!strings.Contains(err.Error(), "its job has not ended") {
-			t.Error(err)
-		}
+		synctest.Test(t, func(t *testing.T) {
+			m := newManager(t, Props{ID: web})
+			m.start = ""
+			if err := m.unit(t, web).Start(wait.Context(t, 300*time.Millisecond), 1, false); err == nil ||
+				!strings.Contains(err.Error(), "its job has not ended") {
+				t.Error(err)
+			}
+		})
 	})
 }
 
 // TestResultLost: a systemd that is executed anew in the middle ends the connection; the unit itself tells then.
 func TestResultLost(t *testing.T) {
-	m := newManager(t, Props{ID: web})
-	m.mute = true
-	u, ctx := m.unit(t, web), wait.Context(t, time.Minute)
-	if err := u.Start(ctx, 1, false); err != nil {
-		t.Error(err)
-	}
-	if err := u.Stop(ctx); err != nil {
-		t.Error(err)
-	}
+	synctest.Test(t, func(t *testing.T) {
+		m := newManager(t, Props{ID: web})
+		m.mute = true
+		u, ctx := m.unit(t, web), wait.Context(t, time.Minute)
+		if err := u.Start(ctx, 1, false); err != nil {
+			t.Error(err)
+		}
+		if err := u.Stop(ctx); err != nil {
+			t.Error(err)
+		}
+	})
 }
 
 // TestStopKills: a unit that does not stop is killed before its time is up; one that cannot be is never called stopped.
 func TestStopKills(t *testing.T) {
-	m := newManager(t, Props{ID: web, ActiveState: "active"})
-	m.stop = ""
-	if err := m.unit(t, web).Stop(wait.Context(t, 4*time.Second)); err != nil || !m.killed {
-		t.Errorf("%v; killed: %t", err, m.killed)
-	}
-	m = newManager(t, Props{ID: web, ActiveState: "active"})
-	m.stop = ""
-	if err := m.unit(t, web).Stop(wait.Context(t, 50*time.Millisecond)); err == nil {
-		t.Error("it is called stopped while its job has not ended")
-	}
-	m = newManager(t, Props{ID: web, ActiveState: "active"})
-	m.stopping = true
-	if err := m.unit(t, web).Stop(wait.Context(t, time.Minute)); err != nil ||
-		!m.has("stop web.service ignore-dependencies") {
-		t.Errorf("while the machine goes down: %v, %v", err, m.calls)
-	}
+	synctest.Test(t, func(t *testing.T) {
+		m := newManager(t, Props{ID: web, ActiveState: "active"})
+		m.stop = ""
+		if err := m.unit(t, web).Stop(wait.Context(t, 4*time.Second)); err != nil || !m.killed {
+			t.Errorf("%v; killed: %t", err, m.killed)
+		}
+		m = newManager(t, Props{ID: web, ActiveState: "active"})
+		m.stop = ""
+		if err := m.unit(t, web).Stop(wait.Context(t, 50*time.Millisecond)); err == nil {
+			t.Error("it is called stopped while its job has not ended")
+		}
+		m = newManager(t, Props{ID: web, ActiveState: "active"})
+		m.stopping = true
+		if err := m.unit(t, web).Stop(wait.Context(t, time.Minute)); err != nil ||
+			!m.has("stop web.service ignore-dependencies") {
+			t.Errorf("while the machine goes down: %v, %v", err, m.calls)
+		}
+	})
 }
 
 // TestLeftovers: KillMode=process leaves processes behind; a stop is good only when they are gone.
 func TestLeftovers(t *testing.T) {
-	m := newManager(t, Props{ID: web, ActiveState: "active"})
-	m.groups = map[string]string{web: "/system.slice/web.service"}
-	sleeper := exec.Command("sleep", "600")
+	hung := wait.Context(t, time.Minute) // in real time
+	sleeper := exec.CommandContext(hung, "sleep", "600")
 	if err := sleeper.Start(); err != nil {
 		t.Fatal(err)
 	}
-	ended := make(chan error, 1)
-	go func() { ended <- sleeper.Wait() }()
-	procs := "/sys/fs/cgroup/system.slice/web.service/below/cgroup.procs"
-	m.file(t, procs, fmt.Sprintln(sleeper.Process.Pid))
-	u := m.unit(t, web)
-	err := u.Stop(wait.Context(t, 500*time.Millisecond))
-	if err == nil ||
-		!strings.Contains(err.Error(), fmt.Sprintf("processes [%d] of it are left", sleeper.Process.Pid)) {
-		t.Errorf("the stop: %v", err)
-	}
-	select {
-	case <-ended:
-	case <-time.After(30 * time.Second):
-		t.Error("the process that was left lives on")
-		_ = sleeper.Process.Kill()
-	}
-	m.file(t, procs, "")
-	if err := u.Stop(wait.Context(t, time.Minute)); err != nil {
-		t.Error(err)
-	}
-	// Neither pid 1 nor this process is ever killed, whatever a cgroup is said to hold.
-	for _, pid := range []int{1, os.Getpid()} {
-		m.file(t, procs, fmt.Sprintln(pid))
-		if err := u.Stop(wait.Context(t, 200*time.Millisecond)); err == nil {
-			t.Errorf("a unit with process %d in its cgroup is called stopped", pid)
+	synctest.Test(t, func(t *testing.T) {
+		m := newManager(t, Props{ID: web, ActiveState: "active"})
+		m.groups = map[string]string{web: "/system.slice/web.service"}
+		procs := "/sys/fs/cgroup/system.slice/web.service/below/cgroup.procs"
+		m.file(t, procs, fmt.Sprintln(sleeper.Process.Pid))
+		u := m.unit(t, web)
+		err := u.Stop(wait.Context(t, 500*time.Millisecond))
+		if err == nil ||
+			!strings.Contains(err.Error(), fmt.Sprintf("processes [%d] of it are left", sleeper.Process.Pid)) {
+			t.Errorf("the stop: %v", err)
 		}
-	}
+		if _ = sleeper.Wait(); hung.Err() != nil {
+			t.Error("the process that was left lives on")
+		}
+		m.file(t, procs, "")
+		if err := u.Stop(wait.Context(t, time.Minute)); err != nil {
+			t.Error(err)
+		}
+		// Neither pid 1 nor this process is ever killed, whatever a cgroup is said to hold.
+		for _, pid := range []int{1, os.Getpid()} {
+			m.file(t, procs, fmt.Sprintln(pid))
+			if err := u.Stop(wait.Context(t, 200*time.Millisecond)); err == nil {
+				t.Errorf("a unit with process %d in its cgroup is called stopped", pid)
+			}
+		}
+	})
 }
 
 // TestLeftoversEnd: what a stop leaves has the time of the stop to end by itself.
@@ -269,133 +280,145 @@ func TestLeftoversEnd(t *testing.T) {
 
 // TestMonitorWaits: a unit on its way is waited for, no longer than the monitor may take.
 func TestMonitorWaits(t *testing.T) {
-	m := newManager(t, Props{ID: web, ActiveState: "activating"})
-	u := m.unit(t, web)
-	if err := u.Monitor(wait.Context(t, 50*time.Millisecond)); err == nil || !strings.Contains(err.Error(), "activating") {
-		t.Error(err)
-	}
-	time.AfterFunc(100*time.Millisecond, func() {
-		m.mu.Lock()
-		defer m.mu.Unlock()
-		m.units[web].ActiveState = "active"
+	synctest.Test(t, func(t *testing.T) {
+		m := newManager(t, Props{ID: web, ActiveState: "activating"})
+		u := m.unit(t, web)
+		if err := u.Monitor(wait.Context(t, 50*time.Millisecond)); err == nil || !strings.Contains(err.Error(), "activating") {
+			t.Error(err)
+		}
+		time.AfterFunc(100*time.Millisecond, func() {
+			m.mu.Lock()
+			defer m.mu.Unlock()
+			m.units[web].ActiveState = "active"
+		})
+		if err := u.Monitor(wait.Context(t, time.Minute)); err != nil {
+			t.Error(err)
+		}
 	})
-	if err := u.Monitor(wait.Context(t, time.Minute)); err != nil {
-		t.Error(err)
-	}
 }
 
 // TestUnreachable: where systemd does not answer nothing is known; where it is not pid 1 nothing can run.
 func TestUnreachable(t *testing.T) {
-	for _, c := range []struct {
-		err  error
-		stop bool
-	}{{errDial, false}, {errNone, true}} {
-		u, err := New(
-			Options{
-				ID:   "systemd:x",
-				Unit: web,
-				Root: t.TempDir(),
-				Dial: func(context.Context) (Manager, error) { return nil, c.err },
-			},
-		)
-		if err != nil {
-			t.Fatal(err)
+	synctest.Test(t, func(t *testing.T) {
+		for _, c := range []struct {
+			err  error
+			stop bool
+		}{{errDial, false}, {errNone, true}} {
+			u, err := New(
+				Options{
+					ID:   "systemd:x",
+					Unit: web,
+					Root: t.TempDir(),
+					Dial: func(context.Context) (Manager, error) { return nil, c.err },
+				},
+			)
+			if err != nil {
+				t.Fatal(err)
+			}
+			soon := func() context.Context { return wait.Context(t, time.Second) }
+			if err := u.Stop(soon()); (err == nil) != c.stop {
+				t.Errorf("%v: stop: %v", c.err, err)
+			}
+			if u.Start(soon(), 1, false) == nil || u.Monitor(soon()) == nil {
+				t.Errorf("%v: it is said to run", c.err)
+			}
 		}
-		soon := func() context.Context { return wait.Context(t, time.Second) }
-		if err := u.Stop(soon()); (err == nil) != c.stop {
-			t.Errorf("%v: stop: %v", c.err, err)
-		}
-		if u.Start(soon(), 1, false) == nil || u.Monitor(soon()) == nil {
-			t.Errorf("%v: it is said to run", c.err)
-		}
-	}
+	})
 }
 
 // TestEndedBeforeStop: systemd refuses the stop of a unit whose file is gone once nothing runs of it: that is what was
 // wanted.
 func TestEndedBeforeStop(t *testing.T) {
-	m := newManager(t, Props{ID: web, LoadState: "not-found", ActiveState: "active"})
-	m.over = errors.New("Unit web.service not loaded.")
-	if err := m.unit(t, web).Stop(wait.Context(t, time.Minute)); err != nil {
-		t.Error(err)
-	}
+	synctest.Test(t, func(t *testing.T) {
+		m := newManager(t, Props{ID: web, LoadState: "not-found", ActiveState: "active"})
+		m.over = errors.New("Unit web.service not loaded.")
+		if err := m.unit(t, web).Stop(wait.Context(t, time.Minute)); err != nil {
+			t.Error(err)
+		}
+	})
 }
 
 // TestReexec: systemd that is executed anew listens to nobody for a moment: that is no failure.
 func TestReexec(t *testing.T) {
-	m := newManager(t, Props{ID: "nginx.service", ActiveState: "active"})
-	refuse := 0
-	u, err := New(
-		Options{
-			ID:   "systemd:nginx.service",
-			Unit: "nginx.service",
-			Root: m.root,
-			Dial: func(context.Context) (Manager, error) {
-				if refuse--; refuse >= 0 {
-					return nil, errDial
-				}
-				m.open++
-				return m, nil
+	synctest.Test(t, func(t *testing.T) {
+		m := newManager(t, Props{ID: "nginx.service", ActiveState: "active"})
+		refuse := 0
+		u, err := New(
+			Options{
+				ID:   "systemd:nginx.service",
+				Unit: "nginx.service",
+				Root: m.root,
+				Dial: func(context.Context) (Manager, error) {
+					if refuse--; refuse >= 0 {
+						return nil, errDial
+					}
+					m.open++
+					return m, nil
+				},
 			},
-		},
-	)
-	if err != nil {
-		t.Fatal(err)
-	}
-	ctx := wait.Context(t, time.Minute)
-	for i, op := range []func(context.Context) error{u.Monitor, u.Stop} {
-		refuse = 3
-		if err := op(ctx); err != nil {
-			t.Errorf("operation %d: %v", i, err)
+		)
+		if err != nil {
+			t.Fatal(err)
 		}
-	}
+		ctx := wait.Context(t, time.Minute)
+		for i, op := range []func(context.Context) error{u.Monitor, u.Stop} {
+			refuse = 3
+			if err := op(ctx); err != nil {
+				t.Errorf("operation %d: %v", i, err)
+			}
+		}
+	})
 }
 
 // TestOneAtATime: a second operation waits for the first, and not longer than it may.
 func TestOneAtATime(t *testing.T) {
-	m := newManager(t, Props{ID: web})
-	m.start = ""
-	u := m.unit(t, web)
-	first := make(chan error, 1)
-	go func() { first <- u.Start(wait.Context(t, 2*time.Second), 1, false) }()
-	for m.called("start web.service") == 0 {
-		time.Sleep(time.Millisecond)
-	}
-	if err := u.Start(wait.Context(t, 50*time.Millisecond), 1, false); err == nil ||
-		!strings.Contains(err.Error(), "has not ended") {
-		t.Errorf("a start beside a start: %v", err)
-	}
-	if <-first == nil {
-		t.Error("the first start went well, though its job never ended")
-	}
-	if n := m.called("start web.service"); n != 1 {
-		t.Errorf("started %d times", n)
-	}
+	synctest.Test(t, func(t *testing.T) {
+		m := newManager(t, Props{ID: web})
+		m.start = ""
+		u := m.unit(t, web)
+		first := make(chan error, 1)
+		go func() { first <- u.Start(wait.Context(t, 2*time.Second), 1, false) }()
+		for m.called("start web.service") == 0 {
+			time.Sleep(time.Millisecond)
+		}
+		if err := u.Start(wait.Context(t, 50*time.Millisecond), 1, false); err == nil ||
+			!strings.Contains(err.Error(), "has not ended") {
+			t.Errorf("a start beside a start: %v", err)
+		}
+		if <-first == nil {
+			t.Error("the first start went well, though its job never ended")
+		}
+		if n := m.called("start web.service"); n != 1 {
+			t.Errorf("started %d times", n)
+		}
+	})
 }
 
 // TestCutOff: systemd that is executed anew ends the connection under the question. It is asked again, also when
 // nobody listens for most of the operation's time.
 func TestCutOff(t *testing.T) {
-	m := newManager(t, Props{ID: web})
-	u, ctx := m.unit(t, web), wait.Context(t, time.Minute)
-	for i, op := range []func() error{func() error { return u.Start(ctx, 1, false) }, func() error { return u.Monitor(ctx) }, func() error { return u.Stop(ctx) }} {
-		m.lose = 3
-		if err := op(); err != nil {
-			t.Errorf("operation %d: %v", i, err)
+	synctest.Test(t, func(t *testing.T) {
+		m := newManager(t, Props{ID: web})
+		u, ctx := m.unit(t, web), wait.Context(t, time.Minute)
+		for i, op := range []func() error{func() error { return u.Start(ctx, 1, false) }, func() error { return u.Monitor(ctx) }, func() error { return u.Stop(ctx) }} {
+			m.lose = 3
+			if err := op(); err != nil {
+				t.Errorf("operation %d: %v", i, err)
+			}
 		}
-	}
-	m.units[web].ActiveState = "active"
-	refuse := 20 // dials, far beyond the end that this context names
-	u.opt.Dial = func(context.Context) (Manager, error) {
-		if refuse--; refuse >= 0 {
-			return nil, errDial
+		m.units[web].ActiveState = "active"
+		refuse := 20 // dials, far beyond the end that this context names
+		u.opt.Dial = func(context.Context) (Manager, error) {
+			if refuse--; refuse >= 0 {
+				return nil, errDial
+			}
+			m.open++
+			return m, nil
 		}
-		m.open++
-		return m, nil
-	}
-	if err := u.Stop(hurried{wait.Context(t, time.Minute)}); err != nil {
-		t.Errorf("a stop gave up before its context ended: %v", err)
-	}
+		if err := u.Stop(hurried{wait.Context(t, time.Minute)}); err != nil {
+			t.Errorf("a stop gave up before its context ended: %v", err)
+		}
+	})
 }
 
 // hurried is a context that names an end long before it ends.
@@ -405,25 +428,27 @@ func (hurried) Deadline() (time.Time, bool) { return time.Now().Add(10 * time.Mi
 
 // TestSilent: while systemd does not answer at all, a service runs as long as the kernel shows its main process.
 func TestSilent(t *testing.T) {
-	m := newManager(t, Props{ID: web})
-	m.groups, m.main = map[string]string{web: "/system.slice/web.service"}, 4242
-	procs := "/sys/fs/cgroup/system.slice/web.service/cgroup.procs"
-	m.file(t, procs, "4242\n4243\n")
-	u := m.unit(t, web)
-	if err := u.Start(wait.Context(t, time.Minute), 1, false); err != nil {
-		t.Fatal(err)
-	}
-	u.opt.Dial = func(context.Context) (Manager, error) { return nil, errDial }
-	if err := u.Monitor(wait.Context(t, 100*time.Millisecond)); !errors.Is(err, resources.ErrNotAsked) {
-		t.Error(err)
-	}
-	m.file(t, procs, "4243\n")
-	if err := u.Monitor(wait.Context(t, 100*time.Millisecond)); err == nil || errors.Is(err, resources.ErrUnsure) {
-		t.Error("it is called running without its main process")
-	}
-	if err := u.Stop(wait.Context(t, 100*time.Millisecond)); err == nil {
-		t.Error("it is called stopped though systemd did not answer")
-	}
+	synctest.Test(t, func(t *testing.T) {
+		m := newManager(t, Props{ID: web})
+		m.groups, m.main = map[string]string{web: "/system.slice/web.service"}, 4242
+		procs := "/sys/fs/cgroup/system.slice/web.service/cgroup.procs"
+		m.file(t, procs, "4242\n4243\n")
+		u := m.unit(t, web)
+		if err := u.Start(wait.Context(t, time.Minute), 1, false); err != nil {
+			t.Fatal(err)
+		}
+		u.opt.Dial = func(context.Context) (Manager, error) { return nil, errDial }
+		if err := u.Monitor(wait.Context(t, 100*time.Millisecond)); !errors.Is(err, resources.ErrNotAsked) {
+			t.Error(err)
+		}
+		m.file(t, procs, "4243\n")
+		if err := u.Monitor(wait.Context(t, 100*time.Millisecond)); err == nil || errors.Is(err, resources.ErrUnsure) {
+			t.Error("it is called running without its main process")
+		}
+		if err := u.Stop(wait.Context(t, 100*time.Millisecond)); err == nil {
+			t.Error("it is called stopped though systemd did not answer")
+		}
+	})
 }
 
 // TestIdle tells programs that do nothing from others.
@@ -441,31 +466,35 @@ func TestIdle(t *testing.T) {
 
 // TestStopAdvances: a unit that writes when its time is over is not killed; the stop is asked for again.
 func TestStopAdvances(t *testing.T) {
-	m := newManager(t, Props{ID: web, ActiveState: "active"})
-	u := m.unit(t, web)
-	n := uint64(0)
-	u.writes = meter.Follow(func() uint64 { n += meter.Busy; return n }, meter.Busy)
-	defer u.writes.Close()
-	for !u.writes.Moves() {
-		time.Sleep(poll / 10)
-	}
-	m.units[web].Job = 7
-	past := time.Now().Add(-time.Second)
-	if _, _, err := u.settle(wait.Context(t, time.Minute), m, web, nil, past); !errors.Is(err, resources.ErrAdvancing) || m.killed {
-		t.Errorf("%v; killed: %t", err, m.killed)
-	}
+	synctest.Test(t, func(t *testing.T) {
+		m := newManager(t, Props{ID: web, ActiveState: "active"})
+		u := m.unit(t, web)
+		n := uint64(0)
+		u.writes = meter.Follow(func() uint64 { n += meter.Busy; return n }, meter.Busy)
+		defer u.writes.Close()
+		for !u.writes.Moves() {
+			time.Sleep(poll / 10)
+		}
+		m.units[web].Job = 7
+		past := time.Now().Add(-time.Second)
+		if _, _, err := u.settle(wait.Context(t, time.Minute), m, web, nil, past); !errors.Is(err, resources.ErrAdvancing) || m.killed {
+			t.Errorf("%v; killed: %t", err, m.killed)
+		}
+	})
 }
 
 // TestSettles: where systemd calls a service started as soon as it has forked, it is looked at again before it counts.
 func TestSettles(t *testing.T) {
-	for kind, want := range map[string]time.Duration{"simple": minLife, "exec": minLife, "forking": minLife, "notify": 0, "dbus": 0} {
-		m := newManager(t, Props{ID: web, Type: kind, UnitFileState: "disabled"})
-		u, ctx := m.unit(t, web), wait.Context(t, time.Minute)
-		if err := u.Start(ctx, 1, false); err != nil || u.Settles() != want {
-			t.Errorf("%s: settles after %v, want %v (%v)", kind, u.Settles(), want, err)
+	synctest.Test(t, func(t *testing.T) {
+		for kind, want := range map[string]time.Duration{"simple": minLife, "exec": minLife, "forking": minLife, "notify": 0, "dbus": 0} {
+			m := newManager(t, Props{ID: web, Type: kind, UnitFileState: "disabled"})
+			u, ctx := m.unit(t, web), wait.Context(t, time.Minute)
+			if err := u.Start(ctx, 1, false); err != nil || u.Settles() != want {
+				t.Errorf("%s: settles after %v, want %v (%v)", kind, u.Settles(), want, err)
+			}
+			if err := u.Start(ctx, 2, true); err != nil || u.Settles() != 0 {
+				t.Errorf("%s: one that is taken over settles after %v (%v)", kind, u.Settles(), err)
+			}
 		}
-		if err := u.Start(ctx, 2, true); err != nil || u.Settles() != 0 {
-			t.Errorf("%s: one that is taken over settles after %v (%v)", kind, u.Settles(), err)
-		}
-	}
+	})
 }

@@ -2,7 +2,7 @@ package heartbeat
 
 import (
 	"math/rand/v2"
-	"reflect"
+	"slices"
 	"testing"
 	"time"
 )
@@ -37,7 +37,7 @@ func TestNext(t *testing.T) {
 			end = now + 3*cfg.Dead // never
 		}
 		for at := now; at < end; at++ {
-			if !reflect.DeepEqual(believed(at), was) {
+			if !slices.Equal(believed(at), was) {
 				t.Fatalf("something changes at %d, and at %d Next said %d", at, now, end)
 			}
 		}

@@ -15,6 +15,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/picket-ha/picket/integration/testns"
+	"github.com/picket-ha/picket/integration/tier"
 	"github.com/picket-ha/picket/integration/wait"
 )
 
@@ -25,7 +26,11 @@ func TestReserve(t *testing.T) {
 	if !testns.Apart(t, unix.CLONE_NEWNS) {
 		return
 	}
-	for kind, size := range map[string]int64{"tmpfs": 24 << 20, "ext4": 64 << 20, "btrfs": 128 << 20} {
+	sizes := map[string]int64{"tmpfs": 24 << 20, "ext4": 64 << 20}
+	if tier.Slow {
+		sizes["btrfs"] = 128 << 20 // each sync of a full btrfs takes long
+	}
+	for kind, size := range sizes {
 		t.Run(kind, func(t *testing.T) {
 			base := filepath.Join(t.TempDir(), "lib")
 			mountDisk(t, base, kind, size)
@@ -44,7 +49,10 @@ func mountDisk(t *testing.T, dir, kind string, size int64) {
 	if _, err := exec.LookPath("mkfs." + kind); err != nil {
 		t.Skipf("needs mkfs.%s: %v", kind, err)
 	}
-	img := dir + ".img"
+	// The test syncs thousands of times, so the image must not be on a disk that other tests keep busy.
+	backing := t.TempDir()
+	mountTmpfs(t, backing, fmt.Sprint(2*size))
+	img := filepath.Join(backing, "img")
 	if err := errors.Join(os.WriteFile(img, nil, 0o600), os.Truncate(img, size), os.Mkdir(dir, 0o700)); err != nil {
 		t.Fatal(err)
 	}

@@ -150,7 +150,7 @@ func TestFlippedBytes(t *testing.T) {
 				at = at/os.Getpagesize()*os.Getpagesize() + rng.Intn(200)
 			}
 			bad[at] ^= 1 << rng.Intn(8)
-			if err := os.WriteFile(path, bad, 0o600); err != nil { // in place: the inode stays
+			if err := overwrite(path, bad); err != nil {
 				t.Fatal(err)
 			}
 			entries, err := readAll(m.dir, path)
@@ -196,7 +196,7 @@ func TestFlippedHeads(t *testing.T) {
 				bad := slices.Clone(good)
 				at := page*os.Getpagesize() + bit/8
 				bad[at] ^= 1 << (bit % 8)
-				if err := os.WriteFile(path, bad, 0o600); err != nil { // in place: the inode stays
+				if err := overwrite(path, bad); err != nil {
 					t.Fatal(err)
 				}
 				if got, err := readAll(m.dir, path); !errors.Is(err, ErrDamaged) && (err != nil || !slices.Equal(got, want)) {
@@ -205,6 +205,16 @@ func TestFlippedHeads(t *testing.T) {
 			}
 		}
 	})
+}
+
+// overwrite replaces the content of a file in place. It does not empty the file first, which would make ext4 flush it.
+func overwrite(path string, b []byte) error {
+	f, err := os.OpenFile(path, os.O_WRONLY, 0)
+	if err != nil {
+		return err
+	}
+	_, err = f.Write(b)
+	return errors.Join(err, f.Truncate(int64(len(b))), f.Close())
 }
 
 func livePages(t *testing.T, path string) []int {

@@ -6,11 +6,16 @@ import (
 	"context"
 	"fmt"
 	"log/slog"
+	"net"
 	"net/netip"
+	"os"
 	"slices"
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/vishvananda/netlink"
+	"golang.org/x/sys/unix"
 
 	"github.com/picket-ha/picket/integration/testlog"
 	"github.com/picket-ha/picket/integration/testns"
@@ -155,21 +160,40 @@ func TestDuplicateAddress(t *testing.T) {
 	await(t, start(t, b, "far0"), "far0", "the far end's address", func(e Event) bool {
 		return slices.Contains(e.Addrs, two) && len(e.Tentative) == 0
 	})
+	// The monitor reads the current state, so it may miss a state that lasts only until the far end answers the first
+	// probe. The address therefore stays tentative until the test gives it back to the far end.
+	setProbes := func(n string) {
+		t.Helper()
+		if err := a.Do(func() error { return os.WriteFile("/proc/sys/net/ipv6/conf/eth0/dad_transmits", []byte(n), 0o644) }); err != nil {
+			t.Skipf("needs a writable /proc/sys/net: %v", err)
+		}
+	}
+	setProbes("200")
+	b.AddrDel(t, "far0", two.String())
 	a.AddrAdd(t, "eth0", two.String())
 	await(t, events, "eth0", "the tentative address", func(e Event) bool {
 		err := e.Unusable(two.Addr())
 		return slices.Contains(e.Tentative, two) && err != nil && strings.Contains(err.Error(), "is tentative")
 	})
+	far, err := b.Link.LinkByName("far0")
+	if err == nil {
+		ip := &net.IPNet{IP: two.Addr().AsSlice(), Mask: net.CIDRMask(two.Bits(), 128)}
+		err = b.Link.AddrAdd(far, &netlink.Addr{IPNet: ip, Flags: unix.IFA_F_NODAD})
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
 	await(t, events, "eth0", "the duplicate", func(e Event) bool {
 		err := e.Unusable(two.Addr())
 		return slices.Contains(e.Duplicate, two) && !slices.Contains(e.Tentative, two) && err != nil &&
 			strings.HasPrefix(err.Error(), "another machine on eth0 has fd00:1::2 too")
 	})
+	setProbes("1")
 	a.AddrAdd(t, "eth0", tree.String())
 	await(t, events, "eth0", "an address that nobody has", func(e Event) bool {
 		return slices.Contains(e.Addrs, tree) && e.Unusable(tree.Addr()) == nil
 	})
-	err := a.Do(func() error { return Unusable("eth0", two.Addr()) })
+	err = a.Do(func() error { return Unusable("eth0", two.Addr()) })
 	if err == nil || !strings.Contains(err.Error(), "ip addr del fd00:1::2/64 dev eth0") {
 		t.Errorf("asked directly: %v", err)
 	}

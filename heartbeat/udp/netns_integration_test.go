@@ -6,6 +6,7 @@ import (
 	"context"
 	"fmt"
 	"net/netip"
+	"os"
 	"strings"
 	"testing"
 	"time"
@@ -55,6 +56,13 @@ func (f family) nic(name string, cable, host int) Link {
 func pairOfHosts(t *testing.T, f family) (na, nb *testns.NS, a, b *host) {
 	t.Helper()
 	na, nb = testns.New(t), testns.New(t)
+	if !tier.Slow {
+		// Duplicate address detection delays each new IPv6 address by up to 2 s. TestSubnetAppears keeps it. If /proc/sys
+		// is read-only, the test is merely slower.
+		for _, ns := range []*testns.NS{na, nb} {
+			_ = ns.Do(func() error { return os.WriteFile("/proc/sys/net/ipv6/conf/default/accept_dad", []byte("0"), 0o644) })
+		}
+	}
 	cable0(t, f, na, nb)
 	testns.Veth(t, na, "eth1", f.cidr(2, 1), nb, "ens1", f.cidr(2, 2))
 	la := []Link{f.nic("eth0", 1, 1), f.nic("eth1", 2, 1)}

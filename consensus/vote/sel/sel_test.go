@@ -16,6 +16,7 @@ import (
 	"github.com/picket-ha/picket/consensus/vote"
 	"github.com/picket-ha/picket/consensus/vote/votetest"
 	"github.com/picket-ha/picket/integration/bmcsim"
+	"github.com/picket-ha/picket/integration/tier"
 	"github.com/picket-ha/picket/integration/wait"
 )
 
@@ -155,6 +156,9 @@ func TestTheLogChangesAtAnyMoment(t *testing.T) {
 				b := start(t, &bmcsim.Log{Capacity: capacity, WhenFull: habit})
 				first, second := b.open(node1), b.open(node2).(*store)
 				for events := range capacity + 1 { // 0: it is cleared
+					if !tier.Slow && events > 1 && events != capacity-4 && events != capacity {
+						continue // each case costs thousands of encrypted commands
+					}
 					for n, reached := 1, true; reached; n++ {
 						b.log.Clear()
 						b.log.Fill(capacity - 4)

@@ -33,6 +33,7 @@ var update = flag.Bool("update", false, "rewrite the golden files and scripts")
 
 func TestMain(m *testing.M) {
 	completeTimeout = time.Minute // a machine that is busy is no fault of what is tested
+	slowStatus = time.Hour
 	testscript.Main(m, map[string]func(){"picket": func() {
 		os.Exit(Run(context.Background(), os.Args[1:], os.Stdin, os.Stdout, os.Stderr, testHooks()))
 	}})
@@ -506,6 +507,8 @@ func TestFollowEnds(t *testing.T) {
 
 // TestStatusOfHungDaemon: the kernel accepts connections for a daemon that hangs. Whoever waits is told.
 func TestStatusOfHungDaemon(t *testing.T) {
+	defer func(d time.Duration) { slowStatus = d }(slowStatus)
+	slowStatus = time.Millisecond
 	sock := filepath.Join(t.TempDir(), "p.sock")
 	l, err := net.Listen("unix", sock)
 	if err != nil {

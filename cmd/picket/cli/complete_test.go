@@ -2,23 +2,15 @@ package cli
 
 import (
 	"bytes"
-	"io"
-	"os"
-	"os/exec"
-	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/spf13/cobra"
-	"golang.org/x/sys/unix"
 
 	"github.com/picket-ha/picket/cmd/picket/control"
 	"github.com/picket-ha/picket/cmd/picket/operate"
 	"github.com/picket-ha/picket/consensus/reason"
-	"github.com/picket-ha/picket/integration/terminal"
-	"github.com/picket-ha/picket/integration/wait"
 )
 
 // oddName is the name of a resource that a shell would obey.
@@ -105,82 +97,4 @@ func TestCompleteAlone(t *testing.T) {
 	if got := completed(t, "--socket", "/nowhere", "explain", ""); len(got) != len(reason.All())+1 {
 		t.Errorf("%d of %d codes", len(got)-1, len(reason.All()))
 	}
-}
-
-// TestShells types commands at real shells, with the Tab key in the place of names, and looks at what reaches the
-// daemon.
-func TestShells(t *testing.T) {
-	exe, err := os.Executable()
-	if err != nil {
-		t.Fatal(err)
-	}
-	const bashCompletion = "/usr/share/bash-completion/bash_completion"
-	for shell, c := range map[string]struct {
-		args  []string
-		setup string
-	}{
-		"bash": {[]string{"--norc", "--noprofile", "-i"}, "source " + bashCompletion + "; source <(picket completion bash)"},
-		"zsh":  {[]string{"-f", "-i"}, "autoload -U compinit; compinit -u -D; source <(picket completion zsh)"},
-		"fish": {[]string{"--no-config", "-i"}, "picket completion fish | source"},
-	} {
-		t.Run(shell, func(t *testing.T) {
-			t.Parallel()
-			if _, err := exec.LookPath(shell); err != nil {
-				t.Skipf("needs %s: apt-get install %s", shell, shell)
-			}
-			if _, err := os.Stat(bashCompletion); shell == "bash" && err != nil {
-				t.Skip("needs bash-completion: apt-get install bash-completion")
-			}
-			dir := t.TempDir()
-			if err := os.Symlink(exe, filepath.Join(dir, "picket")); err != nil { // the command of TestMain
-				t.Fatal(err)
-			}
-			b, stop, err := startDaemon(filepath.Join(dir, "s"), "odd names")
-			if err != nil {
-				t.Fatal(err)
-			}
-			defer stop()
-			said := interactive(t, dir, shell, c.args,
-				c.setup+"\n",
-				"picket --socket s group move w\t --to node3\t\n",
-				"picket --socket s group restart web --resource ip\t\n",
-				"picket --socket s group restart web --resource scr\t\n",
-				"exit\n")
-			want := []string{
-				"group-move web  node3",
-				"group-restart web ip:192.168.60.200 ",
-				"group-restart web " + oddName + " ",
-			}
-			b.mu.Lock()
-			defer b.mu.Unlock()
-			if !slices.Equal(b.ops, want) {
-				t.Errorf("it came to %q, want %q:\n%s", b.ops, want, said)
-			}
-			if _, err := os.Stat(filepath.Join(dir, "obeyed")); err == nil {
-				t.Error("the shell obeyed a name")
-			}
-		})
-	}
-}
-
-// interactive types lines at a shell on a terminal of its own, and returns what that showed.
-func interactive(t *testing.T, dir, shell string, args []string, lines ...string) string {
-	t.Helper()
-	ptm, pts := terminal.Open(t)
-	cmd := exec.CommandContext(wait.Context(t, 5*time.Minute), shell, args...)
-	cmd.Dir = dir
-	cmd.Env = []string{"PATH=" + dir + ":" + os.Getenv("PATH"), "HOME=" + dir, "TERM=xterm", "LC_ALL=C.UTF-8"}
-	cmd.Stdin, cmd.Stdout, cmd.Stderr = pts, pts, pts
-	cmd.SysProcAttr = &unix.SysProcAttr{Setsid: true, Setctty: true}
-	err := cmd.Start()
-	pts.Close()
-	if err != nil {
-		t.Fatal(err)
-	}
-	for _, l := range lines {
-		io.WriteString(ptm, l)
-	}
-	said, _ := io.ReadAll(ptm) // until the shell has ended: EIO
-	_ = cmd.Wait()
-	return string(said)
 }

@@ -56,7 +56,7 @@ service that should run is down, or does not answer its check.`,
 }
 
 // slowStatus is how long a daemon may take for its status before the person who waits is told.
-const slowStatus = 5 * time.Second
+var slowStatus = 5 * time.Second
 
 // askStatus goes on waiting after it has said that the daemon is slow: on a machine that swaps the answer still comes.
 func (r *runner) askStatus(ctx context.Context) (s control.Status, err error) {

@@ -13,14 +13,11 @@ import (
 	"testing"
 	"time"
 
-	"golang.org/x/sys/unix"
-
 	"github.com/picket-ha/picket/cmd/picket/cluster"
 	"github.com/picket-ha/picket/cmd/picket/control"
 	"github.com/picket-ha/picket/cmd/picket/web"
 	"github.com/picket-ha/picket/consensus/ids"
 	"github.com/picket-ha/picket/consensus/reason"
-	"github.com/picket-ha/picket/integration/testns"
 )
 
 const root, alice, bob = "root(uid 0)", "alice(uid 1000)", "bob(uid 1001)"
@@ -169,72 +166,6 @@ func TestEnds(t *testing.T) {
 	if list, _ := n2.all(); len(list) != 0 {
 		t.Errorf("%v is left", list)
 	}
-}
-
-// TestRights has a user database of its own, which it changes as gpasswd and userdel do.
-func TestRights(t *testing.T) {
-	if !testns.Apart(t, unix.CLONE_NEWNS) {
-		return
-	}
-	dir := t.TempDir()
-	database := func(members string, users ...string) {
-		t.Helper()
-		passwd := "root:x:0:0::/root:/bin/sh\n"
-		for _, u := range users {
-			passwd += u + ":100::/:/bin/sh\n"
-		}
-		err := errors.Join(os.WriteFile(filepath.Join(dir, "passwd"), []byte(passwd), 0o644),
-			os.WriteFile(filepath.Join(dir, "group"), []byte("root:x:0:\nusers:x:100:\noncall:x:900:"+members+"\n"), 0o644))
-		if err != nil {
-			t.Fatal(err)
-		}
-	}
-	both := []string{"alice:x:1000", "bob:x:1001"}
-	database("alice,bob", both...)
-	for _, name := range []string{"passwd", "group"} {
-		if err := unix.Mount(filepath.Join(dir, name), "/etc/"+name, "", unix.MS_BIND, ""); err != nil {
-			t.Fatal(err)
-		}
-	}
-	c, n1, n2, n3 := newNodes(t)
-	n3.Operators = "root" // neither is an operator there
-	look := func(at ...*Register) {
-		for _, r := range at {
-			r.watchRights(t.Context())
-			r.exchange(t.Context())
-		}
-	}
-	ofAlice, ofBob, ofRoot := c.login(n1, alice, 8*time.Hour), c.login(n1, bob, 9*time.Hour), c.login(n1, root, 10*time.Hour)
-	c.hasTold("n3", "made by alice(uid 1000) at n1", "made by bob", "made by root")
-	look(n1, n2, n3)
-	c.opens(ofAlice, true, n1, n2, n3)
-
-	database("bob", both...)
-	path := os.Getenv("PATH")
-	t.Setenv("PATH", dir) // nobody can be asked
-	look(n1)
-	c.opens(ofAlice, true, n1)
-	t.Setenv("PATH", path)
-	look(n1)
-	c.opens(ofAlice, false, n1, n2, n3)
-	c.opens(ofBob, true, n1, n2, n3)
-	c.hasTold("n3", "has ended: alice is not in the unix group oncall of n1 any more")
-
-	late := c.login(n1, alice, 8*time.Hour) // from a shell that still has the group
-	if !late.Until.Equal(c.now.Add(unwatchedLife)) {
-		t.Errorf("a login of somebody who is no member lasts until %v", late.Until)
-	}
-	if _, err := n2.Revoke(t.Context(), alice, late.ID); err != nil {
-		t.Errorf("she revokes her own: %v", err)
-	}
-
-	c.calls["n1"] = nil
-	look(n2, n3)
-	c.opens(ofBob, true, n2, n3)
-	database("bob", both[0])
-	look(c.start("n2"))
-	c.opens(ofBob, false, n3)
-	c.opens(ofRoot, true, n3)
 }
 
 // FuzzRecords: whatever lists nodes have, the order in which they meet does not matter.

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"testing"
+	"testing/synctest"
 
 	"github.com/picket-ha/picket/cmd/picket/control"
 	"github.com/picket-ha/picket/consensus/core"
@@ -21,37 +22,39 @@ func (v voters) VerifyLeader(ctx context.Context) error { return v.round(ctx) }
 
 // TestConfirmed: a view is current only where a majority confirms its term, and it holds what is committed.
 func TestConfirmed(t *testing.T) {
-	var (
-		yes    = func(context.Context) error { return nil }
-		no     = func(context.Context) error { return errors.New("there is a later term") }
-		silent = func(ctx context.Context) error { <-ctx.Done(); return ctx.Err() }
-		leads  = func(index uint64) core.View {
-			return core.View{Leading: true, Term: 3, State: state.State{Index: index}}
+	synctest.Test(t, func(t *testing.T) {
+		var (
+			yes    = func(context.Context) error { return nil }
+			no     = func(context.Context) error { return errors.New("there is a later term") }
+			silent = func(ctx context.Context) error { <-ctx.Done(); return ctx.Err() }
+			leads  = func(index uint64) core.View {
+				return core.View{Leading: true, Term: 3, State: state.State{Index: index}}
+			}
+		)
+		for name, c := range map[string]struct {
+			voters voters
+			views  []core.View // one after the other; the last one is to be returned
+			sure   bool
+		}{
+			"a leader":            {voters{7, 3, yes}, []core.View{leads(7)}, true},
+			"a follower":          {voters{7, 3, nil}, []core.View{{Term: 3}}, false},
+			"just woken":          {voters{7, 3, no}, []core.View{leads(7), {Term: 4}}, false},
+			"cut off":             {voters{7, 3, silent}, []core.View{leads(7)}, false},
+			"elected once more":   {voters{7, 5, yes}, []core.View{leads(7)}, false},
+			"its core is behind":  {voters{9, 3, yes}, []core.View{leads(7), leads(8), leads(9)}, true},
+			"its core stays so":   {voters{9, 3, yes}, []core.View{leads(7)}, false},
+			"deposed while it is": {voters{9, 3, yes}, []core.View{leads(7), {Term: 4, State: state.State{Index: 9}}}, false},
+		} {
+			looks := 0
+			v, sure, err := confirmed(t.Context(), c.voters, func(context.Context) (core.View, error) {
+				looks++
+				return c.views[min(looks, len(c.views))-1], nil
+			})
+			if want := c.views[len(c.views)-1]; err != nil || sure != c.sure || v.Term != want.Term || v.State.Index != want.State.Index {
+				t.Errorf("%s: term %d, index %d, sure %t, %v", name, v.Term, v.State.Index, sure, err)
+			}
 		}
-	)
-	for name, c := range map[string]struct {
-		voters voters
-		views  []core.View // one after the other; the last one is to be returned
-		sure   bool
-	}{
-		"a leader":            {voters{7, 3, yes}, []core.View{leads(7)}, true},
-		"a follower":          {voters{7, 3, nil}, []core.View{{Term: 3}}, false},
-		"just woken":          {voters{7, 3, no}, []core.View{leads(7), {Term: 4}}, false},
-		"cut off":             {voters{7, 3, silent}, []core.View{leads(7)}, false},
-		"elected once more":   {voters{7, 5, yes}, []core.View{leads(7)}, false},
-		"its core is behind":  {voters{9, 3, yes}, []core.View{leads(7), leads(8), leads(9)}, true},
-		"its core stays so":   {voters{9, 3, yes}, []core.View{leads(7)}, false},
-		"deposed while it is": {voters{9, 3, yes}, []core.View{leads(7), {Term: 4, State: state.State{Index: 9}}}, false},
-	} {
-		looks := 0
-		v, sure, err := confirmed(t.Context(), c.voters, func(context.Context) (core.View, error) {
-			looks++
-			return c.views[min(looks, len(c.views))-1], nil
-		})
-		if want := c.views[len(c.views)-1]; err != nil || sure != c.sure || v.Term != want.Term || v.State.Index != want.State.Index {
-			t.Errorf("%s: term %d, index %d, sure %t, %v", name, v.Term, v.State.Index, sure, err)
-		}
-	}
+	})
 }
 
 // TestMarks: nothing that an unconfirmed leader says is called the leader's.

@@ -1,3 +1,5 @@
+//go:build integration && slow
+
 package web
 
 import (
@@ -144,17 +146,4 @@ func TestPageElsewhere(t *testing.T) {
 	defer mute.Close()
 	p = c.open(address)
 	goOn("gone-mute", 3)
-}
-
-// TestWorkerKeepsAll: a file that the service worker does not keep would be missed only when the node is dead.
-func TestWorkerKeepsAll(t *testing.T) {
-	b, err := files.ReadFile("page/worker.js")
-	if err != nil {
-		t.Fatal(err)
-	}
-	for path := range pageFiles {
-		if path != "/worker.js" && !strings.Contains(string(b), `"`+path+`"`) {
-			t.Errorf("%s is not kept", path)
-		}
-	}
 }

@@ -4,7 +4,6 @@ import (
 	"context"
 	"fmt"
 	"log/slog"
-	"slices"
 	"strings"
 	"sync"
 	"testing"
@@ -28,15 +27,6 @@ func (s *scene) Status(context.Context) (control.Status, error) {
 	out := s.status
 	out.AsOf = time.Now()
 	return out, nil
-}
-
-// change changes the cluster and tells it as an event.
-func (s *scene) change(f func(*control.Status), text string) {
-	s.mu.Lock()
-	f(&s.status)
-	s.status.Index++
-	s.mu.Unlock()
-	s.Append(control.Event{Time: time.Now(), Kind: "group", Text: text})
 }
 
 func (s *scene) Events(ctx context.Context, since uint64, follow bool, emit func(control.Event) error) error {
@@ -171,98 +161,5 @@ func healthy(nodes, groups int) *scene {
 			Text: []string{"eth1 to node2 is up again", "web runs on node1", "node2 is online"}[i%3],
 		})
 	}
-	return s
-}
-
-// broken is a cluster whose node2 has lost its power together with its BMC.
-func broken(nodes, groups int) *scene {
-	s := healthy(nodes, groups)
-	const why = "node2 does not answer on any link; node2 is not proven off: BMC at 10.20.30.102:623 does not answer; check -H and -p, the cable, and that IPMI over LAN is enabled"
-	const do = "check the fence device and the power of node2; if you are sure that node2 has no power: picket fence confirm node2"
-	x := &s.status
-	x.State, x.Quorum.Reachable = control.StateDegraded, nodes-1
-	x.Survives.Text, x.Survives.AnyOne = "the loss of no node (only 1 of 3 voters would be left)", false
-	x.Survives.Nodes = nil
-	for _, n := range []string{"node1", "node3"} {
-		x.Survives.Nodes = append(x.Survives.Nodes, control.PromiseNode{
-			Node:   n,
-			Down:   []string{"web", "files"},
-			Reason: &control.ReasonText{Code: "NO_QUORUM", Text: "only 1 of 3 voters would be left"},
-		})
-	}
-	n := &x.Nodes[1]
-	n.State, n.AgeMS, n.Since = "fencing", 41_400, time.Now().Add(-41*time.Second)
-	for i := range n.Links {
-		n.Links[i].State, n.Links[i].AgeMS = "dead", 41_400
-	}
-	n.Fence[0].State, n.Fence[0].Text = "failed", "BMC at 10.20.30.102:623 does not answer"
-	var held []string
-	for i := range x.Groups {
-		if g := &x.Groups[i]; g.Owner == n.Name {
-			held = append(held, g.Name)
-			g.State, g.Reason = "held", control.ReasonText{Code: "FENCE_UNPROVEN", Text: "node2 is lost and it is not proven off: BMC at 10.20.30.102:623 does not answer", Action: do}
-		}
-	}
-	x.Troubles = []control.Trouble{{Groups: held, State: control.TroubleDown, Code: "FENCE_UNPROVEN", Action: do, Text: strings.Join(held, ", ") + " is DOWN: " + why}}
-	x.Conditions = []control.Condition{
-		{Code: "FENCE_UNPROVEN", Severity: "critical", Subject: held[0], Since: time.Now().Add(-41 * time.Second), Text: why, Action: do},
-		{
-			Code:     "VOTER_DOWN",
-			Severity: "warning",
-			Subject:  "node2",
-			Since:    time.Now().Add(-40 * time.Second),
-			Text:     "voter node2 is not reachable: the loss of one more node stops the cluster",
-		}}
-	x.Brief = &control.Brief{Troubles: x.Troubles, Conditions: slices.Clone(x.Conditions)}
-	x.Brief.Conditions[0].Told = true
-	down := fmt.Sprintf("%d groups are", len(held))
-	if len(held) == 1 {
-		down = held[0] + " is"
-	}
-	x.Headlines = []control.Headline{{
-		Act:    control.ActNow,
-		Text:   "node2 is lost and not proven off; " + down + " DOWN for 41s",
-		Detail: "node2 does not answer on any link; BMC at 10.20.30.102:623 does not answer; once that is proven, node3 takes over",
-		Action: "go and look whether node2 has power, and mend its fence device",
-		Risky:  "only if you have seen that node2 has no power: picket fence confirm node2",
-		Codes:  []string{"FENCE_UNPROVEN"},
-		Groups: held,
-		Node:   "node2",
-	}}
-	s.fences = append(s.fences, control.FenceRecord{
-		Intent: 4180,
-		Node:   "node2",
-		Code:   "LOST_SILENT",
-		State:  "open",
-		Opened: time.Now().Add(-40 * time.Second),
-		Text:   "no heartbeat of node2 on any link and no renewal of its lease for 912ms",
-		Attempts: []control.FenceAttempt{{Device: "ipmi-1", Level: 1, Executor: "node3", Outcome: "failed", Text: "BMC at 10.20.30.102:623 does not answer", TookMS: 5003},
-			{Device: "ipmi-1", Level: 1, Executor: "node1", Outcome: "running"}},
-	})
-	s.Append(control.Event{Time: time.Now().Add(-40 * time.Second), Kind: "fence", Node: "node2", Code: "LOST_SILENT", Text: s.fences[1].Text})
-	return s
-}
-
-// alone is a cluster as its last node sees it.
-func alone() *scene {
-	s := healthy(3, 6)
-	x := &s.status
-	x.State, x.Source, x.Leader, x.Survives = control.StateNoQuorum, control.SourceStale, "", nil
-	x.Quorum = control.Quorum{Voters: 3, Reachable: 1}
-	x.Nodes[1].State, x.Nodes[2].State = "lost", "lost"
-	for i := range x.Groups {
-		g := &x.Groups[i]
-		g.Reason = control.ReasonText{Code: "LAST_KNOWN", Text: "so it was when this node last knew; nobody leads the cluster now"}
-		if g.Owner == x.Node {
-			g.State, g.Reason = "stopped", control.ReasonText{Code: "LEASE_LOST", Text: "node1 lost its lease and stopped it"}
-		}
-	}
-	x.Troubles = []control.Trouble{{Groups: []string{"web"}, State: control.TroubleUnknown, Text: "web is not served by node1: it has no quorum"}}
-	x.Headlines = []control.Headline{{
-		Act:    control.ActNow,
-		Text:   "no majority; web is not served by node1",
-		Detail: "node2 and node3 do not answer on any link",
-		Action: "look at node2 and node3, and at the network",
-	}}
 	return s
 }

@@ -194,3 +194,16 @@ func btoi(b bool) int {
 	}
 	return 0
 }
+
+// TestWorkerKeepsAll: a file that the service worker does not keep would be missed only when the node is dead.
+func TestWorkerKeepsAll(t *testing.T) {
+	b, err := files.ReadFile("page/worker.js")
+	if err != nil {
+		t.Fatal(err)
+	}
+	for path := range pageFiles {
+		if path != "/worker.js" && !strings.Contains(string(b), `"`+path+`"`) {
+			t.Errorf("%s is not kept", path)
+		}
+	}
+}

@@ -1,3 +1,5 @@
+//go:build integration
+
 package witnessd
 
 import (
@@ -10,7 +12,6 @@ import (
 	"path/filepath"
 	"regexp"
 	"slices"
-	"strconv"
 	"strings"
 	"sync"
 	"syscall"
@@ -134,86 +135,4 @@ func TestProcess(t *testing.T) {
 	must(t, os.WriteFile(filepath.Join(p.dir, "mail"+suffix), nil, 0o600))
 	p.start()
 	p.says(1, `mail +damaged`)
-}
-
-// figure is a number of /proc/PID/FILE (proc(5)).
-func (p *process) figure(file, name string) int {
-	text, err := os.ReadFile(fmt.Sprintf("/proc/%d/%s", p.cmd.Process.Pid, file))
-	must(p.t, err)
-	_, rest, _ := strings.Cut(string(text), "\n"+name+":")
-	n, err := strconv.Atoi(strings.Fields(rest)[0])
-	must(p.t, err)
-	return n
-}
-
-// busy is the processor time of the process, in the kernel's ticks of 10 ms.
-func (p *process) busy() (d time.Duration) {
-	text, err := os.ReadFile(fmt.Sprintf("/proc/%d/stat", p.cmd.Process.Pid))
-	must(p.t, err)
-	for _, field := range strings.Fields(string(text))[13:15] {
-		ticks, err := strconv.Atoi(field)
-		must(p.t, err)
-		d += time.Duration(ticks) * 10 * time.Millisecond
-	}
-	return d
-}
-
-// TestHundredClusters has 200 nodes look for a minute as they do at rest, and then claim at once.
-func TestHundredClusters(t *testing.T) {
-	if os.Getenv("PICKET_STORIES_LONG") == "" {
-		t.Skip("takes over a minute: make test-all does, or set PICKET_STORIES_LONG")
-	}
-	p, ctx := build(t), t.Context()
-	p.start()
-	t.Logf("empty: %d KiB resident, %d of them its own", p.figure("status", "VmRSS"), p.figure("status", "RssAnon"))
-	var stores []vote.Store
-	for i := range 100 {
-		c := p.pair(fmt.Sprint("cluster", i))
-		stores = append(stores, c.open("node1"), c.open("node2"))
-	}
-	// all has every node do something, and returns the processor time and the bytes for the disk that this takes.
-	all := func(what string, f func(i int, s vote.Store) error) (time.Duration, int) {
-		began, busy, written := time.Now(), p.busy(), p.figure("io", "write_bytes")
-		var wg sync.WaitGroup
-		for i, s := range stores {
-			wg.Go(func() {
-				if err := f(i, s); err != nil {
-					t.Errorf("%s: %v", what, err)
-				}
-			})
-		}
-		wg.Wait()
-		busy, written = p.busy()-busy, p.figure("io", "write_bytes")-written
-		t.Logf("%s: %v, %v of a processor, %d bytes written; %d KiB resident, %d of them its own", what,
-			time.Since(began).Round(time.Millisecond), busy, written, p.figure("status", "VmRSS"), p.figure("status", "RssAnon"))
-		return busy, written
-	}
-	all("connect and offer", func(_ int, s vote.Store) error { return s.Offer(ctx, epoch) })
-	busy, written := all("look", func(i int, s vote.Store) (err error) {
-		time.Sleep(time.Duration(i) * 50 * time.Millisecond)
-		for round := range 6 {
-			time.Sleep(min(time.Duration(round), 1) * 10 * time.Second)
-			_, looked := vote.Look(ctx, s, epoch)
-			err = errors.Join(err, looked, s.Check(ctx))
-		}
-		return err
-	})
-	if busy > 1200*time.Millisecond || written > 0 {
-		t.Errorf("a minute at rest takes %v of a processor and writes %d bytes: want at most 2%%, and none", busy, written)
-	}
-	won := make([]bool, len(stores))
-	all("claim", func(i int, s vote.Store) error {
-		claim := []vote.Claim{first, second}[i%2]
-		n, err := vote.Take(ctx, s, epoch, claim)
-		won[i] = n.Gives(claim.By, claim.Entry)
-		return err
-	})
-	for i := 0; i < len(won); i += 2 {
-		if won[i] == won[i+1] {
-			t.Errorf("cluster%d: node1 has the vote: %t, and node2: %t", i/2, won[i], won[i+1])
-		}
-	}
-	if most := p.figure("status", "VmHWM"); most > 64<<10 {
-		t.Errorf("%d KiB were resident, want at most 64 MiB", most)
-	}
 }

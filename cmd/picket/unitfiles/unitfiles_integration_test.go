@@ -1,0 +1,44 @@
+//go:build integration
+
+package unitfiles
+
+import (
+	"os/exec"
+	"strings"
+	"testing"
+
+	"github.com/picket-ha/picket/packaging"
+)
+
+// TestCopiesWithoutASeal takes every unit from the history that init wrote as it was.
+func TestCopiesWithoutASeal(t *testing.T) {
+	const last = "dacc36f0"
+	commits, err := exec.Command("git", "log", "--format=%h", last, "--", ":/packaging/picket.service").Output()
+	if err != nil {
+		t.Skipf("needs git and the history up to %s: %v", last, err)
+	}
+	if n := len(strings.Fields(string(commits))); n != len(unsealed) {
+		t.Errorf("%d versions, %d digests", n, len(unsealed))
+	}
+	for commit := range strings.FieldsSeq(string(commits)) {
+		unit, err := exec.Command("git", "show", commit+":packaging/picket.service").Output()
+		if err != nil {
+			t.Fatal(err)
+		}
+		for _, program := range []string{"/usr/bin/picket", "/usr/local/bin/picket", "/picket", "/srv/usr/bin/picket"} {
+			text := strings.ReplaceAll(string(unit), packaging.Program, program)
+			if !unedited(text) {
+				t.Errorf("%s, %s: taken for edited", commit, program)
+			}
+			edits := []string{text + "# mine\n", strings.Replace(text, " daemon\n", " daemon --socket /run/s\n", 1)}
+			if strings.Contains(text, "\nExecReload="+program) {
+				edits = append(edits, strings.Replace(text, "ExecStart="+program, "ExecStart=/opt/wrapper", 1))
+			}
+			for i, edited := range edits {
+				if unedited(edited) {
+					t.Errorf("%s, %s: edit %d would be lost", commit, program, i)
+				}
+			}
+		}
+	}
+}

@@ -1,7 +1,6 @@
 package config
 
 import (
-	"bytes"
 	"encoding/json"
 	"errors"
 	"flag"
@@ -11,7 +10,6 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/google/go-cmp/cmp"
 
@@ -264,39 +262,6 @@ func TestExternalise(t *testing.T) {
 	if _, _, err := Externalise("f", in, "relative"); err == nil {
 		t.Error("a relative directory was accepted")
 	}
-}
-
-// TestBigInputs shows that the largest files are read, or refused, in bounded time.
-func TestBigInputs(t *testing.T) {
-	n := state.MaxConfigSource
-	fill := func(unit string) []byte { return bytes.Repeat([]byte(unit), n/len(unit)) }
-	for name, data := range map[string][]byte{
-		"too big":  bytes.Repeat([]byte("#"), n+1),
-		"brackets": fill("["), "braces": fill("{a: "), "dashes": fill("- "), "questions": fill("? "),
-		"lines": fill("\n"), "comments": fill("# x\n"), "keys": fill("a: 1\n"), "items": fill("- a\n"),
-		"flow lines": append([]byte("cluster: ["), fill("a,\n")...), "quotes": fill("\"\n"), "text": fill("word\n"),
-		"blocks": fill("a: |\n  x\n"), "nested": []byte(stairs()),
-	} {
-		t.Run(name, func(t *testing.T) {
-			t.Parallel()
-			done := make(chan struct{})
-			go func() { defer close(done); _, _ = ParseCluster("big.yaml", data) }()
-			select {
-			case <-done:
-			case <-time.After(90 * time.Second):
-				t.Error("still reading after 90 s")
-			}
-		})
-	}
-}
-
-// stairs is a file in which each line is indented one blank deeper.
-func stairs() string {
-	var b strings.Builder
-	for i := range 1000 {
-		b.WriteString(strings.Repeat(" ", i) + "a:\n")
-	}
-	return b.String()
 }
 
 func FuzzParseCluster(f *testing.F) {

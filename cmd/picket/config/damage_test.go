@@ -16,6 +16,7 @@ import (
 	"testing"
 
 	"github.com/picket-ha/picket/consensus/state"
+	"github.com/picket-ha/picket/integration/tier"
 )
 
 var damageSeed = flag.Uint64("damage-seed", 1, "the seed by which TestTwoSlips chooses")
@@ -207,6 +208,9 @@ func (s sample) judge(text string, at ...int) (outcome, error) {
 	return mended, err
 }
 
+// sampled reports whether case n of an exhaustive test runs: every case in the slow tier, and otherwise one in five.
+func sampled(n int) bool { return tier.Slow || n%5 == 0 }
+
 // TestEverySlip makes every slip in every line of the examples. The file means the same, or every message names that
 // line, and the file means the same once the printed remedy is followed. -v counts the outcomes.
 func TestEverySlip(t *testing.T) {
@@ -214,9 +218,9 @@ func TestEverySlip(t *testing.T) {
 	count := map[outcome]int{}
 	for _, s := range samples(t) {
 		for i := range s.lines {
-			for _, x := range slips {
+			for k, x := range slips {
 				lines := slices.Clone(s.lines)
-				if !x.spoil(lines, i) {
+				if !sampled(i+k) || !x.spoil(lines, i) {
 					continue
 				}
 				got, err := s.judge(strings.Join(lines, "\n"), i+1, i+1+strings.Count(lines[i], "\n"))

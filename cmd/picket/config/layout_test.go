@@ -121,8 +121,8 @@ func TestShiftedBlocks(t *testing.T) {
 	depth := func(l string) int { return len(l) - len(strings.TrimLeft(l, " ")) }
 	for _, s := range samples(t) {
 		for i, first := range s.lines {
-			for _, by := range []int{-2, -1, 1, 2} {
-				if !partsOfLine.MatchString(first) || depth(first)+by < 0 {
+			for k, by := range []int{-2, -1, 1, 2} {
+				if !sampled(i+k) || !partsOfLine.MatchString(first) || depth(first)+by < 0 {
 					continue
 				}
 				lines := slices.Clone(s.lines)

@@ -9,6 +9,7 @@ import (
 
 	"github.com/picket-ha/picket/cmd/picket/config"
 	"github.com/picket-ha/picket/cmd/picket/convert/converttest"
+	"github.com/picket-ha/picket/integration/tier"
 )
 
 // words are resources as haresources has them; a %d is one of three numbers, so that lines often share something.
@@ -27,7 +28,11 @@ var misordered = regexp.MustCompile("would be hidden under it|which needs a prim
 // TestAnyLines: whatever lines are made of such words, the cluster file is one that can be applied, and nothing is lost
 // but for what the findings name.
 func TestAnyLines(t *testing.T) {
-	for seed := range uint64(400) {
+	seeds := uint64(150)
+	if tier.Slow {
+		seeds = 400
+	}
+	for seed := range seeds {
 		rnd := rand.New(rand.NewPCG(seed, 0))
 		var res strings.Builder
 		for range 1 + rnd.IntN(6) {

@@ -8,6 +8,7 @@ import (
 
 	"github.com/picket-ha/picket/cmd/picket/config"
 	"github.com/picket-ha/picket/cmd/picket/convert/converttest"
+	"github.com/picket-ha/picket/integration/tier"
 )
 
 // features are lines of an instance; a %d is one of three numbers, so that instances and nodes often share something.
@@ -42,7 +43,11 @@ track_file flag { file /run/flag }
 // TestAnyInstances: whatever instances are made of such lines, on two nodes, the cluster file can be applied, and no
 // address is lost but for what the findings name.
 func TestAnyInstances(t *testing.T) {
-	for seed := range uint64(400) {
+	seeds := uint64(150)
+	if tier.Slow {
+		seeds = 400
+	}
+	for seed := range seeds {
 		rnd := rand.New(rand.NewPCG(seed, 0))
 		var sources []Source
 		var all strings.Builder

@@ -15,9 +15,17 @@ import (
 	"github.com/picket-ha/picket/cmd/picket/convert/converttest"
 	"github.com/picket-ha/picket/consensus/ids"
 	"github.com/picket-ha/picket/consensus/state"
+	"github.com/picket-ha/picket/integration/tier"
 )
 
-var seeds = flag.Uint64("seeds", 1000, "how many configurations are drawn")
+var seeds = flag.Uint64("seeds", defaultSeeds(), "how many configurations are drawn")
+
+func defaultSeeds() uint64 {
+	if tier.Slow {
+		return 1000
+	}
+	return 200
+}
 
 // TestAnyConfiguration: of a random configuration all syntaxes give one valid cluster file; each resource and each
 // constraint is kept in it or named as lost; and it starts what ran, and nothing else. The file is judged as the reader of

@@ -1,3 +1,5 @@
+//go:build integration
+
 package node
 
 import (
@@ -17,7 +19,6 @@ import (
 // worth nothing unless a running node uses them.
 func TestMemoryIsFed(t *testing.T) {
 	t.Parallel()
-	needNetns(t)
 	y := newYard(t, 3)
 	y.formed("prod")
 	lead := y.leading().running()

@@ -1,3 +1,5 @@
+//go:build integration
+
 package node
 
 import (
@@ -13,7 +15,6 @@ import (
 // another BMC refuses its login for a while.
 func TestLeftOff(t *testing.T) {
 	t.Parallel()
-	needNetns(t)
 	y := newYard(t, 3)
 	y.formed("prod")
 	y.apply(y.file("prod", "web"))

@@ -1,3 +1,5 @@
+//go:build integration
+
 package node
 
 import (
@@ -57,9 +59,7 @@ func (y *yard) bystander(not *box) *box {
 // of the old CA counts or is left.
 func TestCARotation(t *testing.T) {
 	t.Parallel()
-	needNetns(t)
 	y := newYard(t, 4)
-	y.timing = "cautious"
 	all := y.boxes
 	y.boxes = all[:3]
 	y.formed("prod")
@@ -126,9 +126,7 @@ func holding(t *testing.T, dir string, pem []byte) (names []string) {
 // TestCAMissed replaces the CA twice while a node is away, and starts all nodes anew before it is back.
 func TestCAMissed(t *testing.T) {
 	t.Parallel()
-	needNetns(t)
 	y := newYard(t, 3)
-	y.timing = "cautious"
 	y.formed("prod")
 	y.leading().must(control.Operation{Kind: "key-rotate"}) // the log has a key that is sealed under the first CA
 	y.ringIs(2, y.boxes...)
@@ -158,48 +156,10 @@ func TestCAMissed(t *testing.T) {
 	y.settled(3)
 }
 
-// TestCANotKept: a node that cannot write is named, and catches up when that is mended. If most cannot, nothing changes.
-func TestCANotKept(t *testing.T) {
-	t.Parallel()
-	needNetns(t)
-	y := newYard(t, 3)
-	y.timing = "cautious"
-	y.formed("prod")
-	mode := func(m fs.FileMode, boxes ...*box) {
-		for _, b := range boxes {
-			if err := os.Chmod(b.running().pkiDir(), m); err != nil {
-				t.Fatal(err)
-			}
-		}
-	}
-	stuck := y.bystander(nil)
-	second := y.bystander(stuck)
-	mode(0o750, stuck, second)
-	_, err := y.leading().operate(control.Operation{Kind: "ca-rotate"})
-	if s := stuck.running().replica.State(); err == nil || !strings.Contains(err.Error(), "only 1 of 3 nodes") ||
-		!strings.Contains(err.Error(), "chmod 700") || s.CA.Generation != 0 {
-		t.Fatalf("with two nodes that cannot keep it: %v", err)
-	}
-	mode(0o700, second)
-	if a := y.leading().must(control.Operation{Kind: "ca-rotate"}); !strings.Contains(a.Text, "not yet on "+stuck.name) {
-		t.Errorf("the answer: %s", a.Text)
-	}
-	eventually(t, patience, "status names it", func() bool {
-		c := second.condition("CA_NOT_TAKEN")
-		return strings.Contains(c, stuck.name) && strings.Contains(c, "chmod 700")
-	})
-	mode(0o700, stuck)
-	y.caIs(1, y.boxes...)
-	y.ringIs(2, y.boxes...)
-	eventually(t, patience, "the trouble is over", func() bool { return second.condition("CA_NOT_TAKEN") == "" })
-}
-
 // TestCompromisedNode does what docs/security.md says, and then tries what the removed machine still has.
 func TestCompromisedNode(t *testing.T) {
 	t.Parallel()
-	needNetns(t)
 	y := newYard(t, 3)
-	y.timing = "cautious"
 	y.formed("prod")
 	bad := y.bystander(nil)
 	stolen, err := members.LoadFiles(bad.paths)

@@ -1,3 +1,5 @@
+//go:build integration
+
 package node
 
 import (
@@ -33,12 +35,11 @@ func nft(t *testing.T, args ...string) {
 
 // TestDoctor: what is really broken is named by the doctor of the node that suffers, and by nothing else.
 func TestDoctor(t *testing.T) {
-	needNetns(t)
+	t.Parallel()
 	if _, err := exec.LookPath("nft"); err != nil {
 		t.Skip("needs nft to break the network")
 	}
 	y := newYard(t, 3)
-	y.timing = "cautious"
 	y.formed("prod")
 	y.apply(y.file("prod", "web"))
 	y.runs("web")

@@ -1,3 +1,5 @@
+//go:build integration
+
 package node
 
 import (
@@ -13,7 +15,6 @@ import (
 // machines.
 func TestDaemonsThatDoNotStart(t *testing.T) {
 	t.Parallel()
-	needNetns(t)
 	y := newYard(t, 3)
 	y.formed("prod")
 	b, others := y.boxes[0], y.boxes[1:]

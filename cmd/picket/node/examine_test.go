@@ -1,3 +1,5 @@
+//go:build integration
+
 package node
 
 import (
@@ -17,7 +19,6 @@ import (
 func TestApplyExamines(t *testing.T) {
 	t.Parallel()
 	y := newYard(t, 3)
-	y.timing = "cautious"
 	y.formed("demo")
 	good := y.file("demo", "web")
 	if a := y.apply(good); len(a.Findings) != 0 {
@@ -53,9 +54,7 @@ func TestApplyExamines(t *testing.T) {
 // A file that gives machines a watchdog which they do not have is refused, and one that they have is foreseen to work.
 func TestApplyExaminesWatchdogs(t *testing.T) {
 	t.Parallel()
-	needNetns(t)
 	y := newYard(t, 3)
-	y.timing = "cautious"
 	fakes := dogs(y)
 	hold := func(b *box, by ...watchdog.Process) { fakes[b.paths.StateDir].SetHolders(by...) }
 	for _, b := range y.boxes {

@@ -1,3 +1,5 @@
+//go:build integration
+
 package node
 
 import (
@@ -100,7 +102,6 @@ func simulated(t *testing.T, y *yard, f *box) {
 // the same owners at the end, by the same proof, and the promise of what is left.
 func TestForecastComesTrue(t *testing.T) {
 	t.Parallel()
-	needNetns(t)
 	y := newYard(t, 3)
 	y.formed("prod")
 	y.apply(y.file("prod", "web", "db"))

@@ -1,3 +1,5 @@
+//go:build integration
+
 package node
 
 import (
@@ -9,6 +11,7 @@ import (
 	"net/netip"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -63,17 +66,22 @@ type box struct {
 
 // yard is the machines of one cluster.
 type yard struct {
-	t     *testing.T
-	net   int // 127.net.0.x
-	port  int
-	boxes []*box
-	// timing is the profile of the cluster's files. What does not wait for a detection uses cautious: a
-	// busy test machine runs a node's loops some 200 ms late, which fast is not made for.
-	timing string
+	t      *testing.T
+	net    int // 127.net.0.x
+	port   int
+	boxes  []*box
+	timing string         // the value of the key "timing" in the cluster's files; the nodes also start with it
 	tokens []string       // that were used to join
 	tune   func(*Options) // of the nodes that are started from here on
 	made   func(*Node)    // is given each of them before it starts
+
+	elector *elector
 }
+
+// steady is the timing of a yard unless its test is about another one. It is the profile cautious with longer Raft
+// timeouts, so that neither an election nor a fence follows when a loaded machine delays a node by less than two
+// seconds. The yard's elector keeps tests from waiting for these timeouts.
+const steady = "{profile: cautious, raft_heartbeat: 2s, raft_election: 2s, raft_lease: 2s, lease: 16s}"
 
 // yards counts them, so that those which are there side by side have networks of their own.
 var yards atomic.Int32
@@ -81,7 +89,8 @@ var yards atomic.Int32
 // newYard makes n machines named node1, node2, ... with nothing on them.
 func newYard(t *testing.T, n int) *yard {
 	t.Helper()
-	y := &yard{t: t, net: 20 + int(yards.Add(1))%200, port: int(freeport.Find(t)), timing: "fast"}
+	needNetns(t)
+	y := &yard{t: t, net: 20 + int(yards.Add(1))%200, port: int(freeport.Find(t)), timing: steady, elector: newElector(t)}
 	for i := range n {
 		y.add(fmt.Sprintf("node%d", i+1))
 	}
@@ -116,9 +125,7 @@ func (y *yard) add(name string) *box {
 		b.crash()
 		b.wipe()
 		os.RemoveAll(run)
-		if os.Getenv(inside) == "1" {
-			b.unplug(false)
-		}
+		b.unplug(false)
 		if y.t.Failed() {
 			text := b.log.String()
 			if len(text) > 6000 && os.Getenv("PICKET_TEST_LOG") == "" {
@@ -183,14 +190,13 @@ func (b *box) tryStart() error {
 	b.mu.Lock()
 	b.node, b.on = n, true
 	b.mu.Unlock()
+	b.yard.elector.add(n)
 	return nil
 }
 
 func (b *box) start() {
 	b.t.Helper()
-	if os.Getenv(inside) == "1" {
-		b.unplug(false)
-	}
+	b.unplug(false)
 	if err := b.tryStart(); err != nil {
 		b.t.Fatalf("start %s: %v", b.name, err)
 	}
@@ -218,6 +224,7 @@ func (b *box) crash() {
 	b.node = nil
 	b.mu.Unlock()
 	if n != nil {
+		defer b.yard.elector.remove(n)
 		if err := n.Close(); err != nil {
 			b.t.Errorf("close %s: %v", b.name, err)
 		}
@@ -311,6 +318,9 @@ func (y *yard) addresses() []string {
 		y.t.Fatal(err)
 	}
 	list, err := netlink.AddrList(l, netlink.FAMILY_V4)
+	for errors.Is(err, netlink.ErrDumpInterrupted) { // another test changed an address, and the list may be incomplete
+		list, err = netlink.AddrList(l, netlink.FAMILY_V4)
+	}
 	if err != nil {
 		y.t.Fatal(err)
 	}
@@ -321,6 +331,13 @@ func (y *yard) addresses() []string {
 		}
 	}
 	return out
+}
+
+// serves reports whether the address of the i-th group is on this machine, with any prefix length: while a restarted
+// daemon sets an address again, it keeps it on the interface as a /32.
+func (y *yard) serves(i int) bool {
+	y.t.Helper()
+	return slices.ContainsFunc(y.addresses(), func(a string) bool { return strings.HasPrefix(a, y.address(i).Addr().String()+"/") })
 }
 
 func removeAddress(t testing.TB, p netip.Prefix) {
@@ -335,11 +352,12 @@ func removeAddress(t testing.TB, p netip.Prefix) {
 func eventually(t testing.TB, d time.Duration, what string, f func() bool) {
 	t.Helper()
 	end := time.Now().Add(d)
-	for !f() {
+	// The pause grows, because many conditions cost a request that competes with the nodes for the processor.
+	for pause := 2 * time.Millisecond; !f(); pause = min(pause*3/2, 100*time.Millisecond) {
 		if time.Now().After(end) {
 			t.Fatalf("not within %v: %s", d, what)
 		}
-		<-time.After(5 * time.Millisecond)
+		time.Sleep(pause)
 	}
 }
 
@@ -351,14 +369,30 @@ func within(t testing.TB, d time.Duration) context.Context {
 
 const patience = 30 * time.Second
 
+// init prepares the machine to found a cluster, with the yard's timing in force from its first start. Applying a
+// cluster file is not enough for that, because Raft takes its leader lease only when it starts. Nodes that join
+// receive the timing from the leader.
+func (b *box) init(o config.InitOptions) config.InitResult {
+	b.t.Helper()
+	res, err := members.Init(within(b.t, patience), o)
+	if err != nil {
+		b.t.Fatal(err)
+	}
+	c, err := config.ParseCluster("test.yaml", []byte(b.yard.file(o.Cluster, "web")))
+	if err != nil {
+		b.t.Fatal(err)
+	}
+	if !quietFiles(b.paths.StateDir).Write(members.TimingFile, "the timing", c.Config.Timing) {
+		b.t.Fatalf("%s of %s cannot be written", members.TimingFile, b.name)
+	}
+	return res
+}
+
 // found makes a cluster of the first machine and starts it.
 func (y *yard) found(cluster string) config.InitResult {
 	y.t.Helper()
 	b := y.boxes[0]
-	res, err := members.Init(within(y.t, patience), b.initOptions(cluster))
-	if err != nil {
-		y.t.Fatal(err)
-	}
+	res := b.init(b.initOptions(cluster))
 	b.start()
 	eventually(y.t, patience, "the first node is up", func() bool {
 		s := b.running().replica.State()
@@ -412,6 +446,20 @@ func (y *yard) formed(cluster string) {
 	y.settled(len(y.boxes))
 }
 
+// announced reports whether the process that now runs the named node has been announced in the log and knows it.
+// Until then the status of a restarted node describes its previous process.
+func (y *yard) announced(name string) bool {
+	return slices.ContainsFunc(y.boxes, func(b *box) bool {
+		n := b.running()
+		if b.name != name || n == nil {
+			return false
+		}
+		v, err := n.View(y.t.Context())
+		x := v.State.Node(n.self)
+		return err == nil && v.Inc.Gen != 0 && x != nil && x.Up == v.Inc
+	})
+}
+
 // settled waits until that many nodes vote and are up.
 func (y *yard) settled(voters int) {
 	y.t.Helper()
@@ -423,7 +471,7 @@ func (y *yard) settled(voters int) {
 		st, err := l.cli.Status(within(y.t, 3*time.Second))
 		n := 0
 		for _, x := range st.Nodes {
-			if x.Voter && x.State == "online" {
+			if x.Voter && x.State == "online" && y.announced(x.Name) {
 				n++
 			}
 		}

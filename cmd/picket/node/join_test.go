@@ -1,3 +1,5 @@
+//go:build integration
+
 package node
 
 import (
@@ -205,6 +207,7 @@ func TestFounderGone(t *testing.T) {
 	all := y.boxes
 	y.boxes = all[:3]
 	y.formed("prod")
+	y.elector.disable() // the two must elect by themselves, even if one has not read yet that the other votes
 	all[0].crash()
 	y.boxes = all[1:3]
 	y.join(all[3]) // with a token of node2, through node2

@@ -1,3 +1,5 @@
+//go:build integration
+
 package node
 
 import (
@@ -58,9 +60,7 @@ func (y *yard) ringIs(id uint32, boxes ...*box) {
 // that joins, and one that is removed; and the log never shows a key.
 func TestKeyRotation(t *testing.T) {
 	t.Parallel()
-	needNetns(t)
 	y := newYard(t, 4)
-	y.timing = "cautious"
 	all := y.boxes
 	y.boxes = all[:3]
 	y.formed("prod")
@@ -165,9 +165,7 @@ func TestKeyRotation(t *testing.T) {
 // which reaches only who is heard.
 func TestKeysMissed(t *testing.T) {
 	t.Parallel()
-	needNetns(t)
 	y := newYard(t, 3)
-	y.timing = "cautious"
 	y.found("prod")
 	for _, b := range y.boxes[1:] {
 		tok := y.boxes[0].must(control.Operation{Kind: "token-create"})

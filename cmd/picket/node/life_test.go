@@ -1,3 +1,5 @@
+//go:build integration
+
 package node
 
 import (
@@ -33,9 +35,7 @@ func kept(s *state.State) map[string]any {
 // TestRestart restarts one daemon, all daemons at once, and machines.
 func TestRestart(t *testing.T) {
 	t.Parallel()
-	needNetns(t)
 	y := newYard(t, 3)
-	y.timing = "cautious"
 	y.formed("prod")
 	y.apply(y.file("prod", "web", "db"))
 	y.runs("web")
@@ -47,7 +47,7 @@ func TestRestart(t *testing.T) {
 	serving := func() {
 		t.Helper()
 		for i := range 2 {
-			if !slices.Contains(y.addresses(), y.address(i).String()) {
+			if !y.serves(i) {
 				t.Fatalf("%s is gone: %v", y.address(i), y.addresses())
 			}
 		}
@@ -65,6 +65,12 @@ func TestRestart(t *testing.T) {
 		t.Helper()
 		y.runs("web")
 		y.runs("db")
+		for i := range 2 {
+			eventually(t, patience, y.address(i).String()+" has its prefix length", func() bool {
+				serving()
+				return slices.Contains(y.addresses(), y.address(i).String())
+			})
+		}
 		if d := cmp.Diff(kept(before), kept(y.agree()), cmp.Comparer(func(a, b netip.Prefix) bool { return a == b })); d != "" {
 			t.Errorf("%s changed something: %s", what, d)
 		}
@@ -125,7 +131,6 @@ func TestRestart(t *testing.T) {
 // boot is proven dead by the new one, without a power command. So are all of them after a blackout.
 func TestReboot(t *testing.T) {
 	t.Parallel()
-	needNetns(t)
 	y := newYard(t, 3)
 	y.formed("prod")
 	y.apply(y.file("prod", "web"))
@@ -227,9 +232,7 @@ func (y *yard) blackout() {
 // TestCleanStop: a node that is stopped hands over what it owns and the leadership, and nobody fences it.
 func TestCleanStop(t *testing.T) {
 	t.Parallel()
-	needNetns(t)
 	y := newYard(t, 3)
-	y.timing = "default"
 	y.formed("prod")
 	y.apply(y.file("prod", "web"))
 	owner := y.runs("web")
@@ -300,7 +303,6 @@ func TestCleanStop(t *testing.T) {
 // TestFence: an owner that falls silent is powered off, and what it owned starts elsewhere only then.
 func TestFence(t *testing.T) {
 	t.Parallel()
-	needNetns(t)
 	y := newYard(t, 3)
 	y.formed("prod")
 	y.apply(y.file("prod", "web"))
@@ -311,6 +313,7 @@ func TestFence(t *testing.T) {
 		return err == nil && st.Nodes[i].Fence[0].State == "ok"
 	})
 	boot, epoch := owner.boot, y.agree().Group("web").Epoch
+	y.elector.disable()
 	owner.crash() // kill -9 of the daemon, and nobody restarts it
 	eventually(t, patience, "the group is taken over", func() bool {
 		l := y.leader()

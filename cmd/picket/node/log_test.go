@@ -1,3 +1,5 @@
+//go:build integration
+
 package node
 
 import (
@@ -26,9 +28,7 @@ func (g gated) Handle(ctx context.Context, r slog.Record) error {
 // old owner and the new one through entries that all of them log.
 func TestNobodyReadsTheLog(t *testing.T) {
 	t.Parallel()
-	needNetns(t)
 	y := newYard(t, 3)
-	y.timing = "cautious"
 	var gate sync.RWMutex
 	y.tune = func(o *Options) { o.Logger = slog.New(gated{o.Logger.Handler(), &gate}) }
 	y.formed("prod")

@@ -1,3 +1,5 @@
+//go:build integration
+
 package node
 
 import (
@@ -12,7 +14,6 @@ import (
 // is what it knew last. Nothing is decided by it.
 func TestRebootedWithoutAMajority(t *testing.T) {
 	t.Parallel()
-	needNetns(t)
 	y := newYard(t, 3)
 	y.formed("prod")
 	text := y.file("prod", "web", "db")

@@ -1,3 +1,5 @@
+//go:build integration
+
 package node
 
 import (
@@ -15,9 +17,7 @@ import (
 // a saved decision, whoever asks for it: no daemon ends, and all else goes on.
 func TestWrongAssertion(t *testing.T) {
 	t.Parallel()
-	needNetns(t)
 	y := newYard(t, 3)
-	y.timing = "cautious"
 	y.made = func(n *Node) {
 		n.replica.Check = func(old, next state.State, cmd state.Command) []state.Violation {
 			g, grant := cmd.(state.Grant)

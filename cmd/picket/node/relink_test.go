@@ -1,3 +1,5 @@
+//go:build integration
+
 package node
 
 import (
@@ -15,9 +17,7 @@ import (
 // address, are well once their node files are corrected and reloaded: nobody has to take them out.
 func TestCorrectedLinks(t *testing.T) {
 	t.Parallel()
-	needNetns(t)
 	y := newYard(t, 3)
-	y.timing = "cautious"
 	y.found("prod")
 	y.join(y.boxes[1])
 	b := y.boxes[2]

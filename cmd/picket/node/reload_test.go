@@ -1,3 +1,5 @@
+//go:build integration
+
 package node
 
 import (
@@ -41,7 +43,7 @@ func (b *box) rewrite(change func(*config.Node)) (undo func()) {
 
 // TestReloadRefuses: what a reload cannot take over is refused with what is wrong, and nothing changes.
 func TestReloadRefuses(t *testing.T) {
-	needNetns(t)
+	t.Parallel()
 	y := newYard(t, 2)
 	y.found("prod")
 	b := y.boxes[0]
@@ -105,9 +107,7 @@ func TestReloadRefuses(t *testing.T) {
 // the leadership over first.
 func TestReloadMovesLinks(t *testing.T) {
 	t.Parallel()
-	needNetns(t)
 	y := newYard(t, 3)
-	y.timing = "cautious"
 	y.formed("prod")
 	y.apply(y.file("prod", "web"))
 	owner := y.runs("web")
@@ -154,7 +154,7 @@ func TestReloadMovesLinks(t *testing.T) {
 			return x != nil && x.Up.Gen > gen
 		})
 		y.settled(3)
-		if !slices.Contains(y.addresses(), y.address(0).String()) {
+		if !y.serves(0) {
 			t.Fatalf("the service address is gone: %v", y.addresses())
 		}
 	}

@@ -1,3 +1,5 @@
+//go:build integration
+
 package node
 
 import (
@@ -160,10 +162,8 @@ func (y *yard) places(groups ...string) map[string]place {
 // address goes away even for a moment; and no command is misspelled, or lacks an argument.
 func TestRemediesHarmNobody(t *testing.T) {
 	t.Parallel()
-	needNetns(t)
 	groups := []string{"web", "db", "mail"}
 	y := newYard(t, 3)
-	y.timing = "cautious"
 	y.formed("prod")
 	file := y.file("prod", groups...)
 	y.apply(file)
@@ -306,7 +306,6 @@ type remedy struct {
 // service that runs beside does not notice.
 func TestRemediesHelp(t *testing.T) {
 	t.Parallel()
-	needNetns(t)
 	y := newYard(t, 3)
 	y.formed("prod")
 	file := y.file("prod", "web", "db")

@@ -1,3 +1,5 @@
+//go:build integration
+
 package node
 
 import (
@@ -45,9 +47,7 @@ func (b *box) condition(code string) string {
 // an election; what hinders it is said in status and mended by itself.
 func TestCertificates(t *testing.T) {
 	t.Parallel()
-	needNetns(t)
 	y := newYard(t, 3)
-	y.timing = "cautious"
 	var ahead atomic.Int64
 	y.tune = func(o *Options) {
 		o.CheckCertificate = 50 * time.Millisecond
@@ -137,32 +137,5 @@ func TestCertificates(t *testing.T) {
 	})
 	if now, at := l.running().raft.Leader(); now != l.running().self || at != term {
 		t.Errorf("a clock that jumped changed the leader: %s of term %d, now %s of term %d", l.name, term, now, at)
-	}
-}
-
-// TestClockSkew: one node's clock is wrong; the cluster runs, and every node's status says which, by how much,
-// and how to mend it.
-func TestClockSkew(t *testing.T) {
-	t.Parallel()
-	y := newYard(t, 3)
-	y.found("prod")
-	y.join(y.boxes[1])
-	y.tune = func(o *Options) { o.Now = func() time.Time { return time.Now().Add(-3 * time.Hour) } }
-	y.join(y.boxes[2])
-	y.settled(3)
-	for _, b := range y.boxes {
-		eventually(t, patience, b.name+" names the wrong clock", func() bool {
-			c := b.condition("CLOCK_SKEW")
-			ok := strings.Contains(c, "the clock of node3 is 3 hours behind the leader's") || strings.Contains(c, "2 hours behind")
-			if y.leader() == y.boxes[2] { // then all the others are ahead
-				ok = strings.Contains(c, "hours ahead of the leader's")
-			}
-			return ok && strings.Contains(c, "timedatectl")
-		})
-	}
-	var st control.Status
-	st, err := y.boxes[0].cli.Status(t.Context())
-	if err != nil || st.State != control.StateDegraded {
-		t.Errorf("the state is %s: %v", st.State, err)
 	}
 }

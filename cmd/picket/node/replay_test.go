@@ -1,3 +1,5 @@
+//go:build integration
+
 package node
 
 import (
@@ -20,7 +22,6 @@ func (replaying) Replayed() bool { return false }
 // shrink to that. The founder is the worst case: its log names itself first, and the others much later.
 func TestKilledInReplay(t *testing.T) {
 	t.Parallel()
-	needNetns(t)
 	y := newYard(t, 3)
 	y.formed("prod")
 	y.settled(3)
@@ -68,7 +69,6 @@ func TestKilledInReplay(t *testing.T) {
 // TestPeersFileRemovedEverywhere: nodes that have to elect a leader find each other by their logs alone.
 func TestPeersFileRemovedEverywhere(t *testing.T) {
 	t.Parallel()
-	needNetns(t)
 	y := newYard(t, 3)
 	y.formed("prod")
 	y.settled(3)
@@ -95,7 +95,6 @@ func TestPeersFileRemovedEverywhere(t *testing.T) {
 // committed.
 func TestAdmissionsOnDisk(t *testing.T) {
 	t.Parallel()
-	needNetns(t)
 	y := newYard(t, 3)
 	y.formed("prod")
 	s := y.agree()

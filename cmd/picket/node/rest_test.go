@@ -1,3 +1,5 @@
+//go:build integration
+
 package node
 
 import (
@@ -16,9 +18,7 @@ import (
 // TestNothingIsWrittenAtRest: while nothing changes no node writes anything, whatever it renews, hears and checks.
 func TestNothingIsWrittenAtRest(t *testing.T) {
 	t.Parallel()
-	needNetns(t)
 	y := newYard(t, 3)
-	y.timing = "cautious" // a busy machine is not to elect another leader, which is news
 	y.formed("prod")
 	y.apply(y.file("prod", "web"))
 	y.runs("web")
@@ -56,14 +56,15 @@ func TestNothingIsWrittenAtRest(t *testing.T) {
 			t.Log(changed)
 		}
 	})
+	since := time.Now()
 	eventually(t, patience, "7 s in which nothing is written", func() bool {
-		time.Sleep(7 * time.Second)
-		now := files()
-		same := maps.Equal(before, now)
-		if !same {
+		time.Sleep(100 * time.Millisecond)
+		quiet := time.Since(since)
+		if now := files(); !maps.Equal(before, now) {
 			changed = fmt.Sprintf("before %v\nafter %v", before, now)
+			before, since = now, time.Now()
+			return false
 		}
-		before = now
-		return same
+		return quiet >= 7*time.Second
 	})
 }

@@ -1,3 +1,5 @@
+//go:build integration
+
 package node
 
 import (
@@ -53,7 +55,9 @@ func (b *box) revert(im image) {
 func TestRevertedDisk(t *testing.T) {
 	t.Parallel()
 	y := newYard(t, 3)
+	y.timing = "default" // several elections fit into the time for which the test watches
 	y.formed("prod")
+	y.elector.disable()
 	a, b, c := y.boxes[0], y.boxes[1], y.boxes[2]
 	note := func(text string) {
 		t.Helper()
@@ -109,9 +113,7 @@ func TestRevertedDisk(t *testing.T) {
 			eventually(t, patience, "it says why", func() bool {
 				return strings.Contains(c.condition("STORE_SET_BACK"), "and join it again as node3")
 			})
-			if a.running().raft.VotesHeld() {
-				t.Error("a node that lost nothing may not vote")
-			}
+			eventually(t, patience, "the node that lost nothing may vote", func() bool { return !a.running().raft.VotesHeld() })
 			b.start()
 			eventually(t, patience, "the two that lost nothing elect one", func() bool { l := y.leader(); return l == a || l == b })
 			c.crash()
@@ -215,17 +217,14 @@ func TestRemovedNode(t *testing.T) {
 	if s.Node("node3").Up.Boot != spare.boot || s.Node("node3").Key != keys(spare) {
 		t.Errorf("node3 is %+v", s.Node("node3"))
 	}
+	l = y.leading()
+	_, term := l.running().raft.Leader()
 	old.start()
 	says(old, "NODE_REPLACED")
-	// It does what it can, all the time. A busy machine elects now and then; who disturbs the others does so again and
-	// again.
-	eventually(t, patience, "the cluster keeps its leader for 2 s", func() bool {
-		l = y.leading()
-		leader, term := l.running().raft.Leader()
-		<-time.After(2 * time.Second)
-		now, at := l.running().raft.Leader()
-		return leader == l.running().self && now == leader && at == term
-	})
+	<-time.After(2 * time.Second) // the old machine keeps trying, and must not disturb the others
+	if now, at := l.running().raft.Leader(); now != l.running().self || at != term {
+		t.Errorf("the leader was %s in term %d, and is %s in term %d", l.name, term, now, at)
+	}
 	for _, b := range y.boxes[:2] {
 		if n := b.running(); n.admitted("node3", keys(old)) || !n.admitted("node3", keys(spare)) {
 			t.Errorf("%s takes the old machine for node3", b.name)

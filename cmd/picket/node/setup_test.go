@@ -1,3 +1,5 @@
+//go:build integration
+
 package node
 
 import (
@@ -115,9 +117,7 @@ func fill(t *testing.T, b *box, command string) config.JoinOptions {
 // witness votes and is never given a group.
 func TestThirdNodeMakesVoters(t *testing.T) {
 	t.Parallel()
-	needNetns(t)
 	y := newYard(t, 3)
-	y.timing = "cautious"
 	y.boxes[2].role = config.RoleWitness
 	res := y.found("prod")
 	first, second, witness := y.boxes[0], y.boxes[1], y.boxes[2]

@@ -1,3 +1,5 @@
+//go:build integration
+
 package node
 
 import (
@@ -23,9 +25,7 @@ func steps(a control.Answer) (out []string) {
 // the remedy does.
 func TestStartFalse(t *testing.T) {
 	t.Parallel()
-	needNetns(t)
 	y := newYard(t, 3)
-	y.timing = "cautious"
 	y.formed("demo")
 	running := strings.Replace(y.file("demo", "app", "db", "web"), "  app:\n", "  app:\n    after: db\n", 1)
 	stopped := strings.Replace(running, "  db:\n", "  db:\n    start: false\n", 1)

@@ -1,3 +1,5 @@
+//go:build integration
+
 package node
 
 import (
@@ -131,6 +133,15 @@ func (a *aviary) write(path, text string, mode os.FileMode) string {
 	return path
 }
 
+// setenv sets an environment variable for the rest of the process, in which TestSupport runs alone. T.Setenv is not
+// available to a parallel test.
+func (a *aviary) setenv(key, value string) {
+	a.t.Helper()
+	if err := os.Setenv(key, value); err != nil {
+		a.t.Fatal(err)
+	}
+}
+
 // file makes a secret file. Its name does not say so, and it does not lie beside the node file.
 func (a *aviary) file(text string) string {
 	return a.write(filepath.Join(a.dir, fmt.Sprint("f", len(a.list))), text, 0o600)
@@ -251,6 +262,7 @@ alerts:
 // TestSupport has a secret in every place that can hold one, lets agents, receivers and a journal repeat them, and
 // searches for each: in a bundle made with the daemon, in one made without, and in what those may read who are not root.
 func TestSupport(t *testing.T) {
+	t.Parallel()
 	needNetns(t)
 	if !testns.Apart(t, unix.CLONE_NEWNS|unix.CLONE_NEWNET) {
 		return
@@ -260,7 +272,6 @@ func TestSupport(t *testing.T) {
 	}
 	a := &aviary{t: t, dir: t.TempDir()}
 	y := newYard(t, 3)
-	y.timing = "cautious"
 	file := a.clusterFile(y)
 	y.formed("prod")
 	a.add("the BMCs' password", bmcSecret, private)
@@ -312,7 +323,7 @@ func TestSupport(t *testing.T) {
 		"ipmitool -P %q power\npassword: %s\njoin picket1.%s.AAAA\n    7 | port: x # %s\nthe last line of the journal\n",
 		shaped[0].text, shaped[1].text, shaped[2].text, shaped[3].text, shaped[4].text, shaped[5].text, unmarked[1].text)
 	a.write(a.dir+"/bin/journalctl", "#!/bin/sh\nexec cat "+a.write(a.dir+"/journal", journal.String(), 0o600)+"\n", 0o755)
-	t.Setenv("PATH", a.dir+"/bin:"+os.Getenv("PATH"))
+	a.setenv("PATH", a.dir+"/bin:"+os.Getenv("PATH"))
 	all := slices.Concat(a.list, unmarked, shaped)
 
 	seen := b.readable(t)
@@ -383,7 +394,7 @@ func (a *aviary) machine(b *box, nodeComment, unitComment string) {
 	}
 	a.write(b.paths.ConfigPath, string(node)+"# BMC: admin / "+nodeComment+"\n# password: "+a.word("a password in a comment of node.yaml", private)+"\n", 0o644)
 	a.write(filepath.Join(filepath.Dir(b.paths.ConfigPath), "old"), a.odd("a file beside node.yaml that nothing names", private), 0o600)
-	t.Setenv("IPMITOOL_PASSWORD", a.odd("the environment", private))
+	a.setenv("IPMITOOL_PASSWORD", a.odd("the environment", private))
 	unit := "# /etc/systemd/system/picket.service.d/bmc.conf\n[Service]\n; was " + unitComment + "\n" +
 		`Environment="IPMI_PASSWORD=` + a.add("Environment= of the unit", rand.Text()[:8]+" "+rand.Text()[:8], private) + "\"\n" +
 		"Environment=HTTPS_PROXY=http://app:" + a.word("a proxy of the unit", private) + "@127.0.0.1:9\n" +
@@ -467,9 +478,8 @@ func checkBundle(t *testing.T, got map[string][]byte, bmcFile string) {
 // TestHeaderInClear: only the nodes can read an address that is in a file, and they refuse a secret header over plain
 // http there, too.
 func TestHeaderInClear(t *testing.T) {
-	needNetns(t)
+	t.Parallel()
 	a, y := &aviary{t: t, dir: t.TempDir()}, newYard(t, 1)
-	y.timing = "cautious"
 	y.formed("prod")
 	file := y.file("prod", "web") + "alerts:\n  - webhook: {url_file: " + a.dir + "/url, header_file: " + a.file("X-Key: canary\n") + "}\n"
 	for address, refused := range map[string]bool{"http://192.0.2.1/hook": true, "https://192.0.2.1/hook": false, "http://localhost:9/hook": false} {

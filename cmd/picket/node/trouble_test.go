@@ -1,3 +1,5 @@
+//go:build integration
+
 package node
 
 import (
@@ -22,6 +24,7 @@ import (
 	"github.com/picket-ha/picket/consensus/ids"
 	"github.com/picket-ha/picket/consensus/reason"
 	"github.com/picket-ha/picket/consensus/state"
+	"github.com/picket-ha/picket/integration/tier"
 )
 
 // TestJoinThroughFollower: any node takes a join in; one token admits one node, whatever the hurry.
@@ -63,7 +66,9 @@ func TestJoinThroughFollower(t *testing.T) {
 	}
 	eventually(t, patience, "nobody leads", func() bool { l, _ := f.running().raft.Leader(); return l == "" })
 	before := clustertest.Tree(t, lost.root())
-	_, err := members.Join(t.Context(), lost.joinOptions(f, tok))
+	o, now := lost.joinOptions(f, tok), time.Now()
+	o.Now = func() time.Time { now = now.Add(5 * time.Second); return now } // shortens the wait for a leader to one retry
+	_, err := members.Join(t.Context(), o)
 	clustertest.Refused(t, err, "the cluster has no leader right now")
 	if d := cmp.Diff(before, clustertest.Tree(t, lost.root())); d != "" {
 		t.Error(d)
@@ -71,11 +76,15 @@ func TestJoinThroughFollower(t *testing.T) {
 
 	// A node that finds nobody to announce itself to ends as soon as it is asked to.
 	won.start()
-	began := time.Now()
-	if won.leave() {
+	began, ctx := time.Now(), within(t, patience)
+	if won.running().Shutdown(ctx) {
 		t.Error("it says that it left cleanly, and nobody knows")
 	}
-	if took := time.Since(began); took > 5*time.Second && !testing.Short() {
+	if ctx.Err() != nil {
+		t.Error("Shutdown returned only because its context ended")
+	}
+	won.crash()
+	if took := time.Since(began); tier.Slow && took > 5*time.Second {
 		t.Errorf("it took %v to end", took)
 	}
 	y.boxes = all
@@ -158,9 +167,7 @@ func TestStartErrors(t *testing.T) {
 // configured before it announces itself, and what it owns starts again.
 func TestStrays(t *testing.T) {
 	t.Parallel()
-	needNetns(t)
 	y := newYard(t, 3)
-	y.timing = "cautious"
 	y.formed("prod")
 	y.apply(y.file("prod", "web", "db"))
 	owner := y.runs("web")
@@ -231,7 +238,6 @@ func TestStrays(t *testing.T) {
 // TestOperatorFence: an operator has the node that leads and owns fenced, although it is healthy.
 func TestOperatorFence(t *testing.T) {
 	t.Parallel()
-	needNetns(t)
 	y := newYard(t, 3)
 	y.formed("prod")
 	y.apply(y.file("prod", "web"))
@@ -292,9 +298,10 @@ func TestOperatorFence(t *testing.T) {
 // A command that is typed in the middle of an election waits for its end.
 func TestCommandInElection(t *testing.T) {
 	t.Parallel()
-	needNetns(t)
 	y := newYard(t, 3)
+	y.timing = "default" // a command waits only as long as an election takes with this profile
 	y.formed("prod")
+	y.elector.disable()
 	l, f := y.leading(), y.follower()
 	l.crash()
 	// Until then a command may go to the dead leader over an open connection, and nobody knows what became of it.
@@ -311,7 +318,6 @@ func TestCommandInElection(t *testing.T) {
 // machine has lost its power, too, and its BMC with it, the group is held, and says how to free it; the word does.
 func TestConfirm(t *testing.T) {
 	t.Parallel()
-	needNetns(t)
 	y := newYard(t, 3)
 	y.formed("prod")
 	y.apply(y.file("prod", "web"))

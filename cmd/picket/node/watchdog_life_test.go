@@ -1,3 +1,5 @@
+//go:build integration
+
 package node
 
 import (
@@ -31,7 +33,7 @@ func dogs(y *yard) map[string]*watchdog.Fake {
 
 // watched is a cluster file in which every node has a watchdog.
 func (y *yard) watched(cluster string, groups ...string) string {
-	return strings.ReplaceAll(y.file(cluster, groups...), "    fence:\n", "    fence:\n      - watchdog: {}\n")
+	return strings.ReplaceAll(y.file(cluster, groups...), "    fence:\n", "    fence:\n      - watchdog: {timeout: 16s}\n") // as long as the lease
 }
 
 func feeds(f *watchdog.Fake) int {
@@ -48,9 +50,7 @@ func feeds(f *watchdog.Fake) int {
 // the daemon that follows a killed one; a node that owns nothing has none armed; a clean stop disarms it.
 func TestWatchdogLife(t *testing.T) {
 	t.Parallel()
-	needNetns(t)
 	y := newYard(t, 3)
-	y.timing = "cautious"
 	f := dogs(y)
 	y.formed("prod")
 	y.apply(y.watched("prod", "web"))
@@ -60,13 +60,13 @@ func TestWatchdogLife(t *testing.T) {
 		t.Fatal("the group runs and the watchdog is not armed")
 	}
 	for _, b := range y.boxes {
-		if b != owner && (f[b.paths.StateDir].Running() || slices.Contains(f[b.paths.StateDir].Calls(), "set 10s")) {
+		if b != owner && (f[b.paths.StateDir].Running() || slices.Contains(f[b.paths.StateDir].Calls(), "set 16s")) {
 			t.Errorf("%s owns nothing: %q", b.name, f[b.paths.StateDir].Calls())
 		}
 	}
 	s := y.agree()
 	w := s.Node(ids.Node(owner.name)).Watchdog
-	if w == nil || w.Device != "/dev/watchdog0" || w.Timeout != 10*time.Second || w.Longest != 21*time.Second ||
+	if w == nil || w.Device != "/dev/watchdog0" || w.Timeout != 16*time.Second || w.Longest != 33*time.Second ||
 		len(w.Doubts) != 0 || w.Held {
 		t.Fatalf("declared: %+v", w)
 	}
@@ -111,9 +111,7 @@ func TestWatchdogLife(t *testing.T) {
 // TestNoWatchdogUnasked: without a word in the cluster file no daemon looks at a device.
 func TestNoWatchdogUnasked(t *testing.T) {
 	t.Parallel()
-	needNetns(t)
 	y := newYard(t, 1)
-	y.timing = "cautious"
 	f := dogs(y)
 	for _, x := range f {
 		x.Looked = func() { t.Error("a device was looked at") }

@@ -1,3 +1,5 @@
+//go:build integration
+
 package node
 
 import (
@@ -18,7 +20,6 @@ import (
 // again under its name with a token of another node, while the cluster file names it.
 func TestWaysBack(t *testing.T) {
 	t.Parallel()
-	needNetns(t)
 	y := newYard(t, 3)
 	y.formed("prod")
 	y.apply(y.file("prod", "web"))
@@ -90,7 +91,6 @@ func (b *box) anew() error {
 // says. And one that has lost its node file only is led to the same way.
 func TestWayBackOfAnOwner(t *testing.T) {
 	t.Parallel()
-	needNetns(t)
 	y := newYard(t, 3)
 	y.formed("prod")
 	y.apply(y.file("prod", "web"))

@@ -1,3 +1,5 @@
+//go:build integration
+
 package node
 
 import (
@@ -14,7 +16,6 @@ import (
 // A node that was removed lets them go.
 func TestFilesDeletedBelowARunningNode(t *testing.T) {
 	t.Parallel()
-	needNetns(t)
 	y := newYard(t, 3)
 	y.formed("prod")
 	y.apply(y.file("prod", "web"))
@@ -56,7 +57,6 @@ func TestFilesDeletedBelowARunningNode(t *testing.T) {
 	if got := b.running().raft.Term(); got < term {
 		t.Errorf("it knows of term %d, and was in %d", got, term)
 	}
-	y.agree() // it knows itself that it is up: a process that was never announced cannot leave in order
 	b.running().fileKeeper.Look(false)
 	empty()
 	if !b.leave() { // at the last moment

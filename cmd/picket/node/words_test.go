@@ -1,3 +1,5 @@
+//go:build integration
+
 package node
 
 import (
@@ -27,9 +29,7 @@ func inOrder(t *testing.T, where, log string, patterns ...string) {
 // reads the daemons' logs: the words that an administrator of Heartbeat looks for, in their order.
 func TestWords(t *testing.T) {
 	t.Parallel()
-	needNetns(t)
 	y := newYard(t, 3)
-	y.timing = "cautious"
 	y.found("prod")
 	y.join(y.boxes[1])
 	eventually(t, patience, "node2 is up, so that node3 finds it at its start", func() bool {

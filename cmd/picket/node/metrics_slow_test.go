@@ -1,0 +1,92 @@
+//go:build integration && slow
+
+package node
+
+import (
+	"errors"
+	"fmt"
+	"io"
+	"net"
+	"net/http"
+	"net/netip"
+	"os"
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/picket-ha/picket/cmd/picket/config"
+	"github.com/picket-ha/picket/cmd/picket/control"
+	"github.com/picket-ha/picket/cmd/picket/status"
+	"github.com/picket-ha/picket/consensus/reason"
+	"github.com/picket-ha/picket/integration/freeport"
+	"github.com/picket-ha/picket/integration/wait"
+)
+
+// TestMetricsListener: node.yaml opens it, also where its port is taken at first; it answers one path, serves few at once, and cuts off who is slow.
+func TestMetricsListener(t *testing.T) {
+	t.Parallel()
+	y := newYard(t, 1)
+	b := y.boxes[0]
+	y.found("prod")
+	b.crash()
+	at := netip.MustParseAddrPort(fmt.Sprintf("127.0.0.1:%d", freeport.Find(t)))
+	conf, err := config.ReadNode(b.paths.ConfigPath)
+	if err != nil {
+		t.Fatal(err)
+	}
+	conf.Metrics = at
+	if err := conf.Write(b.paths.ConfigPath); err != nil {
+		t.Fatal(err)
+	}
+	taken, err := net.Listen("tcp", at.String())
+	if err != nil {
+		t.Fatal(err)
+	}
+	b.start()
+	fails := func() bool {
+		s, err := b.cli.Status(t.Context())
+		return err == nil && slices.ContainsFunc(s.Conditions, func(c control.Condition) bool { return c.Code == string(reason.ListenerFails) })
+	}
+	wait.Until(t, time.Minute, "it runs without its port, and says so", fails)
+	taken.Close()
+	wait.Until(t, time.Minute, "the port is opened once it is free", func() bool { return !fails() })
+	get := func(path string) (int, []byte) {
+		c := http.Client{Timeout: 5 * time.Second, Transport: &http.Transport{DisableKeepAlives: true}}
+		r, err := c.Get("http://" + at.String() + path)
+		if err != nil {
+			return 0, nil
+		}
+		defer r.Body.Close()
+		text, _ := io.ReadAll(r.Body)
+		return r.StatusCode, text
+	}
+	code, text := get("/metrics")
+	if code != http.StatusOK {
+		t.Fatalf("status %d: %s", code, text)
+	}
+	if v, ok := value(parseMetrics(t, text), "picket_core_answers", ""); !ok || v != 1 {
+		t.Errorf("picket_core_answers %v %v", v, ok)
+	}
+	if code, _ := get("/v1/status"); code != http.StatusNotFound {
+		t.Errorf("/v1/status answers %d: the listener must show metrics alone", code)
+	}
+	var open []net.Conn
+	for range status.MaxConns {
+		c, err := net.Dial("tcp", at.String())
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer c.Close()
+		open = append(open, c)
+	}
+	_ = open[0].SetReadDeadline(time.Now().Add(patience))
+	if _, err := open[0].Read(make([]byte, 1)); err == nil || errors.Is(err, os.ErrDeadlineExceeded) {
+		t.Errorf("one who sends nothing is not cut off: %v", err)
+	}
+	eventually(t, patience, "it answers again when the silent ones were cut off",
+		func() bool { code, _ := get("/metrics"); return code == http.StatusOK })
+	b.crash()
+	if code, _ := get("/metrics"); code != 0 {
+		t.Errorf("the listener outlived its node: %d", code)
+	}
+}

@@ -1,0 +1,126 @@
+//go:build integration
+
+package node
+
+import (
+	"bytes"
+	"errors"
+	"log/slog"
+	"os"
+	"path/filepath"
+	"runtime"
+	"strings"
+	"testing"
+	"time"
+
+	"golang.org/x/sys/unix"
+
+	"github.com/picket-ha/picket/consensus/core"
+	"github.com/picket-ha/picket/consensus/ids"
+	"github.com/picket-ha/picket/heartbeat"
+)
+
+// fullDisk returns a directory on a file system of 256 KiB, which only the calling goroutine sees: its
+// thread gets a mount namespace of its own. turn fills it up, and frees it again.
+func fullDisk(t *testing.T) (dir string, turn func()) {
+	t.Helper()
+	runtime.LockOSThread() // and never unlocked: the thread ends with the test
+	err := unix.Unshare(unix.CLONE_NEWNS)
+	if err == nil {
+		err = unix.Mount("", "/", "", unix.MS_REC|unix.MS_PRIVATE, "")
+	}
+	if err != nil {
+		t.Skipf("needs a mount namespace: %v", err)
+	}
+	dir = t.TempDir()
+	if err := unix.Mount("tmpfs", dir, "tmpfs", 0, "size=256k"); err != nil {
+		t.Fatalf("mount a tmpfs: %v", err)
+	}
+	t.Cleanup(func() { _ = unix.Unmount(dir, unix.MNT_DETACH) })
+	filler := filepath.Join(dir, "filler")
+	return dir, func() {
+		if _, err := os.Stat(filler); err == nil {
+			if err := os.Remove(filler); err != nil {
+				t.Fatal(err)
+			}
+			return
+		}
+		if err := os.WriteFile(filler, make([]byte, 1<<20), 0o600); !errors.Is(err, unix.ENOSPC) {
+			t.Fatalf("it is not full: %v", err)
+		}
+	}
+}
+
+// A full disk leaves the old files whole, is told of once and not at every try, and what could not be
+// written is written as soon as there is room.
+func TestKeptFilesOnAFullDisk(t *testing.T) {
+	dir, turn := fullDisk(t)
+	var out bytes.Buffer
+	k := newStateFiles(dir, slog.New(slog.NewTextHandler(&out, nil)))
+	old := strings.Repeat("old ", 300)
+	for _, file := range []string{"peers.json", "timing.json", seenFile} {
+		if !k.Write(file, "a thing", old) {
+			t.Fatalf("%s: %s", file, out.String())
+		}
+	}
+	m := &peerStores{files: k, log: k.log, peers: map[ids.Node]seen{}, doubt: map[ids.Node]doubt{},
+		behind: map[ids.Node]heartbeat.Beat{}, newest: map[ids.Node]heartbeat.Beat{}}
+	if err := checkWritable(dir); err != nil {
+		t.Error(err)
+	}
+	turn() // full
+	if err := checkWritable(dir); err == nil || !strings.Contains(err.Error(), "is full: free some space") {
+		t.Errorf("on a full disk: %v", err)
+	}
+	for range 3 {
+		for _, file := range []string{"peers.json", "timing.json"} {
+			if k.Write(file, "a thing", strings.Repeat("new ", 3000)) {
+				t.Errorf("%s was written on a full disk", file)
+			}
+		}
+		m.Heard(1, "", heartbeat.Beat{From: "node2", Start: 1, LastIndex: 5, Applied: 5})
+		m.Save()
+	}
+	for _, file := range []string{"peers.json", "timing.json", seenFile} {
+		var got string
+		if err := readStateFile(dir, file, &got); err != nil || got != old {
+			t.Errorf("%s is not what it was: %v", file, err)
+		}
+		if n := strings.Count(out.String(), filepath.Join(dir, file)+" err="); n != 1 {
+			t.Errorf("%s was complained about %d times:\n%s", file, n, out.String())
+		}
+	}
+	if !strings.Contains(out.String(), "is full: free some space") {
+		t.Errorf("no way out:\n%s", out.String())
+	}
+	if left, _ := filepath.Glob(filepath.Join(dir, ".*")); len(left) != 0 {
+		t.Errorf("temporary files were left: %v", left)
+	}
+	turn() // free
+	m.Save()
+	var peers map[ids.Node]seen
+	if err := readStateFile(dir, seenFile, &peers); err != nil || peers["node2"].Applied != 5 {
+		t.Errorf("what was heard while the disk was full was forgotten: %v %v", peers, err)
+	}
+}
+
+// The record of what runs is whole, and the error says what to do; the driver then ends the process
+// before anything is started (driver's TestRecordFails).
+func TestRecordOnAFullDisk(t *testing.T) {
+	dir, turn := fullDisk(t)
+	path := filepath.Join(dir, "run.json")
+	old := []core.RunEntry{{Group: "web", Epoch: 7, Start: time.Second}}
+	if err := writeRunRecord(path, "boot", old); err != nil {
+		t.Fatal(err)
+	}
+	turn()
+	many := make([]core.RunEntry, 200)
+	err := writeRunRecord(path, "boot", many)
+	if err == nil || !strings.Contains(err.Error(), path[:len(path)-len("run.json")]) ||
+		!strings.Contains(err.Error(), "is full: free some space") {
+		t.Errorf("got %v", err)
+	}
+	if got, ok := readRunRecord(path, "boot"); !ok || len(got) != 1 || got[0].Epoch != 7 {
+		t.Errorf("the record is not what it was: %v %t", got, ok)
+	}
+}

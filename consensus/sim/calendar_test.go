@@ -7,7 +7,7 @@ import (
 
 // TestCalendars: the same world with calendars that jump and with right ones has one story.
 func TestCalendars(t *testing.T) {
-	for seed := *from; seed < *from+uint64(*seeds/8); seed++ {
+	for seed := *from; seed < *from+uint64(*seeds/byTier(24, 8)); seed++ {
 		o := SeedOptions(seed)
 		if o.Older {
 			continue // before format 8 calendars decide

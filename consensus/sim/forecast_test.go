@@ -15,6 +15,7 @@ import (
 	"github.com/picket-ha/picket/consensus/ids"
 	"github.com/picket-ha/picket/consensus/plan"
 	"github.com/picket-ha/picket/consensus/state"
+	"github.com/picket-ha/picket/integration/tier"
 )
 
 // TestForecast lets the leaders of random clusters at rest foretell what the loss of nodes, or another cluster file,
@@ -23,6 +24,9 @@ import (
 // three machines and one of two for every perScene of -seeds, with three forecasts each: -seeds 6700 is for 2,000 of either.
 func TestForecast(t *testing.T) {
 	n := *seeds
+	if !tier.Slow && !isSet("seeds") {
+		n = 2 * perScene
+	}
 	if v, err := strconv.Atoi(os.Getenv("PICKET_SIM_SEEDS")); err == nil && v > 0 {
 		n = v
 	}

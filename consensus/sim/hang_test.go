@@ -12,11 +12,12 @@ import (
 // no owner loses its lease. Without a service manager that watches, the services of a node are lost with its core. The
 // log says what each costs.
 func TestStandstills(t *testing.T) {
-	spans := []time.Duration{200 * time.Millisecond, 4 * time.Second}
+	profiles, spans := []string{"default"}, []time.Duration{200 * time.Millisecond, 4 * time.Second}
 	if tier.Slow {
+		profiles = append(profiles, "fast")
 		spans = append(spans, time.Second, 3*time.Second, 30*time.Second)
 	}
-	for _, profile := range []string{"fast", "default"} {
+	for _, profile := range profiles {
 		for _, who := range []string{"leader", "owner"} {
 			for _, watched := range []bool{true, false} {
 				for _, d := range spans {

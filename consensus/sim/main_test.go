@@ -1,6 +1,7 @@
 package sim
 
 import (
+	"flag"
 	"runtime/debug"
 	"testing"
 
@@ -18,4 +19,10 @@ func byTier(normal, slow int) int {
 		return slow
 	}
 	return normal
+}
+
+// isSet reports whether the flag was given on the command line.
+func isSet(name string) (set bool) {
+	flag.Visit(func(f *flag.Flag) { set = set || f.Name == name })
+	return set
 }

@@ -6,7 +6,7 @@ import "testing"
 // that a stop which fails may cost.
 func TestMistakes(t *testing.T) {
 	fences := 0
-	for seed := uint64(1); seed <= uint64(max(2, *seeds/50)); seed++ {
+	for seed := uint64(1); seed <= uint64(max(1, *seeds/50)); seed++ {
 		for kind := range mistakes {
 			r := RunMistake(seed, kind)
 			fences += r.Stats.Fences

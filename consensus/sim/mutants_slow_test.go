@@ -77,9 +77,11 @@ func (m mutant) run(n int, program string) (string, error) {
 		tries = [][]string{{"-test.run", "TestPower", "-from", fmt.Sprint(max(1, seed)), "-short", fmt.Sprint(m.seeds), "-stop", "1"}}
 	case m.pkg == inPairs:
 		tries = [][]string{
-			{"-test.run", "TestOldPairs|TestPairs.|TestTableOfFailures"},
+			{"-test.run", "TestOldPairs|TestPairs.|TestTableOfFailures", "-pairs", "100", "-rows", fmt.Sprint(len(failures))},
 			{"-test.run", "TestPairs$", "-from", fmt.Sprint(max(1, seed)), "-pairs", fmt.Sprint(m.seeds), "-stop", "1"},
 		}
+	case m.pkg == "state":
+		tries = [][]string{{"-rapid.checks", "100"}}
 	case m.pkg != "":
 		tries = [][]string{{}}
 	case m.seeds == 0:

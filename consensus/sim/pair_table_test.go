@@ -13,7 +13,6 @@ import (
 	"github.com/picket-ha/picket/consensus/ids"
 	"github.com/picket-ha/picket/consensus/state"
 	"github.com/picket-ha/picket/consensus/vote"
-	"github.com/picket-ha/picket/integration/tier"
 )
 
 // failure is one thing that fails, or is mended, in a world whose group runs on its first machine.
@@ -156,8 +155,10 @@ func fate(t *testing.T, o Options, list []failure) string {
 	return fmt.Sprintf("%d s", (worst+time.Second-1)/time.Second)
 }
 
+var tableRows = flag.Int("rows", byTier(1, 0), "how many rows TestTableOfFailures plays; 0 means all")
+
 // TestTableOfFailures plays each failure and each pair against each way of two machines, and holds the manual's table
-// against that. The pairs of failures are played only in the slow tier and with -rewrite.
+// against that. The default tier plays only the first row; the slow tier and -rewrite play all of them.
 func TestTableOfFailures(t *testing.T) {
 	const page, head = "../../docs/evidence/two-machines.md", "| fails | witness node | witness machine or store | BMCs alone |\n|---|---|---|---|\n"
 	var rows [][]failure
@@ -166,10 +167,13 @@ func TestTableOfFailures(t *testing.T) {
 	}
 	for i, f := range failures {
 		for _, g := range failures[i+1:] {
-			if (tier.Slow || rewriting()) && !(f.name == "all cables of the owner" && g.name == "the switch") {
+			if f.name != "all cables of the owner" || g.name != "the switch" {
 				rows = append(rows, []failure{f, g})
 			}
 		}
+	}
+	if *tableRows > 0 && !rewriting() {
+		rows = rows[:min(*tableRows, len(rows))]
 	}
 	lines := make([]string, len(rows))
 	each(len(rows), func(n uint64) bool {

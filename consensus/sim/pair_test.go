@@ -17,7 +17,7 @@ import (
 )
 
 var (
-	pairs = flag.Int("pairs", byTier(25, 100), "how many worlds TestPairs plays of each way")
+	pairs = flag.Int("pairs", byTier(10, 100), "how many worlds TestPairs plays of each way")
 	way   = flag.String("way", "", "only this way of two machines: node, store or bmc")
 )
 
@@ -199,7 +199,11 @@ func TestPairsGoOn(t *testing.T) {
 			return time.Minute
 		},
 	} {
-		for seed := range uint64(8) {
+		seeds := []uint64{0, 5} // one with a store and one with the BMCs, with different leaders
+		if *pairs >= 100 {
+			seeds = []uint64{0, 1, 2, 3, 4, 5, 6, 7}
+		}
+		for _, seed := range seeds {
 			w := settled(t, seed, Options{Pair: []string{someStore, vote.BMC}[seed/4], Profile: "default"})
 			most := scene(w, w.machines[0], w.machines[1])
 			if pause, served := w.pause(most + 20*time.Second); !served || pause > most {

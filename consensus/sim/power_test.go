@@ -14,7 +14,7 @@ import (
 	"github.com/picket-ha/picket/fencing"
 )
 
-var shortWorlds = flag.Int("short", byTier(50, 150), "how many short worlds TestPower plays")
+var shortWorlds = flag.Int("short", byTier(10, 150), "how many short worlds TestPower plays")
 
 // TestPower plays short worlds in which machines lose their power, or are cut off, while their fence devices are slow, away or
 // just back. Nobody switches anything off or on by hand. Two owners are a violation as everywhere; and in the end every

@@ -145,9 +145,10 @@ func add(a, b Stats) Stats {
 	}
 }
 
-// TestSameSeedSameTrace runs seeds of every class twice: everything that happened must be the same.
+// TestSameSeedSameTrace runs seeds twice: everything that happened must be the same. The slow tier covers every class,
+// the default tier ClassPower, ClassService and ClassAll.
 func TestSameSeedSameTrace(t *testing.T) {
-	for seed := uint64(1); seed <= uint64(classes); seed++ {
+	for seed := uint64(byTier(6, 1)); seed <= uint64(classes); seed++ {
 		a, b := Run(seed, SeedOptions(seed)), Run(seed, SeedOptions(seed))
 		if a.Hash != b.Hash {
 			for i := range min(len(a.Story), len(b.Story)) {
@@ -163,7 +164,7 @@ func TestSameSeedSameTrace(t *testing.T) {
 // TestEarly lets time pass for each core 40 times a second: whatever it then does before the moment at which it wanted
 // to be woken is a wait that it has forgotten to tell of.
 func TestEarly(t *testing.T) {
-	for seed := *from; seed < *from+uint64(*seeds/16); seed++ {
+	for seed := *from; seed < *from+uint64(*seeds/byTier(48, 16)); seed++ {
 		o := SeedOptions(seed)
 		o.Early = true
 		if r := Run(seed, o); len(r.Violations) > 0 {

@@ -13,8 +13,8 @@ import (
 // take long to stop. All of them end in order: nobody is fenced, no machine resets itself, nothing is left running, and
 // every daemon says so.
 func TestLeaveTogether(t *testing.T) {
-	// Twenty seeds cover every profile with every mix of groups, witness and watchdog.
-	for seed := range uint64(byTier(20, 40)) {
+	// Every third one of the first twenty seeds covers each profile, each number of groups, a witness and a watchdog.
+	for seed := uint64(0); seed < uint64(byTier(20, 40)); seed += uint64(byTier(3, 1)) {
 		w := newWorld(
 			seed,
 			Options{

@@ -7,6 +7,8 @@ import (
 	"testing"
 
 	"pgregory.net/rapid"
+
+	"github.com/picket-ha/picket/integration/tier"
 )
 
 func TestMain(m *testing.M) {
@@ -14,6 +16,9 @@ func TestMain(m *testing.M) {
 	// The property tests use a fixed seed unless one is given. The flag -rapid.seed=0 selects a random seed.
 	if seed := flag.Lookup("rapid.seed").Value; seed.String() == "0" {
 		_ = seed.Set("1")
+	}
+	if checks := flag.Lookup("rapid.checks").Value; !tier.Slow && checks.String() == "100" {
+		_ = checks.Set("20") // The command line is parsed later and overrides this.
 	}
 	m.Run()
 }

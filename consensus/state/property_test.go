@@ -381,7 +381,7 @@ func TestApplyAnything(t *testing.T) {
 		}
 		return out
 	}
-	for round := 0; round == 0 || (round < 10 && !t.Failed() && len(missing()) > 0); round++ {
+	for round := 0; round == 0 || (round < 50 && !t.Failed() && len(missing()) > 0); round++ {
 		checkRound(t, round, func(t *rapid.T) {
 			s := start(t)
 			var old []state.Command

@@ -1,3 +1,5 @@
+//go:build slow
+
 package sim
 
 import (
@@ -12,7 +14,7 @@ import (
 // lease.
 func TestManyGroups(t *testing.T) {
 	const many, effort = 100, 50 * time.Millisecond // without a pace, five seconds of nothing but starts or stops: longer than a lease
-	for seed := range uint64(byTier(1, 2)) {
+	for seed := range uint64(2) {
 		w := newWorld(seed, Options{Many: many, Effort: effort, Profile: "default", Stop: 20 * time.Second})
 		w.gentle = true
 		w.start()

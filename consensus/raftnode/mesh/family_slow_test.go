@@ -18,7 +18,8 @@ import (
 // and in real time: with IPv4 on both links, with IPv6 on both links, and with one link of each version.
 func TestFamilies(t *testing.T) {
 	for _, f := range []string{"44", "66", "46"} {
-		skip := "^TestFamilies$|^Fuzz"
+		// In real time, a slow machine does not reach the rate limit of joins.
+		skip := "^TestFamilies$|^Fuzz|^TestJoinRateIsLimited$"
 		if f != "44" {
 			skip += "|Strangers" // they have addresses in 127.0.0.0/8
 		}

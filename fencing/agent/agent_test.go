@@ -19,7 +19,6 @@ import (
 	"github.com/picket-ha/picket/integration/wait"
 )
 
-
 const (
 	uuid   = "8f3a5c1e-0d2b-4e6f-9a7c-000000000002"
 	other  = "8f3a5c1e-0d2b-4e6f-9a7c-000000000003"

@@ -16,6 +16,7 @@ type elector struct {
 	mu       sync.Mutex
 	nodes    []*Node // those that run
 	due      bool    // nodes has changed, and no leader has been seen or proposed since
+	standing *Node   // the node that was last asked to stand, until a leader is seen
 	disabled bool
 }
 
@@ -56,16 +57,17 @@ func (e *elector) remove(n *Node) {
 func (e *elector) step() {
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	if e.disabled || !e.due {
+	if slices.ContainsFunc(e.nodes, func(n *Node) bool { return n.raft.IsLeader() }) {
+		e.due, e.standing = false, nil
 		return
 	}
-	if slices.ContainsFunc(e.nodes, func(n *Node) bool { return n.raft.IsLeader() }) {
-		e.due = false
+	// A second election would depose the winner of one that is still under way.
+	if e.disabled || !e.due || slices.Contains(e.nodes, e.standing) {
 		return
 	}
 	for _, n := range e.nodes {
 		if e.canWin(n) && n.raft.Stand(0) {
-			e.due = false
+			e.due, e.standing = false, n
 			return
 		}
 	}

@@ -98,6 +98,9 @@ func TestShadow(t *testing.T) {
 			t.Errorf("the BMC of %s was told to %+v", b.name, sent)
 		}
 	}
+	eventually(t, patience, "the restarted node has read the configuration from its log", func() bool {
+		return owner.running().replica.State().Revision != 0
+	})
 	s, err := y.follower().cli.Shadow(within(t, patience))
 	if err != nil || s.Decisions == 0 || len(s.Groups) != 1 || len(s.Records) != s.Decisions {
 		t.Errorf("the sum is %+v, %v", s, err)

@@ -95,16 +95,19 @@ var rules = []rule{
 
 // testOnly are the packages that tests of every package share, and nothing else imports: what each is written once for.
 var testOnly = map[string]string{
-	"consensus/internal/story": "the language of the golden stories",
-	"consensus/vote/votetest":  "the contract that every store of a vote keeps",
-	"integration/freeport":     "the look for a free port of loopback",
-	"integration/hooksim":      "receivers of webhooks that refuse what the real ones refuse",
-	"integration/postbox":      "a mail server that keeps what it gets",
-	"integration/terminal":     "a terminal to type at",
-	"integration/testlog":      "what is logged while a test looks at it",
-	"integration/testns":       "namespaces of a test's own: network, mounts",
-	"integration/tier":         "the choice between the default and the slow tier of tests",
-	"integration/wait":         "waiting for what others do, with a bound",
+	"consensus/internal/story":           "the language of the golden stories",
+	"consensus/vote/votetest":            "the contract that every store of a vote keeps",
+	"fencing/internal/memnet":            "an in-memory network for fence devices",
+	"resources/internal/proctest":        "helpers for tests that start processes",
+	"consensus/raftnode/internal/memnet": "an in-memory network for Raft nodes",
+	"integration/freeport":               "the look for a free port of loopback",
+	"integration/hooksim":                "receivers of webhooks that refuse what the real ones refuse",
+	"integration/postbox":                "a mail server that keeps what it gets",
+	"integration/terminal":               "a terminal to type at",
+	"integration/testlog":                "what is logged while a test looks at it",
+	"integration/testns":                 "namespaces of a test's own: network, mounts",
+	"integration/tier":                   "the choice between the default and the slow tier of tests",
+	"integration/wait":                   "waiting for what others do, with a bound",
 
 	"cmd/picket/convert/converttest": "what the tests of all readers check",
 }

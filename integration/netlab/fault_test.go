@@ -16,8 +16,9 @@ import (
 	"github.com/picket-ha/picket/integration/wait"
 )
 
-// hears says whether one datagram from a node reaches another's address.
-func hears(t *testing.T, l *Lab, from, to, addr string) bool {
+// hears says whether one datagram from a node reaches another's address. If the datagram is expected, hears waits
+// for as long as the listener does, so that a slow machine cannot make it seem lost.
+func hears(t *testing.T, l *Lab, from, to, addr string, expected bool) bool {
 	t.Helper()
 	ctx, cancel := context.WithCancel(t.Context())
 	defer cancel()
@@ -31,6 +32,9 @@ func hears(t *testing.T, l *Lab, from, to, addr string) bool {
 	})
 	for range 3 {
 		run(t, l, from, "picket", "stub-send", addr)
+	}
+	if expected {
+		return <-done
 	}
 	select {
 	case ok := <-done:
@@ -52,10 +56,10 @@ func TestCutOneWay(t *testing.T) {
 		sends, listens bool
 	}{{Out, false, true}, {In, true, false}, {Both, false, false}} {
 		must(t, l.Cut(t.Context(), "node1", LinkPublic, c.d))
-		if got := hears(t, l, "node1", "node2", b); got != c.sends {
+		if got := hears(t, l, "node1", "node2", b, c.sends); got != c.sends {
 			t.Errorf("cut %s: node1 can send: %v", c.d, got)
 		}
-		if got := hears(t, l, "node2", "node1", a); got != c.listens {
+		if got := hears(t, l, "node2", "node1", a, c.listens); got != c.listens {
 			t.Errorf("cut %s: node1 can hear: %v", c.d, got)
 		}
 	}

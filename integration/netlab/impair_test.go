@@ -99,11 +99,11 @@ func TestImpair(t *testing.T) {
 		t.Fatal("no way to begin with")
 	}
 	impair(Cut{What: WhatUDP})
-	if hears(t, l, "node1", "node2", picket) || !hears(t, l, "node1", "node2", other) || hears(t, l, "node2", "node1", "192.168.60.11:6940") {
+	if hears(t, l, "node1", "node2", picket, false) || !hears(t, l, "node1", "node2", other, true) || hears(t, l, "node2", "node1", "192.168.60.11:6940", false) {
 		t.Error("UDP 6940 passes, or another port does not")
 	}
 	impair(Cut{What: WhatTCP})
-	if !hears(t, l, "node1", "node2", picket) {
+	if !hears(t, l, "node1", "node2", picket, true) {
 		t.Error("a fault of TCP stops UDP")
 	}
 	if connects(t, l, "node1", "node2", picket) || !connects(t, l, "node1", "node2", other) {

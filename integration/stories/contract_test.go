@@ -215,6 +215,9 @@ until [ -s out ] || [ -s err ] || ! kill -0 $p; do sleep 0.1; done
 sleep 1; kill -INT $p; wait $p; code=$?; cat out; cat err >&2; exit $code`
 )
 
+// runUntilInterrupted lists the words and flags of the commands that do not exit on their own.
+var runUntilInterrupted = []string{"--follow", "--watch", "web", "serve"}
+
 // merged is the answer of the first node with the fields of all: some metrics are the leader's, some an owner's.
 func merged(nodes []string, ask func(node string) answer) answer {
 	a := ask(nodes[0])
@@ -238,7 +241,7 @@ func (s *story) ask(program string, commands []command) map[string]answer {
 				argv = c.lines(strconv.FormatUint(conf.Revision, 10))[i]
 			}
 			script, nodes := toItsEnd, s.Nodes[:1]
-			if slices.Contains(argv, "--follow") || slices.Contains(argv, "--watch") || slices.Contains(argv, "web") {
+			if slices.ContainsFunc(argv, func(arg string) bool { return slices.Contains(runUntilInterrupted, arg) }) {
 				script = untilItSpeaks
 			}
 			if slices.Contains(argv, "metrics") {
@@ -277,7 +280,7 @@ func (s *story) undo(words []string) {
 		s.await("no fence is open", func(cluster.Status) bool {
 			return !slices.ContainsFunc(s.history(), func(f cluster.Fence) bool { return f.Evidence == "" })
 		})
-	case "key", "reload", "apply":
+	case "ca", "key", "reload", "apply":
 	default:
 		return
 	}

@@ -36,7 +36,11 @@ func TestOldTokens(t *testing.T) {
 					s.Errorf("exit %d: %s; want %q", out.Code, out.Stderr, want)
 				}
 			}
-			refused(ofRelease, "the token has ended, except for a leader with an older picket")
+			if old.format < 8 { // such a release does not know that a token can be ended
+				refused(ofRelease, "the token has ended, except for a leader with an older picket")
+			} else {
+				refused(ofRelease, "the token has ended: make a new one")
+			}
 			s.replaceAll(shared.picket, s.byRestart)
 			s.atRest()
 			refused(ofRelease, "it was ended by a refused join of node1")

@@ -22,7 +22,7 @@ func TestUpgrade(t *testing.T) {
 		w.story("upgrade", func(s *story) {
 			s.unnoticed(func() {
 				s.install(shared.picket, "picket")
-				if old.sameFormat {
+				if old.sameFormat() {
 					s.nothingToFinalize(s.owner)
 				} else if said := s.refused(s.owner, "upgrade", "finalize"); !strings.Contains(said, "older picket") {
 					s.Errorf("finalize where an older daemon runs: %s", said)

@@ -26,10 +26,12 @@ import (
 // release is a released version of picket.
 type release struct {
 	program string
-	// sameFormat reports whether it writes the same log format as this version. An upgrade from such a release needs
-	// no "picket upgrade finalize", and a downgrade to it remains possible.
-	sameFormat bool
+	format  int // of the Raft log
 }
+
+// sameFormat reports whether the release writes the same log format as this version. An upgrade from such a release
+// needs no "picket upgrade finalize", and a downgrade to it remains possible.
+func (r release) sameFormat() bool { return r.format == state.Format }
 
 // eachRelease runs a test with the latest release, and in the slow tier with every release.
 func eachRelease(t *testing.T, test func(t *testing.T, old release)) {
@@ -46,7 +48,7 @@ func eachRelease(t *testing.T, test func(t *testing.T, old release)) {
 			} else if err != nil {
 				t.Fatal(err)
 			}
-			test(t, release{program: old, sameFormat: history.Formats[commit] == state.Format})
+			test(t, release{program: old, format: history.Formats[commit]})
 		})
 	}
 }
@@ -95,7 +97,7 @@ func TestUpgradeByFile(t *testing.T) {
 				}
 			}
 			s.byReload(s.owner)
-			if old.sameFormat {
+			if old.sameFormat() {
 				s.picket(s.owner, "apply", "/etc/picket/newer.yaml")
 				s.nothingToFinalize(s.owner)
 				s.replaceAll(old.program, s.byReload)
@@ -241,7 +243,7 @@ func (s *story) upgradeBehindTheLeader(old release) {
 			}
 			time.Sleep(300 * time.Millisecond)
 		}
-		if old.sameFormat {
+		if old.sameFormat() {
 			s.nothingToFinalize(n)
 			continue
 		}
@@ -259,7 +261,7 @@ func (s *story) upgradeBehindTheLeader(old release) {
 func (s *story) final(old release) {
 	s.unnoticed(func() {
 		s.replaceAll(shared.picket, s.byReload)
-		if old.sameFormat {
+		if old.sameFormat() {
 			s.nothingToFinalize(s.owner)
 			s.replaceAll(old.program, s.byReload)
 			s.replaceAll(shared.picket, s.byReload)

@@ -112,7 +112,7 @@ func TestReservedPaths(t *testing.T) {
 	ctx, cancel := context.WithTimeout(context.Background(), 10*time.Minute)
 	defer cancel()
 	program := filepath.Join(t.TempDir(), "reservation")
-	build := exec.CommandContext(ctx, "go", "test", "-c", "-tags", "integration,slow,vm", "-o", program, "../../resources/reservation")
+	build := exec.CommandContext(ctx, "go", "test", "-c", "-o", program, "../../resources/reservation")
 	build.Env = append(os.Environ(), "CGO_ENABLED=0")
 	if out, err := build.CombinedOutput(); err != nil {
 		t.Fatalf("%v: %s", err, out)
@@ -124,7 +124,7 @@ func TestReservedPaths(t *testing.T) {
 	must(t, ctx, one, "sh", "-c", "for i in $(busybox seq 100); do test -b /dev/sdb && exit; sleep 0.1; done; exit 1")
 	take := func(m *Machine, what string) {
 		t.Helper()
-		must(t, ctx, m, "sh", "-c", "PICKET_TAKE='"+what+"' reservation -test.run TestReal -test.v")
+		must(t, ctx, m, "sh", "-c", "PICKET_TAKE='"+what+"' reservation")
 	}
 	take(one, "5 8:0 8:16")
 	take(two, "6 8:0")

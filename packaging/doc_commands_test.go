@@ -61,6 +61,9 @@ func checkSelection(dir, args string) error {
 	if bench := flagValue(args, "bench"); bench != "" {
 		prefix, pattern = "Benchmark", bench
 	}
+	if pattern == "" {
+		prefix = ""
+	}
 	for alternative := range strings.SplitSeq(pattern, "|") {
 		topLevel, _, _ := strings.Cut(alternative, "/")
 		re, err := regexp.Compile(topLevel)

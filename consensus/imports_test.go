@@ -11,6 +11,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"sync"
 	"testing"
 )
 
@@ -103,6 +104,7 @@ var testOnly = map[string]string{
 	"integration/freeport":               "the look for a free port of loopback",
 	"integration/hooksim":                "receivers of webhooks that refuse what the real ones refuse",
 	"integration/postbox":                "a mail server that keeps what it gets",
+	"integration/property":               "property tests with a fixed seed",
 	"integration/terminal":               "a terminal to type at",
 	"integration/testlog":                "what is logged while a test looks at it",
 	"integration/testns":                 "namespaces of a test's own: network, mounts",
@@ -134,9 +136,20 @@ type file struct {
 	ast  *ast.File
 }
 
-// sources parses every Go file of the repository.
+// sources returns every Go file of the repository.
 func sources(t *testing.T) []file {
 	t.Helper()
+	files, err := parsedSources()
+	if err != nil {
+		t.Fatal(err)
+	}
+	if len(files) < 50 {
+		t.Fatalf("only %d files were found: the scan is blind", len(files))
+	}
+	return files
+}
+
+var parsedSources = sync.OnceValues(func() ([]file, error) {
 	var out []file
 	err := filepath.WalkDir("..", func(p string, d fs.DirEntry, err error) error {
 		if err != nil {
@@ -162,14 +175,8 @@ func sources(t *testing.T) []file {
 		out = append(out, file{path, filepath.ToSlash(filepath.Dir(path)), strings.HasSuffix(name, "_test.go"), set, f})
 		return nil
 	})
-	if err != nil {
-		t.Fatal(err)
-	}
-	if len(out) < 50 {
-		t.Fatalf("only %d files were found: the scan is blind", len(out))
-	}
-	return out
-}
+	return out, err
+})
 
 func imports(f file) []string {
 	var out []string

@@ -53,6 +53,9 @@ func TestTiers(t *testing.T) {
 			if calledFunction(call) == "testing.Short" {
 				t.Errorf("%s: use the build tag slow or tier.Slow instead of testing.Short", f.set.Position(call.Pos()))
 			}
+			if calledFunction(call) == "rapid.Check" {
+				t.Errorf("%s: use property.Check, which fixes the seed, instead of rapid.Check", f.set.Position(call.Pos()))
+			}
 			if program := programRun(call); unit && program != "" && !slices.Contains(unitTestPrograms, program) {
 				t.Errorf("%s: a unit test must not need %s: give the file the build tag integration", f.set.Position(call.Pos()), program)
 			}

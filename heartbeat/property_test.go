@@ -9,6 +9,8 @@ import (
 
 	"pgregory.net/rapid"
 
+	"github.com/picket-ha/picket/integration/property"
+
 	"github.com/picket-ha/picket/consensus/ids"
 )
 
@@ -23,7 +25,7 @@ func TestModel(t *testing.T) {
 		at   time.Duration
 		kind string // beat, cut, late, room
 	}
-	rapid.Check(t, func(t *rapid.T) {
+	property.Check(t, func(t *rapid.T) {
 		cfg := propertyConfig
 		d := newEar(1, cfg, 0, []Path{{"b", "eth0"}})
 		var events []event
@@ -175,7 +177,7 @@ func (w *duel) deliver(to *node, p packet) bool {
 // TestReplayWorld runs two nodes with restarts, reboots, losses and one-way cuts, and an attacker
 // who replays what was ever delivered, and what was lost of former lives.
 func TestReplayWorld(t *testing.T) {
-	rapid.Check(t, func(t *rapid.T) {
+	property.Check(t, func(t *rapid.T) {
 		w := &duel{seen: map[string]bool{}, boots: map[string]bool{}, now: time.Hour}
 		w.nodes = [2]*node{{name: "a"}, {name: "b"}}
 		w.startProcess(w.nodes[0], true)
@@ -264,7 +266,7 @@ func (w *duel) round(t *rapid.T, mute string) {
 // and says so. A peer that speaks all the time is never called silent, and one that fell silent is called
 // so after Dead of the observer's own running time, and no later than a little more than that.
 func TestLatenessIsNoSilence(t *testing.T) {
-	rapid.Check(t, func(t *rapid.T) {
+	property.Check(t, func(t *rapid.T) {
 		cfg := propertyConfig
 		now := time.Duration(rapid.IntRange(0, 1e6).Draw(t, "zero")) * time.Millisecond
 		d := newEar(1, cfg, now, []Path{{"b", "eth0"}, {"c", "eth0"}})

@@ -8,6 +8,8 @@ import (
 
 	"pgregory.net/rapid"
 
+	"github.com/picket-ha/picket/integration/property"
+
 	"github.com/picket-ha/picket/consensus/ids"
 )
 
@@ -249,7 +251,7 @@ func (w *world) pass(d time.Duration) {
 
 // TestRunnerAnyOrder throws calls and late, duplicate and missing answers at a runner in any order.
 func TestRunnerAnyOrder(t *testing.T) {
-	rapid.Check(t, func(t *rapid.T) {
+	property.Check(t, func(t *rapid.T) {
 		w := &world{t: t, last: map[ids.Resource]*story{}}
 		w.r = NewRunner("web", w.list(t), 5*time.Second, 4*time.Second)
 		w.r.SetParallel(rapid.Bool().Draw(t, "parallel"))
@@ -372,7 +374,7 @@ func (w *world) finish() {
 
 // TestRunnerSilence never answers anything: every phase must still end by itself.
 func TestRunnerSilence(t *testing.T) {
-	rapid.Check(t, func(t *rapid.T) {
+	property.Check(t, func(t *rapid.T) {
 		w := &world{t: t, last: map[ids.Resource]*story{}}
 		w.r = NewRunner("web", w.list(t), 5*time.Second, 4*time.Second)
 		w.r.SetParallel(rapid.Bool().Draw(t, "parallel"))

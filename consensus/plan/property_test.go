@@ -7,6 +7,8 @@ import (
 
 	"pgregory.net/rapid"
 
+	"github.com/picket-ha/picket/integration/property"
+
 	"github.com/picket-ha/picket/consensus/internal/story"
 	"github.com/picket-ha/picket/consensus/plan"
 	"github.com/picket-ha/picket/consensus/state"
@@ -110,7 +112,7 @@ func until(t *testing.T, check func(*rapid.T), seen map[string]int, wanted ...st
 		rounds = 20
 	}
 	for i := 0; i < rounds || never() != "" && i < 2000; i++ {
-		checkRound(t, i, check)
+		property.CheckRound(t, i, check)
 		if t.Failed() {
 			return
 		}

@@ -8,13 +8,15 @@ import (
 	"github.com/hashicorp/raft"
 	"pgregory.net/rapid"
 
+	"github.com/picket-ha/picket/integration/property"
+
 	"github.com/picket-ha/picket/integration/wait"
 )
 
 // TestPipelineTellsNoMoreThanRaft: whatever raft sends and the commit index does, a request of ours brings no entry,
 // begins where raft's newest one on that stream ended, and names nothing as committed that is not, or lies beyond.
 func TestPipelineTellsNoMoreThanRaft(t *testing.T) {
-	rapid.Check(t, func(t *rapid.T) {
+	property.Check(t, func(t *rapid.T) {
 		const term = 5
 		f := &pipeline{}
 		var last, lastTerm, commit, knows uint64 // of raft's stream; what the follower has learnt

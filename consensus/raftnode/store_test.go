@@ -257,13 +257,13 @@ func TestInspectAcceptsEverySoundStore(t *testing.T) {
 		}
 	}
 	check("fresh")
-	next := uint64(1)
+	next, sizes := uint64(1), rand.New(rand.NewSource(1))
 	grow := func(n int) {
 		t.Helper()
 		for n > 0 {
 			var ls []*raft.Log
 			for range min(n, 500) {
-				ls = append(ls, &raft.Log{Index: next, Term: 1, Data: make([]byte, rand.Intn(400))})
+				ls = append(ls, &raft.Log{Index: next, Term: 1, Data: make([]byte, sizes.Intn(400))})
 				next++
 			}
 			n -= len(ls)

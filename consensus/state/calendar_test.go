@@ -7,6 +7,8 @@ import (
 	"github.com/google/go-cmp/cmp"
 	"pgregory.net/rapid"
 
+	"github.com/picket-ha/picket/integration/property"
+
 	"github.com/picket-ha/picket/consensus/state"
 )
 
@@ -48,7 +50,7 @@ func decided(t *rapid.T, s state.State) any {
 func TestCalendars(t *testing.T) {
 	const hour = int64(3600_000)
 	applied := map[string]int{}
-	rapid.Check(t, func(t *rapid.T) {
+	property.Check(t, func(t *rapid.T) {
 		s := start(t)
 		if !s.Knows(8) {
 			return

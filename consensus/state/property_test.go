@@ -10,6 +10,8 @@ import (
 	"github.com/google/go-cmp/cmp"
 	"pgregory.net/rapid"
 
+	"github.com/picket-ha/picket/integration/property"
+
 	"github.com/picket-ha/picket/consensus/ids"
 	"github.com/picket-ha/picket/consensus/internal/story"
 	"github.com/picket-ha/picket/consensus/reason"
@@ -382,7 +384,7 @@ func TestApplyAnything(t *testing.T) {
 		return out
 	}
 	for round := 0; round == 0 || (round < 50 && !t.Failed() && len(missing()) > 0); round++ {
-		checkRound(t, round, func(t *rapid.T) {
+		property.CheckRound(t, round, func(t *rapid.T) {
 			s := start(t)
 			var old []state.Command
 			for range rapid.IntRange(50, 90).Draw(t, "steps") {

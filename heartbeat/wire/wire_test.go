@@ -16,6 +16,8 @@ import (
 	"github.com/google/go-cmp/cmp"
 	"pgregory.net/rapid"
 
+	"github.com/picket-ha/picket/integration/property"
+
 	"github.com/picket-ha/picket/consensus/ids"
 	"github.com/picket-ha/picket/heartbeat"
 )
@@ -447,7 +449,7 @@ func sortedUnique(in []ids.Node) []ids.Node {
 
 func TestRoundTrip(t *testing.T) {
 	c, _ := NewCodec("c", testKey(1))
-	rapid.Check(t, func(t *rapid.T) {
+	property.Check(t, func(t *rapid.T) {
 		l := Label{To: ids.Node(genName(t, "to")), From: genName(t, "nic"), At: genName(t, "at")}
 		b := heartbeat.Beat{
 			From:      ids.Node(genName(t, "from")),

@@ -11,6 +11,8 @@ import (
 
 	"pgregory.net/rapid"
 
+	"github.com/picket-ha/picket/integration/property"
+
 	"github.com/picket-ha/picket/consensus/ids"
 )
 
@@ -182,7 +184,7 @@ func (x *machine) wait() error {
 // TestOneWriter: of all machines that ever had the disk mounted only the newest owner's can write, however they are
 // stopped, killed and continued between two commands, and also while the disk is mounted nowhere.
 func TestOneWriter(t *testing.T) {
-	rapid.Check(t, func(t *rapid.T) {
+	property.Check(t, func(t *rapid.T) {
 		m := newModel()
 		all := []*machine{newMachine(m, "a"), newMachine(m, "b"), newMachine(m, "c")}
 		var newest, granted ids.Epoch = 0, 100

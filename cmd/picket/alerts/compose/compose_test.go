@@ -9,6 +9,8 @@ import (
 
 	"pgregory.net/rapid"
 
+	"github.com/picket-ha/picket/integration/property"
+
 	"github.com/picket-ha/picket/cmd/picket/status/headline"
 	"github.com/picket-ha/picket/consensus/ids"
 	"github.com/picket-ha/picket/consensus/reason"
@@ -219,7 +221,7 @@ func TestOthers(t *testing.T) {
 // told ends once everything is well.
 func TestAnything(t *testing.T) {
 	codes := []reason.Code{reason.LinkDead, reason.DiskFull, reason.NodeLost, reason.FenceUnproven, reason.ClockSkew}
-	rapid.Check(t, func(t *rapid.T) {
+	property.Check(t, func(t *rapid.T) {
 		d := open(t)
 		var l Snapshot
 		for range rapid.IntRange(1, 12).Draw(t, "turns") {

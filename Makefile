@@ -84,7 +84,7 @@ packages: go ## a deb and an rpm in out/packages (elsewhere: OUT=DIR; for anothe
 ## Test it
 .PHONY: test
 test: go ## static checks, unit tests and the most valuable integration tests (under 10 minutes on 2 cores)
-	@$(WITH) test packaging/test.sh checks unit integration
+	@$(WITH) test packaging/test.sh checks unit integration cluster
 
 .PHONY: test-all
 test-all: go ## every test: adds the race detector, the slow tests and the virtual machines (hours)
@@ -104,8 +104,13 @@ unit: go ## only the unit tests
 	@OUT=out/unit packaging/test.sh unit
 
 .PHONY: integration
-integration: go ## only the integration tests of make test
+integration: go ## only the tests of single packages that need namespaces or external programs
 	@OUT=out/integration $(WITH) test packaging/test.sh integration
+
+.PHONY: cluster stories
+cluster: go ## only the tests of whole clusters in namespaces
+	@OUT=out/cluster $(WITH) test packaging/test.sh cluster
+stories: cluster
 
 .PHONY: race
 race: go ## only the tests under the race detector
@@ -118,10 +123,6 @@ slow: go ## the unit and integration tests, including the slow ones
 .PHONY: vm
 vm: go ## only the tests on QEMU machines, which have their own kernels, BMCs and disks
 	@OUT=out/vm $(WITH) vm packaging/test.sh vm
-
-.PHONY: stories
-stories: go ## only the cluster scenarios of make test
-	$(WITH) test go test -count=1 -tags integration -parallel 4 ./integration/stories
 
 .PHONY: sim
 sim: go ## the simulator with more seeds (SEEDS=2000)
@@ -138,7 +139,7 @@ sim-long: go ## the simulated cluster for hours (SEEDS=100000)
 
 .PHONY: model
 model: go ## every schedule of a small cluster, over the real state machine (DEPTH=8: minutes and gigabytes)
-	go test -count=1 -timeout 24h -v ./consensus/model -run EverySchedule -depth $${DEPTH:-8}
+	go test -count=1 -tags slow -timeout 24h -v ./consensus/model -run EverySchedule -depth $${DEPTH:-8}
 
 .PHONY: stories-long
 stories-long: go namespaces ## every story in namespaces again and again (COUNT=20)

@@ -10,12 +10,14 @@ rm -rf "$OUT" && mkdir -p "$OUT" && go build -o "$OUT/report" ./integration/repo
 
 go_test() { "$OUT/report" run -out "$OUT/$tier.json" -tier "$tier" -- go test -json -count=1 "$@" || exit; }
 
-# Only these packages have tests that the unit tier has not run already.
-packages_with_integration_tests() {
+# with_integration_tests lists those of the given packages that have tests which the unit tier has not run already.
+with_integration_tests() {
 	local files='{{.Dir}} {{.TestGoFiles}} {{.XTestGoFiles}}'
-	go list -e -tags integration -f "$files" ./... | grep -vxFf <(go list -e -f "$files" ./...) | sed "s|^$PWD|.|; s| \[.*||"
+	go list -e -tags integration -f "$files" "$@" | grep -vxFf <(go list -e -f "$files" "$@") | sed 's| \[.*||' |
+		while read -r dir; do echo ".${dir#"$PWD"}"; done
 }
 
+product=(./cmd/picket/... ./consensus/... ./fencing/... ./heartbeat/... ./resources/...)
 files=()
 for tier; do
 	case $tier in
@@ -25,12 +27,13 @@ for tier; do
 		done
 		;;
 	unit) go_test ./... ;;
+	integration) go_test -tags integration -p 3 -parallel 4 $(with_integration_tests "${product[@]}" ./packaging/...) ;;
 	# The stories take longest, and go test starts packages in the order given.
-	integration) go_test -tags integration -p 3 -parallel 4 ./integration/stories $(packages_with_integration_tests) ;;
-	race) CGO_ENABLED=1 go_test -race -tags integration -timeout 1h ./cmd/picket/... ./consensus/... ./fencing/... ./heartbeat/... ./resources/... ;;
-	slow) go_test -tags integration,slow -p 2 -parallel 3 -timeout 3h ./... ;;
+	cluster) go_test -tags integration -p 2 -parallel 4 -timeout 20m ./integration/stories $(with_integration_tests ./integration/... ./cmd/picket-lab) ;;
+	race) CGO_ENABLED=1 go_test -race -tags integration -timeout 1h "${product[@]}" ;;
+	slow) go_test -tags integration,slow -p 1 -parallel 3 -timeout 3h ./... ;;
 	vm) go_test -tags vm -timeout 2h ./integration/vmlab ;;
-	*) echo "usage: test.sh checks|unit|integration|race|slow|vm..." >&2; exit 2 ;;
+	*) echo "usage: test.sh checks|unit|integration|cluster|race|slow|vm..." >&2; exit 2 ;;
 	esac
 	files+=("$OUT/$tier.json")
 done </dev/null

@@ -1,10 +1,18 @@
 package netlab
 
-import "testing"
+import (
+	"testing"
+
+	"github.com/picket-ha/picket/integration/tier"
+)
 
 // An answer is read though its sender closed the connection right after it, at whatever moment the reader looks.
 func TestAnswerBeforeTheEnd(t *testing.T) {
-	for i := range 20_000 {
+	answers := 2000
+	if tier.Slow {
+		answers = 20_000
+	}
+	for i := range answers {
 		ours, theirs, err := socketpair()
 		if err != nil {
 			t.Fatal(err)

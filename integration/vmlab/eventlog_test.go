@@ -22,7 +22,7 @@ func TestEventLog(t *testing.T) {
 	defer cancel()
 	l := startWith(t, ctx, func(o *Options) {
 		tests := filepath.Join(t.TempDir(), "sel.test")
-		cmd := exec.Command("go", "test", "-c", "-tags", "integration", "-o", tests, "../../consensus/vote/sel")
+		cmd := exec.Command("go", "test", "-c", "-tags", "vm", "-o", tests, "../../consensus/vote/sel")
 		cmd.Env = append(os.Environ(), "CGO_ENABLED=0")
 		if out, err := cmd.CombinedOutput(); err != nil {
 			t.Fatalf("%v: %s", err, out)

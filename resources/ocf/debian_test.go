@@ -225,7 +225,7 @@ type row struct{ name, meta, params, run string }
 func TestDebianAgents(t *testing.T) {
 	t.Parallel()
 	if _, err := os.Stat(Root + "/resource.d/heartbeat/Dummy"); err != nil {
-		t.Skip("Debian's resource-agents is not installed: packaging/host.sh tools does it where it may; not one of its agents was run")
+		t.Skip("needs Debian's package resource-agents; make test provides it")
 	}
 	if os.Geteuid() != 0 {
 		t.Skip("needs root: agents are run in namespaces of their own")

@@ -133,7 +133,7 @@ func (p *pair) ctx() context.Context { return wait.Context(p, time.Minute) }
 func newPair(t *testing.T) *pair {
 	programs, _ := filepath.Glob("/usr/lib/postgresql/*/bin/pg_rewind")
 	if len(programs) == 0 || os.Getuid() != 0 {
-		t.Skip("needs root, and Debian's postgresql (packaging/host.sh tools)")
+		t.Skip("needs root, and Debian's postgresql; make test provides it")
 	}
 	if !testns.Apart(t, unix.CLONE_NEWNS|unix.CLONE_NEWNET|unix.CLONE_NEWIPC) {
 		return nil

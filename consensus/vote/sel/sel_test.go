@@ -537,3 +537,10 @@ func TestPatience(t *testing.T) {
 		wait.Until(t, time.Minute, "short waits add up", func() bool { return s.awaitLAN(wait.Context(t, 20*time.Millisecond)) == nil })
 	})
 }
+
+func opener(o Options) func(ids.Node) vote.Store {
+	return func(n ids.Node) vote.Store {
+		o.Self = n
+		return New(o)
+	}
+}

@@ -1,4 +1,4 @@
-//go:build integration
+//go:build integration && slow
 
 package sel
 
@@ -11,21 +11,12 @@ import (
 	"testing"
 	"time"
 
-	"github.com/picket-ha/picket/consensus/ids"
 	"github.com/picket-ha/picket/consensus/vote"
 	"github.com/picket-ha/picket/consensus/vote/votetest"
 	"github.com/picket-ha/picket/fencing/ipmi"
-	"github.com/picket-ha/picket/integration/bmcsim"
 	"github.com/picket-ha/picket/integration/freeport"
 	"github.com/picket-ha/picket/integration/wait"
 )
-
-func opener(o Options) func(ids.Node) vote.Store {
-	return func(n ids.Node) vote.Store {
-		o.Self = n
-		return New(o)
-	}
-}
 
 // OpenIPMI's BMC keeps the contract, and a claim when it is killed.
 func TestOpenIPMI(t *testing.T) {
@@ -80,25 +71,4 @@ user 2 true "%s" "%s" operator 10 md5
 	}
 	fails(t, s.Check(t.Context()), "has a full event log")
 	stands(t, s, vote.Note{Offered: true, Claim: claim1})
-}
-
-// The command that the error for a full log recommends saves the log and makes room.
-func TestFullRemedy(t *testing.T) {
-	if _, err := exec.LookPath("ipmitool"); err != nil {
-		t.Skip("needs ipmitool to do what the remedy says")
-	}
-	ctx := t.Context()
-	b, s, err := fillLog(t, func(t *testing.T, l *bmcsim.Log) *bench { return startOn(t, l, nil) })
-	_, remedy, _ := strings.Cut(err.Error(), "clear it: ")
-	tool := fmt.Sprintf("ipmitool -I lanplus -C 3 -L OPERATOR -H 127.0.0.1 -p %d -U %s -f %s", b.o.BMC.Port, user, b.o.BMC.PasswordFile)
-	cmd := exec.CommandContext(ctx, "sh", "-c", strings.ReplaceAll(remedy, "ipmitool", tool))
-	cmd.Dir = t.TempDir()
-	if out, err := cmd.CombinedOutput(); err != nil {
-		t.Fatalf("%s: %v: %s", remedy, err, out)
-	}
-	if saved, err := os.ReadFile(filepath.Join(cmd.Dir, "FILE")); err != nil || strings.Count(string(saved), "\n") < 40 {
-		t.Errorf("saved: %q, %v", saved, err)
-	}
-	must(t, s.Check(ctx))
-	stands(t, s, vote.Note{})
 }

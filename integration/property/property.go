@@ -10,13 +10,15 @@ import (
 	"pgregory.net/rapid"
 )
 
-var seed = flag.Lookup("rapid.seed").Value
+var seed = seedFlag()
 
-func init() {
-	// The command line is parsed later and overrides this. A seed from the environment is already set.
-	if seed.String() == "0" {
-		setSeed(1)
+// seedFlag gives -rapid.seed a fixed default and returns it. The command line is parsed later and overrides the default.
+func seedFlag() flag.Value {
+	value := flag.Lookup("rapid.seed").Value
+	if value.String() == "0" { // otherwise the environment has set it
+		_ = value.Set("1")
 	}
+	return value
 }
 
 func setSeed(n uint64) {

@@ -88,7 +88,7 @@ test: go ## static checks, unit tests and the most valuable integration tests (u
 
 .PHONY: test-all
 test-all: go ## every test: adds the race detector, the slow tests and the virtual machines (hours)
-	@OUT=out/test-all $(WITH) all packaging/test.sh checks race slow vm
+	@OUT=$${OUT:-out/test-all} $(WITH) all packaging/test.sh checks race slow vm
 
 .PHONY: quick
 quick: go ## gofmt, and the unit tests that your changes affect; Go reuses the results of the others
@@ -97,32 +97,32 @@ quick: go ## gofmt, and the unit tests that your changes affect; Go reuses the r
 
 .PHONY: verify
 verify: go ## only the static checks: gofmt, go vet, staticcheck, go.mod, known vulnerabilities, systemd units
-	@OUT=out/verify packaging/test.sh checks
+	@OUT=$${OUT:-out/verify} packaging/test.sh checks
 
 .PHONY: unit
 unit: go ## only the unit tests
-	@OUT=out/unit packaging/test.sh unit
+	@OUT=$${OUT:-out/unit} packaging/test.sh unit
 
 .PHONY: integration
 integration: go ## only the tests of single packages that need namespaces or external programs
-	@OUT=out/integration $(WITH) test packaging/test.sh integration
+	@OUT=$${OUT:-out/integration} $(WITH) test packaging/test.sh integration
 
 .PHONY: cluster stories
 cluster: go ## only the tests of whole clusters in namespaces
-	@OUT=out/cluster $(WITH) test packaging/test.sh cluster
+	@OUT=$${OUT:-out/cluster} $(WITH) test packaging/test.sh cluster
 stories: cluster
 
 .PHONY: race
 race: go ## only the tests under the race detector
-	@OUT=out/race $(WITH) test packaging/test.sh race
+	@OUT=$${OUT:-out/race} $(WITH) test packaging/test.sh race
 
 .PHONY: slow
 slow: go ## the unit and integration tests, including the slow ones
-	@OUT=out/slow $(WITH) all packaging/test.sh slow
+	@OUT=$${OUT:-out/slow} $(WITH) all packaging/test.sh slow
 
 .PHONY: vm
 vm: go ## only the tests on QEMU machines, which have their own kernels, BMCs and disks
-	@OUT=out/vm $(WITH) vm packaging/test.sh vm
+	@OUT=$${OUT:-out/vm} $(WITH) vm packaging/test.sh vm
 
 .PHONY: sim
 sim: go ## the simulator with more seeds (SEEDS=2000)

@@ -105,6 +105,7 @@ var testOnly = map[string]string{
 	"integration/hooksim":                "receivers of webhooks that refuse what the real ones refuse",
 	"integration/postbox":                "a mail server that keeps what it gets",
 	"integration/property":               "property tests with a fixed seed",
+	"integration/tempdir":                "a temporary directory that suits sockets and scripts",
 	"integration/terminal":               "a terminal to type at",
 	"integration/testlog":                "what is logged while a test looks at it",
 	"integration/testns":                 "namespaces of a test's own: network, mounts",

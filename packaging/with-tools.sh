@@ -12,7 +12,7 @@
 set -u
 self=$(realpath "$0")
 list=$(dirname "$self")/test-tools.list
-cache=$(realpath -m "${PICKET_TOOLS_DIR:-${XDG_CACHE_HOME:-$HOME/.cache}/picket-tools}")
+cache=$(realpath -m "${PICKET_TOOLS_DIR:-${XDG_CACHE_HOME:-${HOME:-/root}/.cache}/picket-tools}")
 scratch=$cache/scratch
 
 say() { echo "$*" >&2; }
@@ -107,7 +107,7 @@ case ${1:-} in
 	;;
 --enter)
 	mapfile -t mounts < <(findmnt --list --noheadings --output TARGET)
-	overlay "$2" "${mounts[@]}" "$(dirname "$(dirname "$self")")" "$HOME" "${TMPDIR:-/tmp}" "${GOCACHE:-}" "${GOPATH:-}" || exit
+	overlay "$2" "${mounts[@]}" "$(dirname "$(dirname "$self")")" "${HOME:-}" "${TMPDIR:-/tmp}" "${GOCACHE:-}" "${GOPATH:-}" || exit
 	shift 2
 	exec "$@"
 	;;
@@ -123,14 +123,22 @@ absent=$(missing "$tools")
 [ -n "$absent" ] || exec "$@"
 mapfile -t packages < <(cut -d '|' -f 1 <<<"$absent" | tr ' ' '\n' | sort -u)
 
-for dir in $(system_dirs); do
-	[[ $cache/ != "$dir"/* ]] || { say "$cache is below $dir, so it cannot be overlaid on it. Set PICKET_TOOLS_DIR to another directory."; exit 2; }
-done
-if [ "$(id -u)" = 0 ] && command -v apt-get >/dev/null && prepare "$cache/$tools" "${packages[@]}"; then
-	exec unshare --mount "$self" --enter "$cache/$tools" "$@" 9>&-
+if [ "$(id -u)" != 0 ]; then
+	advice="Run this command as root to get a private copy"
+elif ! command -v apt-get >/dev/null; then
+	advice="A private copy requires apt. Find the equivalents for your system"
+elif ! unshare --mount true 2>/dev/null; then
+	advice="A private copy requires mount namespaces. Start the container with --privileged"
+else
+	for dir in $(system_dirs); do
+		[[ $cache/ != "$dir"/* ]] || { say "$cache is below $dir, so it cannot be overlaid on it. Set PICKET_TOOLS_DIR to another directory."; exit 2; }
+	done
+	[[ $cache != *[,:]* ]] || { say "overlayfs cannot use $cache. Set PICKET_TOOLS_DIR to a path without commas and colons."; exit 2; }
+	prepare "$cache/$tools" "${packages[@]}" && exec unshare --mount "$self" --enter "$cache/$tools" "$@" 9>&-
+	advice="Fix the error above and run this command again"
 fi
 
 say "These packages are missing, so the following cannot run:"
 sed -E 's/^(.*)\|(.*)$/  \1: \2/' <<<"$absent" >&2
-say "Run this command as root to get a private copy, or install them: apt-get install --no-install-recommends ${packages[*]}"
+say "$advice, or install them: apt-get install --no-install-recommends ${packages[*]}"
 exec "$@" 9>&-

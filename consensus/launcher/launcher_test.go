@@ -19,10 +19,12 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/picket-ha/picket/integration/tempdir"
 	"github.com/picket-ha/picket/integration/wait"
 )
 
 func TestMain(m *testing.M) {
+	tempdir.UseShort()
 	if len(os.Args) == 3 && os.Args[1] == "launcher" {
 		if err := Serve(context.Background(), os.Args[2]); err != nil {
 			panic(err)

@@ -16,6 +16,7 @@ import (
 	"github.com/picket-ha/picket/fencing"
 	"github.com/picket-ha/picket/fencing/call"
 	"github.com/picket-ha/picket/fencing/device"
+	"github.com/picket-ha/picket/integration/tempdir"
 	"github.com/picket-ha/picket/integration/wait"
 )
 
@@ -61,6 +62,7 @@ const daemonEnv = "PICKET_TEST_AGENT"
 var useNamespaces bool
 
 func TestMain(m *testing.M) {
+	tempdir.UseShort()
 	ownNamespace = useNamespaces
 	if nap := os.Getenv(daemonEnv); nap != "" {
 		_, _ = run(context.Background(), job{path: "/bin/sleep", args: []string{nap}})

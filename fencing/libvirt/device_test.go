@@ -15,10 +15,14 @@ import (
 	"github.com/picket-ha/picket/fencing"
 	"github.com/picket-ha/picket/fencing/call"
 	"github.com/picket-ha/picket/fencing/device"
+	"github.com/picket-ha/picket/integration/tempdir"
 	"github.com/picket-ha/picket/integration/wait"
 )
 
-func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
+func TestMain(m *testing.M) {
+	tempdir.UseShort()
+	goleak.VerifyTestMain(m)
+}
 
 func open(context.Context) error { return nil }
 

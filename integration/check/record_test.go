@@ -16,9 +16,14 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 	"go.uber.org/goleak"
+
+	"github.com/picket-ha/picket/integration/tempdir"
 )
 
-func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
+func TestMain(m *testing.M) {
+	tempdir.UseShort()
+	goleak.VerifyTestMain(m)
+}
 
 func TestRecorderAndLoad(t *testing.T) {
 	dir := t.TempDir()

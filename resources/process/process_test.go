@@ -18,6 +18,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/picket-ha/picket/consensus/launcher"
+	"github.com/picket-ha/picket/integration/tempdir"
 	"github.com/picket-ha/picket/integration/wait"
 	"github.com/picket-ha/picket/resources/internal/proctest"
 )
@@ -26,6 +27,7 @@ import (
 const lifeEnv = "PICKET_TEST_LIFE"
 
 func TestMain(m *testing.M) {
+	tempdir.UseShort()
 	if IsKeeper(os.Args) {
 		os.Exit(Keep())
 	}

@@ -15,6 +15,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/picket-ha/picket/consensus/state"
+	"github.com/picket-ha/picket/integration/tempdir"
 	"github.com/picket-ha/picket/integration/tier"
 	"github.com/picket-ha/picket/integration/wait"
 	"github.com/picket-ha/picket/resources/internal/proctest"
@@ -22,6 +23,7 @@ import (
 )
 
 func TestMain(m *testing.M) {
+	tempdir.UseShort()
 	if process.IsKeeper(os.Args) {
 		os.Exit(process.Keep())
 	}

@@ -27,11 +27,13 @@ import (
 	"github.com/picket-ha/picket/cmd/picket/control"
 	"github.com/picket-ha/picket/cmd/picket/operate"
 	"github.com/picket-ha/picket/consensus/reason"
+	"github.com/picket-ha/picket/integration/tempdir"
 )
 
 var update = flag.Bool("update", false, "rewrite the golden files and scripts")
 
 func TestMain(m *testing.M) {
+	tempdir.UseShort()
 	completeTimeout = time.Minute // a machine that is busy is no fault of what is tested
 	slowStatus = time.Hour
 	testscript.Main(m, map[string]func(){"picket": func() {

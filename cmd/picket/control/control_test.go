@@ -20,9 +20,14 @@ import (
 	"time"
 
 	"go.uber.org/goleak"
+
+	"github.com/picket-ha/picket/integration/tempdir"
 )
 
-func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
+func TestMain(m *testing.M) {
+	tempdir.UseShort()
+	goleak.VerifyTestMain(m)
+}
 
 // fake is a Backend whose methods are set by each test.
 type fake struct {

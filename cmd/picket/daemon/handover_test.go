@@ -9,6 +9,8 @@ import (
 	"testing"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/picket-ha/picket/integration/tempdir"
 )
 
 // handoverTest makes the test binary play the two lives of a process that passes a file on.
@@ -41,6 +43,7 @@ func handoverLife() {
 }
 
 func TestMain(m *testing.M) {
+	tempdir.UseShort()
 	if os.Getenv(handoverTest) != "" {
 		handoverLife()
 	}

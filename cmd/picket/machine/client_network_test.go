@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"github.com/picket-ha/picket/consensus/core"
+	"github.com/picket-ha/picket/consensus/netif"
 	"github.com/picket-ha/picket/consensus/state"
 	"github.com/picket-ha/picket/heartbeat/linkmon"
 )
@@ -30,8 +31,12 @@ func TestAbsentNIC(t *testing.T) {
 	w := &watcher{nics: map[string]bool{}, absent: map[string]bool{}, post: func(r core.Reach) { got = r }, announce: func(string) {}}
 	is := func(what string, up, down, absent []string) {
 		t.Helper()
+		var alternatives []string // A missing NIC is reported with those that exist; a build sandbox may have none.
+		if len(absent) > 0 {
+			alternatives = netif.Names()
+		}
 		if !slices.Equal(got.Up, up) || !slices.Equal(got.Down, down) || !slices.Equal(got.Absent, absent) ||
-			(len(got.NICs) > 0) != (len(absent) > 0) {
+			!slices.Equal(got.NICs, alternatives) {
 			t.Errorf("%s: %+v", what, got)
 		}
 	}

@@ -172,6 +172,8 @@ func TestJoinWithWrongClock(t *testing.T) {
 	t.Parallel()
 	y := newYard(t, 2)
 	y.found("prod")
+	// The messages give the distance from the certificate's validity, so the clock is fixed at some seconds after its issue.
+	now := time.Now().Add(5 * time.Second)
 	first, b := y.boxes[0], y.boxes[1]
 	tokens := first.running().replica.State().Tokens
 	o := b.joinOptions(first, first.must(control.Operation{Kind: "token-create"}).Token)
@@ -182,7 +184,7 @@ func TestJoinWithWrongClock(t *testing.T) {
 		400 * 24 * time.Hour:    "which is 840h0m", // 35 days after the year
 		401 * 24 * time.Hour:    "after the certificate of node1 has ended: set the clock (timedatectl set-ntp true, or date --set TIME)",
 	} {
-		o.Now = func() time.Time { return time.Now().Add(shift) }
+		o.Now = func() time.Time { return now.Add(shift) }
 		_, err := members.Join(t.Context(), o)
 		clustertest.Refused(t, err, want)
 		if d := cmp.Diff(before, clustertest.Tree(t, b.root())); d != "" {

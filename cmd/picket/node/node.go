@@ -5,7 +5,9 @@ package node
 import (
 	"context"
 	"errors"
+	"fmt"
 	"log/slog"
+	"os"
 	"path/filepath"
 	"sync"
 	"time"
@@ -222,6 +224,10 @@ func (n *Node) Start() (err error) {
 	}()
 	if n.host.UUID == "" {
 		n.log.Warn("this machine's DMI uuid cannot be read: a fence device cannot prove that it powers this machine (identity: trusted in the cluster file replaces the proof)")
+	}
+	// The driver writes the run record into this directory, and it starts before the control socket is opened.
+	if err := os.MkdirAll(filepath.Dir(n.opt.Socket), 0o755); err != nil {
+		return fmt.Errorf("make the directory of the control socket: %w", err)
 	}
 	events := n.events.Tap()
 	n.life.OnEnd("sessions of fence devices", func() error { return n.fences.Wait() }) // last: nothing else waits for them

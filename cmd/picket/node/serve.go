@@ -3,10 +3,8 @@ package node
 import (
 	"cmp"
 	"context"
-	"fmt"
 	"net"
 	"os"
-	"path/filepath"
 	"time"
 
 	"github.com/picket-ha/picket/cmd/picket/alerts"
@@ -93,9 +91,6 @@ func (n *Node) realtime() control.LocalRealtime {
 func (n *Node) serveControl() error {
 	group := cmp.Or(n.conf.Group, config.DefaultGroup)
 	operators := cmp.Or(n.conf.Operators, config.DefaultOperators)
-	if err := os.MkdirAll(filepath.Dir(n.opt.Socket), 0o755); err != nil {
-		return fmt.Errorf("make the directory of the control socket: %w", err)
-	}
 	ln, err := control.Listen(n.opt.Socket, group, n.log)
 	if err != nil {
 		return err

@@ -8,7 +8,6 @@ import (
 	"log/slog"
 	"os"
 	"os/signal"
-	"path/filepath"
 	"strings"
 	"time"
 
@@ -179,9 +178,6 @@ func (d *daemon) start(ctx context.Context) (*node.Node, error) {
 	})
 	if err != nil {
 		return nil, err
-	}
-	if err := os.MkdirAll(filepath.Dir(d.o.Socket), 0o755); err != nil {
-		return nil, fmt.Errorf("make the directory of the control socket: %w", err)
 	}
 	if err := n.Start(); err != nil {
 		d.liveness.stop()

@@ -159,6 +159,7 @@ func (b *box) joinOptions(to *box, token string) config.JoinOptions {
 
 // tryStart starts the node of this machine.
 func (b *box) tryStart() error {
+	b.seedTiming()
 	b.mu.Lock()
 	host := &Host{Boot: b.boot, UUID: b.uuid}
 	b.mu.Unlock()
@@ -369,23 +370,33 @@ func within(t testing.TB, d time.Duration) context.Context {
 
 const patience = 30 * time.Second
 
-// init prepares the machine to found a cluster, with the yard's timing in force from its first start. Applying a
-// cluster file is not enough for that, because Raft takes its leader lease only when it starts. Nodes that join
-// receive the timing from the leader.
+// init prepares the machine to found a cluster.
 func (b *box) init(o config.InitOptions) config.InitResult {
 	b.t.Helper()
 	res, err := members.Init(within(b.t, patience), o)
 	if err != nil {
 		b.t.Fatal(err)
 	}
-	c, err := config.ParseCluster("test.yaml", []byte(b.yard.file(o.Cluster, "web")))
+	return res
+}
+
+// seedTiming gives a node the yard's timing for its first start. Applying a cluster file is not enough for that,
+// because Raft takes its leader lease only when it starts, and a node that joins before the first cluster file receives
+// no timing. With the default timing it would expect heartbeats more often than the leader sends them.
+func (b *box) seedTiming() {
+	b.t.Helper()
+	_, noState := os.Stat(b.paths.StateDir)
+	_, noTiming := os.Stat(filepath.Join(b.paths.StateDir, members.TimingFile))
+	if noState != nil || noTiming == nil {
+		return
+	}
+	c, err := config.ParseCluster("test.yaml", []byte(b.yard.file("prod", "web")))
 	if err != nil {
 		b.t.Fatal(err)
 	}
 	if !quietFiles(b.paths.StateDir).Write(members.TimingFile, "the timing", c.Config.Timing) {
 		b.t.Fatalf("%s of %s cannot be written", members.TimingFile, b.name)
 	}
-	return res
 }
 
 // found makes a cluster of the first machine and starts it.

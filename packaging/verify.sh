@@ -22,7 +22,9 @@ staticcheck)
 		echo "needs $tool, which cannot be fetched: $(tail -n 1 <<<"$err")"
 		exit 77
 	fi
-	printf 'default:\ntagged: -tags=%s\n' $tags | go run "$tool" -matrix ./...
+	# Unused code is reported only with all tags, because tagged tests use helpers from untagged files. The option -matrix
+	# would do the same, but it fails when the cache holds results from a clone in another directory.
+	go run "$tool" -tags $tags ./... && go run "$tool" -checks inherit,-U1000 ./...
 	;;
 module)
 	# go.mod is complete, for the tests too, and nothing in the cache was tampered with.

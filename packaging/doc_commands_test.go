@@ -77,11 +77,12 @@ func checkSelection(dir, args string) error {
 	return nil
 }
 
-func flagValue(args, name string) string {
-	if m := regexp.MustCompile(`-` + name + `\s+(?:'([^']*)'|(\S+))`).FindStringSubmatch(args); m != nil {
-		return m[1] + m[2]
+// flagValue returns the value of a flag in args. If the flag is repeated, the last value counts, as it does for go test.
+func flagValue(args, name string) (value string) {
+	for _, m := range regexp.MustCompile(`-`+name+`\s+(?:'([^']*)'|(\S+))`).FindAllStringSubmatch(args, -1) {
+		value = m[1] + m[2]
 	}
-	return ""
+	return value
 }
 
 // functionsInTests returns the names of the functions in the test files that the build tags select in dir.

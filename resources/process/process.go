@@ -52,8 +52,8 @@ type Options struct {
 	Logger *slog.Logger
 	// Killed is told of the processes of a service that did not end in their time, and get SIGKILL. It may be nil.
 	Killed func(r ids.Resource, who string) `json:"-"`
-	// ShortenGrace lets tests end the period early in which a service may stop, or a start may return, by itself. It
-	// derives a context from the one that ends with that period. It may be nil.
+	// ShortenGrace lets tests end the grace period of a stop or a start early. It receives the context that ends with
+	// that period, and returns one that may end sooner. It may be nil.
 	ShortenGrace func(context.Context) (context.Context, context.CancelFunc) `json:"-"`
 	// ExtraStatusTime is added to every StatusTimeout, for tests that must not depend on the speed of the machine.
 	ExtraStatusTime time.Duration

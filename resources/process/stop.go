@@ -261,7 +261,7 @@ func (h *Supervisor) stopAgain(ctx context.Context, s Stopping, failed error) er
 	return nil
 }
 
-// gracePeriod returns a context that ends when a service has had its time to end by itself.
+// gracePeriod returns a context that ends when the time that a service has for a graceful exit is over.
 func (h *Supervisor) gracePeriod(ctx context.Context, slowest time.Duration) (context.Context, context.CancelFunc) {
 	ctx, cancel := reserveKillTime(ctx, slowest)
 	if h.opt.ShortenGrace == nil {

@@ -227,7 +227,7 @@ func findProc(pid int) (proc, bool, error) {
 }
 
 // readProcFile reads /proc/PID/NAME. It needs fewer than half the system calls of os.ReadFile, which matters because
-// every look at a process tree reads up to three files of each process on the machine.
+// each scan of a process tree reads up to three files of each process on the machine.
 func readProcFile(pid int, name string) ([]byte, error) {
 	path := "/proc/" + strconv.Itoa(pid) + "/" + name
 	fd, err := unix.Open(path, unix.O_RDONLY|unix.O_CLOEXEC, 0)

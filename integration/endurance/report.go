@@ -16,20 +16,17 @@ func (r result) markdown() string {
 	warm, _ := warmUp(r.samples, r.opt.length)
 	fmt.Fprintf(&b, "After a warm-up of %s: the floor (10th percentile) of the first third of the rest, that of its last third, "+
 		"and the most of the whole run.\n\n", warm.Round(time.Second))
-	rows := [][]string{{"figure"}}
 	for _, node := range lasting {
-		rows[0] = append(rows[0], node+" first", "last", "most")
-	}
-	rows[0] = append(rows[0], "may rise by")
-	for _, f := range figures {
-		row := []string{f.name}
-		for _, node := range lasting {
-			t := trendOf(r.samples, node, f.name, warm)
-			row = append(row, fmt.Sprintf("%.0f", t.early), fmt.Sprintf("%.0f", t.late), fmt.Sprintf("%.0f", t.most))
+		for _, as := range comparableRoles(r.samples, node, warm) {
+			rows := [][]string{{fmt.Sprintf("%s as %s", node, as), "first", "last", "most", "may rise by"}}
+			for _, f := range figures {
+				t := trendOf(r.samples, node, as, f.name, warm)
+				rows = append(rows, []string{f.name, fmt.Sprintf("%.0f", t.early), fmt.Sprintf("%.0f", t.late),
+					fmt.Sprintf("%.0f", t.most), fmt.Sprintf("%.0f", f.tolerance)})
+			}
+			b.WriteString(harness.Table(rows...) + "\n")
 		}
-		rows = append(rows, append(row, fmt.Sprintf("%.0f", f.tolerance)))
 	}
-	b.WriteString(harness.Table(rows...))
 
 	var steps []string
 	for _, name := range slices.Sorted(maps.Keys(r.steps)) {
@@ -39,7 +36,7 @@ func (r result) markdown() string {
 	for _, s := range r.samples {
 		index = max(index, s.index)
 	}
-	fmt.Fprintf(&b, "\n%d of %d steps succeeded (seed %d) and made %.0f entries of the log: %s.\n\n",
+	fmt.Fprintf(&b, "%d of %d steps succeeded (seed %d) and made %.0f entries of the log: %s.\n\n",
 		all.ok, all.played, r.opt.seed, index, strings.Join(steps, "; "))
 	fmt.Fprintf(&b, "The observers: %s\n\n", r.seen.Summary())
 	failures := r.failures()
@@ -47,7 +44,7 @@ func (r result) markdown() string {
 		fmt.Fprintf(&b, "* NOT held: %s\n", f)
 	}
 	if len(failures) == 0 {
-		b.WriteString("All is flat, both daemons lasted, and the cluster was well at the end.\n")
+		b.WriteString("Every figure is flat, no measured daemon restarted, and the cluster was well at the end.\n")
 	}
 	return b.String()
 }

@@ -48,7 +48,7 @@ type sampler struct {
 }
 
 func (s *sampler) run(ctx context.Context) {
-	fmt.Fprint(s.csv, "seconds,node,index,entries since snapshot")
+	fmt.Fprint(s.csv, "seconds,node,role,index,entries since snapshot")
 	for _, f := range figures {
 		fmt.Fprint(s.csv, ",", f.name)
 	}
@@ -66,7 +66,7 @@ func (s *sampler) run(ctx context.Context) {
 				continue
 			}
 			s.samples = append(s.samples, x)
-			fmt.Fprintf(s.csv, "%.0f,%s,%.0f,%.0f", x.at.Seconds(), node, x.index, x.entries)
+			fmt.Fprintf(s.csv, "%.0f,%s,%s,%.0f,%.0f", x.at.Seconds(), node, x.role, x.index, x.entries)
 			for _, f := range figures {
 				fmt.Fprintf(s.csv, ",%.0f", x.values[f.name])
 			}
@@ -109,8 +109,12 @@ func (s *sampler) take(ctx context.Context, node string, at time.Duration) (samp
 			zombies++
 		}
 	}
+	as := follower
+	if v["picket_leader"] == 1 {
+		as = leader
+	}
 	log := v["picket_raft_log_size_bytes"]
-	return sample{at: at, node: node, index: v["picket_raft_applied_index"], entries: v["picket_raft_log_entries"], values: map[string]float64{
+	return sample{at: at, node: node, role: as, index: v["picket_raft_applied_index"], entries: v["picket_raft_log_entries"], values: map[string]float64{
 		rss: v["VmRSS:"], anonymous: v["RssAnon:"], heap: v["go_memstats_heap_inuse_bytes"] / 1024,
 		heapGoal: v["go_memstats_next_gc_bytes"] / 1024,
 		threads:  v["Threads:"], descriptors: v["descriptors"], goroutines: v["go_goroutines"],

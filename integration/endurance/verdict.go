@@ -62,10 +62,20 @@ const (
 	leastOK = 0.75
 )
 
+// role is a daemon's role in Raft. A leader holds connections, buffers and plans that a follower does not, so only
+// samples of the same role are comparable.
+type role string
+
+const (
+	leader   role = "leader"
+	follower role = "follower"
+)
+
 // sample is one look at one daemon.
 type sample struct {
 	at             time.Duration
 	node           string
+	role           role
 	index, entries float64 // of the log: the newest entry, and those since the last snapshot
 	values         map[string]float64
 }
@@ -95,11 +105,11 @@ type trend struct {
 
 // trendOf compares floors, the lowest tenth: garbage, rotating files and work under way come on top of a floor and go
 // again, while a leak lifts it.
-func trendOf(samples []sample, node, name string, warm time.Duration) trend {
+func trendOf(samples []sample, node string, as role, name string, warm time.Duration) trend {
 	var t trend
 	var early, late []float64
 	for _, s := range samples {
-		if s.node != node {
+		if s.node != node || s.role != as {
 			continue
 		}
 		end, v := samples[len(samples)-1].at, s.values[name]
@@ -116,6 +126,13 @@ func trendOf(samples []sample, node, name string, warm time.Duration) trend {
 	slices.Sort(late)
 	t.early, t.late, t.samples = harness.Quantile(early, 0.1), harness.Quantile(late, 0.1), min(len(early), len(late))
 	return t
+}
+
+// comparableRoles returns the roles in which a daemon was sampled often enough in both parts of the run.
+func comparableRoles(samples []sample, node string, warm time.Duration) []role {
+	return slices.DeleteFunc([]role{follower, leader}, func(as role) bool {
+		return trendOf(samples, node, as, rss, warm).samples < fewestSamples
+	})
 }
 
 // result is all that a run found.
@@ -150,13 +167,16 @@ func (r result) failures() []string {
 	warm, full := warmUp(r.samples, r.opt.length)
 	for _, node := range lasting {
 		fail(slices.Contains(r.restarted, node), "the daemon of %s did not last", node)
-		if !full || trendOf(r.samples, node, rss, warm).samples < fewestSamples {
+		roles := comparableRoles(r.samples, node, warm)
+		if !full || len(roles) == 0 {
 			fail(true, "too few samples of %s after the warm-up to call anything flat", node)
 			continue
 		}
-		for _, f := range figures {
-			t := trendOf(r.samples, node, f.name, warm)
-			fail(t.late-t.early > f.tolerance, "%s: %s rose from %.0f to %.0f", node, f.name, t.early, t.late)
+		for _, as := range roles {
+			for _, f := range figures {
+				t := trendOf(r.samples, node, as, f.name, warm)
+				fail(t.late-t.early > f.tolerance, "%s: %s rose from %.0f to %.0f as %s", node, f.name, t.early, t.late, as)
+			}
 		}
 	}
 	all := r.allSteps()

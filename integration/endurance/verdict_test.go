@@ -15,8 +15,8 @@ func twoHours(name string, shape func(minute float64) float64) result {
 		seen: check.Report{MaxOwners: 1, Observations: 1}}
 	for at := time.Duration(0); at < r.opt.length; at += 20 * time.Second {
 		entries := 400 * math.Mod(at.Minutes(), 21)
-		r.samples = append(r.samples, sample{at: at, node: "node1", entries: entries},
-			sample{at: at, node: "node2", entries: entries, values: map[string]float64{name: shape(at.Minutes())}})
+		r.samples = append(r.samples, sample{at: at, node: "node1", role: leader, entries: entries},
+			sample{at: at, node: "node2", role: follower, entries: entries, values: map[string]float64{name: shape(at.Minutes())}})
 	}
 	return r
 }
@@ -39,6 +39,31 @@ func TestShapes(t *testing.T) {
 		got := twoHours(c.figure, c.shape).failures()
 		if c.flat != (len(got) == 0) || !c.flat && !strings.HasPrefix(got[0], "node2: "+c.figure+" rose") {
 			t.Errorf("%s: %q", name, got)
+		}
+	}
+}
+
+// A daemon that is the leader for most of the last part uses more memory then. That is not a leak, but growth within
+// either role is.
+func TestRolesAreComparedSeparately(t *testing.T) {
+	for _, leaksAs := range []role{"", leader, follower} {
+		r := twoHours(heap, func(float64) float64 { return 20000 })
+		for i, s := range r.samples {
+			minute := s.at.Minutes()
+			if s.node != "node2" {
+				continue
+			}
+			if minute > 50 && minute < 60 || minute > 104 {
+				r.samples[i].role = leader
+				s.values[heap] += 5000
+			}
+			if r.samples[i].role == leaksAs {
+				s.values[heap] += 60 * minute
+			}
+		}
+		got := r.failures()
+		if leaksAs == "" && len(got) != 0 || leaksAs != "" && (len(got) != 1 || !strings.HasSuffix(got[0], " as "+string(leaksAs))) {
+			t.Errorf("with a leak as %q: %q", leaksAs, got)
 		}
 	}
 }

@@ -75,9 +75,9 @@ func (n *Node) lockAgain() error {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	if n.closed {
-		return f.Close()
+		return unlockDir(f)
 	}
-	err = n.lock.Close()
+	err = unlockDir(n.lock)
 	n.lock = f
 	return err
 }

@@ -75,6 +75,11 @@ func lockDir(dir string) (*os.File, error) {
 	return nil, fmt.Errorf("lock the state directory %s: %w", dir, err)
 }
 
+// unlockDir releases the lock explicitly, because a child process shares the descriptor between fork and exec.
+func unlockDir(lock *os.File) error {
+	return errors.Join(unix.Flock(int(lock.Fd()), unix.LOCK_UN), lock.Close())
+}
+
 // whereabouts reads inode and birth time of a file.
 func whereabouts(path string) (inode uint64, birth int64, err error) {
 	var st unix.Statx_t

@@ -71,7 +71,7 @@ func Open(o Options) (*Node, error) {
 	}
 	n, err := open(o, lock)
 	if err != nil {
-		return nil, errors.Join(withWayOut(err, o.Dir, o.Anew), lock.Close())
+		return nil, errors.Join(withWayOut(err, o.Dir, o.Anew), unlockDir(lock))
 	}
 	return n, nil
 }
@@ -373,7 +373,7 @@ func (n *Node) Shutdown() error {
 		n.closed = true
 		n.mu.Unlock()
 		n.wg.Wait()
-		n.stopErr = errors.Join(err, n.store.Close(), n.lock.Close())
+		n.stopErr = errors.Join(err, n.store.Close(), unlockDir(n.lock))
 	})
 	return n.stopErr
 }

@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"github.com/google/go-cmp/cmp"
+	"golang.org/x/sys/unix"
 
 	"github.com/picket-ha/picket/cmd/picket/cluster/clustertest"
 	"github.com/picket-ha/picket/cmd/picket/config"
@@ -154,6 +155,12 @@ func TestTwoInits(t *testing.T) {
 	}
 	_, err = Init(t.Context(), b.initOptions("prod"))
 	clustertest.Refused(t, err, "another picket init or join works on it: wait until that has ended")
+	// A child process holds such a copy of the descriptor between fork and exec. It must not keep the lock.
+	inherited, err := unix.FcntlInt(st.lock.Fd(), unix.F_DUPFD_CLOEXEC, 0)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer unix.Close(inherited)
 	st.cleanUp()
 	res, err := Init(t.Context(), b.initOptions("prod"))
 	if err != nil {

@@ -121,6 +121,8 @@ func (s *stage) cleanUp() {
 		_ = os.Remove(d)
 	}
 	if s.lock != nil {
+		// A child process shares the descriptor between fork and exec, so closing it may not release the lock.
+		_ = unix.Flock(int(s.lock.Fd()), unix.LOCK_UN)
 		_ = s.lock.Close()
 	}
 }

@@ -34,6 +34,11 @@ type disk struct {
 	place []byte
 }
 
+// close unlocks the directory explicitly, because a child process shares the descriptor between fork and exec.
+func (d *disk) close() error {
+	return errors.Join(unix.Flock(int(d.lock.Fd()), unix.LOCK_UN), d.lock.Close())
+}
+
 func openDisk(path string) (_ *disk, err error) {
 	if err := os.MkdirAll(path, 0o700); err != nil {
 		return nil, err
@@ -44,7 +49,7 @@ func openDisk(path string) (_ *disk, err error) {
 	}
 	defer func() {
 		if err != nil {
-			_ = d.lock.Close()
+			_ = d.close()
 		}
 	}()
 	var st unix.Stat_t

@@ -103,7 +103,7 @@ func (w *Witness) load(name string) *cluster {
 }
 
 // Close gives the directory up.
-func (w *Witness) Close() error { return w.disk.lock.Close() }
+func (w *Witness) Close() error { return w.disk.close() }
 
 // answer carries out the request of a node.
 func (w *Witness) answer(conn net.Conn, who caller, q witness.Request) (vote.Note, error) {

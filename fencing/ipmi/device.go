@@ -26,6 +26,8 @@ type Device struct {
 	log    *slog.Logger
 	addr   string
 	server call.Server
+
+	beforeLogout func() // nil except in tests
 }
 
 var _ fencing.Device = (*Device)(nil)

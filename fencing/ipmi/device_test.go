@@ -100,6 +100,12 @@ func (r *rig) device() *Device {
 		use.Dial = r.net.Dial
 	}
 	d := New(r.opts, use)
+	if r.net != nil {
+		// go-ipmi starts a goroutine for each request. That of an expired request only takes the client's mutex and
+		// returns, but it may find the mutex held by the logout, and virtual time does not advance while a goroutine
+		// waits for a mutex. Any sleep lets it finish first.
+		d.beforeLogout = func() { time.Sleep(time.Nanosecond) }
+	}
 	d.PollMin, d.PollMax, d.Settle = 20*time.Millisecond, 60*time.Millisecond, 300*time.Millisecond
 	r.t.Cleanup(func() {
 		ctx, cancel := context.WithTimeout(context.Background(), 5*time.Second)

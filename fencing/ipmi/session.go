@@ -108,6 +108,9 @@ func (d *Device) loginOnce(ctx context.Context, password string, try int, onWire
 // panics when called twice and waits for an answer as long as it is let: it is called once, here.
 func (s *session) Close() {
 	defer s.w.shutdown()
+	if s.d.beforeLogout != nil {
+		s.d.beforeLogout()
+	}
 	ctx, cancel := context.WithTimeout(context.Background(), s.d.CloseWait)
 	defer cancel()
 	s.c.WithRetry(0)

@@ -18,6 +18,11 @@ func TestOldScripts(t *testing.T) {
 		w.story("the release", func(s *story) {
 			s.install(old, "picket-old")
 			s.inputs()
+			// The upgrade reloads every daemon and so ends this condition. Both versions must answer in the same state.
+			if has(s.well(), "TIMING_PENDING") {
+				s.replaceAll(old, s.byReload)
+				s.atRest()
+			}
 			routes = s.routesOf(old)
 			lines, calls = s.ask("picket", commands), s.call(routes)
 			if s.Logf("routes: %v", routes); len(routes) == 0 {

@@ -159,6 +159,18 @@ type answer struct {
 	code  int
 	shape map[string]string
 	said  string
+	// conditions lists the codes of the status conditions, because many fields appear only while there is one.
+	conditions []string
+}
+
+func newAnswer(code int, stdout, said string) answer {
+	a := answer{code: code, shape: shapeOf(stdout), said: said}
+	var status struct{ Conditions []struct{ Code string } }
+	_ = json.Unmarshal([]byte(stdout), &status) // Most answers are not a status.
+	for _, c := range status.Conditions {
+		a.conditions = append(a.conditions, c.Code)
+	}
+	return a
 }
 
 var metricType = regexp.MustCompile(`(?m)^# TYPE (picket_\S+) (\S+)`)
@@ -250,7 +262,7 @@ func (s *story) ask(program string, commands []command) map[string]answer {
 			got := merged(nodes, func(n string) answer {
 				got, err := s.Lab.Run(s.ctx, n, slices.Concat([]string{"sh", "-c", script, "sh", program}, argv)...)
 				s.must(err)
-				return answer{got.Code, shapeOf(got.Stdout), got.Stderr}
+				return newAnswer(got.Code, got.Stdout, got.Stderr)
 			})
 			out["picket "+name] = got
 			if works = works || got.code == 0; got.code == 0 && len(c.words) > 0 {
@@ -316,7 +328,7 @@ func (s *story) request(node, route, query, body string) answer {
 	s.must(err)
 	code, err := strconv.Atoi(out.Stderr)
 	s.must(err)
-	return answer{code, shapeOf(out.Stdout), out.Stdout[:min(len(out.Stdout), 300)]}
+	return newAnswer(code, out.Stdout, out.Stdout[:min(len(out.Stdout), 300)])
 }
 
 // call asks every route: with nothing, and with what any of them may want.
@@ -352,7 +364,7 @@ func (s *story) answersAs(was, is map[string]answer) {
 		}
 		for _, path := range slices.Sorted(maps.Keys(a.shape)) {
 			if fields++; b.shape[path] != a.shape[path] {
-				s.Errorf("%s: %s is %q, and was %q", line, path, b.shape[path], a.shape[path])
+				s.Errorf("%s: %s is %q, and was %q (conditions: %v, and were %v)", line, path, b.shape[path], a.shape[path], b.conditions, a.conditions)
 			}
 		}
 	}

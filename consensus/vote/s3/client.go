@@ -4,9 +4,11 @@ import (
 	"bytes"
 	"cmp"
 	"context"
+	"crypto/md5"
 	"crypto/sha256"
 	"crypto/tls"
 	"crypto/x509"
+	"encoding/base64"
 	"encoding/xml"
 	"errors"
 	"fmt"
@@ -22,6 +24,9 @@ import (
 
 	"github.com/picket-ha/picket/consensus/vote/internal/kit"
 )
+
+// rateLimitPause is the pause after status 429. Cloudflare R2 allows one write per second to an object.
+const rateLimitPause = 1050 * time.Millisecond
 
 // client sends signed requests for the objects of one cluster.
 type client struct {
@@ -105,13 +110,17 @@ func (c *client) send(ctx context.Context, method, name, body string, once bool)
 		}
 		// 409 is AWS's answer to a conditional write that meets another write.
 		again := a.status == http.StatusConflict || a.status == http.StatusInternalServerError || a.status == http.StatusServiceUnavailable
+		pause := time.Duration(try) * 25 * time.Millisecond
+		if a.status == http.StatusTooManyRequests {
+			again, pause = true, rateLimitPause
+		}
 		if !again && (a.status < 400 || skew == c.skew) {
 			break
 		}
 		select {
 		case <-ctx.Done():
 			return a, nil
-		case <-time.After(time.Duration(try) * 25 * time.Millisecond):
+		case <-time.After(pause):
 		}
 	}
 	return a, nil
@@ -133,6 +142,11 @@ func (c *client) exchange(ctx context.Context, method, name, body string, once b
 	req.Header["Idempotency-Key"] = nil // not sent: it lets net/http repeat a request whose connection was closed
 	if once {
 		req.Header.Set("If-None-Match", "*")
+	}
+	if method == http.MethodPut {
+		// A bucket with Object Lock and a default retention period refuses a PUT without a checksum.
+		sum := md5.Sum([]byte(body))
+		req.Header.Set("Content-MD5", base64.StdEncoding.EncodeToString(sum[:]))
 	}
 	hash := sha256.Sum256([]byte(body))
 	in := sigv4.SignRequestInput{
@@ -186,6 +200,8 @@ func (c *client) refusal(method string, a answer) error {
 		remedy = "set the clocks of this node and of the server"
 	case a.status == http.StatusForbidden:
 		remedy = "allow the key of " + c.keyFile() + " s3:GetObject, s3:PutObject and s3:DeleteObject there, and s3:ListBucket"
+	case a.status == http.StatusTooManyRequests:
+		remedy = "the server's rate limit is exceeded: raise it, or use a bucket that has less traffic"
 	case a.status == http.StatusNotImplemented:
 		remedy = noConditions
 	case a.status == http.StatusInsufficientStorage, strings.Contains(a.Code, "Quota"):

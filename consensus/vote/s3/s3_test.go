@@ -2,9 +2,12 @@ package s3
 
 import (
 	"context"
+	"crypto/md5"
+	"encoding/base64"
 	"encoding/pem"
 	"fmt"
 	"io"
+	"net"
 	"net/http"
 	"net/http/httptest"
 	"os"
@@ -12,6 +15,7 @@ import (
 	"strings"
 	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/picket-ha/picket/consensus/ids"
@@ -106,6 +110,10 @@ func fail(w http.ResponseWriter, status int, code string) bool {
 func (b *bucket) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	body, _ := io.ReadAll(r.Body)
 	if b.fault != nil && b.fault(w, r) {
+		return
+	}
+	if sent, sum := r.Header.Get("Content-MD5"), md5.Sum(body); sent != "" && sent != base64.StdEncoding.EncodeToString(sum[:]) {
+		fail(w, http.StatusBadRequest, "BadDigest")
 		return
 	}
 	b.mu.Lock()
@@ -209,4 +217,80 @@ func TestCallEndsWithItsContext(t *testing.T) {
 	ctx, cancel := context.WithCancel(t.Context())
 	_, address := serve(t, func(_ http.ResponseWriter, r *http.Request) bool { cancel(); <-r.Context().Done(); return true })
 	refused(t, open(t, address).Claim(ctx, 1, claim), "canceled")
+}
+
+// Amazon S3 refuses a PUT without a checksum in a bucket that has Object Lock and a default retention period.
+func TestBucketWithObjectLock(t *testing.T) {
+	_, address := serve(t, func(w http.ResponseWriter, r *http.Request) bool {
+		return r.Method == http.MethodPut && r.Header.Get("Content-MD5") == "" && fail(w, http.StatusBadRequest, "InvalidRequest")
+	})
+	votetest.Contract(t, 1, func(ids.Node) vote.Store { return open(t, address) })
+}
+
+// pipeListener connects a client and a server in memory, which allows them to run in virtual time.
+type pipeListener chan net.Conn
+
+func (l pipeListener) Accept() (net.Conn, error) {
+	if c, ok := <-l; ok {
+		return c, nil
+	}
+	return nil, net.ErrClosed
+}
+
+func (l pipeListener) Close() error   { close(l); return nil }
+func (l pipeListener) Addr() net.Addr { return &net.TCPAddr{} }
+
+func (l pipeListener) dial(context.Context, string, string) (net.Conn, error) {
+	client, server := net.Pipe()
+	l <- server
+	return client, nil
+}
+
+// openInMemory returns a function that opens stores in one bucket. It must be called in a synctest bubble.
+func openInMemory(t *testing.T, fault func(http.ResponseWriter, *http.Request) bool) func(ids.Node) vote.Store {
+	listener := make(pipeListener)
+	server := &http.Server{Handler: &bucket{objects: map[string]string{}, fault: fault}}
+	go server.Serve(listener)
+	t.Cleanup(func() { server.Close() })
+	address := "s3:http://127.0.0.1:9/b?credentials=" + file(t, keys)
+	return func(ids.Node) vote.Store {
+		s := open(t, address)
+		s.transport = &http.Transport{DialContext: listener.dial}
+		return s
+	}
+}
+
+// Cloudflare R2 allows one write per second to an object, and answers further ones with 429. This server also counts the
+// writes that their condition refuses, which is the worst case.
+func TestOneWritePerSecond(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var mu sync.Mutex
+		written := map[string]time.Time{}
+		openStore := openInMemory(t, func(w http.ResponseWriter, r *http.Request) bool {
+			mu.Lock()
+			defer mu.Unlock()
+			if r.Method == http.MethodGet {
+				return false
+			}
+			if time.Since(written[r.URL.Path]) < time.Second {
+				return fail(w, http.StatusTooManyRequests, "TooManyRequests")
+			}
+			written[r.URL.Path] = time.Now()
+			return false
+		})
+		// The daemon allows this long for a job at a store, and three times as long for the first offer.
+		ctx, cancel := context.WithTimeout(t.Context(), 5*time.Second)
+		defer cancel()
+		must(t, openStore("node1").Offer(ctx, 1))
+		votetest.Contract(t, 3, openStore)
+	})
+}
+
+func TestPermanentRateLimit(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		openStore := openInMemory(t, func(w http.ResponseWriter, _ *http.Request) bool {
+			return fail(w, http.StatusTooManyRequests, "TooManyRequests")
+		})
+		refused(t, openStore("node1").Offer(t.Context(), 1), "rate limit")
+	})
 }

@@ -75,6 +75,23 @@ func (l *EventLog) Free(ctx context.Context) (int, error) {
 
 // Entry reads an entry, and the id of the one after it. Whole entries are read without a reservation.
 func (l *EventLog) Entry(ctx context.Context, id uint16) (r Record, next uint16, err error) {
+	// Some firmware names 0 as the next entry, at the end of the log or at random. Following it would start again at the
+	// first entry, and taking it for the end could hide entries, so only the last entry may pass with it.
+	for range zeroRetries {
+		if r, next, err = l.readEntry(ctx, id); err != nil || next != First {
+			return r, next, err
+		}
+		if last, _, err := l.readEntry(ctx, End); err != nil || last == r {
+			return r, End, err
+		}
+	}
+	return r, 0, l.d.fail(call.FaultProtocol, nil, "names no entry after %#x in its event log, although more follow; check its firmware", r.ID())
+}
+
+// zeroRetries is how often an entry is read while the BMC names 0 as the next one.
+const zeroRetries = 3
+
+func (l *EventLog) readEntry(ctx context.Context, id uint16) (r Record, next uint16, err error) {
 	b, err := l.ask(ctx, types.CommandGetSELEntry, []byte{0, 0, byte(id), byte(id >> 8), 0, 0xff}, 2+len(r))
 	var refused *types.ResponseError
 	if id == First && errors.As(err, &refused) { // an empty log may answer with any code
@@ -85,7 +102,7 @@ func (l *EventLog) Entry(ctx context.Context, id uint16) (r Record, next uint16,
 	if err != nil {
 		return r, 0, err
 	}
-	if r = Record(b[2:]); id != First && r.ID() != id {
+	if r = Record(b[2:]); id != First && id != End && r.ID() != id {
 		return r, 0, l.d.fail(call.FaultProtocol, nil, "sent entry %#x of its event log for %#x; check its firmware", r.ID(), id)
 	}
 	return r, binary.LittleEndian.Uint16(b), nil

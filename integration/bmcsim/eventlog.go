@@ -31,6 +31,8 @@ type Log struct {
 	WhenFull WhenFull
 	// Absent is the completion code for an entry that is not there; CBh if 0.
 	Absent uint8
+	// ZeroNext, when set, reports whether to name 0 as the entry that follows another, as some firmware does.
+	ZeroNext func(id uint16, last bool) bool
 	// Before, when set, is called before each command about the log. It may call the log.
 	Before func()
 
@@ -156,6 +158,9 @@ func (l *Log) entry(req []byte) ([]byte, types.CompletionCode) {
 	next := uint16(0xffff)
 	if i+1 < len(l.entries) {
 		next = idOf(l.entries[i+1])
+	}
+	if l.ZeroNext != nil && l.ZeroNext(idOf(l.entries[i]), next == 0xffff) {
+		next = 0
 	}
 	return append(binary.LittleEndian.AppendUint16(nil, next), l.entries[i][:]...), types.CodeOK
 }

@@ -544,3 +544,36 @@ func opener(o Options) func(ids.Node) vote.Store {
 		return New(o)
 	}
 }
+
+// Some BMCs end their log with a next ID of 0 instead of FFFFh, and some send 0 at random. Since 0 also means the first
+// entry, a reader that follows it starts again.
+func TestZeroAsNextID(t *testing.T) {
+	read := map[uint16]bool{}
+	for name, zero := range map[string]func(id uint16, last bool) bool{
+		"at the end":          func(_ uint16, last bool) bool { return last },
+		"once for each entry": func(id uint16, _ bool) bool { first := !read[id]; read[id] = true; return first },
+	} {
+		t.Run(name, func(t *testing.T) {
+			inBubble(t, func(t *testing.T) {
+				b := start(t, &bmcsim.Log{ZeroNext: func(id uint16, last bool) bool { return !t.Failed() && zero(id, last) }})
+				b.log.Fill(8)
+				b.before(2000, func() { t.Error("the log is read again and again") })
+				votetest.Contract(t, 2, b.open)
+			})
+		})
+	}
+}
+
+// A 0 in the middle of the log must not pass for its end, because a claim or a withdrawal may follow.
+func TestZeroDoesNotHideEntries(t *testing.T) {
+	inBubble(t, func(t *testing.T) {
+		var broken atomic.Bool
+		b := start(t, &bmcsim.Log{ZeroNext: func(uint16, bool) bool { return broken.Load() }})
+		first := b.open(node1)
+		must(t, first.Offer(t.Context(), epoch))
+		must(t, first.Withdraw(t.Context(), epoch))
+		broken.Store(true)
+		_, err := vote.Look(t.Context(), b.open(node2), epoch)
+		fails(t, err, "firmware")
+	})
+}

@@ -8,6 +8,7 @@ import (
 	"net"
 	"os"
 	"os/exec"
+	"slices"
 	"strings"
 
 	"golang.org/x/sys/unix"
@@ -17,7 +18,7 @@ import (
 
 // The options of picket's own mounts: nothing is cached or shared with the machine's other mounts, and a request ends.
 const (
-	nfsOptions = "proto=tcp soft timeo=20 retrans=1 lookupcache=none actimeo=0 nosharecache nolock"
+	nfsOptions = "soft timeo=20 retrans=1 lookupcache=none actimeo=0 nosharecache nolock"
 	smbOptions = "soft echo_interval=5 cache=none actimeo=0 nolease nohandlecache nosharesock"
 )
 
@@ -66,7 +67,7 @@ func (a Address) mount(ctx context.Context) (*os.File, error) {
 	var failed error
 	for _, ip := range ips {
 		for _, v := range versions {
-			dir, err := detached(kind, append(options, "addr="+ip, "vers="+v))
+			dir, err := detached(kind, slices.Concat(options, a.transport(ip), []string{"vers=" + v}))
 			if err == nil {
 				return dir, nil
 			}
@@ -80,6 +81,18 @@ func (a Address) mount(ctx context.Context) (*os.File, error) {
 		}
 	}
 	return nil, failed
+}
+
+// transport returns the mount options for one IP address of the filer. The NFS client refuses an address whose family
+// differs from that of the option proto.
+func (a Address) transport(ip string) []string {
+	switch {
+	case a.smb:
+		return []string{"addr=" + ip}
+	case strings.Contains(ip, ":"):
+		return []string{"proto=tcp6", "addr=" + ip}
+	}
+	return []string{"proto=tcp", "addr=" + ip}
 }
 
 // login is the options that say who mounts an SMB share, from a file as mount.cifs(8) reads it.

@@ -32,13 +32,14 @@ const filer = `test ! -e /srv/votes || exit 0
 mkdir -p /srv /mnt/1 /mnt/2; mount /dev/vdb /srv
 cd /srv; mkdir -p votes/dir closed readonly; chown -R 65534 votes readonly
 busybox ip link set lo up
-for i in 1 2; do busybox ip addr add 192.168.77.$i/32 dev lo; done`
+for i in 1 2; do busybox ip addr add 192.168.77.$i/32 dev lo; done
+busybox ip addr add fd00:77::1/128 dev lo`
 
 const nfsServer = `mkdir -p /var/lib/nfs/v4recovery /run/rpcbind; touch /var/lib/nfs/etab /var/lib/nfs/rmtab
 echo _rpc:x:101:65534::/run/rpcbind:/usr/sbin/nologin >> /etc/passwd
 mount -t nfsd none /proc/fs/nfsd
 cat > /etc/exports <<E
-/srv/votes 192.168.77.0/24(rw,sync,no_subtree_check,fsid=1)
+/srv/votes 192.168.77.0/24(rw,sync,no_subtree_check,fsid=1) fd00:77::/64(rw,sync,no_subtree_check,fsid=1)
 /srv/closed 192.168.77.0/24(rw,sync,no_subtree_check,fsid=2)
 /srv/readonly 192.168.77.0/24(ro,sync,no_subtree_check,fsid=3)
 E
@@ -168,6 +169,13 @@ func TestNFS(t *testing.T) {
 	for _, vers := range []string{"?vers=3", ""} {
 		t.Run("end"+vers, func(t *testing.T) { ends(t, fmt.Sprintf(address, 1)+vers) })
 	}
+	t.Run("IPv6", func(t *testing.T) {
+		for i, vers := range []string{"?vers=3", ""} {
+			s, e := openShare(t, "nfs:[fd00:77::1]:/srv/votes/dir"+vers, "cd"), vote.NewEpoch(5, 1)+vote.Epoch(i)
+			must(t, s.Offer(t.Context(), e))
+			takes(t, s, e)
+		}
+	})
 	t.Run("refusals", func(t *testing.T) {
 		offer := func(address string) error { return openShare(t, address, "ab").Offer(t.Context(), 1) }
 		refused(t, offer("nfs:/mnt/1"), "no NFS share is mounted")

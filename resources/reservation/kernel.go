@@ -168,7 +168,7 @@ type sgIO struct {
 func ask(fd int, action byte, room int) ([]byte, error) {
 	b, err := send(fd, reserveIn(action, room), nil, room)
 	r, _ := errors.AsType[Refusal](err)
-	if err == unix.ENOTTY || err == unix.EINVAL || err == unix.EOPNOTSUPP || r.Key == illegal {
+	if err == unix.ENOTTY || err == unix.EINVAL || err == unix.EOPNOTSUPP || r.Unsupported() {
 		return nil, errUnknown
 	}
 	return b, err
@@ -178,10 +178,17 @@ func ask(fd int, action byte, room int) ([]byte, error) {
 type Refusal struct {
 	Status, Key byte // the disk's status, and its sense key
 	Host        uint16
+	ASC, ASCQ   byte // the additional sense code and its qualifier
 }
 
 func (r Refusal) Error() string {
-	return fmt.Sprintf("status %#x, sense key %d, host %#x", r.Status, r.Key, r.Host)
+	return fmt.Sprintf("status %#x, sense key %d, additional sense %02Xh/%02Xh, host %#x", r.Status, r.Key, r.ASC, r.ASCQ, r.Host)
+}
+
+// Unsupported reports whether the disk does not support the command. Two kinds of ILLEGAL REQUEST concern only the path:
+// 25h, where the LUN is not mapped, and 94h/01h, by which an RDAC controller says that the other one owns the LUN.
+func (r Refusal) Unsupported() bool {
+	return r.Key == illegal && r.ASC != 0x25 && (r.ASC != 0x94 || r.ASCQ != 0x01)
 }
 
 // Conflict reports whether a reservation forbids the command.
@@ -217,13 +224,15 @@ func send(fd int, cdb, out []byte, room int) ([]byte, error) {
 		}
 		_, _, no := unix.Syscall(unix.SYS_IOCTL, uintptr(fd), 0x2285, uintptr(unsafe.Pointer(&h))) // SG_IO
 		pin.Unpin()
-		switch key := senseKey(sense[:min(int(h.written), len(sense))]); {
+		sense = sense[:min(int(h.written), len(sense))]
+		switch key := senseKey(sense); {
 		case no != 0:
 			return nil, no
 		case h.status == 0 && h.host == 0:
 			return data[:max(0, room-int(max(h.left, 0)))], nil
 		case key != attention || try == 8:
-			return nil, Refusal{h.status, key, h.host}
+			asc, ascq := additionalSense(sense)
+			return nil, Refusal{Status: h.status, Key: key, Host: h.host, ASC: asc, ASCQ: ascq}
 		}
 	}
 }
@@ -248,6 +257,17 @@ func senseKey(b []byte) byte {
 		return b[2] & 0xf
 	}
 	return 0
+}
+
+// additionalSense returns the additional sense code and its qualifier of sense data in either format, or zeros.
+func additionalSense(b []byte) (asc, ascq byte) {
+	switch {
+	case len(b) > 3 && b[0]&0x7e == 0x72:
+		return b[2], b[3]
+	case len(b) > 13 && b[0]&0x7e == 0x70:
+		return b[12], b[13]
+	}
+	return 0, 0
 }
 
 // nvmeCommand is struct nvme_passthru_cmd of linux/nvme_ioctl.h.

@@ -106,10 +106,19 @@ func FuzzAnswers(f *testing.F) {
 		_ = parseHolder(b, &Look{})
 		_, _ = parseAbilities(b)
 		_ = senseKey(b)
+		_, _ = additionalSense(b)
 		for _, extended := range []bool{false, true} {
 			if l, _ := parseReport(b, extended); len(l.Keys)*24 > len(b) {
 				t.Errorf("%d hosts in %d bytes", len(l.Keys), len(b))
 			}
 		}
 	})
+}
+
+func TestAdditionalSense(t *testing.T) {
+	for _, sense := range []string{"70 00 05 00 00 00 00 0a 00 00 00 00 94 01", "72 05 94 01"} {
+		if asc, ascq := additionalSense(bytesOf(t, sense)); asc != 0x94 || ascq != 0x01 {
+			t.Errorf("%s: got %#x/%#x, want 0x94/0x1", sense, asc, ascq)
+		}
+	}
 }

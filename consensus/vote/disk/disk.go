@@ -49,7 +49,7 @@ type store struct {
 
 // New returns the store of a cluster at an address. It opens nothing.
 func New(a Address, cluster string) vote.Store {
-	return &store{address: a, cluster: cluster, lun: &device{name: a.path, lanes: map[string]kit.Lane{}}}
+	return &store{address: a, cluster: cluster, lun: &device{name: a.path, lanes: map[string]kit.Lane{}, sendTo: reservation.Send}}
 }
 
 func (s *store) Offer(ctx context.Context, e vote.Epoch) error {
@@ -83,7 +83,7 @@ func (s *store) Claimed(ctx context.Context, e vote.Epoch) (vote.Claim, error) {
 	b, _, err := s.load(ctx)
 	if b.votes[e].Claim.By != "" {
 		// A disk may show a write that is still in its cache. One without a cache need not know the command.
-		if _, err := s.lun.send(ctx, []byte{synchronizeCache, 8: 1, 9: 0}, nil, 0); err != nil && senseKey(err) != illegalRequest {
+		if _, err := s.lun.send(ctx, []byte{synchronizeCache, 8: 1, 9: 0}, nil, 0); err != nil && !unsupported(err) {
 			return vote.Claim{}, s.explain(err)
 		}
 	}
@@ -199,10 +199,10 @@ func (s *store) change(ctx context.Context, e vote.Epoch, edit func(block, *vote
 func (s *store) swap(ctx context.Context, at uint64, old, next []byte) (written bool, err error) {
 	for _, flags := range []byte{fua, 0} {
 		_, err = s.lun.send(ctx, command(compareAndWrite, flags, at, 1), slices.Concat(old, next), 0)
-		switch key := senseKey(err); {
-		case key == miscompare:
+		switch {
+		case senseKey(err) == miscompare:
 			return false, nil
-		case key != illegalRequest:
+		case !unsupported(err):
 			return err == nil, err
 		}
 	}

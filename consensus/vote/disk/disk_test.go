@@ -12,6 +12,7 @@ import (
 
 	"github.com/picket-ha/picket/consensus/ids"
 	"github.com/picket-ha/picket/consensus/vote"
+	"github.com/picket-ha/picket/consensus/vote/internal/kit"
 	"github.com/picket-ha/picket/consensus/vote/votetest"
 	"github.com/picket-ha/picket/resources/reservation"
 )
@@ -171,4 +172,35 @@ func FuzzDisk(f *testing.F) {
 			t.Errorf("%q offers a vote", data)
 		}
 	})
+}
+
+// multipath is a disk with two paths, of which some refuse every command.
+type multipath struct{ *device }
+
+func (multipath) find() error                { return nil }
+func (multipath) idle(context.Context) error { return nil }
+
+// An array answers ILLEGAL REQUEST on a path whose controller does not own the LUN, or from which it was unmapped.
+func TestPathThatTheArrayRefuses(t *testing.T) {
+	for _, refusal := range []reservation.Refusal{{Status: 2, Key: 5, ASC: 0x94, ASCQ: 0x01}, {Status: 2, Key: 5, ASC: 0x25}} {
+		m := blankDisk()
+		var refusing []string
+		s := m.open("ab").(*store)
+		s.lun = multipath{&device{paths: []string{"sda", "sdb"}, lanes: map[string]kit.Lane{},
+			sendTo: func(path string, cdb, data []byte, room int) ([]byte, error) {
+				if slices.Contains(refusing, path) {
+					return nil, refusal
+				}
+				return m.send(t.Context(), cdb, data, room)
+			}}}
+		for i, path := range []string{"sda", "sdb"} {
+			refusing = []string{path}
+			if err := s.Offer(t.Context(), vote.Epoch(i+1)); err != nil {
+				t.Errorf("while %s answers with %v: %v", path, refusal, err)
+			}
+		}
+		refusing = []string{"sda", "sdb"}
+		_, err := s.swap(t.Context(), 1, make([]byte, s.size), make([]byte, s.size))
+		refused(t, s.explain(err), "paths to it")
+	}
 }

@@ -28,9 +28,8 @@ const (
 
 // Sense keys of SPC-4.
 const (
-	illegalRequest = 0x5
-	dataProtect    = 0x7
-	miscompare     = 0xe
+	dataProtect = 0x7
+	miscompare  = 0xe
 )
 
 // pathPatience is how long a path is waited for while there is another to try.
@@ -46,6 +45,12 @@ func command(op, flags byte, first uint64, blocks uint32) []byte {
 func senseKey(err error) byte {
 	r, _ := errors.AsType[reservation.Refusal](err)
 	return r.Key
+}
+
+// unsupported reports whether the disk, and not only one path to it, has refused a command as unknown.
+func unsupported(err error) bool {
+	r, _ := errors.AsType[reservation.Refusal](err)
+	return r.Unsupported()
 }
 
 // lun is a disk as a store uses it.
@@ -64,6 +69,8 @@ type device struct {
 	paths []string
 	good  string // the path that answered last
 	lanes map[string]kit.Lane
+	// sendTo sends a command on one path.
+	sendTo func(path string, cdb, data []byte, room int) ([]byte, error)
 }
 
 func (d *device) find() error {
@@ -122,9 +129,9 @@ func (d *device) send(ctx context.Context, cdb, data []byte, room int) (answer [
 		if i < len(d.paths)-1 {
 			try, cancel = context.WithTimeout(ctx, pathPatience)
 		}
-		answer, err = kit.Run(try, d.lane(name), func() ([]byte, error) { return reservation.Send(name, cdb, data, room) })
+		answer, err = kit.Run(try, d.lane(name), func() ([]byte, error) { return d.sendTo(name, cdb, data, room) })
 		cancel()
-		if key := senseKey(err); err == nil || key == miscompare || key == illegalRequest {
+		if err == nil || senseKey(err) == miscompare || unsupported(err) {
 			d.good = name
 			break
 		}

@@ -119,7 +119,30 @@ func (d *disk) write(name string, r record) error {
 	if err != nil {
 		return err
 	}
-	return atomicfile.WriteFunc(d.file(name), 0o600, func(temp string) ([]byte, error) { return d.sealed(temp, line) })
+	return d.supersede(name, func() error {
+		return atomicfile.WriteFunc(d.file(name), 0o600, func(temp string) ([]byte, error) { return d.sealed(temp, line) })
+	})
+}
+
+// supersede calls change, which replaces or removes a cluster's file, and then breaks the seal of the old file if it still
+// has a name. A backup made of hard links keeps the inode, so its seal would otherwise still match after a restore.
+func (d *disk) supersede(name string, change func() error) error {
+	old, err := os.OpenFile(d.file(name), os.O_WRONLY|os.O_APPEND, 0)
+	if err != nil { // There is none, or it is a damaged or restored file that the change has to replace.
+		return change()
+	}
+	defer old.Close()
+	if err := change(); err != nil {
+		return err
+	}
+	var st unix.Stat_t
+	if err := unix.Fstat(int(old.Fd()), &st); err != nil || st.Nlink == 0 {
+		return err
+	}
+	if _, err := old.WriteString("superseded\n"); err != nil {
+		return err
+	}
+	return old.Sync()
 }
 
 // read returns a record, and whether its file is the one that write has made.
@@ -137,10 +160,12 @@ func (d *disk) read(name string) (r record, original bool, err error) {
 }
 
 func (d *disk) remove(name string) error {
-	if err := os.Remove(d.file(name)); err != nil && !errors.Is(err, fs.ErrNotExist) {
-		return err
-	}
-	return d.lock.Sync()
+	return d.supersede(name, func() error {
+		if err := os.Remove(d.file(name)); err != nil && !errors.Is(err, fs.ErrNotExist) {
+			return err
+		}
+		return d.lock.Sync()
+	})
 }
 
 // writable says why a write would fail, as far as that is known without one.

@@ -361,3 +361,19 @@ func TestList(t *testing.T) {
 		t.Errorf("%+v", l)
 	}
 }
+
+// A backup made of hard links (cp -al) keeps the inode and the birth time of each file.
+func TestRestoredHardLinkDoesNotFreeAVote(t *testing.T) {
+	s, ctx := serve(t), t.Context()
+	p, file := s.pair("shop"), s.disk.file("shop")
+	a := p.open("node1")
+	must(t, a.Offer(ctx, epoch))
+	must(t, os.Link(file, file+".backup"))
+	must(t, a.Claim(ctx, epoch, first))
+	s.stop()
+	must(t, os.Rename(file+".backup", file))
+	s.start()
+	if n, err := vote.Take(ctx, p.open("node2"), epoch, second); err != nil || n.Gives(second.By, second.Entry) {
+		t.Errorf("node1 has the vote, and node2 got %+v, %v", n, err)
+	}
+}

@@ -5,6 +5,7 @@ import (
 	"html"
 	"regexp"
 	"slices"
+	"strconv"
 	"strings"
 )
 
@@ -77,6 +78,26 @@ func (c config) check(name string, nine bool, program string) error {
 		return fmt.Errorf("%s in /etc/drbd.d could lose writes: %s", name, strings.Join(todo, ", "))
 	}
 	return nil
+}
+
+// quorumWarning describes a quorum setting of DRBD 9 that stops the resource when one host is lost, or returns "".
+func (c config) quorumWarning(name string) string {
+	for _, option := range []string{"quorum", "quorum-minimum-redundancy"} {
+		for _, value := range c.options[option] {
+			needed, _ := strconv.Atoi(value) // "off" needs none
+			switch value {
+			case "majority":
+				needed = len(c.hosts)/2 + 1
+			case "all":
+				needed = len(c.hosts)
+			}
+			if needed > 1 && needed >= len(c.hosts) {
+				return fmt.Sprintf("with %q, DRBD can block writes and promotions of %s after the loss of one host: write options { %s off; } in /etc/drbd.d",
+					option+" "+value, name, option)
+			}
+		}
+	}
+	return ""
 }
 
 // leadsTo reports whether a connection of the host self is that to another one.

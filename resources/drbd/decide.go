@@ -134,8 +134,12 @@ func (s sight) copy() resources.Copy {
 		c.Is, c.Why = bad, "its disk is "+s.disk+", and waits for a node with good data"
 	case s.primary && s.frozen:
 		c.Is, c.Why = state.CopyBusy, "its writes wait until the log has heard of a lost peer"
+	case s.noQuorum:
+		c.Is, c.Why = state.CopyBusy, "DRBD has lost its own quorum, so it allows no writes: bring a peer back, or set quorum off"
 	case s.disk == consistent && s.early && expected:
 		c.Is, c.Why = state.CopyBusy, "it is connecting"
+	default:
+		c.Why = s.conf.quorumWarning(s.name)
 	}
 	return c
 }

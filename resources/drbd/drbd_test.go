@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"testing/fstest"
 
 	"github.com/picket-ha/picket/consensus/ids"
 	"github.com/picket-ha/picket/consensus/state"
@@ -180,10 +181,14 @@ type ledger struct {
 	resources.Cluster
 	said    []string
 	refusal error
+	accepts int // how many exclusions succeed before the refusal
 }
 
 func (l *ledger) Exclude(_ context.Context, n ids.Node, _ string, _ int64) error {
 	l.said = append(l.said, "-"+string(n))
+	if len(l.said) <= l.accepts {
+		return nil
+	}
 	return l.refusal
 }
 
@@ -222,5 +227,58 @@ func TestSuspendedWritesWaitForTheLog(t *testing.T) {
 	s.conf.hosts, s.view.Nodes = append(s.conf.hosts, "c"), append(s.view.Nodes, resources.Peer{Name: "c"})
 	if err := (&replica{cluster: log}).keep(t.Context(), s); err != log.refusal || !slices.Equal(log.said, []string{"-c"}) {
 		t.Errorf("%v after %q", err, log.said)
+	}
+}
+
+// b is connected when the status is read, but it may be lost while the exclusion of c waits for the log. Writes must not
+// resume while b is in the set.
+func TestConnectedPeersLeaveTheSetBeforeWritesResume(t *testing.T) {
+	s, log := sightOf(t, events9), &ledger{refusal: errors.New("no leader"), accepts: 1}
+	s.conf.hosts, s.view.Nodes = append(s.conf.hosts, "c"), append(s.view.Nodes, resources.Peer{Name: "c", Complete: true})
+	if err := (&replica{cluster: log}).keep(t.Context(), s); err != log.refusal || !slices.Equal(log.said, []string{"-c", "-b"}) {
+		t.Errorf("got %v after %q, want the refusal after -c -b", err, log.said)
+	}
+}
+
+func TestQuorumSettings(t *testing.T) {
+	for _, c := range []struct {
+		hosts         int
+		option, value string
+		warns         bool
+	}{
+		{2, "quorum", "off", false},
+		{2, "quorum", "1", false},
+		{2, "quorum", "majority", true},
+		{2, "quorum", "2", true},
+		{2, "quorum-minimum-redundancy", "2", true},
+		{3, "quorum", "majority", false},
+		{3, "quorum", "all", true},
+		{3, "quorum-minimum-redundancy", "2", false},
+	} {
+		s := sightOf(t, events84)
+		s.conf = parseConfig(dump + strings.Repeat("<host name=\"c\">\n", c.hosts-2) + `<option name="` + c.option + `" value="` + c.value + `"/>`)
+		got := s.copy()
+		if got.Is != state.CopyReady || strings.Contains(got.Why, c.option+" off") != c.warns {
+			t.Errorf("%s %s with %d hosts: %+v", c.option, c.value, c.hosts, got)
+		}
+	}
+}
+
+// DRBD neither writes nor allows a promotion without its quorum.
+func TestLostQuorum(t *testing.T) {
+	for _, role := range []string{"Primary", "Secondary"} {
+		s := sightOf(t, events9, "role:Primary suspended:fencing", "role:"+role+" suspended:quorum", "vdd disk:UpToDate client:no quorum:yes", "vdd disk:UpToDate client:no quorum:no")
+		if got := s.copy(); got.Is != state.CopyBusy || !strings.Contains(got.Why, "quorum") {
+			t.Errorf("%s: %+v", role, got)
+		}
+	}
+}
+
+func TestDevicesInSysfs(t *testing.T) {
+	if err := noDevices(fstest.MapFS{"sda/dev": {}}); err != nil {
+		t.Errorf("without a DRBD device: %v", err)
+	}
+	if err := noDevices(fstest.MapFS{"drbd0/dev": {}}); !errors.Is(err, errNoTools) {
+		t.Errorf("with a DRBD device whose role is unknown: %v", err)
 	}
 }

@@ -72,8 +72,12 @@ func (r *replica) Close() error {
 
 // Examine looks for the tools, the module, and files that keep every write.
 func (r *replica) Examine(ctx context.Context) *resources.Obstacle {
-	if c, err := r.readConfig(ctx); err != nil {
+	c, err := r.readConfig(ctx)
+	if err != nil {
 		return &resources.Obstacle{Text: err.Error(), Sure: !r.shadow && ctx.Err() == nil, Works: r.shadow && c.text != ""}
+	}
+	if warning := c.quorumWarning(r.name); warning != "" {
+		return &resources.Obstacle{Works: true, Text: warning}
 	}
 	if _, err := os.Lstat("/etc/systemd/system/multi-user.target.wants/drbd.service"); err == nil {
 		return &resources.Obstacle{Works: true, Text: "drbd.service holds up each boot until the peers are there: systemctl disable drbd"}
@@ -268,10 +272,10 @@ func (r *replica) promote(ctx context.Context) error {
 // Stop demotes. It does so with a secondary too: that waits for a promotion which is still under way in the kernel.
 func (r *replica) Stop(ctx context.Context) error {
 	s, err := r.look(ctx)
-	if !s.up && errors.Is(err, errNoTools) || err == nil && (!s.up || r.shadow) {
-		return nil
+	if errors.Is(err, errNoTools) {
+		return noDevices(os.DirFS("/sys/block"))
 	}
-	if err != nil {
+	if err != nil || !s.up || r.shadow {
 		return err
 	}
 	objects := s.minors

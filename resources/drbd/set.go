@@ -37,7 +37,7 @@ func (r *replica) keep(ctx context.Context, s sight) error {
 		return err
 	}
 	if s.frozen && !s.held && !slices.ContainsFunc(s.links, func(l link) bool { return !l.idle() && !l.current() }) {
-		return r.adm(ctx, "resume-io")
+		return r.resume(ctx, s)
 	}
 	for _, p := range s.others() {
 		if !p.Complete && s.linkTo(p.Name).current() && r.unsafe == nil && r.adjusted == s.conf.text {
@@ -45,6 +45,20 @@ func (r *replica) keep(ctx context.Context, s sight) error {
 		}
 	}
 	return nil
+}
+
+// resume lets suspended writes go on. "drbdadm resume-io" ends the suspension for all connections, including one that was
+// lost after s was taken, so the connected peers leave the set first. The next call of keep adds them again.
+func (r *replica) resume(ctx context.Context, s sight) error {
+	for _, p := range s.others() {
+		// A primary without a disk of its own must not become the only node in the set.
+		if s.whole() && s.linkTo(p.Name).current() {
+			if err := r.cluster.Exclude(ctx, p.Name, "DRBD resumes suspended writes", 0); err != nil {
+				return err
+			}
+		}
+	}
+	return r.adm(ctx, "resume-io")
 }
 
 // Answer answers DRBD's handlers, by their names. All but fence-peer only have the copy tended.

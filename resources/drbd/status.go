@@ -35,6 +35,7 @@ type status struct {
 	up, primary bool
 	frozen      bool // writes wait for the handler fence-peer
 	held        bool // an administrator has suspended writes
+	noQuorum    bool // DRBD 9 has lost its own quorum
 	disk        string
 	minors      []string
 	links       []link
@@ -98,6 +99,7 @@ func (s *status) add(object string, f map[string]string) {
 		s.frozen, s.held = strings.Contains(f["suspended"], "fencing"), strings.Contains(f["suspended"], "user")
 	case "device":
 		s.disk, s.minors = worse(s.disk, f["disk"]), append(s.minors, f["minor"])
+		s.noQuorum = s.noQuorum || f["quorum"] == "no"
 	case "connection":
 		l := s.link(f)
 		l.connection, l.primary = f["connection"], f["role"] == "Primary"

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"io/fs"
 	"os"
 	"path/filepath"
 	"strings"
@@ -30,6 +31,18 @@ func module() (nine bool, err error) {
 		return false, errNoModule
 	}
 	return !strings.HasPrefix(string(text), "version: 8."), err
+}
+
+// noDevices returns nil if /sys/block lists no DRBD device. Without drbd-utils, nothing else shows that no resource is the
+// primary.
+func noDevices(sysBlock fs.FS) error {
+	devices, err := fs.ReadDir(sysBlock, ".")
+	for _, d := range devices {
+		if strings.HasPrefix(d.Name(), "drbd") {
+			return fmt.Errorf("cannot determine whether /dev/%s is a primary: %w", d.Name(), errNoTools)
+		}
+	}
+	return err
 }
 
 // find returns the path of a program of drbd-utils.

@@ -24,6 +24,8 @@ type Stopping struct {
 	// Look is a call of the program that looks at the service and changes nothing. It shows whether the program pays
 	// attention to what it is asked.
 	Look Job
+
+	ranBefore bool // the program said before the stop that the service runs
 }
 
 // NotAsked is the error of a stop that did not reach the service: its program is gone, may not be run, or cannot be
@@ -53,7 +55,7 @@ const (
 // Processes that nobody ends are asked to (leftovers.go). Only when the time is nearly over they get SIGTERM and
 // SIGKILL, and the service's own stop is run once more to clean up.
 func (h *Supervisor) TakeDown(ctx context.Context, s Stopping) error {
-	failed, mistaken := h.find(ctx, s)
+	failed, mistaken := h.find(ctx, &s)
 	if mistaken != nil {
 		s.Stop = func(context.Context) error { return NotAsked{mistaken} }
 	}
@@ -94,7 +96,7 @@ func (h *Supervisor) TakeDown(ctx context.Context, s Stopping) error {
 // find looks for a service that somebody else may have started, before its own stop removes what shows where it is.
 // failed says that the service has failed: its own program says that it does not run, and main processes of it have
 // ended. mistaken names a process that its own stop would end instead.
-func (h *Supervisor) find(ctx context.Context, s Stopping) (failed bool, mistaken error) {
+func (h *Supervisor) find(ctx context.Context, s *Stopping) (failed bool, mistaken error) {
 	p := h.history(s.Resource)
 	hangs := p.refused && h.StatusTimeout(s.Resource, minStatusTime) == firstStatusTime+h.opt.ExtraStatusTime // nothing of it has ever answered
 	if known, same := p.pidFilesAgree(); hangs || p.allAlive() && known && same {
@@ -103,7 +105,8 @@ func (h *Supervisor) find(ctx context.Context, s Stopping) (failed bool, mistake
 	each := h.timeBeforeStop(s.Resource, timeLeft(ctx, math.MaxInt64))
 	asking, cancel := context.WithTimeout(ctx, each)
 	defer cancel()
-	says, _ := h.ask(asking, s)
+	says, _ := h.ask(asking, *s)
+	s.ranBefore = says == Runs
 	if says == Runs || says == Unsure && p.Up {
 		searching, cancel := context.WithTimeout(ctx, each)
 		defer cancel()
@@ -227,7 +230,9 @@ func (h *Supervisor) checkEnded(ctx context.Context, v *stopState) (ended, more 
 			says = NoAnswer
 		}
 	}
-	if !v.was.kernelProves(says, v.stop == nil) {
+	// A service that somebody else started has no history, but it runs outside of its containment all the same.
+	unseen := says == Unsure && v.ranBefore && !v.was.SeenAlive
+	if unseen || !v.was.kernelProves(says, v.stop == nil) {
 		return false, says != NoAnswer, cmp.Or(err, errors.New("it does not say that it has stopped"))
 	}
 	switch {

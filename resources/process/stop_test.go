@@ -163,3 +163,25 @@ func TestShortOfDescriptors(t *testing.T) {
 		t.Error(err)
 	}
 }
+
+// A service that somebody else has started runs outside of picket's containment, so only its status can show that it has
+// ended. A stop that exits 0 is not enough once the status has said that it runs.
+func TestStatusMustDenyAServiceThatItReported(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		for after, stopped := range map[Answer]bool{Unsure: false, Gone: true} {
+			h := host(t, Options{Dir: t.TempDir(), Space: "reported", NoCgroup: true})
+			ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+			says := Runs
+			err := h.TakeDown(ctx, Stopping{
+				Resource: "script:/etc/init.d/db",
+				Stop:     func(context.Context) error { says = after; return nil },
+				Ask:      func(context.Context) (Answer, error) { return says, errors.New("status") },
+				Look:     Job{Resource: "script:/etc/init.d/db", Action: "status", Path: "/nonexistent", Args: []string{"status"}},
+			})
+			cancel()
+			if (err == nil) != stopped {
+				t.Errorf("with the answer %d after the stop: %v", after, err)
+			}
+		}
+	})
+}

@@ -16,8 +16,10 @@ var errNone = errors.New("systemd does not run here (sd_booted(3)): use another 
 // dial reaches systemd over its own socket, /run/systemd/private, which root may use: the daemon of the bus may be
 // stopped before picket when the machine goes down.
 func dial(ctx context.Context) (Manager, error) {
-	if _, err := os.Stat("/run/systemd/system"); err != nil {
+	if _, err := os.Stat("/run/systemd/system"); errors.Is(err, os.ErrNotExist) {
 		return nil, errNone
+	} else if err != nil { // It must not pass for a machine without systemd, on which every unit counts as stopped.
+		return nil, err
 	}
 	c, err := dbus.NewSystemdConnectionContext(ctx)
 	if err != nil {

@@ -44,6 +44,13 @@ type OwnStopper interface {
 	Others(ctx context.Context, listed bool) string
 }
 
+// Cleaner is a Resource that treats the stop on a node that has just booted differently from the stop of an owner.
+type Cleaner interface {
+	// CleanUp replaces Stop on one of the group's nodes that, by the log, has not run the group on this boot. No ownership
+	// ends with it, so it may leave a failed service as it is.
+	CleanUp(ctx context.Context) error
+}
+
 // ErrAdvancing is wrapped by an error of Stop whose time is over while the kernel shows progress: data is on its way to
 // the disk, for example. The resource is then asked to stop again, with the whole time.
 var ErrAdvancing = errors.New("it gets on, and is given more time")

@@ -208,3 +208,35 @@ func (b board) number(n ids.Node) (before int) {
 	}
 	return before
 }
+
+// nodeIDOf, before the name of the instance, is the attribute that records a node's ID.
+const nodeIDOf = "picket-node-id-"
+
+// nodeID returns the ID that Pacemaker's tools show for a node. Nodes without a recorded ID get the free numbers from 1 on,
+// in the order of their names.
+func (b board) nodeID(n ids.Node) int {
+	recorded, taken := map[ids.Node]int{}, map[int]bool{}
+	for _, a := range b.Attributes {
+		if id, err := strconv.Atoi(a.Value); err == nil && a.Name == nodeIDOf+b.instance {
+			recorded[a.Node], taken[id] = id, true
+		}
+	}
+	if id, ok := recorded[n]; ok {
+		return id
+	}
+	earlier := 0
+	for _, p := range b.Nodes {
+		if _, ok := recorded[p.Name]; !ok && p.Name < n {
+			earlier++
+		}
+	}
+	for id := 1; ; id++ {
+		if taken[id] {
+			continue
+		}
+		if earlier == 0 {
+			return id
+		}
+		earlier--
+	}
+}

@@ -56,6 +56,9 @@ func read(e *clusterfile.Entry, res *state.ResourceConfig) {
 	if why, fix := unfit(o, res.Copies == state.Promoted); why != "" {
 		e.Fail(e.At, fix, "the agent %s:%s %s", o.Provider, o.Agent, why)
 	}
+	if why := untested(o); why != "" && res.Copies == state.Promoted {
+		e.Warn(e.At, "test switchover and failover before you rely on it", "the agent %s:%s with 'promote: true' %s", o.Provider, o.Agent, why)
+	}
 	if res.Copies == state.Promoted && len(res.Deep) > 0 {
 		e.Fail(e.At, "remove 'depth' from its monitor", "an agent that is promoted has one check only")
 	}

@@ -382,12 +382,13 @@ func (a *Agent) Metadata(ctx context.Context) (Metadata, error) {
 
 // call is one action of an agent.
 type call struct {
-	action  string
-	service bool // what it leaves is the service
-	probe   bool // a monitor that asks whether it runs here at all
-	bare    bool // without parameters
-	depth   int
-	up      func(context.Context) bool // process.Job.Up
+	action   string
+	service  bool // what it leaves is the service
+	probe    bool // a monitor that asks whether it runs here at all
+	bare     bool // without parameters
+	promoted bool // a monitor that expects a primary
+	depth    int
+	up       func(context.Context) bool // process.Job.Up
 }
 
 func (a *Agent) call(ctx context.Context, c call) (process.Outcome, error) {
@@ -446,10 +447,16 @@ func (a *Agent) environment(ctx context.Context, c call) []string {
 		interval = max(a.opt.Interval.Milliseconds(), 1)
 	}
 	meta := map[string]string{"interval": strconv.FormatInt(interval, 10), "name": c.action, "on_node": string(a.opt.Node), "on_node_uuid": string(a.opt.Node)}
+	if interval > 0 && a.opt.Copies == state.Promoted {
+		// Agents that read the role compare it with the names from before Pacemaker 2.1.
+		if meta["role"] = "Slave"; c.promoted {
+			meta["role"] = "Master"
+		}
+	}
 	if end, ok := ctx.Deadline(); ok {
 		meta["timeout"] = strconv.FormatInt(max(time.Until(end).Milliseconds(), 1), 10)
 	}
-	for _, k := range []string{"interval", "name", "on_node", "on_node_uuid", "timeout"} {
+	for _, k := range []string{"interval", "name", "on_node", "on_node_uuid", "role", "timeout"} {
 		if meta[k] != "" {
 			env = append(env, "OCF_RESKEY_CRM_meta_"+k+"="+meta[k])
 		}

@@ -50,6 +50,7 @@ type replica struct {
 var (
 	_ resources.Replica  = (*replica)(nil)
 	_ resources.Answerer = (*replica)(nil)
+	_ resources.Cleaner  = (*replica)(nil)
 )
 
 func newReplica(a *Agent, c resources.Cluster) *replica {
@@ -189,7 +190,7 @@ func (r *replica) look(ctx context.Context) (code int, err error) {
 		_, has := b.score(b.Self)
 		probe := b.role(b.Self) == "" || !has && !r.probed
 		r.tools.monitors(primary != "")
-		code, err = r.monitor(ctx, call{action: "monitor", probe: probe})
+		code, err = r.monitor(ctx, call{action: "monitor", probe: probe, promoted: owns})
 		r.tools.monitors(false)
 		_, has = r.board().score(b.Self)
 		r.probed = !has
@@ -363,18 +364,35 @@ func (r *replica) Monitor(ctx context.Context) error {
 	return err
 }
 
-// Stop demotes the copy, and stops it unless it runs unpromoted after that.
+// Stop demotes the copy, and stops it unless it runs unpromoted after that. It does not consult the view, which names no
+// owner while a restarted daemon has not read the log.
 func (r *replica) Stop(ctx context.Context) error {
 	defer r.ends()()
-	b := r.board()
+	if !r.leads && r.provesUnpromoted(r.ask(ctx)) {
+		return nil
+	}
+	return r.demote(ctx)
+}
+
+// CleanUp demotes a primary that runs, and leaves a failed copy to Tend. PAF cannot stop the remains of a crash, and that
+// must not keep the node from joining.
+func (r *replica) CleanUp(ctx context.Context) error {
+	defer r.ends()()
 	if !r.leads {
-		switch code := r.ask(ctx); {
-		case code == codeSuccess, code == codeDegraded, code == codeNotRunning && !r.opt.Supervisor.Known(r.opt.ID):
-			return nil
-		case b.Owner != b.Self && !promoted(code): // PAF cannot stop the remains of a crash: that must not cost the next boot
+		if code, b := r.ask(ctx), r.board(); r.provesUnpromoted(code) || b.Owner != b.Self && !promoted(code) {
 			return nil
 		}
 	}
+	return r.demote(ctx)
+}
+
+// provesUnpromoted reports whether the exit code of a monitor shows that no primary runs. An error or a timeout does not.
+func (r *replica) provesUnpromoted(code int) bool {
+	return code == codeSuccess || code == codeDegraded || code == codeNotRunning && !r.opt.Supervisor.Known(r.opt.ID)
+}
+
+func (r *replica) demote(ctx context.Context) error {
+	b := r.board()
 	r.leads, r.last = false, resources.Copy{}
 	e := event{action: "demote", node: b.Self}
 	if r.crashed == b.Epoch && b.Owner == b.Self {

@@ -361,3 +361,89 @@ func TestUnfitAgents(t *testing.T) {
 		}
 	}
 }
+
+// A daemon that restarts without a leader has not read the log, so its view names no owner. It must still take its
+// primary down when the lease ends, whatever the agent's monitor answers.
+func TestStopBeforeTheLogIsRead(t *testing.T) {
+	t.Parallel()
+	for name, monitor := range map[string]string{
+		"promoted":              "exit 8",
+		"failed while promoted": "exit 9",
+		"generic error":         "exit 1",
+		"killed":                "kill -9 $$",
+	} {
+		t.Run(name, func(t *testing.T) {
+			p := newPair(t, `monitor) code=$(cat $D/code 2>/dev/null) || exit 7; if [ $code = 80 ]; then `+monitor+`; fi; exit $code ;;`)
+			p.lead()
+			p.ends(80)
+			p.log.with(func(v *resources.View) { *v = resources.View{Self: "node1"} })
+			p.log.down = true
+			p.replica = newReplica(p.Agent, p.log)
+			wants(t, "stop", p.Stop(t.Context()), "")
+			if code := p.read("code"); code != "0" {
+				t.Errorf("the service was not demoted: its state is %q, and the agent did %q", code, p.read("did"))
+			}
+		})
+	}
+}
+
+// PAF reports the remains of a crashed primary as failed and cannot stop them. A node that has just booted leaves them to
+// Tend, but it demotes a primary that runs.
+func TestCleanUpAfterBoot(t *testing.T) {
+	t.Parallel()
+	p := newPair(t, "")
+	p.ends(codeFailedPromoted)
+	wants(t, "remains of a crash", p.CleanUp(t.Context()), "")
+	p.did("")
+	p.ends(8)
+	wants(t, "running primary", p.CleanUp(t.Context()), "")
+	p.did("pre-demote demote")
+}
+
+// sg_persist and mpathpersist change an existing score only if a recurring monitor names the role.
+func TestMonitorNamesTheRole(t *testing.T) {
+	t.Parallel()
+	p := newPair(t, `monitor) [ $OCF_RESKEY_CRM_meta_interval = 0 ] || echo "$OCF_RESKEY_CRM_meta_role" >$D/role
+exit $(cat $D/code 2>/dev/null || echo 7) ;;`)
+	p.is("node1", scoreOf, "100")
+	if p.tended(); p.read("role") != "Slave" {
+		t.Errorf("the role of a replica is %q", p.read("role"))
+	}
+	p.lead()
+	if wants(t, "monitor", p.Monitor(t.Context()), ""); p.read("role") != "Master" {
+		t.Errorf("the role of the primary is %q", p.read("role"))
+	}
+}
+
+func (p *pair) answers(want string, args ...string) {
+	p.t.Helper()
+	if got, code, err := p.Answer(p.t.Context(), "", args); got != want || code != 0 || err != nil {
+		p.t.Errorf("%q: got %q, exit %d, %v; want %q", args, got, code, err, want)
+	}
+}
+
+// sg_persist and mpathpersist register the node ID as their SCSI reservation key, so no other node may get it.
+func TestNodeIDSurvivesAChangeOfNodes(t *testing.T) {
+	t.Parallel()
+	p := newPair(t, "")
+	p.answers("1\n", "crm_node", "-i")
+	p.is("node2", nodeIDOf, "2")
+	p.log.with(func(v *resources.View) { v.Nodes[1] = resources.Peer{Name: "node0", Up: true} })
+	p.answers("1\n", "crm_node", "-i")
+	p.answers("1 node1 member\n3 node0 member\n", "crm_node", "-l")
+}
+
+// SAPHana lists the other nodes only if this property names a membership layer that it knows.
+func TestClusterInfrastructure(t *testing.T) {
+	t.Parallel()
+	newPair(t, "").answers("corosync", "get", "", "cluster-infrastructure", "forever", "")
+}
+
+func TestUntestedAgents(t *testing.T) {
+	for agent, warns := range map[string]bool{"suse:SAPHana": true, "heartbeat:mysql": true, "heartbeat:redis": false, "site:own": false} {
+		provider, name, _ := strings.Cut(agent, ":")
+		if got := untested(state.OCFResource{Provider: provider, Agent: name}); (got != "") != warns {
+			t.Errorf("%s: %q", agent, got)
+		}
+	}
+}

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"html"
 	"slices"
+	"strconv"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -93,6 +94,9 @@ func (a *Agent) Answer(ctx context.Context, from ids.Node, args []string) (strin
 		if value, ok := b.attribute(k.node, k.name, k.forever); ok {
 			return a.tools.newest(k, value), 0, nil
 		}
+		if k == (key{name: "cluster-infrastructure", forever: true}) {
+			return "corosync", 0, nil // SAPHana chooses by this how to read crm_node, whose answers have Corosync's form
+		}
 		return "", codeNoSuch, nil
 	}
 	has := func(options ...string) bool {
@@ -100,6 +104,9 @@ func (a *Agent) Answer(ctx context.Context, from ids.Node, args []string) (strin
 	}
 	switch {
 	case args[0] == "crm_node":
+		if has("-i", "--cluster-id") {
+			a.recordNodeID(ctx, b)
+		}
 		return b.crmNode(has), 0, nil
 	case args[0] == "crm_mon":
 		return b.crmMon(), 0, nil
@@ -112,6 +119,18 @@ func (a *Agent) Answer(ctx context.Context, from ids.Node, args []string) (strin
 		return "", 0, a.set(ctx, key{b.Self, scoreOf + b.instance, false}, &banned)
 	}
 	return "", 0, errors.New(args[0] + ": picket decides where resources run; use the command picket")
+}
+
+// recordNodeID keeps this node's ID in the log once an agent has asked for it. If that fails, the next call tries again.
+func (a *Agent) recordNodeID(ctx context.Context, b board) {
+	k := key{b.Self, nodeIDOf + b.instance, true}
+	if _, recorded := b.attribute(k.node, k.name, k.forever); recorded || b.Node(b.Self).Name == "" {
+		return
+	}
+	ctx, cancel := context.WithTimeout(ctx, lastWordTimeout)
+	defer cancel()
+	id := strconv.Itoa(b.nodeID(b.Self))
+	_ = a.set(ctx, k, &id)
 }
 
 // set writes an attribute, or deletes it for nil. A node whose score the owner's agent takes away leaves the set first:
@@ -188,7 +207,7 @@ func (b board) crmNode(has func(...string) bool) string {
 		if b.online(p) {
 			is, members = "member", append(members, string(p.Name))
 		}
-		list = append(list, fmt.Sprintf("%d %s %s\n", b.number(p.Name)+1, p.Name, is))
+		list = append(list, fmt.Sprintf("%d %s %s\n", b.nodeID(p.Name), p.Name, is))
 	}
 	switch {
 	case has("-p", "--partition"):
@@ -196,7 +215,7 @@ func (b board) crmNode(has func(...string) bool) string {
 	case has("-l", "--list"):
 		return strings.Join(list, "")
 	case has("-i", "--cluster-id"):
-		return fmt.Sprintln(b.number(b.Self) + 1)
+		return fmt.Sprintln(b.nodeID(b.Self))
 	case has("-q", "--quorum"):
 		return "1\n"
 	}
@@ -220,7 +239,7 @@ func (b board) crmMon() string {
 	s.WriteString("<pacemaker-result>\n<nodes>\n")
 	for _, p := range b.Nodes {
 		fmt.Fprintf(&s, `<node name="%s" id="%d" online="%t" standby="false" unclean="false" type="member"/>`+"\n",
-			p.Name, b.number(p.Name)+1, b.online(p))
+			p.Name, b.nodeID(p.Name), b.online(p))
 	}
 	s.WriteString("</nodes>\n<resources>\n")
 	for _, p := range b.Nodes { // a primary whose daemon is away is one still

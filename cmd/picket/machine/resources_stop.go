@@ -43,8 +43,11 @@ func (o *occupant) set(why reason.Reason) {
 // lists for the group. If something else is in the place of the resource, that is reported once.
 func (r *Resources) stop(ctx context.Context, x *instance, req resources.Request) error {
 	wary, ok := x.resource.(resources.OwnStopper)
+	cleaner, cleans := x.resource.(resources.Cleaner)
 	var err error
 	switch {
+	case req.Right == resources.RightListed && cleans:
+		err = cleaner.CleanUp(ctx)
 	case req.Right == resources.RightOwner || req.Right == resources.RightListed && !ok:
 		err = x.resource.Stop(ctx)
 	case ok:

@@ -40,6 +40,7 @@ var (
 	_ resources.Replica  = (*Database)(nil)
 	_ resources.Answerer = (*Database)(nil)
 	_ resources.Examiner = (*Database)(nil)
+	_ resources.Cleaner  = (*Database)(nil)
 )
 
 func ready() resources.Copy           { return resources.Copy{Is: state.CopyReady} }

@@ -82,7 +82,19 @@ func (d *Database) takeOver(ctx context.Context, v resources.View) error {
 			return err
 		}
 	}
-	return d.remember(func(r *record) { r.System, r.Accepted = d.control.system, v.Accepted })
+	return d.remember(func(r *record) {
+		r.System, r.Accepted = d.control.system, v.Accepted
+		if v.Version == uint64(v.Epoch) { // This grant made the first set, so no standby has followed picket yet.
+			return
+		}
+		// The data may come from a backup. A standby can then be further on a timeline of the same number, and PostgreSQL
+		// would let it follow. Claiming every timeline for this epoch has all standbys copied anew (offer.parts).
+		newest, _ := d.timeline()
+		r.Made = map[int64]ids.Epoch{}
+		for timeline := range max(newest, d.control.timeline) {
+			r.Made[timeline+1] = v.Epoch
+		}
+	})
 }
 
 // await waits until the server is as wanted.
@@ -165,8 +177,17 @@ func (d *Database) inForce(ctx context.Context, names []ids.Node) error {
 	return nil
 }
 
-// Stop demotes: it ends a server that is a primary, or may become one. Tend starts it again as a standby.
-func (d *Database) Stop(ctx context.Context) error {
+// Stop demotes: it ends a server that is a primary, or may become one. Tend starts it again as a standby. It does not
+// consult the view, which names no owner while a restarted daemon has not read the log.
+func (d *Database) Stop(ctx context.Context) error { return d.demote(ctx, true) }
+
+// CleanUp is Stop, except that it leaves a database alone that picket has not taken over.
+func (d *Database) CleanUp(ctx context.Context) error {
+	v := d.cluster.View()
+	return d.demote(ctx, v.Owner == v.Self)
+}
+
+func (d *Database) demote(ctx context.Context, owner bool) error {
 	if d.on.Shadow {
 		return nil
 	}
@@ -174,12 +195,12 @@ func (d *Database) Stop(ctx context.Context) error {
 	loading, cancel := context.WithTimeout(ctx, time.Second)
 	defer cancel()
 	unread := d.load(loading) != nil
-	v := d.cluster.View()
 	if !d.rec.Promoted {
-		if !d.ours() && v.Owner != v.Self && (!unread || d.rec.System == "") {
+		if !d.ours() && !owner && (!unread || d.rec.System == "") {
 			return nil // not the group's database
 		}
-		if d.ours() && d.control.state == "in archive recovery" && !exists(filepath.Join(d.data, "promote")) {
+		// After a failed load, the state is that of an earlier look.
+		if !unread && d.ours() && d.control.state == "in archive recovery" && !exists(filepath.Join(d.data, "promote")) {
 			return nil
 		}
 	}

@@ -1,6 +1,7 @@
 package postgresql
 
 import (
+	"os"
 	"slices"
 	"testing"
 	"time"
@@ -143,6 +144,21 @@ func TestWhyEnded(t *testing.T) {
 	} {
 		if got := whyEnded(log); got != want {
 			t.Errorf("%q: %q", log, got)
+		}
+	}
+}
+
+func TestUnreadableProcessTable(t *testing.T) {
+	root := t.TempDir()
+	if _, err := new(site).scan(root); err != nil {
+		t.Errorf("without processes: %v", err)
+	}
+	if err := os.MkdirAll(root+"/42/stat", 0o755); err != nil {
+		t.Fatal(err)
+	}
+	for _, dir := range []string{root, root + "/missing"} {
+		if _, err := new(site).scan(dir); err == nil {
+			t.Errorf("%s cannot be read, and passes for a table without the server", dir)
 		}
 	}
 }

@@ -210,8 +210,11 @@ func (m *member) sql(sql string) string {
 func (m *member) promote() {
 	m.p.Helper()
 	m.p.mu.Lock()
-	m.p.view.Owner, m.p.view.Founded = m.name, true
 	m.p.view.Epoch += 10
+	if !m.p.view.Founded {
+		m.p.view.Version = uint64(m.p.view.Epoch)
+	}
+	m.p.view.Owner, m.p.view.Founded = m.name, true
 	m.p.mu.Unlock()
 	began := time.Now()
 	m.p.must(m.db.Start(m.p.ctx(), m.View().Epoch, false))
@@ -394,4 +397,72 @@ func TestPair(t *testing.T) {
 		t.Fatal("processes are left")
 	}
 	b.crash()
+}
+
+// newRunningPair returns a pair in which a is the primary, with one row in the table t, and b is in the set.
+func newRunningPair(t *testing.T) *pair {
+	p := newPair(t)
+	if p == nil {
+		return nil
+	}
+	p.b.tend()
+	p.a.tend()
+	p.must(errors.Join(p.a.db.load(p.ctx()), p.a.db.start(p.ctx())))
+	_, err := p.a.db.await(p.ctx(), func(st status) bool { return st.answers })
+	p.must(err)
+	p.a.sql("create table public.t as select 1 as n")
+	p.change("a", func(p *resources.Peer) { p.Complete = true })
+	p.a.promote()
+	p.whole()
+	return p
+}
+
+// A backup without standby.signal starts on its old timeline, on which the standby is further. If that standby followed
+// as it is, it would acknowledge commits that it never replays.
+func TestRestoredPrimary(t *testing.T) {
+	p := newRunningPair(t)
+	if p == nil {
+		return
+	}
+	a, b := p.a, p.b
+	p.sh(`cd /var/lib/postgresql/$V
+		setpriv --reuid postgres --regid postgres --init-groups /usr/lib/postgresql/$V/bin/pg_basebackup -h /run/postgresql/a -D backup --checkpoint=fast
+		rm -f backup/standby.signal`)
+	a.sql("create table public.mistake as select generate_series(1, 50000) as n")
+	a.sql("checkpoint")
+	const mistakes = "select count(*) from pg_class where relname = 'mistake'"
+	p.until("b has replayed the mistake", func() bool { return b.sql(mistakes) == "1" })
+
+	p.must(a.db.Stop(p.ctx()))
+	p.must(b.db.Halt(p.ctx()))
+	p.sh(`cd /var/lib/postgresql/$V; rm -r a; mv backup a`)
+	p.change("b", func(x *resources.Peer) {
+		x.Up, x.Complete, x.Behind.Since = false, false, 5
+		p.view.Owner, p.view.Accepted = "", 5
+	})
+	a.promote()
+	b.boot()
+	p.whole()
+	a.sql("insert into public.t values (2)")
+
+	a.crash()
+	p.until("b is ready", func() bool { return b.tend().Is == state.CopyReady })
+	b.promote()
+	if rows, undone := b.sql("select n from public.t order by n"), b.sql(mistakes) == "0"; rows != "1 2" || !undone {
+		t.Errorf("after the failover t has the rows %q, want 1 2; the mistake is undone: %t", rows, undone)
+	}
+}
+
+// A restarted daemon that has read neither the log nor its record must still stop the primary.
+func TestStopWithoutLogOrRecord(t *testing.T) {
+	p := newRunningPair(t)
+	if p == nil {
+		return
+	}
+	p.must(os.WriteFile(p.a.db.recordFile(), []byte("{"), 0o600))
+	p.change("a", func(*resources.Peer) { p.view.Owner = "" })
+	restarted := &Database{site: site{place: p.a.db.place}, cluster: p.a}
+	if p.must(restarted.Stop(p.ctx())); len(p.a.db.procs()) > 0 {
+		t.Error("Stop succeeded, but the primary still runs")
+	}
 }

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"io/fs"
 	"os"
 	"path/filepath"
 	"slices"
@@ -125,14 +126,30 @@ type proc struct {
 	child, busy bool
 }
 
-// procs finds the processes of the server, whoever has started it, also those whose postmaster has died or whose
-// directory is gone.
-func (s *site) procs() (list []proc) {
-	space, _ := os.Readlink("/proc/self/ns/pid")
-	entries, _ := os.ReadDir("/proc")
+// procs is scan for callers that draw no conclusion about safety from an empty list.
+func (s *site) procs() []proc {
+	list, _ := s.scan("/proc")
+	return list
+}
+
+// scan finds the processes of the server, whoever has started it, also those whose postmaster has died or whose
+// directory is gone. With an error the list may be incomplete.
+func (s *site) scan(root string) (list []proc, failed error) {
+	note := func(err error) {
+		// A process may end meanwhile, and a security module may hide one that is not this server's.
+		if !errors.Is(err, fs.ErrNotExist) && !errors.Is(err, unix.ESRCH) && !errors.Is(err, fs.ErrPermission) {
+			failed = cmp.Or(failed, err)
+		}
+	}
+	space, _ := os.Readlink(root + "/self/ns/pid")
+	entries, failed := os.ReadDir(root)
 	for _, e := range entries {
-		dir := "/proc/" + e.Name()
-		stat, _ := os.ReadFile(dir + "/stat")
+		if number(e.Name()) == 0 {
+			continue
+		}
+		dir := root + "/" + e.Name()
+		stat, err := os.ReadFile(dir + "/stat")
+		note(err)
 		_, rest, ok := strings.Cut(string(stat), " (postgres) ")
 		if !ok {
 			_, rest, _ = strings.Cut(string(stat), " (postmaster) ")
@@ -141,7 +158,8 @@ func (s *site) procs() (list []proc) {
 		if len(f) < 2 || f[0] == "Z" {
 			continue
 		}
-		title, _ := os.ReadFile(dir + "/cmdline")
+		title, err := os.ReadFile(dir + "/cmdline")
+		note(err)
 		cwd, _ := os.Readlink(dir + "/cwd")
 		its, _ := os.Readlink(dir + "/ns/pid") // that of a container may have the same paths
 		if its == space && (s.data != "" && strings.TrimSuffix(cwd, " (deleted)") == s.data ||
@@ -150,7 +168,10 @@ func (s *site) procs() (list []proc) {
 			list = append(list, proc{int(number(e.Name())), int(number(f[1])), strings.HasPrefix(string(title), "postgres: "), f[0] == "R" || f[0] == "D"})
 		}
 	}
-	return list
+	if failed != nil {
+		return list, fmt.Errorf("cannot determine whether %s runs: %w", s.Describe(), failed)
+	}
+	return list, nil
 }
 
 // postmaster is the process that has started the others; 0 for none.
@@ -175,9 +196,9 @@ func (s *site) inProduction() bool {
 // and may take half of the time while it computes or writes. One that waits, for a standby or for nothing, is cut short:
 // that loses no acknowledged write.
 func (s *site) stop(ctx context.Context) error {
-	list := s.procs()
+	list, err := s.scan("/proc")
 	if len(list) == 0 {
-		return nil
+		return err
 	}
 	group, _ := os.ReadFile(fmt.Sprintf("/proc/%d/cgroup", list[0].pid))
 	for _, sig := range []unix.Signal{unix.SIGINT, unix.SIGQUIT, unix.SIGKILL} {
@@ -194,7 +215,7 @@ func (s *site) stop(ctx context.Context) error {
 					told[p.pid], _ = true, unix.Kill(p.pid, sig)
 				}
 			}
-			if list = s.procs(); busy(list) && sig == unix.SIGINT {
+			if list, err = s.scan("/proc"); busy(list) && sig == unix.SIGINT {
 				active = time.Now()
 			}
 			return len(list) == 0 || sig != unix.SIGKILL && (time.Since(active) > quiet || !end.IsZero() && time.Since(began) > share)
@@ -202,6 +223,9 @@ func (s *site) stop(ctx context.Context) error {
 	}
 	if len(list) > 0 {
 		return fmt.Errorf("process %d of %s does not end, not even by SIGKILL", list[0].pid, s.Describe())
+	}
+	if err != nil {
+		return err
 	}
 	if strings.Contains(string(group), "/"+s.unit()) { // its ExecStop is yet to come, and would hit the next server
 		_, _ = s.job(ctx, process.Job{Resource: s.id, Action: "systemctl"}, "/bin/systemctl", "stop", s.unit())

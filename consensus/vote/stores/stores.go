@@ -125,7 +125,8 @@ func Survives(address string) string {
 		return "Two nodes without a witness survive the loss of neither."
 	case vote.BMC:
 		return "With their BMCs alone two nodes survive the death of either machine and cut cables between them, " +
-			"but not a machine that serves and loses its power together with its BMC: then the other waits for it, or for you."
+			"but not a machine that serves and loses its power together with its BMC: then the other waits for it, or for you. " +
+			"A vote in a BMC has been tested with simulated BMCs only."
 	}
 	return "With this witness two nodes survive the loss of either machine, of the cables between them, or of the witness, " +
 		"but not of a machine while the witness is away: then the other waits for one of the two, or for you."

@@ -255,8 +255,9 @@ func (*kernel) InUse(node string) bool {
 	if err == nil {
 		unix.Close(fd)
 	}
-	// The claim comes first: with any other error (the disk does not answer) nobody else had it.
-	return errors.Is(err, unix.EBUSY)
+	// A lack of descriptors or memory ends the call before the claim, and so proves nothing. With an error of the disk,
+	// which comes after the claim, nobody else had it.
+	return err == unix.EBUSY || err == unix.EMFILE || err == unix.ENFILE || err == unix.ENOMEM
 }
 
 func (k *kernel) Elsewhere(dev devno) (string, bool) {

@@ -35,6 +35,8 @@ type history struct {
 	before *Failure
 	// refused says that the last start ended before anything was begun. Only this daemon knows it.
 	refused bool
+	// reported says that the service's own program has said that it runs, although it is not Up. Only this daemon knows it.
+	reported bool
 }
 
 // Failure is an exit code of a program that means that it failed.
@@ -234,6 +236,16 @@ const maxKnown = 64
 func (h *Supervisor) Refused(r ids.Resource) {
 	if !h.history(r).Up {
 		h.ended(r, history{refused: true})
+	}
+}
+
+// noteReported remembers until the next start or successful stop that a service's own program has said that it runs.
+func (h *Supervisor) noteReported(r ids.Resource) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	if p := h.readHistory(r); !p.Up {
+		p.reported = true
+		h.notesOn(r).history = &p
 	}
 }
 

@@ -24,8 +24,6 @@ type Stopping struct {
 	// Look is a call of the program that looks at the service and changes nothing. It shows whether the program pays
 	// attention to what it is asked.
 	Look Job
-
-	ranBefore bool // the program said before the stop that the service runs
 }
 
 // NotAsked is the error of a stop that did not reach the service: its program is gone, may not be run, or cannot be
@@ -55,7 +53,7 @@ const (
 // Processes that nobody ends are asked to (leftovers.go). Only when the time is nearly over they get SIGTERM and
 // SIGKILL, and the service's own stop is run once more to clean up.
 func (h *Supervisor) TakeDown(ctx context.Context, s Stopping) error {
-	failed, mistaken := h.find(ctx, &s)
+	failed, mistaken := h.find(ctx, s)
 	if mistaken != nil {
 		s.Stop = func(context.Context) error { return NotAsked{mistaken} }
 	}
@@ -96,7 +94,7 @@ func (h *Supervisor) TakeDown(ctx context.Context, s Stopping) error {
 // find looks for a service that somebody else may have started, before its own stop removes what shows where it is.
 // failed says that the service has failed: its own program says that it does not run, and main processes of it have
 // ended. mistaken names a process that its own stop would end instead.
-func (h *Supervisor) find(ctx context.Context, s *Stopping) (failed bool, mistaken error) {
+func (h *Supervisor) find(ctx context.Context, s Stopping) (failed bool, mistaken error) {
 	p := h.history(s.Resource)
 	hangs := p.refused && h.StatusTimeout(s.Resource, minStatusTime) == firstStatusTime+h.opt.ExtraStatusTime // nothing of it has ever answered
 	if known, same := p.pidFilesAgree(); hangs || p.allAlive() && known && same {
@@ -105,14 +103,16 @@ func (h *Supervisor) find(ctx context.Context, s *Stopping) (failed bool, mistak
 	each := h.timeBeforeStop(s.Resource, timeLeft(ctx, math.MaxInt64))
 	asking, cancel := context.WithTimeout(ctx, each)
 	defer cancel()
-	says, _ := h.ask(asking, *s)
-	s.ranBefore = says == Runs
+	says, _ := h.ask(asking, s)
 	if says == Runs || says == Unsure && p.Up {
 		searching, cancel := context.WithTimeout(ctx, each)
 		defer cancel()
 		if x := h.search(searching, s.Resource, s.Look); len(x.found) == 0 {
 			mistaken = h.wrongProcess(s.Resource, s.Look, x.saw)
 		}
+	}
+	if says == Runs {
+		h.noteReported(s.Resource)
 	}
 	return (says == Gone || says == Dead) && !p.allAlive(), mistaken
 }
@@ -218,6 +218,8 @@ func (h *Supervisor) checkEnded(ctx context.Context, v *stopState) (ended, more 
 	case says == Dead:
 		says = Gone
 	}
+	// A service that somebody else started is not Up, but it runs outside of its containment all the same.
+	unseen := v.was.reported && !v.was.Up && (says == Unsure || says == NoAnswer && v.stop != nil)
 	if says == Runs && time.Since(v.sought) > searchPause && ctx.Err() == nil {
 		v.sought = time.Now()
 		s := h.search(ctx, v.Resource, v.Look)
@@ -230,8 +232,6 @@ func (h *Supervisor) checkEnded(ctx context.Context, v *stopState) (ended, more 
 			says = NoAnswer
 		}
 	}
-	// A service that somebody else started has no history, but it runs outside of its containment all the same.
-	unseen := says == Unsure && v.ranBefore && !v.was.SeenAlive
 	if unseen || !v.was.kernelProves(says, v.stop == nil) {
 		return false, says != NoAnswer, cmp.Or(err, errors.New("it does not say that it has stopped"))
 	}

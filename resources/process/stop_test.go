@@ -168,19 +168,31 @@ func TestShortOfDescriptors(t *testing.T) {
 // ended. A stop that exits 0 is not enough once the status has said that it runs.
 func TestStatusMustDenyAServiceThatItReported(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		for after, stopped := range map[Answer]bool{Unsure: false, Gone: true} {
+		for name, c := range map[string]struct {
+			after   Answer
+			stop    error
+			stopped bool
+		}{
+			"denied":                  {Gone, nil, true},
+			"no reply":                {Unsure, nil, false},
+			"stop could not be run":   {Unsure, NotAsked{errors.New("not installed")}, false},
+			"program cannot tell":     {NoAnswer, errors.New("not configured"), false},
+			"stopped and cannot tell": {NoAnswer, nil, true},
+		} {
 			h := host(t, Options{Dir: t.TempDir(), Space: "reported", NoCgroup: true})
-			ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 			says := Runs
-			err := h.TakeDown(ctx, Stopping{
-				Resource: "script:/etc/init.d/db",
-				Stop:     func(context.Context) error { says = after; return nil },
-				Ask:      func(context.Context) (Answer, error) { return says, errors.New("status") },
-				Look:     Job{Resource: "script:/etc/init.d/db", Action: "status", Path: "/nonexistent", Args: []string{"status"}},
-			})
-			cancel()
-			if (err == nil) != stopped {
-				t.Errorf("with the answer %d after the stop: %v", after, err)
+			for attempt := range 2 {
+				ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+				err := h.TakeDown(ctx, Stopping{
+					Resource: "script:/etc/init.d/db",
+					Stop:     func(context.Context) error { says = c.after; return c.stop },
+					Ask:      func(context.Context) (Answer, error) { return says, errors.New("status") },
+					Look:     Job{Resource: "script:/etc/init.d/db", Action: "status", Path: "/nonexistent", Args: []string{"status"}},
+				})
+				cancel()
+				if (err == nil) != c.stopped {
+					t.Errorf("%s, attempt %d: %v", name, attempt, err)
+				}
 			}
 		}
 	})

@@ -31,7 +31,9 @@ func (u *Unit) Stop(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
-		u.addKnown(ctx, m, &f)
+		if err := u.addKnown(ctx, m, &f); err != nil {
+			return err
+		}
 		groups, err := u.groups(ctx, m, f, nil)
 		if err != nil {
 			return err
@@ -91,15 +93,18 @@ func (u *Unit) follows(groups []string) *meter.Meter {
 
 // addKnown adds units that ran when the unit was started, and no longer belong to it: its file may have been changed,
 // masked or removed since.
-func (u *Unit) addKnown(ctx context.Context, m Manager, f *family) {
+func (u *Unit) addKnown(ctx context.Context, m Manager, f *family) error {
 	for _, r := range u.runs {
 		if r.name == u.opt.Unit || slices.ContainsFunc(f.parts, func(p part) bool { return p.ID == r.name }) {
 			continue
 		}
-		if p, err := m.Unit(ctx, r.name); err == nil {
-			f.parts = append(f.parts, part{Props: p, own: true, needed: true})
+		p, err := m.Unit(ctx, r.name)
+		if err != nil {
+			return fmt.Errorf("ask systemd about %s: %w", r.name, err)
 		}
+		f.parts = append(f.parts, part{Props: p, own: true, needed: true})
 	}
+	return nil
 }
 
 // stopFamily stops what runs of a family, all at once: systemd keeps the order.

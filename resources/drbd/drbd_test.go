@@ -7,6 +7,8 @@ import (
 	"strings"
 	"testing"
 	"testing/fstest"
+	"testing/synctest"
+	"time"
 
 	"github.com/picket-ha/picket/consensus/ids"
 	"github.com/picket-ha/picket/consensus/state"
@@ -225,7 +227,7 @@ func TestTheSetFollowsThePrimary(t *testing.T) {
 func TestSuspendedWritesWaitForTheLog(t *testing.T) {
 	s, log := sightOf(t, events9), &ledger{refusal: errors.New("no leader")}
 	s.conf.hosts, s.view.Nodes = append(s.conf.hosts, "c"), append(s.view.Nodes, resources.Peer{Name: "c"})
-	if err := (&replica{cluster: log}).keep(t.Context(), s); err != log.refusal || !slices.Equal(log.said, []string{"-c"}) {
+	if err := longFrozen(log).keep(t.Context(), s); err != log.refusal || !slices.Equal(log.said, []string{"-c"}) {
 		t.Errorf("%v after %q", err, log.said)
 	}
 }
@@ -235,9 +237,30 @@ func TestSuspendedWritesWaitForTheLog(t *testing.T) {
 func TestConnectedPeersLeaveTheSetBeforeWritesResume(t *testing.T) {
 	s, log := sightOf(t, events9), &ledger{refusal: errors.New("no leader"), accepts: 1}
 	s.conf.hosts, s.view.Nodes = append(s.conf.hosts, "c"), append(s.view.Nodes, resources.Peer{Name: "c", Complete: true})
-	if err := (&replica{cluster: log}).keep(t.Context(), s); err != log.refusal || !slices.Equal(log.said, []string{"-c", "-b"}) {
+	r := longFrozen(log)
+	if err := r.keep(t.Context(), s); err != log.refusal || !slices.Equal(log.said, []string{"-c", "-b"}) {
 		t.Errorf("got %v after %q, want the refusal after -c -b", err, log.said)
 	}
+	log.said, log.refusal = nil, nil
+	s.frozen, s.view.Nodes[1].Complete, s.view.Nodes[2].Complete = false, false, false
+	if err := r.keep(t.Context(), s); err != nil || !slices.Equal(log.said, []string{"+b"}) {
+		t.Errorf("once writes go on: %v after %q, want +b", err, log.said)
+	}
+}
+
+// longFrozen returns a primary whose handler has had its time.
+func longFrozen(log *ledger) *replica {
+	return &replica{cluster: log, frozenSince: time.Now().Add(-logTimeout), setAside: map[ids.Node]bool{}}
+}
+
+func TestConnectedPeersStayWhileTheHandlerWorks(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s, log := sightOf(t, events9), &ledger{}
+		s.conf.hosts, s.view.Nodes = append(s.conf.hosts, "c"), append(s.view.Nodes, resources.Peer{Name: "c", Complete: true})
+		if err := (&replica{cluster: log}).keep(t.Context(), s); err != nil || !slices.Equal(log.said, []string{"-c"}) {
+			t.Errorf("got %v after %q, want only -c", err, log.said)
+		}
+	})
 }
 
 func TestQuorumSettings(t *testing.T) {

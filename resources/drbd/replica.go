@@ -42,6 +42,9 @@ type replica struct {
 	read, tried, raised time.Time
 	told                uint64 // the loss that was announced last
 	unwatch             context.CancelFunc
+
+	frozenSince time.Time         // when writes were first seen suspended, or the last attempt to resume them
+	setAside    map[ids.Node]bool // healthy peers that resume has taken out of the set
 }
 
 var (
@@ -55,7 +58,7 @@ func newReplica(c state.ResourceConfig, on kind.Node) (*replica, error) {
 	if err := c.Other.Into(&o); err != nil {
 		return nil, err
 	}
-	r := &replica{name: o.Name, cluster: on.Cluster, shadow: on.Shadow}
+	r := &replica{name: o.Name, cluster: on.Cluster, shadow: on.Shadow, setAside: map[ids.Node]bool{}}
 	r.conf.Store(&config{})
 	return r, nil
 }
@@ -273,6 +276,9 @@ func (r *replica) promote(ctx context.Context) error {
 func (r *replica) Stop(ctx context.Context) error {
 	s, err := r.look(ctx)
 	if errors.Is(err, errNoTools) {
+		if r.shadow {
+			return nil
+		}
 		return noDevices(os.DirFS("/sys/block"))
 	}
 	if err != nil || !s.up || r.shadow {

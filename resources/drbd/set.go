@@ -5,8 +5,10 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"time"
 
 	"github.com/picket-ha/picket/consensus/ids"
+	"github.com/picket-ha/picket/resources"
 )
 
 // peerOutdated is the exit code of the handler fence-peer that lets writes go on.
@@ -32,15 +34,24 @@ func (r *replica) exclude(ctx context.Context, s sight, anyway bool) error {
 func (r *replica) keep(ctx context.Context, s sight) error {
 	ctx, cancel := context.WithTimeout(ctx, logTimeout)
 	defer cancel()
+	if !s.frozen {
+		r.frozenSince = time.Time{}
+	} else if r.frozenSince.IsZero() {
+		r.frozenSince = time.Now()
+	}
+	// The handler usually ends a suspension by itself, and no healthy peer should leave the set for that.
+	due := s.frozen && (len(s.resumedWithout()) == 0 || time.Since(r.frozenSince) >= logTimeout)
 	// Any entry on the set also uses up an operator's word, which allows one forced promotion.
-	if err := r.exclude(ctx, s, s.frozen || s.accepted()); err != nil {
+	if err := r.exclude(ctx, s, due || s.accepted()); err != nil {
 		return err
 	}
-	if s.frozen && !s.held && !slices.ContainsFunc(s.links, func(l link) bool { return !l.idle() && !l.current() }) {
+	if due && !s.held && !slices.ContainsFunc(s.links, func(l link) bool { return !l.idle() && !l.current() }) {
 		return r.resume(ctx, s)
 	}
 	for _, p := range s.others() {
-		if !p.Complete && s.linkTo(p.Name).current() && r.unsafe == nil && r.adjusted == s.conf.text {
+		if p.Complete {
+			delete(r.setAside, p.Name)
+		} else if s.linkTo(p.Name).current() && (r.setAside[p.Name] || r.unsafe == nil && r.adjusted == s.conf.text) {
 			_ = r.cluster.Include(ctx, p.Name, s.view) // it is refused after any other entry, and asked for again
 		}
 	}
@@ -50,15 +61,23 @@ func (r *replica) keep(ctx context.Context, s sight) error {
 // resume lets suspended writes go on. "drbdadm resume-io" ends the suspension for all connections, including one that was
 // lost after s was taken, so the connected peers leave the set first. The next call of keep adds them again.
 func (r *replica) resume(ctx context.Context, s sight) error {
-	for _, p := range s.others() {
-		// A primary without a disk of its own must not become the only node in the set.
-		if s.whole() && s.linkTo(p.Name).current() {
-			if err := r.cluster.Exclude(ctx, p.Name, "DRBD resumes suspended writes", 0); err != nil {
-				return err
-			}
+	r.frozenSince = time.Now()
+	for _, p := range s.resumedWithout() {
+		r.setAside[p.Name] = r.setAside[p.Name] || p.Complete
+		if err := r.cluster.Exclude(ctx, p.Name, "DRBD resumes suspended writes", 0); err != nil {
+			return err
 		}
 	}
 	return r.adm(ctx, "resume-io")
+}
+
+// resumedWithout returns the connected peers, which leave the set before writes resume. It returns none if this node may lack
+// data, because such a node must not become the only one in the set.
+func (s sight) resumedWithout() []resources.Peer {
+	if !s.whole() || !s.view.Node(s.view.Self).Complete {
+		return nil
+	}
+	return slices.DeleteFunc(s.others(), func(p resources.Peer) bool { return !s.linkTo(p.Name).current() })
 }
 
 // Answer answers DRBD's handlers, by their names. All but fence-peer only have the copy tended.

@@ -431,6 +431,11 @@ func TestNodeIDSurvivesAChangeOfNodes(t *testing.T) {
 	p.log.with(func(v *resources.View) { v.Nodes[1] = resources.Peer{Name: "node0", Up: true} })
 	p.answers("1\n", "crm_node", "-i")
 	p.answers("1 node1 member\n3 node0 member\n", "crm_node", "-l")
+
+	p.log.with(func(v *resources.View) { v.Self = "node0" })
+	p.answers("3\n", "crm_node", "-i")
+	p.log.with(func(v *resources.View) { *v = resources.View{Self: "node0"} }) // a restarted daemon without a leader
+	p.answers("3\n", "crm_node", "-i")
 }
 
 // SAPHana lists the other nodes only if this property names a membership layer that it knows.

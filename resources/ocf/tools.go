@@ -5,6 +5,8 @@ import (
 	"errors"
 	"fmt"
 	"html"
+	"os"
+	"path/filepath"
 	"slices"
 	"strconv"
 	"strings"
@@ -12,6 +14,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/picket-ha/picket/consensus/atomicfile"
 	"github.com/picket-ha/picket/consensus/ids"
 	"github.com/picket-ha/picket/consensus/state"
 )
@@ -103,10 +106,10 @@ func (a *Agent) Answer(ctx context.Context, from ids.Node, args []string) (strin
 		return slices.ContainsFunc(args[1:], func(s string) bool { return slices.Contains(options, s) })
 	}
 	switch {
+	case args[0] == "crm_node" && has("-i", "--cluster-id"):
+		id, err := a.ownNodeID(ctx, b)
+		return id + "\n", 0, err
 	case args[0] == "crm_node":
-		if has("-i", "--cluster-id") {
-			a.recordNodeID(ctx, b)
-		}
 		return b.crmNode(has), 0, nil
 	case args[0] == "crm_mon":
 		return b.crmMon(), 0, nil
@@ -121,16 +124,25 @@ func (a *Agent) Answer(ctx context.Context, from ids.Node, args []string) (strin
 	return "", 0, errors.New(args[0] + ": picket decides where resources run; use the command picket")
 }
 
-// recordNodeID keeps this node's ID in the log once an agent has asked for it. If that fails, the next call tries again.
-func (a *Agent) recordNodeID(ctx context.Context, b board) {
+// ownNodeID returns this node's ID, and records it in the log and in a file. The file serves a restarted daemon that has not
+// read the log. If a write fails, the next call tries again.
+func (a *Agent) ownNodeID(ctx context.Context, b board) (string, error) {
 	k := key{b.Self, nodeIDOf + b.instance, true}
-	if _, recorded := b.attribute(k.node, k.name, k.forever); recorded || b.Node(b.Self).Name == "" {
-		return
+	file := filepath.Join(a.opt.Places.Tmp, k.name)
+	saved, err := os.ReadFile(file)
+	if b.Node(b.Self).Name == "" {
+		return string(saved), err
 	}
-	ctx, cancel := context.WithTimeout(ctx, lastWordTimeout)
-	defer cancel()
 	id := strconv.Itoa(b.nodeID(b.Self))
-	_ = a.set(ctx, k, &id)
+	if string(saved) != id {
+		_ = atomicfile.WriteUnsynced(file, []byte(id), 0o644)
+	}
+	if _, recorded := b.attribute(k.node, k.name, k.forever); !recorded {
+		ctx, cancel := context.WithTimeout(ctx, lastWordTimeout)
+		defer cancel()
+		_ = a.set(ctx, k, &id)
+	}
+	return id, nil
 }
 
 // set writes an attribute, or deletes it for nil. A node whose score the owner's agent takes away leaves the set first:
@@ -214,8 +226,6 @@ func (b board) crmNode(has func(...string) bool) string {
 		return strings.Join(members, " ") + "\n"
 	case has("-l", "--list"):
 		return strings.Join(list, "")
-	case has("-i", "--cluster-id"):
-		return fmt.Sprintln(b.nodeID(b.Self))
 	case has("-q", "--quorum"):
 		return "1\n"
 	}

@@ -128,6 +128,10 @@ func (d *disk) write(name string, r record) error {
 // has a name. A backup made of hard links keeps the inode, so its seal would otherwise still match after a restore.
 func (d *disk) supersede(name string, change func() error) error {
 	old, err := os.OpenFile(d.file(name), os.O_WRONLY|os.O_APPEND, 0)
+	// Making such a backup read-only changes the mode of this file, too.
+	if errors.Is(err, fs.ErrPermission) && os.Chmod(d.file(name), 0o600) == nil {
+		old, err = os.OpenFile(d.file(name), os.O_WRONLY|os.O_APPEND, 0)
+	}
 	if err != nil { // There is none, or it is a damaged or restored file that the change has to replace.
 		return change()
 	}

@@ -369,6 +369,7 @@ func TestRestoredHardLinkDoesNotFreeAVote(t *testing.T) {
 	a := p.open("node1")
 	must(t, a.Offer(ctx, epoch))
 	must(t, os.Link(file, file+".backup"))
+	must(t, os.Chmod(file+".backup", 0o400))
 	must(t, a.Claim(ctx, epoch, first))
 	s.stop()
 	must(t, os.Rename(file+".backup", file))

@@ -44,10 +44,10 @@ type OwnStopper interface {
 	Others(ctx context.Context, listed bool) string
 }
 
-// Cleaner is a Resource that treats the stop on a node that has just booted differently from the stop of an owner.
+// Cleaner is a Resource that treats a stop on a node that does not own the group differently from the stop of an owner.
 type Cleaner interface {
-	// CleanUp replaces Stop on one of the group's nodes that, by the log, has not run the group on this boot. No ownership
-	// ends with it, so it may leave a failed service as it is.
+	// CleanUp replaces Stop on one of the group's nodes that does not own the group. No ownership ends with it, so it may
+	// leave a service as it is that has failed, or that picket has not taken over.
 	CleanUp(ctx context.Context) error
 }
 

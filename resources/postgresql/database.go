@@ -187,7 +187,8 @@ func (d *Database) configure(v resources.View, r role) error {
 // Halt stops the standby. A database that is not picket's runs on.
 func (d *Database) Halt(ctx context.Context) error {
 	_ = d.Close()
-	if _ = d.load(ctx); d.on.Shadow || d.rec.System == "" || d.control.system != "" && !d.ours() {
+	unknown := errors.Is(d.load(ctx), errRecord)
+	if d.on.Shadow || !unknown && (d.rec.System == "" || d.control.system != "" && !d.ours()) {
 		return nil
 	}
 	return d.stop(ctx)

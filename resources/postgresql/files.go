@@ -108,6 +108,9 @@ func (s *site) remember(change func(*record)) error {
 	return err
 }
 
+// errRecord says that the record is there but cannot be read, so that it is unknown whether the server is picket's.
+var errRecord = errors.New("cannot be read")
+
 // load reads the files. Most belong to the user postgres, so no link out of their directory is followed.
 func (s *site) load(ctx context.Context) error {
 	b, err := os.ReadFile(s.recordFile())
@@ -115,7 +118,7 @@ func (s *site) load(ctx context.Context) error {
 		s.rec, err = decode[record](b)
 	}
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
-		return fmt.Errorf("%s cannot be read: %w", s.recordFile(), err)
+		return fmt.Errorf("%s %w: %w", s.recordFile(), errRecord, err)
 	}
 	text, err := readIn(s.etc, "postgresql.conf")
 	if err != nil || text == "" {

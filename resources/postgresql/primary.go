@@ -192,10 +192,11 @@ func (d *Database) demote(ctx context.Context, owner bool) error {
 		return nil
 	}
 	d.resign()
-	loading, cancel := context.WithTimeout(ctx, time.Second)
+	end, _ := ctx.Deadline()
+	loading, cancel := context.WithTimeout(ctx, max(time.Second, time.Until(end)/8))
 	defer cancel()
-	unread := d.load(loading) != nil
-	if !d.rec.Promoted {
+	err := d.load(loading)
+	if unread := err != nil; !d.rec.Promoted && !errors.Is(err, errRecord) {
 		if !d.ours() && !owner && (!unread || d.rec.System == "") {
 			return nil // not the group's database
 		}

@@ -161,10 +161,17 @@ func (s *site) scan(root string) (list []proc, failed error) {
 		title, err := os.ReadFile(dir + "/cmdline")
 		note(err)
 		cwd, _ := os.Readlink(dir + "/cwd")
-		its, _ := os.Readlink(dir + "/ns/pid") // that of a container may have the same paths
-		if its == space && (s.data != "" && strings.TrimSuffix(cwd, " (deleted)") == s.data ||
+		matches := s.data != "" && strings.TrimSuffix(cwd, " (deleted)") == s.data ||
 			strings.Contains(string(title), "config_file="+s.etc+"/") ||
-			strings.HasPrefix(string(title), fmt.Sprintf("postgres: %d/%s: ", s.Version, s.Name))) {
+			strings.HasPrefix(string(title), fmt.Sprintf("postgres: %d/%s: ", s.Version, s.Name))
+		if !matches {
+			continue
+		}
+		its, err := os.Readlink(dir + "/ns/pid") // that of a container may have the same paths
+		if err != nil && !errors.Is(err, fs.ErrNotExist) && !errors.Is(err, unix.ESRCH) && exists(dir) {
+			failed = cmp.Or(failed, err)
+		}
+		if its == space {
 			list = append(list, proc{int(number(e.Name())), int(number(f[1])), strings.HasPrefix(string(title), "postgres: "), f[0] == "R" || f[0] == "D"})
 		}
 	}

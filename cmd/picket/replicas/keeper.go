@@ -222,7 +222,7 @@ func (k *keeper) step(ctx context.Context, s *state.State, conf state.ResourceCo
 	c := x.Tend(ctx, v)
 	if c.Primary && conf.Copies == state.Promoted && v.Founded && v.Owner != v.Self && !v.Passive && !adopts(s, v) {
 		k.Tell(reason.New(reason.SecondPrimary, "node", string(v.Self), "resource", string(k.id), "group", string(v.Group)))
-		if err := x.Stop(ctx); err != nil {
+		if err := cleanUp(ctx, x); err != nil {
 			return resources.Copy{Is: state.CopyFailed, Why: "it is a primary, and cannot be demoted: " + err.Error(), Primary: true}
 		}
 		c = x.Tend(ctx, v)

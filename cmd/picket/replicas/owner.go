@@ -50,19 +50,22 @@ func (o owned) Start(ctx context.Context, epoch ids.Epoch, adopt bool) error {
 }
 
 // Stop demotes. It does not wait for what the keeper is at: a stop that is late costs the machine its power.
-func (o owned) Stop(ctx context.Context) error { return o.demote(ctx, resources.Replica.Stop) }
-
-// CleanUp demotes a primary that somebody else has started on this boot.
-func (o owned) CleanUp(ctx context.Context) error {
-	return o.demote(ctx, func(x resources.Replica, ctx context.Context) error {
-		if c, ok := x.(resources.Cleaner); ok {
-			return c.CleanUp(ctx)
-		}
-		return x.Stop(ctx)
-	})
+func (o owned) Stop(ctx context.Context) error {
+	return o.demote(ctx, func(ctx context.Context, x resources.Replica) error { return x.Stop(ctx) })
 }
 
-func (o owned) demote(ctx context.Context, stop func(resources.Replica, context.Context) error) error {
+// CleanUp demotes a primary that somebody else has started on this boot.
+func (o owned) CleanUp(ctx context.Context) error { return o.demote(ctx, cleanUp) }
+
+// cleanUp demotes the copy on a node that does not own the group.
+func cleanUp(ctx context.Context, x resources.Replica) error {
+	if c, ok := x.(resources.Cleaner); ok {
+		return c.CleanUp(ctx)
+	}
+	return x.Stop(ctx)
+}
+
+func (o owned) demote(ctx context.Context, stop func(context.Context, resources.Replica) error) error {
 	s := o.k.o.Cluster.State()
 	if g, _ := holder(&s, o.conf.ID); g != nil && unclones(g, &o.conf) {
 		return o.do(ctx, func(x resources.Replica) error { return x.Halt(ctx) })
@@ -80,7 +83,7 @@ func (o owned) demote(ctx context.Context, stop func(resources.Replica, context.
 		o.k.mu.Unlock()
 	}()
 	o.k.interrupt()
-	return o.do(ctx, func(x resources.Replica) error { return stop(x, ctx) })
+	return o.do(ctx, func(x resources.Replica) error { return stop(ctx, x) })
 }
 
 // Monitor checks a primary. How other copies are their keeper tells the log, and the group follows that.

@@ -39,7 +39,7 @@ func (r *replica) keep(ctx context.Context, s sight) error {
 	} else if r.frozenSince.IsZero() {
 		r.frozenSince = time.Now()
 	}
-	// The handler usually ends a suspension by itself, and no healthy peer should leave the set for that.
+	// The handler usually ends the suspension, and no healthy peer should leave the set for that.
 	due := s.frozen && (len(s.resumedWithout()) == 0 || time.Since(r.frozenSince) >= logTimeout)
 	// Any entry on the set also uses up an operator's word, which allows one forced promotion.
 	if err := r.exclude(ctx, s, due || s.accepted()); err != nil {

@@ -88,7 +88,7 @@ func (d *Database) takeOver(ctx context.Context, v resources.View) error {
 			return
 		}
 		// The data may come from a backup. A standby can then be further on a timeline of the same number, and PostgreSQL
-		// would let it follow. Claiming every timeline for this epoch has all standbys copied anew (offer.parts).
+		// would let it follow. Claiming every timeline for this epoch gives all standbys a new base backup (offer.parts).
 		newest, _ := d.timeline()
 		r.Made = map[int64]ids.Epoch{}
 		for timeline := range max(newest, d.control.timeline) {
@@ -200,7 +200,7 @@ func (d *Database) demote(ctx context.Context, owner bool) error {
 		if !d.ours() && !owner && (!unread || d.rec.System == "") {
 			return nil // not the group's database
 		}
-		// After a failed load, the state is that of an earlier look.
+		// After a failed load, the state may be out of date.
 		if !unread && d.ours() && d.control.state == "in archive recovery" && !exists(filepath.Join(d.data, "promote")) {
 			return nil
 		}

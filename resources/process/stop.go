@@ -218,7 +218,7 @@ func (h *Supervisor) checkEnded(ctx context.Context, v *stopState) (ended, more 
 	case says == Dead:
 		says = Gone
 	}
-	// A service that somebody else started is not Up, but it runs outside of its containment all the same.
+	// A service that somebody else started is not Up, but it runs outside of its containment anyway.
 	unseen := v.was.reported && !v.was.Up && (says == Unsure || says == NoAnswer && v.stop != nil)
 	if says == Runs && time.Since(v.sought) > searchPause && ctx.Err() == nil {
 		v.sought = time.Now()

@@ -557,7 +557,7 @@ func TestZeroAsNextID(t *testing.T) {
 			inBubble(t, func(t *testing.T) {
 				b := start(t, &bmcsim.Log{ZeroNext: func(id uint16, last bool) bool { return !t.Failed() && zero(id, last) }})
 				b.log.Fill(8)
-				b.before(2000, func() { t.Error("the log is read again and again") })
+				b.before(2000, func() { t.Error("the log is read repeatedly") })
 				votetest.Contract(t, 2, b.open)
 			})
 		})

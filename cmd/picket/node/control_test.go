@@ -450,15 +450,20 @@ func y(b *box, peer string) string {
 func whyAll(t *testing.T, y *yard) {
 	for _, b := range y.boxes {
 		for _, subject := range []string{"web", "db", "node1", "node2", "node3"} {
-			e, err := b.cli.Why(t.Context(), subject)
-			if err != nil {
-				t.Fatalf("%s: why %s: %v", b.name, subject, err)
-			}
+			var e control.Explanation
+			// An answer is rightly called stale if the voters take more than a second to confirm the leader.
+			eventually(t, patience, b.name+" has an answer from the leader", func() bool {
+				var err error
+				if e, err = b.cli.Why(t.Context(), subject); err != nil {
+					t.Fatalf("%s: why %s: %v", b.name, subject, err)
+				}
+				return e.Source == control.SourceLeader
+			})
 			kind := "group"
 			if strings.HasPrefix(subject, "node") {
 				kind = "node"
 			}
-			if e.Subject != subject || e.Kind != kind || e.Verdict == "" || len(e.Lines) == 0 || e.Source != control.SourceLeader || e.AsOf.IsZero() {
+			if e.Subject != subject || e.Kind != kind || e.Verdict == "" || len(e.Lines) == 0 || e.AsOf.IsZero() {
 				t.Errorf("%s: why %s: %+v", b.name, subject, e)
 			}
 			if kind == "group" && (e.Code == "" || len(e.Lines) != 3) {

@@ -5,6 +5,7 @@ package main
 import (
 	"context"
 	"os"
+	"runtime"
 	"strings"
 
 	"github.com/picket-ha/picket/cmd/picket/cli"
@@ -15,7 +16,12 @@ import (
 	"github.com/picket-ha/picket/packaging"
 )
 
+// heapSampleInterval is the number of allocated bytes between two samples of the heap profile. The runtime keeps a record
+// for every sampled stack and size and never frees it, so the default of 512 KiB makes a busy daemon grow for hours.
+const heapSampleInterval = 4 << 20
+
 func main() {
+	runtime.MemProfileRate = heapSampleInterval
 	if code, ok := machine.Keeper(os.Args); ok {
 		os.Exit(code)
 	}

@@ -364,8 +364,8 @@ func (r *replica) Monitor(ctx context.Context) error {
 	return err
 }
 
-// Stop demotes the copy, and stops it unless it runs unpromoted after that. It does not consult the view, which names no
-// owner while a restarted daemon has not read the log.
+// Stop demotes the copy, and stops it unless it runs unpromoted after that. It ignores the owner in the
+// view, which names no owner while a restarted daemon has not read the log.
 func (r *replica) Stop(ctx context.Context) error {
 	defer r.ends()()
 	if !r.leads && r.provesUnpromoted(r.ask(ctx)) {
@@ -374,12 +374,12 @@ func (r *replica) Stop(ctx context.Context) error {
 	return r.demote(ctx)
 }
 
-// CleanUp demotes a primary that runs, and leaves a failed copy to Tend. PAF cannot stop the remains of a crash, and that
-// must not keep the node from joining.
+// CleanUp demotes a copy that is a primary, or was one when Tend last looked. It leaves any other failed copy to Tend,
+// because the agent pgsqlms cannot stop the remains of a crash, and that must not keep the node from joining.
 func (r *replica) CleanUp(ctx context.Context) error {
 	defer r.ends()()
 	if !r.leads {
-		if code, b := r.ask(ctx), r.board(); r.provesUnpromoted(code) || b.Owner != b.Self && !promoted(code) {
+		if code, b := r.ask(ctx), r.board(); r.provesUnpromoted(code) || b.Owner != b.Self && !promoted(code) && !r.last.Primary {
 			return nil
 		}
 	}

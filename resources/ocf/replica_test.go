@@ -400,6 +400,21 @@ func TestCleanUpAfterBoot(t *testing.T) {
 	p.did("pre-demote demote")
 }
 
+// Once Tend has found a second primary, a monitor that fails does not show that it is gone.
+func TestCleanUpOfAKnownPrimary(t *testing.T) {
+	t.Parallel()
+	p := newPair(t, "")
+	p.owner("node2", 7)
+	p.ends(8)
+	if c := p.tended(); !c.Primary {
+		t.Fatalf("the primary was not found: %+v", c)
+	}
+	p.ends(codeError)
+	if wants(t, "cleanup", p.CleanUp(t.Context()), ""); p.read("code") != "0" {
+		t.Errorf("the service was not demoted; the agent did %q", p.read("did"))
+	}
+}
+
 // sg_persist and mpathpersist change an existing score only if a recurring monitor names the role.
 func TestMonitorNamesTheRole(t *testing.T) {
 	t.Parallel()

@@ -246,6 +246,15 @@ func TestConnectedPeersLeaveTheSetBeforeWritesResume(t *testing.T) {
 	if err := r.keep(t.Context(), s); err != nil || !slices.Equal(log.said, []string{"+b"}) {
 		t.Errorf("once writes go on: %v after %q, want +b", err, log.said)
 	}
+
+	// A peer that is lost before it returns to the set has to meet the usual conditions again.
+	r.unsafe, log.said = errors.New("protocol A"), nil
+	for _, connection := range []string{"Connecting", "Connected"} {
+		s.links[0].connection = connection
+		if err := r.keep(t.Context(), s); err != nil || len(log.said) > 0 {
+			t.Errorf("with an unsafe configuration and the peer %s: %v after %q", connection, err, log.said)
+		}
+	}
 }
 
 // longFrozen returns a primary whose handler has had its time.

@@ -40,7 +40,7 @@ func (r *replica) keep(ctx context.Context, s sight) error {
 		r.frozenSince = time.Now()
 	}
 	// The handler usually ends the suspension, and no healthy peer should leave the set for that.
-	due := s.frozen && (len(s.resumedWithout()) == 0 || time.Since(r.frozenSince) >= logTimeout)
+	due := s.frozen && (len(s.peersToSetAside()) == 0 || time.Since(r.frozenSince) >= logTimeout)
 	// Any entry on the set also uses up an operator's word, which allows one forced promotion.
 	if err := r.exclude(ctx, s, due || s.accepted()); err != nil {
 		return err
@@ -49,9 +49,9 @@ func (r *replica) keep(ctx context.Context, s sight) error {
 		return r.resume(ctx, s)
 	}
 	for _, p := range s.others() {
-		if p.Complete {
+		if p.Complete || !s.linkTo(p.Name).current() {
 			delete(r.setAside, p.Name)
-		} else if s.linkTo(p.Name).current() && (r.setAside[p.Name] || r.unsafe == nil && r.adjusted == s.conf.text) {
+		} else if r.setAside[p.Name] || r.unsafe == nil && r.adjusted == s.conf.text {
 			_ = r.cluster.Include(ctx, p.Name, s.view) // it is refused after any other entry, and asked for again
 		}
 	}
@@ -62,7 +62,7 @@ func (r *replica) keep(ctx context.Context, s sight) error {
 // lost after s was taken, so the connected peers leave the set first. The next call of keep adds them again.
 func (r *replica) resume(ctx context.Context, s sight) error {
 	r.frozenSince = time.Now()
-	for _, p := range s.resumedWithout() {
+	for _, p := range s.peersToSetAside() {
 		r.setAside[p.Name] = r.setAside[p.Name] || p.Complete
 		if err := r.cluster.Exclude(ctx, p.Name, "DRBD resumes suspended writes", 0); err != nil {
 			return err
@@ -71,9 +71,9 @@ func (r *replica) resume(ctx context.Context, s sight) error {
 	return r.adm(ctx, "resume-io")
 }
 
-// resumedWithout returns the connected peers, which leave the set before writes resume. It returns none if this node may lack
+// peersToSetAside returns the connected peers, which leave the set before writes resume. It returns none if this node may lack
 // data, because such a node must not become the only one in the set.
-func (s sight) resumedWithout() []resources.Peer {
+func (s sight) peersToSetAside() []resources.Peer {
 	if !s.whole() || !s.view.Node(s.view.Self).Complete {
 		return nil
 	}

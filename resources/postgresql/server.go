@@ -132,8 +132,8 @@ func (s *site) procs() []proc {
 	return list
 }
 
-// scan finds the processes of the server, whoever has started it, also those whose postmaster has died or whose
-// directory is gone. With an error the list may be incomplete.
+// scan lists the server's processes in the process table at root. It also finds a server that picket did not start, and
+// processes whose postmaster or data directory is gone. If it returns an error, the list may be incomplete.
 func (s *site) scan(root string) (list []proc, failed error) {
 	note := func(err error) {
 		// A process may end meanwhile, and a security module may hide one that is not this server's.

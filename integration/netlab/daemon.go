@@ -70,7 +70,7 @@ func (m *machine) runs() *task {
 	if m.daemon != nil {
 		select {
 		case <-m.daemon.done:
-			m.daemon, m.paused = nil, false
+			m.daemon, m.paused, m.exitCode = nil, false, m.daemon.code
 		default:
 		}
 	}

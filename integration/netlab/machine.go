@@ -48,7 +48,9 @@ type machine struct {
 	paused  bool
 	wanted  bool // the daemon is restarted when it ends by itself
 	starts  int
-	bmc     *bmcPort
+	// exitCode is that of the last daemon that ended.
+	exitCode int
+	bmc      *bmcPort
 
 	events bmcsim.Log // of its BMC
 }

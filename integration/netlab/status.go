@@ -20,10 +20,11 @@ type NodeStatus struct {
 	// Boot is the boot id; empty when the node is off.
 	Boot string `json:"boot,omitempty"`
 	// Daemon is running, paused or stopped; DaemonPID is its pid on the node, 0 when stopped;
-	// Starts counts how often it was started.
+	// Starts counts how often it was started; ExitCode is that of the last daemon that ended.
 	Daemon    string `json:"daemon"`
 	DaemonPID int    `json:"daemon_pid,omitempty"`
 	Starts    int    `json:"starts"`
+	ExitCode  int    `json:"exit_code,omitempty"`
 	Cuts      []Cut  `json:"cuts,omitempty"`
 	// BMC is the address of its BMC, Faults what is wrong with it (nil: it has no power).
 	BMC    string         `json:"bmc"`
@@ -56,6 +57,7 @@ func (m *machine) status() NodeStatus {
 			s.Daemon = daemonPaused
 		}
 	}
+	s.ExitCode = m.exitCode
 	bmc := m.bmc
 	m.mu.Unlock() // the BMC asks the machine for its power while it holds its own lock
 	if bmc != nil {

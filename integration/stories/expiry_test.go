@@ -5,6 +5,7 @@ package stories
 import (
 	"net/netip"
 	"strings"
+	"syscall"
 	"testing"
 	"time"
 
@@ -53,8 +54,7 @@ func TestExpiry(t *testing.T) {
 	// Nobody renews the addresses of a killed daemon, nor of one that is stopped.
 	lose(w.slowStory, "killed", false, func(s *story) { s.must(s.Lab.Kill(s.ctx, s.owner)) },
 		func(s *story) { s.must(s.Lab.StartDaemon(s.ctx, s.owner)) })
-	lose(w.story, "stopped", false, func(s *story) { s.must(s.Lab.Pause(s.ctx, s.owner)) },
-		func(s *story) { s.must(s.Lab.Resume(s.ctx, s.owner)) })
+	lose(w.story, "stopped", false, func(s *story) { s.must(s.Lab.Pause(s.ctx, s.owner)) }, (*story).resumeOwner)
 	lose(w.story, "cut-off", false, func(s *story) { s.split(s.owner, netlab.Both) },
 		func(s *story) { s.must(s.Lab.Heal(s.ctx, "", "")) })
 	lose(w.story, "without-power", true, func(s *story) { s.must(s.Lab.Power(s.ctx, s.owner, false)) },
@@ -69,6 +69,24 @@ func TestExpiry(t *testing.T) {
 		s.unmovedFor(to, 4*time.Second)
 		s.noFence()
 	})
+}
+
+// resumeOwner continues the paused daemon of the former owner, or starts a new one if the kernel has killed it. The
+// kernel does so when the pause interrupts the extension of an address (see package deadline), and a test cannot choose
+// where its signal arrives. That timer expires before the addresses do, so the outcome is settled after a takeover.
+func (s *story) resumeOwner() {
+	s.Helper()
+	node, err := s.Lab.Node(s.ctx, s.owner)
+	s.must(err)
+	switch {
+	case node.Daemon == "paused":
+		s.must(s.Lab.Resume(s.ctx, s.owner))
+	case node.ExitCode == 128+int(syscall.SIGKILL):
+		s.Logf("the daemon on %s was paused while it extended an address, and the kernel killed it", s.owner)
+		s.must(s.Lab.StartDaemon(s.ctx, s.owner))
+	default:
+		s.Fatalf("the paused daemon on %s is %s, and its last exit code is %d", s.owner, node.Daemon, node.ExitCode)
+	}
 }
 
 // unmovedFor watches a group that runs on a node for longer than its addresses live.

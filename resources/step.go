@@ -189,7 +189,7 @@ func (r *Runner) answer(e *entry, f *flight, res Result) {
 	switch f.op {
 	case OpStart:
 		if err != "" {
-			r.late = f.deadline-r.now <= f.span/4 // what ends a program that is late begins before its time is over
+			r.late = f.nearDeadline(r.now)
 			r.startFailed(e, err)
 			return
 		}
@@ -200,6 +200,9 @@ func (r *Runner) answer(e *entry, f *flight, res Result) {
 			e.unsettled, e.next = r.phase == PhaseStarting, r.now+res.Settles
 		}
 	case OpStop:
+		if err != "" && e.fails > 0 && f.nearDeadline(r.now) {
+			err = e.err // the last attempt was cut short, so only an earlier one names the cause
+		}
 		r.stopped(e, err)
 	case OpMonitor:
 		if err == "" {
@@ -208,6 +211,10 @@ func (r *Runner) answer(e *entry, f *flight, res Result) {
 		r.monitored(e, f.depth, err, res.certainty())
 	}
 }
+
+// nearDeadline reports whether an operation that fails at the given time has probably run out of time. A program that
+// is late is terminated some time before the deadline.
+func (f *flight) nearDeadline(now time.Duration) bool { return f.deadline-now <= f.span/4 }
 
 // stopped takes in the result of a stop. It is proof only if no start of the resource can have taken effect after the
 // stop looked.

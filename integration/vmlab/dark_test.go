@@ -85,7 +85,8 @@ func cord(s *story) {
 }
 
 // cordWithoutEvidence: the same where nothing but power counts: the group is held for as long as it takes, and status
-// gives the one command. The cord is plugged in again, and the new boot proves the end of the old one.
+// gives the one command. The machine is switched on again, and the new boot proves the end of the old one. Its BMC stays
+// unreachable until then, because the pending fence operation would otherwise compete with the boot.
 func cordWithoutEvidence(s *story) {
 	s.policy(false)
 	defer s.policy(true)
@@ -100,7 +101,7 @@ func cordWithoutEvidence(s *story) {
 	if seen := s.sightings("node2", vip, cut); len(seen) > 0 {
 		s.Error("node2 took the address, and nothing proves that node1 is dead")
 	}
-	s.must(one.PlugCord())
+	s.must(one.PowerOn())
 	s.runsOn("node1", wellLimit)
 	s.oneFence("node1", boot, "rebooted")
 }

@@ -96,7 +96,6 @@ type Lab struct {
 	modules   string
 	shared    string
 	root      string // the image of the Distro, "" for none
-	large     bool   // the machines' first root has more than the usual programs
 	spare     bool
 	inBand    bool
 	domain    string
@@ -138,7 +137,6 @@ func Start(ctx context.Context, o Options) (_ *Lab, err error) {
 	}
 	l := &Lab{
 		Dir:       o.Dir,
-		large:     len(o.Files) > 0,
 		spare:     o.Spare,
 		inBand:    o.InBand,
 		domain:    o.Domain,

@@ -11,7 +11,6 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
-	"slices"
 	"strings"
 	"sync"
 	"time"
@@ -139,7 +138,7 @@ func (m *Machine) powerOn(more ...string) error {
 func (m *Machine) args() []string {
 	k := m.lab.kernel
 	var addrs []string
-	a := []string{"-name", m.Name, "-machine", "q35", "-accel", "tcg,thread=multi", "-cpu", "max", "-m", "256", "-smp", "1", "-nodefaults", "-no-user-config",
+	a := []string{"-name", m.Name, "-machine", "q35", "-accel", "tcg,thread=multi", "-cpu", "max", "-m", "384", "-smp", "1", "-nodefaults", "-no-user-config",
 		"-display", "none", "-serial", "stdio", "-uuid", UUID(m.Index), "-kernel", k.Image, "-initrd", m.lab.initramfs,
 		"-qmp", "unix:" + filepath.Join(m.dir, "qmp") + ",server=on,wait=off",
 		"-device", "virtio-rng-pci", "-device", "virtio-serial-pci", "-device", "i6300esb",
@@ -157,9 +156,6 @@ func (m *Machine) args() []string {
 	}
 	if m.lab.inBand {
 		a = append(a, m.inBandArgs()...)
-	}
-	if m.lab.root != "" || m.lab.large {
-		a[slices.Index(a, "-m")+1] = "384"
 	}
 	for _, n := range nets {
 		mac := MAC(m.Index, n)

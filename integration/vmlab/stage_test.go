@@ -52,8 +52,13 @@ type story struct {
 // play runs one story on a cluster that is well, and then asks the observers.
 func (g *stage) play(t *testing.T, name string, f func(*story)) {
 	t.Run(name, func(t *testing.T) {
+		if err := g.ctx.Err(); err != nil {
+			t.Fatalf("the earlier stories used up the time of the test: %v", err)
+		}
 		stall.Report(t)
 		s := &story{T: t, stage: g, name: name, fences: map[uint64]bool{}}
+		s.well()
+		s.resetFailbackDelay()
 		st := s.well()
 		s.begin, s.index = check.Now(), st.Index
 		for _, f := range s.history() {
@@ -63,6 +68,16 @@ func (g *stage) play(t *testing.T, name string, f func(*story)) {
 		defer s.explain()
 		f(s)
 		s.safe()
+	})
+}
+
+// resetFailbackDelay makes the cluster forget that the group had to leave node1 in earlier stories. The delay before a
+// failback doubles with each such failure, and would reach an hour.
+func (s *story) resetFailbackDelay() {
+	s.Helper()
+	s.await("picket group cleanup succeeds", formLimit, func(cluster.Status) bool {
+		a, err := s.ask(s.node("node1"), "group", "cleanup", "web")
+		return err == nil && a.Exit == 0
 	})
 }
 

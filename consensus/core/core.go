@@ -46,14 +46,15 @@ type Options struct {
 // Core is one node. It is not safe for concurrent use.
 type Core struct {
 	*shared
-	peers   *peers
-	reports *reports
-	life    *life
-	owner   *owner
-	exec    *executor
-	lead    *leader
-	reach   *reach
-	voter   *voter
+	peers    *peers
+	reports  *reports
+	life     *life
+	owner    *owner
+	exec     *executor
+	lead     *leader
+	reach    *reach
+	voter    *voter
+	replicas *replicaRequests
 
 	lost time.Duration // up to here the own lateness is taken into account
 }
@@ -63,6 +64,7 @@ func New(o Options) *Core {
 	t, _ := state.Profile("default")
 	sh := &shared{opt: o, now: o.Now, timing: t}
 	c := &Core{shared: sh, peers: newPeers(sh), reports: newReports(sh), lost: o.Now}
+	c.replicas = &replicaRequests{shared: sh, reports: c.reports}
 	c.reach = newReach(sh, c.peers)
 	c.owner = newOwner(sh, c.reports)
 	c.exec = newExecutor(sh, c.peers, c.reports)
@@ -215,6 +217,10 @@ func (c *Core) stepOther(ev Event) {
 		c.owner.disks.found(e)
 	case DisksSeen:
 		c.owner.disks.seen(e)
+	case ReplicaRequest:
+		c.replicas.add(e)
+	case ReplicaAbandoned:
+		c.replicas.abandon(e.Token)
 	case Shutdown:
 		c.life.shutdown()
 	case Tick:
@@ -256,6 +262,7 @@ func (c *Core) applied(e Applied) {
 	}
 	c.lead.removed(e)
 	c.owner.touched(e.Entry.Cmd)
+	c.replicas.applied(e)
 	c.life.linksRefused(e)
 	c.life.watchdogRefused(e)
 	if prunes(e.Entry.Cmd) {

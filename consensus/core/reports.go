@@ -82,6 +82,10 @@ func (r *reports) step(settled func(state.Command) bool, asNow func(state.Comman
 			continue
 		}
 		rep.sent, rep.ever = r.now, true
+		if state.Author(rep.cmd) != "" && !r.st.Knows(9) && !r.leads() {
+			r.do(ReportByCall{r.leader, b})
+			continue
+		}
 		r.do(Send{r.leader, Message{Report: &Report{b}}})
 	}
 }

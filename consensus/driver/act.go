@@ -65,6 +65,10 @@ func (d *Driver) do(a core.Action) bool {
 		d.answerGate(a)
 	case core.DiskAnswer:
 		d.answerDisk(a)
+	case core.ReplicaAnswer:
+		d.answerReplica(a)
+	case core.ReportByCall:
+		d.reportByCall(a)
 	case core.Membership:
 		d.member(a)
 	case core.ChangeVote:

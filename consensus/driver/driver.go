@@ -117,6 +117,8 @@ type Options struct {
 	OnTurn func(by time.Duration)
 	// Turned hears of the end of each turn of the loop, and when that was. It must not block. Optional.
 	Turned func(now time.Duration)
+	// ReportByCall carries out a core.ReportByCall. The core repeats what is lost. Optional.
+	ReportByCall func(ctx context.Context, leader ids.Node, entry []byte)
 }
 
 // clockGap is how far two readings of one clock may lie apart for one of another clock between them to belong to
@@ -142,14 +144,17 @@ type Driver struct {
 	decided uint64 // decisions handed on
 	// dropped counts beats that found the queue full.
 	dropped atomic.Uint64
+	// calls holds the keys of the core.ReportByCall actions in progress.
+	calls sync.Map
 
-	mu      sync.Mutex
-	out     map[way]chan []byte
-	gates   map[uint64]chan core.GateAnswer
-	disks   map[uint64]chan core.DiskAnswer
-	running map[operationKey]operation
-	token   uint64
-	feed    *feeding // nil: no watchdog
+	mu       sync.Mutex
+	out      map[way]chan []byte
+	gates    map[uint64]chan core.GateAnswer
+	disks    map[uint64]chan core.DiskAnswer
+	replicas map[uint64]chan reason.Reason
+	running  map[operationKey]operation
+	token    uint64
+	feed     *feeding // nil: no watchdog
 
 	content   atomic.Pointer[content]
 	fresh     bool          // nothing has happened since content was made
@@ -173,17 +178,18 @@ type Driver struct {
 func New(o Options) *Driver {
 	ctx, stop := context.WithCancel(context.Background())
 	d := &Driver{
-		o:       o,
-		c:       core.New(o.Core),
-		queue:   make(chan func(), queueLen),
-		urgent:  make(chan func(), urgentLen),
-		ctx:     ctx,
-		stop:    stop,
-		out:     map[way]chan []byte{},
-		gates:   map[uint64]chan core.GateAnswer{},
-		disks:   map[uint64]chan core.DiskAnswer{},
-		running: map[operationKey]operation{},
-		refused: map[ids.Node]bool{},
+		o:        o,
+		c:        core.New(o.Core),
+		queue:    make(chan func(), queueLen),
+		urgent:   make(chan func(), urgentLen),
+		ctx:      ctx,
+		stop:     stop,
+		out:      map[way]chan []byte{},
+		gates:    map[uint64]chan core.GateAnswer{},
+		disks:    map[uint64]chan core.DiskAnswer{},
+		replicas: map[uint64]chan reason.Reason{},
+		running:  map[operationKey]operation{},
+		refused:  map[ids.Node]bool{},
 	}
 	if o.Watchdog != nil {
 		d.feed = newFeeding(d)

@@ -28,7 +28,8 @@ import (
 //	   the CA can be replaced; a join token can be ended; the cluster file can keep a group stopped;
 //	   nobody reserves a directory of devices; resources with a copy on each node, and who of those has every write;
 //	   the third vote of two nodes lies in a store; the wait for a late power command outlasts its leader
-const Format = 8
+//	9  replicas report to the leader in the same way as owners do
+const Format = 9
 
 // ReleasedFormat is the format of the newest release, ReleasedKind the newest command that it knows. Where Format is
 // above ReleasedFormat, what is new belongs to it; where they are equal, raise Format first.
@@ -37,7 +38,7 @@ const Format = 8
 const ReleasedFormat, ReleasedKind = 8, 48
 
 // releases name the first version that knows each format.
-var releases = map[int]string{1: "0.1.0-dev", 7: "0.1.0", 8: "0.2.0"}
+var releases = map[int]string{1: "0.1.0-dev", 7: "0.1.0", 8: "0.2.0", 9: "0.3.0"}
 
 // Oldest is the oldest version of picket that reads the log.
 func (s *State) Oldest() string {

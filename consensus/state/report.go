@@ -40,6 +40,14 @@ func (s *State) Speaker(cmd Command) ids.Node {
 	case ofSpeaker:
 		return cmd.speaker(s)
 	}
+	return Author(cmd)
+}
+
+// Author returns the node on whose behalf a replica issues a command, or "" if replicas do not issue that command.
+func Author(cmd Command) ids.Node {
+	if c, ok := cmd.(interface{ Author() ids.Node }); ok {
+		return c.Author()
+	}
 	return ""
 }
 
@@ -61,7 +69,7 @@ func (s *State) Shows(cmd Command, inc ids.Incarnation) bool {
 	case ofSpeaker:
 		return cmd.shown(s, inc)
 	}
-	return true
+	return Author(cmd) == "" // A replica waits for the entry itself, not for its effect.
 }
 
 // Heard reports whether a leader need not propose what it is told: the state shows it already. A busy node would fill

@@ -106,6 +106,9 @@ func (n *Node) openCore() error {
 		})
 		o.Watchdog, o.Core.WatchdogOpen = n.guard, n.opt.Watchdog.Device.Held().Open
 	}
+	o.ReportByCall = func(ctx context.Context, leader ids.Node, entry []byte) {
+		n.copiesHere.ReportByCall(ctx, leader, entry)
+	}
 	n.driver = driver.New(o)
 	return nil
 }

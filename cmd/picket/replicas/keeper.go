@@ -12,8 +12,8 @@ import (
 	"time"
 
 	"github.com/picket-ha/picket/cmd/picket/cluster"
+	"github.com/picket-ha/picket/consensus/core"
 	"github.com/picket-ha/picket/consensus/ids"
-	"github.com/picket-ha/picket/consensus/plan"
 	"github.com/picket-ha/picket/consensus/reason"
 	"github.com/picket-ha/picket/consensus/state"
 	"github.com/picket-ha/picket/resources"
@@ -68,13 +68,7 @@ func (k *keeper) change(do func(*made)) {
 // View is what the log says now.
 func (k *keeper) View() resources.View {
 	s := k.o.Cluster.State()
-	return k.viewOf(&s)
-}
-
-func (k *keeper) viewOf(s *state.State) resources.View {
-	v := view(s, k.o.Cluster.Self(), k.id, k.o.Silent())
-	v.Passive = v.Passive || k.o.Shadow
-	return v
+	return k.plan(&s, k.id).View
 }
 
 // Wake has the copy tended soon.
@@ -84,35 +78,23 @@ func (k *keeper) Wake() { cluster.Poke(k.woken) }
 // they are tended is no news, or they would wake each other for ever.
 func (k *keeper) wakeIfChanged() {
 	s := k.o.Cluster.State()
-	v := k.viewOf(&s)
+	p := k.plan(&s, k.id)
+	v := p.View
 	v.Attributes = nil
 	for i := range v.Nodes {
-		if p := &v.Nodes[i]; p.Name == v.Self {
-			p.Copy = state.Copy{}
+		if n := &v.Nodes[i]; n.Name == v.Self {
+			n.Copy = state.Copy{}
 		} else {
-			p.Copy.Score, p.Behind = 0, state.Behind{}
+			n.Copy.Score, n.Behind = 0, state.Behind{}
 		}
 	}
-	conf, ok := wanted(&s, v.Self, k.id)
-	stopped := ok && ordersStop(&s, v)
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	if !reflect.DeepEqual(v, k.seen) || ok != (k.now.Replica != nil) || ok && (!reflect.DeepEqual(conf, k.now.conf) || stopped != k.now.halted) {
+	if !reflect.DeepEqual(v, k.seen) || p.Wanted != (k.now.Replica != nil) ||
+		p.Wanted && (!reflect.DeepEqual(p.Config, k.now.conf) || p.MustStop() != k.now.halted) {
 		k.seen = v
 		k.Wake()
 	}
-}
-
-// ordersStop reports whether the copy is to be stopped although the cluster file has it.
-func ordersStop(s *state.State, v resources.View) bool {
-	g := s.Group(v.Group)
-	switch {
-	case g == nil || v.Passive:
-		return false
-	case v.Config.Copies == state.Cloned:
-		return (g.Stopped || v.Standby) && !needed(s, v.Self, v.Group)
-	}
-	return g.Stopped && v.Owner == ""
 }
 
 // keep tends the copy until ctx ends.
@@ -153,13 +135,13 @@ func (k *keeper) tend(ctx context.Context) time.Duration {
 	if err != nil {
 		return idle
 	}
-	s, self := k.o.Cluster.State(), k.o.Cluster.Self() // read in its turn: no promotion comes between this and the look
-	conf, ok := wanted(&s, self, k.id)
-	if !ok || !k.announced(&s) {
+	s := k.o.Cluster.State() // read in its turn: no promotion comes between this and the look
+	p := k.plan(&s, k.id)
+	if !p.Wanted || !k.announced(&s) {
 		defer unlock()
 		return k.retire(ctx, &s)
 	}
-	work, cancel := context.WithTimeout(ctx, patience(&s, conf))
+	work, cancel := context.WithTimeout(ctx, patience(&s, p.Config))
 	k.mu.Lock()
 	k.cancel = cancel
 	wait := k.stops > 0
@@ -169,7 +151,7 @@ func (k *keeper) tend(ctx context.Context) time.Duration {
 		unlock()
 		return sayAgain
 	}
-	c := k.step(work, &s, conf)
+	c := k.step(work, p)
 	interrupted := errors.Is(work.Err(), context.Canceled)
 	cancel()
 	unlock()
@@ -177,12 +159,12 @@ func (k *keeper) tend(ctx context.Context) time.Duration {
 		return sayAgain
 	}
 	k.change(func(m *made) { m.last = c })
-	if err := k.report(ctx, &s, conf, c); err != nil {
+	if err := k.report(ctx, p, c); err != nil {
 		k.o.Log.Debug("the log does not know yet how a copy is", "resource", k.id, "err", err)
 		return sayAgain
 	}
-	k.noteLag(ctx, c)
-	return cmp.Or(conf.Monitor, time.Second)
+	k.reportLag(ctx, c)
+	return cmp.Or(p.Config.Monitor, time.Second)
 }
 
 // patience bounds one step of a copy, which may stop it and start it.
@@ -195,9 +177,9 @@ func patience(s *state.State, c state.ResourceConfig) time.Duration {
 }
 
 // step does what is due with the copy. It has the keeper's turn.
-func (k *keeper) step(ctx context.Context, s *state.State, conf state.ResourceConfig) resources.Copy {
+func (k *keeper) step(ctx context.Context, p core.ReplicaPlan) resources.Copy {
 	failed := func(err error) resources.Copy { return resources.Copy{Is: state.CopyFailed, Why: err.Error()} }
-	v := k.viewOf(s)
+	v, conf := p.View, p.Config
 	if old := k.current(); v.Passive && old.Replica != nil {
 		conf = old.conf // another configuration would restart it
 	}
@@ -205,14 +187,10 @@ func (k *keeper) step(ctx context.Context, s *state.State, conf state.ResourceCo
 	if err != nil {
 		return failed(err)
 	}
-	if gc := s.Config.Group(v.Group); gc != nil && gc.Resource(k.id) != nil && conf.Copies == state.Cloned {
-		k.change(func(m *made) { _, m.after = neighbours(gc, k.id) })
+	if after, ok := p.LaterClones(); ok {
+		k.change(func(m *made) { m.after = after })
 	}
-	k.Replicas.mu.Lock()
-	leaving := k.leaving && !v.Passive && v.Owner != v.Self
-	k.Replicas.mu.Unlock()
-	// Before the first grant a copy may be the primary that the cluster is to take over.
-	if ordersStop(s, v) || leaving && (v.Founded || conf.Copies != state.Promoted) {
+	if p.MustStop() {
 		if err := k.halt(ctx); err != nil {
 			return failed(err)
 		}
@@ -220,7 +198,7 @@ func (k *keeper) step(ctx context.Context, s *state.State, conf state.ResourceCo
 	}
 	k.change(func(m *made) { m.halted, m.passive = false, v.Passive })
 	c := x.Tend(ctx, v)
-	if c.Primary && conf.Copies == state.Promoted && v.Founded && v.Owner != v.Self && !v.Passive && !adopts(s, v) {
+	if p.MustDemote(c) {
 		k.Tell(reason.New(reason.SecondPrimary, "node", string(v.Self), "resource", string(k.id), "group", string(v.Group)))
 		if err := cleanUp(ctx, x); err != nil {
 			return resources.Copy{Is: state.CopyFailed, Why: "it is a primary, and cannot be demoted: " + err.Error(), Primary: true}
@@ -228,13 +206,6 @@ func (k *keeper) step(ctx context.Context, s *state.State, conf state.ResourceCo
 		c = x.Tend(ctx, v)
 	}
 	return c
-}
-
-// adopts reports whether a node's primary is about to be taken over as it runs: an operator has chosen its data, or it
-// ran there while nobody was to touch it.
-func adopts(s *state.State, v resources.View) bool {
-	g := s.Group(v.Group)
-	return v.Owner == "" && v.Node(v.Self).Complete && (g.LastEpoch == 0 || g.MoveTo == v.Self)
 }
 
 // replica returns that of a configuration, in the place of one of another. It has the keeper's turn.
@@ -281,8 +252,7 @@ func (k *keeper) retire(ctx context.Context, s *state.State) time.Duration {
 	}
 	ctx, cancel := context.WithTimeout(ctx, patience(s, m.conf))
 	defer cancel()
-	g, _ := holder(s, k.id)
-	if owns := g != nil && g.Owner.Node == k.o.Cluster.Self(); !owns && m.last.Is != "" && !m.passive {
+	if !k.plan(s, k.id).Owner() && m.last.Is != "" && !m.passive {
 		if err := k.halt(ctx); err != nil {
 			k.o.Log.Warn("a copy that has left the cluster file runs on", "resource", k.id, "err", err)
 			return haltAgain
@@ -301,29 +271,35 @@ func (k *keeper) drop() {
 	}
 }
 
-// report tells the log how the copy was when it was looked at in a state, and people what has changed.
-func (k *keeper) report(ctx context.Context, seen *state.State, conf state.ResourceConfig, c resources.Copy) error {
-	w, now := word(seen, k.o.Cluster.Self(), conf, c), k.o.Cluster.State()
-	was := now.Copy(k.id, w.Node)
-	// A node may have been put into the set after it said that it has nothing.
-	if was != nil && *was == w && (w.Is != state.CopyLost || !removable(now.Replica(k.id), w.Node)) {
+// report writes the result of a check to the log if it has changed, and emits the event for it.
+func (k *keeper) report(ctx context.Context, p core.ReplicaPlan, c resources.Copy) error {
+	now := k.o.Cluster.State()
+	cmd, changed := p.Report(c, &now)
+	if !changed {
 		return nil
 	}
 	ctx, cancel := context.WithTimeout(ctx, sayTimeout)
 	defer cancel()
-	if err := k.say(ctx, state.ReplicaReport{Resource: k.id, Copy: w}); err != nil {
+	if err := k.o.Commit(ctx, cmd); err != nil {
 		return err
 	}
-	switch {
-	case was != nil && was.Is == w.Is && was.Why == w.Why:
-	case w.Is != state.CopyReady || w.Why != "":
-		k.Tell(plan.CopyReason(&conf, w))
-	case conf.Copies == state.Followed:
-		k.Tell(reason.New(reason.Leads, "node", string(w.Node), "resource", string(k.id)))
-	default:
-		k.Tell(reason.New(reason.CopyReady, "node", string(w.Node), "resource", string(k.id)))
+	if event := p.Event(now.Copy(k.id, cmd.Copy.Node), cmd.Copy); !event.IsZero() {
+		k.Tell(event)
 	}
 	return nil
+}
+
+// reportLag writes to the log how much the nodes outside the in-sync set lack.
+func (k *keeper) reportLag(ctx context.Context, c resources.Copy) {
+	if len(c.Lag) == 0 {
+		return
+	}
+	ctx, cancel := context.WithTimeout(ctx, sayTimeout)
+	defer cancel()
+	s := k.o.Cluster.State()
+	for _, cmd := range k.plan(&s, k.id).LagReports(c) {
+		_ = k.o.Commit(ctx, cmd) // The next check tries again.
+	}
 }
 
 // Tell makes an event.

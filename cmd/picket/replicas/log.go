@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"slices"
 	"strconv"
-	"time"
 
 	"github.com/picket-ha/picket/cmd/picket/cluster"
 	"github.com/picket-ha/picket/cmd/picket/control"
@@ -17,66 +16,21 @@ import (
 	"github.com/picket-ha/picket/resources"
 )
 
-// authored is a command that only one node may say.
-type authored interface {
-	state.Command
-	Author() ids.Node
-}
-
-const (
-	// askAgain is the pause before a leader is asked again, and askTimeout how long one is waited for: it may have died.
-	askAgain   = 20 * time.Millisecond
-	askTimeout = time.Second
-)
-
-// say has the leader commit a command, and returns when this node has applied it. It tries until it is refused or ctx
-// ends: each of these commands may be in the log twice.
-func (r *Replicas) say(ctx context.Context, cmd authored) error {
-	body, err := state.Encode(state.Entry{Cmd: cmd})
-	if err != nil {
-		return err
-	}
-	for {
-		index, err := r.sayOnce(ctx, cmd, body)
-		var e *control.Error
-		switch {
-		case err == nil:
-			return r.await(ctx, index)
-		case errors.As(err, &e) && e.Class == control.ClassRefused:
-			return errors.New(e.Text)
-		}
-		select {
-		case <-ctx.Done():
-			return fmt.Errorf("the cluster's log did not take it in time: %w", err)
-		case <-time.After(askAgain):
-		}
+// ReportByCall delivers an entry to a leader that may run a version before log format 9. The core sees the outcome in
+// the log, so the answer is not needed.
+func (r *Replicas) ReportByCall(ctx context.Context, leader ids.Node, entry []byte) {
+	if _, err := r.o.Cluster.CallIdempotent(ctx, leader, callSay, entry); err != nil {
+		r.o.Log.Debug("the leader did not accept the report of a replica", "leader", leader, "err", err)
 	}
 }
 
-func (r *Replicas) sayOnce(ctx context.Context, cmd authored, body []byte) (uint64, error) {
-	ctx, cancel := context.WithTimeout(ctx, askTimeout)
-	defer cancel()
-	c := r.o.Cluster
-	out, leader, err := cluster.AskLeader(ctx, c, c.CallIdempotent, callSay, body)
-	var remote *mesh.RemoteError
-	switch {
-	case errors.As(err, &remote):
-		return 0, cluster.FromRemote(remote)
-	case err != nil:
-		return 0, err
-	case leader == c.Self():
-		return c.Propose(ctx, cmd)
-	}
-	return strconv.ParseUint(string(out), 10, 64)
-}
-
-// answerSay commits what another node says in its own name.
+// answerSay commits an entry that another node has sent by ReportByCall. Older versions wait for the returned index.
 func (r *Replicas) answerSay(ctx context.Context, c cluster.Call) ([]byte, error) {
 	e, err := state.Decode(c.Body)
 	if err != nil {
 		return nil, err
 	}
-	if cmd, ok := e.Cmd.(authored); !ok || cmd.Author() != c.From {
+	if author := state.Author(e.Cmd); author == "" || author != c.From {
 		return nil, cluster.ToRemote(control.Refused("", fmt.Sprintf("%s may not say that", c.From), ""))
 	}
 	index, err := r.o.Cluster.Propose(ctx, e.Cmd)
@@ -113,42 +67,20 @@ func (k *keeper) me(s *state.State) (ids.Incarnation, error) {
 
 // Exclude takes a node out of the set.
 func (k *keeper) Exclude(ctx context.Context, n ids.Node, why string, lacks int64) error {
-	return k.set(ctx, state.ReplicaSet{Epoch: k.View().Epoch, Node: n, Why: why, Bytes: lacks})
+	s := k.o.Cluster.State()
+	if _, err := k.me(&s); err != nil {
+		return err
+	}
+	return k.o.Commit(ctx, k.plan(&s, k.id).Exclude(n, why, lacks))
 }
 
 // Include puts a node into the set.
 func (k *keeper) Include(ctx context.Context, n ids.Node, seen resources.View) error {
-	return k.set(ctx, state.ReplicaSet{Epoch: seen.Epoch, Node: n, Complete: true, Version: seen.Version})
-}
-
-func (k *keeper) set(ctx context.Context, cmd state.ReplicaSet) (err error) {
 	s := k.o.Cluster.State()
-	if cmd.Inc, err = k.me(&s); err != nil {
+	if _, err := k.me(&s); err != nil {
 		return err
 	}
-	cmd.Resource = k.id
-	return k.say(ctx, cmd)
-}
-
-// removable reports whether a node is in the set, and not alone.
-func removable(r *state.Replica, n ids.Node) bool {
-	return r != nil && len(r.Complete) > 1 && slices.Contains(r.Complete, n)
-}
-
-// leastLag is what a node has to lack before the log is told.
-const leastLag = 64 << 10
-
-// noteLag tells the log how much the nodes outside the set lack, each time that has doubled: after the death of the
-// owner nobody could say what a loss costs.
-func (k *keeper) noteLag(ctx context.Context, c resources.Copy) {
-	ctx, cancel := context.WithTimeout(ctx, sayTimeout)
-	defer cancel()
-	v := k.View()
-	for _, p := range v.Nodes {
-		if lag := c.Lag[p.Name]; v.Owner == v.Self && !p.Complete && lag >= max(leastLag, 2*p.Behind.Bytes) {
-			_ = k.Exclude(ctx, p.Name, "", lag) // the next look tries again
-		}
-	}
+	return k.o.Commit(ctx, k.plan(&s, k.id).Include(n, seen))
 }
 
 // SetAttribute sets or deletes an attribute, unless it is so already: agents set the same at every check.
@@ -172,7 +104,7 @@ func (k *keeper) SetAttribute(ctx context.Context, n ids.Node, name string, fore
 	if cmd.Delete && i < 0 || !cmd.Delete && i >= 0 && s.Attributes[i] == *a {
 		return nil
 	}
-	return k.say(ctx, cmd)
+	return k.o.Commit(ctx, cmd)
 }
 
 // message is a question to a copy, or its answer, with how far its sender has read the log. Its receiver reads as far

@@ -34,15 +34,17 @@ func (o owned) do(ctx context.Context, call func(resources.Replica) error) error
 	return call(x)
 }
 
-// Start promotes. The grant has asked for the set; a restart in place, after the loss of a disk, has not.
+// Start promotes the replica.
 func (o owned) Start(ctx context.Context, epoch ids.Epoch, adopt bool) error {
 	if o.conf.Everywhere() {
 		return nil
 	}
 	defer o.k.Wake()
 	return o.do(ctx, func(x resources.Replica) error {
-		if v := o.k.View(); o.conf.Copies == state.Promoted && !adopt && !v.Node(v.Self).Complete {
-			return fmt.Errorf("%s may lack acknowledged writes of %s", v.Self, o.name)
+		if s := o.k.o.Cluster.State(); o.conf.Copies == state.Promoted && !adopt {
+			if err := o.k.plan(&s, o.conf.ID).CheckPromotion(o.name); err != nil {
+				return err
+			}
 		}
 		o.k.change(func(m *made) { m.halted = false })
 		return x.Start(ctx, epoch, adopt)
@@ -67,7 +69,7 @@ func cleanUp(ctx context.Context, x resources.Replica) error {
 
 func (o owned) demote(ctx context.Context, stop func(context.Context, resources.Replica) error) error {
 	s := o.k.o.Cluster.State()
-	if g, _ := holder(&s, o.conf.ID); g != nil && unclones(g, &o.conf) {
+	if o.k.plan(&s, o.conf.ID).EndsClone(o.conf) {
 		return o.do(ctx, func(x resources.Replica) error { return x.Halt(ctx) })
 	}
 	if o.conf.Copies != state.Promoted {

@@ -8,9 +8,11 @@ import (
 	"fmt"
 	"log/slog"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/picket-ha/picket/cmd/picket/cluster"
+	"github.com/picket-ha/picket/consensus/core"
 	"github.com/picket-ha/picket/consensus/ids"
 	"github.com/picket-ha/picket/consensus/reason"
 	"github.com/picket-ha/picket/consensus/state"
@@ -23,6 +25,8 @@ type Options struct {
 	Log     *slog.Logger
 	// Session is the mark of this process: until the log has it, the state may be of long ago.
 	Session uint64
+	// Commit commits a command of a replica, and returns when this node has applied it.
+	Commit func(context.Context, state.Command) error
 	// Make makes the replica of a configuration. Nothing is run yet.
 	Make func(state.ResourceConfig, resources.Cluster) (resources.Replica, error)
 	// Silent are the nodes that this one does not hear.
@@ -37,18 +41,18 @@ type Options struct {
 
 // Replicas are the copies of this node.
 type Replicas struct {
-	o     Options
-	woken chan struct{}
+	o       Options
+	woken   chan struct{}
+	leaving atomic.Bool
 
 	mu      sync.Mutex
 	keepers map[ids.Resource]*keeper
 	applied chan struct{} // closed by the next entry
-	leaving bool
 }
 
 // The calls between nodes.
 const (
-	callSay  = "replica-say"  // an entry, to the leader
+	callSay  = "replica-say"  // an entry for the leader, until log format 9 is in force
 	callAsk  = "replica-ask"  // resources.Answerer
 	callLook = "replica-look" // Looks
 )
@@ -79,7 +83,7 @@ func (r *Replicas) Follow(ctx context.Context) error {
 	for {
 		if s := r.o.Cluster.State(); r.announced(&s) {
 			for _, x := range s.Replicas {
-				if _, ok := wanted(&s, r.o.Cluster.Self(), x.Resource); ok {
+				if r.plan(&s, x.Resource).Wanted {
 					r.keeper(x.Resource)
 				}
 			}
@@ -94,6 +98,13 @@ func (r *Replicas) Follow(ctx context.Context) error {
 		case <-r.woken:
 		}
 	}
+}
+
+// plan returns what a state requires of this node's replica of a resource.
+func (r *Replicas) plan(s *state.State, id ids.Resource) core.ReplicaPlan {
+	return core.PlanReplica(s, id, core.ReplicaFacts{
+		Self: r.o.Cluster.Self(), Silent: r.o.Silent(), Shadow: r.o.Shadow, Leaving: r.leaving.Load(),
+	})
 }
 
 // announced reports whether the state has this process, and so all that was decided before it.
@@ -129,9 +140,7 @@ func (r *Replicas) close() {
 
 // Leave stops the copies of a node that has given up its groups for a clean stop.
 func (r *Replicas) Leave(ctx context.Context) {
-	r.mu.Lock()
-	r.leaving = true
-	r.mu.Unlock()
+	r.leaving.Store(true)
 	var wg sync.WaitGroup
 	for _, k := range r.all() {
 		wg.Go(func() {

@@ -14,6 +14,7 @@ import (
 
 	"github.com/picket-ha/picket/cmd/picket/cluster"
 	"github.com/picket-ha/picket/cmd/picket/cluster/clustertest"
+	"github.com/picket-ha/picket/consensus/core"
 	"github.com/picket-ha/picket/consensus/ids"
 	"github.com/picket-ha/picket/consensus/reason"
 	"github.com/picket-ha/picket/consensus/state"
@@ -90,9 +91,13 @@ func play(t *testing.T, story func(w *world)) {
 			Cluster: w.log,
 			Log:     slog.New(slog.DiscardHandler),
 			Session: 7,
-			Make:    func(state.ResourceConfig, resources.Cluster) (resources.Replica, error) { return w.copy, nil },
-			Silent:  func() []ids.Node { return nil },
-			Tell:    func(_ ids.Group, r reason.Reason) { w.copy.with(func() { w.told = append(w.told, r.Code) }) },
+			Commit: func(ctx context.Context, cmd state.Command) error {
+				_, err := w.log.Propose(ctx, cmd)
+				return err
+			},
+			Make:   func(state.ResourceConfig, resources.Cluster) (resources.Replica, error) { return w.copy, nil },
+			Silent: func() []ids.Node { return nil },
+			Tell:   func(_ ids.Group, r reason.Reason) { w.copy.with(func() { w.told = append(w.told, r.Code) }) },
 		}, cluster.Calls{})
 		go func() { _ = w.r.Follow(t.Context()) }()
 		story(w)
@@ -214,7 +219,10 @@ func TestACopyAwaitsTheClonesBesideIt(t *testing.T) {
 			}},
 		})
 		w.apply()
-		if here, there := view(w.state(), "n1", data, nil), view(w.state(), "n2", data, nil); here.Awaits != "" || there.Awaits != clone {
+		view := func(n ids.Node) resources.View {
+			return core.PlanReplica(w.state(), data, core.ReplicaFacts{Self: n}).View
+		}
+		if here, there := view("n1"), view("n2"); here.Awaits != "" || there.Awaits != clone {
 			t.Errorf("n1, whose clone is ready, awaits %q, and n2 %q", here.Awaits, there.Awaits)
 		}
 	})
@@ -298,10 +306,6 @@ func TestTheSet(t *testing.T) {
 		if b, n := w.state().Replica(data).Lacks("n2"), w.state().Index-before; b.Bytes < 500<<20 || n > 12 || b.Why != "not connected" {
 			w.t.Errorf("%d entries say that n2 lacks %+v", n, b)
 		}
-		w.log.Led = ""
-		ctx, cancel := context.WithTimeout(w.t.Context(), time.Second)
-		defer cancel()
-		clustertest.Refused(w.t, k.Exclude(ctx, "n2", "", 0), "did not take it in time")
 	})
 }
 

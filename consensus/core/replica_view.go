@@ -1,4 +1,4 @@
-package replicas
+package core
 
 import (
 	"cmp"
@@ -11,8 +11,8 @@ import (
 	"github.com/picket-ha/picket/resources"
 )
 
-// holder is the group whose owner may have a resource running, and as what; nil for none.
-func holder(s *state.State, id ids.Resource) (*state.Group, *state.ResourceConfig) {
+// holdingGroup returns the group whose owner may be running a resource, and the configuration that it runs, or nil.
+func holdingGroup(s *state.State, id ids.Resource) (*state.Group, *state.ResourceConfig) {
 	for i := range s.Groups {
 		g := &s.Groups[i]
 		for _, list := range [][]state.ResourceConfig{g.Dropped, g.Held} {
@@ -24,12 +24,12 @@ func holder(s *state.State, id ids.Resource) (*state.Group, *state.ResourceConfi
 	return nil, nil
 }
 
-// wanted is the configuration of which a node is to have a copy. An owner keeps what it holds until it has stopped that,
-// and the others keep theirs as long as it is promoted: its writes wait for them.
-func wanted(s *state.State, self ids.Node, id ids.Resource) (state.ResourceConfig, bool) {
-	g, held := holder(s, id)
+// wantedReplica returns the configuration of the replica that a node should have. An owner keeps what it holds until it
+// has stopped it. The other nodes keep their replicas as long as there is a primary, because its writes wait for them.
+func wantedReplica(s *state.State, self ids.Node, id ids.Resource) (state.ResourceConfig, bool) {
+	g, held := holdingGroup(s, id)
 	if g != nil && g.Owner.Node == self {
-		return *held, held.Copies != "" && !unclones(g, held)
+		return *held, held.Copies != "" && !endsClone(g, held)
 	}
 	if gc := s.Config.Group(s.GroupOf(id)); gc != nil && gc.Resource(id) != nil {
 		c := *gc.Resource(id)
@@ -41,14 +41,14 @@ func wanted(s *state.State, self ids.Node, id ids.Resource) (state.ResourceConfi
 	return state.ResourceConfig{}, false
 }
 
-// unclones reports whether the owner is about to run as a plain resource what it holds as a clone.
-func unclones(g *state.Group, held *state.ResourceConfig) bool {
+// endsClone reports whether the owner is about to run as a plain resource what it holds as a clone.
+func endsClone(g *state.Group, held *state.ResourceConfig) bool {
 	plain := func(r state.ResourceConfig) bool { return r.ID == held.ID && r.Copies == "" }
 	return held.Copies == state.Cloned && slices.ContainsFunc(g.Held, plain)
 }
 
-// neighbours are the clones that start before a resource of a group, and those that start after it.
-func neighbours(gc *state.GroupConfig, id ids.Resource) (before, after []ids.Resource) {
+// neighboringClones returns the clones that start before a resource of a group, and those that start after it.
+func neighboringClones(gc *state.GroupConfig, id ids.Resource) (before, after []ids.Resource) {
 	if gc == nil || gc.Parallel {
 		return nil, nil
 	}
@@ -63,22 +63,22 @@ func neighbours(gc *state.GroupConfig, id ids.Resource) (before, after []ids.Res
 	return before, after
 }
 
-// needed reports whether a node owns a group that needs the clones of another, or of itself.
-func needed(s *state.State, n ids.Node, clones ids.Group) bool {
+// needsClones reports whether a node owns a group that needs the clones of another, or of itself.
+func needsClones(s *state.State, n ids.Node, clones ids.Group) bool {
 	return slices.ContainsFunc(s.Config.Groups, func(gc state.GroupConfig) bool {
 		return (gc.Name == clones || slices.Contains(gc.Beside, clones)) && s.Group(gc.Name).Owner.Node == n
 	})
 }
 
-// view is what a state says of a resource to a node.
-func view(s *state.State, self ids.Node, id ids.Resource, silent []ids.Node) resources.View {
+// replicaView returns what a state tells a node about a resource.
+func replicaView(s *state.State, self ids.Node, id ids.Resource, silent []ids.Node) resources.View {
 	v := resources.View{Self: self, Group: s.GroupOf(id)}
 	x, me := s.Replica(id), s.Node(self)
 	if x == nil || me == nil {
 		return v
 	}
 	g := s.Group(v.Group)
-	if h, _ := holder(s, id); h != nil {
+	if h, _ := holdingGroup(s, id); h != nil {
 		v.Owner, v.Epoch = h.Owner.Node, h.Epoch
 		v.Leaving = h.Phase != state.PhaseGranted && h.Phase != state.PhaseStarted
 	}
@@ -86,12 +86,12 @@ func view(s *state.State, self ids.Node, id ids.Resource, silent []ids.Node) res
 	// A group that was brought as a stopped one may still be run by another cluster manager.
 	v.Passive = g.Unmanaged || me.Maintenance || g.Stopped && g.LastEpoch == 0
 	v.Standby = me.Standby
-	v.Config, _ = wanted(s, self, id)
+	v.Config, _ = wantedReplica(s, self, id)
 	start, stop := time.Minute, time.Minute
 	var names []ids.Node
 	if gc := s.Config.Group(v.Group); gc != nil {
 		names, start, stop = slices.Clone(gc.Nodes), gc.StartTimeout, gc.StopTimeout
-		before, _ := neighbours(gc, id)
+		before, _ := neighboringClones(gc, id)
 		for r := range s.Config.Needs(&state.GroupConfig{Beside: gc.Beside}) {
 			before = append(before, r.ID)
 		}
@@ -109,7 +109,7 @@ func view(s *state.State, self ids.Node, id ids.Resource, silent []ids.Node) res
 	}
 	for _, name := range names {
 		if n := s.Node(name); n != nil {
-			v.Nodes = append(v.Nodes, peer(s, x, n, silent))
+			v.Nodes = append(v.Nodes, replicaPeer(s, x, n, silent))
 		}
 	}
 	for _, a := range s.Attributes {
@@ -120,7 +120,7 @@ func view(s *state.State, self ids.Node, id ids.Resource, silent []ids.Node) res
 	return v
 }
 
-func peer(s *state.State, x *state.Replica, n *state.Node, silent []ids.Node) resources.Peer {
+func replicaPeer(s *state.State, x *state.Replica, n *state.Node, silent []ids.Node) resources.Peer {
 	p := resources.Peer{
 		Name:     n.Name,
 		Up:       !n.Up.IsZero() && !n.Left && !s.IsCondemned(n.Name, n.Up.Boot) && !slices.Contains(silent, n.Name),
@@ -138,21 +138,4 @@ func peer(s *state.State, x *state.Replica, n *state.Node, silent []ids.Node) re
 		}
 	}
 	return p
-}
-
-// word is what a node tells the log of a copy that it has looked at in a state. What is not asked for then stays as it
-// was, so that nothing is written while all is well.
-func word(s *state.State, self ids.Node, conf state.ResourceConfig, c resources.Copy) state.Copy {
-	id := conf.ID
-	w := state.Copy{Node: self, Boot: s.Node(self).Up.Boot, Is: c.Is, Why: c.Why, Primary: c.Primary}
-	if was := s.Copy(id, self); was != nil {
-		w.After, w.Score = was.After, was.Score
-	}
-	if g := s.Group(s.GroupOf(id)); g != nil && g.Epoch == 0 && conf.Copies == state.Promoted {
-		w.After, w.Score = g.LastEpoch, c.Score
-	}
-	if x := s.Replica(id); x != nil && x.Version == 0 {
-		w.Origin = c.Origin
-	}
-	return w.Clipped()
 }

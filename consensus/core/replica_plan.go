@@ -1,0 +1,167 @@
+package core
+
+import (
+	"fmt"
+	"slices"
+
+	"github.com/picket-ha/picket/consensus/ids"
+	"github.com/picket-ha/picket/consensus/plan"
+	"github.com/picket-ha/picket/consensus/reason"
+	"github.com/picket-ha/picket/consensus/state"
+	"github.com/picket-ha/picket/resources"
+)
+
+// ReplicaFacts is what a node knows about itself and its peers apart from the log.
+type ReplicaFacts struct {
+	Self ids.Node
+	// Silent lists the nodes that this node does not hear.
+	Silent []ids.Node
+	// Shadow is set in a shadow cluster, which only observes.
+	Shadow bool
+	// Leaving is set once the node has given up its groups for a clean shutdown.
+	Leaving bool
+}
+
+// ReplicaPlan is what one state of the log requires of one node's replica of a resource. The daemon and the simulator
+// both take every decision about a replica from it. Unlike the rest of the core it is not driven by Step, because it
+// must be computed while the caller has exclusive access to the replica: otherwise a promotion could happen between
+// reading the state and checking the replica, and be mistaken for an unexpected primary.
+type ReplicaPlan struct {
+	// Wanted reports whether the node should have a replica, and Config is its configuration.
+	Wanted bool
+	Config state.ResourceConfig
+	// View is what the resource is told.
+	View resources.View
+
+	id      ids.Resource
+	state   *state.State
+	leaving bool
+}
+
+// PlanReplica returns the plan for a node's replica of a resource.
+func PlanReplica(s *state.State, id ids.Resource, f ReplicaFacts) ReplicaPlan {
+	p := ReplicaPlan{View: replicaView(s, f.Self, id, f.Silent), id: id, state: s, leaving: f.Leaving}
+	p.Config, p.Wanted = wantedReplica(s, f.Self, id)
+	p.View.Passive = p.View.Passive || f.Shadow
+	return p
+}
+
+// Owner reports whether this node owns the group that holds the resource.
+func (p ReplicaPlan) Owner() bool {
+	g, _ := holdingGroup(p.state, p.id)
+	return g != nil && g.Owner.Node == p.View.Self
+}
+
+// EndsClone reports whether the owner is about to run as a plain resource what it holds as the given clone.
+func (p ReplicaPlan) EndsClone(held state.ResourceConfig) bool {
+	g, _ := holdingGroup(p.state, p.id)
+	return g != nil && endsClone(g, &held)
+}
+
+// LaterClones returns the clones that start after this one and must stop before it. The result is false if the resource
+// is not a clone in the cluster configuration.
+func (p ReplicaPlan) LaterClones() ([]ids.Resource, bool) {
+	gc := p.state.Config.Group(p.View.Group)
+	if gc == nil || gc.Resource(p.id) == nil || p.Config.Copies != state.Cloned {
+		return nil, false
+	}
+	_, after := neighboringClones(gc, p.id)
+	return after, true
+}
+
+// MustStop reports whether the replica must be stopped although the cluster configuration contains it.
+func (p ReplicaPlan) MustStop() bool {
+	v, g := p.View, p.state.Group(p.View.Group)
+	switch {
+	case v.Passive:
+		return false
+	case p.leaving && v.Owner != v.Self && (v.Founded || p.Config.Copies != state.Promoted):
+		return true // Before the first grant, a replica may be the primary that the cluster is about to adopt.
+	case g == nil:
+		return false
+	case v.Config.Copies == state.Cloned:
+		return (g.Stopped || v.Standby) && !needsClones(p.state, v.Self, v.Group)
+	}
+	return g.Stopped && v.Owner == ""
+}
+
+// MustDemote reports whether a check has found a primary that the cluster did not promote and will not adopt.
+func (p ReplicaPlan) MustDemote(c resources.Copy) bool {
+	v := p.View
+	return c.Primary && p.Config.Copies == state.Promoted && v.Founded && v.Owner != v.Self && !v.Passive && !p.adopts()
+}
+
+// adopts reports whether this node's primary is about to be taken over as it runs, because an operator has chosen its
+// data or because it ran here before the group was managed.
+func (p ReplicaPlan) adopts() bool {
+	v, g := p.View, p.state.Group(p.View.Group)
+	return v.Owner == "" && v.Node(v.Self).Complete && (g.LastEpoch == 0 || g.MoveTo == v.Self)
+}
+
+// CheckPromotion returns an error if the owner must not promote its replica now. The grant has checked the same
+// conditions, but a restart in place happens under an old grant.
+func (p ReplicaPlan) CheckPromotion(name string) error {
+	if v := p.View; !v.Node(v.Self).Complete {
+		return fmt.Errorf("%s may lack acknowledged writes of %s", v.Self, name)
+	}
+	return nil
+}
+
+// Report returns the log entry that describes the result of a check, which was made under this plan. The result is
+// false if the current state already shows it, so that nothing is written while nothing changes.
+func (p ReplicaPlan) Report(c resources.Copy, now *state.State) (state.ReplicaReport, bool) {
+	s, self := p.state, p.View.Self
+	w := state.Copy{Node: self, Boot: s.Node(self).Up.Boot, Is: c.Is, Why: c.Why, Primary: c.Primary}
+	if was := s.Copy(p.id, self); was != nil {
+		w.After, w.Score = was.After, was.Score
+	}
+	if g := s.Group(p.View.Group); g != nil && g.Epoch == 0 && p.Config.Copies == state.Promoted {
+		w.After, w.Score = g.LastEpoch, c.Score
+	}
+	if x := s.Replica(p.id); x != nil && x.Version == 0 {
+		w.Origin = c.Origin
+	}
+	w = w.Clipped()
+	was, x := now.Copy(p.id, self), now.Replica(p.id)
+	// A node may have been added to the in-sync set after it reported that its data is lost.
+	mustLeave := w.Is == state.CopyLost && x != nil && len(x.Complete) > 1 && slices.Contains(x.Complete, self)
+	return state.ReplicaReport{Resource: p.id, Copy: w}, was == nil || *was != w || mustLeave
+}
+
+// Event returns the event for a report that replaces an earlier one, which may be nil. It returns the zero Reason if
+// nothing has changed that an administrator would want to know.
+func (p ReplicaPlan) Event(was *state.Copy, now state.Copy) reason.Reason {
+	switch {
+	case was != nil && was.Is == now.Is && was.Why == now.Why:
+		return reason.Reason{}
+	case now.Is != state.CopyReady || now.Why != "":
+		return plan.CopyReason(&p.Config, now)
+	case p.Config.Copies == state.Followed:
+		return reason.New(reason.Leads, "node", string(now.Node), "resource", string(p.id))
+	}
+	return reason.New(reason.CopyReady, "node", string(now.Node), "resource", string(p.id))
+}
+
+// minReportedLag is the smallest lag, in bytes, that is written to the log.
+const minReportedLag = 64 << 10
+
+// LagReports returns the entries that record how much the nodes outside the in-sync set lack, each time that the amount
+// has doubled. After the owner has died, nobody else could tell an operator what a loss would cost.
+func (p ReplicaPlan) LagReports(c resources.Copy) (out []state.ReplicaSet) {
+	for _, n := range p.View.Nodes {
+		if lag := c.Lag[n.Name]; p.View.Owner == p.View.Self && !n.Complete && lag >= max(minReportedLag, 2*n.Behind.Bytes) {
+			out = append(out, p.Exclude(n.Name, "", lag))
+		}
+	}
+	return out
+}
+
+// Exclude returns the entry that removes a node from the in-sync set.
+func (p ReplicaPlan) Exclude(n ids.Node, why string, lacks int64) state.ReplicaSet {
+	return state.ReplicaSet{Resource: p.id, Inc: p.state.Node(p.View.Self).Up, Epoch: p.View.Epoch, Node: n, Why: why, Bytes: lacks}
+}
+
+// Include returns the entry that adds a node to the in-sync set, provided that the set has not changed since the given view.
+func (p ReplicaPlan) Include(n ids.Node, seen resources.View) state.ReplicaSet {
+	return state.ReplicaSet{Resource: p.id, Inc: p.state.Node(p.View.Self).Up, Epoch: seen.Epoch, Node: n, Complete: true, Version: seen.Version}
+}

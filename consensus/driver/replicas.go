@@ -1,0 +1,66 @@
+package driver
+
+import (
+	"context"
+	"errors"
+	"fmt"
+
+	"github.com/picket-ha/picket/consensus/core"
+	"github.com/picket-ha/picket/consensus/reason"
+	"github.com/picket-ha/picket/consensus/state"
+)
+
+// CommitReplica commits a command of one of this node's replicas (see core.ReplicaRequest), and returns when this node
+// has applied it. After an error other than a refusal, the command may still be committed.
+func (d *Driver) CommitReplica(ctx context.Context, cmd state.Command, after uint64) error {
+	answer := make(chan reason.Reason, 1)
+	d.mu.Lock()
+	d.token++
+	token := d.token
+	d.replicas[token] = answer
+	d.mu.Unlock()
+	defer func() {
+		d.mu.Lock()
+		delete(d.replicas, token)
+		d.mu.Unlock()
+	}()
+	d.post(core.ReplicaRequest{Token: token, Cmd: cmd, After: after})
+	select {
+	case why := <-answer:
+		if !why.IsZero() {
+			return errors.New(why.Text())
+		}
+		return nil
+	case <-ctx.Done():
+		d.post(core.ReplicaAbandoned{Token: token})
+		return fmt.Errorf("the cluster did not commit the change in time: %w", ctx.Err())
+	case <-d.ctx.Done():
+		return d.ctx.Err()
+	}
+}
+
+func (d *Driver) answerReplica(a core.ReplicaAnswer) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	if answer := d.replicas[a.Token]; answer != nil {
+		delete(d.replicas, a.Token)
+		answer <- a.Refused // The channel has room for the one answer.
+	}
+}
+
+// reportByCall makes the call unless the same one is in progress, because the leader would commit each of them.
+func (d *Driver) reportByCall(a core.ReportByCall) {
+	key := string(a.To) + " " + string(a.Entry)
+	if d.o.ReportByCall == nil {
+		return
+	}
+	if _, busy := d.calls.LoadOrStore(key, nil); busy {
+		return
+	}
+	d.spawn(func() {
+		defer d.calls.Delete(key)
+		ctx, cancel := context.WithTimeout(d.ctx, sendTimeout)
+		defer cancel()
+		d.o.ReportByCall(ctx, a.To, a.Entry)
+	})
+}

@@ -177,6 +177,7 @@ func (w *World) checkEntry(old, st state.State, index uint64, e state.Entry, r s
 		return
 	}
 	w.spring(fmt.Sprintf("%T", e.Cmd))
+	w.checkReplicaEntry(old, index, e.Cmd)
 	switch cmd := e.Cmd.(type) {
 	case state.Raise:
 		w.raised()
@@ -193,7 +194,7 @@ func (w *World) checkEntry(old, st state.State, index uint64, e state.Entry, r s
 	case state.NodeQuarantine:
 		w.stats.Quarantined++
 	case state.NodeUp:
-		if st.NextFormat() != 0 {
+		if st.NextFormat() != 0 && !w.opt.Format8 {
 			w.finalize()
 		}
 		w.checkCondemned(old, index, cmd.Node, cmd.Boot, "announces itself")

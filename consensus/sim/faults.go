@@ -23,6 +23,14 @@ func (w *World) disturb() {
 		w.operatorActs()
 		return
 	}
+	if w.opt.Operator && w.chance(25) {
+		w.operatorInitiative()
+		return
+	}
+	if w.opt.Replicas && w.chance(30) {
+		w.databaseFault()
+		return
+	}
 	if !w.gentle && w.opt.Changes && w.chance(15) {
 		w.regroup()
 		return

@@ -67,6 +67,7 @@ func (w *World) config() state.Config {
 		}
 		c.Groups = append(c.Groups, g)
 	}
+	w.replicated(&c)
 	w.mislead(&c)
 	w.disks(&c)
 	w.policies(&c)
@@ -119,7 +120,10 @@ func (w *World) found() {
 		}
 		log = append(log, entry{cmd: b})
 	}
-	if !w.opt.Older {
+	switch {
+	case w.opt.Format8:
+		add(state.Raise{To: 8})
+	case !w.opt.Older:
 		add(state.Raise{To: state.Format})
 	}
 	for i, m := range w.machines {
@@ -146,7 +150,7 @@ func (w *World) found() {
 
 // admission is a token, and the join of a machine by it.
 func (m *machine) admission() (state.TokenMint, state.NodeAdmit) {
-	hash := strings.Repeat(fmt.Sprintf("%02x", m.index+1), 32)
+	hash := strings.Repeat(fmt.Sprintf("%02x", (m.index+1+4*m.joins)%256), 32)
 	a := state.NodeAdmit{Name: m.name, Role: m.role, TokenHash: hash}
 	for k := range m.nics {
 		a.Links = append(a.Links, state.LinkAddr{Interface: nicName(k), Addr: fmt.Sprintf("10.0.%d.%d", k, m.index+1)})

@@ -71,6 +71,9 @@ func (s *server) changeVote(a core.ChangeVote) {
 	}
 	w.say("raft: %s changes the third vote to %s %s", s.p.m.name, a.To.Epoch, a.To.Place)
 	w.stats.Renewed++
+	if a.To.Place == vote.Nowhere {
+		w.voteMoved = w.now
+	}
 	w.spring("core.ChangeVote")
 	s.append(entry{servers: s.conf, vote: a.To}, done)
 }
@@ -78,15 +81,15 @@ func (s *server) changeVote(a core.ChangeVote) {
 // checkLeader judges who begins to lead: it has all that was ever committed.
 func (w *World) checkLeader(s *server) {
 	if !s.complete() {
-		w.violation("AN OLD LOG DECIDES: %s leads without entry %d", s.p.m.name, len(w.ledger.entries))
+		w.checkOldLog(s)
 	}
-	w.elected = w.now
+	w.elected, w.leads = w.now, s.p.m
 }
 
 // complete reports whether a server has every entry that was committed anywhere.
 func (s *server) complete() bool {
 	all := s.p.m.w.ledger.entries
-	term, ok := s.termAt(uint64(len(all)))
+	term, ok := s.d.termOf(uint64(len(all)))
 	return len(all) == 0 || ok && term == all[len(all)-1].term
 }
 
@@ -186,11 +189,11 @@ func (w *World) address() string {
 }
 
 // overrule is an operator who finds one machine dark and the other waiting. He leaves it dark until all is mended, and
-// does not overrule one that went on alone: the log of this world has one history.
+// does not overrule one that went on alone. The operator of Options.Operator has no such limits.
 func (w *World) overrule() {
 	m := w.any()
 	o, p := w.other(m), m.proc
-	if p == nil || len(w.machines) != 2 || o.on || o.warm || o.image || !p.raft.complete() || p.raft.speaks() {
+	if p == nil || w.opt.Operator || len(w.machines) != 2 || o.on || o.warm || o.image || !p.raft.complete() || p.raft.speaks() {
 		return
 	}
 	w.say("operator: %s is off, and stays off", o.name)

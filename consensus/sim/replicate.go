@@ -19,6 +19,7 @@ type appendMsg struct {
 	commit    uint64
 	round     uint64
 	snap      *disk
+	log       disk // The leader's whole log, which stands for the search backwards to a common entry.
 }
 
 // replicateUnlessMute sends heartbeats while a write hangs, until that is too long.
@@ -53,10 +54,11 @@ func (s *server) feed(to ids.Node) {
 	if s.next[to] == 0 {
 		s.next[to] = 1
 	}
-	msg := appendMsg{from: s.p.m.name, term: s.d.term, commit: s.commit, round: s.roundN, prevIndex: s.next[to] - 1}
+	msg := appendMsg{from: s.p.m.name, term: s.d.term, commit: s.commit, round: s.roundN, prevIndex: s.next[to] - 1, log: *s.d}
 	t, ok := s.termAt(msg.prevIndex)
 	if !ok {
-		snap := disk{snapIndex: s.d.snapIndex, snapTerm: s.d.snapTerm, snapState: s.d.snapState, snapConf: s.d.snapConf, snapVote: s.d.snapVote}
+		snap := disk{snapIndex: s.d.snapIndex, snapTerm: s.d.snapTerm, snapTerms: slices.Clip(s.d.snapTerms),
+			snapState: s.d.snapState, snapConf: s.d.snapConf, snapVote: s.d.snapVote}
 		msg.snap = &snap
 	} else {
 		msg.prevTerm = t
@@ -102,6 +104,9 @@ func (s *server) take(m appendMsg) (ok bool, match, hint uint64) {
 	if m.snap != nil {
 		return true, s.install(m.snap), 0
 	}
+	if w.opt.Operator && s.forks(&m.log) {
+		return false, 0, 0
+	}
 	if t, have := s.termAt(m.prevIndex); m.prevIndex < s.d.snapIndex || !have || t != m.prevTerm {
 		if m.prevIndex < s.d.snapIndex {
 			return true, s.d.snapIndex, 0 // all of it is committed here
@@ -134,7 +139,7 @@ func (s *server) take(m appendMsg) (ok bool, match, hint uint64) {
 // install replaces the whole log and state by a snapshot.
 func (s *server) install(d *disk) uint64 {
 	w := s.p.m.w
-	if d.snapIndex <= s.commit {
+	if d.snapIndex <= s.commit { // A forked log is found by the next entries.
 		return s.commit
 	}
 	st, err := state.DecodeState(d.snapState)
@@ -238,6 +243,7 @@ func (s *server) applyOne(e entry) {
 	if s.p.dead {
 		return
 	}
+	s.p.keeper.wake()
 	switch en.Cmd.(type) {
 	case state.NodeAdmit, state.NodeRemove:
 		s.p.setPaths()
@@ -253,6 +259,7 @@ func (s *server) compact() {
 		return
 	}
 	for _, e := range s.d.log[:s.applied-s.d.snapIndex] {
+		s.d.snapTerms = append(s.d.snapTerms, e.term)
 		if e.servers != nil {
 			s.d.snapConf, s.d.snapVote = e.servers, e.vote
 		}

@@ -4,6 +4,7 @@ import (
 	"flag"
 	"fmt"
 	"os"
+	"reflect"
 	"runtime"
 	"strconv"
 	"strings"
@@ -104,45 +105,11 @@ func report(t *testing.T, seed uint64, r Result) {
 }
 
 func add(a, b Stats) Stats {
-	return Stats{
-		a.Events + b.Events,
-		a.Entries + b.Entries,
-		a.Grants + b.Grants,
-		a.Fences + b.Fences,
-		a.PowerOffs + b.PowerOffs,
-		a.Starts + b.Starts,
-		a.Elections + b.Elections,
-		a.Snapshots + b.Snapshots,
-		a.Unknown + b.Unknown,
-		a.Refused + b.Refused,
-		a.Relayed + b.Relayed,
-		a.DiskFaults + b.DiskFaults,
-		a.LogFaults + b.LogFaults,
-		a.Reconfigured + b.Reconfigured,
-		a.Expired + b.Expired,
-		a.Quarantined + b.Quarantined,
-		a.Feeds + b.Feeds,
-		a.Relaxed + b.Relaxed,
-		a.Struck + b.Struck,
-		a.ByWatchdog + b.ByWatchdog,
-		a.Lapsed + b.Lapsed,
-		a.ByExpiry + b.ByExpiry,
-		a.ShutOut + b.ShutOut,
-		a.Woken + b.Woken,
-		a.Unseen + b.Unseen,
-		a.Late + b.Late,
-		a.WaysFaults + b.WaysFaults,
-		a.Remounted + b.Remounted,
-		a.Severed + b.Severed,
-		a.Hangs + b.Hangs,
-		a.Unread + b.Unread,
-		a.Alone + b.Alone,
-		a.Raced + b.Raced,
-		a.Renewed + b.Renewed,
-		a.Overruled + b.Overruled,
-		a.Regrouped + b.Regrouped,
-		a.StoreFaults + b.StoreFaults,
+	sum, more := reflect.ValueOf(&a).Elem(), reflect.ValueOf(b)
+	for i := range sum.NumField() {
+		sum.Field(i).SetInt(sum.Field(i).Int() + more.Field(i).Int())
 	}
+	return a
 }
 
 // TestSameSeedSameTrace runs seeds twice: everything that happened must be the same. The slow tier covers every class,

@@ -1,0 +1,215 @@
+package sim
+
+import (
+	"slices"
+	"time"
+
+	"github.com/picket-ha/picket/consensus/ids"
+	"github.com/picket-ha/picket/consensus/state"
+)
+
+// The replicated resource of a world with Options.Replicas, and the group that contains it.
+const (
+	dataResource ids.Resource = "ocf:sim:database"
+	dataGroup    ids.Group    = "db"
+)
+
+const (
+	// writeEvery is the interval at which clients write and primaries ship their writes.
+	writeEvery = 200 * time.Millisecond
+	// writeSize is the size of one write in bytes.
+	writeSize = 32 << 10
+	// maxUnacknowledged is the number of clients, each of which waits for its write.
+	maxUnacknowledged = 3
+	// maxAsyncLag is the max_loss of asynchronous replication, in writes.
+	maxAsyncLag = 12
+)
+
+// write is one transaction.
+type write struct {
+	id    int       // unique in a world
+	pos   int       // its index in every history that contains it
+	epoch ids.Epoch // of the primary that accepted it
+}
+
+// history is the sequence of writes in a database. Histories share memory; see upTo.
+type history []write
+
+func (h history) has(w write) bool { return w.pos < len(h) && h[w.pos].id == w.id }
+
+// extends reports whether h begins with all of prefix.
+func (h history) extends(prefix history) bool {
+	return len(prefix) == 0 || h.has(prefix[len(prefix)-1])
+}
+
+// upTo returns the first n writes, as a history that can be extended without changing h.
+func (h history) upTo(n int) history { return slices.Clip(h[:min(n, len(h))]) }
+
+// common returns the writes that h shares with other.
+func (h history) common(other history) history {
+	n := min(len(h), len(other))
+	for !other.extends(h[:n]) {
+		n--
+	}
+	return h.upTo(n)
+}
+
+// database is one machine's data disk and the server that runs on it. Like a real server, it outlives the daemon.
+type database struct {
+	data history
+	// damage says why the disk does not hold what picket left there, or is empty. damagedAt is the log index at that time.
+	damage    string
+	damagedAt uint64
+	unmounted bool
+	hung      bool // Every access to the disk blocks.
+	stalled   bool // It receives nothing, although the network works.
+
+	dbServer
+}
+
+// dbServer is the part of a database that does not survive a reboot.
+type dbServer struct {
+	running  bool
+	upstream *primary // The primary that it follows, or nil.
+	copying  bool     // It receives a new copy, and is incomplete until that ends.
+	primary  *primary // Set while it is the primary.
+}
+
+// primary is one period in which a machine accepts writes.
+type primary struct {
+	m      *machine
+	epoch  ids.Epoch
+	byHand bool // An operator promoted it, so its writes do not count.
+	// data is all that it has accepted. Its own disk has the same, unless that has failed.
+	data     history
+	answered int // The writes before this position need no acknowledgement.
+	peers    map[ids.Node]*standby
+}
+
+// standby is what a primary knows about another node.
+type standby struct {
+	awaited  bool          // Acknowledgements wait for it.
+	barrier  int           // The length of the history when they began to wait.
+	received int           // The number of writes that it has confirmed.
+	current  time.Duration // When it was last connected and had received everything older than one round.
+}
+
+func (p *primary) standby(n ids.Node) *standby {
+	if p.peers[n] == nil {
+		p.peers[n] = &standby{current: p.m.w.now}
+	}
+	return p.peers[n]
+}
+
+// replicated adds the database to the first group.
+func (w *World) replicated(c *state.Config) {
+	if w.opt.Replicas {
+		c.Groups[0].Resources = slices.Insert(c.Groups[0].Resources, 0, state.ResourceConfig{
+			ID: dataResource, Copies: state.Promoted, Monitor: time.Second, OCF: &state.OCFResource{Provider: "sim", Agent: "database"},
+		})
+	}
+}
+
+// serveClients runs one round of replication and writes on every primary. Clients write wherever they find one.
+func (w *World) serveClients() {
+	for _, m := range w.machines {
+		if p := m.db.primary; p != nil && m.on && !m.frozen && !m.db.hung {
+			p.ship()
+			p.acknowledge()
+			p.accept()
+		}
+	}
+	w.after(writeEvery, w.serveClients)
+}
+
+// reaches reports whether a machine receives the writes of a primary now.
+func (p *primary) reaches(m *machine) bool {
+	db := &m.db
+	return db.upstream == p && !db.stalled && !db.hung && !m.frozen && m.w.stream(p.m, m)
+}
+
+// ship sends some writes to every standby, and lets a primary whose disk was replaced copy the data back from one.
+func (p *primary) ship() {
+	w := p.m.w
+	for _, m := range w.machines {
+		if !p.reaches(m) {
+			continue
+		}
+		db, s := &m.db, p.standby(m.name)
+		db.data = p.data.upTo(len(db.data) + 1 + w.rng.IntN(8) + (len(p.data)-len(db.data))/8)
+		if s.received = len(db.data); s.received < len(p.data) {
+			continue
+		}
+		s.current = w.now
+		if db.copying {
+			db.copying, db.damage = false, ""
+		}
+		if own := &p.m.db; own.copying {
+			w.say("%s: its new disk has all data", p.m.name)
+			own.data, own.copying, own.damage = p.data, false, ""
+		}
+	}
+}
+
+// acknowledge answers the clients whose writes have reached every awaited standby.
+func (p *primary) acknowledge() {
+	w, safe, copies := p.m.w, len(p.data), 0
+	for _, m := range w.machines {
+		if s := p.peers[m.name]; s != nil && s.awaited && !w.opt.Async {
+			safe, copies = min(safe, s.received), copies+1
+		}
+	}
+	if p.m.db.damage != "" && copies == 0 {
+		return // Without a disk or a standby, nothing is stored anywhere.
+	}
+	for ; p.answered < safe; p.answered++ {
+		if !p.byHand {
+			w.acknowledged(p.data[p.answered])
+		}
+	}
+}
+
+// accept takes a new write from a client.
+func (p *primary) accept() {
+	w := p.m.w
+	if len(p.data)-p.answered >= maxUnacknowledged || !w.chance(80) {
+		return
+	}
+	w.clients.written++
+	p.data = append(p.data, write{id: w.clients.written, pos: len(p.data), epoch: p.epoch})
+	if p.m.db.damage == "" {
+		p.m.db.data = p.data
+	}
+	if w.opt.Async {
+		p.acknowledge()
+	}
+}
+
+// becomePrimary makes a machine's server accept writes.
+func (m *machine) becomePrimary(epoch ids.Epoch, byHand bool) *primary {
+	data := m.db.data.upTo(len(m.db.data))
+	m.db.dbServer = dbServer{running: true}
+	m.db.primary = &primary{m: m, epoch: epoch, byHand: byHand, data: data, answered: len(data), peers: map[ids.Node]*standby{}}
+	return m.db.primary
+}
+
+// endPrimary makes a machine's server stop accepting writes, and disconnects its standbys.
+func (m *machine) endPrimary() {
+	p := m.db.primary
+	if p == nil {
+		return
+	}
+	m.db.primary, m.db.copying = nil, false
+	delete(m.runs, dataResource)
+	for _, o := range m.w.machines {
+		if o.db.upstream == p {
+			o.db.upstream, o.db.copying = nil, false
+		}
+	}
+}
+
+// stopDatabase ends a machine's server.
+func (m *machine) stopDatabase() {
+	m.endPrimary()
+	m.db.dbServer = dbServer{}
+}

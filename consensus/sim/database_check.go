@@ -1,0 +1,149 @@
+package sim
+
+import (
+	"slices"
+	"time"
+
+	"github.com/picket-ha/picket/consensus/ids"
+	"github.com/picket-ha/picket/consensus/state"
+)
+
+// clients is what the clients of the database know. The checks in this file compare it with the disks, and never rely on
+// the in-sync set.
+type clients struct {
+	written int
+	// owed lists the acknowledged writes that must survive, oldest first.
+	owed []acknowledgement
+	// last is the time of the newest acknowledgement.
+	last time.Duration
+	// switchover is the epoch of a primary that was demoted in good order, and drained says that its release was
+	// committed. Until the next promotion, even asynchronous replication may then lose nothing.
+	switchover ids.Epoch
+	demotedBy  *process
+	drained    bool
+}
+
+type acknowledgement struct {
+	write
+	at time.Duration
+}
+
+func (w *World) acknowledged(x write) {
+	w.stats.Acknowledged++
+	w.clients.owed, w.clients.last = append(w.clients.owed, acknowledgement{x, w.now}), w.now
+}
+
+// missing returns the acknowledged writes that a machine's disk lacks.
+func (w *World) missing(m *machine) []acknowledgement {
+	return slices.DeleteFunc(slices.Clone(w.clients.owed), func(a acknowledgement) bool { return m.db.data.has(a.write) })
+}
+
+// writeOff gives up the acknowledged writes that a machine lacks.
+func (w *World) writeOff(m *machine) {
+	w.clients.owed = slices.DeleteFunc(w.clients.owed, func(a acknowledgement) bool { return !m.db.data.has(a.write) })
+}
+
+// checkPromotion judges a promotion at the moment at which it takes effect.
+func (w *World) checkPromotion(p *process) {
+	m := p.m
+	w.stats.Promotions++
+	for _, o := range w.machines {
+		switch other := o.db.primary; {
+		case o == m || other == nil:
+		case !other.byHand:
+			w.violation("TWO PRIMARIES: %s is promoted while %s is the primary", m.name, o.name)
+		case m.db.primary == nil && reportsPrimary(&p.raft.st, o):
+			w.violation("TWO PRIMARIES: %s is promoted although %s has reported that it is a primary", m.name, o.name)
+		}
+	}
+	switch lost := w.missing(m); {
+	case len(lost) == 0:
+	case !w.opt.Async:
+		w.violation("LOST WRITES: %s is promoted without %d acknowledged writes", m.name, len(lost))
+	case w.clients.drained:
+		w.violation("LOST WRITES: a switchover to %s loses %d acknowledged writes", m.name, len(lost))
+	}
+	w.writeOff(m)
+	w.clients.switchover, w.clients.drained = 0, false
+}
+
+func reportsPrimary(s *state.State, m *machine) bool {
+	c := s.Copy(dataResource, m.name)
+	return c != nil && c.Boot == m.boot && c.Primary
+}
+
+// demoted notes that a process has stopped a primary which was running normally.
+func (w *World) demoted(p *process, primary *primary) {
+	if !primary.byHand && !p.m.db.hung {
+		w.clients.switchover, w.clients.demotedBy = primary.epoch, p
+	}
+}
+
+// checkReplicaEntry judges a committed entry that was not refused.
+func (w *World) checkReplicaEntry(old state.State, index uint64, cmd state.Command) {
+	switch cmd := cmd.(type) {
+	case state.Released:
+		if cmd.Group == dataGroup && cmd.Epoch == w.clients.switchover && !old.IsCondemned(cmd.Inc.Node, cmd.Inc.Boot) &&
+			old.Node(cmd.Inc.Node).Session == w.clients.demotedBy.session {
+			w.stats.Switchovers++
+			w.clients.drained = true
+		}
+	case state.ReplicaAccept:
+		w.stats.Accepted++
+		w.checkLossNamed(old, index, w.machine(cmd.Node))
+		w.writeOff(w.machine(cmd.Node))
+	}
+}
+
+// checkLossNamed compares what an accept-loss gives up with the cost that its number stood for.
+func (w *World) checkLossNamed(old state.State, index uint64, m *machine) {
+	named, lost := old.Replica(dataResource).Lacks(m.name), w.missing(m)
+	if named.At == 0 || len(lost) == 0 || w.opt.Async {
+		return // The cost has no date, or the date does not cover the permitted lag.
+	}
+	if c := old.Copy(dataResource, m.name); m.db.damage != "" && (c == nil || c.Is != state.CopyLost) {
+		return // The node has not reported the damage yet, so nobody could have known.
+	}
+	if left := w.ledger.at[named.Since-1]; lost[0].at < left {
+		w.violation("[%d] LOSS MISNAMED: %s was said to lack %s, and lacks a write that was acknowledged %v earlier",
+			index, m.name, named.Cost(), left-lost[0].at)
+	}
+}
+
+// checkAdvice judges the node that status recommends for accept-loss: no other node whose replica status can see may
+// have acknowledged writes that this one lacks.
+func (w *World) checkAdvice(s *state.State, advised *machine) {
+	visible := func(m *machine) bool {
+		c := s.Copy(dataResource, m.name)
+		return m.proc != nil && c != nil && c.Boot == m.boot && (c.Is == state.CopyLost) == (m.db.damage != "")
+	}
+	if advised.db.damage != "" && !visible(advised) {
+		return // The node has not reported the damage yet.
+	}
+	for _, o := range w.machines {
+		if o.role == state.Member && o.db.damage == "" && visible(o) && !slices.Contains(s.Replica(dataResource).Complete, o.name) &&
+			len(w.missing(o)) < len(w.missing(advised)) {
+			w.violation("BAD ADVICE: status recommends the data of %s, which lacks %d acknowledged writes, and %s lacks only %d",
+				advised.name, len(w.missing(advised)), o.name, len(w.missing(o)))
+		}
+	}
+}
+
+// served reports whether clients get their writes acknowledged.
+func (w *World) served() bool { return w.clients.last != 0 && w.now-w.clients.last < 2*time.Second }
+
+// whyDegraded says why the database is not served with all its replicas in sync, or returns an empty string.
+func (w *World) whyDegraded() string {
+	if !w.opt.Replicas {
+		return ""
+	}
+	if !w.served() {
+		return "no write is acknowledged"
+	}
+	for _, m := range w.machines {
+		if m.role == state.Member && !slices.Contains(w.ledger.head.Replica(dataResource).Complete, m.name) {
+			return string(m.name) + " is not in the in-sync set"
+		}
+	}
+	return ""
+}

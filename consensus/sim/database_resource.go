@@ -1,0 +1,144 @@
+package sim
+
+import (
+	"time"
+
+	"github.com/picket-ha/picket/consensus/core"
+	"github.com/picket-ha/picket/consensus/ids"
+	"github.com/picket-ha/picket/consensus/state"
+	"github.com/picket-ha/picket/resources"
+)
+
+// This file is the resource type of the simulated database. It follows the contract of resources.Replica in the way that
+// PostgreSQL does, and in synchronous worlds it also survives the loss of the primary's disk as DRBD does.
+
+// standbyPatience is how long writes wait for a standby before it is removed from the in-sync set.
+const standbyPatience = 3 * time.Second
+
+// tendDatabase is Replica.Tend. It returns the state of the replica and at most one change of the in-sync set.
+func (m *machine) tendDatabase(plan core.ReplicaPlan) (resources.Copy, *setChange) {
+	db, v := &m.db, plan.View
+	if db.unmounted {
+		return resources.Copy{Is: state.CopyFailed, Why: "its data directory is missing"}, nil
+	}
+	db.running = db.running || !v.Passive
+	if db.damage != "" && db.primary == nil && v.Node(v.Self).Complete && v.Accepted > db.damagedAt {
+		db.damage = "" // An operator has chosen this data as it is.
+	}
+	if db.primary == nil && !v.Passive {
+		m.follow(v)
+	}
+	c := resources.Copy{Is: state.CopyReady, Primary: db.primary != nil, Score: int64(len(db.data))}
+	switch {
+	case db.damage != "":
+		c.Is, c.Why = state.CopyLost, db.damage
+	case !v.Founded:
+		c.Origin = "empty"
+	case !db.running:
+		c.Is, c.Why = state.CopyBusy, "it does not run"
+	case db.primary == nil && db.upstream == nil && v.Owner != "" && !v.Node(v.Self).Complete:
+		c.Is, c.Why = state.CopyBusy, "it waits for a primary"
+	}
+	if p := db.primary; p != nil && v.Owner == v.Self && p.epoch == v.Epoch && !p.byHand {
+		c.Lag = map[ids.Node]int64{}
+		for _, n := range v.Nodes {
+			if n.Name != v.Self {
+				c.Lag[n.Name] = p.lag(n.Name)
+			}
+		}
+		return c, p.keepSet(plan)
+	}
+	return c, nil
+}
+
+func (p *primary) lag(n ids.Node) int64 { return int64(len(p.data)-p.standby(n).received) * writeSize }
+
+// follow connects a standby to the owner's primary. It destroys data only while the node is outside the in-sync set.
+func (m *machine) follow(v resources.View) {
+	db, owner := &m.db, m.w.machine(v.Owner)
+	if owner == nil || !m.w.stream(m, owner) || owner.frozen {
+		return
+	}
+	p := owner.db.primary
+	if p == nil || p.byHand || p.epoch != v.Epoch || db.upstream == p {
+		return
+	}
+	switch complete := v.Node(v.Self).Complete; {
+	case db.damage == "" && p.data.extends(db.data):
+	case complete:
+		return
+	case db.damage != "":
+		m.w.say("%s: copies the database from %s", m.name, owner.name)
+		db.data, db.copying = nil, true
+	default:
+		m.w.stats.Rewound++
+		m.w.say("%s: discards %d writes that %s does not have", m.name, len(db.data)-len(db.data.common(p.data)), owner.name)
+		db.data = db.data.common(p.data)
+	}
+	db.upstream = p
+}
+
+// setChange is an entry about the in-sync set, and what the primary does once it has taken effect.
+type setChange struct {
+	cmd  state.ReplicaSet
+	then func()
+}
+
+// keepSet returns the next change of the in-sync set, or nil. Writes wait for a node before it is added, and until its
+// removal has been committed.
+func (p *primary) keepSet(plan core.ReplicaPlan) *setChange {
+	w, v := p.m.w, plan.View
+	intact := p.m.db.damage == ""
+	for _, n := range v.Nodes {
+		if n.Name == v.Self {
+			continue
+		}
+		s := p.standby(n.Name)
+		failed := !n.Up || n.Copy.Is == state.CopyLost || n.Copy.Is == state.CopyFailed || n.Copy.Is == state.CopyStopped ||
+			w.now-s.current > standbyPatience || w.opt.Async && len(p.data)-s.received > maxAsyncLag
+		switch {
+		case failed && (n.Complete || s.awaited) && intact:
+			return &setChange{plan.Exclude(n.Name, "it does not keep up", p.lag(n.Name)), func() { s.awaited = false }}
+		case failed || n.Complete || n.Copy.Is != state.CopyReady || !p.reaches(w.machine(n.Name)) || !v.Node(v.Self).Complete:
+		case !s.awaited:
+			s.awaited, s.barrier = true, len(p.data)
+		case s.received >= s.barrier:
+			return &setChange{plan.Include(n.Name, v), func() {}}
+		}
+	}
+	return nil
+}
+
+// promote is Replica.Start. It returns why the promotion failed, or an empty string.
+func (p *process) promote(a core.Run) string {
+	m, db := p.m, &p.m.db
+	plan := p.keeper.plan()
+	if a.Request.Adopt && db.primary != nil && !db.primary.byHand {
+		return ""
+	}
+	if err := plan.CheckPromotion("the database"); err != nil {
+		return err.Error()
+	}
+	if db.damage != "" || db.hung || db.unmounted {
+		return "its data is not usable"
+	}
+	m.w.checkPromotion(p)
+	m.endPrimary()
+	primary := m.becomePrimary(a.Request.Epoch, false)
+	for _, n := range plan.View.Nodes {
+		if n.Complete && n.Name != m.name {
+			primary.standby(n.Name).awaited = true
+		}
+	}
+	p.keeper.wake()
+	return ""
+}
+
+// demote is Replica.Stop.
+func (p *process) demote() {
+	if primary := p.m.db.primary; primary != nil {
+		p.m.w.demoted(p, primary)
+	}
+	p.m.endPrimary()
+	p.keeper.wake()
+}

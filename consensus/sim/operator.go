@@ -1,0 +1,236 @@
+package sim
+
+import (
+	"regexp"
+	"slices"
+	"strconv"
+	"time"
+
+	"github.com/picket-ha/picket/consensus/core"
+	"github.com/picket-ha/picket/consensus/ids"
+	"github.com/picket-ha/picket/consensus/plan"
+	"github.com/picket-ha/picket/consensus/reason"
+	"github.com/picket-ha/picket/consensus/state"
+)
+
+// With Options.Operator, an operator reads status every few seconds and runs the commands that it prints. The operator
+// never lies: a machine that is declared to be off is off.
+
+// The commands that the operator recognizes in advice.
+var (
+	acceptLossAdvice = regexp.MustCompile(`picket group accept-loss \S+ --node (\S+) --loss (\d+)`)
+	overruleAdvice   = regexp.MustCompile(`picket witness overrule (\w+)`)
+	confirmAdvice    = regexp.MustCompile(`picket fence confirm (\w+)`)
+)
+
+// status returns the conditions that picket status prints on a node.
+func (p *process) status() []plan.Condition {
+	v := p.c.View()
+	if v.Leading {
+		return v.Plan.Conditions
+	}
+	pair := core.Pair(v.Servers)
+	i := slices.Index(pair, p.m.name)
+	if v.Leader != "" || i < 0 {
+		return nil
+	}
+	other := pair[1-i]
+	return plan.VoteConditions(v.Vote, p.m.name, other, !slices.Contains(p.report().Silent, other))
+}
+
+// attend is one visit of the operator.
+func (w *World) attend() {
+	if w.unattended {
+		return
+	}
+	w.after(w.between(time.Second, 5*time.Second), w.attend)
+	for _, m := range w.machines {
+		if p := m.proc; p != nil && !p.paused && !m.frozen && !p.hung.on {
+			w.followAdvice(p)
+		}
+	}
+	for _, m := range w.machines {
+		switch {
+		case m.forked:
+			w.reinstall(m)
+		case m.overruled && m.impounded && (w.healed || w.chance(20)) && w.maySwitchOn(m):
+			w.say("operator: switches the overruled %s on", m.name)
+			m.impounded, m.kept, m.cord = false, false, true
+			m.powerOn(0)
+		}
+	}
+}
+
+// followAdvice runs some of the commands that status prints on a node, and all of them once the faults have ended.
+func (w *World) followAdvice(p *process) {
+	for _, c := range p.status() {
+		advice, eager := c.Reason.Action(), w.healed || w.chance(50)
+		if f := acceptLossAdvice.FindStringSubmatch(advice); f != nil && p == w.leader() {
+			w.checkAdvice(&p.raft.st, w.machine(ids.Node(f[1])))
+			if loss, _ := strconv.ParseUint(f[2], 10, 64); eager && w.givesUp(c.Reason) {
+				w.operate(state.ReplicaAccept{Group: dataGroup, Node: ids.Node(f[1]), Loss: loss, Operator: "root"})
+			}
+		}
+		if f := overruleAdvice.FindStringSubmatch(advice); f != nil && eager {
+			w.overruleNode(p, w.machine(ids.Node(f[1])))
+		}
+		if f := confirmAdvice.FindStringSubmatch(advice); f != nil && eager {
+			w.confirmOff(w.machine(ids.Node(f[1])))
+		}
+	}
+}
+
+// givesUp reports whether the operator stops waiting for the nodes that have every write. Once the faults have ended, that
+// happens only if their data is gone, so that a cluster which waits without need is noticed.
+func (w *World) givesUp(why reason.Reason) bool {
+	x := w.ledger.head.Replica(dataResource)
+	return why.Code == reason.DataUnknown || !w.healed && w.chance(30) ||
+		!slices.ContainsFunc(x.Complete, func(n ids.Node) bool { return w.machine(n).db.damage == "" })
+}
+
+// isOff reports whether a machine has no power, and no memory image from which it could resume.
+func (m *machine) isOff() bool { return !m.on && !m.warm && !m.image }
+
+// confirmOff is picket fence confirm.
+func (w *World) confirmOff(m *machine) {
+	for _, f := range w.ledger.head.Fences {
+		if f.Open() && f.Target.Node == m.name && m.isOff() {
+			w.operate(state.FenceConfirm{Fence: f.ID, Evidence: state.Evidence{Kind: state.Human, Operator: "root", Why: "it is dark"}})
+		}
+	}
+}
+
+// overruleNode is picket witness overrule. The operator unplugs the other machine first.
+func (w *World) overruleNode(p *process, other *machine) {
+	if !other.isOff() || other.reinstalling {
+		return
+	}
+	w.say("operator: on %s, overrules %s", p.m.name, other.name)
+	w.stats.Overruled++
+	other.overruled, other.impounded = true, true
+	w.warned = true // The command itself states the hazard.
+	p.step(core.Word{Operator: "root", Why: "it is dark"})
+}
+
+// maySwitchOn reports whether the manual and status allow an overruled machine to be switched on.
+func (w *World) maySwitchOn(m *machine) bool {
+	o := w.other(m)
+	for i := range m.nics {
+		if m.nics[i] != (nic{}) || o.nics[i] != (nic{}) || w.blocked[pair{m.name, o.name, i}] || w.blocked[pair{o.name, m.name, i}] {
+			return false
+		}
+	}
+	// If both are overruled in turn, the one that was overruled first is needed before the other can be.
+	return !w.warned || w.leader() != nil || o.isOff() && o.overruled && !o.impounded || w.leads != o && o.impounded
+}
+
+// operatorInitiative is a command that no advice has asked for, and that the manual permits at any time.
+func (w *World) operatorInitiative() {
+	m := w.member()
+	switch w.rng.IntN(7) {
+	case 0:
+		w.switchOverByHand(m)
+	case 1:
+		w.reinstall(m)
+	case 2:
+		w.acceptAnyLoss(m)
+	case 3:
+		w.operate(state.GroupRestart{Group: dataGroup, Operator: "root"})
+	case 4:
+		if to := w.ledger.head.NextFormat(); to != 0 {
+			w.operate(state.Raise{To: to})
+		}
+	case 5:
+		w.say("fault: %s breaks down, until somebody repairs it", m.name)
+		m.kept, m.cord = true, false
+		m.powerOff("it is broken")
+		w.after(w.long(), func() { m.kept, m.cord = false, true; m.powerOn(time.Second) })
+	case 6:
+		w.useWitness()
+	}
+}
+
+// useWitness is picket witness use.
+func (w *World) useWitness() {
+	if w.opt.Pair != "" {
+		w.operate(state.WitnessSet{Address: []string{someStore, otherStore, w.opt.Pair}[w.rng.IntN(3)], Operator: "root"})
+	}
+}
+
+// acceptAnyLoss is picket group accept-loss for a node of the operator's choice, with the number that the command names.
+func (w *World) acceptAnyLoss(m *machine) {
+	p := w.leader()
+	if p == nil {
+		return
+	}
+	v := p.c.View()
+	gc := v.State.Config.Group(dataGroup)
+	_, lacks := v.State.Lacks(gc, m.name)
+	if lacks != nil && v.Leading && !slices.ContainsFunc(v.Plan.Nodes, func(n plan.NodeView) bool {
+		return n.State == "online" && plan.Usable(&v.State, gc, n.Name)
+	}) {
+		w.operate(state.ReplicaAccept{Group: dataGroup, Node: m.name, Loss: lacks.Since, Operator: "root"})
+	}
+}
+
+// switchOverByHand is picket group unmanage, a switchover with the database's own tools, and picket group manage.
+func (w *World) switchOverByHand(to *machine) {
+	w.operate(state.GroupManage{Group: dataGroup, Unmanaged: true, Operator: "root"})
+	w.after(w.between(time.Second, 3*time.Second), func() {
+		if p := to.proc; p != nil && p.keeper.plan().View.Passive && to.db.damage == "" && to.db.running && to.db.primary == nil {
+			w.say("operator: promotes %s by hand", to.name)
+			w.stats.ByHand++
+			for _, m := range w.machines {
+				m.endPrimary()
+			}
+			to.becomePrimary(0, true)
+		}
+		w.after(w.between(2*time.Second, 6*time.Second), func() { w.operate(state.GroupManage{Group: dataGroup, Operator: "root"}) })
+	})
+}
+
+// reinstall replaces the system disk of a machine, keeps its data disk, and joins it again under its name.
+func (w *World) reinstall(m *machine) {
+	if m.reinstalling || !w.ledger.head.Knows(state.Format) || w.leader() == nil || w.leader().m == m && len(w.machines) == 2 ||
+		slices.ContainsFunc(w.machines, func(o *machine) bool { return o.reinstalling || o != m && o.overruled }) {
+		return
+	}
+	w.say("operator: reinstalls %s", m.name)
+	m.reinstalling, m.forked = true, false
+	m.powerOff("it is being reinstalled")
+	w.rejoin(m, w.ledger.head.Index)
+}
+
+// rejoin is picket join under an old name, repeated until it succeeds. The old node was admitted before the given index.
+func (w *World) rejoin(m *machine, index uint64) {
+	st, p := w.ledger.head, w.leader()
+	switch n := st.Node(m.name); {
+	case n != nil && n.Admitted > index:
+		w.stats.Rejoined++
+		m.disk, m.starts, m.reinstalling = disk{}, 0, false
+		m.overruled, m.impounded = false, false
+		m.powerOn(0)
+		return
+	case p == nil || !p.c.View().Leading:
+		if n != nil && w.healed && len(w.machines) == 2 && w.other(m).proc != nil && slices.Contains(voters(w.other(m).proc.raft.conf), m.name) {
+			w.say("operator: puts the old system disk of %s back", m.name)
+			m.reinstalling = false
+			m.powerOn(0)
+			return
+		}
+	case n != nil && (len(st.OwnedBoots(m.name)) > 0 || st.PendingPower(m.name) || st.OpenFence(m.name, n.Up.Boot) != nil):
+		w.confirmOff(m)
+	case slices.ContainsFunc(p.raft.conf, func(s core.Server) bool { return s.Name == m.name }):
+		p.raft.member(core.Membership{Name: m.name, Remove: true})
+		w.after(50*time.Millisecond, func() { w.rejoin(m, index) })
+		return
+	case n != nil:
+		w.operate(state.NodeRemove{Name: m.name, Operator: "root"})
+	default:
+		m.joins++
+		mint, admit := m.admission()
+		w.operate(mint)
+		w.operate(admit)
+	}
+	w.after(time.Second, func() { w.rejoin(m, index) })
+}

@@ -1,0 +1,64 @@
+package sim
+
+import (
+	"flag"
+	"fmt"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/picket-ha/picket/consensus/vote"
+)
+
+var replicaRuns = flag.Int("runs", byTier(6, 300), "how many worlds TestReplicas runs for each kind of cluster")
+
+// replicaWorld returns the options for a seed and a number of nodes. Two nodes keep their witness vote in a store or in
+// their BMCs, by turns.
+func replicaWorld(seed uint64, nodes int) Options {
+	if nodes == 3 {
+		return ReplicaOptions(seed, "")
+	}
+	return ReplicaOptions(seed, []string{someStore, vote.BMC}[seed/2%2])
+}
+
+// TestReplicas runs random faults and operator commands against a replicated database.
+func TestReplicas(t *testing.T) {
+	for _, nodes := range []int{3, 2} {
+		t.Run(fmt.Sprintf("%d-nodes", nodes), func(t *testing.T) {
+			var mu sync.Mutex
+			var sum Stats
+			begun := time.Now()
+			each(*replicaRuns, func(seed uint64) bool {
+				r := Run(seed, replicaWorld(seed, nodes))
+				mu.Lock()
+				defer mu.Unlock()
+				sum = add(sum, r.Stats)
+				if *tell {
+					fmt.Println(strings.Join(r.Story, "\n"))
+				}
+				if len(r.Violations) > 0 {
+					t.Errorf("seed %d (go test ./consensus/sim -run %s -from %[1]d -runs 1 -tell):\nVIOLATION %[3]s",
+						seed, t.Name(), strings.Join(r.Violations, "\nVIOLATION "))
+				}
+				return len(r.Violations) == 0
+			})
+			fmt.Printf("sim: %d worlds of %d nodes with replicas in %v: %+v\n", *replicaRuns, nodes, time.Since(begun).Round(time.Second), sum)
+			needed := map[string]int{"acknowledged writes": sum.Acknowledged, "promotions": sum.Promotions}
+			if *replicaRuns >= 300 {
+				needed = map[string]int{
+					"switchovers": sum.Switchovers, "diverged standbys": sum.Rewound, "accepted losses": sum.Accepted, "rejoins": sum.Rejoined,
+					"promotions by hand": sum.ByHand, "survived deaths": sum.Survived, "calls of format 8": sum.Calls,
+				}
+			}
+			if *replicaRuns >= 300 && nodes == 2 {
+				needed["overrules that discard entries"] = sum.Forks
+			}
+			for what, count := range needed {
+				if count == 0 && !t.Failed() {
+					t.Errorf("these worlds contained no %s", what)
+				}
+			}
+		})
+	}
+}

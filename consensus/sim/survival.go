@@ -1,0 +1,127 @@
+package sim
+
+import (
+	"slices"
+	"time"
+
+	"github.com/picket-ha/picket/consensus/state"
+	"github.com/picket-ha/picket/consensus/vote"
+)
+
+// ReplicaOptions derives a world with a replicated database and an operator from a seed. Pair is the address of the
+// witness vote of two nodes, or empty for three nodes.
+func ReplicaOptions(seed uint64, pair string) Options {
+	o := Options{
+		Replicas: true,
+		Operator: true,
+		Orders:   true,
+		Pair:     pair,
+		Class:    []Class{ClassAll, ClassNetwork, ClassProcess, ClassPower, ClassService}[seed%5],
+		Async:    seed/5%3 == 0,
+		Witness:  pair == "" && seed/15%3 == 0,
+		Groups:   1 + int(seed/45%2),
+		Failback: seed%7 == 0,
+		Watchdog: seed%4 == 0,
+		Relay:    pair == "" && seed%2 == 0,
+		Disk:     seed%11 == 0,
+		Format8:  seed%13 == 0,
+		Duration: time.Minute,
+		Settle:   5 * time.Minute,
+	}
+	if seed%3 == 0 {
+		o.Profile = "default"
+	}
+	return o
+}
+
+const (
+	// survivalTime is how long a cluster may take to serve again after a machine has died.
+	survivalTime = 150 * time.Second
+	// voteWindow is the time around the replacement of the witness vote in which the manual says that two nodes do not survive
+	// a death: two round trips and a write.
+	voteWindow = 20 * time.Millisecond
+)
+
+// checkSurvival takes a cluster at rest through a few everyday events, and then destroys one machine. Without the help of
+// an operator, the database must be served if a quorum and a complete replica are left.
+func (w *World) checkSurvival() {
+	w.say("---- no operator from here on ----")
+	w.unattended = true
+	for range 1 + w.rng.IntN(4) {
+		w.everydayEvent()
+		w.run(w.between(0, 6*time.Second))
+	}
+	dead := w.any()
+	quorum := w.survivesLossOf(dead)
+	died := w.now
+	dead.kept = true
+	dead.powerOff("it is destroyed")
+	w.run(10 * time.Second)
+	for w.now < died+survivalTime && !w.served() && !w.over() {
+		w.run(time.Second)
+	}
+	if w.served() {
+		w.stats.Survived++
+		return
+	}
+	if w.voteMoved > died-voteWindow && w.voteMoved < died+voteWindow || !quorum {
+		return
+	}
+	for _, m := range w.machines {
+		if w.couldServe(m) {
+			w.violation("NOT SERVED: %s has a quorum and every write, and nothing is acknowledged (%s)", m.name, w.planOf(dataGroup))
+		}
+	}
+}
+
+// everydayEvent is something that a cluster should take in its stride.
+func (w *World) everydayEvent() {
+	m := w.member()
+	switch w.rng.IntN(7) {
+	case 0:
+		w.operate(state.Move{Group: dataGroup, To: m.name, Operator: "root"})
+	case 1, 2:
+		for _, o := range w.machines {
+			if o.role == state.Member && o.db.primary == nil && (o == m || w.chance(70)) {
+				w.operate(state.NodeMode{Node: o.name, Standby: true, Operator: "root"})
+			}
+		}
+	case 3:
+		m.loseDataDisk(w.between(0, 3*time.Second))
+	case 4:
+		if m.db.primary == nil {
+			m.hangDataDisk(time.Hour)
+		}
+	case 5:
+		m.stallReplication(w.between(0, 5*time.Second))
+	case 6:
+		w.useWitness()
+	}
+}
+
+// survivesLossOf reports whether the other machines are a quorum.
+func (w *World) survivesLossOf(dead *machine) bool {
+	if slices.ContainsFunc(w.machines, func(m *machine) bool { return m != dead && m.proc == nil }) {
+		return false
+	}
+	if len(w.machines) == 3 {
+		return true
+	}
+	v := w.other(dead).proc.raft.vote
+	s := w.store(v.Place)
+	return v.Place != vote.Nowhere && s.offers[v.Epoch] && s.claims[v.Epoch].By == ""
+}
+
+// couldServe reports whether a machine has every acknowledged write, and the cluster can know that and may use it.
+func (w *World) couldServe(m *machine) bool {
+	st := &w.ledger.head
+	if m.proc == nil || m.role != state.Member || m.db.damage != "" || m.db.hung {
+		return false
+	}
+	if m.db.primary != nil {
+		return true
+	}
+	alive := slices.ContainsFunc(w.machines, func(o *machine) bool { return o.db.primary != nil })
+	failed := slices.ContainsFunc(st.Group(dataGroup).Failures, func(f state.Failure) bool { return f.Node == m.name && f.Excludes() })
+	return !alive && !failed && !st.Node(m.name).Standby && slices.Contains(st.Replica(dataResource).Complete, m.name)
+}

@@ -38,6 +38,8 @@ type Copy struct {
 	// Origin and Score are those of state.Copy. The one is asked for until View.Founded, the other while there is no owner.
 	Origin string
 	Score  int64
+	// Position is the end of its data, if that can be compared with other replicas. It is also asked for while there is no owner.
+	Position state.Position
 	// Progress says for people how far it has come with catching up.
 	Progress string
 	// Lag is how many bytes other nodes lack, where the primary knows it.
@@ -54,6 +56,8 @@ type Look struct {
 type View struct {
 	Self  ids.Node
 	Group ids.Group
+	// Format is the log format in force. Every node understands the questions that were introduced with it.
+	Format int
 	// Owner has the group at that Epoch; "" for nobody. It is promoted once its Copy says so, and until it has given
 	// the group up. Leaving says that it was told to.
 	Owner   ids.Node
@@ -108,10 +112,12 @@ func (v View) Node(name ids.Node) Peer {
 type Cluster interface {
 	View() View
 	// Exclude takes a node out of the set: only after it may the owner acknowledge a write without that node. It always
-	// writes an entry, which ends every Include that is still on its way. lacks is in bytes, 0 if unknown.
+	// writes an entry, which ends every Include that is still on its way. lacks is in bytes, 0 if unknown. If ctx ends first,
+	// the cluster keeps trying, and does not release the group before the node is out.
 	Exclude(ctx context.Context, n ids.Node, why string, lacks int64) error
 	// Include puts a node into the set. No write may be acknowledged without it any more, and it has to have all earlier
 	// ones: seen is a view from before both were found to be so. It is refused if the set has changed since.
+	// From log format 9 on, a primary that has all data on its own disk again can name itself.
 	Include(ctx context.Context, n ids.Node, seen View) error
 	// SetAttribute sets an attribute of a node, or with "" of the cluster, for good or until that node reboots. A nil
 	// value deletes it.

@@ -14,7 +14,7 @@ import (
 var machines = map[string]string{
 	"shared": "shared", "peers": "peers", "reports": "reports", "life": "life", "owner": "owner", "dog": "watchdog",
 	"exec": "executor", "lead": "leader", "reach": "reach", "queue": "proposals", "disks": "disks",
-	"voter": "voter", "stores": "stores", "replicas": "replicaRequests",
+	"voter": "voter", "stores": "stores", "replicas": "replicaRequests", "checksums": "checksums",
 }
 
 // TestBorders: a machine reads another one by its methods, never by its fields, and writes what all share by methods,

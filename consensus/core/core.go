@@ -46,15 +46,16 @@ type Options struct {
 // Core is one node. It is not safe for concurrent use.
 type Core struct {
 	*shared
-	peers    *peers
-	reports  *reports
-	life     *life
-	owner    *owner
-	exec     *executor
-	lead     *leader
-	reach    *reach
-	voter    *voter
-	replicas *replicaRequests
+	peers     *peers
+	reports   *reports
+	life      *life
+	owner     *owner
+	exec      *executor
+	lead      *leader
+	reach     *reach
+	voter     *voter
+	replicas  *replicaRequests
+	checksums *checksums
 
 	lost time.Duration // up to here the own lateness is taken into account
 }
@@ -69,7 +70,8 @@ func New(o Options) *Core {
 	c.owner = newOwner(sh, c.reports)
 	c.exec = newExecutor(sh, c.peers, c.reports)
 	c.voter = newVoter(sh, c.peers, c.reach, c.owner)
-	c.lead = newLeader(sh, c.peers, c.exec, c.reach, c.voter)
+	c.checksums = &checksums{shared: sh, peers: c.peers, comparisons: map[ids.Node]*comparison{}}
+	c.lead = newLeader(sh, c.peers, c.exec, c.reach, c.voter, c.checksums)
 	c.life = &life{
 		shared:    sh,
 		peers:     c.peers,
@@ -235,6 +237,7 @@ func (c *Core) drive() {
 		return // nothing more is done on a boot that must die
 	}
 	c.life.step()
+	c.checksums.step()
 	c.owner.step()
 	if c.reset {
 		return
@@ -243,7 +246,8 @@ func (c *Core) drive() {
 	c.reach.step()
 	c.voter.step()
 	c.lead.step()
-	c.life.report()
+	c.replicas.step()
+	c.life.report(c.replicas.delays)
 }
 
 func (c *Core) applied(e Applied) {
@@ -263,6 +267,7 @@ func (c *Core) applied(e Applied) {
 	c.lead.removed(e)
 	c.owner.touched(e.Entry.Cmd)
 	c.replicas.applied(e)
+	c.checksums.applied(before.Index)
 	c.life.linksRefused(e)
 	c.life.watchdogRefused(e)
 	if prunes(e.Entry.Cmd) {
@@ -274,6 +279,7 @@ func (c *Core) applied(e Applied) {
 
 func (c *Core) restored(s state.State) {
 	c.st = s
+	c.checksums.applied(s.Index)
 	c.owner.lookAtAll()
 	c.configure()
 	if n := c.st.Node(c.opt.Self); n != nil && n.Up.Boot == c.opt.Boot && n.Session == c.opt.Session {
@@ -338,6 +344,8 @@ func (c *Core) received(e Received) {
 		c.owner.makeReady(*m.Ready)
 	case m.Vote != nil:
 		c.voter.hear(e.From, *m.Vote)
+	case m.Checksum != nil:
+		c.checksums.hear(e.From, *m.Checksum)
 	case len(m.Cleans) > 0:
 		c.lead.takeCleans(e.From, m.Cleans)
 	case len(m.Devices) > 0:

@@ -375,15 +375,16 @@ func (LinkChanged) action()   {}
 
 // Message travels between nodes over mutual TLS. Exactly one field is set.
 type Message struct {
-	Report  *Report           `json:"report,omitempty"`
-	Renew   *Renew            `json:"renew,omitempty"`
-	Renewed *Renewed          `json:"renewed,omitempty"`
-	Ask     *Ask              `json:"ask,omitempty"`
-	Stand   *Stand            `json:"stand,omitempty"`
-	Devices []plan.DeviceFact `json:"devices,omitempty"`
-	Reach   *ReachReport      `json:"reach,omitempty"`
-	Ready   *Ready            `json:"ready,omitempty"`
-	Vote    *VoteReport       `json:"vote,omitempty"`
+	Report   *Report           `json:"report,omitempty"`
+	Renew    *Renew            `json:"renew,omitempty"`
+	Renewed  *Renewed          `json:"renewed,omitempty"`
+	Ask      *Ask              `json:"ask,omitempty"`
+	Stand    *Stand            `json:"stand,omitempty"`
+	Devices  []plan.DeviceFact `json:"devices,omitempty"`
+	Reach    *ReachReport      `json:"reach,omitempty"`
+	Ready    *Ready            `json:"ready,omitempty"`
+	Vote     *VoteReport       `json:"vote,omitempty"`
+	Checksum *Checksum         `json:"checksum,omitempty"`
 	// Cleans are the groups that a node which has just started is still stopping. It is repeated while there are any.
 	Cleans []ids.Group `json:"cleans,omitempty"`
 }

@@ -43,15 +43,16 @@ type leading struct {
 // leader decides for all, while it leads. What it needs for that every node keeps up to date: it may come to lead.
 type leader struct {
 	*shared
-	peers   *peers
-	exec    *executor
-	reach   *reach
-	voter   *voter
-	queue   *proposals
-	leading // made anew with every term
-	marks   marks
-	stamps  lease.Stamps
-	born    time.Duration // when this process started, moved by its own lateness
+	peers     *peers
+	exec      *executor
+	reach     *reach
+	voter     *voter
+	checksums *checksums
+	queue     *proposals
+	leading   // made anew with every term
+	marks     marks
+	stamps    lease.Stamps
+	born      time.Duration // when this process started, moved by its own lateness
 
 	plan     plan.Plan // the newest, with the facts that it was made from
 	known    plan.Facts
@@ -59,8 +60,8 @@ type leader struct {
 	decision Decision
 }
 
-func newLeader(s *shared, p *peers, x *executor, r *reach, v *voter) *leader {
-	d := &leader{shared: s, peers: p, exec: x, reach: r, voter: v, marks: newMarks(), born: s.now}
+func newLeader(s *shared, p *peers, x *executor, r *reach, v *voter, c *checksums) *leader {
+	d := &leader{shared: s, peers: p, exec: x, reach: r, voter: v, checksums: c, marks: newMarks(), born: s.now}
 	d.queue = newProposals(s, d.mayRevoke)
 	return d
 }
@@ -122,6 +123,7 @@ func (d *leader) step() {
 // decide makes a new plan, and does what it says.
 func (d *leader) decide() {
 	d.decided, d.stops = d.now, map[ids.Node]int{}
+	d.recordVote()
 	d.membership()
 	d.known = d.facts()
 	d.plan = plan.Decide(d.st, d.known)
@@ -304,6 +306,7 @@ func (d *leader) verified(e Verified) {
 	q, ok := d.verifying[e.Nonce]
 	if !ok {
 		d.confirmed(e)
+		d.partnerAnswered(e)
 		return
 	}
 	delete(d.verifying, e.Nonce)

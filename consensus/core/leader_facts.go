@@ -173,6 +173,7 @@ func (d *leader) facts() plan.Facts {
 		Devices:    d.exec.deviceFacts(),
 		Cannot:     d.cannot(),
 		Vote:       d.voter.standing(),
+		Diverged:   d.checksums.diverged(),
 	}
 	for i := range d.st.Nodes {
 		f.Nodes = append(f.Nodes, d.nodeFact(&d.st.Nodes[i]))

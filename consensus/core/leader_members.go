@@ -72,9 +72,10 @@ func (d *leader) memberDone(n ids.Node) {
 
 // removed notes a node that was removed while raft has a server of it. Should a machine join under that name before the
 // server is gone, the server goes all the same: the machine has another log, and has forgotten for whom it voted.
+// Entries of earlier terms are left to inherited: after a restart they are applied again, and the server may be the successor.
 func (d *leader) removed(e Applied) {
 	cmd, ok := e.Entry.Cmd.(state.NodeRemove)
-	if ok && e.Result.OK() && d.leads() && d.serves(cmd.Name) {
+	if ok && e.Result.OK() && d.isReady() && d.serves(cmd.Name) {
 		d.forgot(cmd.Name)
 	}
 }

@@ -14,6 +14,8 @@ type outage struct {
 	since  time.Duration
 	failed bool
 	older  bool // than this process: it was read from the log, or from a snapshot
+	// freed is when the group lost its owner, or zero while it has one.
+	freed time.Duration
 }
 
 // outages notes which groups are served once an entry is applied. Every node keeps it: who comes to lead tells for how
@@ -52,8 +54,18 @@ func (d *leader) outages(cmd state.Command) {
 		}
 		x.failed = x.failed || dead || unstarted.Group == g.Name || g.Phase == state.PhaseStopFailed ||
 			g.Why.Code == reason.MonitorFailed || g.Why.Code == reason.LeaseLost || d.recovers(g)
-		d.marks.outage[g.Name] = x
+		d.marks.outage[g.Name] = x.ownedBy(g, d.now)
 	}
+}
+
+// ownedBy returns the outage with freed brought up to date.
+func (x outage) ownedBy(g *state.Group, now time.Duration) outage {
+	if g.Epoch != 0 {
+		x.freed = 0
+	} else if x.freed == 0 {
+		x.freed = now
+	}
+	return x
 }
 
 // unanswered is for how long a check of a group has had no answer: an order to stop it does not begin its outage anew.
@@ -73,12 +85,17 @@ func (d *leader) unserved() (out []plan.Unserved) {
 		g := &d.st.Groups[i]
 		x, known := d.marks.outage[g.Name]
 		if !known && g.Phase != state.PhaseStarted && !g.Stopped {
-			x = outage{d.now, plan.Failing(g), true}
-			d.marks.outage[g.Name] = x
+			x = outage{since: d.now, failed: plan.Failing(g), older: true}
 		} else if !known {
 			continue
 		}
-		out = append(out, plan.Unserved{Group: g.Name, Age: d.now - x.since, Failed: x.failed, Older: x.older})
+		x = x.ownedBy(g, d.now)
+		d.marks.outage[g.Name] = x
+		u := plan.Unserved{Group: g.Name, Age: d.now - x.since, Failed: x.failed, Older: x.older}
+		if g.Epoch == 0 {
+			u.Unowned = d.now - max(x.freed, d.settled) // Reports need a leader.
+		}
+		out = append(out, u)
 	}
 	return out
 }

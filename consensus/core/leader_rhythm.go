@@ -116,6 +116,7 @@ func later(f plan.Facts, by time.Duration) plan.Facts {
 	f.Unserved = slices.Clone(f.Unserved)
 	for i := range f.Unserved {
 		grow(&f.Unserved[i].Age)
+		grow(&f.Unserved[i].Unowned)
 	}
 	for i := range f.Reach {
 		grow(&f.Reach[i].Since)

@@ -19,6 +19,9 @@ type offering struct {
 	wish    wish
 	wished  time.Duration // since when
 	from    vote.Vote     // what the change that is under way replaces
+	// round is the nonce of the round that precedes making the vote unavailable, or zero. roundFor is that vote.
+	round    uint64
+	roundFor vote.Vote
 }
 
 // tendVote gives two nodes a third vote that both can take, and takes it from any other number (rule 16). joins says
@@ -90,9 +93,31 @@ func (d *leader) giveVote(stays ids.Node) {
 // node does by the next. So both first store that there is none, unless it is this node's anyway.
 func (d *leader) replaceVote(next vote.Vote) {
 	if d.vote.Place != vote.Nowhere && !d.voter.holds(d.vote) {
-		next = vote.Vote{Epoch: d.newEpoch()}
+		d.askPartner()
+		return
 	}
 	d.changeVote(next)
+}
+
+// askPartner begins a round that shows whether the other node is alive. Once this node has stored that there is no vote, it
+// cannot go on alone, and heartbeats take seconds to show a death. The round leaves a window of milliseconds.
+func (d *leader) askPartner() {
+	if o := &d.offering; o.round == 0 && d.changing == "" {
+		o.round, o.roundFor = d.id(), d.vote
+		d.do(Verify{Nonce: o.round})
+	}
+}
+
+// partnerAnswered makes the vote unavailable if the round of askPartner has succeeded.
+func (d *leader) partnerAnswered(e Verified) {
+	o := &d.offering
+	if o.round == 0 || e.Nonce != o.round {
+		return
+	}
+	o.round = 0
+	if e.OK && d.leads() && d.vote == o.roundFor && !d.voter.holds(d.vote) {
+		d.changeVote(vote.Vote{Epoch: d.newEpoch()})
+	}
 }
 
 // keepVote has a node that is alone move its vote to where it finds it again after a reboot, whatever is done to the

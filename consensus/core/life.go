@@ -187,8 +187,8 @@ func (n *life) announcement() state.NodeUp {
 
 // report repeats to the leader what the log does not show yet. What is said of a disk has no effect any more once its
 // group does not run here.
-func (n *life) report() {
-	n.reports.step(func(cmd state.Command) bool {
+func (n *life) report(delayed func(state.Command) bool) {
+	n.reports.step(delayed, func(cmd state.Command) bool {
 		claim, ok := cmd.(state.ClaimDisk)
 		return n.st.Shows(cmd, n.inc) || ok && !n.owner.claims(claim)
 	}, func(cmd state.Command, after time.Duration) state.Command {

@@ -54,3 +54,18 @@ func TestRejoinUnderAnotherLeader(t *testing.T) {
 		t.Errorf("the old vote stays:\n%s", did)
 	}
 }
+
+// After all nodes have restarted, the first leader applies the log again, including the removal of a node that has long
+// since joined again.
+func TestRejoinIsNotRepeatedAfterRestart(t *testing.T) {
+	b := newBench(t, "n1", cluster(t, "up n2 boot=b", "up n3 boot=c", "mint d ttl=99999999999"), Options{HasRecord: true})
+	b.step(Leadership{Leader: "n1", Term: 2})
+	b.commit("remove n2")
+	b.commit("admit n2 member eth0=10.0.0.2 tok=d")
+	b.commit("up n2 boot=b2")
+	b.step(BarrierDone{Term: 2, OK: true})
+	b.wait(time.Second, "n2", "n3")
+	if did := b.did(); count(did, "member n2") != 0 {
+		t.Errorf("the new n2 loses its vote:\n%s", did)
+	}
+}

@@ -95,16 +95,27 @@ func (p ReplicaPlan) MustDemote(c resources.Copy) bool {
 // data or because it ran here before the group was managed.
 func (p ReplicaPlan) adopts() bool {
 	v, g := p.View, p.state.Group(p.View.Group)
-	return v.Owner == "" && v.Node(v.Self).Complete && (g.LastEpoch == 0 || g.MoveTo == v.Self)
+	return v.Owner == "" && v.Node(v.Self).Complete && !v.Standby && (g.LastEpoch == 0 || g.MoveTo == v.Self)
 }
 
-// CheckPromotion returns an error if the owner must not promote its replica now. The grant has checked the same
-// conditions, but a restart in place happens under an old grant.
+// CheckPromotion returns an error if the owner's replica must not be promoted under this grant. The grant has checked the
+// same, but a restart in place happens under an old grant.
 func (p ReplicaPlan) CheckPromotion(name string) error {
 	if v := p.View; !v.Node(v.Self).Complete {
 		return fmt.Errorf("%s may lack acknowledged writes of %s", v.Self, name)
 	}
 	return nil
+}
+
+// OtherPrimary returns another node that reports that it is a primary, or an empty name. The owner must not promote its
+// replica until that node has been demoted.
+func (p ReplicaPlan) OtherPrimary() ids.Node {
+	if g, _ := holdingGroup(p.state, p.id); g != nil {
+		if c := p.state.UnexpectedPrimary(g, p.id, p.View.Self); c != nil {
+			return c.Node
+		}
+	}
+	return ""
 }
 
 // Report returns the log entry that describes the result of a check, which was made under this plan. The result is
@@ -113,10 +124,19 @@ func (p ReplicaPlan) Report(c resources.Copy, now *state.State) (state.ReplicaRe
 	s, self := p.state, p.View.Self
 	w := state.Copy{Node: self, Boot: s.Node(self).Up.Boot, Is: c.Is, Why: c.Why, Primary: c.Primary}
 	if was := s.Copy(p.id, self); was != nil {
-		w.After, w.Score = was.After, was.Score
+		w.After, w.Score, w.Position = was.After, was.Score, was.Position
 	}
-	if g := s.Group(p.View.Group); g != nil && g.Epoch == 0 && p.Config.Copies == state.Promoted {
+	switch g := s.Group(p.View.Group); {
+	case g == nil || p.Config.Copies != state.Promoted:
+	case g.Epoch == 0:
 		w.After, w.Score = g.LastEpoch, c.Score
+		if s.Knows(9) {
+			w.Position = c.Position
+		}
+	case c.Primary && g.Owner.Node != self:
+		w.After, w.Score, w.Position = g.LastEpoch, 0, state.Position{} // See State.UnexpectedPrimary.
+	case w.After == g.LastEpoch:
+		w.After = 0 // It was such a primary, and must not pass for a check after the end of this owner.
 	}
 	if x := s.Replica(p.id); x != nil && x.Version == 0 {
 		w.Origin = c.Origin

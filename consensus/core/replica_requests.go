@@ -19,7 +19,9 @@ type ReplicaRequest struct {
 	After uint64
 }
 
-// ReplicaAbandoned says that the caller no longer waits for a ReplicaRequest. The entry may still be committed.
+// ReplicaAbandoned says that the caller no longer waits for a ReplicaRequest. The entry may still be committed. The removal
+// of a node from the in-sync set is still pursued, and the group is not released before it has been applied. A demotion can
+// therefore finish without a leader, and yet keep a lagging replica from being promoted.
 type ReplicaAbandoned struct{ Token uint64 }
 
 // ReplicaAnswer answers a ReplicaRequest when its entry has been applied on this node. Refused is zero if the entry
@@ -46,6 +48,8 @@ type replicaRequests struct {
 	*shared
 	reports *reports
 	pending []ReplicaRequest
+	// abandoned holds the tokens of the pending removals that nobody waits for.
+	abandoned []uint64
 }
 
 // replicaKey names the report of a request. Reports are sent in the order of their keys.
@@ -61,7 +65,58 @@ func (r *replicaRequests) add(e ReplicaRequest) {
 }
 
 func (r *replicaRequests) abandon(token uint64) {
-	r.remove(func(p ReplicaRequest) bool { return p.Token == token })
+	i := slices.IndexFunc(r.pending, func(p ReplicaRequest) bool { return p.Token == token })
+	if i < 0 {
+		return
+	}
+	cmd, needed := r.neededRemoval(r.pending[i].Cmd)
+	// One abandoned request for each node is enough, however often the caller tries.
+	r.remove(func(p ReplicaRequest) bool {
+		older, _ := p.Cmd.(state.ReplicaSet)
+		return p.Token == token && !needed ||
+			needed && slices.Contains(r.abandoned, p.Token) && older.Resource == cmd.Resource && older.Node == cmd.Node
+	})
+	if needed {
+		r.abandoned = append(r.abandoned, token)
+	}
+}
+
+// neededRemoval reports whether a command removes a node that is still in the in-sync set of a group that this process owns.
+func (r *replicaRequests) neededRemoval(c state.Command) (state.ReplicaSet, bool) {
+	cmd, ok := c.(state.ReplicaSet)
+	if !ok || cmd.Complete {
+		return cmd, false
+	}
+	g, _ := holdingGroup(&r.st, cmd.Resource)
+	return cmd, g != nil && g.Owner == cmd.Inc && g.Epoch == cmd.Epoch && slices.Contains(r.st.Replica(cmd.Resource).Complete, cmd.Node)
+}
+
+// step drops the abandoned requests that can no longer have an effect.
+func (r *replicaRequests) step() {
+	if len(r.abandoned) == 0 {
+		return
+	}
+	r.remove(func(p ReplicaRequest) bool {
+		_, needed := r.neededRemoval(p.Cmd)
+		return !needed && slices.Contains(r.abandoned, p.Token)
+	})
+}
+
+// delays reports whether a report gives up a group while a removal from one of its in-sync sets is pending.
+func (r *replicaRequests) delays(report state.Command) bool {
+	var epoch ids.Epoch
+	switch report := report.(type) {
+	case state.Released:
+		epoch = report.Epoch
+	case state.StartFailed:
+		epoch = report.Epoch
+	default:
+		return false
+	}
+	return slices.ContainsFunc(r.pending, func(p ReplicaRequest) bool {
+		cmd, needed := r.neededRemoval(p.Cmd)
+		return needed && cmd.Epoch == epoch
+	})
 }
 
 // applied answers the requests for an entry. The entry may be a duplicate of an earlier request. That serves equally
@@ -85,6 +140,7 @@ func (r *replicaRequests) remove(match func(ReplicaRequest) bool) {
 			return false
 		}
 		r.reports.drop(replicaKey(p.Token))
+		r.abandoned = slices.DeleteFunc(r.abandoned, func(t uint64) bool { return t == p.Token })
 		return true
 	})
 }

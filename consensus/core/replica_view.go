@@ -72,7 +72,7 @@ func needsClones(s *state.State, n ids.Node, clones ids.Group) bool {
 
 // replicaView returns what a state tells a node about a resource.
 func replicaView(s *state.State, self ids.Node, id ids.Resource, silent []ids.Node) resources.View {
-	v := resources.View{Self: self, Group: s.GroupOf(id)}
+	v := resources.View{Self: self, Group: s.GroupOf(id), Format: s.Format}
 	x, me := s.Replica(id), s.Node(self)
 	if x == nil || me == nil {
 		return v

@@ -60,8 +60,8 @@ func (r *reports) anew() {
 }
 
 // step sends every report that is due to the leader, in order of their keys, and forgets those whose effect is there.
-// asNow puts into a command what is so by now, that long after what it tells of.
-func (r *reports) step(settled func(state.Command) bool, asNow func(state.Command, time.Duration) state.Command) {
+// A report that is delayed waits for another one. asNow puts into a command what is so by now, that long after what it tells of.
+func (r *reports) step(delayed, settled func(state.Command) bool, asNow func(state.Command, time.Duration) state.Command) {
 	var keys []string
 	for k := range r.list {
 		keys = append(keys, k)
@@ -73,7 +73,7 @@ func (r *reports) step(settled func(state.Command) bool, asNow func(state.Comman
 			delete(r.list, k)
 			continue
 		}
-		if r.leader == "" || (rep.ever && !r.passed(rep.sent, r.timing.Retry)) {
+		if r.leader == "" || delayed(rep.cmd) || (rep.ever && !r.passed(rep.sent, r.timing.Retry)) {
 			continue
 		}
 		b, err := state.Encode(state.Entry{Cmd: asNow(rep.cmd, r.now-rep.of)})

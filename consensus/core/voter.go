@@ -32,6 +32,8 @@ type voter struct {
 	said   VoteReport    // and of this one
 	saidAt time.Duration
 	saidTo uint64 // the process that was told
+	// reunited is the overrule after which the other node has been seen to catch up.
+	reunited vote.Epoch
 }
 
 func newVoter(s *shared, p *peers, r *reach, o *owner) *voter {
@@ -62,9 +64,14 @@ func (v *voter) holder() ids.Node {
 
 func (v *voter) step() {
 	if v.vote.Epoch == 0 && v.st.Witness == "" {
+		v.stores.withdraw(false)
 		return
 	}
 	v.stores.step()
+	v.stores.withdraw(v.overruled() != "")
+	if v.held.Word != 0 && !v.st.Knows(9) && v.partnerReplaced(v.held.Word) {
+		v.reunited = v.held.Word
+	}
 	// A process that reads of the gift only at its start does not take it: its disk may have been set back.
 	if v.vote.Place == vote.GivenTo(v.opt.Self) && v.inc.Gen != 0 && !v.holds(v.vote) {
 		v.hold(v.vote)
@@ -211,16 +218,12 @@ func (v *voter) drop(x vote.Vote) {
 	v.do(v.held)
 }
 
-// overrule is by how many terms a person's word puts this node ahead. The other one may have gone on alone unseen: its
-// entries must lose against this node's, and never pass for the same.
-const overrule = 10_000
-
 // word takes the vote since a person says that the other machine is off.
 func (v *voter) word(e Word) {
 	if v.vote.Epoch == 0 || v.holds(v.vote) || v.peers.hears(v.partner()) {
 		return
 	}
-	v.held.Word, v.held.Term = v.vote.Epoch, v.term+overrule
+	v.held.Word, v.held.Term = v.vote.Epoch, vote.OverruleTerm(v.term, v.opt.Self < v.partner())
 	v.hold(v.vote)
 	v.stores.retire(v.vote)
 	v.tellOfSelf(0, v.about(reason.AloneByWord, "other", string(v.partner()), "operator", e.Operator, "why", e.Why))
@@ -326,6 +329,7 @@ func (v *voter) standing() *vote.Standing {
 		return nil
 	}
 	s := &vote.Standing{Vote: v.vote, Holder: v.holder(), Held: v.holds(v.vote), Returns: v.returns(), Obstacles: v.stores.obstacles()}
+	s.Overruled = v.overruled()
 	s.Note, s.Read = v.stores.note(v.vote)
 	if other := v.partner(); other != "" && s.Holder == other && s.Note.Claim.By != other {
 		s.Note.Claim = vote.Claim{By: other, Entry: v.last()} // known from the log, or from the other one itself

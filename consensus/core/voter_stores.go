@@ -17,8 +17,10 @@ const (
 	lookAgain = 3 * time.Second
 	// maxPlaces bounds the places that a node looks at: two BMCs, and the one of the vote in force.
 	maxPlaces = 3
-	// maxRetired bounds the offers that wait to be withdrawn.
-	maxRetired = 8
+	// An offer that could not be withdrawn in quickWithdrawals attempts is tried again only every withdrawRarely, because
+	// its store may be gone for good.
+	quickWithdrawals = 20
+	withdrawRarely   = 5 * time.Minute
 )
 
 // job is a Consult that is under way.
@@ -42,10 +44,12 @@ type sight struct {
 // stores asks the stores of the third vote, and remembers what they said.
 type stores struct {
 	*shared
-	jobs    []job
-	sights  []sight
-	retired []vote.Vote // offers to withdraw
-	tidied  time.Duration
+	jobs      []job
+	sights    []sight
+	retired   []vote.Vote // offers to withdraw
+	tidied    time.Duration
+	tidyings  int         // attempts since an offer was last added to retired
+	withdrawn []vote.Vote // the newest offers that this process has withdrawn
 }
 
 // ask begins a job, unless the same one is under way.
@@ -61,7 +65,7 @@ func (s *stores) busy(p vote.Place) bool {
 	return slices.ContainsFunc(s.jobs, func(j job) bool { return j.Vote.Place == p })
 }
 
-// step looks at each place that is in use or may be, and withdraws old offers.
+// step looks at each place that is in use or may be.
 func (s *stores) step() {
 	places := vote.Places(s.st.Witness, s.pair())
 	if p := s.vote.Place; p.Kept() && !slices.Contains(places, p) {
@@ -83,8 +87,17 @@ func (s *stores) step() {
 			s.ask(vote.JobLook, look, vote.Claim{})
 		}
 	}
-	if len(s.retired) > 0 && (s.tidied == 0 || s.passed(s.tidied, lookAgain)) {
+}
+
+// withdraw takes back the offers of retired votes. It is urgent while an overruled node could start and find one.
+func (s *stores) withdraw(urgent bool) {
+	pause := lookAgain
+	if !urgent && s.tidyings >= quickWithdrawals {
+		pause = withdrawRarely
+	}
+	if len(s.retired) > 0 && (s.tidied == 0 || s.passed(s.tidied, pause)) {
 		s.tidied = s.now
+		s.tidyings++
 		for _, x := range s.retired {
 			if !s.busy(x.Place) {
 				s.ask(vote.JobWithdraw, x, vote.Claim{})
@@ -128,6 +141,7 @@ func (s *stores) done(e Consulted) (job, bool) {
 	if j.Job == vote.JobWithdraw {
 		if e.Err == "" {
 			s.retired = slices.DeleteFunc(s.retired, func(x vote.Vote) bool { return x == j.Vote })
+			s.withdrawn = append(s.withdrawn[max(0, len(s.withdrawn)+1-2*state.MaxRetiredVotes):], j.Vote)
 		}
 		return j, true
 	}
@@ -192,7 +206,9 @@ func (s *stores) obstacles() (out []vote.Obstacle) {
 // retire has the offer of a vote withdrawn: a node whose disk is set back to the time of that vote must not find it.
 func (s *stores) retire(x vote.Vote) {
 	if x.Place.Kept() && !slices.Contains(s.retired, x) {
-		s.retired = append(s.retired[max(0, len(s.retired)+1-maxRetired):], x)
-		s.tidied = 0
+		s.retired = append(s.retired[max(0, len(s.retired)+1-2*state.MaxRetiredVotes):], x)
+		s.tidied, s.tidyings = 0, 0
 	}
 }
+
+func (s *stores) wasWithdrawn(x vote.Vote) bool { return slices.Contains(s.withdrawn, x) }

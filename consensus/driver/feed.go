@@ -186,6 +186,11 @@ func (g *feeding) hold(adopt bool) {
 		g.said = &core.WatchdogFacts{Facts: e.Facts}
 	}
 	g.tell(e)
+	if err != nil {
+		// The core forgets a device that failed, and tries it again only if it learns that the device is still there.
+		g.said = nil
+		g.say()
+	}
 }
 
 // write feeds the device. One that failed may have fed it all the same, and counts.

@@ -269,8 +269,11 @@ func TestHoldFails(t *testing.T) {
 		go w.g.run()
 		w.do(core.WatchdogHold{})
 		ev := w.want("nothing was guarded", "hold set", "relax")
-		if r := ev[len(ev)-1].(core.WatchdogReady); r.OK || r.Facts != nil || !strings.Contains(r.Err, "60 s") {
+		if r := ev[len(ev)-2].(core.WatchdogReady); r.OK || r.Facts != nil || !strings.Contains(r.Err, "60 s") {
 			t.Errorf("the answer: %+v", r)
+		}
+		if again := ev[len(ev)-1].(core.WatchdogFacts); again.Facts == nil {
+			t.Errorf("the core is not told that the device is still there: %+v", again)
 		}
 		w.do(core.WatchdogHold{Adopt: true})
 		w.want("something may run under it", "hold")

@@ -107,6 +107,8 @@ func describeMessage(m core.Message) string {
 		return fmt.Sprintf("stand ok=%t", m.Stand.OK)
 	case m.Ready != nil:
 		return fmt.Sprintf("ready for %s", m.Ready.Group)
+	case m.Checksum != nil:
+		return fmt.Sprintf("checksum index=%d", m.Checksum.Index)
 	case m.Reach != nil:
 		return "reach"
 	case len(m.Cleans) > 0:

@@ -4,11 +4,16 @@ import (
 	"cmp"
 	"slices"
 	"strconv"
+	"time"
 
 	"github.com/picket-ha/picket/consensus/ids"
 	"github.com/picket-ha/picket/consensus/reason"
 	"github.com/picket-ha/picket/consensus/state"
 )
+
+// ReportPatience is how long a failover waits for every replica to report after the last owner has ended. Then it chooses
+// among those that have: a node whose data disk hangs never reports.
+const ReportPatience = 10 * time.Second
 
 // copies says what speaks against a node for the copies that the group needs there.
 func (p *placement) copies(s *state.State, n ids.Node) reason.Reason {
@@ -19,8 +24,13 @@ func (p *placement) copies(s *state.State, n ids.Node) reason.Reason {
 	if r, b := s.Lacks(p.conf, n); b != nil && (!owns || s.Replica(r).Version != 0) {
 		return b.Reason(p.group.Name, r)
 	}
+	if why := s.PrimaryElsewhere(p.conf, n); !why.IsZero() && !owns {
+		return why
+	}
 	for r := range s.Config.Needs(p.conf) {
 		switch c := s.Copy(r.ID, n); {
+		case p.reportsOverdue && r.Copies == state.Promoted && c != nil && c.Is == state.CopyReady && c.After != p.group.LastEpoch:
+			return reason.New(reason.CopyUnheard, "node", string(n), "resource", string(r.ID))
 		case c == nil && owns, c != nil && c.Is == state.CopyReady:
 		case owns && r.Copies == state.Cloned && c.Is == state.CopyBusy: // it is new, and about to start
 		case c == nil:
@@ -150,18 +160,27 @@ func (p *placement) waitsForCopy(s *state.State, views nodeViews) (string, reaso
 		}
 		return "stopped", reason.New(reason.NobodyLeads, "resource", v.Reason.Get("resource"), "why", whyNobody(p.nodes))
 	}
+	if v := with(reason.PrimaryElsewhere); v != nil {
+		return "held", v.Reason
+	}
 	if v := with(reason.CopyUnheard, reason.CopyBusy); v != nil {
 		return "starting", v.Reason
 	}
-	resource, least := p.leastBehind(s)
-	if least == nil {
+	fallbacks := p.fallbacks(s, views)
+	best, maybeBetter := p.bestFallback(fallbacks)
+	if best == nil {
 		return "", reason.Reason{}
 	}
+	resource, caution := best.resource, compareFirst(best, maybeBetter)
+	if i := slices.IndexFunc(fallbacks, func(f fallback) bool { return f.unreported }); i >= 0 && len(fallbacks) > 1 && !p.reportsOverdue {
+		return "starting", reason.New(reason.CopyUnheard, "node", string(fallbacks[i].behind.Node), "resource", string(resource))
+	}
 	nodes, unheard := s.Candidates(p.conf, resource)
-	args := []string{"group", string(p.group.Name), "resource", string(resource), "node", string(least.Node),
-		"loss", strconv.FormatUint(least.Since, 10), "cost", least.Cost()}
+	number, cost := s.Loss(resource, best.behind.Node)
+	args := []string{"group", string(p.group.Name), "resource", string(resource), "node", string(best.behind.Node),
+		"loss", strconv.FormatUint(number, 10), "cost", cost}
 	if len(nodes)+len(unheard) == 0 {
-		return "held", reason.New(reason.DataUnknown, append(args, "why", p.claims(s, resource))...)
+		return "held", reason.New(reason.DataUnknown, append(args, "why", p.claims(s, resource)+caution)...)
 	}
 	for _, n := range nodes {
 		// Nothing has to be given up for a node that is up with its copy: what keeps the group from it is the cause.
@@ -185,7 +204,7 @@ func (p *placement) waitsForCopy(s *state.State, views nodeViews) (string, reaso
 			there = append(there, v)
 		}
 	}
-	why := cmp.Or(whyNobody(there), "the group's nodes do not include it")
+	why := cmp.Or(whyNobody(there), "the group's nodes do not include it") + caution
 	return "held", reason.New(reason.WaitsForNewer, append(args, "nodes", state.Names(slices.Concat(nodes, unheard)), "why", why)...)
 }
 
@@ -216,31 +235,6 @@ func LastCopy(s *state.State, n ids.Node) (ids.Group, ids.Resource) {
 		}
 	}
 	return "", ""
-}
-
-// leastBehind is the node whose data an operator may best go on with: a whole copy before one that is not, then the
-// one that has left the set last.
-func (p *placement) leastBehind(s *state.State) (resource ids.Resource, least *state.Behind) {
-	best := -1
-	for _, v := range p.nodes {
-		r, b := s.Lacks(p.conf, v.Node)
-		if v.Reason.Code != reason.CopyBehind || b == nil {
-			continue
-		}
-		whole := 1
-		switch c := s.Copy(r, v.Node); {
-		case c != nil && c.Is == state.CopyLost:
-			whole = 0
-		case c != nil && c.Origin != "" && c.Primary:
-			whole = 3
-		case c != nil && c.Origin != "":
-			whole = 2
-		}
-		if whole > best || whole == best && b.Since > least.Since {
-			resource, least, best = r, b, whole
-		}
-	}
-	return resource, least
 }
 
 // newest reports whether the scores of the copies have put the best node before another that may have the group.

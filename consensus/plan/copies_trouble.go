@@ -16,6 +16,13 @@ const election = time.Minute
 
 // copyConditions names the copies that could not take over, or soon cannot: a group that runs has fewer of them than it seems.
 func copyConditions(s *state.State, v nodeViews) (out []Condition) {
+	for _, p := range s.UnexpectedPrimaries() {
+		code := reason.PrimaryElsewhere
+		if s.LeavesAlone(p) {
+			code = reason.PrimaryByHand
+		}
+		out = append(out, Condition{string(p.Group), p.Reason(code)})
+	}
 	for i := range s.Config.Groups {
 		g := &s.Config.Groups[i]
 		for j := range g.Resources {

@@ -37,6 +37,8 @@ type Unserved struct {
 	Failed bool          `json:"failed,omitempty"`
 	// Older says that it began before the leader's process did, which does not know how long ago.
 	Older bool `json:"older,omitempty"`
+	// Unowned is how long the group has had no owner, as far as the leader knows.
+	Unowned time.Duration `json:"unowned,omitempty"`
 }
 
 // lasts reports whether it is more than the moment that a move takes.

@@ -36,6 +36,9 @@ func expiries(s state.State, f Facts) []Op {
 		if x, known := f.node(e.Node); e.Well && known && x.Well < e.For {
 			continue
 		}
+		if protectsPrimary(&s, e.Entry) {
+			continue
+		}
 		key := fmt.Sprintf("expire/%d", e.Entry)
 		if e.Node != "" && e.Group == "" { // a fall means two things, each for a time of its own
 			key += "/" + e.For.String()
@@ -43,4 +46,12 @@ func expiries(s state.State, f Facts) []Op {
 		ops = append(ops, Op{key, state.Expire{Entry: e.Entry, Group: e.Group, Node: e.Node}})
 	}
 	return ops
+}
+
+// protectsPrimary reports whether the order with the given log index keeps picket from demoting a primary that an operator has
+// promoted by hand. Such an order does not expire, because the demotion can lose writes.
+func protectsPrimary(s *state.State, entry uint64) bool {
+	return slices.ContainsFunc(s.UnexpectedPrimaries(), func(p state.Primary) bool {
+		return s.Group(p.Group).UnmanagedTerm.Entry == entry || s.Node(p.Node).MaintenanceTerm.Entry == entry
+	})
 }

@@ -76,7 +76,7 @@ func parseFacts(s state.State, text string) (plan.Facts, error) {
 			f.Doings = append(f.Doings, d)
 		case "unserved":
 			f.Unserved = append(f.Unserved,
-				plan.Unserved{Group: ids.Group(l.Word(1)), Age: l.Dur("for", 0), Failed: l.Has("failed"), Older: l.Has("older")})
+				plan.Unserved{Group: ids.Group(l.Word(1)), Age: l.Dur("for", 0), Failed: l.Has("failed"), Older: l.Has("older"), Unowned: l.Dur("unowned", 0)})
 		case "lapse":
 			f.Lapses = slices.DeleteFunc(f.Lapses, func(x plan.LapseFact) bool { return string(x.Group) == l.Word(1) })
 			f.Lapses = append(f.Lapses, plan.LapseFact{Group: ids.Group(l.Word(1)), Age: l.Dur("age", 0)})
@@ -91,6 +91,9 @@ func parseFacts(s state.State, text string) (plan.Facts, error) {
 			for _, n := range names(l.Args["fails"]) {
 				f.Vote.Obstacles = append(f.Vote.Obstacles, vote.Obstacle{Node: ids.Node(n), Place: f.Vote.Place, Why: "no answer"})
 			}
+			f.Vote.Overruled = ids.Node(l.Args["overruled"])
+		case "diverged":
+			f.Diverged = append(f.Diverged, plan.Divergence{Node: ids.Node(l.Word(1)), Index: s.Index})
 		case "cannot":
 			f.Cannot = append(f.Cannot, plan.Cannot{Group: ids.Group(l.Word(1)), Node: ids.Node(l.Word(2)), Resource: ids.Resource(l.Word(3)), Why: "it is not there"})
 		case "deaf":

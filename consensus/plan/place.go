@@ -25,6 +25,8 @@ type placement struct {
 	majorityStops reason.Reason
 	nodes         []Verdict
 	sight         *sight
+	// reportsOverdue says that the group has had no owner for longer than replicas take to report.
+	reportsOverdue bool
 	// beside and crowd are the nodes of groups from which it is apart: by its own policy, and by theirs. idle says that
 	// it takes nothing even where there is room.
 	beside, crowd []neighbour
@@ -44,6 +46,7 @@ func placements(s state.State, f Facts, v nodeViews) []placement {
 	for _, i := range r.order {
 		p := &out[i]
 		if p.conf != nil {
+			p.reportsOverdue = len(s.Replicas) > 0 && p.group.Epoch == 0 && f.unserved(p.group).Unowned >= ReportPatience
 			r.meet(out, i)
 			p.place(s, f, v, k, r, out, i)
 		}
@@ -183,6 +186,9 @@ func failures(g *state.Group, n ids.Node) int {
 // waits says why a group without an owner is not granted although a node could have it: a node that
 // it needs has not joined, a more preferred one may still be booting, a node still stops a copy, or a resource is reserved.
 func (p *placement) waits(s state.State, f Facts, v nodeViews, order []ids.Node, k state.Reserved) reason.Reason {
+	if why := f.diverged(); !why.IsZero() {
+		return why
+	}
 	if !p.majorityStops.IsZero() {
 		return p.majorityStops
 	}

@@ -52,6 +52,8 @@ type Facts struct {
 	Cannot []Cannot `json:"cannot,omitempty"`
 	// Vote is the third one of two nodes; nil where the cluster has no such witness.
 	Vote *vote.Standing `json:"vote,omitempty"`
+	// Diverged lists the nodes whose state differs from the leader's, sorted by name.
+	Diverged []Divergence `json:"diverged,omitempty"`
 }
 
 // NodeFact is what the leader knows of one node.
@@ -245,7 +247,7 @@ func Decide(s state.State, f Facts) Plan {
 			p.Nodes[i].Reason = fenceHold(s, f, v, fe)
 		}
 	}
-	p.Conditions = slices.Concat(conditions(s, f, v, p.Groups), voteConditions(f), cannotConditions(f))
+	p.Conditions = slices.Concat(divergenceConditions(f), conditions(s, f, v, p.Groups), voteConditions(f), cannotConditions(f))
 	return p
 }
 
@@ -253,12 +255,12 @@ func Decide(s state.State, f Facts) Plan {
 func act(s state.State, f Facts) (Plan, nodeViews, []placement) {
 	v := view(s, f)
 	p := Plan{Ops: slices.Concat(expiries(s, f), quarantines(s))}
-	p.Ops = append(p.Ops, fences(s, f, v)...)
+	p.Ops = append(p.Ops, unlessDiverged(&s, f, fences(s, f, v))...)
 	v.doom(p.Ops)
 	if x := v.get(f.Self); x != nil {
 		p.Yield = len(intents(s, f, v, *x)) > 0 || yields(s, v, x)
 	}
-	p.Ops = append(p.Ops, lapses(s, f, v)...)
+	p.Ops = append(p.Ops, unlessDiverged(&s, f, lapses(s, f, v))...)
 	places := placements(s, f, v)
 	p.Ops = append(p.Ops, releases(places)...)
 	p.Next = heirs(places)
@@ -276,6 +278,7 @@ func normal(f Facts) Facts {
 	f.Ahead = sortedBy(f.Ahead, func(a AheadFact) string { return string(a.Node) + "/" + string(a.Than) })
 	f.Revokes = sortedBy(f.Revokes, func(r RevokeFact) string { return string(r.Group) })
 	f.Lapses = sortedBy(f.Lapses, func(l LapseFact) string { return string(l.Group) })
+	f.Diverged = sortedBy(f.Diverged, func(d Divergence) string { return string(d.Node) })
 	f.Cannot = slices.Clone(f.Cannot)
 	slices.SortStableFunc(f.Cannot, byPlace)
 	f.Failures = slices.Clone(f.Failures)

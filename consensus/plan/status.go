@@ -54,6 +54,9 @@ func (p *placement) stands(s state.State, f Facts, v nodeViews) (string, reason.
 		return "held", p.heldBy(s, f, v)
 	}
 	if x.lost || (!x.here && x.fact.Ever && !x.ticks) {
+		if why := f.diverged(); !why.IsZero() {
+			return "held", why
+		}
 		if leftAlone(s, g.Owner) {
 			why := untouched(s, f, g)
 			end := strings.TrimPrefix(why.Action(), "to end it: ")
@@ -288,7 +291,8 @@ func conditions(s state.State, f Facts, v nodeViews, groups []GroupView) []Condi
 		}
 	}
 	for _, g := range groups {
-		if (g.State == "held" || g.State == "failed" || slices.Contains(wrong, g.Reason.Code)) && !told[g.Reason.String()] {
+		if (g.State == "held" || g.State == "failed" || slices.Contains(wrong, g.Reason.Code)) && !told[g.Reason.String()] &&
+			g.Reason.Code != reason.StateDiverged {
 			add(string(g.Name), g.Reason)
 		}
 	}

@@ -17,6 +17,9 @@ func VoteConditions(t *vote.Standing, self, other ids.Node, heard bool) []Condit
 	add := func(subject string, code reason.Code, kv ...string) {
 		out = append(out, Condition{subject, reason.New(code, kv...)})
 	}
+	if t.Overruled != "" && t.Overruled != self {
+		add(string(t.Overruled), reason.NodeOverruled, "node", string(self), "other", string(t.Overruled))
+	}
 	switch claim := t.Note.Claim; {
 	case !t.Counts() || other == "" || !heard && t.Held:
 	case !heard && t.Serves(self):

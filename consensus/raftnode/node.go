@@ -168,6 +168,7 @@ func (n *Node) run() error {
 		wake:      n.wake,
 		sendMore:  n.sendMore,
 		forks:     n.forks,
+		refuses:   n.refusesCandidate,
 		busy:      &n.store.busy,
 		progress:  n.progress,
 		hangs:     n.o.StandsStill,

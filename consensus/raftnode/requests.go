@@ -70,8 +70,14 @@ func (t *transport) pass(rpc raft.RPC) {
 		}
 		t.place(q)
 	case *raft.RequestVoteRequest:
+		if t.refuses(q.LastLogTerm) && deny(rpc) {
+			return
+		}
 		t.enfranchise(&q.RPCHeader)
 	case *raft.RequestPreVoteRequest:
+		if t.refuses(q.LastLogTerm) && deny(rpc) {
+			return
+		}
 		t.enfranchise(&q.RPCHeader)
 	case *raft.TimeoutNowRequest:
 		if r := t.raft.Load(); r != nil {

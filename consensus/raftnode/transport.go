@@ -44,6 +44,7 @@ type transport struct {
 	handover handover
 	held     held
 	forks    func(*raft.AppendEntriesRequest) bool
+	refuses  func(lastTerm uint64) bool
 	requests chan raft.RPC // what raft gets of its peers' requests
 	done     chan struct{} // closed by stop
 	once     sync.Once

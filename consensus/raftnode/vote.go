@@ -181,3 +181,12 @@ func (n *Node) forks(q *raft.AppendEntriesRequest) bool {
 	}
 	return false
 }
+
+// refusesCandidate applies vote.RefusesCandidate to a candidate whose log ends in the given term.
+func (n *Node) refusesCandidate(lastTerm uint64) bool {
+	var own raft.Log
+	if last, err := n.cache.LastIndex(); err != nil || n.cache.GetLog(last, &own) != nil {
+		own.Term = 0 // The log ends in a snapshot. Refusing is always safe, and the holder can elect itself.
+	}
+	return vote.RefusesCandidate(n.Holds(), own.Term, lastTerm)
+}

@@ -134,3 +134,35 @@ func TestOverruled(t *testing.T) {
 		}
 	})
 }
+
+// Each node is overruled once, starting from the same term. The later overrule counts, whichever has the higher term.
+func TestOverruledInTurn(t *testing.T) {
+	for _, later := range []string{"first", "second"} {
+		t.Run("the "+later+" node stays", func(t *testing.T) {
+			inBubble(t, func(t *testing.T) {
+				c, a, b := pair(t)
+				c.stop(a)
+				c.stop(b)
+				overrule := func(m *member, entries ...string) {
+					c.start(m)
+					m.node.Hold([]vote.Vote{someVote}, vote.OverruleTerm(m.node.Term(), m == a))
+					for _, e := range entries {
+						c.propose(e)
+					}
+				}
+				goes, stays := a, b
+				if later == "first" {
+					goes, stays = b, a
+				}
+				overrule(goes, "forgotten", "forgotten, too")
+				c.stop(goes)
+				overrule(stays, "kept", "kept, too", "kept as well")
+				c.start(goes)
+				c.propose("both are back")
+				if got := c.agree(5); slices.Contains(got, "forgotten") || !slices.Contains(got, "kept") {
+					t.Errorf("both have %q", got)
+				}
+			})
+		})
+	}
+}

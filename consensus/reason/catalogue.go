@@ -438,7 +438,19 @@ var catalogue = sorted([]Entry{
 	{TooFewVoters, Warning, "voters: {voters}; the cluster does not survive the loss of a node yet", "join more nodes: picket token create; the second node gets its vote together with the third, or with a witness: picket witness use ADDRESS"},
 	{VoterDown, Warning, "voter {node} is not reachable: the loss of one more node stops the cluster", "bring {node} back: its power, its network, and picket on it (systemctl start picket)"},
 	{GoesOnAlone, Warning, "{node} has taken the third vote at {place}, and goes on alone from entry {entry}", "bring the other node back, or the network between the two"},
-	{AloneByWord, Warning, "{node} goes on alone, since {operator} says that {other} is off: {why}", "switch {other} on only with its cables to {node} plugged in"},
+	{AloneByWord, Warning, "{node} goes on alone, since {operator} says that {other} is off: {why}", "switch {other} on only while picket runs on {node} and the network between them works"},
+	{
+		NodeOverruled,
+		Warning,
+		"{other} was overruled and has not caught up: if it starts while it cannot reach a running {node}, it can go on alone with its old log and data",
+		"keep {other} unplugged, and switch it on only while picket runs on {node} and the network between them works; if it is lost for good, install it again and join it under its name",
+	},
+	{
+		StateDiverged,
+		Critical,
+		"{node} and {other} have different cluster states at log entry {entry}: no resource group is granted and no node is fenced automatically",
+		"run picket support on every node; then run systemctl stop picket on the node that differs from the others, and join it again (docs/trouble.md)",
+	},
 	{VoteOffered, Info, "the third vote lies at {place}: either node can go on without the other", ""},
 	{
 		WitnessFails,
@@ -552,6 +564,18 @@ var catalogue = sorted([]Entry{
 		Critical,
 		"{resource} was a primary on {node}, which does not own {group}: it is demoted, and what was written there does not count",
 		"promote nothing by hand; to move the primary: picket group move {group}",
+	},
+	{
+		PrimaryElsewhere,
+		Critical,
+		"{node} reports that {resource} is a primary there, although it does not own {group}: no other node is promoted until that ends",
+		"demote or stop {resource} on {node} by hand; if that is not possible: picket fence {node}",
+	},
+	{
+		PrimaryByHand,
+		Warning,
+		"{resource} is a primary on {node}, which does not own {group}: when picket manages it again, it is demoted, and writes that only {node} has are lost",
+		"let the other replicas catch up, and demote {resource} on {node} by hand before picket manages it again",
 	},
 	{
 		WaitsForNewer,

@@ -63,6 +63,10 @@ type database struct {
 	unmounted bool
 	hung      bool // Every access to the disk blocks.
 	stalled   bool // It receives nothing, although the network works.
+	// unlabelled says that the system disk was replaced, so the node does not know which epochs wrote its data.
+	unlabelled bool
+	// inSync is when the committed log last had the node in the in-sync set.
+	inSync time.Duration
 
 	dbServer
 }

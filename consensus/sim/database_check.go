@@ -2,9 +2,12 @@ package sim
 
 import (
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/picket-ha/picket/consensus/ids"
+	"github.com/picket-ha/picket/consensus/plan"
+	"github.com/picket-ha/picket/consensus/reason"
 	"github.com/picket-ha/picket/consensus/state"
 )
 
@@ -72,15 +75,13 @@ func reportsPrimary(s *state.State, m *machine) bool {
 	return c != nil && c.Boot == m.boot && c.Primary
 }
 
-// demoted notes that a process has stopped a primary which was running normally.
-func (w *World) demoted(p *process, primary *primary) {
-	if !primary.byHand && !p.m.db.hung {
-		w.clients.switchover, w.clients.demotedBy = primary.epoch, p
-	}
-}
-
 // checkReplicaEntry judges a committed entry that was not refused.
 func (w *World) checkReplicaEntry(old state.State, index uint64, cmd state.Command) {
+	if x := old.Replica(dataResource); x != nil {
+		for _, n := range x.Complete {
+			w.machine(n).db.inSync = w.now
+		}
+	}
 	switch cmd := cmd.(type) {
 	case state.Released:
 		if cmd.Group == dataGroup && cmd.Epoch == w.clients.switchover && !old.IsCondemned(cmd.Inc.Node, cmd.Inc.Boot) &&
@@ -98,7 +99,8 @@ func (w *World) checkReplicaEntry(old state.State, index uint64, cmd state.Comma
 // checkLossNamed compares what an accept-loss gives up with the cost that its number stood for.
 func (w *World) checkLossNamed(old state.State, index uint64, m *machine) {
 	named, lost := old.Replica(dataResource).Lacks(m.name), w.missing(m)
-	if named.At == 0 || len(lost) == 0 || w.opt.Async {
+	_, cost := old.Loss(dataResource, m.name)
+	if !strings.Contains(cost, "written since") || len(lost) == 0 || w.opt.Async {
 		return // The cost has no date, or the date does not cover the permitted lag.
 	}
 	if c := old.Copy(dataResource, m.name); m.db.damage != "" && (c == nil || c.Is != state.CopyLost) {
@@ -106,23 +108,29 @@ func (w *World) checkLossNamed(old state.State, index uint64, m *machine) {
 	}
 	if left := w.ledger.at[named.Since-1]; lost[0].at < left {
 		w.violation("[%d] LOSS MISNAMED: %s was said to lack %s, and lacks a write that was acknowledged %v earlier",
-			index, m.name, named.Cost(), left-lost[0].at)
+			index, m.name, cost, left-lost[0].at)
 	}
 }
 
-// checkAdvice judges the node that status recommends for accept-loss: no other node whose replica status can see may
-// have acknowledged writes that this one lacks.
-func (w *World) checkAdvice(s *state.State, advised *machine) {
-	visible := func(m *machine) bool {
+// checkAdvice judges the node that status recommends for accept-loss. If the replica on another node lacks fewer
+// acknowledged writes, status must at least name that node, and must recommend it if the log shows that it is better.
+func (w *World) checkAdvice(p *process, why reason.Reason, advised *machine) {
+	s := &p.raft.st
+	reported := func(m *machine) bool {
 		c := s.Copy(dataResource, m.name)
-		return m.proc != nil && c != nil && c.Boot == m.boot && (c.Is == state.CopyLost) == (m.db.damage != "")
+		return m.proc != nil && c != nil && c.Boot == m.boot && c.After == s.Group(dataGroup).LastEpoch &&
+			(c.Is == state.CopyLost) == (m.db.damage != "") && c.Is != state.CopyFailed && c.Is != state.CopyStopped
 	}
-	if advised.db.damage != "" && !visible(advised) {
-		return // The node has not reported the damage yet.
+	if !s.Knows(9) || s.Index != w.ledger.head.Index || advised.db.damage != "" && !reported(advised) {
+		return // Status cannot know better.
 	}
 	for _, o := range w.machines {
-		if o.role == state.Member && o.db.damage == "" && visible(o) && !slices.Contains(s.Replica(dataResource).Complete, o.name) &&
-			len(w.missing(o)) < len(w.missing(advised)) {
+		if o.role != state.Member || o.db.damage != "" || !reported(o) || slices.Contains(s.Replica(dataResource).Complete, o.name) ||
+			len(w.missing(o)) >= len(w.missing(advised)) {
+			continue
+		}
+		online := slices.ContainsFunc(p.c.View().Plan.Nodes, func(n plan.NodeView) bool { return n.Name == o.name && n.State == "online" })
+		if !strings.Contains(why.Text(), string(o.name)) || online && o.db.inSync > advised.db.inSync {
 			w.violation("BAD ADVICE: status recommends the data of %s, which lacks %d acknowledged writes, and %s lacks only %d",
 				advised.name, len(w.missing(advised)), o.name, len(w.missing(o)))
 		}

@@ -29,6 +29,12 @@ func (m *machine) tendDatabase(plan core.ReplicaPlan) (resources.Copy, *setChang
 		m.follow(v)
 	}
 	c := resources.Copy{Is: state.CopyReady, Primary: db.primary != nil, Score: int64(len(db.data))}
+	if n := len(db.data); !db.unlabelled && db.damage == "" {
+		c.Position.Offset = int64(n) + 1
+		if n > 0 {
+			c.Position.Epoch = db.data[n-1].epoch
+		}
+	}
 	switch {
 	case db.damage != "":
 		c.Is, c.Why = state.CopyLost, db.damage
@@ -75,7 +81,7 @@ func (m *machine) follow(v resources.View) {
 		m.w.say("%s: discards %d writes that %s does not have", m.name, len(db.data)-len(db.data.common(p.data)), owner.name)
 		db.data = db.data.common(p.data)
 	}
-	db.upstream = p
+	db.upstream, db.unlabelled = p, false
 }
 
 // setChange is an entry about the in-sync set, and what the primary does once it has taken effect.
@@ -89,6 +95,9 @@ type setChange struct {
 func (p *primary) keepSet(plan core.ReplicaPlan) *setChange {
 	w, v := p.m.w, plan.View
 	intact := p.m.db.damage == ""
+	if intact && !v.Node(v.Self).Complete && v.Format >= 9 {
+		return &setChange{plan.Include(v.Self, v), func() {}}
+	}
 	for _, n := range v.Nodes {
 		if n.Name == v.Self {
 			continue
@@ -119,6 +128,9 @@ func (p *process) promote(a core.Run) string {
 	if err := plan.CheckPromotion("the database"); err != nil {
 		return err.Error()
 	}
+	if other := plan.OtherPrimary(); other != "" && db.primary == nil {
+		return string(other) + " is still a primary"
+	}
 	if db.damage != "" || db.hung || db.unmounted {
 		return "its data is not usable"
 	}
@@ -134,10 +146,21 @@ func (p *process) promote(a core.Run) string {
 	return ""
 }
 
-// demote is Replica.Stop.
+// demote is Replica.Stop. An asynchronous primary sends what it can, and removes the standbys that lack the rest from the
+// in-sync set without waiting for the log.
 func (p *process) demote() {
-	if primary := p.m.db.primary; primary != nil {
-		p.m.w.demoted(p, primary)
+	w, plan := p.m.w, p.keeper.plan()
+	if primary := p.m.db.primary; primary != nil && !primary.byHand && plan.View.Epoch == primary.epoch && plan.View.Format >= 9 {
+		w.clients.switchover, w.clients.demotedBy = primary.epoch, p
+		for _, n := range plan.View.Nodes {
+			switch m := w.machine(n.Name); {
+			case m == p.m || !n.Complete || !w.opt.Async:
+			case primary.reaches(m) && !m.db.copying && w.chance(80):
+				m.db.data = primary.data.upTo(len(primary.data))
+			default:
+				p.keeper.commit(plan.Exclude(n.Name, "it did not confirm all writes", 0), 0, func(bool) {})
+			}
+		}
 	}
 	p.m.endPrimary()
 	p.keeper.wake()

@@ -80,6 +80,13 @@ func (m mutant) run(n int, program string) (string, error) {
 			{"-test.run", "TestOldPairs|TestPairs.|TestTableOfFailures", "-pairs", "100", "-rows", fmt.Sprint(len(failures))},
 			{"-test.run", "TestPairs$", "-from", fmt.Sprint(max(1, seed)), "-pairs", fmt.Sprint(m.seeds), "-stop", "1"},
 		}
+	case m.pkg == withReplicas:
+		tries = [][]string{{"-test.run", "TestReplicas", "-runs", fmt.Sprint(m.seeds), "-stop", "1"}}
+		if seed != 0 {
+			tries = slices.Insert(tries, 0, []string{"-test.run", "TestReplicas", "-from", fmt.Sprint(seed), "-runs", "1"})
+		}
+	case m.pkg == diverged:
+		tries = [][]string{{"-test.run", "TestDivergence"}}
 	case m.pkg == "state":
 		tries = [][]string{{"-rapid.checks", "100"}}
 	case m.pkg != "":

@@ -3,7 +3,7 @@ package sim
 import "slices"
 
 // everyMutant is what TestMutants runs.
-var everyMutant = slices.Concat(mutantList, watchdogMutants, bmcMutants, powerMutants, waysMutants, diskMutants, expiryMutants,
+var everyMutant = slices.Concat(mutantList, replicaMutants, divergenceMutants, watchdogMutants, bmcMutants, powerMutants, waysMutants, diskMutants, expiryMutants,
 	hangMutants, endingMutants, serviceMutants, pairMutants)
 
 // Rules about the ways to a node, each taken out: voters without a path, fence devices that are corrected while a fence

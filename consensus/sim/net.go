@@ -127,6 +127,12 @@ func (p *process) send(a core.Send) {
 	}
 	from := p.m.name
 	arrive := func(q *process) { q.step(core.Received{From: from, Msg: a.Msg}) }
+	if a.Msg.Checksum != nil { // Like the next case, it draws no random number.
+		if w.stream(p.m, to) {
+			w.carry(p.m, to, w.net.delay, arrive)
+		}
+		return
+	}
 	if len(a.Msg.Cleans) > 0 {
 		// Every boot says that. So that the stories keep the course that they were chosen for, its way draws no random
 		// number, and it is lost in the first boot, which has nothing to stop.

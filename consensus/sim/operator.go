@@ -27,7 +27,10 @@ var (
 func (p *process) status() []plan.Condition {
 	v := p.c.View()
 	if v.Leading {
-		return v.Plan.Conditions
+		if v.Facts.Self == "" {
+			return nil
+		}
+		return plan.Decide(v.State, v.Facts).Conditions
 	}
 	pair := core.Pair(v.Servers)
 	i := slices.Index(pair, p.m.name)
@@ -66,7 +69,7 @@ func (w *World) followAdvice(p *process) {
 	for _, c := range p.status() {
 		advice, eager := c.Reason.Action(), w.healed || w.chance(50)
 		if f := acceptLossAdvice.FindStringSubmatch(advice); f != nil && p == w.leader() {
-			w.checkAdvice(&p.raft.st, w.machine(ids.Node(f[1])))
+			w.checkAdvice(p, c.Reason, w.machine(ids.Node(f[1])))
 			if loss, _ := strconv.ParseUint(f[2], 10, 64); eager && w.givesUp(c.Reason) {
 				w.operate(state.ReplicaAccept{Group: dataGroup, Node: ids.Node(f[1]), Loss: loss, Operator: "root"})
 			}
@@ -166,14 +169,15 @@ func (w *World) acceptAnyLoss(m *machine) {
 	v := p.c.View()
 	gc := v.State.Config.Group(dataGroup)
 	_, lacks := v.State.Lacks(gc, m.name)
+	number, _ := v.State.Loss(dataResource, m.name)
 	if lacks != nil && v.Leading && !slices.ContainsFunc(v.Plan.Nodes, func(n plan.NodeView) bool {
 		return n.State == "online" && plan.Usable(&v.State, gc, n.Name)
 	}) {
-		w.operate(state.ReplicaAccept{Group: dataGroup, Node: m.name, Loss: lacks.Since, Operator: "root"})
+		w.operate(state.ReplicaAccept{Group: dataGroup, Node: m.name, Loss: number, Operator: "root"})
 	}
 }
 
-// switchOverByHand is picket group unmanage, a switchover with the database's own tools, and picket group manage.
+// switchOverByHand is picket group unmanage, a switchover with the database's own tools, and picket group manage --force.
 func (w *World) switchOverByHand(to *machine) {
 	w.operate(state.GroupManage{Group: dataGroup, Unmanaged: true, Operator: "root"})
 	w.after(w.between(time.Second, 3*time.Second), func() {
@@ -208,7 +212,7 @@ func (w *World) rejoin(m *machine, index uint64) {
 	case n != nil && n.Admitted > index:
 		w.stats.Rejoined++
 		m.disk, m.starts, m.reinstalling = disk{}, 0, false
-		m.overruled, m.impounded = false, false
+		m.overruled, m.impounded, m.db.unlabelled = false, false, true
 		m.powerOn(0)
 		return
 	case p == nil || !p.c.View().Leading:

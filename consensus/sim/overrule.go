@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"github.com/picket-ha/picket/consensus/plan"
+	"github.com/picket-ha/picket/consensus/reason"
 	"github.com/picket-ha/picket/consensus/state"
 )
 
@@ -87,7 +88,7 @@ func (w *World) watchOverrule(p *process) {
 	}
 	o := w.other(p.m)
 	if v := p.c.View(); o.overruled && v.Leading && v.Facts.Self != "" {
-		w.warned = slices.ContainsFunc(v.Plan.Conditions, func(c plan.Condition) bool { return c.Reason.Code == "NODE_OVERRULED" })
+		w.warned = slices.ContainsFunc(v.Plan.Conditions, func(c plan.Condition) bool { return c.Reason.Code == reason.NodeOverruled })
 	}
 	if q := o.proc; o.overruled && q != nil && q.raft.vote == p.raft.vote && p.raft.vote.Epoch != p.m.held.Word &&
 		w.ledger.shared(q.raft.d) == len(w.ledger.entries) {

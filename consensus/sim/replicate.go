@@ -308,7 +308,7 @@ func (l *ledger) commit(w *World, e entry) {
 
 // compare checks that equal logs gave equal states.
 func (l *ledger) compare(w *World, n ids.Node, st state.State) {
-	if got := st.Digest(); got != l.digests[st.Index] {
+	if got := st.Digest(); got != l.digests[st.Index] && !w.corrupted {
 		w.violation("%s has another state at %d than the log gives", n, st.Index)
 	}
 }

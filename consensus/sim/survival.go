@@ -57,7 +57,7 @@ func (w *World) checkSurvival() {
 	dead.kept = true
 	dead.powerOff("it is destroyed")
 	w.run(10 * time.Second)
-	for w.now < died+survivalTime && !w.served() && !w.over() {
+	for w.now < died+survivalTime && !w.served() && !w.over() && quorum && slices.ContainsFunc(w.machines, w.hasUsableData) {
 		w.run(time.Second)
 	}
 	if w.served() {
@@ -112,10 +112,16 @@ func (w *World) survivesLossOf(dead *machine) bool {
 	return v.Place != vote.Nowhere && s.offers[v.Epoch] && s.claims[v.Epoch].By == ""
 }
 
+// hasUsableData reports whether a machine runs, and has a primary or a working replica of the in-sync set.
+func (w *World) hasUsableData(m *machine) bool {
+	return m.proc != nil && m.db.damage == "" && !m.db.hung &&
+		(m.db.primary != nil || slices.Contains(w.ledger.head.Replica(dataResource).Complete, m.name))
+}
+
 // couldServe reports whether a machine has every acknowledged write, and the cluster can know that and may use it.
 func (w *World) couldServe(m *machine) bool {
 	st := &w.ledger.head
-	if m.proc == nil || m.role != state.Member || m.db.damage != "" || m.db.hung {
+	if !w.hasUsableData(m) {
 		return false
 	}
 	if m.db.primary != nil {
@@ -123,5 +129,5 @@ func (w *World) couldServe(m *machine) bool {
 	}
 	alive := slices.ContainsFunc(w.machines, func(o *machine) bool { return o.db.primary != nil })
 	failed := slices.ContainsFunc(st.Group(dataGroup).Failures, func(f state.Failure) bool { return f.Node == m.name && f.Excludes() })
-	return !alive && !failed && !st.Node(m.name).Standby && slices.Contains(st.Replica(dataResource).Complete, m.name)
+	return !alive && !failed && !st.Node(m.name).Standby
 }

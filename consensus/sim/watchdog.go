@@ -280,6 +280,7 @@ func (r *watchdogLoop) hold(a core.WatchdogHold, done func()) {
 		}
 		if !r.d.openIt() {
 			answer(core.WatchdogReady{Err: "the device cannot be opened"})
+			r.p.deliver(func() { r.p.step(r.tell()) })
 			return
 		}
 		r.later(4*time.Millisecond, func() {

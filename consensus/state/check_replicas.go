@@ -39,7 +39,7 @@ func checkCopies(c *Config) error {
 }
 
 // checkStepReplicas re-checks I9: only a node of the set becomes an owner, and the set grows only by the word of an owner
-// that is in it, or of an operator while nobody is promoted.
+// that is in it or adds only itself, or of an operator while nobody is promoted.
 func checkStepReplicas(old, new State, cmd Command) (v []Violation) {
 	bad := func(f string, a ...any) { v = append(v, Violation{"I9", fmt.Sprintf(f, a...)}) }
 	for i := range new.Replicas {
@@ -53,7 +53,9 @@ func checkStepReplicas(old, new State, cmd Command) (v []Violation) {
 		}
 		_, accepted := cmd.(ReplicaAccept)
 		_, changed := cmd.(ReplicaSet)
-		if !(accepted && was == nil || changed && was != nil && slices.Contains(o.Complete, was.Owner.Node)) {
+		returns := changed && was != nil && new.Knows(9) &&
+			!slices.ContainsFunc(n.Complete, func(x ids.Node) bool { return x != was.Owner.Node && !slices.Contains(o.Complete, x) })
+		if !(accepted && was == nil || returns || changed && was != nil && slices.Contains(o.Complete, was.Owner.Node)) {
 			bad("%T makes %s of %s, who have every write of %s", cmd, Names(n.Complete), Names(o.Complete), n.Resource)
 		}
 	}

@@ -62,6 +62,9 @@ func (cmd Grant) apply(c ctx) Result {
 	if r, b := c.s.Lacks(gc, cmd.To.Node); b != nil {
 		return deny("it may lack acknowledged writes of " + string(r))
 	}
+	if why := c.s.PrimaryElsewhere(gc, cmd.To.Node); !why.IsZero() && c.knows(9) {
+		return Result{Refused: why}
+	}
 	if why := c.s.policyDenies(gc, cmd.To.Node); why != "" {
 		return deny(why)
 	}
@@ -83,6 +86,10 @@ func (cmd Grant) apply(c ctx) Result {
 	}
 	c.found(gc)
 	g = c.group(cmd.Group)
+	if c.knows(9) && g.Why.Code == reason.Moved && g.MoveTo != cmd.To.Node && promotesMore(nil, gc.Resources) {
+		// A node shows only after the demotion whether it can take over, so every further attempt would be another outage.
+		g.MoveTo, g.MoveTerm = "", Term{}
+	}
 	g.Owner = cmd.To
 	g.Epoch = ids.Epoch(c.index)
 	g.Phase = PhaseGranted

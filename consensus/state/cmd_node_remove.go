@@ -35,6 +35,9 @@ func (cmd NodeRemove) apply(c ctx) Result {
 	}
 	c.s.Nodes = slices.DeleteFunc(slices.Clone(c.s.Nodes), func(x Node) bool { return x.Name == cmd.Name })
 	c.dropCopies(cmd.Name)
+	if c.s.Votes.Overruled == cmd.Name {
+		c.s.Votes.Overruled = ""
+	}
 	c.s.Keys = c.ring()
 	c.s.Keys.Due = true
 	return Result{}

@@ -8,7 +8,7 @@ import (
 )
 
 // ReplicaAccept is an operator's word that the data of a group is what one node has, and the rest is lost. Loss is the
-// number of what that node lacks (Behind.Since): who names it has read what it costs.
+// number of what that node lacks (State.Loss): who names it has read what it costs.
 type ReplicaAccept struct {
 	Group    ids.Group `json:"group"`
 	Node     ids.Node  `json:"node"`
@@ -29,11 +29,12 @@ func (cmd ReplicaAccept) apply(c ctx) Result {
 			return refuse(reason.RefusedOwned, "group", string(g.Name), "owner", string(g.Owner.Node))
 		}
 	}
-	switch _, b := c.s.Lacks(gc, cmd.Node); {
-	case b == nil:
+	resource, behind := c.s.Lacks(gc, cmd.Node)
+	if behind == nil {
 		return refuse(reason.RefusedNoLoss, "node", string(cmd.Node), "group", string(cmd.Group))
-	case b.Since != cmd.Loss:
-		return refuse(reason.RefusedLoss, "node", string(cmd.Node), "group", string(cmd.Group), "cost", b.Cost(), "loss", itoa(b.Since))
+	}
+	if number, cost := c.s.Loss(resource, cmd.Node); number != cmd.Loss {
+		return refuse(reason.RefusedLoss, "node", string(cmd.Node), "group", string(cmd.Group), "cost", cost, "loss", itoa(number))
 	}
 	for _, res := range gc.Resources {
 		if res.Copies != Promoted || slices.Contains(c.s.Replica(res.ID).Complete, cmd.Node) {

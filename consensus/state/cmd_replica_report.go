@@ -21,6 +21,9 @@ func (cmd ReplicaReport) apply(c ctx) Result {
 	if !slices.Contains([]CopyState{CopyReady, CopyBusy, CopyFailed, CopyLost, CopyStopped}, word.Is) {
 		return refuse(reason.RefusedUnknown, "what", "state of a copy", "name", clip(string(word.Is)))
 	}
+	if word.Position.Known() && !c.knows(9) {
+		return Result{Refused: c.s.TooNew("the position of a replica", 9)}
+	}
 	r := c.replica(cmd.Resource)
 	if r == nil {
 		return refuse(reason.RefusedUnknown, "what", "resource with copies", "name", clip(string(cmd.Resource)))

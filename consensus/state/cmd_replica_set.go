@@ -8,6 +8,7 @@ import (
 )
 
 // ReplicaSet is the owner's word that another node has every acknowledged write, or may lack some from now on (I9).
+// From format 9 on, a primary that has lost its disk and has all data again can also add itself.
 type ReplicaSet struct {
 	Resource ids.Resource    `json:"resource"`
 	Inc      ids.Incarnation `json:"inc"`
@@ -34,13 +35,14 @@ func (cmd ReplicaSet) apply(c ctx) Result {
 	if c.s.IsCondemned(cmd.Inc.Node, cmd.Inc.Boot) {
 		return refuse(reason.RefusedFenced, "node", string(cmd.Inc.Node))
 	}
-	if c.s.Node(cmd.Node) == nil || cmd.Node == cmd.Inc.Node {
+	returns := cmd.Complete && cmd.Node == cmd.Inc.Node && c.knows(9)
+	if c.s.Node(cmd.Node) == nil || cmd.Node == cmd.Inc.Node && !returns {
 		return refuse(reason.RefusedUnknown, "what", "other node", "name", clip(string(cmd.Node)))
 	}
 	r := c.replica(cmd.Resource)
 	others := slices.ContainsFunc(r.Complete, func(n ids.Node) bool { return n != cmd.Node })
 	switch {
-	case cmd.Complete && (cmd.Version != r.Version || !slices.Contains(r.Complete, cmd.Inc.Node)):
+	case cmd.Complete && (cmd.Version != r.Version || !returns && !slices.Contains(r.Complete, cmd.Inc.Node)):
 		return refuse(reason.RefusedLate, "resource", string(cmd.Resource))
 	case cmd.Complete:
 		c.include(r, cmd.Node)
@@ -74,7 +76,7 @@ func (cmd ReplicaSet) Author() ids.Node { return cmd.Inc.Node }
 func (b Behind) Reason(g ids.Group, r ids.Resource) reason.Reason {
 	why := b.Why
 	if why == "" {
-		why = "it never had a complete copy"
+		why = "it has had no complete copy since it joined the group"
 	}
 	return reason.New(reason.CopyBehind, "node", string(b.Node), "group", string(g), "resource", string(r), "why", why)
 }

@@ -18,6 +18,7 @@ import (
 	"github.com/picket-ha/picket/consensus/internal/story"
 	"github.com/picket-ha/picket/consensus/reason"
 	"github.com/picket-ha/picket/consensus/state"
+	"github.com/picket-ha/picket/consensus/vote"
 	"github.com/picket-ha/picket/fencing"
 )
 
@@ -98,6 +99,9 @@ func every(t testing.TB) []state.Command {
 		state.AttributeSet{By: inc, Attribute: state.Attribute{Node: "n1", Name: "master-db", Boot: inc.Boot, Value: "10"}, Delete: true},
 		state.WitnessSet{Address: "nfs:filer:/export/votes", Operator: "ann"},
 		state.FenceWait{Fence: 9, N: 1, Since: state.Uptime{Boot: inc.Boot, Clock: time.Minute}},
+		state.VoteRecordSet{Record: state.VoteRecord{
+			Index: 9, Current: vote.Vote{Epoch: 3, Place: "bmc:n2"}, Retired: []vote.Vote{{Epoch: 2, Place: "bmc:n1"}}, Overrule: 2, Overruled: "n1",
+		}},
 	}
 }
 

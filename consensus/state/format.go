@@ -28,7 +28,9 @@ import (
 //	   the CA can be replaced; a join token can be ended; the cluster file can keep a group stopped;
 //	   nobody reserves a directory of devices; resources with a copy on each node, and who of those has every write;
 //	   the third vote of two nodes lies in a store; the wait for a late power command outlasts its leader
-//	9  replicas report to the leader in the same way as owners do
+//	9  replicas report to the leader in the same way as owners do, and report their position; an owner can return to the
+//	   in-sync set; the log remembers when a node that joins again left that set; no grant beside an unexpected primary;
+//	   the loss of a damaged replica has its own number; replaced and overruled witness votes are recorded
 const Format = 9
 
 // ReleasedFormat is the format of the newest release, ReleasedKind the newest command that it knows. Where Format is
@@ -203,6 +205,13 @@ func checkFormat(s *State, bad func(rule, f string, a ...any)) {
 	}
 	if s.Knows(8) && calendars || !s.Knows(8) && entries {
 		bad("format", "windows are of another format than the one in force")
+	}
+	for i := range s.Replicas {
+		x := &s.Replicas[i]
+		if !s.Knows(9) && (slices.ContainsFunc(x.Behind, func(b Behind) bool { return b.Rejoined }) ||
+			slices.ContainsFunc(x.Copies, func(c Copy) bool { return c.Position.Known() })) {
+			bad("format", "the replicas of %s have what belongs to format 9", x.Resource)
+		}
 	}
 	if s.Knows(7) {
 		return

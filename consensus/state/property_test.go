@@ -16,6 +16,7 @@ import (
 	"github.com/picket-ha/picket/consensus/internal/story"
 	"github.com/picket-ha/picket/consensus/reason"
 	"github.com/picket-ha/picket/consensus/state"
+	"github.com/picket-ha/picket/consensus/vote"
 	"github.com/picket-ha/picket/fencing"
 )
 
@@ -183,17 +184,21 @@ func (g gen) copies() state.Command {
 	switch kind := g.one(6); {
 	case kind == 0 && g.odd(4):
 		return state.WitnessSet{Address: g.text(), Operator: "root"}
+	case kind == 0 && g.odd(3):
+		v := vote.Vote{Epoch: 1, Place: vote.Place(g.text())}
+		return state.VoteRecordSet{Record: state.VoteRecord{Index: pick(g, g.s.Votes.Index, 0), Current: v, Retired: pick(g, nil, []vote.Vote{}, []vote.Vote{v}), Overruled: g.node()}}
 	case kind == 0:
 		return state.AttributeSet{By: g.inc(), Attribute: state.Attribute{Node: n, Name: pick(g, "a", g.text()), Boot: pick(g, "", by.Boot), Value: g.text()}, Delete: g.odd(4)}
 	case kind == 1:
 		return state.ReplicaReport{Resource: r.Resource, Copy: state.Copy{Node: n, Boot: pick(g, by.Boot, g.boot()),
-			Is: pick(g, state.CopyReady, state.CopyLost, state.CopyFailed, "x"), Why: g.text(), Origin: g.text(), Primary: g.odd(3)}}
+			Is: pick(g, state.CopyReady, state.CopyLost, state.CopyFailed, "x"), Why: g.text(), Origin: g.text(), Primary: g.odd(3),
+			After: pick(g, gr.LastEpoch, 0), Position: pick(g, state.Position{}, state.Position{Offset: 1})}}
 	case gr.Epoch != 0:
 		return state.ReplicaSet{Resource: r.Resource, Inc: gr.Owner, Epoch: gr.Epoch, Node: n, Complete: g.odd(2), Version: pick(g, r.Version, 0), Why: g.text(), Bytes: int64(g.num())}
 	case slices.Contains(r.Complete, n):
 		return state.Grant{Group: gr.Name, To: by, Revision: g.s.Revision}
 	}
-	return state.ReplicaAccept{Group: gr.Name, Node: n, Loss: pick(g, r.Lacks(n).Since, r.Lacks(n).Since, 0), Operator: g.text()}
+	return state.ReplicaAccept{Group: gr.Name, Node: n, Loss: pick(g, r.Lacks(n).Since, r.Lacks(n).Since, r.Since, 0), Operator: g.text()}
 }
 
 func (g gen) command() state.Command {

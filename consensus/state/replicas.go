@@ -50,8 +50,10 @@ type Behind struct {
 	Since uint64 `json:"since"`
 	At    int64  `json:"at"`
 	Why   string `json:"why"`
-	// Bytes is how much it lacks at least, by the newest word of an owner; 0 where that is not known.
+	// Bytes is the largest lag that an owner has reported for it since, or 0.
 	Bytes int64 `json:"bytes,omitempty"`
+	// Rejoined says that the node was removed from the cluster since, so its data may have been replaced (format 9).
+	Rejoined bool `json:"rejoined,omitempty"`
 }
 
 // CopyState is how a copy is on its node.
@@ -80,6 +82,23 @@ type Copy struct {
 	// or better.
 	After ids.Epoch `json:"after,omitempty"`
 	Score int64     `json:"score,omitempty"`
+	// Position is where its data ended at that time, if the resource type can tell (format 9).
+	Position Position `json:"position,omitzero"`
+}
+
+// Position is the end of a replica's data. Unlike a score, it can be compared between replicas outside the in-sync set.
+type Position struct {
+	// Epoch is that of the primary that made the newest write, and Offset grows with every write.
+	Epoch  ids.Epoch `json:"epoch"`
+	Offset int64     `json:"offset"`
+}
+
+// Known reports whether p is not the zero Position.
+func (p Position) Known() bool { return p != Position{} }
+
+// Compare returns a positive number if a replica at p has every acknowledged write that one at o has, and may have more.
+func (p Position) Compare(o Position) int {
+	return cmp.Or(cmp.Compare(p.Epoch, o.Epoch), cmp.Compare(p.Offset, o.Offset))
 }
 
 // Replica returns what is known of the copies of a resource, or nil.
@@ -188,9 +207,26 @@ func (b Behind) Cost() string {
 	}
 	cost := "all that was written since " + time.UnixMilli(b.At).UTC().Format("2006-01-02 15:04:05 UTC")
 	if b.Bytes > 0 {
-		cost += " (at least " + Size(b.Bytes) + ")"
+		cost += " (its lag reached " + Size(b.Bytes) + ")"
+	}
+	if b.Rejoined {
+		cost += ", and more if its data was replaced when it joined again"
 	}
 	return cost
+}
+
+// Loss returns what is lost if a node outside the in-sync set is promoted, and the number by which an operator accepts
+// that. A replica whose data is damaged may lack anything, whenever it left the set.
+func (s *State) Loss(r ids.Resource, n ids.Node) (number uint64, cost string) {
+	x := s.Replica(r)
+	b := x.Lacks(n)
+	if c := s.Copy(r, n); c == nil || c.Is != CopyLost {
+		return b.Since, b.Cost()
+	}
+	if s.Knows(9) {
+		b.Since = x.Since // The number that an operator read before the damage is no longer accepted.
+	}
+	return b.Since, Behind{Node: n}.Cost()
 }
 
 // Size is a number of bytes for people, rounded down.
@@ -285,14 +321,21 @@ func (c ctx) listReplicas() {
 	c.s.Replicas = slices.CompactFunc(list, func(a, b Replica) bool { return a.Resource == b.Resource })
 }
 
-// dropCopies forgets the data of a node that leaves the cluster: another machine may join under its name.
+// dropCopies takes a node that leaves the cluster out of every in-sync set, because another machine may join under its
+// name. While the configuration lists the node, the log remembers when it left the set: it may come back with the best data.
 func (c ctx) dropCopies(n ids.Node) {
 	for _, old := range c.s.Replicas {
 		r := c.replica(old.Resource)
 		if slices.Contains(r.Complete, n) {
 			c.exclude(r, n, "", 0)
 		}
-		r.Behind = without(r.Behind, func(b Behind) bool { return b.Node == n })
+		gc := c.s.Config.Group(c.s.GroupOf(r.Resource))
+		r.Behind = without(r.Behind, func(b Behind) bool {
+			return c.s.Node(b.Node) == nil && !(c.knows(9) && b.At != 0 && gc != nil && slices.Contains(gc.Nodes, b.Node))
+		})
+		if i := slices.IndexFunc(r.Behind, func(b Behind) bool { return b.Node == n }); i >= 0 {
+			r.Behind[i].Rejoined, r.Behind[i].Why = true, cmp.Or(r.Behind[i].Why, "it was removed from the cluster")
+		}
 		r.Copies = without(r.Copies, func(x Copy) bool { return x.Node == n })
 	}
 	c.s.Attributes = without(c.s.Attributes, func(a Attribute) bool { return a.Node == n })

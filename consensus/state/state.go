@@ -61,6 +61,8 @@ type State struct {
 	Attributes []Attribute `json:"attributes,omitempty"`
 	// Witness is the address of where two nodes have their third vote (consensus/vote); "" for none.
 	Witness string `json:"witness,omitempty"`
+	// Votes records the witness votes that were replaced or overruled.
+	Votes VoteRecord `json:"votes,omitzero"`
 }
 
 // Role says what a node may do.

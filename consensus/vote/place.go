@@ -111,6 +111,8 @@ type Standing struct {
 	Held   bool     `json:"held,omitempty"`
 	// Returns says that both are there, and the next vote is about to be offered, or given to the one that stays.
 	Returns bool `json:"returns,omitempty"`
+	// Overruled is the node that an operator has overruled, until it has caught up.
+	Overruled ids.Node `json:"overruled,omitempty"`
 	// Obstacles are of every place that may be used.
 	Obstacles []Obstacle `json:"obstacles,omitempty"`
 }

@@ -67,7 +67,7 @@ func (s sight) forced() bool {
 func (s sight) discards() bool {
 	v := s.view
 	me, owner := v.Node(v.Self), v.Node(v.Owner)
-	return !s.primary && !me.Complete && (me.Behind.At != 0 || v.Accepted != 0) &&
+	return !s.primary && !me.Complete && (me.Behind.At != 0 && !me.Behind.Rejoined || v.Accepted != 0) &&
 		owner.Up && owner.Complete && owner.Copy.Primary && owner.Copy.Is == state.CopyReady
 }
 

@@ -162,6 +162,7 @@ func TestWhoDiscards(t *testing.T) {
 		"":                         func(_, _ *resources.Peer) {},
 		"it is in the set":         func(me, _ *resources.Peer) { me.Complete = true },
 		"it never was":             func(me, _ *resources.Peer) { me.Behind.At = 0 },
+		"it has joined again":      func(me, _ *resources.Peer) { me.Behind.Rejoined = true },
 		"the owner is gone":        func(_, o *resources.Peer) { o.Up = false },
 		"the owner is no primary":  func(_, o *resources.Peer) { o.Copy.Primary = false },
 		"the owner has lost its":   func(_, o *resources.Peer) { o.Copy.Is = state.CopyLost },
@@ -219,6 +220,21 @@ func TestTheSetFollowsThePrimary(t *testing.T) {
 		_ = (&replica{cluster: log, adjusted: dump}).keep(t.Context(), s)
 		if got := strings.Join(log.said, " "); got != c.want {
 			t.Errorf("%s: %q, want %q", c.name, got, c.want)
+		}
+	}
+}
+
+func TestPrimaryReturnsToTheSet(t *testing.T) {
+	for _, c := range []struct {
+		disk   string
+		format int
+		want   string
+	}{{"UpToDate", 9, "+a"}, {"Inconsistent", 9, ""}, {"UpToDate", 8, ""}} {
+		s, log := sightOf(t, events84, " disk:UpToDate", " disk:"+c.disk), &ledger{}
+		s.view.Nodes[0].Complete, s.view.Nodes[1].Complete, s.view.Format = false, true, c.format
+		_ = (&replica{cluster: log, adjusted: dump}).keep(t.Context(), s)
+		if got := strings.Join(log.said, " "); got != c.want {
+			t.Errorf("a disk that is %s, in format %d: %q, want %q", c.disk, c.format, got, c.want)
 		}
 	}
 }

@@ -34,6 +34,9 @@ func (r *replica) exclude(ctx context.Context, s sight, anyway bool) error {
 func (r *replica) keep(ctx context.Context, s sight) error {
 	ctx, cancel := context.WithTimeout(ctx, logTimeout)
 	defer cancel()
+	if s.returnsToSet() {
+		return r.cluster.Include(ctx, s.view.Self, s.view) // The next call sees the new set.
+	}
 	if !s.frozen {
 		r.frozenSince = time.Time{}
 	} else if r.frozenSince.IsZero() {
@@ -56,6 +59,12 @@ func (r *replica) keep(ctx context.Context, s sight) error {
 		}
 	}
 	return nil
+}
+
+// returnsToSet reports whether this primary left the in-sync set when it lost its disk, and has an up-to-date disk again. DRBD
+// attaches a disk to a primary only if it has the current data or is resynchronized first.
+func (s sight) returnsToSet() bool {
+	return s.primary && s.whole() && !s.view.Node(s.view.Self).Complete && s.view.Format >= 9
 }
 
 // resume lets suspended writes go on. "drbdadm resume-io" ends the suspension for all connections, including one that was

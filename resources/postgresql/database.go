@@ -33,6 +33,8 @@ type Database struct {
 	serving  atomic.Pointer[serving]
 	settling *task[int64] // the first checkpoint after a promotion
 
+	// Of a standby. following is the site at the last check, for Answer.
+	following atomic.Pointer[site]
 	follower
 }
 
@@ -75,6 +77,8 @@ func (d *Database) Tend(ctx context.Context, v resources.View) resources.Copy {
 	case !st.primary:
 		d.resign()
 		c = d.follow(ctx, v, st)
+		at := d.site
+		d.following.Store(&at)
 	case v.Owner == v.Self && d.rec.Epoch == v.Epoch && !d.on.Shadow:
 		c = d.lead(ctx, v)
 	}

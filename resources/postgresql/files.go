@@ -76,8 +76,10 @@ type record struct {
 	Epoch ids.Epoch           `json:"epoch"`
 	Made  map[int64]ids.Epoch `json:"made"`
 	// Promoted says that the server may be a primary, or about to become one.
-	Promoted bool     `json:"promoted"`
-	Settings settings `json:"settings"`
+	Promoted bool `json:"promoted"`
+	// HandingOver says that a demotion has begun that must end with handOver.
+	HandingOver bool     `json:"handing_over,omitempty"`
+	Settings    settings `json:"settings"`
 	// WAL is where pg_wal leads, if it is a link: a copy in place removes that.
 	WAL string `json:"wal,omitempty"`
 }

@@ -27,6 +27,10 @@ const mendAgain = 30 * time.Second
 func (d *Database) replace(ctx context.Context, v resources.View, why string) resources.Copy {
 	d.resign()
 	me := v.Node(v.Self)
+	if me.Complete && d.control.system == "" && !exists(filepath.Join(d.etc, unfinishedFile)) {
+		// A volume that is not mounted yet looks the same. A running primary removes the node from the set anyway.
+		return failed(fmt.Errorf("%s; if it is on a volume of its own, mount that", why))
+	}
 	if me.Complete {
 		if d.control.system != "" && !exists(filepath.Join(d.etc, unfinishedFile)) {
 			why += "; to go on with it where no other node has all, remove " + d.recordFile()
@@ -38,8 +42,10 @@ func (d *Database) replace(ctx context.Context, v resources.View, why string) re
 	}
 	o, _ := d.ask(v, false)
 	switch {
-	case o == nil && d.control.system != "" && v.Owner == "" && !exists(filepath.Join(d.etc, unfinishedFile)):
-		return ready() // an operator may choose it
+	case o == nil && v.Owner == "" && d.rec.System == "" && !d.empty() && !exists(filepath.Join(d.etc, unfinishedFile)):
+		return ready() // The node may have joined again with its old data, which an operator can choose.
+	case o == nil && v.Owner == "":
+		return resources.Copy{Is: state.CopyLost, Why: why} // An operator can choose this too, but status prefers any other.
 	case o == nil:
 		return d.unfed(o)
 	case d.data == "":

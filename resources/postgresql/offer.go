@@ -51,12 +51,15 @@ const (
 	askSize  = "size"
 )
 
-// Answer answers the other nodes of the group, if this is the primary and the owner.
+// Answer answers the other nodes of the group. All questions but askReceived are for the primary on the owner.
 func (d *Database) Answer(ctx context.Context, from ids.Node, args []string) (string, int, error) {
 	s, v := d.serving.Load(), d.cluster.View()
 	switch {
 	case from == "" || v.Node(from).Name == "":
 		return "", 0, errors.New("only the nodes of the group are answered")
+	case slices.Equal(args, []string{askReceived}):
+		out, err := d.answerReceived(ctx, from, v)
+		return out, 0, err
 	case s == nil || v.Owner != v.Self || v.Epoch != s.epoch || !v.Node(v.Self).Complete:
 		return "", 0, errors.New("it is not the primary")
 	case slices.Equal(args, []string{askSize}):

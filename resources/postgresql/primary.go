@@ -210,14 +210,22 @@ func (d *Database) demote(ctx context.Context, owner bool) error {
 	if d.ours() {
 		_ = d.markStandby() // picket starts none without it
 	}
+	v := d.cluster.View()
+	handover := d.needsHandover(v)
+	if handover {
+		_ = d.remember(func(r *record) { r.HandingOver = true }) // It matters only if the daemon ends during the stop.
+	}
 	if err := d.stop(ctx); err != nil {
 		return err
+	}
+	if handover {
+		d.handOver(ctx, v)
 	}
 	_ = d.remember(func(r *record) { // at worst a standby is stopped once more
 		if byOthers {
 			r.Epoch = 0 // nothing is known of its timeline
 		}
-		r.Promoted = false
+		r.Promoted, r.HandingOver = false, false
 	})
 	return nil
 }

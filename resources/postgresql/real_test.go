@@ -138,7 +138,7 @@ func newPair(t *testing.T) *pair {
 	if !testns.Apart(t, unix.CLONE_NEWNS|unix.CLONE_NEWNET|unix.CLONE_NEWIPC) {
 		return nil
 	}
-	p := &pair{T: t, version: int(number(strings.Split(programs[0], "/")[4]))}
+	p := &pair{T: t, view: resources.View{Format: state.Format}, version: int(number(strings.Split(programs[0], "/")[4]))}
 	p.sh(`ip link set lo up; mount -t tmpfs none /run; mount -t tmpfs none /dev/shm
 		for d in /etc /var/lib /var/log; do mount -t tmpfs -o uid=postgres,gid=postgres,mode=755 none $d/postgresql; done
 		pg_createcluster -p 5432 -s /run/postgresql/a $V a; pg_createcluster -p 5433 -s /run/postgresql/b $V b
@@ -195,7 +195,11 @@ func (p *pair) whole() {
 	p.until("both have all", func() bool {
 		v := p.a.View()
 		owner := map[ids.Node]*member{"a": p.a, "b": p.b}[v.Owner]
-		return v.Nodes[0].Complete && v.Nodes[1].Complete && owner.sql("select count(*) from pg_stat_replication where sync_state = 'sync' and state = 'streaming'") == "1"
+		streams := "select count(*) from pg_stat_replication where state = 'streaming'"
+		if owner.db.MaxLoss == 0 {
+			streams += " and sync_state = 'sync'"
+		}
+		return v.Nodes[0].Complete && v.Nodes[1].Complete && owner.sql(streams) == "1"
 	})
 }
 
@@ -400,11 +404,12 @@ func TestPair(t *testing.T) {
 }
 
 // newRunningPair returns a pair in which a is the primary, with one row in the table t, and b is in the set.
-func newRunningPair(t *testing.T) *pair {
+func newRunningPair(t *testing.T, maxLoss int64) *pair {
 	p := newPair(t)
 	if p == nil {
 		return nil
 	}
+	p.a.db.MaxLoss, p.b.db.MaxLoss = maxLoss, maxLoss
 	p.b.tend()
 	p.a.tend()
 	p.must(errors.Join(p.a.db.load(p.ctx()), p.a.db.start(p.ctx())))
@@ -420,7 +425,7 @@ func newRunningPair(t *testing.T) *pair {
 // A backup without standby.signal starts on its old timeline, on which the standby is further. If that standby followed
 // as it is, it would acknowledge commits that it never replays.
 func TestRestoredPrimary(t *testing.T) {
-	p := newRunningPair(t)
+	p := newRunningPair(t, 0)
 	if p == nil {
 		return
 	}
@@ -455,7 +460,7 @@ func TestRestoredPrimary(t *testing.T) {
 
 // A restarted daemon that has read neither the log nor its record must still stop the primary.
 func TestStopWithoutLogOrRecord(t *testing.T) {
-	p := newRunningPair(t)
+	p := newRunningPair(t, 0)
 	if p == nil {
 		return
 	}
@@ -464,5 +469,59 @@ func TestStopWithoutLogOrRecord(t *testing.T) {
 	restarted := &Database{site: site{place: p.a.db.place}, cluster: p.a}
 	if p.must(restarted.Stop(p.ctx())); len(p.a.db.procs()) > 0 {
 		t.Error("Stop succeeded, but the primary still runs")
+	}
+}
+
+// With max_loss above 0, a standby that lacks commits when the primary stops must not be promoted.
+func TestSwitchoverLosesNothing(t *testing.T) {
+	for _, stalls := range []bool{false, true} {
+		t.Run(fmt.Sprintf("stalls=%t", stalls), func(t *testing.T) {
+			p := newRunningPair(t, 16<<20)
+			if p == nil {
+				return
+			}
+			a, b := p.a, p.b
+			receiver := int(number(b.sql("select pid from pg_stat_wal_receiver")))
+			if stalls {
+				p.must(unix.Kill(receiver, unix.SIGSTOP))
+			}
+			a.sql("insert into public.t select generate_series(2, 180000)")
+			p.must(a.db.Stop(p.ctx()))
+			p.view.Owner = ""
+			if inSync := b.View().Node("b").Complete; inSync == stalls {
+				t.Fatalf("after the demotion, b is in the in-sync set: %t", inSync)
+			}
+			next := b
+			if stalls {
+				p.must(unix.Kill(receiver, unix.SIGCONT))
+				next = a
+			}
+			p.until("the next primary is ready", func() bool { return next.tend().Is == state.CopyReady })
+			next.promote()
+			if got := next.sql("select count(*) from public.t"); got != "180000" {
+				t.Errorf("%s of 180000 acknowledged rows are there", got)
+			}
+		})
+	}
+}
+
+// An empty mount point must not take a complete replica out of the in-sync set.
+func TestLateMount(t *testing.T) {
+	p := newRunningPair(t, 0)
+	if p == nil {
+		return
+	}
+	p.a.crash()
+	p.b.crash()
+	p.b.boot()
+	p.sh(`cd /var/lib/postgresql/$V; mv b volume; mkdir b`)
+	if c := p.b.tend(); c.Is != state.CopyFailed {
+		t.Errorf("before the mount, the replica is %s: %s", c.Is, c.Why)
+	}
+	p.sh(`cd /var/lib/postgresql/$V; rmdir b; mv volume b`)
+	p.until("b is ready", func() bool { return p.b.tend().Is == state.CopyReady })
+	p.b.promote()
+	if got := p.b.sql("select n from public.t"); got != "1" {
+		t.Errorf("t has the rows %q, want 1", got)
 	}
 }

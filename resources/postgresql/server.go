@@ -200,8 +200,8 @@ func (s *site) inProduction() bool {
 }
 
 // stop ends the server, and returns nil only when none of its processes is left. A clean end sends the standbys all,
-// and may take half of the time while it computes or writes. One that waits, for a standby or for nothing, is cut short:
-// that loses no acknowledged write.
+// and may take half of the time while it computes or writes. One that waits, for a standby or for nothing, is cut short.
+// With max_loss above 0 a standby may then lack acknowledged commits; see handOver.
 func (s *site) stop(ctx context.Context) error {
 	list, err := s.scan("/proc")
 	if len(list) == 0 {

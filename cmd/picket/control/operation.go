@@ -39,7 +39,8 @@ type Operation struct {
 	// Revision makes the change conditional: refused unless this revision is in force. 0: no condition.
 	Revision uint64 `json:"revision,omitempty"`
 	// Force applies a file also where no node can run one of its groups now, or one runs already where it must not.
-	// It moves a group also to a node that seems to lack what it needs.
+	// It moves a group also to a node that seems to lack what it needs, and lets picket demote a primary that was
+	// promoted by hand.
 	Force bool `json:"force,omitempty"`
 	// Target is the revision to go back to.
 	Target uint64 `json:"target,omitempty"`

@@ -63,7 +63,7 @@ func TestAcceptLoss(t *testing.T) {
 	scene.Silence("node1")
 	remove := control.Operation{Kind: "node-remove", Node: "node1"}
 	refused(remove, "only node1 has every write of script:/data")
-	refused(control.Operation{Kind: accept.Kind, Group: "db", Node: "node2"}, "loses all that was written since 2026-03-01 03:00:00 UTC (at least 16 MiB)")
+	refused(control.Operation{Kind: accept.Kind, Group: "db", Node: "node2"}, "loses all that was written since 2026-03-01 03:00:00 UTC (its lag reached 16 MiB)")
 	if got := refusal(t, scene, accept) + refusal(t, scene, remove); got != "" {
 		t.Error(got)
 	}
@@ -177,4 +177,31 @@ func TestMoveAwaitsCopy(t *testing.T) {
 			t.Errorf("%+v, %v", a, err)
 		}
 	})
+}
+
+// Ending unmanaged mode or maintenance would demote a primary that was promoted by hand.
+func TestResumeManagement(t *testing.T) {
+	for _, test := range []struct {
+		pause  state.Command
+		resume control.Operation
+	}{
+		{state.GroupManage{Group: "db", Unmanaged: true}, control.Operation{Kind: "group-manage", Group: "db"}},
+		{state.NodeMaintenance{Node: "node2"}, control.Operation{Kind: "node-online", Node: "node2"}},
+	} {
+		t.Run(test.resume.Kind, func(t *testing.T) {
+			scene := statustest.Replicated(t).CatchUp()
+			primary := state.Primary{Group: "db", Resource: statustest.Data, Node: "node2"}
+			if got := refusal(t, scene.Do(test.pause), test.resume); got != "" || scene.State.LeavesAlone(primary) {
+				t.Fatalf("without a second primary, it has no effect: %s", got)
+			}
+			scene.Do(test.pause).Say(statustest.Data, state.Copy{Node: "node2", Is: state.CopyReady, Primary: true, After: scene.State.Group("db").Epoch})
+			if got := refusal(t, scene, test.resume); !strings.Contains(got, "is a primary on node2") || !strings.Contains(got, "--force") {
+				t.Errorf("the refusal is %q", got)
+			}
+			test.resume.Force = true
+			if got := refusal(t, scene, test.resume); got != "" || scene.State.LeavesAlone(primary) {
+				t.Errorf("with --force, it has no effect: %s", got)
+			}
+		})
+	}
 }

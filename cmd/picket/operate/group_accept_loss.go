@@ -28,7 +28,10 @@ var groupAcceptLoss = Verb{
 		Short:  "Go on with the data of a node that may lack acknowledged writes",
 		Long: `The data of GROUP is from now on what NODE has. What only other nodes have is lost, and is
 overwritten there when they come back. Without --loss nothing is changed: the answer says
-what would be lost, and its number. It is refused while a node that has every write is up.`,
+what would be lost, and its number. It is refused while a node that has every write is up.
+
+With asynchronous replication (max_loss above 0, or an agent), NODE may also lack writes
+from shortly before the time that the answer names.`,
 		Example: "  picket group accept-loss db --node node1 --loss 4711",
 		Flags: func(f Flags, op *control.Operation) func() error {
 			var loss string

@@ -1,10 +1,12 @@
 package operate
 
 import (
+	"context"
 	"fmt"
 
 	"github.com/picket-ha/picket/cmd/picket/control"
 	"github.com/picket-ha/picket/consensus/ids"
+	"github.com/picket-ha/picket/consensus/reason"
 	"github.com/picket-ha/picket/consensus/state"
 )
 
@@ -14,12 +16,36 @@ var groupManage = Verb{
 	Operators: true,
 	Line: &Line{
 		Parent: "group",
-		Use:    "manage GROUP",
+		Use:    "manage GROUP [--force]",
 		Short:  "Put picket in charge of a group again",
-		Long:   "Ends \"picket group unmanage GROUP\": what has failed meanwhile is dealt with now.",
+		Long: `Ends "picket group unmanage GROUP": what has failed meanwhile is dealt with now.
+
+It is refused while a replica that was promoted by hand is a primary, because picket
+would demote it and discard the writes that only it has.`,
+		Flags: forceDemotionFlag,
 	},
-	Command: func(op control.Operation) (state.Command, string) {
-		return state.GroupManage{Group: ids.Group(op.Group), Operator: operatorName(op)},
-			fmt.Sprintf("group %s is managed again", op.Group)
+	Run: func(ctx context.Context, r *Operations, op control.Operation) (control.Answer, error) {
+		cmd := state.GroupManage{Group: ids.Group(op.Group), Operator: operatorName(op)}
+		return r.resumeManagement(ctx, op, cmd, fmt.Sprintf("group %s is managed again", op.Group))
 	},
+}
+
+func forceDemotionFlag(f Flags, op *control.Operation) func() error {
+	f.BoolVar(&op.Force, "force", false, "demote a primary that was promoted by hand, and lose the writes that only it has")
+	return func() error { return nil }
+}
+
+// resumeManagement proposes a command that ends unmanaged mode or maintenance, unless picket would then demote a primary that
+// an operator has promoted.
+func (r *Operations) resumeManagement(ctx context.Context, op control.Operation, cmd state.Command, text string) (control.Answer, error) {
+	before := r.State()
+	after, _ := state.Apply(before, before.Index+1, state.Entry{Cmd: cmd})
+	for _, p := range before.UnexpectedPrimaries() {
+		if !op.Force && before.LeavesAlone(p) && !after.LeavesAlone(p) {
+			why := p.Reason(reason.PrimaryByHand)
+			return control.Answer{}, control.Refused(string(why.Code), why.Text(), why.Action()+"; to demote it now, add --force")
+		}
+	}
+	i, err := r.ProposeOnce(ctx, op.ID, cmd)
+	return control.Answer{Text: text, Index: i}, err
 }

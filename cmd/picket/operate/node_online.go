@@ -1,6 +1,7 @@
 package operate
 
 import (
+	"context"
 	"fmt"
 
 	"github.com/picket-ha/picket/cmd/picket/control"
@@ -15,13 +16,17 @@ var nodeOnline = Verb{
 	Operators: true,
 	Line: &Line{
 		Parent: "node",
-		Use:    "online NODE",
+		Use:    "online NODE [--force]",
 		Short:  "Use a node again",
 		Long: `Ends standby and maintenance. Groups come back to NODE only where the cluster file says
-"failback: true", or when you move them.`,
+"failback: true", or when you move them.
+
+It is refused while a replica that was promoted by hand on NODE is a primary, because
+picket would demote it and discard the writes that only it has.`,
+		Flags: forceDemotionFlag,
 	},
-	Command: func(op control.Operation) (state.Command, string) {
-		return state.NodeMode{Node: ids.Node(op.Node), Operator: operatorName(op)},
-			fmt.Sprintf("%s may own groups again", op.Node)
+	Run: func(ctx context.Context, r *Operations, op control.Operation) (control.Answer, error) {
+		cmd := state.NodeMode{Node: ids.Node(op.Node), Operator: operatorName(op)}
+		return r.resumeManagement(ctx, op, cmd, fmt.Sprintf("%s may own groups again", op.Node))
 	},
 }

@@ -40,7 +40,6 @@ func TestPlainVerbs(t *testing.T) {
 			"node2 is on standby for 1h0m0s: what it owns moves away now"},
 		"node-maintenance": {state.NodeMaintenance{Node: "node2", Operator: by, For: hour},
 			"node2 is in maintenance for 1h0m0s: nothing there is started, stopped or fenced while picket runs on it"},
-		"node-online": {state.NodeMode{Node: "node2", Operator: by}, "node2 may own groups again"},
 		"node-clear": {state.NodeQuarantine{Node: "node2", Clear: true, Operator: by},
 			"node2 may own groups again: its fences up to now do not count any more"},
 		"group-start": {state.GroupMode{Group: "web", Operator: by}, "group web is to run; its failures are forgotten"},
@@ -54,7 +53,6 @@ func TestPlainVerbs(t *testing.T) {
 			"group web may run on all of its nodes again"},
 		"group-unmanage": {state.GroupManage{Group: "web", Unmanaged: true, Operator: by, For: hour},
 			"group web is unmanaged for 1h0m0s: nothing of it is started or stopped while picket runs on its node"},
-		"group-manage": {state.GroupManage{Group: "web", Operator: by}, "group web is managed again"},
 	}
 	for _, v := range Verbs() {
 		if v.Command == nil {

@@ -31,7 +31,11 @@ var witnessOverrule = Verb{
 your word that NODE, the other one, has no power; what NODE ran then starts here.
 
 IF NODE IS STILL RUNNING, ITS DATA WILL BE DESTROYED. See that it is off, as for
-"picket fence confirm". Switch it on again only with its cables to this node plugged in.
+"picket fence confirm", and unplug it.
+
+Switch NODE on again only while picket runs on this node and the network between them
+works. NODE cannot know that it was overruled: if it starts on its own, it can go on
+with its old log and data. Status shows NODE_OVERRULED until NODE has caught up.
 
 Whatever NODE has decided alone is forgotten, and what it wrote to a replicated resource
 in that time is lost. Where that is known to be so, --lose-after is needed.`,
@@ -97,7 +101,8 @@ func overrule(ctx context.Context, r *Operations, op control.Operation) (control
 	if !led {
 		return refuse(fmt.Sprintf("%s does not lead yet", r.Self()), "see why: picket status")
 	}
-	a := control.Answer{Text: fmt.Sprintf("%s goes on alone by your word. Switch %s on only with its cables to %[1]s plugged in; see: picket status", r.Self(), other)}
+	a := control.Answer{Text: fmt.Sprintf("%s goes on alone by your word. Switch %s on only while picket runs on %[1]s and the network "+
+		"between them works, or it can go on with its old log and data; see: picket status", r.Self(), other)}
 	if fence != nil {
 		word := state.Evidence{Kind: state.Human, Operator: op.Operator, Why: op.Reason}
 		a.Index, err = r.Propose(ctx, state.FenceConfirm{Fence: fence.ID, Evidence: word})

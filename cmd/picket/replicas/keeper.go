@@ -85,7 +85,7 @@ func (k *keeper) wakeIfChanged() {
 		if n := &v.Nodes[i]; n.Name == v.Self {
 			n.Copy = state.Copy{}
 		} else {
-			n.Copy.Score, n.Behind = 0, state.Behind{}
+			n.Copy.Score, n.Copy.Position, n.Behind = 0, state.Position{}, state.Behind{}
 		}
 	}
 	k.mu.Lock()
@@ -154,11 +154,12 @@ func (k *keeper) tend(ctx context.Context) time.Duration {
 	c := k.step(work, p)
 	interrupted := errors.Is(work.Err(), context.Canceled)
 	cancel()
-	unlock()
 	if interrupted {
+		unlock()
 		return sayAgain
 	}
 	k.change(func(m *made) { m.last = c })
+	unlock()
 	if err := k.report(ctx, p, c); err != nil {
 		k.o.Log.Debug("the log does not know yet how a copy is", "resource", k.id, "err", err)
 		return sayAgain

@@ -42,16 +42,24 @@ func (r *Replicas) answerSay(ctx context.Context, c cluster.Call) ([]byte, error
 
 // await returns when this node has applied an entry.
 func (r *Replicas) await(ctx context.Context, index uint64) error {
+	if err := r.awaitState(ctx, func(s *state.State) bool { return s.Index >= index }); err != nil {
+		return fmt.Errorf("this node has not read entry %d of the log in time: %w", index, err)
+	}
+	return nil
+}
+
+// awaitState returns when the applied state meets a condition.
+func (r *Replicas) awaitState(ctx context.Context, met func(*state.State) bool) error {
 	for {
 		r.mu.Lock()
 		next := r.applied
 		r.mu.Unlock()
-		if r.o.Cluster.State().Index >= index {
+		if s := r.o.Cluster.State(); met(&s) {
 			return nil
 		}
 		select {
 		case <-ctx.Done():
-			return fmt.Errorf("this node has not read entry %d of the log in time: %w", index, ctx.Err())
+			return ctx.Err()
 		case <-next:
 		}
 	}

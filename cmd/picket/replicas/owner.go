@@ -40,8 +40,14 @@ func (o owned) Start(ctx context.Context, epoch ids.Epoch, adopt bool) error {
 		return nil
 	}
 	defer o.k.Wake()
+	promotes := o.conf.Copies == state.Promoted && !adopt
+	if promotes {
+		if err := o.awaitDemotions(ctx); err != nil {
+			return err
+		}
+	}
 	return o.do(ctx, func(x resources.Replica) error {
-		if s := o.k.o.Cluster.State(); o.conf.Copies == state.Promoted && !adopt {
+		if s := o.k.o.Cluster.State(); promotes {
 			if err := o.k.plan(&s, o.conf.ID).CheckPromotion(o.name); err != nil {
 				return err
 			}
@@ -49,6 +55,19 @@ func (o owned) Start(ctx context.Context, epoch ids.Epoch, adopt bool) error {
 		o.k.change(func(m *made) { m.halted = false })
 		return x.Start(ctx, epoch, adopt)
 	})
+}
+
+// awaitDemotions returns when no other node reports that it is a primary, or if this replica is a primary already.
+func (o owned) awaitDemotions(ctx context.Context) error {
+	var other ids.Node
+	err := o.k.awaitState(ctx, func(s *state.State) bool {
+		other = o.k.plan(s, o.conf.ID).OtherPrimary()
+		return other == "" || o.k.current().last.Primary
+	})
+	if err != nil {
+		return fmt.Errorf("%s still reports that %s is a primary there: %w", other, o.name, err)
+	}
+	return nil
 }
 
 // Stop demotes. It does not wait for what the keeper is at: a stop that is late costs the machine its power.
@@ -85,7 +104,10 @@ func (o owned) demote(ctx context.Context, stop func(context.Context, resources.
 		o.k.mu.Unlock()
 	}()
 	o.k.interrupt()
-	return o.do(ctx, func(x resources.Replica) error { return stop(ctx, x) })
+	return o.do(ctx, func(x resources.Replica) error {
+		o.k.change(func(m *made) { m.last.Primary = false })
+		return stop(ctx, x)
+	})
 }
 
 // Monitor checks a primary. How other copies are their keeper tells the log, and the group follows that.

@@ -325,3 +325,27 @@ func TestANodeSpeaksOnlyForItself(t *testing.T) {
 		}
 	})
 }
+
+// After a switchover by hand, the old owner must not promote its replica again before the other one is demoted.
+func TestRestartWaitsForTheOtherPrimary(t *testing.T) {
+	play(t, func(w *world) {
+		x := w.grant("n1")
+		epoch := w.state().Group("db").Epoch
+		other := state.Copy{Node: "n2", Boot: "a", Is: state.CopyReady, Primary: true, After: epoch}
+		w.enter(state.ReplicaReport{Resource: data, Copy: other})
+		ctx, cancel := context.WithTimeout(w.t.Context(), time.Minute)
+		defer cancel()
+		clustertest.Refused(w.t, x.Start(ctx, epoch, false), "n2 still reports that the data is a primary")
+		w.did("")
+
+		started := make(chan error)
+		go func() { started <- x.Start(w.t.Context(), epoch, false) }()
+		w.did("")
+		other.Primary, other.After = false, 0
+		w.enter(state.ReplicaReport{Resource: data, Copy: other})
+		if err := <-started; err != nil {
+			w.t.Error(err)
+		}
+		w.did("promote")
+	})
+}

@@ -46,6 +46,7 @@ func renderCopy(v core.View, r state.ResourceConfig, x *state.Replica, n ids.Nod
 		out.State, how = string(c.Is), c.Why
 		out.Primary = c.Primary || r.Copies == state.Followed && c.Is == state.CopyReady
 	}
+	_, cost := v.State.Loss(r.ID, n)
 	switch b := x.Lacks(n); {
 	case r.Copies != state.Promoted:
 	case x.Version == 0:
@@ -57,9 +58,9 @@ func renderCopy(v core.View, r state.ResourceConfig, x *state.Replica, n ids.Nod
 		}
 		out.Complete, out.Text = true, strings.TrimSpace("has every write "+out.Caveat)
 	case b.At == 0:
-		out.Cost, out.Text = b.Cost(), "has no complete copy yet"
+		out.Cost, out.Text = cost, "has no complete copy yet"
 	default:
-		out.Cost, out.BehindSince = b.Cost(), At(b.At)
+		out.Cost, out.BehindSince = cost, At(b.At)
 		out.Text = "to go on with it would lose " + out.Cost
 		if b.Why != "" && b.Why != how {
 			out.Text += "; the cause was: " + b.Why

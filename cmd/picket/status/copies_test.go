@@ -97,7 +97,7 @@ func TestCopies(t *testing.T) {
 wait: nobody takes over if node1 dies; db is in danger
 node2 is getting its first copy of script:/data, and cannot take db over yet
 how far it is: picket why db
-survives the loss of node2 or node3, not of node1 (db would be held: no node may own it now: node2 cannot take db over, since it may lack writes of script:/data; the cause was: it never had a complete copy)
+survives the loss of node2 or node3, not of node1 (db would be held: no node may own it now: node2 cannot take db over, since it may lack writes of script:/data; the cause was: it has had no complete copy since it joined the group)
 node1 ready: has every write
 node2 busy: has no complete copy yet; it is being copied; 40% copied`)
 	reads(t, shown(r, scene.CatchUp(), Looks{"node1": {statustest.Data: {Lag: map[ids.Node]int64{"node2": 0}}}}), `
@@ -114,9 +114,9 @@ node2 cannot take db over, since it may lack writes of script:/data; the cause w
 it catches up by itself while db runs; how far it is, and what hinders it: picket why db
 survives the loss of node2 or node3, not of node1 (db would be held: no node may own it now: node2 cannot take db over, since it may lack writes of script:/data; the cause was: its link is cut)
 node1 ready: has every write
-node2 ready: to go on with it would lose all that was written since 2026-03-01 03:00:00 UTC (at least 16 MiB); the cause was: its link is cut; lags by 20 MiB`)
+node2 ready: to go on with it would lose all that was written since 2026-03-01 03:00:00 UTC (its lag reached 16 MiB); the cause was: its link is cut; lags by 20 MiB`)
 	reads(t, foretold(scene, "node1"), `
-group db is held: db waits for node1: it may have newer writes; node1 was fenced and is not back yet; to go on with node2 would lose all that was written since 2026-03-01 03:00:00 UTC (at least 16 MiB)`)
+group db is held: db waits for node1: it may have newer writes; node1 was fenced and is not back yet; to go on with node2 would lose all that was written since 2026-03-01 03:00:00 UTC (its lag reached 16 MiB)`)
 
 	// No loss is offered while the node that has it all is there.
 	reads(t, shown(r, scene.Do(state.NodeMode{Node: "node1", Standby: true}).Release("db"), nil), `
@@ -125,15 +125,15 @@ node1 is on standby; node2 cannot take db over, since it may lack writes of scri
 to use it again: picket node online node1
 survives the loss of any one node
 node1 ready: has every write
-node2 ready: to go on with it would lose all that was written since 2026-03-01 03:00:00 UTC (at least 16 MiB); the cause was: its link is cut`)
+node2 ready: to go on with it would lose all that was written since 2026-03-01 03:00:00 UTC (its lag reached 16 MiB); the cause was: its link is cut`)
 	reads(t, shown(r, scene.Silence("node1"), nil), `
 now: db waits for node1: it may have newer writes; db is DOWN
 node1 is lost: no heartbeat for 1m0s
 bring node1 back with its data
-only if that is gone for good, lose all that was written since 2026-03-01 03:00:00 UTC (at least 16 MiB): picket group accept-loss db --node node2 --loss 18
+only if that is gone for good, lose all that was written since 2026-03-01 03:00:00 UTC (its lag reached 16 MiB): picket group accept-loss db --node node2 --loss 18
 survives the loss of no node (only 1 of 3 voters would be left)
 node1 unknown: has every write; node1 is not online
-node2 ready: to go on with it would lose all that was written since 2026-03-01 03:00:00 UTC (at least 16 MiB); the cause was: its link is cut`)
+node2 ready: to go on with it would lose all that was written since 2026-03-01 03:00:00 UTC (its lag reached 16 MiB); the cause was: its link is cut`)
 }
 
 func TestFollower(t *testing.T) {

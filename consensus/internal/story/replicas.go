@@ -14,7 +14,7 @@ var copies = map[string]state.Copies{"data": state.Promoted, "clone": state.Clon
 
 // replicaCommand reads what is said of copies. R is a resource such as data1.
 //
-//	copy R N STATE [primary] [origin=X] [score=N] [after=EPOCH] [cause=TEXT] [boot=B]
+//	copy R N STATE [primary] [origin=X] [score=N] [offset=N] [after=EPOCH] [cause=TEXT] [boot=B]
 //	include R N [v=VERSION] | exclude R N [bytes=N] [cause=TEXT]     both: [by=INC] [e=EPOCH]
 //	accept G N [loss=N]
 //	attribute N|- NAME [VALUE] by=INC [boot=B]                       without a value it is deleted
@@ -24,14 +24,15 @@ func replicaCommand(s state.State, l *Line) state.Command {
 	switch l.Word(0) {
 	case "copy":
 		return state.ReplicaReport{Resource: r, Copy: state.Copy{
-			Node:    n,
-			Boot:    cmp.Or(ids.Boot(l.Args["boot"]), Inc(s, l.Word(2)).Boot),
-			Is:      state.CopyState(l.Word(3)),
-			Why:     l.Args["cause"],
-			Primary: l.Has("primary"),
-			Origin:  l.Args["origin"],
-			After:   ids.Epoch(l.Uint("after", uint64(g.LastEpoch-g.Epoch))),
-			Score:   int64(l.Uint("score", 0)),
+			Node:     n,
+			Boot:     cmp.Or(ids.Boot(l.Args["boot"]), Inc(s, l.Word(2)).Boot),
+			Is:       state.CopyState(l.Word(3)),
+			Why:      l.Args["cause"],
+			Primary:  l.Has("primary"),
+			Origin:   l.Args["origin"],
+			After:    ids.Epoch(l.Uint("after", uint64(g.LastEpoch-g.Epoch))),
+			Score:    int64(l.Uint("score", 0)),
+			Position: state.Position{Offset: int64(l.Uint("offset", 0))},
 		}}
 	case "include", "exclude":
 		c := state.ReplicaSet{Resource: r, Inc: g.Owner, Epoch: ids.Epoch(l.Uint("e", uint64(g.Epoch))), Node: n,

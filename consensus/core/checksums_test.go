@@ -1,0 +1,71 @@
+package core
+
+import (
+	"testing"
+	"time"
+
+	"github.com/picket-ha/picket/consensus/ids"
+	"github.com/picket-ha/picket/consensus/state"
+)
+
+// checksumsSent returns the checksums that were sent to a node since the last take.
+func (b *bench) checksumsSent(to ids.Node) (out []Checksum) {
+	for _, a := range b.take() {
+		if s, ok := a.(Send); ok && s.To == to && s.Msg.Checksum != nil {
+			out = append(out, *s.Msg.Checksum)
+		}
+	}
+	return out
+}
+
+// checksumBench is the leader n1 with n2, which has this version, and n3, which has an older one.
+func checksumBench(t *testing.T) *bench {
+	b := newBench(t, "n1", older(t, "up n2 boot=b newest", "up n3 boot=c"), Options{HasRecord: true})
+	b.lead()
+	b.wait(3*time.Second, "n2", "n3")
+	return b
+}
+
+func TestChecksumsCostNothingAtRest(t *testing.T) {
+	b := checksumBench(t)
+	sent := b.checksumsSent("n2")
+	if len(sent) == 0 || sent[len(sent)-1].Index != b.s.Index {
+		t.Fatalf("n2 was sent %+v, want the checksum of entry %d", sent, b.s.Index)
+	}
+	reply := sent[len(sent)-1]
+	reply.Reply = true
+	b.step(Received{From: "n2", Msg: Message{Checksum: &reply}})
+	computed := &b.c.checksums.recent[0]
+	b.wait(20*time.Second, "n2", "n3")
+	if sent := b.checksumsSent("n2"); len(sent) > 0 || computed != &b.c.checksums.recent[0] {
+		t.Errorf("at rest, checksums were computed or sent: %+v", sent)
+	}
+}
+
+func TestChecksumsAreNotSentToOlderVersions(t *testing.T) {
+	if sent := checksumBench(t).checksumsSent("n3"); len(sent) > 0 {
+		t.Errorf("n3 was sent %+v", sent)
+	}
+}
+
+func TestChecksumComparison(t *testing.T) {
+	for name, test := range map[string]struct {
+		change   func(*Checksum)
+		diverged bool
+	}{
+		"equal":                {func(*Checksum) {}, false},
+		"different":            {func(c *Checksum) { c.Sum = "x" }, true},
+		"of another version":   {func(c *Checksum) { c.Sum, c.Version = "x", c.Version+1 }, false},
+		"of an entry not seen": {func(c *Checksum) { c.Sum, c.Index = "x", c.Index+1 }, false},
+	} {
+		t.Run(name, func(t *testing.T) {
+			b := checksumBench(t)
+			theirs := Checksum{Version: state.ChecksumVersion, Index: b.s.Index, Sum: b.s.Checksum()}
+			test.change(&theirs)
+			b.step(Received{From: "n2", Msg: Message{Checksum: &theirs}})
+			if got := b.c.checksums.diverged(); (len(got) > 0) != test.diverged {
+				t.Errorf("diverged() = %+v", got)
+			}
+		})
+	}
+}

@@ -1,0 +1,58 @@
+package core
+
+import (
+	"reflect"
+	"slices"
+
+	"github.com/picket-ha/picket/consensus/ids"
+	"github.com/picket-ha/picket/consensus/state"
+	"github.com/picket-ha/picket/consensus/vote"
+)
+
+// nextRecord returns what the log should remember about the witness vote, and whether that differs from what it has.
+func (v *voter) nextRecord() (state.VoteRecord, bool) {
+	old := v.st.Votes
+	next := old
+	next.Current, next.Retired = v.vote, nil
+	for _, x := range append(slices.Clip(old.Retired), old.Current) {
+		if x != v.vote && x.Place.Kept() && !v.stores.wasWithdrawn(x) {
+			next.Retired = append(next.Retired, x)
+		}
+	}
+	next.Retired = next.Retired[max(0, len(next.Retired)-state.MaxRetiredVotes):]
+	switch {
+	case v.held.Word != 0 && v.held.Word != old.Overrule:
+		next.Overrule, next.Overruled = v.held.Word, v.overruled()
+	case old.Current == v.vote && v.partnerReplaced(old.Overrule) && v.peers.of(v.partner()).Beat.Applied >= old.Index:
+		next.Overruled = ""
+	}
+	return next, !reflect.DeepEqual(next, old)
+}
+
+// partnerReplaced reports whether the other node is back, and stores a log in which another vote has replaced the given one.
+func (v *voter) partnerReplaced(e vote.Epoch) bool { return v.vote.Epoch != e && v.present() }
+
+// overruled returns the node that an operator has overruled and that has not caught up since, if there is one. Until log
+// format 9 is in force, that is known only during the boot in which the command was given.
+func (v *voter) overruled() ids.Node {
+	if v.held.Word != 0 && v.held.Word != v.st.Votes.Overrule && v.reunited != v.held.Word {
+		return v.partner()
+	}
+	return v.st.Votes.Overruled
+}
+
+// recordVote keeps the record of the witness vote in the log up to date, and withdraws the offers that it lists.
+func (d *leader) recordVote() {
+	if !d.st.Knows(9) {
+		return
+	}
+	next, changed := d.voter.nextRecord()
+	if changed {
+		d.queue.propose("vote-record", state.VoteRecordSet{Record: next}, true)
+	}
+	for _, x := range d.st.Votes.Retired {
+		if slices.Contains(next.Retired, x) {
+			d.voter.retire(x)
+		}
+	}
+}

@@ -1,0 +1,105 @@
+package plan
+
+import (
+	"cmp"
+	"slices"
+
+	"github.com/picket-ha/picket/consensus/ids"
+	"github.com/picket-ha/picket/consensus/reason"
+	"github.com/picket-ha/picket/consensus/state"
+)
+
+// This file chooses the node that status recommends for accept-loss. That command overwrites all other replicas, so the
+// choice must be the best one that is known, and status names every replica that might be better.
+
+// The grades of a replica outside the in-sync set, from worst to best.
+const (
+	gradeLost    = iota // Its data is incomplete.
+	gradeUnknown        // It cannot be examined.
+	gradeIntact
+	gradeClaimed // Before the first grant, it claims the newest data.
+	gradePrimary // It also runs as a primary.
+)
+
+// fallback is a node whose data an operator could choose to continue with.
+type fallback struct {
+	resource ids.Resource
+	behind   state.Behind
+	here     bool
+	grade    int
+	// position is zero unless the node has reported it since the last owner ended.
+	position state.Position
+	// inSyncUntil is the log index at which the node left the in-sync set, or zero if it was never a member.
+	inSyncUntil uint64
+	// unreported says that the node is up, and has not checked its replica since the last owner ended.
+	unreported bool
+}
+
+func (f fallback) compare(o fallback) int {
+	if f.grade == o.grade && f.position.Known() && o.position.Known() {
+		return cmp.Or(f.position.Compare(o.position), cmp.Compare(f.inSyncUntil, o.inSyncUntil))
+	}
+	return cmp.Or(cmp.Compare(f.grade, o.grade), cmp.Compare(f.inSyncUntil, o.inSyncUntil))
+}
+
+// fallbacks lists the nodes of the group that may lack acknowledged writes, whatever else keeps the group from them.
+func (p *placement) fallbacks(s *state.State, views nodeViews) (out []fallback) {
+	for _, v := range p.nodes {
+		r, b := s.Lacks(p.conf, v.Node)
+		x := views.get(v.Node)
+		if b == nil || x == nil || x.node.Role != state.Member {
+			continue
+		}
+		f := fallback{resource: r, behind: *b, here: x.here && !x.lost && !x.condemned(), grade: gradeUnknown}
+		replica, c := s.Replica(r), s.Copy(r, v.Node)
+		if b.At != 0 {
+			f.inSyncUntil = b.Since
+		} else if replica.Version != 0 && len(replica.Complete) == 0 && x.node.Admitted > replica.Since {
+			f.inSyncUntil = x.node.Admitted // Before format 9, the log forgot the last in-sync node when it joined again.
+		}
+		f.unreported = f.here && replica.Version != 0 && (c == nil || c.After != p.group.LastEpoch)
+		switch {
+		case c != nil && c.Is == state.CopyLost:
+			f.grade = gradeLost
+		case c != nil && c.Origin != "" && c.Primary:
+			f.grade = gradePrimary
+		case c != nil && c.Origin != "":
+			f.grade = gradeClaimed
+		case c != nil && f.here && !f.unreported && c.Is != state.CopyFailed && c.Is != state.CopyStopped:
+			f.grade, f.position = gradeIntact, c.Position
+		}
+		out = append(out, f)
+	}
+	return out
+}
+
+// bestFallback returns the best replica on a node that is up, and the nodes whose replicas might be better. It returns nil
+// unless lacking writes is all that keeps the group from some node.
+func (p *placement) bestFallback(list []fallback) (best *fallback, maybeBetter []ids.Node) {
+	if !slices.ContainsFunc(p.nodes, func(v Verdict) bool { return v.Reason.Code == reason.CopyBehind }) {
+		return nil, nil
+	}
+	for i := range list {
+		if f := &list[i]; f.here && (best == nil || f.compare(*best) > 0) {
+			best = f
+		}
+	}
+	for i := range list {
+		f := &list[i]
+		if best == nil || f == best || p.group.LastEpoch == 0 && f.inSyncUntil == 0 {
+			continue
+		}
+		if f.grade == gradeUnknown || f.grade == gradeIntact && f.position.Known() != best.position.Known() {
+			maybeBetter = append(maybeBetter, f.behind.Node)
+		}
+	}
+	return best, maybeBetter
+}
+
+// compareFirst is the part of a message that names the replicas which might be better than the recommended one.
+func compareFirst(best *fallback, maybeBetter []ids.Node) string {
+	if len(maybeBetter) == 0 {
+		return ""
+	}
+	return "; picket cannot tell whether the data on " + state.Names(maybeBetter) + " is newer than that on " + string(best.behind.Node)
+}

@@ -1,0 +1,92 @@
+package sim
+
+import (
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/picket-ha/picket/consensus/plan"
+	"github.com/picket-ha/picket/consensus/reason"
+	"github.com/picket-ha/picket/consensus/state"
+)
+
+// corrupt changes the state of a node behind the log's back, in memory and in its snapshot.
+func (m *machine) corrupt() {
+	m.w.say("fault: the state of %s is corrupted", m.name)
+	m.w.corrupted = true
+	s := m.proc.raft
+	s.st.Nodes = slices.Clone(s.st.Nodes)
+	s.st.Node(m.name).Standby = true
+	s.compact()
+}
+
+func (w *World) reportsDivergence() bool {
+	p := w.leader()
+	return p != nil && slices.ContainsFunc(p.status(), func(c plan.Condition) bool { return c.Reason.Code == reason.StateDiverged })
+}
+
+// divergedWorld returns three nodes whose group runs on node1, after the state of node3 has diverged.
+func divergedWorld(t *testing.T, seed uint64) *World {
+	t.Helper()
+	w := newWorld(seed, Options{Groups: 1, Sound: true})
+	w.start()
+	w.run(20 * time.Second)
+	w.operate(state.Move{Group: dataGroup, To: "node1", Operator: "root"})
+	w.run(90 * time.Second)
+	w.machines[2].corrupt()
+	w.operate(state.Cleanup{Group: dataGroup, Operator: "root"})
+	w.run(3 * time.Second)
+	if !w.reportsDivergence() || !w.calm() {
+		t.Fatalf("seed %d: the divergence must be reported, and stop no service:\n%s", seed, strings.Join(w.story, "\n"))
+	}
+	return w
+}
+
+func TestDivergenceBlocksFailover(t *testing.T) {
+	for seed := range uint64(3) {
+		w := divergedWorld(t, seed)
+		before := w.stats
+		w.machines[2].kill()
+		w.machines[2].startDaemon() // It reads the same snapshot.
+		w.run(10 * time.Second)
+		w.machines[0].die(true)
+		w.run(30 * time.Second)
+		if w.stats.Fences != before.Fences || w.stats.Grants != before.Grants || !w.reportsDivergence() {
+			w.violation("a node was fenced or a group granted while the states differ, or the alarm has ended")
+		}
+		w.judge(t, seed)
+	}
+}
+
+func TestDivergenceBlocksGrants(t *testing.T) {
+	w := divergedWorld(t, 1)
+	before := w.stats.Grants
+	w.operate(state.NodeMode{Node: "node1", Standby: true, Operator: "root"})
+	w.run(20 * time.Second)
+	if w.stats.Grants != before {
+		w.violation("a group was granted while the states differ")
+	}
+	w.judge(t, 1)
+}
+
+// This is the recovery that the manual describes.
+func TestDivergenceEndsWithRejoin(t *testing.T) {
+	for seed := range uint64(3) {
+		w := divergedWorld(t, seed)
+		m := w.machines[2]
+		m.proc.terminate()
+		w.run(10 * time.Second)
+		if w.reportsDivergence() {
+			w.violation("the alarm outlasts the clean shutdown of the node that differs")
+		}
+		w.reinstall(m)
+		w.run(30 * time.Second)
+		w.corrupted = false
+		w.machines[0].die(true)
+		if _, served := w.pause(time.Minute); !served || w.reportsDivergence() {
+			w.violation("there is no failover after the node has joined again")
+		}
+		w.judge(t, seed)
+	}
+}

@@ -1,0 +1,44 @@
+package sim
+
+// withReplicas is the pkg of mutants that TestReplicas must notice, in as many random worlds of each size as seeds says. No
+// scripted scenario counts for them.
+const withReplicas = "sim/../sim"
+
+// Each of these takes out a rule about replicas or about overruling a node.
+var replicaMutants = []mutant{
+	{"replicas: a node outside the in-sync set is promoted", []change{
+		{"state/replicas.go", "func (s *State) Lacks(g *GroupConfig, n ids.Node) (ids.Resource, *Behind) {", "func (s *State) Lacks(g *GroupConfig, n ids.Node) (ids.Resource, *Behind) {\n	if s.Group(g.Name).LastEpoch != 0 {\n		return \"\", nil\n	}"},
+		{"state/check_replicas.go", "(v []Violation) {\n	bad :=", "(v []Violation) {\n	if cmd != nil {\n		return nil\n	}\n	bad :="},
+		{"core/replica_plan.go", "if v := p.View; !v.Node(v.Self).Complete {", "if v := p.View; false {"}}, 100, withReplicas},
+	{"replicas: both nodes are overruled into the same term", []change{
+		{"vote/overrule.go", "	return r * termsPerRange", "	return term + termsPerRange"}}, 1000, withReplicas},
+	{"replicas: an overrule is forgotten", []change{
+		{"core/voter_record.go", "	return v.st.Votes.Overruled\n", "	return \"\"\n"}}, 1000, withReplicas},
+	{"replicas: a node is promoted beside a reported primary", []change{
+		{"state/replicas_primary.go", "	if x.Version == 0 {", "	if true {"}}, 1000, withReplicas},
+	{"replicas: a group is released before a lagging standby has left the set", []change{
+		{"core/replica_requests.go", "return needed && cmd.Epoch == epoch", "return false && needed && cmd.Epoch == epoch"}}, 1000, withReplicas},
+	{"replicas: an owner cannot return to the in-sync set", []change{
+		{"state/cmd_replica_set.go", "cmd.Node == cmd.Inc.Node && c.knows(9)", "false"}}, 1000, withReplicas},
+	{"replicas: a failover waits for every report", []change{
+		{"plan/place.go", "f.unserved(p.group).Unowned >= ReportPatience", "false"}}, 1000, withReplicas},
+	{"replicas: the vote is made unavailable without asking the other node", []change{
+		{"core/leader_vote.go", "		d.askPartner()\n		return\n", "		next = vote.Vote{Epoch: d.newEpoch()}\n"}}, 2000, withReplicas},
+	{"replicas: status recommends the replica that is known longest", []change{
+		{"plan/copies_loss.go", "f.compare(*best) > 0", "!f.behind.Rejoined && f.behind.Since > best.behind.Since"}}, 1000, withReplicas},
+	{"replicas: damaged data is given the cost of intact data", []change{
+		{"state/replicas.go", "c == nil || c.Is != CopyLost {\n		return b.Since", "c == nil || true {\n		return b.Since"}}, 1000, withReplicas},
+	{"replicas: a failed switchover is repeated", []change{
+		{"state/cmd_grant.go", "if c.knows(9) && g.Why.Code == reason.Moved &&", "if false && g.Why.Code == reason.Moved &&"}}, 1000, withReplicas},
+}
+
+// Each of these takes out a consequence of divergence.
+var divergenceMutants = []mutant{
+	{"divergence: nodes are fenced", []change{
+		{"plan/divergence.go", "	if len(f.Diverged) == 0 {\n		return ops", "	if true {\n		return ops"}}, 1, diverged},
+	{"divergence: groups are granted", []change{
+		{"plan/place.go", "if why := f.diverged(); !why.IsZero() {", "if why := f.diverged(); false {"}}, 1, diverged},
+}
+
+// diverged is the pkg of mutants that the tests with a corrupted node must notice.
+const diverged = "./sim/."

@@ -1,0 +1,53 @@
+package sim
+
+import (
+	"testing"
+	"time"
+
+	"github.com/picket-ha/picket/consensus/core"
+	"github.com/picket-ha/picket/consensus/state"
+	"github.com/picket-ha/picket/consensus/vote"
+)
+
+// The leader makes the witness vote unavailable before it replaces it. It must not do so just after the other node has died.
+func TestPairsSurviveDeathWhileTheVoteMoves(t *testing.T) {
+	for wait := time.Second; wait < 2500*time.Millisecond; wait += 300 * time.Millisecond {
+		w := settled(t, 1, Options{Pair: someStore, Profile: "default"})
+		w.operate(state.WitnessSet{Address: otherStore, Operator: "root"})
+		w.run(wait)
+		w.machines[1].die(true)
+		if _, served := w.pause(20 * time.Second); !served {
+			w.violation("nothing is served after the standby died %v after witness use", wait)
+		}
+		w.judge(t, 1)
+	}
+}
+
+// The offer in the BMC of an overruled node cannot be withdrawn while that has no power. A reboot must not end the attempts.
+func TestPairsWithdrawOfferAfterReboot(t *testing.T) {
+	w := settled(t, 1, Options{Pair: vote.BMC, Profile: "default"})
+	a, b := w.machines[0], w.machines[1]
+	old := b.proc.raft.vote
+	a.die(true)
+	a.bmc.dead = true
+	w.run(10 * time.Second)
+	b.proc.step(core.Word{Operator: "root", Why: "it is dark"})
+	w.run(20 * time.Second)
+	w.confirmOff(a)
+	b.reset("it reboots")
+	w.run(90 * time.Second)
+	if got := w.ledger.head.Votes.Overruled; got != a.name || !w.store(old.Place).offers[old.Epoch] {
+		w.violation("the log names %q as overruled, or the offer is gone already", got)
+	}
+	a.bmc.dead = false
+	w.run(30 * time.Second)
+	if w.store(old.Place).offers[old.Epoch] {
+		w.violation("the old offer stays in the BMC of %s", a.name)
+	}
+	a.die(false)
+	w.run(time.Minute)
+	if got := w.ledger.head.Votes; got.Overruled != "" || len(got.Retired) > 0 {
+		w.violation("the record is %+v after both nodes are together again", got)
+	}
+	w.judge(t, 1)
+}

@@ -1,0 +1,52 @@
+package state
+
+import (
+	"slices"
+
+	"github.com/picket-ha/picket/consensus/ids"
+	"github.com/picket-ha/picket/consensus/reason"
+	"github.com/picket-ha/picket/consensus/vote"
+)
+
+// MaxRetiredVotes is the number of replaced witness votes whose offers are remembered until they have been withdrawn.
+const MaxRetiredVotes = 8
+
+// VoteRecord is what must outlive a reboot about the witness vote of two nodes (format 9). The vote itself is part of
+// Raft's configuration, and this record gives it to nobody.
+type VoteRecord struct {
+	// Index is the log index of the entry that wrote the record.
+	Index uint64 `json:"index,omitempty"`
+	// Current is the vote of Raft's configuration at that time.
+	Current vote.Vote `json:"current,omitzero"`
+	// Retired lists earlier votes whose offers may still be in their stores, oldest first.
+	Retired []vote.Vote `json:"retired,omitempty"`
+	// Overrule is the newest vote that an operator gave to a node, and Overruled is the other node until it has caught up.
+	Overrule  vote.Epoch `json:"overrule,omitempty"`
+	Overruled ids.Node   `json:"overruled,omitempty"`
+}
+
+// VoteRecordSet replaces the VoteRecord, provided that Record.Index is still the index of the current one.
+type VoteRecordSet struct {
+	Record VoteRecord `json:"record"`
+}
+
+func (cmd VoteRecordSet) apply(c ctx) Result {
+	r := cmd.Record
+	if r.Index != c.s.Votes.Index {
+		return refuse(reason.RefusedOpen, "what", "the record of witness votes", "why", "a newer entry has changed it")
+	}
+	invalid := func(v vote.Vote) bool { return clip(string(v.Place)) != string(v.Place) }
+	if len(r.Retired) > MaxRetiredVotes || invalid(r.Current) || slices.ContainsFunc(r.Retired, invalid) {
+		return refuse(reason.RefusedConfig, "why", "the record of witness votes is too large")
+	}
+	if c.s.Node(r.Overruled) == nil {
+		r.Overruled = ""
+	}
+	r.Index, r.Retired = c.index, orNil(r.Retired)
+	c.s.Votes = r
+	return Result{}
+}
+
+func (VoteRecordSet) what() string { return "record of witness votes" }
+
+func (VoteRecordSet) news(*State, uint64) News { return News{} }

@@ -1,0 +1,83 @@
+package state
+
+import (
+	"github.com/picket-ha/picket/consensus/ids"
+	"github.com/picket-ha/picket/consensus/reason"
+)
+
+// Primary names a replica that reports that it is a primary.
+type Primary struct {
+	Group    ids.Group
+	Resource ids.Resource
+	Node     ids.Node
+}
+
+// Reason returns a reason with the given code about the primary.
+func (p Primary) Reason(code reason.Code) reason.Reason {
+	return reason.New(code, "resource", string(p.Resource), "node", string(p.Node), "group", string(p.Group))
+}
+
+// LeavesAlone reports whether unmanaged mode or maintenance keeps picket from demoting a primary.
+func (s *State) LeavesAlone(p Primary) bool {
+	return s.Group(p.Group).Unmanaged || s.Node(p.Node).Maintenance
+}
+
+// UnexpectedPrimaries lists the result of UnexpectedPrimary for every resource and node.
+func (s *State) UnexpectedPrimaries() (out []Primary) {
+	for i := range s.Replicas {
+		x := &s.Replicas[i]
+		for j := range x.Copies {
+			if c := &x.Copies[j]; c.Primary {
+				if g := s.Group(s.GroupOf(x.Resource)); g != nil && s.isUnexpected(g, x, c) {
+					out = append(out, Primary{g.Name, x.Resource, c.Node})
+				}
+			}
+		}
+	}
+	return out
+}
+
+// UnexpectedPrimary returns the report of a node other than except which says that its replica of a resource is a primary,
+// although the node does not own the group. It returns nil if there is none.
+//
+// A node marks such a report by setting After to the group's newest epoch. The last report of a former owner also says
+// Primary until it is replaced, but has an older After. A report counts until its boot is proven dead, whether or not the node
+// is heard.
+func (s *State) UnexpectedPrimary(g *Group, r ids.Resource, except ids.Node) *Copy {
+	x := s.Replica(r)
+	for i := 0; x != nil && i < len(x.Copies); i++ {
+		if c := &x.Copies[i]; c.Node != except && s.isUnexpected(g, x, c) {
+			return c
+		}
+	}
+	return nil
+}
+
+func (s *State) isUnexpected(g *Group, x *Replica, c *Copy) bool {
+	if x.Version == 0 {
+		return false // Before the first grant, Candidates chooses among the primaries.
+	}
+	if !c.Primary || c.After != g.LastEpoch || c.Node == g.Owner.Node || s.Copy(x.Resource, c.Node) == nil {
+		return false
+	}
+	return !s.IsCondemned(c.Node, c.Boot) || s.OpenFence(c.Node, c.Boot) != nil
+}
+
+// PrimaryElsewhere says why a node must not be given a group, because it would promote its replica while another node reports
+// that it is a primary. It returns the zero Reason otherwise.
+func (s *State) PrimaryElsewhere(gc *GroupConfig, n ids.Node) reason.Reason {
+	g := s.Group(gc.Name)
+	for i := range gc.Resources {
+		r := &gc.Resources[i]
+		if r.Copies != Promoted {
+			continue
+		}
+		if own := s.Copy(r.ID, n); own != nil && own.Primary && own.After == g.LastEpoch {
+			continue // It would adopt its own primary, after which the other one is demoted.
+		}
+		if c := s.UnexpectedPrimary(g, r.ID, n); c != nil {
+			return Primary{gc.Name, r.ID, c.Node}.Reason(reason.PrimaryElsewhere)
+		}
+	}
+	return reason.Reason{}
+}

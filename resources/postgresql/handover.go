@@ -1,0 +1,78 @@
+package postgresql
+
+import (
+	"context"
+	"errors"
+	"strconv"
+	"time"
+
+	"github.com/picket-ha/picket/consensus/ids"
+	"github.com/picket-ha/picket/resources"
+)
+
+// With max_loss above 0, a standby in the in-sync set may lack acknowledged commits. That is accepted for a failover, but a
+// switchover must lose nothing. So the demotion of a running primary removes from the set every standby that has not received
+// all of its WAL.
+
+// askReceived asks a standby up to which position it has WAL on disk.
+const askReceived = "received"
+
+// handoverFormat is the log format from which all nodes answer askReceived.
+const handoverFormat = 9
+
+// needsHandover reports whether the demotion that is about to begin is that of an asynchronous primary in working order.
+func (d *Database) needsHandover(v resources.View) bool {
+	return d.MaxLoss > 0 && v.Format >= handoverFormat && v.Owner == v.Self && d.rec.Epoch == v.Epoch &&
+		(d.rec.HandingOver || d.rec.Promoted && d.inProduction())
+}
+
+// handOver removes the standbys that lack WAL from the in-sync set, after the server has stopped. It cannot fail: the cluster
+// does not release the group until a removal that was asked for has been committed. It uses at most half of the remaining
+// time, because a stop that is late gets the node fenced.
+func (d *Database) handOver(ctx context.Context, v resources.View) {
+	limit := 2 * answerTime
+	if end, ok := ctx.Deadline(); ok {
+		limit = min(limit, time.Until(end)/2)
+	}
+	ctx, cancel := context.WithTimeout(ctx, limit)
+	defer cancel()
+	// Only a shutdown checkpoint shows where the WAL ends. All commits precede it.
+	clean := d.readControl(ctx) == nil && d.control.state == "shut down"
+	answers := map[ids.Node]chan int64{}
+	for _, p := range others(v) {
+		if p.Complete {
+			answer := make(chan int64, 1)
+			answers[p.Name] = answer
+			go func() {
+				out, _ := d.cluster.Ask(ctx, p.Name, askReceived) // No answer counts as position zero.
+				answer <- number(out)
+			}()
+		}
+	}
+	for _, p := range others(v) {
+		if !p.Complete {
+			continue
+		}
+		if received := <-answers[p.Name]; !clean || received < d.control.checkpoint {
+			_ = d.cluster.Exclude(ctx, p.Name, "it did not confirm all commits when the primary stopped", 0)
+		}
+	}
+}
+
+// answerReceived tells the owner how much of its WAL this standby has.
+func (d *Database) answerReceived(ctx context.Context, from ids.Node, v resources.View) (string, error) {
+	s := d.following.Load()
+	if s == nil || from != v.Owner || s.rec.Epoch != v.Epoch {
+		return "", errors.New("it is not a standby of that primary")
+	}
+	c, err := s.connect(ctx)
+	if err != nil {
+		return "", err
+	}
+	defer c.Close(ctx)
+	rows, err := exec(ctx, c, "select greatest(pg_last_wal_receive_lsn(), pg_last_wal_replay_lsn()) - '0/0'")
+	if err != nil {
+		return "", err
+	}
+	return strconv.FormatInt(number(rows[0][0]), 10), nil
+}

@@ -84,6 +84,8 @@ type primary struct {
 	m      *machine
 	epoch  ids.Epoch
 	byHand bool // An operator promoted it, so its writes do not count.
+	// reportedAt is the log index of its node's first report that it is a primary, or zero.
+	reportedAt uint64
 	// data is all that it has accepted. Its own disk has the same, unless that has failed.
 	data     history
 	answered int // The writes before this position need no acknowledgement.

@@ -70,9 +70,10 @@ func (w *World) checkPromotion(p *process) {
 	w.clients.switchover, w.clients.drained = 0, false
 }
 
+// reportsPrimary reports whether a state shows a machine's current primary, rather than none or an earlier one.
 func reportsPrimary(s *state.State, m *machine) bool {
-	c := s.Copy(dataResource, m.name)
-	return c != nil && c.Boot == m.boot && c.Primary
+	c, at := s.Copy(dataResource, m.name), m.db.primary.reportedAt
+	return c != nil && c.Boot == m.boot && c.Primary && at != 0 && at <= s.Index
 }
 
 // checkReplicaEntry judges a committed entry that was not refused.
@@ -88,6 +89,10 @@ func (w *World) checkReplicaEntry(old state.State, index uint64, cmd state.Comma
 			old.Node(cmd.Inc.Node).Session == w.clients.demotedBy.session {
 			w.stats.Switchovers++
 			w.clients.drained = true
+		}
+	case state.ReplicaReport:
+		if p := w.machine(cmd.Copy.Node).db.primary; p != nil && cmd.Copy.Primary && p.reportedAt == 0 {
+			p.reportedAt = index
 		}
 	case state.ReplicaAccept:
 		w.stats.Accepted++

@@ -105,7 +105,7 @@ func (w *World) confirmOff(m *machine) {
 
 // overruleNode is picket witness overrule. The operator unplugs the other machine first.
 func (w *World) overruleNode(p *process, other *machine) {
-	if !other.isOff() || other.reinstalling {
+	if !other.isOff() {
 		return
 	}
 	w.say("operator: on %s, overrules %s", p.m.name, other.name)
@@ -199,10 +199,14 @@ func (w *World) reinstall(m *machine) {
 		slices.ContainsFunc(w.machines, func(o *machine) bool { return o.reinstalling || o != m && o.overruled }) {
 		return
 	}
+	if !m.forked && len(voters(w.leader().raft.conf)) < len(w.machines) {
+		return // The manual says that no further loss is survived until the last node that was replaced has its vote.
+	}
 	w.say("operator: reinstalls %s", m.name)
 	m.reinstalling, m.forked = true, false
 	m.powerOff("it is being reinstalled")
-	w.rejoin(m, w.ledger.head.Index)
+	index := w.ledger.head.Index
+	w.after(w.between(5*time.Second, 10*time.Second), func() { w.rejoin(m, index) }) // Join refuses a node that was just heard.
 }
 
 // rejoin is picket join under an old name, repeated until it succeeds. The old node was admitted before the given index.
@@ -216,12 +220,6 @@ func (w *World) rejoin(m *machine, index uint64) {
 		m.powerOn(0)
 		return
 	case p == nil || !p.c.View().Leading:
-		if n != nil && w.healed && len(w.machines) == 2 && w.other(m).proc != nil && slices.Contains(voters(w.other(m).proc.raft.conf), m.name) {
-			w.say("operator: puts the old system disk of %s back", m.name)
-			m.reinstalling = false
-			m.powerOn(0)
-			return
-		}
 	case n != nil && (len(st.OwnedBoots(m.name)) > 0 || st.PendingPower(m.name) || st.OpenFence(m.name, n.Up.Boot) != nil):
 		w.confirmOff(m)
 	case slices.ContainsFunc(p.raft.conf, func(s core.Server) bool { return s.Name == m.name }):

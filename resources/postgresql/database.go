@@ -203,6 +203,9 @@ func (d *Database) Close() error {
 	d.resign()
 	d.asking.end()
 	d.repair.end()
+	if d.history != nil {
+		d.history.end()
+	}
 	d.follower = follower{}
 	d.disconnect()
 	return nil

@@ -17,12 +17,12 @@ import (
 // askReceived asks a standby up to which position it has WAL on disk.
 const askReceived = "received"
 
-// handoverFormat is the log format from which all nodes answer askReceived.
-const handoverFormat = 9
+// queriesFormat is the log format from which all nodes answer askReceived and askWALDigest.
+const queriesFormat = 9
 
 // needsHandover reports whether the demotion that is about to begin is that of an asynchronous primary in working order.
 func (d *Database) needsHandover(v resources.View) bool {
-	return d.MaxLoss > 0 && v.Format >= handoverFormat && v.Owner == v.Self && d.rec.Epoch == v.Epoch &&
+	return d.MaxLoss > 0 && v.Format >= queriesFormat && v.Owner == v.Self && d.rec.Epoch == v.Epoch &&
 		(d.rec.HandingOver || d.rec.Promoted && d.inProduction())
 }
 

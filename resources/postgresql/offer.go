@@ -62,6 +62,9 @@ func (d *Database) Answer(ctx context.Context, from ids.Node, args []string) (st
 		return out, 0, err
 	case s == nil || v.Owner != v.Self || v.Epoch != s.epoch || !v.Node(v.Self).Complete:
 		return "", 0, errors.New("it is not the primary")
+	case len(args) == 2 && args[0] == askWALDigest:
+		digest, err := s.walDigest(ctx, number(args[1]))
+		return digest, 0, err
 	case slices.Equal(args, []string{askSize}):
 		// Before version 16 pg_rewind takes the timeline of the last checkpoint for the primary's.
 		size, err := s.checkpoint(ctx, "sum(pg_database_size(oid)) from pg_database")

@@ -33,6 +33,7 @@ type follower struct {
 	asked      time.Time
 	offer      *offer // the newest answer
 	unanswered error  // why there is none, if the primary was asked
+	history    *historyCheck
 
 	started  time.Time // of a server that has not answered since
 	startErr error
@@ -238,6 +239,13 @@ func (d *Database) attach(v resources.View, o *offer, st status, mute bool) reso
 		timeline, _ := d.timeline()
 		if why, ahead := o.parts(d.rec, timeline, st.replayed); why != "" {
 			return d.mend(v, o, why, ahead)
+		}
+		differs, done := d.compareHistory(v, st.replayed)
+		if !done {
+			break
+		}
+		if differs {
+			return d.mend(v, o, whyAstray, 0)
 		}
 		if err := d.remember(func(r *record) { r.Epoch, r.Made = o.Epoch, o.Made }); err != nil {
 			return failed(err)

@@ -1,0 +1,88 @@
+package postgresql
+
+import (
+	"context"
+	"fmt"
+	"strconv"
+	"time"
+
+	"github.com/picket-ha/picket/consensus/ids"
+	"github.com/picket-ha/picket/resources"
+)
+
+// Timelines do not show every divergence. A primary that was restored from a backup writes different WAL on its old timeline,
+// and PostgreSQL lets a standby with the old WAL stream and acknowledge commits that it never replays. So before a standby
+// attaches, the last WAL that it has replayed is compared with the primary's. Every record contains a CRC and the position of
+// its predecessor, so equal bytes there show an equal history.
+
+// askWALDigest asks the primary for the result of walDigest. Its argument is a position.
+const askWALDigest = "wal-digest"
+
+// digestQuery hashes up to 8 kB of WAL before a position, in the file of the newest timeline that has it. A segment that
+// ends at the position may end in padding that a standby has not received, so of that one the page header and the first two
+// record headers are hashed. A primary that has not reached the position gives a result that equals no hash.
+const digestQuery = `select case when (case when pg_is_in_recovery() then false else pg_current_wal_flush_lsn() - '0/0' < %[1]d end)
+		then 'not written yet' else encode(sha256(pg_read_binary_file('pg_wal/' || name,
+		case when last = size - 1 then 0 else greatest(0, last - 8191) end,
+		case when last = size - 1 then 88 else least(last + 1, 8192) end, true)), 'hex') end
+	from (select setting::bigint as size, (%[1]d - 1) / setting::bigint as segment, (%[1]d - 1) %% setting::bigint as last
+		from pg_settings where name = 'wal_segment_size') p,
+	lateral (select max(name collate "C") as name from pg_ls_waldir() w where length(w.name) = 24 and lower(right(w.name, 16)) =
+		lpad(to_hex(segment / (4294967296 / p.size)), 8, '0') || lpad(to_hex(segment %% (4294967296 / p.size)), 8, '0')) f`
+
+// walDigest returns a hash of the server's WAL just before a position, or an empty string if it has no file for that.
+func (s *site) walDigest(ctx context.Context, position int64) (string, error) {
+	c, err := s.connect(ctx)
+	if err != nil {
+		return "", err
+	}
+	defer c.Close(ctx)
+	rows, err := exec(ctx, c, fmt.Sprintf(digestQuery, position))
+	if err != nil {
+		return "", err
+	}
+	return rows[0][0], nil
+}
+
+// historyCheck is the comparison of a standby's WAL before a position with that of the primary of an epoch.
+type historyCheck struct {
+	*task[bool]
+	epoch    ids.Epoch
+	position int64
+	began    time.Time
+}
+
+// compareHistory reports whether this standby's WAL differs from the primary's. done is false until that is known; the
+// comparison runs in the background, because the owner may be dead.
+func (d *Database) compareHistory(v resources.View, replayed int64) (differs, done bool) {
+	if v.Format < queriesFormat {
+		return false, true
+	}
+	c := d.history
+	if c != nil && c.epoch == v.Epoch && c.position == replayed {
+		switch {
+		case !c.ended():
+			return false, false
+		case c.err == nil:
+			d.history = nil
+			return c.value, true
+		case time.Since(c.began) < interval/2:
+			return false, false
+		}
+		d.on.Log.Warn("the WAL of the standby cannot be compared with the primary's", "resource", d.id, "err", c.err)
+	}
+	at := d.site
+	d.history = &historyCheck{epoch: v.Epoch, position: replayed, began: time.Now()}
+	d.history.task = begin(d.cluster, func(ctx context.Context) (bool, error) {
+		ctx, cancel := context.WithTimeout(ctx, 2*answerTime)
+		defer cancel()
+		own, err := at.walDigest(ctx, replayed)
+		if err != nil {
+			return false, err
+		}
+		theirs, err := d.cluster.Ask(ctx, v.Owner, askWALDigest, strconv.FormatInt(replayed, 10))
+		// A primary that has removed the file cannot send the standby any WAL, unless the position is the end of a segment.
+		return own != "" && theirs != "" && own != theirs, err
+	})
+	return false, false
+}

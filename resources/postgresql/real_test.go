@@ -458,7 +458,7 @@ func TestRestoredPrimary(t *testing.T) {
 	}
 }
 
-// A restored backup that has run by hand until it is further than the original looks like the original to picket's record.
+// A restored backup that was started by hand has a newer checkpoint than picket's record, and stays on the standby's timeline.
 func TestRestoredPrimaryThatRanByHand(t *testing.T) {
 	p := newRunningPair(t, 0)
 	if p == nil {
@@ -468,18 +468,16 @@ func TestRestoredPrimaryThatRanByHand(t *testing.T) {
 	p.sh(`cd /var/lib/postgresql/$V
 		setpriv --reuid postgres --regid postgres --init-groups /usr/lib/postgresql/$V/bin/pg_basebackup -h /run/postgresql/a -D backup --checkpoint=fast
 		rm -f backup/standby.signal`)
-	a.sql("create table public.mistake as select generate_series(1, 500) as n")
+	a.sql("create table public.mistake as select generate_series(1, 50000) as n")
 	const mistakes = "select count(*) from pg_class where relname = 'mistake'"
 	p.until("b has replayed the mistake", func() bool { return b.sql(mistakes) == "1" })
-	p.must(a.db.Stop(p.ctx()))
+	a.crash()
+	a.boot()
 	p.must(b.db.Halt(p.ctx()))
 	p.change("b", func(x *resources.Peer) { x.Up, x.Complete, x.Behind.Since, p.view.Owner = false, false, 5, "" })
 
 	p.sh(`cd /var/lib/postgresql/$V; rm -r a; mv backup a
-		pg_ctlcluster --skip-systemctl-redirect $V a start -- -o '-c synchronous_standby_names='
-		psql -h /run/postgresql/a -U picket postgres -c 'create table public.other as select generate_series(1, 50000) as n'
-		pg_ctlcluster --skip-systemctl-redirect $V a stop; touch a/standby.signal; chown postgres a/standby.signal`)
-	p.until("a is ready", func() bool { return a.tend().Is == state.CopyReady })
+		pg_ctlcluster --skip-systemctl-redirect $V a start`)
 	a.promote()
 	b.boot()
 	p.whole()

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/picket-ha/picket/consensus/model/internal/search"
 	"github.com/picket-ha/picket/consensus/state"
 )
 
@@ -20,55 +21,38 @@ type Found struct {
 	Twice bool
 }
 
-// trace is how a world was reached.
-type trace struct {
-	from *trace
-	step step
-	name string // of the scene, at its beginning
-}
-
-func (t *trace) schedule() []string {
-	var out []string
-	for ; t.from != nil; t = t.from {
-		out = append(out, t.step.String())
-	}
-	slices.Reverse(out)
-	return append([]string{"(" + t.name + ")"}, out...)
-}
-
-type place struct {
-	w *world
-	t *trace
-}
-
 // Walk takes every schedule of up to Depth steps from every scene, breadth first.
 func Walk(opt Options) (Found, error) {
-	s := search{form: form{layouts: map[reflect.Type]*layout{}, exact: opt.Apply != nil}, seen: map[uint64]struct{}{}}
+	f := form{layouts: map[reflect.Type]*layout{}, exact: opt.Apply != nil}
 	if opt.Apply == nil {
 		opt.Apply = state.Apply
 	}
 	if opt.From == nil {
 		opt.From = Scenes
 	}
-	var begin []place
+	var initial []*world
 	for _, sc := range opt.From {
 		w, err := sc.world()
 		if err != nil {
 			return Found{}, fmt.Errorf("%s: %w", sc.Name, err)
 		}
-		begin = append(begin, place{w, &trace{name: sc.Name}})
+		initial = append(initial, w)
 	}
-	s.opt, s.taken = opt, map[step]bool{}
-	bad := s.walk(begin, opt.Depth, (*world).astray)
-	out := Found{Worlds: len(s.seen), Steps: s.steps}
-	if bad.w == nil {
+	s := stepper{opt: opt, taken: map[step]bool{}}
+	graph := search.Graph[*world, step]{Next: s.successors, Hash: f.sum, Bad: (*world).astray}
+	stats, path := graph.Search(initial, opt.Depth)
+	out := Found{Worlds: stats.States, Steps: stats.Steps}
+	if path == nil {
 		return out, nil
 	}
-	out.Schedule = bad.t.schedule()
-	s.seen, s.opt.Steps = map[uint64]struct{}{}, nil
-	both := s.walk([]place{bad}, untilTwice, (*world).twice)
-	if both.w != nil {
-		out.Schedule, out.Twice = both.t.schedule(), true
+	steps := path.Steps
+	s.opt.Steps, graph.Bad = nil, (*world).twice
+	if _, rest := graph.Search([]*world{path.End}, untilTwice); rest != nil {
+		steps, out.Twice = append(steps, rest.Steps...), true
+	}
+	out.Schedule = []string{"(" + opt.From[path.Start].Name + ")"}
+	for _, st := range steps {
+		out.Schedule = append(out.Schedule, st.String())
 	}
 	return out, nil
 }
@@ -77,68 +61,14 @@ func Walk(opt Options) (Found, error) {
 // apply, lease and start.
 const untilTwice = 6
 
-type search struct {
+// stepper yields the steps that the options admit.
+type stepper struct {
 	opt   Options
-	form  form
-	seen  map[uint64]struct{}
 	taken map[step]bool
-	steps int
-}
-
-// fresh reports whether a world was not seen yet.
-func (s *search) fresh(w *world) bool {
-	sum := s.form.sum(w)
-	_, ok := s.seen[sum]
-	if !ok {
-		s.seen[sum] = struct{}{}
-	}
-	return !ok
-}
-
-// walk returns the nearest world that is bad, if there is one within depth steps. Worlds before the last step are
-// looked at as they are found, and not kept: they are most of all.
-func (s *search) walk(level []place, depth int, bad func(*world) bool) place {
-	for _, p := range level {
-		if bad(p.w) {
-			return p
-		}
-		s.fresh(p.w)
-	}
-	for ; depth > 0 && len(level) > 0; depth-- {
-		var next []place
-		var near, far place
-		for i, p := range level {
-			level[i] = place{}
-			s.successors(p, depth == 1, func(q place) {
-				switch {
-				case near.w != nil || depth == 1 && !bad(q.w):
-				case bad(q.w):
-					near = q
-				case !s.fresh(q.w):
-				case depth > 2:
-					next = append(next, q)
-				case far.w == nil:
-					s.successors(q, true, func(r place) {
-						if bad(r.w) {
-							far = r
-						}
-					})
-				}
-			})
-			if near.w != nil {
-				return near
-			}
-		}
-		if depth == 2 {
-			return far
-		}
-		level = next
-	}
-	return place{}
 }
 
 // takes reports whether Options.Steps admits a step. The answer is cached, because formatting the step is expensive.
-func (s *search) takes(st step) bool {
+func (s *stepper) takes(st step) bool {
 	if s.opt.Steps == nil {
 		return true
 	}
@@ -150,20 +80,18 @@ func (s *search) takes(st step) bool {
 	return taken
 }
 
-// successors yields what may follow; of what comes last only what may be bad.
-func (s *search) successors(p place, last bool, yield func(place)) {
+// successors yields the worlds that may follow w. If last is set, it yields only those that may be bad.
+func (s *stepper) successors(w *world, last bool, yield func(step, *world)) {
 	k := walker{opt: s.opt, takes: s.takes}
-	k.yield = func(st step, w *world) {
-		if !s.takes(st) {
-			return
+	k.yield = func(st step, next *world) {
+		if s.takes(st) {
+			yield(st, next)
 		}
-		s.steps++
-		yield(place{w, &trace{from: p.t, step: st}})
 	}
 	if last {
-		k.decisive(p.w)
+		k.decisive(w)
 	} else {
-		k.next(p.w)
+		k.next(w)
 	}
 }
 

@@ -6,6 +6,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/picket-ha/picket/consensus/model/internal/search"
 	"github.com/picket-ha/picket/consensus/state"
 	"github.com/picket-ha/picket/integration/tier"
 )
@@ -26,6 +27,19 @@ func TestMain(m *testing.M) {
 		debug.SetGCPercent(400) // A walk allocates much. Deeper walks keep gigabytes and cannot afford this.
 	}
 	m.Run()
+}
+
+// logSearch prints how much of a model was covered, and the counterexample if there is one.
+func logSearch(t *testing.T, s search.Stats, schedule []string) {
+	t.Helper()
+	switch {
+	case schedule != nil:
+		t.Logf("%d states, counterexample of %d steps:\n%s", s.States, len(schedule), strings.Join(schedule, "\n"))
+	case s.Complete:
+		t.Logf("%d states, depth %d, no further state is reachable", s.States, s.Depth)
+	default:
+		t.Logf("%d states, every schedule of %d steps", s.States, s.Depth)
+	}
 }
 
 // TestEverySchedule: no schedule of the product ends with a machine that runs what the log does not give it.

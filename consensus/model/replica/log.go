@@ -1,0 +1,273 @@
+package replica
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/picket-ha/picket/consensus/core"
+	"github.com/picket-ha/picket/consensus/ids"
+	"github.com/picket-ha/picket/consensus/reason"
+	"github.com/picket-ha/picket/consensus/state"
+	"github.com/picket-ha/picket/resources"
+)
+
+// The names of the only group and its only resource.
+const (
+	Group    ids.Group    = "db"
+	Resource ids.Resource = "ocf:database"
+)
+
+const (
+	maxNodes   = 3
+	maxDelayed = 2
+	nobody     = -1
+)
+
+var names = [maxNodes]ids.Node{"n1", "n2", "n3"}
+
+// A nodeSet is a set of indexes into names.
+type nodeSet uint8
+
+func (s nodeSet) has(i int) bool        { return s&(1<<i) != 0 }
+func (s nodeSet) with(i int) nodeSet    { return s | 1<<i }
+func (s nodeSet) without(i int) nodeSet { return s &^ (1 << i) }
+
+// A logKey is the part of a log state that decides what later entries do. Indexes, epochs and boots matter only in whether
+// they are the current ones.
+type logKey struct {
+	owner    int
+	set      nodeSet
+	fencing  nodeSet // nodes that are marked for fencing
+	stray    nodeSet // nodes whose report of a primary names the newest epoch
+	requests [maxDelayed]requestKey
+}
+
+// A requestKey describes an Include or Exclude that is on its way.
+type requestKey struct {
+	pending, include bool
+	node             int
+	sameEpoch        bool
+	sameVersion      bool // of an Include
+}
+
+// A logState is a state of the log together with the requests that are on their way to it. One logState represents all that
+// have the same key, so state.Apply runs once for each operation on it, however many worlds share it.
+type logState struct {
+	logKey
+	state   state.State
+	delayed [maxDelayed]state.ReplicaSet
+	// What the owner's plan says about a promotion.
+	mayPromote, otherPrimary bool
+	next                     [numOps][maxNodes][4]struct {
+		known bool
+		to    *logState
+	}
+}
+
+// An op is an operation on a logState. It concerns a node, and some have a small argument.
+type op int
+
+const (
+	opGrant op = iota
+	opRelease
+	opOpenFence
+	opConfirmFence
+	opAccept
+	opRejoin
+	opReport // the argument is a combination of reportLost and reportPrimary
+	opInclude
+	opExclude
+	opSendInclude // the argument is the slot for the request
+	opSendExclude
+	opDeliver
+	opDrop
+	numOps
+)
+
+const (
+	reportLost = 1 << iota
+	reportPrimary
+)
+
+// A logGraph holds the log states that have been reached.
+type logGraph struct {
+	apply ApplyFunc
+	nodes int
+	known map[logKey]*logState
+}
+
+// do returns the result of an operation, or nil if the log refuses it.
+func (g *logGraph) do(l *logState, o op, node, arg int) *logState {
+	edge := &l.next[o][node][arg]
+	if !edge.known {
+		e := editor{apply: g.apply, state: l.state, delayed: l.delayed}
+		if e.do(o, node, arg); e.err == nil {
+			edge.to = g.intern(&e)
+		}
+		edge.known = true
+	}
+	return edge.to
+}
+
+func (g *logGraph) intern(e *editor) *logState {
+	s := &e.state
+	group, replica := s.Group(Group), s.Replica(Resource)
+	key := logKey{owner: slices.Index(names[:], group.Owner.Node)}
+	for i, name := range names[:g.nodes] {
+		if slices.Contains(replica.Complete, name) {
+			key.set = key.set.with(i)
+		}
+		if s.IsCondemned(name, s.Node(name).Up.Boot) {
+			key.fencing = key.fencing.with(i)
+		}
+		if c := s.Copy(Resource, name); c != nil && c.Primary && c.After == group.LastEpoch {
+			key.stray = key.stray.with(i)
+		}
+	}
+	for slot, r := range e.delayed {
+		if r.Node != "" {
+			key.requests[slot] = requestKey{
+				pending: true, include: r.Complete, node: slices.Index(names[:], r.Node),
+				sameEpoch: r.Epoch == group.Epoch, sameVersion: r.Complete && r.Version == replica.Version,
+			}
+		}
+	}
+	l := g.known[key]
+	if l == nil {
+		l = &logState{logKey: key, state: e.state, delayed: e.delayed}
+		if key.owner != nobody {
+			p := plan(&l.state, group.Owner.Node)
+			l.mayPromote, l.otherPrimary = p.CheckPromotion("database") == nil, p.OtherPrimary() != ""
+		}
+		g.known[key] = l
+	}
+	return l
+}
+
+// initial returns the log of a cluster in which all nodes are in the set and the first one owns the group.
+func (g *logGraph) initial() (*logState, error) {
+	e := editor{apply: state.Apply}
+	timing, _ := state.Profile("default")
+	config := state.Config{Cluster: "model", Timing: timing, Groups: []state.GroupConfig{{
+		Name: Group, Nodes: names[:g.nodes], StartTimeout: time.Second, StopTimeout: time.Second,
+		Resources: []state.ResourceConfig{{
+			ID: Resource, Copies: state.Promoted, OCF: &state.OCFResource{Provider: "model", Agent: "database"},
+		}},
+	}}}
+	for i, name := range names[:g.nodes] {
+		e.admit(i)
+		device := state.FenceDevice{ID: "bmc", Level: 1, IPMI: &state.IPMIOpts{Host: "bmc-" + string(name)}}
+		config.Nodes = append(config.Nodes, state.NodeConfig{Name: name, Fence: []state.FenceDevice{device}})
+	}
+	e.commit(state.Raise{To: state.Format})
+	e.commit(state.ConfigSet{Config: config, Operator: "model"})
+	for i := range g.nodes {
+		e.report(i, resources.Copy{Is: state.CopyReady, Origin: "empty"})
+	}
+	if e.do(opGrant, 0, 0); e.err != nil {
+		return nil, fmt.Errorf("set up the log: %w", e.err)
+	}
+	return g.intern(&e), nil
+}
+
+// An editor applies entries to a state. After the first refusal it does nothing.
+type editor struct {
+	apply   ApplyFunc
+	state   state.State
+	delayed [maxDelayed]state.ReplicaSet
+	err     error
+}
+
+type refusal struct{ reason.Reason }
+
+func (r refusal) Error() string { return r.Text() }
+
+func (e *editor) commit(cmd state.Command) {
+	if e.err != nil {
+		return
+	}
+	var r state.Result
+	if e.state, r = e.apply(e.state, e.state.Index+1, state.Entry{At: 1, Cmd: cmd}); !r.OK() {
+		e.err = refusal{r.Refused}
+	}
+}
+
+func (e *editor) do(o op, i, arg int) {
+	s, name := &e.state, names[i]
+	group, up := s.Group(Group), s.Node(name).Up
+	switch o {
+	case opGrant:
+		e.commit(state.Grant{Group: Group, To: up, Revision: s.Revision})
+	case opRelease:
+		e.commit(state.Released{Group: Group, Inc: up, Epoch: group.Epoch})
+	case opOpenFence:
+		e.commit(state.FenceIntent{Target: up, Reason: reason.New(reason.LostSilent), Operator: "operator"})
+	case opConfirmFence:
+		evidence := state.Evidence{Kind: state.Human, Operator: "operator", Why: "off"}
+		e.commit(state.FenceConfirm{Fence: s.OpenFence(name, up.Boot).ID, Evidence: evidence})
+		e.boot(i)
+	case opAccept:
+		number, _ := s.Loss(Resource, name)
+		e.commit(state.ReplicaAccept{Group: Group, Node: name, Loss: number, Operator: "operator"})
+	case opRejoin:
+		e.commit(state.NodeRemove{Name: name, Operator: "operator"})
+		e.admit(i)
+	case opReport:
+		c := resources.Copy{Is: state.CopyReady, Primary: arg&reportPrimary != 0}
+		if arg&reportLost != 0 {
+			c.Is = state.CopyLost
+		}
+		e.report(i, c)
+	case opInclude, opExclude:
+		e.commit(e.request(name, o == opInclude))
+	case opSendInclude, opSendExclude:
+		e.delayed[arg] = e.request(name, o == opSendInclude)
+	case opDeliver:
+		e.commit(e.delayed[arg])
+	case opDrop:
+		e.delayed[arg] = state.ReplicaSet{}
+	}
+}
+
+func (e *editor) admit(i int) {
+	cmd := state.NodeAdmit{
+		Name: names[i], Role: state.Member,
+		Links: []state.LinkAddr{{Interface: "eth0", Addr: fmt.Sprintf("10.0.0.%d", i+1)}},
+	}
+	if len(e.state.Nodes) > 0 {
+		cmd.TokenHash = strings.Repeat(fmt.Sprintf("%016x", e.state.Index), 4)
+		e.commit(state.TokenMint{Hash: cmd.TokenHash, Expires: 2, By: "model"})
+	}
+	e.commit(cmd)
+	e.boot(i)
+}
+
+func (e *editor) boot(i int) {
+	boot := ids.Boot(fmt.Sprintf("boot-%d", e.state.Index))
+	e.commit(state.NodeUp{Node: names[i], Boot: boot, Session: e.state.Index, Version: state.Declare("model")})
+}
+
+func plan(s *state.State, self ids.Node) core.ReplicaPlan {
+	return core.PlanReplica(s, Resource, core.ReplicaFacts{Self: self})
+}
+
+// report commits what node i would report after a check with the given result.
+func (e *editor) report(i int, c resources.Copy) {
+	if e.err != nil {
+		return
+	}
+	if cmd, changed := plan(&e.state, names[i]).Report(c, &e.state); changed {
+		e.commit(cmd)
+	}
+}
+
+// request returns the owner's Include or Exclude for a node.
+func (e *editor) request(name ids.Node, include bool) state.ReplicaSet {
+	p := plan(&e.state, e.state.Group(Group).Owner.Node)
+	if include {
+		return p.Include(name, p.View)
+	}
+	return p.Exclude(name, "it does not confirm writes", 0)
+}

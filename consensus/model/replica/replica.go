@@ -1,0 +1,149 @@
+// Package replica is a model of the in-sync replica set (I9 of consensus/DESIGN.md) over the real state.Apply.
+package replica
+
+import (
+	"fmt"
+	"hash/maphash"
+
+	"github.com/picket-ha/picket/consensus/model/internal/search"
+	"github.com/picket-ha/picket/consensus/state"
+)
+
+// A Rule is a condition that the model enforces outside state.Apply. Config.Without removes one.
+type Rule string
+
+// Rules that the owner and its replica follow.
+const (
+	WaitFromPromotion   Rule = "a new primary waits for every node of the set"
+	ExcludeFirst        Rule = "the owner stops waiting for a node only after an Exclude is committed"
+	ExcludeAlways       Rule = "the owner commits an Exclude even if the node is not in the set"
+	WaitBeforeInclude   Rule = "the owner waits for a node before it asks for an Include"
+	CatchUpFirst        Rule = "the owner includes only a node with every acknowledged write"
+	ResyncBeforeReturn  Rule = "the owner includes itself only after its disk has been resynchronized"
+	RefuseLostDisk      Rule = "a replica with a lost disk is not promoted"
+	ReportLostDisk      Rule = "a lost disk is used again only after its node has left the set"
+	CheckOnRestart      Rule = "a restart in place checks that the owner is in the set"
+	AwaitDemotion       Rule = "a promotion waits while another node reports that it is a primary"
+	DemoteBeforeRelease Rule = "the owner releases the group only after the demotion"
+	Handover            Rule = "an asynchronous primary that stops excludes the standbys that lack writes"
+	ReleaseAfterExclude Rule = "the release waits for these exclusions"
+)
+
+// Assumptions that the product does not ensure. Each excludes a known fault.
+const (
+	// IncludeEndsWithPrimary is needed because a demotion does not cancel an Include that is on its way.
+	IncludeEndsWithPrimary Rule = "no Include is committed after the demotion of its primary"
+	// IncludeEndsWithNode is needed because removing a node that is not in the set does not change the version of the set.
+	IncludeEndsWithNode Rule = "no Include is committed after its node has been removed"
+	// OneStrayPrimary is needed because a grant makes every earlier report of a primary obsolete.
+	OneStrayPrimary Rule = "at most one node is, or is reported as, an unexpected primary"
+	// AdoptBeforeRelease is needed for the same reason.
+	AdoptBeforeRelease Rule = "an owner does not release the group while its unexpected primary runs"
+)
+
+// A Violation is a safety property that does not hold.
+type Violation uint8
+
+// The violations.
+const (
+	None Violation = iota
+	TwoPrimaries
+	LostWrite
+	LossySwitchover
+	EmptySet
+)
+
+// String describes the violation.
+func (v Violation) String() string {
+	return [...]string{
+		None:            "no violation",
+		TwoPrimaries:    "a replica is promoted beside a known primary",
+		LostWrite:       "a promoted replica lacks an acknowledged write",
+		LossySwitchover: "a switchover loses an acknowledged write",
+		EmptySet:        "the set is empty although no node was removed",
+	}[v]
+}
+
+// Faults is a set of optional events. Delayed requests, restarts, release, fencing and accept-loss are always possible.
+type Faults uint8
+
+// The optional events.
+const (
+	LostDisks    Faults = 1 << iota // a disk fails, and is resynchronized or comes back with old data
+	Rejoins                         // a node is reinstalled and joins under its old name
+	StrayPrimary                    // a replica is promoted by hand
+
+	AllFaults = LostDisks | Rejoins | StrayPrimary
+)
+
+// An ApplyFunc is state.Apply or a mutant of it.
+type ApplyFunc = func(state.State, uint64, state.Entry) (state.State, state.Result)
+
+// Config selects and bounds a model.
+type Config struct {
+	Nodes   int // 2 or 3
+	Writes  int // number of writes in a schedule; at most 8
+	Delayed int // number of Include and Exclude requests that can be on their way at once; at most 2
+	Depth   int // length of a schedule; 0 for no limit
+	Async   bool
+	Faults  Faults
+
+	Without Rule      // a rule to remove, if any
+	Apply   ApplyFunc // nil for state.Apply
+}
+
+// Result is the outcome of Check.
+type Result struct {
+	search.Stats
+	// Schedule is a shortest schedule that leads to Violation, or nil.
+	Violation Violation
+	Schedule  []string
+}
+
+// Check explores every schedule within the bounds. It begins with n1 as the primary and all nodes in the set.
+func Check(c Config) (Result, error) {
+	if c.Nodes < 2 || c.Nodes > maxNodes || c.Writes > 8 || c.Delayed > maxDelayed {
+		return Result{}, fmt.Errorf("unsupported bounds: %d nodes, %d writes, %d delayed requests", c.Nodes, c.Writes, c.Delayed)
+	}
+	if c.Apply == nil {
+		c.Apply = state.Apply
+	}
+	if c.Depth == 0 {
+		c.Depth = search.Unlimited
+	}
+	logs := &logGraph{apply: c.Apply, nodes: c.Nodes, known: map[logKey]*logState{}}
+	first, err := logs.initial()
+	if err != nil {
+		return Result{}, err
+	}
+	seed := maphash.MakeSeed()
+	graph := search.Graph[world, step]{
+		Next: func(w world, _ bool, yield func(step, world)) {
+			m := model{Config: &c, logs: logs, yield: yield}
+			m.next(w)
+		},
+		Hash: func(w world) uint64 { return maphash.Comparable(seed, w) },
+		Bad:  func(w world) bool { return w.violation != None },
+	}
+	w := world{log: first, role: primary}
+	if !c.Async {
+		w.waits = first.set.without(0)
+	}
+	stats, path := graph.Search([]world{w}, c.Depth)
+	r := Result{Stats: stats}
+	if path != nil {
+		r.Violation = path.End.violation
+		for _, s := range path.Steps {
+			r.Schedule = append(r.Schedule, s.String())
+		}
+	}
+	return r, nil
+}
+
+// A step describes a transition. Its format has a node as %[1]s.
+type step struct {
+	format string
+	node   int
+}
+
+func (s step) String() string { return fmt.Sprintf(s.format+"%.0[1]s", names[s.node]) }

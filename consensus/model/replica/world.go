@@ -1,0 +1,196 @@
+package replica
+
+// A history is a set of writes.
+type history uint8
+
+func (h history) contains(o history) bool { return h&o == o }
+
+// A role is what the owner has done with its replica under the current grant.
+type role uint8
+
+const (
+	standby role = iota // also while there is no owner
+	primary
+	handedOver // an asynchronous primary was demoted in working order
+)
+
+// A world is one state of the model. Every machine is up, because one that is down does no more than one that is slow.
+type world struct {
+	log *logState
+
+	disks [maxNodes]history
+	lost  nodeSet // the disk is unusable, and its replica knows that
+	stray nodeSet // the replica is a primary that the cluster did not promote
+
+	// The state of the owner.
+	role     role
+	stream   history // the primary's writes; its own disk lacks some if that is lost
+	waits    nodeSet // a write is acknowledged only when these nodes have it
+	removals nodeSet // exclusions that a handover has asked for and that are not committed yet
+
+	// The remaining fields are known only to the checker.
+	writes    uint8
+	acked     history
+	required  history // the writes that the next primary of an asynchronous resource must have
+	reported  nodeSet // stray primaries whose report the log has applied
+	orphan    bool    // a primary runs on a node that no longer owns the group
+	violation Violation
+}
+
+// model generates the successors of a world.
+type model struct {
+	*Config
+	logs  *logGraph
+	yield func(step, world)
+}
+
+func (m *model) keeps(r Rule) bool { return m.Without != r }
+
+func (m *model) emit(w world, format string, node int) { m.yield(step{format, node}, w) }
+
+// do performs an operation on the log of w, and reports whether it was accepted.
+func (m *model) do(w *world, o op, node, arg int) bool {
+	l := m.logs.do(w.log, o, node, arg)
+	if l == nil {
+		return false
+	}
+	if l.set == 0 && w.log.set != 0 && o != opRejoin {
+		w.violation = EmptySet
+	}
+	w.log = l
+	w.removals &= l.set
+	return true
+}
+
+func (m *model) next(w world) {
+	if w.log.owner != nobody {
+		m.owner(w)
+	}
+	for i := range m.Nodes {
+		m.ownership(w, i)
+		m.report(w, i)
+		if m.Faults&LostDisks != 0 {
+			m.disk(w, i)
+		}
+		if m.Faults&Rejoins != 0 {
+			m.rejoin(w, i)
+		}
+		if m.Faults&StrayPrimary != 0 {
+			m.strayPrimary(w, i)
+		}
+	}
+	m.deliver(w)
+}
+
+func (w *world) isPrimary(i int) bool { return w.log.owner == i && w.role == primary }
+
+// resetOwner forgets the state of an owner.
+func (w *world) resetOwner() { w.role, w.stream, w.waits, w.removals = standby, 0, 0, 0 }
+
+// ownership yields the entries that a leader or an operator may propose for node i, whatever the planner would choose.
+func (m *model) ownership(w world, i int) {
+	if next := w; m.do(&next, opGrant, i, 0) {
+		next.orphan = w.orphan || w.role == primary
+		next.resetOwner()
+		m.emit(next, "the group is granted to %[1]s", i)
+	}
+	if next := w; m.do(&next, opAccept, i, 0) {
+		next.acked &= w.disks[i]
+		next.required &= w.disks[i]
+		m.emit(next, "the operator accepts the loss of what %[1]s lacks", i)
+	}
+	next := w
+	switch {
+	case w.log.fencing.has(i):
+		if w.log.owner == i {
+			next.resetOwner()
+		}
+		next.stray, next.reported = w.stray.without(i), w.reported.without(i)
+		if m.do(&next, opConfirmFence, i, 0) {
+			m.emit(next, "%[1]s is confirmed off and boots again", i)
+		}
+	case w.log.owner == i || w.stray.has(i):
+		if m.do(&next, opOpenFence, i, 0) {
+			m.emit(next, "a fence of %[1]s is opened", i)
+		}
+	}
+}
+
+// report yields the world in which the log has applied a report of node i on its replica.
+func (m *model) report(w world, i int) {
+	next, arg, format := w, 0, "%[1]s reports that it is a standby"
+	if w.stray.has(i) || w.isPrimary(i) {
+		arg, format = reportPrimary, "%[1]s reports that it is a primary"
+	}
+	if w.lost.has(i) {
+		arg, format = arg|reportLost, "%[1]s reports that its disk is lost"
+	}
+	if w.stray.has(i) && w.log.owner != i {
+		next.reported = w.reported.with(i)
+	}
+	if m.do(&next, opReport, i, arg) && next != w {
+		m.emit(next, format, i)
+	}
+}
+
+// deliver yields the arrival of each delayed request. The request stays on its way, so it can arrive again.
+func (m *model) deliver(w world) {
+	for slot, r := range w.log.requests {
+		if next := w; r.pending && m.do(&next, opDeliver, 0, slot) {
+			if r.include {
+				m.emit(next, "the delayed Include of %[1]s is committed", r.node)
+			} else {
+				m.emit(next, "the delayed Exclude of %[1]s is committed", r.node)
+			}
+		}
+	}
+}
+
+// assumeLost drops the delayed Includes of some nodes, if the given assumption applies. It keeps those whose version is
+// out of date, because state.Apply must refuse them.
+func (m *model) assumeLost(w *world, assumption Rule, nodes nodeSet) {
+	for slot, r := range w.log.requests {
+		if r.include && r.sameVersion && r.sameEpoch && nodes.has(r.node) && m.keeps(assumption) {
+			m.do(w, opDrop, 0, slot)
+		}
+	}
+}
+
+// disk yields the failure and the return of the disk of node i.
+func (m *model) disk(w world, i int) {
+	next := w
+	switch {
+	case !w.lost.has(i):
+		next.lost = w.lost.with(i)
+		if m.Async && w.isPrimary(i) {
+			m.stop(&next, standby) // Only a synchronous primary can go on with the disks of other nodes.
+		}
+		m.emit(next, "the disk of %[1]s fails", i)
+	case !w.isPrimary(i) && (!w.log.set.has(i) || !m.keeps(ReportLostDisk)):
+		next.lost = w.lost.without(i)
+		m.emit(next, "the disk of %[1]s comes back with its old data", i)
+	}
+}
+
+// rejoin yields the world in which node i has been reinstalled with an empty database that appears to be intact.
+func (m *model) rejoin(w world, i int) {
+	w.disks[i], w.lost = 0, w.lost.without(i)
+	w.stray, w.reported = w.stray.without(i), w.reported.without(i)
+	m.assumeLost(&w, IncludeEndsWithNode, nodeSet(0).with(i))
+	if m.do(&w, opRejoin, i, 0) {
+		m.emit(w, "%[1]s is reinstalled and joins again", i)
+	}
+}
+
+// strayPrimary yields the promotion of replica i by hand, and its demotion.
+func (m *model) strayPrimary(w world, i int) {
+	next := w
+	switch {
+	case w.stray.has(i):
+		next.stray, next.reported = w.stray.without(i), w.reported.without(i)
+		m.emit(next, "the unexpected primary on %[1]s is demoted", i)
+	case w.log.owner != i && ((w.stray|w.log.stray).without(i) == 0 || !m.keeps(OneStrayPrimary)):
+		next.stray = w.stray.with(i)
+		m.emit(next, "%[1]s is promoted by hand", i)
+	}
+}

@@ -1,0 +1,164 @@
+package witness
+
+import "github.com/picket-ha/picket/consensus/vote"
+
+// model generates the successors of a world.
+type model struct {
+	Config
+	offerLast bool // the order of the two reads of a store
+	yield     func(step, world)
+}
+
+func (m *model) keeps(r Rule) bool { return m.Without != r }
+
+func (m *model) next(w world, _ bool, yield func(step, world)) {
+	m = &model{m.Config, m.offerLast, yield} // The search may call next again from yield.
+	for i := range uint8(2) {
+		m.power(&w, i)
+		m.overrule(&w, i)
+		if w.nodes[i].off {
+			continue
+		}
+		m.elect(&w, i)
+		m.take(&w, i)
+		m.withdraw(&w, i)
+		if w.nodes[i].leader {
+			m.write(&w, i)
+			m.replicate(&w, i)
+			m.replaceVote(&w, i)
+		}
+	}
+	m.loseStore(&w)
+}
+
+// emit completes a step, checks the result and yields it.
+func (m *model) emit(w *world, format string, i uint8, o object) {
+	for j := range w.nodes {
+		// The witness vote answers within the process, so a leader that holds it commits at once.
+		if n := &w.nodes[j]; n.leader && m.holds(n) && n.term >= n.minTerm {
+			w.commit(n, n.log.len())
+		}
+	}
+	a, b := &w.nodes[0].log, &w.nodes[1].log
+	for k := range a {
+		if a[k] != b[k] && a[k].term() == b[k].term() {
+			w.violated |= LogMatching
+		}
+	}
+	m.abandonTakes(w)
+	m.watchOverruled(w)
+	m.compact(w)
+	w.violated &= m.Check
+	m.yield(step{format, i, o}, *w)
+}
+
+// holds reports whether a node has the witness vote.
+func (m *model) holds(n *node) bool {
+	return n.held.has(n.vote()) || n.held != 0 && !m.keeps(LatestVoteOnly)
+}
+
+// commit records that a majority has the first k entries of a leader. Raft counts only entries of the leader's own term.
+func (w *world) commit(n *node, k int) {
+	if n.log[k-1].term() != n.term || k <= int(n.commit) {
+		return
+	}
+	n.commit = uint8(k)
+	if n.log.common(&w.committed) < min(k, w.committed.len()) {
+		w.violated |= Agreement
+		return
+	}
+	copy(w.committed[:k], n.log[:k])
+}
+
+func (m *model) termAllowed(term uint32) bool { return int(term%termRange) <= m.Terms }
+func (m *model) hasRoom(n *node) bool         { return n.log.len() < m.Entries }
+
+// appendEntry adds an entry to the log of leader i. It is a configuration entry if v differs from the current vote.
+func (m *model) appendEntry(w *world, i uint8, v voteID) {
+	n := &w.nodes[i]
+	n.log[n.log.len()] = newEntry(n.term, i, v)
+	m.acceptGift(w, i)
+}
+
+// elect yields the elections of node i and the other ways in which its term rises.
+func (m *model) elect(w *world, i uint8) {
+	n, peer := &w.nodes[i], &w.nodes[1-i]
+	if !peer.off && peer.term > n.term {
+		next := *w
+		next.nodes[i].follow(peer.term)
+		m.emit(&next, "%[1]s learns term %[3]s from %[2]s", i, termObject(peer.term))
+	}
+	failed, alone := n.term+1, n.term+1
+	if m.holds(n) && failed < n.minTerm {
+		failed, alone = n.minTerm, n.minTerm+1 // The witness vote answers with the higher term.
+	}
+	if m.termAllowed(failed) {
+		next := *w
+		next.nodes[i].follow(failed)
+		m.emit(&next, "%[1]s reaches term %[3]s without being elected", i, termObject(failed))
+	}
+	if !m.hasRoom(n) {
+		return
+	}
+	if m.holds(n) && m.termAllowed(alone) {
+		next := *w
+		if n.overruling {
+			next.switchBranch(i)
+		}
+		m.lead(&next, i, alone)
+		m.emit(&next, "%[1]s is elected in term %[3]s with the witness vote", i, termObject(alone))
+	}
+	voterTerm, candidateTerm := uint64(peer.log.last().term()), uint64(n.log.last().term())
+	refused := m.keeps(HolderRefusesVote) && vote.RefusesCandidate(m.holds(peer), voterTerm, candidateTerm)
+	if term := max(n.term, peer.term) + 1; !peer.off && !refused && n.log.upToDate(&peer.log) && m.termAllowed(term) {
+		next := *w
+		next.nodes[1-i].follow(term)
+		m.lead(&next, i, term)
+		m.emit(&next, "%[1]s is elected in term %[3]s with the vote of %[2]s", i, termObject(term))
+	}
+}
+
+// lead makes node i the leader of a term. Like hashicorp/raft, it begins with an empty entry.
+func (m *model) lead(w *world, i uint8, term uint32) {
+	n := &w.nodes[i]
+	if n.log.common(&w.committed) < w.committed.len() {
+		w.violated |= LeaderCompleteness
+	}
+	n.follow(term)
+	n.leader, n.unannounced, w.serials[i] = true, false, 0
+	m.appendEntry(w, i, n.vote())
+}
+
+func (m *model) write(w *world, i uint8) {
+	if n := &w.nodes[i]; m.hasRoom(n) {
+		next := *w
+		m.appendEntry(&next, i, n.vote())
+		m.emit(&next, "%[1]s appends entry %[3]s", i, w.indexObject(n.log.len()+1))
+	}
+}
+
+// replicate yields the worlds in which the other node has stored and confirmed a longer prefix of leader i's log.
+func (m *model) replicate(w *world, i uint8) {
+	n, peer := &w.nodes[i], &w.nodes[1-i]
+	if peer.off || peer.term > n.term {
+		return
+	}
+	matched := 0 // Raft compares terms, not contents.
+	for matched < n.log.len() && n.log[matched].term() == peer.log[matched].term() {
+		matched++
+	}
+	for k := matched + 1; k <= n.log.len(); k++ {
+		next := *w
+		follower := &next.nodes[1-i]
+		if matched < peer.log.common(&w.committed) {
+			next.violated |= Durability
+		}
+		follower.follow(n.term)
+		follower.log.truncate(matched)
+		copy(follower.log[matched:k], n.log[matched:k])
+		follower.unannounced = follower.unannounced && k < n.log.len()
+		m.acceptGift(&next, 1-i)
+		next.commit(&next.nodes[i], k)
+		m.emit(&next, "%[1]s replicates its log up to entry %[3]s to %[2]s", i, w.indexObject(k))
+	}
+}

@@ -1,0 +1,162 @@
+package witness
+
+import (
+	"github.com/picket-ha/picket/consensus/ids"
+	"github.com/picket-ha/picket/consensus/vote"
+)
+
+const (
+	maxEntries = 6
+	maxVotes   = 6
+	// termRange is the size of the ranges of terms that vote.OverruleTerm uses.
+	termRange = 10_000
+)
+
+var names = [2]ids.Node{"a", "b"}
+
+// A voteID is an index into world.votes. Zero is no vote.
+type voteID uint8
+
+// A voteSet is a set of votes.
+type voteSet uint8
+
+// obsoleteVote stands for votes that no log names any more. Only a mutant cares about those.
+const obsoleteVote voteSet = 1
+
+func setOf(v voteID) voteSet        { return 1 << v &^ obsoleteVote }
+func (s voteSet) has(v voteID) bool { return s&setOf(v) != 0 }
+
+// A place says how a node can get a vote.
+type place uint8
+
+const (
+	nowhere place = iota // only by an overrule
+	inStore
+	givenToA
+	givenToB
+)
+
+func givenTo(i uint8) place { return givenToA + place(i) }
+
+// A witnessVote is a vote and what the store has about it.
+type witnessVote struct {
+	place   place
+	offered bool
+	claimed bool
+	by      uint8
+}
+
+// note returns what the store says about v. A claim names the initial entry, because no log is ever set back.
+func (v witnessVote) note() vote.Note {
+	n := vote.Note{Offered: v.offered}
+	if v.claimed {
+		n.Claim = vote.Claim{By: names[v.by], Entry: 1}
+	}
+	return n
+}
+
+// An entry holds a term, the leader that wrote it, and the vote of the latest configuration up to it. Zero is no entry.
+type entry uint32
+
+func newEntry(term uint32, author uint8, v voteID) entry {
+	return entry(term<<8 | uint32(author)<<7 | uint32(v))
+}
+
+func (e entry) term() uint32 { return uint32(e >> 8) }
+func (e entry) vote() voteID { return voteID(e & 0x7f) }
+
+func (e entry) withVote(v voteID) entry { return e&^0x7f | entry(v) }
+
+// A raftLog is a sequence of entries, padded with zeros.
+type raftLog [maxEntries]entry
+
+func (l *raftLog) len() int {
+	n := 0
+	for n < len(l) && l[n] != 0 {
+		n++
+	}
+	return n
+}
+
+func (l *raftLog) last() entry    { return l[l.len()-1] }
+func (l *raftLog) truncate(n int) { clear(l[n:]) }
+
+func (l *raftLog) dropFirst(n int) { l.truncate(copy(l[:], l[n:])) }
+
+// common returns the length of the common prefix of two logs.
+func (l *raftLog) common(o *raftLog) int {
+	n := 0
+	for n < len(l) && l[n] != 0 && l[n] == o[n] {
+		n++
+	}
+	return n
+}
+
+// upToDate reports whether Raft lets a node with the log o vote for a candidate with the log l.
+func (l *raftLog) upToDate(o *raftLog) bool {
+	a, b := l.last().term(), o.last().term()
+	return a > b || a == b && l.len() >= o.len()
+}
+
+// A node is one machine. Its log and term are on disk.
+type node struct {
+	log  raftLog
+	term uint32
+	memory
+}
+
+// memory is what a node loses with its power.
+type memory struct {
+	minTerm uint32 // lowest term in which held votes count
+	off     bool
+	leader  bool
+	commit  uint8 // a leader's commit index, once that is in its own term
+	held    voteSet
+	taking  voteID // the vote for which the first of two reads of the store has succeeded
+	// overruling is set from an overrule until the election that follows it. The command has not returned yet.
+	overruling bool
+	// guarded is set on an overruled node while the operator keeps the survivor running and reachable.
+	guarded bool
+	// unannounced is set on an overruled node from its boot until it has a leader's whole log, which then holds its announcement.
+	// Other nodes count as announced at once, which only adds schedules.
+	unannounced bool
+}
+
+func (n *node) vote() voteID { return n.log.last().vote() }
+
+// follow makes n a follower in the given term.
+func (n *node) follow(term uint32) { n.term, n.leader, n.commit = term, false, 0 }
+
+// A world is one state of the model.
+type world struct {
+	essence
+	// The remaining fields only name things. Worlds that differ in nothing else are the same state.
+	epochs    [maxVotes + 1]vote.Epoch
+	serials   [2]uint8 // number of votes that each node has created as the leader of its term
+	compacted uint8    // number of entries that were removed from the start of the logs
+}
+
+// essence is the part of a world that determines what can happen next.
+type essence struct {
+	nodes [2]node
+	// The checker and the operator know the following, but the nodes do not.
+	committed raftLog
+	votes     [maxVotes + 1]witnessVote
+	overrules uint8
+	overruled [2]bool // the node has not caught up since it was overruled
+	contested voteSet // votes that an overrule has given to a node
+	branch    uint8   // index of the first entry after the latest overrule, until the other node has caught up
+	violated  Property
+}
+
+func initialWorld() world {
+	var w world
+	w.epochs[1], w.serials[0] = vote.NewEpoch(1, 1), 1
+	w.votes[1] = witnessVote{place: inStore, offered: true}
+	w.committed[0] = newEntry(1, 0, 1)
+	for i := range w.nodes {
+		w.nodes[i] = node{log: w.committed, term: 1}
+	}
+	w.nodes[0].memory = memory{leader: true, commit: 1}
+	return w
+}

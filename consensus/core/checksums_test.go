@@ -18,16 +18,18 @@ func (b *bench) checksumsSent(to ids.Node) (out []Checksum) {
 	return out
 }
 
-// checksumBench is the leader n1 with n2, which has this version, and n3, which has an older one.
-func checksumBench(t *testing.T) *bench {
-	b := newBench(t, "n1", older(t, "up n2 boot=b newest", "up n3 boot=c"), Options{HasRecord: true})
+// checksumBench is the leader n1 after it has heard n2 and n3 for a while.
+func checksumBench(t *testing.T, s state.State) *bench {
+	b := newBench(t, "n1", s, Options{HasRecord: true, Version: state.Declare("test")})
 	b.lead()
 	b.wait(3*time.Second, "n2", "n3")
 	return b
 }
 
+func upgraded(t *testing.T) state.State { return cluster(t, "up n2 boot=b newest", "up n3 boot=c newest") }
+
 func TestChecksumsCostNothingAtRest(t *testing.T) {
-	b := checksumBench(t)
+	b := checksumBench(t, upgraded(t))
 	sent := b.checksumsSent("n2")
 	if len(sent) == 0 || sent[len(sent)-1].Index != b.s.Index {
 		t.Fatalf("n2 was sent %+v, want the checksum of entry %d", sent, b.s.Index)
@@ -43,8 +45,11 @@ func TestChecksumsCostNothingAtRest(t *testing.T) {
 }
 
 func TestChecksumsAreNotSentToOlderVersions(t *testing.T) {
-	if sent := checksumBench(t).checksumsSent("n3"); len(sent) > 0 {
-		t.Errorf("n3 was sent %+v", sent)
+	for to, want := range map[ids.Node]bool{"n2": true, "n3": false} {
+		b := checksumBench(t, older(t, "up n2 boot=b newest", "up n3 boot=c"))
+		if sent := b.checksumsSent(to); (len(sent) > 0) != want {
+			t.Errorf("%s was sent %+v", to, sent)
+		}
 	}
 }
 
@@ -59,7 +64,7 @@ func TestChecksumComparison(t *testing.T) {
 		"of an entry not seen": {func(c *Checksum) { c.Sum, c.Index = "x", c.Index+1 }, false},
 	} {
 		t.Run(name, func(t *testing.T) {
-			b := checksumBench(t)
+			b := checksumBench(t, upgraded(t))
 			theirs := Checksum{Version: state.ChecksumVersion, Index: b.s.Index, Sum: b.s.Checksum()}
 			test.change(&theirs)
 			b.step(Received{From: "n2", Msg: Message{Checksum: &theirs}})

@@ -242,6 +242,9 @@ func (d *leader) takeReport(from ids.Node, b []byte) {
 	if d.st.Speaker(e.Cmd) != from || d.st.Heard(e.Cmd) {
 		return // a node speaks for itself only
 	}
+	if from != d.opt.Self && d.voter.owesRecord() {
+		return // An overruled node must learn of the overrule before its announcement, which it repeats.
+	}
 	_, started := e.Cmd.(state.Started)
 	push := !started
 	key := "report/" + string(from) + "/" + reportKey(e.Cmd, b)

@@ -168,7 +168,10 @@ func (w *watchdog) feed() {
 // learn takes in what the device's package knows. A watchdog that is lost while it guards something cannot be
 // fed any more: what it guards is stopped in order before it strikes.
 func (w *watchdog) learn(e WatchdogFacts) {
-	w.told, w.facts, w.err = true, e.Facts, e.Err
+	w.told, w.facts = true, e.Facts
+	if e.Err != "" || w.phase != dogFailed {
+		w.err = e.Err // A device that is present but could not be armed keeps the reason for that.
+	}
 	if e.Facts == nil && e.Err != "" && w.phase == dogArmed {
 		w.lost(e.Err)
 	}

@@ -135,6 +135,8 @@ func (p ReplicaPlan) Report(c resources.Copy, now *state.State) (state.ReplicaRe
 		}
 	case c.Primary && g.Owner.Node != self:
 		w.After, w.Score, w.Position = g.LastEpoch, 0, state.Position{} // See State.UnexpectedPrimary.
+	case c.Primary && g.Phase != state.PhaseStarted:
+		// An owner that was an unexpected primary remains one if it releases the group without having started it.
 	case w.After == g.LastEpoch:
 		w.After = 0 // It was such a primary, and must not pass for a check after the end of this owner.
 	}

@@ -81,14 +81,15 @@ func (r *replicaRequests) abandon(token uint64) {
 	}
 }
 
-// neededRemoval reports whether a command removes a node that is still in the in-sync set of a group that this process owns.
+// neededRemoval reports whether a command removes a node from an in-sync set of a group that this process still owns. That
+// matters even if the node is outside the set, because it invalidates an Include that is on its way.
 func (r *replicaRequests) neededRemoval(c state.Command) (state.ReplicaSet, bool) {
 	cmd, ok := c.(state.ReplicaSet)
 	if !ok || cmd.Complete {
 		return cmd, false
 	}
 	g, _ := holdingGroup(&r.st, cmd.Resource)
-	return cmd, g != nil && g.Owner == cmd.Inc && g.Epoch == cmd.Epoch && slices.Contains(r.st.Replica(cmd.Resource).Complete, cmd.Node)
+	return cmd, g != nil && g.Owner == cmd.Inc && g.Epoch == cmd.Epoch
 }
 
 // step drops the abandoned requests that can no longer have an effect.

@@ -54,7 +54,7 @@ func (v *voter) holder() ids.Node {
 	switch note, _ := v.stores.note(v.vote); {
 	case v.holds(v.vote):
 		return v.opt.Self
-	case v.theirs.Holds != 0 && v.theirs.Holds == v.vote.Epoch, v.vote.Place == vote.GivenTo(v.partner()):
+	case v.theirs.Holds != 0 && v.theirs.Holds == v.vote.Epoch, v.vote.Place == vote.GivenTo(v.partner()) && v.st.Votes.Overrule != v.vote.Epoch:
 		return v.partner()
 	case note.Claim.By != v.opt.Self || note.Gives(v.opt.Self, v.last()):
 		return note.Claim.By
@@ -72,8 +72,7 @@ func (v *voter) step() {
 	if v.held.Word != 0 && !v.st.Knows(9) && v.partnerReplaced(v.held.Word) {
 		v.reunited = v.held.Word
 	}
-	// A process that reads of the gift only at its start does not take it: its disk may have been set back.
-	if v.vote.Place == vote.GivenTo(v.opt.Self) && v.inc.Gen != 0 && !v.holds(v.vote) {
+	if v.vote.Place == vote.GivenTo(v.opt.Self) && v.mayTakeGift() && !v.holds(v.vote) {
 		v.hold(v.vote)
 	}
 	v.report()
@@ -83,6 +82,13 @@ func (v *voter) step() {
 	if note, read := v.stores.note(v.vote); !read || note.Free() || note.Gives(v.opt.Self, v.last()) {
 		v.take(v.vote)
 	}
+}
+
+// mayTakeGift reports whether this process can use a vote that the log gives to its node. Before its announcement it cannot,
+// because its disk may have been set back. The gift may also have been overruled while this node was off, which the log
+// records before that announcement.
+func (v *voter) mayTakeGift() bool {
+	return v.inc.Gen != 0 && v.st.Votes.Overrule != v.vote.Epoch
 }
 
 func (v *voter) take(x vote.Vote) {

@@ -83,19 +83,8 @@ func TestReplicaMutants(t *testing.T) {
 		{replica.DemoteBeforeRelease, replica.TwoPrimaries, 0},
 		{replica.Handover, replica.LossySwitchover, 0},
 		{replica.ReleaseAfterExclude, replica.LossySwitchover, 0},
-	} {
-		t.Run(string(m.without), m.run)
-	}
-}
-
-// TestReplicaKnownFaults shows the schedules that the model excludes by assumption.
-func TestReplicaKnownFaults(t *testing.T) {
-	for _, m := range []replicaMutant{
-		{replica.IncludeEndsWithPrimary, replica.LostWrite, 0},
-		{replica.IncludeEndsWithPrimary, replica.LossySwitchover, 0},
-		{replica.IncludeEndsWithNode, replica.LostWrite, replica.Rejoins},
-		{replica.OneStrayPrimary, replica.TwoPrimaries, replica.StrayPrimary},
-		{replica.AdoptBeforeRelease, replica.TwoPrimaries, replica.StrayPrimary},
+		{replica.CancelIncludes, replica.LostWrite, 0},
+		{replica.CancelIncludes, replica.LossySwitchover, 0},
 	} {
 		t.Run(string(m.without), m.run)
 	}
@@ -188,6 +177,20 @@ func TestReplicaChecks(t *testing.T) {
 			around(func(s *state.State, _ state.NodeRemove) func(*state.State) {
 				replicas := s.Replicas
 				return func(s *state.State) { s.Replicas = replicas }
+			})},
+		{"removing a node changes the version even if the node is not in the set", replica.LostWrite, replica.Rejoins,
+			around(func(s *state.State, cmd state.NodeRemove) func(*state.State) {
+				old := s.Replica(replica.Resource)
+				return func(s *state.State) {
+					if !slices.Contains(old.Complete, cmd.Name) {
+						editReplica(s).Version = old.Version
+					}
+				}
+			})},
+		{"a grant keeps the reports of unexpected primaries in force", replica.TwoPrimaries, replica.StrayPrimary,
+			around(func(s *state.State, _ state.Grant) func(*state.State) {
+				old := s.Replica(replica.Resource)
+				return func(s *state.State) { editReplica(s).Copies = old.Copies }
 			})},
 		{"the last node is not excluded", replica.EmptySet, replica.LostDisks, around(withExtraNode[state.ReplicaSet])},
 		{"the last node stays although it reports a lost disk", replica.EmptySet, replica.LostDisks,

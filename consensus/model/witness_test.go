@@ -69,14 +69,6 @@ func TestWitnessMutants(t *testing.T) {
 		{witness.RenewWithPeer, witness.Durability, 2},
 		{witness.TruthfulOverrule, witness.Agreement, 1},
 		{witness.GuardOldOffer, witness.LeaderCompleteness, 1},
-	} {
-		t.Run(string(m.without), m.run)
-	}
-}
-
-// TestWitnessKnownFaults shows the schedules that the model excludes by assumption.
-func TestWitnessKnownFaults(t *testing.T) {
-	for _, m := range []witnessMutant{
 		{witness.GuardNewerLog, witness.Durability, 2},
 		{witness.OverruledGiftUnused, witness.Agreement, 1},
 	} {

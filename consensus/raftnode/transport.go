@@ -43,6 +43,7 @@ type transport struct {
 	memory   memory
 	handover handover
 	held     held
+	peerTerm highest // the highest term that a follower has answered with
 	forks    func(*raft.AppendEntriesRequest) bool
 	refuses  func(lastTerm uint64) bool
 	requests chan raft.RPC // what raft gets of its peers' requests
@@ -121,6 +122,9 @@ func (t *transport) AppendEntries(id raft.ServerID, target raft.ServerAddress, r
 	}
 	if t.note(to, err) {
 		t.wake() // the stream of entries may be to a process that is no more
+	}
+	if err == nil {
+		t.peerTerm.raise(resp.Term)
 	}
 	switch {
 	case err != nil:

@@ -102,7 +102,9 @@ func (t *transport) agree(term uint64, asked raft.RaftState, most time.Duration)
 	for end := time.Now().Add(most); ; {
 		least, is, changed := t.holds()
 		if is && !t.votes.shut() && !t.stalled() {
-			return max(term, least), nil
+			// A leader that a follower refuses steps down without learning its term. With this vote it would then be elected
+			// again and again in a term that is too low, before that follower can answer.
+			return max(term, least, t.peerTerm.Load()), nil
 		}
 		r := t.raft.Load()
 		if r == nil || r.State() != asked || r.CurrentTerm() > term || t.vote().Epoch == 0 || time.Now().After(end) {

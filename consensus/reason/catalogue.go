@@ -438,12 +438,12 @@ var catalogue = sorted([]Entry{
 	{TooFewVoters, Warning, "voters: {voters}; the cluster does not survive the loss of a node yet", "join more nodes: picket token create; the second node gets its vote together with the third, or with a witness: picket witness use ADDRESS"},
 	{VoterDown, Warning, "voter {node} is not reachable: the loss of one more node stops the cluster", "bring {node} back: its power, its network, and picket on it (systemctl start picket)"},
 	{GoesOnAlone, Warning, "{node} has taken the third vote at {place}, and goes on alone from entry {entry}", "bring the other node back, or the network between the two"},
-	{AloneByWord, Warning, "{node} goes on alone, since {operator} says that {other} is off: {why}", "switch {other} on only while picket runs on {node} and the network between them works"},
+	{AloneByWord, Warning, "{node} goes on alone, since {operator} says that {other} is off: {why}", "switch {other} on only while {node} has quorum and the network between them works"},
 	{
 		NodeOverruled,
 		Warning,
-		"{other} was overruled and has not caught up: if it starts while it cannot reach a running {node}, it can go on alone with its old log and data",
-		"keep {other} unplugged, and switch it on only while picket runs on {node} and the network between them works; if it is lost for good, install it again and join it under its name",
+		"{other} was overruled and has not caught up: if it runs while {node} is unreachable or has no quorum, its old log and data can prevail",
+		"keep {other} unplugged, and switch it on only while {node} has quorum and the network between them works; if it is lost for good, install it again and join it under its name",
 	},
 	{
 		StateDiverged,

@@ -123,9 +123,19 @@ func (w *World) serveClients() {
 			p.ship()
 			p.acknowledge()
 			p.accept()
+			if !slices.ContainsFunc(w.machines, p.storesOn) {
+				w.say("%s: the primary ends, because no disk has its data", m.name)
+				m.stopDatabase()
+			}
 		}
 	}
 	w.after(writeEvery, w.serveClients)
+}
+
+// storesOn reports whether a machine has an intact disk that the primary writes to, or will when it is connected again.
+func (p *primary) storesOn(m *machine) bool {
+	s := p.peers[m.name]
+	return m.db.damage == "" && (m == p.m || s != nil && s.awaited)
 }
 
 // reaches reports whether a machine receives the writes of a primary now.

@@ -1,6 +1,7 @@
 package sim
 
 import (
+	"slices"
 	"time"
 
 	"github.com/picket-ha/picket/consensus/core"
@@ -138,7 +139,7 @@ func (p *process) promote(a core.Run) string {
 	m.endPrimary()
 	primary := m.becomePrimary(a.Request.Epoch, false)
 	for _, n := range plan.View.Nodes {
-		if n.Complete && n.Name != m.name {
+		if n.Complete && n.Name != m.name || slices.Contains(p.keeper.unsettled, n.Name) {
 			primary.standby(n.Name).awaited = true
 		}
 	}
@@ -154,6 +155,8 @@ func (p *process) demote() {
 		w.clients.switchover, w.clients.demotedBy = primary.epoch, p
 		for _, n := range plan.View.Nodes {
 			switch m := w.machine(n.Name); {
+			case slices.Contains(p.keeper.unsettled, n.Name):
+				p.keeper.commit(plan.Exclude(n.Name, "the primary stopped while it was being added", 0), 0, func(bool) {})
 			case m == p.m || !n.Complete || !w.opt.Async:
 			case primary.reaches(m) && !m.db.copying && w.chance(80):
 				m.db.data = primary.data.upTo(len(primary.data))

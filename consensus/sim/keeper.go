@@ -1,9 +1,11 @@
 package sim
 
 import (
+	"slices"
 	"time"
 
 	"github.com/picket-ha/picket/consensus/core"
+	"github.com/picket-ha/picket/consensus/ids"
 	"github.com/picket-ha/picket/consensus/state"
 	"github.com/picket-ha/picket/resources"
 )
@@ -20,6 +22,8 @@ type keeper struct {
 	leaving bool
 	tokens  uint64
 	waiting map[uint64]func(ok bool)
+	// unsettled lists the nodes whose Include may still be committed.
+	unsettled []ids.Node
 }
 
 func (k *keeper) plan() core.ReplicaPlan {
@@ -114,6 +118,17 @@ func (k *keeper) commit(cmd state.Command, within time.Duration, done func(ok bo
 	k.tokens++
 	token, after := k.tokens, k.p.raft.st.Index
 	k.waiting[token] = done
+	if set, is := cmd.(state.ReplicaSet); is && set.Node != k.p.m.name {
+		if set.Complete && !slices.Contains(k.unsettled, set.Node) {
+			k.unsettled = append(k.unsettled, set.Node)
+		}
+		k.waiting[token] = func(ok bool) {
+			if ok {
+				k.unsettled = nil
+			}
+			done(ok)
+		}
+	}
 	k.p.later(0, func() { k.p.step(core.ReplicaRequest{Token: token, Cmd: cmd, After: after}) })
 	k.p.later(within, func() {
 		if k.waiting[token] != nil {

@@ -23,7 +23,9 @@ var pairMutants = []mutant{
 		{"core/voter.go", "return !v.vote.Place.Kept() || v.holder() != \"\" ||", "return v.holder() != \"\" ||"},
 		{"core/leader_vote.go", "!d.voter.spent() && place == d.vote.Place:", "!d.voter.spent():"}}, 1, inPairs},
 	{"of two: a gift in an old log counts", []change{
-		{"core/voter.go", "vote.GivenTo(v.opt.Self) && v.inc.Gen != 0 &&", "vote.GivenTo(v.opt.Self) &&"}}, 1, inPairs},
+		{"core/voter.go", "return v.inc.Gen != 0 && v.st.Votes", "return v.st.Votes"}}, 1, inPairs},
+	{"of two: a gift that was overruled counts", []change{
+		{"core/voter.go", "v.inc.Gen != 0 && v.st.Votes.Overrule != v.vote.Epoch", "v.inc.Gen != 0"}}, 1, inPairs},
 	{"of two: the vote is taken while both live", []change{
 		{"core/voter.go", "return v.stuck != 0 && v.passed(v.stuck, v.timing.Dead/2+v.turn())", "return v.stores.obstacle(v.vote.Place) != \"\""}}, 100, inPairs},
 	{"of two: who boots goes on without listening", []change{

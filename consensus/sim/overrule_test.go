@@ -51,3 +51,22 @@ func TestPairsWithdrawOfferAfterReboot(t *testing.T) {
 	}
 	w.judge(t, 1)
 }
+
+// The log gives the vote to a node, which dies and is overruled. When it returns, it must not hold that vote as well.
+func TestPairsOverruleGift(t *testing.T) {
+	w := settled(t, 1, Options{Pair: someStore})
+	a, b := w.machines[0], w.machines[1]
+	w.partAsFriends(b)
+	a.die(true)
+	b.startDaemon()
+	w.run(10 * time.Second)
+	a.overruled = true
+	b.proc.step(core.Word{Operator: "root", Why: "it is dark"})
+	w.run(10 * time.Second)
+	a.die(false)
+	w.run(30 * time.Second)
+	if a.proc == nil || a.proc.raft.vote.Place != vote.GivenTo(a.name) || !b.proc.raft.speaks() || a.proc.raft.speaks() {
+		w.violation("the vote that was given to %s must count for %s alone", a.name, b.name)
+	}
+	w.judge(t, 1)
+}

@@ -84,6 +84,7 @@ func (cmd Grant) apply(c ctx) Result {
 			return Result{Refused: why}
 		}
 	}
+	c.carryPrimaries(gc)
 	c.found(gc)
 	g = c.group(cmd.Group)
 	if c.knows(9) && g.Why.Code == reason.Moved && g.MoveTo != cmd.To.Node && promotesMore(nil, gc.Resources) {

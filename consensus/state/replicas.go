@@ -328,6 +328,8 @@ func (c ctx) dropCopies(n ids.Node) {
 		r := c.replica(old.Resource)
 		if slices.Contains(r.Complete, n) {
 			c.exclude(r, n, "", 0)
+		} else if c.knows(9) && r.Version != 0 {
+			r.Version = c.index // An Include that is on its way was meant for the old machine.
 		}
 		gc := c.s.Config.Group(c.s.GroupOf(r.Resource))
 		r.Behind = without(r.Behind, func(b Behind) bool {

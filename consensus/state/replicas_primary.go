@@ -1,6 +1,8 @@
 package state
 
 import (
+	"slices"
+
 	"github.com/picket-ha/picket/consensus/ids"
 	"github.com/picket-ha/picket/consensus/reason"
 )
@@ -80,4 +82,18 @@ func (s *State) PrimaryElsewhere(gc *GroupConfig, n ids.Node) reason.Reason {
 		}
 	}
 	return reason.Reason{}
+}
+
+// carryPrimaries keeps the reports of unexpected primaries in force across a grant, which is about to change the newest epoch.
+func (c ctx) carryPrimaries(gc *GroupConfig) {
+	if !c.knows(9) {
+		return
+	}
+	for _, p := range c.s.UnexpectedPrimaries() {
+		if p.Group == gc.Name {
+			r := c.replica(p.Resource)
+			r.Copies = slices.Clone(r.Copies)
+			r.Copies[slices.IndexFunc(r.Copies, func(x Copy) bool { return x.Node == p.Node })].After = ids.Epoch(c.index)
+		}
+	}
 }

@@ -33,9 +33,9 @@ your word that NODE, the other one, has no power; what NODE ran then starts here
 IF NODE IS STILL RUNNING, ITS DATA WILL BE DESTROYED. See that it is off, as for
 "picket fence confirm", and unplug it.
 
-Switch NODE on again only while picket runs on this node and the network between them
-works. NODE cannot know that it was overruled: if it starts on its own, it can go on
-with its old log and data. Status shows NODE_OVERRULED until NODE has caught up.
+Switch NODE on again only while this node has quorum and the network between them works,
+and keep it so until status no longer shows NODE_OVERRULED. NODE cannot know that it
+was overruled, so until then its old log and data can prevail.
 
 Whatever NODE has decided alone is forgotten, and what it wrote to a replicated resource
 in that time is lost. Where that is known to be so, --lose-after is needed.`,
@@ -101,8 +101,8 @@ func overrule(ctx context.Context, r *Operations, op control.Operation) (control
 	if !led {
 		return refuse(fmt.Sprintf("%s does not lead yet", r.Self()), "see why: picket status")
 	}
-	a := control.Answer{Text: fmt.Sprintf("%s goes on alone by your word. Switch %s on only while picket runs on %[1]s and the network "+
-		"between them works, or it can go on with its old log and data; see: picket status", r.Self(), other)}
+	a := control.Answer{Text: fmt.Sprintf("%s goes on alone by your word. Switch %s on only while %[1]s has quorum and the network "+
+		"between them works, or its old log and data can prevail; see: picket status", r.Self(), other)}
 	if fence != nil {
 		word := state.Evidence{Kind: state.Human, Operator: op.Operator, Why: op.Reason}
 		a.Index, err = r.Propose(ctx, state.FenceConfirm{Fence: fence.ID, Evidence: word})

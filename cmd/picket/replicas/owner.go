@@ -51,6 +51,9 @@ func (o owned) Start(ctx context.Context, epoch ids.Epoch, adopt bool) error {
 			if err := o.k.plan(&s, o.conf.ID).CheckPromotion(o.name); err != nil {
 				return err
 			}
+			if err := o.k.cancelIncludes(ctx); err != nil {
+				return err
+			}
 		}
 		o.k.change(func(m *made) { m.halted = false })
 		return x.Start(ctx, epoch, adopt)
@@ -106,6 +109,10 @@ func (o owned) demote(ctx context.Context, stop func(context.Context, resources.
 	o.k.interrupt()
 	return o.do(ctx, func(x resources.Replica) error {
 		o.k.change(func(m *made) { m.last.Primary = false })
+		// The stop must not wait for a leader. The core pursues these requests, and releases the group only after them.
+		ended, cancel := context.WithCancel(ctx)
+		cancel()
+		_ = o.k.cancelIncludes(ended)
 		return stop(ctx, x)
 	})
 }

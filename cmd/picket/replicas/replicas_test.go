@@ -349,3 +349,26 @@ func TestRestartWaitsForTheOtherPrimary(t *testing.T) {
 		w.did("promote")
 	})
 }
+
+// An Include that is committed after a restart of the primary would add a node that the new primary does not wait for.
+func TestRestartCancelsInclude(t *testing.T) {
+	play(t, func(w *world) {
+		x, k := w.grant("n1"), w.r.keeper(data)
+		if err := k.Exclude(w.t.Context(), "n2", "not connected", 0); err != nil {
+			w.t.Fatal(err)
+		}
+		var late state.Command
+		commit := w.r.o.Commit
+		w.r.o.Commit = func(_ context.Context, cmd state.Command) error {
+			late, w.r.o.Commit = cmd, commit
+			return context.DeadlineExceeded
+		}
+		_ = k.Include(w.t.Context(), "n2", k.View())
+		if err := x.Start(w.t.Context(), k.View().Epoch, false); err != nil {
+			w.t.Fatal(err)
+		}
+		if _, err := w.log.Propose(w.t.Context(), late); err == nil || k.View().Node("n2").Complete {
+			w.t.Errorf("the late %+v was committed", late)
+		}
+	})
+}

@@ -66,6 +66,16 @@ type logState struct {
 	}
 }
 
+// includes reports whether an Include of the current grant is on its way.
+func (l *logState) includes() bool {
+	return slices.ContainsFunc(l.requests[:], func(r requestKey) bool { return r.include && r.sameEpoch })
+}
+
+// returning reports whether node i is the owner, and its Include of itself is on its way and would be accepted.
+func (l *logState) returning(i int) bool {
+	return i == l.owner && slices.Contains(l.requests[:], requestKey{pending: true, include: true, node: i, sameEpoch: true, sameVersion: true})
+}
+
 // An op is an operation on a logState. It concerns a node, and some have a small argument.
 type op int
 
@@ -82,7 +92,6 @@ const (
 	opSendInclude // the argument is the slot for the request
 	opSendExclude
 	opDeliver
-	opDrop
 	numOps
 )
 
@@ -226,8 +235,6 @@ func (e *editor) do(o op, i, arg int) {
 		e.delayed[arg] = e.request(name, o == opSendInclude)
 	case opDeliver:
 		e.commit(e.delayed[arg])
-	case opDrop:
-		e.delayed[arg] = state.ReplicaSet{}
 	}
 }
 

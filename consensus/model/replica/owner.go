@@ -1,7 +1,5 @@
 package replica
 
-const everyNode = ^nodeSet(0)
-
 // owner yields the steps of the node that owns the group.
 func (m *model) owner(w world) {
 	o := w.log.owner
@@ -20,7 +18,7 @@ func (m *model) owner(w world) {
 	}
 	for i := range m.Nodes {
 		if next := w; w.removals.has(i) && m.do(&next, opExclude, i, 0) {
-			m.emit(next, "the Exclude of %[1]s that the handover asked for is committed", i)
+			m.emit(next, "the Exclude of %[1]s that the demotion asked for is committed", i)
 		}
 	}
 	m.release(w)
@@ -32,6 +30,7 @@ func (m *model) promote(w world) {
 	adopts := w.stray.has(o)
 	switch {
 	case w.lost.has(o) && m.keeps(RefuseLostDisk),
+		w.removals != 0 && w.log.includes(),
 		!w.log.mayPromote && m.keeps(CheckOnRestart),
 		w.log.otherPrimary && !adopts && m.keeps(AwaitDemotion):
 		return
@@ -138,7 +137,11 @@ func (m *model) send(w world, o op, i int, format string) {
 // stop ends the primary without ending the ownership.
 func (m *model) stop(w *world, r role) {
 	w.role, w.stream, w.waits = r, 0, 0
-	m.assumeLost(w, IncludeEndsWithPrimary, everyNode)
+	for _, r := range w.log.requests {
+		if r.include && r.sameEpoch && r.node != w.log.owner && m.keeps(CancelIncludes) {
+			w.removals = w.removals.with(r.node)
+		}
+	}
 }
 
 // demote yields the orderly demotion of the primary.
@@ -163,8 +166,7 @@ func (m *model) release(w world) {
 	o := w.log.owner
 	switch {
 	case w.role == primary && m.keeps(DemoteBeforeRelease),
-		w.removals != 0 && m.keeps(ReleaseAfterExclude),
-		w.stray.has(o) && m.keeps(AdoptBeforeRelease):
+		w.removals != 0 && m.keeps(ReleaseAfterExclude):
 		return
 	}
 	if w.role == handedOver {

@@ -21,24 +21,13 @@ const (
 	CatchUpFirst        Rule = "the owner includes only a node with every acknowledged write"
 	ResyncBeforeReturn  Rule = "the owner includes itself only after its disk has been resynchronized"
 	RefuseLostDisk      Rule = "a replica with a lost disk is not promoted"
-	ReportLostDisk      Rule = "a lost disk is used again only after its node has left the set"
+	ReportLostDisk      Rule = "a lost disk is used again only after its node has left the set and is not adding itself"
 	CheckOnRestart      Rule = "a restart in place checks that the owner is in the set"
 	AwaitDemotion       Rule = "a promotion waits while another node reports that it is a primary"
 	DemoteBeforeRelease Rule = "the owner releases the group only after the demotion"
 	Handover            Rule = "an asynchronous primary that stops excludes the standbys that lack writes"
 	ReleaseAfterExclude Rule = "the release waits for these exclusions"
-)
-
-// Assumptions that the product does not ensure. Each excludes a known fault.
-const (
-	// IncludeEndsWithPrimary is needed because a demotion does not cancel an Include that is on its way.
-	IncludeEndsWithPrimary Rule = "no Include is committed after the demotion of its primary"
-	// IncludeEndsWithNode is needed because removing a node that is not in the set does not change the version of the set.
-	IncludeEndsWithNode Rule = "no Include is committed after its node has been removed"
-	// OneStrayPrimary is needed because a grant makes every earlier report of a primary obsolete.
-	OneStrayPrimary Rule = "at most one node is, or is reported as, an unexpected primary"
-	// AdoptBeforeRelease is needed for the same reason.
-	AdoptBeforeRelease Rule = "an owner does not release the group while its unexpected primary runs"
+	CancelIncludes      Rule = "a demotion excludes the nodes whose Include is on its way, and a promotion waits for that"
 )
 
 // A Violation is a safety property that does not hold.

@@ -26,7 +26,7 @@ type world struct {
 	role     role
 	stream   history // the primary's writes; its own disk lacks some if that is lost
 	waits    nodeSet // a write is acknowledged only when these nodes have it
-	removals nodeSet // exclusions that a handover has asked for and that are not committed yet
+	removals nodeSet // exclusions that a demotion has asked for and that are not committed yet
 
 	// The remaining fields are known only to the checker.
 	writes    uint8
@@ -58,7 +58,9 @@ func (m *model) do(w *world, o op, node, arg int) bool {
 		w.violation = EmptySet
 	}
 	w.log = l
-	w.removals &= l.set
+	if o == opExclude || o == opRejoin {
+		w.removals = w.removals.without(node)
+	}
 	return true
 }
 
@@ -146,16 +148,6 @@ func (m *model) deliver(w world) {
 	}
 }
 
-// assumeLost drops the delayed Includes of some nodes, if the given assumption applies. It keeps those whose version is
-// out of date, because state.Apply must refuse them.
-func (m *model) assumeLost(w *world, assumption Rule, nodes nodeSet) {
-	for slot, r := range w.log.requests {
-		if r.include && r.sameVersion && r.sameEpoch && nodes.has(r.node) && m.keeps(assumption) {
-			m.do(w, opDrop, 0, slot)
-		}
-	}
-}
-
 // disk yields the failure and the return of the disk of node i.
 func (m *model) disk(w world, i int) {
 	next := w
@@ -166,7 +158,7 @@ func (m *model) disk(w world, i int) {
 			m.stop(&next, standby) // Only a synchronous primary can go on with the disks of other nodes.
 		}
 		m.emit(next, "the disk of %[1]s fails", i)
-	case !w.isPrimary(i) && (!w.log.set.has(i) || !m.keeps(ReportLostDisk)):
+	case !w.isPrimary(i) && (!w.log.set.has(i) && !w.log.returning(i) || !m.keeps(ReportLostDisk)):
 		next.lost = w.lost.without(i)
 		m.emit(next, "the disk of %[1]s comes back with its old data", i)
 	}
@@ -176,7 +168,6 @@ func (m *model) disk(w world, i int) {
 func (m *model) rejoin(w world, i int) {
 	w.disks[i], w.lost = 0, w.lost.without(i)
 	w.stray, w.reported = w.stray.without(i), w.reported.without(i)
-	m.assumeLost(&w, IncludeEndsWithNode, nodeSet(0).with(i))
 	if m.do(&w, opRejoin, i, 0) {
 		m.emit(w, "%[1]s is reinstalled and joins again", i)
 	}
@@ -189,7 +180,7 @@ func (m *model) strayPrimary(w world, i int) {
 	case w.stray.has(i):
 		next.stray, next.reported = w.stray.without(i), w.reported.without(i)
 		m.emit(next, "the unexpected primary on %[1]s is demoted", i)
-	case w.log.owner != i && ((w.stray|w.log.stray).without(i) == 0 || !m.keeps(OneStrayPrimary)):
+	case w.log.owner != i:
 		next.stray = w.stray.with(i)
 		m.emit(next, "%[1]s is promoted by hand", i)
 	}

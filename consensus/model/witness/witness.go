@@ -25,6 +25,7 @@ const (
 	OneChangeAtATime      Rule = "a vote is replaced only after its configuration is committed"
 	GiftToOneNode         Rule = "a vote that the log gives to a node counts only for that node"
 	GiftAfterAnnouncement Rule = "a node takes a given vote only after its announcement"
+	OverruledGiftUnused   Rule = "a node does not take a given vote that the log records as overruled"
 	RenewWithPeer         Rule = "a leader gives up its vote only after the other node has caught up"
 	OverruleJumps         Rule = "an overrule raises the term"
 	SeparateTerms         Rule = "the nodes use separate ranges of terms after an overrule"
@@ -36,15 +37,9 @@ const (
 	TruthfulOverrule Rule = "the overruled machine is off"
 	// GuardOldOffer applies while the overruled node could take a vote from the store.
 	GuardOldOffer Rule = "an overruled node with a usable offer runs only while it reaches the running survivor"
-)
-
-// Assumptions that neither the product nor its advice to the operator ensures. Each excludes a known fault.
-const (
-	// GuardNewerLog applies while the log of the overruled node would win an election. Without it, the survivor only has to
-	// be running and reachable.
+	// GuardNewerLog applies while the log of the overruled node would win an election. A survivor that is running and
+	// reachable is not enough, because after a reboot it does not hold its vote at once.
 	GuardNewerLog Rule = "an overruled node with a higher log term runs only while the survivor holds its vote"
-	// OverruledGiftUnused keeps a node from taking a vote that the log gives to it if the other node has it by an overrule.
-	OverruledGiftUnused Rule = "a node does not take a given vote that was overruled"
 )
 
 // A Property is a set of safety properties.

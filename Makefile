@@ -130,8 +130,8 @@ sim: go ## the simulator with more seeds (SEEDS=2000)
 
 ## Volume
 .PHONY: year
-year: go namespaces ## a year of ordinary life in an hour, judged from outside (SEED=1, WEEKS=52; side by side: YEARS=1; two machines: PAIR=bmc or machine)
-	$(WITH) test go run ./integration/year -pair "$$PAIR" -seed $${SEED:-1} -weeks $${WEEKS:-52} -years $${YEARS:-1}
+year: go namespaces ## a year of ordinary life in an hour, judged from outside (SEED=1, WEEKS=52; side by side: YEARS=1; two machines: PAIR=bmc or machine; without PostgreSQL: POSTGRES=false)
+	$(WITH) test go run ./integration/year -pair "$$PAIR" -seed $${SEED:-1} -weeks $${WEEKS:-52} -years $${YEARS:-1} -postgres=$${POSTGRES:-true}
 
 .PHONY: sim-long
 sim-long: go ## the simulated cluster for hours (SEEDS=100000)

@@ -33,6 +33,7 @@ const (
 	wordKilled   = "I am killed" // written for it, where it is gone without another last word
 	wordStop     = "stop"        // the stop of its script was called
 	wordAnswer   = "answer"      // the client was answered
+	wordLocalAck = "local ack"   // PostgreSQL acknowledged a row to the writer on its own node
 )
 
 // entry is a line of the diary that services, scripts and the client write.
@@ -46,6 +47,10 @@ type entry struct {
 	ByHand bool   `json:"by_hand,omitempty"`
 	// Beside lists the other lives of the group at a beginning.
 	Beside []string `json:"beside,omitempty"`
+	// Row is the number of a row that PostgreSQL acknowledged, and Sent is the value of check.Now before it was sent. Life then
+	// identifies one promotion of one server.
+	Row  int64 `json:"row,omitempty"`
+	Sent int64 `json:"sent,omitempty"`
 }
 
 // ofLife is an entry about a life.

@@ -26,6 +26,15 @@ func (f *facts) had(h harm, node, group string, s span) bool {
 	})
 }
 
+// harmFor returns the harm of a trouble as it applies to a group. An unavailable replica or an unmanaged database excuses
+// nothing for the other groups.
+func (t trouble) harmFor(group string) harm {
+	if t.group == pg && group != pg {
+		return t.harm &^ (unfit | unmanaged)
+	}
+	return t.harm
+}
+
 func (f *facts) wasOut(node string, s span) bool {
 	return slices.ContainsFunc(f.outs, func(o out) bool { return o.node == node && s.meets(o.from, o.to+booting) })
 }
@@ -82,7 +91,7 @@ func needs(group string) []string {
 // slowed is how much longer than usual a group may take in a span, since starts and stops take all their time.
 func (f *facts) slowed(s span) time.Duration {
 	var d time.Duration
-	for _, g := range groups { // a node that leaves, and a group that others need, wait for those
+	for _, g := range allGroups { // a node that leaves, and a group that others need, wait for those
 		if f.had(delays, "", g.name, span{s.from - stopTimeout, s.to}) {
 			d += 2 * stopTimeout
 		}
@@ -104,7 +113,7 @@ func (f *facts) mayInterrupt(group, node string, t time.Duration) bool {
 	// What an order could not do while hands were off, or nobody could take over, is done when that ends.
 	for _, tr := range f.troubles {
 		ends := s.meets(tr.to, tr.to) || tr.to == never && slices.ContainsFunc(f.remedies, func(r remark) bool { return s.meets(r.at, r.at) })
-		held := ends && tr.harm&(unmanaged|handsOff|unfit|closed|leaves|lost|noPublic) != 0
+		held := ends && tr.harmFor(group)&(unmanaged|handsOff|unfit|closed|leaves|lost|noPublic) != 0
 		if before := (span{tr.from - linger, tr.to}); held && (f.had(interrupts, "", group, before) || f.had(closed|noPublic, node, "", before)) {
 			return true
 		}
@@ -142,7 +151,7 @@ func (f *facts) servable(group string, t time.Duration) bool {
 	}
 	for _, g := range needs(group) {
 		able := func(n string) bool {
-			return f.inMajority(n, s) && !f.had(closed|noPublic, n, "", s) && !f.had(unfit, n, g, s)
+			return f.inMajority(n, s) && !f.had(closed|noPublic, n, "", s) && !f.had(unfit, n, g, s) && (g != pg || f.inSync(n, t))
 		}
 		if f.had(suspends|unmanaged, "", g, s) || !slices.ContainsFunc(f.members, able) {
 			return false

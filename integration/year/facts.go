@@ -13,7 +13,7 @@ import (
 const never = time.Duration(math.MaxInt64 / 4)
 
 // facts is what was done and seen in a week. Times count from its beginning. Nothing in it is picket's word but the
-// looks, which are judged.
+// looks, which are judged, and the in-sync set in db.
 type facts struct {
 	nodes, members []string
 	// third is where two nodes have their third vote; "" for three.
@@ -37,6 +37,8 @@ type facts struct {
 	looks     []look
 	// unwell is what was not well at the end.
 	unwell string
+	// db is nil in a week without the PostgreSQL group.
+	db *databaseFacts
 }
 
 // trouble is an event as it was played.
@@ -92,6 +94,12 @@ func (f *facts) readDiary(entries []entry) {
 	slices.SortStableFunc(entries, func(a, b entry) int { return cmp.Compare(a.T, b.T) })
 	f.answers = map[string][]entry{}
 	for _, e := range entries {
+		if e.Row != 0 {
+			f.db.acks = append(f.db.acks, e)
+		}
+		if e.Word == wordLocalAck {
+			continue
+		}
 		if e.Word == wordAnswer {
 			f.answers[e.Group] = append(f.answers[e.Group], e)
 			continue
@@ -136,8 +144,8 @@ func (f *facts) readRecords(records []check.Record) {
 
 // groupAt names the group of an address.
 func groupAt(address string) string {
-	if i := slices.IndexFunc(groups, func(g group) bool { return g.address == address }); i >= 0 {
-		return groups[i].name
+	if i := slices.IndexFunc(allGroups, func(g group) bool { return g.address == address }); i >= 0 {
+		return allGroups[i].name
 	}
 	return ""
 }

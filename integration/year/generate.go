@@ -84,24 +84,28 @@ func (d dice) week() week {
 	var w week
 	for range fewest + d.IntN(most-fewest+1) {
 		k := d.kind()
-		for gentle && k.harm&(lost|leaves|noPublic) != 0 {
+		for gentle && k.harm&disruptive != 0 {
 			k = d.kind()
 		}
-		e := d.event(k, d.between(0, busy))
-		w = append(w, e)
-		if len(k.then) > 0 && d.IntN(3) > 0 {
-			// What lies in wait shows only when something else happens meanwhile.
-			next := d.event(kindNamed(k.then[d.IntN(len(k.then))]), e.at+d.between(grain, e.lasts/2))
-			if next.where = e.where; kindNamed(next.kind).only == "" {
-				next.group = e.group
-			}
-			if e.where == spare && next.kind != "move-here" {
-				next.where = owner
-			}
-			w = append(w, next)
-		}
+		w = append(w, d.withFollowUp(k)...)
 	}
 	return w
+}
+
+// withFollowUp draws an event of a kind and, in two of three cases, one of the kinds in k.then, which overlaps it.
+func (d dice) withFollowUp(k *kind) week {
+	e := d.event(k, d.between(0, busy))
+	if len(k.then) == 0 || d.IntN(3) == 0 {
+		return week{e}
+	}
+	next := d.event(kindNamed(k.then[d.IntN(len(k.then))]), e.at+d.between(grain, e.lasts/2))
+	if next.where = e.where; kindNamed(next.kind).only == "" {
+		next.group = e.group
+	}
+	if e.where == spare && next.kind != "move-here" {
+		next.where = owner
+	}
+	return week{e, next}
 }
 
 // kind draws a family by its reports, then one of its kinds.

@@ -18,6 +18,11 @@ const (
 	ruleServed = "not-served"
 	ruleStatus = "status-untrue"
 	ruleWell   = "not-well-again"
+
+	ruleRows      = "acknowledged-row-lost"
+	rulePrimaries = "two-primaries"
+	ruleWrites    = "database-not-served"
+	ruleReplicas  = "replica-not-in-sync"
 )
 
 // violation is a rule that was broken.
@@ -46,6 +51,10 @@ var judges = []struct {
 	{ruleServed, false, (*facts).judgeService},
 	{ruleStatus, false, (*facts).judgeStatus},
 	{ruleWell, true, (*facts).judgeEnd},
+	{ruleRows, true, (*facts).judgeRows},
+	{rulePrimaries, true, (*facts).judgePrimaries},
+	{ruleWrites, true, (*facts).judgeDatabaseService},
+	{ruleReplicas, true, (*facts).judgeReplicas},
 }
 
 // judge returns the first violation of each rule, in the order of time.
@@ -175,20 +184,29 @@ func (f *facts) judgeService(say complain) {
 // trouble that may hit the group begins it anew.
 func (f *facts) waits(yield func(group string, s span) bool) {
 	for _, g := range groups {
-		var since time.Duration
-		for t := tick; t < f.end; t += tick {
-			step := span{t - tick, t}
-			begins := func(tr trouble) bool {
-				own := tr.harm&(interrupts|unfit) != 0 && slices.Contains(needs(g.name), tr.group)
-				return step.meets(tr.from, tr.from) && (own || tr.harm&(lost|leaves|closed|noPublic) != 0)
-			}
-			if len(f.answered(g.name, step)) > 0 || !f.servable(g.name, t) || slices.ContainsFunc(f.troubles, begins) {
-				since = t
-			} else if !yield(g.name, span{since, t}) {
-				return
-			}
+		if !f.waitsOf(g.name, 0, func(s span) bool { return yield(g.name, s) }) {
+			return
 		}
 	}
+}
+
+// waitsOf is waits for one group. A trouble with any of the extra harms also restarts the wait. It returns false if yield
+// did.
+func (f *facts) waitsOf(group string, extra harm, yield func(span) bool) bool {
+	var since time.Duration
+	for t := tick; t < f.end; t += tick {
+		step := span{t - tick, t}
+		begins := func(tr trouble) bool {
+			own := tr.harm&(interrupts|unfit) != 0 && slices.Contains(needs(group), tr.group)
+			return step.meets(tr.from, tr.from) && (own || tr.harm&(lost|leaves|closed|noPublic|extra) != 0)
+		}
+		if len(f.answered(group, step)) > 0 || !f.servable(group, t) || slices.ContainsFunc(f.troubles, begins) {
+			since = t
+		} else if !yield(span{since, t}) {
+			return false
+		}
+	}
+	return true
 }
 
 // longestWait is the longest of those while no script was slow.
@@ -208,7 +226,7 @@ const (
 	copyLag = 65 * time.Second
 )
 
-var reClaim = regexp.MustCompile(`(?:^|^[^:]*?; )([a-z0-9, ]+?) (?:is|are) (DOWN|NOT ANSWERING|BEING STOPPED|in danger|not served by)`)
+var reClaim = regexp.MustCompile(`(?:^|^[^:]*?(?:: it may have newer writes)?; )([a-z0-9, ]+?) (?:is|are) (DOWN|NOT ANSWERING|BEING STOPPED|in danger|not served by)`)
 
 // judgeStatus: the first line of status is true, or was a moment ago.
 func (f *facts) judgeStatus(say complain) {
@@ -268,8 +286,11 @@ func (f *facts) plainlyWrong(s span) string {
 	for _, a := range f.lives {
 		for _, b := range f.lives {
 			both := span{s.to - copyLag, s.to}
+			hides := func(t trouble) bool {
+				return t.harmFor(a.group)&(lost|leaves|unseen|handsOff|unmanaged|unfit) != 0 && both.meets(t.from, t.to)
+			}
 			if a.group == b.group && a.node < b.node && max(a.begin, b.begin) < both.from && min(a.end, b.end) > both.to &&
-				slices.Contains(f.members, b.node) && !f.had(lost|leaves|unseen|handsOff|unmanaged|unfit, "", "", both) {
+				slices.Contains(f.members, b.node) && !slices.ContainsFunc(f.troubles, hides) {
 				return fmt.Sprintf("%s had run on %s and %s for %s", a.group, a.node, b.node, copyLag)
 			}
 		}

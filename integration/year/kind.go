@@ -15,13 +15,14 @@ type harm uint32
 const (
 	// Of the group:
 
-	interrupts harm = 1 << iota // its service may be stopped, and has to come back
-	suspends                    // it need not be served at all
-	unfit                       // it cannot start on the node
-	delays                      // its starts and stops may take all their time
-	unmanaged                   // nobody restarts it or takes it over
-	unseen                      // its check cannot tell
-	twice                       // a person has set its address on another node
+	interrupts    harm = 1 << iota // its service may be stopped, and has to come back
+	suspends                       // it need not be served at all
+	unfit                          // it cannot start on the node
+	delays                         // its starts and stops may take all their time
+	unmanaged                      // nobody restarts it or takes it over
+	unseen                         // its check cannot tell
+	twice                          // a person has set its address on another node
+	stallsCommits                  // its commits may wait for a standby
 
 	// Of the node:
 
@@ -37,12 +38,16 @@ const (
 	unarmed    // it reaches no fence device
 	deceives   // its fence device calls it off while it runs
 	noVote     // the third vote of two nodes is not to be had
+	wrongClock // the times that it records are wrong
 
 	// everywhere makes all that hold of each node.
 	everywhere
 	// lingers says that nobody ends it: it lasts until a remedy does.
 	lingers
 )
+
+// disruptive is the harm that excuses outages of every group on a node.
+const disruptive = lost | leaves | noPublic
 
 // family is the kinds that public reports are counted for together.
 type family struct {
@@ -73,8 +78,10 @@ type kind struct {
 }
 
 func kindNamed(name string) *kind {
-	if i := slices.IndexFunc(pairKinds, func(k kind) bool { return k.name == name }); i >= 0 {
-		return &pairKinds[i]
+	for _, kinds := range [][]kind{pairKinds, databaseKinds} {
+		if i := slices.IndexFunc(kinds, func(k kind) bool { return k.name == name }); i >= 0 {
+			return &kinds[i]
+		}
 	}
 	for _, f := range families {
 		for i := range f.kinds {

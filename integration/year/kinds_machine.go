@@ -72,10 +72,10 @@ func shift(by ...string) func(*turn) error {
 }
 
 var clockKinds = []kind{
-	{name: "clock-ahead", lasts: long, uses: "clock", then: stops, play: shift("90s", "1h", "87600h")},
-	{name: "clock-back", lasts: long, uses: "clock", then: starts, play: shift("-90s", "-1h", "-8760h")},
-	{name: "clock-battery-dead", lasts: long, uses: "clock", then: []string{"reset", "reboot"}, play: shift("-490000h")},
-	{name: "clocks-all-wrong", harm: everywhere, lasts: long, uses: "clock", then: silences, play: each(shift("2h", "-2h", "720h"))},
+	{name: "clock-ahead", harm: wrongClock, lasts: long, uses: "clock", then: stops, play: shift("90s", "1h", "87600h")},
+	{name: "clock-back", harm: wrongClock, lasts: long, uses: "clock", then: starts, play: shift("-90s", "-1h", "-8760h")},
+	{name: "clock-battery-dead", harm: wrongClock, lasts: long, uses: "clock", then: []string{"reset", "reboot"}, play: shift("-490000h")},
+	{name: "clocks-all-wrong", harm: wrongClock | everywhere, lasts: long, uses: "clock", then: silences, play: each(shift("2h", "-2h", "720h"))},
 }
 
 // cutPower switches a machine off for the time of the event, with its BMC where the cord is pulled.

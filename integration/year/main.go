@@ -27,6 +27,7 @@ type options struct {
 	seed                          uint64
 	years, weeks                  int
 	print, kinds, shrink, verbose bool
+	postgres                      bool
 }
 
 func main() {
@@ -40,6 +41,7 @@ func main() {
 	flag.Uint64Var(&o.seed, "seed", 1, "seed of the first year")
 	flag.IntVar(&o.years, "years", 1, "years that are played side by side, each with the next seed")
 	flag.IntVar(&o.weeks, "weeks", weeksOfYear, "weeks of each")
+	flag.BoolVar(&o.postgres, "postgres", true, "add a replicated PostgreSQL group to generated years (requires root)")
 	flag.BoolVar(&o.print, "print", false, "show the stories, and play nothing")
 	flag.BoolVar(&o.kinds, "kinds", false, "list the kinds of trouble")
 	flag.BoolVar(&o.shrink, "shrink", true, "shrink what fails")
@@ -69,6 +71,9 @@ func chosen(o options, files []string) (names []string, stories []story, err err
 		name, s := fmt.Sprintf("year-%d", seed), generate(seed, o.weeks)
 		if o.pair != "" {
 			name, s = fmt.Sprintf("%s-%d", o.pair, seed), forPair(o.pair, seed, o.weeks)
+		}
+		if o.postgres {
+			s = s.withDatabase(seed)
 		}
 		names, stories = append(names, name), append(stories, s)
 	}
@@ -122,6 +127,9 @@ func listKinds() {
 	for _, k := range pairKinds {
 		fmt.Printf("of two machines: %s\n", k.name)
 	}
+	for _, k := range databaseKinds {
+		fmt.Printf("of PostgreSQL: %s\n", k.name)
+	}
 }
 
 // playAll plays a story, keeps the weeks that fail, and shrinks each afterwards.
@@ -132,6 +140,9 @@ func playAll(ctx context.Context, o options, st *stage, name string, s story, t 
 	var errs []error
 	err := st.tell(ctx, lab, s, func(v verdict) {
 		said := "well; the longest wait was " + v.facts.longestWait().String()
+		if v.facts.db != nil {
+			said += ", and for the database " + v.facts.longestDatabaseWait().String()
+		}
 		if len(v.found) > 0 {
 			errs, said = append(errs, v.keep(place(v))), fmt.Sprintf("%s (%s)", v.found[0], place(v))
 			if why := st.stood(v.facts.began); why != "" {

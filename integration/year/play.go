@@ -42,7 +42,7 @@ func (p *playing) now() time.Duration { return time.Duration(check.Now() - p.beg
 func (w *world) play(ctx context.Context, events week) (*facts, error) {
 	p := &playing{world: w, began: check.Now(), inUse: map[string]bool{}}
 	f := &facts{wall: time.Now(), nodes: w.Nodes, members: w.members, third: w.third, mixed: !w.finalized.Load(), placed: map[string]string{}}
-	for _, g := range groups {
+	for _, g := range w.groups() {
 		f.placed[g.name] = w.seen.owner(g.name)
 	}
 	turns, cancel := context.WithCancel(ctx)
@@ -51,6 +51,9 @@ func (w *world) play(ctx context.Context, events week) (*facts, error) {
 	var over time.Duration
 	node := ""
 	for _, e := range events {
+		if e.group == pg && w.db == nil { // The upgrade has not been finalized.
+			continue
+		}
 		sleep(ctx, e.at-p.now())
 		node, over = p.resolve(e, node), max(over, e.at+e.lasts)
 		t := &turn{world: w, event: e, ctx: turns, node: node, g: groupNamed(e.group)}
@@ -64,6 +67,9 @@ func (w *world) play(ctx context.Context, events week) (*facts, error) {
 	wg.Wait()
 	if ctx.Err() != nil {
 		return nil, ctx.Err()
+	}
+	if w.db != nil {
+		f.db = p.inspectDatabase(ctx)
 	}
 	return f, p.gather(ctx, f)
 }
@@ -159,7 +165,7 @@ func (p *playing) mend(ctx context.Context) string {
 			return what
 		}
 		wellSince = never
-		if p.lingering() || p.now()-came > comesLate || !slices.ContainsFunc(groups, func(g group) bool { return !p.seen.served(g.name) }) {
+		if p.lingering() || p.now()-came > comesLate || !slices.ContainsFunc(p.groups(), func(g group) bool { return !p.seen.served(g.name) }) {
 			node := p.Nodes[round%len(p.Nodes)]
 			steps := append(p.advised(ctx, node), p.byTheManual(node)...)
 			if p.now()-came > upgrades && p.installed(node) != todays && p.install(node, todays) == nil {
@@ -172,6 +178,9 @@ func (p *playing) mend(ctx context.Context) string {
 				if at, did := p.now(), p.follow(ctx, s); did != "" {
 					p.remedies = append(p.remedies, remark{at, did})
 				}
+			}
+			if p.db != nil && p.now()-came > comesLate {
+				p.repairDatabase(ctx, node)
 			}
 		}
 		sleep(ctx, adviceEvery)
@@ -210,6 +219,9 @@ func (p *playing) gather(ctx context.Context, f *facts) error {
 		f.troubles = append(f.troubles, *t)
 	}
 	f.readDiary(entries)
+	if f.db != nil {
+		_, p.db.acks = f.db.splitAcks() // A missing row is judged only once.
+	}
 	f.readRecords(h.Window(p.began, 0).Records)
 	rep := check.Run(h, check.Options{Since: p.began, MaxGap: 5 * time.Second, LockGrace: time.Second})
 	if len(rep.NotObserved) > 0 {

@@ -22,7 +22,7 @@ const askEvery = 200 * time.Millisecond
 
 // programs are what this binary is inside the lab, by the name that it is called by.
 func programs() map[string]func() error {
-	all := map[string]func() error{"client": client, "ask": ask, "note": note}
+	all := map[string]func() error{"client": client, "ask": ask, "note": note, "writer": writer}
 	for i := range groups {
 		all[groups[i].name+"d"] = groups[i].serve
 	}

@@ -31,7 +31,7 @@ func steps(node, text, action string) []step {
 	if m := reLine.FindStringSubmatch(action); m != nil {
 		return []step{{m[1], "export BY_HAND=1; " + m[2]}}
 	}
-	if m, of := reStopIt.FindStringSubmatch(action), reOfGroup.FindStringSubmatch(text); m != nil && of != nil && groupNamed(of[1]) != nil {
+	if m, of := reStopIt.FindStringSubmatch(action), reOfGroup.FindStringSubmatch(text); m != nil && of != nil && groupNamed(of[1]) != nil && of[1] != pg {
 		return []step{{m[1], groupNamed(of[1]).byHand("stop")}}
 	}
 	var list []step
@@ -117,7 +117,7 @@ func (w *world) follow(ctx context.Context, s step) string {
 // unwell says what keeps all from being well, by the client, the kernel and status; "" for nothing.
 func (w *world) unwell(ctx context.Context) string {
 	alive, _ := living(w.shared())
-	for _, g := range groups {
+	for _, g := range w.groups() {
 		if !w.seen.served(g.name) {
 			return g.name + " is not served"
 		}
@@ -134,5 +134,5 @@ func (w *world) unwell(ctx context.Context) string {
 			return s.Line()
 		}
 	}
-	return ""
+	return w.databaseProblem(ctx)
 }

@@ -59,6 +59,18 @@ func (f *facts) timeline(found []violation) string {
 	for _, r := range f.remedies {
 		add(r.at, "> the administrator %s", r.text)
 	}
+	if f.db != nil {
+		for _, loss := range f.db.accepted {
+			add(f.at(loss.at), "> %s was run; its cost was: %s", loss.command, loss.cost)
+		}
+		inSync := f.members
+		for _, s := range f.db.samples {
+			if !slices.Equal(s.inSync, inSync) {
+				add(f.at(s.to), "    in-sync replicas of %s: %v", pg, s.inSync)
+			}
+			inSync = s.inSync
+		}
+	}
 	for _, v := range found {
 		add(v.at, "! %s", v)
 	}
@@ -82,6 +94,11 @@ type tally struct {
 	wait                                  time.Duration
 	kinds                                 map[string]int
 	broken                                map[string]int
+
+	db struct {
+		weeks, acks, missing, accepted int
+		wait                           time.Duration
+	}
 }
 
 func (t *tally) add(f *facts, found []violation) {
@@ -115,6 +132,18 @@ func (t *tally) add(f *facts, found []violation) {
 	}
 	t.wait = max(t.wait, f.longestWait())
 	t.looks, t.outs, t.remedies = t.looks+len(f.looks), t.outs+len(f.outs), t.remedies+len(f.remedies)
+	if f.db != nil {
+		missing, _ := f.db.splitAcks()
+		t.db.weeks++
+		t.db.missing += len(missing)
+		t.db.accepted += len(f.db.accepted)
+		t.db.wait = max(t.db.wait, f.longestDatabaseWait())
+		for _, a := range f.db.acks {
+			if a.T >= f.began {
+				t.db.acks++
+			}
+		}
+	}
 	for _, v := range found {
 		t.broken[v.rule]++
 	}
@@ -130,6 +159,9 @@ func (t *tally) String() string {
 	for _, f := range families {
 		all += len(f.kinds)
 	}
+	if t.db.weeks > 0 {
+		all += len(databaseKinds)
+	}
 	rows := [][]string{
 		{"played", ""},
 		{"weeks; of them with a release among the nodes", fmt.Sprintf("%d; %d", t.weeks, t.mixed)},
@@ -138,6 +170,9 @@ func (t *tally) String() string {
 		{"starts of services; machines off; remedies followed", fmt.Sprintf("%d; %d; %d", t.lives, t.outs, t.remedies)},
 		{"longest wait for a service that a majority could serve, unless scripts were slow", t.wait.String()},
 		{"answers to the client; looks at status", fmt.Sprintf("%d; %d", t.answers, t.looks)},
+		{"weeks with PostgreSQL; rows acknowledged", fmt.Sprintf("%d; %d", t.db.weeks, t.db.acks)},
+		{"accept-loss commands; acknowledged rows lost, including accepted losses", fmt.Sprintf("%d; %d", t.db.accepted, t.db.missing)},
+		{"longest wait for a database that could be served, unless scripts were slow", t.db.wait.String()},
 	}
 	for _, j := range judges {
 		rows = append(rows, []string{"weeks that broke " + j.rule, strconv.Itoa(t.broken[j.rule])})

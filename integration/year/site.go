@@ -64,9 +64,12 @@ var groups = []group{
 	},
 }
 
+// allGroups is groups and the PostgreSQL group.
+var allGroups = append(slices.Clip(groups), pgGroup)
+
 func groupNamed(name string) *group {
-	if i := slices.IndexFunc(groups, func(g group) bool { return g.name == name }); i >= 0 {
-		return &groups[i]
+	if i := slices.IndexFunc(allGroups, func(g group) bool { return g.name == name }); i >= 0 {
+		return &allGroups[i]
 	}
 	return nil
 }
@@ -98,6 +101,8 @@ type clusterFile struct {
 	timing  string
 	comment string
 	alerts  string
+	// pgVersion is the version of PostgreSQL, or "" if the file does not have that group.
+	pgVersion string
 	// bmc names the node whose BMC is written in place of a node's own.
 	bmc map[string]string
 	// By group: the node that it lacks, the keys of its check, one more resource.
@@ -121,11 +126,19 @@ func (f clusterFile) String() string {
 		fmt.Fprintf(&b, "alerts: %s\n", f.alerts)
 	}
 	b.WriteString("groups:\n")
-	for _, g := range groups {
+	for _, g := range allGroups {
+		check, startTimeout := checks, "10s"
+		if g.name == pg {
+			if f.pgVersion == "" {
+				continue
+			}
+			// These are the defaults for a postgresql resource.
+			check, startTimeout = "monitor: 500ms", "20s"
+			g.resources = "{postgresql: " + f.pgVersion + "/main, max_loss: 0, CHECKS}, ADDRESS"
+		}
 		own := slices.DeleteFunc(slices.Clone(g.nodes), func(n string) bool {
 			return !slices.Contains(f.members, n) || n == f.without[g.name]
 		})
-		check := checks
 		if f.checks[g.name] != "" {
 			check = f.checks[g.name]
 		}
@@ -133,8 +146,8 @@ func (f clusterFile) String() string {
 		if f.more[g.name] != "" {
 			list += ", " + f.more[g.name]
 		}
-		fmt.Fprintf(&b, "  %s:\n    nodes: [%s]\n    resources: [%s]\n    start_timeout: 10s\n    stop_timeout: %s\n    failback: %t\n",
-			g.name, strings.Join(own, ", "), list, stopTimeout, g.failback)
+		fmt.Fprintf(&b, "  %s:\n    nodes: [%s]\n    resources: [%s]\n    start_timeout: %s\n    stop_timeout: %s\n    failback: %t\n",
+			g.name, strings.Join(own, ", "), list, startTimeout, stopTimeout, g.failback)
 		if g.after != "" {
 			fmt.Fprintf(&b, "    after: %s\n", g.after)
 		}

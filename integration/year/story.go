@@ -16,6 +16,8 @@ type story struct {
 	third string
 	// release is the commit that the cluster is made with; "" for today's.
 	release string
+	// postgres adds the PostgreSQL group: at the start, or after the upgrade from release has been finalized.
+	postgres bool
 	// placed says where groups are moved before it begins.
 	placed map[string]string
 	weeks  []week
@@ -62,7 +64,10 @@ func (s story) String() string {
 	if s.release != "" {
 		fmt.Fprintf(&b, "release %s\n", s.release)
 	}
-	for _, g := range groups {
+	if s.postgres {
+		b.WriteString("postgres\n")
+	}
+	for _, g := range allGroups {
 		if n := s.placed[g.name]; n != "" {
 			fmt.Fprintf(&b, "placed %s %s\n", g.name, n)
 		}
@@ -91,6 +96,13 @@ func parseStory(name, text string) (story, error) {
 	if s.events() == 0 {
 		return s, fmt.Errorf("%s: nothing happens in this story", name)
 	}
+	usesDatabase := slices.ContainsFunc(slices.Concat(s.weeks...), func(e event) bool { return e.group == pg })
+	if (usesDatabase || s.placed[pg] != "") && !s.postgres {
+		return s, fmt.Errorf("%s: group %s requires the line \"postgres\"", name, pg)
+	}
+	if s.placed[pg] != "" && s.release != "" {
+		return s, fmt.Errorf("%s: group %s cannot be placed, because it is added after the upgrade", name, pg)
+	}
 	return s, nil
 }
 
@@ -101,6 +113,8 @@ func (s *story) parseLine(f []string) error {
 		s.witness = true
 	case len(f) == 2 && f[0] == "pair" && slices.Contains(thirds, f[1]):
 		s.third = f[1]
+	case len(f) == 1 && f[0] == "postgres":
+		s.postgres = true
 	case len(f) == 1 && f[0] == "week":
 		s.weeks = append(s.weeks, nil)
 	case len(f) == 2 && f[0] == "release":
@@ -119,7 +133,7 @@ func (s *story) parseLine(f []string) error {
 		*w = append(*w, e)
 		return err
 	default:
-		return fmt.Errorf("write witness, pair bmc, pair machine, release COMMIT, placed GROUP NODE, week, or after that: TIME KIND GROUP WHERE LASTS VARIANT")
+		return fmt.Errorf("write witness, pair bmc, pair machine, release COMMIT, postgres, placed GROUP NODE, week, or after that: TIME KIND GROUP WHERE LASTS VARIANT")
 	}
 	return nil
 }
@@ -138,7 +152,11 @@ func parseEvent(f []string) (e event, err error) {
 	case kindNamed(e.kind) == nil:
 		return e, fmt.Errorf("there is no kind %q: -kinds lists them", e.kind)
 	case groupNamed(e.group) == nil:
-		return e, fmt.Errorf("there is no group %q: use web, db or app", e.group)
+		return e, fmt.Errorf("there is no group %q: use web, db, app or pg", e.group)
+	case e.group == pg && kindNamed(e.kind).needsScript():
+		return e, fmt.Errorf("%s requires a script, and group %s has none", e.kind, pg)
+	case e.group != pg && kindNamed(e.kind).only == pg:
+		return e, fmt.Errorf("%s applies only to group %s", e.kind, pg)
 	case !slices.Contains(roles, e.where) && !slices.Contains(nodes, e.where):
 		return e, fmt.Errorf("%q is no node: use %s", e.where, strings.Join(slices.Concat(roles, nodes), ", "))
 	}

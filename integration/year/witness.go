@@ -25,11 +25,12 @@ type look struct {
 
 // witness keeps what the diary and status have said. It is safe for concurrent use.
 type witness struct {
-	mu      sync.Mutex
-	entries []entry
-	looks   []look
-	answers map[string]entry // the newest, by group
-	broken  error            // why it has stopped to watch
+	mu       sync.Mutex
+	entries  []entry
+	looks    []look
+	answers  map[string]entry // the newest, by group
+	broken   error            // why it has stopped to watch
+	localAck bool             // whether a local writer has inserted a row
 }
 
 // watch starts the client, and follows the diary and status until the function that it returns is called.
@@ -72,6 +73,13 @@ func (s *witness) add(e entry) {
 	if s.entries = append(s.entries, e); e.Word == wordAnswer {
 		s.answers[e.Group] = e
 	}
+	s.localAck = s.localAck || e.Word == wordLocalAck
+}
+
+func (s *witness) hasLocalAck() bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.localAck
 }
 
 // owner is the node on which the client last reached a group.

@@ -17,6 +17,7 @@ import (
 	"time"
 
 	"github.com/picket-ha/picket/integration/harness"
+	"github.com/picket-ha/picket/integration/harness/pgtest"
 	"github.com/picket-ha/picket/integration/netlab"
 	"github.com/picket-ha/picket/integration/netlab/cluster"
 )
@@ -51,6 +52,10 @@ type world struct {
 	seen    witness
 	stop    func()
 
+	// pgVersion is the version of PostgreSQL, or "" in a story without it. db is nil until that group has been added.
+	pgVersion string
+	db        *database
+
 	// edits has the changes of the cluster file that are in force, by the turn that made them.
 	edits     sync.Map
 	applying  sync.Mutex
@@ -74,6 +79,13 @@ func newWorld(ctx context.Context, st *stage, dir string, s story) (*world, erro
 	if s.third != "" {
 		w.members, o.Lab.Nodes, o.Third = nodes[:2], nodes[:2], atBMCs
 	}
+	var err error
+	if s.postgres {
+		if w.pgVersion, err = pgtest.Version(); err != nil {
+			return nil, fmt.Errorf("%w; -postgres=false generates years without it", err)
+		}
+		o.Lab.Own = pgtest.Dirs()
+	}
 	for _, g := range groups {
 		o.VIPs = append(o.VIPs, netip.MustParseAddr(g.address))
 	}
@@ -82,7 +94,6 @@ func newWorld(ctx context.Context, st *stage, dir string, s story) (*world, erro
 		w.Bed = &harness.Bed{Cluster: c, Dir: dir}
 		return w.furnish()
 	}
-	var err error
 	if w.Bed, err = harness.Form(ctx, dir, o); err != nil {
 		return nil, err
 	}
@@ -91,12 +102,23 @@ func newWorld(ctx context.Context, st *stage, dir string, s story) (*world, erro
 		err = w.useWitnessMachine(ctx)
 	}
 	if err == nil {
+		err = w.addDatabase(ctx)
+	}
+	if err == nil {
 		err = w.place(ctx, s.placed)
 	}
 	if err != nil {
 		return nil, errors.Join(err, w.end())
 	}
 	return w, nil
+}
+
+// groups returns the groups that the cluster has now.
+func (w *world) groups() []group {
+	if w.db != nil {
+		return allGroups
+	}
+	return groups
 }
 
 // furnish gives the nodes their programs and scripts.
@@ -293,6 +315,9 @@ func (w *world) clusterFile() clusterFile {
 	f := clusterFile{
 		members: w.members, timing: w.timing, comment: "the site",
 		bmc: map[string]string{}, without: map[string]string{}, checks: map[string]string{}, more: map[string]string{},
+	}
+	if w.db != nil {
+		f.pgVersion = w.pgVersion
 	}
 	for _, change := range w.edits.Range {
 		change.(func(*clusterFile))(&f)

@@ -11,6 +11,7 @@ import (
 	"strings"
 
 	"github.com/picket-ha/picket/integration/check"
+	"github.com/picket-ha/picket/integration/harness/pgtest"
 	"github.com/picket-ha/picket/integration/history"
 	"github.com/picket-ha/picket/integration/stall"
 )
@@ -67,14 +68,17 @@ func (st *stage) tell(ctx context.Context, dir string, s story, told func(verdic
 			if w, err = newWorld(ctx, st, dir, s); err != nil {
 				return err
 			}
-			sofar = story{witness: s.witness, third: s.third, release: s.release, placed: s.placed}
+			sofar = story{witness: s.witness, third: s.third, release: s.release, postgres: s.postgres, placed: s.placed}
+		}
+		if err := w.addDatabase(ctx); err != nil { // The previous week may have finalized an upgrade.
+			return errors.Join(err, w.end())
 		}
 		f, err := w.play(ctx, events)
 		if err != nil {
 			return errors.Join(err, w.end())
 		}
 		sofar.weeks = append(sofar.weeks, events)
-		alone := story{witness: s.witness, third: s.third, placed: f.placed, weeks: []week{events}}
+		alone := story{witness: s.witness, third: s.third, postgres: f.db != nil, placed: f.placed, weeks: []week{events}}
 		if f.mixed {
 			alone.release = s.release
 		}
@@ -116,10 +120,17 @@ func (v verdict) told(s story) string {
 func (v verdict) keep(dir string) error {
 	errs := []error{os.MkdirAll(dir, 0o755)}
 	files := map[string]string{"week.story": v.told(v.alone), "timeline.txt": v.facts.timeline(v.found)}
+	logs := map[string]string{}
 	for _, n := range v.world.Nodes {
-		log, err := os.ReadFile(filepath.Join(v.world.Dir, "nodes", n, "daemon.log"))
+		logs[n+".log"] = filepath.Join(v.world.Dir, "nodes", n, "daemon.log")
+		if v.world.db != nil && slices.Contains(v.world.members, n) {
+			logs[n+"-postgresql.log"] = pgtest.LogFile(v.world.Lab, v.world.pgVersion, n)
+		}
+	}
+	for name, path := range logs {
+		log, err := os.ReadFile(path)
 		lines := slices.DeleteFunc(strings.Split(string(log), "\n"), func(l string) bool { return l == "" })
-		errs, files[n+".log"] = append(errs, err), strings.Join(lines[max(len(lines)-2000, 0):], "\n")+"\n"
+		errs, files[name] = append(errs, err), strings.Join(lines[max(len(lines)-2000, 0):], "\n")+"\n"
 	}
 	for name, text := range files {
 		errs = append(errs, os.WriteFile(filepath.Join(dir, name), []byte(text), 0o644))

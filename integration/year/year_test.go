@@ -68,13 +68,14 @@ func playStory(t *testing.T, st *stage, s story) {
 // TestYear runs eleven weeks on three nodes, the weeks in which each release is upgraded, and five weeks on each kind of
 // two-node cluster.
 func TestYear(t *testing.T) {
-	names, stories := []string{"ten minutes"}, []story{generate(1, 11)}
+	names, stories := []string{"ten minutes"}, []story{generate(1, 11).withDatabase(1)}
 	for i := range history.Releases {
-		s := generate(2*uint64(i+len(history.Releases)), mixedWeeks+1)
+		seed := 2 * uint64(i+len(history.Releases))
+		s := generate(seed, mixedWeeks+1).withDatabase(seed)
 		names, stories = append(names, "from "+s.release), append(stories, s)
 	}
 	for _, third := range thirds {
-		names, stories = append(names, "two machines, "+third), append(stories, forPair(third, 1, 5))
+		names, stories = append(names, "two machines, "+third), append(stories, forPair(third, 1, 5).withDatabase(1))
 	}
 	playStories(t, names, stories)
 }

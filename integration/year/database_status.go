@@ -1,0 +1,190 @@
+package main
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+	"regexp"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/picket-ha/picket/integration/check"
+	"github.com/picket-ha/picket/integration/netlab/cluster"
+)
+
+// This file reads what status says about the PostgreSQL group, and follows the advice that discards data.
+
+const (
+	// sampleEvery is the interval between two samples of the in-sync set. The nodes are queried in turn.
+	sampleEvery = time.Second
+	// sampleTimeout keeps a daemon that hangs from delaying the next sample for long.
+	sampleTimeout = 3 * time.Second
+)
+
+// databaseStatus is the part of "picket status --json" that concerns replicas.
+type databaseStatus struct {
+	cluster.Status
+	Troubles []cluster.Condition
+	Groups   []struct {
+		Name   string
+		Copies []replicaStatus
+	} `json:"groups"`
+}
+
+// replicaStatus is what status says about the replica on one node.
+type replicaStatus struct {
+	Node, Cost, Text string
+	Complete         bool
+}
+
+// replica returns the status of a node's replica, or the zero value.
+func (s *databaseStatus) replica(node string) replicaStatus {
+	for _, g := range s.Groups {
+		for _, r := range g.Copies {
+			if g.Name == pg && r.Node == node {
+				return r
+			}
+		}
+	}
+	return replicaStatus{}
+}
+
+// databaseStatus queries a node and records the in-sync set. It returns an error unless the answer is the leader's.
+func (w *world) databaseStatus(ctx context.Context, node string) (*databaseStatus, error) {
+	ctx, cancel := context.WithTimeout(ctx, sampleTimeout)
+	defer cancel()
+	sample := syncSample{from: check.Now()}
+	out, err := w.Ask(ctx, node, "status", "--json")
+	if err != nil {
+		return nil, err
+	}
+	s := &databaseStatus{}
+	if err := json.Unmarshal([]byte(out.Stdout), s); err != nil {
+		return nil, fmt.Errorf("status on %s: %w", node, err)
+	}
+	if s.Source != "leader" || !s.Current() {
+		return nil, fmt.Errorf("status on %s is not current", node)
+	}
+	sample.inSync = slices.DeleteFunc(slices.Clone(w.members), func(n string) bool { return !s.replica(n).Complete })
+	w.db.mu.Lock()
+	defer w.db.mu.Unlock()
+	sample.to = check.Now()
+	w.db.samples = append(w.db.samples, sample)
+	return s, nil
+}
+
+// databaseProblem describes why the PostgreSQL group is not healthy. It returns "" if it is healthy or does not exist.
+func (w *world) databaseProblem(ctx context.Context) string {
+	if w.db == nil {
+		return ""
+	}
+	s, err := w.databaseStatus(ctx, w.Nodes[0])
+	if err != nil {
+		return err.Error()
+	}
+	for _, n := range w.members {
+		if r := s.replica(n); !r.Complete {
+			return fmt.Sprintf("the replica of %s on %s is not in sync: %s", pg, n, r.Text)
+		}
+	}
+	return ""
+}
+
+// A lossOffer is an accept-loss command that status prints.
+type lossOffer struct {
+	command string
+	// cost is the text that says which writes would be lost.
+	cost string
+	// awaited lists the in-sync nodes that the group waits for. It is empty if no node is in sync.
+	awaited []string
+}
+
+var (
+	reAcceptLoss = regexp.MustCompile(`picket group accept-loss ` + pg + ` --node (node\d) --loss \d+`)
+	reLossCost   = regexp.MustCompile(`^bring (.*) back with its data; only if that is gone for good, lose (.*): picket group`)
+	reLossTime   = regexp.MustCompile(`written since (\d+-\d\d-\d\d \d\d:\d\d:\d\d) UTC`)
+	reMoveAside  = regexp.MustCompile(`pg_ctlcluster \d+ main stop; mv \S+/main \S+/main\.old`)
+)
+
+// lossOffer returns the accept-loss command that the status advises, if any.
+func (s *databaseStatus) lossOffer() (offer lossOffer, ok bool) {
+	for _, c := range slices.Concat(s.Troubles, s.Conditions) {
+		m := reAcceptLoss.FindStringSubmatch(c.Action)
+		if m == nil {
+			continue
+		}
+		if cost := reLossCost.FindStringSubmatch(c.Action); cost != nil {
+			return lossOffer{m[0], cost[2], strings.Split(cost[1], ", ")}, true
+		}
+		if c.Code == "DATA_UNKNOWN" { // Its advice names no cost, but the list of replicas does.
+			return lossOffer{command: m[0], cost: s.replica(m[1]).Cost}, true
+		}
+	}
+	return lossOffer{}, false
+}
+
+// lossTime returns the time that a cost names, if it names one.
+func lossTime(cost string) (t time.Time, ok bool) {
+	m := reLossTime.FindStringSubmatch(cost)
+	if m == nil {
+		return time.Time{}, false
+	}
+	t, err := time.Parse(time.DateTime, m[1])
+	return t, err == nil
+}
+
+// acceptLoss runs an offered command on a node. Unless picket refuses it, the loss is recorded, because a command that
+// times out may still take effect.
+func (w *world) acceptLoss(ctx context.Context, node string, offer lossOffer) error {
+	err := w.sh(ctx, node, offer.command)
+	if !refused(err) {
+		w.db.mu.Lock()
+		defer w.db.mu.Unlock()
+		w.db.accepted = append(w.db.accepted, acceptedLoss{check.Now(), offer})
+	}
+	return err
+}
+
+// justified reports whether the troubles of a week leave the administrator no choice but to accept the loss. Otherwise
+// accepting it would hide that the group waits without a reason.
+func (o lossOffer) justified(troubles []trouble) bool {
+	if slices.ContainsFunc(troubles, func(t trouble) bool { return !t.done && t.kind != standbyEmptied }) {
+		return false
+	}
+	if len(o.awaited) == 0 { // A node that joins again is removed from the in-sync set, even if it was the last member.
+		return slices.ContainsFunc(troubles, func(t trouble) bool { return t.kind == "disk-replaced" })
+	}
+	return !slices.ContainsFunc(o.awaited, func(n string) bool { return !isEmptied(troubles, n) })
+}
+
+// isEmptied reports whether the data directory of a node was emptied and has not been restored.
+func isEmptied(troubles []trouble, node string) bool {
+	return slices.ContainsFunc(troubles, func(t trouble) bool { return t.kind == standbyEmptied && t.node == node && !t.done })
+}
+
+// repairDatabase follows the advice that discards data, as status prints it on a node, if a trouble has made that
+// necessary.
+func (p *playing) repairDatabase(ctx context.Context, node string) {
+	s, err := p.databaseStatus(ctx, node)
+	if err != nil {
+		return
+	}
+	var troubles []trouble
+	p.mu.Lock()
+	for _, t := range p.troubles {
+		troubles = append(troubles, *t)
+	}
+	p.mu.Unlock()
+	if offer, ok := s.lossOffer(); ok && offer.justified(troubles) {
+		at, err := p.now(), p.acceptLoss(ctx, node, offer)
+		p.remedies = append(p.remedies, remark{at, fmt.Sprintf("on %s: %s: %v", node, offer.command, err)})
+	}
+	// If emptying a data directory was interrupted, picket does not overwrite the remaining files.
+	for _, n := range p.members {
+		if command := reMoveAside.FindString(s.replica(n).Text); command != "" && isEmptied(troubles, n) {
+			line := "rm -rf /var/lib/postgresql/*/main.old; " + command
+			p.remedies = append(p.remedies, remark{p.now(), p.follow(ctx, step{n, line})})
+		}
+	}
+}

@@ -3,18 +3,15 @@
 package stories
 
 import (
-	"context"
 	"fmt"
-	"net"
 	"os"
 	"path/filepath"
 	"strconv"
 	"strings"
 	"time"
 
-	"github.com/jackc/pgx/v5/pgconn"
-
 	"github.com/picket-ha/picket/integration/check"
+	"github.com/picket-ha/picket/integration/harness/pgtest"
 	"github.com/picket-ha/picket/integration/netlab"
 )
 
@@ -24,38 +21,6 @@ const (
 	dbAddress = "192.168.60.201"
 	rowsFile  = "rows"
 )
-
-// dbClient is a connection that is made anew after each error.
-type dbClient struct {
-	host string
-	conn *pgconn.PgConn
-}
-
-// ask runs a statement, and returns its first value. It gives up as soon as a client with short time-outs would.
-func (c *dbClient) ask(sql string) (value string, ok bool) {
-	ctx, cancel := context.WithTimeout(context.Background(), time.Second)
-	defer cancel()
-	if c.conn == nil {
-		conf, err := pgconn.ParseConfig("user=shop password=shop dbname=shop sslmode=disable host=" + c.host)
-		if err != nil {
-			return "", false
-		}
-		conf.DialFunc = (&net.Dialer{Timeout: 100 * time.Millisecond}).DialContext
-		if c.conn, err = pgconn.ConnectConfig(ctx, conf); err != nil {
-			return "", false
-		}
-	}
-	r, err := c.conn.Exec(ctx, sql).ReadAll()
-	if err != nil {
-		_ = c.conn.Conn().Close()
-		c.conn = nil
-		return "", false
-	}
-	if len(r[0].Rows) > 0 {
-		value = string(r[0].Rows[0][0])
-	}
-	return value, true
-}
 
 // writeRows writes numbered rows through the service address, and notes those that were acknowledged. Beside that it asks
 // the servers at the given addresses whether they take writes, and notes when one does before and after another.
@@ -67,13 +32,12 @@ func writeRows(servers []string) error {
 	for i, a := range servers {
 		for _, b := range servers[i+1:] {
 			go func() {
-				one, other := &dbClient{host: a}, &dbClient{host: b}
-				writable := func(c *dbClient) bool { v, _ := c.ask("select pg_is_in_recovery()"); return v == "f" }
+				one, other := &pgtest.Client{Host: a}, &pgtest.Client{Host: b}
 				for range time.Tick(50 * time.Millisecond) {
-					if !writable(one) {
+					if !one.IsPrimary() {
 						continue
 					}
-					if conn := one.conn; writable(other) && writable(one) && one.conn == conn {
+					if conn := one.Conn; other.IsPrimary() && one.IsPrimary() && one.Conn == conn {
 						fmt.Fprintf(out, "two %s,%s %d\n", a, b, check.Now())
 					} else {
 						fmt.Fprintf(out, "one %s %d\n", a, check.Now())
@@ -82,13 +46,10 @@ func writeRows(servers []string) error {
 			}()
 		}
 	}
-	service := &dbClient{host: dbAddress}
-	for n := 1; ; n++ {
-		if _, ok := service.ask(fmt.Sprintf("insert into rows values (%d)", n)); ok {
-			fmt.Fprintf(out, "row %d %d\n", n, check.Now())
-		}
-		<-time.After(10 * time.Millisecond)
-	}
+	return pgtest.WriteRows(dbAddress, 1, 10*time.Millisecond, func(a pgtest.Ack) error {
+		_, err := fmt.Fprintf(out, "row %d %d\n", a.Row, check.Now())
+		return err
+	})
 }
 
 // noted is a line of writeRows.

@@ -6,13 +6,13 @@ import (
 	"context"
 	"fmt"
 	"os"
-	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
 	"time"
 
 	"github.com/picket-ha/picket/integration/check"
+	"github.com/picket-ha/picket/integration/harness/pgtest"
 	"github.com/picket-ha/picket/integration/netlab"
 	"github.com/picket-ha/picket/integration/netlab/cluster"
 )
@@ -28,27 +28,20 @@ type shop struct {
 
 // formShop makes a cluster in which node1 runs a database with rows, node2 Debian's empty one, and node3 has none.
 func formShop(t *testing.T, nodes ...string) *shop {
-	programs, _ := filepath.Glob("/usr/lib/postgresql/*/bin/pg_rewind")
-	if len(programs) == 0 || os.Getuid() != 0 {
-		t.Skip("needs root, and Debian's postgresql (make test provides it)")
+	version, err := pgtest.Version()
+	if err != nil {
+		t.Skip(err)
 	}
-	w := form(t, func(o *cluster.Options) {
-		o.Lab.Own = []string{"/etc/postgresql", "/var/lib/postgresql", "/var/log/postgresql"}
-	})
-	p := &shop{world: w, version: strings.Split(programs[len(programs)-1], "/")[4], nodes: nodes}
-	const common = `chown postgres: /etc/postgresql/ /var/lib/postgresql/; chgrp postgres /var/log/postgresql/; chmod 1775 /var/log/postgresql/; `
+	w := form(t, func(o *cluster.Options) { o.Lab.Own = pgtest.Dirs() })
+	p := &shop{world: w, version: version, nodes: nodes}
 	const create = `pg_createcluster $V main -- --no-sync; `
 	done := make(chan error)
 	for node, script := range map[string]string{
-		"node1": create + `pg_conftool $V main set listen_addresses '*'; pg_conftool $V main set max_connections 120
-			pg_conftool $V main set wal_log_hints on; echo 'host shop shop 192.168.60.0/24 scram-sha-256' >>/etc/postgresql/$V/main/pg_hba.conf
-			pg_ctlcluster $V main start
-			as psql -c "create role shop login password 'shop'" -c 'create database shop owner shop'
-			as psql shop -c 'set role shop; create table rows (n int primary key); insert into rows values (0)'`,
+		"node1": create + "pg_conftool $V main set max_connections 120; " + pgtest.StartPrimary,
 		"node2": create + `pg_ctlcluster $V main start`,
 		"node3": "",
 	} {
-		go func() { _, err := p.sh(t.Context(), node, common+script); done <- err }()
+		go func() { _, err := p.sh(t.Context(), node, pgtest.Prepare+script); done <- err }()
 	}
 	for range 3 {
 		if err := <-done; err != nil {
@@ -65,12 +58,7 @@ func formShop(t *testing.T, nodes ...string) *shop {
 
 // sh runs a script on a node, with the version in V, the data directory in D, and "as" for the user postgres.
 func (p *shop) sh(ctx context.Context, node, script string) (string, error) {
-	out, err := p.Lab.Run(ctx, node, "sh", "-ec", "export LC_ALL=C.UTF-8; V="+p.version+`; D=/var/lib/postgresql/$V/main
-		as() { setpriv --reuid postgres --regid postgres --init-groups "$@"; }; `+script)
-	if err == nil && out.Code != 0 {
-		err = fmt.Errorf("%s on %s: %s%s", script, node, out.Stdout, out.Stderr)
-	}
-	return strings.TrimSpace(out.Stdout), err
+	return pgtest.Run(ctx, p.Lab, p.version, node, script)
 }
 
 func (p *shop) file(keys string) string {
@@ -97,7 +85,7 @@ func (p *shop) story(name string, play func(*dbStory)) {
 		defer func() {
 			for _, n := range p.nodes {
 				if s.Failed() {
-					b, _ := os.ReadFile(filepath.Join(s.Lab.Dir(), "nodes", n, "own/var/log/postgresql/postgresql-"+p.version+"-main.log"))
+					b, _ := os.ReadFile(pgtest.LogFile(s.Lab, p.version, n))
 					s.Logf("PostgreSQL on %s:\n%s", n, b[max(0, len(b)-4000):])
 				}
 			}

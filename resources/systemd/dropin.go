@@ -29,6 +29,7 @@ After=remote-fs.target remote-fs-pre.target nfs-client.target rpcbind.service rp
 After=blk-availability.service lvm2-monitor.service lvmlockd.service lvmlocks.service dlm.service zfs.target
 After=iscsi.service open-iscsi.service iscsid.service iscsid.socket iscsi-shutdown.service
 After=multipathd.service multipathd.socket drbd.service rbdmap.service fcoe.service nvmf-autoconnect.service
+After=drbd-graceful-shutdown.service drbd-graceful-disconnect.service drbd-graceful-down.service
 After=containerd.service docker.service docker.socket libvirtd.service libvirtd.socket virtqemud.service
 After=virtqemud.socket virtlogd.service virtlockd.service machines.target dbus.service dbus.socket
 `

@@ -472,6 +472,15 @@ func shutdown(t *testing.T) {
 	for _, v := range volumes {
 		files["/etc/systemd/system/"+v] = noted("volume", "")
 	}
+	// udev starts these units of drbd-utils, whose stop takes DRBD down. Their ordering is that of versions 9.27 and 9.34.
+	for name, before := range map[string]string{
+		"drbd-graceful-shutdown.service":   "drbd.service",
+		"drbd-graceful-disconnect.service": "drbd.service resource-agents-deps.target",
+		"drbd-graceful-down.service":       "drbd.service resource-agents-deps.target drbd-graceful-disconnect.service blk-availability.service",
+	} {
+		files["/etc/systemd/system/"+name] = noted(name, "Before="+before+"\n")
+		volumes = append(volumes, name)
+	}
 	install(t, files)
 	sh(
 		t,

@@ -101,11 +101,14 @@ func (b board) online(p resources.Peer) bool {
 // it has had one: some agents give none while there is a primary.
 func (b board) unfit(n ids.Node, hadScore bool) string {
 	_, promotion := b.primary()
+	f := b.fault(n)
 	switch score, has := b.score(n); {
 	case !b.Node(n).Up:
 		return "it is not heard"
 	case b.role(n) == "":
 		return "its copy does not run"
+	case f.confirmed(), f.unconfirmed && !b.Node(n).Complete:
+		return f.why
 	case score <= 0 && (has || hadScore):
 		return noScore
 	case promotion != "" && b.follows(n) != promotion:

@@ -3,6 +3,7 @@ package ocf
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -92,10 +93,18 @@ func (r *replica) catchUp(ctx context.Context) error {
 	// Pacemaker heeds no failure of a notification. Here one counts: that of which a copy learns whom to follow.
 	follows := b.follows(b.Self)
 	if old, _, _ := strings.Cut(follows, " "); b.Founded && follows != "" && follows != promotion {
-		_ = r.notify(ctx, "post", event{action: "demote", node: ids.Node(old)})
+		if err := errors.Join(r.checkHandover(ctx, follows), r.dropStaleFault(ctx)); err != nil {
+			r.known = known
+			return err
+		}
+		if !r.keepsPosition() {
+			_ = r.notify(ctx, "post", event{action: "demote", node: ids.Node(old)})
+		}
+		r.released = follows
 		if err := r.note(ctx, followsOf, ""); err != nil {
 			return err
 		}
+		r.released = ""
 	}
 	for _, p := range b.Nodes {
 		switch was, is := slices.Contains(known, p.Name), slices.Contains(active, p.Name); {
@@ -106,14 +115,20 @@ func (r *replica) catchUp(ctx context.Context) error {
 		}
 	}
 	r.seen = true
-	if promotion == "" || follows == promotion {
+	if promotion == "" {
+		return r.dropStaleFault(ctx)
+	}
+	if follows == promotion {
 		return nil
 	}
 	// A copy that was found running beside a primary that was found running is left as it is.
-	if !r.found || promotion != mark(primary, 0) {
+	if (!r.found || promotion != mark(primary, 0)) && !r.keepsPosition() {
 		if err := r.notify(ctx, "post", event{action: "promote", node: primary}); err != nil {
 			return err
 		}
+	}
+	if err := r.checkReplication(ctx, promotion); err != nil {
+		return err
 	}
 	return r.note(ctx, followsOf, promotion)
 }

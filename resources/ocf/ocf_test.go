@@ -23,6 +23,9 @@ import (
 var systemPrograms []string
 
 func TestMain(m *testing.M) {
+	if len(os.Args) > 2 && os.Args[1] == relayArg {
+		os.Exit(relay(os.Args[2], os.Args[3:]))
+	}
 	tempdir.UseShort()
 	if process.IsKeeper(os.Args) {
 		os.Exit(process.Keep())

@@ -33,6 +33,8 @@ type replica struct {
 	known []ids.Node // the active nodes of which the agent was told
 	seen  bool       // known is no longer empty for want of a look
 	found bool       // the service ran unpromoted before picket had to do with it
+	// released is the promotion whose end the agent was notified of, until the Raft log has recorded that.
+	released string
 
 	// These belong to the keeper's calls, which never overlap.
 	leads   bool      // Start has promoted it, and no Stop has come since
@@ -110,6 +112,9 @@ func (r *replica) tend(ctx context.Context, v resources.View) resources.Copy {
 		return resources.Copy{Is: state.CopyFailed, Why: err.Error()}
 	case v.Awaits != "" && code == codeNotRunning && !r.opt.Supervisor.Known(r.opt.ID):
 		return resources.Copy{Is: state.CopyBusy, Why: "it waits for " + string(v.Awaits)}
+	case code == codeNotRunning && r.awaitsPrimary():
+		_ = r.note(ctx, roleOf, "") // the start tries again
+		return resources.Copy{Is: state.CopyBusy, Why: "it waits for a primary, so that it keeps its replication position"}
 	case r.last.Is != state.CopyFailed && r.last.Why != starting.Why:
 		if code != codeNotRunning || r.opt.Supervisor.Known(r.opt.ID) {
 			return r.fail(ctx, err)
@@ -149,13 +154,29 @@ func (r *replica) glance(ctx context.Context, primary resources.Copy) resources.
 
 // unpromoted tells the agent of a copy that runs what it has missed, and says whether it could be promoted.
 func (r *replica) unpromoted(ctx context.Context, v resources.View) resources.Copy {
-	if !v.Passive {
-		if err := r.inTurn(ctx, func() error { return r.catchUp(ctx) }); err != nil {
-			return resources.Copy{Is: state.CopyBusy, Why: "it does not follow the primary: " + err.Error()}
+	err := r.inTurn(ctx, func() error {
+		follows := r.board().follows(v.Self)
+		if !v.Passive {
+			if err := r.catchUp(ctx); err != nil {
+				return err
+			}
 		}
-	}
+		return r.checkReplication(ctx, follows) // catchUp has checked a newer promotion
+	})
 	b := r.board()
-	c := b.copy()
+	c, faulty := b.faultReport()
+	switch {
+	case faulty:
+		return c
+	case errors.Is(err, errReceiving):
+		c = resources.Copy{Is: state.CopyBusy, Why: err.Error()}
+	case err != nil:
+		return resources.Copy{Is: state.CopyBusy, Why: "it does not follow the primary: " + err.Error()}
+	case r.usesGTID():
+		c = r.gtidReport(ctx, b)
+	default:
+		c = b.copy()
+	}
 	if !b.Founded && len(b.active()) == len(b.Nodes) || b.Owner == "" && b.Node(b.Self).Complete && c.Is != state.CopyReady {
 		time.AfterFunc(electionPace, r.cluster.Wake)
 	}
@@ -205,6 +226,7 @@ func (r *replica) look(ctx context.Context) (code int, err error) {
 			if !b.Passive {
 				_ = r.catchUp(ctx) // the next look tries again
 			}
+			_ = r.noteFault(ctx, fault{}) // the primary's data counts, whatever it missed as a replica
 			r.include(ctx, b)
 		default:
 			r.take(ctx, b, code)
@@ -239,7 +261,8 @@ func (r *replica) note(ctx context.Context, of, value string) error {
 }
 
 func (r *replica) unfit(b board, n ids.Node) string {
-	if score, _ := b.score(n); score > 0 && b.follows(n) == b.role(b.Self) {
+	// The mariadb agent's score is the result of an election, and a replica that restarts never gets it back.
+	if score, _ := b.score(n); score > 0 && b.follows(n) == b.role(b.Self) && !r.usesGTID() {
 		r.scored[n] = true
 	}
 	return b.unfit(n, r.scored[n])
@@ -266,7 +289,7 @@ func (r *replica) exclude(ctx context.Context) (err error) {
 
 // include puts the nodes into the set that were fit before a monitor of the primary, and are so after it.
 func (r *replica) include(ctx context.Context, before board) {
-	err := r.exclude(ctx)
+	err := errors.Join(r.exclude(ctx), r.excludeDisconnected(ctx, before))
 	for _, p := range before.Nodes {
 		switch b := r.board(); {
 		case p.Name == b.Self || b.Node(p.Name).Complete || r.unfit(b, p.Name) != "":
@@ -303,6 +326,9 @@ func (r *replica) restart(ctx context.Context, code int, failure error) error {
 		r.known = slices.DeleteFunc(b.active(), func(n ids.Node) bool { return n == b.Self })
 		if promotion == b.role(b.Self) { // its own, from before a crash
 			promotion = ""
+		}
+		if err := r.checkReplication(ctx, promotion); err != nil {
+			return err
 		}
 		return errors.Join(r.note(ctx, followsOf, promotion), r.note(ctx, roleOf, unpromotedRole))
 	})
@@ -407,6 +433,9 @@ func (r *replica) demote(ctx context.Context) error {
 		}
 		switch code := r.ask(ctx); code {
 		case codeSuccess, codeDegraded:
+			if e.again == "" { // after a crash, a disconnected replica must still be able to take over
+				r.noteBinlogEnd(ctx, b.role(b.Self))
+			}
 			return r.note(ctx, roleOf, unpromotedRole)
 		case codeNotRunning:
 			down = true

@@ -44,16 +44,16 @@ func unfit(o state.OCFResource, promote bool) (why, fix string) {
 	return "", ""
 }
 
-// untested returns a warning for a well-known promotable agent that picket's tests do not run, or "".
+// untested returns a warning for a well-known promotable agent that picket's tests do not fully cover, or "".
 func untested(o state.OCFResource) string {
 	const warning = "has not been tested with picket"
 	switch o.Agent {
 	case "SAPHana", "SAPHanaController":
 		return warning + ", and HANA's srHook cannot reach picket, so a secondary that has just lost sync may be promoted"
 	case "mysql":
-		return warning + ", and it does not report broken replication, so a replica that stopped long ago may be promoted"
+		return "has been tested only in part, and a replica that is down during a promotion may skip writes unnoticed"
 	case "mariadb":
-		return warning + ", and with two nodes it may elect the demoted node again, so a switchover or standby can fail"
+		return "has been tested only in part: on two servers without a cluster, and not with broken replication"
 	case "db2", "SAPInstance", "conntrackd", "rabbitmq-server-ha", "ovndb-servers", "sg_persist", "mpathpersist":
 		return warning
 	}

@@ -40,3 +40,31 @@ func TestPromotedPAF(t *testing.T) {
 	p.mend = agentPgCopy(storeAddr) + follow
 	playPromoted(t, p)
 }
+
+func TestPromotedMariaDB(t *testing.T) {
+	const sql = "mariadb --no-defaults -S /srv/socket -uroot -Nse "
+	playPromoted(t, promotable{
+		needs: []string{"/usr/lib/ocf/resource.d/heartbeat/mariadb", "/usr/sbin/mariadbd", "/usr/bin/mariadb", "/usr/bin/bc"},
+		entry: "ocf: heartbeat:mariadb, params: {binary: /usr/sbin/mariadbd, client_binary: /usr/bin/mariadb, config: /srv/my.cnf, " +
+			"datadir: /srv/data, user: root, group: root, log: /srv/log, pid: /srv/pid, socket: /srv/socket, " +
+			"node_list: node1 node2, replication_user: repl, replication_passwd: secret}",
+		own: "/srv",
+		prepare: func(node string) string {
+			return `printf '%s\n' '[mysqld]' user=root server-id=` + node[len("node"):] + ` log-bin=binlog relay-log=relay log-slave-updates \
+					read-only skip-name-resolve tmpdir=/srv innodb-log-file-size=4M innodb-buffer-pool-size=16M >/srv/my.cnf
+				echo "FLUSH PRIVILEGES;
+					CREATE USER repl@'%' IDENTIFIED BY 'secret', repl@localhost IDENTIFIED BY 'secret';
+					GRANT SUPER, READ_ONLY ADMIN, REPLICATION SLAVE, BINLOG MONITOR, SLAVE MONITOR, PROCESS, RELOAD ON *.* TO repl@'%', repl@localhost;
+					CREATE DATABASE app;
+					CREATE TABLE app.t (n INT PRIMARY KEY);" >/srv/users.sql
+				mariadb-install-db --defaults-file=/srv/my.cnf --datadir=/srv/data --skip-log-bin --skip-test-db \
+					--auth-root-authentication-method=normal --extra-file=/srv/users.sql`
+		},
+		primary: sql + "'SELECT @@read_only' | grep -qx 0",
+		write:   sql + `"INSERT INTO app.t VALUES ($N)"`,
+		read:    sql + "'SELECT MAX(n) FROM app.t'",
+		kill:    "kill -9 $(cat /srv/pid)",
+		stall:   sql + "'STOP SLAVE'",
+		resume:  sql + "'START SLAVE'",
+	})
+}

@@ -32,6 +32,8 @@ type promotable struct {
 	primary, write, read string
 	// kill ends the service behind the agent's back, and restart leaves it running as it would after a start.
 	kill, restart string
+	// stall stops the replication on a replica, and resume starts it again. They are empty if picket cannot notice that.
+	stall, resume string
 	// lossless says that a write which was acknowledged is on the other node.
 	lossless bool
 }
@@ -115,6 +117,10 @@ func playPromoted(t *testing.T, p promotable) {
 		tell("killed daemon", x.killedDaemon)
 		tell("killed service", x.killedService)
 		tell("missed writes", x.missedWrites)
+		if p.stall != "" {
+			tell("standby", x.standby)
+			tell("broken replication", x.brokenReplication)
+		}
 		if p.restart != "" {
 			tell("restarted service", func(s *story) { x.losesService(s, p.restart) })
 		}
@@ -290,4 +296,31 @@ func (x *promotedPlay) missedWrites(s *story) {
 	s.picket(owner, "node", "online", owner)
 	x.runsOn(s, owner)
 	x.replicates(s)
+}
+
+func (x *promotedPlay) standby(s *story) {
+	owner, other := x.pair(s.before)
+	s.picket(owner, "node", "standby", owner)
+	x.runsOn(s, other)
+	s.picket(owner, "node", "online", owner)
+	x.returns(s, owner, false)
+	s.noFence()
+}
+
+// brokenReplication checks that a replica which has stopped replicating cannot be promoted until it is repaired.
+func (x *promotedPlay) brokenReplication(s *story) {
+	owner, other := x.pair(s.before)
+	s.on(other, "sh", "-c", x.stall)
+	x.written++
+	s.on(owner, "sh", "-c", "N="+strconv.Itoa(x.written)+"; "+x.write)
+	x.until(s, other+" leaves the in-sync set", func() bool {
+		out, err := s.Ask(s.ctx, owner, "status")
+		return err == nil && strings.Contains(out.Stdout, "BEHIND")
+	})
+	if out, err := s.Ask(s.ctx, owner, "group", "move", "store", "--to", other); err != nil || out.Code == 0 {
+		s.Errorf("a move to the broken replica was not refused: %v %s", err, out.Stdout)
+	}
+	s.on(other, "sh", "-c", x.resume)
+	x.replicates(s)
+	s.noFence()
 }

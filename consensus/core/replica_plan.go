@@ -187,3 +187,14 @@ func (p ReplicaPlan) Exclude(n ids.Node, why string, lacks int64) state.ReplicaS
 func (p ReplicaPlan) Include(n ids.Node, seen resources.View) state.ReplicaSet {
 	return state.ReplicaSet{Resource: p.id, Inc: p.state.Node(p.View.Self).Up, Epoch: seen.Epoch, Node: n, Complete: true, Version: seen.Version}
 }
+
+// OpenIncludes returns those of the given Includes of other nodes that the log would still accept, one for each node.
+func (p ReplicaPlan) OpenIncludes(sent []state.ReplicaSet) (open []state.ReplicaSet) {
+	for _, cmd := range sent {
+		if v := p.View; cmd.Epoch == v.Epoch && cmd.Version == v.Version && cmd.Node != v.Self && v.Node(cmd.Node).Name != "" &&
+			!slices.ContainsFunc(open, func(o state.ReplicaSet) bool { return o.Node == cmd.Node }) {
+			open = append(open, cmd)
+		}
+	}
+	return open
+}

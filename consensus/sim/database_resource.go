@@ -1,7 +1,6 @@
 package sim
 
 import (
-	"slices"
 	"time"
 
 	"github.com/picket-ha/picket/consensus/core"
@@ -139,7 +138,7 @@ func (p *process) promote(a core.Run) string {
 	m.endPrimary()
 	primary := m.becomePrimary(a.Request.Epoch, false)
 	for _, n := range plan.View.Nodes {
-		if n.Complete && n.Name != m.name || slices.Contains(p.keeper.unsettled, n.Name) {
+		if n.Complete && n.Name != m.name || p.keeper.isIncluding(n.Name) {
 			primary.standby(n.Name).awaited = true
 		}
 	}
@@ -155,7 +154,7 @@ func (p *process) demote() {
 		w.clients.switchover, w.clients.demotedBy = primary.epoch, p
 		for _, n := range plan.View.Nodes {
 			switch m := w.machine(n.Name); {
-			case slices.Contains(p.keeper.unsettled, n.Name):
+			case p.keeper.isIncluding(n.Name):
 				p.keeper.commit(plan.Exclude(n.Name, "the primary stopped while it was being added", 0), 0, func(bool) {})
 			case m == p.m || !n.Complete || !w.opt.Async:
 			case primary.reaches(m) && !m.db.copying && w.chance(80):

@@ -22,8 +22,8 @@ type keeper struct {
 	leaving bool
 	tokens  uint64
 	waiting map[uint64]func(ok bool)
-	// unsettled lists the nodes whose Include may still be committed.
-	unsettled []ids.Node
+	// unsettled lists the Includes that may still be committed.
+	unsettled []state.ReplicaSet
 }
 
 func (k *keeper) plan() core.ReplicaPlan {
@@ -118,16 +118,8 @@ func (k *keeper) commit(cmd state.Command, within time.Duration, done func(ok bo
 	k.tokens++
 	token, after := k.tokens, k.p.raft.st.Index
 	k.waiting[token] = done
-	if set, is := cmd.(state.ReplicaSet); is && set.Node != k.p.m.name {
-		if set.Complete && !slices.Contains(k.unsettled, set.Node) {
-			k.unsettled = append(k.unsettled, set.Node)
-		}
-		k.waiting[token] = func(ok bool) {
-			if ok {
-				k.unsettled = nil
-			}
-			done(ok)
-		}
+	if set, is := cmd.(state.ReplicaSet); is && set.Complete {
+		k.unsettled = k.plan().OpenIncludes(append(k.unsettled, set))
 	}
 	k.p.later(0, func() { k.p.step(core.ReplicaRequest{Token: token, Cmd: cmd, After: after}) })
 	k.p.later(within, func() {
@@ -136,6 +128,11 @@ func (k *keeper) commit(cmd state.Command, within time.Duration, done func(ok bo
 			k.answer(token, false)
 		}
 	})
+}
+
+// isIncluding reports whether an Include of a node may still be committed.
+func (k *keeper) isIncluding(n ids.Node) bool {
+	return slices.ContainsFunc(k.plan().OpenIncludes(k.unsettled), func(cmd state.ReplicaSet) bool { return cmd.Node == n })
 }
 
 func (k *keeper) answer(token uint64, ok bool) {

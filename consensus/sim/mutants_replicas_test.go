@@ -29,7 +29,7 @@ var replicaMutants = []mutant{
 	{"replicas: damaged data is given the cost of intact data", []change{
 		{"state/replicas.go", "c == nil || c.Is != CopyLost {\n		return b.Since", "c == nil || true {\n		return b.Since"}}, 1000, withReplicas},
 	{"replicas: a failed switchover is repeated", []change{
-		{"state/cmd_grant.go", "if c.knows(9) && g.Why.Code == reason.Moved &&", "if false && g.Why.Code == reason.Moved &&"}}, 1000, withReplicas},
+		{"state/cmd_grant.go", "case g.Why.Code == reason.Moved &&", "case false &&"}}, 1000, withReplicas},
 }
 
 // Each of these takes out a consequence of divergence.

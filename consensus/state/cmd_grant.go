@@ -87,9 +87,8 @@ func (cmd Grant) apply(c ctx) Result {
 	c.carryPrimaries(gc)
 	c.found(gc)
 	g = c.group(cmd.Group)
-	if c.knows(9) && g.Why.Code == reason.Moved && g.MoveTo != cmd.To.Node && promotesMore(nil, gc.Resources) {
-		// A node shows only after the demotion whether it can take over, so every further attempt would be another outage.
-		g.MoveTo, g.MoveTerm = "", Term{}
+	if c.knows(9) && promotesMore(nil, gc.Resources) {
+		c.noteFailedSwitchover(g, cmd.To.Node)
 	}
 	g.Owner = cmd.To
 	g.Epoch = ids.Epoch(c.index)
@@ -103,6 +102,17 @@ func (cmd Grant) apply(c ctx) Result {
 	g.Since = c.at
 	g.MonitorSeen, g.Restart, g.RestartAt = 0, "", 0
 	return Result{}
+}
+
+// noteFailedSwitchover cancels a move, or delays the next failback, if the group was released for another node than the one that
+// gets it. A replica shows only after the demotion whether it can take over, so every further attempt is another outage.
+func (c ctx) noteFailedSwitchover(g *Group, to ids.Node) {
+	switch target := ids.Node(g.Why.Get("node")); {
+	case g.Why.Code == reason.Moved && target != to && g.MoveTo == target:
+		g.MoveTo, g.MoveTerm = "", Term{}
+	case g.Why.Code == reason.Failback && target != to && c.s.Node(target) != nil:
+		c.delayFailback(g, target, 1)
+	}
 }
 
 func (cmd Grant) what() string {

@@ -25,7 +25,7 @@ func (c ctx) leaves(g *Group, why reason.Reason) {
 	if !c.knows(8) {
 		return
 	}
-	node, counts := g.Owner.Node, 1
+	counts := 1
 	switch why.Code {
 	case reason.CleanStop:
 		counts = 0
@@ -34,10 +34,16 @@ func (c ctx) leaves(g *Group, why reason.Reason) {
 	default:
 		return // somebody wants it so, or it follows another group
 	}
+	c.delayFailback(g, g.Owner.Node, counts)
+}
+
+// delayFailback doubles the time for which a node must be healthy before a group fails back to it. first is the count if
+// this is the first time.
+func (c ctx) delayFailback(g *Group, node ids.Node, first int) {
 	g.Left = slices.Clone(g.Left)
 	i, known := slices.BinarySearchFunc(g.Left, node, func(l Left, n ids.Node) int { return cmpString(string(l.Node), string(n)) })
 	if !known {
-		g.Left = slices.Insert(g.Left, i, Left{Node: node, Entry: c.index, Count: counts})
+		g.Left = slices.Insert(g.Left, i, Left{Node: node, Entry: c.index, Count: first})
 		return
 	}
 	g.Left[i].Count, g.Left[i].Entry = g.Left[i].Count+1, c.index

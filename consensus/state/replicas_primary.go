@@ -62,6 +62,9 @@ func (s *State) isUnexpected(g *Group, x *Replica, c *Copy) bool {
 	if !c.Primary || c.After != g.LastEpoch || c.Node == g.Owner.Node || s.Copy(x.Resource, c.Node) == nil {
 		return false
 	}
+	if gc := s.Config.Group(g.Name); gc == nil || !slices.Contains(gc.Nodes, c.Node) {
+		return false // A node that the group no longer lists does not report again.
+	}
 	return !s.IsCondemned(c.Node, c.Boot) || s.OpenFence(c.Node, c.Boot) != nil
 }
 

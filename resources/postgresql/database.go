@@ -32,6 +32,7 @@ type Database struct {
 	watches  map[ids.Node]*watch
 	serving  atomic.Pointer[serving]
 	settling *task[int64] // the first checkpoint after a promotion
+	failing  bool         // the newest monitor has failed
 
 	// Of a standby. following is the site at the last check, for Answer.
 	following atomic.Pointer[site]

@@ -316,6 +316,17 @@ func (s *site) timeline() (newest int64, ends map[int64]int64) {
 	return newest, ends
 }
 
+// timelineAt returns the timeline of the WAL before a position, given the result of site.timeline. pg_control would not do,
+// because a standby updates it only at restartpoints.
+func timelineAt(position, newest int64, ends map[int64]int64) int64 {
+	for timeline, end := range ends {
+		if position <= end {
+			newest = min(newest, timeline)
+		}
+	}
+	return newest
+}
+
 // room is the size of the file system of a directory, and how much of it is free.
 func room(dir string) (size, free int64) {
 	var st unix.Statfs_t

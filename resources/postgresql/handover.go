@@ -21,8 +21,9 @@ const askReceived = "received"
 const queriesFormat = 9
 
 // needsHandover reports whether the demotion that is about to begin is that of an asynchronous primary in working order.
+// After a failed monitor it is the beginning of a failover, which needs the standbys as they are.
 func (d *Database) needsHandover(v resources.View) bool {
-	return d.MaxLoss > 0 && v.Format >= queriesFormat && v.Owner == v.Self && d.rec.Epoch == v.Epoch &&
+	return d.MaxLoss > 0 && !d.failing && v.Format >= queriesFormat && v.Owner == v.Self && d.rec.Epoch == v.Epoch &&
 		(d.rec.HandingOver || d.rec.Promoted && d.inProduction())
 }
 

@@ -18,6 +18,7 @@ func (d *Database) Start(ctx context.Context, epoch ids.Epoch, _ bool) error {
 		return errors.New("a shadow cluster promotes nothing")
 	}
 	_ = d.Close()
+	d.failing = false
 	if err := d.load(ctx); err != nil {
 		return err
 	}
@@ -235,6 +236,14 @@ const knockEvery = 5 * time.Second
 
 // Monitor checks that the primary answers.
 func (d *Database) Monitor(ctx context.Context) error {
+	err := d.monitor(ctx)
+	if !errors.Is(err, resources.ErrNotAsked) {
+		d.failing = err != nil
+	}
+	return err
+}
+
+func (d *Database) monitor(ctx context.Context) error {
 	if d.data == "" || d.on.Shadow {
 		if err := d.load(ctx); err != nil {
 			return fmt.Errorf("%w: %w", resources.ErrNotAsked, err)

@@ -162,3 +162,12 @@ func TestUnreadableProcessTable(t *testing.T) {
 		}
 	}
 }
+
+func TestTimelineAt(t *testing.T) {
+	ends := map[int64]int64{1: 100, 3: 200}
+	for position, want := range map[int64]int64{50: 1, 100: 1, 101: 3, 200: 3, 201: 4} {
+		if got := timelineAt(position, 4, ends); got != want {
+			t.Errorf("timelineAt(%d) = %d, want %d", position, got, want)
+		}
+	}
+}

@@ -538,6 +538,24 @@ func TestSwitchoverLosesNothing(t *testing.T) {
 	}
 }
 
+// The stop of a primary that hangs is part of a failover, so it must leave the standby in the in-sync set.
+func TestHungAsynchronousPrimary(t *testing.T) {
+	p := newRunningPair(t, 16<<20)
+	if p == nil {
+		return
+	}
+	for _, x := range p.a.db.procs() {
+		p.must(unix.Kill(x.pid, unix.SIGSTOP))
+	}
+	if p.a.db.Monitor(p.ctx()) == nil {
+		t.Fatal("the monitor does not notice")
+	}
+	p.must(p.a.db.Stop(p.ctx()))
+	if !p.b.View().Node("b").Complete {
+		t.Error("the standby cannot take over")
+	}
+}
+
 // An empty mount point must not take a complete replica out of the in-sync set.
 func TestLateMount(t *testing.T) {
 	p := newRunningPair(t, 0)

@@ -127,8 +127,10 @@ func (d *Database) follow(ctx context.Context, v resources.View, st status) reso
 	}
 	c := d.attach(v, o, st, mute)
 	c.Score = cmp.Or(st.received, d.control.end)
-	if epoch := d.rec.Made[max(d.control.timeline, d.control.endTimeline)]; c.Score != 0 {
-		c.Position = state.Position{Epoch: epoch, Offset: c.Score} // The first timeline of a database has no epoch.
+	if c.Score != 0 {
+		newest, ends := d.timeline()
+		// The first timeline of a database has no epoch.
+		c.Position = state.Position{Epoch: d.rec.Made[timelineAt(c.Score, newest, ends)], Offset: c.Score}
 	}
 	return c
 }

@@ -42,8 +42,8 @@ type keeper struct {
 	seen   resources.View     // the newest for which it was woken
 	cancel context.CancelFunc // of a Tend under way
 	stops  int                // demotions that wait for their turn
-	// unsettled lists the nodes whose Include may still be committed.
-	unsettled []ids.Node
+	// unsettled lists the Includes whose outcome was not known when they returned.
+	unsettled []state.ReplicaSet
 }
 
 // made is a replica and what is known of it.

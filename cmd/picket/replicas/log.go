@@ -79,13 +79,7 @@ func (k *keeper) Exclude(ctx context.Context, n ids.Node, why string, lacks int6
 	if _, err := k.me(&s); err != nil {
 		return err
 	}
-	err := k.o.Commit(ctx, k.plan(&s, k.id).Exclude(n, why, lacks))
-	if err == nil { // The set has a new version, so the log refuses every Include that is still on its way.
-		k.mu.Lock()
-		k.unsettled = nil
-		k.mu.Unlock()
-	}
-	return err
+	return k.o.Commit(ctx, k.plan(&s, k.id).Exclude(n, why, lacks))
 }
 
 // Include puts a node into the set.
@@ -94,32 +88,27 @@ func (k *keeper) Include(ctx context.Context, n ids.Node, seen resources.View) e
 	if _, err := k.me(&s); err != nil {
 		return err
 	}
-	err := k.o.Commit(ctx, k.plan(&s, k.id).Include(n, seen))
-	k.setUnsettled(n, err != nil && n != seen.Self)
-	return err
-}
-
-func (k *keeper) setUnsettled(n ids.Node, unsettled bool) {
-	k.mu.Lock()
-	defer k.mu.Unlock()
-	k.unsettled = slices.DeleteFunc(k.unsettled, func(x ids.Node) bool { return x == n })
-	if unsettled {
-		k.unsettled = append(k.unsettled, n)
+	plan := k.plan(&s, k.id)
+	cmd := plan.Include(n, seen)
+	err := k.o.Commit(ctx, cmd)
+	if err != nil {
+		k.mu.Lock()
+		k.unsettled = plan.OpenIncludes(append(k.unsettled, cmd))
+		k.mu.Unlock()
 	}
+	return err
 }
 
 // cancelIncludes excludes every node whose Include may still be committed. Such an Include holds only for the primary that
 // asked for it, which was waiting for that node.
 func (k *keeper) cancelIncludes(ctx context.Context) (err error) {
+	s := k.o.Cluster.State()
+	plan := k.plan(&s, k.id)
 	k.mu.Lock()
-	nodes := slices.Clone(k.unsettled)
+	open := plan.OpenIncludes(k.unsettled)
 	k.mu.Unlock()
-	for _, n := range nodes {
-		if v := k.View(); v.Owner != v.Self || v.Node(n).Name == "" {
-			k.setUnsettled(n, false) // The log refuses that Include anyway.
-			continue
-		}
-		err = errors.Join(err, k.Exclude(ctx, n, "the primary stopped while it was being added", 0))
+	for _, cmd := range open {
+		err = errors.Join(err, k.Exclude(ctx, cmd.Node, "the primary stopped while it was being added", 0))
 	}
 	return err
 }

@@ -354,21 +354,56 @@ func TestRestartWaitsForTheOtherPrimary(t *testing.T) {
 func TestRestartCancelsInclude(t *testing.T) {
 	play(t, func(w *world) {
 		x, k := w.grant("n1"), w.r.keeper(data)
-		if err := k.Exclude(w.t.Context(), "n2", "not connected", 0); err != nil {
-			w.t.Fatal(err)
-		}
-		var late state.Command
-		commit := w.r.o.Commit
-		w.r.o.Commit = func(_ context.Context, cmd state.Command) error {
-			late, w.r.o.Commit = cmd, commit
-			return context.DeadlineExceeded
-		}
-		_ = k.Include(w.t.Context(), "n2", k.View())
+		late := w.includeTooSlowly("n2")
 		if err := x.Start(w.t.Context(), k.View().Epoch, false); err != nil {
 			w.t.Fatal(err)
 		}
 		if _, err := w.log.Propose(w.t.Context(), late); err == nil || k.View().Node("n2").Complete {
 			w.t.Errorf("the late %+v was committed", late)
+		}
+	})
+}
+
+func TestSlowIncludeDoesNotAffectLaterStop(t *testing.T) {
+	play(t, func(w *world) {
+		x, k := w.grant("n1"), w.r.keeper(data)
+		w.enter(w.includeTooSlowly("n2"))
+		if err := x.Stop(w.t.Context()); err != nil || !k.View().Node("n2").Complete {
+			w.t.Errorf("the demotion failed (%v), or removed a replica that was in sync", err)
+		}
+	})
+}
+
+// includeTooSlowly excludes a node and asks to include it again. It returns the Include, which has not been committed in time.
+func (w *world) includeTooSlowly(n ids.Node) (late state.Command) {
+	k := w.r.keeper(data)
+	if err := k.Exclude(w.t.Context(), n, "not connected", 0); err != nil {
+		w.t.Fatal(err)
+	}
+	synctest.Wait()
+	commit := w.r.o.Commit
+	w.r.o.Commit = func(_ context.Context, cmd state.Command) error {
+		late, w.r.o.Commit = cmd, commit
+		return context.DeadlineExceeded
+	}
+	_ = k.Include(w.t.Context(), n, k.View())
+	return late
+}
+
+// A node that the group no longer lists never reports again, so its last report must not block promotions.
+func TestUnlistedPrimaryBlocksNothing(t *testing.T) {
+	play(t, func(w *world) {
+		w.grant("n2")
+		w.enter(state.GroupManage{Group: "db", Unmanaged: true})
+		w.copy.with(func() { w.copy.primary = true })
+		w.did("")
+		if len(w.state().UnexpectedPrimaries()) != 1 {
+			w.t.Fatal("the primary on n1 is not reported")
+		}
+		w.conf.Groups[0].Nodes = w.conf.Groups[0].Nodes[1:]
+		w.apply()
+		if p := w.state().UnexpectedPrimaries(); len(p) > 0 {
+			w.t.Errorf("still reported: %+v", p)
 		}
 	})
 }

@@ -20,7 +20,7 @@ type clients struct {
 	// last is the time of the newest acknowledgement.
 	last time.Duration
 	// switchover is the epoch of a primary that was demoted in good order, and drained says that its release was
-	// committed. Until the next promotion, even asynchronous replication may then lose nothing.
+	// committed while its disk was intact. Until the next promotion, even asynchronous replication may then lose nothing.
 	switchover ids.Epoch
 	demotedBy  *process
 	drained    bool
@@ -86,7 +86,7 @@ func (w *World) checkReplicaEntry(old state.State, index uint64, cmd state.Comma
 	switch cmd := cmd.(type) {
 	case state.Released:
 		if cmd.Group == dataGroup && cmd.Epoch == w.clients.switchover && !old.IsCondemned(cmd.Inc.Node, cmd.Inc.Boot) &&
-			old.Node(cmd.Inc.Node).Session == w.clients.demotedBy.session {
+			old.Node(cmd.Inc.Node).Session == w.clients.demotedBy.session && w.clients.demotedBy.m.db.damage == "" {
 			w.stats.Switchovers++
 			w.clients.drained = true
 		}

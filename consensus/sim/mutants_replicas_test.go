@@ -1,7 +1,7 @@
 package sim
 
 // withReplicas is the pkg of mutants that TestReplicas must notice, in as many random worlds of each size as seeds says. No
-// scripted scenario counts for them.
+// scripted scenario counts for them. Those whose name says so are looked for with two nodes only.
 const withReplicas = "sim/../sim"
 
 // Each of these takes out a rule about replicas or about overruling a node.
@@ -10,9 +10,9 @@ var replicaMutants = []mutant{
 		{"state/replicas.go", "func (s *State) Lacks(g *GroupConfig, n ids.Node) (ids.Resource, *Behind) {", "func (s *State) Lacks(g *GroupConfig, n ids.Node) (ids.Resource, *Behind) {\n	if s.Group(g.Name).LastEpoch != 0 {\n		return \"\", nil\n	}"},
 		{"state/check_replicas.go", "(v []Violation) {\n	bad :=", "(v []Violation) {\n	if cmd != nil {\n		return nil\n	}\n	bad :="},
 		{"core/replica_plan.go", "if v := p.View; !v.Node(v.Self).Complete {", "if v := p.View; false {"}}, 100, withReplicas},
-	{"replicas: both nodes are overruled into the same term", []change{
+	{"replicas of two: both nodes are overruled into the same term", []change{
 		{"vote/overrule.go", "	return r * termsPerRange", "	return term + termsPerRange"}}, 1000, withReplicas},
-	{"replicas: an overrule is forgotten", []change{
+	{"replicas of two: an overrule is forgotten", []change{
 		{"core/voter_record.go", "	return v.st.Votes.Overruled\n", "	return \"\"\n"}}, 1000, withReplicas},
 	{"replicas: a node is promoted beside a reported primary", []change{
 		{"state/replicas_primary.go", "	if x.Version == 0 {", "	if true {"}}, 1000, withReplicas},
@@ -22,7 +22,7 @@ var replicaMutants = []mutant{
 		{"state/cmd_replica_set.go", "cmd.Node == cmd.Inc.Node && c.knows(9)", "false"}}, 1000, withReplicas},
 	{"replicas: a failover waits for every report", []change{
 		{"plan/place.go", "f.unserved(p.group).Unowned >= ReportPatience", "false"}}, 1000, withReplicas},
-	{"replicas: the vote is made unavailable without asking the other node", []change{
+	{"replicas of two: the vote is made unavailable without asking the other node", []change{
 		{"core/leader_vote.go", "		d.askPartner()\n		return\n", "		next = vote.Vote{Epoch: d.newEpoch()}\n"}}, 2000, withReplicas},
 	{"replicas: status recommends the replica that is known longest", []change{
 		{"plan/copies_loss.go", "f.compare(*best) > 0", "!f.behind.Rejoined && f.behind.Since > best.behind.Since"}}, 1000, withReplicas},

@@ -81,9 +81,13 @@ func (m mutant) run(n int, program string) (string, error) {
 			{"-test.run", "TestPairs$", "-from", fmt.Sprint(max(1, seed)), "-pairs", fmt.Sprint(m.seeds), "-stop", "1"},
 		}
 	case m.pkg == withReplicas:
-		tries = [][]string{{"-test.run", "TestReplicas", "-runs", fmt.Sprint(m.seeds), "-stop", "1"}}
+		test := "TestReplicas"
+		if strings.HasPrefix(m.name, "replicas of two") {
+			test += "/2-nodes"
+		}
+		tries = [][]string{{"-test.run", test, "-runs", fmt.Sprint(m.seeds), "-stop", "1"}}
 		if seed != 0 {
-			tries = slices.Insert(tries, 0, []string{"-test.run", "TestReplicas", "-from", fmt.Sprint(seed), "-runs", "1"})
+			tries = slices.Insert(tries, 0, []string{"-test.run", test, "-from", fmt.Sprint(seed), "-runs", "1"})
 		}
 	case m.pkg == diverged:
 		tries = [][]string{{"-test.run", "TestDivergence"}}

@@ -65,6 +65,6 @@ func NewTrust(o *TrustOptions, calls cluster.Calls) *Trust {
 		Votes:       &Votes{TrustOptions: o, cert: cert},
 	}
 	calls.On(callKeys, t.Keys.answer)
-	calls.On(callKnown, t.Votes.answer)
+	calls.On(CallKnown, t.Votes.answer)
 	return t
 }

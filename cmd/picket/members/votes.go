@@ -14,8 +14,9 @@ import (
 	"github.com/picket-ha/picket/consensus/reason"
 )
 
-// callKnown asks a node what it remembers of the store of the one that asks.
-const callKnown = "known"
+// CallKnown asks a node what it remembers of the store of the one that asks. It is also answered for a node that has
+// been shut out because its store is old, which could not learn that otherwise.
+const CallKnown = "known"
 
 // knownTimeout is how long that waits for an answer.
 const knownTimeout = time.Second
@@ -145,7 +146,7 @@ func (r *Votes) ask(ctx context.Context, voters []ids.Node) (ok int, behind *rea
 	for _, v := range voters {
 		go func() {
 			var a StoreMemory
-			b, err := r.CallIdempotent(ctx, v, callKnown, body)
+			b, err := r.CallIdempotent(ctx, v, CallKnown, body)
 			if err != nil || json.Unmarshal(b, &a) != nil {
 				answers <- nil
 				return

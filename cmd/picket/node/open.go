@@ -44,6 +44,8 @@ func (n *Node) openMesh() error {
 		Logger:      n.log,
 		LinkUp:      n.ranks.Rank,
 		Admitted:    n.admitted,
+		MayAsk:      n.peers.Admits,
+		AskMethod:   members.CallKnown,
 		Known:       n.peers.Knows,
 		ListenLater: true,
 		OnStranger:  func(at netip.AddrPort) { n.strangers.Heard(at.Addr(), "TCP") },

@@ -12,6 +12,7 @@ import (
 
 	"github.com/picket-ha/picket/cmd/picket/control"
 	"github.com/picket-ha/picket/consensus/state"
+	"github.com/picket-ha/picket/heartbeat"
 )
 
 // image is the content of a state directory, as a snapshot of its disk has it.
@@ -126,6 +127,32 @@ func TestRevertedDisk(t *testing.T) {
 			y.settled(3)
 		})
 	}
+}
+
+// On a slow machine the others shut a node out, because of its heartbeats, before it has asked them about its store.
+func TestShutOutNodeLearnsWhy(t *testing.T) {
+	t.Parallel()
+	y := newYard(t, 3)
+	y.formed("prod")
+	c := y.boxes[2]
+	c.crash()
+	old := c.image()
+	c.start()
+	y.settled(3)
+	start := c.running().raft.StartCounter()
+	for _, b := range y.boxes[:2] {
+		eventually(t, patience, "the others remember", func() bool { return known(b.running(), "node3").Start == start })
+	}
+	c.crash()
+	for _, b := range y.boxes[:2] {
+		stores := b.running().stores
+		stores.mu.Lock()
+		stores.behind["node3"] = heartbeat.Beat{}
+		stores.mu.Unlock()
+	}
+	c.revert(old)
+	c.start()
+	eventually(t, patience, "it says why", func() bool { return c.condition("STORE_SET_BACK") != "" })
 }
 
 // TestVotesAfterBlackout: after a loss of power nodes ask each other before they vote; one that does not come

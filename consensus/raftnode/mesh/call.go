@@ -149,7 +149,8 @@ func ServeCalls(m *Mesh, h Handler) (*Server, error) {
 			http.Error(w, "not a picket call", http.StatusNotFound)
 			return
 		}
-		if !m.admits(conn.peer) || !m.trusts(conn) { // it was when it connected
+		asks := method == m.o.AskMethod && m.mayConnect(conn.peer, conn.key)
+		if !asks && (!m.admits(conn.peer) || !m.trusts(conn)) { // it was when it connected
 			conn.kill()
 			return
 		}

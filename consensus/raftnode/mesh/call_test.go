@@ -85,3 +85,47 @@ func TestCallsAfterLostConnections(t *testing.T) {
 		}
 	})
 }
+
+// A node that is shut out can ask why, and nothing else.
+func TestShutOutNodeMayAsk(t *testing.T) {
+	withNetwork(t, func(t *testing.T, network *memnet.Network) {
+		l := newLab(t, network, func(o *Options) {
+			if o.Self == "node2" {
+				o.Admitted = func(ids.Node, string) bool { return false }
+				o.MayAsk, o.AskMethod = func(ids.Node, string) bool { return true }, "why"
+			}
+		})
+		a, b := l.peers["node1"], l.peers["node2"]
+		srv, err := ServeCalls(b.Mesh, func(context.Context, ids.Node, string, []byte) ([]byte, error) { return []byte("because"), nil })
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer srv.Close()
+		c := NewCaller(a.Mesh)
+		defer c.Close()
+		if out, err := c.Call(t.Context(), "node2", "why", nil); err != nil || string(out) != "because" {
+			t.Errorf("the permitted call returned %q, %v", out, err)
+		}
+		if out, err := c.Call(t.Context(), "node2", "other", nil); err == nil {
+			t.Errorf("another call returned %q", out)
+		}
+		raft, err := b.Accept(ALPNRaft)
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer raft.Close()
+		go func() {
+			if conn, err := raft.Accept(); err == nil {
+				_, _ = conn.Write([]byte{1})
+			}
+		}()
+		conn, err := a.Dial(t.Context(), "node2", ALPNRaft)
+		if err == nil { // With TLS 1.3 a client learns of a refusal when it reads.
+			defer conn.Close()
+			_, err = conn.Read(make([]byte, 1))
+		}
+		if err == nil {
+			t.Error("a Raft connection was accepted")
+		}
+	})
+}

@@ -4,6 +4,7 @@ import (
 	"context"
 	"crypto/tls"
 	"errors"
+	"fmt"
 	"net"
 	"net/netip"
 	"sync"
@@ -236,6 +237,9 @@ func (m *Mesh) handshake(ctx context.Context, c *Conn, turns chan struct{}) erro
 			return err
 		}
 		c.peer, c.key = peer, pki.KeyHash(cs.PeerCertificates[0])
+		if c.alpn != ALPNCall && !m.trusts(c) {
+			return fmt.Errorf("%s: %w", peer, ErrNotAdmitted)
+		}
 	}
 	return m.register(c)
 }

@@ -113,7 +113,12 @@ type proof struct {
 
 func (m *Mesh) prove(id *pki.Identity) {
 	id = id.Knowing(m.o.Known)
-	m.proof.Store(&proof{id, id.ServerConfig([]string{ALPNRaft, ALPNCall}, []string{ALPNJoin}, m.o.Admitted)})
+	m.proof.Store(&proof{id, id.ServerConfig([]string{ALPNRaft, ALPNCall}, []string{ALPNJoin}, m.mayConnect)})
+}
+
+// mayConnect reports whether an inbound handshake of a node may complete.
+func (m *Mesh) mayConnect(n ids.Node, key string) bool {
+	return m.o.Admitted == nil || m.o.Admitted(n, key) || m.o.MayAsk != nil && m.o.MayAsk(n, key)
 }
 
 // SetIdentity takes over a renewed certificate: handshakes from now on show it, connections live on.

@@ -71,6 +71,10 @@ type Options struct {
 	// (pki.KeyHash; "" where only the name is known yet). Asked at each handshake, inbound and outbound.
 	// nil admits every holder of a certificate of the cluster.
 	Admitted func(n ids.Node, keyHash string) bool
+	// MayAsk says whether a node that Admitted refuses may still call AskMethod, by which it learns why. It gets no other
+	// call and no Raft connection. Optional.
+	MayAsk    func(n ids.Node, keyHash string) bool
+	AskMethod string
 	// Known says whose certificate counts whichever CA signed it (pki.Identity.Knowing). Optional.
 	Known pki.Known
 

@@ -10,8 +10,9 @@ var replicaMutants = []mutant{
 		{"state/replicas.go", "func (s *State) Lacks(g *GroupConfig, n ids.Node) (ids.Resource, *Behind) {", "func (s *State) Lacks(g *GroupConfig, n ids.Node) (ids.Resource, *Behind) {\n	if s.Group(g.Name).LastEpoch != 0 {\n		return \"\", nil\n	}"},
 		{"state/check_replicas.go", "(v []Violation) {\n	bad :=", "(v []Violation) {\n	if cmd != nil {\n		return nil\n	}\n	bad :="},
 		{"core/replica_plan.go", "if v := p.View; !v.Node(v.Self).Complete {", "if v := p.View; false {"}}, 100, withReplicas},
-	{"replicas of two: both nodes are overruled into the same term", []change{
-		{"vote/overrule.go", "	return r * termsPerRange", "	return term + termsPerRange"}}, 1000, withReplicas},
+	// Two overrules from the same term are too rare in random worlds. The model of the witness vote finds them.
+	{"overrule: both nodes go to the same term", []change{
+		{"vote/overrule.go", "	return r * termsPerRange", "	return term + termsPerRange"}}, 0, "vote"},
 	{"replicas of two: an overrule is forgotten", []change{
 		{"core/voter_record.go", "	return v.st.Votes.Overruled\n", "	return \"\"\n"}}, 1000, withReplicas},
 	{"replicas: a node is promoted beside a reported primary", []change{

@@ -27,6 +27,13 @@ var noticed = map[string]uint64{
 	"nobody else must agree that a node is lost":                   27,
 	"a shot may go although its fence is closed":                   23,
 	"a daemon that is just back gets no grace":                     99,
+
+	"replicas: an owner cannot return to the in-sync set":                         116,
+	"replicas: a failover waits for every report":                                 217,
+	"replicas: a node is promoted beside a reported primary":                      64,
+	"replicas: status recommends the replica that is known longest":               300,
+	"replicas of two: an overrule is forgotten":                                   268,
+	"replicas of two: the vote is made unavailable without asking the other node": 135,
 }
 
 // TestMutants takes one safety rule after the other out of the product and demands that the seeds or

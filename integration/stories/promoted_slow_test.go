@@ -42,29 +42,33 @@ func TestPromotedPAF(t *testing.T) {
 }
 
 func TestPromotedMariaDB(t *testing.T) {
-	const sql = "mariadb --no-defaults -S /srv/socket -uroot -Nse "
+	const home = "/var/lib/misc" // The lab needs a directory that exists on this computer.
+	const sql = "mariadb --no-defaults -S /var/lib/misc/socket -uroot -Nse "
 	playPromoted(t, promotable{
 		needs: []string{"/usr/lib/ocf/resource.d/heartbeat/mariadb", "/usr/sbin/mariadbd", "/usr/bin/mariadb", "/usr/bin/bc"},
-		entry: "ocf: heartbeat:mariadb, params: {binary: /usr/sbin/mariadbd, client_binary: /usr/bin/mariadb, config: /srv/my.cnf, " +
-			"datadir: /srv/data, user: root, group: root, log: /srv/log, pid: /srv/pid, socket: /srv/socket, " +
-			"node_list: node1 node2, replication_user: repl, replication_passwd: secret}",
-		own: "/srv",
+		entry: "ocf: heartbeat:mariadb, params: {binary: /usr/sbin/mariadbd, client_binary: /usr/bin/mariadb, config: /var/lib/misc/my.cnf, " +
+			"datadir: /var/lib/misc/data, user: root, group: root, log: /var/lib/misc/log, pid: /var/lib/misc/pid, socket: /var/lib/misc/socket, " +
+			"node_list: node1 node2, replication_user: repl, replication_passwd: {file: /etc/picket/replication_passwd}}",
+		own: home,
 		prepare: func(node string) string {
-			return `printf '%s\n' '[mysqld]' user=root server-id=` + node[len("node"):] + ` log-bin=binlog relay-log=relay log-slave-updates \
-					read-only skip-name-resolve tmpdir=/srv innodb-log-file-size=4M innodb-buffer-pool-size=16M >/srv/my.cnf
+			return `(umask 077; echo secret >/etc/picket/replication_passwd)
+				printf '%s\n' '[mysqld]' user=root server-id=` + node[len("node"):] + ` log-bin=binlog relay-log=relay log-slave-updates \
+					read-only skip-name-resolve tmpdir=/var/lib/misc innodb-log-file-size=4M innodb-buffer-pool-size=16M >/var/lib/misc/my.cnf
 				echo "FLUSH PRIVILEGES;
 					CREATE USER repl@'%' IDENTIFIED BY 'secret', repl@localhost IDENTIFIED BY 'secret';
 					GRANT SUPER, READ_ONLY ADMIN, REPLICATION SLAVE, BINLOG MONITOR, SLAVE MONITOR, PROCESS, RELOAD ON *.* TO repl@'%', repl@localhost;
 					CREATE DATABASE app;
-					CREATE TABLE app.t (n INT PRIMARY KEY);" >/srv/users.sql
-				mariadb-install-db --defaults-file=/srv/my.cnf --datadir=/srv/data --skip-log-bin --skip-test-db \
-					--auth-root-authentication-method=normal --extra-file=/srv/users.sql`
+					CREATE TABLE app.t (n INT PRIMARY KEY);" >/var/lib/misc/users.sql
+				mariadb-install-db --defaults-file=/var/lib/misc/my.cnf --datadir=/var/lib/misc/data --skip-log-bin --skip-test-db \
+					--auth-root-authentication-method=normal --extra-file=/var/lib/misc/users.sql`
 		},
 		primary: sql + "'SELECT @@read_only' | grep -qx 0",
 		write:   sql + `"INSERT INTO app.t VALUES ($N)"`,
 		read:    sql + "'SELECT MAX(n) FROM app.t'",
-		kill:    "kill -9 $(cat /srv/pid)",
+		kill:    "kill -9 $(cat /var/lib/misc/pid)",
 		stall:   sql + "'STOP SLAVE'",
 		resume:  sql + "'START SLAVE'",
+
+		mayRestart: true,
 	})
 }

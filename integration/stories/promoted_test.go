@@ -34,6 +34,8 @@ type promotable struct {
 	kill, restart string
 	// stall stops the replication on a replica, and resume starts it again. They are empty if picket cannot notice that.
 	stall, resume string
+	// mayRestart says that the agent also fails the replica when the primary dies, so that either node may be promoted.
+	mayRestart bool
 	// lossless says that a write which was acknowledged is on the other node.
 	lossless bool
 }
@@ -273,6 +275,15 @@ func (x *promotedPlay) killedService(s *story) { x.losesService(s, x.kill) }
 func (x *promotedPlay) losesService(s *story, script string) {
 	owner, other := x.pair(s.before)
 	s.on(owner, "sh", "-c", script)
+	if x.mayRestart {
+		x.until(s, "a server is the primary again", func() bool {
+			if x.does(s.ctx, s, owner, x.primary) {
+				owner, other = other, owner
+				return true
+			}
+			return x.does(s.ctx, s, other, x.primary)
+		})
+	}
 	x.runsOn(s, other)
 	s.picket(other, "group", "cleanup", "store")
 	x.returns(s, owner, !x.demotes)

@@ -165,8 +165,12 @@ func (r *runner) send(cmd *cobra.Command, op control.Operation) (control.Answer,
 		op.Typed = false
 		a, err = r.client().Operate(ctx, op)
 	}
+	const who = "the daemon of this node, or the leader,"
 	if err != nil {
-		return a, operate.OfOlder(err, op, "the daemon of this node, or the leader,")
+		return a, operate.OfOlder(err, op, who)
+	}
+	if err := operate.CheckFinalized(a, op, who); err != nil {
+		return a, err
 	}
 	for _, w := range a.Warnings {
 		r.warn(w)

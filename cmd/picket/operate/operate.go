@@ -144,8 +144,10 @@ func (r *Operations) operateNow(ctx context.Context, op control.Operation) (cont
 		}
 	}
 	var a control.Answer
-	err = json.Unmarshal(out, &a)
-	return noteUnexamined(op, a, leader), err
+	if err := json.Unmarshal(out, &a); err != nil {
+		return a, err
+	}
+	return noteUnexamined(op, a, leader), CheckFinalized(a, op, string(leader)+", which leads,")
 }
 
 // fromOtherNode carries out an operation that another node passed on.

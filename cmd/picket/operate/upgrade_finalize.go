@@ -3,14 +3,17 @@ package operate
 import (
 	"context"
 	"fmt"
+	"strings"
 
 	"github.com/picket-ha/picket/cmd/picket/control"
 	"github.com/picket-ha/picket/consensus/reason"
 	"github.com/picket-ha/picket/consensus/state"
 )
 
+const finalizeKind = "upgrade-finalize"
+
 var upgradeFinalize = Verb{
-	Kind: "upgrade-finalize",
+	Kind: finalizeKind,
 	Line: &Line{
 		Parent: "upgrade",
 		Use:    "finalize",
@@ -24,10 +27,30 @@ nothing where there is no upgrade to end.`,
 	Run: finalize,
 }
 
+// The answer if there is nothing to do. picket 0.2.0 does not add the note.
+const (
+	nothingToFinalize = "nothing to do: no upgrade is open"
+	formatNote        = " (the log has format %d)"
+)
+
+// CheckFinalized returns a refusal if an answer to upgrade finalize comes from an older daemon, which has found nothing to do
+// because it does not know the format of this program. who names that daemon.
+func CheckFinalized(a control.Answer, op control.Operation, who string) error {
+	note, ok := strings.CutPrefix(a.Text, nothingToFinalize)
+	if op.Kind != finalizeKind || !ok {
+		return nil
+	}
+	var format int
+	if _, err := fmt.Sscanf(note, formatNote, &format); err == nil && format >= state.Format {
+		return nil
+	}
+	return control.Refused(string(reason.RefusedOlder), who+" runs an older picket, so the upgrade cannot be finalized yet", upgradeFirst)
+}
+
 func finalize(ctx context.Context, r *Operations, op control.Operation) (control.Answer, error) {
 	s := r.State()
 	if s.Knows(state.Format) {
-		return control.Answer{Text: "nothing to do: no upgrade is open"}, nil
+		return control.Answer{Text: fmt.Sprintf(nothingToFinalize+formatNote, state.Format)}, nil
 	}
 	if older := s.Older(state.Format); older != "" {
 		return control.Answer{}, control.Refused(string(reason.RefusedOlder), "not every node has the new version: "+older,

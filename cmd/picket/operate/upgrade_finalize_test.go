@@ -94,3 +94,17 @@ func TestWithFormat(t *testing.T) {
 		}
 	}
 }
+
+func TestCheckFinalized(t *testing.T) {
+	op := control.Operation{Kind: finalizeKind}
+	for text, refused := range map[string]bool{
+		nothingToFinalize: true,
+		fmt.Sprintf(nothingToFinalize+formatNote, state.Format-1): true,
+		fmt.Sprintf(nothingToFinalize+formatNote, state.Format):   false,
+		"the upgrade is final": false,
+	} {
+		if err := CheckFinalized(control.Answer{Text: text}, op, "node1"); (err != nil) != refused {
+			t.Errorf("%q: %v", text, err)
+		}
+	}
+}

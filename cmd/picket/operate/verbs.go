@@ -124,9 +124,10 @@ func OfOlder(err error, op control.Operation, who string) error {
 		e.Text != fmt.Sprintf(notKnown, op.Kind) && e.Text != fmt.Sprintf(notRun, op.Kind) {
 		return err
 	}
-	return control.Refused(string(reason.RefusedOlder), who+" runs an older picket, which does not know this command",
-		"upgrade every node first (picket status shows their versions): install the new picket there, then picket reload")
+	return control.Refused(string(reason.RefusedOlder), who+" runs an older picket, which does not know this command", upgradeFirst)
 }
+
+const upgradeFirst = "upgrade every node first (picket status shows their versions): install the new picket there, then picket reload"
 
 // What every version answers to an operation that it does not know: on its socket, and as the leader.
 const (

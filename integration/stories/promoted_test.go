@@ -324,10 +324,7 @@ func (x *promotedPlay) brokenReplication(s *story) {
 	s.on(other, "sh", "-c", x.stall)
 	x.written++
 	s.on(owner, "sh", "-c", "N="+strconv.Itoa(x.written)+"; "+x.write)
-	x.until(s, other+" leaves the in-sync set", func() bool {
-		out, err := s.Ask(s.ctx, owner, "status")
-		return err == nil && strings.Contains(out.Stdout, "BEHIND")
-	})
+	x.until(s, other+" leaves the in-sync set", func() bool { return strings.Contains(s.told(), "COPY_BEHIND") })
 	if out, err := s.Ask(s.ctx, owner, "group", "move", "store", "--to", other); err != nil || out.Code == 0 {
 		s.Errorf("a move to the broken replica was not refused: %v %s", err, out.Stdout)
 	}

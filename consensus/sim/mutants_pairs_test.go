@@ -14,7 +14,8 @@ var pairMutants = []mutant{
 	{"of two: a log that ends before its own claim has the vote", []change{
 		{"vote/vote.go", "&& last >= n.Claim.Entry", "&& true"}}, 1, inPairs},
 	{"of two: an old offer stays", []change{
-		{"core/leader_vote.go", "if d.vote != o.from && o.from.Epoch != 0 {", "if false {"}}, 1, inPairs},
+		{"core/leader_vote.go", "if d.vote != o.from && o.from.Epoch != 0 {", "if false {"},
+		{"core/voter_record.go", "if slices.Contains(next.Retired, x) {", "if false {"}}, 1, inPairs},
 	{"of two: a vote that is free is replaced in one step", []change{
 		{"core/leader_vote.go", "if d.vote.Place != vote.Nowhere && !d.voter.holds(d.vote) {", "if false {"}}, 400, inPairs},
 	{"of two: who had one vote has the next", []change{

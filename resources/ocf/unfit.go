@@ -51,9 +51,7 @@ func untested(o state.OCFResource) string {
 	case "SAPHana", "SAPHanaController":
 		return warning + ", and HANA's srHook cannot reach picket, so a secondary that has just lost sync may be promoted"
 	case "mysql":
-		return "has been tested only in part, and a replica that is down during a promotion may skip writes unnoticed"
-	case "mariadb":
-		return "has been tested only in part: on two servers without a cluster, and not with broken replication"
+		return "has been tested with MariaDB only, and a replica that is down during a promotion may skip writes unnoticed"
 	case "db2", "SAPInstance", "conntrackd", "rabbitmq-server-ha", "ovndb-servers", "sg_persist", "mpathpersist":
 		return warning
 	}

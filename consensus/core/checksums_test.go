@@ -26,7 +26,9 @@ func checksumBench(t *testing.T, s state.State) *bench {
 	return b
 }
 
-func upgraded(t *testing.T) state.State { return cluster(t, "up n2 boot=b newest", "up n3 boot=c newest") }
+func upgraded(t *testing.T) state.State {
+	return cluster(t, "up n2 boot=b newest", "up n3 boot=c newest")
+}
 
 func TestChecksumsCostNothingAtRest(t *testing.T) {
 	b := checksumBench(t, upgraded(t))

@@ -32,6 +32,8 @@ var noticed = map[string]uint64{
 	"replicas: a failover waits for every report":                                 217,
 	"replicas: a node is promoted beside a reported primary":                      64,
 	"replicas: status recommends the replica that is known longest":               300,
+	"replicas: a group is released before a lagging standby has left the set":     257,
+	"replicas: a failed switchover is repeated":                                   442,
 	"replicas of two: an overrule is forgotten":                                   268,
 	"replicas of two: the vote is made unavailable without asking the other node": 135,
 }

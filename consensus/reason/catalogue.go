@@ -575,7 +575,7 @@ var catalogue = sorted([]Entry{
 		PrimaryByHand,
 		Warning,
 		"{resource} is a primary on {node}, which does not own {group}: when picket manages it again, it is demoted, and writes that only {node} has are lost",
-		"let the other replicas catch up, and demote {resource} on {node} by hand before picket manages it again",
+		"let the other replicas catch up, and demote {resource} on {node} by hand before you end unmanaged mode or maintenance",
 	},
 	{
 		WaitsForNewer,

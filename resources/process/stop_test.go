@@ -180,6 +180,10 @@ func TestStatusMustDenyAServiceThatItReported(t *testing.T) {
 			"stopped and cannot tell": {NoAnswer, nil, true},
 		} {
 			h := host(t, Options{Dir: t.TempDir(), Space: "reported", NoCgroup: true})
+			// A real process would stop virtual time, so the call of Look is made to wait behind another one.
+			lane, done := h.lane(Job{Resource: "script:/etc/init.d/db"})
+			lane <- struct{}{}
+			done()
 			says := Runs
 			for attempt := range 2 {
 				ctx, cancel := context.WithTimeout(t.Context(), time.Minute)

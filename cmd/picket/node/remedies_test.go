@@ -65,7 +65,7 @@ var judged = map[string][]reason.Code{
 		reason.WatchdogDrill, reason.WatchdogDrillFailed, reason.WatchdogDrillVoid, reason.WatchdogDrilled,
 		reason.WatchdogFailed, reason.WatchdogMissing, reason.WatchdogUnarmed, reason.WatchdogUndrilled,
 		reason.WatchdogUnverified, reason.WithElsewhere, reason.WithNowhere,
-		reason.WitnessFails, reason.OtherWentOn, reason.VoteUnbelieved,
+		reason.WitnessFails, reason.OtherWentOn, reason.VoteUnbelieved, reason.PrimaryElsewhere,
 	},
 	// Each of them is in machineCommands.
 	"commands of the machine": {
@@ -73,7 +73,7 @@ var judged = map[string][]reason.Code{
 		reason.DiskReadOnly, reason.LeaveMajority, reason.LinkDown, reason.LinkDuplicate, reason.LinkMTU,
 		reason.LinkNoNIC, reason.LinkNoRoute, reason.LogStands, reason.LostDaemon, reason.MajorityLeaves, reason.NetworkHangs,
 		reason.NicGone, reason.NoRoom, reason.NodeLeft, reason.NodeNotUp, reason.NodeSlept, reason.SecondCopy,
-		reason.VoterDown, reason.WatchdogNotFed, reason.WatchdogSystemd, reason.WokeLate,
+		reason.VoterDown, reason.WatchdogNotFed, reason.WatchdogSystemd, reason.WokeLate, reason.StateDiverged,
 	},
 	"words, which stop nothing that serves": {
 		reason.AddedFailed, reason.CannotStartThere, reason.CarrierWaits, reason.CatchingUp,
@@ -91,6 +91,7 @@ var judged = map[string][]reason.Code{
 		reason.ShadowNowhere, reason.ShadowReset, reason.ShadowTwice, reason.StopFailed, reason.StopLasts,
 		reason.StopTooLong, reason.WaitsForLapse, reason.WatchdogCloses, reason.WatchdogSoft,
 		reason.WatchdogVirtual, reason.VoteSpent, reason.VoteWaits, reason.GoesOnAlone, reason.AloneByWord,
+		reason.NodeOverruled, reason.PrimaryByHand,
 	},
 }
 

@@ -159,6 +159,12 @@ func (p *process) reportByCall(a core.ReportByCall) {
 	}
 	w.stats.Calls++
 	w.tcp(p.m, w.machine(a.To), func(q *process) {
-		q.write(func() { q.raft.propose(e.Cmd, func(bool, bool) { q.raft.replicate() }) })
+		q.write(func() {
+			q.raft.propose(e.Cmd, func(bool, bool) {
+				if q.raft.role == leading {
+					q.raft.replicate()
+				}
+			})
+		})
 	})
 }

@@ -12,6 +12,7 @@ import (
 	"os"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strconv"
 	"strings"
 	"testing"
@@ -124,6 +125,11 @@ func TestDRBD(t *testing.T) {
 			primary, _ = s.whole()
 			s.nothingMissing(primary)
 			s.alike(primary)
+			if story.name == "held" { // A node that hears of its own fence resets itself if it is quicker than its BMC.
+				before = slices.DeleteFunc(s.resets(), func(line string) bool {
+					return !slices.Contains(before, line) && !strings.Contains(line, "has been condemned")
+				})
+			}
 			if story.name != "island" { // a primary that is cut off cannot unmount what is suspended
 				s.nobodyResetItself(before)
 			}

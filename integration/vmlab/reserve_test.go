@@ -183,8 +183,15 @@ func TestReservedDisk(t *testing.T) {
 	if err := one.Resume(); err != nil {
 		t.Fatal(err)
 	}
-	for range 3 {
-		refused(one, "the old owner")
+	// When the disk refuses the journal of the old owner, the kernel notes an error for the device's page cache. One later
+	// direct write returns that error without reaching the disk, so it shows nothing.
+	for refusals, writes := 0, 0; refusals < 3; writes++ {
+		switch got := raw(one); {
+		case strings.Contains(got, "Invalid exchange"):
+			refusals++
+		case !strings.Contains(got, "Input/output error") || writes-refusals >= 3:
+			t.Fatalf("the old owner writes to the disk: %s", got)
+		}
 	}
 	await(t, ctx, two, formLimit, "node1 has given up what it had", func(cluster.Status) bool {
 		a, err := one.Do(ctx, proto.Order{Look: true})

@@ -150,10 +150,14 @@ func TestLimitsDocument(t *testing.T) {
 	}
 	_, limits, _ := strings.Cut(strings.Join(strings.Fields(string(b)), " "), "## Limits")
 	for _, want := range []string{
-		fmt.Sprintf("body %d MiB + %d KiB", MaxBody>>20, MaxBody>>10&1023), fmt.Sprintf("a cluster file of %d MiB", state.MaxConfigSource>>20),
-		fmt.Sprintf("reason %d bytes", MaxReason), fmt.Sprintf("asked for %d bytes", MaxSubject),
-		fmt.Sprintf("%d requests under way", MaxRequests), fmt.Sprintf("%d event streams that follow", MaxFollowers),
-		fmt.Sprintf("beyond %d of one user, or %d of all but root", MaxConns, MaxOthers),
+		fmt.Sprintf("Request body | %d MiB + %d KiB", MaxBody>>20, MaxBody>>10&1023),
+		fmt.Sprintf("configuration of %d MiB", state.MaxConfigSource>>20),
+		fmt.Sprintf("`reason` | %d bytes", MaxReason),
+		fmt.Sprintf("name in a request | %d bytes", MaxSubject),
+		fmt.Sprintf("requests per user | %d |", MaxRequests),
+		fmt.Sprintf("`follow=1` per user | %d |", MaxFollowers),
+		fmt.Sprintf("Connections per user | %d |", MaxConns),
+		fmt.Sprintf("other than root | %d |", MaxOthers),
 	} {
 		if !strings.Contains(limits, want) {
 			t.Errorf("README.md does not say %q", want)

@@ -65,11 +65,10 @@ install: build ## install programs, unit, group, man pages, completions, docs un
 	$(COMPLETION) fish > $(DESTDIR)$(SHARE)/fish/vendor_completions.d/picket.fish
 	@# The page in Cockpit, where that is installed: it finds packages by their directory.
 	install -D -m 0644 -t $(DESTDIR)$(SHARE)/cockpit/picket $(filter-out %/web.js %/elsewhere.js %/worker.js,$(wildcard cmd/picket/web/page/*.js)) cmd/picket/web/page/{style.css,cockpit/*}
-	@# Messages name pages as docs/fencing.md: here they are found by that name.
-	install -d $(DESTDIR)$(SHARE)/doc/picket/{docs/evidence,examples}
-	install -m 0644 README.md CHANGELOG.md SECURITY.md LICENSE $(DESTDIR)$(SHARE)/doc/picket
-	install -m 0644 docs/*.md $(DESTDIR)$(SHARE)/doc/picket/docs
-	install -m 0644 docs/evidence/*.md $(DESTDIR)$(SHARE)/doc/picket/docs/evidence
+	@# Messages refer to pages by their path in the repository, so the manual keeps its directory layout.
+	install -d $(DESTDIR)$(SHARE)/doc/picket/examples
+	install -m 0644 README.md CHANGELOG.md CONTRIBUTING.md SECURITY.md LICENSE $(DESTDIR)$(SHARE)/doc/picket
+	find docs -type f -print0 | xargs -0 -I {} install -D -m 0644 {} $(DESTDIR)$(SHARE)/doc/picket/{}
 	install -m 0644 examples/* $(DESTDIR)$(SHARE)/doc/picket/examples
 	install -D -m 0644 cmd/picket/control/README.md $(DESTDIR)$(SHARE)/doc/picket/cmd/picket/control/README.md
 	install -D -m 0644 -t $(DESTDIR)$(SHARE)/doc/picket/consensus consensus/DESIGN.md

@@ -22,23 +22,23 @@ type failure struct {
 }
 
 const (
-	witnessFails = "the witness"
-	siteFails    = "the site's power"
+	witnessFails = "witness"
+	siteFails    = "site power"
 	// siteDark is for how long that lasts.
 	siteDark = 20 * time.Second
 )
 
 var failures = []failure{
-	{"the owner", func(w *World, broken bool) { w.machines[0].die(broken) }},
-	{"the standby", func(w *World, broken bool) { w.machines[1].die(broken) }},
-	{"the owner's BMC", func(w *World, broken bool) { w.machines[0].bmc.dead = broken }},
-	{"the standby's BMC", func(w *World, broken bool) { w.machines[1].bmc.dead = broken }},
-	{"the cables between", func(w *World, broken bool) {
+	{"active node", func(w *World, broken bool) { w.machines[0].die(broken) }},
+	{"standby node", func(w *World, broken bool) { w.machines[1].die(broken) }},
+	{"active BMC", func(w *World, broken bool) { w.machines[0].bmc.dead = broken }},
+	{"standby BMC", func(w *World, broken bool) { w.machines[1].bmc.dead = broken }},
+	{"interconnect", func(w *World, broken bool) {
 		w.block("node1", "node2", broken)
 		w.block("node2", "node1", broken)
 	}},
-	{"all cables of the owner", func(w *World, broken bool) { w.machines[0].isolate(broken) }},
-	{"the switch", func(w *World, broken bool) {
+	{"active node's network", func(w *World, broken bool) { w.machines[0].isolate(broken) }},
+	{"switch", func(w *World, broken bool) {
 		for _, m := range w.machines {
 			m.isolate(broken)
 		}
@@ -144,11 +144,11 @@ func fate(t *testing.T, o Options, list []failure) string {
 		case len(enough) == 2:
 			return "waits for either"
 		}
-		return "waits for " + strings.Replace(enough[0], "all cables of the owner", "the cables", 1)
+		return "waits for the " + enough[0]
 	}
 	switch {
 	case worst == 0:
-		return "no pause"
+		return "no outage"
 	case slices.ContainsFunc(list, func(f failure) bool { return f.name == siteFails }):
 		worst -= siteDark
 	}
@@ -160,14 +160,14 @@ var tableRows = flag.Int("rows", byTier(1, 0), "how many rows TestTableOfFailure
 // TestTableOfFailures plays each failure and each pair against each way of two machines, and holds the manual's table
 // against that. The default tier plays only the first row; the slow tier and -rewrite play all of them.
 func TestTableOfFailures(t *testing.T) {
-	const page, head = "../../docs/evidence/two-machines.md", "| fails | witness node | witness machine or store | BMCs alone |\n|---|---|---|---|\n"
+	const page, head = "../../docs/evidence/two-machines.md", "| Failure | Witness node | Witness server or storage | BMCs only |\n|---|---|---|---|\n"
 	var rows [][]failure
 	for _, f := range failures {
 		rows = append(rows, []failure{f})
 	}
 	for i, f := range failures {
 		for _, g := range failures[i+1:] {
-			if f.name != "all cables of the owner" || g.name != "the switch" {
+			if f.name != "active node's network" || g.name != "switch" {
 				rows = append(rows, []failure{f, g})
 			}
 		}
@@ -182,7 +182,7 @@ func TestTableOfFailures(t *testing.T) {
 		for _, f := range row {
 			names = append(names, f.name)
 		}
-		line := "| " + strings.Join(names, ", ")
+		line := "| " + strings.Join(names, " + ")
 		for _, o := range []Options{{Witness: true}, {Pair: someStore}, {Pair: vote.BMC}} {
 			o.Profile = "default"
 			cell := "-"
@@ -191,7 +191,7 @@ func TestTableOfFailures(t *testing.T) {
 			}
 			if o.Watchdog = true; strings.HasPrefix(cell, "waits") {
 				if with := fate(t, o, row); !strings.HasPrefix(with, "waits") {
-					cell += "; by watchdog " + with
+					cell += "; with a watchdog, " + with
 				}
 			}
 			line += " | " + cell

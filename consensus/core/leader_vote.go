@@ -41,6 +41,9 @@ func (d *leader) tendVote(joins bool) bool {
 		d.changeVote(vote.Vote{Epoch: d.newEpoch()})
 	case !d.voter.present():
 		d.keepVote()
+	case d.voter.contested():
+		// The overruled node may still find its claim in the store, so this must not wait for a store to answer.
+		d.replaceVote(vote.Vote{Epoch: d.newEpoch(), Place: vote.GivenTo(d.opt.Self)})
 	case d.voter.stayer() != "":
 		d.giveVote(d.voter.stayer())
 	default:

@@ -125,6 +125,8 @@ func (v *voter) needed() bool {
 	switch peer := v.peers.of(other); {
 	case !v.vote.Place.Kept() || v.holds(v.vote) || len(v.voters()) > 2 || !v.isVoter(v.opt.Self):
 		return false
+	case v.contested() && v.st.Votes.Overruled == v.opt.Self:
+		return false // The other node has this vote from an operator, whatever the store says.
 	case leaving && len(v.st.Owned(v.opt.Self, v.opt.Boot)) == 0:
 		return false // it would take the vote along
 	case other == "":

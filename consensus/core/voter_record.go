@@ -41,6 +41,11 @@ func (v *voter) overruled() ids.Node {
 	return v.st.Votes.Overruled
 }
 
+// contested reports whether an operator has given the current vote to a node, so that the other node may be able to hold it too.
+func (v *voter) contested() bool {
+	return v.vote.Epoch != 0 && (v.vote.Epoch == v.held.Word || v.vote.Epoch == v.st.Votes.Overrule)
+}
+
 // owesRecord reports whether the log should record an overrule by this node, and does not yet.
 func (v *voter) owesRecord() bool {
 	return v.st.Knows(9) && v.held.Word != 0 && v.held.Word != v.st.Votes.Overrule

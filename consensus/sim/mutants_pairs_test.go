@@ -27,6 +27,10 @@ var pairMutants = []mutant{
 		{"core/voter.go", "return v.inc.Gen != 0 && v.st.Votes", "return v.st.Votes"}}, 1, inPairs},
 	{"of two: a gift that was overruled counts", []change{
 		{"core/voter.go", "v.inc.Gen != 0 && v.st.Votes.Overrule != v.vote.Epoch", "v.inc.Gen != 0"}}, 1, inPairs},
+	{"of two: an overruled vote stays until the store answers", []change{
+		{"core/leader_vote.go", "case d.voter.contested():", "case false:"}}, 1, inPairs},
+	{"of two: an overruled node takes the overruled vote again", []change{
+		{"core/voter.go", "case v.contested() && v.st.Votes.Overruled == v.opt.Self:", "case false:"}}, 1, inPairs},
 	{"of two: the vote is taken while both live", []change{
 		{"core/voter.go", "return v.stuck != 0 && v.passed(v.stuck, v.timing.Dead/2+v.turn())", "return v.stores.obstacle(v.vote.Place) != \"\""}}, 100, inPairs},
 	{"of two: who boots goes on without listening", []change{

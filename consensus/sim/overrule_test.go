@@ -63,10 +63,58 @@ func TestPairsOverruleGift(t *testing.T) {
 	a.overruled = true
 	b.proc.step(core.Word{Operator: "root", Why: "it is dark"})
 	w.run(10 * time.Second)
+	gift := b.proc.raft.vote
 	a.die(false)
 	w.run(30 * time.Second)
-	if a.proc == nil || a.proc.raft.vote.Place != vote.GivenTo(a.name) || !b.proc.raft.speaks() || a.proc.raft.speaks() {
+	if gift.Place != vote.GivenTo(a.name) || a.proc == nil || a.held.Has(gift) || !b.held.Has(gift) {
 		w.violation("the vote that was given to %s must count for %s alone", a.name, b.name)
+	}
+	w.judge(t, 1)
+}
+
+// overruleHolder lets one node continue alone, and then overrules it on the other node, which cannot reach the store.
+func overruleHolder(t *testing.T) (w *World, survivor, overruled *machine) {
+	w = settled(t, 1, Options{Pair: someStore, Profile: "default"})
+	survivor, overruled = w.machines[0], w.machines[1]
+	w.store(someStore).cut = survivor.name
+	survivor.die(true)
+	w.run(10 * time.Second)
+	overruled.die(true)
+	survivor.die(false)
+	w.run(10 * time.Second)
+	overruled.overruled = true
+	survivor.proc.step(core.Word{Operator: "root", Why: "it is dark"})
+	w.run(10 * time.Second)
+	return w, survivor, overruled
+}
+
+// The claim of an overruled node stays in a store that the survivor cannot reach. The vote must be replaced without that store.
+func TestPairsReplaceOverruledVoteWithoutStore(t *testing.T) {
+	w, survivor, overruled := overruleHolder(t)
+	old := survivor.proc.raft.vote
+	overruled.die(false)
+	w.run(30 * time.Second)
+	if got := overruled.proc.raft.vote; got == old || !survivor.proc.raft.speaks() || w.ledger.head.Votes.Overruled != "" {
+		w.violation("the vote is %v and the record is %+v after %s has caught up", got, w.ledger.head.Votes, overruled.name)
+	}
+	w.judge(t, 1)
+}
+
+// The survivor is cut off just before it replaces the vote. The overruled node knows of the overrule, and must not use its claim.
+func TestPairsOverruledNodeLeavesItsClaim(t *testing.T) {
+	w, survivor, overruled := overruleHolder(t)
+	old := survivor.proc.raft.vote
+	w.traps["core.ChangeVote"] = func() { w.part(time.Minute) }
+	overruled.die(false)
+	for w.now < 5*time.Minute && len(w.blocked) == 0 {
+		w.run(time.Millisecond)
+	}
+	for end := w.now + 10*time.Second; w.now < end && overruled.proc != nil; {
+		if overruled.proc.raft.vote != old || overruled.proc.raft.speaks() {
+			w.violation("%s has the vote %v, and holds it: %t", overruled.name, overruled.proc.raft.vote, overruled.proc.raft.speaks())
+			break
+		}
+		w.run(10 * time.Millisecond)
 	}
 	w.judge(t, 1)
 }

@@ -27,8 +27,10 @@ type fallback struct {
 	behind   state.Behind
 	here     bool
 	grade    int
-	// position is zero unless the node has reported it since the last owner ended.
+	// position is zero unless the node has reported it since the last owner ended, and it can be compared with others.
 	position state.Position
+	// unmanagedWrites says that the newest write was made by a primary that picket did not promote, at an unknown time.
+	unmanagedWrites bool
 	// inSyncUntil is the log index at which the node left the in-sync set, or zero if it was never a member.
 	inSyncUntil uint64
 	// unreported says that the node is up, and has not checked its replica since the last owner ended.
@@ -66,7 +68,10 @@ func (p *placement) fallbacks(s *state.State, views nodeViews) (out []fallback) 
 		case c != nil && c.Origin != "":
 			f.grade = gradeClaimed
 		case c != nil && f.here && !f.unreported && c.Is != state.CopyFailed && c.Is != state.CopyStopped:
-			f.grade, f.position = gradeIntact, c.Position
+			f.grade, f.unmanagedWrites = gradeIntact, c.Position.Known() && c.Position.Epoch == 0
+			if !f.unmanagedWrites {
+				f.position = c.Position
+			}
 		}
 		out = append(out, f)
 	}
@@ -89,7 +94,7 @@ func (p *placement) bestFallback(list []fallback) (best *fallback, maybeBetter [
 		if best == nil || f == best || p.group.LastEpoch == 0 && f.inSyncUntil == 0 {
 			continue
 		}
-		if f.grade == gradeUnknown || f.grade == gradeIntact && f.position.Known() != best.position.Known() {
+		if f.grade == gradeUnknown || f.grade == gradeIntact && (f.position.Known() != best.position.Known() || f.unmanagedWrites) {
 			maybeBetter = append(maybeBetter, f.behind.Node)
 		}
 	}

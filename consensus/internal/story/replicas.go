@@ -32,7 +32,7 @@ func replicaCommand(s state.State, l *Line) state.Command {
 			Origin:   l.Args["origin"],
 			After:    ids.Epoch(l.Uint("after", uint64(g.LastEpoch-g.Epoch))),
 			Score:    int64(l.Uint("score", 0)),
-			Position: state.Position{Offset: int64(l.Uint("offset", 0))},
+			Position: state.Position{Epoch: ids.Epoch(l.Uint("written", 0)), Offset: int64(l.Uint("offset", 0))},
 		}}
 	case "include", "exclude":
 		c := state.ReplicaSet{Resource: r, Inc: g.Owner, Epoch: ids.Epoch(l.Uint("e", uint64(g.Epoch))), Node: n,

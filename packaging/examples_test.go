@@ -34,17 +34,17 @@ func TestExamples(t *testing.T) {
 	}
 }
 
-// TestExamplesFitThePage: every example is for the cluster that docs/install.md makes, with the fence devices of its
-// chapter two or with none, and the group of its chapter three is that of postgresql.yaml.
+// TestExamplesFitThePage checks that every example is for the cluster of the quick start, with the fence devices of the
+// fencing guide or with none, and that postgresql.yaml has the resource group of the shared storage guide.
 func TestExamplesFitThePage(t *testing.T) {
-	page, err := os.ReadFile("../docs/install.md")
-	if err != nil {
-		t.Fatal(err)
-	}
-	block := func(pattern string) string {
+	block := func(file, pattern string) string {
+		page, err := os.ReadFile(filepath.Join("..", file))
+		if err != nil {
+			t.Fatal(err)
+		}
 		m := regexp.MustCompile(pattern).FindSubmatch(page)
 		if m == nil {
-			t.Fatalf("docs/install.md has no %s", pattern)
+			t.Fatalf("%s has no %s", file, pattern)
 		}
 		return regexp.MustCompile(`(?m)^    `).ReplaceAllString(string(m[1]), "")
 	}
@@ -55,9 +55,10 @@ func TestExamplesFitThePage(t *testing.T) {
 		}
 		return c.Config
 	}
-	want := parse("docs/install.md", block(`(?s)# vi cluster.yaml\n(.*?\n)    node\d#`)+block(`\n(      db:\n(?:    .*\n)+)`))
-	if !bytes.Contains(page, []byte("picket init --cluster "+want.Cluster+"\n")) {
-		t.Errorf("the page does not make the cluster %s", want.Cluster)
+	want := parse("the manual", block("docs/how-to/fencing.md", `# vi cluster.yaml\n((?:    .*\n)+)`)+
+		block("docs/how-to/shared-storage.md", `\n\n(      db:\n(?:    .*\n)+)`))
+	if name := block("docs/tutorials/quick-start.md", `# picket init --cluster (\S+)\n`); name != string(want.Cluster) {
+		t.Errorf("the quick start creates the cluster %s, not %s", name, want.Cluster)
 	}
 	public := want.Group("web").Resources[0].IP
 	files, _ := filepath.Glob("../examples/*")

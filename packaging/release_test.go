@@ -109,10 +109,10 @@ func TestRelease(t *testing.T) {
 	}
 }
 
-// TestSigned: a download is checked by the lines of docs/install.md, which notice another file, other checksums and
+// TestSigned: a download is checked by the lines of docs/how-to/install.md, which notice another file, other checksums and
 // another key.
 func TestSigned(t *testing.T) {
-	page, err := os.ReadFile("../docs/install.md")
+	page, err := os.ReadFile("../docs/how-to/install.md")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -144,7 +144,7 @@ func TestSigned(t *testing.T) {
 
 			lines := regexp.MustCompile(`With ` + c.with + `:\n\n((?:    \$ .*\n)+)`).FindSubmatch(page)
 			if lines == nil {
-				t.Fatal("docs/install.md does not say how")
+				t.Fatal("docs/how-to/install.md does not say how")
 			}
 			check := strings.ReplaceAll(string(lines[1]), "    $ ", "")
 			for change, good := range map[string]bool{

@@ -20,7 +20,7 @@ type pair struct {
 	acknowledged []int
 }
 
-// TestTwoMachines types "Two machines and nothing else" of docs/install.md. No acknowledged row is lost by a power cut or
+// TestTwoMachines follows docs/tutorials/postgresql.md. No acknowledged row is lost by a power cut or
 // a reboot, and the machine with the older data never serves.
 func TestTwoMachines(t *testing.T) {
 	s := cleanSite(t, nodeNames[:2])
@@ -30,7 +30,7 @@ func TestTwoMachines(t *testing.T) {
 	p, one, two := &pair{site: s}, s.nodes["node1"], s.nodes["node2"]
 	defer p.explain()
 	began := time.Now()
-	s.follow(steps(t, page, "Two machines and nothing else")...)
+	s.follow(steps(t, postgreSQLPage, "Build the cluster")...)
 	t.Logf("%d commands, %d lines, %v", s.commands, s.lines, time.Since(began).Round(time.Second))
 	p.well("node1")
 	one.says("NoNewPrivs:\t1\nSeccomp:\t2", "cat /proc/$(systemctl show -P MainPID picket)/status")

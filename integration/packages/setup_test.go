@@ -19,7 +19,12 @@ import (
 	"github.com/picket-ha/picket/integration/testns"
 )
 
-const page = "../../docs/install.md"
+// The pages of the manual whose commands the tests run.
+const (
+	quickStartPage = "../../docs/tutorials/quick-start.md"
+	postgreSQLPage = "../../docs/tutorials/postgresql.md"
+	fencingPage    = "../../docs/how-to/fencing.md"
+)
 
 // BenchmarkSetup goes from three clean machines to a load balancer that survives a pulled cord, by typing what a manual
 // says. The time is that of the machines, one after the other; that of the fingers is up to the characters.
@@ -28,7 +33,7 @@ func BenchmarkSetup(b *testing.B) {
 		b.Run(name, func(b *testing.B) {
 			dir, file, heading := b.TempDir(), "testdata/peers.md", name
 			if name == "picket" {
-				file, heading = page, "Chapter one"
+				file, heading = quickStartPage, "Build the cluster"
 				build(b, dir, "9.0.0")
 			}
 			recipe := steps(b, file, heading)
@@ -86,23 +91,25 @@ func cleanSite(t *testing.T, names []string) *site {
 	return s
 }
 
-// TestInstallPage types docs/install.md on three clean machines, and applies the examples to the cluster that it makes.
+// TestInstallPage follows the quick start and the fencing guide on three clean machines, and applies the examples to the
+// resulting cluster.
 func TestInstallPage(t *testing.T) {
 	s := cleanSite(t, nodeNames)
 	if s == nil {
 		return
 	}
-	s.chapterOne()
-	s.follow(steps(t, page, "Chapter two")...)
+	s.quickStart()
+	s.follow(steps(t, fencingPage, "Configure IPMI fencing")...)
 	s.trials()
 	s.examples()
 	s.database()
 }
 
-// chapterOne also sees that each command of picket was named by the one before, and that the last says what to try.
-func (s *site) chapterOne() {
+// quickStart builds the cluster. It also checks that each picket command suggests the next one, and that the last one
+// suggests a failover test.
+func (s *site) quickStart() {
 	began, hint := time.Now(), ""
-	for _, st := range steps(s.tb, page, "Chapter one") {
+	for _, st := range steps(s.tb, quickStartPage, "Build the cluster") {
 		if f := strings.Fields(st.command); f[0] == "picket" && !strings.Contains(hint, f[0]+" "+f[1]) {
 			s.tb.Errorf("nothing has named %q; the last word was:\n%s", st.command, hint)
 		}
@@ -114,7 +121,7 @@ func (s *site) chapterOne() {
 			s.nodes["node1"].says("picket init", "picket status")
 		}
 	}
-	s.tb.Logf("chapter one: %d commands, %d lines, %d characters, %v", s.commands, s.lines, s.characters, time.Since(began).Round(time.Second))
+	s.tb.Logf("quick start: %d commands, %d lines, %d characters, %v", s.commands, s.lines, s.characters, time.Since(began).Round(time.Second))
 	if s.commands > 10 {
 		s.tb.Errorf("the page promises ten commands, and has %d", s.commands)
 	}
@@ -137,9 +144,10 @@ func (s *site) backAgain(name string) {
 	s.nodes["node3"].says("online", "picket status | grep '^"+name+" *member'")
 }
 
-// trials follows "Try it" so often that a node would be quarantined. Without its last step that is what happens.
+// trials repeats the failover test of the quick start often enough to quarantine a node, and checks that only the last
+// step of that test prevents the quarantine.
 func (s *site) trials() {
-	list := steps(s.tb, page, "Try it")
+	list := steps(s.tb, quickStartPage, "Test the cluster")
 	at := slices.IndexFunc(list, func(st step) bool { return strings.Contains(st.command, "node clear") })
 	trial := func() {
 		s.follow(list[:at]...)
@@ -225,8 +233,8 @@ func TestReplicatedDatabase(t *testing.T) {
 		standby = "su postgres -c \"psql -Atc \\\"select 'standby: ' || pg_is_in_recovery()\\\"\""
 	)
 	one, two, three := s.nodes["node1"], s.nodes["node2"], s.nodes["node3"]
-	s.follow(steps(t, page, "Chapter one")...)
-	s.follow(steps(t, page, "Chapter two")...)
+	s.follow(steps(t, quickStartPage, "Build the cluster")...)
+	s.follow(steps(t, fencingPage, "Configure IPMI fencing")...)
 	s.follow(step{on: []string{"node1"}, command: "apt install postgresql"})
 	one.run("su", "postgres", "-c", `psql -c "alter user postgres password 'p'; create table t as select 1 as n"`)
 	s.follow(steps(t, "../../examples/postgresql-replicated.yaml", "")...)

@@ -29,7 +29,7 @@ const bmcUser, password = "picket", "correct-horse"
 
 func uuidOf(n int) string { return fmt.Sprintf("6c616200-7069-4b65-8174-0000000000%02x", n) }
 
-// site is the machines of docs/install.md: a switch, a gateway that is the client, too, and BMCs behind it.
+// site is the machines of docs/tutorials/quick-start.md: a switch, a gateway that is the client, too, and BMCs behind it.
 type site struct {
 	tb             testing.TB
 	tree, packages string

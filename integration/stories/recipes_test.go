@@ -19,10 +19,10 @@ import (
 // step is a line of a recipe: a command, and the machine on which it is typed.
 type step struct{ node, line string }
 
-// recipe reads the commands below a heading of docs/operations.md.
-func (s *story) recipe(heading string) (steps []step) {
+// recipe reads the commands below a heading of a page in docs/how-to.
+func (s *story) recipe(file, heading string) (steps []step) {
 	s.Helper()
-	page, err := os.ReadFile("../../docs/operations.md")
+	page, err := os.ReadFile(filepath.Join("../../docs/how-to", file))
 	s.must(err)
 	_, text, _ := strings.Cut(string(page), "# "+heading+"\n")
 	text, _, _ = strings.Cut(text, "\n#")
@@ -30,7 +30,7 @@ func (s *story) recipe(heading string) (steps []step) {
 		steps = append(steps, step{m[1], m[2]})
 	}
 	if len(steps) == 0 {
-		s.Fatalf("docs/operations.md has no commands below %q", heading)
+		s.Fatalf("%s has no commands below %q", file, heading)
 	}
 	return steps
 }
@@ -113,12 +113,12 @@ func (s *story) renewed(node string) {
 	}))
 }
 
-// TestRecipes types what docs/operations.md says, line by line.
+// TestRecipes runs the procedures of the how-to guides, line by line.
 func TestRecipes(t *testing.T) {
 	w := form(t)
 	w.story("replace a node that serves", func(s *story) {
 		s.serveOn("node3")
-		s.types(s.recipe("Replace a node"), "")
+		s.types(s.recipe("nodes.md", "Replace a node"), "")
 		s.serveOn("node3")
 		s.noFence()
 	})
@@ -136,7 +136,7 @@ func TestRecipes(t *testing.T) {
 		s.serveOn("node3")
 		s.must(s.Lab.Unplug(s.ctx, "node3"))
 		s.await("the service waits for proof", func(st cluster.Status) bool { return st.Group(cluster.Web).State == "held" })
-		steps := s.recipe("Replace a node")
+		steps := s.recipe("nodes.md", "Replace a node")
 		s.types(steps[:1], "")
 		s.eventually("node1", "fence", "confirm", "node3", "--confirm", "node3", "--reason", "burnt")
 		home := filepath.Join(s.Lab.Dir(), "nodes", "node3")
@@ -150,7 +150,7 @@ func TestRecipes(t *testing.T) {
 		s.serveOn("node3")
 	})
 	w.story("a forgotten BMC password", func(s *story) {
-		steps := s.recipe("A forgotten BMC password")
+		steps := s.recipe("fencing.md", "Recover or change a BMC password")
 		if printed := s.types(steps[:2], ""); !strings.Contains(printed, "/etc/picket/node2.bmc") || !strings.HasSuffix(strings.TrimSpace(printed), netlab.BMCPassword) {
 			s.Errorf("the password is not found: %s", printed)
 		}
@@ -167,12 +167,12 @@ func TestRecipes(t *testing.T) {
 	})
 	w.story("a certificate has expired", func(s *story) {
 		s.expire("node2")
-		s.types(s.recipe("A certificate has expired"), "")
+		s.types(s.recipe("certificates.md", "Fix an expired certificate"), "")
 		s.renewed("node2")
 		s.unmoved(s.well())
 	})
 	w.story("the site is off until its certificates have expired", func(s *story) {
-		s.types(s.recipe("Shut the site down and up"), "")
+		s.types(s.recipe("maintenance.md", "Shut down and start the entire cluster"), "")
 		for _, n := range s.Nodes {
 			s.expire(n)
 		}
@@ -192,7 +192,7 @@ func TestRecipes(t *testing.T) {
 	})
 	w.slowStory("rename a node", func(s *story) {
 		s.serveOn("node3")
-		steps := s.recipe("Rename a node")
+		steps := s.recipe("nodes.md", "Rename a node")
 		s.types(steps, `s/node3([],:])/db3\1/`)
 		s.serveOn("db3")
 		// The lab knows its machines by their first names.

@@ -9,6 +9,8 @@ import (
 	"log/slog"
 	"sync"
 	"time"
+
+	"github.com/picket-ha/picket/consensus/reason"
 )
 
 // Logger returns a logger that writes where l does and never waits for that. It is l itself where that never waits.
@@ -106,8 +108,8 @@ func (q *queue) write() {
 		case !ok:
 			return
 		case lost > 0:
-			r = record{q.root, slog.NewRecord(time.Now(), slog.LevelWarn, "lines of this log were lost: what takes them did not", 0)}
-			r.AddAttrs(slog.Int("lost", lost))
+			r = record{q.root, slog.NewRecord(time.Now(), slog.LevelWarn, "log lines were dropped because the log destination was blocked", 0)}
+			r.Add("code", reason.LogLinesDropped, "lost", lost)
 		}
 		_ = r.to.Handle(context.Background(), r.Record) // there is nowhere to tell of it
 	}

@@ -62,7 +62,7 @@ func TestNobodyReads(t *testing.T) {
 				t.Fatalf("line %d: %q", i, lines[i])
 			}
 		}
-		want := []string{`level=WARN msg="lines of this log were lost: what takes them did not" lost=10`, "level=INFO msg=after"}
+		want := []string{`level=WARN msg="log lines were dropped because the log destination was blocked" code=LOG_LINES_DROPPED lost=10`, "level=INFO msg=after"}
 		if got := lines[Room+1:]; fmt.Sprint(got) != fmt.Sprint(want) {
 			t.Errorf("at the end: %q", got)
 		}

@@ -190,6 +190,7 @@ func (x *executor) powerDone(e PowerDone) {
 	k := attemptKey{e.Fence, e.N}
 	if k == x.give.under {
 		x.give.under = attemptKey{}
+		x.reportFailedPowerOn(e)
 		return
 	}
 	a := x.attempt[k]

@@ -60,3 +60,11 @@ func (x *executor) giveBack() {
 	x.tell("fence", 0, reason.New(reason.PowerGivenBack, "node", string(p.Node), "device", p.Device.ID), string(p.Node), "", "")
 	x.do(p)
 }
+
+// reportFailedPowerOn logs an attempt of giveBack that failed. Without quorum, no Raft log entry reports it.
+func (x *executor) reportFailedPowerOn(e PowerDone) {
+	if f := x.st.Fence(e.Fence); f != nil && e.Report.Outcome != fencing.OutcomeOn {
+		node := string(f.Target.Node)
+		x.tell("fence", 0, reason.New(reason.FenceAttemptFailed), node, "failed to power "+node+" on: "+e.Report.Detail, "")
+	}
+}

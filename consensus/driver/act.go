@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/picket-ha/picket/consensus/core"
+	"github.com/picket-ha/picket/consensus/reason"
 	"github.com/picket-ha/picket/resources"
 )
 
@@ -122,7 +123,7 @@ func (d *Driver) stepDown(a core.StepDown) {
 		ctx, cancel := context.WithTimeout(d.ctx, proposeTimeout)
 		defer cancel()
 		if err := d.log.StepDown(ctx, a.To); err != nil {
-			d.o.Logger.Warn("could not hand over the leadership", "err", err)
+			d.o.Logger.Warn("failed to transfer leadership", "code", reason.RaftChangeFailed, "err", err)
 		}
 	})
 }
@@ -141,7 +142,7 @@ func (d *Driver) member(a core.Membership) {
 			err = d.log.AddNonvoter(ctx, a.Name)
 		}
 		if err != nil {
-			d.o.Logger.Warn("the set of voters could not be changed", "node", a.Name, "err", err)
+			d.o.Logger.Warn("failed to change the set of voters", "code", reason.RaftChangeFailed, "node", a.Name, "err", err)
 		}
 		d.changed(core.MembershipDone{Name: a.Name})
 	})
@@ -152,7 +153,7 @@ func (d *Driver) changeVote(a core.ChangeVote) {
 		ctx, cancel := context.WithTimeout(d.ctx, memberTimeout)
 		defer cancel()
 		if err := d.log.ChangeVote(ctx, a.From, a.To); err != nil {
-			d.o.Logger.Warn("the third vote could not be changed", "err", err)
+			d.o.Logger.Warn("failed to change the witness vote", "code", reason.RaftChangeFailed, "err", err)
 		}
 		d.changed(core.VoteChanged{})
 	})

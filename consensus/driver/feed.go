@@ -8,6 +8,7 @@ import (
 
 	"github.com/picket-ha/picket/consensus/core"
 	"github.com/picket-ha/picket/consensus/lease"
+	"github.com/picket-ha/picket/consensus/reason"
 	"github.com/picket-ha/picket/consensus/state"
 )
 
@@ -179,7 +180,7 @@ func (g *feeding) hold(adopt bool) {
 	e := core.WatchdogReady{OK: err == nil}
 	if err != nil {
 		e.Err = err.Error()
-		g.d.o.Logger.Error("the watchdog could not be armed", "err", err)
+		g.d.o.Logger.Error("failed to arm the watchdog", "code", reason.WatchdogFailed, "err", err)
 	} else {
 		e.At, _ = g.f.Since()
 		e.Facts = g.facts().Facts
@@ -198,7 +199,7 @@ func (g *feeding) write() {
 	err := g.dev.Feed()
 	g.f.Fed(g.d.o.Clock())
 	if err != nil {
-		g.d.o.Logger.Error("the watchdog could not be fed", "err", err)
+		g.d.o.Logger.Error("failed to feed the watchdog", "code", reason.WatchdogFailed, "err", err)
 	}
 	g.say()
 }
@@ -206,7 +207,7 @@ func (g *feeding) write() {
 func (g *feeding) relax() {
 	open, err := g.dev.Relax()
 	if err != nil && !g.again {
-		g.d.o.Logger.Warn("the watchdog stays armed", "err", err)
+		g.d.o.Logger.Warn("failed to disarm the watchdog", "code", reason.WatchdogNotDisarmed, "err", err)
 	}
 	g.again = err != nil && !open
 	if open {
@@ -335,7 +336,7 @@ func (d *Driver) exit(clean bool) {
 		select {
 		case <-done:
 		case <-t.C:
-			d.o.Logger.Error("the watchdog could not be disarmed in time: its device hangs")
+			d.o.Logger.Error("timed out disarming the watchdog; the device is not responding", "code", reason.WatchdogNotDisarmed)
 		case <-d.ctx.Done():
 			return
 		}

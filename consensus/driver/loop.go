@@ -6,6 +6,7 @@ import (
 
 	"github.com/picket-ha/picket/consensus/core"
 	"github.com/picket-ha/picket/consensus/ids"
+	"github.com/picket-ha/picket/consensus/reason"
 )
 
 const (
@@ -96,7 +97,8 @@ func (d *Driver) turn(f func()) {
 	d.turned = d.o.Clock()
 	d.late(d.turned, now+turnTime)
 	if took := d.turning.end(d.turned); took >= toldAfter {
-		d.o.Logger.Warn("this node decided nothing for a while: its loop stood still", "for", took)
+		d.o.Logger.Warn("the event loop stalled, and this node made no decisions during that time",
+			"code", reason.EventLoopStalled, "for", took)
 	}
 	if d.o.Turned != nil {
 		d.o.Turned(d.turned)

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/picket-ha/picket/consensus/core"
+	"github.com/picket-ha/picket/consensus/reason"
 	"github.com/picket-ha/picket/consensus/state"
 )
 
@@ -18,7 +19,7 @@ type entry struct {
 func (d *Driver) propose(a core.Propose) {
 	b, err := state.Encode(state.Entry{At: d.o.Wall(), Cmd: a.Cmd})
 	if err != nil {
-		d.o.Logger.Error("an entry could not be encoded", "err", err)
+		d.o.Logger.Error("failed to encode a Raft log entry", "code", reason.InternalError, "err", err)
 		d.spawn(func() { d.post(core.Proposed{ID: a.ID, Known: true}) })
 		return
 	}

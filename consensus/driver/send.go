@@ -6,6 +6,7 @@ import (
 
 	"github.com/picket-ha/picket/consensus/core"
 	"github.com/picket-ha/picket/consensus/ids"
+	"github.com/picket-ha/picket/consensus/reason"
 )
 
 // urgentLen bounds the urgent events on their way: a few for each node.
@@ -32,7 +33,7 @@ func (d *Driver) send(a core.Send) {
 	}
 	b, err := json.Marshal(a.Msg)
 	if err != nil {
-		d.o.Logger.Error("a message could not be encoded", "err", err)
+		d.o.Logger.Error("failed to encode a message", "code", reason.InternalError, "err", err)
 		return
 	}
 	w := way{a.To, a.Msg.Urgent()}

@@ -13,6 +13,8 @@ import (
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/picket-ha/picket/consensus/reason"
 )
 
 // The names of units of systemd, without their type.
@@ -114,10 +116,12 @@ func (c *Client) askForSpare() {
 		return
 	}
 	c.asked = time.Now()
-	c.Log.Warn("the launcher does not run: a spare one is started", "see", "systemctl status "+Unit)
+	c.Log.Warn("the launcher is not running; starting a spare launcher",
+		"code", reason.LauncherUnavailable, "see", "systemctl status "+Unit)
 	go func() {
 		if err := c.Spare(); err != nil {
-			c.Log.Error("no spare launcher could be started: scripts and agents cannot be run", "err", err)
+			c.Log.Error("failed to start a spare launcher; scripts and agents cannot be run",
+				"code", reason.LauncherUnavailable, "err", err)
 		}
 	}()
 }
@@ -228,7 +232,8 @@ func (c *Client) giveUp(conn *net.UnixConn, why error) {
 		return
 	}
 	if who, err := peer(conn); err == nil && who.Pid > 1 {
-		c.Log.Warn("the launcher does not answer, and is killed; services go on", "pid", who.Pid)
+		c.Log.Warn("killing the launcher because it does not respond; services keep running",
+			"code", reason.LauncherUnavailable, "pid", who.Pid)
 		_ = unix.Kill(int(who.Pid), unix.SIGKILL)
 	}
 }

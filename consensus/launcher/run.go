@@ -7,6 +7,8 @@ import (
 	"os"
 	"sync"
 	"time"
+
+	"github.com/picket-ha/picket/consensus/reason"
 )
 
 // drainTimeout is how long the output of a program that has ended is read on, if a process that it left holds it.
@@ -31,7 +33,8 @@ func Run(ctx context.Context, p Program, input string, stdout, stderr io.Writer)
 		code, begun, err = run(ctx, input, stdout, stderr, start)
 	}
 	if !begun && ctx.Err() == nil && (errors.Is(err, ErrAway) || errors.Is(err, ErrLost)) {
-		client.Load().Log.Warn("a program is run within the limits of the daemon", "program", p.Path, "why", err)
+		client.Load().Log.Warn("running a program without the launcher, under the daemon's own resource limits",
+			"code", reason.LauncherUnavailable, "program", p.Path, "why", err)
 		code, _, err = run(ctx, input, stdout, stderr, func(files []*os.File) (*Process, error) { return fork(p, files) })
 	}
 	return code, err

@@ -8,6 +8,8 @@ import (
 	"log/slog"
 
 	"github.com/hashicorp/go-hclog"
+
+	"github.com/picket-ha/picket/consensus/reason"
 )
 
 // hlog hands raft's log lines to slog, two levels quieter: raft reports each failed dial as an error
@@ -41,7 +43,7 @@ func (h *hlog) Log(l hclog.Level, msg string, args ...any) {
 			args[i] = s.String()
 		}
 	}
-	h.to.Log(context.Background(), level(l), "raft: "+msg, args...)
+	h.to.With("code", reason.LibraryMessage).Log(context.Background(), level(l), "raft: "+msg, args...)
 }
 
 func (h *hlog) Trace(msg string, args ...any) { h.Log(hclog.Trace, msg, args...) }

@@ -16,6 +16,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/picket-ha/picket/consensus/atomicfile"
+	"github.com/picket-ha/picket/consensus/reason"
 )
 
 const (
@@ -155,7 +156,8 @@ func checkIdentity(dir, anew, machine string, id *identity, log *slog.Logger) er
 		return moved(dir, anew, dbName+" was created at another time than recorded")
 	}
 	if birth == 0 {
-		log.Warn("the file system keeps no creation times: a restored backup is harder to notice", "dir", dir)
+		log.Warn("the file system does not record creation times, so a restored backup is harder to detect",
+			"code", reason.RollbackCheckIncomplete, "dir", dir)
 	}
 	return nil
 }

@@ -13,6 +13,7 @@ import (
 
 	"github.com/picket-ha/picket/consensus/ids"
 	"github.com/picket-ha/picket/consensus/raftnode/mesh"
+	"github.com/picket-ha/picket/consensus/reason"
 	"github.com/picket-ha/picket/consensus/state"
 )
 
@@ -79,7 +80,8 @@ func (t *transport) stalled() bool {
 	}
 	hangs := t.hangs(*tm)
 	if t.hung.Swap(hangs) != hangs && hangs {
-		t.log.Warn("this node decides nothing, since its loop stands still: another may lead")
+		t.log.Warn("the event loop is stalled; suspending Raft traffic so that another node can become leader",
+			"code", reason.EventLoopStalled)
 	}
 	if hangs {
 		return true
@@ -89,7 +91,8 @@ func (t *transport) stalled() bool {
 		return len(t.answering(tm.RaftHeartbeat)) < 2
 	})
 	if n := t.progress.silences(); n != was {
-		t.log.Warn("entries of this leader do not come through: it falls silent, so that another may lead", "limit", tm.DiskStall, "times", n)
+		t.log.Warn("this leader's entries are not being committed; suspending Raft traffic so that another node can become leader",
+			"code", reason.LeaderCommitStalled, "limit", tm.DiskStall, "times", n)
 	}
 	return silent
 }

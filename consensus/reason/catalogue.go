@@ -1,9 +1,12 @@
 package reason
 
-import "sort"
+import (
+	"slices"
+	"sort"
+)
 
 // catalogue is sorted by code at package initialisation; it is never written again.
-var catalogue = sorted([]Entry{
+var catalogue = sorted(logCatalogue, []Entry{
 	{ResourceAcquiring, Info, "acquiring {what}", ""},
 	{ResourceAcquired, Info, "acquired {what} in {ms} ms", ""},
 	{ResourceReleasing, Info, "releasing {what}", ""},
@@ -608,7 +611,8 @@ var catalogue = sorted([]Entry{
 	{AllWell, Info, "all nodes are online and every group runs where it is wanted", ""},
 })
 
-func sorted(e []Entry) []Entry {
+func sorted(parts ...[]Entry) []Entry {
+	e := slices.Concat(parts...)
 	sort.Slice(e, func(i, j int) bool { return e[i].Code < e[j].Code })
 	return e
 }

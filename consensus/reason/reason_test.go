@@ -19,12 +19,8 @@ import (
 // constants reads the code constants of this package from its source: name -> code.
 func constants(t *testing.T) map[string]reason.Code {
 	t.Helper()
-	f, err := parser.ParseFile(token.NewFileSet(), "codes.go", nil, 0)
-	if err != nil {
-		t.Fatal(err)
-	}
 	out := map[string]reason.Code{}
-	ast.Inspect(f, func(n ast.Node) bool {
+	collect := func(n ast.Node) bool {
 		v, ok := n.(*ast.ValueSpec)
 		if !ok || len(v.Values) != 1 {
 			return true
@@ -38,7 +34,18 @@ func constants(t *testing.T) map[string]reason.Code {
 		}
 		out[v.Names[0].Name] = reason.Code(s)
 		return true
-	})
+	}
+	files, err := filepath.Glob("codes*.go")
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, file := range files {
+		f, err := parser.ParseFile(token.NewFileSet(), file, nil, 0)
+		if err != nil {
+			t.Fatal(err)
+		}
+		ast.Inspect(f, collect)
+	}
 	return out
 }
 

@@ -55,7 +55,11 @@ func (FenceEnd) what() string { return "power attempt" }
 
 func (cmd FenceEnd) news(s *State, _ uint64) News {
 	r := cmd.Report
-	return s.ofFence(cmd.Fence, reason.Reason{}, "attempt %d ended: %s, identity %s, in %s; %s", cmd.N, r.Outcome,
+	var why reason.Reason
+	if r.Outcome != fencing.OutcomeOff && r.Outcome != fencing.OutcomeOn {
+		why = reason.New(reason.FenceAttemptFailed)
+	}
+	return s.ofFence(cmd.Fence, why, "attempt %d ended: %s, identity %s, in %s; %s", cmd.N, r.Outcome,
 		r.Identity, r.Took.Round(time.Millisecond), r.Detail)
 }
 

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/picket-ha/picket/consensus/ids"
+	"github.com/picket-ha/picket/consensus/reason"
 	"github.com/picket-ha/picket/fencing"
 	"github.com/picket-ha/picket/fencing/device"
 )
@@ -238,7 +239,7 @@ func (d *Device) do(ctx context.Context, a *attempt, work func(context.Context, 
 // answer releases the caller, and turns a panic of a library into a failure. It is deferred.
 func (d *Device) answer(a *attempt) {
 	if p := recover(); p != nil {
-		d.log.Error("a library panicked", "at", d.server.Address, "panic", fmt.Sprint(p))
+		d.log.Error("a fence device library panicked", "code", reason.InternalError, "at", d.server.Address, "panic", fmt.Sprint(p))
 		err := d.server.Fail(FaultProtocol, nil, "sent something that a library panicked on; check its firmware")
 		a.finish(fencing.OutcomeFailed, err.Error(), err)
 	}
@@ -253,7 +254,8 @@ func (d *Device) answer(a *attempt) {
 func (d *Device) logout(s Session) {
 	defer func() {
 		if p := recover(); p != nil {
-			d.log.Error("a library panicked at logout", "at", d.server.Address, "panic", fmt.Sprint(p))
+			d.log.Error("a fence device library panicked during logout",
+				"code", reason.InternalError, "at", d.server.Address, "panic", fmt.Sprint(p))
 		}
 	}()
 	s.Close()

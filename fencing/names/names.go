@@ -18,6 +18,7 @@ import (
 	"time"
 
 	"github.com/picket-ha/picket/consensus/atomicfile"
+	"github.com/picket-ha/picket/consensus/reason"
 	"github.com/picket-ha/picket/consensus/state"
 	"github.com/picket-ha/picket/fencing"
 	"github.com/picket-ha/picket/fencing/device"
@@ -53,7 +54,8 @@ func Open(file string, log *slog.Logger) *Cache {
 		b.known = map[string]netip.Addr{}
 	}
 	if err != nil && !errors.Is(err, os.ErrNotExist) {
-		log.Warn("the addresses of fence devices that are given by name are looked up anew", "file", file, "error", err)
+		log.Warn("failed to read the cached addresses of fence devices; their names will be resolved again",
+			"code", reason.StateFileUnreadable, "file", file, "error", err)
 	}
 	return b
 }
@@ -124,7 +126,7 @@ func (v *tracker) dial(ctx context.Context, network, addr string) (net.Conn, err
 	}
 	c, err := v.book.lookUp(ctx, network, addr, wait)
 	if missing(err) && known.IsValid() {
-		v.book.log.Warn("a name cannot be looked up: its last good address is used", "name", host,
+		v.book.log.Warn("failed to resolve a host name; using its last working address", "code", reason.NameLookupFailed, "name", host,
 			"address", known, "error", err)
 		return (&net.Dialer{}).DialContext(ctx, network, net.JoinHostPort(known.String(), port))
 	}
@@ -233,7 +235,8 @@ func (b *Cache) save(at map[string]netip.Addr) {
 		err = atomicfile.Write(b.file, text, 0o600)
 	}
 	if err != nil {
-		b.log.Warn("the address of a name is not kept for the next start", "file", b.file, "error", err)
+		b.log.Warn("failed to save the resolved address of a host name",
+			"code", reason.StateFileNotSaved, "file", b.file, "error", err)
 	}
 }
 

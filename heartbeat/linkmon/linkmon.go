@@ -15,6 +15,8 @@ import (
 	"github.com/vishvananda/netlink"
 	"github.com/vishvananda/netns"
 	"golang.org/x/sys/unix"
+
+	"github.com/picket-ha/picket/consensus/reason"
 )
 
 // Bounds of a monitor.
@@ -112,7 +114,8 @@ func Run(ctx context.Context, o Options) error {
 		if time.Since(began) > lastBackoff {
 			backoff = firstBackoff
 		}
-		o.Logger.Warn("link events interrupted, subscribing again", "error", err, "after", backoff)
+		o.Logger.Warn("the subscription to link events was interrupted; subscribing again",
+			"code", reason.NetworkWatchFailed, "error", err, "after", backoff)
 		select {
 		case <-ctx.Done():
 		case <-time.After(backoff):

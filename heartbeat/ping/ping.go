@@ -12,6 +12,8 @@ import (
 	"slices"
 	"sync"
 	"time"
+
+	"github.com/picket-ha/picket/consensus/reason"
 )
 
 // Bounds of one configuration.
@@ -225,7 +227,7 @@ func (s *Service) tell() {
 		return
 	}
 	if v.Err != "" && v.Err != s.told.Err {
-		s.o.Logger.Warn("the ping nodes cannot be asked", "err", v.Err)
+		s.o.Logger.Warn("cannot send echo requests to the ping nodes", "code", reason.PingRefused, "err", v.Err)
 	}
 	s.told, s.said = v, true
 	s.o.OnChange(v)

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/picket-ha/picket/consensus/ids"
+	"github.com/picket-ha/picket/consensus/reason"
 	"github.com/picket-ha/picket/heartbeat"
 	"github.com/picket-ha/picket/heartbeat/wire"
 )
@@ -123,7 +124,8 @@ func (s *Service) lost(l *link, err error) {
 		return
 	}
 	l.problem = text
-	s.log.Warn("heartbeat link waits", "interface", l.Interface, "address", l.Addr, "reason", text)
+	s.log.Warn("cannot open a heartbeat link; will retry",
+		"code", reason.LinkUnusable, "interface", l.Interface, "address", l.Addr, "reason", text)
 }
 
 // repairLocked recomputes the paths and tells if they changed. s.mu is held.
@@ -298,6 +300,7 @@ func (s *Service) dropLocked(now time.Duration, iface string, from ids.Node, cau
 	if cause == wire.Unverified || cause == wire.Replayed {
 		level = slog.LevelDebug
 	}
-	s.log.Log(context.Background(), level, "heartbeat packet dropped", "interface", iface, "from", from,
+	s.log.Log(context.Background(), level, "heartbeat packet dropped",
+		"code", reason.HeartbeatDropped, "interface", iface, "from", from,
 		"cause", cause, "text", cause.Text(), "total", n)
 }

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/picket-ha/picket/consensus/ids"
+	"github.com/picket-ha/picket/consensus/reason"
 	"github.com/picket-ha/picket/heartbeat"
 	"github.com/picket-ha/picket/heartbeat/wire"
 )
@@ -66,7 +67,7 @@ func (s *Service) late(by, interval time.Duration) {
 		s.opts.OnLate(by)
 	}
 	s.log.Warn(fmt.Sprintf("heartbeat loop ran %d ms late (> %d ms)", by.Milliseconds(), limit.Milliseconds()),
-		"late", by, "limit", limit)
+		"code", reason.LoopLate, "late", by, "limit", limit)
 }
 
 // target is one packet to be sent.
@@ -157,7 +158,8 @@ func (s *Service) emit(t target, codec *wire.Codec, b heartbeat.Beat) {
 		return
 	}
 	if n := t.link.sendErrors.Add(1); n == 1 || n%1024 == 0 {
-		s.log.Warn("heartbeat not sent", "interface", t.link.Interface, "peer", t.pair.peer, "error", err, "total", n)
+		s.log.Warn("failed to send a heartbeat",
+			"code", reason.HeartbeatNotSent, "interface", t.link.Interface, "peer", t.pair.peer, "error", err, "total", n)
 	}
 	if gone(err) {
 		_ = t.sock.Close() // the reader returns, and serve opens a new one when it can

@@ -16,6 +16,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/picket-ha/picket/consensus/launcher"
+	"github.com/picket-ha/picket/consensus/reason"
 )
 
 // The policies of Options.Fsck.
@@ -91,7 +92,7 @@ func (f *Filesystem) repair(ctx context.Context, node string) error {
 	case code&^3 != 0: // 1 repaired, 2 repaired and a reboot is wanted, which is for / only (fsck(8))
 		return fmt.Errorf("fsck of %s found what it does not repair by itself (exit %d: %s): run it by hand, while no node has it mounted", f.opt.Device, code, said)
 	case code != 0:
-		f.log.Warn("fsck repaired the file system before the mount", "said", said)
+		f.log.Warn("fsck repaired the file system before it was mounted", "code", reason.FilesystemErrors, "said", said)
 	}
 	return nil
 }
@@ -150,7 +151,7 @@ func (f *Filesystem) MonitorDepth(ctx context.Context, depth int) error {
 		err := f.sys.WriteTest(f.opt.Mount)
 		switch {
 		case errors.Is(err, unix.ENOSPC), errors.Is(err, unix.EDQUOT):
-			f.log.Warn("the file system is full: the write test could not write a block")
+			f.log.Warn("the file system is full: the write test could not write a block", "code", reason.FilesystemFull)
 		case err != nil:
 			return fmt.Errorf("%s cannot be written: %w; see dmesg", f.opt.Mount, err)
 		}

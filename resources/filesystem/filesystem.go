@@ -14,6 +14,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/picket-ha/picket/consensus/ids"
+	"github.com/picket-ha/picket/consensus/reason"
 	"github.com/picket-ha/picket/consensus/state"
 	"github.com/picket-ha/picket/resources"
 	"github.com/picket-ha/picket/resources/meter"
@@ -270,7 +271,8 @@ func (f *Filesystem) present(ctx context.Context, at mount, d device, epoch ids.
 	}
 	f.setMounted(o)
 	if !adopt {
-		f.log.Warn("the file system is mounted already and is taken for ours: see that /etc/fstab does not mount it at boot")
+		f.log.Warn("the file system is already mounted and is now managed by picket; make sure that /etc/fstab does not mount it at boot",
+			"code", reason.ResourceAlreadyActive)
 	}
 	return nil
 }
@@ -286,7 +288,8 @@ func (f *Filesystem) prepareMountPoint() error {
 	case p.made:
 		f.log.Info("the mount point did not exist and was made")
 	case !p.empty:
-		f.log.Warn("the mount point is not empty: what lies in it is hidden while the file system is mounted")
+		f.log.Warn("the mount point is not empty; its contents are hidden while the file system is mounted",
+			"code", reason.MountPointNotEmpty)
 	}
 	return nil
 }
@@ -311,7 +314,8 @@ func (f *Filesystem) examine(node string) (deviceHead, error) {
 	case c.spread():
 		return c, fmt.Errorf("the btrfs of device %s lies on several devices: picket takes hold of one, and cannot see that nobody has the others; use one device (a RAID of its own below it)", f.opt.Device)
 	case c.damaged():
-		f.log.Warn("the kernel has noted errors in this file system: unmount it on every node and run fsck soon")
+		f.log.Warn("the kernel has recorded errors in this file system; unmount it on every node and run fsck soon",
+			"code", reason.FilesystemErrors)
 	}
 	return c, nil
 }

@@ -9,6 +9,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/picket-ha/picket/consensus/reason"
 	"github.com/picket-ha/picket/consensus/state"
 )
 
@@ -77,7 +78,7 @@ func (f *Filesystem) claimAgain(ctx context.Context) {
 		return // the group is to stop
 	}
 	if err != nil && !f.unclaimed {
-		f.log.Warn("the cluster has not given this node the disk that is mounted", "why", err)
+		f.log.Warn("the cluster has not granted this node's claim to the mounted disk", "code", reason.DiskNotClaimed, "why", err)
 	}
 	f.unclaimed = err != nil
 }
@@ -157,7 +158,7 @@ func (f *Filesystem) disk(table []mount) device {
 	if errors.Is(err, os.ErrNotExist) {
 		return device{}
 	} else if err != nil {
-		f.log.Warn("the device cannot be looked at: only the mount point is", "error", err)
+		f.log.Warn("failed to inspect the device; checking only the mount point", "code", reason.ResourceCheckIncomplete, "error", err)
 		return device{}
 	}
 	d, alike := device{dev, node}, f.sys.Alike(path, dev)

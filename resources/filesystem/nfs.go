@@ -11,6 +11,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/picket-ha/picket/consensus/reason"
 	"github.com/picket-ha/picket/consensus/state"
 )
 
@@ -62,7 +63,8 @@ func (f *Filesystem) startRemote(ctx context.Context, adopt bool) error {
 			return fmt.Errorf("%s is mounted on %s of this node: unmount it, or correct the mount point in the cluster file", at.source, f.opt.Mount)
 		}
 		if !adopt {
-			f.log.Warn("the file system is mounted already and is taken for ours: see that /etc/fstab does not mount it at boot")
+			f.log.Warn("the file system is already mounted and is now managed by picket; make sure that /etc/fstab does not mount it at boot",
+				"code", reason.ResourceAlreadyActive)
 		}
 		return f.judgeRemote(table)
 	}

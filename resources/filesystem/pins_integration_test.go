@@ -124,7 +124,7 @@ func TestRealLazy(t *testing.T) {
 	if mounted(t, point) || r.sys.InUse(node) {
 		t.Fatal("the stop said that it is gone")
 	}
-	if !strings.Contains(log.String(), "unmounted lazily") {
+	if !strings.Contains(log.String(), "unmounting lazily") {
 		t.Errorf("it went without the last rung:\n%s", log.String())
 	}
 }

@@ -10,6 +10,8 @@ import (
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/picket-ha/picket/consensus/reason"
 )
 
 const (
@@ -66,7 +68,8 @@ func (f *Filesystem) stop(ctx context.Context) error {
 		t.keep(table, seen)
 		if len(t.ours)+len(t.strays) == 0 {
 			for _, m := range t.left {
-				f.log.Warn("a mount that is not of this group is left as it is", "point", m.point, "source", m.source)
+				f.log.Warn("leaving a mount in place because it does not belong to this group",
+					"code", reason.ForeignResourceKept, "point", m.point, "source", m.source)
 			}
 			if !s.lazy && machineOwn(table, dev) {
 				delete(disks, dev) // the system's own disk, named by mistake: it is in use, and never was ours
@@ -182,7 +185,8 @@ func (s *stopping) round(ctx context.Context, t teardown) error {
 // is written, whatever the mount table says.
 func (s *stopping) detach(t teardown) error {
 	for _, m := range t.ours {
-		s.f.log.Warn("unmounted lazily, since processes come again in its way however often they are ended; the stop waits until they have no hold of the disk", "point", m.point, "processes", s.usersText())
+		s.f.log.Warn("unmounting lazily because new processes keep using the file system; the stop waits until they have released the disk",
+			"code", reason.UnmountBlocked, "point", m.point, "processes", s.usersText())
 		s.f.lane.enter(callUnmount)
 		if err := s.f.sys.Detach(m.point); err != nil && !errors.Is(err, unix.EINVAL) && !errors.Is(err, unix.ENOENT) {
 			return fmt.Errorf("lazy unmount of %s failed: %w", m.point, err)
@@ -244,7 +248,8 @@ func (s *stopping) clear(ctx context.Context, t teardown) error {
 func (s *stopping) sync() {
 	s.f.lane.enter(callSync)
 	if err := s.f.sys.Sync(s.f.opt.Mount); err != nil {
-		s.f.log.Warn("what was written is not all on the disk", "error", err)
+		s.f.log.Warn("failed to flush the file system; some writes may not have reached the disk",
+			"code", reason.FilesystemErrors, "error", err)
 	}
 }
 
@@ -265,14 +270,17 @@ func (s *stopping) signal(sig unix.Signal, points []string, devs []devno) error 
 		if s.kills > 1 { // they were killed at the last look: these are new ones, or cannot die
 			group, err := s.f.sys.KillGroup(h.pid, points, devs)
 			if err == nil {
-				s.f.log.Warn("processes come again in the way of an unmount: their whole cgroup is ended", "pid", h.pid, "name", h.name, "cgroup", group)
+				s.f.log.Warn("killed a whole cgroup because its processes keep blocking the unmount",
+					"code", reason.UnmountBlocked, "pid", h.pid, "name", h.name, "cgroup", group)
 				continue
 			}
 			s.f.log.Info("the cgroup of a process in the way is left alone", "pid", h.pid, "name", h.name, "why", err)
 		}
-		s.f.log.Warn("a process is in the way of an unmount and is ended", "pid", h.pid, "name", h.name, "uses", h.how, "signal", unix.SignalName(sig))
+		s.f.log.Warn("terminating a process that blocks the unmount",
+			"code", reason.UnmountBlocked, "pid", h.pid, "name", h.name, "uses", h.how, "signal", unix.SignalName(sig))
 		if err := s.f.sys.Signal(h.pid, sig, points, devs); err != nil && !errors.Is(err, unix.ESRCH) {
-			s.f.log.Warn("a process could not be ended", "pid", h.pid, "error", err)
+			s.f.log.Warn("failed to terminate a process that blocks the unmount",
+				"code", reason.UnmountBlocked, "pid", h.pid, "error", err)
 		}
 	}
 	return nil
@@ -283,10 +291,10 @@ func (s *stopping) unpin() {
 	for _, p := range s.pins {
 		s.f.lane.enter("the end of " + p.String())
 		if err := s.f.sys.Unpin(p); err != nil {
-			s.f.log.Warn(p.String()+" is in the way of an unmount and could not be ended", "error", err)
+			s.f.log.Warn("failed to remove "+p.String()+", which blocks the unmount", "code", reason.UnmountBlocked, "error", err)
 			continue
 		}
-		s.f.log.Warn(p.String() + " was in the way of an unmount and is ended")
+		s.f.log.Warn("removed "+p.String()+", which blocked the unmount", "code", reason.UnmountBlocked)
 	}
 }
 
@@ -343,7 +351,8 @@ func (s *stopping) free(ctx context.Context, dev devno, node string, touched boo
 		}
 		if over := f.sys.Stacked(dev); !touched && over != "" {
 			// Named by mistake: a file system on it could not be mounted as long as that has it.
-			f.log.Warn("the device is part of another one, and was never ours", "other", over)
+			f.log.Warn("leaving the device alone because it is part of another device and was never mounted by picket",
+				"code", reason.ForeignResourceKept, "other", over)
 			return nil
 		}
 		who := ""

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/picket-ha/picket/consensus/netif"
+	"github.com/picket-ha/picket/consensus/reason"
 )
 
 // A burst repeats the announcement, so that one lost frame, or a switch port that is still learning, does not leave
@@ -314,7 +315,7 @@ func (v *announcer) refresh() {
 	}
 	switch {
 	case err != nil && !v.failing:
-		v.a.log.Warn("address could not be announced", "error", err)
+		v.a.log.Warn("failed to announce the virtual IP", "code", reason.VIPUpdateFailed, "error", err)
 	case err == nil && v.failing:
 		v.a.log.Info("address is announced again")
 	}

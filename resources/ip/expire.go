@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/picket-ha/picket/consensus/reason"
 	"github.com/picket-ha/picket/resources/deadline"
 )
 
@@ -78,7 +79,7 @@ func (v *announcer) extend() (back bool) {
 		v.extended = now
 		return was
 	case !errors.Is(err, deadline.ErrLate):
-		a.log.Warn("address could not be extended, and expires", "error", err)
+		a.log.Warn("failed to extend the lifetime of the virtual IP; it will expire", "code", reason.VIPUpdateFailed, "error", err)
 	}
 	return false
 }

@@ -18,6 +18,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/picket-ha/picket/consensus/ids"
+	"github.com/picket-ha/picket/consensus/reason"
 	"github.com/picket-ha/picket/resources"
 	"github.com/picket-ha/picket/resources/kind"
 )
@@ -393,12 +394,14 @@ func (a *Address) present(l link, adopt bool) (bool, error) {
 			return false, fmt.Errorf("%[1]s is on %[2]s of this node already, and picket did not set it: remove it (ip addr del %[1]s dev %[2]s), also where the network of this node is configured, or correct the address in the cluster file",
 				f.prefix(), l.name)
 		case f.bits != a.opt.Prefix.Bits():
-			a.log.Warn("address is present with another prefix length and is set anew", "found", f.bits)
+			a.log.Warn("the virtual IP is present with a different prefix length; adding it again",
+				"code", reason.VIPReconfigured, "found", f.bits)
 			if err := a.remove(f.index, f.bits); err != nil {
 				return false, err
 			}
 		case !f.usable():
-			a.log.Warn("address is present but not usable, for want of duplicate address detection, and is set anew")
+			a.log.Warn("the virtual IP is present but has not passed duplicate address detection; adding it again",
+				"code", reason.VIPReconfigured)
 			if err := a.remove(f.index, f.bits); err != nil {
 				return false, err
 			}
@@ -408,7 +411,8 @@ func (a *Address) present(l link, adopt bool) (bool, error) {
 	}
 	if have {
 		if !set {
-			a.log.Warn("the address is on the interface already, and is the group's from now on: see that nothing but picket sets it at boot")
+			a.log.Warn("the virtual IP is already on the interface and is now managed by picket; make sure that nothing else configures it at boot",
+				"code", reason.ResourceAlreadyActive)
 		}
 		a.claim(l)
 	}

@@ -545,7 +545,7 @@ func TestPresent6(t *testing.T) {
 	if d := cmp.Diff([]string{"fd00:60::200/128 deprecated"}, l.n1.addrs6("eth0")); d != "" {
 		t.Error(d)
 	}
-	if !strings.Contains(log.String(), "another prefix length") {
+	if !strings.Contains(log.String(), "different prefix length") {
 		t.Errorf("log:\n%s", log.String())
 	}
 	wait.Until(t, 5*time.Second, "an answer", func() bool { return ask6(l.client) == "n1" })

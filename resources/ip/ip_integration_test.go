@@ -229,12 +229,12 @@ func TestLinkMadeAnew(t *testing.T) {
 	a := l.n1.address(Options{Refresh: 20 * time.Millisecond, Logger: log.logger()})
 	start(t, a)
 	l.n1.must(l.n1.nl.LinkDel(l.n1.dev("eth0")))
-	wait.Until(t, 5*time.Second, "a word in the log", func() bool { return strings.Contains(log.String(), "could not be announced") })
+	wait.Until(t, 5*time.Second, "a word in the log", func() bool { return strings.Contains(log.String(), "failed to announce") })
 	wantErr(t, a.Monitor(t.Context()), "eth0 does not exist on this node")
 	l.n1.plug(l.sw, "eth0", "p1")
 	o := l.client.observe("eth0")
 	wait.Until(t, 5*time.Second, "announcements from the new interface", func() bool { return len(o.from(l.n1.mac("eth0"))) > 2 })
-	if n := strings.Count(log.String(), "could not be announced"); n > 2 {
+	if n := strings.Count(log.String(), "failed to announce"); n > 2 {
 		t.Errorf("logged %d times:\n%s", n, log.String())
 	}
 }
@@ -250,7 +250,7 @@ func TestPresent(t *testing.T) {
 	}{
 		{"adopted", "192.168.60.200/24", "", true, "", []string{"192.168.60.200/24 eth0"}},
 		{"ours by its label", "192.168.60.200/24", "eth0:picket", false, "", []string{"192.168.60.200/24 eth0:picket"}},
-		{"other prefix length", "192.168.60.200/32", "eth0:picket", false, "another prefix length", []string{"192.168.60.200/24 eth0:picket"}},
+		{"other prefix length", "192.168.60.200/32", "eth0:picket", false, "different prefix length", []string{"192.168.60.200/24 eth0:picket"}},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			l := newLab(t)
@@ -322,7 +322,7 @@ func TestConfiguredBeside(t *testing.T) {
 		t.Errorf("in the way: %s", got)
 	}
 	start(t, a)
-	if !strings.Contains(log.String(), "see that nothing but picket sets it at boot") {
+	if !strings.Contains(log.String(), "code=RESOURCE_ALREADY_ACTIVE") {
 		t.Errorf("log:\n%s", log.String())
 	}
 	stop(t, a)

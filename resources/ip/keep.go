@@ -10,6 +10,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/picket-ha/picket/consensus/reason"
 	"github.com/picket-ha/picket/resources/kind"
 )
 
@@ -164,7 +165,8 @@ func (v *announcer) putBack(l link) (bool, error) {
 	if err := a.set(v.ctx, v, l); err != nil {
 		return false, err
 	}
-	a.log.Warn("address was removed by somebody else, and is put back", "on", l.name, "times", len(a.removals))
+	a.log.Warn("restored the virtual IP after another program removed it",
+		"code", reason.ResourcePutBack, "on", l.name, "times", len(a.removals))
 	if a.opt.OnRestored != nil {
 		a.opt.OnRestored(kind.Restored{Interface: l.name, Times: len(a.removals), Most: backMost, Within: backWithin})
 	}
@@ -193,7 +195,8 @@ func (v *announcer) reorder(l link, is ifAddr) {
 		return
 	}
 	if err := a.ns.setAnew(l, a.opt.Prefix, a.withLifetime(how)); err != nil {
-		a.log.Warn("connections of this node may leave from the service address", "error", err)
+		a.log.Warn("failed to reorder the addresses of the interface; outgoing connections may use the virtual IP as their source",
+			"code", reason.VIPUpdateFailed, "error", err)
 		return
 	}
 	a.log.Info("address was set behind the node's own", "on", l.name)

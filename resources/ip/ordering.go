@@ -6,6 +6,8 @@ import (
 	"slices"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/picket-ha/picket/consensus/reason"
 )
 
 // What a node sends by itself leaves from the first address of the subnet on its way, or of the interface
@@ -107,7 +109,8 @@ func (a *Address) promote(name string) bool {
 	changed, err := a.ns.promote(name)
 	switch {
 	case err != nil:
-		a.log.Warn("promote_secondaries could not be set: removing this address may remove others of its subnet",
+		a.log.Warn("failed to set promote_secondaries; removing this address may remove other addresses in its subnet",
+			"code", reason.VIPUpdateFailed,
 			"error", err)
 	case changed:
 		a.log.Info("promote_secondaries was set, so that removing this address keeps others of its subnet")

@@ -5,6 +5,8 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+
+	"github.com/picket-ha/picket/consensus/reason"
 )
 
 // Stop ends the announcements, removes the address and verifies that no interface of this node has it any more. An
@@ -49,7 +51,8 @@ func (a *Address) Stop(_ context.Context) error {
 	}
 	for _, f := range left {
 		if a.foreign[f.index] && !a.isOurs(f) || f.index != l.index && a.isForeign(f) {
-			a.log.Warn("the address was not set by picket, and is left where it is", "on", a.ns.name(f.index))
+			a.log.Warn("leaving the address in place because picket did not add it",
+				"code", reason.ForeignResourceKept, "on", a.ns.name(f.index))
 			continue
 		}
 		return fmt.Errorf("%s is still on %s: remove it with: ip addr del %s/%d dev %s",

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/picket-ha/picket/consensus/ids"
+	"github.com/picket-ha/picket/consensus/reason"
 	"github.com/picket-ha/picket/resources"
 )
 
@@ -51,7 +52,7 @@ func (r *replica) announce(ctx context.Context, most time.Duration, args ...stri
 	}
 	if b.role(b.Self) != "" || args[2] != "" { // PAF mends a crashed copy when it is told that it will come back
 		if err := r.notified(ctx, b.Self, args); err != nil {
-			r.log.Warn("the agent has failed at a notification", "error", err)
+			r.log.Warn("the notify action of the agent failed", "code", reason.AgentWarning, "error", err)
 		}
 	}
 	wg.Wait()

@@ -18,6 +18,7 @@ import (
 	"time"
 
 	"github.com/picket-ha/picket/consensus/ids"
+	"github.com/picket-ha/picket/consensus/reason"
 	"github.com/picket-ha/picket/consensus/redact"
 	"github.com/picket-ha/picket/consensus/state"
 	"github.com/picket-ha/picket/resources"
@@ -220,7 +221,7 @@ func (a *Agent) checkParams(ctx context.Context) error {
 		return fmt.Errorf("%s: %w", a.name(), err)
 	}
 	if d := m.Doubts(a.opt.Params); d != "" {
-		a.log.Warn("the agent gets its parameters as they are, and its metadata speaks against them", "why", d)
+		a.log.Warn("the parameters do not match the agent's metadata; passing them unchanged", "code", reason.AgentWarning, "why", d)
 	}
 	return a.validate(ctx, m)
 }
@@ -239,7 +240,8 @@ func (a *Agent) validate(ctx context.Context, m Metadata) error {
 		return nil
 	}
 	if err := linkPrograms(a.opt.Places.Shims); err != nil {
-		a.log.Warn("an agent may not find a program that is installed", "error", err)
+		a.log.Warn("failed to link helper programs; an agent may not find a program that is installed",
+			"code", reason.AgentWarning, "error", err)
 	}
 	out, err := a.call(ctx, call{action: "validate-all"})
 	if err != nil {
@@ -343,7 +345,8 @@ func (a *Agent) judge(ctx context.Context, out process.Outcome) error {
 	a.degraded = bad
 	a.mu.Unlock()
 	if fresh {
-		a.log.Warn("the agent says that it runs, degraded", "why", a.reasonText(out))
+		a.log.Warn("the agent reports that the resource is running but degraded",
+			"code", reason.ResourceDegraded, "why", a.reasonText(out))
 	}
 	return nil
 }
@@ -479,7 +482,8 @@ func (a *Agent) params(need bool) (env, secrets []string, err error) {
 				if need {
 					return nil, nil, fmt.Errorf("parameter '%s' of %s: %w", p.Name, a.name(), err)
 				}
-				a.log.Warn("a secret cannot be read, and the agent goes without", "parameter", p.Name, "error", err)
+				a.log.Warn("failed to read a secret; running the agent without that parameter",
+					"code", reason.AgentWarning, "parameter", p.Name, "error", err)
 				continue
 			}
 			secrets = append(secrets, v)

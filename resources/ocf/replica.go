@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/picket-ha/picket/consensus/ids"
+	"github.com/picket-ha/picket/consensus/reason"
 	"github.com/picket-ha/picket/consensus/state"
 	"github.com/picket-ha/picket/resources"
 )
@@ -445,7 +446,7 @@ func (r *replica) demote(ctx context.Context) error {
 		}
 	})
 	if err != nil {
-		r.log.Warn("a copy that was not demoted is stopped", "error", err)
+		r.log.Warn("failed to demote the replica; stopping it instead", "code", reason.ReplicaActionFailed, "error", err)
 	} else if !down {
 		return nil
 	}

@@ -15,6 +15,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/picket-ha/picket/consensus/ids"
+	"github.com/picket-ha/picket/consensus/reason"
 	"github.com/picket-ha/picket/consensus/state"
 	"github.com/picket-ha/picket/resources"
 )
@@ -69,7 +70,8 @@ func (d *Database) Tend(ctx context.Context, v resources.View) resources.Copy {
 	}
 	if !d.on.Shadow {
 		if err := d.noteProgress(ctx, v); err != nil {
-			d.on.Log.Warn("what a copy has cannot be written down", "resource", d.id, "err", err)
+			d.on.Log.Warn("failed to record the WAL position of the replica",
+				"code", reason.ReplicaActionFailed, "resource", d.id, "err", err)
 		}
 	}
 	st := d.look(ctx)

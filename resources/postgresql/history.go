@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/picket-ha/picket/consensus/ids"
+	"github.com/picket-ha/picket/consensus/reason"
 	"github.com/picket-ha/picket/resources"
 )
 
@@ -69,7 +70,8 @@ func (d *Database) compareHistory(v resources.View, replayed int64) (differs, do
 		case time.Since(c.began) < interval/2:
 			return false, false
 		}
-		d.on.Log.Warn("the WAL of the standby cannot be compared with the primary's", "resource", d.id, "err", c.err)
+		d.on.Log.Warn("failed to compare the WAL of the standby with that of the primary",
+			"code", reason.ReplicaActionFailed, "resource", d.id, "err", c.err)
 	}
 	at := d.site
 	d.history = &historyCheck{epoch: v.Epoch, position: replayed, began: time.Now()}

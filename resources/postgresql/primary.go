@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/picket-ha/picket/consensus/ids"
+	"github.com/picket-ha/picket/consensus/reason"
 	"github.com/picket-ha/picket/resources"
 )
 
@@ -68,7 +69,8 @@ func (d *Database) takeOver(ctx context.Context, v resources.View) error {
 		}
 		restart = why != ""
 		if restart {
-			d.on.Log.Warn("the database is restarted for its settings", "resource", d.id, "settings", why)
+			d.on.Log.Warn("restarting the database to apply its settings",
+				"code", reason.DatabaseRestarted, "resource", d.id, "settings", why)
 			_ = removeIn(d.data, "standby.signal")
 		}
 	}

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/picket-ha/picket/consensus/ids"
+	"github.com/picket-ha/picket/consensus/reason"
 	"github.com/picket-ha/picket/consensus/state"
 	"github.com/picket-ha/picket/resources"
 )
@@ -210,7 +211,7 @@ func (d *Database) keepSlots(ctx context.Context, peers []resources.Peer) (map[i
 		}
 	}
 	if err != nil { // the set is kept all the same: a standby without a slot does not connect
-		d.on.Log.Warn("a replication slot cannot be made or dropped", "resource", d.id, "err", err)
+		d.on.Log.Warn("failed to create or drop a replication slot", "code", reason.ReplicaActionFailed, "resource", d.id, "err", err)
 	}
 	return senders, nil
 }

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/picket-ha/picket/consensus/ids"
+	"github.com/picket-ha/picket/consensus/reason"
 	"github.com/picket-ha/picket/consensus/state"
 	"github.com/picket-ha/picket/resources"
 )
@@ -58,7 +59,7 @@ type follower struct {
 func (d *Database) ask(v resources.View, streams bool) (o *offer, fresh bool) {
 	if d.asking != nil && d.asking.ended() {
 		if err := d.asking.err; err != nil && d.unanswered == nil {
-			d.on.Log.Warn("the primary does not answer its standby", "resource", d.id, "err", err)
+			d.on.Log.Warn("the standby failed to query the primary", "code", reason.ReplicaActionFailed, "resource", d.id, "err", err)
 		}
 		d.offer, d.unanswered, d.asking, fresh = d.asking.value, d.asking.err, nil, true
 	}

@@ -4,6 +4,8 @@ import (
 	"context"
 	"errors"
 	"os"
+
+	"github.com/picket-ha/picket/consensus/reason"
 )
 
 // waitForeground waits for the end of a start until little of its time is left, and reports whether the service runs by
@@ -22,7 +24,8 @@ func (h *Supervisor) waitForeground(ctx context.Context, j Job, r *running) bool
 	if errors.Is(ctx.Err(), context.Canceled) || !j.Up(soon) || !alive(r.pid, r.start) {
 		return false
 	}
-	h.log.Warn("the start of a resource does not return, though its service runs: it counts as started; the program should run its server in the background", "resource", j.Resource, "program", j.Path, "pid", r.pid)
+	h.log.Warn("the start action has not returned but the service is running, so it counts as started; the program should run its server in the background",
+		"code", reason.StartInForeground, "resource", j.Resource, "program", j.Path, "pid", r.pid)
 	dropRecord(h.recordPath(j.Resource), r.pid)
 	return true
 }

@@ -11,6 +11,7 @@ import (
 
 	"github.com/picket-ha/picket/consensus/atomicfile"
 	"github.com/picket-ha/picket/consensus/ids"
+	"github.com/picket-ha/picket/consensus/reason"
 )
 
 // history is what is known of a resource's service on this boot, also from earlier daemons. A resource without one was
@@ -87,7 +88,8 @@ func (h *Supervisor) readHistory(r ids.Resource) history {
 		p, err = parseHistory(b)
 	}
 	if err != nil && !errors.Is(err, os.ErrNotExist) {
-		h.log.Warn("what is known of a resource's service cannot be read: it counts as one that may run", "resource", r,
+		h.log.Warn("failed to read the process record of a resource; assuming that its service may be running",
+			"code", reason.ProcessTrackingFailed, "resource", r,
 			"error", err)
 		p = history{Up: true}
 	}
@@ -166,12 +168,13 @@ func (h *Supervisor) Started(r ids.Resource) {
 func (h *Supervisor) settled(r ids.Resource, p history) {
 	list, err := h.Left(r)
 	if err != nil {
-		h.log.Warn("the processes of a resource cannot be listed", "resource", r, "error", err)
+		h.log.Warn("failed to list the processes of a resource", "code", reason.ProcessTrackingFailed, "resource", r, "error", err)
 	}
 	p.Procs = knownProcs(list)
 	p.Files = pidFiles(p.Procs, p.Files)
 	if err := h.note(r, p); err != nil {
-		h.log.Warn("a resource's service counts as one that may run anywhere", "resource", r, "error", err)
+		h.log.Warn("failed to save the process record of a resource; assuming that its service may be running outside supervision",
+			"code", reason.ProcessTrackingFailed, "resource", r, "error", err)
 	}
 }
 
@@ -209,7 +212,8 @@ func (h *Supervisor) SetStatusWorth(r ids.Resource, s StatusWorth) {
 	}
 	p.Status = s
 	if err := h.note(r, p); err != nil {
-		h.log.Warn("what a service's program says of it could not be written down", "resource", r, "error", err)
+		h.log.Warn("failed to record whether the status action of a resource is reliable",
+			"code", reason.ProcessTrackingFailed, "resource", r, "error", err)
 	}
 }
 
@@ -255,7 +259,8 @@ func (h *Supervisor) NotStarted(r ids.Resource) { h.ended(r, history{before: h.h
 // ended notes that a service does not run.
 func (h *Supervisor) ended(r ids.Resource, p history) {
 	if err := h.note(r, p); err != nil {
-		h.log.Warn("a resource's service counts as one that may run anywhere", "resource", r, "error", err)
+		h.log.Warn("failed to save the process record of a resource; assuming that its service may be running outside supervision",
+			"code", reason.ProcessTrackingFailed, "resource", r, "error", err)
 	}
 }
 
@@ -274,7 +279,8 @@ func (h *Supervisor) lives(r ids.Resource) history {
 		if alive(x.PID, x.Start) {
 			p.SeenAlive = true
 			if err := h.note(r, p); err != nil {
-				h.log.Warn("where a service runs could not be written down", "resource", r, "error", err)
+				h.log.Warn("failed to record the processes of a service",
+					"code", reason.ProcessTrackingFailed, "resource", r, "error", err)
 			}
 			return p
 		}

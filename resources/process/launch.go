@@ -14,6 +14,7 @@ import (
 	"github.com/picket-ha/picket/consensus/atomicfile"
 	"github.com/picket-ha/picket/consensus/ids"
 	"github.com/picket-ha/picket/consensus/launcher"
+	"github.com/picket-ha/picket/consensus/reason"
 )
 
 // gate is a shell that waits until it has been written down that the program runs, and then executes it. If the daemon
@@ -242,7 +243,8 @@ func (h *Supervisor) settle(ctx context.Context, r ids.Resource) error {
 	for alive(rec.PID, rec.Start) {
 		switch now := time.Now(); {
 		case cut.IsZero():
-			h.log.Warn("an earlier life of the daemon has begun this; its end is waited for", "resource", r, "action", rec.Action, "pid", rec.PID)
+			h.log.Warn("waiting for an action that an earlier daemon process started",
+				"code", reason.ActionStillRunning, "resource", r, "action", rec.Action, "pid", rec.PID)
 			cut, kill = began.Add(patience), began.Add(patience+patience/4)
 		case now.After(kill):
 			_ = unix.Kill(-rec.PID, unix.SIGKILL)

@@ -16,6 +16,7 @@ import (
 
 	"github.com/picket-ha/picket/consensus/ids"
 	"github.com/picket-ha/picket/consensus/launcher"
+	"github.com/picket-ha/picket/consensus/reason"
 )
 
 // A service that somebody else has started again, by its own init script, a package's update or `systemctl start`, runs
@@ -132,9 +133,9 @@ func (h *Supervisor) search(ctx context.Context, r ids.Resource, look Job) (s se
 	p.Procs, p.Alike = p.Procs[:min(len(p.Procs), maxKnown)], like[:min(len(like), maxKnown)]
 	p.Files = keepFiles(p.Files, files, filed, ours)
 	if err := h.note(r, p); err != nil {
-		h.log.Warn("where a service runs could not be written down", "resource", r, "error", err)
+		h.log.Warn("failed to record the processes of a service", "code", reason.ProcessTrackingFailed, "resource", r, "error", err)
 	}
-	h.log.Warn("a service runs outside of what picket has started: somebody else has started it", "resource", r,
+	h.log.Warn("found a running service that picket did not start", "code", reason.ResourceAlreadyActive, "resource", r,
 		"processes", Name(s.found), "taken_over", len(ours) > 0)
 	return s
 }

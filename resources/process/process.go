@@ -20,6 +20,7 @@ import (
 
 	"github.com/picket-ha/picket/consensus/ids"
 	"github.com/picket-ha/picket/consensus/launcher"
+	"github.com/picket-ha/picket/consensus/reason"
 )
 
 const (
@@ -168,7 +169,8 @@ func (h *Supervisor) Run(ctx context.Context, j Job) (Outcome, error) {
 		if !errors.Is(err, launcher.ErrLost) || try == maxTries || ctx.Err() != nil {
 			return out, err
 		}
-		h.log.Warn("a program is run again", "resource", j.Resource, "action", j.Action, "why", err)
+		h.log.Warn("running a program again because the connection to the launcher was lost",
+			"code", reason.LauncherUnavailable, "resource", j.Resource, "action", j.Action, "why", err)
 	}
 }
 
@@ -211,7 +213,8 @@ func (h *Supervisor) run(ctx context.Context, j Job) (Outcome, error) {
 	}
 	if !j.Service {
 		if err := h.clear(ctx, j.Resource, probe); err != nil {
-			h.log.Warn("a check left something behind", "resource", j.Resource, "error", err)
+			h.log.Warn("failed to remove the processes that a health check left behind",
+				"code", reason.ProcessTrackingFailed, "resource", j.Resource, "error", err)
 		}
 	}
 	out := r.output(j.Hide)
@@ -287,7 +290,8 @@ func (h *Supervisor) clear(ctx context.Context, r ids.Resource, c class) error {
 		switch {
 		case len(list) == 0:
 		case !termed && c == service:
-			h.log.Warn("what was left of a resource is ended", "resource", r, "processes", Name(list))
+			h.log.Warn("terminating the remaining processes of a resource",
+				"code", reason.StopForced, "resource", r, "processes", Name(list))
 			signalAll(list, unix.SIGTERM)
 		case c == probe || time.Now().After(kill):
 			if h.kill(r, c, list); untold {

@@ -11,6 +11,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/picket-ha/picket/consensus/ids"
+	"github.com/picket-ha/picket/consensus/reason"
 	"github.com/picket-ha/picket/resources/meter"
 )
 
@@ -75,7 +76,8 @@ func (h *Supervisor) TakeDown(ctx context.Context, s Stopping) error {
 	if more := h.advancing(ctx, by, s.Resource, m, err); more != nil {
 		return more
 	}
-	h.log.Warn("the stop of a resource failed; what runs of it is ended", "resource", s.Resource, "error", err)
+	h.log.Warn("the stop action of a resource failed; terminating its processes",
+		"code", reason.StopForced, "resource", s.Resource, "error", err)
 	ctx, cancel = sooner(ctx) // a program that is cut off then takes a moment more
 	defer cancel()
 	if cerr := h.Clear(ctx, s.Resource); cerr != nil {
@@ -190,7 +192,8 @@ func (h *Supervisor) terminate(r ids.Resource, why error) {
 	if err != nil || len(list) == 0 {
 		return
 	}
-	h.log.Warn("the service's own stop cannot be run: its processes are asked to end", "resource", r, "error", why,
+	h.log.Warn("cannot run the stop action of a resource; sending SIGTERM to its processes",
+		"code", reason.StopForced, "resource", r, "error", why,
 		"processes", Name(list))
 	signalAll(list, unix.SIGTERM)
 }
@@ -237,10 +240,12 @@ func (h *Supervisor) checkEnded(ctx context.Context, v *stopState) (ended, more 
 	}
 	switch {
 	case says != Gone:
-		h.log.Warn("no process of a resource is left, and its own program cannot say more: it counts as stopped",
+		h.log.Warn("the status action gave no answer, but no process of the resource remains, so it counts as stopped",
+			"code", reason.StopInferred,
 			"resource", v.Resource, "error", err)
 	case v.stop != nil:
-		h.log.Warn("the stop of a resource failed, but its own program says that nothing runs", "resource", v.Resource,
+		h.log.Warn("the stop action of a resource failed, but its status action reports that it is not running",
+			"code", reason.StopInferred, "resource", v.Resource,
 			"error", v.stop)
 	}
 	return true, false, nil

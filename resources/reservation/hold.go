@@ -9,6 +9,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/picket-ha/picket/consensus/reason"
 	"github.com/picket-ha/picket/resources/deadline"
 )
 
@@ -234,7 +235,8 @@ func (h *Hold) enter(ctx context.Context, d Disk, l Look) error {
 		case err == nil:
 			ok = true
 		case errors.Is(err, errSilent) && ctx.Err() == nil:
-			h.Log.Warn("a path of the disk is dead, and is not registered", "disk", d.Name, "path", p.Name(), "error", err)
+			h.Log.Warn("a path to the disk does not respond and was not registered",
+				"code", reason.ReservationIncomplete, "disk", d.Name, "path", p.Name(), "error", err)
 			dead = err
 		case errors.Is(err, ErrConflict) && hosts:
 			return errTwin
@@ -268,7 +270,8 @@ func (h *Hold) leave(d Disk) {
 	for _, p := range d.Paths {
 		if h.known[p.Name()] {
 			if err := retry(p, func() error { return p.Register(h.Key, 0) }); err != nil && !errors.Is(err, ErrConflict) {
-				h.Log.Warn("the key of a start that was given up stays on the disk", "path", p.Name(), "error", err)
+				h.Log.Warn("failed to remove the reservation key of an abandoned start from the disk",
+					"code", reason.ReservationIncomplete, "path", p.Name(), "error", err)
 			}
 			delete(h.known, p.Name())
 		}
@@ -303,7 +306,8 @@ func (h *Hold) adopt(ctx context.Context, d Disk) error {
 	}
 	if slices.ContainsFunc(d.Paths, byHost) {
 		if err := h.NotedKeys.add(h.Key); err != nil {
-			h.Log.Warn("the key of the disk is not noted, so this machine may be refused it later", "disk", d.Name, "error", err)
+			h.Log.Warn("failed to save the reservation key; this machine may be refused access to the disk later",
+				"code", reason.ReservationIncomplete, "disk", d.Name, "error", err)
 		}
 	}
 	ok := false
@@ -362,7 +366,8 @@ func (h *Hold) late(d Disk) error {
 			return err
 		}
 		if err != nil && !errors.Is(err, deadline.ErrLate) {
-			h.Log.Warn("a new path of the disk cannot be registered, and what is written by it fails", "disk", d.Name,
+			h.Log.Warn("failed to register a new path to the disk; writes through that path will fail",
+				"code", reason.ReservationIncomplete, "disk", d.Name,
 				"path", p.Name(), "error", err)
 		}
 		h.known[p.Name()] = err == nil

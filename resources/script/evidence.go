@@ -8,6 +8,7 @@ import (
 	"os"
 	"time"
 
+	"github.com/picket-ha/picket/consensus/reason"
 	"github.com/picket-ha/picket/consensus/state"
 	"github.com/picket-ha/picket/resources/process"
 )
@@ -47,7 +48,8 @@ func (s *Script) waitRunning(ctx context.Context, deaf bool) error {
 		case gone && text.begins, deaf && !there && (text.begins || !text.sets):
 			return s.noEvidence(st)
 		case deaf && !there, there && enough && time.Since(began) >= minLife:
-			s.log.Warn("the script's status does not say that the service runs: it is judged by its processes",
+			s.log.Warn("the script's status action does not report the service as running; monitoring its processes instead",
+				"code", reason.ScriptStatusUnreliable,
 				"status", st.text)
 			if !deaf {
 				s.opt.Supervisor.SetStatusWorth(s.opt.ID, process.StatusUnproven)

@@ -61,7 +61,7 @@ func TestJudgedByTheKernel(t *testing.T) {
 				s.perl(sc.opt.Path)
 			}
 			wants(t, "start", sc.Start(wait.Context(s.t, time.Minute), 1, false), "")
-			if !s.runs("pid") || !strings.Contains(s.log.String(), "judged by its processes") {
+			if !s.runs("pid") || !strings.Contains(s.log.String(), "monitoring its processes instead") {
 				t.Errorf("nothing runs, or nobody is told: %s", s.log)
 			}
 			wants(t, "monitor", sc.Monitor(wait.Context(s.t, time.Minute)), "")

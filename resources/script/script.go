@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"github.com/picket-ha/picket/consensus/ids"
+	"github.com/picket-ha/picket/consensus/reason"
 	"github.com/picket-ha/picket/consensus/state"
 	"github.com/picket-ha/picket/resources"
 	"github.com/picket-ha/picket/resources/process"
@@ -184,7 +185,8 @@ func (s *Script) found(ctx context.Context, st status, adopt bool) (runs, deaf b
 	case !st.running, st.denied && !known:
 		return false, false, nil
 	case !known && s.opt.Supervisor.OnlyOthersRun(s.opt.ID):
-		s.log.Warn("the script's status speaks of another instance, which is none of picket's: the service is started",
+		s.log.Warn("the script's status action reports an instance that picket does not manage; starting the service anyway",
+			"code", reason.ScriptStatusUnreliable,
 			"status", st.text)
 		return false, false, nil
 	case !known:
@@ -193,7 +195,8 @@ func (s *Script) found(ctx context.Context, st status, adopt bool) (runs, deaf b
 		}
 	}
 	if !adopt {
-		s.log.Warn("the service runs already and is taken for ours: see that nothing starts it at boot")
+		s.log.Warn("the service is already running and is now managed by picket; make sure that nothing starts it at boot",
+			"code", reason.ResourceAlreadyActive)
 	}
 	s.noteRunning()
 	return true, false, nil

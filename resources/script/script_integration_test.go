@@ -57,7 +57,7 @@ func TestLSB(t *testing.T) {
 		t.Errorf("adopted: %q, then %q; log %s", before, s.read("pid"), s.log)
 	}
 	wants(t, "a start of what runs", sc.Start(wait.Context(s.t, time.Minute), 44, false), "")
-	if !strings.Contains(s.log.String(), "runs already and is taken for ours") {
+	if !strings.Contains(s.log.String(), "code=RESOURCE_ALREADY_ACTIVE") {
 		t.Errorf("the log says %q", s.log)
 	}
 	wants(t, "stop", sc.Stop(wait.Context(s.t, time.Minute)), "")
@@ -153,7 +153,7 @@ func TestStoppedWithoutARecord(t *testing.T) {
 	wants(t, "start", sc.Start(wait.Context(t, time.Minute), 1, false), "")
 	wants(t, "no room", os.RemoveAll(s.opt.Dir), "")
 	wants(t, "stop", sc.Stop(wait.Context(t, time.Minute)), "")
-	if told := s.tell.String(); !strings.Contains(s.read("calls"), "stop") || strings.Contains(told, "what runs of it is ended") {
+	if told := s.tell.String(); !strings.Contains(s.read("calls"), "stop") || strings.Contains(told, "failed; terminating its processes") {
 		t.Errorf("it was asked: %s\n%s", s.read("calls"), told)
 	}
 	wants(t, "start", sc.Start(wait.Context(t, time.Minute), 2, false), "no such file")

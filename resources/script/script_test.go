@@ -118,7 +118,7 @@ esac`, "r0", "a b")
 	}
 	wants(t, "monitor", sc.Monitor(wait.Context(s.t, time.Minute)), "")
 	wants(t, "stop that fails but stops", sc.Stop(wait.Context(s.t, time.Minute)), "")
-	if !strings.Contains(s.tell.String(), "its own program says that nothing runs") {
+	if !strings.Contains(s.tell.String(), "its status action reports that it is not running") {
 		t.Errorf("the log says %q", s.tell)
 	}
 }

@@ -13,6 +13,8 @@ import (
 	"strings"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/picket-ha/picket/consensus/reason"
 )
 
 // hierarchy finds where systemd's cgroups are mounted.
@@ -117,7 +119,8 @@ func (u *Unit) kill(group string) {
 	}
 	for _, pid := range pids {
 		if pid <= 1 || pid == os.Getpid() { // not a unit's cgroup at all
-			u.log.Error("the unit's cgroup holds what must not be killed", "unit", u.opt.Unit, "cgroup", group, "process", pid)
+			u.log.Error("refusing to kill the unit's cgroup because it contains init or the picket daemon",
+				"code", reason.KillFailed, "unit", u.opt.Unit, "cgroup", group, "process", pid)
 			return
 		}
 	}

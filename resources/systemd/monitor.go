@@ -9,6 +9,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/picket-ha/picket/consensus/reason"
 	"github.com/picket-ha/picket/resources"
 )
 
@@ -250,6 +251,7 @@ func (u *Unit) look(ctx context.Context, m Manager) {
 		return
 	}
 	if u.warned = why != nil; u.warned {
-		u.log.Warn("the unit is "+why.how+": this node would start it by itself", "unit", u.opt.Unit, "action", why.mend)
+		u.log.Warn("the unit is "+why.how+": this node would start it without the cluster",
+			"code", reason.UnitAutostarts, "unit", u.opt.Unit, "action", why.mend)
 	}
 }

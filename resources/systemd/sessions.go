@@ -13,6 +13,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/picket-ha/picket/consensus/reason"
 	"github.com/picket-ha/picket/resources"
 )
 
@@ -66,7 +67,8 @@ func (u *Unit) trackSessions(ctx context.Context, f family) (end func()) {
 			u.log.Info("the unit's programs went to a login session: they are followed; User= in the unit keeps them in it",
 				"unit", name, "sessions", fmt.Sprint(sessions))
 			if _, err := put(u.sessionsFile(name), strings.Join(sessions, "\n")+"\n"); err != nil {
-				u.log.Error("the sessions of the unit cannot be noted", "unit", name, "err", err)
+				u.log.Error("failed to record the login sessions of the unit",
+					"code", reason.ProcessTrackingFailed, "unit", name, "err", err)
 			}
 		}
 	}

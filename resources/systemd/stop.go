@@ -8,6 +8,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/picket-ha/picket/consensus/reason"
 	"github.com/picket-ha/picket/resources/meter"
 )
 
@@ -162,7 +163,8 @@ func (u *Unit) stopTriggers(ctx context.Context, m Manager, f family, mode strin
 				continue
 			}
 			_, err := m.Stop(ctx, t, mode)
-			u.log.Warn("a unit that would start the stopped one again is stopped as well", "unit", n.ID, "trigger", t,
+			u.log.Warn("also stopping a unit that would restart the stopped unit",
+				"code", reason.UnitAutostarts, "unit", n.ID, "trigger", t,
 				"err", err)
 		}
 	}
@@ -226,7 +228,7 @@ func (u *Unit) empty(ctx context.Context, groups ...string) error {
 		}
 		if !told {
 			told = true
-			u.log.Warn("the unit is stopped, and processes of it are left (KillMode=): they are killed", "unit",
+			u.log.Warn("the unit has stopped but left processes behind (KillMode=); killing them", "code", reason.StopForced, "unit",
 				u.opt.Unit, "processes", fmt.Sprint(left))
 		}
 		for _, g := range groups {

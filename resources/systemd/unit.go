@@ -15,6 +15,7 @@ import (
 
 	"github.com/picket-ha/picket/consensus/ids"
 	"github.com/picket-ha/picket/consensus/launcher"
+	"github.com/picket-ha/picket/consensus/reason"
 	"github.com/picket-ha/picket/resources"
 	"github.com/picket-ha/picket/resources/meter"
 )
@@ -210,7 +211,8 @@ func (u *Unit) Start(ctx context.Context, _ ids.Epoch, adopt bool) error {
 		}
 		if adopt && f.top.ActiveState == "active" && f.top.Job == 0 {
 			if err != nil {
-				u.log.Warn("the unit runs on, and would not be started as it is", "unit", u.opt.Unit, "err", err)
+				u.log.Warn("the unit keeps running, but it could not be started again in its current configuration",
+					"code", reason.UnitNotStartable, "unit", u.opt.Unit, "err", err)
 			}
 			return u.waitRunning(ctx, m, f)
 		}
@@ -319,9 +321,9 @@ func (u *Unit) settle(ctx context.Context, m Manager, name string, done <-chan s
 					return p, "", fmt.Errorf("%w: its processes are writing to the disk", resources.ErrAdvancing)
 				}
 				kill = time.Time{}
-				u.log.Warn("the unit does not stop: its processes are killed", "unit", name)
+				u.log.Warn("the unit did not stop in time; killing its processes", "code", reason.StopForced, "unit", name)
 				if err := m.Kill(ctx, name); err != nil {
-					u.log.Warn("its processes could not be killed", "unit", name, "err", err)
+					u.log.Warn("failed to kill the processes of the unit", "code", reason.KillFailed, "unit", name, "err", err)
 				}
 			}
 		case <-ctx.Done():

@@ -145,7 +145,8 @@ func (r *Notifier) try(ctx context.Context, k delivery, t state.AlertTarget, l c
 	w.outcome, w.next = done, now+pause(w.tries)
 	r.mu.Unlock()
 	if err != nil {
-		r.Log.Warn("an alert was not sent; it is tried again", "target", state.HideTargets(k.target), "alert", k.message, "err", err)
+		r.Log.Warn("failed to send an alert; will retry",
+			"code", reason.AlertsFail, "target", state.HideTargets(k.target), "alert", k.message, "err", err)
 	}
 	if done != nil {
 		if err := r.record(ctx, *done); err != nil {

@@ -177,7 +177,8 @@ func (r *Notifier) broadcast(ctx context.Context, s *state.State, l compose.Lett
 		wg.Go(func() {
 			err := r.send(ctx, t, l)
 			if err != nil {
-				r.Log.Warn("an alert was not sent; it is tried again", "target", state.HideTargets(t.ID), "err", err)
+				r.Log.Warn("failed to send an alert; will retry",
+					"code", reason.AlertsFail, "target", state.HideTargets(t.ID), "err", err)
 			}
 			r.mu.Lock()
 			defer r.mu.Unlock()

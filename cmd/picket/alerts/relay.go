@@ -10,6 +10,7 @@ import (
 	"github.com/picket-ha/picket/cmd/picket/alerts/send"
 	"github.com/picket-ha/picket/cmd/picket/cluster"
 	"github.com/picket-ha/picket/consensus/ids"
+	"github.com/picket-ha/picket/consensus/reason"
 	"github.com/picket-ha/picket/consensus/state"
 )
 
@@ -57,7 +58,8 @@ func (r *Notifier) sendByAny(ctx context.Context, t *state.AlertTarget, l compos
 	for _, to := range others {
 		switch r.askRelay(ctx, to, body) {
 		case relaySent:
-			r.Log.Warn("an alert was sent by another node: this one could not", "target", state.HideTargets(t.ID), "by", to, "err", err)
+			r.Log.Warn("this node could not send an alert, so another node sent it",
+				"code", reason.AlertsFail, "target", state.HideTargets(t.ID), "by", to, "err", err)
 			return to, nil
 		case relayUnknown:
 			return "", &send.Failure{Why: own.Why, Maybe: true}

@@ -13,6 +13,7 @@ import (
 
 	"github.com/picket-ha/picket/cmd/picket/cluster"
 	"github.com/picket-ha/picket/consensus/ids"
+	"github.com/picket-ha/picket/consensus/reason"
 	"github.com/picket-ha/picket/consensus/state"
 	"github.com/picket-ha/picket/heartbeat"
 	"github.com/picket-ha/picket/resources/process"
@@ -69,7 +70,8 @@ func (r *Notifier) Scripts(ctx context.Context) error {
 					select {
 					case jobs <- func() { r.runStatusScript(ctx, dir, n, old, st) }:
 					default:
-						r.Log.Warn("a status script was not run: too many of them wait", "dir", dir, "node", n, "status", st)
+						r.Log.Warn("skipped a status script because too many are queued",
+							"code", reason.StatusScriptFailed, "dir", dir, "node", n, "status", st)
 					}
 				}
 			}
@@ -140,7 +142,7 @@ func (r *Notifier) runStatusScript(ctx context.Context, dir string, node ids.Nod
 		}
 	}
 	if err != nil {
-		r.Log.Warn("a status script failed", "path", path, "node", node, "status", now, "err", err)
+		r.Log.Warn("a status script failed", "code", reason.StatusScriptFailed, "path", path, "node", node, "status", now, "err", err)
 		return
 	}
 	r.Log.Info("a status script was run", "path", path, "node", node, "status", now)

@@ -13,6 +13,8 @@ import (
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/picket-ha/picket/consensus/reason"
 )
 
 // Listen makes the control socket: mode 0660, owned by root and by the unix group, so that members of
@@ -59,13 +61,14 @@ func Listen(path, group string, log *slog.Logger) (net.Listener, error) {
 func publish(tmp, path, group string, log *slog.Logger) error {
 	gid, err := groupID(group)
 	if err != nil {
-		log.Warn("the unix group of the control socket does not exist: only root can read status", "group", group, "err", err,
+		log.Warn("the Unix group of the control socket does not exist, so only root can read the status",
+			"code", reason.SocketPermissions, "group", group, "err", err,
 			"action", "groupadd --system "+group+", then picket reload")
 		gid = 0
 	}
 	if os.Geteuid() == 0 {
 		if err := os.Chown(tmp, 0, gid); err != nil {
-			log.Warn("the control socket could not be given to its group", "group", group, "err", err)
+			log.Warn("failed to set the group of the control socket", "code", reason.SocketPermissions, "group", group, "err", err)
 		}
 	}
 	if err := os.Chmod(tmp, 0o660); err != nil {

@@ -14,6 +14,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/picket-ha/picket/consensus/reason"
 	"github.com/picket-ha/picket/consensus/state"
 )
 
@@ -250,7 +251,7 @@ func (s *Server) operate(w http.ResponseWriter, r *http.Request) {
 
 // forbid refuses a request for lack of permission, and logs that.
 func (s *Server) forbid(w http.ResponseWriter, text, action string) {
-	s.log.Warn("refused: " + text)
+	s.log.Warn("refused: "+text, "code", reason.AccessDenied)
 	s.fail(w, http.StatusForbidden, Refused("", text, action))
 }
 
@@ -334,7 +335,8 @@ func (s *Server) events(w http.ResponseWriter, r *http.Request) {
 	switch {
 	case err == nil:
 	case errors.Is(err, ErrSlowClient):
-		s.log.Warn("an event reader was disconnected", "peer", peerFrom(r.Context()).String(), "err", err)
+		s.log.Warn("disconnected a client that read events too slowly",
+			"code", reason.EventReaderSlow, "peer", peerFrom(r.Context()).String(), "err", err)
 		panic(http.ErrAbortHandler) // closes the connection without a proper end: the client sees the break
 	case !started:
 		s.answer(w, nil, err)
@@ -358,7 +360,7 @@ func (s *Server) answer(w http.ResponseWriter, v any, err error) {
 		case errors.Is(err, context.DeadlineExceeded), errors.Is(err, context.Canceled):
 			e = &Error{Class: ClassUnknown, Text: "the daemon did not answer in time", Action: "it may still happen: look at picket status before you repeat it"}
 		default:
-			s.log.Error("a control request failed", "err", err)
+			s.log.Error("a control request failed", "code", reason.InternalError, "err", err)
 			e = &Error{Class: ClassInternal, Text: Cut(err.Error(), 1000)}
 		}
 		s.fail(w, 0, e)
@@ -379,7 +381,7 @@ type wireError struct {
 func (s *Server) write(w http.ResponseWriter, status int, v any) {
 	b, err := json.Marshal(v)
 	if err != nil {
-		s.log.Error("a control answer could not be encoded", "err", err)
+		s.log.Error("failed to encode a control response", "code", reason.InternalError, "err", err)
 		http.Error(w, `{"error":{"class":"internal","text":"the answer could not be encoded"}}`, http.StatusInternalServerError)
 		return
 	}

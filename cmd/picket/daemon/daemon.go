@@ -111,7 +111,7 @@ func (d *daemon) run(ctx context.Context) error {
 		case actionRestart:
 			d.liveness.stop()
 			if err := n.Close(); err != nil {
-				d.log.Warn("the old life did not end well", "err", err)
+				d.log.Warn("failed to close the node before restarting it", "code", reason.DaemonCloseFailed, "err", err)
 			}
 			select {
 			case <-ctx.Done():
@@ -136,7 +136,7 @@ func (d *daemon) prepare() error {
 		}
 	}
 	d.log = backlog.Logger(slog.New(slog.NewTextHandler(os.Stderr, &slog.HandlerOptions{Level: level})))
-	slog.SetDefault(d.log) // libraries write to package log
+	slog.SetDefault(d.log.With("code", reason.LibraryMessage)) // only libraries write to the default logger
 	useLauncher(d.o.Socket, d.log)
 	if !d.tuned {
 		d.tuned = true
@@ -164,7 +164,7 @@ func (d *daemon) start(ctx context.Context) (*node.Node, error) {
 		Turns:    d.liveness.reporter(),
 		Reset: func(why reason.Reason) {
 			err := d.resetMachine(why.Text())
-			log.Error("the machine could not be reset: the process ends", "err", err)
+			log.Error("failed to reset the machine; the daemon is exiting", "code", reason.ResetFailed, "err", err)
 			backlog.Flush(log, endTimeout)
 			os.Exit(70)
 		},
@@ -216,7 +216,7 @@ func (d *daemon) serve(ctx context.Context, n *node.Node, hup <-chan os.Signal) 
 		case <-hup:
 			d.log.Info("SIGHUP: a reload was asked for")
 			if _, err := n.Reload.Prepare(ctx); err != nil {
-				d.log.Error("the reload was refused: this daemon goes on as it is", "err", err)
+				d.log.Error("the reload was refused; the daemon continues unchanged", "code", reason.ReloadFailed, "err", err)
 			}
 		}
 	}
@@ -235,11 +235,11 @@ func (d *daemon) replace(n *node.Node) {
 	select {
 	case err := <-ended:
 		if err != nil {
-			d.log.Warn("the old process did not end well", "err", err)
+			d.log.Warn("failed to close the node before the reload", "code", reason.DaemonCloseFailed, "err", err)
 		}
 		ended <- nil
 	case <-time.After(endTimeout): // what is left of it ends with the execve(2)
-		d.log.Warn("the old process takes long to end and is replaced all the same", "after", endTimeout)
+		d.log.Warn("closing the node timed out; continuing with the reload", "code", reason.DaemonCloseFailed, "after", endTimeout)
 	}
 	delete(d.inherited, watchdogFile)
 	if d.watchdogDevice != nil {
@@ -256,7 +256,8 @@ func (d *daemon) replace(n *node.Node) {
 		err = unix.Exec(d.binary, os.Args, env)
 		undo()
 	}
-	d.log.Error("the program could not be replaced: the old one goes on", "program", d.binary, "err", err)
+	d.log.Error("failed to execute the new program; the old program continues",
+		"code", reason.ReloadFailed, "program", d.binary, "err", err)
 	<-ended
 }
 
@@ -283,7 +284,7 @@ func (d *daemon) nodeWatchdog() *machine.Watchdog {
 
 func (d *daemon) notify(lines ...string) {
 	if err := notify(lines...); err != nil {
-		d.log.Warn("the service manager was not told", "what", lines[0], "err", err)
+		d.log.Warn("failed to notify systemd", "code", reason.SystemdRequestFailed, "what", lines[0], "err", err)
 	}
 }
 
@@ -296,6 +297,7 @@ func orderShutdown(log *slog.Logger) {
 	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
 	defer cancel()
 	if err := systemd.Order(ctx); err != nil {
-		log.Warn("at a shutdown disks may go before the services that use them", "err", err)
+		log.Warn("failed to set the shutdown order; at shutdown, disks may be detached before the services that use them have stopped",
+			"code", reason.SystemdRequestFailed, "err", err)
 	}
 }

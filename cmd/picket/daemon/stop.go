@@ -9,6 +9,7 @@ import (
 
 	"github.com/picket-ha/picket/cmd/picket/node"
 	"github.com/picket-ha/picket/consensus/core"
+	"github.com/picket-ha/picket/consensus/reason"
 	"github.com/picket-ha/picket/resources"
 )
 
@@ -38,11 +39,11 @@ func (d *daemon) stop(n *node.Node) error {
 			err)
 	}
 	if d.watchdogDevice != nil && d.watchdogDevice.FD() >= 0 {
-		h, text := d.watchdogDevice.Held(), "the watchdog could not be disarmed: it resets this machine"
+		h, text := d.watchdogDevice.Held(), "failed to disarm the watchdog; it will reset this machine"
 		if h.CloseDisarms {
-			text = "nothing tells whether this close stops the watchdog: if it does not, it resets this machine"
+			text = "cannot verify that closing the device stops the watchdog; if it does not, it will reset this machine"
 		}
-		d.log.Error(text, "device", h.Candidate.Path, "within", h.Timeout)
+		d.log.Error(text, "code", reason.WatchdogNotDisarmed, "device", h.Candidate.Path, "within", h.Timeout)
 	}
 	d.log.Info("left cleanly")
 	return err

@@ -14,6 +14,7 @@ import (
 	"github.com/picket-ha/picket/cmd/picket/cluster"
 	"github.com/picket-ha/picket/consensus/ids"
 	"github.com/picket-ha/picket/consensus/raftnode/mesh"
+	"github.com/picket-ha/picket/consensus/reason"
 )
 
 const (
@@ -107,7 +108,8 @@ func (r *Register) load() {
 		list, err = readRecords(b)
 	}
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
-		r.Log.Warn("the list of logins to the page cannot be read: it is taken from the other nodes", "file", path, "err", err)
+		r.Log.Warn("failed to read the list of web UI logins; it will be copied from the other nodes",
+			"code", reason.StateFileUnreadable, "file", path, "err", err)
 		r.version++ // so that it is written anew
 		return
 	}

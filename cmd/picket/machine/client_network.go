@@ -13,6 +13,7 @@ import (
 	"github.com/picket-ha/picket/consensus/core"
 	"github.com/picket-ha/picket/consensus/ids"
 	"github.com/picket-ha/picket/consensus/netif"
+	"github.com/picket-ha/picket/consensus/reason"
 	"github.com/picket-ha/picket/consensus/state"
 	"github.com/picket-ha/picket/heartbeat/linkmon"
 	"github.com/picket-ha/picket/heartbeat/ping"
@@ -212,7 +213,7 @@ func (c *ClientNetwork) Follow(ctx context.Context) error {
 			role = x.Role
 		}
 		if err := pings.SetConfig(pingConfig(s, role)); err != nil {
-			c.log.Error("the ping nodes could not be taken over", "err", err)
+			c.log.Error("failed to apply the list of ping nodes", "code", reason.SettingsNotApplied, "err", err)
 		}
 		if nics, made := serviceNICs(s), madeNICs(s); role == state.Member && !(slices.Equal(nics, watched) && slices.Equal(made, making)) {
 			stop()
@@ -240,7 +241,7 @@ func (c *ClientNetwork) watch(ctx context.Context, wg *sync.WaitGroup, nics []st
 		opt := linkmon.Options{Interfaces: nics, Logger: c.log, OnEvent: c.watcher.changed, OnTouch: ip.Changed}
 		err := linkmon.Run(ctx, opt)
 		if err != nil {
-			c.log.Error("the NICs of service addresses are not watched", "err", err)
+			c.log.Error("failed to monitor the interfaces that carry virtual IPs", "code", reason.NetworkWatchFailed, "err", err)
 		}
 	})
 	return func() { cancel(); <-done }

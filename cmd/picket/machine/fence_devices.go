@@ -13,6 +13,7 @@ import (
 	"github.com/picket-ha/picket/consensus/core"
 	"github.com/picket-ha/picket/consensus/ids"
 	"github.com/picket-ha/picket/consensus/plan"
+	"github.com/picket-ha/picket/consensus/reason"
 	"github.com/picket-ha/picket/consensus/state"
 	"github.com/picket-ha/picket/fencing"
 	"github.com/picket-ha/picket/fencing/call"
@@ -291,7 +292,7 @@ func (d *FenceDevices) logout(dev device.Device, node ids.Node) {
 	ctx, cancel := context.WithTimeout(context.Background(), time.Second)
 	defer cancel()
 	if err := dev.Close(ctx); err != nil {
-		d.o.Log.Warn("a fence device's session was not closed", "node", node, "err", err)
+		d.o.Log.Warn("failed to close the session with a fence device", "code", reason.FenceLogoutFailed, "node", node, "err", err)
 	}
 }
 

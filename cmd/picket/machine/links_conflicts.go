@@ -130,7 +130,7 @@ func (w *Links) Clashes(ctx context.Context, nic string) error {
 		OnClash:   func(c linkmon.Clash) { w.noteClash(w.o.Clock(), c) },
 	})
 	if err != nil {
-		w.o.Log.Warn("address conflicts are not noticed", "err", err)
+		w.o.Log.Warn("failed to start address conflict detection", "code", reason.NetworkWatchFailed, "err", err)
 	}
 	return nil
 }

@@ -111,6 +111,6 @@ func (o ResourceOptions) reportKilled(r ids.Resource, who string) {
 			ev.Group = string(g.Name)
 		}
 	}
-	o.Log.Warn(why.Text(), "group", ev.Group)
+	o.Log.Warn(why.Text(), "code", why.Code, "group", ev.Group)
 	o.OnEvent(ev)
 }

@@ -165,7 +165,7 @@ func (r *Resources) report(req resources.Request, event bool, why reason.Reason)
 		r.o.OnEvent(ev)
 	}
 	if reason.Explain(why.Code).Severity >= reason.Warning {
-		r.o.Log.Warn(text, "group", req.Group, "epoch", req.Epoch)
+		r.o.Log.Warn(text, "code", why.Code, "group", req.Group, "epoch", req.Epoch)
 	} else {
 		r.o.Log.Info(text, "group", req.Group, "epoch", req.Epoch)
 	}

@@ -12,6 +12,8 @@ import (
 	"strings"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/picket-ha/picket/consensus/reason"
 )
 
 // docs/timing.md, "Realtime", explains these to users.
@@ -148,17 +150,13 @@ func RaisePriority(log *slog.Logger) {
 	lock := lockMemory()
 	is, err := SchedulingOf(os.Getpid())
 	if err != nil {
-		log.Warn("the kernel does not say how it treats this daemon", "err", err)
+		log.Warn("failed to read the scheduling settings of the daemon", "code", reason.RealtimeUnavailable, "err", err)
 		return
 	}
 	if err := errors.Join(sched, lock); err != nil {
-		log.Warn(
-			"realtime: "+is.String()+"; under heavy load the daemon may run late",
-			"why",
-			strings.ReplaceAll(err.Error(), "\n", "; "),
-			"action",
-			"start it by picket.service, or give it LimitRTPRIO=, LimitNICE= and LimitMEMLOCK=infinity (docs/timing.md)",
-		)
+		log.Warn("realtime: "+is.String()+"; under heavy load the daemon may run late", "code", reason.RealtimeUnavailable,
+			"why", strings.ReplaceAll(err.Error(), "\n", "; "),
+			"action", "start the daemon from picket.service, or give it LimitRTPRIO=, LimitNICE= and LimitMEMLOCK=infinity (docs/timing.md)")
 		return
 	}
 	log.Info("realtime: " + is.String())

@@ -327,7 +327,7 @@ func newSecondCopies(o ResourceOptions, inspector copyInspector) *SecondCopies {
 			ev := control.EventOf("resource", why)
 			ev.Node, ev.Group = string(o.Self), string(g)
 			o.OnEvent(ev)
-			o.Log.Warn(why.Text(), "group", g, "action", why.Action())
+			o.Log.Warn(why.Text(), "code", why.Code, "group", g, "action", why.Action())
 		},
 	}
 }

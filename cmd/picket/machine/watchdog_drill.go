@@ -188,7 +188,7 @@ func (d *WatchdogDrills) run(ctx context.Context, operator string) (control.Answ
 	if !d.Guard.drilling.CompareAndSwap(false, true) {
 		return refuse(reason.RefusedOpen, "a drill of the watchdog of "+string(self)+" is under way", "wait for its end: picket events")
 	}
-	d.Log.Warn("a drill of the watchdog was asked for: this machine is about to be reset", "operator", operator)
+	d.Log.Warn("a watchdog test was requested; this machine is about to be reset", "code", reason.WatchdogDrill, "operator", operator)
 	begun, ended := d.begin()
 	wait := time.NewTimer(drillBegins)
 	defer wait.Stop()
@@ -218,7 +218,8 @@ func (d *WatchdogDrills) begin() (begun chan string, ended chan error) {
 		err := d.Feeder.Drill(func() error { return d.Guard.drillNow(ctx, begun) })
 		d.Guard.drilling.Store(false)
 		if err != nil {
-			d.Log.Error("the drill of the watchdog was cut short; it is disarmed again", "err", err)
+			d.Log.Error("the watchdog test was interrupted; the watchdog is disarmed again",
+				"code", reason.WatchdogDrillVoid, "err", err)
 		}
 		ended <- err
 		return nil

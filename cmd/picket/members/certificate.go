@@ -66,7 +66,8 @@ func (r *Certificate) check() error {
 	}
 	r.mu.Unlock()
 	if err != nil && was != err.Error() {
-		r.Log.Error("this node's certificate could not be renewed; it is tried again", "ends", id.Expires, "err", err)
+		r.Log.Error("failed to renew this node's certificate; will retry",
+			"code", reason.CertNotRenewed, "ends", id.Expires, "err", err)
 	}
 	return err
 }

@@ -153,7 +153,7 @@ func (ks *Keys) take(r pki.Ring, err error) {
 	if err != nil {
 		if text := err.Error(); ks.failed != text {
 			ks.failed = text
-			ks.Log.Error("newer heartbeat keys could not be taken over; it is tried again until it works", "err", err)
+			ks.Log.Error("failed to install the new heartbeat keys; will retry", "code", reason.SettingsNotApplied, "err", err)
 		}
 		return
 	}

@@ -11,6 +11,7 @@ import (
 	"github.com/picket-ha/picket/consensus/ids"
 	"github.com/picket-ha/picket/consensus/raftnode/mesh"
 	"github.com/picket-ha/picket/consensus/raftnode/pki"
+	"github.com/picket-ha/picket/consensus/reason"
 	"github.com/picket-ha/picket/consensus/state"
 )
 
@@ -23,7 +24,7 @@ const endTokenTimeout = 5 * time.Second
 // refuse answers a request that admits nobody, and ends its token: it has left the operator's hands, and nobody looks
 // after it any more. A token that was used stays as it is, for the machine that repeats its join.
 func (d *Admission) refuse(ctx context.Context, code string, q request, why error) error {
-	d.Log.Warn("a machine may not join", "why", why)
+	d.Log.Warn("refused a join request", "code", reason.JoinRefused, "why", why)
 	msg, hash, s := why.Error(), pki.HashSecret(q.Secret), d.Cluster.State()
 	switch {
 	case !slices.ContainsFunc(s.OpenTokens(d.Now().UnixMilli()), func(t state.Token) bool { return t.Hash == hash }):
@@ -44,7 +45,8 @@ func (d *Admission) endToken(ctx context.Context, s state.State, hash, name stri
 		by += " of " + name
 	}
 	if _, err := d.Cluster.Propose(ctx, s.EndToken(hash, by)); err != nil {
-		d.Log.Warn("the token of a refused join could not be ended", "token", state.TokenID(hash), "err", err)
+		d.Log.Warn("failed to revoke the token of a refused join request",
+			"code", reason.TokenNotRevoked, "token", state.TokenID(hash), "err", err)
 		return fmt.Sprintf("the token may still work: end it with picket token revoke %s, and make a new one with picket token create", state.TokenID(hash))
 	}
 	if !s.Knows(8) {

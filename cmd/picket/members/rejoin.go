@@ -10,6 +10,7 @@ import (
 	"github.com/picket-ha/picket/cmd/picket/cluster"
 	"github.com/picket-ha/picket/consensus/ids"
 	"github.com/picket-ha/picket/consensus/raftnode"
+	"github.com/picket-ha/picket/consensus/reason"
 	"github.com/picket-ha/picket/consensus/state"
 )
 
@@ -33,7 +34,7 @@ func (d *Admission) admitNode(ctx context.Context, a state.NodeAdmit) error {
 	}
 	if old != nil && old.Standby {
 		if _, err := d.Cluster.Propose(ctx, state.NodeMode{Node: a.Name, Standby: true, Operator: "picket join of the same machine"}); err != nil {
-			d.Log.Warn("a node that took its old place is no longer on standby", "node", a.Name, "err", err)
+			d.Log.Warn("failed to put a rejoined node back on standby", "code", reason.StandbyNotRestored, "node", a.Name, "err", err)
 		}
 	}
 	return nil
@@ -47,7 +48,7 @@ func (d *Admission) removeReplaced(ctx context.Context, s state.State, old *stat
 		if err := d.checkReplaceable(ctx, s, old, a); err != nil {
 			return err
 		}
-		d.Log.Warn("a machine takes the place of a node that is gone", "node", a.Name)
+		d.Log.Warn("a joining machine is replacing an unreachable node of the same name", "code", reason.NodeRejoining, "node", a.Name)
 		// Raft comes first: a voter that has forgotten its votes must not vote, not even for a moment.
 		if err := d.Raft.RemoveServer(ctx, a.Name); err != nil {
 			return notYet{fmt.Errorf("%s could not be taken out of the voters: %w; try again in a few seconds", a.Name, err)}

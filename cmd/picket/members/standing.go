@@ -184,7 +184,8 @@ func (d *Admission) relink(q request, x *state.Node) {
 		return
 	}
 	if err := d.setLinks(ctx, x, q.Links); err != nil {
-		d.Log.Warn("the new addresses of a node were not taken", "node", x.Name, "links", q.Links, "err", err)
+		d.Log.Warn("failed to record the new addresses of a node",
+			"code", reason.LinksRefused, "node", x.Name, "links", q.Links, "err", err)
 		return
 	}
 	d.Log.Info("a node has other addresses", "node", x.Name, "links", q.Links)

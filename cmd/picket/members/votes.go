@@ -99,7 +99,8 @@ func (r *Votes) Await(ctx context.Context) error {
 				began = asked
 			}
 			if time.Since(began) >= r.Patience() {
-				r.Log.Warn("not all voters could be asked whether this node's store is the newest they know: a majority has confirmed it, and this node votes", "asked", len(voters), "confirmed", ok)
+				r.Log.Warn("some voters could not be reached to check this node's Raft store for a rollback; a quorum confirmed the store, so this node now votes",
+					"code", reason.RollbackCheckIncomplete, "asked", len(voters), "confirmed", ok)
 				r.Raft.ReleaseVotes()
 				return nil
 			}

@@ -23,6 +23,7 @@ import (
 	"github.com/picket-ha/picket/consensus/core"
 	"github.com/picket-ha/picket/consensus/ids"
 	"github.com/picket-ha/picket/consensus/plan"
+	"github.com/picket-ha/picket/consensus/reason"
 )
 
 // Bounds on the saved decision inputs.
@@ -84,7 +85,8 @@ func (r *decisionLog) Run(ctx context.Context) error {
 		if err := r.write(d, missed); err != nil {
 			r.missed.Add(int64(missed) + 1)
 			if !r.failed {
-				r.log.Warn("a decision could not be saved for picket simulate --replay; nothing else depends on it", "err", err)
+				r.log.Warn("failed to save a decision for picket simulate --replay; the cluster is not affected",
+					"code", reason.StateFileNotSaved, "err", err)
 			}
 			r.failed = true
 		} else {

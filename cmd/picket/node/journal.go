@@ -53,7 +53,7 @@ func (n *Node) write(j core.Journal) {
 		line = j.Text
 	}
 	if reason.Explain(j.Reason.Code).Severity >= reason.Warning {
-		n.log.Warn(line)
+		n.log.Warn(line, "code", j.Reason.Code)
 	} else {
 		n.log.Info(line)
 	}

@@ -159,7 +159,7 @@ func (n *Node) openReplicas() {
 			if reason.Explain(why.Code).Severity >= reason.Warning {
 				level = slog.LevelWarn
 			}
-			n.log.Log(n.life.Context, level, why.Text(), "group", g)
+			n.log.Log(n.life.Context, level, why.Text(), "code", why.Code, "group", g)
 		},
 		Command: []string{program, "--socket", n.opt.Socket},
 		Shadow:  n.ca.Shadow,
@@ -227,7 +227,7 @@ func (n *Node) Reset(why reason.Reason) {
 
 // Fatal ends the process.
 func (n *Node) Fatal(err error) {
-	n.log.Error("picket stops: it cannot go on safely", "err", err)
+	n.log.Error("the daemon is exiting because it cannot continue safely", "code", reason.DaemonFatal, "err", err)
 	backlog.Flush(n.log, lastWords)
 	n.opt.Fatal(err)
 }

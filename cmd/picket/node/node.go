@@ -165,7 +165,8 @@ func New(o Options) (n *Node, err error) {
 		return nil, err
 	}
 	if err := process.Seal(); err != nil {
-		o.Logger.Warn("a service may inherit what this process was given", "err", err)
+		o.Logger.Warn("failed to mark inherited file descriptors close-on-exec; services may inherit them",
+			"code", reason.DescriptorsInherited, "err", err)
 	}
 	n = &Node{
 		opt:      o,
@@ -223,7 +224,8 @@ func (n *Node) Start() (err error) {
 		}
 	}()
 	if n.host.UUID == "" {
-		n.log.Warn("this machine's DMI uuid cannot be read: a fence device cannot prove that it powers this machine (identity: trusted in the cluster file replaces the proof)")
+		n.log.Warn("cannot read this machine's DMI UUID, so the identity of its fence devices cannot be verified (identity: trusted in the cluster configuration skips the check)",
+			"code", reason.MachineUUIDUnknown)
 	}
 	// The driver writes the run record into this directory, and it starts before the control socket is opened.
 	if err := os.MkdirAll(filepath.Dir(n.opt.Socket), 0o755); err != nil {
@@ -334,7 +336,7 @@ func (n *Node) refreshPeers() {
 	others := n.peers.Others()
 	n.mesh.SetPeers(members.MeshPeers(others))
 	if err := n.udp.SetPeers(members.HeartbeatPeers(others)); err != nil {
-		n.log.Error("the peers' addresses could not be taken over", "err", err)
+		n.log.Error("failed to apply the addresses of the peers", "code", reason.SettingsNotApplied, "err", err)
 	}
 }
 
@@ -354,7 +356,7 @@ func (n *Node) lookAtDisk() {
 	d.Short, d.Full = n.files.Room()
 	n.driver.Post(d)
 	if err := n.raft.Reserve(); err != nil && !d.Short {
-		n.log.Warn("the log has no reserve on its disk", "err", err)
+		n.log.Warn("failed to reserve disk space for the Raft log", "code", reason.RaftReserveFailed, "err", err)
 	}
 }
 
@@ -392,7 +394,7 @@ func (o Options) sayWhyNot(why error) {
 		return
 	}
 	if err := control.SayWhyNot(o.Socket, why); err != nil && o.Logger != nil {
-		o.Logger.Warn("picket status cannot say why picket does not start", "err", err)
+		o.Logger.Warn("failed to save the startup error for picket status", "code", reason.StateFileNotSaved, "err", err)
 	}
 }
 

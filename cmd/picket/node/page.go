@@ -45,7 +45,7 @@ func (n *Node) openLogins() {
 		},
 		Call: n.calls.CallIdempotent,
 		Dir:  n.opt.StateDir,
-		Keep: func(v any) bool { return n.files.Write(logins.File, "the logins to the page", v) },
+		Keep: func(v any) bool { return n.files.Write(logins.File, "the web UI logins", v) },
 		Tell: n.tell,
 	}, n.answers)
 }

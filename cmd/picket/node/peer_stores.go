@@ -133,20 +133,9 @@ func (m *peerStores) suspect(p seen, b heartbeat.Beat) {
 	}
 	if _, told := m.behind[b.From]; b.Seq-d.first >= doubtFor && !told {
 		m.behind[b.From] = b
-		m.log.Error(
-			"a node's state directory is older than one it used before: it was restored from a backup and is not listened to; "+
-				"join it again with a new state directory",
-			"node",
-			b.From,
-			"start",
-			b.Start,
-			"start_seen",
-			p.Start,
-			"last_index",
-			b.LastIndex,
-			"applied_seen",
-			p.Applied,
-		)
+		m.log.Error("ignoring a node whose state directory was restored from a backup; join it again with a new state directory",
+			"code", reason.StoreSetBack, "node", b.From, "start", b.Start, "start_seen", p.Start,
+			"last_index", b.LastIndex, "applied_seen", p.Applied)
 	}
 }
 
@@ -187,7 +176,7 @@ func (m *peerStores) Save() {
 	was, peers := m.dirty, maps.Clone(m.peers)
 	m.dirty = false
 	m.mu.Unlock()
-	if was && !m.files.Write(seenFile, "how far the peers have come", peers) {
+	if was && !m.files.Write(seenFile, "the Raft log positions of the peers", peers) {
 		m.mu.Lock()
 		m.dirty = true
 		m.mu.Unlock()

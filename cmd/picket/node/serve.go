@@ -14,6 +14,7 @@ import (
 	"github.com/picket-ha/picket/cmd/picket/operate"
 	"github.com/picket-ha/picket/cmd/picket/status"
 	"github.com/picket-ha/picket/consensus/raftnode/mesh"
+	"github.com/picket-ha/picket/consensus/reason"
 )
 
 // serveCalls answers other nodes, and machines that want to join.
@@ -96,7 +97,8 @@ func (n *Node) serveControl() error {
 		return err
 	}
 	if err := control.LetIn(n.opt.Socket, operators); err != nil {
-		n.log.Warn("operators can open the control socket only as members of its own group, too", "operators", operators, "group", group, "err", err)
+		n.log.Warn("failed to give the operators group access to the control socket; operators must also belong to the socket's group",
+			"code", reason.SocketPermissions, "operators", operators, "group", group, "err", err)
 	}
 	srv := control.NewServer(n.backend(), n.log, control.Options{Operators: operators})
 	n.life.Run("control socket", func(context.Context) error { return srv.Serve(ln) })

@@ -15,6 +15,7 @@ import (
 
 	"github.com/picket-ha/picket/consensus/atomicfile"
 	"github.com/picket-ha/picket/consensus/raftnode"
+	"github.com/picket-ha/picket/consensus/reason"
 )
 
 // stateFiles are the small files beside the log. The node goes on without them, so a disk that refuses them is told of once
@@ -47,18 +48,11 @@ func (k *stateFiles) Write(file, what string, v any) bool {
 	switch {
 	case err != nil && !k.lost[file]:
 		k.lost[file] = true
-		k.log.Error(
-			what+" could not be kept for the next start",
-			"file",
-			path,
-			"err",
-			err,
-			"action",
-			raftnode.WayOut(err, k.dir),
-		)
+		k.log.Error("failed to save "+what, "code", reason.StateFileNotSaved, "file", path, "err", err,
+			"action", raftnode.WayOut(err, k.dir))
 	case err == nil && k.lost[file]:
 		delete(k.lost, file)
-		k.log.Info(what+" could be kept again", "file", path)
+		k.log.Info("saved "+what+" after an earlier failure", "file", path)
 	}
 	return err == nil
 }

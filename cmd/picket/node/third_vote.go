@@ -12,6 +12,7 @@ import (
 	"github.com/picket-ha/picket/consensus/core"
 	"github.com/picket-ha/picket/consensus/ids"
 	"github.com/picket-ha/picket/consensus/raftnode/pki"
+	"github.com/picket-ha/picket/consensus/reason"
 	"github.com/picket-ha/picket/consensus/vote"
 	"github.com/picket-ha/picket/consensus/vote/stores"
 	"github.com/picket-ha/picket/consensus/vote/witness"
@@ -43,7 +44,8 @@ func (n *Node) Hold(h core.Hold) {
 		err = atomicfile.Write(n.heldPath(), b, 0o600)
 	}
 	if err != nil {
-		n.log.Warn("the next daemon will have to ask the witness for the third vote", "err", err)
+		n.log.Warn("failed to save the witness vote; after a restart the daemon must request it from the witness",
+			"code", reason.StateFileNotSaved, "err", err)
 	}
 	n.raft.Hold(h.Votes, h.Term)
 }

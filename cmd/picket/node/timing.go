@@ -30,10 +30,10 @@ func (n *Node) refreshTiming() {
 	}
 	t := s.Config.Timing
 	if err := n.udp.SetTimings(t.Interval, t.Dead); err != nil {
-		n.log.Error("the heartbeat timing could not be taken over", "err", err)
+		n.log.Error("failed to apply the heartbeat timing", "code", reason.SettingsNotApplied, "err", err)
 	}
 	if err := n.raft.Reload(t); err != nil {
-		n.log.Error("raft's timing could not be taken over", "err", err)
+		n.log.Error("failed to apply the Raft timing", "code", reason.SettingsNotApplied, "err", err)
 	}
 	n.files.Write(members.TimingFile, "the timing", t)
 }

@@ -257,7 +257,8 @@ func (k *keeper) retire(ctx context.Context, s *state.State) time.Duration {
 	defer cancel()
 	if !k.plan(s, k.id).Owner() && m.last.Is != "" && !m.passive {
 		if err := k.halt(ctx); err != nil {
-			k.o.Log.Warn("a copy that has left the cluster file runs on", "resource", k.id, "err", err)
+			k.o.Log.Warn("failed to stop a replica that was removed from the cluster configuration",
+				"code", reason.ReplicaActionFailed, "resource", k.id, "err", err)
 			return haltAgain
 		}
 	}

@@ -208,7 +208,7 @@ func (r *Comparison) observeAll(ctx context.Context, v core.View, j *Judge) map[
 	defer cancel()
 	body, err := json.Marshal(j)
 	if err != nil {
-		r.Log.Error("what was seen cannot be handed on", "err", err)
+		r.Log.Error("failed to encode the shadow observations", "code", reason.InternalError, "err", err)
 		return nil
 	}
 	out := map[ids.Node]Observation{}
@@ -239,7 +239,7 @@ func (r *Comparison) announce(ctx context.Context, v core.View, t announcement) 
 	r.apply(t)
 	body, err := json.Marshal(t)
 	if err != nil {
-		r.Log.Error("a record cannot be handed on", "err", err)
+		r.Log.Error("failed to encode a shadow record", "code", reason.InternalError, "err", err)
 		return
 	}
 	ctx, cancel := context.WithTimeout(ctx, callTimeout)

@@ -14,6 +14,7 @@ import (
 
 	"github.com/picket-ha/picket/cmd/picket/config"
 	"github.com/picket-ha/picket/cmd/picket/control"
+	"github.com/picket-ha/picket/consensus/reason"
 )
 
 const (
@@ -47,7 +48,8 @@ func (c *EventsFile) Load(f func(control.Event)) {
 		b, err := os.ReadFile(filepath.Join(c.Dir, name))
 		if err != nil {
 			if !errors.Is(err, fs.ErrNotExist) {
-				c.Log.Warn("the events of the time before this daemon cannot be read; nothing else depends on them", "err", err)
+				c.Log.Warn("failed to read the saved events; the cluster is not affected",
+					"code", reason.StateFileUnreadable, "err", err)
 			}
 			continue
 		}
@@ -114,7 +116,7 @@ func (c *EventsFile) keep(list ...control.Event) {
 	}
 	err := c.write(list)
 	if err != nil && !c.failed {
-		c.Log.Warn("events cannot be kept for the next start; nothing else depends on them", "err", err)
+		c.Log.Warn("failed to save events; the cluster is not affected", "code", reason.StateFileNotSaved, "err", err)
 	}
 	c.failed = err != nil
 }

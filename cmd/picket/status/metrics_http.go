@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/picket-ha/picket/cmd/picket/control"
+	"github.com/picket-ha/picket/consensus/reason"
 )
 
 // Limits of the metrics listener, which one or two collectors read every few seconds.
@@ -21,7 +22,8 @@ const (
 // nothing. The address decides who may read it.
 func (m *Meters) Serve(ctx context.Context, ln net.Listener, log *slog.Logger) error {
 	if at, ok := ln.Addr().(*net.TCPAddr); ok && !at.IP.IsLoopback() {
-		log.Warn("metrics can be read by everybody who reaches this address: they name nodes, groups and links", "address", at)
+		log.Warn("anyone who can reach this address can read the metrics, which include the names of nodes, groups and links",
+			"code", reason.MetricsExposed, "address", at)
 	}
 	srv := &http.Server{
 		Handler:           m.handler(),

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/picket-ha/picket/cmd/picket/control"
+	"github.com/picket-ha/picket/consensus/reason"
 )
 
 // Bounds of the page that the daemon serves to the network. The daemon has realtime priority, so whatever anybody can
@@ -77,7 +78,8 @@ func (r *certCache) get(*tls.ClientHelloInfo) (*tls.Certificate, error) {
 	}
 	c, err := r.cert(now)
 	if err != nil && r.is != nil {
-		r.log.Warn("the certificate of the page could not be renewed", "ends", r.is.Leaf.NotAfter, "err", err)
+		r.log.Warn("failed to renew the certificate of the web UI",
+			"code", reason.WebCertNotRenewed, "ends", r.is.Leaf.NotAfter, "err", err)
 		return r.is, nil
 	}
 	if err != nil {

@@ -9,6 +9,8 @@ import (
 	"strings"
 	"sync"
 	"time"
+
+	"github.com/picket-ha/picket/consensus/reason"
 )
 
 // Login is one attempt to log in. It holds nothing of what the browser sent.
@@ -69,7 +71,7 @@ func (s *Site) tell(l Login) {
 	case s.Tell != nil:
 		s.Tell(l)
 	case l.Refused:
-		s.Log.Warn("somebody tried to open the page with a token that does not count", "from", l.From)
+		s.Log.Warn("refused a web UI login with an invalid token", "code", reason.PageLoginRefused, "from", l.From)
 	default:
 		s.Log.Info("somebody has logged in to the page", "from", l.From, "until", l.Until.UTC().Format(time.RFC3339))
 	}

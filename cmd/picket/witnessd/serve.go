@@ -15,6 +15,7 @@ import (
 	"github.com/picket-ha/picket/cmd/picket/control"
 	"github.com/picket-ha/picket/consensus/ids"
 	"github.com/picket-ha/picket/consensus/raftnode/pki"
+	"github.com/picket-ha/picket/consensus/reason"
 	"github.com/picket-ha/picket/consensus/vote/witness"
 )
 
@@ -77,7 +78,7 @@ func (w *Witness) accept(ctx context.Context, ln net.Listener, welcome func(net.
 		case errors.Is(err, net.ErrClosed):
 			return
 		case err != nil:
-			w.log.Warn("a connection cannot be taken", "error", err)
+			w.log.Warn("failed to accept a connection", "code", reason.ConnectionFailed, "error", err)
 			time.Sleep(100 * time.Millisecond)
 		case !welcome(c):
 			_ = c.Close()

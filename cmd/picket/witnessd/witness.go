@@ -17,6 +17,7 @@ import (
 
 	"github.com/picket-ha/picket/cmd/picket/control"
 	"github.com/picket-ha/picket/consensus/ids"
+	"github.com/picket-ha/picket/consensus/reason"
 	"github.com/picket-ha/picket/consensus/vote"
 	"github.com/picket-ha/picket/consensus/vote/witness"
 )
@@ -89,12 +90,14 @@ func (w *Witness) load(name string) *cluster {
 	c := newCluster()
 	r, original, err := w.disk.read(name)
 	if err != nil {
-		w.log.Error("a cluster is not served", "cluster", name, "error", err)
+		w.log.Error("failed to read the file of a cluster; the witness does not serve that cluster",
+			"code", reason.WitnessFileFailed, "cluster", name, "error", err)
 		c.damage = err
 		return c
 	}
 	if !original && len(r.Votes) > 0 {
-		w.log.Warn("the file of a cluster was restored, copied or changed, and may lack a claim: its offers are dropped, and it offers anew",
+		w.log.Warn("the file of a cluster was restored, copied or modified and may be missing a claim; its offered votes are discarded, and the cluster will offer a new one",
+			"code", reason.WitnessFileRestored,
 			"cluster", name)
 		r.Floor, r.Votes = max(r.Floor, r.newest()), nil
 	}
@@ -192,7 +195,7 @@ func (w *Witness) change(name string, c *cluster, f func(record) (record, error)
 	w.mu.Unlock()
 	switch {
 	case err != nil && failed == nil:
-		w.log.Error("the votes of a cluster cannot be written", "cluster", name, "error", err)
+		w.log.Error("failed to write the votes of a cluster", "code", reason.WitnessFileFailed, "cluster", name, "error", err)
 	case err == nil && next.Last != old.Last:
 		w.log.Info("a node goes on alone", "cluster", name, "node", next.Last.By, "vote", next.Last.Epoch)
 	}

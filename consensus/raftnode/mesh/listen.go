@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/picket-ha/picket/consensus/raftnode/pki"
+	"github.com/picket-ha/picket/consensus/reason"
 )
 
 const (
@@ -100,7 +101,8 @@ func (m *Mesh) serveLink(l *link, tried func()) {
 		ln, index, err := m.listenTCP(l.Link)
 		if l.set(err) && m.ctx.Err() == nil {
 			if err != nil {
-				m.log.Warn("cannot listen on a link yet; it is tried again until it works", "link", l.Name, "address", l.Addr.String(), "error", err)
+				m.log.Warn("cannot listen on a cluster link; will retry",
+					"code", reason.LinkUnusable, "link", l.Name, "address", l.Addr.String(), "error", err)
 			} else {
 				m.log.Info("listening", "link", l.Name, "address", l.Addr.String(), "port", m.o.Port)
 			}
@@ -158,7 +160,7 @@ func (m *Mesh) acceptOn(l *link, ln net.Listener, index int) {
 				return
 			}
 			// Out of file descriptors, or a peer that reset before accept: the listener is still good.
-			m.moaning("cannot accept a connection", "link", l.Name, "error", err)
+			m.warnThrottled("failed to accept a connection", reason.ConnectionFailed, "link", l.Name, "error", err)
 			m.pause(l, retryMin)
 			continue
 		}
@@ -182,7 +184,7 @@ func (m *Mesh) admit(l *link, raw socket) {
 	if out := room.enter(g); out != nil {
 		out.end()
 		m.counts.busy.Add(1)
-		m.moaning("too many connections have not said who they are: closed one", "from", out.from.String())
+		m.warnThrottled("closed a connection because too many connections have not authenticated", reason.ConnectionRejected, "from", out.from.String())
 	}
 	ok := m.spawn(func() {
 		defer cancel()
@@ -195,7 +197,7 @@ func (m *Mesh) admit(l *link, raw socket) {
 			m.counts.failed.Add(1)
 			m.strange(from, err)
 			if !quiet(err) {
-				m.moaning("refused a connection", "link", l.Name, "from", from.String(), "error", err)
+				m.warnThrottled("refused a connection", reason.ConnectionRejected, "link", l.Name, "from", from.String(), "error", err)
 			}
 			return
 		}
@@ -268,14 +270,14 @@ func (m *Mesh) deliver(c *Conn) {
 		c.Close()
 	case <-t.C:
 		c.Close()
-		m.moaning("nobody takes the connections of a protocol: closed one", "protocol", s.alpn)
+		m.warnThrottled("closed a connection because its protocol handler did not accept it in time", reason.ConnectionFailed, "protocol", s.alpn)
 	}
 }
 
-// moaning logs a warning that outsiders can cause, at most every 10 s.
-func (m *Mesh) moaning(msg string, args ...any) {
+// warnThrottled logs a warning that outsiders can cause, at most every 10 s.
+func (m *Mesh) warnThrottled(msg string, reasonCode reason.Code, args ...any) {
 	if ok, skipped := m.moan.allow(time.Now(), warnPeriod); ok {
-		m.log.Warn(msg, append(args, "more_since", skipped)...)
+		m.log.With(args...).Warn(msg, "code", reasonCode, "more_since", skipped)
 	}
 }
 

@@ -41,6 +41,8 @@ type Options struct {
 	// Held is the newest Hold of this boot, and Stored the end of the log when it was opened.
 	Held   Hold
 	Stored uint64
+	// Inspects says that the caller delivers Inspected events while this node leads. A failback then waits for one.
+	Inspects bool
 }
 
 // Core is one node. It is not safe for concurrent use.
@@ -64,6 +66,9 @@ type Core struct {
 func New(o Options) *Core {
 	t, _ := state.Profile("default")
 	sh := &shared{opt: o, now: o.Now, timing: t}
+	if o.Inspects {
+		sh.inspection = &plan.Inspection{}
+	}
 	c := &Core{shared: sh, peers: newPeers(sh), reports: newReports(sh), lost: o.Now}
 	c.replicas = &replicaRequests{shared: sh, reports: c.reports}
 	c.reach = newReach(sh, c.peers)
@@ -214,6 +219,9 @@ func (c *Core) stepOther(ev Event) {
 		c.roomChanged(e)
 	case Examined:
 		c.examined = e
+		c.changed()
+	case Inspected:
+		c.inspection = (*plan.Inspection)(&e)
 		c.changed()
 	case DiskFound:
 		c.owner.disks.found(e)

@@ -8,6 +8,11 @@ type Examined []plan.Cannot
 
 func (Examined) event() {}
 
+// Inspected is the result of a check of the nodes to which groups may fail back. Only the leader needs it.
+type Inspected plan.Inspection
+
+func (Inspected) event() {}
+
 // cannot lists the findings that the log has not overtaken.
 func (d *leader) cannot() []plan.Cannot {
 	var out []plan.Cannot

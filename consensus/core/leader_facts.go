@@ -172,6 +172,7 @@ func (d *leader) facts() plan.Facts {
 		SinceAlone: d.peers.sinceAlone(),
 		Devices:    d.exec.deviceFacts(),
 		Cannot:     d.cannot(),
+		Inspection: d.inspection,
 		Vote:       d.voter.standing(),
 		Diverged:   d.checksums.diverged(),
 	}

@@ -6,6 +6,7 @@ import (
 
 	"github.com/picket-ha/picket/consensus/ids"
 	"github.com/picket-ha/picket/consensus/lease"
+	"github.com/picket-ha/picket/consensus/plan"
 	"github.com/picket-ha/picket/consensus/reason"
 	"github.com/picket-ha/picket/consensus/state"
 	"github.com/picket-ha/picket/consensus/vote"
@@ -20,16 +21,17 @@ type shared struct {
 	raw    time.Duration // CLOCK_MONOTONIC_RAW at now
 	rawSet bool          // the caller gives raw; else it is now
 
-	st       state.State
-	timing   state.Timing
-	inc      ids.Incarnation // own incarnation; Gen is zero before the own NodeUp was applied
-	stage    stage           // how far the node has come
-	disk     Disk            // of this node's log
-	examined Examined
-	leader   ids.Node // who leads, "" while nobody is known to
-	term     uint64
-	servers  []Server
-	vote     vote.Vote // the third one of two nodes; zero for none
+	st         state.State
+	timing     state.Timing
+	inc        ids.Incarnation // own incarnation; Gen is zero before the own NodeUp was applied
+	stage      stage           // how far the node has come
+	disk       Disk            // of this node's log
+	examined   Examined
+	inspection *plan.Inspection // nil unless Options.Inspects is set
+	leader     ids.Node         // who leads, "" while nobody is known to
+	term       uint64
+	servers    []Server
+	vote       vote.Vote // the third one of two nodes; zero for none
 
 	out   []Action
 	wake  time.Duration // when something is to be done next; see reached

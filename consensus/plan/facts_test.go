@@ -28,6 +28,7 @@ import (
 //	unserved G for=D [failed]
 //	reach N [has=P,P] [misses=P,P] [up=NIC,NIC] [down=NIC,NIC] [heard=NIC] [unheard=NIC passing=D] [err=T] [since=D] [pending] [absent=NIC,NIC nics=NIC,NIC]
 //	ahead N M for=D
+//	inspected G [passed=N,N] [revision=R] [gen=G]   the nodes that have the storage and programs of a group
 //	vote PLACE [claim=N] [emptied] [fails=N,N]   the third vote of two nodes
 //	deaf N M               N listens to nothing that M says
 //	orders age=D           of all that ends by itself
@@ -96,6 +97,13 @@ func parseFacts(s state.State, text string) (plan.Facts, error) {
 			f.Diverged = append(f.Diverged, plan.Divergence{Node: ids.Node(l.Word(1)), Index: s.Index})
 		case "cannot":
 			f.Cannot = append(f.Cannot, plan.Cannot{Group: ids.Group(l.Word(1)), Node: ids.Node(l.Word(2)), Resource: ids.Resource(l.Word(3)), Why: "it is not there"})
+		case "inspected":
+			f.Inspection = &plan.Inspection{Revision: l.Uint("revision", s.Revision)}
+			for _, n := range names(l.Args["passed"]) {
+				node := s.Node(ids.Node(n)).Up
+				node.Gen = l.Uint("gen", node.Gen)
+				f.Inspection.Passed = append(f.Inspection.Passed, plan.PassedCheck{Group: ids.Group(l.Word(1)), Node: node})
+			}
 		case "deaf":
 			f.Deaf = append(f.Deaf, plan.DeafFact{Node: ids.Node(l.Word(1)), To: ids.Node(l.Word(2)), TCP: l.Has("tcp")})
 		case "ahead":

@@ -97,6 +97,9 @@ func (w *world) declareWatchdogs() {
 func (w *world) look() {
 	w.f.Reach = slices.DeleteFunc(w.f.Reach, func(r ReachFact) bool { return r.Pending || w.lost(r.Node) })
 	w.f.Ahead = nil
+	if x := w.f.Inspection; x != nil && x.Revision != w.s.Revision {
+		w.f.Inspection = nil // A new configuration will be inspected at once, and Assume.Cannot lists what will fail.
+	}
 	for i := range w.f.Reach {
 		w.f.Reach[i].Since, w.f.Reach[i].Passing = maxAge, maxAge
 		for _, than := range w.f.Reach {

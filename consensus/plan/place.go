@@ -25,6 +25,8 @@ type placement struct {
 	majorityStops reason.Reason
 	nodes         []Verdict
 	sight         *sight
+	// unproven is what must still be shown about the best node before the group may fail back to it.
+	unproven string
 	// reportsOverdue says that the group has had no owner for longer than replicas take to report.
 	reportsOverdue bool
 	// beside and crowd are the nodes of groups from which it is apart: by its own policy, and by theirs. idle says that
@@ -128,7 +130,7 @@ func (p *placement) place(s state.State, f Facts, v nodeViews, k state.Reserved,
 	if p.lastResort(s, f, v, besides); p.best.IsZero() {
 		return
 	}
-	p.why = p.because(&s, v, eligible)
+	p.why, p.unproven = p.because(&s, v, eligible), p.missingProof(&s, f.Inspection)
 	switch p.wait = p.waits(s, f, v, order, k); {
 	case p.group.Epoch != 0:
 	case p.group.Unmanaged:
@@ -386,7 +388,7 @@ func (p *placement) leave(s state.State, f Facts, x *nodeView, k state.Reserved,
 		}
 		return less
 	}
-	if p.conf.Failback && p.preferred(p.best.Node, x.node.Name) && p.sight.back(p.best.Node, x.node.Name) == "" {
+	if p.conf.Failback && p.preferred(p.best.Node, x.node.Name) && p.failbackCondition(x.node.Name) == "" {
 		return reason.New(reason.Failback, "node", string(p.best.Node))
 	}
 	return reason.Reason{}

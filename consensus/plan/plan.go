@@ -50,6 +50,9 @@ type Facts struct {
 	Unserved []Unserved `json:"unserved,omitempty"`
 	// Cannot is what nodes were found to be unable to start.
 	Cannot []Cannot `json:"cannot,omitempty"`
+	// Inspection tells which nodes are known to be ready for a failback. If it is nil, a failback requires no proof, as in
+	// shadow clusters and in decisions that older versions have recorded.
+	Inspection *Inspection `json:"inspection,omitempty"`
 	// Vote is the third one of two nodes; nil where the cluster has no such witness.
 	Vote *vote.Standing `json:"vote,omitempty"`
 	// Diverged lists the nodes whose state differs from the leader's, sorted by name.

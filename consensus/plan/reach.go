@@ -375,7 +375,7 @@ func (p *placement) settles(owner ids.Node) reason.Reason {
 	} else if !why.IsZero() {
 		return reason.Reason{}
 	}
-	if until := p.sight.back(p.best.Node, owner); until != "" && p.conf.Failback && p.preferred(p.best.Node, owner) {
+	if until := p.failbackCondition(owner); until != "" && p.conf.Failback && p.preferred(p.best.Node, owner) {
 		return reason.New(reason.FailbackWaits, "node", string(p.best.Node), "until", until)
 	}
 	return reason.Reason{}

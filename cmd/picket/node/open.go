@@ -93,6 +93,7 @@ func (n *Node) openCore() error {
 			Record:    entries,
 			HasRecord: has,
 			Held:      n.held,
+			Inspects:  !n.ca.Shadow,
 		},
 	}
 	if n.opt.Watchdog != nil {

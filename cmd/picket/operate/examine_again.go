@@ -21,39 +21,67 @@ const (
 	againShare = 100
 	// lacksEvery is the same while something is missing, for whoever is repairing it.
 	lacksEvery = 10 * time.Second
+	// startingEvery applies once after a node has started, because it may not have been online yet.
+	startingEvery = 2 * time.Second
 )
 
 // callExamined tells a node what the leader has found.
 const callExamined = "examined"
 
-// Follow asks the nodes again and again while this one leads, until ctx ends.
+// Follow examines the nodes periodically while this node leads, until ctx ends. If a group has failback enabled, it also
+// does so as soon as a node has started or the configuration has changed.
 func (r *Examiner) Follow(ctx context.Context) error {
+	var due time.Time
+	var inspected inspectionScope
 	return cluster.When(ctx, nil, func(bool) time.Duration {
-		if r.Leader() != r.Self() || r.Shadow || len(r.State().Config.Groups) == 0 {
-			return againEvery / 4
+		s := r.State()
+		scope, failback := scopeOf(&s)
+		pause := againEvery / 4
+		if failback && !r.Shadow {
+			pause = time.Second
 		}
-		began := time.Now()
-		list := r.Again(ctx)
-		pause := againEvery
-		if len(list) > 0 {
-			pause = lacksEvery
+		if r.Leader() != r.Self() || r.Shadow || len(s.Config.Groups) == 0 {
+			due = time.Time{}
+			return pause
 		}
-		pause = max(pause, againShare*time.Since(began))
-		r.tellOthers(ctx, list)
-		return pause
+		if began := time.Now(); !began.Before(due) || scope != inspected {
+			list, settled := r.examineAll(ctx, s)
+			interval := againEvery
+			if !settled {
+				interval = lacksEvery
+			}
+			if scope != inspected && !settled {
+				interval = startingEvery
+			}
+			due, inspected = time.Now().Add(max(interval, againShare*time.Since(began))), scope
+			r.tellOthers(ctx, list)
+		}
+		return min(pause, time.Until(due))
 	})
 }
 
 // Again asks the nodes what they could not start, and tells the planner.
 func (r *Examiner) Again(ctx context.Context) []plan.Cannot {
-	s := r.State()
+	list, _ := r.examineAll(ctx, r.State())
+	return list
+}
+
+// examineAll is Again for a given state. settled is false if something is missing, or if a failback may be waiting for a
+// node that did not answer.
+func (r *Examiner) examineAll(ctx context.Context, s state.State) (list []plan.Cannot, settled bool) {
 	asked := questions(s.Config, state.Config{}, s.Nodes, true)
 	for n, q := range asked {
 		asked[n] = question{Resources: q.Resources}
 	}
-	list := r.askAll(ctx, s, asked).cannot(s.Config)
+	answers := r.askAll(ctx, s, asked)
+	list = answers.cannot(s.Config)
 	r.Post(core.Examined(list))
-	return list
+	if _, failback := scopeOf(&s); !failback {
+		return list, len(list) == 0
+	}
+	inspection, complete := answers.inspection(&s)
+	r.Post(core.Inspected(inspection))
+	return list, len(list) == 0 && complete && len(answers.silent) == 0
 }
 
 // tellOthers passes findings on to whoever may lead next. One that misses them, or is too old to know the call, tries

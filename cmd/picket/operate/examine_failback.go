@@ -1,0 +1,68 @@
+package operate
+
+import (
+	"slices"
+
+	"github.com/picket-ha/picket/consensus/ids"
+	"github.com/picket-ha/picket/consensus/plan"
+	"github.com/picket-ha/picket/consensus/state"
+)
+
+// inspection returns the nodes to which each group may fail back. complete is false if a node that has answered lacks
+// something.
+func (e nodeAnswers) inspection(s *state.State) (result plan.Inspection, complete bool) {
+	result.Revision, complete = s.Revision, true
+	for _, g := range s.Config.Groups {
+		if !plan.NeedsInspection(&g) {
+			continue
+		}
+		doubtful := e.doubtfulNodes(&s.Config, g)
+		complete = complete && len(doubtful) == 0
+		for _, n := range g.Nodes {
+			if _, answered := e.answers[n]; answered && !slices.Contains(doubtful, n) {
+				result.Passed = append(result.Passed, plan.PassedCheck{Group: g.Name, Node: s.Node(n).Up})
+			}
+		}
+	}
+	return result, complete
+}
+
+// doubtfulNodes returns the nodes that cannot start a group, or whose storage for it is missing or does not respond. A
+// shared disk that only some nodes see does not rule out a failover, because it may appear at any moment.
+func (e nodeAnswers) doubtfulNodes(c *state.Config, g state.GroupConfig) (nodes []ids.Node) {
+	for i, r := range g.Resources {
+		if r.IP != nil || r.Copies != "" {
+			continue
+		}
+		for _, f := range e.obstacles(c, g, i) {
+			if !f.o.Works && f.broughtBy == "" && (r.Filesystem != nil || f.o.Sure && !f.mild) {
+				nodes = append(nodes, f.nodes...)
+			}
+		}
+	}
+	return nodes
+}
+
+// inspectionScope identifies what an inspection covers. A waiting failback needs a new inspection when it changes.
+type inspectionScope struct {
+	revision uint64
+	// generations is the sum of the nodes' generations, each of which only grows.
+	generations uint64
+	// modes counts the nodes that are not inspected because they are in standby or maintenance mode.
+	modes int
+}
+
+// scopeOf returns the scope of an inspection of s, and whether any group needs one.
+func scopeOf(s *state.State) (scope inspectionScope, needed bool) {
+	if !slices.ContainsFunc(s.Config.Groups, func(g state.GroupConfig) bool { return plan.NeedsInspection(&g) }) {
+		return scope, false
+	}
+	scope.revision = s.Revision
+	for _, n := range s.Nodes {
+		scope.generations += n.Up.Gen
+		if n.Standby || n.Maintenance {
+			scope.modes++
+		}
+	}
+	return scope, true
+}

@@ -1,0 +1,49 @@
+package plan
+
+import (
+	"cmp"
+	"slices"
+
+	"github.com/picket-ha/picket/consensus/ids"
+	"github.com/picket-ha/picket/consensus/state"
+)
+
+// A failback stops a service that works, so it requires positive knowledge of the preferred node. A failover does not,
+// because trying an unknown node is better than having no service.
+
+// Inspection is the result of the leader's latest check of which nodes could start the groups that have failback enabled.
+type Inspection struct {
+	// Revision is the revision of the configuration that was checked.
+	Revision uint64 `json:"revision,omitempty"`
+	// Passed lists the checks that found the group's storage and programs in place.
+	Passed []PassedCheck `json:"passed,omitempty"`
+}
+
+// PassedCheck says that one incarnation of a node has everything that a group needs.
+type PassedCheck struct {
+	Group ids.Group       `json:"group"`
+	Node  ids.Incarnation `json:"node"`
+}
+
+// NeedsInspection reports whether a group fails back only to nodes that have passed an inspection. Virtual IPs and
+// replicated resources do not need one, because every node reports on them continuously.
+func NeedsInspection(g *state.GroupConfig) bool {
+	return g.Failback && slices.ContainsFunc(g.Resources, func(r state.ResourceConfig) bool { return r.IP == nil && r.Copies == "" })
+}
+
+// failbackCondition returns the condition for which a failback to the best node is waiting, or an empty string.
+func (p *placement) failbackCondition(owner ids.Node) string {
+	return cmp.Or(p.sight.back(p.best.Node, owner), p.unproven)
+}
+
+// missingProof returns what must still be shown about the best node before a failback, or an empty string.
+func (p *placement) missingProof(s *state.State, x *Inspection) string {
+	switch {
+	case x == nil || !p.conf.Failback:
+	case len(p.sight.nics) > 0 && !p.sight.see[p.best.Node].nics:
+		return "it has reported the state of its network interfaces"
+	case NeedsInspection(p.conf) && (x.Revision != s.Revision || !slices.Contains(x.Passed, PassedCheck{p.conf.Name, p.best})):
+		return "a check has found the group's storage and programs there"
+	}
+	return ""
+}

@@ -80,6 +80,9 @@ type Forecast struct {
 	Steps []Step
 	// Groups are all groups at the end.
 	Groups []GroupView
+	// Nodes are all nodes at the end, and State is the replicated state then. Both are empty without a quorum.
+	Nodes []NodeView
+	State state.State
 	// Owners are the owners at the end; a group without one is not in it.
 	Owners map[ids.Group]ids.Node
 	// Down are the groups that a living node serves now and none does at the end.
@@ -428,7 +431,7 @@ func (w *world) heir(but ids.Node) ids.Node {
 // end tells how everything stands at the end.
 func (w *world) end() {
 	p := Decide(w.s, w.f)
-	w.out.Groups = p.Groups
+	w.out.Groups, w.out.Nodes, w.out.State = p.Groups, p.Nodes, w.s
 	for _, g := range p.Groups {
 		if g.State == "held" || g.State == "failed" {
 			text := fmt.Sprintf("group %s is %s: %s", g.Name, g.State, g.Reason.Text())

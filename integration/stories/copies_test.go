@@ -42,7 +42,7 @@ func TestWaitsForNewer(t *testing.T) {
 		s.reads("node3", "status", "DEGRADED", "node2 unknown to go on with it would lose all that was written since")
 		leader := s.await("somebody leads", func(st cluster.Status) bool { return st.Leader != "" && st.Leader != "node2" }).Leader
 		s.reads(leader, "metrics", "picket_copy_state{", "picket_copy_complete{", "picket_copy_behind_seconds{")
-		s.reads("node3", "node standby node1", "DOWN until node1 is online again: db")
+		s.reads("node3", "node standby node1", "waiting: group db")
 		s.await("nobody has db", func(st cluster.Status) bool { return st.Group("db").Owner == "" })
 		s.mend()
 		s.reads("node3", "status", "db is DOWN", "picket node online node1", "node2 BEHIND")

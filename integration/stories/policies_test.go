@@ -45,7 +45,7 @@ func TestPolicies(t *testing.T) {
 	w.story("an operator fences the leader", func(s *story) {
 		n := s.before.Leader
 		other := s.Nodes[(slices.Index(s.Nodes, n)+1)%len(s.Nodes)]
-		if said := s.picket(other, "fence", n, "--reason", "a test"); !strings.Contains(said, n+" is condemned") {
+		if said := s.picket(other, "fence", n, "--reason", "a test"); !strings.Contains(said, n+" is marked for fencing") {
 			s.Errorf("the operator is not told what happens: %s", said)
 		}
 		s.await(n+" was off, and is back", func(st cluster.Status) bool {

@@ -68,18 +68,11 @@ func (r *runner) verb(v operate.Verb) *cobra.Command {
 					return err
 				}
 			}
-			note := ""
-			if l.But != nil {
-				note = l.But(r.statusAtHand(cmd.Context()), op)
-			}
 			a, err := r.send(cmd, op)
 			if err != nil {
 				return err
 			}
-			text := a.Text
-			if note != "" { // the rest of the answer is what usually follows
-				text, _, _ = strings.Cut(text, ": ")
-			}
+			text, note := a.Text, ""
 			if l.Show != nil {
 				text, note = l.Show(a)
 			}

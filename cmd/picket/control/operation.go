@@ -110,6 +110,8 @@ type Answer struct {
 	Changes []string `json:"changes,omitempty"`
 	// Steps are what an apply makes the cluster do, in order, as far as the planner decides it.
 	Steps []Step `json:"steps,omitempty"`
+	// Waiting lists the effects of the operation that cannot happen yet, each with its cause.
+	Waiting []Wait `json:"waiting,omitempty"`
 	// Token, JoinCommand and Expires are the answer to token-create. The token is shown only here.
 	Token       string    `json:"token,omitempty"`
 	JoinCommand string    `json:"join_command,omitempty"`
@@ -118,6 +120,13 @@ type Answer struct {
 	TokenID string `json:"token_id,omitempty"`
 	// Tokens are the answer to token-list and web-list.
 	Tokens []Token `json:"tokens,omitempty"`
+}
+
+// Wait is an effect of an accepted operation that is delayed until its cause is removed. It concerns a group or a node.
+type Wait struct {
+	Group  string     `json:"group,omitempty"`
+	Node   string     `json:"node,omitempty"`
+	Reason ReasonText `json:"reason"`
 }
 
 // Token describes a join token or a login to the page that still works. It holds no secret.

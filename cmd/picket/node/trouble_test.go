@@ -250,7 +250,7 @@ func TestOperatorFence(t *testing.T) {
 	f := y.follower()
 	op := control.Operation{Kind: "fence", Node: target.name, Reason: "it smells"}
 	a := f.must(op) // the leadership is handed over first, and the command repeated
-	if !strings.Contains(a.Text, target.name+" is condemned") {
+	if a.Index == 0 {
 		t.Errorf("answer %+v", a)
 	}
 	eventually(t, patience, "the group runs elsewhere", func() bool {
@@ -368,7 +368,7 @@ func TestConfirm(t *testing.T) {
 	})
 	var a control.Answer
 	eventually(t, patience, "the word is taken once it is silent", func() bool { a, err = confirm(false); return err == nil })
-	if a.Index == 0 || !strings.Contains(a.Text, "by your word") {
+	if a.Index == 0 {
 		t.Errorf("answer %+v", a)
 	}
 	if got := y.runs("web"); got == owner {

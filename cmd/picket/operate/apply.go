@@ -127,7 +127,7 @@ func (r *Operations) foresee(ctx context.Context, s state.State, cmd state.Confi
 	var then plan.Forecast
 	var res state.Result
 	late := status.RunForecast(ctx, func(goes func() bool) {
-		then, res = plan.Foresee(s, v.Facts, state.Entry{At: time.Now().UnixMilli(), Cmd: cmd},
+		then, res = plan.Foresee(withHungStops(s, v.Plan), v.Facts, state.Entry{At: time.Now().UnixMilli(), Cmd: cmd},
 			plan.Assume{Cannot: found.Cannot, Watchdogs: found.Watchdogs, Goes: goes})
 	})
 	switch {
@@ -145,7 +145,39 @@ func (r *Operations) foresee(ctx context.Context, s state.State, cmd state.Confi
 	if a.Steps = status.Steps(then); len(a.Steps) == 0 {
 		a.Changes = append(a.Changes, "nothing starts, stops or moves")
 	}
+	if then.Settled && then.Quorum {
+		addApplyWaits(a, &outlook{before: s, now: v.Plan, then: then})
+	}
 	return nil
+}
+
+// addApplyWaits reports the groups for which a new configuration cannot take effect yet. Those that no step of the forecast
+// mentions as waiting also get a note.
+func addApplyWaits(a *control.Answer, o *outlook) {
+	mentioned := map[ids.Group]plan.Step{}
+	for _, s := range o.then.Steps {
+		if s.Kind == plan.StepHeld || s.Kind == plan.StepLater {
+			mentioned[s.Group] = s
+		}
+	}
+	var all, others []wait
+	for _, g := range o.then.State.Groups {
+		if reflect.DeepEqual(o.before.Config.Group(g.Name), o.then.State.Config.Group(g.Name)) {
+			continue
+		}
+		if step, ok := mentioned[g.Name]; ok {
+			all = append(all, wait{group: g.Name, why: step.Reason})
+			continue
+		}
+		waits := o.untilSettled(g.Name)
+		if conf := o.then.State.Config.Group(g.Name); waits == nil && g.Epoch != 0 && o.then.State.HandsOff(&g) &&
+			(!slices.Contains(conf.Nodes, g.Owner.Node) || !state.SameResources(g.Held, conf.Resources)) {
+			waits = o.groupWait(g.Name, "keeps running with its old configuration")
+		}
+		all, others = append(all, waits...), append(others, waits...)
+	}
+	a.Waiting = waitingOf(all)
+	a.Notes = append(a.Notes, waitLines("waiting: ", others)...)
 }
 
 // checkNotElsewhere refuses a configuration that would start a second copy of a running group.

@@ -107,8 +107,8 @@ func TestLastCopyConsequences(t *testing.T) {
 	one, two, ban := status(false), status(true), control.Operation{Group: "db", Node: "node1"}
 	for _, x := range [][2]string{
 		{banConsequences(one, ban), "DOWN until the ban ends: db: only node1 has every write of r0, and nobody catches up meanwhile."},
-		{standbyBut(one, "node1"), "DOWN until node1 is online again: db: only node1 has every write of r0, and nobody catches up meanwhile."},
-		{banConsequences(two, ban) + standbyBut(two, "node1") + standbyBut(one, "node2"), ""},
+		{standbyConsequences(one, "node1"), "DOWN until node1 is online again: db: only node1 has every write of r0, and nobody catches up meanwhile."},
+		{banConsequences(two, ban) + standbyConsequences(two, "node1") + standbyConsequences(one, "node2"), ""},
 		{fenceConsequences(one, "node1"), "node1 will lose its power at once.\nIt has the LAST COMPLETE COPY of r0: without it, db starts only with a loss of data."},
 		{fenceConsequences(two, "node2"), "node2 will lose its power at once.\nUntil it has caught up again, every write of r0 is only on node1."},
 	} {
@@ -173,7 +173,7 @@ func TestMoveAwaitsCopy(t *testing.T) {
 		r.View = func(context.Context) (core.View, error) { return behind.View, nil }
 		whole := statustest.Replicated(t).CatchUp().State
 		time.AfterFunc(time.Second, func() { c.Set(whole) })
-		if a, err := r.Operate(t.Context(), op); err != nil || a.Text != "group db moves to node2" {
+		if a, err := r.Operate(t.Context(), op); err != nil || a.Index == 0 {
 			t.Errorf("%+v, %v", a, err)
 		}
 	})

@@ -36,7 +36,8 @@ a fence device works, "picket fence test NODE" tells, which switches nothing.`,
 		},
 		Consequences: ofNode(fenceConsequences),
 	},
-	Run: condemn,
+	waits: untilFenced,
+	Run:   condemn,
 }
 
 // fenceConsequences says which services go down when a node loses its power, and which ones move.
@@ -95,19 +96,15 @@ func condemn(ctx context.Context, r *Operations, op control.Operation) (control.
 		return control.Answer{}, r.handOver(ctx)
 	}
 	if text := status.FencedAlready(s, x); text != "" {
-		return control.Answer{Text: text}, nil
+		return withWaits(control.Answer{Text: text}, r.verbs[op.Kind], op, r.predictor(ctx, nil)()), nil
 	}
 	why := op.Reason
 	if why == "" {
 		why = "by " + op.Operator
 	}
-	i, err := r.ProposeOnce(ctx, op.ID, state.FenceIntent{
+	return r.commit(ctx, op, state.FenceIntent{
 		Target:   x.Up,
 		Operator: operatorName(op),
 		Reason:   reason.New(reason.OperatorFence, "why", why),
-	})
-	return control.Answer{
-		Text:  op.Node + " is condemned: it is powered off, and what it owns moves when it is proven off (picket fence history)",
-		Index: i,
-	}, err
+	}, op.Node+" is marked for fencing; its groups fail over once it is confirmed down (see picket fence history)")
 }

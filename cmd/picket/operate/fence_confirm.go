@@ -54,7 +54,8 @@ Keep it off until this command has answered.`,
 			}
 		},
 	},
-	Run: confirm,
+	waits: untilFenced,
+	Run:   confirm,
 }
 
 // confirm accepts an operator's word that a node is off. It is refused while the node shows signs of life, and
@@ -89,12 +90,8 @@ func confirm(ctx context.Context, r *Operations, op control.Operation) (control.
 		return control.Answer{}, control.Refused(string(reason.RefusedOpen),
 			fmt.Sprintf("no fence of %s waits for proof: there is nothing to confirm", op.Node), "see: picket fence history")
 	}
-	i, err := r.ProposeOnce(ctx, op.ID, state.FenceConfirm{
+	return r.commit(ctx, op, state.FenceConfirm{
 		Fence:    open.ID,
 		Evidence: state.Evidence{Kind: state.Human, Operator: op.Operator, Why: op.Reason},
-	})
-	return control.Answer{
-		Text:  op.Node + " counts as dead by your word; what it owned starts elsewhere now",
-		Index: i,
-	}, err
+	}, op.Node+" is manually confirmed down, and its groups are released for failover")
 }

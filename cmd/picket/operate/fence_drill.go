@@ -26,7 +26,8 @@ var fenceDrill = Verb{
 		}
 		return nil
 	},
-	Run: drillDevice,
+	waits: untilFenced,
+	Run:   drillDevice,
 }
 
 // drillDevice cuts the power of a node on which nothing depends, by one of its fence devices. It is a fence like
@@ -51,16 +52,12 @@ func drillDevice(ctx context.Context, r *Operations, op control.Operation) (cont
 	if err := r.usable(ctx, name, nc, op.Device); err != nil {
 		return control.Answer{}, err
 	}
-	i, err := r.ProposeOnce(ctx, op.ID, state.FenceIntent{
+	return r.commit(ctx, op, state.FenceIntent{
 		Target:   s.Node(name).Up,
 		Operator: operatorName(op),
 		Drill:    op.Device,
 		Reason:   reason.New(reason.OperatorFence, "why", "drill of "+op.Device),
-	})
-	return control.Answer{
-		Text:  fmt.Sprintf("the power of %s is cut by %s (picket fence history)", name, op.Device),
-		Index: i,
-	}, err
+	}, fmt.Sprintf("%s will be powered off through %s (see picket fence history)", name, op.Device))
 }
 
 // usable refuses a drill with a device that no node can use now, or that belongs to another machine. A check

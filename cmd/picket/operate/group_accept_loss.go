@@ -45,7 +45,8 @@ from shortly before the time that the answer names.`,
 			}
 		},
 	},
-	Run: acceptLoss,
+	waits: untilGroupSettled,
+	Run:   acceptLoss,
 }
 
 // acceptLoss gives nothing up that the cluster still has.
@@ -63,9 +64,8 @@ func acceptLoss(ctx context.Context, r *Operations, op control.Operation) (contr
 			}
 		}
 	}
-	i, err := r.ProposeOnce(ctx, op.ID, state.ReplicaAccept{Group: name, Node: node, Loss: op.Loss, Operator: operatorName(op)})
-	text := fmt.Sprintf("group %s goes on with the data of %s; what only other nodes have is overwritten there", name, node)
-	return control.Answer{Text: text, Index: i}, err
+	text := fmt.Sprintf("group %s will use the data on %s; writes that exist only on other nodes will be overwritten", name, node)
+	return r.commit(ctx, op, state.ReplicaAccept{Group: name, Node: node, Loss: op.Loss, Operator: operatorName(op)}, text)
 }
 
 // needless refuses a loss for a node that is up with every write, and says how the group is served without one.

@@ -30,11 +30,13 @@ var groupBan = Verb{
 			return forFlag(f, op)
 		},
 		Consequences: banConsequences,
-		But:          banConsequences,
+	},
+	waits: func(o *outlook, op control.Operation) []wait {
+		return o.untilMovedOff(ids.Group(op.Group), ids.Node(op.Node))
 	},
 	Command: func(op control.Operation) (state.Command, string) {
 		return state.GroupBan{Group: ids.Group(op.Group), Node: ids.Node(op.Node), Operator: operatorName(op), For: op.For},
-			fmt.Sprintf("group %s is kept from %s%s", op.Group, op.Node, forHowLong(op))
+			fmt.Sprintf("group %s is banned from %s%s", op.Group, op.Node, forHowLong(op))
 	},
 }
 

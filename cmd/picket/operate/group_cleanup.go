@@ -19,8 +19,9 @@ var groupCleanup = Verb{
 		Long: `Forgets where GROUP failed to start or to run, where it was moved to and what it was
 kept from. Mend the cause first: picket why GROUP.`,
 	},
+	waits: untilGroupSettled,
 	Command: func(op control.Operation) (state.Command, string) {
 		return state.Cleanup{Group: ids.Group(op.Group), Operator: operatorName(op)},
-			fmt.Sprintf("the failures of group %s are forgotten", op.Group)
+			fmt.Sprintf("cleared the failures, moves and bans of group %s", op.Group)
 	},
 }

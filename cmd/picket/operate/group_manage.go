@@ -24,6 +24,13 @@ It is refused while a replica that was promoted by hand is a primary, because pi
 would demote it and discard the writes that only it has.`,
 		Flags: forceDemotionFlag,
 	},
+	waits: func(o *outlook, op control.Operation) []wait {
+		name := ids.Group(op.Group)
+		if groupView(o.then.Groups, name).State == "unmanaged" {
+			return o.groupWait(name, "is still left alone")
+		}
+		return o.untilSettled(name)
+	},
 	Run: func(ctx context.Context, r *Operations, op control.Operation) (control.Answer, error) {
 		cmd := state.GroupManage{Group: ids.Group(op.Group), Operator: operatorName(op)}
 		return r.resumeManagement(ctx, op, cmd, fmt.Sprintf("group %s is managed again", op.Group))
@@ -46,6 +53,5 @@ func (r *Operations) resumeManagement(ctx context.Context, op control.Operation,
 			return control.Answer{}, control.Refused(string(why.Code), why.Text(), why.Action()+"; to demote it now, add --force")
 		}
 	}
-	i, err := r.ProposeOnce(ctx, op.ID, cmd)
-	return control.Answer{Text: text, Index: i}, err
+	return r.commit(ctx, op, cmd, text)
 }

@@ -39,7 +39,46 @@ One to a node whose replica is catching up waits five seconds for that, and is r
 			return forFlag(f, op)
 		},
 	},
+	waits: untilMoved,
+	// The state machine does not keep a move to the node that owns the group, even if the group is about to leave it.
+	futile: func(o *outlook, op control.Operation) error {
+		name, to := ids.Group(op.Group), ids.Node(op.To)
+		if o.before.Group(name).Owner.Node != to || o.runsOn(name) == to || o.then.State.Group(name).MoveTo == to {
+			return nil
+		}
+		return wait{group: name, what: fmt.Sprintf("group %s cannot stay on %s", name, to), why: o.departure(name)}.refusal()
+	},
 	Run: move,
+}
+
+// untilMoved returns what keeps a group from running on the target of a move.
+func untilMoved(o *outlook, op control.Operation) []wait {
+	name, to := ids.Group(op.Group), ids.Node(op.To)
+	if o.runsOn(name) == to {
+		return nil
+	}
+	waits := o.groupWait(name, fmt.Sprintf("cannot move to %s yet", to))
+	if no := exclusion(plan.Plan{Groups: o.then.Groups}, name, to); !no.IsZero() && !o.then.State.Group(name).Stopped {
+		waits[0].why = no
+	}
+	return waits
+}
+
+// staysOn reports whether a group is on a node and would remain there without a move.
+func staysOn(s *state.State, p plan.Plan, g *state.Group, n ids.Node) bool {
+	conf, view := s.Config.Group(g.Name), groupView(p.Groups, g.Name)
+	revokes := func(op plan.Op) bool { r, ok := op.Cmd.(state.Revoke); return ok && r.Group == g.Name }
+	switch {
+	case conf == nil || g.Owner.Node != n || g.Phase == state.PhaseRevoked || view.State == "held":
+		return false
+	case s.HandsOff(g):
+		return true
+	case g.Stopped || view.Reason.Code == reason.WaitsForAfterStop || slices.ContainsFunc(p.Ops, revokes):
+		return false
+	case g.MoveTo != "":
+		return g.MoveTo == n
+	}
+	return !conf.Failback || conf.Nodes[0] == n || len(conf.With) > 0
 }
 
 func move(ctx context.Context, r *Operations, op control.Operation) (control.Answer, error) {
@@ -61,43 +100,53 @@ func move(ctx context.Context, r *Operations, op control.Operation) (control.Ans
 				fmt.Sprintf("no other node may own group %s now", g.Name), "see: picket why "+op.Group)
 		}
 	}
-	leaves := g.Phase == state.PhaseRevoked || g.MoveTo != "" && g.MoveTo != to
-	if g.Owner.Node == to && g.Epoch != 0 && op.For == 0 && !leaves {
-		return control.Answer{Text: fmt.Sprintf("nothing to do: group %s is on %s already", g.Name, to)}, nil
+	op.To = string(to)
+	if op.For == 0 && staysOn(&s, v.Plan, g, to) {
+		a := control.Answer{Text: fmt.Sprintf("nothing to do: group %s is already on %s", g.Name, to)}
+		return withWaits(a, r.verbs[op.Kind], op, r.predictor(ctx, nil)()), nil
 	}
 	no := exclusion(v.Plan, g.Name, to)
-	if no.Code == reason.CannotStartThere {
-		if err := r.stillLacks(ctx, op, no); err != nil {
+	// The planner reports only the first reason against a node, and none against the last node that is left.
+	if no.Code == reason.CannotStartThere || foundLacking(&s, v.Facts, g.Name, to) {
+		if err := r.stillLacks(ctx, op); err != nil {
 			return control.Answer{}, err
 		}
-		no = reason.Reason{}
 	}
 	if no.Code == reason.CopyBehind || no.Code == reason.CopyBusy {
 		if err := r.awaitCopy(ctx, g.Name, to); err != nil {
 			return control.Answer{}, err
 		}
-		no = reason.Reason{}
 	}
-	i, err := r.ProposeOnce(ctx, op.ID, state.Move{Group: g.Name, To: to, Operator: operatorName(op), For: op.For})
-	text := fmt.Sprintf("group %s moves to %s", g.Name, to)
+	text := fmt.Sprintf("group %s will move to %s", g.Name, to)
+	if g.Owner.Node == to && g.Phase != state.PhaseRevoked {
+		text = fmt.Sprintf("group %s will stay on %s", g.Name, to)
+	}
 	if op.For != 0 {
-		text += fmt.Sprintf(", which comes first for %v; after that the cluster file decides again", op.For)
+		text += fmt.Sprintf(", which is its preferred node for %v; after that, the cluster configuration applies again", op.For)
 	}
-	if !no.IsZero() {
-		text += "; it waits until that may own it: " + no.Text()
-	} else if others := inTheWay(&s, g.Name, to); len(others) > 0 {
-		text += fmt.Sprintf("; what never runs beside it is stopped there first, and goes where else it may: %s", strings.Join(others, ", "))
+	if others := inTheWay(&s, g.Name, to); len(others) > 0 {
+		text += fmt.Sprintf("; these groups must not share a node with it and will move away first: %s", strings.Join(others, ", "))
 	}
-	return control.Answer{Text: text, Index: i}, err
+	return r.commit(ctx, op, state.Move{Group: g.Name, To: to, Operator: operatorName(op), For: op.For}, text)
+}
+
+// foundLacking reports whether a node was found to lack something that a group needs. Virtual IPs do not count, because the
+// planner tracks network interfaces separately.
+func foundLacking(s *state.State, f plan.Facts, g ids.Group, n ids.Node) bool {
+	conf := s.Config.Group(g)
+	return conf != nil && slices.ContainsFunc(f.Cannot, func(c plan.Cannot) bool {
+		r := conf.Resource(c.Resource)
+		return c.Group == g && c.Node == n && r != nil && r.IP == nil
+	})
 }
 
 // stillLacks refuses to stop a service for a node that cannot start it. The nodes are asked again first: the operator
 // may have just mended it.
-func (r *Operations) stillLacks(ctx context.Context, op control.Operation, was reason.Reason) error {
+func (r *Operations) stillLacks(ctx context.Context, op control.Operation) error {
 	if op.Force {
 		return nil
 	}
-	node := was.Get("node")
+	node := op.To
 	for _, c := range r.Lacks(ctx) {
 		if string(c.Group) == op.Group && string(c.Node) == node {
 			return control.Refused(string(reason.CannotStartThere),

@@ -51,24 +51,6 @@ func TestInTheWay(t *testing.T) {
 	}
 }
 
-// Who puts a node on standby is told what does not move away.
-func TestStandbyBut(t *testing.T) {
-	s := control.Status{
-		Groups: []control.GroupStatus{{Name: "web", Owner: "n1", State: "held", Reason: control.ReasonText{Text: "n1 is not proven off"}}},
-		Survives: &control.Promise{Nodes: []control.PromiseNode{{Node: "n2", Down: []string{"db"},
-			Reason: &control.ReasonText{Code: string(reason.NoCandidate), Text: "no other node may"}}}},
-	}
-	for node, want := range map[string]string{
-		"n1": "HELD all the same, and served by nobody: web: n1 is not proven off. What helps: picket status",
-		"n2": "DOWN until n2 is online again: db: no other node may.",
-		"n3": "",
-	} {
-		if got := standbyBut(s, node); got != want {
-			t.Errorf("%s: %q", node, got)
-		}
-	}
-}
-
 // moving is a cluster whose group web is on node1, and in which node2 lacks its script if asked for.
 func moving(phase state.Phase, to ids.Node, lacks bool) (*clustertest.Cluster, *Operations) {
 	up := func(n ids.Node) ids.Incarnation { return ids.Incarnation{Node: n, Boot: "a", Gen: 1} }
@@ -103,8 +85,8 @@ func TestMoveBack(t *testing.T) {
 		text       string
 	}{
 		{state.PhaseStarted, "", "", "nothing to do"},
-		{state.PhaseStarted, "node2", "", "moves to node1"},
-		{state.PhaseRevoked, "node2", "node1", "moves to node1"},
+		{state.PhaseStarted, "node2", "", "will stay on node1"},
+		{state.PhaseRevoked, "node2", "node1", "will move to node1"},
 	} {
 		c, r := moving(x.phase, x.to, false)
 		a, err := r.Operate(t.Context(), control.Operation{Kind: groupMove.Kind, Group: "web", To: "node1"})

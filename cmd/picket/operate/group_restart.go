@@ -25,12 +25,22 @@ up. With --resource, only that one and what comes after it, which may stand on i
 			return nil
 		},
 	},
+	waits: untilGroupSettled,
+	// The request belongs to the current ownership of the group, and is dropped when that ends.
+	futile: func(o *outlook, op control.Operation) error {
+		g := o.before.Group(ids.Group(op.Group))
+		if o.runsOn(g.Name) != "" && o.then.State.Group(g.Name).Epoch == g.Epoch {
+			return nil
+		}
+		what := fmt.Sprintf("group %s cannot be restarted on %s", g.Name, g.Owner.Node)
+		return wait{group: g.Name, what: what, why: o.departure(g.Name)}.refusal()
+	},
 	Command: func(op control.Operation) (state.Command, string) {
 		what := "group " + op.Group
 		if op.Resource != "" {
-			what = fmt.Sprintf("%s of group %s, and what stands on it,", op.Resource, op.Group)
+			what = fmt.Sprintf("%s of group %s and the resources that depend on it", op.Resource, op.Group)
 		}
 		return state.GroupRestart{Group: ids.Group(op.Group), Resource: ids.Resource(op.Resource), Operator: operatorName(op)},
-			what + " is to be stopped and started where it runs"
+			what + " will be restarted in place"
 	},
 }

@@ -5,6 +5,7 @@ import (
 
 	"github.com/picket-ha/picket/cmd/picket/control"
 	"github.com/picket-ha/picket/consensus/ids"
+	"github.com/picket-ha/picket/consensus/reason"
 	"github.com/picket-ha/picket/consensus/state"
 )
 
@@ -18,8 +19,15 @@ var groupStart = Verb{
 		Short:  "Start a group that was stopped or has failed",
 		Long:   "Lets GROUP run again, and forgets its earlier failures. A group that the cluster file\nkeeps stopped (start: false) is started by applying the file without that line.",
 	},
+	waits: func(o *outlook, op control.Operation) []wait {
+		g := ids.Group(op.Group)
+		if groupView(o.then.Groups, g).Reason.Code == reason.FailedIgnored {
+			return o.groupWait(g, "is already started, so its failed resource is not started again")
+		}
+		return o.untilSettled(g)
+	},
 	Command: func(op control.Operation) (state.Command, string) {
 		return state.GroupMode{Group: ids.Group(op.Group), Operator: operatorName(op)},
-			fmt.Sprintf("group %s is to run; its failures are forgotten", op.Group)
+			fmt.Sprintf("group %s is set to run, and its recorded failures are cleared", op.Group)
 	},
 }

@@ -18,8 +18,9 @@ var groupStop = Verb{
 		Short:  "Stop a group and keep it stopped",
 		Long:   "Stops GROUP in order. It stays stopped, through restarts of every node,\nuntil \"picket group start GROUP\".",
 	},
+	waits: untilGroupSettled,
 	Command: func(op control.Operation) (state.Command, string) {
 		return state.GroupMode{Group: ids.Group(op.Group), Stopped: true, Operator: operatorName(op)},
-			fmt.Sprintf("group %s is to be stopped", op.Group)
+			fmt.Sprintf("group %s is set to stop", op.Group)
 	},
 }

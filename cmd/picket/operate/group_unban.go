@@ -23,8 +23,12 @@ var groupUnban = Verb{
 			return nil
 		},
 	},
+	waits: untilGroupSettled,
 	Command: func(op control.Operation) (state.Command, string) {
-		return state.GroupBan{Group: ids.Group(op.Group), Node: ids.Node(op.Node), Lift: true, Operator: operatorName(op)},
-			fmt.Sprintf("group %s may run on all of its nodes again", op.Group)
+		text := fmt.Sprintf("removed all bans of group %s", op.Group)
+		if op.Node != "" {
+			text = fmt.Sprintf("group %s is no longer banned from %s", op.Group, op.Node)
+		}
+		return state.GroupBan{Group: ids.Group(op.Group), Node: ids.Node(op.Node), Lift: true, Operator: operatorName(op)}, text
 	},
 }

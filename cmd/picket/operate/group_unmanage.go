@@ -23,8 +23,9 @@ GROUP", or for a time; it is still watched. It stays its owner's, also if that d
 nobody takes it over then. A node that loses its lease stops it all the same, and one
 whose daemon is stopped ("systemctl stop picket") gives it up.`,
 	},
+	waits: func(o *outlook, op control.Operation) []wait { return o.untilLeftAlone(ids.Group(op.Group)) },
 	Command: func(op control.Operation) (state.Command, string) {
 		return state.GroupManage{Group: ids.Group(op.Group), Unmanaged: true, Operator: operatorName(op), For: op.For},
-			fmt.Sprintf("group %s is unmanaged%s: nothing of it is started or stopped while picket runs on its node", op.Group, forHowLong(op))
+			fmt.Sprintf("group %s is unmanaged%s: picket will not start or stop it while the daemon runs on its node", op.Group, forHowLong(op))
 	},
 }

@@ -24,8 +24,9 @@ it own groups again, and counts anew.
 A cord that you pull to try a takeover counts, too: picket cannot tell it from a fault.
 Clear that node afterwards, also where it is not in quarantine yet.`,
 	},
+	waits: untilAvailable,
 	Command: func(op control.Operation) (state.Command, string) {
 		return state.NodeQuarantine{Node: ids.Node(op.Node), Clear: true, Operator: operatorName(op)},
-			fmt.Sprintf("%s may own groups again: its fences up to now do not count any more", op.Node)
+			fmt.Sprintf("%s is not quarantined, and its fence count is reset", op.Node)
 	},
 }

@@ -25,8 +25,16 @@ proof of its own death, and its groups start elsewhere.
 A node that loses its lease stops what it runs all the same, and one whose daemon is
 stopped ("systemctl stop picket") gives up what it owns.`,
 	},
+	waits: func(o *outlook, op control.Operation) (out []wait) {
+		for _, g := range o.before.Groups {
+			if string(g.Owner.Node) == op.Node {
+				out = append(out, o.untilLeftAlone(g.Name)...)
+			}
+		}
+		return out
+	},
 	Command: func(op control.Operation) (state.Command, string) {
 		return state.NodeMaintenance{Node: ids.Node(op.Node), Operator: operatorName(op), For: op.For},
-			fmt.Sprintf("%s is in maintenance%s: nothing there is started, stopped or fenced while picket runs on it", op.Node, forHowLong(op))
+			fmt.Sprintf("%s is in maintenance%s: picket will not fence it, or start or stop anything on it, while its daemon runs", op.Node, forHowLong(op))
 	},
 }

@@ -25,8 +25,9 @@ It is refused while a replica that was promoted by hand on NODE is a primary, be
 picket would demote it and discard the writes that only it has.`,
 		Flags: forceDemotionFlag,
 	},
+	waits: untilAvailable,
 	Run: func(ctx context.Context, r *Operations, op control.Operation) (control.Answer, error) {
 		cmd := state.NodeMode{Node: ids.Node(op.Node), Operator: operatorName(op)}
-		return r.resumeManagement(ctx, op, cmd, fmt.Sprintf("%s may own groups again", op.Node))
+		return r.resumeManagement(ctx, op, cmd, fmt.Sprintf("%s is no longer on standby or in maintenance", op.Node))
 	},
 }

@@ -29,11 +29,11 @@ you work on a machine.
 Where no other node may have a group that runs there, it says so at a terminal first, and asks
 for the node's name.`,
 		Consequences: ofNode(standbyConsequences),
-		But:          ofNode(standbyBut),
 	},
+	waits: untilEvacuated,
 	Command: func(op control.Operation) (state.Command, string) {
 		return state.NodeMode{Node: ids.Node(op.Node), Standby: true, Operator: operatorName(op), For: op.For},
-			fmt.Sprintf("%s is on standby%s: what it owns moves away now", op.Node, forHowLong(op))
+			fmt.Sprintf("%s is on standby%s", op.Node, forHowLong(op))
 	},
 }
 
@@ -55,19 +55,4 @@ func standbyConsequences(s control.Status, node string) string {
 		return ""
 	}
 	return fmt.Sprintf("DOWN until %s is online again: %s: %s.", node, strings.Join(down, ", "), why)
-}
-
-// standbyBut names the services that do not move away: those that no other node may have, and those of a lost node.
-func standbyBut(s control.Status, node string) string {
-	var held []string
-	why := ""
-	for _, g := range s.Groups {
-		if g.Owner == node && g.State == "held" {
-			held, why = append(held, g.Name), g.Reason.Text
-		}
-	}
-	if len(held) > 0 {
-		return fmt.Sprintf("HELD all the same, and served by nobody: %s: %s. What helps: picket status", strings.Join(held, ", "), why)
-	}
-	return standbyConsequences(s, node)
 }

@@ -192,8 +192,7 @@ func (r *Operations) run(ctx context.Context, op control.Operation) (control.Ans
 		return v.Run(ctx, r, op)
 	case v.Command != nil:
 		cmd, text := v.Command(op)
-		i, err := r.ProposeOnce(ctx, op.ID, cmd)
-		return control.Answer{Text: text, Index: i}, err
+		return r.commit(ctx, op, cmd, text)
 	}
 	return control.Answer{}, control.Usage(notRun, op.Kind)
 }

@@ -41,6 +41,12 @@ type Verb struct {
 	Run func(ctx context.Context, r *Operations, op control.Operation) (control.Answer, error)
 	// RunHere carries it out on the node that was asked, whoever leads.
 	RunHere func(ctx context.Context, r *Operations, op control.Operation) (control.Answer, error)
+
+	// waits returns the promised effects that are not predicted to happen. Every verb that uses Command or
+	// Operations.commit must set it.
+	waits func(*outlook, control.Operation) []wait
+	// futile returns a refusal if the command would have no effect, now or later. It may be nil.
+	futile func(*outlook, control.Operation) error
 }
 
 // Line is the command line of a verb: picket PARENT USE.
@@ -56,14 +62,16 @@ type Line struct {
 	// Consequences returns what a person at a terminal reads before he has to type the node's name; "" to ask
 	// nothing. Scripts are never asked.
 	Consequences func(s control.Status, op control.Operation) string
-	// But says, of the same status, what the answer does not hold for; "" for nothing. Scripts are told it, too. It may be nil.
+	// But is ignored.
+	//
+	// Deprecated: The leader reports what a command waits for in control.Answer.Waiting.
 	But func(s control.Status, op control.Operation) string
 	// Show returns what is printed of the answer, and what is said beside it. If it is nil, the text is printed.
 	// A command with Show has --json.
 	Show func(a control.Answer) (answer, talk string)
 }
 
-// ofNode makes Consequences or But of what needs only the node.
+// ofNode adapts a function that needs only the node to Line.Consequences.
 func ofNode(say func(control.Status, string) string) func(control.Status, control.Operation) string {
 	return func(s control.Status, op control.Operation) string { return say(s, op.Node) }
 }

@@ -1,0 +1,141 @@
+package operate
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/picket-ha/picket/cmd/picket/control"
+	"github.com/picket-ha/picket/cmd/picket/status"
+	"github.com/picket-ha/picket/consensus/core"
+	"github.com/picket-ha/picket/consensus/plan"
+	"github.com/picket-ha/picket/consensus/reason"
+	"github.com/picket-ha/picket/consensus/state"
+)
+
+// outlook is the planner's prediction of what follows a command. It assumes that starts and stops succeed, and that
+// unreachable nodes stay unreachable.
+type outlook struct {
+	before state.State
+	now    plan.Plan
+	then   plan.Forecast
+}
+
+const (
+	// predictTimeout bounds the prediction for one command. Only clusters with hundreds of groups reach it.
+	predictTimeout = time.Second
+	// maxWaits bounds Answer.Waiting, and maxWaitLines the number of entries that the text repeats.
+	maxWaits     = 256
+	maxWaitLines = 5
+
+	unpredicted = "picket could not predict whether the command takes effect immediately; check with: picket status"
+)
+
+// commit appends the command of an operation to the Raft log. The answer has the given text, followed by everything
+// that the effect of the command has to wait for.
+func (r *Operations) commit(ctx context.Context, op control.Operation, cmd state.Command, text string) (control.Answer, error) {
+	verb, predict := r.verbs[op.Kind], r.predictor(ctx, cmd)
+	if verb.futile != nil && predict() != nil {
+		if err := verb.futile(predict(), op); err != nil {
+			return control.Answer{}, err
+		}
+	}
+	i, err := r.ProposeOnce(ctx, op.ID, cmd)
+	if err != nil {
+		return control.Answer{}, err
+	}
+	return withWaits(control.Answer{Text: text, Index: i}, verb, op, predict()), nil
+}
+
+// predictor takes a snapshot of the cluster and returns a function that predicts what follows cmd, or what follows
+// anyway if cmd is nil. The function returns nil if there is no prediction. The work is deferred so that it does not
+// delay an urgent command.
+func (r *Operations) predictor(ctx context.Context, cmd state.Command) func() *outlook {
+	v, err := r.View(ctx)
+	before := r.State()
+	return sync.OnceValue(func() *outlook {
+		if err != nil || v.Facts.Self == "" {
+			return nil
+		}
+		ctx, cancel := context.WithTimeout(ctx, predictTimeout)
+		defer cancel()
+		s, facts := withHungStops(before, v.Plan), assumedFacts(v, cmd)
+		o := &outlook{before: before, now: v.Plan}
+		late := status.RunForecast(ctx, func(goes func() bool) {
+			assume := plan.Assume{Cannot: facts.Cannot, Goes: goes}
+			if cmd == nil {
+				o.then = plan.Simulate(s, facts, assume)
+			} else {
+				o.then, _ = plan.Foresee(s, facts, state.Entry{At: time.Now().UnixMilli(), Cmd: cmd}, assume)
+			}
+		})
+		if late != nil || !o.then.Settled || !o.then.Quorum {
+			return nil
+		}
+		return o
+	})
+}
+
+// withHungStops marks stops that are past their deadline as failed, because a forecast lets every pending stop succeed.
+func withHungStops(s state.State, p plan.Plan) state.State {
+	for _, view := range p.Groups {
+		if g := s.Group(view.Name); g != nil && g.Phase == state.PhaseRevoked && view.Reason.Code == reason.StopBlocked {
+			failed := state.StopFailed{Group: g.Name, Inc: g.Owner, Epoch: g.Epoch, Why: view.Reason.Get("why")}
+			s, _ = state.Apply(s, s.Index+1, state.Entry{Cmd: failed})
+		}
+	}
+	return s
+}
+
+// assumedFacts returns the facts on which the prediction for cmd is based.
+func assumedFacts(v core.View, cmd state.Command) plan.Facts {
+	f := v.Facts
+	// The state can be newer than the facts. A node that has just been granted its first group would then seem to have
+	// lost its lease.
+	f.Nodes = slices.Clone(f.Nodes)
+	for i, n := range f.Nodes {
+		if !n.Silent && nodeView(v.Plan.Nodes, n.Name).State == "online" {
+			f.Nodes[i].TickAge = 0
+		}
+	}
+	// A move has either examined its target again or was forced, so earlier findings about the target no longer count.
+	if m, ok := cmd.(state.Move); ok {
+		f.Cannot = slices.DeleteFunc(slices.Clone(f.Cannot), func(c plan.Cannot) bool { return c.Group == m.Group && c.Node == m.To })
+	}
+	return f
+}
+
+// withWaits adds to an answer what the operation waits for, and warns of other groups that it takes down. The text
+// repeats the waits because older clients and the web UI show only the text.
+func withWaits(a control.Answer, verb Verb, op control.Operation, o *outlook) control.Answer {
+	if o == nil {
+		a.Notes = append(a.Notes, unpredicted)
+		return a
+	}
+	waits := verb.waits(o, op)
+	a.Waiting = waitingOf(waits)
+	a.Text = strings.Join(append([]string{a.Text}, waitLines("waiting: ", waits)...), "\n")
+	a.Warnings = append(a.Warnings, waitLines("", o.sideEffects(op, waits))...)
+	return a
+}
+
+func waitingOf(waits []wait) (out []control.Wait) {
+	for _, w := range waits[:min(len(waits), maxWaits)] {
+		out = append(out, control.Wait{Group: string(w.group), Node: string(w.node), Reason: status.ReasonText(w.why)})
+	}
+	return out
+}
+
+// waitLines describes the first few waits, each with its cause and the next step.
+func waitLines(prefix string, waits []wait) (out []string) {
+	for i, w := range waits {
+		if i == maxWaitLines {
+			return append(out, fmt.Sprintf("%s%d more groups are affected; see: picket status", prefix, len(waits)-i))
+		}
+		out = append(out, fmt.Sprintf("%s%s: %s; %s", prefix, w.what, w.why.Text(), w.action()))
+	}
+	return out
+}

@@ -1,7 +1,7 @@
-# Services that depend on each other without being one group: each moves and fails by itself.
-# The units stand for yours: apply refuses the file while no node has them.
+# Ordering, colocation and anti-colocation constraints between resource groups that can also move and fail separately.
+# Replace the units with your own. picket apply rejects the file if no node has them.
 cluster: demo
-nodes: # as in chapter two of docs/install.md
+nodes: # See docs/how-to/fencing.md for the fence devices.
   node1:
     fence:
       - ipmitool: -I lanplus -H 10.20.30.101 -U picket -f /etc/picket/node1.bmc
@@ -20,18 +20,18 @@ groups:
       - systemd: mariadb.service
   app:
     nodes: [node1, node2, node3]
-    after: db # once db runs, wherever that is; stops before it
+    after: db # Ordering: start after db, on any node, and stop before it.
     resources:
       - ip: 192.168.60.200/24
         interface: eth0
       - systemd: app.service
   cache:
     nodes: [node1, node2, node3]
-    with: app # on the node that has app
+    with: app # Colocation: run on the same node as app.
     resources:
       - systemd: redis-server.service
   reports:
     nodes: [node3, node2, node1]
-    apart: db # never beside db: it gives way
+    apart: db # Anti-colocation: never share a node with db, which has priority.
     resources:
       - systemd: reports.service

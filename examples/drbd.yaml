@@ -1,7 +1,9 @@
-# A file system that DRBD mirrors between two machines; the third has a vote and no copy. On node1 and node2:
+# A file system that DRBD replicates between node1 and node2. node3 only provides a vote. See docs/how-to/drbd.md.
+#
+# Install DRBD on node1 and node2:
 #   both# apt install drbd-utils
 #   both# modprobe drbd
-# Both get this /etc/drbd.d/r0.res, in which 'on' is followed by what uname -n prints:
+# Create /etc/drbd.d/r0.res on both nodes. The name after 'on' must match the output of uname -n:
 #   resource r0 {
 #     device /dev/drbd0;
 #     disk /dev/vg0/r0;
@@ -11,14 +13,14 @@
 #     on node1 { address 10.10.10.11:7789; }
 #     on node2 { address 10.10.10.12:7789; }
 #   }
-# New disks get their file system once, before this file is applied. That ERASES them:
+# If the disks are new, create the file system before you apply this file. These commands ERASE the disks:
 #   both# drbdadm create-md r0
 #   both# drbdadm up r0
 #   node1# drbdadm primary --force r0
 #   node1# mkfs.ext4 /dev/drbd0
-# picket takes the primary over where it is.
+# picket then adopts the running primary.
 cluster: demo
-nodes: # as in chapter two of docs/install.md
+nodes: # See docs/how-to/fencing.md for the fence devices.
   node1:
     fence:
       - ipmitool: -I lanplus -H 10.20.30.101 -U picket -f /etc/picket/node1.bmc

@@ -1,7 +1,7 @@
-# What keepalived is used for: an address and a load balancer, without any fence device. It is the file of chapter one
-# of docs/install.md. On each of the machines:
-#   apt install haproxy && systemctl disable --now haproxy        picket starts it, nothing else
-# Where a node is lost, its own kernel removes the address, and another node takes it over after 5 to 7 s.
+# A virtual IP and a load balancer without any fence device, which is the typical use of keepalived. This is the
+# configuration of docs/tutorials/quick-start.md. On each node, install HAProxy and disable it, because picket starts it:
+#   apt install haproxy && systemctl disable --now haproxy
+# If the active node becomes unreachable, its kernel removes the address, and another node takes over in 5 to 7 seconds.
 cluster: demo
 nodes:
   node1: {}

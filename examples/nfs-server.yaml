@@ -1,10 +1,10 @@
-# An NFS server whose files and locks move with it. On each of the machines:
+# A highly available NFS server, whose files and locks are on a shared disk. On each node, run:
 #   apt install nfs-kernel-server resource-agents xfsprogs && systemctl disable --now nfs-server
-# Once, on one of them; it ERASES the disk:
+# On one node, create the file system. This command ERASES the disk:
 #   mkfs.xfs /dev/disk/by-id/wwn-0x5000c500a0b1c2d4
 # Clients mount 192.168.60.202:/srv/export.
 cluster: demo
-nodes: # as in chapter two of docs/install.md
+nodes: # See docs/how-to/fencing.md for the fence devices.
   node1:
     fence:
       - ipmitool: -I lanplus -H 10.20.30.101 -U picket -f /etc/picket/node1.bmc
@@ -22,7 +22,7 @@ groups:
         device: /dev/disk/by-id/wwn-0x5000c500a0b1c2d4
         type: xfs
       - ocf: heartbeat:nfsserver
-        params: {nfs_shared_infodir: /srv/export/.nfsinfo} # what clients have open and locked, on the shared disk
+        params: {nfs_shared_infodir: /srv/export/.nfsinfo} # Keep the clients' locks on the shared disk.
       - ocf: heartbeat:exportfs
         params: {clientspec: 192.168.60.0/24, directory: /srv/export, fsid: "1", options: "rw"}
       - ip: 192.168.60.202/24

@@ -1,10 +1,10 @@
-# PostgreSQL 17 of Debian 13 with a copy on each of two machines, and no shared disk. The database is on node1, and may
-# be in use. On node2 the package is enough:
+# PostgreSQL 17 on Debian 13, with streaming replication between two nodes and no shared disk. The database is on node1,
+# and can already be in use. On node2, only install the package:
 #   node2# apt install postgresql
-# Clients have to be let in on node1 only; picket carries the line over:
+# Allow client connections on node1. picket copies the rule to node2:
 #   node1# echo 'host all all 192.168.60.0/24 scram-sha-256' >>/etc/postgresql/17/main/pg_hba.conf
 cluster: demo
-nodes: # as in chapter two of docs/install.md
+nodes: # See docs/how-to/fencing.md for the fence devices.
   node1:
     fence:
       - ipmitool: -I lanplus -H 10.20.30.101 -U picket -f /etc/picket/node1.bmc
@@ -19,5 +19,5 @@ groups:
     nodes: [node1, node2]
     resources:
       - postgresql: 17/main
-      - ip: 192.168.60.201/24 # last: clients come when the primary is there
+      - ip: 192.168.60.201/24 # Last, so that clients connect only when the primary is ready.
         interface: eth0

@@ -1,24 +1,24 @@
-# PostgreSQL 17 of Debian 13 with its data on a disk that all three machines reach (SAN, iSCSI). On each of them:
+# PostgreSQL 17 on Debian 13, with its data on a disk that all three nodes can reach (SAN or iSCSI). On each node, run:
 #   all# apt install postgresql
 #   all# systemctl disable --now postgresql
 #   all# pg_conftool 17 main set data_directory /srv/postgresql/17/main
 #   all# pg_conftool 17 main set listen_addresses '*'
 #   all# echo 'host all all 192.168.60.0/24 scram-sha-256' >>/etc/postgresql/17/main/pg_hba.conf
 #   all# id postgres
-# The numbers that id prints must be the same on all three: the disk knows the owner of its files by them.
+# The user and group IDs must be the same on all nodes, because the file system stores file ownership by number.
 #
-# The data comes onto the disk once, on one machine, before this file is applied. mkfs ERASES the disk:
+# Before you apply this file, copy the data to the shared disk from one node. mkfs ERASES the disk:
 #   node1# mkfs.ext4 /dev/disk/by-id/wwn-0x5000c500a0b1c2d3
 #   node1# mount --mkdir /dev/disk/by-id/wwn-0x5000c500a0b1c2d3 /srv/postgresql
 #   node1# cp -a /var/lib/postgresql/17 /srv/postgresql/
 #   node1# umount /srv/postgresql
-# That copies the databases that node1 has, or the empty one of the package. From then on only picket mounts the disk:
-# it is not in /etc/fstab.
+# This copies node1's databases, or the empty database that the package created. From now on, only picket mounts the
+# disk, so do not add it to /etc/fstab.
 cluster: demo
 timing:
   profile: default
-  drain: 5s # how long writes of a dead machine may still reach the disk: ask your storage
-nodes: # as in chapter two of docs/install.md
+  drain: 5s # How long a failed node's writes can still reach the disk. This depends on your storage.
+nodes: # See docs/how-to/fencing.md for the fence devices.
   node1:
     fence:
       - ipmitool: -I lanplus -H 10.20.30.101 -U picket -f /etc/picket/node1.bmc
@@ -37,5 +37,5 @@ groups:
         type: ext4
         options: noatime
       - systemd: postgresql@17-main.service
-      - ip: 192.168.60.201/24 # last: clients come when the database is there
+      - ip: 192.168.60.201/24 # Last, so that clients connect only when the database is ready.
         interface: eth0

@@ -1,6 +1,6 @@
-# Two machines and nothing else: no third machine, no shared disk. Make the cluster as docs/install.md says, with
-# 'picket init --witness bmc'. Prepare the database as the head of postgresql-replicated.yaml says, and the mirror as that
-# of drbd.yaml does; leave out the group that you do not need.
+# A two-node cluster without a third machine or a shared disk. Create it with 'picket init --witness bmc', as in
+# docs/tutorials/postgresql.md. The comments in postgresql-replicated.yaml and drbd.yaml explain how to prepare the
+# database and the DRBD resource. Delete the group that you do not need.
 cluster: demo
 nodes:
   node1:

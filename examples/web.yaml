@@ -1,8 +1,9 @@
-# A web server with an address of its own, on one of three machines. On each of them:
-#   apt install nginx && systemctl disable --now nginx        picket starts it, nothing else
-# The pages are the same on all three; for pages on a shared disk see postgresql.yaml.
+# A web server with a virtual IP, on one of three nodes. On each node, install nginx and disable it, because picket
+# starts it:
+#   apt install nginx && systemctl disable --now nginx
+# Each node needs its own copy of the web content. To put data on a shared disk instead, see postgresql.yaml.
 cluster: demo
-nodes: # as in chapter two of docs/install.md
+nodes: # See docs/how-to/fencing.md for the fence devices.
   node1:
     fence:
       - ipmitool: -I lanplus -H 10.20.30.101 -U picket -f /etc/picket/node1.bmc
@@ -13,11 +14,11 @@ nodes: # as in chapter two of docs/install.md
     fence:
       - ipmitool: -I lanplus -H 10.20.30.103 -U picket -f /etc/picket/node3.bmc
 connectivity:
-  ping: [192.168.60.1] # the gateway: who does not reach it gives the service to who does
+  ping: [192.168.60.1] # The gateway. The group moves away from a node that cannot reach it.
 groups:
   web:
-    nodes: [node1, node2, node3] # the most preferred first
-    resources: # started in this order, stopped in reverse
+    nodes: [node1, node2, node3] # In order of preference.
+    resources: # Started in this order, and stopped in reverse order.
       - ip: 192.168.60.200/24
         interface: eth0
       - systemd: nginx.service

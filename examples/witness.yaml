@@ -1,9 +1,9 @@
-# Two machines for the services, and a third that only votes: a small virtual machine somewhere else will do.
-# It joins with
+# Two nodes that run services, and a witness node that only votes. The witness can be a small virtual machine on
+# separate hardware. It is not listed in this file, and joins the cluster with:
 #   picket join 192.168.60.11 --role witness
-# and is not named here. It needs the password files, too, where it reaches the BMCs: then it may be the one that fences.
+# If the witness can reach the BMCs, give it the password files too, because it might be chosen to fence a node.
 cluster: demo
-nodes: # as in chapter two of docs/install.md
+nodes: # See docs/how-to/fencing.md for the fence devices.
   node1:
     fence:
       - ipmitool: -I lanplus -H 10.20.30.101 -U picket -f /etc/picket/node1.bmc

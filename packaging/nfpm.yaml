@@ -9,10 +9,11 @@ section: admin
 maintainer: The picket authors <picket-ha@users.noreply.github.com>
 homepage: https://github.com/picket-ha/picket
 description: |
-  keeps a service running on exactly one node of a small cluster
-  When a node dies, picket proves that it is dead before another node takes
-  its services over: it cuts its power and reads back that it is off, or waits
-  for its hardware watchdog.
+  high-availability cluster manager with built-in fencing
+  picket runs a service, such as a virtual IP address, a file system or a
+  database primary, on exactly one node of a small cluster, and fails over
+  automatically. To prevent split brain, it fences a failed node before it
+  starts that node's services elsewhere.
 recommends: [systemd]
 scripts:
   preinstall: installing
@@ -23,7 +24,7 @@ deb:
   compression: xz
 rpm:
   compression: xz
-  summary: Keeps a service running on exactly one node of a small cluster
+  summary: High-availability cluster manager with built-in fencing
   group: System/Daemons
   buildhost: reproducible # or nfpm writes the name of this machine
 contents:

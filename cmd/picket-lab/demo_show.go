@@ -159,7 +159,7 @@ func (s *show) end(held bool) {
 		s.line("Next, a cluster of your own. Three virtual machines are enough:")
 		s.line("  make packages       a deb and an rpm for them; then follow docs/install.md")
 		s.line("Coming from Pacemaker, Heartbeat or keepalived: docs/moving.md")
-		s.line("To break this cluster by hand: docs/lab.md")
+		s.line("To break this cluster by hand: docs/reference/lab.md")
 		return
 	}
 	s.line("NOT everything held: see the lines marked NOT held.")

@@ -9,7 +9,7 @@ import (
 	"github.com/picket-ha/picket/consensus/lease"
 )
 
-// TestBound holds the figures of docs/cluster-file.md, and the direction of rounding.
+// TestBound holds the figures of docs/reference/cluster-configuration.md, and the direction of rounding.
 func TestBound(t *testing.T) {
 	const s = time.Second
 	for _, x := range []struct {

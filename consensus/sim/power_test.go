@@ -160,7 +160,7 @@ func (w *World) powerless() {
 		w.after(d, func() { b.lies = "" })
 	}
 	d := w.between(time.Second, 40*time.Second)
-	// One that is migrated, or suspended, while its fence strikes passes for dead (docs/limits.md).
+	// One that is migrated, or suspended, while its fence strikes passes for dead (docs/safety.md).
 	if w.opt.Virtual && w.chance(60) && w.ledger.head.Crosses(m.name, fencing.OpOn) == "" {
 		if w.chance(40) {
 			w.save(m, d)

@@ -3,7 +3,7 @@ package sim
 import "time"
 
 // What a hypervisor says of a virtual machine is read by its fence agent: "off" also of one that was migrated to another
-// host, and of one that is suspended, which goes on later as it was (docs/devices.md). Such a device takes every command
+// host, and of one that is suspended, which goes on later as it was (docs/reference/fence-devices.md). Such a device takes every command
 // for what it calls off, and does nothing.
 
 // away reports whether the machine is not there, as its hypervisor sees it, and may run all the same, or go on.

@@ -442,7 +442,7 @@ var Profiles = []string{"fastest", "fast", "default", "cautious"}
 // ProfileNames is how texts list them.
 const ProfileNames = "fastest, fast, default or cautious"
 
-// Profile returns the timing of a named profile (docs/cluster-file.md).
+// Profile returns the timing of a named profile (docs/reference/cluster-configuration.md).
 func Profile(name string) (Timing, error) {
 	const ms = time.Millisecond
 	switch name {

@@ -289,11 +289,11 @@ func (r *reader) setTimeout() {
 // identity warns if an "off" of the agent will prove nothing.
 func (r *reader) identity(trusted bool) {
 	if better := known.Better[r.o.Agent]; better != "" {
-		r.e.Warn(r.name.Where(), "better: "+better+" (docs/devices.md)",
+		r.e.Warn(r.name.Where(), "better: "+better+" (docs/reference/fence-devices.md)",
 			"%s cannot tell a machine that is suspended, or runs on another host, from one that is off: where picket did not switch it off, its groups are held", r.o.Agent)
 	}
 	if early := known.OffOf(r.o.Agent).StillOnFor; early > 0 {
-		r.e.Warn(r.name.Where(), "better: 'redfish: https://BMC' (docs/devices.md)",
+		r.e.Warn(r.name.Where(), "better: 'redfish: https://BMC' (docs/reference/fence-devices.md)",
 			"%s may call a machine off that still runs: its 'off' proves nothing for %v", r.o.Agent, early)
 	}
 	how := known.Finds[r.o.Agent]

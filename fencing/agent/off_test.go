@@ -187,7 +187,7 @@ func TestTimes(t *testing.T) {
 	}
 }
 
-// TestTables: what is known of agents is known of each that is installed, and docs/devices.md says the same.
+// TestTables: what is known of agents is known of each that is installed, and docs/reference/fence-devices.md says the same.
 func TestTables(t *testing.T) {
 	files, _ := filepath.Glob("/usr/sbin/fence_*")
 	for _, f := range files {
@@ -197,11 +197,11 @@ func TestTables(t *testing.T) {
 			t.Errorf("nothing is known of what the 'off' of %s means", name)
 		}
 	}
-	doc, err := os.ReadFile("../../docs/devices.md")
+	doc, err := os.ReadFile("../../docs/reference/fence-devices.md")
 	if err != nil {
 		t.Fatal(err)
 	}
-	_, table, _ := strings.Cut(string(doc), "### What its \"off\" proves")
+	_, table, _ := strings.Cut(string(doc), "### Machines that are already off")
 	table, _, _ = strings.Cut(table, "\n**")
 	row := map[string]known.Off{}
 	seen := map[string]bool{}

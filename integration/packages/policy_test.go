@@ -76,7 +76,7 @@ func TestPolicy(t *testing.T) {
 		}
 	})
 
-	// docs/dependencies.md says so. The runtime keeps the name of every function.
+	// docs/reference/dependencies.md says so. The runtime keeps the name of every function.
 	t.Run("no code of the archived bolt", func(t *testing.T) {
 		program, err := os.ReadFile(root + "/usr/bin/picket")
 		if err != nil {

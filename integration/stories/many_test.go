@@ -14,7 +14,7 @@ import (
 	"github.com/picket-ha/picket/integration/netlab/cluster"
 )
 
-// many is the largest number of groups that a cluster may have (docs/cluster-file.md).
+// many is the largest number of groups that a cluster may have (docs/reference/cluster-configuration.md).
 const many = 256
 
 // manyWait bounds the wait for all of them: it is there for a cluster that never comes to rest, and judges nothing.

@@ -1,6 +1,6 @@
-// Command manual writes the man pages: one of each command, from the help that the command has itself; picket(8), with the
-// lists of commands and flags put into what is written by hand; and picket.yaml(5), from the page on the cluster file.
-// `make install` runs it. It reads the repository, and nothing else.
+// Command manual writes the man pages. It generates a page for each command from its help, completes picket(8) with the
+// lists of commands and flags, and converts the configuration reference to picket.yaml(5). `make install` runs it at
+// the root of the repository.
 //
 //	go run ./packaging/manual -version 0.1.0 -date 2026-01-31 DIR
 package main
@@ -9,6 +9,7 @@ import (
 	"flag"
 	"fmt"
 	"os"
+	"path"
 	"path/filepath"
 	"strings"
 
@@ -16,6 +17,15 @@ import (
 
 	"github.com/picket-ha/picket/cmd/picket/cli"
 )
+
+// configurationPages are the pages of the manual that make up picket.yaml(5), one section each.
+var configurationPages = []string{
+	"docs/reference/cluster-configuration.md",
+	"docs/reference/resources.md",
+	"docs/reference/fence-devices.md",
+	"docs/reference/alerts.md",
+	"docs/reference/node-configuration.md",
+}
 
 // edition is what stands at the foot of every page.
 type edition struct{ version, date string }
@@ -74,12 +84,16 @@ func pages(e edition) (map[string]string, error) {
 	if out["picket.8"], err = filled(e, string(overview), root); err != nil {
 		return nil, err
 	}
-	file, err := os.ReadFile("docs/cluster-file.md")
-	if err != nil {
-		return nil, err
+	var body strings.Builder
+	for _, name := range configurationPages {
+		source, err := os.ReadFile(name)
+		if err != nil {
+			return nil, err
+		}
+		body.WriteString(markdown(path.Dir(name), source))
 	}
 	out["picket.yaml.5"] = e.head("picket.yaml", 5, "File Formats") +
-		".SH NAME\npicket.yaml \\- the cluster file of picket, and the node file\n.SH DESCRIPTION\n" + markdown(file) +
+		".SH NAME\npicket.yaml \\- cluster and node configuration of picket\n" + body.String() +
 		".SH SEE ALSO\n.BR picket (8),\n.BR picket\\-apply (8),\n.BR picket\\-config (8)\n"
 	return out, nil
 }

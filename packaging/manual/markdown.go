@@ -11,10 +11,10 @@ import (
 	"github.com/yuin/goldmark/text"
 )
 
-// markdown makes the body of a man page of a page of the docs. A table becomes a list: its first column is the term,
-// since a terminal is too narrow for sentences side by side.
-func markdown(source []byte) string {
-	m := manpage{source: source}
+// markdown converts a page of the manual to a section of a man page. Links are printed as paths, resolved against dir.
+// A table becomes a list with the first column as its terms, because a terminal is too narrow for columns of sentences.
+func markdown(dir string, source []byte) string {
+	m := manpage{dir: dir, source: source}
 	doc := goldmark.New(goldmark.WithExtensions(extension.Table)).Parser().Parse(text.NewReader(source))
 	for n := doc.FirstChild(); n != nil; n = n.NextSibling() {
 		m.block(n)
@@ -24,20 +24,23 @@ func markdown(source []byte) string {
 
 type manpage struct {
 	strings.Builder
+	dir    string
 	source []byte
 }
 
 func (m *manpage) block(n ast.Node) {
 	switch n := n.(type) {
 	case *ast.Heading:
-		if n.Level == 2 {
-			head := strings.ReplaceAll(plain(m.inline(n))+" ", ": ", " ") // of a key
-			m.WriteString(".SH " + strings.ToUpper(strings.TrimSpace(head)) + "\n")
-		} else if n.Level > 2 {
+		if n.Level == 1 {
+			m.WriteString(".SH " + strings.ToUpper(plain(m.inline(n))) + "\n")
+		} else {
 			m.WriteString(".SS " + plain(m.inline(n)) + "\n")
 		}
 	case *ast.Paragraph:
-		m.WriteString(".PP\n" + guarded(m.inline(n)) + "\n")
+		if _, first := n.PreviousSibling().(*ast.Heading); !first {
+			m.WriteString(".PP\n")
+		}
+		m.WriteString(guarded(m.inline(n)) + "\n")
 	case *ast.CodeBlock, *ast.FencedCodeBlock:
 		var code strings.Builder
 		for i := range n.Lines().Len() {
@@ -78,7 +81,7 @@ func (m *manpage) table(t *table.Table) {
 		}
 		m.WriteString(".TP\n" + guarded(cells[0]) + "\n" + guarded(cells[1]) + "\n")
 		for i, c := range cells[2:] {
-			if head := heads[i+2]; c != "" && !strings.HasPrefix(c, "required") {
+			if head := heads[i+2]; c != "" && c != "Required" {
 				c = head + ": " + c
 			}
 			if c != "" {
@@ -105,7 +108,7 @@ func (m *manpage) inline(n ast.Node) string {
 		case *ast.Link:
 			b.WriteString(m.inline(c))
 			if file, _, _ := strings.Cut(string(c.Destination), "#"); file != "" {
-				b.WriteString(" (" + esc(path.Join("docs", file)) + ")")
+				b.WriteString(" (" + esc(path.Join(m.dir, file)) + ")")
 			}
 		case *ast.AutoLink:
 			b.WriteString(esc(string(c.Label(m.source))))

@@ -27,10 +27,10 @@ import (
 
 func value(name, v string) state.Param { return state.Param{Name: name, Value: v} }
 
-var update = flag.Bool("update", false, "rewrite docs/agents.md: the table of what was run on this machine")
+var update = flag.Bool("update", false, "rewrite docs/reference/agents.md: the table of what was run on this machine")
 
 const (
-	table = "../../docs/agents.md"
+	table = "../../docs/reference/agents.md"
 )
 
 // asked are the agents that the table is about first.
@@ -111,14 +111,14 @@ func plays() map[string]play {
 			needs:   "/usr/sbin/apache2",
 			prepare: webserver,
 			seen:    sleeps,
-			shown:   "its processes; a configuration made for it",
+			shown:   "its processes; a configuration created for the test",
 			big:     true,
 		},
 		"mysql": {
 			needs:   "/usr/sbin/mariadbd",
 			prepare: mariadb,
 			seen:    sleeps,
-			shown:   "its processes; a database made for it",
+			shown:   "its processes; a database created for the test",
 			depth:   10,
 			big:     true,
 		},
@@ -131,7 +131,7 @@ func plays() map[string]play {
 			needs:   "/usr/lib/postgresql/15/bin/initdb",
 			prepare: database,
 			seen:    sleeps,
-			shown:   "its processes; a database made for it",
+			shown:   "its processes; a database created for the test",
 			depth:   10,
 			big:     true,
 			rows:    sessions,
@@ -288,9 +288,9 @@ func TestDebianAgents(t *testing.T) {
 	switch {
 	case string(have) == text:
 	case skipped || !strings.Contains(string(have), version()):
-		t.Logf("docs/agents.md was made with other packages than this machine has: it is not compared")
+		t.Logf("docs/reference/agents.md was made with other packages than this machine has: it is not compared")
 	case !t.Failed():
-		t.Errorf("docs/agents.md is not what was seen here: go test -tags integration,slow ./resources/ocf -run DebianAgents -update, and read the difference")
+		t.Errorf("docs/reference/agents.md is not what was seen here: go test -tags integration,slow ./resources/ocf -run DebianAgents -update, and read the difference")
 	}
 }
 
@@ -382,7 +382,7 @@ func (p play) run(t *testing.T, name string) string {
 	if t.Failed() {
 		return "failed"
 	}
-	return did + "; seen by " + p.shown
+	return did + "; verified by " + p.shown
 }
 
 // kept stops a service within the time that its agent asks for, and starts it again: it has the rows that it had.
@@ -404,26 +404,31 @@ func version() string {
 	return string(out)
 }
 
-// page is docs/agents.md.
+// page is docs/reference/agents.md.
 func page(rows map[string]row, all int, bad []string) string {
 	var b strings.Builder
-	fmt.Fprintf(&b, `# Agents that were run
+	fmt.Fprintf(&b, `# Tested OCF agents
 
-Debian's resource-agents %s, unchanged, by resources/ocf. This page is made by the test that runs them
-(`+"`go test -tags integration,slow ./resources/ocf -run DebianAgents -update`"+`), in a network and a mount namespace; what the agent says is compared with what is seen from
-outside. `+"`make test-all`"+` runs them again.
+picket runs OCF resource agents without modification. This page lists the agents of Debian's resource-agents %s that
+have been tested. Other agents are expected to work too, except for those that
+[picket refuses](../how-to/replicated-agents.md#agents-that-picket-refuses).
 
-Metadata: of %d agents in the package that of %d was read.`, version(), all, all-len(bad))
+The following test generates this page, and is part of `+"`make test-all`"+`. It runs each agent in a network and mount
+namespace, and compares the agent's results with independent observations.
+
+    go test -tags integration,slow ./resources/ocf -run DebianAgents -update
+
+The package contains %d agents, and picket can read the metadata of %d.`, version(), all, all-len(bad))
 	if len(bad) > 0 {
-		fmt.Fprintf(&b, " Not of:\n\n")
+		fmt.Fprintf(&b, " It cannot read the metadata of these:\n\n")
 		for _, l := range bad {
 			fmt.Fprintf(&b, "* %s\n", l)
 		}
 	}
-	fmt.Fprintf(&b, "\n\n| agent | metadata read | parameters | run |\n|---|---|---|---|\n")
+	fmt.Fprintf(&b, "\n\n| Agent | Metadata read | Parameters | Tested actions |\n|---|---|---|---|\n")
 	line := func(r row) {
 		if sign := machines[r.name]; sign != "" {
-			r.run = "start, monitor, stop; seen by " + sign + ", on a QEMU machine (`make vm`)"
+			r.run = "start, monitor, stop; verified by " + sign + ", on a QEMU machine (`make vm`)"
 		} else if r.run == "" {
 			r.run = "not run: " + lacks[r.name]
 		}
@@ -442,8 +447,8 @@ Metadata: of %d agents in the package that of %d was read.`, version(), all, all
 	for _, n := range more {
 		line(rows[n])
 	}
-	b.WriteString("\nWith `promote: true`, agents are run on clusters of real processes: " +
-		"[which, and how far](evidence/replicas.md#agents-that-promote). [The manual](replicas.md#agents-that-promote) names the agents that cannot work.\n")
+	b.WriteString("\nPromotable agents (`promote: true`) are " +
+		"[tested in complete clusters](../evidence/replicas.md#agents-that-promote).\n")
 	return b.String()
 }
 

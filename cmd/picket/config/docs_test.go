@@ -12,15 +12,31 @@ import (
 	"github.com/picket-ha/picket/consensus/state"
 )
 
-// table returns the rows of a page of the docs by their first cell, cells trimmed.
-func table(t *testing.T, page string) map[string][]string {
+// readPage returns a page of the manual, given its path below docs.
+func readPage(t *testing.T, page string) string {
 	t.Helper()
 	b, err := os.ReadFile("../../../docs/" + page)
 	if err != nil {
 		t.Fatal(err)
 	}
+	return string(b)
+}
+
+// referenceText returns the text of reference pages on one line, so that a phrase is found wherever it is wrapped.
+func referenceText(t *testing.T, pages ...string) string {
+	t.Helper()
+	var words []string
+	for _, page := range pages {
+		words = append(words, strings.Fields(readPage(t, "reference/"+page))...)
+	}
+	return strings.Join(words, " ")
+}
+
+// table returns the rows of a page of the docs by their first cell, cells trimmed.
+func table(t *testing.T, page string) map[string][]string {
+	t.Helper()
 	out := map[string][]string{}
-	for _, l := range strings.Split(string(b), "\n") {
+	for _, l := range strings.Split(readPage(t, page), "\n") {
 		if !strings.HasPrefix(l, "| ") {
 			continue
 		}
@@ -33,31 +49,30 @@ func table(t *testing.T, page string) map[string][]string {
 	return out
 }
 
-// TestTimingDocument: docs/cluster-file.md gives for every key and profile the value that the code has, and the bounds
-// of a watchdog that the code computes; docs/timing.md repeats what one chooses a profile by.
+// TestTimingDocument checks the values of each timing profile, and the watchdog bounds that follow from them, against
+// docs/reference/cluster-configuration.md and docs/timing.md.
 func TestTimingDocument(t *testing.T) {
-	rows := table(t, "cluster-file.md")
-	choice := map[string][]string{}
-	for _, cells := range table(t, "timing.md") {
-		choice[strings.Trim(cells[0], "`")] = cells[1:]
-	}
+	rows := table(t, "reference/cluster-configuration.md")
+	guide := table(t, "timing.md")
 	for i, name := range state.Profiles {
 		p, err := state.Profile(name)
 		if err != nil {
 			t.Fatal(err)
 		}
-		cell := func(row string) string {
+		// The last columns of a row hold one value for each profile.
+		cellIn := func(rows map[string][]string, row string) string {
 			if len(rows[row]) < len(state.Profiles) {
-				t.Fatalf("docs/cluster-file.md has no row %q", row)
+				t.Fatalf("the manual has no row %q", row)
 			}
-			return rows[row][i]
+			return rows[row][len(rows[row])-len(state.Profiles)+i]
 		}
+		cell := func(row string) string { return cellIn(rows, row) }
 		tk, hk := timingKeys(&p)
 		for section, keys := range map[string]map[string]*time.Duration{"timing": tk, "heartbeat": hk} {
 			for key, v := range keys {
 				row := section + ": " + key
 				if d, err := time.ParseDuration(cell(row)); err != nil || d != *v {
-					t.Errorf("%s, %s: docs/cluster-file.md says %s, the code %v", row, name, cell(row), *v)
+					t.Errorf("%s, %s: docs/reference/cluster-configuration.md says %s, the code %v", row, name, cell(row), *v)
 				}
 			}
 		}
@@ -68,11 +83,11 @@ func TestTimingDocument(t *testing.T) {
 		bound := c.WatchdogBound("node1", false)
 		late := lease.Bound(lease.Longest(p.Watchdog, p.WatchdogMargin, 2, lease.Drill{}), p.Drain, false)
 		for row, v := range map[string]time.Duration{
-			"bound of a watchdog that resets after 1 timeout": bound,
-			"after 2 timeouts": late,
+			"Resets the node after one timeout":  bound,
+			"Resets the node after two timeouts": late,
 		} {
 			if want := fmt.Sprintf("%.1f s", v.Seconds()); cell(row) != want {
-				t.Errorf("%s, %s: docs/cluster-file.md says %s, the code %s", row, name, cell(row), want)
+				t.Errorf("%s, %s: docs/reference/cluster-configuration.md says %s, the code %s", row, name, cell(row), want)
 			}
 		}
 		want := []string{
@@ -81,8 +96,18 @@ func TestTimingDocument(t *testing.T) {
 			fmt.Sprintf("%.1f s", bound.Seconds()),
 			fmt.Sprintf("%.1f s", lease.Lapse(p.AddressLife()).Seconds()),
 		}
-		if !slices.Equal(choice[name], want) {
-			t.Errorf("docs/timing.md says of %s %v, the code %v", name, choice[name], want)
+		if got := guide[name]; len(got) == 0 || !slices.Equal(got[1:], want) {
+			t.Errorf("docs/timing.md says of %s %v, the code %v", name, got, want)
+		}
+		for row, v := range map[string]time.Duration{
+			"Daemon restart (`restart_grace`)":        *tk["restart_grace"],
+			"Storage drain (`drain`)":                 *tk["drain"],
+			"Watchdog (`watchdog`)":                   *tk["watchdog"],
+			"Stopping without quorum (`stop_budget`)": *tk["stop_budget"],
+		} {
+			if got, want := cellIn(guide, row), fmt.Sprintf("%g s", v.Seconds()); got != want {
+				t.Errorf("%s, %s: docs/timing.md says %s, the code %s", row, name, got, want)
+			}
 		}
 	}
 }

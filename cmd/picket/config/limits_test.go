@@ -2,7 +2,6 @@ package config
 
 import (
 	"fmt"
-	"os"
 	"strings"
 	"testing"
 	"time"
@@ -12,7 +11,7 @@ import (
 	"github.com/picket-ha/picket/fencing/ipmi"
 )
 
-// atLimits writes a cluster file with as much as docs/cluster-file.md allows: nodes, groups, resources of each.
+// atLimits writes a cluster file with as much as the reference allows: nodes, groups, resources of each.
 func atLimits(nodes, groups, resources int) string {
 	return file(nodes, groups, resources, func(g, r int) string {
 		return fmt.Sprintf("ip: 10.%d.%d.1/8\n        interface: eth0", g, r)
@@ -59,7 +58,7 @@ func list(n int, entry string) string {
 	return strings.Join(all, ", ")
 }
 
-// limits are those of a cluster file: what docs/cluster-file.md says, the greatest number, and a file with n of them.
+// limits are those of a cluster file: what the reference says, the greatest number, and a file with n of them.
 // Of a resource, a group, a node and the top level the lines are put into a frame.
 var limits = []struct {
 	says  string
@@ -67,62 +66,62 @@ var limits = []struct {
 	place string
 	lines func(n int) string
 }{
-	{"mapping of 1 to %d nodes", MaxNodes, "", func(n int) string { return atLimits(n, 1, 1) }},
-	{"mapping of up to %d groups", MaxGroups, "", func(n int) string { return atLimits(2, n, 1) }},
-	{"list of 1 to %d, started in order", MaxResources, "", func(n int) string { return atLimits(2, 1, n) }},
-	{"up to %d in all groups together", MaxInAll, "", func(n int) string {
+	{"mapping of 1 to %d [nodes]", MaxNodes, "", func(n int) string { return atLimits(n, 1, 1) }},
+	{"mapping of up to %d [resource groups]", MaxGroups, "", func(n int) string { return atLimits(2, n, 1) }},
+	{"list of 1 to %d [resources]", MaxResources, "", func(n int) string { return atLimits(2, 1, n) }},
+	{"up to %d resources in total", MaxInAll, "", func(n int) string {
 		text := atLimits(2, n/32, 32)
 		if rest := n % 32; rest > 0 {
 			text += "  rest: {nodes: [node0, node1], resources: [" + list(rest, "{ip: 10.255.#.1/8, interface: eth0}") + "]}\n"
 		}
 		return text
 	}},
-	{"up to %d names in all groups together", MaxNamed, "", func(n int) string { return apart(n) }},
-	{"list of up to %d fence devices, and a watchdog", MaxDevices, "node", func(n int) string {
+	{"up to %d names in total", MaxNamed, "", func(n int) string { return apart(n) }},
+	{"list of up to %d [fence devices]", MaxDevices, "node", func(n int) string {
 		return "fence: [" + list(n, "{ipmitool: -I lanplus -H 10.9.9.# -U a -f /f}") + ", {watchdog: {}}]"
 	}},
-	{"1 to %d; for all fence devices of the node or for none", MaxLevel, "node", func(n int) string {
+	{"fencing level, from 1 to %d.", MaxLevel, "node", func(n int) string {
 		return fmt.Sprintf("fence: [{ipmitool: -I lanplus -H 10.9.9.9 -U a -f /f, level: %d}]", n)
 	}},
-	{"option string, up to %d bytes", ipmi.MaxOptions, "node", func(n int) string {
+	{"string of up to %d bytes", ipmi.MaxOptions, "node", func(n int) string {
 		const head = "-I lanplus -H 192.0.2.1 -U a -f /f"
 		return "fence: [{ipmitool: " + head + strings.Repeat("f", n-len(head)) + "}]"
 	}},
-	{"1 to %d: how many groups it may own", MaxGroups, "node", func(n int) string {
+	{"can run at a time, from 1 to %d.", MaxGroups, "node", func(n int) string {
 		return fmt.Sprintf("max_groups: %d", n)
 	}},
-	{"up to %d costlier checks", state.MaxDeep, "resource", func(n int) string {
+	{"up to %d deep checks", state.MaxDeep, "resource", func(n int) string {
 		return "- {ocf: 'heartbeat:x', monitor: {depth: [" + list(n, "{depth: #}") + "]}}"
 	}},
-	{"OCF_CHECK_LEVEL 1 to %d", state.MaxDepth, "resource", func(n int) string {
+	{"`OCF_CHECK_LEVEL`, from 1 to %d.", state.MaxDepth, "resource", func(n int) string {
 		return fmt.Sprintf("- {ocf: 'heartbeat:x', monitor: {depth: [{depth: %d}]}}", n)
 	}},
-	{"`N in TIME` (0 to %d,", state.MaxRestarts, "group", func(n int) string {
+	{"N can be 0 to %d,", state.MaxRestarts, "group", func(n int) string {
 		return fmt.Sprintf("restarts: %d in 1h", n)
 	}},
-	{"1s to %dh), or `off`", int(state.MaxRestartWindow / time.Hour), "group", func(n int) string {
+	{"TIME can be 1s to %dh", int(state.MaxRestartWindow / time.Hour), "group", func(n int) string {
 		return fmt.Sprintf("restarts: 1 in %dh", n)
 	}},
-	{"1 to %d fences in 1m to 720h", state.MaxQuarantine, "top", func(n int) string {
+	{"1 to %d fences within", state.MaxQuarantine, "top", func(n int) string {
 		return fmt.Sprintf("quarantine: %d in 1h", n)
 	}},
-	{"fences in 1m to %dh", 720, "top", func(n int) string { return fmt.Sprintf("quarantine: 1 in %dh", n) }},
+	{"fences within 1m to %dh", 720, "top", func(n int) string { return fmt.Sprintf("quarantine: 1 in %dh", n) }},
 	{"1 to %d hosts", state.MaxPingTargets, "top", func(n int) string {
 		return "connectivity: {ping: [" + list(n, "10.9.9.#") + "]}"
 	}},
-	{"of up to %d addresses", state.MaxPingAddrs, "top", func(n int) string {
+	{"with up to %d addresses", state.MaxPingAddrs, "top", func(n int) string {
 		return "connectivity: {ping: [{name: gw, any: [" + list(n, "10.9.9.#") + "]}]}"
 	}},
-	{"50ms to %ds between two questions", int(state.MaxPingEvery / time.Second), "top", func(n int) string {
+	{"pings to one address, from 50ms to %ds", int(state.MaxPingEvery / time.Second), "top", func(n int) string {
 		return fmt.Sprintf("connectivity: {ping: 10.9.9.9, interval: %ds, timeout: 1m}", n)
 	}},
-	{"at least twice the interval, up to %dm", int(state.MaxPingTimeout / time.Minute), "top", func(n int) string {
+	{"at least twice `interval`, and at most %dm", int(state.MaxPingTimeout / time.Minute), "top", func(n int) string {
 		return fmt.Sprintf("connectivity: {ping: 10.9.9.9, timeout: %dm}", n)
 	}},
-	{"0s to %dm: how long a difference", int(state.MaxDamping / time.Minute), "top", func(n int) string {
+	{"before a group moves, from 0s to %dm", int(state.MaxDamping / time.Minute), "top", func(n int) string {
 		return fmt.Sprintf("connectivity: {ping: 10.9.9.9, damping: %dm}", n)
 	}},
-	{"1s to %dm: Tw of this node", int(state.MaxWatchdogTimeout / time.Minute), "node", func(n int) string {
+	{"node's watchdog timeout, in whole seconds from 1s to %dm", int(state.MaxWatchdogTimeout / time.Minute), "node", func(n int) string {
 		return fmt.Sprintf("fence: [{watchdog: {timeout: %dm}}]", n)
 	}},
 	{"| `start_timeout` | 1s to %dh", int(state.MaxTimeout / time.Hour), "group", func(n int) string {
@@ -131,16 +130,16 @@ var limits = []struct {
 	{"| `stop_timeout` | 1s to %dh", int(state.MaxTimeout / time.Hour), "group", func(n int) string {
 		return fmt.Sprintf("stop_timeout: %dh", n)
 	}},
-	{"{interval: 200ms to %dh", int(state.MaxTimeout / time.Hour), "resource", func(n int) string {
+	{"interval can be 200ms to %dh", int(state.MaxTimeout / time.Hour), "resource", func(n int) string {
 		return fmt.Sprintf("- {systemd: x, monitor: {interval: %dh}}", n)
 	}},
-	{"Names (nodes, groups, cluster): 1 to %d bytes", ids.MaxName, "", func(n int) string {
+	{"consist of 1 to %d lowercase letters", ids.MaxName, "", func(n int) string {
 		return "cluster: " + strings.Repeat("c", n) + "\nnodes: {node1: {}}\n"
 	}},
-	{"the NIC that carries it, 1 to %d bytes", maxInterface, "resource", func(n int) string {
+	{"network interface, of 1 to %d bytes", maxInterface, "resource", func(n int) string {
 		return "- {ip: 10.9.9.9/24, interface: " + strings.Repeat("e", n) + "}"
 	}},
-	{"At most %d MiB", state.MaxConfigSource >> 20, "", func(n int) string {
+	{"file can be up to %d MiB", state.MaxConfigSource >> 20, "", func(n int) string {
 		size := n << 20
 		if size > state.MaxConfigSource {
 			size = state.MaxConfigSource + 1
@@ -156,15 +155,12 @@ var limits = []struct {
 // TestLimits: what is documented is accepted, by the state machine as well and as an entry of the log; one more is
 // refused, at its place.
 func TestLimits(t *testing.T) {
-	docs, err := os.ReadFile("../../../docs/cluster-file.md")
-	if err != nil {
-		t.Fatal(err)
-	}
+	docs := referenceText(t, "cluster-configuration.md", "resources.md", "fence-devices.md")
 	for _, l := range limits {
 		says := fmt.Sprintf(l.says, l.most)
 		t.Run(says, func(t *testing.T) {
-			if !strings.Contains(strings.ReplaceAll(string(docs), "\n", " "), says) {
-				t.Errorf("docs/cluster-file.md does not say %q", says)
+			if !strings.Contains(docs, says) {
+				t.Errorf("the reference does not say %q", says)
 			}
 			for n := max(l.most-1, 1); n <= l.most+1; n++ {
 				text := l.lines(n)
@@ -202,10 +198,7 @@ func TestStoredFiles(t *testing.T) {
 
 // TestNodeFileLimits is the same of the node file.
 func TestNodeFileLimits(t *testing.T) {
-	docs, err := os.ReadFile("../../../docs/cluster-file.md")
-	if err != nil {
-		t.Fatal(err)
-	}
+	docs := referenceText(t, "node-configuration.md")
 	node := func(links, size int) error {
 		text := "cluster: prod\ncluster_id: 0123456789abcdef\nname: node1\nlinks: [" +
 			list(links, "{interface: eth#, address: 10.9.9.#}") + "]\n"
@@ -220,11 +213,11 @@ func TestNodeFileLimits(t *testing.T) {
 		most        int
 		at, another error
 	}{
-		{"1 to %d, one per NIC", MaxLinks, node(MaxLinks, 0), node(MaxLinks+1, 0)},
-		{"small (up to %d KiB)", MaxNodeFile >> 10, node(1, MaxNodeFile), node(1, MaxNodeFile+1)},
+		{"1 to %d heartbeat links", MaxLinks, node(MaxLinks, 0), node(MaxLinks+1, 0)},
+		{"file can be up to %d KiB", MaxNodeFile >> 10, node(1, MaxNodeFile), node(1, MaxNodeFile+1)},
 	} {
-		if says := fmt.Sprintf(c.says, c.most); !strings.Contains(string(docs), says) {
-			t.Errorf("docs/cluster-file.md does not say %q", says)
+		if says := fmt.Sprintf(c.says, c.most); !strings.Contains(docs, says) {
+			t.Errorf("the reference does not say %q", says)
 		}
 		if c.at != nil || c.another == nil {
 			t.Errorf("%d: %v; one more: %v", c.most, c.at, c.another)

@@ -27,7 +27,7 @@ type doc struct {
 
 // Bounds on the text, checked before the parser runs: it recurses once per nesting level, and a Go
 // stack that overflows cannot be recovered from; and its time grows with the square of the keys of one
-// mapping (0.3 s for 10,000). No file that keeps to the limits of docs/cluster-file.md comes near them.
+// mapping (0.3 s for 10,000). No file that keeps to the limits of docs/reference/cluster-configuration.md comes near them.
 const (
 	maxKeys   = 1024    // of one mapping
 	maxLine   = 8 << 10 // bytes of one line

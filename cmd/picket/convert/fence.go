@@ -61,7 +61,7 @@ var agents = map[string]string{
 // Replacement is what to do about a stonith type of cluster-glue that picket does not run.
 func Replacement(kind string) string {
 	if a := agents[kind]; a != "" {
-		return "give the nodes 'agent: " + a + "' as fence device, with its outlet or machine as 'port:' (docs/devices.md)"
+		return "give the nodes 'agent: " + a + "' as fence device, with its outlet or machine as 'port:' (docs/reference/fence-devices.md)"
 	}
-	return "give the nodes their BMCs ('ipmitool: ...'), fence agents (docs/devices.md), or watchdogs"
+	return "give the nodes their BMCs ('ipmitool: ...'), fence agents (docs/reference/fence-devices.md), or watchdogs"
 }

@@ -7,7 +7,7 @@ import "strings"
 // Never are agents that are refused: why, and what to write instead.
 var Never = map[string][2]string{
 	"fence_ack_manual":      {"asks a human", "remove it: 'picket fence confirm NODE' is there for that"},
-	"fence_heuristics_ping": {"switches nothing: it pings", "remove it: see connectivity in docs/cluster-file.md"},
+	"fence_heuristics_ping": {"switches nothing: it pings", "remove it: see connectivity in docs/reference/cluster-configuration.md"},
 	"fence_crosslink":       {"switches nothing: it calls off what does not answer a ping", SwitchPower},
 	"fence_dummy":           {"switches nothing: it writes into a file that it did", SwitchPower},
 	"fence_kdump":           {"waits for the message of a crashed kernel: one that hangs sends none", SwitchPower},

@@ -49,7 +49,7 @@ var Better = map[string]string{
 }
 
 // Offs are the agents of fence-agents and fence-virt 4.12.1 that can be used, and newer ones of its main branch, each
-// read at its source: the function that reads the power status. docs/devices.md has the same table.
+// read at its source: the function that reads the power status. docs/reference/fence-devices.md has the same table.
 var Offs = map[string]Off{
 	// The one who runs the machine has ended it, and "off" is the name of that state alone. A guest that hibernates by
 	// itself is off like any machine that does.

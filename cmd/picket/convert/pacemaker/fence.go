@@ -139,7 +139,7 @@ func (im *importer) targetsOf(d *resource) []string {
 		return []string{b[0].host}
 	}
 	if d.params.get("plug", "port") != "" || known.ByIPMI[d.agent] || !strings.HasPrefix(d.agent, "fence_") {
-		im.lost(d.line, "add it to its node by hand (docs/devices.md)",
+		im.lost(d.line, "add it to its node by hand (docs/reference/fence-devices.md)",
 			"%s does not say whom it switches: it is left out", show(d.id))
 		return nil
 	}

@@ -29,21 +29,23 @@ func TestKnown(t *testing.T) {
 
 func TestShapes(t *testing.T) {
 	for text, want := range map[string]string{
-		"ipmitool -I lanplus -Pa -k 'b c' -y 0d -p 623":              "ipmitool -I lanplus -P* -k '*' -y * -p 623",
-		`msg="ran -P \"a b\" then"`:                                  `msg="ran -P \"*\" then"`,
-		`{"db_password": "a b", "user": "x"}`:                        `{"db_password": "*", "user": "x"}`,
-		"mysql --password a --user b":                                "mysql --password * --user b",
-		`Environment="A=b" "IPMI_PASSWORD=c d"`:                      `Environment="A=b" "IPMI_PASSWORD=*"`,
-		"Authorization: Bearer abc":                                  "Authorization: Bearer *",
-		"amqp://app:a@b@host/q":                                      "amqp://app:*@host/q",
-		"to https://discord.com/api/webhooks/1/a: no":                "to https://discord.com/*: no",
-		"password: /slash":                                           "password: *",
-		"picket1.example.org https://example.org/docs/alerts.md":     "",
-		"token: picket@pve!fence":                                    "",
-		"password: {file: /etc/picket/a}":                            "",
-		"password_file: /etc/picket/a":                               "",
-		"bypass: true":                                               "",
-		"password file /etc/picket/a has mode 0644: chmod 600 there": "",
+		"ipmitool -I lanplus -Pa -k 'b c' -y 0d -p 623":               "ipmitool -I lanplus -P* -k '*' -y * -p 623",
+		`msg="ran -P \"a b\" then"`:                                   `msg="ran -P \"*\" then"`,
+		`{"db_password": "a b", "user": "x"}`:                         `{"db_password": "*", "user": "x"}`,
+		"mysql --password a --user b":                                 "mysql --password * --user b",
+		`Environment="A=b" "IPMI_PASSWORD=c d"`:                       `Environment="A=b" "IPMI_PASSWORD=*"`,
+		"Authorization: Bearer abc":                                   "Authorization: Bearer *",
+		"amqp://app:a@b@host/q":                                       "amqp://app:*@host/q",
+		"to https://discord.com/api/webhooks/1/a: no":                 "to https://discord.com/*: no",
+		"use picket:[fd00::1]:6943/shop/abcdefghijklmnopqrstuv234567": "use picket:[fd00::1]:6943/shop/*",
+		"picket:witness.example.org/shop":                             "",
+		"password: /slash":                                            "password: *",
+		"picket1.example.org https://example.org/docs/alerts.md":      "",
+		"token: picket@pve!fence":                                     "",
+		"password: {file: /etc/picket/a}":                             "",
+		"password_file: /etc/picket/a":                                "",
+		"bypass: true":                                                "",
+		"password file /etc/picket/a has mode 0644: chmod 600 there":  "",
 	} {
 		if want == "" {
 			want = text

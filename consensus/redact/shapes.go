@@ -16,6 +16,8 @@ const (
 	Named      = "a value that is named like a secret"
 	Login      = "a login in an address or a header"
 	Address    = "the path of a webhook"
+	// WitnessCode is the last part of picket:HOST/NAME/CODE.
+	WitnessCode = "the enrolment code of a witness"
 )
 
 const (
@@ -45,6 +47,7 @@ var (
 		find *regexp.Regexp
 	}{
 		{JoinToken, regexp.MustCompile(`(?i)(picket\d\.[a-z0-9]{20,}(?:\.[a-z0-9]+)?)`)},
+		{WitnessCode, regexp.MustCompile(`(?i)picket:[^\s/]+/[^\s/]+/([a-z2-7]{20,})`)},
 		{PageLogin, regexp.MustCompile(`://\S*/#([\w.~-]{20,})`)},
 		{PrivateKey, regexp.MustCompile(`(?s)(-----BEGIN [A-Z ]*PRIVATE KEY-----.*?(?:-----END [A-Z ]*PRIVATE KEY-----|\z))`)},
 		{Option, regexp.MustCompile(`(?:^|[\s"'])-P[ \t]*` + value)},

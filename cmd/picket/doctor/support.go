@@ -120,7 +120,7 @@ func clusterFiles(ctx context.Context, c *control.Client) (out []string) {
 
 // daemon adds what the daemon answers.
 func (b *bundle) daemon(ctx context.Context, c *control.Client) {
-	b.ask("status.json", func() (any, error) { return c.Status(ctx) })
+	b.ask(statusMember, func() (any, error) { return c.Status(ctx) })
 	b.ask("local.json", func() (any, error) { return c.Local(ctx) })
 	b.ask("fence-history.json", func() (any, error) { return c.FenceHistory(ctx) })
 	b.ask("config-history.json", func() (any, error) { return c.ConfigHistory(ctx) })
@@ -173,6 +173,6 @@ func (b *bundle) files(dir string) {
 		if err != nil || !fi.Mode().IsRegular() || fi.Size() > maxMember || b.size+int(fi.Size()) > maxBundle-maxMember {
 			continue
 		}
-		b.ask("decisions/"+e.Name(), func() (any, error) { return os.ReadFile(filepath.Join(dir, "decisions", e.Name())) })
+		b.ask(decisionMembers+e.Name(), func() (any, error) { return os.ReadFile(filepath.Join(dir, "decisions", e.Name())) })
 	}
 }

@@ -21,6 +21,12 @@ const (
 	unitMember    = "unit.txt"
 )
 
+// The members that show the replicated state. decisionMembers is a prefix.
+const (
+	statusMember    = "status.json"
+	decisionMembers = "decisions/"
+)
+
 const aComment = "a comment"
 
 var (
@@ -31,7 +37,7 @@ var (
 	// quotedComment finds the comment of a line that an error quotes.
 	quotedComment = regexp.MustCompile(`\d \| [^#\n]*#(.*\S)`)
 
-	jsonString = regexp.MustCompile(`"(?:[^"\\\n]|\\.)*":?`)
+	jsonString = regexp.MustCompile(jsonLiteral + `:?`)
 	jsonField  = regexp.MustCompile(`^"[a-zA-Z_]+":$`)
 )
 

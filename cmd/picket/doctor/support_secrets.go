@@ -39,7 +39,7 @@ var (
 )
 
 // newRedactor learns every secret that this machine knows of: from its keys, from the cluster files that the daemon
-// has given and those on the disk, and from the members that are settings.
+// has given and those on the disk, and from the members that hold settings or the replicated state.
 func newRedactor(p config.Paths, clusterFiles []string, members []member) *redactor {
 	r := &redactor{places: map[string]int{}, shapes: map[string]int{}, unread: map[string]string{}, short: map[string]bool{},
 		read: map[string]bool{}, cleaned: map[string]cleaned{}}
@@ -62,7 +62,11 @@ func newRedactor(p config.Paths, clusterFiles []string, members []member) *redac
 	if err := storedFiles(filepath.Join(p.StateDir, "raft"), learnCluster); err != nil {
 		r.unread["the cluster files in the state directory"] = firstLine(err.Error())
 	}
+	seenInState := map[string]bool{}
 	for _, m := range members {
+		if m.name == statusMember || strings.HasPrefix(m.name, decisionMembers) {
+			r.learnState(m.text, seenInState)
+		}
 		switch m.name {
 		case clusterMember:
 			learnCluster(m.text)

@@ -10,6 +10,7 @@ import (
 	"testing"
 
 	"github.com/picket-ha/picket/cmd/picket/config"
+	"github.com/picket-ha/picket/consensus/plan"
 	"github.com/picket-ha/picket/consensus/state"
 )
 
@@ -75,6 +76,44 @@ func TestShortSecrets(t *testing.T) {
 	if !slices.Equal(done.Short, []string{dir + "/a"}) || strings.Contains(done.String(), dir+"/a\n") ||
 		!strings.Contains(done.String(), dir+"/gone: no such file") || !slices.Contains(done.NotFound, dir+"/d") {
 		t.Errorf("%q\n%s", done.Short, done)
+	}
+}
+
+// TestSecretsOfSavedDecisions checks the secrets that only the replicated state holds or names. They must be removed
+// from the decisions, and from a journal that repeats them without any context.
+func TestSecretsOfSavedDecisions(t *testing.T) {
+	dir := t.TempDir()
+	const code, s3Key, fromFile = "abcdefghijklmnopqrstuvwxyz234567", "S3secretKey0815", "FromAFile4711"
+	for name, text := range map[string]string{"s3": "aws_access_key_id=AKIA01\naws_secret_access_key=" + s3Key + "\n", "login": fromFile} {
+		if err := os.WriteFile(filepath.Join(dir, name), []byte(text), 0o600); err != nil {
+			t.Fatal(err)
+		}
+	}
+	params := func(p state.Param) state.State {
+		r := state.ResourceConfig{OCF: &state.OCFResource{Params: []state.Param{p}}}
+		return state.State{Config: state.Config{Groups: []state.GroupConfig{{Resources: []state.ResourceConfig{r}}}}}
+	}
+	for secret, s := range map[string]state.State{
+		code:            {Witness: "picket:192.0.2.9/shop/" + code},
+		s3Key:           {Witness: "s3:https://s3.example.org/votes?ca=/etc/ca.pem&credentials=" + dir + "/s3"},
+		"AgentToken42":  {Attributes: []state.Attribute{{Node: "n1", Name: "sync-token", Boot: "b1", Value: "AgentToken42"}}},
+		"OldPassword99": params(state.Param{Name: "passwd", Value: "OldPassword99"}),
+		fromFile:        params(state.Param{Name: "login", File: dir + "/login"}),
+	} {
+		text, err := plan.EncodeInput(plan.NewInput(s, plan.Facts{}, plan.Plan{}))
+		if err != nil {
+			t.Fatal(err)
+		}
+		members := []member{{decisionMembers + "1.json", string(text)}, {"journal.txt", "a program printed " + secret}}
+		r := newRedactor(config.Paths{ConfigPath: dir + "/etc/node.yaml", StateDir: dir + "/lib"}, nil, members)
+		for _, m := range members {
+			if got := r.clean(m); strings.Contains(got, secret) {
+				t.Errorf("%s still holds %s:\n%s", m.name, secret, got)
+			}
+		}
+		if _, err := plan.DecodeInput([]byte(r.clean(members[0]))); err != nil {
+			t.Errorf("the decision cannot be replayed without %s: %v", secret, err)
+		}
 	}
 }
 

@@ -38,6 +38,8 @@ import (
 	"github.com/picket-ha/picket/cmd/picket/operate"
 	"github.com/picket-ha/picket/consensus/plan"
 	"github.com/picket-ha/picket/consensus/raftnode/pki"
+	"github.com/picket-ha/picket/consensus/state"
+	"github.com/picket-ha/picket/consensus/vote/witness"
 	"github.com/picket-ha/picket/fencing/devices"
 	"github.com/picket-ha/picket/integration/postbox"
 	"github.com/picket-ha/picket/integration/testns"
@@ -278,6 +280,7 @@ func TestSupport(t *testing.T) {
 	y.apply(y.file("prod", "web") + "alerts:\n  - webhook: {url_file: " + a.file("http://127.0.0.1:9/"+a.word("url_file of an older revision", private)) + "}\n" +
 		"  - webhook: http://127.0.0.1:9/" + a.word("webhook of an older revision", written) + "\n" +
 		"# ipmitool -I lanplus -k " + a.word("-k in an older revision", written) + " -y " + a.word("-y in an older revision", written) + "\n")
+	a.witness(y)
 	// A comment that nothing marks is taken out where it stands: nobody could find it elsewhere.
 	unmarked := []canary{{"a comment of the cluster file", rand.Text(), written}, {"a comment of node.yaml", rand.Text(), private},
 		{"a comment of the unit", rand.Text(), private}}
@@ -362,6 +365,11 @@ func TestSupport(t *testing.T) {
 	got := b.bundled(t)
 	search(got)
 	checkBundle(t, got, b.secret)
+	if !slices.ContainsFunc(slices.Collect(maps.Values(got)), func(data []byte) bool {
+		return bytes.Contains(data, []byte(`"witness": "picket:127.0.0.1:9/prod/[removed]"`))
+	}) {
+		t.Error("no saved decision has the redacted address of the witness")
+	}
 	b.crash()
 	got = b.bundled(t)
 	search(got)
@@ -371,6 +379,19 @@ func TestSupport(t *testing.T) {
 	}
 	t.Logf("%d canaries; of them readers see %d in the cluster file alone, and %d there or as programs' values\n%s",
 		len(all), shown[written], shown[passed], got["README"])
+}
+
+// witness records the address of a witness server in the Raft log, from where it reaches every later saved decision.
+// A cluster of three nodes never contacts the witness.
+func (a *aviary) witness(y *yard) {
+	at := witness.Address{Host: "127.0.0.1", Port: 9, Name: "prod"}
+	rand.Read(at.Server[:])
+	rand.Read(at.Token[:])
+	a.add("the enrolment code of the witness", strings.TrimPrefix(at.Whole(), at.String()+"/"), private)
+	set := state.WitnessSet{Address: at.Whole(), Operator: "root"}
+	if _, err := y.leading().running().cluster.Propose(within(a.t, patience), set); err != nil {
+		a.t.Fatal(err)
+	}
 }
 
 // machine adds the secrets of a machine: its keys, its node file, its unit, and the environment.

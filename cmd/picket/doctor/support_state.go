@@ -1,0 +1,60 @@
+package doctor
+
+import (
+	"encoding/json"
+	"net/url"
+	"regexp"
+	"strings"
+
+	"github.com/picket-ha/picket/consensus/redact"
+)
+
+const jsonLiteral = `"(?:[^"\\\n]|\\.)*"`
+
+var (
+	// witnessAddress finds the address of a witness in the status or in a saved decision.
+	witnessAddress = regexp.MustCompile(`"(?:witness|address)":\s*("(?:picket|s3|smb):(?:[^"\\\n]|\\.)*")`)
+	// namedValue finds a state.Param or a state.Attribute. redact.Shapes does not recognize these as settings, because the
+	// name and the value are separate JSON strings.
+	namedValue = regexp.MustCompile(`"name":\s*(` + jsonLiteral + `),\s*(?:"boot":\s*` + jsonLiteral + `,\s*)?"(value|file)":\s*(` + jsonLiteral + `)`)
+)
+
+// learnState learns the secrets in a JSON member that shows the replicated state. The cluster configurations do not
+// cover them: the witness address and the attributes of OCF agents are not part of any configuration, and a saved
+// decision can hold the parameters of a configuration that the Raft log no longer has. seen holds the matches that were
+// already learned, because saved decisions repeat nearly all of them.
+func (r *redactor) learnState(text string, seen map[string]bool) {
+	for _, m := range witnessAddress.FindAllStringSubmatch(text, -1) {
+		if !seen[m[0]] {
+			seen[m[0]] = true
+			r.learnWitness(unquoteJSON(m[1]))
+		}
+	}
+	for _, m := range namedValue.FindAllStringSubmatch(text, -1) {
+		if seen[m[0]] {
+			continue
+		}
+		seen[m[0]] = true
+		switch name, value := unquoteJSON(m[1]), unquoteJSON(m[3]); {
+		case m[2] == "file", redact.IsSecretFile(name, value):
+			r.learnFile(value)
+		case redact.IsSecret(name, value):
+			r.learnValue("a saved decision, at "+name, value)
+		}
+	}
+}
+
+// learnWitness learns the enrolment code of a witness server, or the credentials file of an S3 or SMB witness.
+func (r *redactor) learnWitness(address string) {
+	r.learnShapes("the address of the witness", address)
+	_, query, _ := strings.Cut(address, "?")
+	if options, _ := url.ParseQuery(query); options.Has("credentials") {
+		r.learnLoose(options.Get("credentials"))
+	}
+}
+
+// unquoteJSON returns the value of a JSON string literal, or "" if the literal is not valid.
+func unquoteJSON(literal string) (text string) {
+	_ = json.Unmarshal([]byte(literal), &text)
+	return text
+}

@@ -60,7 +60,7 @@ func TestDrill(t *testing.T) {
 		want   string
 	}{
 		{"says-off-and-does-nothing", bmcsim.Faults{LieOff: true}, 1, "it switches nothing, or another machine"},
-		{"another-machines", bmcsim.Faults{WrongGUID: true}, 4, "so nothing was switched"},
+		{"another-machines", bmcsim.Faults{WrongGUID: true}, 4, "the drill was not started"},
 		{"says-ok-and-does-nothing", bmcsim.Faults{LieOK: true}, 1, "did not cut the power of "},
 	} {
 		w.story(x.name, func(s *story) {

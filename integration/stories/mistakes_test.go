@@ -83,7 +83,7 @@ func TestMistakes(t *testing.T) {
 		}
 		other := s.Nodes[(slices.Index(s.Nodes, owner)+1)%len(s.Nodes)]
 		out, err = s.Ask(s.ctx, owner, "group", "move", "app", "--to", other)
-		if s.must(err); !strings.Contains(out.Stderr, "is not moved, since it would not start on "+other) {
+		if s.must(err); !strings.Contains(out.Stderr, "it would not start on "+other) {
 			s.Errorf("a service is stopped for a node that is known to lack it: %+v", out)
 		}
 		s.everywhere("scripts/late", lateScript)

@@ -13,7 +13,7 @@ import (
 func TestThirdNodeGoesAndComes(t *testing.T) {
 	w := form(t, func(o *cluster.Options) { o.Lab.Witness = "node3" })
 	w.story("and-back", func(s *story) {
-		if said := s.picket(s.owner, "witness", "use", "bmc"); !strings.Contains(said, "once there are two") {
+		if said := s.picket(s.owner, "witness", "use", "bmc"); !strings.Contains(said, "once only two nodes") {
 			s.Errorf("it said:\n%s", said)
 		}
 		s.must(s.Lab.StopDaemon(s.ctx, "node3"))

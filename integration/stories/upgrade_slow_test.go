@@ -24,7 +24,7 @@ func TestUpgrade(t *testing.T) {
 				s.install(shared.picket, "picket")
 				if old.sameFormat() {
 					s.nothingToFinalize(s.owner)
-				} else if said := s.refused(s.owner, "upgrade", "finalize"); !strings.Contains(said, "older picket") {
+				} else if said := s.refused(s.owner, "upgrade", "finalize"); !strings.Contains(said, "runs an older") {
 					s.Errorf("finalize where an older daemon runs: %s", said)
 				}
 				s.upgradeBehindTheLeader(old)

@@ -121,7 +121,7 @@ func (s *story) applyDuringUpgrade(old release, known bool) {
 		}
 		out, err := s.Must(s.ctx, s.owner, append([]string{"apply", "/etc/picket/newer.yaml"}, args...)...)
 		s.must(err)
-		if strings.Contains(out.Stderr, "the way back to picket "+was.BackTo) == known {
+		if strings.Contains(out.Stderr, "downgrade to picket "+was.BackTo) == known {
 			s.Errorf("apply %v says: %s", args, out.Stderr)
 		}
 	}
@@ -247,7 +247,7 @@ func (s *story) upgradeBehindTheLeader(old release) {
 			s.nothingToFinalize(n)
 			continue
 		}
-		if said := s.refused(n, "upgrade", "finalize"); !strings.Contains(said, lead+", which leads, runs an older picket") {
+		if said := s.refused(n, "upgrade", "finalize"); !strings.Contains(said, lead+", the leader, runs an older version") {
 			s.Errorf("finalize behind an older leader: %s", said)
 		}
 		if u := s.upgrade(n); u == nil || !slices.Contains(u.Older, lead) {

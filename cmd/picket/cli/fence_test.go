@@ -12,7 +12,7 @@ import (
 // A person who pastes picket fence hears what it costs, and types the node's name. A script is asked nothing.
 func TestFenceAsksWhoeverSitsThere(t *testing.T) {
 	b, sock := serveCanned(t, control.StateOK)
-	const costs = "node1 will lose its power at once."
+	const costs = "node1 will be powered off immediately."
 	for _, c := range []struct {
 		name, args, typed string
 		person            bool

@@ -106,10 +106,10 @@ func refusedFiles(t *testing.T, y *yard) {
 	}{
 		{"not YAML", "cluster: [", "test.yaml:1:", control.ExitUsage, 0},
 		{"unknown key", strings.Replace(good, "groups:", "gruops:", 1), "test.yaml:", control.ExitUsage, 0},
-		{"another cluster", strings.Replace(good, "cluster: prod", "cluster: test", 1), `the file is of cluster "test"`, control.ExitRefused, 0},
+		{"another cluster", strings.Replace(good, "cluster: prod", "cluster: test", 1), `the file is for cluster "test"`, control.ExitRefused, 0},
 		{"stale revision", good + "# changed\n", "the configuration is at revision", control.ExitRefused, before.Revision - 1},
 		{"impossible timing", strings.Replace(good, "timing: "+steady, "timing: {profile: cautious, lease: 1s}", 1), "does not hold", control.ExitUsage, 0},
-		{"a password", strings.Replace(good, "-f "+y.boxes[0].secret, "-P s3cr3t-inl1ne", 1), "holds a password", control.ExitUsage, 0},
+		{"a password", strings.Replace(good, "-f "+y.boxes[0].secret, "-P s3cr3t-inl1ne", 1), "contains a password", control.ExitUsage, 0},
 	} {
 		for _, kind := range []string{"apply", "apply-check"} {
 			_, err := b.operate(control.Operation{Kind: kind, File: "test.yaml", Text: c.text, Revision: c.rev})
@@ -295,7 +295,7 @@ func standby(t *testing.T, y *yard) {
 func testedDevices(t *testing.T, y *yard) {
 	f := y.follower()
 	for _, b := range y.boxes {
-		if a, err := f.operate(control.Operation{Kind: "fence-test", Node: b.name}); err != nil || !strings.Contains(a.Text, "ipmi-1 of "+b.name+" is well") {
+		if a, err := f.operate(control.Operation{Kind: "fence-test", Node: b.name}); err != nil || !strings.Contains(a.Text, "ipmi-1 of "+b.name+" works") {
 			t.Errorf("%s: %q %v", b.name, a.Text, err)
 		}
 	}
@@ -317,7 +317,7 @@ func testedDevices(t *testing.T, y *yard) {
 func refusedConfirm(t *testing.T, y *yard) {
 	f, l := y.follower(), y.leading()
 	_, err := f.operate(control.Operation{Kind: "fence-confirm", Node: l.name, Reason: "I pulled the cord"})
-	exit(t, err, control.ExitUsage, "must be typed once more")
+	exit(t, err, control.ExitUsage, "--confirm")
 	_, err = f.operate(control.Operation{Kind: "fence-confirm", Node: l.name, Confirm: l.name})
 	exit(t, err, control.ExitUsage, "reason")
 	_, err = f.operate(control.Operation{Kind: "fence-confirm", Node: "nobody", Confirm: "nobody", Reason: "I pulled the cord"})

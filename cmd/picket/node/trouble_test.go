@@ -356,7 +356,7 @@ func TestConfirm(t *testing.T) {
 		t.Fatal(err)
 	}
 	refused("a kernel that answered a moment ago may only be cut off", "with no assurance", true, func(why string) bool {
-		return strings.Contains(why, "lived a moment ago")
+		return strings.Contains(why, "responded recently")
 	})
 	eventually(t, patience, "the group is held and says so", func() bool {
 		l := y.leader()

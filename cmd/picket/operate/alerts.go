@@ -11,10 +11,10 @@ var alertsTest = Verb{
 	Line: &Line{
 		Parent: "alerts",
 		Use:    "test",
-		Short:  "Send a test to everybody whom the cluster file tells what is wrong",
-		Long: `Has every node send a test to every target of 'alerts:', since any of them may be the one
-that has to, and says for each what came of it. A status script of Heartbeat is looked at
-and not run.`,
+		Short:  "Send a test alert to every alert target",
+		Long: `Makes every node send a test alert to every target under 'alerts:', because any node may
+have to send a real alert, and reports each result. A Heartbeat status script is checked
+but not run.`,
 	},
 	Run: func(ctx context.Context, r *Operations, _ control.Operation) (control.Answer, error) {
 		if err := r.refuseInShadow("a test of alerts"); err != nil {

@@ -51,7 +51,7 @@ func apply(ctx context.Context, r *Operations, op control.Operation) (control.An
 	}
 	s := r.State()
 	if len(c.Secrets) > 0 {
-		return control.Answer{}, control.Usage("%s holds a password: put it into a file of its own, and name that (-f FILE, password_file: FILE)", file)
+		return control.Answer{}, control.Usage("%s contains a password: move it to a separate file and refer to that file (-f FILE or password_file: FILE)", file)
 	}
 	s, closes, err := withFormat(s, &c.Config)
 	if err != nil {
@@ -76,7 +76,7 @@ func apply(ctx context.Context, r *Operations, op control.Operation) (control.An
 		return a, err
 	}
 	if s.Revision != 0 && base == s.Revision && s.Config.Source == c.Config.Source && sameTimes(s.Config, c.Config) {
-		a.Text = "nothing to change: this file is in force already"
+		a.Text = "nothing to change: this configuration is already active"
 		return a, nil
 	}
 	set := state.ConfigSet{Base: base, Config: c.Config, Operator: op.Operator, Summary: a.Changes}
@@ -87,9 +87,9 @@ func apply(ctx context.Context, r *Operations, op control.Operation) (control.An
 		return a, err
 	}
 	if op.Kind == ApplyCheck || op.DryRun {
-		a.Text = "the file is fine; nothing was changed"
+		a.Text = "the file is valid; nothing was changed"
 		if closes != "" {
-			a.Warnings = append(a.Warnings, "applying it closes "+closes)
+			a.Warnings = append(a.Warnings, "applying this file prevents "+closes)
 		}
 		return a, nil
 	}
@@ -97,7 +97,7 @@ func apply(ctx context.Context, r *Operations, op control.Operation) (control.An
 		if _, err := r.raise(ctx, s.Format, op); err != nil {
 			return a, err
 		}
-		a.Warnings = append(a.Warnings, "this has closed "+closes)
+		a.Warnings = append(a.Warnings, "applying this file has prevented "+closes)
 	}
 	i, err := r.ProposeOnce(ctx, op.ID, set)
 	now := r.State()
@@ -108,7 +108,7 @@ func apply(ctx context.Context, r *Operations, op control.Operation) (control.An
 	if err != nil {
 		return a, err
 	}
-	a.Index, a.Revision, a.Text = i, i, fmt.Sprintf("applied: revision %d is in force", i)
+	a.Index, a.Revision, a.Text = i, i, fmt.Sprintf("applied: revision %d is active", i)
 	return a, nil
 }
 
@@ -134,7 +134,7 @@ func (r *Operations) foresee(ctx context.Context, s state.State, cmd state.Confi
 	case !res.OK():
 		return cluster.Refusal(res.Refused)
 	case late != nil:
-		a.Notes = append(a.Notes, "what starts, stops and moves was not worked out to the end: that took too long")
+		a.Notes = append(a.Notes, "picket could not predict which groups will start, stop or move, because the prediction timed out")
 		return nil
 	case v.Facts.Self == "":
 		return nil // it leads, but has no facts yet
@@ -187,12 +187,12 @@ func checkNotElsewhere(then plan.Forecast, running map[ids.Group]ids.Node) error
 		if x.Kind != plan.StepGrant || at == "" || x.Node == at {
 			continue
 		}
-		text := fmt.Sprintf("group %s runs on %s already, and picket would start it on %s", x.Group, at, x.Node)
-		action := fmt.Sprintf("name %s first in its nodes", at)
+		text := fmt.Sprintf("group %s is already running on %s, but picket would start it on %s", x.Group, at, x.Node)
+		action := fmt.Sprintf("list %s first in the group's nodes", at)
 		if why := exclusion(plan.Plan{Groups: then.Groups}, x.Group, at); !why.IsZero() {
-			text, action = text+": "+why.Text(), "mend that first"
+			text, action = text+": "+why.Text(), "fix that first"
 		}
-		return control.Refused(string(reason.RefusedConfig), text, action+", or stop it there; --force applies the file all the same")
+		return control.Refused(string(reason.RefusedConfig), text, action+", stop the group there, or add --force to apply the file anyway")
 	}
 	return nil
 }
@@ -212,8 +212,8 @@ func sameTimes(a, b state.Config) bool {
 // an older version.
 func noteUnexamined(op control.Operation, a control.Answer, leader ids.Node) control.Answer {
 	if slices.Contains([]string{Apply, ApplyCheck, Rollback}, op.Kind) && !a.Examined {
-		const why = "the leader runs an older picket, which asks nobody"
-		a.Notes = append(a.Notes, fmt.Sprintf("whether the nodes have all that they need was not checked: %s leads, and runs an older picket", leader))
+		const why = "the leader runs an older version of picket that does not check the nodes"
+		a.Notes = append(a.Notes, fmt.Sprintf("the nodes were not checked for missing requirements because the leader, %s, runs an older version of picket", leader))
 		a.Findings = append(a.Findings, control.Finding{Kind: control.FindingUnchecked, Node: string(leader), Text: why})
 	}
 	return a
@@ -224,11 +224,11 @@ func noteUnexamined(op control.Operation, a control.Answer, leader ids.Node) con
 func (r *Operations) checkFile(c state.Config, s state.State) error {
 	if c.Cluster != r.Name {
 		return control.Refused(string(reason.RefusedConfig),
-			fmt.Sprintf("the file is of cluster %q, this is cluster %q", c.Cluster, r.Name),
-			"correct cluster: in the file, or apply it on the right cluster")
+			fmt.Sprintf("the file is for cluster %q, but this is cluster %q", c.Cluster, r.Name),
+			"correct 'cluster:' in the file, or apply the file to the right cluster")
 	}
 	if err := status.FitsDeclared(c, s); err != nil {
-		return control.Refused(string(reason.RefusedConfig), err.Error(), "give that node another timeout in the file (watchdog: {timeout: ...}), or change the timing; on the node: picket doctor")
+		return control.Refused(string(reason.RefusedConfig), err.Error(), "set another timeout for that node (watchdog: {timeout: ...}) or change the timing; for details, run picket doctor on the node")
 	}
 	for _, g := range c.Groups {
 		for _, r := range g.Resources {
@@ -238,8 +238,8 @@ func (r *Operations) checkFile(c state.Config, s state.State) error {
 			for _, x := range s.Nodes {
 				if slices.ContainsFunc(x.Links, func(l state.LinkAddr) bool { return l.Addr == r.IP.Prefix.Addr().String() }) {
 					return control.Refused(string(reason.RefusedConfig),
-						fmt.Sprintf("group %s: %s is the own address of %s", g.Name, r.IP.Prefix.Addr(), x.Name),
-						"a service address must be one that no node has by itself")
+						fmt.Sprintf("group %s: %s is the address of node %s", g.Name, r.IP.Prefix.Addr(), x.Name),
+						"choose a virtual IP that is not the permanent address of a node")
 				}
 			}
 		}
@@ -271,7 +271,7 @@ func (r *Operations) checkAgents(ctx context.Context, c state.Config, s state.St
 	}
 	if len(wrong) > 0 {
 		return control.Refused(string(reason.RefusedConfig), strings.Join(wrong, "; "),
-			"correct params: in the file; what the agent takes: man ocf_heartbeat_AGENT")
+			"correct 'params:' in the file; for the agent's parameters, see: man ocf_heartbeat_AGENT")
 	}
 	return nil
 }
@@ -285,5 +285,5 @@ func slowerTiming(s *state.State, next state.Timing) []string {
 	if next.LeaderLease() <= now.LeaderLease() {
 		return nil
 	}
-	return []string{"the slower timing counts in full only after this on each node, one at a time: picket reload"}
+	return []string{"the slower timing takes full effect only after you run picket reload on each node, one at a time"}
 }

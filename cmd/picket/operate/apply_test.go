@@ -51,7 +51,7 @@ func TestCheckNotElsewhere(t *testing.T) {
 		}
 	}
 	for at, want := range map[ids.Node]string{
-		"node1": "group db runs on node2 already, and picket would start it on node1: node2 is on standby; mend that first, or stop it there; --force applies the file all the same",
+		"node1": "group db is already running on node2, but picket would start it on node1: node2 is on standby; fix that first, stop the group there, or add --force to apply the file anyway",
 		"node2": "",
 	} {
 		got := ""
@@ -98,6 +98,6 @@ func TestCheckFile(t *testing.T) {
 	if err := r.checkFile(at("192.168.60.200/24"), s); err != nil {
 		t.Error(err)
 	}
-	refused(r.checkFile(at("10.10.10.12/24"), s), "group web: 10.10.10.12 is the own address of node2")
-	refused(r.checkFile(state.Config{Cluster: "test"}, s), `the file is of cluster "test"`)
+	refused(r.checkFile(at("10.10.10.12/24"), s), "group web: 10.10.10.12 is the address of node node2")
+	refused(r.checkFile(state.Config{Cluster: "test"}, s), `the file is for cluster "test"`)
 }

@@ -11,13 +11,14 @@ var caRotate = Verb{
 	Line: &Line{
 		Parent: "ca",
 		Use:    "rotate",
-		Short:  "Replace the cluster's CA while it serves",
-		Long: `Makes a new CA, whose key every node of the cluster gets, and then a new heartbeat key.
-Nothing stops or moves. A node that is away gets both when it is back. Join tokens and
-logins to the page end, and browsers need the new CA (picket web --ca).
+		Short:  "Replace the cluster's certificate authority without downtime",
+		Long: `Creates a new certificate authority (CA), distributes its key to every node, and then
+replaces the heartbeat key. No group stops or moves. A node that is down receives both keys
+when it returns. Existing join tokens and web UI logins become invalid, and browsers need
+the new CA certificate (picket web --ca).
 
-Do it when a machine that was a node is not to be trusted, after picket node remove:
-one that is still a node gets the new CA, too. The steps: docs/security.md.`,
+Rotate the CA when a former node can no longer be trusted. Run "picket node remove" first,
+because every current node receives the new CA. For the procedure, see docs/security.md.`,
 	},
 	Run: func(ctx context.Context, r *Operations, op control.Operation) (control.Answer, error) {
 		return r.RotateCA(ctx, operatorName(op))

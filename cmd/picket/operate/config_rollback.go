@@ -14,7 +14,7 @@ var configRollback = Verb{
 	Kind: Rollback,
 	Check: func(op control.Operation) *control.Error {
 		if op.Target == 0 {
-			return control.Usage("operation %s needs a target: the revision to go back to", op.Kind)
+			return control.Usage("operation %s requires a target revision", op.Kind)
 		}
 		return nil
 	},
@@ -30,7 +30,7 @@ func rollback(ctx context.Context, r *Operations, op control.Operation) (control
 	}
 	if old.Source == "" {
 		return control.Answer{}, control.Refused(string(reason.RefusedConfig),
-			fmt.Sprintf("the text of revision %d is not kept", op.Target), "apply the file itself: picket apply FILE")
+			fmt.Sprintf("the text of revision %d is no longer stored", op.Target), "apply your own copy of the file: picket apply FILE")
 	}
 	op.File, op.Text = fmt.Sprintf("revision %d", op.Target), old.Source
 	op.Operator = state.BackTo(op.Operator, op.Target)

@@ -26,9 +26,9 @@ func bound(g control.GroupStatus, node string) string {
 		switch {
 		case c.Node != node || g.Wanted != "started":
 		case c.Complete && len(completeElsewhere(g, c)) == 0:
-			return fmt.Sprintf("only %s has every write of %s, and nobody catches up meanwhile", node, c.Resource)
+			return fmt.Sprintf("only %s has every write of %s, and no other replica can catch up while the group is down", node, c.Resource)
 		case c.Kind == string(state.Followed) && c.Primary:
-			return fmt.Sprintf("%s says that %s leads: make another node the leader there first", c.Resource, node)
+			return fmt.Sprintf("%s reports that %s is the service's leader; switch the service over to another node first", c.Resource, node)
 		}
 	}
 	return ""
@@ -41,9 +41,9 @@ func copiesLost(s control.Status, node string) (text string) {
 			switch others := completeElsewhere(g, c); {
 			case c.Node != node || !c.Complete:
 			case len(others) == 0:
-				text += fmt.Sprintf("\nIt has the LAST COMPLETE COPY of %s: without it, %s starts only with a loss of data.", c.Resource, g.Name)
+				text += fmt.Sprintf("\nIt has the ONLY UP-TO-DATE REPLICA of %s. Without it, %s can start only if you accept data loss.", c.Resource, g.Name)
 			default:
-				text += fmt.Sprintf("\nUntil it has caught up again, every write of %s is only on %s.", c.Resource, state.Names(others))
+				text += fmt.Sprintf("\nUntil it has caught up again, %s is up to date only on %s.", c.Resource, state.Names(others))
 			}
 		}
 	}
@@ -58,16 +58,16 @@ func copyChanges(s *state.State, c *state.Config) (out []string) {
 			switch fresh := missing(is[r.ID], was[r.ID]); {
 			case len(fresh) == 0:
 			case was[r.ID] != nil:
-				out = append(out, fmt.Sprintf("%s is copied to %s, which can take over when that is complete", r.ID, state.Names(fresh)))
+				out = append(out, fmt.Sprintf("%s will be replicated to %s, which can take over once the initial copy is complete", r.ID, state.Names(fresh)))
 			case len(fresh) > 1:
-				out = append(out, fmt.Sprintf("%s is replicated between %s: nodes that lack its data get a copy, and until one is "+
-					"complete nobody can take over (picket status shows how far they are)", r.ID, state.Names(fresh)))
+				out = append(out, fmt.Sprintf("%s will be replicated between %s; nodes without its data receive a copy, and failover is not "+
+					"possible until one is complete (picket status shows the progress)", r.ID, state.Names(fresh)))
 			}
 		}
 	}
 	for _, x := range s.Replicas {
 		if gone := missing(was[x.Resource], is[x.Resource]); len(gone) > 0 {
-			out = append(out, fmt.Sprintf("%s is stopped on %s; its data stays there, and falls behind", x.Resource, state.Names(gone)))
+			out = append(out, fmt.Sprintf("%s will be stopped on %s; its data remains there but is no longer updated", x.Resource, state.Names(gone)))
 		}
 	}
 	return out
@@ -81,9 +81,9 @@ func droppedCopies(s *state.State, c *state.Config) (out []string) {
 		switch nodes, g := is[x.Resource], s.GroupOf(x.Resource); {
 		case len(x.Complete) == 0:
 		case nodes == nil && len(x.Behind) > 0:
-			out = append(out, fmt.Sprintf("picket forgets that only %s has every write of %s: note that", state.Names(x.Complete), x.Resource))
+			out = append(out, fmt.Sprintf("picket will no longer record that only %s has every write of %s, so make a note of it", state.Names(x.Complete), x.Resource))
 		case nodes != nil && len(missing(x.Complete, nodes)) == len(x.Complete):
-			out = append(out, fmt.Sprintf("only %s has every write of %s, and the file leaves it out: %s would wait for it; %s",
+			out = append(out, fmt.Sprintf("only %s has every write of %s, but the file omits that node, so %s would wait for it; %s",
 				state.Names(x.Complete), x.Resource, g, plan.Relist(g, x.Complete[0])))
 		}
 	}

@@ -55,9 +55,9 @@ func TestAcceptLoss(t *testing.T) {
 			t.Errorf("%s: %q lacks %q", op.Kind, got, want)
 		}
 	}
-	refused(accept, "node1 is up and has every write of db: nothing has to be lost -> the others catch up")
+	refused(accept, "node1 is online and has every write of db, so no data needs to be lost -> the other replicas catch up")
 	scene.Do(state.NodeMode{Node: "node1", Standby: true}).Release("db")
-	refused(accept, "(node1 is on standby): picket why db; to give its writes up all the same, stop picket on node1 first")
+	refused(accept, "(node1 is on standby); see: picket why db; to discard its writes anyway, stop picket on node1 first")
 	scene.Do(state.ConfigSet{Base: scene.State.Revision, Config: withNodes(scene, "node2")})
 	refused(accept, "keep node1 in the nodes of group db")
 	scene.Silence("node1")
@@ -106,11 +106,11 @@ func TestLastCopyConsequences(t *testing.T) {
 	}
 	one, two, ban := status(false), status(true), control.Operation{Group: "db", Node: "node1"}
 	for _, x := range [][2]string{
-		{banConsequences(one, ban), "DOWN until the ban ends: db: only node1 has every write of r0, and nobody catches up meanwhile."},
-		{standbyConsequences(one, "node1"), "DOWN until node1 is online again: db: only node1 has every write of r0, and nobody catches up meanwhile."},
+		{banConsequences(one, ban), "Group db will be DOWN until the ban ends: only node1 has every write of r0, and no other replica can catch up while the group is down."},
+		{standbyConsequences(one, "node1"), "These groups will be DOWN until node1 is online again: db: only node1 has every write of r0, and no other replica can catch up while the group is down."},
 		{banConsequences(two, ban) + standbyConsequences(two, "node1") + standbyConsequences(one, "node2"), ""},
-		{fenceConsequences(one, "node1"), "node1 will lose its power at once.\nIt has the LAST COMPLETE COPY of r0: without it, db starts only with a loss of data."},
-		{fenceConsequences(two, "node2"), "node2 will lose its power at once.\nUntil it has caught up again, every write of r0 is only on node1."},
+		{fenceConsequences(one, "node1"), "node1 will be powered off immediately.\nIt has the ONLY UP-TO-DATE REPLICA of r0. Without it, db can start only if you accept data loss."},
+		{fenceConsequences(two, "node2"), "node2 will be powered off immediately.\nUntil it has caught up again, r0 is up to date only on node1."},
 	} {
 		if x[0] != x[1] {
 			t.Errorf("%q, want %q", x[0], x[1])
@@ -127,16 +127,16 @@ func TestCopyChanges(t *testing.T) {
 		}
 	}
 	told(&scene.State, scene.State.Config)
-	told(&state.State{}, scene.State.Config, "script:/data is replicated between node1, node2: nodes that lack its data get a copy, "+
-		"and until one is complete nobody can take over (picket status shows how far they are)")
+	told(&state.State{}, scene.State.Config, "script:/data will be replicated between node1, node2; nodes without its data receive a copy, "+
+		"and failover is not possible until one is complete (picket status shows the progress)")
 	told(&scene.State, withNodes(scene, "node2", "node3"),
-		"script:/data is copied to node3, which can take over when that is complete",
-		"script:/data is stopped on node1; its data stays there, and falls behind",
-		"only node1 has every write of script:/data, and the file leaves it out: db would wait for it; "+
+		"script:/data will be replicated to node3, which can take over once the initial copy is complete",
+		"script:/data will be stopped on node1; its data remains there but is no longer updated",
+		"only node1 has every write of script:/data, but the file omits that node, so db would wait for it; "+
 			"keep node1 in the nodes of group db until another one has caught up, then: picket apply FILE")
 	told(&scene.State, state.Config{},
-		"script:/data is stopped on node1, node2; its data stays there, and falls behind",
-		"picket forgets that only node1 has every write of script:/data: note that")
+		"script:/data will be stopped on node1, node2; its data remains there but is no longer updated",
+		"picket will no longer record that only node1 has every write of script:/data, so make a note of it")
 }
 
 // The forecast of a file whose copies have not spoken yet starts the group where it runs, whether picket ran it or not.
@@ -163,7 +163,7 @@ func TestMoveAwaitsCopy(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		op := control.Operation{Kind: "group-move", Group: "db", To: "node2"}
 		if got := refusal(t, statustest.Replicated(t).CatchUp().FallBehind(), op); !strings.Contains(got, "may lack acknowledged writes") ||
-			!strings.Contains(got, "-> repeat the command when the copy on node2 has caught up") {
+			!strings.Contains(got, "-> repeat the command when the replica on node2 has caught up") {
 			t.Errorf("%q", got)
 		}
 		behind := statustest.Replicated(t).CatchUp().FallBehind()

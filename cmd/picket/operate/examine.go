@@ -58,7 +58,7 @@ func NewExaminer(h ExaminerOptions, t cluster.Calls) *Examiner {
 	t.On(callExamine, func(ctx context.Context, c cluster.Call) ([]byte, error) {
 		var q question
 		if err := json.Unmarshal(c.Body, &q); err != nil {
-			return nil, fmt.Errorf("what is to be examined cannot be read: %w", err)
+			return nil, fmt.Errorf("cannot decode the examination request: %w", err)
 		}
 		return json.Marshal(r.here(ctx, q))
 	})
@@ -200,7 +200,7 @@ func (r *Examiner) ask(ctx context.Context, name ids.Node, q question) (a answer
 	case err != nil:
 		return a, whySilent(err)
 	case json.Unmarshal(b, &a) != nil:
-		return a, "its answer cannot be read"
+		return a, "its response could not be decoded"
 	}
 	return a, ""
 }
@@ -209,12 +209,12 @@ func (r *Examiner) ask(ctx context.Context, name ids.Node, q question) (a answer
 func whySilent(err error) string {
 	var re *mesh.RemoteError
 	if errors.As(err, &re) && re.Code == cluster.CodeUnknownMethod {
-		return "it runs an older picket, which does not know that question"
+		return "it runs an older version of picket that does not support the check"
 	}
 	if errors.Is(err, context.DeadlineExceeded) {
-		return "it did not answer in time"
+		return "it did not respond in time"
 	}
-	return "it could not be asked: " + err.Error()
+	return "the request failed: " + err.Error()
 }
 
 // verdict is the result of an examination.
@@ -270,14 +270,14 @@ func (e nodeAnswers) judge(c config.Cluster, old state.Config) verdict {
 			v.impossible = append(v.impossible, fmt.Sprintf("no node can run group %s: %s", g.Name, strings.Join(sure, "; ")))
 		case was != nil && !slices.ContainsFunc(able, answers): // a group that is in force would go down for a guess
 			v.impossible = append(v.impossible,
-				fmt.Sprintf("no node that answers can run group %s: %s", g.Name, strings.Join(sure, "; ")))
+				fmt.Sprintf("no reachable node can run group %s: %s", g.Name, strings.Join(sure, "; ")))
 		}
 	}
 	e.judgeFence(c, &v)
 	e.judgeNames(c, &v)
 	e.judgeAlerts(c, &v)
 	for _, n := range slices.Sorted(maps.Keys(e.silent)) {
-		v.notes = append(v.notes, fmt.Sprintf("whether %s has all that it needs, or runs any of it already, was not checked: %s", n, e.silent[n]))
+		v.notes = append(v.notes, fmt.Sprintf("%s was not checked for missing requirements or already running resources: %s", n, e.silent[n]))
 		v.findings = append(v.findings, control.Finding{Node: string(n), Kind: control.FindingUnchecked, Text: e.silent[n]})
 	}
 	return v
@@ -371,13 +371,13 @@ func (f finding) head(at config.Diag, g ids.Group) string {
 	switch {
 	case f.o.Works:
 	case f.broughtBy != "":
-		at.Fix = fmt.Sprintf("group %s starts there only if %s brings that", g, f.broughtBy)
+		at.Fix = fmt.Sprintf("group %s can start there only if %s provides it", g, f.broughtBy)
 	case f.mild:
-		at.Fix = fmt.Sprintf("until it does, group %s cannot start there", g)
+		at.Fix = fmt.Sprintf("group %s cannot start there until this is resolved", g)
 	case f.o.Sure:
 		at.Fix = fmt.Sprintf("group %s cannot start there", g)
 	default:
-		at.Fix = fmt.Sprintf("group %s may not start there", g)
+		at.Fix = fmt.Sprintf("group %s might fail to start there", g)
 	}
 	return at.Head()
 }
@@ -443,7 +443,7 @@ func (r *Examiner) File(ctx context.Context, c *config.Cluster, s state.State, o
 	v.warnings = append(v.warnings, c.Allow(said.least(c.Config, s.Config))...)
 	for _, name := range slices.Sorted(maps.Keys(asked)) {
 		if len(asked[name].Resources) == maxExamined {
-			v.notes = append(v.notes, fmt.Sprintf("%s was asked about the first %d resources only", name, maxExamined))
+			v.notes = append(v.notes, fmt.Sprintf("only the first %[2]d resources were checked on %[1]s", name, maxExamined))
 		}
 	}
 	a.Examined = true
@@ -451,7 +451,7 @@ func (r *Examiner) File(ctx context.Context, c *config.Cluster, s state.State, o
 	a.Findings = append(a.Findings, v.findings...)
 	if len(v.impossible) > 0 && !op.Force {
 		return Examined{}, control.Refused(string(reason.RefusedConfig), strings.Join(v.impossible, "; "),
-			"mend that first, or apply the file all the same with --force")
+			"fix the problem first, or add --force to apply the file anyway")
 	}
 	return Examined{Cannot: v.cannot, Watchdogs: said.watchdogs(), Running: running}, nil
 }

@@ -97,7 +97,7 @@ func (r *Examiner) tellOthers(ctx context.Context, list []plan.Cannot) {
 func (r *Examiner) told(_ context.Context, c cluster.Call) ([]byte, error) {
 	var list core.Examined
 	if err := json.Unmarshal(c.Body, &list); err != nil {
-		return nil, fmt.Errorf("what was found cannot be read: %w", err)
+		return nil, fmt.Errorf("cannot decode the examination results: %w", err)
 	}
 	r.Post(list)
 	return nil, nil

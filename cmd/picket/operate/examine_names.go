@@ -69,11 +69,11 @@ func (e nodeAnswers) judgeNames(c config.Cluster, v *verdict) {
 				continue
 			}
 			at := c.AtResource(r.ID)
-			at.Text = fmt.Sprintf("%s: this address is the name server, and fence devices are given by name (%s): while group %s is down they are looked for where they were last", onNodes(by), list(slices.Sorted(maps.Keys(lost))), g.Name)
+			at.Text = fmt.Sprintf("%s: this virtual IP is the DNS server, and fence devices are specified by host name (%s); while group %s is down, picket uses their last known addresses", onNodes(by), list(slices.Sorted(maps.Keys(lost))), g.Name)
 			if none := slices.DeleteFunc(slices.Clone(blind), func(s string) bool { return !lost[s] }); len(none) > 0 {
 				at.Text += ", and these cannot be used at all: " + list(none)
 			}
-			at.Fix = "write addresses in place of their names"
+			at.Fix = "specify the fence devices by IP address"
 			v.warnings = append(v.warnings, at.Head())
 		}
 	}

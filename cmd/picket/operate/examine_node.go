@@ -135,7 +135,7 @@ func (r *Examiner) here(ctx context.Context, q question) answer {
 		if err := devices.New(f.Device, device.Use{Node: f.Node, Log: r.Log}).CheckPassword(); err != nil {
 			text := err.Error()
 			if errors.Is(err, fs.ErrNotExist) {
-				text += ": copy it there from another node, mode 0600"
+				text += ": copy it from another node and set its mode to 0600"
 			}
 			mu.Lock()
 			out.Fence[f.key()] = text

@@ -72,8 +72,8 @@ func (e nodeAnswers) running(c config.Cluster, s state.State, unknown map[ids.Gr
 		if c.Config.StoppedFor(gc.Name) != "" {
 			for _, x := range e.sites(gc, list) {
 				d := c.AtResource(ids.Resource(x.what[0]))
-				d.Text = fmt.Sprintf("group %s is kept stopped, and %s runs on %s", gc.Name, strings.Join(x.what, ", "), x.node)
-				d.Fix = "picket did not start it and leaves it alone: stop it there if it must not run"
+				d.Text = fmt.Sprintf("group %s is configured to stay stopped, but %s is running on %s", gc.Name, strings.Join(x.what, ", "), x.node)
+				d.Fix = "picket did not start it and will not stop it, so stop it manually if it must not run"
 				v.warnings = append(v.warnings, d.Head())
 			}
 			continue
@@ -149,14 +149,14 @@ func runsOn(g ids.Group, owner ids.Node, sites []site) (ids.Node, *misplaced) {
 	case far == "":
 		return at, nil
 	case owner != "":
-		return at, &misplaced{fmt.Sprintf("group %s is on %s, and what is new in it runs elsewhere already: %s", g, owner, what),
-			fmt.Sprintf("stop it there, or move the group there first: picket group move %s --to %s", g, far)}
+		return at, &misplaced{fmt.Sprintf("group %s is on %s, but its new resources are already running elsewhere: %s", g, owner, what),
+			fmt.Sprintf("stop them there, or move the group there first: picket group move %s --to %s", g, far)}
 	case at == "":
-		return "", &misplaced{fmt.Sprintf("group %s runs already on a node that is none of its nodes: %s", g, what),
+		return "", &misplaced{fmt.Sprintf("group %s is already running on a node that is not in its node list: %s", g, what),
 			fmt.Sprintf("add %s to its nodes, or stop it there", far)}
 	}
-	return at, &misplaced{fmt.Sprintf("group %s runs already, and on more than one node: %s", g, what),
-		"leave it on the node that has the right data, and stop it on the others"}
+	return at, &misplaced{fmt.Sprintf("group %s is already running on more than one node: %s", g, what),
+		"leave it running on the node that has the correct data, and stop it on the others"}
 }
 
 // noteUnknown notes the resources for which a node could not tell whether they run. It leaves out those with a
@@ -174,8 +174,8 @@ func (e nodeAnswers) noteUnknown(c config.Cluster, gc state.GroupConfig, list []
 		}
 		if len(on) > 0 {
 			d := c.AtResource(r.ID)
-			d.Text = onNodes(on) + ": whether it runs there already is not known"
-			d.Fix = "if it does, stop it before the cluster starts it elsewhere"
+			d.Text = onNodes(on) + ": picket cannot tell whether the resource is already running"
+			d.Fix = "if it is, stop it before the cluster starts it elsewhere"
 			v.notes = append(v.notes, d.Head())
 		}
 	}

@@ -107,7 +107,7 @@ func TestNoteUnknown(t *testing.T) {
 	}
 	e, v := nodeAnswers{answers: map[ids.Node]answer{"node1": {}}}, verdict{}
 	e.running(c, state.State{}, map[ids.Group][]state.ResourceConfig{"db": c.Config.Groups[0].Resources[1:2]}, &v)
-	if got := strings.Join(v.notes, "\n"); !strings.Contains(got, "c.yaml:8:9: on node1: whether it runs there already is not known") {
+	if got := strings.Join(v.notes, "\n"); !strings.Contains(got, "c.yaml:8:9: on node1: picket cannot tell whether the resource is already running") {
 		t.Errorf("notes %q", got)
 	}
 }

@@ -86,7 +86,7 @@ func TestJudge(t *testing.T) {
 		},
 		"a disk of one node": {
 			two:   says{dataFS: disk},
-			notes: []string{"c.yaml:14:9: on node2: device /dev/sdx does not exist; until it does, group data cannot start there"},
+			notes: []string{"c.yaml:14:9: on node2: device /dev/sdx does not exist; group data cannot start there until this is resolved"},
 		},
 		"a disk of nobody": {
 			one:        says{dataFS: disk},
@@ -103,12 +103,12 @@ func TestJudge(t *testing.T) {
 			one:      says{webIP: nic},
 			silent:   map[ids.Node]string{"node2": "it runs an older picket"},
 			warnings: []string{"on node1: eth7"},
-			notes:    []string{"whether node2 has all that it needs, or runs any of it already, was not checked: it runs an older picket"},
+			notes:    []string{"node2 was not checked for missing requirements or already running resources: it runs an older picket"},
 		},
 		"a program's own word": {
 			one:      says{webScript: {Text: "web says: status 5"}},
 			two:      says{webScript: {Text: "web says: status 5"}},
-			warnings: []string{"on node1, node2: web says: status 5; group web may not start there"},
+			warnings: []string{"on node1, node2: web says: status 5; group web might fail to start there"},
 		},
 	} {
 		e := nodeAnswers{
@@ -190,7 +190,7 @@ func TestQuestions(t *testing.T) {
 // TestSilence: a node that does not know the question says so.
 func TestSilence(t *testing.T) {
 	_, err := cluster.Calls{}.Answer(t.Context(), "node1", callExamine, nil)
-	if got := whySilent(err); !strings.Contains(got, "older picket") {
+	if got := whySilent(err); !strings.Contains(got, "older version") {
 		t.Errorf("%v: %s", err, got)
 	}
 }
@@ -255,7 +255,7 @@ func TestNames(t *testing.T) {
 		v := nodeAnswers{answers: map[ids.Node]answer{"node2": a}}.judge(c, state.Config{})
 		return strings.Join(v.warnings, "\n")
 	}
-	const want = "c.yaml:9:9: on node2: this address is the name server, and fence devices are given by name (bmc1.example.net): while group web is down they are looked for where they were last; write addresses"
+	const want = "c.yaml:9:9: on node2: this virtual IP is the DNS server, and fence devices are specified by host name (bmc1.example.net); while group web is down, picket uses their last known addresses; specify the fence devices by IP address"
 	if got := says("10.9.9.9", "bmc1.example.net"); !strings.HasPrefix(got, want) {
 		t.Errorf("got %q", got)
 	}
@@ -366,7 +366,7 @@ func TestFile(t *testing.T) {
 		if err != nil || !a.Examined || !strings.Contains(strings.Join(a.Warnings, "\n"), x.say) {
 			t.Errorf("%s: %v, %+v", x.name, err, a)
 		}
-		if silent := strings.Contains(strings.Join(a.Notes, "\n"), "whether node2 has all"); silent != (x.answer == nil) {
+		if silent := strings.Contains(strings.Join(a.Notes, "\n"), "node2 was not checked"); silent != (x.answer == nil) {
 			t.Errorf("%s: notes %q", x.name, a.Notes)
 		}
 	}
@@ -421,7 +421,7 @@ func TestSlipWhileANodeIsAway(t *testing.T) {
 		answers: map[ids.Node]answer{"node1": {Resources: map[ids.Resource]resources.Obstacle{webIP: nic}}},
 		silent:  map[ids.Node]string{"node2": "it is left"},
 	}
-	want := "no node that answers can run group web: c.yaml:9:9: on node1: eth7 does not exist"
+	want := "no reachable node can run group web: c.yaml:9:9: on node1: eth7 does not exist"
 	if got := e.judge(c, old.Config).impossible; len(got) != 1 || got[0] != want {
 		t.Errorf("impossible is %q", got)
 	}
@@ -465,7 +465,7 @@ func TestWhatMayBeBrought(t *testing.T) {
 				list := c.Config.Group("app").Resources
 				said := answer{Resources: map[ids.Resource]resources.Obstacle{list[len(list)-1].ID: x.o}}
 				v := nodeAnswers{answers: map[ids.Node]answer{"node1": said}}.judge(c, state.Config{})
-				noted := strings.Contains(strings.Join(v.notes, "\n"), "it is missing; group app starts there only if")
+				noted := strings.Contains(strings.Join(v.notes, "\n"), "it is missing; group app can start there only if")
 				refused := len(v.impossible) == 1 && len(v.cannot) == 1
 				if may := slices.Contains(x.bringer, first); noted != may || refused == may {
 					t.Errorf("%s: %+v", groups, v)

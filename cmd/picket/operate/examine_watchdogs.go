@@ -50,7 +50,7 @@ func (e nodeAnswers) judgeWatchdogs(c config.Cluster, v *verdict) map[ids.Node]s
 		nodes := by[why]
 		at := c.AtWatchdog(nodes[0])
 		at.Text = fmt.Sprintf("%s: %s", onNodes(nodes), why)
-		at.Fix = "or take the watchdog out of 'fence:' there: a node that lacks its watchdog gets no group"
+		at.Fix = "or remove the watchdog from the node's 'fence:' list, because a node whose watchdog is missing cannot run groups"
 		v.warnings = append(v.warnings, at.Head())
 		for _, n := range nodes {
 			out[n] = at.Head()

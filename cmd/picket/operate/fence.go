@@ -19,19 +19,19 @@ var fence = Verb{
 	Object: "node",
 	Line: &Line{
 		Use:   "fence NODE [--reason R]",
-		Short: "Cut a node's power now, and see past fences",
-		Long: `Cuts NODE's power through its fence device, reads back that it is off, lets other
-nodes take over what it ran, and powers it on again. What runs on NODE dies at once.
+		Short: "Power off a node now, or manage fencing",
+		Long: `Powers NODE off through its fence device, verifies that it is off, fails its groups over to
+other nodes, and powers it on again. Everything that runs on NODE is killed immediately.
 
-At a terminal it says first what that costs, and asks for the node's name.
+In a terminal, the command first shows the consequences and asks you to type the node's name.
 
-For planned work use "picket node standby NODE" instead: it moves things in order. Whether
-a fence device works, "picket fence test NODE" tells, which switches nothing.`,
-		Example: `  picket fence node2 --reason 'hangs, console is dead'
-  picket fence confirm node2    # only if you have cut its power yourself`,
+For planned work, use "picket node standby NODE", which moves the groups gracefully. To check
+a fence device without switching the power, use "picket fence test NODE".`,
+		Example: `  picket fence node2 --reason 'hung, console does not respond'
+  picket fence confirm node2    # only after you have powered it off yourself`,
 		Flags: func(f Flags, op *control.Operation) func() error {
-			f.StringVar(&op.Reason, "reason", "", "why, in your own `WORDS`: it is kept in the history")
-			f.StringVar(&op.Confirm, "confirm", "", "the `NODE`'s name once more, instead of typing it when asked")
+			f.StringVar(&op.Reason, "reason", "", "`TEXT` that explains why; it is recorded in the fence history")
+			f.StringVar(&op.Confirm, "confirm", "", "confirm without a prompt by repeating the name of the `NODE`")
 			return nil
 		},
 		Consequences: ofNode(fenceConsequences),
@@ -42,10 +42,10 @@ a fence device works, "picket fence test NODE" tells, which switches nothing.`,
 
 // fenceConsequences says which services go down when a node loses its power, and which ones move.
 func fenceConsequences(s control.Status, node string) string {
-	text := node + " will lose its power at once."
+	text := node + " will be powered off immediately."
 	switch {
 	case len(s.Nodes) == 0:
-		return text + " What runs there is cut off, and this node cannot say what that is."
+		return text + " All of its groups will be killed; this node cannot determine which groups those are."
 	case !slices.ContainsFunc(s.Nodes, func(n control.NodeStatus) bool { return n.Name == node }):
 		return "" // the cluster will answer that it does not know the node
 	}
@@ -67,19 +67,19 @@ func fenceConsequences(s control.Status, node string) string {
 		}
 	}
 	if len(down) > 0 {
-		text += fmt.Sprintf("\nDOWN until it is back: %s%s.", strings.Join(down, ", "), why)
+		text += fmt.Sprintf("\nThese groups will be DOWN until it returns: %s%s.", strings.Join(down, ", "), why)
 	}
 	if len(moves) > 0 {
-		text += fmt.Sprintf("\nCut off there, and started on another node: %s.", strings.Join(moves, ", "))
+		text += fmt.Sprintf("\nThese groups will be killed and restarted on another node: %s.", strings.Join(moves, ", "))
 	}
 	copies := copiesLost(s, node)
 	if len(down)+len(moves) == 0 && copies == "" {
-		return text + " It runs no service."
+		return text + " It runs no groups."
 	}
 	if text += copies; len(down)+len(moves) == 0 {
 		return text
 	}
-	return text + "\nTo have them moved in order instead: picket node standby " + node
+	return text + "\nTo move them gracefully instead, run: picket node standby " + node
 }
 
 // condemn opens a fence of a node's newest boot on an operator's order. Its death still has to be proven.
@@ -91,7 +91,7 @@ func condemn(ctx context.Context, r *Operations, op control.Operation) (control.
 		return control.Answer{}, cluster.Refusal(reason.New(reason.RefusedUnknown, "what", "node", "name", op.Node))
 	case x.Up.IsZero():
 		return control.Answer{}, control.Refused(string(reason.RefusedUnknown),
-			op.Node+" has never been up: there is nothing to fence", "")
+			op.Node+" has never been started, so there is nothing to fence", "")
 	case x.Name == r.Self():
 		return control.Answer{}, r.handOver(ctx)
 	}

@@ -23,23 +23,23 @@ var fenceTest = Verb{
 	Line: &Line{
 		Parent: "fence",
 		Use:    "test NODE [--watchdog]",
-		Short:  "Check a node's fence devices now, or drill its watchdog",
-		Long: `Checks every fence device of NODE now, from each node that may have to use it: login,
-the machine's identity, the state of the power. Nothing is switched. Whether a device really
-cuts the power only a drill shows: picket fence drill.
+		Short:  "Check a node's fence devices, or test its watchdog",
+		Long: `Checks every fence device of NODE from each node that may have to use it. The check logs in,
+verifies the machine's identity and reads the power state, but does not switch the power. To
+verify that a device really powers the machine off, use "picket fence drill".
 
-With --watchdog it drills NODE's watchdog, WHICH RESETS THE MACHINE: the watchdog is armed
-and no longer fed, and after the reset NODE says how long that took. Put NODE on standby
-first. Where that is longer than the timeout and the margin of the cluster file, the bound
-becomes longer by itself. A watchdog that does not reset the machine within three times its
-timeout is disarmed, and no longer counts.`,
+With --watchdog, the command tests the watchdog of NODE, WHICH RESETS THE MACHINE. picket arms
+the watchdog and stops feeding it, and after the reset NODE reports how long that took. Put
+NODE on standby first. If the reset took longer than the configured timeout and margin,
+picket automatically waits longer for this watchdog in future. A watchdog that does not reset
+the machine within three times its timeout is disarmed and no longer used for fencing.`,
 		Example: `  picket fence test node2
   picket node standby node2 && picket fence test --watchdog node2 --confirm node2`,
 		Flags: func(f Flags, op *control.Operation) func() error {
 			var dog bool
 			var confirm string
-			f.BoolVar(&dog, "watchdog", false, "drill the watchdog: this resets the machine")
-			f.StringVar(&confirm, "confirm", "", "the `NODE`'s name once more, instead of typing it when asked")
+			f.BoolVar(&dog, "watchdog", false, "test the watchdog, which resets the machine")
+			f.StringVar(&confirm, "confirm", "", "confirm without a prompt by repeating the name of the `NODE`")
 			return func() error {
 				if dog {
 					op.Kind, op.Confirm = watchdogDrill.Kind, confirm
@@ -52,8 +52,8 @@ timeout is disarmed, and no longer counts.`,
 				return Question{}
 			}
 			return Question{
-				Warning: op.Node + " will be reset, as if by its reset button.",
-				Flags:   "it is needed: --confirm " + op.Node,
+				Warning: op.Node + " will be reset without a clean shutdown.",
+				Flags:   "you must pass --confirm " + op.Node,
 			}
 		},
 	},
@@ -76,15 +76,15 @@ func testDevices(ctx context.Context, r *Operations, op control.Operation) (cont
 		return control.Answer{}, r.handOver(ctx) // no node checks its own devices
 	case s.Node(name) == nil:
 		return control.Answer{}, control.Refused(string(reason.NodeNotAdmitted),
-			op.Node+" has not joined yet: whether its fence device powers the right machine cannot be told",
-			"join it first: picket token create")
+			op.Node+" has not joined the cluster, so picket cannot verify that its fence device controls the right machine",
+			"join the node first; to get the command, run: picket token create")
 	}
 	all := r.checkAll(ctx, name)
 	var good, bad, notes []string
 	for _, d := range nc.Fence {
 		for _, c := range all {
 			if f := c.fact(d.ID); f != nil && f.OK {
-				good = append(good, fmt.Sprintf("%s of %s is well: it answers %s, and is proven to power it (%s)", d.ID, name, c.By, f.Identity))
+				good = append(good, fmt.Sprintf("%s of %s works: it responds to %s and controls the right machine (identity %s)", d.ID, name, c.By, f.Identity))
 			}
 		}
 	}
@@ -94,22 +94,22 @@ func testDevices(ctx context.Context, r *Operations, op control.Operation) (cont
 			switch text := fmt.Sprintf("%s of %s: %s", f.Device, name, f.Detail); {
 			case f.OK:
 			case plan.Excused(s, facts(all), f, func(ids.Node) bool { return true }):
-				notes = append(notes, fmt.Sprintf("asked from %s, a witness, which is no fault while a member can use it: %s", c.By, text))
+				notes = append(notes, fmt.Sprintf("the check from witness %s failed, which is harmless while a member can use the device: %s", c.By, text))
 			default:
 				wrong = append(wrong, text)
 			}
 		}
 		if len(wrong) > 0 {
-			bad = append(bad, fmt.Sprintf("asked from %s: %s", c.By, strings.Join(wrong, "; ")))
+			bad = append(bad, fmt.Sprintf("the check from %s failed: %s", c.By, strings.Join(wrong, "; ")))
 		}
 		if c.Unasked != "" {
-			notes = append(notes, fmt.Sprintf("%s could not be asked: %s", c.By, c.Unasked))
+			notes = append(notes, fmt.Sprintf("%s could not run the check: %s", c.By, c.Unasked))
 		}
 	}
 	if len(bad) > 0 {
 		return control.Answer{}, control.Refused(string(reason.FenceDeviceFailed),
 			strings.Join(slices.Concat(bad, good, notes), "; "),
-			"check the BMC's address, user and password file; on each node: picket doctor")
+			"check the BMC's address, user and password file, and run picket doctor on each node")
 	}
 	return control.Answer{Text: strings.Join(good, "\n"), Notes: notes}, nil
 }

@@ -18,38 +18,39 @@ var fenceConfirm = Verb{
 	Check: func(op control.Operation) *control.Error {
 		switch {
 		case op.Confirm != op.Node:
-			return control.Usage("fence confirm of %s was not confirmed: the node's name must be typed once more", control.Cut(op.Node, 80))
+			return control.Usage("fence confirm requires the node's name a second time: add --confirm %s", control.Cut(op.Node, 80))
 		case op.Reason == "":
-			return control.Usage("fence confirm needs a reason: how do you know that %s is off?", control.Cut(op.Node, 80))
+			return control.Usage("fence confirm requires --reason: explain how you know that %s is off", control.Cut(op.Node, 80))
 		}
 		return nil
 	},
 	Line: &Line{
 		Parent: "fence",
 		Use:    "confirm NODE",
-		Short:  "Tell the cluster that a node is off, when nothing else can prove it",
-		Long: `Tells the cluster that NODE has no power, on your word, so that what it ran may start
-elsewhere. Your name, the time and your reason are kept in the log.
+		Short:  "Confirm manually that a node is off when fencing fails",
+		Long: `Confirms that NODE is powered off, so that its groups can fail over. Your name, the time and
+your reason are recorded in the Raft log.
 
-IF NODE IS STILL RUNNING, ITS DATA WILL BE DESTROYED: two nodes will then write to the same disks and answer on the ` +
-			`same address. "It does not answer" is not proof. Before you confirm, do one of these:
+IF NODE IS STILL RUNNING, ITS DATA WILL BE DESTROYED: two nodes will write to the same disks
+and use the same virtual IP. A node that does not respond is not necessarily off. Before you
+confirm, do one of the following:
 
-  - see with your own eyes that it is off, or pull its power cords;
-  - power it off at the PDU, or in the hypervisor, and see that it is off.
+  - Check in person that the machine is off, or unplug its power cables.
+  - Power it off at the PDU or in the hypervisor, and verify that it is off.
 
-Keep it off until this command has answered.`,
-		Example: `  picket fence confirm node2 --reason 'both power cords pulled, rack 4'
+Keep the machine off until this command has completed.`,
+		Example: `  picket fence confirm node2 --reason 'both power cables unplugged, rack 4'
   picket fence confirm node2 --confirm node2 --reason '...'      # in a script`,
 		Flags: func(f Flags, op *control.Operation) func() error {
-			f.StringVar(&op.Reason, "reason", "", "how you know that it is off, in your own `WORDS`")
-			f.StringVar(&op.Confirm, "confirm", "", "the `NODE`'s name once more, instead of typing it when asked")
+			f.StringVar(&op.Reason, "reason", "", "`TEXT` that explains how you know that the node is off")
+			f.StringVar(&op.Confirm, "confirm", "", "confirm without a prompt by repeating the name of the `NODE`")
 			f.StringVar(&op.Confirm, "yes-i-mean", "", "the same as --confirm `NODE`")
 			return nil
 		},
 		Ask: func(op control.Operation) Question {
 			return Question{
-				Warning: fmt.Sprintf("If %s is still running, its data will be destroyed. Is it certain that it has no power?", op.Node),
-				Flags:   "both are needed: --confirm " + op.Node + " and --reason 'how you know that it is off'",
+				Warning: fmt.Sprintf("If %s is still running, its data will be destroyed. Are you certain that it is powered off?", op.Node),
+				Flags:   "you must pass --confirm " + op.Node + " and --reason 'how you know that it is off'",
 				Reason:  "How do you know that it is off? ",
 			}
 		},
@@ -62,7 +63,7 @@ Keep it off until this command has answered.`,
 // needs the node's name once more and a reason. It stays in the log for ever.
 func confirm(ctx context.Context, r *Operations, op control.Operation) (control.Answer, error) {
 	if op.Confirm != op.Node || strings.TrimSpace(op.Reason) == "" {
-		return control.Answer{}, control.Usage("fence confirm needs the node's name once more (--confirm %s) and --reason", op.Node)
+		return control.Answer{}, control.Usage("fence confirm requires --confirm %s and --reason", op.Node)
 	}
 	s := r.State()
 	x := s.Node(ids.Node(op.Node))
@@ -82,13 +83,13 @@ func confirm(ctx context.Context, r *Operations, op control.Operation) (control.
 		}
 		if sign := r.Outlived(ctx, x.Name); sign != "" && op.Typed {
 			return control.Answer{}, control.Refused(string(reason.RefusedAlive),
-				fmt.Sprintf("%s lived a moment ago without its picket (%s): it may only be cut off, and run on", x.Name, sign),
-				fmt.Sprintf("cut its power first; if you did: picket fence confirm %s --confirm %s", x.Name, x.Name))
+				fmt.Sprintf("the kernel of %s responded recently although its daemon did not (%s), so the node may be disconnected but still running", x.Name, sign),
+				fmt.Sprintf("power it off first; if you already have, run: picket fence confirm %s --confirm %s", x.Name, x.Name))
 		}
 	}
 	if open == nil {
 		return control.Answer{}, control.Refused(string(reason.RefusedOpen),
-			fmt.Sprintf("no fence of %s waits for proof: there is nothing to confirm", op.Node), "see: picket fence history")
+			fmt.Sprintf("%s is not being fenced, so there is nothing to confirm", op.Node), "see: picket fence history")
 	}
 	return r.commit(ctx, op, state.FenceConfirm{
 		Fence:    open.ID,

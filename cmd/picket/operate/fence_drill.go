@@ -20,9 +20,9 @@ var fenceDrill = Verb{
 	Check: func(op control.Operation) *control.Error {
 		switch {
 		case op.Confirm != op.Node:
-			return control.Usage("the drill of %s was not confirmed: it cuts the machine's power, and the node's name must be typed once more", control.Cut(op.Node, 80))
+			return control.Usage("a fence drill powers the machine off, so it requires the node's name a second time: add --confirm %s", control.Cut(op.Node, 80))
 		case op.Device == "":
-			return control.Usage("the drill of %s needs a device: picket fence devices lists them", control.Cut(op.Node, 80))
+			return control.Usage("a fence drill of %s requires a device; to list the devices, run: picket fence devices", control.Cut(op.Node, 80))
 		}
 		return nil
 	},
@@ -73,13 +73,13 @@ func (r *Operations) usable(ctx context.Context, name ids.Node, nc *state.NodeCo
 			if f := c.fact(d.ID); f != nil && f.OK {
 				good = true
 			} else if f != nil {
-				why = fmt.Sprintf("asked from %s: %s", c.By, f.Detail)
+				why = fmt.Sprintf("the check from %s failed: %s", c.By, f.Detail)
 			}
 		}
 		if !good {
 			return control.Refused(string(reason.FenceDeviceFailed),
-				fmt.Sprintf("%s of %s cannot cut its power, so nothing was switched: %s", d.ID, name, why),
-				"mend that, then: picket fence test "+string(name))
+				fmt.Sprintf("the drill was not started because %s of %s is not usable: %s", d.ID, name, why),
+				"fix the device, then run: picket fence test "+string(name))
 		}
 	}
 	return nil

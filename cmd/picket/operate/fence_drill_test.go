@@ -63,13 +63,13 @@ func TestCheckedFromEverywhere(t *testing.T) {
 		finds            map[ids.Node]string
 		text, notes, err string
 	}{
-		"all well": {nil, "ipmi-1 of node2 is well: it answers node1, and is proven to power it (matched)\nipmi-1 of node2 is well: it answers node3, and is proven to power it (matched)", "", ""},
+		"all well": {nil, "ipmi-1 of node2 works: it responds to node1 and controls the right machine (identity matched)\nipmi-1 of node2 works: it responds to node3 and controls the right machine (identity matched)", "", ""},
 		"a member without a way": {map[ids.Node]string{"node1": "no answer"}, "", "",
-			"asked from node1: ipmi-1 of node2: no answer; ipmi-1 of node2 is well: it answers node3"},
-		"a witness without one": {map[ids.Node]string{"node3": "no answer"}, "it answers node1",
-			"asked from node3, a witness, which is no fault while a member can use it: ipmi-1 of node2: no answer", ""},
-		"a node that is away": {map[ids.Node]string{"node3": "gone"}, "it answers node1",
-			"node3 could not be asked: it does not answer", ""},
+			"the check from node1 failed: ipmi-1 of node2: no answer; ipmi-1 of node2 works: it responds to node3"},
+		"a witness without one": {map[ids.Node]string{"node3": "no answer"}, "it responds to node1",
+			"the check from witness node3 failed, which is harmless while a member can use the device: ipmi-1 of node2: no answer", ""},
+		"a node that is away": {map[ids.Node]string{"node3": "gone"}, "it responds to node1",
+			"node3 could not run the check: it does not answer", ""},
 	} {
 		t.Run(name, func(t *testing.T) {
 			r, _ := watched(t, x.finds)
@@ -109,7 +109,7 @@ func TestFenceDrill(t *testing.T) {
 		}
 	}
 	same := func(*Operations, *control.Operation, *state.State) {}
-	refused("so nothing was switched: asked from node3: it is of another machine", same,
+	refused("is not usable: the check from node3 failed: it is of another machine", same,
 		map[ids.Node]string{"node1": "no answer", "node3": "it is of another machine"})
 	refused("node9 is not known", func(_ *Operations, op *control.Operation, _ *state.State) { op.Node = "node9" }, nil)
 	refused("ipmi-7 of node2 is not known",
@@ -120,11 +120,11 @@ func TestFenceDrill(t *testing.T) {
 		r.PrepareDrill = func(context.Context, ids.Node) error { return control.Refused("", "this node is needed", "") }
 	}, nil)
 	if err := Check(control.Operation{Kind: FenceDrill, Node: "node2"}); err == nil ||
-		!strings.Contains(err.Text, "it cuts the machine's power") {
+		!strings.Contains(err.Text, "--confirm node2") {
 		t.Error(err)
 	}
 	if err := Check(control.Operation{Kind: FenceDrill, Node: "node2", Confirm: "node2"}); err == nil ||
-		!strings.Contains(err.Text, "needs a device") {
+		!strings.Contains(err.Text, "requires a device") {
 		t.Error(err)
 	}
 }

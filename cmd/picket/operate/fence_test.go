@@ -18,11 +18,11 @@ func TestFenceConsequences(t *testing.T) {
 			},
 		},
 	}
-	const order = "\nTo have them moved in order instead: picket node standby "
+	const order = "\nTo move them gracefully instead, run: picket node standby "
 	for node, want := range map[string]string{
-		"node1": "node1 will lose its power at once.\nDOWN until it is back: db: no node may own it now.\nCut off there, and started on another node: web." + order + "node1",
-		"node2": "node2 will lose its power at once.\nCut off there, and started on another node: mail." + order + "node2",
-		"node3": "node3 will lose its power at once. It runs no service.",
+		"node1": "node1 will be powered off immediately.\nThese groups will be DOWN until it returns: db: no node may own it now.\nThese groups will be killed and restarted on another node: web." + order + "node1",
+		"node2": "node2 will be powered off immediately.\nThese groups will be killed and restarted on another node: mail." + order + "node2",
+		"node3": "node3 will be powered off immediately. It runs no groups.",
 		"node9": "",
 	} {
 		if got := fenceConsequences(s, node); got != want {

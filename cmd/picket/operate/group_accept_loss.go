@@ -18,28 +18,29 @@ var groupAcceptLoss = Verb{
 	Object: "group",
 	Check: func(op control.Operation) *control.Error {
 		if op.Node == "" {
-			return control.Usage("operation %s needs a node", op.Kind)
+			return control.Usage("operation %s requires a node (--node)", op.Kind)
 		}
 		return nil
 	},
 	Line: &Line{
 		Parent: "group",
 		Use:    "accept-loss GROUP --node NODE [--loss NUMBER]",
-		Short:  "Go on with the data of a node that may lack acknowledged writes",
-		Long: `The data of GROUP is from now on what NODE has. What only other nodes have is lost, and is
-overwritten there when they come back. Without --loss nothing is changed: the answer says
-what would be lost, and its number. It is refused while a node that has every write is up.
+		Short:  "Accept data loss and continue with an outdated replica",
+		Long: `Makes the replica on NODE the authoritative data of GROUP. Writes that exist only on other
+nodes are lost, and are overwritten when those nodes return. Without --loss, the command
+changes nothing; it describes what would be lost and prints the number to pass to --loss.
+The command is refused while a node that has every write is online.
 
-With asynchronous replication (max_loss above 0, or an agent), NODE may also lack writes
-from shortly before the time that the answer names.`,
+With asynchronous replication (max_loss above 0, or an OCF agent), NODE may also lack writes
+from shortly before the reported time.`,
 		Example: "  picket group accept-loss db --node node1 --loss 4711",
 		Flags: func(f Flags, op *control.Operation) func() error {
 			var loss string
-			f.StringVar(&op.Node, "node", "", "the `NODE` whose data is to count")
-			f.StringVar(&loss, "loss", "0", "the `NUMBER` of the loss, as picket status names it")
+			f.StringVar(&op.Node, "node", "", "the `NODE` whose data to keep")
+			f.StringVar(&loss, "loss", "0", "the `NUMBER` that picket status shows for this loss")
 			return func() (err error) {
 				if op.Loss, err = strconv.ParseUint(loss, 10, 64); err != nil {
-					return control.Usage("--loss is '%s': the number that picket status names was expected", control.Cut(loss, 40))
+					return control.Usage("invalid --loss '%s': use the number that picket status shows", control.Cut(loss, 40))
 				}
 				return nil
 			}
@@ -70,13 +71,13 @@ func acceptLoss(ctx context.Context, r *Operations, op control.Operation) (contr
 
 // needless refuses a loss for a node that is up with every write, and says how the group is served without one.
 func needless(p plan.Plan, g *state.Group, conf *state.GroupConfig, n ids.Node) error {
-	text := fmt.Sprintf("%s is up and has every write of %s: nothing has to be lost", n, g.Name)
-	do := "the others catch up while it runs there: picket why " + string(g.Name)
+	text := fmt.Sprintf("%s is online and has every write of %s, so no data needs to be lost", n, g.Name)
+	do := "the other replicas catch up while the group runs there; see: picket why " + string(g.Name)
 	if why := exclusion(p, g.Name, n); !slices.Contains(conf.Nodes, n) {
 		do = plan.Relist(g.Name, n)
 	} else if !why.IsZero() && g.Epoch == 0 {
-		do = fmt.Sprintf("end what keeps the group from there (%s): picket why %s", why.Text(), g.Name)
+		do = fmt.Sprintf("allow the group to run there (%s); see: picket why %s", why.Text(), g.Name)
 	}
 	return control.Refused(string(reason.RefusedOpen), text,
-		fmt.Sprintf("%s; to give its writes up all the same, stop picket on %s first", do, n))
+		fmt.Sprintf("%s; to discard its writes anyway, stop picket on %s first", do, n))
 }

@@ -15,18 +15,20 @@ var groupBan = Verb{
 	MayExpire: true,
 	Check: func(op control.Operation) *control.Error {
 		if op.Node == "" {
-			return control.Usage("operation %s needs a node", op.Kind)
+			return control.Usage("operation %s requires a node (--node)", op.Kind)
 		}
 		return nil
 	},
 	Line: &Line{
-		Parent:  "group",
-		Use:     "ban GROUP --node NODE [--for TIME]",
-		Short:   "Keep a group from a node",
-		Long:    "GROUP does not run on NODE until \"picket group unban GROUP\", or for a time. Where it runs\nthere now, it moves away.",
+		Parent: "group",
+		Use:    "ban GROUP --node NODE [--for TIME]",
+		Short:  "Prevent a group from running on a node",
+		Long: `Prevents GROUP from running on NODE until you run "picket group unban GROUP" or the time given
+with --for has passed. If the group runs on NODE now, it moves to another node. Its clones and
+replicas keep running on NODE.`,
 		Example: "  picket group ban web --node node2 --for 2h",
 		Flags: func(f Flags, op *control.Operation) func() error {
-			f.StringVar(&op.Node, "node", "", "the `NODE` to keep it from")
+			f.StringVar(&op.Node, "node", "", "the `NODE` to ban the group from")
 			return forFlag(f, op)
 		},
 		Consequences: banConsequences,
@@ -44,7 +46,7 @@ var groupBan = Verb{
 func banConsequences(s control.Status, op control.Operation) string {
 	for _, g := range s.Groups {
 		if why := bound(g, op.Node); g.Name == op.Group && why != "" {
-			return fmt.Sprintf("DOWN until the ban ends: %s: %s.", g.Name, why)
+			return fmt.Sprintf("Group %s will be DOWN until the ban ends: %s.", g.Name, why)
 		}
 	}
 	return ""

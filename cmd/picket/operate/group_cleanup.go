@@ -15,9 +15,9 @@ var groupCleanup = Verb{
 	Line: &Line{
 		Parent: "group",
 		Use:    "cleanup GROUP",
-		Short:  "Forget a group's failures, moves and bans, so that every node may try again",
-		Long: `Forgets where GROUP failed to start or to run, where it was moved to and what it was
-kept from. Mend the cause first: picket why GROUP.`,
+		Short:  "Clear a group's failures, moves and bans",
+		Long: `Clears the recorded failures of GROUP and removes its manual moves and bans, so that picket
+can try every node again. Fix the cause of the failures first; "picket why GROUP" shows it.`,
 	},
 	waits: untilGroupSettled,
 	Command: func(op control.Operation) (state.Command, string) {

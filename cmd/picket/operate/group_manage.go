@@ -17,11 +17,12 @@ var groupManage = Verb{
 	Line: &Line{
 		Parent: "group",
 		Use:    "manage GROUP [--force]",
-		Short:  "Put picket in charge of a group again",
-		Long: `Ends "picket group unmanage GROUP": what has failed meanwhile is dealt with now.
+		Short:  "Let picket manage a group again",
+		Long: `Ends "picket group unmanage GROUP". picket then handles any failure that occurred while the
+group was unmanaged.
 
-It is refused while a replica that was promoted by hand is a primary, because picket
-would demote it and discard the writes that only it has.`,
+The command is refused while a manually promoted replica is a primary, because picket would
+demote it and discard the writes that only it has.`,
 		Flags: forceDemotionFlag,
 	},
 	waits: func(o *outlook, op control.Operation) []wait {
@@ -38,7 +39,7 @@ would demote it and discard the writes that only it has.`,
 }
 
 func forceDemotionFlag(f Flags, op *control.Operation) func() error {
-	f.BoolVar(&op.Force, "force", false, "demote a primary that was promoted by hand, and lose the writes that only it has")
+	f.BoolVar(&op.Force, "force", false, "demote a manually promoted primary and lose the writes that only it has")
 	return func() error { return nil }
 }
 

@@ -23,19 +23,20 @@ var groupMove = Verb{
 	Line: &Line{
 		Parent: "group",
 		Use:    "move GROUP [--to NODE] [--for TIME] [--force]",
-		Short:  "Move a group to another node",
-		Long: `Stops GROUP where it runs, in order, and starts it on another node. Without --to,
-picket picks the next best node. The group then stays there as long as that node
-may own it; with "failback: true" in the cluster file, until "picket group cleanup".
-With --for, NODE comes first for that time; after it the cluster file decides again,
-and nothing is left of the move.
+		Short:  "Move a group to another node (switchover)",
+		Long: `Stops GROUP gracefully and starts it on another node. Without --to, picket chooses the next
+best node. The group stays there as long as that node can run it. If the group has
+"failback: true", it stays there until you run "picket group cleanup". With --for, NODE is
+the preferred node for that time, after which the cluster configuration applies again.
 
-A move to a node that lacks a script, an agent or a unit of the group is refused.
-One to a node whose replica is catching up waits five seconds for that, and is refused then.`,
+The move is refused if the node lacks a script, an agent or a systemd unit that the group
+needs. If the node's replica is catching up, the command waits up to five seconds and is
+then refused. If the move cannot happen yet, for example because the group is stopped, the
+command says what it is waiting for.`,
 		Example: "  picket group move web --to node2",
 		Flags: func(f Flags, op *control.Operation) func() error {
-			f.StringVar(&op.To, "to", "", "the `NODE` to move to (default: the next best)")
-			f.BoolVar(&op.Force, "force", false, "try it also where the node seems to lack what the group needs")
+			f.StringVar(&op.To, "to", "", "the `NODE` to move to (default: the next best node)")
+			f.BoolVar(&op.Force, "force", false, "move even if the node appears to lack something that the group needs")
 			return forFlag(f, op)
 		},
 	},
@@ -97,7 +98,7 @@ func move(ctx context.Context, r *Operations, op control.Operation) (control.Ans
 	if to == "" {
 		if to = nextBest(v.Plan, g); to == "" {
 			return control.Answer{}, control.Refused(string(reason.NoCandidate),
-				fmt.Sprintf("no other node may own group %s now", g.Name), "see: picket why "+op.Group)
+				fmt.Sprintf("no other node can run group %s now", g.Name), "see: picket why "+op.Group)
 		}
 	}
 	op.To = string(to)
@@ -150,8 +151,8 @@ func (r *Operations) stillLacks(ctx context.Context, op control.Operation) error
 	for _, c := range r.Lacks(ctx) {
 		if string(c.Group) == op.Group && string(c.Node) == node {
 			return control.Refused(string(reason.CannotStartThere),
-				fmt.Sprintf("group %s is not moved, since it would not start on %s: %s", op.Group, node, c.Why),
-				fmt.Sprintf("mend that on %s and repeat the command; to try it all the same, add --force", node))
+				fmt.Sprintf("group %s was not moved because it would not start on %s: %s", op.Group, node, c.Why),
+				fmt.Sprintf("fix the problem on %s and repeat the command, or add --force to try anyway", node))
 		}
 	}
 	return nil
@@ -174,7 +175,7 @@ func (r *Operations) awaitCopy(ctx context.Context, g ids.Group, to ids.Node) er
 		case <-time.After(50 * time.Millisecond):
 		case <-ctx.Done():
 			return control.Refused(string(res.Refused.Code), res.Refused.Text(),
-				fmt.Sprintf("repeat the command when the copy on %s has caught up; picket why %s shows how far it is, or what keeps it", to, g))
+				fmt.Sprintf("repeat the command when the replica on %s has caught up; to see its progress, run: picket why %s", to, g))
 		}
 	}
 }

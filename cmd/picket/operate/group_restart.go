@@ -15,13 +15,13 @@ var groupRestart = Verb{
 	Line: &Line{
 		Parent: "group",
 		Use:    "restart GROUP [--resource ID]",
-		Short:  "Stop and start a group where it runs",
-		Long: `Stops GROUP in order and starts it again on the node that has it, without giving it
-up. With --resource, only that one and what comes after it, which may stand on it;
-"picket status" shows the names. Clones go on running.`,
+		Short:  "Restart a group on its current node",
+		Long: `Stops GROUP gracefully and starts it again on the same node. With --resource, only that
+resource and the resources after it, which may depend on it, are restarted. "picket status"
+shows the resource IDs. Clones keep running.`,
 		Example: "  picket group restart web --resource systemd:nginx.service",
 		Flags: func(f Flags, op *control.Operation) func() error {
-			f.StringVar(&op.Resource, "resource", "", "restart this `RESOURCE` and what stands on it (default: all)")
+			f.StringVar(&op.Resource, "resource", "", "restart only this `RESOURCE` and those that depend on it (default: all)")
 			return nil
 		},
 	},

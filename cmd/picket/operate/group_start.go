@@ -16,8 +16,9 @@ var groupStart = Verb{
 	Line: &Line{
 		Parent: "group",
 		Use:    "start GROUP",
-		Short:  "Start a group that was stopped or has failed",
-		Long:   "Lets GROUP run again, and forgets its earlier failures. A group that the cluster file\nkeeps stopped (start: false) is started by applying the file without that line.",
+		Short:  "Start a stopped or failed group",
+		Long: `Allows GROUP to run again and clears its recorded failures. If the cluster configuration has
+"start: false" for the group, remove that line and run "picket apply FILE" instead.`,
 	},
 	waits: func(o *outlook, op control.Operation) []wait {
 		g := ids.Group(op.Group)

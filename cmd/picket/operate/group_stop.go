@@ -16,7 +16,8 @@ var groupStop = Verb{
 		Parent: "group",
 		Use:    "stop GROUP",
 		Short:  "Stop a group and keep it stopped",
-		Long:   "Stops GROUP in order. It stays stopped, through restarts of every node,\nuntil \"picket group start GROUP\".",
+		Long: `Stops GROUP gracefully. The group stays stopped, even if every node restarts, until you run
+"picket group start GROUP".`,
 	},
 	waits: untilGroupSettled,
 	Command: func(op control.Operation) (state.Command, string) {

@@ -16,10 +16,10 @@ var groupUnban = Verb{
 	Line: &Line{
 		Parent: "group",
 		Use:    "unban GROUP [--node NODE]",
-		Short:  "Lift the bans of a group",
-		Long:   "Lifts the ban of GROUP from NODE, or all of its bans.",
+		Short:  "Remove a group's bans",
+		Long:   `Removes the ban of GROUP from NODE. Without --node, removes all bans of the group.`,
 		Flags: func(f Flags, op *control.Operation) func() error {
-			f.StringVar(&op.Node, "node", "", "the `NODE` of the ban (default: all)")
+			f.StringVar(&op.Node, "node", "", "the `NODE` whose ban to remove (default: all nodes)")
 			return nil
 		},
 	},

@@ -17,11 +17,13 @@ var groupUnmanage = Verb{
 		Parent: "group",
 		Use:    "unmanage GROUP [--for TIME]",
 		Flags:  forFlag,
-		Short:  "Take picket's hands off a group",
-		Long: `Nothing of GROUP is started or stopped, whatever fails, until "picket group manage
-GROUP", or for a time; it is still watched. It stays its owner's, also if that dies:
-nobody takes it over then. A node that loses its lease stops it all the same, and one
-whose daemon is stopped ("systemctl stop picket") gives it up.`,
+		Short:  "Stop managing a group, but leave it running",
+		Long: `picket keeps monitoring GROUP but does not start or stop its resources, even if they fail,
+until you run "picket group manage GROUP" or the time given with --for has passed. The group
+does not fail over if its node fails. A stop or fencing that has already begun is completed.
+
+A node still stops the group if it loses its lease, and gives the group up if its daemon is
+stopped ("systemctl stop picket").`,
 	},
 	waits: func(o *outlook, op control.Operation) []wait { return o.untilLeftAlone(ids.Group(op.Group)) },
 	Command: func(op control.Operation) (state.Command, string) {

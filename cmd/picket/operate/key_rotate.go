@@ -11,12 +11,12 @@ var keyRotate = Verb{
 	Line: &Line{
 		Parent: "key",
 		Use:    "rotate",
-		Short:  "Replace the key that seals the heartbeats",
-		Long: `Makes a new heartbeat key and puts it into use on every node without a lost beat:
-first all nodes learn it, then all seal with it, then the old one is forgotten. It
-goes on by itself, whoever leads, and waits for every node that owns a group. A node
-that is away for longer than a minute learns the key from the log when it is back.
-Removing a node rotates the key, too: a removed machine knows the old one.`,
+		Short:  "Replace the key that encrypts heartbeats",
+		Long: `Creates a new heartbeat key and activates it on every node without losing a heartbeat.
+All nodes first receive the key, then use it, and finally discard the old one. The rotation
+continues automatically, even if the leader changes, and waits for every node that runs a
+group. A node that is down for more than a minute gets the key from the Raft log when it
+returns. Removing a node also rotates the key, because the removed machine knows the old one.`,
 	},
 	Run: func(ctx context.Context, r *Operations, op control.Operation) (control.Answer, error) {
 		return r.RotateKey(ctx, operatorName(op))

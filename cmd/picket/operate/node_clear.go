@@ -16,13 +16,13 @@ var nodeClear = Verb{
 		Parent: "node",
 		Use:    "clear NODE",
 		Short:  "End the quarantine of a node",
-		Long: `A node that was fenced too often within a time ("quarantine: 3 in 1h" in the cluster
-file) votes and owns nothing, so that a machine which fails again and again does not
-take its groups along each time. Find out why first (picket fence history); clear lets
-it own groups again, and counts anew.
+		Long: `A node that is fenced too often ("quarantine: 3 in 1h" in the cluster configuration) is
+quarantined, so that an unstable machine does not take its groups down again and again. The
+node still votes, but gets no group that another node can run. Find the cause first with
+"picket fence history". This command ends the quarantine and resets the node's fence count.
 
-A cord that you pull to try a takeover counts, too: picket cannot tell it from a fault.
-Clear that node afterwards, also where it is not in quarantine yet.`,
+Unplugging a power cable to test failover also counts, because picket cannot tell a test from
+a fault. Clear the node after such a test, even if it is not quarantined yet.`,
 	},
 	waits: untilAvailable,
 	Command: func(op control.Operation) (state.Command, string) {

@@ -17,13 +17,14 @@ var nodeMaintenance = Verb{
 		Parent: "node",
 		Use:    "maintenance NODE [--for TIME]",
 		Flags:  forFlag,
-		Short:  "Take picket's hands off a node",
-		Long: `Nothing on NODE is started or stopped, and NODE is not fenced, until "picket node
-online NODE", or for a time; its groups are still watched. What it owns stays its own,
-also if it falls silent: nobody takes over then. A machine that reboots meanwhile is
-proof of its own death, and its groups start elsewhere.
-A node that loses its lease stops what it runs all the same, and one whose daemon is
-stopped ("systemctl stop picket") gives up what it owns.`,
+		Short:  "Put a node into maintenance mode, leaving its groups running",
+		Long: `picket keeps monitoring the groups on NODE but does not start or stop anything there, and does
+not fence NODE, until you run "picket node online NODE" or the time given with --for has
+passed. The groups do not fail over if NODE becomes unreachable. If NODE reboots, the reboot
+proves that they have stopped, and they start elsewhere.
+
+A node still stops its groups if it loses its lease, and gives them up if its daemon is
+stopped ("systemctl stop picket").`,
 	},
 	waits: func(o *outlook, op control.Operation) (out []wait) {
 		for _, g := range o.before.Groups {

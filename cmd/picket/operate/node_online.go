@@ -17,12 +17,12 @@ var nodeOnline = Verb{
 	Line: &Line{
 		Parent: "node",
 		Use:    "online NODE [--force]",
-		Short:  "Use a node again",
-		Long: `Ends standby and maintenance. Groups come back to NODE only where the cluster file says
-"failback: true", or when you move them.
+		Short:  "End standby or maintenance mode on a node",
+		Long: `Ends standby and maintenance mode. Groups return to NODE only if they have "failback: true" in
+the cluster configuration, or if you move them.
 
-It is refused while a replica that was promoted by hand on NODE is a primary, because
-picket would demote it and discard the writes that only it has.`,
+The command is refused while a manually promoted replica on NODE is a primary, because picket
+would demote it and discard the writes that only it has.`,
 		Flags: forceDemotionFlag,
 	},
 	waits: untilAvailable,

@@ -21,15 +21,17 @@ var nodeRemove = Verb{
 	Line: &Line{
 		Parent: "node",
 		Use:    "remove NODE",
-		Short:  "Take a node out of the cluster for good",
-		Long: `Takes NODE out of the cluster: it votes no more and nobody listens to it. Stop its
-daemon first. Refused while it owns a group, while it is not proven off, while it
-alone has every write of a replicated resource, or while the cluster file still names
-it in a group. To use the machine again, remove its node
-file and state directory there and join it with a new token. To replace a node, do
-not remove it: its new machine joins under the old name (docs/operations.md).
+		Short:  "Remove a node from the cluster permanently",
+		Long: `Removes NODE from the cluster. It no longer votes, and the other nodes reject its messages.
+Stop its daemon first. The command is refused while the node runs a group, is being fenced,
+has the only up-to-date replica of a resource, or is listed in a group of the cluster
+configuration.
 
-The machine still has the cluster's secrets: the answer says what to destroy and change.`,
+To use the machine again, delete its node configuration and state directory, and join it with
+a new token. To replace a node, do not remove it; join the new machine under the old name
+(docs/operations.md).
+
+The machine still has the cluster's secrets. The output lists what to destroy and change.`,
 	},
 	Run: remove,
 }
@@ -40,22 +42,22 @@ func remove(ctx context.Context, r *Operations, op control.Operation) (control.A
 	for _, g := range r.State().Config.Groups {
 		if slices.Contains(g.Nodes, ids.Node(op.Node)) {
 			return control.Answer{}, control.Refused(string(reason.RefusedOpen),
-				fmt.Sprintf("group %s still names %s in the cluster file", g.Name, op.Node),
-				"take it out of the file and picket apply it first; a machine that is to take its place needs no removal, and joins under its name (docs/operations.md, Replace a node)")
+				fmt.Sprintf("group %s still lists %s in the cluster configuration", g.Name, op.Node),
+				"remove the node from the file and run picket apply FILE first; to replace a node, do not remove it, but join the new machine under the same name (docs/operations.md, Replace a node)")
 		}
 	}
 	s := r.State()
 	if g, last := plan.LastCopy(&s, ids.Node(op.Node)); last != "" {
 		return control.Answer{}, control.Refused(string(reason.RefusedOpen),
 			fmt.Sprintf("only %s has every write of %s", op.Node, last),
-			fmt.Sprintf("%s; to give its writes up instead: picket why %s", plan.Relist(g, ids.Node(op.Node)), g))
+			fmt.Sprintf("%s; to discard its writes instead, see: picket why %s", plan.Relist(g, ids.Node(op.Node)), g))
 	}
 	// One of two that is no longer listened to would take the third vote.
 	if v, err := r.View(ctx); err != nil {
 		return control.Answer{}, err
 	} else if v.Vote.Counts() && slices.Contains(core.Pair(v.Servers), ids.Node(op.Node)) && (!v.Vote.Held || op.Node == string(r.Self())) {
-		return control.Answer{}, control.Refused(string(reason.RefusedOpen), op.Node+" could still take the third vote",
-			fmt.Sprintf("stop picket on %s first (systemctl stop picket), then repeat this on the other node", op.Node))
+		return control.Answer{}, control.Refused(string(reason.RefusedOpen), op.Node+" could still claim the witness vote",
+			fmt.Sprintf("stop picket on %s first (systemctl stop picket), then repeat the command on the other node", op.Node))
 	}
 	if op.Node == string(r.Self()) {
 		return control.Answer{}, r.handOver(ctx)
@@ -67,19 +69,19 @@ func remove(ctx context.Context, r *Operations, op control.Operation) (control.A
 // removed says what the machine of a removed node still has, and what to do about it.
 func removed(s state.State, node string) string {
 	var b strings.Builder
-	fmt.Fprintf(&b, "%s is no longer part of the cluster; to use the machine again, stop picket there, remove its node file and state directory and join it\n", node)
-	fmt.Fprintf(&b, "Its disks and their backups still hold the cluster's secrets. Destroy there:\n")
-	fmt.Fprintf(&b, "  %s, with the key of the CA, and %s\n", config.DefaultStateDir, config.DefaultConfigPath)
+	fmt.Fprintf(&b, "%s is no longer part of the cluster; to use the machine again, stop picket on it, delete its node configuration and state directory, and join it again\n", node)
+	fmt.Fprintf(&b, "Its disks and their backups still contain the cluster's secrets. Destroy these files on it:\n")
+	fmt.Fprintf(&b, "  %s, which includes the CA key, and %s\n", config.DefaultStateDir, config.DefaultConfigPath)
 	files, inline := secretsOf(s)
 	for _, f := range files {
 		fmt.Fprintf(&b, "  %s\n", f)
 	}
-	fmt.Fprintf(&b, "If you cannot, or somebody else has had them (docs/security.md):\n  replace the CA: picket ca rotate")
+	fmt.Fprintf(&b, "If you cannot, or if someone else may have read them (docs/security.md):\n  replace the CA: picket ca rotate")
 	if len(files) > 0 {
-		fmt.Fprintf(&b, "\n  change the passwords and keys in those files, where they are used and on every node")
+		fmt.Fprintf(&b, "\n  change the passwords and keys in those files, both on the systems that accept them and on every node")
 	}
 	if len(inline) > 0 {
-		fmt.Fprintf(&b, "\n  change those that stand in the cluster file, at %s", strings.Join(inline, ", "))
+		fmt.Fprintf(&b, "\n  change the secrets in the cluster configuration at %s", strings.Join(inline, ", "))
 	}
 	return b.String()
 }

@@ -21,13 +21,13 @@ var nodeStandby = Verb{
 		Parent: "node",
 		Use:    "standby NODE [--for TIME]",
 		Flags:  forFlag,
-		Short:  "Move everything off a node and use it for nothing",
-		Long: `Moves every group off NODE, in order, and gives it no group until
-"picket node online NODE", or for a time. It stays a voter of the cluster. Use it before
-you work on a machine.
+		Short:  "Move all groups off a node and keep them off",
+		Long: `Moves every group off NODE gracefully, and places no group on it until you run
+"picket node online NODE" or the time given with --for has passed. The node still votes. Use
+standby before you work on a machine.
 
-Where no other node may have a group that runs there, it says so at a terminal first, and asks
-for the node's name.`,
+If a group cannot run on any other node, the command says so. In a terminal, it first asks you
+to confirm by typing the node's name.`,
 		Consequences: ofNode(standbyConsequences),
 	},
 	waits: untilEvacuated,
@@ -54,5 +54,5 @@ func standbyConsequences(s control.Status, node string) string {
 	if len(down) == 0 {
 		return ""
 	}
-	return fmt.Sprintf("DOWN until %s is online again: %s: %s.", node, strings.Join(down, ", "), why)
+	return fmt.Sprintf("These groups will be DOWN until %s is online again: %s: %s.", node, strings.Join(down, ", "), why)
 }

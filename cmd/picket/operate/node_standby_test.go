@@ -23,7 +23,7 @@ func TestStandbyConsequences(t *testing.T) {
 		s          control.Status
 		node, want string
 	}{
-		{loss("NO_CANDIDATE"), "node1", "DOWN until node1 is online again: db: an operator keeps it from node2."},
+		{loss("NO_CANDIDATE"), "node1", "These groups will be DOWN until node1 is online again: db: an operator keeps it from node2."},
 		{loss("NO_CANDIDATE"), "node2", ""},
 		{loss("FENCE_UNPROVEN"), "node1", ""},
 		{control.Status{}, "node1", ""},

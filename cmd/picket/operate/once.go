@@ -55,7 +55,7 @@ func (r *Operations) orDone(op control.Operation, a control.Answer, err error) (
 
 // doneAlready answers a repeat from the log. It does not say what is so now: somebody may have undone it.
 func doneAlready(op control.Operation, index uint64) control.Answer {
-	a := control.Answer{Text: fmt.Sprintf("this command was carried out before, as entry %d of the log", index), Index: index}
+	a := control.Answer{Text: fmt.Sprintf("this command was already carried out, as Raft log entry %d", index), Index: index}
 	if op.Kind == Apply || op.Kind == Rollback {
 		a.Revision, a.Examined = index, true
 	}

@@ -133,21 +133,21 @@ func (r *Operations) operateNow(ctx context.Context, op control.Operation) (cont
 	case leader == r.Self():
 		return r.runOnLeader(ctx, op)
 	case errors.As(err, &re):
-		return control.Answer{}, OfOlder(cluster.FromRemote(re), op, string(leader)+", which leads,")
+		return control.Answer{}, OfOlder(cluster.FromRemote(re), op, string(leader)+", the leader,")
 	case cluster.IsNoLeader(err):
 		return control.Answer{}, err
 	case err != nil:
 		return control.Answer{}, &control.Error{
 			Class:  control.ClassUnknown,
-			Text:   "the leader did not answer: " + err.Error(),
-			Action: "it may still happen: look at picket status before you repeat it",
+			Text:   "the leader did not respond: " + err.Error(),
+			Action: "the command may still take effect; check picket status before you repeat it",
 		}
 	}
 	var a control.Answer
 	if err := json.Unmarshal(out, &a); err != nil {
 		return a, err
 	}
-	return noteUnexamined(op, a, leader), CheckFinalized(a, op, string(leader)+", which leads,")
+	return noteUnexamined(op, a, leader), CheckFinalized(a, op, string(leader)+", the leader,")
 }
 
 // fromOtherNode carries out an operation that another node passed on.
@@ -157,12 +157,12 @@ func (r *Operations) fromOtherNode(ctx context.Context, c cluster.Call) ([]byte,
 	}
 	var op control.Operation
 	if err := json.Unmarshal(c.Body, &op); err != nil {
-		return nil, cluster.ToRemote(control.Usage("the command could not be read: %v", err))
+		return nil, cluster.ToRemote(control.Usage("cannot decode the forwarded command: %v", err))
 	}
 	if err := Check(op); err != nil {
 		return nil, cluster.ToRemote(err)
 	}
-	r.Log.Info("an operator's command comes from another node", "node", c.From, "kind", op.Kind, "operator", op.Operator)
+	r.Log.Info("received an operator command from another node", "node", c.From, "kind", op.Kind, "operator", op.Operator)
 	a, err := r.runOnLeader(ctx, op)
 	if err != nil {
 		return nil, cluster.ToRemote(err)
@@ -203,7 +203,7 @@ func (r *Operations) run(ctx context.Context, op control.Operation) (control.Ans
 func HandOver(ctx context.Context, c cluster.Cluster, stepDown func(context.Context) error) error {
 	if err := stepDown(ctx); err != nil {
 		return control.Unavailable("",
-			"this node leads and could not hand the leadership over: "+err.Error(), "repeat the command from another node")
+			"this node is the leader and could not transfer leadership: "+err.Error(), "repeat the command from another node")
 	}
 	// An operation that is repeated at once must not find a node that still believes that it leads.
 	for end := time.Now().Add(leaderTimeout); c.Leader() == c.Self() && time.Now().Before(end) && ctx.Err() == nil; {

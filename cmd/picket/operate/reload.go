@@ -12,7 +12,7 @@ const Reload = "reload"
 var reload = Verb{
 	Kind: Reload,
 	RunHere: func(ctx context.Context, r *Operations, op control.Operation) (control.Answer, error) {
-		r.Log.Info("a reload was asked for", "operator", op.Operator)
+		r.Log.Info("reload requested", "operator", op.Operator)
 		return r.Reload(ctx)
 	},
 }

@@ -18,19 +18,19 @@ var tokenCreate = Verb{
 	Line: &Line{
 		Parent: "token",
 		Use:    "create [--ttl 1h]",
-		Short:  "Make a token with which one machine may join",
-		Long: `Makes a token with which one machine may join, once, before it expires. It is shown
-only here: the cluster keeps a hash. Whoever has it may become a node: treat it like a
-password.
+		Short:  "Create a token that lets one machine join",
+		Long: `Creates a token that lets one machine join the cluster, once, before the token expires. The
+token is shown only now, because the cluster stores only its hash. Anyone who has the token
+can add a node, so treat it like a password.
 
-At a terminal it shows a command that asks for the token, and the token below it. Into a
-pipe or a file goes one line, the command with the token in it, which the new machine
-takes as it is on the stdin of "picket join --token-file -".`,
+In a terminal, the output is a join command that prompts for the token, followed by the token.
+In a pipe or a file, the output is one line with the command and the token, which you can pass
+unchanged to the standard input of "picket join --token-file -".`,
 		Flags: func(f Flags, op *control.Operation) func() error {
-			f.DurationVar(&op.For, "ttl", config.DefaultTokenTTL, "how long it works, a `TIME` from 1m to 168h")
+			f.DurationVar(&op.For, "ttl", config.DefaultTokenTTL, "how long the token is valid, a `TIME` from 1m to 168h")
 			return func() error {
 				if op.For < time.Minute || op.For > 7*24*time.Hour {
-					return control.Usage("a token may live from 1m to 168h, not %v (--ttl)", op.For)
+					return control.Usage("--ttl must be between 1m and 168h, not %v", op.For)
 				}
 				return nil
 			}
@@ -40,7 +40,7 @@ takes as it is on the stdin of "picket join --token-file -".`,
 				answer = a.Token
 			}
 			if !a.Expires.IsZero() {
-				talk = fmt.Sprintf("It works once, until %s.", a.Expires.UTC().Format(time.RFC3339))
+				talk = fmt.Sprintf("The token can be used once, until %s.", a.Expires.UTC().Format(time.RFC3339))
 			}
 			return answer, talk
 		},
@@ -68,7 +68,7 @@ func createToken(ctx context.Context, r *Operations, op control.Operation) (cont
 		return control.Answer{}, err
 	}
 	return control.Answer{
-		Text:        "the token admits one node",
+		Text:        "the token lets one node join",
 		Index:       i,
 		Token:       t.Text,
 		TokenID:     state.TokenID(t.Hash),
@@ -88,7 +88,7 @@ func displacedToken(s state.State, now time.Time) []string {
 		return nil
 	}
 	return []string{
-		fmt.Sprintf("the cluster keeps the newest %d tokens: one that %s had made, valid until %s, has ended; whoever was to join with it needs another",
+		fmt.Sprintf("the cluster keeps only the newest %d tokens, so a token created by %s and valid until %s was revoked; create a new one if it is still needed",
 			state.MaxTokens, t.By, time.UnixMilli(t.Expires).UTC().Format(time.RFC3339)),
 	}
 }

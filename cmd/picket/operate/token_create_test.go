@@ -22,7 +22,7 @@ func TestDisplacedToken(t *testing.T) {
 	}
 	s.Tokens = append(s.Tokens, state.Token{Hash: "last"})
 	if w := displacedToken(s, now); len(w) != 1 ||
-		!strings.Contains(w[0], "newest 64 tokens: one that root(uid 0) had made") {
+		!strings.Contains(w[0], "created by root(uid 0)") {
 		t.Errorf("%q", w)
 	}
 	if w := displacedToken(s, now.Add(2*time.Hour)); w != nil {

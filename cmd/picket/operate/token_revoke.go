@@ -17,7 +17,7 @@ var tokenList = Verb{
 	Line: &Line{
 		Parent: "token",
 		Use:    "list",
-		Short:  "List the tokens with which a machine may still join",
+		Short:  "List the valid join tokens",
 		Show:   showTokens,
 	},
 	Run: func(_ context.Context, r *Operations, _ control.Operation) (control.Answer, error) {
@@ -26,7 +26,7 @@ var tokenList = Verb{
 		for _, t := range s.OpenTokens(time.Now().UnixMilli()) {
 			a.Tokens = append(a.Tokens, control.Token{ID: state.TokenID(t.Hash), By: t.By, Expires: time.UnixMilli(t.Expires).UTC()})
 		}
-		a.Text = fmt.Sprintf("open join tokens: %d", len(a.Tokens))
+		a.Text = fmt.Sprintf("valid join tokens: %d", len(a.Tokens))
 		return a, nil
 	},
 }
@@ -38,8 +38,8 @@ var tokenRevoke = Verb{
 	Line: &Line{
 		Parent: "token",
 		Use:    "revoke ID",
-		Short:  "End a token that no machine has used",
-		Long:   `Ends a token that no machine has used. "picket token list" shows the IDs.`,
+		Short:  "Revoke an unused join token",
+		Long:   `Revokes a join token that no machine has used. "picket token list" shows the IDs.`,
 	},
 	Run: revokeToken,
 }
@@ -48,20 +48,20 @@ func revokeToken(ctx context.Context, r *Operations, op control.Operation) (cont
 	s := r.State()
 	at := slices.IndexFunc(s.Tokens, func(t state.Token) bool { return state.TokenID(t.Hash) == op.Text })
 	if at < 0 {
-		return control.Answer{}, control.Refused("", "there is no join token "+op.Text, "picket token list shows the open ones")
+		return control.Answer{}, control.Refused("", "there is no join token "+op.Text, "to list the valid tokens, run: picket token list")
 	}
 	t := s.Tokens[at]
 	if t.Used != 0 {
-		return control.Answer{}, control.Refused("", fmt.Sprintf("join token %s was used by %s, and admits no other machine", op.Text, t.UsedBy),
-			"if that one is not yours: picket node remove "+string(t.UsedBy))
+		return control.Answer{}, control.Refused("", fmt.Sprintf("join token %s was already used by %s and cannot be used again", op.Text, t.UsedBy),
+			"if you do not recognize that node, run: picket node remove "+string(t.UsedBy))
 	}
 	i, err := r.ProposeOnce(ctx, op.ID, s.EndToken(t.Hash, operatorName(op)))
 	if err != nil {
 		return control.Answer{}, err
 	}
-	a := control.Answer{Text: "join token " + op.Text + " has ended", Index: i}
+	a := control.Answer{Text: "join token " + op.Text + " is revoked", Index: i}
 	if !s.Knows(8) {
-		a.Warnings = []string{"the upgrade is not final: should a node with an older picket come to lead, it takes the token until " +
+		a.Warnings = []string{"the upgrade is not finalized; if a node with an older version becomes the leader, it accepts the token until " +
 			time.UnixMilli(t.Expires).UTC().Format(time.RFC3339)}
 	}
 	return a, nil
@@ -72,7 +72,7 @@ func revokeToken(ctx context.Context, r *Operations, op control.Operation) (cont
 func checkID(list string) func(control.Operation) *control.Error {
 	return func(op control.Operation) *control.Error {
 		if len(op.Text) != 8 || strings.Trim(op.Text, "0123456789abcdef") != "" {
-			return control.Usage("an ID is 8 characters of 0-9 and a-f: %s shows them", list)
+			return control.Usage("an ID consists of 8 hexadecimal digits; to list the IDs, run: %s", list)
 		}
 		return nil
 	}
@@ -85,7 +85,7 @@ func showTokens(a control.Answer) (answer, talk string) {
 	}
 	var b strings.Builder
 	w := tabwriter.NewWriter(&b, 0, 0, 2, ' ', 0)
-	fmt.Fprintln(w, "ID\tUNTIL\tMADE BY")
+	fmt.Fprintln(w, "ID\tUNTIL\tCREATED BY")
 	for _, t := range a.Tokens {
 		fmt.Fprintf(w, "%s\t%s\t%s\n", t.ID, t.Expires.UTC().Format(time.RFC3339), t.By)
 	}

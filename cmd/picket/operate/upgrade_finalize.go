@@ -17,12 +17,12 @@ var upgradeFinalize = Verb{
 	Line: &Line{
 		Parent: "upgrade",
 		Use:    "finalize",
-		Short:  "Use all that the new version can do, and close the way back",
-		Long: `After an upgrade the cluster goes on deciding as the older version did, and every node
-can go back to that version; picket status says so. This ends that time: what is new
-comes into force, and older versions cannot read the cluster's log any more. Nothing
-is stopped or moved. It is refused while a node runs an older version, and does
-nothing where there is no upgrade to end.`,
+		Short:  "Finalize an upgrade; you cannot downgrade afterward",
+		Long: `After a rolling upgrade, the cluster keeps behaving like the older version, so that every node
+can be downgraded; "picket status" shows this. This command enables the features of the new
+version, after which older versions can no longer read the Raft log. No group stops or moves.
+The command is refused while any node runs an older version, and does nothing if no upgrade is
+pending.`,
 	},
 	Run: finalize,
 }
@@ -44,7 +44,7 @@ func CheckFinalized(a control.Answer, op control.Operation, who string) error {
 	if _, err := fmt.Sscanf(note, formatNote, &format); err == nil && format >= state.Format {
 		return nil
 	}
-	return control.Refused(string(reason.RefusedOlder), who+" runs an older picket, so the upgrade cannot be finalized yet", upgradeFirst)
+	return control.Refused(string(reason.RefusedOlder), who+" runs an older version of picket, so the upgrade cannot be finalized yet", upgradeFirst)
 }
 
 func finalize(ctx context.Context, r *Operations, op control.Operation) (control.Answer, error) {
@@ -53,11 +53,11 @@ func finalize(ctx context.Context, r *Operations, op control.Operation) (control
 		return control.Answer{Text: fmt.Sprintf(nothingToFinalize+formatNote, state.Format)}, nil
 	}
 	if older := s.Older(state.Format); older != "" {
-		return control.Answer{}, control.Refused(string(reason.RefusedOlder), "not every node has the new version: "+older,
-			"upgrade picket there, or start it where it was not started yet; a node that is gone for good: picket node remove NODE")
+		return control.Answer{}, control.Refused(string(reason.RefusedOlder), "not every node runs the new version: "+older,
+			"upgrade picket on those nodes, or start it if it has never run there; if a node is gone permanently, run: picket node remove NODE")
 	}
 	i, err := r.raise(ctx, state.Format, op)
-	return control.Answer{Index: i, Text: "the upgrade is final: there is no way back to picket " + s.Oldest()}, err
+	return control.Answer{Index: i, Text: "the upgrade is finalized; you can no longer downgrade to picket " + s.Oldest()}, err
 }
 
 // raise puts a format in force. It does not matter whether somebody else was faster.
@@ -67,7 +67,7 @@ func (r *Operations) raise(ctx context.Context, format int, op control.Operation
 		return s.Index, nil
 	}
 	if err == nil { // the entry has no room for a name: 0.1.0 reads it, too
-		r.Log.Info("the way back to older versions is closed", "format", format, "operator", op.Operator)
+		r.Log.Info("upgrade finalized; downgrade is no longer possible", "format", format, "operator", op.Operator)
 	}
 	return i, err
 }
@@ -85,10 +85,10 @@ func withFormat(s state.State, c *state.Config) (then state.State, closes string
 	}
 	if format <= unasked {
 		if then, res := state.Apply(s, s.Index+1, state.Entry{Cmd: state.Raise{To: format}}); res.OK() {
-			return then, fmt.Sprintf("the way back to picket %s, which does not know %s; the way back to %s stays open",
+			return then, fmt.Sprintf("a downgrade to picket %s, which does not support %s; you can still downgrade to %s",
 				s.Oldest(), what, then.Oldest()), nil
 		}
 	}
 	why := s.TooNew(what, format)
-	return s, "", control.Refused(string(reason.RefusedConfig), why.Text(), why.Action()+"; or take that out of the file until then")
+	return s, "", control.Refused(string(reason.RefusedConfig), why.Text(), why.Action()+"; or remove that setting from the file until then")
 }

@@ -43,7 +43,7 @@ func TestFinalize(t *testing.T) {
 		wantRefused(t, err, want)
 	}
 	c.Set(upgrading(7, state.Declare("9.0.0")))
-	for _, want := range []string{"no way back to picket 0.1.0", "nothing to do"} {
+	for _, want := range []string{"downgrade to picket 0.1.0", "nothing to do"} {
 		if a, err := r.Operate(t.Context(), op); err != nil || !strings.Contains(a.Text, want) {
 			t.Errorf("%q, %v; want %q", a.Text, err, want)
 		}
@@ -62,7 +62,7 @@ func TestFinalizeAtOlderLeader(t *testing.T) {
 		}
 		r, _ := open(c)
 		_, err := r.Operate(t.Context(), control.Operation{Kind: upgradeFinalize.Kind})
-		wantRefused(t, err, "node2, which leads, runs an older picket")
+		wantRefused(t, err, "node2, the leader, runs an older version")
 	}
 }
 
@@ -78,8 +78,8 @@ func TestWithFormat(t *testing.T) {
 		want string
 	}{
 		{upgrading(1, now), plain, `format 1, ""`},
-		{upgrading(1, now), seven, `format 7, "the way back to picket 0.1.0-dev, which does not know on_stop_fail; the way back to 0.1.0 stays open"`},
-		{upgrading(1, "0.1.0+format7"), seven, `format 7, "the way back`},
+		{upgrading(1, now), seven, `format 7, "a downgrade to picket 0.1.0-dev, which does not support on_stop_fail; you can still downgrade to 0.1.0"`},
+		{upgrading(1, "0.1.0+format7"), seven, `format 7, "a downgrade`},
 		{upgrading(7, now), seven, `format 7, ""`},
 		{upgrading(1, "0.1.0-dev"), seven, "does not know on_stop_fail: node2 (picket 0.1.0-dev)"},
 		{upgrading(1, now), eight, "the way back to picket 0.1.0-dev is open; to close it for good: picket upgrade finalize"},

@@ -114,9 +114,9 @@ func Check(op control.Operation) *control.Error {
 	have := map[string]string{"": "x", "text": op.Text, "address": op.Text, "node": op.Node, "group": op.Group}[v.Object]
 	switch {
 	case have == "":
-		return control.Usage("operation %s needs a %s", op.Kind, v.Object)
+		return control.Usage("operation %s requires the %s argument", op.Kind, v.Object)
 	case op.For != 0 && !v.MayExpire:
-		return control.Usage("operation %s has no end: --for is for %s", op.Kind, strings.Join(kindsThatExpire(), ", "))
+		return control.Usage("operation %s does not accept --for, which applies only to %s", op.Kind, strings.Join(kindsThatExpire(), ", "))
 	}
 	if err := op.Check(); err != nil || v.Check == nil {
 		return err
@@ -132,10 +132,10 @@ func OfOlder(err error, op control.Operation, who string) error {
 		e.Text != fmt.Sprintf(notKnown, op.Kind) && e.Text != fmt.Sprintf(notRun, op.Kind) {
 		return err
 	}
-	return control.Refused(string(reason.RefusedOlder), who+" runs an older picket, which does not know this command", upgradeFirst)
+	return control.Refused(string(reason.RefusedOlder), who+" runs an older version of picket that does not support this command", upgradeFirst)
 }
 
-const upgradeFirst = "upgrade every node first (picket status shows their versions): install the new picket there, then picket reload"
+const upgradeFirst = "upgrade every node first by installing the new version and running picket reload; picket status shows the versions"
 
 // What every version answers to an operation that it does not know: on its socket, and as the leader.
 const (
@@ -172,7 +172,7 @@ func forHowLong(op control.Operation) string {
 
 // forFlag adds --for, which ends an operation after some time.
 func forFlag(f Flags, op *control.Operation) func() error {
-	f.DurationVar(&op.For, "for", 0, "end it by itself after this `TIME`, such as 30m or 2h (default: no end)")
+	f.DurationVar(&op.For, "for", 0, "undo the change automatically after this `TIME`, such as 30m or 2h (default: never)")
 	return nil
 }
 

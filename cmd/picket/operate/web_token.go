@@ -25,7 +25,7 @@ var webToken = Verb{
 	Operators: true,
 	Check: func(op control.Operation) *control.Error {
 		if op.For != 0 && (op.For < time.Minute || op.For > MaxWebTTL) {
-			return control.Usage("a login to the page may last from 1m to %v, not %v (--for)", MaxWebTTL, op.For)
+			return control.Usage("the duration of a web UI login (--for) must be between 1m and %v, not %v", MaxWebTTL, op.For)
 		}
 		return nil
 	},
@@ -40,7 +40,7 @@ var webList = Verb{
 	Line: &Line{
 		Parent: "web",
 		Use:    "list",
-		Short:  "List the logins to the page of the nodes, and who made them",
+		Short:  "List the web UI logins and who created them",
 		Show:   showTokens,
 	},
 	RunHere: func(ctx context.Context, r *Operations, _ control.Operation) (control.Answer, error) {
@@ -56,10 +56,10 @@ var webRevoke = Verb{
 	Line: &Line{
 		Parent: "web",
 		Use:    "revoke ID",
-		Short:  "End one login to the page, on every node",
-		Long: `Ends one login on every node, also in browsers that show the page right now. It needs no
-majority, and names the nodes that have not heard of it yet. "picket web list" shows the
-IDs. Operators may end their own logins, root any.`,
+		Short:  "Revoke a web UI login on every node",
+		Long: `Revokes one login on every node, including browsers that currently show the web UI. The command
+does not require quorum, and lists the nodes that could not be notified. "picket web list"
+shows the IDs. Operators can revoke their own logins, and root can revoke any login.`,
 	},
 	RunHere: func(ctx context.Context, r *Operations, op control.Operation) (control.Answer, error) {
 		return r.Logins.Revoke(ctx, op.Operator, op.Text)

@@ -19,42 +19,44 @@ var witnessOverrule = Verb{
 	Object: "node",
 	Check: func(op control.Operation) *control.Error {
 		if op.Confirm != op.Node || op.Reason == "" {
-			return control.Usage("witness overrule needs the node's name once more (--confirm %s) and --reason", control.Cut(op.Node, 80))
+			return control.Usage("witness overrule requires --confirm %s and --reason", control.Cut(op.Node, 80))
 		}
 		return nil
 	},
 	Line: &Line{
 		Parent: "witness",
 		Use:    "overrule NODE",
-		Short:  "Have this node go on alone, on your word that the other one is off",
-		Long: `One of two nodes waits when it cannot have the third vote. This gives it the vote on
-your word that NODE, the other one, has no power; what NODE ran then starts here.
+		Short:  "Continue without the witness by confirming that the other node is off",
+		Long: `In a two-node cluster, a node that has lost its peer waits if it cannot get the witness vote.
+This command gives it the vote on your confirmation that NODE, the peer, is powered off. The
+groups of NODE then start on this node.
 
-IF NODE IS STILL RUNNING, ITS DATA WILL BE DESTROYED. See that it is off, as for
+IF NODE IS STILL RUNNING, ITS DATA WILL BE DESTROYED. Verify that it is off, as for
 "picket fence confirm", and unplug it.
 
-Switch NODE on again only while this node has quorum and the network between them works,
-and keep it so until status no longer shows NODE_OVERRULED. NODE cannot know that it
-was overruled, so until then its old log and data can prevail.
+Power NODE on again only while this node has quorum and the network between the nodes works,
+and keep it that way until status no longer shows NODE_OVERRULED. NODE cannot know that it was
+overruled, so until then its old Raft log and data can prevail.
 
-Whatever NODE has decided alone is forgotten, and what it wrote to a replicated resource
-in that time is lost. Where that is known to be so, --lose-after is needed.`,
-		Example: "  picket witness overrule node1 --reason 'no lamp is lit, rack 4'",
+Any decisions that NODE made without this node are discarded, and anything that it wrote to a
+replicated resource in that time is lost. If picket knows that NODE continued alone, you must
+pass --lose-after.`,
+		Example: "  picket witness overrule node1 --reason 'power LED is off, rack 4'",
 		Flags: func(f Flags, op *control.Operation) func() error {
 			var entry string
-			f.StringVar(&op.Reason, "reason", "", "how you know that it is off, in your own `WORDS`")
-			f.StringVar(&op.Confirm, "confirm", "", "the `NODE`'s name once more, instead of typing it when asked")
-			f.StringVar(&entry, "lose-after", "0", "the `ENTRY` from which NODE went on alone, as picket status names it")
+			f.StringVar(&op.Reason, "reason", "", "`TEXT` that explains how you know that the node is off")
+			f.StringVar(&op.Confirm, "confirm", "", "confirm without a prompt by repeating the name of the `NODE`")
+			f.StringVar(&entry, "lose-after", "0", "the log `ENTRY` after which NODE continued alone, as shown by picket status")
 			return func() (err error) {
 				if op.Loss, err = strconv.ParseUint(entry, 10, 64); err != nil {
-					return control.Usage("--lose-after is '%s': the entry that picket status names was expected", control.Cut(entry, 40))
+					return control.Usage("invalid --lose-after '%s': use the entry number that picket status shows", control.Cut(entry, 40))
 				}
 				return nil
 			}
 		},
 		Ask: func(op control.Operation) Question {
 			q := fenceConfirm.Line.Ask(op)
-			q.Warning = fmt.Sprintf("What %s has written without this node, if it went on alone, is lost. %s", op.Node, q.Warning)
+			q.Warning = fmt.Sprintf("If %s continued without this node, everything that it wrote in that time will be lost. %s", op.Node, q.Warning)
 			return q
 		},
 	},
@@ -73,16 +75,16 @@ func overrule(ctx context.Context, r *Operations, op control.Operation) (control
 	other, pair := ids.Node(op.Node), core.Pair(v.Servers)
 	switch {
 	case !v.Vote.Counts() || pair == nil:
-		return refuse("this cluster has no third vote that a person could give", "see: picket status")
+		return refuse("this cluster does not use a witness vote, so there is nothing to overrule", "see: picket status")
 	case other == r.Self() || !slices.Contains(pair, other):
-		return refuse(op.Node+" is not the other node", "give the command on the node that runs, with the name of the one that is off")
+		return refuse(op.Node+" is not the other node", "run the command on the surviving node, with the name of the node that is off")
 	case v.Vote.Holder == r.Self():
-		return refuse(fmt.Sprintf("%s needs nobody's word: the third vote is its own", r.Self()), "see what it waits for: picket status")
+		return refuse(fmt.Sprintf("%s already holds the witness vote", r.Self()), "to see what it is waiting for, run: picket status")
 	}
 	if sign := r.Alive(ctx, other); sign != "" {
 		why := reason.New(reason.RefusedAlive, "node", op.Node, "why", sign)
 		return control.Answer{}, control.Refused(string(why.Code), why.Text(),
-			"start picket on it; or, if its state is lost, switch it off, and say so again some seconds later")
+			"start picket on that node; if it has lost its state, power it off and repeat the command after a few seconds")
 	}
 	if c := v.Vote.Note.Claim; c.By == other && op.Loss != c.Entry {
 		why := reason.New(reason.OtherWentOn, "node", string(r.Self()), "other", op.Node, "entry", fmt.Sprint(c.Entry))
@@ -99,10 +101,10 @@ func overrule(ctx context.Context, r *Operations, op control.Operation) (control
 		return led && (fence != nil || len(v.State.OwnedBoots(other)) == 0)
 	})
 	if !led {
-		return refuse(fmt.Sprintf("%s does not lead yet", r.Self()), "see why: picket status")
+		return refuse(fmt.Sprintf("%s has not become the leader yet", r.Self()), "to see why, run: picket status")
 	}
-	a := control.Answer{Text: fmt.Sprintf("%s goes on alone by your word. Switch %s on only while %[1]s has quorum and the network "+
-		"between them works, or its old log and data can prevail; see: picket status", r.Self(), other)}
+	a := control.Answer{Text: fmt.Sprintf("%s continues without its peer, as you confirmed. Power %s on only while %[1]s has quorum and the network "+
+		"between the nodes works, or its old Raft log and data can prevail; see: picket status", r.Self(), other)}
 	if fence != nil {
 		word := state.Evidence{Kind: state.Human, Operator: op.Operator, Why: op.Reason}
 		a.Index, err = r.Propose(ctx, state.FenceConfirm{Fence: fence.ID, Evidence: word})

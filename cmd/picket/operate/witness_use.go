@@ -32,19 +32,20 @@ var witnessUse = Verb{
 	Line: &Line{
 		Parent: "witness",
 		Use:    "use ADDRESS",
-		Short:  "Say where two nodes have their third vote",
-		Long: `Two nodes survive the loss of one with a third vote, which the one that is left takes.
-ADDRESS says where it lies:
+		Short:  "Set the witness (tie-breaker) of a two-node cluster",
+		Long: `A two-node cluster survives the failure of one node only with a witness vote, which the
+surviving node claims. ADDRESS says where the vote is stored:
 
-  picket:...                 a witness machine: the line that "picket witness add" prints there
-  nfs:FILER:/DIR             a share; or smb://FILER/SHARE/DIR
-  s3:https://HOST/BUCKET     a bucket
-  disk:/dev/disk/by-id/NAME  a small SCSI disk that both reach
-  bmc                        the event logs of the BMCs in the cluster file
-  none                       nowhere
+  picket:...                 a witness server; use the line that "picket witness add" prints
+  nfs:FILER:/DIR             a file share; or smb://FILER/SHARE/DIR
+  s3:https://HOST/BUCKET     an S3 bucket
+  disk:/dev/disk/by-id/NAME  a small SCSI disk that both nodes can reach
+  bmc                        the event logs of the BMCs in the cluster configuration
+  none                       no witness
 
-Every node tries it first. It changes while services run, also while the former witness
-is gone. With three nodes it waits until one of them is removed.`,
+Every node tests the witness first. You can change the witness while groups run, even if the
+old witness is unreachable. In a three-node cluster, the witness is used only after you remove
+one node.`,
 		Example: "  picket witness use nfs:filer:/export/picket\n  picket witness use bmc",
 	},
 	Run: useWitness,
@@ -58,7 +59,7 @@ func Witness(text string, shadow bool) (address, survives string, err error) {
 		}
 	}
 	if shadow && address == vote.BMC {
-		return "", "", fmt.Errorf("a shadow cluster writes to no BMC: give it another witness")
+		return "", "", fmt.Errorf("a shadow cluster does not write to BMCs: choose another witness")
 	}
 	return address, stores.Survives(address), nil
 }
@@ -87,8 +88,8 @@ func useWitness(ctx context.Context, r *Operations, op control.Operation) (contr
 	}
 	pair := core.Pair(v.Servers)
 	if address == "" && v.Vote.Counts() && slices.ContainsFunc(v.Plan.Nodes, func(n plan.NodeView) bool { return n.State != "online" }) {
-		return control.Answer{}, control.Refused(string(reason.RefusedOpen), "this node goes on alone by the third vote, and needs it",
-			"name another witness; or bring the other node back first; or remove that one, and the vote goes with it: picket node remove NODE")
+		return control.Answer{}, control.Refused(string(reason.RefusedOpen), "the witness cannot be removed because this node needs its vote while the other node is down",
+			"choose another witness, bring the other node back first, or remove that node with: picket node remove NODE")
 	}
 	places := vote.Places(address, pair)
 	if places == nil && address != "" && address != vote.BMC {
@@ -108,13 +109,13 @@ func useWitness(ctx context.Context, r *Operations, op control.Operation) (contr
 	if err != nil {
 		return control.Answer{}, err
 	}
-	is := "The witness is taken away."
+	is := "The witness is removed."
 	switch {
 	case address == "":
 	case len(v.State.Nodes) < 2:
-		is = "The witness counts once the second node has joined."
+		is = "The witness will be used once the second node has joined."
 	case pair == nil:
-		is = "The witness counts once there are two nodes: picket node remove NODE."
+		is = "The witness will be used once only two nodes are left (picket node remove NODE)."
 	default:
 		if is, err = r.awaitVote(ctx, places); err != nil {
 			set.Address = v.State.Witness
@@ -126,7 +127,7 @@ func useWitness(ctx context.Context, r *Operations, op control.Operation) (contr
 }
 
 func witnessRefused(why string) error {
-	return control.Refused(string(reason.WitnessFails), why, "mend that and repeat the command; the witness stays as it was")
+	return control.Refused(string(reason.WitnessFails), why, "the witness was not changed; fix the problem and repeat the command")
 }
 
 // tryEverywhere says why a member that is heard cannot use a place; "" if all can.
@@ -142,7 +143,7 @@ func (r *Operations) tryEverywhere(ctx context.Context, v core.View, p vote.Plac
 			continue
 		}
 		if why, err := r.CallIdempotent(ctx, x.Peer, callTryPlace, []byte(p)); err != nil {
-			return fails(string(x.Peer), "it could not be asked: "+err.Error())
+			return fails(string(x.Peer), "the request failed: "+err.Error())
 		} else if len(why) > 0 {
 			return fails(string(x.Peer), string(why))
 		}
@@ -167,19 +168,19 @@ func (r *Operations) await(ctx context.Context, wanted func(core.View) bool) boo
 
 // awaitVote waits until the vote lies at one of the places. Only its offer shows whether a store refuses a second claim.
 func (r *Operations) awaitVote(ctx context.Context, places []vote.Place) (is string, err error) {
-	is = "The third vote moves there in a moment: picket status."
+	is = "The witness vote has not moved there yet; check with picket status."
 	r.await(ctx, func(v core.View) bool {
 		if v.Vote == nil {
 			return false
 		}
 		if slices.Contains(places, v.Vote.Place) && (v.Vote.Note.Free() || v.Vote.Holder != "" && !v.Vote.Returns) {
-			is = "The third vote lies at " + v.Vote.Place.Shown() + "."
+			is = "The witness vote is stored at " + v.Vote.Place.Shown() + "."
 			return true
 		}
 		var faults []string
 		for _, p := range places {
 			if i := slices.IndexFunc(v.Vote.Obstacles, func(o vote.Obstacle) bool { return o.Place == p && o.Offer }); i >= 0 {
-				faults = append(faults, p.Shown()+" keeps no vote: "+v.Vote.Obstacles[i].Why)
+				faults = append(faults, p.Shown()+" cannot store the vote: "+v.Vote.Obstacles[i].Why)
 			}
 		}
 		if len(faults) == len(places) {

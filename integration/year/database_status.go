@@ -184,7 +184,8 @@ func (p *playing) repairDatabase(ctx context.Context, node string) {
 	for _, n := range p.members {
 		if command := reMoveAside.FindString(s.replica(n).Text); command != "" && isEmptied(troubles, n) {
 			line := "rm -rf /var/lib/postgresql/*/main.old; " + command
-			p.remedies = append(p.remedies, remark{p.now(), p.follow(ctx, step{n, line})})
+			did, _ := p.follow(ctx, step{n, line}) // The description includes the error.
+			p.remedies = append(p.remedies, remark{p.now(), did})
 		}
 	}
 }

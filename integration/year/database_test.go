@@ -174,10 +174,10 @@ func TestDatabaseJudges(t *testing.T) {
 			s.happens(standbyEmptied, pg, "node2", 6*sec, 29*sec)
 			s.moves(31 * sec)
 		}, ruleOutage},
-		"the first headline is about the database": {func(s *dbScene) {
+		"the database is down together with another group": {func(s *dbScene) {
 			s.moves(48 * sec)
 			s.happens("move", "web", "node1", 29*sec, 29*sec)
-			s.says(46*sec, "pg waits for node2: it may have newer writes; pg is DOWN for 16s", "DEGRADED")
+			s.says(46*sec, "degraded", "down", pg, "web")
 		}, ""},
 	} {
 		t.Run(name, func(t *testing.T) {

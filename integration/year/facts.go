@@ -27,6 +27,8 @@ type facts struct {
 
 	troubles []trouble
 	remedies []remark
+	// refusals are the recommended commands that picket refused while it kept recommending them.
+	refusals []remark
 	diary    []entry // without answers
 	lives    []*life
 	answers  map[string][]entry // by group

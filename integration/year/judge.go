@@ -3,9 +3,7 @@ package main
 import (
 	"cmp"
 	"fmt"
-	"regexp"
 	"slices"
-	"strings"
 	"time"
 )
 
@@ -18,6 +16,11 @@ const (
 	ruleServed = "not-served"
 	ruleStatus = "status-untrue"
 	ruleWell   = "not-well-again"
+
+	ruleNodes       = "node-untrue"
+	ruleConsistency = "status-inconsistent"
+	ruleDowntime    = "downtime-untrue"
+	ruleAdvice      = "advice-refused"
 
 	ruleRows      = "acknowledged-row-lost"
 	rulePrimaries = "two-primaries"
@@ -50,6 +53,10 @@ var judges = []struct {
 	{rulePower, false, (*facts).judgePower},
 	{ruleServed, false, (*facts).judgeService},
 	{ruleStatus, false, (*facts).judgeStatus},
+	{ruleNodes, false, (*facts).judgeNodes},
+	{ruleConsistency, false, (*facts).judgeConsistency},
+	{ruleDowntime, false, (*facts).judgeDowntime},
+	{ruleAdvice, false, (*facts).judgeAdvice},
 	{ruleWell, true, (*facts).judgeEnd},
 	{ruleRows, true, (*facts).judgeRows},
 	{rulePrimaries, true, (*facts).judgePrimaries},
@@ -156,7 +163,7 @@ func (f *facts) judgeOutages(say complain) {
 	}
 }
 
-// judgePower: a machine is switched off, or resets itself, only where it was silent or had no majority.
+// judgePower: a machine is switched off, or resets itself, only where it was silent, had no majority or could not stop a service.
 func (f *facts) judgePower(say complain) {
 	for _, o := range f.outs {
 		// A fence that had no device then goes on when it has one, and so does one that had no majority.
@@ -164,7 +171,7 @@ func (f *facts) judgePower(say complain) {
 		for s.from > 0 && (f.had(unprovable|handsOff, o.node, "", s) || f.had(unarmed, "", "", s)) && o.from-s.from < f.end {
 			s.from -= linger
 		}
-		if o.source != "lab" && !f.shaken(o.node, s) {
+		if o.source != "lab" && !f.shaken(o.node, s) && !f.had(cannotStop, o.node, "", s) {
 			how := map[string]string{"bmc": "was switched off", "self": "reset itself"}[o.source]
 			say(o.from, "%s %s, and had been in the majority all the time", o.node, how)
 		}
@@ -217,85 +224,6 @@ func (f *facts) longestWait() (longest time.Duration) {
 		}
 	}
 	return longest
-}
-
-const (
-	// lag is how far status may be behind the truth: it keeps quiet about a start or a stop of less than 10 s that was
-	// ordered. copyLag is how long it may miss a second copy.
-	lag     = 13 * time.Second
-	copyLag = 65 * time.Second
-)
-
-var reClaim = regexp.MustCompile(`(?:^|^[^:]*?(?:: it may have newer writes)?; )([a-z0-9, ]+?) (?:is|are) (DOWN|NOT ANSWERING|BEING STOPPED|in danger|not served by)`)
-
-// judgeStatus: the first line of status is true, or was a moment ago.
-func (f *facts) judgeStatus(say complain) {
-	for _, l := range f.looks {
-		s := span{f.at(l.from) - lag, f.at(l.to)}
-		if s.from < 0 || l.state() == "" {
-			continue
-		}
-		var named []string
-		how := ""
-		if m := reClaim.FindStringSubmatch(l.headline()); m != nil {
-			named, how = strings.Fields(strings.ReplaceAll(m[1], ",", " ")), m[2]
-		}
-		for _, g := range groups {
-			switch {
-			case how == "DOWN" && slices.Contains(named, g.name) && f.undisturbed(g.name, s):
-				say(s.to, "%s answered all the time, and %s said: %s", g.name, l.node, l.gist())
-			case (how == "" && l.current() || how == "in danger") && f.plainlyDown(g.name, s):
-				say(s.to, "%s had not answered for %s, and %s said: %s", g.name, lag, l.node, l.gist())
-			}
-		}
-		if what := f.plainlyWrong(s); what != "" && l.state() == "OK" {
-			say(s.to, "%s, and %s said: %s", what, l.node, l.gist())
-		}
-	}
-}
-
-// undisturbed reports whether one life served a group all the time, on a node that picket could ask.
-func (f *facts) undisturbed(group string, s span) bool {
-	list := f.answered(group, s)
-	if len(list) < int((s.to-s.from)/askEvery)*9/10 || list[0].Life != list[len(list)-1].Life {
-		return false
-	}
-	l, before := f.life(list[0].Life), span{-never, s.to}
-	return l != nil && min(l.asked, l.end) > s.to && !f.shaken(l.node, span{0, s.to}) && !f.had(unseen|twice, "", group, before)
-}
-
-// plainlyDown reports whether nothing of a group has answered all the time, for a cause that its nodes can see.
-func (f *facts) plainlyDown(group string, s span) bool {
-	before := span{s.from - lag, s.to}
-	hidden := slices.ContainsFunc(needs(group), func(g string) bool { return f.had(suspends|unseen, "", g, before) })
-	// It may have begun on a node where no client has reached it yet.
-	cutOff := f.had(noPublic, f.lastNode(group, s.to), "", before) || slices.ContainsFunc(f.lives, func(l *life) bool {
-		return l.group == group && !l.byHand && l.begin < s.to && l.end > s.to && f.had(noPublic, l.node, "", span{s.to, s.to})
-	})
-	// Status may know of a start before the client has asked again.
-	return len(f.answered(group, span{s.from, s.to + askEvery})) == 0 && !hidden && !cutOff
-}
-
-// plainlyWrong names something that was wrong all the time, and that nobody would call OK.
-func (f *facts) plainlyWrong(s span) string {
-	for _, o := range f.outs {
-		if o.from < s.from && o.to > s.to && !f.had(leaves, o.node, "", span{o.from - late, o.from}) {
-			return fmt.Sprintf("%s had been off for %s", o.node, lag)
-		}
-	}
-	for _, a := range f.lives {
-		for _, b := range f.lives {
-			both := span{s.to - copyLag, s.to}
-			hides := func(t trouble) bool {
-				return t.harmFor(a.group)&(lost|leaves|unseen|handsOff|unmanaged|unfit) != 0 && both.meets(t.from, t.to)
-			}
-			if a.group == b.group && a.node < b.node && max(a.begin, b.begin) < both.from && min(a.end, b.end) > both.to &&
-				slices.Contains(f.members, b.node) && !slices.ContainsFunc(f.troubles, hides) {
-				return fmt.Sprintf("%s had run on %s and %s for %s", a.group, a.node, b.node, copyLag)
-			}
-		}
-	}
-	return ""
 }
 
 // judgeEnd: after the last trouble all is well, by itself or by the remedies that were printed.

@@ -48,12 +48,26 @@ func (s *scene) happens(kind, group, node string, from, to time.Duration) {
 	s.troubles = append(s.troubles, trouble{event: event{kind: kind, group: group}, node: node, harm: kindNamed(kind).harm, from: from, to: to})
 }
 
-func (s *scene) says(at time.Duration, headline, state string) {
-	text := "cluster  demo\nseen     from the leader\nstate    " + state + "\n"
-	if headline != "" {
-		text = headline + "\n-> do something\n\n" + text
+// says adds a look on node1 that lists every group on node1, and returns it for changes. claim applies to the given groups.
+func (s *scene) says(at time.Duration, state, claim string, about ...string) *look {
+	l := look{node: "node1", from: int64(at), to: int64(at)}
+	l.State, l.Source, l.AsOf = state, "leader", time.Time{}.Add(at)
+	l.Troubles = []statement{{State: claim, Groups: about}}
+	if claim == "" {
+		l.Troubles = nil
 	}
-	s.looks = append(s.looks, look{"node1", int64(at), int64(at), text})
+	for _, g := range groups {
+		l.Groups = append(l.Groups, groupReport{g.name, "running", "node1"})
+	}
+	s.looks = append(s.looks, l)
+	return &s.looks[len(s.looks)-1]
+}
+
+// reportsOutage lets web be down from 30 s to 47 s, and adds a look with the given report of that.
+func (s *scene) reportsOutage(downMS, mostMS int64) {
+	s.moves(47 * sec)
+	s.happens("move", "web", "node1", 29*sec, 29*sec)
+	s.says(50*sec, "ok", "").Lately = []incident{{time.Time{}.Add(47 * sec), "web", 1, downMS, mostMS}}
 }
 
 func (s *scene) pair(third string) *scene {
@@ -78,7 +92,7 @@ func TestJudges(t *testing.T) {
 		play func(*scene)
 		want string
 	}{
-		"nothing happens": {func(s *scene) { s.says(50*sec, "", "OK") }, ""},
+		"nothing happens": {func(s *scene) { s.says(50*sec, "ok", "") }, ""},
 
 		"a second copy of picket's": {func(s *scene) { s.word(30*sec, "web.node2.2", wordBegin, beside("web.node1.0")) }, ruleTwo},
 		"a second copy by hand":     {func(s *scene) { s.word(30*sec, "web.node2.2", wordBegin, beside("web.node1.0"), handStarted) }, ""},
@@ -130,11 +144,11 @@ func TestJudges(t *testing.T) {
 			s.happens("bmc-dead", "web", "node1", 20*sec, 55*sec)
 		}, ""},
 
-		"called down while it serves": {func(s *scene) { s.says(50*sec, "db and web are DOWN for 3s: why", "DEGRADED") }, ruleStatus},
+		"called down while it serves": {func(s *scene) { s.says(50*sec, "degraded", "down", "db", "web") }, ruleStatus},
 		"not called down": {func(s *scene) {
 			s.moves(48 * sec)
 			s.happens("move", "web", "node1", 29*sec, 29*sec)
-			s.says(46*sec, "db is in danger: why", "DEGRADED")
+			s.says(46*sec, "degraded", "danger", "db")
 		}, ruleStatus},
 		"begun behind a port that forwards nothing": {func(s *scene) {
 			s.serves("web.node1.1", 0, 30*sec)
@@ -146,21 +160,50 @@ func TestJudges(t *testing.T) {
 			}
 			s.happens("move", "web", "node1", 29*sec, 29*sec)
 			s.happens("port-silent", "web", "node2", 39*sec, 48*sec)
-			s.says(46*sec, "web is in danger: why", "DEGRADED")
+			s.says(46*sec, "degraded", "danger", "web")
 		}, ""},
 		"back between two questions of the client": {func(s *scene) {
 			s.moves(46*sec + askEvery/2)
 			s.happens("move", "web", "node1", 29*sec, 29*sec)
-			s.says(46*sec, "web is in danger: why", "DEGRADED")
+			s.says(46*sec, "degraded", "danger", "web")
 		}, ""},
 		"called down": {func(s *scene) {
 			s.moves(48 * sec)
 			s.happens("move", "web", "node1", 29*sec, 29*sec)
-			s.says(46*sec, "web is DOWN for 16s: why", "DEGRADED")
+			s.says(46*sec, "degraded", "down", "web")
 		}, ""},
+		"OK during a long switchover": {func(s *scene) {
+			s.moves(40 * sec)
+			s.happens("move", "web", "node1", 29*sec, 29*sec)
+			s.says(38*sec, "ok", "")
+		}, ruleStatus},
+		"the wrong owner in status": {func(s *scene) { s.says(50*sec, "ok", "").Groups[0].Owner = "node2" }, ruleStatus},
+		"the wrong owner in why": {func(s *scene) {
+			s.says(50*sec, "ok", "").why = explanation{"web", "leader", []explanationLine{{Name: "node2", Verdict: "owner"}}}
+		}, ruleStatus},
+		"a running node is called lost": {func(s *scene) { s.says(50*sec, "degraded", "").Nodes = []nodeReport{{"node3", "lost"}} }, ruleNodes},
+		"an isolated node is called lost": {func(s *scene) {
+			s.happens("isolated", "web", "node3", 40*sec, 60*sec)
+			s.says(50*sec, "degraded", "").Nodes = []nodeReport{{"node3", "lost"}}
+		}, ""},
+		"the link of a dead node is up": {func(s *scene) {
+			s.outs = []out{{"node3", 30 * sec, 60 * sec, "lab"}}
+			s.says(50*sec, "degraded", "").why = explanation{"node3", "leader", []explanationLine{{Name: "link eth0", Verdict: "up"}}}
+		}, ruleNodes},
+		"quorum and no quorum": {func(s *scene) { s.says(50*sec, "no-quorum", "").Quorum.OK = true }, ruleConsistency},
+		"the headline contradicts the table": {func(s *scene) {
+			s.says(50*sec, "ok", "").Headlines = []statement{{Text: "web runs on node2 again"}}
+		}, ruleConsistency},
+		"the downtime is too short":   {func(s *scene) { s.reportsOutage(2000, 0) }, ruleDowntime},
+		"the downtime has its bounds": {func(s *scene) { s.reportsOutage(2000, 17000) }, ""},
+		"the downtime is unknown":     {func(s *scene) { s.reportsOutage(2000, -1) }, ""},
+		"fence confirm for a running node": {func(s *scene) {
+			s.says(50*sec, "degraded", "").Headlines = []statement{{Risky: "picket fence confirm node3"}}
+		}, ruleAdvice},
+		"a recommended command is refused": {func(s *scene) { s.refusals = []remark{{50 * sec, "refused"}} }, ruleAdvice},
 		"OK without a machine": {func(s *scene) {
 			s.outs = []out{{"node3", 30 * sec, 60 * sec, "lab"}}
-			s.says(50*sec, "", "OK")
+			s.says(50*sec, "ok", "")
 		}, ruleStatus},
 
 		"of two, the standby dies and costs the owner its service": {func(s *scene) {

@@ -38,6 +38,7 @@ const (
 	unarmed    // it reaches no fence device
 	deceives   // its fence device calls it off while it runs
 	noVote     // the third vote of two nodes is not to be had
+	cannotStop // a service there cannot be stopped, so it may be fenced
 	wrongClock // the times that it records are wrong
 
 	// everywhere makes all that hold of each node.
@@ -78,7 +79,7 @@ type kind struct {
 }
 
 func kindNamed(name string) *kind {
-	for _, kinds := range [][]kind{pairKinds, databaseKinds} {
+	for _, kinds := range [][]kind{pairKinds, databaseKinds, storyKinds} {
 		if i := slices.IndexFunc(kinds, func(k kind) bool { return k.name == name }); i >= 0 {
 			return &kinds[i]
 		}

@@ -34,6 +34,7 @@ type playing struct {
 	troubles []*trouble
 	inUse    map[string]bool
 	remedies []remark
+	refusals []remark
 }
 
 func (p *playing) now() time.Duration { return time.Duration(check.Now() - p.began) }
@@ -175,8 +176,13 @@ func (p *playing) mend(ctx context.Context) string {
 				if s.line == "" && p.atWorkOn(s.node) {
 					continue
 				}
-				if at, did := p.now(), p.follow(ctx, s); did != "" {
+				at := p.now()
+				did, err := p.follow(ctx, s)
+				if did != "" {
 					p.remedies = append(p.remedies, remark{at, did})
+				}
+				if refused(err) && strings.HasPrefix(s.line, "picket ") {
+					p.retryRefused(ctx, node, s)
 				}
 			}
 			if p.db != nil && p.now()-came > comesLate {
@@ -186,6 +192,19 @@ func (p *playing) mend(ctx context.Context) string {
 		sleep(ctx, adviceEvery)
 	}
 	return ctx.Err().Error()
+}
+
+// retryRefused notes a refusal if a node still recommends a command that was just refused, and it is refused again. The
+// first refusal alone shows nothing, because the state may have changed since status was read.
+func (p *playing) retryRefused(ctx context.Context, node string, s step) {
+	if !slices.Contains(p.advised(ctx, node), s) {
+		return
+	}
+	if did, err := p.follow(ctx, s); refused(err) && slices.Contains(p.advised(ctx, node), s) {
+		p.refusals = append(p.refusals, remark{p.now(), "status on " + node + " recommends a command that is refused " + did})
+	} else {
+		p.remedies = append(p.remedies, remark{p.now(), did})
+	}
 }
 
 // atWorkOn reports whether a colleague has stopped the machine or the daemon of a node, and is not done with it.
@@ -214,7 +233,7 @@ func (p *playing) gather(ctx context.Context, f *facts) error {
 	if err != nil {
 		return err
 	}
-	f.began, f.end, f.remedies, f.looks = p.began, p.now(), p.remedies, looks
+	f.began, f.end, f.remedies, f.refusals, f.looks = p.began, p.now(), p.remedies, p.refusals, looks
 	for _, t := range p.troubles {
 		f.troubles = append(f.troubles, *t)
 	}

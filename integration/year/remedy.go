@@ -96,22 +96,23 @@ func (w *world) byTheManual(node string) (list []step) {
 	return list
 }
 
-// follow does a step, and says what that was; "" where there was nothing to do.
-func (w *world) follow(ctx context.Context, s step) string {
+// follow performs a step and describes it. The description is empty if there was nothing to do. The error is that of the
+// step's command line.
+func (w *world) follow(ctx context.Context, s step) (string, error) {
 	if s.line != "" {
 		if err := w.sh(ctx, s.node, s.line); err != nil {
-			return fmt.Sprintf("on %s: %v", s.node, err)
+			return fmt.Sprintf("on %s: %v", s.node, err), err
 		}
-		return fmt.Sprintf("on %s: %s", s.node, s.line)
+		return fmt.Sprintf("on %s: %s", s.node, s.line), nil
 	}
 	n, err := w.Lab.Node(ctx, s.node)
 	switch {
 	case err != nil || n.Power == "unplugged" || n.Power == "on" && n.DaemonPID != 0:
-		return ""
+		return "", nil
 	case n.Power == "off":
-		return fmt.Sprintf("switches %s on: %v", s.node, w.Lab.Power(ctx, s.node, true))
+		return fmt.Sprintf("switches %s on: %v", s.node, w.Lab.Power(ctx, s.node, true)), nil
 	}
-	return fmt.Sprintf("starts picket on %s: %v", s.node, w.Lab.StartDaemon(ctx, s.node))
+	return fmt.Sprintf("starts picket on %s: %v", s.node, w.Lab.StartDaemon(ctx, s.node)), nil
 }
 
 // unwell says what keeps all from being well, by the client, the kernel and status; "" for nothing.

@@ -48,9 +48,9 @@ func (f *facts) timeline(found []violation) string {
 	}
 	said := map[string]bool{}
 	for _, l := range f.looks {
-		if key := reNumbers.ReplaceAllString(l.gist(), ""); !said[key] && l.state() != "" {
+		if key := reNumbers.ReplaceAllString(l.gist(), ""); !said[key] && l.State != "" {
 			add(f.at(l.to), "    %s says %s", l.node, l.gist())
-			if len(said) == len(f.nodes) || l.state() == "OK" {
+			if len(said) == len(f.nodes) || l.State == "ok" {
 				clear(said)
 			}
 			said[key] = true
@@ -81,7 +81,7 @@ func (f *facts) timeline(found []violation) string {
 		fmt.Fprintf(&b, "%6.1f %s\n", r.at.Seconds(), r.text)
 	}
 	if n := len(f.looks); f.unwell != "" && n > 0 {
-		b.WriteString("\n" + f.looks[n-1].text)
+		fmt.Fprintf(&b, "\nThe last status: %+v\n", f.looks[n-1].statusReport)
 	}
 	return b.String()
 }

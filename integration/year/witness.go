@@ -3,9 +3,7 @@ package main
 import (
 	"context"
 	"fmt"
-	"regexp"
 	"slices"
-	"strings"
 	"sync"
 	"time"
 
@@ -15,13 +13,6 @@ import (
 
 // lookEvery is how often somebody reads status on each node.
 const lookEvery = 2 * time.Second
-
-// look is what picket status printed on a node.
-type look struct {
-	node     string
-	from, to int64 // check.Now
-	text     string
-}
 
 // witness keeps what the diary and status have said. It is safe for concurrent use.
 type witness struct {
@@ -46,11 +37,14 @@ func (w *world) watch(ctx context.Context) (stop func()) {
 	wg.Go(func() { s.ended(ctx, followDiary(ctx, w.shared(), s.add)) })
 	for i, n := range w.Nodes {
 		wg.Go(func() {
-			for pause := lookEvery * time.Duration(i) / time.Duration(len(w.Nodes)); sleep(ctx, pause); pause = lookEvery {
-				from := check.Now()
-				if out, err := w.Ask(ctx, n, "status"); err == nil {
+			subjects := slices.Clone(w.Nodes)
+			for _, g := range groups {
+				subjects = append(subjects, g.name)
+			}
+			for turn, pause := 2*i, lookEvery*time.Duration(i)/time.Duration(len(w.Nodes)); sleep(ctx, pause); turn, pause = turn+1, lookEvery {
+				if l, ok := w.look(ctx, n, subjects[turn%len(subjects)]); ok {
 					s.mu.Lock()
-					s.looks = append(s.looks, look{n, from, check.Now(), out.Stdout})
+					s.looks = append(s.looks, l)
 					s.mu.Unlock()
 				}
 			}
@@ -96,15 +90,13 @@ func (s *witness) served(group string) bool {
 	return check.Now()-s.answers[group].T < int64(time.Second)
 }
 
-var reLeader = regexp.MustCompile(`leader (node\d)`)
-
 // leader is whom status has last called so.
 func (s *witness) leader() string {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for _, l := range slices.Backward(s.looks) {
-		if m := reLeader.FindStringSubmatch(l.text); m != nil {
-			return m[1]
+		if l.Leader != "" {
+			return l.Leader
 		}
 	}
 	return nodes[0]
@@ -126,41 +118,4 @@ func (s *witness) take() ([]entry, []look, error) {
 		}
 	}
 	return entries, looks, s.broken
-}
-
-// headline is the first sentence of status; "" where it begins with the name of the cluster, as it does when no service
-// is in trouble.
-func (l look) headline() string {
-	if strings.HasPrefix(l.text, "cluster ") {
-		return ""
-	}
-	first, _, _ := strings.Cut(l.text, "\n\n")
-	first, _, _ = strings.Cut(first, "\n->")
-	return strings.Join(strings.Fields(first), " ")
-}
-
-var (
-	reState     = regexp.MustCompile(`(?m)^state +(.*)$`)
-	reCondition = regexp.MustCompile(`(?ms)^status +(.*?\])`)
-)
-
-// state is OK, DEGRADED or NO QUORUM; "" where no daemon has answered.
-func (l look) state() string {
-	if m := reState.FindStringSubmatch(l.text); m != nil {
-		return m[1]
-	}
-	return ""
-}
-
-// current reports whether status speaks for the cluster, and not only for a node that knows itself to be behind.
-func (l look) current() bool {
-	return l.state() != "NO QUORUM" && strings.Contains(l.text, "from the leader") && !strings.Contains(l.text, "[CATCHING_UP]")
-}
-
-// gist is the look in one line.
-func (l look) gist() string {
-	if m := reCondition.FindStringSubmatch(l.text); m != nil && l.headline() == "" {
-		return l.state() + ": " + strings.Join(strings.Fields(m[1]), " ")
-	}
-	return l.state() + ": " + l.headline()
 }

@@ -2,7 +2,7 @@ PID=/run/$NAME.pid
 PROGRAM=/etc/picket/opt/$NAME
 knob() { [ -e "/etc/picket/knobs/$NAME.$1" ]; }
 once() { knob "$1" && rm "/etc/picket/knobs/$NAME.$1"; }
-alive() { [ -s "$PID" ] && read -r pid <"$PID" && [ -e "/proc/$pid" ] && read -r comm <"/proc/$pid/comm" && [ "$comm" = "${NAME}d" ]; }
+alive() { knob stuck && return 0; [ -s "$PID" ] && read -r pid <"$PID" && [ -e "/proc/$pid" ] && read -r comm <"/proc/$pid/comm" && [ "$comm" = "${NAME}d" ]; }
 launch() {
 	knob start-fails && echo "cannot read its configuration" >&2 && return 1
 	knob start-hangs && sleep 1000
@@ -18,6 +18,7 @@ signal() {
 	/run/picket-lab/bin/note "$NAME" stop
 	knob stop-hangs && sleep 1000
 	knob stop-idle && return 0
+	knob stuck && return 1
 	alive && kill "$pid"
 	! knob stop-fails
 }

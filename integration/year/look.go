@@ -1,0 +1,103 @@
+package main
+
+import (
+	"context"
+	"encoding/json"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/picket-ha/picket/integration/check"
+)
+
+// look is what picket status and picket why reported on a node. The types below repeat the documented JSON, because the
+// judges link nothing of picket.
+type look struct {
+	node     string
+	from, to int64 // check.Now
+	statusReport
+	// why explains one group or node. It was requested between from and to as well.
+	why explanation
+}
+
+type statusReport struct {
+	State, Leader, Source string
+	AsOf                  time.Time `json:"as_of"`
+	Quorum                struct{ OK bool }
+	Headlines             []statement
+	Troubles, Conditions  []statement
+	Nodes                 []nodeReport
+	Groups                []groupReport
+	Lately                []incident
+}
+
+// statement is a headline, a trouble or a condition.
+type statement struct {
+	Code, State, Text, Detail, Action, Risky string
+	Groups                                   []string
+}
+
+type nodeReport struct{ Name, State string }
+
+type groupReport struct{ Name, State, Owner string }
+
+// incident is an outage that has ended.
+type incident struct {
+	Time   time.Time
+	Group  string
+	Count  int
+	DownMS int64 `json:"down_ms"`
+	MostMS int64 `json:"most_ms"`
+}
+
+type explanation struct {
+	Subject, Source string
+	Lines           []explanationLine
+}
+
+type explanationLine struct{ Name, Verdict, Text string }
+
+// look asks a node for its status and for an explanation of one subject. ok is false if the node is off.
+func (w *world) look(ctx context.Context, node, subject string) (l look, ok bool) {
+	l = look{node: node, from: check.Now()}
+	out, err := w.Lab.Run(ctx, node, "sh", "-c", "picket status --json && picket why --json "+subject)
+	l.to = check.Now()
+	// A daemon that is not running prints nothing, which leaves the state empty.
+	answers := json.NewDecoder(strings.NewReader(out.Stdout))
+	if answers.Decode(&l.statusReport) == nil {
+		_ = answers.Decode(&l.why)
+	}
+	return l, err == nil
+}
+
+// current reports whether status speaks for the cluster, and not only for a node that knows that its view may be stale.
+func (l look) current() bool {
+	stale := func(c statement) bool { return c.Code == "CATCHING_UP" || c.Code == "STATUS_UNCONFIRMED" }
+	return l.State != "no-quorum" && l.Source == "leader" && !slices.ContainsFunc(l.Conditions, stale)
+}
+
+// claim returns the worst thing that status says about the service of a group: down, unknown, danger or nothing.
+func (l look) claim(group string) string {
+	for _, state := range []string{"down", "unknown", "danger"} {
+		if slices.ContainsFunc(l.Troubles, func(t statement) bool { return t.State == state && slices.Contains(t.Groups, group) }) {
+			return state
+		}
+	}
+	return ""
+}
+
+func (l look) group(name string) groupReport {
+	if i := slices.IndexFunc(l.Groups, func(g groupReport) bool { return g.Name == name }); i >= 0 {
+		return l.Groups[i]
+	}
+	return groupReport{}
+}
+
+// gist is the look in one line.
+func (l look) gist() string {
+	if len(l.Headlines) == 0 {
+		return l.State
+	}
+	h := l.Headlines[0]
+	return strings.TrimSuffix(l.State+": "+h.Text+"; "+h.Detail, "; ")
+}

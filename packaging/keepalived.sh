@@ -1,5 +1,5 @@
 #!/bin/sh
-# What keepalived ran, as a resource of picket: docs/moving.md. 'picket import keepalived' writes the entries; each node
+# What keepalived ran, as a resource of picket: docs/how-to/migrate-keepalived.md. 'picket import keepalived' writes the entries; each node
 # needs this file as /etc/picket/scripts/keepalived, mode 0755, owned by root.
 #
 #   check NAME COMMAND          what comes behind it in its group runs only where COMMAND ends with 0

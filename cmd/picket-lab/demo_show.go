@@ -157,8 +157,8 @@ func (s *show) end(held bool) {
 		s.line("Everything held.")
 		s.line("")
 		s.line("Next, a cluster of your own. Three virtual machines are enough:")
-		s.line("  make packages       a deb and an rpm for them; then follow docs/install.md")
-		s.line("Coming from Pacemaker, Heartbeat or keepalived: docs/moving.md")
+		s.line("  make packages       a deb and an rpm; then see docs/tutorials/quick-start.md")
+		s.line("Coming from Pacemaker, Heartbeat or keepalived: docs/how-to/migrate.md")
 		s.line("To break this cluster by hand: docs/reference/lab.md")
 		return
 	}

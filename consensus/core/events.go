@@ -339,7 +339,7 @@ type Journal struct {
 	// Subject is the node or group the line is about.
 	Subject string
 	// Line is what the log says instead of Text, in the words that an administrator of Heartbeat knows
-	// (docs/moving.md); "" for Text.
+	// (docs/how-to/migrate-heartbeat.md); "" for Text.
 	Line string
 }
 

@@ -452,7 +452,7 @@ var catalogue = sorted(logCatalogue, []Entry{
 		StateDiverged,
 		Critical,
 		"{node} and {other} have different cluster states at log entry {entry}: no resource group is granted and no node is fenced automatically",
-		"run picket support on every node; then run systemctl stop picket on the node that differs from the others, and join it again (docs/trouble.md)",
+		"run picket support on every node; then run systemctl stop picket on the node that differs from the others, and join it again (docs/how-to/disaster-recovery.md)",
 	},
 	{VoteOffered, Info, "the third vote lies at {place}: either node can go on without the other", ""},
 	{

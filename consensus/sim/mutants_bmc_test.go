@@ -1,6 +1,6 @@
 package sim
 
-// What a BMC says and what it is told (docs/fencing.md), each rule taken out.
+// What a BMC says and what it is told (docs/concepts/fencing.md), each rule taken out.
 var bmcMutants = []mutant{
 	{"nothing is sent where the first reading is off", []change{
 		{"sim/power.go", "		case first:\n", "		case first && (on || !off):\n"},

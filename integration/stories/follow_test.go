@@ -89,7 +89,7 @@ func following(file, check string) string {
 const (
 	redisLeads = `timeout 0.2 redis-cli -h $1 role 2>/dev/null | grep -qx master`
 	startRedis = `redis-server --daemonize yes --protected-mode no --dir /run --save '' --repl-diskless-sync-delay 0`
-	// sentinelScript is that of docs/replicas.md.
+	// sentinelScript is that of docs/how-to/replicated-agents.md.
 	sentinelScript = `#!/bin/sh
 chosen=$(redis-cli -p 26379 sentinel get-master-addr-by-name "$1" | head -n 1)
 [ -n "$chosen" ] && hostname -I | grep -qwF "$chosen" && redis-cli role

@@ -12,7 +12,7 @@ import (
 )
 
 // All nodes are given other addresses on one link while the other carries, then on the other; at last a
-// link is taken out and put back. Step by step as docs/operations.md has it.
+// link is taken out and put back. Step by step as docs/how-to/nodes.md has it.
 func TestRenumber(t *testing.T) {
 	w := form(t)
 	renumber := func(s *story, link, from, to string) {

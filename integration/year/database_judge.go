@@ -10,7 +10,7 @@ import (
 // This file has the judges of the PostgreSQL group. They find nothing in a week without that group.
 
 const (
-	// standbyWait is how long commits wait for a standby that is unreachable or stalls (docs/replicas.md).
+	// standbyWait is how long commits wait for a standby that is unreachable or stalls (docs/how-to/postgresql.md).
 	standbyWait = 3 * time.Second
 	// databaseBound is how long the database may reject writes while it could be served. It allows for a failover like that
 	// of any other group, one wait for a standby, and one query that the writer has sent to the old primary.

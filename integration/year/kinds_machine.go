@@ -42,7 +42,7 @@ func toDaemon(do, undo string) func(*turn) error {
 	}
 }
 
-// reinstalled is a machine that has lost picket's files, and joins anew as docs/operations.md says.
+// reinstalled is a machine that has lost picket's files, and joins anew as docs/how-to/nodes.md says.
 func reinstalled(t *turn) error {
 	if err := t.sh("find /var/lib/picket -mindepth 1 -delete; rm /etc/picket/node.yaml"); err != nil {
 		return err

@@ -172,9 +172,9 @@ func (row sqlRow) fault(source string) fault {
 	host, configured := row["Master_Host"]
 	switch f := row.applierFault(); {
 	case !configured:
-		return fault{why: "replication is not configured; see docs/replicas.md, \"MariaDB and MySQL\""}
+		return fault{why: "replication is not configured; see docs/how-to/replicated-agents.md, \"MariaDB and MySQL\""}
 	case source != "" && host != source:
-		return fault{why: fmt.Sprintf("it replicates from %s instead of %s; see docs/replicas.md, \"MariaDB and MySQL\"",
+		return fault{why: fmt.Sprintf("it replicates from %s instead of %s; see docs/how-to/replicated-agents.md, \"MariaDB and MySQL\"",
 			process.Clean(host), process.Clean(source))}
 	case f.why != "":
 		return f

@@ -37,7 +37,7 @@ func (r *Notifier) Test(ctx context.Context) (control.Answer, error) {
 	s := r.State()
 	if len(s.Config.Alerts) == 0 {
 		return control.Answer{}, control.Refused("", "the cluster file names nobody who is to be told",
-			"add 'alerts: [{mail: admin@example.org}]' to it (docs/alerts.md), then: picket apply FILE")
+			"add 'alerts: [{mail: admin@example.org}]' to it (docs/how-to/monitoring.md), then: picket apply FILE")
 	}
 	ctx, cancel := context.WithTimeout(ctx, testTimeout)
 	defer cancel()

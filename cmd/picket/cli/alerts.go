@@ -32,7 +32,7 @@ then the newest alerts. To try them out: picket alerts test.`,
 
 func renderAlerts(a control.Alerts) string {
 	if len(a.Targets) == 0 {
-		return "nobody is told what is wrong: add 'alerts: [{mail: admin@example.org}]' to the cluster file (docs/alerts.md)\n"
+		return "nobody is told what is wrong: add 'alerts: [{mail: admin@example.org}]' to the cluster file (docs/how-to/monitoring.md)\n"
 	}
 	var b strings.Builder
 	for _, t := range a.Targets {

@@ -19,7 +19,7 @@ func threeMembers() control.Status {
 	return s
 }
 
-// TestFirstFile: for the machines of docs/install.md it is the example. What cannot be used is refused with the reason.
+// TestFirstFile: for the machines of docs/tutorials/quick-start.md it is the example. What cannot be used is refused with the reason.
 func TestFirstFile(t *testing.T) {
 	example, err := os.ReadFile("../../../examples/load-balancer.yaml")
 	if err != nil {

@@ -26,7 +26,7 @@ func (r *runner) web() *cobra.Command {
 		Long: `Serves a page on this machine's loopback until it is interrupted, and prints its
 address, which holds a token made for this run. The page shows what you may read: what
 is wrong and what to do, groups, nodes, links, fences, what a loss would do, and the
-last day's events, live. It changes nothing (docs/web.md).
+last day's events, live. It changes nothing (docs/how-to/web-ui.md).
 
 Nodes serve the same page to the network, over HTTPS, where node.yaml has "web: ADDRESS".
 With --token a login to it is made, for the page of every node; with --ca the certificate

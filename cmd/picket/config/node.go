@@ -370,7 +370,7 @@ watchdog: %s            # which one, where the cluster file gives this node a wa
 		fmt.Fprintf(&b, "# metrics: 127.0.0.1:%d   # Prometheus metrics over plain HTTP at /metrics; off unless given\n", DefaultMetricsPort)
 	}
 	if n.Web.IsValid() {
-		fmt.Fprintf(&b, "web: %q   # the page to look at, over HTTPS (docs/web.md)\n", n.Web)
+		fmt.Fprintf(&b, "web: %q   # the page to look at, over HTTPS (docs/how-to/web-ui.md)\n", n.Web)
 	} else {
 		fmt.Fprintf(&b, "# web: ADDRESS   # one of this node's: the page to look at, over HTTPS at port %d; off unless given\n",
 			DefaultWebPort)

@@ -79,7 +79,7 @@ func (j *judge) versions() {
 			parts = append(parts, strings.Join(names, ", ")+": "+v)
 		}
 		slices.Sort(parts)
-		j.say("", Warn, "the nodes run different versions ("+strings.Join(parts, "; ")+")", "finish the upgrade: docs/operations.md, Upgrading")
+		j.say("", Warn, "the nodes run different versions ("+strings.Join(parts, "; ")+")", "finish the upgrade: docs/how-to/upgrade.md")
 	}
 	if u := j.f.Status.Upgrade; u != nil { // no warning: a script that upgrades may end with picket doctor
 		j.fine(u.Text + "; " + u.Action)

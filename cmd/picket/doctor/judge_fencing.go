@@ -33,7 +33,7 @@ func (j *judge) fence() {
 	for _, x := range j.f.Fence {
 		if len(x.Devices) == 0 && !x.Watchdog && len(x.Held) > 0 {
 			j.say(x.Node, Bad, x.Node+" has no fence device and no watchdog: when it dies, nobody takes over "+strings.Join(x.Held, ", "),
-				"give it one in the cluster file, or give 'proof: expiry' to a group that has an address and no data: docs/fencing.md")
+				"give it one in the cluster file, or give 'proof: expiry' to a group that has an address and no data: docs/how-to/fencing.md")
 		}
 		for _, d := range x.Devices {
 			n++
@@ -78,7 +78,7 @@ func (j *judge) passwords() {
 	say := func(where string, list []control.LocalPassword) {
 		for _, p := range list {
 			j.say(where, Bad, fmt.Sprintf("%s could not fence %s with %s: %s", where, p.Node, p.Device, p.Problem),
-				"put the same password file on every node, mode 0600: docs/fencing.md")
+				"put the same password file on every node, mode 0600: docs/how-to/fencing.md")
 		}
 	}
 	say(j.f.Daemon.Node, j.f.Daemon.Passwords)

@@ -90,7 +90,7 @@ func (j *judge) withoutWatchdog() {
 		j.skip("this node has no watchdog in the cluster file, and no fence device (this machine has: " + j.devices() + ")")
 	default:
 		j.say("", Warn, "no watchdog guards this node: when its power and its BMC fail together, what it owned is held until an operator confirms (this machine has: "+j.devices()+")",
-			"- watchdog: {} below fence: of this node in the cluster file: docs/fencing.md")
+			"- watchdog: {} below fence: of this node in the cluster file: docs/how-to/fencing.md")
 	}
 }
 

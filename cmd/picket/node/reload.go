@@ -150,7 +150,7 @@ func (r *Reloader) Prepare(ctx context.Context) (control.Answer, error) {
 func (r *Reloader) mayBecome(c config.Node) error {
 	was := r.Conf
 	for _, x := range []struct{ key, have, want, how string }{
-		{"name", was.Name, c.Name, "it is the node's name in its certificate: put the old one back, then take the node out and join it anew under the other name (docs/operations.md, Rename a node)"},
+		{"name", was.Name, c.Name, "it is the node's name in its certificate: put the old one back, then take the node out and join it anew under the other name (docs/how-to/nodes.md, Rename a node)"},
 		{"cluster", was.Cluster, c.Cluster, "a cluster keeps its name"},
 		{"cluster_id", was.ClusterID, c.ClusterID, "it is the cluster's identity: put the old value back"},
 		{"role", was.Role, c.Role, "the cluster keeps a node's role: take the node out and join it anew in the other role"},

@@ -68,7 +68,7 @@ type shadowSummary struct{ of *shadow.Comparison }
 func (s shadowSummary) Shadow(ctx context.Context) (control.Shadow, error) {
 	if s.of == nil {
 		return control.Shadow{}, control.Refused("", "this is no shadow cluster: picket itself runs its services",
-			"a shadow cluster is made with: picket init --shadow (docs/moving.md)")
+			"a shadow cluster is made with: picket init --shadow (docs/how-to/migrate.md)")
 	}
 	return s.of.Shadow(ctx)
 }

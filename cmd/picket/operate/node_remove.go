@@ -29,7 +29,7 @@ configuration.
 
 To use the machine again, delete its node configuration and state directory, and join it with
 a new token. To replace a node, do not remove it; join the new machine under the old name
-(docs/operations.md).
+(docs/how-to/nodes.md).
 
 The machine still has the cluster's secrets. The output lists what to destroy and change.`,
 	},
@@ -43,7 +43,7 @@ func remove(ctx context.Context, r *Operations, op control.Operation) (control.A
 		if slices.Contains(g.Nodes, ids.Node(op.Node)) {
 			return control.Answer{}, control.Refused(string(reason.RefusedOpen),
 				fmt.Sprintf("group %s still lists %s in the cluster configuration", g.Name, op.Node),
-				"remove the node from the file and run picket apply FILE first; to replace a node, do not remove it, but join the new machine under the same name (docs/operations.md, Replace a node)")
+				"remove the node from the file and run picket apply FILE first; to replace a node, do not remove it, but join the new machine under the same name (docs/how-to/nodes.md, Replace a node)")
 		}
 	}
 	s := r.State()

@@ -77,7 +77,7 @@ var installed = map[string]string{
 	"/etc/group": "root:x:0:\ntty:x:5:\nadm:x:4:\nutmp:x:43:\nmessagebus:x:101:\nsystemd-journal:x:999:\nsystemd-network:x:998:\n" +
 		"systemd-resolve:x:997:\npicket:x:900:\nnogroup:x:65534:\n",
 	"/etc/nsswitch.conf": "passwd: files\ngroup: files\nhosts: files\n",
-	// A watchdog proves something only where systemd never feeds it (docs/fencing.md); Debian's default is ten minutes
+	// A watchdog proves something only where systemd never feeds it (docs/how-to/fencing.md); Debian's default is ten minutes
 	// for a reboot.
 	"/etc/systemd/system.conf.d/picket.conf": "[Manager]\nRuntimeWatchdogSec=0\nRebootWatchdogSec=0\nKExecWatchdogSec=0\n",
 	"/etc/systemd/journald.conf.d/lab.conf":  "[Journal]\nStorage=volatile\nForwardToConsole=yes\nMaxLevelConsole=info\nTTYPath=/dev/console\n",

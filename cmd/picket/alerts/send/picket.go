@@ -6,7 +6,7 @@ import (
 	"github.com/picket-ha/picket/cmd/picket/alerts/compose"
 )
 
-// Hook is what a webhook without a format gets: a contract that only grows (docs/alerts.md).
+// Hook is what a webhook without a format gets: a contract that only grows (docs/reference/alerts.md).
 type Hook struct {
 	ID       string     `json:"id"`               // the same for each try of one alert
 	Thread   string     `json:"thread,omitempty"` // the alert that it goes on with

@@ -66,6 +66,7 @@ var rules = []rule{
 	{"cmd/picket/config", []string{"consensus/clusterfile", "cmd/picket/plaintext", "fencing", "resources", "heartbeat"}, false, "it turns a file into values: parsers of the packages that own the syntax, nothing that runs"},
 	{"cmd/picket/convert/captured", []string{"cmd/picket/plaintext"}, true, "what a terminal, a mail or a log has of a configuration is a function of its text"},
 	{"cmd/picket/convert", []string{"cmd/picket/plaintext", "cmd/picket/convert/captured"}, true, "what importers say of any cluster: none of them is known here"},
+	{"cmd/picket/convert/internal/words", []string{}, true, "a leaf: it only records which words of a line were used"},
 	{"cmd/picket/convert/converttest", []string{"cmd/picket/config", "cmd/picket/convert"}, false, "tests only"},
 	{"cmd/picket/convert/heartbeat", []string{"cmd/picket/plaintext", "cmd/picket/convert"}, true, "what a Heartbeat cluster becomes is a function of the texts of its files"},
 	{"cmd/picket/convert/pacemaker", []string{"cmd/picket/plaintext", "cmd/picket/convert", "fencing/agent/known"}, true, "what a Pacemaker cluster becomes is a function of the text of its configuration"},

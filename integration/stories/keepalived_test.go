@@ -75,7 +75,7 @@ func TestKeepalivedImport(t *testing.T) {
 		out, err := s.Ask(s.ctx, "node1", "import", "keepalived", "--cluster", "demo", "/run/node1/keepalived.conf",
 			"/run/node2/keepalived.conf")
 		s.must(err)
-		if out.Code != 0 || !strings.Contains(out.Stderr, "nothing but adverts") || strings.Contains(out.Stdout+out.Stderr, "canary") {
+		if out.Code != 0 || !strings.Contains(out.Stderr, "VRRP has no quorum") || strings.Contains(out.Stdout+out.Stderr, "canary") {
 			s.Fatalf("exit %d: %s%s", out.Code, out.Stdout, out.Stderr)
 		}
 		s.must(s.Apply(s.ctx, out.Stdout))

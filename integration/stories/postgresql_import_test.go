@@ -120,7 +120,7 @@ func (s *dbStory) handOver() {
 		for _, n := range s.Nodes { // what the two units do for a stop; a node has processes of its own
 			s.sh(n, `for p in pacemakerd corosync; do pid=$(pidof $p); kill $pid; while grep -qs '^State:.[^Z]' /proc/$pid/status; do sleep 0.1; done; done`)
 		}
-		says("take out of postgresql.conf the lines that end in 'added by pgsql RA', and primary_conninfo and synchronous_standby_names")
+		says("remove primary_conninfo, synchronous_standby_names and the lines that end in 'added by pgsql RA' from postgresql.conf")
 		for _, n := range s.p.nodes {
 			s.sh(n, `sed -i -E '/added by pgsql RA$|^primary_conninfo|^synchronous_standby_names/d' /etc/postgresql/$V/main/postgresql.conf`)
 		}

@@ -17,7 +17,7 @@ import (
 )
 
 func (r *runner) importing() *cobra.Command {
-	const short = "Make a cluster file of what another cluster manager was configured with"
+	const short = "Convert another cluster manager's configuration to a picket configuration"
 	return parentCommand("import", "setup", short, r.importHeartbeat(), r.importKeepalived(), r.importPacemaker())
 }
 
@@ -30,7 +30,8 @@ func (r *runner) showImport(res convert.Result) error {
 	fmt.Fprint(r.err, printable(renderNext(res.Next())))
 	err := r.verdict(res, file)
 	if len(res.Unserved) > 0 {
-		r.say("%s has to go on: the cluster file leaves out replicated data (%s).", res.Manager, convert.List(res.Unserved))
+		r.say("%s must keep running, because the cluster configuration does not manage this replicated data: %s.",
+			res.Manager, convert.List(res.Unserved))
 		return exitWith(control.ExitUnserved)
 	}
 	if s := res.NoTakeover(); s != "" {
@@ -41,16 +42,18 @@ func (r *runner) showImport(res convert.Result) error {
 
 // verdict says whether the cluster file can take the place of the old configuration.
 func (r *runner) verdict(res convert.Result, file string) error {
-	if _, err := config.ParseCluster("cluster file", []byte(file)); err != nil {
-		fmt.Fprintf(r.err, "\nThe cluster file on stdout is not complete yet:\n%s\n", printable(err.Error()))
+	if _, err := config.ParseCluster("cluster configuration", []byte(file)); err != nil {
+		fmt.Fprintf(r.err, "\nThe cluster configuration on stdout is incomplete. Fix these errors before you apply it:\n%s\n",
+			printable(err.Error()))
 		return exitWith(control.ExitDegraded)
 	}
 	if res.Lacks() {
-		fmt.Fprintf(r.err, "\nThe cluster file on stdout is valid, but does not do all that %s did: see what it lacks, at the top.\n",
+		fmt.Fprintf(r.err, "\nThe cluster configuration on stdout is valid, but it does not do everything that %s "+
+			"did.\nSee \"Missing from the cluster configuration\" above.\n",
 			res.Manager)
 		return exitWith(control.ExitDegraded)
 	}
-	r.say("\nThe cluster file on stdout can be applied: read it first.")
+	r.say("\nThe cluster configuration on stdout can be applied. Review it first.")
 	return nil
 }
 
@@ -63,7 +66,7 @@ func (r *runner) importError(err error) error {
 // renderNext numbers what is to be done next.
 func renderNext(steps []string) string {
 	var b strings.Builder
-	b.WriteString("\nWhat to do next, in order:\n")
+	b.WriteString("\nMigration steps:\n")
 	indent := 3
 	if len(steps) > 9 {
 		indent = 4
@@ -83,9 +86,9 @@ func renderNext(steps []string) string {
 // renderFindings lists the findings under their grades.
 func renderFindings(list []convert.Finding) string {
 	title := map[convert.Grade]string{
-		convert.Lost:   "What the cluster file lacks:",
-		convert.Unsafe: "What was unsafe there:", convert.Todo: "What is left to do:",
-		convert.Mapped: "What is said in another way:", convert.Dropped: "What has no counterpart:",
+		convert.Lost:   "Missing from the cluster configuration:",
+		convert.Unsafe: "Unsafe in the original configuration:", convert.Todo: "Action required:",
+		convert.Mapped: "Translated or approximated:", convert.Dropped: "Dropped (no equivalent in picket):",
 	}
 	var b strings.Builder
 	for i, f := range list {
@@ -119,7 +122,7 @@ func checkImportFlags(cluster, nic string, bits int) error {
 		}
 	}
 	if bits < 0 || bits > 32 {
-		return control.Usage("--bits is %d: the prefix length of an IPv4 network is 1 to 32", bits)
+		return control.Usage("--bits is %d, but the prefix length of an IPv4 network must be between 1 and 32", bits)
 	}
 	return nil
 }
@@ -134,7 +137,7 @@ func readPlain(path string, limit int64, fix string) ([]byte, fs.FileMode, error
 	defer h.Close()
 	fi, err := h.Stat()
 	if err != nil || !fi.Mode().IsRegular() {
-		return nil, 0, control.Usage("%s is not a plain file", path)
+		return nil, 0, control.Usage("%s is not a regular file", path)
 	}
 	text, err := io.ReadAll(io.LimitReader(h, limit))
 	if err != nil {

@@ -17,18 +17,22 @@ func (r *runner) importHeartbeat() *cobra.Command {
 	var o heartbeat.Options
 	c := &cobra.Command{
 		Use:   "heartbeat DIR",
-		Short: "Make a cluster file of Heartbeat's ha.cf, haresources and authkeys",
-		Long: `Reads ha.cf, haresources and authkeys of a Linux-HA Heartbeat cluster from DIR (usually
-/etc/ha.d, or a copy of it) and prints a cluster file on stdout. On stderr it says what was
-unsafe there, what is left to do, and what became of every directive. Nothing is changed, no
-daemon is needed, and neither keys nor passwords are shown.
+		Short: "Convert a Heartbeat configuration (ha.cf, haresources and authkeys)",
+		Long: `Converts the configuration of a Linux-HA Heartbeat cluster. The command reads ha.cf, haresources
+and authkeys from DIR (usually /etc/ha.d, or a copy of it) and prints a cluster configuration on
+stdout. On stderr it reports every setting that it approximated or dropped, what was unsafe, and
+the migration steps. It changes nothing, needs no running daemon, and does not print keys or
+passwords.
 
-haresources need not say the network and the NIC of an address: Heartbeat took them from the
-routing table. Say them for all such addresses with --bits and --interface.
+Heartbeat looked up the prefix length and the interface of a virtual IP in the routing table if
+haresources did not specify them. Use --bits and --interface to set them for all such addresses.
 
-Exit codes: 0 the cluster file can be applied, 1 it lacks something that Heartbeat did or that
-the files do not say, 2 the files cannot be read, 4 the cluster is run by Pacemaker, 6 it leaves
-out replicated data, so that Heartbeat has to go on.`,
+Exit codes:
+  0  The cluster configuration can be applied.
+  1  It lacks something that Heartbeat did, or a value that the files do not specify.
+  2  The files cannot be read.
+  4  Pacemaker manages the cluster. Use 'picket import pacemaker'.
+  6  It does not manage some replicated data, so Heartbeat must keep running.`,
 		Example: "  picket import heartbeat /etc/ha.d > cluster.yaml",
 		Args:    exactly("DIR"),
 		RunE: runE(func(_ *cobra.Command, args []string) error {
@@ -39,9 +43,9 @@ out replicated data, so that Heartbeat has to go on.`,
 		}),
 	}
 	c.Flags().SortFlags = false
-	c.Flags().StringVar(&o.Cluster, "cluster", "", "the cluster's `NAME` (default: that of ha.cf, or picket)")
-	c.Flags().StringVar(&o.Interface, "interface", "", "the `NIC` of service addresses that name none")
-	c.Flags().IntVar(&o.Bits, "bits", 0, "the prefix `LENGTH` of IPv4 service addresses that name none, such as 24")
+	c.Flags().StringVar(&o.Cluster, "cluster", "", "cluster `NAME` (default: the name in ha.cf, or picket)")
+	c.Flags().StringVar(&o.Interface, "interface", "", "network interface (`NIC`) for virtual IPs that do not specify one")
+	c.Flags().IntVar(&o.Bits, "bits", 0, "prefix `LENGTH`, such as 24, for IPv4 virtual IPs that do not specify one")
 	return c
 }
 
@@ -79,7 +83,7 @@ func actualName(dir, name string) string {
 func readHeartbeat(dir string) (heartbeat.Files, error) {
 	var f heartbeat.Files
 	if fi, err := os.Stat(dir); err != nil || !fi.IsDir() {
-		return f, control.Usage("%s is not a directory that can be read: give the one that holds ha.cf", dir)
+		return f, control.Usage("%s is not a readable directory; specify the directory that contains ha.cf", dir)
 	}
 	read := func(name string) (text []byte, open bool, err error) {
 		path := filepath.Join(dir, name)
@@ -89,7 +93,7 @@ func readHeartbeat(dir string) (heartbeat.Files, error) {
 		if _, err := os.Stat(path); errors.Is(err, fs.ErrNotExist) {
 			return nil, false, nil
 		}
-		text, mode, err := readPlain(path, heartbeat.MaxFile+1, "run it as root, or give a copy that you may read")
+		text, mode, err := readPlain(path, heartbeat.MaxFile+1, "run the command as root, or import a readable copy")
 		return text, mode.Perm()&0o077 != 0, err
 	}
 	var err error

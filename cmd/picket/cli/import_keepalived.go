@@ -18,17 +18,20 @@ func (r *runner) importKeepalived() *cobra.Command {
 	var o keepalived.Options
 	c := &cobra.Command{
 		Use:   "keepalived FILE...",
-		Short: "Make a cluster file of the keepalived.conf of each node",
-		Long: `Reads the keepalived.conf of every node (copied to one place) and prints a cluster file on
-stdout. On stderr it says what was unsafe there, what is left to do, and what became of every
-keyword. Nothing is changed, no daemon is needed, and no password is shown.
+		Short: "Convert the keepalived.conf files of all nodes",
+		Long: `Converts the configuration of a keepalived cluster. Copy the keepalived.conf of every node to one
+machine and list the copies as arguments. The command prints a cluster configuration on stdout. On
+stderr it reports every setting that it approximated or dropped, what was unsafe, and the migration
+steps. It changes nothing, needs no running daemon, and does not print passwords.
 
-Nodes are called after the directories or files, or as NODE=FILE says. Included files and
-scripts are looked at where they lie beside FILE, as they do in /etc/keepalived. Of one file
-alone the other nodes are guessed; one with '@NODE' lines is that of all nodes.
+Nodes are named after their directories or files, unless you write NODE=FILE. Included files and
+scripts are read from the directory of FILE, which should have the layout of /etc/keepalived. If
+you list only one file, the other nodes are guessed, unless the file names them in '@NODE' lines.
 
-Exit codes: 0 the cluster file can be applied, 1 it lacks something that keepalived did or that
-the files do not say, 2 the files cannot be read.`,
+Exit codes:
+  0  The cluster configuration can be applied.
+  1  It lacks something that keepalived did, or a value that the files do not specify.
+  2  The files cannot be read.`,
 		Example: "  picket import keepalived node1/keepalived.conf node2/keepalived.conf > cluster.yaml\n" +
 			"  picket import keepalived lb1=/tmp/a.conf lb2=/tmp/b.conf > cluster.yaml",
 		Args: func(cmd *cobra.Command, args []string) error {
@@ -44,8 +47,8 @@ the files do not say, 2 the files cannot be read.`,
 			return r.keepalived(args, o)
 		}),
 	}
-	c.Flags().StringVar(&o.Cluster, "cluster", "", "the cluster's `NAME` (default: picket)")
-	c.Flags().StringVar(&o.Interface, "interface", "", "the `NIC` of service addresses that name none")
+	c.Flags().StringVar(&o.Cluster, "cluster", "", "cluster `NAME` (default: picket)")
+	c.Flags().StringVar(&o.Interface, "interface", "", "network interface (`NIC`) for virtual IPs that do not specify one")
 	return c
 }
 
@@ -85,10 +88,10 @@ func readKeepalived(arg string) (keepalived.Source, error) {
 	}
 	root, err := os.OpenRoot(filepath.Dir(s.Path))
 	if err != nil {
-		return s, control.Usage("%v: give the keepalived.conf of a node", err)
+		return s, control.Usage("%v; specify the keepalived.conf of a node", err)
 	}
 	defer root.Close()
-	const fix = "give the keepalived.conf of a node, as root or in a copy that you may read"
+	const fix = "specify a node's keepalived.conf; if it is not readable, run the command as root or import a copy"
 	if s.Text, _, err = readPlain(s.Path, keepalived.MaxFile+1, fix); err != nil {
 		return s, err
 	}
@@ -101,7 +104,7 @@ func readIncluded(root *os.Root, s keepalived.Source) error {
 		for _, pattern := range keepalived.Wants(todo[0]) {
 			names, err := fs.Glob(root.FS(), pattern)
 			if errors.Is(err, fs.ErrPermission) {
-				return control.Usage("%v: run it as root, or give a copy that you may read", err)
+				return control.Usage("%v; run the command as root, or import a readable copy", err)
 			}
 			slices.Sort(names)
 			for _, name := range names {

@@ -51,7 +51,7 @@ func TestImportKeepalived(t *testing.T) {
 		{[]string{dir + "/lb1/keepalived.conf"}, 1, "systemd: nginx.service"},
 		{[]string{"--cluster", "No", dir + "/lb1"}, 2, "--cluster"},
 		{[]string{dir + "/lb3"}, 2, "lb3"},
-		{[]string{dir + "/lb1/conf.d/gone.conf"}, 2, "give the keepalived.conf of a node"},
+		{[]string{dir + "/lb1/conf.d/gone.conf"}, 2, "specify a node's keepalived.conf"},
 		{nil, 2, "FILE"},
 	} {
 		code, out, said := run(x.args...)
@@ -61,7 +61,7 @@ func TestImportKeepalived(t *testing.T) {
 		if strings.Contains(out, "10.0.0.99") {
 			t.Errorf("%q: a file outside of its directory was read", x.args)
 		}
-		if code == 1 && !strings.Contains(said, "outside.conf is not there") {
+		if code == 1 && !strings.Contains(said, "outside.conf was not found") {
 			t.Errorf("%q: the file that was not read is not named:\n%s", x.args, said)
 		}
 	}

@@ -11,20 +11,24 @@ func (r *runner) importPacemaker() *cobra.Command {
 	var o pacemaker.Options
 	c := &cobra.Command{
 		Use:   "pacemaker FILE",
-		Short: "Make a cluster file of the configuration of a Pacemaker cluster",
-		Long: `Reads the configuration of a Pacemaker cluster from FILE ('-': stdin), in any of the forms in which
-its tools print it: 'cibadmin -Q' or 'pcs cluster cib' (XML, also /var/lib/pacemaker/cib/cib.xml),
-'pcs config', or 'crm configure show'; or the cib.xml of Heartbeat 2. It prints a cluster file on
-stdout, and on stderr what that lacks, what was unsafe there, what is left to do, and what became of
-each constraint. What was stopped gets 'start: false'. Nothing is changed, no daemon is needed, and
-no password is shown.
+		Short: "Convert a Pacemaker configuration (CIB XML, pcs or crm output)",
+		Long: `Converts the configuration of a Pacemaker cluster. FILE ('-' for stdin) can contain the CIB as XML
+(from 'cibadmin -Q', 'pcs cluster cib' or /var/lib/pacemaker/cib/cib.xml), the output of
+'pcs config' or 'crm configure show', or the cib.xml of Heartbeat 2.
 
-An address may leave its network and its NIC to the routing table. Say them for all such addresses
-with --bits and --interface.
+The command prints a cluster configuration on stdout, in which stopped resources get
+'start: false'. On stderr it reports what is missing, what was unsafe, how each constraint was
+translated, every setting that it approximated or dropped, and the migration steps. It changes
+nothing, needs no running daemon, and does not print passwords.
 
-Exit codes: 0 the cluster file can be applied, 1 it lacks something that ran or a relation that
-always held (named first) or a value (named last), 2 the text cannot be read, 6 it leaves out
-replicated data, so that Pacemaker has to go on.`,
+A virtual IP can rely on the routing table for its prefix length and its interface. Use --bits and
+--interface to set them for all such addresses.
+
+Exit codes:
+  0  The cluster configuration can be applied.
+  1  It lacks a resource or a mandatory constraint (listed first), or a value (listed last).
+  2  The input cannot be read.
+  6  It does not manage some replicated data, so Pacemaker must keep running.`,
 		Example: "  cibadmin -Q | picket import pacemaker - > cluster.yaml",
 		Args:    exactly("FILE"),
 		RunE: runE(func(_ *cobra.Command, args []string) error {
@@ -33,7 +37,7 @@ replicated data, so that Pacemaker has to go on.`,
 			}
 			text, err := r.readFile(args[0], pacemaker.MaxFile+1)
 			if err != nil {
-				return control.Usage("%v: give a file that you may read, or '-' for stdin", err)
+				return control.Usage("%v; specify a readable file, or '-' for stdin", err)
 			}
 			res, err := pacemaker.Import(text, o)
 			if err != nil {
@@ -43,9 +47,9 @@ replicated data, so that Pacemaker has to go on.`,
 		}),
 	}
 	c.Flags().SortFlags = false
-	c.Flags().StringVar(&o.Cluster, "cluster", "", "the cluster's `NAME` (default: cluster-name, or picket)")
-	c.Flags().StringVar(&o.Interface, "interface", "", "the `NIC` of service addresses that name none")
-	c.Flags().IntVar(&o.Bits, "bits", 0, "the prefix `LENGTH` of IPv4 service addresses that name none, such as 24")
-	c.Flags().StringSliceVar(&o.Nodes, "nodes", nil, "the `NODES`, with commas, where the text names none")
+	c.Flags().StringVar(&o.Cluster, "cluster", "", "cluster `NAME` (default: the cluster-name property, or picket)")
+	c.Flags().StringVar(&o.Interface, "interface", "", "network interface (`NIC`) for virtual IPs that do not specify one")
+	c.Flags().IntVar(&o.Bits, "bits", 0, "prefix `LENGTH`, such as 24, for IPv4 virtual IPs that do not specify one")
+	c.Flags().StringSliceVar(&o.Nodes, "nodes", nil, "comma-separated list of `NODES`, used if the input does not list any")
 	return c
 }

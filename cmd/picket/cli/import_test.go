@@ -11,7 +11,7 @@ import (
 	"github.com/picket-ha/picket/cmd/picket/config"
 )
 
-// TestImportWithoutFence: where a node that dies is not taken over, a step and the last line say so, whatever the exit code.
+// TestImportWithoutFence: where a node do not fail over automatically, a step and the last line say so, whatever the exit code.
 func TestImportWithoutFence(t *testing.T) {
 	const (
 		nodes    = "node a b\nbcast eth0\n"
@@ -40,8 +40,8 @@ func TestImportWithoutFence(t *testing.T) {
 		}
 		var out, said bytes.Buffer
 		code := Run(context.Background(), []string{"import", x.manager, dir}, strings.NewReader(""), &out, &said, Hooks{})
-		_, steps, _ := strings.Cut(strings.Join(strings.Fields(said.String()), " "), "What to do next")
-		const words = "that dies is not taken over"
+		_, steps, _ := strings.Cut(strings.Join(strings.Fields(said.String()), " "), "Migration steps")
+		const words = "do not fail over automatically"
 		if code != x.code || strings.HasSuffix(steps, words) != x.warns || strings.Contains(steps, words+": add") != x.warns ||
 			strings.Contains(steps, "proof: expiry") != x.expiry {
 			t.Errorf("%s %q: exit %d:\n%s", x.manager, x.text, code, &said)

@@ -9,7 +9,8 @@ import (
 // ClusterFile is the text of the cluster file.
 func (r Result) ClusterFile() string {
 	var b strings.Builder
-	fmt.Fprintf(&b, "# From %s, by picket import %s. Read it, then:\n", r.Source, strings.ToLower(r.Manager))
+	fmt.Fprintf(&b, "# Generated from %s by picket import %s.\n# Review this file, then run:\n",
+		r.Source, strings.ToLower(r.Manager))
 	for _, c := range r.commands() {
 		fmt.Fprintf(&b, "#   %s\n", c.command)
 	}
@@ -38,7 +39,7 @@ func (r Result) ClusterFile() string {
 		writeItem(&b, "  ", keys)
 	}
 	for _, id := range slices.Sorted(slices.Values(r.LeftOut)) {
-		fmt.Fprintf(&b, "# left out: %s\n", id)
+		fmt.Fprintf(&b, "# not imported: %s\n", id)
 	}
 	return b.String()
 }

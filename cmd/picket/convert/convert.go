@@ -32,6 +32,8 @@ type Result struct {
 	Fencing bool
 	// Stop says how to end the other cluster manager for good. It is "" if picket takes over nothing.
 	Stop string
+	// Disable lists the systemd units that ran on every node and that picket starts from now on.
+	Disable []string
 	// Unserved are replicated services that ran, and that the cluster file does not run: the other cluster manager has
 	// to stay.
 	Unserved []string

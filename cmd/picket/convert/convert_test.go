@@ -45,9 +45,9 @@ func TestOrder(t *testing.T) {
 		t.Errorf("%s, not %s", s, want)
 	}
 	for range 30 {
-		l.Fail("", 3, "mend it", "no %s", "good")
+		l.Fail("", 3, "fix it", "no %s", "good")
 	}
-	if s := l.Errors().Error(); strings.Count(s, "\n") != 19 || !strings.HasPrefix(s, "line 3: no good; mend it\n") {
+	if s := l.Errors().Error(); strings.Count(s, "\n") != 19 || !strings.HasPrefix(s, "line 3: no good; fix it\n") {
 		t.Error(s)
 	}
 }
@@ -56,13 +56,15 @@ func TestOrder(t *testing.T) {
 func TestSteps(t *testing.T) {
 	bmc := BMC{Host: "h", User: "u", Port: 623}
 	r := Result{
-		Manager: "Other", Cluster: "c", Stop: "stop it", Groups: []Group{{Name: "g", Nodes: []string{"a", "b"}}},
-		Nodes: []Node{{Host: "A.example", Name: "a", Fence: [][]Pair{bmc.Fence("a")}}, {Host: "b", Name: "b"}},
+		Manager: "Other", Cluster: "c", Stop: "stop it", Disable: []string{"haproxy", "nginx"},
+		Groups: []Group{{Name: "g", Nodes: []string{"a", "b"}}},
+		Nodes:  []Node{{Host: "A.example", Name: "a", Fence: [][]Pair{bmc.Fence("a")}}, {Host: "b", Name: "b"}},
 	}
 	all := strings.Join(r.Next(), "\n")
 	for _, want := range []string{
 		"on A.example: picket init --cluster c --name a --link IF=ADDRESS", "on b: picket join", "--role witness",
-		"/etc/picket/NODE.bmc", "--dry-run", "stop it\npicket apply FILE", "try it: picket group move g --to b",
+		"/etc/picket/NODE.bmc", "--dry-run", "stop it\non every node, run 'systemctl disable --now haproxy nginx'", "\nrun 'picket apply FILE'",
+		"picket group move g --to b",
 	} {
 		i := strings.Index(all, want)
 		if i < 0 {

@@ -45,10 +45,10 @@ var Watchdog = []Pair{{Key: "watchdog", Value: "{}", YAML: true}}
 
 // SelfService are stonith types of cluster-glue that prove nothing, and why.
 var SelfService = map[string]string{
-	"ssh":          "asks the node that is to be killed to kill itself: one that hangs does not, and still writes",
-	"external/ssh": "asks the node that is to be killed to kill itself: one that hangs does not, and still writes",
-	"null":         "does nothing and reports success: every takeover was a guess",
-	"suicide":      "asks the node that is to be killed to kill itself",
+	"ssh":          "asks the failed node to reset itself, but a hung node cannot do that and may keep writing data",
+	"external/ssh": "asks the failed node to reset itself, but a hung node cannot do that and may keep writing data",
+	"null":         "reports success without doing anything, so no failover was protected by fencing",
+	"suicide":      "relies on the failed node to reset itself",
 }
 
 // agents are the fence agents that switch what other types of cluster-glue do.
@@ -61,7 +61,8 @@ var agents = map[string]string{
 // Replacement is what to do about a stonith type of cluster-glue that picket does not run.
 func Replacement(kind string) string {
 	if a := agents[kind]; a != "" {
-		return "give the nodes 'agent: " + a + "' as fence device, with its outlet or machine as 'port:' (docs/reference/fence-devices.md)"
+		return "add the fence device 'agent: " + a + "' to each node, with its outlet or virtual machine as 'port:' " +
+			"(docs/reference/fence-devices.md)"
 	}
-	return "give the nodes their BMCs ('ipmitool: ...'), fence agents (docs/reference/fence-devices.md), or watchdogs"
+	return "configure a BMC ('ipmitool: ...'), a fence agent (docs/reference/fence-devices.md) or a watchdog for each node"
 }

@@ -131,7 +131,13 @@ func (l *Log) find(g Grade, file string, line int, fix, text string) {
 	if g == Lost { // lesser findings must not crowd out a loss
 		limit *= 2
 	}
-	if len(l.Findings) < limit && !slices.Contains(l.Findings, f) {
+	if len(l.Findings) >= limit {
+		f = Finding{
+			Grade: Todo, Fix: "import the configuration in smaller parts",
+			Text: fmt.Sprintf("the report is incomplete, because it is limited to about %d entries", maxFindings),
+		}
+	}
+	if !slices.Contains(l.Findings, f) {
 		l.Findings = append(l.Findings, f)
 	}
 }
@@ -179,8 +185,8 @@ func Reasons(pairs ...string) map[string]string {
 // Named tells the administrator that a node has another name in picket.
 func (l *Log) Named(file string, line int, host, name string) {
 	if name != host {
-		l.Todo(file, line, "give --name "+name+" to picket init or join there",
-			"node %s is called %s from now on", Show(host), name)
+		l.Todo(file, line, "pass '--name "+name+"' to 'picket init' or 'picket join' on that node",
+			"node %s is renamed to %s", Show(host), name)
 	}
 }
 
@@ -188,8 +194,9 @@ func (l *Log) Named(file string, line int, host, name string) {
 func (l *Log) PingAddr(file string, line int, what, host string) (a netip.Addr, ok bool) {
 	a, err := netip.ParseAddr(host)
 	if err != nil || a.Zone() != "" {
-		l.Todo(file, line, "add its address to 'connectivity: {ping: [...]}'",
-			"the %s %s is given by name: picket asks addresses, so that a dead name server moves nothing", what, Show(host))
+		l.Todo(file, line, "add its IP address to 'connectivity: {ping: [...]}'",
+			"the %s %s was not imported, because picket pings only IP addresses so that a DNS outage cannot cause a failover",
+			what, Show(host))
 		return a, false
 	}
 	return a.Unmap(), true
@@ -198,18 +205,18 @@ func (l *Log) PingAddr(file string, line int, what, host string) (a netip.Addr, 
 // Unfenced notes how many of the nodes have no fence device.
 func (l *Log) Unfenced(file string, none, all int) {
 	if none > 0 {
-		l.Todo(file, 0, "add 'fence: [{ipmitool: ...}]', a hardware watchdog ('watchdog: {}'), or both",
-			"%d of %d nodes have no fence device here: "+
-				"without one, and without a watchdog, a lost node's groups are held until a person confirms", none, all)
+		l.Todo(file, 0, "add a BMC ('fence: [{ipmitool: ...}]'), a hardware watchdog ('watchdog: {}'), or both",
+			"%d of %d nodes have no fence device: if a node without a fence device or a watchdog fails, failover is "+
+				"blocked until an operator confirms that the node is down", none, all)
 	}
 }
 
 // ThirdVote is the remedy for two nodes.
-const ThirdVote = "give the two a third vote, in their BMCs, on a share or on a small machine (picket witness use), " +
+const ThirdVote = "add a witness vote stored in the BMCs, on a file share or on a small server ('picket witness use'), " +
 	"or join a third machine with --role witness"
 
 // Witness asks for a third voter; more is added to the remedy.
 func (l *Log) Witness(file, more string) {
 	l.Todo(file, 0, ThirdVote+more,
-		"picket decides by majority: two voters survive the loss of none")
+		"picket requires quorum, so a cluster with only two votes cannot tolerate the loss of either node")
 }

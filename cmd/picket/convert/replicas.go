@@ -28,8 +28,9 @@ func (l *Log) DRBD(file string, line int, name string) Resource {
 	if name != "" && name != "all" {
 		return Promoted("drbd", name)
 	}
-	const add = "write one such entry for each resource of 'drbdadm sh-resources'"
-	l.Lost(file, line, add, "no resource of DRBD is named: r0 is assumed, and no other becomes primary")
+	const add = "add one such entry for each resource that 'drbdadm sh-resources' lists"
+	l.Lost(file, line, add, "the DRBD resource is not specified, so the importer assumes r0 and picket promotes no "+
+		"other resource")
 	r := Promoted("drbd", "r0")
 	r.Keys[0].Note = add
 	return r
@@ -38,8 +39,9 @@ func (l *Log) DRBD(file string, line int, name string) Resource {
 // Unpromoted notes a device of DRBD whose resource the configuration does not name.
 func (l *Log) Unpromoted(file string, line int, device string) {
 	l.Unserved = append(l.Unserved, Show(device))
-	l.Lost(file, line, "write 'drbd: RESOURCE' before it, with the name that 'drbdadm sh-resources' has for it",
-		"the resource of DRBD behind %s is not named: it could be used on a node that has old data", Show(device))
+	l.Lost(file, line, "add 'drbd: RESOURCE' before it, using the name from 'drbdadm sh-resources'",
+		"the configuration does not specify the DRBD resource for %s, so it could be used on a node with outdated data",
+		Show(device))
 }
 
 // has reports whether a resource of the group has a key.
@@ -56,23 +58,26 @@ func (r Result) has(key string) bool {
 
 // drbdFiles is what resources/drbd asks of DRBD's files. drbdadm reads a handler anew at each call, so they must not
 // change while the other cluster manager relies on its own.
-const drbdFiles = "on every node, in /etc/drbd.d: write handlers { fence-peer \"/usr/bin/picket drbd fence-peer\"; } " +
-	"and net { protocol C; }; with DRBD 8.4 also disk { fencing resource-and-stonith; }, " +
-	"with DRBD 9 net { fencing resource-and-stonith; } and options { auto-promote no; }. " +
-	"Take out the handlers that call crm-fence-peer, crm-unfence-peer or drbd-peer-outdater, and what else the dry run has named"
+const drbdFiles = "on every node, edit the files in /etc/drbd.d. Set handlers { fence-peer \"/usr/bin/picket drbd " +
+	"fence-peer\"; } and net { protocol C; }. For DRBD 8.4, also set disk { fencing resource-and-stonith; }. For DRBD " +
+	"9, set net { fencing resource-and-stonith; } and options { auto-promote no; }. Remove the handlers that call " +
+	"crm-fence-peer, crm-unfence-peer or drbd-peer-outdater, and fix anything else that the dry run reported"
 
 // handOver is what replicated data needs before the other cluster manager ends, and between that and the apply.
 func (r Result) handOver() (before, after []string) {
 	if r.has("drbd") {
-		before = append(before, "see that 'drbdadm dstate all' says UpToDate/UpToDate of each resource, on every node")
-		after = append(after, drbdFiles, "on every node: systemctl disable drbd (without --now): picket brings DRBD up itself")
+		before = append(before, "on every node, check that 'drbdadm dstate all' reports UpToDate/UpToDate for each resource")
+		after = append(after, drbdFiles, "on every node, run 'systemctl disable drbd' (without --now), because picket "+
+			"brings up DRBD itself")
 	}
 	if r.has("postgresql") { // they stand behind the line that reads picket's file
-		after = append(after, "on every node, take out of postgresql.conf the lines that end in 'added by pgsql RA', and "+
-			"primary_conninfo and synchronous_standby_names: they would overrule picket's. Do not reload or restart it")
+		after = append(after, "on every node, remove primary_conninfo, synchronous_standby_names and the lines that "+
+			"end in 'added by pgsql RA' from postgresql.conf, because they would override picket's settings. Do not "+
+			"reload or restart PostgreSQL")
 	}
 	if r.has("postgresql") || r.has("promote") {
-		before = append(before, "see that one node is the primary of each replicated service, and that all others have caught up")
+		before = append(before, "check that each replicated service has exactly one primary and that "+
+			"all replicas have caught up")
 	}
 	return before, after
 }

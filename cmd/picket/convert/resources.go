@@ -43,7 +43,7 @@ func (l *Log) Address(file string, line int, a netip.Addr, bits int, iface, by s
 	}
 	r.Keys = append(r.Keys, Pair{Key: "ip", Value: text})
 	if iface == "" {
-		missing = append(missing, "the NIC (--interface)")
+		missing = append(missing, "the network interface (--interface)")
 	} else {
 		r.Keys = append(r.Keys, Pair{Key: "interface", Value: iface})
 	}
@@ -51,7 +51,8 @@ func (l *Log) Address(file string, line int, a netip.Addr, bits int, iface, by s
 		add := "add " + strings.Join(missing, " and ")
 		r.Keys[0].Note = add
 		l.Todo(file, line, add,
-			"%s does not say all of where it lives: %s took it from the routing table ('ip route get %s' on the machine that has it)",
+			"the network of %s is not fully specified, because %s looked it up in the routing table (run 'ip route get "+
+				"%s' on the active node to see it)",
 			a, by, a)
 	}
 	return r
@@ -134,31 +135,31 @@ func (l *Log) Mount(file string, line int, as Mount) (r Resource, m Mount, ok bo
 	case strings.HasPrefix(m.Device, "-U"):
 		m.Device = "UUID=" + strings.TrimSpace(strings.TrimPrefix(m.Device, "-U"))
 	case countedDisk.MatchString(path.Clean(m.Device)):
-		l.Todo(file, line, "give its name below /dev/disk/by-id, which is the same disk on every node",
-			"%s may be another disk after a reboot, or on the other node", Show(m.Device))
+		l.Todo(file, line, "use its name in /dev/disk/by-id, which identifies the same disk on every node",
+			"%s can refer to a different disk after a reboot or on another node", Show(m.Device))
 	}
 	if strings.HasPrefix(m.Device, "/") {
 		m.Device = path.Clean(m.Device)
 	}
 	r.Keys = []Pair{{Key: "filesystem", Value: m.Dir}, {Key: "device", Value: m.Device}}
 	if m.Type == "" {
-		add := "add what is on it, such as 'type: ext4' (blkid " + Show(m.Device) + ")"
+		add := "add the file system type, such as 'type: ext4' (see 'blkid " + Show(m.Device) + "')"
 		r.Keys[0].Note = add
-		l.Todo(file, line, add, "%s has no type: picket does not guess it", Show(m.Dir))
+		l.Todo(file, line, add, "%s has no file system type, and picket does not guess one", Show(m.Dir))
 	} else {
 		r.Keys = append(r.Keys, Pair{Key: "type", Value: m.Type})
 	}
 	if m.Type != "" && !slices.Contains(mountedTypes, m.Type) {
-		l.Todo(file, line, "write what is on it (blkid "+Show(m.Device)+"), such as 'type: ext4'",
-			"%s has the type %s, which is no file system that is known here", Show(m.Dir), Show(m.Type))
+		l.Todo(file, line, "set the actual type, such as 'type: ext4' (see 'blkid "+Show(m.Device)+"')",
+			"%s has the unrecognized file system type %s", Show(m.Dir), Show(m.Type))
 	}
 	if m.Options != "" && m.Options != "defaults" {
 		r.Keys = append(r.Keys, Pair{Key: "options", Value: m.Options})
 	}
 	if m.Type == unjournalled {
 		r.Keys = append(r.Keys, Pair{Key: "fsck", Value: "preen"})
-		l.Mapped(file, line, "ext3 or ext4 come back without it (tune2fs -j)",
-			"%s is checked before each mount, as %s did it: 'fsck: preen', since ext2 has no journal",
+		l.Mapped(file, line, "ext3 and ext4 do not need this check (add a journal with 'tune2fs -j')",
+			"%s gets 'fsck: preen' so that it is checked before each mount, as %s did, because ext2 has no journal",
 			Show(m.Dir), m.By)
 	}
 	r.Conf = state.ResourceConfig{

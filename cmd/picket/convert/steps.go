@@ -43,12 +43,12 @@ func (r Result) NoTakeover() string {
 	if len(none) == 1 {
 		who = none[0] + " has"
 	}
-	return "until " + who + " a fence device, a node without one that dies is not taken over"
+	return "until " + who + " a fence device, the groups of a failed node without one do not fail over automatically"
 }
 
 // fenceRemedy says how a node that dies comes to be taken over.
 func (r Result) fenceRemedy() string {
-	fix := "add 'fence:' to each in the cluster file (docs/fencing.md)"
+	fix := "add 'fence:' to each of those nodes in the cluster configuration (docs/fencing.md)"
 	var expiring []string
 	for _, g := range r.Groups {
 		proof := slices.ContainsFunc(g.Settings, func(p Pair) bool { return p.Key == "proof" })
@@ -57,7 +57,8 @@ func (r Result) fenceRemedy() string {
 		}
 	}
 	if len(expiring) > 0 {
-		fix += "; a group of nothing but addresses (" + List(expiring) + ") needs none if you add 'proof: expiry' to it"
+		fix += "; a group that contains only virtual IPs (" + List(expiring) + ") needs no fence device if you add " +
+			"'proof: expiry' to it"
 	}
 	return fix
 }
@@ -66,53 +67,58 @@ func (r Result) fenceRemedy() string {
 // the stop of the other cluster manager and the apply, and at no other time.
 func (r Result) Next() []string {
 	if r.Stop == "" {
-		return []string{"leave " + r.Manager + " as it is: there is nothing that picket could take over"}
+		return []string{"keep " + r.Manager + " as it is, because there is nothing for picket to take over"}
 	}
 	if len(r.Unserved) > 0 {
 		return []string{
-			"leave " + r.Manager + " running, and do not apply the cluster file: " +
-				"it would not look after the replicated data of " + List(r.Unserved),
-			"see at the top what can be done about that; docs/moving.md has the steps from there",
+			"keep " + r.Manager + " running and do not apply the cluster configuration, because picket would not " +
+				"manage the replicated data of " + List(r.Unserved),
+			"resolve the problems at the top of this report, and then follow the steps in docs/moving.md",
 		}
 	}
 	machines := "on every node"
 	if len(r.Nodes) == 2 {
-		machines = "on both nodes and on a third machine that votes"
+		machines = "on both nodes and on a third machine that acts as the witness"
 	}
 	steps := []string{
-		"if you like, let picket run in shadow mode first, beside the old cluster manager: " +
-			"it decides, and touches nothing (picket init --shadow, docs/moving.md)",
-		"do what is left to do above, and read the cluster file",
-		"install picket " + machines + "; " + r.Manager + " goes on meanwhile",
+		"optionally, run picket in shadow mode alongside the old cluster manager first. It then reports what it would " +
+			"do without changing anything (picket init --shadow, docs/moving.md)",
+		"complete the required actions listed above, and review the cluster configuration",
+		"install picket " + machines + ". " + r.Manager + " can keep running meanwhile",
 	}
 	for i, c := range r.commands() {
 		s := "on " + c.on + ": " + c.command
 		if i == 1 {
-			s += " (each join asks for a token, from 'picket token create' on " + Show(r.Nodes[0].Host) + ")"
+			s += " (each join prompts for a token, which 'picket token create' prints on " + Show(r.Nodes[0].Host) + ")"
 		}
 		steps = append(steps, s)
 	}
 	if slices.ContainsFunc(r.Nodes, Node.hasBMC) {
-		steps = append(steps, "write the passwords of the BMCs to "+PasswordFile("NODE")+" (mode 0600) on every machine")
+		steps = append(steps, "on every machine, write the password of each BMC to "+PasswordFile("NODE")+" (mode 0600)")
 	}
 	if s := r.NoTakeover(); s != "" {
 		steps = append(steps, s+": "+r.fenceRemedy())
 	}
-	dryRun := "picket apply --dry-run FILE, until no node lacks anything"
+	dryRun := "run 'picket apply --dry-run FILE' and fix the problems that it reports"
 	if r.has("drbd") {
-		dryRun += " but lines in /etc/drbd.d: leave those as they are while " + r.Manager + " runs"
+		dryRun += ", except those in /etc/drbd.d, which you must not change while " + r.Manager + " is running"
 	}
 	steps = append(steps, dryRun)
 	if r.Lacks() {
-		steps = append(steps, "do not go on before all that the cluster file lacks (above) has a place, or is not needed")
+		steps = append(steps, "do not continue until everything listed as missing above has been added or is known to "+
+			"be unnecessary")
 	}
 	before, after := r.handOver()
+	if len(r.Disable) > 0 {
+		after = append(after, "on every node, run 'systemctl disable --now "+strings.Join(r.Disable, " ")+
+			"', because picket now starts and stops "+List(r.Disable))
+	}
 	steps = slices.Concat(steps, before, []string{r.Stop}, after)
-	steps = append(steps, "picket apply FILE, then picket status")
+	steps = append(steps, "run 'picket apply FILE', and then check the result with 'picket status'")
 	for _, g := range r.Groups {
 		// Some agents need a new copy of the data after each move.
 		if g.Stopped == "" && len(g.With) == 0 && !g.has("clone") && !g.has("promote") && !g.has("follow") && len(g.Nodes) > 1 {
-			return append(steps, "try it: picket group move "+g.Name+" --to "+g.Nodes[1])
+			return append(steps, "test a switchover: picket group move "+g.Name+" --to "+g.Nodes[1])
 		}
 	}
 	return steps

@@ -34,12 +34,12 @@ func (l *Log) Read(file, name string, data []byte) (Text, bool) {
 		return Text{}, false
 	}
 	if n := len(found.Around); n > 0 {
-		l.Dropped(file, found.Around[0], "see that nothing of the configuration is there",
-			"what stands around the configuration is not read: %d lines, from here to line %d", n, found.Around[n-1])
+		l.Dropped(file, found.Around[0], "check that these lines are not part of the configuration",
+			"the text around the configuration was ignored (%d lines between this line and line %d)", n, found.Around[n-1])
 	}
 	if found.Gap > 0 {
-		l.Todo(file, found.Gap, "unless they are empty or comments, give the whole file",
-			"by the numbers before them, lines are missing before this one")
+		l.Todo(file, found.Gap, "import the complete file, unless the missing lines are blank or comments",
+			"the line numbers show that lines are missing before this one")
 	}
 	var lines []string
 	var numbers []int

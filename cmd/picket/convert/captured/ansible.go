@@ -43,10 +43,10 @@ func (r *reader) ansible() bool {
 		lines = lines[n:]
 	}
 	first := r.Lines[0]
-	lines, ok := r.choose(parts, "output", "leave the result of one task on one host in the file")
+	lines, ok := r.choose(parts, "output", "keep only the result of one task on one host in the file")
 	if ok && len(lines) == 0 {
-		return r.refuse(first, "run the task with -v, or show its 'stdout_lines' with the module debug",
-			"this is a log of Ansible, without the output of a command that has succeeded")
+		return r.refuse(first, "run the task with -v, or print its 'stdout_lines' with the debug module",
+			"this Ansible log does not contain the output of a successful command")
 	}
 	r.Lines = lines
 	return ok
@@ -82,7 +82,7 @@ func (r *reader) outputsOf(lines []Line) [][]Line {
 	return nil
 }
 
-const giveWhole = "give the log as Ansible has written it, whole and with its lines unbroken"
+const giveWhole = "import the complete log as Ansible wrote it, without wrapping its lines"
 
 // jsonValues are the texts and the lists of texts behind the keys of jsonKey.
 func (r *reader) jsonValues(lines []Line) map[string][][]Line {
@@ -104,7 +104,7 @@ func (r *reader) jsonValues(lines []Line) map[string][][]Line {
 		for list := false; ; {
 			t, err := d.Token()
 			if err != nil {
-				r.refuse(lineAt(m[0]), giveWhole, "the JSON that begins in this line is cut off or damaged")
+				r.refuse(lineAt(m[0]), giveWhole, "the JSON that begins on this line is truncated or invalid")
 				return nil
 			}
 			if s, ok := t.(string); ok {
@@ -192,7 +192,7 @@ func (r *reader) scalar(value []Line) []Line {
 		}
 		var s string
 		if !oneQuoted.MatchString(b.String()) || yaml.Unmarshal([]byte(b.String()), &s) != nil {
-			r.refuse(first, giveWhole, "the YAML that begins in this line is cut off or damaged")
+			r.refuse(first, giveWhole, "the YAML that begins on this line is truncated or invalid")
 		}
 		return split(first.Number, s)
 	}

@@ -30,6 +30,10 @@ type Text struct {
 // maxLayers is more than a quoted mail about a numbered listing from a terminal has.
 const maxLayers = 8
 
+// conflict matches the markers with which version control systems begin and end a merge conflict. The line of equals signs
+// between them could also underline a heading.
+var conflict = regexp.MustCompile(`^(<{7}(\s|$)|>{7} \w)`)
+
 // reader takes the layers off.
 type reader struct {
 	Text
@@ -44,6 +48,11 @@ func Read(text, name string) (Text, *plaintext.Error) {
 	r := &reader{name: name}
 	for i, s := range strings.Split(text, "\n") {
 		r.Lines = append(r.Lines, Line{i + 1, spaced(s)})
+	}
+	if i := slices.IndexFunc(r.Lines, func(l Line) bool { return conflict.MatchString(l.Text) }); i >= 0 {
+		r.refuse(r.Lines[i], "resolve the conflict and import the file again",
+			"this line is a merge conflict marker, so the file contains two versions of the configuration")
+		return Text{}, r.err
 	}
 	// The outermost first. Each reports whether it has taken something off.
 	layers := []func() bool{r.headers, r.printable, r.quotes, r.terminal, r.styles, r.fences, r.ansible, r.session, r.prefixes}
@@ -137,7 +146,7 @@ func (r *reader) choose(parts [][]Line, what, fix string) ([]Line, bool) {
 	first := words(parts[0])
 	for _, p := range parts[1:] {
 		if !slices.Equal(words(p), first) {
-			return nil, r.refuse(p[0], fix, "this is another %s than that of line %d, and only one can be meant",
+			return nil, r.refuse(p[0], fix, "this %s differs from the one on line %d, and only one can be imported",
 				what, parts[0][0].Number)
 		}
 	}

@@ -191,18 +191,20 @@ func TestLines(t *testing.T) {
 // TestRefused: what has two meanings, or may be a part only, is refused at its line, with a remedy.
 func TestRefused(t *testing.T) {
 	for text, want := range map[string]string{
-		"node a\n\x1b[?1049h\x1b[5;1Hnode b":                              "line 2: an editor or a pager",
-		"```\ndeadtime 10\n```\nor\n```\ndeadtime 20\n```":                "line 6: this is another block of code than that of line 2",
-		"```\ndeadtime 10\n```\nauto_failback on":                         "line 4: this line of a configuration stands outside",
-		"> deadtime 10\n> keepalive 1\n\ndeadtime 20":                     "line 4: this line of a configuration is quoted otherwise",
-		"$ cat a/ha.cf\nnode a\n$ cat b/ha.cf\nnode b":                    "line 4: this is another ha.cf",
-		"$ pcs config\na\n$ sudo pcs config\nb":                           "line 3: this command has printed something else",
-		"a | CHANGED | rc=0 >>\nnode a\nb | CHANGED | rc=0 >>\nnode b":    "line 4: this is another output",
-		"a | FAILED | rc=1 >>\nnode a":                                    "line 1: this is a log of Ansible, without",
-		"TASK [read] ***\nchanged: [a]":                                   "line 1: this is a log of Ansible, without",
-		"ok: [a] => {\n\"stdout_lines\": [\n\"node a\",":                  "line 2: the JSON that begins",
-		"ok: [a] =>\n  stdout: \"node a":                                  "line 2: the YAML that begins",
-		"From: a\nContent-Type: multipart/mixed; boundary=x\n\n--x\nnode": "line 1: this is a mail in several parts",
+		"node a\n\x1b[?1049h\x1b[5;1Hnode b":                                   "line 2: this line contains screen output",
+		"```\ndeadtime 10\n```\nor\n```\ndeadtime 20\n```":                     "line 6: this code block differs from the one on line 2",
+		"```\ndeadtime 10\n```\nauto_failback on":                              "line 4: this line looks like configuration",
+		"> deadtime 10\n> keepalive 1\n\ndeadtime 20":                          "line 4: this line has a different quoting level",
+		"$ cat a/ha.cf\nnode a\n$ cat b/ha.cf\nnode b":                         "line 4: this ha.cf differs",
+		"$ pcs config\na\n$ sudo pcs config\nb":                                "line 3: the same command printed different output",
+		"a | CHANGED | rc=0 >>\nnode a\nb | CHANGED | rc=0 >>\nnode b":         "line 4: this output differs",
+		"a | FAILED | rc=1 >>\nnode a":                                         "line 1: this Ansible log does not contain",
+		"node a\n<<<<<<< HEAD\ndeadtime 5\n=======\ndeadtime 9\n>>>>>>> other": "line 2: this line is a merge conflict marker",
+		"node a\n=======\ndeadtime 9\n>>>>>>> other":                           "line 4: this line is a merge conflict marker",
+		"TASK [read] ***\nchanged: [a]":                                        "line 1: this Ansible log does not contain",
+		"ok: [a] => {\n\"stdout_lines\": [\n\"node a\",":                       "line 2: the JSON that begins",
+		"ok: [a] =>\n  stdout: \"node a":                                       "line 2: the YAML that begins",
+		"From: a\nContent-Type: multipart/mixed; boundary=x\n\n--x\nnode":      "line 1: this is a multipart",
 	} {
 		if _, err := Read(text, "ha.cf"); err == nil || !strings.HasPrefix(err.Error(), want) || err.Fix == "" {
 			t.Errorf("%q: %v, not %s", text, err, want)

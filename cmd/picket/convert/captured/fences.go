@@ -3,6 +3,7 @@ package captured
 import (
 	"regexp"
 	"slices"
+	"strings"
 )
 
 // fence matches a line that begins or ends a block of code: in Markdown, in forums, in Jira and in wikis.
@@ -14,7 +15,10 @@ var glued = regexp.MustCompile("^(\\s*```+)?([^`]+)(```+\\s*)?$")
 // unglued gives such fences lines of their own.
 func unglued(lines []Line) (out []Line) {
 	for _, l := range lines {
-		m := glued.FindStringSubmatch(l.Text)
+		var m []string
+		if strings.Contains(l.Text, "```") {
+			m = glued.FindStringSubmatch(l.Text)
+		}
 		if m == nil || fence.MatchString(l.Text) {
 			out = append(out, l)
 			continue
@@ -67,14 +71,14 @@ func (r *reader) fences() bool {
 		case i%2 == 1 || len(parts) == 2: // one fence alone may be the first or the last
 			blocks = append(blocks, p)
 		case at >= 0:
-			return r.refuse(p[at], "move it into the block if it belongs to the configuration, or else take it out",
-				"this line of a configuration stands outside of the block of code")
+			return r.refuse(p[at], "move the line into the block if it is part of the configuration, or else remove it",
+				"this line looks like configuration, but it is outside the code block")
 		default:
 			r.skip(p...)
 		}
 	}
-	lines, ok := r.choose(append(blocks, session), "block of code",
-		"take out the blocks that are not meant; where all are parts of one configuration, make one block of them")
+	lines, ok := r.choose(append(blocks, session), "code block",
+		"remove the other blocks, or merge them into one if they are parts of the same configuration")
 	r.Lines = lines
 	return ok
 }

@@ -29,8 +29,8 @@ func (r *reader) headers() bool {
 	}
 	head := strings.ToLower(strings.Join(words(r.Lines[:n]), " "))
 	if packed.MatchString(head) {
-		return r.refuse(r.Lines[0], "save its text or its attachment with a mail program, and give that",
-			"this is a mail in several parts, in HTML or in base64")
+		return r.refuse(r.Lines[0], "save the text or the attachment with an email client, and import that file",
+			"this is a multipart, HTML or base64-encoded email")
 	}
 	r.Lines, r.mailed = r.Lines[n:], true
 	if strings.Contains(head, "content-transfer-encoding: quoted-printable") {
@@ -180,8 +180,9 @@ func (r *reader) quotes() bool {
 		case depths[i] < depth && inside && folded(r.Lines[i-1].Text, l.Text) && (goesOn || strings.ContainsAny(l.Text, `=\`)):
 			out[len(out)-1].Text = strings.TrimRight(out[len(out)-1].Text, " ") + " " + strings.TrimSpace(l.Text)
 		case statement.MatchString(l.Text):
-			return r.refuse(l, "leave one configuration in the file, with all of its lines quoted alike",
-				"this line of a configuration is quoted otherwise than the rest: it may be a part of it, or an answer to it")
+			return r.refuse(l, "keep one configuration in the file, with all of its lines at the same quoting level",
+				"this line has a different quoting level from the rest of the configuration, so it could be either "+
+					"part of it or a reply")
 		default:
 			r.skip(l)
 		}

@@ -102,7 +102,7 @@ func (r *reader) among(names []string, of map[string][]Line) bool {
 			r.skip(of[n]...)
 		}
 	}
-	lines, ok := r.choose(parts, "file or host", "give the lines of each in a file of its own")
+	lines, ok := r.choose(parts, "file or host", "put the lines of each one in a separate file")
 	r.Lines = lines
 	return ok
 }

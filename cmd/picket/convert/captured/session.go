@@ -47,7 +47,7 @@ func (r *reader) session() bool {
 	var ok bool
 	if len(parts) == 0 {
 		out, ok = r.outputs(all)
-	} else if out, ok = r.choose(parts, r.name, "give each in a file of its own, or take one out"); ok {
+	} else if out, ok = r.choose(parts, r.name, "put each one in a separate file, or remove one"); ok {
 		for _, c := range all {
 			if !r.names(c.Text) && !other.MatchString(c.Text) {
 				r.skip(c.output...)
@@ -113,8 +113,8 @@ func (r *reader) outputs(all []command) ([]Line, bool) {
 			rest = append(rest, c.output...)
 		case again && key != "":
 			if !slices.Equal(words(before), words(c.output)) {
-				return nil, r.refuse(c.Line, "take out the one that is not meant",
-					"this command has printed something else in line %d, and only one can be meant", before[0].Number)
+				return nil, r.refuse(c.Line, "remove the output that you do not want to import",
+					"the same command printed different output on line %d, and only one can be imported", before[0].Number)
 			}
 		default:
 			printed[key] = c.output

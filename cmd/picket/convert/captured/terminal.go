@@ -21,18 +21,19 @@ var (
 	recorded = regexp.MustCompile(`^(Script (started|done) on |(=~){5,}= PuTTY log )`)
 )
 
-const giveOutput = "write the output into a file instead (COMMAND | cat > FILE), and give that"
+const giveOutput = "redirect the output to a file (COMMAND | cat > FILE), and import that file"
 
 // terminal makes of each line what a terminal has shown of it.
 func (r *reader) terminal() bool {
-	changed, lost, session := false, r.has(reset), r.has(recorded)
+	hasReset := func(l Line) bool { return strings.Contains(l.Text, "0m") && reset.MatchString(l.Text) }
+	changed, lost, session := false, slices.ContainsFunc(r.Lines, hasReset), r.has(recorded)
 	for i, l := range r.Lines {
 		s := strings.TrimSuffix(shown.ReplaceAllString(l.Text, "\x1b$1"), "^M")
 		if strings.ContainsAny(s, "\x1b\b\a\x0e\x0f") || session && strings.Contains(s, "\r") {
 			var ok bool
 			if s, ok = render(s); !ok {
 				return r.refuse(l, giveOutput,
-					"an editor or a pager has drawn on the terminal here, and may have shown a part of the text only")
+					"this line contains screen output from an editor or a pager, which may have shown only part of the text")
 			}
 		} else if lost {
 			s = bare.ReplaceAllStringFunc(s, func(m string) string {

@@ -13,7 +13,7 @@ import (
 )
 
 // words are resources as haresources has them; a %d is one of three numbers, so that lines often share something.
-var words = []string{
+var typicalWords = []string{
 	"10.1.0.1%d/24/eth0", "IPaddr::10.1.0.1%d/255.255.255.0/eth0:0", "IPaddr2::10.1.0.1%d/24/eth1/10.1.0.255",
 	"httpd", "mysqld", "postfix%d", "drbddisk::r%d", "drbddisk", "LVM::vg%d", "ldirectord::l%d.cf", "killnfsd",
 	"MailTo::root@example.org", "Delay::%d::0", "portblock::tcp::204%d::block",
@@ -38,7 +38,7 @@ func TestAnyLines(t *testing.T) {
 		for range 1 + rnd.IntN(6) {
 			res.WriteString([]string{"ha1", "HA1", "ha2", "ha2.example.org"}[rnd.IntN(4)])
 			for range 1 + rnd.IntN(6) {
-				w := words[rnd.IntN(len(words))]
+				w := typicalWords[rnd.IntN(len(typicalWords))]
 				if strings.Contains(w, "%") {
 					w = fmt.Sprintf(w, rnd.IntN(3))
 				}

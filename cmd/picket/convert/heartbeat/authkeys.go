@@ -16,11 +16,12 @@ const shortKey = 16
 func (im *importer) readKeys() {
 	if im.files.Authkeys == nil {
 		im.Unsafe("authkeys", 0, "",
-			"there is none here: without it Heartbeat does not start, so the directory is not complete")
+			"the file is missing, so this directory is incomplete: Heartbeat does not start without it")
 		return
 	}
 	if im.files.OpenKeys {
-		im.Unsafe("authkeys", 0, "", "others than its owner can read it: who has the key is a node of the cluster")
+		im.Unsafe("authkeys", 0, "", "the file is readable by users other than its owner, and anyone who has the key "+
+			"can impersonate a node")
 	}
 	type key struct {
 		line   int
@@ -32,7 +33,7 @@ func (im *importer) readKeys() {
 	file, ok := apart.Read("authkeys", "authkeys", im.files.Authkeys)
 	if !ok {
 		bad := apart.Errors()[0]
-		im.Unsafe("authkeys", bad.Line, "", "%s: Heartbeat does not start with it", bad.Text)
+		im.Unsafe("authkeys", bad.Line, "", "%s, so Heartbeat does not start with this file", bad.Text)
 		return
 	}
 	for i, raw := range file.Lines {
@@ -47,7 +48,8 @@ func (im *importer) readKeys() {
 		n, err := strconv.Atoi(words[0])
 		if err != nil || n < 1 || n > 15 || len(words) < 2 {
 			im.Dropped("authkeys", apart.Number("authkeys", i+1), "",
-				"this line is neither 'auth NUMBER' nor 'NUMBER METHOD KEY', with numbers from 1 to 15")
+				"this line was ignored, because it is neither 'auth NUMBER' nor 'NUMBER METHOD KEY' "+
+					"with a number from 1 to 15")
 			continue
 		}
 		k := key{line: apart.Number("authkeys", i+1), method: strings.ToLower(words[1])}
@@ -58,22 +60,25 @@ func (im *importer) readKeys() {
 	}
 	k, ok := found[used]
 	if !ok {
-		im.Unsafe("authkeys", 0, "", "no line has the number that 'auth' names: Heartbeat does not start with it")
+		im.Unsafe("authkeys", 0, "", "the key number in the 'auth' line is not defined, so Heartbeat does not start "+
+			"with this file")
 		return
 	}
 	switch {
 	case k.method == "crc":
 		im.Unsafe("authkeys", k.line, "",
-			"method crc is a checksum and no key: everybody on the network could speak as a node, order a takeover, and take the service")
+			"the crc method provides no authentication, so any host on the network could impersonate a node and take "+
+				"over the service")
 	case k.method == "md5":
-		im.Unsafe("authkeys", k.line, "", "method md5 is not to be trusted any more")
+		im.Unsafe("authkeys", k.line, "", "the md5 method is no longer considered secure")
 	case k.method != "sha1":
-		im.Dropped("authkeys", k.line, "", "the method is none of sha1, md5 and crc")
+		im.Dropped("authkeys", k.line, "", "the authentication method is not sha1, md5 or crc")
 	}
 	if k.method != "crc" && k.length < shortKey {
 		im.Unsafe("authkeys", k.line, "",
-			"the key has fewer than %d characters: it can be guessed from one packet", shortKey)
+			"the key is shorter than %d characters, so it can be guessed from one captured packet", shortKey)
 	}
 	im.Dropped("authkeys", k.line, "",
-		"its keys are not taken over: picket init makes its own, join tokens spread them, and picket key rotate replaces them")
+		"the keys are not imported: 'picket init' generates new keys, nodes receive them when they join, and 'picket "+
+			"key rotate' replaces them")
 }

@@ -1,10 +1,12 @@
 package heartbeat
 
 import (
+	"slices"
 	"strconv"
 	"strings"
 
 	"github.com/picket-ha/picket/cmd/picket/convert"
+	"github.com/picket-ha/picket/cmd/picket/convert/internal/words"
 )
 
 // fence is a BMC that a stonith_host line names.
@@ -15,38 +17,45 @@ type fence struct {
 }
 
 // stonith reads the directives stonith and stonith_host.
-func (im *importer) stonith(line int, key string, args []string) {
-	kind, params := args[0], args[1:]
+func (im *importer) stonith(line int, key string, args *words.List) {
+	first := 1 // the index of the first parameter, which follows the type
 	if key == "stonith_host" {
-		if len(args) < 2 {
+		if first = 2; args.Len() < 2 {
 			im.Fail("ha.cf", line, "write 'stonith_host * external/ipmi node1 10.20.30.101 ...'",
-				"stonith_host needs a host and a type")
+				"stonith_host requires a host and a type")
 			return
 		}
-		kind, params = args[1], args[2:]
+		if from := args.Take(0); from != "*" {
+			im.Dropped("ha.cf", line, "", "stonith_host %s: every picket node must be able to use every fence device", show(from))
+		}
+	}
+	kind := args.Take(first - 1)
+	isIPMI := kind == "external/ipmi" || kind == "ipmilan"
+	if !isIPMI || key == "stonith" {
+		args.TakeFrom(first) // the findings below cover the whole device
 	}
 	if why := convert.SelfService[kind]; why != "" {
-		im.Unsafe("ha.cf", line, "give the node a BMC with 'ipmitool: ...', a watchdog, or both",
-			"the stonith type %s %s", kind, why)
+		im.Unsafe("ha.cf", line, "configure a BMC ('ipmitool: ...'), a watchdog, or both for the node",
+			"the STONITH type %s %s", kind, why)
 		return
 	}
 	if kind == "meatware" {
 		im.Mapped("ha.cf", line, "",
-			"meatware (a person confirms) needs no device: picket fence confirm NODE, when nothing else can prove it")
+			"meatware (manual confirmation) needs no fence device in picket: run 'picket fence confirm NODE' when no "+
+				"device can confirm that a node is down")
 		return
 	}
 	im.cf.stonith++
-	isIPMI := kind == "external/ipmi" || kind == "ipmilan"
 	switch {
 	case key == "stonith" && isIPMI:
 		im.Lost("ha.cf", line,
-			"write its lines as 'fence: [{ipmitool: -I lanplus -H ... -U ... -f /etc/picket/NODE.bmc}]' of the nodes",
-			"stonith %s: its parameters are in the file that it names, which is not read", kind)
+			"add each device to its node as 'fence: [{ipmitool: -I lanplus -H ... -U ... -f /etc/picket/NODE.bmc}]'",
+			"stonith %s was not imported, because the importer does not read that parameter file", kind+" "+show(args.Peek(first)))
 	case !isIPMI:
 		im.Lost("ha.cf", line, convert.Replacement(kind),
-			"%s %s: picket does not run Heartbeat's own plugins", key, show(kind))
+			"%s %s was not imported, because picket does not run Heartbeat's STONITH plugins", key, show(kind))
 	default:
-		im.bmc(line, kind, params)
+		im.bmc(line, kind, args)
 	}
 }
 
@@ -54,31 +63,51 @@ func (im *importer) stonith(line int, key string, args []string) {
 //
 //	external/ipmi  node, address, login, password, interface
 //	ipmilan        node, address, port, auth, privilege, login, password, method
-func (im *importer) bmc(line int, kind string, p []string) {
+func (im *importer) bmc(line int, kind string, args *words.List) {
+	const first = 2 // after the host and the type
+	take := func(i int) string { return args.Take(first + i) }
+	// differs reports a parameter that has another value in picket. The value is shown only if it is a known one, because
+	// a misplaced password could be in its position.
+	differs := func(i int, name, same, known, why string) {
+		switch v := strings.ToLower(take(i)); {
+		case v == "" || slices.Contains(strings.Fields(same), v):
+		case slices.Contains(strings.Fields(known), v):
+			im.Dropped("ha.cf", line, "", "the %s %s of the BMC of %s: %s", name, v, show(take(0)), why)
+		default:
+			im.Dropped("ha.cf", line, checkResult, "the BMC of %s has an unrecognized %s", show(take(0)), name)
+		}
+	}
+	const lanplus = "picket always uses IPMI 2.0 (lanplus)"
 	f := fence{line: line}
 	need := map[string]int{"external/ipmi": 4, "ipmilan": 7}[kind]
-	if len(p) < need {
-		im.Fail("ha.cf", line, "", "%s has %d parameters after its type: %d are needed", kind, len(p), need)
+	if n := args.Len() - first; n < need {
+		im.Fail("ha.cf", line, "", "%s has %d parameters, but requires %d", kind, n, need)
 		return
 	}
-	f.node, f.Host, f.User = p[0], p[1], p[2]
-	if kind == "ipmilan" {
-		port, err := strconv.ParseUint(p[2], 10, 16)
+	f.node, f.Host, f.User = take(0), take(1), take(2)
+	take(need - 1) // the password, which judge reports
+	if kind == "external/ipmi" {
+		differs(4, "interface", "lanplus", "lan open", lanplus)
+	} else {
+		port, err := strconv.ParseUint(take(2), 10, 16)
 		if err != nil || port == 0 {
-			im.Fail("ha.cf", line, "the order is: node, address, port, auth, privilege, login, password",
-				"the port of ipmilan is no number from 1 to 65535")
+			im.Fail("ha.cf", line, "the parameters are, in order: node, address, port, auth, privilege, login, password",
+				"the ipmilan port is not a number from 1 to 65535")
 			return
 		}
-		f.Port, f.User = int(port), p[5]
-		if strings.HasPrefix(strings.ToLower(p[4]), "admin") {
+		f.Port, f.User = int(port), take(5)
+		if strings.HasPrefix(strings.ToLower(take(4)), "admin") {
 			f.Privilege = "ADMINISTRATOR"
 		}
+		differs(3, "authentication type", "", "none straight md2 md5", lanplus)
+		differs(4, "privilege level", "admin administrator operator", "user callback", "picket logs in as OPERATOR")
+		differs(7, "reset method", "", "reset power_cycle", "picket powers the node off, verifies that, and powers it on again")
 	}
 	im.cf.passwordLine = line
 	if !f.Valid() {
 		im.Lost("ha.cf", line,
-			"write the fence device by hand: 'ipmitool: -I lanplus -H ... -U ... -f /etc/picket/NODE.bmc'",
-			"address or login of this BMC hold characters that are not taken over")
+			"add the fence device manually: 'ipmitool: -I lanplus -H ... -U ... -f /etc/picket/NODE.bmc'",
+			"this BMC was not imported, because its address or user name contains unsupported characters")
 		return
 	}
 	im.cf.bmcs = append(im.cf.bmcs, f)
@@ -89,8 +118,8 @@ func (im *importer) giveBMCs() {
 	for _, f := range im.cf.bmcs {
 		n := im.node(f.node)
 		if n == nil {
-			im.Todo("ha.cf", f.line, "mend the name",
-				"the BMC at %s is that of %s, which no 'node' line names", show(f.Host), show(f.node))
+			im.Todo("ha.cf", f.line, "correct the node name",
+				"the BMC at %s belongs to %s, which does not appear in any 'node' line", show(f.Host), show(f.node))
 			continue
 		}
 		n.fence = append(n.fence, f)

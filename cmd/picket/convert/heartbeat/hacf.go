@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/picket-ha/picket/cmd/picket/convert"
+	"github.com/picket-ha/picket/cmd/picket/convert/internal/words"
 )
 
 // medium is a link that Heartbeat sends its packets over.
@@ -36,6 +37,8 @@ type haCF struct {
 	stonith      int // how many lines name a device, whatever it is
 	passwordLine int // a stonith_host with a password
 	bmcs         []fence
+
+	single map[string]setting // the last occurrence of each directive in lastWins
 }
 
 // taken are the directives that become something, or whose value decides. All others are in dropped.
@@ -46,23 +49,32 @@ var taken = []string{
 }
 
 // dropped are the directives that have no counterpart, and why.
-var dropped = convert.Reasons("picket uses no serial lines", "baud", "picket's packets are not forwarded", "hopfudge",
-	"picket has a port of its own, UDP and TCP 6940 on every node: open that in the firewalls", "udpport",
-	"the timing profile gives the interval", "keepalive", "the timing profile says when a link is late", "warntime",
-	"connectivity has a timeout of its own", "deadping", "picket writes to the journal (journalctl -u picket)",
+var dropped = convert.Reasons("picket does not use serial links",
+	"baud", "picket nodes do not forward each other's packets", "hopfudge",
+	"picket uses UDP and TCP port 6940 on every node; open that port in your firewalls", "udpport",
+	"the timing profile sets the heartbeat interval",
+	"keepalive", "the timing profile determines when heartbeats are considered late",
+	"warntime",
+	"'connectivity' has its own timeout", "deadping", "picket logs to the systemd journal (journalctl -u picket)",
 	"logfile debugfile logfacility use_logd conn_logd_time syslogmsgfmt",
-	"picket counts bad packets (picket metrics: picket_heartbeats_dropped_total)", "log_badpack",
-	"set log_level: debug in node.yaml where it is wanted", "debug", "the limits of picket.service decide",
-	"coredumps", "the kernel decides (core_pattern)", "coreroot", "picket chooses its priority", "rtprio",
-	"picket has no such choice", "normalpoll", "picket locks what it uses", "memreserve",
-	"TCP repeats what the log lost", "max_rexmit_delay", "picket's packets are small",
-	"compression compression_threshold traditional_compression", "picket's packets have one format, sealed", "msgfmt",
-	"the log numbers every life of a node", "hbgenmethod", "a node's identity is its certificate", "uuidfrom",
-	"it was for the programs of respawn", "env", "the watchdog guards picket, and systemd restarts it", "use_apphbd",
-	"it means something with crm only", "record_config_changes record_pengine_inputs enable_config_writes",
-	"picket's socket asks the kernel who calls: root may change, the group 'picket' may read", "apiauth",
-	"picket asks hosts, not Fibre Channel adapters: let a resource's monitor find the lost disk", "hbaping",
-	"picket brings its own transport", "openais rds")
+	"picket counts invalid packets in the metric picket_heartbeats_dropped_total (see 'picket metrics')", "log_badpack",
+	"set 'log_level: debug' in node.yaml if you need debug logging", "debug", "the resource limits of "+
+		"picket.service control core dumps",
+	"coredumps", "the kernel's core_pattern setting determines where core dumps are written",
+	"coreroot", "picket sets its own scheduling priority", "rtprio",
+	"picket has no equivalent option", "normalpoll", "picket locks the memory that it uses", "memreserve",
+	"picket replicates its Raft log over TCP, which retransmits lost data",
+	"max_rexmit_delay", "picket's packets are too small to need compression",
+	"compression compression_threshold traditional_compression", "picket has a single, encrypted packet format", "msgfmt",
+	"picket records each restart of a node in the Raft log",
+	"hbgenmethod", "picket identifies a node by its certificate", "uuidfrom",
+	"it set the environment of respawn programs, which picket does not run",
+	"env", "the watchdog supervises picket, and systemd restarts it", "use_apphbd",
+	"it applies only to clusters that use Pacemaker (crm)", "record_config_changes record_pengine_inputs enable_config_writes",
+	"picket authorizes clients by their Unix credentials: root can change the cluster, and the group "+
+		"'picket' can read its state", "apiauth",
+	"picket does not check Fibre Channel adapters; use a resource's health check to detect a lost disk", "hbaping",
+	"picket has its own network transport", "openais rds")
 
 // directive returns the name of the directive that a line begins with, in the spelling of Heartbeat, and a value that
 // is written against it. Heartbeat itself takes names in lower case with a blank behind them only.
@@ -86,17 +98,17 @@ func (im *importer) readCF() {
 		return
 	}
 	for i, raw := range file.Lines {
-		words := strings.Fields(withoutComment(raw))
-		if len(words) == 0 {
+		fields := strings.Fields(withoutComment(raw))
+		if len(fields) == 0 {
 			continue
 		}
-		if c := foreignRune(words[0]); c != "" {
-			im.Fail("ha.cf", i+1, "remove it, or begin a comment with '#'",
-				"the line begins with a word that holds the character %s", c)
+		if c := foreignRune(fields[0]); c != "" {
+			im.Fail("ha.cf", i+1, "remove the character, or start the line with '#' if it is a comment",
+				"the first word of the line contains the invalid character %s", c)
 			continue
 		}
-		key, value := directive(words[0])
-		args := words[1:]
+		key, value := directive(fields[0])
+		args := fields[1:]
 		if len(args) > 0 && (args[0] == "=" || args[0] == ":") {
 			args = args[1:]
 		}
@@ -124,65 +136,83 @@ func (im *importer) directive(line int, key string, args []string) {
 		im.Fail("ha.cf", line, "", "%s has no value", show(key))
 		return
 	}
+	if key == "respawn" || key == "failfast" || key == "stonith" || key == "stonith_host" {
+		list = args
+	}
+	values := words.New(list)
+	im.interpret(line, key, values)
+	im.reportUnused(line, key, values)
+	if slices.Contains(lastWins, key) {
+		im.overrideEarlier(line, key, list)
+	}
+}
+
+// interpret translates or reports a directive. It takes the values that it has dealt with.
+func (im *importer) interpret(line int, key string, values *words.List) {
 	switch key {
 	case "node":
-		for _, h := range list {
+		for _, h := range values.TakeFrom(0) {
 			im.addNode(line, h)
 		}
 	case "bcast", "udp", "mcast", "mcast6", "ucast", "serial":
-		im.medium(line, key, list)
+		im.medium(line, key, values)
 	case "keepalive", "deadtime", "warntime", "initdead", "deadping":
-		im.time(line, key, list)
+		im.time(line, key, values)
 	case "auto_failback", "nice_failback":
-		im.failback(line, key, list)
+		im.failback(line, key, values)
 	case "ping", "ping6":
-		for _, h := range list {
+		for _, h := range values.TakeFrom(0) {
 			im.ping(line, "", h)
 		}
 	case "ping_group":
-		im.ping(line, list[0], list[1:]...)
+		if values.Len() > 1 {
+			im.ping(line, values.Take(0), values.TakeFrom(1)...)
+		}
 	case "respawn", "failfast":
-		im.respawn(line, key, args)
+		im.respawn(line, key, values)
 	case "stonith", "stonith_host":
-		im.stonith(line, key, args)
+		im.stonith(line, key, values)
 	case "watchdog":
-		im.cf.watchdog, im.cf.watchdogLine = list[0], line
+		im.cf.watchdog, im.cf.watchdogLine = values.Take(0), line
 		im.Mapped("ha.cf", line,
-			"give '--watchdog "+show(list[0])+"' to picket init and join, or let them choose (auto)",
-			"watchdog %s becomes 'watchdog: {}' of every node", show(list[0]))
+			"pass '--watchdog "+show(im.cf.watchdog)+"' to 'picket init' and 'picket join', or let them detect the device",
+			"watchdog %s becomes the fence device 'watchdog: {}' on every node", show(im.cf.watchdog))
 	case "crm", "pacemaker":
-		im.pacemaker(line, key, list)
+		im.pacemaker(line, key, values.TakeFrom(0))
 	case "cluster":
-		im.cf.cluster = list[0]
-		im.Mapped("ha.cf", line, "give the same name to picket init --cluster",
-			"cluster %s becomes 'cluster: %s'", show(list[0]), im.clusterName())
+		im.cf.cluster = values.Take(0)
+		im.Mapped("ha.cf", line, "pass the same name to 'picket init --cluster'",
+			"cluster %s becomes 'cluster: %s'", show(im.cf.cluster), im.clusterName())
 	case "realtime":
-		if on, ok := boolean(list[0]); ok && !on {
-			im.Todo("ha.cf", line, "write 'realtime: off' into node.yaml on the nodes where that is still wanted",
-				"realtime was off")
-		} else {
-			im.Mapped("ha.cf", line, "", "realtime becomes 'realtime: auto' of node.yaml, the default")
+		switch on, ok := boolean(values.Peek(0)); {
+		case ok && on:
+			im.Mapped("ha.cf", line, "", "realtime %s becomes 'realtime: auto' in node.yaml, which is the default", values.Take(0))
+		case ok:
+			im.Todo("ha.cf", line, "set 'realtime: off' in node.yaml on the nodes that still need it",
+				"realtime %s disabled real-time scheduling, which picket uses by default", values.Take(0))
 		}
 	case "autojoin":
-		const token = "a node of picket joins with a token that works once"
-		if strings.EqualFold(list[0], "none") {
+		const token = "a node joins a picket cluster with a single-use token"
+		if mode := values.Take(0); strings.EqualFold(mode, "none") {
 			im.Dropped("ha.cf", line, "", "autojoin none: %s", token)
 		} else {
-			im.Todo("ha.cf", line,
-				"look into /var/lib/heartbeat/hostcache for nodes that no 'node' line names, and add them",
-				"autojoin %s: nodes may have joined by themselves; %s", show(list[0]), token)
+			im.Todo("ha.cf", line, "check /var/lib/heartbeat/hostcache for nodes that have no 'node' line, and add them",
+				"autojoin %s allowed nodes to join automatically, whereas %s", show(mode), token)
 		}
 	case "quorum_server":
 		im.cf.quorumServer = true
 		im.Todo("ha.cf", line, "join a third machine with --role witness",
-			"quorum_server: a witness does that in picket, as a voter of the log")
+			"quorum_server %s was not imported: picket uses a witness node as a tie-breaker", show(values.Take(0)))
 	default:
-		if why := dropped[key]; why != "" {
+		text := key + " " + show(strings.Join(values.TakeFrom(0), " "))
+		switch why := dropped[key]; {
+		case why == "": // its values may be secrets
+			im.Dropped("ha.cf", line, "", "%s is not a known Heartbeat 3 directive, and was ignored", show(key))
+		case key == "env": // so may these
 			im.Dropped("ha.cf", line, "", "%s: %s", key, why)
-			return
+		default:
+			im.Dropped("ha.cf", line, "", "%s: %s", text, why)
 		}
-		im.Dropped("ha.cf", line, "",
-			"%s is no directive of Heartbeat 3 that is known here: nothing was made of it", show(key))
 	}
 }
 
@@ -197,42 +227,48 @@ func (im *importer) pacemaker(line int, key string, list []string) {
 			}
 		case !ok:
 			im.Fail("ha.cf", line,
-				"write '"+key+" off' where haresources names the resources, and '"+key+" on' where Pacemaker has them",
-				"%s is %s, which Heartbeat does not take", key, show(v))
+				"write '"+key+" off' if haresources defines the resources, or '"+key+" on' if Pacemaker manages them",
+				"%s has the value %s, which Heartbeat does not accept", key, show(v))
 		default:
-			im.Dropped("ha.cf", line, "", "%s %s: resources are those of haresources", key, show(v))
+			im.Dropped("ha.cf", line, "", "%s %s: the resources are imported from haresources", key, show(v))
 		}
 	}
 }
 
 // medium notes the links. They are not in the cluster file, but in the commands that make the nodes.
-func (im *importer) medium(line int, key string, list []string) {
-	add := func(device string) {
-		if key != "serial" {
-			device, _, _ = strings.Cut(device, ":") // an alias is an address of its NIC
+func (im *importer) medium(line int, key string, values *words.List) {
+	var devices []string
+	switch key {
+	case "bcast", "udp", "serial":
+		devices = values.TakeFrom(0)
+	case "mcast", "mcast6":
+		devices = []string{values.Take(0)}
+	case "ucast":
+		if values.Len() < 2 {
+			im.Fail("ha.cf", line, "write 'ucast eth1 10.10.10.12'", "ucast requires an interface and an address")
+			return
+		}
+		nic := 0
+		if _, err := netip.ParseAddr(values.Peek(0)); err == nil {
+			nic = 1 // the values are swapped
+		}
+		devices = []string{values.Take(nic)}
+	}
+	if rest := values.Unused(); len(rest) > 0 {
+		values.TakeFrom(0)
+		im.Dropped("ha.cf", line, "", "'%s' in %s %s: picket sends heartbeats to the addresses that each node specifies with --link",
+			show(strings.Join(rest, " ")), key, show(devices[0]))
+	}
+	for _, device := range devices {
+		if nic, _, alias := strings.Cut(device, ":"); alias && key != "serial" {
+			im.Mapped("ha.cf", line, "", "%s is an alias, so picket uses the interface %s", show(device), show(nic))
+			device = nic
 		}
 		im.cf.media = append(im.cf.media, medium{kind: key, device: device, line: line})
 	}
-	switch key {
-	case "bcast", "udp", "serial":
-		for _, d := range list {
-			add(d)
-		}
-	case "mcast", "mcast6":
-		add(list[0])
-	case "ucast":
-		if len(list) < 2 {
-			im.Fail("ha.cf", line, "write 'ucast eth1 10.10.10.12'", "ucast needs a NIC and an address")
-			return
-		}
-		if _, err := netip.ParseAddr(list[0]); err == nil {
-			list[0] = list[1] // the other way round
-		}
-		add(list[0])
-	}
 	if key == "serial" {
-		im.Dropped("ha.cf", line, "give the nodes a second network instead",
-			"serial %s: the log does not go over serial lines", show(list[0]))
+		im.Dropped("ha.cf", line, "connect the nodes with a second network instead",
+			"serial %s: picket does not support serial links", show(strings.Join(devices, " ")))
 		return
 	}
 	links := ""
@@ -242,19 +278,21 @@ func (im *importer) medium(line int, key string, list []string) {
 		}
 	}
 	im.Mapped("ha.cf", line, "",
-		"%s becomes '%s' of picket init and join: heartbeats go to the address of each node on each NIC",
+		"%s becomes '%s' for 'picket init' and 'picket join': picket sends heartbeats to each node's address on each link",
 		key, links[1:])
 }
 
 // time reads one of Heartbeat's times. The unit may be a word of its own.
-func (im *importer) time(line int, key string, list []string) {
-	value := list[len(list)-1]
-	if len(list) > 1 && !strings.ContainsAny(value, "0123456789") {
-		value = list[len(list)-2] + value
+func (im *importer) time(line int, key string, values *words.List) {
+	last := values.Len() - 1
+	value := values.Take(last)
+	if !strings.ContainsAny(value, "0123456789") {
+		value = values.Take(last-1) + value
 	}
 	d, ok := convert.Duration(value)
 	if !ok {
-		im.Fail("ha.cf", line, "write seconds, such as 30, or 1500ms", "%s %s is no time", key, show(value))
+		im.Fail("ha.cf", line, "write a number of seconds, such as 30, or a value with a unit, such as 1500ms",
+			"%s %s is not a valid duration", key, show(value))
 		return
 	}
 	switch key {
@@ -274,14 +312,16 @@ func (im *importer) time(line int, key string, list []string) {
 
 // failback reads auto_failback, and its old negative nice_failback. The last word counts, but Heartbeat has to know all
 // of them.
-func (im *importer) failback(line int, key string, list []string) {
-	for _, value := range list {
+func (im *importer) failback(line int, key string, values *words.List) {
+	values.Take(values.Len() - 1)
+	for i := range values.Len() {
+		value := values.Peek(i)
 		on, ok := boolean(value)
 		switch {
 		case !ok && key == "auto_failback" && strings.EqualFold(value, "legacy"):
 			im.cf.failback = "legacy"
 		case !ok:
-			im.Fail("ha.cf", line, "write on, off or legacy, and '#' before a comment", "%s is %s", key, show(value))
+			im.Fail("ha.cf", line, "write on, off or legacy, and start any comment with '#'", "%s is %s", key, show(value))
 			return
 		case key == "auto_failback" && on:
 			im.cf.failback = "on"
@@ -295,25 +335,27 @@ func (im *importer) failback(line int, key string, list []string) {
 }
 
 // respawn reads a program that Heartbeat starts: its own, or a service that something else has to run from now on.
-func (im *importer) respawn(line int, key string, args []string) {
-	if len(args) < 2 || !strings.HasPrefix(args[1], "/") {
-		im.Fail("ha.cf", line, "write '"+key+" USER /PATH ...'", "%s needs a user and an absolute path", key)
+func (im *importer) respawn(line int, key string, values *words.List) {
+	user, program := values.Take(0), values.Take(1)
+	if !strings.HasPrefix(program, "/") {
+		im.Fail("ha.cf", line, "write '"+key+" USER /PATH ...'", "%s requires a user and an absolute path", key)
 		return
 	}
-	base := args[1][strings.LastIndexByte(args[1], '/')+1:]
+	base := program[strings.LastIndexByte(program, '/')+1:]
 	switch base {
 	case "ipfail":
 		im.cf.ipfailLine = line
 	case "dopd":
-		im.Dropped("ha.cf", line, "", "dopd marked the copy of DRBD's peer as old, over Heartbeat's links: picket's log does that")
+		im.Dropped("ha.cf", line, "", "dopd is not needed: it marked the peer's DRBD data as outdated, which picket "+
+			"records in its Raft log")
 	case "crmd": // 'crm on' stands for this line, among others
 		im.cf.crmLine = cmp.Or(im.cf.crmLine, line)
 	case "ccm", "cib", "lrmd", "stonithd", "attrd", "pengine", "hbagent", "mgmtd", "pingd", "apphbd":
-		im.Dropped("ha.cf", line, "", "%s %s is a part of Heartbeat or Pacemaker", key, base)
+		im.Dropped("ha.cf", line, "", "%s %s is not needed, because the program is part of Heartbeat or Pacemaker", key, base)
 	default:
 		im.Lost("ha.cf", line,
-			"make it a unit of systemd with Restart=always, or a resource of a group ('systemd: NAME.service')",
-			"%s %s: nothing runs it, since picket starts no programs beside its groups", key, show(args[1]))
+			"run it as a systemd unit with Restart=always, or add it to a group as a resource ('systemd: NAME.service')",
+			"%s %s %s was not imported, because picket starts programs only as resources of a group", key, show(user), show(program))
 	}
 }
 

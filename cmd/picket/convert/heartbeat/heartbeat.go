@@ -43,13 +43,14 @@ type PacemakerError struct{ Line int }
 
 // Error is a sentence with the place and the way out.
 func (e PacemakerError) Error() string {
-	return fmt.Sprintf("ha.cf:%d: this cluster is run by Pacemaker (crm), and its resources are in Pacemaker's CIB, not in haresources; %s",
+	return fmt.Sprintf("ha.cf:%d: Pacemaker (crm) manages this cluster, so its resources are in the CIB and not in "+
+		"haresources; %s",
 		e.Line, importCIB)
 }
 
 // importCIB is the way to the import from Pacemaker. A machine of Heartbeat 2's time may be too old for picket.
-const importCIB = "run 'cibadmin -Q | picket import pacemaker -' on one of its nodes, " +
-	"or give 'picket import pacemaker' a copy of /var/lib/heartbeat/crm/cib.xml"
+const importCIB = "run 'cibadmin -Q | picket import pacemaker -' on one of the nodes, or run 'picket import pacemaker' " +
+	"on a copy of /var/lib/heartbeat/crm/cib.xml"
 
 func show(s string) string { return convert.Show(s) }
 
@@ -70,25 +71,26 @@ type importer struct {
 // errors hold a key or a password of the files.
 func Import(f Files, o Options) (convert.Result, error) {
 	im := &importer{files: f, opts: o, Log: convert.Log{Files: []string{"ha.cf", "haresources", "authkeys"}}}
+	im.cf.single = map[string]setting{}
 	for _, x := range []struct {
 		name string
 		text []byte
 	}{{"ha.cf", f.HACF}, {"haresources", f.Resources}, {"authkeys", f.Authkeys}} {
 		if len(x.text) > MaxFile {
-			im.Fail(x.name, 0, "", "it is longer than %d bytes", MaxFile)
+			im.Fail(x.name, 0, "", "the file is larger than %d bytes", MaxFile)
 		}
 	}
 	if im.Failed() {
 		return convert.Result{}, im.Errors()
 	}
-	const give = "give the directory that holds it, usually /etc/ha.d"
+	const give = "specify the directory that contains it, usually /etc/ha.d"
 	if f.HACF == nil {
-		im.Fail("ha.cf", 0, give, "it is not there")
+		im.Fail("ha.cf", 0, give, "the file does not exist")
 	} else if im.readCF(); im.cf.crmLine > 0 {
 		return convert.Result{}, PacemakerError{im.cf.crmLine}
 	}
 	if f.Resources == nil {
-		im.Fail("haresources", 0, give+"; where Pacemaker has the resources, "+importCIB, "it is not there")
+		im.Fail("haresources", 0, give+"; if Pacemaker manages the resources, "+importCIB, "the file does not exist")
 		return convert.Result{}, im.Errors()
 	}
 	if im.nameNodes(); len(im.cf.nodes) == 0 {

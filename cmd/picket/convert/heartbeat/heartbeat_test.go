@@ -104,14 +104,14 @@ func TestEveryDirective(t *testing.T) {
 			continue
 		}
 		said := slices.ContainsFunc(r.Findings, func(f convert.Finding) bool {
-			return f.File == "ha.cf" && (f.Line == 2 || strings.Contains(f.Text, d)) && !strings.Contains(f.Text, "known here")
+			return f.File == "ha.cf" && (f.Line == 2 || strings.Contains(f.Text, d)) && !strings.Contains(f.Text, "not a known")
 		}) || d == "node" && strings.Contains(r.ClusterFile(), "b:")
 		if !said {
 			t.Errorf("nothing is said about %s", d)
 		}
 	}
 	r, err := Import(Files{HACF: []byte("node a\nfrobnicate 1\n"), Resources: []byte("a x\n")}, Options{})
-	says := func(f convert.Finding) bool { return strings.Contains(f.Text, "frobnicate is no directive") }
+	says := func(f convert.Finding) bool { return strings.Contains(f.Text, "frobnicate is not a known") }
 	if err != nil || !slices.ContainsFunc(r.Findings, says) {
 		t.Errorf("an unknown directive is not named: %v %v", r.Findings, err)
 	}
@@ -139,7 +139,7 @@ func TestOpen(t *testing.T) {
 		t.Errorf("%+v", c.Config)
 	}
 	_, err = Import(Files{HACF: []byte("node a\n")}, Options{})
-	if err == nil || !strings.Contains(err.Error(), "haresources: it is not there") {
+	if err == nil || !strings.Contains(err.Error(), "haresources: the file does not exist") {
 		t.Errorf("without haresources: %v", err)
 	}
 }

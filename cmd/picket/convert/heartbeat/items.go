@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"github.com/picket-ha/picket/cmd/picket/convert"
+	"github.com/picket-ha/picket/cmd/picket/convert/internal/words"
 	"github.com/picket-ha/picket/consensus/ids"
 	"github.com/picket-ha/picket/consensus/state"
 )
@@ -91,31 +92,40 @@ func (im *importer) address(line int, spec string) resource {
 	}
 	a, err := netip.ParseAddr(parts[0])
 	if err != nil || a.Zone() != "" {
-		fix := "write it as 192.168.60.200/24/eth0"
+		fix := "write it in the form 192.168.60.200/24/eth0"
 		if b, err := netip.ParseAddr(zeros.ReplaceAllString(parts[0], "$1")); err == nil {
-			fix = "write " + b.String() + ": with zeros in front some programs read another number"
+			fix = "write " + b.String() + ", because some programs read numbers with leading zeros as octal"
 		}
-		im.Fail("haresources", line, fix, "%s is no IP address", show(parts[0]))
+		im.Fail("haresources", line, fix, "%s is not a valid IP address", show(parts[0]))
 		return resource{}
 	}
 	a = a.Unmap()
 	bits, iface := 0, ""
+	args := words.New(parts[1:])
 	for i, p := range parts[1:] {
 		n, ok := convert.MaskBits(p, a)
 		_, number := strconv.Atoi(p)
 		switch {
 		case i == 0 && ok:
 			bits = n
+			args.Take(i)
 		case i == 0 && number == nil:
-			im.Fail("haresources", line, fmt.Sprintf("write 1 to %d", a.BitLen()), "%s has no prefix length %s", a, show(p))
+			im.Fail("haresources", line, fmt.Sprintf("write a number from 1 to %d",
+				a.BitLen()), "%s has the invalid prefix length %s",
+				a, show(p))
 			return resource{}
 		case p[0] >= '0' && p[0] <= '9':
 			im.Dropped("haresources", line, "",
-				"the broadcast address %s of %s: the kernel takes the last address of the subnet", show(p), a)
-		default:
-			iface, _, _ = strings.Cut(p, ":")
+				"the broadcast address %s of %s is not imported, because picket leaves the broadcast address to the kernel",
+				show(args.Take(i)), a)
+		case iface == "":
+			var alias bool
+			if iface, _, alias = strings.Cut(args.Take(i), ":"); alias {
+				im.Mapped("haresources", line, "", "%s is an alias: picket adds %s to %s itself, without a label", show(p), a, show(iface))
+			}
 		}
 	}
+	im.reportUnusedArguments(line, spec, args)
 	if bits == 0 && a.Is4() {
 		bits = im.opts.Bits
 	}
@@ -159,8 +169,8 @@ func (im *importer) agent(line int, m convert.Mount) resource {
 	if id == "" {
 		id = "root"
 	}
-	im.Todo("haresources", line, "install resource-agents on the nodes",
-		"%s is none of the mounts that picket makes itself: it becomes the agent 'ocf: heartbeat:Filesystem'",
+	im.Todo("haresources", line, "install the resource-agents package on every node",
+		"picket's built-in filesystem resource cannot mount %s, so it uses the agent 'ocf: heartbeat:Filesystem'",
 		show(m.Dir))
 	return resource{Resource: convert.Resource{
 		Keys: []convert.Pair{

@@ -15,33 +15,35 @@ func (im *importer) judge() {
 	im.judgeFailback()
 	im.judgeDRBD()
 	if im.cf.passwordLine > 0 && im.files.OpenCF {
-		im.Unsafe("ha.cf", im.cf.passwordLine, "give the BMC's user another password",
-			"it holds the passwords of BMCs, and others than its owner can read it")
+		im.Unsafe("ha.cf", im.cf.passwordLine, "change the password of the BMC user",
+			"the file contains BMC passwords and is readable by users other than its owner")
 	}
 	for _, n := range im.cf.nodes {
 		for i, f := range n.fence {
 			if i > 0 {
-				im.Todo("ha.cf", f.line, "keep one of them",
-					"%s has more than one BMC: the second is a second level, and shares the password file of the first",
+				im.Todo("ha.cf", f.line, "keep only one of them",
+					"%s has more than one BMC: the second becomes a second fencing level and uses the same password "+
+						"file as the first",
 					n.name)
 			}
 			im.Mapped("ha.cf", f.line,
-				"write its password to "+convert.PasswordFile(n.name)+
-					" (mode 0600) on every node: each may have to fence; the BMC must speak IPMI 2.0 (lanplus)",
+				"write its password to "+convert.PasswordFile(n.name)+" (mode 0600) on every node, because any "+
+					"node may have to fence; the BMC must support IPMI 2.0 (lanplus)",
 				"this BMC becomes the fence device of %s", n.name)
 		}
 	}
 	im.Unsafe("haresources", 0, "",
-		"it had to be the same on every node, by hand: where it was not, both or none served; picket's cluster file is replicated")
+		"this file had to be kept identical on all nodes manually, or a service could run on both nodes or on neither; "+
+			"picket replicates its configuration")
 	if len(im.groups) > 0 {
 		im.Unsafe("haresources", 0, "",
-			"nothing watched the resources: a service that died on a living node stayed dead; "+
-				"picket monitors every 5 s and restarts or moves")
+			"Heartbeat did not monitor resources, so a service that crashed on a healthy node stayed down; picket "+
+				"checks every 5 s and restarts or moves the group")
 	}
 	if slices.ContainsFunc(im.groups, func(g *group) bool { s, _ := g.times(); return s != "" }) {
 		im.Todo("haresources", 0,
-			"lower 'start_timeout' and 'stop_timeout' of the groups to what theirs take at worst",
-			"Heartbeat waited for a start and a stop as long as they took; picket ends them after the times of the file")
+			"reduce 'start_timeout' and 'stop_timeout' of each group to its worst-case start and stop times",
+			"Heartbeat waited indefinitely for a start or a stop, but picket aborts it after the configured timeout")
 	}
 }
 
@@ -52,9 +54,9 @@ func (im *importer) judgeFencing() {
 			return r.Conf.Filesystem != nil || r.Conf.Copies != "" || r.onDRBD() != "" || r.isScript("LVM")
 		})
 	}
-	risk := "both nodes could have the address, and answer in turn"
+	risk := "both nodes could hold the virtual IP at the same time"
 	if disk {
-		risk = "both nodes could mount the same disk, which destroys it"
+		risk = "both nodes could mount the same disk and corrupt it"
 	}
 	none := 0
 	for _, n := range im.cf.nodes {
@@ -65,25 +67,27 @@ func (im *importer) judgeFencing() {
 	switch {
 	case im.cf.stonith == 0:
 		im.Unsafe("ha.cf", 0, "",
-			"no STONITH: a node that was silent for deadtime counted as dead, whether it was or not; %s", risk)
+			"there was no STONITH device, so a node that was unreachable for deadtime was assumed to be down; %s", risk)
 	case none > 0 && none < len(im.cf.nodes):
 		im.Unsafe("ha.cf", 0, "",
-			"STONITH for some of the nodes only: of the others silence counted as death; %s", risk)
+			"only some nodes had a STONITH device, and the others were assumed to be down when they were unreachable; %s", risk)
 	}
 	im.Unfenced("ha.cf", none, len(im.cf.nodes))
 	if im.cf.watchdog == "" {
-		im.Unsafe("ha.cf", 0, "add 'fence: [{watchdog: {}}]' to nodes that have one in hardware",
-			"no watchdog: after 'kill -9' of heartbeat its resources ran on, while the other node started them, too")
+		im.Unsafe("ha.cf", 0, "add 'fence: [{watchdog: {}}]' to each node that has a hardware watchdog",
+			"there was no watchdog, so if the heartbeat daemon was killed, its resources kept running while the other "+
+				"node also started them")
 	} else {
 		dead := im.cf.dead()
 		fires := (dead + 10*time.Millisecond + time.Second - 1).Truncate(time.Second)
 		im.Unsafe("ha.cf", im.cf.watchdogLine, "",
-			"the watchdog was longer than deadtime: Heartbeat set it to deadtime rounded up (%v), "+
-				"so the other node took over after %v, before it fired; picket waits for the whole bound", fires, dead)
+			"the watchdog timeout was longer than deadtime: Heartbeat set it to deadtime rounded up (%v), so the other "+
+				"node took over after %v, before the watchdog fired; picket waits for the full timeout", fires, dead)
 	}
 	if len(im.cf.nodes) == 2 && !im.cf.quorumServer {
 		im.Unsafe("ha.cf", 0, "",
-			"two nodes and no quorum: when all links were cut, each believed itself the only one left")
+			"the cluster had two nodes and no quorum, so if all links failed, each node assumed that it was the only "+
+				"survivor (split brain)")
 	}
 	im.judgeWitness()
 }
@@ -99,16 +103,17 @@ func (im *importer) judgeWitness() {
 	if len(im.cf.media) == 0 || slices.ContainsFunc(media, func(m string) bool { return slices.Contains(service, m) }) {
 		return
 	}
-	over := "a serial line"
+	over := "a serial link"
 	if len(media) > 0 {
 		over = convert.List(media)
 	}
-	net := "the clients' network"
+	net := "the client network"
 	if len(service) > 0 {
 		net = "the network of " + service[0]
 	}
-	im.Todo("ha.cf", 0, "give both nodes a --link on "+net+", too, and the witness its own there",
-		"heartbeats went over %s only, often a cable from one node to the other: a witness has to share a network with both",
+	im.Todo("ha.cf", 0, "add a --link on "+net+" to both nodes and to the witness",
+		"Heartbeat used only %s, which is often a direct cable between the nodes, but a witness must share a network "+
+			"with both nodes",
 		over)
 }
 
@@ -129,28 +134,29 @@ func (im *importer) judgeLinks() {
 	}
 	switch {
 	case len(nics)+serial == 0:
-		im.Unsafe("ha.cf", 0, "give --link IF=ADDRESS to picket init and join",
-			"no medium (bcast, ucast, mcast, serial): Heartbeat does not start with it")
+		im.Unsafe("ha.cf", 0, "pass '--link IF=ADDRESS' to 'picket init' and 'picket join'",
+			"no communication link (bcast, ucast, mcast or serial) is configured, so Heartbeat does not start with this file")
 	case len(nics)+serial == 1:
-		im.Unsafe("ha.cf", im.cf.media[0].line, "give each node two NICs that fail apart",
-			"one link: its cable, card or switch was enough to split the cluster")
+		im.Unsafe("ha.cf", im.cf.media[0].line, "give each node two links that fail independently",
+			"there was only one heartbeat link, so a single failed cable, network card or switch could split the cluster")
 	}
 }
 
 func (im *importer) judgeTimes() {
 	t, own := im.profile()
 	dead := im.cf.dead()
-	why := "picket proves a node dead before it takes over, so it need not wait so long"
+	why := "picket confirms that a node is down before a failover, so it does not need to wait as long"
 	if dead <= t.Dead {
-		why = "'timing: fast' has 500ms, for machines and networks without pauses"
+		why = "'timing: fast' uses 500ms and suits machines and networks that never pause"
 	}
-	im.Mapped("ha.cf", 0, "", "deadtime %v becomes dead %v of 'timing: %s': %s", dead, t.Dead, t.Profile, why)
+	im.Mapped("ha.cf", 0, "", "deadtime %v becomes the failure detection time %v of 'timing: %s': %s", dead, t.Dead, t.Profile, why)
 	if own {
 		im.Mapped("ha.cf", 0, "",
 			"initdead %v becomes 'heartbeat: {initial_dead: %s}'", im.cf.initdead, convert.Time(t.InitialDead))
 	} else if im.cf.initdead > 0 {
 		im.Dropped("ha.cf", 0, "",
-			"initdead %v: the profile waits %v for nodes that were never heard", im.cf.initdead, t.InitialDead)
+			"initdead %v: the timing profile waits %v for nodes that have not been seen since startup",
+			im.cf.initdead, t.InitialDead)
 	}
 	keep := im.cf.keepalive
 	if keep == 0 {
@@ -158,16 +164,17 @@ func (im *importer) judgeTimes() {
 	}
 	if dead <= 2*keep {
 		im.Unsafe("ha.cf", 0, "",
-			"deadtime %v is not more than twice keepalive %v: one lost packet is a dead node, and Heartbeat does not start",
+			"deadtime %v is not more than twice keepalive %v, so one lost packet would mark a node as dead, and "+
+				"Heartbeat refuses to start",
 			dead, keep)
 	}
 	if w := im.cf.warntime; w >= dead {
 		im.Unsafe("ha.cf", 0, "",
-			"warntime %v is not less than deadtime %v: nothing warned before a node was called dead", w, dead)
+			"warntime %v is not less than deadtime %v, so there was no warning before a node was declared dead", w, dead)
 	}
 	if i := im.cf.initdead; i > 0 && i < dead {
 		im.Unsafe("ha.cf", 0, "",
-			"initdead %v is less than deadtime %v: a node that boots slowly was taken over at once", i, dead)
+			"initdead %v is less than deadtime %v, so a node that booted slowly lost its resources immediately", i, dead)
 	}
 }
 
@@ -175,15 +182,17 @@ func (im *importer) judgeFailback() {
 	switch im.cf.failback {
 	case "", "legacy":
 		im.Unsafe("ha.cf", im.cf.failbackLine, "",
-			"auto_failback legacy (also the default): "+
-				"a node that comes up starts its resources without asking whether the other still has them")
-		im.Mapped("ha.cf", im.cf.failbackLine, "", "auto_failback legacy becomes 'failback: true', in step")
+			"with auto_failback legacy, which is also the default, a node starts its resources at boot without "+
+				"checking whether the other node still runs them")
+		im.Mapped("ha.cf", im.cf.failbackLine, "", "auto_failback legacy becomes 'failback: true', and picket stops a "+
+			"group on one node before it starts it on the other")
 		if im.cf.ipfailLine > 0 {
-			im.Unsafe("ha.cf", im.cf.ipfailLine, "", "ipfail refuses to work with auto_failback legacy")
+			im.Unsafe("ha.cf", im.cf.ipfailLine, "", "ipfail does not work with auto_failback legacy")
 		}
 	case "on":
-		im.Mapped("ha.cf", im.cf.failbackLine, "", "auto_failback on becomes 'failback: true' of every group")
+		im.Mapped("ha.cf", im.cf.failbackLine, "", "auto_failback on becomes 'failback: true' for every group")
 	case "off":
-		im.Mapped("ha.cf", im.cf.failbackLine, "", "auto_failback off is picket's default: a group stays where it is")
+		im.Mapped("ha.cf", im.cf.failbackLine, "", "auto_failback off matches picket's default: a group "+
+			"stays on its current node")
 	}
 }

@@ -5,6 +5,7 @@ import (
 	"strings"
 
 	"github.com/picket-ha/picket/cmd/picket/convert"
+	"github.com/picket-ha/picket/cmd/picket/convert/internal/words"
 )
 
 // scriptMail is the script that sends a mail when the resources of a line start and stop.
@@ -25,7 +26,9 @@ func (im *importer) mailTo(g *group, w string) bool {
 	if script != scriptMail {
 		return false
 	}
-	g.notices = append(g.notices, notice{g.line, strings.Join(args[:min(len(args), 1)], "")})
+	list := words.New(args)
+	g.notices = append(g.notices, notice{g.line, list.Take(0)})
+	im.reportUnusedArguments(g.line, w, list)
 	return true
 }
 
@@ -37,18 +40,18 @@ func (im *importer) settleMail() {
 		names := im.groupsAbout(g)
 		for _, n := range g.notices {
 			if n.to == "" {
-				im.Dropped("haresources", n.line, "", "%s names nobody", scriptMail)
+				im.Dropped("haresources", n.line, "", "%s has no recipient", scriptMail)
 				continue
 			}
 			if len(names) == 0 {
 				im.Dropped("haresources", n.line, "",
-					"%s::%s: its node has no group to tell of", scriptMail, show(n.to))
+					"%s::%s was not imported, because its node has no group to send alerts about", scriptMail, show(n.to))
 				continue
 			}
 			for _, a := range im.recipients(n, len(order) == 0) {
 				if about[a] == nil && len(order) == convert.MaxRecipients {
-					im.Todo("haresources", n.line, "write to a list, or have your mail server do that",
-						"%s: picket tells %d recipients at most: %s is left out", scriptMail, convert.MaxRecipients, a)
+					im.Todo("haresources", n.line, "use a mailing list or an alias on your mail server",
+						"%s: picket supports at most %d recipients, so %s was not imported", scriptMail, convert.MaxRecipients, a)
 					continue
 				}
 				if about[a] == nil {
@@ -67,8 +70,8 @@ func (im *importer) settleMail() {
 		} else if len(im.alerts) < maxAlerts {
 			im.alerts = append(im.alerts, convert.Mail{To: []string{a}, Groups: groups})
 		} else {
-			im.Todo("haresources", 0, "write it to an entry of 'alerts' with more groups",
-				"%s: 'alerts' takes %d entries: %s is left out", scriptMail, maxAlerts, a)
+			im.Todo("haresources", 0, "add the address to an existing entry of 'alerts'",
+				"%s: 'alerts' accepts at most %d entries, so %s was not imported", scriptMail, maxAlerts, a)
 		}
 	}
 }
@@ -94,19 +97,20 @@ func (im *importer) recipients(n notice, first bool) []string {
 	for s := range strings.SplitSeq(n.to, ",") {
 		a := convert.MailAddress(s, true)
 		if a == "" {
-			im.Todo("haresources", n.line, "write it under 'alerts' as in admin@example.org",
-				"%s: %s is no address of mail, and is left out", scriptMail, show(s))
+			im.Todo("haresources", n.line, "add it to 'alerts' in the form admin@example.org",
+				"%s: %s is not a valid email address and was not imported", scriptMail, show(s))
 		} else {
 			out = append(out, a)
 		}
 	}
 	fix := ""
 	if first {
-		fix = "each node needs a mail server of its own, or name one under 'server'; try it: picket alerts test"
+		fix = "run a mail server on each node, or set 'server' in the alert, and then run 'picket alerts test'"
 	}
 	if len(out) > 0 {
 		im.Mapped("haresources", n.line, fix,
-			"%s becomes 'alerts' of the cluster file: what is wrong with the group, and its end, goes to %s; a move by hand is not told",
+			"%s becomes an entry in 'alerts': picket emails %s when the group has a problem and when it recovers, but "+
+				"not after a manual move",
 			scriptMail, convert.Long(convert.List(out), 200))
 	}
 	return out

@@ -18,8 +18,8 @@ type node struct {
 func (im *importer) addNode(line int, host string) {
 	host = strings.TrimSuffix(strings.ToLower(host), ".")
 	if strings.Trim(host, "abcdefghijklmnopqrstuvwxyz0123456789-_.") != "" || host == "" {
-		im.Fail("ha.cf", line, "write what 'uname -n' says there, and '#' before a comment",
-			"%s is no name of a machine", show(host))
+		im.Fail("ha.cf", line, "write the output of 'uname -n' on that node, and start any comment with '#'",
+			"%s is not a valid host name", show(host))
 		return
 	}
 	n := im.node(host)
@@ -28,7 +28,7 @@ func (im *importer) addNode(line int, host string) {
 		return
 	}
 	if n.host != host {
-		im.Mapped("ha.cf", line, "", "%s and %s are taken for one machine", show(host), show(n.host))
+		im.Mapped("ha.cf", line, "", "%s and %s are treated as the same node", show(host), show(n.host))
 	}
 }
 
@@ -56,10 +56,10 @@ func (im *importer) node(host string) *node {
 // nameNodes gives every node its name in picket.
 func (im *importer) nameNodes() {
 	if len(im.cf.nodes) == 0 && !im.Failed() {
-		im.Fail("ha.cf", 0, "add 'node' lines with the names of both nodes", "no node is named")
+		im.Fail("ha.cf", 0, "add a 'node' line for each node", "the file does not define any nodes")
 	}
 	if len(im.cf.nodes) > maxNodes {
-		im.Fail("ha.cf", 0, "", "%d nodes are named: picket takes at most %d", len(im.cf.nodes), maxNodes)
+		im.Fail("ha.cf", 0, "", "the configuration has %d nodes, but picket supports at most %d", len(im.cf.nodes), maxNodes)
 		return
 	}
 	var hosts []string

@@ -16,11 +16,22 @@ type pingNode struct {
 	line int
 }
 
+// String returns the address of a ping node, or the name of a group with its addresses.
+func (p pingNode) String() string {
+	if p.Single() {
+		return p.Name
+	}
+	return fmt.Sprintf("%s %v", p.Name, p.Addrs)
+}
+
 // ping adds a ping node, or a group of them with its name.
 func (im *importer) ping(line int, group string, hosts ...string) {
 	p := pingNode{Ping: convert.Ping{Name: convert.Name(group)}, line: line}
 	for _, h := range hosts {
-		h, _, _ = strings.Cut(h, "/")
+		if host, _, ok := strings.Cut(h, "/"); ok {
+			im.Mapped("ha.cf", line, "", "the ping node %s is read as %s", show(h), show(host))
+			h = host
+		}
 		if a, ok := im.PingAddr("ha.cf", line, "ping node", h); ok {
 			p.Addrs = append(p.Addrs, a)
 		}
@@ -44,12 +55,12 @@ func (im *importer) settlePings() {
 	case im.cf.ipfailLine == 0:
 		for _, p := range all {
 			im.Dropped("ha.cf", p.line,
-				"add 'connectivity: {ping: [...]}' to the cluster file to let picket act on it",
-				"ping node %s: no ipfail is started, so nothing followed from it", p.Name)
+				"add 'connectivity: {ping: [...]}' to the cluster configuration if picket should use it",
+				"ping node %s had no effect, because ipfail was not configured", p)
 		}
 		return
 	case len(all) == 0:
-		im.Dropped("ha.cf", im.cf.ipfailLine, "", "ipfail: there is no ping node that it could count")
+		im.Dropped("ha.cf", im.cf.ipfailLine, "", "ipfail had no effect, because there are no ping nodes")
 		return
 	}
 	// Groups first: a host that is in one of them need not be asked alone.
@@ -71,7 +82,7 @@ func (im *importer) settlePings() {
 	slices.SortStableFunc(im.cf.pings, func(a, b pingNode) int { return a.line - b.line })
 	if len(im.cf.pings) > 0 {
 		im.Mapped("ha.cf", im.cf.ipfailLine, "",
-			"ipfail becomes 'connectivity': a group moves only where another node reaches strictly more ping nodes")
+			"ipfail becomes 'connectivity': a group moves only if another node can reach more of the ping nodes")
 	}
 }
 
@@ -81,16 +92,17 @@ func (im *importer) pingOnce(p pingNode, asked map[netip.Addr]string) pingNode {
 	for _, a := range p.Addrs {
 		switch g := im.groupWith(a); {
 		case !convert.Pingable(a):
-			im.Dropped("ha.cf", p.line, "", "ping node %s is not the address of another machine on a network", a)
+			im.Dropped("ha.cf", p.line, "", "ping node %s was not imported, because it cannot be the address of another host", a)
 		case g != nil:
-			im.Unsafe("ha.cf", p.line, "ask a machine that is not of this cluster, such as the clients' gateway",
-				"ping node %s is an address of haresources, too (line %d): whoever has it always reaches it; it is left out",
+			im.Unsafe("ha.cf", p.line, "ping a host outside the cluster, such as the clients' gateway",
+				"ping node %s was not imported, because it is also a virtual IP (haresources line %d) and is always "+
+					"reachable from the node that holds it",
 				a, im.number(g.line))
 		case asked[a] != "":
-			im.Mapped("ha.cf", p.line, "", "%s is asked once, as a part of ping node %s", a, asked[a])
+			im.Mapped("ha.cf", p.line, "", "%s is pinged only once, as part of ping node %s", a, asked[a])
 		case len(im.cf.pings) >= state.MaxPingTargets || len(addrs) >= state.MaxPingAddrs:
-			im.Todo("ha.cf", p.line, "choose those that clients need most",
-				"ping node %s is left out: %d ping nodes of %d addresses each are asked at most",
+			im.Todo("ha.cf", p.line, "choose the hosts that matter most to clients",
+				"ping node %s was not imported, because picket supports at most %d ping nodes with %d addresses each",
 				a, state.MaxPingTargets, state.MaxPingAddrs)
 		default:
 			asked[a] = p.Name

@@ -57,14 +57,15 @@ func (im *importer) readResources() {
 			continue
 		}
 		if len(im.groups) >= maxGroups {
-			im.Fail("haresources", first, "", "more than %d lines name resources", maxGroups)
+			im.Fail("haresources", first, "", "the file has more than %d resource lines", maxGroups)
 			return
 		}
 		im.group(first, words)
 	}
 	if len(im.groups) == 0 && !im.Failed() {
-		im.Lost("haresources", 0, "where Pacemaker has them, "+importCIB+"; or add groups to the cluster file",
-			"it names no resource")
+		im.Lost("haresources", 0, "if Pacemaker manages the resources, "+importCIB+"; otherwise add groups to the "+
+			"cluster configuration",
+			"the file does not define any resources")
 	}
 }
 
@@ -75,7 +76,7 @@ func (im *importer) group(line int, words []string) {
 	text := fmt.Sprintf("haresources:%d: %s", im.number(line), convert.Long(strings.Join(words, " "), 200))
 	g := &group{line: line, texts: []string{text}, node: im.node(words[0])}
 	if c := foreignRune(strings.Join(words, "")); c != "" {
-		im.Fail("haresources", line, "write it in letters of ASCII", "the line holds the character %s", c)
+		im.Fail("haresources", line, "use only ASCII characters", "the line contains the invalid character %s", c)
 		return
 	}
 	switch {
@@ -83,17 +84,17 @@ func (im *importer) group(line int, words []string) {
 		im.refuse(line, words)
 		return
 	case len(words) == 1:
-		im.Fail("haresources", line, "remove the line, or write resources behind the node",
-			"%s has no resource", show(words[0]))
+		im.Fail("haresources", line, "remove the line, or list resources after the node name",
+			"%s has no resources", show(words[0]))
 		return
 	case len(words)-1 > maxItems:
-		im.Fail("haresources", line, "make two lines of it",
-			"%d resources are named: at most %d are accepted", len(words)-1, maxItems)
+		im.Fail("haresources", line, "split it into two lines",
+			"the line has %d resources, but at most %d are supported", len(words)-1, maxItems)
 		return
 	}
 	if !strings.EqualFold(g.node.host, words[0]) {
 		im.Mapped("haresources", line, "",
-			"%s is taken for %s of ha.cf: Heartbeat compared whole names", show(words[0]), show(g.node.host))
+			"%s is treated as the node %s in ha.cf, although Heartbeat required an exact match", show(words[0]), show(g.node.host))
 	}
 	im.servesNFS = slices.ContainsFunc(words[1:], func(w string) bool {
 		return slices.Contains(nfsServers, strings.TrimSuffix(w, ".service"))
@@ -117,19 +118,19 @@ func (im *importer) refuse(line int, words []string) {
 	script, args := im.parseWord(w)
 	resource := len(words) == 1 || len(args) > 0 || im.shipped(script, false)
 	if n := len(im.groups); resource && n > 0 {
-		im.Fail("haresources", line, fmt.Sprintf(`end line %d with a backslash if this one goes on with it`, im.number(line-1)),
-			"the line begins with %s, which is no node of ha.cf", show(w))
+		im.Fail("haresources", line, fmt.Sprintf(`end line %d with a backslash if this line continues it`, im.number(line-1)),
+			"the line begins with %s, which is not a node in ha.cf", show(w))
 		return
 	}
 	var nodes []string
 	for _, n := range im.cf.nodes {
 		nodes = append(nodes, show(n.host))
 	}
-	fix := "use a name of ha.cf's 'node' lines"
+	fix := "use a name from the 'node' lines of ha.cf"
 	if len(nodes) > 0 && len(nodes) <= 4 {
 		fix += ": " + convert.List(nodes)
 	}
-	im.Fail("haresources", line, fix, "%s is no node of ha.cf", show(w))
+	im.Fail("haresources", line, fix, "%s is not a node in ha.cf", show(w))
 }
 
 // nameGroups names each group after its last script, else after its last file system, else by its number.
@@ -151,6 +152,6 @@ func (im *importer) nameGroups() {
 			best = fmt.Sprintf("group%d", i+1)
 		}
 		g.name = convert.Unique(best, used)
-		im.Mapped("haresources", g.line, "", "the line of %s becomes group %s", show(g.node.host), g.name)
+		im.Mapped("haresources", g.line, "", "this line for %s becomes group %s", show(g.node.host), g.name)
 	}
 }

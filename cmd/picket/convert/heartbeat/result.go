@@ -13,15 +13,15 @@ import (
 func (im *importer) result() convert.Result {
 	r := convert.Result{
 		Manager: "Heartbeat",
-		Source:  "ha.cf and haresources of a Heartbeat cluster",
+		Source:  "Heartbeat's ha.cf and haresources",
 		Cluster: im.clusterName(),
 		Links:   im.links(),
 		Fencing: true,
-		Stop: "on every node, first on the one that serves nothing: " +
-			"systemctl disable --now heartbeat; the service is down until the next step",
+		Stop: "on every node, starting with the passive one, run 'systemctl disable --now heartbeat'. The services are " +
+			"down until you apply the cluster configuration",
 	}
 	if im.usesScripts() {
-		r.Stop += ". Leave the package installed: scripts of " + strings.TrimSuffix(resourceDir, "/") + " are used"
+		r.Stop += ". Keep the package installed, because picket uses scripts in " + strings.TrimSuffix(resourceDir, "/")
 	}
 	t, own := im.profile()
 	r.Timing = t.Profile
@@ -47,8 +47,8 @@ func (im *importer) result() convert.Result {
 		if start, stop := g.times(); start != "" {
 			if !explained {
 				group.Settings = []convert.Pair{
-					{Note: "Heartbeat waited for a start and a stop as long as they took. One that hangs holds the"},
-					{Note: "service up for so long: lower these times, of all groups, to what yours take at worst."},
+					{Note: "Heartbeat had no start or stop timeout. An operation that hangs blocks the service until its"},
+					{Note: "timeout expires, so reduce these values in all groups to your worst-case times."},
 				}
 				explained = true
 			}

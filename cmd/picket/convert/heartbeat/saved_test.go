@@ -55,11 +55,11 @@ func TestNoText(t *testing.T) {
 	}{
 		{Files{HACF: []byte("PK\x03\x04..."), Resources: []byte("a x\n")}, "ha.cf: the file is no text but a document"},
 		{Files{HACF: good, Resources: []byte("a x\x00\n")}, "haresources:1: a zero byte"},
-		{Files{HACF: []byte("\x01node a b"), Resources: []byte("a x\n")}, "ha.cf:1: the line begins with a word"},
+		{Files{HACF: []byte("\x01node a b"), Resources: []byte("a x\n")}, "ha.cf:1: the first word of the line"},
 		{Files{HACF: good, Resources: []byte("\xff\xfea\x00 \x00x")}, "haresources: the file is UTF-16 in one part"},
 	} {
 		_, err := Import(x.f, Options{})
-		if err == nil || !strings.Contains(err.Error(), x.want) || strings.Contains(err.Error(), "is no node") {
+		if err == nil || !strings.Contains(err.Error(), x.want) || strings.Contains(err.Error(), "is not a node") {
 			t.Errorf("%v, not %q alone", err, x.want)
 		}
 	}
@@ -104,8 +104,8 @@ func TestInspect(t *testing.T) {
 	}
 	said := converttest.Findings(r)
 	for _, want := range []string{
-		"killnfsd does the same whatever it is asked", "gateway does the same whatever it is asked",
-		"db prints nothing at 'status'",
+		"killnfsd was not imported, because it ignores its action", "gateway was not imported, because it ignores its action",
+		"db has no working 'status'",
 	} {
 		if !strings.Contains(said, want) {
 			t.Errorf("the findings do not say %q:\n%s", want, said)
@@ -124,10 +124,10 @@ func TestNext(t *testing.T) {
 	}
 	all := strings.Join(r.Next(), "\n")
 	for _, want := range []string{
-		"picket init --shadow", "read the cluster file", "install picket",
+		"picket init --shadow", "review the cluster configuration", "install picket",
 		"on ha1: picket init --cluster picket --name ha1 --link eth1=ADDRESS --link eth0=", "on ha2: picket join",
-		"--role witness", "passwords of the BMCs", "picket apply --dry-run", "UpToDate", "disable --now heartbeat",
-		"Leave the package installed", "picket drbd fence-peer", "fencing resource-and-stonith", "disable drbd (without --now)",
+		"--role witness", "password of each BMC", "picket apply --dry-run", "UpToDate", "disable --now heartbeat",
+		"Keep the package installed", "picket drbd fence-peer", "fencing resource-and-stonith", "disable drbd' (without --now)",
 		"picket apply FILE", "--to ha2",
 	} {
 		i := strings.Index(all, want)

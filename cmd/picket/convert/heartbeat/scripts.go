@@ -24,9 +24,10 @@ const (
 
 // advice is what to use in picket instead of a script of Heartbeat's.
 var advice = map[string]string{
-	"LVM":       "with shared disks use the agent 'ocf: heartbeat:LVM-activate', which sees to it that one machine activates the volume group",
-	"IPsrcaddr": "of IPv6 addresses 'source: true' does that",
-	"OCF":       "name the agent itself: 'ocf: heartbeat:NAME' with its params",
+	"LVM": "for shared disks, use the agent 'ocf: heartbeat:LVM-activate', which ensures that only one node " +
+		"activates the volume group",
+	"IPsrcaddr": "for an IPv6 address, set 'source: true' instead",
+	"OCF":       "alternatively, use the agent directly as 'ocf: heartbeat:NAME' with its 'params'",
 }
 
 // shipped reports whether a script is in resource.d. Only those take arguments.
@@ -40,8 +41,8 @@ func (im *importer) shipped(script string, args bool) bool {
 // script makes a resource of a script of resource.d, or of an init script.
 func (im *importer) script(line int, script string, args []string) resource {
 	if script == "" || strings.ContainsRune(script, '/') || strings.HasPrefix(script, ".") {
-		im.Fail("haresources", line, "name a script of "+resourceDir+" or "+initDir,
-			"%s is no name of a script", show(script))
+		im.Fail("haresources", line, "use the name of a script in "+resourceDir+" or "+initDir,
+			"%s is not a valid script name", show(script))
 		return resource{}
 	}
 	if script == "drbddisk" && len(args) <= 1 {
@@ -49,8 +50,8 @@ func (im *importer) script(line int, script string, args []string) resource {
 	}
 	shipped := im.shipped(script, len(args) > 0)
 	if unit := strings.HasSuffix(script, ".service"); unit && !shipped && len(args) == 0 {
-		im.Mapped("haresources", line, "disable it at boot",
-			"%s is a unit of systemd, which Heartbeat did not find: it becomes 'systemd: %s'",
+		im.Mapped("haresources", line, "disable the unit so that it does not start at boot",
+			"%s is a systemd unit, which Heartbeat could not run, and becomes 'systemd: %s'",
 			show(script), show(script))
 		return resource{Resource: convert.Unit(script)}
 	}
@@ -61,8 +62,8 @@ func (im *importer) script(line int, script string, args []string) resource {
 	}
 	if !shipped && len(args) == 0 {
 		im.Todo("haresources", line,
-			"where the machine has a unit for it, write 'systemd: "+show(script)+".service' instead, and disable it at boot",
-			"%s becomes 'script: %s%s': its 'status' must tell the truth by its exit code (LSB: 0 runs, 3 does not)",
+			"if the service has a systemd unit, use 'systemd: "+show(script)+".service' instead, and disable it at boot",
+			"%s becomes 'script: %s%s', and its 'status' action must return LSB exit codes (0 if running, 3 if stopped)",
 			show(script), initDir, show(script))
 		return resource{Resource: convert.Script(initDir+script, state.StyleLSB, nil)}
 	}
@@ -70,12 +71,12 @@ func (im *importer) script(line int, script string, args []string) resource {
 	if !shipped && im.files.Scripts != nil {
 		path = initDir + script
 	}
-	fix := "take it and what it needs (shellfuncs) to the nodes"
+	fix := "make sure that the script and its dependencies (shellfuncs) are on every node"
 	if a := advice[script]; a != "" {
 		fix += "; " + a
 	}
 	im.Todo("haresources", line, fix,
-		"%s becomes 'script: %s', called as Heartbeat called it", show(script), show(path))
+		"%s becomes 'script: %s', which picket calls with the same arguments as Heartbeat did", show(script), show(path))
 	return resource{Resource: convert.Script(path, state.StyleHeartbeat, args)}
 }
 
@@ -99,27 +100,28 @@ func (im *importer) leftOut(line int, script string) (resource, bool) {
 	}
 	switch h {
 	case ignoresAction:
-		fix := "give it the actions start, stop and status, of which the last only looks and prints 'running' or 'stopped'; " +
-			"then add it as 'script: " + resourceDir + show(script) + "'"
+		fix := "implement start, stop and a read-only status action that prints 'running' or 'stopped', and then add " +
+			"it as 'script: " + resourceDir + show(script) + "'"
 		if script == killScript {
-			fix = "the group needs the NFS server itself, behind its file system " +
-				"('systemd: nfs-server.service'), and nothing else: picket ends what a stop leaves"
+			fix = "add the NFS server ('systemd: nfs-server.service') to the group after its file system; picket kills " +
+				"any processes that remain after a stop"
 		}
 		note := im.Lost
 		if script == killScript && im.servesNFS {
-			note, fix = im.Todo, "nothing takes its place: picket stops the NFS server of the group, and ends what a stop leaves"
+			note, fix = im.Todo, "no replacement is needed, because picket stops the group's NFS server and kills any "+
+				"processes that remain"
 		}
 		note("haresources", line, fix,
-			"%s does the same whatever it is asked, and picket asks for its status every few seconds: "+
-				"it must not be taken over as it is, and is left out", show(script))
-		why := show(script) + " is left out: it does the same whatever it is asked"
+			"%s was not imported, because it ignores its action argument and would do its work each time picket checks "+
+				"its status, every few seconds", show(script))
+		why := show(script) + " was not imported, because it ignores its action argument"
 		return resource{Resource: convert.Omitted(why)}, true
 	case withoutStatus:
 		im.Todo("haresources", line,
-			"add the action 'status' to it, which prints 'running' or 'stopped'; "+
-				"or say what it does as resources of the group (filesystem, systemd), which picket then watches",
-			"%s prints nothing at 'status': picket judges it by the processes that its start leaves; "+
-				"where it leaves none, the start may count as failed, and what it has mounted or set is not watched", show(script))
+			"add a 'status' action that prints 'running' or 'stopped', or replace the script with filesystem and "+
+				"systemd resources, which picket can monitor",
+			"%s has no working 'status' action, so picket can only monitor the processes that it starts; if it starts "+
+				"none, the start may be treated as failed, and its mounts and settings are not monitored", show(script))
 	}
 	return resource{}, false
 }

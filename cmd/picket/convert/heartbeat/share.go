@@ -19,11 +19,13 @@ func (im *importer) settle() {
 		im.dropShared(g)
 		if inside := im.nesting(g); inside != nil {
 			im.Mapped("haresources", g.line, "",
-				"the line has a mount point inside one of line %d: both lines become one group", im.number(inside.line))
+				"a mount point on this line is nested with one on line %d, so both lines become one group", im.number(inside.line))
 			for _, o := range im.groups {
 				if start, _ := o.times(); o.line > inside.line && o.node == g.node && start != "" {
-					im.Lost("haresources", g.line, "where it needs that, move the resources of both into one group, in their order",
-						"the line started behind line %d: now it starts before it, with line %d", im.number(o.line), im.number(inside.line))
+					im.Lost("haresources", g.line, "if the order matters, put the resources of these lines into one "+
+						"group in their original order",
+						"this line started after line %d, but now starts before it, together with line %d",
+						im.number(o.line), im.number(inside.line))
 				}
 			}
 			inside.texts = append(inside.texts, g.texts...)
@@ -38,7 +40,7 @@ func (im *importer) settle() {
 			if len(g.notices) > 0 {
 				im.mailOnly = append(im.mailOnly, g)
 			} else {
-				im.Todo("haresources", g.line, "", "nothing is left of the line: it becomes no group")
+				im.Todo("haresources", g.line, "", "none of the resources on this line remain, so it does not become a group")
 			}
 			continue
 		}
@@ -58,7 +60,8 @@ func (im *importer) dropShared(g *group) {
 			continue
 		}
 		if slices.ContainsFunc(kept, func(o resource) bool { return o.Conf.ID == r.Conf.ID }) {
-			im.Dropped("haresources", g.line, "", "%s is named twice on the line: once is enough", show(r.word))
+			im.Dropped("haresources", g.line, "", "%s duplicates an earlier resource on this line, and "+
+				"only the first is imported", show(r.word))
 			continue
 		}
 		o := im.userOf(r)
@@ -67,8 +70,8 @@ func (im *importer) dropShared(g *group) {
 			continue
 		}
 		if r.Conf.Script != nil && slices.Contains(announcers, strings.TrimPrefix(r.Conf.Script.Path, resourceDir)) {
-			im.Dropped("haresources", g.line, "where the group needs it, add it with other arguments",
-				"%s is on line %d, too, and is left out here", show(r.word), im.number(o.line))
+			im.Dropped("haresources", g.line, "if this group needs it too, add it with different arguments",
+				"%s also appears on line %d, and is imported only there", show(r.word), im.number(o.line))
 			continue
 		}
 		g.join(o)
@@ -78,8 +81,8 @@ func (im *importer) dropShared(g *group) {
 			note = im.Lost
 		}
 		note("haresources", g.line, sharedRemedy(r),
-			"%s is on line %d, too, and only one group can start and stop it: "+
-				"it is left out here, and this line always runs on the node of that one", show(r.word), im.number(o.line))
+			"%s also appears on line %d and is imported only there, because a resource belongs to one group; both "+
+				"lines now always run on the same node", show(r.word), im.number(o.line))
 	}
 	for _, r := range kept {
 		im.Findings = append(im.Findings, r.findings...)
@@ -92,14 +95,15 @@ func (im *importer) dropShared(g *group) {
 func (im *importer) judgeShared(g *group, r resource, before []resource, o *group) {
 	same := func(x resource) bool { return x.Conf.ID == r.Conf.ID && state.SameParameters(x.Conf, r.Conf) }
 	if r.Conf.IP == nil && !slices.ContainsFunc(o.resources, same) {
-		im.Lost("haresources", g.line, "give each line a device and a mount point of its own",
-			"%s is in no group: line %d has something else in its place", show(r.word), im.number(o.line))
+		im.Lost("haresources", g.line, "give each line its own device and mount point",
+			"%s was not imported, because it conflicts with a different resource on line %d", show(r.word), im.number(o.line))
 		return
 	}
 	// Of the lines of one node, Heartbeat had started it with the earlier one, too.
 	if i := slices.IndexFunc(before, func(x resource) bool { return x.Runs() && x.Conf.IP == nil }); i >= 0 && g.node != o.node {
-		im.Lost("haresources", g.line, "move that into the group of the other line, before it",
-			"%s started behind %s: now it starts with line %d, without it", show(r.word), show(before[i].word), im.number(o.line))
+		im.Lost("haresources", g.line, "move the earlier resource into the other line's group, ahead of the shared one",
+			"%s started after %s, but now starts with line %d and does not wait for it",
+			show(r.word), show(before[i].word), im.number(o.line))
 	}
 }
 
@@ -115,13 +119,13 @@ func (r resource) storage() bool {
 // sharedRemedy is what to do about a resource that two lines name.
 func sharedRemedy(r resource) string {
 	if r.storage() {
-		return "two nodes that use it at once destroy its data: name it on one line only, or give each line a disk of its own"
+		return "using it on two nodes at once corrupts its data, so list it on only one line or give each line its own disk"
 	}
 	if r.Conf.Script == nil {
-		return "see that it belongs to one of the two"
+		return "check that it is in the right group"
 	}
-	return "to have it on both nodes at once, let systemd run it on every node and take it out of the " +
-		"cluster file, which then moves the addresses only; or give each line an instance of its own"
+	return "to run it on both nodes, enable it in systemd on every node and remove it from the cluster configuration, " +
+		"so that picket moves only the virtual IPs; or give each line its own instance"
 }
 
 // userOf is the group of an earlier line that uses what a resource uses.
@@ -185,9 +189,9 @@ func (im *importer) keepTogether() {
 			continue
 		}
 		g.join(o)
-		im.Mapped("haresources", g.line, "take both keys out where the two have nothing to do with each other",
-			"line %d is one of %s, too: "+
-				"Heartbeat had all lines of a node on one node, and started one after the other: 'with' and 'after' keep that",
+		im.Mapped("haresources", g.line, "remove both keys if the groups are independent",
+			"line %d also belongs to %s: Heartbeat ran all lines of a node together and started them in order, which "+
+				"'with' and 'after' preserve",
 			im.number(o.line), show(g.node.host))
 	}
 	im.order()

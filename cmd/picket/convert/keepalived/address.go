@@ -1,6 +1,7 @@
 package keepalived
 
 import (
+	"cmp"
 	"net/netip"
 	"slices"
 	"strings"
@@ -14,7 +15,7 @@ var (
 
 // address reads a line of virtual_ipaddress. As for keepalived, an address without a length is one host.
 func (im *importer) address(i *instance, e *entry) {
-	word := strings.TrimSuffix(e.key(), ",")
+	word := strings.TrimSuffix(e.take(0), ",")
 	p, err := netip.ParsePrefix(word)
 	if a, aErr := netip.ParseAddr(word); aErr == nil && a.Zone() == "" {
 		p, err = netip.PrefixFrom(a, a.BitLen()), nil
@@ -28,71 +29,79 @@ func (im *importer) address(i *instance, e *entry) {
 		w := e.words[k]
 		switch {
 		case slices.Contains(flagOptions, w):
-			if w != "no_track" {
-				im.dropped(e.at, "",
-					"%s of an address: %s", w, map[bool]string{true: mac, false: flags}[w == "use_vmac"])
-			}
+			why := map[string]string{"use_vmac": mac, "no_track": tracksAll}[w]
+			im.dropped(e.at, "", "%s of %s: %s", e.take(k), p.Addr(), cmp.Or(why, flags))
 		case !slices.Contains(valueOptions, w):
-			im.unsafe(e.at, "add it to the group if clients use it",
-				"%s stands on the line of %s: keepalived ignored it", show(w), p.Addr())
-		default:
+			im.unsafe(e.at, "if it is an address that clients use, add it to the group",
+				"keepalived ignored %s on the line of %s", show(e.take(k)), p.Addr())
+		case k+1 < len(e.words):
+			im.option(&out, e.take(k), e.take(k+1))
 			k++
-			im.option(&out, w, e.arg(k))
 		}
 	}
 	switch a := p.Addr(); {
 	case a.Is6() && a.IsLinkLocalUnicast():
-		im.lost(e.at, "see that clients use another address of the group",
-			"%s is on no node: picket carries no link-local address", a)
+		e.discard()
+		im.lost(e.at, "make sure that clients use another address of the group",
+			"%s was not imported, because picket does not support link-local addresses", p)
 		return
 	case slices.ContainsFunc(i.addrs, func(o address) bool { return o.prefix.Addr() == a }):
-		im.dropped(e.at, "", "%s stands there twice", a)
+		im.dropped(e.at, "", "'%s' repeats an address of the instance, and the first entry is used", e)
 		return
 	}
 	i.addrs = append(i.addrs, out)
 }
 
-const flags = "picket sets the flags of its addresses by itself"
+const (
+	flags     = "picket chooses the flags of its addresses"
+	tracksAll = "picket monitors every address and route, and recovers one that is removed"
+)
 
 // option reads an option that has a value.
 func (im *importer) option(a *address, key, value string) {
 	switch key {
 	case "dev":
-		a.nic, _, _ = strings.Cut(value, ":") // an alias is an address of its NIC
+		var alias bool
+		if a.nic, _, alias = strings.Cut(value, ":"); alias {
+			im.mapped(a.at, "dev %s: picket adds the address to %s itself, without an alias label", show(value), show(a.nic))
+		}
 	case "label":
 		im.dropped(a.at, "",
-			"label %s: picket gives an address no name; 'picket status' shows where each one is", show(value))
+			"label %s: picket does not label addresses; 'picket status' shows which node has each one", show(value))
 	case "brd", "broadcast":
-		im.dropped(a.at, "", "brd: the kernel takes the last address of the subnet")
+		im.dropped(a.at, "", "%s %s: picket leaves the broadcast address to the kernel", key, show(value))
 	case "scope":
 		if value != "global" {
-			im.dropped(a.at, "", "scope %s: picket's addresses are global", show(value))
+			im.dropped(a.at, "", "scope %s: picket always adds addresses with global scope", show(value))
 		}
 	case "peer":
-		im.todo(a.at, "try whether clients reach it without",
-			"peer %s: picket sets no address of a point-to-point link", show(value))
+		im.todo(a.at, "test whether clients can reach the address without it",
+			"peer %s was not imported, because picket does not configure point-to-point addresses", show(value))
 	case "preferred_lft":
-		im.dropped(a.at, "", "preferred_lft: 'source: true' lets the node send from an IPv6 address")
+		im.dropped(a.at, "", "preferred_lft %s: set 'source: true' to let the node use an IPv6 address as a source address", show(value))
+	default:
+		im.dropped(a.at, "", "%s %s: keepalived uses this option only for static addresses", key, show(value))
 	}
 }
 
 // noAddress refuses a line that has no address, and names the most likely mistake.
 func (im *importer) noAddress(e *entry) {
 	w := e.key()
-	fix := "write it as 192.168.60.200/24"
+	fix := "write it in the form 192.168.60.200/24"
 	switch _, keyword := known["vrrp_instance"][w]; {
 	case keyword, e.open:
-		fix = "add the '}' that ends the list of addresses before it"
+		fix = "add the missing '}' at the end of the preceding address list"
 	case strings.Contains(w, "$"):
-		fix = "define " + show(w) + " in the file, or write the address itself"
+		fix = "define " + show(w) + " in the file, or replace it with the address"
 	case strings.ContainsAny(w, "_<>[]") || !strings.ContainsAny(w, "0123456789"):
-		fix = "write the address that the node has there"
+		fix = "replace it with the actual address"
 	}
-	im.fail(e.at, fix, "%s is no IP address", show(w))
+	im.fail(e.at, fix, "%s is not a valid IP address", show(w))
 }
 
 // route reads a line of virtual_routes: '[src A] [to] NET via GATEWAY dev NIC table N'.
 func (im *importer) route(i *instance, e *entry) {
+	e.usage.TakeFrom(0) // the finding below quotes the whole line
 	r := map[string]string{}
 	names := map[string]string{
 		"to": "destination", "via": "gateway", "gw": "gateway", "dev": "device", "src": "source", "table": "table",
@@ -101,25 +110,28 @@ func (im *importer) route(i *instance, e *entry) {
 		w := e.words[k]
 		switch name := names[w]; {
 		case name != "" && k+1 < len(e.words):
-			k++
+			if k++; r[name] != "" {
+				im.dropped(e.at, "", "the route %s has more than one %s, and the last one is used", show(e.text), name)
+			}
 			r[name] = e.words[k]
 		case w == "default" || destination(w) && r["destination"] == "":
 			r["destination"] = w
 		case w == "no_track":
+			im.dropped(e.at, "", "no_track of the route %s: %s", show(e.text), tracksAll)
 		case w == "scope" && (e.arg(k+1) == "link" || e.arg(k+1) == "global"): // as the kernel chooses
 			k++
 		default:
-			im.lost(e.at, "write a script with start, stop and status that sets it, and name it in the group",
-				"the route %s comes and goes with the addresses: the agent Route cannot set %s", show(e.text), show(w))
+			im.lost(e.at, "write a script with start, stop and status actions that sets the route, and add it to the group",
+				"the route %s was not imported, because the Route agent does not support %s", show(e.text), show(w))
 			return
 		}
 	}
 	if r["destination"] == "" {
-		im.dropped(e.at, "", "the route %s has no destination", show(e.text))
+		im.dropped(e.at, "", "the route %s has no destination and was not imported", show(e.text))
 		return
 	}
-	im.todo(e.at, "install resource-agents on the nodes",
-		"the route %s becomes the agent 'ocf: heartbeat:Route'", show(e.text))
+	im.todo(e.at, "install the resource-agents package on every node",
+		"the route %s becomes a resource of the agent 'ocf: heartbeat:Route'", show(e.text))
 	i.routes = append(i.routes, route{e.at, r})
 }
 

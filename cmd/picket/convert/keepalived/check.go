@@ -26,15 +26,18 @@ type check struct {
 	// script is the file that the command calls.
 	script                   string
 	stopsKeepalived, wasRead bool
+	// block is the definition. Whether its interval, timeout and weight are imported depends on how the check is used.
+	block *entry
 }
 
 func (im *importer) check(n *node, block *entry) {
 	if block.arg(1) == "" {
-		im.unsafe(block.at, "write the name that track_script has",
-			"%s has no name: keepalived ignored it", block.key())
+		im.unsafe(block.at, "add the name that track_script uses",
+			"%s has no name, so keepalived ignored it", block.key())
+		block.discard()
 		return
 	}
-	c := &check{at: block.at, subject: subject{name: block.arg(1)}, interval: time.Second}
+	c := &check{at: block.at, subject: subject{name: block.take(1)}, block: block, interval: time.Second}
 	c.kind = map[string]string{"vrrp_script": "script", "vrrp_track_process": "process", "bfd_instance": "bfd"}[block.key()]
 	table := block.key()
 	if c.kind == "" {
@@ -50,6 +53,9 @@ func (im *importer) check(n *node, block *entry) {
 	}
 	if n.check(c.subject) == nil {
 		n.checks = append(n.checks, c)
+	} else {
+		im.dropped(c.at, "remove or rename one of them", "%s %s is defined twice, and the first definition is used", c.kind, show(c.name))
+		block.discard()
 	}
 }
 
@@ -57,38 +63,48 @@ func (im *importer) checkSetting(c *check, e *entry) {
 	switch e.key() {
 	case "script":
 		// Other quotes and braces cut the command short. A check without one is a loss.
+		if e.take(1); !quoted(e) || !strings.Contains(e.text, `"`) {
+			e.discard()
+		}
 		if !e.open && (quoted(e) || !strings.Contains(e.text, `"`)) {
 			c.command = command(e, false)
 		}
 	case "process":
-		c.process = path.Base(e.arg(1))
-		c.command = "pidof " + c.process
-	case "full_command":
+		if c.command == "" { // keepalived ignores a second one
+			c.process = path.Base(e.take(1))
+			c.command = "pidof " + c.process
+		}
 	case "file":
-		c.command = "! grep -qs '[1-9]' " + e.arg(1) // a file that is not there counts as 0
+		if c.command == "" {
+			c.command = "! grep -qs '[1-9]' " + e.take(1) // a file that is not there counts as 0
+		}
 	case "init_file":
 		if v, _ := strconv.Atoi(e.arg(1)); v != 0 {
-			im.todo(e.at, "write it there at boot", "init_file: keepalived wrote %d into the file as it started", v)
+			e.take(1)
+			im.todo(e.at, "write the value to the file at boot", "init_file: keepalived wrote %d to the file at "+
+				"startup, but picket does not", v)
 		} else {
-			im.dropped(e.at, "", "init_file: a file that is not there counts as 0")
+			im.dropped(e.at, "", "init_file %s: the check treats a missing file as 0", show(e.take(1)))
 		}
 	case "neighbor_ip", "neighbour_ip":
 		if a, err := netip.ParseAddr(e.arg(1)); err == nil {
+			e.take(1)
 			c.pings = append(c.pings, a)
 		}
 	case "interval":
-		c.interval, _ = seconds(e.arg(1))
+		if d, ok := seconds(e.arg(1)); ok && d > 0 { // otherwise keepalived uses the default, too
+			c.interval = d
+		}
 	case "timeout":
 		c.timeout, _ = seconds(e.arg(1))
 	case "weight":
-		c.weight, _ = strconv.Atoi(e.arg(1))
-		c.reverse = e.arg(2) == "reverse"
-	case "fall":
-		if f, _ := strconv.Atoi(e.arg(1)); f > 1 {
-			im.dropped(e.at, "",
-				"fall: a check that fails is tried again at once, on the same node, "+
-					"and up to three times in ten minutes ('restarts' of the group) before the group moves")
+		if c.kind == "script" || e == c.block.each("weight")[0] { // a script keeps its last weight, the others their first
+			c.weight, _ = strconv.Atoi(e.arg(1))
+			c.reverse = e.arg(2) == "reverse"
 		}
+	case "fall":
+		im.drop(e, "picket restarts a failed check at once on the same node, by default up to three times in ten minutes "+
+			"(see 'restarts' of the group), before it moves the group")
 	}
 }
 

@@ -76,8 +76,8 @@ func (r *reader) line(at place, s string, rest []string, depth int) {
 	if r.count++; r.count > maxLines || depth > maxDepth || len(s) > maxLength {
 		if !r.full {
 			r.full = true
-			r.say(at, "give the file as keepalived reads it, without definitions that use themselves",
-				"definitions and sequences make more than %d lines of it, or lines that are too long", maxLines)
+			r.say(at, "remove any recursive definitions, or import the expanded file",
+				"definitions and sequences expand to more than %d lines, or to lines that are too long", maxLines)
 		}
 		return
 	}
@@ -103,7 +103,7 @@ func (r *reader) line(at place, s string, rest []string, depth int) {
 		r.final(at, s, depth)
 		return
 	}
-	out := r.replace(s)
+	out := r.replace(at, s)
 	if len(out) == 1 && out[0] == s {
 		r.final(at, s, depth)
 		return
@@ -140,7 +140,7 @@ var uses = regexp.MustCompile(`\$(?:\{([A-Za-z_][A-Za-z0-9_]*)\}|([A-Za-z_][A-Za
 
 // replace replaces the definitions in a line once. Definitions in their values are replaced when the result is read. A
 // definition of several lines ends the line that it stands on.
-func (r *reader) replace(s string) []string {
+func (r *reader) replace(at place, s string) []string {
 	var b strings.Builder
 	for {
 		m := uses.FindStringSubmatchIndex(s)
@@ -159,6 +159,9 @@ func (r *reader) replace(s string) []string {
 		case !ok:
 			b.WriteString(s[m[0]:end])
 		case len(def) > 1:
+			if strings.TrimSpace(s[end:]) != "" {
+				r.say(at, "move it to a line of its own", "the text after the multi-line definition $%s is ignored", name)
+			}
 			return append([]string{b.String() + def[0]}, def[1:]...)
 		default:
 			b.WriteString(def[0])
@@ -176,7 +179,7 @@ func (r *reader) repeat(at place, s string, depth int) {
 	kind, rest = strings.TrimSpace(kind), strings.TrimSpace(rest)
 	names, sets := []string(nil), [][]string(nil)
 	if ok && ok2 {
-		inside = strings.Join(r.replace(inside), " ")
+		inside = strings.Join(r.replace(at, inside), " ")
 		if strings.HasPrefix(kind, "~SEQ") {
 			names, sets = sequence(inside, kind == "~SEQx")
 		} else {
@@ -184,8 +187,8 @@ func (r *reader) repeat(at place, s string, depth int) {
 		}
 	}
 	if len(sets) == 0 {
-		r.miss(at, "write ~SEQ(NAME, FIRST, LAST) or ~LST(NAME, VALUE, ...) before the line",
-			"%s cannot be read", show(head))
+		r.miss(at, "start the line with ~SEQ(NAME, FIRST, LAST) or ~LST(NAME, VALUE, ...)",
+			"%s is not a valid sequence or list", show(head))
 		return
 	}
 	for _, values := range sets {

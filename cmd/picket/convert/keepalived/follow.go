@@ -26,14 +26,15 @@ func (im *importer) follow(c *check) (convert.Resource, bool) {
 		if i := slices.IndexFunc(line[0], patroni.MatchString); i >= 0 {
 			if url := "http://" + patroni.FindStringSubmatch(line[0][i])[2]; !slices.Contains(im.followed, url) {
 				im.followed = append(im.followed, url) // two groups cannot have one resource
-				im.mapped(c.at, "script %s becomes 'follow: %s': the addresses are where Patroni has its leader", show(c.name), url)
+				im.mapped(c.at, "script %s becomes 'follow: %s', so the virtual IPs follow the Patroni leader", show(c.name), url)
 				return convert.Resource{Keys: []convert.Pair{{Key: "follow", Value: url}}}, true
 			}
 		}
 	}
 	if slices.ContainsFunc(c.calls, func(x call) bool { return slices.ContainsFunc(x, asksLeader.MatchString) }) {
-		im.todo(c.at, "write 'follow:' in the place of its check, with its URL or a script in /etc/picket/scripts (docs/replicas.md)",
-			"%s seems to ask whether this node leads: as a check, each change of the leader counts as a failure", show(c.name))
+		im.todo(c.at, "replace the check with 'follow:' and a URL or a script in /etc/picket/scripts (docs/replicas.md)",
+			"%s appears to test whether this node is a leader; as a health check, it would turn every leader change "+
+				"into a failure", show(c.name))
 	}
 	return convert.Resource{}, false
 }

@@ -74,6 +74,7 @@ func (im *importer) group() {
 			}
 		}
 		im.judgeDifferences(s)
+		im.judgeElection(s)
 	}
 	for _, g := range im.groups {
 		im.order(g)
@@ -85,7 +86,7 @@ func (im *importer) group() {
 	}
 	im.groups = slices.DeleteFunc(im.groups, func(g *group) bool {
 		if len(g.resources) == 0 {
-			im.todo(g.at, "", "%s has no address: it becomes no group", show(g.services[0].name))
+			im.todo(g.at, "", "%s has no virtual IP, so it does not become a group", show(g.services[0].name))
 		}
 		return len(g.resources) == 0
 	})
@@ -98,8 +99,8 @@ func (im *importer) order(g *group) {
 	for _, o := range g.services[1:] {
 		if r := o.ranked(im.nodes); r[0] != g.nodes[0] {
 			im.unsafe(o.on[r[0]].at, "",
-				"%s prefers %s and %s prefers %s, though a sync group keeps them together: "+
-					"they could be elected for ever; the group prefers %s",
+				"%s prefers %s and %s prefers %s although they are in one sync group, so elections could repeat "+
+					"indefinitely; the group now prefers %s",
 				show(s.name), g.nodes[0].name, show(o.name), r[0].name, g.nodes[0].name)
 		}
 	}
@@ -115,24 +116,24 @@ func (im *importer) order(g *group) {
 	g.failback = !top.nopreempt && !equal
 	if im.alone {
 		fix := "put the node with the highest priority first in 'nodes'"
-		effect := "starts there, and stays where it is after a takeover"
+		effect := "starts on that node and does not fail back"
 		if g.failback {
-			fix += ", or take 'failback' out where the priorities are equal"
-			effect = "starts there, and moves back each time that node returns ('failback: true')"
+			fix += ", or remove 'failback' if the priorities are equal"
+			effect = "starts on that node and moves back whenever the node returns ('failback: true')"
 		}
 		im.todo(top.at, fix,
-			"that %s prefers %s is a guess, from state %s and priority %d of %s alone: the group %s",
+			"the importer assumes that %s prefers %s, based only on state %s and priority %d on %s; the group %s",
 			g.name, g.nodes[0].name, cmp.Or(top.state, "(none)"), top.priority, im.nodes[0].name, effect)
 	}
 	switch {
 	case top.nopreempt && top.state == "MASTER":
 		im.unsafe(top.preemptAt, "",
-			"nopreempt does nothing beside 'state MASTER': "+
-				"the node took the addresses back each time it came up; now the group stays where it is, as was meant")
+			"nopreempt has no effect with 'state MASTER', so the node reclaimed the virtual IPs whenever it started; "+
+				"the group now stays on its current node, as intended")
 	case top.nopreempt:
-		im.mapped(top.preemptAt, "nopreempt is picket's default: a group stays where it is")
+		im.mapped(top.preemptAt, "nopreempt matches picket's default: a group stays on its current node")
 	case g.failback && !im.alone:
-		im.mapped(top.at, "the node with the highest priority takes the addresses back: 'failback: true'")
+		im.mapped(top.at, "preemption by the node with the highest priority becomes 'failback: true'")
 	}
 }
 
@@ -158,7 +159,7 @@ func (im *importer) addResources(g *group) {
 	g.resources = append(g.resources, servers...)
 	if g == im.director {
 		g.resources = append(g.resources, convert.Resource{Keys: []convert.Pair{
-			{Key: "systemd", Value: "keepalived.service", Note: "for LVS alone: with --check"},
+			{Key: "systemd", Value: "keepalived.service", Note: "runs LVS only (--check)"},
 		}})
 	}
 	g.resources = slices.Concat(g.resources, notifiers, last)
@@ -166,9 +167,9 @@ func (im *importer) addResources(g *group) {
 	if len(g.resources) > 0 && !slices.ContainsFunc(g.resources, isAddress) {
 		g.hasData = true
 		im.lost(g.at,
-			"give the nodes fence devices or watchdogs (docs/fencing.md), or name the address that clients use",
-			"%s has no address, and so nothing that expires: the group is taken over only from a node that is proven dead, "+
-				"and nothing in the cluster file can prove that",
+			"configure fence devices or watchdogs for the nodes (docs/fencing.md), or add the address that clients use",
+			"group %s has no virtual IP that could expire, so it fails over only after its node is confirmed down, and "+
+				"no fence device is configured to confirm that",
 			g.name)
 	}
 	for k := 2; len(over) > 0; k++ {
@@ -186,23 +187,24 @@ func (im *importer) ip(g *group, m member, a address) (convert.Resource, bool) {
 	nic := m.nicOf(a)
 	keys := []convert.Pair{{Key: "ip", Value: a.prefix.String()}, {Key: "interface", Value: nic}}
 	if nic == "" {
-		const add = "add the NIC (--interface)"
+		const add = "add the network interface (--interface)"
 		keys = []convert.Pair{{Key: "ip", Value: a.prefix.String(), Note: add}}
-		im.lost(m.at, add, "%s names no interface on %s: picket does not guess it", show(m.name), m.node.name)
+		im.lost(m.at, add, "%s does not specify an interface on %s, and the importer does not guess one", show(m.name), m.node.name)
 	}
 	if had, ok := im.carried[a.prefix.Addr()]; ok {
 		switch {
 		case had.group != g:
-			im.unsafe(a.at, "keep it in one of them",
-				"%s is in group %s, too: it is left out of %s", a.prefix.Addr(), had.group.name, g.name)
+			im.unsafe(a.at, "keep it in only one group",
+				"%s is already in group %s, so it was not added to group %s", a.prefix.Addr(), had.group.name, g.name)
 		case had.nic != nic && had.nic != "" && nic != "":
 			im.lost(a.at,
-				"give the NICs a name in common ('ip link property add dev "+show(nic)+
-					" altname svc0', AlternativeName= of systemd.link), and write that as 'interface'",
-				"%s is on %s on one node and on %s on %s: the group names one NIC, and cannot serve there",
+				"give the interfaces a common alternative name ('ip link property add dev "+show(nic)+
+					" altname svc0', or AlternativeName= in systemd.link), and use that name as 'interface'",
+				"%s uses %s on one node but %s on %s; a group has one interface name for all nodes, so it cannot run there",
 				a.prefix.Addr(), show(had.nic), show(nic), m.node.name)
 		case had.bits != a.prefix.Bits():
-			im.mapped(a.at, "%s has another prefix length on %s: the group has /%d", a.prefix.Addr(), m.node.name, had.bits)
+			im.mapped(a.at, "%s has a different prefix length on %s, and the group uses /%d",
+				a.prefix.Addr(), m.node.name, had.bits)
 		}
 		return convert.Resource{}, false
 	}
@@ -234,14 +236,17 @@ func (im *importer) routes(g *group, most int) {
 			}
 			params, to := convert.Map(keys...), r.params["destination"]
 			key := fmt.Sprint(to, " ", r.params["table"], " ", strings.Contains(r.params["gateway"], ":"))
-			const script = "write a script with start, stop and status that sets what each node needs, and name it in the group"
+			const script = "write a script with start, stop and status actions that sets the routes for each node, and " +
+				"add it to the group"
 			switch had, ok := seen[key]; {
 			case had.params == params:
 			case ok:
-				im.lost(r.at, script, "this route to %s of %s is not set: the group has another one there, of %s",
+				im.lost(r.at, script, "the route to %s on %s was not imported, because the group already has a "+
+					"different route to that destination from %s",
 					show(to), m.node.name, had.node.name)
 			case len(g.resources) >= most:
-				im.lost(r.at, script, "the route to %s is not set: a group has %d resources at most", show(to), maxItems)
+				im.lost(r.at, script, "the route to %s was not imported, because a group can have at most %d resources",
+					show(to), maxItems)
 			default:
 				seen[key] = taken{params, m.node}
 				g.resources = append(g.resources, convert.Resource{Keys: []convert.Pair{

@@ -12,9 +12,9 @@ func TestOneFile(t *testing.T) {
 		{"priority 100", "node1", "moves back"},
 		{"state MASTER\npriority 50", "node1", "moves back"},
 		{"state BACKUP\npriority 120", "node1", "moves back"},
-		{"state BACKUP\npriority 100\nnopreempt", "node1", "stays"},
+		{"state BACKUP\npriority 100\nnopreempt", "node1", "does not fail back"},
 		{"state BACKUP\npriority 100", "node2", "moves back"},
-		{"priority 90\nnopreempt", "node2", "stays"},
+		{"priority 90\nnopreempt", "node2", "does not fail back"},
 	} {
 		conf := "vrrp_instance web {\ninterface eth0\nvirtual_ipaddress { 10.0.0.1 }\n" + x.lines + "\n}\n"
 		r, err := Import([]Source{{Path: confName, Text: []byte(conf)}}, Options{})
@@ -22,7 +22,7 @@ func TestOneFile(t *testing.T) {
 			t.Fatal(err)
 		}
 		said := slices.ContainsFunc(texts(r), func(s string) bool {
-			return strings.Contains(s, "prefers "+x.first+" is a guess") && strings.Contains(s, x.effect)
+			return strings.Contains(s, "assumes that web prefers "+x.first+",") && strings.Contains(s, x.effect)
 		})
 		if r.Groups[0].Nodes[0] != x.first || !said {
 			t.Errorf("%q: nodes %v, findings %q", x.lines, r.Groups[0].Nodes, texts(r))

@@ -16,7 +16,7 @@ var everywhere = place{file: "all nodes"}
 // judge notes what was unsafe in the cluster as a whole, and what is left to do.
 func (im *importer) judge() {
 	for _, l := range im.unused {
-		im.dropped(l.at, "", "%s: %s", convert.List(l.words), l.why)
+		im.dropped(l.at, "", "%s: %s", convert.List(l.settings), l.why)
 	}
 	im.virtualServers()
 	im.judgeMail()
@@ -24,8 +24,8 @@ func (im *importer) judge() {
 		return
 	}
 	im.unsafe(everywhere, "",
-		"nothing but adverts decided who is master: where the nodes did not hear each other (a cable, a switch, a firewall), "+
-			"each had the addresses, and both answered; picket asks a majority")
+		"VRRP has no quorum, so if a cable, switch or firewall blocked advertisements, several nodes held the virtual "+
+			"IPs at once (split brain); picket requires quorum")
 	for _, n := range im.nodes {
 		im.untracked(n)
 		for _, i := range n.instances {
@@ -35,16 +35,16 @@ func (im *importer) judge() {
 	}
 	if len(im.nodes) == 2 {
 		im.todo(everywhere, convert.ThirdVote,
-			"picket decides by majority: two voters survive the loss of none")
+			"picket requires quorum, so a cluster with only two votes cannot tolerate the loss of either node")
 	}
 	if len(im.adapted) > 0 {
 		im.todo(everywhere, "install -D -m 755 "+shipped+" "+adapter,
-			"checks and notify programs are run by a script that every node needs")
+			"health checks and notify programs run through an adapter script that must be installed on every node")
 	}
 	if slices.ContainsFunc(im.groups, func(g *group) bool { return !g.hasData }) {
 		im.mapped(everywhere,
-			"no fence device is needed: "+
-				"with 'proof: expiry' the addresses of a lost node expire before another one has them (docs/fencing.md)")
+			"no fence device is needed: with 'proof: expiry', the virtual IPs of an unreachable node expire before "+
+				"another node takes them over (docs/fencing.md)")
 	}
 	im.judgeTiming()
 }
@@ -54,13 +54,14 @@ func (im *importer) judgeAuth(i *instance) {
 	switch i.auth {
 	case "PASS":
 		im.unsafe(i.authAt, "",
-			"auth_type PASS sends the password in clear with each advert: whoever hears one can take the addresses; "+
-				"picket's nodes have certificates, and the password is not taken over")
+			"auth_type PASS sends the password in clear text in every advertisement, so anyone who captures one can "+
+				"take over the virtual IPs; picket uses certificates, and the password is not imported")
 	case "":
 		im.unsafe(i.at, "",
-			"no authentication: whoever sends an advert with a higher priority takes the addresses; picket's nodes have certificates")
+			"there was no authentication, so any host that advertised a higher priority could take over the virtual "+
+				"IPs; picket uses certificates")
 	default:
-		im.dropped(i.authAt, "", "authentication: picket's nodes have certificates, and its keys are not taken over")
+		im.dropped(i.authAt, "", "authentication with %s: picket's nodes use certificates, so the keys are not imported", show(i.auth))
 	}
 }
 
@@ -71,7 +72,8 @@ func (im *importer) sameNumber(n *node) {
 			family := func(x *instance) bool { return len(x.addrs) > 0 && x.addrs[0].prefix.Addr().Is6() }
 			if i.vrid != 0 && i.vrid == o.vrid && i.nic == o.nic && len(i.peers) == 0 && family(i) == family(o) {
 				im.unsafe(i.at, "",
-					"%s and %s have virtual_router_id %d on one NIC: each takes the other's adverts for its own",
+					"%s and %s both use virtual_router_id %d on the same interface, so each mistakes the other's "+
+						"advertisements for its own",
 					show(o.name), show(i.name), i.vrid)
 			}
 		}
@@ -87,8 +89,9 @@ func (im *importer) untracked(n *node) {
 				slices.ContainsFunc(o.syncs, func(g *syncGroup) bool { return slices.ContainsFunc(g.tracks, tracks) })
 		}
 		if !slices.ContainsFunc(im.nodes, uses) {
-			im.unsafe(c.at, "add it to the group where it was meant (docs/moving.md)",
-				"%s is in no track_%s: keepalived never ran it, and nothing was made of it", show(c.name), c.kind)
+			c.block.discard()
+			im.unsafe(c.at, "if it was meant to be used, add it to the group (docs/moving.md)",
+				"%s was not imported, because no track_%s block refers to it and keepalived never ran it", show(c.name), c.kind)
 		}
 	}
 }
@@ -107,8 +110,8 @@ func (im *importer) judgeTiming() {
 	}
 	t, _ := state.Profile(im.timing)
 	im.mapped(everywhere,
-		"advert_int %v, by which a node was dead after some %v, becomes 'timing: %s': an address is taken over after %v; "+
-			"'timing: fast' is quicker, for machines and networks without pauses (docs/timing.md)",
+		"advert_int %v, which detected a failure after about %v, becomes 'timing: %s', with which a virtual IP fails "+
+			"over after %v; 'timing: fast' is quicker and suits machines and networks that never pause (docs/timing.md)",
 		advert, 3*advert+advert/2, im.timing, life(t))
 }
 
@@ -151,21 +154,22 @@ func (im *importer) givesUp(n *node, virtual *entry) {
 	for _, r := range append(servers, virtual) {
 		for _, e := range slices.Concat(r.each("notify_down"), r.each("quorum_down")) {
 			all, unread := n.source.expand(command(e, true))
-			how := "ends"
+			how := "stops"
 			if !slices.ContainsFunc(all, call.endsKeepalived) {
-				if how = "may end"; len(unread) == 0 || len(servers) != 1 {
+				if how = "may stop"; len(unread) == 0 || len(servers) != 1 {
 					continue
 				}
 			}
-			fix := "take the virtual server and keepalived.service out, and"
+			fix := "remove the virtual server and keepalived.service, and"
 			if len(servers) > 1 {
-				fix = "take " + e.key() + " out, and keep the virtual server, which goes on with the other real servers; " +
-					"if the addresses are to leave all the same,"
+				fix = "remove " + e.key() + " and keep the virtual server, which continues with the other real " +
+					"servers; if the virtual IPs should move anyway,"
 			}
 			im.lost(e.at,
-				fix+" write a check before the address (docs/moving.md): "+
-					"'args: [check, port, \": </dev/tcp/127.0.0.1/"+show(r.arg(2))+"\"]'",
-				"%s %s %s keepalived, so that the addresses leave a node whose service is down: here they stay",
+				fix+" add a health check before the virtual IP (docs/moving.md): 'args: [check, port, \": "+
+					"</dev/tcp/127.0.0.1/"+show(r.arg(2))+"\"]'",
+				"%s %s %s keepalived to move the virtual IPs away from a node whose service is down, but under picket "+
+					"that does not move them",
 				e.key(), show(program(command(e, true))), how)
 		}
 	}
@@ -175,7 +179,7 @@ func (im *importer) givesUp(n *node, virtual *entry) {
 func (im *importer) virtualServers() {
 	for _, e := range im.balanced {
 		if e.key() != "virtual_server" {
-			im.dropped(e.at, "", "%s stays in keepalived.conf, with the virtual servers", show(e.text))
+			im.dropped(e.at, "", "%s stays in keepalived.conf with the virtual servers", show(e.text))
 			continue
 		}
 		var servers, by []string
@@ -189,23 +193,24 @@ func (im *importer) virtualServers() {
 		}
 		how := ""
 		if len(servers) > 0 {
-			how = " (over " + convert.Long(convert.List(servers), 120)
+			how = " (real servers: " + convert.Long(convert.List(servers), 120)
 			if len(by) > 0 {
 				how += ", checked by " + convert.Long(convert.List(by), 80)
 			}
 			how += ")"
 		}
-		im.dropped(e.at, "", "%s: picket has no load balancer%s", show(strings.Join(e.words, " ")), how)
+		im.dropped(e.at, "", "%s stays in keepalived.conf, because picket is not a load balancer%s",
+			show(strings.Join(e.words, " ")), how)
 	}
 	if len(im.balanced) == 0 {
 		return
 	}
-	where := "let it run on every node, as now"
+	where := "keep it running on every node"
 	if im.director != nil {
-		where = "group " + im.director.name + " starts it where the addresses are"
+		where = "group " + im.director.name + " starts it on the node that has the virtual IPs"
 	}
 	im.todo(im.balanced[0].at,
-		"set DAEMON_ARGS=\"--check\" in /etc/default/keepalived (Debian), KEEPALIVED_OPTIONS=\"-D --check\" "+
-			"in /etc/sysconfig/keepalived (Red Hat); or let haproxy do it, as 'systemd: haproxy.service'",
-		"virtual servers stay with keepalived, which must leave the addresses alone from now on: %s", where)
+		"set DAEMON_ARGS=\"--check\" in /etc/default/keepalived (Debian) or KEEPALIVED_OPTIONS=\"-D --check\" in "+
+			"/etc/sysconfig/keepalived (Red Hat), or replace LVS with HAProxy ('systemd: haproxy.service')",
+		"keepalived still runs the virtual servers, but must no longer manage the virtual IPs: %s", where)
 }

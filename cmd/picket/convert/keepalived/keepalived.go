@@ -54,7 +54,7 @@ type importer struct {
 	services []*service
 	groups   []*group
 	pings    []convert.Ping
-	unused   []*unusedWords
+	unused   []*droppedSettings
 	balanced []*entry // blocks of LVS
 	director *group   // the one that has the addresses of all virtual servers
 	mails    mails
@@ -64,6 +64,7 @@ type importer struct {
 	everywhere map[string]bool // servers that have to run on all nodes
 	adapted    map[string]bool // the names of the resources that the script adapter runs
 	followed   []string        // the URLs of resources that follow a leader
+	started    []string        // the units of the proxies that picket starts
 	timing     string
 }
 
@@ -87,6 +88,11 @@ func Import(sources []Source, o Options) (convert.Result, error) {
 	im.guessNodes()
 	im.group()
 	im.judge()
+	for _, n := range im.nodes {
+		if n.reader != nil {
+			im.reportUnused(&n.reader.root, false)
+		}
+	}
 	return im.result(), nil
 }
 
@@ -96,8 +102,8 @@ func (im *importer) decode(sources []Source) {
 	names, guessed := nodeNames(sources, im.opts.Host)
 	for i, s := range sources {
 		if guessed {
-			im.todo(everywhere, "say how they are called: NODE=FILE",
-				"%s is taken for that of %s", show(tail(s.Path)), names[i])
+			im.todo(everywhere, "specify the node names as NODE=FILE",
+				"%s is assumed to belong to a node named %s", show(tail(s.Path)), names[i])
 		}
 		label, _, _ := strings.Cut(names[i], ".")
 		if len(sources) == 1 {
@@ -105,7 +111,7 @@ func (im *importer) decode(sources []Source) {
 		}
 		im.Files = append(im.Files, label)
 		if len(s.Text) > MaxFile {
-			im.Fail(label, 0, "", "%s is longer than %d bytes", show(s.Path), MaxFile)
+			im.Fail(label, 0, "", "%s is larger than %d bytes", show(s.Path), MaxFile)
 			continue
 		}
 		file, ok := im.Read(label, confName, s.Text)
@@ -113,15 +119,15 @@ func (im *importer) decode(sources []Source) {
 			continue
 		}
 		if l := templated(file.Lines); l > 0 {
-			im.Fail(label, l, "give the file that is made of it, /etc/keepalived/keepalived.conf of a node",
+			im.Fail(label, l, "import the rendered file, which is /etc/keepalived/keepalived.conf on a node",
 				"%s is a template", show(path.Base(s.Path)))
 			continue
 		}
 		n := &node{host: names[i], source: s, text: text{label, file.Lines}, log: &im.Log, nic: im.opts.Interface}
 		n.parse(n.host)
 		if len(n.reader.root.block)+len(n.reader.ids)+len(n.reader.odd) == 0 {
-			im.Fail(label, 0, "give the keepalived.conf of the node",
-				"%s holds nothing", show(path.Base(s.Path)))
+			im.Fail(label, 0, "specify the node's keepalived.conf",
+				"%s contains no configuration", show(path.Base(s.Path)))
 		}
 		if ids := n.reader.ids; len(ids) > 1 && len(sources) == 1 && !containsFold(ids, n.host) {
 			for _, id := range ids {
@@ -135,7 +141,7 @@ func (im *importer) decode(sources []Source) {
 		im.nodes = append(im.nodes, n)
 	}
 	if len(im.nodes) > state.MaxNodes {
-		im.Fail("", 0, "", "%d nodes are named: picket takes at most %d", len(im.nodes), state.MaxNodes)
+		im.Fail("", 0, "", "the configuration has %d nodes, but picket supports at most %d", len(im.nodes), state.MaxNodes)
 	}
 	var hosts []string
 	for _, n := range im.nodes {
@@ -144,8 +150,8 @@ func (im *importer) decode(sources []Source) {
 	for _, n := range im.nodes {
 		for _, id := range n.reader.ids {
 			if !containsFold(hosts, id) && !(len(sources) == 1 && containsFold(n.reader.ids, n.host)) {
-				im.lost(everywhere, "give the file once for each node, under the names that it has for them: "+show(id)+"=FILE",
-					"the lines that begin with @%s are for none of the nodes, and were not read", show(id))
+				im.lost(everywhere, "specify the file once for each node, using the names in the file: "+show(id)+"=FILE",
+					"the lines that begin with @%s were not imported, because no node has that name", show(id))
 			}
 		}
 	}

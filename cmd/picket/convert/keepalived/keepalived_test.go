@@ -52,6 +52,22 @@ func TestImport(t *testing.T) {
 	}
 }
 
+// TestStepsDisableProxy checks that a proxy that picket takes over is disabled after keepalived and before the apply.
+func TestStepsDisableProxy(t *testing.T) {
+	r, err := Import(load(t, "testdata/clusters/pair"), Options{})
+	if err != nil {
+		t.Fatal(err)
+	}
+	steps := r.Next()
+	step := func(command string) int {
+		return slices.IndexFunc(steps, func(s string) bool { return strings.Contains(s, command) })
+	}
+	stop, disable, apply := step("disable --now keepalived"), step("disable --now haproxy"), step("picket apply FILE")
+	if stop < 0 || disable <= stop || apply <= disable {
+		t.Errorf("the steps are out of order: %q", steps)
+	}
+}
+
 // lines are the entries of a text as keepalived reads it, one behind the other, with their braces.
 func lines(id, s string) []string {
 	n := &node{source: Source{Path: "keepalived.conf"}, text: text{"", strings.Split(s, "\n")}}
@@ -115,7 +131,7 @@ func TestInclude(t *testing.T) {
 		t.Errorf("it wants (-want +got):\n%s", d)
 	}
 	_, err := Import([]Source{s}, Options{})
-	if err == nil || !strings.HasPrefix(err.Error(), "deep.conf:4: 10.0.0.x is no IP address") {
+	if err == nil || !strings.HasPrefix(err.Error(), "deep.conf:4: 10.0.0.x is not a valid IP address") {
 		t.Errorf("%v", err)
 	}
 	s.Beside["deep.conf"] = fill("C", "10.0.0.3")
@@ -127,7 +143,7 @@ func TestInclude(t *testing.T) {
 	if a < 0 || b < a || c < b {
 		t.Error(r.ClusterFile())
 	}
-	if !slices.ContainsFunc(texts(r), func(s string) bool { return strings.Contains(s, "gone.conf is not there") }) {
+	if !slices.ContainsFunc(texts(r), func(s string) bool { return strings.Contains(s, "gone.conf was not found") }) {
 		t.Errorf("the missing file is not named: %q", texts(r))
 	}
 }

@@ -13,8 +13,9 @@ import (
 
 // mails is what the files say about mail.
 type mails struct {
-	at           place // of the first of these
-	words        []string
+	at           place    // of the first of these
+	words        []string // the keywords
+	settings     []string // the keywords with their values
 	to           []string
 	from, server []string // each different one
 	on, off      bool     // smtp_alert, of VRRP
@@ -32,22 +33,25 @@ func (im *importer) mail(e *entry) {
 		}
 	}
 	add(&m.words, e.key())
+	add(&m.settings, "'"+e.String()+"'")
 	switch e.key() {
 	case "notification_email":
-		for _, l := range append([]*entry{{words: e.words[1:]}}, e.block...) {
-			for _, w := range l.words {
-				add(&m.to, w)
-			}
+		all := slices.Clone(e.usage.TakeFrom(1))
+		for _, l := range e.block {
+			all = append(all, l.usage.TakeFrom(0)...)
+		}
+		for _, w := range all {
+			add(&m.to, w)
 		}
 	case "notification_email_from":
 		if len(e.words) > 1 {
-			add(&m.from, e.words[len(e.words)-1])
+			add(&m.from, e.take(len(e.words)-1))
 		}
 	case "smtp_server":
-		s := mailServer(e.arg(1), e.arg(2))
+		s := mailServer(e.take(1), e.take(2))
 		if s == "" {
-			im.todo(e.at, "name it under 'server' of 'alerts' (docs/alerts.md)",
-				"smtp_server %s is no host with a port", show(strings.Join(e.words[1:], " ")))
+			im.todo(e.at, "set 'server' in 'alerts' (docs/alerts.md)",
+				"smtp_server %s is not a valid host and port", show(strings.Join(e.words[1:], " ")))
 		}
 		add(&m.server, s)
 	}
@@ -91,41 +95,42 @@ func (im *importer) judgeMail() {
 	case len(m.words) == 0:
 		return
 	case len(im.groups) == 0:
-		im.dropped(m.at, "", "%s: keepalived goes on, and writes as before", convert.List(m.words))
+		im.dropped(m.at, "", "%s: keepalived keeps running and sends email as before", convert.List(m.settings))
 		return
 	case len(m.to) == 0:
-		im.dropped(m.at, "", "%s: notification_email names nobody", convert.List(m.words))
+		im.dropped(m.at, "", "%s: notification_email has no recipients", convert.List(m.settings))
 		return
 	case m.off && !m.on:
-		im.dropped(m.at, "to have mail, write 'alerts' (docs/alerts.md)",
-			"%s: smtp_alert is off, so nobody is told by mail", convert.List(m.words))
+		im.dropped(m.at, "to receive email, add an entry to 'alerts' (docs/alerts.md)",
+			"%s: smtp_alert is off, so no email alert is configured", convert.List(m.settings))
 		return
 	}
 	if len(m.server) > 0 {
 		im.alerts.Server = m.server[0]
 	}
 	if len(m.server) > 1 {
-		im.todo(m.at, "see that every node reaches it",
-			"the nodes have different mail servers: %s is taken", show(m.server[0]))
+		im.todo(m.at, "make sure that every node can reach it",
+			"the files name several mail servers (%s), and the first one is used", convert.Long(convert.List(m.server), 200))
 	}
 	im.recipients()
 	im.sender()
 	if len(im.alerts.To) == 0 {
+		im.dropped(m.at, "", "%s: none of the recipients can be imported", convert.List(m.settings))
 		return
 	}
 	told := ""
 	switch {
 	case len(im.balanced) > 0:
-		told = "; of real servers keepalived goes on writing by itself"
+		told = "; keepalived still sends its own email about real servers"
 	case !m.on:
-		told = "; keepalived wrote nothing, for want of smtp_alert"
+		told = "; keepalived sent no email, because smtp_alert was not set"
 	}
-	fix := "try it: picket alerts test"
+	fix := "test it with 'picket alerts test'"
 	if im.alerts.Server == "" {
-		fix = "without smtp_server each node needs a mail server of its own; " + fix
+		fix = "no smtp_server is set, so each node needs a local mail server; " + fix
 	}
 	im.Mapped(m.at.file, m.at.line, fix,
-		"%s: 'alerts' of the cluster file tells %s by mail what is wrong, and when it is over%s",
+		"%s: an entry in 'alerts' emails %s when a problem begins and when it is resolved%s",
 		convert.List(m.words), convert.Long(convert.List(im.alerts.To), 200), told)
 }
 
@@ -151,17 +156,17 @@ func (im *importer) recipients() {
 		}
 	}
 	if len(examples) > 0 {
-		im.dropped(m.at, "to have mail, write 'alerts' with addresses of yours (docs/alerts.md)",
-			"notification_email: %s: of keepalived's own example, and nobody's",
+		im.dropped(m.at, "to receive email, add your own addresses to 'alerts' (docs/alerts.md)",
+			"notification_email: addresses from keepalived's sample configuration were not imported: %s",
 			convert.Long(convert.List(examples), 200))
 	}
 	if len(odd) > 0 {
-		im.todo(m.at, "write it under 'alerts' as in admin@example.org",
-			"notification_email: %s: no address of mail, and left out", convert.Long(convert.List(odd), 200))
+		im.todo(m.at, "add it to 'alerts' in the form admin@example.org",
+			"notification_email: invalid email addresses were not imported: %s", convert.Long(convert.List(odd), 200))
 	}
 	if len(more) > 0 {
-		im.todo(m.at, "write to a list, or have your mail server do that",
-			"notification_email: picket tells %d recipients at most: %s left out",
+		im.todo(m.at, "use a mailing list or an alias on your mail server",
+			"notification_email: picket supports at most %d recipients, so these were not imported: %s",
 			convert.MaxRecipients, convert.Long(convert.List(more), 200))
 	}
 }
@@ -169,14 +174,14 @@ func (im *importer) recipients() {
 // sender takes the sender if all nodes have the same. If each has its own, the default does that.
 func (im *importer) sender() {
 	m := &im.mails
-	const own = "picket@ and the name of the machine are the sender"
+	const own = "the sender is picket@HOSTNAME"
 	switch {
 	case len(m.from) > 1:
-		im.mapped(m.at, "notification_email_from: each node has its own: %s", own)
+		im.mapped(m.at, "notification_email_from has several values (%s), so %s", convert.Long(convert.List(m.from), 200), own)
 	case len(m.from) == 1:
 		from := convert.MailAddress(m.from[0], false)
 		if from == "" || strings.HasSuffix(from, example) {
-			im.dropped(m.at, "", "notification_email_from %s: no address of yours: %s", show(m.from[0]), own)
+			im.dropped(m.at, "", "notification_email_from %s is invalid or a sample address, so %s", show(m.from[0]), own)
 			return
 		}
 		im.alerts.From = from

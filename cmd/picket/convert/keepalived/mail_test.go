@@ -26,30 +26,30 @@ func TestMail(t *testing.T) {
 			to + "notification_email_from a@example.org\nsmtp_server mail.example.org 587\nsmtp_alert",
 			"notification_email { <Ann@example.org> bob@example.org }\nnotification_email_from b@example.org\nsmtp_server mail.example.org:587",
 			"ann@example.org bob@example.org; ; mail.example.org:587",
-			[]string{"each node has its own", "smtp_alert: 'alerts' of the cluster file says who"},
+			[]string{"notification_email_from has several values", "'smtp_alert': 'alerts' in the cluster configuration sets"},
 		},
 		{
 			"two servers", to + "smtp_server ::1", to + "smtp_server 10.0.0.9 25\nnotification_email_from ha@example.org",
 			"ann@example.org; ha@example.org; [::1]:25",
-			[]string{"different mail servers: [::1]:25 is taken", "for want of smtp_alert"},
+			[]string{"several mail servers ([::1]:25 and", "because smtp_alert was not set"},
 		},
 		{
 			"users of the node", "notification_email {\nroot\nroot@localhost\n}", "", "root@localhost; ; localhost:25",
-			[]string{"without smtp_server each node needs a mail server"},
+			[]string{"each node needs a local mail server"},
 		},
 		{
 			"users of nowhere", "notification_email {\nroot\nx@y@z\nann@example.org\n}\nsmtp_server 10.0.0.9", "",
-			"ann@example.org; ; 10.0.0.9:25", []string{"root and x@y@z: no address of mail"},
+			"ann@example.org; ; 10.0.0.9:25", []string{"invalid email addresses were not imported: root and x@y@z"},
 		},
 		{
 			"the example", "notification_email {\nacassen@firewall.loc\nann@example.org\n}\n" +
 				"notification_email_from Alexandre.Cassen@firewall.loc", "", "ann@example.org; ; localhost:25",
-			[]string{"acassen@firewall.loc: of keepalived's own example", "Alexandre.Cassen@firewall.loc: no address of yours"},
+			[]string{"sample configuration were not imported: acassen@firewall.loc", "Alexandre.Cassen@firewall.loc is invalid or a sample address"},
 		},
 		{"too many", "notification_email {\n" + many + "}", "", "32", []string{"u32@example.org, u33"}},
-		{"off", to + "smtp_alert off", to, "", []string{"smtp_alert is off, so nobody is told"}},
-		{"nobody", "smtp_server 10.0.0.9", "", "", []string{"smtp_server: notification_email names nobody"}},
-		{"no server", to + "smtp_server 10.0.0.9 smtp", "", "ann@example.org; ; localhost:25", []string{"10.0.0.9 smtp is no host with a port"}},
+		{"off", to + "smtp_alert off", to, "", []string{"smtp_alert is off, so no email alert"}},
+		{"nobody", "smtp_server 10.0.0.9", "", "", []string{"'smtp_server 10.0.0.9': notification_email has no recipients"}},
+		{"no server", to + "smtp_server 10.0.0.9 smtp", "", "ann@example.org; ; localhost:25", []string{"10.0.0.9 smtp is not a valid host and port"}},
 	} {
 		const instance = "vrrp_instance V {\ninterface eth0\nvirtual_ipaddress {\n10.0.0.1/24\n}\n}\n"
 		var sources []Source

@@ -50,11 +50,12 @@ func (im *importer) match() {
 	}
 	im.matchSyncs()
 	if len(im.services) > maxGroups {
-		im.Fail("", 0, "", "there are %d instances: picket takes at most %d groups", len(im.services), maxGroups)
+		im.Fail("", 0, "", "the configuration has %d instances, but picket supports at most %d groups", len(im.services), maxGroups)
 	}
 	if len(im.services) == 0 {
-		im.lost(everywhere, "give the file that has them, with what it includes; or add groups to the cluster file",
-			"there is no vrrp_instance: the cluster file has no group")
+		im.lost(everywhere, "import the file that defines the instances, together with its included files, or add "+
+			"groups to the cluster configuration",
+			"there is no vrrp_instance, so the cluster configuration has no groups")
 	}
 }
 
@@ -73,6 +74,10 @@ func (im *importer) matchSyncs() {
 					}
 				}
 			}
+			if len(members) == 0 {
+				im.dropped(y.at, "", "sync group %s has no instances of its own, so its settings were not imported", show(y.name))
+				y.block.discard()
+			}
 			for _, s := range im.services {
 				if joined[s.sync] || slices.Contains(members, s) {
 					s.sync = one
@@ -80,8 +85,8 @@ func (im *importer) matchSyncs() {
 			}
 			for _, name := range y.members {
 				if !slices.ContainsFunc(n.instances, func(i *instance) bool { return i.name == name }) {
-					im.unsafe(y.at, "where it is misspelled, mend that and import again",
-						"sync group %s names %s, which is no instance: nothing was kept together with it", show(y.name), show(name))
+					im.unsafe(y.at, "if the name is misspelled, correct it and import again",
+						"sync group %s lists %s, but there is no such instance", show(y.name), show(name))
 				}
 			}
 		}
@@ -89,7 +94,8 @@ func (im *importer) matchSyncs() {
 	for _, s := range im.services {
 		for _, n := range im.nodes {
 			if i := s.on[n]; i != nil && s.sync != nil && n.syncOf(i) == nil {
-				im.unsafe(i.at, "", "%s is in no sync group on %s, and could be there alone; now it stays with the others of %s",
+				im.unsafe(i.at, "", "%s is not in a sync group on %s and could run there alone; it now stays with the "+
+					"other members of %s",
 					show(i.name), n.name, show(s.sync.name))
 			}
 		}
@@ -138,12 +144,41 @@ func isMaster(i *instance) int {
 	return 0
 }
 
+// judgeElection reports the settings by which the instances of a service elected their master, and the interfaces that
+// carried only their advertisements.
+func (im *importer) judgeElection(s *service) {
+	var all []string
+	for _, n := range s.ranked(im.nodes) {
+		i := s.on[n]
+		text := fmt.Sprintf("priority %d", i.priority)
+		if i.state != "" {
+			text += ", state " + i.state
+		}
+		if i.nopreempt {
+			text += ", nopreempt"
+		}
+		all = append(all, n.name+" ("+text+")")
+		if i.nic == "" && n.nicEntry != nil {
+			n.nicEntry.take(1)
+		}
+		nic := cmp.Or(i.nic, n.nic)
+		if nic != "" && !slices.ContainsFunc(i.addrs, func(a address) bool { return cmp.Or(a.nic, nic) == nic }) {
+			im.dropped(i.at, "add a host on its network to 'connectivity' if losing the link should move the group",
+				"%s sends its advertisements on %s, which has none of its addresses; picket does not monitor that interface for the group",
+				show(s.name), show(nic))
+		}
+	}
+	im.mapped(s.first(im.nodes).at,
+		"%s runs on %s: picket has no priorities, so these settings only determine the order of 'nodes', and the preferred "+
+			"node's settings determine 'failback'", show(s.name), convert.List(all))
+}
+
 // judgeDifferences notes what differs between the nodes of a service, and what follows from that.
 func (im *importer) judgeDifferences(s *service) {
 	nodes := s.ranked(im.nodes)
 	if len(nodes) == 1 && len(im.nodes) > 1 && !im.alone {
-		im.unsafe(s.on[nodes[0]].at, "add the other nodes to 'nodes' of the group",
-			"%s is on %s only: no node took its addresses over", show(s.name), nodes[0].name)
+		im.unsafe(s.on[nodes[0]].at, "add the other nodes to the group's 'nodes'",
+			"%s is defined only on %s, so its virtual IPs could not fail over", show(s.name), nodes[0].name)
 	}
 	masters := 0
 	for k, n := range nodes {
@@ -153,11 +188,11 @@ func (im *importer) judgeDifferences(s *service) {
 			continue
 		}
 		top := s.on[nodes[0]]
-		const both = "so both are master, and both answer for the addresses"
+		const both = "so both nodes become master and hold the virtual IPs"
 		differ := func(what, a, b string) {
 			if a, b = show(a), show(b); a != b {
 				im.unsafe(i.at, "",
-					"%s has %s %s on %s and %s on %s: neither heeds the other's adverts, %s",
+					"%s has %s %s on %s but %s on %s: the nodes ignore each other's advertisements, %s",
 					show(s.name), what, a, nodes[0].name, b, n.name, both)
 			}
 		}
@@ -165,7 +200,7 @@ func (im *importer) judgeDifferences(s *service) {
 		differ("auth_type", cmp.Or(top.auth, "none"), cmp.Or(i.auth, "none"))
 		if top.auth == i.auth && top.secret != i.secret {
 			im.unsafe(i.authAt, "",
-				"%s has another auth_pass on %s than on %s: neither heeds the other's adverts, %s",
+				"%s has a different auth_pass on %s than on %s: the nodes ignore each other's advertisements, %s",
 				show(s.name), n.name, nodes[0].name, both)
 		}
 		if max(top.version, i.version) < 3 {
@@ -173,19 +208,21 @@ func (im *importer) judgeDifferences(s *service) {
 		}
 		if top.priority == i.priority {
 			im.unsafe(i.at, "",
-				"%s has priority %d on %s and on %s: the higher address decided; the order of 'nodes' does now",
+				"%s has priority %d on both %s and %s, so the higher IP address won the election; the "+
+					"order of 'nodes' now decides",
 				show(s.name), i.priority, nodes[0].name, n.name)
 		}
 		im.missingAddresses(s, nodes[0], n)
 		if len(i.peers) > 0 && top.src.IsValid() && !slices.Contains(i.peers, top.src) {
 			im.unsafe(i.at, "",
-				"unicast_peer of %s does not name %s, the address of %s: it never hears it, %s",
+				"unicast_peer on %s does not list %s, the address of %s: that node receives no advertisements, %s",
 				n.name, top.src, nodes[0].name, both)
 		}
 	}
 	if masters > 1 {
 		im.unsafe(s.on[nodes[1]].stateAt, "",
-			"%s is 'state MASTER' on %d nodes: each takes the addresses when it starts, before it has heard the others",
+			"%s has 'state MASTER' on %d nodes, so each of them claimed the virtual IPs at startup "+
+				"without waiting for the others",
 			show(s.name), masters)
 	}
 }
@@ -200,8 +237,8 @@ func (im *importer) missingAddresses(s *service, a, b *node) {
 			}
 		}
 		if len(list) > 0 {
-			im.unsafe(s.on[not].at, "see whether all of them are wanted: the group has every one",
-				"%s of %s has no %s, which %s has: they went away with it",
+			im.unsafe(s.on[not].at, "the group has the addresses of all nodes, so check that you want all of them",
+				"%s on %s lacks %s, which %s has, so not all virtual IPs failed over",
 				show(s.name), not.name, convert.List(list), has.name)
 		}
 	}

@@ -21,6 +21,7 @@ type node struct {
 	log    *convert.Log // reads the files that are included
 
 	nic       string // default_interface
+	nicEntry  *entry
 	instances []*instance
 	syncs     []*syncGroup
 	checks    []*check
@@ -70,9 +71,9 @@ func (n *node) include(at place, pattern string) []text {
 		}
 	}
 	if len(names) == 0 {
-		n.reader.miss(at, "give it in the same place beside "+show(path.Base(n.source.Path))+
-			"; where the nodes have none either, take the line out",
-			"the included file %s is not there, and was not read", show(pattern))
+		n.reader.miss(at, "copy it to the same relative location next to "+show(path.Base(n.source.Path))+
+			", or remove the line if the nodes do not have the file either",
+			"the included file %s was not found", show(pattern))
 	}
 	return out
 }
@@ -180,13 +181,13 @@ func (im *importer) guessNodes() {
 		}
 		if i < len(peers) {
 			o.host = peers[i].String()
-			im.todo(everywhere, "give its file, too: NODE=FILE",
-				"the node at %s is called %s: nothing else of it is known here", o.host, o.name)
+			im.todo(everywhere, "import its file too, as NODE=FILE",
+				"the node at %s is named %s, and its configuration is unknown", o.host, o.name)
 		}
 		im.nodes = append(im.nodes, o)
 	}
 	if len(peers) == 0 {
-		im.todo(everywhere, "give the file of each node: picket import keepalived NODE=FILE NODE=FILE",
-			"only one file was given: the other node is called node2, and what differs there is not known")
+		im.todo(everywhere, "import the files of all nodes: picket import keepalived NODE=FILE NODE=FILE",
+			"only one file was given, so the other node is named node2 and is assumed to have the same configuration")
 	}
 }

@@ -44,11 +44,13 @@ func (im *importer) notifiers(g *group) []notifier {
 			switch p := on[n]; {
 			case n.reader == nil: // its file was not given
 			case len(p.commands) == 0:
-				im.todo(f.at, "see that they do the right thing there, and that they are there",
-					"%s has notify programs on %s and none on %s: the group runs them on every node", show(name), f.node.name, n.name)
+				im.todo(f.at, "check that they are installed on that node and are correct for it",
+					"%s has notify programs on %s but not on %s, and the group runs them on every node",
+					show(name), f.node.name, n.name)
 			case !maps.Equal(p.commands, f.commands):
-				im.lost(p.at, "let one script, the same on every node, do what each of them needs ('uname -n')",
-					"%s has other notify programs on %s: the group runs those of %s there instead", show(name), n.name, f.node.name)
+				im.lost(p.at, "use the same script on every node, and let it choose what to do by 'uname -n'",
+					"%s has different notify programs on %s, but the group runs the programs of %s on every node",
+					show(name), n.name, f.node.name)
 			}
 		}
 	}
@@ -82,15 +84,17 @@ func (im *importer) notify(g *group) (out []convert.Resource, does effects) {
 		}
 		r, ok := runAdapter("notify", convert.Unique(name, im.adapted), cmp.Or(start, ":"), cmp.Or(stop, ":"))
 		if !ok || len(out) >= maxItems/4 {
-			im.lost(f.at, "put the commands into one script, and name that",
-				"the notify programs of %s are more than picket can hand on: nothing runs them", show(f.name))
+			im.lost(f.at, "put the commands into one script, and use that script instead",
+				"the notify programs of %s were not imported, because there are too many of them or their commands "+
+					"cannot be passed as arguments", show(f.name))
 			continue
 		}
 		im.inspect(g, f, start+"; "+stop, &does)
 		r.Keys = append(r.Keys, convert.Pair{Key: "monitor", Value: "1h"}, convert.Pair{Key: "on_fail", Value: "ignore"})
 		im.mapped(f.at,
-			"notify becomes a resource of group %s: as it starts the program for MASTER is run, as it stops that for BACKUP. "+
-				"Nodes that never had the group run neither; whatever only tells people needs none: %s", g.name, told)
+			"the notify programs become a resource of group %s, which runs the MASTER program when the group starts "+
+				"and the BACKUP program when it stops. Nodes that never ran the group run neither. You do not need "+
+				"programs that only send notifications: %s", g.name, told)
 		out = append(out, r)
 	}
 	return out, does
@@ -101,13 +105,19 @@ func (im *importer) commands(f notifier) (start, stop string) {
 	c := f.commands
 	start, stop = c["notify_master"], cmp.Or(c["notify_backup"], c["notify_stop"], c["notify_fault"])
 	if start+c["notify_backup"]+c["notify"] == "" && !f.node.source.controls(c["notify_stop"]+"; "+c["notify_fault"]) {
-		im.dropped(f.at, "", "notify_fault and notify_stop: %s", told)
+		for _, key := range slices.Sorted(maps.Keys(c)) {
+			im.dropped(f.at, "", "%s %s of %s is not run: %s", key, show(program(c[key])), show(f.name), told)
+		}
 		return "", ""
+	}
+	used := "notify_stop"
+	if c["notify_backup"] != "" {
+		used = "notify_backup"
 	}
 	for _, key := range []string{"notify_fault", "notify_stop"} {
 		if c[key] != "" && c[key] != stop {
-			im.dropped(f.at, "see that the latter does all that is needed",
-				"%s of %s is not run: whatever the group stops for, %s is", key, show(f.name), show(program(stop)))
+			im.dropped(f.at, "check that "+used+" does everything that is needed",
+				"%s %s of %s is not run, because picket runs %s whenever the group stops", key, show(program(c[key])), show(f.name), used)
 		}
 	}
 	if all := c["notify"]; all != "" {
@@ -116,7 +126,8 @@ func (im *importer) commands(f notifier) (start, stop string) {
 			stop = strings.TrimPrefix(fmt.Sprintf("%s; %s %s BACKUP %d", stop, one, f.about, f.priority), "; ")
 		}
 		if f.priority > 0 {
-			im.mapped(f.at, "notify of %s is told the priority of %s, %d, on every node", show(f.name), f.node.name, f.priority)
+			im.mapped(f.at, "the notify program of %s receives the priority of %s (%d) on every node",
+				show(f.name), f.node.name, f.priority)
 		}
 	}
 	return start, stop
@@ -142,18 +153,19 @@ func (im *importer) inspect(g *group, f notifier, command string, does *effects)
 		if path.Base(path.Dir(script)) == "bin" && path.Ext(script) == "" && (call{script}).store() != "" {
 			continue // the client of a database, which is told below
 		}
-		im.todo(f.at, "if it is a script, copy it beside "+confName+", and import again",
-			"%s was not read: it may start what a check asks for, or switch data that two nodes must not write", show(script))
+		im.todo(f.at, "if it is a script, copy it next to "+confName+" and import again",
+			"the importer could not read %s, which may start a service that a check depends on, or switch over data "+
+				"that only one node may write", show(script))
 	}
 	for _, c := range all {
 		does.starts, does.stops = append(does.starts, c.starts()...), append(does.stops, c.stops()...)
 		if store := c.store(); store != "" && !g.hasData {
 			g.hasData = true
 			im.lost(f.at,
-				"give the nodes fence devices or watchdogs (docs/fencing.md); "+
-					"where no data is at stake, add 'proof: expiry' to the group instead",
-				"the programs of notify seem to switch a service that holds data (%s): group %s is taken over only from "+
-					"a node that is proven dead, and nothing in the cluster file can prove that", show(store), g.name)
+				"configure fence devices or watchdogs for the nodes (docs/fencing.md), or add 'proof: expiry' to the "+
+					"group if no data is at risk",
+				"the notify programs appear to switch over a service that stores data (%s), so group %s fails over "+
+					"only after its node is confirmed down, and no fence device is configured to confirm that", show(store), g.name)
 		}
 	}
 }
@@ -163,12 +175,15 @@ func (im *importer) judgeEffects(g *group, does effects, units []string) {
 	for _, s := range slices.Compact(slices.Sorted(slices.Values(slices.Concat(does.starts, does.stops)))) {
 		switch {
 		case slices.Contains(units, s):
-			im.todo(g.at, "take that out of them", "the notify programs of %s start or stop %s, which picket does", g.name, show(s))
+			im.todo(g.at, "remove those commands from the programs",
+				"the notify programs of %s start or stop %s, which picket now manages",
+				g.name, show(s))
 		case s == "keepalived":
-			im.todo(g.at, "take that out of them", "the notify programs of %s start or stop keepalived", g.name)
+			im.todo(g.at, "remove those commands from the programs", "the notify programs of %s start or stop keepalived", g.name)
 		case slices.Contains(does.stops, s) && slices.Contains(does.starts, s):
-			im.todo(g.at, "disable it at boot on every node",
-				"keepalived had %s stopped on a node that came up as backup: picket runs no notify program there", show(s))
+			im.todo(g.at, "disable the service at boot on every node",
+				"keepalived stopped %s on a node that started as a backup, but picket runs no notify program on such a node",
+				show(s))
 		}
 	}
 }

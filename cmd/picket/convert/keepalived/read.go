@@ -79,6 +79,7 @@ type syncGroup struct {
 	at      place
 	name    string
 	members []string
+	block   *entry
 	// weighs says that the weights of its instances' checks count: sync_group_tracking_weight, or global_tracking.
 	weighs bool
 	tracks []track
@@ -99,8 +100,8 @@ func (im *importer) read(n *node) {
 		}
 	}
 	if open := n.reader.stack; len(open) > 0 {
-		im.todo(open[0].at, "add the '}' that ends it",
-			"the block %s is not closed: it is read up to the end of the file", show(open[0].text))
+		im.todo(open[0].at, "add the missing '}'",
+			"the block %s is not closed, so it extends to the end of the file", show(open[0].text))
 	}
 	for _, e := range n.reader.root.block {
 		if !im.uses("", e) {
@@ -117,9 +118,11 @@ func (im *importer) read(n *node) {
 			im.check(n, e)
 		case "static_ipaddress", "static_routes", "static_rules":
 			for _, b := range e.block {
-				im.lost(b.at, stays, "%s %s: keepalived has set it, and takes it away when it ends", e.key(), show(b.text))
+				b.discard()
+				im.lost(b.at, stays, "%s %s was not imported, and keepalived removes it when it stops", e.key(), show(b.text))
 			}
 		default:
+			e.discard() // virtualServers reports that it stays with keepalived
 			im.balanced = append(im.balanced, e)
 			im.givesUp(n, e)
 		}
@@ -134,26 +137,31 @@ func (im *importer) global(n *node, block *entry) {
 		}
 		switch e.key() {
 		case "router_id", "lvs_id":
-			im.dropped(e.at, "", "router_id: a node is called as picket init and join were told")
+			im.drop(e, "a node gets its name from 'picket init' or 'picket join'")
 		case "notification_email", "notification_email_from", "smtp_server":
 			im.mail(e)
 		case "default_interface":
-			n.nic = e.arg(1)
+			n.nic, n.nicEntry = e.arg(1), e
 		case "vrrp_strict":
 			im.dropped(e.at, "",
-				"vrrp_strict: %s; it also made a firewall rule by which nobody could reach the addresses, not even by ping",
+				"vrrp_strict: %s; it also added a firewall rule that blocked all traffic to the virtual IPs, including ping",
 				adverts)
 		case "vrrp_version":
-			im.dropped(e.at, "", "vrrp_version: %s", adverts)
+			im.drop(e, adverts)
 		default:
-			im.lost(e.at, "make a unit of systemd of it (Type=oneshot), which starts at boot",
-				"%s %s: nothing runs it, since picket starts no programs beside its groups", e.key(), show(e.arg(1)))
+			im.lost(e.at, "run it from a systemd unit (Type=oneshot) that starts at boot",
+				"%s %s was not imported, because picket starts programs only as resources of a group",
+				e.key(), show(program(e.take(1))))
 		}
 	}
 }
 
 func (im *importer) instance(n *node, block *entry) {
-	i := &instance{at: block.at, name: block.arg(1), advert: defaultAdvert}
+	i := &instance{at: block.at, name: block.take(1), advert: defaultAdvert}
+	if slices.ContainsFunc(n.instances, func(o *instance) bool { return o.name == i.name }) {
+		im.unsafe(i.at, "remove its group unless you want it",
+			"%s is defined twice: keepalived ignores the second definition, but picket runs it", show(i.name))
+	}
 	if i.name == "" {
 		i.name = "VI"
 	}
@@ -164,8 +172,8 @@ func (im *importer) instance(n *node, block *entry) {
 		}
 	}
 	if i.vrid == 0 && !im.Failed() {
-		im.unsafe(i.at, "take its group out unless it is wanted",
-			"%s has no virtual_router_id: keepalived does not run such an instance, and picket does", show(i.name))
+		im.unsafe(i.at, "remove its group unless you want it",
+			"%s has no virtual_router_id, so keepalived does not run it, but picket does", show(i.name))
 	}
 	if i.priority == 0 {
 		if i.priority = defaultPriority; i.state == "MASTER" {
@@ -183,8 +191,9 @@ func (im *importer) withoutVMAC(n *node, i *instance, block *entry) {
 			if nic == "" || nic != e.arg(1) && nic != "vrrp."+strconv.Itoa(i.vrid) {
 				return nic
 			}
-			im.todo(e.at, "see that firewall rules and scripts do not name it",
-				"%s exists only while keepalived runs: what was on it is on the NIC of %s", show(nic), show(i.name))
+			im.todo(e.at, "check that no firewall rule or script refers to it",
+				"the interface %s exists only while keepalived runs, so picket uses the underlying interface of %s",
+				show(nic), show(i.name))
 			return cmp.Or(i.nic, n.nic)
 		}
 		for k, a := range i.addrs {
@@ -203,10 +212,10 @@ func (im *importer) withoutVMAC(n *node, i *instance, block *entry) {
 
 // number reads a number from 1 to most.
 func (im *importer) number(e *entry, most int) int {
-	v, err := strconv.Atoi(e.arg(1))
+	v, err := strconv.Atoi(e.take(1))
 	if err != nil || v < 1 || v > most {
-		im.fail(e.at, "write the number that the node has there",
-			"%s is %s, and no number from 1 to %d", e.key(), cmp.Or(show(e.arg(1)), "empty"), most)
+		im.fail(e.at, "replace it with the actual number",
+			"%s is %s, but must be a number from 1 to %d", e.key(), cmp.Or(show(e.arg(1)), "empty"), most)
 		return 0
 	}
 	return v
@@ -222,51 +231,56 @@ func seconds(s string) (time.Duration, bool) {
 func (im *importer) setting(i *instance, e *entry) {
 	switch e.key() {
 	case "state":
-		i.state, i.stateAt = e.arg(1), e.at
+		i.state, i.stateAt = e.take(1), e.at
 		if e.arg(1) != "MASTER" && e.arg(1) != "BACKUP" {
 			i.state = "BACKUP"
 			im.dropped(e.at, "",
-				"state %s is neither MASTER nor BACKUP: keepalived takes it for BACKUP", show(e.arg(1)))
+				"state %s is neither MASTER nor BACKUP, so keepalived treats it as BACKUP", show(e.arg(1)))
 		}
 	case "priority":
 		i.priority = im.number(e, ownerPriority)
 	case "virtual_router_id":
 		i.vrid = im.number(e, 255)
+		im.drop(e, adverts)
 	case "advert_int":
 		if e.arg(1) == "" {
-			im.dropped(e.at, "", "advert_int has no value: the default counts, %v", defaultAdvert)
+			im.dropped(e.at, "", "advert_int has no value, so the default of %v applies", defaultAdvert)
 			break
 		}
 		d, ok := seconds(e.arg(1))
 		if !ok || d == 0 || d > 255*time.Second {
-			im.fail(e.at, "write seconds, such as 1", "advert_int is %s", show(e.arg(1)))
+			im.fail(e.at, "write a number of seconds, such as 1", "advert_int has the invalid value %s", show(e.arg(1)))
 			break
 		}
 		i.advert = d
+		im.drop(e, adverts)
 	case "version":
 		i.version, _ = strconv.Atoi(e.arg(1))
+		im.drop(e, adverts)
 	case "nopreempt":
 		i.nopreempt, i.preemptAt = true, e.at
 	case "preempt":
 		i.nopreempt = false
 	case "preempt_delay":
 		im.dropped(e.at, "",
-			"preempt_delay %s: a group goes back once the preferred node has voted, "+
-				"and has seen the clients' network for as long as 'connectivity' says ('damping')", show(e.arg(1)))
+			"preempt_delay %s: a group fails back when the preferred node has rejoined the cluster and has reached the "+
+				"client network for the 'damping' time of 'connectivity'", show(e.take(1)))
 	case "unicast_src_ip", "mcast_src_ip":
 		i.src, _ = netip.ParseAddr(e.arg(1))
+		im.drop(e, adverts)
 	case "unicast_peer":
 		for _, p := range e.block {
 			if a, err := netip.ParseAddr(p.key()); err == nil {
 				i.peers = append(i.peers, a)
 			}
 		}
+		im.drop(e, adverts)
 	case "authentication", "auth_type", "auth_pass", "auth_hmac":
 		im.authentication(i, e)
 	case "strict_mode":
-		im.dropped(e.at, "", "strict_mode: %s", adverts)
+		im.drop(e, adverts)
 	case "interface":
-		i.nic = e.arg(1)
+		i.nic = e.take(1)
 	case "virtual_ipaddress", "virtual_ipaddress_excluded":
 		for _, b := range e.block {
 			im.address(i, b)
@@ -277,9 +291,11 @@ func (im *importer) setting(i *instance, e *entry) {
 		}
 	case "virtual_rules":
 		for _, b := range e.block {
+			b.discard()
 			im.lost(b.at,
-				"write a script with start, stop and status that sets it, and name it in the group ('script: /etc/picket/scripts/NAME')",
-				"the rule %s comes and goes with the addresses: picket sets no rules", show(b.text))
+				"write a script with start, stop and status actions that sets the rule, and add it to the group "+
+					"('script: /etc/picket/scripts/NAME')",
+				"the rule %s was not imported, because picket does not manage routing rules", show(b.text))
 		}
 	}
 }
@@ -288,12 +304,16 @@ func (im *importer) authentication(i *instance, e *entry) {
 	for _, a := range append([]*entry{e}, e.block...) {
 		switch a.key() {
 		case "auth_type":
-			i.auth, i.authAt = strings.ToUpper(a.arg(1)), a.at
+			i.auth, i.authAt = strings.ToUpper(a.take(1)), a.at
 		case "auth_pass":
-			i.secret = a.arg(1)
+			i.secret = a.take(1)
 		case "auth_hmac":
 			i.auth, i.authAt = "HMAC", a.at
+			a.discard()
+		default:
+			continue
 		}
+		a.take(0)
 	}
 }
 
@@ -303,19 +323,23 @@ func (im *importer) tracking(e *entry, tracks *[]track, c *programs) bool {
 	kind, ok := strings.CutPrefix(e.key(), "track_")
 	if ok {
 		for _, b := range e.block {
-			t := track{at: b.at, subject: subject{kind, b.key()}}
+			t := track{at: b.at, subject: subject{kind, b.take(0)}}
 			for k, w := range b.words {
 				if w == "weight" {
-					t.weight, _ = strconv.Atoi(b.arg(k + 1))
+					var err error
+					if t.weight, err = strconv.Atoi(b.arg(k + 1)); err == nil {
+						b.take(k)
+						b.take(k + 1)
+					}
 					t.hasWeight = true
-				} else if k > 0 && strings.HasSuffix(w, "reverse") && t.hasWeight {
-					t.reverse = w
+				} else if (w == "reverse" || w == "noreverse" || w == "no_reverse") && k > 0 && t.hasWeight {
+					t.reverse = b.take(k)
 				}
 			}
 			*tracks = append(*tracks, t)
-			for _, w := range b.words[1:] { // several on one line
-				if kind != "interface" && !t.hasWeight && w != "reverse" && w != "noreverse" && w != "no_reverse" {
-					*tracks = append(*tracks, track{at: b.at, subject: subject{kind, w}})
+			for k, w := range b.words { // several on one line
+				if k > 0 && kind != "interface" && !t.hasWeight && w != "reverse" && w != "noreverse" && w != "no_reverse" {
+					*tracks = append(*tracks, track{at: b.at, subject: subject{kind, b.take(k)}})
 				}
 			}
 		}
@@ -324,15 +348,21 @@ func (im *importer) tracking(e *entry, tracks *[]track, c *programs) bool {
 	if !strings.HasPrefix(e.key(), "notify") {
 		return false
 	}
-	switch line, ok := notifyCommand(e); {
+	e.discard()
+	line, ok := notifyCommand(e)
+	if user := e.words[min(2, len(e.words)):]; ok && slices.ContainsFunc(user, func(w string) bool { return w != "root" }) {
+		im.todo(e.at, "use runuser in the command if it must not run as root",
+			"'%s' ran as %s, but picket runs it as root", e, show(strings.Join(user, ":")))
+	}
+	switch {
 	case !ok:
-		im.lost(e.at, "write it as "+e.key()+` "PROGRAM ARGUMENTS", with no other quotes, and import again`,
-			"%s is in a form that has no certain meaning: nothing runs its program", e.key())
+		im.lost(e.at, "write it as "+e.key()+" \"PROGRAM ARGUMENTS\" with no other quotes, and import again",
+			"%s was not imported, because its syntax is ambiguous", e.key())
 	case line == "":
-		im.dropped(e.at, "", "%s names no program", e.key())
+		im.dropped(e.at, "", "%s does not specify a program", e.key())
 	case c.commands[e.key()] != "":
-		im.dropped(e.at, "let one script call both if both are needed",
-			"%s %s: of two such lines keepalived runs the first, and so does the group", e.key(), show(program(line)))
+		im.dropped(e.at, "if you need both, call them from one script",
+			"%s %s was not imported, because keepalived runs only the first of several such lines", e.key(), show(program(line)))
 	case c.commands == nil:
 		*c = programs{e.at, map[string]string{e.key(): line}}
 	default:
@@ -359,7 +389,7 @@ func notifyCommand(e *entry) (string, bool) {
 }
 
 func (im *importer) sync(n *node, block *entry) {
-	g := &syncGroup{at: block.at, name: block.arg(1)}
+	g := &syncGroup{at: block.at, name: block.take(1), block: block}
 	for _, e := range block.block {
 		im.smtpAlert(e)
 		g.weighs = g.weighs || e.key() == "sync_group_tracking_weight" || e.key() == "global_tracking"
@@ -367,7 +397,7 @@ func (im *importer) sync(n *node, block *entry) {
 			continue
 		}
 		for _, m := range e.block {
-			g.members = append(g.members, m.words...)
+			g.members = append(g.members, m.usage.TakeFrom(0)...)
 		}
 	}
 	n.syncs = append(n.syncs, g)

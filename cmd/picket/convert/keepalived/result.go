@@ -17,6 +17,7 @@ func (im *importer) result() convert.Result {
 		Fencing:  slices.ContainsFunc(im.groups, func(g *group) bool { return g.hasData }),
 		Pings:    im.pings,
 		Stop:     im.stop(),
+		Disable:  im.started,
 		Findings: im.findings(),
 	}
 	var read []string
@@ -26,7 +27,7 @@ func (im *importer) result() convert.Result {
 			read = append(read, n.name)
 		}
 	}
-	r.Source = "keepalived.conf of " + convert.List(read)
+	r.Source = "the keepalived.conf of " + convert.List(read)
 	for _, i := range im.nodes[0].instances {
 		if convert.Word(i.nic) && !slices.Contains(r.Links, i.nic) {
 			r.Links = append(r.Links, i.nic)
@@ -47,15 +48,15 @@ func (im *importer) stop() string {
 	case len(im.groups) == 0:
 		return ""
 	case len(im.balanced) == 0:
-		return "on every node, first on those that have no address: " +
-			"systemctl disable --now keepalived; the addresses are gone until the next step"
+		return "on every node, starting with the backups, run 'systemctl disable --now keepalived'. The virtual IPs " +
+			"are down until you apply the cluster configuration"
 	}
 	verb := "restart"
 	if im.director != nil {
 		verb = "disable --now"
 	}
-	return "on every node, first on those that have no address: set --check for keepalived, as said above, and " +
-		"systemctl " + verb + " keepalived; the addresses are gone until the next step"
+	return "on every node, starting with the backups, set keepalived's --check option as described above and run 'systemctl " +
+		verb + " keepalived'. The virtual IPs are down until you apply the cluster configuration"
 }
 
 func (g *group) result() convert.Group {
@@ -77,7 +78,8 @@ func (g *group) result() convert.Group {
 	}
 	if 2*g.slowest > usualStop {
 		out.Settings = append(out.Settings,
-			convert.Pair{Key: "stop_timeout", Value: convert.Time(2 * g.slowest), Note: "twice the longest check"})
+			convert.Pair{Key: "stop_timeout", Value: convert.Time(2 * g.slowest), Note: "twice the " +
+				"longest health check timeout"})
 	}
 	return out
 }

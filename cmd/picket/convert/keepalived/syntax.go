@@ -3,6 +3,8 @@ package keepalived
 import (
 	"fmt"
 	"strings"
+
+	"github.com/picket-ha/picket/cmd/picket/convert/internal/words"
 )
 
 // Limits of a configuration: a definition can be used, and a sequence repeated, thousands of times.
@@ -25,6 +27,9 @@ type entry struct {
 	words []string // what is between double quotes is one word
 	block []*entry
 	open  bool // it has a block, maybe an empty one
+
+	usage     *words.List // see usage.go
+	discarded bool
 }
 
 func (e *entry) key() string { return e.words[0] }
@@ -119,11 +124,11 @@ func brace(s string) int {
 
 func (t *tree) entry(at place, s string) {
 	s = strings.TrimSpace(s)
-	words := fields(s)
-	if len(words) == 0 {
+	list := fields(s)
+	if len(list) == 0 {
 		return
 	}
-	e := &entry{at: at, text: s, words: words}
+	e := &entry{at: at, text: s, words: list, usage: words.New(list)}
 	top := t.top()
 	top.block = append(top.block, e)
 	t.last = e
@@ -131,7 +136,8 @@ func (t *tree) entry(at place, s string) {
 
 func (t *tree) open(at place) {
 	if t.last == nil || t.last.open {
-		t.say(at, "write the keyword that it belongs to before it", "a '{' stands behind no keyword")
+		t.say(at, "add the keyword that the block belongs to", "this '{' does not follow a "+
+			"keyword, so its block was ignored")
 		t.last = &entry{at: at, text: "{", words: []string{"{"}}
 	}
 	t.last.open = true
@@ -142,7 +148,7 @@ func (t *tree) open(at place) {
 func (t *tree) close(at place) {
 	t.last = nil
 	if len(t.stack) == 0 {
-		t.say(at, "remove it, or look for a block that ends too early", "this '}' ends no block")
+		t.say(at, "remove it, or check whether an earlier block ends too soon", "this '}' does not close a block")
 		return
 	}
 	t.stack = t.stack[:len(t.stack)-1]

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"maps"
 	"slices"
+	"strconv"
 	"time"
 
 	"github.com/picket-ha/picket/cmd/picket/convert"
@@ -97,26 +98,30 @@ func (im *importer) checks(g *group, does effects) (servers, last []convert.Reso
 	done := map[string]bool{} // commands
 	var units []string
 	watched := im.lvs(g)
+	im.judgeWeights(g)
 	for _, t := range g.tracks() {
 		c := t.check()
 		if c == nil {
-			im.unsafe(t.at, "see how it is spelled there",
-				"track_%s names %s, which nothing defines: keepalived ignored it, and nothing was watched",
+			im.unsafe(t.at, "check the spelling of the name",
+				"track_%s refers to %s, which is not defined, so keepalived ignored it",
 				t.kind, show(t.name))
 			continue
 		}
 		if c.kind == "interface" && !c.reverse && g.isOn(c.name) {
-			im.mapped(t.at, "track_interface %s: picket follows the carrier of every NIC that an address is on", show(t.name))
+			im.mapped(t.at, "track_interface %s is not needed, because picket monitors the link state of every "+
+				"interface that has a virtual IP", show(t.name))
 			continue
 		}
 		if c.kind == "interface" && !g.allTrack(t) {
-			im.lost(t.at, "add a host that is reached by it to 'connectivity: {ping: [...]}'",
-				"not all nodes track a NIC %s, and a group checks the same on each: the addresses stay where it is down", show(t.name))
+			im.lost(t.at, "add a host that is reached through that interface to 'connectivity: {ping: [...]}'",
+				"track_interface %s was not imported, because not all nodes track it and a group has the same checks "+
+					"on every node; the virtual IPs stay on a node where the interface is down", show(t.name))
 			continue
 		}
 		if c.kind == "file" && c.weight != 0 && (c.weight > 0) != c.reverse {
-			im.lost(t.at, "say that by 'picket group move' and 'picket node standby'",
-				"the number in file %s was added to the priority, and so chose the node: nothing reads it", show(c.name))
+			im.lost(t.at, "use 'picket group move' and 'picket node standby' instead",
+				"the number in track_file %s adjusted the priority and so selected the node, but picket does not read it",
+				show(c.name))
 			continue
 		}
 		watched = watched || c.kind != "interface"
@@ -125,13 +130,16 @@ func (im *importer) checks(g *group, does effects) (servers, last []convert.Reso
 		switch {
 		case len(c.pings) > 0 && !c.reverse:
 			im.pingHosts(c)
+			im.compareReplaced(g, t, func(o *check) bool { return !o.reverse && slices.Equal(o.pings, c.pings) })
 		case unit != "" && !im.everywhere[unit]:
+			im.compareReplaced(g, t, func(o *check) bool { return o.proxy() == unit })
 			if !slices.Contains(units, unit) {
+				g.takeTime(c, "interval", every(c.interval))
 				units = append(units, unit)
 				servers = append(servers, im.server(c, unit))
 			}
 		case done[c.test()] && c.command != "":
-			im.dropped(c.at, "", "%s runs what another check runs: once is enough", show(c.name))
+			im.dropped(c.at, "", "%s runs the same command as another check, so it is imported only once", show(c.name))
 		default:
 			done[c.test()] = true
 			im.everyNode(g, t)
@@ -150,8 +158,9 @@ func (im *importer) checks(g *group, does effects) (servers, last []convert.Reso
 	}
 	im.judgeEffects(g, does, units)
 	if !watched {
-		im.unsafe(g.at, "add what serves there behind the address, such as 'systemd: haproxy.service'",
-			"nothing watched the service of %s: the addresses stayed on a node where it was dead", g.name)
+		im.unsafe(g.at, "add the service after the virtual IP, for example 'systemd: haproxy.service'",
+			"keepalived did not monitor the service behind %s, so the virtual IPs stayed on a node "+
+				"where the service had failed", g.name)
 	}
 	return servers, last
 }
@@ -175,7 +184,7 @@ func (g *group) isOn(nic string) bool {
 // node that is to take over.
 func (im *importer) waitsFor(g *group, c *check, does effects) string {
 	if does.needed(c) {
-		return "what the notify programs start"
+		return "a service that the notify programs start"
 	}
 	for _, m := range g.members() {
 		for _, a := range m.addrs {
@@ -221,31 +230,94 @@ func (im *importer) everyNode(g *group, t tracked) {
 		switch i := t.service.on[n]; {
 		case same || i == nil:
 		case other != nil:
-			im.lost(other.at, "let one script, the same on every node, do what each of them needs ('uname -n')",
-				"%s runs another command on %s: the group runs that of %s there, which may never succeed",
+			im.lost(other.at, "use the same script on every node, and let it choose what to do by 'uname -n'",
+				"%s runs a different command on %s, but the group runs the command of %s on every node, so the check "+
+					"may never succeed there",
 				show(t.name), n.name, t.node.name)
 		default:
-			im.lost(i.at, "let one script, the same on every node, do what each of them needs ('uname -n'), or take it out of the group",
-				"%s is checked on %s and not on %s: the group checks it there, too, and has no addresses where it fails",
+			im.lost(i.at, "use the same script on every node and let it choose what to do by 'uname -n', or remove the "+
+				"check from the group",
+				"%s is checked on %s but not on %s; the group checks it on every node, and cannot "+
+					"run on a node where it fails",
 				show(t.name), t.node.name, n.name)
+		}
+	}
+}
+
+// compareReplaced reports the nodes on which a check that picket replaces with a feature of its own was missing or
+// different. same reports whether another node's check would be replaced in the same way.
+func (im *importer) compareReplaced(g *group, t tracked, same func(*check) bool) {
+	for _, n := range g.nodes {
+		i := t.service.on[n]
+		if i == nil {
+			continue
+		}
+		if !slices.ContainsFunc(n.tracks(i), func(o track) bool { c := (tracked{track: o, node: n}).check(); return c != nil && same(c) }) {
+			im.todo(i.at, "check that this is correct for "+n.name,
+				"%s of %s has no equivalent on %s, but picket applies it on every node", show(t.name), t.node.name, n.name)
+		}
+	}
+}
+
+// takeTime records that the cluster configuration has an interval or a timeout of a check. A node that specifies another
+// value keeps it unused.
+func (g *group) takeTime(c *check, keyword string, value time.Duration) {
+	for _, n := range g.nodes {
+		if own := n.check(c.subject); own != nil {
+			for _, e := range own.block.each(keyword) {
+				if d, err := time.ParseDuration(e.arg(1) + "s"); err == nil && d == value {
+					e.take(1)
+				}
+			}
+		}
+	}
+}
+
+// judgeWeights reports the weight of everything that any node of a group tracks.
+func (im *importer) judgeWeights(g *group) {
+	for _, m := range g.members() {
+		for _, t := range m.node.tracks(m.instance) {
+			c := tracked{track: t, node: m.node}.check()
+			if c == nil {
+				continue
+			}
+			if c.block != nil && !t.hasWeight {
+				for _, e := range c.block.each("weight") {
+					if w, err := strconv.Atoi(e.arg(1)); err == nil && w == c.weight {
+						e.take(1)
+					}
+					if e.arg(2) == "reverse" && c.reverse {
+						e.take(2)
+					}
+				}
+			}
+			weight := strconv.Itoa(c.weight)
+			if c.reverse {
+				weight += " reverse"
+			}
+			if weight != "0" {
+				im.mapped(t.at, "weight %s of %s %s: picket has no priorities to adjust, so the size of the weight has no effect",
+					weight, c.kind, show(c.name))
+			}
 		}
 	}
 }
 
 // server makes a resource of a proxy that runs where the addresses are.
 func (im *importer) server(c *check, unit string) convert.Resource {
+	im.started = append(im.started, unit)
 	ended := ""
 	if c.stopsKeepalived {
-		ended = "; " + show(c.script) + ", which ended keepalived where that failed, is not needed any more"
+		ended = "; " + show(c.script) + ", which stopped keepalived on failure, is no longer needed"
 	}
 	im.mapped(c.at,
-		"%s %s becomes 'systemd: %s.service' behind the addresses: "+
-			"picket starts it there, restarts it, and moves the group where that fails%s",
+		"%s %s is replaced by 'systemd: %s.service', which picket starts after the virtual IPs and restarts if it "+
+			"fails, moving the group if restarts do not help%s",
 		c.kind, show(c.name), unit, ended)
 	im.todo(c.at,
-		"systemctl disable --now "+unit+" on every node, right after keepalived; "+
-			"where it serves something else besides, let it run, and write the check instead (docs/moving.md)",
-		"%s is started by picket from now on, on the node with the addresses alone", unit)
+		"disable it as described in the migration steps; if it must also run on the other nodes, keep it enabled and "+
+			"replace the resource with a health check (docs/moving.md)",
+		"picket will start %s, and only on the node that has the virtual IPs", unit)
 	return convert.Resource{Keys: []convert.Pair{
 		{Key: "systemd", Value: unit + ".service"}, {Key: "monitor", Value: convert.Time(every(c.interval))},
 	}}
@@ -259,38 +331,45 @@ func (im *importer) keepCheck(g *group, c *check, behind string, n int) (convert
 	}
 	r, ok := runAdapter(verb, convert.Unique(g.name+"-"+convert.Name(c.name), im.adapted), c.test())
 	if c.command == "" {
-		im.lost(c.at, "say on one line what it checks, a command between one pair of double quotes, and import again",
-			"%s %s has nothing to check that can be read: the addresses stay on a node where it fails", c.kind, show(c.name))
+		im.lost(c.at, "write the command on one line inside one pair of double quotes, and import again",
+			"%s %s was not imported, because it has no command that the importer can parse; the virtual IPs stay on a "+
+				"node where it would fail", c.kind, show(c.name))
 		return r, false
 	}
 	if !ok || n > maxItems/4 {
-		im.lost(c.at, "put the commands into one script, and write 'args: [check, NAME, SCRIPT]'",
-			"%s %s is more than picket can hand on: the addresses stay on a node where it fails", c.kind, show(c.name))
+		im.lost(c.at, "put the commands into one script, and add a resource with 'args: [check, NAME, SCRIPT]'",
+			"%s %s was not imported, because the group has too many checks or the command cannot be passed as an "+
+				"argument; the virtual IPs stay on a node where it would fail", c.kind, show(c.name))
 		return r, false
 	}
 	switch {
 	case c.test() != c.command:
 		im.mapped(c.at,
-			"%s %s has 'reverse', and becomes a check before the addresses: they come up only where it fails, and leave when it succeeds",
+			"%s %s has 'reverse' and becomes an inverted health check: the virtual IPs start only on a node where the "+
+				"command fails, and move when it succeeds",
 			c.kind, show(c.name))
 	case behind == "":
 		im.mapped(c.at,
-			"%s %s becomes a check before the addresses: they come up only where it succeeds, and leave when it fails",
+			"%s %s becomes a health check: the virtual IPs start only on a node where it succeeds, and move when it fails",
 			c.kind, show(c.name))
 	default:
-		im.mapped(c.at, "%s %s may ask for %s, and so comes last: it has %s to succeed, and the group moves when it fails",
+		im.mapped(c.at, "%s %s may depend on %s, so it runs last: it must succeed within %s, and the "+
+			"group moves when it fails",
 			c.kind, show(c.name), behind, convert.Time(toSucceed))
 	}
 	switch {
 	case c.stopsKeepalived:
-		im.lost(c.at, "take out the commands that end or start anything, and see that it ends with 'exit 1' where the service is down",
-			"%s moved the addresses by ending keepalived, which moves nothing here", show(cmp.Or(c.script, c.name)))
+		im.lost(c.at, "remove the commands that stop or start services, and make the script exit with status 1 when "+
+			"the service is down",
+			"%s moved the virtual IPs by stopping keepalived, which has no effect under picket", show(cmp.Or(c.script, c.name)))
 	case c.script != "" && !c.wasRead:
-		im.todo(c.at, "look into it: where it stops or restarts keepalived, let it end with 'exit 1' instead",
-			"%s is not beside the configuration, and was not read", show(c.script))
+		im.todo(c.at, "if it stops or restarts keepalived, make it exit with status 1 instead",
+			"%s was not analyzed, because it is not in the directory of the configuration file", show(c.script))
 	}
 	last := every(cmp.Or(c.timeout, usualStop/2))
 	g.slowest = max(g.slowest, last)
+	g.takeTime(c, "interval", every(c.interval))
+	g.takeTime(c, "timeout", last)
 	r.Keys = append(r.Keys, convert.Pair{Key: "monitor", YAML: true, Value: convert.Map(
 		convert.Pair{Key: "interval", Value: convert.Time(every(c.interval))},
 		convert.Pair{Key: "timeout", Value: convert.Time(last)},
@@ -307,12 +386,13 @@ func (im *importer) pingHosts(c *check) {
 	for _, a := range c.pings {
 		switch {
 		case im.isOwn(a):
-			im.unsafe(c.at, "ask a machine that is not of this cluster, such as the clients' gateway",
-				"%s %s asks %s, which is a node's or moves with the group: it is left out", c.kind, show(c.name), a)
+			im.unsafe(c.at, "ping a host outside the cluster, such as the clients' gateway",
+				"%s %s pings %s, which was not imported because it is a node's address or a virtual IP", c.kind, show(c.name), a)
 		case !slices.ContainsFunc(im.pings, func(p convert.Ping) bool { return p.Addrs[0] == a }):
 			im.pings = append(im.pings, convert.PingHost(a))
 			im.mapped(c.at,
-				"%s %s becomes 'connectivity': a group moves where another node reaches strictly more of these hosts",
+				"%s %s is replaced by 'connectivity', which has its own ping options: a group moves if another node "+
+					"can reach more of the hosts",
 				c.kind, show(c.name))
 		}
 	}
@@ -328,7 +408,8 @@ func (im *importer) judgeWeight(t tracked, c *check) {
 	if y := t.node.syncOf(t.service.on[t.node]); y != nil {
 		own := slices.ContainsFunc(t.service.on[t.node].tracks, func(o track) bool { return o.subject == t.subject })
 		if own && !y.weighs && c.kind == "script" {
-			im.unsafe(t.at, "", "%s has a weight, and its instance is in a sync group: keepalived ignored it; now it counts",
+			im.unsafe(t.at, "", "keepalived ignored %s, because it has a weight and its instance is in a sync group; "+
+				"the check now takes effect",
 				show(t.name))
 		}
 		return
@@ -339,20 +420,21 @@ func (im *importer) judgeWeight(t tracked, c *check) {
 		switch gap := a.priority - b.priority; {
 		case gap >= max(w, -w):
 			im.unsafe(t.at, "",
-				"the weight %d of %s is not more than the distance of the priorities, %d: "+
-					"when the check failed on %s, the addresses stayed there; now they leave",
+				"the weight %d of %s does not exceed the priority difference of %d, so the virtual IPs stayed on %s "+
+					"when the check failed there; they now move",
 				w, show(t.name), gap, r[0].name)
 		case b.nopreempt && b.state != "MASTER":
 			im.unsafe(t.at, "",
-				"%s only lowered the priority, and %s has nopreempt: "+
-					"when the check failed on %s, the addresses stayed there; now they leave",
+				"%s only lowered the priority and %s has nopreempt, so the virtual IPs stayed on %s when the check "+
+					"failed there; they now move",
 				show(t.name), r[1].name, r[0].name)
 		}
 	}
 	if c.proxy() != "" && !im.everywhere[c.proxy()] {
 		return
 	}
-	im.todo(t.at, "take the check out of the group where addresses without it are better than none",
-		"%s has a weight: where it failed on every node, one had the addresses all the same; now none has",
+	im.todo(t.at, "remove the check from the group if the virtual IPs should stay up in that case",
+		"%s has a weight, so one node kept the virtual IPs even if the check failed on every node; now no node has "+
+			"them in that case",
 		show(t.name))
 }

@@ -4,23 +4,23 @@ import "github.com/picket-ha/picket/cmd/picket/convert"
 
 // Reasons why keywords have no counterpart.
 const (
-	adverts = "it is about the adverts of VRRP: picket's nodes speak to each other sealed, on UDP and TCP 6940"
-	garp    = "picket announces an address as it comes up, and every 10 s again ('refresh' of the address)"
-	mailed  = "'alerts' of the cluster file says who is told, and its 'severity' of how much (docs/alerts.md)"
-	posted  = "picket greets a mail server by the name of its machine, and tries for 6 h to reach it"
-	told    = "'picket events --follow --json' tells every change, in order"
-	runs    = "picket chooses its priority, its memory and its cores (docs/timing.md)"
-	snmp    = "'picket metrics' has the figures, for Prometheus"
-	wall    = "picket sets no firewall rules: whoever has an address answers for it"
-	self    = "picket is one daemon of systemd, with a socket: this is about keepalived's own processes and files"
-	mac     = "an address has the MAC of its NIC, and neighbours are told when it moves; " +
-		"for one of its own make a macvlan with your network configuration, and name it under 'interface'"
-	ipvs    = "it is about LVS, which picket does not have"
-	carrier = "picket follows the carrier that the kernel tells"
-	root    = "picket runs scripts as root, and only those that nobody else can write"
-	fixed   = "picket brings up no address that is not a service's"
-	stays   = "it belongs to its machine: give it to the machine's network configuration (systemd-networkd, ifupdown)"
-	nothing = "keepalived itself does nothing with it"
+	adverts = "picket does not use VRRP; its nodes exchange encrypted messages on UDP and TCP port 6940"
+	garp    = "picket announces a virtual IP when it adds it, and then every 10 s (see 'refresh' of the address)"
+	mailed  = "'alerts' in the cluster configuration sets the recipients, and 'severity' selects the alerts (docs/alerts.md)"
+	posted  = "picket identifies itself to the mail server by its host name, and retries delivery for 6 h"
+	told    = "'picket events --follow --json' reports every change in order"
+	runs    = "picket manages its own scheduling priority, memory locking and CPU affinity (docs/timing.md)"
+	snmp    = "picket does not support SNMP; 'picket metrics' provides Prometheus metrics"
+	wall    = "picket does not add firewall rules, so the node that has a virtual IP accepts traffic for it"
+	self    = "this setting controls keepalived's own processes and files"
+	mac     = "a virtual IP uses the MAC address of its interface, and picket notifies neighbors when it moves; for a " +
+		"separate MAC address, create a macvlan in your network configuration and use it as 'interface'"
+	ipvs    = "this setting controls LVS, which picket does not manage"
+	carrier = "picket uses the link state that the kernel reports"
+	root    = "picket runs scripts as root, and only if no other user can modify them"
+	fixed   = "picket manages only the addresses that belong to a group"
+	stays   = "add it to the node's own network configuration (systemd-networkd or ifupdown)"
+	nothing = "keepalived ignores this setting"
 )
 
 // known are the keywords of each block, and why there is no counterpart; "" for those that become something. Keywords
@@ -29,7 +29,7 @@ var known = map[string]map[string]string{
 	"": convert.Reasons("", `global_defs vrrp_instance vrrp_sync_group vrrp_script vrrp_track_process track_file vrrp_track_file
 		bfd_instance virtual_server virtual_server_group SSL static_ipaddress static_routes static_rules`,
 		carrier, "linkbeat_use_polling linkbeat_interfaces",
-		"'connectivity' has 'damping': how long a difference must last before a group moves", "interface_up_down_delays",
+		"'damping' in 'connectivity' sets how long a difference must last before a group moves", "interface_up_down_delays",
 		garp, "garp_group", stays, "track_group",
 		self, "net_namespace net_namespace_ipvs namespace_with_ipsets instance use_pid_dir child_wait_time",
 		ipvs, "real_server_group local_address_group"),
@@ -43,7 +43,7 @@ var known = map[string]map[string]string{
 		adverts, `vrrp_mcast_group4 vrrp_mcast_group6 vrrp_lower_prio_no_advert vrrp_higher_prio_send_advert
 		vrrp_check_unicast_src vrrp_skip_check_adv_addr vrrp_down_timer_adverts v3_checksum_as_v2 log_unknown_vrids
 		vrrp_owner_ignore_adverts disable_local_igmp vrrp_rx_bufs_policy vrrp_rx_bufs_multiplier`,
-		"'heartbeat: {initial_dead: ...}' is how long nodes are waited for that were never heard",
+		"'heartbeat: {initial_dead: ...}' sets how long picket waits for nodes that have not been seen since startup",
 		"vrrp_startup_delay vrrp_delay_after_boot",
 		told, `notify_fifo notify_fifo_script vrrp_notify_fifo vrrp_notify_fifo_script vrrp_notify_priority_changes
 		fifo_write_vrrp_states_on_reload`,
@@ -76,19 +76,21 @@ var known = map[string]map[string]string{
 		garp, `garp_master_delay garp_master_repeat garp_master_refresh garp_master_refresh_repeat garp_lower_prio_delay
 		garp_lower_prio_repeat garp_extra_if vmac_garp_intvl`,
 		mac, "use_vmac use_vmac_addr vmac_xmit_base use_ipvlan", wall, "accept no_accept", mailed, "smtp_alert",
-		"the carrier of the NIC that an address is on always counts", "dont_track_primary", carrier, "linkbeat_use_polling",
+		"picket always monitors the link state of an interface that has a virtual IP",
+		"dont_track_primary", carrier, "linkbeat_use_polling",
 		told, "notify_deleted notify_master_rx_lower_pri notify_priority_changes",
-		"picket sees to it by itself", "promote_secondaries",
-		"picket has one network: that of its node", "vrf", nothing, "debug", fixed, "no_virtual_ipaddress",
+		"picket handles this automatically", "promote_secondaries",
+		"picket uses only the node's default network namespace and routing domain",
+		"vrf", nothing, "debug", fixed, "no_virtual_ipaddress",
 		ipvs, "lvs_sync_daemon_interface lvs_sync_daemon_inteface"),
 	"vrrp_sync_group": convert.Reasons("", `group track_interface track_script track_process track_file track_bfd notify_master
 		notify_backup notify_fault notify_stop notify`, mailed, "smtp_alert", told, "notify_deleted notify_priority_changes",
-		"a group of picket's is on one node, whole", "global_tracking sync_group_tracking_weight"),
+		"all resources of a picket group always run on the same node", "global_tracking sync_group_tracking_weight"),
 	"vrrp_script": convert.Reasons("", "script interval timeout weight fall", root, "user",
-		"a node may have the group again when it has not failed there for a while, or after 'picket group cleanup'", "rise",
-		"a check has to succeed before the address comes up", "init_fail"),
-	"vrrp_track_process": convert.Reasons("", "process weight full_command", counted, "param_match quorum quorum_max",
-		"systemd says when a service is ready, and when it has ended", "delay terminate_delay fork_delay"),
+		"a node becomes eligible for the group again after a period without failures, or after 'picket group cleanup'", "rise",
+		"a health check must always succeed before the virtual IP is added", "init_fail"),
+	"vrrp_track_process": convert.Reasons("", "process weight", counted, "full_command param_match quorum quorum_max",
+		"systemd reports when a service is ready and when it has exited", "delay terminate_delay fork_delay"),
 	"track_file": convert.Reasons("", "file weight init_file"),
 	"bfd_instance": convert.Reasons("", "neighbor_ip neighbour_ip weight", pinged, `source_ip min_rx min_tx idle_tx multiplier passive ttl
 		hoplimit max_hops multihop vrrp checker`),
@@ -107,23 +109,16 @@ var losses = map[string]loss{
 
 var (
 	otherNetwork = loss{
-		"the addresses were in a network of their own, and picket has one: that of its node",
-		"see that the NICs of the groups are there, and that clients reach the addresses",
+		"the virtual IPs were in a separate network namespace or VRF, but picket uses only the node's default one",
+		"check that the groups' interfaces are available there and that clients can reach the virtual IPs",
 	}
-	fifoScript = loss{"nothing runs this program, which was told every change", told}
+	fifoScript = loss{"picket does not run this program, which received every state change", told}
 )
 
 const (
-	counted = "a check finds one process of that name, or none"
-	pinged  = "'connectivity' asks by ICMP echo, and has times of its own"
+	counted = "the check only tests whether any process with that name exists"
+	pinged  = "'connectivity' uses ICMP echo requests and has its own timing settings"
 )
-
-// unusedWords are keywords without a counterpart, for the same reason.
-type unusedWords struct {
-	at    place
-	why   string
-	words []string
-}
 
 // uses reports whether a keyword becomes something. If not, it notes why.
 func (im *importer) uses(block string, e *entry) bool {
@@ -131,36 +126,30 @@ func (im *importer) uses(block string, e *entry) bool {
 	if !ok && block != "" && im.unclosed(e, block) {
 		return false
 	}
-	if !ok {
-		in, fix := "outside of a block", "see whether a brace or a quote is missing before it"
+	if e.take(0); !ok {
+		e.discard()
+		in, fix := "at the top level", "check for a missing brace or quote before it"
 		if block != "" {
 			in = "in " + block
 		}
 		for _, b := range []string{"vrrp_instance", "global_defs", "vrrp_script", "vrrp_sync_group"} {
 			if _, there := known[b][e.key()]; there {
-				fix = "it belongs into " + b
+				fix = "move it into " + b
 				break
 			}
 		}
-		im.dropped(e.at, fix, "%s is no keyword %s: keepalived ignores it, too", show(e.key()), in)
+		im.dropped(e.at, fix, "%s is not a valid keyword %s, so keepalived also ignores it", show(e.key()), in)
 		return false
 	}
 	if why == "" {
 		return true
 	}
 	if l, ok := losses[e.key()]; ok {
-		im.lost(e.at, l.fix, "%s: %s", e.key(), l.means)
+		im.lost(e.at, l.fix, "'%s': %s", e, l.means)
+		e.discard()
 		return false
 	}
-	for _, l := range im.unused {
-		if l.why == why {
-			if !containsFold(l.words, e.key()) {
-				l.words = append(l.words, e.key())
-			}
-			return false
-		}
-	}
-	im.unused = append(im.unused, &unusedWords{e.at, why, []string{e.key()}})
+	im.drop(e, why)
 	return false
 }
 
@@ -169,8 +158,8 @@ func (im *importer) uses(block string, e *entry) bool {
 func (im *importer) unclosed(e *entry, block string) bool {
 	_, top := known[""][e.key()]
 	if top = top && e.open; top {
-		im.fail(e.at, "add the '}' that ends the block before it",
-			"%s stands inside of %s, and is not read there", show(e.text), block)
+		im.fail(e.at, "add the missing '}' at the end of the preceding block",
+			"%s is inside %s, where keepalived does not recognize it", show(e.text), block)
 	}
 	return top
 }

@@ -107,7 +107,7 @@ func TestEveryKeyword(t *testing.T) {
 			if err != nil {
 				t.Fatalf("%s: %v", text, err)
 			}
-			said := func(s string) bool { return strings.Contains(s, w) && !strings.Contains(s, "is no keyword") }
+			said := func(s string) bool { return strings.Contains(s, w) && !strings.Contains(s, "is not a valid keyword") }
 			if !slices.ContainsFunc(texts(r), said) {
 				t.Errorf("nothing is said about %s in %s: %q", w, block, texts(r))
 			}
@@ -115,8 +115,8 @@ func TestEveryKeyword(t *testing.T) {
 	}
 	r, err := Import([]Source{{Path: "x", Text: []byte("global_defs {\ngarp_master_delay 1\n}\nfrobnicate 1\n")}}, Options{})
 	all := strings.Join(texts(r), "\n")
-	if err != nil || !strings.Contains(all, "frobnicate is no keyword outside of a block") ||
-		!strings.Contains(all, "garp_master_delay is no keyword in global_defs") {
+	if err != nil || !strings.Contains(all, "frobnicate is not a valid keyword at the top level") ||
+		!strings.Contains(all, "garp_master_delay is not a valid keyword in global_defs") {
 		t.Errorf("what nobody knows is not named: %v\n%s", err, all)
 	}
 }

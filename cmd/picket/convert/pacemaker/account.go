@@ -37,6 +37,12 @@ func (im *importer) tell(line int, names []string, v verdict) {
 
 // accountForResources names each primitive that the cluster file does not start.
 func (im *importer) accountForResources() {
+	for _, r := range im.byID {
+		imported := func(p *resource) bool { return p.fate != leftOut && p.fate != needless }
+		if r.kind != "template" && !slices.ContainsFunc(r.all(), imported) {
+			r.e.discard()
+		}
+	}
 	var order []verdict
 	of := map[verdict][]*resource{}
 	for _, p := range im.primitives {
@@ -56,11 +62,16 @@ func (im *importer) accountForResources() {
 		switch {
 		case r.kind == "bundle":
 			im.lost(r.line,
-				"write a unit of systemd for it (with podman: a .container file in /etc/containers/systemd), "+
-					"and 'systemd: NAME.service' in a group",
-				"%s: left out, and runs nowhere: it is a container (%s)", show(r.id), show(r.container))
-		case r.kind != "template" && len(r.all()) == 0:
-			im.dropped(r.line, "", "%s holds no resource", show(r.id))
+				"create a systemd unit for it (with Podman, a .container file in /etc/containers/systemd), and add "+
+					"'systemd: NAME.service' to a group",
+				"%s was not imported and will not run, because it is a container bundle (%s)", show(r.id), show(r.container))
+		case r.kind == "template":
+			if !slices.ContainsFunc(im.primitives, func(p *resource) bool { return p.template == r.id }) {
+				im.dropped(r.line, "", "no resource uses the template %s", show(r.id))
+				r.e.discard()
+			}
+		case len(r.all()) == 0:
+			im.dropped(r.line, "", "%s contains no resources", show(r.id))
 		}
 	}
 }
@@ -72,21 +83,22 @@ func (im *importer) resourceVerdict(p *resource) (v verdict, tell bool) {
 	case p.unit != nil && p.state == started, p.fate == device, p.fate == pinger:
 		return v, false
 	case p.unit != nil && p.state == stopped:
-		return verdict{convert.Mapped, "stopped, and stays so by 'start: false': " + p.why, p.fix}, true
+		return verdict{convert.Mapped, "was stopped, and stays stopped with 'start: false': " + p.why, p.fix}, true
 	case p.unit != nil:
 		return verdict{
-			convert.Lost, "was not stopped, and gets 'start: false', so that picket does not run it: " + p.why, p.fix,
+			convert.Lost, "may have been running, but gets 'start: false' so that picket does not start it: " + p.why, p.fix,
 		}, true
 	case p.reason == watchesDisk && p.state != stopped:
 		return verdict{
-			convert.Lost, "left out: " + p.reason, "put a check of the disk before the resources of each group (docs/moving.md)",
+			convert.Lost, "not imported: " + p.reason, "add a health check for the disk before the resources of each group " +
+				"(docs/moving.md)",
 		}, true
 	case p.fate == needless:
 		return moot("%s", p.reason), true
 	case p.state == stopped:
-		return moot("stopped (%s), and left out: %s", p.why, p.reason), true
+		return moot("was stopped (%s), and was not imported: %s", p.why, p.reason), true
 	}
-	return verdict{convert.Lost, "left out, and runs nowhere: " + p.reason, ""}, true
+	return verdict{convert.Lost, "not imported, and will not run: " + p.reason, ""}, true
 }
 
 // accountForConstraints gives each constraint one finding, by the worst that has become of its relations. Those with the
@@ -96,6 +108,10 @@ func (im *importer) accountForConstraints() {
 	of := map[verdict][]*constraint{}
 	for _, c := range im.cib.constraints {
 		v := im.constraintVerdict(c)
+		inGroup := func(r *relation) bool { return len(r.a.units()) > 0 }
+		if len(c.missing) > 0 || len(c.relations) > 0 && !slices.ContainsFunc(c.relations, inGroup) {
+			c.e.discard()
+		}
 		if of[v] == nil {
 			order = append(order, v)
 		}
@@ -104,7 +120,7 @@ func (im *importer) accountForConstraints() {
 	for _, v := range order {
 		var names []string
 		for _, c := range of[v] {
-			names = append(names, im.nameOf(c))
+			names = append(names, im.ownerOf(c.e))
 		}
 		im.tell(of[v][0].e.line, names, v)
 	}
@@ -118,22 +134,14 @@ func (im *importer) accountForConstraints() {
 	}
 }
 
-// nameOf is the id of a constraint. pcs prints none unless it is asked to.
-func (im *importer) nameOf(c *constraint) string {
-	if id := c.e.get("id"); id != "" {
-		return show(id)
-	}
-	return fmt.Sprintf("the %s of line %d", strings.TrimPrefix(c.e.name, "rsc_"), im.Number("", c.e.line))
-}
-
 // maxTold is how many relations of one constraint are spelt out.
 const maxTold = 6
 
 func (im *importer) constraintVerdict(c *constraint) verdict {
 	if len(c.missing) > 0 {
 		return verdict{
-			convert.Lost, "'" + show(c.missing[0]) + "' is no resource of the text, so that what is said of it does not hold",
-			"give the whole configuration",
+			convert.Lost, "not imported, because the resource '" + show(c.missing[0]) + "' is not in the input",
+			"import the complete configuration",
 		}
 	}
 	var all []verdict
@@ -143,7 +151,7 @@ func (im *importer) constraintVerdict(c *constraint) verdict {
 		}
 	}
 	if len(all) == 0 {
-		return moot("had no effect: the score is 0, or there is nothing to apply it to")
+		return moot("had no effect, because its score is 0 or it applies to no resource")
 	}
 	worst := slices.MaxFunc(all, func(a, b verdict) int { return a.weight() - b.weight() })
 	var texts []string
@@ -159,7 +167,8 @@ func (im *importer) constraintVerdict(c *constraint) verdict {
 	worst.text = strings.Join(texts, "; ")
 	if worst.grade == convert.Mapped && c.e.has("lifetime") {
 		return verdict{
-			convert.Todo, "counted for a time only, and holds for ever: " + worst.text, "take out what should not",
+			convert.Todo, "was temporary, but is now permanent: " + worst.text,
+			"remove it if it should not be permanent",
 		}
 	}
 	return worst
@@ -170,33 +179,34 @@ func (r *relation) broken(fix, format string, args ...any) verdict {
 	text := fmt.Sprintf(format, args...)
 	switch {
 	case !r.mandatory:
-		return verdict{convert.Dropped, "a wish, and picket has rules only: " + text, fix}
+		return verdict{convert.Dropped, "not imported, because picket has no optional constraints: " + text, fix}
 	case !slices.ContainsFunc(r.a.all(), func(p *resource) bool { return p.state != stopped }):
-		return verdict{convert.Todo, "not kept, which matters once " + show(r.a.id) + " is started: " + text, fix}
+		return verdict{convert.Todo, "not enforced, which will matter when " + show(r.a.id) + " is started: " + text, fix}
 	}
-	return verdict{convert.Lost, "not kept: " + text, fix}
+	return verdict{convert.Lost, "not enforced: " + text, fix}
 }
 
 func (im *importer) relationVerdict(r *relation) verdict {
 	a := show(r.a.id)
 	switch {
 	case r.a.has(device) && len(r.a.units()) == 0:
-		return moot("fence devices are no resources in picket: any node that is left uses them")
+		return moot("not needed, because fence devices are not resources in picket and any surviving node can use them")
 	case len(r.a.units()) == 0:
-		return moot("%s is not in the cluster file", a)
+		return moot("%s is not in the cluster configuration", a)
 	case r.kind == ticket:
-		return kept("%s has 'start: false' in the place of the ticket", a)
+		return kept("%s has 'start: false' instead of depending on the ticket", a)
 	case r.kind == at:
 		return im.placeVerdict(r)
 	case r.raises && r.b.has(once):
-		return r.broken("see that it does without, on every node",
-			"%s was started only where or when %s ran, and its copies are started on all nodes, at once", a, show(r.b.id))
+		return r.broken("check that it can run without that resource on every node",
+			"%s started only where or when %s was running, but its instances now start on all nodes immediately", a, show(r.b.id))
 	case r.reads && len(r.b.units()) > 0:
-		return r.broken("write 'apart: "+r.b.units()[0].name+"' to group "+r.a.units()[0].name+
-			", and a 'follow:' that asks for a sound replica (docs/replicas.md)",
-			"%s ran where %s is not promoted, and may be on any node, also on the primary's", a, show(r.b.id))
+		return r.broken("add 'apart: "+r.b.units()[0].name+"' to group "+r.a.units()[0].name+", and a 'follow:' "+
+			"resource that checks for a healthy replica (docs/replicas.md)",
+			"%s ran on a node where %s was not promoted, but can now run on any node, including the primary", a, show(r.b.id))
 	case r.kind == exotic:
-		return r.broken("see whether 'nodes', 'with', 'apart' or 'after' come close", "picket cannot say that %s %s", a, r.what)
+		return r.broken("check whether 'nodes', 'with', 'apart' or 'after' can approximate it",
+			"picket cannot express that %s %s", a, r.what)
 	case r.oneOf != nil:
 		for _, o := range r.oneOf {
 			one := *r
@@ -205,9 +215,10 @@ func (im *importer) relationVerdict(r *relation) verdict {
 				return v
 			}
 		}
-		return r.broken("choose one for 'after'", "%s may start before any of %s runs", a, convert.List(covering(r.oneOf)))
+		return r.broken("choose one of them for 'after'",
+			"%s can start before any of %s is running", a, convert.List(covering(r.oneOf)))
 	}
-	worst := moot("%s is not in the cluster file", show(r.b.id))
+	worst := moot("%s is not in the cluster configuration", show(r.b.id))
 	for _, x := range r.a.all() {
 		for _, y := range r.b.all() {
 			if x.unit == nil || x == y {
@@ -231,13 +242,16 @@ func (im *importer) pairVerdict(r *relation, x, y *resource) (v verdict, counts 
 	case y.fate == needless, y.fate == device, y.fate == pinger:
 		return v, false
 	case o == nil && r.needs && x.state != started && (y.fate == leftOut || y.state != started):
-		return kept("%s has 'start: false', since it needs %s", a, b), true
+		return kept("%s has 'start: false', because it depends on %s", a, b), true
 	case o == nil && !r.needs && y.state == stopped:
 		return v, false
 	case o == nil && r.kind == apart:
-		return r.broken("take its nodes out of 'nodes'", "%s may run beside %s, which picket does not run", a, b), true
+		return r.broken("remove that resource's nodes from 'nodes'",
+			"%s can run on the same node as %s, which picket does not manage",
+			a, b), true
 	case o == nil:
-		return r.broken("put a check before it (docs/moving.md)", "%s starts and stays where %s does not run", a, b), true
+		return r.broken("add a health check before it (docs/moving.md)", "%s can start and keep running on a "+
+			"node where %s is not running", a, b), true
 	case !r.needs && y.state == stopped && (u.cloned() || o.cloned()):
 		return v, false
 	case u.cloned() || o.cloned():
@@ -248,61 +262,61 @@ func (im *importer) pairVerdict(r *relation, x, y *resource) (v verdict, counts 
 		switch {
 		case y.promotes() && !y.isDRBD() && u.beside(o) && !im.followsPrimary(r):
 			return verdict{
-				convert.Todo, a + " ran beside any instance of " + b + ", and runs beside the promoted one",
-				"if any will do, give it a group of its own with a 'follow:' (docs/replicas.md)",
+				convert.Todo, a + " could run with any instance of " + b + ", but now runs with the promoted instance",
+				"if any instance is acceptable, put it in a separate group with a 'follow:' resource (docs/replicas.md)",
 			}, true
 		case u == o && u.chosen && !im.parallel(u):
-			return kept("on one node in group %s, whose order is chosen", u.name), true
+			return kept("enforced within group %s, whose start order the importer chose", u.name), true
 		case u == o:
-			return kept("kept within group %s", u.name), true
+			return kept("enforced within group %s", u.name), true
 		case u.reaches(o, withs):
-			return kept("group %s runs on the node of %s ('with')", u.name, o.name), true
+			return kept("group %s runs on the same node as %s ('with')", u.name, o.name), true
 		case u.beside(o):
-			return kept("groups %s and %s run on one node ('with'), and %s does not wait for %s",
+			return kept("groups %s and %s run on the same node ('with'), but %s does not wait for %s",
 				u.name, o.name, u.name, o.name), true
 		}
-		return r.broken("write 'with: "+o.name+"' to group "+u.name+" if that must not be",
-			"%s and %s may run on two nodes", a, b), true
+		return r.broken("add 'with: "+o.name+"' to group "+u.name+" to prevent that",
+			"%s and %s can run on different nodes", a, b), true
 	case apart:
 		switch {
 		case slices.Contains(u.apart, o):
-			return kept("group %s gives way to %s ('apart')", u.name, o.name), true
+			return kept("group %s avoids the node of %s ('apart')", u.name, o.name), true
 		case slices.Contains(o.apart, u):
-			return kept("group %s gives way to %s ('apart')", o.name, u.name), true
+			return kept("group %s avoids the node of %s ('apart')", o.name, u.name), true
 		case u.beside(o):
-			return r.broken("see which constraint is meant",
-				"%s and %s run on one node, as other constraints say", a, b), true
+			return r.broken("decide which constraint should apply",
+				"%s and %s run on the same node, because other constraints require it", a, b), true
 		case !r.mandatory && u.state == started && o.state == started:
 			begin := "different nodes"
 			if im.home(u) == im.home(o) {
-				begin = "one node"
+				begin = "the same node"
 			}
 			return verdict{
 				convert.Lost,
-				fmt.Sprintf("not kept: %s and %s begin on %s, and may stay together once they share one",
+				fmt.Sprintf("not enforced: %s and %s start on %s, and are not separated automatically when they share a node",
 					a, b, begin),
-				"move one by hand after a failover; or write 'apart: " + o.name + "' to group " + u.name +
-					", which then stops where only one node is left",
+				"move one of them manually after a failover, or add 'apart: " + o.name + "' to group " + u.name +
+					", which then stops if only one node remains",
 			}, true
 		}
-		return r.broken("write 'apart: "+o.name+"' to group "+u.name+" if that must not be",
-			"%s and %s may run on one node", a, b), true
+		return r.broken("add 'apart: "+o.name+"' to group "+u.name+" to prevent that",
+			"%s and %s can run on the same node", a, b), true
 	}
 	switch {
 	case u == o && slices.Index(u.members, y) < slices.Index(u.members, x):
-		return kept("kept within group %s", u.name), true
+		return kept("enforced within group %s", u.name), true
 	case u != o && u.reaches(o, afters):
 		return kept("group %s starts after %s ('after')", u.name, o.name), true
 	case !r.needs && y.state == stopped:
 		return moot("%s does not wait for %s, which is stopped", a, b), true
 	case u == o && !r.needs && x.promotes():
-		return moot("%s is stopped before %s is demoted: a group stops in the reverse order of its start", b, a), true
+		return moot("%s is stopped before %s is demoted, because a group stops in the reverse of its start order", b, a), true
 	case u == o, o.reaches(u, waits):
-		return r.broken("see which constraint is meant",
-			"%s does not wait for %s, since other constraints say the opposite", a, b), true
+		return r.broken("decide which constraint should apply",
+			"%s does not wait for %s, because other constraints require the opposite order", a, b), true
 	}
-	return r.broken("write 'after: "+o.name+"' to group "+u.name+" if that must not be",
-		"%s may start before %s, and stop after it", a, b), true
+	return r.broken("add 'after: "+o.name+"' to group "+u.name+" to prevent that",
+		"%s can start before %s and stop after it", a, b), true
 }
 
 // manualMoves begin the ids that crm_resource gives to what a move by hand leaves behind.
@@ -317,45 +331,50 @@ func (im *importer) placeVerdict(r *relation) verdict {
 	switch {
 	case r.of.byHandler():
 		return verdict{
-			convert.Todo, "left by DRBD's handler while a copy had old data, and not kept: picket asks DRBD which is up to date",
-			"see that 'drbdadm dstate all' says UpToDate on every node",
+			convert.Todo, "not imported: DRBD's fence-peer handler added it while a replica was outdated, and picket " +
+				"asks DRBD directly which replica is up to date",
+			"check that 'drbdadm dstate all' reports UpToDate on every node",
 		}
 	case r.needs && u.state != started:
-		return kept("%s has 'start: false', since it needs %s", a, show(r.b.id))
+		return kept("%s has 'start: false', because it depends on %s", a, show(r.b.id))
 	case p.unsure == "the time" && byHand:
-		return moot("left by a move by hand, for a time")
+		return moot("not imported, because it is a temporary constraint from a manual move")
 	case p.unsure != "" && r.mandatory:
-		return r.broken("mend 'nodes', or put a check for it before the resources of group "+u.name+" (docs/moving.md)",
-			"%s may run on %s, whatever %s is", a, nodes, p.unsure)
+		return r.broken("edit 'nodes', or add a health check for the condition before the resources of group "+u.name+
+			" (docs/moving.md)",
+			"%s can run on %s regardless of %s", a, nodes, p.unsure)
 	case p.unsure != "":
 		return verdict{
-			convert.Todo, "the preference of " + a + " depends on " + p.unsure + ", which picket does not ask",
-			"put the nodes in order by hand",
+			convert.Todo, "the node preference of " + a + " depends on " + p.unsure + ", which picket does not evaluate",
+			"set the order of 'nodes' manually",
 		}
 	case p.pinged && !slices.ContainsFunc(im.pings, func(p ping) bool { return len(p.addrs) > 0 }):
-		return r.broken("add 'connectivity: {ping: [ADDRESS]}' with the clients' gateway",
-			"%s stays on a node that reaches nobody", a)
+		return r.broken("add 'connectivity: {ping: [ADDRESS]}' with the address of the clients' gateway",
+			"%s stays on a node that has lost network connectivity", a)
 	case p.pinged:
-		return kept("'connectivity' moves group %s", u.name)
+		return kept("'connectivity' moves group %s away from a node that loses network connectivity", u.name)
 	case p.nic != "" && !slices.ContainsFunc(u.members, hasNIC):
-		return r.broken("ask a host behind it by 'connectivity'", "%s stays on a node whose %s is down", a, show(p.nic))
+		return r.broken("add a host that is reached through that interface to 'connectivity'",
+			"%s stays on a node whose interface %s is down", a, show(p.nic))
 	case p.nic != "":
-		return kept("group %s leaves a node whose %s has no carrier", u.name, show(p.nic))
+		return kept("group %s moves away from a node whose interface %s has no link", u.name, show(p.nic))
 	case p.stranger != "" && r.mandatory:
-		return kept("%s has 'start: false', since %s is no member", a, show(p.stranger))
+		return kept("%s has 'start: false', because %s is not a cluster member", a, show(p.stranger))
 	case p.stranger != "":
 		return verdict{
-			convert.Todo, show(p.stranger) + " is no member, so that it had no effect",
-			"if a member was meant, mend 'nodes'",
+			convert.Todo, "had no effect, because " + show(p.stranger) + " is not a cluster member",
+			"if the name is misspelled, edit 'nodes'",
 		}
 	case p.unpromoted && len(p.scores) == 0:
-		return moot("it is about instances that are not promoted, which are on all nodes of the group")
+		return moot("not imported, because it applies to unpromoted instances, which picket runs on every node of the group")
 	case len(u.nodes()) == 0:
-		return kept("the locations leave group %s no node: it has 'start: false', and names all", u.name)
+		return kept("the location constraints exclude every node for group %s, so it has 'start: false' and lists all nodes",
+			u.name)
 	case byHand:
 		return verdict{
-			convert.Todo, fmt.Sprintf("left by a move by hand, and still in force: group %s has 'nodes: %s'", u.name, nodes),
-			"if it was not meant to last, mend 'nodes' and 'failback'",
+			convert.Todo, fmt.Sprintf("this constraint remains from a manual move and is still active, "+
+				"so group %s has 'nodes: %s'", u.name, nodes),
+			"if it was meant to be temporary, edit 'nodes' and 'failback'",
 		}
 	}
 	return kept("group %s has 'nodes: %s'", u.name, nodes)

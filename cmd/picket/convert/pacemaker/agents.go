@@ -11,12 +11,13 @@ import (
 
 // Reasons why agents are not used.
 const (
-	needsDLM = "it needs DLM, which takes its members from Corosync. What has one writer needs no cluster file system: " +
-		"make it ext4 or xfs, and a 'filesystem' of the group that uses it"
-	manyPrimaries = "several nodes take writes at once, and picket has one primary. " +
-		"Run its unit of systemd with 'clone: true', and give its address a 'follow:' that names one node (docs/replicas.md)"
-	tellsPacemaker = "it only sets an attribute of the node, for Pacemaker's rules"
-	watchesDisk    = "it told Pacemaker of a disk that fails, and picket sees that only when a resource on it fails"
+	needsDLM = "it requires DLM, which depends on Corosync. If only one node writes at a time, you do not need a " +
+		"cluster file system: use ext4 or xfs as a 'filesystem' resource in the group that needs it"
+	manyPrimaries = "it accepts writes on several nodes at once, but picket supports only one primary. Run its systemd " +
+		"unit with 'clone: true', and give its virtual IP a 'follow:' resource that selects one node (docs/replicas.md)"
+	tellsPacemaker = "not needed, because it only sets a node attribute for Pacemaker's rules"
+	watchesDisk    = "it reported disk failures to Pacemaker, but picket detects a disk failure only when a resource " +
+		"on the disk fails"
 )
 
 // needlessAgents are agents without which everything else runs, and why.
@@ -24,15 +25,15 @@ var needlessAgents = convert.Reasons(
 	tellsPacemaker, `SysInfo HealthCPU HealthSMART HealthIOWait SystemHealth ifspeed attribute NodeUtilization drbd-attr
 		SAPHanaFilesystem`,
 	watchesDisk, "diskd storage-mon",
-	"it shows or mails the state of Pacemaker: 'picket status' and 'picket events' tell picket's", "ClusterMon",
-	"picket watches the carrier of the NIC of every service address itself", "ethmonitor",
+	"not needed, because it reports Pacemaker's state; use 'picket status' and 'picket events' instead", "ClusterMon",
+	"not needed, because picket monitors the link state of every interface that has a virtual IP", "ethmonitor",
 )
 
 // unusedAgents are agents that picket cannot run, and why.
 var unusedAgents = convert.Reasons(
 	needsDLM, "controld dlm o2cb clvm clvmd lvmlockd cmirrord gfs_controld ocfs2",
-	"it makes a machine a node by pacemaker_remote: install picket on it as a node of its own", "remote",
-	"picket knows no tickets between clusters", "booth-site",
+	"it adds a node through pacemaker_remote. Install picket on that machine and add it as a regular node", "remote",
+	"picket does not support multi-site tickets", "booth-site",
 	manyPrimaries, "galera rabbitmq-cluster",
 )
 
@@ -46,19 +47,20 @@ var otherUnits = []string{".socket", ".timer", ".mount", ".target", ".path"}
 func (r *resource) unusedWhy() (why string, missed bool) {
 	switch {
 	case r.class == "" && r.template != "":
-		return "it is made of the template " + show(r.template) + ", which is not in the text. Give the whole configuration", true
+		return "it uses the template " + show(r.template) + ", which is not in the input. Import the complete configuration", true
 	case r.isUnit() && slices.Contains(otherUnits, path.Ext(r.agent)):
-		return "it is the unit " + show(r.agent) + ", and picket runs services only. Name the service behind it", true
+		return "it is the unit " + show(r.agent) + ", but picket manages only service units. Add the corresponding " +
+			"service instead", true
 	case r.agent == "", !r.isUnit() && !slices.Contains([]string{"ocf", "lsb", "heartbeat"}, r.class):
-		return "picket does not run the class '" + show(r.class) + "'. " +
-			"Make it a unit of systemd, and that a resource of the group ('systemd: NAME.service')", true
+		return "picket does not support the resource class '" + show(r.class) + "'. Create a systemd unit for it and " +
+			"add that to a group ('systemd: NAME.service')", true
 	case r.class != "ocf": // a unit or a script may be called as an agent is
 		return "", false
 	case r.is("Filesystem") && slices.Contains(clusterFS, strings.ToLower(r.params.get("fstype"))),
 		r.is("LVM-activate") && r.params.get("vg_access_mode") == "lvmlockd":
 		return needsDLM, true
 	case r.isAddress() && !r.address().IsValid():
-		return "it has no address that can be read. Add it by hand: 'ip: 192.168.60.200/24', with its 'interface'", true
+		return "it has no valid IP address. Add it manually, for example 'ip: 192.168.60.200/24' with an 'interface'", true
 	case needlessAgents[r.agent] != "":
 		return needlessAgents[r.agent], false
 	}
@@ -68,6 +70,20 @@ func (r *resource) unusedWhy() (why string, missed bool) {
 // is reports whether it is one of these agents of OCF.
 func (r *resource) is(agents ...string) bool {
 	return r.class == "ocf" && slices.Contains(agents, r.agent)
+}
+
+// supportsProvider reports whether a provider's agent can be imported faithfully. picket replaces some agents with its own
+// code, which does not reproduce an agent of the same name from another provider.
+func (r *resource) supportsProvider(provider string) bool {
+	switch {
+	case r.isDRBD():
+		return provider == "linbit" || provider == "heartbeat"
+	case r.isPing():
+		return provider == "pacemaker" || provider == "heartbeat"
+	case r.is("pgsql", "pgsqlms"):
+		return provider == "heartbeat"
+	}
+	return r.class == "ocf"
 }
 
 func (r *resource) isUnit() bool {

@@ -14,25 +14,28 @@ type alert struct {
 	recipients   []string
 	params, meta pairs
 	line         int
+	e            *elem
 }
 
 func (im *importer) readAlert(e *elem) {
-	a := alert{id: e.get("id"), path: e.get("path"), line: e.line}
-	for _, k := range e.kids {
+	a := alert{id: e.get("id"), path: e.take("path"), line: e.line, e: e}
+	for _, k := range e.takeChildren("recipient", "instance_attributes", "meta_attributes", "select") {
 		switch k.name {
 		case "recipient":
-			a.recipients = append(a.recipients, k.get("value"))
-			if len(k.kids) > 0 {
-				im.todo(k.line, "give it under 'params', or make the recipient an alert of its own",
-					"a recipient of the alert %s has options of its own", show(a.id))
+			a.recipients = append(a.recipients, k.take("value"))
+			for _, block := range k.takeChildren("instance_attributes", "meta_attributes") {
+				im.noteSettings(convert.Todo, im.nvpairs(block),
+					"picket has no options for individual recipients; define a separate alert for "+show(k.get("value")))
 			}
 		case "instance_attributes":
 			a.params = append(a.params, im.nvpairs(k)...)
 		case "meta_attributes":
 			a.meta = append(a.meta, im.nvpairs(k)...)
 		case "select":
+			k.discard()
 			im.dropped(k.line, "",
-				"the choice of events of the alert %s: picket calls it for what is wrong, and for its end", show(a.id))
+				"the event filter of the alert %s is not imported: picket calls the agent when a problem begins and "+
+					"when it is resolved", show(a.id))
 		}
 	}
 	im.cib.alerts = append(im.cib.alerts, a)
@@ -54,7 +57,10 @@ func (im *importer) alertItems() (out [][]convert.Pair) {
 		recipients += max(len(to), 1)
 		if !path.IsAbs(a.path) || path.Clean(a.path) != a.path || len(out) == maxAlerts || recipients > maxRecipients ||
 			len(to) == 0 && seen[a.path] {
-			im.todo(a.line, "write it under 'alerts' (docs/alerts.md)", "the alert %s with %s was left out", show(a.id), show(a.path))
+			im.todo(a.line, "add it to 'alerts' manually (docs/alerts.md)",
+				"the alert %s (%s) was not imported, because its path is not absolute, it is a duplicate, or there are "+
+					"too many alerts", show(a.id), show(a.path))
+			a.e.discard()
 			continue
 		}
 		seen[a.path] = true
@@ -62,21 +68,16 @@ func (im *importer) alertItems() (out [][]convert.Pair) {
 		if len(to) > 0 {
 			keys = append(keys, convert.ListPair("to", to))
 		}
-		for _, m := range a.meta {
-			d, ok := duration(m.value)
-			if m.name != "timeout" || !ok {
-				im.note(m.line, show(m.name), a.id, "picket has no such option of alerts")
-				continue
-			}
-			keys = append(keys, convert.Pair{Key: "timeout", Value: convert.Time(min(max(d, time.Second), 5*time.Minute))})
+		if d, ok := im.takeDuration(a.meta, "timeout", time.Second, 5*time.Minute); ok {
+			keys = append(keys, convert.Pair{Key: "timeout", Value: convert.Time(d)})
 		}
 		if params := im.params(a.params, a.id, "every node"); len(params.Below) > 0 {
 			keys = append(keys, params)
 		}
 		out = append(out, keys)
 		im.mapped(a.line,
-			"it has to be on every node: keep the file when Pacemaker goes; then try: picket alerts test",
-			"the alert %s goes on calling %s, by 'alerts' of the cluster file", show(a.id), show(a.path))
+			"keep the agent installed on every node when you remove Pacemaker, and test it with 'picket alerts test'",
+			"the alert %s becomes an entry in 'alerts' that calls %s", show(a.id), show(a.path))
 	}
 	return out
 }
@@ -102,8 +103,8 @@ func (p *pcsParser) recipients(e *elem, r *row) {
 			continue
 		}
 		if label == "recipient" {
-			_, v, _ := strings.Cut(rest, "value=")
-			e.add(k.line, "recipient", "value", strings.Trim(v, " ()"))
+			id, v, _ := strings.Cut(rest, "value=")
+			p.recipients(e.add(k.line, "recipient", "id", strings.Trim(id, " ("), "value", strings.Trim(v, " ()")), k)
 		} else {
 			p.recipients(e, k)
 		}

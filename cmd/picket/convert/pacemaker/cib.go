@@ -9,7 +9,7 @@ import (
 
 // cib is the configuration, whatever form it came in.
 type cib struct {
-	cluster                             string
+	cluster                             pairs // the name that pcs prints
 	nodes                               []*node
 	resources                           []*resource // in the order of the text; those inside others are not here
 	constraints                         []*constraint
@@ -17,7 +17,7 @@ type cib struct {
 	properties, rscDefaults, opDefaults pairs
 	alerts                              []alert
 	tags                                map[string][]string
-	quorum                              pairs // as in corosync.conf, which pcs shows
+	quorumDevice                        bool // pcs shows a quorum device
 }
 
 type node struct {
@@ -30,6 +30,7 @@ type node struct {
 
 // resource is a primitive, or a group, clone or bundle that holds some.
 type resource struct {
+	e                         *elem
 	kind                      string // primitive, group, clone, master, bundle, template
 	id                        string
 	line                      int
@@ -52,6 +53,7 @@ type resource struct {
 }
 
 type op struct {
+	e     *elem
 	name  string
 	line  int
 	pairs pairs
@@ -82,7 +84,7 @@ func (r *resource) isClone() bool { return r.kind == "clone" || r.kind == "maste
 
 // promotable reports whether some of its instances are promoted.
 func (r *resource) promotable() bool {
-	return r.kind == "master" || r.kind == "clone" && yes(r.meta.get("promotable"))
+	return r.kind == "master" || r.kind == "clone" && yes(r.meta.takeIf(isBoolean, "promotable"))
 }
 
 // yes reads one of Pacemaker's booleans (crm_str_to_boolean).
@@ -110,6 +112,7 @@ func isStop(action string) bool {
 type level struct {
 	target, index string
 	devices       []string
+	line          int
 }
 
 // currentNames gives options the names that they have today: formerly they had underscores, and fencing was stonith.
@@ -126,6 +129,7 @@ func currentNames(list pairs) pairs {
 
 // read reads an element of the CIB.
 func (im *importer) read(e *elem) {
+	e.read = true
 	switch e.name {
 	case "", "cib", "configuration", "resources", "constraints", "nodes", "crm_config", "alerts", "tags",
 		"fencing-topology":
@@ -137,7 +141,7 @@ func (im *importer) read(e *elem) {
 			im.cib.resources = append(im.cib.resources, r)
 		}
 	case "nvpair": // the first CIBs had properties outside of any set
-		im.cib.properties = append(im.cib.properties, currentNames(pairs{{e.get("name"), e.get("value"), e.line}})...)
+		im.cib.properties = append(im.cib.properties, currentNames(im.nvpair(e, e))...)
 	case "cluster_property_set":
 		im.cib.properties = append(im.cib.properties, currentNames(im.nvpairs(e))...)
 	case "rsc_defaults", "op_defaults":
@@ -145,35 +149,44 @@ func (im *importer) read(e *elem) {
 		if e.name == "op_defaults" {
 			list = &im.cib.opDefaults
 		}
-		for _, k := range e.kids {
+		for _, k := range e.takeChildren("meta_attributes") {
 			*list = append(*list, currentNames(im.nvpairs(k))...)
 		}
 	case "rsc_location", "rsc_colocation", "rsc_order", "rsc_ticket":
 		im.cib.constraints = append(im.cib.constraints, &constraint{e: e})
 	case "fencing-level":
 		im.cib.levels = append(im.cib.levels, level{
-			target: e.get("target"), index: e.get("index"),
-			devices: strings.FieldsFunc(e.get("devices"), func(r rune) bool { return r == ',' || r == ' ' }),
+			target: e.take("target"), index: e.attrs.takeIf(isInteger, "index"), line: e.line,
+			devices: strings.FieldsFunc(e.take("devices"), func(r rune) bool { return r == ',' || r == ' ' }),
 		})
 		if e.get("target") == "" {
-			im.todo(e.line, "write the level under each node that it is for",
-				"fencing level %s is for nodes by a pattern or an attribute", show(e.get("id")))
+			im.todo(e.line, "add the level to each node that it applies to",
+				"fencing level %s was not imported, because it selects nodes by a pattern or an attribute", show(e.get("index")))
+			e.discard()
 		}
 	case "alert":
 		im.readAlert(e)
 	case "tag":
-		for _, k := range e.kids {
+		im.cib.tags[e.get("id")] = nil // so that an empty tag is reported too
+		for _, k := range e.takeChildren("obj_ref") {
 			im.cib.tags[e.get("id")] = append(im.cib.tags[e.get("id")], k.get("id"))
 		}
 	case "acls":
-		im.dropped(e.line, "",
-			"access rules: root may change the cluster, and the Unix group 'picket' may read its state ('group' in node.yaml)")
+		e.discard()
+		im.dropped(e.line, "", "access control rules: %s", noACLs)
 	case "quorum":
-		im.cib.quorum = append(im.cib.quorum, e.attrs...)
+		im.cib.quorumDevice = im.cib.quorumDevice || e.take("device") != ""
+		im.drop(e.attrs, "picket does not use Corosync; it computes quorum from its own voting members")
 	case "cluster":
-		im.cib.cluster = e.get("name")
+		im.cib.cluster = e.attrs
+	case "corosync-node":
+		im.dropped(e.line, "", "%s is a Corosync node but not a Pacemaker node, and was not imported", show(e.take("uname")))
 	default:
-		im.unknownElement(e)
+		if slices.Contains(wrappers, e.name) {
+			im.readAll(e)
+		} else {
+			im.unknownElement(e)
+		}
 	}
 }
 
@@ -190,12 +203,9 @@ var wrappers = []string{
 
 // unknownElement notes an element that no configuration has.
 func (im *importer) unknownElement(e *elem) {
-	if slices.Contains(wrappers, e.name) {
-		im.readAll(e)
-		return
-	}
-	im.lost(e.line, "see whether the cluster file needs it",
-		"%s is no element of a configuration that is known here: nothing was made of it", show(e.name))
+	e.discard()
+	im.lost(e.line, "check whether the cluster configuration needs it",
+		"the element %s was not imported, because the importer does not recognize it here", show(e.name))
 }
 
 // whetherItRuns are the settings that say whether something is started.
@@ -205,18 +215,15 @@ var whetherItRuns = []string{"target-role", "is-managed", "maintenance", "mainte
 func (im *importer) nvpairs(e *elem) (out pairs) {
 	ruled := false
 	if id := e.get("id-ref"); id != "" && len(e.kids) == 0 {
-		im.lost(e.line, "give the whole configuration", "these values are those of %s, which is not in the text", show(id))
+		im.lost(e.line, "import the complete configuration", "these values refer to %s, which is not in the input", show(id))
 	}
-	for _, k := range e.kids {
+	for _, k := range e.takeChildren("nvpair", "rule", "attributes") {
 		switch k.name {
 		case "nvpair":
-			if n := k.get("name"); n != "" {
-				out = append(out, nv{n, k.get("value"), k.line})
-			} else {
-				im.lost(k.line, "give the whole configuration", "a value is that of another one, which is not in the text")
-			}
+			out = append(out, im.nvpair(e, k)...)
 		case "rule":
 			ruled = true
+			k.discard()
 		case "attributes": // of Heartbeat 2
 			out = append(out, im.nvpairs(k)...)
 		}
@@ -226,23 +233,33 @@ func (im *importer) nvpairs(e *elem) (out pairs) {
 		if e.name == "instance_attributes" || out.get(whetherItRuns...) != "" {
 			say = im.lost
 		}
-		say(e.line, "choose one of the values",
-			"these values count only where a rule holds, and picket has none: they are taken as if it always held")
+		say(e.line, "check that the imported values are the ones you want",
+			"these values apply only when a rule matches, but picket has no rules, so they are imported unconditionally")
 	}
 	return out
 }
 
+// nvpair returns the setting that an nvpair element gives to a block. Blocks share such elements by id-ref, so each block
+// tracks a copy.
+func (im *importer) nvpair(block, e *elem) pairs {
+	if e.take("name") == "" {
+		im.lost(e.line, "import the complete configuration", "this value refers to another value that is not in the input")
+		return nil
+	}
+	return pairs{im.track(block, e.get("name"), e.take("value"), e.line)}
+}
+
 func (im *importer) readNode(e *elem) {
-	n := &node{host: e.get("uname"), kind: e.get("type"), line: e.line}
+	n := &node{host: e.take("uname"), kind: e.attrs.takeIf(oneOf("member", "normal", "remote", "ping"), "type"), line: e.line}
 	if n.host == "" {
 		n.host = e.get("id")
 	}
-	for _, k := range e.kids {
+	for _, k := range e.takeChildren("instance_attributes", "utilization") {
 		switch k.name {
 		case "instance_attributes":
 			n.attrs = append(n.attrs, im.nvpairs(k)...)
 		case "utilization":
-			n.utilization = im.nvpairs(k)
+			n.utilization = append(n.utilization, im.nvpairs(k)...)
 		}
 	}
 	if old := im.node(n.host); old != nil {
@@ -265,18 +282,24 @@ func (im *importer) node(host string) *node {
 
 func (im *importer) resource(e *elem, in *resource) *resource {
 	r := &resource{
-		kind: e.name, id: e.get("id"), line: e.line, class: e.get("class"), provider: e.get("provider"),
-		agent: e.get("type"), template: e.get("template"), in: in,
+		e: e, kind: e.name, id: e.get("id"), line: e.line, in: in,
+	}
+	if r.kind == "primitive" || r.kind == "template" {
+		r.class, r.provider, r.agent, r.template = e.take("class"), e.get("provider"), e.take("type"), e.take("template")
+		e.attrs.takeIf(r.supportsProvider, "provider")
 	}
 	if old := im.byID[r.id]; old != nil {
+		e.discard()
 		if r.class == "stonith" && old.class == r.class && old.agent == r.agent {
 			return nil // pcs 0.11.5 shows a fence device within its clone, and once more
 		}
-		im.lost(e.line, "keep one", "%s is defined on line %d, too: the first one counts", show(r.id), im.Number("", old.line))
+		im.lost(e.line, "remove one of the definitions", "%s is also defined on line %d, and only the first definition is used",
+			show(r.id), im.Number("", old.line))
 		return nil
 	}
 	im.byID[r.id] = r
 	for _, k := range e.kids {
+		k.read = true
 		switch k.name {
 		case "instance_attributes":
 			r.params = append(r.params, im.nvpairs(k)...)
@@ -285,7 +308,7 @@ func (im *importer) resource(e *elem, in *resource) *resource {
 		case "utilization":
 			r.utilization = append(r.utilization, im.nvpairs(k)...)
 		case "operations":
-			for _, o := range k.kids {
+			for _, o := range k.takeChildren("op") {
 				r.ops = append(r.ops, im.operation(o))
 			}
 		case "op":
@@ -299,17 +322,20 @@ func (im *importer) resource(e *elem, in *resource) *resource {
 				r.members = append(r.members, m)
 			}
 		case "docker", "podman", "rkt":
+			k.read = r.kind == "bundle"
 			r.container = k.name + " " + k.get("image")
 		case "crmsh-ref":
-			im.lost(k.line, "give the whole configuration",
-				"%s, a member of %s, is not defined in the text, or is a member of something else", show(k.get("id")), show(r.id))
+			im.lost(k.line, "import the complete configuration",
+				"%s, a member of %s, is not defined in the input or already belongs to another resource",
+				show(k.get("id")), show(r.id))
 		case "network", "storage": // the bundle is left out as a whole
+			k.read = r.kind == "bundle"
 		default:
 			im.unknownElement(k)
 		}
 	}
 	r.moveMeta(e)
-	r.asAgent()
+	im.asAgent(r)
 	// The tools print them in different orders.
 	slices.SortStableFunc(r.params, func(a, b nv) int { return strings.Compare(a.name, b.name) })
 	if r.kind == "primitive" {
@@ -319,12 +345,17 @@ func (im *importer) resource(e *elem, in *resource) *resource {
 }
 
 func (im *importer) operation(e *elem) op {
-	o := op{name: e.get("name"), line: e.line, pairs: e.attrs}
-	for _, k := range e.kids {
-		o.pairs = append(o.pairs, im.nvpairs(k)...)
+	o := op{e: e, name: e.take("name"), line: e.line}
+	o.pairs = e.attrs.unused()
+	for _, k := range e.takeChildren("instance_attributes", "meta_attributes", "nvpair") {
 		if k.name == "nvpair" { // as pcs 0.9 wrote OCF_CHECK_LEVEL
-			o.pairs = append(o.pairs, nv{k.get("name"), k.get("value"), k.line})
+			o.pairs = append(o.pairs, im.nvpair(e, k)...)
+		} else {
+			o.pairs = append(o.pairs, im.nvpairs(k)...)
 		}
+	}
+	if len(o.pairs) == 0 { // nothing else would mention the operation in the report
+		im.notes = append(im.notes, note{convert.Dropped, e.parent, e.line, "the operation " + show(o.name), "it has no options to import"})
 	}
 	return o
 }

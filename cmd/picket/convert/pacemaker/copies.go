@@ -27,19 +27,20 @@ var debianData = regexp.MustCompile(`^/var/lib/postgresql/((?:1[3-9]|[2-9]\d)/\w
 func (im *importer) postgresql(r *resource) (convert.Resource, bool) {
 	m := debianData.FindStringSubmatch(path.Clean(r.params.get("datadir", "pgdata")))
 	if m == nil {
-		im.mapped(r.line, "", "%s stays with its agent: picket itself runs the clusters of Debian's packages from version 13 on, "+
-			"with their data in /var/lib/postgresql/VERSION/NAME", show(r.id))
+		im.mapped(r.line, "", "%s keeps its resource agent, because picket's built-in PostgreSQL support requires the "+
+			"Debian packages of version 13 or later, with data in /var/lib/postgresql/VERSION/NAME", show(r.id))
 		return convert.Resource{}, false
 	}
-	if mode := r.params.get("rep_mode"); mode != "sync" {
-		was := "replicated asynchronously, so that a takeover lost what was on its way"
+	r.params.take("datadir", "pgdata")
+	if mode := r.params.takeIf(oneOf("sync", "async"), "rep_mode"); mode != "sync" {
+		was := "replicated asynchronously, so a failover could lose recent commits"
 		if mode == "" {
-			was = "left it to postgresql.conf whether a commit waits for a standby"
+			was = "relied on postgresql.conf to decide whether a commit waits for a standby"
 		}
-		im.todo(r.line, "where commits must not wait, write what a takeover may lose, such as 'max_loss: 16MB'",
-			"%s %s: here every commit waits for the standbys, and none is lost ('max_loss: 0')", show(r.id), was)
+		im.todo(r.line, "if commits must not wait, set the acceptable data loss, for example 'max_loss: 16MB'",
+			"%s %s; under picket, every commit waits for the standbys and no commit is lost ('max_loss: 0')", show(r.id), was)
 	}
-	im.dropOthers(r, "picket runs the database and its replication itself, by /etc/postgresql/"+m[1], "datadir", "pgdata", "rep_mode")
+	im.drop(r.params, "picket manages the database and its replication itself, using the files in /etc/postgresql/"+m[1])
 	return convert.Promoted("postgresql", m[1]), true
 }
 
@@ -58,12 +59,14 @@ func (im *importer) accountForCopies() {
 		clone, nodes := p.top(), im.owners(p.unit)
 		switch most := score(cmp.Or(clone.meta.get("clone-max"), "inf")); {
 		case len(nodes) > most:
-			im.todo(clone.line, "take those out of 'nodes' that are to have none",
-				"%s had %d instances, and has a copy on each of the %d nodes of group %s", show(clone.id), most, len(nodes), p.unit.name)
+			im.todo(clone.line, "remove the nodes that should not run an instance from 'nodes'",
+				"%s had %d instances, but now has one on each of the %d nodes of group %s",
+				show(clone.id), most, len(nodes), p.unit.name)
 		case p.promotes() && len(nodes) < min(most, len(p.copies)):
 			barred := slices.DeleteFunc(slices.Clone(p.copies), func(n *node) bool { return slices.Contains(nodes, n) })
-			im.lost(clone.line, "add that at the end of its 'nodes': it may then be promoted there",
-				"%s has no copy on %s, where it was not to be promoted: copies are on the nodes of group %s",
+			im.lost(clone.line, "append those nodes to the group's 'nodes', which also allows promotion there",
+				"%s no longer has a replica on %s, where it was not allowed to be promoted, because replicas run only "+
+					"on the nodes of group %s",
 				show(clone.id), convert.List(nodeNames(barred)), p.unit.name)
 		}
 	}
@@ -86,14 +89,16 @@ func cloneVerdict(r *relation, x, y *resource) verdict {
 	case r.kind == apart && len(common(u.nodes(), o.nodes())) == 0:
 		return kept("groups %s and %s have no node in common", u.name, o.name)
 	case r.kind == apart:
-		return r.broken("give their groups different 'nodes'", "%s and %s may run on one node", a, b)
+		return r.broken("give their groups different 'nodes'", "%s and %s can run on the same node", a, b)
 	case u == o && (r.kind == with || slices.Index(u.members, y) < slices.Index(u.members, x)):
-		return kept("kept within group %s", u.name)
+		return kept("enforced within group %s", u.name)
 	case slices.Contains(u.clones, o):
-		return kept("group %s runs only where the clones of %s are well ('beside')", u.name, o.name)
+		return kept("group %s runs only on nodes where the clones of %s are healthy ('beside')", u.name, o.name)
 	case o.cloned():
-		return r.broken("if that must not be, give group "+u.name+" no nodes but those of "+o.name+", and 'beside: "+o.name+"'",
-			"%s starts and stays where %s does not run", a, b)
+		return r.broken("to prevent that, restrict group "+u.name+" to the nodes of "+o.name+" and add 'beside: "+
+			o.name+"'",
+			"%s can start and keep running on a node where %s is not running", a, b)
 	}
-	return r.broken("see that it does without, on every node", "the copies of %s run whatever %s does", a, b)
+	return r.broken("check that it can run without that resource on every node",
+		"the instances of %s run regardless of the state of %s", a, b)
 }

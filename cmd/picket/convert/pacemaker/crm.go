@@ -108,17 +108,19 @@ func (im *importer) fromCRM(lines []string) (root *elem, unknown []int, bad *pla
 			continue
 		}
 		if broken {
-			im.lost(first, "write the value in one line, between two quotes",
-				"a quote of this statement is open at the end of a line: its value may be wrong, and what follows missing")
+			im.lost(first, "write the value on one line, with both quotes",
+				"this statement has an unclosed quote at the end of a line, so the value may be wrong and later "+
+					"settings may be missing")
 		}
 		p.line, p.stray = first, false
 		for _, s := range unflattened(verb + " " + rest) {
 			p.words = s[1:]
 			p.statement(s[0])
+			p.stray = p.stray || len(p.words) > 0
 		}
 		if p.stray {
 			im.lost(first, mendLine,
-				"this statement has words that are not known here: a node, a resource, a setting or a constraint may be missing")
+				"this statement contains unrecognized words, so a node, resource, setting or constraint may be missing")
 		}
 	}
 	nest(p.root)
@@ -285,7 +287,7 @@ func option(w string) (name, value string, ok bool) {
 func settings(text string, line int) (out pairs) {
 	for _, w := range words(text) {
 		if n, v, ok := option(w); ok {
-			out = append(out, nv{n, v, line})
+			out = append(out, nv{name: n, value: v, line: line})
 		}
 	}
 	return out
@@ -294,22 +296,30 @@ func settings(text string, line int) (out pairs) {
 // alert ID PATH [attributes N=V ...] [meta N=V ...] [select ...] [to RECIPIENT | to { RECIPIENT ... }] ...
 func (p *crmParser) alert() {
 	e := p.root.add(p.line, "alert", "id", p.next(), "path", p.next())
-	in, list := "", e
+	in, list, owner := "", e, e // options that follow a recipient belong to it
 	for len(p.words) > 0 {
 		switch w := p.next(); w {
 		case "attributes", "meta":
-			in, list = w, e.add(p.line, map[string]string{"attributes": "instance_attributes", "meta": "meta_attributes"}[w])
+			if w == "attributes" && in == "select" && p.peek() == "{" { // the node attributes to be alerted about
+				p.words = p.words[max(slices.Index(p.words, "}"), 0):]
+				continue
+			}
+			in, list = w, owner.add(p.line, map[string]string{"attributes": "instance_attributes", "meta": "meta_attributes"}[w])
 		case "select":
 			in, list = w, e.add(p.line, "select")
 		case "to", "{":
 			if p.peek() == "{" {
 				p.next()
 			}
-			in = "to"
-			e.add(p.line, "recipient", "value", p.next())
+			in, owner = "to", e.add(p.line, "recipient", "value", p.next())
+		case "}":
 		default:
 			if n, v, ok := option(w); ok && (in == "attributes" || in == "meta") {
 				list.add(p.line, "nvpair", "name", n, "value", v)
+			} else if in == "to" && !ok {
+				owner = e.add(p.line, "recipient", "value", w)
+			} else if in != "select" {
+				p.stray = true
 			}
 		}
 	}
@@ -349,19 +359,23 @@ func (p *crmParser) statement(verb string) {
 		if !slices.ContainsFunc(p.root.kids, func(e *elem) bool { return e.name == "acls" }) {
 			p.root.add(p.line, "acls")
 		}
+		p.words = nil
+	case "schema": // the version of the CIB's syntax
+		p.next()
 	case "monitor": // monitor RSC[:ROLE] INTERVAL[:TIMEOUT]
 		p.monitor()
 	}
 }
 
 func (p *crmParser) monitor() {
-	id, _, _ := strings.Cut(p.next(), ":")
-	interval, timeout, _ := strings.Cut(p.next(), ":")
-	for _, e := range p.root.kids {
-		if e.name == "primitive" && e.get("id") == id {
-			e.add(p.line, "op", "name", "monitor", "interval", interval, "timeout", timeout)
-		}
+	id, role := ref(p.next())
+	interval, timeout := ref(p.next())
+	i := slices.IndexFunc(p.root.kids, func(e *elem) bool { return e.name == "primitive" && e.get("id") == id })
+	if i < 0 {
+		p.stray = true
+		return
 	}
+	p.root.kids[i].add(p.line, "op", "name", "monitor", "role", role, "interval", interval, "timeout", timeout)
 }
 
 // node is 'node [$id=ID | ID:] NAME[:TYPE] [attributes ...] [utilization ...]'.
@@ -421,7 +435,9 @@ func (p *crmParser) blocks(e *elem) {
 		case strings.HasPrefix(w, "@"): // @ID[:NAME]
 			id, name := ref(w[1:])
 			values().add(p.line, "nvpair", "id-ref", id, "name", name)
-		case strings.HasPrefix(w, "description="), strings.HasSuffix(w, ":") && !strings.Contains(w, "="):
+		case strings.HasPrefix(w, "description="):
+		case strings.HasSuffix(w, ":") && !strings.Contains(w, "="):
+			values().label(p.line, w)
 		default:
 			n, v, ok := strings.Cut(w, "=")
 			if !ok {
@@ -434,6 +450,15 @@ func (p *crmParser) blocks(e *elem) {
 			}
 			values().add(p.line, "nvpair", "id", id, "name", n, "value", v)
 		}
+	}
+}
+
+// label reads the word with a colon that can begin a block of values: its score or its id.
+func (e *elem) label(line int, word string) {
+	if word = strings.TrimSuffix(word, ":"); isScore(word) {
+		e.put(line, "score", word)
+	} else {
+		e.put(line, "id", word)
 	}
 }
 
@@ -573,7 +598,11 @@ func (p *crmParser) defaults(verb string) {
 			b.kids = append(b.kids, p.rule())
 		} else if n, v, ok := strings.Cut(w, "="); ok && !strings.HasPrefix(n, "$") {
 			b.add(p.line, "nvpair", "name", n, "value", v)
-		} else if !ok && !strings.HasSuffix(w, ":") {
+		} else if ok {
+			b.put(p.line, n[1:], v)
+		} else if strings.HasSuffix(w, ":") {
+			b.label(p.line, w)
+		} else {
 			p.stray = true
 		}
 	}

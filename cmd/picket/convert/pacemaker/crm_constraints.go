@@ -1,6 +1,7 @@
 package pacemaker
 
 import (
+	"cmp"
 	"slices"
 	"strconv"
 	"strings"
@@ -33,8 +34,10 @@ func (p *crmParser) location() {
 			if w == "}" {
 				break
 			}
-			if id, _, _ := strings.Cut(w, ":"); !strings.ContainsAny(w, "()[]=") {
-				s.add(p.line, "resource_ref", "id", id)
+			if n, v, ok := option(w); ok {
+				s.put(p.line, n, v)
+			} else if id, role := ref(strings.Trim(w, "()[]")); id != "" {
+				s.add(p.line, "resource_ref", "id", id, "role", role)
 			}
 		}
 	} else if len(w) > 2 && w[0] == '/' && w[len(w)-1] == '/' {
@@ -200,7 +203,7 @@ func (p *crmParser) refs(e *elem, what string) {
 			if s != nil && (n == "sequential" || n == "require-all") {
 				at = s
 			}
-			at.attrs = slices.Insert(at.attrs, 0, nv{n, v, p.line}) // the last word counts
+			at.attrs = slices.Insert(at.attrs, 0, nv{name: n, value: v, line: p.line}) // the last word counts
 			continue
 		}
 		id, does := ref(w)
@@ -210,6 +213,9 @@ func (p *crmParser) refs(e *elem, what string) {
 		if does != "" && what != "" && s.get(what) == "" {
 			s.put(p.line, what, does)
 		}
-		s.add(p.line, "resource_ref", "id", id)
+		member := s.add(p.line, "resource_ref", "id", id)
+		if s.get(what) != does { // the set cannot express it, so it is reported as unused
+			member.put(p.line, cmp.Or(what, "role"), does)
+		}
 	}
 }

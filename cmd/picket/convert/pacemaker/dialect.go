@@ -1,8 +1,8 @@
 package pacemaker
 
 import (
-	"cmp"
 	"slices"
+	"strconv"
 	"strings"
 )
 
@@ -14,21 +14,30 @@ func modernize(e *elem) {
 			a.name = strings.ReplaceAll(a.name, "_", "-")
 		}
 	}
-	from, to := e.get("from"), e.get("to")
+	rename := func(oldAndNew ...string) {
+		for i := range e.attrs {
+			if k := slices.Index(oldAndNew, e.attrs[i].name); k >= 0 && k%2 == 0 {
+				e.attrs[i].name = oldAndNew[k+1]
+			}
+		}
+	}
+	from := e.get("from")
 	switch {
 	case e.name == "master_slave":
 		e.name = "master"
 	case e.name == "rsc_colocation" && from != "":
-		e.put(e.line, "rsc", from, "with-rsc", to, "rsc-role", e.get("from-role"), "with-rsc-role", e.get("to-role"))
+		rename("from", "rsc", "to", "with-rsc", "from-role", "rsc-role", "to-role", "with-rsc-role")
 	case e.name == "rsc_order" && from != "":
-		action := cmp.Or(e.get("action"), "start")
-		toAction := cmp.Or(e.get("to-action"), action)
-		if e.get("type") == "before" {
-			from, action, to, toAction = to, toAction, from, action
+		if e.get("to-action") == "" {
+			e.attrs = append(e.attrs, e.attrs.renamed("action", "to-action")...)
+		} else if e.get("action") == "" {
+			e.attrs = append(e.attrs, nv{"action", "start", e.line, &usage{used: true}})
 		}
-		e.put(e.line, "first", to, "first-action", toAction, "then", from, "then-action", action)
-	case e.name == "op" && yes(e.get("disabled")):
-		e.put(e.line, "enabled", "false")
+		if e.attrs.takeIf(oneOf("before", "after"), "type") == "before" {
+			rename("from", "first", "action", "first-action", "to", "then", "to-action", "then-action")
+		} else {
+			rename("from", "then", "action", "then-action", "to", "first", "to-action", "first-action")
+		}
 	}
 	for _, k := range e.kids {
 		modernize(k)
@@ -56,28 +65,29 @@ func (r *resource) moveMeta(e *elem) {
 }
 
 // asAgent makes the agent of a script of Heartbeat that only calls it. Its parameters are named 1, 2, ...
-func (r *resource) asAgent() {
-	var names, values []string
+func (im *importer) asAgent(r *resource) {
+	var params pairs
 	switch {
 	case r.class != "heartbeat":
 		return
 	case r.agent == "IPaddr", r.agent == "IPaddr2":
-		names, values = []string{"ip", "cidr_netmask", "nic"}, strings.Split(r.params.get("1"), "/")
+		names, values := []string{"ip", "cidr_netmask", "nic", "broadcast"}, strings.SplitN(r.params.take("1"), "/", 4)
 		if len(values) == 2 && strings.Trim(values[1], "0123456789.") != "" { // ADDRESS/NIC
 			names = []string{"ip", "nic"}
 		}
+		for i, v := range values {
+			if v != "" {
+				params = append(params, im.track(r.e, names[i], v, r.line))
+			}
+		}
 	case r.agent == "Filesystem":
-		names = []string{"device", "directory", "fstype", "options"}
-		values = []string{r.params.get("1"), r.params.get("2"), r.params.get("3"), r.params.get("4")}
+		for i, name := range []string{"device", "directory", "fstype", "options"} {
+			params = append(params, r.params.renamed(strconv.Itoa(i+1), name)...)
+		}
 	default:
 		return
 	}
-	r.class, r.provider, r.params = "ocf", "heartbeat", nil
-	for i, v := range values[:min(len(values), len(names))] {
-		if v != "" {
-			r.params = append(r.params, nv{names[i], v, r.line})
-		}
-	}
+	r.class, r.provider, r.params = "ocf", "heartbeat", params
 }
 
 // resolveRefs gives each element with an id-ref what the element of that id has.

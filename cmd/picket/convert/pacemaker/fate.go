@@ -24,7 +24,7 @@ func (im *importer) decideFates() {
 		why, missed := p.unusedWhy()
 		switch {
 		case p.top().kind == "bundle":
-			p.reason = "it runs in a container, of the bundle " + show(p.top().id)
+			p.reason = "it runs in a container of the bundle " + show(p.top().id)
 		case p.class == "stonith":
 			p.fate = device
 			im.devices = append(im.devices, p)
@@ -48,34 +48,35 @@ func (im *importer) decideInstance(p *resource) {
 	most := clone.meta.get("promoted-max", "master-max")
 	switch dual := most != "" && score(most) > 1; {
 	case p.isDRBD() && dual && !im.oneWriter(clone):
-		p.reason = "DRBD is primary on both nodes at once, for a cluster file system: " + needsDLM
+		p.reason = "DRBD is primary on both nodes for a cluster file system, and " + needsDLM
 	case p.isDRBD() && im.stacked(clone):
-		p.reason = "it is stacked on another resource of DRBD, and so has no copy on each node. " +
-			"Make the other site a third node of that resource (DRBD 9)"
+		p.reason = "it is stacked on another DRBD resource, so it has no replica on every node. With DRBD 9, add the " +
+			"other site as a third node of that resource"
 	case p.isDRBD() && dual:
-		im.unsafe(clone.line, "take 'allow-two-primaries' out of its file in /etc/drbd.d",
-			"%s was primary on both nodes at once, and what is on it can have one writer only: "+
-				"a second mount would have destroyed it; now it is primary where it is used", show(clone.id))
+		im.unsafe(clone.line, "remove 'allow-two-primaries' from its file in /etc/drbd.d",
+			"%s was primary on both nodes although its contents allow only one writer, so a second mount would have "+
+				"corrupted it; it is now primary only on the node that uses it", show(clone.id))
 		p.fate = once
 	case clone.promotable() && dual:
 		p.reason = manyPrimaries
 	case clone.promotable() && (p.class != "ocf" || p.isAddress() || p.is("Filesystem")):
-		p.reason = "it is in a promotable clone, and is no agent that promotes. Give it a clone of its own"
+		p.reason = "it is part of a promotable clone, but its agent does not support promotion. Put it in a separate clone"
 	case clone.promotable(), p.isDRBD():
 		p.fate = once
 	case p.isAddress() && yes(clone.meta.get("globally-unique")):
-		p.reason = "one address on several nodes at once (CLUSTERIP) is gone from current kernels. " +
-			"Give each node an address in a group of its own, and the clients both by DNS, or put a load balancer before them"
+		p.reason = "current kernels no longer support sharing one address among several nodes (CLUSTERIP). Give each " +
+			"node its own virtual IP in a separate group and publish all of them in DNS, or use a load balancer"
 	case clone.meta.get("clone-max") == "1":
 		p.fate = once
 	case p.isAddress():
-		im.unsafe(clone.line, "", "%s gave one address to every node at once; now one has it", show(clone.id))
+		im.unsafe(clone.line, "", "%s configured the same address on every node at once; now only one node has it", show(clone.id))
 		p.fate = once
 	case p.rank() <= rankMount && !strings.Contains(p.params.get("device"), ":/") && !strings.HasPrefix(p.params.get("device"), "//"):
-		p.reason = "it is a disk or a mount on every node, and picket gives those to one. " +
-			"Leave it to the machines (/etc/fstab, a unit of systemd)"
+		p.reason = "it activates a disk or mounts a file system on every node, but picket does that on only one node. " +
+			"Configure it on each node instead (/etc/fstab or a systemd unit)"
 	case score(cmp.Or(clone.meta.get("clone-node-max"), "1")) > 1 && yes(clone.meta.get("globally-unique")):
-		p.reason = "a node ran several instances of it, and has one copy of a clone. Write one resource for each"
+		p.reason = "it ran several instances on one node, but picket runs one instance of a clone per node. Define a " +
+			"separate resource for each instance"
 	default:
 		p.fate = everywhere
 	}
@@ -124,7 +125,8 @@ func (im *importer) takeClones() {
 					p.fate, again = once, true
 				}
 			}
-			im.mapped(c.line, "", "%s had one instance, where what it is colocated with ran: it is no clone here", show(c.id))
+			im.mapped(c.line, "", "%s is imported as a regular resource, because a colocation constraint limited the "+
+				"clone to one instance", show(c.id))
 		}
 	}
 }

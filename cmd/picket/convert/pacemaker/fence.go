@@ -1,6 +1,7 @@
 package pacemaker
 
 import (
+	"cmp"
 	"fmt"
 	"maps"
 	"slices"
@@ -36,18 +37,16 @@ func (im *importer) banned(d *resource) []*node {
 func targets(p pairs) (out []string) {
 	split := func(r rune) bool { return strings.ContainsRune(" ,;\t", r) }
 	out = slices.Sorted(maps.Keys(known.HostMap(p.get("pcmk_host_map"))))
-	for _, n := range []string{"pcmk_host_list", "hostlist", "hostname", "nodename"} {
-		if v := p.get(n); v != "" {
-			for _, h := range strings.FieldsFunc(v, split) {
-				if h, _, _ = strings.Cut(h, ":"); !slices.Contains(out, h) {
-					out = append(out, h)
-				}
-			}
-			return out
+	for _, h := range strings.FieldsFunc(p.get(hostLists...), split) {
+		if h, _, _ = strings.Cut(h, ":"); !slices.Contains(out, h) {
+			out = append(out, h)
 		}
 	}
 	return out
 }
+
+// hostLists are the parameters that can list the targets of a fence device, in order of precedence.
+var hostLists = []string{"pcmk_host_list", "hostlist", "hostname", "nodename"}
 
 // addFences gives each node its fence devices.
 func (im *importer) addFences() {
@@ -55,13 +54,35 @@ func (im *importer) addFences() {
 	for _, d := range im.devices {
 		im.addDevice(d)
 	}
-	if s := im.cib.properties.get("fencing-watchdog-timeout"); s != "" && strings.Trim(s, "0s") != "" {
+	const watchdogTimeout = "fencing-watchdog-timeout"
+	if s := im.cib.properties.take(watchdogTimeout); strings.Trim(s, "0s") != "" {
 		im.watchdogs()
+		im.approximate(im.cib.properties.effective(watchdogTimeout),
+			"every node gets 'watchdog: {}' as a fence device, and picket derives the time to wait from its own timing settings")
 	}
 	for _, n := range im.nodes {
 		im.levels(n)
 	}
+	im.judgeLevels()
 }
+
+// judgeLevels reports the devices of fencing levels that the cluster configuration lacks.
+func (im *importer) judgeLevels() {
+	for _, l := range im.cib.levels {
+		for _, id := range l.devices {
+			has := func(n *node) bool {
+				return l.appliesTo(n) && slices.ContainsFunc(n.fence, func(f fence) bool { return f.id == id })
+			}
+			if l.target != "" && !slices.ContainsFunc(im.nodes, has) {
+				im.todo(l.line, "check that the remaining devices are sufficient to fence the node",
+					"fencing level %s of %s uses %s, which is not in that level in the cluster configuration",
+					show(l.index), show(l.target), show(id))
+			}
+		}
+	}
+}
+
+func (l level) appliesTo(n *node) bool { return l.target == "*" || strings.EqualFold(l.target, n.host) }
 
 // watchdogs gives every node a watchdog.
 func (im *importer) watchdogs() {
@@ -72,40 +93,45 @@ func (im *importer) watchdogs() {
 
 func (im *importer) addDevice(d *resource) {
 	kind := d.agent
-	if strings.EqualFold(d.inherited("target-role"), "stopped") {
-		im.unsafe(d.line, "take it out of the cluster file if it must not be used",
-			"the fence device %s was switched off (target-role=Stopped), and picket uses all that it has", show(d.id))
+	if strings.EqualFold(im.meta(d).get("target-role"), "stopped") {
+		im.unsafe(d.line, "remove it from the cluster configuration if it must not be used",
+			"the fence device %s was disabled (target-role=Stopped), but picket uses every configured device", show(d.id))
 	}
 	if why := convert.SelfService[kind]; why != "" {
-		im.unsafe(d.line, "give the node a BMC with 'ipmitool: ...', a watchdog, or both",
-			"%s: the stonith type %s %s", show(d.id), show(kind), why)
+		im.unsafe(d.line, "configure a BMC ('ipmitool: ...'), a watchdog, or both for the node",
+			"%s: the STONITH type %s %s", show(d.id), show(kind), why)
+		d.e.discard()
 		return
 	}
 	switch kind {
 	case "meatware", "fence_ack_manual":
 		im.mapped(d.line, "",
-			"%s (a person confirms) needs no device: picket fence confirm NODE, when nothing else can prove it",
+			"%s (manual confirmation) needs no fence device in picket: run 'picket fence confirm NODE' when no device "+
+				"can confirm that a node is down",
 			show(d.id))
+		d.e.discard()
 		return
 	case "external/sbd", "fence_sbd", "fence_watchdog":
 		im.watchdogs()
-		im.mapped(d.line, "end sbd, or it holds the watchdog: systemctl disable sbd",
-			"%s (SBD) becomes 'watchdog: {}' of every node: "+
-				"picket writes no messages to a shared disk, and waits until the watchdog must have fired", show(d.id))
+		im.mapped(d.line, "run 'systemctl disable sbd' so that sbd releases the watchdog",
+			"%s (SBD) becomes the fence device 'watchdog: {}' on every node: picket does not write messages to a "+
+				"shared disk, and instead waits until the watchdog must have reset the node", show(d.id))
 		return
 	}
 	if no := known.Never[kind]; no[0] != "" {
-		im.todo(d.line, no[1], "%s: %s %s, and is not taken over", show(d.id), kind, no[0])
+		im.todo(d.line, no[1], "%s was not imported: %s %s", show(d.id), kind, no[0])
+		d.e.discard()
 		return
 	}
 	hosts := im.targetsOf(d)
-	im.notePcmk(d)
-	ports := known.HostMap(d.params.get("pcmk_host_map"))
+	d.params.take(hostLists...)
+	ports := known.HostMap(d.params.take("pcmk_host_map"))
 	var of []string
 	for _, h := range hosts {
 		n := im.member(h)
 		if n == nil {
-			im.todo(d.line, "mend the name", "%s is a fence device of %s, which is no member", show(d.id), show(h))
+			im.todo(d.line, "correct the node name",
+				"%s is a fence device of %s, which is not a cluster member", show(d.id), show(h))
 			continue
 		}
 		keys := im.fence(d, n, ports[h])
@@ -118,12 +144,15 @@ func (im *importer) addDevice(d *resource) {
 			n.fence = append(n.fence, fence{id: d.id, keys: keys})
 		}
 	}
-	if len(of) > 0 {
-		im.mapped(d.line,
-			"after the apply, cut each node's power by it once (picket fence drill NODE); "+
-				"where picket says that its 'off' is no proof, add 'identity: trusted'",
-			"%s becomes a fence device of %s", show(d.id), convert.List(of))
+	if len(of) == 0 {
+		d.e.discard() // it was reported as left out
+		return
 	}
+	im.mapped(d.line,
+		"after you apply the configuration, test it on each node with 'picket fence drill NODE'; "+
+			"if picket cannot verify which machine the device powers off, add 'identity: trusted'",
+		"%s becomes a fence device of %s", show(d.id), convert.List(of))
+	im.dropFenceOptions(d)
 }
 
 // targetsOf are the nodes that a fence device switches. Without a list of hosts Pacemaker asks the agent, so they are
@@ -133,14 +162,14 @@ func (im *importer) targetsOf(d *resource) []string {
 		return hosts
 	}
 	if b := im.banned(d); len(b) == 1 {
-		im.todo(d.line, "see that it is so",
-			"%s does not say whom it switches: it never runs on %s, so it is taken for the device of that node",
+		im.todo(d.line, "check that this is correct",
+			"%s does not list its target; it never runs on %s, so the importer assumes that it fences that node",
 			show(d.id), show(b[0].host))
 		return []string{b[0].host}
 	}
 	if d.params.get("plug", "port") != "" || known.ByIPMI[d.agent] || !strings.HasPrefix(d.agent, "fence_") {
-		im.lost(d.line, "add it to its node by hand (docs/reference/fence-devices.md)",
-			"%s does not say whom it switches: it is left out", show(d.id))
+		im.lost(d.line, "add it to its node manually (docs/reference/fence-devices.md)",
+			"%s was not imported, because it does not list the node that it fences", show(d.id))
 		return nil
 	}
 	var all []string
@@ -150,26 +179,18 @@ func (im *importer) targetsOf(d *resource) []string {
 	return all
 }
 
-// notePcmk notes what becomes of Pacemaker's own parameters of a fence device.
-func (im *importer) notePcmk(d *resource) {
+// dropFenceOptions reports Pacemaker's own parameters of a fence device, and its operations.
+func (im *importer) dropFenceOptions(d *resource) {
 	for _, p := range d.params {
-		switch {
-		case !strings.HasPrefix(p.name, "pcmk_"), p.name == "pcmk_host_map", p.name == "pcmk_host_list":
-		case strings.HasPrefix(p.name, "pcmk_delay"):
-			im.note(p.line, p.name, d.id, "nodes do not race to fence each other: the cluster decides who fences whom")
-		default:
-			im.note(p.line, show(p.name), d.id, "it says how Pacemaker goes about it")
+		if strings.HasPrefix(p.name, "pcmk_delay") {
+			im.drop(pairs{p}, noFenceRace)
+		} else if strings.HasPrefix(p.name, "pcmk_") {
+			im.drop(pairs{p}, "this option is specific to Pacemaker's fencing daemon")
 		}
 	}
 	for _, o := range d.ops {
-		im.note(o.line, "operations", d.id, "every node checks every fence device again and again")
+		im.drop(o.pairs, "every picket node checks every fence device periodically, on its own schedule")
 	}
-}
-
-// ofBMC are the parameters of a BMC that become something.
-var ofBMC = []string{
-	"ip", "ipaddr", "username", "login", "userid", "password", "passwd", "privlvl", "priv", "ipport", "port", "cipher",
-	"hostname", "lanplus",
 }
 
 // fence makes the entry of a device under a node, nil if that cannot be. port is the name of the node in the host map.
@@ -182,38 +203,36 @@ func (im *importer) fence(d *resource, n *node, port string) []convert.Pair {
 		return im.fenceAgent(d, n, port)
 	}
 	im.lost(d.line, convert.Replacement(kind),
-		"%s of %s is of type %s: picket does not run the plugins of cluster-glue", show(d.id), n.name, show(kind))
+		"%s was not imported for %s, because its type %s is a cluster-glue plugin, which picket does not run",
+		show(d.id), n.name, show(kind))
 	return nil
 }
 
 func (im *importer) bmc(d *resource, n *node) []convert.Pair {
 	b := convert.BMC{
-		Host: d.params.get("ip", "ipaddr"),
-		User: d.params.get("username", "login", "userid"),
-		Old:  d.params.get("cipher") == "3",
+		Host: d.params.take("ip", "ipaddr"),
+		User: d.params.take("username", "login", "userid"),
+		Old:  d.params.take("cipher") == "3",
 	}
-	if strings.HasPrefix(strings.ToLower(d.params.get("privlvl", "priv")), "admin") {
+	if strings.HasPrefix(strings.ToLower(d.params.takeIf(oneOf("admin", "administrator", "operator"), "privlvl", "priv")), "admin") {
 		b.Privilege = "ADMINISTRATOR"
 	}
-	b.Port, _ = strconv.Atoi(d.params.get("ipport", "port"))
+	b.Port, _ = strconv.Atoi(d.params.takeIf(isInteger, "ipport", "port"))
 	if c := d.params.get("cipher"); c != "" && c != "3" && c != "17" {
-		im.todo(d.line, "allow the suite 17 in the BMC, or the suite 3 with '-C 3' among the options",
-			"%s used the cipher suite %s, which is not taken over", show(d.id), show(c))
+		im.todo(d.line, "enable cipher suite 17 in the BMC, or enable suite 3 and add '-C 3' to the ipmitool options",
+			"%s used cipher suite %s, which picket does not support", show(d.id), show(c))
 	}
-	for _, p := range d.params {
-		if !slices.Contains(ofBMC, p.name) && !strings.HasPrefix(p.name, "pcmk_") {
-			im.note(p.line, "the parameter "+show(p.name), d.id, "picket speaks IPMI itself")
-		}
-	}
+	d.params.take("password", "passwd") // reported below
+	d.params.takeIf(yes, "lanplus")
 	if !b.Valid() {
-		im.lost(d.line, "write 'ipmitool: -I lanplus -H ... -U ... -f "+convert.PasswordFile(n.name)+"' to it",
-			"%s: address or login of the BMC of %s are missing, or hold characters that are not taken over",
+		im.lost(d.line, "add 'ipmitool: -I lanplus -H ... -U ... -f "+convert.PasswordFile(n.name)+"' to the node",
+			"%s was not imported, because the BMC address or user name for %s is missing or contains unsupported characters",
 			show(d.id), n.name)
 		return nil
 	}
 	im.todo(d.line,
-		"write it to "+convert.PasswordFile(n.name)+" (mode 0600) on every node: each may have to fence",
-		"the password of %s, the BMC of %s, is read from a file; it must speak IPMI 2.0 (lanplus)",
+		"write it to "+convert.PasswordFile(n.name)+" (mode 0600) on every node, because any node may have to fence",
+		"%s, the BMC of %s, must support IPMI 2.0 (lanplus), and picket reads its password from a file",
 		show(d.id), n.name)
 	return b.Fence(n.name)
 }
@@ -230,24 +249,26 @@ func (im *importer) fenceAgent(d *resource, n *node, port string) []convert.Pair
 			func(q convert.Pair) bool { return strings.TrimSuffix(q.Key, "_file") == name })
 		switch {
 		case has, p.value == "", strings.HasPrefix(p.name, "pcmk_"), !plainName(p.name):
+			continue
 		case name == "plug":
-			if port == "" {
-				port = p.value
+			if port = cmp.Or(port, p.value); port != p.value || known.Finds[d.agent] == known.ByUUID {
+				continue
 			}
 		case known.Refused[name] != "", known.Dropped[name] != "":
 			why := known.Dropped[name]
 			if why == "" {
 				why, _, _ = strings.Cut(known.Refused[name], ": ")
 			}
-			im.note(p.line, "the parameter "+p.name, d.id, why)
+			im.drop(pairs{p}, why)
 		case known.Secret(name) || secretValue(p.value):
 			file := secretFile(d.id, name)
 			params.Below = append(params.Below, convert.Pair{Key: name + "_file", Value: file})
-			im.todo(p.line, "write it to "+file+" (mode 0600) on every node: each may have to fence",
-				"%s of %s is a secret: it is read from a file", show(p.name), show(d.id))
+			im.todo(p.line, "write it to "+file+" (mode 0600) on every node, because any node may have to fence",
+				"%s of %s is a secret, so picket reads it from a file", show(p.name), show(d.id))
 		default:
 			params.Below = append(params.Below, convert.Pair{Key: name, Value: p.value})
 		}
+		pairs{p}.markUsed()
 	}
 	if len(params.Below) > 0 {
 		keys = append(keys, params)
@@ -255,6 +276,9 @@ func (im *importer) fenceAgent(d *resource, n *node, port string) []convert.Pair
 	finds := known.Finds[d.agent]
 	switch hosts := targets(d.params); {
 	case finds == known.ByUUID, port == "" && finds != known.ByPort:
+		if port != "" {
+			im.approximate(d.params.effective("pcmk_host_map"), "picket identifies each virtual machine by its UUID instead of this name")
+		}
 		port = "" // picket finds the machine by its UUID, which proves it
 	case port == "" && len(hosts) != 1: // Pacemaker gives the agent the name of the node
 		port = n.host
@@ -262,8 +286,10 @@ func (im *importer) fenceAgent(d *resource, n *node, port string) []convert.Pair
 	if port != "" {
 		keys = append(keys, convert.Pair{Key: "port", Value: port})
 	}
-	if t, ok := duration(d.params.get("pcmk_off_timeout", "pcmk_reboot_timeout")); ok && t > 40*time.Second {
-		keys = append(keys, convert.Pair{Key: "timeout", Value: convert.Time(min(t, 5*time.Minute)), YAML: true})
+	timeout := d.params.effective("pcmk_off_timeout", "pcmk_reboot_timeout")
+	if t, ok := duration(timeout.get("pcmk_off_timeout", "pcmk_reboot_timeout")); ok && t > 40*time.Second {
+		t, _ = im.takeDuration(timeout, timeout[0].name, 0, 5*time.Minute)
+		keys = append(keys, convert.Pair{Key: "timeout", Value: convert.Time(t), YAML: true})
 	}
 	return keys
 }
@@ -274,7 +300,7 @@ func (im *importer) levels(n *node) {
 	var out []fence
 	named := false
 	for _, l := range im.cib.levels {
-		if l.target != "*" && !strings.EqualFold(l.target, n.host) {
+		if !l.appliesTo(n) {
 			continue
 		}
 		named = true
@@ -292,7 +318,8 @@ func (im *importer) levels(n *node) {
 	}
 	for _, e := range n.fence {
 		if !slices.ContainsFunc(out, func(o fence) bool { return o.id == e.id }) {
-			im.dropped(n.line, "", "%s of %s: no fencing level names it, so it was not used", show(e.id), n.name)
+			im.dropped(n.line, "", "%s was not imported for %s, because it is not in any fencing level and Pacemaker "+
+				"did not use it", show(e.id), n.name)
 		}
 	}
 	slices.SortStableFunc(out, func(a, b fence) int { return score(a.level) - score(b.level) })

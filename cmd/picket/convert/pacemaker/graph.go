@@ -81,6 +81,9 @@ func (im *importer) buildGraph() {
 		im.relateMembers(r)
 	}
 	for _, c := range im.cib.constraints {
+		for _, k := range c.e.takeChildren("lifetime") {
+			k.discard() // constraintVerdict reports it
+		}
 		switch c.e.name {
 		case "rsc_location":
 			im.location(c)
@@ -90,12 +93,13 @@ func (im *importer) buildGraph() {
 			im.order(c)
 		case "rsc_ticket":
 			for _, r := range im.subjects(c) {
-				im.relate(relation{kind: ticket, a: r, of: c, mandatory: true, what: c.e.get("ticket")})
+				im.relate(relation{kind: ticket, a: r, of: c, mandatory: true, what: c.e.take("ticket")})
 			}
 		}
 	}
 	if len(im.relations) >= maxRelations {
-		im.fail(0, "import the cluster in parts", "the constraints stand for more than %d relations", maxRelations)
+		im.fail(0, "import the cluster in parts", "the constraints expand to more than %d relations between resources",
+			maxRelations)
 	}
 	id := func(r *resource) string {
 		if r == nil {
@@ -125,10 +129,10 @@ func (im *importer) relateMembers(g *resource) {
 		if i == 0 || g.kind != "group" {
 			continue
 		}
-		if !no(g.meta.get("collocated", "colocated")) {
+		if !no(g.meta.takeIf(isBoolean, "collocated", "colocated")) {
 			im.relate(relation{kind: with, a: m, b: g.members[i-1], mandatory: true, needs: true})
 		}
-		if !no(g.meta.get("ordered")) {
+		if !no(g.meta.takeIf(isBoolean, "ordered")) {
 			im.relate(relation{kind: after, a: m, b: g.members[i-1], mandatory: true, needs: true})
 		}
 	}
@@ -184,15 +188,10 @@ func (s set) last() []*resource {
 }
 
 func (im *importer) sets(c *constraint) (out []set) {
-	for _, k := range c.e.kids {
-		if k.name != "resource_set" {
-			continue
-		}
-		s := set{attrs: k.attrs, sequential: !no(k.get("sequential"))}
-		for _, ref := range k.kids {
-			if ref.name == "resource_ref" {
-				s.refs = append(s.refs, im.resolve(c, ref.get("id"))...)
-			}
+	for _, k := range c.e.takeChildren("resource_set") {
+		s := set{attrs: k.attrs, sequential: !no(k.attrs.takeIf(isBoolean, "sequential"))}
+		for _, ref := range k.takeChildren("resource_ref") {
+			s.refs = append(s.refs, im.resolve(c, ref.get("id"))...)
 		}
 		out = append(out, s)
 	}
@@ -200,8 +199,8 @@ func (im *importer) sets(c *constraint) (out []set) {
 }
 
 // side makes a set of the resource that an attribute of a constraint names, with its role or its action.
-func (im *importer) side(c *constraint, attr, what, value string) set {
-	return set{refs: im.resolve(c, c.e.get(attr)), attrs: pairs{{name: what, value: value}}}
+func (im *importer) side(c *constraint, attr string, attrs pairs) set {
+	return set{refs: im.resolve(c, c.e.take(attr)), attrs: attrs}
 }
 
 // subjects are the resources that a location or a ticket is about. A pattern is for those that are inside no other.
@@ -209,10 +208,10 @@ func (im *importer) subjects(c *constraint) (out []*resource) {
 	for _, s := range im.sets(c) {
 		out = append(out, s.refs...)
 	}
-	if id := c.e.get("rsc"); id != "" {
+	if id := c.e.take("rsc"); id != "" {
 		return append(out, im.resolve(c, id)...)
 	}
-	pattern, invert := strings.CutPrefix(c.e.get("rsc-pattern"), "!")
+	pattern, invert := strings.CutPrefix(c.e.take("rsc-pattern"), "!")
 	if pattern == "" {
 		return out
 	}
@@ -235,20 +234,25 @@ func (im *importer) colocation(c *constraint) {
 	all := im.sets(c)
 	if len(all) == 0 {
 		all = []set{
-			im.side(c, "rsc", "role", c.e.get("rsc-role")), im.side(c, "with-rsc", "role", c.e.get("with-rsc-role")),
+			im.side(c, "rsc", c.e.attrs.renamed("rsc-role", "role")),
+			im.side(c, "with-rsc", c.e.attrs.renamed("with-rsc-role", "role")),
 		}
+	}
+	if isFalse(c.e.attrs.takeIf(isBoolean, "influence")) {
+		im.approximate(c.e.attrs.effective("influence"),
+			"picket has no such option; the importer keeps the resources in separate groups where the start order allows it")
 	}
 	for i, s := range all {
 		if i > 0 {
 			for _, a := range all[i-1].first() {
 				for _, b := range s.last() {
-					im.colocate(c, a, b, all[i-1], s, score(c.e.get("score")))
+					im.colocate(c, a, b, all[i-1], s, im.takeScore(c.e.attrs, noWeakConstraints))
 				}
 			}
 		}
-		n := score(cmp.Or(s.attrs.get("score"), c.e.get("score")))
 		for k := 1; s.sequential && k < len(s.refs); k++ {
-			switch ordering := s.attrs.get("ordering"); {
+			n := im.takeScore(slices.Concat(s.attrs, c.e.attrs), noWeakConstraints)
+			switch ordering := s.attrs.takeIf(oneOf("group", "listed"), "ordering"); {
 			case n < 0:
 				for _, b := range s.refs[:k] {
 					im.colocate(c, s.refs[k], b, s, s, n)
@@ -266,7 +270,7 @@ func (im *importer) colocate(c *constraint, a, b *resource, x, y set, n int) {
 	if n == 0 || a == b {
 		return
 	}
-	aRole, bRole := x.attrs.get("role"), y.attrs.get("role")
+	aRole, bRole := im.takeRole(c, x.attrs, a), im.takeRole(c, y.attrs, b)
 	r := relation{kind: with, a: a, b: b, of: c, score: n, promoted: isPromoted(bRole) && b.top().promotable()}
 	// An address that merely likes the promoted instance is of no use anywhere else, nor is one for readers.
 	r.mandatory = n >= infinity || n <= -infinity || n > 0 && (r.promoted || isUnpromoted(bRole) && b.top().promotable())
@@ -276,14 +280,15 @@ func (im *importer) colocate(c *constraint, a, b *resource, x, y set, n int) {
 	if n < 0 {
 		r.kind, relation = apart, "does not run"
 	}
-	switch attr := c.e.get("node-attribute"); {
+	switch attr := c.e.take("node-attribute"); {
 	case isUnpromoted(aRole) && a.top().promotable():
-		r.kind, r.needs, r.what = exotic, false, "is not promoted only by where "+show(b.id)+" runs"
+		r.kind, r.needs, r.what = exotic, false, "has unpromoted instances that are placed relative to "+show(b.id)
 	case isUnpromoted(bRole) && b.top().promotable():
 		r.kind, r.what = exotic, relation+" where "+show(b.id)+" is not promoted"
 		r.reads = n > 0
 	case attr != "" && !im.tellsNodesApart(attr):
-		r.kind, r.what = exotic, relation+" on a node that has the same "+show(attr)+" as that of "+show(b.id)
+		r.kind, r.what = exotic, relation+" on a node with the same "+show(attr)+" attribute as the node of "+
+			show(b.id)
 	}
 	im.relate(r)
 }
@@ -302,16 +307,14 @@ func (im *importer) tellsNodesApart(attr string) bool {
 func (im *importer) order(c *constraint) {
 	all := im.sets(c)
 	if len(all) == 0 {
-		first := c.e.get("first-action")
-		all = []set{
-			im.side(c, "first", "action", first), im.side(c, "then", "action", cmp.Or(c.e.get("then-action"), first)),
-		}
+		first, then := c.e.attrs.renamed("first-action", "action"), c.e.attrs.renamed("then-action", "action")
+		all = []set{im.side(c, "first", first), im.side(c, "then", slices.Concat(then, first))}
 	}
 	for i, s := range all {
 		if i > 0 {
 			before, firsts := all[i-1], all[i-1].last()
 			var oneOf []*resource
-			if no(cmp.Or(before.attrs.get("require-all"), c.e.get("require-all"))) && len(before.refs) > 1 {
+			if len(before.refs) > 1 && no(slices.Concat(before.attrs, c.e.attrs).takeIf(isBoolean, "require-all")) {
 				oneOf, firsts = before.refs, before.refs
 			}
 			for _, first := range firsts {
@@ -332,21 +335,22 @@ func (im *importer) sequence(r relation, first, then set, options pairs) {
 	if r.a == r.b {
 		return
 	}
-	r.kind, r.mandatory = after, score(options.get("score")) != 0
-	if k := options.get("kind"); k != "" {
-		r.mandatory = strings.EqualFold(k, "mandatory")
+	r.kind, r.mandatory = after, im.isMandatory(options)
+	if isFalse(options.takeIf(isBoolean, "symmetrical")) {
+		im.approximate(options.effective("symmetrical"), "picket always stops resources in the reverse of their start order")
 	}
-	switch firstStops, thenStops := isStop(first.attrs.get("action")), isStop(then.attrs.get("action")); {
+	firstAction, thenAction := im.takeAction(r.of, first.attrs, r.b), im.takeAction(r.of, then.attrs, r.a)
+	switch firstStops, thenStops := isStop(firstAction), isStop(thenAction); {
 	case firstStops && thenStops:
 		r.a, r.b, r.oneOf = r.b, r.a, nil
 	case firstStops:
-		r.kind, r.what = exotic, "starts when "+show(r.b.id)+" has stopped"
+		r.kind, r.what = exotic, "starts after "+show(r.b.id)+" has stopped"
 	case thenStops:
-		r.kind, r.what = exotic, "stops when "+show(r.b.id)+" has started"
+		r.kind, r.what = exotic, "stops after "+show(r.b.id)+" has started"
 	default:
 		r.needs = r.mandatory
-		r.promoted = strings.EqualFold(first.attrs.get("action"), "promote") && r.b.top().promotable()
-		r.raises = r.needs && r.a.top().promotable() && !strings.EqualFold(then.attrs.get("action"), "promote") &&
+		r.promoted = strings.EqualFold(firstAction, "promote") && r.b.top().promotable()
+		r.raises = r.needs && r.a.top().promotable() && !strings.EqualFold(thenAction, "promote") &&
 			(r.promoted || !r.b.top().promotable())
 	}
 	im.relate(r)

@@ -27,8 +27,9 @@ func (im *importer) convertResource(r *resource) convert.Resource {
 func (im *importer) convertKind(r *resource) convert.Resource {
 	switch {
 	case r.isDRBD():
-		im.dropOthers(r, "picket runs DRBD itself, by /etc/drbd.conf", "drbd_resource")
-		return im.DRBD("", r.line, r.params.get("drbd_resource"))
+		name := r.params.take("drbd_resource")
+		im.drop(r.params, "picket manages DRBD itself, using /etc/drbd.conf")
+		return im.DRBD("", r.line, name)
 	case r.promotes() && r.is("pgsql", "pgsqlms"):
 		if it, ok := im.postgresql(r); ok {
 			return it
@@ -46,12 +47,13 @@ func (im *importer) convertKind(r *resource) convert.Resource {
 	case r.class == "lsb":
 		return im.script(r)
 	case r.class == "heartbeat" && r.agent == "drbddisk":
-		return im.DRBD("", r.line, r.params.get("1"))
+		return im.DRBD("", r.line, r.params.take("1"))
 	case r.class == "heartbeat":
 		var args []string
 		for _, p := range r.params { // named 1, 2, ...
 			args = append(args, p.value)
 		}
+		r.params.markUsed()
 		return convert.Script("/etc/ha.d/resource.d/"+r.agent, state.StyleHeartbeat, args)
 	}
 	return im.ocf(r)
@@ -69,26 +71,25 @@ func (im *importer) address(r *resource) (convert.Resource, bool) {
 		}
 	}
 	a := r.address()
-	bits, _ := convert.MaskBits(cmp.Or(r.params.get("cidr_netmask", "netmask"), prefix), a)
+	r.params.take("ip", "ipv6addr")
+	isMask := func(s string) bool { _, ok := convert.MaskBits(s, a); return ok }
+	mask := cmp.Or(r.params.takeIf(isMask, "cidr_netmask", "netmask"), prefix)
+	if prefix != "" && (mask != prefix || !isMask(prefix)) {
+		im.approximate(r.params.effective("ip", "ipv6addr"), "the prefix length in the address is invalid or overridden, and is ignored")
+	}
+	bits := 0
+	if isMask(mask) {
+		bits, _ = convert.MaskBits(mask, a)
+	}
 	if bits == 0 && a.Is4() {
 		bits = im.opts.Bits
 	}
-	nic, _, _ := strings.Cut(r.params.get("nic"), ":")
-	im.dropOthers(r, "picket announces addresses in its own way", "ip", "ipv6addr", "cidr_netmask", "netmask", "nic")
+	nic, _, alias := strings.Cut(r.params.take("nic"), ":")
+	if alias {
+		im.approximate(r.params.effective("nic"), "picket adds the address to the interface itself, without an alias label")
+	}
+	im.drop(r.params, "picket configures and announces virtual IPs itself, and has no such option")
 	return im.Address("", r.line, a, bits, cmp.Or(nic, im.opts.Interface), "the agent"), true
-}
-
-// dropOthers notes the parameters that are not used.
-func (im *importer) dropOthers(r *resource, why string, used ...string) {
-	var others []string
-	for _, p := range r.params {
-		if !slices.Contains(used, p.name) {
-			others = append(others, show(p.name))
-		}
-	}
-	if len(others) > 0 {
-		im.dropped(r.line, "", "%s of %s: %s", convert.List(others), show(r.id), why)
-	}
 }
 
 func (im *importer) filesystem(r *resource) (convert.Resource, bool) {
@@ -100,18 +101,22 @@ func (im *importer) filesystem(r *resource) (convert.Resource, bool) {
 		return convert.Resource{}, false
 	}
 	if strings.HasPrefix(path.Clean(m.Dir), "/etc/") { // resources/filesystem, CheckMount
-		im.mapped(r.line, "", "%s stays with its agent: picket itself mounts nothing at %s", show(r.id), show(m.Dir))
+		im.mapped(r.line, "", "%s keeps its resource agent, because picket's built-in filesystem "+
+			"resource does not mount at %s", show(r.id), show(m.Dir))
 		return convert.Resource{}, false
 	}
 	it, _, ok := im.Mount("", r.line, m)
 	if !ok {
 		return it, false
 	}
-	used := []string{"device", "directory", "fstype", "options"}
-	if r.params.get("run_fsck") == "force" && (m.Type == "ext3" || m.Type == "ext4") {
-		it.Keys, used = append(it.Keys, convert.Pair{Key: "fsck", Value: "preen"}), append(used, "run_fsck")
+	for _, name := range []string{"device", "directory", "fstype", "options"} {
+		r.params.take(name)
 	}
-	im.dropOthers(r, "picket mounts it itself, checks it only as 'fsck' says, and ends what holds it at a stop", used...)
+	if r.params.get("run_fsck") == "force" && (m.Type == "ext3" || m.Type == "ext4") {
+		r.params.take("run_fsck")
+		it.Keys = append(it.Keys, convert.Pair{Key: "fsck", Value: "preen"})
+	}
+	im.drop(r.params, "picket mounts the file system itself, checks it only if 'fsck' is set, and kills processes that block an unmount")
 	return it, true
 }
 
@@ -121,8 +126,8 @@ func (im *importer) service(r *resource) convert.Resource {
 		unit += ".service"
 	}
 	if r.class != "systemd" {
-		im.todo(r.line, "see that it is its name there (systemctl status "+show(unit)+")",
-			"%s was of class %s: it is taken for a unit of systemd", show(r.id), r.class)
+		im.todo(r.line, "check the unit name with 'systemctl status "+show(unit)+"'",
+			"%s had the class %s, and is imported as a systemd unit", show(r.id), r.class)
 	}
 	return convert.Unit(unit)
 }
@@ -137,8 +142,8 @@ func initScript(r *resource) string {
 
 func (im *importer) script(r *resource) convert.Resource {
 	path := initScript(r)
-	im.todo(r.line, "where the machine has a unit for it, write 'systemd: "+show(r.agent)+".service' instead",
-		"%s becomes 'script: %s': its 'status' must tell the truth by its exit code (LSB: 0 runs, 3 does not)",
+	im.todo(r.line, "if the service has a systemd unit, use 'systemd: "+show(r.agent)+".service' instead",
+		"%s becomes 'script: %s', and its 'status' action must return LSB exit codes (0 if running, 3 if stopped)",
 		show(r.id), show(path))
 	return convert.Script(path, state.StyleLSB, nil)
 }
@@ -168,16 +173,20 @@ func secretFile(of, param string) string {
 func (im *importer) params(list pairs, of, nodes string) convert.Pair {
 	params := convert.Pair{Key: "params"}
 	for _, p := range list {
+		if slices.ContainsFunc(params.Below, func(q convert.Pair) bool { return q.Key == p.name }) {
+			list.take(p.name) // a different value is overridden, and stays unused
+			continue
+		}
+		pairs{p}.markUsed()
 		switch {
-		case slices.ContainsFunc(params.Below, func(q convert.Pair) bool { return q.Key == p.name }):
 		case !plainName(p.name):
-			im.dropped(p.line, "", "%s of %s: no agent can get a parameter of that name", show(p.name), show(of))
+			im.dropped(p.line, "", "%s of %s was not imported, because it is not a valid parameter name", show(p.name), show(of))
 		case p.value == "":
-			im.dropped(p.line, "", "%s of %s is empty", p.name, show(of))
+			im.dropped(p.line, "", "%s of %s was not imported, because it is empty", p.name, show(of))
 		case known.Secret(p.name) || secretValue(p.value):
 			file := secretFile(of, p.name)
 			im.todo(p.line, "write it to "+file+" (mode 0600) on "+nodes,
-				"%s of %s is a secret: it is read from a file", p.name, show(of))
+				"%s of %s is a secret, so picket reads it from a file", p.name, show(of))
 			params.Below = append(params.Below, convert.Pair{Key: p.name, Value: "{file: " + file + "}", YAML: true})
 		default:
 			params.Below = append(params.Below, convert.Pair{Key: p.name, Value: p.value})
@@ -204,8 +213,8 @@ func (im *importer) ocf(r *resource) convert.Resource {
 		keys = append(keys, params)
 	}
 	if r.provider == "pacemaker" {
-		im.todo(r.line, "leave the package installed (pacemaker-resource-agents)",
-			"%s runs an agent of Pacemaker's own, %s", show(r.id), show(r.agent))
+		im.todo(r.line, "keep the package pacemaker-resource-agents installed",
+			"%s uses the agent %s, which is distributed with Pacemaker", show(r.id), show(r.agent))
 	}
 	conf := state.ResourceConfig{ID: ids.Resource("ocf:" + r.id), OCF: &state.OCFResource{Provider: r.provider, Agent: r.agent}}
 	for _, p := range params.Below {

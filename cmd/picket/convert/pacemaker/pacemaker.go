@@ -43,7 +43,9 @@ type importer struct {
 	// What is made of it.
 	units []*unit
 	pings []ping
-	notes []*note
+	notes []note
+	// usages has an entry for every attribute and nvpair of the source.
+	usages []*usage
 	// devices are the fence devices.
 	devices []*resource
 	alerts  [][]convert.Pair
@@ -84,7 +86,7 @@ func Import(text []byte, o Options) (convert.Result, error) {
 		Log: convert.Log{Files: []string{""}}, opts: o, byID: map[string]*resource{}, cib: cib{tags: map[string][]string{}},
 	}
 	if len(text) > MaxFile {
-		im.fail(0, "cut out its part 'configuration'", "the text is longer than %d bytes", MaxFile)
+		im.fail(0, "import only the 'configuration' element", "the input is larger than %d bytes", MaxFile)
 		return convert.Result{}, im.Errors()
 	}
 	file, ok := im.Read("", "", text)
@@ -95,6 +97,7 @@ func Import(text []byte, o Options) (convert.Result, error) {
 	if root == nil {
 		return convert.Result{}, im.Errors()
 	}
+	im.trackTree(root)
 	modernize(root)
 	resolveRefs(root)
 	im.read(root)
@@ -131,7 +134,10 @@ func Import(text []byte, o Options) (convert.Result, error) {
 	im.accountForCopies()
 	im.accountForConstraints()
 	im.judge()
-	return im.result(), nil
+	r := im.result()
+	im.reportUnused(root)
+	r.Findings = im.Sorted()
+	return r, nil
 }
 
 // parse reads the text in the form that it has. unknown are the numbers of the lines of which nothing was made.
@@ -148,16 +154,17 @@ func (im *importer) parse(file convert.Text) (root *elem, unknown []int) {
 			}
 		}
 	case "pcs":
-		root, unknown = fromPCS(lines)
+		root, unknown = im.fromPCS(lines)
 	case "crm":
 		if slices.ContainsFunc(lines, haCF.MatchString) && !strings.Contains(all, "primitive") {
-			im.fail(0, "with 'crm on' give /var/lib/heartbeat/crm/cib.xml, and else its directory to 'picket import heartbeat'",
-				"this is Heartbeat's ha.cf, which has no resources")
+			im.fail(0, "if it contains 'crm on', import /var/lib/heartbeat/crm/cib.xml; otherwise run 'picket import "+
+				"heartbeat' on its directory",
+				"this is Heartbeat's ha.cf, which does not define resources")
 			return nil, nil
 		}
 		root, unknown, bad = im.fromCRM(lines)
 	default:
-		im.fail(0, "give what 'cibadmin -Q', 'pcs config' or 'crm configure show' prints", "%s", describe(all))
+		im.fail(0, "import the output of 'cibadmin -Q', 'pcs config' or 'crm configure show'", "%s", describe(all))
 		return nil, nil
 	}
 	if bad != nil {
@@ -165,9 +172,9 @@ func (im *importer) parse(file convert.Text) (root *elem, unknown []int) {
 		return nil, nil
 	}
 	if form != "crm" && !root.showsConstraints() {
-		im.lost(0, "give the whole output of 'cibadmin -Q' or 'pcs config'",
-			"the text has no part for constraints ('pcs resource' and 'cibadmin -o resources' print none): "+
-				"what ran together may be on two nodes, and start in any order")
+		im.lost(0, "import the complete output of 'cibadmin -Q' or 'pcs config'",
+			"the input has no constraints section ('pcs resource' and 'cibadmin -o resources' do not print one), so "+
+				"resources that ran together can now run on different nodes and start in any order")
 	}
 	return root, unknown
 }
@@ -192,7 +199,7 @@ func (im *importer) mayConfigure(line string) bool {
 	return false
 }
 
-const mendLine = "if it belongs to the configuration, mend it or give the output of 'cibadmin -Q'; else take it out"
+const mendLine = "if it is part of the configuration, correct it or import the output of 'cibadmin -Q'; otherwise remove it"
 
 // tellUnknown names the lines of which nothing was made. Those that cannot be a part of the configuration are what people
 // write around it.
@@ -203,17 +210,17 @@ func (im *importer) tellUnknown(lines []string, unknown []int) {
 		case shows.MatchString(lines[l-1]):
 		case im.mayConfigure(lines[l-1]):
 			im.lost(l, mendLine,
-				"this line is not known here: a node, a resource, a setting or a constraint may be missing")
+				"this line was not recognized, so a node, resource, setting or constraint may be missing")
 		default:
 			others = append(others, l)
 		}
 	}
 	for i, l := range others {
 		if i == 3 && len(others) > 4 {
-			im.dropped(l, "", "this line is not known here, and neither are %d others behind it", len(others)-4)
+			im.dropped(l, "", "this line and %d later lines were not recognized and were ignored", len(others)-4)
 			break
 		}
-		im.dropped(l, "", "this line is not known here: nothing was made of it")
+		im.dropped(l, "", "this line was not recognized and was ignored")
 	}
 }
 
@@ -255,15 +262,15 @@ func describe(s string) string {
 	}
 	switch {
 	case strings.TrimSpace(s) == "":
-		return "the text is empty"
+		return "the input is empty"
 	case has("pcs resource create", "pcs constraint", "pcs stonith create", "pcs property"):
-		return "these are commands of pcs, and not what the cluster has made of them"
+		return "the input contains pcs commands, not the resulting configuration"
 	case has("Full List of Resources", "Current DC", "Full list of resources"):
-		return "this is the status of a cluster, and not its configuration"
+		return "the input is the status of a cluster, not its configuration"
 	case has("totem {", "totem{"):
-		return "this is corosync.conf: the resources of the cluster are in Pacemaker's configuration"
+		return "the input is corosync.conf, but the resources are defined in Pacemaker's configuration"
 	}
-	return "this is no configuration of Pacemaker"
+	return "the input is not a Pacemaker configuration"
 }
 
 // findMembers finds the members of the cluster and names them.
@@ -280,48 +287,48 @@ func (im *importer) findMembers() {
 	slices.SortStableFunc(im.cib.nodes, func(a, b *node) int { return strings.Compare(a.host, b.host) })
 	for _, n := range im.cib.nodes {
 		if strings.EqualFold(n.kind, "remote") || strings.EqualFold(n.kind, "ping") {
-			im.todo(n.line, "install picket on it as a node of its own, or let something else manage it",
-				"%s is run by pacemaker_remote: picket reaches machines that run picket only", show(n.host))
+			im.todo(n.line, "install picket on it and add it as a regular node, or manage it with another tool",
+				"%s was not imported, because it is a pacemaker_remote node and picket manages only machines that run picket",
+				show(n.host))
+			n.attrs.markUsed()
 			continue
 		}
 		im.nodes = append(im.nodes, n)
 		hosts = append(hosts, n.host)
 	}
 	if len(im.nodes) == 0 {
-		im.fail(0, "name the members: --nodes node1,node2", "the text names no node")
+		im.fail(0, "list the nodes with --nodes node1,node2", "the input does not list any nodes")
 		return
 	}
 	if len(im.nodes) > state.MaxNodes {
-		im.fail(0, "", "%d nodes are named: picket takes at most %d", len(im.nodes), state.MaxNodes)
+		im.fail(0, "", "the configuration has %d nodes, but picket supports at most %d", len(im.nodes), state.MaxNodes)
 		return
 	}
 	for i, name := range convert.Names(hosts) {
 		n := im.nodes[i]
 		n.name = name
 		im.Named("", n.line, n.host, name)
-		if yes(n.attrs.get("standby")) {
-			im.todo(n.line, "picket node standby "+n.name+", before the apply", "%s is on standby", n.name)
+		if yes(n.attrs.takeIf(isBoolean, "standby")) {
+			im.todo(n.line, "run 'picket node standby "+n.name+"' before you apply the configuration",
+				"%s is in standby mode", n.name)
 		}
-		if yes(n.attrs.get("maintenance")) {
-			im.todo(n.line, "picket node maintenance "+n.name+", before the apply", "%s is in maintenance", n.name)
+		if yes(n.attrs.takeIf(isBoolean, "maintenance")) {
+			im.todo(n.line, "run 'picket node maintenance "+n.name+"' before you apply the configuration",
+				"%s is in maintenance mode", n.name)
 		}
 		for _, a := range n.attrs {
 			switch {
 			case strings.HasSuffix(a.name, "-data-status") && a.value != "LATEST" && a.value != "STREAMING|SYNC":
-				im.todo(a.line, "see that it has caught up before the apply",
-					"%s may lack writes of the database: its %s is %s", n.name, show(a.name), show(a.value))
+				im.todo(a.line, "make sure that it has caught up before you apply the configuration",
+					"the database replica on %s may be behind, because its %s is %s", n.name, show(a.name), show(a.value))
+				pairs{a}.markUsed()
 			case agentsNote.MatchString(a.name):
-				im.note(a.line, "what agents have noted", n.name, notedAnew)
+				im.drop(pairs{a}, replicationState)
 			case a.name != "standby" && a.name != "maintenance":
-				im.dropped(a.line, "",
-					"attribute %s of %s: picket's nodes have none, and rules are worked out with its present value",
-					show(a.name), n.name)
+				im.drop(pairs{a}, "picket has no node attributes; the importer evaluated location rules with the current values")
 			}
 		}
-		if len(n.utilization) > 0 {
-			im.dropped(n.line, "where a node must not have too much, write 'max_groups: N' to it",
-				"utilization of %s: picket counts groups, not their weight", n.name)
-		}
+		im.drop(n.utilization, noUtilization)
 	}
 }
 
@@ -347,7 +354,7 @@ func (im *importer) guessNodes() {
 		for _, n := range im.cib.nodes {
 			names = append(names, show(n.host))
 		}
-		im.todo(0, "if these are not all, say --nodes node1,node2",
-			"the text has no list of nodes: %s are named in it", convert.List(names))
+		im.todo(0, "if there are more nodes, list all of them with --nodes node1,node2",
+			"the input has no node list, so the importer uses the nodes that it mentions: %s", convert.List(names))
 	}
 }

@@ -51,7 +51,7 @@ func TestForms(t *testing.T) {
 					t.Errorf("%s (-xml +this):\n%s", f, d)
 				}
 				said := converttest.Findings(o)
-				if strings.Contains(said, "is not known here") || strings.Contains(said+o.ClusterFile(), "canary") {
+				if strings.Contains(said, "recognize") || strings.Contains(said+o.ClusterFile(), "canary") {
 					t.Errorf("%s:\n%s", f, said)
 				}
 			}
@@ -89,18 +89,31 @@ func TestEveryElement(t *testing.T) {
 		container-attribute-target critical failure-timeout globally-unique interleave is-managed maintenance
 		migration-threshold multiple-active notify ordered priority promotable promoted-max promoted-node-max remote-addr
 		remote-node remote-port requires resource-stickiness target-role`)
-	text := "node a\nnode b\nprimitive x Dummy meta " + strings.Join(meta, "=1 ") + "=1\nproperty " +
-		strings.Join(options, "=1 ") + "=1\n"
-	r, err := Import([]byte(text), Options{})
-	if err != nil {
-		t.Fatal(err)
+	// One setting can make another ineffective, so each is imported alone.
+	unexplained := func(meta, property string) bool {
+		group, clone := meta, ""
+		if strings.HasPrefix(meta, "promotable") {
+			group, clone = "", meta
+		}
+		r, err := Import([]byte("node a\nnode b\nprimitive x Dummy\nprimitive y Dummy\ngroup g x y meta "+group+
+			"\nclone c g meta clone-max=1 "+clone+"\nproperty "+property+"\n"), Options{})
+		if err != nil {
+			t.Fatal(err)
+		}
+		return strings.Contains(converttest.Findings(r), noEquivalent)
 	}
-	if s := converttest.Findings(r); strings.Contains(s, "known here") {
-		t.Error(s)
+	for _, name := range meta {
+		if unexplained(name+"=1", "") {
+			t.Errorf("the meta attribute %s is reported without a specific reason", name)
+		}
 	}
-	r, err = Import([]byte(text+"property frobnicate=1\n"), Options{})
-	if err != nil || !strings.Contains(converttest.Findings(r), "frobnicate is no property") {
-		t.Errorf("an unknown property is not named: %v", err)
+	for _, name := range options {
+		if unexplained("", name+"=1") {
+			t.Errorf("the property %s is reported without a specific reason", name)
+		}
+	}
+	if !unexplained("", "frobnicate=1") {
+		t.Error("an unknown property is not reported")
 	}
 }
 
@@ -108,14 +121,14 @@ func TestEveryElement(t *testing.T) {
 func TestNoConfiguration(t *testing.T) {
 	for text, want := range map[string]string{
 		"":                  "empty",
-		"hello\n":           "no configuration of Pacemaker",
+		"hello\n":           "not a Pacemaker configuration",
 		"totem {\n}\n":      "corosync.conf",
 		"node a\x00\n":      "zero byte",
 		"PK\x03\x04...":     "word processor",
-		"<cib><resources>":  "this is no XML",
-		"<cib></cib>":       "names no node",
+		"<cib><resources>":  "not valid XML",
+		"<cib></cib>":       "does not list any nodes",
 		"primitive x Dummy": "--nodes",
-		"pcs resource create x ocf:heartbeat:Dummy\n": "commands of pcs",
+		"pcs resource create x ocf:heartbeat:Dummy\n": "pcs commands",
 		"Full List of Resources:\n  * x\n":            "status of a cluster",
 	} {
 		_, err := Import([]byte(text), Options{})

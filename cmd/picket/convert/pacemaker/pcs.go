@@ -149,9 +149,13 @@ var kinds = map[string]string{
 	"resource": "primitive", "group": "group", "clone": "clone", "master": "master", "bundle": "bundle",
 }
 
-func fromPCS(lines []string) (root *elem, unknown []int) {
-	p := &pcsParser{root: &elem{}}
-	p.parts(outline(lines))
+func (im *importer) fromPCS(lines []string) (root *elem, unknown []int) {
+	p, rows := &pcsParser{root: &elem{}}, outline(lines)
+	p.parts(rows)
+	for _, line := range p.partlyRead(rows) {
+		im.dropped(line, "check the line, or import the output of 'cibadmin -Q' instead",
+			"the importer did not recognize every word of this line, and ignored the unrecognized words")
+	}
 	return p.root, p.unknown
 }
 
@@ -188,7 +192,12 @@ func (p *pcsParser) nodes(r *row) {
 	// This is 'pcs config', which may leave out the titles of empty parts.
 	p.root.add(r.line, "constraints")
 	if label, _ := r.head(); label == "pacemaker nodes" && r.kids != nil { // what only Corosync has is no member
-		p.root.kids = slices.DeleteFunc(p.root.kids, func(e *elem) bool { return e.name == "node" })
+		members := strings.Fields(r.all())
+		for _, e := range p.root.kids {
+			if e.name == "node" && !slices.Contains(members, e.get("uname")) {
+				e.name = "corosync-node"
+			}
+		}
 	}
 	_, rest := r.head()
 	for _, k := range append([]*row{{text: rest, line: r.line}}, r.kids...) {
@@ -263,7 +272,7 @@ func values(r *row) (out pairs) {
 	take := func(line int, text string) {
 		for _, w := range words(text) {
 			if n, v, ok := option(w); ok {
-				out = append(out, nv{n, v, line})
+				out = append(out, nv{name: n, value: v, line: line})
 			} else if i := len(out) - 1; i >= 0 && !strings.HasPrefix(w, "(") {
 				out[i].value += " " + w
 			}
@@ -279,7 +288,7 @@ func values(r *row) (out pairs) {
 		}
 		if label == "secret attributes" { // names alone: their values are on the nodes
 			for _, n := range k.kids {
-				out = append(out, nv{n.text, secretReference, n.line})
+				out = append(out, nv{name: n.text, value: secretReference, line: n.line})
 			}
 			continue
 		}
@@ -306,7 +315,10 @@ func (p *pcsParser) operations(e *elem, r *row) {
 // levels are 'Target: NODE' or 'Node: NODE' with 'Level 1 - DEVICE,DEVICE' below.
 func (p *pcsParser) levels(r *row) {
 	for _, t := range r.kids {
-		_, target := t.head()
+		label, target := t.head()
+		if !slices.Contains([]string{"target", "node", "target (node)"}, label) {
+			target = "" // a pattern or an attribute
+		}
 		for _, k := range t.kids {
 			f := strings.FieldsFunc(k.text, func(r rune) bool { return strings.ContainsRune(" ,:", r) })
 			if len(f) < 3 || !strings.EqualFold(f[0], "level") {
@@ -332,7 +344,7 @@ func options(r *row) (text string, out pairs) {
 		if n == "non-symmetrical" {
 			n, v = "symmetrical", "false"
 		}
-		out = append(out, nv{strings.TrimSpace(n), strings.TrimSpace(v), r.line})
+		out = append(out, nv{name: strings.TrimSpace(n), value: strings.TrimSpace(v), line: r.line})
 	}
 	for _, k := range r.kids {
 		out = append(out, settings(k.text, k.line)...)
@@ -542,7 +554,7 @@ func named(r *row) (out pairs) {
 		default:
 			t := idBehind.ReplaceAllString(k.text, "")
 			if i := strings.IndexAny(t, ":="); i > 0 {
-				out = append(out, nv{strings.TrimSpace(t[:i]), strings.Trim(strings.TrimSpace(t[i+1:]), `"`), k.line})
+				out = append(out, nv{name: strings.TrimSpace(t[:i]), value: strings.Trim(strings.TrimSpace(t[i+1:]), `"`), line: k.line})
 			}
 		}
 	}

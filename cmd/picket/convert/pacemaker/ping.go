@@ -19,6 +19,9 @@ type ping struct {
 	damp  time.Duration
 	line  int
 	id    string
+
+	dampen pairs // the source of damp
+	e      *elem
 }
 
 func (im *importer) findPings() {
@@ -26,9 +29,9 @@ func (im *importer) findPings() {
 		if !r.isPing() {
 			continue
 		}
-		p := ping{attr: cmp.Or(r.params.get("name"), "pingd"), line: r.line, id: r.id}
-		p.hosts = strings.Fields(strings.ReplaceAll(r.params.get("host_list"), ",", " "))
-		p.damp, _ = convert.Duration(r.params.get("dampen"))
+		p := ping{attr: cmp.Or(r.params.take("name"), "pingd"), line: r.line, id: r.id, e: r.e, dampen: r.params.effective("dampen")}
+		p.hosts = strings.Fields(strings.ReplaceAll(r.params.take("host_list"), ",", " "))
+		p.damp, _ = duration(r.params.get("dampen"))
 		im.pings = append(im.pings, p)
 	}
 	slices.SortFunc(im.pings, func(a, b ping) int { return strings.Compare(a.id, b.id) })
@@ -46,21 +49,25 @@ func (im *importer) choosePings() {
 	for i := range im.pings {
 		p := &im.pings[i]
 		if !used {
-			im.dropped(p.line, "add 'connectivity: {ping: [...]}' to the cluster file to let picket act on it",
-				"%s: no rule of a group asks what it counts, so nothing followed from it", show(p.id))
+			p.e.discard()
+			im.dropped(p.line, "add 'connectivity: {ping: [...]}' to the cluster configuration if picket should use it",
+				"%s was not imported, because no location rule uses its result", show(p.id))
 			continue
 		}
 		for _, h := range p.hosts {
 			a, ok := im.PingAddr("", p.line, "ping host", h)
 			switch {
-			case !ok, asked[a]:
+			case !ok:
+			case asked[a]:
+				im.mapped(p.line, "", "the ping host %s is listed more than once; picket counts it once", a)
 			case !convert.Pingable(a), im.isServed(a):
-				im.unsafe(p.line, "ask a machine that is not of this cluster, such as the clients' gateway",
-					"the ping host %s is an address of the cluster itself, or none of another machine: it is left out",
+				im.unsafe(p.line, "ping a host outside the cluster, such as the clients' gateway",
+					"the ping host %s was not imported, because it is a virtual IP of this cluster or cannot be the "+
+						"address of another host",
 					a)
 			case len(asked) >= state.MaxPingTargets:
-				im.todo(p.line, "choose those that clients need most",
-					"%s is left out: %d hosts are asked at most", a, state.MaxPingTargets)
+				im.todo(p.line, "choose the hosts that matter most to clients",
+					"%s was not imported, because picket pings at most %d hosts", a, state.MaxPingTargets)
 			default:
 				asked[a] = true
 				p.addrs = append(p.addrs, a)
@@ -68,10 +75,11 @@ func (im *importer) choosePings() {
 		}
 		if len(p.addrs) > 0 {
 			im.mapped(p.line, "",
-				"%s becomes 'connectivity': a group moves only where another node reaches strictly more of the hosts",
+				"%s becomes 'connectivity': a group moves only if another node can reach more of the hosts",
 				show(p.id))
 		} else {
-			im.dropped(p.line, "", "%s: none of its hosts can be asked", show(p.id))
+			p.e.discard()
+			im.dropped(p.line, "", "%s was not imported, because none of its hosts can be used", show(p.id))
 		}
 	}
 }

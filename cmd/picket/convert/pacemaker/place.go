@@ -32,22 +32,29 @@ func (c *constraint) byHandler() bool { return strings.HasPrefix(c.e.get("id"), 
 func (im *importer) location(c *constraint) {
 	for _, r := range im.subjects(c) {
 		rel := relation{kind: at, a: r, of: c, place: &placement{scores: map[*node]int{}}}
-		rel.place.promoted = isPromoted(c.e.get("role"))
-		switch host, s := c.e.get("node"), score(c.e.get("score")); {
+		role, hasRules := c.e.get("role"), c.e.has("rule")
+		if role != "" || !hasRules {
+			im.takeRole(c, c.e.attrs, r)
+		}
+		rel.place.promoted = isPromoted(role)
+		switch host, s := c.e.take("node"), score(c.e.get("score")); {
 		case c.byHandler():
-		case isUnpromoted(c.e.get("role")) && r.top().promotable():
+			c.e.discard()
+		case isUnpromoted(role) && r.top().promotable():
 			rel.place.unpromoted = true
+			c.e.discard()
 		case c.e.has("lifetime"):
+			c.e.discard()
 			rel.place.unsure, rel.mandatory = "the time", im.decides(s)
 		case host == "":
-			for _, k := range c.e.kids {
-				if k.name == "rule" {
-					im.rule(&rel, k)
-				}
+			for _, k := range c.e.takeChildren("rule") {
+				im.rule(&rel, k)
 			}
 		case im.member(host) != nil:
+			im.takeScore(c.e.attrs, noNodeScores)
 			rel.place.scores[im.member(host)], rel.mandatory = s, im.decides(s)
 		default:
+			c.e.discard()
 			rel.place.stranger, rel.mandatory = host, s > 0 && im.isRemote(host)
 		}
 		im.relate(rel)
@@ -55,7 +62,7 @@ func (im *importer) location(c *constraint) {
 }
 
 // optIn reports whether a resource runs only on the nodes that a location names for it.
-func (im *importer) optIn() bool { return no(im.cib.properties.get("symmetric-cluster")) }
+func (im *importer) optIn() bool { return no(im.cib.properties.takeIf(isBoolean, "symmetric-cluster")) }
 
 // decides reports whether a score says where a resource may run, and not merely where it likes to.
 func (im *importer) decides(score int) bool { return score < 0 || score >= infinity || im.optIn() }
@@ -103,16 +110,25 @@ func addScores(a, b int) int {
 // rule adds the score of a rule to the nodes for which it holds.
 func (im *importer) rule(rel *relation, r *elem) {
 	p := rel.place
-	if isUnpromoted(r.get("role")) && rel.a.top().promotable() {
+	role := im.takeRole(rel.of, slices.Concat(r.attrs, rel.of.e.attrs), rel.a)
+	if isUnpromoted(role) && rel.a.top().promotable() {
 		p.unpromoted = true
+		im.notes = append(im.notes, note{convert.Dropped, rel.of.e, r.line, "the rule for unpromoted instances",
+			"picket runs a replica on every node of the group"})
+		r.discard()
 		return
 	}
 	if b := im.primaryBy(r); b != nil {
 		rel.kind, rel.b, rel.mandatory, rel.needs, rel.promoted = with, b, true, true, true
+		r.discard()
 		return
 	}
 	p.promoted = p.promoted || isPromoted(r.get("role"))
 	attr := r.get("score-attribute")
+	if attr == "" {
+		im.takeScore(r.attrs, noNodeScores)
+	}
+	im.approximate(r.attrs.effective("score-attribute"), noNodeScores)
 	for _, n := range im.nodes {
 		holds, unsure := im.holdsFor(r, n, rel)
 		s := score(r.get("score"))
@@ -136,6 +152,9 @@ func (im *importer) rule(rel *relation, r *elem) {
 		case holds:
 			p.scores[n] = addScores(p.scores[n], s)
 		}
+	}
+	if p.pinged {
+		im.approximate(slices.Concat(r.attrs.effective("score"), r.attrs.effective("boolean-op")), noPingRules)
 	}
 }
 
@@ -163,19 +182,24 @@ func either(a, b string) string {
 // holdsFor reports whether a rule holds for a node. why is what cannot be known here, if that decides.
 func (im *importer) holdsFor(r *elem, n *node, rel *relation) (holds bool, why string) {
 	if len(r.kids) == 0 {
-		return false, "a condition that is not in the text"
+		return false, "a condition that is not in the input"
 	}
-	or := strings.EqualFold(r.get("boolean-op"), "or")
+	or := strings.EqualFold(r.attrs.takeIf(oneOf("and", "or"), "boolean-op"), "or")
 	decided := false
 	for _, e := range r.kids {
 		ok, unsure := false, ""
+		e.read = true
 		switch e.name {
 		case "rule":
 			ok, unsure = im.holdsFor(e, n, rel)
 		case "expression":
 			ok, unsure = im.expression(e, n, rel)
 		default:
-			unsure = "the time"
+			e.read = e.name == "date_expression"
+			if unsure = "the time"; e.read {
+				e.discard()
+				im.notes = append(im.notes, note{convert.Dropped, r, e.line, "the date expression", "picket has no time-based rules"})
+			}
 		}
 		why = either(why, unsure)
 		decided = decided || unsure == "" && ok == or
@@ -209,7 +233,15 @@ func (im *importer) isSet(name string) bool {
 // expression compares an attribute of a node. What a ping agent or an ethmonitor counts is taken as it is if all is
 // well: picket watches both itself.
 func (im *importer) expression(e *elem, n *node, rel *relation) (holds bool, why string) {
-	name, op, want := e.get("attribute"), strings.ToLower(e.get("operation")), e.get("value")
+	name, op, want := e.take("attribute"), strings.ToLower(e.take("operation")), e.take("value")
+	e.attrs.takeIf(oneOf("string", "number", "integer"), "type")
+	e.attrs.takeIf(oneOf("literal"), "value-source")
+	how := "picket has no rules, so the importer evaluated the expression once, as far as the input allows"
+	if im.pinged(name) {
+		how = noPingRules
+	}
+	text := strings.TrimSpace(show(name) + " " + show(op) + " " + show(want))
+	im.notes = append(im.notes, note{convert.Mapped, rel.of.e, e.line, "'" + text + "'", how})
 	have, there := n.attribute(name)
 	of, promotion := strings.CutPrefix(name, "master-") // the score by which Pacemaker promotes a resource
 	switch nic := im.watchedNIC(name); {
@@ -361,13 +393,14 @@ func (im *importer) narrowUnits() {
 		barred := slices.DeleteFunc(slices.Clone(u.nodes()), func(n *node) bool { return slices.Contains(nodes, n) })
 		who, where := convert.List(names(confined)), convert.List(nodeNames(barred))
 		if len(nodes) < 2 {
-			im.todo(u.line(), "take out of its 'nodes' those on which it is of no use alone",
-				"group %s may run on %s, where %s cannot follow: it would have no failover otherwise", u.name, where, who)
+			im.todo(u.line(), "remove those nodes from its 'nodes' if the group is not useful on its own",
+				"group %s can run on %s, where %s cannot follow it, because it would otherwise have no node to fail over to",
+				u.name, where, who)
 			continue
 		}
 		only[u] = nodes
-		im.todo(u.line(), "where it is of use alone, add them at the end of its 'nodes'",
-			"group %s is kept off %s, where %s cannot follow: Pacemaker put it there only when no other node was left",
+		im.todo(u.line(), "if the group is useful on its own, append those nodes to its 'nodes'",
+			"group %s is excluded from %s, where %s cannot follow it; Pacemaker placed it there only as a last resort",
 			u.name, where, who)
 	}
 	for u, nodes := range only {
@@ -443,25 +476,23 @@ func (im *importer) failback(u *unit) bool {
 	}
 	stays := 0
 	for _, p := range u.members {
-		s := cmp.Or(im.meta(p, "resource-stickiness"), im.cib.properties.get("default-resource-stickiness"))
-		if s != "" {
+		meta := slices.Concat(im.meta(p), im.cib.properties.renamed("default-resource-stickiness", "resource-stickiness"))
+		if s := meta.takeIf(isScore, "resource-stickiness"); isScore(s) {
+			im.approximate(meta.effective("resource-stickiness"),
+				"picket has no stickiness; a group gets 'failback: true' if its location scores outweigh its stickiness")
 			stays = addScores(stays, score(s))
 		}
 	}
 	return u.score[all[0]]-u.score[all[1]] > stays && stays < infinity
 }
 
-// inherited is a meta attribute of a resource, or of the resources around it.
-func (r *resource) inherited(name string) string {
+// inherited returns the meta attributes of a resource, followed by those of the resources that contain it.
+func (r *resource) inherited() (out pairs) {
 	for o := r; o != nil; o = o.in {
-		if v := o.meta.get(name); v != "" {
-			return v
-		}
+		out = append(out, o.meta...)
 	}
-	return ""
+	return out
 }
 
-// meta is the same, or else the cluster's default.
-func (im *importer) meta(r *resource, name string) string {
-	return cmp.Or(r.inherited(name), im.cib.rscDefaults.get(name))
-}
+// meta returns all meta attributes that apply to a resource, including the defaults, in order of precedence.
+func (im *importer) meta(r *resource) pairs { return append(r.inherited(), im.cib.rscDefaults...) }

@@ -9,28 +9,28 @@ import (
 
 // clusterName is what the cluster file begins with.
 func (im *importer) clusterName() string {
-	return convert.ClusterName(im.opts.Cluster, im.cib.properties.get("cluster-name"), im.cib.cluster)
+	return convert.ClusterName(im.opts.Cluster, im.cib.properties.get("cluster-name"), im.cib.cluster.get("name"))
 }
 
 // letGo ends Pacemaker where something is promoted. A plain stop would promote it on the node that ends last, and then
 // demote it. Pacemaker's unit has KillMode=process, so what its agents have started outlives it.
-const letGo = "once: crm_attribute --name maintenance-mode --update true; then on every node: " +
-	"systemctl disable --now pacemaker corosync (and sbd, where it runs). All goes on running, the primary too, and " +
-	"nothing is watched until the apply: reboot no node before it. Leave resource-agents and fence-agents installed"
+const letGo = "on one node, run 'crm_attribute --name maintenance-mode --update true'. Then, on every node, run " +
+	"'systemctl disable --now pacemaker corosync' (and sbd, if it is used). All resources, including the primary, keep " +
+	"running but are not monitored until you apply the cluster configuration, so do not reboot any node before then. " +
+	"Keep resource-agents and fence-agents installed"
 
 // result makes the result of what was read.
 func (im *importer) result() convert.Result {
 	r := convert.Result{
 		Manager: "Pacemaker",
-		Source:  "the configuration of a Pacemaker cluster",
+		Source:  "a Pacemaker configuration",
 		Cluster: im.clusterName(),
 		Timing:  "default",
 		Fencing: true,
-		Stop: "on every node, first on the one that serves nothing: " +
-			"systemctl disable --now pacemaker corosync (and sbd, where it runs); " +
-			"the service is down until the apply. Leave resource-agents and fence-agents installed",
-		Alerts:   im.alerts,
-		Findings: im.Sorted(),
+		Stop: "on every node, starting with the passive ones, run 'systemctl disable --now pacemaker corosync' (and " +
+			"sbd, if it is used). The services are down until you apply the cluster configuration. Keep " +
+			"resource-agents and fence-agents installed",
+		Alerts: im.alerts,
 	}
 	var left, stay []*resource
 	for _, p := range im.primitives {
@@ -54,6 +54,11 @@ func (im *importer) result() convert.Result {
 		for _, a := range p.addrs {
 			r.Pings = append(r.Pings, convert.PingHost(a))
 			r.Damping = min(max(r.Damping, p.damp), state.MaxDamping)
+		}
+	}
+	for _, p := range im.pings {
+		if p.dampen.takeIf(isDuration, "dampen"); p.damp > 0 && p.damp != r.Damping {
+			im.approximate(p.dampen, "'connectivity' has one damping time for all hosts, which is "+convert.Time(r.Damping))
 		}
 	}
 	for _, n := range im.nodes {
@@ -101,7 +106,7 @@ func (im *importer) asGroup(u *unit, pings bool) convert.Group {
 	if s := im.restarts(u); s != "" {
 		set("restarts", s)
 	}
-	if s := u.stopFails(); s != "" {
+	if s := im.stopFails(u); s != "" {
 		set("on_stop_fail", s)
 	}
 	return g

@@ -20,19 +20,19 @@ type halt struct {
 	why, fix string
 }
 
-const toStart = "to start it, take 'start: false' out of its group and apply the file"
+const toStart = "to start it, remove 'start: false' from its group and apply the configuration"
 
 // findStopped finds what Pacemaker did not run.
 func (im *importer) findStopped() {
 	// Where machines are missing here, a resource without a node may have run on one of them.
-	nowhere := halt{stopped, "the locations leave it no node", "write its 'nodes', and take 'start: false' out"}
+	nowhere := halt{stopped, "the location constraints exclude every node", "set its 'nodes' and remove 'start: false'"}
 	if im.guessed || len(im.remotes()) > 0 {
 		nowhere.state = held
 	}
 	for _, p := range im.primitives {
-		switch role := im.meta(p, "target-role"); {
+		switch role := im.meta(p).takeIf(p.supportsTargetRole, "target-role"); {
 		case !im.managed(p): // target-role means nothing to it
-		case yes(im.cib.properties.get("stop-all-resources")):
+		case yes(im.cib.properties.takeIf(isBoolean, "stop-all-resources")):
 			p.halt = halt{stopped, "stop-all-resources is set", toStart}
 		case strings.EqualFold(role, "stopped"):
 			p.halt = halt{stopped, "target-role is Stopped", toStart}
@@ -41,15 +41,20 @@ func (im *importer) findStopped() {
 		case len(p.nodes) == 0:
 			p.halt = nowhere
 		case allHave(p.nodes, "standby"):
-			p.halt = halt{stopped, "all of its nodes are on standby", toStart}
+			p.halt = halt{stopped, "all of its nodes are in standby mode", toStart}
 		}
 	}
 	im.spread(stopped)
 	for _, p := range im.primitives {
 		if p.state == started && im.neverPromoted(p) {
-			p.halt = halt{stopped, "it is not to be promoted", toStart}
+			p.halt = halt{stopped, "it is configured not to be promoted", toStart}
 		}
 	}
+}
+
+// supportsTargetRole reports whether the import gives a primitive the role.
+func (r *resource) supportsTargetRole(role string) bool {
+	return oneOf("started")(role) || oneOf("stopped")(role) && !r.isPing() || r.promotes() && (isPromoted(role) || isUnpromoted(role))
 }
 
 // allHave reports whether there are nodes, and each has an attribute switched on.
@@ -60,22 +65,25 @@ func allHave(nodes []*node, attr string) bool {
 // neverPromoted reports whether all instances of a promotable resource stay unpromoted.
 func (im *importer) neverPromoted(r *resource) bool {
 	return r.top().promotable() && (r.top().meta.get("promoted-max", "master-max") == "0" ||
-		slices.ContainsFunc(r.all(), func(p *resource) bool { return isUnpromoted(im.meta(p, "target-role")) }))
+		slices.ContainsFunc(r.all(), func(p *resource) bool { return isUnpromoted(im.meta(p).get("target-role")) }))
 }
 
 // managed reports whether Pacemaker started and stopped a primitive.
 func (im *importer) managed(p *resource) bool {
-	is := im.meta(p, "is-managed")
+	// A fence device or a ping resource is imported whether it was managed or not.
+	exact := p.class != "stonith" && !p.isPing()
+	is := im.meta(p).takeIf(func(s string) bool { return yes(s) || oneOf("default")(s) || exact && isFalse(s) }, "is-managed")
 	if is == "" || strings.EqualFold(is, "default") {
-		is = im.cib.properties.get("is-managed-default")
+		is = im.cib.properties.takeIf(isBoolean, "is-managed-default")
 	}
-	return !no(is) && !yes(im.meta(p, "maintenance")) && !allHave(p.nodes, "maintenance") &&
-		!yes(im.cib.properties.get("maintenance-mode"))
+	own := im.meta(p).takeIf(func(s string) bool { return isFalse(s) || exact && yes(s) }, "maintenance")
+	all := im.cib.properties.takeIf(isBoolean, "maintenance-mode")
+	return !no(is) && !yes(own) && !allHave(p.nodes, "maintenance") && !yes(all)
 }
 
 // findHeld finds what may have run there, and must not simply be started here.
 func (im *importer) findHeld() {
-	const look = "where picket is to run it, take 'start: false' out of its group"
+	const look = "if picket should run it, remove 'start: false' from its group"
 	hold := func(r *resource, why, fix string) {
 		for _, p := range r.all() {
 			if p.state == started {
@@ -87,19 +95,19 @@ func (im *importer) findHeld() {
 		switch {
 		case im.managed(p):
 		case yes(im.cib.properties.get("maintenance-mode")):
-			hold(p, "the cluster is in maintenance mode", "import the configuration as it is without that mode; or, "+look)
+			hold(p, "the cluster is in maintenance mode", "turn off maintenance mode and import again; or, "+look)
 		default:
-			hold(p, "Pacemaker does not manage it (is-managed, maintenance)", look)
+			hold(p, "Pacemaker does not manage it (see is-managed and maintenance)", look)
 		}
 	}
 	for _, r := range im.relations {
 		switch {
 		case r.kind == ticket:
-			hold(r.a, "it runs at the site that has the ticket "+show(r.what),
-				"picket knows no tickets: take 'start: false' out at one site only, and move it by hand")
+			hold(r.a, "it runs only at the site that holds the ticket "+show(r.what),
+				"picket does not support tickets, so remove 'start: false' at only one site and switch sites manually")
 		case r.kind == at && r.mandatory && r.place.stranger != "":
-			hold(r.a, "it runs on "+show(r.place.stranger)+", which is no member",
-				"make that a node, name it in 'nodes', and take 'start: false' out")
+			hold(r.a, "it runs on "+show(r.place.stranger)+", which is not a cluster member",
+				"add that machine as a node, list it in 'nodes', and remove 'start: false'")
 		}
 	}
 	im.spread(held)
@@ -123,14 +131,15 @@ func (im *importer) spread(s runState) {
 			if !r.needs || slices.ContainsFunc(r.oneOf, func(o *resource) bool { return lacks(o) == nil }) {
 				continue
 			}
-			h := halt{state: s, fix: "to start it, see to that first, and take 'start: false' out of its group"}
+			h := halt{state: s, fix: "to start it, resolve that dependency first, and then remove " +
+				"'start: false' from its group"}
 			switch b := lacks(r.b); {
 			case b != nil && s == held && b.fate == leftOut:
-				h.why = "it needs " + show(b.id) + ", which is left out"
+				h.why = "it depends on " + show(b.id) + ", which was not imported"
 			case b != nil:
-				h.why = "it needs " + show(b.id) + ", which is not started"
+				h.why = "it depends on " + show(b.id) + ", which is not started"
 			case s == stopped && r.promoted && im.neverPromoted(r.b):
-				h.why = "it needs " + show(r.b.id) + ", which is not to be promoted"
+				h.why = "it depends on " + show(r.b.id) + ", which is configured not to be promoted"
 			default:
 				continue
 			}

@@ -3,7 +3,6 @@ package pacemaker
 import (
 	"cmp"
 	"fmt"
-	"maps"
 	"slices"
 	"strconv"
 	"strings"
@@ -20,9 +19,12 @@ func (im *importer) inherit() {
 			if p.class == "" {
 				p.class, p.provider, p.agent = t.class, t.provider, t.agent
 			}
-			p.params, p.meta = append(p.params, t.params...), append(p.meta, t.meta...)
+			p.params, p.meta = append(p.params, im.copyTo(p.e, t.params)...), append(p.meta, im.copyTo(p.e, t.meta)...)
+			p.utilization = append(p.utilization, im.copyTo(p.e, t.utilization)...)
 			for _, o := range t.ops {
 				if !slices.ContainsFunc(p.ops, func(q op) bool { return q.name == o.name && interval(q) == interval(o) }) {
+					o.e = &elem{name: "op", attrs: o.e.attrs, parent: p.e}
+					o.pairs = im.copyTo(o.e, o.pairs)
 					p.ops = append(p.ops, o)
 				}
 			}
@@ -31,6 +33,17 @@ func (im *importer) inherit() {
 			p.params = append(p.params, o.params...)
 		}
 	}
+}
+
+// copyTo returns copies of a template's settings, which are tracked as settings of another element.
+func (im *importer) copyTo(in *elem, list pairs) (out pairs) {
+	list.markUsed()
+	for _, p := range list {
+		c := im.track(in, p.usage.name, p.value, p.line)
+		c.name = p.name
+		out = append(out, c)
+	}
+	return out
 }
 
 func interval(o op) time.Duration {
@@ -47,10 +60,25 @@ func duration(s string) (time.Duration, bool) {
 	return convert.Duration(s)
 }
 
-// onFail are the words of picket for what Pacemaker does after a failed monitor.
-var onFail = map[string]string{
-	"restart": "", "stop": state.OnFailStop, "fence": state.OnFailFence, "ignore": state.OnFailIgnore,
-	"block": state.OnFailIgnore, "standby": state.OnFailMove, "demote": "", "restart-container": "",
+// takeDuration returns a duration, limited to the range that picket accepts. It reports a value outside the range.
+func (im *importer) takeDuration(list pairs, name string, least, most time.Duration) (time.Duration, bool) {
+	d, ok := duration(list.takeIf(isDuration, name))
+	limited := min(max(d, least), most)
+	if ok && limited != d {
+		im.approximate(list.effective(name), "the nearest value that picket accepts is "+convert.Time(limited))
+	}
+	return limited, ok
+}
+
+// onFail maps the on-fail values of a monitor to values of on_fail ("" is the default), with what the translation loses.
+var onFail = map[string]struct{ value, difference string }{
+	"restart": {},
+	"stop":    {value: state.OnFailStop},
+	"fence":   {value: state.OnFailFence},
+	"ignore":  {value: state.OnFailIgnore},
+	"block":   {state.OnFailIgnore, "this becomes 'on_fail: ignore', so picket does not recover the resource but can still stop or move it"},
+	"standby": {state.OnFailMove, "this becomes 'on_fail: move', which moves only this group and does not put the node in standby"},
+	"demote":  {"", "picket recovers the group as for on-fail=restart instead of only demoting the resource"},
 }
 
 // repeats reports whether an operation is a monitor that is repeated while the resource runs.
@@ -71,118 +99,188 @@ var timeKeys = map[string]string{
 	"start": "start_timeout", "promote": "start_timeout", "stop": "stop_timeout", "demote": "stop_timeout",
 }
 
-// times adds the keys that the operations of a resource give.
+// addKey adds a key to a resource unless it has the key already, and reports whether it did.
+func addKey(out *convert.Resource, key, value string) bool {
+	if slices.ContainsFunc(out.Keys, func(p convert.Pair) bool { return p.Key == key }) {
+		return false
+	}
+	out.Keys = append(out.Keys, convert.Pair{Key: key, Value: value, YAML: true})
+	return true
+}
+
+// times adds the keys that result from the operations of a resource.
 func (im *importer) times(r *resource, out *convert.Resource) {
-	// What picket does itself needs none of the times of its agent.
+	// The resources that picket implements itself do not need the timeouts of their agents.
 	native := out.Conf.IP != nil || out.Conf.Copies == state.Promoted
 	copied := r.fate == everywhere || r.promotes()
-	add := func(key, v string) {
-		if !slices.ContainsFunc(out.Keys, func(p convert.Pair) bool { return p.Key == key }) {
-			out.Keys = append(out.Keys, convert.Pair{Key: key, Value: v, YAML: true})
+	var enabled []op
+	for _, o := range r.ops {
+		if no(o.pairs.get("enabled")) {
+			im.drop(o.pairs, "the operation is disabled, but picket monitors every resource; set 'on_fail: ignore' to ignore failures")
+			continue
+		}
+		o.pairs.take("enabled")
+		enabled = append(enabled, o)
+		im.failurePolicy(r, o, out)
+		if copied && !native && o.repeats() && o.depth() > 0 {
+			im.lost(r.line, "check what the agent does not verify without it",
+				"%s is monitored without OCF_CHECK_LEVEL, because picket runs only the basic check on cloned resources", show(r.id))
 		}
 	}
-	longest := map[string]time.Duration{}
-	for _, o := range r.ops {
-		timeout, _ := duration(o.pairs.get("timeout"))
-		fail := strings.ToLower(o.pairs.get("on-fail"))
-		switch {
-		case no(o.pairs.get("enabled")):
-			im.note(o.line, "operations that are switched off", r.id,
-				"picket always watches what it runs; 'on_fail: ignore' lets a failure be")
-		case o.name == "monitor":
-			if o.repeats() && o.depth() == 0 && onFail[fail] != "" && r.fate == once {
-				add("on_fail", onFail[fail])
-			}
-		case native:
-		case timeKeys[o.name] == "":
-			im.note(o.line, "other operations", r.id, "picket has times for a start, a stop and a check, and no others")
-		case timeout >= 100*time.Millisecond:
-			longest[timeKeys[o.name]] = max(longest[timeKeys[o.name]], timeout)
-		}
-		if copied && !native && o.repeats() && o.depth() > 0 {
-			im.lost(r.line, "see what the agent leaves unchecked without it",
-				"%s is checked without OCF_CHECK_LEVEL: a resource with a copy on each node has the usual check only", show(r.id))
-		}
-		if r.fate == everywhere && o.repeats() && onFail[fail] != "" {
-			im.note(o.line, "on-fail", r.id, "a clone that fails is restarted, and groups that need it leave its node")
-		}
-		if o.name == "stop" && fail == "ignore" {
-			im.unsafe(o.line, "",
-				"a stop of %s that failed counted as done: two nodes could have it; picket fences the node", show(r.id))
-		}
+	if !slices.ContainsFunc(r.ops, func(o op) bool { return o.name == "monitor" && interval(o) != 0 }) {
+		im.notes = append(im.notes, note{convert.Mapped, r.e, r.line, "monitoring",
+			"Pacemaker ran no recurring monitor, but picket monitors every resource and recovers it when it fails"})
 	}
 	if native {
+		for _, o := range enabled {
+			im.drop(o.pairs.without("on-fail"), "picket implements this resource type itself and uses its own intervals and timeouts")
+		}
 		return
 	}
-	for _, key := range slices.Sorted(maps.Keys(longest)) {
-		add(key, convert.Time(min(longest[key], time.Hour)))
-	}
-	t, _ := duration(cmp.Or(im.cib.opDefaults.get("timeout"), im.cib.properties.get("default-action-timeout")))
-	if t >= time.Second {
-		add("start_timeout", convert.Time(min(t, time.Hour)))
-		add("stop_timeout", convert.Time(min(t, time.Hour)))
-	}
-	if s := r.monitor(out.Conf.OCF != nil && !copied); s != "" {
-		add("monitor", s)
+	im.timeouts(r, enabled, out)
+	if s := im.monitor(r, out.Conf.OCF != nil && !copied); s != "" {
+		addKey(out, "monitor", s)
 	}
 }
 
-// monitor is the value of the key monitor: that of the most frequent one, and for agents of OCF the deeper ones, too.
-// It is "" if no monitor is repeated.
-func (r *resource) monitor(ocf bool) string {
-	var every, timeout time.Duration
+// without returns the settings that have another name.
+func (p pairs) without(name string) pairs {
+	return slices.DeleteFunc(slices.Clone(p), func(x nv) bool { return x.name == name })
+}
+
+// failurePolicy translates the on-fail option of an operation. For a stop that blocks, see stopFails.
+func (im *importer) failurePolicy(r *resource, o op, out *convert.Resource) {
+	setting, fail := o.pairs.effective("on-fail"), strings.ToLower(o.pairs.get("on-fail"))
+	policy, supported := onFail[fail]
+	switch {
+	case o.name == "stop":
+		if o.pairs.takeIf(oneOf("fence", "ignore"), "on-fail"); fail == "ignore" {
+			im.unsafe(o.line, "",
+				"Pacemaker ignored a failed stop of %s, so it could run on two nodes at once; picket fences the node instead", show(r.id))
+		}
+	case !o.repeats() || o.depth() > 0 || !supported || fail == "restart":
+		o.pairs.takeIf(oneOf("restart"), "on-fail")
+	case r.fate == everywhere:
+		im.drop(setting, "picket restarts a failed clone instance, and moves the groups that depend on it to another node")
+	case policy.value != "" && !addKey(out, "on_fail", policy.value):
+		im.drop(setting, "picket has one failure policy for each resource, and the first monitor's policy was used")
+	case policy.difference != "":
+		im.approximate(setting, policy.difference)
+	default:
+		setting.markUsed()
+	}
+}
+
+// timeoutOptions returns the settings that determine the timeout of an operation, in order of precedence.
+func (im *importer) timeoutOptions(own pairs) pairs {
+	all := slices.Concat(own, im.cib.opDefaults, im.cib.properties.renamed("default-action-timeout", "timeout"))
+	// A timeout that is invalid or too short for any agent stays unused.
+	return slices.DeleteFunc(all, func(p nv) bool {
+		d, _ := duration(p.value)
+		return p.name != "timeout" || d < 100*time.Millisecond
+	})
+}
+
+// timeouts adds start_timeout and stop_timeout.
+func (im *importer) timeouts(r *resource, ops []op, out *convert.Resource) {
+	own := map[string]pairs{}
+	for _, o := range ops {
+		switch key := timeKeys[o.name]; {
+		case o.name == "monitor":
+		case key == "", (o.name == "promote" || o.name == "demote") && !r.promotes():
+			im.drop(o.pairs, "picket has timeouts only for starting, stopping and monitoring a resource")
+		default:
+			o.pairs.takeIf(func(s string) bool { return isDuration(s) && interval(o) == 0 }, "interval")
+			own[key] = append(own[key], o.pairs.effective("timeout")...)
+		}
+	}
+	for _, key := range []string{"start_timeout", "stop_timeout"} {
+		slices.SortStableFunc(own[key], func(a, b nv) int {
+			x, _ := duration(a.value)
+			y, _ := duration(b.value)
+			return cmp.Compare(y, x)
+		})
+		if d, ok := im.takeDuration(im.timeoutOptions(own[key]), "timeout", 0, time.Hour); ok {
+			addKey(out, key, convert.Time(d))
+		}
+		if r.promotes() {
+			im.approximate(own[key], "picket has one timeout for start and promote and one for stop and demote; the longer value is used")
+		}
+	}
+}
+
+// monitor returns the value of the monitor key: the most frequent basic monitor and, if deep is set, the monitors with an
+// OCF_CHECK_LEVEL. It returns "" if the resource has no recurring monitor.
+func (im *importer) monitor(r *resource, deep bool) string {
+	var basic *op
 	var deeper []string
 	seen := map[int]bool{}
 	for _, o := range r.ops {
-		if !o.repeats() {
-			continue
-		}
-		i := min(max(interval(o), 200*time.Millisecond), time.Hour)
-		t, _ := duration(o.pairs.get("timeout"))
-		t = min(t, 30*time.Minute) // a stop may have to wait for it
-		n := o.depth()
-		switch {
-		case n == 0 && (every == 0 || i < every):
-			every, timeout = i, t
-		case n > 0 && ocf && n <= state.MaxDepth && len(deeper) < state.MaxDeep && !seen[n]:
+		switch n := o.depth(); {
+		case !o.repeats():
+		case n == 0 && (basic == nil || interval(o) < interval(*basic)):
+			basic = &o
+		case n > 0 && deep && n <= state.MaxDepth && len(deeper) < state.MaxDeep && !seen[n]:
 			seen[n] = true
 			depth := convert.Pair{Key: "depth", Value: strconv.Itoa(n)}
-			deeper = append(deeper, convert.Map(append([]convert.Pair{depth}, frequency(i, t)...)...))
+			deeper = append(deeper, convert.Map(append([]convert.Pair{depth}, im.frequency(r, o)...)...))
 		}
 	}
-	if every == 0 && len(deeper) == 0 {
+	var keys []convert.Pair
+	switch {
+	case basic != nil:
+		keys = im.frequency(r, *basic)
+	case len(deeper) > 0:
+		keys = []convert.Pair{{Key: "interval", Value: convert.Time(time.Minute)}}
+	default:
 		return ""
 	}
-	keys := frequency(cmp.Or(every, time.Minute), timeout)
 	if len(deeper) > 0 {
 		keys = append(keys, convert.Pair{Key: "depth", Value: "[" + strings.Join(deeper, ", ") + "]", YAML: true})
 	}
 	return convert.Map(keys...)
 }
 
-func frequency(interval, timeout time.Duration) []convert.Pair {
-	keys := []convert.Pair{{Key: "interval", Value: convert.Time(interval)}}
-	if timeout >= 100*time.Millisecond {
-		keys = append(keys, convert.Pair{Key: "timeout", Value: convert.Time(timeout)})
+// frequency returns the interval and the timeout of a monitor that is imported.
+func (im *importer) frequency(r *resource, o op) []convert.Pair {
+	o.pairs.takeIf(isInteger, "OCF_CHECK_LEVEL")
+	if role := o.pairs.takeIf(oneOf("started"), "role"); isPromoted(role) && r.promotes() {
+		im.approximate(o.pairs.effective("role"), "picket uses the same monitor settings for all roles")
+	}
+	every, _ := im.takeDuration(o.pairs, "interval", 200*time.Millisecond, time.Hour)
+	keys := []convert.Pair{{Key: "interval", Value: convert.Time(every)}}
+	// A stop may have to wait for a running monitor.
+	if d, ok := im.takeDuration(im.timeoutOptions(o.pairs), "timeout", 0, 30*time.Minute); ok {
+		keys = append(keys, convert.Pair{Key: "timeout", Value: convert.Time(d)})
 	}
 	return keys
 }
 
-// restarts is the value of the key restarts: with migration-threshold N Pacemaker moves a resource at the Nth failure,
-// after N-1 restarts.
+// restarts returns the value of the restarts key. With migration-threshold=N, Pacemaker moves a resource at the Nth
+// failure, after N-1 restarts.
 func (im *importer) restarts(u *unit) string {
 	least, window := infinity, time.Duration(0)
+	var settings pairs
 	for _, p := range u.members {
-		s := im.meta(p, "migration-threshold")
-		if n := score(s); s != "" && n > 0 && n < least {
-			least = n
+		meta := im.meta(p)
+		if s := meta.takeIf(isScore, "migration-threshold"); isScore(s) {
+			settings = append(settings, meta.effective("migration-threshold")...)
+			if n := score(s); n > 0 {
+				least = min(least, n)
+			}
 		}
-		d, _ := duration(im.meta(p, "failure-timeout"))
-		window = max(window, d)
+		if d, ok := duration(meta.takeIf(isDuration, "failure-timeout")); ok {
+			settings = append(settings, meta.effective("failure-timeout")...)
+			window = max(window, d)
+		}
 	}
-	switch {
-	case least == infinity:
+	if least == infinity {
+		im.approximate(settings, "picket always limits restarts, and the group gets the default value of 'restarts'")
 		return ""
+	}
+	im.approximate(settings, "picket counts failures for a whole group; 'restarts' is derived from the lowest threshold "+
+		"and the longest timeout of its resources")
+	switch {
 	case least == 1:
 		return "off"
 	case window < time.Second:
@@ -191,14 +289,15 @@ func (im *importer) restarts(u *unit) string {
 	return fmt.Sprintf("%d in %s", min(least-1, state.MaxRestarts), convert.Time(min(window, state.MaxRestartWindow)))
 }
 
-// stopFails is the value of the key on_stop_fail.
-func (u *unit) stopFails() string {
+// stopFails returns the value of the on_stop_fail key.
+func (im *importer) stopFails(u *unit) (value string) {
 	for _, p := range u.members {
 		for _, o := range p.ops {
-			if f := strings.ToLower(o.pairs.get("on-fail")); o.name == "stop" && f == "block" {
-				return state.OnStopFailBlock
+			if o.name == "stop" && !no(o.pairs.get("enabled")) && strings.EqualFold(o.pairs.get("on-fail"), "block") {
+				value = state.OnStopFailBlock
+				im.approximate(o.pairs.effective("on-fail"), "this becomes 'on_stop_fail: block', which applies to all resources of the group")
 			}
 		}
 	}
-	return ""
+	return value
 }

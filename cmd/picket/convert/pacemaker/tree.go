@@ -18,18 +18,22 @@ type elem struct {
 	line  int
 	attrs pairs
 	kids  []*elem
+
+	parent          *elem
+	read, discarded bool // see usage.go
 }
 
 // nv is a name with its value.
 type nv struct {
 	name, value string
 	line        int
+	usage       *usage // set by track
 }
 
 // pairs are names with values, in the order of the text.
 type pairs []nv
 
-// get is the first value that one of the names has, "" for none.
+// get returns the first value that one of the names has, or "". The value still counts as unused: see take.
 func (p pairs) get(names ...string) string {
 	for _, n := range names {
 		for _, x := range p {
@@ -42,6 +46,8 @@ func (p pairs) get(names ...string) string {
 }
 
 func (e *elem) get(name string) string { return e.attrs.get(name) }
+
+func (e *elem) take(name string) string { return e.attrs.take(name) }
 
 // has reports whether an element of that name is directly inside.
 func (e *elem) has(name string) bool {
@@ -66,7 +72,7 @@ func (e *elem) add(line int, name string, attrs ...string) *elem {
 func (e *elem) put(line int, attrs ...string) {
 	for i := 0; i+1 < len(attrs); i += 2 {
 		if attrs[i+1] != "" {
-			e.attrs = append(e.attrs, nv{attrs[i], attrs[i+1], line})
+			e.attrs = append(e.attrs, nv{name: attrs[i], value: attrs[i+1], line: line})
 		}
 	}
 }
@@ -88,7 +94,7 @@ const (
 
 // fromXML reads a CIB, whatever is around it, without the status of the cluster.
 func fromXML(text string) (*elem, *plaintext.Error) {
-	const whole = "give the whole output of 'cibadmin -Q'"
+	const whole = "import the complete output of 'cibadmin -Q'"
 	if i := strings.Index(text, "<"); i > 0 {
 		text = strings.Repeat("\n", strings.Count(text[:i], "\n")) + text[i:] // the lines before it are what a tool said
 	}
@@ -105,20 +111,22 @@ func fromXML(text string) (*elem, *plaintext.Error) {
 		if err != nil {
 			var s *xml.SyntaxError
 			if errors.As(err, &s) {
-				return nil, &plaintext.Error{Line: s.Line, Text: "this is no XML: " + convert.Long(s.Msg, 200), Fix: whole}
+				return nil, &plaintext.Error{Line: s.Line, Text: "the input is not valid XML: " + convert.Long(s.Msg, 200),
+					Fix: whole}
 			}
-			return nil, &plaintext.Error{Line: line, Text: "this is no XML", Fix: whole}
+			return nil, &plaintext.Error{Line: line, Text: "the input is not valid XML", Fix: whole}
 		}
 		switch t := t.(type) {
 		case xml.StartElement:
 			if t.Name.Local == "status" {
 				if err := d.Skip(); err != nil {
-					return nil, &plaintext.Error{Line: line, Text: "the file ends within 'status'", Fix: "give all of it"}
+					return nil, &plaintext.Error{Line: line, Text: "the file ends inside the 'status' element",
+						Fix: "import the complete file"}
 				}
 				continue
 			}
 			if n++; n > maxElems || len(stack) > maxDeep {
-				return nil, &plaintext.Error{Line: line, Text: "there are more elements than any configuration has"}
+				return nil, &plaintext.Error{Line: line, Text: "the XML has too many elements or is nested too deeply"}
 			}
 			e := stack[len(stack)-1].add(line, t.Name.Local)
 			for _, a := range t.Attr {

@@ -64,7 +64,7 @@ func (im *importer) convertPrimitives() {
 				continue
 			}
 			if what := state.Clash(&p.out.Conf, &o.out.Conf); what != "" {
-				p.fate, p.reason = leftOut, show(o.id)+" uses "+show(what)+", too"
+				p.fate, p.reason = leftOut, show(o.id)+" also uses "+show(what)
 				break
 			}
 		}
@@ -170,7 +170,8 @@ func (im *importer) nameUnits() {
 		u.name = convert.Unique(u.base(), used)
 		switch parts := covering(u.members); {
 		case len(parts) > 1:
-			im.mapped(u.line(), "", "%s become one group, %s: they always ran on one node", convert.List(parts), u.name)
+			im.mapped(u.line(), "", "%s are merged into group %s, because they always ran on the same node",
+				convert.List(parts), u.name)
 		case parts[0] != u.name:
 			im.mapped(u.line(), "", "%s becomes group %s", parts[0], u.name)
 		}
@@ -179,8 +180,8 @@ func (im *importer) nameUnits() {
 			for _, p := range u.members {
 				order = append(order, show(p.id))
 			}
-			im.todo(u.line(), "see that none needs a later one",
-				"the constraints leave the order of group %s open, in whole or in part, and this one is chosen: %s",
+			im.todo(u.line(), "check that no resource depends on a later one",
+				"the constraints do not fully determine the start order of group %s, so the importer chose this order: %s",
 				u.name, strings.Join(order, ", "))
 		}
 	}

@@ -1,4 +1,5 @@
-# From ha.cf and haresources of a Heartbeat cluster, by picket import heartbeat. Read it, then:
+# Generated from Heartbeat's ha.cf and haresources by picket import heartbeat.
+# Review this file, then run:
 #   picket init --cluster picket --name web1 --link eth1=ADDRESS --link eth0=ADDRESS
 #   picket join ADDRESS --token-file - --name web2 --link eth1=ADDRESS --link eth0=ADDRESS
 #   picket join ADDRESS --token-file - --name witness --role witness --link IF=ADDRESS
@@ -17,8 +18,8 @@ groups:
   # haresources:2: web1.example.com IPaddr2::10.8.0.100/24/eth0:0/10.8.0.255 drbddisk::shop Filesystem::/dev/drbd0::/srv/shop::ext4::noatime,nodev mysqld httpd
   httpd:
     nodes: [web1, web2]
-    # Heartbeat waited for a start and a stop as long as they took. One that hangs holds the
-    # service up for so long: lower these times, of all groups, to what yours take at worst.
+    # Heartbeat had no start or stop timeout. An operation that hangs blocks the service until its
+    # timeout expires, so reduce these values in all groups to your worst-case times.
     start_timeout: 10m
     stop_timeout: 10m
     resources:

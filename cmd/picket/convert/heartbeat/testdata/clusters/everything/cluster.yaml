@@ -1,4 +1,5 @@
-# From ha.cf and haresources of a Heartbeat cluster, by picket import heartbeat. Read it, then:
+# Generated from Heartbeat's ha.cf and haresources by picket import heartbeat.
+# Review this file, then run:
 #   picket init --cluster linux-ha --name alpha --link eth0=ADDRESS --link eth1=ADDRESS --link eth2=ADDRESS --link eth3=ADDRESS
 #   picket join ADDRESS --token-file - --name beta --link eth0=ADDRESS --link eth1=ADDRESS --link eth2=ADDRESS --link eth3=ADDRESS
 #   picket join ADDRESS --token-file - --name gamma --link eth0=ADDRESS --link eth1=ADDRESS --link eth2=ADDRESS --link eth3=ADDRESS
@@ -14,8 +15,8 @@ groups:
   # haresources:1: alpha 10.0.0.100/24/eth0 Filesystem::/home::/srv/home::none::bind own::a::b,c::"d" LVM::vg0 Filesystem::nas:/export/home::/srv/nfs::nfs4::vers=4.2,hard ours
   ours:
     nodes: [alpha, beta, gamma]
-    # Heartbeat waited for a start and a stop as long as they took. One that hangs holds the
-    # service up for so long: lower these times, of all groups, to what yours take at worst.
+    # Heartbeat had no start or stop timeout. An operation that hangs blocks the service until its
+    # timeout expires, so reduce these values in all groups to your worst-case times.
     start_timeout: 10m
     stop_timeout: 10m
     resources:

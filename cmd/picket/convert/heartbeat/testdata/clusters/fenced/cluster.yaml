@@ -1,4 +1,5 @@
-# From ha.cf and haresources of a Heartbeat cluster, by picket import heartbeat. Read it, then:
+# Generated from Heartbeat's ha.cf and haresources by picket import heartbeat.
+# Review this file, then run:
 #   picket init --cluster prod-db --name db1 --link eth1=ADDRESS --link eth0=ADDRESS
 #   picket join ADDRESS --token-file - --name db2 --link eth1=ADDRESS --link eth0=ADDRESS
 #   picket join ADDRESS --token-file - --name witness --role witness --link IF=ADDRESS
@@ -19,8 +20,8 @@ groups:
   postgresql:
     nodes: [db1, db2]
     failback: true
-    # Heartbeat waited for a start and a stop as long as they took. One that hangs holds the
-    # service up for so long: lower these times, of all groups, to what yours take at worst.
+    # Heartbeat had no start or stop timeout. An operation that hangs blocks the service until its
+    # timeout expires, so reduce these values in all groups to your worst-case times.
     start_timeout: 10m
     stop_timeout: 10m
     resources:

@@ -1,4 +1,5 @@
-# From ha.cf and haresources of a Heartbeat cluster, by picket import heartbeat. Read it, then:
+# Generated from Heartbeat's ha.cf and haresources by picket import heartbeat.
+# Review this file, then run:
 #   picket init --cluster picket --name ken3 --link eth0=ADDRESS
 #   picket join ADDRESS --token-file - --name kathy --link eth0=ADDRESS
 #   picket join ADDRESS --token-file - --name witness --role witness --link IF=ADDRESS
@@ -19,17 +20,17 @@ groups:
     nodes: [ken3, kathy]
     failback: true
     resources:
-      - ip: 135.9.216.110 # add the prefix length (--bits) and the NIC (--interface)
+      - ip: 135.9.216.110 # add the prefix length (--bits) and the network interface (--interface)
   # haresources:2: kathy 135.9.216.111 http
   http:
     nodes: [kathy, ken3]
     failback: true
-    # Heartbeat waited for a start and a stop as long as they took. One that hangs holds the
-    # service up for so long: lower these times, of all groups, to what yours take at worst.
+    # Heartbeat had no start or stop timeout. An operation that hangs blocks the service until its
+    # timeout expires, so reduce these values in all groups to your worst-case times.
     start_timeout: 10m
     stop_timeout: 10m
     resources:
-      - ip: 135.9.216.111 # add the prefix length (--bits) and the NIC (--interface)
+      - ip: 135.9.216.111 # add the prefix length (--bits) and the network interface (--interface)
       - script: /etc/init.d/http
         style: lsb
   # haresources:3: ken3 135.9.216.3/28/eth0/135.9.216.12 httpd
@@ -54,7 +55,7 @@ groups:
     start_timeout: 1h
     stop_timeout: 10m
     resources:
-      - ip: 10.0.0.170 # add the prefix length (--bits) and the NIC (--interface)
+      - ip: 10.0.0.170 # add the prefix length (--bits) and the network interface (--interface)
       - filesystem: /data1
         device: /dev/sda1
         type: ext2
@@ -68,10 +69,10 @@ groups:
     start_timeout: 10m
     stop_timeout: 10m
     resources:
-      - ip: 10.0.0.171 # add the prefix length (--bits) and the NIC (--interface)
+      - ip: 10.0.0.171 # add the prefix length (--bits) and the network interface (--interface)
       - filesystem: /data2
         device: "nas:/export/home"
         type: nfs
         options: "hard,intr"
-      - filesystem: /data3 # add what is on it, such as 'type: ext4' (blkid /dev/sdc1)
+      - filesystem: /data3 # add the file system type, such as 'type: ext4' (see 'blkid /dev/sdc1')
         device: /dev/sdc1

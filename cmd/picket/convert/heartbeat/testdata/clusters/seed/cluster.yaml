@@ -1,4 +1,5 @@
-# From ha.cf and haresources of a Heartbeat cluster, by picket import heartbeat. Read it, then:
+# Generated from Heartbeat's ha.cf and haresources by picket import heartbeat.
+# Review this file, then run:
 #   picket init --cluster picket --name node1 --link eth0=ADDRESS --link eth1=ADDRESS
 #   picket join ADDRESS --token-file - --name node2 --link eth0=ADDRESS --link eth1=ADDRESS
 #   picket join ADDRESS --token-file - --name witness --role witness --link IF=ADDRESS
@@ -15,8 +16,8 @@ groups:
   webdata:
     nodes: [node1, node2]
     failback: true
-    # Heartbeat waited for a start and a stop as long as they took. One that hangs holds the
-    # service up for so long: lower these times, of all groups, to what yours take at worst.
+    # Heartbeat had no start or stop timeout. An operation that hangs blocks the service until its
+    # timeout expires, so reduce these values in all groups to your worst-case times.
     start_timeout: 10m
     stop_timeout: 10m
     resources:

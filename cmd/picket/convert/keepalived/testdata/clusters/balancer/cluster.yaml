@@ -1,4 +1,5 @@
-# From keepalived.conf of director1 and director2, by picket import keepalived. Read it, then:
+# Generated from the keepalived.conf of director1 and director2 by picket import keepalived.
+# Review this file, then run:
 #   picket init --cluster picket --name director1 --link eth0=ADDRESS
 #   picket join ADDRESS --token-file - --name director2 --link eth0=ADDRESS
 #   picket join ADDRESS --token-file - --name witness --role witness --link IF=ADDRESS
@@ -17,4 +18,4 @@ groups:
     resources:
       - ip: 192.168.60.200/32
         interface: eth0
-      - systemd: keepalived.service # for LVS alone: with --check
+      - systemd: keepalived.service # runs LVS only (--check)

@@ -1,4 +1,5 @@
-# From keepalived.conf of gw1 and gw2, by picket import keepalived. Read it, then:
+# Generated from the keepalived.conf of gw1 and gw2 by picket import keepalived.
+# Review this file, then run:
 #   picket init --cluster picket --name gw1 --link eth0=ADDRESS --link eth1=ADDRESS
 #   picket join ADDRESS --token-file - --name gw2 --link eth0=ADDRESS --link eth1=ADDRESS
 #   picket join ADDRESS --token-file - --name witness --role witness --link IF=ADDRESS

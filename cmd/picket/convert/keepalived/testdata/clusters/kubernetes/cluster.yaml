@@ -1,4 +1,5 @@
-# From keepalived.conf of master-1, master-2 and master-3, by picket import keepalived. Read it, then:
+# Generated from the keepalived.conf of master-1, master-2 and master-3 by picket import keepalived.
+# Review this file, then run:
 #   picket init --cluster picket --name master-1 --link ens192=ADDRESS
 #   picket join ADDRESS --token-file - --name master-2 --link ens192=ADDRESS
 #   picket join ADDRESS --token-file - --name master-3 --link ens192=ADDRESS
@@ -15,7 +16,7 @@ groups:
     nodes: [master-1, master-2, master-3]
     failback: true
     proof: expiry
-    stop_timeout: 20s # twice the longest check
+    stop_timeout: 20s # twice the longest health check timeout
     resources:
       - ip: 10.1.0.10/24
         interface: ens192

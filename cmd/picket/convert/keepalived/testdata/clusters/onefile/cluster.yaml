@@ -1,4 +1,5 @@
-# From keepalived.conf of alpha and beta, by picket import keepalived. Read it, then:
+# Generated from the keepalived.conf of alpha and beta by picket import keepalived.
+# Review this file, then run:
 #   picket init --cluster picket --name alpha --link eth0=ADDRESS
 #   picket join ADDRESS --token-file - --name beta --link eth0=ADDRESS
 #   picket join ADDRESS --token-file - --name witness --role witness --link IF=ADDRESS

@@ -1,4 +1,5 @@
-# From keepalived.conf of lb1 and lb2, by picket import keepalived. Read it, then:
+# Generated from the keepalived.conf of lb1 and lb2 by picket import keepalived.
+# Review this file, then run:
 #   picket init --cluster picket --name lb1 --link eth0=ADDRESS
 #   picket join ADDRESS --token-file - --name lb2 --link eth0=ADDRESS
 #   picket join ADDRESS --token-file - --name witness --role witness --link IF=ADDRESS

@@ -1,4 +1,5 @@
-# From the configuration of a Pacemaker cluster, by picket import pacemaker. Read it, then:
+# Generated from a Pacemaker configuration by picket import pacemaker.
+# Review this file, then run:
 #   picket init --cluster shop --name alice --link IF=ADDRESS
 #   picket join ADDRESS --token-file - --name bob --link IF=ADDRESS
 #   picket join ADDRESS --token-file - --name witness --role witness --link IF=ADDRESS

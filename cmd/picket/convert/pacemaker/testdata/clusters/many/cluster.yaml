@@ -1,4 +1,5 @@
-# From the configuration of a Pacemaker cluster, by picket import pacemaker. Read it, then:
+# Generated from a Pacemaker configuration by picket import pacemaker.
+# Review this file, then run:
 #   picket init --cluster farm --name n1 --link IF=ADDRESS
 #   picket join ADDRESS --token-file - --name n2 --link IF=ADDRESS
 #   picket join ADDRESS --token-file - --name n3 --link IF=ADDRESS
@@ -65,7 +66,7 @@ groups:
         clone: true
         start_timeout: 1m
         stop_timeout: 1m
-        monitor: {interval: 10s}
+        monitor: {interval: 10s, timeout: 1m}
   batch:
     nodes: [n3, n2]
     failback: true
@@ -110,8 +111,8 @@ groups:
         stop_timeout: 5m
         monitor: {interval: 30s, timeout: 1m}
       - systemd: shop-app.service
-        stop_timeout: 1m30s
         start_timeout: 1m
+        stop_timeout: 1m30s
         monitor: {interval: 15s, timeout: 20s}
   g-web:
     nodes: [n1, n2, n3]
@@ -126,7 +127,7 @@ groups:
           statusurl: "http://localhost/server-status"
         start_timeout: 1m
         stop_timeout: 1m
-        monitor: {interval: 1m}
+        monitor: {interval: 1m, timeout: 1m}
   logs:
     nodes: [n1, n2, n3]
     resources:
@@ -143,4 +144,4 @@ groups:
           email: "root@example.com"
         start_timeout: 1m
         stop_timeout: 1m
-# left out: dlm_clone
+# not imported: dlm_clone

@@ -1,0 +1,99 @@
+package keepalived
+
+import (
+	"regexp"
+	"slices"
+	"strings"
+
+	"github.com/picket-ha/picket/cmd/picket/convert"
+)
+
+// This file guarantees that nothing in the source is ignored silently. Every word of every entry starts out unused, and
+// arg leaves it so. Code that translates or reports a word calls take; reportUnused reports whatever is left.
+
+// take returns word n of an entry, like arg, and records that the word was translated or reported.
+func (e *entry) take(n int) string { return e.usage.Take(n) }
+
+// discard records that a finding covers the entry as a whole, including its block.
+func (e *entry) discard() { e.discarded = true }
+
+var (
+	// runsProgram matches keywords whose arguments are a command line, which may contain a password.
+	runsProgram = regexp.MustCompile(`^notify|script$`)
+	// holdsSecret matches keywords whose arguments or blocks may be secrets.
+	holdsSecret = regexp.MustCompile(`^auth`)
+)
+
+// String returns an entry as the report shows it, without the arguments of programs and without secrets.
+func (e *entry) String() string {
+	switch {
+	case holdsSecret.MatchString(e.key()):
+		return show(e.key())
+	case runsProgram.MatchString(e.key()):
+		return show(strings.TrimSpace(e.key() + " " + program(e.arg(1))))
+	case len(e.block) == 0:
+		return show(strings.Join(e.words, " "))
+	}
+	var inside []string
+	for _, b := range e.block {
+		inside = append(inside, b.String())
+	}
+	return show(strings.Join(e.words, " ")) + " { " + convert.Long(strings.Join(inside, ", "), 400) + " }"
+}
+
+// droppedSettings are settings that have no equivalent for the same reason.
+type droppedSettings struct {
+	at       place
+	why      string
+	settings []string
+}
+
+// drop reports a setting that has no equivalent.
+func (im *importer) drop(e *entry, why string) {
+	if !runsProgram.MatchString(e.key()) {
+		e.discard()
+	}
+	e.take(0)
+	e.take(1)
+	i := slices.IndexFunc(im.unused, func(d *droppedSettings) bool { return d.why == why })
+	if i < 0 {
+		i, im.unused = len(im.unused), append(im.unused, &droppedSettings{at: e.at, why: why})
+	}
+	if d, text := im.unused[i], "'"+e.String()+"'"; !slices.Contains(d.settings, text) {
+		d.settings = append(d.settings, text)
+	}
+}
+
+// lastWins lists the keywords of which keepalived uses the last occurrence in a block.
+var lastWins = strings.Fields(`state interface priority virtual_router_id advert_int default_interface auth_type auth_pass script`)
+
+// reportUnused reports every word in a block that was neither translated nor reported.
+func (im *importer) reportUnused(block *entry, secret bool) {
+	const fix = "check that the cluster configuration does what you intend"
+	const why = "it is invalid, has no equivalent here, or differs between nodes"
+	for i, e := range block.block {
+		overrides := func(o *entry) bool { return o.key() == e.key() && o.text != e.text }
+		unused := e.usage.Unused()
+		switch {
+		case e.discarded:
+			continue
+		case !e.usage.Used(0) && secret:
+			im.dropped(e.at, fix, "an unrecognized line in '%s' was not imported", block.key())
+			continue
+		case !e.usage.Used(0):
+			im.dropped(e.at, fix, "'%s' in '%s' was not imported", e, show(strings.Join(block.words, " ")))
+			continue
+		case slices.Contains(lastWins, e.key()) && slices.ContainsFunc(block.block[i+1:], overrides):
+			im.dropped(e.at, "", "'%s' is overridden by a later line of '%s'", e, show(strings.Join(block.words, " ")))
+		case len(unused) == 0:
+		case secret || holdsSecret.MatchString(e.key()) || runsProgram.MatchString(e.key()):
+			im.dropped(e.at, fix, "additional arguments of '%s' were not imported", e)
+		case len(unused) == len(e.words)-1 && len(block.words) > 0:
+			im.dropped(e.at, fix, "'%s' in '%s' was not imported: %s", e, show(strings.Join(block.words, " ")), why)
+		default:
+			im.dropped(e.at, fix, "'%s' in '%s' was not imported: %s",
+				show(strings.Join(unused, " ")), show(strings.Join(e.words, " ")), why)
+		}
+		im.reportUnused(e, secret || holdsSecret.MatchString(e.key()))
+	}
+}

@@ -1,75 +1,199 @@
-package packaging
+package packaging_test
 
 import (
+	"fmt"
 	"io/fs"
 	"os"
-	"path/filepath"
+	"path"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
+	"testing/fstest"
+
+	"github.com/yuin/goldmark"
+	"github.com/yuin/goldmark/ast"
+	"github.com/yuin/goldmark/extension"
+	"github.com/yuin/goldmark/text"
+
+	"github.com/picket-ha/picket/cmd/picket/cli"
 )
 
-var (
-	named   = regexp.MustCompile(`\bdocs/[a-z/-]+\.md\b`)
-	linked  = regexp.MustCompile(`\]\(([^):#]*)(#[^)]*)?\)`)
-	heading = regexp.MustCompile(`(?m)^#+ (.*)$`)
-	dropped = regexp.MustCompile(`[^\p{L}\p{N} _-]`)
-)
-
-// anchors are those that GitHub gives to the headings of a page.
-func anchors(page string) map[string]bool {
-	out := map[string]bool{}
-	for _, m := range heading.FindAllStringSubmatch(page, -1) {
-		out["#"+strings.ReplaceAll(dropped.ReplaceAllString(strings.ToLower(m[1]), ""), " ", "-")] = true
+// TestPages checks the links in every Markdown file, the pages that any file names by path, and the picket command lines
+// in the manual.
+func TestPages(t *testing.T) {
+	for _, problem := range checkPages(t, os.DirFS("..")) {
+		t.Error(problem)
 	}
-	return out
 }
 
-// TestPages: every page that a message or a comment names is there, and every link of a page leads somewhere.
-func TestPages(t *testing.T) {
-	t.Chdir("..")
-	err := filepath.WalkDir(".", func(path string, d fs.DirEntry, err error) error {
+// TestPagesFindsMistakes shows that checkPages reports each kind of mistake, and nothing in the correct lines.
+func TestPagesFindsMistakes(t *testing.T) {
+	const dir = "docs/" // kept apart from the file names, or TestPages would look for these pages
+	files := fstest.MapFS{
+		dir + "a.md": {Data: []byte("# A\n\n## The `x` key\n\n## Twice\n\n## Twice\n\n```\n# Comment\n```\n")},
+		dir + "b.md": {Data: []byte("[ok](a.md#the-x-key) [ok](a.md#twice-1) [ok](..) [ok](https://example.org/x) [bad](#none)\n" +
+			"[bad](a.md#comment) ![bad](c.png) `picket group\nmove web --to node2` `picket grop stop`\n\n" +
+			"    node1# picket fence node2 --reason 'no --answer' && picket status --nope\n" +
+			"    $ picket --socket /x status | grep --count ok\n" +
+			"    $ picket group mvoe web\n" +
+			"    $ picket events -f \\\n        --sinse 2h\n")},
+		"x.go": {Data: []byte(`"see ` + dir + `a.md#twice, ` + dir + `a.md#gone and ` + dir + `d.md; https://example.org/` + dir + `e.md"`)},
+	}
+	want := []string{"#none", "#comment", "c.png", "grop", "--nope", "mvoe", "--sinse", "#gone", "d.md"}
+	got := checkPages(t, files)
+	if !slices.EqualFunc(got, want, strings.Contains) {
+		t.Errorf("got:\n%s\nwant one problem for each of %q", strings.Join(got, "\n"), want)
+	}
+}
+
+// namedPage matches a path into the manual, unless it is part of a URL.
+var namedPage = regexp.MustCompile(`(?:^|[^\w/]|\.\./|/doc/picket/)(docs/[\w/-]+\.md(?:#[\w-]+)?)`)
+
+// checkPages returns the mistakes in the documentation of a repository.
+func checkPages(t *testing.T, repo fs.FS) (problems []string) {
+	t.Helper()
+	site := site{repo: repo, pages: map[string]*page{}}
+	commands := newCommandChecker(cli.Commands())
+	err := fs.WalkDir(repo, ".", func(name string, d fs.DirEntry, err error) error {
 		switch {
 		case err != nil:
 			return err
-		case d.IsDir() && (d.Name() == ".git" || d.Name() == "out" || d.Name() == "bin"):
-			return filepath.SkipDir
+		case d.IsDir() && (name == ".git" || name == "out" || name == "bin"):
+			return fs.SkipDir
 		case !d.Type().IsRegular():
 			return nil
 		}
-		b, err := os.ReadFile(path)
+		report := func(err error) {
+			if err != nil {
+				problems = append(problems, name+": "+err.Error())
+			}
+		}
+		content, err := fs.ReadFile(repo, name)
 		if err != nil {
 			return err
 		}
-		for _, page := range named.FindAllString(string(b), -1) {
-			if _, err := os.Stat(page); err != nil {
-				t.Errorf("%s names %s, which is not there", path, page)
+		if path.Ext(name) == ".md" {
+			page := site.parse(name, content)
+			for _, link := range page.links {
+				report(site.checkLink(name, link))
 			}
-		}
-		if filepath.Ext(path) != ".md" {
-			return nil
-		}
-		for _, m := range linked.FindAllStringSubmatch(string(b), -1) {
-			to, text := path, b
-			if m[1] != "" {
-				to = filepath.Join(filepath.Dir(path), m[1])
-				if text, err = os.ReadFile(to); err != nil && !isDir(to) {
-					t.Errorf("%s links to %s, which is not there", path, to)
-					continue
+			if inManual(name) {
+				for _, line := range page.code {
+					report(commands.check(line))
 				}
 			}
-			if m[2] != "" && !anchors(string(text))[m[2]] {
-				t.Errorf("%s links to %s%s: there is no such heading", path, to, m[2])
+		}
+		if strings.Contains(string(content), "docs/") { // much faster than the regular expression
+			for _, m := range namedPage.FindAllSubmatch(content, -1) {
+				report(site.checkLink(".", string(m[1])))
 			}
 		}
 		return nil
 	})
 	if err != nil {
-		t.Error(err)
+		t.Fatal(err)
 	}
+	return problems
 }
 
-func isDir(path string) bool {
-	info, err := os.Stat(path)
-	return err == nil && info.IsDir()
+// inManual reports whether a Markdown file is written for users, as opposed to a package's design notes or test data.
+func inManual(name string) bool {
+	return path.Dir(name) == "." || strings.HasPrefix(name, "docs/") || name == "cmd/picket/control/README.md"
+}
+
+// site resolves links between the files of a repository.
+type site struct {
+	repo  fs.FS
+	pages map[string]*page
+}
+
+// checkLink returns an error if a link in the file named from leads nowhere. External links are not checked.
+func (s site) checkLink(from, link string) error {
+	if strings.Contains(link, ":") {
+		return nil
+	}
+	file, anchor, _ := strings.Cut(link, "#")
+	target := from
+	if file != "" {
+		target = path.Join(path.Dir(from), file)
+	}
+	if _, err := fs.Stat(s.repo, target); err != nil {
+		return fmt.Errorf("%s does not exist", target)
+	}
+	if anchor == "" {
+		return nil
+	}
+	content, err := fs.ReadFile(s.repo, target)
+	if err != nil {
+		return err
+	}
+	if !s.parse(target, content).anchors[anchor] {
+		return fmt.Errorf("%s has no heading #%s", target, anchor)
+	}
+	return nil
+}
+
+// page holds the parts of a Markdown file that are checked.
+type page struct {
+	anchors map[string]bool
+	links   []string // of links and images
+	code    []string // code spans, and the lines of code blocks
+}
+
+// parse returns the page with the given name, and parses each page only once.
+func (s site) parse(name string, source []byte) *page {
+	if p := s.pages[name]; p != nil {
+		return p
+	}
+	p := &page{anchors: map[string]bool{}}
+	s.pages[name] = p
+	doc := goldmark.New(goldmark.WithExtensions(extension.Table)).Parser().Parse(text.NewReader(source))
+	_ = ast.Walk(doc, func(n ast.Node, entering bool) (ast.WalkStatus, error) {
+		if !entering {
+			return ast.WalkContinue, nil
+		}
+		switch n := n.(type) {
+		case *ast.Heading:
+			p.addAnchor(plainText(n, source))
+		case *ast.Link:
+			p.links = append(p.links, string(n.Destination))
+		case *ast.Image:
+			p.links = append(p.links, string(n.Destination))
+		case *ast.CodeSpan:
+			p.code = append(p.code, strings.Join(strings.Fields(plainText(n, source)), " "))
+		case *ast.CodeBlock, *ast.FencedCodeBlock:
+			joined := continuation.ReplaceAllString(string(n.Lines().Value(source)), " ")
+			p.code = append(p.code, strings.Split(joined, "\n")...)
+		}
+		return ast.WalkContinue, nil
+	})
+	return p
+}
+
+var (
+	continuation = regexp.MustCompile(` *\\\n *`)
+	punctuation  = regexp.MustCompile(`[^\p{L}\p{N} _-]`)
+)
+
+// addAnchor records the anchor that GitHub gives to a heading. Repeated headings are numbered.
+func (p *page) addAnchor(heading string) {
+	base := strings.ReplaceAll(punctuation.ReplaceAllString(strings.ToLower(heading), ""), " ", "-")
+	anchor := base
+	for i := 1; p.anchors[anchor]; i++ {
+		anchor = fmt.Sprintf("%s-%d", base, i)
+	}
+	p.anchors[anchor] = true
+}
+
+// plainText returns the text inside a node, without markup.
+func plainText(n ast.Node, source []byte) string {
+	if t, ok := n.(*ast.Text); ok {
+		return string(t.Value(source))
+	}
+	var b strings.Builder
+	for c := n.FirstChild(); c != nil; c = c.NextSibling() {
+		b.WriteString(plainText(c, source))
+	}
+	return b.String()
 }

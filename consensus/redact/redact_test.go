@@ -40,7 +40,7 @@ func TestShapes(t *testing.T) {
 		"use picket:[fd00::1]:6943/shop/abcdefghijklmnopqrstuv234567": "use picket:[fd00::1]:6943/shop/*",
 		"picket:witness.example.org/shop":                             "",
 		"password: /slash":                                            "password: *",
-		"picket1.example.org https://example.org/docs/alerts.md":      "",
+		"picket1.example.org https://example.org/help/alerts.md":      "",
 		"token: picket@pve!fence":                                     "",
 		"password: {file: /etc/picket/a}":                             "",
 		"password_file: /etc/picket/a":                                "",

@@ -48,7 +48,7 @@ func (r Result) NoTakeover() string {
 
 // fenceRemedy says how a node that dies comes to be taken over.
 func (r Result) fenceRemedy() string {
-	fix := "add 'fence:' to each of those nodes in the cluster configuration (docs/fencing.md)"
+	fix := "add 'fence:' to each of those nodes in the cluster configuration (docs/how-to/fencing.md)"
 	var expiring []string
 	for _, g := range r.Groups {
 		proof := slices.ContainsFunc(g.Settings, func(p Pair) bool { return p.Key == "proof" })
@@ -73,7 +73,7 @@ func (r Result) Next() []string {
 		return []string{
 			"keep " + r.Manager + " running and do not apply the cluster configuration, because picket would not " +
 				"manage the replicated data of " + List(r.Unserved),
-			"resolve the problems at the top of this report, and then follow the steps in docs/moving.md",
+			"resolve the problems at the top of this report, and then follow the steps in docs/how-to/migrate.md",
 		}
 	}
 	machines := "on every node"
@@ -82,7 +82,7 @@ func (r Result) Next() []string {
 	}
 	steps := []string{
 		"optionally, run picket in shadow mode alongside the old cluster manager first. It then reports what it would " +
-			"do without changing anything (picket init --shadow, docs/moving.md)",
+			"do without changing anything (picket init --shadow, docs/how-to/migrate.md)",
 		"complete the required actions listed above, and review the cluster configuration",
 		"install picket " + machines + ". " + r.Manager + " can keep running meanwhile",
 	}

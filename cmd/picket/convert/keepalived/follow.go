@@ -32,7 +32,7 @@ func (im *importer) follow(c *check) (convert.Resource, bool) {
 		}
 	}
 	if slices.ContainsFunc(c.calls, func(x call) bool { return slices.ContainsFunc(x, asksLeader.MatchString) }) {
-		im.todo(c.at, "replace the check with 'follow:' and a URL or a script in /etc/picket/scripts (docs/replicas.md)",
+		im.todo(c.at, "replace the check with 'follow:' and a URL or a script in /etc/picket/scripts (docs/how-to/replicated-agents.md)",
 			"%s appears to test whether this node is a leader; as a health check, it would turn every leader change "+
 				"into a failure", show(c.name))
 	}

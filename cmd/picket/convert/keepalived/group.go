@@ -167,7 +167,7 @@ func (im *importer) addResources(g *group) {
 	if len(g.resources) > 0 && !slices.ContainsFunc(g.resources, isAddress) {
 		g.hasData = true
 		im.lost(g.at,
-			"configure fence devices or watchdogs for the nodes (docs/fencing.md), or add the address that clients use",
+			"configure fence devices or watchdogs for the nodes (docs/how-to/fencing.md), or add the address that clients use",
 			"group %s has no virtual IP that could expire, so it fails over only after its node is confirmed down, and "+
 				"no fence device is configured to confirm that",
 			g.name)

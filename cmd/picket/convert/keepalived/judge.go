@@ -44,7 +44,7 @@ func (im *importer) judge() {
 	if slices.ContainsFunc(im.groups, func(g *group) bool { return !g.hasData }) {
 		im.mapped(everywhere,
 			"no fence device is needed: with 'proof: expiry', the virtual IPs of an unreachable node expire before "+
-				"another node takes them over (docs/fencing.md)")
+				"another node takes them over (docs/concepts/fencing.md)")
 	}
 	im.judgeTiming()
 }
@@ -90,7 +90,7 @@ func (im *importer) untracked(n *node) {
 		}
 		if !slices.ContainsFunc(im.nodes, uses) {
 			c.block.discard()
-			im.unsafe(c.at, "if it was meant to be used, add it to the group (docs/moving.md)",
+			im.unsafe(c.at, "if it was meant to be used, add it to the group (docs/how-to/health-checks.md)",
 				"%s was not imported, because no track_%s block refers to it and keepalived never ran it", show(c.name), c.kind)
 		}
 	}
@@ -166,7 +166,7 @@ func (im *importer) givesUp(n *node, virtual *entry) {
 					"servers; if the virtual IPs should move anyway,"
 			}
 			im.lost(e.at,
-				fix+" add a health check before the virtual IP (docs/moving.md): 'args: [check, port, \": "+
+				fix+" add a health check before the virtual IP (docs/how-to/health-checks.md): 'args: [check, port, \": "+
 					"</dev/tcp/127.0.0.1/"+show(r.arg(2))+"\"]'",
 				"%s %s %s keepalived to move the virtual IPs away from a node whose service is down, but under picket "+
 					"that does not move them",

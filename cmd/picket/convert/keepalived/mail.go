@@ -50,7 +50,7 @@ func (im *importer) mail(e *entry) {
 	case "smtp_server":
 		s := mailServer(e.take(1), e.take(2))
 		if s == "" {
-			im.todo(e.at, "set 'server' in 'alerts' (docs/alerts.md)",
+			im.todo(e.at, "set 'server' in 'alerts' (docs/how-to/monitoring.md)",
 				"smtp_server %s is not a valid host and port", show(strings.Join(e.words[1:], " ")))
 		}
 		add(&m.server, s)
@@ -101,7 +101,7 @@ func (im *importer) judgeMail() {
 		im.dropped(m.at, "", "%s: notification_email has no recipients", convert.List(m.settings))
 		return
 	case m.off && !m.on:
-		im.dropped(m.at, "to receive email, add an entry to 'alerts' (docs/alerts.md)",
+		im.dropped(m.at, "to receive email, add an entry to 'alerts' (docs/how-to/monitoring.md)",
 			"%s: smtp_alert is off, so no email alert is configured", convert.List(m.settings))
 		return
 	}
@@ -156,7 +156,7 @@ func (im *importer) recipients() {
 		}
 	}
 	if len(examples) > 0 {
-		im.dropped(m.at, "to receive email, add your own addresses to 'alerts' (docs/alerts.md)",
+		im.dropped(m.at, "to receive email, add your own addresses to 'alerts' (docs/how-to/monitoring.md)",
 			"notification_email: addresses from keepalived's sample configuration were not imported: %s",
 			convert.Long(convert.List(examples), 200))
 	}

@@ -162,7 +162,7 @@ func (im *importer) inspect(g *group, f notifier, command string, does *effects)
 		if store := c.store(); store != "" && !g.hasData {
 			g.hasData = true
 			im.lost(f.at,
-				"configure fence devices or watchdogs for the nodes (docs/fencing.md), or add 'proof: expiry' to the "+
+				"configure fence devices or watchdogs for the nodes (docs/how-to/fencing.md), or add 'proof: expiry' to the "+
 					"group if no data is at risk",
 				"the notify programs appear to switch over a service that stores data (%s), so group %s fails over "+
 					"only after its node is confirmed down, and no fence device is configured to confirm that", show(store), g.name)

@@ -316,7 +316,7 @@ func (im *importer) server(c *check, unit string) convert.Resource {
 		c.kind, show(c.name), unit, ended)
 	im.todo(c.at,
 		"disable it as described in the migration steps; if it must also run on the other nodes, keep it enabled and "+
-			"replace the resource with a health check (docs/moving.md)",
+			"replace the resource with a health check (docs/how-to/health-checks.md)",
 		"picket will start %s, and only on the node that has the virtual IPs", unit)
 	return convert.Resource{Keys: []convert.Pair{
 		{Key: "systemd", Value: unit + ".service"}, {Key: "monitor", Value: convert.Time(every(c.interval))},

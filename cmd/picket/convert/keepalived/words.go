@@ -6,7 +6,7 @@ import "github.com/picket-ha/picket/cmd/picket/convert"
 const (
 	adverts = "picket does not use VRRP; its nodes exchange encrypted messages on UDP and TCP port 6940"
 	garp    = "picket announces a virtual IP when it adds it, and then every 10 s (see 'refresh' of the address)"
-	mailed  = "'alerts' in the cluster configuration sets the recipients, and 'severity' selects the alerts (docs/alerts.md)"
+	mailed  = "'alerts' in the cluster configuration sets the recipients, and 'severity' selects the alerts (docs/how-to/monitoring.md)"
 	posted  = "picket identifies itself to the mail server by its host name, and retries delivery for 6 h"
 	told    = "'picket events --follow --json' reports every change in order"
 	runs    = "picket manages its own scheduling priority, memory locking and CPU affinity (docs/timing.md)"

@@ -91,7 +91,7 @@ func (im *importer) resourceVerdict(p *resource) (v verdict, tell bool) {
 	case p.reason == watchesDisk && p.state != stopped:
 		return verdict{
 			convert.Lost, "not imported: " + p.reason, "add a health check for the disk before the resources of each group " +
-				"(docs/moving.md)",
+				"(docs/how-to/health-checks.md)",
 		}, true
 	case p.fate == needless:
 		return moot("%s", p.reason), true
@@ -202,7 +202,7 @@ func (im *importer) relationVerdict(r *relation) verdict {
 			"%s started only where or when %s was running, but its instances now start on all nodes immediately", a, show(r.b.id))
 	case r.reads && len(r.b.units()) > 0:
 		return r.broken("add 'apart: "+r.b.units()[0].name+"' to group "+r.a.units()[0].name+", and a 'follow:' "+
-			"resource that checks for a healthy replica (docs/replicas.md)",
+			"resource that checks for a healthy replica (docs/how-to/replicated-agents.md)",
 			"%s ran on a node where %s was not promoted, but can now run on any node, including the primary", a, show(r.b.id))
 	case r.kind == exotic:
 		return r.broken("check whether 'nodes', 'with', 'apart' or 'after' can approximate it",
@@ -250,7 +250,7 @@ func (im *importer) pairVerdict(r *relation, x, y *resource) (v verdict, counts 
 			"%s can run on the same node as %s, which picket does not manage",
 			a, b), true
 	case o == nil:
-		return r.broken("add a health check before it (docs/moving.md)", "%s can start and keep running on a "+
+		return r.broken("add a health check before it (docs/how-to/health-checks.md)", "%s can start and keep running on a "+
 			"node where %s is not running", a, b), true
 	case !r.needs && y.state == stopped && (u.cloned() || o.cloned()):
 		return v, false
@@ -263,7 +263,7 @@ func (im *importer) pairVerdict(r *relation, x, y *resource) (v verdict, counts 
 		case y.promotes() && !y.isDRBD() && u.beside(o) && !im.followsPrimary(r):
 			return verdict{
 				convert.Todo, a + " could run with any instance of " + b + ", but now runs with the promoted instance",
-				"if any instance is acceptable, put it in a separate group with a 'follow:' resource (docs/replicas.md)",
+				"if any instance is acceptable, put it in a separate group with a 'follow:' resource (docs/how-to/replicated-agents.md)",
 			}, true
 		case u == o && u.chosen && !im.parallel(u):
 			return kept("enforced within group %s, whose start order the importer chose", u.name), true
@@ -341,7 +341,7 @@ func (im *importer) placeVerdict(r *relation) verdict {
 		return moot("not imported, because it is a temporary constraint from a manual move")
 	case p.unsure != "" && r.mandatory:
 		return r.broken("edit 'nodes', or add a health check for the condition before the resources of group "+u.name+
-			" (docs/moving.md)",
+			" (docs/how-to/health-checks.md)",
 			"%s can run on %s regardless of %s", a, nodes, p.unsure)
 	case p.unsure != "":
 		return verdict{

@@ -14,7 +14,7 @@ const (
 	needsDLM = "it requires DLM, which depends on Corosync. If only one node writes at a time, you do not need a " +
 		"cluster file system: use ext4 or xfs as a 'filesystem' resource in the group that needs it"
 	manyPrimaries = "it accepts writes on several nodes at once, but picket supports only one primary. Run its systemd " +
-		"unit with 'clone: true', and give its virtual IP a 'follow:' resource that selects one node (docs/replicas.md)"
+		"unit with 'clone: true', and give its virtual IP a 'follow:' resource that selects one node (docs/how-to/replicated-agents.md)"
 	tellsPacemaker = "not needed, because it only sets a node attribute for Pacemaker's rules"
 	watchesDisk    = "it reported disk failures to Pacemaker, but picket detects a disk failure only when a resource " +
 		"on the disk fails"

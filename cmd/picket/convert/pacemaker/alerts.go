@@ -41,7 +41,7 @@ func (im *importer) readAlert(e *elem) {
 	im.cib.alerts = append(im.cib.alerts, a)
 }
 
-// maxAlerts and maxRecipients are the limits of a cluster file (docs/alerts.md).
+// maxAlerts and maxRecipients are the limits of a cluster file (docs/reference/alerts.md).
 const maxAlerts, maxRecipients = 16, 32
 
 // alertItems makes the entries of alerts. Pacemaker's alert agents run under picket as they are.
@@ -57,7 +57,7 @@ func (im *importer) alertItems() (out [][]convert.Pair) {
 		recipients += max(len(to), 1)
 		if !path.IsAbs(a.path) || path.Clean(a.path) != a.path || len(out) == maxAlerts || recipients > maxRecipients ||
 			len(to) == 0 && seen[a.path] {
-			im.todo(a.line, "add it to 'alerts' manually (docs/alerts.md)",
+			im.todo(a.line, "add it to 'alerts' manually (docs/how-to/monitoring.md)",
 				"the alert %s (%s) was not imported, because its path is not absolute, it is a duplicate, or there are "+
 					"too many alerts", show(a.id), show(a.path))
 			a.e.discard()

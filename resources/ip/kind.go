@@ -87,7 +87,7 @@ func dad(e *clusterfile.Entry, f clusterfile.Field) string {
 // ipv4Only refuses what only IPv6 addresses know.
 func ipv4Only(e *clusterfile.Entry, ip state.IPResource) {
 	if ip.DAD == "kernel" {
-		e.Fail(e.At, "use dad: probe", "the kernel asks for no duplicates of IPv4 addresses such as %s", ip.Prefix)
+		e.Fail(e.At, "write 'dad: probe'", "the kernel asks for no duplicates of IPv4 addresses such as %s", ip.Prefix)
 	}
 	if ip.Source {
 		e.Fail(e.At, "remove the key 'source'", "source is for IPv6 addresses, not for %s: of IPv4 the kernel takes the first address of a subnet", ip.Prefix)

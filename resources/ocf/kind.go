@@ -74,8 +74,12 @@ func agent(e *clusterfile.Entry, f clusterfile.Field) (provider, agent string) {
 	}
 	provider, agent, two := strings.Cut(s, ":")
 	if ok && !two {
-		fix := "write heartbeat:" + clusterfile.Clip(s) + " if it is one of the package resource-agents"
-		if w := strings.Split(s, "/"); len(w) > 1 { // as its file is called
+		fix := "write a provider and an agent, such as heartbeat:apache"
+		switch w := strings.Split(s, "/"); {
+		case CheckName(w[len(w)-1]) != nil:
+		case len(w) == 1:
+			fix = "write heartbeat:" + clusterfile.Clip(s) + " if the agent is from the package resource-agents"
+		case CheckName(w[len(w)-2]) == nil: // the path of the agent's file
 			fix = "write " + clusterfile.Clip(strings.Join(w[len(w)-2:], ":"))
 		}
 		e.Fail(f.Val, fix, "'%s' is not PROVIDER:AGENT", clusterfile.Clip(s))

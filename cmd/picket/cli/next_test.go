@@ -41,7 +41,7 @@ func TestFirstFile(t *testing.T) {
 		{"ADDRESS", ""}:                  "no IP address",
 		{"192.168.61.200", ""}:           "10.10.10.0/24 (eth1) or 192.168.60.0/24 (eth0)",
 		{"192.168.60.11", ""}:            "this machine's own",
-		{"192.168.60.200", "postgresql"}: "holds data",
+		{"192.168.60.200", "postgresql"}: "stores data",
 	} {
 		if _, err := firstFile(s, nets, args[0], args[1]); control.ExitCode(err) != control.ExitUsage || !strings.Contains(err.Error(), want) {
 			t.Errorf("%q: %v", args, err)

@@ -61,7 +61,7 @@ func TestAgentRefused(t *testing.T) {
 		"agent: fence_pdu\nport: 1\nparams: {ip: h, pcmk_host_map: 'node7:2'}":        "",
 		"agent: fence_pdu\nparams: {ip: h, pcmk_host_map: 'node7:2'}":                 "names no port of node1; write 'port: ...'",
 		"agent: fence_pdu\nparams: {ip: h, pcmk_host_list: 'node7 node8'}":            "write it under the node that it switches",
-		"agent: fence_pdu\nport: 1\ntimeout: 1s\nparams: {ip: h}":                     "it must be 5s to 5m",
+		"agent: fence_pdu\nport: 1\ntimeout: 1s\nparams: {ip: h}":                     "between 5s and 5m",
 		"agent: fence_fabric\nport: 1\nparams: {ip: h}":                               "use an agent that switches the node's power",
 		"agent: fence_azure_arm\nport: 1\nparams: {network_fencing: true}":            "would count as off, and its disks stay with it; remove it",
 		"agent: fence_scsi\nport: 1":                                                  "use an agent that switches the node's power",
@@ -148,7 +148,7 @@ func TestAgentComment(t *testing.T) {
 	c, err := ParseCluster("f.yaml",
 		[]byte(agentFile("agent: fence_else\nparams: {ip: h, password_file: /x} # was passwd: canary")))
 	if s := strings.Join(c.Warnings, "\n"); err != nil ||
-		!strings.Contains(s, "this comment seems to hold a password") ||
+		!strings.Contains(s, "this comment appears to contain a password") ||
 		strings.Contains(s, "canary") {
 		t.Errorf("%v, %s", err, s)
 	}

@@ -28,7 +28,7 @@ const DefaultAlertTimeout = 30 * time.Second
 const (
 	alertExample = "'- mail: admin@example.org'"
 	mailExample  = "an address such as admin@example.org, or {to: [admin@example.org], server: 'mail.example.org:587'}"
-	secretPlace  = "and the secret there on every node, mode 0600"
+	secretPlace  = "and store the secret in that file on every node with mode 0600"
 )
 
 // alertKinds are the keys that say where an alert goes to, with their own ones beside them.
@@ -41,7 +41,7 @@ var alertKeys = keys{
 		"from":             "write 'mail: {to: [...], from: ...}'",
 		"format":           "write 'webhook: {url: ..., format: ...}'",
 		"routing_key_file": "write 'webhook: {url: ..., format: pagerduty, routing_key_file: ...}'",
-		"page":             "write 'link'",
+		"page":             "the key for the address of the web UI is 'link'",
 	},
 }
 
@@ -51,24 +51,24 @@ var mailKeys = keys{known: []string{"to", "from", "server", "tls", "user", "pass
 func (r *clusterReader) alerts(f field) {
 	items := r.items(f.val, "alerts", "a list such as "+alertExample)
 	if len(items) > MaxAlerts {
-		r.fail(f.key, "", "alerts lists %d entries: at most %d are accepted", len(items), MaxAlerts)
+		r.fail(f.key, "", "alerts lists %d entries, but the maximum is %d", len(items), MaxAlerts)
 		return
 	}
 	if len(items) == 0 && len(r.errs) == 0 {
-		r.fail(f.key, "write "+alertExample+" below it, or remove it", "alerts names nobody")
+		r.fail(f.key, "write "+alertExample+" below it, or remove it", "'alerts' is empty")
 	}
 	for _, it := range items {
 		for _, t := range r.alert(it) {
 			if r.cfg.Alert(t.ID) != nil {
-				r.fail(it, "remove one", "alerts go to %s twice", clip(state.HideTargets(t.ID)))
+				r.fail(it, "remove one", "alerts lists the target %s twice", clip(state.HideTargets(t.ID)))
 				return
 			}
 			r.cfg.Alerts = append(r.cfg.Alerts, t)
 		}
 	}
 	if n := len(r.cfg.Alerts); n > state.MaxAlertTargets {
-		r.fail(f.key, "write to a list, or have your mail server do that",
-			"alerts go to %d recipients: at most %d are possible", n, state.MaxAlertTargets)
+		r.fail(f.key, "send the alerts to a mailing list instead",
+			"alerts has %d recipients, but the maximum is %d", n, state.MaxAlertTargets)
 	}
 }
 
@@ -87,14 +87,14 @@ func (r *clusterReader) alert(n ast.Node) []state.AlertTarget {
 		by[k.name] = k
 		if _, is := alertKinds[k.name]; is {
 			if kind != "" {
-				r.fail(k.key, "make it an entry of its own", "%s has '%s' and '%s'", what, kind, k.name)
+				r.fail(k.key, "move it to a separate entry", "%s has both '%s' and '%s'", what, kind, k.name)
 			}
 			kind = k.name
 		}
 	}
 	if kind == "" {
 		if len(r.errs)+r.more == before {
-			r.fail(n, "write "+alertExample, "%s says nowhere where to: it needs mail, webhook, program or rcd", what)
+			r.fail(n, "write "+alertExample, "%s has no target: it needs mail, webhook, program or rcd", what)
 		}
 		return nil
 	}
@@ -152,23 +152,19 @@ func (r *clusterReader) severity(f field) reason.Severity {
 	case s == "critical":
 		return reason.Critical
 	default:
-		r.fail(f.val, "write warning (all that is wrong) or critical (services that are down, or at risk)", "severity is '%s'", clip(s))
+		r.fail(f.val, "write warning (every problem) or critical (only services that are down or at risk)", "invalid severity '%s'", clip(s))
 	}
 	return 0
 }
 
 func (r *clusterReader) alertGroups(f field) (list []ids.Group) {
-	for _, w := range r.names(f.val, "groups", "[web]", "a group's name") {
+	for _, w := range r.names(f.val, "groups", "a list of the groups in this file", "a group's name") {
 		if len(r.errs) == 0 && r.cfg.Group(ids.Group(w.text)) == nil {
 			var names []string
 			for _, g := range r.cfg.Groups {
 				names = append(names, string(g.Name))
 			}
-			fix := ""
-			if s := nearest(w.text, names); s != "" {
-				fix = "did you mean '" + s + "'?"
-			}
-			r.fail(w.at, fix, "alerts name the group '%s', which is not under groups:", clip(w.text))
+			r.failMisspelled(w.at, "name", w.text, names, "", "alerts refers to group '%s', which is not defined under 'groups:'", clip(w.text))
 		}
 		list = append(list, ids.Group(w.text))
 	}
@@ -180,7 +176,7 @@ func (r *clusterReader) absolute(f field, what, path, example string) bool {
 	if filepath.IsAbs(path) && filepath.Clean(path) == path && len(path) <= 200 && printable(path) == path {
 		return true
 	}
-	r.fail(f.valueOrKey(), "write one such as "+example, "%s is '%s': that is no plain absolute path", what, clip(path))
+	r.fail(f.valueOrKey(), "write a path such as "+example, "%s is '%s', which is not a clean absolute path", what, clip(path))
 	return false
 }
 
@@ -196,14 +192,14 @@ func (r *clusterReader) file(f field, what, example string) string {
 // inline refuses a secret in the file itself, whose text is replicated and shown.
 func (r *clusterReader) inline(f field, key, example string) {
 	r.fail(f.key, "write '"+key+": "+example+"', "+secretPlace,
-		"'%s' would stand in the cluster file, where everybody can read it who may see that", clip(f.name))
+		"'%s' must not be in the cluster configuration, because everyone who can see the configuration could read it", clip(f.name))
 }
 
 func (r *clusterReader) mail(f field) []state.AlertTarget {
 	m, before := state.AlertMail{Server: "localhost:25"}, len(r.errs)+r.more
 	to := f
 	tls, server := field{}, ""
-	if s := kindOf(f.val); s == "a mapping" || s == "this" {
+	if s := kindOf(f.val); s == "a mapping" || s == "this value" {
 		to = field{}
 		for _, k := range r.fields(f.val, "mail", mailExample) {
 			switch {
@@ -217,10 +213,10 @@ func (r *clusterReader) mail(f field) []state.AlertTarget {
 					m.From = r.mailAddress(k.val, s, false)
 				}
 				if at := strings.LastIndexByte(m.From, '@'); at >= 0 && !strings.ContainsAny(m.From[at:], ".[") {
-					r.warn(k.val, "write one such as picket@example.org", "the sender %s has no full domain name, and many relays refuse that", clip(m.From))
+					r.warn(k.val, "write an address such as picket@example.org", "the sender %s has no fully qualified domain name, which many mail relays reject", clip(m.From))
 				}
 			case k.name == "server":
-				server, _ = r.text(k, "server", "HOST:PORT")
+				server, _ = r.text(k, "server", "a host and a port, such as mail.example.org:587")
 				m.Server = r.server(k, server)
 			case k.name == "tls":
 				tls = k
@@ -235,7 +231,7 @@ func (r *clusterReader) mail(f field) []state.AlertTarget {
 		return nil
 	}
 	if (m.User == "") != (m.PasswordFile == "") {
-		r.fail(f.key, "write both or none, and the password into that file on every node, mode 0600", "mail has one of 'user' and 'password_file'")
+		r.fail(f.key, "set both or neither, and store the password in that file on every node with mode 0600", "mail has only one of 'user' and 'password_file'")
 		return nil
 	}
 	r.mailTLS(f, tls, &m)
@@ -260,7 +256,7 @@ func (r *clusterReader) mailAddress(at ast.Node, s string, local bool) string {
 	}
 	a, err := mail.ParseAddress(s)
 	if err != nil || a.Address != s || len(s) > 254 {
-		r.fail(at, "write one such as admin@example.org", "'%s' is no address of mail", clip(s))
+		r.fail(at, "write an address such as admin@example.org", "'%s' is not a valid email address", clip(s))
 		return ""
 	}
 	return s
@@ -274,7 +270,7 @@ func (r *clusterReader) server(f field, s string) string {
 	}
 	n, err := strconv.Atoi(cmp.Or(port, "25"))
 	if _, ip := netip.ParseAddr(host); host == "" || err != nil || n < 1 || n > 65535 || ip != nil && strings.ContainsAny(host, ":/ @") || printable(host) != host {
-		r.fail(f.valueOrKey(), "write one such as mail.example.org:587", "server is '%s': that is no HOST:PORT", clip(s))
+		r.fail(f.valueOrKey(), "write a host and a port, such as mail.example.org:587", "invalid mail server '%s'", clip(s))
 		return "localhost:25"
 	}
 	return net.JoinHostPort(host, cmp.Or(port, "0"))
@@ -296,15 +292,18 @@ func (r *clusterReader) mailTLS(f, tls field, m *state.AlertMail) {
 	}
 	if tls.key != nil {
 		known := []string{state.MailTLSNone, state.MailTLSMay, state.MailTLSMust, state.MailTLSOnly}
-		s, _ := r.text(tls, "tls", strings.Join(known, ", "))
+		s, ok := r.text(tls, "tls", alternatives(known))
+		if !ok {
+			return
+		}
 		if !slices.Contains(known, s) {
 			r.fail(tls.valueOrKey(),
-				"write none, may (where the server offers it), starttls (must), or tls (from the first byte, port 465)",
-				"tls is '%s'", clip(s))
+				"write none, may (STARTTLS if offered), starttls (STARTTLS required), or tls (implicit TLS, port 465)",
+				"invalid tls mode '%s'", clip(s))
 			return
 		}
 		if m.TLS = s; m.User != "" && !here && (s == state.MailTLSNone || s == state.MailTLSMay) {
-			r.fail(tls.valueOrKey(), "write starttls or tls", "the password would go to %s where others can read it", clip(host))
+			r.fail(tls.valueOrKey(), "write starttls or tls", "the password could be sent to %s unencrypted", clip(host))
 		}
 	}
 	if port == "0" {
@@ -354,14 +353,14 @@ func (r *clusterReader) alertParams(f field) (out []state.Param) {
 		} else if s, ok := r.text(p, "the parameter '"+name+"'", "its value, or {file: /etc/picket/...} for a secret"); ok {
 			if param.Value = s; secretKey(p.name) {
 				r.fail(p.key, "write {file: /etc/picket/"+name+"}, "+secretPlace,
-					"the parameter '%s' is a secret by its name: here everyone could read it who may see the configuration",
+					"the parameter '%s' appears to be a secret, which everyone who can see the configuration could read",
 					name)
 			}
 		}
 		if err := ocf.CheckParam(param); err != nil {
 			r.fail(p.key, "", "%s", err)
 		} else if p.name == "PATH" || strings.HasPrefix(p.name, "PICKET_") {
-			r.fail(p.key, "remove it", "the parameter '%s' is picket's to set", name)
+			r.fail(p.key, "remove it", "the parameter '%s' is reserved, because picket sets it", name)
 		}
 		out = append(out, param)
 	}

@@ -10,9 +10,9 @@ import (
 )
 
 const (
-	webhookExample = "an address such as https://example.org/hook, or {url: ..., header_file: /etc/picket/hook}"
+	webhookExample = "a URL such as https://example.org/hook, or {url: ..., header_file: /etc/picket/hook}"
 	routingKeyFile = "/etc/picket/pagerduty.key"
-	addressToFile  = "write the whole address to a file, " + secretPlace + ", and 'webhook: {url_file: /etc/picket/hook.url}'"
+	addressToFile  = "store the whole URL in a file on every node with mode 0600, and write 'webhook: {url_file: /etc/picket/hook.url}'"
 )
 
 var webhookKeys = keys{known: []string{"url", "url_file", "header_file", "format", "routing_key_file"}}
@@ -49,8 +49,7 @@ func (r *clusterReader) webhook(f field) []state.AlertTarget {
 	var w state.AlertWebhook
 	address, before := f, len(r.errs)+r.more
 	if _, text := scalarText(f.val); text {
-		w.URL, _ = r.text(f, "webhook", webhookExample)
-		w.URL = r.url(f, w.URL)
+		w.URL = r.url(f, "webhook", webhookExample)
 	} else {
 		for _, k := range r.fields(f.val, "webhook", webhookExample) {
 			switch name := strings.ToLower(k.name); {
@@ -60,8 +59,7 @@ func (r *clusterReader) webhook(f field) []state.AlertTarget {
 				r.inline(k, "routing_key_file", routingKeyFile)
 			case !r.known(k, "webhook", webhookKeys):
 			case k.name == "url":
-				w.URL, _ = r.text(k, "url", "https://example.org/hook")
-				w.URL, address = r.url(k, w.URL), k
+				w.URL, address = r.url(k, "url", "a URL such as https://example.org/hook"), k
 			case k.name == "url_file":
 				w.URLFile = r.file(k, k.name, "/etc/picket/hook.url")
 			case k.name == "format":
@@ -76,13 +74,13 @@ func (r *clusterReader) webhook(f field) []state.AlertTarget {
 	switch example := addressExamples[w.Format]; {
 	case len(r.errs)+r.more > before:
 	case w.URL+w.URLFile == "" && example != "":
-		r.fail(f.key, "write one such as 'url: "+example+"'", "webhook needs 'url' or 'url_file'")
+		r.fail(f.key, "add a URL such as 'url: "+example+"'", "webhook needs 'url' or 'url_file'")
 	case (w.URL == "") == (w.URLFile == ""):
-		r.fail(f.key, "write one of them", "webhook needs 'url' or 'url_file'")
+		r.fail(f.key, "set exactly one of them", "webhook needs 'url' or 'url_file'")
 	case w.Format == state.HookPagerDuty && w.RoutingKeyFile == "":
-		r.fail(f.key, "write 'routing_key_file: "+routingKeyFile+"', "+secretPlace, "pagerduty needs the integration key of a service")
+		r.fail(f.key, "write 'routing_key_file: "+routingKeyFile+"', "+secretPlace, "the format pagerduty requires the integration key of a service")
 	case w.Format != state.HookPagerDuty && w.RoutingKeyFile != "":
-		r.fail(f.key, "write 'format: pagerduty', or remove it", "'routing_key_file' belongs to the format pagerduty")
+		r.fail(f.key, "write 'format: pagerduty', or delete that key", "'routing_key_file' applies only to the format pagerduty")
 	default:
 		r.fitsFormat(address, w)
 		r.checkSecrets(address, w)
@@ -105,11 +103,7 @@ func (r *clusterReader) hookFormat(f field) string {
 	case slices.Contains(state.HookFormats, s):
 		return s
 	default:
-		fix := "write " + all
-		if near := nearest(strings.ToLower(s), state.HookFormats); near != "" {
-			fix = "did you mean '" + near + "'?"
-		}
-		r.fail(f.valueOrKey(), fix, "format is '%s'", clip(s))
+		r.failMisspelled(f.valueOrKey(), "value", s, state.HookFormats, "write "+all, "unknown webhook format '%s'", clip(s))
 	}
 	return ""
 }
@@ -123,12 +117,12 @@ func (r *clusterReader) fitsFormat(f field, w state.AlertWebhook) {
 	path := strings.TrimSuffix(u.Path, "/")
 	if example := addressExamples[w.Format]; example != "" && path == "" ||
 		w.Format == state.HookAlertmanager && !strings.HasSuffix(path, "/api/v2/alerts") {
-		r.fail(f.valueOrKey(), "write one such as "+example, "%s takes no alerts at this address", w.Format)
+		r.fail(f.valueOrKey(), "write a URL such as "+example, "%s does not accept alerts at this URL", w.Format)
 		return
 	}
 	seems := state.HookFormatAt(u.Hostname(), u.Path)
 	if seems != "" && seems != w.Format {
-		r.warn(f.valueOrKey(), "write 'webhook: {url: ..., format: "+seems+"}'", "this looks like an address of %s, which reads only its own format", seems)
+		r.warn(f.valueOrKey(), "write 'webhook: {url: ..., format: "+seems+"}'", "this looks like a URL of %s, which accepts only its own format", seems)
 	}
 }
 
@@ -139,28 +133,30 @@ func (r *clusterReader) checkSecrets(f field, w state.AlertWebhook) {
 		return
 	}
 	if w.SecretURL() && (w.Format != state.HookNtfy || w.HeaderFile == "") { // a topic with a token is closed to others
-		r.warn(f.valueOrKey(), addressToFile, "whoever may see the cluster file can post to this address")
+		r.warn(f.valueOrKey(), addressToFile, "everyone who can see the cluster configuration can post to this URL")
 	}
 	switch {
 	case u.Scheme == "https" || state.IsLoopback(u.Hostname()):
 	case w.HeaderFile != "" && !r.stored:
-		r.fail(f.valueOrKey(), state.EncryptedAddress, "the secret header would go to %s where others can read it", clip(u.Hostname()))
+		r.fail(f.valueOrKey(), state.EncryptedAddress, "the secret header would be sent to %s unencrypted", clip(u.Hostname()))
 	case w.RoutingKeyFile != "":
-		r.warn(f.valueOrKey(), state.EncryptedAddress, "the routing key goes to %s where others can read it", clip(u.Hostname()))
+		r.warn(f.valueOrKey(), state.EncryptedAddress, "the routing key is sent to %s unencrypted", clip(u.Hostname()))
 	}
 }
 
-func (r *clusterReader) url(f field, s string) string {
+func (r *clusterReader) url(f field, what, example string) string {
+	s, ok := r.text(f, what, example)
 	u := webAddress(s)
 	switch {
+	case !ok:
 	case u == nil && len(s) > maxAddress:
-		r.fail(f.valueOrKey(), addressToFile, "the address of the webhook is longer than %d characters", maxAddress)
+		r.fail(f.valueOrKey(), addressToFile, "the webhook URL is longer than %d characters", maxAddress)
 	case u == nil:
-		r.fail(f.valueOrKey(), "write one such as https://example.org/hook", "the address of the webhook is no address of http or https")
+		r.fail(f.valueOrKey(), "write a URL such as https://example.org/hook", "the webhook address is not an HTTP or HTTPS URL")
 	case u.User != nil:
-		r.fail(f.valueOrKey(), addressToFile, "the address of the webhook holds a password")
+		r.fail(f.valueOrKey(), addressToFile, "the webhook URL contains a password")
 	case secretIn(u) != "":
-		r.fail(f.valueOrKey(), addressToFile, "the address of the webhook holds a secret: '%s'", clip(secretIn(u)))
+		r.fail(f.valueOrKey(), addressToFile, "the webhook URL contains a secret: '%s'", clip(secretIn(u)))
 	default:
 		return s
 	}
@@ -174,9 +170,9 @@ func (r *clusterReader) alertLink(f field) string {
 	switch u := webAddress(s); {
 	case !ok:
 	case u == nil || strings.ContainsAny(s, ` <>|"`):
-		r.fail(f.valueOrKey(), "write one such as "+example, "link is no address of http or https")
+		r.fail(f.valueOrKey(), "write a URL such as "+example, "link is not an HTTP or HTTPS URL")
 	case u.User != nil || u.Fragment != "" || secretIn(u) != "":
-		r.fail(f.valueOrKey(), "write the address alone, such as "+example, "link holds a login, which every alert would pass on")
+		r.fail(f.valueOrKey(), "write the URL without credentials, such as "+example, "link contains credentials, which every alert would disclose")
 	default:
 		return s
 	}

@@ -26,7 +26,7 @@ func (d *doc) decode(data []byte) string {
 			d.failAt(e.Line, e.Col, e.Fix, "%s", e.Text)
 			return ""
 		}
-		d.warns = append(d.warns, d.diag(e.Line, e.Col, "in a comment "+e.Text, e.Fix))
+		d.warns = append(d.warns, d.diag(e.Line, e.Col, "in a comment, "+e.Text, e.Fix))
 	}
 	if strings.IndexFunc(text, typographic) < 0 {
 		return text
@@ -134,7 +134,7 @@ func (t *typographyReader) line(number int, l string) string {
 		return plaintext.Plain(text) + rest
 	}
 	if strings.ContainsRune(text[:begin], '\u3000') { // two columns wide: what it stands for is open
-		t.failAt(number, 1, "use blanks", "the line is indented with an ideographic space (U+3000)")
+		t.failAt(number, 1, "indent with ordinary spaces", "the line is indented with an ideographic space (U+3000)")
 	}
 	indent := t.ascii(number, 1, text[:begin])
 	column := 1 + utf8.RuneCountInString(text[:begin])
@@ -154,18 +154,18 @@ func (t *typographyReader) line(number int, l string) string {
 	}
 	if free {
 		if at := wideColonKey.FindStringIndex(text); at != nil {
-			t.reportFirst(number, column, text, at, report{"write %s if that is meant", "%s stands behind a key", t.failAt})
+			t.reportFirst(number, column, text, at, report{"write %s if that is what you meant", "%s follows a key", t.failAt})
 		} else if at := ambiguousSign.FindStringIndex(text); at != nil {
 			t.reportFirst(number, column, text, at, report{
-				"write %s if that is meant, or put the whole value into plain quotes", "%s was left as it is", t.warnAt})
+				"write %s if that is what you meant, or enclose the whole value in ASCII quotes", "%s was left unchanged", t.warnAt})
 		}
 		return indent + text + rest
 	}
 	if at := secret.FindStringIndex(text); at != nil {
 		at[0] = password.FindStringIndex(text[:at[1]])[0]
 		if t.reportFirst(number, column, text, at, report{
-			"type it anew, with %s if that is meant, or write it to a file of mode 0600 and give -f FILE",
-			"the password holds %s, which may be part of it or not", t.failAt}) {
+			"retype it with %s if that is what you meant, or store it in a file with mode 0600 and use -f FILE",
+			"the password contains %s, which may have been pasted by mistake", t.failAt}) {
 			return indent + text + rest
 		}
 	}
@@ -203,7 +203,7 @@ func (t *typographyReader) ascii(number, column int, text string) string {
 	for _, r := range text {
 		if ascii, name, ok := plaintext.Meant(r); ok {
 			if t.counts[r]++; t.counts[r] == 1 {
-				as := map[string]string{"": "left out", " ": "read as a blank"}[ascii]
+				as := map[string]string{"": "ignored", " ": "read as a space"}[ascii]
 				if as == "" {
 					as = "read as " + ascii
 				}
@@ -259,7 +259,7 @@ func (d *doc) readTabs(text string, validate func(string) (any, error)) string {
 		return text
 	}
 	d.warns = append(d.warns,
-		d.diag(first+1, 1, "tabs indent this line, which YAML forbids: they were read as blanks", ""))
+		d.diag(first+1, 1, "this line is indented with tabs, which YAML forbids; they were read as spaces", ""))
 	d.lines = right
 	return strings.Join(right, "\n")
 }

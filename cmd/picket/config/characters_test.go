@@ -40,7 +40,7 @@ func TestSavedFiles(t *testing.T) {
 	}
 	page, err := ParseCluster("c.yaml", []byte(strings.Replace(text, "\u00fc", "\xfc", 1)))
 	if err != nil || len(page.Warnings) == 0 ||
-		!strings.Contains(strings.Join(page.Warnings, "\n"), "in a comment the byte 0xFC is not UTF-8") {
+		!strings.Contains(strings.Join(page.Warnings, "\n"), "in a comment, the byte 0xFC is not UTF-8") {
 		t.Errorf("a code page in a comment: %v %q", err, page.Warnings)
 	}
 	if _, err := ParseCluster("c.yaml", []byte(strings.Replace(text, "eth0", "\xfc0", 1))); err == nil ||
@@ -65,7 +65,7 @@ func TestMeant(t *testing.T) {
 	for _, c := range []struct{ place, typed, same, told string }{
 		{
 			"resource", "-\u00a0ip:\u00a0192.168.60.200/24\n\u00a0\u00a0interface: eth0", vip,
-			"a no-break space (U+00A0) was read as a blank, 4 times",
+			"a no-break space (U+00A0) was read as a space, 4 times",
 		},
 		{"resource", "- ip\uff1a192.168.60.200/24\n  interface\uff1a eth0", vip, "(U+FF1A) was read as :, 2 times"},
 		{
@@ -82,10 +82,10 @@ func TestMeant(t *testing.T) {
 		},
 		{
 			"resource", "- ip: 192.168.60.200/24\u200b\n  interface: eth0\u00a0", vip,
-			"a zero-width space (U+200B) was left out",
+			"a zero-width space (U+200B) was ignored",
 		},
 		{"resource", "- ip: fd00\uff1a60\uff1a\uff1a200/64\n  interface: eth0", "- ip: fd00:60::200/64\n  interface: eth0", "was read as :"},
-		{"group", "start\u200b_timeout: 30s", "start_timeout: 30s", "was left out"},
+		{"group", "start\u200b_timeout: 30s", "start_timeout: 30s", "was ignored"},
 		{"resource", "- ip: 192.168.60.200/255.255.255.0\n  interface: eth0", vip, ""},
 		{"resource", "- ip: 192.168.60.200 255.255.255.0\n  interface: eth0", vip, ""},
 		{"resource", "- ip: '[fd00:60::200]/64'\n  interface: eth0", "- ip: fd00:60::200/64\n  interface: eth0", ""},
@@ -111,11 +111,11 @@ func TestMeant(t *testing.T) {
 		{"top", "connectivity: {ping: ['[fd00::1]']}", "connectivity: {ping: ['fd00::1']}", ""},
 		// Any text may stand here.
 		{"resource", "- ocf: heartbeat:MailTo\n  params:\n    subject: \u201cdown\u201d", "- ocf: heartbeat:MailTo\n  params: {subject: \"\\u201cdown\\u201d\"}",
-			`:17:20: a typographic quote (U+201C) was left as it is; write " if that is meant, or put the whole value into plain quotes`},
+			`:17:20: a typographic quote (U+201C) was left unchanged; write " if that is what you meant, or enclose the whole value in ASCII quotes`},
 		{
 			"resource", "- script: /etc/ha.d/resource.d/x\n  args: [a\uff0cb]",
 			"- script: /etc/ha.d/resource.d/x\n  args: [\"a\\uff0cb\"]",
-			":16:17: a full-width character (U+FF0C) was left as it is; write , if",
+			":16:17: a full-width character (U+FF0C) was left unchanged; write , if",
 		},
 		{
 			"resource", "- ocf: heartbeat:MailTo\n  params:\n    subject: Caf\u00e9 \u2013 it\u2019s down\uff0ctoo",
@@ -157,28 +157,28 @@ func TestEither(t *testing.T) {
 	for _, c := range []struct{ place, typed, says string }{
 		{
 			"resource", "- ocf: heartbeat:MailTo\n  params:\n    subject\uff1a down",
-			":17:18: a full-width character (U+FF1A) stands behind a key; write : if that is meant",
+			":17:18: a full-width character (U+FF1A) follows a key; write : if that is what you meant",
 		},
 		{
 			"resource", "- ip: 192.168.60.200/24\n\u3000\u3000interface: eth0",
-			":16:1: the line is indented with an ideographic space (U+3000); use blanks",
+			":16:1: the line is indented with an ideographic space (U+3000); indent with",
 		},
 		{
 			"resource", "- ip: 192.168.60.200/24\n  interface: eth0\vdad: off",
-			":16:24: the line holds a control character (U+000B); begin a new line in its place",
+			":16:24: the line contains a control character (U+000B); replace it with a line break",
 		},
 		{
 			"node", "fence:\n  - ipmitool: -I lanplus -H 10.20.30.102 -U a -P \u201ccanary\u201d -C 3",
-			`:9:54: the password holds a typographic quote (U+201C), which may be part of it or not; type it ` +
-				`anew, with " if that is meant, or write it to a file of mode 0600 and give -f FILE`,
+			`:9:54: the password contains a typographic quote (U+201C), which may have been pasted by mistake; retype it ` +
+				`with " if that is what you meant, or store it in a file with mode 0600 and use -f FILE`,
 		},
 		{
 			"node", "fence:\n  - ipmitool: \u201c-I lanplus -H 10.20.30.102 -U a \u2013P canary\u201d",
-			":9:61: the password holds a typographic quote",
+			":9:61: the password contains a typographic quote",
 		},
 		{
 			"node", "fence:\n  - ipmitool: -I lanplus -H 10.20.30.102 -U a -P can\u2013ary",
-			":9:57: the password holds an en dash",
+			":9:57: the password contains an en dash",
 		},
 	} {
 		_, err := ParseCluster("c.yaml", []byte(framed(c.place, c.typed)))
@@ -205,7 +205,7 @@ func TestTabs(t *testing.T) {
 	}
 	_, err := ParseCluster("c.yaml", []byte("cluster: prod\nnodes:\n  node1:\n\tfoo: 1\n"))
 	if err == nil ||
-		!strings.HasPrefix(err.Error(), "c.yaml:4:1: a tab is used for indentation, which YAML forbids; use blanks") {
+		!strings.HasPrefix(err.Error(), "c.yaml:4:1: a tab is used for indentation, which YAML forbids; indent with") {
 		t.Errorf("a tab that may be more than one thing: %v", err)
 	}
 }

@@ -70,7 +70,7 @@ var (
 	topKeys = keys{
 		known: []string{"cluster", "timing", "heartbeat", "single_node", "watchdog_evidence", "quarantine", "connectivity", "nodes", "groups", "alerts"},
 		later: []string{"port"},
-		hints: map[string]string{"watchdog": "a watchdog is a way to prove a node dead: write 'fence: [{watchdog: {}}]' under the node"},
+		hints: map[string]string{"watchdog": "a watchdog is a fencing method, so write 'fence: [{watchdog: {}}]' under the node"},
 	}
 	nodeKeys = keys{
 		known: []string{"fence", "max_groups"},
@@ -94,7 +94,9 @@ func ParseStored(name string, data []byte) (Cluster, error) {
 func parseCluster(name string, data []byte, stored bool) (Cluster, error) {
 	r := readCluster(name, data, stored)
 	if len(r.errs) > 0 {
-		r.explain(clusterShape, func(text string) *doc { return readCluster(name, []byte(text), stored).doc })
+		read := func(text string) *doc { return readCluster(name, []byte(text), stored).doc }
+		r.explain(clusterShape, read)
+		r.verifyCorrections(read)
 		return Cluster{}, r.err()
 	}
 	out := Cluster{Config: r.cfg, Secrets: r.secrets, name: name, positions: r.positions(), unset: r.unset}
@@ -188,17 +190,17 @@ type nodeRef struct {
 }
 
 func (r *clusterReader) top(root ast.Node) {
-	fields := r.fields(root, "the cluster file", "for example 'cluster: prod'")
+	fields := r.fields(root, "the cluster configuration", "keys such as 'cluster: prod'")
 	byName := map[string]field{}
 	for _, f := range fields {
-		if r.known(f, "the cluster file", topKeys) {
+		if r.known(f, "the cluster configuration", topKeys) {
 			byName[f.name] = f
 		}
 	}
 	for _, need := range []string{"cluster", "nodes"} {
 		if _, ok := byName[need]; !ok && len(r.errs) == 0 {
 			r.failAt(1, 1, map[string]string{"cluster": "add a line such as 'cluster: prod'",
-				"nodes": "add a section such as 'nodes: {node1: {}, node2: {}}'"}[need], "the cluster file has no key '%s'", need)
+				"nodes": "add a section such as 'nodes: {node1: {}, node2: {}}'"}[need], "the cluster configuration has no key '%s'", need)
 		}
 	}
 	if f, ok := byName["cluster"]; ok {
@@ -206,7 +208,7 @@ func (r *clusterReader) top(root ast.Node) {
 	}
 	if f, ok := byName["single_node"]; ok {
 		if s, ok := r.text(f, "single_node", "accepted"); ok && s != "accepted" {
-			r.fail(f.val, "write 'single_node: accepted', or remove the line", "single_node is '%s': the only value is accepted", clip(s))
+			r.fail(f.val, "write 'single_node: accepted', or remove the line", "single_node is '%s', but the only valid value is accepted", clip(s))
 		}
 		r.cfg.SingleNode = true
 	}
@@ -249,8 +251,8 @@ func (r *clusterReader) outdented(fields []field, inner keys) bool {
 		_, list := f.val.(*ast.SequenceNode)
 		_, text := scalarText(f.val)
 		if name != "" && slices.Contains(inner.known, f.name) && (list || text && !isNull(f.val)) {
-			r.fail(f.key, "indent it, and what is below it, so that it stands below "+clip(name),
-				"'%s' stands at the depth of the names, and belongs to one", f.name)
+			r.fail(f.key, "indent it and its contents so that it is under "+clip(name),
+				"'%s' is indented like a name, but belongs under one", f.name)
 			return true
 		}
 		name = f.name
@@ -261,8 +263,8 @@ func (r *clusterReader) outdented(fields []field, inner keys) bool {
 // keyName checks a mapping key that is a name.
 func (r *clusterReader) keyName(f field, what string) bool {
 	if is := kindByKeys(f.val); is != "" && !strings.HasPrefix(what, is) {
-		r.fail(f.key, "indent it, and what is below it, so that it stands below '"+is+"s:'",
-			"%s is a %s by what it has", clip(f.name), is)
+		r.fail(f.key, "indent it and its contents so that it is under '"+is+"s:'",
+			"%s has the keys of a %s", clip(f.name), is)
 		return false
 	}
 	return r.checkName(f.key, "", what, f.name)
@@ -300,11 +302,7 @@ func (r *clusterReader) timing(top map[string]field) {
 	}
 	base, err := state.Profile(profile)
 	if err != nil {
-		fix := ""
-		if s := nearest(profile, state.Profiles); s != "" {
-			fix = "did you mean '" + s + "'?"
-		}
-		r.fail(at["profile"], fix, "timing profile '%s' is not known: use %s", clip(profile), state.ProfileNames)
+		r.failMisspelled(at["profile"], "value", profile, state.Profiles, "", "unknown timing profile '%s': use %s", clip(profile), state.ProfileNames)
 		base, _ = state.Profile("default")
 	}
 	r.cfg.Timing = base
@@ -321,7 +319,7 @@ func (r *clusterReader) timing(top map[string]field) {
 		return
 	}
 	if err := state.CheckTiming(r.cfg.Timing); err != nil {
-		r.fail(timingPlace(err.Error(), at), "change one of the two, or use a whole profile, such as 'timing: fast'", "%s", err)
+		r.fail(timingPlace(err.Error(), at), "change one of the two values, or replace your custom values with a profile such as 'timing: fast'", "%s", err)
 	}
 }
 
@@ -390,10 +388,10 @@ func (r *clusterReader) nodes(f field) {
 		fields = r.fields(f.val, "nodes", example)
 	}
 	if len(fields) == 0 && len(r.errs) == 0 {
-		r.fail(f.key, "name every member that may own a group", "nodes names no node")
+		r.fail(f.key, "list every node that can run a group", "'nodes' is empty")
 	}
 	if len(fields) > MaxNodes {
-		r.fail(f.key, "", "nodes names %d nodes: at most %d are accepted", len(fields), MaxNodes)
+		r.fail(f.key, "", "'nodes' lists %d nodes, but the maximum is %d", len(fields), MaxNodes)
 		return
 	}
 	if r.outdented(fields, nodeKeys) {
@@ -406,7 +404,7 @@ func (r *clusterReader) nodes(f field) {
 		node := state.NodeConfig{Name: ids.Node(n.name)}
 		r.places["node/"+n.name] = n.key
 		what := "node " + n.name
-		for _, k := range r.fields(n.val, what, "its keys, such as 'fence: [...]', or nothing") {
+		for _, k := range r.fields(n.val, what, "{} or a mapping such as {max_groups: 2}") {
 			switch {
 			case !r.known(k, what, nodeKeys):
 			case k.name == "fence":
@@ -422,7 +420,7 @@ func (r *clusterReader) nodes(f field) {
 
 // quarantine reads "3 in 1h", or off.
 func (r *clusterReader) quarantine(f field) *state.Limit {
-	const form = "'3 in 1h' (fences, and the time in which they happen), or off"
+	const form = "'3 in 1h' (a number of fences within a period), or off"
 	s, ok := r.text(f, "quarantine", form)
 	if !ok {
 		return nil
@@ -432,7 +430,7 @@ func (r *clusterReader) quarantine(f field) *state.Limit {
 	}
 	n, d, ok := parseLimit(s)
 	if !ok || n < 1 || n > state.MaxQuarantine || d < time.Minute || d > 30*24*time.Hour {
-		r.fail(f.val, "write "+form, "quarantine is '%s': 1 to %d fences in 1m to 720h are accepted", clip(s), state.MaxQuarantine)
+		r.fail(f.val, "write "+form, "quarantine is '%s', but must be 1 to %d fences within 1m to 720h", clip(s), state.MaxQuarantine)
 		return nil
 	}
 	return &state.Limit{Count: n, Window: d}

@@ -3,6 +3,7 @@ package config
 import (
 	"fmt"
 	"net/netip"
+	"slices"
 	"strings"
 
 	"github.com/picket-ha/picket/consensus/ids"
@@ -17,15 +18,17 @@ func (r *clusterReader) compare() {
 		if r.cfg.Node(u.node) != nil {
 			continue
 		}
-		var names []string
+		var unlisted []string
 		for _, n := range r.cfg.Nodes {
-			names = append(names, string(n.Name))
+			if !slices.Contains(r.cfg.Group(u.group).Nodes, n.Name) {
+				unlisted = append(unlisted, string(n.Name))
+			}
 		}
-		fix := "add it under nodes:, or use one of " + strings.Join(names, ", ")
-		if s := nearest(string(u.node), names); s != "" {
-			fix = "did you mean '" + s + "'?"
+		fix := "define it under 'nodes:', or take it out of the list"
+		if len(unlisted) > 0 {
+			fix = "define it under 'nodes:', or use " + alternatives(unlisted)
 		}
-		r.fail(u.at, fix, "group %s names node '%s', which is not under nodes:", u.group, u.node)
+		r.failMisspelled(u.at, "name", string(u.node), unlisted, fix, "group %s lists node '%s', which is not defined under 'nodes:'", u.group, u.node)
 	}
 	r.checkSharedBMC()
 	r.checkPolicies()
@@ -60,7 +63,7 @@ func (r *clusterReader) checkSharedBMC() {
 			key := socket{strings.ToLower(is.Host), is.Port, is.Outlet}
 			if other, dup := seen[key]; dup {
 				if is.Outlet != "" {
-					r.fail(at, "give each node its own", "%s at %s, of %s, is already the fence device of %s",
+					r.fail(at, "give each node its own outlet or machine", "%s at %s, of %s, is already the fence device of %s",
 						clip(is.Outlet), clip(is.Host), n.Name, other)
 					continue
 				}
@@ -72,7 +75,7 @@ func (r *clusterReader) checkSharedBMC() {
 			if a, err := netip.ParseAddr(is.Host); err == nil {
 				if g, clash := service[a.Unmap()]; clash {
 					r.fail(at, "check the BMC's address",
-						"the BMC of %s has address %s, which is a service address of group %s", n.Name, a, g)
+						"the BMC of %s has address %s, which is a virtual IP of group %s", n.Name, a, g)
 				}
 			}
 		}
@@ -100,7 +103,7 @@ func (r *clusterReader) warnUnfenced() {
 			}
 			fix := fmt.Sprintf("add one: 'fence: [{ipmitool: -I lanplus -H ITS-BMC -U admin -f /etc/picket/%s.bmc}]'", n.Name)
 			r.warn(r.places["node/"+string(n.Name)], fix,
-				"node %s has no fence device: when it is lost, what it owns (%s may run there) is held until an operator confirms that it is off",
+				"node %s has no fence device, so if it fails, its groups (%s) cannot fail over until an operator confirms that it is off",
 				n.Name, clip(strings.Join(groups, ", ")))
 		}
 	}
@@ -129,7 +132,7 @@ func (r *clusterReader) checkClaims() {
 			if what != "" {
 				line, _ := positionOf(r.places["id/"+string(other.res.ID)])
 				r.fail(r.places["id/"+string(res.ID)],
-					"leave it to one of the two groups, or put both resources into one group",
+					"remove it from one of the two groups, or put both resources in the same group",
 					"%s of group %s uses %s, as %s of group %s does (line %d)", res.ID, g.Name, what, other.res.ID,
 					other.group, line)
 			}

@@ -154,7 +154,7 @@ func TestWebAddress(t *testing.T) {
 		"node1": "", "on": "", `":443"`: "", "192.168.60.11:0": "", `"fe80::1%eth0"`: "", "https://192.168.60.11": ""} {
 		n, err := ParseNode("node.yaml", []byte(rest+in+"\n"))
 		switch {
-		case want == "" && (err == nil || !strings.Contains(err.Error(), "write this node's own address")):
+		case want == "" && (err == nil || !strings.Contains(err.Error(), "invalid web address")):
 			t.Errorf("%s: %v, %v", in, n.Web, err)
 		case want != "" && (err != nil || n.Web.String() != want):
 			t.Errorf("%s: %v, %v, want %s", in, n.Web, err, want)
@@ -168,18 +168,18 @@ func TestLinksAndAddrs(t *testing.T) {
 		{"eth0", "has no '='"},
 		{"=1.2.3.4", "interface name is empty"},
 		{"eth0=", "not an IP address"},
-		{"eth0=1.2.3.4/24", "bare address"},
+		{"eth0=1.2.3.4/24", "write it as eth0=1.2.3.4"},
 		{"eth0=fd00:60::11", ""},
 		{"eth0=::ffff:192.168.60.11", ""},
 		{"eth0=fe80::1", "is a link-local address"},
 		{"eth0=fe80::1%eth0", "such as fd00:60::11"},
 		{"eth0=fd00::1%eth0", "has a zone, which only link-local addresses need: write fd00::1"},
 		{"eth0=[fd00::1]", "not an IP address"},
-		{"eth0=fd00:60::11/64", "bare address, eth0=fd00:60::11"},
-		{"eth0=::", "not the address of one machine"},
-		{"eth0=ff02::1", "not the address of one machine"},
-		{"eth0=0.0.0.0", "not the address of one machine"},
-		{"eth0=224.0.0.1", "not the address of one machine"},
+		{"eth0=fd00:60::11/64", "write it as eth0=fd00:60::11"},
+		{"eth0=::", "not a unicast address"},
+		{"eth0=ff02::1", "not a unicast address"},
+		{"eth0=0.0.0.0", "not a unicast address"},
+		{"eth0=224.0.0.1", "not a unicast address"},
 		{"e h=1.2.3.4", "interface name"},
 		{"..=1.2.3.4", "not allowed"},
 		{strings.Repeat("x", 16) + "=1.2.3.4", "16 bytes"},
@@ -203,7 +203,7 @@ func TestLinksAndAddrs(t *testing.T) {
 	if err != nil || fmt.Sprint(got) != "[[fd00:60::11]:6940 [fd00:10::11]:6940 [fd00:60::12]:7000 10.0.0.1:6940 10.0.0.2:1]" {
 		t.Errorf("%v %v", got, err)
 	}
-	if _, err := ParseJoinAddrs("fe80::11%eth0", 6940); err == nil || !strings.Contains(err.Error(), "never are link-local") {
+	if _, err := ParseJoinAddrs("fe80::11%eth0", 6940); err == nil || !strings.Contains(err.Error(), "is link-local") {
 		t.Errorf("link-local: %v", err)
 	}
 	for _, s := range []string{"[fd00::1", "fd00::1]", "[1.2.3.4]", "[fd00::1]:", "[fd00::1]:0", "[]", "[[fd00::1]]", "", "a,b", "1.2.3.4,", "1.2.3.4:0", strings.Repeat("1.2.3.4,", 20)} {
@@ -230,8 +230,8 @@ func TestExternalise(t *testing.T) {
 			file(`"-I lanplus -H 10.0.0.1 -U a -f /etc/picket/node1.ipmi-1.bmc"`, "'-f /etc/picket/node2.ipmi-1.bmc -I lanplus -H 10.0.0.2 -U a'"), ""},
 		{"pasted", file("ipmitool -I lanplus -U ADMIN -P ADMIN -H\u00a010.0.0.1 power status"),
 			file("ipmitool -I lanplus -U ADMIN -f /etc/picket/node1.ipmi-1.bmc -H 10.0.0.1 power status"), ""},
-		{"folded", file("-I lanplus -H 10.0.0.1\n          -U a -P canary"), "", "not understood"},
-		{"escaped", file(`"-I lanplus -H 10.0.0.1 -U a -P can\x61ry"`), "", "not understood"},
+		{"folded", file("-I lanplus -H 10.0.0.1\n          -U a -P canary"), "", "quoted or folded"},
+		{"escaped", file(`"-I lanplus -H 10.0.0.1 -U a -P can\x61ry"`), "", "quoted or folded"},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			in, err := ParseCluster("f.yaml", []byte(c.in))

@@ -18,7 +18,10 @@ const (
 	DefaultPingTimeout  = 600 * time.Millisecond
 )
 
-const pingExample = "ping: [192.168.60.1]"
+const (
+	pingExample      = "ping: [192.168.60.1]"
+	pingGroupExample = "{name: gw, any: [192.168.60.1, 192.168.60.2]}"
+)
 
 var (
 	connectivityKeys = keys{known: []string{"ping", "interface", "interval", "timeout", "damping"}}
@@ -52,7 +55,7 @@ func (r *clusterReader) connectivity(f field) {
 		return
 	}
 	if at["ping"] == nil {
-		r.fail(f.key, "add the hosts that tell whether clients can be reached, such as '"+pingExample+"'", "connectivity has no key 'ping'")
+		r.fail(f.key, "add the hosts that show whether a node can reach its clients, such as '"+pingExample+"'", "connectivity has no key 'ping'")
 		return
 	}
 	if err := state.CheckConnectivity(c); err != nil {
@@ -63,18 +66,18 @@ func (r *clusterReader) connectivity(f field) {
 }
 
 func (r *clusterReader) pingTargets(f field) []state.PingTarget {
-	const example = "[192.168.60.1], or [{name: gw, any: [192.168.60.1, 192.168.60.2]}] where any of several will do"
+	const example = "[192.168.60.1], or [{name: gw, any: [192.168.60.1, 192.168.60.2]}] if any one of several hosts is enough"
 	items := []ast.Node{f.val}
 	if _, ok := scalarText(f.val); !ok || isNull(f.val) {
 		items = r.items(f.val, "ping", example)
 	}
 	if len(items) == 0 && (isNull(f.val) || f.val.Type() == ast.SequenceType) {
-		r.fail(f.valueOrKey(), "write "+example, "ping names no host")
+		r.fail(f.valueOrKey(), "write "+example, "'ping' is empty")
 	}
 	var out []state.PingTarget
 	add := func(at ast.Node, t state.PingTarget) {
 		if slices.ContainsFunc(out, func(o state.PingTarget) bool { return o.Name == t.Name }) {
-			r.fail(at, "remove one", "ping names %s twice", t.Name)
+			r.fail(at, "remove one", "ping lists %s twice", t.Name)
 			return
 		}
 		out = append(out, t)
@@ -86,32 +89,32 @@ func (r *clusterReader) pingTargets(f field) []state.PingTarget {
 					add(it, state.PingTarget{Name: a.String(), Addrs: []netip.Addr{a}})
 				}
 			}
-		} else if t, ok := r.pingGroup(it, example); ok {
+		} else if t, ok := r.pingGroup(it); ok {
 			add(it, t)
 		}
 	}
 	if len(out) > state.MaxPingTargets {
-		r.fail(f.key, "", "ping names %d hosts: at most %d are asked", len(out), state.MaxPingTargets)
+		r.fail(f.key, "", "ping lists %d hosts, but the maximum is %d", len(out), state.MaxPingTargets)
 	}
 	slices.SortFunc(out, func(a, b state.PingTarget) int { return strings.Compare(a.Name, b.Name) })
 	return out
 }
 
 // pingGroup reads a ping node of several addresses, of which any will do.
-func (r *clusterReader) pingGroup(n ast.Node, example string) (state.PingTarget, bool) {
+func (r *clusterReader) pingGroup(n ast.Node) (state.PingTarget, bool) {
 	before := len(r.errs) + r.more
 	var t state.PingTarget
-	for _, k := range r.fields(n, "a host of ping", example) {
-		if !r.known(k, "a host of ping", pingKeys) {
+	for _, k := range r.fields(n, "a ping target", pingGroupExample) {
+		if !r.known(k, "a ping target", pingKeys) {
 			continue
 		}
 		if k.name == "name" {
-			t.Name = r.name(k, "ping node", "a name such as gw")
+			t.Name = r.name(k, "ping target", "a name such as gw")
 			continue
 		}
 		items := r.names(k.val, "any", "[192.168.60.1, 192.168.60.2]", "an address")
 		if len(items) > state.MaxPingAddrs {
-			r.fail(k.key, "", "any lists %d addresses: at most %d are possible", len(items), state.MaxPingAddrs)
+			r.fail(k.key, "", "'any' lists %d addresses, but the maximum is %d", len(items), state.MaxPingAddrs)
 			continue
 		}
 		for _, it := range items {
@@ -124,7 +127,7 @@ func (r *clusterReader) pingGroup(n ast.Node, example string) (state.PingTarget,
 		return t, false
 	}
 	if t.Name == "" || len(t.Addrs) == 0 {
-		r.fail(n, "write "+example, "a host of ping needs a name, and addresses under 'any'")
+		r.fail(n, "write "+pingGroupExample, "a ping target needs a name and addresses under 'any'")
 		return t, false
 	}
 	return t, true
@@ -133,7 +136,7 @@ func (r *clusterReader) pingGroup(n ast.Node, example string) (state.PingTarget,
 func (r *clusterReader) pingAddr(n ast.Node, s string) (netip.Addr, bool) {
 	a, err := netip.ParseAddr(clusterfile.PlainAddr(s))
 	if err != nil || a.Zone() != "" {
-		const advice = "write an address such as 192.168.60.1 or \"fd00:60::1\"; names are not looked up: that would fail when it matters"
+		const advice = "write an address such as 192.168.60.1 or \"fd00:60::1\"; host names are not supported, because DNS may be unavailable during a network failure"
 		r.fail(n, clusterfile.AddrFix(s, advice), "'%s' is not an IP address", clip(s))
 		return a, false
 	}
@@ -151,8 +154,8 @@ func (r *clusterReader) checkPingServices() {
 			for _, t := range c.Targets {
 				if res.IP != nil && slices.Contains(t.Addrs, res.IP.Prefix.Addr()) {
 					r.fail(r.places["connectivity"],
-						"ask a machine that is not of this cluster, such as the clients' gateway",
-						"ping node %s is a service address of group %s: whoever owns the group always reaches it", t.Name,
+						"ping a machine outside this cluster, such as the clients' gateway",
+						"ping target %s is a virtual IP of group %s, so the group's node can always reach it", t.Name,
 						g.Name)
 				}
 			}

@@ -10,9 +10,9 @@ import (
 
 // What to write for words that other cluster managers have for copies, or that stand at the wrong place.
 const (
-	cloneHint   = "write it beside each service that is to run on every node, as in '- {systemd: haproxy, clone: true}'"
-	followHint  = "make it an entry of 'resources:', as in '- follow: http://127.0.0.1:8008/primary'; to follow another group, write 'with'"
-	promoteHint = "an agent is promoted by 'promote: true' beside its 'ocf:'; DRBD is '- drbd: r0', and PostgreSQL '- postgresql: 15/main'"
+	cloneHint   = "set 'clone: true' on each resource that should run on every node, as in '- {systemd: haproxy, clone: true}'"
+	followHint  = "make it an entry of 'resources:', as in '- follow: http://127.0.0.1:8008/primary'; the key for running with another group is 'with'"
+	promoteHint = "to promote an OCF resource, give it 'promote: true'; DRBD and PostgreSQL have their own kinds, as in '- drbd: r0' or '- postgresql: 15/main'"
 )
 
 // ownAddresses are programs that put an address on a NIC.
@@ -27,13 +27,13 @@ func (r *clusterReader) clone(f field, res *state.ResourceConfig) {
 	switch {
 	case !r.boolean(f, "clone"), res.Copies == state.Promoted && res.OCF != nil:
 	case res.IP != nil || programIs(res, ownAddresses):
-		r.fail(f.key, r.removal(f)+"; to have the address where a service is well, "+cloneHint, "an address is on one node, and cannot be a clone")
+		r.fail(f.key, r.removal(f)+"; to keep the virtual IP on a node where a service is healthy, "+cloneHint, "a virtual IP runs on one node and cannot be a clone")
 	case res.Copies != "":
-		r.fail(f.key, r.removal(f), "%s is on every node of its group without 'clone'", res.ID)
+		r.fail(f.key, r.removal(f), "%s already runs on every node of its group without 'clone'", res.ID)
 	case res.Filesystem != nil && shared:
-		r.fail(f.key, "mount it by /etc/fstab, or clone 'ocf: heartbeat:Filesystem'", "a resource of kind 'filesystem' cannot be a clone")
+		r.fail(f.key, "mount it through /etc/fstab, or clone 'ocf: heartbeat:Filesystem'", "a resource of kind 'filesystem' cannot be a clone")
 	case res.Systemd == nil && programIs(res, oneAtATime) && !shared:
-		r.fail(f.key, r.removal(f), "%s cannot be a clone: two nodes would destroy its data", res.ID)
+		r.fail(f.key, r.removal(f), "%s cannot be a clone, because using it on two nodes would destroy its data", res.ID)
 	default:
 		res.Copies = state.Cloned
 	}
@@ -41,16 +41,16 @@ func (r *clusterReader) clone(f field, res *state.ResourceConfig) {
 
 // refuseIdleKeys refuses the keys that would have no effect on a clone, or on a check of where a leader is.
 func (r *clusterReader) refuseIdleKeys(fields []field, res *state.ResourceConfig) {
-	does := "a clone that fails is restarted, and groups leave its node if another can serve"
+	does := "a failed clone is always restarted, and groups leave its node if another node can run them"
 	if res.Copies == state.Followed {
-		does = "it is only asked, and its group is where it says so"
+		does = "picket only polls it to find the node on which the group should run"
 	}
 	for _, f := range fields {
 		switch {
 		case f.name == "on_fail", res.Copies == state.Followed && strings.HasSuffix(f.name, "_timeout"):
-			r.fail(f.key, r.removal(f), "'%s' means nothing for %s: %s", f.name, res.ID, does)
+			r.fail(f.key, r.removal(f), "'%s' has no effect on %s: %s", f.name, res.ID, does)
 		case f.name == "monitor" && len(res.Deep) > 0:
-			r.fail(f.key, "remove 'depth' from its monitor", "%s is a clone, which has one check only", res.ID)
+			r.fail(f.key, "remove 'depth' from its monitor", "%s is a clone, which does not support deep health checks", res.ID)
 		}
 	}
 }
@@ -65,7 +65,7 @@ func (r *clusterReader) checkCopies() {
 				continue
 			}
 			if count++; count == state.MaxReplicas+1 {
-				r.fail(r.places["id/"+string(res.ID)], "leave services that no group needs to systemd, or make two clusters of it",
+				r.fail(r.places["id/"+string(res.ID)], "let systemd run the services that no group needs, or split the cluster in two",
 					"more than %d resources are replicated, cloned or followed", state.MaxReplicas)
 			}
 		}
@@ -102,7 +102,7 @@ func (r *clusterReader) checkPromotedFirst(g *state.GroupConfig) {
 	onDRBD := func(res state.ResourceConfig) bool { return strings.HasPrefix(res.Device(), "/dev/drbd") }
 	switch disk := slices.IndexFunc(g.Resources[:first], onDRBD); {
 	case g.Parallel:
-		r.fail(at, "remove 'parallel' from the group", "group %s is parallel: %s would not wait until %s is promoted", g.Name, other, promoted)
+		r.fail(at, "remove 'parallel' from the group", "group %s is parallel, so %s would not wait until %s is promoted", g.Name, other, promoted)
 	case disk >= 0:
 		r.fail(at, "move this entry above it", "%s is promoted after %s, which needs a primary", promoted, g.Resources[disk].ID)
 	case plain < first:
@@ -116,17 +116,17 @@ func (r *clusterReader) checkBeside(g *state.GroupConfig) {
 	for _, name := range g.Beside {
 		switch o := r.cfg.Group(name); {
 		case o == nil:
-			r.fail(at, "name a group that has a resource with 'clone: true'", "group %s runs beside '%s', which is not under groups:", g.Name, name)
+			r.fail(at, "list a group that has a resource with 'clone: true'", "group %s runs beside '%s', which is not defined under 'groups:'", g.Name, name)
 		case o == g:
-			r.fail(at, "take it out of the list: a group is only where its own clones are well", "group %s runs beside itself", g.Name)
+			r.fail(at, "take it out of the list; a group always requires its own clones to be healthy", "group %s runs beside itself", g.Name)
 		case !slices.ContainsFunc(o.Resources, func(res state.ResourceConfig) bool { return res.Copies == state.Cloned }):
-			r.fail(at, "write 'with: "+string(name)+"' to run on the node that has it, or add 'clone: true' to its services",
-				"group %s runs beside %s, which has no clone", g.Name, name)
+			r.fail(at, "write 'with: "+string(name)+"' instead to run on the same node, or make that group's resources clones",
+				"group %s runs beside %s, which has no clones", g.Name, name)
 		default:
 			for _, n := range g.Nodes {
 				if !slices.Contains(o.Nodes, n) {
-					r.fail(at, "add it to the nodes of "+string(name)+", or take it out of those of "+string(g.Name),
-						"group %s may run on %s, where %s has no clones", g.Name, n, name)
+					r.fail(at, "add it to the nodes of "+string(name)+", or remove that node from the nodes of "+string(g.Name),
+						"group %s can run on %s, where %s has no clones", g.Name, n, name)
 				}
 			}
 		}

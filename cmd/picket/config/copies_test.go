@@ -65,15 +65,15 @@ func TestCopiesAreRefused(t *testing.T) {
 		return groupOf(anAddress) + text
 	}
 	for _, c := range []struct{ bad, says, good string }{
-		{groupOf("{ip: 192.168.60.200/24, interface: eth0, clone: true}"), "an address is on one node", groupOf(aClone, anAddress)},
-		{groupOf("{ocf: heartbeat:IPaddr2, clone: true}"), "an address is on one node", groupOf("{ocf: heartbeat:IPaddr2}")},
+		{groupOf("{ip: 192.168.60.200/24, interface: eth0, clone: true}"), "a virtual IP runs on one node", groupOf(aClone, anAddress)},
+		{groupOf("{ocf: heartbeat:IPaddr2, clone: true}"), "a virtual IP runs on one node", groupOf("{ocf: heartbeat:IPaddr2}")},
 		{
 			groupOf("{ocf: heartbeat:Filesystem, params: {device: /dev/sdb}, clone: true}"), "would destroy its data",
 			groupOf("{ocf: heartbeat:Filesystem, params: {device: 'nas:/www'}, clone: true}"),
 		},
-		{groupOf("{systemd: haproxy, clone: true, on_fail: move}"), "'on_fail' means nothing", groupOf(aClone)},
-		{groupOf("{ocf: heartbeat:Dummy, clone: true, monitor: {depth: [{depth: 10}]}}"), "one check only", groupOf("{ocf: heartbeat:Dummy, clone: true}")},
-		{groupOf("{" + script + ", stop_timeout: 5s}"), "'stop_timeout' means nothing", groupOf("{" + script + "}")},
+		{groupOf("{systemd: haproxy, clone: true, on_fail: move}"), "'on_fail' has no effect", groupOf(aClone)},
+		{groupOf("{ocf: heartbeat:Dummy, clone: true, monitor: {depth: [{depth: 10}]}}"), "deep health checks", groupOf("{ocf: heartbeat:Dummy, clone: true}")},
+		{groupOf("{" + script + ", stop_timeout: 5s}"), "'stop_timeout' has no effect", groupOf("{" + script + "}")},
 		{groupOf("{" + script + ", clone: true}"), "without 'clone'", groupOf("{" + script + "}")},
 		{groupOf("{" + script + " 6379}"), "'args: [...]'", groupOf("{" + script + ", args: [6379]}")},
 		{groupOf("{" + script + ", args: [--password=x]}"), "is a secret", groupOf("{" + script + ", args: [--password-file=/x]}")},
@@ -81,18 +81,18 @@ func TestCopiesAreRefused(t *testing.T) {
 		{groupOf("{follow: '127.0.0.1:8008/primary'}"), "with http://", groupOf(aFollow)},
 		{groupOf("{follow: 'http://me:canary@127.0.0.1/'}"), "has a login", groupOf("{" + script + "}")},
 		{groupOf("{follow: 'http://localhost/', ca: /ca.pem}"), "https only", groupOf("{follow: 'https://localhost/', ca: /ca.pem}")},
-		{groupOf("{ip: 192.168.60.200/24, interface: eth0, follow: 'http://localhost/'}"), "make two entries", groupOf(aFollow, anAddress)},
+		{groupOf("{ip: 192.168.60.200/24, interface: eth0, follow: 'http://localhost/'}"), "two entries", groupOf(aFollow, anAddress)},
 		{"follow: http://localhost/\n    " + groupOf(anAddress), "an entry of 'resources:'", groupOf(aFollow, anAddress)},
-		{"clone: true\n    " + groupOf("{systemd: haproxy}"), "beside each service", groupOf(aClone)},
+		{"clone: true\n    " + groupOf("{systemd: haproxy}"), "on each resource", groupOf(aClone)},
 		{groupOf("{ocf: heartbeat:redis, promotable: true}"), "'promote: true'", groupOf(aPromoted)},
 		{"master: true\n    " + groupOf("{ocf: heartbeat:redis}"), "'promote: true'", groupOf(aPromoted)},
 		{"proof: expiry\n    " + groupOf(aPromoted, anAddress), "never be a primary on two nodes", groupOf(aPromoted, anAddress)},
 		{"parallel: true\n    " + groupOf(aPromoted, anAddress), "remove 'parallel'", "parallel: true\n    " + groupOf(aPromoted, aClone)},
 		{groupOf(disk, aPromoted), "move this entry above it", groupOf(aPromoted, disk)},
-		{"beside: proxi\n    " + groupOf(anAddress), "not under groups", besideProxy("node1, node2", aClone)},
+		{"beside: proxi\n    " + groupOf(anAddress), "is not defined", besideProxy("node1, node2", aClone)},
 		{"beside: web\n    " + groupOf(aClone), "beside itself", groupOf(aClone)},
 		{besideProxy("node1, node2", "{systemd: haproxy}"), "has no clone", besideProxy("node1, node2", aClone)},
-		{besideProxy("node1, node3", aClone), "may run on node2, where proxy has no clones", besideProxy("node1, node3, node2", aClone)},
+		{besideProxy("node1, node3", aClone), "can run on node2, where proxy has no clones", besideProxy("node1, node3, node2", aClone)},
 		{many(state.MaxReplicas + 1), "more than 64", many(state.MaxReplicas)},
 	} {
 		_, err := ParseCluster("c.yaml", []byte(copiesHead+c.bad))

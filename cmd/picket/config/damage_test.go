@@ -142,7 +142,7 @@ func (s slip) spoil(lines []string, i int) bool {
 }
 
 var (
-	printedLines = regexp.MustCompile(`(?m)^write lines? (\d+)(?: to (\d+))? so:\n`)
+	printedLines = regexp.MustCompile(`(?m)^replace lines? (\d+)(?: to (\d+))? with:\n`)
 	removeLine   = regexp.MustCompile(`(?m)^c\.yaml:(\d+):.*; remove this line`)
 )
 

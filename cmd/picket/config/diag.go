@@ -24,6 +24,8 @@ type Diag struct {
 	// Right are the lines from Line on as they should be, to be pasted. It is empty where that is not known, or one of
 	// them may hold a secret.
 	Right []string
+
+	correction *correction
 }
 
 // Head is FILE:LINE:COLUMN: what is wrong; how to mend it.
@@ -45,9 +47,9 @@ func (d Diag) String() string {
 	out := d.Head() + d.marked()
 	switch n := len(d.Right); {
 	case n == 1:
-		out += fmt.Sprintf("\nwrite line %d so:", d.Line)
+		out += fmt.Sprintf("\nreplace line %d with:", d.Line)
 	case n > 1:
-		out += fmt.Sprintf("\nwrite lines %d to %d so:", d.Line, d.Line+n-1)
+		out += fmt.Sprintf("\nreplace lines %d to %d with:", d.Line, d.Line+n-1)
 	}
 	return strings.Join(append([]string{out}, d.Right...), "\n")
 }

@@ -123,7 +123,7 @@ func TestTimingKeys(t *testing.T) {
 	}
 	for _, w := range strings.Fields(strings.Trim(fmt.Sprintf("%+v", p), "{}"))[1:] {
 		if !strings.HasSuffix(w, ":1s") {
-			t.Errorf("no key of the cluster file sets %s", w)
+			t.Errorf("no key of the cluster configuration sets %s", w)
 		}
 	}
 }

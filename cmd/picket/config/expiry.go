@@ -17,8 +17,8 @@ const byExpiry = "expiry"
 func (r *clusterReader) proof(what string, g ids.Group, f field) {
 	s, ok := r.text(f, "proof of "+what, byExpiry)
 	if ok && s != byExpiry {
-		r.fail(f.val, "write 'proof: expiry', or remove the line: the death of its owner is then the only proof",
-			"proof of %s is '%s': the only value is expiry", what, clip(s))
+		r.fail(f.val, "write 'proof: expiry', or remove the line to require fencing before failover",
+			"proof of %s is '%s', but the only valid value is expiry", what, clip(s))
 		return
 	}
 	r.places["proof/"+string(g)] = f.key
@@ -44,8 +44,8 @@ func (r *clusterReader) applyExpiry() {
 			switch {
 			case res.Everywhere():
 			case res.Copies == state.Promoted:
-				r.fail(at, "remove the line: the old primary has to be proven dead",
-					"group %s has 'proof: expiry', and %s must never be a primary on two nodes", g.Name, res.ID)
+				r.fail(at, "remove the line, because the old primary must be fenced",
+					"group %s has 'proof: expiry', but %s must never be a primary on two nodes", g.Name, res.ID)
 			case res.IP != nil:
 				ip := *res.IP
 				ip.Lifetime = r.cfg.Timing.AddressLife()
@@ -65,12 +65,12 @@ func (r *clusterReader) applyExpiry() {
 			}
 		}
 		if lasting == 0 {
-			r.fail(at, "remove the line, or add the address that clients use",
-				"group %s has 'proof: expiry' and no address: nothing of it expires", g.Name)
+			r.fail(at, "remove the line, or add the virtual IP that clients use",
+				"group %s has 'proof: expiry', but no virtual IP that could expire", g.Name)
 			continue
 		}
 		r.warn(at, "",
-			"group %s has 'proof: expiry': a machine that its hypervisor pauses has its addresses for up to %s more when it wakes up%s",
+			"group %s has 'proof: expiry', so a paused virtual machine keeps the group's virtual IPs for up to %s after it resumes%s",
 			g.Name, r.cfg.Timing.AddressLife(), mayRunTwice(twice, data, reserved))
 		r.warnOfLease(g.Name)
 	}
@@ -80,19 +80,19 @@ func (r *clusterReader) applyExpiry() {
 func (r *clusterReader) warnOfLease(g ids.Group) {
 	t := r.cfg.Timing
 	if at := r.timingPlaces["lease"]; at != nil && t.Lease > 2*t.AddressLife() {
-		r.warn(at, "to keep them longer, raise 'grant_latency' in 'timing' by that time; a takeover then comes as much later",
-			"the lease is %s, but without a majority the addresses of group %s expire after %s", t.Lease, g, t.AddressLife())
+		r.warn(at, "to keep them longer, increase 'grant_latency' under 'timing', which delays failover by the same amount",
+			"the lease is %s, but without quorum the virtual IPs of group %s expire after %s", t.Lease, g, t.AddressLife())
 	}
 }
 
 // refuseTwice refuses a resource that two nodes must never have.
 func (r *clusterReader) refuseTwice(g ids.Group, res *state.ResourceConfig) {
-	fix := "put it into a group without 'proof', whose owner is proven dead first"
+	fix := "move it to a group without 'proof', which fails over only after fencing"
 	if res.Filesystem != nil && !strings.Contains(res.Filesystem.Device, ":/") {
-		fix = "add 'reserve: true' to it if its disk knows persistent reservations (SCSI, NVMe), or " + fix
+		fix = "add 'reserve: true' if its disk supports persistent reservations (SCSI, NVMe), or " + fix
 	}
 	r.fail(r.places["id/"+string(res.ID)], fix,
-		"group %s has 'proof: expiry', and %s holds data, which two nodes would destroy", g, res.ID)
+		"group %s has 'proof: expiry', but %s stores data that would be destroyed if it ran on two nodes", g, res.ID)
 }
 
 // mayRunTwice says what the group's services may not do while two nodes run them.
@@ -101,14 +101,14 @@ func mayRunTwice(twice, data []string, reserved bool) string {
 		return ""
 	}
 	list := func(l []string) string { return clip(strings.Join(l, ", ")) }
-	but := "must not write to anything that they share"
+	but := "must not write to shared storage"
 	if reserved {
-		but = "must write to nothing that they share but its reserved file system"
+		but = "must not write to shared storage other than the group's reserved file system"
 	}
 	if len(data) > 0 {
-		but = "all data of " + list(data) + " must lie on its reserved file system"
+		but = "all data of " + list(data) + " must be stored on the group's reserved file system"
 	}
-	return fmt.Sprintf("; %s may run on two nodes at once for a while, and %s", list(twice), but)
+	return fmt.Sprintf("; %s may briefly run on two nodes at once, and %s", list(twice), but)
 }
 
 // ownDisks are programs that use disks, addresses or virtual machines directly: a reservation of the group's file

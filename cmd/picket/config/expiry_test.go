@@ -7,7 +7,7 @@ import (
 	"github.com/picket-ha/picket/consensus/state"
 )
 
-// TestProofByReservation: what holds data may be in a group with 'proof: expiry' if its disk refuses an old owner, and
+// TestProofByReservation: what stores data may be in a group with 'proof: expiry' if its disk refuses an old owner, and
 // nothing else that has a disk.
 func TestProofByReservation(t *testing.T) {
 	const (
@@ -23,14 +23,14 @@ func TestProofByReservation(t *testing.T) {
 		want            string // an error, or a warning
 	}{
 		{"a reserved disk and a database", disk + ", " + ip + ", " + sql, true,
-			"all data of systemd:postgresql.service must lie on its reserved file system"},
+			"all data of systemd:postgresql.service must be stored on the group's reserved file system"},
 		{"without an address", disk, true, ""},
-		{"with a service that has no data", disk + ", {systemd: nginx}", true, "must write to nothing that they share but its reserved"},
+		{"with a service that has no data", disk + ", {systemd: nginx}", true, "other than the group's reserved"},
 		{"without proof", disk + ", " + sql, false, ""},
-		{"a disk that is not reserved", plain + ", " + ip, true, "add 'reserve: true' to it"},
-		{"a second disk that is not", disk + ", {filesystem: /srv/x, device: /dev/sdc, type: ext4}", true, "filesystem:/srv/x holds data"},
-		{"a database without a disk", ip + ", " + sql, true, "systemd:postgresql.service holds data"},
-		{"a volume manager beside it", disk + ", {systemd: lvm2-x}", true, "systemd:lvm2-x.service holds data"},
+		{"a disk that is not reserved", plain + ", " + ip, true, "add 'reserve: true'"},
+		{"a second disk that is not", disk + ", {filesystem: /srv/x, device: /dev/sdc, type: ext4}", true, "filesystem:/srv/x stores data"},
+		{"a database without a disk", ip + ", " + sql, true, "systemd:postgresql.service stores data"},
+		{"a volume manager beside it", disk + ", {systemd: lvm2-x}", true, "systemd:lvm2-x.service stores data"},
 		{"a server's file system", server, false, "has no disk that could be reserved"},
 		{"two parts of one disk", "{filesystem: /a, device: /dev/sdb1, type: ext4, reserve: true}, {filesystem: /b, device: /dev/sdb2, type: ext4, reserve: true}", false, "lies on, the device"},
 	} {
@@ -68,7 +68,7 @@ func TestLongLeaseKeepsNoAddress(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if said := strings.Join(got.Warnings, "\n"); strings.Contains(said, "raise 'grant_latency'") != want {
+		if said := strings.Join(got.Warnings, "\n"); strings.Contains(said, "'grant_latency'") != want {
 			t.Errorf("%s: %s", timing, said)
 		}
 	}

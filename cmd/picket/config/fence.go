@@ -57,7 +57,7 @@ func (r *clusterReader) fence(node ids.Node, f field) ([]state.FenceDevice, *sta
 		}
 	}
 	if devices > MaxDevices || len(items) > 2*MaxDevices {
-		r.fail(f.key, "", "%s lists %d fence devices: at most %d are accepted, and a watchdog", what, devices,
+		r.fail(f.key, "", "%s lists %d fence devices, but the maximum is %d and one watchdog", what, devices,
 			MaxDevices)
 		return nil, nil
 	}
@@ -71,7 +71,7 @@ func (r *clusterReader) fence(node ids.Node, f field) ([]state.FenceDevice, *sta
 		}
 		if w, is := r.watchdogEntry(node, it); is {
 			if dog != nil {
-				r.fail(it, "remove one of them: a machine has one that is used (node.yaml says which)",
+				r.fail(it, "remove one of them; a node uses only one watchdog, which node.yaml selects",
 					"%s lists a watchdog twice", what)
 			}
 			dog = w
@@ -92,7 +92,7 @@ func (r *clusterReader) fence(node ids.Node, f field) ([]state.FenceDevice, *sta
 	}
 	if levels > 0 && levels < len(out) {
 		r.fail(f.key, "give every fence device a level, or none of them",
-			"%s gives a level to some fence devices and not to others", what)
+			"%s sets a level for some fence devices but not for others", what)
 	}
 	sort.SliceStable(out, func(i, j int) bool { return out[i].Level < out[j].Level })
 	return out, dog
@@ -101,14 +101,15 @@ func (r *clusterReader) fence(node ids.Node, f field) ([]state.FenceDevice, *sta
 // device reads an entry of a fence list, the nth that is no watchdog.
 func (r *clusterReader) device(name ids.Node, nth int, n ast.Node) (dev state.FenceDevice, hasLevel, ok bool) {
 	what, before := "a fence device of "+string(name), len(r.errs)+r.more
-	kind, own := devices.All[0], keysOf(n)
+	kind, own, known := devices.All[0], keysOf(n), fenceKeys
 	if i := slices.IndexFunc(devices.All, func(k device.Kind) bool { return slices.Contains(own, k.Name) }); i >= 0 {
 		kind = devices.All[i]
+		known.fitting = slices.Concat([]string{kind.Name}, kind.Keys, []string{"level"})
 	}
 	dev.ID = fmt.Sprintf("%s-%d", kind.ID, nth)
 	e := r.kindEntry(what, n, r.fields(n, what, ipmiExample(name)), append([]string{kind.Name}, kind.Keys...), func(f field) {
 		switch {
-		case !r.known(f, what, fenceKeys):
+		case !r.known(f, what, known):
 		case f.name == "level":
 			dev.Level, hasLevel = r.integer(f, "level", 1, MaxLevel), true
 		default:
@@ -120,7 +121,7 @@ func (r *clusterReader) device(name ids.Node, nth int, n ast.Node) (dev state.Fe
 		return dev, hasLevel, false
 	}
 	if dev.Kind() == "" {
-		r.fail(n, "write "+ipmiExample(name), "%s has no key that says what it is, such as 'ipmitool' or 'watchdog'", what)
+		r.fail(n, "write "+ipmiExample(name), "%s does not specify its kind", what)
 		return dev, hasLevel, false
 	}
 	for _, x := range append([]device.Inline{in}, in.More...) {

@@ -3,6 +3,7 @@ package config
 import (
 	"slices"
 	"strings"
+	"time"
 )
 
 // synonyms are what other programs and people call picket's keys. The first key that fits is meant.
@@ -44,6 +45,22 @@ var synonyms = []struct {
 	{"stop_timeout", []string{"stop_time"}},
 }
 
+const noCustomChecks = "picket has no key for a custom health check, because it checks each resource according to its kind; " +
+	"the 'monitor' key of a resource only sets the interval and the timeout"
+
+// isCustomCheck reports whether a key defines a health check of its own, as in other programs, rather than its timing.
+func isCustomCheck(f field) bool {
+	if !slices.Contains([]string{"check", "checks", "health_check", "healthcheck"}, spelled(f.name)) {
+		return false
+	}
+	if s, ok := scalarText(f.val); ok {
+		_, err := time.ParseDuration(s)
+		return err != nil && !quantity.MatchString(s)
+	}
+	return !slices.ContainsFunc(keysOf(f.val), func(k string) bool { return slices.Contains(monitorKeys.known, k) }) ||
+		slices.ContainsFunc(keysOf(f.val), func(k string) bool { return nearest(k, monitorKeys.known) == "" })
+}
+
 // spelled is a word as picket would spell a key.
 func spelled(word string) string { return strings.ReplaceAll(strings.ToLower(word), "-", "_") }
 
@@ -70,26 +87,26 @@ type setting struct {
 
 var settings = []setting{
 	{"Pacemaker", []string{"target_role"}, keepStopped},
-	{"Pacemaker", []string{"meta", "meta_attributes"}, "a group has 'start: false', 'failback: true' and 'restarts: 3 in 10m'"},
-	{"Pacemaker", []string{"is_managed", "maintenance_mode"}, "it is a command: picket group unmanage GROUP"},
-	{"Pacemaker", []string{"resource_stickiness", "stickiness"}, "a group stays where it is unless it has 'failback: true'"},
-	{"Pacemaker", []string{"migration_threshold", "failure_timeout"}, "a group has 'restarts: 3 in 10m'"},
-	{"Pacemaker", []string{"location", "prefers", "score"}, "a group has 'nodes: [node1, node2]', the most preferred first"},
+	{"Pacemaker", []string{"meta", "meta_attributes"}, "a group accepts keys such as 'start: false', 'failback: true' or 'restarts: 3 in 10m'"},
+	{"Pacemaker", []string{"is_managed", "maintenance_mode"}, "use the command picket group unmanage GROUP instead"},
+	{"Pacemaker", []string{"resource_stickiness", "stickiness"}, "a group stays on its node unless it has 'failback: true'"},
+	{"Pacemaker", []string{"migration_threshold", "failure_timeout"}, "limit the restarts of a group, as in 'restarts: 3 in 10m'"},
+	{"Pacemaker", []string{"location", "prefers", "score"}, "a group lists its nodes in order of preference, as in 'nodes: [node1, node2]'"},
 	{"Pacemaker", []string{"promotable", "master", "ms", "master_max", "promoted_max"}, promoteHint},
 	{"Pacemaker", []string{"clones", "clone_max", "clone_node_max", "interleave"}, "a service with 'clone: true' runs once on each node of its group"},
-	{"Pacemaker", []string{"cidr_netmask"}, "the length stands behind the address, as in 'ip: 192.168.60.200/24'"},
-	{"Pacemaker", []string{"op", "operations"}, "a resource has 'monitor: 10s', 'start_timeout: 1m' and 'stop_timeout: 1m'"},
-	{"Pacemaker", []string{"stonith_enabled"}, "a node has 'fence:', and a group without data may have 'proof: expiry'"},
-	{"Pacemaker", []string{"no_quorum_policy", "two_node"}, "nothing runs without a majority: two machines need a witness"},
-	{"keepalived", []string{"priority", "state"}, "a group has 'nodes: [node1, node2]', the most preferred first"},
-	{"keepalived", []string{"nopreempt", "preempt_delay"}, "a group stays where it is unless it has 'failback: true'"},
-	{"keepalived", []string{"advert_int"}, "the file has 'timing: fast', or another profile"},
+	{"Pacemaker", []string{"cidr_netmask"}, "the prefix length follows the address, as in 'ip: 192.168.60.200/24'"},
+	{"Pacemaker", []string{"op", "operations"}, "a resource accepts keys such as 'monitor: 10s', 'start_timeout: 1m' or 'stop_timeout: 1m'"},
+	{"Pacemaker", []string{"stonith_enabled"}, "fence devices go under 'fence:' of each node, and a group without data can use 'proof: expiry' instead"},
+	{"Pacemaker", []string{"no_quorum_policy", "two_node"}, "picket runs no groups without quorum, and a two-node cluster needs a witness"},
+	{"keepalived", []string{"priority", "state"}, "a group lists its nodes in order of preference, as in 'nodes: [node1, node2]'"},
+	{"keepalived", []string{"nopreempt", "preempt_delay"}, "a group stays on its node unless it has 'failback: true'"},
+	{"keepalived", []string{"advert_int"}, "choose a timing profile, such as 'timing: fast'"},
 	{"keepalived", []string{"virtual_router_id", "router_id", "unicast_peer", "unicast_src_ip", "authentication", "auth_type", "auth_pass"},
-		"nodes know each other since picket join"},
+		"picket join sets up the peers and their authentication"},
 	{"keepalived", []string{"track_script", "vrrp_script", "track_process", "notify_master", "notify_backup", "notify_fault"},
 		"a service is a resource of the group, such as '- systemd: haproxy.service', which picket starts, checks and stops"},
-	{"keepalived", []string{"track_interface"}, "a group leaves a node whose NIC for its address has no carrier"},
-	{"keepalived", []string{"vrrp_instance"}, "an address is a resource of a group, such as " + ipExample},
+	{"keepalived", []string{"track_interface"}, "a group automatically leaves a node if the interface of its virtual IP loses carrier"},
+	{"keepalived", []string{"vrrp_instance"}, "a virtual IP is a resource of a group, such as " + ipExample},
 }
 
 // settingOf returns the setting that a word is, or nil.

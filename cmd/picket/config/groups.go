@@ -19,7 +19,7 @@ const (
 	DefaultMonitor      = 5 * time.Second
 )
 
-const keepStopped = "a group that is to stay stopped has 'start: false'"
+const keepStopped = "to keep a group stopped, give it 'start: false'"
 
 var groupKeys = keys{
 	known: []string{"nodes", "failback", "start_timeout", "stop_timeout", "connectivity", "resources", "with", "apart", "after",
@@ -31,7 +31,7 @@ var groupKeys = keys{
 func (r *clusterReader) groups(f field) {
 	fields := r.fields(f.val, "groups", "one key per group, such as 'web: {nodes: [node1, node2], resources: [...]}'")
 	if len(fields) > MaxGroups {
-		r.fail(f.key, "", "groups names %d groups: at most %d are accepted", len(fields), MaxGroups)
+		r.fail(f.key, "", "'groups' lists %d groups, but the maximum is %d", len(fields), MaxGroups)
 		return
 	}
 	if r.outdented(fields, groupKeys) {
@@ -44,12 +44,12 @@ func (r *clusterReader) groups(f field) {
 	}
 	sort.Slice(r.cfg.Groups, func(i, j int) bool { return r.cfg.Groups[i].Name < r.cfg.Groups[j].Name })
 	if r.inAll > r.maxInAll {
-		r.fail(f.key, "leave out what no client needs, or make two clusters of it",
-			"the groups have %d resources in all: at most %d are accepted", r.inAll, r.maxInAll)
+		r.fail(f.key, "remove resources that are not needed, or split the cluster in two",
+			"the groups have %d resources in total, but the maximum is %d", r.inAll, r.maxInAll)
 	}
 	if r.named > r.maxNamed {
-		r.fail(f.key, "of two groups that keep apart, one needs to say so",
-			"'with', 'apart' and 'after' of all groups name %d groups: at most %d are accepted", r.named, r.maxNamed)
+		r.fail(f.key, "only one group of each pair needs to list the other under 'apart'",
+			"'with', 'apart' and 'after' list %d groups in total, but the maximum is %d", r.named, r.maxNamed)
 	}
 }
 
@@ -58,7 +58,7 @@ func (r *clusterReader) group(f field) {
 	g := state.GroupConfig{Name: ids.Group(f.name), StartTimeout: DefaultStartTimeout, StopTimeout: DefaultStopTimeout}
 	seen := map[string]bool{}
 	before := len(r.errs) + r.more
-	for _, k := range r.fields(f.val, what, "its keys: nodes and resources") {
+	for _, k := range r.fields(f.val, what, "a mapping with the keys 'nodes' and 'resources'") {
 		if !r.known(k, what, groupKeys) {
 			continue
 		}
@@ -78,8 +78,8 @@ func (r *clusterReader) group(f field) {
 			g.Parallel = r.boolean(k, "parallel of "+what)
 		case "connectivity":
 			if s, ok := r.text(k, "connectivity of "+what, state.ConnectivityIgnore); ok && s != state.ConnectivityIgnore {
-				r.fail(k.val, "write 'connectivity: ignore', or remove the line: ping nodes then decide",
-					"connectivity of %s is '%s': the only value is ignore", what, clip(s))
+				r.fail(k.val, "write 'connectivity: ignore', or remove the line to let the ping targets affect placement",
+					"connectivity of %s is '%s', but the only valid value is ignore", what, clip(s))
 			}
 			g.Connectivity = state.ConnectivityIgnore
 		case "restarts":
@@ -96,15 +96,15 @@ func (r *clusterReader) group(f field) {
 	}
 	if len(r.errs)+r.more == before {
 		if !seen["nodes"] {
-			r.fail(f.key, "add 'nodes: "+r.allNodes()+"', most preferred first", "%s has no key 'nodes'", what)
+			r.fail(f.key, "add 'nodes: "+r.allNodes()+"' in order of preference", "%s has no key 'nodes'", what)
 		}
 		if !seen["resources"] {
-			r.fail(f.key, "add 'resources:' with an entry such as "+ipExample, "%s has no key 'resources'", what)
+			r.fail(f.key, "add its resources, for example 'resources: [{ip: 192.168.60.200/24, interface: eth0}]'", "%s has no key 'resources'", what)
 		}
 	}
 	r.budgets(f.key, &g, seen)
 	if len(g.Nodes) == 1 && len(r.errs)+r.more == before {
-		r.warn(f.key, "", "%s may run on %s only: there is nowhere to fail over to", what, g.Nodes[0])
+		r.warn(f.key, "", "%s can run only on %s, so it cannot fail over", what, g.Nodes[0])
 	}
 	r.cfg.Groups = append(r.cfg.Groups, g)
 }
@@ -123,13 +123,13 @@ func (r *clusterReader) allNodes() string {
 
 func (r *clusterReader) groupNodes(group ids.Group, f field) []ids.Node {
 	what := "nodes of group " + string(group)
-	items := r.names(f.val, what, r.allNodes()+", most preferred first", "a node's name")
+	items := r.names(f.val, what, r.allNodes()+" in order of preference", "a node's name")
 	if len(items) > MaxNodes {
-		r.fail(f.key, "", "%s lists %d nodes: at most %d are accepted", what, len(items), MaxNodes)
+		r.fail(f.key, "", "%s lists %d nodes, but the maximum is %d", what, len(items), MaxNodes)
 		return nil
 	}
 	if len(items) == 0 && (isNull(f.val) || f.val.Type() == ast.SequenceType) {
-		r.fail(f.valueOrKey(), "write "+r.allNodes()+", most preferred first", "%s is empty: no node may own the group", what)
+		r.fail(f.valueOrKey(), "write "+r.allNodes()+" in order of preference", "%s is empty, so no node can run the group", what)
 	}
 	var out []ids.Node
 	seen := map[ids.Node]bool{}
@@ -139,7 +139,7 @@ func (r *clusterReader) groupNodes(group ids.Group, f field) []ids.Node {
 			continue
 		}
 		if seen[n] {
-			r.fail(it.at, "remove one", "%s names %s twice", what, n)
+			r.fail(it.at, "remove one", "%s lists %s twice", what, n)
 			continue
 		}
 		seen[n] = true
@@ -152,9 +152,9 @@ func (r *clusterReader) groupNodes(group ids.Group, f field) []ids.Node {
 // policy reads with, apart, after or beside of a group: a list of groups, or a single one.
 func (r *clusterReader) policy(g *state.GroupConfig, f field) {
 	what := f.name + " of group " + string(g.Name)
-	items := r.names(f.val, what, "names of other groups, such as [db]", "a group's name")
+	items := r.names(f.val, what, "a list of other groups in this file", "a group's name")
 	if len(items) > MaxGroups {
-		r.fail(f.key, "", "%s lists %d groups: at most %d are accepted", what, len(items), MaxGroups)
+		r.fail(f.key, "", "%s lists %d groups, but the maximum is %d", what, len(items), MaxGroups)
 		return
 	}
 	if r.named += len(items); r.named > r.maxNamed {
@@ -167,7 +167,7 @@ func (r *clusterReader) policy(g *state.GroupConfig, f field) {
 			continue
 		}
 		if seen[it.text] {
-			r.fail(it.at, "remove one", "%s names %s twice", what, it.text)
+			r.fail(it.at, "remove one", "%s lists %s twice", what, it.text)
 			continue
 		}
 		seen[it.text] = true

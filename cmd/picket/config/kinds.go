@@ -68,7 +68,7 @@ func (v fileAdapter) Texts(f clusterfile.Field, what, example, each string) (tex
 	for _, it := range items {
 		s, ok := scalarText(it)
 		if !ok {
-			v.fail(it, "write it in quotes", "%s must be text on one line, not %s", each, kindOf(it))
+			v.fail(it, "enclose it in quotes", "%s must be a single line of text, not %s", each, kindOf(it))
 		}
 		texts = append(texts, s)
 	}
@@ -112,7 +112,7 @@ func (r *clusterReader) kindEntry(what string, n ast.Node, all []field, own []st
 
 // foreignKey refuses a key that belongs to another kind.
 func (r *clusterReader) foreignKey(what string, f field, kind string) {
-	r.fail(f.key, "remove it, or make it an entry of its own", "'%s' is no key of %s of kind '%s'", f.name, what, kind)
+	r.fail(f.key, "remove it, or move it to a separate entry", "'%s' is not allowed in %s of kind '%s'", f.name, what, kind)
 }
 
 // compareResources lets each kind compare its resources across all groups.
@@ -132,7 +132,7 @@ func (r *clusterReader) compareResources() {
 	for _, m := range all[postgresql.Kind.Name] {
 		for _, unit := range []string{postgresql.Unit(*m.Conf), "postgresql.service"} {
 			if at := r.places["id/systemd:"+unit]; at != nil {
-				r.fail(at, "remove this entry: picket starts the server itself", "%s would start and stop the server of %s", unit, m.Conf.ID)
+				r.fail(at, "remove this entry, because picket starts the server itself", "%s would start and stop the server of %s", unit, m.Conf.ID)
 			}
 		}
 	}

@@ -48,7 +48,7 @@ func (d *doc) failRows(rows []*row, mended []string) int {
 	}
 	what, fix := r.fault()
 	if n > 1 {
-		fix += fmt.Sprintf(", and mend the lines down to %d", r.number+n-1)
+		fix += fmt.Sprintf(", and correct the following lines through line %d", r.number+n-1)
 	}
 	l := d.lines[r.number-1]
 	g := d.diag(r.number, 1+len(l)-len(strings.TrimLeft(l, " \t")), what, fix)
@@ -90,29 +90,29 @@ func (r *row) fault() (what, fix string) {
 	switch sign := strings.TrimSpace(r.colon); {
 	case r.plain || r.sound():
 	case sign == ":":
-		add(writeAdvice(r.key, r.bare()), "a blank is missing after the colon of %s", name)
+		add(writeAdvice(r.key, r.bare()), "a space is missing after the colon of %s", name)
 	default:
 		add(writeAdvice(r.key, r.bare()), "a colon is missing after %s", name)
 	}
 	switch {
 	case r.lacksDash():
-		add("write '- ' before it", "%s begins an entry of %s, and has no dash", name, r.in.name())
+		add("write '- ' before it", "%s starts an entry of %s, but has no dash", name, r.in.name())
 	case r.strayDash():
-		add("take the dash out", "%s has a dash, but begins no entry of a list: it belongs %s", name, r.home())
+		add("remove the dash", "%s has a dash, but does not start a list entry: it belongs %s", name, r.home())
 	case r.glued:
-		add("write '- ' before it", "a blank is missing after the dash")
+		add("write '- ' before it", "a space is missing after the dash")
 	}
-	begin := fmt.Sprintf("begin the line with %d blanks", r.right)
+	begin := fmt.Sprintf("indent the line by %d spaces", r.right)
 	if r.right == 0 {
-		begin = "begin the line without blanks"
+		begin = "do not indent the line"
 	}
 	switch {
 	case r.tab:
 		add(begin, "a tab is used for indentation, which YAML forbids")
 	case r.indent > r.right:
-		add(begin, "%s belongs %s, and is indented too far", name, r.home())
+		add(begin, "%s belongs %s, but is indented too far", name, r.home())
 	case r.indent < r.right:
-		add(begin, "%s belongs %s, and is indented too little", name, r.home())
+		add(begin, "%s belongs %s, but is not indented far enough", name, r.home())
 	}
 	if len(whats) == 0 {
 		return "", ""
@@ -124,11 +124,11 @@ func (r *row) fault() (what, fix string) {
 func (r *row) home() string {
 	switch {
 	case r.in.parent == nil:
-		return "to the file as a whole"
+		return "at the top level"
 	case r.entry != nil && r.entry != r:
-		return fmt.Sprintf("to the entry '%s' of line %d", r.entry.key, r.entry.number)
+		return fmt.Sprintf("to the entry '%s' on line %d", r.entry.key, r.entry.number)
 	}
-	return fmt.Sprintf("below %s of line %d", r.in.name(), r.in.parent.number)
+	return fmt.Sprintf("under %s on line %d", r.in.name(), r.in.parent.number)
 }
 
 func (b *block) name() string { return "'" + redactedClip(b.parent.key) + "'" }

@@ -48,13 +48,13 @@ func TestPastedRemedies(t *testing.T) {
 		apache = "- ocf: heartbeat:apache\n  params: {configfile: /x, port: 80}"
 	)
 	for _, c := range []struct{ place, bad, says, meant string }{
-		{"node", "fence:\n  " + ipmi + "\n  watchdog: {}", "c.yaml:9:7: 'ipmitool' begins an entry of 'fence', and has no dash", fence},
-		{"node", "fence:\n" + ipmi + "\nwatchdog: {}", "write lines 9 to 10 so:", fence},
+		{"node", "fence:\n  " + ipmi + "\n  watchdog: {}", "c.yaml:9:7: 'ipmitool' starts an entry of 'fence', but has no dash", fence},
+		{"node", "fence:\n" + ipmi + "\nwatchdog: {}", "replace lines 9 to 10 with:", fence},
 		{"node", "fence: {" + ipmi + ", watchdog: {}}", "must be a list, not a mapping", fence},
-		{"node", "fence:\n  bmc:\n    " + ipmi + "\n  dog:\n    watchdog: {}", "'bmc' is a name", fence},
+		{"node", "fence:\n  bmc:\n    " + ipmi + "\n  dog:\n    watchdog: {}", "'bmc' looks like a name", fence},
 		{"node", "fence:\n  - " + ipmi + "\n  - watchdog", "a colon is missing after 'watchdog'", fence},
-		{"top", "connectivity:\n  - ping: [10.0.0.1]\n  - damping: 1s", "begins no entry of a list", "connectivity: {ping: 10.0.0.1, damping: 1s}"},
-		{"top", "connectivity:\n  ping:\n    - 10.0.0.1\n    10.0.0.2\n     -10.0.0.3", "this line begins an entry of 'ping'",
+		{"top", "connectivity:\n  - ping: [10.0.0.1]\n  - damping: 1s", "does not start a list entry", "connectivity: {ping: 10.0.0.1, damping: 1s}"},
+		{"top", "connectivity:\n  ping:\n    - 10.0.0.1\n    10.0.0.2\n     -10.0.0.3", "this line starts an entry of 'ping'",
 			"connectivity: {ping: [10.0.0.1, 10.0.0.2, 10.0.0.3]}"},
 		{"top", "alerts:\n  mail: a@example.org\n  program: /etc/picket/scripts/x", "has no dash",
 			"alerts: [{mail: a@example.org}, {program: /etc/picket/scripts/x}]"},
@@ -62,14 +62,14 @@ func TestPastedRemedies(t *testing.T) {
 		{"resource", "- filesystem: ext4\n  device: /dev/vdb\n  mountpoint: /data", "ext4 is a type; write 'type: ext4'", disk},
 		{"resource", "- filesystem: /dev/vdb\n  directory: /data\n  fstype: ext4", "/dev/vdb is a device", disk},
 		{"resource", "- device: /dev/vdb\n  directory: /data\n  fstype: ext4", "write 'filesystem'", disk},
-		{"resource", "- vip:\n    ip: 192.168.60.200/24\n    interface: eth0", "'vip' is a name", vip},
+		{"resource", "- vip:\n    ip: 192.168.60.200/24\n    interface: eth0", "'vip' looks like a name", vip},
 		{"resource", "- nginx.service", "write 'systemd: nginx.service'", "- systemd: nginx"},
 		{"resource", "- ocf: heartbeat:apache\n  params:\n    configfile=/x\n    port=80", "a colon is missing", apache},
-		{"resource", "- ocf: heartbeat:apache\n  params:\n    - configfile: /x\n    - port: 80", "belongs below 'params'", apache},
+		{"resource", "- ocf: heartbeat:apache\n  params:\n    - configfile: /x\n    - port: 80", "belongs under 'params'", apache},
 		{"resource", apache + "\n  op monitor interval=10s", "'op' is a setting of Pacemaker", apache},
-		{"resource", "- systemd: a\n  monitor:\n  - interval: 10s\n  - timeout: 5s", "belongs below 'monitor'",
+		{"resource", "- systemd: a\n  monitor:\n  - interval: 10s\n  - timeout: 5s", "belongs under 'monitor'",
 			"- {systemd: a, monitor: {interval: 10s, timeout: 5s}}"},
-		{"group", "priority: 100\nnopreempt: true", "the most preferred first", ""},
+		{"group", "priority: 100\nnopreempt: true", "in order of preference", ""},
 		{"group", "state MASTER\nauth_pass canary", "'state' is a setting of keepalived", ""},
 		{"group", "auth_pass: canary", "is a setting of keepalived", ""},
 	} {
@@ -98,17 +98,17 @@ func TestPastedRemedies(t *testing.T) {
 // Where the remedy would be a guess, or would show a secret, there are words and no lines to paste.
 func TestNothingToPaste(t *testing.T) {
 	for _, c := range []struct{ place, bad, says string }{
-		{"resource", "- filesystem: ext4\n  device: /dev/vdb", "write 'type: ext4', and beside it where it is to be mounted"},
+		{"resource", "- filesystem: ext4\n  device: /dev/vdb", "write 'type: ext4' and the mount point"},
 		{"resource", "- {filesystem: xfs, device: /dev/vdb, mount: /data}", "write 'filesystem: /data'"},
-		{"resource", "- systemd: a\n  service: b", "if it stands for 'systemd', keep one of the two: that is on line 15"},
+		{"resource", "- systemd: a\n  service: b", "if it means 'systemd', keep only one of the two; the other is on line 15"},
 		{"resource", "- systemd: a\n  meta:\n    target-role: Stopped", "'meta' is a setting of Pacemaker"},
 		{"resource", "- ocf: heartbeat:mysql\n  params:\n    user: x\n    password canary", "c.yaml:18:11: "},
-		{"group", "after:\n  db:\n  dns:", "write [db, dns] in its place"},
+		{"group", "after:\n  db:\n  dns:", "write [db, dns] instead"},
 		{"group", "stopped: true", "'start: false'"},
-		{"node", "fence:\n  - watchdog: {}\n    ipmitool: -I lanplus -H h -U u -P canary", "write '- ' before it, and begin the line with 6 blanks"},
+		{"node", "fence:\n  - watchdog: {}\n    ipmitool: -I lanplus -H h -U u -P canary", "write '- ' before it, and indent the line by 6 spaces"},
 	} {
 		_, err := ParseCluster("c.yaml", []byte(framed(c.place, c.bad)))
-		if err == nil || !strings.Contains(err.Error(), c.says) || strings.Contains(err.Error(), " so:") ||
+		if err == nil || !strings.Contains(err.Error(), c.says) || strings.Contains(err.Error(), " with:") ||
 			strings.Contains(err.Error(), "canary") {
 			t.Errorf("%s\nwant %q, got %v", c.bad, c.says, err)
 		}

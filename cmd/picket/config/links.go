@@ -35,7 +35,7 @@ func (e *LinksError) Error() string { return e.Text }
 // ParseLinks parses the values of --link: INTERFACE=ADDRESS each.
 func ParseLinks(args []string) ([]Link, error) {
 	if len(args) == 0 {
-		return nil, fmt.Errorf("no link was given: name each NIC that carries heartbeats, for example --link eth0=192.168.60.11")
+		return nil, fmt.Errorf("no link was given: specify each network interface that carries heartbeats, for example --link eth0=192.168.60.11")
 	}
 	var links []Link
 	for _, a := range args {
@@ -55,7 +55,7 @@ func ParseLink(s string) (Link, error) {
 		return Link{}, fmt.Errorf("link %q has no '=': write INTERFACE=ADDRESS, for example eth0=192.168.60.11", clip(s))
 	}
 	if strings.Contains(addr, "/") {
-		return Link{}, fmt.Errorf("link %q has a prefix length: write the bare address, %s=%s", clip(s), clip(ifc),
+		return Link{}, fmt.Errorf("link %q has a prefix length: write it as %s=%s", clip(s), clip(ifc),
 			strings.SplitN(clip(addr), "/", 2)[0])
 	}
 	a, err := netip.ParseAddr(addr)
@@ -70,9 +70,9 @@ func ParseLink(s string) (Link, error) {
 func CheckLinks(links []Link) error {
 	switch {
 	case len(links) == 0:
-		return fmt.Errorf("the node has no link: at least one NIC must carry heartbeats")
+		return fmt.Errorf("the node has no links: at least one network interface must carry heartbeats")
 	case len(links) > MaxLinks:
-		return fmt.Errorf("%d links were given: at most %d are allowed", len(links), MaxLinks)
+		return fmt.Errorf("%d links were given, but the maximum is %d", len(links), MaxLinks)
 	}
 	for i, l := range links {
 		if err := checkLink(l); err != nil {
@@ -81,7 +81,7 @@ func CheckLinks(links []Link) error {
 		for _, o := range links[:i] {
 			switch {
 			case o.Interface == l.Interface:
-				return fmt.Errorf("interface %s is given twice: one link per interface", l.Interface)
+				return fmt.Errorf("interface %s is given twice: each interface can have only one link", l.Interface)
 			case o.Addr == l.Addr:
 				return fmt.Errorf("address %s is given twice, on %s and on %s", l.Addr, o.Interface, l.Interface)
 			}
@@ -100,7 +100,7 @@ func checkLink(l Link) error {
 	case a.Is6() && (a.IsLinkLocalUnicast() || a.Zone() != ""):
 		return fmt.Errorf("link %s: %s", l.Interface, linkLocal(a))
 	case a.IsUnspecified() || a.IsMulticast() || a == netip.AddrFrom4([4]byte{255, 255, 255, 255}):
-		return fmt.Errorf("link %s: %s is not the address of one machine", l.Interface, a)
+		return fmt.Errorf("link %s: %s is not a unicast address", l.Interface, a)
 	}
 	return nil
 }
@@ -112,7 +112,7 @@ func linkLocal(a netip.Addr) string {
 	if !a.IsLinkLocalUnicast() {
 		return fmt.Sprintf("%s has a zone, which only link-local addresses need: write %s", a, a.WithZone(""))
 	}
-	return fmt.Sprintf("%s is a link-local address: fe80::/64 is on every NIC, so it does not tell which network a node is on; give the NICs of that network global or unique local addresses (RFC 4193), such as fd00:60::11",
+	return fmt.Sprintf("%s is a link-local address: fe80::/64 exists on every interface, so it does not identify a network; give the interfaces on that network global or unique local addresses (RFC 4193), such as fd00:60::11",
 		a)
 }
 
@@ -121,15 +121,15 @@ func linkLocal(a netip.Addr) string {
 func CheckInterface(name string) error {
 	switch {
 	case name == "":
-		return fmt.Errorf("the interface name is empty: give one such as eth0")
+		return fmt.Errorf("the interface name is empty: specify an interface such as eth0")
 	case len(name) > maxInterface:
-		return fmt.Errorf("interface name %q is %d bytes long: the kernel allows %d", clip(name), len(name), maxInterface)
+		return fmt.Errorf("interface name %q is %d bytes long, but the kernel allows only %d", clip(name), len(name), maxInterface)
 	case name == "." || name == "..":
 		return fmt.Errorf("interface name %q is not allowed", name)
 	}
 	for _, c := range name {
 		if c <= ' ' || c >= 0x7f || c == '/' || c == ':' || c == '=' || c == '@' || c == '%' {
-			return fmt.Errorf("interface name %q holds %q: letters, digits, '.', '-' and '_' are allowed", clip(name), c)
+			return fmt.Errorf("interface name %q contains %q: only letters, digits, '.', '-' and '_' are allowed", clip(name), c)
 		}
 	}
 	return nil
@@ -144,13 +144,13 @@ const MaxJoinAddrs = 16
 func ParseJoinAddrs(s string, port int) ([]netip.AddrPort, error) {
 	parts := strings.Split(s, ",")
 	if len(parts) > MaxJoinAddrs {
-		return nil, fmt.Errorf("%d addresses were given: at most %d are tried", len(parts), MaxJoinAddrs)
+		return nil, fmt.Errorf("%d addresses were given, but the maximum is %d", len(parts), MaxJoinAddrs)
 	}
 	var out []netip.AddrPort
 	for _, p := range parts {
 		p = strings.TrimSpace(p)
 		if p == "" {
-			return nil, fmt.Errorf("%q holds an empty address: write ADDRESS[,ADDRESS...], for example 192.168.60.11,10.10.10.11", clip(s))
+			return nil, fmt.Errorf("%q contains an empty address: write ADDRESS[,ADDRESS...], for example 192.168.60.11,10.10.10.11", clip(s))
 		}
 		ap, err := joinAddr(p, uint16(port))
 		if err != nil {
@@ -177,7 +177,7 @@ func joinAddr(s string, port uint16) (netip.AddrPort, error) {
 	}
 	a = a.Unmap()
 	if a.Is6() && (a.IsLinkLocalUnicast() || a.Zone() != "") {
-		return netip.AddrPort{}, fmt.Errorf("%s is no address that a node listens on, since links never are link-local: give one that picket status shows for a node, such as fd00:60::11",
+		return netip.AddrPort{}, fmt.Errorf("%s is link-local, and nodes do not listen on such addresses: use an address that picket status shows for a node, such as fd00:60::11",
 			a)
 	}
 	return netip.AddrPortFrom(a, port), nil
@@ -186,7 +186,7 @@ func joinAddr(s string, port uint16) (netip.AddrPort, error) {
 // CheckPort reports what is wrong with a port, or nil.
 func CheckPort(p int) error {
 	if p < 1 || p > 65535 {
-		return fmt.Errorf("port %s is not a port: 1 to 65535 are allowed", strconv.Itoa(p))
+		return fmt.Errorf("invalid port %s: it must be between 1 and 65535", strconv.Itoa(p))
 	}
 	return nil
 }

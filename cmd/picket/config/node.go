@@ -9,6 +9,7 @@ import (
 	"os"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -64,9 +65,22 @@ var unixGroup = regexp.MustCompile(`^[a-z_][a-z0-9_-]{0,31}$`)
 // watchdogPath is a watchdog as udev names it, or a link to one that a rule made.
 var watchdogPath = regexp.MustCompile(`^/dev/[A-Za-z0-9][A-Za-z0-9_./-]{0,63}$`)
 
+// watchdogName is the kernel's name for a watchdog without its full path.
+var watchdogName = regexp.MustCompile(`^(dev/)?watchdog[0-9]*$`)
+
 var nodeFileKeys = keys{
 	known: []string{"cluster", "cluster_id", "name", "role", "links", "port", "group", "operators", "log_level",
 		"realtime", "watchdog", "metrics", "web"},
+}
+
+// nodeFileExamples say what to write for a key that has no usable value.
+var nodeFileExamples = map[string]string{
+	"cluster": "the cluster's name, such as prod", "cluster_id": "the cluster ID that the other nodes have",
+	"name": "this node's name, such as node1", "role": "member or witness", "group": "a Unix group, such as " + DefaultGroup,
+	"operators": "a Unix group, such as " + DefaultOperators, "log_level": alternatives(logLevels), "realtime": "auto or off",
+	"watchdog": "auto, off or a device such as /dev/watchdog0", "metrics": "an address and a port, such as 127.0.0.1:6941",
+	"web": "an address of this node, such as 192.168.60.11", "interface": "the name of a network interface, such as eth0",
+	"address": "an address of this node, such as 192.168.60.11",
 }
 
 var linkKeys = keys{known: []string{"interface", "address"}}
@@ -77,17 +91,17 @@ func ReadNode(path string) (Node, error) {
 	fi, err := os.Stat(path)
 	switch {
 	case errors.Is(err, os.ErrNotExist):
-		return Node{}, fmt.Errorf("this node belongs to no cluster yet (%w): run picket init or picket join", err)
+		return Node{}, fmt.Errorf("this node does not belong to a cluster yet (%w): run picket init or picket join", err)
 	case err != nil:
-		return Node{}, fmt.Errorf("the node file cannot be read: %w", err)
+		return Node{}, fmt.Errorf("cannot read the node configuration: %w", err)
 	case !fi.Mode().IsRegular():
-		return Node{}, fmt.Errorf("the node file %s is not a regular file", path)
+		return Node{}, fmt.Errorf("the node configuration %s is not a regular file", path)
 	case fi.Size() > MaxNodeFile:
-		return Node{}, fmt.Errorf("the node file %s is %d bytes long: at most %d are accepted", path, fi.Size(), MaxNodeFile)
+		return Node{}, fmt.Errorf("the node configuration %s is %d bytes long, but the maximum is %d", path, fi.Size(), MaxNodeFile)
 	}
 	data, err := os.ReadFile(path)
 	if err != nil {
-		return Node{}, fmt.Errorf("the node file cannot be read: %w", err)
+		return Node{}, fmt.Errorf("cannot read the node configuration: %w", err)
 	}
 	return ParseNode(path, data)
 }
@@ -96,7 +110,9 @@ func ReadNode(path string) (Node, error) {
 func ParseNode(name string, data []byte) (Node, error) {
 	n, d := readNode(name, data)
 	if len(d.errs) > 0 {
-		d.explain(nodeFileShape, func(text string) *doc { _, then := readNode(name, []byte(text)); return then })
+		read := func(text string) *doc { _, then := readNode(name, []byte(text)); return then }
+		d.explain(nodeFileShape, read)
+		d.verifyCorrections(read)
 		return Node{}, d.err()
 	}
 	return n, nil
@@ -104,7 +120,7 @@ func ParseNode(name string, data []byte) (Node, error) {
 
 // readNode returns what a node file says, and the doc with its errors.
 func readNode(name string, data []byte) (Node, *doc) {
-	d := &doc{file: name}
+	d := &doc{file: name, nodeFile: true}
 	_, root := d.parse(data, MaxNodeFile, func(text string) (any, error) {
 		n, try := readNode(name, []byte(text))
 		return n, try.err()
@@ -122,8 +138,8 @@ func readNode(name string, data []byte) (Node, *doc) {
 		Watchdog:  WatchdogAuto,
 	}
 	seen := map[string]bool{}
-	for _, f := range d.fields(root, "the node file", "for example 'name: node1'") {
-		if !d.known(f, "the node file", nodeFileKeys) {
+	for _, f := range d.fields(root, "the node configuration", "keys such as 'name: node1'") {
+		if !d.known(f, "the node configuration", nodeFileKeys) {
 			continue
 		}
 		seen[f.name] = true
@@ -131,7 +147,7 @@ func readNode(name string, data []byte) (Node, *doc) {
 	}
 	for _, need := range []string{"cluster", "cluster_id", "name", "links"} {
 		if !seen[need] && len(d.errs) == 0 {
-			d.failAt(1, 1, "restore it: picket init and picket join write it", "the node file has no key '%s'", need)
+			d.failAt(1, 1, "restore the file that picket init or picket join created", "the node configuration has no key '%s'", need)
 		}
 	}
 	return n, d
@@ -146,7 +162,7 @@ func (d *doc) nodeField(n *Node, f field) {
 		n.Port = d.integer(f, "port", 1, 65535)
 		return
 	}
-	s, ok := d.text(f, f.name, "a value")
+	s, ok := d.text(f, f.name, nodeFileExamples[f.name])
 	if !ok {
 		return
 	}
@@ -182,28 +198,28 @@ func checkNodeValue(key, s string) error {
 	case "cluster_id":
 		raw := strings.ReplaceAll(s, "-", "")
 		if _, err := hex.DecodeString(raw); err != nil || len(raw) < 8 || len(s) > 64 || strings.ToLower(s) != s {
-			return fmt.Errorf("cluster_id '%s' is not a cluster id: 8 to 64 lower-case hex digits were expected", clip(s))
+			return fmt.Errorf("invalid cluster_id '%s': expected 8 to 64 lowercase hexadecimal digits", clip(s))
 		}
 	case "role":
 		if s != RoleMember && s != RoleWitness {
-			return fmt.Errorf("role is '%s': use member or witness", clip(s))
+			return fmt.Errorf("invalid role '%s': use member or witness", clip(s))
 		}
 	case "group", "operators":
 		if !unixGroup.MatchString(s) {
-			return fmt.Errorf(key+" '%s' is not the name of a unix group", clip(s))
+			return fmt.Errorf(key+" '%s' is not a valid Unix group name", clip(s))
 		}
 	case "metrics":
 		if a, err := netip.ParseAddrPort(s); err != nil || a.Port() == 0 || a.Addr().Zone() != "" {
-			return fmt.Errorf("metrics is '%s': write ADDRESS:PORT with this node's own address, such as 127.0.0.1:%d", clip(s), DefaultMetricsPort)
+			return fmt.Errorf("invalid metrics address '%s': write an address of this node with a port, such as 127.0.0.1:%d", clip(s), DefaultMetricsPort)
 		}
 	case "web":
 		if _, err := parseWeb(s); err != nil {
-			return fmt.Errorf("web is '%s': write this node's own address, such as 192.168.60.11, or ADDRESS:PORT (%d unless given)",
+			return fmt.Errorf("invalid web address '%s': write an address of this node, such as 192.168.60.11, or ADDRESS:PORT (the default port is %d)",
 				clip(s), DefaultWebPort)
 		}
 	case "realtime":
 		if s != RealtimeAuto && s != RealtimeOff {
-			return fmt.Errorf("realtime is '%s': use auto or off", clip(s))
+			return fmt.Errorf("invalid realtime setting '%s': use auto or off", clip(s))
 		}
 	case "watchdog":
 		return CheckWatchdog(s)
@@ -213,7 +229,7 @@ func checkNodeValue(key, s string) error {
 				return nil
 			}
 		}
-		return fmt.Errorf("log_level is '%s': use %s", clip(s), strings.Join(logLevels, ", "))
+		return fmt.Errorf("invalid log_level '%s': use %s", clip(s), strings.Join(logLevels, ", "))
 	}
 	return nil
 }
@@ -237,7 +253,7 @@ func parseWeb(s string) (netip.AddrPort, error) {
 	}
 	a, err := netip.ParseAddrPort(s)
 	if err == nil && (a.Port() == 0 || a.Addr().Zone() != "") {
-		err = errors.New("no port, or a zone")
+		err = errors.New("the address has no port or has a zone")
 	}
 	return a, err
 }
@@ -245,9 +261,9 @@ func parseWeb(s string) (netip.AddrPort, error) {
 func (d *doc) links(f field) []Link {
 	var out []Link
 	before := len(d.errs)
-	items := d.items(f.val, "links", "one entry per NIC, such as '- {interface: eth0, address: 192.168.60.11}'")
+	items := d.items(f.val, "links", "one entry per network interface, such as '- {interface: eth0, address: 192.168.60.11}'")
 	if len(items) > MaxLinks {
-		d.fail(f.key, "", "%d links are given: at most %d are accepted", len(items), MaxLinks)
+		d.fail(f.key, "", "there are %d links, but the maximum is %d", len(items), MaxLinks)
 		return nil
 	}
 	for _, it := range items {
@@ -255,7 +271,7 @@ func (d *doc) links(f field) []Link {
 		if s, ok := scalarText(it); ok {
 			if l, err := ParseLink(s); err == nil { // as --link has it
 				fix := fmt.Sprintf("write {interface: %s, address: %q}", l.Interface, l.Addr.String())
-				d.fail(it, fix, "a link is no text in this file")
+				d.fail(it, fix, "a link must be a mapping in this file")
 				continue
 			}
 		}
@@ -263,7 +279,7 @@ func (d *doc) links(f field) []Link {
 			if !d.known(k, "a link", linkKeys) {
 				continue
 			}
-			s, ok := d.text(k, k.name, "a value")
+			s, ok := d.text(k, k.name, nodeFileExamples[k.name])
 			if !ok {
 				continue
 			}
@@ -273,14 +289,16 @@ func (d *doc) links(f field) []Link {
 			}
 			a, err := netip.ParseAddr(clusterfile.PlainAddr(s))
 			if err != nil {
-				d.fail(k.val, clusterfile.AddrFix(s, "write the bare address, such as 192.168.60.11"), "'%s' is not an IP address",
+				d.fail(k.val, clusterfile.AddrFix(s, "write the address without a prefix length, such as 192.168.60.11"), "'%s' is not an IP address",
 					clip(s))
 				continue
 			}
 			l.Addr = a.Unmap()
 		}
 		out = append(out, l)
-		if len(d.errs) == before {
+		if len(d.errs) == before && l.Interface == "" {
+			d.fail(it, "add the network interface, such as 'interface: eth0'", "the link has no interface")
+		} else if len(d.errs) == before {
 			if err := checkLink(l); err != nil {
 				d.fail(it, "", "%s", err)
 			}
@@ -300,11 +318,16 @@ func CheckWatchdog(s string) error {
 	if s == WatchdogAuto || s == WatchdogOff || watchdogPath.MatchString(s) {
 		return nil
 	}
-	fix := ""
-	if watchdogPath.MatchString("/dev/" + s) {
-		fix = ": write /dev/" + s
+	fix := "use auto, off or a device such as /dev/watchdog0"
+	switch word := strings.ToLower(s); {
+	case slices.Contains(wordsForOff, word):
+		fix = "write " + WatchdogOff
+	case slices.Contains(wordsForOn, word), nearest(word, []string{WatchdogAuto}) != "":
+		fix = "write " + WatchdogAuto
+	case watchdogName.MatchString(word):
+		fix = "write /dev/" + filepath.Base(word)
 	}
-	return fmt.Errorf("watchdog is '%s': use a device such as /dev/watchdog0, auto or off%s", clip(s), fix)
+	return fmt.Errorf("invalid watchdog '%s': %s", clip(s), fix)
 }
 
 // Check reports what is wrong with the values, or nil.
@@ -333,16 +356,16 @@ func (n Node) Check() error {
 func (n Node) Encode() []byte {
 	var b bytes.Buffer
 	fmt.Fprintf(&b, `# The local settings of this picket node, written by picket init or picket join.
-# What the whole cluster shares (nodes, fence devices, groups) is in the cluster file:
-# see it with "picket config show", change it with "picket apply FILE".
-# After a change here: picket reload
+# Shared settings (nodes, fence devices and groups) are in the cluster configuration.
+# Show it with "picket config show", and change it with "picket apply FILE".
+# After you edit this file, run "picket reload".
 
 cluster: %q
-cluster_id: %q          # the cluster's identity: never change it
-name: %q                # this node's name, as in its certificate: never change it
-role: %s                # member (votes, may own groups) or witness (votes, never owns)
+cluster_id: %q          # identifies the cluster; do not change it
+name: %q                # must match the node's certificate; do not change it
+role: %s                # member (votes and runs groups) or witness (only votes)
 
-# The NICs that carry heartbeats and everything between nodes, with this node's address on each.
+# The network interfaces for heartbeats and other cluster traffic, with this node's address on each.
 links:
 `, n.Cluster, n.ClusterID, n.Name, n.Role)
 	for _, l := range n.Links {
@@ -353,26 +376,26 @@ links:
 		fmt.Fprintf(&b, "  - {interface: %q, address: %s}\n", l.Interface, addr)
 	}
 	fmt.Fprintf(&b, `
-port: %d                # UDP heartbeats and TCP, on every node the same
-group: %q               # unix group whose members may read status; only root may change things
+port: %d                # for UDP heartbeats and TCP; must be the same on every node
+group: %q               # Unix group whose members can read the status
 log_level: %s           # debug, info, warn or error
-realtime: %s            # auto: ask for realtime scheduling and locked memory; off: do not
-watchdog: %s            # which one, where the cluster file gives this node a watchdog: a path, auto or off
+realtime: %s            # auto requests real-time scheduling and locked memory; off does not
+watchdog: %s            # a device path, auto or off; used if the cluster configuration gives this node a watchdog
 `, n.Port, n.Group, n.LogLevel, n.Realtime, n.Watchdog)
 	if n.Operators == "" || n.Operators == DefaultOperators {
-		fmt.Fprintf(&b, "# operators: %q   # unix group whose members may move, stop and clear, too\n", DefaultOperators)
+		fmt.Fprintf(&b, "# operators: %q   # Unix group whose members can also move, stop and clean up groups\n", DefaultOperators)
 	} else {
-		fmt.Fprintf(&b, "operators: %q   # unix group whose members may move, stop and clear, too\n", n.Operators)
+		fmt.Fprintf(&b, "operators: %q   # Unix group whose members can also move, stop and clean up groups\n", n.Operators)
 	}
 	if n.Metrics.IsValid() {
 		fmt.Fprintf(&b, "metrics: %q   # Prometheus metrics over plain HTTP at /metrics\n", n.Metrics)
 	} else {
-		fmt.Fprintf(&b, "# metrics: 127.0.0.1:%d   # Prometheus metrics over plain HTTP at /metrics; off unless given\n", DefaultMetricsPort)
+		fmt.Fprintf(&b, "# metrics: 127.0.0.1:%d   # Prometheus metrics over plain HTTP at /metrics; disabled by default\n", DefaultMetricsPort)
 	}
 	if n.Web.IsValid() {
-		fmt.Fprintf(&b, "web: %q   # the page to look at, over HTTPS (docs/how-to/web-ui.md)\n", n.Web)
+		fmt.Fprintf(&b, "web: %q   # serves the web UI over HTTPS (docs/how-to/web-ui.md)\n", n.Web)
 	} else {
-		fmt.Fprintf(&b, "# web: ADDRESS   # one of this node's: the page to look at, over HTTPS at port %d; off unless given\n",
+		fmt.Fprintf(&b, "# web: ADDRESS   # an address of this node; serves the web UI over HTTPS on port %d; disabled by default\n",
 			DefaultWebPort)
 	}
 	return b.Bytes()
@@ -382,13 +405,13 @@ watchdog: %s            # which one, where the cluster file gives this node a wa
 // directory is made (0755) when it is missing.
 func (n Node) Write(path string) error {
 	if err := n.Check(); err != nil {
-		return fmt.Errorf("the node file is not written: %w", err)
+		return fmt.Errorf("cannot write the node configuration: %w", err)
 	}
 	if err := os.MkdirAll(filepath.Dir(path), 0o755); err != nil {
-		return fmt.Errorf("the node file is not written: %w", err)
+		return fmt.Errorf("cannot write the node configuration: %w", err)
 	}
 	if err := atomicfile.Write(path, n.Encode(), 0o644); err != nil {
-		return fmt.Errorf("the node file is not written: %w", err)
+		return fmt.Errorf("cannot write the node configuration: %w", err)
 	}
 	return nil
 }

@@ -37,7 +37,7 @@ type Paths struct {
 
 // Anew tells an operator how to join this machine again from scratch, under its old name.
 func (p Paths) Anew(node string) string {
-	return fmt.Sprintf("on %s: systemctl stop picket, move %s and %s away, and join it again as %s; picket token create, on another node, shows the command",
+	return fmt.Sprintf("on %s, run systemctl stop picket, move %s and %s away, and join it again as %s; to get the join command, run picket token create on another node",
 		node, p.StateDir, p.ConfigPath, node)
 }
 

@@ -39,7 +39,7 @@ func Externalise(name string, c Cluster, dir string) (Cluster, []PasswordFile, e
 		return c, nil, nil
 	}
 	if !filepath.IsAbs(dir) || strings.ContainsAny(dir, " \t'\"\\#,{}[]:") {
-		return Cluster{}, nil, fmt.Errorf("the directory for password files, %q, must be an absolute path without blanks, quotes and YAML's signs",
+		return Cluster{}, nil, fmt.Errorf("the directory for password files, %q, must be an absolute path without spaces, quotes or characters that are special in YAML",
 			dir)
 	}
 	lines := strings.Split(c.Config.Source, "\n")
@@ -55,7 +55,7 @@ func Externalise(name string, c Cluster, dir string) (Cluster, []PasswordFile, e
 		f := fileOf(s, dir)
 		files = append(files, f)
 		if err := replaceInline(lines, s, f); err != nil {
-			return Cluster{}, nil, fmt.Errorf("%s:%d:%d: the inline password of %s cannot be moved to a file: %w; write it to %s yourself (mode 0600) and give %s instead of %s",
+			return Cluster{}, nil, fmt.Errorf("%s:%d:%d: the inline password of %s cannot be moved to a file: %w; write it to %s yourself (mode 0600) and use %s instead of %s",
 				name, s.Line, s.Column, s.Node, err, f.Path, f.Is, f.Was)
 		}
 		dev := want.Node(s.Node).Device(s.Device)
@@ -70,7 +70,7 @@ func Externalise(name string, c Cluster, dir string) (Cluster, []PasswordFile, e
 	want.Source = strings.Join(lines, "\n")
 	got, err := ParseCluster(name, []byte(want.Source))
 	if err != nil || len(got.Secrets) > 0 || !reflect.DeepEqual(got.Config, want) {
-		return Cluster{}, nil, fmt.Errorf("%s: the inline passwords cannot be moved to files safely; write each to a file (mode 0600) and give %s instead of %s",
+		return Cluster{}, nil, fmt.Errorf("%s: the inline passwords cannot be moved to files safely; write each to a file (mode 0600) and use %s instead of %s",
 			name, files[0].Is, files[0].Was)
 	}
 	return got, files, nil
@@ -102,7 +102,7 @@ func fileOf(s Secret, dir string) PasswordFile {
 }
 
 var (
-	errShape = errors.New("it is quoted or folded in a way that is not understood")
+	errShape = errors.New("it is quoted or folded in an unsupported way")
 	// inlinePassword matches -P and its value as ipmitool users write them: apart, attached or quoted.
 	inlinePassword = regexp.MustCompile(`(^|\s)-P\s*("[^"]*"|'[^']*'|\S+)`)
 	// yamlScalar matches a quoted value at the begin of a text.
@@ -162,7 +162,7 @@ func (d *doc) warnOfPasswordsInComments() {
 	for i, l := range d.lines {
 		if commentedPassword.MatchString(l) && len(d.warns) < maxErrors {
 			d.warns = append(d.warns, d.diag(i+1, strings.Index(l, "#")+1,
-				"this comment seems to hold a password, and every node gets the file with its comments", "remove it"))
+				"this comment appears to contain a password, and the file is copied to every node with its comments", "remove it"))
 		}
 	}
 }

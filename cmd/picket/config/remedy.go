@@ -15,18 +15,18 @@ import (
 
 // keyHomes is the advice for a known key in the wrong place.
 var keyHomes = func() map[string]string {
-	const check = "it belongs to 'monitor:' of a resource: write 'monitor: {interval: 10s, timeout: 5s}' there"
+	const check = "it belongs under 'monitor:' in a resource, as in 'monitor: {interval: 10s, timeout: 5s}'"
 	m := map[string]string{"interval": check, "timeout": check, "depth": check}
 	for _, h := range []struct {
 		keys []string
 		fix  string
 	}{
-		{[]string{"mail", "webhook", "program", "rcd", "severity"}, "it belongs to an entry of 'alerts:': indent it as the other keys of that entry"},
-		{fenceKeys.known, "it belongs to an entry of 'fence:' of a node: indent it as the other keys of that entry"},
-		{resourceKeys.known, "it belongs to an entry of 'resources:': indent it as the other keys of that entry"},
-		{groupKeys.known, "it belongs to a group: indent it below the group's name"},
-		{nodeKeys.known, "it belongs to a node: indent it below the node's name"},
-		{topKeys.known, "it belongs to the file as a whole: put no blanks before it"},
+		{[]string{"mail", "webhook", "program", "rcd", "severity"}, "it belongs to an entry of 'alerts:', so indent it like the other keys of that entry"},
+		{fenceKeys.known, "it belongs to an entry in the 'fence:' list of a node, so indent it like the other keys of that entry"},
+		{resourceKeys.known, "it belongs to an entry of 'resources:', so indent it like the other keys of that entry"},
+		{groupKeys.known, "it belongs to a group, so indent it under the group's name"},
+		{nodeKeys.known, "it belongs to a node, so indent it under the node's name"},
+		{topKeys.known, "it belongs at the top level, so do not indent it"},
 	} {
 		for _, k := range h.keys {
 			m[k] = h.fix
@@ -34,6 +34,21 @@ var keyHomes = func() map[string]string {
 	}
 	return m
 }()
+
+// home returns the advice for a key that is valid in another place, or "".
+func (d *doc) home(key string) string {
+	switch inNodeFile := slices.Contains(nodeFileKeys.known, key); {
+	case d.nodeFile && inNodeFile:
+		return keyHomes["cluster"]
+	case d.nodeFile && slices.Contains(linkKeys.known, key):
+		return "it belongs to an entry of 'links:'"
+	case d.nodeFile && keyHomes[key] != "":
+		return "remove it; it belongs in the cluster configuration (picket config show)"
+	case inNodeFile && keyHomes[key] == "":
+		return "remove it; it belongs in " + DefaultConfigPath + " on each node"
+	}
+	return keyHomes[key]
+}
 
 var (
 	tight    = regexp.MustCompile(`^(?:\s*(?:- +)*|.*[{,]\s*)([a-z_]+):([^\s:/].*)$`)
@@ -52,7 +67,7 @@ func writeAdvice(key, value string) string {
 		return "write '" + s + "'"
 	}
 	if strings.HasPrefix(value, `"`) || strings.HasPrefix(value, "'") {
-		return "put the whole value into quotes"
+		return "enclose the whole value in quotes"
 	}
 	return "write '" + key + ": ' before the value"
 }
@@ -99,19 +114,19 @@ func (d *doc) likelyCause(number int) hint {
 		if m[4] >= 0 {
 			address += l[m[4]:m[5]]
 		}
-		return found(m[2]-1, "an IPv6 address stands in brackets, which begin a list", `write "`+address+`"`)
+		return found(m[2]-1, "the IPv6 address is in brackets, which start a list in YAML", `write "`+address+`"`)
 	}
 	if m := glued.FindStringSubmatchIndex(l); m != nil {
-		return found(m[2]-1, "a blank is missing after the dash", "write '- ' before it")
+		return found(m[2]-1, "a space is missing after the dash", "write '- ' before it")
 	}
 	for _, x := range []struct {
 		form *regexp.Regexp
 		what string
 		with func(string) string
 	}{
-		{tight, "a blank is missing after the colon of '%s'", strings.TrimSpace},
+		{tight, "a space is missing after the colon of '%s'", strings.TrimSpace},
 		{bare, "a colon is missing after '%s'", strings.TrimSpace},
-		{swept, "the quotes take in the key '%s'", quoted},
+		{swept, "the quotes enclose the key '%s'", quoted},
 	} {
 		if m := x.form.FindStringSubmatchIndex(l); m != nil && keyHomes[l[m[2]:m[3]]] != "" {
 			key := l[m[2]:m[3]]
@@ -119,7 +134,7 @@ func (d *doc) likelyCause(number int) hint {
 		}
 	}
 	if at := extraBracket(l); at >= 0 {
-		return found(at, "this bracket closes nothing", "remove it")
+		return found(at, "this closing bracket has no opening bracket", "remove it")
 	}
 	m := keyLine.FindStringSubmatchIndex(l)
 	if m == nil || m[6] < 0 || m[6] == m[7] {
@@ -154,16 +169,16 @@ func wrongValue(key, value string) (what, fix string, at int) {
 		other := value[m[4]:m[5]]
 		fix = strings.Replace(writeAdvice(other, value[m[6]:m[7]]), " before the value", "",
 			1) + " on a line of its own, below '" + key + "'"
-		return "'" + other + "' stands on the line of '" + key + "'", fix, m[4]
+		return "'" + other + "' is on the same line as '" + key + "'", fix, m[4]
 	}
 	q := partly.FindStringSubmatch(value)
 	signs := strings.ContainsAny(value[:1], "@`%&*!|>")
 	colon := strings.Contains(value, ": ") && !strings.ContainsAny(value[:1], `"'[{`)
 	switch {
 	case q != nil:
-		return "the quotes end before the value does", writeAdvice(key, quoted(strings.Trim(q[1], `"'`)+q[2])), 0
+		return "the quotes enclose only part of the value", writeAdvice(key, quoted(strings.Trim(q[1], `"'`)+q[2])), 0
 	case signs, colon:
-		return "the value of '" + key + "' holds signs of YAML", writeAdvice(key, quoted(value)), 0
+		return "the value of '" + key + "' contains characters that have a special meaning in YAML", writeAdvice(key, quoted(value)), 0
 	}
 	return "", "", 0
 }
@@ -240,9 +255,9 @@ func listFix(n ast.Node) string {
 	name, text := scalarText(own[0].Value)
 	switch {
 	case len(own) == 1 && keysOf(own[0].Value) != nil:
-		return "write a blank in the place of each dash"
+		return "replace each dash with a space"
 	case text && slices.Equal(keysOf(own[0]), []string{"name"}):
-		return fmt.Sprintf("write '%s:' in the place of '- name: %s', and so of each", clip(name), clip(name))
+		return fmt.Sprintf("write '%s:' instead of '- name: %s', and change the other entries in the same way", clip(name), clip(name))
 	}
 	return ""
 }
@@ -266,16 +281,19 @@ func isHead(key string) bool {
 
 // named refuses entries of a list that stand below names, as resources do in other programs, and reports whether it is so.
 func (d *doc) named(entry ast.Node) (is bool) {
+	if slices.ContainsFunc(keysOf(entry), isHead) {
+		return false
+	}
 	for _, p := range pairs(entry) {
 		name, _ := scalarText(p.Key)
 		if keyHomes[name] != "" || inline(entry) || !slices.ContainsFunc(keysOf(p.Value), isHead) {
 			continue
 		}
-		fix, right := "write '-' in the place of the name and its colon", "-"
+		fix, right := "replace the name and its colon with '-'", "-"
 		if line, _ := positionOf(p.Key); strings.HasPrefix(strings.TrimSpace(d.line(line)), "-") {
-			fix, right = "take the name and its colon out", " "
+			fix, right = "delete the name and its colon", " "
 		}
-		d.failEdit(p.Key, replacing(name+":", right), fix, "'%s' is a name, and entries of this list have none", redactedClip(name))
+		d.failEdit(p.Key, replacing(name+":", right), fix, "'%s' looks like a name, but the entries of this list have no names", redactedClip(name))
 		is = true
 	}
 	return is
@@ -291,11 +309,11 @@ func (d *doc) withoutStrayEntries(items []ast.Node) []ast.Node {
 		}
 		above := len(out) - 1
 		if own := keysOf(it); above >= 0 && !inline(it) && !inline(out[above]) && belongTo(own, keysOf(out[above])) {
-			fix := "write a blank in the place of its dash"
+			fix := "replace its dash with a space"
 			if line, _ := positionOf(it); !strings.HasPrefix(strings.TrimSpace(d.line(line)), "-") {
-				fix = "put braces around both"
+				fix = "enclose both in one pair of braces"
 			}
-			d.fail(it, fix, "'%s' begins an entry of its own, and belongs to the one above", own[0])
+			d.fail(it, fix, "'%s' starts a new entry, but belongs to the previous one", own[0])
 			out = out[:above] // what it lacks is here
 			continue
 		}

@@ -53,11 +53,11 @@ func TestRemedies(t *testing.T) {
 	for _, c := range []struct{ place, bad, says, advice, good, meant string }{
 		// The shape of the file.
 		{
-			"resource", "- ip: 192.168.60.200/24\n  interface:eth0", "a blank is missing after the colon",
+			"resource", "- ip: 192.168.60.200/24\n  interface:eth0", "a space is missing after the colon",
 			"'interface: eth0'", vip, vip,
 		},
 		{
-			"resource", "- ip:192.168.60.200/24\n  interface: eth0", "a blank is missing after the colon",
+			"resource", "- ip:192.168.60.200/24\n  interface: eth0", "a space is missing after the colon",
 			"'ip: 192.168.60.200/24'", vip, vip,
 		},
 		{
@@ -72,39 +72,39 @@ func TestRemedies(t *testing.T) {
 			"resource", "- systemd=nginx.service", "a colon is missing after 'systemd'", "'systemd: nginx.service'",
 			"- systemd: nginx.service", "- systemd: nginx.service",
 		},
-		{"resource", "-ip: 192.168.60.200/24\n interface: eth0", "a blank is missing after the dash", "'- '", vip, vip},
-		{"resource", "- ip: 192.168.60.200/24\n interface: eth0", "belongs to the entry 'ip'", "8 blanks", vip, vip},
-		{"resource", "- ip: 192.168.60.200/24\n    interface: eth0", "belongs to the entry 'ip'", "8 blanks", vip, vip},
+		{"resource", "-ip: 192.168.60.200/24\n interface: eth0", "a space is missing after the dash", "'- '", vip, vip},
+		{"resource", "- ip: 192.168.60.200/24\n interface: eth0", "belongs to the entry 'ip'", "8 spaces", vip, vip},
+		{"resource", "- ip: 192.168.60.200/24\n    interface: eth0", "belongs to the entry 'ip'", "8 spaces", vip, vip},
 		{
 			"resource", "- ip: 192.168.60.200/24\n- interface: eth0", "belongs to the entry 'ip'",
-			"take the dash out, and begin the line with 8 blanks", vip, vip,
+			"remove the dash, and indent the line by 8 spaces", vip, vip,
 		},
 		{
-			"resource", "- ip: [fd00:60::200]/64\n  interface: eth0", "an IPv6 address stands in brackets",
+			"resource", "- ip: [fd00:60::200]/64\n  interface: eth0", "the IPv6 address is in brackets",
 			`"fd00:60::200/64"`, "- ip: \"fd00:60::200/64\"\n  interface: eth0",
 			"- ip: fd00:60::200/64\n  interface: eth0",
 		},
 		{
-			"resource", "- ip: \"192.168.60.200\"/24\n  interface: eth0", "the quotes end before the value does",
+			"resource", "- ip: \"192.168.60.200\"/24\n  interface: eth0", "the quotes enclose only part of the value",
 			`'ip: "192.168.60.200/24"'`, "- ip: \"192.168.60.200/24\"\n  interface: eth0", vip,
 		},
 		{
-			"resource", "- \"ip: 192.168.60.200/24\"\n  interface: eth0", "the quotes take in the key",
+			"resource", "- \"ip: 192.168.60.200/24\"\n  interface: eth0", "the quotes enclose the key",
 			`'ip: "192.168.60.200/24"'`, "- ip: \"192.168.60.200/24\"\n  interface: eth0", vip,
 		},
 		{
-			"resource", "- ip: 192.168.60.200/24; interface: eth0", "stands on the line of",
+			"resource", "- ip: 192.168.60.200/24; interface: eth0", "is on the same line as",
 			"'interface: eth0' on a line of its own, below 'ip'", vip, vip,
 		},
 		{
-			"resource", "- ip: 192.168.60.200/24 interface: eth0", "stands on the line of",
+			"resource", "- ip: 192.168.60.200/24 interface: eth0", "is on the same line as",
 			"'interface: eth0' on a line of its own, below 'ip'", vip, vip,
 		},
 		{
-			"resource", "- {ip: 192.168.60.200/24, interface: eth0}}", "closes nothing", "remove it",
+			"resource", "- {ip: 192.168.60.200/24, interface: eth0}}", "has no opening bracket", "remove it",
 			"- {ip: 192.168.60.200/24, interface: eth0}", vip,
 		},
-		{"resource", "// the address\n" + vip, "a comment of YAML", "'# ' before it", "# // the address\n" + vip, vip},
+		{"resource", "// the address\n" + vip, "a YAML comment", "'# ' before it", "# // the address\n" + vip, vip},
 		{
 			"resource", "- ip: 192.168.60.200/24 ; theirs\n  interface: eth0", "not an IP address",
 			"write 192.168.60.200/24, and '#' before a comment", "- ip: 192.168.60.200/24 #; theirs\n  interface: eth0",
@@ -116,15 +116,15 @@ func TestRemedies(t *testing.T) {
 			vip + "\n  monitor: {interval: 9s}",
 		},
 		{
-			"resource", "- systemd: [nginx, ntp]", "has one 'systemd'", "an entry for each",
+			"resource", "- systemd: [nginx, ntp]", "only one 'systemd'", "entry for each",
 			"- systemd: nginx\n- systemd: ntp", "- systemd: nginx.service\n- systemd: ntp.service",
 		},
 		{
-			"resource", "-systemd: nginx\n-script: /etc/init.d/x", "a blank is missing", "'- '",
+			"resource", "-systemd: nginx\n-script: /etc/init.d/x", "a space is missing", "'- '",
 			"- systemd: nginx\n- script: /etc/init.d/x", "- systemd: nginx\n- script: /etc/init.d/x",
 		},
 		{
-			"resource", "- ocf: heartbeat:apache\n  configfile: /x", "unknown key 'configfile'", "below 'params:'",
+			"resource", "- ocf: heartbeat:apache\n  configfile: /x", "unknown key 'configfile'", "under 'params:'",
 			"- ocf: heartbeat:apache\n  params:\n    configfile: /x",
 			"- ocf: heartbeat:apache\n  params: {configfile: /x}",
 		},
@@ -137,32 +137,32 @@ func TestRemedies(t *testing.T) {
 			"- {ip: 192.168.60.200/24, interface: eth0}", vip,
 		},
 		{
-			"resource", "- ocf: heartbeat:MailTo\n  params:\n    subject: web: failover", "holds signs of YAML",
+			"resource", "- ocf: heartbeat:MailTo\n  params:\n    subject: web: failover", "special meaning in YAML",
 			`'subject: "web: failover"'`, "- ocf: heartbeat:MailTo\n  params:\n    subject: \"web: failover\"",
 			"- ocf: heartbeat:MailTo\n  params: {subject: 'web: failover'}",
 		},
 		{
-			"group", "interface: eth0\nfailback: true", "'interface' does not stand in group web", "'resources:'",
+			"group", "interface: eth0\nfailback: true", "'interface' is not allowed in group web", "'resources:'",
 			"failback: true", "failback: true",
 		},
 		{
-			"group", "timing: fast", "it belongs to the file as a whole", "no blanks before it", "failback: false",
+			"group", "timing: fast", "it belongs at the top level", "do not indent it", "failback: false",
 			"failback: false",
 		},
-		{"top", "node3:\n  fence: []", "if it is a node", "below 'nodes:'", "", ""},
-		{"top", "web:\n  resources: [x]", "if it is a group", "below 'groups:'", "", ""},
+		{"top", "node3:\n  fence: []", "if it is a node", "under 'nodes:'", "", ""},
+		{"top", "web:\n  resources: [x]", "if it is a group", "under 'groups:'", "", ""},
 		// Keys and values by other names.
 		{
-			"resource", "- service: nginx", "'service' is no key", "write 'systemd'", "- systemd: nginx",
+			"resource", "- service: nginx", "unknown key 'service'", "write 'systemd'", "- systemd: nginx",
 			"- systemd: nginx.service",
 		},
-		{"resource", "- vip: 192.168.60.200/24\n  interface: eth0", "'vip' is no key", "write 'ip'", vip, vip},
-		{"resource", "- ip: 192.168.60.200/24\n  nic: eth0", "'nic' is no key", "write 'interface'", vip, vip},
+		{"resource", "- vip: 192.168.60.200/24\n  interface: eth0", "unknown key 'vip'", "write 'ip'", vip, vip},
+		{"resource", "- ip: 192.168.60.200/24\n  nic: eth0", "unknown key 'nic'", "write 'interface'", vip, vip},
 		{
-			"group", "start-timeout: 30s", "'start-timeout' is no key", "write 'start_timeout'", "start_timeout: 30s",
+			"group", "start-timeout: 30s", "unknown key 'start-timeout'", "write 'start_timeout'", "start_timeout: 30s",
 			"start_timeout: 30s",
 		},
-		{"resource", "- ip: 192.168.60.200/24\n  interface: eth0:0", "holds ':'", "write eth0", vip, vip},
+		{"resource", "- ip: 192.168.60.200/24\n  interface: eth0:0", "contains ':'", "write eth0", vip, vip},
 		{"resource", "- ip: 192.168.60.200\n  interface: eth0", "no prefix length", "192.168.60.200/24", vip, vip},
 		{
 			"resource", "- ip: 192.168.060.200/24\n  interface: eth0", "not an IP address", "write 192.168.60.200/24",
@@ -226,7 +226,7 @@ func TestRemedies(t *testing.T) {
 			"group", "restarts: 3/10m", "restarts of group web is", "'3 in 10m'", "restarts: 3 in 10m",
 			"restarts: 3 in 10m",
 		},
-		{"top", "timing: Fats", "is not known", "did you mean 'fast'", "timing: fast", "timing: fast"},
+		{"top", "timing: Fats", "unknown timing profile", "did you mean 'fast'", "timing: fast", "timing: fast"},
 		{"top", "quarantine: 3 per hour", "quarantine is", "'3 in 1h'", "quarantine: 3 in 1h", "quarantine: 3 in 1h"},
 		{
 			"top", "connectivity: {ping: [192.168.60.1/24]}", "not an IP address", "write 192.168.60.1",
@@ -238,10 +238,10 @@ func TestRemedies(t *testing.T) {
 			"fence:\n  - ipmitool: -I lanplus -H h -U u -f /f", "fence: [{ipmitool: -I lanplus -H h -U u -f /f}]"},
 		{"node", "fence:\n  - ipmitool -I lanplus -H h -U u -f /f -C 17 -L OPERATOR -v -v -v", "a colon is missing", "write 'ipmitool: ' before",
 			"fence:\n  - ipmitool: ipmitool -I lanplus -H h -U u -f /f", "fence: [{ipmitool: -I lanplus -H h -U u -f /f}]"},
-		{"node", "fence:\n  - ipmitool: -I lanplus -H h -U u -P a: b", "signs of YAML", "the whole value into quotes",
+		{"node", "fence:\n  - ipmitool: -I lanplus -H h -U u -P a: b", "special meaning in YAML", "the whole value in quotes",
 			"fence:\n  - ipmitool: \"-I lanplus -H h -U u -f /f\"", "fence: [{ipmitool: -I lanplus -H h -U u -f /f}]"},
 		{
-			"node", "fence: [{level: 1}]", "no key that says what it is",
+			"node", "fence: [{level: 1}]", "does not specify its kind",
 			"- ipmitool: -I lanplus -H ITS-BMC -U admin -f /etc/picket/node2.bmc",
 			"fence:\n  - ipmitool: -I lanplus -H ITS-BMC -U admin -f /etc/picket/node2.bmc",
 			"fence:\n  - ipmitool: -I lanplus -H ITS-BMC -U admin -f /etc/picket/node2.bmc",
@@ -276,14 +276,14 @@ func TestLists(t *testing.T) {
 		}
 	}
 	for _, c := range []struct{ bad, advice, good string }{
-		{"  - name: web\n" + group, "write 'web:' in the place of '- name: web'", "  web:\n" + group},
+		{"  - name: web\n" + group, "write 'web:' instead of '- name: web'", "  web:\n" + group},
 		{
-			"  - web:\n  " + strings.ReplaceAll(group, "\n    ", "\n      "), "take the dash out",
+			"  - web:\n  " + strings.ReplaceAll(group, "\n    ", "\n      "), "remove the dash",
 			"  web:\n  " + strings.ReplaceAll(group, "\n    ", "\n      "),
 		},
 		{
 			"  web: {nodes: [node1], resources: [script: /etc/ha.d/resource.d/x, args: [a]]}\n",
-			"put braces around both",
+			"enclose both in one pair of braces",
 			"  web: {nodes: [node1], resources: [{script: /etc/ha.d/resource.d/x, args: [a]}]}\n",
 		},
 	} {

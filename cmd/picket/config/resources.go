@@ -22,11 +22,11 @@ const (
 func (r *clusterReader) resources(what string, f field) []state.ResourceConfig {
 	items := r.items(f.val, "resources of "+what, "one entry per resource, such as "+ipExample)
 	if len(items) > MaxResources {
-		r.fail(f.key, "", "%s lists %d resources: at most %d are accepted", what, len(items), MaxResources)
+		r.fail(f.key, "", "%s lists %d resources, but the maximum is %d", what, len(items), MaxResources)
 		return nil
 	}
 	if len(items) == 0 && (isNull(f.val) || f.val.Type() == ast.SequenceType) {
-		r.fail(f.valueOrKey(), "write an entry such as "+ipExample, "%s has no resource", what)
+		r.fail(f.valueOrKey(), "write an entry such as "+ipExample, "%s has no resources", what)
 	}
 	if r.inAll += len(items); r.inAll > r.maxInAll {
 		return nil // only counted
@@ -36,7 +36,7 @@ func (r *clusterReader) resources(what string, f field) []state.ResourceConfig {
 		if res, ok := r.resource("a resource of "+what, it); ok {
 			if first := r.places["id/"+string(res.ID)]; first != nil {
 				line, _ := positionOf(first)
-				r.fail(it, "a resource belongs to one group, once", "resource %s is given twice (first on line %d)", res.ID, line)
+				r.fail(it, "a resource can appear only once, in one group", "resource %s appears twice (first on line %d)", res.ID, line)
 				continue
 			}
 			r.places["id/"+string(res.ID)] = it
@@ -53,11 +53,16 @@ func (r *clusterReader) resource(what string, n ast.Node) (state.ResourceConfig,
 	var clone *field
 	kind, mixed := "", false
 	known := resourceKeys
+	for _, key := range keysOf(n) {
+		if k, ok := kinds.Of(key); ok {
+			known.fitting = slices.Concat([]string{k.Name}, k.Keys, operationKeys)
+		}
+	}
 	if slices.Contains(keysOf(n), "ocf") {
-		known.other = "if the agent has such a parameter, write it below 'params:'"
+		known.other = "if it is a parameter of the agent, move it under 'params:'"
 	}
 	if s, _ := scalarText(n); strings.HasSuffix(s, ".service") && !strings.ContainsAny(s, " :=;") {
-		r.failEdit(n, replacing(s, "systemd: "+s), writeAdvice("systemd", s), "%s does not say of which kind it is", what)
+		r.failEdit(n, replacing(s, "systemd: "+s), writeAdvice("systemd", s), "%s does not specify its kind", what)
 		return res, false
 	}
 	fields := r.fields(n, what, ipExample+" or "+fsExample)
@@ -73,12 +78,12 @@ func (r *clusterReader) resource(what string, n ast.Node) (state.ResourceConfig,
 		default:
 			if slices.Contains(kindNames, f.name) {
 				if kind != "" {
-					r.fail(f.key, "make two entries of it", "%s is of two kinds, '%s' and '%s'", what, kind, f.name)
+					r.fail(f.key, "split it into two entries", "%s has two kinds, '%s' and '%s'", what, kind, f.name)
 					mixed = true
 				}
 				kind = f.name
 				if s, ok := f.val.(*ast.SequenceNode); ok && len(s.Values) > 1 {
-					r.fail(f.val, "write an entry for each", "%s has one '%s'", what, kind)
+					r.fail(f.val, "write a separate entry for each", "%s accepts only one '%s'", what, kind)
 					mixed = true
 				}
 			}
@@ -93,7 +98,7 @@ func (r *clusterReader) resource(what string, n ast.Node) (state.ResourceConfig,
 		e := r.kindEntry(what, n, own, append([]string{kind}, k.Keys...), func(f field) { r.foreignKey(what, f, kind) })
 		k.Read(e, &res)
 		if !e.Bad() && len(res.Deep) > 0 && !k.Deep {
-			r.fail(n, "remove 'depth' from its monitor", "%s is of kind '%s', which has one check only", what, kind)
+			r.fail(n, "remove 'depth' from its monitor", "%s is of kind '%s', which does not support deep health checks", what, kind)
 		}
 		if !e.Bad() && clone != nil {
 			r.clone(*clone, &res)
@@ -102,7 +107,7 @@ func (r *clusterReader) resource(what string, n ast.Node) (state.ResourceConfig,
 			r.refuseIdleKeys(fields, &res)
 		}
 	case len(r.errs)+r.more == before:
-		r.fail(n, "write "+ipExample+" or "+fsExample, "%s has no kind: one of the keys %s was expected", what,
+		r.fail(n, "write "+ipExample+" or "+fsExample, "%s does not specify its kind with one of the keys %s", what,
 			strings.Join(kindNames, ", "))
 	}
 	return res, len(r.errs)+r.more == before
@@ -120,18 +125,18 @@ func (r *clusterReader) mountPointElsewhere(fields []field) bool {
 	if is == "" {
 		return false
 	}
-	what := fmt.Sprintf("'filesystem' is the mount point, and %s is a %s", clip(value), is)
+	what := fmt.Sprintf("'filesystem' must be the mount point, but %s is a %s", clip(value), is)
 	j := slices.IndexFunc(fields, func(f field) bool { return f.name != "filesystem" && synonym(f.name, kindNames) == "filesystem" })
 	switch {
 	case slices.ContainsFunc(fields, func(f field) bool { return f.name == is }):
-		r.fail(fields[i].val, "write where it is to be mounted, such as 'filesystem: /webdata'", "%s", what)
+		r.fail(fields[i].val, "write the mount point, such as 'filesystem: /webdata'", "%s", what)
 	case j < 0:
-		r.fail(fields[i].val, writeAdvice(is, value)+", and beside it where it is to be mounted, such as 'filesystem: /webdata'", "%s", what)
+		r.fail(fields[i].val, writeAdvice(is, value)+" and the mount point, such as 'filesystem: /webdata'", "%s", what)
 	default:
 		r.failEdit(fields[i].key, replacing("filesystem", is), writeAdvice(is, value), "%s", what)
 		mount, _ := scalarText(fields[j].val)
 		r.failEdit(fields[j].key, replacing(fields[j].name, "filesystem"), writeAdvice("filesystem", mount),
-			"'%s' is no key of a file system", fields[j].name)
+			"'%s' is not a key of a file system", fields[j].name)
 	}
 	return true
 }
@@ -174,7 +179,7 @@ func (r *clusterReader) onFail(f field) string {
 	case s == state.OnFailMove, s == state.OnFailStop, s == state.OnFailFence, s == state.OnFailIgnore:
 		return s
 	default:
-		r.fail(f.val, "use "+onFailWords, "on_fail is '%s', which is no answer to a failure", clip(s))
+		r.fail(f.val, "use "+onFailWords, "invalid on_fail action '%s'", clip(s))
 	}
 	return ""
 }
@@ -184,8 +189,8 @@ func (r *clusterReader) onStopFail(what string, f field) string {
 	const words = state.OnStopFailFence + " or " + state.OnStopFailBlock
 	s, ok := r.text(f, "on_stop_fail of "+what, words)
 	if ok && s != state.OnStopFailFence && s != state.OnStopFailBlock {
-		r.fail(f.val, "use "+words+", or remove the line: the node is then fenced only where another can take over, and once",
-			"on_stop_fail of %s is '%s'", what, clip(s))
+		r.fail(f.val, "use "+words+", or remove the line to fence the node only if another node can take over, and only once",
+			"on_stop_fail of %s has the invalid value '%s'", what, clip(s))
 	}
 	return s
 }
@@ -202,7 +207,7 @@ func (r *clusterReader) limit(what string, f field, most int, longest time.Durat
 	}
 	n, d, ok := parseLimit(s)
 	if !ok || n < 0 || n > most || d < time.Second || d > longest {
-		r.fail(f.val, "write "+example, "%s is '%s': a number of 0 to %d and a time of 1s to %s were expected", what, clip(s), most, short(longest))
+		r.fail(f.val, "write "+example, "%s is '%s', but must be a count from 0 to %d within a period of 1s to %s", what, clip(s), most, short(longest))
 		return nil
 	}
 	return &state.Limit{Count: n, Window: d}
@@ -232,11 +237,14 @@ func (r *clusterReader) monitor(what string, f field, res *state.ResourceConfig)
 
 // depths reads checks of a depth, shallowest first.
 func (r *clusterReader) depths(what string, f field) []state.DeepMonitor {
-	const example = "[{depth: 10, interval: 1m, timeout: 40s}]"
+	const (
+		entry   = "{depth: 10, interval: 1m, timeout: 40s}"
+		example = "[" + entry + "]"
+	)
 	var out []state.DeepMonitor
 	for _, it := range r.items(f.val, "depth of "+what, example) {
-		d := state.DeepMonitor{Interval: time.Minute}
-		for _, k := range r.fields(it, "depth of "+what, example) {
+		d, before := state.DeepMonitor{Interval: time.Minute}, len(r.errs)+r.more
+		for _, k := range r.fields(it, "depth of "+what, entry) {
 			if !r.known(k, "depth of "+what, monitorKeys) {
 				continue
 			}
@@ -244,19 +252,22 @@ func (r *clusterReader) depths(what string, f field) []state.DeepMonitor {
 			case "depth":
 				d.Depth = r.integer(k, "depth of "+what, 1, state.MaxDepth)
 			case "interval":
-				d.Interval = r.duration(k, "interval of a check of "+what, time.Minute, 200*time.Millisecond, time.Hour)
+				d.Interval = r.duration(k, "interval of a deep check in the "+what, time.Minute, 200*time.Millisecond, time.Hour)
 			case "timeout":
-				d.Timeout = r.duration(k, "timeout of a check of "+what, 0, 100*time.Millisecond, time.Hour)
+				d.Timeout = r.duration(k, "timeout of a deep check in the "+what, 0, 100*time.Millisecond, time.Hour)
 			}
 		}
+		if len(r.errs)+r.more > before {
+			return nil
+		}
 		if d.Depth == 0 {
-			r.fail(it, "write "+example, "a check in depth of %s has no depth", what)
+			r.fail(it, "add a depth, such as 'depth: 10'", "a deep check in the %s has no depth", what)
 			return nil
 		}
 		out = append(out, d)
 	}
 	if len(out) > state.MaxDeep {
-		r.fail(f.key, "", "%s has %d checks of a depth: at most %d are accepted", what, len(out), state.MaxDeep)
+		r.fail(f.key, "", "%s has %d deep checks, but the maximum is %d", what, len(out), state.MaxDeep)
 	}
 	sort.SliceStable(out, func(i, j int) bool { return out[i].Depth < out[j].Depth })
 	return out

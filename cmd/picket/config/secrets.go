@@ -123,8 +123,8 @@ func (r *clusterReader) warnOfSecrets(root ast.Node) {
 		case v.Keys[0] == "nodes" || slices.Contains(v.Keys, "webhook"):
 			continue // their own readers judge these
 		case len(v.Keys) > 1 && v.Keys[len(v.Keys)-2] == "params":
-			fix = "write {file: /etc/picket/" + clip(name) + "}, and the whole value there on every node, mode 0600"
+			fix = "write {file: /etc/picket/" + clip(name) + "}, and store the whole value in that file on every node with mode 0600"
 		}
-		r.warn(v.at, fix, "'%s' seems to hold a secret, for everybody who may see the cluster file or status", clip(name))
+		r.warn(v.at, fix, "'%s' appears to contain a secret, which everyone who can see the cluster configuration or status can read", clip(name))
 	}
 }

@@ -73,7 +73,7 @@ func TestSecretAddresses(t *testing.T) {
 			t.Fatal(err)
 		}
 		said := strings.Join(c.Warnings, "\n")
-		if strings.Contains(said, "can post to this address") != secret {
+		if strings.Contains(said, "can post to this URL") != secret {
 			t.Errorf("%s: %s", address, said)
 		}
 		_, twice := ParseCluster("c.yaml", []byte(framed("top", "alerts:"+entry+entry)))
@@ -90,7 +90,7 @@ func TestHeaderInClear(t *testing.T) {
 		return []byte(framed("top", "alerts:\n  - webhook: {url: '"+address+"', header_file: /etc/picket/hook}"))
 	}
 	_, err := ParseCluster("c.yaml", file("HTTP://example.org/hook"))
-	if err == nil || !strings.Contains(err.Error(), "c.yaml:3:20: the secret header would go to example.org where others can read it; write an address of https") {
+	if err == nil || !strings.Contains(err.Error(), "c.yaml:3:20: the secret header would be sent to example.org unencrypted; write an address of https") {
 		t.Error(err)
 	}
 	if c, err := ParseStored("c.yaml", file("http://example.org/hook")); err != nil || len(c.Config.Alerts) != 1 {
@@ -114,7 +114,7 @@ func TestSecretsOfPrograms(t *testing.T) {
 	} {
 		_, warnings := meaning(t, framed("resource", resource))
 		said := strings.Join(warnings, "\n")
-		if strings.Contains(said, "seems to hold a secret") != (advice != "") || !strings.Contains(said, advice) || strings.Contains(said, "canary") {
+		if strings.Contains(said, "appears to contain a secret") != (advice != "") || !strings.Contains(said, advice) || strings.Contains(said, "canary") {
 			t.Errorf("%s: %s", resource, said)
 		}
 	}

@@ -58,7 +58,7 @@ func (c *Cluster) tooShort(r state.ResourceConfig, key string, have, need time.D
 		return nil
 	}
 	at := c.AtResource(r.ID)
-	at.Text = fmt.Sprintf("the %s of %s is %s, and the agent asks for %s at least: past its time it is cut off in the middle",
+	at.Text = fmt.Sprintf("the %s of %s is %s, but the agent recommends at least %s; an operation that exceeds the timeout is killed",
 		key, r.ID, short(have), short(need))
 	at.Fix = "remove the key, or write '" + key + ": " + short(withMargin(need)) + "'"
 	return []string{at.Head()}
@@ -142,7 +142,7 @@ func (r *clusterReader) budgets(at ast.Node, g *state.GroupConfig, seen map[stri
 	}
 	short := func(key string, have, need time.Duration, why string) {
 		if have < need {
-			r.fail(at, "write '"+key+": "+need.String()+"', or remove the key: then the resources' own times count",
+			r.fail(at, "write '"+key+": "+need.String()+"', or remove the key to derive it from the timeouts of the resources",
 				"group %s has a %s of %v, which is too short for %s", g.Name, key, have, why)
 		}
 	}

@@ -33,7 +33,7 @@ func TestAllow(t *testing.T) {
 			group: "stop_timeout: 10s",
 			start: 200 * time.Second,
 			stop:  10 * time.Second,
-			warns: []string{"c.yaml:8:9: the stop_timeout of ocf:heartbeat:pgsql is 10s, and the agent asks for 2m at least"},
+			warns: []string{"c.yaml:8:9: the stop_timeout of ocf:heartbeat:pgsql is 10s, but the agent recommends at least 2m"},
 		},
 		{
 			name:   "the resource's is a person's",

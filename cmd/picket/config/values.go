@@ -43,6 +43,8 @@ func isNull(n ast.Node) bool {
 type keys struct {
 	known []string
 	later []string // planned, and refused with a message that says so
+	// fitting are the known keys that may be suggested, such as those of an entry's kind. If it is nil, all may be.
+	fitting []string
 	// hints are what to write for keys that belong elsewhere.
 	hints map[string]string
 	// other is the advice for a key that resembles none of them.
@@ -62,8 +64,11 @@ func (d *doc) fields(n ast.Node, what, example string) []field {
 	case *ast.MappingValueNode:
 		values = []*ast.MappingValueNode{m}
 	default:
-		if s, ok := n.(*ast.SequenceNode); ok && s.IsFlowStyle && !slices.ContainsFunc(s.Values, notPair) {
-			d.failEdit(n, enclosing("{}"), "write { and } in the place of [ and ]", "%s must be a mapping of keys to values, not a list", what)
+		if s, ok := n.(*ast.SequenceNode); ok && len(s.Values) == 0 {
+			d.failCorrecting(n, correction{"value", "[]", []string{"{}"}, "write %s"}, "%s must be a mapping of keys to values, not a list", what)
+			return nil
+		} else if ok && s.IsFlowStyle && !slices.ContainsFunc(s.Values, notPair) {
+			d.failEdit(n, enclosing("{}"), "replace [ and ] with { and }", "%s must be a mapping of keys to values, not a list", what)
 			return nil
 		}
 		if line, _ := positionOf(n); d.failHint(d.likelyCause(line)) {
@@ -82,11 +87,11 @@ func (d *doc) fields(n ast.Node, what, example string) []field {
 		}
 		line, _ := positionOf(v.Key)
 		if first, dup := seen[name]; dup {
-			fix := "keep one, with all that belongs to it"
+			fix := "merge the two into one"
 			if first != line && d.line(first) == d.line(line) && d.removal(field{key: v.Key, val: v.Value}) == removeThisLine {
 				fix = removeThisLine
 			}
-			d.fail(v.Key, fix, "key '%s' is given twice in %s (first on line %d)",
+			d.fail(v.Key, fix, "key '%s' appears twice in %s (first on line %d)",
 				clip(name), what, first)
 			continue
 		}
@@ -105,51 +110,52 @@ func (d *doc) known(f field, what string, k keys) bool {
 	}
 	for _, n := range k.later {
 		if f.name == n {
-			d.fail(f.key, "remove it", "'%s' in %s is not supported yet by this version of picket", n, what)
+			d.fail(f.key, "remove it", "'%s' in %s is not supported by this version of picket", n, what)
 			return false
 		}
 	}
 	if h := k.hints[f.name]; h != "" {
-		d.fail(f.key, h, "'%s' does not stand in %s", redactedClip(f.name), what)
+		d.fail(f.key, h, "'%s' is not allowed in %s", redactedClip(f.name), what)
 		return false
 	}
 	if s, dash := strings.CutPrefix(f.name, "-"); dash && slices.Contains(k.known, s) {
-		d.fail(f.key, "write '- "+s+"'", "a blank is missing after the dash")
+		d.fail(f.key, "write '- "+s+"'", "a space is missing after the dash")
 		return false
 	}
-	if s := synonym(f.name, k.known); s != "" {
-		d.failRename(f, s, "write '"+s+"'", "'%s' is no key of %s", redactedClip(f.name), what)
-		return false
+	fitting := k.known
+	if k.fitting != nil {
+		fitting = k.fitting
 	}
-	if s := settingOf(f.name); s != nil {
-		d.fail(f.key, d.removal(f)+": "+s.here, "'%s' is a setting of %s, and no key of %s", f.name, s.of, what)
-		return false
+	unknown := fmt.Sprintf("unknown key '%s' in %s", redactedClip(f.name), what)
+	setting, kind, meant := settingOf(f.name), kindByKeys(f.val), synonym(f.name, fitting)
+	switch {
+	case !d.nodeFile && isCustomCheck(f):
+		d.fail(f.key, d.removal(f)+": "+noCustomChecks, "%s", unknown)
+	case meant != "":
+		d.failRename(f, meant, "write '%s' instead", unknown)
+	case setting != nil && d.nodeFile:
+		d.fail(f.key, d.removal(f), "'%s' is a setting of %s, not a key of %s", f.name, setting.of, what)
+	case setting != nil:
+		d.fail(f.key, d.removal(f)+": "+setting.here, "'%s' is a setting of %s, not a key of %s", f.name, setting.of, what)
+	case kind != "" && !d.nodeFile:
+		d.fail(f.key, "if it is a "+kind+", indent it and its contents so that it is under '"+kind+"s:'", "%s", unknown)
+	case d.home(f.name) != "":
+		d.fail(f.key, d.home(f.name), "'%s' is not allowed in %s", f.name, what)
+	case nearest(f.name, fitting) != "":
+		d.failRename(f, nearest(f.name, fitting), didYouMean, unknown)
+	default:
+		d.fail(f.key, cmp.Or(k.other, "the valid keys are "+strings.Join(fitting, ", ")), "%s", unknown)
 	}
-	if s := kindByKeys(f.val); s != "" {
-		d.fail(f.key, "if it is a "+s+", indent it, and what is below it, so that it stands below '"+s+"s:'",
-			"unknown key '%s' in %s", redactedClip(f.name), what)
-		return false
-	}
-	if h := keyHomes[f.name]; h != "" {
-		d.fail(f.key, h, "'%s' does not stand in %s", f.name, what)
-		return false
-	}
-	if s := nearest(f.name, append(append([]string(nil), k.known...), k.later...)); s != "" {
-		d.failRename(f, s, "did you mean '"+s+"'?", "unknown key '%s' in %s", redactedClip(f.name), what)
-		return false
-	}
-	d.fail(f.key, cmp.Or(k.other, "known keys are "+strings.Join(k.known, ", ")), "unknown key '%s' in %s",
-		redactedClip(f.name), what)
 	return false
 }
 
-// failRename records an error at a key that stands for another one.
-func (d *doc) failRename(f field, key, fix, format string, args ...any) {
+// failRename records an error at a key that is probably meant to be another one.
+func (d *doc) failRename(f field, key, advice, text string) {
 	if line, has := f.beside[key]; has {
-		d.fail(f.key, fmt.Sprintf("if it stands for '%s', keep one of the two: that is on line %d", key, line), format, args...)
+		d.fail(f.key, fmt.Sprintf("if it means '%s', keep only one of the two; the other is on line %d", key, line), "%s", text)
 		return
 	}
-	d.failEdit(f.key, replacing(f.name, key), fix, format, args...)
+	d.failCorrecting(f.key, correction{"key", f.name, []string{key}, advice}, "%s", text)
 }
 
 const removeThisLine = "remove this line"
@@ -163,7 +169,7 @@ func (d *doc) removal(f field) string {
 			return removeThisLine
 		}
 	}
-	return "take it out, with its value"
+	return "remove the key and its value"
 }
 
 // items returns a sequence's entries; an empty value gives none, and a mapping is one entry.
@@ -176,7 +182,7 @@ func (d *doc) items(n ast.Node, what, example string) []ast.Node {
 		return s.Values
 	case *ast.MappingNode, *ast.MappingValueNode: // one entry without its dash
 		if meantAsList(n) {
-			d.failEdit(n, enclosing("[]"), "write [ and ] in the place of { and }", "%s must be a list, not a mapping", what)
+			d.failEdit(n, enclosing("[]"), "replace { and } with [ and ]", "%s must be a list, not a mapping", what)
 			return nil
 		}
 		return []ast.Node{n}
@@ -193,7 +199,7 @@ func (d *doc) text(f field, what, example string) (string, bool) {
 	}
 	s, ok := scalarText(f.val)
 	if !ok {
-		d.fail(f.val, "write "+example, "%s must be text on one line, not %s", what, kindOf(f.val))
+		d.fail(f.val, "write "+example, "%s must be a single line of text, not %s", what, kindOf(f.val))
 	}
 	return s, ok
 }
@@ -203,37 +209,52 @@ func (d *doc) boolean(f field, what string) bool {
 	if b, ok := f.val.(*ast.BoolNode); ok {
 		return b.Value
 	}
-	fix := "write true or false"
-	if s, ok := scalarText(f.valueOrKey()); ok && !isNull(f.val) {
-		switch strings.ToLower(s) {
-		case "true", "false": // in quotes, or in capitals
-			return strings.EqualFold(s, "true")
-		case "on", "yes", "y":
-			fix = "write true"
-		case "off", "no", "n":
-			fix = "write false"
-		}
+	s, _ := scalarText(f.val)
+	switch word := strings.ToLower(s); {
+	case word == "true" || word == "false": // in quotes, or in capitals
+		return word == "true"
+	case slices.Contains(wordsForOn, word), slices.Contains(wordsForOff, word):
+		meant := strconv.FormatBool(slices.Contains(wordsForOn, word))
+		d.failCorrecting(f.val, correction{"value", s, []string{meant}, "write %s"}, "%s must be true or false", what)
+	default:
+		d.fail(f.valueOrKey(), "write true or false", "%s must be true or false", what)
 	}
-	d.fail(f.valueOrKey(), fix, "%s must be true or false", what)
 	return false
 }
 
+// Words that people use to switch something on or off.
+var (
+	wordsForOn  = []string{"on", "yes", "y", "true", "enabled", "enable"}
+	wordsForOff = []string{"off", "no", "n", "false", "disabled", "disable", "none", "never"}
+)
+
 // duration accepts a Go duration ("200ms", "1m30s") from lo to hi; on error it returns def.
 func (d *doc) duration(f field, what string, def, lo, hi time.Duration) time.Duration {
-	s, ok := d.text(f, what, "a duration with its unit, such as "+short(def))
+	example := "a duration with its unit, such as " + short(exampleDuration(def, lo, hi))
+	s, ok := d.text(f, what, example)
 	if !ok {
 		return def
 	}
 	v, err := time.ParseDuration(s)
 	if err != nil {
-		fix := ""
-		if v, fix = durationFix(s, def); v == 0 || v >= lo && v <= hi {
-			d.fail(f.valueOrKey(), fix, "%s: '%s' is not a duration", what, clip(s))
+		advice, readings := durationReadings(s)
+		c := correction{what: "value", word: s, advice: advice}
+		for _, r := range readings {
+			if v, _ = time.ParseDuration(r); v >= lo && v <= hi {
+				c.candidates = append(c.candidates, r)
+			}
+		}
+		if len(c.candidates) > 0 {
+			d.failCorrecting(f.val, c, "%s: '%s' is not a duration", what, clip(s))
+			return def
+		}
+		if len(readings) != 1 {
+			d.fail(f.val, "write "+example, "%s: '%s' is not a duration from %s to %s", what, clip(s), short(lo), short(hi))
 			return def
 		}
 	}
 	if v < lo || v > hi {
-		d.fail(f.valueOrKey(), "", "%s is %s: it must be %s to %s", what, short(v), short(lo), short(hi))
+		d.fail(f.valueOrKey(), "", "%s is %s, but must be between %s and %s", what, short(v), short(lo), short(hi))
 		return def
 	}
 	return v
@@ -246,26 +267,36 @@ var (
 		"minute": time.Minute, "h": time.Hour, "hr": time.Hour, "hour": time.Hour, "d": 24 * time.Hour, "day": 24 * time.Hour}
 )
 
-// durationFix says how to write a duration, and gives it where it can be told.
-func durationFix(s string, def time.Duration) (time.Duration, string) {
-	any := "write a duration with its unit, such as " + short(def)
+// exampleDuration returns a valid duration to show in advice. A key without a default has a def of zero.
+func exampleDuration(def, lo, hi time.Duration) time.Duration {
+	if def >= lo {
+		return def
+	}
+	return min(max(10*time.Second, lo), hi)
+}
+
+// durationReadings returns the durations that an invalid one may mean, and the advice with which to propose them.
+func durationReadings(s string) (advice string, readings []string) {
 	m := quantity.FindStringSubmatch(strings.ToLower(strings.TrimSpace(s)))
 	if m == nil {
-		return 0, any
+		return "", nil
 	}
 	n := strings.Replace(m[1], ",", ".", 1)
+	v, err := strconv.ParseFloat(n, 64)
+	if err != nil || v >= 1e6 {
+		return "", nil
+	}
 	if m[2] == "" {
-		return 0, fmt.Sprintf("write the unit: %sms, %ss or %sm", n, n, n)
+		return "write the unit: %s", []string{n + "s", n + "ms", n + "m"}
 	}
 	unit, ok := units[m[2]]
 	if !ok {
 		unit, ok = units[strings.TrimSuffix(m[2], "s")]
 	}
-	if v, err := strconv.ParseFloat(n, 64); ok && err == nil && v < 1e6 {
-		meant := time.Duration(v * float64(unit))
-		return meant, "write " + short(meant)
+	if !ok {
+		return "", nil
 	}
-	return 0, any
+	return "write %s", []string{short(time.Duration(v * float64(unit)))}
 }
 
 // short renders a duration without trailing zero units: 30s, not 30.000s or 0h0m30s.
@@ -321,7 +352,7 @@ func kindOf(n ast.Node) string {
 	if s, ok := scalarText(n); ok {
 		return "'" + clip(blot(s, "")) + "'"
 	}
-	return "this"
+	return "this value"
 }
 
 // name is one of several names or addresses, with its place.
@@ -339,12 +370,13 @@ func (d *doc) names(n ast.Node, what, example, each string) []name {
 	var out []name
 	for _, it := range items {
 		s, ok := scalarText(it)
-		if own := strings.Join(keysOf(it), ", "); it == n && own != "" && redactedClip(own) == own {
-			d.fail(it, "write ["+own+"] in its place", "%s must be a list, not a mapping", what)
+		if own := strings.Join(keysOf(it), ", "); it == n && own != "" && redactedClip(own) == own &&
+			!slices.ContainsFunc(pairs(it), func(p *ast.MappingValueNode) bool { return !isNull(p.Value) }) {
+			d.fail(it, "write ["+own+"] instead", "%s must be a list, not a mapping", what)
 			continue
 		}
 		if !ok || isNull(it) {
-			d.fail(it, "write "+example, "%s: %s was expected, not %s", what, each, kindOf(it))
+			d.fail(it, "write "+example, "%s: expected %s, not %s", what, each, kindOf(it))
 			continue
 		}
 		parts := strings.FieldsFunc(s, func(r rune) bool { return r == ',' || r == ' ' })
@@ -364,13 +396,22 @@ func (d *doc) checkName(n ast.Node, in, what, s string) bool {
 	if err == nil {
 		return true
 	}
-	d.fail(n, nameFix(what, s), "%s%s", in, err)
+	advice := "write %s"
+	if strings.HasPrefix(what, "node") {
+		advice += " if that is the name that picket status shows"
+	}
+	if meant := validName(what, s); meant != "" {
+		d.failCorrecting(n, correction{"name", s, []string{meant}, advice}, "%s%s", in, err)
+	} else {
+		d.fail(n, "", "%s%s", in, err)
+	}
 	return false
 }
 
 var noName = regexp.MustCompile(`[^a-z0-9]+`)
 
-func nameFix(what, s string) string {
+// validName returns the valid name that is closest to s, or "".
+func validName(what, s string) string {
 	if strings.HasPrefix(what, "node") { // nodes have the first part of their machine's name
 		s, _, _ = strings.Cut(s, ".")
 	}
@@ -378,15 +419,12 @@ func nameFix(what, s string) string {
 	if ids.CheckName(what, s) != nil {
 		return ""
 	}
-	if strings.HasPrefix(what, "node") {
-		return "write " + s + ", if picket status calls it so"
-	}
-	return "write " + s
+	return s
 }
 
 // interfaceName reads the name of a NIC.
 func (d *doc) interfaceName(f field) string {
-	s, ok := d.text(f, "interface", "the NIC's name, such as eth0")
+	s, ok := d.text(f, "interface", "the name of a network interface, such as eth0")
 	if !ok {
 		return ""
 	}
@@ -394,7 +432,7 @@ func (d *doc) interfaceName(f field) string {
 	if err := CheckInterface(s); err != nil {
 		fix := ""
 		if nic, _, alias := strings.Cut(s, ":"); alias && CheckInterface(nic) == nil {
-			fix = "write " + nic + ": an address needs no alias of its own"
+			fix = "write " + nic + ": picket does not use interface aliases"
 		}
 		d.fail(f.val, fix, "%s", err)
 	}

@@ -2,6 +2,7 @@ package config
 
 import (
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/goccy/go-yaml/ast"
@@ -15,7 +16,7 @@ const watchdogExample = "'- watchdog: {}', or '- watchdog: {timeout: 10s}'"
 // watchdogEntry reads an entry of a fence list that has the key watchdog; is reports whether it has.
 func (r *clusterReader) watchdogEntry(node ids.Node, n ast.Node) (w *state.WatchdogConfig, is bool) {
 	if s, ok := scalarText(n); ok && s == "watchdog" {
-		r.fail(n, "write "+watchdogExample, "a watchdog of %s is written with a colon", node)
+		r.fail(n, "write "+watchdogExample, "the watchdog entry of %s needs a colon", node)
 		return &state.WatchdogConfig{}, true
 	}
 	if !slices.Contains(keysOf(n), "watchdog") {
@@ -28,11 +29,11 @@ func (r *clusterReader) watchdogEntry(node ids.Node, n ast.Node) (w *state.Watch
 			r.watchdogOptions(node, f, w)
 		case "level":
 			r.fail(f.key, "remove the level",
-				"a watchdog of %s has no level: its bound runs beside all levels, and whichever proves the node dead first counts",
+				"the watchdog of %s cannot have a level, because it runs in parallel with all levels and the first to confirm the node down wins",
 				node)
 		case "ipmitool", "identity", "agent", "params":
-			r.fail(f.key, "make two entries of it, with '- ' before each",
-				"'%s' and 'watchdog' of %s stand in one entry", f.name, node)
+			r.fail(f.key, "split it into two entries, each starting with '- '",
+				"'%s' and 'watchdog' of %s are in the same entry", f.name, node)
 		default:
 			r.known(f, "a watchdog entry of "+string(node), keys{
 				known: []string{"watchdog"},
@@ -46,21 +47,27 @@ func (r *clusterReader) watchdogEntry(node ids.Node, n ast.Node) (w *state.Watch
 
 var watchdogKeys = keys{known: []string{"timeout", "pretimeout"}}
 
+var watchdogExamples = map[string]time.Duration{"timeout": 10 * time.Second, "pretimeout": 2 * time.Second}
+
 // watchdogOptions reads what stands behind `watchdog:`; nothing is the same as {}.
 func (r *clusterReader) watchdogOptions(node ids.Node, f field, w *state.WatchdogConfig) {
 	what := "watchdog of " + string(node)
 	r.places["watchdog/"+string(node)] = f.key
+	if s, _ := scalarText(f.val); slices.Contains(wordsForOff, strings.ToLower(s)) {
+		r.fail(f.val, "remove it; a node without this entry uses no watchdog", "the %s cannot be set to '%s'", what, clip(s))
+		return
+	}
 	for _, k := range r.fields(f.val, "the "+what, "{}, or {timeout: 10s}") {
 		if k.name == "device" {
 			r.fail(k.key,
-				"remove it here; on "+string(node)+" write for example 'watchdog: /dev/watchdog1' into /etc/picket/node.yaml",
-				"which device it is, is said in the node file of %s, not in the cluster file", node)
+				"remove it, and set 'watchdog' in "+DefaultConfigPath+" on "+string(node)+" to the path of the device",
+				"the watchdog device of %s belongs in its node configuration, not in the cluster configuration", node)
 			continue
 		}
 		if !r.known(k, "the "+what, watchdogKeys) {
 			continue
 		}
-		v := r.watchdogSeconds(k, what+": "+k.name, 0)
+		v := r.watchdogSeconds(k, what+": "+k.name, watchdogExamples[k.name])
 		if r.places["watchdog/"+string(node)+"/"+k.name] = k.valueOrKey(); k.name == "timeout" {
 			w.Timeout = v
 		} else {
@@ -72,13 +79,14 @@ func (r *clusterReader) watchdogOptions(node ids.Node, f field, w *state.Watchdo
 // watchdogSeconds reads whole seconds: drivers take no fractions (WDIOC_SETTIMEOUT).
 func (r *clusterReader) watchdogSeconds(f field, what string, def time.Duration) time.Duration {
 	before := len(r.errs) + r.more
-	v := r.duration(f, what, max(def, time.Second), time.Second, state.MaxWatchdogTimeout)
+	v := r.duration(f, what, def, time.Second, state.MaxWatchdogTimeout)
 	if len(r.errs)+r.more > before {
 		return def
 	}
 	if v%time.Second != 0 {
 		up := v.Truncate(time.Second) + time.Second
-		r.fail(f.valueOrKey(), "write "+short(up), "%s is %s: a watchdog counts whole seconds", what, short(v))
+		written, _ := scalarText(f.val)
+		r.failCorrecting(f.val, correction{"value", written, []string{short(up)}, "write %s"}, "%s is %s, but must be a whole number of seconds", what, short(v))
 		return def
 	}
 	return v
@@ -91,13 +99,13 @@ func (r *clusterReader) watchdogEvidence(f field) {
 	}
 	if s != state.EvidenceAny {
 		r.fail(f.val,
-			"write 'watchdog_evidence: any', or remove the line: hardware on bare metal then counts, and nothing else",
-			"watchdog_evidence is '%s': the only value is any", clip(s))
+			"write 'watchdog_evidence: any', or remove the line to trust only hardware watchdogs on physical machines",
+			"watchdog_evidence is '%s', but the only valid value is any", clip(s))
 		return
 	}
 	r.cfg.WatchdogEvidence = s
-	r.warn(f.key, "use it in labs only, or give virtual machines a fence device that their hypervisor answers",
-		"watchdog_evidence: any takes the word of software and virtual watchdogs: a virtual machine that was paused, or a kernel that hung, can wake up as a second owner and destroy data")
+	r.warn(f.key, "use it only for testing, and fence virtual machines through their hypervisor",
+		"watchdog_evidence: any trusts software and virtual watchdogs, so a paused virtual machine or a hung kernel can resume, cause split brain and destroy data")
 }
 
 // checkWatchdogs checks the timing against the watchdogs of all nodes together.
@@ -118,21 +126,21 @@ func (r *clusterReader) checkWatchdogs() {
 		}
 		if err := state.CheckWatchdogTiming(r.cfg.Timing, n.Name, tw); err != nil {
 			r.fail(at,
-				"change one of the two; a whole profile goes with watchdogs of 3s and more (timing: fastest or fast), 5s (default) or 10s (cautious)",
+				"change one of the two; the timing profiles require a watchdog timeout of at least 3s (fastest and fast), 5s (default) or 10s (cautious)",
 				"%s", err)
 			continue
 		}
 		if p := n.Watchdog.Pretimeout; p >= tw {
 			r.fail(r.places["watchdog/"+string(n.Name)+"/pretimeout"], "",
-				"the pretimeout of %s is %s: it must be less than the timeout of %s", n.Name, short(p), short(tw))
+				"the pretimeout of %s is %s, but must be less than the timeout of %s", n.Name, short(p), short(tw))
 		}
 		if len(n.Fence) > 0 {
 			continue
 		}
 		w := r.cfg.WatchdogBound(n.Name, false)
 		r.warn(r.places["watchdog/"+string(n.Name)],
-			"for a quicker one give the node a fence device as well: "+ipmiExample(n.Name),
-			"%s is proven dead by its watchdog alone: a takeover waits up to %s, and where the watchdog does not count (picket doctor on %s) until an operator confirms",
+			"for faster failover, also give the node a fence device: "+ipmiExample(n.Name),
+			"%s can be fenced only by its watchdog, so failover takes up to %s; if the watchdog is not usable (run picket doctor on %s), failover requires manual confirmation",
 			n.Name, short(w.Round(100*time.Millisecond)), n.Name)
 	}
 }

@@ -23,6 +23,8 @@ type doc struct {
 	more  int
 	// unparsed says that the errors kept the text from becoming a tree.
 	unparsed bool
+	// nodeFile is set for a node configuration.
+	nodeFile bool
 }
 
 // Bounds on the text, checked before the parser runs: it recurses once per nesting level, and a Go
@@ -47,7 +49,7 @@ func (d *doc) parse(data []byte, limit int, validate func(string) (any, error)) 
 		return "", nil
 	}
 	if len(text) > limit || len(data) > 2*limit+4 {
-		d.failAt(0, 0, "", "the file is too large: at most %d bytes are accepted", limit)
+		d.failAt(0, 0, "", "the file is larger than the maximum of %d bytes", limit)
 		return "", nil
 	}
 	text = d.readTabs(text, validate)
@@ -62,7 +64,7 @@ func (d *doc) parseTree(text string) (root ast.Node) {
 	defer func() {
 		// The parser is third-party code fed with what people type; a panic there must not end the daemon.
 		if r := recover(); r != nil {
-			d.failAt(0, 0, "look for unbalanced quotes or brackets", "the YAML parser gave up on this file (%v)", clip(fmt.Sprint(r)))
+			d.failAt(0, 0, "look for unbalanced quotes or brackets", "the YAML parser failed on this file (%v)", clip(fmt.Sprint(r)))
 			root = nil
 		}
 	}()
@@ -85,7 +87,7 @@ func (d *doc) parseTree(text string) (root ast.Node) {
 	case len(bodies) == 0:
 		return nil
 	case len(bodies) > 1:
-		d.fail(bodies[1].Body, "remove the '---' line and what follows it", "the file holds more than one YAML document")
+		d.fail(bodies[1].Body, "remove the '---' line and everything after it", "the file contains more than one YAML document")
 		return nil
 	}
 	return bodies[0].Body
@@ -98,21 +100,21 @@ func (d *doc) checkLines() bool {
 		indent := len(l) - len(trimmed)
 		switch {
 		case foreignComment.MatchString(l):
-			d.failAt(i+1, indent+1, "write '# ' before it", "a comment of YAML begins with '#'")
+			d.failAt(i+1, indent+1, "write '# ' before it", "a YAML comment must start with '#'")
 		case len(l) > maxLine:
-			d.failAt(i+1, 1, "", "the line is %d bytes long: at most %d are accepted", len(l), maxLine)
+			d.failAt(i+1, 1, "", "the line is %d bytes long, but the maximum is %d", len(l), maxLine)
 		case strings.HasPrefix(trimmed, "\t") && strings.TrimSpace(l) != "":
-			d.failAt(i+1, indent+1, "use blanks", "a tab is used for indentation, which YAML forbids")
+			d.failAt(i+1, indent+1, "indent with spaces", "a tab is used for indentation, which YAML forbids")
 		case indent > maxIndent && trimmed != "":
-			d.failAt(i+1, indent+1, "", "the line is indented by %d blanks: at most %d are accepted", indent, maxIndent)
+			d.failAt(i+1, indent+1, "", "the line is indented by %d spaces, but the maximum is %d", indent, maxIndent)
 		}
 		if at := strings.IndexFunc(l, control); at >= 0 {
 			r, _ := utf8.DecodeRuneInString(l[at:])
 			fix := "remove it"
 			if strings.ContainsRune("\v\f\r\u0085\u2028\u2029", r) {
-				fix = "begin a new line in its place, or remove it"
+				fix = "replace it with a line break, or remove it"
 			}
-			d.failAt(i+1, 1+utf8.RuneCountInString(l[:at]), fix, "the line holds a control character (U+%04X)", r)
+			d.failAt(i+1, 1+utf8.RuneCountInString(l[:at]), fix, "the line contains a control character (U+%04X)", r)
 		}
 		if len(d.errs) >= maxErrors {
 			break
@@ -161,11 +163,11 @@ func (d *doc) checkTokens(tokens token.Tokens) bool {
 				return false
 			}
 		case token.AnchorType, token.AliasType, token.MergeKeyType:
-			bad(t, "write the value out; quote it if it is meant as text", "anchors, aliases and merge keys (& * <<) are not accepted")
+			bad(t, "repeat the value in full, or quote it if it is meant as text", "anchors, aliases and merge keys (& * <<) are not supported")
 		case token.TagType:
-			bad(t, "remove it; quote the value if it is meant as text", "YAML tags (!) are not accepted")
+			bad(t, "remove it; quote the value if it is meant as text", "YAML tags (!) are not supported")
 		case token.DirectiveType:
-			bad(t, "remove the line", "YAML directives (%) are not accepted")
+			bad(t, "remove the line", "YAML directives (%) are not supported")
 		}
 		if len(d.errs) >= maxErrors {
 			break
@@ -254,7 +256,7 @@ func (d *doc) from(t *token.Token) string {
 
 // failToClose reports what lacks its end. Where it is alone, the end of its line is proposed.
 func (d *doc) failToClose(t *token.Token, end string, alone bool) {
-	g := d.diag(t.Position.Line, t.Position.Column, "what begins here has no end: "+end+" is missing",
+	g := d.diag(t.Position.Line, t.Position.Column, "the value that starts here is not closed: "+end+" is missing",
 		"write "+end+" where the value ends")
 	if alone && d.from(t) != "" {
 		code, rest := comment(d.line(g.Line))

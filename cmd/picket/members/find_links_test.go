@@ -23,7 +23,7 @@ func TestFindLinks(t *testing.T) {
 		"join over two links":  {"ens3=10.0.0.5/24 ens4=fd00::5/64", "10.0.0.4 fd00::4", "[ens3=10.0.0.5 ens4=fd00::5]"},
 		"join lacks a link":    {"ens3=10.0.0.5/24", "10.0.0.4 10.1.0.4", "0 addresses in the subnet of 10.1.0.4"},
 		"join has a choice":    {"ens3=10.0.0.5/24 ens3=10.0.0.200/24", "10.0.0.4", "2 addresses in the subnet of 10.0.0.4"},
-		"join over one NIC":    {"ens3=10.0.0.5/24 ens3=10.1.0.5/24", "10.0.0.4 10.1.0.4", "one link per interface"},
+		"join over one NIC":    {"ens3=10.0.0.5/24 ens3=10.1.0.5/24", "10.0.0.4 10.1.0.4", "only one link"},
 	} {
 		var all nic
 		for word := range strings.FieldsSeq(c.has) {

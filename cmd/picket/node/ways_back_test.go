@@ -49,7 +49,7 @@ func TestWaysBack(t *testing.T) {
 			}
 			return err == nil && says != ""
 		})
-		if !strings.Contains(says, "shows the command") {
+		if !strings.Contains(says, "picket token create on another node") {
 			t.Errorf("%s: the way back is cut off: %s", name, says)
 		}
 		if err := b.anew(); err != nil {

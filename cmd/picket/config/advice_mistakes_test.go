@@ -1,0 +1,210 @@
+package config
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"testing"
+)
+
+// specimen is a small valid file. Mistakes are made only in the lines of its body, which have one key each.
+type specimen struct {
+	head, body, tail string
+	parse            func(text string) error
+}
+
+func parseClusterText(text string) error { _, err := ParseCluster("c.yaml", []byte(text)); return err }
+func parseNodeText(text string) error    { _, err := ParseNode("c.yaml", []byte(text)); return err }
+
+const (
+	specimenNodes  = "cluster: prod\nnodes: [node1, node2]\n"
+	specimenGroups = specimenNodes + "groups:\n  db: {nodes: [node1, node2], resources: [{systemd: db}]}\n" +
+		"  dns: {nodes: [node1, node2], resources: [{systemd: dns, clone: true}]}\n"
+)
+
+func clusterSpecimen(head string, indent int, body ...string) specimen {
+	pad := strings.Repeat(" ", indent)
+	return specimen{head: head, body: pad + strings.Join(body, "\n"+pad) + "\n", parse: parseClusterText}
+}
+
+func resourceSpecimen(body ...string) specimen {
+	return clusterSpecimen(specimenNodes+"groups:\n  web:\n    nodes: [node1, node2]\n    resources:\n", 6, body...)
+}
+
+func deviceSpecimen(body ...string) specimen {
+	return clusterSpecimen("cluster: prod\nnodes:\n  node1:\n    fence:\n", 6, body...)
+}
+
+func alertSpecimen(body ...string) specimen {
+	return clusterSpecimen(specimenGroups+"alerts:\n", 2, body...)
+}
+
+func groupSpecimen(body ...string) specimen {
+	s := clusterSpecimen(specimenGroups+"  web:\n", 4, body...)
+	s.tail = "    resources: [{ip: 192.168.60.201/24, interface: eth0}]\n"
+	return s
+}
+
+func timingSpecimen() specimen {
+	c, _ := ParseCluster("c.yaml", []byte(specimenNodes))
+	timing, heartbeat := timingKeys(&c.Config.Timing)
+	body := []string{"timing:", "  profile: default"}
+	for _, key := range slices.Sorted(maps.Keys(timing)) {
+		body = append(body, "  "+key+": "+short(*timing[key]))
+	}
+	body = append(body, "heartbeat:")
+	for _, key := range slices.Sorted(maps.Keys(heartbeat)) {
+		body = append(body, "  "+key+": "+short(*heartbeat[key]))
+	}
+	return clusterSpecimen(specimenNodes, 0, body...)
+}
+
+// specimens use every key of both files at least once.
+func specimens() []specimen {
+	const ipmi = "-I lanplus -H 10.20.30.9 -U admin -f /etc/picket/bmc"
+	return []specimen{
+		clusterSpecimen("", 0, "cluster: prod", "single_node: accepted", "watchdog_evidence: any", "quarantine: 3 in 1h", "timing: fast",
+			"nodes:", "  node1:", "    max_groups: 2", "    fence:", "      - ipmitool: "+ipmi, "  node2: {}",
+			"alerts:", "  - mail: ann@example.org"),
+		clusterSpecimen(specimenNodes, 0, "groups:", "  web:", "    nodes: [node1, node2]", "    resources:", "      - systemd: web"),
+		timingSpecimen(),
+		clusterSpecimen(specimenNodes, 0, "connectivity:", "  interface: eth0", "  interval: 200ms", "  timeout: 600ms", "  damping: 1s",
+			"  ping:", "    - name: gw", "      any: [10.0.0.1, 10.0.0.2]"),
+		groupSpecimen("nodes: [node1, node2]", "failback: true", "start: true", "parallel: false", "start_timeout: 30s", "stop_timeout: 30s",
+			"restarts: 3 in 10m", "on_stop_fail: block", "connectivity: ignore", "proof: expiry"),
+		groupSpecimen("nodes: [node1, node2]", "with: [db]", "after: [db]", "beside: [dns]"),
+		groupSpecimen("nodes: [node2]", "apart: [db]"),
+		resourceSpecimen("- ip: 192.168.60.201/24", "  interface: eth0", "  dad: probe", "  probe_wait: 40ms", "  refresh: 10s"),
+		resourceSpecimen("- ip: fd00:60::201/64", "  interface: eth0", "  source: true", "  dad: kernel"),
+		resourceSpecimen("- filesystem: /data", "  device: /dev/vdc", "  type: ext4", "  options: noatime", "  fsck: preen",
+			"  device_wait: 5s", "  reserve: true"),
+		resourceSpecimen("- systemd: web", "  start_timeout: 30s", "  stop_timeout: 30s", "  on_fail: move", "  monitor: 10s"),
+		resourceSpecimen("- systemd: web", "  clone: true"),
+		resourceSpecimen("- script: /etc/ha.d/resource.d/web", "  style: heartbeat", "  args: [r0]"),
+		resourceSpecimen("- script: /etc/init.d/web", "  style: lsb"),
+		resourceSpecimen("- filesystem: /data", "  device: /dev/vdc", "  type: xfs"),
+		resourceSpecimen("- follow: /etc/picket/scripts/leads"),
+		resourceSpecimen("- ocf: heartbeat:mysql", "  name: db2", "  params:", "    user: mysql", "    test_passwd:", "      file: /etc/picket/db",
+			"  monitor:", "    interval: 10s", "    timeout: 5s", "    depth:", "      - depth: 10", "        interval: 1m"),
+		resourceSpecimen("- ocf: pacemaker:Stateful", "  promote: true"),
+		resourceSpecimen("- drbd: r0"),
+		resourceSpecimen("- postgresql: 15/main", "  max_loss: 16MB"),
+		resourceSpecimen("- follow: https://127.0.0.1:8008/primary", "  ca: /etc/picket/ca.pem", "  expect: primary"),
+		deviceSpecimen("- ipmitool: "+ipmi, "  identity: trusted", "  level: 1"),
+		deviceSpecimen("- watchdog:", "    timeout: 10s", "    pretimeout: 2s"),
+		deviceSpecimen("- redfish: https://10.20.30.9", "  user: admin", "  password_file: /etc/picket/bmc", "  port: System.1",
+			"  timeout: 30s", "  ca_file: /etc/picket/ca.pem"),
+		deviceSpecimen("- proxmox: https://pve:8006", "  token: ann@pve!fence", "  token_file: /etc/picket/pve", "  port: 101",
+			"  fingerprint: "+strings.Repeat("ab", 32), "  insecure: false"),
+		deviceSpecimen("- redfish: https://10.20.30.9", "  user: admin", "  password_file: /etc/picket/bmc", "  insecure: true"),
+		deviceSpecimen("- libvirt: qemu+ssh://root@host/system", "  port: node1"),
+		deviceSpecimen("- agent: fence_nowhere", "  port: 7", "  identity: trusted", "  timeout: 1m", "  params:", "    ip: 10.20.30.9"),
+		alertSpecimen("- mail:", "    to: [ann@example.org]", "    from: picket@example.org", "    server: mail.example.org:587", "    tls: starttls",
+			"    user: picket", "    password_file: /etc/picket/mail", "  severity: critical", "  groups: [db]", "  link: https://example.org/"),
+		alertSpecimen("- webhook:", "    url: https://example.org/v2/enqueue", "    format: pagerduty", "    routing_key_file: /etc/picket/key"),
+		alertSpecimen("- webhook:", "    url_file: /etc/picket/url", "    header_file: /etc/picket/header", "    format: slack"),
+		alertSpecimen("- program: /usr/bin/notify", "  to: [ann]", "  timeout: 10s", "  params:", "    version: 2c"),
+		alertSpecimen("- mail:", "    to: ann@example.org", "    tls: none"),
+		alertSpecimen("- rcd: /etc/ha.d/rc.d"),
+		{parse: parseNodeText, body: "cluster: prod\ncluster_id: 0123456789abcdef\nname: node1\nrole: member\nport: 6940\ngroup: picket\n" +
+			"operators: ops\nlog_level: info\nrealtime: auto\nwatchdog: /dev/watchdog0\nmetrics: 127.0.0.1:6941\nweb: 10.0.0.1\n" +
+			"links:\n  - interface: eth0\n    address: 10.0.0.1\n"},
+	}
+}
+
+// shapeKeys returns every key below a shape.
+func shapeKeys(s *shape) []string {
+	out := slices.Clone(s.keys)
+	for _, below := range s.below {
+		out = append(out, shapeKeys(below)...)
+	}
+	if s.each != nil {
+		out = append(out, shapeKeys(s.each)...)
+	}
+	return out
+}
+
+// strayLines returns lines to insert where they do not belong: every key with a value that is valid elsewhere, and the words of
+// other programs with a few kinds of values. It fails the test if the specimens lack a key.
+func strayLines(t *testing.T) (out []string) {
+	values := map[string]string{}
+	for _, s := range specimens() {
+		if err := s.parse(s.head + s.body + s.tail); err != nil {
+			t.Fatal(err)
+		}
+		for _, l := range splitLines(s.body) {
+			if p, ok := parseLine(l); ok && values[p.key] == "" {
+				values[p.key] = p.value()
+			}
+		}
+	}
+	for _, key := range slices.Concat(shapeKeys(clusterShape), shapeKeys(nodeFileShape)) {
+		value, ok := values[key]
+		if !ok {
+			t.Errorf("no specimen has the key %s", key)
+		}
+		out = append(out, strings.TrimSpace(key+": "+value))
+	}
+	for _, s := range synonyms {
+		for _, word := range s.words {
+			out = append(out, strings.TrimSpace(word+": "+values[s.key]), word+": curl -f http://localhost/")
+		}
+	}
+	for _, s := range settings {
+		out = append(out, s.words[0]+": 1")
+	}
+	for _, key := range slices.Concat(topKeys.later, nodeKeys.later, groupKeys.later) {
+		out = append(out, key+"s: 1")
+	}
+	for _, k := range []keys{topKeys, nodeKeys, groupKeys, alertKeys} {
+		for key := range k.hints {
+			out = append(out, key+": true")
+		}
+	}
+	slices.Sort(out)
+	return slices.Compact(out)
+}
+
+var wrongValues = []string{"", "none", "off", "yes", "0", "-1", "5", "90", "1.5s", "2 minutes", "1000h", "banana", "two words", "Node_1", "NODE1",
+	"/tmp/x", "10.0.0.1", "10.0.0.1/24", "http://example.org/x", "[]", "[a, b]", "[node1, nod1]", "[node1, Node1]", "[dv]", "{}", "{a: b}"}
+
+// misspellings returns typical misspellings of a word.
+func misspellings(w string) []string {
+	if len(w) < 2 {
+		return nil
+	}
+	return []string{w[:len(w)-1], w + "s", w[:len(w)-2] + w[len(w)-1:] + w[len(w)-2:len(w)-1], strings.ToUpper(w), strings.ReplaceAll(w, "_", "-")}
+}
+
+// mistakes calls visit with each variant of the specimen that has one mistake.
+func (s specimen) mistakes(stray []string, visit func(what string, lines []string)) {
+	lines := splitLines(s.head + s.body + s.tail)
+	first := len(splitLines(s.head))
+	seen := map[int]bool{}
+	for i := first; i < first+len(splitLines(s.body)); i++ {
+		p, ok := parseLine(lines[i])
+		if !ok {
+			continue
+		}
+		keys := misspellings(p.key)
+		for _, syn := range synonyms {
+			if syn.key == p.key {
+				keys = append(keys, syn.words...)
+			}
+		}
+		for _, key := range keys {
+			visit(fmt.Sprintf("%s spelled %s", p.key, key), withKey(lines, i, key))
+		}
+		for _, value := range slices.Concat(wrongValues, misspellings(p.value())) {
+			visit(fmt.Sprintf("%s set to %q", p.key, value), withPair(lines, i, p.key+": "+value))
+		}
+		visit(p.key+" omitted", withoutKey(lines, i))
+		if start := mappingStart(lines, i); !seen[start] {
+			seen[start] = true
+			for _, line := range stray {
+				visit(fmt.Sprintf("%q beside %s", line, p.key), withSibling(lines, i, line))
+			}
+		}
+	}
+}

@@ -1,0 +1,251 @@
+package config
+
+import (
+	"errors"
+	"fmt"
+	"maps"
+	"reflect"
+	"regexp"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/picket-ha/picket/integration/tier"
+)
+
+var (
+	// proposal finds the words after which a message says what to type. The group matches if that is only an example.
+	proposal = regexp.MustCompile(`\b(?:did you mean|write(?: the unit:| it as)?|use|add|give it|(such as|for example|as in)) `)
+	// literal matches one thing to type, which is quoted text, a bracketed value, ipmitool options or a single word. The last group
+	// is what joins it to the next one.
+	literal = regexp.MustCompile(`^(?:'([^']+)'|([\[{].*?[\]}])|(-I lanplus [^,;]*)|([^\s,;']*[^\s,;:'?.]))` +
+		`(?: \([^)]*\))?(?:(, or |, | or | and )|[?.]?$|[;:] | (?:if|to|on|in|for|under|below|there|where|instead|beside)\b)`)
+	// placeholder matches text that cannot be typed as it is.
+	placeholder = regexp.MustCompile(`\.\.\.|(?:ADDRESS|AGENT|FILE|HOST|NAME|PORT|USER|VMID)\b|://$`)
+	// elsewhere matches messages about a key whose counterpart belongs in another part of the file.
+	elsewhere = regexp.MustCompile(`is not allowed in|is a setting of`)
+	removal   = regexp.MustCompile(`\bremove (?:(?:the key )?'(\w+)'(?:$|;)|(?:it|this line|the line|the key|the level)\b)`)
+	// closest matches advice that applies after a word has been replaced.
+	closest = regexp.MustCompile(`^the closest \w+ is '([^']+)', but`)
+
+	// proseWords follow "write" or "use" without being something to type.
+	proseWords = strings.Fields("a an and another both each it one or remove sha256 the version")
+)
+
+// suggestion is text that a message proposes. Its pieces belong together.
+type suggestion struct {
+	pieces []string
+	// example is set for an illustration, or for one of several valid values. Other keys of the file may rule it out.
+	example bool
+}
+
+func suggestions(message string) (out []suggestion) {
+	for _, at := range proposal.FindAllStringSubmatchIndex(message, -1) {
+		rest, joint := message[at[1]:], ""
+		for m := literal.FindStringSubmatch(rest); m != nil && !slices.Contains(proseWords, m[4]); m = literal.FindStringSubmatch(rest) {
+			text := m[1] + m[2] + m[3] + m[4]
+			if joint == " and " {
+				out[len(out)-1].pieces = append(out[len(out)-1].pieces, text)
+			} else {
+				listed := (joint != "" || m[5] != "" && m[5] != " and ") && !strings.Contains(message[at[0]:at[1]], "unit")
+				out = append(out, suggestion{[]string{text}, at[2] >= 0 || listed || elsewhere.MatchString(message)})
+			}
+			if rest, joint = rest[len(m[0]):], m[5]; joint == "" {
+				break
+			}
+		}
+	}
+	return out
+}
+
+// readings returns the files that result from typing text at a column of line i. Prose leaves open whether a snippet replaces
+// something or is added, so there are several.
+func readings(lines []string, i, column int, text string) (out [][]string) {
+	if i >= len(lines) {
+		return nil
+	}
+	here, isKey := parseLine(lines[i])
+	snippet, isPair := parseLine(text)
+	switch {
+	case strings.HasPrefix(text, "- "):
+		return [][]string{withEntry(lines, i, text), withChild(withPair(lines, i, here.key+":"), i, text)}
+	case isPair:
+		out = [][]string{withPair(lines, i, text), withPair(lines, i, here.key+": {"+text+"}"), withSibling(lines, i, text), withChild(lines, i, text)}
+		for j, l := range lines {
+			if p, _ := parseLine(l); p.key == snippet.key {
+				out = append(out, withPair(lines, j, text))
+			}
+		}
+		return out
+	}
+	out = [][]string{withWord(lines, i, column, text), withEntry(lines, i, "- "+text)}
+	if isKey {
+		out = append(out, withPair(lines, i, here.key+": "+text))
+	}
+	if isKey && blockEnd(lines, i, keyColumn(lines[i])) == i+2 { // the value is a mapping with one key
+		child, _ := parseLine(lines[i+1])
+		out = append(out, withPair(lines, i+1, child.key+": "+text))
+	}
+	return out
+}
+
+func (s suggestion) typed(lines []string, i, column int) [][]string {
+	edits := [][]string{lines}
+	for _, text := range s.pieces {
+		var next [][]string
+		for _, e := range edits {
+			next = append(next, readings(e, i, column, text)...)
+		}
+		edits = next
+	}
+	return edits
+}
+
+func (s specimen) diags(lines []string) []Diag {
+	if all, ok := errors.AsType[*Errors](s.parse(strings.Join(lines, "\n") + "\n")); ok {
+		return all.Diags
+	}
+	return nil
+}
+
+// adviceJudge follows advice and counts the outcomes.
+type adviceJudge struct {
+	specimens []specimen
+	examples  map[string]bool
+	count     map[string]int
+}
+
+// validExample reports whether an example can be typed into any specimen. A plain value must fit the given key.
+func (j *adviceJudge) validExample(key string, x suggestion) bool {
+	if _, isPair := parseLine(x.pieces[0]); isPair || strings.HasPrefix(x.pieces[0], "- ") {
+		key = ""
+	}
+	id := fmt.Sprint(key, x.pieces)
+	if _, known := j.examples[id]; !known {
+		j.examples[id] = slices.ContainsFunc(j.specimens, func(s specimen) bool {
+			lines := splitLines(s.head + s.body + s.tail)
+			for i, l := range lines {
+				if p, _ := parseLine(l); (key == "" || p.key == key) &&
+					slices.ContainsFunc(x.typed(lines, i, len(l)-len(p.value())+1), func(e []string) bool { return s.diags(e) == nil }) {
+					return true
+				}
+			}
+			return false
+		})
+	}
+	return j.examples[id]
+}
+
+// check follows each piece of advice for a file separately, and returns those that fail. The file must become valid. If it has
+// several errors, the advice must remove one and add none. An example only has to be valid in some specimen.
+func (j *adviceJudge) check(s specimen, lines []string) (failures []string) {
+	diags := s.diags(lines)
+	improves := func(edited []string) bool {
+		after := s.diags(edited)
+		return len(after) < len(diags) && !slices.ContainsFunc(after, func(a Diag) bool {
+			return !slices.ContainsFunc(diags, func(b Diag) bool { return a.Text == b.Text })
+		})
+	}
+	for _, d := range diags {
+		i, before := d.Line-1, j.count[followed]
+		judge := func(what string, works bool) {
+			if j.count[followed]++; !works {
+				failures = append(failures, fmt.Sprintf("%s fails: %s", what, d.Head()))
+			}
+		}
+		if m := closest.FindStringSubmatch(d.Fix); m != nil {
+			j.count["corrections withdrawn"]++
+			failures = append(failures, j.check(s, withWord(lines, i, d.Column, m[1]))...)
+			continue
+		}
+		if len(d.Right) > 0 {
+			judge("pasting", improves(spliced(lines, i, i+len(d.Right), d.Right...)))
+			continue
+		}
+		if m := removal.FindStringSubmatch(d.Fix); m != nil {
+			named := slices.IndexFunc(lines, func(l string) bool { p, _ := parseLine(l); return m[1] != "" && p.key == m[1] })
+			judge("removing", improves(withoutKey(lines, i)) || named >= 0 && improves(withoutKey(lines, named)))
+		}
+		for _, x := range suggestions(d.Head()) {
+			here, _ := parseLine(lines[i])
+			switch {
+			case slices.ContainsFunc(x.pieces, placeholder.MatchString):
+				j.count["suggestions with a placeholder"]++
+			case strings.HasPrefix(d.Fix, "did you mean"):
+				judge(fmt.Sprintf("typing %q", x.pieces), improves(withWord(lines, i, d.Column, x.pieces[0])))
+			default:
+				judge(fmt.Sprintf("typing %q", x.pieces),
+					x.example && j.validExample(here.key, x) || slices.ContainsFunc(x.typed(lines, i, d.Column), improves))
+			}
+		}
+		if j.count[followed] == before {
+			j.count["messages without text to type"]++
+		}
+	}
+	return failures
+}
+
+const followed = "suggestions followed"
+
+// TestAdvice misspells, misplaces, omits and mistypes every key of both files. It then types each spelling, value or snippet that
+// the message proposes, and requires a valid file. The unit tier checks a sample of the mistakes.
+func TestAdvice(t *testing.T) {
+	t.Parallel()
+	const sampleEvery = 23
+	j := &adviceJudge{specimens(), map[string]bool{}, map[string]int{}}
+	stray, n := strayLines(t), 0
+	for _, s := range j.specimens {
+		s.mistakes(stray, func(what string, lines []string) {
+			if n++; !tier.Slow && n%sampleEvery != 0 {
+				return
+			}
+			j.count["mistakes"]++
+			for _, failure := range j.check(s, lines) {
+				t.Errorf("%s: %s", what, failure)
+			}
+		})
+	}
+	for _, what := range slices.Sorted(maps.Keys(j.count)) {
+		t.Logf("%6d %s", j.count[what], what)
+	}
+	if j.count[followed] < j.count["mistakes"]/2 {
+		t.Error("too few suggestions were recognized; has the wording of the messages changed?")
+	}
+}
+
+// A valid suggestion can still be the wrong one.
+func TestAdviceKeepsTheMeaning(t *testing.T) {
+	for value, want := range map[string]string{
+		"none": "off", "No": "off", "false": "off", "disabled": "off", "yes": "auto", "atuo": "auto",
+		"watchdog1": "/dev/watchdog1", "dev/watchdog": "/dev/watchdog", "softdog": "auto off /dev/watchdog0",
+	} {
+		var got []string
+		for _, x := range suggestions(CheckWatchdog(value).Error()) {
+			got = append(got, x.pieces...)
+		}
+		if strings.Join(got, " ") != want {
+			t.Errorf("watchdog: %s is answered with %q, want %s", value, got, want)
+		}
+	}
+	for _, c := range []struct{ bad, meant string }{
+		{vip + "\n  check: curl -f http://localhost/", vip},
+		{vip + "\n  check: 10s", vip + "\n  monitor: 10s"},
+		{vip + "\n  check: {interval: 10s}", vip + "\n  monitor: 10s"},
+		{"- ip: 192.168.60.200/24\n  dev: eth0", vip},
+	} {
+		text := framed("resource", c.bad)
+		text, _ = follow(text, fmt.Sprint(parseClusterText(text)))
+		got, _ := meaning(t, text)
+		if want, _ := meaning(t, framed("resource", c.meant)); !reflect.DeepEqual(got, want) {
+			t.Errorf("%s\nends as\n%s", c.bad, text)
+		}
+	}
+}
+
+// Trying a correction must not reveal a secret under its new key.
+func TestWithdrawnCorrectionHidesSecret(t *testing.T) {
+	err := parseClusterText(framed("node", "fence:\n  - redfish: bmc\n    user: ann\n    password_fle: canary"))
+	if err == nil || !strings.Contains(err.Error(), "'password_file'") || strings.Contains(err.Error(), "canary") {
+		t.Error(err)
+	}
+}

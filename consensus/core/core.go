@@ -356,6 +356,8 @@ func (c *Core) received(e Received) {
 		c.checksums.hear(e.From, *m.Checksum)
 	case len(m.Cleans) > 0:
 		c.lead.takeCleans(e.From, m.Cleans)
+	case m.Cleanup != nil:
+		c.lead.takeBlockedCleanup(e.From, m.Cleanup)
 	case len(m.Devices) > 0:
 		c.exec.hearDevices(e.From, m.Devices)
 	}

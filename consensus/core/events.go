@@ -387,6 +387,8 @@ type Message struct {
 	Checksum *Checksum         `json:"checksum,omitempty"`
 	// Cleans are the groups that a node which has just started is still stopping. It is repeated while there are any.
 	Cleans []ids.Group `json:"cleans,omitempty"`
+	// Cleanup is a stop that has kept such a node from announcing itself for long. It is repeated while that lasts.
+	Cleanup *plan.BlockedCleanup `json:"cleanup,omitempty"`
 }
 
 // Report is a command that a node asks the leader to propose. It is repeated until its effect is seen

@@ -30,6 +30,7 @@ type leading struct {
 	renewals  map[ids.Node]Renew // asked for, and no round or tick for them yet
 	doings    map[ids.Node]doings
 	cleans    map[ids.Node]cleans
+	blocked   map[ids.Node]blockedCleanup
 	rounds    map[uint64]*round
 	verifying map[uint64]question
 	stood     map[attemptKey]time.Duration // when an attempt was last told that it stands
@@ -73,6 +74,7 @@ func (d *leader) begin() {
 		renewals:  map[ids.Node]Renew{},
 		doings:    map[ids.Node]doings{},
 		cleans:    map[ids.Node]cleans{},
+		blocked:   map[ids.Node]blockedCleanup{},
 		rounds:    map[uint64]*round{},
 		verifying: map[uint64]question{},
 		stood:     map[attemptKey]time.Duration{},

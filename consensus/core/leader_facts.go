@@ -98,6 +98,7 @@ func (d *leader) mark(e Applied) {
 		d.stamps.Taken(d.clock(), cmd.Node)
 		d.peers.began(cmd)
 		delete(d.cleans, cmd.Node)
+		delete(d.blocked, cmd.Node)
 		if f := d.st.Fence(e.Index); f != nil {
 			d.marks.intent[e.Index] = d.now
 		}
@@ -254,6 +255,7 @@ func (d *leader) nodeFact(n *state.Node) plan.NodeFact {
 		Voter:   d.isVoter(n.Name),
 		Leaving: d.peers.leaves(n.Name),
 		Cleans:  d.cleansNow(n.Name),
+		Cleanup: d.blockedCleanupOf(n.Name),
 	}
 	disk := d.peers.diskOf(n.Name)
 	f.DiskShort, f.DiskFull = disk.Short, disk.Full

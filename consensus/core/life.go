@@ -43,6 +43,7 @@ type life struct {
 	badDog   *state.NodeWatchdog // a declaration that it has refused
 
 	cleansAt  time.Duration // when the leader was last told what is being cleaned up, zero before
+	blockedAt time.Duration // when the leader was last told of a blocked cleanup, zero before
 	drillSeen time.Duration // when it read that its power is to be cut for a drill, zero before
 
 	going // the clean stop
@@ -67,6 +68,7 @@ func (n *life) step() {
 		}
 	case lifeCleaning:
 		n.sayCleans()
+		n.reportBlockedCleanup()
 		if n.owner.clean() {
 			n.become(lifeAnnounce)
 			n.owner.record() // from now on the record, even an empty one, is the truth about this boot
@@ -198,8 +200,12 @@ func (n *life) report(delayed func(state.Command) bool) {
 		case state.Released:
 			if cmd.Why.Code == reason.LeaseLost { // without a majority nobody could take it down at the time
 				cmd.Why = n.about(reason.LeaseLost, "ago", ms(after))
-				return state.By(n.inc, cmd)
 			}
+			cmd.Down = n.owner.downtime(cmd.Group)
+			return state.By(n.inc, cmd)
+		case state.StopFailed:
+			cmd.Down = n.owner.downtime(cmd.Group)
+			return state.By(n.inc, cmd)
 		}
 		return state.By(n.inc, cmd)
 	})

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/picket-ha/picket/consensus/ids"
+	"github.com/picket-ha/picket/consensus/plan"
 )
 
 // A node that starts without a record stops what an init script or a person may have started there (rule 13). Meanwhile
@@ -29,8 +30,24 @@ func (n *life) sayCleans() {
 	}
 }
 
+// reportBlockedCleanup tells the leader of the first stop that has lasted too long, so that status can name it.
+func (n *life) reportBlockedCleanup() {
+	for _, l := range n.owner.locals() {
+		problem, ok := l.runner.Problem(n.now)
+		if !l.stray || !ok || !n.passed(l.since, plan.Lasting) {
+			continue
+		}
+		if n.leader != "" && (n.blockedAt == 0 || n.passed(n.blockedAt, n.timing.Retry)) {
+			n.blockedAt = n.now
+			n.awaits(n.now + n.timing.Retry)
+			n.do(Send{n.leader, Message{Cleanup: &plan.BlockedCleanup{Group: l.name, Resource: problem.ID, Why: clipWhy(problem.Err)}}})
+		}
+		return
+	}
+}
+
 // newLeader has a new leader told at once.
-func (n *life) newLeader() { n.cleansAt = 0 }
+func (n *life) newLeader() { n.cleansAt, n.blockedAt = 0, 0 }
 
 // cleans is what a starting node said last.
 type cleans struct {
@@ -50,6 +67,24 @@ func (d *leader) takeCleans(from ids.Node, groups []ids.Group) {
 func (d *leader) cleansNow(n ids.Node) []ids.Group {
 	if c, ok := d.cleans[n]; ok && !d.passed(c.at, 3*d.timing.Retry) {
 		return c.groups
+	}
+	return nil
+}
+
+// blockedCleanup is the newest report of a starting node that cannot stop a resource.
+type blockedCleanup struct {
+	report *plan.BlockedCleanup
+	at     time.Duration
+}
+
+func (d *leader) takeBlockedCleanup(from ids.Node, report *plan.BlockedCleanup) {
+	d.blocked[from] = blockedCleanup{report, d.now}
+}
+
+// blockedCleanupOf returns the report of a node, or nil if the node has stopped repeating it.
+func (d *leader) blockedCleanupOf(n ids.Node) *plan.BlockedCleanup {
+	if c := d.blocked[n]; d.now-c.at < 3*d.timing.Retry+d.timing.Dead {
+		return c.report
 	}
 	return nil
 }

@@ -331,6 +331,9 @@ func (o *owner) ran(e Ran) {
 	o.disks.forget(e)
 	if l := o.byName[e.Result.Group]; l != nil && l.serial == e.Serial {
 		l.peace = false
+		if l.stopping && l.firstStopped == 0 && e.Result.Op == resources.OpStop && e.Result.Err == "" {
+			l.firstStopped = o.now
+		}
 		o.run(l, l.runner.Done(o.now, e.Result))
 	}
 }

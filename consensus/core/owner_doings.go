@@ -29,13 +29,14 @@ func (o *owner) doings() []plan.Doing {
 			continue
 		}
 		d := plan.Doing{
-			Group:    l.name,
-			Epoch:    l.epoch,
-			Resource: x.ID,
-			Op:       string(x.Op),
-			Failed:   x.Failed,
-			Unasked:  x.Unasked,
-			For:      o.now - x.Since,
+			Group:      l.name,
+			Epoch:      l.epoch,
+			Resource:   x.ID,
+			Op:         string(x.Op),
+			Failed:     x.Failed,
+			Unasked:    x.Unasked,
+			For:        o.now - x.Since,
+			Incomplete: l.firstStopped != 0,
 		}
 		if l.mayRun && x.Op != resources.OpStop { // what an earlier process left running is taken over, and serves meanwhile
 			if d.Op, d.Failed = string(resources.OpMonitor), false; d.For < plan.Lasting {
@@ -43,14 +44,19 @@ func (o *owner) doings() []plan.Doing {
 			}
 		}
 		if len(out) < maxWhys {
-			d.Why = x.Err
-		}
-		if len(d.Why) > maxWhy {
-			d.Why = strings.ToValidUTF8(d.Why[:maxWhy], "") + "..."
+			d.Why = clipWhy(x.Err)
 		}
 		out = append(out, d)
 	}
 	return out
+}
+
+// clipWhy shortens an error text to maxWhy.
+func clipWhy(why string) string {
+	if len(why) > maxWhy {
+		return strings.ToValidUTF8(why[:maxWhy], "") + "..."
+	}
+	return why
 }
 
 // doings is what an owner said with its newest renewal.

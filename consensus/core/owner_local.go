@@ -39,6 +39,7 @@ type local struct {
 	// stopping once begun is finished (rule 14); final: nothing is ever run under this epoch again (rule 4).
 	stopping, final bool
 	began           time.Duration // when the stop began
+	firstStopped    time.Duration // when the stop first removed a resource, zero before
 	why             reason.Reason
 	hurried         time.Duration        // the end of the lease for which its stop hurries
 	tries           map[ids.Resource]try // of what was added

@@ -57,6 +57,15 @@ func (o *owner) driveStop(l *local, phase resources.Phase) {
 	}
 }
 
+// downtime returns how long ago the stop of a group removed its first resource. It returns 0 if that has not happened,
+// or if the log format has no field for it.
+func (o *owner) downtime(name ids.Group) time.Duration {
+	if l := o.byName[name]; l != nil && l.firstStopped != 0 && o.st.Knows(9) {
+		return (o.now - l.firstStopped).Round(time.Millisecond)
+	}
+	return 0
+}
+
 // selfStop begins to stop everything when the lease is about to end (invariant I5), and has the stops that are under way
 // hurry.
 func (o *owner) selfStop() {

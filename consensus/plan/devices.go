@@ -21,6 +21,19 @@ type DeviceFact struct {
 	// Wait is how long after this check the node logs in again, where the device refuses its login; else 0. Many BMCs
 	// block an address after a few refused logins.
 	Wait time.Duration `json:"wait,omitempty"`
+	// NoAnswer says that the check received no reply at all. Older versions never set it.
+	NoAnswer bool `json:"no_answer,omitempty"`
+}
+
+// result describes what a failed check observed. The name of the node that ran the check follows it.
+func (d DeviceFact) result() string {
+	switch {
+	case d.Wait > 0:
+		return "rejected the credentials from"
+	case d.NoAnswer:
+		return "does not answer from"
+	}
+	return "failed a check from"
 }
 
 // Why says what is wrong with the device, and when a refused login is tried again.

@@ -21,6 +21,8 @@ type Doing struct {
 	Failed bool `json:"failed,omitempty"`
 	// Unasked says that the service could not be asked, and runs by the word of the kernel.
 	Unasked bool `json:"unasked,omitempty"`
+	// Incomplete says that a stop has already removed at least one resource of the group.
+	Incomplete bool `json:"incomplete,omitempty"`
 	// Inherited says that the process before the owner's said it.
 	Inherited bool `json:"inherited,omitempty"`
 	// Why is what went wrong last; empty for nothing yet.
@@ -42,10 +44,12 @@ type Unserved struct {
 }
 
 // lasts reports whether it is more than the moment that a move takes.
-func (u Unserved) lasts() bool { return u.Failed || u.Older || u.Age >= Lasting }
+func (u Unserved) lasts() bool { return u.Failed || u.Older || u.Age >= briefSwitchover }
 
-// Lasting is the time after which also a start or a stop that was ordered is no matter of course: nobody is served
-// meanwhile.
+// briefSwitchover is how long an ordered stop and start may take before status reports the group as down.
+const briefSwitchover = 3 * time.Second
+
+// Lasting is the time after which an ordered start or stop is slow enough to need an operator's attention.
 const Lasting = 10 * time.Second
 
 // doing is what the owner of a group says of it beside the log, nil for nothing.
@@ -76,6 +80,13 @@ func (f Facts) unserved(g *state.Group) Unserved {
 // Failing reports whether a group is kept from a node, or has left one, since it failed there.
 func Failing(g *state.Group) bool {
 	return slices.ContainsFunc(g.Failures, func(f state.Failure) bool { return f.Excludes() || f.Away })
+}
+
+// checksOldDefinition reports whether d is a health check of a definition that the configuration no longer has. An
+// owner keeps such a definition for as long as the group is unmanaged, so the result says nothing about the service.
+func (d *Doing) checksOldDefinition(s *state.State, g *state.Group) bool {
+	return d != nil && d.Op == "monitor" && s.HandsOff(g) &&
+		slices.ContainsFunc(g.Dropped, func(r state.ResourceConfig) bool { return r.ID == d.Resource })
 }
 
 // stands is how a group is that the log calls started.

@@ -20,11 +20,12 @@ import (
 //
 //	self N [settled=D] [uptime=D] [alone=D]
 //	node N [never] [heard] [silent=D | age=D] [boot=B] [agreed] [others] [alone] [refused] [tick=D] [nonvoter] [leaving] [lag=D still=D] [mute=D] [well=D]
+//	       [cleanup=RESOURCE [why=T]]   a resource of web that it cannot stop before it announces itself
 //	fence N [proof=D] [end=D] [intent=D] [tick=D] [heard=B] [expired=N,N] [overdue=N,N] [began=D,D]
 //	                       began: how long ago this leader began its attempts, in their order
-//	device EXECUTOR NODE DEVICE [failed] [detail=T] [age=D] [wait=D]
+//	device EXECUTOR NODE DEVICE [failed] [detail=T] [age=D] [wait=D] [noanswer]
 //	revoke G age=D
-//	doing G RESOURCE for=D [op=start|stop|monitor] [failed] [unasked] [why=T]   what the owner of a group says of it
+//	doing G RESOURCE for=D [op=start|stop|monitor] [failed] [unasked] [incomplete] [why=T]   what the owner of a group says of it
 //	unserved G for=D [failed]
 //	reach N [has=P,P] [misses=P,P] [up=NIC,NIC] [down=NIC,NIC] [heard=NIC] [unheard=NIC passing=D] [err=T] [since=D] [pending] [absent=NIC,NIC nics=NIC,NIC]
 //	ahead N M for=D
@@ -54,7 +55,8 @@ func parseFacts(s state.State, text string) (plan.Facts, error) {
 			fenceFact(s, &f, l)
 		case "device":
 			f.Devices = append(f.Devices, plan.DeviceFact{Executor: ids.Node(l.Word(1)), Node: ids.Node(l.Word(2)),
-				Device: l.Word(3), OK: !l.Has("failed"), Detail: l.Args["detail"], Age: l.Dur("age", 0), Wait: l.Dur("wait", 0)})
+				Device: l.Word(3), OK: !l.Has("failed"), Detail: l.Args["detail"], Age: l.Dur("age", 0), Wait: l.Dur("wait", 0),
+				NoAnswer: l.Has("noanswer")})
 		case "wishes":
 			for _, t := range s.Endings() {
 				f.Endings = append(f.Endings, plan.EndingAge{Entry: t.Entry, Age: l.Dur("age", 0)})
@@ -70,7 +72,7 @@ func parseFacts(s state.State, text string) (plan.Facts, error) {
 			f.Revokes = append(f.Revokes, plan.RevokeFact{Group: ids.Group(l.Word(1)), Age: l.Dur("age", 0)})
 		case "doing":
 			d := plan.Doing{Group: ids.Group(l.Word(1)), Resource: ids.Resource(l.Word(2)), Op: l.Args["op"],
-				Failed: l.Has("failed"), Unasked: l.Has("unasked"), Why: l.Args["why"], For: l.Dur("for", 0)}
+				Failed: l.Has("failed"), Unasked: l.Has("unasked"), Incomplete: l.Has("incomplete"), Why: l.Args["why"], For: l.Dur("for", 0)}
 			if g := s.Group(d.Group); g != nil {
 				d.Epoch = g.Epoch
 			}
@@ -141,6 +143,9 @@ func nodeFact(f *plan.Facts, l story.Line) {
 	}
 	n.Agreed, n.Others, n.Refused, n.Voter = l.Has("agreed"), l.Has("others"), l.Has("refused"), !l.Has("nonvoter")
 	n.Leaving, n.Alone = l.Has("leaving"), l.Has("alone")
+	if r, ok := l.Args["cleanup"]; ok {
+		n.Cleanup = &plan.BlockedCleanup{Group: "web", Resource: ids.Resource(r), Why: l.Args["why"]}
+	}
 	n.DiskFull = l.Has("full")
 	n.DiskShort = n.DiskFull || l.Has("short")
 	n.TickAge, n.Answers = l.Dur("tick", n.TickAge), l.Has("answers")

@@ -406,7 +406,7 @@ func (w *world) lose() {
 	}
 	if w.lost(w.f.Self) {
 		old := w.f.Self
-		w.f.Self = w.heir("")
+		w.f.Self, w.f.Boot = w.heir(""), ""
 		w.step(Step{
 			Kind: StepElect,
 			Node: w.f.Self,

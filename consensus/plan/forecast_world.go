@@ -320,7 +320,8 @@ func (w *world) used(x *FenceFact, a state.Attempt) bool {
 	case r.Outcome == fencing.OutcomeOff:
 		s.Text += "read back as off twice, its identity " + string(r.Identity)
 	default:
-		s.Reason = reason.New(reason.FenceDeviceFailed, "device", a.Device, "node", string(target), "executor", string(a.Executor), "why", r.Detail)
+		s.Reason = reason.New(reason.FenceDeviceFailed, "device", a.Device, "node", string(target), "executor", string(a.Executor), "why", r.Detail,
+			"result", DeviceFact{}.result())
 		s.Text += "it fails: " + r.Detail
 	}
 	if !w.apply(state.FenceEnd{Fence: fe.ID, N: a.N, Report: r}, s) {

@@ -257,6 +257,8 @@ func (x *nodeView) exclusion(s state.State, f Facts) reason.Reason {
 	switch {
 	case x.node.Role != state.Member:
 		return reason.New(reason.NodeWitness, "node", n)
+	case (x.condemned() || !x.here) && !x.rejoining().IsZero():
+		return x.rejoining()
 	case x.condemned() && s.OpenFence(name, x.node.Up.Boot) != nil:
 		return reason.New(reason.NodeFencing, "node", n)
 	case x.condemned():

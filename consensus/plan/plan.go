@@ -19,7 +19,7 @@ import (
 // are values: the same facts give the same plan, in whatever order they were collected.
 type Facts struct {
 	Self ids.Node `json:"self"`
-	// Boot is the leader's own, which it may not have announced yet. Only troubles are told by it.
+	// Boot is the leader's own, which it may not have announced yet. It affects only reasons and troubles.
 	Boot ids.Boot `json:"boot,omitempty"`
 	// Settled is the time since this leader's first applied entry of its term: nothing older is held
 	// against anybody. Here, and in Uptime, Age, TickAge and the age of a revoke, the time does not
@@ -95,6 +95,8 @@ type NodeFact struct {
 	Leaving bool `json:"leaving,omitempty"`
 	// Cleans are the groups, sorted by name, that its daemon is stopping there before it announces itself.
 	Cleans []ids.Group `json:"cleans,omitempty"`
+	// Cleanup is the stop that has kept it from announcing itself for a long time, or nil.
+	Cleanup *BlockedCleanup `json:"cleanup,omitempty"`
 	// DiskShort says that its log has little room left on its disk, DiskFull that it has none but its own reserve.
 	DiskShort bool `json:"disk_short,omitempty"`
 	DiskFull  bool `json:"disk_full,omitempty"`

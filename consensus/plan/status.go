@@ -53,7 +53,7 @@ func (p *placement) stands(s state.State, f Facts, v nodeViews) (string, reason.
 	if x == nil || g.Owner.Boot != x.node.Up.Boot || s.IsCondemned(g.Owner.Node, g.Owner.Boot) {
 		return "held", p.heldBy(s, f, v)
 	}
-	if x.lost || (!x.here && x.fact.Ever && !x.ticks) {
+	if x.lost || x.rebooted() || (!x.here && x.fact.Ever && !x.ticks) {
 		if why := f.diverged(); !why.IsZero() {
 			return "held", why
 		}
@@ -67,6 +67,9 @@ func (p *placement) stands(s state.State, f Facts, v nodeViews) (string, reason.
 		}
 		if x.unreplaceable(s, f, v, g.Owner) {
 			return "held", reason.New(reason.OwnerUnreached, "node", owner)
+		}
+		if x.rebooted() {
+			return "held", x.rejoining()
 		}
 		return "held", reason.New(reason.WaitsForFence, "node", owner)
 	}
@@ -184,16 +187,44 @@ func (p *placement) heldBy(s state.State, f Facts, v nodeViews) reason.Reason {
 	return fenceHold(s, f, v, fe)
 }
 
-// fenceHold says why an open fence is not confirmed yet.
+// fenceHold says why an open fence is not confirmed yet. It does not recommend picket fence confirm while the node is
+// sending heartbeats, because the command is refused then.
 func fenceHold(s state.State, f Facts, v nodeViews, fe *state.Fence) reason.Reason {
+	r, x := fenceObstacle(s, f, v, fe), v.get(fe.Target.Node)
+	node := string(fe.Target.Node)
+	running := x != nil && x.node.Up.Boot == fe.Target.Boot && (x.heard() || x.fact.Others)
+	switch {
+	case r.Code == reason.FenceNoDevice && running:
+		return r.With("do", r.Action()+"; or power "+node+" off yourself")
+	case r.Code == reason.FenceNoDevice:
+		return r.With("do", r.Action()+"; only if you have seen that "+node+" has no power: picket fence confirm "+node)
+	case r.Code == reason.FenceUnproven && running:
+		return r.With("do", node+" is still sending heartbeats; fix its fence device, or power the node off yourself")
+	case r.Code == reason.WaitsForFence && !running:
+		return r.With("do", "if you have cut "+node+"'s power yourself: picket fence confirm "+node)
+	case r.Code == reason.WaitsForWatchdog && running:
+		return r.With("do", "wait until "+node+" has been fenced; it is still sending heartbeats")
+	}
+	return r
+}
+
+// fenceObstacle returns what an open fence is waiting for.
+func fenceObstacle(s state.State, f Facts, v nodeViews, fe *state.Fence) reason.Reason {
 	x := v.get(fe.Target.Node)
 	node, groups := string(fe.Target.Node), joinGroups(s.Owned(fe.Target.Node, fe.Target.Boot))
 	if ev, ok := proven(s, f.fence(fe.ID), x, fe); ok {
 		ff := f.fence(fe.ID)
 		if x != nil && (!quiet(s, x, fe) || talksOn(s, x, fe, ev.Attempt)) {
+			// After a correct power-off, this node and then the others each need up to Dead to notice the silence.
+			if ff.SinceProof < 2*timing(s).Dead {
+				return reason.New(reason.WaitsForSilence, "node", node)
+			}
 			return reason.New(reason.FenceContradicted, "node", node)
 		}
 		return reason.New(reason.WaitsForDrain, "node", node, "left", dur(max(0, fe.Drain-ff.SinceProof)))
+	}
+	if x != nil && x.rebooted() {
+		return x.rejoining() // The announcement of the new boot will prove that the old one has ended.
 	}
 	if r := rebootHold(s, f, v, x, fe, groups); !r.IsZero() {
 		return r
@@ -204,9 +235,7 @@ func fenceHold(s state.State, f Facts, v nodeViews, fe *state.Fence) reason.Reas
 		} else if why := noBound(s, fe); why != "" {
 			return reason.New(reason.FenceUnproven, "node", node, "why", "it has no fence device, and "+why, "groups", groups)
 		}
-		add := reason.New(reason.FenceNoDevice, "node", node).Action()
-		return reason.New(reason.FenceNoDevice, "node", node,
-			"do", add+"; only if you have seen that "+node+" has no power: picket fence confirm "+node)
+		return reason.New(reason.FenceNoDevice, "node", node)
 	}
 	power := powerHold(s, f, v, fe, groups)
 	how := "under way"
@@ -352,6 +381,10 @@ func groupConditions(s state.State, f Facts) []Condition {
 		if g.Unmanaged {
 			add(string(g.Name), unmanaged(f, g))
 		}
+		if d := f.doing(g); d.checksOldDefinition(&s, g) {
+			add(string(g.Name), reason.New(reason.CheckOutdated, "group", string(g.Name), "node", string(g.Owner.Node),
+				"resource", string(d.Resource)))
+		}
 		if g.Stopped && s.Config.Group(g.Name) != nil && s.Config.StoppedFor(g.Name) == "" { // what the file says is no condition
 			add(string(g.Name), stoppedBy(&s.Config, g))
 		}
@@ -418,7 +451,7 @@ func deviceConditions(s state.State, f Facts, v nodeViews) []Condition {
 					out = append(out, Condition{string(nc.Name), r})
 				} else if !df.OK {
 					r := reason.New(reason.FenceDeviceFailed, "device", d.ID, "node", string(nc.Name),
-						"executor", string(df.Executor), "why", df.Why())
+						"executor", string(df.Executor), "why", df.Why(), "result", df.result())
 					out = append(out, Condition{string(nc.Name), r})
 				}
 			}

@@ -142,6 +142,8 @@ func trouble(s state.State, f Facts, p Plan, gv *GroupView, own Unserved, lose [
 			Code:    r.Code,
 			Ordered: true,
 		}
+	case gv.State == "unmanaged" && does.checksOldDefinition(&s, g):
+		return Trouble{}
 	case gv.State == "unmanaged" && does != nil && (does.Op == "monitor" || does.Failed):
 		return Trouble{
 			Down:    does.Failed,
@@ -166,7 +168,7 @@ func trouble(s state.State, f Facts, p Plan, gv *GroupView, own Unserved, lose [
 		}
 		t.Cause += r.Text()
 		return t
-	case gv.State == "stopping" && !gone.Failed && gone.Age >= Lasting && does != nil && does.Op != "start":
+	case gv.State == "stopping" && !gone.Failed && gone.Age >= briefSwitchover && does != nil && does.Op != "start":
 		return stopping(g, does, r)
 	case gv.State == "starting" && own.lasts() && !gone.lasts():
 		return Trouble{Down: true, Cause: "it waits for group " + string(g.Name) + ": " + r.Text(), Code: r.Code, Ordered: !own.Failed}
@@ -186,7 +188,7 @@ func trouble(s state.State, f Facts, p Plan, gv *GroupView, own Unserved, lose [
 			Code:   r.Code,
 		}
 	case gv.State == "held" || gv.State == "failed":
-		return down(s, p, g, gv)
+		return down(s, f, p, g, gv)
 	case gv.State == "running":
 		if t := ownerUnheard(s, f, g); t.Cause != "" {
 			return t
@@ -211,16 +213,12 @@ func inGrace(s state.State, f Facts, owner ids.Incarnation) bool {
 }
 
 // ownerUnheard is for the seconds after a power failure in which the log still calls a group running or stopping: its owner has not been
-// heard yet, or is with another boot.
+// heard yet.
 func ownerUnheard(s state.State, f Facts, g *state.Group) Trouble {
 	x, known := f.node(g.Owner.Node)
-	switch name, self := string(g.Owner.Node), g.Owner.Node == f.Self; {
-	case !known, self && (f.Boot == "" || f.Boot == g.Owner.Boot):
-	case self, x.Ever && !x.Silent && x.Boot != g.Owner.Boot: // a new boot may lead while it looks for what the old one has left
-		r := reason.New(reason.NodeLost, "node", name, "why", unannounced)
-		return Trouble{Down: true, Cause: r.Text(), Code: r.Code}
-	case !x.Ever && !x.Answers && (x.TickAge < 0 || x.TickAge >= timing(s).Dead) && f.Uptime >= timing(s).Dead:
-		r := reason.New(reason.NodeLost, "node", name, "why", neverHeard)
+	if dead := timing(s).Dead; known && g.Owner.Node != f.Self && !x.Ever && !x.Answers && (x.TickAge < 0 || x.TickAge >= dead) &&
+		f.Uptime >= dead {
+		r := reason.New(reason.NodeLost, "node", string(g.Owner.Node), "why", neverHeard)
 		return Trouble{Silent: true, Cause: r.Text(), Action: r.Action(), Code: r.Code}
 	}
 	return Trouble{}
@@ -234,7 +232,8 @@ func waitsFor(does *Doing, r reason.Reason) string {
 	return "it waits for resource " + string(does.Resource)
 }
 
-// stopping says what an ordered stop waits for. How much of the service is left, nobody can tell: it is not called down.
+// stopping says what an ordered stop waits for. The group is down once one of its resources has stopped. Until then,
+// picket cannot tell whether it still serves clients.
 func stopping(g *state.Group, does *Doing, r reason.Reason) Trouble {
 	owner := g.Owner.Node
 	t := Trouble{
@@ -244,6 +243,9 @@ func stopping(g *state.Group, does *Doing, r reason.Reason) Trouble {
 		Code:    r.Code,
 		Ordered: true,
 	}
+	if does.Incomplete {
+		t.Down, t.Silent, t.Cause = true, false, r.Text()+"; "+waitsFor(does, r)
+	}
 	if g.RevokeFor > 0 {
 		t.Action += fmt.Sprintf("; a stop that lasts %s has failed, and may cost %s its power", dur(g.RevokeFor), owner)
 	}
@@ -251,7 +253,7 @@ func stopping(g *state.Group, does *Doing, r reason.Reason) Trouble {
 }
 
 // down says why nobody serves a group.
-func down(s state.State, p Plan, g *state.Group, gv *GroupView) Trouble {
+func down(s state.State, facts Facts, p Plan, g *state.Group, gv *GroupView) Trouble {
 	r := gv.Reason
 	t := Trouble{Down: true, Cause: r.Text(), Action: r.Action(), Code: r.Code}
 	switch {
@@ -259,12 +261,16 @@ func down(s state.State, p Plan, g *state.Group, gv *GroupView) Trouble {
 		return Trouble{} // the cluster has just begun: nothing is known against anybody
 	case r.Code == reason.NoCandidate || r.Code == reason.GroupFailed:
 		return without(s, g, gv)
-	case g.Epoch == 0 || r.Code == reason.StopFailed:
+	case g.Epoch == 0 || r.Code == reason.StopFailed || isRejoining(r):
 		return t
 	}
 	owner := g.Owner.Node
 	if f := s.OpenFence(owner, g.Owner.Boot); f != nil {
-		t.Cause = f.Reason.Brief(string(f.Target.Node)) + "; " + unproven(r, owner)
+		cause := f.Reason.Past(string(owner))
+		if x, _ := facts.node(owner); x.Silent && owner != facts.Self {
+			cause = f.Reason.Brief(string(owner))
+		}
+		t.Cause = cause + "; " + unproven(r, owner)
 		for _, x := range gv.Nodes {
 			if x.Reason.Code == reason.NextAfterFence && r.Code == reason.WaitsForDrain { // it is proven
 				t.Cause += "; then " + string(x.Node) + " takes over"
@@ -279,7 +285,7 @@ func down(s state.State, p Plan, g *state.Group, gv *GroupView) Trouble {
 	}
 	for _, x := range p.Nodes {
 		if x.Name == owner && x.State != "online" && !x.Reason.IsZero() && r.Code == reason.WaitsForFence {
-			t.Cause = x.Reason.Brief(string(owner)) + "; " + unproven(r, owner)
+			t.Cause = x.Reason.Brief(string(owner)) + "; fencing of " + string(owner) + " has not begun yet"
 		}
 	}
 	return t
@@ -476,7 +482,7 @@ func fencedFor(s state.State, x Verdict) string {
 	for i := len(s.Fences) - 1; i >= 0; i-- {
 		if f := &s.Fences[i]; f.Target.Node == x.Node &&
 			slices.Contains([]reason.Code{reason.NodeFencing, reason.NodeFenced, reason.NodeLeftOff}, x.Reason.Code) {
-			return " (" + f.Reason.Brief(string(f.Target.Node)) + ")"
+			return " (" + f.Reason.Past(string(f.Target.Node)) + ")"
 		}
 	}
 	return ""

@@ -20,6 +20,8 @@ type nodeView struct {
 	node *state.Node
 	fact NodeFact
 	self bool
+	// boot is the boot of its newest heartbeat, or the leader's own. It is "" if unknown.
+	boot ids.Boot
 	// here: its newest announced incarnation is heard now.
 	here bool
 	// ticks: it owns something, and its lease is being renewed.
@@ -79,6 +81,9 @@ func view(s state.State, f Facts) nodeViews {
 			stores: n.Name == f.Self || fact.Replicates(t),
 			open:   s.OpenFence(n.Name, n.Up.Boot) != nil,
 			twice:  f.Vote.Serves(n.Name),
+		}
+		if v.boot = fact.Boot; v.self {
+			v.boot = f.Boot
 		}
 		v.falls = v.open || s.PendingPower(n.Name) || s.Off(n)
 		for j := range s.Fences {
@@ -214,7 +219,7 @@ func (x nodeView) state() string {
 		return "fenced"
 	case n.Left:
 		return "left"
-	case n.Up.Gen == 0:
+	case n.Up.Gen == 0, x.rebooted():
 		return "joining"
 	case (x.here || x.ticks) && !x.lost:
 		return "online"
@@ -236,8 +241,8 @@ func (x nodeView) condemned() bool {
 
 // fenced is the reason of a node whose newest boot was proven dead.
 func (x nodeView) fenced() reason.Reason {
-	if x.shutOut && x.fact.Boot != x.node.Up.Boot {
-		return reason.New(reason.LogUnreached, "node", string(x.node.Name))
+	if x.rebooted() {
+		return x.rejoining()
 	}
 	if x.leftOff {
 		return reason.New(reason.NodeLeftOff, "node", string(x.node.Name))
@@ -253,15 +258,15 @@ func (x nodeView) fenced() reason.Reason {
 
 func (x nodeView) reason(f Facts) reason.Reason {
 	name := string(x.node.Name)
+	if r := x.rejoining(); !r.IsZero() {
+		return r
+	}
 	switch x.state() {
 	case "fencing":
 		return reason.New(reason.NodeFencing, "node", name)
 	case "fenced":
 		return x.fenced()
 	case "left":
-		if x.shutOut {
-			return reason.New(reason.LogUnreached, "node", name) // it is back, and cannot say so
-		}
 		return reason.New(reason.NodeLeft, "node", name)
 	case "lost":
 		if !x.why.IsZero() {
@@ -287,7 +292,8 @@ func (x nodeView) reason(f Facts) reason.Reason {
 func (x nodeView) news(f Facts) reason.Reason {
 	r := x.reason(f)
 	stays := x.fact.Refused && x.fact.Age > shutdownTime // its machine is up, and nobody starts the daemon
-	if r.Code == reason.NodeLeft && x.fact.Ever && x.fact.Age < rebootTime && !stays {
+	away := r.Code == reason.NodeLeft || r.Code == reason.NodeRejoining && x.state() == "left"
+	if away && (x.fact.Ever || x.self) && x.fact.Age < rebootTime && !stays {
 		return reason.New(reason.NodeAway, "node", string(x.node.Name))
 	}
 	return r

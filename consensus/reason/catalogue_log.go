@@ -76,7 +76,7 @@ var logCatalogue = []Entry{
 	{LeaderCommitStalled, Warning,
 		"the leader could not commit Raft log entries in time, and paused so that another node can become leader",
 		"check the disk latency of the nodes and the network between them"},
-	{NodeRejoining, Warning,
+	{NodeBeingReplaced, Warning,
 		"a joining machine is replacing an unreachable node of the same name",
 		"if you did not expect this, find out who used the join token"},
 	{RaftChangeFailed, Warning,

@@ -30,7 +30,7 @@ const (
 const (
 	JoinRefused             Code = "JOIN_REFUSED"
 	LeaderCommitStalled     Code = "LEADER_COMMIT_STALLED"
-	NodeRejoining           Code = "NODE_REJOINING"
+	NodeBeingReplaced       Code = "NODE_BEING_REPLACED"
 	RaftChangeFailed        Code = "RAFT_CHANGE_FAILED"
 	RaftReserveFailed       Code = "RAFT_RESERVE_FAILED"
 	RollbackCheckIncomplete Code = "ROLLBACK_CHECK_INCOMPLETE"

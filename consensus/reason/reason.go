@@ -4,6 +4,7 @@
 package reason
 
 import (
+	"slices"
 	"sort"
 	"strconv"
 	"strings"
@@ -85,6 +86,23 @@ func (r Reason) Brief(node string) string {
 		}
 	}
 	return r.Text()
+}
+
+// Past is Brief in the past tense, for a node that may have recovered since.
+func (r Reason) Past(node string) string {
+	switch r.Code {
+	case LostSilent:
+		return "the heartbeats of " + node + " stopped"
+	case LostDaemon:
+		return "the picket daemon on " + node + " stopped"
+	}
+	return r.Brief(node)
+}
+
+// With returns a copy of the reason with one more argument.
+func (r Reason) With(key, value string) Reason {
+	r.Args = append(slices.Clip(r.Args), Arg{key, value})
+	return r
 }
 
 // String is the compact form used in logs and golden files: CODE key=value ...

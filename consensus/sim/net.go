@@ -127,7 +127,7 @@ func (p *process) send(a core.Send) {
 	}
 	from := p.m.name
 	arrive := func(q *process) { q.step(core.Received{From: from, Msg: a.Msg}) }
-	if a.Msg.Checksum != nil { // Like the next case, it draws no random number.
+	if a.Msg.Checksum != nil || a.Msg.Cleanup != nil { // Like the next case, it draws no random number.
 		if w.stream(p.m, to) {
 			w.carry(p.m, to, w.net.delay, arrive)
 		}

@@ -376,7 +376,7 @@ func (p *process) checkDevice(b *bmc) {
 	o := b.m
 	f := plan.DeviceFact{Executor: p.m.name, Node: o.name, Device: b.id(), OK: b.reach(p.m)}
 	if !f.OK {
-		f.Detail = "no answer"
+		f.Detail, f.NoAnswer = "no answer", true
 		delete(p.seenOn, b)
 		delete(p.awake, b)
 		p.gone[b] = p.m.clock()

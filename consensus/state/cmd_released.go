@@ -2,6 +2,7 @@ package state
 
 import (
 	"slices"
+	"time"
 
 	"github.com/picket-ha/picket/consensus/ids"
 	"github.com/picket-ha/picket/consensus/reason"
@@ -13,6 +14,8 @@ type Released struct {
 	Inc   ids.Incarnation `json:"inc"`
 	Epoch ids.Epoch       `json:"epoch"`
 	Why   reason.Reason   `json:"why"`
+	// Down is how long ago the first resource of the group was stopped, or 0 if unknown. It is only reported (format 9).
+	Down time.Duration `json:"down,omitempty"`
 }
 
 func (cmd Released) apply(c ctx) Result { return c.released(cmd.Group, cmd.Inc, cmd.Epoch, cmd.Why) }
@@ -20,7 +23,7 @@ func (cmd Released) apply(c ctx) Result { return c.released(cmd.Group, cmd.Inc, 
 func (cmd Released) what() string { return "release of group " + string(cmd.Group) }
 
 func (cmd Released) news(*State, uint64) News {
-	return ofGroup(cmd.Group, cmd.Why, "group %s released by %s: %s", cmd.Group, cmd.Inc.Node, cmd.Why.Text())
+	return ofGroup(cmd.Group, withDowntime(cmd.Why, cmd.Down), "group %s released by %s: %s", cmd.Group, cmd.Inc.Node, cmd.Why.Text())
 }
 
 var _ ofOwner = Released{}

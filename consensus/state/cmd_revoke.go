@@ -42,7 +42,7 @@ func (cmd Revoke) apply(c ctx) Result {
 func (cmd Revoke) what() string { return "revoke of group " + string(cmd.Group) }
 
 func (cmd Revoke) news(*State, uint64) News {
-	return ofGroup(cmd.Group, cmd.Why, "group %s is to be released: %s", cmd.Group, cmd.Why.Text())
+	return ofGroup(cmd.Group, cmd.Why.With("stop_within", cmd.For.String()), "group %s is to be released: %s", cmd.Group, cmd.Why.Text())
 }
 
 func (cmd Revoke) planned() string {

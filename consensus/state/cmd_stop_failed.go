@@ -1,6 +1,8 @@
 package state
 
 import (
+	"time"
+
 	"github.com/picket-ha/picket/consensus/ids"
 	"github.com/picket-ha/picket/consensus/reason"
 )
@@ -11,6 +13,8 @@ type StopFailed struct {
 	Inc   ids.Incarnation `json:"inc"`
 	Epoch ids.Epoch       `json:"epoch"`
 	Why   string          `json:"why"`
+	// Down is how long ago the first resource of the group was stopped, or 0 if unknown. It is only reported (format 9).
+	Down time.Duration `json:"down,omitempty"`
 }
 
 func (cmd StopFailed) apply(c ctx) Result {
@@ -27,7 +31,7 @@ func (cmd StopFailed) what() string { return "failed stop of group " + string(cm
 
 func (cmd StopFailed) news(*State, uint64) News {
 	why := reason.New(reason.StopFailed, "node", string(cmd.Inc.Node), "group", string(cmd.Group), "why", cmd.Why)
-	return ofGroup(cmd.Group, why, "group %s failed to stop on %s: %s", cmd.Group, cmd.Inc.Node, cmd.Why)
+	return ofGroup(cmd.Group, withDowntime(why, cmd.Down), "group %s failed to stop on %s: %s", cmd.Group, cmd.Inc.Node, cmd.Why)
 }
 
 var _ ofOwner = StopFailed{}

@@ -30,7 +30,7 @@ import (
 //	   the third vote of two nodes lies in a store; the wait for a late power command outlasts its leader
 //	9  replicas report to the leader in the same way as owners do, and report their position; an owner can return to the
 //	   in-sync set; the log remembers when a node that joins again left that set; no grant beside an unexpected primary;
-//	   a switchover of a replicated resource is tried once;
+//	   a switchover of a replicated resource is tried once; an owner reports when a stop removed its first resource;
 //	   the loss of a damaged replica has its own number; replaced and overruled witness votes are recorded
 const Format = 9
 

@@ -48,6 +48,14 @@ func ofGroup(g ids.Group, why reason.Reason, text string, args ...any) News {
 	return News{Kind: "group", Subject: string(g), Reason: why, Text: fmt.Sprintf(text, args...)}
 }
 
+// withDowntime adds to the reason of an event how long the group has already been down, if that is known.
+func withDowntime(why reason.Reason, down time.Duration) reason.Reason {
+	if down <= 0 {
+		return why
+	}
+	return why.With("down", down.String())
+}
+
 // ofFence is about the target of a fence.
 func (s *State) ofFence(id uint64, why reason.Reason, text string, args ...any) News {
 	f := s.Fence(id)

@@ -220,7 +220,7 @@ func snapshotOf(v core.View, st control.Status, back []status.Return, upto uint6
 	l := compose.Snapshot{Upto: upto, For: map[string]time.Duration{}}
 	down := map[string]bool{}
 	for _, t := range headline.Alike(st.Troubles) {
-		if t.State != control.TroubleDown {
+		if t.State != control.TroubleDown || headline.InProgress(t) {
 			continue
 		}
 		for _, g := range t.Groups {
@@ -320,7 +320,7 @@ func fenceItem(f *state.Fence) state.AlertItem {
 		Kind:     state.AlertFence,
 		Code:     f.Reason.Code,
 		Severity: reason.Warning,
-		Text:     node + " was lost: " + f.Reason.Brief(node) + "; " + state.Proof(f).Text(),
+		Text:     node + " was lost: " + f.Reason.Past(node) + "; " + state.Proof(f).Text(),
 		Action:   "look at " + node + "; what was tried: picket fence history",
 		Subject:  node,
 		Node:     f.Target.Node,

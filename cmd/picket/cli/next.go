@@ -85,7 +85,7 @@ func afterApply(dryRun bool) string {
 // status has said what to do.
 func (r *runner) afterStatus(ctx context.Context, s control.Status) string {
 	switch {
-	case s.Shadow || s.State == control.StateNoQuorum:
+	case s.Shadow || s.Leaderless():
 		return ""
 	case s.Revision == 0 && !enough(len(s.Nodes), s):
 		return "\n" + nextNode()

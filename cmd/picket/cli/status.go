@@ -41,7 +41,7 @@ service that should run is down, or does not answer its check.`,
 			if !asJSON && r.screen() {
 				r.answer(r.afterStatus(cmd.Context(), s))
 			}
-			if check && s.State != control.StateNoQuorum && s.Unserved() {
+			if check && !s.Leaderless() && s.Unserved() {
 				return exitWith(control.ExitDown)
 			}
 			return statusExit(s)
@@ -89,10 +89,10 @@ func clipRows(text string, rows int) string {
 }
 
 func statusExit(s control.Status) error {
-	switch s.State {
-	case control.StateOK:
+	switch {
+	case s.State == control.StateOK:
 		return nil
-	case control.StateNoQuorum:
+	case s.Leaderless():
 		return exitWith(control.ExitUnavailable)
 	}
 	return exitWith(control.ExitDegraded)

@@ -156,7 +156,7 @@ func rowOf(s control.Status, g control.GroupStatus, told []control.Headline) gro
 	if g.Reason.Code == string(reason.LastKnown) && g.Owner != s.Node && !s.Quorum.OK {
 		r.state, r.why = warning("UNKNOWN"), plain(g.State)+": "+r.why
 	}
-	above := g.State != "running" && g.Reason.Code != string(reason.LastKnown) && s.State != control.StateNoQuorum &&
+	above := g.State != "running" && g.Reason.Code != string(reason.LastKnown) && !s.Leaderless() &&
 		slices.ContainsFunc(told, func(h control.Headline) bool { return h.Act != control.ActSoon && slices.Contains(h.Groups, g.Name) })
 	if above {
 		r.why = "see above"

@@ -105,14 +105,16 @@ type Happening struct {
 	Time time.Time `json:"time"`
 	// Group is "" where it happened to a node.
 	Group string `json:"group"`
-	// Node is the one that has run the group since, or the one that was fenced and is up again.
+	// Node is the node that started the group at that time, or the one that was fenced and rejoined.
 	Node string `json:"node"`
 	Text string `json:"text"`
-	// Count is how often it happened, DownMS the longest time in milliseconds from the failure until it ran again.
+	// Count is how often it happened, DownMS the longest time in milliseconds for which it was certainly down.
 	Count  int   `json:"count"`
 	DownMS int64 `json:"down_ms"`
 	// MostMS is how long it was at most, where it may have begun before it was noticed; -1 where nobody can tell.
 	MostMS int64 `json:"most_ms,omitempty"`
+	// Planned says that nothing failed: the group was stopped on request. DownMS then counts from the stop.
+	Planned bool `json:"planned,omitempty"`
 	// Lost is the node whose loss was the cause, if one's was.
 	Lost string `json:"lost,omitempty"`
 	// Told says, in Brief, that one of Status.Headlines tells it.
@@ -387,6 +389,11 @@ type Trouble struct {
 	ForMS int64 `json:"for_ms,omitempty"`
 	// Ordered says that somebody wants it so: a start or a stop that takes long, a group that is unmanaged.
 	Ordered bool `json:"ordered,omitempty"`
+}
+
+// Leaderless reports whether the answering node lacks a quorum or knows no leader.
+func (s *Status) Leaderless() bool {
+	return s.State == StateNoQuorum || s.Leader == "" && (s.Source == SourceLog || s.Source == SourceStale)
 }
 
 // Unserved reports whether a service that should run is down, or does not answer, by the word of who leads.

@@ -218,7 +218,7 @@ func (d *FenceDevices) check(ctx context.Context, node ids.Node, x state.FenceDe
 	_ = dev.Close(bounded)
 	f := plan.DeviceFact{Node: node, Device: x.ID, OK: err == nil, Identity: string(st.Identity)}
 	if err != nil {
-		f.Detail = fencing.ClipDetail(err.Error())
+		f.Detail, f.NoAnswer = fencing.ClipDetail(err.Error()), call.FaultOf(err) == call.FaultUnreachable
 	} else if st.Identity == fencing.IdentityUnproven {
 		f.OK, f.Detail = false, fmt.Sprintf("it answers, but does not prove that it powers %s: set identity: trusted, but only after you cut the power by it and saw %s go dark", node, node)
 	} else if !st.On && d.stillHeard(ctx, node) {

@@ -48,7 +48,7 @@ func (d *Admission) removeReplaced(ctx context.Context, s state.State, old *stat
 		if err := d.checkReplaceable(ctx, s, old, a); err != nil {
 			return err
 		}
-		d.Log.Warn("a joining machine is replacing an unreachable node of the same name", "code", reason.NodeRejoining, "node", a.Name)
+		d.Log.Warn("a joining machine is replacing an unreachable node of the same name", "code", reason.NodeBeingReplaced, "node", a.Name)
 		// Raft comes first: a voter that has forgotten its votes must not vote, not even for a moment.
 		if err := d.Raft.RemoveServer(ctx, a.Name); err != nil {
 			return notYet{fmt.Errorf("%s could not be taken out of the voters: %w; try again in a few seconds", a.Name, err)}

@@ -4,6 +4,7 @@ import (
 	"time"
 
 	"github.com/picket-ha/picket/cmd/picket/control"
+	"github.com/picket-ha/picket/cmd/picket/status"
 	"github.com/picket-ha/picket/consensus/core"
 	"github.com/picket-ha/picket/consensus/ids"
 	"github.com/picket-ha/picket/consensus/reason"
@@ -26,18 +27,7 @@ func (n *Node) journalNode(why reason.Reason) {
 }
 
 func (n *Node) write(j core.Journal) {
-	ev := control.EventOf(j.Kind, j.Reason)
-	ev.Index, ev.Text = j.Index, j.Text
-	switch j.Kind {
-	case "group":
-		ev.Group = j.Subject
-	case "lease":
-		ev.Kind, ev.Group = "group", j.Subject
-	case "refused":
-		ev.Kind = "operator"
-	default:
-		ev.Node = j.Subject
-	}
+	ev := status.EventOf(j)
 	if at := time.UnixMilli(j.At); j.History || j.At != 0 && at.Before(n.began) {
 		if ev.Time = at; j.Index == 0 || j.Index > n.chronicle.Known {
 			n.events.History(ev)

@@ -60,7 +60,7 @@ var judged = map[string][]reason.Code{
 		reason.RefusedShadow, reason.RefusedUnmanaged, reason.ResourceHurried, reason.ResourceKept,
 		reason.ResourceTrouble, reason.RestartedHere, reason.ShadowDiffers, reason.ShadowFence, reason.ShadowIdle,
 		reason.StartFailedHere, reason.StopBlocked, reason.StoreSetBack, reason.TooFewVoters,
-		reason.WaitsForAfter, reason.WaitsForAfterStop, reason.WaitsForFence, reason.WaitsForHandsOff,
+		reason.WaitsForAfter, reason.WaitsForAfterStop, reason.StatusUnconfirmed, reason.WaitsForHandsOff,
 		reason.WaitsForWatchdog, reason.WaitsForWith, reason.WatchdogAny, reason.WatchdogContradicted,
 		reason.WatchdogDrill, reason.WatchdogDrillFailed, reason.WatchdogDrillVoid, reason.WatchdogDrilled,
 		reason.WatchdogFailed, reason.WatchdogMissing, reason.WatchdogUnarmed, reason.WatchdogUndrilled,
@@ -73,7 +73,7 @@ var judged = map[string][]reason.Code{
 		reason.DiskReadOnly, reason.LeaveMajority, reason.LinkDown, reason.LinkDuplicate, reason.LinkMTU,
 		reason.LinkNoNIC, reason.LinkNoRoute, reason.LogStands, reason.LostDaemon, reason.MajorityLeaves, reason.NetworkHangs,
 		reason.NicGone, reason.NoRoom, reason.NodeLeft, reason.NodeNotUp, reason.NodeSlept, reason.SecondCopy,
-		reason.VoterDown, reason.WatchdogNotFed, reason.WatchdogSystemd, reason.WokeLate, reason.StateDiverged,
+		reason.VoterDown, reason.WatchdogNotFed, reason.WatchdogSystemd, reason.WokeLate, reason.StateDiverged, reason.NodeRejoining,
 	},
 	// They ask the reader to inspect or repair something, and stop nothing that serves.
 	"codes of log lines": {
@@ -84,7 +84,7 @@ var judged = map[string][]reason.Code{
 		reason.ForeignResourceKept, reason.HeartbeatDropped, reason.HeartbeatNotSent, reason.InternalError,
 		reason.JoinRefused, reason.KillFailed, reason.LauncherUnavailable, reason.LeaderCommitStalled, reason.LibraryMessage,
 		reason.LinkUnusable, reason.LogLinesDropped, reason.MachineUUIDUnknown, reason.MetricsExposed,
-		reason.MountPointNotEmpty, reason.NameLookupFailed, reason.NetworkWatchFailed, reason.NodeRejoining,
+		reason.MountPointNotEmpty, reason.NameLookupFailed, reason.NetworkWatchFailed, reason.NodeBeingReplaced,
 		reason.ProcessTrackingFailed, reason.RaftChangeFailed, reason.RaftReserveFailed, reason.RealtimeUnavailable,
 		reason.ReloadFailed, reason.ReplicaActionFailed, reason.ReservationIncomplete, reason.ResetFailed,
 		reason.ResourceAlreadyActive, reason.ResourceCheckIncomplete, reason.ResourceDegraded, reason.RollbackCheckIncomplete,
@@ -95,6 +95,7 @@ var judged = map[string][]reason.Code{
 		reason.WatchdogNotDisarmed, reason.WebCertNotRenewed, reason.WitnessFileFailed, reason.WitnessFileRestored,
 	},
 	"words, which stop nothing that serves": {
+		reason.CheckOutdated, reason.CleanupBlocksRejoin, reason.WaitsForFence,
 		reason.AddedFailed, reason.CannotStartThere, reason.CarrierWaits, reason.CatchingUp,
 		reason.CopyAils, reason.CopyFailed, reason.RefusedEverywhere, reason.CertNotRenewed, reason.DaemonFails, reason.FailedFence, reason.FailedIgnored,
 		reason.FenceContradicted, reason.FenceIdentity, reason.FenceNoExecutor, reason.FilesGone,

@@ -43,6 +43,7 @@ func TestBrief(t *testing.T) {
 				"device", "ipmi-1",
 				"node", "node1",
 				"executor", executor,
+				"result", "rejected the credentials from",
 				"why", password("12s"),
 			),
 		}, time.Time{}})
@@ -67,7 +68,7 @@ func TestBrief(t *testing.T) {
 	for _, want := range []string{
 		"db is in danger: nobody takes over if node2 dies\n",
 		"mail is in danger: node1 is lost; the loss of one more node stops the cluster\n",
-		"fence device ipmi-1 of node1 does not answer from node2, node3",
+		"fence device ipmi-1 of node1 rejected the credentials from node2, node3",
 		"group db failed on node1, node2: port 5432 does not answer; until a cleanup",
 		"the loss of node3, not of node1 (web would be held)",
 	} {

@@ -161,7 +161,7 @@ func secs(ms int64) string { return fmt.Sprintf("%.1f s", float64(ms)/1000) }
 // FenceHistory lists the fences that the log still has, the oldest first.
 func (r *Status) FenceHistory(context.Context) ([]control.FenceRecord, error) {
 	out := []control.FenceRecord{}
-	s := r.State()
+	s := r.member().State()
 	for _, f := range s.Fences {
 		rec := control.FenceRecord{
 			Intent:   f.ID,

@@ -60,7 +60,7 @@ func (r *Status) simulate(ctx context.Context, v core.View, q control.SimulateQu
 		Down:    ids.Strings(then.Down),
 		Settled: then.Settled,
 		Index:   v.State.Index,
-		Node:    string(r.Self()),
+		Node:    string(r.member().Self()),
 		Quorum: control.ForecastQuorum{
 			Voters:    then.Voters,
 			Reachable: then.Reachable,

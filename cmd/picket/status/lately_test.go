@@ -50,17 +50,17 @@ func TestLately(t *testing.T) {
 		want   string
 	}{
 		"a first start":                 {[]reason.Reason{runs("web", "node1")}, ""},
-		"a restart in place":            {[]reason.Reason{runs("web", "node1"), fails("web", "node1"), runs("web", "node1")}, "web failed and runs on node1 again: port 80 does not answer on node1 x1 1000"},
-		"a takeover":                    {[]reason.Reason{runs("web", "node1"), runs("db", "node2"), silent, reason.New(reason.ProvenOff, "node", "node1"), runs("web", "node2")}, "web failed and went to node2: node1 does not answer on any link x1 2900"},
-		"a move by way of another node": {[]reason.Reason{runs("web", "node2"), reason.New(reason.Failback, "group", "web", "node", "node1"), reason.New(reason.Failback, "group", "web", "node", "node3"), runs("web", "node1")}, "web went from node2 to node1: it goes back to node1, the preferred node: failback is on x1 0"},
-		"killed":                        {[]reason.Reason{runs("web", "node1"), reason.New(reason.ResourceKilled, "group", "web", "node", "node1"), runs("web", "node1")}, "web was stopped and runs again; it did not end in its time on node1, and was killed x1 0"},
+		"a restart in place":            {[]reason.Reason{runs("web", "node1"), fails("web", "node1"), runs("web", "node1")}, "web failed and recovered on node1: port 80 does not answer on node1 x1 1000"},
+		"a takeover":                    {[]reason.Reason{runs("web", "node1"), runs("db", "node2"), silent, reason.New(reason.ProvenOff, "node", "node1"), runs("web", "node2")}, "web failed and went to node2: the heartbeats of node1 stopped x1 2900"},
+		"a move by way of another node": {[]reason.Reason{runs("web", "node2"), reason.New(reason.Failback, "group", "web", "node", "node1"), reason.New(reason.Failback, "group", "web", "node", "node3"), runs("web", "node1")}, "web went from node2 to node1: it goes back to node1, the preferred node: failback is on x1 2000"},
+		"killed":                        {[]reason.Reason{runs("web", "node1"), reason.New(reason.ResourceKilled, "group", "web", "node", "node1"), runs("web", "node1")}, "web stopped and started again; it did not end in its time on node1, and was killed x1 0"},
 		"still down":                    {[]reason.Reason{runs("web", "node1"), fails("web", "node1")}, ""},
-		"again and again":               {[]reason.Reason{runs("web", "node1"), fails("web", "node1"), runs("web", "node1"), fails("web", "node1"), runs("web", "node1")}, "web failed and runs on node1 again: port 80 does not answer on node1 x2 1000"},
-		"a move":                        {[]reason.Reason{runs("web", "node2"), reason.New(reason.Failback, "group", "web", "node", "node1"), runs("web", "node1")}, "web went from node2 to node1: it goes back to node1, the preferred node: failback is on x1 0"},
-		"a move that failed":            {[]reason.Reason{runs("web", "node2"), reason.New(reason.Failback, "group", "web", "node", "node1"), reason.New(reason.StartFailedHere, "group", "web", "node", "node1", "why", "it hangs"), runs("web", "node2")}, "web failed and runs on node2 again: it hangs on node1 x1 2000"},
+		"again and again":               {[]reason.Reason{runs("web", "node1"), fails("web", "node1"), runs("web", "node1"), fails("web", "node1"), runs("web", "node1")}, "web failed and recovered on node1: port 80 does not answer on node1 x2 1000"},
+		"a move":                        {[]reason.Reason{runs("web", "node2"), reason.New(reason.Failback, "group", "web", "node", "node1"), runs("web", "node1")}, "web went from node2 to node1: it goes back to node1, the preferred node: failback is on x1 1000"},
+		"a move that failed":            {[]reason.Reason{runs("web", "node2"), reason.New(reason.Failback, "group", "web", "node", "node1"), reason.New(reason.StartFailedHere, "group", "web", "node", "node1", "why", "it hangs"), runs("web", "node2")}, "web failed and recovered on node2: it hangs on node1 x1 2000"},
 		"the first cause":               {[]reason.Reason{runs("web", "node1"), fails("web", "node1"), silent, runs("web", "node2")}, "web failed and went to node2: port 80 does not answer on node1 x1 2000"},
 		"a fence of others'":            {[]reason.Reason{runs("web", "node2"), silent, runs("web", "node2")}, ""},
-		"the newest is first":           {[]reason.Reason{runs("a", "node1"), runs("b", "node1"), silent, runs("a", "node2"), runs("b", "node2")}, "b failed and went to node2: node1 does not answer on any link x1 2900; a failed and went to node2: node1 does not answer on any link x1 1900"},
+		"the newest is first":           {[]reason.Reason{runs("a", "node1"), runs("b", "node1"), silent, runs("a", "node2"), runs("b", "node2")}, "b failed and went to node2: the heartbeats of node1 stopped x1 2900; a failed and went to node2: the heartbeats of node1 stopped x1 1900"},
 	} {
 		var got []string
 		for _, h := range recentReturns(told(now, c.events...), &state.Config{}, now) {
@@ -97,7 +97,7 @@ func TestLatelyWithoutMajority(t *testing.T) {
 	} {
 		got := recentReturns(c.events, &state.Config{}, now)
 		if len(got) != 1 || got[0].DownMS != c.down ||
-			got[0].Text != "db failed and runs on node1 again: node1 lost its lease and stopped it" {
+			got[0].Text != "db failed and recovered on node1: node1 lost its lease and stopped it" {
 			t.Errorf("%+v, want it down for %d ms", got, c.down)
 		}
 	}
@@ -124,9 +124,9 @@ func TestFencedLately(t *testing.T) {
 		want   string
 	}{
 		"none":                      {nil, ""},
-		"fenced":                    {[]state.Fence{fence("b1", time.Hour, state.PowerOff)}, "node1 was fenced and is up again: node1 does not answer on any link x1"},
-		"twice":                     {[]state.Fence{fence("b1", 2*time.Hour, state.PowerOff), fence("b2", time.Hour, state.PowerOff)}, "node1 was fenced and is up again: node1 does not answer on any link x2"},
-		"rebooted":                  {[]state.Fence{fence("b1", time.Hour, state.Rebooted)}, "node1 went down without leaving and is up again: node1 does not answer on any link x1"},
+		"fenced":                    {[]state.Fence{fence("b1", time.Hour, state.PowerOff)}, "node1 was fenced and rejoined: the heartbeats of node1 stopped x1"},
+		"twice":                     {[]state.Fence{fence("b1", 2*time.Hour, state.PowerOff), fence("b2", time.Hour, state.PowerOff)}, "node1 was fenced and rejoined: the heartbeats of node1 stopped x2"},
+		"rebooted":                  {[]state.Fence{fence("b1", time.Hour, state.Rebooted)}, "node1 went down without leaving and rejoined: the heartbeats of node1 stopped x1"},
 		"yesterday":                 {[]state.Fence{fence("b1", latelyFor, state.PowerOff)}, ""},
 		"by a clock that was ahead": {[]state.Fence{fence("b1", -time.Hour, state.PowerOff)}, ""},
 		"away":                      {[]state.Fence{fence("b3", time.Hour, state.PowerOff)}, ""},

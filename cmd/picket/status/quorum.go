@@ -26,7 +26,7 @@ func (r *Status) Quorum(v core.View) control.Quorum {
 			continue
 		}
 		q.Voters++
-		if s.Name == r.Self() && r.Raft.StoreStall() < StallReported || s.Name != r.Self() && r.Stores(v, s.Name) {
+		if s.Name == r.member().Self() && r.Raft.StoreStall() < StallReported || s.Name != r.member().Self() && r.Stores(v, s.Name) {
 			q.Reachable++
 			third = third || v.Vote.Serves(s.Name)
 		}

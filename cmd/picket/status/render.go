@@ -20,7 +20,7 @@ func (r *Status) Render(v core.View) control.Status {
 	s := control.Status{
 		Cluster:    r.Name,
 		Shadow:     r.Shadow,
-		Node:       string(r.Self()),
+		Node:       string(r.member().Self()),
 		Leader:     string(v.Leader),
 		Term:       v.Term,
 		Index:      v.State.Index,
@@ -68,7 +68,7 @@ func (r *Status) Render(v core.View) control.Status {
 	if s.Unserved() {
 		s.State = control.StateDegraded
 	}
-	if !s.Quorum.OK || v.Leader == "" {
+	if !s.Quorum.OK {
 		s.State = control.StateNoQuorum
 	}
 	return s
@@ -100,7 +100,7 @@ func staleNodes(v core.View) []plan.NodeView {
 
 // source says where a node that does not lead knows the state from, and how long ago it heard from the leader.
 func (r *Status) source(v core.View) (string, int64) {
-	if at := r.Past.At(); !at.IsZero() {
+	if _, at := r.member().Known(); !at.IsZero() {
 		return control.SourceStale, time.Since(at).Milliseconds()
 	}
 	return control.SourceLog, leaderAge(v)
@@ -173,11 +173,11 @@ func (r *Status) renderNode(v core.View, x state.Node, source string) control.No
 			out.AgeMS = p.Age.Milliseconds()
 		}
 	}
-	if x.Name == r.Self() {
+	if x.Name == r.member().Self() {
 		out.AgeMS = 0
 	}
 	for _, l := range v.Links {
-		if l.Peer == x.Name || x.Name == r.Self() {
+		if l.Peer == x.Name || x.Name == r.member().Self() {
 			out.Links = append(out.Links, renderLink(v.State, l))
 		}
 	}
@@ -272,7 +272,7 @@ func renderPing(v core.View, x state.Node) *control.PingStatus {
 
 // drilledMS is when a node's watchdog was last drilled, by its own clock, in ms since 1970; 0 if unknown.
 func (r *Status) drilledMS(n ids.Node) int64 {
-	if n == r.Self() {
+	if n == r.member().Self() {
 		return r.Drilled()
 	}
 	return r.Reports.Of(n).DrilledMS

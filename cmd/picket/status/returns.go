@@ -30,7 +30,7 @@ func (r *Status) Returns(after uint64) (out []Return, upto uint64) {
 	if upto <= after {
 		return nil, upto
 	}
-	s := r.State()
+	s := r.member().State()
 	return slices.DeleteFunc(returns(events, &s.Config), func(r Return) bool { return r.Index <= after }), upto
 }
 
@@ -51,6 +51,8 @@ type groupCourse struct {
 	bad   *outage   // the first failure since
 	left  string    // why the node that ran it released it
 	gone  time.Time // when that was; nobody has served it since
+	// ordered is when the group was told to stop, and stopped when its first resource had stopped. Zero means unknown.
+	ordered, stopped time.Time
 	// killed says that it was, where this node has done that.
 	killed string
 }
@@ -66,6 +68,7 @@ func returns(events []*control.Event, conf *state.Config) (out []Return) {
 			groups[e.Group] = c
 		}
 		dark.note(e)
+		c.noteStop(e)
 		switch code := reason.Code(e.Code); {
 		case (e.Kind == "fence" || code == reason.NewBoot) && e.Index != 0 && e.Node != "" && condemns(code):
 			for _, g := range groups {
@@ -189,7 +192,7 @@ func fencedFor(e *control.Event) string {
 	for _, a := range e.Args {
 		r.Args = append(r.Args, reason.Arg{Key: a.Key, Value: a.Value})
 	}
-	return r.Brief(e.Node)
+	return r.Past(e.Node)
 }
 
 func (c *groupCourse) fails(o outage) {
@@ -207,28 +210,65 @@ func (c *groupCourse) fails(o outage) {
 	c.bad = &o
 }
 
-// back describes what happened to a group that runs again, if it is worth reporting.
+// noteStop records the times at which a stop of the group was ordered and took effect.
+func (c *groupCourse) noteStop(e *control.Event) {
+	if c.ordered.IsZero() && arg(e, "stop_within") != "" {
+		c.ordered = e.Time
+	}
+	if down, err := time.ParseDuration(arg(e, "down")); err == nil && c.stopped.IsZero() {
+		c.stopped = e.Time.Add(-down)
+	}
+}
+
+// bounds returns the earliest and the latest time at which clients may have lost the service. A stop that preceded a
+// failure is part of the outage. Zero means unknown.
+func (c *groupCourse) bounds() (earliest, latest time.Time) {
+	if c.bad == nil {
+		latest = cmp.Or(c.stopped, c.gone)
+		return earlier(latest, c.ordered), latest
+	}
+	latest = earlier(c.bad.latest, c.stopped)
+	if c.bad.earliest.IsZero() {
+		return time.Time{}, latest
+	}
+	return earlier(c.bad.earliest, earlier(c.ordered, latest)), latest
+}
+
+// earlier returns the earlier of two times, ignoring one that is zero.
+func earlier(a, b time.Time) time.Time {
+	if a.IsZero() || !b.IsZero() && b.Before(a) {
+		return b
+	}
+	return a
+}
+
+// back describes what happened to a group that runs again, if it is worth reporting. The text is in the past tense,
+// because status shows it for a day and the group may move again.
 func (c *groupCourse) back(e *control.Event) (control.Happening, bool) {
 	node, failed := arg(e, "node"), c.bad != nil && !c.bad.moved
-	h := control.Happening{Time: e.Time, Group: e.Group, Node: node, Count: 1}
+	h := control.Happening{Time: e.Time, Group: e.Group, Node: node, Count: 1, Planned: c.bad == nil}
 	switch {
 	case failed && node == c.runs:
-		h.Text = fmt.Sprintf("%s failed and runs on %s again: %s", e.Group, node, c.bad.why)
+		h.Text = fmt.Sprintf("%s failed and recovered on %s: %s", e.Group, node, c.bad.why)
 	case failed:
 		h.Text = fmt.Sprintf("%s failed and went to %s: %s", e.Group, node, c.bad.why)
 	case c.runs != "" && node != c.runs:
 		h.Text = strings.TrimSuffix(fmt.Sprintf("%s went from %s to %s: %s", e.Group, c.runs, node, c.left), ": ")
 	case c.killed != "":
-		h.Text = e.Group + " was stopped and runs again"
+		h.Text = e.Group + " stopped and started again"
 	default:
 		return h, false
 	}
-	if h.Text += c.killed; c.bad == nil || c.bad.latest.IsZero() {
+	earliest, latest := c.bounds()
+	if h.Text += c.killed; latest.IsZero() {
 		return h, true
 	}
-	h.Lost, h.DownMS, h.MostMS = c.bad.lost, max(e.Time.Sub(c.bad.latest), 0).Milliseconds(), -1
-	if !c.bad.earliest.IsZero() {
-		h.MostMS = max(e.Time.Sub(c.bad.earliest), 0).Milliseconds()
+	h.DownMS, h.MostMS = max(e.Time.Sub(latest), 0).Milliseconds(), -1
+	if !earliest.IsZero() {
+		h.MostMS = max(e.Time.Sub(earliest), 0).Milliseconds()
+	}
+	if c.bad != nil {
+		h.Lost = c.bad.lost
 	}
 	return h, true
 }

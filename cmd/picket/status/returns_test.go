@@ -6,6 +6,8 @@ import (
 
 	"github.com/picket-ha/picket/cmd/picket/control"
 	"github.com/picket-ha/picket/cmd/picket/status/headline"
+	"github.com/picket-ha/picket/consensus/core"
+	"github.com/picket-ha/picket/consensus/ids"
 	"github.com/picket-ha/picket/consensus/reason"
 	"github.com/picket-ha/picket/consensus/state"
 )
@@ -41,25 +43,25 @@ func TestOutageLength(t *testing.T) {
 		want   string
 	}{
 		"a node dies": {[]*control.Event{silent(100, "1.5s"), runs(102, "node2")},
-			"web failed and went to node2: node1 does not answer on any link; 3.5s"},
+			"web failed and went to node2: the heartbeats of node1 stopped; 3.5s"},
 		"its addresses expire": {[]*control.Event{at(100, "group", "web", reason.LostSilent, "age", "1s"), runs(105, "node2")},
-			"web failed and went to node2: node1 does not answer on any link; 6.0s"},
+			"web failed and went to node2: the heartbeats of node1 stopped; 6.0s"},
 		"its daemon dies": {[]*control.Event{at(100, "fence", "node1", reason.LostDaemon, "age", "3s"), runs(102, "node2")},
-			"web failed and went to node2: picket does not run on node1, though its machine does; 2.0s to 5.0s"},
+			"web failed and went to node2: the picket daemon on node1 stopped; 2.0s to 5.0s"},
 		"a check finds it": {[]*control.Event{check(100), runs(101, "node1")},
-			"web failed and runs on node1 again: script:nginx: status 3 on node1; 1.0s to 11.0s"},
+			"web failed and recovered on node1: script:nginx: status 3 on node1; 1.0s to 11.0s"},
 		"the first check finds it": {[]*control.Event{check(4), runs(5, "node1")},
-			"web failed and runs on node1 again: script:nginx: status 3 on node1; 1.0s to 5.0s"},
+			"web failed and recovered on node1: script:nginx: status 3 on node1; 1.0s to 5.0s"},
 		"the power fails": {[]*control.Event{up(7300, "node2", "", "2h"), up(7301, "node1", reason.NewBoot, "2h"), runs(7303, "node1")},
-			"web failed and runs on node1 again: node1 went down without leaving; 1h59m52s to 2h0m2s"},
+			"web failed and recovered on node1: node1 went down without leaving; 1h59m52s to 2h0m2s"},
 		"the owner does not come back from it": {
 			[]*control.Event{up(7300, "node2", "", "2h"), up(7301, "node3", "", "1h"), silent(7330, "30s"), runs(7333, "node2")},
-			"web failed and went to node2: node1 does not answer on any link; 1h0m22s to 1h0m32s"},
+			"web failed and went to node2: the heartbeats of node1 stopped; 1h0m22s to 1h0m32s"},
 		"nobody knows for how long": {[]*control.Event{at(7300, "node", "node1", reason.NewBoot), runs(7302, "node1")},
-			"web failed and runs on node1 again: node1 went down without leaving; 2.0s or more"},
+			"web failed and recovered on node1: node1 went down without leaving; 2.0s or more"},
 		"two reboots in turn are no power failure": {
 			[]*control.Event{up(1000, "node2", "", "60s"), up(1100, "node3", "", "60s"), silent(1130, "1s"), runs(1132, "node2")},
-			"web failed and went to node2: node1 does not answer on any link; 3.0s"},
+			"web failed and went to node2: the heartbeats of node1 stopped; 3.0s"},
 		"its cable is pulled": {[]*control.Event{at(99, "group", "web", reason.NoCarrier), released, runs(101, "node2")},
 			"web went from node1 to node2: no carrier; 2.0s"},
 	} {
@@ -76,5 +78,38 @@ func TestOutageLength(t *testing.T) {
 	stopped.Text = "group web released by node1: it was stopped"
 	if got := returns([]*control.Event{runs(0, "node1"), stopped, silent(500, "1s"), runs(900, "node1")}, conf); len(got) != 0 {
 		t.Errorf("the loss of the node on which a stopped group ran last: %+v", got)
+	}
+}
+
+// An outage includes the stop that preceded it. It began after the stop was ordered, and at the latest when the first
+// resource had stopped.
+func TestOutageIncludesStop(t *testing.T) {
+	event := func(second int64, cmd state.Command) *control.Event {
+		news := state.Tell(&state.State{}, 1, cmd, state.Result{})
+		e := EventOf(core.Journal{Kind: news.Kind, Index: 1, Subject: news.Subject, Reason: news.Reason, Text: news.Text})
+		e.Time = time.Unix(1_000_000+second, 0)
+		return &e
+	}
+	node1, node2 := ids.Incarnation{Node: "node1"}, ids.Incarnation{Node: "node2"}
+	moved := reason.New(reason.Moved, "node", "node2")
+	for name, c := range map[string]struct {
+		end         state.Command // Applied 15 s after the stop was ordered, and 2 s before the group runs again.
+		least, most int64
+		planned     bool
+	}{
+		"failed stop":              {state.StopFailed{Group: "web", Inc: node1, Down: 14 * time.Second}, 16_000, 17_000, false},
+		"failed stop in format 8":  {state.StopFailed{Group: "web", Inc: node1}, 2_000, 17_000, false},
+		"slow switchover":          {state.Released{Group: "web", Inc: node1, Why: moved, Down: 14 * time.Second}, 16_000, 17_000, true},
+		"slow switchover format 8": {state.Released{Group: "web", Inc: node1, Why: moved}, 2_000, 17_000, true},
+	} {
+		got := returns([]*control.Event{
+			event(0, state.Started{Group: "web", Inc: node1}),
+			event(100, state.Revoke{Group: "web", Why: moved, For: time.Minute}),
+			event(115, c.end),
+			event(117, state.Started{Group: "web", Inc: node2}),
+		}, &state.Config{})
+		if len(got) != 1 || got[0].DownMS != c.least || got[0].MostMS != c.most || got[0].Planned != c.planned {
+			t.Errorf("%s: got %+v, want %d to %d ms and planned %t", name, got, c.least, c.most, c.planned)
+		}
 	}
 }

@@ -32,6 +32,8 @@ type Options struct {
 	Began  time.Time
 	// Observer returns what this node sees now.
 	Observer *Observer
+	// Source, if it is set, replaces Past and Observer. The simulator uses it to check the status of its nodes.
+	Source Source
 	// Ways is what the mesh knows of TCP, and Raft what raft knows of the other nodes and of its store.
 	Ways func() []mesh.Way
 	Raft interface {
@@ -75,7 +77,7 @@ const (
 // New also registers the answers to other nodes.
 func New(o Options, calls cluster.Calls) *Status {
 	r := &Status{Options: o}
-	r.Files = newFiles(o.Past, func(ctx context.Context) (state.State, bool) {
+	r.Files = newFiles(r.member(), func(ctx context.Context) (state.State, bool) {
 		v, sure, _ := r.current(ctx)
 		return v.State, sure
 	}, calls)
@@ -114,8 +116,8 @@ func New(o Options, calls cluster.Calls) *Status {
 
 // view is what this node sees now, for people: where nobody leads, with what the log said when this node last ran.
 func (r *Status) view(ctx context.Context) (core.View, error) {
-	v, err := r.Observer.View(ctx)
-	if s, at := r.Known(); !at.IsZero() && !v.Leading {
+	v, err := r.member().View(ctx)
+	if s, at := r.member().Known(); !at.IsZero() && !v.Leading {
 		v.State = s
 	}
 	return v, err
@@ -138,7 +140,7 @@ func (r *Status) ask(ctx context.Context, method string, body []byte, out any) (
 	}
 	ctx, cancel := context.WithTimeout(ctx, patience)
 	defer cancel()
-	b, _, err := cluster.AskLeader(ctx, r, r.CallIdempotent, method, body)
+	b, _, err := cluster.AskLeader(ctx, r.member(), r.member().CallIdempotent, method, body)
 	var re *mesh.RemoteError
 	if errors.As(err, &re) {
 		return true, cluster.FromRemote(re)
@@ -152,6 +154,7 @@ func (r *Status) Status(ctx context.Context) (control.Status, error) {
 	looks := make(chan Looks, 1) // beside the question to the leader: a node that has just died delays both
 	go func() { looks <- r.Looks(ctx) }()
 	s, err := r.status(ctx)
+	warnIfUnconfirmed(&s)
 	(<-looks).addToAll(s.Groups)
 	s.Lately = r.Lately()
 	headline.Add(&s)
@@ -160,7 +163,7 @@ func (r *Status) Status(ctx context.Context) (control.Status, error) {
 
 // Lately lists what happened to services within a day and is over, as this node remembers it.
 func (r *Status) Lately() []control.Happening {
-	now, s := time.Now(), r.State()
+	now, s := time.Now(), r.member().State()
 	out := slices.Concat(recentReturns(r.Log.All(), &s.Config, now), fencedLately(s, now), removedLately(r.removed.get(&s), s.Revision, now))
 	slices.SortStableFunc(out, func(a, b control.Happening) int { return b.Time.Compare(a.Time) })
 	return out

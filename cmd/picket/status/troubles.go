@@ -4,12 +4,14 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/picket-ha/picket/cmd/picket/control"
 	"github.com/picket-ha/picket/consensus/core"
 	"github.com/picket-ha/picket/consensus/ids"
 	"github.com/picket-ha/picket/consensus/plan"
 	"github.com/picket-ha/picket/consensus/reason"
+	"github.com/picket-ha/picket/consensus/state"
 	"github.com/picket-ha/picket/resources"
 )
 
@@ -44,6 +46,9 @@ func (r *Status) troubles(v core.View, q control.Quorum, conditions []control.Co
 			if t.Code == reason.NodeNotAdmitted && slices.ContainsFunc(conditions, isForeign) {
 				x.Action = "another cluster takes this machine for one of its nodes, and may run that: start nothing here. To be a " +
 					"node of it again, stop picket here, move /var/lib/picket and /etc/picket/node.yaml away, and join it"
+			}
+			if t.Down {
+				t.For = max(t.For, downBeforeStart(v, t.Groups))
 			}
 			x.Text, x.ForMS = reason.Lasting(x.Text, t.For), t.For.Milliseconds()
 			out = append(out, x)
@@ -89,9 +94,31 @@ func (r *Status) troubles(v core.View, q control.Quorum, conditions []control.Co
 			Text:   fmt.Sprintf("%s %s %s: %s", plan.Named(groups), are, claim, c.Text),
 		})
 	}
-	add(unknown, control.TroubleUnknown, fmt.Sprintf("not served by %s, and it cannot tell whether others do", r.Self()))
-	add(here, control.TroubleDanger, fmt.Sprintf("in danger: %s serves only until its lease ends", r.Self()))
+	add(unknown, control.TroubleUnknown, fmt.Sprintf("not served by %s, and it cannot tell whether others do", r.member().Self()))
+	add(here, control.TroubleDanger, fmt.Sprintf("in danger: %s serves only until its lease ends", r.member().Self()))
 	return out
+}
+
+// downBeforeStart returns how long groups have been down according to the timestamps in the Raft log. It considers only
+// outages that began before this daemon started, which the daemon could not time with its own clock.
+func downBeforeStart(v core.View, groups []ids.Group) (longest time.Duration) {
+	for _, u := range v.Facts.Unserved {
+		if !u.Older || !slices.Contains(groups, u.Group) {
+			continue
+		}
+		var since int64
+		if g := v.State.Group(u.Group); g != nil && g.Phase != state.PhaseStarted {
+			since = g.Since
+		} else if g != nil {
+			if f := v.State.OpenFence(g.Owner.Node, g.Owner.Boot); f != nil {
+				since = f.At
+			}
+		}
+		if since != 0 {
+			longest = max(longest, time.Since(At(since)))
+		}
+	}
+	return longest
 }
 
 func isForeign(c control.Condition) bool { return c.Code == string(reason.ForeignCluster) }

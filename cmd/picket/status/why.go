@@ -12,6 +12,7 @@ import (
 	"github.com/picket-ha/picket/consensus/plan"
 	"github.com/picket-ha/picket/consensus/reason"
 	"github.com/picket-ha/picket/consensus/state"
+	"github.com/picket-ha/picket/heartbeat"
 )
 
 // Explain explains a group or a node by the verdicts of the plan, and by what nodes report of themselves. Any
@@ -184,12 +185,25 @@ func explainNode(v core.View, e control.Explanation, reported []plan.Condition) 
 		e.Lines = append(e.Lines, control.WhyLine{
 			Name:    "link " + l.Interface,
 			Verdict: string(l.State),
-			Text:    "heartbeats heard by " + string(v.Facts.Self),
+			Text:    linkText(l, v.Inc.Node),
 			Source:  control.SourceLocal,
 			AgeMS:   age,
 		})
 	}
 	return e
+}
+
+// linkText describes what a node observes on one of its links.
+func linkText(l heartbeat.LinkView, observer ids.Node) string {
+	switch {
+	case l.Age < 0:
+		return fmt.Sprintf("%s has not received any heartbeat on this link", observer)
+	case l.State == heartbeat.LinkUp:
+		return fmt.Sprintf("%s receives heartbeats on this link", observer)
+	case l.State == heartbeat.LinkLate:
+		return fmt.Sprintf("the next heartbeat to %s on this link is overdue", observer)
+	}
+	return fmt.Sprintf("%s no longer receives any heartbeat on this link", observer)
 }
 
 // Verdicts on a resource of a group whose owner is lost.

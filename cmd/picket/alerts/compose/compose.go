@@ -335,6 +335,8 @@ var nodeGoneCodes = []reason.Code{
 	reason.NodeLeft,
 	reason.NodeLeftOff,
 	reason.NodeNotUp,
+	reason.NodeRejoining,
+	reason.CleanupBlocksRejoin,
 	reason.NodeSlept,
 	reason.MemorySetBack,
 	reason.VoterDown,

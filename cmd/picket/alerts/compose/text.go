@@ -311,8 +311,6 @@ func Services(list []Service) []state.AlertItem {
 		i := &out[n]
 		if slices.Sort(i.Groups); len(i.Groups) == 1 {
 			i.Action = "what happened: picket events; why it is there: picket why " + string(i.Groups[0])
-		} else {
-			i.Text = strings.Replace(i.Text, "failed and runs ", "failed and run ", 1)
 		}
 		i.Text = headline.Names(i.Groups) + " " + i.Text
 		if down := headline.Down(outages[n]); down != "" {

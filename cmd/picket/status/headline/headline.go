@@ -95,14 +95,14 @@ func Alike(list []control.Trouble) (out []control.Trouble) {
 func Of(s *control.Status, t control.Trouble) control.Headline {
 	h := control.Headline{Act: Act(t), Groups: t.Groups, Codes: []string{t.Code}}
 	h.Action, h.Risky = SplitAction(t.Action)
-	if t.Code == string(reason.Starting) && t.ForMS < triedEnough.Milliseconds() {
+	if t.Code == string(reason.Starting) && t.ForMS < triedEnough.Milliseconds() || InProgress(t) {
 		h.Action = "" // nothing hangs yet
 	}
 	claim, cause, _ := strings.Cut(t.Text, ": ")
 	h.Text, h.Detail = counted(claim, t.Groups), cause
 	first, rest := FirstClause(cause)
 	switch h.Node = goneIn(s, first); {
-	case s.State == control.StateNoQuorum && t.Code != string(reason.NodeRemoved) && t.Code != string(reason.NodeReplaced):
+	case s.Leaderless() && t.Code != string(reason.NodeRemoved) && t.Code != string(reason.NodeReplaced):
 		h.Node = ""
 		withoutLeader(s, &h)
 	case t.Code == string(reason.WaitsForNewer):
@@ -189,7 +189,7 @@ func CauseInText(h control.Headline) bool {
 // afterLoss tells of a node that is gone that its groups run again, and reports whether it had any.
 func afterLoss(s *control.Status, h *control.Headline) bool {
 	i := slices.IndexFunc(s.Nodes, func(n control.NodeStatus) bool { return n.Name == h.Node })
-	groups, all := takenOver(s.Lately, h.Node, s.Nodes[i].Since)
+	groups, all := takenOver(s, h.Node, s.Nodes[i].Since)
 	if len(groups) == 0 || s.Nodes[i].State == "left" {
 		return false
 	}
@@ -197,7 +197,7 @@ func afterLoss(s *control.Status, h *control.Headline) bool {
 		return c.Code == string(reason.NodeLeftOff) && c.Subject == h.Node
 	})
 	what := Lost(h.Node, wasOff)
-	if _, why, _ := strings.Cut(all.Text, ": "); why != h.Node+silent {
+	if _, why, _ := strings.Cut(all.Text, ": "); why != reason.New(reason.LostSilent).Past(h.Node) {
 		why, _ = FirstClause(why)
 		what, h.Text = h.Node+" was fenced", join(why, h.Text)
 	}
@@ -221,7 +221,7 @@ func ofCondition(s *control.Status, c control.Condition) control.Headline {
 	h := control.Headline{Act: ActOf(reason.Code(c.Code)), Codes: []string{c.Code}, Since: c.Since}
 	h.Text, h.Detail, _ = strings.Cut(c.Text, ": ")
 	h.Action, h.Risky = SplitAction(c.Action)
-	if goneIn(s, c.Subject) == c.Subject && c.Subject != "" && s.State != control.StateNoQuorum {
+	if goneIn(s, c.Subject) == c.Subject && c.Subject != "" && !s.Leaderless() {
 		h.Node = c.Subject
 		afterLoss(s, &h)
 	}
@@ -278,14 +278,14 @@ func tell(s *control.Status, h *control.Headline, action string, down bool) {
 		switch {
 		case c.Told:
 			continue
-		case s.State == control.StateNoQuorum && slices.Contains([]reason.Code{reason.NoQuorum, reason.NoLeader, reason.Leaderless}, code):
+		case s.Leaderless() && slices.Contains([]reason.Code{reason.NoQuorum, reason.NoLeader, reason.Leaderless}, code):
 		case code == reason.NodeNotAdmitted && c.Code == h.Codes[0] && !strings.HasPrefix(action, "join it"):
 			// The headline has a remedy of its own, and warns of this one.
 		case ofNode && code == reason.VoterDown:
 			if !down && !strings.Contains(h.Detail+h.Action, NoFurther) {
 				h.Detail = join(h.Detail, NoFurther)
 			}
-		case ofNode && code == reason.FenceDeviceFailed && strings.Contains(first, " of "+h.Node+" does "):
+		case ofNode && code == reason.FenceDeviceFailed && strings.Contains(first, " of "+h.Node+" does not answer"):
 			if !down && h.Codes[0] != string(reason.FenceUnproven) && !slices.Contains(h.Codes, c.Code) {
 				h.Detail = join(h.Detail, "its fence device does not answer either")
 			}
@@ -314,7 +314,9 @@ func well(s *control.Status) control.Headline {
 		tell(s, &h, "", false)
 		return h
 	}
-	i := slices.IndexFunc(s.Brief.Lately, func(x control.Happening) bool { return x.DownMS > 0 && s.AsOf.Sub(x.Time) < justNow })
+	i := slices.IndexFunc(s.Brief.Lately, func(x control.Happening) bool {
+		return x.DownMS > 0 && !x.Planned && s.AsOf.Sub(x.Time) < justNow
+	})
 	if i < 0 {
 		return h
 	}
@@ -327,7 +329,15 @@ func well(s *control.Status) control.Headline {
 	if x.Count > 1 {
 		h.Detail += fmt.Sprintf(", %d times within a day", x.Count)
 	}
+	if node := runningOn(s, x.Group); node != "" && node != x.Node {
+		h.Detail += fmt.Sprintf("; %s now runs on %s", x.Group, node)
+	}
 	return h
+}
+
+// InProgress reports whether a trouble is an ordered start or stop that has not yet taken unusually long.
+func InProgress(t control.Trouble) bool {
+	return t.Ordered && t.ForMS < triedEnough.Milliseconds() && !slices.Contains(Ordered, reason.Code(t.Code))
 }
 
 // Act says whether somebody must act on a trouble.
@@ -338,7 +348,7 @@ func Act(t control.Trouble) string {
 		return control.ActNone
 	case t.State == control.TroubleDanger && code != reason.CopyFirst:
 		return control.ActSoon
-	case slices.Contains(underWay, code), code == reason.FenceUnproven && strings.Contains(t.Text, believedSoon):
+	case slices.Contains(underWay, code), InProgress(t), code == reason.FenceUnproven && strings.Contains(t.Text, believedSoon):
 		return control.ActWait
 	case code == reason.MonitorUnsure: // it counts as failed where that goes on
 		return control.ActWait
@@ -361,7 +371,8 @@ func ActOf(code reason.Code) string {
 		return control.ActNone
 	case slices.Contains(underWay, code):
 		return control.ActWait
-	case reason.Explain(code).Severity == reason.Critical && code != reason.FenceNoDevice && code != reason.FenceIdentity:
+	case reason.Explain(code).Severity == reason.Critical && code != reason.FenceNoDevice && code != reason.FenceIdentity &&
+		code != reason.CleanupBlocksRejoin:
 		return control.ActNow
 	}
 	return control.ActSoon
@@ -375,5 +386,6 @@ var Ordered = []reason.Code{reason.NodeStandby, reason.NodeStandbyFor, reason.No
 var underWay = []reason.Code{
 	reason.WaitsForFence, reason.WaitsForAgreement, reason.WaitsForWatchdog, reason.WaitsForLapse, reason.WaitsForDrain,
 	reason.NodeFencing, reason.Starting, reason.Releasing, reason.Restarting, reason.RestartLasts, reason.StopLasts,
-	reason.NoLeader, reason.CatchingUp, reason.LinkLate, reason.CopyFirst, reason.VoteWaits,
+	reason.NoLeader, reason.CatchingUp, reason.LinkLate, reason.CopyFirst, reason.VoteWaits, reason.NodeRejoining,
+	reason.WaitsForSilence, reason.StatusUnconfirmed,
 }

@@ -32,8 +32,9 @@ func with(s control.Status, subject string, list ...reason.Reason) control.Statu
 
 func moved(s control.Status, ago time.Duration, groups ...string) control.Status {
 	for i, g := range groups {
-		s.Lately = append(s.Lately, control.Happening{Time: now.Add(-ago), Group: g, Lost: "node1", Count: 1, DownMS: int64(3600 - i),
-			Text: g + " failed and went to node2: node1 does not answer on any link"})
+		s.Groups = append(s.Groups, control.GroupStatus{Name: g, State: "running", Owner: "node2"})
+		s.Lately = append(s.Lately, control.Happening{Time: now.Add(-ago), Group: g, Node: "node2", Lost: "node1", Count: 1, DownMS: int64(3600 - i),
+			Text: g + " failed and went to node2: the heartbeats of node1 stopped"})
 	}
 	return s
 }
@@ -48,7 +49,7 @@ func apps(n int) (out []string) {
 func TestHeadlines(t *testing.T) {
 	of := func(code reason.Code) reason.Reason {
 		return reason.New(code, "node", "node1", "why", "the BMC is silent", "interface", "eth1", "device", "ipmi-1", "executor", "node2",
-			"address", "10.0.0.1", "mac", "m")
+			"address", "10.0.0.1", "mac", "m", "result", "does not answer from")
 	}
 	trouble := func(state string, r reason.Reason, text string, groups ...string) control.Trouble {
 		return control.Trouble{State: state, Code: string(r.Code), Action: r.Action(), Text: text, Groups: groups}
@@ -65,14 +66,22 @@ func TestHeadlines(t *testing.T) {
 	alone.State, alone.Quorum.OK = control.StateNoQuorum, false
 	stuck := moved(with(cluster("fenced"), "node1", reason.New(reason.NodeFenced, "node", "node1", "how", "it is off")), time.Minute, "web")
 	stuck.Lately[0].Text = "web failed and went to node2: group db could not be stopped on node1: it is busy"
+	movedOn, stopped := moved(cluster("online"), time.Minute, "web"), moved(stuck, time.Minute)
+	movedOn.Groups[0].Owner, stopped.Groups = "node3", []control.GroupStatus{{Name: "web", State: "stopped"}}
+	planned := moved(cluster("online"), time.Minute, "web")
+	planned.Lately[0].Planned = true
 	for name, c := range map[string]struct {
 		status control.Status
 		want   string // each headline: act | text | detail | action | risky; then the conditions that are left
 	}{
 		"well":            {cluster("online"), "none | all is well |  |  | "},
 		"well since long": {moved(cluster("online"), 2*time.Hour, "web"), "none | all is well |  |  | "},
+		"switchover":      {planned, "none | all is well |  |  | "},
+		"moved since the failure": {movedOn, "none | all is well again | web failed and went to node2: the heartbeats of node1 stopped; " +
+			"down for 3.6s; web now runs on node3 |  | "},
+		"stopped since the failure": {stopped, "soon | node1 was fenced and is not back yet |  | look at node1: it is off; it rejoins by itself | "},
 		"well again": {moved(cluster("online"), time.Minute, "web", "mailer"),
-			"none | all is well again | mailer and web failed and went to node2: node1 does not answer on any link; down for 3.6s |  | "},
+			"none | all is well again | mailer and web failed and went to node2: the heartbeats of node1 stopped; down for 3.6s |  | "},
 		"taken over": {
 			with(moved(cluster("fenced", danger), time.Minute, "web", "mailer"), "node1", of(reason.VoterDown), of(reason.FenceDeviceFailed)),
 			"soon | node1 was lost; mailer and web run again after 3.6s | node1 is off; its fence device does not answer either | " +
@@ -84,7 +93,8 @@ func TestHeadlines(t *testing.T) {
 		"moved just after its last start, for the loss before": {
 			moved(cluster("lost", danger), now.Sub(cluster("lost").Nodes[0].Since)-time.Second, "web"),
 			"soon | node1 is off; mailer and web are in danger | no further loss is survived | switch it on | "},
-		"being fenced": {cluster("fencing", trouble(control.TroubleDown, of(reason.WaitsForFence),
+		"being fenced": {cluster("fencing", trouble(control.TroubleDown,
+			of(reason.WaitsForFence).With("do", "if you have cut node1's power yourself: picket fence confirm node1"),
 			"web is DOWN: node1 does not answer on any link; node1 is being proven off", "web")),
 			"wait | node1 is lost; web is DOWN | node1 does not answer on any link; node1 is being proven off |  | " +
 				"if you have cut node1's power yourself: picket fence confirm node1"},

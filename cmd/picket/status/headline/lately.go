@@ -33,7 +33,7 @@ func foldLately(list []control.Happening) []control.Happening {
 			said = Said{}
 		}
 		if slices.Sort(groups[i]); len(groups[i]) > 1 {
-			rest := plural.Replace(strings.TrimPrefix(h.Text, h.Group))
+			rest := strings.TrimPrefix(h.Text, h.Group)
 			h.Group, h.Text = "", List(groups[i], 3)+rest
 		}
 		h.Text, _ = said.Unsaid(h.Text)
@@ -41,19 +41,17 @@ func foldLately(list []control.Happening) []control.Happening {
 	return out
 }
 
-var plural = strings.NewReplacer(" was stopped and runs ", " were stopped and run ", " failed and runs ", " failed and run ")
-
 // Down says how long a service was not served; "" where that is not known.
 func Down(h control.Happening) string {
 	return Outage(time.Duration(h.DownMS)*time.Millisecond, time.Duration(h.MostMS)*time.Millisecond)
 }
 
 // takenOver lists the groups of a node that run again after its newest loss since a time. all has the longest outage.
-func takenOver(list []control.Happening, node string, since time.Time) (groups []string, all control.Happening) {
-	for _, h := range list {
+func takenOver(s *control.Status, node string, since time.Time) (groups []string, all control.Happening) {
+	for _, h := range s.Lately {
 		// What an earlier boot has cost may have ended after this one came up, but has not begun since.
 		began := h.Time.Add(-time.Duration(h.DownMS) * time.Millisecond)
-		if h.Lost != node || h.Group == "" || began.Before(since) || slices.Contains(groups, h.Group) {
+		if h.Lost != node || h.Group == "" || began.Before(since) || slices.Contains(groups, h.Group) || runningOn(s, h.Group) == "" {
 			continue
 		}
 		if len(groups) == 0 {
@@ -66,4 +64,14 @@ func takenOver(list []control.Happening, node string, since time.Time) (groups [
 	}
 	slices.Sort(groups)
 	return groups, all
+}
+
+// runningOn returns the node on which the status shows a group as running, or "".
+func runningOn(s *control.Status, group string) string {
+	for _, g := range s.Groups {
+		if g.Name == group && g.State == "running" {
+			return g.Owner
+		}
+	}
+	return ""
 }

@@ -60,6 +60,9 @@ func Outage(least, most time.Duration) string {
 }
 
 func duration(d time.Duration) string {
+	if d < 100*time.Millisecond {
+		return d.Round(time.Millisecond).String()
+	}
 	if d < time.Minute {
 		return fmt.Sprintf("%.1fs", d.Seconds())
 	}

@@ -1,0 +1,46 @@
+package plan
+
+import (
+	"cmp"
+
+	"github.com/picket-ha/picket/consensus/ids"
+	"github.com/picket-ha/picket/consensus/reason"
+)
+
+// BlockedCleanup is a resource that a starting node has been unable to stop for at least Lasting. The node cannot
+// announce itself until the stop succeeds.
+type BlockedCleanup struct {
+	Group    ids.Group    `json:"group"`
+	Resource ids.Resource `json:"resource"`
+	// Why is the error of the last attempt, or "" while the first attempt is in progress.
+	Why string `json:"why,omitempty"`
+}
+
+// heard reports whether the leader receives heartbeats from the node, or is that node.
+func (x *nodeView) heard() bool { return x.self || x.fact.Ever && !x.fact.Silent }
+
+// rebooted reports whether the node is heard with a boot that it has not announced.
+func (x *nodeView) rebooted() bool { return x.heard() && x.boot != "" && x.boot != x.node.Up.Boot }
+
+// rejoining returns the reason why a node whose daemon is running has not announced itself. It returns the zero value
+// if the node has announced itself or is not heard.
+func (x *nodeView) rejoining() reason.Reason {
+	restarted := x.heard() && (x.node.Up.Gen == 0 || x.node.Left && !x.fact.Leaving)
+	if !restarted && !x.rebooted() {
+		return reason.Reason{}
+	}
+	name := string(x.node.Name)
+	if x.shutOut {
+		return reason.New(reason.LogUnreached, "node", name)
+	}
+	if c := x.fact.Cleanup; c != nil {
+		return reason.New(reason.CleanupBlocksRejoin, "node", name, "group", string(c.Group), "resource", string(c.Resource),
+			"why", cmp.Or(c.Why, "the stop has not finished"))
+	}
+	return reason.New(reason.NodeRejoining, "node", name)
+}
+
+// isRejoining reports whether a reason is one that rejoining returns.
+func isRejoining(r reason.Reason) bool {
+	return r.Code == reason.NodeRejoining || r.Code == reason.CleanupBlocksRejoin || r.Code == reason.LogUnreached
+}

@@ -98,6 +98,8 @@ func (m mutant) run(n int, program string) (string, error) {
 		if seed != 0 {
 			tries = slices.Insert(tries, 0, []string{"-test.run", test, "-from", fmt.Sprint(seed), "-runs", "1"})
 		}
+	case m.pkg == inStatus:
+		tries = [][]string{{"-test.run", "TestStatus$", "-status-seeds", fmt.Sprint(m.seeds)}}
 	case m.pkg == diverged:
 		tries = [][]string{{"-test.run", "TestDivergence"}}
 	case m.pkg == "state":

@@ -4,7 +4,7 @@ import "slices"
 
 // everyMutant is what TestMutants runs.
 var everyMutant = slices.Concat(mutantList, replicaMutants, divergenceMutants, watchdogMutants, bmcMutants, powerMutants, waysMutants, diskMutants, expiryMutants,
-	hangMutants, endingMutants, serviceMutants, pairMutants)
+	hangMutants, endingMutants, serviceMutants, pairMutants, statusMutants)
 
 // Rules about the ways to a node, each taken out: voters without a path, fence devices that are corrected while a fence
 // is open, machines that cannot read their UUID.

@@ -1,0 +1,395 @@
+package sim
+
+import (
+	"context"
+	"fmt"
+	"regexp"
+	"slices"
+	"strings"
+	"testing/synctest"
+	"time"
+
+	"github.com/picket-ha/picket/cmd/picket/control"
+	"github.com/picket-ha/picket/cmd/picket/status"
+	"github.com/picket-ha/picket/consensus/core"
+	"github.com/picket-ha/picket/consensus/ids"
+	"github.com/picket-ha/picket/consensus/reason"
+)
+
+const (
+	// outageBound is how long a group may be down before status must say so. A switchover may take 3 s unreported.
+	outageBound = 4 * time.Second
+	// downtimeError is how far a reported bound of an outage may be from the truth.
+	downtimeError = time.Second
+	// judgeEvery is the longest time between two checks. The judge also checks after every step that changes the world.
+	judgeEvery = 500 * time.Millisecond
+)
+
+// statusJudge renders status and why on every responsive node, and compares them with the ground truth and with each
+// other. It must run in a synctest bubble, whose clock it keeps equal to the world's.
+type statusJudge struct {
+	w     *World
+	truth *groundTruth
+	nodes map[*process]*statusNode
+	epoch time.Time // The wall clock at virtual time 0.
+
+	lines            int // The length of the story at the last step.
+	recorded, judged time.Duration
+	pending          bool            // The world has changed since the last check.
+	broken           map[string]bool // Each rule is reported once.
+	claims           map[string]bool // The cache of mentionsClaim.
+
+	violations []string
+	// seen counts the codes that were shown and the statements that were checked.
+	seen map[string]int
+}
+
+func newStatusJudge(w *World) *statusJudge {
+	j := &statusJudge{w: w, truth: newGroundTruth(), nodes: map[*process]*statusNode{}, epoch: time.Now(),
+		broken: map[string]bool{}, claims: map[string]bool{}, seen: map[string]int{}}
+	for _, m := range w.machines {
+		w.walls[m.name] = time.Duration(j.epoch.UnixNano())
+	}
+	w.observer = j
+	return j
+}
+
+// close ends the goroutines of the nodes.
+func (j *statusJudge) close() {
+	for _, n := range j.nodes {
+		n.stop()
+	}
+}
+
+// hearingBound is how long a statement about a node may lag behind the network.
+func (j *statusJudge) hearingBound() time.Duration {
+	t := j.w.timing()
+	return t.Dead + t.Renew + 3*t.Interval
+}
+
+func (j *statusJudge) node(p *process) *statusNode {
+	if j.nodes[p] == nil {
+		j.nodes[p] = newStatusNode(p, func(p *process) *statusNode { return j.nodes[p] })
+	}
+	return j.nodes[p]
+}
+
+func (j *statusJudge) journaled(p *process, line core.Journal) {
+	if line.Kind == "link" {
+		return
+	}
+	n, ev := j.node(p), status.EventOf(line)
+	ev.Time = j.epoch.Add(j.w.now)
+	if proposed := time.UnixMilli(line.Proposed); line.Proposed != 0 && ev.Time.Sub(proposed) > downtimeError/2 {
+		ev.Time, n.completeSince = proposed, j.w.now
+	}
+	n.events.Append(ev)
+}
+
+func (j *statusJudge) stepped() {
+	w := j.w
+	changed := len(w.story) != j.lines
+	if changed || w.now-j.recorded >= lookEvery {
+		j.truth.record(w)
+		j.lines, j.recorded = len(w.story), w.now
+	}
+	j.pending = j.pending || changed
+	if len(w.q) > 0 && w.q[0].at == w.now || !j.pending && w.now-j.judged < judgeEvery {
+		return // Nobody can ask in the middle of an instant.
+	}
+	j.truth.record(w)
+	j.pending, j.judged = false, w.now
+	for p, n := range j.nodes {
+		if p.dead {
+			n.stop()
+			delete(j.nodes, p)
+		}
+	}
+	time.Sleep(time.Until(j.epoch.Add(w.now)))
+	synctest.Wait()
+	var live []*statusNode
+	for _, m := range w.machines {
+		if m.proc.responsive() {
+			live = append(live, j.node(m.proc))
+		}
+	}
+	for _, n := range live {
+		j.check(n)
+	}
+}
+
+// statusAnswer is the status that one node gave.
+type statusAnswer struct {
+	*statusJudge
+	control.Status
+	asked *statusNode
+	// author is the process whose observations the answer shows: the leader if it answered, and otherwise the asked one.
+	author *process
+}
+
+func (j *statusJudge) check(n *statusNode) {
+	s, err := n.status.Status(context.Background())
+	a := &statusAnswer{statusJudge: j, Status: s, asked: n, author: n.p}
+	if err != nil {
+		a.wrong("answer", "status fails: %v", err)
+		return
+	}
+	if s.Source != control.SourceLog && s.Leader != "" {
+		a.author = j.w.machine(ids.Node(s.Leader)).proc
+	}
+	for _, c := range s.Conditions {
+		j.seen[c.Code]++
+	}
+	a.checkQuorum()
+	a.checkGroups()
+	a.checkNodes()
+	a.checkSentences()
+	a.checkDowntime()
+	if a.author == n.p { // A follower only relays the rest.
+		a.checkWhy()
+		a.checkAdvice()
+	}
+}
+
+// wrong reports the first violation of a rule.
+func (a *statusAnswer) wrong(rule, format string, args ...any) {
+	if a.broken[rule] {
+		return
+	}
+	a.broken[rule] = true
+	var headlines []string
+	for _, h := range a.Headlines {
+		headlines = append(headlines, h.Sentence())
+	}
+	a.violations = append(a.violations, fmt.Sprintf("FALSE STATUS (%s) on %s at %.1fs: %s; state %s, headlines %q",
+		rule, a.asked.Self(), a.w.now.Seconds(), fmt.Sprintf(format, args...), a.State, headlines))
+}
+
+// observed returns how much of a fact's age the author has had for learning of it.
+func (a *statusAnswer) observed(t *timeline) time.Duration {
+	p, now := a.author, a.w.now
+	age := min(t.age(now), now-p.woke, a.truth.responsive.of(p.m.name).age(now), a.truth.lossless.age(now))
+	if p.raft.role == leading {
+		age = min(age, now-p.raft.led)
+	}
+	return age
+}
+
+func (a *statusAnswer) checkQuorum() {
+	q := a.Quorum
+	if q.OK != (2*q.Reachable > q.Voters) || q.OK == (a.State == control.StateNoQuorum) {
+		a.wrong("quorum", "the quorum is %+v", q)
+	}
+	if a.State == control.StateOK && a.Source != control.SourceLeader {
+		a.wrong("unconfirmed", "no leader has confirmed this answer, whose source is %q", a.Source)
+	}
+	if len(a.w.machines) > 2 && q.OK && q.Voters > 1 && a.observed(a.truth.isolated.of(a.author.m.name)) > a.hearingBound() &&
+		!slices.ContainsFunc(a.w.machines, func(m *machine) bool {
+			return m != a.author.m && a.observed(a.truth.inaudible.of(direction{m.name, a.author.m.name})) <= a.hearingBound()
+		}) {
+		a.wrong("quorum", "it reaches nobody, and the quorum is %+v", q)
+	}
+}
+
+// trouble returns the trouble of a group, or a zero value.
+func (a *statusAnswer) trouble(group string) control.Trouble {
+	for _, t := range a.Troubles {
+		if slices.Contains(t.Groups, group) {
+			return t
+		}
+	}
+	return control.Trouble{}
+}
+
+func (a *statusAnswer) group(name string) control.GroupStatus {
+	for _, g := range a.Groups {
+		if g.Name == name {
+			return g
+		}
+	}
+	return control.GroupStatus{}
+}
+
+func (a *statusAnswer) checkGroups() {
+	if a.Source != control.SourceLeader {
+		return // The answer is marked as unconfirmed.
+	}
+	now := a.w.now
+	for _, g := range a.Groups {
+		name, t := ids.Group(g.Name), a.trouble(g.Name)
+		outage, admitted := a.truth.down.of(name), t.State == control.TroubleDown || t.State == control.TroubleUnknown
+		down := min(outage.age(now), now-a.truth.unwanted.of(name).lastBefore(now).to)
+		if g.Wanted == "started" && g.State != "unmanaged" && !admitted && down > outageBound && a.observed(outage) > a.hearingBound() {
+			a.wrong("served", "%s has been down for %v, and is shown as %s (%s)", name, down, g.State, g.Reason.Code)
+		}
+		if t.State != control.TroubleDown {
+			continue
+		}
+		a.seen["down"]++
+		if reported := time.Duration(t.ForMS) * time.Millisecond; a.observed(outage) >= down && reported < down-outageBound && g.State != "unmanaged" {
+			a.wrong("down for", "%s has been down for %v, and status says %v (%s)", name, down, reported, t.Code)
+		}
+		if !a.truth.doubtful.of(name).during(now-outageBound, now) && a.truth.lossless.age(now) > outageBound {
+			a.wrong("down", "%s is served, and is called down (%s)", name, t.Code)
+		}
+	}
+}
+
+// audible reports whether the author has received every heartbeat of a node for long enough to know it.
+// A daemon that is shutting down does not count.
+func (a *statusAnswer) audible(node string) bool {
+	if p := a.w.machine(ids.Node(node)).proc; p == nil || p.ending {
+		return false
+	}
+	if ids.Node(node) == a.author.m.name {
+		return true
+	}
+	return a.observed(a.truth.audible.of(direction{ids.Node(node), a.author.m.name})) > a.hearingBound()
+}
+
+func (a *statusAnswer) checkNodes() {
+	for _, n := range a.Nodes {
+		name := ids.Node(n.Name)
+		if silent := a.observed(a.truth.isolated.of(name)); n.State == "online" && name != a.author.m.name && silent > a.hearingBound() {
+			a.wrong("online", "%s has been unreachable for %v, and is shown as online", name, silent)
+		}
+		if name == a.asked.Self() {
+			continue
+		}
+		own := statusAnswer{statusJudge: a.statusJudge, author: a.asked.p}
+		up := slices.ContainsFunc(n.Links, func(l control.LinkStatus) bool { return l.State == "up" })
+		dead := len(n.Links) > 0 && !slices.ContainsFunc(n.Links, func(l control.LinkStatus) bool { return l.State != "dead" })
+		if up && own.observed(a.truth.inaudible.of(direction{name, a.asked.Self()})) > a.hearingBound() || dead && own.audible(n.Name) {
+			a.wrong("links", "the links to %s are shown as %+v", name, n.Links)
+		}
+	}
+	for _, c := range a.Conditions {
+		if c.Code == string(reason.FenceContradicted) && a.w.machine(ids.Node(c.Subject)).bmc.lies == "" &&
+			a.truth.isolated.of(ids.Node(c.Subject)).open {
+			a.wrong("contradicted", "%s is off, and its fence device is said to be wrong", c.Subject)
+		}
+	}
+}
+
+// Present-tense claims in sentences. The first submatch is a node, or a group followed by a node.
+var (
+	claimsSilent = regexp.MustCompile(`(node\d) (?:does not answer(?: on|$)|is unreachable|is not reachable|was fenced and is not back)|` +
+		`no heartbeat of (node\d)|nothing is heard of (node\d)|picket does not run on (node\d)|start picket on (node\d)`)
+	claimsRunsOn  = regexp.MustCompile(`\b(db|web|mail|ftp) (?:failed and |now )?runs on (node\d)`)
+	claimsRunning = regexp.MustCompile(`\b(db|web|mail|ftp) (?:was stopped and )?runs? again`)
+)
+
+// sentences returns all prose of the answer that is about the present, or might be taken to be.
+func (a *statusAnswer) sentences() (list []string) {
+	for _, h := range a.Headlines {
+		list = append(list, h.Sentence(), h.Action)
+	}
+	for _, t := range a.Troubles {
+		list = append(list, t.Text)
+	}
+	for _, c := range a.Conditions {
+		list = append(list, c.Text)
+	}
+	for _, h := range a.Lately {
+		list = append(list, h.Text)
+	}
+	return list
+}
+
+func (a *statusAnswer) checkSentences() {
+	for _, text := range a.sentences() {
+		if !a.mentionsClaim(text) {
+			continue
+		}
+		for _, m := range claimsSilent.FindAllStringSubmatch(text, -1) {
+			a.seen["unreachable"]++
+			if node := strings.Join(m[1:], ""); a.audible(node) {
+				a.wrong(strings.Replace(m[0], node, "NODE", 1), "the heartbeats of %s arrive, and status says %q", node, text)
+			}
+		}
+		for _, m := range claimsRunsOn.FindAllStringSubmatch(text, -1) {
+			if g := a.group(m[1]); g.Owner != m[2] {
+				a.wrong("location", "the table has %s on %q, and the text says %q", g.Name, g.Owner, text)
+			}
+		}
+		for _, m := range claimsRunning.FindAllStringSubmatch(text, -1) {
+			if g := a.group(m[1]); g.State != "running" && g.State != "unmanaged" {
+				a.wrong("running", "the table has %s as %s, and the text says %q", g.Name, g.State, text)
+			}
+		}
+	}
+}
+
+// mentionsClaim reports whether any of the patterns matches a text. The result is cached, because most texts repeat.
+func (j *statusJudge) mentionsClaim(text string) bool {
+	found, ok := j.claims[text]
+	if !ok {
+		found = claimsSilent.MatchString(text) || claimsRunsOn.MatchString(text) || claimsRunning.MatchString(text)
+		j.claims[text] = found
+	}
+	return found
+}
+
+// checkDowntime compares each outage that has ended with the time during which clients had no service.
+func (a *statusAnswer) checkDowntime() {
+	n := a.asked
+	if snapshot := n.p.m.disk.snapIndex; snapshot > n.applied {
+		n.completeSince = a.w.now
+	}
+	n.applied = n.State().Index
+	list, upto := n.status.Returns(n.judged)
+	n.judged = max(n.judged, upto)
+	for _, r := range list {
+		name, end := ids.Group(r.Group), r.Time.Sub(a.epoch)
+		actual := a.truth.down.of(name).lastBefore(end)
+		if actual.from < n.completeSince || a.truth.unwanted.of(name).during(actual.from, end) {
+			continue
+		}
+		a.seen["downtime"]++
+		least, most := time.Duration(r.DownMS)*time.Millisecond, time.Duration(r.MostMS)*time.Millisecond
+		tooShort := most >= 0 && max(least, most) < actual.to-actual.from-downtimeError
+		tooLong := least > downtimeError && !a.truth.doubtful.of(name).during(end-least-downtimeError, end-least+downtimeError)
+		if tooShort || tooLong {
+			a.wrong("downtime", "%s was down for %v, and %q reports %v to %v", name, actual.to-actual.from, r.Text, least, most)
+		}
+	}
+}
+
+// checkWhy compares the explanation of every group and node with the status.
+func (a *statusAnswer) checkWhy() {
+	if a.Source != control.SourceLeader {
+		return
+	}
+	why := func(subject string) control.Explanation {
+		e, err := a.asked.status.Why(context.Background(), subject)
+		if err != nil {
+			a.wrong("why", "why %s fails: %v", subject, err)
+		}
+		return e
+	}
+	for _, g := range a.Groups {
+		e, trouble := why(g.Name), control.Trouble{}
+		if e.Trouble != nil {
+			trouble = *e.Trouble
+		}
+		if e.Code != g.Reason.Code || trouble.State != a.trouble(g.Name).State || !strings.Contains(e.Verdict, " is "+g.State) ||
+			g.Owner != "" && !strings.Contains(e.Verdict, " on "+g.Owner) {
+			a.wrong("why", "status has %s %s on %q (%s), and why says %q (%s)", g.Name, g.State, g.Owner, g.Reason.Code, e.Verdict, e.Code)
+		}
+	}
+	for _, n := range a.Nodes {
+		e := why(n.Name)
+		if !strings.HasPrefix(e.Verdict, n.Name+" is "+n.State) {
+			a.wrong("why", "status has %s %s, and why says %q", n.Name, n.State, e.Verdict)
+		}
+		if a.mentionsClaim(e.Verdict+e.Action) && claimsSilent.MatchString(e.Verdict+e.Action) && a.audible(n.Name) {
+			a.wrong("why unreachable", "the heartbeats of %s arrive, and why says %q and %q", n.Name, e.Verdict, e.Action)
+		}
+		for _, l := range e.Lines {
+			heard := strings.HasPrefix(l.Text, "heartbeats heard") || strings.Contains(l.Text, " receives heartbeats")
+			if heard && a.observed(a.truth.inaudible.of(direction{ids.Node(n.Name), a.author.m.name})) > a.hearingBound() {
+				a.wrong("why heard", "no heartbeat of %s arrives, and why says %q", n.Name, l.Text)
+			}
+		}
+	}
+}

@@ -1,0 +1,172 @@
+package sim
+
+import (
+	"context"
+	"errors"
+	"time"
+
+	"github.com/picket-ha/picket/cmd/picket/cluster"
+	"github.com/picket-ha/picket/cmd/picket/control"
+	"github.com/picket-ha/picket/cmd/picket/status"
+	"github.com/picket-ha/picket/consensus/core"
+	"github.com/picket-ha/picket/consensus/ids"
+	"github.com/picket-ha/picket/consensus/plan"
+	"github.com/picket-ha/picket/consensus/raftnode"
+	"github.com/picket-ha/picket/consensus/raftnode/mesh"
+	"github.com/picket-ha/picket/consensus/reason"
+	"github.com/picket-ha/picket/consensus/state"
+)
+
+// statusNode connects the daemon's status package to a simulated process. Calls between nodes take no time.
+type statusNode struct {
+	cluster.Cluster // Nil: status must not propose anything.
+
+	p      *process
+	peers  func(*process) *statusNode
+	calls  cluster.Calls
+	status *status.Status
+	events *control.EventLog
+	stop   context.CancelFunc
+
+	// applied is the newest entry at the last check, and judged the newest one whose downtime was checked.
+	applied, judged uint64
+	// completeSince is the time since which the process has applied every entry promptly. The daemon fetches older events
+	// from its disk and from other nodes, which is not simulated.
+	completeSince time.Duration
+}
+
+var errNoAnswer = errors.New("no answer")
+
+func newStatusNode(p *process, peers func(*process) *statusNode) *statusNode {
+	ctx, stop := context.WithCancel(context.Background())
+	n := &statusNode{p: p, peers: peers, calls: cluster.Calls{}, events: control.NewEventLog(512), stop: stop,
+		completeSince: p.m.w.now}
+	silent := func() []ids.Node { return p.report().Silent }
+	leaderless := status.NewLeaderless(status.LeaderlessOptions{
+		Cluster: n,
+		Raft:    statusRaft{p.raft},
+		Mesh:    n,
+		Port:    6940,
+		View:    n.View,
+		Voters:  n.otherVoters,
+		Silent:  silent,
+		Fails:   func(ids.Node) string { return "" },
+		SetBack: func() bool { return false },
+		Tell:    func(reason.Reason) {},
+	}, n.calls)
+	conditions := &status.Conditions{}
+	n.status = status.New(status.Options{
+		Source:     n,
+		Name:       "sim",
+		Began:      time.Now(),
+		Ways:       n.Ways,
+		Raft:       statusRaft{p.raft},
+		Timing:     func(state.State) state.Timing { return p.m.w.timing() },
+		Silent:     silent,
+		Conditions: conditions,
+		Keys:       func(state.State) []plan.Condition { return nil },
+		Drilled:    func() int64 { return 0 },
+		Agents:     func() string { return "" },
+		Reports:    status.NewReports(status.ReportsOptions{Cluster: n, Conditions: conditions}, n.calls),
+		Leaderless: leaderless,
+		Log:        n.events,
+		Looks:      func(context.Context) (none status.Looks) { return none },
+	}, n.calls)
+	go func() { _ = leaderless.Follow(ctx) }() // It returns only when ctx is canceled.
+	return n
+}
+
+// responsive reports whether a process would answer a request now.
+func (p *process) responsive() bool {
+	return p != nil && !p.dead && !p.paused && !p.hung.on && p.m.on && !p.m.frozen
+}
+
+func (n *statusNode) Self() ids.Node                  { return n.p.m.name }
+func (n *statusNode) State() state.State              { return n.p.raft.st }
+func (n *statusNode) Known() (state.State, time.Time) { return n.State(), time.Time{} }
+func (n *statusNode) Leader() ids.Node                { return n.p.raft.leader }
+func (n *statusNode) Leads() bool                     { return n.p.raft.role == leading }
+
+func (n *statusNode) View(context.Context) (core.View, error) { return n.p.c.View(), nil }
+
+func (n *statusNode) CallIdempotent(ctx context.Context, to ids.Node, method string, body []byte) ([]byte, error) {
+	w := n.p.m.w
+	m := w.machine(to)
+	if !m.proc.responsive() || !w.stream(n.p.m, m) {
+		return nil, errNoAnswer
+	}
+	other := n.peers(m.proc)
+	if other == nil {
+		return nil, errNoAnswer
+	}
+	return other.calls[method](ctx, cluster.Call{From: n.Self(), Body: body})
+}
+
+func (n *statusNode) otherVoters() (names []ids.Node) {
+	for _, name := range voters(n.p.raft.conf) {
+		if name != n.Self() {
+			names = append(names, name)
+		}
+	}
+	return names
+}
+
+func (n *statusNode) Refused(peer ids.Node) (bool, time.Duration) { return n.p.refused[peer], 0 }
+
+func (n *statusNode) Ways() (ways []mesh.Way) {
+	for _, to := range n.p.beats {
+		way := mesh.Way{Peer: to.peer, Link: nicName(to.nic)}
+		if n.p.m.noTCP || n.p.m.w.machine(to.peer).noTCP {
+			way.TCP = mesh.TCPBlocked
+		}
+		ways = append(ways, way)
+	}
+	return ways
+}
+
+// statusRaft is the simulator's Raft server as the status package sees it.
+type statusRaft struct{ s *server }
+
+func (r statusRaft) Committed() uint64          { return r.s.st.Index }
+func (r statusRaft) Term() uint64               { return r.s.d.term }
+func (r statusRaft) Leader() (ids.Node, uint64) { return r.s.leader, r.s.d.term }
+func (r statusRaft) VotesHeld() bool            { return false }
+
+func (r statusRaft) LastIndex() uint64 {
+	index, _ := r.s.last()
+	return index
+}
+
+func (r statusRaft) StoreStall() time.Duration {
+	if m := r.s.p.m; m.stalled() {
+		return m.w.now - m.platter.began
+	}
+	return 0
+}
+
+func (r statusRaft) Followers() (list []raftnode.Follower) {
+	m := r.s.p.m
+	for _, name := range voters(r.s.conf) {
+		f := raftnode.Follower{Name: name, LastContact: -1}
+		if at := r.s.heard[name]; at > r.s.led {
+			f.LastContact = m.w.now - at
+		}
+		list = append(list, f)
+	}
+	return list
+}
+
+// VerifyLeader succeeds if a quorum would acknowledge this leader's term now.
+func (r statusRaft) VerifyLeader(context.Context) error {
+	self, acks := r.s.p.m, 0
+	for _, name := range voters(r.s.conf) {
+		m := self.w.machine(name)
+		if m == self || m.proc != nil && !m.proc.paused && !m.frozen && self.w.stream(self, m) && m.disk.term <= self.disk.term {
+			acks++
+		}
+	}
+	if r.s.role != leading || !r.s.majority(acks) {
+		return errNoAnswer
+	}
+	return nil
+}

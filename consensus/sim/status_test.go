@@ -1,0 +1,162 @@
+package sim
+
+import (
+	"flag"
+	"fmt"
+	"maps"
+	"net/netip"
+	"slices"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/picket-ha/picket/consensus/reason"
+	"github.com/picket-ha/picket/consensus/state"
+)
+
+var statusSeeds = flag.Int("status-seeds", byTier(4, 200), "how many random worlds TestStatus runs")
+
+// statusScene is a scenario for the status judge. It begins when db runs on node1 and node3 leads.
+type statusScene struct {
+	name    string
+	options Options
+	play    func(w *World, node1 *machine)
+	// shows lists what the judge must have seen, so that a scene cannot pass by missing its situation.
+	shows []reason.Code
+}
+
+var statusScenes = []statusScene{
+	{"failed stop", Options{Stop: 15 * time.Second}, func(w *World, node1 *machine) {
+		node1.faulty["stop ip:192.168.60.200"] = "hang" // The other address is stopped first.
+		w.operate(state.Move{Group: "db", To: "node2", Operator: "root"})
+		w.run(17 * time.Second)
+		clear(node1.faulty)
+		w.run(10 * time.Second)
+	}, []reason.Code{"down", "downtime"}},
+
+	{"slow switchover", Options{Stop: 10 * time.Second}, func(w *World, node1 *machine) {
+		node1.faulty["stop ip:192.168.60.200"] = "slow"
+		w.operate(state.Move{Group: "db", To: "node2", Operator: "root"})
+		w.run(10 * time.Second)
+	}, []reason.Code{"down", "downtime"}},
+
+	{"cleanup fails after a reboot", Options{}, func(w *World, node1 *machine) {
+		node1.bmc.dead = true
+		node1.faulty["stop db"] = "hang"
+		node1.reset("it reboots")
+		w.run(25 * time.Second)
+		clear(node1.faulty)
+		w.run(8 * time.Second)
+	}, []reason.Code{"fence confirm", reason.NodeRejoining, reason.CleanupBlocksRejoin, "downtime"}},
+
+	{"switchover after a restart in place", Options{}, func(w *World, node1 *machine) {
+		w.say("fault: an address of db disappears")
+		delete(node1.runs, "ip:192.168.60.201")
+		w.run(4 * time.Second)
+		w.operate(state.Move{Group: "db", To: "node2", Operator: "root"})
+		w.run(2 * time.Second)
+	}, []reason.Code{"downtime"}},
+
+	{"power failure", Options{}, func(w *World, node1 *machine) {
+		node1.powerOff("power cut")
+		w.run(8 * time.Second)
+		w.operate(state.GroupMode{Group: "db", Stopped: true, Operator: "root"})
+		w.run(time.Second)
+		w.operate(state.GroupMode{Group: "db", Operator: "root"})
+		node1.powerOn(0)
+		w.run(5 * time.Second)
+	}, []reason.Code{"unreachable", "downtime"}},
+
+	{"service is changed by hand during maintenance", Options{}, func(w *World, node1 *machine) {
+		w.operate(state.NodeMaintenance{Node: "node1", Operator: "root"})
+		w.run(time.Second)
+		c := w.config()
+		changed := &c.Groups[0].Resources[1]
+		old, address := changed.ID, netip.MustParsePrefix("192.168.60.209/24")
+		changed.ID, changed.IP.Prefix = "ip:192.168.60.209", address
+		w.say("operator: replaces an address of db by hand")
+		node1.runs[changed.ID] = node1.runs[old]
+		delete(node1.runs, old)
+		w.configure(c)
+		w.run(10 * time.Second)
+	}, []reason.Code{reason.CheckOutdated}},
+
+	{"leader is cut off", Options{}, func(w *World, _ *machine) {
+		m := w.leader().m
+		w.say("fault: %s is cut off", m.name)
+		m.setNIC(0, nic{outCut: true, inCut: true})
+		m.setNIC(1, nic{outCut: true, inCut: true})
+		w.run(8 * time.Second)
+	}, []reason.Code{reason.NoQuorum, reason.NoLeader}},
+
+	{"running node is fenced", Options{}, func(w *World, node1 *machine) {
+		node1.noTCP = true // It does not learn of the fence, and sends heartbeats until it loses its power.
+		w.operate(state.FenceIntent{Target: w.ledger.head.Node("node1").Up, Operator: "root",
+			Reason: reason.New(reason.OperatorFence, "why", "test")})
+		w.run(6 * time.Second)
+	}, []reason.Code{reason.WaitsForSilence}},
+}
+
+// TestStatus checks that status, why and the reported downtime are true on every node, in fixed scenes and in random
+// worlds.
+func TestStatus(t *testing.T) {
+	for _, scene := range statusScenes {
+		t.Run(scene.name, func(t *testing.T) {
+			o := scene.options
+			o.Profile, o.Groups = "default", 1
+			seen := runJudged(t, newWorld(1, o), func(w *World) {
+				w.start()
+				w.run(10 * time.Second)
+				w.machine("node3").proc.raft.campaign(true)
+				w.run(2 * time.Second)
+				scene.play(w, w.machine("node1"))
+			})
+			for _, what := range scene.shows {
+				if seen[string(what)] == 0 {
+					t.Errorf("the judge never saw %s, only %v", what, slices.Sorted(maps.Keys(seen)))
+				}
+			}
+		})
+	}
+	for seed := *from; seed < *from+uint64(*statusSeeds); seed++ {
+		t.Run(fmt.Sprintf("seed %d", seed), func(t *testing.T) {
+			runJudged(t, newWorld(seed, statusOptions(seed)), func(w *World) { w.runSeed(seed) })
+		})
+	}
+}
+
+// statusOptions derives a world from a seed. It leaves out the gentle classes, in which status has little to say.
+func statusOptions(seed uint64) Options {
+	return Options{
+		Class:    []Class{ClassAll, ClassNetwork, ClassProcess, ClassPower, ClassService}[seed%5],
+		Profile:  []string{"default", "fast"}[seed/5%2],
+		Groups:   1 + int(seed%2),
+		Duration: 40 * time.Second,
+		Sound:    true,
+		Relay:    seed%3 != 0,
+		Orders:   seed%3 == 1,
+		Failback: seed%4 == 2,
+		Witness:  seed%7 == 5,
+		Watchdog: seed%7 == 6,
+		Log:      seed%11 == 7,
+		Hangs:    seed%11 == 8,
+	}
+}
+
+// runJudged plays a world under the status judge, and returns what the judge has seen.
+func runJudged(t *testing.T, w *World, play func(*World)) (seen map[string]int) {
+	synctest.Test(t, func(*testing.T) {
+		j := newStatusJudge(w)
+		defer j.close()
+		play(w)
+		seen, w.bad = j.seen, append(w.bad, j.violations...)
+	})
+	if *tell {
+		t.Log(strings.Join(w.story, "\n"))
+	}
+	for _, v := range w.bad {
+		t.Errorf("VIOLATION %s", v)
+	}
+	return seen
+}

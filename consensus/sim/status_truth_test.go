@@ -1,0 +1,136 @@
+package sim
+
+import (
+	"slices"
+	"time"
+
+	"github.com/picket-ha/picket/consensus/ids"
+	"github.com/picket-ha/picket/consensus/state"
+)
+
+// period is a span of virtual time.
+type period struct{ from, to time.Duration }
+
+// timeline records the periods during which something was true.
+type timeline struct {
+	periods []period
+	open    bool // The last period has not ended.
+}
+
+func (t *timeline) record(now time.Duration, holds bool) {
+	switch {
+	case t.open:
+		t.periods[len(t.periods)-1].to = now
+	case holds:
+		t.periods = append(t.periods, period{now, now})
+	}
+	t.open = holds
+}
+
+// age returns how long the fact has been true without interruption, or 0 if it is false.
+func (t *timeline) age(now time.Duration) time.Duration {
+	if !t.open {
+		return 0
+	}
+	return now - t.periods[len(t.periods)-1].from
+}
+
+// during reports whether the fact was true at some moment between two times.
+func (t *timeline) during(from, to time.Duration) bool {
+	return slices.ContainsFunc(t.periods, func(p period) bool { return p.from <= to && p.to >= from })
+}
+
+// lastBefore returns the newest period that began before a time.
+func (t *timeline) lastBefore(at time.Duration) period {
+	for _, p := range slices.Backward(t.periods) {
+		if p.from < at {
+			return p
+		}
+	}
+	return period{}
+}
+
+// timelines holds one timeline for each key.
+type timelines[K comparable] map[K]*timeline
+
+func (m timelines[K]) of(key K) *timeline {
+	if m[key] == nil {
+		m[key] = &timeline{}
+	}
+	return m[key]
+}
+
+// direction is a sender and a receiver of heartbeats.
+type direction struct{ from, to ids.Node }
+
+// groundTruth is the history of a world, taken from its machines and its network and never from picket's reports.
+type groundTruth struct {
+	// down: no running machine has all resources of the group.
+	down timelines[ids.Group]
+	// doubtful: the group is down, or its node has a fault that others cannot distinguish from a crash.
+	doubtful timelines[ids.Group]
+	// unwanted: an operator has stopped the group.
+	unwanted timelines[ids.Group]
+	// responsive: the daemon answers requests.
+	responsive timelines[ids.Node]
+	// audible: every heartbeat arrives. inaudible: none does. Neither holds while packets are lost at random.
+	audible, inaudible timelines[direction]
+	// isolated: the daemon reaches no other node, neither directly nor through a relay.
+	isolated timelines[ids.Node]
+	// lossless: no packets are lost at random.
+	lossless timeline
+}
+
+func newGroundTruth() *groundTruth {
+	return &groundTruth{down: timelines[ids.Group]{}, doubtful: timelines[ids.Group]{}, audible: timelines[direction]{},
+		inaudible: timelines[direction]{}, isolated: timelines[ids.Node]{}, responsive: timelines[ids.Node]{},
+		unwanted: timelines[ids.Group]{}}
+}
+
+func (t *groundTruth) record(w *World) {
+	lossless := w.net.loss == 0
+	t.lossless.record(w.now, lossless)
+	var impaired []*machine
+	for _, from := range w.machines {
+		sends := from.proc != nil && !from.proc.paused && from.on && !from.frozen
+		isolated, healthy := true, from.proc.responsive() && !from.noTCP && !from.stalled()
+		for _, to := range w.machines {
+			if to == from {
+				continue
+			}
+			some, reliably := false, false
+			for i := range from.nics {
+				open := sends && w.open(from, to, i)
+				some = some || open
+				reliably = reliably || open && lossless && from.nics[i].loss+to.nics[i].loss == 0
+			}
+			// A heartbeat counts only if it echoes a recent one of the receiver.
+			reliably = reliably && w.stream(from, to) && to.proc.responsive()
+			t.audible.of(direction{from.name, to.name}).record(w.now, reliably)
+			t.inaudible.of(direction{from.name, to.name}).record(w.now, !some)
+			isolated, healthy = isolated && !some, healthy && (reliably || !to.on)
+		}
+		t.isolated.of(from.name).record(w.now, isolated)
+		t.responsive.of(from.name).record(w.now, from.proc.responsive())
+		if !healthy || from.nics[0] != (nic{}) {
+			impaired = append(impaired, from)
+		}
+	}
+	for i := range w.ledger.head.Config.Groups {
+		g := &w.ledger.head.Config.Groups[i]
+		m := w.serving(g)
+		t.unwanted.of(g.Name).record(w.now, w.ledger.head.Group(g.Name).Stopped)
+		t.down.of(g.Name).record(w.now, m == nil)
+		t.doubtful.of(g.Name).record(w.now, m == nil || slices.Contains(impaired, m) || m.faulty["monitor "+string(g.Name)] != "")
+	}
+}
+
+// serving returns the running machine that has all resources of a group, or nil.
+func (w *World) serving(g *state.GroupConfig) *machine {
+	for _, m := range w.machines {
+		if m.on && !m.frozen && !slices.ContainsFunc(g.Resources, func(r state.ResourceConfig) bool { return m.runs[r.ID] == nil }) {
+			return m
+		}
+	}
+	return nil
+}

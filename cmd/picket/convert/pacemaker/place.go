@@ -30,7 +30,11 @@ func (c *constraint) byHandler() bool { return strings.HasPrefix(c.e.get("id"), 
 
 // location makes the relations of a location (pcmk_sched_location.c of Pacemaker 3.0).
 func (im *importer) location(c *constraint) {
-	for _, r := range im.subjects(c) {
+	subjects := im.subjects(c)
+	if len(subjects) == 0 {
+		c.e.discard() // constraintVerdict reports that it had no effect
+	}
+	for _, r := range subjects {
 		rel := relation{kind: at, a: r, of: c, place: &placement{scores: map[*node]int{}}}
 		role, hasRules := c.e.get("role"), c.e.has("rule")
 		if role != "" || !hasRules {

@@ -141,6 +141,11 @@ func (im *importer) times(r *resource, out *convert.Resource) {
 	if s := im.monitor(r, out.Conf.OCF != nil && !copied); s != "" {
 		addKey(out, "monitor", s)
 	}
+	for _, o := range enabled {
+		if o.name == "monitor" && o.pairs.unused().get("interval") != "" {
+			im.drop(o.pairs, "picket has one recurring monitor for each check level, and none for probes or for specific roles")
+		}
+	}
 }
 
 // without returns the settings that have another name.

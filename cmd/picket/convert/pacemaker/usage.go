@@ -46,8 +46,8 @@ func (im *importer) track(in *elem, name, value string, line int) nv {
 // Attributes that identify or describe an element without configuring anything.
 var (
 	labels   = []string{"id", "id-ref", "description"}
-	cibStamp = strings.Fields(`epoch admin_epoch num_updates validate-with crm_feature_set cib-last-written update-origin
-		update-client update-user have-quorum dc-uuid`)
+	cibStamp = strings.Fields(`epoch admin-epoch num-updates validate-with crm-feature-set cib-last-written update-origin
+		update-client update-user have-quorum dc-uuid generated ccm-transition num-peers cib-feature-revision ignore-dtd`)
 )
 
 // trackTree starts tracking all attributes of an element and of its descendants.
@@ -55,7 +55,7 @@ func (im *importer) trackTree(e *elem) {
 	for i, a := range e.attrs {
 		e.attrs[i] = im.track(e, a.name, a.value, a.line)
 		e.attrs[i].usage.used = slices.Contains(labels, a.name) || slices.Contains(wrappers, e.name) ||
-			e.name == "cib" && slices.Contains(cibStamp, a.name)
+			e.name == "cib" && slices.Contains(cibStamp, strings.ReplaceAll(a.name, "_", "-"))
 	}
 	for _, k := range e.kids {
 		k.parent = e

@@ -46,7 +46,7 @@ func TestWaitsForNewer(t *testing.T) {
 		s.await("nobody has db", func(st cluster.Status) bool { return st.Group("db").Owner == "" })
 		s.mend()
 		s.reads("node3", "status", "db is DOWN", "picket node online node1", "node2 BEHIND")
-		s.reads("node3", "group accept-loss db --node node2", "node1 is up and has every write of db")
+		s.reads("node3", "group accept-loss db --node node2", "node1 is online and has every write of db")
 
 		s.must(s.Lab.Power(s.ctx, "node1", false))
 		s.reads("node3", "why db", "db waits for node1", "why: node1 is lost")

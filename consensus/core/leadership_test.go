@@ -179,6 +179,12 @@ func TestLinksAreSaid(t *testing.T) {
 	if got := b.s.Node("n1").Links; len(got) != 2 {
 		t.Errorf("the log has %v", got)
 	}
+	b.commitCmd(state.NodeLinks{Inc: b.s.Node("n3").Up, Links: []state.LinkAddr{{Interface: "eth0", Addr: "10.0.0.33"}}})
+	b.wait(secs, "n3")
+	b.commitReports()
+	if got := b.s.Node("n1").Links; len(got) != 1 || got[0].Addr != "10.0.0.3" {
+		t.Errorf("after n3 has given up the address, the log has %v", got)
+	}
 }
 
 // TestHeirs: when a leader goes, a witness comes before an idle member, and that before an owner; who is

@@ -218,14 +218,19 @@ func (n *life) setLinks(links []state.LinkAddr) {
 }
 
 // sayLinks tells the log under which addresses this node is reached, where that is news. Addresses that
-// were refused are not offered again by this process.
+// were refused are offered again only when the log would accept them, for example because the node that had them has moved.
 func (n *life) sayLinks() {
 	node := n.st.Node(n.opt.Self)
-	if node == nil || node.Up != n.inc || len(n.links) == 0 || slices.Equal(node.Links, n.links) ||
-		slices.Equal(n.badLinks, n.links) {
+	if node == nil || node.Up != n.inc || len(n.links) == 0 || slices.Equal(node.Links, n.links) {
 		return
 	}
-	n.reports.say("links", state.NodeLinks{Inc: n.inc, Links: n.links})
+	cmd := state.NodeLinks{Inc: n.inc, Links: n.links}
+	if slices.Equal(n.badLinks, n.links) {
+		if _, r := state.Apply(n.st, n.st.Index+1, state.Entry{Cmd: cmd}); !r.OK() {
+			return
+		}
+	}
+	n.reports.say("links", cmd)
 }
 
 // linksRefused notes that the log does not take this node's addresses: another node's, a service's.

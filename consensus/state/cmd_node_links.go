@@ -15,8 +15,7 @@ type NodeLinks struct {
 	Links []LinkAddr      `json:"links"`
 }
 
-// apply replaces the addresses under which a node is reached. A service address cannot be one of
-// them: it would be up on a node that does not own it.
+// apply replaces the addresses under which a node is reached.
 func (cmd NodeLinks) apply(c ctx) Result {
 	n := c.s.Node(cmd.Inc.Node)
 	gone := c.knows(7) && n != nil &&
@@ -24,30 +23,43 @@ func (cmd NodeLinks) apply(c ctx) Result {
 	if r := c.current(cmd.Inc); !r.OK() && !gone {
 		return r
 	}
-	if r := checkLinks(c.s, cmd.Inc.Node, cmd.Links); !r.OK() {
+	if r := checkNewLinks(c.s, cmd.Inc.Node, cmd.Links); !r.OK() {
 		return r
 	}
-	for i := range c.s.Config.Groups {
-		for _, x := range c.s.Config.Groups[i].Resources {
+	c.node(cmd.Inc.Node).Links = slices.Clone(cmd.Links)
+	return Result{}
+}
+
+// checkNewLinks is checkLinks for a node that is already admitted. It also refuses a virtual IP, which would be up on a
+// node that does not own it.
+func checkNewLinks(s *State, name ids.Node, links []LinkAddr) Result {
+	if r := checkLinks(s, name, links); !r.OK() {
+		return r
+	}
+	for i := range s.Config.Groups {
+		for _, x := range s.Config.Groups[i].Resources {
 			if x.IP != nil &&
-				slices.ContainsFunc(cmd.Links, func(l LinkAddr) bool { return l.Addr == x.IP.Prefix.Addr().String() }) {
+				slices.ContainsFunc(links, func(l LinkAddr) bool { return l.Addr == x.IP.Prefix.Addr().String() }) {
 				return refuse(reason.RefusedExists, "what", "address",
-					"name", x.IP.Prefix.Addr().String()+" (group "+string(c.s.Config.Groups[i].Name)+")")
+					"name", x.IP.Prefix.Addr().String()+" (group "+string(s.Config.Groups[i].Name)+")")
 			}
 		}
 	}
-	c.node(cmd.Inc.Node).Links = slices.Clone(cmd.Links)
 	return Result{}
 }
 
 func (cmd NodeLinks) what() string { return "addresses of " + string(cmd.Inc.Node) }
 
 func (cmd NodeLinks) news(*State, uint64) News {
-	var links []string
-	for _, l := range cmd.Links {
-		links = append(links, l.Interface+"="+l.Addr)
+	return ofNode(cmd.Inc.Node, "%s", reachedAt(cmd.Inc.Node, cmd.Links))
+}
+
+func reachedAt(name ids.Node, links []LinkAddr) string {
+	var list []string
+	for _, l := range links {
+		list = append(list, l.Interface+"="+l.Addr)
 	}
-	return ofNode(cmd.Inc.Node, "%s is reached at %s from now on", cmd.Inc.Node, strings.Join(links, ", "))
+	return string(name) + " is reached at " + strings.Join(list, ", ") + " from now on"
 }
 
 var _ ofSpeaker = NodeLinks{}

@@ -102,6 +102,7 @@ func every(t testing.TB) []state.Command {
 		state.VoteRecordSet{Record: state.VoteRecord{
 			Index: 9, Current: vote.Vote{Epoch: 3, Place: "bmc:n2"}, Retired: []vote.Vote{{Epoch: 2, Place: "bmc:n1"}}, Overrule: 2, Overruled: "n1",
 		}},
+		state.Renumber{Nodes: []state.NodeAddresses{{Node: "n1", Links: []state.LinkAddr{{Interface: "eth0", Addr: "10.0.0.2"}}}}},
 	}
 }
 

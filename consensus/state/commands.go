@@ -69,6 +69,7 @@ var commands = [...]kind{
 	47: of[WitnessSet](8),
 	48: of[FenceWait](8),
 	49: of[VoteRecordSet](9),
+	50: of[Renumber](9),
 }
 
 // NewestKind is the newest kind that this version knows. A log may hold any kind up to it.

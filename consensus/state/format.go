@@ -31,7 +31,8 @@ import (
 //	9  replicas report to the leader in the same way as owners do, and report their position; an owner can return to the
 //	   in-sync set; the log remembers when a node that joins again left that set; no grant beside an unexpected primary;
 //	   a switchover of a replicated resource is tried once; an owner reports when a stop removed its first resource;
-//	   the loss of a damaged replica has its own number; replaced and overruled witness votes are recorded
+//	   the loss of a damaged replica has its own number; replaced and overruled witness votes are recorded;
+//	   several nodes can be given new addresses in one entry
 const Format = 9
 
 // ReleasedFormat is the format of the newest release, ReleasedKind the newest command that it knows. Where Format is

@@ -259,6 +259,13 @@ func (g gen) command() state.Command {
 		}
 		return state.NoteCmd{Operator: g.text(), Text: g.text()}
 	case 11:
+		if g.odd(3) {
+			moved := func() state.NodeAddresses {
+				link := state.LinkAddr{Interface: "eth0", Addr: pick(g, "10.0.0.1", "10.0.0.2", "10.0.0.9", "10.9.0.1", "")}
+				return state.NodeAddresses{Node: g.inc().Node, Links: []state.LinkAddr{link}}
+			}
+			return state.Renumber{Nodes: []state.NodeAddresses{moved(), moved()}}
+		}
 		return state.NodeLinks{Inc: g.inc(), Links: []state.LinkAddr{{Interface: pick(g, "eth0", ""), Addr: pick(g, "10.0.0.1", "10.0.0.9", "10.9.0.1", "::1%"+strings.Repeat("z", 600))}}}
 	case 14, 15:
 		return state.NodeWatchdog{Inc: g.inc(), Watchdog: g.watchdog()}

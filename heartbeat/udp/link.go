@@ -116,10 +116,12 @@ func (s *Service) lost(l *link, err error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	l.sock = nil
-	text := "closed"
-	if err != nil && !errors.Is(err, net.ErrClosed) {
-		text = err.Error()
+	if err == nil || errors.Is(err, net.ErrClosed) {
+		// The daemon is stopping, or it closed the socket in order to open it again, which reports any real problem.
+		l.problem = "closed"
+		return
 	}
+	text := err.Error()
 	if l.problem == text {
 		return
 	}

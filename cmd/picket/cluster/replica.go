@@ -50,7 +50,7 @@ func (r *Replica) Apply(index, term uint64, data []byte) any {
 	}
 	r.Applied(core.Applied{Index: index, Term: term, Entry: e, Result: res, State: next})
 	switch e.Cmd.(type) {
-	case state.NodeAdmit, state.NodeRemove, state.NodeLinks, state.ConfigSet, state.KeyRotate, state.CARotate,
+	case state.NodeAdmit, state.NodeRemove, state.NodeLinks, state.Renumber, state.ConfigSet, state.KeyRotate, state.CARotate,
 		state.NodeUp: // this node's own says that it has caught up
 		r.Changed()
 	}

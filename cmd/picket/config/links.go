@@ -94,13 +94,11 @@ func checkLink(l Link) error {
 	if err := CheckInterface(l.Interface); err != nil {
 		return err
 	}
-	switch a := l.Addr; {
-	case !a.IsValid():
+	if !l.Addr.IsValid() {
 		return fmt.Errorf("link %s has no address", l.Interface)
-	case a.Is6() && (a.IsLinkLocalUnicast() || a.Zone() != ""):
-		return fmt.Errorf("link %s: %s", l.Interface, linkLocal(a))
-	case a.IsUnspecified() || a.IsMulticast() || a == netip.AddrFrom4([4]byte{255, 255, 255, 255}):
-		return fmt.Errorf("link %s: %s is not a unicast address", l.Interface, a)
+	}
+	if err := CheckPeer(l.Addr); err != nil {
+		return fmt.Errorf("link %s: %w", l.Interface, err)
 	}
 	return nil
 }

@@ -42,6 +42,9 @@ type Node struct {
 	Metrics netip.AddrPort
 	// Web is where the page to look at is served over HTTPS; the zero value serves none.
 	Web netip.AddrPort
+	// Peers are additional addresses at which the node searches for other nodes while one is unreachable. They are needed
+	// only when every address that the node knows has changed.
+	Peers []netip.Addr
 }
 
 // Values of realtime: whether the daemon asks for realtime scheduling and locked memory.
@@ -70,7 +73,7 @@ var watchdogName = regexp.MustCompile(`^(dev/)?watchdog[0-9]*$`)
 
 var nodeFileKeys = keys{
 	known: []string{"cluster", "cluster_id", "name", "role", "links", "port", "group", "operators", "log_level",
-		"realtime", "watchdog", "metrics", "web"},
+		"realtime", "watchdog", "metrics", "web", "peers"},
 }
 
 // nodeFileExamples say what to write for a key that has no usable value.
@@ -156,6 +159,10 @@ func readNode(name string, data []byte) (Node, *doc) {
 func (d *doc) nodeField(n *Node, f field) {
 	if f.name == "links" {
 		n.Links = d.links(f)
+		return
+	}
+	if f.name == "peers" {
+		n.Peers = d.peers(f)
 		return
 	}
 	if f.name == "port" {
@@ -349,6 +356,11 @@ func (n Node) Check() error {
 	if err := CheckPort(n.Port); err != nil {
 		return err
 	}
+	for _, a := range n.Peers {
+		if err := CheckPeer(a); err != nil {
+			return fmt.Errorf("peers: %w", err)
+		}
+	}
 	return CheckLinks(n.Links)
 }
 
@@ -397,6 +409,12 @@ watchdog: %s            # a device path, auto or off; used if the cluster config
 	} else {
 		fmt.Fprintf(&b, "# web: ADDRESS   # an address of this node; serves the web UI over HTTPS on port %d; disabled by default\n",
 			DefaultWebPort)
+	}
+	if len(n.Peers) > 0 {
+		b.WriteString("peers:   # additional addresses at which to search for the other nodes\n")
+		for _, a := range n.Peers {
+			fmt.Fprintf(&b, "  - %q\n", a)
+		}
 	}
 	return b.Bytes()
 }

@@ -5,6 +5,7 @@ package members
 import (
 	"net/netip"
 	"slices"
+	"sync"
 	"sync/atomic"
 
 	"github.com/picket-ha/picket/consensus/ids"
@@ -46,6 +47,9 @@ type Peers struct {
 	before []Peer
 	state  func() state.State
 	log    atomic.Pointer[opened]
+
+	mu        sync.Mutex
+	announced map[ids.Node][]state.LinkAddr // see Others
 }
 
 type opened struct {
@@ -53,12 +57,15 @@ type opened struct {
 	stored []storedAdmission
 	// recovered stands in for the addresses of PeersFile, where that is gone.
 	recovered []Peer
+	// own caches the result of formerLinks.
+	own     []state.LinkAddr
+	readOwn sync.Once
 }
 
 // NewPeers starts with the peers that were kept before. They decide about connections while the log is being
 // opened.
-func NewPeers(self ids.Node, before []Peer, state func() state.State) *Peers {
-	return &Peers{self: self, before: before, state: state}
+func NewPeers(self ids.Node, before []Peer, current func() state.State) *Peers {
+	return &Peers{self: self, before: before, state: current, announced: map[ids.Node][]state.LinkAddr{}}
 }
 
 // Open adds the log once it is open.
@@ -87,8 +94,8 @@ func (b *Peers) newest() (s state.State, done bool) {
 	return s, done && !slices.ContainsFunc(b.before, func(p Peer) bool { return p.At > s.Index })
 }
 
-// Others lists the other nodes.
-func (b *Peers) Others() []Peer {
+// recorded lists the other nodes, with the addresses that the Raft log or PeersFile has for them.
+func (b *Peers) recorded() []Peer {
 	s, done := b.newest()
 	before := b.before
 	if l := b.log.Load(); l != nil && l.recovered != nil {

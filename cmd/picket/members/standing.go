@@ -163,7 +163,8 @@ func (r *Standing) Conditions() []plan.Condition {
 }
 
 // A node whose addresses in the log are wrong cannot read the log, because nobody reaches it. So it sends the
-// right ones when it asks whether it still belongs to the cluster.
+// right ones when it asks whether it still belongs to the cluster. This path serves clusters in which some nodes run a
+// version without a Locator.
 
 // relinkTimeout bounds the change of a node's addresses by the leader.
 const relinkTimeout = 3 * time.Second

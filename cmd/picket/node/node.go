@@ -116,9 +116,10 @@ type Node struct {
 	machineParts
 	copiesHere *replicas.Replicas
 
-	heirs *cluster.Succession
-	udp   *udp.Service
-	trust *members.Trust
+	heirs   *cluster.Succession
+	udp     *udp.Service
+	trust   *members.Trust
+	locator *members.Locator
 
 	conditions *status.Conditions
 	reports    *status.Reports
@@ -277,6 +278,8 @@ func (n *Node) follow(events <-chan *control.Event) {
 	run("files for the next start", n.fileKeeper.Follow)
 	run("kernels of late nodes", n.kernels.Follow)
 	run("peers", n.followPeers)
+	run("search for peers", n.locator.Follow)
+	run("exchanged addresses", n.locator.FollowSwaps)
 	run("memory of the peers", n.stores.Follow)
 	run("founding", n.admission.Found)
 	if n.guard != nil {

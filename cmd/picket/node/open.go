@@ -207,6 +207,15 @@ func (n *Node) openHeartbeats() error {
 		Known:       n.stores.Known,
 		Patience:    n.dead,
 	}, n.answers)
+	n.locator = members.NewLocator(members.LocatorOptions{
+		Cluster:     n.cluster,
+		Log:         n.log,
+		Conf:        n.conf,
+		Peers:       n.peers,
+		CallAddress: n.calls.CallAddress,
+		Silent:      n.silent,
+		Changed:     func() { cluster.Poke(n.changed) },
+	}, n.answers)
 	return nil
 }
 

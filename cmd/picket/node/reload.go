@@ -233,12 +233,13 @@ func (r *Reloader) announceLinks(ctx context.Context, links []state.LinkAddr) er
 		return nil
 	}
 	// Asked of the state machine first: what it refuses is never proposed.
-	if err := members.MayRelink(s, r.Self(), links); err != nil {
+	swap := r.lostAddress() && len(members.AddressHolders(s, r.Self(), links)) > 0
+	if err := members.MayRelink(s, r.Self(), links); err != nil && !swap {
 		return err
 	}
-	if x.Up.IsZero() || !r.Hears(ctx) {
+	if swap || x.Up.IsZero() || r.Leader() == "" || !r.Hears(ctx) {
 		r.Log.Info("the cluster cannot be told of the new addresses now: the process that takes over does it")
-		return nil // nothing runs here, or its lease would not have been renewed
+		return nil // the successor announces them directly to each peer
 	}
 	old := slices.Clone(x.Links)
 	r.Post(core.SetLinks{Links: links})
@@ -256,6 +257,14 @@ func (r *Reloader) announceLinks(ctx context.Context, links []state.LinkAddr) er
 		case <-time.After(10 * time.Millisecond):
 		}
 	}
+}
+
+// lostAddress reports whether this machine no longer has an address with which the daemon started. If it has the
+// recorded address of another node instead, the two have probably exchanged addresses, and refusing the reload would
+// leave the link down.
+func (r *Reloader) lostAddress() bool {
+	links := slices.DeleteFunc(slices.Clone(r.Conf.Links), func(l config.Link) bool { return l.Addr.IsLoopback() })
+	return len(members.MissingLinks(links)) > 0
 }
 
 // awaitRenewal waits for a grant of the lease that was asked for from now on, where something runs here. The successor

@@ -14,6 +14,7 @@ import (
 	"github.com/picket-ha/picket/consensus/plan"
 	"github.com/picket-ha/picket/consensus/raftnode/mesh"
 	"github.com/picket-ha/picket/consensus/reason"
+	"github.com/picket-ha/picket/heartbeat"
 )
 
 const (
@@ -229,6 +230,7 @@ func (l *Leaderless) askVoters(ctx context.Context) []voter {
 	out := []voter{{name: l.Self(), self: true, word: &own, votes: votes}}
 	for _, name := range l.Voters() {
 		x := voter{name: name, votes: true, heard: Heard(v, name), fails: l.Fails(name)}
+		x.neverHeard = !slices.ContainsFunc(v.Peers, func(p heartbeat.PeerView) bool { return p.Peer == name && p.Ever })
 		x.refused, _ = l.Mesh.Refused(name)
 		for _, w := range ways {
 			if w.Peer == name {

@@ -18,6 +18,7 @@ type voter struct {
 	name        ids.Node
 	self, votes bool
 	heard       bool // by heartbeats
+	neverHeard  bool // not since this daemon started, so its address may have changed
 	refused     bool // its kernel answers, but nobody listens
 	answers     bool // over TCP, just now
 	links       []mesh.Way
@@ -37,6 +38,7 @@ type fault struct {
 	nodes       []string
 	follows     bool // it follows from other faults, if there are any
 	heard       bool // it concerns a voter that is heard
+	moved       bool // a change of address could explain it
 }
 
 // setBackOfTwo is the fault of a node that cannot join anew, since the only other one has no majority without it.
@@ -71,6 +73,7 @@ func why(self ids.Node, port int, all []voter) cause {
 			i, faults = len(faults), append(faults, f)
 		}
 		faults[i].nodes = append(faults[i].nodes, string(v.name))
+		faults[i].moved = faults[i].moved || f.moved
 	}
 	if slices.ContainsFunc(faults, func(f fault) bool { return !f.follows }) {
 		faults = slices.DeleteFunc(faults, func(f fault) bool { return f.follows })
@@ -99,6 +102,9 @@ func why(self ids.Node, port int, all []voter) cause {
 		between = "; or "
 	}
 	c.why, c.remedy = strings.Join(why, "; "), strings.Join(remedy, between)
+	if slices.ContainsFunc(faults, func(f fault) bool { return f.moved }) {
+		c.remedy += fmt.Sprintf(renumberAdvice, self)
+	}
 	if led == "" {
 		return c
 	}
@@ -142,10 +148,16 @@ func (v voter) fault(self ids.Node, port int) fault {
 	switch {
 	case !v.heard && v.fails != "":
 		return fault{why: "picket does not start on %s: " + v.fails, remedy: "mend that on %s; it is tried again by itself every few seconds"}
+	case v.neverHeard && v.refused:
+		return fault{
+			why:    "picket does not run on %s, or another machine now has the address of %s",
+			remedy: "start picket on %s: systemctl start picket",
+			moved:  true,
+		}
 	case !v.heard && v.refused:
 		return fault{why: "picket does not run on %s", remedy: "start picket on %s: systemctl start picket"}
 	case !v.heard:
-		return fault{why: "nothing is heard of %s on any link", remedy: "bring %s back, or mend the network between"}
+		return fault{why: "nothing is heard of %s on any link", remedy: "bring %s back, or mend the network between", moved: v.neverHeard}
 	case v.passes(): // then a fault of another link is not why it does not answer
 	case blocked != "":
 		why, remedy := "", ""
@@ -165,6 +177,10 @@ func (v voter) fault(self ids.Node, port int) fault {
 	return fault{why: "%s: heartbeats pass, and TCP gets no answer", remedy: "on %s: " + itsLog}
 }
 
+// renumberAdvice ends the remedy if a missing node may have another address. %s is this node.
+const renumberAdvice = "; if addresses have changed, correct 'links' in /etc/picket/node.yaml on each node that moved, " +
+	"add 'peers: [ADDRESS]' with the new address of a missing node to that file on %s, and run on each of those nodes: picket reload"
+
 // itsLog shows the log of a daemon.
 const itsLog = "journalctl -u picket"
 
@@ -181,8 +197,8 @@ func (w *logReport) fault(self ids.Node, port int) fault {
 		}
 	case slices.Contains(w.Shut, self):
 		return fault{
-			why:    fmt.Sprintf("TCP %d from %%s to %s is blocked", port, self),
-			remedy: fmt.Sprintf("open TCP %d on %s for %%s (a firewall?)", port, self),
+			why:    fmt.Sprintf("%%s cannot connect to TCP port %d of %s", port, self),
+			remedy: fmt.Sprintf("check the possible causes on the way from %%s to %s (routing, packet filters, an outdated address)", self),
 		}
 	case w.Held:
 		return fault{

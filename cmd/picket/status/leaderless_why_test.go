@@ -66,7 +66,7 @@ func TestWhyLeaderless(t *testing.T) {
 		"this disk hangs": {[]voter{says("node2", logReport{StallMS: 5000}), gone, fine},
 			"the disk of node2 hangs", "look at the disk of node2", "node2 node1"},
 		"one way only": {[]voter{me, gone, says("node3", logReport{Last: 70, Shut: []ids.Node{"node2"}})},
-			"TCP 6940 from node3 to node2 is blocked", "open TCP 6940 on node2 for node3", "node1 node3"},
+			"node3 cannot connect to TCP port 6940 of node2", "an outdated address", "node1 node3"},
 		"the daemon is dead": {[]voter{me, gone, {name: "node3", votes: true, refused: true}},
 			"picket does not run on node3", "systemctl start picket", "node1 node3"},
 		"the daemons do not start": {[]voter{me, {name: "node1", votes: true, refused: true, fails: "the disk is full"},
@@ -88,7 +88,9 @@ func TestWhyLeaderless(t *testing.T) {
 		"others name this one": {[]voter{me, gone, says("node3", logReport{Leader: "node2"})},
 			"node2 and node3 answer each other and elect nobody", "journalctl", ""},
 		"others have one": {[]voter{joined, says("node3", logReport{Leader: "node1", Shut: []ids.Node{"node2"}})},
-			"node1 leads the others; TCP 6940 from node3 to node2 is blocked", "open TCP 6940 on node2 for node3", "node3"},
+			"node1 leads the others; node3 cannot connect to TCP port 6940 of node2", "an outdated address", "node3"},
+		"addresses may have changed": {[]voter{me, {name: "node1", votes: true, neverHeard: true}, {name: "node3", votes: true, neverHeard: true, refused: true}},
+			"another machine now has the address of node3", "'peers: [ADDRESS]'", "node1 node3"},
 		"nobody is known": {[]voter{{name: "node2", self: true}}, "", "", ""},
 	} {
 		c := why("node2", 6940, x.all)

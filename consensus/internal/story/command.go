@@ -2,6 +2,8 @@ package story
 
 import (
 	"fmt"
+	"maps"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -19,7 +21,7 @@ import (
 //	admit N ROLE [IF=ADDR]... [tok=X key=X]  remove N                 up N boot=B [session=S] [uuid=U] [start=C] [DOG]
 //	watchdog N [DOG]                       DOG: tw=D [longest=D] [dev=D] [doubt=CODE,CODE] [held] [armed]
 //	leave N [done]                         standby N [off] [for=D]  tick N [k=K] ...
-//	quarantine|clear N
+//	quarantine|clear N                     renumber N=ADDRESS...
 //	maintenance N [for=D]                  unmanage|manage G [for=D]
 //	ban G N [for=D]                        unban G [N]              expire ENTRY
 //	intent N why=CODE [op=NAME] [drill=D]  begin F [n=N] exec=N dev=D [on] [for=D]
@@ -71,6 +73,12 @@ func nodeCommand(s state.State, l *Line) state.Command {
 		return c
 	case "links":
 		return state.NodeLinks{Inc: Inc(s, l.Word(1)), Links: links(l)}
+	case "renumber":
+		var c state.Renumber
+		for _, name := range slices.Sorted(maps.Keys(l.Args)) {
+			c.Nodes = append(c.Nodes, state.NodeAddresses{Node: ids.Node(name), Links: []state.LinkAddr{{Interface: "eth0", Addr: l.Args[name]}}})
+		}
+		return c
 	case "remove":
 		return state.NodeRemove{Name: n, Operator: "op"}
 	case "up":

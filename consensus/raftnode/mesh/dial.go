@@ -25,14 +25,17 @@ const (
 	handshakePatience = time.Second
 )
 
-// pathsLocked returns the ways to a peer: each of its addresses from the NIC whose subnet it lies
+// pathsLocked returns the ways to a peer at its known addresses.
+func (m *Mesh) pathsLocked(peer ids.Node) []path { return m.pathsTo(peer, m.peers[peer]) }
+
+// pathsTo returns the ways to a peer: each of its addresses from the NIC whose subnet it lies
 // in. Only where no NIC shares a subnet with the peer at all (a witness behind a router) every NIC
 // of the same address family is tried.
-func (m *Mesh) pathsLocked(peer ids.Node) []path {
+func (m *Mesh) pathsTo(peer ids.Node, links []PeerLink) []path {
 	var near, far []path
 	for _, l := range m.links {
 		subnet := l.net()
-		for _, a := range m.peers[peer] {
+		for _, a := range links {
 			if !a.Addr.IsValid() || a.Addr.Is4() != l.Addr.Is4() {
 				continue
 			}
@@ -126,6 +129,15 @@ func (m *Mesh) dial(ctx context.Context, peer ids.Node, alpn string, ps []path) 
 	if len(ps) == 0 {
 		return nil, fmt.Errorf("dial %s: %w", peer, ErrUnknownPeer)
 	}
+	c, err := m.dialPaths(ctx, ps, alpn)
+	if err != nil {
+		return nil, fmt.Errorf("dial %s: %w", peer, err)
+	}
+	return c, nil
+}
+
+// dialPaths returns the first connection over one of the paths that authenticates.
+func (m *Mesh) dialPaths(ctx context.Context, ps []path, alpn string) (*Conn, error) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	stop := context.AfterFunc(m.ctx, cancel)
@@ -135,7 +147,7 @@ func (m *Mesh) dial(ctx context.Context, peer ids.Node, alpn string, ps []path) 
 		if m.ctx.Err() != nil {
 			err = ErrClosed
 		}
-		return nil, fmt.Errorf("dial %s: %w", peer, err)
+		return nil, err
 	}
 	m.counts.dialled.Add(1)
 	return c, nil
@@ -240,19 +252,30 @@ func (m *Mesh) connect(ctx context.Context, p path, alpn string, connected func(
 	// A handshake that is given up has cost both sides its work, and is begun anew at once: with a short limit two busy machines do nothing else.
 	shaking, cancel := context.WithTimeout(ctx, m.o.HandshakeTimeout)
 	defer cancel()
-	t := tls.Client(raw, m.proof.Load().id.ClientConfig(p.peer, alpn))
+	id := m.proof.Load().id
+	conf := id.ClientConfig(p.peer, alpn)
+	if p.peer == anyPeer {
+		conf = id.AnyPeerConfig(alpn)
+	}
+	t := tls.Client(raw, conf)
 	if err := t.HandshakeContext(shaking); err != nil {
 		raw.Close()
 		m.timedOut(p.peer, p.link, err)
 		m.strange(p.to, err)
 		return nil, err
 	}
-	key := pki.KeyHash(t.ConnectionState().PeerCertificates[0])
-	if m.o.Admitted != nil && !m.o.Admitted(p.peer, key) {
-		raw.Close()
-		return nil, fmt.Errorf("%w: %s answers with the key of another machine", ErrNotAdmitted, p.peer)
+	peer, key := p.peer, pki.KeyHash(t.ConnectionState().PeerCertificates[0])
+	if peer == anyPeer {
+		if peer, err = id.PeerName(t.ConnectionState()); err != nil {
+			raw.Close()
+			return nil, err
+		}
 	}
-	c := &Conn{Conn: t, alpn: alpn, raw: raw, mesh: m, peer: p.peer, key: key, link: p.link}
+	if m.o.Admitted != nil && !m.o.Admitted(peer, key) {
+		raw.Close()
+		return nil, fmt.Errorf("%w: %s answers with the key of another machine", ErrNotAdmitted, peer)
+	}
+	c := &Conn{Conn: t, alpn: alpn, raw: raw, mesh: m, peer: peer, key: key, link: p.link}
 	if err := m.register(c); err != nil {
 		raw.Close()
 		return nil, err

@@ -220,6 +220,20 @@ func (id *Identity) ClientConfig(peer ids.Node, alpn string) *tls.Config {
 	}
 }
 
+// AnyPeerConfig is ClientConfig for an address at which any other node of the cluster may answer. PeerName says which
+// one did.
+func (id *Identity) AnyPeerConfig(alpn string) *tls.Config {
+	conf := openConfig(alpn, func(cs tls.ConnectionState) error {
+		got, err := id.PeerName(cs)
+		if err == nil && got == id.Node {
+			return fmt.Errorf("%w: %s is the name of this node", ErrWrongName, got)
+		}
+		return err
+	})
+	conf.Certificates = []tls.Certificate{id.cert}
+	return conf
+}
+
 // ServerConfig returns the TLS configuration of a listener. A client that asks for one of the mutual
 // protocols must show a certificate of this cluster whose node and key admitted accepts (nil accepts all);
 // one that asks for an open protocol shows none and gets the server's chain with the CA in it.

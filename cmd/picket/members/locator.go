@@ -1,0 +1,231 @@
+package members
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"log/slog"
+	"net/netip"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/picket-ha/picket/cmd/picket/cluster"
+	"github.com/picket-ha/picket/cmd/picket/config"
+	"github.com/picket-ha/picket/consensus/ids"
+	"github.com/picket-ha/picket/consensus/raftnode/mesh"
+	"github.com/picket-ha/picket/consensus/state"
+)
+
+// callAddresses exchanges an announcement in each direction.
+const callAddresses = "addresses"
+
+const (
+	// The pause between two searches doubles from minSearchPause to maxSearchPause while nothing new is learned.
+	minSearchPause = time.Second
+	maxSearchPause = 5 * time.Second
+	// knownAddressTimeout bounds a call to a peer at its known addresses. candidateTimeout bounds a call to any other
+	// address, which always needs a handshake.
+	knownAddressTimeout = 2 * time.Second
+	candidateTimeout    = 6 * time.Second
+	// maxHearsay bounds the addresses of third nodes that are accepted from one peer.
+	maxHearsay = 64
+)
+
+// announcement is what two nodes tell each other about addresses.
+type announcement struct {
+	// Links are the sender's own addresses, from its node configuration.
+	Links []state.LinkAddr `json:"links"`
+	// Others are the addresses at which the sender expects the remaining nodes. The receiver only uses them as places to
+	// search: a node is believed only about itself.
+	Others []netip.Addr `json:"others,omitempty"`
+}
+
+// LocatorOptions is what NewLocator needs.
+type LocatorOptions struct {
+	cluster.Cluster
+	Log   *slog.Logger
+	Conf  config.Node
+	Peers *Peers
+	// CallAddress calls whichever admitted node answers at an address, and returns its name.
+	CallAddress func(ctx context.Context, at netip.Addr, method string, body []byte) (ids.Node, []byte, error)
+	// Silent lists the nodes whose heartbeats do not arrive.
+	Silent func() []ids.Node
+	// Changed is called when Peers.Others has a new result. It must not block.
+	Changed func()
+}
+
+// Locator finds peers whose addresses differ from those in the Raft log. It does not need quorum, because the log
+// cannot be corrected until a quorum of nodes can reach each other.
+type Locator struct {
+	LocatorOptions
+	learned chan struct{} // signalled when another search may find more
+
+	mu sync.Mutex
+	// hearsay has an entry for each peer with which this process has exchanged announcements.
+	hearsay map[ids.Node][]netip.Addr
+}
+
+// NewLocator also registers the answer to other nodes.
+func NewLocator(o LocatorOptions, calls cluster.Calls) *Locator {
+	l := &Locator{LocatorOptions: o, learned: make(chan struct{}, 1), hearsay: map[ids.Node][]netip.Addr{}}
+	calls.On(callAddresses, func(_ context.Context, c cluster.Call) ([]byte, error) {
+		if err := l.receive(c.From, c.Body); err != nil {
+			return nil, err
+		}
+		return l.announcement(), nil
+	})
+	return l
+}
+
+// Follow announces this node's addresses to every peer once, and searches while a peer is missing, until ctx ends.
+func (l *Locator) Follow(ctx context.Context) error {
+	pause := minSearchPause
+	return cluster.When(ctx, l.learned, func(bool) time.Duration {
+		if !l.peerMissing() {
+			pause = minSearchPause
+			return pause
+		}
+		l.search(ctx)
+		wait := pause
+		pause = min(2*pause, maxSearchPause)
+		return wait
+	})
+}
+
+// peerMissing reports whether some peer is silent, or has not received this process's announcement.
+func (l *Locator) peerMissing() bool {
+	peers, silent := l.Peers.Others(), l.Silent()
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return slices.ContainsFunc(peers, func(p Peer) bool {
+		_, exchanged := l.hearsay[p.Name]
+		return !exchanged || slices.Contains(silent, p.Name)
+	})
+}
+
+// search calls every peer at its known addresses. If one does not answer, it calls every address at which a node of
+// the cluster might be.
+func (l *Locator) search(ctx context.Context) {
+	body := l.announcement()
+	var names []ids.Node
+	for _, p := range l.Peers.Others() {
+		names = append(names, p.Name)
+	}
+	byName, cancel := context.WithTimeout(ctx, knownAddressTimeout)
+	defer cancel()
+	answered := make([]bool, len(names))
+	var wg sync.WaitGroup
+	for i, name := range names {
+		wg.Go(func() {
+			reply, err := l.Call(byName, name, callAddresses, body)
+			answered[i] = l.handleReply(name, reply, err)
+		})
+	}
+	wg.Wait()
+	if !slices.Contains(answered, false) {
+		return
+	}
+	found := func(n ids.Node) bool { i := slices.Index(names, n); return i >= 0 && answered[i] }
+	byAddress, cancel := context.WithTimeout(ctx, candidateTimeout)
+	defer cancel()
+	for _, at := range l.candidates(found) {
+		wg.Go(func() { l.handleReply(l.CallAddress(byAddress, at, callAddresses, body)) })
+	}
+	wg.Wait()
+}
+
+// candidates lists the addresses at which a missing peer might be: those that the node configuration names, those that
+// any node has or had, and those that peers have mentioned. It leaves out the addresses of this node and of the peers
+// that were found.
+func (l *Locator) candidates(found func(ids.Node) bool) []netip.Addr {
+	own := addresses(LinkAddrs(l.Conf.Links))
+	list, taken := slices.Clone(l.Conf.Peers), slices.Clone(own)
+	for _, p := range l.Peers.Others() {
+		if found(p.Name) {
+			taken = append(taken, addresses(p.Links)...)
+		} else {
+			list = append(list, addresses(p.Links)...)
+		}
+	}
+	for _, p := range l.Peers.recorded() {
+		at := addresses(p.Links)
+		list = append(list, at...)
+		// This node has a peer's former address, so the peer may have this node's.
+		if slices.ContainsFunc(at, func(a netip.Addr) bool { return slices.Contains(own, a) }) {
+			list = append(list, addresses(l.Peers.formerLinks())...)
+		}
+	}
+	l.mu.Lock()
+	for _, others := range l.hearsay {
+		list = append(list, others...)
+	}
+	l.mu.Unlock()
+	slices.SortFunc(list, netip.Addr.Compare)
+	return slices.DeleteFunc(slices.Compact(list), func(a netip.Addr) bool { return slices.Contains(taken, a) })
+}
+
+func (l *Locator) announcement() []byte {
+	a := announcement{Links: LinkAddrs(l.Conf.Links)}
+	for _, p := range l.Peers.Others() {
+		a.Others = append(a.Others, addresses(p.Links)...)
+	}
+	body, _ := json.Marshal(a) // strings and addresses always encode
+	return body
+}
+
+// handleReply processes the outcome of a call, and reports whether the peer answered.
+func (l *Locator) handleReply(from ids.Node, reply []byte, err error) bool {
+	var remote *mesh.RemoteError
+	if errors.As(err, &remote) && remote.Code == cluster.CodeUnknownMethod {
+		// An older version cannot correct what it announced before a downgrade, so only the Raft log counts for it.
+		l.record(from, announcement{})
+		return true
+	}
+	return err == nil && l.receive(from, reply) == nil
+}
+
+// receive validates and records the announcement of a node that has authenticated itself.
+func (l *Locator) receive(from ids.Node, body []byte) error {
+	var a announcement
+	if err := json.Unmarshal(body, &a); err != nil {
+		return fmt.Errorf("read the addresses of %s: %w", from, err)
+	}
+	var links []config.Link
+	for _, x := range a.Links {
+		addr, _ := netip.ParseAddr(x.Addr) // CheckLinks rejects the zero address
+		links = append(links, config.Link{Interface: x.Interface, Addr: addr.Unmap()})
+	}
+	if err := config.CheckLinks(links); err != nil {
+		return fmt.Errorf("the addresses of %s are invalid: %w", from, err)
+	}
+	a.Links = LinkAddrs(links)
+	a.Others = slices.DeleteFunc(a.Others, func(x netip.Addr) bool { return config.CheckPeer(x) != nil })
+	a.Others = a.Others[:min(len(a.Others), maxHearsay)]
+	l.record(from, a)
+	return nil
+}
+
+func (l *Locator) record(from ids.Node, a announcement) {
+	l.mu.Lock()
+	news := !slices.Equal(l.hearsay[from], a.Others)
+	l.hearsay[from] = a.Others
+	l.mu.Unlock()
+	if l.Peers.announce(from, a.Links) {
+		l.Log.Info("the addresses of a peer have changed", "node", from, "links", a.Links)
+		l.Changed()
+	}
+	if news {
+		cluster.Poke(l.learned)
+	}
+}
+
+// addresses returns the valid addresses among links.
+func addresses(links []state.LinkAddr) []netip.Addr {
+	var out []netip.Addr
+	for _, l := range (Peer{Links: links}).addrs() {
+		out = append(out, l.Addr)
+	}
+	return out
+}

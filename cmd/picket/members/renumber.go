@@ -1,0 +1,79 @@
+package members
+
+import (
+	"context"
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/picket-ha/picket/cmd/picket/cluster"
+	"github.com/picket-ha/picket/consensus/ids"
+	"github.com/picket-ha/picket/consensus/state"
+)
+
+// FollowSwaps records the addresses of nodes that have exchanged addresses with each other, whenever this node is the
+// leader, until ctx ends. Every other change of address reaches the Raft log by the report of the node itself.
+func (l *Locator) FollowSwaps(ctx context.Context) error {
+	return cluster.Every(ctx, time.Second, func() { l.recordSwaps(ctx) })
+}
+
+func (l *Locator) recordSwaps(ctx context.Context) {
+	actual := l.Peers.announcements()
+	if len(actual) == 0 || !l.Leads() {
+		return
+	}
+	actual[l.Self()] = LinkAddrs(l.Conf.Links)
+	s := l.State()
+	cmd := state.Renumber{Nodes: swapped(s, actual)}
+	// Before format 9 the state machine refuses the command, and the nodes keep using the announced addresses.
+	if _, r := state.Apply(s, s.Index+1, state.Entry{Cmd: cmd}); !r.OK() {
+		return
+	}
+	ctx, cancel := context.WithTimeout(ctx, relinkTimeout)
+	defer cancel()
+	if _, err := l.Propose(ctx, cmd); err != nil {
+		l.Log.Info("failed to record exchanged addresses; will retry", "err", err)
+	}
+}
+
+// swapped returns the nodes whose actual addresses must be recorded together: those that have an address which s
+// records for another node, and those other nodes. It leaves out a node that has the address of a node which is not
+// known to have moved.
+func swapped(s state.State, actual map[ids.Node][]state.LinkAddr) []state.NodeAddresses {
+	moved := maps.Clone(actual)
+	maps.DeleteFunc(moved, func(name ids.Node, links []state.LinkAddr) bool {
+		return s.Node(name) == nil || slices.Equal(s.Node(name).Links, links)
+	})
+	stayed := func(name ids.Node) bool { return moved[name] == nil }
+	for size := -1; size != len(moved); {
+		size = len(moved)
+		maps.DeleteFunc(moved, func(name ids.Node, links []state.LinkAddr) bool {
+			return slices.ContainsFunc(AddressHolders(s, name, links), stayed)
+		})
+	}
+	involved := map[ids.Node]bool{}
+	for name, links := range moved {
+		for _, holder := range AddressHolders(s, name, links) {
+			involved[name], involved[holder] = true, true
+		}
+	}
+	var out []state.NodeAddresses
+	for _, name := range slices.Sorted(maps.Keys(involved)) {
+		out = append(out, state.NodeAddresses{Node: name, Links: moved[name]})
+	}
+	return out
+}
+
+// AddressHolders lists the nodes other than self for which s records one of the addresses in links.
+func AddressHolders(s state.State, self ids.Node, links []state.LinkAddr) []ids.Node {
+	wanted := func(l state.LinkAddr) bool {
+		return slices.ContainsFunc(links, func(x state.LinkAddr) bool { return x.Addr == l.Addr })
+	}
+	var out []ids.Node
+	for _, n := range s.Nodes {
+		if n.Name != self && slices.ContainsFunc(n.Links, wanted) {
+			out = append(out, n.Name)
+		}
+	}
+	return out
+}

@@ -1,0 +1,56 @@
+package state
+
+import (
+	"slices"
+	"strings"
+
+	"github.com/picket-ha/picket/consensus/ids"
+	"github.com/picket-ha/picket/consensus/reason"
+)
+
+// Renumber replaces the addresses of several nodes in one step (format 9). Nodes that have exchanged addresses need
+// it, because NodeLinks refuses an address that is still recorded for another node.
+type Renumber struct {
+	Nodes []NodeAddresses `json:"nodes"`
+}
+
+// NodeAddresses is the complete list of one node's addresses.
+type NodeAddresses struct {
+	Node  ids.Node   `json:"node"`
+	Links []LinkAddr `json:"links"`
+}
+
+func (cmd Renumber) apply(c ctx) Result {
+	if len(cmd.Nodes) == 0 {
+		return refuse(reason.RefusedConfig, "why", "no node is named")
+	}
+	after := *c.s
+	after.Nodes = slices.Clone(after.Nodes)
+	for i, x := range cmd.Nodes {
+		at := slices.IndexFunc(after.Nodes, func(n Node) bool { return n.Name == x.Node })
+		switch {
+		case at < 0:
+			return refuse(reason.RefusedUnknown, "what", "node", "name", clip(string(x.Node)))
+		case slices.ContainsFunc(cmd.Nodes[:i], func(y NodeAddresses) bool { return y.Node == x.Node }):
+			return refuse(reason.RefusedConfig, "why", "node "+string(x.Node)+" is named twice")
+		}
+		after.Nodes[at].Links = slices.Clone(x.Links)
+	}
+	for _, x := range cmd.Nodes {
+		if r := checkNewLinks(&after, x.Node, x.Links); !r.OK() {
+			return r
+		}
+	}
+	c.s.Nodes = after.Nodes
+	return Result{}
+}
+
+func (Renumber) what() string { return "new addresses of several nodes" }
+
+func (cmd Renumber) news(*State, uint64) News {
+	var parts []string
+	for _, x := range cmd.Nodes {
+		parts = append(parts, reachedAt(x.Node, x.Links))
+	}
+	return ofNode("", "%s", strings.Join(parts, "; "))
+}

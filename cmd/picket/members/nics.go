@@ -1,6 +1,7 @@
 package members
 
 import (
+	"errors"
 	"fmt"
 	"net"
 	"net/netip"
@@ -43,8 +44,21 @@ func (n nic) String() string {
 	return n.name + " (" + strings.Join(list, ", ") + ")"
 }
 
+// dumpTries bounds the attempts to list interfaces and addresses. The kernel interrupts a listing when one of them
+// changes meanwhile.
+const dumpTries = 10
+
 // readNICs lists the network interfaces of this machine.
-func readNICs() ([]nic, error) {
+func readNICs() (list []nic, err error) {
+	for range dumpTries {
+		if list, err = dumpNICs(); !errors.Is(err, netlink.ErrDumpInterrupted) {
+			break
+		}
+	}
+	return list, err
+}
+
+func dumpNICs() ([]nic, error) {
 	links, err := netlink.LinkList()
 	if err != nil {
 		return nil, fmt.Errorf("list the network interfaces: %w", err)

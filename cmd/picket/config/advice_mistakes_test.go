@@ -109,7 +109,7 @@ func specimens() []specimen {
 		alertSpecimen("- rcd: /etc/ha.d/rc.d"),
 		{parse: parseNodeText, body: "cluster: prod\ncluster_id: 0123456789abcdef\nname: node1\nrole: member\nport: 6940\ngroup: picket\n" +
 			"operators: ops\nlog_level: info\nrealtime: auto\nwatchdog: /dev/watchdog0\nmetrics: 127.0.0.1:6941\nweb: 10.0.0.1\n" +
-			"links:\n  - interface: eth0\n    address: 10.0.0.1\n"},
+			"peers: [10.0.0.2]\nlinks:\n  - interface: eth0\n    address: 10.0.0.1\n"},
 	}
 }
 

@@ -43,7 +43,7 @@ type Examined struct {
 func apply(ctx context.Context, r *Operations, op control.Operation) (control.Answer, error) {
 	file := op.File
 	if file == "" {
-		file = "cluster file"
+		file = "cluster configuration"
 	}
 	c, err := config.ParseCluster(file, []byte(op.Text))
 	if err != nil {

@@ -38,7 +38,7 @@ type machine struct {
 }
 
 // world runs the real planner and the real state machine against simulated machines, with node3 as the leader. It does not
-// use plan.Simulate, on which the answers under test are based. No time passes and no machine comes back by itself.
+// use plan.Simulate, on which the answers under test are based. No time passes and no machine reboots automatically.
 type world struct {
 	state    state.State
 	machines map[ids.Node]machine

@@ -17,7 +17,7 @@ var nodeClear = Verb{
 		Use:    "clear NODE",
 		Short:  "End the quarantine of a node",
 		Long: `A node that is fenced too often ("quarantine: 3 in 1h" in the cluster configuration) is
-quarantined, so that an unstable machine does not take its groups down again and again. The
+quarantined, so that an unstable machine does not take its groups down repeatedly. The
 node still votes, but gets no group that another node can run. Find the cause first with
 "picket fence history". This command ends the quarantine and resets the node's fence count.
 

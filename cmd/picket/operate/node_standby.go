@@ -26,7 +26,7 @@ var nodeStandby = Verb{
 "picket node online NODE" or the time given with --for has passed. The node still votes. Use
 standby before you work on a machine.
 
-If a group cannot run on any other node, the command says so. In a terminal, it first asks you
+If a group cannot run on any other node, the command reports that. In a terminal, it first asks you
 to confirm by typing the node's name.`,
 		Consequences: ofNode(standbyConsequences),
 	},

@@ -140,7 +140,7 @@ func untilAvailable(o *outlook, op control.Operation) []wait {
 var nodeWideExclusions = []reason.Code{reason.WatchdogMissing, reason.LateAttempt, reason.NodeFencing, reason.NodeLeft,
 	reason.LogUnreached, reason.LogStands}
 
-// untilLeftAlone returns a wait if picket stops or fences a group although it was told to leave the group alone. Neither
+// untilLeftAlone returns a wait if picket stops or fences a group that it is supposed to leave alone. Neither
 // unmanaged mode nor maintenance cancels a stop or a fence that has begun.
 func (o *outlook) untilLeftAlone(name ids.Group) []wait {
 	was, is := o.before.Group(name), o.then.State.Group(name)

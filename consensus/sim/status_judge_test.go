@@ -219,7 +219,10 @@ func (a *statusAnswer) checkGroups() {
 		name, t := ids.Group(g.Name), a.trouble(g.Name)
 		outage, admitted := a.truth.down.of(name), t.State == control.TroubleDown || t.State == control.TroubleUnknown
 		down := min(outage.age(now), now-a.truth.unwanted.of(name).lastBefore(now).to)
-		if g.Wanted == "started" && g.State != "unmanaged" && !admitted && down > outageBound && a.observed(outage) > a.hearingBound() {
+		// An owner that has just returned needs a moment to report what happened while it was away.
+		link := a.truth.audible.of(direction{ids.Node(g.Owner), a.author.m.name})
+		learned := a.observed(outage) > a.hearingBound() && (!link.open || link.age(now) > a.hearingBound())
+		if g.Wanted == "started" && g.State != "unmanaged" && !admitted && down > outageBound && learned {
 			a.wrong("served", "%s has been down for %v, and is shown as %s (%s)", name, down, g.State, g.Reason.Code)
 		}
 		if t.State != control.TroubleDown {

@@ -67,7 +67,7 @@ type direction struct{ from, to ids.Node }
 type groundTruth struct {
 	// down: no running machine has all resources of the group.
 	down timelines[ids.Group]
-	// doubtful: the group is down, or its node has a fault that others cannot distinguish from a crash.
+	// doubtful: the group is down, is being taken down, or its node has a fault that others cannot distinguish from a crash.
 	doubtful timelines[ids.Group]
 	// unwanted: an operator has stopped the group.
 	unwanted timelines[ids.Group]
@@ -104,8 +104,8 @@ func (t *groundTruth) record(w *World) {
 				some = some || open
 				reliably = reliably || open && lossless && from.nics[i].loss+to.nics[i].loss == 0
 			}
-			// A heartbeat counts only if it echoes a recent one of the receiver.
-			reliably = reliably && w.stream(from, to) && to.proc.responsive()
+			// A heartbeat counts only if it is fresh and echoes a recent one of the receiver.
+			reliably = reliably && w.stream(from, to) && from.proc.responsive() && to.proc.responsive()
 			t.audible.of(direction{from.name, to.name}).record(w.now, reliably)
 			t.inaudible.of(direction{from.name, to.name}).record(w.now, !some)
 			isolated, healthy = isolated && !some, healthy && (reliably || !to.on)
@@ -121,8 +121,14 @@ func (t *groundTruth) record(w *World) {
 		m := w.serving(g)
 		t.unwanted.of(g.Name).record(w.now, w.ledger.head.Group(g.Name).Stopped)
 		t.down.of(g.Name).record(w.now, m == nil)
-		t.doubtful.of(g.Name).record(w.now, m == nil || slices.Contains(impaired, m) || m.faulty["monitor "+string(g.Name)] != "")
+		t.doubtful.of(g.Name).record(w.now, m == nil || slices.Contains(impaired, m) || m.disrupts(g.Name))
 	}
+}
+
+// disrupts reports whether a machine with a running daemon cannot check a group, has begun to stop it, or is marked for
+// fencing. Status reports such a group as down, although some or all of it may still run.
+func (m *machine) disrupts(group ids.Group) bool {
+	return m.faulty["monitor "+string(group)] != "" || m.proc.watch.stops[group] || m.w.ledger.head.IsCondemned(m.name, m.boot)
 }
 
 // serving returns the running machine that has all resources of a group, or nil.

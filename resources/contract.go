@@ -53,16 +53,16 @@ type Cleaner interface {
 
 // ErrAdvancing is wrapped by an error of Stop whose time is over while the kernel shows progress: data is on its way to
 // the disk, for example. The resource is then asked to stop again, with the whole time.
-var ErrAdvancing = errors.New("it gets on, and is given more time")
+var ErrAdvancing = errors.New("the operation is making progress and has been given more time")
 
 // ErrUnsure is wrapped by an error of Monitor if the service could not be asked, or did not answer in time, while the
 // kernel shows that it still runs. Nothing is restarted for that alone.
-var ErrUnsure = errors.New("it cannot be told whether it runs")
+var ErrUnsure = errors.New("cannot determine whether the resource is running")
 
 // ErrNotAsked is an ErrUnsure of a question that did not reach the service: its script cannot be read, or systemd does
 // not answer. It is reported and never counts as a failure, however often it comes: a restart would end a service that
 // is well.
-var ErrNotAsked = fmt.Errorf("%w, since it could not be asked", ErrUnsure)
+var ErrNotAsked = fmt.Errorf("%w because it could not be queried", ErrUnsure)
 
 // Timed is a Resource that knows the least time that its start and its stop need: what the author of the service says,
 // zero if nothing is known. A limit that a person has set takes precedence.

@@ -22,7 +22,7 @@ func (r *Runner) stepMonitor() []Request {
 			depth = e.spec.Deep[i].Depth
 		}
 		if r.hung[e.spec.ID] != 0 {
-			r.monitored(e, depth, "an earlier check of it has never returned", unsure)
+			r.monitored(e, depth, "an earlier health check has not returned", unsure)
 			continue
 		}
 		out = append(out, r.ask(e, depth, e.monitorTime(i)))
@@ -207,16 +207,16 @@ func (r *Runner) monitored(e *entry, depth int, err string, c certainty) {
 	}
 	e.doubts, e.doubted = 0, 0
 	if e.unsettled && r.phase == PhaseStarting {
-		r.startFailed(e, "it was started, and then: "+err)
+		r.startFailed(e, "the resource started but then failed its health check: "+err)
 		return
 	}
 	first := e.state != StateFailed
 	e.state, e.err, e.depth = StateFailed, err, depth
 	if depth > 0 {
-		err = fmt.Sprintf("%s (check of depth %d)", err, depth)
+		err = fmt.Sprintf("%s (health check of depth %d)", err, depth)
 		e.err = err
 	}
-	r.failure = fmt.Sprintf("resource %s failed its monitor: %s", e.spec.ID, err)
+	r.failure = fmt.Sprintf("resource %s failed its health check: %s", e.spec.ID, err)
 	if first && !e.redo {
 		e.report = &ResourceState{ID: e.spec.ID, State: StateFailed, Err: err}
 		r.checkBelow(e)

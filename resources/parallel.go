@@ -43,7 +43,7 @@ func (r *Runner) startAll() []Request {
 			waits = true
 		case r.now >= *r.startBy:
 			r.late = true
-			r.startFailed(e, "the group's start timeout passed before its turn came")
+			r.startFailed(e, "the group's start timeout expired before this resource could be started")
 			return append(out, r.step()...)
 		default:
 			waits = true

@@ -51,8 +51,8 @@ func (r *Runner) noteProblem() {
 
 // What is said of a resource that is to be started again, and has not stopped yet.
 const (
-	stillStops = "its stop has not ended"
-	stopFails  = "its stop fails, and is tried again until stop_timeout is over: "
+	stillStops = "the resource is still stopping"
+	stopFails  = "the stop failed and is retried until stop_timeout expires: "
 )
 
 func (r *Runner) findProblem() (out Problem, ok bool) {

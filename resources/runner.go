@@ -226,7 +226,7 @@ func (r *Runner) MarkUnknown(now time.Duration) {
 		}
 		if len(r.entries) > 0 {
 			r.phase = PhaseStopFailed
-			r.failure = fmt.Sprintf("it is not known what runs of group %s: nothing was verified as stopped yet", r.group)
+			r.failure = fmt.Sprintf("the state of group %s is unknown: its resources have not been verified as stopped yet", r.group)
 		}
 	}
 }

@@ -65,7 +65,7 @@ func (r *Runner) stepStart() []Request {
 		}
 		if r.now >= *r.startBy {
 			r.late = true
-			r.startFailed(e, "the group's start timeout passed before its turn came")
+			r.startFailed(e, "the group's start timeout expired before this resource could be started")
 			return r.step()
 		}
 		return []Request{r.start(e)}
@@ -124,9 +124,9 @@ func (r *Runner) stop(e *entry) []Request {
 		return nil
 	}
 	if r.now >= *r.stopBy {
-		why := "the group's stop timeout passed before its turn came"
+		why := "the group's stop timeout expired before this resource could be stopped"
 		if e.stoppedEarly {
-			why = "a start of it was given up and never answered, so it may still take effect"
+			why = "an earlier start timed out without a result and may still take effect"
 		} else if e.fails > 0 {
 			why = e.err
 		}
@@ -146,7 +146,7 @@ func (r *Runner) stop(e *entry) []Request {
 	e.state, e.started, e.unsettled = StateStopping, false, false
 	req := r.request(e, flight{op: OpStop}, "stop", by, e.spec.StopTimeout, r.stopTimeout)
 	if e.op.deadline == r.hurry {
-		e.op.limit = "the end of its node's lease"
+		e.op.limit = "the node's lease"
 		req.Timeout = e.op.span - min(e.op.span/8, margin) // an answer that is late costs the machine
 	}
 	req.Ends = r.ends[e.spec.ID]
@@ -160,7 +160,7 @@ func (r *Runner) request(e *entry, f flight, what string, by, own, group time.Du
 	r.seq++
 	f.seq, f.deadline, f.limit = r.seq, by, fmt.Sprintf("the group's %s timeout of %v", what, group)
 	if own > 0 && r.now+own < by {
-		f.deadline, f.limit = r.now+own, fmt.Sprintf("its own %s timeout of %v", what, own)
+		f.deadline, f.limit = r.now+own, fmt.Sprintf("the resource's %s timeout of %v", what, own)
 	}
 	left := f.deadline - r.now
 	f.span, e.op = left, &f
@@ -242,17 +242,17 @@ func (r *Runner) overdue(e *entry) {
 	switch f.op {
 	case OpStart:
 		e.op, e.late, e.stoppedEarly, r.late = nil, f.seq, false, true
-		r.startFailed(e, "no answer before "+f.limit+" passed")
+		r.startFailed(e, "the operation did not finish before "+f.limit+" expired")
 	case OpStop:
 		e.op = nil
-		why := "no answer before " + f.limit + " passed"
+		why := "the operation did not finish before " + f.limit + " expired"
 		if e.fails > 0 {
 			why = e.err // what an earlier try came to says more than that the last one was cut off
 		}
 		r.tryAgain(e, why)
 	case OpMonitor: // no other can be asked beside it: each further span of its time without an answer counts as one
 		f.deadline = r.now + f.span
-		r.monitored(e, f.depth, "no answer within "+f.limit, unsure)
+		r.monitored(e, f.depth, "the health check did not finish within "+f.limit, unsure)
 		f.overdue = e.state == StateFailed
 	}
 }

@@ -125,7 +125,7 @@ func TestClones(t *testing.T) {
 		s.picket(n, "group", "unmanage", "proxy")
 		s.on(n, proxy, "stop")
 		s.until(func() string {
-			if !strings.Contains(s.told(), "picket is to start nothing there") {
+			if !strings.Contains(s.told(), "picket may not start resources on that node") {
 				return "the stop by hand is seen"
 			}
 			return ""

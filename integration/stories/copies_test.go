@@ -35,7 +35,7 @@ func TestWaitsForNewer(t *testing.T) {
 	form(t).story("the last complete copy is lost", func(s *story) {
 		s.must(s.Apply(s.ctx, clusterFile(s.Nodes, "", "")+"  db:\n    nodes: [node1, node2]\n    resources:\n"+
 			"      - {ocf: pacemaker:Stateful, params: {state: /run/stateful}, promote: true, monitor: 1s}\n"))
-		s.reads("node3", "status", "state OK", "node1 primary has every write", "node2 ready has every write as far as its agent knows")
+		s.reads("node3", "status", "state OK", "node1 primary has every write", "node2 ready has every write according to its agent")
 		s.reads("node3", "simulate --lose node2", "node1 goes on without the copy on node2")
 
 		s.must(s.Lab.Power(s.ctx, "node2", false))

@@ -86,7 +86,7 @@ func TestIPv6(t *testing.T) {
 		s.picket(s.owner, "group", "start", cluster.Web)
 		// On every node: a failure that comes after the cleanup would stand until the next one.
 		s.await("the start is refused everywhere", func(st cluster.Status) bool { return st.Group(cluster.Web).State == "failed" })
-		if told := s.told(); strings.Count(told, vip6+" is in use by 02:00:00:00:60:fa on eth0 [START_FAILED_HERE]") != 3 {
+		if told := s.told(); strings.Count(told, vip6+" is already in use by 02:00:00:00:60:fa on eth0 [START_FAILED_HERE]") != 3 {
 			s.Errorf("not every node says who has the address:\n%s", told)
 		}
 		s.run(netlab.Client, "ip", "addr", "del", vip6+"/64", "dev", "eth0")

@@ -79,7 +79,7 @@ func TestPostgreSQLFaults(t *testing.T) {
 	})
 	p.story("standby-emptied", func(s *dbStory) {
 		s.sh(s.standby, "rm -rf $D/global $D/base; rm -rf $D/* || :")
-		s.tells("COPY_ANEW", s.standby, "by a new copy")
+		s.tells("COPY_ANEW", s.standby, "by a base backup")
 	})
 	p.story("wal-recycled", func(s *dbStory) {
 		heal := s.block(s.standby, netlab.LinkPublic, netlab.LinkHeartbeat)
@@ -90,7 +90,7 @@ func TestPostgreSQLFaults(t *testing.T) {
 		})
 		s.sh(s.primary, "rm /etc/postgresql/$V/main/conf.d/small.conf")
 		heal()
-		s.tells("COPY_ANEW", s.standby, "does not have the WAL")
+		s.tells("COPY_ANEW", s.standby, "no longer has the WAL")
 	})
 	p.story("clean-stop", func(s *dbStory) {
 		old := s.primary
@@ -140,7 +140,7 @@ func TestPostgreSQLAilments(t *testing.T) {
 	}
 	p.story("replay-paused", func(s *dbStory) {
 		s.sql(s.standby, "select pg_wal_replay_pause()")
-		s.sql(s.standby, regexp.MustCompile(`select \S+\(\)`).FindString(says(s, "its replay is paused")))
+		s.sql(s.standby, regexp.MustCompile(`select \S+\(\)`).FindString(says(s, "WAL replay is paused")))
 	})
 	p.story("replay-paused-at-a-crash", func(s *dbStory) {
 		s.sql(s.standby, "select pg_wal_replay_pause()")
@@ -190,7 +190,7 @@ func TestPostgreSQLLoss(t *testing.T) {
 		s.sh(n, `rm -r $D; B=/usr/lib/postgresql/$V/bin; as $B/initdb --no-sync $D; as $B/pg_resetwal -o 20000 $D
 			echo 'create table mine ()' | as $B/postgres --single -D $D`)
 		s.mend()
-		s.tells("COPY_FAILED", n, "has other data")
+		s.tells("COPY_FAILED", n, "contains other data")
 		s.neverTells("COPY_ANEW")
 		s.sh(n, "pg_ctlcluster $V main stop || :; mv $D $D.old")
 	})

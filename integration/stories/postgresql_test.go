@@ -276,7 +276,7 @@ func crashShop(s *dbStory) {
 	s.mend()
 	s.tells("COPY_ANEW", old, "pg_rewind")
 	s.whole()
-	s.neverTells("by a new copy")
+	s.neverTells("by a base backup")
 	if got := s.sql(old, "select count(*) from rows where n = -1"); got != "0" {
 		s.Errorf("%s has kept a row that the primary never had", old)
 	}

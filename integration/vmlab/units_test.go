@@ -32,7 +32,7 @@ func (p *pid1) refused() {
 	write(p, p.ctx, p.m, "/etc/systemd/system/web.service", webUnit, 0o644)
 	p.sh("systemctl daemon-reload && systemctl enable web")
 	p.command("group", "start", "web")
-	const why = "web.service is enabled at boot: every node would start it by itself; run on each: systemctl disable web.service"
+	const why = "web.service is enabled at boot, so every node would start it independently of the cluster; run on each node: systemctl disable web.service"
 	p.fails(why)
 	if b, err := p.get(p.m, "/v1/events?since=0"); err != nil || !strings.Contains(string(b), why) {
 		p.Errorf("%v: the events do not say %q", err, why)

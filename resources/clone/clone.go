@@ -54,11 +54,11 @@ func (c *Clone) Tend(ctx context.Context, v resources.View) resources.Copy {
 		return failed(c.failure)
 	case c.failure != nil:
 		if err := c.Halt(ctx); err != nil {
-			return c.result(fmt.Errorf("it does not stop: %w", err))
+			return c.result(fmt.Errorf("the failed clone could not be stopped: %w", err))
 		}
 	}
 	if v.Awaits != "" && !c.runs(ctx) {
-		return resources.Copy{Is: state.CopyBusy, Why: "it waits for " + string(v.Awaits)}
+		return resources.Copy{Is: state.CopyBusy, Why: "the clone is waiting for " + string(v.Awaits)}
 	}
 	return c.result(c.start(ctx))
 }
@@ -67,7 +67,7 @@ func (c *Clone) Tend(ctx context.Context, v resources.View) resources.Copy {
 func (c *Clone) watch(ctx context.Context) resources.Copy {
 	c.started, c.failure = false, nil
 	if !c.runs(ctx) {
-		return resources.Copy{Is: state.CopyStopped, Why: "it does not run, and picket is to start nothing there"}
+		return resources.Copy{Is: state.CopyStopped, Why: "the clone is not running, and picket may not start resources on that node"}
 	}
 	return resources.Copy{Is: state.CopyReady}
 }
@@ -165,7 +165,7 @@ func (c *Clone) Answer(ctx context.Context, from ids.Node, args []string) (strin
 	if a, ok := c.service.(resources.Answerer); ok {
 		return a.Answer(ctx, from, args)
 	}
-	return "", 0, fmt.Errorf("%s answers no questions", c.Describe())
+	return "", 0, fmt.Errorf("%s does not accept requests", c.Describe())
 }
 
 // Close releases what the service's resource keeps open.

@@ -23,7 +23,7 @@ type Timer struct {
 const Margin = 50 * time.Millisecond
 
 // ErrLate says that only a later grant allows the operation.
-var ErrLate = errors.New("the time of its lease's grant is over")
+var ErrLate = errors.New("the time allowed by the node's lease has expired")
 
 // sigevent is struct sigevent of <asm-generic/siginfo.h>.
 type sigevent struct {
@@ -42,12 +42,12 @@ func (d *Timer) Within(at time.Duration, f func() error) error {
 		ev := sigevent{signo: int32(unix.SIGKILL)} // SIGEV_SIGNAL is 0
 		if _, _, no := unix.Syscall(unix.SYS_TIMER_CREATE, unix.CLOCK_BOOTTIME, uintptr(unsafe.Pointer(&ev)),
 			uintptr(unsafe.Pointer(&d.id))); no != 0 {
-			return fmt.Errorf("the kernel gives no timer to guard what is to be done in time: %w", no)
+			return fmt.Errorf("cannot create the kernel timer that enforces the lease deadline: %w", no)
 		}
 		d.made = true
 	}
 	if err := d.set(at); err != nil { // one that is over already fires at once
-		return fmt.Errorf("set the timer that guards what is to be done in time: %w", err)
+		return fmt.Errorf("cannot set the kernel timer that enforces the lease deadline: %w", err)
 	}
 	err := f()
 	return errors.Join(err, d.set(0))
@@ -75,7 +75,7 @@ func (d *Timer) Close() {
 func Now() time.Duration {
 	var ts unix.Timespec
 	if err := unix.ClockGettime(unix.CLOCK_BOOTTIME, &ts); err != nil {
-		panic(fmt.Sprintf("CLOCK_BOOTTIME cannot be read: %v", err)) // Linux has it since 2.6.39
+		panic(fmt.Sprintf("cannot read CLOCK_BOOTTIME: %v", err)) // Linux has it since 2.6.39
 	}
 	return time.Duration(ts.Nano())
 }

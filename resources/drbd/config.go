@@ -59,10 +59,10 @@ func (c config) check(name string, nine bool, program string) error {
 	}
 	handlers := c.options["fence-peer"]
 	need(len(handlers) > 0 && !slices.ContainsFunc(handlers, func(h string) bool { return !ourHandler.MatchString(h) }),
-		`write handlers { fence-peer "`+program+` drbd fence-peer"; }`)
-	need(c.has("fencing", "resource-and-stonith"), "write "+fencing+" { fencing resource-and-stonith; }")
-	need(c.only("protocol", "C", "c"), "write net { protocol C; }")
-	need(!nine || c.has("auto-promote", "no"), "write options { auto-promote no; }")
+		`add handlers { fence-peer "`+program+` drbd fence-peer"; }`)
+	need(c.has("fencing", "resource-and-stonith"), "set "+fencing+" { fencing resource-and-stonith; }")
+	need(c.only("protocol", "C", "c"), "set net { protocol C; }")
+	need(!nine || c.has("auto-promote", "no"), "set options { auto-promote no; }")
 	need(c.only("allow-two-primaries", "no"), "remove allow-two-primaries")
 	need(c.only("become-primary-on"), "remove become-primary-on")
 	// The other policies may throw away what the log calls complete.
@@ -72,10 +72,10 @@ func (c config) check(name string, nine bool, program string) error {
 		need(!strings.Contains(strings.Join(c.options[h], " "), "crm-unfence-peer"), "remove the handler "+h)
 	}
 	// A peer is known by its host.
-	need(!strings.Contains(c.text, "<host floating="), "write 'on HOST' in the place of 'floating'")
+	need(!strings.Contains(c.text, "<host floating="), "replace 'floating' with 'on HOST'")
 	need(!strings.Contains(c.text, "<connection name="), "remove the names of the connections")
 	if len(todo) > 0 {
-		return fmt.Errorf("%s in /etc/drbd.d could lose writes: %s", name, strings.Join(todo, ", "))
+		return fmt.Errorf("the configuration of %s in /etc/drbd.d could lose writes: %s", name, strings.Join(todo, ", "))
 	}
 	return nil
 }
@@ -92,7 +92,8 @@ func (c config) quorumWarning(name string) string {
 				needed = len(c.hosts)
 			}
 			if needed > 1 && needed >= len(c.hosts) {
-				return fmt.Sprintf("with %q, DRBD can block writes and promotions of %s after the loss of one host: write options { %s off; } in /etc/drbd.d",
+				return fmt.Sprintf("with %q, DRBD can block writes and promotions of %s after one host fails: "+
+					"set options { %s off; } in /etc/drbd.d",
 					option+" "+value, name, option)
 			}
 		}

@@ -75,11 +75,11 @@ func (s sight) discards() bool {
 func (l link) why() string {
 	switch {
 	case l.connection == "":
-		return "DRBD has no connection to its host"
+		return "DRBD is not connected to that node"
 	case !l.connected():
-		return "its DRBD is not connected"
+		return "DRBD on that node is not connected"
 	}
-	return "its disk is " + l.disk
+	return "the DRBD disk state is " + l.disk
 }
 
 // copy says how this node's copy is.
@@ -115,29 +115,30 @@ func (s sight) copy() resources.Copy {
 	}
 	switch {
 	case !s.up && v.Founded:
-		c.Is, c.Why = state.CopyStopped, "it is down"
+		c.Is, c.Why = state.CopyStopped, "the DRBD resource is down"
 	case !s.up:
-		c.Is, c.Why = state.CopyFailed, "it is down, and picket is not to bring it up"
+		c.Is, c.Why = state.CopyFailed, "the DRBD resource is down, and picket may not bring it up"
 	case cmp.Or(s.disk, diskless) == diskless:
-		c.Is, c.Why = state.CopyLost, fmt.Sprintf("DRBD has lost its disk: once that is mended, run 'drbdadm attach %s'", s.name)
+		c.Is, c.Why = state.CopyLost, fmt.Sprintf("DRBD has lost its backing disk: repair the disk, then run 'drbdadm attach %s'", s.name)
 		if !v.Founded && !s.served() {
 			c.Is = state.CopyFailed
 		}
 	case s.disk == negotiating:
-		c.Is, c.Why = state.CopyFailed, "its disk is being attached"
+		c.Is, c.Why = state.CopyFailed, "DRBD is attaching the disk"
 	case target:
-		c.Is, c.Why, c.Progress = bad, "it is being resynchronized", state.Size(toGo)+" to go"
+		c.Is, c.Why, c.Progress = bad, "DRBD is resynchronizing the replica", state.Size(toGo)+" remaining"
 	case s.forced():
 	case s.origin == justCreated && !s.whole():
-		c.Is, c.Why = bad, "it has never had data"
+		c.Is, c.Why = bad, "the replica has never been synchronized"
 	case !s.whole():
-		c.Is, c.Why = bad, "its disk is "+s.disk+", and waits for a node with good data"
+		c.Is, c.Why = bad, "the DRBD disk state is "+s.disk+", and the replica is waiting for a node with up-to-date data"
 	case s.primary && s.frozen:
-		c.Is, c.Why = state.CopyBusy, "its writes wait until the log has heard of a lost peer"
+		c.Is, c.Why = state.CopyBusy, "writes are suspended until the loss of a peer is recorded in the Raft log"
 	case s.noQuorum:
-		c.Is, c.Why = state.CopyBusy, "DRBD has lost its own quorum, so it allows no writes: bring a peer back, or set quorum off"
+		c.Is, c.Why = state.CopyBusy, "DRBD has lost its own quorum and allows no writes: bring a peer back online, "+
+			"or set quorum off in /etc/drbd.d"
 	case s.disk == consistent && s.early && expected:
-		c.Is, c.Why = state.CopyBusy, "it is connecting"
+		c.Is, c.Why = state.CopyBusy, "DRBD is connecting to its peers"
 	default:
 		c.Why = s.conf.quorumWarning(s.name)
 	}

@@ -152,7 +152,7 @@ func TestWhoIsReady(t *testing.T) {
 	}
 	s := sightOf(t, events84, "role:Primary", "role:Secondary", "Established", "SyncTarget", " disk:UpToDate", " disk:Inconsistent", "sync:0", "sync:20480")
 	s.view.Nodes[0].Complete = false
-	if c := s.copy(); c.Is != state.CopyBusy || c.Progress != "20 MiB to go" {
+	if c := s.copy(); c.Is != state.CopyBusy || c.Progress != "20 MiB remaining" {
 		t.Errorf("the target of a resync: %+v", c)
 	}
 }

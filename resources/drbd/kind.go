@@ -32,6 +32,9 @@ var Kind = kind.Kind{
 	},
 }
 
+// monitorInterval is the time between two health checks. It is fixed because DRBD's events trigger a check immediately.
+const monitorInterval = 5 * time.Second
+
 // options are what the cluster file says. All else is in DRBD's own files.
 type options struct {
 	Name string `json:"name"`
@@ -52,9 +55,15 @@ func read(e *clusterfile.Entry, res *state.ResourceConfig) {
 			continue
 		}
 		if !plainName.MatchString(name) || otherName.MatchString(name) {
-			e.Fail(f.Val, "write the word after 'resource' in its file in /etc/drbd.d, such as r0", "%.70q is not the name of one DRBD resource", name)
+			e.Fail(f.Val, "use the name that follows 'resource' in the file in /etc/drbd.d, such as r0", "%.70q is not the name of a "+
+				"single DRBD resource", name)
 		}
-		res.ID, res.Copies, res.Monitor = idOf(name), state.Promoted, 5*time.Second
+		if res.Monitor != 0 && res.Monitor != monitorInterval {
+			e.Warn(e.At, "remove the interval from 'monitor'",
+				"the monitor interval of %s is ignored, because picket checks a DRBD resource every %v and whenever DRBD reports a change",
+				idOf(name), monitorInterval)
+		}
+		res.ID, res.Copies, res.Monitor = idOf(name), state.Promoted, monitorInterval
 		res.Other = state.NewOther("drbd", options{name})
 		res.Other.Claims = []state.Claim{state.ClaimDRBD(name)}
 	}

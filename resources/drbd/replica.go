@@ -83,7 +83,8 @@ func (r *replica) Examine(ctx context.Context) *resources.Obstacle {
 		return &resources.Obstacle{Works: true, Text: warning}
 	}
 	if _, err := os.Lstat("/etc/systemd/system/multi-user.target.wants/drbd.service"); err == nil {
-		return &resources.Obstacle{Works: true, Text: "drbd.service holds up each boot until the peers are there: systemctl disable drbd"}
+		return &resources.Obstacle{Works: true, Text: "drbd.service delays every boot until the peers are reachable: " +
+			"run 'systemctl disable drbd'"}
 	}
 	return nil
 }
@@ -178,7 +179,8 @@ func (r *replica) connect(ctx context.Context, s sight) {
 		if since := s.view.Node(s.view.Self).Behind.Since; r.told != since {
 			r.told = since
 			r.cluster.Tell(reason.New(reason.CopyAnew, "node", string(s.view.Self), "resource", string(idOf(r.name)),
-				"how", "from "+string(s.view.Owner), "cost", "what it has written alone since the two parted is discarded"))
+				"how", "from "+string(s.view.Owner), "cost", "the writes that this replica made after the two were disconnected "+
+					"are discarded"))
 		}
 	}
 	_ = r.adm(ctx, args...) // DRBD 9 complains of the connections that are there; the next look shows what came of it
@@ -296,7 +298,7 @@ func (r *replica) Stop(ctx context.Context) error {
 	if s, err = r.look(ctx); err != nil || !s.primary {
 		return err
 	}
-	return cmp.Or(refused, fmt.Errorf("%s is still the primary", r.name))
+	return cmp.Or(refused, fmt.Errorf("%s is still the primary after the demotion", r.name))
 }
 
 // Monitor checks that the resource is the primary and has data. One that lives on the disk of a peer is well: Tend
@@ -308,7 +310,7 @@ func (r *replica) Monitor(ctx context.Context) error {
 	case !s.primary:
 		return fmt.Errorf("%s is not the primary", r.name)
 	case !s.whole() && !s.served():
-		return fmt.Errorf("the disk of %s is %s, and no peer has good data", r.name, s.disk)
+		return fmt.Errorf("the disk state of %s is %s, and no peer has up-to-date data", r.name, s.disk)
 	}
 	return nil
 }

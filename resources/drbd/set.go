@@ -18,7 +18,7 @@ const peerOutdated = 4
 // outside: the view may be old, and only an entry shows that this node still is the owner.
 func (r *replica) exclude(ctx context.Context, s sight, anyway bool) error {
 	if !s.whole() && !s.served() {
-		return errors.New("this node has no good data") // and must not be the last one in the set
+		return errors.New("this node does not have up-to-date data") // and must not be the last one in the set
 	}
 	for _, p := range s.others() {
 		if l := s.linkTo(p.Name); !l.current() && (p.Complete || anyway) {
@@ -73,7 +73,7 @@ func (r *replica) resume(ctx context.Context, s sight) error {
 	r.frozenSince = time.Now()
 	for _, p := range s.peersToSetAside() {
 		r.setAside[p.Name] = r.setAside[p.Name] || p.Complete
-		if err := r.cluster.Exclude(ctx, p.Name, "DRBD resumes suspended writes", 0); err != nil {
+		if err := r.cluster.Exclude(ctx, p.Name, "DRBD is resuming suspended writes", 0); err != nil {
 			return err
 		}
 	}
@@ -99,7 +99,7 @@ func (r *replica) Answer(ctx context.Context, from ids.Node, args []string) (str
 	defer cancel()
 	s := sight{view: r.cluster.View(), conf: *r.conf.Load()}
 	if r.shadow || s.view.Owner != s.view.Self {
-		return "", 0, fmt.Errorf("%s does not own group %s", s.view.Self, s.view.Group)
+		return "", 0, fmt.Errorf("%s is not the active node of group %s", s.view.Self, s.view.Group)
 	}
 	// Whichever peer DRBD asks about, it is among those that are not connected.
 	var err error

@@ -88,7 +88,7 @@ func parseStatus(name, text string) (s status, err error) {
 			s.add(words[1], f)
 		}
 	}
-	return status{}, fmt.Errorf("drbdsetup has not told the whole state of %s", name)
+	return status{}, fmt.Errorf("drbdsetup reported an incomplete status for %s", name)
 }
 
 // add takes in one object of the resource.
@@ -135,7 +135,7 @@ func parseOrigin(text string) (string, error) {
 		}
 	}
 	if len(all) == 0 {
-		return "", fmt.Errorf("drbdadm get-gi names no UUID: %.80q", text)
+		return "", fmt.Errorf("the output of drbdadm get-gi contains no UUID: %.80q", text)
 	}
 	return strings.Join(slices.Compact(all), "+"), nil // DRBD 9 has a line for each peer
 }

@@ -18,8 +18,9 @@ import (
 )
 
 var (
-	errNoTools  = errors.New("drbd-utils is not installed on this node: apt install drbd-utils")
-	errNoModule = errors.New("the kernel's module is not loaded on this node: modprobe drbd, and name it in /etc/modules-load.d")
+	errNoTools  = errors.New("drbd-utils is not installed on this node: run 'apt install drbd-utils'")
+	errNoModule = errors.New("the DRBD kernel module is not loaded on this node: run 'modprobe drbd', " +
+		"and add the module to /etc/modules-load.d")
 )
 
 const searchPath = "/usr/sbin:/sbin:/usr/local/sbin:/usr/bin:/bin"

@@ -28,7 +28,7 @@ func (f *Filesystem) advancing(ctx context.Context, err error, m *meter.Meter) e
 	if err == nil || !errors.As(err, &p) && (ctx.Err() == nil || !f.lane.writes()) || !m.Moves() {
 		return err
 	}
-	return fmt.Errorf("%w: what was written to %s is on its way to the disk: %w", resources.ErrAdvancing, f.opt.Mount, err)
+	return fmt.Errorf("%w: the data written to %s is still being flushed to the disk: %w", resources.ErrAdvancing, f.opt.Mount, err)
 }
 
 // written counts the bytes that went to the disk, or the server, of the file system.

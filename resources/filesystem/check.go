@@ -46,9 +46,11 @@ func CheckFsck(policy, kind string) error {
 	switch {
 	case policy == "" || policy == FsckOff:
 	case policy != FsckPreen:
-		return fmt.Errorf("fsck is %.40q: use off (the kernel replays the journal) or preen (fsck -p before each mount)", policy)
+		return fmt.Errorf("invalid fsck policy %.40q: use off (the kernel replays the journal) or preen (fsck -p runs before each mount)",
+			policy)
 	case !slices.Contains(checkable, kind):
-		return fmt.Errorf("fsck preen is for ext2, ext3 and ext4, not for %s: its journal is replayed by the kernel, and repairs need a person", kind)
+		return fmt.Errorf("fsck preen supports only ext2, ext3 and ext4, not %s: remove 'fsck'; the kernel replays the journal, "+
+			"and repairs must be made manually", kind)
 	}
 	return nil
 }
@@ -84,13 +86,15 @@ func (f *Filesystem) repair(ctx context.Context, node string) error {
 	code, said, err := f.sys.Fsck(ctx, f.opt.Type, node)
 	switch {
 	case ctx.Err() != nil:
-		return fmt.Errorf("fsck of %s was ended after %s, when its time was over: give start_timeout more, or check it by hand while no node has it mounted", f.opt.Device, time.Since(began).Round(time.Second))
+		return fmt.Errorf("fsck of %s timed out and was terminated after %s: increase start_timeout, "+
+			"or run fsck manually while no node has the file system mounted", f.opt.Device, time.Since(began).Round(time.Second))
 	case errors.Is(err, launcher.ErrLost):
-		return fmt.Errorf("fsck of %s was cut off: %w", f.opt.Device, err)
+		return fmt.Errorf("fsck of %s was interrupted: %w", f.opt.Device, err)
 	case err != nil:
-		return fmt.Errorf("fsck.%s cannot be run: %w; install it (e2fsprogs), or write fsck: off", f.opt.Type, err)
+		return fmt.Errorf("cannot run fsck.%s: %w; install e2fsprogs, or set 'fsck: off'", f.opt.Type, err)
 	case code&^3 != 0: // 1 repaired, 2 repaired and a reboot is wanted, which is for / only (fsck(8))
-		return fmt.Errorf("fsck of %s found what it does not repair by itself (exit %d: %s): run it by hand, while no node has it mounted", f.opt.Device, code, said)
+		return fmt.Errorf("fsck of %s found errors that it cannot repair automatically (exit %d: %s): "+
+			"run fsck manually while no node has the file system mounted", f.opt.Device, code, said)
 	case code != 0:
 		f.log.Warn("fsck repaired the file system before it was mounted", "code", reason.FilesystemErrors, "said", said)
 	}
@@ -143,17 +147,17 @@ func (t *tail) String() string {
 func (f *Filesystem) MonitorDepth(ctx context.Context, depth int) error {
 	ctx, cancel := probing(ctx)
 	defer cancel()
-	return f.probes.run(ctx, "look at "+f.opt.Mount, func(ctx context.Context) error {
+	return f.probes.run(ctx, "health check of "+f.opt.Mount, func(ctx context.Context) error {
 		if err := f.monitor(ctx); err != nil || depth < DepthWrite || f.flags&unix.MS_RDONLY != 0 {
 			return err
 		}
-		f.probes.enter("a write and fsync(2)")
+		f.probes.enter("write and fsync(2)")
 		err := f.sys.WriteTest(f.opt.Mount)
 		switch {
 		case errors.Is(err, unix.ENOSPC), errors.Is(err, unix.EDQUOT):
 			f.log.Warn("the file system is full: the write test could not write a block", "code", reason.FilesystemFull)
 		case err != nil:
-			return fmt.Errorf("%s cannot be written: %w; see dmesg", f.opt.Mount, err)
+			return fmt.Errorf("cannot write to %s: %w; see dmesg", f.opt.Mount, err)
 		}
 		return ctx.Err()
 	})

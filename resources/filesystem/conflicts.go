@@ -85,19 +85,20 @@ func checkAgainst(f clusterfile.File, a, same, above, inside *member) {
 	}
 	switch {
 	case same != nil && a.Device == same.Device:
-		f.Fail(a.At, "a device is mounted once in a cluster",
-			"the device %s of %s (group %s) is already that of %s (group %s)", a.Device, a.Mount, a.Group, same.Mount,
+		f.Fail(a.At, "use each device for only one file system in the cluster",
+			"the device %s of %s (group %s) is already used by %s (group %s)", a.Device, a.Mount, a.Group, same.Mount,
 			same.Group)
 	case same != nil:
-		f.Fail(a.At, "a device is mounted once in a cluster, whatever it is called",
-			"%s of %s (group %s) is, or lies on, the device %s of %s (group %s)", a.Device, a.Mount, a.Group, same.Device,
+		f.Fail(a.At, "use each device for only one file system in the cluster, even under different names",
+			"the device %s of %s (group %s) is the same as, or is stored on, the device %s of %s (group %s)",
+			a.Device, a.Mount, a.Group, same.Device,
 			same.Mount, same.Group)
 	case b != nil:
-		f.Fail(a.At, "put both into one group, or choose another mount point",
-			"%s (group %s) and %s (group %s) lie inside one another, but their groups move apart", a.Mount, a.Group,
+		f.Fail(a.At, "put both file systems in the same group, or choose another mount point",
+			"the mount points %s (group %s) and %s (group %s) are nested, but their groups can run on different nodes", a.Mount, a.Group,
 			b.Mount, b.Group)
 	case inside != nil:
-		f.Fail(a.At, "list "+a.Mount+" first", "%s of group %s is started before %s, and would be hidden under it",
+		f.Fail(a.At, "list "+a.Mount+" first", "%s of group %s is mounted before %s, which would hide it",
 			inside.Mount, inside.Group, a.Mount)
 	}
 }

@@ -25,7 +25,7 @@ func (f *Filesystem) Examine(ctx context.Context) *resources.Obstacle {
 	case o := <-found:
 		return o
 	case <-ctx.Done():
-		return &resources.Obstacle{Text: fmt.Sprintf("device %s does not answer a look at it", f.opt.Device)}
+		return &resources.Obstacle{Text: fmt.Sprintf("device %s does not respond", f.opt.Device)}
 	}
 }
 
@@ -36,14 +36,14 @@ func (f *Filesystem) obstacle() *resources.Obstacle {
 		}
 		if !st.IsDir() {
 			return &resources.Obstacle{
-				Text: fmt.Sprintf("mount point %s is no directory: choose another one, or remove what is there", f.opt.Mount),
+				Text: fmt.Sprintf("mount point %s is not a directory: choose another mount point, or remove the file", f.opt.Mount),
 				Sure: true,
 			}
 		}
 	}
 	if !knows(f.opt.Type) {
 		return &resources.Obstacle{
-			Text: fmt.Sprintf("the kernel of this node knows no file system of type %s, and has no module for it", f.opt.Type),
+			Text: fmt.Sprintf("the kernel on this node does not support the file system type %s and has no module for it", f.opt.Type),
 			Sure: true,
 		}
 	}
@@ -68,7 +68,7 @@ func (f *Filesystem) obstacle() *resources.Obstacle {
 	case errors.Is(err, os.ErrNotExist):
 		return &resources.Obstacle{
 			Text: fmt.Sprintf(
-				"device %s does not exist on this node: see lsblk -f, and correct 'device' in the cluster file",
+				"device %s does not exist on this node: run 'lsblk -f', and correct 'device' in the cluster configuration",
 				f.opt.Device,
 			),
 			Sure:   true,
@@ -76,7 +76,7 @@ func (f *Filesystem) obstacle() *resources.Obstacle {
 			Shared: true,
 		}
 	}
-	return &resources.Obstacle{Text: fmt.Sprintf("device %s cannot be used: %v", f.opt.Device, err), Sure: true}
+	return &resources.Obstacle{Text: fmt.Sprintf("cannot use device %s: %v", f.opt.Device, err), Sure: true}
 }
 
 // atBoot says that a line of fstab(5) mounts the device, or anything on the mount point, at each boot: also while
@@ -89,14 +89,15 @@ func (f *Filesystem) atBoot(fstab string) *resources.Obstacle {
 		}
 		source, point := unescape(strings.ReplaceAll(w[0], `"`, "")), unescape(w[1])
 		if point == f.opt.Mount || devicePath(source) == devicePath(f.opt.Device) {
-			return &resources.Obstacle{Works: true, Text: fmt.Sprintf("/etc/fstab mounts %s on %s at each boot, whoever has the group then: remove that line, or give it the option noauto", source, point)}
+			return &resources.Obstacle{Works: true, Text: fmt.Sprintf("/etc/fstab mounts %s on %s at every boot, "+
+				"even if the group is active on another node: remove that line, or add the option noauto", source, point)}
 		}
 	}
 	return nil
 }
 
 func (f *Filesystem) astray(real string) string {
-	return fmt.Sprintf("mount point %s leads to %s through a symbolic link: write %s in the cluster file", f.opt.Mount,
+	return fmt.Sprintf("mount point %s resolves to %s through a symbolic link: use %s in the cluster configuration", f.opt.Mount,
 		real, real)
 }
 

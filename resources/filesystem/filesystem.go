@@ -178,7 +178,7 @@ func (f *Filesystem) start(ctx context.Context, epoch ids.Epoch, adopt bool) err
 	f.renamed = nil
 	dev, node, err := f.await(ctx)
 	if err != nil {
-		return fmt.Errorf("device %s cannot be used: %w", f.opt.Device, err)
+		return fmt.Errorf("cannot use device %s: %w", f.opt.Device, err)
 	}
 	table, err := f.sys.Mounts()
 	if err != nil {
@@ -205,7 +205,8 @@ func (f *Filesystem) checkUnused(table []mount, d device) error {
 	for _, m := range table {
 		switch {
 		case m.of(d.dev):
-			return fmt.Errorf("device %s is mounted on %s of this node already: unmount it there, and remove it from /etc/fstab", f.opt.Device, m.point)
+			return fmt.Errorf("device %s is already mounted on %s on this node: unmount it, and remove it from /etc/fstab",
+				f.opt.Device, m.point)
 		case within(m.point, f.opt.Mount):
 			return fmt.Errorf("%s is mounted below %s and would be hidden: unmount it first", m.point, f.opt.Mount)
 		}
@@ -221,12 +222,12 @@ func (f *Filesystem) mount(ctx context.Context, d device, epoch ids.Epoch) error
 		return err
 	}
 	o := mountedDevice{d, f.names(d.dev, head)}
-	f.lane.enter("wait for the cluster's log")
+	f.lane.enter("waiting for the Raft log")
 	if err := f.claim(ctx, o); err != nil {
-		return fmt.Errorf("%s is not mounted: %w", f.opt.Device, err)
+		return fmt.Errorf("%s was not mounted: %w", f.opt.Device, err)
 	}
 	if err := f.reserve(ctx, d, epoch, false); err != nil {
-		return fmt.Errorf("%s is not mounted: %w", f.opt.Device, err)
+		return fmt.Errorf("%s was not mounted: %w", f.opt.Device, err)
 	}
 	if _, err := f.examine(d.node); err != nil {
 		return err
@@ -244,7 +245,7 @@ func (f *Filesystem) mount(ctx context.Context, d device, epoch ids.Epoch) error
 	f.setMounted(o)
 	table, err := f.sys.Mounts()
 	if err != nil {
-		return fmt.Errorf("mount of %s could not be verified: %w", f.opt.Mount, err)
+		return fmt.Errorf("cannot verify that %s is mounted: %w", f.opt.Mount, err)
 	}
 	return f.judge(table, d.dev)
 }
@@ -253,21 +254,22 @@ func (f *Filesystem) mount(ctx context.Context, d device, epoch ids.Epoch) error
 func (f *Filesystem) present(ctx context.Context, at mount, d device, epoch ids.Epoch, adopt bool) error {
 	if !at.of(d.dev) || f.isRefused(at) {
 		f.setRefused(at)
-		return fmt.Errorf("%s is mounted on %s of this node: unmount it, or correct the mount point in the cluster file", at.source, f.opt.Mount)
+		return fmt.Errorf("%s is already mounted on %s on this node: unmount it, or correct the mount point in the cluster configuration",
+			at.source, f.opt.Mount)
 	}
 	if err := f.judge([]mount{at}, d.dev); err != nil {
 		return err
 	}
 	head, err := f.sys.Head(d.node)
 	if err != nil {
-		return fmt.Errorf("device %s of %s cannot be read: %w; see dmesg", d.node, f.opt.Mount, err)
+		return fmt.Errorf("cannot read device %s of %s: %w; see dmesg", d.node, f.opt.Mount, err)
 	}
 	o := mountedDevice{d, f.names(d.dev, head)}
 	if err := f.claim(ctx, o); err != nil {
-		return fmt.Errorf("%s is mounted on %s already, and not for this group: %w", f.opt.Device, f.opt.Mount, err)
+		return fmt.Errorf("%s is already mounted on %s, but the disk could not be claimed for this group: %w", f.opt.Device, f.opt.Mount, err)
 	}
 	if err := f.reserve(ctx, d, epoch, true); err != nil {
-		return fmt.Errorf("%s is mounted on %s already, and may be another owner's: %w", f.opt.Device, f.opt.Mount, err)
+		return fmt.Errorf("%s is already mounted on %s, but the disk may belong to another node: %w", f.opt.Device, f.opt.Mount, err)
 	}
 	f.setMounted(o)
 	if !adopt {
@@ -282,11 +284,11 @@ func (f *Filesystem) prepareMountPoint() error {
 	p, err := f.sys.Place(f.opt.Mount)
 	switch {
 	case err != nil:
-		return fmt.Errorf("mount point %s cannot be used: %w", f.opt.Mount, err)
+		return fmt.Errorf("cannot use mount point %s: %w", f.opt.Mount, err)
 	case p.path != f.opt.Mount:
 		return errors.New(f.astray(p.path))
 	case p.made:
-		f.log.Info("the mount point did not exist and was made")
+		f.log.Info("created the missing mount point")
 	case !p.empty:
 		f.log.Warn("the mount point is not empty; its contents are hidden while the file system is mounted",
 			"code", reason.MountPointNotEmpty)
@@ -301,18 +303,21 @@ func (f *Filesystem) examine(node string) (deviceHead, error) {
 	c, err := f.sys.Claim(node)
 	switch {
 	case errors.Is(err, unix.EBUSY):
-		return c, fmt.Errorf("device %s is in use on this node, by a RAID, volume or multipath device, a check (fsck) or another mount namespace: end that use first", f.opt.Device)
+		return c, fmt.Errorf("device %s is in use on this node by a RAID, LVM or multipath device, by fsck, "+
+			"or in another mount namespace: release the device first", f.opt.Device)
 	case err != nil:
-		return c, fmt.Errorf("device %s cannot be read: %w", f.opt.Device, err)
+		return c, fmt.Errorf("cannot read device %s: %w", f.opt.Device, err)
 	case c.readOnly && f.flags&unix.MS_RDONLY == 0:
-		return c, fmt.Errorf("device %s is write-protected: lift that, or mount it with the option ro", f.opt.Device)
+		return c, fmt.Errorf("device %s is write-protected: make it writable, or mount it with the option ro", f.opt.Device)
 	}
 	found := c.contents()
 	switch {
 	case strings.HasPrefix(f.opt.Type, "ext") && found != "ext", f.opt.Type == "xfs" && found != "xfs", f.opt.Type == "btrfs" && found != "btrfs":
-		return c, fmt.Errorf("device %s holds no %s file system%s: check device and type in the cluster file", f.opt.Device, f.opt.Type, map[bool]string{true: ", but " + found}[found != ""])
+		return c, fmt.Errorf("device %s contains no %s file system%s: check 'device' and 'type' in the cluster configuration",
+			f.opt.Device, f.opt.Type, map[bool]string{true: " (found " + found + ")"}[found != ""])
 	case c.spread():
-		return c, fmt.Errorf("the btrfs of device %s lies on several devices: picket takes hold of one, and cannot see that nobody has the others; use one device (a RAID of its own below it)", f.opt.Device)
+		return c, fmt.Errorf("the btrfs file system on %s spans several devices, and picket can ensure exclusive access to only "+
+			"one: use a single device, which may be a RAID volume", f.opt.Device)
 	case c.damaged():
 		f.log.Warn("the kernel has recorded errors in this file system; unmount it on every node and run fsck soon",
 			"code", reason.FilesystemErrors)
@@ -327,13 +332,14 @@ func (f *Filesystem) judge(table []mount, dev devno) error {
 	case at == nil:
 		return fmt.Errorf("%s is not mounted", f.opt.Mount)
 	case !at.of(dev):
-		return fmt.Errorf("%s, and not %s, is mounted on %s", at.source, f.opt.Device, f.opt.Mount)
+		return fmt.Errorf("%s is mounted instead of %s on %s", at.source, f.opt.Device, f.opt.Mount)
 	case at.root != "/" && at.dev.major != 0:
 		return fmt.Errorf("only the directory %s of %s is mounted on %s", at.root, f.opt.Device, f.opt.Mount)
 	}
 	t := at.trouble()
 	if t == "shutdown" || t != "" && f.flags&unix.MS_RDONLY == 0 {
-		return fmt.Errorf("%s is no longer writable (%s in the mount table): the kernel does that after an error of the disk or the file system; see dmesg, and run fsck while it is unmounted everywhere", f.opt.Mount, t)
+		return fmt.Errorf("%s is no longer writable (%s in the mount table), which usually follows a disk or file system error: "+
+			"see dmesg, and run fsck while no node has it mounted", f.opt.Mount, t)
 	}
 	return nil
 }
@@ -348,18 +354,18 @@ func (f *Filesystem) monitor(ctx context.Context) error {
 	}
 	d, err := f.mounted(table)
 	if err != nil {
-		return fmt.Errorf("device %s is gone: %w", f.opt.Device, err)
+		return fmt.Errorf("device %s has disappeared: %w", f.opt.Device, err)
 	}
 	if err := f.judge(table, d.dev); err != nil {
 		return err
 	}
 	f.probes.enter("statfs(2)")
 	if err := f.sys.Probe(f.opt.Mount); err != nil {
-		return fmt.Errorf("%s does not answer: %w", f.opt.Mount, err)
+		return fmt.Errorf("%s does not respond: %w", f.opt.Mount, err)
 	}
 	f.probes.enter("read(2) of the device")
 	if err := f.sys.ReadTest(d.node); err != nil {
-		return fmt.Errorf("device %s of %s cannot be read: %w; see dmesg", f.opt.Device, f.opt.Mount, err)
+		return fmt.Errorf("cannot read device %s of %s: %w; see dmesg", f.opt.Device, f.opt.Mount, err)
 	}
 	f.claimAgain(ctx)
 	if err := ctx.Err(); err != nil {
@@ -385,19 +391,19 @@ func (f *Filesystem) isRefused(m mount) bool {
 func mountHint(err error) string {
 	switch {
 	case errors.Is(err, unix.ENODEV):
-		return " (the kernel knows no file system of that type: install its module)"
+		return " (the kernel does not support this file system type: install its module)"
 	case errors.Is(err, unix.EINVAL):
-		return " (another type of file system, a damaged one, or an option that it does not know: dmesg says which)"
+		return " (wrong file system type, damaged file system or unknown option: see dmesg)"
 	case errors.Is(err, unix.EUCLEAN):
-		return " (it is damaged: run fsck, after you have made sure that no node has it mounted)"
+		return " (the file system is damaged: make sure that no node has it mounted, then run fsck)"
 	case errors.Is(err, unix.EBADE):
-		return " (another machine has reserved the disk: was 'reserve: true' taken away here?)"
+		return " (another machine has reserved the disk: check whether 'reserve: true' was removed from this resource)"
 	case errors.Is(err, unix.EROFS), errors.Is(err, unix.EACCES):
 		return " (the device is write-protected)"
 	case errors.Is(err, unix.EPERM):
 		return " (the daemon lacks CAP_SYS_ADMIN)"
 	case errors.Is(err, unix.EIO), errors.Is(err, unix.ENXIO):
-		return " (the disk does not answer)"
+		return " (the disk does not respond)"
 	}
 	return ""
 }
@@ -421,10 +427,10 @@ func (l *lane) run(ctx context.Context, what string, op func(context.Context) er
 	select {
 	case l.turn <- struct{}{}:
 	case <-ctx.Done():
-		return fmt.Errorf("an earlier %s, so nothing else was begun", l.hangs())
+		return fmt.Errorf("an earlier %s, so no new operation was started", l.hangs())
 	}
 	l.mu.Lock()
-	l.what, l.at = what, "the look at the device"
+	l.what, l.at = what, "inspecting the device"
 	l.mu.Unlock()
 	within, cancel := ctx, context.CancelFunc(func() {})
 	if end, ok := ctx.Deadline(); ok {
@@ -441,7 +447,7 @@ func (l *lane) run(ctx context.Context, what string, op func(context.Context) er
 	case err := <-done:
 		return err
 	case <-ctx.Done():
-		return fmt.Errorf("the %s: the disk does not answer, or not in time", l.hangs())
+		return fmt.Errorf("the %s: the disk is slow or does not respond", l.hangs())
 	}
 }
 
@@ -463,5 +469,5 @@ func (l *lane) writes() bool {
 func (l *lane) hangs() string {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	return l.what + " has not returned from the kernel (" + l.at + ")"
+	return l.what + " is blocked in the kernel (" + l.at + ")"
 }

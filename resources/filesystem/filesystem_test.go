@@ -47,7 +47,7 @@ func TestOptions(t *testing.T) {
 		{"noatime,,ro", 0, "", "comma"},
 		{"remount,ro", 0, "", `"remount" cannot be used`},
 		{"loop=/dev/loop1", 0, "", `"loop" cannot be used`},
-		{"noatime ro", 0, "", "not accepted"},
+		{"noatime ro", 0, "", "invalid character"},
 		{`ro,context="u:r:t:s0:c1,c2",noexec`, unix.MS_RDONLY | unix.MS_NOEXEC, `context="u:r:t:s0:c1,c2"`, ""},
 		{`context="a`, 0, "", "quotation mark"},
 		{`data="ordered"`, 0, "", "quotation mark"},
@@ -72,8 +72,8 @@ func TestOptions(t *testing.T) {
 
 func TestNames(t *testing.T) {
 	for p, words := range map[string]string{
-		"/webdata": "", "/srv/web-data_1": "", "/var/www": "", "/": "machine itself", "/usr": "machine itself", "/etc/x": "machine itself", "/var/lib/picket": "machine itself",
-		"/proc/1": "machine itself", "webdata": "absolute", "/web/../etc": "absolute", "/webdata/": "absolute", "/web data": "not accepted", "/a\nb": "not accepted", "": "absolute",
+		"/webdata": "", "/srv/web-data_1": "", "/var/www": "", "/": "system directory", "/usr": "system directory", "/etc/x": "system directory", "/var/lib/picket": "system directory",
+		"/proc/1": "system directory", "webdata": "absolute", "/web/../etc": "absolute", "/webdata/": "absolute", "/web data": "invalid character", "/a\nb": "invalid character", "": "absolute",
 		"/" + strings.Repeat("x", 255): "too long",
 	} {
 		says(t, CheckMount(p), words)
@@ -84,7 +84,7 @@ func TestNames(t *testing.T) {
 	} {
 		says(t, CheckDevice(d), words)
 	}
-	for k, words := range map[string]string{"ext4": "", "xfs": "", "btrfs": "", "": "not a name", "nfs": "", "nfs4": "", "cifs": "no block device: let the agent", "auto": "not one of a block device", "tmpfs": "block device", "EXT4": "not a name", "ext4,ro": "not a name"} {
+	for k, words := range map[string]string{"ext4": "", "xfs": "", "btrfs": "", "": "not a valid name", "nfs": "", "nfs4": "", "cifs": "does not use a block device: mount it with 'ocf:", "auto": "not a disk file system", "tmpfs": "block device", "EXT4": "not a valid name", "ext4,ro": "not a valid name"} {
 		says(t, CheckType(k), words)
 	}
 }
@@ -120,17 +120,17 @@ func TestStart(t *testing.T) {
 		"no device":              {opt: func(o *Options) { o.Device = "/dev/vdz" }, err: "does not exist on this node"},
 		"mounted already":        {set: func(f *fake) { f.add("/dev/vdb", "/webdata") }},
 		"mounted already, ro":    {set: func(f *fake) { f.add("/dev/vdb", "/webdata").super[0] = "ro" }, err: "no longer writable"},
-		"another is there":       {set: func(f *fake) { f.devices["/dev/vdc"] = devno{254, 32}; f.add("/dev/vdc", "/webdata") }, err: "/dev/vdc is mounted on /webdata"},
+		"another is there":       {set: func(f *fake) { f.devices["/dev/vdc"] = devno{254, 32}; f.add("/dev/vdc", "/webdata") }, err: "/dev/vdc is already mounted on /webdata"},
 		"mounted elsewhere":      {set: func(f *fake) { f.add("/dev/vdb", "/mnt") }, err: "mounted on /mnt"},
 		"the machine's own disk": {opt: func(o *Options) { o.Device = "/dev/vda" }, err: "mounted on /"},
 		"something below":        {set: func(f *fake) { f.devices["/dev/vdc"] = devno{254, 32}; f.add("/dev/vdc", "/webdata/db") }, err: "would be hidden"},
 		"a symbolic link":        {set: func(f *fake) { f.place.path = "/srv/web" }, err: "symbolic link"},
 		"part of a raid":         {set: func(f *fake) { f.inUse["/dev/vdb"] = true; f.stacked = "md0" }, err: "in use on this node"},
-		"being checked":          {set: func(f *fake) { f.inUse["/dev/vdb"] = true }, err: "in use on this node", stop: "not mounted, but in use"},
+		"being checked":          {set: func(f *fake) { f.inUse["/dev/vdb"] = true }, err: "in use on this node", stop: "not mounted but is still in use"},
 		"write-protected":        {set: func(f *fake) { f.claim.readOnly = true }, err: "write-protected"},
 		"wanted read-only":       {set: func(f *fake) { f.claim.readOnly = true }, opt: func(o *Options) { o.Flags = "ro" }},
-		"empty disk":             {set: func(f *fake) { f.claim.head = make([]byte, headLen) }, err: "holds no ext4"},
-		"another type":           {set: func(f *fake) { f.claim.head = []byte("XFSB") }, err: "holds no ext4 file system, but xfs"},
+		"empty disk":             {set: func(f *fake) { f.claim.head = make([]byte, headLen) }, err: "contains no ext4"},
+		"another type":           {set: func(f *fake) { f.claim.head = []byte("XFSB") }, err: "contains no ext4 file system (found xfs)"},
 		"kernel refuses":         {set: func(f *fake) { f.mountErr = unix.EUCLEAN }, err: "run fsck"},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -187,12 +187,12 @@ func TestMonitor(t *testing.T) {
 	}{
 		"fine":         {func(*fake, *mount) {}, ""},
 		"unmounted":    {func(f *fake, _ *mount) { f.table = f.table[:1] }, "is not mounted"},
-		"over-mounted": {func(f *fake, _ *mount) { f.add("/dev/vda", "/webdata") }, "/dev/vda, and not /dev/vdb"},
+		"over-mounted": {func(f *fake, _ *mount) { f.add("/dev/vda", "/webdata") }, "/dev/vda is mounted instead of /dev/vdb"},
 		"remount-ro":   {func(_ *fake, at *mount) { at.super[0] = "ro" }, "no longer writable (ro"},
 		"newer ext4":   {func(_ *fake, at *mount) { at.super = append(at.super, "emergency_ro") }, "no longer writable (emergency_ro"},
 		"shut down":    {func(_ *fake, at *mount) { at.super = append(at.super, "shutdown") }, "no longer writable (shutdown"},
 		"mount ro":     {func(_ *fake, at *mount) { at.opts = []string{"ro"} }, "no longer writable"},
-		"disk gone":    {func(f *fake, _ *mount) { delete(f.devices, "/dev/vdb") }, "is gone"},
+		"disk gone":    {func(f *fake, _ *mount) { delete(f.devices, "/dev/vdb") }, "has disappeared"},
 		"a directory":  {func(_ *fake, at *mount) { at.root = "/sub" }, "only the directory /sub"},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -282,7 +282,7 @@ func TestStrayMount(t *testing.T) {
 		f.add("/dev/vdb", "/mnt")
 		r := webdata(t, f, nil)
 		f.holders = []holder{{44, "bash", "cwd"}}
-		says(t, r.Stop(lasting(t, time.Second)), "mounted on /mnt, where picket did not mount it")
+		says(t, r.Stop(lasting(t, time.Second)), "mounted and in use on /mnt, where picket did not mount it")
 		if len(f.signals) != 0 {
 			t.Errorf("signalled %v", f.signals)
 		}
@@ -320,7 +320,7 @@ func TestElsewhere(t *testing.T) {
 		f.add("/dev/vdb", "/webdata")
 		f.inUse["/dev/vdb"] = true
 		r := webdata(t, f, nil)
-		blocked(t, r, 60*time.Millisecond, "not mounted, but in use on this node (mounted in the mount namespace of box, pid 77)")
+		blocked(t, r, 60*time.Millisecond, "not mounted but is still in use on this node (mounted in the mount namespace of box, pid 77)")
 		f.inUse["/dev/vdb"] = false
 		says(t, r.Stop(lasting(t, time.Second)), "")
 	})
@@ -356,9 +356,9 @@ func TestRenamed(t *testing.T) {
 		r := webdata(t, f, nil)
 		stuck := make(chan struct{})
 		f.hang["unmount /webdata"] = stuck
-		says(t, r.Stop(lasting(t, 50*time.Millisecond)), "has not returned from the kernel")
+		says(t, r.Stop(lasting(t, 50*time.Millisecond)), "is blocked in the kernel")
 		close(stuck) // it is unmounted behind the back of the next stop, which asks for the disk all the same
-		blocked(t, r, 80*time.Millisecond, "device /dev/vdc is not mounted, but in use")
+		blocked(t, r, 80*time.Millisecond, "device /dev/vdc is not mounted but is still in use")
 		f.inUse["/dev/vdc"] = false
 		says(t, r.Stop(lasting(t, time.Second)), "")
 		f.add("/dev/vdc", "/webdata")
@@ -384,12 +384,12 @@ func TestHangs(t *testing.T) {
 		stuck := make(chan struct{})
 		f.hang["mount"] = stuck
 		r := webdata(t, f, nil)
-		says(t, r.Start(lasting(t, 50*time.Millisecond), 1, false), "the mount of /dev/vdb on /webdata has not returned from the kernel (mount(2))")
+		says(t, r.Start(lasting(t, 50*time.Millisecond), 1, false), "the mount of /dev/vdb on /webdata is blocked in the kernel (mount(2))")
 		same, err := r.Again(Options{ID: "filesystem:/webdata", Mount: "/webdata", Device: "/dev/vdb", Type: "ext4", Flags: "noatime"})
 		if err != nil {
 			t.Fatal(err)
 		}
-		says(t, same.Start(lasting(t, 50*time.Millisecond), 2, false), "an earlier mount of /dev/vdb on /webdata has not returned")
+		says(t, same.Start(lasting(t, 50*time.Millisecond), 2, false), "an earlier mount of /dev/vdb on /webdata is blocked in the kernel")
 		says(t, same.Stop(lasting(t, 50*time.Millisecond)), "an earlier mount")
 		close(stuck)
 		says(t, same.Stop(lasting(t, time.Second)), "")
@@ -404,8 +404,8 @@ func TestHangs(t *testing.T) {
 		f.mu.Lock()
 		f.hang["probe"] = look
 		f.mu.Unlock()
-		says(t, r.Monitor(lasting(t, 30*time.Millisecond)), "the look at /webdata has not returned from the kernel (statfs(2))")
-		says(t, r.Monitor(lasting(t, 30*time.Millisecond)), "an earlier look at /webdata has not returned")
+		says(t, r.Monitor(lasting(t, 30*time.Millisecond)), "the health check of /webdata is blocked in the kernel (statfs(2))")
+		says(t, r.Monitor(lasting(t, 30*time.Millisecond)), "an earlier health check of /webdata is blocked in the kernel")
 		says(t, r.Stop(lasting(t, time.Second)), "")
 	})
 }
@@ -417,7 +417,7 @@ func TestLate(t *testing.T) {
 		slow := make(chan struct{})
 		f.hang["claim"] = slow
 		r := webdata(t, f, nil)
-		says(t, r.Start(lasting(t, 30*time.Millisecond), 1, false), "has not returned from the kernel")
+		says(t, r.Start(lasting(t, 30*time.Millisecond), 1, false), "is blocked in the kernel")
 		close(slow)
 		says(t, r.Stop(lasting(t, time.Second)), "")
 		if slices.Contains(f.calls, "mount") {

@@ -76,7 +76,7 @@ func read(e *clusterfile.Entry, res *state.ResourceConfig) {
 		case "device":
 			take(f, &fs.Device, "the block device, such as /dev/vdb or UUID=...", CheckDevice)
 		case "type":
-			take(f, &fs.Type, "the file system's type, such as ext4", CheckType)
+			take(f, &fs.Type, "the file system type, such as ext4", CheckType)
 		case "options":
 			take(f, &fs.Options, "the options of mount(8), such as noatime,nodev", func(s string) error {
 				_, _, err := ParseOptions(s)
@@ -110,7 +110,7 @@ func read(e *clusterfile.Entry, res *state.ResourceConfig) {
 		e.Fail(e.At, "add the block device, such as 'device: /dev/vdb'", "the file system %s has no device", fs.Mount)
 	}
 	if fs.Type == "" && !e.Unsure {
-		e.Fail(e.At, "add what is on the device, such as 'type: ext4'", "the file system %s has no type", fs.Mount)
+		e.Fail(e.At, "add the file system type, such as 'type: ext4'", "the file system %s has no type", fs.Mount)
 	}
 	res.ID, res.Filesystem = ids.Resource("filesystem:"+fs.Mount), &fs
 }

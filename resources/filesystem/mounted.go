@@ -56,7 +56,9 @@ func (f *Filesystem) ambiguous(d device, alike []device) string {
 	for _, x := range alike {
 		names = append(names, x.node)
 	}
-	return fmt.Sprintf("%s is the name of %s and of %s, a snapshot or a copy perhaps: detach that, or give it a UUID and a label of its own (tune2fs -U random, xfs_admin -U generate), or name the device in the cluster file by a link of /dev/disk/by-id that only it has", f.opt.Device, d.node, strings.Join(names, ", "))
+	return fmt.Sprintf("%s matches both %s and %s, which may be a snapshot or a copy: detach the duplicate, "+
+		"give it its own UUID and label (tune2fs -U random, xfs_admin -U generate), or set 'device' to a unique link in /dev/disk/by-id",
+		f.opt.Device, d.node, strings.Join(names, ", "))
 }
 
 // claim has the cluster's log give the device to the owner of the group, by names that are the same on every node.
@@ -120,7 +122,7 @@ func Names(ctx context.Context, device string) ([]state.Claim, error) {
 	case names := <-done:
 		return names, nil
 	case <-ctx.Done():
-		return nil, fmt.Errorf("device %s does not answer", device)
+		return nil, fmt.Errorf("device %s does not respond", device)
 	}
 }
 
@@ -128,7 +130,7 @@ func Names(ctx context.Context, device string) ([]state.Claim, error) {
 func (f *Filesystem) mounted(table []mount) (device, error) {
 	if o := f.getMounted(); o.dev != (devno{}) {
 		if dev, _, err := f.sys.Device(o.node); err != nil || dev != o.dev {
-			return o.device, fmt.Errorf("%s, which was mounted, is gone", o.node)
+			return o.device, fmt.Errorf("the mounted device %s has disappeared", o.node)
 		}
 		return o.device, nil
 	}

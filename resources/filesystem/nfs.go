@@ -41,9 +41,10 @@ func CheckSource(device, kind string) error {
 	_, _, is := export(device)
 	switch {
 	case Remote(kind) && !is:
-		return fmt.Errorf("a file system of type %s lies on a server, and %.80q is none: write the device as 192.168.60.5:/export, or choose the type that is on the disk", kind, device)
+		return fmt.Errorf("a file system of type %s requires a server export, but the device is %.80q: "+
+			"write the device as 192.168.60.5:/export, or set 'type' to the file system on the disk", kind, device)
 	case !Remote(kind) && is:
-		return fmt.Errorf("device %.80q is a server's: write 'type: nfs', or give a block device", device)
+		return fmt.Errorf("device %.80q is an NFS export: set 'type: nfs', or specify a block device", device)
 	}
 	return nil
 }
@@ -60,7 +61,8 @@ func (f *Filesystem) startRemote(ctx context.Context, adopt bool) error {
 	if at := top(table, f.opt.Mount); at != nil {
 		if !f.shows(*at) {
 			f.setRefused(*at)
-			return fmt.Errorf("%s is mounted on %s of this node: unmount it, or correct the mount point in the cluster file", at.source, f.opt.Mount)
+			return fmt.Errorf("%s is already mounted on %s on this node: unmount it, "+
+				"or correct the mount point in the cluster configuration", at.source, f.opt.Mount)
 		}
 		if !adopt {
 			f.log.Warn("the file system is already mounted and is now managed by picket; make sure that /etc/fstab does not mount it at boot",
@@ -78,7 +80,7 @@ func (f *Filesystem) startRemote(ctx context.Context, adopt bool) error {
 		return err
 	}
 	if table, err = f.sys.Mounts(); err != nil {
-		return fmt.Errorf("mount of %s could not be verified: %w", f.opt.Mount, err)
+		return fmt.Errorf("cannot verify that %s is mounted: %w", f.opt.Mount, err)
 	}
 	return f.judgeRemote(table)
 }
@@ -86,15 +88,15 @@ func (f *Filesystem) startRemote(ctx context.Context, adopt bool) error {
 // mountRemote finds the server's address, which the kernel wants to be told (nfs(5)), and a version that both speak.
 func (f *Filesystem) mountRemote(ctx context.Context) error {
 	server, _, _ := export(f.opt.Device)
-	f.lane.enter("look-up of " + server)
+	f.lane.enter("resolving " + server)
 	addr, err := f.sys.Resolve(ctx, server)
 	if err != nil {
-		return fmt.Errorf("server %s of %s is not known on this node: %w", server, f.opt.Device, err)
+		return fmt.Errorf("cannot resolve the server %s of %s on this node: %w", server, f.opt.Device, err)
 	}
 	_, dir, _ := export(f.opt.Device)
 	claim := state.ClaimExport(addr.String(), dir, f.flags&unix.MS_RDONLY != 0)
 	if err := f.claim(ctx, mountedDevice{claims: []state.Claim{claim}}); err != nil {
-		return fmt.Errorf("%s is not mounted: %w", f.opt.Device, err)
+		return fmt.Errorf("%s was not mounted: %w", f.opt.Device, err)
 	}
 	data := strings.Trim(f.data+",addr="+addr.String(), ",")
 	versions := []string{""}
@@ -130,17 +132,17 @@ func (f *Filesystem) mountRemote(ctx context.Context) error {
 func remoteHint(err error) string {
 	switch {
 	case errors.Is(err, unix.ENODEV):
-		return " (the kernel has no NFS client: load its module nfs)"
+		return " (the kernel has no NFS client: run 'modprobe nfs')"
 	case errors.Is(err, unix.EACCES), errors.Is(err, unix.EPERM):
-		return " (the server does not export it to this node: see its exports(5))"
+		return " (the server does not export the path to this node: check exports(5) on the server)"
 	case errors.Is(err, unix.ENOENT):
-		return " (the server exports no such path)"
+		return " (the server does not export this path)"
 	case errors.Is(err, unix.ECONNREFUSED), errors.Is(err, unix.ETIMEDOUT), errors.Is(err, unix.EHOSTUNREACH), errors.Is(err, unix.ENETUNREACH):
-		return " (the server does not answer)"
+		return " (the server does not respond)"
 	case errors.Is(err, unix.EPROTONOSUPPORT):
-		return " (the server speaks no version that was asked for)"
+		return " (the server does not support the requested NFS version)"
 	case errors.Is(err, unix.EINVAL):
-		return " (an option that it does not know: dmesg says which)"
+		return " (unknown mount option: see dmesg)"
 	}
 	return ""
 }
@@ -155,9 +157,9 @@ func (f *Filesystem) judgeRemote(table []mount) error {
 	case at == nil:
 		return fmt.Errorf("%s is not mounted", f.opt.Mount)
 	case !f.shows(*at):
-		return fmt.Errorf("%s, and not %s, is mounted on %s", at.source, f.opt.Device, f.opt.Mount)
+		return fmt.Errorf("%s is mounted instead of %s on %s", at.source, f.opt.Device, f.opt.Mount)
 	case at.trouble() != "" && f.flags&unix.MS_RDONLY == 0:
-		return fmt.Errorf("%s is mounted read-only: see the server's exports(5)", f.opt.Mount)
+		return fmt.Errorf("%s is mounted read-only: check exports(5) on the server", f.opt.Mount)
 	}
 	return nil
 }
@@ -172,7 +174,7 @@ func (f *Filesystem) monitorRemote(ctx context.Context) error {
 	}
 	f.probes.enter("statfs(2)")
 	if err := f.sys.Probe(f.opt.Mount); err != nil {
-		return fmt.Errorf("%s does not answer: %w", f.opt.Mount, err)
+		return fmt.Errorf("%s does not respond: %w", f.opt.Mount, err)
 	}
 	return ctx.Err()
 }
@@ -181,14 +183,14 @@ func (f *Filesystem) monitorRemote(ctx context.Context) error {
 // would be written from here.
 func (f *Filesystem) gone(ctx context.Context, dev devno) error {
 	for {
-		f.lane.enter("the look at other mount namespaces")
+		f.lane.enter("searching other mount namespaces")
 		who := f.sys.Shown(dev)
 		if who == "" {
 			return nil
 		}
 		select {
 		case <-ctx.Done():
-			return fmt.Errorf("%s is not mounted here, but %s: end that use", f.opt.Device, who)
+			return fmt.Errorf("%s was unmounted here but is still %s: unmount it there", f.opt.Device, who)
 		case <-time.After(unmountPause):
 		}
 	}

@@ -45,11 +45,11 @@ func TestRemoteVersion(t *testing.T) {
 		f := newFake()
 		f.refuse = map[string]error{"vers": unix.EPROTONOSUPPORT}
 		r := webdata(t, f, func(o *Options) { nas(o); o.Flags = "nfsvers=3,nolock" })
-		says(t, r.Start(lasting(t, time.Second), 1, false), "speaks no version that was asked for")
+		says(t, r.Start(lasting(t, time.Second), 1, false), "does not support the requested NFS version")
 		if !slices.Equal(f.data, []string{"nfsvers=3,nolock,addr=192.168.60.5"}) {
 			t.Errorf("mount(2) was given %q", f.data)
 		}
-		says(t, CheckSource("/dev/vdb", "nfs"), "lies on a server")
-		says(t, CheckSource("nas:/x", "ext4"), "is a server's")
+		says(t, CheckSource("/dev/vdb", "nfs"), "requires a server export")
+		says(t, CheckSource("nas:/x", "ext4"), "is an NFS export")
 	})
 }

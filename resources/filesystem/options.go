@@ -53,24 +53,24 @@ var fstab = []string{"auto", "noauto", "_netdev", "nofail", "nouser", "nousers",
 
 // refused are words that would not mount a device, or do so for somebody else.
 var refused = map[string]string{
-	"remount": "picket mounts anew", "bind": "picket mounts devices", "rbind": "picket mounts devices", "move": "picket mounts devices",
-	"loop": "give a block device", "offset": "give a block device", "sizelimit": "give a block device",
-	"X-mount.subdir": "picket mounts the whole file system, where its directory can be used",
-	"X-mount.idmap":  "picket mounts the file system as it is; the agent 'ocf: heartbeat:Filesystem' lets mount(8) do it",
+	"remount": "picket always creates a new mount", "bind": "picket mounts only devices", "rbind": "picket mounts only devices", "move": "picket mounts only devices",
+	"loop": "specify a block device", "offset": "specify a block device", "sizelimit": "specify a block device",
+	"X-mount.subdir": "picket mounts the whole file system, so use the path of the subdirectory instead",
+	"X-mount.idmap":  "picket does not support ID-mapped mounts; use 'ocf: heartbeat:Filesystem', which runs mount(8)",
 	"X-mount.owner":  ownerOnce, "X-mount.group": ownerOnce, "X-mount.mode": ownerOnce,
 }
 
-const ownerOnce = "mount it by hand once, and use chown(1) and chmod(1): they are stored on the disk"
+const ownerOnce = "mount the file system manually once and run chown(1) and chmod(1), whose changes are stored on the disk"
 
 // ParseOptions turns a comma-separated list of options in the words of mount(8) into the flags and the
 // data of mount(2). Words that it does not know go to the file system, as mount(8) does it. The error
 // says in one sentence which word cannot be used.
 func ParseOptions(s string) (mountFlags uintptr, data string, err error) {
 	if len(s) > maxOptions {
-		return 0, "", fmt.Errorf("mount options of %d bytes are too long: at most %d are accepted", len(s), maxOptions)
+		return 0, "", fmt.Errorf("the mount options are too long (%d bytes): use at most %d bytes", len(s), maxOptions)
 	}
 	if i := strings.IndexFunc(s, func(r rune) bool { return r <= ' ' || r > '~' || r == '\'' || r == '\\' }); i >= 0 {
-		return 0, "", fmt.Errorf("mount options hold %q, which is not accepted: write words with commas between them, such as noatime,nodev", s[i])
+		return 0, "", fmt.Errorf("the mount options contain the invalid character %q: write a comma-separated list, such as noatime,nodev", s[i])
 	}
 	if s == "" {
 		return 0, "", nil
@@ -82,9 +82,9 @@ func ParseOptions(s string) (mountFlags uintptr, data string, err error) {
 		switch {
 		case strings.Contains(w, `"`) && !labelled(name, value):
 			return 0, "", fmt.Errorf(
-				"mount option %q holds a quotation mark, which only a context=\"...\" of SELinux may: remove it", w)
+				`mount option %q contains a quotation mark, which is allowed only in an SELinux context="...": remove the quotation mark`, w)
 		case w == "":
-			return 0, "", fmt.Errorf("mount options %q hold an empty word: remove the comma that is too many", s)
+			return 0, "", fmt.Errorf("the mount options %q contain an empty option: remove the extra comma", s)
 		case refused[name] != "":
 			return 0, "", fmt.Errorf("mount option %q cannot be used: %s", name, refused[name])
 		case known:
@@ -129,11 +129,12 @@ var hidden = []string{"/boot", "/dev", "/etc", "/proc", "/run/picket", "/sys", "
 func CheckMount(p string) error {
 	switch {
 	case !strings.HasPrefix(p, "/") || path.Clean(p) != p:
-		return fmt.Errorf("mount point %.80q is not a plain absolute path: write it as /webdata", p)
+		return fmt.Errorf("mount point %.80q is not a clean absolute path: write a path such as /webdata", p)
 	case len(p) > maxPath || !plain(p):
-		return fmt.Errorf("mount point %.80q is too long or holds characters that are not accepted: use at most %d of letters, digits, '/', '.', '_', '-', '+', '@' and ':'", p, maxPath)
+		return fmt.Errorf("mount point %.80q is too long or contains invalid characters: use at most %d characters from letters, "+
+			"digits, '/', '.', '_', '-', '+', '@' and ':'", p, maxPath)
 	case slices.Contains(machineDirs, p), slices.ContainsFunc(hidden, func(d string) bool { return within(p, d) }):
-		return fmt.Errorf("mount point %s belongs to the machine itself: use a directory of its own, such as /webdata", p)
+		return fmt.Errorf("mount point %s is a system directory: use a dedicated directory, such as /webdata", p)
 	}
 	return nil
 }
@@ -147,13 +148,14 @@ func CheckDevice(d string) error {
 	for _, by := range tags {
 		if v, ok := strings.CutPrefix(d, by.prefix); ok {
 			if v == "" || len(v) > 64 || !plain(v) || strings.ContainsRune(v, '/') || v[0] == '.' {
-				return fmt.Errorf("device %.80q: after %s come 1 to 64 letters, digits, '-', '_' and '.'", d, by.prefix)
+				return fmt.Errorf("device %.80q is invalid: follow %s with 1 to 64 letters, digits, '-', '_' or '.'", d, by.prefix)
 			}
 			return nil
 		}
 	}
 	if !strings.HasPrefix(d, "/dev/") || path.Clean(d) != d || len(d) > maxPath || !plain(d) {
-		return fmt.Errorf("device %.80q is not the path of a device: write it as /dev/vdb, as a link below /dev/disk, as UUID=... or as LABEL=... of its file system, or as 192.168.60.5:/export of an NFS server", d)
+		return fmt.Errorf("device %.80q is not a valid device name: use a path such as /dev/vdb, a link under /dev/disk, "+
+			"the file system's UUID=... or LABEL=..., or an NFS export such as 192.168.60.5:/export", d)
 	}
 	return nil
 }
@@ -162,11 +164,13 @@ func CheckDevice(d string) error {
 func CheckType(t string) error {
 	switch {
 	case t == "" || len(t) > 32 || strings.IndexFunc(t, func(r rune) bool { return !(r >= 'a' && r <= 'z' || r >= '0' && r <= '9' || r == '_') }) >= 0:
-		return fmt.Errorf("file system type %.40q is not a name: write it as in /proc/filesystems, such as ext4 or xfs", t)
+		return fmt.Errorf("file system type %.40q is not a valid name: use a name from /proc/filesystems, such as ext4 or xfs", t)
 	case slices.Contains([]string{"cifs", "smb3"}, t):
-		return fmt.Errorf("file system type %s lies on no block device: let the agent mount it, 'ocf: heartbeat:Filesystem' with params device, directory and fstype", t)
+		return fmt.Errorf("file system type %s does not use a block device: mount it with 'ocf: "+
+			"heartbeat:Filesystem' and the params device, directory and fstype", t)
 	case slices.Contains([]string{"auto", "none", "bind", "tmpfs", "ramfs", "overlay", "proc", "sysfs", "devtmpfs", "fuse", "swap"}, t):
-		return fmt.Errorf("file system type %s is not one of a block device: use ext4, ext3, xfs or another that lies on a disk", t)
+		return fmt.Errorf("file system type %s is not a disk file system: use ext4, ext3, "+
+			"xfs or another type that is stored on a block device", t)
 	}
 	return nil
 }

@@ -43,9 +43,9 @@ func TestRealOthers(t *testing.T) {
 		t.Fatal(err)
 	}
 	user := run(t, point, "sh", "-c", "echo; exec sleep 60")
-	says(t, r.Monitor(lasting(t, patience)), theirs+", and not ")
+	says(t, r.Monitor(lasting(t, patience)), theirs+" is mounted instead of ")
 	says(t, r.Stop(lasting(t, patience)), "")
-	says(t, r.Start(lasting(t, patience), 2, false), theirs+" is mounted on "+point)
+	says(t, r.Start(lasting(t, patience), 2, false), theirs+" is already mounted on "+point)
 	says(t, r.Stop(lasting(t, patience)), "")
 	says(t, r.StopOwn(lasting(t, patience), true), "")
 	if err := user.Process.Signal(syscall.Signal(0)); err != nil || !mounted(t, theirs+" "+point+" ext4") {

@@ -31,7 +31,7 @@ func (p pin) String() string {
 	case "loop":
 		return "the loop device " + p.what
 	}
-	return "an NFS export of " + p.what + " (exportfs -u ends it)"
+	return "an NFS export of " + p.what + " (remove it with exportfs -u)"
 }
 
 // swapFiles reads /proc/swaps (proc_swaps(5)): the files of a swap space below the points. Octal escapes as in
@@ -110,7 +110,7 @@ func (k *kernel) Unpin(p pin) error {
 		defer unix.Close(fd)
 		return unix.IoctlSetInt(fd, unix.LOOP_CLR_FD, 0)
 	}
-	return errors.New("picket does not end it")
+	return errors.New("picket cannot remove this kind of use")
 }
 
 // cgroupOf is the cgroup of a process in the unified hierarchy (cgroups(7)): the path behind "0::".
@@ -129,15 +129,15 @@ func killable(group, own, first string) string {
 	holds := func(inner string) bool { return inner == group || strings.HasPrefix(inner, group+"/") }
 	switch {
 	case group == "" || group == "/":
-		return "it is in no cgroup of its own"
+		return "the process is in the root cgroup or in none"
 	case !strings.HasPrefix(group, "/") || strings.Contains(group+"/", "/../"):
-		return "its cgroup is outside of what picket sees"
+		return "the process's cgroup is not visible to picket"
 	case holds(own), strings.HasPrefix(filepath.Base(group), launcher.Unit):
-		return "picket itself is in its cgroup"
+		return "the cgroup contains picket itself"
 	case holds(first):
-		return "process 1 is in its cgroup"
+		return "the cgroup contains process 1"
 	case strings.HasSuffix(group, ".slice"):
-		return "its cgroup is a slice, with others in it"
+		return "the cgroup is a slice that contains other units"
 	}
 	return ""
 }
@@ -178,7 +178,7 @@ func cgroupRoot() (string, error) {
 			return table[0].point, nil
 		}
 	}
-	return "", errors.New("no unified hierarchy of cgroups is mounted")
+	return "", errors.New("the unified cgroup hierarchy is not mounted")
 }
 
 // describeUsers lists holders and pins in one sentence.

@@ -56,7 +56,7 @@ func TestRealTypes(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			says(t, w.Start(lasting(t, patience), 2, false), "holds no "+x.other)
+			says(t, w.Start(lasting(t, patience), 2, false), "contains no "+x.other)
 			says(t, r.Start(lasting(t, patience), 3, false), "")
 			if b, err := os.ReadFile(point + "/page"); string(b) != "hello" {
 				t.Errorf("%q, %v", b, err)
@@ -93,7 +93,7 @@ func TestRealFsck(t *testing.T) {
 		t.Errorf("fsck left the mark of an error: %v", err)
 	}
 	damage("ssv state 2", "clri <2>") // the root directory is gone: that is for a person
-	says(t, r.Start(lasting(t, patience), 3, false), "does not repair by itself")
+	says(t, r.Start(lasting(t, patience), 3, false), "cannot repair automatically")
 	if mounted(t, point) {
 		t.Error("it was mounted")
 	}

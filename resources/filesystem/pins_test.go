@@ -27,7 +27,7 @@ func TestKillable(t *testing.T) {
 	const own, first = "/system.slice/picket.service", "/init.scope"
 	for group, want := range map[string]string{
 		"/system.slice/nginx.service": "", "/user.slice/user-0.slice/session-3.scope": "", "/docker/0123": "", "/lab/a/b": "",
-		"": "no cgroup", "/": "no cgroup", own: "picket itself", "/system.slice": "picket itself",
+		"": "root cgroup or in none", "/": "root cgroup or in none", own: "picket itself", "/system.slice": "picket itself",
 		"/system.slice/picket-launcher.service": "picket itself", "/system.slice/picket-services.service/picket-1/a/service": "",
 		"/init.scope": "process 1", "/user.slice": "a slice", "/machine.slice/x.slice": "a slice",
 		"/../outer": "outside", "/..": "outside", "relative": "outside",
@@ -107,7 +107,7 @@ func TestAgainAndAgain(t *testing.T) {
 		}
 		f.add("/dev/vdb", "/webdata") // one of them cannot die and keeps the disk: the stop fails, and fails again when it is repeated
 		f.holders, f.spawn, f.immortal = []holder{{200, "worker", "file"}, {300, "stuck", "file"}}, true, 300
-		blocked(t, webdata(t, f, nil), 3*time.Second, "device /dev/vdb is not mounted, but in use on this node (held by stuck (pid 300, file)): end that use")
+		blocked(t, webdata(t, f, nil), 3*time.Second, "device /dev/vdb is not mounted but is still in use on this node (held by stuck (pid 300, file)): release the device")
 		blocked(t, webdata(t, f, nil), 300*time.Millisecond, "in use on this node")
 		f.add("/dev/vdb", "/webdata") // alone it is nothing that a lazy unmount would help against
 		f.detached = false
@@ -148,7 +148,7 @@ func TestFsck(t *testing.T) {
 			code, checked int
 			err           string
 		}{{"", "", 0, 0, ""}, {"off", "", 4, 0, ""}, {"preen", "", 0, 1, ""}, {"preen", "", 1, 1, ""}, {"preen", "", 3, 1, ""}, {"preen", "ro", 4, 0, ""},
-			{"preen", "", 4, 1, "does not repair by itself (exit 4: said so)"}, {"preen", "", 8, 1, "run it by hand"}, {"preen", "", -1, 1, "run it by hand"}} {
+			{"preen", "", 4, 1, "cannot repair automatically (exit 4: said so)"}, {"preen", "", 8, 1, "run fsck manually"}, {"preen", "", -1, 1, "run fsck manually"}} {
 			f := newFake()
 			f.code = x.code
 			r := webdata(t, f, func(o *Options) { o.Fsck, o.Flags = x.policy, x.flags })
@@ -165,8 +165,8 @@ func TestFsck(t *testing.T) {
 		slow := make(chan struct{})
 		f.hang["fsck"] = slow
 		r := webdata(t, f, func(o *Options) { o.Fsck = FsckPreen })
-		says(t, r.Start(lasting(t, 50*time.Millisecond), 1, false), "has not returned from the kernel (fsck.ext4)")
-		says(t, r.Stop(lasting(t, 50*time.Millisecond)), "nothing else was begun")
+		says(t, r.Start(lasting(t, 50*time.Millisecond), 1, false), "is blocked in the kernel (fsck.ext4)")
+		says(t, r.Stop(lasting(t, 50*time.Millisecond)), "no new operation was started")
 		close(slow)
 		says(t, r.Stop(lasting(t, patience)), "")
 		if top(f.table, "/webdata") != nil {
@@ -208,10 +208,10 @@ func TestReadWrite(t *testing.T) {
 	f.writeErr = unix.EIO
 	says(t, r.Monitor(t.Context()), "")
 	says(t, r.MonitorDepth(t.Context(), DepthRead), "")
-	says(t, r.MonitorDepth(t.Context(), DepthWrite), "cannot be written")
+	says(t, r.MonitorDepth(t.Context(), DepthWrite), "cannot write to")
 	f.writeErr = unix.ENOSPC
 	says(t, r.MonitorDepth(t.Context(), DepthWrite), "")
 	f.readErr = unix.EIO
-	says(t, r.Monitor(t.Context()), "cannot be read")
-	says(t, r.MonitorDepth(t.Context(), DepthWrite), "cannot be read")
+	says(t, r.Monitor(t.Context()), "cannot read device")
+	says(t, r.MonitorDepth(t.Context(), DepthWrite), "cannot read device")
 }

@@ -187,7 +187,7 @@ func TestRealRefusals(t *testing.T) {
 		t.Fatal(err)
 	}
 	says(t, r.Start(lasting(t, patience), 1, false), "")
-	says(t, second.Start(lasting(t, patience), 1, false), "is mounted on "+point)
+	says(t, second.Start(lasting(t, patience), 1, false), "is already mounted on "+point)
 	says(t, r.Stop(lasting(t, patience)), "")
 
 	fd, err := unix.Open(node, unix.O_RDONLY|unix.O_EXCL|unix.O_CLOEXEC, 0) // as fsck does
@@ -205,7 +205,7 @@ func TestRealRefusals(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	says(t, second.Start(lasting(t, patience), 1, false), "an option that it does not know")
+	says(t, second.Start(lasting(t, patience), 1, false), "unknown option")
 	if err := os.Symlink(point, point+"-link"); err != nil {
 		t.Fatal(err)
 	}
@@ -220,7 +220,7 @@ func TestRealRefusals(t *testing.T) {
 	if second, err = New(odd); err != nil {
 		t.Fatal(err)
 	}
-	says(t, second.Start(lasting(t, patience), 1, false), "no block device")
+	says(t, second.Start(lasting(t, patience), 1, false), "not a block device")
 }
 
 // TestRealHolders: each way to hold a file system, by processes that heed SIGTERM and that do not.

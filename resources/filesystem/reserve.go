@@ -14,7 +14,7 @@ import (
 // CheckReserve says why a file system cannot be reserved; nil if it may.
 func CheckReserve(device, kind string) error {
 	if _, _, is := export(device); is || Remote(kind) {
-		return errors.New("a file system of a server has no disk that could be reserved: remove 'reserve'")
+		return errors.New("a network file system has no disk to reserve: remove 'reserve'")
 	}
 	return nil
 }
@@ -29,7 +29,7 @@ func checkReserve(opt Options) error {
 // reserve has the disks below a device refuse all other machines. One that is mounted here already must have refused
 // them all the time: this machine does not know what another owner wrote meanwhile.
 func (f *Filesystem) reserve(ctx context.Context, d device, epoch ids.Epoch, mounted bool) error {
-	f.lane.enter("the reservation of the disk")
+	f.lane.enter("reserving the disk")
 	if !f.opt.Reserve {
 		if disks, err := f.sys.Disks(d.dev); err == nil && !mounted {
 			return reservation.ReservedBy(disks)
@@ -52,7 +52,7 @@ func (f *Filesystem) reserve(ctx context.Context, d device, epoch ids.Epoch, mou
 		h.Close()
 		return err
 	}
-	f.log.Info("the disk refuses all other machines", "key", h.Key, "took", time.Since(began))
+	f.log.Info("reserved the disk; it now rejects writes from all other machines", "key", h.Key, "took", time.Since(began))
 	f.setHold(h)
 	return nil
 }
@@ -65,9 +65,9 @@ func (f *Filesystem) reserved(ctx context.Context) error {
 	if h == nil {
 		return nil
 	}
-	f.probes.enter("the look at the reservation of the disk")
+	f.probes.enter("checking the disk reservation")
 	if err := h.Check(ctx); err != nil {
-		return fmt.Errorf("%s is not this node's alone: %w", f.opt.Mount, err)
+		return fmt.Errorf("this node no longer has exclusive access to %s: %w", f.opt.Mount, err)
 	}
 	return nil
 }
@@ -91,10 +91,11 @@ func (f *Filesystem) unreservable(dev devno) *resources.Obstacle {
 	}
 	switch lasts, err := f.sys.Reserves(dev); {
 	case err != nil:
-		return &resources.Obstacle{Text: fmt.Sprintf("device %s cannot be reserved: %v", f.opt.Device, err), Sure: true}
+		return &resources.Obstacle{Text: fmt.Sprintf("cannot reserve device %s: %v", f.opt.Device, err), Sure: true}
 	case !lasts:
 		return &resources.Obstacle{
-			Text:  fmt.Sprintf("device %s forgets who has reserved it when its power fails: an old owner that is still there could write to it then", f.opt.Device),
+			Text: fmt.Sprintf("device %s does not keep reservations across a power failure, "+
+				"after which a former active node that is still running could write to it", f.opt.Device),
 			Works: true,
 		}
 	}

@@ -36,7 +36,7 @@ func TestReserve(t *testing.T) {
 		}
 		f.keys.mine, f.keys.others = 0, reservation.KeyOf(15)
 		if err := r.Monitor(lasting(t, patience)); err == nil ||
-			!strings.Contains(err.Error(), "a later owner has taken it") {
+			!strings.Contains(err.Error(), "a later active node has reserved the disk") {
 			t.Errorf("the disk was taken: %v", err)
 		}
 		if err := webdata(t, f, reserving).Start(lasting(t, patience), 14, true); err == nil {
@@ -65,7 +65,7 @@ func TestReserveRefused(t *testing.T) {
 		epoch  ids.Epoch
 		want   string
 	}{
-		"newer":   {reservation.KeyOf(10), 9, "a later owner has taken it, with the key 0x706b00000000000a (epoch 10)"},
+		"newer":   {reservation.KeyOf(10), 9, "a later active node has reserved the disk, with the key 0x706b00000000000a (epoch 10)"},
 		"foreign": {0xabc, 9, "somebody else than picket has registered the key 0xabc"},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -83,7 +83,7 @@ func TestReserveRefused(t *testing.T) {
 	f.keys = &keys{f: f, others: reservation.KeyOf(7)}
 	if err := webdata(t, f, nil).Start(lasting(t, patience), 9, false); err == nil ||
 		slices.Contains(f.calls, "mount") ||
-		!strings.Contains(err.Error(), "write 'reserve: true' again") {
+		!strings.Contains(err.Error(), "set 'reserve: true' again") {
 		t.Errorf("a disk that is reserved for another machine is mounted without a reservation: %v", err)
 	}
 	f.keys = &keys{f: f, mine: reservation.KeyOf(7)}

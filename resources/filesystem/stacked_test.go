@@ -25,8 +25,8 @@ func TestExamine(t *testing.T) {
 	}{
 		{"/nope", "/dev/loop0", "ext4", "", false},
 		{"/nope", "/dev/nope", "ext4", "device /dev/nope does not exist on this node", true},
-		{file, "/dev/loop0", "ext4", "is no directory", false},
-		{link, "/dev/loop0", "ext4", "through a symbolic link: write " + dir, false},
+		{file, "/dev/loop0", "ext4", "is not a directory", false},
+		{link, "/dev/loop0", "ext4", "through a symbolic link: use " + dir, false},
 		{"/nope", "server:/export", "nfs", "", false},
 	} {
 		f, err := New(Options{ID: "x", Mount: c.mount, Device: c.device, Type: c.kind})

@@ -160,7 +160,8 @@ func (s *stopping) round(ctx context.Context, t teardown) error {
 		return nil
 	}
 	if len(t.ours) == 0 {
-		return fmt.Errorf("device %s is mounted on %s, where picket did not mount it, and in use there: unmount it, and remove it from /etc/fstab", s.f.opt.Device, busy)
+		return fmt.Errorf("device %s is mounted and in use on %s, where picket did not mount it: unmount it, and remove it from /etc/fstab",
+			s.f.opt.Device, busy)
 	}
 	if err := s.clear(ctx, t); err != nil {
 		return err
@@ -211,7 +212,7 @@ func (s *stopping) clear(ctx context.Context, t teardown) error {
 	for _, m := range t.ours {
 		points = append(points, m.point)
 	}
-	s.f.lane.enter("the look at all processes")
+	s.f.lane.enter("scanning all processes")
 	list, err := s.f.sys.Holders(ctx, points, t.devs)
 	if err != nil {
 		return err
@@ -262,7 +263,7 @@ func (s *stopping) signal(sig unix.Signal, points []string, devs []devno) error 
 		if h.pid == os.Getpid() {
 			if h.how == "cwd" { // anything else is named at the end
 				if err := s.f.sys.Leave(); err != nil {
-					return fmt.Errorf("%s cannot be unmounted, since it is picket's own working directory: %w", s.f.opt.Mount, err)
+					return fmt.Errorf("cannot unmount %s because it is picket's working directory: %w", s.f.opt.Mount, err)
 				}
 			}
 			continue
@@ -274,7 +275,7 @@ func (s *stopping) signal(sig unix.Signal, points []string, devs []devno) error 
 					"code", reason.UnmountBlocked, "pid", h.pid, "name", h.name, "cgroup", group)
 				continue
 			}
-			s.f.log.Info("the cgroup of a process in the way is left alone", "pid", h.pid, "name", h.name, "why", err)
+			s.f.log.Info("not killing the cgroup of a process that blocks the unmount", "pid", h.pid, "name", h.name, "why", err)
 		}
 		s.f.log.Warn("terminating a process that blocks the unmount",
 			"code", reason.UnmountBlocked, "pid", h.pid, "name", h.name, "uses", h.how, "signal", unix.SignalName(sig))
@@ -289,7 +290,7 @@ func (s *stopping) signal(sig unix.Signal, points []string, devs []devno) error 
 // unpin ends swap files and loop devices on the file system.
 func (s *stopping) unpin() {
 	for _, p := range s.pins {
-		s.f.lane.enter("the end of " + p.String())
+		s.f.lane.enter("removing " + p.String())
 		if err := s.f.sys.Unpin(p); err != nil {
 			s.f.log.Warn("failed to remove "+p.String()+", which blocks the unmount", "code", reason.UnmountBlocked, "error", err)
 			continue
@@ -304,7 +305,7 @@ func shows(list []mount, point string) bool {
 
 func (s *stopping) usersText() string {
 	if len(s.last)+len(s.pins) == 0 {
-		return "nothing was found that holds it"
+		return "no process or device that uses it was found"
 	}
 	return "held by " + describeUsers(s.last, s.pins)
 }
@@ -372,7 +373,7 @@ func (s *stopping) free(ctx context.Context, dev devno, node string, touched boo
 					who = there
 				}
 			}
-			err := fmt.Errorf("device %s is not mounted, but in use on this node (%s): end that use", node, who)
+			err := fmt.Errorf("device %s is not mounted but is still in use on this node (%s): release the device", node, who)
 			if !shown {
 				return stillWriting{err}
 			}

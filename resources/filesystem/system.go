@@ -141,7 +141,7 @@ type kernel struct{}
 func (*kernel) Mounts() ([]mount, error) {
 	text, err := os.ReadFile("/proc/self/mountinfo")
 	if err != nil {
-		return nil, fmt.Errorf("read the mount table: %w", err)
+		return nil, fmt.Errorf("cannot read the mount table: %w", err)
 	}
 	table, err := parseMounts(string(text))
 	for i := range table {
@@ -161,7 +161,7 @@ func blockNumber(path string) (devno, error) {
 		return devno{}, err
 	}
 	if st.Mode&unix.S_IFMT != unix.S_IFBLK {
-		return devno{}, errors.New("it is no block device")
+		return devno{}, errors.New("not a block device")
 	}
 	return devno{unix.Major(st.Rdev), unix.Minor(st.Rdev)}, nil
 }
@@ -212,7 +212,7 @@ func (*kernel) Place(path string) (place, error) {
 	case err != nil:
 		return p, err
 	case !st.IsDir():
-		return p, errors.New("it is no directory")
+		return p, errors.New("not a directory")
 	}
 	if p.path, err = filepath.EvalSymlinks(path); err != nil {
 		return p, err
@@ -235,11 +235,11 @@ func (*kernel) Claim(node string) (deviceHead, error) {
 	defer unix.Close(fd)
 	ro, err := unix.IoctlGetInt(fd, unix.BLKROGET)
 	if err != nil {
-		return deviceHead{}, fmt.Errorf("ask whether it is write-protected: %w", err)
+		return deviceHead{}, fmt.Errorf("cannot determine whether the device is write-protected: %w", err)
 	}
 	// Another node has written to the disk since: a page that somebody's open descriptor kept here is old.
 	if err := unix.IoctlSetInt(fd, unix.BLKFLSBUF, 0); err != nil {
-		return deviceHead{}, fmt.Errorf("throw away what is cached of it: %w", err)
+		return deviceHead{}, fmt.Errorf("cannot discard the cached blocks of the device: %w", err)
 	}
 	c := deviceHead{readOnly: ro != 0, head: make([]byte, headLen)}
 	n, err := unix.Pread(fd, c.head, 0)
@@ -264,7 +264,7 @@ func (k *kernel) Elsewhere(dev devno) (string, bool) {
 	if who := k.Shown(dev); who != "" {
 		return who, true
 	}
-	return "a RAID, volume or multipath device, a check (fsck), or a mount of the moment", false
+	return "possibly by a RAID, LVM or multipath device, by fsck, or by a temporary mount", false
 }
 
 func (*kernel) Resolve(ctx context.Context, server string) (netip.Addr, error) {
@@ -325,7 +325,7 @@ func (*kernel) Probe(point string) error {
 	}
 	fd, err := unix.Open(point, unix.O_RDONLY|unix.O_DIRECTORY|unix.O_CLOEXEC, 0)
 	if err != nil {
-		return fmt.Errorf("open its root directory: %w", err)
+		return fmt.Errorf("cannot open the root directory of the file system: %w", err)
 	}
 	return unix.Close(fd)
 }

@@ -36,13 +36,13 @@ func parseMounts(text string) ([]mount, error) {
 		before, after, ok := strings.Cut(line, " - ")
 		f, g := strings.Split(before, " "), strings.Split(after, " ")
 		if !ok || len(f) < 6 || len(g) < 3 {
-			return nil, fmt.Errorf("the mount table holds a line that cannot be read: %.200q", line)
+			return nil, fmt.Errorf("cannot parse a line of the mount table: %.200q", line)
 		}
 		id, err := strconv.Atoi(f[0])
 		parent, err2 := strconv.Atoi(f[1])
 		dev, ok := parseDevno(f[2], 10)
 		if err != nil || err2 != nil || !ok {
-			return nil, fmt.Errorf("the mount table holds a line that cannot be read: %.200q", line)
+			return nil, fmt.Errorf("cannot parse a line of the mount table: %.200q", line)
 		}
 		out = append(out, mount{
 			id:     id,

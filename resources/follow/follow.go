@@ -57,7 +57,7 @@ func (f *Follower) Tend(ctx context.Context, v resources.View) resources.Copy {
 		if last := v.Node(v.Self).Copy; f.late < maxLate && last.Is != "" && (f.late == 1 || !slices.ContainsFunc(v.Nodes, rival)) {
 			return resources.Copy{Is: last.Is, Why: last.Why}
 		}
-		return resources.Copy{Is: state.CopyFailed, Why: fmt.Sprintf("it does not answer within %v", limit)}
+		return resources.Copy{Is: state.CopyFailed, Why: fmt.Sprintf("the leader check did not respond within %v", limit)}
 	}
 	switch f.late = 0; {
 	case err != nil:
@@ -90,7 +90,7 @@ func (f *Follower) get(ctx context.Context) (no string, err error) {
 	body, err := io.ReadAll(io.LimitReader(resp.Body, process.MaxTail))
 	switch {
 	case resp.StatusCode != http.StatusOK:
-		return fmt.Sprintf("the check answers %d", resp.StatusCode), nil
+		return fmt.Sprintf("the leader check returned HTTP status %d", resp.StatusCode), nil
 	case err != nil && f.opt.Expect != "":
 		return "", cause(err)
 	}
@@ -103,10 +103,10 @@ func (f *Follower) newClient() (*http.Client, error) {
 	if f.opt.CA != "" {
 		pem, err := os.ReadFile(f.opt.CA)
 		if err != nil {
-			return nil, fmt.Errorf("its CA cannot be read: %w", err)
+			return nil, fmt.Errorf("cannot read the CA file of the leader check: %w", err)
 		}
 		if conf.RootCAs = x509.NewCertPool(); !conf.RootCAs.AppendCertsFromPEM(pem) {
-			return nil, fmt.Errorf("%s holds no certificate in PEM", f.opt.CA)
+			return nil, fmt.Errorf("%s contains no PEM certificate", f.opt.CA)
 		}
 	}
 	return &http.Client{
@@ -119,10 +119,10 @@ func (f *Follower) newClient() (*http.Client, error) {
 // an entry of the log.
 func cause(err error) error {
 	if e, ok := errors.AsType[x509.CertificateInvalidError](err); ok && e.Reason == x509.Expired {
-		return errors.New("its certificate has expired, or is not valid yet")
+		return errors.New("the server's certificate has expired or is not yet valid")
 	}
 	if e, ok := errors.AsType[*net.DNSError](err); ok {
-		return fmt.Errorf("the name %s cannot be resolved", e.Name)
+		return fmt.Errorf("cannot resolve the host name %s", e.Name)
 	}
 	if e, ok := errors.AsType[*net.OpError](err); ok {
 		return e.Err
@@ -144,7 +144,7 @@ func (f *Follower) run(ctx context.Context) (no string, err error) {
 	}
 	out, err := programs.Run(ctx, process.Job{
 		Resource: f.id,
-		Action:   "the check",
+		Action:   "the leader check",
 		Path:     f.opt.Path,
 		Args:     f.opt.Args,
 		Env:      process.Environment(f.on.Name, 0),
@@ -153,9 +153,9 @@ func (f *Follower) run(ctx context.Context) (no string, err error) {
 	case err != nil:
 		return "", err
 	case out.Unread():
-		return "", fmt.Errorf("the check cannot be run: %s", out.Say())
+		return "", fmt.Errorf("cannot run the leader check: %s", out.Say())
 	case out.Code != 0:
-		return fmt.Sprintf("the check ends with %d", out.Code), nil
+		return fmt.Sprintf("the leader check exited with code %d", out.Code), nil
 	}
 	return f.lacks(out.Stdout), nil
 }
@@ -164,7 +164,7 @@ func (f *Follower) lacks(answer string) string {
 	if strings.Contains(answer, f.opt.Expect) {
 		return ""
 	}
-	return "the check does not say '" + f.opt.Expect + "'"
+	return "the response to the leader check does not contain '" + f.opt.Expect + "'"
 }
 
 // Examine says what keeps the check from being made on this machine.
@@ -192,4 +192,4 @@ func (f *Follower) Halt(context.Context) error { return nil }
 func (f *Follower) Monitor(context.Context) error { return nil }
 
 // Describe names the check for people.
-func (f *Follower) Describe() string { return "leader by " + f.opt.String() }
+func (f *Follower) Describe() string { return "leader check " + f.opt.String() }

@@ -48,13 +48,13 @@ func TestAnswers(t *testing.T) {
 	}{
 		{options{URL: plain.URL + "/primary"}, state.CopyReady, ""},
 		{options{URL: plain.URL + "/primary", Expect: "master"}, state.CopyReady, ""},
-		{options{URL: plain.URL + "/primary", Expect: "replica"}, state.CopyBusy, "does not say 'replica'"},
+		{options{URL: plain.URL + "/primary", Expect: "replica"}, state.CopyBusy, "does not contain 'replica'"},
 		{options{URL: plain.URL + "/replica"}, state.CopyBusy, "503"},
 		{options{URL: plain.URL + "/moved"}, state.CopyBusy, "307"},
 		{options{URL: gone.URL}, state.CopyFailed, "connection refused"},
 		{options{URL: sealed.URL + "/primary", CA: ca}, state.CopyReady, ""},
 		{options{URL: sealed.URL + "/primary"}, state.CopyFailed, "unknown authority"},
-		{options{URL: sealed.URL + "/primary", CA: ca + ".none"}, state.CopyFailed, "cannot be read"},
+		{options{URL: sealed.URL + "/primary", CA: ca + ".none"}, state.CopyFailed, "cannot read the CA file"},
 		{options{Path: "/etc/picket/scripts/not-installed"}, state.CopyFailed, "not installed"},
 	} {
 		f, v := &Follower{opt: c.opt}, resources.View{Config: state.ResourceConfig{MonitorTimeout: time.Minute}}

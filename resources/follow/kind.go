@@ -50,7 +50,7 @@ var secret = regexp.MustCompile(`(?i)(password|passwd|secret|token)=|^--?(pass|p
 
 const (
 	example  = "a URL such as http://127.0.0.1:8008/primary, or a script such as /etc/picket/scripts/leads"
-	inScript = "write a script in /etc/picket/scripts that reads it from a file of mode 0600, and follow that"
+	inScript = "write a script in /etc/picket/scripts that reads the secret from a file with mode 0600, and set 'follow' to that script"
 )
 
 func read(e *clusterfile.Entry, res *state.ResourceConfig) {
@@ -65,21 +65,22 @@ func read(e *clusterfile.Entry, res *state.ResourceConfig) {
 		case "args":
 			o.Args = e.Texts(f, "args of "+e.What, "[6379], the script's arguments", "an argument of "+e.What)
 		case "expect":
-			o.Expect, _ = e.Text(f, "expect", "text that the answer has where the leader is, such as role:master")
+			o.Expect, _ = e.Text(f, "expect", "text that the response contains only on the leader, such as role:master")
 		case "ca":
-			o.CA, _ = e.Text(f, "ca", "a file of certificates, such as /etc/picket/patroni-ca.pem")
+			o.CA, _ = e.Text(f, "ca", "a CA certificate file, such as /etc/picket/patroni-ca.pem")
 		}
 	}
 	switch {
 	case e.Bad():
 	case o.URL != "" && len(o.Args) > 0:
-		e.Fail(at["args"], "remove it", "'args' is for a script, and this is a URL")
+		e.Fail(at["args"], "remove 'args'", "'args' applies only to a script, but 'follow' is a URL")
 	case o.CA != "" && !strings.HasPrefix(o.URL, "https:"):
-		e.Fail(at["ca"], "remove it, or follow a URL with https://", "'ca' is for https only")
+		e.Fail(at["ca"], "remove 'ca', or use an https:// URL", "'ca' applies only to an https:// URL")
 	case o.CA != "" && !filepath.IsAbs(o.CA):
-		e.Fail(at["ca"], "write its whole path, such as /etc/picket/patroni-ca.pem", "'ca' is no absolute path")
+		e.Fail(at["ca"], "write the full path, such as /etc/picket/patroni-ca.pem", "'ca' is not an absolute path")
 	case slices.ContainsFunc(o.Args, secret.MatchString):
-		e.Fail(at["args"], "let the script read it from a file of mode 0600", "an argument is a secret: everyone could read it")
+		e.Fail(at["args"], "have the script read the secret from a file with mode 0600", "an argument contains a secret, "+
+			"which would be visible to other users")
 	default:
 		e.Refuse(at["args"], script.CheckArgs(state.StyleHeartbeat, o.Args))
 	}
@@ -95,16 +96,17 @@ func target(e *clusterfile.Entry, f clusterfile.Field, s string) (address, path 
 	u, err := url.Parse(s)
 	switch web := err == nil && (u.Scheme == "http" || u.Scheme == "https"); {
 	case web && (u.User != nil || secret.MatchString(u.RawQuery)):
-		e.Fail(f.Val, inScript, "the URL has a login or a secret: everyone could read it who may see the configuration")
+		e.Fail(f.Val, inScript, "the URL contains credentials or a secret, which anyone with access to the configuration could read")
 	case web && u.Hostname() != "" && len(s) <= 200 && !strings.Contains(s, " "):
 		return u.String(), ""
 	case script.CheckPath(s) == nil:
 		return "", s
 	case strings.Contains(s, " ") && script.CheckPath(strings.Fields(s + " .")[0]) == nil:
-		e.Fail(f.Val, "write what stands behind the script as a list of its own: 'args: [...]'", "'follow' takes the script alone")
+		e.Fail(f.Val, "move the arguments to a separate list: 'args: [...]'", "'follow' accepts only the path "+
+			"of the script, without arguments")
 	default:
-		e.Fail(f.Val, "write "+example+"; any other command goes into such a script",
-			"'follow' is neither a URL with http:// or https:// of up to 200 bytes, nor a script in %s", strings.Join(script.Dirs(), ", "))
+		e.Fail(f.Val, "write "+example+"; to run any other command, wrap it in such a script",
+			"'follow' must be an http:// or https:// URL of at most 200 bytes, or a script in %s", strings.Join(script.Dirs(), ", "))
 	}
 	return "", ""
 }

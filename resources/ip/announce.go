@@ -120,7 +120,7 @@ func (v *announcer) skipsProbe(wait time.Duration) bool { return v.socket == nil
 func (v *announcer) startListening() (*listener, func(), error) {
 	e, stop, err := v.socket.listen(v.a.opt.Prefix.Addr(), v.former)
 	if err != nil {
-		err = fmt.Errorf("probe for %s on %s: %w", v.a.opt.Prefix.Addr(), v.link.name, err)
+		err = fmt.Errorf("cannot check whether %s is already in use on %s: %w", v.a.opt.Prefix.Addr(), v.link.name, err)
 	}
 	return e, stop, err
 }
@@ -144,15 +144,15 @@ func (v *announcer) probeWith(ctx context.Context, e *listener, wait time.Durati
 	}
 	switch {
 	case err != nil && ctx.Err() != nil:
-		return fmt.Errorf("probe for %s on %s was cut short: %w", addr, v.link.name, err)
+		return fmt.Errorf("the duplicate address check for %s on %s was interrupted: %w", addr, v.link.name, err)
 	case err != nil:
-		return fmt.Errorf("probe for %s on %s: %w", addr, v.link.name, err)
+		return fmt.Errorf("cannot check whether %s is already in use on %s: %w", addr, v.link.name, err)
 	case said.who != nil:
 		at := "" // which says more to people than the MAC
 		if known := slices.DeleteFunc(netif.Neighbours(said.who.String()), func(a string) bool { return a == addr.String() }); len(known) > 0 {
-			at = ", the machine at " + known[0]
+			at = " (the machine at " + known[0] + ")"
 		}
-		return fmt.Errorf("%s is in use by %s on %s%s%s", addr, said.who, v.link.name, at, v.a.expiredHint())
+		return fmt.Errorf("%s is already in use by %s on %s%s%s", addr, said.who, v.link.name, at, v.a.expiredHint())
 	}
 	return nil
 }
@@ -224,7 +224,7 @@ func (v *announcer) announce() error {
 		errs = append(errs, v.socket.write(f))
 	}
 	if err := errors.Join(errs...); err != nil {
-		return fmt.Errorf("announce %s on %s: %w", addr, v.link.name, err)
+		return fmt.Errorf("cannot announce %s on %s: %w", addr, v.link.name, err)
 	}
 	return nil
 }
@@ -317,7 +317,7 @@ func (v *announcer) refresh() {
 	case err != nil && !v.failing:
 		v.a.log.Warn("failed to announce the virtual IP", "code", reason.VIPUpdateFailed, "error", err)
 	case err == nil && v.failing:
-		v.a.log.Info("address is announced again")
+		v.a.log.Info("announcements of the virtual IP are succeeding again")
 	}
 	v.failing = err != nil
 }

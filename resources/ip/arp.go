@@ -87,11 +87,11 @@ func (arpProtocol) mayBeLate(b []byte) bool {
 func encode(op arp.Operation, hw net.HardwareAddr, ip netip.Addr, thw net.HardwareAddr, tip netip.Addr) (frame, error) {
 	p, err := arp.NewPacket(op, hw, ip, thw, tip)
 	if err != nil {
-		return frame{}, fmt.Errorf("make an ARP packet: %w", err)
+		return frame{}, fmt.Errorf("cannot build an ARP packet: %w", err)
 	}
 	body, err := p.MarshalBinary()
 	if err != nil {
-		return frame{}, fmt.Errorf("make an ARP packet: %w", err)
+		return frame{}, fmt.Errorf("cannot build an ARP packet: %w", err)
 	}
 	return newFrame(arpProtocol{}, ethernet.Broadcast, hw, body)
 }

@@ -25,7 +25,7 @@ type changer struct {
 func (c *changer) open() error {
 	s, err := nl.GetNetlinkSocketAt(netns.None(), netns.None(), unix.NETLINK_ROUTE)
 	if err != nil {
-		return fmt.Errorf("open a netlink socket: %w", err)
+		return fmt.Errorf("cannot open a netlink socket: %w", err)
 	}
 	c.sockets = map[int]*nl.SocketHandle{unix.NETLINK_ROUTE: {Socket: s}}
 	timeout := unix.NsecToTimeval(int64(netlinkTimeout))

@@ -24,7 +24,8 @@ func (a *Address) Examine(context.Context) *resources.Obstacle {
 		missing := errors.Is(err, errNoLink)
 		text := err.Error()
 		if missing {
-			text += ": correct 'interface' in the cluster file, or give the NIC that name: ip link property add dev NIC altname " + a.opt.Interface
+			text += ": correct 'interface' in the cluster configuration, or add that name to the NIC with: " +
+				"ip link property add dev NIC altname " + a.opt.Interface
 		}
 		return &resources.Obstacle{Text: text, Sure: missing, Absent: true}
 	}
@@ -65,13 +66,15 @@ func (a *Address) checkBridgePort(l link) error {
 		}
 	}
 	of := m.Attrs().Name
-	return fmt.Errorf("%s is a part of %s, and nobody would reach an address on it: write 'interface: %s' in the cluster file", l.name, of, of)
+	return fmt.Errorf("%s is a port of %s, so an address on it would be unreachable: set 'interface: %s' in the cluster configuration",
+		l.name, of, of)
 }
 
 // elsewhereText is the sentence for an address that this machine has on another interface.
 func (a *Address) elsewhereText(f ifAddr) string {
 	return fmt.Sprintf(
-		"%s is on %s of this node, but belongs on %s: remove it there, or correct the interface in the cluster file",
+		"%s is on interface %s of this node but is configured for %s: remove the address, "+
+			"or correct 'interface' in the cluster configuration",
 		a.opt.Prefix.Addr(),
 		a.ns.name(f.index),
 		a.opt.Interface,

@@ -34,7 +34,7 @@ func (a *Address) put(ctx context.Context, l link, how addrConfig) error {
 		}
 		select {
 		case <-ctx.Done():
-			return fmt.Errorf("add %s to %s: this node's lease was not renewed in time: %w", a.opt.Prefix, l.name, ctx.Err())
+			return fmt.Errorf("cannot add %s to %s because this node's lease was not renewed in time: %w", a.opt.Prefix, l.name, ctx.Err())
 		case <-time.After(grantEvery):
 		}
 	}
@@ -46,7 +46,7 @@ func (a *Address) expiredHint() string {
 	if a.opt.Lifetime == 0 {
 		return ""
 	}
-	return "; if that is the node that had it before, its kernel hangs and has not removed it: switch that machine off"
+	return "; if that machine is the previous active node, its kernel is hung and has not removed the address: power that machine off"
 }
 
 // Extend says that a new grant allows the address to be extended. It does not wait for that.
@@ -98,7 +98,7 @@ func (a *Address) renew(ctx context.Context, l link) error {
 func (a *Address) currentConfig(l link) (addrConfig, error) {
 	all, err := a.ns.cache.get(a.opt.Lifetime)
 	if err != nil {
-		return addrConfig{}, fmt.Errorf("list the addresses of this node: %w", err)
+		return addrConfig{}, fmt.Errorf("cannot list the addresses of this node: %w", err)
 	}
 	return a.configFor(l, all), nil
 }

@@ -151,15 +151,16 @@ func check(opt *Options) error {
 	why, _ := notOneMachine(p)
 	switch {
 	case !p.IsValid():
-		return errors.New("service address is missing or wrong: write it as 192.168.60.200/24")
+		return errors.New("the virtual IP is missing or invalid: write it as 192.168.60.200/24")
 	case a.Is4In6() || a.Zone() != "":
-		return fmt.Errorf("service address %s is written oddly: write an IPv4 address as 192.168.60.200/24, an IPv6 address as fd00:60::200/64", p)
+		return fmt.Errorf("virtual IP %s has an unsupported form: write an IPv4 address as 192.168.60.200/24 and an IPv6 address "+
+			"as fd00:60::200/64", p)
 	case why != "":
-		return fmt.Errorf("service address %s is not an address of one host: %s", p, why)
+		return fmt.Errorf("virtual IP %s is not a host address: %s", p, why)
 	case p.Bits() == 0:
-		return fmt.Errorf("service address %s has prefix length 0: give the network's, for example /24", p)
+		return fmt.Errorf("virtual IP %s has prefix length 0: use the prefix length of the network, such as /24", p)
 	case opt.Interface == "" || len(opt.Interface) > maxLabel || strings.ContainsAny(opt.Interface, "/: \t\n"):
-		return fmt.Errorf("interface %.40q of service address %s is not a name: use 1 to 15 bytes without '/', ':' or blanks", opt.Interface, p)
+		return fmt.Errorf("interface name %.40q of virtual IP %s is invalid: use 1 to 15 bytes without '/', ':' or spaces", opt.Interface, p)
 	}
 	switch opt.DAD {
 	case "":
@@ -167,16 +168,16 @@ func check(opt *Options) error {
 	case DADProbe, DADOff:
 	case DADKernel:
 		if a.Is4() {
-			return fmt.Errorf("service address %s: the kernel asks for no duplicates of IPv4 addresses: use dad %s", p, DADProbe)
+			return fmt.Errorf("virtual IP %s: the kernel does not perform duplicate address detection for IPv4: use dad %s", p, DADProbe)
 		}
 	default:
-		return fmt.Errorf("service address %s: dad %.20q is unknown: use %s, %s or %s", p, string(opt.DAD), DADProbe, DADKernel, DADOff)
+		return fmt.Errorf("virtual IP %s: unknown dad policy %.20q: use %s, %s or %s", p, string(opt.DAD), DADProbe, DADKernel, DADOff)
 	}
 	if opt.DAD != DADProbe {
 		opt.ProbeWait = -1
 	}
 	if opt.Source && a.Is4() {
-		return fmt.Errorf("service address %s: source is for IPv6 addresses: of IPv4 the kernel takes the first address of a subnet", p)
+		return fmt.Errorf("virtual IP %s: 'source' applies only to IPv6; for IPv4, the kernel uses the first address of the subnet", p)
 	}
 	if opt.ProbeWait == 0 {
 		opt.ProbeWait = DefaultProbeWait
@@ -297,7 +298,7 @@ func (a *Address) set(ctx context.Context, v *announcer, l link) error {
 	}
 	all, err := a.ns.cache.get(shareFor)
 	if err != nil {
-		return fmt.Errorf("list the addresses of this node: %w", err)
+		return fmt.Errorf("cannot list the addresses of this node: %w", err)
 	}
 	how := a.configFor(l, all)
 	a.claim(l)
@@ -345,18 +346,19 @@ func (a *Address) settle(ctx context.Context, v *announcer, l link) error {
 		i := slices.IndexFunc(found, func(f ifAddr) bool { return f.index == l.index })
 		switch {
 		case i < 0:
-			return fmt.Errorf("%s was taken off %s by somebody else while the kernel asked for duplicates", a.opt.Prefix, l.name)
+			return fmt.Errorf("%s was removed from %s by another program during duplicate address detection", a.opt.Prefix, l.name)
 		case found[i].usable():
 			return nil
 		case found[i].flags&unix.IFA_F_DADFAILED != 0:
 			if err := v.probe(ctx, DefaultProbeWait); err != nil {
 				return err
 			}
-			return fmt.Errorf("%s is in use by another machine on %s (duplicate address detection of the kernel)", a.opt.Prefix.Addr(), l.name)
+			return fmt.Errorf("%s is already in use by another machine on %s (reported by the kernel's duplicate address detection)",
+				a.opt.Prefix.Addr(), l.name)
 		}
 		select {
 		case <-ctx.Done():
-			return fmt.Errorf("the kernel still asked for duplicates of %s on %s: %w", a.opt.Prefix.Addr(), l.name, ctx.Err())
+			return fmt.Errorf("duplicate address detection for %s on %s did not finish in time: %w", a.opt.Prefix.Addr(), l.name, ctx.Err())
 		case <-t.C:
 		}
 	}
@@ -391,7 +393,9 @@ func (a *Address) present(l link, adopt bool) (bool, error) {
 			return false, errors.New(a.elsewhereText(f))
 		case !adopt && !a.isOurs(f) && a.isMachineAddress(f):
 			a.foreign[f.index] = true
-			return false, fmt.Errorf("%[1]s is on %[2]s of this node already, and picket did not set it: remove it (ip addr del %[1]s dev %[2]s), also where the network of this node is configured, or correct the address in the cluster file",
+			return false, fmt.Errorf("%[1]s is already on interface %[2]s of this node, but picket did not add it: "+
+				"remove it (ip addr del %[1]s dev %[2]s) and delete it from this node's network configuration, "+
+				"or correct the address in the cluster configuration",
 				f.prefix(), l.name)
 		case f.bits != a.opt.Prefix.Bits():
 			a.log.Warn("the virtual IP is present with a different prefix length; adding it again",
@@ -476,7 +480,7 @@ func (a *Address) checkAddress(l link, age time.Duration) error {
 }
 
 func (a *Address) duplicateError(l link) error {
-	return fmt.Errorf("%s on %s is not served: another machine has the address (duplicate address detection failed)",
+	return fmt.Errorf("%s on %s is unusable because another machine has the address (duplicate address detection failed)",
 		a.opt.Prefix, l.name)
 }
 

@@ -317,7 +317,7 @@ func TestConflict6(t *testing.T) {
 			o := l.client.observe6("eth0", l.n1.mac("eth0"))
 			a := l.n1.address6(Options{DAD: policy, ProbeWait: time.Hour}) // The answer must end the wait.
 			ctx := wait.Context(t, time.Minute)
-			wantErr(t, a.Start(ctx, 1, false), "fd00:60::200 is in use by "+l.n2.mac("eth0").String()+" on eth0")
+			wantErr(t, a.Start(ctx, 1, false), "fd00:60::200 is already in use by "+l.n2.mac("eth0").String()+" on eth0")
 			if ctx.Err() != nil {
 				t.Error("the answer did not end the wait")
 			}
@@ -358,7 +358,7 @@ func TestKernelDAD(t *testing.T) {
 	go func() { gaveUp <- a.Start(ctx, 1, false) }()
 	wait.Until(t, 5*time.Second, "the kernel's question", func() bool { return len(l.n1.addrs6("eth0")) == 1 })
 	cancel()
-	if err := <-gaveUp; err == nil || !strings.Contains(err.Error(), "the kernel still asked for duplicates of fd00:60::200 on eth0") {
+	if err := <-gaveUp; err == nil || !strings.Contains(err.Error(), "duplicate address detection for fd00:60::200 on eth0 did not finish") {
 		t.Errorf("a start that is cut short: %v", err)
 	}
 	if got := l.n1.addrs6("eth0"); len(got) != 0 {
@@ -387,8 +387,8 @@ func TestAskedAgain(t *testing.T) {
 	wait.Until(t, 5*time.Second, "the probes", func() bool { return len(o.from(l.n1.mac("eth0"))) > 0 && len(o6.heard(135)) > 0 })
 	l.n2.addr("eth0", "192.168.60.200/24", "") // neither says anything by itself
 	l.n2.addr6("eth0", "fd00:60::200/64", unix.IFA_F_NODAD)
-	wantErr(t, <-res, "192.168.60.200 is in use by "+l.n2.mac("eth0").String()+" on eth0")
-	wantErr(t, <-res6, "fd00:60::200 is in use by "+l.n2.mac("eth0").String()+" on eth0")
+	wantErr(t, <-res, "192.168.60.200 is already in use by "+l.n2.mac("eth0").String()+" on eth0")
+	wantErr(t, <-res6, "fd00:60::200 is already in use by "+l.n2.mac("eth0").String()+" on eth0")
 }
 
 // TestProbeRace: another host that asks for the address at the same time is a conflict too; its
@@ -417,7 +417,7 @@ func TestProbeRace(t *testing.T) {
 			})
 			l.n2.addr6("eth0", "fd00:60::200/64", 0) // the kernel of n2 asks
 			if c.taken {
-				wantErr(t, <-res, "fd00:60::200 is in use by "+l.n2.mac("eth0").String()+" on eth0")
+				wantErr(t, <-res, "fd00:60::200 is already in use by "+l.n2.mac("eth0").String()+" on eth0")
 				return
 			}
 			if err := <-res; err != nil {
@@ -503,7 +503,7 @@ func TestDuplicateAtMonitor(t *testing.T) {
 	l.n2.addr6("eth0", "fd00:60::200/64", unix.IFA_F_NODAD)
 	l.n1.addr6("eth0", "fd00:60::200/64", 0)
 	a := l.n1.address6(Options{})
-	want := "fd00:60::200/64 on eth0 is not served: another machine has the address (duplicate address detection failed)"
+	want := "fd00:60::200/64 on eth0 is unusable because another machine has the address (duplicate address detection failed)"
 	wait.Until(t, 5*time.Second, "the duplicate", func() bool { err := a.Monitor(t.Context()); return err != nil && err.Error() == want })
 	other, _ := netlink.ParseAddr("fd00:60::200/64")
 	l.n2.must(l.n2.nl.AddrDel(l.n2.dev("eth0"), other))
@@ -524,7 +524,7 @@ func TestDisabled(t *testing.T) {
 	a := l.n1.address6(Options{})
 	start(t, a)
 	l.n1.sysctl("ipv6/conf/eth0/disable_ipv6", "1") // the kernel drops every address
-	want := "IPv6 is switched off on eth0: switch it on with: sysctl -w net.ipv6.conf.eth0.disable_ipv6=0"
+	want := "IPv6 is disabled on eth0: enable it with: sysctl -w net.ipv6.conf.eth0.disable_ipv6=0"
 	wantErr(t, a.Monitor(t.Context()), want)
 	stop(t, a)
 	wantErr(t, a.Start(t.Context(), 1, false), want)

@@ -120,7 +120,7 @@ func TestConflict(t *testing.T) {
 	a := l.n1.address(Options{ProbeWait: time.Hour}) // The answer must end the wait.
 	ctx := wait.Context(t, time.Minute)
 	err := a.Start(ctx, 1, false)
-	wantErr(t, err, "192.168.60.200 is in use by "+l.n2.mac("eth0").String()+" on eth0")
+	wantErr(t, err, "192.168.60.200 is already in use by "+l.n2.mac("eth0").String()+" on eth0")
 	if ctx.Err() != nil {
 		t.Error("the answer did not end the wait")
 	}
@@ -156,7 +156,7 @@ func TestProbeFirst(t *testing.T) {
 		t.Errorf("configured before the probe ended: %q", got)
 	}
 	cancel()
-	if err := <-res; err == nil || !strings.Contains(err.Error(), "cut short") {
+	if err := <-res; err == nil || !strings.Contains(err.Error(), "was interrupted") {
 		t.Errorf("start: %v", err)
 	}
 	if got := l.n1.addrs("eth0"); len(got) != 0 {
@@ -385,7 +385,7 @@ func TestOtherInterface(t *testing.T) {
 	a := l.n1.address(Options{ProbeWait: -1})
 	stop(t, a)
 	wantErr(t, a.Start(t.Context(), 1, false),
-		"192.168.60.200 is on eth1 of this node, but belongs on eth0: remove it there, or correct the interface in the cluster file")
+		"192.168.60.200 is on interface eth1 of this node but is configured for eth0: remove the address, or correct 'interface' in the cluster configuration")
 	stop(t, a)
 	if d := cmp.Diff([]string{"192.168.60.200/24 eth1"}, l.n1.addrs("eth1")); d != "" {
 		t.Errorf("a foreign address was touched: %s", d)

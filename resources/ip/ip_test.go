@@ -21,17 +21,17 @@ func TestOptions(t *testing.T) {
 		prefix, dev, want string
 	}{
 		{"fe80::1/64", "eth0", "link-local"},
-		{"ff02::1/64", "eth0", "not an address of one host"},
-		{"::1/128", "eth0", "not an address of one host"},
+		{"ff02::1/64", "eth0", "not a host address"},
+		{"::1/128", "eth0", "not a host address"},
 		{"2001:db8::1/0", "eth0", "prefix length 0"},
-		{"::ffff:192.168.60.200/120", "eth0", "is written oddly"},
+		{"::ffff:192.168.60.200/120", "eth0", "has an unsupported form"},
 		{"", "eth0", "write it as 192.168.60.200/24"},
-		{"224.0.0.1/24", "eth0", "not an address of one host"},
-		{"0.0.0.0/0", "eth0", "not an address of one host"},
+		{"224.0.0.1/24", "eth0", "not a host address"},
+		{"0.0.0.0/0", "eth0", "not a host address"},
 		{"192.168.60.200/0", "eth0", "prefix length 0"},
-		{"192.168.60.200/24", "", "is not a name"},
-		{"192.168.60.200/24", "../../../etc/pas", "is not a name"},
-		{"192.168.60.200/24", "eth0:1", "is not a name"},
+		{"192.168.60.200/24", "", "is invalid: use 1 to 15 bytes"},
+		{"192.168.60.200/24", "../../../etc/pas", "is invalid: use 1 to 15 bytes"},
+		{"192.168.60.200/24", "eth0:1", "is invalid: use 1 to 15 bytes"},
 	} {
 		p, _ := netip.ParsePrefix(c.prefix)
 		if c.prefix == "::ffff:192.168.60.200/120" {
@@ -50,8 +50,8 @@ func TestPolicyOptions(t *testing.T) {
 		opt  Options
 		want string
 	}{
-		{Options{Prefix: v4, DAD: DADKernel}, "the kernel asks for no duplicates of IPv4 addresses"},
-		{Options{Prefix: v4, Source: true}, "source is for IPv6 addresses"},
+		{Options{Prefix: v4, DAD: DADKernel}, "does not perform duplicate address detection for IPv4"},
+		{Options{Prefix: v4, Source: true}, "'source' applies only to IPv6"},
 		{Options{Prefix: v6, DAD: "optimistic"}, "use probe, kernel or off"},
 	} {
 		c.opt.Interface = "eth0"

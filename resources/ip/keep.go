@@ -147,7 +147,8 @@ func (v *announcer) ensure() (back bool, err error) {
 func (v *announcer) putBack(l link) (bool, error) {
 	a := v.a
 	if !a.removals.add(time.Now()) {
-		return false, fmt.Errorf("%s is no longer on %s: somebody else has removed it more than %d times within %s, and it is not put back any more", a.opt.Prefix, l.name, backMost, kind.Restored{Within: backWithin}.Window())
+		return false, fmt.Errorf("%s is no longer on %s: another program removed it more than %d times within %s, "+
+			"so picket has stopped restoring it", a.opt.Prefix, l.name, backMost, kind.Restored{Within: backWithin}.Window())
 	}
 	// ip addr flush looks at the interface again, up to ten times (ip(8), -loops), and must not find the address.
 	calm := time.NewTimer(DefaultProbeWait)
@@ -199,5 +200,5 @@ func (v *announcer) reorder(l link, is ifAddr) {
 			"code", reason.VIPUpdateFailed, "error", err)
 		return
 	}
-	a.log.Info("address was set behind the node's own", "on", l.name)
+	a.log.Info("reordered the addresses so that the virtual IP follows the node's own address", "on", l.name)
 }

@@ -231,7 +231,7 @@ func TestFight(t *testing.T) {
 		}
 	}
 	l.n1.take("eth0", "192.168.60.200/24")
-	wantErr(t, a.Monitor(t.Context()), "192.168.60.200/24 is no longer on eth0: somebody else has removed it more than 10 times within 10m, and it is not put back any more")
+	wantErr(t, a.Monitor(t.Context()), "192.168.60.200/24 is no longer on eth0: another program removed it more than 10 times within 10m, so picket has stopped restoring it")
 	stop(t, a)
 }
 
@@ -242,7 +242,7 @@ func TestTakenMeanwhile(t *testing.T) {
 	start(t, a)
 	l.n1.take("eth0", "192.168.60.200/24")
 	l.n2.addr("eth0", "192.168.60.200/24", "")
-	wantErr(t, a.Monitor(wait.Context(t, time.Minute)), "192.168.60.200 is in use by "+l.n2.mac("eth0").String()+" on eth0")
+	wantErr(t, a.Monitor(wait.Context(t, time.Minute)), "192.168.60.200 is already in use by "+l.n2.mac("eth0").String()+" on eth0")
 }
 
 // An interface that vanishes and comes back, as when its driver is loaded anew.
@@ -367,7 +367,7 @@ func TestOwnAnswer(t *testing.T) {
 		t.Error("nothing was asked")
 	}
 	l.n2.addr("eth0", "192.168.60.200/24", "")
-	wantErr(t, probe(time.Minute), "192.168.60.200 is in use by "+l.n2.mac("eth0").String()+" on eth0")
+	wantErr(t, probe(time.Minute), "192.168.60.200 is already in use by "+l.n2.mac("eth0").String()+" on eth0")
 }
 
 // Who has given the address up may be heard of late: he does not answer, and the address is free.

@@ -61,7 +61,7 @@ func read(e *clusterfile.Entry, res *state.ResourceConfig) {
 	case e.Bad():
 		return
 	case ip.Interface == "" && !e.Unsure:
-		e.Fail(e.At, "add the NIC that carries it, such as 'interface: eth0'", "the address %s has no interface", ip.Prefix)
+		e.Fail(e.At, "add the network interface for the address, such as 'interface: eth0'", "the virtual IP %s has no interface", ip.Prefix)
 		return
 	case ip.Prefix.Addr().Is4():
 		ipv4Only(e, ip)
@@ -77,9 +77,11 @@ func dad(e *clusterfile.Entry, f clusterfile.Field) string {
 	case s == "kernel", s == "off":
 		return s
 	case s == "optimistic":
-		e.Fail(f.Val, "use probe, which makes the address usable at once too", "dad is optimistic: the kernel announces such an address without the override flag (RFC 4429), and neighbours go on sending to the old node")
+		e.Fail(f.Val, "use probe, which also makes the address usable immediately", "'dad: optimistic' is not supported, "+
+			"because the kernel announces such an address without the override flag (RFC 4429) and neighbors keep sending to the "+
+			"previous node")
 	default:
-		e.Fail(f.Val, "use probe, kernel or off", "dad is '%s', which is no policy", clusterfile.Clip(s))
+		e.Fail(f.Val, "use probe, kernel or off", "invalid dad policy '%s'", clusterfile.Clip(s))
 	}
 	return ""
 }
@@ -87,10 +89,11 @@ func dad(e *clusterfile.Entry, f clusterfile.Field) string {
 // ipv4Only refuses what only IPv6 addresses know.
 func ipv4Only(e *clusterfile.Entry, ip state.IPResource) {
 	if ip.DAD == "kernel" {
-		e.Fail(e.At, "write 'dad: probe'", "the kernel asks for no duplicates of IPv4 addresses such as %s", ip.Prefix)
+		e.Fail(e.At, "write 'dad: probe'", "the kernel does not perform duplicate address detection for IPv4 addresses such as %s", ip.Prefix)
 	}
 	if ip.Source {
-		e.Fail(e.At, "remove the key 'source'", "source is for IPv6 addresses, not for %s: of IPv4 the kernel takes the first address of a subnet", ip.Prefix)
+		e.Fail(e.At, "remove the key 'source'", "'source' applies only to IPv6 addresses, not to %s; for IPv4, "+
+			"the kernel uses the first address of the subnet", ip.Prefix)
 	}
 }
 
@@ -110,7 +113,7 @@ func prefix(e *clusterfile.Entry, f clusterfile.Field) netip.Prefix {
 		if a.Is6() {
 			length = "/64"
 		}
-		return bad("write the network's length too, such as "+s+length, "the address %s has no prefix length", a)
+		return bad("add the prefix length of the network, such as "+s+length, "the address %s has no prefix length", a)
 	}
 	p, err := netip.ParsePrefix(s)
 	if err != nil {
@@ -119,8 +122,8 @@ func prefix(e *clusterfile.Entry, f clusterfile.Field) netip.Prefix {
 	a := p.Addr()
 	why, fix := notOneMachine(p)
 	if p.Bits() == 0 && why == "" {
-		return bad("write the network's length, such as "+a.String()+map[bool]string{true: "/24", false: "/64"}[a.Is4()],
-			"the prefix length of %s is 0: 1 to %d are allowed", p, a.BitLen())
+		return bad("use the prefix length of the network, such as "+a.String()+map[bool]string{true: "/24", false: "/64"}[a.Is4()],
+			"the prefix length of %s is 0, but must be from 1 to %d", p, a.BitLen())
 	}
 	if why != "" {
 		return bad(fix, "%s", why)
@@ -135,19 +138,19 @@ func notOneMachine(p netip.Prefix) (why, fix string) {
 	b := a.AsSlice()
 	switch {
 	case a.IsLoopback():
-		return fmt.Sprintf("%s is a loopback address: no other machine can reach it", a), ""
+		return fmt.Sprintf("%s is a loopback address, which other machines cannot reach", a), ""
 	case a.Is4() && b[0] == 0:
-		return fmt.Sprintf("%s is not the address of one machine (0.0.0.0/8 is reserved)", a), ""
+		return fmt.Sprintf("%s is not a host address (0.0.0.0/8 is reserved)", a), ""
 	case a.IsUnspecified():
-		return fmt.Sprintf("%s is not the address of one machine", a), ""
+		return fmt.Sprintf("%s is not a host address", a), ""
 	case a.IsMulticast() || a.Is4() && b[0] >= 240:
 		return fmt.Sprintf("%s is not a unicast address", a), ""
 	case a.Is4In6():
 		fix = fmt.Sprintf("write it as %s/%d", a.Unmap(), max(p.Bits()-96, 1))
 		return fmt.Sprintf("%s is an IPv4 address in IPv6 form", a), fix
 	case a.Is6() && a.IsLinkLocalUnicast():
-		fix = "give a global or unique local address, such as \"fd00:60::200/64\""
-		return fmt.Sprintf("%s is a link-local address: every NIC has that network", a), fix
+		fix = `use a global or unique local address, such as "fd00:60::200/64"`
+		return fmt.Sprintf("%s is a link-local address, whose network exists on every interface", a), fix
 	}
 	// Of /31 and /32, /127 and /128 every address is a machine's (RFC 3021, RFC 6164).
 	if p.Bits() >= a.BitLen()-1 {
@@ -158,12 +161,12 @@ func notOneMachine(p netip.Prefix) (why, fix string) {
 		one := b[bit/8]>>(7-bit%8)&1 == 1
 		first, last = first && !one, last && one
 	}
-	const inside = "give an address inside it"
+	const inside = "use a host address in that network"
 	switch {
 	case first && a.Is6():
-		return fmt.Sprintf("%s is the anycast address of the routers of %s (RFC 4291 2.6.1)", a, p.Masked()), inside
+		return fmt.Sprintf("%s is the subnet-router anycast address of %s (RFC 4291 2.6.1)", a, p.Masked()), inside
 	case first:
-		return fmt.Sprintf("%s is the address of the network %s itself", a, p.Masked()), inside
+		return fmt.Sprintf("%s is the network address of %s", a, p.Masked()), inside
 	case last && a.Is4():
 		return fmt.Sprintf("%s is the broadcast address of %s", a, p.Masked()), inside
 	}

@@ -114,7 +114,7 @@ func TestBridgePort(t *testing.T) {
 	l.n1.make(&netlink.Bridge{LinkAttrs: netlink.LinkAttrs{Name: "br0"}})
 	l.n1.must(l.n1.nl.LinkSetMaster(l.n1.dev("eth0"), l.n1.dev("br0")))
 	l.n1.up("br0")
-	const want = "eth0 is a part of br0, and nobody would reach an address on it: write 'interface: br0' in the cluster file"
+	const want = "eth0 is a port of br0, so an address on it would be unreachable: set 'interface: br0' in the cluster configuration"
 	a := l.n1.address(Options{})
 	wantErr(t, a.Start(t.Context(), 1, false), want)
 	stop(t, a)

@@ -101,7 +101,7 @@ func TestExamine(t *testing.T) {
 	look(Options{Interface: "eth1"}, "", false) // it is about to change its interface, by picket's own doing
 	stop(t, a)
 	l.n1.addr("eth0", "192.168.60.200/24", "")
-	look(Options{Interface: "eth1"}, "is on eth0 of this node, but belongs on eth1", true)
+	look(Options{Interface: "eth1"}, "is on interface eth0 of this node but is configured for eth1", true)
 	l.n1.down("eth1")
 	look(Options{Interface: "eth1"}, "eth1 is down", false)
 }

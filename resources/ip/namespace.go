@@ -99,7 +99,7 @@ func openNamespace() (*namespace, error) {
 	defer runtime.UnlockOSThread()
 	ns, err := netns.Get()
 	if err != nil {
-		return nil, fmt.Errorf("open the network namespace: %w", err)
+		return nil, fmt.Errorf("cannot open the network namespace: %w", err)
 	}
 	namespacesMu.Lock()
 	defer namespacesMu.Unlock()
@@ -111,12 +111,12 @@ func openNamespace() (*namespace, error) {
 	h, err := netlink.NewHandle(unix.NETLINK_ROUTE)
 	if err != nil {
 		ns.Close()
-		return nil, fmt.Errorf("open a netlink socket: %w", err)
+		return nil, fmt.Errorf("cannot open a netlink socket: %w", err)
 	}
 	if err := h.SetSocketTimeout(netlinkTimeout); err != nil {
 		h.Close()
 		ns.Close()
-		return nil, fmt.Errorf("set the netlink timeout: %w", err)
+		return nil, fmt.Errorf("cannot set the netlink timeout: %w", err)
 	}
 	s := &namespace{nl: h, handle: ns, key: key, users: 1}
 	if err := s.changer.open(); err != nil {
@@ -151,7 +151,7 @@ func (s *namespace) inside(f func() error) error {
 	here, err := netns.Get()
 	if err != nil {
 		runtime.UnlockOSThread()
-		return fmt.Errorf("open the network namespace: %w", err)
+		return fmt.Errorf("cannot open the network namespace: %w", err)
 	}
 	defer here.Close()
 	if here.Equal(s.handle) {
@@ -160,12 +160,12 @@ func (s *namespace) inside(f func() error) error {
 	}
 	if err := netns.Set(s.handle); err != nil {
 		runtime.UnlockOSThread()
-		return fmt.Errorf("enter the network namespace of the address: %w", err)
+		return fmt.Errorf("cannot enter the network namespace of the address: %w", err)
 	}
 	err = f()
 	if back := netns.Set(here); back != nil {
 		// The thread stays locked: it must not serve other goroutines, and ends with this one.
-		return errors.Join(err, fmt.Errorf("return to the network namespace: %w", back))
+		return errors.Join(err, fmt.Errorf("cannot return to the original network namespace: %w", back))
 	}
 	runtime.UnlockOSThread()
 	return err
@@ -195,7 +195,7 @@ func (s *namespace) lookUp(name string) (link, error) {
 	case errors.As(err, &missing), errors.Is(err, unix.ENODEV):
 		return link{}, fmt.Errorf("%s %w", name, errNoLink)
 	case err != nil:
-		return link{}, fmt.Errorf("look up %s: %w", name, err)
+		return link{}, fmt.Errorf("cannot look up interface %s: %w", name, err)
 	}
 	at := nl.Attrs()
 	return link{
@@ -225,7 +225,7 @@ func (s *namespace) isOwnMAC(hw net.HardwareAddr) bool {
 func (s *namespace) find(age time.Duration, want ...netip.Addr) ([]ifAddr, error) {
 	all, err := s.cache.get(age)
 	if err != nil {
-		return nil, fmt.Errorf("list the addresses of this node: %w", err)
+		return nil, fmt.Errorf("cannot list the addresses of this node: %w", err)
 	}
 	var out []ifAddr
 	for _, a := range want {
@@ -309,9 +309,9 @@ func (s *namespace) add(l link, p netip.Prefix, how addrConfig) error {
 	case err == nil, errors.Is(err, unix.EEXIST):
 		return nil
 	case errors.Is(err, unix.EPERM):
-		return fmt.Errorf("add %s to %s: %w: picket must run as root or with CAP_NET_ADMIN", p, l.name, err)
+		return fmt.Errorf("cannot add %s to %s: %w: picket must run as root or with CAP_NET_ADMIN", p, l.name, err)
 	}
-	return fmt.Errorf("add %s to %s: %w", p, l.name, err)
+	return fmt.Errorf("cannot add %s to %s: %w", p, l.name, err)
 }
 
 // local reports whether the kernel takes packets to the address for itself. The interface is named, so
@@ -328,9 +328,9 @@ func (s *namespace) remove(index int, p netip.Prefix) error {
 	case err == nil, errors.Is(err, unix.EADDRNOTAVAIL), errors.Is(err, unix.ENODEV):
 		return nil
 	case errors.Is(err, unix.EPERM):
-		return fmt.Errorf("remove %s from %s: %w: picket must run as root or with CAP_NET_ADMIN", p, s.name(index), err)
+		return fmt.Errorf("cannot remove %s from %s: %w: picket must run as root or with CAP_NET_ADMIN", p, s.name(index), err)
 	}
-	return fmt.Errorf("remove %s from %s: %w", p, s.name(index), err)
+	return fmt.Errorf("cannot remove %s from %s: %w", p, s.name(index), err)
 }
 
 // noIPv6 says why an interface takes no IPv6 address, or nil.
@@ -340,11 +340,12 @@ func (s *namespace) noIPv6(name string) error {
 		off, err := os.ReadFile("/proc/sys/net/ipv6/conf/" + name + "/disable_ipv6")
 		switch {
 		case errors.Is(err, os.ErrNotExist):
-			return fmt.Errorf("%s has no IPv6: the kernel was started without it (ipv6.disable=1), or the interface's MTU is below 1280", name)
+			return fmt.Errorf("IPv6 is not available on %s: the kernel was booted with ipv6.disable=1, or the interface's MTU is below 1280",
+				name)
 		case err != nil:
-			return fmt.Errorf("find out whether %s has IPv6: %w", name, err)
+			return fmt.Errorf("cannot determine whether IPv6 is enabled on %s: %w", name, err)
 		case strings.TrimSpace(string(off)) != "0":
-			return fmt.Errorf("IPv6 is switched off on %s: switch it on with: sysctl -w %s=0", name, set)
+			return fmt.Errorf("IPv6 is disabled on %s: enable it with: sysctl -w %s=0", name, set)
 		}
 		return nil
 	})

@@ -31,7 +31,7 @@ const (
 // allNodes is ff02::1, which every IPv6 host hears (RFC 4291 2.7.1).
 var allNodes = netip.MustParseAddr("ff02::1")
 
-func (ndpProtocol) name() string                  { return "a neighbour discovery" }
+func (ndpProtocol) name() string                  { return "a neighbor discovery" }
 func (ndpProtocol) etherType() ethernet.EtherType { return ethernet.EtherTypeIPv6 }
 
 // filter lets in neighbour solicitations and advertisements. Without it the socket would be given
@@ -63,7 +63,7 @@ func (ndpProtocol) addresses(b []byte) []netip.Addr {
 func (ndpProtocol) groups(addr netip.Addr) ([]net.HardwareAddr, error) {
 	g, err := ndp.SolicitedNodeMulticast(addr)
 	if err != nil {
-		return nil, fmt.Errorf("find the solicited-node group: %w", err)
+		return nil, fmt.Errorf("cannot determine the solicited-node multicast group: %w", err)
 	}
 	return []net.HardwareAddr{multicast(g)}, nil
 }
@@ -79,7 +79,7 @@ func multicast(group netip.Addr) net.HardwareAddr {
 func (s ndpProtocol) probe(own net.HardwareAddr, addr netip.Addr) (frame, error) {
 	to, err := ndp.SolicitedNodeMulticast(addr)
 	if err != nil {
-		return frame{}, fmt.Errorf("find the solicited-node group: %w", err)
+		return frame{}, fmt.Errorf("cannot determine the solicited-node multicast group: %w", err)
 	}
 	return s.encode(own, netip.IPv6Unspecified(), to, &ndp.NeighborSolicitation{TargetAddress: addr})
 }
@@ -147,7 +147,7 @@ func (ndpProtocol) mayBeLate(b []byte) bool {
 func (s ndpProtocol) encode(own net.HardwareAddr, from, to netip.Addr, m ndp.Message) (frame, error) {
 	body, err := ndp.MarshalMessageChecksum(m, from, to)
 	if err != nil {
-		return frame{}, fmt.Errorf("make a neighbour discovery message: %w", err)
+		return frame{}, fmt.Errorf("cannot build a neighbor discovery message: %w", err)
 	}
 	head := make([]byte, 40, 40+len(body))
 	head[0] = 6 << 4

@@ -113,7 +113,7 @@ func (a *Address) promote(name string) bool {
 			"code", reason.VIPUpdateFailed,
 			"error", err)
 	case changed:
-		a.log.Info("promote_secondaries was set, so that removing this address keeps others of its subnet")
+		a.log.Info("enabled promote_secondaries so that removing the virtual IP does not remove other addresses in its subnet")
 	}
 	return err == nil
 }

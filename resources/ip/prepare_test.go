@@ -38,7 +38,7 @@ func inUse(t *testing.T, a *Address, by net.HardwareAddr) {
 	if a.opt.ProbeWait != time.Hour { // A preparation may still be reading it.
 		a.opt.ProbeWait = time.Hour
 	}
-	wantErr(t, a.Start(wait.Context(t, time.Minute), 1, false), a.opt.Prefix.Addr().String()+" is in use by "+by.String()+" on eth0")
+	wantErr(t, a.Start(wait.Context(t, time.Minute), 1, false), a.opt.Prefix.Addr().String()+" is already in use by "+by.String()+" on eth0")
 }
 
 // TestProbeWithStarvedReader checks that a reply counts when the goroutine that reads the socket never gets to run.
@@ -56,7 +56,7 @@ func TestProbeWithStarvedReader(t *testing.T) {
 		listeners: map[netip.Addr]map[*listener]bool{}}
 	l.n1.must(a.ns.inside(v.socket.open))
 	defer v.socket.conn.Close()
-	wantErr(t, v.probe(t.Context(), 2*probeGap), "192.168.60.200 is in use by "+l.n2.mac("eth0").String()+" on eth0")
+	wantErr(t, v.probe(t.Context(), 2*probeGap), "192.168.60.200 is already in use by "+l.n2.mac("eth0").String()+" on eth0")
 }
 
 // TestPrepare sees a Start take the answer of a Prepare, and nothing configured by the Prepare alone.
@@ -117,7 +117,7 @@ func TestPrepareConflict(t *testing.T) {
 	l.n2.addr("eth0", "192.168.60.200/24", "")
 	a := l.n1.address(Options{ProbeWait: time.Hour})
 	a.Prepare(t.Context())
-	wantErr(t, a.Start(t.Context(), 1, false), "192.168.60.200 is in use by "+l.n2.mac("eth0").String()+" on eth0")
+	wantErr(t, a.Start(t.Context(), 1, false), "192.168.60.200 is already in use by "+l.n2.mac("eth0").String()+" on eth0")
 	if got := l.n1.addrs("eth0"); len(got) != 0 {
 		t.Fatalf("left behind: %q", got)
 	}
@@ -185,7 +185,7 @@ func TestPrepareAnsweredLate(t *testing.T) {
 			stop(t, stranger)
 			if keeps {
 				start(t, owner)
-				wantErr(t, a.Start(t.Context(), 1, false), "192.168.60.200 is in use by "+was.String()+" on eth0")
+				wantErr(t, a.Start(t.Context(), 1, false), "192.168.60.200 is already in use by "+was.String()+" on eth0")
 				return
 			}
 			v, err := owner.ready()

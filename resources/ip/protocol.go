@@ -52,7 +52,7 @@ func newFrame(s protocol, to, from net.HardwareAddr, payload []byte) (frame, err
 	f := ethernet.Frame{Destination: to, Source: from, EtherType: s.etherType(), Payload: payload}
 	data, err := f.MarshalBinary()
 	if err != nil {
-		return frame{}, fmt.Errorf("make %s frame: %w", s.name(), err)
+		return frame{}, fmt.Errorf("cannot build %s frame: %w", s.name(), err)
 	}
 	return frame{to: to, data: data}, nil
 }

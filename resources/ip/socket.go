@@ -116,14 +116,14 @@ func (s *namespace) release(w *sharedSocket) {
 func (w *sharedSocket) open() error {
 	deaf, err := bpf.Assemble([]bpf.Instruction{bpf.RetConstant{Val: 0}})
 	if err != nil {
-		return fmt.Errorf("make the filter of %s socket: %w", w.protocol.name(), err)
+		return fmt.Errorf("cannot build the filter for %s socket: %w", w.protocol.name(), err)
 	}
 	w.conn, err = packet.Listen(&net.Interface{Index: w.link.index, Name: w.link.name, HardwareAddr: w.link.hw}, packet.Raw, int(w.protocol.etherType()), &packet.Config{Filter: deaf})
 	if errors.Is(err, unix.EPERM) {
-		return fmt.Errorf("open %s socket on %s: %w: picket must run as root or with CAP_NET_RAW", w.protocol.name(), w.link.name, err)
+		return fmt.Errorf("cannot open %s socket on %s: %w: picket must run as root or with CAP_NET_RAW", w.protocol.name(), w.link.name, err)
 	}
 	if err != nil {
-		return fmt.Errorf("open %s socket on %s: %w", w.protocol.name(), w.link.name, err)
+		return fmt.Errorf("cannot open %s socket on %s: %w", w.protocol.name(), w.link.name, err)
 	}
 	if c, err := w.conn.SyscallConn(); err == nil {
 		_ = c.Control(func(fd uintptr) { _ = unix.SetsockoptInt(int(fd), unix.SOL_SOCKET, unix.SO_RCVBUF, receiveBuffer) })
@@ -163,7 +163,7 @@ func (w *sharedSocket) listen(addr netip.Addr, former []net.HardwareAddr) (*list
 	defer w.mu.Unlock()
 	if len(w.listeners) == 0 {
 		if err := w.setFilter(w.protocol.filter()); err != nil {
-			return nil, nil, fmt.Errorf("listen on %s: %w", w.link.name, err)
+			return nil, nil, fmt.Errorf("cannot listen on %s: %w", w.link.name, err)
 		}
 	}
 	e := &listener{replies: make(chan reply, 1), former: former}
@@ -177,7 +177,7 @@ func (w *sharedSocket) listen(addr netip.Addr, former []net.HardwareAddr) (*list
 	stop := func() { w.removeListener(addr, e, groups) }
 	if err != nil {
 		go stop()
-		return nil, nil, fmt.Errorf("hear the groups of %s: %w", addr, err)
+		return nil, nil, fmt.Errorf("cannot join the multicast groups of %s: %w", addr, err)
 	}
 	return e, stop, nil
 }

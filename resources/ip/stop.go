@@ -27,7 +27,7 @@ func (a *Address) Stop(_ context.Context) error {
 	}
 	found, err := a.ns.find(0, a.opt.Prefix.Addr())
 	if err != nil {
-		return fmt.Errorf("removal could not be verified: %w", err)
+		return fmt.Errorf("cannot verify that the address was removed: %w", err)
 	}
 	if len(found) == 0 {
 		a.clearOwned(false)
@@ -47,7 +47,7 @@ func (a *Address) Stop(_ context.Context) error {
 	}
 	left, err := a.ns.find(0, a.opt.Prefix.Addr())
 	if err != nil {
-		return fmt.Errorf("removal could not be verified: %w", err)
+		return fmt.Errorf("cannot verify that the address was removed: %w", err)
 	}
 	for _, f := range left {
 		if a.foreign[f.index] && !a.isOurs(f) || f.index != l.index && a.isForeign(f) {

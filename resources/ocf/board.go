@@ -104,20 +104,20 @@ func (b board) unfit(n ids.Node, hadScore bool) string {
 	f := b.fault(n)
 	switch score, has := b.score(n); {
 	case !b.Node(n).Up:
-		return "it is not heard"
+		return "the node is not sending heartbeats"
 	case b.role(n) == "":
-		return "its copy does not run"
+		return "the replica is not running"
 	case f.confirmed(), f.unconfirmed && !b.Node(n).Complete:
 		return f.why
 	case score <= 0 && (has || hadScore):
 		return noScore
 	case promotion != "" && b.follows(n) != promotion:
-		return "it does not follow the primary yet"
+		return "the replica is not following the primary yet"
 	}
 	return ""
 }
 
-const noScore = "the agent gives it no score above 0"
+const noScore = "the agent has not given the replica a promotion score above 0"
 
 // copy says whether this node's copy, which runs unpromoted, could be promoted.
 func (b board) copy() resources.Copy {

@@ -25,7 +25,7 @@ func TestMayStillRun(t *testing.T) {
 		want string
 	}{
 		"nothing":               {func(*stage, *Agent) error { return nil }, ""},
-		"the stop does nothing": {func(s *stage, _ *Agent) error { return os.WriteFile(filepath.Join(s.places.Tmp, "stuck"), nil, 0o644) }, "still says that it does"},
+		"the stop does nothing": {func(s *stage, _ *Agent) error { return os.WriteFile(filepath.Join(s.places.Tmp, "stuck"), nil, 0o644) }, "still reports that it is running"},
 		"the agent is gone":     {func(_ *stage, a *Agent) error { return os.Remove(a.path) }, "not installed"},
 		"it lacks something": {func(_ *stage, a *Agent) error {
 			return proctest.WriteFile(a.path, []byte("#!/bin/sh\nexit 5\n"), 0o755)

@@ -19,15 +19,15 @@ func TestNothingWasStarted(t *testing.T) {
 		mode  os.FileMode
 		want  string
 	}{
-		"no run bit":                 {"", 0o644, "is not executable: chmod +x"},
-		"not installed":              {"start | stop | monitor | validate-all) exit 5 ;;", 0o755, "validate-all ended with 5, what it needs is not installed on this node"},
-		"not installed, no validate": {"validate-all) exit 3 ;; start | stop | monitor) exit 5 ;;", 0o755, "start ended with 5"},
-		"not configured":             {"start | stop | monitor | validate-all) echo ocf-exit-reason:no config >&2; exit 6 ;;", 0o755, "it calls its parameters wrong: no config"},
-		"wrong here":                 {"start | stop | monitor) exit 2 ;;", 0o755, "start ended with 2, its parameters do not fit this node"},
-		"no permission":              {"start | stop | monitor) exit 4 ;;", 0o755, "start ended with 4, it lacks a permission"},
-		"a program is missing":       {"start | stop | monitor) nope-ctl; exit ;;", 0o755, "start ended with 127, a program could not be run"},
-		"a library is missing":       {"start | stop | monitor) . /nope/functions ;;", 0o755, "start ended with 2"},
-		"an error, and a good stop":  {"start | monitor) exit 1 ;; stop) exit 0 ;;", 0o755, "start ended with 1, an error"},
+		"no run bit":                 {"", 0o644, "is not executable: run 'chmod +x"},
+		"not installed":              {"start | stop | monitor | validate-all) exit 5 ;;", 0o755, "validate-all exited with code 5 (required software is not installed on this node)"},
+		"not installed, no validate": {"validate-all) exit 3 ;; start | stop | monitor) exit 5 ;;", 0o755, "start exited with code 5"},
+		"not configured":             {"start | stop | monitor | validate-all) echo ocf-exit-reason:no config >&2; exit 6 ;;", 0o755, "(the agent rejects its configuration): no config"},
+		"wrong here":                 {"start | stop | monitor) exit 2 ;;", 0o755, "start exited with code 2 (the parameters are invalid on this node)"},
+		"no permission":              {"start | stop | monitor) exit 4 ;;", 0o755, "start exited with code 4 (insufficient permissions)"},
+		"a program is missing":       {"start | stop | monitor) nope-ctl; exit ;;", 0o755, "start exited with code 127 (a program could not be run)"},
+		"a library is missing":       {"start | stop | monitor) . /nope/functions ;;", 0o755, "start exited with code 2"},
+		"an error, and a good stop":  {"start | monitor) exit 1 ;; stop) exit 0 ;;", 0o755, "start exited with code 1 (generic error)"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -55,9 +55,9 @@ func TestExamine(t *testing.T) {
 	}{
 		"all well":        {"", 0o755, []state.Param{port}, "", false, false},
 		"no run bit":      {"", 0o644, []state.Param{port}, "is not executable", true, false},
-		"a parameter":     {"", 0o755, nil, "it needs the parameter 'port'", true, false},
-		"a secret":        {"", 0o755, []state.Param{port, secret}, "parameter 'password' of ocf:test:Fake: the secret cannot be read", true, true},
-		"its own opinion": {"validate-all) exit 5 ;;", 0o755, []state.Param{port}, "validate-all ended with 5", false, true},
+		"a parameter":     {"", 0o755, nil, "requires the parameter 'port'", true, false},
+		"a secret":        {"", 0o755, []state.Param{port, secret}, "parameter 'password' of ocf:test:Fake: cannot read the secret", true, true},
+		"its own opinion": {"validate-all) exit 5 ;;", 0o755, []state.Param{port}, "validate-all exited with code 5", false, true},
 	} {
 		s := newStage(t)
 		a := s.agent(c.cases, c.params...)

@@ -360,7 +360,7 @@ func (p play) run(t *testing.T, name string) string {
 	}
 	wants(t, "stop of what does not run", a.Stop(wait.Context(s.t, long)), "")
 	seen(false, "before")
-	wants(t, "monitor before", a.Monitor(wait.Context(s.t, long)), "monitor ended with 7")
+	wants(t, "monitor before", a.Monitor(wait.Context(s.t, long)), "monitor exited with code 7")
 	wants(t, "start", a.Start(wait.Context(s.t, long), 7, false), "")
 	seen(true, "after the start")
 	wants(t, "monitor", a.Monitor(wait.Context(s.t, long)), "")

@@ -31,7 +31,7 @@ func (a *Agent) Examine(ctx context.Context) *resources.Obstacle {
 	}
 	if a.opt.Copies == state.Promoted && !(m.Has("promote") && m.Has("demote")) {
 		return &resources.Obstacle{
-			Text: a.name() + " cannot promote: remove 'promote: true', or write 'clone: true' to run it on every node",
+			Text: a.name() + " does not support promotion: remove 'promote: true', or set 'clone: true' to run it on every node",
 			Sure: true,
 		}
 	}
@@ -45,7 +45,7 @@ func (a *Agent) Examine(ctx context.Context) *resources.Obstacle {
 	}
 	if d := m.Doubts(a.opt.Params); d != "" {
 		return &resources.Obstacle{
-			Text:  fmt.Sprintf("%s: %s; it is started with what the file says", a.name(), d),
+			Text:  fmt.Sprintf("%s: %s; picket passes the configured parameters unchanged", a.name(), d),
 			Works: true,
 		}
 	}

@@ -22,7 +22,7 @@ var Kind = kind.Kind{
 	// What a node exports it may export all the time: clients come by the address of the group.
 	Shared:   func(c state.ResourceConfig) bool { return c.OCF.Agent == "exportfs" },
 	Programs: true,
-	Caveat:   func(state.ResourceConfig) string { return "as far as its agent knows: its replication may lag" },
+	Caveat:   func(state.ResourceConfig) string { return "according to its agent, but replication may lag" },
 }
 
 // read reads the keys of an agent.
@@ -34,7 +34,7 @@ func read(e *clusterfile.Entry, res *state.ResourceConfig) {
 		case "ocf":
 			o.Provider, o.Agent = agent(e, f)
 		case "name":
-			s, ok := e.Text(f, "name", "what tells it from another resource of the same agent, such as db2")
+			s, ok := e.Text(f, "name", "a name that distinguishes this resource from others with the same agent, such as db2")
 			if err := CheckName(s); ok && err != nil {
 				e.Fail(f.Val, "", "%s", err)
 			}
@@ -60,7 +60,7 @@ func read(e *clusterfile.Entry, res *state.ResourceConfig) {
 		e.Warn(e.At, "test switchover and failover before you rely on it", "the agent %s:%s with 'promote: true' %s", o.Provider, o.Agent, why)
 	}
 	if res.Copies == state.Promoted && len(res.Deep) > 0 {
-		e.Fail(e.At, "remove 'depth' from its monitor", "an agent that is promoted has one check only")
+		e.Fail(e.At, "remove 'depth' from its monitor", "a promotable agent does not support deep health checks")
 	}
 	res.ID, res.OCF = ID(o.Provider, o.Agent, name), &o
 }
@@ -78,11 +78,11 @@ func agent(e *clusterfile.Entry, f clusterfile.Field) (provider, agent string) {
 		switch w := strings.Split(s, "/"); {
 		case CheckName(w[len(w)-1]) != nil:
 		case len(w) == 1:
-			fix = "write heartbeat:" + clusterfile.Clip(s) + " if the agent is from the package resource-agents"
+			fix = "write heartbeat:" + clusterfile.Clip(s) + " if the agent is from the resource-agents package"
 		case CheckName(w[len(w)-2]) == nil: // the path of the agent's file
 			fix = "write " + clusterfile.Clip(strings.Join(w[len(w)-2:], ":"))
 		}
-		e.Fail(f.Val, fix, "'%s' is not PROVIDER:AGENT", clusterfile.Clip(s))
+		e.Fail(f.Val, fix, "'%s' is not in the form PROVIDER:AGENT", clusterfile.Clip(s))
 		return "", ""
 	}
 	for _, part := range []string{provider, agent} {
@@ -109,8 +109,8 @@ func params(e *clusterfile.Entry, f clusterfile.Field) []state.Param {
 			e.Fail(p.Key, "", "%s", err)
 		}
 		if param.File == "" && secretName(p.Name) {
-			e.Fail(p.Key, "write {file: /etc/picket/"+name+"}, and the secret there on every node, mode 0600",
-				"the parameter '%s' is a secret by its name: here everyone could read it who may see the configuration",
+			e.Fail(p.Key, "write {file: /etc/picket/"+name+"}, and store the secret in that file on every node with mode 0600",
+				"the parameter '%s' appears to be a secret, which anyone with access to the configuration could read",
 				name)
 		}
 		out = append(out, param)
@@ -126,7 +126,7 @@ func paramFile(e *clusterfile.Entry, p clusterfile.Field) string {
 		}
 	}
 	if path == "" {
-		e.Fail(p.Key, "write {file: /etc/picket/"+name+"}", "the parameter '%s' names no file", name)
+		e.Fail(p.Key, "write {file: /etc/picket/"+name+"}", "the parameter '%s' does not specify a file", name)
 	}
 	return path
 }

@@ -51,7 +51,7 @@ type Action struct {
 // ParseMetadata reads the XML that an agent prints on meta-data.
 func ParseMetadata(b []byte) (Metadata, error) {
 	if len(b) > maxMetadata {
-		return Metadata{}, fmt.Errorf("its metadata is %d bytes long: at most %d are read", len(b), maxMetadata)
+		return Metadata{}, fmt.Errorf("the agent's metadata is %d bytes long, but the limit is %d", len(b), maxMetadata)
 	}
 	type yes string
 	var x struct {
@@ -84,7 +84,7 @@ func ParseMetadata(b []byte) (Metadata, error) {
 	d.Strict, d.Entity = false, xml.HTMLEntity
 	d.CharsetReader = func(_ string, in io.Reader) (io.Reader, error) { return in, nil }
 	if err := d.Decode(&x); err != nil {
-		return Metadata{}, fmt.Errorf("its metadata is not the XML of an OCF agent: %s", process.Clean(err.Error()))
+		return Metadata{}, fmt.Errorf("the agent's metadata is not valid OCF XML: %s", process.Clean(err.Error()))
 	}
 	m := Metadata{Name: process.Clean(x.Name), API: process.Clean(x.API), Short: process.Clean(x.Short)}
 	isYes := func(s yes) bool { return s == "1" || s == "true" || s == "yes" }
@@ -110,7 +110,8 @@ func ParseMetadata(b []byte) (Metadata, error) {
 		m.Actions = append(m.Actions, Action{Name: process.Clean(a.Name), Timeout: advice(a.Timeout), Interval: advice(a.Interval), Depth: depth})
 	}
 	if m.Name == "" || !m.Has("start") || !m.Has("stop") || !m.Has("monitor") {
-		return Metadata{}, errors.New("its metadata names no start, stop and monitor: it is no agent for a resource")
+		return Metadata{}, errors.New("the agent's metadata does not list the start, stop and monitor actions, " +
+			"so it is not a resource agent")
 	}
 	return m, nil
 }
@@ -134,7 +135,7 @@ func (m Metadata) Check(params []state.Param) error {
 	var errs []string
 	for _, p := range m.Params {
 		if p.Required && !slices.ContainsFunc(params, func(x state.Param) bool { return x.Name == p.Name }) {
-			errs = append(errs, fmt.Sprintf("it needs the parameter '%s'", p.Name))
+			errs = append(errs, fmt.Sprintf("the agent requires the parameter '%s'", p.Name))
 		}
 	}
 	if len(errs) == 0 {
@@ -157,7 +158,7 @@ func (m Metadata) Doubts(params []state.Param) string {
 		known := m.Param(p.Name)
 		switch {
 		case known == nil && !slices.Contains(commonParams, p.Name):
-			out = append(out, fmt.Sprintf("it knows no parameter '%s': write one of %s", p.Name, m.names()))
+			out = append(out, fmt.Sprintf("the agent has no parameter '%s' (known parameters: %s)", p.Name, m.names()))
 		case known != nil && p.File == "":
 			if s := known.wrong(p.Value); s != "" {
 				out = append(out, s)
@@ -172,16 +173,17 @@ func (p Parameter) wrong(v string) string {
 	switch p.Type {
 	case "integer":
 		if _, err := strconv.ParseInt(strings.TrimSpace(v), 10, 64); err != nil && v != p.Default {
-			return fmt.Sprintf("its parameter '%s' is a whole number, not '%s'", p.Name, process.Clean(v))
+			return fmt.Sprintf("the parameter '%s' must be an integer, not '%s'", p.Name, process.Clean(v))
 		}
 	case "boolean":
 		// ocf_is_true of ocf-shellfuncs, and what it takes for false.
 		if !slices.Contains([]string{"yes", "true", "1", "on", "no", "false", "0", "off", "y", "n", "ja", "nein", ""}, strings.ToLower(v)) && v != p.Default {
-			return fmt.Sprintf("its parameter '%s' is true or false, not '%s'", p.Name, process.Clean(v))
+			return fmt.Sprintf("the parameter '%s' must be true or false, not '%s'", p.Name, process.Clean(v))
 		}
 	case "select":
 		if len(p.Options) > 0 && !slices.Contains(p.Options, v) && v != p.Default {
-			return fmt.Sprintf("its parameter '%s' is one of %s, not '%s'", p.Name, process.Clean(strings.Join(p.Options, ", ")), process.Clean(v))
+			return fmt.Sprintf("the parameter '%s' must be one of %s, not '%s'",
+				p.Name, process.Clean(strings.Join(p.Options, ", ")), process.Clean(v))
 		}
 	}
 	return ""
@@ -195,7 +197,7 @@ func (m Metadata) names() string {
 		}
 	}
 	if len(out) == 0 {
-		return "none: it has no parameters"
+		return "none"
 	}
 	return process.Clean(strings.Join(out, ", "))
 }

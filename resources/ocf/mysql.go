@@ -99,9 +99,9 @@ func (r *replica) query(ctx context.Context, statements ...string) (sqlRow, erro
 	out, err := r.opt.Supervisor.Run(ctx, j)
 	switch {
 	case err != nil:
-		return nil, errors.New("the client did not finish")
+		return nil, errors.New("the database client did not finish")
 	case out.Code != 0:
-		return nil, errors.New(cmp.Or(clientError.FindString(out.Stderr), "the client failed"))
+		return nil, errors.New(cmp.Or(clientError.FindString(out.Stderr), "the database client failed"))
 	}
 	return parseRow(out.Stdout), nil
 }
@@ -174,12 +174,13 @@ func (row sqlRow) fault(source string) fault {
 	case !configured:
 		return fault{why: "replication is not configured; see docs/how-to/replicated-agents.md, \"MariaDB and MySQL\""}
 	case source != "" && host != source:
-		return fault{why: fmt.Sprintf("it replicates from %s instead of %s; see docs/how-to/replicated-agents.md, \"MariaDB and MySQL\"",
+		return fault{why: fmt.Sprintf("the replica replicates from %s instead of %s; see docs/how-to/replicated-agents.md, "+
+			`"MariaDB and MySQL"`,
 			process.Clean(host), process.Clean(source))}
 	case f.why != "":
 		return f
 	case row["Slave_IO_Running"] != "Yes":
-		return fault{"it does not receive the primary's binary log" + seeStatus, true}
+		return fault{"the replica is not receiving the primary's binary log" + seeStatus, true}
 	case row.number("Seconds_Behind_Master") > row.number("max_slave_lag"):
 		return fault{why: fmt.Sprintf("replication lags by more than %d s", row.number("max_slave_lag"))}
 	}
@@ -264,7 +265,7 @@ func (b board) binlogEnd(promotion string) []int64 {
 	return end
 }
 
-var errReceiving = errors.New("it is still receiving the binary log of the former primary")
+var errReceiving = errors.New("the replica is still receiving the binary log of the former primary")
 
 // checkHandover records whether this node has everything from a promotion that has ended. It runs before the post-demote
 // notification, at which the agents disconnect the replica and erase its status. The caller has the agent's turn.
@@ -289,7 +290,7 @@ func (r *replica) checkHandover(ctx context.Context, promotion string) error {
 	case receiving(status) && successor == "":
 		return errReceiving
 	case behind(status):
-		return r.noteFault(ctx, fault{why: "it did not receive the last writes of " + node + seeStatus})
+		return r.noteFault(ctx, fault{why: "the replica did not receive the last writes of " + node + seeStatus})
 	}
 	return nil
 }

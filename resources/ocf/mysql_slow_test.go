@@ -414,7 +414,7 @@ func testSwitchover(t *testing.T, agent string) {
 		return unix.Kill(pid, 0) != nil && strings.Contains(string(out), "Last_IO_Errno: 2003")
 	})
 	a.tend()
-	wants(t, "monitor", b.replica.Monitor(c.ctx()), "does not run")
+	wants(t, "monitor", b.replica.Monitor(c.ctx()), "(not running)")
 	if !a.eligible() {
 		t.Fatalf("the crash of the primary made the replica ineligible: %+v", a.peer())
 	}
@@ -450,7 +450,7 @@ func testBrokenReplication(t *testing.T, agent string) {
 
 	t.Log("the I/O thread is stopped")
 	repair = b.stopReceiver()
-	b.awaitReported("does not receive")
+	b.awaitReported("is not receiving")
 	repair()
 	b.awaitInSync()
 

@@ -27,7 +27,7 @@ func TestReplicationFault(t *testing.T) {
 		{"wrong source", []string{"node1", "node3"}, "from node3 instead of node1", false},
 		{"SQL thread stopped", []string{"SQL_Running: Yes", "SQL_Running: No"}, "START SLAVE", false},
 		{"SQL thread failed", []string{"SQL_Running: Yes", "SQL_Running: No", "Errno: 0", "Errno: 1062"}, "error 1062", false},
-		{"not connected", []string{"IO_Running: Yes", "IO_Running: Connecting"}, "does not receive", true},
+		{"not connected", []string{"IO_Running: Yes", "IO_Running: Connecting"}, "is not receiving", true},
 		{"lagging", []string{"Master: 0", "Master: 3601"}, "lags by more than 3600 s", false},
 		{"row data that looks like a column", []string{"Errno: 0\n", "Errno: 0\nLast_Error: x\nSlave_SQL_Running: No\n"}, "", false},
 	} {

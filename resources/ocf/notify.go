@@ -172,7 +172,7 @@ func (r *replica) inTurn(ctx context.Context, do func() error) error {
 		defer func() { <-r.turn }()
 		return do()
 	case <-ctx.Done():
-		return fmt.Errorf("%s is still at an earlier action: %w", r.name(), resources.ErrNotAsked)
+		return fmt.Errorf("%s is still running an earlier action: %w", r.name(), resources.ErrNotAsked)
 	}
 }
 

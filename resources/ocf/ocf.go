@@ -110,7 +110,7 @@ func (a *Agent) Describe() string {
 // Prepare reads the agent's metadata, so that the start need not.
 func (a *Agent) Prepare(ctx context.Context) {
 	if _, err := a.Metadata(ctx); err != nil {
-		a.log.Debug("the metadata cannot be read yet", "error", err) // the start says so
+		a.log.Debug("cannot read the agent's metadata yet", "error", err) // the start says so
 	}
 }
 
@@ -175,7 +175,7 @@ func (a *Agent) statusBefore(ctx context.Context) (says process.Answer, look, er
 		says, look = a.ask(soon)
 	}
 	if says == process.Unsure && soon.Err() != nil && ctx.Err() == nil {
-		err = fmt.Errorf("it was not started, since nothing says whether it runs already: %w", look)
+		err = fmt.Errorf("the resource was not started because picket cannot determine whether it is already running: %w", look)
 	}
 	return says, look, err
 }
@@ -293,7 +293,7 @@ func (a *Agent) ask(ctx context.Context) (process.Answer, error) {
 	case out.Code == codeNotRunning:
 		return process.Gone, nil
 	case runs(out.Code):
-		return process.Runs, fmt.Errorf("%s should not run, and still says that it does", a.name())
+		return process.Runs, fmt.Errorf("%s should be stopped but still reports that it is running", a.name())
 	case unable(out.Code):
 		return process.NoAnswer, a.failed("monitor", out)
 	}
@@ -355,7 +355,7 @@ func (a *Agent) judge(ctx context.Context, out process.Outcome) error {
 func (a *Agent) Metadata(ctx context.Context) (Metadata, error) {
 	st, err := os.Stat(a.path)
 	if err != nil && !errors.Is(err, os.ErrNotExist) {
-		return Metadata{}, fmt.Errorf("%s cannot be looked at: %w", a.path, err)
+		return Metadata{}, fmt.Errorf("cannot access %s: %w", a.path, err)
 	}
 	if err == nil {
 		a.mu.Lock()
@@ -399,7 +399,7 @@ func (a *Agent) call(ctx context.Context, c call) (process.Outcome, error) {
 		return process.Outcome{}, process.NotAsked{Err: err}
 	}
 	if err := os.MkdirAll(a.opt.Places.Tmp, 0o755); err != nil {
-		return process.Outcome{}, fmt.Errorf("make the agents' directory: %w", err)
+		return process.Outcome{}, fmt.Errorf("cannot create the runtime directory for agents: %w", err)
 	}
 	j, err := a.job(ctx, c)
 	if err != nil {
@@ -509,7 +509,7 @@ func (a *Agent) name() string { return "ocf:" + a.opt.Provider + ":" + a.opt.Age
 
 // failed is the sentence for an exit code that is no success.
 func (a *Agent) failed(action string, out process.Outcome) error {
-	s := fmt.Sprintf("%s: %s ended with %d, %s", a.name(), action, out.Code, codeWords(out.Code))
+	s := fmt.Sprintf("%s: %s exited with code %d (%s)", a.name(), action, out.Code, codeWords(out.Code))
 	w := a.reasonText(out)
 	if w != "" {
 		s += ": " + w

@@ -35,7 +35,7 @@ func TestLife(t *testing.T) {
 	if a.Describe() != "agent ocf:test:Fake (one)" || a.opt.ID != "ocf:test:Fake:one" || Instance(a.opt.ID) != "one" {
 		t.Error(a.Describe(), a.opt.ID)
 	}
-	wants(t, "monitor before", a.Monitor(wait.Context(s.t, time.Minute)), "ocf:test:Fake: monitor ended with 7, it does not run")
+	wants(t, "monitor before", a.Monitor(wait.Context(s.t, time.Minute)), "ocf:test:Fake: monitor exited with code 7 (not running)")
 	a.Prepare(wait.Context(s.t, time.Minute))
 	if strings.Contains(s.read("calls"), "start") {
 		t.Error("the preparation has started something")
@@ -86,19 +86,19 @@ func TestValidation(t *testing.T) {
 	proctest.Need(t, "setsid")
 	s := newStage(t)
 	for want, params := range map[string][]state.Param{
-		"it needs the parameter 'port'": nil,
-		"it needs the parameter 'port'; it knows no parameter 'prot': write one of port, mode, deep, passwo": {
+		"requires the parameter 'port'": nil,
+		"requires the parameter 'port'; the agent has no parameter 'prot' (known parameters: port, mode, deep, passwo": {
 			{Name: "prot", Value: "1"},
 		},
 	} {
 		wants(t, "start", s.agent("", params...).Start(wait.Context(s.t, time.Minute), 1, false), want)
 	}
 	for want, p := range map[string]state.Param{
-		"it knows no parameter 'prot': write one of port": {Name: "prot", Value: "1"},
-		"its parameter 'port' is a whole number":          {Name: "port", Value: "http"},
-		"its parameter 'mode' is one of a, b, not 'safe'": {Name: "mode", Value: "safe"},
-		"its parameter 'deep' is true or false":           {Name: "deep", Value: "maybe"},
-		"":                                                {Name: "trace_ra", Value: "1"},
+		"the agent has no parameter 'prot' (known parameters: port": {Name: "prot", Value: "1"},
+		"parameter 'port' must be an integer":                       {Name: "port", Value: "http"},
+		"parameter 'mode' must be one of a, b, not 'safe'":          {Name: "mode", Value: "safe"},
+		"parameter 'deep' must be true or false":                    {Name: "deep", Value: "maybe"},
+		"":                                                          {Name: "trace_ra", Value: "1"},
 	} {
 		s.log.Reset()
 		params := []state.Param{port, p}
@@ -118,9 +118,9 @@ func TestValidation(t *testing.T) {
 		wants(t, "stop", a.Stop(wait.Context(s.t, time.Minute)), "")
 	}
 	a := s.agent(`validate-all) echo "ocf-exit-reason:no such config" >&2; echo later >&2; exit 6 ;;`, port)
-	wants(t, "start", a.Start(wait.Context(s.t, time.Minute), 1, false), "validate-all ended with 6, it calls its parameters wrong: no such config")
+	wants(t, "start", a.Start(wait.Context(s.t, time.Minute), 1, false), "validate-all exited with code 6 (the agent rejects its configuration): no such config")
 	a = s.agent("meta-data) echo '<html/>' ;;", port)
-	wants(t, "start", a.Start(wait.Context(s.t, time.Minute), 1, false), "not the XML of an OCF agent")
+	wants(t, "start", a.Start(wait.Context(s.t, time.Minute), 1, false), "not valid OCF XML")
 	if s.read("pid") != "" {
 		t.Error("something was started all the same")
 	}
@@ -137,7 +137,7 @@ monitor) [ -e $D/ready ] && exit 0; exit 7 ;;`
 	defer g.Wait()
 	for name, c := range map[string]struct{ end, want string }{
 		"slow": {": >$D/ready", ""},
-		"dead": {"exit", "start succeeded, but ocf:test:Fake: monitor ended with 7"},
+		"dead": {"exit", "start succeeded, but ocf:test:Fake: monitor exited with code 7"},
 	} {
 		g.Run(name, func(t *testing.T) {
 			s := newStage(t)
@@ -165,7 +165,7 @@ func TestStop(t *testing.T) {
 		"lacks a program":  {"stop) kill -9 $(cat $D/pid); exit 5 ;;", ""},
 		"always fails": {
 			"stop) touch $D/bad; echo ocf-exit-reason:no >&2; exit 1 ;; monitor) [ ! -e $D/bad ] ; exit ;;",
-			"stop ended with 1, an error: no",
+			"stop exited with code 1 (generic error): no",
 		},
 	} {
 		g.Run(name, func(t *testing.T) {
@@ -199,7 +199,7 @@ func TestNotAdoptedWhileItIsStopped(t *testing.T) {
 	stopped := make(chan error)
 	go func() { stopped <- a.Stop(wait.Context(t, time.Minute)) }()
 	wait.Until(t, time.Minute, "the stop has begun", func() bool { _, err := os.Stat(s.places.Tmp + "/stopping"); return err == nil })
-	wants(t, "adoption", a.Start(wait.Context(t, time.Minute), 1, true), "it was being stopped")
+	wants(t, "adoption", a.Start(wait.Context(t, time.Minute), 1, true), "was being stopped")
 	wants(t, "its end", os.WriteFile(s.places.Tmp+"/go", nil, 0o600), "")
 	wants(t, "stop", <-stopped, "")
 }

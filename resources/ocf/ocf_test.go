@@ -146,7 +146,7 @@ func TestSecret(t *testing.T) {
 	if err := os.Chmod(file, 0o644); err != nil {
 		t.Fatal(err)
 	}
-	wants(t, "start", a.Start(wait.Context(s.t, time.Minute), 1, false), "can be read by others: chmod 0600")
+	wants(t, "start", a.Start(wait.Context(s.t, time.Minute), 1, false), "accessible to other users: run 'chmod 0600")
 	wants(t, "a stop goes without", a.Stop(wait.Context(s.t, time.Minute)), "")
 }
 
@@ -159,7 +159,7 @@ func TestAllowedDirectory(t *testing.T) {
 	if err := errors.Join(os.Rename(a.path, outside), os.Symlink(outside, a.path)); err != nil {
 		t.Fatal(err)
 	}
-	wants(t, "start", a.Start(wait.Context(s.t, time.Minute), 1, false), "outside of")
+	wants(t, "start", a.Start(wait.Context(s.t, time.Minute), 1, false), "which is outside")
 	wants(t, "stop of what was never run", a.Stop(wait.Context(s.t, time.Minute)), "")
 	for _, n := range []string{"", "../x", "a/b", ".x", "a b", strings.Repeat("x", 64)} {
 		if _, err := New(Options{Provider: "heartbeat", Agent: n, Instance: "x"}); err == nil {
@@ -219,7 +219,7 @@ func TestSbin(t *testing.T) {
 		}
 		return fmt.Sprint(err)
 	}
-	if got := look("sm-notify-of-a-test"); !strings.Contains(got, "start ended with 5") {
+	if got := look("sm-notify-of-a-test"); !strings.Contains(got, "start exited with code 5") {
 		t.Error(got)
 	}
 	program := filepath.Join(programs[0], "sm-notify-of-a-test")

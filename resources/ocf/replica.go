@@ -70,7 +70,7 @@ func (r *replica) Tend(ctx context.Context, v resources.View) resources.Copy {
 	return c
 }
 
-var starting = resources.Copy{Is: state.CopyBusy, Why: "it starts"}
+var starting = resources.Copy{Is: state.CopyBusy, Why: "the replica is starting"}
 
 func (r *replica) tend(ctx context.Context, v resources.View) resources.Copy {
 	primary := resources.Copy{Is: state.CopyReady, Primary: true, Origin: string(v.Self)}
@@ -112,10 +112,10 @@ func (r *replica) tend(ctx context.Context, v resources.View) resources.Copy {
 	case v.Passive, !v.Founded && code != codeNotRunning && !r.opt.Supervisor.Known(r.opt.ID): // it may be somebody's primary
 		return resources.Copy{Is: state.CopyFailed, Why: err.Error()}
 	case v.Awaits != "" && code == codeNotRunning && !r.opt.Supervisor.Known(r.opt.ID):
-		return resources.Copy{Is: state.CopyBusy, Why: "it waits for " + string(v.Awaits)}
+		return resources.Copy{Is: state.CopyBusy, Why: "the replica is waiting for " + string(v.Awaits)}
 	case code == codeNotRunning && r.awaitsPrimary():
 		_ = r.note(ctx, roleOf, "") // the start tries again
-		return resources.Copy{Is: state.CopyBusy, Why: "it waits for a primary, so that it keeps its replication position"}
+		return resources.Copy{Is: state.CopyBusy, Why: "the replica is waiting for a primary so that it keeps its replication position"}
 	case r.last.Is != state.CopyFailed && r.last.Why != starting.Why:
 		if code != codeNotRunning || r.opt.Supervisor.Known(r.opt.ID) {
 			return r.fail(ctx, err)
@@ -150,7 +150,7 @@ func (r *replica) glance(ctx context.Context, primary resources.Copy) resources.
 	case opt.Cluster == r.opt.Cluster: // a shadow cluster knows no score, and shows what it would do with any
 		return resources.Copy{Is: state.CopyReady}
 	}
-	return resources.Copy{Is: state.CopyBusy, Why: "it is no primary, and picket is to start nothing there"}
+	return resources.Copy{Is: state.CopyBusy, Why: "the replica is not a primary, and picket may not start resources on that node"}
 }
 
 // unpromoted tells the agent of a copy that runs what it has missed, and says whether it could be promoted.
@@ -172,7 +172,7 @@ func (r *replica) unpromoted(ctx context.Context, v resources.View) resources.Co
 	case errors.Is(err, errReceiving):
 		c = resources.Copy{Is: state.CopyBusy, Why: err.Error()}
 	case err != nil:
-		return resources.Copy{Is: state.CopyBusy, Why: "it does not follow the primary: " + err.Error()}
+		return resources.Copy{Is: state.CopyBusy, Why: "the replica is not following the primary: " + err.Error()}
 	case r.usesGTID():
 		c = r.gtidReport(ctx, b)
 	default:
@@ -279,7 +279,7 @@ func (r *replica) exclude(ctx context.Context) (err error) {
 			continue
 		}
 		if err := r.cluster.Exclude(ctx, p.Name, why, 0); err != nil {
-			return fmt.Errorf("%s could not be taken out of those that have every write: %w", p.Name, err)
+			return fmt.Errorf("cannot remove %s from the in-sync replicas: %w", p.Name, err)
 		}
 		if name := scoreOf + b.instance; !p.Up {
 			err = errors.Join(err, r.cluster.SetAttribute(ctx, p.Name, name, false, nil), r.cluster.SetAttribute(ctx, p.Name, name, true, nil))
@@ -301,7 +301,7 @@ func (r *replica) include(ctx context.Context, before board) {
 		}
 	}
 	if err != nil {
-		r.log.Debug("the log does not know yet who has every write", "error", err)
+		r.log.Debug("the in-sync replicas are not yet recorded in the Raft log", "error", err)
 	}
 }
 
@@ -309,7 +309,7 @@ func (r *replica) include(ctx context.Context, before board) {
 func (r *replica) restart(ctx context.Context, code int, failure error) error {
 	if code != codeNotRunning || r.opt.Supervisor.Known(r.opt.ID) {
 		if err := r.halt(ctx, "start"); err != nil {
-			return fmt.Errorf("%w; it does not stop: %w", failure, err)
+			return fmt.Errorf("%w; stopping the replica also failed: %w", failure, err)
 		}
 	}
 	return r.act(ctx, event{action: "start", node: r.opt.Node}, func(ctx context.Context) error {
@@ -355,7 +355,7 @@ func (r *replica) Start(ctx context.Context, epoch ids.Epoch, _ bool) error {
 		r.leads = true
 		return r.inTurn(ctx, func() error { return r.exclude(ctx) })
 	case r.crashed == epoch && i >= 0: // it may come back with less than the others have, and would have them follow that
-		return fmt.Errorf("it crashed here and may have lost writes that the copy on %s has", b.Nodes[i].Name)
+		return fmt.Errorf("the primary crashed on this node and may have lost writes that the replica on %s has", b.Nodes[i].Name)
 	case err != nil:
 		if err := r.restart(ctx, code, err); err != nil {
 			return err
@@ -386,7 +386,7 @@ func (r *replica) Start(ctx context.Context, epoch ids.Epoch, _ bool) error {
 func (r *replica) Monitor(ctx context.Context) error {
 	code, err := r.look(ctx)
 	if err == nil && !promoted(code) {
-		return fmt.Errorf("%s: it runs, and is not promoted", r.name())
+		return fmt.Errorf("%s is running but is not promoted", r.name())
 	}
 	return err
 }
@@ -442,7 +442,7 @@ func (r *replica) demote(ctx context.Context) error {
 			down = true
 			return r.note(ctx, roleOf, "")
 		default:
-			return fmt.Errorf("%s: demote succeeded, but monitor ended with %d, %s", r.name(), code, codeWords(code))
+			return fmt.Errorf("%s: demote succeeded, but monitor exited with code %d (%s)", r.name(), code, codeWords(code))
 		}
 	})
 	if err != nil {

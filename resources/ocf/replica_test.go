@@ -242,14 +242,14 @@ func TestMonitorOfAPrimary(t *testing.T) {
 	t.Parallel()
 	p := newPair(t, "")
 	p.lead()
-	for code, want := range map[int]string{8: "", 191: "", 9: "it failed while promoted", 7: "it does not run"} {
+	for code, want := range map[int]string{8: "", 191: "", 9: "(failed while promoted)", 7: "(not running)"} {
 		p.ends(code)
 		wants(t, fmt.Sprint("code ", code), p.Monitor(t.Context()), want)
 	}
 	p.ends(190)
 	wants(t, "code 190", p.Monitor(t.Context()), "is not promoted")
 	p.log.with(func(v *resources.View) { v.Nodes[1].Copy.Is = state.CopyReady })
-	wants(t, "after a crash", p.Start(t.Context(), 7, false), "lost writes that the copy on node2 has")
+	wants(t, "after a crash", p.Start(t.Context(), 7, false), "lost writes that the replica on node2 has")
 }
 
 func TestACopyStartsAfterItsClones(t *testing.T) {
@@ -259,7 +259,7 @@ func TestACopyStartsAfterItsClones(t *testing.T) {
 	_ = os.Remove(filepath.Join(p.places.Tmp, "did"))
 	p.log.with(func(v *resources.View) { v.Awaits = "ocf:topology" })
 	for range 3 {
-		if c := p.tended(); c.Is != state.CopyBusy || c.Why != "it waits for ocf:topology" {
+		if c := p.tended(); c.Is != state.CopyBusy || c.Why != "the replica is waiting for ocf:topology" {
 			t.Errorf("it is %+v", c)
 		}
 	}
@@ -346,7 +346,7 @@ func TestUnfitAgents(t *testing.T) {
 		fix         string
 	}{
 		{"heartbeat:pgsql", "none", false, ""},
-		{"heartbeat:pgsql", "sync", false, "add 'promote: true', or write 'postgresql:"},
+		{"heartbeat:pgsql", "sync", false, "add 'promote: true', or replace the agent with 'postgresql:"},
 		{"heartbeat:pgsql", "sync", true, ""},
 		{"heartbeat:redis", "", false, ""},
 		{"heartbeat:mariadb", "", false, "add 'promote: true'"},

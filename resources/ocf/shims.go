@@ -30,12 +30,12 @@ var programs = []string{"/usr/local/sbin", "/usr/sbin", "/sbin"}
 // system that is mounted noexec, as /run is on Debian.
 func InstallShims(dir string) error {
 	if err := os.MkdirAll(filepath.Join(dir, sbin), 0o755); err != nil {
-		return fmt.Errorf("make the directory of tools for agents: %w", err)
+		return fmt.Errorf("cannot create the directory of helper programs for agents: %w", err)
 	}
 	const text = "picket-shim"
 	// Written anew by each daemon.
 	if err := atomicfile.WriteUnsynced(filepath.Join(dir, text), []byte(shim), 0o755); err != nil {
-		return fmt.Errorf("write the tools for agents: %w", err)
+		return fmt.Errorf("cannot write the helper programs for agents: %w", err)
 	}
 	for _, n := range shimNames {
 		err := errors.Join(link(text, filepath.Join(dir, n)), link("../"+text, filepath.Join(dir, sbin, n)))
@@ -56,7 +56,7 @@ func linkPrograms(dir string) error {
 			continue
 		}
 		if err != nil {
-			return fmt.Errorf("list the programs for agents: %w", err)
+			return fmt.Errorf("cannot list the programs for agents: %w", err)
 		}
 		for _, e := range list {
 			if slices.Contains(shimNames, e.Name()) || e.IsDir() || done[e.Name()] {
@@ -81,7 +81,7 @@ func link(to, path string) error {
 		err = errors.Join(os.Remove(path), os.Symlink(to, path))
 	}
 	if err != nil && !errors.Is(err, os.ErrExist) && !errors.Is(err, os.ErrNotExist) {
-		return fmt.Errorf("write the tools for agents: %w", err)
+		return fmt.Errorf("cannot write the helper programs for agents: %w", err)
 	}
 	return nil
 }

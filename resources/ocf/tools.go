@@ -83,7 +83,7 @@ func (a *Agent) cloneEnvironment() (env []string) {
 // Answer answers shim.sh, which has read the options of the tools for attributes.
 func (a *Agent) Answer(ctx context.Context, from ids.Node, args []string) (string, int, error) {
 	if a.opt.Cluster == nil || from != "" || len(args) == 0 {
-		return "", 0, fmt.Errorf("%s answers the tools of its agent only", a.Describe())
+		return "", 0, fmt.Errorf("%s accepts requests only from its agent's helper programs", a.Describe())
 	}
 	b := a.board()
 	if len(args) == 5 && slices.Contains([]string{"get", "set", "delete"}, args[0]) {
@@ -121,7 +121,7 @@ func (a *Agent) Answer(ctx context.Context, from ids.Node, args []string) (strin
 		banned := "-INFINITY"
 		return "", 0, a.set(ctx, key{b.Self, scoreOf + b.instance, false}, &banned)
 	}
-	return "", 0, errors.New(args[0] + ": picket decides where resources run; use the command picket")
+	return "", 0, errors.New(args[0] + ": picket decides where resources run; use the picket command instead")
 }
 
 // ownNodeID returns this node's ID, and records it in the log and in a file. The file serves a restarted daemon that has not

@@ -22,24 +22,24 @@ func unfit(o state.OCFResource, promote bool) (why, fix string) {
 	name := o.Provider + ":" + o.Agent
 	replicates := func(p state.Param) bool { return p.Name == "rep_mode" && (p.Value == "sync" || p.Value == "async") }
 	const addPromote = "add 'promote: true'"
-	const orNative = addPromote + ", or write 'postgresql: VERSION/CLUSTER' in its place, which loses no acknowledged write"
+	const orNative = addPromote + ", or replace the agent with 'postgresql: VERSION/CLUSTER', which loses no acknowledged writes"
 	switch {
 	case name == "linbit:drbd":
-		return "has its peer fenced by rules in Pacemaker's configuration", "write 'drbd: RESOURCE' in its place"
+		return "relies on constraints in Pacemaker's configuration to fence its peer", "replace the agent with 'drbd: RESOURCE'"
 	case name == "heartbeat:galera":
-		return "promotes every node, and picket promotes one",
-			"run Galera's unit with 'clone: true', and give the address a 'follow:' that names one node"
+		return "promotes every node, but picket promotes only one",
+			"run Galera's systemd unit with 'clone: true', and add a 'follow:' check that selects one node for the virtual IP"
 	case slices.Contains(needDLM, name):
-		return "needs the lock manager of Corosync", "use the disk on one node at a time, with 'filesystem:' and ext4 or xfs"
+		return "requires Corosync's distributed lock manager (DLM)", "use the disk on one node at a time, with 'filesystem:' and ext4 or xfs"
 	case slices.Contains(needPacemaker, name):
-		return "is a part of Pacemaker", "remove it"
+		return "is part of Pacemaker", "remove the resource"
 	case promote:
 	case name == "heartbeat:pgsql" && slices.ContainsFunc(o.Params, replicates):
-		return "replicates with this rep_mode, and one copy has to be promoted", orNative
+		return "replicates with this rep_mode, so one replica must be promoted", orNative
 	case name == "heartbeat:pgsqlms":
-		return "works only where one copy is promoted", orNative
+		return "works only as a promotable resource", orNative
 	case slices.Contains(onlyPromoted, name):
-		return "works only where one copy is promoted", addPromote
+		return "works only as a promotable resource", addPromote
 	}
 	return "", ""
 }

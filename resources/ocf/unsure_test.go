@@ -68,7 +68,7 @@ func TestMissedOnce(t *testing.T) {
 		if err := os.WriteFile(gone, nil, 0o644); err != nil {
 			t.Fatal(err)
 		}
-		wants(t, "monitor that goes on missing it", a.Monitor(wait.Context(t, time.Minute)), "it does not run")
+		wants(t, "monitor that goes on missing it", a.Monitor(wait.Context(t, time.Minute)), "(not running)")
 		if err := os.Remove(gone); err != nil {
 			t.Fatal(err)
 		}

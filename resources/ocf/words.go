@@ -53,30 +53,30 @@ func unable(code int) bool { return code >= 2 && code <= 6 || code == 126 || cod
 func codeWords(code int) string {
 	switch code {
 	case codeSuccess, codeRunningPromoted, codeDegraded, codeDegradedPromoted:
-		return "it runs"
+		return "running"
 	case codeError:
-		return "an error"
+		return "generic error"
 	case 2:
-		return "its parameters do not fit this node"
+		return "the parameters are invalid on this node"
 	case codeUnimplemented:
-		return "it does not know that action"
+		return "the action is not implemented"
 	case 4:
-		return "it lacks a permission"
+		return "insufficient permissions"
 	case 5:
-		return "what it needs is not installed on this node"
+		return "required software is not installed on this node"
 	case 6:
-		return "it calls its parameters wrong"
+		return "the agent rejects its configuration"
 	case codeNotRunning:
-		return "it does not run"
+		return "not running"
 	case codeFailedPromoted:
-		return "it failed while promoted"
+		return "failed while promoted"
 	case 126, 127:
 		return "a program could not be run"
 	}
 	if code > 128 && code < 128+65 {
-		return "it was ended by " + unix.SignalName(unix.Signal(code-128))
+		return "terminated by " + unix.SignalName(unix.Signal(code-128))
 	}
-	return "an error of its own"
+	return "agent-specific error"
 }
 
 // CheckName returns an error that says what is wrong with the name of a provider, an agent or an instance, or nil: 1 to
@@ -88,7 +88,8 @@ func CheckName(s string) error {
 		ok = ok && (letter || i > 0 && strings.IndexByte("._+@-", c) >= 0)
 	}
 	if !ok {
-		return fmt.Errorf("'%s' is no name of an agent: 1 to 63 of a-z, A-Z, 0-9, '.', '_', '+', '@' and '-', a letter or digit first", process.Clean(s))
+		return fmt.Errorf("'%s' is not a valid agent name: use 1 to 63 characters from a-z, A-Z, 0-9, '.', '_', '+', '@' and '-', "+
+			"starting with a letter or digit", process.Clean(s))
 	}
 	return nil
 }
@@ -96,7 +97,7 @@ func CheckName(s string) error {
 // CheckParams returns an error that says what is wrong with the parameters of any agent, or nil.
 func CheckParams(params []state.Param) error {
 	if len(params) > maxParams {
-		return fmt.Errorf("an agent has %d parameters: at most %d are accepted", len(params), maxParams)
+		return fmt.Errorf("the agent has too many parameters (%d): use at most %d", len(params), maxParams)
 	}
 	for _, p := range params {
 		if err := CheckParam(p); err != nil {
@@ -115,15 +116,16 @@ func CheckParam(p state.Param) error {
 	}
 	switch {
 	case !ok:
-		return fmt.Errorf("'%s' is no name of a parameter: 1 to 63 of a-z, A-Z, 0-9 and '_', no digit first", process.Clean(p.Name))
+		return fmt.Errorf("'%s' is not a valid parameter name: use 1 to 63 characters from a-z, A-Z, 0-9 and '_', not starting with a digit",
+			process.Clean(p.Name))
 	case strings.HasPrefix(p.Name, "CRM_") || p.Name == "crm_feature_set":
-		return fmt.Errorf("the parameter '%s' is picket's to set", p.Name)
+		return fmt.Errorf("the parameter '%s' is set by picket and cannot be configured", p.Name)
 	case len(p.Value) > maxValue || strings.ContainsRune(p.Value, 0):
-		return fmt.Errorf("the value of the parameter '%s' is longer than %d bytes, or holds a NUL", p.Name, maxValue)
+		return fmt.Errorf("the value of the parameter '%s' is longer than %d bytes or contains a NUL byte", p.Name, maxValue)
 	case p.File != "" && p.Value != "":
-		return fmt.Errorf("the parameter '%s' has a value and a file", p.Name)
+		return fmt.Errorf("the parameter '%s' has both a value and a file", p.Name)
 	case p.File != "" && (!filepath.IsAbs(p.File) || filepath.Clean(p.File) != p.File || strings.ContainsRune(p.File, 0)):
-		return fmt.Errorf("the file of the parameter '%s' is not a plain absolute path: write one such as /etc/picket/%s", p.Name, p.Name)
+		return fmt.Errorf("the file of the parameter '%s' is not a clean absolute path: write a path such as /etc/picket/%s", p.Name, p.Name)
 	}
 	return nil
 }
@@ -145,29 +147,29 @@ func Instance(id ids.Resource) string { return string(id[strings.LastIndexByte(s
 func readSecret(path string) (string, error) {
 	f, err := os.OpenFile(path, os.O_RDONLY|syscall.O_NONBLOCK|syscall.O_CLOEXEC, 0)
 	if err != nil {
-		return "", fmt.Errorf("the secret cannot be read: %w", err)
+		return "", fmt.Errorf("cannot read the secret: %w", err)
 	}
 	defer f.Close()
 	st, err := f.Stat()
 	if err != nil {
-		return "", fmt.Errorf("the secret cannot be read: %w", err)
+		return "", fmt.Errorf("cannot read the secret: %w", err)
 	}
 	switch {
 	case !st.Mode().IsRegular():
-		return "", fmt.Errorf("%s is not a file", path)
+		return "", fmt.Errorf("%s is not a regular file", path)
 	case st.Mode().Perm()&0o077 != 0:
-		return "", fmt.Errorf("%s can be read by others: chmod 0600 %s", path, path)
+		return "", fmt.Errorf("%s is accessible to other users: run 'chmod 0600 %s'", path, path)
 	}
 	b, err := io.ReadAll(io.LimitReader(f, maxSecret+1))
 	switch {
 	case err != nil:
-		return "", fmt.Errorf("the secret cannot be read: %w", err)
+		return "", fmt.Errorf("cannot read the secret: %w", err)
 	case len(b) > maxSecret:
 		return "", fmt.Errorf("%s is longer than %d bytes", path, maxSecret)
 	}
 	s := strings.TrimSuffix(strings.TrimSuffix(string(b), "\n"), "\r")
 	if s == "" || strings.ContainsRune(s, 0) {
-		return "", errors.New(path + " is empty, or holds a NUL")
+		return "", errors.New(path + " is empty or contains a NUL byte")
 	}
 	return s, nil
 }

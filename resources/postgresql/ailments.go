@@ -12,12 +12,12 @@ const (
 	// mostBacklog is how much WAL a standby may have received and not replayed.
 	mostBacklog = 1 << 30
 
-	whyPaused = "its replay is paused, and a takeover has to make up for all of that first; " +
-		"to end the pause: select pg_wal_replay_resume()"
-	whyFull = "the file system of its data is almost full, and the server ends when its WAL finds no room"
+	whyPaused = "WAL replay is paused, so a failover would first have to replay the backlog; to resume it, run: " +
+		"select pg_wal_replay_resume()"
+	whyFull = "the file system of the data directory is almost full, and PostgreSQL shuts down when it cannot write WAL"
 )
 
-var whyBacklog = "it has more than " + state.Size(mostBacklog) + " of WAL yet to replay, which a takeover waits for"
+var whyBacklog = "the standby has more than " + state.Size(mostBacklog) + " of WAL to replay, which would delay a failover"
 
 // ailments says what will go wrong with a copy that works; "" for nothing. What was said before ends only at half of
 // its cause, so that a number near its limit does not fill the log.

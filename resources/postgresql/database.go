@@ -108,7 +108,7 @@ func (d *Database) claim(ctx context.Context, v resources.View) resources.Copy {
 	case d.control.system != "" && !d.empty():
 		c.Primary = d.inProduction()
 	case len(v.Nodes) == 0 || v.Nodes[0].Name != v.Self || len(slices.DeleteFunc(others(v), spoken)) > 0:
-		return waits("it has no data yet")
+		return waits("the replica has no data yet")
 	case d.data == "" && !v.Passive:
 		if err := d.create(ctx, "5432"); err != nil {
 			return failed(err)
@@ -186,7 +186,7 @@ func (d *Database) configure(v resources.View, r role) error {
 		d.reloaded = true
 	}
 	if err != nil {
-		return fmt.Errorf("its configuration cannot be written: %w", err)
+		return fmt.Errorf("cannot write the PostgreSQL configuration: %w", err)
 	}
 	return nil
 }

@@ -12,7 +12,7 @@ import (
 // Examine says what is missing on this node, or else what the takeover of its running database costs.
 func (d *Database) Examine(ctx context.Context) *resources.Obstacle {
 	if !exists(d.program("postgres")) || !exists(ctlCluster) {
-		text := fmt.Sprintf("PostgreSQL %d is not installed as Debian does it: apt install postgresql-%[1]d", d.Version)
+		text := fmt.Sprintf("PostgreSQL %d is not installed in the Debian layout: run 'apt install postgresql-%[1]d'", d.Version)
 		return &resources.Obstacle{Text: text, Sure: true, Absent: true, Uninstalled: true}
 	}
 	if err := d.load(ctx); err != nil {
@@ -23,7 +23,8 @@ func (d *Database) Examine(ctx context.Context) *resources.Obstacle {
 	}
 	notes, err := d.takeoverNotes(ctx)
 	if err != nil {
-		return &resources.Obstacle{Text: fmt.Sprintf("the user postgres cannot log in by the socket (%v): put 'local all postgres peer' first in %s/pg_hba.conf", err, d.etc)}
+		return &resources.Obstacle{Text: fmt.Sprintf("the user postgres cannot log in through the Unix socket (%v): "+
+			"add 'local all postgres peer' as the first line of %s/pg_hba.conf", err, d.etc)}
 	}
 	if len(notes) == 0 {
 		return nil
@@ -48,11 +49,13 @@ func (d *Database) takeoverNotes(ctx context.Context) (notes []string, err error
 			notes = append(notes, text)
 		}
 	}
-	note(restart != "", d.Describe()+" is restarted once, since replication needs another "+restart)
-	note(restart == "" && !d.control.rewindable, "until "+d.Describe()+" is restarted or moved it lacks wal_log_hints: after a crash this node needs a whole new copy")
-	note(r[0][0] == "t", "picket replaces its synchronous_standby_names")
-	note(r[0][1] == "t" && d.MaxLoss == 0, "synchronous_commit is set to on, or else write a max_loss")
-	note(r[0][2] == "t" && d.MaxLoss == 0, `a role or database turns synchronous_commit down (\drds in psql), and may lose its commits in a takeover`)
+	note(restart != "", d.Describe()+" will be restarted once, because replication requires a change to "+restart)
+	note(restart == "" && !d.control.rewindable, d.Describe()+" runs without wal_log_hints until it is restarted or moved, "+
+		"so after a crash this node would need a full base backup")
+	note(r[0][0] == "t", "picket will replace the current synchronous_standby_names")
+	note(r[0][1] == "t" && d.MaxLoss == 0, "picket will set synchronous_commit to on, unless you configure max_loss")
+	note(r[0][2] == "t" && d.MaxLoss == 0, `a role or database lowers synchronous_commit (see \drds in psql), `+
+		"so its commits may be lost in a failover")
 	return notes, nil
 }
 

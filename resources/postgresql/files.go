@@ -129,7 +129,7 @@ func (s *site) load(ctx context.Context) error {
 	}
 	own := settings{}.read(text)
 	if dir := own["include_dir"]; filepath.Base(dir) != "conf.d" {
-		return fmt.Errorf("%s/postgresql.conf does not read conf.d: add the line include_dir = 'conf.d' at its end", s.etc)
+		return fmt.Errorf("%s/postgresql.conf does not include conf.d: add the line include_dir = 'conf.d' at the end of the file", s.etc)
 	}
 	more, _ := fs.Glob(os.DirFS(s.etc), "conf.d/[^.]*.conf")
 	for _, name := range more {
@@ -141,7 +141,8 @@ func (s *site) load(ctx context.Context) error {
 	}
 	data := own["data_directory"]
 	if !filepath.IsAbs(data) {
-		return fmt.Errorf("%s/postgresql.conf names no data_directory: pg_conftool %d %s set data_directory DIR", s.etc, s.Version, s.Name)
+		return fmt.Errorf("%s/postgresql.conf does not set data_directory: run 'pg_conftool %d %s set data_directory DIR'",
+			s.etc, s.Version, s.Name)
 	}
 	real, _ := filepath.EvalSymlinks(data)
 	s.data = cmp.Or(real, filepath.Clean(data))
@@ -227,7 +228,8 @@ func (s *site) readControl(ctx context.Context) error {
 			return nil
 		}
 		if try == 3 {
-			return fmt.Errorf("%s/global/pg_control is damaged, or of another version: for a new copy, empty %[1]s", s.data)
+			return fmt.Errorf("%s/global/pg_control is damaged or belongs to another PostgreSQL version: "+
+				"to reinitialize the replica, empty %[1]s", s.data)
 		}
 	}
 }
@@ -287,13 +289,13 @@ func (s *site) ours() bool { return s.rec.System != "" && s.rec.System == s.cont
 func (s *site) lost() string {
 	switch {
 	case exists(filepath.Join(s.etc, unfinishedFile)):
-		return "a rewind or a new copy has not ended"
+		return "a rewind or reinitialization of the replica did not finish"
 	case s.control.system == "":
-		return cmp.Or(s.data, s.etc) + " has no database"
+		return cmp.Or(s.data, s.etc) + " contains no database"
 	case !s.ours():
-		return s.data + " has another database"
+		return s.data + " contains a different database"
 	case s.control.checkpoint < s.rec.Checkpoint:
-		return s.data + " is older than it was"
+		return s.data + " contains older data than picket last recorded"
 	}
 	return ""
 }

@@ -55,7 +55,7 @@ func (d *Database) handOver(ctx context.Context, v resources.View) {
 			continue
 		}
 		if received := <-answers[p.Name]; !clean || received < d.control.checkpoint {
-			_ = d.cluster.Exclude(ctx, p.Name, "it did not confirm all commits when the primary stopped", 0)
+			_ = d.cluster.Exclude(ctx, p.Name, "the standby had not confirmed all commits when the primary stopped", 0)
 		}
 	}
 }
@@ -64,7 +64,7 @@ func (d *Database) handOver(ctx context.Context, v resources.View) {
 func (d *Database) answerReceived(ctx context.Context, from ids.Node, v resources.View) (string, error) {
 	s := d.following.Load()
 	if s == nil || from != v.Owner || s.rec.Epoch != v.Epoch {
-		return "", errors.New("it is not a standby of that primary")
+		return "", errors.New("the server is not a standby of that primary")
 	}
 	c, err := s.connect(ctx)
 	if err != nil {

@@ -52,13 +52,14 @@ var (
 )
 
 func read(e *clusterfile.Entry, res *state.ResourceConfig) {
-	const example = "version and cluster as pg_lsclusters shows them, such as 15/main"
+	const example = "the version and cluster name as shown by pg_lsclusters, such as 15/main"
 	var o options
 	for f := range e.Own {
 		if f.Name == "max_loss" {
-			s, ok := e.Text(f, "max_loss", "0, or bytes such as 16MB")
+			s, ok := e.Text(f, "max_loss", "0, or a size such as 16MB")
 			if o.MaxLoss = parseBytes(s); ok && o.MaxLoss < 0 {
-				e.Fail(f.Where(), "write 0, or bytes such as 512kB, 16MB or 1GB", "max_loss is '%s', which is no number of bytes", clusterfile.Clip(s))
+				e.Fail(f.Where(), "write 0, or a size such as 512kB, 16MB or 1GB", "max_loss is '%s', which is not a valid size",
+					clusterfile.Clip(s))
 			}
 			continue
 		}
@@ -66,14 +67,15 @@ func read(e *clusterfile.Entry, res *state.ResourceConfig) {
 		m := clusterName.FindStringSubmatch(s)
 		if m == nil {
 			if ok {
-				e.Fail(f.Where(), "write "+example, "'%s' names no cluster of PostgreSQL", clusterfile.Clip(s))
+				e.Fail(f.Where(), "write "+example, "'%s' is not the name of a PostgreSQL cluster", clusterfile.Clip(s))
 			}
 			continue
 		}
 		o.Version, _ = strconv.Atoi(m[1])
 		o.Name, res.ID = m[2], ids.Resource(kindName+":"+s)
 		if o.Version < oldest {
-			e.Fail(f.Where(), "upgrade it with pg_upgradecluster", "PostgreSQL %d is too old: %d is the oldest that picket replicates", o.Version, oldest)
+			e.Fail(f.Where(), "upgrade it with pg_upgradecluster", "PostgreSQL %d is too old; picket requires version %d or later",
+				o.Version, oldest)
 		}
 	}
 	res.Other, res.Copies = state.NewOther(kindName, o), state.Promoted
@@ -88,7 +90,7 @@ func caveat(c state.ResourceConfig) string {
 	if c.Other.Into(&o) != nil || o.MaxLoss == 0 {
 		return ""
 	}
-	return "but up to " + state.Size(o.MaxLoss) + " (max_loss)"
+	return "except for up to " + state.Size(o.MaxLoss) + " (max_loss)"
 }
 
 // parseBytes reads a size as PostgreSQL does, with 1024 bytes to a kB; -1 for what is none.

@@ -29,11 +29,11 @@ func (d *Database) replace(ctx context.Context, v resources.View, why string) re
 	me := v.Node(v.Self)
 	if me.Complete && d.control.system == "" && !exists(filepath.Join(d.etc, unfinishedFile)) {
 		// A volume that is not mounted yet looks the same. A running primary removes the node from the set anyway.
-		return failed(fmt.Errorf("%s; if it is on a volume of its own, mount that", why))
+		return failed(fmt.Errorf("%s; if the data directory is on a separate volume, mount that volume", why))
 	}
 	if me.Complete {
 		if d.control.system != "" && !exists(filepath.Join(d.etc, unfinishedFile)) {
-			why += "; to go on with it where no other node has all, remove " + d.recordFile()
+			why += "; if no other node has an in-sync replica and you want to use this data, remove " + d.recordFile()
 		}
 		return resources.Copy{Is: state.CopyLost, Why: why}
 	}
@@ -54,7 +54,8 @@ func (d *Database) replace(ctx context.Context, v resources.View, why string) re
 		}
 	}
 	if d.foreign(o) && v.Accepted < me.Behind.Since {
-		return failed(fmt.Errorf("%s has other data, which picket does not overwrite: pg_ctlcluster %d %s stop; mv %[1]s %[1]s.old", d.data, d.Version, d.Name))
+		return failed(fmt.Errorf("%s contains other data, which picket does not overwrite; to move it aside, run: "+
+			"pg_ctlcluster %d %s stop; mv %[1]s %[1]s.old", d.data, d.Version, d.Name))
 	}
 	if err := d.accept(v, o); err != nil {
 		return failed(err)
@@ -67,7 +68,7 @@ func (d *Database) replace(ctx context.Context, v resources.View, why string) re
 		return d.unfed(o)
 	}
 	if d.rec.System == "" {
-		why = "it has none of the data yet"
+		why = "the replica has not been initialized yet"
 	}
 	return d.mend(v, o, why, 0)
 }
@@ -159,13 +160,14 @@ func (m *mender) mend(ctx context.Context, rewind bool, ahead int64) error {
 	}
 	// Before version 16 pg_rewind would look at the wrong timeline of a copy that has no checkpoint on its newest.
 	if c := m.control; rewind && c.rewindable && (m.Version >= 16 || c.endTimeline <= c.timeline) {
-		m.announce("by pg_rewind from "+string(m.view.Owner), "those are dropped ("+state.Size(ahead)+" of WAL), and what has changed since is copied")
+		m.announce("by pg_rewind from "+string(m.view.Owner), "the diverged writes ("+state.Size(ahead)+" of WAL) are discarded, "+
+			"and later changes are copied")
 		if err = m.rewind(ctx); err == nil || ctx.Err() != nil {
 			return err
 		}
 		m.why = err.Error()
 	} else if rewind {
-		m.why += ", and pg_rewind cannot undo them"
+		m.why += ", and pg_rewind cannot undo those writes"
 	}
 	return m.copy(ctx, number(out))
 }
@@ -213,17 +215,17 @@ func (m *mender) copy(ctx context.Context, size int64) error {
 	// A cluster that looks empty may have roles, or tables of single-user mode. It is small, so it is kept too.
 	another := m.control.system != "" && m.control.system != m.offer.System
 	keep := m.foreign(m.offer) || another
-	how, cost := "by a new copy from "+string(m.view.Owner), state.Size(size)+" are copied"
+	how, cost := "by a base backup from "+string(m.view.Owner), state.Size(size)+" are copied"
 	if why := m.notBeside(size); why != "" {
 		if m.foreign(m.offer) || another && m.control.objectsBefore {
-			return fmt.Errorf("%s has other data, and %s: empty it yourself", m.data, why)
+			return fmt.Errorf("%s contains other data that cannot be moved aside because %s: empty the directory manually", m.data, why)
 		}
-		m.announce(how, cost+" in the place of the old one, since "+why)
+		m.announce(how, cost+" and replace the old data, because "+why)
 		return m.unfinished(func() error { return m.copyInPlace(ctx, size) })
 	}
 	if keep {
 		old = m.data + ".before-" + time.Now().UTC().Format("20060102-150405")
-		cost += ", and what is there is moved to " + old
+		cost += ", and the existing data is moved to " + old
 	}
 	m.announce(how, cost)
 	if err := m.backUp(ctx, next, size); err != nil {
@@ -248,11 +250,11 @@ func (m *mender) notBeside(size int64) string {
 	_, free := room(filepath.Dir(m.data))
 	switch {
 	case unix.Stat(m.data, &dir) == nil && unix.Stat(filepath.Dir(m.data), &parent) == nil && dir.Dev != parent.Dev:
-		return "it is a mount point"
+		return "the data directory is a mount point"
 	case wal != "" || m.rec.WAL != "" || len(m.tablespaces()) > 0:
-		return "parts of it lie elsewhere"
+		return "parts of the database are stored outside the data directory"
 	case free < size+size/10:
-		return "the disk has no room for both"
+		return "the disk does not have enough space for both copies"
 	}
 	return ""
 }

@@ -56,12 +56,12 @@ func (d *Database) Answer(ctx context.Context, from ids.Node, args []string) (st
 	s, v := d.serving.Load(), d.cluster.View()
 	switch {
 	case from == "" || v.Node(from).Name == "":
-		return "", 0, errors.New("only the nodes of the group are answered")
+		return "", 0, errors.New("only nodes of the group may send this request")
 	case slices.Equal(args, []string{askReceived}):
 		out, err := d.answerReceived(ctx, from, v)
 		return out, 0, err
 	case s == nil || v.Owner != v.Self || v.Epoch != s.epoch || !v.Node(v.Self).Complete:
-		return "", 0, errors.New("it is not the primary")
+		return "", 0, errors.New("this node is not the primary")
 	case len(args) == 2 && args[0] == askWALDigest:
 		digest, err := s.walDigest(ctx, number(args[1]))
 		return digest, 0, err
@@ -117,11 +117,11 @@ func fetch(ctx context.Context, c resources.Cluster, v resources.View, search bo
 	if !search {
 		return &o, nil
 	}
-	o.why = "no link reaches port " + o.Port + " of " + string(v.Owner)
+	o.why = "port " + o.Port + " of " + string(v.Owner) + " is not reachable over any link"
 	for _, a := range v.Node(v.Owner).Addrs {
 		err := o.knock(ctx, a)
 		if e := (*pgconn.PgError)(nil); errors.As(err, &e) {
-			o.why = string(v.Owner) + " says: " + e.Message
+			o.why = string(v.Owner) + " reports: " + e.Message
 		} else if err == nil {
 			o.host, o.why = a.String(), ""
 			break

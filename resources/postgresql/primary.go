@@ -16,7 +16,7 @@ import (
 // Start promotes this node's copy, or takes it over where it is the primary.
 func (d *Database) Start(ctx context.Context, epoch ids.Epoch, _ bool) error {
 	if d.on.Shadow {
-		return errors.New("a shadow cluster promotes nothing")
+		return errors.New("picket does not promote replicas in shadow mode")
 	}
 	_ = d.Close()
 	d.failing = false
@@ -45,7 +45,7 @@ func (d *Database) Start(ctx context.Context, epoch ids.Epoch, _ bool) error {
 		return err
 	}
 	if err := d.makeRoles(ctx); err != nil {
-		return fmt.Errorf("the roles of picket cannot be made: %w", err)
+		return fmt.Errorf("cannot create picket's database roles: %w", err)
 	}
 	// The checkpoint of a promotion is spread over minutes, and until its end a crash would cost this node a new copy.
 	if at := d.site; d.Version < 16 && d.control.endTimeline > d.control.timeline {
@@ -103,7 +103,7 @@ func (d *Database) takeOver(ctx context.Context, v resources.View) error {
 // await waits until the server is as wanted.
 func (d *Database) await(ctx context.Context, wanted func(status) bool) (st status, err error) {
 	if !until(ctx, func() bool { st = d.look(ctx); return !st.runs || wanted(st) }) {
-		return st, errors.New("the server has not finished its recovery in time: raise start_timeout")
+		return st, errors.New("the server did not finish recovery in time: increase start_timeout")
 	}
 	if !st.runs {
 		return st, d.lastWords()
@@ -175,7 +175,8 @@ func (d *Database) inForce(ctx context.Context, names []ids.Node) error {
 		waited, _, err := d.waited(ctx)
 		return err == nil && standbyNames(waited) == standbyNames(names)
 	}) {
-		return fmt.Errorf("the server does not obey %s/%s: see 'select * from pg_file_settings' for an error, or a later file that overrides it", d.etc, confFile)
+		return fmt.Errorf("the server has not applied %s/%s: run 'select * from pg_file_settings' and look for an error or for a "+
+			"later file that overrides it", d.etc, confFile)
 	}
 	return nil
 }
@@ -255,7 +256,7 @@ func (d *Database) monitor(ctx context.Context) error {
 		return nil
 	}
 	if !exists(filepath.Join(d.data, "global/pg_control")) {
-		return fmt.Errorf("%s has no database", d.data)
+		return fmt.Errorf("%s contains no database", d.data)
 	}
 	r, err := d.query(ctx, "select pg_is_in_recovery()")
 	if err == nil && time.Since(d.knocked) > knockEvery {
@@ -266,7 +267,7 @@ func (d *Database) monitor(ctx context.Context) error {
 	}
 	switch {
 	case err == nil && r[0][0] == "t":
-		return cmp.Or(d.ended, errors.New("the server crashed or was restarted, and came back read-only"))
+		return cmp.Or(d.ended, errors.New("the server crashed or was restarted and is now read-only"))
 	case err == nil:
 		return nil
 	case code(err) == "53300": // too_many_connections

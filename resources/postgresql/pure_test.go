@@ -98,12 +98,12 @@ func TestJudge(t *testing.T) {
 	}{
 		"keeps pace":          {peer: well, flushed: 1000, after: interval, near: true},
 		"is late":             {peer: well, flushed: 900, after: patience},
-		"stalls":              {peer: well, flushed: 900, after: patience + 1, why: "its replication does not keep up"},
+		"stalls":              {peer: well, flushed: 900, after: patience + 1, why: "the standby is not keeping up with the primary"},
 		"reconnects":          {peer: well, flushed: 1000, gone: true, after: patience},
-		"stays away":          {peer: well, flushed: 1000, gone: true, after: patience + 1, why: "its replication is not connected"},
-		"is not heard":        {flushed: 2000, why: "it is not heard"},
+		"stays away":          {peer: well, flushed: 1000, gone: true, after: patience + 1, why: "the standby's replication connection is down"},
+		"is not heard":        {flushed: 2000, why: "the node is not sending heartbeats"},
 		"lags as it may":      {peer: well, flushed: 900, maxLoss: 1100, after: time.Hour},
-		"lags more":           {peer: well, flushed: 899, maxLoss: 1100, why: "it lacks more than max_loss"},
+		"lags more":           {peer: well, flushed: 899, maxLoss: 1100, why: "the standby lags by more than max_loss"},
 		"lags half of that":   {peer: well, flushed: 1450, maxLoss: 1100, near: true},
 		"is slow to catch up": {peer: well, flushed: 1000, after: patience},
 	} {

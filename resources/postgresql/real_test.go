@@ -258,7 +258,7 @@ func TestPair(t *testing.T) {
 	_, err := a.db.await(p.ctx(), func(st status) bool { return st.answers })
 	p.must(err)
 	a.sql("create table public.t as select 1 as n")
-	if o := a.db.Examine(p.ctx()); o == nil || !o.Works || !strings.Contains(o.Text, "restarted once, since replication needs another max_wal_senders, wal_level") {
+	if o := a.db.Examine(p.ctx()); o == nil || !o.Works || !strings.Contains(o.Text, "restarted once, because replication requires a change to max_wal_senders, wal_level") {
 		t.Errorf("Examine: %+v", o)
 	}
 	p.change("a", func(p *resources.Peer) { p.Complete = true })
@@ -303,7 +303,7 @@ func TestPair(t *testing.T) {
 	a.promote()
 	b.boot()
 	p.whole()
-	if !p.tells("by pg_rewind") || p.tells("by a new copy") || b.sql("select n from public.t order by n") != "1 2" {
+	if !p.tells("by pg_rewind") || p.tells("by a base backup") || b.sql("select n from public.t order by n") != "1 2" {
 		t.Fatal("it was not rewound to what the primary has")
 	}
 
@@ -331,7 +331,7 @@ func TestPair(t *testing.T) {
 	t.Log("a standby that does not start for a setting is not copied")
 	p.must(b.db.Halt(p.ctx()))
 	p.sh(`echo 'no_such = 1' >/etc/postgresql/$V/b/conf.d/wrong.conf`)
-	p.until("it says what helps", func() bool { return strings.Contains(b.tend().Why, "if its files are damaged") })
+	p.until("it says what helps", func() bool { return strings.Contains(b.tend().Why, "if the data files are damaged") })
 	if p.tells("brought up to date") {
 		t.Fatal("it was copied")
 	}
@@ -349,7 +349,7 @@ func TestPair(t *testing.T) {
 	a.tend()
 	a.promote()
 	b.boot()
-	p.until("it is copied", func() bool { return p.tells("WAL of its last checkpoint is gone") })
+	p.until("it is copied", func() bool { return p.tells("WAL of its last checkpoint is missing") })
 	p.whole()
 
 	t.Log("a primary that was shut down is said to be, although it has been started as a standby since")
@@ -371,7 +371,7 @@ func TestPair(t *testing.T) {
 	if b.db.start(p.ctx()) == nil || b.tend().Is != state.CopyLost {
 		t.Fatal("it starts, or counts")
 	}
-	p.until("it is copied", func() bool { return p.tells("in the place of the old one") })
+	p.until("it is copied", func() bool { return p.tells("replace the old data") })
 	p.whole()
 	p.sh(`test -L /var/lib/postgresql/$V/b/pg_wal`)
 
@@ -386,7 +386,7 @@ func TestPair(t *testing.T) {
 	t.Log("other data is left alone until a loss is accepted, and is kept then")
 	p.sh(`cd /var/lib/postgresql/$V; rm -r b; as='setpriv --reuid postgres --regid postgres --init-groups'; B=/usr/lib/postgresql/$V/bin
 		$as $B/initdb b; $as $B/pg_resetwal -o 20000 b; echo 'create table mine ()' | $as $B/postgres --single -D b`)
-	p.until("it is refused", func() bool { return strings.Contains(b.tend().Why, "has other data") })
+	p.until("it is refused", func() bool { return strings.Contains(b.tend().Why, "contains other data") })
 	p.mu.Lock()
 	p.view.Accepted = 5
 	p.mu.Unlock()

@@ -50,7 +50,7 @@ func (p place) job(ctx context.Context, j process.Job, argv ...string) (string, 
 	j.Env = []string{"PATH=" + process.Path, "LC_ALL=C.UTF-8", "PGPASSFILE=" + filepath.Join(p.etc, passwordFile)}
 	out, err := programs.Run(ctx, j)
 	if err == nil && out.Code != 0 {
-		err = fmt.Errorf("%s has failed: %s", j.Action, cmp.Or(out.Say(), "exit code "+strconv.Itoa(out.Code)))
+		err = fmt.Errorf("%s failed: %s", j.Action, cmp.Or(out.Say(), "exit code "+strconv.Itoa(out.Code)))
 	}
 	return out.Stdout, err
 }
@@ -93,7 +93,7 @@ func (p place) lastWords() error {
 	if said != "" {
 		said = ": " + process.Clean(said)
 	}
-	return fmt.Errorf("the server does not run%s (see %s/%s)", said, dir, name)
+	return fmt.Errorf("the server is not running%s (see %s/%s)", said, dir, name)
 }
 
 // whyEnded finds the cause in the end of a log, or "". What sessions say when they are ended is none, unless nothing else
@@ -176,7 +176,7 @@ func (s *site) scan(root string) (list []proc, failed error) {
 		}
 	}
 	if failed != nil {
-		return list, fmt.Errorf("cannot determine whether %s runs: %w", s.Describe(), failed)
+		return list, fmt.Errorf("cannot determine whether %s is running: %w", s.Describe(), failed)
 	}
 	return list, nil
 }
@@ -229,7 +229,7 @@ func (s *site) stop(ctx context.Context) error {
 		})
 	}
 	if len(list) > 0 {
-		return fmt.Errorf("process %d of %s does not end, not even by SIGKILL", list[0].pid, s.Describe())
+		return fmt.Errorf("process %d of %s did not exit, even after SIGKILL", list[0].pid, s.Describe())
 	}
 	if err != nil {
 		return err

@@ -44,9 +44,9 @@ type watch struct {
 func absent(p resources.Peer) string {
 	switch {
 	case !p.Up:
-		return "it is not heard"
+		return "the node is not sending heartbeats"
 	case p.Copy.Is == state.CopyStopped:
-		return "its copy is stopped"
+		return "the replica is stopped"
 	case p.Copy.Is == state.CopyFailed, p.Copy.Is == state.CopyLost, p.Copy.Why == whyAhead, p.Copy.Why == whyAstray:
 		return p.Copy.Why
 	}
@@ -63,11 +63,11 @@ func (w *watch) judge(p resources.Peer, s sender, position, maxLoss int64, now t
 	switch why = absent(p); {
 	case why != "":
 	case now.Sub(w.since) > patience && !s.connected:
-		why = "its replication is not connected"
+		why = "the standby's replication connection is down"
 	case now.Sub(w.since) > patience:
-		why = "its replication does not keep up"
+		why = "the standby is not keeping up with the primary"
 	case maxLoss > 0 && s.flushed > 0 && lag > maxLoss:
-		why = "it lacks more than max_loss"
+		why = "the standby lags by more than max_loss"
 	}
 	if maxLoss > 0 {
 		near = lag <= maxLoss/2
@@ -81,7 +81,7 @@ func (d *Database) lead(ctx context.Context, v resources.View) resources.Copy {
 	peers := others(v)
 	senders, err := d.keepSlots(ctx, peers)
 	if err != nil {
-		return failed(fmt.Errorf("its slots cannot be kept: %w", err))
+		return failed(fmt.Errorf("cannot maintain the replication slots: %w", err))
 	}
 	waited, position, err := d.waited(ctx)
 	if err != nil {
@@ -104,7 +104,7 @@ func (d *Database) lead(ctx context.Context, v resources.View) resources.Copy {
 			w.barrier = nil
 		}
 		if p.Complete && !named && d.MaxLoss == 0 {
-			why = cmp.Or(why, "commits were not set to wait for it")
+			why = cmp.Or(why, "commits were not configured to wait for this standby")
 		}
 		switch counts := p.Complete || named; {
 		case counts && why != "":
@@ -124,7 +124,7 @@ func (d *Database) lead(ctx context.Context, v resources.View) resources.Copy {
 	}
 	for _, n := range waited {
 		if v.Node(n).Name == "" { // it has left the group, and is in no set
-			d.exclude(ctx, n, "it has left the group", 0)
+			d.exclude(ctx, n, "the node was removed from the group", 0)
 		}
 	}
 	if d.MaxLoss > 0 {

@@ -84,7 +84,7 @@ func (d *Database) ask(v resources.View, streams bool) (o *offer, fresh bool) {
 func (d *Database) follow(ctx context.Context, v resources.View, st status) resources.Copy {
 	if v.Passive {
 		if !st.answers {
-			return waits("it does not run, and picket keeps its hands off")
+			return waits("the server is not running, and picket may not start it")
 		}
 		return resources.Copy{Is: state.CopyReady, Score: st.received}
 	}
@@ -94,7 +94,7 @@ func (d *Database) follow(ctx context.Context, v resources.View, st status) reso
 			return failed(err)
 		}
 		if o.System != d.rec.System {
-			return d.replace(ctx, v, d.data+" has another database")
+			return d.replace(ctx, v, d.data+" contains a different database")
 		}
 	}
 	if err := d.configureStandby(v, o); err != nil {
@@ -108,7 +108,7 @@ func (d *Database) follow(ctx context.Context, v resources.View, st status) reso
 			d.ended = cmp.Or(d.ended, d.lastWords())
 		}
 		if st = d.restart(ctx); !st.runs && d.rewound {
-			return d.mend(v, o, "it does not start after pg_rewind", 0)
+			return d.mend(v, o, "the server does not start after pg_rewind", 0)
 		}
 	}
 	if st.answers {
@@ -122,7 +122,7 @@ func (d *Database) follow(ctx context.Context, v resources.View, st status) reso
 	case !st.answers && !mute && d.startErr != nil:
 		return d.unstarted(v, o)
 	case !st.answers && !mute:
-		return waits("it replays its WAL")
+		return waits("the standby is replaying WAL")
 	case st.slots && v.Owner != v.Self:
 		_, _ = d.keepSlots(ctx, nil) // nobody uses them, and they would hold WAL
 	}
@@ -143,17 +143,19 @@ func (d *Database) unstarted(v resources.View, o *offer) resources.Copy {
 	case o == nil || o.host == "" || v.Node(v.Self).Complete:
 		return failed(d.startErr)
 	case strings.Contains(d.startErr.Error(), "checkpoint record") && !d.recopied:
-		c := d.mend(v, o, "it does not start, since the WAL of its last checkpoint is gone or damaged", 0)
+		c := d.mend(v, o, "the server does not start because the WAL of its last checkpoint is missing or damaged", 0)
 		d.recopied = d.repair != nil
 		return c
 	}
-	return failed(fmt.Errorf("%w; if its files are damaged, it is copied anew after: mv %s %[2]s.old", d.startErr, d.data))
+	return failed(fmt.Errorf("%w; if the data files are damaged, picket reinitializes the replica after you run: mv %s %[2]s.old",
+		d.startErr, d.data))
 }
 
 // accept takes over what a standby needs of its primary.
 func (d *Database) accept(v resources.View, o *offer) error {
 	if o.Port != d.port() && !v.Node(v.Self).Complete {
-		return fmt.Errorf("its port is %s, and that of the primary %s: pg_conftool %d %s set port %[2]s", d.port(), o.Port, d.Version, d.Name)
+		return fmt.Errorf("the standby uses port %s, but the primary uses port %s: run 'pg_conftool %d %s set port %[2]s'",
+			d.port(), o.Port, d.Version, d.Name)
 	}
 	return errors.Join(d.keepPassword(o.Password), d.remember(func(r *record) {
 		if r.Settings = o.Settings; r.Epoch == o.Epoch {
@@ -230,7 +232,7 @@ func (d *Database) attach(v resources.View, o *offer, st status, mute bool) reso
 		d.rewound = d.rewound && (o == nil || !o.Connected)
 		return ready()
 	case attached && time.Since(d.moved) > stuckAfter:
-		return d.mend(v, o, "the primary does not have the WAL that it needs", 0)
+		return d.mend(v, o, "the primary no longer has the WAL that the standby needs", 0)
 	case attached || o == nil:
 	case mute:
 		return d.mend(v, o, whyAhead, 0)
@@ -266,10 +268,10 @@ func (d *Database) attach(v resources.View, o *offer, st status, mute bool) reso
 // unfed is a copy outside of the set that gets no WAL.
 func (d *Database) unfed(o *offer) resources.Copy {
 	if o == nil && d.unanswered != nil {
-		return waits("the primary does not answer it: " + d.unanswered.Error())
+		return waits("the primary does not respond to the standby: " + d.unanswered.Error())
 	}
 	if o == nil {
-		return waits("it waits for a primary")
+		return waits("the standby is waiting for a primary")
 	}
-	return waits(cmp.Or(o.why, "it connects to the primary"))
+	return waits(cmp.Or(o.why, "the standby is connecting to the primary"))
 }

@@ -31,5 +31,5 @@ func (h *Supervisor) advancing(ctx, cut context.Context, r ids.Resource, m *mete
 		g.End()
 		return nil
 	}
-	return fmt.Errorf("%w: its processes are writing to the disk: %w", resources.ErrAdvancing, failed)
+	return fmt.Errorf("%w: the resource's processes are writing to disk: %w", resources.ErrAdvancing, failed)
 }

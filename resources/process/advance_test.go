@@ -27,7 +27,7 @@ func TestStopAdvances(t *testing.T) {
 		}
 		cut, cancel := context.WithCancel(t.Context())
 		cancel()
-		late := errors.New("stop did not end in time")
+		late := errors.New("stop timed out")
 		db := ids.Resource("script:/etc/init.d/db")
 		for _, c := range []struct {
 			why        string

@@ -32,11 +32,11 @@ func findBase(opt Options) (string, error) {
 	}
 	mounts, err := os.ReadFile("/proc/self/mountinfo")
 	if err != nil {
-		return "", fmt.Errorf("the mount table cannot be read: %w", err)
+		return "", fmt.Errorf("cannot read the mount table: %w", err)
 	}
 	own, err := os.ReadFile("/proc/self/cgroup")
 	if err != nil {
-		return "", fmt.Errorf("the daemon's control group cannot be read: %w", err)
+		return "", fmt.Errorf("cannot read the daemon's cgroup: %w", err)
 	}
 	dir, err := ownGroup(string(mounts), string(own))
 	if err != nil {
@@ -47,7 +47,7 @@ func findBase(opt Options) (string, error) {
 		return "", err
 	}
 	if err := os.WriteFile(kept, []byte(base), 0o600); err != nil {
-		return "", fmt.Errorf("the control group cannot be written down: %w", err)
+		return "", fmt.Errorf("cannot record the cgroup: %w", err)
 	}
 	return base, nil
 }
@@ -69,10 +69,10 @@ func chooseBase(own, name string, launched bool) string {
 // usable makes a control group and asks whether processes may be put into it.
 func usable(base string) error {
 	if err := os.MkdirAll(base, 0o755); err != nil {
-		return fmt.Errorf("no control group can be made: %w", err)
+		return fmt.Errorf("cannot create a cgroup: %w", err)
 	}
 	if err := unix.Access(filepath.Join(base, "cgroup.procs"), unix.W_OK); err != nil {
-		return fmt.Errorf("%s takes no processes: %w", base, err)
+		return fmt.Errorf("cannot move processes into %s: %w", base, err)
 	}
 	return nil
 }
@@ -87,7 +87,7 @@ func ownGroup(mountinfo, own string) (string, error) {
 		}
 	}
 	if path == "" || strings.HasPrefix(path, "/..") {
-		return "", errors.New("the daemon is in no control group of version 2 that it can see")
+		return "", errors.New("the daemon is not in a visible cgroup v2")
 	}
 	for l := range strings.Lines(mountinfo) {
 		head, rest, ok := strings.Cut(l, " - ")
@@ -102,7 +102,7 @@ func ownGroup(mountinfo, own string) (string, error) {
 		}
 		return filepath.Join(point, inside), nil
 	}
-	return "", errors.New("no cgroup2 is mounted")
+	return "", errors.New("cgroup v2 is not mounted")
 }
 
 // unescape undoes the octal escapes of proc(5).
@@ -158,7 +158,7 @@ func groupProcs(dir string) ([]Proc, error) {
 			pid, err := strconv.Atoi(f)
 			if err != nil || pid <= 0 {
 				// 0 is a process of another pid namespace: it runs, and cannot be named.
-				out = append(out, Proc{Name: "a process of another namespace"})
+				out = append(out, Proc{Name: "a process in another namespace"})
 				continue
 			}
 			p, ok := readProc(pid)
@@ -170,7 +170,7 @@ func groupProcs(dir string) ([]Proc, error) {
 		return nil
 	})
 	if err != nil {
-		return nil, fmt.Errorf("the control group %s cannot be read: %w", dir, err)
+		return nil, fmt.Errorf("cannot read the cgroup %s: %w", dir, err)
 	}
 	return out, nil
 }

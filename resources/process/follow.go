@@ -51,13 +51,13 @@ func (h *Supervisor) Follow(ctx context.Context, r ids.Resource, look Job) error
 // says that there were processes, and s what was found of the service.
 func (h *Supervisor) untrue(ctx context.Context, look Job, lived bool, s searchResult) error {
 	if t, deaf := h.ignoresAction(ctx, look, s.saw); deaf {
-		return fmt.Errorf("no process of the service is left; %s says 'it runs' whatever it is asked%s", look.Path, t.Lacks())
+		return fmt.Errorf("no process of the service is left; %s reports 'running' for every action%s", look.Path, t.Lacks())
 	}
 	if lived && s.saw.looksAtFilesOnly(look.Path) {
-		return fmt.Errorf("no process of the service is left; %s says 'it runs' for the sake of a file", look.Path)
+		return fmt.Errorf("no process of the service is left; %s reports 'running' only because a file exists", look.Path)
 	}
 	if s.wrong != "" {
-		return fmt.Errorf("no process of the service is left; %s says 'it runs' for the sake of %s, which is another program",
+		return fmt.Errorf("no process of the service is left; %s reports 'running' because of %s, which is a different program",
 			look.Path, s.wrong)
 	}
 	if old, fresh := h.sameProgram(look.Resource); lived && len(old) > 0 && len(fresh) == 0 {
@@ -67,7 +67,8 @@ func (h *Supervisor) untrue(ctx context.Context, look Job, lived bool, s searchR
 		for _, x := range old {
 			h.notesOn(look.Resource).otherInstances = append(h.notesOn(look.Resource).otherInstances, x.known())
 		}
-		return fmt.Errorf("no process of the service is left; %s says 'it runs' for the sake of %s, which ran beside it",
+		return fmt.Errorf("no process of the service is left; %s reports 'running' because of %s, "+
+			"which was already running alongside the service",
 			look.Path, Name(old))
 	}
 	return nil
@@ -117,7 +118,7 @@ func (h *Supervisor) AskAgain(ctx context.Context, r ids.Resource) bool {
 	if !h.Runs(r) {
 		return false
 	}
-	h.log.Info("a service is said not to run, and its processes live as before: it is asked for again", "resource", r)
+	h.log.Info("a service is reported as stopped although its processes are still running; checking again", "resource", r)
 	select {
 	case <-ctx.Done():
 		return false
@@ -140,7 +141,7 @@ func (h *Supervisor) Unsure(r ids.Resource, err error) error {
 	if n := (NotAsked{}); errors.As(err, &n) || shortage(err) || away {
 		kind = resources.ErrNotAsked
 	}
-	return fmt.Errorf("%w; its processes live: %w", kind, err)
+	return fmt.Errorf("%w; the service's processes are still running: %w", kind, err)
 }
 
 // others are the processes that may be the service's, and that still run.

@@ -131,7 +131,7 @@ func (h *Supervisor) note(r ids.Resource, p history) error {
 		}
 	}
 	if err != nil {
-		return fmt.Errorf("write down what is started: %w", err)
+		return fmt.Errorf("cannot record that the service is being started: %w", err)
 	}
 	h.notesOn(r).history = &p
 	return nil

@@ -35,7 +35,7 @@ func TestDeaf(t *testing.T) {
 		"Debian's skeleton": {"#!/bin/sh\nDAEMON=/nope/appd\n[ -x \"$DAEMON\" ] || exit 0\ncase $1 in status) exit 3;; esac\n", true, ": /nope/appd is not installed on this node"},
 		"by if":             {"#!/bin/bash -e\nif ! test -x /nope/appd; then echo 'not installed'; exit 0; fi\ncase $1 in status) exit 3;; esac\n", true, ": /nope/appd is not installed on this node"},
 		"switched off":      {"#!/usr/bin/env bash\nENABLED=no\n[ \"$ENABLED\" = yes ] || exit 0\ncase $1 in status) exit 3;; esac\n", true, ""},
-		"masked":            {"#!/bin/sh\nstate=masked\n[ \"$state\" = masked ] && exit 0\ncase $1 in status) exit 3;; esac\n", true, ": systemd has the unit of that name masked (systemctl unmask)"},
+		"masked":            {"#!/bin/sh\nstate=masked\n[ \"$state\" = masked ] && exit 0\ncase $1 in status) exit 3;; esac\n", true, ": the systemd unit of the same name is masked (see systemctl unmask)"},
 		"a constant":        {"#!/bin/sh\ncase $1 in status) echo running; exit 0;; *) echo usage; exit 2;; esac\n", true, ""},
 		"broken":            {"#!/bin/sh\n. /nope/functions\ncase $1 in status) exit 3;; esac\n", true, ""},
 		"it looks":          {"#!/bin/sh\ncase $1 in status) [ -e " + on + " ] && exit 0; exit 3;; esac\n", false, ""},

@@ -67,7 +67,7 @@ func (h *Supervisor) beginKept(ctx context.Context, j Job, o order, files [3]*os
 	if err != nil {
 		_ = ordersW.Close()
 		_ = wordsR.Close()
-		return fmt.Errorf("start its keeper: %w", err)
+		return fmt.Errorf("cannot start the supervising process: %w", err)
 	}
 	p.Detach() // it reports by itself
 	err = json.NewEncoder(ordersW).Encode(o)
@@ -85,7 +85,7 @@ func (h *Supervisor) beginKept(ctx context.Context, j Job, o order, files [3]*os
 		_ = ordersW.Close()
 		_ = wordsR.Close()
 		p.Kill()
-		return fmt.Errorf("its keeper did not begin: %w", err)
+		return fmt.Errorf("the supervising process did not start: %w", err)
 	}
 	r.heard = func() { _ = ordersW.Close() }
 	r.follow(w.PID)
@@ -119,11 +119,11 @@ func Keep() int {
 	signal.Notify(sigs, unix.SIGTERM, unix.SIGINT, unix.SIGHUP, unix.SIGPIPE)
 	var o order
 	if err := json.NewDecoder(io.LimitReader(orders, maxOrder)).Decode(&o); err != nil {
-		say(keeperMessage{Err: "the order cannot be read: " + err.Error()})
+		say(keeperMessage{Err: "cannot read the request: " + err.Error()})
 		return 1
 	}
 	if err := unix.Prctl(unix.PR_SET_CHILD_SUBREAPER, 1, 0, 0, 0); err != nil {
-		say(keeperMessage{Err: "it cannot become the parent of orphans: " + err.Error()})
+		say(keeperMessage{Err: "cannot become the subreaper for orphaned processes: " + err.Error()})
 		return 1
 	}
 	p, err := launch(context.Background(), o, [3]*os.File{os.Stdin, os.Stdout, os.Stderr})

@@ -75,7 +75,7 @@ func launch(ctx context.Context, o order, files [3]*os.File) (*launcher.Process,
 	}
 	if _, err := out.WriteString("go\n"); err != nil {
 		_, werr := p.Wait()
-		return nil, errors.Join(fmt.Errorf("open the gate: %w", err), werr)
+		return nil, errors.Join(fmt.Errorf("cannot signal the program to start: %w", err), werr)
 	}
 	return p, nil
 }
@@ -87,7 +87,7 @@ func readRecord(b []byte) (record, error) {
 		return record{}, err
 	}
 	if r.PID <= 1 || r.Start == 0 {
-		return record{}, errors.New("it names no process")
+		return record{}, errors.New("the record contains no process ID")
 	}
 	r.Action = Clean(r.Action)
 	return r, nil
@@ -96,14 +96,14 @@ func readRecord(b []byte) (record, error) {
 func writeRecord(o order, pid int) error {
 	me, ok := readProc(pid)
 	if !ok {
-		return fmt.Errorf("process %d ended before it began", pid)
+		return fmt.Errorf("process %d exited before it ran the program", pid)
 	}
 	b, err := json.Marshal(record{PID: pid, Start: me.start, Action: o.Action})
 	if err != nil {
 		return err
 	}
 	if err := atomicfile.WriteUnsynced(o.Record, b, 0o600); err != nil { // of this boot
-		return fmt.Errorf("write down what runs: %w", err)
+		return fmt.Errorf("cannot record the running action: %w", err)
 	}
 	return nil
 }
@@ -217,7 +217,7 @@ func (h *Supervisor) recordPath(r ids.Resource) string {
 func (h *Supervisor) Unstopped(r ids.Resource) error {
 	b, _ := os.ReadFile(h.recordPath(r)) // settle tells of one that cannot be read
 	if rec, err := readRecord(b); err == nil && rec.Action == actionStop && alive(rec.PID, rec.Start) {
-		return errors.New("it was being stopped when picket was restarted")
+		return errors.New("the resource was being stopped when picket was restarted")
 	}
 	return nil
 }
@@ -235,7 +235,8 @@ func (h *Supervisor) settle(ctx context.Context, r ids.Resource) error {
 		rec, err = readRecord(b)
 	}
 	if err != nil {
-		return fmt.Errorf("the record %s of what runs cannot be read: %w; see that nothing of %s runs, and remove the file", path, err, r)
+		return fmt.Errorf("cannot read %s, the record of the running action: %w; make sure that no process of %s is running, "+
+			"then remove the file", path, err, r)
 	}
 	began := time.Now()
 	patience := timeLeft(ctx, time.Hour) / 2
@@ -253,13 +254,14 @@ func (h *Supervisor) settle(ctx context.Context, r ids.Resource) error {
 		}
 		select {
 		case <-ctx.Done():
-			return fmt.Errorf("%s of %s, begun by an earlier life of the daemon, has not ended (process %d)", rec.Action, r, rec.PID)
+			return fmt.Errorf("the %s action of %s, which an earlier daemon process started, is still running (process %d)",
+				rec.Action, r, rec.PID)
 		case <-time.After(look):
 		}
 	}
 	_, _ = unix.Wait4(rec.PID, nil, unix.WNOHANG, nil)                         // a child of ours where a reload has replaced the daemon in place
 	if err := os.Remove(path); err != nil && !errors.Is(err, os.ErrNotExist) { // its keeper was quicker
-		return fmt.Errorf("remove the record of what ran: %w", err)
+		return fmt.Errorf("cannot remove the record of the finished action: %w", err)
 	}
 	return nil
 }

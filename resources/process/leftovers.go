@@ -69,7 +69,7 @@ func (h *Supervisor) terminateLeft(ctx context.Context, v *stopState, list []Pro
 		return
 	}
 	l.told = append(l.told, tell...)
-	h.log.Info("a service has stopped, and processes of it are left: they are asked to end", "resource", v.Resource,
+	h.log.Info("a service has stopped but left processes behind; sending them SIGTERM", "resource", v.Resource,
 		"processes", Name(tell))
 	signalAll(tell, unix.SIGTERM)
 	signalAll(tell, unix.SIGCONT) // one that was suspended would not notice

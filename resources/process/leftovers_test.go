@@ -118,7 +118,7 @@ func TestLeftovers(t *testing.T) {
 					Look: Job{Resource: db, Action: "status", Path: script(t, "exit 3"), Env: plainEnv},
 				}
 				stop := func(ctx context.Context) error { return h.TakeDown(ctx, down) }
-				wasAsked := func() bool { return strings.Contains(log.String(), "they are asked to end") }
+				wasAsked := func() bool { return strings.Contains(log.String(), "sending them SIGTERM") }
 				var err error
 				if c.late {
 					err = grace.ExpireWhen(t, 16*time.Second, wasAsked, stop)
@@ -130,7 +130,7 @@ func TestLeftovers(t *testing.T) {
 				if err != nil || lerr != nil || len(left) > 0 || strings.TrimSpace(string(ended)) != c.want {
 					t.Errorf("the stop: %v; left %v %v; it ended %q, want %q", err, left, lerr, ended, c.want)
 				}
-				late := strings.Contains(log.String(), "it has not ended in its time")
+				late := strings.Contains(log.String(), "the service did not stop in time")
 				asked := wasAsked()
 				if late != c.late || asked == c.plain {
 					t.Errorf("asked to end: %v, want %v; killed: %v, want %v; the log says %s", asked, !c.plain, late, c.late, log)

@@ -39,7 +39,7 @@ func (h *Supervisor) wrongProcess(r ids.Resource, look Job, saw probeResult) err
 	if len(others) == 0 {
 		return nil
 	}
-	return fmt.Errorf("%s takes %s for the service, whose number is by chance in an old pid file: remove that file",
+	return fmt.Errorf("%s mistakes %s for the service because a stale pid file contains its process ID: remove the pid file",
 		look.Path, Name(others))
 }
 

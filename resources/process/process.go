@@ -113,7 +113,7 @@ func NewSupervisor(opt Options) (*Supervisor, error) {
 		opt.Logger = slog.New(slog.DiscardHandler)
 	}
 	if err := os.MkdirAll(opt.Dir, 0o700); err != nil {
-		return nil, fmt.Errorf("make the directory of running operations: %w", err)
+		return nil, fmt.Errorf("cannot create the directory for running operations: %w", err)
 	}
 	h := &Supervisor{opt: opt, log: opt.Logger, notes: map[ids.Resource]*notes{}, reads: map[string]bool{}}
 	if all, err := allProcs(); err == nil {
@@ -124,7 +124,7 @@ func NewSupervisor(opt Options) (*Supervisor, error) {
 		}
 	}
 	if opt.NoCgroup {
-		h.why = "control groups are not wanted"
+		h.why = "cgroups are disabled"
 	} else if base, err := findBase(opt); err != nil {
 		h.why = err.Error()
 	} else {
@@ -137,7 +137,7 @@ func NewSupervisor(opt Options) (*Supervisor, error) {
 // whose services would keep them. Call it before anything is run.
 func Seal() error {
 	if err := unix.CloseRange(3, math.MaxUint32, unix.CLOSE_RANGE_CLOEXEC); err != nil {
-		return fmt.Errorf("keep open files from agents: %w", err)
+		return fmt.Errorf("cannot prevent agents from inheriting open files: %w", err)
 	}
 	return nil
 }
@@ -180,7 +180,7 @@ func (h *Supervisor) run(ctx context.Context, j Job) (Outcome, error) {
 	select {
 	case lane <- struct{}{}:
 	case <-ctx.Done():
-		return Outcome{}, fmt.Errorf("an earlier program of %s has not ended, so %s was not begun", j.Resource, j.Action)
+		return Outcome{}, fmt.Errorf("an earlier action of %s is still running, so %s was not started", j.Resource, j.Action)
 	}
 	if j.Service {
 		if err := h.settle(ctx, j.Resource); err != nil {
@@ -206,7 +206,7 @@ func (h *Supervisor) run(ctx context.Context, j Job) (Outcome, error) {
 	case <-soft.Done():
 		if j.Service && errors.Is(ctx.Err(), context.Canceled) {
 			// Only the daemon ends, not the service's program: the next daemon goes on waiting for it.
-			err = fmt.Errorf("%s goes on while picket is stopped", j.Action)
+			err = fmt.Errorf("%s continues while picket is stopped", j.Action)
 		} else {
 			err = h.cut(ctx, j, r)
 		}
@@ -223,7 +223,7 @@ func (h *Supervisor) run(ctx context.Context, j Job) (Outcome, error) {
 		out.Code = r.code
 		switch {
 		case err == nil && r.lost != nil:
-			err = fmt.Errorf("nobody knows how %s has ended: %w", j.Action, r.lost)
+			err = fmt.Errorf("the exit status of %s is unknown: %w", j.Action, r.lost)
 		case j.Service:
 		case err == nil:
 			h.noteAnswer(j.Resource, time.Since(began))
@@ -243,7 +243,7 @@ func (h *Supervisor) run(ctx context.Context, j Job) (Outcome, error) {
 
 // cut ends a program whose time is over.
 func (h *Supervisor) cut(ctx context.Context, j Job, r *running) error {
-	late := fmt.Errorf("%s did not end in time", j.Action)
+	late := fmt.Errorf("%s timed out", j.Action)
 	r.signal(unix.SIGTERM)
 	wait, cancel := context.WithTimeout(ctx, timeLeft(ctx, polite)/4)
 	defer cancel()
@@ -257,7 +257,7 @@ func (h *Supervisor) cut(ctx context.Context, j Job, r *running) error {
 	case <-r.ended:
 		return late
 	case <-ctx.Done():
-		return fmt.Errorf("%w, nor on SIGKILL (process %d)", late, r.pid)
+		return fmt.Errorf("%w and did not exit after SIGKILL (process %d)", late, r.pid)
 	}
 }
 
@@ -303,9 +303,9 @@ func (h *Supervisor) clear(ctx context.Context, r ids.Resource, c class) error {
 		select {
 		case <-ctx.Done():
 			if len(list) == 0 {
-				return fmt.Errorf("the last process of %s is still ending", r)
+				return fmt.Errorf("the last process of %s is still exiting", r)
 			}
-			return fmt.Errorf("of %s there still runs: %s", r, Name(list))
+			return fmt.Errorf("processes of %s are still running: %s", r, Name(list))
 		case <-time.After(look):
 		}
 	}

@@ -59,7 +59,7 @@ func TestServiceOutlivesTheDaemon(t *testing.T) {
 		// With no time at all it says what there is; with time it ends it.
 		soon, cancel := context.WithCancel(t.Context())
 		cancel()
-		if err := next.Clear(soon, j.Resource); err == nil || !strings.Contains(err.Error(), "there still runs: ") {
+		if err := next.Clear(soon, j.Resource); err == nil || !strings.Contains(err.Error(), "are still running: ") {
 			t.Errorf("without time: %v", err)
 		}
 		for _, p := range readPids(t, pids) {
@@ -125,7 +125,7 @@ func TestTimeout(t *testing.T) {
 		}
 
 		out, err := h.Run(hurried{Context: wait.Context(t, time.Minute), left: 3 * time.Second}, hang)
-		if err == nil || err.Error() != "monitor did not end in time" || out.Stderr != "began" {
+		if err == nil || err.Error() != "monitor timed out" || out.Stderr != "began" {
 			t.Errorf("%v %+v", err, out)
 		}
 		if list, err := h.list(hang.Resource, probe); err != nil || len(list) != 0 {

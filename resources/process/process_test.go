@@ -245,10 +245,10 @@ func TestCheckProgram(t *testing.T) {
 	dirs := []string{dir}
 	for path, want := range map[string]string{
 		dir + "/good": "", dir + "/inside": "",
-		dir + "/outside": "outside of", dir + "/dangling": ErrMissing.Error(), dir + "/nothing": ErrMissing.Error(), dir + "/dir": "is not a file",
-		dir + "/open": "can be written by others", dir + "/plain": "is not executable",
-		other + "/good": "is not directly in", dir + "/../" + filepath.Base(other) + "/good": "is not a plain absolute path", dir + "/dir/x": "is not directly in",
-		"good": "is not a plain absolute path", dir + "/a b": "other characters", dir + "/-x": "other characters", dir + "/" + strings.Repeat("x", 201): "bytes long",
+		dir + "/outside": "which is outside", dir + "/dangling": ErrMissing.Error(), dir + "/nothing": ErrMissing.Error(), dir + "/dir": "is not a regular file",
+		dir + "/open": "writable by users other than its owner", dir + "/plain": "is not executable",
+		other + "/good": "is not directly in", dir + "/../" + filepath.Base(other) + "/good": "is not a clean absolute path", dir + "/dir/x": "is not directly in",
+		"good": "is not a clean absolute path", dir + "/a b": "characters other than", dir + "/-x": "characters other than", dir + "/" + strings.Repeat("x", 201): "path is too long",
 	} {
 		err := CheckProgram(path, dirs)
 		if want == "" && err != nil || want != "" && (err == nil || !strings.Contains(err.Error(), want)) {
@@ -258,7 +258,7 @@ func TestCheckProgram(t *testing.T) {
 	if err := os.Chmod(dir, 0o777); err != nil {
 		t.Fatal(err)
 	}
-	if err := CheckProgram(dir+"/good", dirs); err == nil || !strings.Contains(err.Error(), "can be written by others") {
+	if err := CheckProgram(dir+"/good", dirs); err == nil || !strings.Contains(err.Error(), "writable by users other than its owner") {
 		t.Errorf("in a directory for all: %v", err)
 	}
 }

@@ -13,7 +13,7 @@ import (
 )
 
 // ErrMissing says that a program is not installed.
-var ErrMissing = errors.New("it is not installed on this node")
+var ErrMissing = errors.New("the program is not installed on this node")
 
 // CheckPath returns an error that says why a path is not one of a program directly in one of the directories, or nil.
 // It looks at the text alone.
@@ -21,13 +21,14 @@ func CheckPath(path string, dirs []string) error {
 	name := filepath.Base(path)
 	switch {
 	case !filepath.IsAbs(path) || filepath.Clean(path) != path:
-		return fmt.Errorf("'%s' is not a plain absolute path", Clean(path))
+		return fmt.Errorf("'%s' is not a clean absolute path", Clean(path))
 	case len(path) > 200:
-		return fmt.Errorf("the path is %d bytes long: at most 200 are allowed", len(path))
+		return fmt.Errorf("the path is too long (%d bytes): use at most 200 bytes", len(path))
 	case !slices.Contains(dirs, filepath.Dir(path)):
-		return fmt.Errorf("%s is not directly in %s: picket runs nothing else as root", Clean(path), strings.Join(dirs, ", "))
+		return fmt.Errorf("%s is not directly in %s: move it there, because picket runs programs as root only from those directories",
+			Clean(path), strings.Join(dirs, ", "))
 	case name[0] == '.' || name[0] == '-' || strings.IndexFunc(name, func(r rune) bool { return !plain(r) }) >= 0:
-		return fmt.Errorf("'%s' holds other characters than a-z, A-Z, 0-9, '.', '_', '+', '@' and '-'", Clean(name))
+		return fmt.Errorf("'%s' contains characters other than a-z, A-Z, 0-9, '.', '_', '+', '@' and '-'", Clean(name))
 	}
 	return nil
 }
@@ -48,7 +49,7 @@ func CheckProgram(path string, dirs []string) error {
 		return fmt.Errorf("%s: %w", path, ErrMissing)
 	}
 	if err != nil {
-		return fmt.Errorf("%s cannot be looked at: %w", path, err)
+		return fmt.Errorf("cannot access %s: %w", path, err)
 	}
 	var within bool
 	for _, d := range dirs {
@@ -57,22 +58,23 @@ func CheckProgram(path string, dirs []string) error {
 		}
 	}
 	if !within {
-		return fmt.Errorf("%s leads to %s, outside of %s: picket runs nothing there", path, real, strings.Join(dirs, ", "))
+		return fmt.Errorf("%s resolves to %s, which is outside %s: picket runs programs only from those directories",
+			path, real, strings.Join(dirs, ", "))
 	}
 	for _, p := range []string{filepath.Dir(real), real} {
 		var st unix.Stat_t
 		if err := unix.Stat(p, &st); err != nil {
-			return fmt.Errorf("%s cannot be looked at: %w", p, err)
+			return fmt.Errorf("cannot access %s: %w", p, err)
 		}
 		switch {
 		case st.Uid != 0 && st.Uid != uint32(os.Geteuid()):
-			return fmt.Errorf("%s belongs to user %d, who could make picket run anything as root: chown root %s", p, st.Uid, p)
+			return fmt.Errorf("%s is owned by user %d, who could make picket run anything as root: run 'chown root %s'", p, st.Uid, p)
 		case st.Mode&0o022 != 0:
-			return fmt.Errorf("%s can be written by others than its owner: chmod go-w %s", p, p)
+			return fmt.Errorf("%s is writable by users other than its owner: run 'chmod go-w %s'", p, p)
 		case p == real && st.Mode&unix.S_IFMT != unix.S_IFREG:
-			return fmt.Errorf("%s is not a file", p)
+			return fmt.Errorf("%s is not a regular file", p)
 		case p == real && st.Mode&0o111 == 0:
-			return fmt.Errorf("%s is not executable: chmod +x %s", p, p)
+			return fmt.Errorf("%s is not executable: run 'chmod +x %s'", p, p)
 		}
 	}
 	return nil

@@ -8,7 +8,7 @@ import (
 
 // TestSteadfast: a service that is known by its program's word alone has not stopped because that word came too late.
 func TestSteadfast(t *testing.T) {
-	late, runs := errors.New("status did not end in time"), errors.New("it still says that it runs")
+	late, runs := errors.New("status timed out"), errors.New("it still reports that the service is running")
 	var says Answer
 	var err error
 	ask := rememberRunning(func(context.Context) (Answer, error) { return says, err })

@@ -84,7 +84,8 @@ func (h *Supervisor) TakeDown(ctx context.Context, s Stopping) error {
 		return errors.Join(err, cerr)
 	}
 	if list := h.others(s.Resource); len(list) > 0 {
-		return fmt.Errorf("%s may still run, and looks like what somebody else has started of it: it is not picket's to end: %w", Name(list), err)
+		return fmt.Errorf("%s may still be running and appears to be an instance that picket did not start, "+
+			"so picket does not terminate it: %w", Name(list), err)
 	}
 	if err := h.stopAgain(ctx, s, err); err != nil {
 		return err
@@ -164,7 +165,7 @@ func (h *Supervisor) stopAndWait(ctx context.Context, s Stopping, failed bool, m
 			return errors.Join(v.stop, err)
 		}
 		if left := append(found.procs, h.others(s.Resource)...); len(left) > 0 {
-			empty, why = time.Time{}, fmt.Errorf("it has not ended in its time: %s", Name(left))
+			empty, why = time.Time{}, fmt.Errorf("the service did not stop in time: %s", Name(left))
 			h.terminateLeft(ctx, v, found.procs, m.Moves())
 		} else if empty.IsZero() {
 			empty = time.Now()
@@ -217,7 +218,7 @@ func (h *Supervisor) checkEnded(ctx context.Context, v *stopState) (ended, more 
 	case says == Unsure && (errors.As(v.stop, &unheard) || v.was.before.same(v.stop) && v.was.before.same(err)):
 		says = NoAnswer // it lacks what it needs; or it failed like that before anything was begun, and never got any further
 	case v.was.denialUnproven(says, err, v.stop):
-		return false, false, fmt.Errorf("that it does not run is no proof, from a program that fails: %w", err)
+		return false, false, fmt.Errorf("the program reports that the service is not running, but it is failing and cannot be trusted: %w", err)
 	case says == Dead:
 		says = Gone
 	}
@@ -236,7 +237,7 @@ func (h *Supervisor) checkEnded(ctx context.Context, v *stopState) (ended, more 
 		}
 	}
 	if unseen || !v.was.kernelProves(says, v.stop == nil) {
-		return false, says != NoAnswer, cmp.Or(err, errors.New("it does not say that it has stopped"))
+		return false, says != NoAnswer, cmp.Or(err, errors.New("the service does not report that it has stopped"))
 	}
 	switch {
 	case says != Gone:
@@ -266,7 +267,7 @@ func (h *Supervisor) stopAgain(ctx context.Context, s Stopping, failed error) er
 		return errors.Join(failed, err)
 	}
 	if ended, _, err := h.checkEnded(ctx, v); !ended {
-		return fmt.Errorf("%w; once its processes were ended: %w", failed, errors.Join(v.stop, err))
+		return fmt.Errorf("%w; after the service's processes were terminated: %w", failed, errors.Join(v.stop, err))
 	}
 	return nil
 }

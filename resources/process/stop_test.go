@@ -61,7 +61,7 @@ func TestLastRung(t *testing.T) {
 				Resource: db,
 				Stop:     func(context.Context) error { stops++; return nil },
 				Ask:      func(context.Context) (Answer, error) { return c.says, nil },
-			}, errors.New("stop did not end in time"))
+			}, errors.New("stop timed out"))
 			cancel()
 			if err != nil || stops != c.stops {
 				t.Errorf("%s: its own stop was run %d times, want %d: %v", c.what, stops, c.stops, err)
@@ -105,7 +105,7 @@ func stopWithHangingStatus(t *testing.T, blocked bool) {
 				return Gone, nil
 			}
 			<-ctx.Done()
-			return Unsure, errors.New("status did not end in time")
+			return Unsure, errors.New("status timed out")
 		},
 		Look: Job{Resource: db, Action: "status", Path: script(t, "exec sleep 1000"), Args: []string{"status"}, Env: plainEnv},
 	})

@@ -28,18 +28,18 @@ type stream struct {
 func newStream(keep int) (*stream, error) {
 	var p [2]int
 	if err := unix.Pipe2(p[:], unix.O_CLOEXEC); err != nil {
-		return nil, fmt.Errorf("make a pipe: %w", err)
+		return nil, fmt.Errorf("cannot create a pipe: %w", err)
 	}
 	defer unix.Close(p[1])
 	both, err := unix.Open(fmt.Sprintf("/proc/self/fd/%d", p[1]), unix.O_RDWR|unix.O_CLOEXEC, 0)
 	if err != nil {
 		unix.Close(p[0])
-		return nil, fmt.Errorf("open a pipe both ways: %w", err)
+		return nil, fmt.Errorf("cannot open a pipe for reading and writing: %w", err)
 	}
 	if err := unix.SetNonblock(p[0], true); err != nil {
 		unix.Close(p[0])
 		unix.Close(both)
-		return nil, fmt.Errorf("make a pipe: %w", err)
+		return nil, fmt.Errorf("cannot create a pipe: %w", err)
 	}
 	s := &stream{
 		fd:   p[0],

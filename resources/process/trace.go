@@ -288,7 +288,7 @@ func (t Trace) Lacks() string {
 	}
 	w := strings.Fields(strings.ReplaceAll(t[i], "'", ""))
 	if slices.Contains(w, "masked") {
-		return ": systemd has the unit of that name masked (systemctl unmask)"
+		return ": the systemd unit of the same name is masked (see systemctl unmask)"
 	}
 	for i := range len(w) - 1 {
 		if !slices.Contains([]string{"-x", "-f", "-e", "-r", "-s"}, w[i]) || !filepath.IsAbs(w[i+1]) {

@@ -191,12 +191,12 @@ func isKeeper(pid int, args ...string) bool {
 func allProcs() ([]proc, error) {
 	dir, err := os.Open("/proc")
 	if err != nil {
-		return nil, fmt.Errorf("read the process table: %w", err)
+		return nil, fmt.Errorf("cannot read the process table: %w", err)
 	}
 	defer dir.Close()
 	names, err := dir.Readdirnames(-1)
 	if err != nil {
-		return nil, fmt.Errorf("read the process table: %w", err)
+		return nil, fmt.Errorf("cannot read the process table: %w", err)
 	}
 	var out []proc
 	for _, n := range names {
@@ -220,7 +220,7 @@ func allProcs() ([]proc, error) {
 func findProc(pid int) (proc, bool, error) {
 	b, err := readProcFile(pid, "stat")
 	if shortage(err) {
-		return proc{}, false, fmt.Errorf("read the process table: %w", err)
+		return proc{}, false, fmt.Errorf("cannot read the process table: %w", err)
 	}
 	p, ok := parseStat(string(b))
 	return p, ok, nil

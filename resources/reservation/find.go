@@ -20,7 +20,7 @@ func Find(root, number string) ([]Disk, error) {
 	}
 	disks, err := below(dir, 0)
 	if err == nil && len(disks) == 0 {
-		err = errors.New("no disk was found below it")
+		err = errors.New("no underlying disk was found")
 	}
 	return disks, err
 }
@@ -30,19 +30,20 @@ func below(dir string, depth int) ([]Disk, error) {
 	has := func(file string) bool { _, err := os.Stat(filepath.Join(dir, file)); return err == nil }
 	switch {
 	case depth > maxLayers:
-		return nil, fmt.Errorf("%s lies on too many others", name)
+		return nil, fmt.Errorf("%s is stacked on too many layers of devices", name)
 	case has("partition"):
 		return below(filepath.Dir(dir), depth+1)
 	case has("md"):
 		return nil, fmt.Errorf(
-			"%s is a RAID of this machine's, which writes to its disks whoever has the file system: use the disks of a storage system, or take 'reserve' away",
+			"%s is a software RAID device, which writes to its disks even when another node has the file system: "+
+				"use the disks of a storage system, or remove 'reserve'",
 			name,
 		)
 	case strings.HasPrefix(name, "sd"), strings.HasPrefix(name, "nvme"):
 		return []Disk{{name, []Path{node{name, strings.HasPrefix(name, "nvme")}}}}, nil
 	case !has("dm"):
 		return nil, fmt.Errorf(
-			"%s is no disk that can be reserved: SCSI (also iSCSI, Fibre Channel) and NVMe disks can; take 'reserve' away",
+			"%s does not support reservations, which require a SCSI (including iSCSI and Fibre Channel) or NVMe disk: remove 'reserve'",
 			name,
 		)
 	}
@@ -95,7 +96,7 @@ func Ask(number string) (lasts bool, err error) {
 		case err != nil:
 			return false, fmt.Errorf("disk %s: %w", d.Name, err)
 		case !a.Offers:
-			return false, fmt.Errorf("disk %s offers no reservation of the type Write Exclusive, Registrants Only", d.Name)
+			return false, fmt.Errorf("disk %s does not support the reservation type Write Exclusive, Registrants Only", d.Name)
 		}
 		lasts = lasts && a.Lasts
 	}

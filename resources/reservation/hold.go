@@ -33,12 +33,12 @@ type Disk struct {
 }
 
 // ErrConflict is the disk's refusal of one who is not registered, or not as it says.
-var ErrConflict = errors.New("the disk refuses it: reservation conflict")
+var ErrConflict = errors.New("the disk rejected the request with a reservation conflict")
 
 var (
 	// errLost says that this owner's key is gone.
-	errLost = errors.New("the key of this owner is not registered with it any more: what was written since may be lost")
-	errIdle = errors.New("it is not reserved any more, so others may have written to it")
+	errLost = errors.New("this node's key is no longer registered with the disk, so recent writes may have been lost")
+	errIdle = errors.New("the disk is no longer reserved, so other machines may have written to it")
 )
 
 // grantEvery is the pause between two looks for a newer grant, most how many steps a take has: each answers what
@@ -125,7 +125,7 @@ func (h *Hold) take(ctx context.Context, d Disk) error {
 			}
 		}
 	}
-	return errors.New("its keys change all the time: more than one cluster uses it")
+	return errors.New("the disk's reservation keys keep changing, which suggests that more than one cluster uses it")
 }
 
 // ReservedBy returns an error that says who has reserved one of some disks for picket, and nil if this machine may
@@ -144,7 +144,7 @@ func ReservedBy(disks []Disk) error {
 		}
 		if !slices.ContainsFunc(d.Paths, in) {
 			return fmt.Errorf(
-				"disk %s is reserved for another machine, with the key %v: write 'reserve: true' again, or %s",
+				"disk %s is reserved for another machine with the key %v: set 'reserve: true' again, or %s",
 				d.Name,
 				l.Holder,
 				clearing,
@@ -160,7 +160,7 @@ func (h *Hold) act(d Disk, do step, other Key) error {
 		if do == reserve {
 			return p.Reserve(h.Key)
 		}
-		h.Log.Info("an earlier owner is shut out of the disk", "disk", d.Name, "key", other)
+		h.Log.Info("revoked a former active node's access to the disk", "disk", d.Name, "key", other)
 		return p.Preempt(h.Key, other)
 	})
 }
@@ -180,7 +180,7 @@ func (h *Hold) some(d Disk, f func(Path) error) error {
 
 // look asks the first path that answers.
 func look(d Disk) (l Look, err error) {
-	err = errors.New("it has no path")
+	err = errors.New("there is no path to the disk")
 	for _, p := range d.Paths {
 		if l, err = p.Look(); err == nil {
 			return l, nil
@@ -190,7 +190,7 @@ func look(d Disk) (l Look, err error) {
 }
 
 // errSilent says that a path does not answer at all.
-var errSilent = errors.New("it does not answer")
+var errSilent = errors.New("the disk does not respond")
 
 // retry calls f again on a path that answers. A disk that has news for a path (UNIT ATTENTION: a reset, a preempted
 // key, another state of ALUA) reports them instead of doing what it was asked, and older kernels do not repeat the
@@ -216,7 +216,7 @@ func (h *Hold) enter(ctx context.Context, d Disk, l Look) error {
 	hosts := slices.ContainsFunc(d.Paths, byHost)
 	if hosts {
 		if err := h.NotedKeys.add(h.Key); err != nil {
-			return fmt.Errorf("note the key before it is registered: %w", err)
+			return fmt.Errorf("cannot save the key before registering it: %w", err)
 		}
 	}
 	mine := func(k Key) bool { return !hosts || k == h.Key || h.NotedKeys.has(k) }
@@ -241,11 +241,11 @@ func (h *Hold) enter(ctx context.Context, d Disk, l Look) error {
 		case errors.Is(err, ErrConflict) && hosts:
 			return errTwin
 		default:
-			return fmt.Errorf("register with %s: %w", p.Name(), err)
+			return fmt.Errorf("cannot register the key through %s: %w", p.Name(), err)
 		}
 	}
 	if !ok {
-		return fmt.Errorf("register: %w", dead)
+		return fmt.Errorf("cannot register the key: %w", dead)
 	}
 	return nil
 }
@@ -344,7 +344,7 @@ func (h *Hold) check(_ context.Context, d Disk) error {
 			return err
 		}
 	}
-	return errors.New("its keys change all the time")
+	return errors.New("the disk's reservation keys keep changing")
 }
 
 // late registers paths that were missing or dead when the disk was taken: the disk would refuse writes by them. The

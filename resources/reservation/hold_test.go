@@ -230,8 +230,8 @@ func TestFind(t *testing.T) {
 	dev("253:2", "dm-2", "dm/uuid=CRYPT-x", "on vda")
 	for number, want := range map[string]string{
 		"8:16": "sdb(sdb)", "8:17": "sdb(sdb)", "259:0": "nvme0n1(nvme0n1)", "253:0": "dm-0(sdb sdc)",
-		"253:1": "dm-0(sdb sdc) sdd(sdd)", "254:0": "vda is no disk that can be reserved", "253:2": "vda is no disk",
-		"9:0": "md0 is a RAID of this machine's", "1:1": "the kernel has no device 1:1",
+		"253:1": "dm-0(sdb sdc) sdd(sdd)", "254:0": "vda does not support reservations", "253:2": "vda does not support reservations",
+		"9:0": "md0 is a software RAID device", "1:1": "the kernel has no device 1:1",
 	} {
 		disks, err := Find(root, number)
 		var got []string

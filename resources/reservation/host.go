@@ -24,11 +24,15 @@ func byHost(p Path) bool { return strings.HasPrefix(p.Name(), "nvme") }
 
 // Remedies for machines that a disk cannot tell apart.
 const (
-	ownHost      = "give each its own (cat /proc/sys/kernel/random/uuid > /etc/nvme/hostid; echo nqn.2014-08.org.nvmexpress:uuid:$(cat /etc/nvme/hostid) > /etc/nvme/hostnqn), allow that at the storage system, and restart the machine"
-	ownInitiator = "give each its own (echo InitiatorName=$(iscsi-iname) > /etc/iscsi/initiatorname.iscsi), allow that at the storage system, and restart the machine"
+	ownHost = "give each machine its own identifier (cat /proc/sys/kernel/random/uuid > /etc/nvme/hostid; " +
+		"echo nqn.2014-08.org.nvmexpress:uuid:$(cat /etc/nvme/hostid) > /etc/nvme/hostnqn), allow it on the storage system, " +
+		"and reboot the machine"
+	ownInitiator = "give each machine its own name (echo InitiatorName=$(iscsi-iname) > /etc/iscsi/initiatorname.iscsi), " +
+		"allow it on the storage system, and reboot the machine"
 )
 
-var errTwin = errors.New("it takes this machine for another one, which has registered with it: both have the same NVMe host identifier, as machines made of one image do; " + ownHost + ". If no other machine has it, the key is of a time that this one has no note of: " + clearing)
+var errTwin = errors.New("another registered machine has the same NVMe host identifier as this one, as happens with cloned images; " + ownHost +
+	". If the identifier is unique, this machine has no record of its own earlier key: " + clearing)
 
 // Twin is what is in the way where another machine says the same of a device: the disk would take both for one. Empty
 // where that cannot be, or is not known.
@@ -50,7 +54,7 @@ func Twin(number string) string {
 func (n node) twin() string {
 	if !n.nvme {
 		if name := initiator("", n.name); name != "" {
-			return "its disk takes these machines for one, since their iSCSI initiators have one name, " + name + ": " + ownInitiator
+			return "the disk cannot distinguish these machines because they have the same iSCSI initiator name, " + name + ": " + ownInitiator
 		}
 		return ""
 	}
@@ -59,7 +63,7 @@ func (n node) twin() string {
 	if id == "" {
 		return ""
 	}
-	return "its disk takes these machines for one, since they have one NVMe host identifier, " + id + ": " + ownHost
+	return "the disk cannot distinguish these machines because they have the same NVMe host identifier, " + id + ": " + ownHost
 }
 
 // hostID asks the controller of a namespace for the host identifier of this machine (Get Features, 81h), of 128 bits or

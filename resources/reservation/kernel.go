@@ -22,7 +22,7 @@ func (n node) Name() string { return n.name }
 func (n node) with(f func(fd int) error) error {
 	fd, err := unix.Open("/dev/"+n.name, unix.O_RDONLY|unix.O_NONBLOCK|unix.O_CLOEXEC, 0)
 	if err != nil {
-		return fmt.Errorf("open /dev/%s: %w", n.name, err)
+		return fmt.Errorf("cannot open /dev/%s: %w", n.name, err)
 	}
 	defer unix.Close(fd)
 	return f(fd)
@@ -51,7 +51,7 @@ func (n node) refusal(status uintptr) error {
 	case status == scsiConflict, !n.nvme && status&0xff == scsiConflict, n.nvme && status&0x7ff == nvmeConflict:
 		return ErrConflict
 	}
-	return fmt.Errorf("/dev/%s answers with status %#x", n.name, status)
+	return fmt.Errorf("/dev/%s returned status %#x", n.name, status)
 }
 
 func (n node) pr(call uintptr, arg unsafe.Pointer) error {
@@ -61,7 +61,7 @@ func (n node) pr(call uintptr, arg unsafe.Pointer) error {
 		case no == unix.EBADE:
 			return ErrConflict
 		case no == unix.ENOTTY, no == unix.EOPNOTSUPP, no == unix.EINVAL:
-			return fmt.Errorf("/dev/%s offers no reservations of this kind: %w", n.name, no)
+			return fmt.Errorf("/dev/%s does not support this type of reservation: %w", n.name, no)
 		case no != 0:
 			return no
 		}
@@ -114,7 +114,7 @@ func (n node) Look() (l Look, err error) {
 		return parseHolder(b, &l)
 	})
 	if err != nil {
-		err = fmt.Errorf("read the keys of /dev/%s: %w", n.name, err)
+		err = fmt.Errorf("cannot read the reservation keys of /dev/%s: %w", n.name, err)
 	}
 	return l, err
 }
@@ -146,7 +146,7 @@ const (
 )
 
 // errUnknown says that a disk does not know reservations.
-var errUnknown = errors.New("it offers no persistent reservations")
+var errUnknown = errors.New("the disk does not support persistent reservations")
 
 // sgIO is struct sg_io_hdr of scsi/sg.h.
 type sgIO struct {

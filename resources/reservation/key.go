@@ -85,15 +85,18 @@ func next(l Look, own Key, in bool) (step, Key, error) {
 type Newer struct{ Key Key }
 
 func (e Newer) Error() string {
-	return "a later owner has taken it, with the key " + e.Key.String() + ": if that was a cluster which is no more, " + clearing
+	return "a later active node has reserved the disk with the key " + e.Key.String() + ": if that key belongs to a cluster that " +
+		"no longer exists, " + clearing
 }
 
 // foreign is the error where somebody else has registered.
 type foreign struct{ key Key }
 
 func (e foreign) Error() string {
-	return "somebody else than picket has registered the key " + e.key.String() + " with it: end that use, or if it is a left-over, " + clearing
+	return "a program other than picket has registered the key " + e.key.String() + " with the disk: stop that program or, " +
+		"if the key is stale, " + clearing
 }
 
 // clearing is how a person takes all keys away.
-const clearing = "unmount it everywhere and clear the disk (sg_persist --out --register-ignore --param-sark=1 DISK; sg_persist --out --clear --param-rk=1 DISK; for NVMe nvme resv-register and resv-release)"
+const clearing = "unmount the disk on every node and clear its keys (sg_persist --out --register-ignore --param-sark=1 DISK; " +
+	"sg_persist --out --clear --param-rk=1 DISK; for NVMe, use nvme resv-register and resv-release)"

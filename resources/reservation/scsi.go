@@ -23,7 +23,7 @@ const (
 	prType   = 3 // of linux/pr.h
 )
 
-var errShort = errors.New("its answer is cut short")
+var errShort = errors.New("the disk's response is truncated")
 
 // reserveIn is the command block of PERSISTENT RESERVE IN.
 func reserveIn(action byte, room int) []byte {
@@ -52,7 +52,7 @@ func parseKeys(b []byte) ([]Key, error) {
 		return nil, err
 	}
 	if len(b)%8 != 0 {
-		return nil, fmt.Errorf("its list of keys has %d bytes", len(b))
+		return nil, fmt.Errorf("the disk's key list has an invalid length of %d bytes", len(b))
 	}
 	keys := make([]Key, 0, len(b)/8)
 	for ; len(b) > 0; b = b[8:] {
@@ -115,7 +115,7 @@ func parseReport(b []byte, extended bool) (Look, error) {
 		}
 	}
 	if b[4] != 0 && l.Holder == 0 {
-		return l, errors.New("it is reserved, and does not say by whom")
+		return l, errors.New("the disk is reserved but does not report the holder")
 	}
 	return l, nil
 }

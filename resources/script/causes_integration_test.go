@@ -32,22 +32,22 @@ func TestNothingWasStarted(t *testing.T) {
 		mode        os.FileMode
 		want        string
 	}{
-		"no run bit":                {state.StyleLSB, daemon, 0o644, "is not executable: chmod +x"},
-		"anybody's to write":        {state.StyleLSB, daemon, 0o777, "can be written by others"},
-		"program missing, LSB 5":    {state.StyleLSB, "[ -x $D/nope ] || exit 5\n" + daemon, 0o755, "start ended with 5, what it needs is not installed on this node"},
-		"not configured, LSB 6":     {state.StyleLSB, "[ -e $D/nope.conf ] || { echo 'no nope.conf' >&2; exit 6; }\n" + daemon, 0o755, "start ended with 6, it is not configured on this node: no nope.conf"},
-		"a code for each action":    {state.StyleLSB, "echo 'no vm.xml'; case $1 in start) exit 6;; stop) exit 5;; esac; exit 4", 0o755, "start ended with 6"},
-		"the same, without a word":  {state.StyleLSB, "case $1 in start) exit 6;; stop) exit 5;; esac; exit 4", 0o755, "start ended with 6"},
-		"one word for all":          {state.StyleLSB, "echo 'no vm.xml'; [ $1 = status ] && exit 4; exit 1", 0o755, "start ended with 1"},
-		"Debian's skeleton":         {state.StyleLSB, "[ -x $D/nope ] || exit 0\n" + daemon, 0o755, "ends with 0 whatever it is asked, and starts nothing: "},
-		"switched off":              {state.StyleLSB, "ENABLED=no\n[ $ENABLED = yes ] || exit 0\n" + daemon, 0o755, "ends with 0 whatever it is asked, and starts nothing"},
-		"a library is missing":      {state.StyleLSB, ". $D/nope\n" + daemon, 0o755, "start ended with 2"},
-		"it fails at everything":    {state.StyleLSB, "exit 1", 0o755, "start ended with 1"},
-		"it never knows":            {state.StyleLSB, "case $1 in start) exit 1;; stop) exit 0;; esac; exit 4", 0o755, "start ended with 1"},
-		"it never knows, nor stops": {state.StyleLSB, "echo 'no licence server' >&2; [ $1 = status ] && exit 4; exit 4", 0o755, "start ended with 4, it lacks a permission: no licence server"},
-		"interpreter missing":       {state.StyleLSB, "", 0o755, "start ended with 12"},
-		"Heartbeat, no run bit":     {state.StyleHeartbeat, daemon, 0o644, "is not executable: chmod +x"},
-		"Heartbeat, not installed":  {state.StyleHeartbeat, "[ -x $D/nope ] || { echo 'NOT running'; exit 1; }\n" + daemon, 0o755, "start ended with 1"},
+		"no run bit":                {state.StyleLSB, daemon, 0o644, "is not executable: run 'chmod +x"},
+		"anybody's to write":        {state.StyleLSB, daemon, 0o777, "writable by users other than its owner"},
+		"program missing, LSB 5":    {state.StyleLSB, "[ -x $D/nope ] || exit 5\n" + daemon, 0o755, "start exited with code 5 (required software is not installed on this node)"},
+		"not configured, LSB 6":     {state.StyleLSB, "[ -e $D/nope.conf ] || { echo 'no nope.conf' >&2; exit 6; }\n" + daemon, 0o755, "start exited with code 6 (the service is not configured on this node): no nope.conf"},
+		"a code for each action":    {state.StyleLSB, "echo 'no vm.xml'; case $1 in start) exit 6;; stop) exit 5;; esac; exit 4", 0o755, "start exited with code 6"},
+		"the same, without a word":  {state.StyleLSB, "case $1 in start) exit 6;; stop) exit 5;; esac; exit 4", 0o755, "start exited with code 6"},
+		"one word for all":          {state.StyleLSB, "echo 'no vm.xml'; [ $1 = status ] && exit 4; exit 1", 0o755, "start exited with code 1"},
+		"Debian's skeleton":         {state.StyleLSB, "[ -x $D/nope ] || exit 0\n" + daemon, 0o755, "exits with code 0 for every action and starts nothing: "},
+		"switched off":              {state.StyleLSB, "ENABLED=no\n[ $ENABLED = yes ] || exit 0\n" + daemon, 0o755, "exits with code 0 for every action and starts nothing"},
+		"a library is missing":      {state.StyleLSB, ". $D/nope\n" + daemon, 0o755, "start exited with code 2"},
+		"it fails at everything":    {state.StyleLSB, "exit 1", 0o755, "start exited with code 1"},
+		"it never knows":            {state.StyleLSB, "case $1 in start) exit 1;; stop) exit 0;; esac; exit 4", 0o755, "start exited with code 1"},
+		"it never knows, nor stops": {state.StyleLSB, "echo 'no licence server' >&2; [ $1 = status ] && exit 4; exit 4", 0o755, "start exited with code 4 (insufficient permissions): no licence server"},
+		"interpreter missing":       {state.StyleLSB, "", 0o755, "start exited with code 12"},
+		"Heartbeat, no run bit":     {state.StyleHeartbeat, daemon, 0o644, "is not executable: run 'chmod +x"},
+		"Heartbeat, not installed":  {state.StyleHeartbeat, "[ -x $D/nope ] || { echo 'NOT running'; exit 1; }\n" + daemon, 0o755, "start exited with code 1"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -124,13 +124,13 @@ func TestMayStillRun(t *testing.T) {
 		lose func(s *stage, path string) error
 		want string
 	}{
-		"the stop does nothing": {func(s *stage, _ string) error { return os.WriteFile(filepath.Join(s.dir, "stuck"), nil, 0o644) }, "still says that it runs"},
-		"its daemon is gone":    {func(s *stage, _ string) error { return os.WriteFile(filepath.Join(s.dir, "away"), nil, 0o644) }, "no proof, from a program that fails"},
+		"the stop does nothing": {func(s *stage, _ string) error { return os.WriteFile(filepath.Join(s.dir, "stuck"), nil, 0o644) }, "still reports that the service is running"},
+		"its daemon is gone":    {func(s *stage, _ string) error { return os.WriteFile(filepath.Join(s.dir, "away"), nil, 0o644) }, "failing and cannot be trusted"},
 		"the script is gone":    {func(_ *stage, path string) error { return os.Remove(path) }, "not installed"},
 		"its run bit is gone":   {func(_ *stage, path string) error { return os.Chmod(path, 0o644) }, "is not executable"},
 		"it ends with 0 whatever it is asked": {func(_ *stage, path string) error {
 			return proctest.WriteFile(path, []byte("#!/bin/sh\n[ -x /nope ] || exit 0\n"), 0o755)
-		}, "still says that it runs"},
+		}, "still reports that the service is running"},
 	} {
 		g.Run(name, func(t *testing.T) {
 			s := newStage(t)
@@ -153,9 +153,9 @@ func TestMayStillRun(t *testing.T) {
 		}
 		// Only its status speaks for it, so that must have answered once after the stop.
 		answered := func() bool { return strings.Contains(s.read("calls"), "stop status status") }
-		wants(t, "stop of what somebody else has started", s.grace.ExpireWhen(t, 12*time.Second, answered, sc.Stop), "still says that it runs")
+		wants(t, "stop of what somebody else has started", s.grace.ExpireWhen(t, 12*time.Second, answered, sc.Stop), "still reports that the service is running")
 		wants(t, "start", sc.Start(wait.Context(s.t, time.Minute), 1, false), "")
-		wants(t, "stop of what was taken as found", s.grace.Expire(t, 12*time.Second, sc.Stop), "still says that it runs")
+		wants(t, "stop of what was taken as found", s.grace.Expire(t, 12*time.Second, sc.Stop), "still reports that the service is running")
 	})
 }
 
@@ -185,8 +185,8 @@ func TestDiedUnnoticed(t *testing.T) {
 				time.Sleep(time.Millisecond)
 			}
 			want := map[string]string{
-				"an honest one":        "it does not run",
-				"an honest one, wrong": "for the sake of a file",
+				"an honest one":        "(not running)",
+				"an honest one, wrong": "only because a file exists",
 			}[name]
 			if strings.HasPrefix(name, "a constant") || strings.HasPrefix(name, "its program") {
 				want = "no process of the service is left"

@@ -34,35 +34,35 @@ func TestExamine(t *testing.T) {
 		is   resources.Obstacle
 	}{
 		"all well":   {lsb, 0o755, "", resources.Obstacle{}},
-		"no run bit": {lsb, 0o644, "is not executable: chmod +x", resources.Obstacle{Sure: true}},
+		"no run bit": {lsb, 0o644, "is not executable: run 'chmod +x", resources.Obstacle{Sure: true}},
 		"not installed": {
 			"[ -x /nope ] || exit 5\n" + lsb,
 			0o755,
-			"what it needs is not installed",
+			"required software is not installed",
 			resources.Obstacle{Absent: true},
 		},
 		"Debian's skeleton": {
 			"[ -x /nope/foo ] || exit 0\n" + lsb,
 			0o755,
-			"ends with 0 whatever it is asked: /nope/foo is not installed on this node",
+			"exits with code 0 for every action: /nope/foo is not installed on this node",
 			resources.Obstacle{Absent: true},
 		},
 		"always good": {
 			strings.Replace(lsb, "status) ", "status) exit 0; ", 1),
 			0o755,
-			"tells nothing",
+			"is inconclusive",
 			resources.Obstacle{Works: true},
 		},
 		"no status": {
 			strings.Replace(lsb, "status) ", "stat) ", 1),
 			0o755,
-			"tells nothing",
+			"is inconclusive",
 			resources.Obstacle{Works: true},
 		},
 		"it does harm": {
 			"kill -9 $$; " + lsb,
 			0o755,
-			"does the same whatever it is asked, also for 'status', which is asked again and again: kill -9 $$",
+			"runs the same command for every action, including the periodic 'status': kill -9 $$",
 			resources.Obstacle{Sure: true},
 		},
 	} {

@@ -14,7 +14,7 @@ import (
 )
 
 // errTellsNothing says that a status is no answer: the script prints nothing, or the same whatever it is asked.
-var errTellsNothing = errors.New("its status tells nothing")
+var errTellsNothing = errors.New("the script's status action is inconclusive")
 
 // waitRunning waits until a start that ended well has brought the service up: until the status says so, for as long as
 // the start may last. If the status tells nothing the kernel decides: the service's processes are there, and live on
@@ -43,7 +43,7 @@ func (s *Script) waitRunning(ctx context.Context, deaf bool) error {
 		text, enough := s.scriptText(), deaf || st.denied || s.opt.Style == state.StyleHeartbeat
 		switch {
 		case w.Had() && (gone || deaf && !there):
-			return fmt.Errorf("what %s start has begun has ended again, and no process of the service is there: %s",
+			return fmt.Errorf("the processes that %s start created have exited, and no process of the service is running: %s",
 				s.opt.Path, st.text)
 		case gone && text.begins, deaf && !there && (text.begins || !text.sets):
 			return s.noEvidence(st)
@@ -57,7 +57,7 @@ func (s *Script) waitRunning(ctx context.Context, deaf bool) error {
 			s.opt.Supervisor.Started(s.opt.ID)
 			return nil
 		}
-		late = fmt.Errorf("%s start succeeded, but its status says that it does not run: %s", s.opt.Path, st.text)
+		late = fmt.Errorf("%s start succeeded, but the status action reports that the service is not running: %s", s.opt.Path, st.text)
 		select {
 		case <-ctx.Done():
 			return late
@@ -68,11 +68,11 @@ func (s *Script) waitRunning(ctx context.Context, deaf bool) error {
 
 // noEvidence is the error of a start after which nothing shows that the service runs.
 func (s *Script) noEvidence(st status) error {
-	said := "its status says that it does not run: " + st.text
+	said := "the status action reports that the service is not running: " + st.text
 	if st.running {
-		said = "its status says that it runs whatever it is asked"
+		said = "the script reports 'running' for every action"
 	}
-	return fmt.Errorf("%s start succeeded, but %s; and no process of the service is there", s.opt.Path, said)
+	return fmt.Errorf("%s start succeeded, but %s, and no process of the service is running", s.opt.Path, said)
 }
 
 // statusTells reports whether a status depends on the service: whether the script answers an action that does not exist
@@ -122,7 +122,7 @@ func (s *Script) judge(st status) (process.Answer, error) {
 	case st.silent:
 		return process.NoAnswer, fmt.Errorf("%s: %w", s.opt.Path, errTellsNothing)
 	case st.mute:
-		return process.NoAnswer, fmt.Errorf("%s cannot say whether it runs: %s", s.opt.Path, st.text)
+		return process.NoAnswer, fmt.Errorf("%s cannot determine whether the service is running: %s", s.opt.Path, st.text)
 	case st.denied, !st.running && !st.known, st.failed:
 		says := process.Unsure
 		if st.failed && stopped.MatchString(st.out.Stdout+st.out.Stderr) {
@@ -133,11 +133,11 @@ func (s *Script) judge(st status) (process.Answer, error) {
 		return says, &process.Failure{
 			Code: st.code,
 			Said: st.said,
-			Text: fmt.Sprintf("%s does not say whether it runs: %s", s.opt.Path, st.text),
+			Text: fmt.Sprintf("%s does not report whether the service is running: %s", s.opt.Path, st.text),
 		}
 	case st.running:
 		return process.Runs,
-			fmt.Errorf("%s was stopped, and its status still says that it runs: %s", s.opt.Path, st.text)
+			fmt.Errorf("%s was stopped, but its status action still reports that the service is running: %s", s.opt.Path, st.text)
 	}
 	return process.Gone, nil
 }
@@ -160,7 +160,7 @@ func (s *Script) Monitor(ctx context.Context) error {
 	case started && word == process.StatusUnproven:
 		return s.checkProcesses(st.text)
 	case !st.running && !st.known:
-		err := fmt.Errorf("%s cannot say whether it runs: %s", s.opt.Path, st.text)
+		err := fmt.Errorf("%s cannot determine whether the service is running: %s", s.opt.Path, st.text)
 		if st.out.Unread() {
 			err = process.NotAsked{Err: err}
 		}
@@ -183,7 +183,8 @@ func (s *Script) checkProcesses(said string) error {
 func (s *Script) alwaysRuns() string { return s.scriptText().always }
 
 func (s *Script) harmful(what string) error {
-	return fmt.Errorf("%s does the same whatever it is asked, also for 'status', which is asked again and again: %s; it is not run: take it out of the group, or let it look at its last argument", s.opt.Path, what)
+	return fmt.Errorf("%s runs the same command for every action, including the periodic 'status': %s; "+
+		"picket will not run the script: remove it from the group, or make it check its last argument", s.opt.Path, what)
 }
 
 // scriptText is what the script's text shows, read anew when the file has changed.

@@ -110,27 +110,27 @@ func TestWithoutProcesses(t *testing.T) {
 		"its program does not start": {
 			state.StyleHeartbeat,
 			"case $1 in start) $D/nope 2>/dev/null; exit 0;; esac",
-			"no process of the service is there",
+			"no process of the service is running",
 		},
 		"its program dies at once": {
 			state.StyleHeartbeat,
 			"case $1 in start) sleep 0.3 & exit 0;; esac",
-			"no process of the service is there",
+			"no process of the service is running",
 		},
 		"the same, always good": {
 			state.StyleLSB,
 			"case $1 in start) sleep 0.3 & exit 0;; esac",
-			"no process of the service is there",
+			"no process of the service is running",
 		},
 		"it does not start, and good": {
 			state.StyleLSB,
 			"case $1 in start) $D/nope 2>/dev/null; exit 0;; esac",
-			"no process of the service is there",
+			"no process of the service is running",
 		},
 		"it does nothing": {
 			state.StyleHeartbeat,
 			"case $1 in start) echo started;; esac",
-			"no process of the service is there",
+			"no process of the service is running",
 		},
 	} {
 		g.Run(name, func(t *testing.T) {
@@ -142,7 +142,7 @@ func TestWithoutProcesses(t *testing.T) {
 				if err := os.WriteFile(filepath.Join(s.dir, "stuck"), nil, 0o644); err != nil {
 					t.Fatal(err)
 				}
-				wants(t, "a stop that fails", sc.Stop(wait.Context(s.t, time.Minute)), "stop ended with 1")
+				wants(t, "a stop that fails", sc.Stop(wait.Context(s.t, time.Minute)), "stop exited with code 1")
 				if err := os.Remove(filepath.Join(s.dir, "stuck")); err != nil {
 					t.Fatal(err)
 				}
@@ -169,8 +169,8 @@ esac`
 	defer g.Wait()
 	for name, c := range map[string]struct{ end, want string }{
 		"slow": {": >$D/ready", ""},
-		"dead": {"exit", "no process of the service is there"},
-		"none": {"", "no process of the service is there"},
+		"dead": {"exit", "no process of the service is running"},
+		"none": {"", "no process of the service is running"},
 	} {
 		g.Run(name, func(t *testing.T) {
 			s := newStage(t)

@@ -17,7 +17,7 @@ func TestHarmful(t *testing.T) {
 	for _, style := range []string{state.StyleHeartbeat, state.StyleLSB} {
 		s := newStage(t)
 		sc := s.script(style, ": >$D/done; killall -9 nfsd-of-a-test; exit 0")
-		const want = "does the same whatever it is asked"
+		const want = "runs the same command for every action"
 		wants(t, "start", sc.Start(wait.Context(s.t, time.Minute), 1, false), want)
 		wants(t, "monitor", sc.Monitor(wait.Context(s.t, time.Minute)), want)
 		wants(t, "stop", sc.Stop(wait.Context(s.t, time.Minute)), "")

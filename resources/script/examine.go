@@ -29,7 +29,7 @@ func (s *Script) Examine(ctx context.Context) *resources.Obstacle {
 	case err != nil:
 		return &resources.Obstacle{Text: err.Error()}
 	case st.mute:
-		return &resources.Obstacle{Text: s.opt.Path + " says: " + st.text, Absent: true}
+		return &resources.Obstacle{Text: s.opt.Path + " reports: " + st.text, Absent: true}
 	case !st.running && !st.silent:
 		return nil // as it should be; whether it ever says anything else a start shows
 	}
@@ -39,12 +39,12 @@ func (s *Script) Examine(ctx context.Context) *resources.Obstacle {
 		return nil
 	case st.running && t.Lacks() != "":
 		return &resources.Obstacle{
-			Text:   fmt.Sprintf("%s ends with 0 whatever it is asked%s", s.opt.Path, t.Lacks()),
+			Text:   fmt.Sprintf("%s exits with code 0 for every action%s", s.opt.Path, t.Lacks()),
 			Absent: true,
 		}
 	}
 	return &resources.Obstacle{
-		Text: fmt.Sprintf("the status of %s tells nothing (%s): its service is judged by its processes",
+		Text: fmt.Sprintf("the status action of %s is inconclusive (%s), so picket monitors the service's processes instead",
 			s.opt.Path, st.text),
 		Works: true,
 	}

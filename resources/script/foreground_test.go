@@ -62,6 +62,6 @@ func TestStartHangs(t *testing.T) {
 	s := newStage(t)
 	s.sleeps()
 	sc := s.script(state.StyleLSB, "case $1 in\nstart) echo $$ >$D/pid; exec $D/appd 1000 ;;\nstatus) exit 3 ;;\nesac\n")
-	wants(t, "start", sc.Start(wait.Context(t, 4*time.Second), 1, false), "start did not end in time")
+	wants(t, "start", sc.Start(wait.Context(t, 4*time.Second), 1, false), "start timed out")
 	wait.Until(t, time.Minute, "the start is ended", func() bool { return !s.runs("pid") })
 }

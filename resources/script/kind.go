@@ -37,7 +37,7 @@ func read(e *clusterfile.Entry, res *state.ResourceConfig) {
 				e.Fail(f.Where(), "", "%s", err)
 			}
 		case "args":
-			s.Args = e.Texts(f, "args of "+e.What, "[r0], the words before the action", "an argument of "+e.What)
+			s.Args = e.Texts(f, "args of "+e.What, "[r0], the arguments that precede the action", "an argument of "+e.What)
 		}
 	}
 	if e.Bad() {

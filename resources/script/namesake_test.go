@@ -49,7 +49,7 @@ func TestNamesake(t *testing.T) {
 	time.Sleep(100 * time.Millisecond) // the begin of a process is known to hundredths of a second
 	wants(t, "monitor", sc.Monitor(wait.Context(t, time.Minute)), "")
 	dies()
-	wants(t, "monitor of what has died", sc.Monitor(wait.Context(t, time.Minute)), "which ran beside it")
+	wants(t, "monitor of what has died", sc.Monitor(wait.Context(t, time.Minute)), "already running alongside the service")
 	wants(t, "stop", sc.Stop(wait.Context(t, time.Minute)), "")
 	wants(t, "new start", sc.Start(wait.Context(t, time.Minute), 2, false), "")
 	if !s.runs("pid") {
@@ -61,7 +61,7 @@ func TestNamesake(t *testing.T) {
 	wants(t, "monitor of what may have been started by hand", sc.Monitor(wait.Context(t, time.Minute)), "")
 	_ = again.Process.Kill()
 	_ = again.Wait()
-	wants(t, "monitor once that has ended", sc.Monitor(wait.Context(t, time.Minute)), "which ran beside it")
+	wants(t, "monitor once that has ended", sc.Monitor(wait.Context(t, time.Minute)), "already running alongside the service")
 	wants(t, "stop", sc.Stop(wait.Context(t, time.Minute)), "")
 	if err := cmd.Process.Signal(syscall.Signal(0)); err != nil {
 		t.Errorf("the other instance was ended: %v", err)

@@ -41,13 +41,13 @@ func TestMissedOnce(t *testing.T) {
 		t.Error("a service that runs was started again")
 	}
 	miss("2")
-	wants(t, "monitor that goes on missing it", sc.Monitor(wait.Context(t, time.Minute)), "it does not run")
+	wants(t, "monitor that goes on missing it", sc.Monitor(wait.Context(t, time.Minute)), "(not running)")
 	s.kill("pid")
 	for s.runs("pid") {
 		time.Sleep(time.Millisecond)
 	}
 	miss("1")
-	wants(t, "monitor of what has died", sc.Monitor(wait.Context(t, time.Minute)), "it does not run")
+	wants(t, "monitor of what has died", sc.Monitor(wait.Context(t, time.Minute)), "(not running)")
 	if s.read("misses") != "0" {
 		t.Error("the status was not asked")
 	}

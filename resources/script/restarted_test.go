@@ -135,7 +135,7 @@ func TestOnlyItsOwn(t *testing.T) {
 	for s.runs("pid") {
 		time.Sleep(time.Millisecond)
 	}
-	wants(t, "monitor of what has died", sc.Monitor(wait.Context(t, time.Minute)), "it does not run")
+	wants(t, "monitor of what has died", sc.Monitor(wait.Context(t, time.Minute)), "(not running)")
 	wants(t, "stop", sc.Stop(wait.Context(t, time.Minute)), "")
 
 	// Its pid file names another process, whose number is that of the service by chance.
@@ -158,7 +158,7 @@ func TestOnlyItsOwn(t *testing.T) {
 	if err := os.Chtimes(file, old, old); err != nil {
 		t.Fatal(err)
 	}
-	wants(t, "monitor of what has died", sc.Monitor(wait.Context(t, time.Minute)), "which is another program")
+	wants(t, "monitor of what has died", sc.Monitor(wait.Context(t, time.Minute)), "which is a different program")
 	for _, cmd := range append(others, stranger) {
 		if err := cmd.Process.Signal(syscall.Signal(0)); err != nil {
 			t.Errorf("%v was ended: %v", cmd.Args, err)

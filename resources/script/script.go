@@ -107,15 +107,16 @@ func StyleOf(path string) string {
 func CheckArgs(style string, args []string) error {
 	switch {
 	case style != state.StyleLSB && style != state.StyleHeartbeat:
-		return fmt.Errorf("the style of a script is '%s': write lsb or heartbeat", process.Clean(style))
+		return fmt.Errorf("invalid script style '%s': use lsb or heartbeat", process.Clean(style))
 	case style == state.StyleLSB && len(args) > 0:
-		return errors.New("an init script takes no arguments but the action: write 'style: heartbeat' if it is one of Heartbeat's")
+		return errors.New("an init script accepts no arguments other than the action: set 'style: " +
+			"heartbeat' if this is a Heartbeat resource script")
 	case len(args) > maxArgs:
-		return fmt.Errorf("a script has %d arguments: at most %d are allowed", len(args), maxArgs)
+		return fmt.Errorf("the script has too many arguments (%d): use at most %d", len(args), maxArgs)
 	}
 	for _, a := range args {
 		if a == "" || len(a) > maxArg || strings.Contains(a, "::") || process.Clean(a) != a {
-			return fmt.Errorf("the argument '%s' is not 1 to %d printable bytes without '::'", process.Clean(a), maxArg)
+			return fmt.Errorf("the argument '%s' must be 1 to %d printable bytes and must not contain '::'", process.Clean(a), maxArg)
 		}
 	}
 	return nil
@@ -168,7 +169,7 @@ func (s *Script) statusBefore(ctx context.Context) (status, error) {
 	defer cancel()
 	st, err := s.confirmedStatus(look)
 	if err != nil && look.Err() != nil && ctx.Err() == nil {
-		err = fmt.Errorf("it was not started, since nothing says whether it runs already: %w", err)
+		err = fmt.Errorf("the resource was not started because picket cannot determine whether it is already running: %w", err)
 	}
 	return st, err
 }
@@ -237,7 +238,7 @@ func (s *Script) begin(ctx context.Context, st status, deaf process.Trace) error
 		return s.failed("start", out)
 	case deaf != nil && slices.Equal(did, deaf):
 		s.opt.Supervisor.NotStarted(s.opt.ID)
-		return fmt.Errorf("%s ends with %d whatever it is asked, and starts nothing%s", s.opt.Path, out.Code, deaf.Lacks())
+		return fmt.Errorf("%s exits with code %d for every action and starts nothing%s", s.opt.Path, out.Code, deaf.Lacks())
 	}
 	return nil
 }
@@ -290,21 +291,21 @@ func (s *Script) stop(ctx context.Context) error {
 // failed is the sentence for an exit code that is no success (LSB 5.0, 22.2: actions but status).
 func (s *Script) failed(action string, out process.Outcome) error {
 	words := map[int]string{
-		2:   ", its arguments are wrong",
-		3:   ", it does not know that action",
-		4:   ", it lacks a permission",
-		5:   ", what it needs is not installed on this node",
-		6:   ", it is not configured on this node",
-		126: ", a program could not be run",
-		127: ", a program was not found",
+		2:   " (invalid arguments)",
+		3:   " (the action is not implemented)",
+		4:   " (insufficient permissions)",
+		5:   " (required software is not installed on this node)",
+		6:   " (the service is not configured on this node)",
+		126: " (a program could not be run)",
+		127: " (a program was not found)",
 	}
 	if out.Unread() && out.Code <= 2 {
-		words[out.Code] = ", since it cannot be read"
+		words[out.Code] = " (the script cannot be read)"
 	}
 	return &process.Failure{
 		Code: out.Code,
 		Said: out.Say(),
-		Text: fmt.Sprintf("%s %s ended with %d%s%s", s.opt.Path, action, out.Code, words[out.Code], colon(out.Say())),
+		Text: fmt.Sprintf("%s %s exited with code %d%s%s", s.opt.Path, action, out.Code, words[out.Code], colon(out.Say())),
 	}
 }
 

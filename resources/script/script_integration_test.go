@@ -44,7 +44,7 @@ func TestLSB(t *testing.T) {
 	proctest.Need(t, "setsid")
 	s := newStage(t)
 	sc := s.script(state.StyleLSB, lsb)
-	wants(t, "monitor before", sc.Monitor(wait.Context(s.t, time.Minute)), "status 3, it does not run: foo is stopped")
+	wants(t, "monitor before", sc.Monitor(wait.Context(s.t, time.Minute)), "status 3 (not running): foo is stopped")
 	wants(t, "start", sc.Start(wait.Context(s.t, time.Minute), 42, false), "")
 	if s.read("env") != "42 1" || !s.runs("pid") || s.read("calls") != "status status start status" {
 		t.Errorf("environment %q, calls %q", s.read("env"), s.read("calls"))
@@ -88,7 +88,7 @@ func TestLadder(t *testing.T) {
 		"fails":          {"[ -e $D/pid ] || exit 0; alive && { echo no >&2; exit 1; }; rm -f $D/pid", ""},
 		"hangs":          {"while alive; do sleep 0.1; done; rm -f $D/pid", ""},
 		"does nothing":   {"alive || rm -f $D/pid", ""},
-		"never succeeds": {"rm -f $D/foo.unused; touch $D/forever; exit 1", "stop ended with 1"},
+		"never succeeds": {"rm -f $D/foo.unused; touch $D/forever; exit 1", "stop exited with code 1"},
 	} {
 		g.Run(name, func(t *testing.T) {
 			s := newStage(t)
@@ -110,11 +110,11 @@ func TestStartFails(t *testing.T) {
 	s := newStage(t)
 	sc := s.script(state.StyleLSB, `case $1 in start) echo "foo: no licence" >&2; exit 6;; status) exit 3;; esac`)
 	wants(t, "start", sc.Start(wait.Context(s.t, time.Minute), 1, false),
-		"start ended with 6, it is not configured on this node: foo: no licence")
+		"start exited with code 6 (the service is not configured on this node): foo: no licence")
 	sc = s.script(state.StyleLSB, `case $1 in start) exit 0;; status) exit 3;; esac`)
-	wants(t, "start", sc.Start(wait.Context(s.t, time.Minute), 1, false), "start succeeded, but its status says that it does not run: status 3")
+	wants(t, "start", sc.Start(wait.Context(s.t, time.Minute), 1, false), "start succeeded, but the status action reports that the service is not running: status 3")
 	sc = s.script(state.StyleLSB, `sleep 1000`)
-	wants(t, "start", sc.Start(wait.Context(s.t, 2*time.Second), 1, false), "status did not end in time")
+	wants(t, "start", sc.Start(wait.Context(s.t, 2*time.Second), 1, false), "status timed out")
 }
 
 // A daemon that restarts takes over a service whose script is broken just then. One that has died is not.
@@ -139,7 +139,7 @@ func TestNotAdoptedWhileItIsStopped(t *testing.T) {
 	stopped := make(chan error)
 	go func() { stopped <- sc.Stop(wait.Context(t, time.Minute)) }()
 	wait.Until(t, time.Minute, "the stop has begun", func() bool { _, err := os.Stat(s.dir + "/stopping"); return err == nil })
-	wants(t, "adoption", sc.Start(wait.Context(t, time.Minute), 1, true), "it was being stopped")
+	wants(t, "adoption", sc.Start(wait.Context(t, time.Minute), 1, true), "was being stopped")
 	wants(t, "its end", os.WriteFile(s.dir+"/go", nil, 0o600), "")
 	wants(t, "stop", <-stopped, "")
 }

@@ -169,13 +169,13 @@ func TestAllowedDirectories(t *testing.T) {
 	if err := errors.Join(proctest.WriteFile(outside, []byte("#!/bin/sh\ntouch "+s.dir+"/evil\n"), 0o755), os.Remove(sc.opt.Path), os.Symlink(outside, sc.opt.Path)); err != nil {
 		t.Fatal(err)
 	}
-	wants(t, "start", sc.Start(wait.Context(s.t, time.Minute), 1, false), "outside of")
+	wants(t, "start", sc.Start(wait.Context(s.t, time.Minute), 1, false), "which is outside")
 	wants(t, "stop of what was never run", sc.Stop(wait.Context(s.t, time.Minute)), "")
-	wants(t, "monitor", sc.Monitor(wait.Context(s.t, time.Minute)), "outside of")
+	wants(t, "monitor", sc.Monitor(wait.Context(s.t, time.Minute)), "which is outside")
 	if err := errors.Join(os.Remove(sc.opt.Path), proctest.WriteFile(sc.opt.Path, []byte("#!/bin/sh\ntouch "+s.dir+"/evil\n"), 0o755), unix.Chmod(sc.opt.Path, 0o775)); err != nil {
 		t.Fatal(err)
 	}
-	wants(t, "a script that a group may write", sc.Start(wait.Context(s.t, time.Minute), 1, false), "can be written by others")
+	wants(t, "a script that a group may write", sc.Start(wait.Context(s.t, time.Minute), 1, false), "writable by users other than its owner")
 	if _, err := os.Stat(filepath.Join(s.dir, "evil")); err == nil {
 		t.Error("it was run all the same")
 	}
@@ -194,8 +194,8 @@ func TestCheckArgs(t *testing.T) {
 		want  string
 	}{
 		{state.StyleLSB, nil, ""}, {state.StyleHeartbeat, []string{"a", "/dev/x"}, ""},
-		{state.StyleLSB, []string{"a"}, "takes no arguments"}, {"sysv", nil, "write lsb or heartbeat"},
-		{state.StyleHeartbeat, []string{"a::b"}, "without '::'"}, {state.StyleHeartbeat, []string{""}, "1 to 256"}, {state.StyleHeartbeat, []string{"a\nb"}, "printable"},
+		{state.StyleLSB, []string{"a"}, "accepts no arguments"}, {"sysv", nil, "use lsb or heartbeat"},
+		{state.StyleHeartbeat, []string{"a::b"}, "must not contain '::'"}, {state.StyleHeartbeat, []string{""}, "1 to 256"}, {state.StyleHeartbeat, []string{"a\nb"}, "printable"},
 		{state.StyleHeartbeat, make([]string, 33), "at most 32"},
 	} {
 		wants(t, c.style, CheckArgs(c.style, c.args), c.want)

@@ -48,7 +48,7 @@ func TestOldPidFile(t *testing.T) {
 			t.Errorf("%s: it is here: %v %v", name, is, err)
 		}
 		if !c.ends {
-			wants(t, name+": start", sc.Start(wait.Context(t, time.Minute), 1, false), "in an old pid file: remove that file")
+			wants(t, name+": start", sc.Start(wait.Context(t, time.Minute), 1, false), "a stale pid file contains its process ID: remove the pid file")
 		}
 		wants(t, name+": stop", sc.Stop(wait.Context(t, time.Minute)), "")
 		if lives := other.Process.Signal(syscall.Signal(0)) == nil; lives == c.ends {

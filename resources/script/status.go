@@ -60,13 +60,13 @@ var stopped = regexp.MustCompile(`(?i)\bstopped\b|\bnot\s+(\w+\s+)?running\b`)
 // here, too.
 func byCode(out process.Outcome) status {
 	words := map[int]string{
-		0:   "it runs",
-		1:   "it is dead and left its pid file",
-		2:   "it is dead and left its lock file",
-		3:   "it does not run",
-		4:   "it does not know",
-		5:   "what it needs is not installed on this node",
-		6:   "it is not configured on this node",
+		0:   "running",
+		1:   "dead, but the pid file exists",
+		2:   "dead, but the lock file exists",
+		3:   "not running",
+		4:   "service status unknown",
+		5:   "required software is not installed on this node",
+		6:   "the service is not configured on this node",
 		126: "a program could not be run",
 		127: "a program was not found",
 	}
@@ -88,9 +88,9 @@ func byCode(out process.Outcome) status {
 		!strings.Contains(notRunning.ReplaceAllString(said, ""), "running")
 	w := words[out.Code]
 	if w == "" {
-		w = "an unknown answer"
+		w = "nonstandard exit code"
 	}
-	st.text = fmt.Sprintf("status %d, %s%s", out.Code, w, colon(out.Say()))
+	st.text = fmt.Sprintf("status %d (%s)%s", out.Code, w, colon(out.Say()))
 	return st
 }
 
@@ -106,12 +106,12 @@ func byText(out process.Outcome) status {
 		code:    out.Code,
 		known:   !inDoubt.MatchString(out.Stdout),
 		running: saysRunning(out.Stdout),
-		text:    "its status printed nothing",
+		text:    "the status action printed nothing",
 	}
 	st.silent = strings.TrimSpace(out.Stdout) == ""
 	st.failed = st.known && !st.running && out.Code != 0
 	if !st.silent {
-		st.text = "its status printed '" + process.Outcome{Stdout: out.Stdout}.Say() + "'"
+		st.text = "the status action printed '" + process.Outcome{Stdout: out.Stdout}.Say() + "'"
 	}
 	return st
 }

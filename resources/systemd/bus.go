@@ -11,7 +11,8 @@ import (
 )
 
 // errNone: PID 1 is not systemd, so nothing can run as its unit.
-var errNone = errors.New("systemd does not run here (sd_booted(3)): use another kind of resource, or other nodes")
+var errNone = errors.New("systemd is not running on this node (see sd_booted(3)): use another kind of resource, " +
+	"or run the group on other nodes")
 
 // dial reaches systemd over its own socket, /run/systemd/private, which root may use: the daemon of the bus may be
 // stopped before picket when the machine goes down.
@@ -58,7 +59,7 @@ func property[T any](
 	}
 	v, ok := p.Value.Value().(T)
 	if !ok {
-		return fmt.Errorf("property %s is of type %s", property, p.Value.Signature())
+		return fmt.Errorf("property %s has the unexpected type %s", property, p.Value.Signature())
 	}
 	*into = v
 	return nil
@@ -176,7 +177,7 @@ var relations = []struct {
 func take[T any](m map[string]any, property string, into *T) error {
 	v, ok := m[property].(T)
 	if !ok {
-		return fmt.Errorf("property %s is a %T", property, m[property])
+		return fmt.Errorf("property %s has the unexpected type %T", property, m[property])
 	}
 	*into = v
 	return nil

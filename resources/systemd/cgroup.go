@@ -54,7 +54,7 @@ func findHierarchy(mountinfo io.Reader) (dir string, err error) {
 		dir = own
 	}
 	if dir == "" {
-		return "", errors.New("no cgroup hierarchy of systemd is mounted")
+		return "", errors.New("systemd's cgroup hierarchy is not mounted")
 	}
 	return dir, nil
 }
@@ -92,7 +92,7 @@ func (u *Unit) processes(group string) (pids []int, err error) {
 		for f := range strings.FieldsSeq(string(b)) {
 			pid, err := strconv.Atoi(f)
 			if err != nil {
-				return fmt.Errorf("%s holds %q", p, f)
+				return fmt.Errorf("%s contains the invalid entry %q", p, f)
 			}
 			if len(pids) < maxLeft {
 				pids = append(pids, pid)

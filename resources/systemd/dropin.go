@@ -43,7 +43,7 @@ func Order(ctx context.Context) error {
 
 func order(ctx context.Context, m Manager, root string) error {
 	if _, err := put(filepath.Join(root+runtimeDir, ourTarget), targetText); err != nil {
-		return fmt.Errorf("write %s: %w", ourTarget, err)
+		return fmt.Errorf("cannot write %s: %w", ourTarget, err)
 	}
 	p, err := m.Unit(ctx, ourTarget)
 	if err == nil && (p.LoadState != "loaded" || p.NeedReload) {
@@ -53,7 +53,7 @@ func order(ctx context.Context, m Manager, root string) error {
 		_, err = m.Start(ctx, ourTarget)
 	}
 	if err != nil {
-		return fmt.Errorf("start %s: %w", ourTarget, err)
+		return fmt.Errorf("cannot start %s: %w", ourTarget, err)
 	}
 	return nil
 }
@@ -86,14 +86,14 @@ func (u *Unit) installDropIns(ctx context.Context, m Manager, f family) (family,
 	for _, p := range f.needs() {
 		is, err := put(u.runtime(p.ID+".d/"+dropInName), dropInText)
 		if err != nil {
-			return f, fmt.Errorf("keep systemd from starting %s by itself: %w", p.ID, err)
+			return f, fmt.Errorf("cannot disable systemd's automatic restart of %s: %w", p.ID, err)
 		}
 		old := os.Remove(u.runtime(p.ID+".d/"+oldDropIn)) == nil
 		changed = changed || is || old || p.NeedReload || u.overruled(p.Props) != nil
 	}
 	if changed {
 		if err := m.Reload(ctx); err != nil {
-			return f, fmt.Errorf("let systemd read its unit files anew: %w", err)
+			return f, fmt.Errorf("cannot reload systemd's unit files: %w", err)
 		}
 		var err error
 		if f, err = u.load(ctx, m); err != nil {
@@ -114,14 +114,15 @@ func (u *Unit) overruled(p Props) error {
 	ours := u.runtime(p.ID + ".d/" + dropInName)[len(u.opt.Root):]
 	i := slices.Index(p.DropIns, ours)
 	if i < 0 {
-		return fmt.Errorf("systemd does not take %s: is there a file of that name in /etc/systemd/system that masks it?", ours)
+		return fmt.Errorf("systemd has not loaded %s: check whether a file of the same name in /etc/systemd/system masks it", ours)
 	}
 	if p.Restart == "no" {
 		return nil
 	}
 	after := strings.Join(p.DropIns[i+1:], ", ")
 	return fmt.Errorf(
-		"%s has Restart=%s, so systemd would start it again beside the cluster: take that line out of %s, or give the file a name that sorts before %s",
+		"%s has Restart=%s, so systemd would restart it independently of the cluster: remove that line from %s, "+
+			"or rename the file so that it sorts before %s",
 		p.ID,
 		p.Restart,
 		after,

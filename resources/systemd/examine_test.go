@@ -16,9 +16,9 @@ func TestExamine(t *testing.T) {
 	for want, p := range map[string]Props{
 		"":                                 {ID: web},
 		"is not installed on this node":    {ID: web, LoadState: "not-found"},
-		"is masked: systemctl unmask":      {ID: web, LoadState: "masked"},
+		"is masked: run 'systemctl unmask": {ID: web, LoadState: "masked"},
 		"is enabled at boot":               {ID: web, UnitFileState: "enabled"},
-		"is started by multi-user.target:": {ID: web, PulledBy: []string{"multi-user.target"}},
+		"is started by multi-user.target,": {ID: web, PulledBy: []string{"multi-user.target"}},
 	} {
 		m := newManager(t, p)
 		o := m.unit(t, web).Examine(wait.Context(t, time.Minute))

@@ -22,7 +22,7 @@ func here(ctx context.Context, c state.ResourceConfig, _ kind.Node) (bool, error
 func active(ctx context.Context, m Manager, unit string) (bool, error) {
 	p, err := m.State(ctx, unit)
 	if err != nil {
-		return false, fmt.Errorf("ask systemd about %s: %w", unit, err)
+		return false, fmt.Errorf("cannot query systemd about %s: %w", unit, err)
 	}
 	return p.ActiveState == "active" || p.ActiveState == "reloading" || p.ActiveState == "refreshing", nil
 }

@@ -142,7 +142,7 @@ const server = "postgresql@15-main.service"
 func wrapper(t *testing.T) {
 	install(t, postgres)
 	u := theUnit(t, "postgresql.service")
-	refusal(t, u, "nothing on this node belongs to it")
+	refusal(t, u, "no unit on this node is part of it")
 	if o := u.Examine(wait.Context(t, time.Minute)); o == nil || !o.Absent {
 		t.Errorf("before the disk with its configuration is mounted: %+v", o)
 	}
@@ -172,7 +172,7 @@ func wrapper(t *testing.T) {
 	stopped(t, u)
 	// Started by hand while the wrapper rests: it runs already, and a stop takes it along.
 	sh(t, "systemctl start %s", server)
-	refusal(t, u, server+" runs already")
+	refusal(t, u, server+" is already running")
 	stopped(t, u)
 	if got := sh(t, "systemctl show %s -P ActiveState", server); got != "inactive" {
 		t.Errorf("the server is %s after the stop", got)
@@ -251,12 +251,12 @@ func remedies(t *testing.T) {
 		refusal(
 			t,
 			theUnit(t, "mysqld.service"),
-			"mysqld.service is another name of mariadb.service, which that has only while it is enabled: write mariadb.service",
+			"mysqld.service is an alias of mariadb.service that exists only while that unit is enabled: use mariadb.service",
 		)
 		install(t, map[string]string{"/usr/lib/systemd/system/tunnel@.service": plain})
 		refusal(t, theUnit(t, "tunnel.service"), "such as tunnel@NAME.service")
 		sh(t, "systemctl enable mariadb")
-		refusal(t, theUnit(t, "mysqld.service"), "write mariadb.service in the cluster file")
+		refusal(t, theUnit(t, "mysqld.service"), "use mariadb.service in the cluster configuration")
 	})
 }
 
@@ -291,7 +291,7 @@ exit 0
 		t.Errorf("systemd says %s: this test is not needed", got)
 	}
 	if err := u.Monitor(wait.Context(t, time.Minute)); err == nil ||
-		!strings.Contains(err.Error(), "its processes have ended") {
+		!strings.Contains(err.Error(), "its processes have exited") {
 		t.Errorf("a daemon that has died: %v", err)
 	}
 	if err := theUnit(t, "old.service").Start(wait.Context(t, time.Minute), 1, true); err == nil {
@@ -326,7 +326,7 @@ func oneshots(t *testing.T) {
 		t.Error("it is called running without a process")
 	}
 	stopped(t, u)
-	refusal(t, theUnit(t, "later.service"), "starts nothing itself")
+	refusal(t, theUnit(t, "later.service"), "runs no process of its own")
 	install(t, map[string]string{
 		"/etc/systemd/system/nowhere.service": "[Unit]\nConditionPathExists=/nowhere\n" + plain,
 		"/etc/systemd/system/all.service":     "[Unit]\nWants=once.service main.service\n" + oneshot + "ExecStart=/bin/true\n",
@@ -334,8 +334,8 @@ func oneshots(t *testing.T) {
 			"ExecStart=/bin/sleep 0.2\n",
 		"/etc/systemd/system/main.service":  "[Unit]\nPartOf=all.service\n" + plain,
 		"/etc/systemd/system/loose.service": "[Unit]\nWants=nowhere.service\n" + oneshot + "ExecStart=/bin/true\n"})
-	refusal(t, theUnit(t, "nowhere.service"), "a condition in its unit does not hold on this node")
-	refusal(t, theUnit(t, "loose.service"), "would run on after its stop: write nowhere.service in the cluster file")
+	refusal(t, theUnit(t, "nowhere.service"), "a condition of the unit is not met on this node")
+	refusal(t, theUnit(t, "loose.service"), "would keep running after it stops: use nowhere.service in the cluster configuration")
 	u = theUnit(t, "all.service")
 	started(t, u)
 	stopped(t, u)

@@ -16,7 +16,7 @@ var Kind = kind.Kind{
 	Name: "systemd",
 	Read: func(e *clusterfile.Entry, res *state.ResourceConfig) {
 		for f := range e.Own {
-			s, ok := e.Text(f, "systemd", "the unit with its type, such as nginx.service")
+			s, ok := e.Text(f, "systemd", "the unit name with its suffix, such as nginx.service")
 			if !ok {
 				continue
 			}

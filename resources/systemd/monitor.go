@@ -36,7 +36,7 @@ func (u *Unit) waitRunning(ctx context.Context, m Manager, f family) error {
 		}
 		if p.ActiveState != "active" && i > 0 {
 			if p, err = m.Unit(ctx, n.ID); err != nil {
-				return fmt.Errorf("ask systemd about %s: %w", n.ID, err)
+				return fmt.Errorf("cannot query systemd about %s: %w", n.ID, err)
 			}
 			// It has done its work, or a condition of it does not hold here.
 			if p.ActiveState == "inactive" && (n.Type == "oneshot" || !p.Tried || !p.Condition) {
@@ -49,7 +49,7 @@ func (u *Unit) waitRunning(ctx context.Context, m Manager, f family) error {
 		}
 		r := runningService{name: n.ID}
 		if r.group, r.main, err = m.Group(ctx, n.ID); err != nil {
-			return fmt.Errorf("ask systemd about %s: %w", n.ID, err)
+			return fmt.Errorf("cannot query systemd about %s: %w", n.ID, err)
 		}
 		if n.RemainAfterExit {
 			if r.lasting, err = u.hasProcesses(ctx, r); err != nil {
@@ -59,7 +59,7 @@ func (u *Unit) waitRunning(ctx context.Context, m Manager, f family) error {
 		runs = append(runs, r)
 	}
 	if f.top.idle && len(runs) == 1 {
-		return fmt.Errorf("%s %w, and no unit that it starts runs: see systemctl list-dependencies %s", u.opt.Unit,
+		return fmt.Errorf("%s %w, and none of the units that it starts is running: see systemctl list-dependencies %s", u.opt.Unit,
 			errEmpty, u.opt.Unit)
 	}
 	u.runs = runs
@@ -72,7 +72,7 @@ func (u *Unit) waitActive(ctx context.Context, m Manager, name string) (Props, e
 	for {
 		p, err := m.State(ctx, name)
 		if err != nil {
-			return p, fmt.Errorf("ask systemd about %s: %w", name, err)
+			return p, fmt.Errorf("cannot query systemd about %s: %w", name, err)
 		}
 		switch p.ActiveState {
 		case "reloading", "refreshing":
@@ -83,7 +83,7 @@ func (u *Unit) waitActive(ctx context.Context, m Manager, name string) (Props, e
 		}
 		select {
 		case <-ctx.Done():
-			return p, fmt.Errorf("%s is %s, and does not become active", u.title(name), p.ActiveState)
+			return p, fmt.Errorf("%s is %s and has not become active", u.title(name), p.ActiveState)
 		case <-time.After(poll):
 		}
 	}
@@ -104,7 +104,7 @@ func (u *Unit) hasProcesses(ctx context.Context, r runningService) (bool, error)
 	for end := time.Now().Add(minLife); ; {
 		pids, err := u.processesOf(r)
 		if err != nil {
-			return false, fmt.Errorf("see the processes of %s: %w", r.name, err)
+			return false, fmt.Errorf("cannot list the processes of %s: %w", r.name, err)
 		}
 		if len(pids) == 0 {
 			if known {
@@ -144,7 +144,7 @@ func (u *Unit) processesOf(r runningService) (pids []int, err error) {
 
 // ended is the error for a service that counts as active and has no process.
 func (u *Unit) ended(name string) error {
-	return fmt.Errorf("%s is active by name only (RemainAfterExit=yes): its processes have ended", u.title(name))
+	return fmt.Errorf("%s is reported as active (RemainAfterExit=yes), but its processes have exited", u.title(name))
 }
 
 // mark is the file that remembers that a service left processes; systemd reads *.conf only.
@@ -164,7 +164,7 @@ func (u *Unit) Monitor(ctx context.Context) error {
 	return u.hold(ctx, func(m *reconnecting) error {
 		err := u.watch(ctx, m)
 		if errors.Is(err, errLost) && u.processesAlive() {
-			return fmt.Errorf("%w; the unit's processes run: %w", resources.ErrNotAsked, err)
+			return fmt.Errorf("%w; the unit's processes are still running: %w", resources.ErrNotAsked, err)
 		}
 		return err
 	})
@@ -174,7 +174,7 @@ func (u *Unit) watch(ctx context.Context, m Manager) error {
 	if u.runs == nil {
 		p, err := m.Unit(ctx, u.opt.Unit)
 		if err != nil {
-			return fmt.Errorf("ask systemd about %s: %w", u.opt.Unit, err)
+			return fmt.Errorf("cannot query systemd about %s: %w", u.opt.Unit, err)
 		}
 		f, err := u.family(ctx, m, p)
 		if err != nil {
@@ -251,7 +251,7 @@ func (u *Unit) look(ctx context.Context, m Manager) {
 		return
 	}
 	if u.warned = why != nil; u.warned {
-		u.log.Warn("the unit is "+why.how+": this node would start it without the cluster",
+		u.log.Warn("the unit is "+why.how+", so this node would start it independently of the cluster",
 			"code", reason.UnitAutostarts, "unit", u.opt.Unit, "action", why.mend)
 	}
 }

@@ -72,7 +72,7 @@ func (u *Unit) family(ctx context.Context, m Manager, top Props) (family, error)
 			seen[name] = true
 			props, err := m.Unit(ctx, name)
 			if err != nil {
-				return f, fmt.Errorf("ask systemd about %s, which belongs to %s: %w", name, u.opt.Unit, err)
+				return f, fmt.Errorf("cannot query systemd about %s, which is part of %s: %w", name, u.opt.Unit, err)
 			}
 			if props.LoadState != "loaded" && props.rests() {
 				continue
@@ -95,7 +95,7 @@ func (u *Unit) service(ctx context.Context, m Manager, p *part) error {
 		return nil
 	}
 	if err := m.Service(ctx, p.ID, &p.Props); err != nil {
-		return fmt.Errorf("ask systemd about %s: %w", p.ID, err)
+		return fmt.Errorf("cannot query systemd about %s: %w", p.ID, err)
 	}
 	p.idle = p.RemainAfterExit && idle(p.Programs)
 	return nil
@@ -123,7 +123,7 @@ func idle(programs [][]string) bool {
 }
 
 // errEmpty says that a unit starts nothing itself and has no part on this node that does.
-var errEmpty = errors.New("starts nothing itself")
+var errEmpty = errors.New("runs no process of its own")
 
 // checkParts refuses a unit whose state says nothing: its own program does nothing, and what it starts, if anything,
 // would go on when it is stopped.
@@ -142,7 +142,8 @@ func (u *Unit) checkParts(f family) error {
 		slices.Sort(loose)
 		loose = slices.Compact(loose)
 		return fmt.Errorf(
-			"%s starts nothing itself, and what it pulls in would run on after its stop: write %s in the cluster file",
+			"%s runs no process of its own, and the units that it pulls in would keep running after it stops: "+
+				"use %s in the cluster configuration instead",
 			name, strings.Join(loose, ", "))
 	}
 	var by []string
@@ -152,14 +153,17 @@ func (u *Unit) checkParts(f family) error {
 		}
 	}
 	if len(by) > 0 {
-		return fmt.Errorf("%s starts nothing itself, not even what belongs to it: write %s in the cluster file", name,
+		return fmt.Errorf("%s runs no process of its own and does not start the units that are part of it: "+
+			"use %s in the cluster configuration instead", name,
 			strings.Join(by, ", "))
 	}
 	if instance := u.template(name); instance != "" {
-		return fmt.Errorf("%s %w, and nothing on this node belongs to it: set up what it is to start, or write %s in the cluster file",
+		return fmt.Errorf("%s %w, and no unit on this node is part of it: set up the units that it should start, "+
+			"or use %s in the cluster configuration",
 			name, errEmpty, instance)
 	}
-	return fmt.Errorf("%s %w, and nothing on this node belongs to it: write the unit that does the work in the cluster file",
+	return fmt.Errorf("%s %w, and no unit on this node is part of it: use the unit that runs the service in the cluster "+
+		"configuration instead",
 		name, errEmpty)
 }
 

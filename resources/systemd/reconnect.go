@@ -8,7 +8,7 @@ import (
 )
 
 // errLost: nobody listens, or the connection ended under the question.
-var errLost = errors.New("systemd does not answer")
+var errLost = errors.New("systemd does not respond")
 
 // reconnecting is a Manager that outlives its connection: systemd that is executed anew (systemctl daemon-reexec, at
 // every upgrade of it) ends each one, and accepts none for a moment. Every question is asked again, until the context

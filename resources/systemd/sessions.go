@@ -64,7 +64,8 @@ func (u *Unit) trackSessions(ctx context.Context, f family) (end func()) {
 			if len(sessions) == 0 {
 				continue
 			}
-			u.log.Info("the unit's programs went to a login session: they are followed; User= in the unit keeps them in it",
+			u.log.Info("the unit's processes moved to a login session, where picket tracks them; "+
+				"set User= in the unit to keep them in its cgroup",
 				"unit", name, "sessions", fmt.Sprint(sessions))
 			if _, err := put(u.sessionsFile(name), strings.Join(sessions, "\n")+"\n"); err != nil {
 				u.log.Error("failed to record the login sessions of the unit",
@@ -169,14 +170,14 @@ func (u *Unit) emptySessions(ctx context.Context, groups []string, ask, end time
 			}
 			pids, err := u.processes(g)
 			if err != nil {
-				return fmt.Errorf("see what is left of %s: %w", u.opt.Unit, err)
+				return fmt.Errorf("cannot list the remaining processes of %s: %w", u.opt.Unit, err)
 			}
 			left = append(left, pids...)
 		}
 		now := time.Now()
 		if len(left) == 0 || ctx.Err() != nil || !end.IsZero() && now.After(end) {
 			if len(left) > 0 && ctx.Err() == nil && u.grace.More(u.writes) {
-				return fmt.Errorf("%w: its processes are writing to the disk", resources.ErrAdvancing)
+				return fmt.Errorf("%w: the unit's processes are writing to disk", resources.ErrAdvancing)
 			}
 			return nil // whatever is left is killed next
 		}

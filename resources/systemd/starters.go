@@ -18,7 +18,7 @@ func (u *Unit) load(ctx context.Context, m Manager) (family, error) {
 	p, err := m.Unit(ctx, name)
 	f := family{top: part{Props: p}}
 	if err != nil {
-		return f, fmt.Errorf("ask systemd about %s: %w", name, err)
+		return f, fmt.Errorf("cannot query systemd about %s: %w", name, err)
 	}
 	switch {
 	case p.LoadState == "not-found":
@@ -29,7 +29,7 @@ func (u *Unit) load(ctx context.Context, m Manager) (family, error) {
 		return f, fmt.Errorf("systemd cannot load %s (%s): see systemctl status %s", name,
 			strings.TrimSpace(p.LoadState+" "+p.LoadError), name)
 	case p.ID != name:
-		return f, fmt.Errorf("%s is another name of %s: write %s in the cluster file", name, p.ID, p.ID)
+		return f, fmt.Errorf("%s is an alias of %s: use %s in the cluster configuration", name, p.ID, p.ID)
 	}
 	if f, err = u.family(ctx, m, p); err != nil {
 		return f, err
@@ -59,13 +59,13 @@ func (u *Unit) notFound() error {
 			if err == nil && hasAlias(string(b), name) {
 				is := filepath.Base(f)
 				return fmt.Errorf(
-					"%s is another name of %s, which that has only while it is enabled: write %s in the cluster file",
+					"%s is an alias of %s that exists only while that unit is enabled: use %s in the cluster configuration",
 					name, is, is)
 			}
 		}
 	}
 	if instance := u.template(name); instance != "" {
-		return fmt.Errorf("%s is a template here: write %s in the cluster file", name, instance)
+		return fmt.Errorf("%s is a template on this node: use %s in the cluster configuration", name, instance)
 	}
 	return fmt.Errorf("%s %w: install its package", name, errNotInstalled)
 }
@@ -92,15 +92,15 @@ func (u *Unit) masked(p Props) error {
 		switch dir {
 		case configDir:
 		case runtimeDir:
-			return fmt.Errorf("%s is masked until the next boot: systemctl unmask --runtime %s", name, name)
+			return fmt.Errorf("%s is masked until the next boot: run 'systemctl unmask --runtime %s'", name, name)
 		default:
 			return fmt.Errorf(
-				"%s is masked by its package (%s): other units do its work; write those in the cluster file", name,
+				"%s is masked by its package (%s) because other units replace it: use those units in the cluster configuration", name,
 				filepath.Join(dir, name))
 		}
 		break
 	}
-	return fmt.Errorf("%s is masked: systemctl unmask %s", name, name)
+	return fmt.Errorf("%s is masked: run 'systemctl unmask %s'", name, name)
 }
 
 // checkStarters refuses a unit of the family that starts without picket: it would run on every node that boots.
@@ -114,9 +114,9 @@ func (u *Unit) checkStarters(ctx context.Context, m Manager, f family, p Props) 
 		return err
 	}
 	if why.trigger != "" {
-		return fmt.Errorf("%s starts %s by itself; run on each node: %s", why.trigger, p.ID, why.mend)
+		return fmt.Errorf("%s starts %s independently of the cluster; run on each node: %s", why.trigger, p.ID, why.mend)
 	}
-	return fmt.Errorf("%s is %s: every node would start it by itself; run on each: %s", p.ID, why.how, why.mend)
+	return fmt.Errorf("%s is %s, so every node would start it independently of the cluster; run on each node: %s", p.ID, why.how, why.mend)
 }
 
 // starter is how a unit is started without picket, and the command that ends that.
@@ -157,7 +157,7 @@ func (u *Unit) boots(ctx context.Context, m Manager, p Props, passed map[string]
 		passed[h] = true
 		hp, err := m.Unit(ctx, h)
 		if err != nil {
-			return nil, fmt.Errorf("ask systemd about %s, which may start %s: %w", h, p.ID, err)
+			return nil, fmt.Errorf("cannot query systemd about %s, which may start %s: %w", h, p.ID, err)
 		}
 		if hp.LoadState != "loaded" {
 			continue
@@ -181,7 +181,7 @@ func (u *Unit) trigger(ctx context.Context, m Manager, p Props) (*starter, error
 	for _, t := range p.Triggers {
 		tp, err := m.Unit(ctx, t)
 		if err != nil {
-			return nil, fmt.Errorf("ask systemd about %s, which may start %s: %w", t, p.ID, err)
+			return nil, fmt.Errorf("cannot query systemd about %s, which may start %s: %w", t, p.ID, err)
 		}
 		if tp.LoadState != "loaded" && tp.rests() {
 			continue
@@ -277,7 +277,7 @@ func (u *Unit) unlink(p Props, target string, links []link) string {
 	case byScript:
 		return "chkconfig " + script + " off && systemctl daemon-reload"
 	case i < 0:
-		return fmt.Sprintf("systemctl edit --full %s, and take %s out of its Wants= or Requires=", target, p.ID)
+		return fmt.Sprintf("systemctl edit --full %s, and remove %s from its Wants= or Requires=", target, p.ID)
 	}
 	mask := filepath.Join(configDir, filepath.Base(filepath.Dir(links[i].path)))
 	return fmt.Sprintf("mkdir -p %s && ln -s /dev/null %s/%s && systemctl daemon-reload", mask, mask, p.ID)

@@ -26,7 +26,7 @@ func (u *Unit) Stop(ctx context.Context) error {
 	err := u.with(ctx, func(m Manager) error {
 		p, err := m.Unit(ctx, u.opt.Unit)
 		if err != nil {
-			return fmt.Errorf("ask systemd about %s: %w", u.opt.Unit, err)
+			return fmt.Errorf("cannot query systemd about %s: %w", u.opt.Unit, err)
 		}
 		f, err := u.family(ctx, m, p)
 		if err != nil {
@@ -101,7 +101,7 @@ func (u *Unit) addKnown(ctx context.Context, m Manager, f *family) error {
 		}
 		p, err := m.Unit(ctx, r.name)
 		if err != nil {
-			return fmt.Errorf("ask systemd about %s: %w", r.name, err)
+			return fmt.Errorf("cannot query systemd about %s: %w", r.name, err)
 		}
 		f.parts = append(f.parts, part{Props: p, own: true, needed: true})
 	}
@@ -136,7 +136,7 @@ func (u *Unit) stopFamily(ctx context.Context, m Manager, f family, kill time.Ti
 		if done[i], err = m.Stop(ctx, name, mode); err != nil {
 			// Of a unit whose file is gone systemd refuses the stop once it has ended by itself.
 			if now, serr := m.State(ctx, name); serr != nil || now.busy() {
-				return fmt.Errorf("stop %s: %w", name, err)
+				return fmt.Errorf("cannot stop %s: %w", name, err)
 			}
 		}
 	}
@@ -146,7 +146,7 @@ func (u *Unit) stopFamily(ctx context.Context, m Manager, f family, kill time.Ti
 		}
 		p, result, err := u.settle(ctx, m, name, done[i], kill)
 		if err != nil {
-			return fmt.Errorf("stop %s: %w", name, err)
+			return fmt.Errorf("cannot stop %s: %w", name, err)
 		}
 		if !p.rests() {
 			return fmt.Errorf("%s is %s after the stop (%s)", name, p.ActiveState, result)
@@ -201,7 +201,7 @@ func (u *Unit) groups(ctx context.Context, m Manager, f family, groups []string)
 		}
 		g, _, err := m.Group(ctx, p.ID)
 		if err != nil {
-			return nil, fmt.Errorf("ask systemd about %s: %w", p.ID, err)
+			return nil, fmt.Errorf("cannot query systemd about %s: %w", p.ID, err)
 		}
 		groups = append(groups, g)
 	}
@@ -219,7 +219,7 @@ func (u *Unit) empty(ctx context.Context, groups ...string) error {
 		for _, g := range groups {
 			pids, err := u.processes(g)
 			if err != nil {
-				return fmt.Errorf("see what is left of %s: %w", u.opt.Unit, err)
+				return fmt.Errorf("cannot list the remaining processes of %s: %w", u.opt.Unit, err)
 			}
 			left = append(left, pids...)
 		}
@@ -236,7 +236,7 @@ func (u *Unit) empty(ctx context.Context, groups ...string) error {
 		}
 		select {
 		case <-ctx.Done():
-			return fmt.Errorf("%s is stopped, and processes %v of it are left (KillMode= of the unit)", u.opt.Unit,
+			return fmt.Errorf("%s has stopped but left the processes %v behind (see KillMode= in the unit)", u.opt.Unit,
 				left)
 		case <-time.After(poll / 10):
 		}

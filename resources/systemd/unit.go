@@ -139,20 +139,22 @@ func CheckUnit(name string) error {
 	base, isService := strings.CutSuffix(name, ".service")
 	switch {
 	case len(name) > 255:
-		return fmt.Errorf("the name of the unit has %d bytes: systemd takes at most 255", len(name))
+		return fmt.Errorf("the unit name is too long (%d bytes): use at most 255 bytes", len(name))
 	case strings.IndexFunc(name, func(r rune) bool {
 		return !(r >= 'a' && r <= 'z' || r >= 'A' && r <= 'Z' || r >= '0' && r <= '9' || strings.ContainsRune(`:-_.\@`, r))
 	}) >= 0:
-		return fmt.Errorf("%q is no name of a unit: letters, digits and :-_.\\@ are allowed", name)
+		return fmt.Errorf(`%q is not a valid unit name: use only letters, digits and :-_.\@`, name)
 	case !isService || base == "" || base[0] == '.':
 		return fmt.Errorf(
-			"%q is no service: give the unit with its type, such as nginx.service; what other units start would go on when they are stopped",
+			"%q is not a service unit: specify a name such as nginx.service, "+
+				"because stopping another type of unit does not stop the services that it started",
 			name)
 	case strings.HasPrefix(base, "@"), strings.HasSuffix(base, "@"):
-		return fmt.Errorf("%s is a template: name an instance of it, such as %s1.service", name, base)
+		return fmt.Errorf("%s is a template: specify an instance, such as %s1.service", name, base)
 	case base == "picket" || base == launcher.Unit || base == launcher.ServicesUnit,
 		strings.HasPrefix(base, "systemd-") || base == "dbus":
-		return fmt.Errorf("%s cannot be run by the cluster: picket and this machine need it themselves", name)
+		return fmt.Errorf("%s cannot be managed by the cluster: choose another unit, "+
+			"because picket or the operating system depends on this one", name)
 	}
 	return nil
 }
@@ -165,7 +167,7 @@ func (u *Unit) lock(ctx context.Context) error {
 	for !u.mu.TryLock() {
 		select {
 		case <-ctx.Done():
-			return fmt.Errorf("an earlier operation on %s has not ended: %w", u.opt.Unit, ctx.Err())
+			return fmt.Errorf("an earlier operation on %s has not finished: %w", u.opt.Unit, ctx.Err())
 		case <-time.After(poll / 20):
 		}
 	}
@@ -220,12 +222,12 @@ func (u *Unit) Start(ctx context.Context, _ ids.Epoch, adopt bool) error {
 			return err
 		}
 		if p := f.running(); p != "" {
-			return fmt.Errorf("%s runs already, and this group did not start it: something else did (systemctl status %s)", p, p)
+			return fmt.Errorf("%s is already running, but this group did not start it (see systemctl status %s)", p, p)
 		}
 		// Also the start limit of systemd: how often to try is the cluster's to decide.
 		if f.top.ActiveState == "failed" {
 			if err := m.ResetFailed(ctx, u.opt.Unit); err != nil {
-				return fmt.Errorf("reset the failures of %s: %w", u.opt.Unit, err)
+				return fmt.Errorf("cannot reset the failed state of %s: %w", u.opt.Unit, err)
 			}
 		}
 		u.forget(f)
@@ -233,12 +235,12 @@ func (u *Unit) Start(ctx context.Context, _ ids.Epoch, adopt bool) error {
 		done, err := m.Start(ctx, u.opt.Unit)
 		if err != nil {
 			chased()
-			return fmt.Errorf("start %s: %w", u.opt.Unit, err)
+			return fmt.Errorf("cannot start %s: %w", u.opt.Unit, err)
 		}
 		p, result, err := u.settle(ctx, m, u.opt.Unit, done, time.Time{})
 		chased()
 		if err != nil {
-			return fmt.Errorf("start %s: %w", u.opt.Unit, err)
+			return fmt.Errorf("cannot start %s: %w", u.opt.Unit, err)
 		}
 		if p.ActiveState == "active" && (result == "done" || result == "") {
 			u.young.Store(slices.ContainsFunc(f.needs(), func(p part) bool { return slices.Contains(unready, p.Type) }))
@@ -268,16 +270,16 @@ func (u *Unit) Settles() time.Duration {
 func (u *Unit) notStarted(p Props, result string) error {
 	switch {
 	case p.ActiveState == "inactive" && result == "done" && !p.Condition, result == "assert":
-		return fmt.Errorf("%s was not started: a condition in its unit does not hold on this node (systemctl status %s)",
+		return fmt.Errorf("%s was not started because a condition of the unit is not met on this node (see systemctl status %s)",
 			u.opt.Unit, u.opt.Unit)
 	case p.ActiveState == "inactive" && p.Type == "oneshot" && !p.RemainAfterExit:
-		return fmt.Errorf("%s has ended: a service of type oneshot needs RemainAfterExit=yes to be watched",
+		return fmt.Errorf("%s has exited: a service with Type=oneshot needs RemainAfterExit=yes so that picket can monitor it",
 			u.opt.Unit)
 	case result == "dependency":
-		return fmt.Errorf("%s was not started: a unit that it needs failed (systemctl list-dependencies %s)",
+		return fmt.Errorf("%s was not started because a dependency failed (see systemctl list-dependencies %s)",
 			u.opt.Unit, u.opt.Unit)
 	case result == "canceled":
-		return fmt.Errorf("%s was not started: another job took the place of the start", u.opt.Unit)
+		return fmt.Errorf("%s was not started because another systemd job replaced the start job", u.opt.Unit)
 	}
 	return fmt.Errorf("%s is %s after the start%s: see journalctl -u %s", u.opt.Unit, p.ActiveState, p.why(),
 		u.opt.Unit)
@@ -318,7 +320,7 @@ func (u *Unit) settle(ctx context.Context, m Manager, name string, done <-chan s
 			}
 			if !kill.IsZero() && time.Now().After(kill) {
 				if u.writes != nil && u.grace.More(u.writes) {
-					return p, "", fmt.Errorf("%w: its processes are writing to the disk", resources.ErrAdvancing)
+					return p, "", fmt.Errorf("%w: the unit's processes are writing to disk", resources.ErrAdvancing)
 				}
 				kill = time.Time{}
 				u.log.Warn("the unit did not stop in time; killing its processes", "code", reason.StopForced, "unit", name)
@@ -327,7 +329,7 @@ func (u *Unit) settle(ctx context.Context, m Manager, name string, done <-chan s
 				}
 			}
 		case <-ctx.Done():
-			return p, "", fmt.Errorf("its job has not ended: %w", ctx.Err())
+			return p, "", fmt.Errorf("the unit's systemd job has not finished: %w", ctx.Err())
 		}
 	}
 	p, err = m.State(ctx, name)

@@ -25,9 +25,9 @@ func TestNames(t *testing.T) {
 			t.Errorf("%s: %v", n, err)
 		}
 	}
-	for n, why := range map[string]string{"nginx": "with its type", "a.socket": "no service", "a.timer": "no service", "a.target": "no service", ".service": "no service",
-		"a@.service": "template", "@a.service": "template", "a b.service": "no name", "../a.service": "no name", "a/b.service": "no name", "picket.service": "cannot be run",
-		"systemd-journald.service": "cannot be run", "dbus.service": "cannot be run", strings.Repeat("a", 250) + ".service": "255"} {
+	for n, why := range map[string]string{"nginx": "such as nginx.service", "a.socket": "not a service unit", "a.timer": "not a service unit", "a.target": "not a service unit", ".service": "not a service unit",
+		"a@.service": "template", "@a.service": "template", "a b.service": "not a valid unit name", "../a.service": "not a valid unit name", "a/b.service": "not a valid unit name", "picket.service": "cannot be managed",
+		"systemd-journald.service": "cannot be managed", "dbus.service": "cannot be managed", strings.Repeat("a", 250) + ".service": "255"} {
 		if err := CheckUnit(n); err == nil || !strings.Contains(err.Error(), why) {
 			t.Errorf("%s: %v, want %q", n, err, why)
 		}
@@ -84,14 +84,14 @@ func TestRefused(t *testing.T) {
 		units []Props
 		want  string
 	}{{"not installed", nil, "web.service is not installed on this node: install its package"},
-		{"masked", []Props{{ID: web, LoadState: "masked"}}, "web.service is masked: systemctl unmask web.service"},
+		{"masked", []Props{{ID: web, LoadState: "masked"}}, "web.service is masked: run 'systemctl unmask web.service"},
 		{"broken", []Props{{ID: web, LoadState: "bad-setting", LoadError: "Unit has a bad setting."}}, "systemd cannot load web.service (bad-setting Unit has a bad setting.)"},
-		{"enabled", []Props{{ID: web, UnitFileState: "enabled"}}, "web.service is enabled at boot: every node would start it by itself; run on each: systemctl disable web.service"},
+		{"enabled", []Props{{ID: web, UnitFileState: "enabled"}}, "web.service is enabled at boot, so every node would start it independently of the cluster; run on each node: systemctl disable web.service"},
 		{"enabled until the next boot", []Props{{ID: web, UnitFileState: "enabled-runtime"}}, "systemctl disable --runtime web.service"},
 		{"wanted by a target", []Props{{ID: web, UnitFileState: "generated", PulledBy: []string{"multi-user.target"}}}, "web.service is started by multi-user.target"},
-		{"by a socket", []Props{{ID: web, Triggers: []string{"web.socket"}}, {ID: "web.socket", ActiveState: "active"}}, "web.socket starts web.service by itself; run on each node: systemctl disable --now web.socket"},
+		{"by a socket", []Props{{ID: web, Triggers: []string{"web.socket"}}, {ID: "web.socket", ActiveState: "active"}}, "web.socket starts web.service independently of the cluster; run on each node: systemctl disable --now web.socket"},
 		{"by a timer that is enabled", []Props{{ID: web, Triggers: []string{"web.timer"}}, {ID: "web.timer", UnitFileState: "enabled"}}, "systemctl disable --now web.timer"},
-		{"runs already", []Props{{ID: web, ActiveState: "active"}}, "web.service runs already, and this group did not start it"}} {
+		{"runs already", []Props{{ID: web, ActiveState: "active"}}, "web.service is already running, but this group did not start it"}} {
 		t.Run(c.name, func(t *testing.T) {
 			m := newManager(t, c.units...)
 			if err := m.unit(t, web).Start(wait.Context(t, time.Minute), 1, false); err == nil ||
@@ -112,7 +112,7 @@ func TestRefused(t *testing.T) {
 	alias := newManager(t, Props{ID: "nginx.service"})
 	alias.units[web] = alias.units["nginx.service"]
 	if err := alias.unit(t, web).Start(wait.Context(t, time.Minute), 1, false); err == nil ||
-		!strings.Contains(err.Error(), "write nginx.service") {
+		!strings.Contains(err.Error(), "use nginx.service") {
 		t.Errorf("another name of a unit: %v", err)
 	}
 }
@@ -137,8 +137,8 @@ func TestStartFails(t *testing.T) {
 	}{
 		{"exit status", "failed", "failed", Props{ID: web, Result: "exit-code", Exit: 3}, "web.service is failed after the start (exit status 3): see journalctl -u web.service"},
 		{"timeout", "failed", "failed", Props{ID: web, Result: "timeout"}, "(timeout)"},
-		{"dependency", "dependency", "inactive", Props{ID: web}, "a unit that it needs failed"},
-		{"canceled", "canceled", "inactive", Props{ID: web}, "another job took the place"},
+		{"dependency", "dependency", "inactive", Props{ID: web}, "a dependency failed"},
+		{"canceled", "canceled", "inactive", Props{ID: web}, "another systemd job replaced"},
 		{"oneshot", "done", "inactive", Props{ID: web, Type: "oneshot"}, "RemainAfterExit=yes"},
 		{"ends at once", "done", "failed", Props{ID: web, Result: "signal"}, "(signal)"}} {
 		t.Run(c.name, func(t *testing.T) {
@@ -166,7 +166,7 @@ func TestStartFails(t *testing.T) {
 			m := newManager(t, Props{ID: web})
 			m.start = ""
 			if err := m.unit(t, web).Start(wait.Context(t, 300*time.Millisecond), 1, false); err == nil ||
-				!strings.Contains(err.Error(), "its job has not ended") {
+				!strings.Contains(err.Error(), "systemd job has not finished") {
 				t.Error(err)
 			}
 		})
@@ -225,7 +225,7 @@ func TestLeftovers(t *testing.T) {
 		u := m.unit(t, web)
 		err := u.Stop(wait.Context(t, 500*time.Millisecond))
 		if err == nil ||
-			!strings.Contains(err.Error(), fmt.Sprintf("processes [%d] of it are left", sleeper.Process.Pid)) {
+			!strings.Contains(err.Error(), fmt.Sprintf("processes [%d] behind", sleeper.Process.Pid)) {
 			t.Errorf("the stop: %v", err)
 		}
 		if _ = sleeper.Wait(); hung.Err() != nil {
@@ -382,7 +382,7 @@ func TestOneAtATime(t *testing.T) {
 			time.Sleep(time.Millisecond)
 		}
 		if err := u.Start(wait.Context(t, 50*time.Millisecond), 1, false); err == nil ||
-			!strings.Contains(err.Error(), "has not ended") {
+			!strings.Contains(err.Error(), "has not finished") {
 			t.Errorf("a start beside a start: %v", err)
 		}
 		if <-first == nil {

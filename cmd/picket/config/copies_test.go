@@ -76,11 +76,11 @@ func TestCopiesAreRefused(t *testing.T) {
 		{groupOf("{" + script + ", stop_timeout: 5s}"), "'stop_timeout' has no effect", groupOf("{" + script + "}")},
 		{groupOf("{" + script + ", clone: true}"), "without 'clone'", groupOf("{" + script + "}")},
 		{groupOf("{" + script + " 6379}"), "'args: [...]'", groupOf("{" + script + ", args: [6379]}")},
-		{groupOf("{" + script + ", args: [--password=x]}"), "is a secret", groupOf("{" + script + ", args: [--password-file=/x]}")},
-		{groupOf("{follow: redis-cli role}"), "goes into such a script", groupOf("{" + script + ", expect: master}")},
-		{groupOf("{follow: '127.0.0.1:8008/primary'}"), "with http://", groupOf(aFollow)},
-		{groupOf("{follow: 'http://me:canary@127.0.0.1/'}"), "has a login", groupOf("{" + script + "}")},
-		{groupOf("{follow: 'http://localhost/', ca: /ca.pem}"), "https only", groupOf("{follow: 'https://localhost/', ca: /ca.pem}")},
+		{groupOf("{" + script + ", args: [--password=x]}"), "contains a secret", groupOf("{" + script + ", args: [--password-file=/x]}")},
+		{groupOf("{follow: redis-cli role}"), "wrap it in such a script", groupOf("{" + script + ", expect: master}")},
+		{groupOf("{follow: '127.0.0.1:8008/primary'}"), "an http:// or https:// URL", groupOf(aFollow)},
+		{groupOf("{follow: 'http://me:canary@127.0.0.1/'}"), "contains credentials", groupOf("{" + script + "}")},
+		{groupOf("{follow: 'http://localhost/', ca: /ca.pem}"), "only to an https:// URL", groupOf("{follow: 'https://localhost/', ca: /ca.pem}")},
 		{groupOf("{ip: 192.168.60.200/24, interface: eth0, follow: 'http://localhost/'}"), "two entries", groupOf(aFollow, anAddress)},
 		{"follow: http://localhost/\n    " + groupOf(anAddress), "an entry of 'resources:'", groupOf(aFollow, anAddress)},
 		{"clone: true\n    " + groupOf("{systemd: haproxy}"), "on each resource", groupOf(aClone)},
@@ -100,5 +100,23 @@ func TestCopiesAreRefused(t *testing.T) {
 			t.Errorf("%s: want one message with %q, got: %v", c.bad, c.says, err)
 		}
 		meaning(t, copiesHead+c.good)
+	}
+}
+
+func TestIgnoredMonitorIntervalOfDRBDIsReported(t *testing.T) {
+	for keys, want := range map[string]bool{
+		"":                           false,
+		", monitor: 5s":              false,
+		", monitor: {timeout: 30s}":  false,
+		", monitor: 30s":             true,
+		", monitor: {interval: 30s}": true,
+	} {
+		c, warnings := meaning(t, copiesHead+groupOf("{drbd: r0"+keys+"}"))
+		if got := strings.Contains(strings.Join(warnings, "\n"), "monitor interval of drbd:r0"); got != want {
+			t.Errorf("with %q, warned = %t, want %t: %q", keys, got, want, warnings)
+		}
+		if got := c.Group("web").Resources[0].Monitor; got != 5*time.Second {
+			t.Errorf("with %q, the interval is %v, want 5s", keys, got)
+		}
 	}
 }

@@ -31,8 +31,8 @@ func TestProofByReservation(t *testing.T) {
 		{"a second disk that is not", disk + ", {filesystem: /srv/x, device: /dev/sdc, type: ext4}", true, "filesystem:/srv/x stores data"},
 		{"a database without a disk", ip + ", " + sql, true, "systemd:postgresql.service stores data"},
 		{"a volume manager beside it", disk + ", {systemd: lvm2-x}", true, "systemd:lvm2-x.service stores data"},
-		{"a server's file system", server, false, "has no disk that could be reserved"},
-		{"two parts of one disk", "{filesystem: /a, device: /dev/sdb1, type: ext4, reserve: true}, {filesystem: /b, device: /dev/sdb2, type: ext4, reserve: true}", false, "lies on, the device"},
+		{"a server's file system", server, false, "has no disk to reserve"},
+		{"two parts of one disk", "{filesystem: /a, device: /dev/sdb1, type: ext4, reserve: true}, {filesystem: /b, device: /dev/sdb2, type: ext4, reserve: true}", false, "is stored on, the device"},
 	} {
 		text := "cluster: prod\nnodes: {node1: , node2: }\ngroups:\n  db:\n    nodes: [node1, node2]\n    resources: [" + c.resources + "]\n"
 		if c.proof {

@@ -286,7 +286,7 @@ func TestDisksSeeAll(t *testing.T) {
 	_, err := ParseCluster("c.yaml", []byte(file(2, 4, 4, fs)))
 	if err == nil ||
 		!strings.Contains(err.Error(),
-			"/dev/sdb of /x (group g3) is, or lies on, the device /dev/sdb1 of /m0/0 (group g0)") {
+			"/dev/sdb of /x (group g3) is the same as, or is stored on, the device /dev/sdb1 of /m0/0 (group g0)") {
 		t.Error(err)
 	}
 }

@@ -177,12 +177,12 @@ func TestRemedies(t *testing.T) {
 			"- ip: 192.168.60.200/16\n  interface: eth0", "- ip: 192.168.60.200/16\n  interface: eth0",
 		},
 		{
-			"resource", "- filesystem: data\n  device: /dev/vdb\n  type: ext4", "not a plain absolute path",
+			"resource", "- filesystem: data\n  device: /dev/vdb\n  type: ext4", "not a clean absolute path",
 			"write /data", "- filesystem: /data\n  device: /dev/vdb\n  type: ext4",
 			"- filesystem: /data\n  device: /dev/vdb\n  type: ext4",
 		},
 		{
-			"resource", "- filesystem: /data\n  device: vdb\n  type: ext4", "not the path of a device",
+			"resource", "- filesystem: /data\n  device: vdb\n  type: ext4", "not a valid device name",
 			"write /dev/vdb", "- filesystem: /data\n  device: /dev/vdb\n  type: ext4",
 			"- filesystem: /data\n  device: /dev/vdb\n  type: ext4",
 		},
@@ -198,11 +198,11 @@ func TestRemedies(t *testing.T) {
 			"- filesystem: /data\n  device: /dev/disk/by-partuuid/1f-22\n  type: ext4",
 		},
 		{
-			"resource", "- script: nginx", "not a plain absolute path", "write /etc/init.d/nginx",
+			"resource", "- script: nginx", "not a clean absolute path", "write /etc/init.d/nginx",
 			"- script: /etc/init.d/nginx", "- script: /etc/init.d/nginx",
 		},
 		{
-			"resource", "- script: /usr/local/sbin/foo", "picket runs nothing else", "write /etc/picket/scripts/foo",
+			"resource", "- script: /usr/local/sbin/foo", "only from those directories", "write /etc/picket/scripts/foo",
 			"- script: /etc/picket/scripts/foo", "- script: /etc/picket/scripts/foo",
 		},
 		{
@@ -210,7 +210,7 @@ func TestRemedies(t *testing.T) {
 			"- ocf: heartbeat:apache",
 		},
 		{
-			"resource", "- ocf: heartbeat:mysql\n  params: {test_passwd: x}", "is a secret by its name",
+			"resource", "- ocf: heartbeat:mysql\n  params: {test_passwd: x}", "appears to be a secret",
 			"{file: /etc/picket/test_passwd}",
 			"- ocf: heartbeat:mysql\n  params: {test_passwd: {file: /etc/picket/test_passwd}}",
 			"- ocf: heartbeat:mysql\n  params:\n    test_passwd:\n      file: /etc/picket/test_passwd",

@@ -109,11 +109,11 @@ func (p Program) start(files []*os.File) (*os.Process, error) {
 	}
 	if p.Group != "" {
 		if err := os.MkdirAll(p.Group, 0o755); err != nil {
-			return nil, fmt.Errorf("make its control group: %w", err)
+			return nil, fmt.Errorf("cannot create the program's cgroup: %w", err)
 		}
 		fd, err := unix.Open(p.Group, unix.O_PATH|unix.O_DIRECTORY|unix.O_CLOEXEC, 0)
 		if err != nil {
-			return nil, fmt.Errorf("open its control group: %w", err)
+			return nil, fmt.Errorf("cannot open the program's cgroup: %w", err)
 		}
 		defer unix.Close(fd)
 		sys.UseCgroupFD, sys.CgroupFD = true, fd

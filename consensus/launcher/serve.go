@@ -22,7 +22,7 @@ const maxFiles = 8
 func Serve(ctx context.Context, socket string) error {
 	l, mine, err := listen(socket)
 	if err != nil {
-		return fmt.Errorf("listen at %s: %w", socket, err)
+		return fmt.Errorf("cannot listen on %s: %w", socket, err)
 	}
 	go func() {
 		defer l.Close()
@@ -110,10 +110,10 @@ func begin(conn *net.UnixConn) (p Program, proc *Process, err error) {
 	}
 	defer closeAll(files)
 	if flags&unix.MSG_CTRUNC != 0 {
-		return p, nil, fmt.Errorf("the launcher cannot take its files: %w", unix.EMFILE)
+		return p, nil, fmt.Errorf("the launcher cannot receive the program's file descriptors: %w", unix.EMFILE)
 	}
 	if err := gob.NewDecoder(conn).Decode(&p); err != nil {
-		return p, nil, fmt.Errorf("the launcher cannot read its order: %w", err)
+		return p, nil, fmt.Errorf("the launcher cannot read the request: %w", err)
 	}
 	// An order outlives its sender in the socket. A write of nothing tells whether that is still there.
 	if _, err := conn.Write(nil); err != nil {

@@ -31,7 +31,7 @@ func ParseEpoch(s string) (Epoch, error) {
 	if e := NewEpoch(term, n); err1 == nil && err2 == nil && e.String() == s {
 		return e, nil
 	}
-	return 0, fmt.Errorf("%.40q is not the epoch of a vote", s)
+	return 0, fmt.Errorf("%.40q is not a valid vote epoch", s)
 }
 
 // Claim is a node's word that it goes on alone. The zero Claim is none.

@@ -67,10 +67,10 @@ func WatchClashes(ctx context.Context, o ClashOptions) error {
 	for ctx.Err() == nil {
 		err := o.listen(ctx)
 		if errors.Is(err, unix.EPERM) {
-			return fmt.Errorf("listen to ARP on %s: %w: picket must run as root or with CAP_NET_RAW", o.Interface, err)
+			return fmt.Errorf("cannot listen for ARP on %s: %w: picket must run as root or with CAP_NET_RAW", o.Interface, err)
 		}
 		if err != nil {
-			o.Logger.Debug("ARP is not watched for now", "interface", o.Interface, "error", err)
+			o.Logger.Debug("ARP monitoring is temporarily unavailable", "interface", o.Interface, "error", err)
 		}
 		select {
 		case <-ctx.Done():
@@ -121,7 +121,7 @@ func (o ClashOptions) own() (own, error) {
 		return err
 	})
 	if err == nil && len(out.hw) != 6 {
-		err = fmt.Errorf("interface %s speaks no ARP", o.Interface)
+		err = fmt.Errorf("interface %s does not use ARP", o.Interface)
 	}
 	return out, err
 }
@@ -202,7 +202,7 @@ func (o ClashOptions) ask(conn *packet.Conn, is own) {
 			_, err = conn.WriteTo(f, &packet.Addr{HardwareAddr: ethernet.Broadcast})
 		}
 		if err != nil {
-			o.Logger.Debug("an ARP probe was not sent", "interface", o.Interface, "error", err)
+			o.Logger.Debug("failed to send an ARP probe", "interface", o.Interface, "error", err)
 			return
 		}
 	}

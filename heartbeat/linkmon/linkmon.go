@@ -91,7 +91,7 @@ func Run(ctx context.Context, o Options) error {
 		return errors.New("linkmon: Logger and OnEvent must be set")
 	}
 	if n := len(o.Interfaces); n == 0 || n > MaxInterfaces {
-		return fmt.Errorf("linkmon: %d interfaces given: 1 to %d are possible", n, MaxInterfaces)
+		return fmt.Errorf("linkmon: %d interfaces given, but there must be 1 to %d", n, MaxInterfaces)
 	}
 	m := &monitor{opts: o, ns: netns.None()}
 	if o.ns != nil {
@@ -328,10 +328,12 @@ func Unusable(iface string, addr netip.Addr) error {
 func (e Event) Unusable(addr netip.Addr) error {
 	is := func(p netip.Prefix) bool { return p.Addr() == addr }
 	if i := slices.IndexFunc(e.Duplicate, is); i >= 0 {
-		return fmt.Errorf("another machine on %s has %s too (duplicate address detection failed): give one of them another address, then here: ip addr del %s dev %s; ip addr add %s dev %s", e.Interface, addr, e.Duplicate[i], e.Interface, e.Duplicate[i], e.Interface)
+		return fmt.Errorf("another machine on %s also has the address %s (duplicate address detection failed): "+
+			"change the address of one of them, then run on this node: ip addr del %s dev %s; ip addr add %s dev %s",
+			e.Interface, addr, e.Duplicate[i], e.Interface, e.Duplicate[i], e.Interface)
 	}
 	if slices.ContainsFunc(e.Tentative, is) {
-		return fmt.Errorf("%s on %s is tentative: the kernel still asks whether another machine has it", addr, e.Interface)
+		return fmt.Errorf("%s on %s is tentative: duplicate address detection is still in progress", addr, e.Interface)
 	}
 	return nil
 }

@@ -32,22 +32,24 @@ const (
 // Suspect names who may have removed an address from the interface.
 func (m Manager) Suspect() string {
 	if m.Program == "" || m.Keeps {
-		return "somebody else"
+		return "another program"
 	}
-	return "somebody else, probably " + m.Program
+	return "another program, probably " + m.Program
 }
 
 // Remedy says what keeps the addresses of others on an interface.
 func (m Manager) Remedy(nic string) string {
 	switch {
 	case m.Program == Networkd && !m.Keeps:
-		return fmt.Sprintf("write the lines '[Network]' and 'KeepConfiguration=static' into /etc/systemd/network/%s.d/keep.conf, then: networkctl reload", filepath.Base(m.File))
+		return fmt.Sprintf("add the lines '[Network]' and 'KeepConfiguration=static' to /etc/systemd/network/%s.d/keep.conf, "+
+			"then run: networkctl reload", filepath.Base(m.File))
 	case m.Program == NetworkManager:
-		return fmt.Sprintf("NetworkManager drops the addresses of others when it activates or reapplies the connection of %s: do that while the group runs elsewhere", nic)
+		return fmt.Sprintf("NetworkManager removes addresses that it did not add when it activates or reapplies the connection of "+
+			"%s: do that only while the group runs on another node", nic)
 	case m.Program == Ifupdown:
-		return fmt.Sprintf("ifdown drops all addresses of %s: take it down while the group runs elsewhere", nic)
+		return fmt.Sprintf("ifdown removes all addresses of %s: take the interface down only while the group runs on another node", nic)
 	}
-	return "find out who it was: 'ip monitor address' shows when it happens"
+	return "find the program that removes the address: 'ip monitor address' shows when it happens"
 }
 
 // ManagerOf finds out who configures an interface.

@@ -24,7 +24,7 @@ func TestManager(t *testing.T) {
 			name:   "networkd",
 			files:  map[string]string{links: state, file: "[Match]\nName=eth0\n[Network]\nAddress=10.0.0.1/24\n"},
 			want:   Manager{Program: Networkd, File: "/" + file},
-			remedy: "into /etc/systemd/network/10-eth0.network.d/keep.conf, then: networkctl reload",
+			remedy: "to /etc/systemd/network/10-eth0.network.d/keep.conf, then run: networkctl reload",
 		},
 		{
 			name:  "networkd keeps them",
@@ -70,7 +70,7 @@ func TestManager(t *testing.T) {
 			name:   "ifupdown",
 			files:  map[string]string{"run/network/ifstate": "lo=lo\neth0=eth0\n"},
 			want:   Manager{Program: Ifupdown},
-			remedy: "ifdown drops all addresses of eth0",
+			remedy: "ifdown removes all addresses of eth0",
 		},
 		{name: "ifupdown has another one", files: map[string]string{"run/network/ifstate": "lo=lo\neth00=eth0\n"}},
 	} {

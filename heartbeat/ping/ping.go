@@ -51,15 +51,16 @@ func (c Config) Equal(o Config) bool {
 
 func (c Config) check() error {
 	if len(c.Targets) > MaxTargets {
-		return fmt.Errorf("ping: %d ping nodes given: at most %d are asked", len(c.Targets), MaxTargets)
+		return fmt.Errorf("ping: %d ping nodes given, but the limit is %d", len(c.Targets), MaxTargets)
 	}
 	for _, t := range c.Targets {
 		if len(t.Addrs) == 0 || len(t.Addrs) > MaxAddrs {
-			return fmt.Errorf("ping: ping node %s has %d addresses: 1 to %d are possible", t.Name, len(t.Addrs), MaxAddrs)
+			return fmt.Errorf("ping: ping node %s has %d addresses, but must have 1 to %d", t.Name, len(t.Addrs), MaxAddrs)
 		}
 	}
 	if len(c.Targets) > 0 && (c.Interval <= 0 || c.Timeout < c.Interval) {
-		return fmt.Errorf("ping: interval %s and timeout %s given: both must be positive, and the timeout no shorter", c.Interval, c.Timeout)
+		return fmt.Errorf("ping: invalid interval %s or timeout %s: both must be positive, "+
+			"and the timeout must not be shorter than the interval", c.Interval, c.Timeout)
 	}
 	return nil
 }

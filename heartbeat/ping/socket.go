@@ -33,7 +33,8 @@ const (
 const magic = "picket\x00\x01"
 
 // errForbidden is the error of a socket that this program may not open.
-var errForbidden = errors.New("ICMP sockets are refused to picket: give it CAP_NET_RAW, as its unit does, or run: sysctl net.ipv4.ping_group_range='0 0'")
+var errForbidden = errors.New("picket is not permitted to open ICMP sockets: give it CAP_NET_RAW, as its systemd unit does, " +
+	"or run: sysctl net.ipv4.ping_group_range='0 0'")
 
 // socket is one ICMP socket, of one family.
 type socket struct {
@@ -55,7 +56,7 @@ func open(v6 bool, nic string, now time.Duration) *socket {
 	k := &socket{v6: v6, again: now + reopenAfter, opened: now}
 	var b [10]byte
 	if _, err := rand.Read(b[:]); err != nil {
-		k.err = fmt.Errorf("draw a random number: %w", err)
+		k.err = fmt.Errorf("cannot generate a random number: %w", err)
 		return k
 	}
 	k.nonce, k.id = binary.BigEndian.Uint64(b[:]), binary.BigEndian.Uint16(b[8:])
@@ -68,7 +69,7 @@ func open(v6 bool, nic string, now time.Duration) *socket {
 	case refused(err):
 		k.err = errForbidden
 	case err != nil:
-		k.err = fmt.Errorf("open an ICMP socket on %s: %w", named(nic), err)
+		k.err = fmt.Errorf("cannot open an ICMP socket on %s: %w", named(nic), err)
 	default:
 		k.conn = conn
 	}
@@ -170,7 +171,7 @@ func (k *socket) ask(a ask, nic string, length int) error {
 	if op, ok := errors.AsType[*net.OpError](err); ok {
 		err = op.Err // the addresses in its text are known
 	}
-	return fmt.Errorf("ask %s: %w", a.to, err)
+	return fmt.Errorf("cannot ping %s: %w", a.to, err)
 }
 
 // zone is the scope of a link-local address.
@@ -199,7 +200,7 @@ func (k *socket) question(seq uint64, length int) ([]byte, error) {
 	}
 	b, err := m.Marshal(nil)
 	if err != nil {
-		return nil, fmt.Errorf("make an echo request: %w", err)
+		return nil, fmt.Errorf("cannot build an echo request: %w", err)
 	}
 	return b, nil
 }

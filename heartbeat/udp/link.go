@@ -108,7 +108,7 @@ func (s *Service) found(l *link, sock socket, subnet netip.Prefix) {
 		s.repairLocked()
 	}
 	s.Kick() // the peers learn at once that the link is back
-	s.log.Info("heartbeat link open", "interface", l.Interface, "address", l.Addr, "subnet", subnet)
+	s.log.Info("opened a heartbeat link", "interface", l.Interface, "address", l.Addr, "subnet", subnet)
 }
 
 // lost notes why a link has no socket. The reason is logged when it changes, not at every try.

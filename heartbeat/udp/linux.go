@@ -70,7 +70,7 @@ func options(fd int, iface string) error {
 		return fmt.Errorf("cannot bind to interface %s (needs CAP_NET_RAW on old kernels): %w", iface, err)
 	}
 	if err := unix.SetsockoptInt(fd, unix.SOL_SOCKET, unix.SO_PRIORITY, 6); err != nil {
-		return fmt.Errorf("cannot raise the priority on %s: %w", iface, err)
+		return fmt.Errorf("cannot raise the packet priority on %s: %w", iface, err)
 	}
 	return nil
 }
@@ -79,17 +79,17 @@ func options(fd int, iface string) error {
 func lookup(l Link) (netip.Prefix, int, error) {
 	ifi, err := netif.ByName(l.Interface)
 	if err != nil {
-		return netip.Prefix{}, 0, fmt.Errorf("there is no interface %s: %w", l.Interface, err)
+		return netip.Prefix{}, 0, fmt.Errorf("interface %s does not exist: %w", l.Interface, err)
 	}
 	if ifi.Flags&net.FlagUp == 0 {
-		return netip.Prefix{}, 0, fmt.Errorf("interface %s is down: ip link set %s up", l.Interface, l.Interface)
+		return netip.Prefix{}, 0, fmt.Errorf("interface %s is down: run 'ip link set %s up'", l.Interface, l.Interface)
 	}
 	p, err := netif.Holding(ifi, l.Addr)
 	if err != nil {
 		return netip.Prefix{}, 0, fmt.Errorf("cannot read the addresses of %s: %w", l.Interface, err)
 	}
 	if !p.IsValid() {
-		return netip.Prefix{}, 0, fmt.Errorf("interface %s has no address %s", l.Interface, l.Addr)
+		return netip.Prefix{}, 0, fmt.Errorf("interface %s does not have the address %s", l.Interface, l.Addr)
 	}
 	return p.Masked(), ifi.Index, nil
 }

@@ -109,12 +109,12 @@ func linksDieAndReturn(t *testing.T, f family) {
 		wantReason string // of a's eth0; "" if a cannot know
 	}{
 		{"own NIC down", func() { na.Down(t, "eth0") }, func() { up(na, "eth0", mine) }, "is down"},
-		{"address away", func() { na.AddrDel(t, "eth0", mine) }, func() { na.AddrAdd(t, "eth0", mine) }, "has no address"},
+		{"address away", func() { na.AddrDel(t, "eth0", mine) }, func() { na.AddrAdd(t, "eth0", mine) }, "does not have the address"},
 		{"peer's NIC down", func() { nb.Down(t, "ens0") }, func() { up(nb, "ens0", theirs) }, ""},
 		{"peer's address away", func() { nb.AddrDel(t, "ens0", theirs) }, func() { nb.AddrAdd(t, "ens0", theirs) }, ""},
-		{"NIC deleted, made anew", func() { na.Del(t, "eth0") }, func() { cable0(t, f, na, nb) }, "no interface"},
+		{"NIC deleted, made anew", func() { na.Del(t, "eth0") }, func() { cable0(t, f, na, nb) }, "does not exist"},
 		{"other address instead", func() { na.AddrDel(t, "eth0", mine); na.AddrAdd(t, "eth0", f.cidr(1, 99)) },
-			func() { na.AddrDel(t, "eth0", f.cidr(1, 99)); na.AddrAdd(t, "eth0", mine) }, "has no address"},
+			func() { na.AddrDel(t, "eth0", f.cidr(1, 99)); na.AddrAdd(t, "eth0", mine) }, "does not have the address"},
 	} {
 		tc.cut()
 		a.Refresh("eth0") // linkmon calls this for every change of the interface

@@ -161,22 +161,22 @@ func New(o Options) (*Service, error) {
 func checkOptions(o Options) error {
 	errs := []error{ids.CheckName("node name", string(o.Self))}
 	if len(o.Links) == 0 || len(o.Links) > MaxLinks {
-		errs = append(errs, fmt.Errorf("heartbeat: %d links given: 1 to %d are possible", len(o.Links), MaxLinks))
+		errs = append(errs, fmt.Errorf("heartbeat: %d links given, but there must be 1 to %d", len(o.Links), MaxLinks))
 	}
 	for i, l := range o.Links {
 		errs = append(errs, checkLink(l))
 		// One port per address and one path per NIC and peer: a second link on one NIC would
 		// be a second name for the same cable.
 		if slices.ContainsFunc(o.Links[:i], func(k Link) bool { return k.Interface == l.Interface }) {
-			errs = append(errs, fmt.Errorf("heartbeat: interface %s is given twice: name each NIC once", l.Interface))
+			errs = append(errs, fmt.Errorf("heartbeat: interface %s is given twice: list each interface once", l.Interface))
 		}
 	}
 	errs = append(errs, checkTimings(o.Interval, o.Dead))
 	switch {
 	case o.Port == 0:
-		errs = append(errs, errors.New("heartbeat: port 0: give the port that all nodes use"))
+		errs = append(errs, errors.New("heartbeat: port 0 is invalid: specify the port that all nodes use"))
 	case o.Session == 0:
-		errs = append(errs, errors.New("heartbeat: session 0: draw a random one at start"))
+		errs = append(errs, errors.New("heartbeat: session 0 is invalid: generate a random session ID at startup"))
 	case o.Logger == nil || o.Clock == nil || o.Source == nil || o.Deliver == nil:
 		errs = append(errs, errors.New("heartbeat: Logger, Clock, Source and Deliver must be set"))
 	}
@@ -185,10 +185,10 @@ func checkOptions(o Options) error {
 
 func checkTimings(interval, dead time.Duration) error {
 	if interval < 5*time.Millisecond || interval > time.Minute {
-		return fmt.Errorf("heartbeat: interval %v: 5 ms to 1 min are possible", interval)
+		return fmt.Errorf("heartbeat: interval %v is out of range: use 5 ms to 1 min", interval)
 	}
 	if dead < 0 || (dead > 0 && dead < interval) {
-		return fmt.Errorf("heartbeat: dead %v is below the interval %v: raise it", dead, interval)
+		return fmt.Errorf("heartbeat: the dead time %v is shorter than the interval %v: increase the dead time", dead, interval)
 	}
 	return nil
 }
@@ -199,7 +199,7 @@ func checkLink(l Link) error {
 	}
 	a := l.Addr
 	if !a.IsValid() || a.IsUnspecified() || a.IsMulticast() || a.Is4In6() {
-		return fmt.Errorf("heartbeat: link %s has address %v: give it one unicast address of that NIC", l.Interface, a)
+		return fmt.Errorf("heartbeat: link %s has the invalid address %v: use a unicast address of that interface", l.Interface, a)
 	}
 	return nil
 }
@@ -247,7 +247,7 @@ func wake(c chan struct{}) {
 // SetPeers replaces the peers; what is known of those that stay is kept.
 func (s *Service) SetPeers(peers []Peer) error {
 	if len(peers) > MaxPeers {
-		return fmt.Errorf("heartbeat: %d peers: at most %d are possible", len(peers), MaxPeers)
+		return fmt.Errorf("heartbeat: %d peers given, but the limit is %d", len(peers), MaxPeers)
 	}
 	clean := make([]Peer, 0, len(peers))
 	names := make([]ids.Node, 0, len(peers))
@@ -281,10 +281,10 @@ func (s *Service) checkPeer(p Peer) error {
 		return fmt.Errorf("heartbeat: %w", err)
 	}
 	if p.Name == s.opts.Self {
-		return fmt.Errorf("heartbeat: %s is this node: it is no peer of itself", p.Name)
+		return fmt.Errorf("heartbeat: %s is this node and cannot be its own peer", p.Name)
 	}
 	if len(p.Links) > MaxLinks {
-		return fmt.Errorf("heartbeat: peer %s has %d links: at most %d are possible", p.Name, len(p.Links), MaxLinks)
+		return fmt.Errorf("heartbeat: peer %s has %d links, but the limit is %d", p.Name, len(p.Links), MaxLinks)
 	}
 	for _, l := range p.Links {
 		if err := checkLink(l); err != nil {

@@ -359,7 +359,7 @@ func TestAbsentInterface(t *testing.T) {
 	a.setPeers(t, Peer{Name: "b", Links: []Link{{"eth0", netip.MustParseAddr("192.0.2.9")}}})
 	wait.Until(t, patience, "both links say why they wait", func() bool {
 		s := a.Status()
-		return strings.Contains(s[0].Problem, "no interface hbnone0") && strings.Contains(s[1].Problem, "has no address 192.0.2.2")
+		return strings.Contains(s[0].Problem, "interface hbnone0 does not exist") && strings.Contains(s[1].Problem, "does not have the address 192.0.2.2")
 	})
 	a.Refresh("hbnone0")
 	if len(a.Paths()) != 0 {

@@ -73,7 +73,7 @@ func encodeFitting(l Label, b heartbeat.Beat) ([]byte, int, error) {
 		case len(b.Silent) > 0:
 			b.Silent = b.Silent[:len(b.Silent)-1]
 		default:
-			return nil, 0, fmt.Errorf("heartbeat: a beat of %d bytes does not fit %d", len(body), maxBody)
+			return nil, 0, fmt.Errorf("heartbeat: the message has %d bytes, but the limit is %d", len(body), maxBody)
 		}
 		left++
 	}
@@ -81,7 +81,7 @@ func encodeFitting(l Label, b heartbeat.Beat) ([]byte, int, error) {
 
 func encode(l Label, b heartbeat.Beat) ([]byte, error) {
 	if err := check(l, b); err != nil {
-		return nil, fmt.Errorf("heartbeat: cannot encode a beat: %w", err)
+		return nil, fmt.Errorf("heartbeat: cannot encode a message: %w", err)
 	}
 	p := make([]byte, 0, 512)
 	p = putString(p, string(l.To), l.From, l.At, string(b.From), string(b.Boot))
@@ -142,13 +142,13 @@ func check(l Label, b heartbeat.Beat) error {
 		checkReport("silent", b.Silent),
 	)
 	if b.Term == 0 && b.Word != (heartbeat.Word{}) {
-		err = errors.Join(err, errors.New("a word without a term"))
+		err = errors.Join(err, errors.New("Word is set but Term is 0"))
 	}
 	if b.DiskFull && !b.DiskShort {
-		err = errors.Join(err, errors.New("a full disk that is not short of room"))
+		err = errors.Join(err, errors.New("DiskFull is set but DiskShort is not"))
 	}
 	if len(b.Links) > heartbeat.MaxLinks {
-		err = errors.Join(err, fmt.Errorf("%d links: at most %d fit", len(b.Links), heartbeat.MaxLinks))
+		err = errors.Join(err, fmt.Errorf("%d links given, but the limit is %d", len(b.Links), heartbeat.MaxLinks))
 	}
 	for _, v := range b.Links {
 		if !slices.Contains(linkStates[:], v.State) {
@@ -161,7 +161,7 @@ func check(l Label, b heartbeat.Beat) error {
 
 func checkReport(what string, names []ids.Node) error {
 	if len(names) > heartbeat.MaxReport {
-		return fmt.Errorf("%d %s peers: at most %d fit", len(names), what, heartbeat.MaxReport)
+		return fmt.Errorf("%d %s peers given, but the limit is %d", len(names), what, heartbeat.MaxReport)
 	}
 	for i, n := range names {
 		if err := ids.CheckName(what+" peer", string(n)); err != nil {
@@ -179,11 +179,11 @@ func checkReport(what string, names []ids.Node) error {
 // net/core/dev.c, narrowed to ASCII), and not "." or "..".
 func CheckInterface(name string) error {
 	if name == "" || len(name) > maxInterface || name == "." || name == ".." {
-		return fmt.Errorf("interface name %q: 1 to %d characters are allowed", name[:min(len(name), 40)], maxInterface)
+		return fmt.Errorf("interface name %q must have 1 to %d characters", name[:min(len(name), 40)], maxInterface)
 	}
 	for _, c := range []byte(name) {
 		if c <= ' ' || c > '~' || c == '/' || c == ':' {
-			return fmt.Errorf("interface name %q holds %q", name, c)
+			return fmt.Errorf("interface name %q contains the invalid character %q", name, c)
 		}
 	}
 	return nil

@@ -29,27 +29,27 @@ func Causes() []Cause {
 func (c Cause) Text() string {
 	switch c {
 	case Oversized:
-		return "longer than any heartbeat"
+		return "too long to be a heartbeat"
 	case Short:
-		return "shorter than any heartbeat"
+		return "too short to be a heartbeat"
 	case Magic:
 		return "not a picket heartbeat"
 	case BadVersion:
-		return "of another version of the heartbeat format"
+		return "uses another version of the heartbeat format"
 	case Cluster:
-		return "of another cluster"
+		return "belongs to another cluster"
 	case Forged:
-		return "not sealed with a key of this cluster"
+		return "not encrypted with a key of this cluster"
 	case Malformed:
-		return "sealed with our key but not well formed"
+		return "encrypted with this cluster's key but malformed"
 	case Misdirected:
-		return "meant for another node or another link"
+		return "addressed to another node or link"
 	case Unknown:
-		return "from a node without a link here"
+		return "sent by a node that has no link to this one"
 	case Replayed:
-		return "seen before, too old, or of an earlier life of its sender"
+		return "replayed, too old, or sent before its sender restarted"
 	case Unverified:
-		return "authentic, but not proved to be newer than this process"
+		return "authentic, but may have been sent before this process started"
 	}
 	return "unknown cause"
 }

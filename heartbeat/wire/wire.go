@@ -106,18 +106,18 @@ func NewCodec(clusterID string, keys ...Key) (*Codec, error) {
 
 func newCodec(random io.Reader, clusterID string, keys []Key) (*Codec, error) {
 	if clusterID == "" {
-		return nil, errors.New("heartbeat: the cluster id is empty: pass the id that init made")
+		return nil, errors.New("heartbeat: the cluster ID is empty: pass the ID that init generated")
 	}
 	if len(keys) == 0 || len(keys) > maxKeys {
-		return nil, fmt.Errorf("heartbeat: %d keys given: 1 to %d are possible", len(keys), maxKeys)
+		return nil, fmt.Errorf("heartbeat: %d keys given, but there must be 1 to %d", len(keys), maxKeys)
 	}
 	c := &Codec{cluster: clusterTag(clusterID), random: random}
 	for _, k := range keys {
 		if k.Secret == [KeySize]byte{} {
-			return nil, fmt.Errorf("heartbeat: %v is all zeros: make a random one", k)
+			return nil, fmt.Errorf("heartbeat: %v is all zeros: generate a random key", k)
 		}
 		if c.key(k.ID) != nil {
-			return nil, fmt.Errorf("heartbeat: %v is given twice: key ids are unique", k)
+			return nil, fmt.Errorf("heartbeat: %v is given twice: key IDs must be unique", k)
 		}
 		aead, err := chacha20poly1305.NewX(k.Secret[:])
 		if err != nil {
@@ -162,7 +162,7 @@ func (c *Codec) Seal(l Label, b heartbeat.Beat) (packet []byte, left int, err er
 	binary.BigEndian.PutUint32(packet[5+clusterLen:], c.seal.id)
 	nonce := packet[headerLen:prefixLen]
 	if _, err := io.ReadFull(c.random, nonce); err != nil {
-		return nil, 0, fmt.Errorf("heartbeat: no random nonce: %w", err)
+		return nil, 0, fmt.Errorf("heartbeat: cannot generate a nonce: %w", err)
 	}
 	return c.seal.aead.Seal(packet, nonce, body, packet[:prefixLen]), left, nil
 }

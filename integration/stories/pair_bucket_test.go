@@ -146,7 +146,7 @@ func TestTwoMachinesAndABucket(t *testing.T) {
 	w.story("server-hangs", func(s *story) {
 		goOn := m.hang()
 		defer goOn()
-		s.cannotVote("see that the server runs", s.Nodes...)
+		s.cannotVote("check that the server is running", s.Nodes...)
 		goOn()
 		s.cannotVote("")
 	})
@@ -154,7 +154,7 @@ func TestTwoMachinesAndABucket(t *testing.T) {
 		m.kill()
 		func() {
 			defer m.start()
-			s.cannotVote("see that the server runs", s.Nodes...)
+			s.cannotVote("check that the server is running", s.Nodes...)
 		}()
 		s.cannotVote("")
 	})
@@ -175,7 +175,7 @@ func TestTwoMachinesAndABucket(t *testing.T) {
 		mend := func() { s.must(os.WriteFile(keyFile(s.Lab, s.standby()), []byte(bucketKey), 0o600)) }
 		defer mend()
 		s.must(os.WriteFile(keyFile(s.Lab, s.standby()), []byte(strings.Replace(bucketKey, "hush", "loud", 1)), 0o600))
-		s.cannotVote("put a valid key", s.standby())
+		s.cannotVote("put a valid access key", s.standby())
 		s.must(s.Lab.Power(s.ctx, s.owner, false))
 		s.waits(s.standby(), "VOTE_NOT_FOUND")
 		s.noPower("")
@@ -185,7 +185,7 @@ func TestTwoMachinesAndABucket(t *testing.T) {
 	w.story("owner-has-no-key", func(s *story) {
 		defer func() { s.must(os.WriteFile(keyFile(s.Lab, s.owner), []byte(bucketKey), 0o600)) }()
 		s.must(os.Remove(keyFile(s.Lab, s.owner)))
-		s.cannotVote("write the lines", s.owner)
+		s.cannotVote("the lines aws_access_key_id=", s.owner)
 		s.must(s.Lab.Power(s.ctx, s.owner, false))
 		s.takenOver()
 	})

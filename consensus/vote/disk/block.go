@@ -19,7 +19,7 @@ const (
 	header = "picket vote 1\ncluster %s\nwrite %d\nforgotten %s\n"
 )
 
-var errForeign = errors.New("it is not blank, and holds no vote that this picket can read")
+var errForeign = errors.New("the disk is not blank and contains no witness vote that this version of picket can read")
 
 // block is what the first block of the disk says, in text.
 type block struct {

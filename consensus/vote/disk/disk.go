@@ -26,9 +26,10 @@ func Parse(address string) (Address, error) {
 	name = path.Clean(strings.TrimSpace(name))
 	switch dir, _ := path.Split(name); {
 	case !strings.EqualFold(scheme, "disk"), !strings.HasPrefix(name, "/dev/"), !kit.Printable(name), strings.ContainsAny(name, " ?"):
-		return Address{}, errors.New("the address of the disk names no device: write disk:/dev/disk/by-id/NAME")
+		return Address{}, errors.New("the disk address does not specify a device: write disk:/dev/disk/by-id/NAME")
 	case dir != "/dev/disk/by-id/" && dir != "/dev/mapper/":
-		return Address{}, fmt.Errorf("%s may be another disk on the other node, or after a boot: write disk:/dev/disk/by-id/NAME (ls -l /dev/disk/by-id)", name)
+		return Address{}, fmt.Errorf("%s may refer to a different disk on the other node or after a reboot: "+
+			"write disk:/dev/disk/by-id/NAME (see ls -l /dev/disk/by-id)", name)
 	}
 	return Address{name}, nil
 }
@@ -58,7 +59,8 @@ func (s *store) Offer(ctx context.Context, e vote.Epoch) error {
 	}
 	return s.explain(s.change(ctx, e, func(b block, n *vote.Note) error {
 		if _, known := b.votes[e]; !known && e <= b.forgotten {
-			return fmt.Errorf("it has had vote %s, which is not older than %s; if the cluster was set back, and both nodes run, %s", b.forgotten, e, s.wipe())
+			return fmt.Errorf("the disk has already stored vote %s, which is not older than %s; "+
+				"if the cluster was restored from a snapshot and both nodes are running, %s", b.forgotten, e, s.wipe())
 		}
 		n.Offered = true
 		return nil
@@ -121,7 +123,8 @@ func (s *store) check(ctx context.Context) error {
 	other[s.size-1] = 1
 	written, err := s.swap(ctx, 1, other, blank)
 	if written {
-		return errors.New("it writes although the comparison fails, so a second claim could replace the first: use another store")
+		return errors.New("the disk accepts COMPARE AND WRITE even when the comparison fails, " +
+			"so a second claim could replace the first: use another witness store")
 	}
 	return err
 }
@@ -146,7 +149,7 @@ func (s *store) blank(ctx context.Context) error {
 func (s *store) read(ctx context.Context, first, blocks uint64) ([]byte, error) {
 	raw, err := s.lun.send(ctx, command(read16, 0, first, uint32(blocks)), nil, int(blocks)*s.size)
 	if err == nil && len(raw) != int(blocks)*s.size {
-		err = errors.New("its answer is cut short: see what the storage system says of it")
+		err = errors.New("the disk's response is truncated: check the logs of the storage system")
 	}
 	return raw, err
 }
@@ -162,13 +165,14 @@ func (s *store) load(ctx context.Context) (b block, raw []byte, err error) {
 	raw = append(raw, make([]byte, 12)...)
 	s.blocks, s.size = binary.BigEndian.Uint64(raw)+1, int(binary.BigEndian.Uint32(raw[8:]))
 	if s.blocks < 2 || s.size < room || s.size > 64<<10 {
-		return b, nil, fmt.Errorf("it has %d blocks of %d bytes: make a LUN of 1 MiB or more", s.blocks, s.size)
+		return b, nil, fmt.Errorf("the disk is too small (%d blocks of %d bytes): create a LUN of at least 1 MiB", s.blocks, s.size)
 	}
 	if raw, err = s.read(ctx, 0, 1); err != nil {
 		return b, nil, err
 	}
 	if b, err = parseBlock(raw); b.cluster != "" && b.cluster != s.cluster {
-		return block{}, nil, fmt.Errorf("it holds the vote of another cluster, %.64q: give each its own LUN; if that cluster is gone, %s", b.cluster, s.wipe())
+		return block{}, nil, fmt.Errorf("the disk holds the witness vote of another cluster, %.64q: give each cluster its own LUN; "+
+			"if that cluster no longer exists, %s", b.cluster, s.wipe())
 	}
 	return b, raw, err
 }
@@ -192,7 +196,8 @@ func (s *store) change(ctx context.Context, e vote.Epoch, edit func(block, *vote
 			return err
 		}
 	}
-	return errors.New("it never holds what was just read from it: see that nothing else writes there, and that no cache lies on the way")
+	return errors.New("the disk's contents keep changing between a read and the next write: " +
+		"make sure that nothing else writes to the disk and that no cache is in the path")
 }
 
 // swap writes a block if it is as expected. A disk that has no write cache may refuse FUA.
@@ -206,10 +211,11 @@ func (s *store) swap(ctx context.Context, at uint64, old, next []byte) (written 
 			return err == nil, err
 		}
 	}
-	return false, errors.New("it does not know COMPARE AND WRITE: switch that on in the storage system (VAAI ATS, emulate_caw), or use another store")
+	return false, errors.New("the disk does not support COMPARE AND WRITE: enable it on the storage system (VAAI ATS, " +
+		"emulate_caw), or use another witness store")
 }
 
-func (s *store) wipe() string { return "wipe it: shred -n 0 -z " + s.address.path }
+func (s *store) wipe() string { return "erase the disk with: shred -n 0 -z " + s.address.path }
 
 // explain gives an error its remedy where it has none. Who shows it names the place.
 func (s *store) explain(err error) error {
@@ -220,13 +226,13 @@ func (s *store) explain(err error) error {
 	case err == nil:
 		return nil
 	case errors.Is(err, errForeign):
-		remedy = ": give the vote a LUN of its own; if no machine needs what this one holds, " + s.wipe()
+		remedy = ": use a dedicated LUN for the witness; if no machine needs the data on this one, " + s.wipe()
 	case r.Key == dataProtect:
-		remedy = ": it is write-protected; let this node write to it"
+		remedy = ": the disk is write-protected; give this node write access"
 	case r.Conflict():
-		remedy = ": it is reserved; give the vote a LUN that nothing else uses"
+		remedy = ": the disk is reserved; use a dedicated LUN for the witness"
 	case refused, system, errors.Is(err, context.DeadlineExceeded):
-		remedy = ": see to the storage system and this node's paths to it"
+		remedy = ": check the storage system and this node's paths to it"
 	}
 	return fmt.Errorf("%w%s", err, remedy)
 }

@@ -94,7 +94,7 @@ func TestRefusalsChangeNothing(t *testing.T) {
 			copy(m.data, bytes.Replace(m.data, []byte("0.1"), []byte("0.3"), 1))
 		}},
 		{"another cluster", func(m *memory) { offered(m, "cd") }},
-		{"although the comparison fails", func(m *memory) { m.careless = true }},
+		{"even when the comparison fails", func(m *memory) { m.careless = true }},
 		{"write-protected", func(m *memory) { m.refusal = reservation.Refusal{Status: 2, Key: dataProtect} }},
 		{"reserved", func(m *memory) { m.refusal = reservation.Refusal{Status: 0x18} }},
 	} {

@@ -76,22 +76,23 @@ type device struct {
 func (d *device) find() error {
 	var st unix.Stat_t
 	if err := unix.Stat(d.name, &st); err != nil {
-		return fmt.Errorf("%v: give the LUN to this node, and see that it has logged in to the storage system", err)
+		return fmt.Errorf("%v: map the LUN to this node, and check that the node is logged in to the storage system", err)
 	}
-	const remedy = "name a whole SCSI disk (iSCSI, Fibre Channel, SAS) or its multipath device; NVMe, virtio-blk, partitions and logical volumes cannot hold a vote"
+	const remedy = "specify a whole SCSI disk (iSCSI, Fibre Channel, SAS) or its multipath device; NVMe, virtio-blk, " +
+		"partitions and logical volumes cannot hold a witness vote"
 	if st.Mode&unix.S_IFMT != unix.S_IFBLK {
-		return errors.New("it is no disk: " + remedy)
+		return errors.New("the device is not a disk: " + remedy)
 	}
 	number := fmt.Sprintf("%d:%d", unix.Major(uint64(st.Rdev)), unix.Minor(uint64(st.Rdev)))
 	sys, _ := filepath.EvalSymlinks("/sys/dev/block/" + number)
 	uuid, err := os.ReadFile(sys + "/dm/uuid")
 	if err == nil && !strings.HasPrefix(string(uuid), "mpath-") {
-		return errors.New("it is mapped to a part of a disk: " + remedy)
+		return errors.New("the device maps only part of a disk: " + remedy)
 	}
 	// A command goes to the whole disk, whatever part of it was opened.
 	disks, err := reservation.Find("", number)
 	if err != nil || len(disks) != 1 || disks[0].Name != filepath.Base(sys) || !strings.HasPrefix(disks[0].Paths[0].Name(), "sd") {
-		return errors.New("it is no whole SCSI disk, or has no path left: " + remedy)
+		return errors.New("the device is not a whole SCSI disk, or has no paths left: " + remedy)
 	}
 	d.paths = nil
 	for _, p := range disks[0].Paths {
@@ -116,7 +117,8 @@ func (d *device) idle(ctx context.Context) error {
 		return struct{}{}, err
 	})
 	if errors.Is(err, unix.EBUSY) {
-		return fmt.Errorf("it is in use (lsblk %s): give the vote a LUN of its own; of a LUN with several paths name the multipath device", d.name)
+		return fmt.Errorf("the disk is in use (see lsblk %s): use a dedicated LUN for the witness; if the LUN has several paths, "+
+			"specify its multipath device", d.name)
 	}
 	return err
 }

@@ -35,7 +35,7 @@ var (
 func Parse(address string) (Address, error) {
 	a, err := parse(kit.Trim(address))
 	if err != nil {
-		return Address{}, fmt.Errorf("the address of the bucket: %w", err)
+		return Address{}, fmt.Errorf("invalid bucket address: %w", err)
 	}
 	return a, nil
 }
@@ -45,14 +45,15 @@ func parse(s string) (a Address, err error) {
 	scheme, s, _ := strings.Cut(s, ":")
 	s, query, _ := strings.Cut(strings.TrimSpace(s), "?")
 	if strings.Contains(s, "@") {
-		return a, fmt.Errorf("status shows it, so it holds no key: put that in %s, and %s", kit.DefaultCredentials, forms)
+		return a, fmt.Errorf("the address must not contain a key, because status displays it: put the key in %s, and %s",
+			kit.DefaultCredentials, forms)
 	}
 	if !strings.Contains(s, "//") {
 		s = "https://" + s
 	}
 	u, err := url.Parse(s)
 	if err != nil || !strings.EqualFold(scheme, "s3") || !authority.MatchString(u.Host) {
-		return a, errors.New("it names no server or bucket: " + forms)
+		return a, errors.New("no server or bucket is specified: " + forms)
 	}
 	if a.options, err = kit.Options(query, "region", "credentials", "ca"); err != nil {
 		return a, err
@@ -64,11 +65,11 @@ func parse(s string) (a Address, err error) {
 	aws := amazon.FindStringSubmatch(host)
 	switch port, err := strconv.ParseUint(u.Port(), 10, 16); {
 	case !plain.MatchString(prefix), strings.Contains(s, "#"), !region.MatchString(a.region):
-		return a, errors.New("bucket, prefix or region has an odd character: use letters, digits and . _ - only")
+		return a, errors.New("the bucket, prefix or region contains an invalid character: use only letters, digits, '.', '_' and '-'")
 	case u.Port() != "" && (err != nil || port == 0):
-		return a, errors.New("its port is not one of 1 to 65535: leave it out for the usual one")
+		return a, errors.New("the port is not in the range 1 to 65535: omit it to use the default port")
 	case u.Scheme == "" && (a.region == "" || strings.Contains(host, ":")):
-		return a, errors.New("s3://bucket is at AWS, and needs the bucket's region: " + forms)
+		return a, errors.New("s3://bucket refers to AWS and requires the bucket's region: " + forms)
 	case u.Scheme == "":
 		endpoint := "s3." + a.region + ".amazonaws.com"
 		if strings.HasPrefix(a.region, "cn-") {
@@ -78,9 +79,10 @@ func parse(s string) (a Address, err error) {
 			a.base = "https://" + endpoint + "/" + host + prefix // AWS's certificate covers one label
 		}
 	case u.Scheme != "https" && (u.Scheme != "http" || !ip.IsLoopback()):
-		return a, errors.New("without TLS anybody on the way could give the vote to both nodes: write https, and ?ca=FILE for a certificate of your own")
+		return a, errors.New("without TLS, an attacker on the network could give the witness vote to both nodes: use https, " +
+			"and add ?ca=FILE for a private CA")
 	case prefix == "" && (aws == nil || aws[1] == ""):
-		return a, errors.New("it names no bucket: " + forms)
+		return a, errors.New("no bucket is specified: " + forms)
 	case aws != nil:
 		a.region = cmp.Or(a.region, aws[2])
 	}

@@ -59,7 +59,7 @@ func (c *client) key() (key credentials.Credentials, err error) {
 	key.SecretAccessKey = file.Get("aws_secret_access_key", "secret_access_key", "secret_key")
 	key.SessionToken = file.Get("aws_session_token")
 	if key.AccessKeyID == "" || key.SecretAccessKey == "" {
-		return key, fmt.Errorf("%s has no key with a secret: write the lines %s there", c.keyFile(), lines)
+		return key, fmt.Errorf("%s does not contain an access key and its secret: add the lines %s", c.keyFile(), lines)
 	}
 	return key, nil
 }
@@ -70,7 +70,7 @@ func (c *client) connect() (err error) {
 	file := c.address.options.Get("ca")
 	if file != "" {
 		if ca, err = os.ReadFile(file); err != nil {
-			return fmt.Errorf("%w: put the certificate of the server's CA there on each node", err)
+			return fmt.Errorf("%w: put the server's CA certificate in that file on each node", err)
 		}
 	}
 	if c.transport != nil && bytes.Equal(ca, c.ca) {
@@ -80,7 +80,7 @@ func (c *client) connect() (err error) {
 	if file != "" {
 		config.RootCAs = x509.NewCertPool()
 		if !config.RootCAs.AppendCertsFromPEM(bytes.TrimPrefix(ca, []byte("\ufeff"))) {
-			return fmt.Errorf("%s holds no certificate: put that of the server's CA there, as PEM", file)
+			return fmt.Errorf("%s contains no certificate: put the server's CA certificate in it, in PEM format", file)
 		}
 	}
 	c.Close()
@@ -163,17 +163,17 @@ func (c *client) exchange(ctx context.Context, method, name, body string, once b
 	}
 	resp, err := c.transport.RoundTrip(req)
 	if _, ok := errors.AsType[*tls.CertificateVerificationError](err); ok {
-		return a, fmt.Errorf("%w: see to this node's clock, use a name that the certificate has, or name its CA with ?ca=FILE", err)
+		return a, fmt.Errorf("%w: check this node's clock, use a host name that is in the certificate, or specify the CA with ?ca=FILE", err)
 	} else if err != nil {
-		return a, fmt.Errorf("%w: see that the server runs and that this node reaches it", err)
+		return a, fmt.Errorf("%w: check that the server is running and reachable from this node", err)
 	}
 	defer resp.Body.Close()
 	raw, err := io.ReadAll(io.LimitReader(resp.Body, 16<<10))
 	if err != nil {
-		return a, fmt.Errorf("the answer broke off (%w): see to the server and the way to it", err)
+		return a, fmt.Errorf("the response was interrupted (%w): check the server and the network path to it", err)
 	}
 	if age := resp.Header.Get("Age"); age != "" && age != "0" {
-		return a, errors.New("a cache has answered for the server: name the server itself")
+		return a, errors.New("a cache responded instead of the server: use the address of the server itself")
 	}
 	// A signature is good for 15 minutes around the server's time.
 	if date, err := http.ParseTime(resp.Header.Get("Date")); err == nil && (time.Until(date)-c.skew).Abs() > time.Minute {
@@ -188,24 +188,25 @@ func (c *client) exchange(ctx context.Context, method, name, body string, once b
 
 // refusal is the error for an answer that was not expected. It leaves out the server's text, which may repeat the key.
 func (c *client) refusal(method string, a answer) error {
-	remedy := "see that this is the address of an S3 server, and what its log says"
+	remedy := "check that the address is that of an S3 server, and read the server's log"
 	switch {
 	case a.Region != "" && a.Region != c.address.region && region.MatchString(a.Region):
 		remedy = fmt.Sprintf("the bucket is in another region: write ?region=%.40s", a.Region)
 	case a.Code == "NoSuchBucket":
-		remedy = "make the bucket, or name one that is there"
+		remedy = "create the bucket, or specify an existing one"
 	case a.Code == "InvalidAccessKeyId", a.Code == "SignatureDoesNotMatch", a.Code == "ExpiredToken", a.Code == "InvalidToken":
-		remedy = "put a valid key and its secret in " + c.keyFile()
+		remedy = "put a valid access key and its secret in " + c.keyFile()
 	case a.Code == "RequestTimeTooSkewed":
-		remedy = "set the clocks of this node and of the server"
+		remedy = "synchronize the clocks of this node and the server"
 	case a.status == http.StatusForbidden:
-		remedy = "allow the key of " + c.keyFile() + " s3:GetObject, s3:PutObject and s3:DeleteObject there, and s3:ListBucket"
+		remedy = "grant the access key in " + c.keyFile() + " the permissions s3:GetObject, s3:PutObject, " +
+			"s3:DeleteObject and s3:ListBucket on the bucket"
 	case a.status == http.StatusTooManyRequests:
 		remedy = "the server's rate limit is exceeded: raise it, or use a bucket that has less traffic"
 	case a.status == http.StatusNotImplemented:
 		remedy = noConditions
 	case a.status == http.StatusInsufficientStorage, strings.Contains(a.Code, "Quota"):
-		remedy = "make room in the bucket"
+		remedy = "free up space in the bucket"
 	}
-	return fmt.Errorf("%s is answered with %d %.40q: %s", method, a.status, cmp.Or(a.Code, http.StatusText(a.status)), remedy)
+	return fmt.Errorf("the %s request failed with status %d %.40q: %s", method, a.status, cmp.Or(a.Code, http.StatusText(a.status)), remedy)
 }

@@ -114,7 +114,7 @@ func TestRealServers(t *testing.T) {
 
 		// kill -9 follows a claim at once.
 		r.kill()
-		refused(t, b.Claim(t.Context(), e, claim), "see that the server runs")
+		refused(t, b.Claim(t.Context(), e, claim), "check that the server is running")
 		r.start(t)
 		var n vote.Note
 		wait.Until(t, time.Minute, "the server answers", func() bool {
@@ -139,9 +139,9 @@ func TestRealServers(t *testing.T) {
 		}
 
 		_, err := vote.Look(t.Context(), open(t, strings.Replace(r.address, "/votes/", "/none/", 1)), e)
-		refused(t, err, "make the bucket")
+		refused(t, err, "create the bucket")
 		must(t, os.WriteFile(b.keyFile(), []byte(strings.Replace(keys, "hush", "hush2", 1)), 0o600))
-		refused(t, b.Check(t.Context()), "a valid key")
+		refused(t, b.Check(t.Context()), "a valid access key")
 	})
 }
 

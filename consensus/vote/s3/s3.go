@@ -30,7 +30,7 @@ const races = 8
 // probe is the object on which conditions are tried.
 const probe = "probe"
 
-const noConditions = "a vote needs a server that honours If-None-Match on PUT: upgrade it, or use another store"
+const noConditions = "a witness requires a server that supports If-None-Match on PUT: upgrade the server, or use another witness store"
 
 type store struct {
 	client
@@ -84,7 +84,7 @@ func (s *store) race(ctx context.Context) error {
 		return err
 	})
 	if err = cmp.Or(err, s.remove(ctx, name)); stored[0] && stored[1] {
-		return errors.New("the server takes two claims that come at once: " + noConditions)
+		return errors.New("the server accepts two concurrent claims: " + noConditions)
 	}
 	return err
 }
@@ -132,7 +132,7 @@ func (s *store) Claimed(ctx context.Context, e vote.Epoch) (vote.Claim, error) {
 	}
 	c, ok := kit.ParseClaim(body)
 	if !ok {
-		return c, fmt.Errorf("%s is not as picket wrote it: let nothing else write there", kit.Claim(e))
+		return c, fmt.Errorf("%s is not in the format that picket writes: make sure that nothing else writes to that location", kit.Claim(e))
 	}
 	return c, nil
 }

@@ -79,11 +79,11 @@ func TestParse(t *testing.T) {
 		"s3://b":                        "region",
 		"s3://nas:9000/b?region=x":      "s3:https://host/bucket",
 		"s3:http://nas/b":               "TLS",
-		"s3:https://key:hush/h@nas/b":   "holds no key",
-		"s3:https://nas/b?secret=hush":  "no option",
-		"s3:https://nas/b?ca=ca.pem":    "whole path",
-		"s3:https://nas/b/two%20words":  "odd character",
-		"s3://b?region=x.example.com/":  "odd character",
+		"s3:https://key:hush/h@nas/b":   "must not contain a key",
+		"s3:https://nas/b?secret=hush":  "unknown option",
+		"s3:https://nas/b?ca=ca.pem":    "absolute path",
+		"s3:https://nas/b/two%20words":  "invalid character",
+		"s3://b?region=x.example.com/":  "invalid character",
 		"s3:https://nas:99999/b":        "port",
 		"s3:https://nas/b?region=&ca=/": "one value",
 	} {
@@ -163,13 +163,13 @@ func TestRefusals(t *testing.T) {
 	type r = *http.Request
 	for words, fault := range map[string]func(w, r) bool{
 		"lets a second claim": func(_ w, r r) bool { r.Header.Del("If-None-Match"); return false },
-		"come at once":        func(_ w, r r) bool { return strings.Contains(r.URL.Path, "probe-") },
-		"honours If-None":     func(w w, _ r) bool { return fail(w, http.StatusNotImplemented, "NotImplemented") },
-		"make the bucket":     func(w w, _ r) bool { return fail(w, http.StatusNotFound, "NoSuchBucket") },
+		"concurrent claims":   func(_ w, r r) bool { return strings.Contains(r.URL.Path, "probe-") },
+		"supports If-None":    func(w w, _ r) bool { return fail(w, http.StatusNotImplemented, "NotImplemented") },
+		"create the bucket":   func(w w, _ r) bool { return fail(w, http.StatusNotFound, "NoSuchBucket") },
 		"s3:DeleteObject":     func(w w, r r) bool { return r.Method == "DELETE" && fail(w, http.StatusForbidden, "AccessDenied") },
 		"an S3 server":        func(w w, r r) bool { return r.Method == "GET" && fail(w, http.StatusNotFound, "") },
 		"a cache":             func(w w, _ r) bool { w.Header().Set("Age", "5"); return false },
-		"not as picket wrote": func(_ w, r r) bool { return r.Method == "GET" },
+		"not in the format":   func(_ w, r r) bool { return r.Method == "GET" },
 		"?region=eu-west-1": func(w w, _ r) bool {
 			w.Header().Set("X-Amz-Bucket-Region", "eu-west-1")
 			return fail(w, http.StatusMovedPermanently, "PermanentRedirect")
@@ -186,7 +186,7 @@ func TestRefusals(t *testing.T) {
 	_, address := serve(t, nil)
 	address, _, _ = strings.Cut(address, "&ca=")
 	refused(t, open(t, address).Check(t.Context()), "?ca=FILE")
-	refused(t, open(t, address+"&ca="+file(t, "")).Check(t.Context()), "holds no certificate")
+	refused(t, open(t, address+"&ca="+file(t, "")).Check(t.Context()), "contains no certificate")
 }
 
 func TestCheckSeldomWrites(t *testing.T) {

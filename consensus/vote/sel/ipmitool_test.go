@@ -21,7 +21,7 @@ func TestFullRemedy(t *testing.T) {
 	}
 	ctx := t.Context()
 	b, s, err := fillLog(t, func(t *testing.T, l *bmcsim.Log) *bench { return startOn(t, l, nil) })
-	_, remedy, _ := strings.Cut(err.Error(), "clear it: ")
+	_, remedy, _ := strings.Cut(err.Error(), "clear the log with: ")
 	tool := fmt.Sprintf("ipmitool -I lanplus -C 3 -L OPERATOR -H 127.0.0.1 -p %d -U %s -f %s", b.o.BMC.Port, user, b.o.BMC.PasswordFile)
 	cmd := exec.CommandContext(ctx, "sh", "-c", strings.ReplaceAll(remedy, "ipmitool", tool))
 	cmd.Dir = t.TempDir()

@@ -49,7 +49,7 @@ func TestInMachineWithoutCables(t *testing.T) {
 	defer s.Close()
 	must(t, s.Check(t.Context()))
 	must(t, s.Offer(t.Context(), epoch))
-	fails(t, s.Claim(wait.Context(t, 3*time.Second), epoch, claim1), "lets the other node go first")
+	fails(t, s.Claim(wait.Context(t, 3*time.Second), epoch, claim1), "let the other node claim the vote first")
 	stands(t, s, vote.Note{Offered: true})
 	s.(*store).o.Patience = 4 * time.Second
 	if !takes(t, s, claim1) {

@@ -65,7 +65,7 @@ user 2 true "%s" "%s" operator 10 md5
 	for e := epoch + 1; s.Check(t.Context()) == nil; e++ {
 		must(t, s.Offer(t.Context(), e))
 	}
-	fails(t, s.Check(t.Context()), "room for only 7 more")
+	fails(t, s.Check(t.Context()), "space for only 7 more")
 	for e := range vote.Epoch(reserve - 1) {
 		must(t, s.Offer(t.Context(), e+1))
 	}

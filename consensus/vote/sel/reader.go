@@ -12,7 +12,7 @@ import (
 const tries = 4
 
 // errMoved says that an entry is not where it was: the log was cleared, wrapped around or renumbered.
-var errMoved = errors.New("an entry has moved")
+var errMoved = errors.New("an event log entry has moved")
 
 // reader remembers how far a log was read, also where a context ended meanwhile.
 type reader struct {
@@ -41,7 +41,8 @@ func (r *reader) read(ctx context.Context, k key) (standing, error) {
 		}
 		r.last, r.marks = ipmi.Record{}, nil
 	}
-	return standing{}, fmt.Errorf("%s changes its event log faster than it can be read; see what fills it: ipmitool sel list", r.log)
+	return standing{}, fmt.Errorf("the event log of %s changes faster than it can be read; find out what fills it with: ipmitool sel list",
+		r.log)
 }
 
 // readOn reads what follows the last entry that was read. Ids say nothing of the order: each entry names the next.

@@ -26,8 +26,8 @@ const (
 	// sameAttempt is how far apart two claims may be whose waits add up to Patience.
 	sameAttempt = 10 * time.Second
 
-	remedyFull  = "save it and clear it: ipmitool sel list >FILE && ipmitool sel clear"
-	remedyOther = "give the cluster another third vote: picket witness use ADDRESS"
+	remedyFull  = "save and clear the log with: ipmitool sel list >FILE && ipmitool sel clear"
+	remedyOther = "switch to another witness with: picket witness use ADDRESS"
 )
 
 // Options say whose log it is, and who uses it.
@@ -97,7 +97,7 @@ func (s *store) Offer(ctx context.Context, e vote.Epoch) error {
 		case err != nil || v.offered():
 			return err
 		case v.used:
-			return fmt.Errorf("%s has vote %s in its event log as one that is over; the next one is offered instead", s.log, e)
+			return fmt.Errorf("the event log of %s records vote %s as already used; the next vote will be offered instead", s.log, e)
 		case s.last == ipmi.Record{}: // an offer follows something
 			err = s.probe(ctx)
 		default:
@@ -107,7 +107,7 @@ func (s *store) Offer(ctx context.Context, e vote.Epoch) error {
 			return err
 		}
 	}
-	return fmt.Errorf("%s logs an event before each offer; see what fills its log: ipmitool sel list", s.log)
+	return fmt.Errorf("%s logs another event before each offer of the vote; find out what fills its event log with: ipmitool sel list", s.log)
 }
 
 func (s *store) Withdraw(ctx context.Context, e vote.Epoch) error {
@@ -120,7 +120,7 @@ func (s *store) Withdraw(ctx context.Context, e vote.Epoch) error {
 func (s *store) Claim(ctx context.Context, e vote.Epoch, c vote.Claim) error {
 	by := slices.Index(s.o.Nodes[:], c.By)
 	if by < 0 || c.Entry > maxValue {
-		return fmt.Errorf("%s has no room for a claim of %s at entry %d; %s", s.log, c.By, c.Entry, remedyOther)
+		return fmt.Errorf("%s cannot store a claim by %s at Raft log entry %d; %s", s.log, c.By, c.Entry, remedyOther)
 	}
 	local, err := s.log.Local(ctx)
 	if err != nil {
@@ -154,7 +154,8 @@ func (s *store) awaitLAN(ctx context.Context) error {
 	}
 	s.waitedLast = time.Now()
 	if ctx.Err() != nil {
-		return fmt.Errorf("%s reaches no BMC over LAN, and lets the other node go first for %s; check its cables", s.o.Self, s.o.Patience)
+		return fmt.Errorf("%s cannot reach any BMC over the network, so it waits %s to let the other node claim the vote first; "+
+			"check its network cables", s.o.Self, s.o.Patience)
 	}
 	return nil
 }
@@ -181,7 +182,7 @@ func (s *store) Check(ctx context.Context) error {
 		}
 		return err
 	case free < reserve && !s.overwrites:
-		return fmt.Errorf("%s has room for only %d more entries in its event log; on %s %s", s.log, free, s.o.Host, remedyFull)
+		return fmt.Errorf("%s has space for only %d more entries in its event log; on %s, %s", s.log, free, s.o.Host, remedyFull)
 	case !proven:
 		return s.probe(ctx)
 	}
@@ -206,9 +207,9 @@ func (s *store) writeSparingly(ctx context.Context, b body) error {
 func (s *store) write(ctx context.Context, b body) error {
 	switch err := s.log.Add(ctx, b.record()); {
 	case errors.Is(err, ipmi.ErrFull):
-		return fmt.Errorf("%s has a full event log; on %s %s", s.log, s.o.Host, remedyFull)
+		return fmt.Errorf("%s has a full event log; on %s, %s", s.log, s.o.Host, remedyFull)
 	case errors.Is(err, ipmi.ErrClosed):
-		return fmt.Errorf("%s takes no entries of others in its event log; %s", s.log, remedyOther)
+		return fmt.Errorf("%s does not allow other software to add entries to its event log; %s", s.log, remedyOther)
 	case err != nil:
 		return err
 	}

@@ -340,7 +340,7 @@ func fillLog(t *testing.T, start func(*testing.T, *bmcsim.Log) *bench) (*bench, 
 	b.log.Fill(38 - reserve)
 	must(t, s.Check(ctx))
 	b.log.Fill(1)
-	fails(t, s.Check(ctx), "room for only 7 more")
+	fails(t, s.Check(ctx), "space for only 7 more")
 	if !takes(t, s, claim1) {
 		t.Fatal("there was room, and the vote was not given")
 	}
@@ -373,8 +373,8 @@ func TestEntriesAreNotKept(t *testing.T) {
 	}{
 		"forgotten":       {bmcsim.Faults{ForgetEntries: true}, "acknowledged an entry that is not in its event log"},
 		"garbled":         {bmcsim.Faults{StampEntries: true}, "acknowledged an entry that is not in its event log"},
-		"no such type":    {bmcsim.Faults{RefuseEntries: 0x80}, "takes no entries of others"},
-		"no such command": {bmcsim.Faults{RefuseEntries: 0xc1}, "takes no entries of others"},
+		"no such type":    {bmcsim.Faults{RefuseEntries: 0x80}, "does not allow other software"},
+		"no such command": {bmcsim.Faults{RefuseEntries: 0xc1}, "does not allow other software"},
 		"not allowed":     {bmcsim.Faults{RefuseEntries: 0xd4}, "does not allow user admin Add SEL Entry"},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -525,7 +525,7 @@ func TestPatience(t *testing.T) {
 			return dialOwn(ctx, network, addr)
 		}
 		s := own.open(node1).(*store)
-		fails(t, s.awaitLAN(wait.Context(t, 50*time.Millisecond)), "lets the other node go first")
+		fails(t, s.awaitLAN(wait.Context(t, 50*time.Millisecond)), "let the other node claim the vote first")
 		other.SetFaults(bmcsim.Faults{})
 		must(t, s.awaitLAN(wait.Context(t, time.Minute)))
 		if n := other.Logins(); n > 0 {

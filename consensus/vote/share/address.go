@@ -32,7 +32,7 @@ var remote = regexp.MustCompile(`^(\[[^]]+\]|[\w.-]+)(?::(\d*))?(/.*)?$`)
 func Parse(address string) (Address, error) {
 	a, err := parse(kit.Trim(address))
 	if err != nil {
-		return Address{}, fmt.Errorf("the address of the share: %w", err)
+		return Address{}, fmt.Errorf("invalid share address: %w", err)
 	}
 	return a, nil
 }
@@ -50,38 +50,40 @@ func parse(s string) (a Address, err error) {
 		a.smb, s = true, strings.ReplaceAll(s, `\`, "/")
 		form, option = "smb://filer/share/dir", "credentials"
 	default:
-		return a, errors.New("it is neither NFS nor SMB: write nfs:filer:/export/dir or smb://filer/share/dir")
+		return a, errors.New("the protocol is neither NFS nor SMB: write nfs:filer:/export/dir or smb://filer/share/dir")
 	}
 	if a.options, err = kit.Options(query, option); err != nil {
 		return a, err
 	}
 	if v := a.options.Get("vers"); v != "" && !slices.Contains(append(nfsVersions, "4", "4.2"), v) {
-		return a, errors.New("it names no version of NFS: write vers=3, 4.0, 4.1 or 4.2")
+		return a, errors.New("the NFS version is invalid: write vers=3, 4.0, 4.1 or 4.2")
 	}
 	s = strings.TrimPrefix(s, "//")
 	if a.path = s; !strings.HasPrefix(s, "/") {
 		m := remote.FindStringSubmatch(s)
 		switch {
 		case strings.Contains(s, "@") && (m == nil || a.smb && strings.Contains(s, ":")):
-			return a, fmt.Errorf("status shows it, so it holds no user: write %s (those of SMB go in %s)", form, kit.DefaultCredentials)
+			return a, fmt.Errorf("the address must not contain credentials, because status displays it: "+
+				"write %s (SMB credentials belong in %s)", form, kit.DefaultCredentials)
 		case m == nil, m[3] == "", a.smb && path.Clean(m[3]) == "/":
-			return a, fmt.Errorf("it does not name a filer and what that shares: write %s", form)
+			return a, fmt.Errorf("a file server and a shared directory are required: write %s", form)
 		}
 		a.host, a.port, a.path = strings.ToLower(m[1]), m[2], m[3]
 		if _, err := netip.ParseAddr(strings.Trim(a.host, "[]")); err != nil && a.host[0] == '[' {
-			return a, errors.New("what stands in [] is no IP address: write [fd00::5], or a name without them")
+			return a, errors.New("the text in brackets is not an IP address: write an address such as [fd00::5], " +
+				"or a host name without brackets")
 		}
 		if n, err := strconv.ParseUint(a.port, 10, 16); a.port != "" && (err != nil || n == 0) {
-			return a, errors.New("its port is not one of 1 to 65535: leave it out for the usual one")
+			return a, errors.New("the port is not in the range 1 to 65535: omit it to use the default port")
 		}
 	} else if a.smb {
-		return a, fmt.Errorf("picket mounts an SMB share by itself, without caches: write %s", form)
+		return a, fmt.Errorf("an SMB share cannot be given as a mount point, because picket must mount it without caching: write %s", form)
 	} else if len(a.options) > 0 {
-		return a, fmt.Errorf("what is mounted has its options from the mount: take ?%s away", option)
+		return a, fmt.Errorf("a share that is already mounted uses the options of that mount: remove ?%s", option)
 	}
 	a.path = path.Clean(strings.ReplaceAll(a.path, "%20", " "))
 	if !kit.Printable(a.path) || len(a.host+a.path) > 250 || strings.TrimSpace(a.path) != a.path {
-		return a, errors.New("its path is too long, or has characters that cannot be seen: type it anew, in at most 250 bytes")
+		return a, errors.New("the path is too long or contains unprintable characters: retype it, using at most 250 bytes")
 	}
 	return a, nil
 }

@@ -132,7 +132,7 @@ func (d dir) prove() error {
 	case err != nil:
 		return err
 	case word != "first":
-		return errors.New("the filer lets a second claim replace the first: use another store")
+		return errors.New("the file server lets a second claim replace the first: use another witness store")
 	}
 	return d.keep(name, "first")
 }

@@ -36,7 +36,7 @@ func (a Address) open(ctx context.Context) (dir *os.File, smb bool, err error) {
 		if fs.Type == unix.NFS_SUPER_MAGIC {
 			return dir, false, nil
 		}
-		err = errors.New("no NFS share is mounted there: mount it, or name the filer, as in nfs:filer:/export/dir")
+		err = errors.New("no NFS share is mounted at that path: mount it, or specify the file server, as in nfs:filer:/export/dir")
 	}
 	dir.Close()
 	return nil, false, err
@@ -62,7 +62,7 @@ func (a Address) mount(ctx context.Context) (*os.File, error) {
 	}
 	ips, err := net.DefaultResolver.LookupHost(ctx, strings.Trim(a.host, "[]"))
 	if err != nil {
-		return nil, fmt.Errorf("%v: put the filer in /etc/hosts, or name it by its IP address", err)
+		return nil, fmt.Errorf("%v: add the file server to /etc/hosts, or specify its IP address", err)
 	}
 	var failed error
 	for _, ip := range ips {
@@ -108,7 +108,7 @@ func (a Address) login() ([]string, error) {
 		domain, user = d, u
 	}
 	if user == "" || password == "" {
-		return nil, fmt.Errorf("%s has no user with a password: write the lines %s there", file, lines)
+		return nil, fmt.Errorf("%s does not contain a user name and password: add the lines %s", file, lines)
 	}
 	options := []string{"username=" + user, "password=" + password}
 	if domain != "" {
@@ -125,7 +125,8 @@ func (a Address) credentials() string {
 func detached(kind string, options []string) (*os.File, error) {
 	fs, err := unix.Fsopen(kind, unix.FSOPEN_CLOEXEC)
 	if err != nil {
-		return nil, fmt.Errorf("the kernel mounts no %s for picket (%v): modprobe %[1]s, or mount the share and name its mount point", kind, err)
+		return nil, fmt.Errorf("the kernel cannot mount %s for picket (%v): run 'modprobe %[1]s', "+
+			"or mount the share yourself and specify its mount point", kind, err)
 	}
 	defer unix.Close(fs)
 	for _, o := range options {
@@ -136,7 +137,7 @@ func detached(kind string, options []string) (*os.File, error) {
 			err = unix.FsconfigSetFlag(fs, key)
 		}
 		if err != nil {
-			return nil, fmt.Errorf("the kernel refuses the option %s (%v): mount the share and name its mount point", key, err)
+			return nil, fmt.Errorf("the kernel rejects the mount option %s (%v): mount the share yourself and specify its mount point", key, err)
 		}
 	}
 	if err := unix.FsconfigCreate(fs); err != nil {
@@ -161,7 +162,8 @@ func outlive(mount *os.File) (*os.File, error) {
 	cmd.Dir, cmd.Env, cmd.ExtraFiles = "/", []string{"PATH=/usr/bin:/bin"}, []*os.File{r, mount}
 	if err := cmd.Run(); err != nil {
 		w.Close()
-		return nil, fmt.Errorf("no shell holds the mount (%v): see that /bin/sh runs, or mount the share and name its mount point", err)
+		return nil, fmt.Errorf("cannot start the shell that keeps the mount open (%v): check that /bin/sh works, "+
+			"or mount the share yourself and specify its mount point", err)
 	}
 	return w, nil
 }

@@ -18,7 +18,7 @@ import (
 // proofLasts is how long Check believes a write that went well.
 const proofLasts = time.Minute
 
-const reachIt = "see that the filer runs and that this node reaches it"
+const reachIt = "check that the file server is running and reachable from this node"
 
 type store struct {
 	address Address
@@ -75,7 +75,7 @@ func ask[T any](ctx context.Context, s *store, m *mount, f func(dir) (T, error))
 		return f(dir{fmt.Sprintf("/proc/self/fd/%d/%s", m.root.Fd(), kit.Dir(s.cluster)), m.smb})
 	})
 	if m == s.tending && !s.address.smb && errors.Is(err, context.DeadlineExceeded) {
-		return result, fmt.Errorf("%w: %s; if it has just started, wait for the end of its grace period (90 s under Linux)", err, reachIt)
+		return result, fmt.Errorf("%w: %s; if the server has just started, wait until its grace period ends (90 s on Linux)", err, reachIt)
 	}
 	return result, s.explain(err)
 }
@@ -115,7 +115,8 @@ func (s *store) Claimed(ctx context.Context, e vote.Epoch) (vote.Claim, error) {
 		}
 		c, ok := kit.ParseClaim(word)
 		if !ok {
-			return none, fmt.Errorf("%s is not as picket wrote it: let nothing else write in %s", name, kit.Dir(s.cluster))
+			return none, fmt.Errorf("%s is not in the format that picket writes: make sure that nothing else writes to %s",
+				name, kit.Dir(s.cluster))
 		}
 		if s.taking.kept != e {
 			if err := d.keep(name, word); err != nil {
@@ -170,20 +171,21 @@ func (s *store) explain(err error) error {
 	if no != 0 && !mounting {
 		err = no // its path is that of a descriptor
 	}
-	remedy := reachIt + "; dmesg may say more"
+	remedy := reachIt + "; see dmesg for details"
 	switch denied := no == unix.EACCES || no == unix.EPERM || no == unix.EROFS; {
 	case denied && mounting && s.address.smb:
-		remedy = "see that the share lets in the user of " + s.address.credentials() + ", with that password"
+		remedy = "check that the share accepts the user name and password in " + s.address.credentials()
 	case denied && mounting:
-		remedy = "see that the filer has that directory, and exports it to this node"
+		remedy = "check that the directory exists on the file server and is exported to this node"
 	case denied && s.address.smb:
-		remedy = "let the user who mounts the share write in that directory"
+		remedy = "give the user who mounts the share write access to the directory"
 	case denied:
-		remedy = "export it with rw, and give the directory to the user whom the filer takes root for (there: chown -R 65534 DIRECTORY)"
+		remedy = "export the directory with rw, and make it owned by the user that the file server maps root to (on the server: " +
+			"chown -R 65534 DIRECTORY)"
 	case no == unix.ENOENT, no == unix.ENOTDIR:
-		remedy = "see that the filer shares that directory, and make it there if it is missing"
+		remedy = "check that the file server shares the directory, and create the directory there if it is missing"
 	case no == unix.ENOSPC, no == unix.EDQUOT:
-		remedy = "make room on the share"
+		remedy = "free up space on the share"
 	}
 	return fmt.Errorf("%w: %s", err, remedy)
 }

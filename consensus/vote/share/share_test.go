@@ -40,15 +40,15 @@ func TestParse(t *testing.T) {
 		"nfs:":                        "nfs:filer:/export/dir",
 		"nfs:filer":                   "nfs:filer:/export/dir",
 		"nfs:fd00::5:/a":              "nfs:filer:/export/dir",
-		"nfs:[filer]:/a":              "no IP address",
+		"nfs:[filer]:/a":              "not an IP address",
 		"nfs://filer:0/a":             "port",
 		"nfs:filer:/a?vers=2":         "vers=3",
-		"nfs:filer:/a\tb":             "cannot be seen",
-		"nfs:/mnt/a?vers=3":           "take ?vers away",
+		"nfs:filer:/a\tb":             "unprintable",
+		"nfs:/mnt/a?vers=3":           "remove ?vers",
 		"smb://filer/":                "smb://filer/share/dir",
-		"smb://me:hush@filer/a":       "holds no user",
-		"smb://me:/hush@filer/a":      "holds no user",
-		"smb://filer/a?password=hush": "no option",
+		"smb://me:hush@filer/a":       "must not contain credentials",
+		"smb://me:/hush@filer/a":      "must not contain credentials",
+		"smb://filer/a?password=hush": "unknown option",
 	} {
 		_, err := Parse(s)
 		refused(t, err, words)
@@ -90,7 +90,7 @@ func TestDamagedClaimIsNobodys(t *testing.T) {
 			t.Fatal(err)
 		}
 		_, err := vote.Take(t.Context(), s, 1, vote.Claim{By: "node1"})
-		refused(t, err, "claim-0.1 is not as picket wrote it")
+		refused(t, err, "claim-0.1 is not in the format that picket writes")
 	}
 }
 

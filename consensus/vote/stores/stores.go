@@ -59,7 +59,7 @@ func open(address string, u Use) (text string, s vote.Store, err error) {
 	switch strings.ToLower(kind) {
 	case vote.BMC, "ipmi":
 		if kind != address {
-			return "", nil, errors.New("the BMCs are those of the cluster file: say bmc, and no more")
+			return "", nil, errors.New("the BMC witness uses the BMCs in the cluster configuration and accepts no address: write only bmc")
 		}
 		return vote.BMC, nil, nil
 	case "picket":
@@ -75,8 +75,8 @@ func open(address string, u Use) (text string, s vote.Store, err error) {
 		a, err := disk.Parse(address)
 		return a.String(), disk.New(a, u.Witness.Cluster), err
 	}
-	return "", nil, fmt.Errorf("'%.60s' is no witness: say bmc, nfs:FILER:/DIR, smb://FILER/SHARE, s3:https://HOST/BUCKET, "+
-		"disk:/dev/disk/by-id/NAME, or the picket:... that 'picket witness add' prints", address)
+	return "", nil, fmt.Errorf("'%.60s' is not a witness address: use bmc, nfs:FILER:/DIR, smb://FILER/SHARE, "+
+		"s3:https://HOST/BUCKET, disk:/dev/disk/by-id/NAME, or the picket:... address that 'picket witness add' prints", address)
 }
 
 // ofBMC says where the BMC of a node is: its first fence device that speaks IPMI.
@@ -91,7 +91,7 @@ func ofBMC(host ids.Node, u Use) (sel.Options, error) {
 	}
 	bmc, at, node := find(host), slices.Index(u.Pair, host), u.State.Node(host)
 	if bmc == nil || node == nil || at < 0 || len(u.Pair) != 2 {
-		return sel.Options{}, fmt.Errorf("the cluster file names no BMC of %s: give it a fence device with 'ipmitool:'", host)
+		return sel.Options{}, fmt.Errorf("the cluster configuration has no BMC for %s: give the node a fence device with 'ipmitool:'", host)
 	}
 	return sel.Options{
 		Cluster:  u.Witness.Cluster,
@@ -122,12 +122,13 @@ func Made(p vote.Place, u Use) string {
 func Survives(address string) string {
 	switch address {
 	case "":
-		return "Two nodes without a witness survive the loss of neither."
+		return "Without a witness, a two-node cluster cannot tolerate the failure of either node."
 	case vote.BMC:
-		return "With their BMCs alone two nodes survive the death of either machine and cut cables between them, " +
-			"but not a machine that serves and loses its power together with its BMC: then the other waits for it, or for you. " +
-			"A vote in a BMC has been tested with simulated BMCs only."
+		return "With only the BMCs as a witness, a two-node cluster tolerates the failure of either node or of the network between " +
+			"them. If the active node and its BMC lose power together, the other node waits until they return or you intervene. " +
+			"The BMC witness has been tested only with simulated BMCs."
 	}
-	return "With this witness two nodes survive the loss of either machine, of the cables between them, or of the witness, " +
-		"but not of a machine while the witness is away: then the other waits for one of the two, or for you."
+	return "With this witness, a two-node cluster tolerates the failure of either node, of the network between them, " +
+		"or of the witness. If a node fails while the witness is unreachable, " +
+		"the other node waits until one of the two returns or you intervene."
 }

@@ -23,10 +23,10 @@ func TestParse(t *testing.T) {
 		}
 	}
 	for text, says := range map[string]string{
-		"":              "is no witness",
+		"":              "is not a witness address",
 		"filer:/export": "nfs:FILER:/DIR",
 		"smb:/mnt/a":    "smb://filer/share/dir",
-		"bmc:node1":     "say bmc, and no more",
+		"bmc:node1":     "write only bmc",
 		"picket:host":   "witness",
 	} {
 		if _, err := Parse(text); err == nil || !strings.Contains(err.Error(), says) {

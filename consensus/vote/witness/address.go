@@ -57,7 +57,8 @@ var (
 func Parse(address string) (Address, error) {
 	a, err := parse(address)
 	if err != nil {
-		return Address{}, fmt.Errorf("the address of the witness: %w; copy it whole from what picket witness add has printed there", err)
+		return Address{}, fmt.Errorf("invalid witness address: %w; copy the complete address that picket witness add printed on "+
+			"the witness host", err)
 	}
 	return a, nil
 }
@@ -67,18 +68,18 @@ func parse(text string) (a Address, err error) {
 	text, ok := strings.CutPrefix(text, "picket:")
 	parts := strings.Split(strings.Trim(text, "/"), "/")
 	if !ok || len(parts) != 3 {
-		return a, errors.New("it is not picket:HOST[:PORT]/NAME/CODE")
+		return a, errors.New("the form must be picket:HOST[:PORT]/NAME/CODE")
 	}
 	if a.Host, a.Port, err = ParseHost(parts[0], DefaultPort); err != nil {
 		return a, err
 	}
 	code, err := alphabet.DecodeString(parts[2])
 	if err != nil || len(code) != len(a.Server)+len(a.Token)+sumLen {
-		return a, errors.New("the code at its end is cut or mistyped")
+		return a, errors.New("the code at the end is truncated or mistyped")
 	}
 	a.Name, a.Server, a.Token = parts[1], Fingerprint(code), Token(code[len(a.Server):])
 	if !bytes.Equal(code, a.code()) {
-		return a, errors.New("its name or the code at its end is mistyped")
+		return a, errors.New("the name or the code at the end is mistyped")
 	}
 	return a, ids.CheckName("name", a.Name)
 }
@@ -91,7 +92,7 @@ func ParseHost(text string, port uint16) (string, uint16, error) {
 	} else {
 		n, err := strconv.ParseUint(digits, 10, 16)
 		if err != nil || n == 0 {
-			return "", 0, fmt.Errorf("%.10q is no port from 1 to 65535", digits)
+			return "", 0, fmt.Errorf("%.10q is not a port from 1 to 65535", digits)
 		}
 		port = uint16(n)
 	}
@@ -99,7 +100,7 @@ func ParseHost(text string, port uint16) (string, uint16, error) {
 		return ip.String(), port, nil
 	}
 	if host = strings.ToLower(host); len(host) > 253 || !hostName.MatchString(host) {
-		return "", 0, fmt.Errorf("%.40q is neither the name nor the IP address of a host", host)
+		return "", 0, fmt.Errorf("%.40q is not a host name or an IP address", host)
 	}
 	return host, port, nil
 }

@@ -26,13 +26,13 @@ func TestParse(t *testing.T) {
 	for text, want := range map[string]string{
 		"":                                   "HOST[:PORT]/NAME/CODE",
 		sample.String():                      "HOST[:PORT]/NAME/CODE",
-		whole[:len(whole)-3]:                 "cut or mistyped",
+		whole[:len(whole)-3]:                 "truncated or mistyped",
 		"picket:pi/shop/z" + code[1:]:        "mistyped",
-		"picket:pi/shoq/" + code:             "its name or the code",
-		"picket:pi:70000/shop/" + code:       "no port",
-		"picket:192.0.2.300/shop/" + code:    "neither the name nor the IP address",
-		"picket:root@pi/shop/" + code:        "neither the name nor the IP address",
-		"picket:[fe80::1%eth0]/shop/" + code: "neither the name nor the IP address",
+		"picket:pi/shoq/" + code:             "the name or the code",
+		"picket:pi:70000/shop/" + code:       "not a port",
+		"picket:192.0.2.300/shop/" + code:    "not a host name or an IP address",
+		"picket:root@pi/shop/" + code:        "not a host name or an IP address",
+		"picket:[fe80::1%eth0]/shop/" + code: "not a host name or an IP address",
 	} {
 		_, err := Parse(text)
 		if err == nil || !strings.Contains(err.Error(), want) || strings.Contains(err.Error(), code[32:56]) {

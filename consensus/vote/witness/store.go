@@ -35,8 +35,8 @@ type Options struct {
 // forgotten it without a word, and a claim has about a second.
 const rest, patience = 2 * time.Second, 300 * time.Millisecond
 
-var errOtherKey = errors.New("it has another key than the address names: if it was set up anew, " +
-	"run picket witness add there, and here the line that it prints")
+var errOtherKey = errors.New("the witness's key does not match the address: if the witness was reinstalled, " +
+	"run picket witness add on the witness host, then run the command that it prints on this node")
 
 type store struct {
 	at   Address
@@ -101,9 +101,10 @@ func (s *store) call(ctx context.Context, q Request) (vote.Note, error) {
 	case errors.Is(err, errOtherKey):
 		return vote.Note{}, fmt.Errorf("%s: %w", s.at, errOtherKey)
 	case names.Missing(err) != "":
-		return vote.Note{}, fmt.Errorf("%s cannot be found: %s", s.at, names.Missing(err))
+		return vote.Note{}, fmt.Errorf("cannot resolve %s: %s", s.at, names.Missing(err))
 	case err != nil:
-		return vote.Note{}, fmt.Errorf("%s does not answer (%w): see that picket-witness.service runs there, and that this node reaches its TCP port %d, also with large packets",
+		return vote.Note{}, fmt.Errorf("%s does not respond (%w): check that picket-witness.service is running there and that this "+
+			"node can reach TCP port %d, including with large packets",
 			s.at, err, s.at.Port)
 	case a.Error != "":
 		return vote.Note{}, fmt.Errorf("%s: %.400s", s.at, strings.Map(printable, a.Error))
@@ -158,7 +159,7 @@ func (s *store) ask(ctx context.Context, l *link, q Request) (a Answer, err erro
 func (s *store) connect(ctx context.Context) (*link, error) {
 	id := s.opt.Identity()
 	if id == nil {
-		return nil, errors.New("this node has no certificate to ask with")
+		return nil, errors.New("this node has no certificate with which to authenticate to the witness")
 	}
 	tcp, proven, err := s.opt.Names.Dial(ctx, "tcp", s.at.hostPort())
 	if err != nil {

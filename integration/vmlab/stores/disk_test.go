@@ -57,13 +57,13 @@ func TestDisk(t *testing.T) {
 	a, b := openDisk(t, "disk/by-id/a", "ab"), openDisk(t, "mapper/two", "ab")
 	obey := func(err error, words string) {
 		t.Helper()
-		_, remedy, _ := strings.Cut(refused(t, err, words), "wipe it: ")
+		_, remedy, _ := strings.Cut(refused(t, err, words), "erase the disk with: ")
 		sh(t, "/usr/bin/"+remedy) // not the applet of this shell
 	}
-	refused(t, openDisk(t, "disk/by-id/none", "ab").Check(ctx), "give the LUN to this node")
+	refused(t, openDisk(t, "disk/by-id/none", "ab").Check(ctx), "map the LUN to this node")
 	refused(t, openDisk(t, "disk/by-id/virtio", "ab").Check(ctx), "whole SCSI disk")
 	refused(t, openDisk(t, "mapper/part", "ab").Check(ctx), "whole SCSI disk")
-	refused(t, openDisk(t, "disk/by-id/b", "ab").Check(ctx), "name the multipath device")
+	refused(t, openDisk(t, "disk/by-id/b", "ab").Check(ctx), "specify its multipath device")
 	sh(t, "dmsetup remove part; mkdir /run/fs; mount /dev/sda /run/fs")
 	refused(t, a.Offer(ctx, e), "in use")
 	sh(t, "umount /run/fs")
@@ -71,7 +71,7 @@ func TestDisk(t *testing.T) {
 	must(t, openDisk(t, "disk/by-id/a", "cd").Offer(ctx, e))
 	obey(a.Offer(ctx, e), "another cluster")
 	sh(t, "echo 0 > "+lun+"/attrib/emulate_caw")
-	refused(t, a.Check(ctx), "does not know COMPARE AND WRITE")
+	refused(t, a.Check(ctx), "does not support COMPARE AND WRITE")
 	sh(t, "echo 1 > "+lun+"/attrib/emulate_caw")
 
 	for _, names := range []map[ids.Node]string{
@@ -96,7 +96,7 @@ func TestDisk(t *testing.T) {
 	// The LUN goes, and comes back under another name of the kernel.
 	port := target + "/loopback/naa.5001405000000001/tpgt_1/lun/lun_0/port"
 	sh(t, "exec 3< /dev/sda; sleep 1000 & rm "+port)
-	refused(t, a.Check(ctx), "give the LUN to this node")
+	refused(t, a.Check(ctx), "map the LUN to this node")
 	sh(t, "ln -s "+lun+" "+port+"; for i in $(seq 50); do test -b /dev/sdf || sleep 0.1; done; ls /dev/sd* /dev/sdf; ln -sf /dev/sdf /dev/disk/by-id/a")
 	returns(t, a, e, claim)
 	takes(t, a, e+1)

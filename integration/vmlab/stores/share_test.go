@@ -179,9 +179,9 @@ func TestNFS(t *testing.T) {
 	t.Run("refusals", func(t *testing.T) {
 		offer := func(address string) error { return openShare(t, address, "ab").Offer(t.Context(), 1) }
 		refused(t, offer("nfs:/mnt/1"), "no NFS share is mounted")
-		refused(t, offer("nfs:192.168.77.1:/srv/votes/none"), "that directory")
-		refused(t, offer("nfs:192.168.77.1:/etc"), "that directory")
-		refused(t, offer("nfs:192.168.77.1:/srv/readonly"), "export it with rw")
+		refused(t, offer("nfs:192.168.77.1:/srv/votes/none"), "the directory exists on the file server and is exported")
+		refused(t, offer("nfs:192.168.77.1:/etc"), "the directory exists on the file server and is exported")
+		refused(t, offer("nfs:192.168.77.1:/srv/readonly"), "export the directory with rw")
 		refused(t, offer("nfs:192.168.77.1:/srv/closed"), "chown -R 65534")
 		sh(t, "chown -R 65534 /srv/closed")
 		must(t, offer("nfs:192.168.77.1:/srv/closed"))
@@ -225,11 +225,11 @@ func TestSMB(t *testing.T) {
 	t.Run("end", func(t *testing.T) { ends(t, "smb://192.168.77.1/votes/dir") })
 	t.Run("refusals", func(t *testing.T) {
 		offer := func(address string) error { return openShare(t, address, "ab").Offer(t.Context(), 1) }
-		refused(t, offer("smb://192.168.77.1/votes?credentials=/etc/picket/wrong"), "with that password")
+		refused(t, offer("smb://192.168.77.1/votes?credentials=/etc/picket/wrong"), "accepts the user name and password")
 		refused(t, offer("smb://192.168.77.1/votes?credentials=/etc/picket/none"), "username=NAME")
-		refused(t, offer("smb://192.168.77.1/none"), "shares that directory")
-		refused(t, offer("smb://192.168.77.1/votes/none"), "shares that directory")
-		refused(t, offer("smb://192.168.77.1/readonly"), "write in that directory")
+		refused(t, offer("smb://192.168.77.1/none"), "shares the directory")
+		refused(t, offer("smb://192.168.77.1/votes/none"), "shares the directory")
+		refused(t, offer("smb://192.168.77.1/readonly"), "write access to the directory")
 	})
 	t.Run("own", func(t *testing.T) { troubles(t, `\\192.168.77.%d\votes\dir`, restart) })
 }

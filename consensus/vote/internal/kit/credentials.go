@@ -29,7 +29,7 @@ func ReadCredentials(path, lines string) (Credentials, error) {
 	// O_NONBLOCK: a pipe that nobody writes must not hang its reader.
 	f, err := os.OpenFile(path, os.O_RDONLY|syscall.O_NONBLOCK, 0)
 	if err != nil {
-		return nil, fmt.Errorf("%w: write the lines %s there on each node, with mode 600", err, lines)
+		return nil, fmt.Errorf("%w: create the file on each node with mode 600 and the lines %s", err, lines)
 	}
 	defer f.Close()
 	st, err := f.Stat()
@@ -38,11 +38,11 @@ func ReadCredentials(path, lines string) (Credentials, error) {
 	}
 	switch owner := int(st.Sys().(*syscall.Stat_t).Uid); {
 	case !st.Mode().IsRegular():
-		return nil, fmt.Errorf("%s is not a regular file: write the lines %s in one", path, lines)
+		return nil, fmt.Errorf("%s is not a regular file: replace it with a file that contains the lines %s", path, lines)
 	case owner != 0 && owner != os.Geteuid():
-		return nil, fmt.Errorf("%s belongs to user %d: chown root %[1]s", path, owner)
+		return nil, fmt.Errorf("%s is owned by user %d: run 'chown root %[1]s'", path, owner)
 	case st.Mode().Perm()&0o077 != 0:
-		return nil, fmt.Errorf("%s has mode %04o, so others can use it: chmod 600 %[1]s", path, st.Mode().Perm())
+		return nil, fmt.Errorf("%s has mode %04o, so other users can access it: run 'chmod 600 %[1]s'", path, st.Mode().Perm())
 	}
 	raw, err := io.ReadAll(io.LimitReader(f, 64<<10))
 	if err != nil {
@@ -58,7 +58,7 @@ func ReadCredentials(path, lines string) (Credentials, error) {
 // parseCredentials takes the section [default] of a text with several.
 func parseCredentials(text string) (Credentials, error) {
 	if strings.Contains(text, "\x00") {
-		return nil, errors.New("it is UTF-16, or no text: save it as UTF-8")
+		return nil, errors.New("the file is UTF-16 or binary: save it as UTF-8")
 	}
 	sections, section := map[string]Credentials{}, "default"
 	for i, line := range strings.Split(strings.TrimPrefix(text, "\ufeff"), "\n") {
@@ -68,7 +68,7 @@ func parseCredentials(text string) (Credentials, error) {
 		case line[0] == '[':
 			section = strings.Trim(line, "[] ")
 		case !ok, !Printable(Trim(value)):
-			return nil, fmt.Errorf("line %d is not readable: write KEY=value", i+1)
+			return nil, fmt.Errorf("line %d cannot be parsed: write KEY=value", i+1)
 		default:
 			if sections[section] == nil {
 				sections[section] = Credentials{}
@@ -77,7 +77,7 @@ func parseCredentials(text string) (Credentials, error) {
 		}
 	}
 	if len(sections) > 1 && sections["default"] == nil {
-		return nil, errors.New("it has several profiles: name the one for picket [default]")
+		return nil, errors.New("the file has several profiles: name the one that picket should use [default]")
 	}
 	for name, c := range sections {
 		if name == "default" || len(sections) == 1 {

@@ -37,7 +37,7 @@ func TestCredentials(t *testing.T) {
 			t.Errorf("%q: %s, want %s", text, got, want)
 		}
 	}
-	if got := read("key=hush", 0o640); !strings.HasPrefix(got, "<> ") || !strings.HasSuffix(got, "chmod 600 "+path) {
+	if got := read("key=hush", 0o640); !strings.HasPrefix(got, "<> ") || !strings.HasSuffix(got, "'chmod 600 "+path+"'") {
 		t.Errorf("a file that others may read: %s", got)
 	}
 }

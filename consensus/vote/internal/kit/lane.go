@@ -21,7 +21,7 @@ func Run[T any](ctx context.Context, l Lane, f func() (T, error)) (T, error) {
 	select {
 	case l <- struct{}{}:
 	case <-ctx.Done():
-		return zero, fmt.Errorf("an earlier request still has no answer (%w)", ctx.Err())
+		return zero, fmt.Errorf("an earlier request has not completed (%w)", ctx.Err())
 	}
 	done := make(chan error, 1)
 	go func() {
@@ -34,6 +34,6 @@ func Run[T any](ctx context.Context, l Lane, f func() (T, error)) (T, error) {
 	case err := <-done:
 		return result, err
 	case <-ctx.Done():
-		return zero, fmt.Errorf("no answer in time (%w)", ctx.Err())
+		return zero, fmt.Errorf("the request timed out (%w)", ctx.Err())
 	}
 }

@@ -57,16 +57,16 @@ func Printable(s string) bool {
 func Options(query string, known ...string) (url.Values, error) {
 	options, err := url.ParseQuery(query)
 	if err != nil {
-		return nil, fmt.Errorf("what follows the ? is not readable: write ?%s=VALUE, with & between several", known[0])
+		return nil, fmt.Errorf("the options after '?' cannot be parsed: write ?%s=VALUE, and separate several options with &", known[0])
 	}
 	for _, key := range slices.Sorted(maps.Keys(options)) {
 		switch value := options.Get(key); {
 		case !slices.Contains(known, key):
-			return nil, fmt.Errorf("it has no option %.20q: there are %s", key, strings.Join(known, ", "))
+			return nil, fmt.Errorf("unknown option %.20q: the options are %s", key, strings.Join(known, ", "))
 		case len(options[key]) > 1, value == "", !Printable(value):
-			return nil, fmt.Errorf("the option %s needs one value: write %[1]s=VALUE once", key)
+			return nil, fmt.Errorf("the option %s requires exactly one value: write %[1]s=VALUE once", key)
 		case (key == "credentials" || key == "ca") && !path.IsAbs(value):
-			return nil, fmt.Errorf("the option %s names a file on each node: give its whole path, from /", key)
+			return nil, fmt.Errorf("the option %s refers to a file on each node: use an absolute path", key)
 		}
 	}
 	return options, nil

@@ -49,7 +49,7 @@ func CheckFsck(policy, kind string) error {
 		return fmt.Errorf("invalid fsck policy %.40q: use off (the kernel replays the journal) or preen (fsck -p runs before each mount)",
 			policy)
 	case !slices.Contains(checkable, kind):
-		return fmt.Errorf("fsck preen supports only ext2, ext3 and ext4, not %s: remove 'fsck'; the kernel replays the journal, "+
+		return fmt.Errorf("fsck preen supports only ext2, ext3 and ext4, not %s: remove 'fsck', because the kernel replays the journal, "+
 			"and repairs must be made manually", kind)
 	}
 	return nil

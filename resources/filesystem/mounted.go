@@ -130,7 +130,7 @@ func Names(ctx context.Context, device string) ([]state.Claim, error) {
 func (f *Filesystem) mounted(table []mount) (device, error) {
 	if o := f.getMounted(); o.dev != (devno{}) {
 		if dev, _, err := f.sys.Device(o.node); err != nil || dev != o.dev {
-			return o.device, fmt.Errorf("the mounted device %s has disappeared", o.node)
+			return o.device, fmt.Errorf("%s, which was mounted, no longer exists", o.node)
 		}
 		return o.device, nil
 	}

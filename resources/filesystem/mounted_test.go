@@ -105,7 +105,7 @@ func TestDiskGone(t *testing.T) {
 	f, r := byName(t)
 	delete(f.devices, "/dev/vdb")
 	f.attach()
-	if err := r.Monitor(t.Context()); err == nil || !strings.Contains(err.Error(), "gone") {
+	if err := r.Monitor(t.Context()); err == nil || !strings.Contains(err.Error(), "has disappeared") {
 		t.Errorf("monitor: %v", err)
 	}
 }

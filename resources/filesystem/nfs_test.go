@@ -30,8 +30,8 @@ func TestRemote(t *testing.T) {
 		blocked(t, r, 100*time.Millisecond, "namespace of box")
 		f.shown = ""
 		f.add("192.168.60.6:/export", "/webdata").kind = "nfs4"
-		says(t, r.Monitor(lasting(t, time.Second)), "192.168.60.6:/export, and not 192.168.60.5:/export")
-		says(t, r.Start(lasting(t, time.Second), 1, false), "192.168.60.6:/export is mounted on /webdata")
+		says(t, r.Monitor(lasting(t, time.Second)), "192.168.60.6:/export is mounted instead of 192.168.60.5:/export")
+		says(t, r.Start(lasting(t, time.Second), 1, false), "192.168.60.6:/export is already mounted on /webdata")
 		says(t, r.Stop(lasting(t, time.Second)), "") // what a start refused was never ours
 		if top(f.table, "/webdata") == nil {
 			t.Error("somebody else's mount is gone")

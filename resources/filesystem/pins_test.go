@@ -30,7 +30,7 @@ func TestKillable(t *testing.T) {
 		"": "root cgroup or in none", "/": "root cgroup or in none", own: "picket itself", "/system.slice": "picket itself",
 		"/system.slice/picket-launcher.service": "picket itself", "/system.slice/picket-services.service/picket-1/a/service": "",
 		"/init.scope": "process 1", "/user.slice": "a slice", "/machine.slice/x.slice": "a slice",
-		"/../outer": "outside", "/..": "outside", "relative": "outside",
+		"/../outer": "not visible", "/..": "not visible", "relative": "not visible",
 	} {
 		got := killable(group, own, first)
 		if (got == "") != (want == "") || !strings.Contains(got, want) {
@@ -77,7 +77,7 @@ func TestLadder(t *testing.T) {
 		}
 		f.add("/dev/vdb", "/webdata")
 		f.pins = []pin{{kind: "export", what: "/webdata/pub"}}
-		if got := r.users(t.Context()); got != "an NFS export of /webdata/pub (exportfs -u ends it)" {
+		if got := r.users(t.Context()); got != "an NFS export of /webdata/pub (remove it with exportfs -u)" {
 			t.Errorf("%q", got)
 		}
 		blocked(t, r, 300*time.Millisecond, "held by an NFS export of /webdata/pub")

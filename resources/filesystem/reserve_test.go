@@ -65,8 +65,8 @@ func TestReserveRefused(t *testing.T) {
 		epoch  ids.Epoch
 		want   string
 	}{
-		"newer":   {reservation.KeyOf(10), 9, "a later active node has reserved the disk, with the key 0x706b00000000000a (epoch 10)"},
-		"foreign": {0xabc, 9, "somebody else than picket has registered the key 0xabc"},
+		"newer":   {reservation.KeyOf(10), 9, "a later active node has reserved the disk with the key 0x706b00000000000a (epoch 10)"},
+		"foreign": {0xabc, 9, "a program other than picket has registered the key 0xabc"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {

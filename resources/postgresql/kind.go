@@ -74,7 +74,7 @@ func read(e *clusterfile.Entry, res *state.ResourceConfig) {
 		o.Version, _ = strconv.Atoi(m[1])
 		o.Name, res.ID = m[2], ids.Resource(kindName+":"+s)
 		if o.Version < oldest {
-			e.Fail(f.Where(), "upgrade it with pg_upgradecluster", "PostgreSQL %d is too old; picket requires version %d or later",
+			e.Fail(f.Where(), "upgrade it with pg_upgradecluster", "PostgreSQL %d is too old (picket requires version %d or later)",
 				o.Version, oldest)
 		}
 	}

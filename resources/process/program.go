@@ -25,7 +25,7 @@ func CheckPath(path string, dirs []string) error {
 	case len(path) > 200:
 		return fmt.Errorf("the path is too long (%d bytes): use at most 200 bytes", len(path))
 	case !slices.Contains(dirs, filepath.Dir(path)):
-		return fmt.Errorf("%s is not directly in %s: move it there, because picket runs programs as root only from those directories",
+		return fmt.Errorf("%s is not directly in %s: picket runs programs as root only from those directories",
 			Clean(path), strings.Join(dirs, ", "))
 	case name[0] == '.' || name[0] == '-' || strings.IndexFunc(name, func(r rune) bool { return !plain(r) }) >= 0:
 		return fmt.Errorf("'%s' contains characters other than a-z, A-Z, 0-9, '.', '_', '+', '@' and '-'", Clean(name))

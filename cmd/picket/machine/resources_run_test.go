@@ -196,7 +196,7 @@ func TestPutBackIsTold(t *testing.T) {
 	s.node.reportRestored(h, back) // nothing was started
 	h.starting.Store(&resources.Request{Group: "web", Resource: h.config.ID, Epoch: 7})
 	s.node.reportRestored(h, back)
-	const want = "address 192.168.60.200/24 on eth0 was removed by somebody else"
+	const want = "address 192.168.60.200/24 on eth0 was removed by another program"
 	got := s.events.All()
 	if len(got) != 1 || got[0].Group != "web" || got[0].Code != "RESOURCE_PUT_BACK" ||
 		!strings.HasPrefix(got[0].Text, want) || !strings.Contains(got[0].Text, "(2 of at most 10 times within 10m); ") {

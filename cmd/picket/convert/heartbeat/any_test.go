@@ -23,7 +23,7 @@ var typicalWords = []string{
 }
 
 // misordered is what Heartbeat did, too: a file system was mounted over one that lies inside it, or before DRBD was primary.
-var misordered = regexp.MustCompile("would be hidden under it|which needs a primary")
+var misordered = regexp.MustCompile("which would hide it|which needs a primary")
 
 // TestAnyLines: whatever lines are made of such words, the cluster file is one that can be applied, and nothing is lost
 // but for what the findings name.

@@ -32,6 +32,9 @@ func command(e edition, c *cobra.Command) string {
 		}
 		b.WriteString(paragraph(p, i == 0))
 	}
+	if len(c.Aliases) > 0 {
+		b.WriteString(".SH ALIASES\n" + lines(strings.Join(c.Aliases, ", ")) + "\n")
+	}
 	if len(below(c)) > 0 {
 		b.WriteString(".SH COMMANDS\n" + commands(c.Commands()))
 	}
@@ -39,7 +42,7 @@ func command(e edition, c *cobra.Command) string {
 		b.WriteString(".SH OPTIONS\n" + own)
 	}
 	if global != "" {
-		b.WriteString(".SH OPTIONS OF EVERY COMMAND\n" + global)
+		b.WriteString(".SH GLOBAL OPTIONS\n" + global)
 	}
 	if exit != "" {
 		b.WriteString(".SH EXIT STATUS\n" + lines(exit) + "\n")
@@ -162,7 +165,7 @@ func filled(e edition, page string, root *cobra.Command) (string, error) {
 		}
 	}
 	_, page, _ = strings.Cut(page, "\n")
-	for mark, list := range map[string]string{commandsHere: all.String(), optionsHere: options(root.PersistentFlags())} {
+	for mark, list := range map[string]string{commandsHere: all.String(), optionsHere: options(root.LocalFlags())} {
 		if strings.Count(page, mark) != 1 {
 			return "", fmt.Errorf("packaging/picket.8 needs one line %q", mark)
 		}

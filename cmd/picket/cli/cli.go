@@ -143,14 +143,15 @@ func (r *runner) execute(args []string) int {
 		if code, ok := r.interrupted(done.err); ok {
 			return code
 		}
-		r.printError("picket: " + printable(done.err.Error()))
+		r.printError("picket: " + printable(strings.TrimSpace(done.err.Error()+"\n"+suggest(cmd, args))))
 		return control.ExitCode(done.err)
 	}
-	fmt.Fprintf(r.err, "picket: %s\nSee: %s --help\n", printable(strings.TrimSpace(err.Error())), cmd.CommandPath())
+	fmt.Fprintf(r.err, "picket: %s\n", printable(usageMessage(cmd, args, err)))
 	return control.ExitUsage
 }
 
 func (r *runner) root() *cobra.Command {
+	var showVersion bool
 	root := &cobra.Command{
 		Use:   "picket",
 		Short: "Keep a service running on exactly one node of a cluster",
@@ -169,11 +170,19 @@ When something is wrong, in this order:
 		SilenceErrors: true,
 		SilenceUsage:  true,
 		Args:          onlySubcommands,
-		RunE:          needSubcommand,
+		RunE: func(cmd *cobra.Command, args []string) error {
+			if showVersion {
+				r.printVersion()
+				return nil
+			}
+			return needSubcommand(cmd, args)
+		},
 
 		SuggestionsMinimumDistance: 2,
 	}
 	root.CompletionOptions.HiddenDefaultCmd = false
+	// Cobra's own version flag would link text/template (see usage).
+	root.Flags().BoolVarP(&showVersion, "version", "V", false, "print the version")
 	f := root.PersistentFlags()
 	f.SortFlags = false
 	f.StringVar(&r.paths.ConfigPath, "config", config.DefaultConfigPath, "this node's `FILE`")
@@ -182,7 +191,7 @@ When something is wrong, in this order:
 	f.Var(&r.colour, "color", "colours: `WHEN` is always, never or auto")
 	root.AddGroup(&cobra.Group{ID: "look", Title: "Look:"}, &cobra.Group{ID: "act", Title: "Act:"}, &cobra.Group{ID: "setup", Title: "Set up:"})
 	root.AddCommand(r.status(), r.why(), r.events(), r.alerts(), r.explain(), r.shadow(), r.metrics(), r.doctor(), r.support())
-	root.AddCommand(r.apply(), r.config(), r.simulate(), r.reload(), r.debug(), r.web(), r.replica(), r.drbd())
+	root.AddCommand(r.apply(), r.config(), r.simulate(), r.reload(), r.debug(), r.web(), r.replica(), r.drbd(), r.switchover())
 	root.AddCommand(r.initCluster(), r.join(), r.daemon(), r.importing(), r.witness(), r.version())
 	root.AddCommand(r.verbs("")...)
 	root.AddCommand(
@@ -193,6 +202,7 @@ When something is wrong, in this order:
 		parentCommand("upgrade", "act", "End an upgrade, once every node has the new version", r.verbs("upgrade")...),
 		parentCommand("token", "setup", "Let another machine join", r.verbs("token")...))
 	root.SetUsageFunc(usage)
+	addAliases(root)
 	reflow(root)
 	return root
 }
@@ -213,11 +223,15 @@ func onlySubcommands(cmd *cobra.Command, args []string) error {
 	if len(args) == 0 {
 		return nil
 	}
-	hint := ""
+	err := unknownCommand(cmd, args[0])
 	if s := cmd.SuggestionsFor(args[0]); len(s) > 0 {
-		hint = "; did you mean '" + s[0] + "'?"
+		return fmt.Errorf("%w; did you mean '%s'?", err, s[0])
 	}
-	return fmt.Errorf("'%s' is not a command of %s%s", args[0], cmd.CommandPath(), hint)
+	return err
+}
+
+func unknownCommand(parent *cobra.Command, name string) error {
+	return fmt.Errorf("unknown command '%s' for '%s'", name, parent.CommandPath())
 }
 
 func needSubcommand(cmd *cobra.Command, _ []string) error {
@@ -314,10 +328,14 @@ func (r *runner) version() *cobra.Command {
 		Short:   "Print the version",
 		Args:    exactly(),
 		RunE: runE(func(*cobra.Command, []string) error {
-			r.answer(fmt.Sprintf("picket %s (%s, %s/%s)", r.hooks.Version, runtime.Version(), runtime.GOOS, runtime.GOARCH))
+			r.printVersion()
 			return nil
 		}),
 	}
+}
+
+func (r *runner) printVersion() {
+	r.answer(fmt.Sprintf("picket %s (%s, %s/%s)", r.hooks.Version, runtime.Version(), runtime.GOOS, runtime.GOARCH))
 }
 
 // print answers with v: in JSON, or rendered.

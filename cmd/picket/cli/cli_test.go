@@ -208,6 +208,8 @@ func (b *backend) Operate(_ context.Context, op control.Operation) (control.Answ
 		return control.Answer{}, control.Usage("the daemon was sent a password")
 	case op.Node == "owner" || strings.Contains(op.Text, "# refuse"):
 		return control.Answer{}, control.Refused("REFUSED_OWNED", "group web is owned by node1", "wait for its release")
+	case op.Group == "node1":
+		return control.Answer{}, control.Usage("unknown group node1")
 	case op.Node == "lonely":
 		return control.Answer{}, control.Unavailable("NO_QUORUM", "no quorum: 1 of 3 voters can be reached", "bring back a node")
 	case op.Kind == operate.FenceDrill:

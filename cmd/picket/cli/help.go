@@ -19,6 +19,9 @@ func usage(c *cobra.Command) error {
 	if c.HasAvailableSubCommands() {
 		b.WriteString("\n  " + c.CommandPath() + " [command]")
 	}
+	if len(c.Aliases) > 0 {
+		b.WriteString("\n\nAliases:\n  " + c.NameAndAliases())
+	}
 	if c.HasExample() {
 		b.WriteString("\n\nExamples:\n" + c.Example)
 	}

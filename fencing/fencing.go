@@ -93,19 +93,19 @@ type Report struct {
 func (r Report) Check() error {
 	switch {
 	case r.Op != OpOff && r.Op != OpOn:
-		return fmt.Errorf("fence report: operation %q is not known: want off or on", clip(string(r.Op)))
+		return fmt.Errorf("fence report: unknown operation %q: want off or on", clip(string(r.Op)))
 	case !r.Outcome.known():
-		return fmt.Errorf("fence report: outcome %q is not known", clip(string(r.Outcome)))
+		return fmt.Errorf("fence report: unknown outcome %q", clip(string(r.Outcome)))
 	case !r.Identity.known():
-		return fmt.Errorf("fence report: identity %q is not known", clip(string(r.Identity)))
+		return fmt.Errorf("fence report: unknown identity %q", clip(string(r.Identity)))
 	case len(r.Detail) > MaxDetail:
-		return fmt.Errorf("fence report: detail is %d bytes long: at most %d are allowed", len(r.Detail), MaxDetail)
+		return fmt.Errorf("fence report: detail is %d bytes long, but the limit is %d", len(r.Detail), MaxDetail)
 	case !utf8.ValidString(r.Detail):
 		return errors.New("fence report: detail is not valid UTF-8")
 	case r.Sent < 0 || r.Sent > MaxSent:
-		return fmt.Errorf("fence report: %d commands sent: 0 to %d are possible", r.Sent, MaxSent)
+		return fmt.Errorf("fence report: %d commands sent, but the range is 0 to %d", r.Sent, MaxSent)
 	case r.OffReadings < 0:
-		return fmt.Errorf("fence report: %d off readings are impossible", r.OffReadings)
+		return fmt.Errorf("fence report: invalid number of off readings: %d", r.OffReadings)
 	case r.Took < 0 || r.Login < 0 || r.Power < 0:
 		return errors.New("fence report: a duration is negative")
 	}
@@ -121,11 +121,12 @@ func (r Report) Check() error {
 func (r Report) checkClaims() error {
 	switch {
 	case r.Outcome == OutcomeOff && r.Op != OpOff, r.Outcome == OutcomeOn && r.Op != OpOn:
-		return fmt.Errorf("fence report: outcome %q cannot come of operation %q", r.Outcome, r.Op)
+		return fmt.Errorf("fence report: outcome %q cannot result from operation %q", r.Outcome, r.Op)
 	case r.Outcome == OutcomeOff && r.OffReadings < NeedOffReadings:
-		return fmt.Errorf("fence report: outcome off with %d off readings: %d in a row are needed", r.OffReadings, NeedOffReadings)
+		return fmt.Errorf("fence report: outcome off with %d off readings, but %d consecutive readings are required",
+			r.OffReadings, NeedOffReadings)
 	case r.Outcome == OutcomeOff && r.Sent == 0 && !r.AlreadyOff:
-		return errors.New("fence report: outcome off, but no command was sent and the machine was not off already")
+		return errors.New("fence report: outcome off, but no command was sent and the machine was not already off")
 	case r.Identity == IdentityMismatch && (r.Outcome == OutcomeOff || r.Outcome == OutcomeOn || r.Sent > 0):
 		return errors.New("fence report: a device of another machine was used")
 	case r.Identity == IdentityMatched && r.GUID == "":

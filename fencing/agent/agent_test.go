@@ -243,12 +243,12 @@ func TestBadAgents(t *testing.T) {
 	}{
 		{"hangs", "sleep 1000", fencing.OutcomeExpired, "", "status"},
 		{"ignores SIGTERM", "trap '' TERM; echo deaf >>$dir/asked; while :; do sleep 1; done", fencing.OutcomeExpired, "", "deaf"},
-		{"says off while it reads on", on + "echo 'Success: Powered OFF'", fencing.OutcomeFailed, "still reads on", "off status status"},
-		{"does nothing", "exit 0", fencing.OutcomeFailed, "still reads on", "off status status"},
+		{"says off while it reads on", on + "echo 'Success: Powered OFF'", fencing.OutcomeFailed, "still reports on", "off status status"},
+		{"does nothing", "exit 0", fencing.OutcomeFailed, "still reports on", "off status status"},
 		{"fails", on + "echo 'x ERROR: Failed: no outlet 7' >&2; exit 1", fencing.OutcomeExpired, "", "off status status"},
 		{"has no status", "echo 'ERROR: Failed: no outlet 7' >&2; echo \"ERROR: Please use '-h' for usage\" >&2; exit 1", fencing.OutcomeFailed, "no outlet 7", ""},
 		{"dies of a signal", "kill -SEGV $$; exit 139", fencing.OutcomeFailed, "signal 11", ""},
-		{"takes wrong arguments for off", "echo 'usage: ...' >&2; exit 2", fencing.OutcomeFailed, "ended with 2", ""},
+		{"takes wrong arguments for off", "echo 'usage: ...' >&2; exit 2", fencing.OutcomeFailed, "exited with code 2", ""},
 		{"prints its password", `echo "ERROR: login with $password was refused" >&2; exit 1`, fencing.OutcomeFailed, "part of a secret", ""},
 		{"is not UTF-8", `printf 'ERROR: Ger\344t 7 fehlt\r\n' >&2; exit 1`, fencing.OutcomeFailed, "Ger?t 7 fehlt", ""},
 	} {
@@ -340,7 +340,7 @@ func TestUnusable(t *testing.T) {
 		"others write it": {func(d string) error { return os.Chmod(d+"/fence_apc", 0o777) }, "chmod go-w"},
 		"no secret":       {func(d string) error { return os.Remove(d + "/secret") }, "cannot be opened"},
 		"an open secret":  {func(d string) error { return os.Chmod(d+"/secret", 0o644) }, "chmod 600"},
-		"no metadata":     {func(d string) error { return os.WriteFile(d+"/metadata", []byte("usage: x"), 0o644) }, "does not describe itself"},
+		"no metadata":     {func(d string) error { return os.WriteFile(d+"/metadata", []byte("usage: x"), 0o644) }, "does not return valid fence agent metadata"},
 		"other parameters": {func(d string) error {
 			return os.WriteFile(d+"/metadata", []byte(strings.ReplaceAll(described, `"ssl"`, `"tls"`)), 0o644)
 		}, "'ssl'"},

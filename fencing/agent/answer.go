@@ -103,15 +103,15 @@ func findMachine(list []machine, port, declared string) (found machine, err erro
 	case n == 1 || port != "" && n == 0:
 		return found, nil
 	case port != "":
-		return machine{}, fmt.Errorf("lists %d machines called %s", n, oneLine(port))
+		return machine{}, fmt.Errorf("lists %d machines named %s", n, oneLine(port))
 	case n == 0:
 		return machine{}, fmt.Errorf(
-			"lists %d machines, and none of them has the node's UUID %s: look for it there, or write 'port:'",
+			"lists %d machines, but none has the node's UUID %s: check that the machine is there, or set 'port:'",
 			len(list),
 			declared,
 		)
 	}
-	return machine{}, fmt.Errorf("lists %d machines with the node's UUID %s: write 'port:'", n, declared)
+	return machine{}, fmt.Errorf("lists %d machines with the node's UUID %s: set 'port:'", n, declared)
 }
 
 // errorLine is the line of an agent's output that says most of an error, without what its logger puts before it. A line
@@ -131,9 +131,9 @@ func errorLine(got outcome, hide []string) string {
 	}
 	switch {
 	case best == "":
-		return "it says nothing"
+		return "no output"
 	case holdsSecret(best, hide):
-		return "what it says holds a part of a secret and is not shown"
+		return "its output contains part of a secret and is not shown"
 	}
 	return best
 }

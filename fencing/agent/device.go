@@ -47,7 +47,7 @@ func New(o Options, trusted bool, use device.Use) *Device {
 		Kind:       o.Agent,
 		Address:    o.where(),
 		Trusted:    trusted,
-		SilentHint: "check its parameters, and the way to the device",
+		SilentHint: "check the agent's parameters and the network path to the device",
 		OtherHint:  "check 'port:'",
 		Login:      d.login,
 	}
@@ -113,7 +113,7 @@ func (d *Device) login(ctx context.Context, begun func(call.Conn) bool) (call.Se
 	}
 	s := &session{Counter: &call.Counter{}, d: d, path: path, in: in, port: d.opts.Port}
 	if !begun(s.Counter) {
-		return nil, d.server.Fail(call.FaultBusy, nil, "was not asked: the time was up")
+		return nil, d.server.Fail(call.FaultBusy, nil, "was not contacted because the timeout had expired")
 	}
 	if err := s.find(ctx); err != nil {
 		return nil, err
@@ -152,7 +152,7 @@ func (s *session) find(ctx context.Context) error {
 		return s.d.server.Fail(
 			call.FaultIdentity,
 			err,
-			"cannot find the machine: %s has declared no UUID; write 'port:'",
+			"cannot find the machine because %s has not reported its UUID: set 'port:'",
 			s.d.opts.Node,
 		)
 	}
@@ -204,10 +204,10 @@ func snmpDir(conf []string) (string, error) {
 		dir, err = os.MkdirTemp("", "picket-snmp-")
 	}
 	if err != nil {
-		return "", fmt.Errorf("its secrets cannot be written: %w", err)
+		return "", fmt.Errorf("the agent's secrets cannot be written: %w", err)
 	}
 	if err := os.WriteFile(filepath.Join(dir, "snmp.conf"), []byte(strings.Join(conf, "\n")+"\n"), 0o600); err != nil {
-		return "", errors.Join(fmt.Errorf("its secrets cannot be written: %w", err), os.RemoveAll(dir))
+		return "", errors.Join(fmt.Errorf("the agent's secrets cannot be written: %w", err), os.RemoveAll(dir))
 	}
 	return dir, nil
 }
@@ -215,17 +215,17 @@ func snmpDir(conf []string) (string, error) {
 // failed makes an error of how an agent ended.
 func (s *session) failed(ctx context.Context, action string, got outcome, err error) error {
 	if err != nil {
-		return s.d.server.Fail(call.FaultTimeout, err, "was asked for '%s', and %v", action, err)
+		return s.d.server.Fail(call.FaultTimeout, err, "ran '%s' and %v", action, err)
 	}
 	k := faultOf(got)
 	if k == call.FaultLogin && !s.listens(ctx) {
 		k = call.FaultUnreachable
 	}
-	how := fmt.Sprintf("ended with %d", got.code)
+	how := fmt.Sprintf("exited with code %d", got.code)
 	if got.code > 128 {
-		how = fmt.Sprintf("died of signal %d", got.code-128)
+		how = fmt.Sprintf("was killed by signal %d", got.code-128)
 	}
-	return s.d.server.Fail(k, nil, "was asked for '%s' and %s: %s", action, how, errorLine(got, s.in.hide))
+	return s.d.server.Fail(k, nil, "ran '%s' and %s: %s", action, how, errorLine(got, s.in.hide))
 }
 
 // listens reports whether the device takes connections. Agents have one message for a device that is not reached and
@@ -276,7 +276,7 @@ func (s *session) On(ctx context.Context) (bool, error) {
 	}
 	if s.ordered && !on {
 		if early := s.d.off.StillOnFor; early > 0 && !call.Pause(ctx, early-offFor(s.key(), s.d.use.Boot)) {
-			return false, s.d.server.Fail(call.FaultTimeout, ctx.Err(), "calls %s off, and it may run yet", s.d.opts.Node)
+			return false, s.d.server.Fail(call.FaultTimeout, ctx.Err(), "reports %s as off, but the machine may still be running", s.d.opts.Node)
 		}
 		err = s.checkOff(ctx)
 	}
@@ -290,7 +290,7 @@ func (s *session) checkOff(ctx context.Context) error {
 		return nil
 	}
 	if why := s.offDoubt(ctx); why != "" {
-		return s.d.server.Fail(call.FaultIdentity, nil, "calls %s off, not by picket: %s; look, then picket fence confirm %s",
+		return s.d.server.Fail(call.FaultIdentity, nil, "reports %s off without a fence command: %s; check, then run picket fence confirm %s",
 			s.d.opts.Node, why, s.d.opts.Node)
 	}
 	return nil
@@ -361,7 +361,7 @@ func (s *session) Switch(ctx context.Context, op fencing.Op) (bool, error) {
 		}
 	}
 	if !s.Send() {
-		return false, s.d.server.Fail(call.FaultBusy, nil, "was sent nothing: the time was up")
+		return false, s.d.server.Fail(call.FaultBusy, nil, "was sent no command because the timeout had expired")
 	}
 	got, err := s.run(ctx, string(op))
 	switch {
@@ -373,13 +373,13 @@ func (s *session) Switch(ctx context.Context, op fencing.Op) (bool, error) {
 				return false, err
 			}
 			if why := s.offDoubt(ctx); why != "" {
-				return true, s.d.server.Fail(call.FaultTimeout, nil, "says that the machine is off already: %s", why)
+				return true, s.d.server.Fail(call.FaultTimeout, nil, "reports that the machine is already off: %s", why)
 			}
 		}
-		return true, s.d.server.Fail(call.FaultState, nil, "says that the machine is %s already", op)
+		return true, s.d.server.Fail(call.FaultState, nil, "reports that the machine is already %s", op)
 	case op == fencing.OpOff && s.on:
 		if is, _ := s.suspended(ctx); is { // that was under way
-			return true, s.d.server.Fail(call.FaultIdentity, nil, "has suspended %s: its memory would go on", s.d.opts.Node)
+			return true, s.d.server.Fail(call.FaultIdentity, nil, "has suspended %s, which could resume from its saved memory", s.d.opts.Node)
 		}
 		updateHistory(s.key(), func(p *history) { p.endedBoot = &s.d.use.Boot })
 	}

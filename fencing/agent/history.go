@@ -83,17 +83,17 @@ func whyNotDead(off known.Off, w evidence) string {
 	case w.endedBoot != nil && *w.endedBoot == w.boot:
 		return ""
 	case off.MayRun:
-		return "it may run elsewhere, or be suspended"
+		return "it may be suspended or running elsewhere"
 	case w.seenOn && off.MemoryKept:
 		return "it may be suspended"
 	case w.seenOn:
 		return ""
 	case off.MayBeMissing:
-		return "it never said else"
+		return "it was never reported as on"
 	case (off.MemoryKept || off.MayBeStale) && !w.deviceSteady:
-		return "it has not answered for long enough"
+		return "the device has not been up long enough"
 	case w.seenAlive():
-		return "it never said else, and the machine ran"
+		return "it ran but was never reported as on"
 	}
 	return ""
 }

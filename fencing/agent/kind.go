@@ -71,7 +71,7 @@ func read(e *clusterfile.Entry, node ids.Node, d *state.FenceDevice) device.Inli
 		case "params":
 			r.params(f)
 		case "port":
-			r.o.Port, _ = e.Text(f, "port", "what the agent switches, such as an outlet or the name of a machine")
+			r.o.Port, _ = e.Text(f, "port", "what the agent controls, such as an outlet or the name of a machine")
 			r.plain(f, r.o.Port)
 		case "timeout":
 			r.o.Timeout, r.timeout = e.Duration(f, "timeout", minTimeout, minTimeout, maxTimeout), f
@@ -81,7 +81,7 @@ func read(e *clusterfile.Entry, node ids.Node, d *state.FenceDevice) device.Inli
 				e.Fail(
 					f.Val,
 					"write 'identity: trusted', or remove the line",
-					"identity is '%s': the only value is trusted",
+					"invalid identity '%s': the only valid value is trusted",
 					clusterfile.Clip(s),
 				)
 			}
@@ -128,7 +128,7 @@ func (r *reader) agent(f clusterfile.Field) {
 	r.name = f
 	s = strings.TrimPrefix(strings.TrimPrefix(s, "stonith:"), "/usr/sbin/")
 	if words := strings.Fields(s); len(words) > 1 {
-		r.e.Fail(f.Val, convertedEntry(words, r.node), "'agent' is the name of the agent alone")
+		r.e.Fail(f.Val, convertedEntry(words, r.node), "'agent' accepts only the name of the agent")
 		return
 	}
 	if why, no := known.Never[s]; no {
@@ -136,11 +136,11 @@ func (r *reader) agent(f clusterfile.Field) {
 		return
 	}
 	if why, no := known.Unusable[s]; no {
-		r.e.Warn(f.Val, why[1], "%s %s: it is not used", s, why[0])
+		r.e.Warn(f.Val, why[1], "%s %s, so picket does not use it", s, why[0])
 	}
 	if !agentName.MatchString(s) {
-		r.e.Fail(f.Val, "write a name such as fence_apc: 'ls /usr/sbin/fence_*' shows what is installed",
-			"'%s' is no fence agent", clusterfile.Clip(s))
+		r.e.Fail(f.Val, "write a name such as fence_apc; 'ls /usr/sbin/fence_*' lists the installed agents",
+			"'%s' is not the name of a fence agent", clusterfile.Clip(s))
 		return
 	}
 	r.o.Agent = s
@@ -148,7 +148,7 @@ func (r *reader) agent(f clusterfile.Field) {
 
 func (r *reader) plain(f clusterfile.Field, v string) bool {
 	if strings.IndexFunc(v, func(c rune) bool { return c < ' ' || c == 0x7f }) >= 0 || len(v) > 1024 {
-		r.e.Fail(f.Where(), "", "the value of '%s' is longer than 1024 bytes or holds control characters",
+		r.e.Fail(f.Where(), "", "the value of '%s' is longer than 1024 bytes or contains control characters",
 			clusterfile.Clip(f.Name))
 		return false
 	}
@@ -162,7 +162,7 @@ const maxParams = 100
 func (r *reader) params(f clusterfile.Field) {
 	list := r.e.Fields(f, "params of "+r.e.What, "one key per parameter, such as {ip: 10.20.30.5, username: picket}")
 	if len(list) > maxParams {
-		r.e.Fail(f.Key, "", "an agent has at most %d parameters, not %d", maxParams, len(list))
+		r.e.Fail(f.Key, "", "an agent can have at most %d parameters, not %d", maxParams, len(list))
 		return
 	}
 	for _, p := range list {
@@ -191,25 +191,25 @@ func (r *reader) param(p clusterfile.Field, v string) {
 	first, twice := r.at[name]
 	switch why, fix, _ := strings.Cut(known.Refused[name], ": "); {
 	case !paramName.MatchString(name):
-		r.e.Fail(p.Key, "", "'%s' is no name of a parameter", clusterfile.Clip(p.Name))
+		r.e.Fail(p.Key, "", "'%s' is not a valid parameter name", clusterfile.Clip(p.Name))
 	case twice:
-		r.e.Fail(p.Key, "keep one", "'%s' and '%s' are the same parameter", first.Name, p.Name)
+		r.e.Fail(p.Key, "keep only one of them", "'%s' and '%s' are the same parameter", first.Name, p.Name)
 	case why != "" && name != "action" && boolValue(v) == "0":
 		return // it is not wanted
 	case why != "":
-		r.e.Fail(p.Key, fix, "the parameter '%s' is not for picket: %s", p.Name, why)
+		r.e.Fail(p.Key, fix, "the parameter '%s' is not allowed: %s", p.Name, why)
 	case name == "method" && v != "onoff":
-		r.e.Fail(p.Where(), "remove it", "the method '%s' is not for picket: %s", clusterfile.Clip(v), known.Dropped[name])
+		r.e.Fail(p.Where(), "remove it", "the method '%s' is not supported: %s", clusterfile.Clip(v), known.Dropped[name])
 	case known.Dropped[name] != "":
-		r.e.Warn(p.Key, "remove it", "the parameter '%s' is left out: %s", p.Name, known.Dropped[name])
+		r.e.Warn(p.Key, "remove it", "the parameter '%s' is ignored: %s", p.Name, known.Dropped[name])
 	case name == "plug":
 		if r.o.Port == "" {
 			r.o.Port = v
 		}
 	case known.Secret(name):
 		r.inline = append(r.inline, device.Inline{At: p.Val, Text: v, Password: v, Key: p.Name, File: inFile(name)})
-		r.e.Warn(p.Key, "better: write it to a file of mode 0600 on every node, and '"+p.Name+"_file: FILE' here",
-			"the parameter '%s' stands in this file, for everybody who can read it", p.Name)
+		r.e.Warn(p.Key, "store the value in a file with mode 0600 on every node, and set '"+p.Name+"_file: FILE' instead",
+			"the secret parameter '%s' is visible to anyone who can read this file", p.Name)
 	default:
 		r.o.set(name, v)
 	}
@@ -231,18 +231,18 @@ func inFile(name string) func(d *state.FenceDevice, path string) {
 func (r *reader) checkSupported() {
 	for name, f := range r.at {
 		if g, both := r.at[name+"_file"]; both && known.Secret(name) {
-			r.e.Fail(g.Key, "keep one", "the parameter '%s' is given here and in a file", f.Name)
+			r.e.Fail(g.Key, "keep only one of them", "the parameter '%s' is given both inline and in a file", f.Name)
 		}
 		if _, ok := secretOf(name); ok && !strings.HasPrefix(r.o.get(name), "/") {
-			r.e.Fail(f.Where(), "write where it is on every node, such as /etc/picket/"+string(r.node)+".pass",
-				"'%s' is no absolute path", f.Name)
+			r.e.Fail(f.Where(), "write the file's full path on the nodes, such as /etc/picket/"+string(r.node)+".pass",
+				"'%s' is not an absolute path", f.Name)
 		}
 	}
 	if known.ByIPMI[r.o.Agent] {
 		r.e.Fail(
 			r.name.Where(),
-			"write "+ipmiEntry(&r.o, r.node)+": picket speaks IPMI itself, and proves which machine it is",
-			"%s shows the password to everybody on the machine (ps), and cannot tell which machine it switches",
+			"write "+ipmiEntry(&r.o, r.node)+": picket has built-in IPMI support, which verifies the machine's identity",
+			"%s exposes the password to all local users (in ps) and cannot verify which machine it controls",
 			r.o.Agent,
 		)
 	}
@@ -276,12 +276,12 @@ func (r *reader) setTimeout() {
 	}
 	switch least += extraTime; {
 	case least > maxTimeout:
-		r.e.Warn(r.name.Where(), "write a shorter power_timeout and shell_timeout into 'params:'",
-			"%s may take %s for a power operation by its own word: picket ends it after %s", r.o.Agent, least, maxTimeout)
+		r.e.Warn(r.name.Where(), "set a shorter power_timeout and shell_timeout in 'params:'",
+			"%s allows itself %s for a power operation, but picket terminates it after %s", r.o.Agent, least, maxTimeout)
 		r.o.Timeout = maxTimeout
 	case r.o.Timeout < least:
-		r.e.Warn(r.timeout.Where(), "remove it, or write a shorter power_timeout into 'params:'",
-			"timeout is %s, and %s may take %s by its own word: it is given that", r.o.Timeout, r.o.Agent, least)
+		r.e.Warn(r.timeout.Where(), "remove 'timeout', or set a shorter power_timeout in 'params:'",
+			"timeout is %s, but %s allows itself %s, so picket uses the longer time", r.o.Timeout, r.o.Agent, least)
 		r.o.Timeout = least
 	}
 }
@@ -289,24 +289,25 @@ func (r *reader) setTimeout() {
 // identity warns if an "off" of the agent will prove nothing.
 func (r *reader) identity(trusted bool) {
 	if better := known.Better[r.o.Agent]; better != "" {
-		r.e.Warn(r.name.Where(), "better: "+better+" (docs/reference/fence-devices.md)",
-			"%s cannot tell a machine that is suspended, or runs on another host, from one that is off: where picket did not switch it off, its groups are held", r.o.Agent)
+		r.e.Warn(r.name.Where(), "use "+better+" instead (see docs/reference/fence-devices.md)",
+			"%s cannot distinguish a machine that is suspended or running on another host from one that is off, "+
+				"so failover is blocked (HELD) unless picket itself powered the machine off", r.o.Agent)
 	}
 	if early := known.OffOf(r.o.Agent).StillOnFor; early > 0 {
-		r.e.Warn(r.name.Where(), "better: 'redfish: https://BMC' (docs/reference/fence-devices.md)",
-			"%s may call a machine off that still runs: its 'off' proves nothing for %v", r.o.Agent, early)
+		r.e.Warn(r.name.Where(), "use 'redfish: https://BMC' instead (see docs/reference/fence-devices.md)",
+			"%s may report a machine as off while it is still running, so picket waits %v before it trusts that report", r.o.Agent, early)
 	}
 	how := known.Finds[r.o.Agent]
 	switch {
 	case trusted:
-		r.e.Warn(r.e.At, "use it only after you cut the power by it and saw the right machine go dark",
-			"the identity of %s is trusted, not proven", r.e.What)
+		r.e.Warn(r.e.At, "use this setting only after you have cut the power through the device and seen the right machine turn off",
+			"the identity of %s is trusted, not verified", r.e.What)
 	case how == known.ByUUID && r.o.Port != "":
-		r.e.Warn(r.e.At, "remove 'port': the machine is then found by its UUID, which proves it",
-			"%s with a port cannot tell which machine it switches: its 'off' is no proof", r.o.Agent)
+		r.e.Warn(r.e.At, "remove 'port', so that the machine is found and verified by its UUID",
+			"%s with a port cannot verify which machine it controls, so its 'off' does not confirm fencing", r.o.Agent)
 	case how == known.ByPort:
-		r.e.Warn(r.e.At, "cut the power by it, see the right machine go dark, then write 'identity: trusted'",
-			"%s cannot tell which machine it switches: its 'off' is no proof", r.o.Agent)
+		r.e.Warn(r.e.At, "cut the power through the device, check that the right machine turns off, then set 'identity: trusted'",
+			"%s cannot verify which machine it controls, so its 'off' does not confirm fencing", r.o.Agent)
 	}
 }
 
@@ -342,9 +343,9 @@ func (r *reader) requireParam(param string) {
 	switch {
 	case there, filed, name == "action":
 	case name != "plug":
-		r.e.Fail(r.e.At, "add it to 'params:'", "%s needs the parameter '%s'", r.o.Agent, param)
+		r.e.Fail(r.e.At, "add it to 'params:'", "%s requires the parameter '%s'", r.o.Agent, param)
 	case r.o.Port == "" && known.Finds[r.o.Agent] == known.ByPort:
-		r.e.Fail(r.e.At, "write 'port: ...', the outlet or the machine", "%s does not say what %s switches", r.e.What,
+		r.e.Fail(r.e.At, "set 'port: ...' to the outlet or the machine", "%s does not specify which outlet or machine %s controls", r.e.What,
 			r.o.Agent)
 	}
 }
@@ -366,7 +367,7 @@ func (r *reader) checkParam(m *metadata, name string, f clusterfile.Field) {
 	}
 	if v := r.o.get(name); v != "" {
 		if should := k.wrong(v); should != "" {
-			r.e.Fail(f.Where(), "write "+should, "the parameter '%s' of %s is '%s'", f.Name, r.o.Agent, clusterfile.Clip(v))
+			r.e.Fail(f.Where(), "write "+should, "the parameter '%s' of %s has the invalid value '%s'", f.Name, r.o.Agent, clusterfile.Clip(v))
 		}
 	}
 }

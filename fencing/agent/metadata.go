@@ -64,7 +64,7 @@ func parseMetadata(b []byte) (*metadata, error) {
 	d.Strict, d.Entity = false, xml.HTMLEntity
 	d.CharsetReader = func(_ string, in io.Reader) (io.Reader, error) { return in, nil }
 	if err := d.Decode(&x); err != nil {
-		return nil, errors.New("does not describe itself as a fence agent does (-o metadata)")
+		return nil, errors.New("does not return valid fence agent metadata (-o metadata)")
 	}
 	m := &metadata{}
 	for _, p := range x.Params {
@@ -86,7 +86,7 @@ func parseMetadata(b []byte) (*metadata, error) {
 		does[a.Name] = true
 	}
 	if !does["off"] || !does["status"] && !does["monitor"] {
-		return nil, errors.New("has no actions off and status: it is no agent for a fence device")
+		return nil, errors.New("lacks the off and status actions, so it cannot serve as a fence device")
 	}
 	m.reboots = does["reboot"]
 	return m, nil
@@ -123,7 +123,7 @@ func (p *parameter) wrong(v string) string {
 	case v == p.def && v != "":
 	case p.kind == "integer" || p.kind == "second":
 		if n, err := strconv.Atoi(v); err != nil || n < 0 {
-			return "a whole number" + map[bool]string{true: " of seconds, without unit"}[p.kind == "second"]
+			return "a whole number" + map[bool]string{true: " of seconds, without a unit"}[p.kind == "second"]
 		}
 	case p.kind == "boolean":
 		if boolValue(v) == "" {
@@ -196,9 +196,9 @@ func readMetadata(ctx context.Context, path string, st os.FileInfo) cachedMetada
 	got, err := run(ctx, job{path: path, args: []string{"-o", "metadata"}})
 	switch {
 	case err != nil:
-		t.err = fmt.Errorf("was asked for its parameters (-o metadata), and %w", err)
+		t.err = fmt.Errorf("was run with -o metadata and %w", err)
 	case got.code != 0:
-		t.err = fmt.Errorf("cannot say which parameters it has (-o metadata ended with %d): %s", got.code, errorLine(got, nil))
+		t.err = fmt.Errorf("cannot list its parameters (-o metadata exited with code %d): %s", got.code, errorLine(got, nil))
 	default:
 		t.metadata, t.err = parseMetadata([]byte(got.out))
 	}

@@ -95,7 +95,7 @@ func (o *Options) input(m *metadata) (in input, err error) {
 		if k == nil {
 			base, is := secretOf(p.Name)
 			if !is || m.param(base) == nil {
-				return in, fmt.Errorf("knows no parameter '%s' in the version that this node has", p.Name)
+				return in, fmt.Errorf("does not support the parameter '%s' in the version that this node has", p.Name)
 			}
 			k = m.param(base)
 			if v, err = call.ReadSecret(p.Value); err != nil {

@@ -23,28 +23,28 @@ func (r *reader) pacemaker() {
 			switch {
 			case r.o.Port != "":
 			case !there:
-				r.e.Fail(f.Where(), "write 'port: ...'", "pcmk_host_map names no port of %s", r.node)
+				r.e.Fail(f.Where(), "write 'port: ...'", "pcmk_host_map has no port for %s", r.node)
 			default:
 				r.o.Port = port
-				r.e.Warn(f.Key, "write 'port: "+clusterfile.Clip(port)+"' instead", "%s was read for %s", f.Name, r.node)
+				r.e.Warn(f.Key, "write 'port: "+clusterfile.Clip(port)+"' instead", "%s was used to find the port of %s", f.Name, r.node)
 			}
 		case "pcmk_host_list":
 			if hosts := strings.FieldsFunc(v, isSeparator); !slices.Contains(hosts, string(r.node)) {
-				r.e.Fail(f.Where(), "write it under the node that it switches", "pcmk_host_list does not name %s", r.node)
+				r.e.Fail(f.Where(), "list the device under the node that it controls", "pcmk_host_list does not include %s", r.node)
 				continue
 			}
-			r.e.Warn(f.Key, "remove it", "%s is left out: a fence device stands under the node that it switches", f.Name)
+			r.e.Warn(f.Key, "remove it", "%s is ignored, because a fence device is listed under the node that it controls", f.Name)
 		case "pcmk_host_argument":
 			if known.Renamed[v] != "plug" && v != "plug" && v != "none" {
-				r.e.Fail(f.Where(), "write its value for "+string(r.node)+" as a parameter, and remove this one",
-					"pcmk_host_argument is '%s'", clusterfile.Clip(v))
+				r.e.Fail(f.Where(), "set the named parameter to its value for "+string(r.node)+", and remove pcmk_host_argument",
+					"pcmk_host_argument '%s' is not supported", clusterfile.Clip(v))
 			}
 		default:
 			fix := "remove it"
 			if strings.HasSuffix(f.Name, "_timeout") {
-				fix = "write 'timeout: ...' beside 'agent' if a power operation takes longer than the agent allows itself"
+				fix = "set 'timeout: ...' next to 'agent' if a power operation takes longer than the agent's own timeouts allow"
 			}
-			r.e.Warn(f.Key, fix, "%s is left out: it is Pacemaker's own", clusterfile.Clip(f.Name))
+			r.e.Warn(f.Key, fix, "%s is ignored, because it is specific to Pacemaker", clusterfile.Clip(f.Name))
 		}
 	}
 }

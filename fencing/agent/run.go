@@ -43,7 +43,7 @@ type outcome struct {
 }
 
 // errLate says that an agent was ended because its time was over. It is never a success.
-var errLate = errors.New("did not end in time, and was ended")
+var errLate = errors.New("timed out and was killed")
 
 // run runs an agent until it ends or ctx does, and then ends whatever it has started. The agent is the first process of
 // a pid namespace, so the kernel kills all the others with it (pid_namespaces(7)). If namespaces cannot be made, its
@@ -71,14 +71,14 @@ func run(ctx context.Context, j job) (outcome, error) {
 		select {
 		case err = <-done:
 		case <-time.After(killTimeout):
-			return outcome{}, fmt.Errorf("%w, but has not gone: it hangs in the kernel", errLate)
+			return outcome{}, fmt.Errorf("%w, but is still blocked in the kernel", errLate)
 		}
 	}
 	if ctx.Err() != nil {
 		return outcome{err: said.text()}, errLate
 	}
 	if errors.Is(err, launcher.ErrLost) {
-		return outcome{}, fmt.Errorf("was cut off: %w", err)
+		return outcome{}, fmt.Errorf("was interrupted: %w", err)
 	}
 	if err != nil {
 		return outcome{}, fmt.Errorf("cannot be run: %w", err)
@@ -144,21 +144,21 @@ func program(name string) (string, os.FileInfo, error) {
 	path := filepath.Join(Dir, name)
 	st, err := os.Stat(path)
 	if errors.Is(err, os.ErrNotExist) {
-		return "", nil, fmt.Errorf("%w: apt-get install %s, or check its name", errMissing, packageOf(name))
+		return "", nil, fmt.Errorf("%w: run 'apt-get install %s', or check the agent's name", errMissing, packageOf(name))
 	}
 	if err != nil {
-		return "", nil, fmt.Errorf("cannot be looked at: %w", err)
+		return "", nil, fmt.Errorf("cannot be accessed: %w", err)
 	}
 	owner, ok := st.Sys().(*syscall.Stat_t)
 	switch {
 	case !st.Mode().IsRegular():
-		return "", nil, errors.New("is not a file")
+		return "", nil, errors.New("is not a regular file")
 	case st.Mode().Perm()&0o111 == 0:
-		return "", nil, fmt.Errorf("is not executable: chmod +x %s", path)
+		return "", nil, fmt.Errorf("is not executable: run 'chmod +x %s'", path)
 	case st.Mode().Perm()&0o022 != 0:
-		return "", nil, fmt.Errorf("can be written by others than its owner: chmod go-w %s", path)
+		return "", nil, fmt.Errorf("is writable by users other than its owner: run 'chmod go-w %s'", path)
 	case ok && owner.Uid != 0 && int(owner.Uid) != os.Geteuid():
-		return "", nil, fmt.Errorf("belongs to user %d, who could make picket run anything: chown root %s", owner.Uid, path)
+		return "", nil, fmt.Errorf("is owned by user %d, who could make picket run anything: run 'chown root %s'", owner.Uid, path)
 	}
 	return path, st, nil
 }

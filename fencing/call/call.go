@@ -149,7 +149,7 @@ func (d *Device) Close(ctx context.Context) error {
 		<-d.slot
 		return nil
 	case <-ctx.Done():
-		return fmt.Errorf("%s is still being spoken to: %w", d.server.name(), ctx.Err())
+		return fmt.Errorf("a request to %s is still in progress: %w", d.server.name(), ctx.Err())
 	}
 }
 
@@ -209,7 +209,7 @@ func (a *attempt) seal() {
 // most one is ever left behind per device.
 func (d *Device) do(ctx context.Context, a *attempt, work func(context.Context, Session)) {
 	ctx, cancel := context.WithTimeout(ctx, d.Limit)
-	a.stage = "waiting for an earlier call to end"
+	a.stage = "waiting for an earlier request to finish"
 	select {
 	case d.slot <- struct{}{}:
 	case <-ctx.Done():
@@ -240,7 +240,7 @@ func (d *Device) do(ctx context.Context, a *attempt, work func(context.Context, 
 func (d *Device) answer(a *attempt) {
 	if p := recover(); p != nil {
 		d.log.Error("a fence device library panicked", "code", reason.InternalError, "at", d.server.Address, "panic", fmt.Sprint(p))
-		err := d.server.Fail(FaultProtocol, nil, "sent something that a library panicked on; check its firmware")
+		err := d.server.Fail(FaultProtocol, nil, "sent a response that crashed the client library; check its firmware")
 		a.finish(fencing.OutcomeFailed, err.Error(), err)
 	}
 	select {
@@ -270,7 +270,7 @@ func (d *Device) begin(ctx context.Context, a *attempt) Session {
 		d.failed(ctx, a, err)
 		return nil
 	}
-	a.update(func() { a.rep.Login, a.stage = time.Since(a.start), "the question which machine it switches" })
+	a.update(func() { a.rep.Login, a.stage = time.Since(a.start), "the identity query" })
 	uuid, err := s.UUID(ctx)
 	if err != nil {
 		d.failed(ctx, a, err)
@@ -283,7 +283,7 @@ func (d *Device) begin(ctx context.Context, a *attempt) Session {
 	if id != fencing.IdentityMismatch {
 		return s
 	}
-	err = d.server.Fail(FaultIdentity, nil, "is of machine %s, but %s is %s: nothing was sent; %s", uuid, d.node,
+	err = d.server.Fail(FaultIdentity, nil, "controls machine %s, but %s is %s: no command was sent; %s", uuid, d.node,
 		shown(declared), d.server.OtherHint)
 	a.finish(fencing.OutcomeRefused, err.Error(), err)
 	d.answer(a)

@@ -13,7 +13,7 @@ import (
 func (d *Device) readPower(ctx context.Context, a *attempt, s Session) (bool, error) {
 	a.update(func() {
 		if a.rep.OffReadings == 0 { // else the stage says what the question is repeated for
-			a.stage = "the question for its power status"
+			a.stage = "the power status query"
 		}
 		if a.power.IsZero() {
 			a.power = time.Now()
@@ -41,7 +41,8 @@ func (d *Device) readPower(ctx context.Context, a *attempt, s Session) (bool, er
 func (d *Device) firstReading(ctx context.Context, a *attempt, s Session) (on bool, err error) {
 	for on, err = d.readPower(ctx, a, s); err == nil && !on && a.rep.Op == fencing.OpOff && d.Unsure && !d.HeardLately; on, err = d.readPower(ctx, a, s) {
 		a.update(func() {
-			a.stage = "the wait for its status: it reads off, and may not know yet that the machine boots: it is believed once it has answered for " + device.AwakeFor.String()
+			a.stage = "the wait for a reliable status: it reports off, but may not know yet that the machine is booting, " +
+				"until it has been up for " + device.AwakeFor.String()
 		})
 		if !Pause(ctx, d.PollMax) {
 			break
@@ -113,7 +114,7 @@ func (d *Device) switchTo(ctx context.Context, a *attempt, s Session, gate fenci
 		err := d.server.Fail(
 			FaultTimeout,
 			nil,
-			"reads off, as before, and took none of %d power commands: that proves nothing",
+			"still reports off but accepted none of %d power commands, which does not confirm fencing",
 			fencing.MaxSent,
 		)
 		a.finish(fencing.OutcomeFailed, err.Error(), err)
@@ -122,7 +123,7 @@ func (d *Device) switchTo(ctx context.Context, a *attempt, s Session, gate fenci
 
 // askGate asks the gate before a command. Without a yes it sets the outcome and reports false.
 func (d *Device) askGate(ctx context.Context, a *attempt, gate fencing.Gate, sent int) bool {
-	a.update(func() { a.stage = "the question whether the attempt still stands" })
+	a.update(func() { a.stage = "the check that the attempt is still authorized" })
 	if err := gate(ctx); err != nil {
 		if ctx.Err() == nil {
 			more := ""
@@ -178,7 +179,7 @@ func (d *Device) settled(ctx context.Context, a *attempt, s Session) (bool, erro
 			break
 		}
 		if !Pause(ctx, d.ConfirmGap) {
-			return false, d.server.Fail(FaultTimeout, ctx.Err(), "read off once, and the time was up before it was read again")
+			return false, d.server.Fail(FaultTimeout, ctx.Err(), "reported off once, but the timeout expired before a second reading")
 		}
 		if on, err = d.readPower(ctx, a, s); err != nil || on {
 			return false, err

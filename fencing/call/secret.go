@@ -23,10 +23,10 @@ func ReadSecret(path string) (string, error) {
 		return "", fmt.Errorf("password file: %w", err)
 	}
 	if !st.Mode().IsRegular() {
-		return "", fmt.Errorf("password file %s is not a regular file: put the password in a plain file", path)
+		return "", fmt.Errorf("password file %s is not a regular file: store the password in a regular file", path)
 	}
 	if perm := st.Mode().Perm(); perm&0o077 != 0 {
-		return "", fmt.Errorf("password file %s has mode %04o, so others can use it: chmod 600 %s", path, perm, path)
+		return "", fmt.Errorf("password file %s has mode %04o, so other users can access it: run 'chmod 600 %s'", path, perm, path)
 	}
 	raw, err := io.ReadAll(io.LimitReader(f, 1024))
 	if err != nil {
@@ -38,7 +38,7 @@ func ReadSecret(path string) (string, error) {
 	pass := strings.TrimPrefix(string(raw), "\ufeff") // the mark of some editors
 	pass = strings.TrimSuffix(strings.TrimSuffix(pass, "\n"), "\r")
 	if strings.ContainsAny(pass, "\r\n") {
-		return "", fmt.Errorf("password file %s has more than one line: keep the password alone", path)
+		return "", fmt.Errorf("password file %s has more than one line: keep only the password in it", path)
 	}
 	return pass, nil
 }

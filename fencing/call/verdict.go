@@ -29,23 +29,25 @@ func (d *Device) expired(a *attempt) {
 		a.rep.Outcome = fencing.OutcomeFailed
 		a.err = &Error{
 			Fault: FaultTimeout,
-			msg:   fmt.Sprintf("the %s said OK to power %s but still reads %s: check %s and the machine by hand", s.Kind, a.rep.Op, other, s.Address),
+			msg: fmt.Sprintf("the %s accepted power %s but still reports %s: check %s and the machine manually",
+				s.Kind, a.rep.Op, other, s.Address),
 		}
 	case a.alreadySo && a.read && a.on:
 		a.rep.Outcome = fencing.OutcomeFailed
 		a.err = &Error{
 			Fault: FaultState,
-			msg:   fmt.Sprintf("the %s says that power %s is not possible now, and reads %s: check %s and the machine by hand", s.Kind, a.rep.Op, other, s.Address),
+			msg: fmt.Sprintf("the %s reports that power %s is not possible now and that the machine is %s: "+
+				"check %s and the machine manually", s.Kind, a.rep.Op, other, s.Address),
 		}
 	case a.conn == nil:
 		a.rep.Outcome = fencing.OutcomeExpired
-		a.err = s.Fail(FaultBusy, nil, "was not asked: the time was up while %s", a.stage)
+		a.err = s.Fail(FaultBusy, nil, "was not contacted: the timeout expired while %s", a.stage)
 	default:
 		a.rep.Outcome = fencing.OutcomeExpired
 		if !a.conn.Heard() {
 			a.err = s.Fail(FaultUnreachable, nil, "does not answer; %s", s.SilentHint)
 		} else {
-			a.err = s.Fail(FaultTimeout, nil, "answered, but the time was up during %s", a.stage)
+			a.err = s.Fail(FaultTimeout, nil, "answered, but timed out during %s", a.stage)
 		}
 	}
 	a.rep.Detail = a.err.Error()
@@ -89,10 +91,10 @@ func (d *Device) Power(ctx context.Context, op fencing.Op, gate fencing.Gate) fe
 	a := newAttempt(op)
 	switch {
 	case op != fencing.OpOff && op != fencing.OpOn:
-		a.rep.Outcome, a.rep.Detail = fencing.OutcomeRefused, "this power operation is not known: nothing was sent"
+		a.rep.Outcome, a.rep.Detail = fencing.OutcomeRefused, "unknown power operation: no command was sent"
 		return a.rep
 	case gate == nil:
-		a.rep.Outcome, a.rep.Detail = fencing.OutcomeRefused, "no gate was given: nothing was sent"
+		a.rep.Outcome, a.rep.Detail = fencing.OutcomeRefused, "no authorization check was provided: no command was sent"
 		return a.rep
 	}
 	d.do(ctx, a, func(ctx context.Context, s Session) { d.switchTo(ctx, a, s, gate) })
@@ -115,14 +117,14 @@ func (d *Device) succeed(a *attempt, sent int) {
 	case sent == 0:
 		how = "already"
 	case a.rep.AlreadyOff:
-		how += ", and did already before"
+		how += ", and was already off before"
 	}
 	id := ""
 	switch a.rep.Identity {
 	case fencing.IdentityUnproven:
-		id = "; that it powers " + string(d.node) + " is not proven"
+		id = "; it is not verified that this device controls " + string(d.node)
 	case fencing.IdentityTrusted:
-		id = "; that it powers " + string(d.node) + " is the operator's word"
+		id = "; this device is trusted, not verified, to control " + string(d.node)
 	}
-	a.finish(o, fmt.Sprintf("%s reads %s %s%s", d.server.Address, state, how, id), nil)
+	a.finish(o, fmt.Sprintf("%s reports %s %s%s", d.server.Address, state, how, id), nil)
 }

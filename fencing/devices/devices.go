@@ -50,9 +50,11 @@ func New(d state.FenceDevice, use device.Use) device.Device {
 
 type unknown struct{ device.NoLogin }
 
-var errUnknown = errors.New("this version cannot use a fence device of that kind")
+var errUnknown = errors.New("this version of picket does not support this kind of fence device")
 
-func (unknown) Describe() string { return "a fence device of a kind that this version does not have" }
+func (unknown) Describe() string {
+	return "a kind of fence device that this version of picket does not support"
+}
 
 func (unknown) Verify(context.Context) (fencing.Status, error) {
 	return fencing.Status{Identity: fencing.IdentityUnproven}, errUnknown

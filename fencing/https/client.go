@@ -54,7 +54,7 @@ type Client struct {
 func New(s *call.Server, use device.Use, line *call.Counter, a Address, t Trust) (*Client, error) {
 	roots, err := t.roots()
 	if err != nil {
-		return nil, s.Fail(call.FaultPassword, err, "cannot be asked: %v", err)
+		return nil, s.Fail(call.FaultPassword, err, "cannot be queried: %v", err)
 	}
 	c := &Client{
 		Header:  http.Header{},
@@ -202,11 +202,11 @@ func (c *Client) do(ctx context.Context, method, path, kind string, body io.Read
 	ctx, cancel := context.WithTimeout(ctx, c.wait)
 	defer cancel()
 	if !strings.HasPrefix(path, "/") { // paths come from the server, too
-		return a, c.server.Fail(call.FaultProtocol, nil, "gives a path that leads elsewhere: check its firmware")
+		return a, c.server.Fail(call.FaultProtocol, nil, "returned a path that points to another server: check its firmware")
 	}
 	req, err := http.NewRequestWithContext(ctx, method, c.base+path, body)
 	if err != nil {
-		return a, c.server.Fail(call.FaultProtocol, nil, "gives a path that makes no sense: check its firmware")
+		return a, c.server.Fail(call.FaultProtocol, nil, "returned an invalid path: check its firmware")
 	}
 	req.Header = c.Header.Clone()
 	req.Header.Set("Accept", "application/json") // a browser would be sent to a page to log in
@@ -226,7 +226,7 @@ func (c *Client) do(ctx context.Context, method, path, kind string, body io.Read
 	case err != nil:
 		return a, c.explain(ctx, err)
 	case len(a.Body) > maxBody:
-		return a, c.server.Fail(call.FaultProtocol, nil, "sends more than %d MiB for one answer: check the address",
+		return a, c.server.Fail(call.FaultProtocol, nil, "sent a response larger than %d MiB: check the address",
 			maxBody>>20)
 	}
 	return a, nil

@@ -133,11 +133,11 @@ func TestWhatAnswers(t *testing.T) {
 		want call.Fault
 		text string
 	}{
-		"plain HTTP":  {plain.Listener.Addr(), call.FaultProtocol, "speaks no TLS"},
+		"plain HTTP":  {plain.Listener.Addr(), call.FaultProtocol, "does not use TLS"},
 		"old TLS":     {old.Listener.Addr(), call.FaultSuite, "update its firmware"},
 		"nobody":      {gone.LocalAddr(), call.FaultRefused, "refuses connections"},
-		"gzip bomb":   {bomb.Listener.Addr(), call.FaultProtocol, "more than 4 MiB"},
-		"long header": {header.Listener.Addr(), call.FaultProtocol, "makes sense"},
+		"gzip bomb":   {bomb.Listener.Addr(), call.FaultProtocol, "larger than 4 MiB"},
+		"long header": {header.Listener.Addr(), call.FaultProtocol, "invalid response"},
 	} {
 		cl, _ := client(t, c.at, patient)
 		ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
@@ -154,7 +154,7 @@ func TestWhatAnswers(t *testing.T) {
 		defer deaf.Close()
 		cl, _ := client(t, deaf.Addr(), device.Use{Dial: network.Dial})
 		_, err := cl.Get(t.Context(), "/")
-		if call.FaultOf(err) != call.FaultTimeout || !strings.Contains(err.Error(), "takes connections") {
+		if call.FaultOf(err) != call.FaultTimeout || !strings.Contains(err.Error(), "accepts connections") {
 			t.Errorf("deaf: %q, %v; want %q, %q", call.FaultOf(err), err, call.FaultTimeout, "takes connections")
 		}
 	})
@@ -191,7 +191,7 @@ func TestCAFile(t *testing.T) {
 		}
 	}
 	err := (Trust{CAFile: write("x")}).CheckFiles()
-	if err == nil || !strings.Contains(err.Error(), "holds no certificate") {
+	if err == nil || !strings.Contains(err.Error(), "contains no certificate") {
 		t.Error(err)
 	}
 }

@@ -35,17 +35,17 @@ func ParseAddress(s string, port uint16) (Address, error) {
 	u, err := url.Parse(s)
 	switch {
 	case err != nil:
-		return Address{}, errors.New("the address makes no sense: write https://HOST or https://HOST:PORT, such as https://10.20.30.101")
+		return Address{}, errors.New("the address is invalid: write https://HOST or https://HOST:PORT, such as https://10.20.30.101")
 	case strings.EqualFold(u.Scheme, "http"):
-		return Address{}, errors.New("http has no encryption, and shows the password to the network: write https://")
+		return Address{}, errors.New("http is unencrypted and would expose the password on the network: write https://")
 	case u.User != nil:
 		return Address{}, errors.New(
-			"the address holds a user: write its name and its password's file below, with keys of their own",
+			"the address contains a user name: specify the user and the password file with their own keys",
 		)
 	case !strings.EqualFold(u.Scheme, "https"):
-		return Address{}, errors.New("the address is none of HTTPS: write https:// before it")
+		return Address{}, errors.New("the address is not an HTTPS URL: begin it with https://")
 	case strings.Trim(u.Path, "/") != "" || u.RawQuery != "" || u.Fragment != "":
-		return Address{}, errors.New("the address has a path: write https://" + u.Host)
+		return Address{}, errors.New("the address must not have a path: write https://" + u.Host)
 	}
 	a := Address{Host: strings.ToLower(u.Hostname()), Port: port}
 	if ip, err := netip.ParseAddr(a.Host); err == nil {
@@ -56,7 +56,7 @@ func ParseAddress(s string, port uint16) (Address, error) {
 	if p := u.Port(); p != "" {
 		n, err := strconv.ParseUint(p, 10, 16)
 		if err != nil || n == 0 {
-			return Address{}, errors.New("the port is none: write one from 1 to 65535")
+			return Address{}, errors.New("the port is invalid: use a port from 1 to 65535")
 		}
 		a.Port = uint16(n)
 	}
@@ -70,9 +70,9 @@ var Keys = []string{"ca_file", "fingerprint", "insecure"}
 func (t *Trust) Read(e *clusterfile.Entry, f clusterfile.Field) {
 	switch f.Name {
 	case "ca_file":
-		t.CAFile = File(e, f, "a file of certificates in PEM, such as /etc/picket/bmc-ca.pem")
+		t.CAFile = File(e, f, "a file of PEM certificates, such as /etc/picket/bmc-ca.pem")
 	case "fingerprint":
-		for _, s := range e.Texts(f, "fingerprint", "the SHA-256 fingerprint of its certificate, or a list of them",
+		for _, s := range e.Texts(f, "fingerprint", "the SHA-256 fingerprint of the device's certificate, or a list of fingerprints",
 			"a fingerprint") {
 			p, err := ParseFingerprint(s)
 			e.Refuse(f.Where(), err)
@@ -89,12 +89,13 @@ func (t *Trust) Read(e *clusterfile.Entry, f clusterfile.Field) {
 func (t *Trust) Check(e *clusterfile.Entry) {
 	switch {
 	case t.Insecure && (t.CAFile != "" || len(t.Fingerprints) > 0):
-		e.Fail(e.At, "remove 'insecure'", "%s says how its certificate is proven, and that it is not", e.What)
+		e.Fail(e.At, "remove 'insecure'", "%s combines 'insecure' with a 'ca_file' or 'fingerprint'", e.What)
 	case t.CAFile != "" && len(t.Fingerprints) > 0:
 		e.Fail(e.At, "keep one of them", "%s has both a 'ca_file' and a 'fingerprint'", e.What)
 	case t.Insecure:
-		e.Warn(e.At, "set 'fingerprint': status shows the one that was seen once 'insecure' is removed",
-			"the certificate of %s is not checked: whoever stands between can read the password, and say 'off' for a machine that runs", e.What)
+		e.Warn(e.At, "remove 'insecure' and set 'fingerprint'; status then shows the fingerprint that the device presents",
+			"the certificate of %s is not verified, so an attacker on the network could read the password and report a running "+
+				"machine as off", e.What)
 	}
 }
 
@@ -105,8 +106,8 @@ func File(e *clusterfile.Entry, f clusterfile.Field, example string) string {
 		return ""
 	}
 	if !filepath.IsAbs(s) {
-		e.Fail(f.Where(), "write its whole path, such as /etc/picket/"+filepath.Base(clusterfile.Clip(s)),
-			"%s is '%s': nodes look for it from the root", f.Name, clusterfile.Clip(s))
+		e.Fail(f.Where(), "write the full path, such as /etc/picket/"+filepath.Base(clusterfile.Clip(s)),
+			"%s is '%s', which is not an absolute path", f.Name, clusterfile.Clip(s))
 		return ""
 	}
 	return filepath.Clean(s)
@@ -116,8 +117,8 @@ func File(e *clusterfile.Entry, f clusterfile.Field, example string) string {
 func Trusted(e *clusterfile.Entry, f clusterfile.Field) bool {
 	s, _ := e.Text(f, "identity", "trusted")
 	if s != "trusted" && s != "" {
-		e.Fail(f.Where(), "write 'identity: trusted', or remove the line: the machine's UUID then proves the identity",
-			"identity is '%s': the only value is trusted", clusterfile.Clip(s))
+		e.Fail(f.Where(), "write 'identity: trusted', or remove the line to verify the identity by the machine's UUID",
+			"invalid identity '%s': the only valid value is trusted", clusterfile.Clip(s))
 	}
 	return s == "trusted"
 }
@@ -143,7 +144,7 @@ func ParseFingerprint(s string) (string, error) {
 	case sha256Hex.MatchString(p):
 		return p, nil
 	case len(p) == 40:
-		return "", errors.New("a fingerprint of 20 bytes is one of SHA-1: write the one of SHA-256 (openssl x509 -noout -fingerprint -sha256)")
+		return "", errors.New("a 20-byte fingerprint is SHA-1: use the SHA-256 fingerprint (openssl x509 -noout -fingerprint -sha256)")
 	}
-	return "", fmt.Errorf("a fingerprint has %d characters: write sha256: and 64 hexadecimal digits", len(p))
+	return "", fmt.Errorf("the fingerprint has %d characters: write sha256: followed by 64 hexadecimal digits", len(p))
 }

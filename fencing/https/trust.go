@@ -45,7 +45,7 @@ func (t Trust) roots() (*x509.CertPool, error) {
 	}
 	defer f.Close()
 	if st, err := f.Stat(); err != nil || !st.Mode().IsRegular() {
-		return nil, fmt.Errorf("ca_file %s is not a regular file: put the certificates into a plain file", t.CAFile)
+		return nil, fmt.Errorf("ca_file %s is not a regular file: store the certificates in a regular file", t.CAFile)
 	}
 	raw, err := io.ReadAll(io.LimitReader(f, maxCAFile))
 	if err != nil {
@@ -53,7 +53,7 @@ func (t Trust) roots() (*x509.CertPool, error) {
 	}
 	pool := x509.NewCertPool()
 	if !pool.AppendCertsFromPEM(raw) {
-		return nil, fmt.Errorf("ca_file %s holds no certificate: it begins with -----BEGIN CERTIFICATE-----", t.CAFile)
+		return nil, fmt.Errorf("ca_file %s contains no certificate: a PEM certificate begins with -----BEGIN CERTIFICATE-----", t.CAFile)
 	}
 	return pool, nil
 }
@@ -112,7 +112,7 @@ func (t Trust) verify(host string, roots *x509.CertPool, shown []*x509.Certifica
 	case slices.Contains(t.Fingerprints, seen):
 		return nil
 	case len(t.Fingerprints) > 0:
-		return &untrustedError{"has another certificate than the one given", seen}
+		return &untrustedError{"has a certificate that does not match", seen}
 	}
 	between := x509.NewCertPool()
 	for _, c := range shown[1:] {
@@ -122,14 +122,14 @@ func (t Trust) verify(host string, roots *x509.CertPool, shown []*x509.Certifica
 	if err == nil {
 		return nil
 	}
-	why := "has a certificate that nobody vouches for"
+	why := "has an untrusted certificate"
 	var invalid x509.CertificateInvalidError
 	var name x509.HostnameError
 	switch {
 	case errors.As(err, &invalid) && invalid.Reason == x509.Expired:
 		why = "has an expired certificate"
 	case errors.As(err, &name):
-		why = "has a certificate that is made for another name"
+		why = "has a certificate for another name"
 	}
 	return &untrustedError{why, seen}
 }

@@ -106,7 +106,7 @@ func TestStaleOffRefused(t *testing.T) {
 			r := newRig(t)
 			r.b.SetFaults(deaf(bmcsim.Faults{RefuseControl: 0xd4}))
 			rep := r.power(fencing.OpOff, 5*time.Second, open)
-			r.expect(rep, fencing.OutcomeFailed, fencing.IdentityMatched, 1, "does not allow", "down")
+			r.expect(rep, fencing.OutcomeFailed, fencing.IdentityMatched, 1, "denied user admin permission", "down")
 		})
 	})
 	t.Run("off, as it believes", func(t *testing.T) {
@@ -114,7 +114,7 @@ func TestStaleOffRefused(t *testing.T) {
 			r := newRig(t)
 			r.b.SetFaults(deaf(bmcsim.Faults{RefuseControl: 0xd5}))
 			rep := r.power(fencing.OpOff, 5*time.Second, open)
-			r.expect(rep, fencing.OutcomeFailed, fencing.IdentityMatched, 3, "proves nothing", "down down down")
+			r.expect(rep, fencing.OutcomeFailed, fencing.IdentityMatched, 3, "does not confirm fencing", "down down down")
 		})
 	})
 	for what, code := range map[string]byte{"busy": 0xc0, "no answer now": 0xce, "it still starts": 0xd2} {
@@ -123,7 +123,7 @@ func TestStaleOffRefused(t *testing.T) {
 				r := newRig(t)
 				r.b.SetFaults(deaf(bmcsim.Faults{RefuseControl: code}))
 				rep := r.power(fencing.OpOff, 5*time.Second, open)
-				r.expect(rep, fencing.OutcomeFailed, fencing.IdentityMatched, 3, "proves nothing", "down down down")
+				r.expect(rep, fencing.OutcomeFailed, fencing.IdentityMatched, 3, "does not confirm fencing", "down down down")
 			})
 		})
 	}
@@ -133,7 +133,7 @@ func TestStaleOffRefused(t *testing.T) {
 			r.m.on.Store(false)
 			gate := func(context.Context) error { r.b.SetFaults(bmcsim.Faults{DropResponses: 1}); return nil }
 			rep := r.power(fencing.OpOff, 5*time.Second, gate)
-			r.expect(rep, fencing.OutcomeFailed, fencing.IdentityMatched, 3, "proves nothing", "down down down")
+			r.expect(rep, fencing.OutcomeFailed, fencing.IdentityMatched, 3, "does not confirm fencing", "down down down")
 		})
 	})
 }

@@ -63,7 +63,7 @@ func New(o state.IPMIOpts, use device.Use) *Device {
 		Address:    d.addr,
 		Trusted:    o.TrustIdentity,
 		SilentHint: "check -H and -p, the cable, and that IPMI over LAN is enabled",
-		OtherHint:  "check -H, or say identity: trusted",
+		OtherHint:  "check -H, or set identity: trusted",
 		Login: func(ctx context.Context, begun func(call.Conn) bool) (call.Session, error) {
 			s, err := d.login(ctx, func(w *wire) bool { return begun(w) })
 			if err != nil {

@@ -175,7 +175,7 @@ func TestOff(t *testing.T) {
 				synctest.Test(t, func(t *testing.T) {
 					r := newRig(t, func(o *state.IPMIOpts, b *bmcsim.Options) { o.Suite, b.Order = suite, order })
 					rep := r.power(fencing.OpOff, 5*time.Second, open)
-					r.expect(rep, fencing.OutcomeOff, fencing.IdentityMatched, 1, "reads off", "down")
+					r.expect(rep, fencing.OutcomeOff, fencing.IdentityMatched, 1, "reports off", "down")
 					if rep.OffReadings < 2 || rep.AlreadyOff || rep.Login <= 0 || rep.Power <= 0 || !fencing.MatchUUID(rep.GUID, testGUID) {
 						t.Errorf("%+v", rep)
 					}
@@ -206,7 +206,7 @@ func TestOn(t *testing.T) {
 		r := newRig(t)
 		r.m.on.Store(false)
 		rep := r.power(fencing.OpOn, 5*time.Second, open)
-		r.expect(rep, fencing.OutcomeOn, fencing.IdentityMatched, 1, "reads on", "up")
+		r.expect(rep, fencing.OutcomeOn, fencing.IdentityMatched, 1, "reports on", "up")
 		rep = r.power(fencing.OpOn, 5*time.Second, open)
 		r.expect(rep, fencing.OutcomeOn, fencing.IdentityMatched, 0, "already", "up")
 	})
@@ -274,9 +274,9 @@ func TestGateHangs(t *testing.T) {
 		r := newRig(t)
 		release := make(chan struct{})
 		rep := r.power(fencing.OpOff, 300*time.Millisecond, func(context.Context) error { <-release; return nil })
-		r.expect(rep, fencing.OutcomeExpired, fencing.IdentityMatched, 0, "still stands", "")
+		r.expect(rep, fencing.OutcomeExpired, fencing.IdentityMatched, 0, "still authorized", "")
 		rep = r.power(fencing.OpOff, 200*time.Millisecond, open)
-		r.expect(rep, fencing.OutcomeExpired, fencing.IdentityUnproven, 0, "earlier call", "")
+		r.expect(rep, fencing.OutcomeExpired, fencing.IdentityUnproven, 0, "earlier request", "")
 		close(release)
 		if err := r.d.Close(t.Context()); err != nil {
 			t.Fatal(err)
@@ -293,7 +293,7 @@ func TestLieOK(t *testing.T) {
 		r.b.SetFaults(bmcsim.Faults{LieOK: true})
 		r.d.ResendAfter = 100 * time.Millisecond
 		rep := r.power(fencing.OpOff, time.Second, open)
-		r.expect(rep, fencing.OutcomeFailed, fencing.IdentityMatched, 3, "the BMC said OK to power off but still reads on", "down down down")
+		r.expect(rep, fencing.OutcomeFailed, fencing.IdentityMatched, 3, "the BMC accepted power off but still reports on", "down down down")
 	})
 }
 
@@ -304,7 +304,7 @@ func TestLieOffIsBelieved(t *testing.T) {
 		r := newRig(t)
 		r.b.SetFaults(bmcsim.Faults{LieOff: true})
 		rep := r.power(fencing.OpOff, 5*time.Second, open)
-		r.expect(rep, fencing.OutcomeOff, fencing.IdentityMatched, 1, "reads off", "down")
+		r.expect(rep, fencing.OutcomeOff, fencing.IdentityMatched, 1, "reports off", "down")
 		if !r.m.On() {
 			t.Error("the machine went off")
 		}
@@ -352,7 +352,7 @@ func TestDiesAfterGate(t *testing.T) {
 			r.b.SetFaults(bmcsim.Faults{Dead: true})
 			return nil
 		})
-		r.expect(rep, fencing.OutcomeExpired, fencing.IdentityMatched, 1, "answered, but the time was up", "")
+		r.expect(rep, fencing.OutcomeExpired, fencing.IdentityMatched, 1, "answered, but timed out", "")
 	})
 }
 
@@ -427,13 +427,13 @@ func TestIdentity(t *testing.T) {
 		detail   string
 		record   string
 	}{
-		{"wrong", bmcsim.Faults{WrongGUID: true}, testGUID, false, fencing.OutcomeRefused, fencing.IdentityMismatch, 0, "nothing was sent", ""},
-		{"other node", bmcsim.Faults{}, "11111111-0d2b-4e6f-9a7c-1b2d3e4f5a6b", false, fencing.OutcomeRefused, fencing.IdentityMismatch, 0, "nothing was sent", ""},
-		{"wrong but trusted", bmcsim.Faults{WrongGUID: true}, testGUID, true, fencing.OutcomeOff, fencing.IdentityTrusted, 1, "operator's word", "down"},
-		{"none", bmcsim.Faults{NoGUID: true}, testGUID, false, fencing.OutcomeOff, fencing.IdentityUnproven, 1, "not proven", "down"},
+		{"wrong", bmcsim.Faults{WrongGUID: true}, testGUID, false, fencing.OutcomeRefused, fencing.IdentityMismatch, 0, "no command was sent", ""},
+		{"other node", bmcsim.Faults{}, "11111111-0d2b-4e6f-9a7c-1b2d3e4f5a6b", false, fencing.OutcomeRefused, fencing.IdentityMismatch, 0, "no command was sent", ""},
+		{"wrong but trusted", bmcsim.Faults{WrongGUID: true}, testGUID, true, fencing.OutcomeOff, fencing.IdentityTrusted, 1, "trusted, not verified", "down"},
+		{"none", bmcsim.Faults{NoGUID: true}, testGUID, false, fencing.OutcomeOff, fencing.IdentityUnproven, 1, "not verified", "down"},
 		{"none but trusted", bmcsim.Faults{NoGUID: true}, testGUID, true, fencing.OutcomeOff, fencing.IdentityTrusted, 1, "", "down"},
-		{"undeclared", bmcsim.Faults{}, "", false, fencing.OutcomeOff, fencing.IdentityUnproven, 1, "not proven", "down"},
-		{"filler declared", bmcsim.Faults{}, "03000200-0400-0500-0006-000700080009", false, fencing.OutcomeOff, fencing.IdentityUnproven, 1, "not proven", "down"},
+		{"undeclared", bmcsim.Faults{}, "", false, fencing.OutcomeOff, fencing.IdentityUnproven, 1, "not verified", "down"},
+		{"filler declared", bmcsim.Faults{}, "03000200-0400-0500-0006-000700080009", false, fencing.OutcomeOff, fencing.IdentityUnproven, 1, "not verified", "down"},
 		{"upper case", bmcsim.Faults{}, strings.ToUpper(testGUID), true, fencing.OutcomeOff, fencing.IdentityMatched, 1, "", "down"},
 	} {
 		t.Run(c.name, func(t *testing.T) {
@@ -565,7 +565,7 @@ func TestPasswordSources(t *testing.T) {
 			{"too long", file(testPass+"-and-more", 0o600), "IPMI 2.0 allows 20"},
 			{"empty", file("\n", 0o600), "empty"},
 			{"two lines", file(testPass+"\nx\n", 0o600), "more than one line"},
-			{"zero byte", file("a\x00b", 0o600), "zero byte"},
+			{"NUL byte", file("a\x00b", 0o600), "NUL byte"},
 			{"directory", func(o *state.IPMIOpts) { o.PasswordFile = t.TempDir() }, "not a regular file"},
 			{"missing", func(o *state.IPMIOpts) { o.PasswordFile = "/nonexistent/p" }, "cannot be opened"},
 			{"nothing", func(o *state.IPMIOpts) { o.PasswordFile = "" }, "add -f FILE"},
@@ -592,8 +592,8 @@ func TestUnknownName(t *testing.T) {
 		why  net.DNSError
 		want string
 	}{
-		{net.DNSError{Err: "no such host", Name: "bmc1", IsNotFound: true}, "cannot be found: DNS does not know that name"},
-		{net.DNSError{Err: "no answer", Name: "bmc1", IsTimeout: true}, "cannot be found: DNS does not answer this node"},
+		{net.DNSError{Err: "no such host", Name: "bmc1", IsNotFound: true}, "cannot be resolved: DNS cannot resolve that name"},
+		{net.DNSError{Err: "no answer", Name: "bmc1", IsTimeout: true}, "cannot be resolved: DNS does not answer this node"},
 	} {
 		d := New(state.IPMIOpts{Host: "bmc1", User: testUser, PasswordFile: passFile(t, testPass+"\n")},
 			device.Use{Node: "node2", Dial: func(context.Context, string, string) (net.Conn, error) {

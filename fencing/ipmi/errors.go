@@ -28,15 +28,15 @@ func (d *Device) explain(ctx context.Context, w *wire, what string, err error) e
 	var resp *types.ResponseError
 	switch {
 	case names.Missing(err) != "":
-		return d.fail(call.FaultUnreachable, err, "cannot be found: %s", names.Missing(err))
+		return d.fail(call.FaultUnreachable, err, "cannot be resolved: %s", names.Missing(err))
 	case errors.Is(f.err, syscall.ECONNREFUSED):
 		return d.fail(
 			call.FaultRefused,
 			err,
-			"refuses connections: nothing listens on that UDP port; check -H and -p, and that IPMI over LAN is enabled",
+			"refuses connections: nothing is listening on that UDP port; check -H and -p, and that IPMI over LAN is enabled",
 		)
 	case unreachable(err), unreachable(f.err):
-		return d.fail(call.FaultUnreachable, err, "cannot be reached: no route; check -H and this node's network to the BMC")
+		return d.fail(call.FaultUnreachable, err, "cannot be reached: no route; check -H and this node's network path to the BMC")
 	case f.status != types.RmcpStatusCodeNoErrors:
 		return d.explainStatus(f.status, err)
 	case strings.Contains(err.Error(), client.ErrRAKPAuthentication.Error()):
@@ -62,9 +62,9 @@ func (d *Device) explain(ctx context.Context, w *wire, what string, err error) e
 			"does not answer; check -H and -p, the cable, and that IPMI over LAN is enabled",
 		)
 	case call.Over(ctx) || f.late:
-		return d.fail(call.FaultTimeout, err, "stopped answering during %s; check its load and the network to it", what)
+		return d.fail(call.FaultTimeout, err, "stopped answering during %s; check its load and the network path to it", what)
 	}
-	return d.fail(call.FaultProtocol, err, "answered %s in a way that is not IPMI 2.0; check -H, -p and its firmware", what)
+	return d.fail(call.FaultProtocol, err, "sent a response to %s that is not valid IPMI 2.0; check -H, -p and its firmware", what)
 }
 
 // explainStatus explains a refusal of the handshake (IPMI 2.0 table 13-15).
@@ -83,7 +83,7 @@ func (d *Device) explainStatus(code types.RmcpStatusCode, e error) error {
 		return d.fail(
 			call.FaultPrivilege,
 			e,
-			"does not let user %s in as %s; raise the account's LAN privilege or choose another -L",
+			"does not allow user %s to log in as %s; raise the account's LAN privilege or choose another -L",
 			d.opts.User,
 			d.opts.Privilege,
 		)
@@ -101,7 +101,7 @@ func (d *Device) explainStatus(code types.RmcpStatusCode, e error) error {
 		)
 	case types.RmcpStatusCodeNoResToCreateSess, types.RmcpStatusCodeNoResToCreateSessAtRole,
 		types.RmcpStatusCodeInvalidSessionID, types.RmcpStatusCodeInactiveSessionID:
-		return d.fail(call.FaultBusy, e, "has no free session; check who else is logged in to it")
+		return d.fail(call.FaultBusy, e, "has no free session; check which other clients are logged in to it")
 	}
 	return d.fail(call.FaultProtocol, e, "refused the login with RMCP+ status %#02x; check its IPMI settings", uint8(code))
 }
@@ -115,7 +115,7 @@ func (d *Device) explainCode(what string, e *types.ResponseError) error {
 		return d.fail(
 			call.FaultPrivilege,
 			e,
-			"does not allow user %s %s as %s; raise the account's LAN privilege or choose another -L",
+			"denied user %s permission for %s as %s; raise the account's LAN privilege or choose another -L",
 			d.opts.User,
 			what,
 			d.opts.Privilege,
@@ -124,9 +124,9 @@ func (d *Device) explainCode(what string, e *types.ResponseError) error {
 		types.CodeCannotProvideResponseFirmwareUpdate, types.CodeCannotProvideResponseBMCInitialize: // it may have acted
 		return d.fail(call.FaultBusy, e, "is too busy for %s (completion code %#02x); check its load", what, uint8(cc))
 	case types.CodeNotSupported:
-		return d.fail(call.FaultState, e, "does not allow %s in the machine's state (completion code %#02x)", what, uint8(cc))
+		return d.fail(call.FaultState, e, "does not allow %s in the machine's current state (completion code %#02x)", what, uint8(cc))
 	case types.CodeOK:
-		return d.fail(call.FaultProtocol, e, "answered %s with too few bytes; check its firmware", what)
+		return d.fail(call.FaultProtocol, e, "sent a truncated response to %s; check its firmware", what)
 	default:
 		return d.fail(
 			call.FaultProtocol,

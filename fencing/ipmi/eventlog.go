@@ -27,7 +27,7 @@ const First, End = 0x0000, 0xffff
 var (
 	ErrNoEntry = errors.New("no such entry")
 	ErrFull    = errors.New("the event log is full")
-	ErrClosed  = errors.New("the event log takes no entries of others")
+	ErrClosed  = errors.New("the event log does not accept entries from other software")
 )
 
 // linger is how long a session waits for the next command. A BMC has few, and a fence needs one.
@@ -85,7 +85,8 @@ func (l *EventLog) Entry(ctx context.Context, id uint16) (r Record, next uint16,
 			return r, End, err
 		}
 	}
-	return r, 0, l.d.fail(call.FaultProtocol, nil, "names no entry after %#x in its event log, although more follow; check its firmware", r.ID())
+	return r, 0, l.d.fail(call.FaultProtocol, nil, "reports no entry after %#x in its event log, although more follow; check its firmware",
+		r.ID())
 }
 
 // zeroRetries is how often an entry is read while the BMC names 0 as the next one.
@@ -103,7 +104,7 @@ func (l *EventLog) readEntry(ctx context.Context, id uint16) (r Record, next uin
 		return r, 0, err
 	}
 	if r = Record(b[2:]); id != First && id != End && r.ID() != id {
-		return r, 0, l.d.fail(call.FaultProtocol, nil, "sent entry %#x of its event log for %#x; check its firmware", r.ID(), id)
+		return r, 0, l.d.fail(call.FaultProtocol, nil, "returned event log entry %#x instead of %#x; check its firmware", r.ID(), id)
 	}
 	return r, binary.LittleEndian.Uint16(b), nil
 }
@@ -168,7 +169,7 @@ func (l *EventLog) ask(ctx context.Context, c types.Command, data []byte, least 
 	case err != nil:
 		l.drop()
 	case len(b) < least:
-		err = l.d.fail(call.FaultProtocol, nil, "answered %s with too few bytes; check its firmware", c.Name)
+		err = l.d.fail(call.FaultProtocol, nil, "sent a truncated response to %s; check its firmware", c.Name)
 	}
 	return b, err
 }
@@ -177,7 +178,7 @@ func (l *EventLog) ask(ctx context.Context, c types.Command, data []byte, least 
 func (l *EventLog) survive(err *error) {
 	if recover() != nil {
 		l.drop()
-		*err = l.d.fail(call.FaultProtocol, nil, "sent something that a library panicked on; check its firmware")
+		*err = l.d.fail(call.FaultProtocol, nil, "sent a response that crashed the client library; check its firmware")
 	}
 }
 
@@ -189,7 +190,7 @@ func (l *EventLog) explain(c types.Command, e *types.ResponseError) error {
 	case cc == notPresent:
 		return ErrNoEntry
 	case cc == erasing:
-		return l.d.fail(call.FaultBusy, e, "is clearing its event log; wait until it has done so")
+		return l.d.fail(call.FaultBusy, e, "is clearing its event log; wait until it has finished")
 	case add && cc == types.CodeOutOfSpace:
 		return ErrFull
 	case add && (cc == typeNotSupported || cc == types.CodeInvalidCommand):
@@ -219,7 +220,7 @@ func (l *EventLog) connect(ctx context.Context) (err error) {
 	l.open = s
 	guid, err := s.UUID(ctx)
 	if u := l.d.use; err == nil && !l.d.belongs(guid) {
-		err = l.d.fail(call.FaultIdentity, nil, "calls its machine %q, but %s is %q; %s", guid, u.Node, u.UUID(), l.d.server.OtherHint)
+		err = l.d.fail(call.FaultIdentity, nil, "reports the machine UUID %q, but %s is %q; %s", guid, u.Node, u.UUID(), l.d.server.OtherHint)
 	}
 	if err != nil {
 		l.drop()

@@ -45,17 +45,17 @@ func ignored(letter byte) (is, takes bool) {
 }
 
 const (
-	noKg     = "gives a BMC key (Kg), which is not supported: clear the Kg in the BMC, or use another fence device"
-	noBridge = "leads to a controller behind the BMC, which is not supported: give the machine's own BMC with -H"
+	noKg     = "specifies a BMC key (Kg), which is not supported: clear the Kg in the BMC, or use another fence device"
+	noBridge = "bridges to a controller behind the BMC, which is not supported: specify the machine's own BMC with -H"
 )
 
 // droppedWarnings are the warnings for options that are dropped although they may matter.
 var droppedWarnings = map[byte]string{
-	'K': "the BMC's key (Kg) of the environment is not used: if the BMC refuses the login, clear its Kg",
+	'K': "picket does not use a BMC key (Kg) from the environment; if the BMC refuses the login, clear its Kg",
 	'o': oldLogin, 'g': oldLogin, 's': oldLogin,
 }
 
-const oldLogin = "the login of a vendor's old firmware is not supported: if the BMC refuses the login, update its firmware"
+const oldLogin = "picket does not support login workarounds for old firmware; if the BMC refuses the login, update its firmware"
 
 // drop leaves an option out. Neither the error nor the warning holds its value.
 func (p *Parsed) drop(letter byte, value string, word int) error {
@@ -66,11 +66,11 @@ func (p *Parsed) drop(letter byte, value string, word int) error {
 		}
 		return fmt.Errorf("-%c (word %d) %s", letter, word, why)
 	}
-	why := "it changes nothing here"
+	why := "it has no effect in picket"
 	if w := droppedWarnings[letter]; w != "" {
 		why = w
 	}
-	p.Warnings = append(p.Warnings, fmt.Sprintf("-%c (word %d) was left out: %s", letter, word, why))
+	p.Warnings = append(p.Warnings, fmt.Sprintf("-%c (word %d) is ignored: %s", letter, word, why))
 	return nil
 }
 

@@ -35,15 +35,15 @@ func read(e *clusterfile.Entry, node ids.Node, d *state.FenceDevice) (in device.
 		case "identity":
 			s, _ := e.Text(f, "identity", "trusted")
 			if trusted = s == "trusted"; !trusted && s != "" {
-				e.Fail(f.Val, "write 'identity: trusted', or remove the line: the identity is then proven by the BMC's GUID",
-					"identity is '%s': the only value is trusted", clusterfile.Clip(s))
+				e.Fail(f.Val, "write 'identity: trusted', or remove the line to verify the identity by the BMC's GUID",
+					"invalid identity '%s': the only valid value is trusted", clusterfile.Clip(s))
 			}
 		}
 	}
 	if !e.Bad() && d.IPMI != nil && trusted {
 		d.IPMI.TrustIdentity = true
-		e.Warn(e.At, "use it only where the BMC's GUID cannot match the machine",
-			"the identity of %s is trusted, not proven", e.What)
+		e.Warn(e.At, "use this setting only if the BMC's GUID cannot match the machine's UUID",
+			"the identity of %s is trusted, not verified", e.What)
 	}
 	return in
 }
@@ -66,8 +66,8 @@ func options(e *clusterfile.Entry, node ids.Node, f clusterfile.Field) (*state.I
 		}
 	}
 	if p.Password != "" {
-		e.Warn(f.Val, "better: write the password to a file of mode 0600 and give -f FILE",
-			"fence device of %s: its password stands in this file (-P), for everybody who can read it", node)
+		e.Warn(f.Val, "store the password in a file with mode 0600, and use -f FILE instead",
+			"fence device of %s: the password (-P) is visible to anyone who can read this file", node)
 	}
 	return &p.Opts, device.Inline{At: f.Val, Text: s, Password: p.Password}
 }

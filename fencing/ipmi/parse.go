@@ -93,7 +93,7 @@ func Parse(opts string) (Parsed, error) {
 	for i := begin; i < len(words); i++ {
 		if n := command(words[i:]); n > 0 {
 			p.Warnings = append(p.Warnings,
-				fmt.Sprintf("the command (word %d) was left out: picket gives its own", i+1))
+				fmt.Sprintf("the command (word %d) is ignored: picket sends its own commands", i+1))
 			i += n - 1
 			continue
 		}
@@ -112,10 +112,11 @@ func (p *Parsed) option(words []string, i int, seen map[byte]bool) (int, error) 
 	w := words[i]
 	if len(w) < 2 || w[0] != '-' {
 		if name, _, is := strings.Cut(w, "="); is && (name == "IPMI_PASSWORD" || name == "IPMITOOL_PASSWORD") {
-			return i, fmt.Errorf("word %d sets a variable of the shell: write the password to a file of mode 0600, and give -f FILE",
+			return i, fmt.Errorf("word %d sets a shell variable: store the password in a file with mode 0600, and use -f FILE",
 				i+1)
 		}
-		return i, fmt.Errorf("word %d is not an option: quote values that hold blanks, and leave out the command (picket adds \"power off\" itself)", i+1)
+		return i, fmt.Errorf("word %d is not an option: quote values that contain spaces, "+
+			`and omit the command (picket adds "power off" itself)`, i+1)
 	}
 	letter, place, value := w[1], i+1, w[2:]
 	drops, takes := ignored(letter)
@@ -129,16 +130,16 @@ func (p *Parsed) option(words []string, i int, seen map[byte]bool) (int, error) 
 			return i, err
 		}
 		if seen[letter] {
-			return i, fmt.Errorf("-%c is given twice: keep one", letter)
+			return i, fmt.Errorf("-%c is given twice: keep only one", letter)
 		}
 		if !takes && value != "" {
-			return i, fmt.Errorf("-%c (word %d) takes no value", letter, place)
+			return i, fmt.Errorf("-%c (word %d) does not accept a value", letter, place)
 		}
 	}
 	seen[letter] = true
 	if takes && value == "" {
 		if i++; i >= len(words) {
-			return i, fmt.Errorf("-%c (word %d) needs a value after it", letter, place)
+			return i, fmt.Errorf("-%c (word %d) requires a value", letter, place)
 		}
 		value = words[i]
 	}
@@ -156,7 +157,7 @@ func known(letter byte, word int) (takes bool, err error) {
 	case 'E':
 		return false, nil
 	case 'a':
-		return false, errors.New("-a asks for the password on a terminal, and a fence has none: use -f FILE")
+		return false, errors.New("-a prompts for the password, but fencing runs without a terminal: use -f FILE")
 	case 'Y':
 		return false, fmt.Errorf("-%c (word %d) %s", letter, word, noKg)
 	case 'T', 'B':
@@ -167,7 +168,7 @@ func known(letter byte, word int) (takes bool, err error) {
 	if letter <= ' ' || letter >= 0x7f {
 		return false, fmt.Errorf("word %d is not an option", word)
 	}
-	return false, fmt.Errorf("-%c (word %d) is not known: use -I -H -p -U -f -E -P -L -C -N -R, and leave the rest out", letter, word)
+	return false, fmt.Errorf("-%c (word %d) is unknown: use only -I -H -p -U -f -E -P -L -C -N -R", letter, word)
 }
 
 // set takes one option. Errors hold no value.
@@ -190,18 +191,20 @@ func (p *Parsed) set(letter byte, value string) (err error) {
 		o.PasswordEnv = true
 	case 'P':
 		p.Password, err = value, checkPassword(value)
-		p.Warnings = append(p.Warnings, "-P: a password on a line is read by everybody who can read the line; it was moved to a file of mode 0600 and is not shown again; use -f FILE")
+		p.Warnings = append(p.Warnings, "-P: a password in the options is visible to anyone who can read them; "+
+			"it was moved to a file with mode 0600 and is not shown again; use -f FILE")
 	case 'L':
 		name, both := strings.CutSuffix(value, "+")
 		if o.Privilege, err = checkPrivilege(name); both {
-			p.Warnings = append(p.Warnings, "-L: the '+' was left out: a BMC looks for the user by name alone")
+			p.Warnings = append(p.Warnings, "-L: the '+' is ignored: the BMC looks up the user by name only")
 		}
 	case 'C':
 		switch value {
 		case "3", "17":
 			o.Suite, _ = strconv.Atoi(value)
 		default:
-			err = errors.New("-C takes 3 or 17: leave it out, or write -C 3 if the BMC is an old one; the other cipher suites have no authentication, no encryption or broken ones")
+			err = errors.New("-C must be 3 or 17: omit it, or use -C 3 for an old BMC; " +
+				"the other cipher suites have no authentication, no encryption or broken algorithms")
 		}
 	case 'N':
 		var n int
@@ -225,26 +228,27 @@ func (p *Parsed) finish(seen map[byte]bool) error {
 	}
 	switch {
 	case p.Opts.Host == "":
-		return errors.New("-H HOST is missing: give the BMC's address")
+		return errors.New("-H HOST is missing: specify the BMC's address")
 	case p.Opts.User == "":
-		return errors.New("-U USER is missing: an anonymous login cannot be trusted to fence")
+		return errors.New("-U USER is missing: an anonymous login cannot be trusted for fencing")
 	case ways == 0:
-		return errors.New("no password: add -f FILE (a file of mode 0600 that holds it)")
+		return errors.New("no password: add -f FILE, where FILE contains the password and has mode 0600")
 	case ways > 1:
-		return errors.New("more than one of -f, -E and -P is given: keep one")
+		return errors.New("more than one of -f, -E and -P is given: keep only one")
 	}
 	if !seen['I'] {
 		p.Warnings = append(p.Warnings, "-I is missing: lanplus is used (ipmitool itself would use the local interface)")
 	}
 	a, _ := netip.ParseAddr(p.Opts.Host) // of a name: neither
 	if seen['4'] && !a.Is4() || seen['6'] && !a.Is6() {
-		return errors.New("-4 and -6 choose among a name's addresses, which is not supported: give the address itself with -H")
+		return errors.New("-4 and -6 are not supported: to choose the address family, specify the IP address with -H")
 	}
 	if p.Opts.PasswordEnv {
-		p.Warnings = append(p.Warnings, "-E: the password is taken from IPMITOOL_PASSWORD or IPMI_PASSWORD of the daemon's environment on each node; set it there")
+		p.Warnings = append(p.Warnings, "-E: the password is read from IPMITOOL_PASSWORD or IPMI_PASSWORD in the daemon's "+
+			"environment; set it on each node")
 	}
 	if p.Opts.Suite == 3 {
-		p.Warnings = append(p.Warnings, "-C 3 uses SHA-1: prefer -C 17 where the BMC has it")
+		p.Warnings = append(p.Warnings, "-C 3 uses SHA-1: prefer -C 17 if the BMC supports it")
 	}
 	return nil
 }
@@ -254,11 +258,12 @@ func checkInterface(v string) error {
 	case "lanplus":
 		return nil
 	case "lan":
-		return errors.New("-I lan is IPMI 1.5, which sends commands unencrypted and is forged easily: use -I lanplus")
+		return errors.New("-I lan is IPMI 1.5, whose commands are unencrypted and easy to forge: use -I lanplus")
 	case "open", "imb", "usb":
-		return errors.New("-I names a local interface, which reaches only the machine it runs on, and that one cannot fence itself: use -I lanplus -H HOST")
+		return errors.New("-I specifies a local interface, which reaches only the local machine, and a node cannot fence itself: " +
+			"use -I lanplus -H HOST")
 	}
-	return errors.New("-I takes lanplus only")
+	return errors.New("-I must be lanplus")
 }
 
 // cleanHost takes a name or an address; an IPv6 address may be in brackets or not.
@@ -267,36 +272,36 @@ func cleanHost(v string) (string, error) {
 	if strings.HasPrefix(h, "[") && strings.HasSuffix(h, "]") {
 		h = h[1 : len(h)-1]
 		if !strings.Contains(h, ":") {
-			return "", errors.New("-H: only an IPv6 address may stand in brackets")
+			return "", errors.New("-H: only an IPv6 address may be in brackets")
 		}
 	}
 	if h == "" || len(h) > maxHost {
-		return "", fmt.Errorf("-H takes a name or an address of 1 to %d bytes", maxHost)
+		return "", fmt.Errorf("-H requires a host name or address of 1 to %d bytes", maxHost)
 	}
 	if strings.Contains(h, ":") {
 		if _, err := netip.ParseAddr(h); err != nil {
-			return "", errors.New("-H holds a colon but is no IPv6 address: give the port with -p PORT")
+			return "", errors.New("-H contains a colon but is not an IPv6 address: specify the port with -p PORT")
 		}
 		return h, nil
 	}
 	for _, c := range []byte(h) {
 		if (c < 'a' || c > 'z') && (c < 'A' || c > 'Z') && (c < '0' || c > '9') && c != '-' && c != '.' && c != '_' {
-			return "", errors.New("-H takes a name or an address: letters, digits, '.', '-' and '_' only")
+			return "", errors.New("-H requires a host name or address with only letters, digits, '.', '-' and '_'")
 		}
 	}
 	if h[0] == '-' {
-		return "", errors.New("-H has no value: the next option follows it")
+		return "", errors.New("-H has no value: it is followed directly by another option")
 	}
 	return h, nil
 }
 
 func checkUser(v string) error {
 	if v == "" || len(v) > MaxUser {
-		return fmt.Errorf("-U takes a user name of 1 to %d bytes (IPMI 2.0)", MaxUser)
+		return fmt.Errorf("-U requires a user name of 1 to %d bytes (IPMI 2.0)", MaxUser)
 	}
 	for _, c := range []byte(v) {
 		if c <= ' ' || c >= 0x7f {
-			return errors.New("-U takes printable ASCII without blanks")
+			return errors.New("-U requires printable ASCII without spaces")
 		}
 	}
 	return nil
@@ -305,9 +310,9 @@ func checkUser(v string) error {
 func checkFile(v string) error {
 	switch {
 	case v == "" || len(v) > 4095 || strings.ContainsRune(v, 0) || !utf8.ValidString(v):
-		return errors.New("-f takes the path of the password file")
+		return errors.New("-f requires the path of the password file")
 	case v[0] != '/':
-		return errors.New("-f needs an absolute path: the daemon has no directory of yours")
+		return errors.New("-f requires an absolute path, because the daemon does not run in your working directory")
 	}
 	return nil
 }
@@ -320,15 +325,15 @@ func checkPrivilege(v string) (string, error) {
 	case "ADMIN":
 		return Administrator, nil
 	case "USER", "CALLBACK":
-		return "", errors.New("-L names a level that may not switch power: use OPERATOR")
+		return "", errors.New("-L specifies a privilege level that cannot control power: use OPERATOR")
 	}
-	return "", errors.New("-L takes OPERATOR or ADMINISTRATOR")
+	return "", errors.New("-L must be OPERATOR or ADMINISTRATOR")
 }
 
 func number(letter byte, v string, low, high int) (int, error) {
 	n, err := strconv.Atoi(v)
 	if err != nil || n < low || n > high {
-		return 0, fmt.Errorf("-%c takes a whole number from %d to %d", letter, low, high)
+		return 0, fmt.Errorf("-%c requires a whole number from %d to %d", letter, low, high)
 	}
 	return n, nil
 }
@@ -340,11 +345,12 @@ func (p *Parsed) bounded(letter byte, v string, most int) (int, error) {
 		n = most
 		p.Warnings = append(
 			p.Warnings,
-			fmt.Sprintf("-%c: %d is used, the most that is possible; a fence has a time limit of its own, whatever is given here",
+			fmt.Sprintf("-%c: the maximum, %d, is used instead; fencing has its own timeout, regardless of this option",
 				letter, most),
 		)
 	} else if letter == 'N' && n >= slowInterval {
-		p.Warnings = append(p.Warnings, "-N: a packet that is lost costs a fence all this time: without -N it is repeated after 1 second")
+		p.Warnings = append(p.Warnings, "-N: each lost packet delays fencing by this interval; without -N, "+
+			"a packet is resent after 1 second")
 	}
 	return n, err
 }
@@ -355,9 +361,9 @@ func checkPassword(v string) error {
 	case v == "":
 		return errors.New("the password is empty")
 	case len(v) > MaxPassword:
-		return fmt.Errorf("the password is %d bytes long: IPMI 2.0 allows %d; set a shorter one in the BMC", len(v), MaxPassword)
+		return fmt.Errorf("the password is %d bytes long, but IPMI 2.0 allows %d: set a shorter one in the BMC", len(v), MaxPassword)
 	case strings.ContainsRune(v, 0):
-		return errors.New("the password holds a zero byte: IPMI ends it there; set another one in the BMC")
+		return errors.New("the password contains a NUL byte, at which IPMI truncates it: set another one in the BMC")
 	}
 	return nil
 }
@@ -365,7 +371,7 @@ func checkPassword(v string) error {
 // split cuts a string into words as a POSIX shell does (2.2 Quoting), without expansions.
 func split(s string) ([]string, error) {
 	if len(s) > MaxOptions {
-		return nil, fmt.Errorf("ipmitool options: %d bytes long: at most %d are allowed", len(s), MaxOptions)
+		return nil, fmt.Errorf("ipmitool options: the string is %d bytes long, but the limit is %d", len(s), MaxOptions)
 	}
 	var words []string
 	var word []byte
@@ -379,7 +385,7 @@ func split(s string) ([]string, error) {
 			word = append(word, c)
 		case c == '\\':
 			if i++; i >= len(s) {
-				return nil, errors.New("ipmitool options: the last character is a backslash: it needs one to protect")
+				return nil, errors.New("ipmitool options: the string ends with a backslash that escapes nothing")
 			}
 			if quote == '"' && !strings.ContainsRune("\"\\$`", rune(s[i])) {
 				word = append(word, '\\')
@@ -399,7 +405,7 @@ func split(s string) ([]string, error) {
 		}
 	}
 	if quote != 0 {
-		return nil, fmt.Errorf("ipmitool options: a quote %c is opened and not closed", quote)
+		return nil, fmt.Errorf("ipmitool options: a quote %c is not closed", quote)
 	}
 	if in {
 		words = append(words, string(word))

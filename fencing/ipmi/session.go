@@ -35,7 +35,7 @@ func suiteAlgorithms(suite int) (algorithms, error) {
 	}
 	a, i, c, ok := types.GetCipherSuiteAlgorithms(types.CipherSuiteID(suite))
 	if !ok {
-		return algorithms{}, fmt.Errorf("cipher suite %d is not known", suite)
+		return algorithms{}, fmt.Errorf("unknown cipher suite %d", suite)
 	}
 	return algorithms{a, i, c}, nil
 }
@@ -64,7 +64,7 @@ func (d *Device) login(ctx context.Context, onWire func(*wire) bool) (*session, 
 }
 
 // errRepeated marks a login that failed after some packet of it had gone out twice.
-var errRepeated = errors.New("a packet of the handshake was repeated")
+var errRepeated = errors.New("a handshake packet was repeated")
 
 func (d *Device) loginOnce(ctx context.Context, password string, try int, onWire func(*wire) bool) (*session, error) {
 	alg, err := suiteAlgorithms(d.opts.Suite)
@@ -77,7 +77,7 @@ func (d *Device) loginOnce(ctx context.Context, password string, try int, onWire
 	}
 	w := &wire{alg: alg, password: password}
 	if !onWire(w) {
-		return nil, d.fail(call.FaultTimeout, nil, "was not asked: the call is over")
+		return nil, d.fail(call.FaultTimeout, nil, "was not contacted because the operation had ended")
 	}
 	c, err := client.NewClient(d.opts.Host, int(d.opts.Port), d.opts.User, password)
 	if err != nil {
@@ -115,7 +115,7 @@ func (s *session) Close() {
 	defer cancel()
 	s.c.WithRetry(0)
 	if err := s.c.Close(ctx); err != nil {
-		s.d.log.Debug("BMC logout was not answered", "bmc", s.d.addr)
+		s.d.log.Debug("the BMC did not answer the logout", "bmc", s.d.addr)
 	}
 }
 
@@ -126,9 +126,9 @@ func (s *session) UUID(ctx context.Context) (string, error) {
 	if err != nil {
 		// The library reads until the context's deadline, and may be back before the context has ended.
 		if end, ok := ctx.Deadline(); ctx.Err() != nil || ok && !time.Now().Before(end) {
-			return "", s.d.explain(ctx, s.w, "the question for its GUID", err)
+			return "", s.d.explain(ctx, s.w, "the GUID query", err)
 		}
-		s.d.log.Debug("BMC does not tell its GUID", "bmc", s.d.addr)
+		s.d.log.Debug("the BMC does not report its GUID", "bmc", s.d.addr)
 		return "", nil
 	}
 	return fencing.FormatUUID(r.GUID), nil
@@ -138,7 +138,7 @@ func (s *session) UUID(ctx context.Context) (string, error) {
 func (s *session) On(ctx context.Context) (bool, error) {
 	r, err := s.c.GetChassisStatus(ctx)
 	if err != nil {
-		return false, s.d.explain(ctx, s.w, "the question for its power status", err)
+		return false, s.d.explain(ctx, s.w, "the power status query", err)
 	}
 	return r.PowerIsOn, nil
 }
@@ -152,7 +152,7 @@ func (s *session) Switch(ctx context.Context, op fencing.Op) (sent bool, err err
 	}
 	before := s.w.disarm()
 	if !s.w.arm(c) {
-		return false, s.d.fail(call.FaultTimeout, nil, "was not sent the command: the call is over")
+		return false, s.d.fail(call.FaultTimeout, nil, "was sent no command because the operation had ended")
 	}
 	s.c.WithRetry(0)
 	_, err = s.c.ChassisControl(ctx, c)

@@ -42,8 +42,8 @@ const (
 )
 
 var (
-	errNotArmed = errors.New("this power command was not let through")
-	errSilenced = errors.New("this packet was not let through")
+	errNotArmed = errors.New("the power command was not authorized")
+	errSilenced = errors.New("the packet was suppressed")
 )
 
 // wire is the UDP socket under go-ipmi's client. It does what the client leaves out:
@@ -371,7 +371,7 @@ func (w *wire) acceptSession(p, data []byte) bool {
 // on one that is no whole number of blocks.
 func (w *wire) decrypt(data []byte) ([]byte, error) {
 	if len(data)%aes.BlockSize != 0 {
-		return nil, fmt.Errorf("a payload of %d bytes is no whole number of AES blocks", len(data))
+		return nil, fmt.Errorf("a payload of %d bytes is not a whole number of AES blocks", len(data))
 	}
 	return crypto.DecryptAESPayload(data, w.k2)
 }

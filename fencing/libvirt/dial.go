@@ -62,11 +62,11 @@ func (h *hypervisor) explainDial(err error) error {
 	case errors.As(err, &u):
 		return h.Fail(u.fault, err, "%s", u.text)
 	case names.Missing(err) != "":
-		return h.Fail(call.FaultUnreachable, err, "cannot be found: %s", names.Missing(err))
+		return h.Fail(call.FaultUnreachable, err, "cannot be resolved: %s", names.Missing(err))
 	case errors.Is(err, syscall.ECONNREFUSED), errors.Is(err, os.ErrNotExist):
-		return h.Fail(call.FaultRefused, err, "does not listen on %s: %s", h.where(), h.remedy())
+		return h.Fail(call.FaultRefused, err, "is not listening on %s: %s", h.where(), h.remedy())
 	case errors.Is(err, os.ErrPermission):
-		return h.Fail(call.FaultPrivilege, err, "lets nobody but its group use the socket")
+		return h.Fail(call.FaultPrivilege, err, "allows only members of the socket's group to connect")
 	}
 	return h.Fail(call.FaultUnreachable, err, "does not answer; %s", h.SilentHint)
 }
@@ -87,7 +87,7 @@ func (t *target) remedy() string {
 	case "ssh":
 		return "systemctl status ssh"
 	}
-	return "systemctl enable --now libvirtd.socket, or add ?mode=direct where virtqemud runs alone"
+	return "systemctl enable --now libvirtd.socket, or add ?mode=direct if only virtqemud is running"
 }
 
 // certificates are where libvirt looks for them as root, or all in one directory (tlscerts.rst).
@@ -115,11 +115,11 @@ func (t *target) identity() (*tls.Config, error) {
 	}
 	pool := x509.NewCertPool()
 	if !pool.AppendCertsFromPEM(ca) {
-		return nil, localError(nil, "%s has no certificate", caFile)
+		return nil, localError(nil, "%s contains no certificate", caFile)
 	}
 	pair, err := tls.X509KeyPair(cert, key)
 	if err != nil {
-		return nil, localError(err, "%s and %s do not belong together", certFile, keyFile)
+		return nil, localError(err, "%s and %s are not a matching key pair", certFile, keyFile)
 	}
 	return &tls.Config{Certificates: []tls.Certificate{pair}, RootCAs: pool, ServerName: t.host}, nil
 }
@@ -152,16 +152,16 @@ func untrusted(err error) error {
 	text := ""
 	switch {
 	case errors.As(err, &name):
-		text = "has a certificate for another name: write the URI with a name or address that it has as subjectAltName"
+		text = "has a certificate for another name: use a name or address from its subjectAltName in the URI"
 	case errors.As(err, &from):
-		text = "has a certificate of another authority than this node's cacert.pem"
+		text = "has a certificate that is not signed by the CA in this node's cacert.pem"
 	case errors.As(err, &invalid):
-		text = "has a certificate that is not valid now: check its dates, and the clock of this node"
+		text = "has a certificate that is expired or not yet valid: check its dates and this node's clock"
 	case errors.As(err, &alert):
 		text = certRefused
 	default:
 		return &dialError{call.FaultProtocol,
-			"does not speak TLS there: check the port, and that libvirtd listens with TLS", err}
+			"does not use TLS on that port: check the port, and that libvirtd listens with TLS", err}
 	}
 	return &dialError{call.FaultLogin, text, err}
 }

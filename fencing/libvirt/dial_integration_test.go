@@ -26,9 +26,9 @@ func TestTLSRefused(t *testing.T) {
 		write(t, filepath.Join(mixed, name), text)
 	}
 	uri := func(host, pki string) string { return "qemu+tls://" + host + ":" + d.tls + "/system?pkipath=" + pki }
-	refusedBy(t, uri("localhost", other.dir), call.FaultLogin, "another authority")
+	refusedBy(t, uri("localhost", other.dir), call.FaultLogin, "not signed by the CA")
 	refusedBy(t, uri("127.0.0.1", d.pki.dir), call.FaultLogin, "subjectAltName")
 	refusedBy(t, uri("localhost", mixed), call.FaultLogin, "refuses this node's certificate")
 	refusedBy(t, uri("localhost", t.TempDir()), call.FaultPassword, "no such file")
-	refusedBy(t, "qemu+tls://localhost:"+d.tcp+"/system?pkipath="+d.pki.dir, call.FaultProtocol, "does not speak TLS")
+	refusedBy(t, "qemu+tls://localhost:"+d.tcp+"/system?pkipath="+d.pki.dir, call.FaultProtocol, "does not use TLS")
 }

@@ -68,12 +68,12 @@ func TestSSHRefused(t *testing.T) {
 			known)
 	}
 	refusedBy(t, uri("ha", f.path, s.key, filepath.Join(dir, "nobody")), call.FaultLogin, "does not know")
-	refusedBy(t, uri("ha", f.path, s.key, filepath.Join(dir, "changed")), call.FaultLogin, "another host key")
+	refusedBy(t, uri("ha", f.path, s.key, filepath.Join(dir, "changed")), call.FaultLogin, "changed SSH host key")
 	refusedBy(t, uri("eve", f.path, s.key, s.known), call.FaultLogin, "authorized_keys")
 	refusedBy(t, uri("ha", f.path, filepath.Join(dir, "locked"), s.known), call.FaultPassword, "passphrase")
 	refusedBy(t, uri("ha", f.path, filepath.Join(dir, "none"), s.known), call.FaultPassword, "no such file")
-	refusedBy(t, uri("ha", f.path, s.known, s.known), call.FaultPassword, "no private key")
-	refusedBy(t, uri("ha", f.path, dir, s.known), call.FaultPassword, "is no file")
+	refusedBy(t, uri("ha", f.path, s.known, s.known), call.FaultPassword, "not a private key")
+	refusedBy(t, uri("ha", f.path, dir, s.known), call.FaultPassword, "is not a regular file")
 	if err := os.Chmod(filepath.Join(dir, "nobody"), 0o644); err != nil {
 		t.Fatal(err)
 	}

@@ -16,18 +16,18 @@ func refusal(code libvirt.ErrorNumber, message string, sasl bool) (call.Fault, s
 	said := clip(message)
 	switch code {
 	case libvirt.ErrOperationInvalid:
-		return call.FaultState, "refuses that in the machine's state: " + said
+		return call.FaultState, "refuses the operation in the machine's current state: " + said
 	case libvirt.ErrAccessDenied, libvirt.ErrOperationDenied:
-		return call.FaultPrivilege, "does not let this login do that; check polkit's rules there: " + said
+		return call.FaultPrivilege, "denies this login the operation; check the polkit rules on the host: " + said
 	case libvirt.ErrAuthFailed, libvirt.ErrAuthCancelled, libvirt.ErrAuthUnavailable:
-		return call.FaultLogin, "refuses the login; check polkit's rules there: " + said
+		return call.FaultLogin, "refuses the login; check the polkit rules on the host: " + said
 	case libvirt.ErrRPC:
 		if sasl || strings.Contains(message, "authentication required") {
 			return call.FaultLogin,
-				"wants a password (SASL), which is not supported: use ssh, or certificates with auth_tls = \"none\""
+				`requires a password (SASL), which is not supported: use ssh, or certificates with auth_tls = "none"`
 		}
 	case libvirt.ErrNoConnect, libvirt.ErrNoSupport:
-		return call.FaultProtocol, "has no such driver or cannot do that: " + said
+		return call.FaultProtocol, "does not support the driver or the operation: " + said
 	}
-	return call.FaultBusy, "could not do that: " + said
+	return call.FaultBusy, "could not perform the operation: " + said
 }

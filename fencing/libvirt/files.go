@@ -26,10 +26,10 @@ func readFile(path string, closed os.FileMode) ([]byte, error) {
 		return nil, localError(err, "%v", err)
 	}
 	if !st.Mode().IsRegular() {
-		return nil, localError(nil, "%s is no file", path)
+		return nil, localError(nil, "%s is not a regular file", path)
 	}
 	if st.Mode().Perm()&closed != 0 {
-		return nil, localError(nil, "%s has mode %04o, so others can use it: chmod 600 %s", path, st.Mode().Perm(), path)
+		return nil, localError(nil, "%s has mode %04o, so other users can access it: run 'chmod 600 %s'", path, st.Mode().Perm(), path)
 	}
 	b, err := io.ReadAll(io.LimitReader(f, maxFile))
 	if err != nil {
@@ -40,5 +40,5 @@ func readFile(path string, closed os.FileMode) ([]byte, error) {
 
 // localError is an error whose cause is on this node.
 func localError(err error, format string, args ...any) error {
-	return &dialError{call.FaultPassword, "cannot be logged in to from this node: " + fmt.Sprintf(format, args...), err}
+	return &dialError{call.FaultPassword, "cannot be used from this node: " + fmt.Sprintf(format, args...), err}
 }

@@ -101,15 +101,15 @@ func read(e *clusterfile.Entry, node ids.Node, d *state.FenceDevice) (none devic
 		case "libvirt":
 			o.URI = uri(e, f)
 		case "port":
-			s, ok := e.Text(f, "port", "the machine's name or UUID, as virsh list has it")
+			s, ok := e.Text(f, "port", "the machine's name or UUID, as shown by virsh list")
 			if o.Domain = s; ok && (s == "" || len(s) > maxText) {
-				e.Fail(f.Val, "write the machine's name or UUID, as virsh list has it", "port names no machine")
+				e.Fail(f.Val, "write the machine's name or UUID, as shown by virsh list", "port does not specify a machine")
 			}
 		case "identity":
 			s, _ := e.Text(f, "identity", "trusted")
 			if trusted = s == "trusted"; !trusted && s != "" {
-				e.Fail(f.Val, "write 'identity: trusted', or remove the line: the machine's UUID then proves it",
-					"identity is '%s': the only value is trusted", clip(s))
+				e.Fail(f.Val, "write 'identity: trusted', or remove the line to verify the identity by the machine's UUID",
+					"invalid identity '%s': the only valid value is trusted", clip(s))
 			}
 		}
 	}
@@ -117,8 +117,8 @@ func read(e *clusterfile.Entry, node ids.Node, d *state.FenceDevice) (none devic
 		return none
 	}
 	if trusted {
-		e.Warn(e.At, "remove it: a virtual machine has the UUID that libvirt knows",
-			"the identity of %s is trusted, not proven", e.What)
+		e.Warn(e.At, "remove 'identity', because libvirt always knows the UUID of a virtual machine",
+			"the identity of %s is trusted, not verified", e.What)
 	}
 	d.Other = state.NewOther("libvirt", o)
 	d.Other.Trusted = trusted
@@ -133,7 +133,7 @@ func uri(e *clusterfile.Entry, f clusterfile.Field) string {
 	}
 	t, warnings, wrong := parse(s)
 	if wrong == nil && len(s) > maxText {
-		wrong = &inputError{"it is too long", "write " + uriExample}
+		wrong = &inputError{"the URI is too long", "write " + uriExample}
 	}
 	if wrong != nil {
 		e.Fail(f.Val, clusterfile.Printable(wrong.fix), "%s: libvirt: %s", e.What, clusterfile.Printable(wrong.text))
@@ -143,15 +143,15 @@ func uri(e *clusterfile.Entry, f clusterfile.Field) string {
 		e.Warn(f.Val, "", "%s: libvirt: %s", e.What, w)
 	}
 	if strings.HasPrefix(t.open, "test:") {
-		e.Warn(f.Val, "write "+uriExample, "%s is libvirt's test driver: no machine is behind it", e.What)
+		e.Warn(f.Val, "write "+uriExample, "%s is libvirt's test driver, which controls no real machine", e.What)
 	}
 	switch t.transport {
 	case "tcp":
-		e.Warn(f.Val, "better: qemu+tls:// or qemu+ssh://",
-			"%s is reached without encryption or login: who reaches that port can switch every machine there", e.What)
+		e.Warn(f.Val, "use qemu+tls:// or qemu+ssh:// instead",
+			"%s uses no encryption or authentication, so anyone who can reach that port can control every machine on the host", e.What)
 	case "unix":
-		e.Warn(f.Val, "name the host: "+uriExample,
-			"%s is asked for on the node that fences, which must be the host of that machine", e.What)
+		e.Warn(f.Val, "specify the host: "+uriExample,
+			"%s connects to libvirt on the node that performs the fencing, which must therefore be the machine's host", e.What)
 	}
 	return s
 }

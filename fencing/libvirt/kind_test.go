@@ -45,16 +45,16 @@ func TestClusterFile(t *testing.T) {
 			Secrets:   []string{"/k"},
 			Certified: true,
 		}},
-		{"libvirt: qemu+tcp://[2001:db8::1]/system", "without encryption", device.About{
+		{"libvirt: qemu+tcp://[2001:db8::1]/system", "no encryption", device.About{
 			Host:   "2001:db8::1",
 			Port:   16509,
 			Outlet: "the machine of node1",
 		}},
-		{"libvirt: qemu:///system", "on the node that fences", device.About{
+		{"libvirt: qemu:///system", "on the node that performs the fencing", device.About{
 			Host:   "/var/run/libvirt/libvirt-sock",
 			Outlet: "the machine of node1",
 		}},
-		{"libvirt: qemu:///system?mode=direct\n        identity: trusted", "trusted, not proven",
+		{"libvirt: qemu:///system?mode=direct\n        identity: trusted", "trusted, not verified",
 			device.About{Host: "/var/run/libvirt/virtqemud-sock", Outlet: "the machine of node1"}},
 	} {
 		got, err := config.ParseCluster("c.yaml", []byte(file(c.entry, other)))
@@ -93,23 +93,23 @@ func TestOneHost(t *testing.T) {
 // What cannot be is refused with its line and what to write.
 func TestRefused(t *testing.T) {
 	for entry, want := range map[string][]string{
-		"libvirt: hv1.example.com":                                 {"no URI", "qemu+tls://hv1.example.com/system"},
+		"libvirt: hv1.example.com":                                 {"not a URI", "qemu+tls://hv1.example.com/system"},
 		"libvirt: [a, b]":                                          {"", "qemu+tls://"},
 		"libvirt: xen+tls://hv1/system":                            {"driver xen", "fence agent"},
 		"libvirt: qemu+ext://hv1/system":                           {"transport ext", "use tls, ssh, tcp or unix"},
-		"libvirt: qemu+ssh://a:b@hv1/system":                       {"password stands in the URI", "keyfile="},
+		"libvirt: qemu+ssh://a:b@hv1/system":                       {"URI contains a password", "keyfile="},
 		"libvirt: qemu+tls://hv1/session":                          {"only /system", "?socket="},
-		"libvirt: qemu+tls://hv1":                                  {"nothing stands behind the host", "write"},
+		"libvirt: qemu+tls://hv1":                                  {"no path after the host", "write"},
 		"libvirt: qemu+tls://hv1:99999/system":                     {"port 99999", "1 to 65535"},
 		"libvirt: xen+tls://a:b@hv1/system":                        {"driver xen", "fence agent"},
 		"libvirt: qemu+tls:///system":                              {"no host", "write"},
-		"libvirt: qemu+unix://hv1/system":                          {"a unix socket is on this host", "qemu+ssh://hv1"},
-		"libvirt: qemu+tls://root@hv1/system":                      {"only ssh", "leave root@ out"},
-		"libvirt: qemu+tls://hv1/system?no_verify=1":               {"no_verify", "in the hypervisor's place"},
-		"libvirt: qemu+ssh://hv1/system?known_hosts_verify=ignore": {"known_hosts_verify", "in the hypervisor's place"},
-		"libvirt: qemu+ssh://hv1/system?sshauth=password":          {"sshauth", "only a private key"},
-		"libvirt: qemu+ssh://hv1/system?keyfile=id":                {"keyfile", "a whole path"},
-		"libvirt: qemu+tls://hv1/system?colour=red":                {"colour", "leave it out"},
+		"libvirt: qemu+unix://hv1/system":                          {"a unix socket is local", "qemu+ssh://hv1"},
+		"libvirt: qemu+tls://root@hv1/system":                      {"only ssh", "remove root@"},
+		"libvirt: qemu+tls://hv1/system?no_verify=1":               {"no_verify", "impersonates the hypervisor"},
+		"libvirt: qemu+ssh://hv1/system?known_hosts_verify=ignore": {"known_hosts_verify", "impersonates the hypervisor"},
+		"libvirt: qemu+ssh://hv1/system?sshauth=password":          {"sshauth", "only private key"},
+		"libvirt: qemu+ssh://hv1/system?keyfile=id":                {"keyfile", "an absolute path"},
+		"libvirt: qemu+tls://hv1/system?colour=red":                {"colour", "remove it"},
 		"libvirt: qemu+tls://hv1/system\n        identity: yes":    {"identity", "trusted"},
 		"libvirt: qemu+tls://hv1/system\n        port: ''":         {"port", "name or UUID"},
 		"libvirt: qemu+tls://hv1/system\n        ipmitool: -I":     {"", ""},

@@ -38,8 +38,8 @@ func newHost(o Options, use device.Use) *hypervisor {
 		Kind:       "libvirt",
 		Address:    t.at(),
 		Login:      h.login,
-		SilentHint: "check the host, that libvirtd listens there, and the firewall",
-		OtherHint:  "check port: it names another machine",
+		SilentHint: "check the host, that libvirtd is listening there, and the firewall",
+		OtherHint:  "check 'port', which refers to another machine",
 	}
 	return h
 }
@@ -59,7 +59,7 @@ func (h *hypervisor) login(ctx context.Context, begun func(call.Conn) bool) (cal
 	// The line first: whoever gives up while the connection is made must find it forbidden.
 	w := newWire()
 	if !begun(w) {
-		return nil, h.Fail(call.FaultTimeout, nil, "was not asked: the call is over")
+		return nil, h.Fail(call.FaultTimeout, nil, "was not contacted because the operation had ended")
 	}
 	c, err := h.dial(ctx, h.use)
 	if err != nil {
@@ -91,7 +91,7 @@ func (s *session) UUID(ctx context.Context) (string, error) {
 		s.machine, err = s.l.DomainLookupByName(s.domain)
 	case fencing.FillerUUID(declared):
 		return "", s.Fail(call.FaultIdentity, nil,
-			"cannot be asked for %s, which has declared no UUID: start picket there once, or write port:", s.use.Node)
+			"cannot find %s, which has not reported its UUID: start picket on that node once, or set port:", s.use.Node)
 	default:
 		for _, u := range fencing.Orders(declared) {
 			if s.machine, err = s.l.DomainLookupByUUID(u); !libvirt.IsNotFound(err) {
@@ -108,7 +108,7 @@ func (s *session) UUID(ctx context.Context) (string, error) {
 			"has no machine %s: it may run on another host; check virsh list --all there", clip(name))
 	}
 	if err != nil {
-		return "", s.explain(ctx, s.w, "the search for the machine", err)
+		return "", s.explain(ctx, s.w, "the machine lookup", err)
 	}
 	return fencing.FormatUUID(s.machine.UUID), nil
 }
@@ -118,7 +118,7 @@ func (s *session) look(ctx context.Context) (bool, error) {
 	state, reason, err := s.l.DomainGetState(s.machine, 0)
 	r := reading{state: libvirt.DomainState(state), reason: reason, gone: libvirt.IsNotFound(err)}
 	if err != nil && !r.gone {
-		return false, s.explain(ctx, s.w, "the question for the machine's state", err)
+		return false, s.explain(ctx, s.w, "the machine state query", err)
 	}
 	v := judge(r, s.ended)
 	if why, ok := inconclusive[v]; ok {
@@ -139,7 +139,7 @@ func (s *session) Switch(ctx context.Context, op fencing.Op) (sent bool, err err
 	}
 	if op == fencing.OpOff && !running && !s.seenOn && !s.use.SeenOn {
 		return false, s.Fail(call.FaultIdentity, nil,
-			"has had %s shut off for a while, and another host may have started it since: check, then virsh start it",
+			"reports %s as shut off for some time, so another host may have started it: check, then virsh start it",
 			clip(s.machine.Name))
 	}
 	before := s.w.sent()
@@ -174,15 +174,15 @@ func (h *hypervisor) explain(ctx context.Context, w *wire, stage string, err err
 	switch {
 	case strange:
 		return h.Fail(call.FaultProtocol, err,
-			"sent something else than libvirt does: check the port and the transport")
+			"sent a response that is not libvirt's protocol: check the port and the transport")
 	case errors.As(err, &e):
 		k, text := refusal(libvirt.ErrorNumber(e.Code), e.Message, sasl)
 		return h.Fail(k, err, "%s", text)
 	case call.Over(ctx) && !w.Heard():
 		return h.Fail(call.FaultUnreachable, err, "does not answer; %s", h.SilentHint)
 	case call.Over(ctx):
-		return h.Fail(call.FaultTimeout, err, "answered, but the time was up during %s", stage)
+		return h.Fail(call.FaultTimeout, err, "answered, but timed out during %s", stage)
 	}
 	return h.Fail(call.FaultUnreachable, err,
-		"ended the connection during %s: check its log (journalctl -u libvirtd)", stage)
+		"closed the connection during %s: check its log (journalctl -u libvirtd)", stage)
 }

@@ -50,7 +50,7 @@ func firstOf(files []string) string {
 func (t *target) signer() (ssh.Signer, error) {
 	file := t.keyFile()
 	if file == "" {
-		return nil, localError(nil, "root has no key; name one: ?keyfile=FILE")
+		return nil, localError(nil, "root has no SSH key; specify one with ?keyfile=FILE")
 	}
 	raw, err := readFile(file, 0o077) // as ssh(1) has it
 	if err != nil {
@@ -59,10 +59,10 @@ func (t *target) signer() (ssh.Signer, error) {
 	s, err := ssh.ParsePrivateKey(raw)
 	var locked *ssh.PassphraseMissingError
 	if errors.As(err, &locked) {
-		return nil, localError(err, "%s has a passphrase; make a key without one for this", file)
+		return nil, localError(err, "%s has a passphrase; create a key without one for fencing", file)
 	}
 	if err != nil {
-		return nil, localError(err, "%s is no private key", file)
+		return nil, localError(err, "%s is not a private key", file)
 	}
 	return s, nil
 }
@@ -80,7 +80,7 @@ func (t *target) hostKeys() (ssh.HostKeyCallback, error) {
 	}
 	check, err := knownhosts.New(files...)
 	if err != nil {
-		return nil, localError(err, "the known hosts cannot be read: %v", err)
+		return nil, localError(err, "the known_hosts file cannot be read: %v", err)
 	}
 	return check, nil
 }
@@ -112,8 +112,8 @@ func (t *target) ssh(c net.Conn, addr string) (net.Conn, error) {
 	out, err := login.Dial("unix", t.socket)
 	if err != nil {
 		_ = login.Close()
-		return nil, &dialError{call.FaultRefused, "lets " + user + " in, but not to " + t.socket +
-			": check that libvirtd runs, the socket's mode, and AllowStreamLocalForwarding of sshd", err}
+		return nil, &dialError{call.FaultRefused, "lets " + user + " log in but not connect to " + t.socket + ": check that libvirtd is " +
+			"running, the socket's mode, and sshd's AllowStreamLocalForwarding", err}
 	}
 	return &tunnel{out, login}, nil
 }
@@ -123,14 +123,14 @@ func unknownHost(err error, user string) error {
 	switch {
 	case errors.As(err, &known) && len(known.Want) > 0:
 		return &dialError{call.FaultLogin,
-			"has another host key than this node knows: it was installed anew, or somebody answers in its place", err}
+			"has a changed SSH host key: it was reinstalled, or another machine is impersonating it", err}
 	case errors.As(err, &known):
 		return &dialError{call.FaultLogin,
-			"has a host key that this node does not know: ssh to it once from here, as root", err}
+			"has an SSH host key that this node does not know: connect to it once from this node with ssh, as root", err}
 	case strings.Contains(err.Error(), "unable to authenticate"): // the package has no type for it
-		return &dialError{call.FaultLogin, "refuses this node's key for " + user + ": add it to authorized_keys there", err}
+		return &dialError{call.FaultLogin, "refuses this node's key for " + user + ": add the key to authorized_keys on the host", err}
 	}
-	return &dialError{call.FaultProtocol, "does not speak ssh there: check the port", err}
+	return &dialError{call.FaultProtocol, "does not use SSH on that port: check the port", err}
 }
 
 // algorithms are those of the host keys that are known: a server offers its favourite, which may be another of its

@@ -40,15 +40,15 @@ var inconclusive = map[verdict]struct {
 	text  string
 }{
 	moving: {call.FaultBusy,
-		"is starting %s or moving it to or from another host: wait, or check virsh domjobinfo"},
+		"is starting or migrating %s: wait, or check virsh domjobinfo"},
 	elsewhere: {call.FaultIdentity,
-		"has moved %s to another host, where it runs: name that one in the cluster file"},
+		"has migrated %s to another host, where it is running: specify that host in the cluster configuration"},
 	saved: {call.FaultIdentity,
-		"keeps the memory of %s in a file, and it could run on: virsh start it"},
+		"has saved the memory of %s to a file, so the machine could resume: virsh start it"},
 	unknown: {call.FaultIdentity,
-		"does not know that %s ever ran there: check whether another host has it, then virsh start it"},
+		"has no record that %s ever ran there: check whether another host has it, then virsh start it"},
 	vanished: {call.FaultIdentity,
-		"does not know %s any more: it may run on another host; virsh define it where it runs"},
+		"no longer has %s, which may be running on another host: virsh define it where it runs"},
 }
 
 // judge says what a reading proves. ended says that this session has switched the machine off here.

@@ -30,7 +30,7 @@ type inputError struct{ text, fix string }
 const uriExample = "qemu+tls://hv1.example.com/system"
 
 // verify is why nobody is trusted without a certificate.
-const verify = "leave it out: whoever answers in the hypervisor's place could say that a machine is off"
+const verify = "remove it, because an attacker who impersonates the hypervisor could report a machine as off"
 
 const (
 	socketDir     = "/var/run/libvirt/"
@@ -49,11 +49,11 @@ var transports = map[string]string{
 func parse(uri string) (t target, warnings []string, wrong *inputError) {
 	u, err := url.Parse(uri)
 	if err != nil || u.Scheme == "" || u.Opaque != "" {
-		return t, nil, &inputError{"it is no URI", "write it as virsh -c takes it: " + uriExample}
+		return t, nil, &inputError{"the value is not a URI", "write it as you would for virsh -c: " + uriExample}
 	}
 	driver, way, given := strings.Cut(u.Scheme, "+")
 	if driver != "qemu" && driver != "test" {
-		return t, nil, &inputError{"the driver " + driver + " is not supported: what its off proves is not known",
+		return t, nil, &inputError{"the driver " + driver + " is not supported, because its 'off' is not known to confirm fencing",
 			"write " + uriExample + ", or use a fence agent"}
 	}
 	switch {
@@ -71,7 +71,7 @@ func parse(uri string) (t target, warnings []string, wrong *inputError) {
 		t.port = ports[t.transport]
 	}
 	if _, secret := u.User.Password(); secret {
-		return t, nil, &inputError{"a password stands in the URI, for everybody who can read this file",
+		return t, nil, &inputError{"the URI contains a password, which is visible to anyone who can read this file",
 			"use a key: qemu+ssh://USER@HOST/system?keyfile=/etc/picket/hv1.key"}
 	}
 	if wrong := t.checkHost(u); wrong != nil {
@@ -80,8 +80,8 @@ func parse(uri string) (t target, warnings []string, wrong *inputError) {
 	t.open = driver + "://" + u.Path
 	warnings, wrong = t.options(u)
 	if wrong == nil && driver == "qemu" && strings.TrimSuffix(u.Path, "/") != "/system" && t.socket == "" {
-		wrong = &inputError{"only /system is the libvirt that every user of the host shares",
-			"write " + uriExample + ", or name the socket of another one: ?socket=/run/user/1000/libvirt/libvirt-sock"}
+		wrong = &inputError{"only /system refers to the libvirt instance that all users of the host share",
+			"write " + uriExample + ", or specify the socket of another instance: ?socket=/run/user/1000/libvirt/libvirt-sock"}
 	}
 	if t.socket == "" {
 		t.socket = defaultSocket
@@ -96,16 +96,16 @@ func parse(uri string) (t target, warnings []string, wrong *inputError) {
 func (t *target) checkHost(u *url.URL) *inputError {
 	switch {
 	case t.transport == "unix" && t.host != "":
-		return &inputError{"a unix socket is on this host, but the URI names " + t.host,
-			"write qemu+ssh://" + u.Host + u.Path + ", or leave the host out"}
+		return &inputError{"a unix socket is local, but the URI specifies the host " + t.host,
+			"write qemu+ssh://" + u.Host + u.Path + ", or omit the host"}
 	case t.transport != "unix" && t.host == "":
-		return &inputError{"no host is named", "write " + uriExample}
+		return &inputError{"the URI has no host", "write " + uriExample}
 	case t.user != "" && t.transport != "ssh":
-		return &inputError{"a user is named, which only ssh uses", "leave " + t.user + "@ out, or use qemu+ssh://"}
+		return &inputError{"the URI has a user name, which only ssh uses", "remove " + t.user + "@, or use qemu+ssh://"}
 	case t.transport != "unix" && !portOK(t.port):
-		return &inputError{"port " + t.port + " does not exist", "write one of 1 to 65535, or none"}
+		return &inputError{"port " + t.port + " is invalid", "use a port from 1 to 65535, or omit it"}
 	case u.Path == "" || u.Path == "/":
-		return &inputError{"nothing stands behind the host", "write " + uriExample}
+		return &inputError{"the URI has no path after the host", "write " + uriExample}
 	}
 	return nil
 }
@@ -119,8 +119,8 @@ func portOK(s string) bool {
 func (t *target) options(u *url.URL) (warnings []string, wrong *inputError) {
 	q, err := url.ParseQuery(u.RawQuery)
 	if err != nil {
-		return nil, &inputError{"what stands behind the question mark cannot be read",
-			"write NAME=VALUE, with & between them"}
+		return nil, &inputError{"the parameters after '?' cannot be parsed",
+			"write NAME=VALUE, and separate parameters with &"}
 	}
 	var names []string
 	for name := range q {
@@ -129,32 +129,32 @@ func (t *target) options(u *url.URL) (warnings []string, wrong *inputError) {
 	slices.Sort(names)
 	for _, name := range names {
 		v := q.Get(name)
-		ok, fix := true, "leave it out"
+		ok, fix := true, "remove it"
 		switch name {
 		case "socket":
 			t.socket, ok = v, path.IsAbs(v) && (t.transport == "unix" || t.transport == "ssh")
-			fix = "it is a whole path, for unix and ssh"
+			fix = "use an absolute path, and only with the unix or ssh transport"
 		case "keyfile":
-			t.key, ok, fix = v, path.IsAbs(v) && t.transport == "ssh", "it is a whole path, for ssh"
+			t.key, ok, fix = v, path.IsAbs(v) && t.transport == "ssh", "use an absolute path, and only with the ssh transport"
 		case "known_hosts":
-			t.known, ok, fix = v, path.IsAbs(v) && t.transport == "ssh", "it is a whole path, for ssh"
+			t.known, ok, fix = v, path.IsAbs(v) && t.transport == "ssh", "use an absolute path, and only with the ssh transport"
 		case "pkipath":
-			t.pki, ok, fix = v, path.IsAbs(v) && t.transport == "tls", "it is a whole path, for tls"
+			t.pki, ok, fix = v, path.IsAbs(v) && t.transport == "tls", "use an absolute path, and only with the tls transport"
 		case "no_verify":
 			ok, fix = v == "0", verify
 		case "known_hosts_verify":
 			ok, fix = v == "normal", verify
 		case "sshauth":
-			ok, fix = slices.Contains(strings.Split(v, ","), "privkey"), "only a private key is used: keyfile="
+			ok, fix = slices.Contains(strings.Split(v, ","), "privkey"), "only private key authentication is supported: use keyfile="
 		case "mode":
-			ok, fix = slices.Contains([]string{"auto", "legacy", "direct"}, v), "it is auto, legacy or direct"
+			ok, fix = slices.Contains([]string{"auto", "legacy", "direct"}, v), "use auto, legacy or direct"
 		case "command", "netcat", "proxy", "no_tty", "tls_priority":
-			warnings = append(warnings, name+" has no effect: picket runs no program for this")
+			warnings = append(warnings, name+" has no effect, because picket connects without running an external program")
 		default:
 			ok = false
 		}
 		if !ok {
-			return nil, &inputError{"the URI's " + name + " cannot be as it is", fix}
+			return nil, &inputError{"the URI parameter " + name + " is invalid or not supported", fix}
 		}
 	}
 	return warnings, nil

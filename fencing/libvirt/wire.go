@@ -49,7 +49,7 @@ type wire struct {
 	strange bool // it sent what libvirt does not
 }
 
-var errStrange = errors.New("no answer of libvirt")
+var errStrange = errors.New("the response is not in libvirt's protocol")
 
 func newWire() *wire { return &wire{ready: make(chan struct{}), waiting: map[uint32]uint32{}} }
 
@@ -62,7 +62,7 @@ func (w *wire) Close() error {
 // Write sends a call, which the library hands over in one piece.
 func (w *wire) Write(p []byte) (int, error) {
 	if len(p) < headerSize || binary.BigEndian.Uint32(p) != uint32(len(p)) {
-		return 0, errors.New("a call came in pieces")
+		return 0, errors.New("a request was written in several parts")
 	}
 	proc, serial := binary.BigEndian.Uint32(p[12:]), binary.BigEndian.Uint32(p[20:])
 	command := proc == procCreate || proc == procDestroy

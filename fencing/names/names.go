@@ -247,7 +247,7 @@ func Missing(err error) string {
 	case !errors.As(err, &dns):
 		return ""
 	case dns.IsNotFound:
-		return "DNS does not know that name on this node: correct it, or write the address"
+		return "DNS cannot resolve that name on this node: correct it, or use the IP address"
 	}
-	return "DNS does not answer this node: mend that, or write the address"
+	return "DNS does not answer this node: fix name resolution, or use the IP address"
 }

@@ -150,7 +150,7 @@ func TestRemembered(t *testing.T) {
 		t.Fatal(err)
 	}
 	dns.how.Store("denies")
-	if err := check(redfish, fencing.IdentityMatched); !strings.HasPrefix(Missing(err), "DNS does not know that name") {
+	if err := check(redfish, fencing.IdentityMatched); !strings.HasPrefix(Missing(err), "DNS cannot resolve that name") {
 		t.Errorf("an address is remembered that nothing was proven of: %v", err)
 	}
 	dns.how.Store("answers")

@@ -33,7 +33,7 @@ func data[T any](body []byte) (T, error) {
 	var d struct{ Data *T }
 	if err := json.Unmarshal(body, &d); err != nil || d.Data == nil {
 		var none T
-		return none, errors.New("answers what is none of Proxmox VE: check the address and its port")
+		return none, errors.New("sent a response that is not from Proxmox VE: check the address and its port")
 	}
 	return *d.Data, nil
 }
@@ -95,14 +95,14 @@ func (s status) on(saved bool) (bool, error) {
 	case s.Status == "running":
 		return true, nil
 	case s.Status != "stopped":
-		return false, errors.New("says a state that is neither running nor stopped")
+		return false, errors.New("reports a state that is neither running nor stopped")
 	case saved || s.Lock == "suspending" || s.Lock == "suspended" || s.Lock == "rollback":
 		return false, errAsleep // it has quit a moment before it is called suspended (vm_suspend of PVE::QemuServer::RunState)
 	}
 	return false, nil
 }
 
-var errAsleep = errors.New("its memory is saved, and the next start would go on from there")
+var errAsleep = errors.New("the VM is hibernated and would resume at its next start")
 
 // outcome is the result of a task: "" while it runs.
 type outcome string
@@ -122,10 +122,10 @@ var lockedBy = regexp.MustCompile(`VM is locked \(([a-z-]{1,20})\)`)
 // why says what stopped a task, in our own words: those of a server may hold what it was sent.
 func (o outcome) why() (text string, final bool) {
 	if m := lockedBy.FindStringSubmatch(string(o)); m != nil {
-		return fmt.Sprintf("it is locked (%s), and Proxmox stops no such machine: end that task", m[1]), true
+		return fmt.Sprintf("the VM is locked (%s), and Proxmox does not stop a locked VM: end that task", m[1]), true
 	}
 	if strings.Contains(string(o), "got timeout") {
-		return "another task holds it, such as a shutdown that does not end: abort that task", false
+		return "another task, such as a hung shutdown, holds the VM: abort that task", false
 	}
 	return "the task failed: see its log in Proxmox", false
 }

@@ -146,7 +146,7 @@ func TestPower(t *testing.T) {
 		detail   string
 		commands []string
 	}{
-		"off":               {outcome: fencing.OutcomeOff, detail: "reads off after 1", commands: []string{off}},
+		"off":               {outcome: fencing.OutcomeOff, detail: "reports off after 1", commands: []string{off}},
 		"found by its UUID": {with: func(r *rig) { r.o.VM = "" }, outcome: fencing.OutcomeOff, commands: []string{off}},
 		"goes off for a while": {
 			with:     vm(func(v *proxmoxsim.VM) { v.Slow = 300 * time.Millisecond }),
@@ -156,14 +156,14 @@ func TestPower(t *testing.T) {
 		"off already": {
 			with:     vm(func(v *proxmoxsim.VM) { v.On = false }),
 			outcome:  fencing.OutcomeOff,
-			detail:   "did already before",
+			detail:   "was already off before",
 			commands: []string{off},
 		},
 		"does not go off": {
 			with:     vm(func(v *proxmoxsim.VM) { v.Deaf = true }),
 			within:   time.Second,
 			outcome:  fencing.OutcomeFailed,
-			detail:   "said OK to power off but still reads on",
+			detail:   "accepted power off but still reports on",
 			commands: []string{off},
 		},
 		"locked": {
@@ -190,12 +190,12 @@ func TestPower(t *testing.T) {
 		"has just hibernated": {
 			with:    vm(func(v *proxmoxsim.VM) { v.On, v.Lock = false, "suspending" }),
 			outcome: fencing.OutcomeFailed,
-			detail:  "it would run on",
+			detail:  "which could resume",
 		},
 		"hibernated and unlocked": {
 			with:    vm(func(v *proxmoxsim.VM) { v.On, v.Saved = false, true }),
 			outcome: fencing.OutcomeFailed,
-			detail:  "it would run on",
+			detail:  "which could resume",
 		},
 		"under another HA": {
 			with:    vm(func(v *proxmoxsim.VM) { v.HA = true }),
@@ -206,13 +206,13 @@ func TestPower(t *testing.T) {
 			with:     func(r *rig) { r.c.Dead = []string{"pve2"} },
 			outcome:  fencing.OutcomeFailed,
 			identity: fencing.IdentityUnproven,
-			detail:   "no answer from its node pve2, where VM 101 may still run",
+			detail:   "no answer from its node pve2, where VM 101 may still be running",
 		},
 		"another machine": {
 			with:     func(r *rig) { r.o.VM = "100" },
 			outcome:  fencing.OutcomeRefused,
 			identity: fencing.IdentityMismatch,
-			detail:   "is of machine " + other,
+			detail:   "controls machine " + other,
 		},
 		"no UUID": {
 			with:     vm(func(v *proxmoxsim.VM) { v.UUID = "" }),
@@ -301,7 +301,7 @@ func TestVerify(t *testing.T) {
 		"may not look": {
 			with:   func(r *rig) { r.c.Privileges = []string{} },
 			want:   call.FaultIdentity,
-			detail: "shows no machine 101",
+			detail: "lists no machine 101",
 		},
 		"no such UUID": {
 			with:   func(r *rig) { r.o.VM, r.c.VMs[1].UUID = "", "" },
@@ -311,7 +311,7 @@ func TestVerify(t *testing.T) {
 		"a container": {
 			with:   func(r *rig) { r.o.VM = "102" },
 			want:   call.FaultIdentity,
-			detail: "shows no machine 102",
+			detail: "lists no machine 102",
 		},
 		"locked": {
 			with:   func(r *rig) { r.c.VMs[1].Lock = "backup" },
@@ -321,7 +321,7 @@ func TestVerify(t *testing.T) {
 		"another certificate": {
 			with:   func(r *rig) { r.o.Trust.Fingerprints = []string{"x"} },
 			want:   call.FaultIdentity,
-			detail: "another certificate",
+			detail: "certificate that does not match",
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -378,7 +378,7 @@ func TestManyServers(t *testing.T) {
 		}
 		r.o.Servers = nil
 		r.again()
-		if _, err := r.d.Verify(context.Background()); err == nil || !strings.Contains(err.Error(), "this version cannot") {
+		if _, err := r.d.Verify(context.Background()); err == nil || !strings.Contains(err.Error(), "this version of picket cannot") {
 			t.Error(err)
 		}
 	})

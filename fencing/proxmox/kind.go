@@ -76,17 +76,17 @@ func read(e *clusterfile.Entry, node ids.Node, d *state.FenceDevice) (none devic
 			is = true
 			o.Servers = servers(e, f)
 		case "token":
-			o.Token, _ = e.Text(f, "token", "the id of an API token, such as picket@pve!fence")
+			o.Token, _ = e.Text(f, "token", "the ID of an API token, such as picket@pve!fence")
 			if o.Token != "" && !isToken.MatchString(o.Token) {
-				e.Fail(f.Where(), "write USER@REALM!NAME, such as picket@pve!fence, and its secret into the token_file",
-					"token is no id of an API token")
+				e.Fail(f.Where(), "write USER@REALM!NAME, such as picket@pve!fence, and store the secret in the token_file",
+					"token is not a valid API token ID")
 			}
 		case "token_file":
 			o.TokenFile = https.File(e, f, "a file with the token's secret, such as /etc/picket/pve.token")
 		case "port":
 			o.VM, _ = e.Text(f, "port", "the number of the virtual machine, such as 101")
 			if o.VM != "" && !isID.MatchString(o.VM) {
-				e.Fail(f.Where(), "write its number, such as 101", "port is '%s': it is the virtual machine's VMID",
+				e.Fail(f.Where(), "write the number of the virtual machine, such as 101", "port is '%s', but must be the virtual machine's VMID",
 					clusterfile.Clip(o.VM))
 			}
 		case "identity":
@@ -102,17 +102,17 @@ func read(e *clusterfile.Entry, node ids.Node, d *state.FenceDevice) (none devic
 	}
 	if !e.Unsure && (o.Token == "" || o.TokenFile == "") {
 		e.Fail(e.At, "add 'token: picket@pve!fence' and 'token_file: /etc/picket/pve.token'",
-			"%s lacks the API token to log in with", e.What)
+			"%s has no API token", e.What)
 		return none
 	}
 	if trusted && o.VM == "" {
-		e.Fail(e.At, "add 'port: VMID'", "%s is trusted to be the right machine, and does not say which one", e.What)
+		e.Fail(e.At, "add 'port: VMID'", "%s has 'identity: trusted' but does not specify a virtual machine", e.What)
 		return none
 	}
 	o.Trust.Check(e)
 	if trusted {
-		e.Warn(e.At, "use it only where the machine has no UUID in its smbios1 settings",
-			"the identity of %s is trusted, not proven", e.What)
+		e.Warn(e.At, "use this setting only if the machine has no UUID in its smbios1 settings",
+			"the identity of %s is trusted, not verified", e.What)
 	}
 	d.Other = state.NewOther(name, o)
 	d.Other.Trusted, d.Other.Timeout = trusted, timeout
@@ -125,13 +125,15 @@ func servers(e *clusterfile.Entry, f clusterfile.Field) (list []https.Address) {
 		e.Fail(f.Key, "write https://HOST:8006, or a list of them", "proxmox has no value")
 		return nil
 	}
-	for _, s := range e.Texts(f, name, "the address of a node of Proxmox, or a list, such as [https://pve1:8006, https://pve2:8006]", "an address") {
+	for _, s := range e.Texts(f, name, "the address of a Proxmox node, or a list, such as [https://pve1:8006, https://pve2:8006]",
+		"an address") {
 		a, err := https.ParseAddress(s, 8006)
 		e.Refuse(f.Where(), err)
 		list = append(list, a)
 	}
 	if len(list) > maxServers {
-		e.Fail(f.Where(), "keep a few of them: each answers for all", "proxmox lists %d addresses", len(list))
+		e.Fail(f.Where(), "list only a few, because each Proxmox node can answer for the whole cluster",
+			"proxmox lists too many addresses (%d)", len(list))
 	}
 	return list
 }

@@ -29,7 +29,7 @@ func TestClusterFile(t *testing.T) {
 		{whole, whole, ""}, // each is found by its UUID
 		{"proxmox: [https://pve1, 'https://10.0.0.2:8006']" + login, whole, ""},
 		{whole + "port: 101", whole + "port: 101", "is already the fence device of node1"},
-		{whole + "port: vm101", whole, "write its number, such as 101"},
+		{whole + "port: vm101", whole, "write the number of the virtual machine, such as 101"},
 		{whole + "identity: trusted", whole, "add 'port: VMID'"},
 		{"proxmox: https://pve1", whole, "add 'token: picket@pve!fence'"},
 		{"proxmox: http://pve1" + login, whole, "write https://"},

@@ -55,7 +55,7 @@ func secret(o Options) (string, error) {
 	}
 	s = strings.TrimPrefix(strings.TrimPrefix(strings.TrimSpace(s), "PVEAPIToken="), o.Token+"=")
 	if s == "" || strings.ContainsAny(s, " \t=") {
-		return "", fmt.Errorf("password file %s holds no secret of a token: it is one word", o.TokenFile)
+		return "", fmt.Errorf("password file %s does not contain a token secret, which is a single word", o.TokenFile)
 	}
 	return s, nil
 }
@@ -63,11 +63,11 @@ func secret(o Options) (string, error) {
 // login finds the machine. A token needs no session.
 func (p *cluster) login(ctx context.Context, begun func(call.Conn) bool) (call.Session, error) {
 	if len(p.o.Servers) == 0 {
-		return nil, p.server.Fail(call.FaultProtocol, nil, "cannot be asked: this version cannot read where it is")
+		return nil, p.server.Fail(call.FaultProtocol, nil, "cannot be queried: this version of picket cannot parse its address")
 	}
 	key, err := secret(p.o)
 	if err != nil {
-		return nil, p.server.Fail(call.FaultPassword, err, "cannot be asked: %v", err)
+		return nil, p.server.Fail(call.FaultPassword, err, "cannot be queried: %v", err)
 	}
 	line := &call.Counter{}
 	var all []*https.Client
@@ -83,7 +83,7 @@ func (p *cluster) login(ctx context.Context, begun func(call.Conn) bool) (call.S
 	}
 	if !begun(line) {
 		closeAll(all)
-		return nil, p.server.Fail(call.FaultTimeout, nil, "was not asked: the call is over")
+		return nil, p.server.Fail(call.FaultTimeout, nil, "was not contacted because the operation had ended")
 	}
 	c, a, err := https.First(ctx, all, resources)
 	if err != nil {
@@ -109,7 +109,7 @@ func (s *session) vm(what string) string { return api + "/nodes/" + s.node + "/q
 // find finds the machine in the list of all: the one that is named, or the one with the UUID that the node declared.
 func (s *session) find(ctx context.Context, a https.Answer) error {
 	if !a.OK() {
-		return s.c.Refusal(a, "to list its machines")
+		return s.c.Refusal(a, "the list of machines")
 	}
 	list, err := machines(a.Body)
 	if err != nil {
@@ -122,12 +122,12 @@ func (s *session) find(ctx context.Context, a https.Answer) error {
 	if s.o.VM != "" {
 		list = slices.DeleteFunc(list, func(g guest) bool { return string(g.ID) != s.o.VM })
 	} else if len(list) > maxSearch {
-		return s.server.Fail(call.FaultIdentity, nil, "shows %d machines: name the one of %s with 'port'", len(list),
+		return s.server.Fail(call.FaultIdentity, nil, "lists %d machines: set 'port' to the VMID of %s", len(list),
 			s.use.Node)
 	}
 	for _, g := range list {
 		s.id, s.node = string(g.ID), g.Node
-		body, err := s.get(ctx, s.vm("/config?current=1"), "its settings")
+		body, err := s.get(ctx, s.vm("/config?current=1"), "the machine's settings")
 		if err != nil && s.o.VM == "" && call.FaultOf(err) != call.FaultTimeout {
 			continue // another machine may be on a node that is dead, or have just been removed
 		} else if err != nil {
@@ -146,13 +146,13 @@ func (s *session) find(ctx context.Context, a https.Answer) error {
 	if s.o.VM != "" {
 		which = s.o.VM
 	}
-	return s.server.Fail(call.FaultIdentity, nil, "shows no machine %s: check 'port', and that the token has VM.Audit on it", which)
+	return s.server.Fail(call.FaultIdentity, nil, "lists no machine %s: check 'port', and that the token has VM.Audit on it", which)
 }
 
 // allowed checks, in a check, that the token may switch the machine: otherwise only a fence would find that out.
 func (s *session) allowed(ctx context.Context) error {
 	path := "/vms/" + s.id
-	body, err := s.get(ctx, api+"/access/permissions?path="+url.QueryEscape(path), "its rights")
+	body, err := s.get(ctx, api+"/access/permissions?path="+url.QueryEscape(path), "the token's permissions")
 	if err != nil {
 		return err
 	}
@@ -164,7 +164,7 @@ func (s *session) allowed(ctx context.Context) error {
 }
 
 func (s *session) denied() string {
-	return fmt.Sprintf("does not allow this token to switch VM %s: give it VM.PowerMgmt on /vms/%s", s.id, s.id)
+	return fmt.Sprintf("does not allow this token to power VM %s on or off: give it VM.PowerMgmt on /vms/%s", s.id, s.id)
 }
 
 // get is the content of an answer. One about a machine comes from the node that runs it, which may be dead.
@@ -173,7 +173,8 @@ func (s *session) get(ctx context.Context, path, what string) ([]byte, error) {
 	far := strings.HasPrefix(path, api+"/nodes/")
 	switch {
 	case far && (call.FaultOf(err) == call.FaultTimeout || a.Status >= 595): // connections of pveproxy that failed
-		return nil, s.server.Fail(call.FaultTimeout, nil, "gets no answer from its node %s, where VM %s may still run: check that node", s.node, s.id)
+		return nil, s.server.Fail(call.FaultTimeout, nil, "gets no answer from its node %s, where VM %s may still be running: "+
+			"check that node", s.node, s.id)
 	case err != nil:
 		return nil, err
 	case !a.OK():
@@ -192,18 +193,20 @@ func (s *session) On(ctx context.Context) (bool, error) {
 		return false, err
 	}
 	if now.HA.Managed.isTrue() { // its commands wait for the next round, and may hit the machine after its restart
-		return false, s.server.Fail(call.FaultProtocol, nil, "has VM %s under HA of its own, which switches late: ha-manager set vm:%s --state ignored", s.id, s.id)
+		return false, s.server.Fail(call.FaultProtocol, nil, "manages VM %s with its own HA, which delays power commands: "+
+			"run ha-manager set vm:%s --state ignored", s.id, s.id)
 	}
 	on, err := now.on(s.saved)
 	switch {
 	case errors.Is(err, errAsleep):
-		return false, s.server.Fail(call.FaultState, nil, "has VM %s hibernated, and it would run on: discard its memory: qm set %s --delete vmstate", s.id, s.id)
+		return false, s.server.Fail(call.FaultState, nil, "has hibernated VM %s, which could resume: "+
+			"discard its saved memory with: qm set %s --delete vmstate", s.id, s.id)
 	case err != nil:
 		return false, s.server.Fail(call.FaultProtocol, nil, "%v", err)
 	case s.use.Takeover:
 		return on, nil
 	case on && now.Lock != "":
-		return false, s.server.Fail(call.FaultBusy, nil, "could not switch VM %s off now: it is locked (%s)", s.id,
+		return false, s.server.Fail(call.FaultBusy, nil, "could not power off VM %s because it is locked (%s)", s.id,
 			lockName(now.Lock))
 	}
 	return on, s.allowed(ctx)
@@ -260,7 +263,7 @@ func (s *session) Switch(ctx context.Context, op fencing.Op) (bool, error) {
 		if a.Status == http.StatusForbidden {
 			return left, s.server.Fail(call.FaultPrivilege, nil, "%s", s.denied())
 		}
-		return left, s.c.Refusal(a, "to switch power")
+		return left, s.c.Refusal(a, "power control")
 	}
 	task, err := data[string](a.Body)
 	if err != nil || !strings.HasPrefix(task, "UPID:") {
@@ -277,7 +280,7 @@ func (s *session) follow(ctx context.Context, op fencing.Op, task string) error 
 				return nil
 			}
 		}
-		body, err := s.get(ctx, task, "its task")
+		body, err := s.get(ctx, task, "the task status")
 		if end := readTask(body); err == nil && end.good() {
 			return nil
 		} else if err == nil && end != "" {
@@ -286,10 +289,10 @@ func (s *session) follow(ctx context.Context, op fencing.Op, task string) error 
 			if final {
 				fault = call.FaultProtocol
 			}
-			return s.server.Fail(fault, nil, "did not switch VM %s: %s", s.id, why)
+			return s.server.Fail(fault, nil, "did not change the power state of VM %s: %s", s.id, why)
 		}
 		if !call.Pause(ctx, gap) {
-			return s.server.Fail(call.FaultTimeout, ctx.Err(), "has not yet switched VM %s", s.id)
+			return s.server.Fail(call.FaultTimeout, ctx.Err(), "has not yet changed the power state of VM %s", s.id)
 		}
 	}
 }

@@ -94,9 +94,9 @@ func (s system) on() (bool, error) {
 	case "On", "PoweringOn", "PoweringOff", "Paused":
 		return true, nil
 	case "":
-		return false, errors.New("does not say whether the machine is on: it may be starting")
+		return false, errors.New("does not report whether the machine is on: it may be starting")
 	}
-	return false, errors.New("says a power state that Redfish does not have: check its firmware")
+	return false, errors.New("reports a power state that Redfish does not define: check its firmware")
 }
 
 // resetTypes are the ones that do what an operation means however often they arrive, the best first. A pushed button

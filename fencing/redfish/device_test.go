@@ -148,7 +148,7 @@ const (
 func TestOffAndOn(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t)
-		r.expect(r.power(fencing.OpOff, long), fencing.OutcomeOff, fencing.IdentityMatched, "reads off after 1", off)
+		r.expect(r.power(fencing.OpOff, long), fencing.OutcomeOff, fencing.IdentityMatched, "reports off after 1", off)
 		if r.b.Running(0) {
 			t.Error("the machine runs")
 		}
@@ -196,7 +196,7 @@ func TestPower(t *testing.T) {
 			with:     sys(func(s *redfishsim.System) { s.Deaf = true }),
 			within:   time.Second,
 			outcome:  fencing.OutcomeFailed,
-			detail:   "said OK to power off but still reads on",
+			detail:   "accepted power off but still reports on",
 			commands: []string{off},
 		},
 		"says off while the power button is held": {
@@ -212,20 +212,20 @@ func TestPower(t *testing.T) {
 			}),
 			within:   time.Second,
 			outcome:  fencing.OutcomeFailed,
-			detail:   "still reads on",
+			detail:   "still reports on",
 			commands: []string{off},
 		},
 		"paused is not off": {
 			with:     sys(func(s *redfishsim.System) { s.Told = "Paused" }),
 			within:   time.Second,
 			outcome:  fencing.OutcomeFailed,
-			detail:   "still reads on",
+			detail:   "still reports on",
 			commands: []string{off},
 		},
 		"off already": {
 			with:     cold(false, ""),
 			outcome:  fencing.OutcomeOff,
-			detail:   "did already before",
+			detail:   "was already off before",
 			commands: []string{off},
 		},
 		"off already, says an iDRAC": {with: cold(true, "dell"), outcome: fencing.OutcomeOff, commands: []string{off}},
@@ -233,7 +233,7 @@ func TestPower(t *testing.T) {
 		"off already, says an iDRAC that may have been restarted": {
 			with:     cold(false, "dell"),
 			outcome:  fencing.OutcomeFailed,
-			detail:   "proves nothing",
+			detail:   "does not confirm fencing",
 			commands: []string{off, off, off},
 		},
 		"off since a moment ago, and a refusal that may mean anything": {
@@ -246,20 +246,20 @@ func TestPower(t *testing.T) {
 		"a vague refusal": {
 			with:     cold(true, "vague"),
 			outcome:  fencing.OutcomeFailed,
-			detail:   "proves nothing",
+			detail:   "does not confirm fencing",
 			commands: []string{off, off, off},
 		},
 		"a refusal that may mean anything": {
 			with:     cold(true, "busy"),
 			outcome:  fencing.OutcomeFailed,
-			detail:   "proves nothing",
+			detail:   "does not confirm fencing",
 			commands: []string{off, off, off},
 		},
 		"another machine": {
 			with:     sys(func(s *redfishsim.System) { s.UUID = other }),
 			outcome:  fencing.OutcomeRefused,
 			identity: fencing.IdentityMismatch,
-			detail:   "is of machine " + other,
+			detail:   "controls machine " + other,
 		},
 		"another byte order": {
 			with: sys(func(s *redfishsim.System) {
@@ -299,7 +299,7 @@ func TestPower(t *testing.T) {
 		"may not": {
 			fault:    []httpsim.Fault{{Path: "POST", Status: 403}},
 			outcome:  fencing.OutcomeFailed,
-			detail:   "does not allow this account to switch power",
+			detail:   "denied this account's request for power control",
 			commands: nil,
 		},
 		"silent": {
@@ -369,7 +369,7 @@ func TestVerify(t *testing.T) {
 		"wrong system": {
 			fault:  httpsim.Fault{Path: "Systems/1", Status: 200, Body: `[]`},
 			want:   call.FaultProtocol,
-			detail: "no system of Redfish",
+			detail: "not a Redfish system",
 		},
 		"no power state": {
 			fault:  httpsim.Fault{Path: "Systems/1", Status: 200, Body: `{"PowerState":null}`},
@@ -379,19 +379,19 @@ func TestVerify(t *testing.T) {
 		"megabytes": {
 			fault:  httpsim.Fault{Status: 200, Body: strings.Repeat(" ", 5<<20)},
 			want:   call.FaultProtocol,
-			detail: "more than 4 MiB",
+			detail: "larger than 4 MiB",
 		},
 		"sent away": {
 			fault:  httpsim.Fault{Status: 307, Header: map[string]string{"Location": far}},
 			want:   call.FaultProtocol,
-			detail: "sends this node elsewhere",
+			detail: "redirected the request",
 		},
 		"sent to another path": {fault: httpsim.Fault{
 			Status: 308,
 			Times:  1,
 			Header: map[string]string{"Location": "/redfish/v1/Systems/"},
 		}},
-		"cut": {fault: httpsim.Fault{Cut: true}, want: call.FaultTimeout, detail: "ended the connection"},
+		"cut": {fault: httpsim.Fault{Cut: true}, want: call.FaultTimeout, detail: "closed the connection"},
 		"echo": {
 			fault:  httpsim.Fault{Status: 400, Body: testPass, Header: map[string]string{"Location": testPass}},
 			want:   call.FaultProtocol,
@@ -472,7 +472,7 @@ func TestWhichSystem(t *testing.T) {
 		r.o.System, r.use.UUID = "", func() string { return "" }
 		r.again()
 		_, err := r.d.Verify(context.Background())
-		if err == nil || !strings.Contains(err.Error(), "name the right one with 'port'") {
+		if err == nil || !strings.Contains(err.Error(), "select the right one with 'port'") {
 			t.Error(err)
 		}
 	})
@@ -494,7 +494,7 @@ func TestPages(t *testing.T) {
 		r.expect(r.power(fencing.OpOff, long), fencing.OutcomeOff, fencing.IdentityMatched, "", "ForceOff of blade4")
 		r = newRig(t, many(maxSystems+1))
 		_, err := r.d.Verify(context.Background())
-		if want := "has more than 32 systems, and none of these with the UUID"; err == nil ||
+		if want := "has more than 32 systems, but none of those that picket checked has the UUID"; err == nil ||
 			!strings.Contains(err.Error(), want) {
 			t.Errorf("got %v, want %s", err, want)
 		}
@@ -541,11 +541,11 @@ func TestNothingAfterTheEnd(t *testing.T) {
 func TestCertificate(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		for name, c := range map[string]httpsim.Certificate{
-			"nobody vouches for": {}, "expired": {Expired: true}, "another name": {Names: []string{"idrac-1"}},
+			"untrusted certificate": {}, "expired": {Expired: true}, "another name": {Names: []string{"idrac-1"}},
 		} {
 			r := newRig(t, func(_ *rig, o *redfishsim.Options) { o.Certificate = c })
 			r.o.Trust = https.Trust{}
-			if name != "nobody vouches for" {
+			if name != "untrusted certificate" {
 				r.o.Trust.CAFile = filepath.Join(t.TempDir(), "ca.pem")
 				if err := os.WriteFile(r.o.Trust.CAFile, r.b.PEM(), 0o644); err != nil {
 					t.Fatal(err)

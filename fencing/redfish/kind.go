@@ -69,14 +69,14 @@ func read(e *clusterfile.Entry, node ids.Node, d *state.FenceDevice) (none devic
 				o.Address = a
 			}
 		case "user":
-			o.User, _ = e.Text(f, "user", "the name of an account that may switch power")
+			o.User, _ = e.Text(f, "user", "the name of an account that may control power")
 			if strings.Contains(o.User, ":") { // it ends a name in basic authentication
-				e.Fail(f.Where(), "use an account without one", "user has a colon in its name")
+				e.Fail(f.Where(), "use an account whose name has no colon", "user has a colon in its name")
 			}
 		case "password_file":
 			o.PasswordFile = https.File(e, f, "a file with the password, such as /etc/picket/"+string(node)+".bmc")
 		case "port":
-			o.System, _ = e.Text(f, "port", "the id of one of the BMC's systems, such as System.Embedded.1")
+			o.System, _ = e.Text(f, "port", "the ID of one of the BMC's systems, such as System.Embedded.1")
 		case "identity":
 			trusted = https.Trusted(e, f)
 		case "timeout":
@@ -90,13 +90,13 @@ func read(e *clusterfile.Entry, node ids.Node, d *state.FenceDevice) (none devic
 	}
 	if !e.Unsure && (o.User == "" || o.PasswordFile == "") {
 		e.Fail(e.At, "add 'user: NAME' and 'password_file: /etc/picket/"+string(node)+".bmc'",
-			"%s lacks the account to log in with", e.What)
+			"%s has no user name or no password file", e.What)
 		return none
 	}
 	o.Trust.Check(e)
 	if trusted {
-		e.Warn(e.At, "use it only where the BMC's UUID cannot match the machine",
-			"the identity of %s is trusted, not proven", e.What)
+		e.Warn(e.At, "use this setting only if the BMC's UUID cannot match the machine's UUID",
+			"the identity of %s is trusted, not verified", e.What)
 	}
 	d.Other = state.NewOther(name, o)
 	d.Other.Trusted, d.Other.Timeout = trusted, timeout

@@ -24,28 +24,28 @@ func TestClusterFile(t *testing.T) {
 	pin := "fingerprint: sha256:" + strings.Repeat("ab", 32)
 	for entry, want := range map[string]string{
 		whole + pin: "",
-		whole + "port: System.Embedded.1\nca_file: /etc/picket/bmc-ca.pem\nidentity: trusted": "is trusted, not proven",
+		whole + "port: System.Embedded.1\nca_file: /etc/picket/bmc-ca.pem\nidentity: trusted": "is trusted, not verified",
 		whole + "fingerprint: [" + strings.TrimSpace(strings.Repeat("AB:", 31)) + "AB]":       "",
-		whole + "insecure: true": "can read the password",
+		whole + "insecure: true": "could read the password",
 		"redfish: 10.20.30.101:8443\nuser: picket\npassword_file: /p": "",
 		"redfish: http://10.20.30.101\nuser: a\npassword_file: /p":    "write https://",
-		"redfish: https://a:canary@b\nuser: a\npassword_file: /p":     "write its name",
+		"redfish: https://a:canary@b\nuser: a\npassword_file: /p":     "specify the user",
 		"redfish: https://b/redfish/v1\nuser: a\npassword_file: /p":   "write https://b",
 		"redfish: https://b:0\nuser: a\npassword_file: /p":            "from 1 to 65535",
 		"redfish: https://10.20.30.101\nuser: picket":                 "password_file: /etc/picket/node1.bmc",
-		"redfish: https://b\nuser: a\npassword_file: pass":            "write its whole path, such as /etc/picket/pass",
-		whole + "fingerprint: " + strings.Repeat("ab", 20):            "write the one of SHA-256",
+		"redfish: https://b\nuser: a\npassword_file: pass":            "write the full path, such as /etc/picket/pass",
+		whole + "fingerprint: " + strings.Repeat("ab", 20):            "use the SHA-256 fingerprint",
 		whole + "fingerprint: sha256:abcd":                            "64 hexadecimal digits",
 		whole + "insecure: true\n" + pin:                              "remove 'insecure'",
 		whole + "ca_file: /ca\n" + pin:                                "keep one of them",
-		"redfish: https://b\nuser: 'a:b'\npassword_file: /p":          "use an account without one",
+		"redfish: https://b\nuser: 'a:b'\npassword_file: /p":          "use an account whose name has no colon",
 		whole + "identity: certain":                                   "write 'identity: trusted'",
 		whole + "timeout: 5s":                                         "15s",
 		whole + "insecure: maybe":                                     "write true or false",
 		"user: picket\npassword_file: /p":                             "",
 	} {
 		c, err := config.ParseCluster("c.yaml", file(entry))
-		good := want == "" || strings.Contains(want, "trusted, not") || strings.Contains(want, "can read")
+		good := want == "" || strings.Contains(want, "trusted, not") || strings.Contains(want, "could read")
 		switch {
 		case !strings.HasPrefix(entry, "redfish"):
 			if err == nil {

@@ -63,11 +63,11 @@ func password(o Options) (string, error) {
 // login finds the machine. It needs no session with most BMCs: see DESIGN.md.
 func (b *bmc) login(ctx context.Context, begun func(call.Conn) bool) (call.Session, error) {
 	if b.o.Host == "" {
-		return nil, b.server.Fail(call.FaultProtocol, nil, "cannot be asked: this version cannot read where it is")
+		return nil, b.server.Fail(call.FaultProtocol, nil, "cannot be queried: this version of picket cannot parse its address")
 	}
 	p, err := password(b.o)
 	if err != nil {
-		return nil, b.server.Fail(call.FaultPassword, err, "cannot be asked: %v", err)
+		return nil, b.server.Fail(call.FaultPassword, err, "cannot be queried: %v", err)
 	}
 	line := &call.Counter{}
 	c, err := https.New(&b.server, b.use, line, b.o.Address, b.o.Trust)
@@ -78,7 +78,7 @@ func (b *bmc) login(ctx context.Context, begun func(call.Conn) bool) (call.Sessi
 	s := &session{bmc: b, c: c, password: p}
 	if !begun(line) {
 		s.Close()
-		return nil, b.server.Fail(call.FaultTimeout, nil, "was not asked: the call is over")
+		return nil, b.server.Fail(call.FaultTimeout, nil, "was not contacted because the operation had ended")
 	}
 	c.Header.Set("Authorization", "Basic "+base64.StdEncoding.EncodeToString([]byte(b.o.User+":"+p)))
 	if err := s.find(ctx); err != nil {
@@ -179,13 +179,13 @@ func (s *session) find(ctx context.Context) error {
 			return err
 		}
 	}
-	what := fmt.Sprintf("has %d systems, and none", len(list))
+	what := fmt.Sprintf("has %d systems, but none", len(list))
 	if len(list) > maxSystems {
-		what = fmt.Sprintf("has more than %d systems, and none of these", maxSystems)
+		what = fmt.Sprintf("has more than %d systems, but none of those that picket checked", maxSystems)
 	} else if busy != nil {
 		return busy
 	}
-	return s.server.Fail(call.FaultIdentity, nil, "%s with the UUID of %s: name the right one with 'port'", what,
+	return s.server.Fail(call.FaultIdentity, nil, "%s has the UUID of %s: select the right one with 'port'", what,
 		s.use.Node)
 }
 
@@ -193,7 +193,7 @@ func (s *session) find(ctx context.Context) error {
 // refused, or has nothing new, is the end.
 func (s *session) list(ctx context.Context) (all []string, err error) {
 	for next := systems; next != "" && len(all) <= maxSystems; {
-		body, err := s.get(ctx, next, "the list of its systems")
+		body, err := s.get(ctx, next, "the list of systems")
 		if call.FaultOf(err) == call.FaultProtocol && len(all) > 0 {
 			break
 		} else if err != nil {
@@ -212,7 +212,7 @@ func (s *session) list(ctx context.Context) (all []string, err error) {
 		}
 	}
 	if len(all) == 0 {
-		return nil, s.server.Fail(call.FaultProtocol, nil, "lists no systems: check that it is a BMC with Redfish, and has started")
+		return nil, s.server.Fail(call.FaultProtocol, nil, "lists no systems: check that it is a Redfish BMC and has finished starting")
 	}
 	return all, nil
 }
@@ -227,11 +227,11 @@ func (s *session) read(ctx context.Context) error {
 		return s.server.Fail(call.FaultIdentity, nil, "has no system '%s': set 'port' to one of: %s", s.o.System,
 			s.ids(ctx))
 	case !a.OK():
-		return s.c.Refusal(a, "its system")
+		return s.c.Refusal(a, "the system resource")
 	}
 	now, err := readSystem(a.Body)
 	if err != nil {
-		return s.server.Fail(call.FaultProtocol, nil, "answers what is no system of Redfish: check its address")
+		return s.server.Fail(call.FaultProtocol, nil, "sent a response that is not a Redfish system: check its address")
 	}
 	s.now, s.fresh = now, true
 	return nil
@@ -250,7 +250,7 @@ func (s *session) ids(ctx context.Context) string {
 		}
 	}
 	if len(ids) == 0 {
-		return "those below " + systems
+		return "the systems under " + systems
 	}
 	return strings.Join(ids, ", ")
 }
@@ -270,14 +270,15 @@ func (s *session) On(ctx context.Context) (bool, error) {
 	}
 	s.fresh = false
 	if s.now.UUID != "" && s.uuid != "" && s.now.UUID != s.uuid {
-		return false, s.server.Fail(call.FaultIdentity, nil, "is of another machine than a moment ago: nothing that it says counts")
+		return false, s.server.Fail(call.FaultIdentity, nil, "now reports a different machine than a moment ago, "+
+			"so its readings cannot be trusted")
 	}
 	on, err := s.now.on()
 	if err != nil {
 		return false, s.server.Fail(call.FaultProtocol, nil, "%v", err)
 	}
 	if s.now.Early && s.now.Chassis == "" {
-		return false, s.server.Fail(call.FaultProtocol, nil, "does not say when the power is gone: use ipmitool")
+		return false, s.server.Fail(call.FaultProtocol, nil, "cannot report when the power is really off: use ipmitool")
 	}
 	if s.now.Early && !on {
 		if on, err = s.powered(ctx); err != nil {
@@ -295,7 +296,7 @@ func (s *session) On(ctx context.Context) (bool, error) {
 
 // powered reports whether the chassis has power.
 func (s *session) powered(ctx context.Context) (bool, error) {
-	body, err := s.get(ctx, s.now.Chassis, "its chassis")
+	body, err := s.get(ctx, s.now.Chassis, "the chassis resource")
 	if err != nil {
 		return false, err
 	}
@@ -305,7 +306,7 @@ func (s *session) powered(ctx context.Context) (bool, error) {
 		on, err = c.on()
 	}
 	if err != nil {
-		return false, s.server.Fail(call.FaultProtocol, nil, "does not say whether its chassis has power")
+		return false, s.server.Fail(call.FaultProtocol, nil, "does not report whether its chassis has power")
 	}
 	return on, nil
 }
@@ -315,7 +316,7 @@ func (s *session) resets(ctx context.Context) {
 	if len(s.now.Resets) > 0 || s.now.Info == "" {
 		return
 	}
-	if body, err := s.get(ctx, s.now.Info, "its types of reset"); err == nil {
+	if body, err := s.get(ctx, s.now.Info, "the supported reset types"); err == nil {
 		s.now.Resets = readInfo(body)
 	}
 }
@@ -327,7 +328,7 @@ func (s *session) Switch(ctx context.Context, op fencing.Op) (bool, error) {
 	}
 	how, err := s.now.resetType(op)
 	if err == nil && s.now.Reset == "" {
-		err = errors.New("does not say where power commands go: check its firmware, or use ipmitool")
+		err = errors.New("does not provide a target for power commands: check its firmware, or use ipmitool")
 	}
 	if err != nil {
 		return false, s.server.Fail(call.FaultProtocol, nil, "%v", err)
@@ -337,12 +338,12 @@ func (s *session) Switch(ctx context.Context, op fencing.Op) (bool, error) {
 	case err != nil || a.OK():
 		return left, err
 	case a.Status >= 400 && a.Status < 500 && already(op, a.Body):
-		return left, s.server.Fail(call.FaultState, nil, "says that the machine is %s already", op)
+		return left, s.server.Fail(call.FaultState, nil, "reports that the machine is already %s", op)
 	case a.Status == http.StatusConflict, a.Status == http.StatusBadRequest && s.now.State == "Off":
 		// It may have meant that. The status is read again, and says what this is worth.
-		return left, s.server.Fail(call.FaultBusy, nil, "did not take the power command now (HTTP %d)", a.Status)
+		return left, s.server.Fail(call.FaultBusy, nil, "cannot accept the power command now (HTTP %d)", a.Status)
 	}
-	return left, s.c.Refusal(a, "to switch power")
+	return left, s.c.Refusal(a, "power control")
 }
 
 // Close logs out where there was a login.

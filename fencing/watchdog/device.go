@@ -117,11 +117,11 @@ func (d *Device) Adopt(fd int) error {
 	}
 	identity, options, err := h.Info()
 	if err != nil {
-		return fmt.Errorf("ask the inherited watchdog who it is: %w", err)
+		return fmt.Errorf("cannot identify the inherited watchdog: %w", err)
 	}
 	got, err := h.Timeout()
 	if err != nil {
-		return fmt.Errorf("read back the timeout of the inherited watchdog: %w", err)
+		return fmt.Errorf("cannot read the timeout of the inherited watchdog: %w", err)
 	}
 	c := Candidate{Identity: identity, Options: options, HasOptions: true}
 	if list, err := d.k.Look(); err == nil {
@@ -196,16 +196,17 @@ func (d *Device) open(s Settings) error {
 	case errors.Is(err, unix.EBUSY):
 		return busy(c.Path, c.holder())
 	case errors.Is(err, unix.EACCES), errors.Is(err, unix.EPERM):
-		return fmt.Errorf("%s cannot be opened: %w: the unit must allow it (DeviceAllow=, and no DevicePolicy=closed without it)", c.Path, err)
+		return fmt.Errorf("cannot open %s: %w: the systemd unit must allow the device (DeviceAllow=, which DevicePolicy=closed requires)",
+			c.Path, err)
 	case err != nil:
-		return fmt.Errorf("%s cannot be opened: %w: see that its driver is loaded and works (dmesg)", c.Path, err)
+		return fmt.Errorf("cannot open %s: %w: check that its driver is loaded and working (see dmesg)", c.Path, err)
 	}
 	d.mu.Lock()
 	d.h, d.held = h, Held{Open: true, Candidate: c, Fed: d.now()}
 	d.mu.Unlock()
 	identity, options, err := h.Info()
 	if err != nil {
-		return fmt.Errorf("%s does not say what it is (WDIOC_GETSUPPORT): %w", c.Path, err)
+		return fmt.Errorf("%s does not report its identity (WDIOC_GETSUPPORT): %w", c.Path, err)
 	}
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -215,11 +216,11 @@ func (d *Device) open(s Settings) error {
 	d.held.Options = options
 	got, err := h.Timeout()
 	if err != nil {
-		return fmt.Errorf("%s does not tell its timeout (WDIOC_GETTIMEOUT): %w", c.Path, err)
+		return fmt.Errorf("%s does not report its timeout (WDIOC_GETTIMEOUT): %w", c.Path, err)
 	}
 	d.held.Timeout = time.Duration(got) * time.Second
 	if options&optAlarmOnly != 0 {
-		return fmt.Errorf("%s is of no use: it sounds an alarm and resets nothing", d.held.Candidate.Describe())
+		return fmt.Errorf("%s cannot be used for fencing: it only raises an alarm and does not reset the machine", d.held.Candidate.Describe())
 	}
 	return nil
 }
@@ -244,14 +245,15 @@ func (d *Device) SetTimeout(s Settings) error {
 	defer d.mu.Unlock()
 	d.held.Fed, d.held.Writing = d.now(), 0
 	if rerr != nil {
-		return errors.Join(err, fmt.Errorf("the timeout of %s cannot be read back: %w", path, rerr))
+		return errors.Join(err, fmt.Errorf("cannot read back the timeout of %s: %w", path, rerr))
 	}
 	d.held.Timeout = time.Duration(got) * time.Second
 	if err != nil {
 		return err
 	}
 	if d.held.Timeout != s.Timeout {
-		return fmt.Errorf("%s was asked for a timeout of %v and took %v: choose a timing profile with a timeout that it takes, or another device", path, s.Timeout, d.held.Timeout)
+		return fmt.Errorf("%s was asked for a timeout of %v but set %v: choose a timing profile whose timeout the device supports, "+
+			"or another device", path, s.Timeout, d.held.Timeout)
 	}
 	d.held.Verified, d.held.Pretimeout = true, pre
 	return nil
@@ -264,22 +266,23 @@ func set(h Handle, path string, options uint32, s Settings) error {
 		if now, err := h.Timeout(); err == nil && time.Duration(now)*time.Second == s.Timeout {
 			return nil
 		}
-		return fmt.Errorf("the timeout of %s cannot be changed by its driver: set it as the driver's module parameter to %v", path, s.Timeout)
+		return fmt.Errorf("the driver of %s cannot change the timeout at run time: set it to %v with the driver's module parameter",
+			path, s.Timeout)
 	}
 	if s.Pretimeout > 0 && options&optPretimeout == 0 {
-		return fmt.Errorf("%s offers no pre-timeout: take it out of the cluster file", path)
+		return fmt.Errorf("%s does not support a pre-timeout: remove the pre-timeout from the cluster configuration", path)
 	}
 	if options&optPretimeout != 0 {
 		if err := h.SetPretimeout(0); err != nil && !errors.Is(err, unix.EOPNOTSUPP) {
-			return fmt.Errorf("the pre-timeout of %s cannot be switched off: %w", path, err)
+			return fmt.Errorf("cannot disable the pre-timeout of %s: %w", path, err)
 		}
 	}
 	if err := h.SetTimeout(int(s.Timeout / time.Second)); err != nil {
-		return fmt.Errorf("%s does not take a timeout of %v: %w: choose another timing profile or another device", path, s.Timeout, err)
+		return fmt.Errorf("%s does not support a timeout of %v: %w: choose another timing profile or another device", path, s.Timeout, err)
 	}
 	if s.Pretimeout > 0 {
 		if err := h.SetPretimeout(int(s.Pretimeout / time.Second)); err != nil {
-			return fmt.Errorf("%s does not take a pre-timeout of %v: %w", path, s.Pretimeout, err)
+			return fmt.Errorf("%s does not support a pre-timeout of %v: %w", path, s.Pretimeout, err)
 		}
 	}
 	return nil
@@ -309,7 +312,7 @@ func (d *Device) write(b byte) error {
 	h := d.h
 	if h == nil {
 		d.mu.Unlock()
-		return errors.New("the watchdog is not open: it cannot be fed")
+		return errors.New("cannot feed the watchdog because it is not open")
 	}
 	began := d.now()
 	d.held.Writing, d.held.CloseDisarms = began, d.held.CloseDisarms || b == 'V'
@@ -322,7 +325,7 @@ func (d *Device) write(b byte) error {
 		err = errors.New("nothing was written")
 	}
 	if err != nil {
-		return fmt.Errorf("%s could not be fed: %w", d.held.Candidate.Path, err)
+		return fmt.Errorf("cannot feed the watchdog %s: %w", d.held.Candidate.Path, err)
 	}
 	d.held.Fed, d.held.CloseDisarms = d.now(), b == 'V'
 	d.held.Feeds++
@@ -342,10 +345,12 @@ func (d *Device) CanDisarm() bool {
 // error before the close the device is still open and armed.
 func (d *Device) Disarm(alone func() error) error {
 	if h := d.Held(); h.Candidate.Unsure {
-		return fmt.Errorf("%s does not tell whether a close has stopped it: it stays open and is fed for as long as this process lives", h.Candidate.Path)
+		return fmt.Errorf("%s does not report whether closing it stops the timer, "+
+			"so it stays open and is fed for as long as this process runs", h.Candidate.Path)
 	}
 	if !d.CanDisarm() {
-		return fmt.Errorf("%s cannot be disarmed (nowayout, or a driver without the magic close): it is fed for as long as this process lives, and resets the machine afterwards", d.Held().Candidate.Path)
+		return fmt.Errorf("%s cannot be disarmed (nowayout, or a driver without magic close support): "+
+			"it is fed for as long as this process runs, and then resets the machine", d.Held().Candidate.Path)
 	}
 	if alone != nil {
 		if err := alone(); err != nil {
@@ -370,7 +375,7 @@ func (d *Device) Disarm(alone func() error) error {
 		case is == "inactive" || !told && is == "":
 			return nil
 		case d.now() >= until:
-			return fmt.Errorf("%s is still %s after the magic close: it resets this machine when it runs out", path, is)
+			return fmt.Errorf("%s is still %s after the magic close: it will reset this machine when its timer expires", path, is)
 		}
 	}
 }

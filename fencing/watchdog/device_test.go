@@ -122,12 +122,12 @@ func TestRefused(t *testing.T) {
 		{"denied", func(f *Fake, _ *Settings) { f.OpenErr = unix.EPERM }, "DeviceAllow=", false},
 		{"broken", func(f *Fake, _ *Settings) { f.OpenErr = unix.ENODEV }, "dmesg", false},
 		{"says nothing", func(f *Fake, _ *Settings) { f.InfoErr = unix.ENOTTY }, "WDIOC_GETSUPPORT", true},
-		{"alarm", func(f *Fake, _ *Settings) { f.Options |= optAlarmOnly }, "resets nothing", true},
+		{"alarm", func(f *Fake, _ *Settings) { f.Options |= optAlarmOnly }, "does not reset the machine", true},
 		{"fixed", func(f *Fake, _ *Settings) { f.Options &^= optSetTimeout }, "module parameter", true},
-		{"refuses", func(f *Fake, _ *Settings) { f.SetErr = unix.EINVAL }, "does not take a timeout of 5s", true},
-		{"rounds up", func(f *Fake, _ *Settings) { f.Takes = map[int]int{5: 60} }, "asked for a timeout of 5s and took 1m0s", true},
-		{"rounds down", func(f *Fake, _ *Settings) { f.Takes = map[int]int{5: 4} }, "took 4s", true},
-		{"no pretimeout", func(f *Fake, s *Settings) { f.Options &^= optPretimeout; s.Pretimeout = time.Second }, "offers no pre-timeout", true},
+		{"refuses", func(f *Fake, _ *Settings) { f.SetErr = unix.EINVAL }, "does not support a timeout of 5s", true},
+		{"rounds up", func(f *Fake, _ *Settings) { f.Takes = map[int]int{5: 60} }, "asked for a timeout of 5s but set 1m0s", true},
+		{"rounds down", func(f *Fake, _ *Settings) { f.Takes = map[int]int{5: 4} }, "set 4s", true},
+		{"no pretimeout", func(f *Fake, s *Settings) { f.Options &^= optPretimeout; s.Pretimeout = time.Second }, "does not support a pre-timeout", true},
 	} {
 		f, d, _ := bench()
 		s := five

@@ -61,7 +61,7 @@ func (p *dryKernel) Open(path string) (Handle, error) {
 }
 
 func (p *dryKernel) Adopt(int) (Handle, error) {
-	return nil, errors.New("a phantom has no descriptor to take over")
+	return nil, errors.New("a dry-run watchdog has no file descriptor to take over")
 }
 
 // dryHandle is an open device of a dryKernel.

@@ -136,12 +136,14 @@ func choose(s Settings, list []Candidate, self int) (Candidate, error) {
 	if want != "" && want != Auto {
 		i := slices.IndexFunc(list, func(c Candidate) bool { return c.is(want) })
 		if i < 0 {
-			return Candidate{}, fmt.Errorf("there is no watchdog %s on this machine (there is: %s): correct watchdog in node.yaml, or load its driver", want, names(list))
+			return Candidate{}, fmt.Errorf("watchdog %s does not exist on this machine (available: %s): "+
+				"correct 'watchdog' in node.yaml, or load its driver", want, names(list))
 		}
 		return list[i], nil
 	}
 	if len(list) == 0 {
-		return Candidate{}, fmt.Errorf("this machine has no watchdog device: switch it on in the firmware and load its driver (iTCO_wdt, sp5100_tco, ipmi_watchdog; softdog where there is no hardware)")
+		return Candidate{}, fmt.Errorf("this machine has no watchdog device: enable it in the firmware and load its driver " +
+			"(iTCO_wdt, sp5100_tco or ipmi_watchdog, or softdog if there is no hardware watchdog)")
 	}
 	ranked := slices.Clone(list)
 	slices.SortStableFunc(ranked, func(a, b Candidate) int {
@@ -200,15 +202,16 @@ func names(list []Candidate) string {
 func (c Candidate) Usable(timeout time.Duration, self int) error {
 	switch {
 	case c.Harmless != "":
-		return fmt.Errorf("%s is of no use: %s", c.Describe(), c.Harmless)
+		return fmt.Errorf("%s cannot be used for fencing: %s", c.Describe(), c.Harmless)
 	case c.alarm():
-		return fmt.Errorf("%s is of no use: it sounds an alarm and resets nothing", c.Describe())
+		return fmt.Errorf("%s cannot be used for fencing: it only raises an alarm and does not reset the machine", c.Describe())
 	case c.busy(self):
 		return busy(c.Path, c.holder())
 	case timeout <= 0 || timeout%time.Second != 0:
-		return fmt.Errorf("a watchdog timeout of %v is not possible: whole seconds, at least 1s", timeout)
+		return fmt.Errorf("a watchdog timeout of %v is invalid: it must be a whole number of seconds and at least 1s", timeout)
 	case !c.takes(timeout):
-		return fmt.Errorf("%s does not take a timeout of %v (it takes %v to %v): choose another timing profile or another device", c.Describe(), timeout, c.Least, c.Longest)
+		return fmt.Errorf("%s does not support a timeout of %v (its range is %v to %v): choose another timing profile or another device",
+			c.Describe(), timeout, c.Least, c.Longest)
 	}
 	return nil
 }
@@ -217,11 +220,15 @@ func (c Candidate) Usable(timeout time.Duration, self int) error {
 func busy(path string, p Process) error {
 	switch {
 	case p.PID == 1:
-		return fmt.Errorf("%s is held by PID 1 (%s): RuntimeWatchdogSec= of systemd keeps it open; write RuntimeWatchdogSec=0, RebootWatchdogSec=0 and KExecWatchdogSec=0 below [Manager] in /etc/systemd/system.conf.d/picket.conf, then systemctl daemon-reexec", path, p.Name)
+		return fmt.Errorf("%s is held by PID 1 (%s) because of systemd's RuntimeWatchdogSec=: set RuntimeWatchdogSec=0, "+
+			"RebootWatchdogSec=0 and KExecWatchdogSec=0 under [Manager] in /etc/systemd/system.conf.d/picket.conf, "+
+			"then run systemctl daemon-reexec", path, p.Name)
 	case p.PID != 0:
-		return fmt.Errorf("%s is held by %v: stop it (only one program can feed a watchdog), or name another device: watchdog in node.yaml", path, p)
+		return fmt.Errorf("%s is held by %v: stop that program (only one program can feed a watchdog), "+
+			"or set 'watchdog' in node.yaml to another device", path, p)
 	}
-	return fmt.Errorf("%s is held by another process, which cannot be seen from here: stop it (fuser %s), or name another device: watchdog in node.yaml", path, path)
+	return fmt.Errorf("%s is held by another process that picket cannot see: find it (fuser %s) and stop it, "+
+		"or set 'watchdog' in node.yaml to another device", path, path)
 }
 
 // Virtual says by what this machine shows that it is virtual, "" for bare metal. All are texts as the kernel
@@ -248,15 +255,15 @@ func (v Virtual) Why() string {
 		return "the device tree names a hypervisor, " + v.DeviceTree
 	}
 	if v.Firmware {
-		return "its firmware says so"
+		return "the firmware reports a virtual machine"
 	}
 	dmi := strings.ToLower(v.Vendor + " " + v.Product)
 	if strings.Contains(dmi, "amazon ec2") && !strings.Contains(dmi, ".metal") { // it rents out whole machines, too
-		return "DMI calls the machine " + strings.TrimSpace(v.Vendor+" "+v.Product)
+		return "DMI identifies the machine as " + strings.TrimSpace(v.Vendor+" "+v.Product)
 	}
 	for _, s := range vendors {
 		if strings.Contains(dmi, s) {
-			return "DMI calls the machine " + strings.TrimSpace(v.Vendor+" "+v.Product)
+			return "DMI identifies the machine as " + strings.TrimSpace(v.Vendor+" "+v.Product)
 		}
 	}
 	return ""

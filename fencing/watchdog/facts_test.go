@@ -42,7 +42,7 @@ func TestChoose(t *testing.T) {
 		{"harmless last", Auto, []Candidate{mute, soft}, "/dev/watchdog0", ""},
 		{"named", "/dev/watchdog0", []Candidate{soft, itco}, "/dev/watchdog0", ""},
 		{"named by its old name", "/dev/watchdog", []Candidate{soft, itco}, "/dev/watchdog0", ""},
-		{"named and missing", "/dev/watchdog7", []Candidate{soft, itco}, "", "there is: /dev/watchdog0 (Software Watchdog); /dev/watchdog1 (iTCO_wdt, platform driver iTCO_wdt)"},
+		{"named and missing", "/dev/watchdog7", []Candidate{soft, itco}, "", "available: /dev/watchdog0 (Software Watchdog); /dev/watchdog1 (iTCO_wdt, platform driver iTCO_wdt)"},
 	} {
 		got, err := Choose(c.want, c.list, 77)
 		if got.Path != c.path || (c.err == "") != (err == nil) || err != nil && !strings.Contains(err.Error(), c.err) {
@@ -106,12 +106,12 @@ func TestUsable(t *testing.T) {
 	}{
 		{"fine", itco, 5 * time.Second, ""},
 		{"no limits known", soft, 5 * time.Second, ""},
-		{"too short", itco, time.Second, "it takes 2s to 10m13s"},
-		{"too long", itco, 700 * time.Second, "it takes 2s to 10m13s"},
-		{"not whole", itco, 2500 * time.Millisecond, "whole seconds"},
-		{"zero", itco, 0, "whole seconds"},
-		{"alarm only", alarm, 5 * time.Second, "resets nothing"},
-		{"alarm only, on a kernel that does not tell", amt, 2 * time.Minute, "resets nothing"},
+		{"too short", itco, time.Second, "its range is 2s to 10m13s"},
+		{"too long", itco, 700 * time.Second, "its range is 2s to 10m13s"},
+		{"not whole", itco, 2500 * time.Millisecond, "whole number of seconds"},
+		{"zero", itco, 0, "whole number of seconds"},
+		{"alarm only", alarm, 5 * time.Second, "does not reset the machine"},
+		{"alarm only, on a kernel that does not tell", amt, 2 * time.Minute, "does not reset the machine"},
 		{"never resets", mute, 5 * time.Second, "soft_noboot=1"},
 		{"systemd holds it", by(itco, Process{1, "systemd"}), 5 * time.Second, "RuntimeWatchdogSec=0"},
 		{"another holds it", by(itco, Process{412, "watchdogd"}), 5 * time.Second, "process 412 (watchdogd)"},
@@ -155,11 +155,11 @@ func TestManager(t *testing.T) {
 		{"RuntimeWatchdogUSec=0\nRebootWatchdogUSec=0\nKExecWatchdogUSec=0\n", ""},
 		{"RuntimeWatchdogUSec=0\nRebootWatchdogUSec=10min\nKExecWatchdogUSec=0\n", "(RebootWatchdogSec=10min)"},
 		{"RuntimeWatchdogUSec=10s\nRebootWatchdogUSec=infinity\nKExecWatchdogUSec=0\n", "RuntimeWatchdogSec=10s, RebootWatchdogSec=infinity"},
-		{"RuntimeWatchdogUSec=0\nRebootWatchdogUSec=0\n", "does not tell KExecWatchdogSec"},
-		{"RuntimeWatchdogUSec=\nRebootWatchdogUSec=0\nKExecWatchdogUSec=0\n", "does not tell RuntimeWatchdogSec"},
-		{"", "does not tell"},
+		{"RuntimeWatchdogUSec=0\nRebootWatchdogUSec=0\n", "does not report KExecWatchdogSec"},
+		{"RuntimeWatchdogUSec=\nRebootWatchdogUSec=0\nKExecWatchdogUSec=0\n", "does not report RuntimeWatchdogSec"},
+		{"", "does not report"},
 		{"RuntimeWatchdogUSec=0\nShutdownWatchdogUSec=0\n", ""}, // 242 and older
-		{"RuntimeWatchdogUSec=0\nShutdownWatchdogUSec=10min\n", "write RuntimeWatchdogSec=0 and ShutdownWatchdogSec=0 below"},
+		{"RuntimeWatchdogUSec=0\nShutdownWatchdogUSec=10min\n", "set RuntimeWatchdogSec=0 and ShutdownWatchdogSec=0 under"},
 	} {
 		on, why := manager(c.show)
 		err := Systemd{Is: true, On: on, Why: why}.Safe()

@@ -57,7 +57,7 @@ func (s System) Look() ([]Candidate, error) {
 	dir := s.Root + "/sys/class/watchdog"
 	list, err := os.ReadDir(dir)
 	if err != nil && !errors.Is(err, os.ErrNotExist) {
-		return nil, fmt.Errorf("list the watchdogs: %w", err)
+		return nil, fmt.Errorf("cannot list the watchdog devices: %w", err)
 	}
 	var out []Candidate
 	for _, e := range list {
@@ -106,7 +106,7 @@ func (s System) candidate(dir, path string) Candidate {
 	}
 	c.Driver, c.Bus = link(dir+"/device/driver"), link(dir+"/device/subsystem")
 	if c.Soft() && text(s.Root+"/sys/module/softdog/parameters/soft_noboot") == "1" {
-		c.Harmless = "softdog was loaded with soft_noboot=1 and never resets: load it without"
+		c.Harmless = "softdog was loaded with soft_noboot=1 and never resets the machine: reload it without that parameter"
 	}
 	return c
 }
@@ -144,7 +144,7 @@ func (s System) legacyCandidate() Candidate {
 	}
 	c.Identity, c.Driver = "IPMI", "ipmi_watchdog" // as WDIOC_GETSUPPORT says it
 	if text(dir+"/action") == "none" {
-		c.Harmless = "ipmi_watchdog was loaded with action=none and never resets: load it with action=reset"
+		c.Harmless = "ipmi_watchdog was loaded with action=none and never resets the machine: reload it with action=reset"
 	}
 	if no := text(dir + "/nowayout"); no != "" {
 		c.Unsure, c.Nowayout = false, no != "N" && no != "0"

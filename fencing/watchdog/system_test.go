@@ -150,7 +150,7 @@ func TestReadSystemd(t *testing.T) {
 	}
 	script("exit 1")
 	synctest.Test(t, func(t *testing.T) { // The clock stands still while systemctl runs, and skips the pauses.
-		if got := ask(); got.Safe() == nil || !strings.Contains(got.Why, "does not answer") {
+		if got := ask(); got.Safe() == nil || !strings.Contains(got.Why, "systemctl failed") {
 			t.Errorf("a systemctl that fails: %+v", got)
 		}
 	})

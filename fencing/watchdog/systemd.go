@@ -38,13 +38,14 @@ var (
 func (s Systemd) Safe() error {
 	switch {
 	case s.Why != "":
-		return errors.New("what systemd does with watchdogs cannot be read: " + s.Why)
+		return errors.New("cannot read systemd's watchdog settings: " + s.Why)
 	case len(s.On) > 0:
 		off := "RuntimeWatchdogSec=0, RebootWatchdogSec=0 and KExecWatchdogSec=0"
 		if slices.ContainsFunc(s.On, func(x string) bool { return strings.HasPrefix(x, oldSettings[1][1]) }) {
 			off = "RuntimeWatchdogSec=0 and ShutdownWatchdogSec=0"
 		}
-		return fmt.Errorf("systemd may feed a watchdog itself (%s): write %s below [Manager] in /etc/systemd/system.conf.d/picket.conf, then systemctl daemon-reexec", strings.Join(s.On, ", "), off)
+		return fmt.Errorf("systemd may feed a watchdog itself (%s): set %s under [Manager] in "+
+			"/etc/systemd/system.conf.d/picket.conf, then run systemctl daemon-reexec", strings.Join(s.On, ", "), off)
 	}
 	return nil
 }
@@ -54,7 +55,7 @@ func (s System) ReadSystemd(ctx context.Context) Systemd {
 	out := Systemd{Is: text(s.Root+"/proc/1/comm") == "systemd"}
 	if link(s.Root+"/proc/self/ns/pid") != firstNamespace {
 		// The PID 1 of this namespace does not shut the machine down; the one that does cannot be seen.
-		out.Why = "this is not the machine's first pid namespace: run picket on the machine itself"
+		out.Why = "picket is not in the machine's initial PID namespace: run it directly on the host"
 		return out
 	}
 	if !out.Is {
@@ -91,7 +92,7 @@ func manager(show string) (on []string, why string) {
 		}
 	}
 	if len(missing) > 0 {
-		why = "this systemd does not tell " + strings.Join(missing, ", ")
+		why = "this version of systemd does not report " + strings.Join(missing, ", ")
 	}
 	return on, why
 }
@@ -122,7 +123,7 @@ func systemctl(ctx context.Context, args ...string) (string, error) {
 				continue
 			}
 		}
-		return "", fmt.Errorf("systemctl does not answer: %w", said)
+		return "", fmt.Errorf("systemctl failed: %w", said)
 	}
 }
 

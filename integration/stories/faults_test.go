@@ -117,7 +117,7 @@ func TestLyingBMC(t *testing.T) {
 			return (ok || also) && held(st)
 		})
 		st := s.stays("the group is held", quietly, held)
-		if c, _ := st.Has("FENCE_UNPROVEN", s.owner); !strings.Contains(c.Text, "is of machine") {
+		if c, _ := st.Has("FENCE_UNPROVEN", s.owner); !strings.Contains(c.Text, "controls machine") {
 			s.Errorf("status does not name what is wrong: %+v", st.Conditions)
 		}
 		s.noPower(s.owner)

@@ -199,11 +199,11 @@ func TestGuardUnusable(t *testing.T) {
 				func(k *guardTest) { k.f.Candidate.Holders = []watchdog.Process{{PID: 1, Name: "systemd"}} },
 				"RuntimeWatchdogSec=0",
 			},
-			"out of range": {func(k *guardTest) { k.f.Candidate.Least = 10 * time.Second }, "does not take a timeout of 5s"},
-			"another name": {func(k *guardTest) { k.g.name = "/dev/watchdog7" }, "there is no watchdog /dev/watchdog7"},
+			"out of range": {func(k *guardTest) { k.f.Candidate.Least = 10 * time.Second }, "does not support a timeout of 5s"},
+			"another name": {func(k *guardTest) { k.g.name = "/dev/watchdog7" }, "watchdog /dev/watchdog7 does not exist"},
 			"of the file's": {
 				func(k *guardTest) { k.st.Config.Nodes[0].Watchdog.Device = "/dev/watchdog5" },
-				"there is no watchdog /dev/watchdog5",
+				"watchdog /dev/watchdog5 does not exist",
 			},
 		} {
 			k := newKennel(t)
@@ -337,7 +337,7 @@ func TestGuardFeedFails(t *testing.T) {
 			t.Errorf("told %q, want %q", k.told, want)
 		}
 		k.g.clock = func() time.Duration { return bootClock() + 3*time.Second }
-		k.want(t, "for long", "none known=true /dev/watchdog0 could not be fed")
+		k.want(t, "for long", "none known=true cannot feed the watchdog /dev/watchdog0")
 	})
 }
 

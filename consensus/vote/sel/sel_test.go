@@ -375,7 +375,7 @@ func TestEntriesAreNotKept(t *testing.T) {
 		"garbled":         {bmcsim.Faults{StampEntries: true}, "acknowledged an entry that is not in its event log"},
 		"no such type":    {bmcsim.Faults{RefuseEntries: 0x80}, "does not allow other software"},
 		"no such command": {bmcsim.Faults{RefuseEntries: 0xc1}, "does not allow other software"},
-		"not allowed":     {bmcsim.Faults{RefuseEntries: 0xd4}, "does not allow user admin Add SEL Entry"},
+		"not allowed":     {bmcsim.Faults{RefuseEntries: 0xd4}, "denied user admin permission for Add SEL Entry"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			inBubble(t, func(t *testing.T) {
@@ -500,7 +500,7 @@ func TestAnotherMachinesBMC(t *testing.T) {
 		for _, f := range []bmcsim.Faults{{WrongGUID: true}, {NoGUID: true}} {
 			b := start(t, &bmcsim.Log{})
 			b.SetFaults(f)
-			fails(t, b.open(node1).Offer(t.Context(), epoch), "say identity: trusted")
+			fails(t, b.open(node1).Offer(t.Context(), epoch), "set identity: trusted")
 			if b.commands.Load() > 0 {
 				t.Error("its log was asked")
 			}

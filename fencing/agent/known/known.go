@@ -6,26 +6,26 @@ import "strings"
 
 // Never are agents that are refused: why, and what to write instead.
 var Never = map[string][2]string{
-	"fence_ack_manual":      {"asks a human", "remove it: 'picket fence confirm NODE' is there for that"},
-	"fence_heuristics_ping": {"switches nothing: it pings", "remove it: see connectivity in docs/reference/cluster-configuration.md"},
-	"fence_crosslink":       {"switches nothing: it calls off what does not answer a ping", SwitchPower},
-	"fence_dummy":           {"switches nothing: it writes into a file that it did", SwitchPower},
-	"fence_kdump":           {"waits for the message of a crashed kernel: one that hangs sends none", SwitchPower},
-	"fence_sbd":             {"asks the node to kill itself by its watchdog", "write 'watchdog: {}' instead"},
-	"fence_watchdog":        {"switches nothing: it is Pacemaker's word for a node's watchdog", "write 'watchdog: {}' instead"},
-	"fence_legacy":          {"cannot read a machine's power: its status is that of the device", SwitchPower},
+	"fence_ack_manual":      {"asks an operator for confirmation", "remove it, and use 'picket fence confirm NODE' instead"},
+	"fence_heuristics_ping": {"only pings and does not control power", "remove it; see connectivity in docs/reference/cluster-configuration.md"},
+	"fence_crosslink":       {"does not control power and reports any machine that does not answer a ping as off", SwitchPower},
+	"fence_dummy":           {"does not control power and only records the action in a file", SwitchPower},
+	"fence_kdump":           {"waits for a message from a crashed kernel, which a hung kernel never sends", SwitchPower},
+	"fence_sbd":             {"asks the node to reset itself through its watchdog", "write 'watchdog: {}' instead"},
+	"fence_watchdog":        {"is Pacemaker's name for a node's watchdog and does not control power", "write 'watchdog: {}' instead"},
+	"fence_legacy":          {"reports the status of the device and cannot read a machine's power state", SwitchPower},
 	"fence_scsi":            {cutsDisk, SwitchPower},
 	"fence_mpath":           {cutsDisk, SwitchPower},
 	"fence_brocade":         {CutsNet, SwitchPower},
 	"fence_cisco_mds":       {CutsNet, SwitchPower},
 	"fence_ifmib":           {CutsNet, SwitchPower},
 	"fence_sanbox2":         {CutsNet, SwitchPower},
-	"fence_ovh":             {"starts the machine from the network, and cannot say whether it is off", SwitchPower},
-	"fence_rcd_serial":      {"resets a machine, and cannot say whether it is off", SwitchPower},
-	"fence_compute":         {"tells OpenStack that a node is gone, and switches nothing", SwitchPower},
-	"fence_evacuate":        {"tells OpenStack that a node is gone, and switches nothing", SwitchPower},
+	"fence_ovh":             {"starts the machine from the network and cannot report whether it is off", SwitchPower},
+	"fence_rcd_serial":      {"resets a machine and cannot report whether it is off", SwitchPower},
+	"fence_compute":         {"only notifies OpenStack that a node is down and does not control power", SwitchPower},
+	"fence_evacuate":        {"only notifies OpenStack that a node is down and does not control power", SwitchPower},
 	"fence_vmware": {
-		"gives its password to another program where everybody on the machine can read it",
+		"passes its password to another program in a way that all local users can read",
 		"use fence_vmware_soap or fence_vmware_rest",
 	},
 }
@@ -40,9 +40,9 @@ var Unusable = map[string][2]string{
 
 // Why an agent is refused, and what to use.
 const (
-	cutsDisk    = "takes a disk from a node that goes on running, with its addresses"
-	CutsNet     = "takes a connection from a node that goes on running"
-	SwitchPower = "use an agent that switches the node's power"
+	cutsDisk    = "cuts off a node's disk access but leaves the node running with its virtual IPs"
+	CutsNet     = "cuts off one of a node's connections but leaves the node running"
+	SwitchPower = "use an agent that controls the node's power"
 )
 
 // ByIPMI are fence_ipmilan and its other names. It gives the password to ipmitool with -P, for everybody who can run ps
@@ -60,27 +60,29 @@ var Renamed = map[string]string{
 
 // Refused are parameters that do harm: what to do instead, behind why.
 var Refused = map[string]string{
-	"action":                  "picket says itself what is to be done: remove it",
+	"action":                  "picket chooses the action itself: remove it",
 	"verbose":                 talks,
 	"verbose_level":           talks,
 	"debug_file":              talks,
 	"password_script":         scripts,
 	"snmp_priv_passwd_script": scripts,
-	"missing_as_off":          "a machine that is not found would count as off: remove it",
-	"network_fencing":         "a machine that runs on without its network would count as off, and its disks stay with it: remove it, the agent then switches the machine off",
-	"separator":               "picket reads the agent's list: remove it",
+	"missing_as_off":          "a machine that cannot be found would count as off: remove it",
+	"network_fencing": "a machine that keeps running without its network would count as off while it can still write to " +
+		"its disks: remove it, so that the agent powers the machine off",
+	"separator": "picket parses the agent's list output: remove it",
 }
 
 const (
-	talks   = "the agent would write its password into files that others may read: remove it; 'picket fence devices' shows what is wrong"
-	scripts = "picket reads secrets itself: write the password to a file of mode 0600 and name that with password_file"
+	talks = "the agent would write its password to files that other users may read: remove it, " +
+		"and use 'picket fence devices' to diagnose problems"
+	scripts = "picket reads secrets itself: store the password in a file with mode 0600, and set password_file to that file"
 )
 
 // Dropped are parameters that change nothing here, and why.
 var Dropped = map[string]string{
-	"delay":  "nodes do not race to fence each other: the cluster decides who fences whom",
-	"method": "picket sends off and on only",
-	"quiet":  "what the agent says is shown where it fails",
+	"delay":  "the cluster decides which node is fenced, so there is no fence race to break",
+	"method": "picket sends only the off and on actions",
+	"quiet":  "picket shows the agent's output when the agent fails",
 }
 
 // Secret reports whether a parameter is a secret by its name.

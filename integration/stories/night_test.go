@@ -91,7 +91,7 @@ func troubles() []trouble {
 			_, err := s.Ask(s.ctx, "node3", "group", "move", "shop", "--to", "node2")
 			s.must(err)
 		}, `shop`, `not be stopped|failed to stop`, ""},
-		{"check hangs", 0, func(s *story) { s.sh("node1", "touch /etc/picket/hang") }, `shop`, `not be stopped|did not end`, ""},
+		{"check hangs", 0, func(s *story) { s.sh("node1", "touch /etc/picket/hang") }, `shop`, `not be stopped|timed out`, ""},
 	}
 }
 

@@ -91,7 +91,7 @@ func TestProcess(t *testing.T) {
 	p.says(2, "Shop", "add", "Shop")
 	shop := p.pair("shop", "--host", p.at)
 	a, b := shop.open("node1"), shop.open("node2")
-	fails(t, a.Check(ctx), "does not answer")
+	fails(t, a.Check(ctx), "does not respond")
 	p.start()
 	p.says(0, `shop +unused`)
 	for _, step := range []func(){

@@ -48,7 +48,7 @@ func TestNeighboursAreApart(t *testing.T) {
 	}
 	late.at = serve(t).pair("shop").at
 	late.at.Port = shop.at.Port
-	fails(t, late.open("node1").Check(ctx), "another key")
+	fails(t, late.open("node1").Check(ctx), "key does not match")
 }
 
 func TestNodesComeAndGo(t *testing.T) {
@@ -248,7 +248,7 @@ func TestConnectionsAreBounded(t *testing.T) {
 	if _, err := last.Read(make([]byte, 1)); err != io.EOF {
 		t.Fatalf("one connection too many: %v", err)
 	}
-	fails(t, shop.open("node1").Check(t.Context()), "does not answer")
+	fails(t, shop.open("node1").Check(t.Context()), "does not respond")
 	must(t, ask(neighbour, its))
 	s.pass(time.Second)
 	must(t, shop.open("node1").Check(t.Context()))
@@ -302,7 +302,7 @@ func TestAnswersThatAreLost(t *testing.T) {
 	forgotten.Store(1)
 	short, cancel := context.WithTimeout(ctx, 100*time.Millisecond)
 	defer cancel()
-	fails(t, a.Claim(short, epoch, first), "does not answer")
+	fails(t, a.Claim(short, epoch, first), "does not respond")
 	must(t, a.Claim(ctx, epoch, first))
 
 	forgotten.Store(2)

@@ -58,14 +58,14 @@ func PrefixFix(s string) string {
 	}
 	if m := behind.FindStringSubmatch(s); m != nil {
 		if _, err := netip.ParsePrefix(m[1]); err == nil && m[2] != "" {
-			return "write 'ip: " + m[1] + "', and 'interface: " + m[2] + "' on a line below it"
+			return "write 'ip: " + m[1] + "', and 'interface: " + m[2] + "' on the next line"
 		} else if err == nil {
-			return "write " + m[1] + ", and '#' before a comment"
+			return "write " + m[1] + ", and start the comment with '#'"
 		}
 	}
 	a, length, _ := strings.Cut(s, "/")
 	if ip, err := netip.ParseAddr(a); err == nil {
-		return fmt.Sprintf("write %s/N with N from 1 to %d, the length of the network's prefix, in place of /%s", ip,
+		return fmt.Sprintf("write %s/N, where N is the prefix length from 1 to %d, instead of /%s", ip,
 			ip.BitLen(), Clip(length))
 	}
 	return "write ADDRESS/LENGTH, such as 192.168.60.200/24 or \"fd00:60::200/64\""

@@ -212,7 +212,7 @@ func (op operation) end(timeout time.Duration) {
 }
 
 // errGate is what a fence device hears when a command must not be sent.
-var errGate = errors.New("the leader did not say that this attempt stands")
+var errGate = errors.New("the leader did not confirm that this fencing attempt is still valid")
 
 // power runs one attempt. The gate asks core, which asks the leader; a yes holds until a moment on
 // this node's clock, and the device's context ends then.

@@ -27,7 +27,7 @@ func (d *Driver) claim(a core.Run) Claim {
 			d.mu.Unlock()
 		}()
 		d.post(core.DiskFound{Serial: a.Serial, Seq: a.Request.Seq, Token: t, Group: a.Request.Group, Disk: disk})
-		why := "the cluster's log did not take the claim in time"
+		why := "the disk claim was not committed to the Raft log in time"
 		for {
 			select {
 			case ans := <-ch:

@@ -271,12 +271,12 @@ func (d *Driver) LookAtWatchdog() {
 // to that, the device is disarmed, or fed freely again. It returns f's error.
 func (d *Driver) Drill(f func() error) error {
 	if d.feed == nil {
-		return errors.New("this program was given no watchdog")
+		return errors.New("no watchdog is configured for this process")
 	}
 	done := make(chan error, 1)
 	d.feed.put(func() {
 		if d.feed.f.Mode() == lease.Granted {
-			done <- errors.New("the watchdog guards what runs on this machine")
+			done <- errors.New("the watchdog is protecting resources that run on this machine")
 			return
 		}
 		err := f()
@@ -317,7 +317,7 @@ func (d *Driver) watchdog(a core.Action) {
 		return
 	}
 	if _, ok := a.(core.WatchdogHold); ok {
-		d.spawn(func() { d.post(core.WatchdogReady{Err: "this program was given no watchdog"}) })
+		d.spawn(func() { d.post(core.WatchdogReady{Err: "no watchdog is configured for this process"}) })
 	}
 }
 

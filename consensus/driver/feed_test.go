@@ -486,7 +486,7 @@ func TestDrill(t *testing.T) {
 		}
 		w.do(nil)
 		w.want("after it", "relax", "hold set")
-		if err := w.g.d.Drill(func() error { t.Error("drilled"); return nil }); err == nil || !strings.Contains(err.Error(), "guards") {
+		if err := w.g.d.Drill(func() error { t.Error("drilled"); return nil }); err == nil || !strings.Contains(err.Error(), "protecting resources") {
 			t.Error(err)
 		}
 		w.want("guarded")

@@ -19,7 +19,7 @@ import (
 // and refuses.
 
 // ErrOther means that another file, or another file system, is where this node's files were.
-var ErrOther = errors.New("it is not the one that this daemon has open")
+var ErrOther = errors.New("it was replaced after this daemon opened it")
 
 // Gone lists the files of the log, below its directory, that have no name any more.
 func (n *Node) Gone() []string {
@@ -46,19 +46,19 @@ func (n *Node) WriteAgain() error {
 		return err
 	}
 	if err := os.MkdirAll(filepath.Join(n.o.Dir, snapDir), 0o700); err != nil {
-		return fmt.Errorf("make the state directory: %w", err)
+		return fmt.Errorf("create the state directory: %w", err)
 	}
 	if err := n.lockAgain(); err != nil {
 		return err
 	}
 	if err := n.store.writeAgain(n.o.Dir); err != nil {
-		return fmt.Errorf("write the log again: %w", err)
+		return fmt.Errorf("rewrite the Raft log: %w", err)
 	}
 	if n.snaps.there() {
 		return nil
 	}
 	if err := n.raft.Snapshot().Error(); err != nil {
-		return fmt.Errorf("make a snapshot in the place of one that is gone: %w", err)
+		return fmt.Errorf("recreate a missing snapshot: %w", err)
 	}
 	return nil
 }

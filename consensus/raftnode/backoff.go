@@ -23,7 +23,7 @@ const (
 	awayLook = 100 * time.Millisecond
 )
 
-var errAway = errors.New("the follower does not answer its heartbeats")
+var errAway = errors.New("the follower is not responding to Raft heartbeats")
 
 // note takes in how a call to a follower ended, and reports whether the follower was away until then.
 func (t *transport) note(id ids.Node, err error) (back bool) {

@@ -16,13 +16,13 @@ func WayOut(err error, path string) string {
 	case err == nil:
 		return ""
 	case fullBelow(err, path):
-		return "there was no room for " + path + ", though df shows some: look at dmesg whether the storage under it is full (a thin pool, a sparse image), and give that room"
+		return "there was no space for " + path + ", although df shows free space: check dmesg to see whether the underlying storage (a thin pool or a sparse image) is full, and extend it"
 	case noRoom(err):
-		return "the file system of " + path + " is full: free some space there (df -h and df -i show it); nothing that was promised is lost"
+		return "the file system of " + path + " is full: free up space there (df -h and df -i show the usage); no committed data has been lost"
 	case errors.Is(err, unix.EROFS):
-		return "the file system of " + path + " is read-only, mostly after an error of its disk: look at dmesg, mend it, reboot"
+		return "the file system of " + path + " is read-only, usually because of a disk error: check dmesg, repair the file system, and reboot"
 	case errors.Is(err, unix.EIO):
-		return "the disk under " + path + " fails: look at dmesg, mend or replace it, reboot"
+		return "the disk that holds " + path + " is failing: check dmesg, repair or replace the disk, and reboot"
 	}
 	return ""
 }
@@ -48,7 +48,7 @@ func withWayOut(err error, path, anew string) error {
 	if noRoom(err) { // what there is to do comes first: others are told it in one line
 		return fmt.Errorf("%s (%w)", way, err)
 	}
-	return fmt.Errorf("%w: %s; if data is lost: %s", err, way, anew)
+	return fmt.Errorf("%w: %s; if data was lost, %s", err, way, anew)
 }
 
 // forget makes the kernel read a file from the disk again. After a failed fsync Linux marks the pages

@@ -218,7 +218,7 @@ func TestWayOutOfNoRoom(t *testing.T) {
 		t.Errorf("over a quota: %s", way)
 	}
 	fill(t, dir)
-	if way := WayOut(unix.ENOSPC, dir); !strings.Contains(way, "is full: free some space") {
+	if way := WayOut(unix.ENOSPC, dir); !strings.Contains(way, "is full: free up space") {
 		t.Errorf("without room in the file system: %s", way)
 	}
 }
@@ -283,7 +283,7 @@ func TestInjectedFsyncError(t *testing.T) {
 	dir := filepath.Join(t.TempDir(), "raft")
 	strace := []string{"strace", "-f", "-o", "/dev/null", "-e", "trace=fdatasync,fsync", "-e", "inject=fdatasync:error=EIO:when=40"}
 	first := live(t, dir, 1<<10, strace...)
-	first.stopped(t, "raft.db", "input/output error", "the disk under", dir)
+	first.stopped(t, "raft.db", "input/output error", "the disk that holds", dir)
 	if len(first.ended) == 0 {
 		t.Error("nothing was committed before: the test saw nothing")
 	}

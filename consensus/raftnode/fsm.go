@@ -42,7 +42,7 @@ func (m *machine) Restore(r io.ReadCloser) error {
 	defer r.Close()
 	b, err := io.ReadAll(io.LimitReader(r, maxSnapshot+1))
 	if err == nil && (len(b) > maxSnapshot || len(b) < stateHead || string(b[:len(stateMagic)]) != stateMagic) {
-		err = fmt.Errorf("it is not a snapshot of picket's state (%d bytes)", len(b))
+		err = fmt.Errorf("not a snapshot of picket's state (%d bytes)", len(b))
 	}
 	if err == nil {
 		err = m.fsm.Restore(b[stateHead:])

@@ -45,7 +45,7 @@ type identity struct {
 }
 
 func moved(dir, anew, what string) error {
-	return fmt.Errorf("%w: %s: %s; a restored node could vote twice and is not started: %s", ErrMoved, dir, what, anew)
+	return fmt.Errorf("%w: %s: %s; the node refuses to start, because a restored node could vote twice: %s", ErrMoved, dir, what, anew)
 }
 
 // lockWait is for how long a lock may be held by nobody: a program that an ended daemon was just starting has its files
@@ -70,7 +70,7 @@ func lockDir(dir string) (*os.File, error) {
 	}
 	f.Close()
 	if errors.Is(err, unix.EWOULDBLOCK) {
-		return nil, fmt.Errorf("%w: %s: stop it first (systemctl stop picket), or give this one another --state-dir",
+		return nil, fmt.Errorf("%w: %s: stop it first (systemctl stop picket), or use a different --state-dir",
 			ErrLocked, dir)
 	}
 	return nil, fmt.Errorf("lock the state directory %s: %w", dir, err)
@@ -103,11 +103,11 @@ func machineID(given string) (string, error) {
 	}
 	b, err := os.ReadFile("/etc/machine-id")
 	if err != nil {
-		return "", fmt.Errorf("read the machine id, which tells a copied store from the original: %w (make one with systemd-machine-id-setup)", err)
+		return "", fmt.Errorf("read the machine id, which is needed to detect a copied state directory: %w (create one with systemd-machine-id-setup)", err)
 	}
 	id := strings.TrimSpace(string(b))
 	if id == "" {
-		return "", errors.New("/etc/machine-id is empty: make one with systemd-machine-id-setup")
+		return "", errors.New("/etc/machine-id is empty: create it with systemd-machine-id-setup")
 	}
 	return id, nil
 }
@@ -124,7 +124,7 @@ func readIdentity(dir string) (*identity, error) {
 	}
 	id := &identity{}
 	if len(b) > maxIdentity || json.Unmarshal(b, id) != nil || id.Store == "" {
-		return nil, fmt.Errorf("%w: %s cannot be read as the identity of the store", ErrDamaged, path)
+		return nil, fmt.Errorf("%w: %s is not a valid store identity file", ErrDamaged, path)
 	}
 	return id, nil
 }
@@ -147,13 +147,12 @@ func checkIdentity(dir, anew, machine string, id *identity, log *slog.Logger) er
 	}
 	switch {
 	case id.Machine != machine:
-		return moved(dir, "if this is a clone that is to be another node, leave the original alone: stop picket here, remove the node file "+
-			"and the state directory here, and join under a name of its own; only if this machine takes the place of the original, "+anew,
-			"it was made on another machine (machine id "+id.Machine+", here "+machine+")")
+		return moved(dir, "if this machine is a clone that should become a new node, leave the original unchanged: on this machine, stop picket, remove the node configuration and the state directory, and join under a new name; only if this machine replaces the original, "+anew,
+			"it was created on another machine (machine id "+id.Machine+", but this machine has "+machine+")")
 	case id.Inode != inode:
-		return moved(dir, anew, fmt.Sprintf("%s is another file than the one made here (inode %d, recorded %d)", dbName, inode, id.Inode))
+		return moved(dir, anew, fmt.Sprintf("%s is not the file that was created here (inode %d, recorded %d)", dbName, inode, id.Inode))
 	case id.Birth != birth && id.Birth != 0 && birth != 0:
-		return moved(dir, anew, dbName+" was created at another time than recorded")
+		return moved(dir, anew, dbName+" has a different creation time than the one recorded")
 	}
 	if birth == 0 {
 		log.Warn("the file system does not record creation times, so a restored backup is harder to detect",

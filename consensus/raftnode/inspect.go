@@ -77,7 +77,7 @@ func (d *dbFile) roots() error {
 		return err
 	}
 	if d.buckets != 2 {
-		return fmt.Errorf("it has %d of the two buckets", d.buckets)
+		return fmt.Errorf("it has %d of the two required buckets", d.buckets)
 	}
 	return nil
 }
@@ -95,12 +95,12 @@ func (d *dbFile) metas() error {
 		h := fnv.New64a()
 		h.Write(b[pageHead:metaSumAt])
 		if h.Sum64() != d.order.Uint64(b[metaSumAt:]) {
-			return fmt.Errorf("the checksum of meta page %d does not fit", i)
+			return fmt.Errorf("meta page %d has a checksum mismatch", i)
 		}
 		if i == 0 {
 			d.size = uint64(d.order.Uint32(b[metaPageAt:]))
 			if d.size < 512 || d.size > maxPageSize {
-				return fmt.Errorf("its page size is %d", d.size)
+				return fmt.Errorf("it has an invalid page size of %d", d.size)
 			}
 		}
 		tx[i] = d.order.Uint64(b[metaTxAt:])
@@ -109,14 +109,14 @@ func (d *dbFile) metas() error {
 		}
 	}
 	if tx[0]+1 != tx[1] && tx[1]+1 != tx[0] {
-		return fmt.Errorf("its meta pages are of transactions %d and %d, not neighbours", tx[0], tx[1])
+		return fmt.Errorf("its meta pages are from transactions %d and %d, which are not consecutive", tx[0], tx[1])
 	}
 	st, err := d.f.Stat()
 	if err != nil {
 		return err
 	}
 	if d.high > uint64(st.Size())/d.size {
-		return fmt.Errorf("it is cut: %d bytes instead of %d", st.Size(), d.high*d.size)
+		return fmt.Errorf("it is truncated: %d bytes instead of %d", st.Size(), d.high*d.size)
 	}
 	return nil
 }
@@ -124,7 +124,7 @@ func (d *dbFile) metas() error {
 // page reads a page with its overflow pages and marks them used.
 func (d *dbFile) page(id uint64) ([]byte, error) {
 	if id < 2 || id >= d.high {
-		return nil, fmt.Errorf("a pointer leads to page %d of %d", id, d.high)
+		return nil, fmt.Errorf("a pointer refers to page %d, but there are only %d", id, d.high)
 	}
 	head := make([]byte, pageHead)
 	if _, err := d.f.ReadAt(head, int64(id*d.size)); err != nil {
@@ -167,7 +167,7 @@ func (d *dbFile) walk(id uint64, bucket string, depth int) error {
 func (d *dbFile) elements(b []byte, id uint64, bucket string, depth int) error {
 	flags, count := d.order.Uint16(b[8:]), uint64(d.order.Uint16(b[10:]))
 	if flags != flagBranch && flags != flagLeaf {
-		return fmt.Errorf("page %d is of the unknown kind %#x", id, flags)
+		return fmt.Errorf("page %d has the unknown type %#x", id, flags)
 	}
 	if pageHead+count*elemLen > uint64(len(b)) || count == 0 && id != 0 {
 		return fmt.Errorf("page %d cannot hold %d elements", id, count)
@@ -181,7 +181,7 @@ func (d *dbFile) elements(b []byte, id uint64, bucket string, depth int) error {
 			pos, ksize, vsize = uint64(d.order.Uint32(e)), uint64(d.order.Uint32(e[4:])), 0
 		}
 		if pos < elemLen || at+pos+ksize+vsize > uint64(len(b)) {
-			return fmt.Errorf("element %d of page %d leads out of it", i, id)
+			return fmt.Errorf("element %d of page %d extends beyond the page", i, id)
 		}
 		if at+pos != next {
 			return fmt.Errorf("element %d of page %d, or the number of elements, is damaged", i, id)
@@ -265,7 +265,7 @@ func (d *dbFile) leaf(flags uint32, key, val []byte, bucket string, depth int) e
 	}
 	inline := val[16:] // a small bucket lies in its own entry: 16 bytes of header, then a page
 	if len(inline) < pageHead {
-		return fmt.Errorf("bucket %q is cut", key)
+		return fmt.Errorf("bucket %q is truncated", key)
 	}
 	return d.elements(inline, 0, string(key), depth+1)
 }
@@ -290,7 +290,7 @@ func (d *dbFile) freelist() error {
 	for i := range n {
 		id := d.order.Uint64(b[at+8*i:])
 		if id <= seen || id >= d.high || d.used[id] {
-			return fmt.Errorf("the free list holds page %d, which is in use or does not exist", id)
+			return fmt.Errorf("the free list contains page %d, which is in use or does not exist", id)
 		}
 		seen = id
 	}

@@ -63,7 +63,7 @@ func Open(o Options) (*Node, error) {
 		return nil, err
 	}
 	if err := os.MkdirAll(o.Dir, 0o700); err != nil {
-		return nil, withWayOut(fmt.Errorf("make the state directory: %w", err), o.Dir, o.Anew)
+		return nil, withWayOut(fmt.Errorf("create the state directory: %w", err), o.Dir, o.Anew)
 	}
 	lock, err := lockDir(o.Dir)
 	if err != nil {
@@ -138,7 +138,7 @@ func (n *Node) run() error {
 	hl := &hlog{to: n.log}
 	var err error
 	if n.cache, err = raft.NewLogCache(512, n.store); err != nil {
-		return fmt.Errorf("make a cache of the log: %w", err)
+		return fmt.Errorf("create the Raft log cache: %w", err)
 	}
 	snaps, err := openSnapshots(n.o.Dir, n.store, n.cache, hl)
 	if err != nil {
@@ -150,10 +150,10 @@ func (n *Node) run() error {
 		return err
 	}
 	if n.opened, err = n.store.LastIndex(); err != nil {
-		return fmt.Errorf("read the end of the log: %w", err)
+		return fmt.Errorf("read the end of the Raft log: %w", err)
 	}
 	if n.command, err = n.store.lastCommand(n.opened); err != nil {
-		return fmt.Errorf("look for the newest command of the log: %w", err)
+		return fmt.Errorf("find the latest command in the Raft log: %w", err)
 	}
 	n.opened = max(n.opened, index)
 	if n.layer, err = newStreamLayer(n.o.Mesh, n.o.Name); err != nil {

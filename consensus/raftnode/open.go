@@ -45,7 +45,7 @@ func openStore(o *Options) (*store, uint64, error) {
 	}
 	switch {
 	case id != nil && !exists:
-		return nil, 0, damaged(path, o.Anew, "the file is gone")
+		return nil, 0, damaged(path, o.Anew, "the file is missing")
 	case !exists:
 		if err := createDB(o.Dir); err != nil {
 			return nil, 0, err
@@ -143,10 +143,10 @@ func (s *store) start(dir string, id *identity, empty bool) error {
 		}
 		first := id.Opening && id.Starts == 1 && in == 0
 		if string(name) != id.Store && !(first && len(name) == 0) {
-			return moved(dir, s.anew, "store and identity do not belong together")
+			return moved(dir, s.anew, "the store does not match its identity file")
 		}
 		if in != id.Starts && !(id.Opening && in+1 == id.Starts) {
-			return moved(dir, s.anew, fmt.Sprintf("the store was opened %d times, its identity says %d", in, id.Starts))
+			return moved(dir, s.anew, fmt.Sprintf("the store was opened %d times, but its identity file records %d", in, id.Starts))
 		}
 		id.Starts = in
 	}

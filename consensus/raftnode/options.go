@@ -62,17 +62,17 @@ var (
 	// ErrNotLeader means the entry was certainly not appended: another node leads, or none.
 	ErrNotLeader = errors.New("this node is not the leader")
 	// ErrBusy means the entry was certainly not appended: too many are outstanding or the log is slow.
-	ErrBusy = errors.New("the log does not take more entries now")
+	ErrBusy = errors.New("the Raft log is not accepting more entries at the moment")
 	// ErrUnknown means the outcome is not known: the entry may be committed, now or later, or never.
-	ErrUnknown = errors.New("the outcome of the entry is not known")
+	ErrUnknown = errors.New("the outcome of the Raft log entry is unknown")
 	// ErrUsed means Bootstrap was asked of a store that already belongs to a cluster.
 	ErrUsed = errors.New("the store already belongs to a cluster")
 	// ErrLocked means another process has the state directory open.
-	ErrLocked = errors.New("another picket daemon uses this state directory")
+	ErrLocked = errors.New("another picket daemon is using this state directory")
 	// ErrMoved means the store was copied or restored from a backup, and must not vote.
 	ErrMoved = errors.New("the state directory was copied or restored from a backup")
 	// ErrDamaged means the store does not hold what was written to it.
-	ErrDamaged = errors.New("the store is damaged")
+	ErrDamaged = errors.New("the Raft store is damaged")
 )
 
 // Server is one server of the raft configuration.
@@ -98,13 +98,13 @@ func (o *Options) check() error {
 	case o.Dir == "":
 		return errors.New("raft: no state directory given")
 	case o.FSM == nil || o.Mesh == nil || o.Fatal == nil:
-		return errors.New("raft: FSM, Mesh and Fatal must be given")
+		return errors.New("raft: FSM, Mesh and Fatal are required")
 	case o.Timing.RaftHeartbeat <= 0 || o.Timing.RaftElection < o.Timing.RaftHeartbeat || o.Timing.RaftLease > o.Timing.RaftHeartbeat:
 		return fmt.Errorf("raft: timing needs lease <= heartbeat <= election, not %v, %v, %v",
 			o.Timing.RaftLease, o.Timing.RaftHeartbeat, o.Timing.RaftElection)
 	}
 	if o.Anew == "" {
-		o.Anew = fmt.Sprintf("stop the daemon of %s, move its files away and join it again under its name", o.Name)
+		o.Anew = fmt.Sprintf("stop the daemon on %s, move its files aside, and join it again under the same name", o.Name)
 	}
 	if o.Logger == nil {
 		o.Logger = slog.New(slog.DiscardHandler)

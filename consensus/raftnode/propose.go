@@ -52,7 +52,7 @@ func (n *Node) Submit(ctx context.Context, data []byte) (*Pending, error) {
 	select {
 	case n.pending <- struct{}{}:
 	default:
-		return nil, fmt.Errorf("%w: %d entries wait for their outcome", ErrBusy, maxPending)
+		return nil, fmt.Errorf("%w: %d entries are pending", ErrBusy, maxPending)
 	}
 	p := &Pending{done: make(chan struct{})}
 	end := n.progress.begin()
@@ -158,7 +158,7 @@ func (n *Node) leaderCall(ctx context.Context, call func() raft.Future) error {
 	select {
 	case n.pending <- struct{}{}:
 	default:
-		return fmt.Errorf("%w: %d entries wait for their outcome", ErrBusy, maxPending)
+		return fmt.Errorf("%w: %d entries are pending", ErrBusy, maxPending)
 	}
 	done := make(chan error, 1)
 	ok := n.spawn(func() {

@@ -12,7 +12,7 @@ import (
 // What the peers ask passes here before raft sees it: requests for a vote while votes are held back, requests of an old
 // term, and those that the library would judge wrongly.
 
-var errHeld = errors.New("this node's peers have not confirmed yet that its store is the newest they know: it does not vote")
+var errHeld = errors.New("this node cannot vote until its peers confirm that its Raft store has not been rolled back")
 
 // voteGate holds a node's votes back, asked and given, until its peers have confirmed that its store was not set
 // back: a restored one has forgotten votes and entries that others count on (consensus/DESIGN.md, rule 3).

@@ -19,7 +19,7 @@ const reserved = 8 << 20
 func (n *Node) Reserve() error {
 	f, err := os.OpenFile(n.store.path, os.O_RDWR, 0)
 	if err != nil {
-		return fmt.Errorf("keep room for the log: %w", err)
+		return fmt.Errorf("reserve disk space for the Raft log: %w", err)
 	}
 	defer f.Close()
 	d := &dbFile{f: f, order: binary.NativeEndian}
@@ -28,7 +28,7 @@ func (n *Node) Reserve() error {
 	}
 	var st unix.Stat_t
 	if err := unix.Fstat(int(f.Fd()), &st); err != nil {
-		return fmt.Errorf("keep room for the log: %w", err)
+		return fmt.Errorf("reserve disk space for the Raft log: %w", err)
 	}
 	used := int64(d.high * d.size)
 	whole := st.Blocks*512 >= st.Size // st_blocks counts 512 bytes each (stat(2))
@@ -37,7 +37,7 @@ func (n *Node) Reserve() error {
 	}
 	err = unix.Fallocate(int(f.Fd()), 0, 0, max(st.Size, used+reserved))
 	if err != nil && !errors.Is(err, unix.EOPNOTSUPP) {
-		return fmt.Errorf("keep room for the log: %w", err)
+		return fmt.Errorf("reserve disk space for the Raft log: %w", err)
 	}
 	return nil
 }

@@ -17,7 +17,7 @@ import (
 // for a node whose heartbeats say what they heard, no entry does outside of a stream, and no answer of it proves that
 // this node leads, before one has come that left after the question.
 
-var errSetBack = errors.New("this machine was set back in time: it has no word in the cluster")
+var errSetBack = errors.New("this machine was restored from a snapshot and cannot take part in the cluster")
 
 // Beats are the heartbeats of this node.
 type Beats interface {

@@ -118,7 +118,7 @@ func (sn *snapshots) Create(v raft.SnapshotVersion, index, term uint64, conf raf
 func (sn *snapshots) List() ([]*raft.SnapshotMeta, error) {
 	ms, err := sn.in.List()
 	if err != nil && !errors.Is(err, fs.ErrNotExist) { // deleted: they are made again (again.go)
-		sn.s.fail(fmt.Errorf("list the snapshots beside %s: %w", sn.s.path, err))
+		sn.s.fail(fmt.Errorf("list the snapshots next to %s: %w", sn.s.path, err))
 	}
 	return ms, err
 }
@@ -136,7 +136,7 @@ func (sn *snapshots) Open(id string) (*raft.SnapshotMeta, io.ReadCloser, error) 
 	if err != nil || string(head[:len(snapMagic)]) != snapMagic ||
 		binary.BigEndian.Uint32(head[len(snapMagic):]) != sn.sum(m.Index, m.Term, m.ConfigurationIndex, m.Configuration) {
 		r.Close()
-		err = damaged(sn.s.path, sn.s.anew, fmt.Sprintf("the description of snapshot %s does not fit its checksum", id))
+		err = damaged(sn.s.path, sn.s.anew, fmt.Sprintf("the metadata of snapshot %s has a checksum mismatch", id))
 		sn.s.fail(err)
 		return nil, nil, err
 	}
@@ -149,7 +149,7 @@ func (sn *snapshots) Open(id string) (*raft.SnapshotMeta, io.ReadCloser, error) 
 // the snapshot was to replace is whole, and raft tries again. Any other error ends the process. What there is of the
 // snapshot goes: FileSnapshotStore leaves it where it cannot write (Create and Cancel in its file_snapshot.go).
 func (sn *snapshots) untaken(op string, end position, err error) error {
-	err = fmt.Errorf("%s a snapshot beside %s: %w", op, sn.s.path, err)
+	err = fmt.Errorf("%s a snapshot next to %s: %w", op, sn.s.path, err)
 	if !noRoom(err) {
 		sn.s.fail(err)
 		return err

@@ -28,7 +28,7 @@ func (sn *snapshots) stands(p position) error {
 		}
 	}
 	if err != nil {
-		return fmt.Errorf("delete what a snapshot replaces: %w", err)
+		return fmt.Errorf("delete the entries that a snapshot replaces: %w", err)
 	}
 	sn.end.Store(&p)
 	return nil

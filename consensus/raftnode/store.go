@@ -63,7 +63,7 @@ func (s *store) fail(err error) {
 
 // damaged says what is wrong with the store and how to get out of it.
 func damaged(path, anew, what string) error {
-	return fmt.Errorf("%w: %s: %s; the other nodes hold the data: %s", ErrDamaged, path, what, anew)
+	return fmt.Errorf("%w: %s: %s; the other nodes still have the data, so %s", ErrDamaged, path, what, anew)
 }
 
 // guard runs one store call. A panic in bbolt is how it reports most damage to its pages.
@@ -141,11 +141,11 @@ func (s *store) GetLog(index uint64, l *raft.Log) error {
 		}
 		n := len(l.Data) - crcLen
 		if n < 0 || l.Index != index {
-			return damaged(s.path, s.anew, fmt.Sprintf("entry %d is not the one that was written", index))
+			return damaged(s.path, s.anew, fmt.Sprintf("entry %d differs from the entry that was written", index))
 		}
 		data, sum := l.Data[:n], binary.BigEndian.Uint32(l.Data[n:])
 		if s.logCRC(l, data) != sum {
-			return damaged(s.path, s.anew, fmt.Sprintf("the checksum of entry %d does not fit", index))
+			return damaged(s.path, s.anew, fmt.Sprintf("entry %d has a checksum mismatch", index))
 		}
 		l.Data = data[:n:n]
 		return nil
@@ -193,7 +193,7 @@ func (s *store) Get(k []byte) (v []byte, err error) {
 		}
 		n := len(b) - crcLen
 		if n < 0 || s.valCRC(k, b[:n]) != binary.BigEndian.Uint32(b[n:]) {
-			return damaged(s.path, s.anew, fmt.Sprintf("the checksum of %s does not fit", k))
+			return damaged(s.path, s.anew, fmt.Sprintf("%s has a checksum mismatch", k))
 		}
 		v = b[:n:n]
 		return nil

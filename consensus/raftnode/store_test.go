@@ -411,7 +411,7 @@ func TestCopiedOrRestoredStoreIsRefused(t *testing.T) {
 
 		c.tune = func(o *Options) { o.MachineID = "another machine" }
 		refuse("another machine")
-		refuse("leave the original alone")
+		refuse("leave the original unchanged")
 		c.tune = nil
 
 		if err := os.Remove(filepath.Join(orig, identityName)); err != nil {

@@ -44,7 +44,7 @@ func (n *Node) Reload(t state.Timing) error {
 	defer n.reloads.Unlock()
 	was := n.trans.timing.Swap(&t)
 	if want := t.LeaderLease(); want != n.lease && want != was.LeaderLease() {
-		n.log.Info("raft_lease counts from the next start of this daemon on: picket reload", "raft_lease", want, "until_then", n.lease)
+		n.log.Info("the new raft_lease takes effect after a restart or picket reload", "raft_lease", want, "until_then", n.lease)
 	}
 	c := n.raft.ReloadableConfig()
 	heartbeat := heartbeatTimeout(t, n.lease)
@@ -54,7 +54,7 @@ func (n *Node) Reload(t state.Timing) error {
 	}
 	c.HeartbeatTimeout, c.ElectionTimeout = heartbeat, election
 	if err := n.raft.ReloadConfig(c); err != nil {
-		return fmt.Errorf("take over raft's timing: %w", err)
+		return fmt.Errorf("apply the Raft timing settings: %w", err)
 	}
 	return nil
 }

@@ -21,14 +21,14 @@ import (
 // stored an entry since; and the call ends with the election timeout.
 
 // ErrStays: the leadership was not handed over, and nothing was begun.
-var ErrStays = errors.New("the leadership stays")
+var ErrStays = errors.New("leadership was not transferred")
 
 var (
-	errNoAnswer  = errors.New("it has not answered a heartbeat just now")
-	errNoEntry   = errors.New("it has stored no entry since the last hand-over to it failed")
-	errHanding   = errors.New("another hand-over is under way")
-	errNotTaken  = errors.New("it has not taken over within an election timeout")
-	errHandsOver = errors.New("raft has refused every entry since a hand-over of the leadership that does not end")
+	errNoAnswer  = errors.New("the target did not respond to the latest heartbeat")
+	errNoEntry   = errors.New("the target has stored no entries since the last transfer to it failed")
+	errHanding   = errors.New("another leadership transfer is in progress")
+	errNotTaken  = errors.New("the target did not become leader within the election timeout")
+	errHandsOver = errors.New("raft has rejected all entries because a leadership transfer is stuck")
 )
 
 // handoverLook is how often a hand-over looks for an answer, or whether it is over.

@@ -17,7 +17,7 @@ import (
 	"github.com/picket-ha/picket/consensus/state"
 )
 
-var errStalled = errors.New("the writes or entries of this node do not come through: another node must lead")
+var errStalled = errors.New("this node cannot write or replicate entries, so another node must become the leader")
 
 // transport is raft's network transport over several links, for a leader that falls silent when it cannot store. A call
 // that one link does not answer at once goes over the next as well (hedge.go): a cut cable costs tens of milliseconds,

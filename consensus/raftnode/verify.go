@@ -104,7 +104,7 @@ func (n *Node) round() error {
 		case n.leading() != c.term:
 			return ErrNotLeader
 		case time.Now().After(end):
-			return fmt.Errorf("%w: no majority has answered", ErrUnknown)
+			return fmt.Errorf("%w: no quorum responded", ErrUnknown)
 		}
 	}
 }

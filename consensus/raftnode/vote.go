@@ -20,7 +20,7 @@ import (
 // voteID is its name, which no node can have. Its address is the epoch and the place.
 const voteID raft.ServerID = "@vote"
 
-var errNotHeld = errors.New("this node does not have the third vote")
+var errNotHeld = errors.New("this node does not hold the witness vote")
 
 func voteAddress(v vote.Vote) raft.ServerAddress {
 	return raft.ServerAddress(v.Epoch.String() + " " + string(v.Place))
@@ -153,7 +153,7 @@ func (t *transport) ballot(term uint64) (answer uint64, granted bool, err error)
 // holder may go in one step: the other node could take the one that it knows. Errors as for Propose.
 func (n *Node) ChangeVote(ctx context.Context, from, to vote.Vote) error {
 	if n.Vote() != from || from.Place != vote.Nowhere && to.Place != vote.Nowhere && !n.Holds() {
-		return fmt.Errorf("change the third vote: %w: it is not as it was", ErrBusy)
+		return fmt.Errorf("change the witness vote: %w: the vote has changed in the meantime", ErrBusy)
 	}
 	err := n.leaderCall(ctx, func() raft.Future {
 		if to.Epoch == 0 {
@@ -162,7 +162,7 @@ func (n *Node) ChangeVote(ctx context.Context, from, to vote.Vote) error {
 		return n.raft.AddVoter(voteID, voteAddress(to), 0, enqueueFor(ctx))
 	})
 	if err != nil {
-		return fmt.Errorf("change the third vote: %w", err)
+		return fmt.Errorf("change the witness vote: %w", err)
 	}
 	return nil
 }
@@ -176,7 +176,7 @@ func (n *Node) forks(q *raft.AppendEntriesRequest) bool {
 			break
 		}
 		if n.cache.GetLog(l.Index, &own) == nil && own.Term != l.Term {
-			n.store.fail(fmt.Errorf("%w: the cluster has another entry %d than this node, which went on alone and was overruled: %s",
+			n.store.fail(fmt.Errorf("%w: entry %d differs from the cluster's, because this node continued without its peer and was overruled: %s",
 				ErrDamaged, l.Index, n.o.Anew))
 			return true
 		}

@@ -125,7 +125,7 @@ func (s *site) quickStart() {
 	if s.commands > 10 {
 		s.tb.Errorf("the page promises ten commands, and has %d", s.commands)
 	}
-	if !strings.Contains(words(hint), "cut the power of node1") {
+	if !strings.Contains(words(hint), "power off node1") {
 		s.tb.Errorf("status does not say what to try:\n%s", hint)
 	}
 	s.tb.Logf("another node serves %v after the cord was pulled", s.pullCord().Round(100*time.Millisecond))

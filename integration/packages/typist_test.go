@@ -77,7 +77,7 @@ var (
 	looks = regexp.MustCompile(`^(picket status|pcs status|curl )`)
 	// questions are those that commands ask, at the end of what they have printed.
 	goOn, asksPassword, asksToken = regexp.MustCompile(`\[Y/n\] $`), regexp.MustCompile(`(?i)(password:|BMC of \w+:.*) $`),
-		regexp.MustCompile(`\(not shown\): $`)
+		regexp.MustCompile(`\(input is hidden\): $`)
 )
 
 // follow types steps. Each must succeed, and print what the page shows below it.

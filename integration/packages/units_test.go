@@ -167,7 +167,7 @@ func TestUnitsAfterUpgrade(t *testing.T) {
 		if m.run("cat", copiedUnit) != before {
 			t.Error("a picket that the unit does not start has changed it")
 		}
-		s.follow(m.run("dpkg", "-i", next), "to change over in place: ")
+		s.follow(m.run("dpkg", "-i", next), "to switch without a restart, run: ")
 		s.hasOnlyThePackage()
 	})
 
@@ -176,7 +176,7 @@ func TestUnitsAfterUpgrade(t *testing.T) {
 		copyProgram(m, old, "/usr/bin/picket")
 		s := serve(m, "picket")
 		copyProgram(m, next, "/usr/bin/picket")
-		m.says("does not have the units of this version", "picket doctor --json")
+		m.says("units are from a different version", "picket doctor --json")
 		m.run("picket", "reload")
 		s.runsUnder(copiedUnit)
 		m.run("sh", "-c", "sed 1d "+copiedUnit+" | cmp - /tmp/deb"+packagedUnit)

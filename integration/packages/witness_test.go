@@ -24,7 +24,7 @@ func TestWitness(t *testing.T) {
 	m := boot(t, clean(t), dir, 1)
 	m.run("ln", "-s", "pts/ptmx", "/dev/ptmx") // as any machine has: PrivateDevices= needs it
 	m.run("dpkg", "-i", "/packages/"+deb)
-	m.says("no witness runs", "picket witness")
+	m.says("no witness server is running", "picket witness")
 	said := m.run("picket", "witness", "add", "shop")
 	t.Log(said)
 	at, err := witness.Parse(regexp.MustCompile(`picket:\S+`).FindString(said))
@@ -36,7 +36,7 @@ func TestWitness(t *testing.T) {
 	const pid = "$(systemctl show -P MainPID picket-witness)"
 	m.says("CapBnd:\t0000000000000000", "cat /proc/"+pid+"/status")
 	m.says("not root", "[ $(stat -c %u /proc/"+pid+") != 0 ] && echo not root")
-	m.says("another user's", "picket witness serve")
+	m.says("belongs to another user", "picket witness serve")
 	t.Log(m.run("sh", "-c", "systemd-analyze security picket-witness | tail -n 1"))
 
 	e, claim := vote.NewEpoch(2, 1), vote.Claim{By: "node1", Entry: 7}

@@ -236,7 +236,7 @@ func TestAlerts(t *testing.T) {
 		if end.Thread == "" {
 			s.Errorf("it goes on with nothing: %+v", end)
 		}
-		if out := s.picket(s.owner, "alerts"); !strings.Contains(out, "all is well again") || strings.Contains(out, "GIVEN UP") {
+		if out := s.picket(s.owner, "alerts"); !strings.Contains(out, "all problems are resolved") || strings.Contains(out, "DELIVERY FAILED") {
 			s.Errorf("%s", out)
 		}
 		if out := s.picket(s.owner, "alerts", "test"); strings.Count(out, ": sent") != 3*len(s.Nodes) {

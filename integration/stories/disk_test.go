@@ -121,6 +121,6 @@ func TestFullDisk(t *testing.T) {
 		if first == n {
 			s.Errorf("%s had the address without a record of it", n)
 		}
-		s.logged(n, "write the record of what runs")
+		s.logged(n, "write the record of running resources")
 	})
 }

@@ -34,14 +34,14 @@ func TestDrill(t *testing.T) {
 	w := form(t)
 	w.story("cuts-the-power", func(s *story) {
 		n := s.others()[0]
-		if out := s.devices(); !strings.Contains(out, "never seen to cut the power") {
+		if out := s.devices(); !strings.Contains(out, "has never powered the node off") {
 			s.Errorf("a device that was never used is not shown as untested:\n%s", out)
 		}
 		said, code := s.drill(s.owner, n)
 		if code != 0 || !strings.Contains(said, "cut the power of "+n+": login ") || !strings.Contains(said, " later") {
 			s.Errorf("exit %d: %s", code, said)
 		}
-		if out := s.devices(); !strings.Contains(out, "cut the power on ") {
+		if out := s.devices(); !strings.Contains(out, "powered the node off on ") {
 			s.Errorf("the drill is not remembered:\n%s", out)
 		}
 	})

@@ -105,7 +105,7 @@ func (s *story) noComplaint() {
 		log, err := os.ReadFile(filepath.Join(s.Lab.Dir(), "nodes", n, "daemon.log"))
 		s.must(err)
 		for _, l := range strings.Split(string(log), "\n") {
-			if strings.HasPrefix(l, "picket: ") && !strings.Contains(l, "did not leave cleanly") || strings.Contains(l, "panic:") {
+			if strings.HasPrefix(l, "picket: ") && !strings.Contains(l, "did not leave the cluster cleanly") || strings.Contains(l, "panic:") {
 				s.Errorf("%s said: %s", n, l)
 			}
 		}

@@ -227,7 +227,7 @@ func TestShadowBesidePacemaker(t *testing.T) {
 		var moved, fenced bool
 		for _, r := range is.Records[earlier:] {
 			moved = moved || r.Kind == "move" && r.Same && r.Other == "moved it from node2 to node1" && r.OtherDownMS > 0
-			fenced = fenced || r.Kind == "fence" && r.Same && r.Node == "node2" && strings.Contains(r.Picket, "would have obeyed")
+			fenced = fenced || r.Kind == "fence" && r.Same && r.Node == "node2" && strings.Contains(r.Picket, "would have succeeded")
 		}
 		if !moved || !fenced {
 			s.Errorf("the records are %+v", is.Records[earlier:])

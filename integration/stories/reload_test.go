@@ -84,7 +84,7 @@ func TestReload(t *testing.T) {
 		play(n, func(s *story) {
 			s.edit(n, "log_level: info", "log_level: debug")
 			s.reloaded(n, func() {
-				if out := s.picket(n, "reload"); !strings.Contains(out, "takes over in place") {
+				if out := s.picket(n, "reload"); !strings.Contains(out, "is replacing the daemon in place") {
 					s.Errorf("it answered %q", out)
 				}
 			})

@@ -128,7 +128,7 @@ func TestShadow(t *testing.T) {
 		for _, r := range is.Records {
 			switch {
 			case r.Kind == "move" && r.Same && r.Other == "moved it from node1 to node2" && r.OtherDownMS > 0:
-			case r.Kind == "fence" && r.Same && r.Node == "node1" && strings.Contains(r.Picket, "would have obeyed"):
+			case r.Kind == "fence" && r.Same && r.Node == "node1" && strings.Contains(r.Picket, "would have succeeded"):
 			default:
 				s.Errorf("a record says %+v", r)
 			}

@@ -37,16 +37,16 @@ func TestOldTokens(t *testing.T) {
 				}
 			}
 			if old.format < 8 { // such a release does not know that a token can be ended
-				refused(ofRelease, "the token has ended, except for a leader with an older picket")
+				refused(ofRelease, "the token was revoked, although a leader that runs an older version")
 			} else {
-				refused(ofRelease, "the token has ended: make a new one")
+				refused(ofRelease, "the token was revoked: create a new one")
 			}
 			s.replaceAll(shared.picket, s.byRestart)
 			s.atRest()
 			refused(ofRelease, "it was ended by a refused join of node1")
 			s.picket(s.owner, "upgrade", "finalize")
 			refused(ofRelease, "it was ended by a refused join of node1")
-			refused(line, "the token has ended: make a new one")
+			refused(line, "the token was revoked: create a new one")
 			refused(line, "it was ended by a refused join of node1")
 		})
 	})

@@ -289,7 +289,7 @@ func (s *story) noWayBack(old string) {
 	s.Helper()
 	s.install(old, "picket")
 	defer s.install(shared.picket, "picket")
-	if said := s.refused(s.owner, "reload"); !strings.Contains(said, "there is no way back") {
+	if said := s.refused(s.owner, "reload"); !strings.Contains(said, "a downgrade to it is not possible") {
 		s.Errorf("a reload that goes back: %s", said)
 	}
 }

@@ -103,7 +103,7 @@ func TestConfined(t *testing.T) {
 	says("", "picket apply /tmp/cluster.yaml")
 	await(t, ctx, m, formLimit, "the group runs", func(s cluster.Status) bool { return s.Group("db").State == "running" })
 	says("NoNewPrivs:\t1\nSeccomp:\t2", "cat /proc/$(systemctl show -P MainPID picket)/status")
-	says("realtime scheduling of", "journalctl -u picket | grep 'memory locked'")
+	says("realtime scheduling for", "journalctl -u picket | grep 'memory locked'")
 	says("rejects writes from all other", "journalctl -u picket")
 	says("NoNewPrivs: 0 Seccomp: 0", "cat /run/fsck-had")
 	says("2001:db8::200", "ip address show dev eth0")

@@ -522,7 +522,7 @@ func (s *mirror) alike(primary *Machine) {
 // resets are the reasons for which daemons have reset their own machines so far.
 func (s *mirror) resets() (all []string) {
 	for _, m := range s.l.Machines {
-		all = append(all, regexp.MustCompile(`.*picket resets this machine.*`).FindAllString(m.Console(), -1)...)
+		all = append(all, regexp.MustCompile(`.*picket is resetting this machine.*`).FindAllString(m.Console(), -1)...)
 	}
 	return all
 }

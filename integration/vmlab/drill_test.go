@@ -104,12 +104,12 @@ func drill(s *story) {
 	if before.Measured == 0 && !told(s.status(), undrilled, "node2") {
 		s.Errorf("node2 was never drilled, and status does not say %s", undrilled)
 	}
-	s.refused("node1 is not on standby", test("node1", "node1")...) // it owns web
-	s.refused("node2 is not on standby", test("node2", "node2")...)
+	s.refused("node1 must be in standby", test("node1", "node1")...) // it owns web
+	s.refused("node2 must be in standby", test("node2", "node2")...)
 	s.refused("node9", test("node9", "node9")...)
 	defer s.operate("node", "online", "node2")
 	s.operate("node", "standby", "node2")
-	s.refused("nothing was confirmed", test("node2", "node1")...)
+	s.refused("canceled:", test("node2", "node1")...)
 	if r := (dogs{s.T, s.ctx, two}).resets(s.begin); len(r) > 0 || two.Boot() != boot {
 		s.Fatal("a refused drill reset node2")
 	}
@@ -156,9 +156,9 @@ func (s *story) drilled(before declared, atMost, atLeast time.Duration) {
 		s.Errorf("node2 came back as %q, want standby", mode)
 	}
 	measured := time.Duration(now.Measured * float64(time.Second))
-	s.figure("the drill measured", measured)
+	s.figure("reset took", measured)
 	s.Logf("timeout %g s, longest %g s, bound %g s; by the power record %.2f to %.2f s", now.Timeout, now.Longest, now.Bound, atLeast.Seconds(), atMost.Seconds())
-	found := s.order(s.events("node1"), "drill of the watchdog of node2, by root", "node2 is up")
+	found := s.order(s.events("node1"), "watchdog drill on node2, by root", "node2 is up")
 	s.Logf("the log: %s; %s", found[0].Text, found[1].Text)
 	known := 0 * time.Second
 	b, err := s.get(s.node("node2"), "/v1/events?since=0")
@@ -174,7 +174,7 @@ func (s *story) drilled(before declared, atMost, atLeast time.Duration) {
 		s.Errorf("the last stamp is %v after the feed, and the machine was reset at most %v after it", last, atMost)
 	}
 	if tw := time.Duration(now.Timeout * float64(time.Second)); measured < tw-tw/20 {
-		s.Errorf("the drill measured %v, and the timeout is %v", measured, tw)
+		s.Errorf("reset took %v, and the timeout is %v", measured, tw)
 	}
 	if want := max(now.Timeout+fileMargin, now.Measured*1.05); math.Abs(now.Longest-want) > 0.01 {
 		s.Errorf("the longest time from a feed to the stop is declared as %g s, want %g s", now.Longest, want)
@@ -183,7 +183,7 @@ func (s *story) drilled(before declared, atMost, atLeast time.Duration) {
 		s.Errorf("it proves nothing, or too soon: %+v", now)
 	}
 	devices := strings.Join(strings.Fields(s.operate("fence", "devices")), " ") // the table is wrapped
-	line := regexp.MustCompile(`the drill measured [0-9.]+ s on [0-9-]+`).FindAllString(devices, -1)
+	line := regexp.MustCompile(`reset took [0-9.]+ s in the drill on [0-9-]+`).FindAllString(devices, -1)
 	if len(line) != 1 || !strings.HasSuffix(line[0], " "+now.Drilled.UTC().Format(time.DateOnly)) {
 		s.Errorf("picket fence devices tells of one drill, on %v: got %q", now.Drilled, devices)
 	}

@@ -127,7 +127,7 @@ func formWith(t *testing.T, ctx context.Context, l *Lab, whole string) {
 		join := append([]string{"join", Addr(0, Public).String(), "--token", token, "--name", m.Name}, links(i+1)...)
 		// A busy computer breaks a connection now and then; the command itself says that it may be given again.
 		for range 4 {
-			if a := picket(t, ctx, m, join...); a.Exit == 0 || !strings.Contains(string(a.Err), "give the same command again") {
+			if a := picket(t, ctx, m, join...); a.Exit == 0 || !strings.Contains(string(a.Err), "rerun the command") {
 				break
 			}
 			time.Sleep(time.Second)

@@ -151,7 +151,7 @@ func (p *pid1) reboots() {
 	}
 	// The journal goes to the console, which outlives the machine.
 	said := p.m.Console()[before:]
-	for _, want := range []string{"a clean stop was asked for", "released address 192.168.60.200/24", "released unit web.service", "left cleanly", "Restarting system"} {
+	for _, want := range []string{"shutting down gracefully", "released address 192.168.60.200/24", "released unit web.service", "left the cluster cleanly", "Restarting system"} {
 		i := strings.Index(said, want)
 		if i < 0 {
 			p.Fatalf("the console does not say %q after what came before it:\n%s", want, p.m.Console()[before:])

@@ -44,8 +44,8 @@ func (e edition) head(name string, section int, manual string) string {
 
 func main() {
 	var e edition
-	flag.StringVar(&e.version, "version", "", "the version that the pages name")
-	flag.StringVar(&e.date, "date", "", "the day that they name, 2026-01-31")
+	flag.StringVar(&e.version, "version", "", "version to print on the pages")
+	flag.StringVar(&e.date, "date", "", "date to print on the pages, such as 2026-01-31")
 	flag.Parse()
 	if err := write(e, flag.Arg(0)); err != nil {
 		fmt.Fprintln(os.Stderr, "manual: "+err.Error())
@@ -79,7 +79,7 @@ func pages(e edition) (map[string]string, error) {
 	}
 	overview, err := os.ReadFile("packaging/picket.8")
 	if err != nil {
-		return nil, fmt.Errorf("it is run at the root of the repository: %w", err)
+		return nil, fmt.Errorf("run this command from the root of the repository: %w", err)
 	}
 	if out["picket.8"], err = filled(e, string(overview), root); err != nil {
 		return nil, err

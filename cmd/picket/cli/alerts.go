@@ -18,9 +18,10 @@ func (r *runner) alerts() *cobra.Command {
 	c := query(r, &cobra.Command{
 		Use:     "alerts",
 		GroupID: "look",
-		Short:   "Show who is told what is wrong, and what was told last",
-		Long: `Lists the targets of 'alerts:' in the cluster file with what became of their newest alert,
-then the newest alerts. To try them out: picket alerts test.`,
+		Short:   "List alert targets and recent alerts",
+		Long: `Lists the targets under 'alerts:' in the cluster configuration, each with the delivery status
+of its latest alert, followed by the most recent alerts. To test the targets, run
+"picket alerts test".`,
 		Args:                       onlySubcommands,
 		SuggestionsMinimumDistance: 2,
 	}, func(ctx context.Context, _ []string) (control.Alerts, error) {
@@ -32,18 +33,18 @@ then the newest alerts. To try them out: picket alerts test.`,
 
 func renderAlerts(a control.Alerts) string {
 	if len(a.Targets) == 0 {
-		return "nobody is told what is wrong: add 'alerts: [{mail: admin@example.org}]' to the cluster file (docs/how-to/monitoring.md)\n"
+		return "No alert targets are configured. Add 'alerts: [{mail: admin@example.org}]' to the cluster configuration (see docs/how-to/monitoring.md).\n"
 	}
 	var b strings.Builder
 	for _, t := range a.Targets {
-		about := t.Severity + " and worse"
+		about := t.Severity + " and above"
 		if t.Severity == "critical" {
 			about = "critical only"
 		}
 		if len(t.Groups) > 0 {
-			about += ", of " + strings.Join(t.Groups, ", ")
+			about += ", for " + strings.Join(t.Groups, ", ")
 		}
-		last := map[string]string{"": "nothing was sent yet", "waits": "WAITS to be sent", "given-up": "GIVEN UP"}[t.State]
+		last := map[string]string{"": "no alert sent yet", "waits": "PENDING", "given-up": "DELIVERY FAILED"}[t.State]
 		if t.State == "sent" {
 			last = "sent " + t.At.UTC().Format(utcSeconds)
 		}
@@ -51,7 +52,7 @@ func renderAlerts(a control.Alerts) string {
 			last += ": " + t.Text
 		}
 		if strings.HasPrefix(t.Target, "rcd:") {
-			about, last = "each node, when another one's status changes", ""
+			about, last = "runs on each node when another node's status changes", ""
 		}
 		b.WriteString(plain(fmt.Sprintf("%s (%s) %s", t.Target, about, last)) + "\n")
 	}
@@ -60,18 +61,18 @@ func renderAlerts(a control.Alerts) string {
 	for _, m := range list[:min(len(list), maxAlerts)] {
 		fmt.Fprintf(&b, "\n%s  alert %d", m.Time.UTC().Format(utcSeconds), m.Number)
 		if m.Thread != m.Number {
-			fmt.Fprintf(&b, ", goes on with %d", m.Thread)
+			fmt.Fprintf(&b, ", follows up on alert %d", m.Thread)
 		}
 		b.WriteString("\n")
 		for _, i := range m.Items {
-			over := map[bool]string{true: "over: "}[i.Kind == "over"]
+			over := map[bool]string{true: "resolved: "}[i.Kind == "over"]
 			b.WriteString("  " + plain(fmt.Sprintf("%s%s [%s]", over, i.Text, i.Code)) + "\n")
 		}
 		if m.More > 0 {
 			fmt.Fprintf(&b, "  and %d more\n", m.More)
 		}
 		if m.Well {
-			b.WriteString("  all is well again\n")
+			b.WriteString("  all problems are resolved\n")
 		}
 		for _, d := range m.Deliveries {
 			line := d.State + " " + d.Target

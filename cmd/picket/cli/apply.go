@@ -26,24 +26,27 @@ func (r *runner) apply() *cobra.Command {
 	c := &cobra.Command{
 		Use:     "apply FILE [--dry-run]",
 		GroupID: "act",
-		Short:   "Put a cluster file into force on every node",
-		Long: `Checks FILE ('-': stdin) and puts it into force on the whole cluster, or refuses it and
-changes nothing. Errors name file, line and column, and how to mend them.
+		Short:   "Apply a cluster configuration to all nodes",
+		Long: `Validates FILE ('-' for stdin) and applies it to the whole cluster. If the configuration is
+refused, nothing changes. Errors give the file, line and column, and say how to fix them.
 
-A password written into the file (ipmitool -P, or a fence agent's) is not sent: it is moved
-to a file of mode 0600 beside the node file on this machine, and FILE's text is sent with
-that file's name in its place. Copy that file to the other nodes: each of them may have to
-fence.
+Passwords in FILE (ipmitool -P, or a fence agent's password) are not sent to the cluster.
+Each one is saved on this machine in a file with mode 0600 next to the node configuration,
+and the applied configuration refers to that file instead. Copy the password file to the
+other nodes, because any of them may have to use the fence device.
 
-Every node is asked whether it has what it would have to run: interfaces, devices,
-scripts, units, agents, password files, its watchdog. What some nodes lack is a warning; a
-file with a group that no node can run is refused (exit 4) unless --force is given.
+Every node checks that it has the interfaces, devices, scripts, systemd units, agents,
+password files and watchdog that it would need. If only some nodes lack something, you get a
+warning. If no node can run one of the groups, the configuration is refused (exit code 4)
+unless you use --force.
 
-A file that lacks what was added after it was copied is told first; at a terminal you are
-asked, unless --force is given.
+If FILE appears to be an outdated copy, because it lacks something that was added to the
+cluster later, you get a warning first. At a terminal you must then confirm, unless you use
+--force.
 
-What runs already without the cluster is taken over where it runs. Where it runs twice, or
-where its group must not be, the file is refused in the same way.`,
+A resource that is already running outside the cluster is adopted on the node where it runs.
+If it runs on more than one node, or on a node where its group is not allowed, the
+configuration is refused unless you use --force.`,
 		Example: "  picket apply --dry-run cluster.yaml && picket apply cluster.yaml",
 		Args:    exactly("FILE"),
 		RunE: runE(func(cmd *cobra.Command, args []string) error {
@@ -54,15 +57,15 @@ where its group must not be, the file is refused in the same way.`,
 			return err
 		}),
 	}
-	c.Flags().BoolVar(&dryRun, "dry-run", false, "check it against the running cluster and change nothing")
+	c.Flags().BoolVar(&dryRun, "dry-run", false, "check the file against the running cluster without applying it")
 	forceFlag(c, &force)
-	c.Flags().Uint64Var(&revision, "revision", 0, "refuse unless `N` is the revision in force (see picket config show)")
+	c.Flags().Uint64Var(&revision, "revision", 0, "apply only if `N` is the current revision (see picket config show)")
 	jsonFlag(c, &asJSON)
 	return c
 }
 
 func forceFlag(c *cobra.Command, v *bool) {
-	c.Flags().BoolVar(v, "force", false, "apply it although no node can run one of its groups now, or one runs where it must not")
+	c.Flags().BoolVar(v, "force", false, "apply even if no node can run one of the groups, or a resource is running where it is not allowed")
 }
 
 // applyFile applies a file as the options of op say.
@@ -82,7 +85,7 @@ func (r *runner) applyFile(cmd *cobra.Command, file string, op control.Operation
 	check.Kind, check.File, check.Text, check.DryRun = operate.ApplyCheck, fileLabel(file), clean.Config.Source, true
 	if dryRun {
 		for _, s := range secrets {
-			r.say("note: the password of %s of %s would be moved to %s", s.Device, s.Node, s.Path)
+			r.say("note: the password for fence device %s of %s would be moved to %s", s.Device, s.Node, s.Path)
 		}
 		a, err := r.send(cmd, check)
 		if err != nil {
@@ -123,7 +126,7 @@ func (r *runner) answerChanges(a control.Answer, asJSON bool) error {
 		r.answer("  " + printable(c))
 	}
 	if len(a.Steps) > 0 {
-		r.answer("what happens, in order:\n" + renderSteps(a.Steps))
+		r.answer("planned steps:\n" + renderSteps(a.Steps))
 	}
 	return nil
 }
@@ -139,11 +142,11 @@ func fileLabel(file string) string {
 // readCluster reads and parses a cluster file and says its warnings.
 func (r *runner) readCluster(file string) (config.Cluster, error) {
 	if fi, err := os.Stat(file); file != "-" && err == nil && fi.IsDir() {
-		return config.Cluster{}, control.Usage("the cluster file cannot be read: %s is a directory", file)
+		return config.Cluster{}, control.Usage("cannot read the cluster configuration: %s is a directory", file)
 	}
 	data, err := r.readFile(file, 2*state.MaxConfigSource+5) // as much in UTF-16
 	if err != nil {
-		return config.Cluster{}, control.Usage("the cluster file cannot be read: %v", err)
+		return config.Cluster{}, control.Usage("cannot read the cluster configuration: %v", err)
 	}
 	c, err := config.ParseCluster(fileLabel(file), data)
 	if err != nil {
@@ -181,7 +184,7 @@ func (r *runner) storePasswords(files []config.PasswordFile) (undo func(), err e
 	undo = func() {
 		for _, p := range made {
 			if err := os.Remove(p); err == nil {
-				r.say("note: %s was removed again", p)
+				r.say("note: removed the new password file %s", p)
 			}
 		}
 	}
@@ -191,21 +194,21 @@ func (r *runner) storePasswords(files []config.PasswordFile) (undo func(), err e
 		case err == nil && bytes.Equal(bytes.TrimRight(have, "\r\n"), []byte(f.Password)):
 		case err == nil:
 			undo()
-			return nil, control.Refused("", fmt.Sprintf("%s exists and holds another password than the file's %s for %s",
+			return nil, control.Refused("", fmt.Sprintf("%s already exists, and its password differs from the one given with %s for %s",
 				f.Path, strings.TrimSuffix(f.Was, ":"), f.Node),
-				"write the right one there and give "+f.Is+" instead of "+f.Was)
+				"write the correct password to that file and use "+f.Is+" instead of "+f.Was)
 		case !errors.Is(err, fs.ErrNotExist):
 			undo()
-			return nil, control.Refused("", fmt.Sprintf("the password file of %s cannot be read: %v", f.Node, err), "run it as root")
+			return nil, control.Refused("", fmt.Sprintf("cannot read the password file for %s: %v", f.Node, err), "run the command as root")
 		default:
 			if err := atomicfile.Write(f.Path, []byte(f.Password+"\n"), 0o600); err != nil {
 				undo()
-				return nil, control.Refused("", fmt.Sprintf("the password file of %s cannot be written: %v", f.Node, err),
-					"run it as root, or give "+f.Is+" instead of "+f.Was)
+				return nil, control.Refused("", fmt.Sprintf("cannot write the password file for %s: %v", f.Node, err),
+					"run the command as root, or use "+f.Is+" instead of "+f.Was)
 			}
 			made = append(made, f.Path)
 		}
-		r.say("warning: the password of %s of %s is now in %s (mode 0600): copy that file to the other nodes, and write %s instead of %s",
+		r.say("warning: the password for fence device %s of %s was saved in %s (mode 0600); copy that file to the other nodes, and use %s instead of %s in your configuration",
 			f.Device, f.Node, f.Path, f.Is, f.Was)
 	}
 	return undo, nil
@@ -223,19 +226,19 @@ func (r *runner) warnIfOlder(cmd *cobra.Command, file string, c config.Cluster, 
 		if l.Added.By != "" {
 			by = " by " + l.Added.By
 		}
-		r.say("warning: %s lacks %s, which was added %s ago%s (revision %d): it seems to be an older copy", file, l.Thing,
+		r.say("warning: %s does not contain %s, which was added %s ago%s (revision %d); the file may be an outdated copy", file, l.Thing,
 			sinceAt(l.Added.At, r.now()), by, l.Added.Revision)
 	}
 	if len(lost) == 0 {
 		return nil
 	}
-	r.say("the file in force: picket config show; to have it back later: picket config rollback %d", inForce)
+	r.say("To see the current configuration, run 'picket config show'. To restore it later, run: picket config rollback %d", inForce)
 	if decided || !r.terminal() {
 		return nil
 	}
-	a, _ := r.prompt("Apply it all the same? (yes/no) ")
+	a, _ := r.prompt("Apply it anyway? (yes/no) ")
 	if a = strings.ToLower(a); a != "y" && a != "yes" {
-		return control.Refused("", "nothing was applied", "")
+		return control.Refused("", "the configuration was not applied", "")
 	}
 	return nil
 }

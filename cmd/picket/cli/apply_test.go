@@ -37,7 +37,7 @@ func TestOlderCopy(t *testing.T) {
 		if applied := b.lastOp.Load().Kind == "apply"; code != c.code || applied != c.applied {
 			t.Errorf("%+v: exit %d, applied %v: %s", c, code, applied, talk.String())
 		}
-		for _, w := range []string{"lacks group web", "by root(uid 0) (revision 6)", "picket config rollback 7"} {
+		for _, w := range []string{"does not contain group web", "by root(uid 0) (revision 6)", "picket config rollback 7"} {
 			if !strings.Contains(talk.String(), w) {
 				t.Errorf("%+v: %q is missing from %q", c, w, talk.String())
 			}

@@ -154,19 +154,20 @@ func (r *runner) root() *cobra.Command {
 	var showVersion bool
 	root := &cobra.Command{
 		Use:   "picket",
-		Short: "Keep a service running on exactly one node of a cluster",
-		Long: `picket keeps a service (an address, a file system, a daemon) running on exactly
-one node of a small cluster. When a node dies, picket proves that it is dead (it
-cuts its power and reads back that it is off) before another node takes over.
+		Short: "High-availability cluster manager for Linux",
+		Long: `picket is a high-availability cluster manager. It runs a service, such as a virtual
+IP, a file system or a daemon, on exactly one node and fails over automatically. To
+prevent split brain, it fences a failed node (powers it off and verifies the power
+state) before it starts that node's services elsewhere.
 
-When something is wrong, in this order:
-  picket status              what is wrong, and what to do about it
-  picket why GROUP|NODE      why a group is where it is, or why a node is not used
-  picket explain CODE        what a code such as FENCE_UNPROVEN means
-  picket events --follow     what is happening now`,
+To troubleshoot a problem, run these commands in order:
+  picket status              show what is wrong and how to fix it
+  picket why GROUP|NODE      explain a group's placement or a node's state
+  picket explain CODE        describe a reason code such as FENCE_UNPROVEN
+  picket events --follow     show events as they happen`,
 		Example: `  picket init --name node1 --link eth0=192.168.60.11 --link eth1=10.10.10.11
   picket apply cluster.yaml
-  picket group move web --to node2`,
+  picket switchover web --to node2`,
 		SilenceErrors: true,
 		SilenceUsage:  true,
 		Args:          onlySubcommands,
@@ -185,22 +186,22 @@ When something is wrong, in this order:
 	root.Flags().BoolVarP(&showVersion, "version", "V", false, "print the version")
 	f := root.PersistentFlags()
 	f.SortFlags = false
-	f.StringVar(&r.paths.ConfigPath, "config", config.DefaultConfigPath, "this node's `FILE`")
-	f.StringVar(&r.paths.StateDir, "state-dir", config.DefaultStateDir, "`DIR` of keys, certificates and the log")
-	f.StringVar(&r.paths.Socket, "socket", config.DefaultSocket, "control socket of the daemon, a `PATH`")
-	f.Var(&r.colour, "color", "colours: `WHEN` is always, never or auto")
-	root.AddGroup(&cobra.Group{ID: "look", Title: "Look:"}, &cobra.Group{ID: "act", Title: "Act:"}, &cobra.Group{ID: "setup", Title: "Set up:"})
+	f.StringVar(&r.paths.ConfigPath, "config", config.DefaultConfigPath, "node configuration `FILE`")
+	f.StringVar(&r.paths.StateDir, "state-dir", config.DefaultStateDir, "`DIR` that holds the keys, certificates and Raft log")
+	f.StringVar(&r.paths.Socket, "socket", config.DefaultSocket, "`PATH` of the daemon's control socket")
+	f.Var(&r.colour, "color", "`WHEN` to use colors: always, never or auto")
+	root.AddGroup(&cobra.Group{ID: "look", Title: "Inspection commands:"}, &cobra.Group{ID: "act", Title: "Management commands:"}, &cobra.Group{ID: "setup", Title: "Setup commands:"})
 	root.AddCommand(r.status(), r.why(), r.events(), r.alerts(), r.explain(), r.shadow(), r.metrics(), r.doctor(), r.support())
 	root.AddCommand(r.apply(), r.config(), r.simulate(), r.reload(), r.debug(), r.web(), r.replica(), r.drbd(), r.switchover())
 	root.AddCommand(r.initCluster(), r.join(), r.daemon(), r.importing(), r.witness(), r.version())
 	root.AddCommand(r.verbs("")...)
 	root.AddCommand(
-		parentCommand("group", "act", "Start, stop, restart, move, ban or clean up a group", r.verbs("group")...),
-		parentCommand("node", "act", "Put a node on standby or in maintenance, use it again, or remove it", r.verbs("node")...),
-		parentCommand("key", "act", "Replace the key of the heartbeats", r.verbs("key")...),
-		parentCommand("ca", "act", "Replace the authority that signs the nodes' certificates", r.verbs("ca")...),
-		parentCommand("upgrade", "act", "End an upgrade, once every node has the new version", r.verbs("upgrade")...),
-		parentCommand("token", "setup", "Let another machine join", r.verbs("token")...))
+		parentCommand("group", "act", "Start, stop, restart, move, ban or clean up a resource group", r.verbs("group")...),
+		parentCommand("node", "act", "Set a node to standby, maintenance or online, or remove it", r.verbs("node")...),
+		parentCommand("key", "act", "Rotate the heartbeat key", r.verbs("key")...),
+		parentCommand("ca", "act", "Rotate the cluster's certificate authority (CA)", r.verbs("ca")...),
+		parentCommand("upgrade", "act", "Finalize a rolling upgrade", r.verbs("upgrade")...),
+		parentCommand("token", "setup", "Create, list or revoke join tokens", r.verbs("token")...))
 	root.SetUsageFunc(usage)
 	addAliases(root)
 	reflow(root)
@@ -259,9 +260,9 @@ func exactly(names ...string) cobra.PositionalArgs {
 	return func(cmd *cobra.Command, args []string) error {
 		switch {
 		case len(args) < len(names):
-			return fmt.Errorf("%s is missing: %s", names[len(args)], cmd.UseLine())
+			return fmt.Errorf("missing argument %s; usage: %s", names[len(args)], cmd.UseLine())
 		case len(args) > len(names):
-			return fmt.Errorf("'%s' is one argument too many: %s", args[len(names)], cmd.UseLine())
+			return fmt.Errorf("unexpected argument '%s'; usage: %s", args[len(names)], cmd.UseLine())
 		}
 		return nil
 	}
@@ -357,5 +358,5 @@ func (r *runner) json(v any) error {
 }
 
 func jsonFlag(cmd *cobra.Command, v *bool) {
-	cmd.Flags().BoolVar(v, "json", false, "answer in JSON (a stable contract that only grows)")
+	cmd.Flags().BoolVar(v, "json", false, "print JSON (a stable format to which fields are only added)")
 }

@@ -466,12 +466,12 @@ func TestConfirmAtTerminal(t *testing.T) {
 		out                string
 	}{
 		{"both typed", "node2\ncords pulled\n", "", 0, `reason="cords pulled" confirm=node2`},
-		{"wrong name", "node1\ncords pulled\n", "", 4, "'node1' is not 'node2'"},
-		{"yes is not a name", "yes\n", "", 4, "nothing was confirmed"},
-		{"nothing", "", "", 4, "nothing was confirmed"},
-		{"no reason", "node2\n\n", "", 4, "a reason is needed"},
+		{"wrong name", "node1\ncords pulled\n", "", 4, "'node1' does not match the node name 'node2'"},
+		{"yes is not a name", "yes\n", "", 4, "canceled:"},
+		{"nothing", "", "", 4, "canceled:"},
+		{"no reason", "node2\n\n", "", 4, "a reason is required"},
 		{"name by flag", "cords pulled\n", "--confirm=node2", 0, `reason="cords pulled"`},
-		{"wrong flag", "cords pulled\n", "--yes-i-mean=node3", 4, "'node3' is not 'node2'"},
+		{"wrong flag", "cords pulled\n", "--yes-i-mean=node3", 4, "'node3' does not match the node name 'node2'"},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			var out, errs bytes.Buffer

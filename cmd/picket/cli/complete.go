@@ -208,7 +208,7 @@ func (r *runner) offerDevices(cmd *cobra.Command, args []string) (out []completi
 	for _, n := range askQuickly(cmd, r.client().Status).Nodes {
 		for _, f := range n.Fence {
 			if len(args) == 0 || args[0] == n.Name {
-				out = append(out, completion{f.Device, fmt.Sprintf("of %s, %s", n.Name, f.State)})
+				out = append(out, completion{f.Device, fmt.Sprintf("for %s, %s", n.Name, f.State)})
 			}
 		}
 	}
@@ -220,7 +220,7 @@ func (r *runner) offerRevisions(cmd *cobra.Command, _ []string) (out []completio
 	for _, c := range slices.Backward(list) {
 		about := strings.Join(c.Summary, "; ")
 		if c.InForce {
-			about = "in force; " + about
+			about = "current; " + about
 		}
 		out = append(out, completion{fmt.Sprint(c.Revision), control.Cut(about, 80)})
 	}

@@ -16,7 +16,7 @@ import (
 )
 
 func (r *runner) config() *cobra.Command {
-	return parentCommand("config", "look", "Show, compare, check cluster files, or go back to an earlier one",
+	return parentCommand("config", "look", "Show, validate, compare or roll back the cluster configuration",
 		r.configNew(), r.configShow(), r.configValidate(), r.configHistory(), r.configDiff(), r.configRollback())
 }
 
@@ -24,7 +24,7 @@ func (r *runner) configShow() *cobra.Command {
 	var asJSON bool
 	c := &cobra.Command{
 		Use:   "show [REV]",
-		Short: "Print the cluster file in force, or that of an earlier revision",
+		Short: "Print the current cluster configuration or an earlier revision",
 		Args:  cobra.MaximumNArgs(1),
 		RunE: runE(func(cmd *cobra.Command, args []string) error {
 			ctx, cancel := timed(cmd)
@@ -41,7 +41,7 @@ func (r *runner) configShow() *cobra.Command {
 				return r.json(t)
 			}
 			if t.Revision == 0 && t.Source == "" {
-				r.say("No cluster file has been applied yet. Write one and run: picket apply FILE")
+				r.say("No cluster configuration has been applied yet. Write one and run: picket apply FILE")
 				return nil
 			}
 			r.say("%s", configTalk(t))
@@ -56,7 +56,7 @@ func (r *runner) configShow() *cobra.Command {
 func (r *runner) configValidate() *cobra.Command {
 	return &cobra.Command{
 		Use:   "validate FILE",
-		Short: "Check a cluster file without a daemon and without sending it anywhere",
+		Short: "Validate a cluster configuration locally, without a daemon",
 		Args:  exactly("FILE"),
 		RunE: runE(func(_ *cobra.Command, args []string) error {
 			c, err := r.readCluster(args[0])
@@ -73,9 +73,10 @@ func (r *runner) configValidate() *cobra.Command {
 func (r *runner) configHistory() *cobra.Command {
 	return query(r, &cobra.Command{
 		Use:   "history",
-		Short: "List the applied cluster files that the cluster remembers, the newest first",
-		Long: fmt.Sprintf(`The cluster remembers the newest %d cluster files with who applied them, when, and what
-changed; fewer where they are very long. They can be shown, compared, and gone back to.`, state.MaxHistory),
+		Short: "List the stored revisions of the cluster configuration, newest first",
+		Long: fmt.Sprintf(`The cluster stores the last %d revisions of its configuration (fewer if they are very large),
+and records who applied each one, when, and what changed. You can show, compare and roll back
+to any stored revision.`, state.MaxHistory),
 		Args: exactly(),
 	}, func(ctx context.Context, _ []string) ([]control.ConfigRevision, error) {
 		return r.client().ConfigHistory(ctx)
@@ -84,7 +85,7 @@ changed; fewer where they are very long. They can be shown, compared, and gone b
 
 func renderHistory(list []control.ConfigRevision) string {
 	if len(list) == 0 {
-		return "no applied cluster file is remembered\n"
+		return "no configuration revisions are stored\n"
 	}
 	var rows [][]string
 	for i := len(list) - 1; i >= 0; i-- {
@@ -98,12 +99,12 @@ func renderHistory(list []control.ConfigRevision) string {
 		}
 		what := plain(strings.Join(h.Summary, "; "))
 		if what == "" {
-			what = "nothing that the cluster acts on"
+			what = "no functional changes"
 		}
 		rows = append(rows, []string{rev, when, orDash(h.By), what})
 	}
 	var b strings.Builder
-	table(&b, []string{"revision", "applied", "by", "what changed (* in force)"}, rows)
+	table(&b, []string{"revision", "applied", "by", "changes (* current revision)"}, rows)
 	if list[0].LastKnown {
 		b.WriteString(lastKnown + "\n")
 	}
@@ -115,12 +116,12 @@ func (r *runner) configRollback() *cobra.Command {
 	var base uint64
 	c := &cobra.Command{
 		Use:   "rollback REV [--dry-run]",
-		Short: "Put the cluster file of an earlier revision into force again",
-		Long: `Applies the text of revision REV again, exactly as picket apply would: it is checked
-against the cluster as it is now, and gets a new revision. Nothing is undone but the
-cluster file: standby, moves and stopped groups stay as they are.
+		Short: "Restore an earlier revision of the cluster configuration",
+		Long: `Applies revision REV again, exactly as "picket apply" would: the configuration is checked
+against the current state of the cluster and gets a new revision number. Only the
+configuration is rolled back. Standby nodes, manual moves and stopped groups are not affected.
 
-It is refused when somebody else applies a file at the same time.`,
+The rollback is refused if someone else applies a configuration at the same time.`,
 		Example: "  picket config history\n  picket config diff 26\n  picket config rollback 26",
 		Args:    exactly("REV"),
 		RunE: runE(func(cmd *cobra.Command, args []string) error {
@@ -145,9 +146,9 @@ It is refused when somebody else applies a file at the same time.`,
 			return r.answerChanges(a, asJSON)
 		}),
 	}
-	c.Flags().BoolVar(&dryRun, "dry-run", false, "say what it would do and change nothing")
+	c.Flags().BoolVar(&dryRun, "dry-run", false, "show what would change without applying it")
 	forceFlag(c, &force)
-	c.Flags().Uint64Var(&base, "revision", 0, "refuse unless `N` is the revision in force; the one in force now unless given")
+	c.Flags().Uint64Var(&base, "revision", 0, "roll back only if `N` is the current revision (default: the revision when the command starts)")
 	jsonFlag(c, &asJSON)
 	return c
 }
@@ -167,13 +168,13 @@ func (r *runner) configDiff() *cobra.Command {
 	var asJSON bool
 	c := &cobra.Command{
 		Use:   "diff [REV [REV] | FILE]",
-		Short: "Compare cluster files: revisions, or a file with the one in force",
-		Long: `Without an argument: what the newest apply changed. With one revision: that one against
-the one in force. With two: the first against the second. With a file ('-': stdin): the
-one in force against the file, checked first. The texts are compared line by line; then
-come the sentences that apply --dry-run gives.
+		Short: "Compare configuration revisions, or a file with the current revision",
+		Long: `Without arguments, shows what the last apply changed. With one revision, compares that revision
+with the current one. With two revisions, compares the first with the second. With a file
+('-' for stdin), validates the file and compares the current revision with it. The output is a
+line-by-line diff, followed by the summary of changes that "picket apply --dry-run" prints.
 
-Exit codes: 0, whether they differ or not; 2 and 4 as always.`,
+Exit codes: 0 whether or not there are differences, 2 invalid usage, 4 refused.`,
 		Example: "  picket config diff\n  picket config diff 26 31\n  picket config diff cluster.yaml",
 		Args:    cobra.MaximumNArgs(2),
 		RunE: runE(func(cmd *cobra.Command, args []string) error {
@@ -183,7 +184,7 @@ Exit codes: 0, whether they differ or not; 2 and 4 as always.`,
 			}
 			d := configDiff{From: from.label, To: to.label, Diff: udiff.Unified(from.label, to.label, from.text, to.text), Changes: []string{}}
 			if d.Changes, err = changesBetween(from, to); err != nil {
-				r.say("note: what it changes cannot be said in sentences: %s", err)
+				r.say("note: cannot summarize the changes: %s", err)
 			}
 			if asJSON {
 				return r.json(d)
@@ -226,7 +227,7 @@ func (r *runner) compared(cmd *cobra.Command, args []string) (from, to side, err
 			return from, to, err
 		}
 		if len(list) < 2 {
-			return from, to, control.Refused("", "there is no earlier cluster file to compare with", "look at picket config show")
+			return from, to, control.Refused("", "there is no earlier revision to compare with", "to see the current configuration, run: picket config show")
 		}
 		revs[0] = list[len(list)-2].Revision
 	}
@@ -273,12 +274,12 @@ func changesBetween(from, to side) ([]string, error) {
 func revision(s string) (uint64, error) {
 	n, err := strconv.ParseUint(s, 10, 64)
 	if err != nil {
-		return 0, control.Usage("'%s' is not a revision: it is a number of picket config history", s)
+		return 0, control.Usage("invalid revision '%s': use a number from 'picket config history'", s)
 	}
 	return n, nil
 }
 
-const lastKnown = "no leader confirms it now: this is what this node knew last"
+const lastKnown = "not confirmed by a leader: this is the last revision known to this node"
 
 func configTalk(t control.ConfigText) string {
 	s := fmt.Sprintf("# revision %d", t.Revision)

@@ -16,13 +16,15 @@ import (
 func (r *runner) configNew() *cobra.Command {
 	return &cobra.Command{
 		Use:   "new ADDRESS [UNIT]",
-		Short: "Print a first cluster file: an address, and a service beside it",
-		Long: `Prints a cluster file for the members that this cluster has, with one group: ADDRESS,
-on the NIC that has its subnet on this machine, and the systemd unit UNIT. It changes
-nothing; picket apply does.
+		Short: "Generate a starter configuration with a virtual IP and a service",
+		Long: `Prints a cluster configuration for the current members of the cluster. It has one resource
+group, which contains the virtual IP ADDRESS and, optionally, the systemd unit UNIT. The
+virtual IP is placed on the interface that has its subnet on this machine. Nothing changes
+until you run "picket apply".
 
-The group needs no fence device (proof: expiry). So UNIT must have no data of its own,
-as a proxy or a web server: after a failure it may run on two nodes for a while.`,
+The group uses 'proof: expiry', so it needs no fence device. After a failure, UNIT may
+therefore run on two nodes for a while. Use this only for a stateless service, such as a proxy
+or a web server.`,
 		Example: "  picket config new 192.168.60.200 haproxy >cluster.yaml",
 		Args:    cobra.RangeArgs(1, 2),
 		RunE: runE(func(cmd *cobra.Command, args []string) error {
@@ -31,8 +33,8 @@ as a proxy or a web server: after a failure it may run on two nodes for a while.
 				return err
 			}
 			if s.Revision != 0 {
-				return control.Refused("", "this cluster has a file, and a new one would end its groups",
-					"add to that one: picket config show >cluster.yaml")
+				return control.Refused("", "this cluster already has a configuration, and applying a new one would remove its groups",
+					"edit the existing configuration instead: picket config show >cluster.yaml")
 			}
 			nets, err := subnets()
 			if err != nil {
@@ -45,9 +47,9 @@ as a proxy or a web server: after a failure it may run on two nodes for a while.
 			r.answer(text)
 			switch {
 			case r.screen():
-				r.say("\nNext: the same command with >cluster.yaml at its end saves that.")
+				r.say("\nNext: to save this configuration, rerun the command with >cluster.yaml at the end.")
 			case r.terminal():
-				r.say("Next: read the file, and put it into force:\n\n  picket apply cluster.yaml")
+				r.say("Next: review the file, then apply it:\n\n  picket apply cluster.yaml")
 			}
 			return nil
 		}),
@@ -85,7 +87,7 @@ func firstFile(s control.Status, nets []subnet, address, unit string) (string, e
 	bare, _, _ := strings.Cut(address, "/") // the prefix length is the subnet's
 	addr, err := netip.ParseAddr(bare)
 	if err != nil {
-		return "", control.Usage("'%s' is no IP address: give the one that clients are to use, such as 192.168.60.200", address)
+		return "", control.Usage("'%s' is not an IP address: specify the virtual IP that clients will use, such as 192.168.60.200", address)
 	}
 	at := slices.IndexFunc(nets, func(n subnet) bool { return n.Contains(addr) })
 	if at < 0 {
@@ -93,10 +95,10 @@ func firstFile(s control.Status, nets []subnet, address, unit string) (string, e
 		for _, n := range nets {
 			have = append(have, fmt.Sprintf("%s (%s)", n.Masked(), n.nic))
 		}
-		return "", control.Usage("%s is in no subnet of this machine: take a free address of %s", addr, strings.Join(have, " or "))
+		return "", control.Usage("%s is not in any subnet of this machine: choose an unused address in %s", addr, strings.Join(have, " or "))
 	}
 	if slices.ContainsFunc(nets, func(n subnet) bool { return n.Addr() == addr }) {
-		return "", control.Usage("%s is this machine's own: take an address of %s that no machine has", addr, nets[at].Masked())
+		return "", control.Usage("%s is this machine's own address: choose an unused address in %s", addr, nets[at].Masked())
 	}
 	var members []string
 	for _, n := range s.Nodes {
@@ -120,7 +122,7 @@ func firstFile(s control.Status, nets []subnet, address, unit string) (string, e
 	if unit != "" {
 		fmt.Fprintf(&b, "      - systemd: %s.service\n", strings.TrimSuffix(unit, ".service"))
 	}
-	if _, err := config.ParseCluster("the new file", []byte(b.String())); err != nil {
+	if _, err := config.ParseCluster("generated configuration", []byte(b.String())); err != nil {
 		return "", control.Usage("%s", err)
 	}
 	return b.String(), nil

@@ -12,7 +12,7 @@ import (
 )
 
 func (r *runner) debug() *cobra.Command {
-	return parentCommand("debug", "look", "Look into the daemon itself, for who works on picket", r.debugProfile())
+	return parentCommand("debug", "look", "Debug the daemon (for picket developers)", r.debugProfile())
 }
 
 func (r *runner) debugProfile() *cobra.Command {
@@ -21,8 +21,8 @@ func (r *runner) debugProfile() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "profile cpu|heap",
 		Short: "Write a profile of the running daemon to a file",
-		Long: `Asks this node's daemon where its time goes (cpu) or what its memory holds (heap), and
-writes the answer to a file for go tool pprof. The daemon goes on as before. Root only.`,
+		Long: `Collects a CPU profile (cpu) or a memory profile (heap) from this node's daemon and writes it
+to a file for "go tool pprof". The daemon keeps running normally. This command requires root.`,
 		Example: "  picket debug profile cpu --for 30s\n  go tool pprof -top picket-cpu.pprof",
 		Args:    exactly("cpu|heap"),
 		RunE: runE(func(cmd *cobra.Command, args []string) error {
@@ -30,11 +30,11 @@ writes the answer to a file for go tool pprof. The daemon goes on as before. Roo
 			seconds := int(length / time.Second)
 			switch {
 			case kind != "cpu" && kind != "heap":
-				return control.Usage("'%s' is no profile: cpu or heap", kind)
+				return control.Usage("unknown profile '%s': use cpu or heap", kind)
 			case kind == "cpu" && (length%time.Second != 0 || seconds < 1 || seconds > control.MaxProfile):
-				return control.Usage("--for is %v: whole seconds, 1s to %ds", length, control.MaxProfile)
+				return control.Usage("invalid --for %v: use a whole number of seconds from 1s to %ds", length, control.MaxProfile)
 			case kind == "heap" && cmd.Flags().Changed("for"):
-				return control.Usage("--for is for cpu: heap is one moment")
+				return control.Usage("--for applies only to a cpu profile; a heap profile is a snapshot")
 			case output == "":
 				output = "picket-" + kind + ".pprof"
 			}
@@ -55,8 +55,8 @@ writes the answer to a file for go tool pprof. The daemon goes on as before. Roo
 			return nil
 		}),
 	}
-	c.Flags().DurationVar(&length, "for", 10*time.Second, "how long to watch the daemon's processor time: 1s to 50s")
-	c.Flags().StringVarP(&output, "output", "o", "", "write to `FILE`, in the place of what is there (default: picket-KIND.pprof here)")
+	c.Flags().DurationVar(&length, "for", 10*time.Second, "duration of a cpu profile, from 1s to 50s")
+	c.Flags().StringVarP(&output, "output", "o", "", "write to `FILE`, overwriting it (default: picket-KIND.pprof in the current directory)")
 	return c
 }
 
@@ -64,11 +64,12 @@ func (r *runner) metrics() *cobra.Command {
 	return &cobra.Command{
 		Use:     "metrics",
 		GroupID: "look",
-		Short:   "Print what this node measures, in the Prometheus text format",
-		Long: `Prints every metric of this node's daemon: heartbeat delays per peer and link, lease,
-commit latency, fence attempts, states, own lateness, the log. Each has a HELP line
-with its unit. To let Prometheus collect them, set "metrics: 127.0.0.1:6941" in
-node.yaml and run picket reload, or write them to a file that node_exporter reads.`,
+		Short:   "Print this node's metrics in the Prometheus text format",
+		Long: `Prints all metrics of this node's daemon, including heartbeat latency for each peer and link,
+the lease, commit latency, fencing attempts, states, scheduling delays and the Raft log. Each
+metric has a HELP line that gives its unit. To collect the metrics with Prometheus, set
+"metrics: 127.0.0.1:6941" in node.yaml and run "picket reload", or write them to a file for
+node_exporter's textfile collector.`,
 		Example: "  picket metrics > /var/lib/prometheus/node-exporter/picket.prom",
 		Args:    exactly(),
 		RunE: runE(func(cmd *cobra.Command, _ []string) error {

@@ -18,16 +18,17 @@ func (r *runner) doctor() *cobra.Command {
 	c := &cobra.Command{
 		Use:     "doctor [--json]",
 		GroupID: "look",
-		Short:   "Examine this machine: clock, network, disk, limits, fence devices",
-		Long: `Checks what a node depends on and what no status shows before it is needed: clock and
-certificates, links each way over UDP and TCP, firewall, NIC settings, realtime
-limits, the systemd unit, fence devices and their password files on every node, disk,
-single points of failure, versions, voters. It asks the daemon where one runs, and does
-what it can where none does; what it could not look at is said. It changes nothing: a
-scratch file in the state directory, to time the disk, is removed again. Run it as
-root, on every node.
+		Short:   "Check this node's clock, network, disk, limits and fence devices",
+		Long: `Checks for problems that "picket status" does not show until they cause a failure. The checks
+cover the clock, certificates, UDP and TCP connectivity in both directions on each link, the
+firewall, NIC settings, realtime limits, the systemd unit, fence devices and their password
+files on every node, the disk, single points of failure, versions and quorum.
 
-Exit codes: 0 nothing is bad (there may be warnings), 1 something is bad.`,
+If the daemon is not running, the checks that need it are reported as skipped. The command
+changes nothing, except that it creates and removes a temporary file in the state directory to
+measure disk latency. Run it as root on every node.
+
+Exit codes: 0 no check failed (there may be warnings), 1 at least one check failed.`,
 		Args: exactly(),
 		RunE: runE(func(cmd *cobra.Command, _ []string) error {
 			rep := r.examine(cmd.Context(), doctor.Options{Paths: r.paths, Version: r.hooks.Version})
@@ -56,13 +57,13 @@ func renderDoctor(rep doctor.Report) string {
 			count[l]++
 			b.WriteString(hanging(graded(l, fmt.Sprintf("%-9s", l)), plain(f.Text+" ["+f.Check+"]")))
 			if f.Mend != "" {
-				b.WriteString(hanging("         mend: ", plain(f.Mend)))
+				b.WriteString(hanging("         fix: ", plain(f.Mend)))
 			}
 		}
 	}
-	fmt.Fprintf(&b, "%d bad, %d to look at, %d skipped, %d fine", count[doctor.Bad], count[doctor.Warn], count[doctor.Skipped], count[doctor.OK])
+	fmt.Fprintf(&b, "%d bad, %d with warnings, %d skipped, %d ok", count[doctor.Bad], count[doctor.Warn], count[doctor.Skipped], count[doctor.OK])
 	if !rep.Daemon {
-		b.WriteString("; without the daemon's word")
+		b.WriteString("; the daemon did not respond")
 	}
 	return b.String() + "\n"
 }
@@ -85,20 +86,23 @@ func (r *runner) support() *cobra.Command {
 	c := &cobra.Command{
 		Use:     "support [--output FILE]",
 		GroupID: "look",
-		Short:   "Gather what helps to understand this node into one file, without known secrets",
-		Long: `Writes one tar.gz (mode 0600): status, events, fence history, configuration and its
-history, metrics, doctor's findings, the daemon's journal, addresses, routes and
-firewall rules, what lies beside the log, and saved decisions. Taken out are this
-node's keys, the content of every secret file that a cluster file names or has named,
-what has the shape of a secret, and all comments. It says what it has taken out, and
-what it cannot know: read the file before you give it away. A daemon that does not
-answer leaves gaps, which are named inside. Run it as root, on every node.`,
+		Short:   "Create a support bundle for this node, with known secrets removed",
+		Long: `Writes a tar.gz file (mode 0600) that contains the status, events, fencing history, the
+configuration and its history, metrics, the findings of "picket doctor", the daemon's journal,
+addresses, routes, firewall rules, the state files stored next to the Raft log, and saved
+decisions.
+
+The command removes this node's keys, the contents of every secret file that a current or
+earlier cluster configuration refers to, anything that looks like a secret, and all comments.
+It reports what it removed and which secrets it cannot detect, so review the bundle before you
+share it. If the daemon does not respond, the bundle lists what is missing. Run the command as
+root on every node.`,
 		Args: exactly(),
 		RunE: runE(func(cmd *cobra.Command, _ []string) error {
 			o := doctor.Options{Paths: r.paths, Version: r.hooks.Version}
 			if output == "-" {
 				if r.out == io.Writer(os.Stdout) && isTerminal(os.Stdout) {
-					return control.Usage("a tar.gz does not belong on a terminal: give --output FILE")
+					return control.Usage("refusing to write a tar.gz file to a terminal: use --output FILE")
 				}
 				done, err := doctor.Support(cmd.Context(), o, r.out)
 				if err == nil {
@@ -111,7 +115,7 @@ answer leaves gaps, which are named inside. Run it as root, on every node.`,
 			}
 			f, err := os.OpenFile(output, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o600)
 			if err != nil {
-				return control.Usage("the file cannot be made: %v: give another --output FILE", err)
+				return control.Usage("cannot create the output file: %v; choose another with --output FILE", err)
 			}
 			done, err := doctor.Support(cmd.Context(), o, f)
 			if err := errors.Join(err, f.Sync(), f.Close()); err != nil {
@@ -123,7 +127,7 @@ answer leaves gaps, which are named inside. Run it as root, on every node.`,
 		}),
 	}
 	c.Flags().StringVarP(&output, "output", "o", "",
-		"write to `FILE`, which must not exist yet; '-' is stdout (default: picket-support-TIME.tar.gz here)")
+		"write to `FILE`, which must not exist, or '-' for stdout (default: picket-support-TIME.tar.gz in the current directory)")
 	return c
 }
 
@@ -133,6 +137,6 @@ func (r *runner) sayRedaction(done doctor.Redaction) {
 		r.say("%s", printable(strings.TrimSuffix(line, "\n")))
 	}
 	for _, place := range done.Short {
-		r.say("warning: the secret in %s is too short to be searched for: look for it yourself", printable(place))
+		r.say("warning: the secret in %s is too short to be removed automatically; check the bundle for it manually", printable(place))
 	}
 }

@@ -31,8 +31,8 @@ func TestDoctorVerb(t *testing.T) {
 		t.Errorf("something is bad: exit %d", code)
 	}
 	lines := strings.Split(text, "\n")
-	if !strings.HasPrefix(lines[0], "bad      TCP port 6940") || !strings.Contains(text, "[tcp]") || !strings.Contains(text, "mend: open it") ||
-		!strings.Contains(text, "warn     the clock") || !strings.Contains(text, "ok       the disk is fine [disk]") || !strings.Contains(text, "1 bad, 1 to look at, 0 skipped, 1 fine") {
+	if !strings.HasPrefix(lines[0], "bad      TCP port 6940") || !strings.Contains(text, "[tcp]") || !strings.Contains(text, "fix: open it") ||
+		!strings.Contains(text, "warn     the clock") || !strings.Contains(text, "ok       the disk is fine [disk]") || !strings.Contains(text, "1 bad, 1 with warnings, 0 skipped, 1 ok") {
 		t.Errorf("%s", text)
 	}
 	for _, l := range lines {
@@ -63,12 +63,12 @@ func TestSupportVerb(t *testing.T) {
 	if err != nil || fi.Mode().Perm() != 0o600 || fi.Size() == 0 || strings.TrimSpace(out.String()) != path {
 		t.Errorf("%v, %v, %q", fi, err, out.String())
 	}
-	for _, want := range []string{"NOT searched for", dir + "/lib/pki: no such file", "What picket cannot know"} {
+	for _, want := range []string{"NOT searched for", dir + "/lib/pki: no such file", "Review it before you share it"} {
 		if !strings.Contains(talk.String(), want) {
 			t.Errorf("it does not say %q: %s", want, talk.String())
 		}
 	}
-	if code := Run(context.Background(), args, strings.NewReader(""), &out, &talk, testHooks()); code != control.ExitUsage || !strings.Contains(talk.String(), "another --output") {
+	if code := Run(context.Background(), args, strings.NewReader(""), &out, &talk, testHooks()); code != control.ExitUsage || !strings.Contains(talk.String(), "choose another with --output") {
 		t.Errorf("over an existing file: exit %d: %s", code, talk.String())
 	}
 	if again, err := os.Stat(path); err != nil || again.Size() != fi.Size() {

@@ -11,16 +11,16 @@ const peerOutdated = 4
 
 // drbd has the handlers of DRBD. The kernel acts on the exit codes 3 to 7 of fence-peer, so no fault may end in one.
 func (r *runner) drbd() *cobra.Command {
-	c := &cobra.Command{Use: "drbd", Short: "Answer the handlers of DRBD", Hidden: true}
+	c := &cobra.Command{Use: "drbd", Short: "Run DRBD handlers", Hidden: true}
 	for _, handler := range []string{"fence-peer", "after-resync-target"} {
 		c.AddCommand(&cobra.Command{
 			Use:   handler,
-			Short: "Answer DRBD's handler of this name",
+			Short: "Run the DRBD handler with this name",
 			Args:  cobra.NoArgs,
 			RunE: runE(func(cmd *cobra.Command, _ []string) error {
 				name := os.Getenv("DRBD_RESOURCE")
 				if name == "" {
-					r.say("DRBD_RESOURCE is not set: this command belongs in the section 'handlers' of a DRBD resource")
+					r.say("DRBD_RESOURCE is not set: this command must be called from the 'handlers' section of a DRBD resource")
 					return exitWith(1)
 				}
 				err := r.askCopy(cmd, "drbd:"+name, []string{handler})

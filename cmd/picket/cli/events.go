@@ -22,10 +22,11 @@ func (r *runner) events() *cobra.Command {
 	c := &cobra.Command{
 		Use:     "events [--since WHEN] [--follow] [--all] [--json]",
 		GroupID: "look",
-		Short:   "Show what happened, and with --follow what happens",
-		Long: `Shows what happened in the cluster, the oldest first, also before this daemon was started and while
-this node was away. Times are printed in UTC; one that you type without a zone is this machine's.
-Tries that fail for one cause are one line, and so is what happens alike to many groups, unless you ask for --all.`,
+		Short:   "Show or follow the cluster's events",
+		Long: `Shows the cluster's events, oldest first, including those from before this daemon started and
+from while this node was down. Times are printed in UTC. A time that you specify without a zone
+is in this machine's time zone. Unless you use --all, attempts that fail for the same reason
+are combined into one line, as are identical events for several groups.`,
 		Example: "  picket events --since yesterday\n  picket events --since 03:00\n  picket events --since 2h --follow",
 		Args:    exactly(),
 		RunE: runE(func(cmd *cobra.Command, _ []string) error {
@@ -55,10 +56,10 @@ Tries that fail for one cause are one line, and so is what happens alike to many
 			return err
 		}),
 	}
-	c.Flags().BoolVarP(&follow, "follow", "f", false, "go on until interrupted")
-	c.Flags().BoolVar(&all, "all", false, "a line for each event, however many are alike")
-	c.Flags().StringVar(&since, "since", "", "only events from `WHEN` on: yesterday, 2h, 03:00, 2026-12-20; or after that SEQ")
-	c.Flags().BoolVar(&asJSON, "json", false, "one JSON object per line (a stable contract that only grows)")
+	c.Flags().BoolVarP(&follow, "follow", "f", false, "keep printing new events until interrupted")
+	c.Flags().BoolVar(&all, "all", false, "print every event on its own line, without combining similar ones")
+	c.Flags().StringVar(&since, "since", "", "show events since `WHEN`: yesterday, 2h, 03:00, 2026-12-20, or after a sequence number")
+	c.Flags().BoolVar(&asJSON, "json", false, "print one JSON object per line (a stable format to which fields are only added)")
 	return c
 }
 
@@ -104,7 +105,7 @@ func (r *runner) eventsFrom(ctx context.Context, seq uint64, from time.Time, fol
 			return show(e)
 		})
 	case len(list) == 0 && !from.IsZero():
-		r.say("nothing has happened since %s", from.Format("2006-01-02 15:04 MST"))
+		r.say("no events since %s", from.Format("2006-01-02 15:04 MST"))
 	}
 	return nil
 }
@@ -171,11 +172,11 @@ func parseTime(s string, now time.Time) (time.Time, error) {
 			}
 		}
 		if t.After(now) {
-			return t, control.Usage("'%s' is still to come: it is %s now", control.Cut(s, 40),
+			return t, control.Usage("'%s' is in the future: the current time is %s", control.Cut(s, 40),
 				now.Format("2006-01-02 15:04 MST"))
 		}
 		return t, nil
 	}
-	return time.Time{}, control.Usage("'%s' is no time: write yesterday, 2h, 3d, 03:00, 2026-12-20 or \"2026-12-20 03:00\"",
+	return time.Time{}, control.Usage("invalid time '%s': use a value such as yesterday, 2h, 3d, 03:00, 2026-12-20 or \"2026-12-20 03:00\"",
 		control.Cut(s, 40))
 }

@@ -50,7 +50,7 @@ func foldTries(list []control.Event) (out []control.Event) {
 	list = slices.Clone(list)
 	for _, s := range all {
 		if s.tries > 1 {
-			list[s.first].Text += fmt.Sprintf(" (%d tries failed so, the last at %s)", s.tries, s.last.UTC().Format(utcSeconds))
+			list[s.first].Text += fmt.Sprintf(" (%d attempts failed this way, the last at %s)", s.tries, s.last.UTC().Format(utcSeconds))
 		}
 	}
 	for i, e := range list {
@@ -86,7 +86,7 @@ func foldGroups(list []control.Event) (out []control.Event) {
 			for _, j := range batches[i][1:] {
 				others, dropped[j] = append(others, list[j].Group), true
 			}
-			e.Text += " (the same for " + headline.List(others, 3) + ")"
+			e.Text += " (also for " + headline.List(others, 3) + ")"
 		}
 		if !dropped[i] {
 			out = append(out, e)

@@ -34,8 +34,8 @@ func TestMoment(t *testing.T) {
 			t.Errorf("%q is %v, %v; want %s", s, got, err, want)
 		}
 	}
-	for s, want := range map[string]string{"": "is no time", "tomorrow": "is no time", "h": "is no time", "25:00": "is no time",
-		"2026-03-03": "still to come", "99999999999d": "is no time", "03/01/2026": "is no time"} {
+	for s, want := range map[string]string{"": "invalid time", "tomorrow": "invalid time", "h": "invalid time", "25:00": "invalid time",
+		"2026-03-03": "in the future", "99999999999d": "invalid time", "03/01/2026": "invalid time"} {
 		if got, err := parseTime(s, now); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%q is %v, %v", s, got, err)
 		}

@@ -14,7 +14,7 @@ func (r *runner) explain() *cobra.Command {
 	return &cobra.Command{
 		Use:     "explain [CODE]",
 		GroupID: "look",
-		Short:   "Say what a code means; without CODE, list them all (needs no daemon)",
+		Short:   "Describe a reason code, or list all codes (needs no daemon)",
 		Example: "  picket explain FENCE_UNPROVEN",
 		Args:    cobra.MaximumNArgs(1),
 		RunE: runE(func(_ *cobra.Command, args []string) error {
@@ -34,9 +34,9 @@ func (r *runner) explain() *cobra.Command {
 				}
 			}
 			if len(near) > 0 {
-				return control.Usage("code %s is not known; did you mean %s?", code, strings.Join(near[:min(len(near), 5)], ", "))
+				return control.Usage("unknown reason code %s; did you mean %s?", code, strings.Join(near[:min(len(near), 5)], ", "))
 			}
-			return control.Usage("code %s is not known; list them all with: picket explain", code)
+			return control.Usage("unknown reason code %s; to list all codes, run: picket explain", code)
 		}),
 	}
 }
@@ -44,9 +44,9 @@ func (r *runner) explain() *cobra.Command {
 func severity(s reason.Severity) string {
 	switch s {
 	case reason.Critical:
-		return critical("critical") + ": a service is held, stopped or at risk"
+		return critical("critical") + ": a service is blocked, stopped or at risk"
 	case reason.Warning:
-		return warning("warning") + ": redundancy is reduced, the service is not touched"
+		return warning("warning") + ": redundancy is reduced, but services are not affected"
 	}
 	return "info: nothing is wrong"
 }
@@ -58,7 +58,7 @@ func renderCode(e reason.Entry) string {
 	labelled(&b, "meaning", upperArguments(e.Text))
 	action := upperArguments(e.Action)
 	if action == "" {
-		action = "nothing is needed from you"
+		action = "no action is needed"
 	}
 	labelled(&b, "action", action)
 	return b.String()

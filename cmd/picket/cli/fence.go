@@ -14,7 +14,7 @@ import (
 func (r *runner) fenceDevices() *cobra.Command {
 	return query(r, &cobra.Command{
 		Use:   "devices",
-		Short: "Show what proves each node dead: its fence devices and its watchdog",
+		Short: "List each node's fence devices and watchdog",
 		Args:  exactly(),
 	}, func(ctx context.Context, _ []string) ([]control.NodeStatus, error) {
 		s, err := r.client().Status(ctx)
@@ -44,14 +44,14 @@ func renderDevices(nodes []control.NodeStatus) string {
 		if w := n.Watchdog; w != nil {
 			state := well("ok")
 			if !w.Admissible {
-				state = warning("NO PROOF")
+				state = warning("CANNOT FENCE")
 			}
 			rows, name = append(rows, []string{name, "watchdog", state, watchdogText(*w)}), ""
 		}
 		if name != "" {
-			what := "nothing proves it dead: what it owns is held until you confirm"
+			what := "no fence device or watchdog: failover from this node needs manual confirmation"
 			if n.Role == "witness" {
-				what = "a witness owns nothing and needs none"
+				what = "not needed: a witness runs no groups"
 			}
 			rows = append(rows, []string{name, "-", "-", what})
 		}
@@ -65,9 +65,9 @@ func renderDevices(nodes []control.NodeStatus) string {
 func cutText(node string, f control.FenceStatus) string {
 	switch {
 	case !f.Cut.IsZero():
-		return fmt.Sprintf("; cut the power on %s in %.1f s", f.Cut.UTC().Format("2006-01-02"), float64(f.CutMS)/1000)
+		return fmt.Sprintf("; powered the node off on %s in %.1f s", f.Cut.UTC().Format("2006-01-02"), float64(f.CutMS)/1000)
 	case f.Untested:
-		return "; UNTESTED, never seen to cut the power: picket fence drill " + plain(node)
+		return "; UNTESTED, has never powered the node off; run: picket fence drill " + plain(node)
 	}
 	return ""
 }
@@ -79,15 +79,15 @@ func watchdogText(w control.WatchdogStatus) string {
 		s += ", armed"
 	}
 	if w.BoundS > 0 {
-		s += fmt.Sprintf("; dead %.1f s after its newest lease, %s", w.BoundS, plain(w.BoundSum))
+		s += fmt.Sprintf("; node counts as down %.1f s after its last lease renewal, %s", w.BoundS, plain(w.BoundSum))
 	}
 	if w.MeasuredS > 0 {
-		s += fmt.Sprintf("; the drill measured %.2f s", w.MeasuredS)
+		s += fmt.Sprintf("; reset took %.2f s in the drill", w.MeasuredS)
 		if !w.Drilled.IsZero() {
 			s += " on " + w.Drilled.UTC().Format("2006-01-02")
 		}
 	} else {
-		s += "; never drilled"
+		s += "; never tested in a drill"
 	}
 	for _, d := range w.Doubts {
 		s += "; " + plain(d.Text) + " " + code(d.Code)
@@ -98,7 +98,7 @@ func watchdogText(w control.WatchdogStatus) string {
 func (r *runner) fenceHistory() *cobra.Command {
 	return query(r, &cobra.Command{
 		Use:   "history",
-		Short: "Show every fence in the log: why, how, by whom, and the proof",
+		Short: "List fencing operations with their cause, method and result",
 		Args:  exactly(),
 	}, func(ctx context.Context, _ []string) ([]control.FenceRecord, error) {
 		return r.client().FenceHistory(ctx)
@@ -109,7 +109,7 @@ func (r *runner) fenceHistory() *cobra.Command {
 
 func renderFences(list []control.FenceRecord, now time.Time) string {
 	if len(list) == 0 {
-		return "no fence is in the log\n"
+		return "no fencing operations are recorded\n"
 	}
 	var b strings.Builder
 	for i, f := range list {
@@ -137,7 +137,7 @@ func renderFences(list []control.FenceRecord, now time.Time) string {
 			labelled(&b, "attempt", s)
 		}
 		if f.BoundS > 0 {
-			labelled(&b, "watchdog", fmt.Sprintf("dead %.1f s after its newest lease, entry %d: %s", f.BoundS, f.BoundTick, plain(f.BoundSum)))
+			labelled(&b, "watchdog", fmt.Sprintf("counts as down %.1f s after its last lease renewal (Raft log entry %d): %s", f.BoundS, f.BoundTick, plain(f.BoundSum)))
 		}
 		if f.Evidence != "" {
 			labelled(&b, "proof", strings.TrimRight(plain(f.Evidence)+": "+plain(f.EvidenceText), ": "))

@@ -29,16 +29,18 @@ func (r *runner) fenceDrill() *cobra.Command {
 	var device, confirm string
 	c := &cobra.Command{
 		Use:   "drill NODE [--device D]",
-		Short: "Cut a drained node's power by each of its fence devices, and measure it",
-		Long: `Cuts NODE's power by each of its fence devices, one after the other, reads back that it is
-off, switches it on again and waits until it is back. Devices that share a level are used
-together. THE MACHINE LOSES ITS POWER, once for each level. Put NODE on standby first.
+		Short: "Test a standby node's fence devices by powering the node off",
+		Long: `Tests each fence device of NODE in turn: the device powers the node off, picket verifies the
+power state, and the device powers the node on again. The command waits for the node to return
+before the next test. Devices on the same level are tested together. THE MACHINE LOSES POWER
+once for each level. Put NODE in standby first.
 
-It goes the way of every fence, so what is tried out is what will be used. What it measured is kept:
-picket fence devices, picket fence history. Ctrl-C ends this command, and not the drill.
+A drill uses the same procedure as real fencing. The measured times are recorded and appear in
+"picket fence devices" and "picket fence history". Ctrl-C stops this command, but not a drill
+that is in progress.
 
-Exit codes: 0 every device cut the power and the node came back, 1 one did not, 2 usage,
-3 no daemon or no quorum, 4 refused.`,
+Exit codes: 0 every device powered the node off and the node returned, 1 a test failed,
+2 invalid usage, 3 no daemon or no quorum, 4 refused.`,
 		Example: `  picket node standby node2
   picket fence drill node2
   picket node online node2`,
@@ -57,8 +59,8 @@ Exit codes: 0 every device cut the power and the node came back, 1 one did not, 
 			return err
 		}),
 	}
-	c.Flags().StringVar(&device, "device", "", "drill only this fence `DEVICE`, and those of its level")
-	c.Flags().StringVar(&confirm, "confirm", "", "the `NODE`'s name once more, instead of typing it when asked")
+	c.Flags().StringVar(&device, "device", "", "test only this fence `DEVICE` and the others on its level")
+	c.Flags().StringVar(&confirm, "confirm", "", "confirm by repeating the `NODE` name instead of typing it at the prompt")
 	jsonFlag(c, &asJSON)
 	return c
 }
@@ -77,8 +79,8 @@ func (r *runner) drill(cmd *cobra.Command, node, device, confirm string, print b
 		return nil, err
 	}
 	op := control.Operation{Kind: operate.FenceDrill, Node: node, Confirm: confirm}
-	warning := fmt.Sprintf("%s will lose its power, by %s.", node, strings.Join(devices, ", then by "))
-	if err := r.ask(operate.Question{Warning: warning, Flags: "it is needed: --confirm " + node}, &op); err != nil {
+	warning := fmt.Sprintf("%s will be powered off by %s.", node, strings.Join(devices, ", then by "))
+	if err := r.ask(operate.Question{Warning: warning, Flags: "you must confirm with --confirm " + node}, &op); err != nil {
 		return nil, err
 	}
 	var out []control.Drill
@@ -114,7 +116,7 @@ func (r *runner) drill(cmd *cobra.Command, node, device, confirm string, print b
 				r.say("%s", x.Action)
 			}
 			if left := devices[i+1:]; len(left) > 0 {
-				r.say("not drilled: %s", strings.Join(left, ", "))
+				r.say("not tested: %s", strings.Join(left, ", "))
 			}
 			break
 		}
@@ -136,10 +138,10 @@ func drillDevices(s control.Status, node, device string) ([]string, error) {
 	i := slices.IndexFunc(s.Nodes, func(n control.NodeStatus) bool { return n.Name == node })
 	switch {
 	case i < 0:
-		return nil, control.Refused(string(reason.RefusedUnknown), "node "+node+" is not known", "see: picket status")
+		return nil, control.Refused(string(reason.RefusedUnknown), "node "+node+" is not in the cluster", "to list the nodes, run: picket status")
 	case node == s.Node:
 		return nil, control.Refused(string(reason.RefusedSelf),
-			"this is "+node+": the command would lose its power with it", "type it on another node")
+			"you are logged in on "+node+", which the drill would power off", "run the command on another node")
 	case device != "":
 		return []string{device}, nil
 	}
@@ -152,8 +154,8 @@ func drillDevices(s control.Status, node, device string) ([]string, error) {
 		levels[f.Level] = true
 	}
 	if len(out) == 0 {
-		return nil, control.Refused(string(reason.FenceNoDevice), node+" has no fence device to drill",
-			"its watchdog: picket fence test --watchdog "+node)
+		return nil, control.Refused(string(reason.FenceNoDevice), node+" has no fence device to test",
+			"to test its watchdog, run: picket fence test --watchdog "+node)
 	}
 	return out, nil
 }
@@ -179,13 +181,13 @@ func (r *runner) watchDrill(ctx context.Context, fence uint64, node, device stri
 		}
 		goesOn := &control.Error{
 			Class:  control.ClassUnknown,
-			Action: "its end: picket fence history",
-			Text: fmt.Sprintf("the drill of %s of %s goes on without this command: %s loses its power and is switched on again",
+			Action: "to see the result, run: picket fence history",
+			Text: fmt.Sprintf("the drill of fence device %s of %s continues in the background: %s will be powered off and on again",
 				device, node, node),
 		}
 		if time.Since(heard) > drillPatience {
 			if err == nil {
-				err = errors.New("this node's log does not show it")
+				err = errors.New("the drill does not appear in this node's Raft log")
 			}
 			goesOn.Text += "; " + err.Error()
 			return control.Drill{}, goesOn
@@ -210,8 +212,8 @@ func (r *runner) waitUntilBack(ctx context.Context, node string) error {
 			return nil
 		}
 		if time.Now().After(end) {
-			return control.Unavailable("", node+" is back and does not take part yet",
-				"when it does: picket fence drill "+node)
+			return control.Unavailable("", node+" has restarted but has not rejoined the cluster yet",
+				"after it has rejoined, run: picket fence drill "+node)
 		}
 		select {
 		case <-ctx.Done():

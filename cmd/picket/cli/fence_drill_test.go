@@ -41,8 +41,8 @@ func TestInterruptedDrill(t *testing.T) {
 	go func() { <-talk.said; signal(syscall.SIGINT) }()
 	code := r.run(ctx, strings.Fields("--socket "+sock+" fence drill node2 --device slow --confirm node2"))
 	said := talk.String()
-	if code != 130 || !strings.Contains(said, "the drill of slow of node2 goes on without this command") ||
-		!strings.Contains(said, "its end: picket fence history") {
+	if code != 130 || !strings.Contains(said, "slow of node2 continues in the background") ||
+		!strings.Contains(said, "run: picket fence history") {
 		t.Errorf("exit %d: %s", code, said)
 	}
 }

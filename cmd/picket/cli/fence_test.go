@@ -21,11 +21,11 @@ func TestFenceAsksWhoeverSitsThere(t *testing.T) {
 	}{
 		{"a script", "node1 --reason drill", "", false, 0, ""},
 		{"a script that names it", "node1 --confirm node1", "", false, 0, ""},
-		{"a script that names another one", "node1 --confirm node2", "", false, 4, "'node2' is not 'node1'"},
+		{"a script that names another one", "node1 --confirm node2", "", false, 4, "'node2' does not match the node name 'node1'"},
 		{"a person who is sure", "node1 --reason hangs", "node1\n", true, 0, costs},
 		{"a person who pasted a line", "node1 --reason drill", "\n", true, 4, costs},
-		{"a person who means another node", "node1", "node2\n", true, 4, "'node2' is not 'node1'"},
-		{"nobody answers", "node1", "", true, 4, "nothing was confirmed"},
+		{"a person who means another node", "node1", "node2\n", true, 4, "'node2' does not match the node name 'node1'"},
+		{"nobody answers", "node1", "", true, 4, "canceled:"},
 		{"a person who has named it", "node1 --confirm node1", "", true, 0, ""},
 		{"a node that nobody knows", "node9", "", true, 0, ""}, // the cluster refuses it
 	} {

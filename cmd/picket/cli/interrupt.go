@@ -21,7 +21,7 @@ type Interrupt struct {
 }
 
 // Error names the signal.
-func (i Interrupt) Error() string { return "ended by signal: " + i.Signal.String() }
+func (i Interrupt) Error() string { return "terminated by signal: " + i.Signal.String() }
 
 // code is the exit status that a shell shows of a process that the signal ended.
 func (i Interrupt) code() int { return 128 + int(i.Signal) }

@@ -27,10 +27,10 @@ var needless = regexp.MustCompile(` --(token|name|link) \S+`)
 // renderInvitation tells a person how the next node joins: a command that can be pasted, and the token on a line of its
 // own. It is for terminals alone, since scripts cut the token out of the command, or run that as it stands.
 func renderInvitation(command string) string {
-	text := fmt.Sprintf("On the next node run this; --name NAME gives it another name than its host name:\n\n  %s\n",
+	text := fmt.Sprintf("Run this command on the next node (add --name NAME to use a name other than its host name):\n\n  %s\n",
 		printable(needless.ReplaceAllString(command, "")))
 	if m := tokenFlag.FindStringSubmatch(command); m != nil {
-		text += fmt.Sprintf("\nWhen it asks, paste this token:\n\n%s\n", printable(m[1]))
+		text += fmt.Sprintf("\nPaste this token when prompted:\n\n%s\n", printable(m[1]))
 	}
 	return text
 }
@@ -39,18 +39,18 @@ func renderInvitation(command string) string {
 func (r *runner) readToken(token, file string) (string, error) {
 	switch {
 	case token != "" && file != "":
-		return "", control.Usage("give --token or --token-file, not both")
+		return "", control.Usage("--token and --token-file cannot be used together")
 	case token != "":
-		r.say("note: ps shows --token to every user of this machine; --token-file - reads it from stdin")
+		r.say("note: other users of this machine can see --token in the output of ps; use --token-file - to read the token from stdin")
 		return strings.TrimSpace(token), nil
 	case (file == "" || file == "-") && r.terminal():
 		return r.askToken()
 	case file == "":
-		return "", control.Usage("a token is needed: run picket token create on a node of the cluster, and give it on stdin with --token-file -")
+		return "", control.Usage("a join token is required: run 'picket token create' on a cluster node, and pass the token on stdin with --token-file -")
 	}
 	b, err := r.readFile(file, 4096)
 	if err != nil {
-		return "", control.Usage("the token file cannot be read: %v", err)
+		return "", control.Usage("cannot read the token file: %v", err)
 	}
 	token = strings.TrimSpace(strings.TrimPrefix(string(b), "\ufeff"))
 	if token == "" {
@@ -67,18 +67,18 @@ func (r *runner) askToken() (string, error) {
 	if f, ok := r.in.(*os.File); ok {
 		show, err := hideTyping(int(f.Fd()))
 		if err != nil {
-			return "", control.Usage("this terminal cannot hide the token (%v): give it with --token-file FILE", err)
+			return "", control.Usage("cannot hide the token on this terminal (%v): use --token-file FILE", err)
 		}
 		defer show()
 	}
 	for {
-		token, err := r.prompt("Token from picket token create (not shown): ")
+		token, err := r.prompt("Token from picket token create (input is hidden): ")
 		fmt.Fprintln(r.err)
 		switch {
 		case errors.Is(err, context.Canceled):
 			return "", err
 		case err != nil:
-			return "", control.Usage("no token was given: picket token create makes one, on a node of the cluster")
+			return "", control.Usage("no token was entered: to create one, run 'picket token create' on a cluster node")
 		case token != "":
 			return token, nil
 		}

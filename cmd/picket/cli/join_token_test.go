@@ -22,7 +22,7 @@ func TestInvitation(t *testing.T) {
 	_, sock := serveCanned(t, control.StateOK)
 	for args, want := range map[string]string{
 		"init --name node1 --link eth0=192.168.60.11": `(?m)^  picket join 192.168.60.11\n\n.*:\n\nT\n\z`,
-		"token create":        `^On the next node.*\n\n  picket join 192.168.60.11\n\n.*:\n\ntok\n$`,
+		"token create":        `^Run this command on the next node.*\n\n  picket join 192.168.60.11\n\n.*:\n\ntok\n$`,
 		"token create --json": `"join_command": "picket join 192.168.60.11 --token tok"`,
 	} {
 		var out bytes.Buffer
@@ -54,7 +54,7 @@ func TestTokenFromScripts(t *testing.T) {
 		var token string
 		var said bytes.Buffer
 		code := Run(t.Context(), strings.Fields(joinLine+c.flags), strings.NewReader(c.stdin), io.Discard, &said, joinTaking(&token))
-		if code != 0 || token != "picket1.a.b" || strings.Contains(said.String(), "ps shows") != (c.stdin == "") || strings.Contains(said.String(), token) {
+		if code != 0 || token != "picket1.a.b" || strings.Contains(said.String(), "output of ps") != (c.stdin == "") || strings.Contains(said.String(), token) {
 			t.Errorf("%q: exit %d, token %q: %s", c, code, token, &said)
 		}
 	}
@@ -92,7 +92,7 @@ func TestTokenAtTerminal(t *testing.T) {
 				shown += string(buf[:n])
 			}
 		}
-		readUntil("(not shown): ")
+		readUntil("(input is hidden): ")
 		if _, err := keys.WriteString(c.typed); err != nil {
 			t.Fatal(err)
 		}

@@ -27,12 +27,12 @@ func nextStep(text string, commands ...string) string {
 }
 
 func nextNode() string {
-	return nextStep("it takes three nodes to survive the loss of one, or two and a witness (picket witness use). This shows how another machine joins:",
+	return nextStep("to tolerate a node failure, the cluster needs three nodes, or two nodes and a witness (picket witness use). To add a node, run:",
 		"picket token create")
 }
 
 func nextFile() string {
-	return nextStep("the first service. Name a free address for it, and the unit of systemd that serves there, if any:",
+	return nextStep("configure the first service. Specify an unused address as its virtual IP and, optionally, its systemd unit:",
 		"picket config new ADDRESS [UNIT] >cluster.yaml")
 }
 
@@ -46,7 +46,7 @@ func (r *runner) afterJoin(cmd *cobra.Command, res config.JoinResult, started bo
 	case enough(res.Nodes, s) && s.Leader != "" && s.Revision == 0 && !s.Shadow:
 		return nextFile()
 	case enough(res.Nodes, s):
-		return nextStep("see that all nodes are online:", "picket status")
+		return nextStep("check that all nodes are online:", "picket status")
 	case s.Leader != "":
 		if a, err := r.send(cmd, control.Operation{Kind: "token-create"}); err == nil {
 			return renderInvitation(a.JoinCommand)
@@ -76,9 +76,9 @@ func (r *runner) awaitLeader(ctx context.Context) control.Status {
 
 func afterApply(dryRun bool) string {
 	if dryRun {
-		return hanging("", bold("Next:")+" the same command without --dry-run puts it into force.")
+		return hanging("", bold("Next:")+" to apply the configuration, rerun the command without --dry-run.")
 	}
-	return nextStep("see what has come of it:", "picket status")
+	return nextStep("check the result:", "picket status")
 }
 
 // afterStatus says what a new cluster lacks: nodes, a cluster file, or a first takeover. While something else is wrong,
@@ -101,7 +101,7 @@ func (r *runner) afterStatus(ctx context.Context, s control.Status) string {
 		return ""
 	}
 	g := s.Groups[at]
-	return "\n" + nextStep(fmt.Sprintf("no takeover was tried yet. While nobody needs %s, cut the power of %s, and watch on another node:",
+	return "\n" + nextStep(fmt.Sprintf("failover has not been tested yet. At a time when %s can be interrupted, power off %s and watch from another node:",
 		plain(g.Name), plain(g.Owner)), "picket status --watch")
 }
 

@@ -38,7 +38,7 @@ func TestFirstFile(t *testing.T) {
 		t.Errorf("an address alone: %v:\n%s", err, got)
 	}
 	for args, want := range map[[2]string]string{
-		{"ADDRESS", ""}:                  "no IP address",
+		{"ADDRESS", ""}:                  "not an IP address",
 		{"192.168.61.200", ""}:           "10.10.10.0/24 (eth1) or 192.168.60.0/24 (eth0)",
 		{"192.168.60.11", ""}:            "this machine's own",
 		{"192.168.60.200", "postgresql"}: "stores data",

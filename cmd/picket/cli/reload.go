@@ -21,18 +21,21 @@ func (r *runner) reload() *cobra.Command {
 	c := &cobra.Command{
 		Use:     "reload",
 		GroupID: "act",
-		Short:   "Take over a changed node file, or an upgraded picket, in place",
-		Long: `Replaces this node's daemon by the picket that is installed now, with the node file
-as it is now. Nothing that runs is stopped or moved; the process keeps its pid. Before
-anything happens the new program reads every file; what it cannot read is said with
-its line, and the daemon goes on as it was. Reloads of several nodes wait for each
-other. A leader hands the leadership over first,
-and links that changed go to the other nodes first. It returns when the new process
-has announced itself. SIGHUP to the daemon does the same, but only this command renews
-the systemd unit of a picket that came without a package.
+		Short:   "Load a changed node configuration or an upgraded binary in place",
+		Long: `Replaces this node's daemon with the installed picket binary and loads the current node
+configuration. No resources are stopped or moved, and the process keeps its PID.
 
-Exit codes: 0 it runs, 1 it does not come back, 2 the node file is wrong, 3 no daemon
-or no quorum, 4 refused.`,
+The new binary first checks all of the node's files. If it finds an error, the command reports
+it with the line number and the running daemon continues unchanged. Reloads on different nodes
+run one at a time. Before the daemon is replaced, it transfers leadership if it is the leader,
+and sends any changed links to the other nodes. The command returns when the new process has
+announced itself to the cluster.
+
+Sending SIGHUP to the daemon also reloads it, but only this command updates the systemd unit
+of a picket that was installed without a package.
+
+Exit codes: 0 the new daemon is running, 1 the daemon did not come back, 2 the node
+configuration is invalid, 3 no daemon or no quorum, 4 refused.`,
 		Args: exactly(),
 		RunE: runE(func(cmd *cobra.Command, _ []string) error {
 			err := r.renewUnits(cmd.Context(), unitsOnly)
@@ -59,7 +62,7 @@ or no quorum, 4 refused.`,
 			}
 			r.answer(printable(a.Text))
 			if i := ownNode(after).Incarnation; i == "" || i == ownNode(before).Incarnation {
-				r.say("It has not announced itself yet: it needs a quorum. See: picket status")
+				r.say("The new daemon has not announced itself yet, because that requires quorum. See: picket status")
 				return exitWith(control.ExitDegraded)
 			}
 			if u := after.Upgrade; u != nil {
@@ -69,7 +72,7 @@ or no quorum, 4 refused.`,
 		}),
 	}
 	jsonFlag(c, &asJSON)
-	c.Flags().BoolVar(&unitsOnly, "units-only", false, "for the scripts of a package: remove the copies that hide its units, and leave the daemon")
+	c.Flags().BoolVar(&unitsOnly, "units-only", false, "for package scripts: remove unit files that override the packaged units, without reloading the daemon")
 	_ = c.Flags().MarkHidden("units-only")
 	return c
 }
@@ -114,7 +117,7 @@ func (r *runner) waitForRestart(ctx context.Context, before control.Status) (con
 			if there != nil {
 				return *there, nil
 			}
-			return control.Status{}, fmt.Errorf("the daemon was replaced and has not come back within %v: look at its log (journalctl -u picket)",
+			return control.Status{}, fmt.Errorf("the daemon was replaced but has not responded within %v; check its log on this node: journalctl -u picket",
 				restartTimeout)
 		}
 		select {

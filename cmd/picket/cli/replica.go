@@ -10,10 +10,10 @@ import (
 
 // replica has the commands by which programs reach this node's copy of a resource. No person types them.
 func (r *runner) replica() *cobra.Command {
-	c := &cobra.Command{Use: "replica", Short: "Let a program reach the copy of a resource", Hidden: true}
+	c := &cobra.Command{Use: "replica", Short: "Let an agent communicate with the local replica of a resource", Hidden: true}
 	c.AddCommand(&cobra.Command{
 		Use:   "call RESOURCE -- ARGUMENT...",
-		Short: "Pass the question of an agent on to this node's copy of a resource",
+		Short: "Forward an agent's request to this node's replica of a resource",
 		Args:  cobra.MinimumNArgs(1),
 		RunE:  runE(func(cmd *cobra.Command, args []string) error { return r.askCopy(cmd, args[0], args[1:]) }),
 	})

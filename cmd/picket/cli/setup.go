@@ -34,12 +34,12 @@ func (n *nodeFlags) add(c *cobra.Command) {
 	f := c.Flags()
 	f.SortFlags = false
 	f.StringVar(&n.name, "name", "", "this node's `NAME`, unique in the cluster (default: the host name)")
-	f.StringArrayVar(&n.links, "link", nil, "a NIC that carries heartbeats and this node's address on it, `IF=ADDR`; repeat it for each NIC")
-	f.IntVar(&n.port, "port", config.DefaultPort, "UDP and TCP `PORT`, the same on every node")
+	f.StringArrayVar(&n.links, "link", nil, "heartbeat interface and this node's address on it, as `IF=ADDR`; repeat for each interface")
+	f.IntVar(&n.port, "port", config.DefaultPort, "UDP and TCP `PORT`, which must be the same on every node")
 	f.StringVar(&n.watchdog, "watchdog", config.WatchdogAuto,
-		"this machine's watchdog: a `DEVICE` such as /dev/watchdog0, auto or off; it is used once the cluster file says so")
+		"watchdog `DEVICE` such as /dev/watchdog0, auto or off; used only if the cluster configuration enables it")
 	f.StringSliceVar(&n.confirm, "confirm", nil,
-		"an `ADDRESS` of --link once more, where it is on no NIC yet and comes later")
+		"accept this --link `ADDRESS` even though no interface has it yet")
 	f.BoolVar(&n.noStart, "no-start", false, "do not install, enable or start the systemd unit")
 }
 
@@ -54,13 +54,13 @@ func (n *nodeFlags) check() ([]config.Link, error) {
 	if n.name == "" {
 		h, err := os.Hostname()
 		if err != nil {
-			return nil, control.Usage("the host name cannot be read (%v): give --name", err)
+			return nil, control.Usage("cannot read the host name (%v): specify the node name with --name", err)
 		}
 		n.name = shortName(h)
 	}
 	if err := ids.CheckName("node name", n.name); err != nil {
 		if short := shortName(n.name); ids.CheckName("node name", short) == nil {
-			return nil, control.Usage("%s: say --name %s", err, short)
+			return nil, control.Usage("%s: use --name %s", err, short)
 		}
 		return nil, control.Usage("%s (--name)", err)
 	}
@@ -80,7 +80,7 @@ func (n *nodeFlags) check() ([]config.Link, error) {
 	for _, text := range n.confirm {
 		a, err := netip.ParseAddr(text)
 		if err != nil || !slices.ContainsFunc(links, func(l config.Link) bool { return l.Addr == a.Unmap() }) {
-			return nil, control.Usage("'%s' is no address of a --link (--confirm)", text)
+			return nil, control.Usage("--confirm '%s' does not match the address of any --link", text)
 		}
 		n.confirmed = append(n.confirmed, a.Unmap())
 	}
@@ -114,14 +114,18 @@ func (r *runner) initCluster() *cobra.Command {
 	c := &cobra.Command{
 		Use:     "init [--cluster NAME] [--name NODE] [--link IF=ADDR]...",
 		GroupID: "setup",
-		Short:   "Make a new cluster, with this machine as its first node",
-		Long: `Makes a new cluster: its certificate authority and keys, this node's certificate, and
-/etc/picket/node.yaml; starts the daemon; and prints the command that joins the next
-node. Give one --link for each NIC that the nodes share: two that fail apart are best.
-A machine with one address needs none. Two nodes need --witness, three do not.
+		Short:   "Create a new cluster with this machine as its first node",
+		Long: `Creates a cluster: generates the certificate authority, the keys and this node's certificate,
+writes /etc/picket/node.yaml, starts the daemon, and prints the command for joining the next
+node.
 
-With --shadow the cluster decides and touches nothing: it runs beside Pacemaker,
-keepalived or Heartbeat and says where it would have decided otherwise (picket shadow).`,
+Specify one --link for each network that the nodes share. Two links that cannot fail together
+are recommended. You can omit --link if this machine has only one address. A two-node cluster
+needs --witness; a three-node cluster does not.
+
+With --shadow, the cluster makes decisions but does not act on them. It runs alongside
+Pacemaker, keepalived or Heartbeat, and "picket shadow" reports where picket would have decided
+differently.`,
 		Example: "  picket init --cluster demo\n  picket init --name node1 --cluster prod --link eth0=192.168.60.11 --link eth1=10.10.10.11",
 		Args:    exactly(),
 		RunE: runE(func(cmd *cobra.Command, _ []string) error {
@@ -155,13 +159,16 @@ keepalived or Heartbeat and says where it would have decided otherwise (picket s
 				res.Notes = append(res.Notes, survives)
 			}
 			r.answer(renderInit(cluster, n.name, shadow, r.screen(), res))
+			if !r.screen() { // Scripts parse the join command on stdout, so it must keep its --token flag.
+				r.say("note: to keep the token out of the output of ps, replace the token flag with '--token-file -' and pass the token, or all of the output above, on stdin")
+			}
 			return nil
 		}),
 	}
 	n.add(c)
-	c.Flags().StringVar(&cluster, "cluster", "picket", "the cluster's `NAME`, as in the cluster file")
-	c.Flags().StringVar(&witness, "witness", "", "for two nodes: the `ADDRESS` of their third vote, as for picket witness use")
-	c.Flags().BoolVar(&shadow, "shadow", false, "make a shadow cluster, which watches and touches nothing")
+	c.Flags().StringVar(&cluster, "cluster", "picket", "cluster `NAME`, which must match the cluster configuration")
+	c.Flags().StringVar(&witness, "witness", "", "witness `ADDRESS` for a two-node cluster, as in picket witness use")
+	c.Flags().BoolVar(&shadow, "shadow", false, "create a shadow cluster, which only observes another cluster manager")
 	return c
 }
 
@@ -171,19 +178,20 @@ func (r *runner) join() *cobra.Command {
 	c := &cobra.Command{
 		Use:     "join ADDRESS[,ADDRESS...] [--token-file FILE] [--name NODE] [--link IF=ADDR]...",
 		GroupID: "setup",
-		Short:   "Make this machine a node of an existing cluster",
-		Long: `Joins the cluster that a node at ADDRESS belongs to. Make the token there with
-"picket token create": it works once, for a short time, and proves the cluster to this
-node as well as this node to the cluster. The node gets a vote when its daemon is up
-and has caught up. At a terminal the token is asked for, and not shown. Without --link
-the heartbeats go over this machine's addresses in the subnets of ADDRESS.
-At a terminal the second node of a cluster shows command and token for the third.
+		Short:   "Join this machine to an existing cluster",
+		Long: `Joins the cluster of the node at ADDRESS. First run "picket token create" on that node. The
+token can be used once, expires after a short time, and authenticates the cluster and the new
+node to each other. At a terminal, the command prompts for the token and does not echo it.
 
-A join that is refused says why and leaves nothing behind. The cluster ends its token,
-unless the answer is to try again.
+Without --link, heartbeats use this machine's addresses in the subnets of ADDRESS. The node
+becomes a voter when its daemon is running and has caught up with the Raft log. When the second
+node joins at a terminal, the command prints the join command and a token for the third.
 
-A witness (--role witness) votes and never owns a group: two nodes and a witness
-survive the loss of any one.`,
+If the join is refused, the command reports the reason and leaves no files behind. The cluster
+revokes the token, unless the error tells you to try again.
+
+A witness node (--role witness) votes but never runs a group. A cluster of two nodes and a
+witness tolerates the failure of any one of the three.`,
 		Example: "  picket join 192.168.60.11\n  picket join 192.168.60.11,10.10.10.11 --token-file - --name node2 --link eth0=192.168.60.12 --link eth1=10.10.10.12",
 		Args:    exactly("ADDRESS"),
 		RunE: runE(func(cmd *cobra.Command, args []string) error {
@@ -196,7 +204,7 @@ survive the loss of any one.`,
 				return control.Usage("%s", err)
 			}
 			if role != config.RoleMember && role != config.RoleWitness {
-				return control.Usage("role '%s' is not known: use member or witness", role)
+				return control.Usage("unknown role '%s': use member or witness", role)
 			}
 			if token, err = r.readToken(token, tokenFile); err != nil {
 				return err
@@ -224,9 +232,9 @@ survive the loss of any one.`,
 		}),
 	}
 	n.add(c)
-	c.Flags().StringVar(&token, "token", "", "the `TOKEN` itself, which ps shows to every user of this machine")
-	c.Flags().StringVar(&tokenFile, "token-file", "", "read the token from `FILE` ('-': stdin)")
-	c.Flags().StringVar(&role, "role", config.RoleMember, "member (votes, may own groups) or witness (votes, never owns)")
+	c.Flags().StringVar(&token, "token", "", "the join `TOKEN` (other users of this machine can see it in the output of ps)")
+	c.Flags().StringVar(&tokenFile, "token-file", "", "read the token from `FILE` ('-' for stdin)")
+	c.Flags().StringVar(&role, "role", config.RoleMember, "member (votes and can run groups) or witness (only votes)")
 	return c
 }
 
@@ -237,19 +245,19 @@ func (r *runner) daemon() *cobra.Command {
 	c := &cobra.Command{
 		Use:     "daemon",
 		GroupID: "setup",
-		Short:   "Run this node (the systemd unit does this)",
-		Long: `Runs this node in the foreground until SIGTERM or SIGINT, and then stops it cleanly:
-what it owns is stopped in order and handed over, without a fence. SIGHUP replaces it in
-place, as picket reload does.
+		Short:   "Run the daemon in the foreground (normally started by systemd)",
+		Long: `Runs this node's daemon in the foreground. On SIGTERM or SIGINT the daemon shuts down
+gracefully: it stops its groups in dependency order and hands them over to other nodes, and
+the node is not fenced. SIGHUP reloads the daemon in place, like "picket reload".
 
-With --check it reads every file that a start reads, says what is wrong, and starts
-nothing.`,
+With --check, the command validates all files that the daemon reads at startup, reports any
+errors, and exits.`,
 		Args: exactly(),
 		RunE: runE(func(cmd *cobra.Command, _ []string) error {
 			switch level {
 			case "", "debug", "info", "warn", "error":
 			default:
-				return control.Usage("log level '%s' is not known: use debug, info, warn or error", level)
+				return control.Usage("unknown log level '%s': use debug, info, warn or error", level)
 			}
 			if check {
 				v, err := r.hooks.Check(r.paths, kinds)
@@ -263,18 +271,18 @@ nothing.`,
 			return r.hooks.Daemon(cmd.Context(), config.DaemonOptions{Paths: r.paths, LogLevel: level})
 		}),
 	}
-	c.Flags().BoolVar(&check, "check", false, "read this node's files as a start would, and start nothing")
-	c.Flags().IntVar(&kinds, "log-kinds", 0, "with --check: how many `KINDS` of log entries the daemon that runs knows")
+	c.Flags().BoolVar(&check, "check", false, "validate this node's files without starting the daemon")
+	c.Flags().IntVar(&kinds, "log-kinds", 0, "with --check: the number of `KINDS` of Raft log entries that the running daemon supports")
 	_ = c.Flags().MarkHidden("log-kinds") // for a daemon that is about to be replaced
-	c.Flags().StringVar(&level, "log-level", "", "debug, info, warn or error: a `LEVEL` (default: as in the node file)")
+	c.Flags().StringVar(&level, "log-level", "", "log `LEVEL`: debug, info, warn or error (default: from the node configuration)")
 	return c
 }
 
-const shadowNotice = "It is a shadow cluster: picket decides, and touches nothing (picket shadow).\n"
+const shadowNotice = "This is a shadow cluster: picket makes decisions but does not act on them (see picket shadow).\n"
 
 func renderInit(cluster, node string, shadow, terminal bool, res config.InitResult) string {
 	var b strings.Builder
-	fmt.Fprintf(&b, "Cluster %s was made, with %s as its first node.\n", cluster, node)
+	fmt.Fprintf(&b, "Created cluster %s with %s as its first node.\n", cluster, node)
 	if shadow {
 		b.WriteString(shadowNotice)
 	}
@@ -284,7 +292,7 @@ func renderInit(cluster, node string, shadow, terminal bool, res config.InitResu
 		notes(&b, res.Notes)
 		return b.String() + "\n" + renderInvitation(res.JoinCommand)
 	}
-	fmt.Fprintf(&b, "\nOn the next node, with its own name and addresses, run:\n\n  %s\n", printable(res.JoinCommand))
+	fmt.Fprintf(&b, "\nRun this command on the next node, with that node's name and addresses:\n\n  %s\n", printable(res.JoinCommand))
 	notes(&b, res.Notes)
 	return b.String()
 }
@@ -297,7 +305,7 @@ func renderJoin(node, role string, res config.JoinResult) string {
 	}
 	fmt.Fprintf(&b, "\ncluster id      %s\n", printable(res.ClusterID))
 	if !res.Voter {
-		b.WriteString("vote            not yet: it gets one when its daemon is up and has caught up\n")
+		b.WriteString("vote            pending until the daemon is running and has caught up\n")
 	}
 	notes(&b, res.Notes)
 	return b.String()

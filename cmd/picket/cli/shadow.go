@@ -25,11 +25,11 @@ func (r *runner) shadow() *cobra.Command {
 	c := query(r, &cobra.Command{
 		Use:     "shadow [--json]",
 		GroupID: "look",
-		Short:   "Compare what another cluster manager did with what picket would have done",
-		Long: `In a shadow cluster (picket init --shadow) picket decides and touches nothing, while
-Pacemaker, keepalived or Heartbeat runs the services on the same machines. This lists
-where each service is, and each time that something happened: what the other cluster
-manager did, what picket would have done and why, and for how long nobody served it.`,
+		Short:   "Compare another cluster manager's actions with picket's decisions",
+		Long: `In a shadow cluster (picket init --shadow), picket makes decisions but does not act on them,
+while Pacemaker, keepalived or Heartbeat runs the services on the same machines. This command
+shows where each service is running. For each incident it lists what the other cluster manager
+did, what picket would have done and why, and how long the service was down.`,
 		Args: exactly(),
 	}, func(ctx context.Context, _ []string) (control.Shadow, error) {
 		return r.client().Shadow(ctx)
@@ -43,7 +43,7 @@ manager did, what picket would have done and why, and for how long nobody served
 // renderShadow shows the totals, where the groups are, and the records, the newest first.
 func renderShadow(s control.Shadow, now time.Time) string {
 	var b strings.Builder
-	labelled(&b, "cluster", orDash(s.Cluster)+", a shadow cluster: picket decides, and touches nothing")
+	labelled(&b, "cluster", orDash(s.Cluster)+" (shadow cluster: picket makes decisions but does not act on them)")
 	days := int(now.Sub(s.Since).Hours() / 24)
 	labelled(&b, "sum", fmt.Sprintf("%s, %s, %s", count(days, "day"), count(s.Decisions, "decision"),
 		count(s.Differences, "difference")))
@@ -63,13 +63,13 @@ func renderShadow(s control.Shadow, now time.Time) string {
 		rows = append(rows, shadowRow(x))
 	}
 	if len(rows) == 0 {
-		b.WriteString("\nnothing has happened yet\n")
+		b.WriteString("\nno incidents have been recorded yet\n")
 		return b.String()
 	}
 	b.WriteString("\n")
-	table(&b, []string{"when (UTC)", "what", "same", "down", "picket", "the other cluster manager, and picket"}, rows)
+	table(&b, []string{"when (UTC)", "what", "same", "down", "picket", "details"}, rows)
 	if more := len(s.Records) - len(rows); more > 0 {
-		fmt.Fprintf(&b, "%d older: picket shadow --json\n", more)
+		fmt.Fprintf(&b, "%d older records are not shown; see: picket shadow --json\n", more)
 	}
 	return b.String()
 }
@@ -82,7 +82,7 @@ func shadowRow(x control.ShadowRecord) []string {
 	if x.Kind == control.ShadowMove {
 		down, own = ageMS(x.OtherDownMS), ageMS(x.PicketDownMS)
 	}
-	text := "it " + x.Other + "; picket " + x.Picket
+	text := "the other manager " + x.Other + "; picket " + x.Picket
 	if x.Why != "" {
 		text += ": " + x.Why
 	}
@@ -96,12 +96,13 @@ func (r *runner) shadowEnd() *cobra.Command {
 	var remove, yes bool
 	c := &cobra.Command{
 		Use:   "end [FILE] [--remove]",
-		Short: "Write down the cluster file of a shadow cluster, and take the cluster away",
-		Long: `Writes the cluster file in force to FILE (cluster.yaml), for "picket apply" on the real
-cluster, and says what is left to do. With --remove it takes the shadow away from this
-machine instead: its daemon is stopped, and its keys, its log and its node file are removed.
-The log of a shadow cluster never becomes that of a real one: it holds deaths that did
-not happen.`,
+		Short: "Save a shadow cluster's configuration, or remove the shadow cluster",
+		Long: `Writes the current cluster configuration to FILE (default: cluster.yaml), so that you can apply
+it to the real cluster, and prints the remaining migration steps.
+
+With --remove, the command instead removes the shadow cluster from this machine: it stops the
+daemon and deletes the keys, the Raft log and the node configuration. A shadow cluster cannot
+be converted to a real one, because its Raft log records fencing that never took place.`,
 		Example: `  picket shadow end cluster.yaml     on one node
   picket shadow end --remove         then on every node`,
 		Args: func(cmd *cobra.Command, args []string) error {
@@ -113,15 +114,15 @@ not happen.`,
 		RunE: runE(func(cmd *cobra.Command, args []string) error {
 			if remove {
 				if len(args) > 0 {
-					return control.Usage("--remove writes no file: give FILE in a command of its own, before it")
+					return control.Usage("--remove cannot be combined with FILE: save the configuration first, in a separate command")
 				}
 				return r.removeShadow(cmd, yes)
 			}
 			return r.saveClusterFile(cmd, slices.Concat(args, []string{"cluster.yaml"})[0])
 		}),
 	}
-	c.Flags().BoolVar(&remove, "remove", false, "take the shadow away from this machine")
-	c.Flags().BoolVar(&yes, "yes", false, "with --remove: do not ask")
+	c.Flags().BoolVar(&remove, "remove", false, "remove the shadow cluster from this machine")
+	c.Flags().BoolVar(&yes, "yes", false, "with --remove: do not ask for confirmation")
 	return c
 }
 
@@ -137,31 +138,30 @@ func (r *runner) saveClusterFile(cmd *cobra.Command, path string) error {
 		return err
 	}
 	if t.Source == "" {
-		return control.Refused("", "no cluster file was ever applied: there is nothing to keep",
-			"take the shadow away from each machine: picket shadow end --remove")
+		return control.Refused("", "there is nothing to save, because no cluster configuration has been applied",
+			"to remove the shadow cluster, run this on each node: picket shadow end --remove")
 	}
 	if path, err = filepath.Abs(path); err != nil {
 		return err
 	}
 	switch old, err := os.ReadFile(path); {
 	case err == nil && !bytes.Equal(old, []byte(t.Source)):
-		return control.Refused("", path+" exists and holds something else: nothing was written", "give another FILE")
+		return control.Refused("", path+" already exists with different contents and was not overwritten", "specify a different FILE")
 	case err == nil:
 	case !errors.Is(err, fs.ErrNotExist):
-		return control.Refused("", err.Error(), "give another FILE")
+		return control.Refused("", err.Error(), "specify a different FILE")
 	default:
 		if err := atomicfile.Write(path, []byte(t.Source), 0o600); err != nil {
-			return control.Refused("", err.Error(), "give another FILE")
+			return control.Refused("", err.Error(), "specify a different FILE")
 		}
 	}
-	r.answer(fmt.Sprintf(`%s holds the cluster file, revision %d. Nothing else was changed.
+	r.answer(fmt.Sprintf(`Saved the cluster configuration to %s (revision %d). Nothing else was changed.
 
-To have picket run the services, when you can do without them for a minute:
+To let picket manage the services, follow these steps (about a minute of downtime):
   1. on every node:      picket shadow end --remove
-  2. on every node:      stop the other cluster manager, and keep it from starting at boot
+  2. on every node:      stop the other cluster manager and disable it at boot
   3. on the first node:  picket init, without --shadow; on the others: picket join
-  4. on the first node:  picket apply %s
-`, printable(path), t.Revision, printable(path)))
+  4. on the first node:  picket apply %s`, printable(path), t.Revision, printable(path)))
 	return nil
 }
 
@@ -169,11 +169,11 @@ To have picket run the services, when you can do without them for a minute:
 func (r *runner) removeShadow(cmd *cobra.Command, yes bool) error {
 	if !yes {
 		if !r.terminal() {
-			return control.Usage("without a terminal --remove needs --yes")
+			return control.Usage("--remove requires --yes when stdin is not a terminal")
 		}
-		r.say("This stops picket on this machine and removes the shadow cluster's keys, its log and the list of differences (picket shadow --json keeps that) from %s. Services are not touched.",
+		r.say("This stops picket on this machine and deletes the shadow cluster's keys, Raft log and recorded differences from %s. To keep the differences, first save the output of 'picket shadow --json'. Services are not affected.",
 			r.paths.StateDir)
-		if a, _ := r.prompt("Type yes to go on: "); a != "yes" {
+		if a, _ := r.prompt("Type yes to continue: "); a != "yes" {
 			return control.Refused("", "nothing was removed", "")
 		}
 	}

@@ -16,7 +16,7 @@ func cannedShadow() control.Shadow {
 		Since:       at(-3 * 86400),
 		Decisions:   4,
 		Differences: 3,
-		Groups: []control.ShadowGroup{{Group: "db", On: []string{}, Text: "it may run on node3, where picket does not answer"},
+		Groups: []control.ShadowGroup{{Group: "db", On: []string{}, Text: "the group may be running on node3, where picket is not responding"},
 			{Group: "web", On: []string{"node1"}, Picket: "node2"}},
 		Records: []control.ShadowRecord{
 			{
@@ -48,7 +48,7 @@ func cannedShadow() control.Shadow {
 				Group:  "web",
 				Times:  1,
 				Other:  "had ip:192.168.60.200 of web on node1 and node2 at the same time for 12s",
-				Picket: "would have had it on one of them only",
+				Picket: "would have run it on only one node",
 			},
 			{
 				ID:     "fence-7",
@@ -57,7 +57,7 @@ func cannedShadow() control.Shadow {
 				Node:   "node1",
 				Other:  "left it running",
 				Times:  1,
-				Picket: "would have fenced it: its fence device ipmi-1 would have obeyed",
+				Picket: "would have fenced it: its fence device ipmi-1 would have succeeded",
 				Why:    "no heartbeat of node1 on any link",
 			}},
 	}

@@ -18,18 +18,18 @@ func (r *runner) simulate() *cobra.Command {
 	c := &cobra.Command{
 		Use:     "simulate --lose NODE[,NODE...] | --list | --replay FILE",
 		GroupID: "look",
-		Short:   "Say what would happen if nodes died now, or make an old decision again",
-		Long: `Asks the leader's planner what it would do if these nodes died at this moment, step by
-step, with the arithmetic of the quorum. Nothing is changed and no fence device is used:
-each is taken to do what its newest check says it can. Starts and stops on living nodes
-are taken to succeed.
+		Short:   "Simulate node failures, or replay a saved decision",
+		Long: `Shows step by step what the leader would do if the given nodes failed now, including the effect
+on quorum. The simulation changes nothing and uses no fence device. It assumes that each fence
+device behaves as in its latest check, and that resources start and stop successfully on the
+surviving nodes.
 
-A leader saves what it decided on, whenever it decides something new: the newest 64, in
-the state directory. --list shows those of this machine; --replay makes one again, here
-or elsewhere, without a daemon, and says whether this version decides the same.
+The leader saves the input of each new decision, and keeps the last 64 in its state directory.
+--list shows the decisions saved on this machine. --replay recomputes one and reports whether
+this version of picket reaches the same result. It needs no daemon and works on any machine.
 
-Exit codes: 0 when every group that is served now is served again, or the replay decides
-the same; 1 when not.`,
+Exit codes: 0 every running group would be running again afterward, or the replay gives the
+same result; 1 otherwise.`,
 		Example: "  picket simulate --lose node1\n  picket simulate --lose node1,node2 --no-proof\n  picket simulate --list\n  picket simulate --replay 000000000017.json",
 		Args:    exactly(),
 		RunE: runE(func(cmd *cobra.Command, _ []string) error {
@@ -39,12 +39,12 @@ the same; 1 when not.`,
 			case replay != "" && !list && len(lose) == 0:
 				return r.replay(replay, asJSON)
 			case list || replay != "":
-				return control.Usage("--lose, --list and --replay are three questions: ask one of them")
+				return control.Usage("use exactly one of --lose, --list and --replay")
 			}
 			q := control.SimulateQuery{Lose: lose, Proof: control.ProofChecked}
 			switch {
 			case given && none:
-				return control.Usage("--proof and --no-proof are opposites: give one of them")
+				return control.Usage("--proof and --no-proof cannot be used together")
 			case given:
 				q.Proof = control.ProofGiven
 			case none:
@@ -65,11 +65,11 @@ the same; 1 when not.`,
 			return nil
 		}),
 	}
-	c.Flags().StringSliceVar(&lose, "lose", nil, "the `NODES` that die, separated by commas")
-	c.Flags().BoolVar(&given, "proof", false, "take every fence device of theirs to answer and to prove them off")
-	c.Flags().BoolVar(&none, "no-proof", false, "take none to answer: a node and its BMC on one dead cord")
+	c.Flags().StringSliceVar(&lose, "lose", nil, "comma-separated list of `NODES` that fail")
+	c.Flags().BoolVar(&given, "proof", false, "assume that their fence devices respond and confirm that the nodes are off")
+	c.Flags().BoolVar(&none, "no-proof", false, "assume that none of their fence devices respond, as when a node and its BMC lose power together")
 	c.Flags().BoolVar(&list, "list", false, "list the decisions saved on this machine")
-	c.Flags().StringVar(&replay, "replay", "", "make the decision saved in `FILE` again")
+	c.Flags().StringVar(&replay, "replay", "", "replay the decision saved in `FILE`")
 	jsonFlag(c, &asJSON)
 	return c
 }
@@ -84,19 +84,19 @@ func (r *runner) decisions(asJSON bool) error {
 
 func renderDecisions(list []control.SavedDecision) string {
 	if len(list) == 0 {
-		return "no decision is saved here: this node has not led, or not since it saves them"
+		return "no decisions are saved on this node; only the leader saves decisions"
 	}
 	var rows [][]string
 	for _, d := range list {
 		what := plain(strings.Join(d.Do, "; "))
 		switch {
 		case d.Broken != "":
-			what = "BROKEN: " + plain(d.Broken)
+			what = "UNREADABLE: " + plain(d.Broken)
 		case what == "":
 			what = "nothing to do"
 		}
 		if d.Missed > 0 {
-			what += fmt.Sprintf(" (%d before it were not saved)", d.Missed)
+			what += fmt.Sprintf(" (%d earlier decisions were not saved)", d.Missed)
 		}
 		when := "-"
 		if !d.Time.IsZero() {
@@ -125,12 +125,12 @@ func (r *runner) replay(file string, asJSON bool) error {
 
 func renderReplay(p control.Replay) string {
 	var b strings.Builder
-	labelled(&b, "decision", fmt.Sprintf("of %s, leader of term %d, at index %d", orDash(p.Node), p.Term, p.Index))
+	labelled(&b, "decision", fmt.Sprintf("made by %s, leader in term %d, at index %d", orDash(p.Node), p.Term, p.Index))
 	labelled(&b, "when", p.Time.UTC().Format(utcMillis))
 	if p.Same {
-		labelled(&b, "outcome", fmt.Sprintf("the same: version %s decides now what %s decided then", orDash(p.Here), orDash(p.Version)))
+		labelled(&b, "outcome", fmt.Sprintf("same result: version %s makes the same decision as version %s did", orDash(p.Here), orDash(p.Version)))
 	} else {
-		labelled(&b, "outcome", fmt.Sprintf("NOT THE SAME: version %s decides otherwise than %s did", orDash(p.Here), orDash(p.Version)))
+		labelled(&b, "outcome", fmt.Sprintf("DIFFERENT RESULT: version %s does not make the same decision as version %s did", orDash(p.Here), orDash(p.Version)))
 		b.WriteString("\n" + printableLines(udiff.Unified("then", "now", strings.Join(p.Then, "\n")+"\n", strings.Join(p.Now, "\n")+"\n")))
 	}
 	b.WriteString("\n")
@@ -172,28 +172,28 @@ func renderForecast(f control.Forecast) string {
 	var b strings.Builder
 	enough := "enough"
 	if !f.Quorum.OK {
-		enough = "NOT ENOUGH"
+		enough = "NO QUORUM"
 	}
-	proof := "fence devices as last checked"
+	proof := "fence devices behave as in their latest check"
 	switch f.Proof {
 	case control.ProofGiven:
-		proof = "every fence device answers"
+		proof = "all fence devices respond"
 	case control.ProofNone:
-		proof = "no fence device of theirs answers"
+		proof = "none of their fence devices respond"
 	}
-	labelled(&b, "if", plain(strings.Join(f.Lose, ", "))+" died now; "+proof)
+	labelled(&b, "if", plain(strings.Join(f.Lose, ", "))+" failed now; "+proof)
 	labelled(&b, "quorum",
 		fmt.Sprintf("%d voters, %d reachable now, %d left, %d needed: %s", f.Quorum.Voters, f.Quorum.Reachable,
 			f.Quorum.Left, f.Quorum.Needed, enough))
 	switch {
 	case !f.Settled:
-		labelled(&b, "outcome", "it does not come to an end in as many steps as are looked ahead")
+		labelled(&b, "outcome", "the cluster does not reach a stable state within the simulated number of steps")
 	case len(f.Down) == 0:
-		labelled(&b, "outcome", well("every group that is served now is served again"))
+		labelled(&b, "outcome", well("every running group would be running again"))
 	default:
-		labelled(&b, "outcome", critical("NOT SERVED: "+plain(strings.Join(f.Down, ", "))))
+		labelled(&b, "outcome", critical("WOULD BE DOWN: "+plain(strings.Join(f.Down, ", "))))
 	}
-	labelled(&b, "seen", fmt.Sprintf("by %s, the leader, at index %d", orDash(f.Node), f.Index))
+	labelled(&b, "seen", fmt.Sprintf("by the leader %s, at index %d", orDash(f.Node), f.Index))
 	b.WriteString("\n" + renderSteps(f.Steps))
 	if len(f.Groups) == 0 {
 		return b.String()

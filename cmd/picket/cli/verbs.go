@@ -111,29 +111,29 @@ func (r *runner) ask(q operate.Question, op *control.Operation) error {
 		return nil
 	}
 	if (op.Confirm == "" || (q.Reason != "" && op.Reason == "")) && !r.terminal() {
-		return control.Usage("without a terminal %s", q.Flags)
+		return control.Usage("stdin is not a terminal, so %s", q.Flags)
 	}
 	if op.Confirm == "" {
 		op.Typed = true
 		r.say("%s", q.Warning)
 		name, err := r.prompt("Type the node's name to confirm: ")
 		if err != nil {
-			return control.Refused("", "nothing was confirmed", "")
+			return control.Refused("", "canceled: no confirmation was given", "")
 		}
 		op.Confirm = name
 	}
 	if op.Confirm != op.Node {
-		return control.Refused("", fmt.Sprintf("nothing was confirmed: '%s' is not '%s'", op.Confirm, op.Node), "")
+		return control.Refused("", fmt.Sprintf("canceled: '%s' does not match the node name '%s'", op.Confirm, op.Node), "")
 	}
 	if q.Reason == "" || op.Reason != "" {
 		return nil
 	}
 	var err error
 	if op.Reason, err = r.prompt(q.Reason); err != nil {
-		return control.Refused("", "nothing was confirmed", "")
+		return control.Refused("", "canceled: no confirmation was given", "")
 	}
 	if op.Reason == "" {
-		return control.Refused("", "nothing was confirmed: a reason is needed", "")
+		return control.Refused("", "canceled: a reason is required", "")
 	}
 	return nil
 }
@@ -158,7 +158,7 @@ func (r *runner) send(cmd *cobra.Command, op control.Operation) (control.Answer,
 		op.Typed = false
 		a, err = r.client().Operate(ctx, op)
 	}
-	const who = "the daemon of this node, or the leader,"
+	const who = "this node's daemon or the leader"
 	if err != nil {
 		return a, operate.OfOlder(err, op, who)
 	}

@@ -22,20 +22,20 @@ func (r *runner) web() *cobra.Command {
 	c := &cobra.Command{
 		Use:     "web [--port PORT | --token [--for TIME] | --ca]",
 		GroupID: "look",
-		Short:   "Show the cluster in a browser: a page to look at, until ctrl-C",
-		Long: `Serves a page on this machine's loopback until it is interrupted, and prints its
-address, which holds a token made for this run. The page shows what you may read: what
-is wrong and what to do, groups, nodes, links, fences, what a loss would do, and the
-last day's events, live. It changes nothing (docs/how-to/web-ui.md).
+		Short:   "Serve the read-only web UI until interrupted",
+		Long: `Serves the web UI on this machine's loopback address until interrupted, and prints its URL,
+which contains a token for this run only. The web UI shows live what you are permitted to read:
+problems and how to fix them, groups, nodes, links, fencing, the effect of a node failure, and
+the events of the last day. It cannot change the cluster. See docs/how-to/web-ui.md.
 
-Nodes serve the same page to the network, over HTTPS, where node.yaml has "web: ADDRESS".
-With --token a login to it is made, for the page of every node; with --ca the certificate
-is printed that a browser needs to believe them.`,
+A node whose node.yaml has "web: ADDRESS" also serves the web UI to the network over HTTPS.
+--token creates a login that is valid on all such nodes, and --ca prints the CA certificate
+that a browser needs in order to trust them.`,
 		Example: "  picket web\n  picket web --token --for 2h\n  picket web --ca > picket-ca.pem",
 		Args:    exactly(),
 		RunE: runE(func(cmd *cobra.Command, _ []string) error {
 			if port < 0 || port > 65535 {
-				return control.Usage("port %d does not exist: 1 to 65535, or 0 for a free one (--port)", port)
+				return control.Usage("invalid --port %d: use 1 to 65535, or 0 for any free port", port)
 			}
 			switch {
 			case ca:
@@ -46,9 +46,9 @@ is printed that a browser needs to believe them.`,
 			return r.serveWeb(cmd, port)
 		}),
 	}
-	c.Flags().IntVar(&port, "port", 0, "a `PORT` of your own choice (default: a free one)")
-	c.Flags().BoolVar(&token, "token", false, "make a login to the page that the nodes serve")
-	c.Flags().DurationVar(&ttl, "for", ttl, "with --token: how long it lasts, a `TIME` from 1m to 744h")
+	c.Flags().IntVar(&port, "port", 0, "`PORT` to listen on (default: any free port)")
+	c.Flags().BoolVar(&token, "token", false, "create a login for the web UI that the nodes serve over HTTPS")
+	c.Flags().DurationVar(&ttl, "for", ttl, "with --token: lifetime of the login, a `TIME` from 1m to 744h")
 	c.Flags().BoolVar(&ca, "ca", false, "print the CA certificate to import into a browser")
 	c.MarkFlagsMutuallyExclusive("port", "token", "ca")
 	c.MarkFlagsMutuallyExclusive("port", "for")
@@ -63,7 +63,7 @@ func (r *runner) browserCA() error {
 		return err
 	}
 	r.answer(string(b))
-	r.say("Import it as an authority for web sites. It counts for IP addresses and names below .picket only.")
+	r.say("Import this certificate as an authority for websites. It is valid only for IP addresses and names under .picket.")
 	return nil
 }
 
@@ -79,14 +79,14 @@ func (r *runner) webToken(cmd *cobra.Command, ttl time.Duration) error {
 	}
 	if !n.Web.IsValid() {
 		r.answer(a.Token)
-		r.say("This node serves no page: write 'web: %s' into %s, then: picket reload", n.Links[0].Addr, r.paths.ConfigPath)
+		r.say("This node does not serve the web UI. Add 'web: %s' to %s, then run: picket reload", n.Links[0].Addr, r.paths.ConfigPath)
 		return nil
 	}
 	r.answer(n.Page() + "#" + a.Token)
-	r.say("Whoever has this address may look at the cluster until %s, at every node that serves the page.",
+	r.say("Anyone who has this URL can view the cluster until %s, on every node that serves the web UI.",
 		a.Expires.UTC().Format(time.RFC3339))
 	if a.TokenID != "" {
-		r.say("To end it before: picket web revoke %s", a.TokenID)
+		r.say("To revoke the login earlier, run: picket web revoke %s", a.TokenID)
 	}
 	return nil
 }
@@ -103,7 +103,7 @@ func (r *runner) serveWeb(cmd *cobra.Command, port int) error {
 	log := slog.New(slog.NewTextHandler(r.err, &slog.HandlerOptions{Level: slog.LevelWarn}))
 	at, serve, err := web.Local(ctx, r.client(), port, log)
 	if err != nil {
-		return control.Usage("the page cannot be served: %s; choose another --port", err)
+		return control.Usage("cannot serve the web UI: %s; choose a different --port", err)
 	}
 	r.answer(at)
 	u, err := url.Parse(at)
@@ -114,8 +114,8 @@ func (r *runner) serveWeb(cmd *cobra.Command, port int) error {
 	if err != nil {
 		host = "NODE"
 	}
-	r.say("Open it in a browser on this machine. From another one, first: ssh -L %s:127.0.0.1:%[1]s %s", u.Port(), host)
-	r.say("It changes nothing, and ends with ctrl-C.")
+	r.say("Open this URL in a browser on this machine. From another machine, first run: ssh -L %s:127.0.0.1:%[1]s %s", u.Port(), host)
+	r.say("The web UI is read-only. Press Ctrl-C to stop it.")
 	if err := serve(); ctx.Err() == nil {
 		return err
 	}

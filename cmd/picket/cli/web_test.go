@@ -70,7 +70,7 @@ func TestWeb(t *testing.T) {
 	if err := stop(); err != nil {
 		t.Error(err)
 	}
-	if b, _ := io.ReadAll(ask("/v1/status", in).Body); !bytes.Contains(b, []byte("picket is not running on this node")) {
+	if b, _ := io.ReadAll(ask("/v1/status", in).Body); !bytes.Contains(b, []byte("the daemon is not running on this node")) {
 		t.Errorf("without a daemon the answer is %s", b)
 	}
 	signal(syscall.SIGINT)

@@ -3,11 +3,13 @@ package cli
 import "github.com/spf13/cobra"
 
 func (r *runner) witness() *cobra.Command {
-	c := parentCommand("witness", "setup", "Give two nodes a third vote, or be the witness of many clusters",
+	c := parentCommand("witness", "setup", "Set up a tie-breaker for two-node clusters, or run a witness server",
 		r.witnessAdd(), r.witnessRemove(), r.witnessList(), r.witnessServe())
-	c.Long = `Two nodes need a third vote. Any small machine can keep it, for up to 250 clusters:
-run picket witness add there, and the line that it prints on a node (docs/how-to/witness.md).
-Without a command this is picket witness list.`
+	c.Long = `A two-node cluster needs a witness as a tie-breaker. Any small machine can be the witness server
+for up to 250 clusters. Run "picket witness add" on that machine, then run the command that it
+prints on one cluster node. See docs/how-to/witness.md.
+
+Without a subcommand, this command runs "picket witness list".`
 	r.listsWitness(c)
 	c.AddCommand(r.verbs("witness")...)
 	return c

@@ -24,25 +24,26 @@ import (
 
 // witnessDir gives a command of the witness's machine its own --state-dir in place of a node's.
 func witnessDir(c *cobra.Command) *string {
-	return c.Flags().String("state-dir", witnessd.DefaultDir, "`DIR` of the witness's key and votes")
+	return c.Flags().String("state-dir", witnessd.DefaultDir, "`DIR` that holds the witness server's key and votes")
 }
 
 func (r *runner) witnessServe() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "serve [--listen ADDRESS] [--page ADDRESS]",
-		Short: "On a witness: keep the votes of clusters (the systemd unit does this)",
-		Long: `Keeps the third vote of each cluster that was added, until SIGTERM or SIGINT. It is no
-node: it has no key of a cluster, runs nothing of theirs, and connects to nobody. It needs
-no root, and nothing but one TCP port that the nodes reach.
+		Short: "Run the witness server (normally started by systemd)",
+		Long: `Runs the witness server until SIGTERM or SIGINT. The server stores the tie-breaker vote of each
+cluster that was added to it. It is not a cluster node: it has no cluster keys, runs no
+resources, and opens no outgoing connections. It does not need root, only one TCP port that the
+nodes can reach.
 
-With --page it shows what picket witness list shows over plain HTTP, and /metrics for
-Prometheus, to everybody who reaches that address.`,
+With --page, the server also publishes the output of "picket witness list" and Prometheus
+metrics (/metrics) over plain HTTP, without authentication.`,
 		Example: "  picket witness serve --page 127.0.0.1:6944",
 		Args:    exactly(),
 	}
 	dir := witnessDir(c)
-	listen := c.Flags().String("listen", fmt.Sprint(":", witness.DefaultPort), "where nodes are served, an `ADDRESS` such as 192.168.60.13:6943")
-	page := c.Flags().String("page", "", "where page and metrics are served, an `ADDRESS` (default: nowhere)")
+	listen := c.Flags().String("listen", fmt.Sprint(":", witness.DefaultPort), "`ADDRESS` on which to listen for nodes, such as 192.168.60.13:6943")
+	page := c.Flags().String("page", "", "`ADDRESS` on which to serve the status page and metrics (default: disabled)")
 	c.RunE = runE(func(cmd *cobra.Command, _ []string) error {
 		r.serving.Store(true)
 		log := slog.New(slog.NewTextHandler(r.err, nil))
@@ -65,7 +66,7 @@ Prometheus, to everybody who reaches that address.`,
 			go w.ServePage(cmd.Context(), ln, func(l witnessd.List) string { return paint(fit(renderWitness(l, r.now()), maxWidth), nil) })
 		}
 		return w.Serve(cmd.Context(), nodes, func() {
-			log.Info("the witness serves", "address", nodes.Addr(), "clusters", len(w.List().Clusters))
+			log.Info("witness server started", "address", nodes.Addr(), "clusters", len(w.List().Clusters))
 			_, _ = daemon.SdNotify(false, daemon.SdNotifyReady) // systemd says it where that does not arrive
 		})
 	})
@@ -79,7 +80,7 @@ func listenTCP(address, flag string) (net.Listener, error) {
 	}
 	ln, err := net.Listen("tcp", address)
 	if err != nil {
-		return nil, control.Usage("%s: give %s a free port, as :PORT or as ADDRESS:PORT with an address of this machine", err, flag)
+		return nil, control.Usage("%s: set %s to a free port, as :PORT or as ADDRESS:PORT with an address of this machine", err, flag)
 	}
 	return ln, nil
 }
@@ -87,17 +88,18 @@ func listenTCP(address, flag string) (net.Listener, error) {
 func (r *runner) witnessAdd() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "add NAME [--host HOST[:PORT]]",
-		Short: "On a witness: make room for a cluster, and print the line for its nodes",
-		Long: `Prints the command that makes this machine the witness of one more cluster: run it on one
-node of that cluster. The line works for the first cluster that uses it, and for no other.
-Until then, adding the name again ends that line and prints another.
+		Short: "Add a cluster to this witness server",
+		Long: `Adds a cluster to the witness server on this machine and prints a command to run on one node of
+that cluster. The command works only for the first cluster that uses it. Until it has been
+used, adding the same name again invalidates it and prints a new one.
 
-At the first use it makes the witness's key, and enables and starts picket-witness.service.`,
+On first use, this command also generates the server's key, and enables and starts
+picket-witness.service.`,
 		Example: "  picket witness add shop\n  picket witness add branch-12 --host vote.example.org:443",
 		Args:    exactly("NAME"),
 	}
 	dir := witnessDir(c)
-	host := c.Flags().String("host", "", "how the nodes reach this machine, `HOST[:PORT]` (default: its first address)")
+	host := c.Flags().String("host", "", "`HOST[:PORT]` at which the nodes reach this machine (default: its first address)")
 	c.RunE = runE(func(cmd *cobra.Command, args []string) error {
 		if err := ids.CheckName("name", args[0]); err != nil {
 			return control.Usage("%s", err)
@@ -120,7 +122,7 @@ At the first use it makes the witness's key, and enables and starts picket-witne
 		}
 		a := reply.Address
 		a.Host, a.Port = cmp.Or(at.Host, a.Host), cmp.Or(at.Port, a.Port)
-		r.say("Run this on one node of the cluster. Both must reach TCP port %d of %s;\nif they know this machine by another address, write that one.\n", a.Port, a.Host)
+		r.say("Run the following command on one node of the cluster. Both nodes must be able to reach TCP\nport %d of %s. If they reach this machine at a different address, use that address instead.\n", a.Port, a.Host)
 		line := a.Whole()
 		if strings.Contains(line, "[") { // a pattern to a shell
 			line = "'" + line + "'"
@@ -139,10 +141,10 @@ func (r *runner) addToWitness(ctx context.Context, dir string, o witnessd.Order)
 	start := "picket witness serve --state-dir " + dir
 	if dir == witnessd.DefaultDir {
 		if os.Geteuid() != 0 {
-			return reply, nil, control.Refused("", "this user may not set up a witness in "+dir, "run it as root, or give a --state-dir of your own")
+			return reply, nil, control.Refused("", "permission denied: cannot set up a witness server in "+dir, "run the command as root, or use --state-dir with a directory that you own")
 		}
 		if notes, err = r.hooks.StartWitness(ctx); err != nil {
-			return reply, nil, fmt.Errorf("%w\nSee: journalctl -u picket-witness", err)
+			return reply, nil, fmt.Errorf("%w\nCheck the log on this machine: journalctl -u picket-witness", err)
 		}
 		if len(notes) > 0 {
 			reply, err = witnessd.Send(ctx, dir, o)
@@ -156,20 +158,21 @@ func (r *runner) addToWitness(ctx context.Context, dir string, o witnessd.Order)
 	}
 	defer w.Close()
 	reply, err = w.Do(o)
-	return reply, []string{"The witness does not run yet; start it: " + start}, err
+	return reply, []string{"The witness server is not running yet. Start it with: " + start}, err
 }
 
 func (r *runner) witnessRemove() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "remove NAME [--force]",
-		Short: "On a witness: forget a cluster",
-		Long: `Forgets a cluster and its votes. That is refused while one of its nodes was heard within
-the last minute, or has gone on alone. With --force a cluster whose nodes are together goes
-on, and survives the loss of neither until it has another third vote.`,
+		Short: "Remove a cluster from this witness server",
+		Long: `Removes a cluster and its votes from the witness server. The command is refused if one of the
+cluster's nodes has contacted the server within the last minute, or is using the witness vote to
+run without its peer. If you use --force while both nodes are connected to each other, the
+cluster keeps running but cannot tolerate a node failure until it has another witness.`,
 		Args: exactly("NAME"),
 	}
 	dir := witnessDir(c)
-	force := c.Flags().Bool("force", false, "although the cluster depends on this witness")
+	force := c.Flags().Bool("force", false, "remove the cluster even if it depends on this witness")
 	c.RunE = runE(func(cmd *cobra.Command, args []string) error {
 		if err := ids.CheckName("name", args[0]); err != nil {
 			return control.Usage("%s", err)
@@ -179,7 +182,7 @@ on, and survives the loss of neither until it has another third vote.`,
 		if _, err := witnessd.Send(ctx, *dir, witnessd.Order{Remove: args[0], Force: *force}); err != nil {
 			return err
 		}
-		r.answer(args[0] + " has no vote here any more.")
+		r.answer(args[0] + " was removed from this witness server.")
 		return nil
 	})
 	return c
@@ -188,17 +191,18 @@ on, and survives the loss of neither until it has another third vote.`,
 func (r *runner) witnessList() *cobra.Command {
 	return r.listsWitness(&cobra.Command{
 		Use:   "list",
-		Short: "On a witness: show the clusters that depend on it",
-		Long: `Shows each cluster, when its nodes were last heard, and who has gone on alone. The exit
-code is 1 where a cluster is missed or damaged, or the witness cannot write.
+		Short: "List the clusters that use this witness server",
+		Long: `Lists each cluster with its state, when its nodes last contacted the server, and which node, if
+any, is running without its peer. The exit code is 1 if a cluster is missed or damaged, or if
+the server cannot write to its disk.
 
-  ready      either node can take the vote
-  alone      a node has taken it
-  no-offer   the cluster is heard, and has not offered a vote
-  missed     no node was heard for a minute
-  awaited    the witness has just started, and no node has asked yet
-  unused     no cluster has used the line that picket witness add has printed
-  damaged    its file cannot be read: remove the cluster, and add it again`,
+  ready      either node can claim the witness vote
+  alone      a node has claimed the vote and runs without its peer
+  no-offer   the cluster is in contact but has not offered a vote
+  missed     no node has contacted the server for a minute
+  awaited    the server has just started and no node has contacted it yet
+  unused     no cluster has run the command that "picket witness add" printed
+  damaged    the cluster's file is unreadable; remove and re-add the cluster`,
 		Args: exactly(),
 	})
 }
@@ -226,10 +230,10 @@ func (r *runner) listsWitness(c *cobra.Command) *cobra.Command {
 func renderWitness(l witnessd.List, now time.Time) string {
 	var b strings.Builder
 	if l.Trouble != "" {
-		b.WriteString(hanging(critical("NO VOTES")+" ", plain(l.Trouble)) + "\n")
+		b.WriteString(hanging(critical("CANNOT VOTE")+" ", plain(l.Trouble)) + "\n")
 	}
 	if len(l.Clusters) == 0 {
-		return b.String() + "No cluster depends on this witness. To add one: picket witness add NAME\n"
+		return b.String() + "No cluster uses this witness server. To add one, run: picket witness add NAME\n"
 	}
 	var rows [][]string
 	for _, worst := range []bool{true, false} { // among a hundred, what is wrong stands first
@@ -239,7 +243,7 @@ func renderWitness(l witnessd.List, now time.Time) string {
 			}
 		}
 	}
-	table(&b, []string{"CLUSTER", "STATE", "WENT ON ALONE", "LAST HEARD"}, rows)
+	table(&b, []string{"CLUSTER", "STATE", "VOTE HELD BY", "LAST CONTACT"}, rows)
 	return b.String()
 }
 
@@ -257,7 +261,7 @@ func witnessRow(c witnessd.Cluster, now time.Time) []string {
 	for _, n := range c.Nodes {
 		heard := plain(n.Name) + " " + ageMS(n.HeardMS)
 		if n.HeardMS < 0 {
-			heard = plain(n.Name) + " not since the start"
+			heard = plain(n.Name) + " none since startup"
 		}
 		if n.Missed {
 			heard += " (missed)"

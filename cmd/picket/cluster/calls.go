@@ -26,7 +26,7 @@ type Calls map[string]Answer
 // On enters a method. One that ends in a slash takes an argument behind it.
 func (t Calls) On(method string, f Answer) {
 	if t[method] != nil {
-		panic("two packages answer the call " + method)
+		panic("duplicate handler for RPC method " + method)
 	}
 	t[method] = f
 }
@@ -45,6 +45,6 @@ func (t Calls) Answer(ctx context.Context, from ids.Node, method string, body []
 	}
 	return nil, &mesh.RemoteError{
 		Code: CodeUnknownMethod,
-		Msg:  fmt.Sprintf("this version does not know the call %s: upgrade picket on this node", method),
+		Msg:  fmt.Sprintf("this version does not support the RPC method %s: upgrade picket on this node", method),
 	}
 }

@@ -27,15 +27,15 @@ func Unanswered(err error) *control.Error {
 func mayStillHappen(err error) *control.Error {
 	return &control.Error{
 		Class:  control.ClassUnknown,
-		Text:   "the cluster did not answer in time: " + err.Error(),
-		Action: "it may still happen: look at picket status before you repeat it",
+		Text:   "the cluster did not respond in time: " + err.Error(),
+		Action: "the change may still take effect, so check 'picket status' before you retry",
 	}
 }
 
 // NoLeader says that nothing was done for want of a leader.
 func NoLeader() *control.Error {
-	return control.Unavailable(string(reason.NoLeader), "the cluster has no leader right now: nothing was changed",
-		"wait a moment and repeat it; if it stays so, look at picket status: a majority of the voters must be reachable")
+	return control.Unavailable(string(reason.NoLeader), "the cluster currently has no leader, so nothing was changed",
+		"try again in a moment; if the error persists, run 'picket status' and check that a majority of the voters is reachable")
 }
 
 // IsNoLeader reports whether nothing was done for want of a leader.

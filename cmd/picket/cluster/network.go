@@ -131,7 +131,7 @@ func (l Log) StepDown(ctx context.Context, to ids.Node) error {
 	for _, s := range l.Servers() {
 		voter[s.Name] = s.Voter
 	}
-	err := errors.New("no other voter has been heard in the last second")
+	err := errors.New("no other voter has responded within the last second")
 	for i, to := range heirs(l.Replica.State(), slices.DeleteFunc(l.Followers(), func(f raftnode.Follower) bool {
 		return !voter[f.Name] || f.LastContact < 0 || f.LastContact >= time.Second
 	})) {

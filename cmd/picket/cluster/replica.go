@@ -46,7 +46,7 @@ func (r *Replica) Apply(index, term uint64, data []byte) any {
 	r.state = next
 	r.mu.Unlock()
 	if v := r.broken(old, next, e.Cmd); len(v) > 0 {
-		panic(fmt.Sprintf("committed entry %d (%T) broke invariant %s: %s", index, e.Cmd, v[0].Rule, v[0].Text))
+		panic(fmt.Sprintf("committed entry %d (%T) violated invariant %s: %s", index, e.Cmd, v[0].Rule, v[0].Text))
 	}
 	r.Applied(core.Applied{Index: index, Term: term, Entry: e, Result: res, State: next})
 	switch e.Cmd.(type) {

@@ -40,7 +40,7 @@ func TestSavedFiles(t *testing.T) {
 	}
 	page, err := ParseCluster("c.yaml", []byte(strings.Replace(text, "\u00fc", "\xfc", 1)))
 	if err != nil || len(page.Warnings) == 0 ||
-		!strings.Contains(strings.Join(page.Warnings, "\n"), "in a comment, the byte 0xFC is not UTF-8") {
+		!strings.Contains(strings.Join(page.Warnings, "\n"), "in a comment, the byte 0xFC is not valid UTF-8") {
 		t.Errorf("a code page in a comment: %v %q", err, page.Warnings)
 	}
 	if _, err := ParseCluster("c.yaml", []byte(strings.Replace(text, "eth0", "\xfc0", 1))); err == nil ||

@@ -107,12 +107,12 @@ func TestRemedies(t *testing.T) {
 		{"resource", "// the address\n" + vip, "a YAML comment", "'# ' before it", "# // the address\n" + vip, vip},
 		{
 			"resource", "- ip: 192.168.60.200/24 ; theirs\n  interface: eth0", "not an IP address",
-			"write 192.168.60.200/24, and '#' before a comment", "- ip: 192.168.60.200/24 #; theirs\n  interface: eth0",
+			"write 192.168.60.200/24, and start the comment with '#'", "- ip: 192.168.60.200/24 #; theirs\n  interface: eth0",
 			vip,
 		},
 		{
 			"resource", "- ip: 192.168.60.200/24/eth0\n  monitor: 9s", "not an IP address",
-			"write 'ip: 192.168.60.200/24', and 'interface: eth0' on a line below it", vip + "\n  monitor: 9s",
+			"write 'ip: 192.168.60.200/24', and 'interface: eth0' on the next line", vip + "\n  monitor: 9s",
 			vip + "\n  monitor: {interval: 9s}",
 		},
 		{

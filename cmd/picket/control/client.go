@@ -118,7 +118,7 @@ func (c *Client) Events(ctx context.Context, since uint64, follow bool, emit fun
 	for sc.Scan() {
 		var e Event
 		if err := json.Unmarshal(sc.Bytes(), &e); err != nil {
-			return fmt.Errorf("an event of the daemon could not be read: %w", err)
+			return fmt.Errorf("cannot decode an event from the daemon: %w", err)
 		}
 		if err := emit(e); err != nil {
 			return err
@@ -128,7 +128,7 @@ func (c *Client) Events(ctx context.Context, since uint64, follow bool, emit fun
 	case ctx.Err() != nil:
 		return ctx.Err()
 	case err != nil:
-		return Unavailable("", "the daemon ended the event stream", "it may be stopping, or this reader was too slow")
+		return Unavailable("", "the daemon closed the event stream", "the daemon may be stopping, or this client read the events too slowly")
 	}
 	return nil
 }
@@ -149,13 +149,13 @@ func (c *Client) call(ctx context.Context, method, path string, body, into any) 
 // broken describes a connection that ended in the middle of a request.
 func (c *Client) broken(ctx context.Context, method string, err error) error {
 	if method == "GET" {
-		return Unavailable("", fmt.Sprintf("the daemon did not answer: %v", contextError(ctx, err)),
-			"is it stopping? look at: systemctl status picket")
+		return Unavailable("", fmt.Sprintf("the daemon did not respond: %v", contextError(ctx, err)),
+			"check whether it is stopping: systemctl status picket")
 	}
 	return &Error{
 		Class:  ClassUnknown,
-		Text:   fmt.Sprintf("the daemon took the request and did not answer: %v", contextError(ctx, err)),
-		Action: "it may still happen: look at picket status before you repeat it",
+		Text:   fmt.Sprintf("the daemon received the request but did not respond: %v", contextError(ctx, err)),
+		Action: "the change may still take effect, so check 'picket status' before you retry",
 	}
 }
 
@@ -193,13 +193,13 @@ func (c *Client) do(ctx context.Context, method, path string, body any) (*http.R
 	defer res.Body.Close()
 	var w wireError
 	if err := json.NewDecoder(io.LimitReader(res.Body, 1<<20)).Decode(&w); err != nil || w.Error == nil {
-		return nil, &Error{Class: ClassInternal, Text: fmt.Sprintf("the daemon answered %s and nothing readable", res.Status)}
+		return nil, &Error{Class: ClassInternal, Text: fmt.Sprintf("the daemon returned %s with an unreadable response", res.Status)}
 	}
 	return nil, w.Error
 }
 
 // NoNodeRemedy is what to do on a machine that has picket and belongs to no cluster.
-const NoNodeRemedy = "on the first machine make one: picket init; on each other run the picket join that it shows"
+const NoNodeRemedy = "to create a cluster, run 'picket init' on the first machine, then run the 'picket join' command that it prints on the others"
 
 // dialError says why there is no connection, or nil when there was one.
 func (c *Client) dialError(err error) *Error {
@@ -210,16 +210,16 @@ func (c *Client) dialError(err error) *Error {
 	switch {
 	case errors.Is(err, fs.ErrNotExist), errors.Is(err, syscall.ECONNREFUSED), errors.Is(err, syscall.ENOTDIR):
 		if why := startError(c.path); why != "" {
-			return Unavailable("", "picket does not start on this node: "+why, "mend that: it is tried again by itself every few seconds")
+			return Unavailable("", "the daemon cannot start on this node: "+why, "fix the error; the start is retried automatically every few seconds")
 		}
 		if _, err := os.Stat(c.nodeFile); c.nodeFile != "" && errors.Is(err, fs.ErrNotExist) {
-			return Unavailable("", "picket is not running: this machine is no node of a cluster (there is no "+c.nodeFile+")", NoNodeRemedy)
+			return Unavailable("", "the daemon is not running, and this machine is not a cluster node (there is no "+c.nodeFile+")", NoNodeRemedy)
 		}
-		return Unavailable("", "picket is not running on this node (nobody answers on "+c.path+")", "start it: systemctl start picket")
+		return Unavailable("", "the daemon is not running on this node (nothing is listening on "+c.path+")", "start it with: systemctl start picket")
 	case errors.Is(err, fs.ErrPermission):
-		return Refused("", "you may not open "+c.path, "become root, or a member of the group that owns it: ls -l "+c.path)
+		return Refused("", "permission denied for the control socket "+c.path, "run the command as root or as a member of the socket's group, shown by: ls -l "+c.path)
 	}
-	return Unavailable("", fmt.Sprintf("the control socket %s cannot be reached: %v", c.path, op.Err), "look at: systemctl status picket")
+	return Unavailable("", fmt.Sprintf("cannot connect to the control socket %s: %v", c.path, op.Err), "check the daemon: systemctl status picket")
 }
 
 // Alerts asks for GET /v1/alerts.
@@ -245,7 +245,7 @@ func (c *Client) read(ctx context.Context, path string) ([]byte, error) {
 	defer res.Body.Close()
 	b, err := io.ReadAll(io.LimitReader(res.Body, maxAnswer))
 	if err != nil {
-		return nil, fmt.Errorf("the daemon's answer broke off: %w", err)
+		return nil, fmt.Errorf("the daemon's response was cut off: %w", err)
 	}
 	return b, nil
 }

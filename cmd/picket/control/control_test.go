@@ -170,7 +170,7 @@ func TestErrorsCross(t *testing.T) {
 		{fmt.Errorf("wrapped: %w", Unavailable("NO_QUORUM", "no quorum", "")), ExitUnavailable, "no quorum"},
 		{Usage("bad name %q", "x"), ExitUsage, `bad name "x"`},
 		{errors.New("disk on fire"), ExitDegraded, "disk on fire"},
-		{context.DeadlineExceeded, ExitUnavailable, "may still happen"},
+		{context.DeadlineExceeded, ExitUnavailable, "may still take effect"},
 	} {
 		give = tc.give
 		_, err := c.Operate(context.Background(), Operation{Kind: "fence", Node: "n"})
@@ -475,7 +475,7 @@ func TestListen(t *testing.T) {
 func TestNoDaemon(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "no.sock")
 	_, err := NewClient(path).Status(context.Background())
-	if ExitCode(err) != ExitUnavailable || !strings.Contains(err.Error(), "picket is not running on this node") || !strings.Contains(err.Error(), "systemctl start picket") {
+	if ExitCode(err) != ExitUnavailable || !strings.Contains(err.Error(), "the daemon is not running on this node") || !strings.Contains(err.Error(), "systemctl start picket") {
 		t.Errorf("%v", err)
 	}
 }

@@ -107,7 +107,7 @@ func Usage(format string, args ...any) *Error {
 }
 
 // ErrSlowClient is returned by emit, and by EventLog, when a client does not read its events.
-var ErrSlowClient = errors.New("the client reads its events too slowly")
+var ErrSlowClient = errors.New("the client is reading events too slowly")
 
 // ExitCode gives the exit code for any error: that of an *Error in its chain, else 1; nil gives 0.
 func ExitCode(err error) int {

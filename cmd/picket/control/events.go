@@ -148,7 +148,7 @@ func (l *EventLog) pastEvents() []Event {
 }
 
 func gap(lost uint64, at time.Time, seq uint64) Event {
-	return Event{Seq: seq, Kind: "gap", Time: at, Text: fmt.Sprintf("%d older events are no longer kept", lost)}
+	return Event{Seq: seq, Kind: "gap", Time: at, Text: fmt.Sprintf("%d older events have been discarded", lost)}
 }
 
 // All returns every event that is kept, sorted by time. They are not copied, and must not be changed.
@@ -207,7 +207,7 @@ func (l *EventLog) Events(ctx context.Context, since uint64, follow bool, emit f
 
 		if lost > 0 {
 			if started {
-				return fmt.Errorf("%w: %d events were dropped; read again from the newest event seen", ErrSlowClient, lost)
+				return fmt.Errorf("%w: %d events were dropped; reconnect and resume from the last event received", ErrSlowClient, lost)
 			}
 			out = slices.Insert(out, 0, gap(lost, out[0].Time, from-1))
 		}

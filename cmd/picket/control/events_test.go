@@ -34,7 +34,7 @@ func TestHistory(t *testing.T) {
 	for i := range 6 {
 		l.History(Event{Text: fmt.Sprint("older", i)})
 	}
-	want(0, "[0:4 older events are no longer kept 0:older1 0:older2 0:older3 0:older4 0:older5 1:a link is up]")
+	want(0, "[0:4 older events have been discarded 0:older1 0:older2 0:older3 0:older4 0:older5 1:a link is up]")
 	l.Append(Event{Text: "now"})
 	want(1, "[2:now]")
 	want(9, "[1:a link is up 2:now]")

@@ -89,7 +89,7 @@ func TestWaitingClients(t *testing.T) {
 		<-began
 	}
 	if _, err := NewClient(path).Why(context.Background(), "web"); ExitCode(err) != ExitUnavailable ||
-		!strings.Contains(err.Error(), "32 requests under way") {
+		!strings.Contains(err.Error(), "32 requests in progress") {
 		t.Errorf("one request too many: %v", err)
 	}
 	u.Store(0)

@@ -23,7 +23,7 @@ import (
 // a socket somebody still answers on: that is a second daemon.
 func Listen(path, group string, log *slog.Logger) (net.Listener, error) {
 	if len(path) > 107 { // sockaddr_un.sun_path, unix(7)
-		return nil, fmt.Errorf("control socket path %s is %d bytes long: the kernel allows 107", path, len(path))
+		return nil, fmt.Errorf("control socket path %s is %d bytes long, but the kernel allows at most 107", path, len(path))
 	}
 	if err := os.MkdirAll(filepath.Dir(path), 0o755); err != nil {
 		return nil, fmt.Errorf("control socket: %w", err)
@@ -39,7 +39,7 @@ func Listen(path, group string, log *slog.Logger) (net.Listener, error) {
 	defer os.RemoveAll(dir)
 	tmp := filepath.Join(dir, "s")
 	if len(tmp) > 107 {
-		return nil, fmt.Errorf("control socket path %s is too long: at most about 90 bytes are usable", path)
+		return nil, fmt.Errorf("control socket path %s is too long: the limit is about 90 bytes", path)
 	}
 	ln, err := net.ListenUnix("unix", &net.UnixAddr{Name: tmp, Net: "unix"})
 	if err != nil {
@@ -63,7 +63,7 @@ func publish(tmp, path, group string, log *slog.Logger) error {
 	if err != nil {
 		log.Warn("the Unix group of the control socket does not exist, so only root can read the status",
 			"code", reason.SocketPermissions, "group", group, "err", err,
-			"action", "groupadd --system "+group+", then picket reload")
+			"action", "groupadd --system "+group+", then run: picket reload")
 		gid = 0
 	}
 	if os.Geteuid() == 0 {
@@ -111,15 +111,15 @@ func removeStale(path string) error {
 	case err != nil:
 		return fmt.Errorf("control socket: %w", err)
 	case fi.Mode().Type() != fs.ModeSocket:
-		return fmt.Errorf("control socket: %s exists and is not a socket: move it away, or give another --socket", path)
+		return fmt.Errorf("control socket: %s exists and is not a socket: move it, or use a different --socket", path)
 	}
 	c, err := net.DialTimeout("unix", path, time.Second)
 	if err == nil {
 		c.Close()
-		return fmt.Errorf("control socket: another picket daemon answers on %s: stop it first", path)
+		return fmt.Errorf("control socket: another picket daemon is listening on %s: stop it first", path)
 	}
 	if !errors.Is(err, syscall.ECONNREFUSED) {
-		return fmt.Errorf("control socket: %s is in use or cannot be tried: %w", path, err)
+		return fmt.Errorf("control socket: %s is in use or cannot be checked: %w", path, err)
 	}
 	if err := os.Remove(path); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return fmt.Errorf("control socket: %w", err)

@@ -55,16 +55,16 @@ func (op Operation) Check() *Error {
 	names := []string{op.ID, op.Node, op.Group, op.Resource, op.To, op.Confirm, op.File, op.Reason}
 	switch {
 	case len(op.Text) > state.MaxConfigSource:
-		return Usage("the cluster file is %d bytes long: at most %d are accepted", len(op.Text), state.MaxConfigSource)
+		return Usage("the cluster configuration is %d bytes long, but the limit is %d", len(op.Text), state.MaxConfigSource)
 	case len(op.Reason) > MaxReason:
-		return Usage("the reason is %d bytes long: at most %d are accepted", len(op.Reason), MaxReason)
+		return Usage("the reason is %d bytes long, but the limit is %d", len(op.Reason), MaxReason)
 	case len(op.ID) > 64 || len(op.File) > 4096 ||
 		slices.ContainsFunc(names[1:6], func(s string) bool { return len(s) > MaxSubject }):
 		return Usage("a name in the request is too long")
 	case op.For < 0 || op.For > 366*24*time.Hour:
-		return Usage("a duration of %v is not accepted: 0 to 366 days", op.For)
+		return Usage("invalid duration %v: it must be between 0 and 366 days", op.For)
 	case slices.ContainsFunc(names, func(s string) bool { return !utf8.ValidString(s) || hasControl(s) }):
-		return Usage("a value in the request holds control characters")
+		return Usage("a value in the request contains control characters")
 	}
 	return nil
 }

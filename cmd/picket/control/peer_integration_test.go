@@ -67,17 +67,17 @@ func TestRoles(t *testing.T) {
 		t.Skip("there is no unix group ", operators)
 	}
 	path := serve(t, &fake{EventLog: NewEventLog(8)}, Options{Operators: operators})
-	if out := as65533(t, path); !strings.Contains(out, "you may not open") {
+	if out := as65533(t, path); !strings.Contains(out, "permission denied for the control socket") {
 		t.Errorf("mode 0660 let a stranger in: %s", out)
 	}
 	if err := LetIn(path, operators); err != nil {
 		t.Skip("no access control lists here: ", err)
 	}
-	if out := as65533(t, path); !strings.Contains(out, "you may not open") {
+	if out := as65533(t, path); !strings.Contains(out, "permission denied for the control socket") {
 		t.Errorf("the group's list let a stranger in: %s", out)
 	}
 	out := as65533(t, path, 1, uint32(gid))
-	for _, want := range []string{"read: <nil>", "only root may do this (fence)", "(uid 65533), an operator by the unix group games",
+	for _, want := range []string{"read: <nil>", "only root can run fence,", "(uid 65533), an operator by the unix group games",
 		"group-move: group-move by user(uid 65533) <nil>"} {
 		if !strings.Contains(out, want) {
 			t.Errorf("an operator: no %q in %s", want, out)
@@ -87,7 +87,7 @@ func TestRoles(t *testing.T) {
 		t.Fatal(err)
 	}
 	out = as65533(t, path)
-	if !strings.Contains(out, "read: <nil>") || strings.Count(out, "only root may change the cluster") != 2 ||
+	if !strings.Contains(out, "read: <nil>") || strings.Count(out, "only root can change the cluster") != 2 ||
 		!strings.Contains(out, "exit=4") {
 		t.Errorf("a reader: %s", out)
 	}

@@ -17,8 +17,8 @@ const MaxProfile = 50
 // format of `go tool pprof`. Only root may ask: a CPU profile costs the daemon time.
 func (s *Server) profile(w http.ResponseWriter, r *http.Request) {
 	if peer := peerFrom(r.Context()); !peer.MayChange() {
-		s.fail(w, http.StatusForbidden, Refused("", "only root may profile the daemon: this request came from "+peer.String(),
-			"run it as root, for example with sudo"))
+		s.fail(w, http.StatusForbidden, Refused("", "only root can profile the daemon, but this request came from "+peer.String(),
+			"run the command as root, for example with sudo"))
 		return
 	}
 	leave, ok := s.admit(w, r, &s.requests)
@@ -35,7 +35,7 @@ func (s *Server) profile(w http.ResponseWriter, r *http.Request) {
 	case kind == "cpu" && bad == nil && n >= 1 && n <= MaxProfile:
 		err = s.profileCPU(r.Context(), &b, time.Duration(n)*time.Second)
 	default:
-		err = Usage("a profile is kind=heap, or kind=cpu with seconds=1 to %d", MaxProfile)
+		err = Usage("invalid profile request: use kind=heap, or kind=cpu with seconds from 1 to %d", MaxProfile)
 	}
 	if err != nil {
 		s.answer(w, nil, err)
@@ -48,7 +48,7 @@ func (s *Server) profile(w http.ResponseWriter, r *http.Request) {
 
 func (s *Server) profileCPU(ctx context.Context, w io.Writer, d time.Duration) error {
 	if err := pprof.StartCPUProfile(w); err != nil {
-		return Unavailable("", "another CPU profile of this daemon is under way", "try again when it has ended")
+		return Unavailable("", "another CPU profile of this daemon is in progress", "try again when it has finished")
 	}
 	defer pprof.StopCPUProfile()
 	select {

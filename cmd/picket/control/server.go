@@ -163,7 +163,7 @@ func (s *Server) routes() http.Handler {
 	mux.HandleFunc("GET /v1/events", s.events)
 	mux.HandleFunc("POST /v1/operate", s.operate)
 	mux.HandleFunc("/", func(w http.ResponseWriter, r *http.Request) {
-		s.fail(w, http.StatusNotFound, Usage("%s %s is not known: see the control socket's README", r.Method, Cut(r.URL.Path, 80)))
+		s.fail(w, http.StatusNotFound, Usage("unknown endpoint %s %s: see the control API's README", r.Method, Cut(r.URL.Path, 80)))
 	})
 	return mux
 }
@@ -178,10 +178,10 @@ func (s *Server) admit(w http.ResponseWriter, r *http.Request, p *userQuota) (le
 	if !p.take(peer) {
 		what := "requests"
 		if p == &s.followers {
-			what = "readers that follow events"
+			what = "event streams"
 		}
-		text := fmt.Sprintf("%s has %d %s under way here already", peer, p.max, what)
-		s.fail(w, 0, Unavailable("", text, "end some of them, or try again in a moment"))
+		text := fmt.Sprintf("%s already has %d %s in progress on this node", peer, p.max, what)
+		s.fail(w, 0, Unavailable("", text, "close some of them, or try again in a moment"))
 		return nil, false
 	}
 	setBusy(r.Context(), true)
@@ -210,11 +210,11 @@ func (s *Server) operate(w http.ResponseWriter, r *http.Request) {
 	peer := peerFrom(r.Context())
 	operator := !peer.MayChange() && s.isOperator(r.Context())
 	if !peer.MayChange() && !operator {
-		action := "run it as root, for example with sudo"
+		action := "run the command as root, for example with sudo"
 		if s.opt.Operators != "" {
-			action += "; members of the unix group " + s.opt.Operators + " may move, stop and clear"
+			action += "; members of the Unix group " + s.opt.Operators + " can move, stop and clean up"
 		}
-		s.forbid(w, "only root may change the cluster: this request came from "+peer.String(), action)
+		s.forbid(w, "only root can change the cluster, but this request came from "+peer.String(), action)
 		return
 	}
 	var op Operation
@@ -225,7 +225,7 @@ func (s *Server) operate(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	if _, err := d.Token(); !errors.Is(err, io.EOF) {
-		s.fail(w, 0, Usage("the request holds more than one operation"))
+		s.fail(w, 0, Usage("the request contains more than one operation"))
 		return
 	}
 	if err := s.backend.Check(op); err != nil {
@@ -233,8 +233,8 @@ func (s *Server) operate(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	if operator && !s.backend.ForOperators(op.Kind) {
-		s.forbid(w, fmt.Sprintf("only root may do this (%s): this request came from %s, an operator by the unix group %s",
-			op.Kind, peer, s.opt.Operators), "run it as root, for example with sudo")
+		s.forbid(w, fmt.Sprintf("only root can run %s, but this request came from %s, an operator in the Unix group %s",
+			op.Kind, peer, s.opt.Operators), "run the command as root, for example with sudo")
 		return
 	}
 	leave, ok := s.admit(w, r, &s.requests)
@@ -358,7 +358,7 @@ func (s *Server) answer(w http.ResponseWriter, v any, err error) {
 		switch {
 		case errors.As(err, &e):
 		case errors.Is(err, context.DeadlineExceeded), errors.Is(err, context.Canceled):
-			e = &Error{Class: ClassUnknown, Text: "the daemon did not answer in time", Action: "it may still happen: look at picket status before you repeat it"}
+			e = &Error{Class: ClassUnknown, Text: "the daemon did not respond in time", Action: "the change may still take effect, so check 'picket status' before you retry"}
 		default:
 			s.log.Error("a control request failed", "code", reason.InternalError, "err", err)
 			e = &Error{Class: ClassInternal, Text: Cut(err.Error(), 1000)}

@@ -24,7 +24,7 @@ func (q SimulateQuery) Check() *Error {
 	switch q.Proof {
 	case "", ProofChecked, ProofGiven, ProofNone:
 	default:
-		return Usage("proof %q is not known: it is checked, given or none", Cut(q.Proof, 40))
+		return Usage("unknown value %q for proof: use checked, given or none", Cut(q.Proof, 40))
 	}
 	if len(q.Lose) == 0 || len(q.Lose) > 16 {
 		return Usage("lose must name 1 to 16 nodes")
@@ -32,10 +32,10 @@ func (q SimulateQuery) Check() *Error {
 	seen := map[string]bool{}
 	for _, n := range q.Lose {
 		if n == "" || len(n) > MaxSubject || hasControl(n) {
-			return Usage("lose holds a name that no node can have")
+			return Usage("lose contains an invalid node name")
 		}
 		if seen[n] {
-			return Usage("lose names %s twice", Cut(n, 80))
+			return Usage("lose lists %s twice", Cut(n, 80))
 		}
 		seen[n] = true
 	}

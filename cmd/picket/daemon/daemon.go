@@ -84,7 +84,7 @@ func Run(ctx context.Context, o config.DaemonOptions) error {
 	}
 	if fd, ok := keep[watchdogFile]; ok {
 		if err := d.watchdogDevice.Adopt(fd); err != nil {
-			return fmt.Errorf("take over the watchdog of the process before: %w", err)
+			return fmt.Errorf("take over the watchdog from the previous process: %w", err)
 		}
 	}
 	err = d.run(ctx)
@@ -132,7 +132,7 @@ func (d *daemon) prepare() error {
 	}
 	if name != "" {
 		if err := level.UnmarshalText([]byte(strings.ToUpper(name))); err != nil {
-			return fmt.Errorf("log level %q is not known: use debug, info, warn or error", name)
+			return fmt.Errorf("unknown log level %q: use debug, info, warn or error", name)
 		}
 	}
 	d.log = backlog.Logger(slog.New(slog.NewTextHandler(os.Stderr, &slog.HandlerOptions{Level: level})))
@@ -214,7 +214,7 @@ func (d *daemon) serve(ctx context.Context, n *node.Node, hup <-chan os.Signal) 
 			}
 			return actionReplace
 		case <-hup:
-			d.log.Info("SIGHUP: a reload was asked for")
+			d.log.Info("received SIGHUP; reloading")
 			if _, err := n.Reload.Prepare(ctx); err != nil {
 				d.log.Error("the reload was refused; the daemon continues unchanged", "code", reason.ReloadFailed, "err", err)
 			}
@@ -225,7 +225,7 @@ func (d *daemon) serve(ctx context.Context, n *node.Node, hup <-chan os.Signal) 
 // replace ends the node, leaving alone what runs, and executes the installed program in this process. It
 // returns only where that fails; the old program then runs the node anew.
 func (d *daemon) replace(n *node.Node) {
-	d.log.Info("picket is replaced in place", "program", d.binary)
+	d.log.Info("replacing the daemon in place", "program", d.binary)
 	var now unix.Timespec
 	_ = unix.ClockGettime(unix.CLOCK_MONOTONIC, &now) // it exists since Linux 2.6
 	d.notify("RELOADING=1", fmt.Sprintf("MONOTONIC_USEC=%d", now.Nano()/1000))
@@ -274,7 +274,7 @@ func (d *daemon) nodeWatchdog() *machine.Watchdog {
 		Systemd: func(ctx context.Context) watchdog.Systemd { return watchdog.System{}.ReadSystemd(ctx) },
 		Keep: func(fd int) error {
 			if os.Getenv("NOTIFY_SOCKET") == "" {
-				return errors.New("no service manager keeps descriptors here")
+				return errors.New("no service manager is available to store file descriptors")
 			}
 			return notifyFD(fd, "FDSTORE=1", "FDNAME="+watchdogFile, "FDPOLL=0")
 		},

@@ -33,7 +33,7 @@ func takeHandover() (handover, error) {
 		name, num, ok := strings.Cut(kv, "=")
 		fd, err := strconv.Atoi(num)
 		if _, twice := h[name]; !ok || err != nil || fd < 3 || name == "" || twice {
-			return nil, fmt.Errorf("%s=%q cannot be read", handoverEnv, v)
+			return nil, fmt.Errorf("invalid value %s=%q", handoverEnv, v)
 		}
 		if _, err := unix.FcntlInt(uintptr(fd), unix.F_SETFD, unix.FD_CLOEXEC); err != nil {
 			return nil, fmt.Errorf("the inherited file %s (descriptor %d) is not open: %w", name, fd, err)

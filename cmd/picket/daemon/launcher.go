@@ -79,10 +79,10 @@ func startServicesUnit(log *slog.Logger) {
 	if !launcher.Used() {
 		return
 	}
-	err := startTransient(launcher.ServicesUnit, "--description=services that picket runs by scripts and agents",
+	err := startTransient(launcher.ServicesUnit, "--description=Services that picket runs through scripts and agents",
 		"-p", "Delegate=yes", "-p", "PartOf=picket.service", "/bin/sleep", "infinity")
 	if err != nil {
-		log.Debug("no unit was made for the control groups of resources; it may be there already", "err", err)
+		log.Debug("did not create the unit for resource control groups; it may already exist", "err", err)
 	}
 }
 

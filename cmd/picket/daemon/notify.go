@@ -26,11 +26,11 @@ func send(wait bool, fd int, lines ...string) error {
 	}
 	c, err := net.DialUnix("unixgram", nil, &net.UnixAddr{Name: path, Net: "unixgram"}) // a leading @ is an abstract name
 	if err != nil {
-		return fmt.Errorf("tell the service manager: %w", err)
+		return fmt.Errorf("notify the service manager: %w", err)
 	}
 	defer c.Close()
 	if err := c.SetWriteDeadline(time.Now().Add(notifyTimeout)); err != nil {
-		return fmt.Errorf("tell the service manager: %w", err)
+		return fmt.Errorf("notify the service manager: %w", err)
 	}
 	var oob []byte
 	if fd >= 0 {
@@ -38,7 +38,7 @@ func send(wait bool, fd int, lines ...string) error {
 	}
 	raw, err := c.SyscallConn() // WriteMsgUnix refuses sockets that are connected
 	if err != nil {
-		return fmt.Errorf("tell the service manager: %w", err)
+		return fmt.Errorf("notify the service manager: %w", err)
 	}
 	var sent error
 	err = raw.Write(func(s uintptr) bool {
@@ -46,7 +46,7 @@ func send(wait bool, fd int, lines ...string) error {
 		return !wait || !errors.Is(sent, unix.EAGAIN)
 	})
 	if err := errors.Join(err, sent); err != nil {
-		return fmt.Errorf("tell the service manager: %w", err)
+		return fmt.Errorf("notify the service manager: %w", err)
 	}
 	return nil
 }

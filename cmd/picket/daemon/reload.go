@@ -45,7 +45,7 @@ func reloadTrial(binary string, p config.Paths) node.ReloadTrial {
 		err := cmd.Run()
 		switch {
 		case ctx.Err() != nil:
-			return "", fmt.Errorf("%s daemon --check did not end within %v", binary, checkTimeout)
+			return "", fmt.Errorf("%s daemon --check did not finish within %v", binary, checkTimeout)
 		case err != nil && strings.TrimSpace(talk.String()) != "":
 			return "", fmt.Errorf("%s", strings.TrimPrefix(strings.TrimSpace(talk.String()), "picket: "))
 		case err != nil:
@@ -74,7 +74,7 @@ func (t *firstBytes) String() string { return string(t.b) }
 // and needs nothing of a daemon that runs. logKinds is state.LogKinds of the running daemon's log; 0 where none runs.
 func Check(p config.Paths, logKinds int) (string, error) {
 	if known := state.LogKinds(state.Format); logKinds > known {
-		return "", fmt.Errorf("this program (%s) %s: it knows %d kinds of log entries, and the log may hold %d",
+		return "", fmt.Errorf("this binary (%s) %s: it supports %d kinds of Raft log entries, but the log may contain %d",
 			node.Version, node.OlderThanLog, known, logKinds)
 	}
 	return node.Version, node.Check(p)

@@ -33,7 +33,7 @@ func tellConsole(why string) {
 	go func() {
 		defer close(done)
 		// A line that is longer than a record is refused (devkmsg_write in kernel/printk/printk.c).
-		_ = os.WriteFile("/dev/kmsg", fmt.Appendf(nil, "<2>picket resets this machine: %.400s\n", why), 0) // the reset is due anyway
+		_ = os.WriteFile("/dev/kmsg", fmt.Appendf(nil, "<2>picket is resetting this machine: %.400s\n", why), 0) // the reset is due anyway
 	}()
 	select {
 	case <-done:

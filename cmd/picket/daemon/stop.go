@@ -26,7 +26,7 @@ const (
 
 // stop hands over what the node owns and ends it.
 func (d *daemon) stop(n *node.Node) error {
-	d.log.Info("a clean stop was asked for: what this node owns is handed over first")
+	d.log.Info("shutting down gracefully; handing over this node's groups first")
 	d.notify("STOPPING=1")
 	d.liveness.stop() // from here on attend says how long it may take
 	ctx, cancel := context.WithCancel(context.Background())
@@ -35,7 +35,7 @@ func (d *daemon) stop(n *node.Node) error {
 	clean := n.Shutdown(ctx)
 	err := n.Close()
 	if !clean {
-		return errors.Join(errors.New("the node did not leave cleanly: the cluster may fence it if it still owned something"),
+		return errors.Join(errors.New("the node did not leave the cluster cleanly and may be fenced if it still had groups assigned"),
 			err)
 	}
 	if d.watchdogDevice != nil && d.watchdogDevice.FD() >= 0 {
@@ -45,7 +45,7 @@ func (d *daemon) stop(n *node.Node) error {
 		}
 		d.log.Error(text, "code", reason.WatchdogNotDisarmed, "device", h.Candidate.Path, "within", h.Timeout)
 	}
-	d.log.Info("left cleanly")
+	d.log.Info("left the cluster cleanly")
 	return err
 }
 
@@ -86,9 +86,9 @@ func stopStatus(v core.View) string {
 	}
 	switch {
 	case len(own) > 0:
-		return "stops " + strings.Join(own, ", ")
+		return "stopping " + strings.Join(own, ", ")
 	case v.LeaveWaits != "":
-		return "waits until the others have stopped " + v.LeaveWaits + ": the majority goes with this node"
+		return "waiting for the other nodes to stop " + v.LeaveWaits + ", because the cluster loses quorum without this node"
 	}
-	return "leaves the cluster"
+	return "leaving the cluster"
 }

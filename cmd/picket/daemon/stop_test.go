@@ -43,9 +43,9 @@ func TestStopStatus(t *testing.T) {
 		v    core.View
 		want string
 	}{
-		{core.View{Local: []core.LocalGroup{{Name: "db", Phase: resources.PhaseStopping}, {Name: "web", Phase: resources.PhaseStopped}}, LeaveWaits: "ftp"}, "stops db"},
-		{core.View{Local: []core.LocalGroup{{Name: "web", Phase: resources.PhaseStopped}}, LeaveWaits: "db, ftp"}, "waits until the others have stopped db, ftp: the majority goes with this node"},
-		{core.View{}, "leaves the cluster"},
+		{core.View{Local: []core.LocalGroup{{Name: "db", Phase: resources.PhaseStopping}, {Name: "web", Phase: resources.PhaseStopped}}, LeaveWaits: "ftp"}, "stopping db"},
+		{core.View{Local: []core.LocalGroup{{Name: "web", Phase: resources.PhaseStopped}}, LeaveWaits: "db, ftp"}, "waiting for the other nodes to stop db, ftp, because the cluster loses quorum without this node"},
+		{core.View{}, "leaving the cluster"},
 	} {
 		if got := stopStatus(c.v); got != c.want {
 			t.Errorf("%q, want %q", got, c.want)

@@ -3,6 +3,7 @@ package doctor
 import (
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/picket-ha/picket/cmd/picket/control"
@@ -88,27 +89,52 @@ func (j *judge) fine(text string) {
 	}
 }
 
-const needsDaemon = "the daemon must answer for this"
+// skipNodes reports that the check could not cover some nodes, which also keeps fine from reporting success.
+func (j *judge) skipNodes(what string, nodes []string, why string) {
+	if len(nodes) > 0 {
+		j.skip(what + " not checked for " + strings.Join(nodes, ", ") + ": " + why)
+	}
+}
+
+// peersWhere returns the names of the other nodes that satisfy the predicate.
+func (j *judge) peersWhere(is func(control.LocalPeer) bool) (names []string) {
+	if j.f.Daemon == nil {
+		return nil
+	}
+	for _, p := range j.f.Daemon.Peers {
+		if is(p) {
+			names = append(names, p.Name)
+		}
+	}
+	return names
+}
+
+// skipSilentPeers calls skipNodes for the nodes that did not respond to the daemon's query.
+func (j *judge) skipSilentPeers(what string) {
+	j.skipNodes(what, j.peersWhere(func(p control.LocalPeer) bool { return !p.Answered }), "no response")
+}
+
+const needsDaemon = "not checked, because the daemon is not responding"
 
 func (j *judge) daemon() {
 	if j.f.Daemon == nil && j.f.NoNode {
-		j.skip("no daemon runs on a machine that is no node")
+		j.skip("the daemon was not checked, because this machine is not a cluster node")
 		return
 	}
 	if j.f.Daemon == nil {
-		j.say("", Bad, "the daemon does not answer: "+j.f.NoDaemon, "look at: journalctl -u picket")
+		j.say("", Bad, "the daemon is not responding: "+j.f.NoDaemon, "check the log on this node: journalctl -u picket")
 		return
 	}
-	j.ok(fmt.Sprintf("the daemon answers (%s, process %d)", j.f.Daemon.Version, j.f.Daemon.PID))
+	j.ok(fmt.Sprintf("the daemon is running (%s, process %d)", j.f.Daemon.Version, j.f.Daemon.PID))
 }
 
 func (j *judge) nodeFile() {
 	switch {
 	case j.f.NoNode && j.f.Daemon == nil:
-		j.say("", Bad, "this machine is no node of a cluster: it has no node.yaml", control.NoNodeRemedy)
+		j.say("", Bad, "this machine is not a cluster node: it has no node.yaml", control.NoNodeRemedy)
 	case j.f.NodeFile != "":
-		j.say("", Bad, j.f.NodeFile, "correct it")
+		j.say("", Bad, j.f.NodeFile, "correct the error in node.yaml")
 	default:
-		j.ok("node.yaml is fine")
+		j.ok("node.yaml is valid")
 	}
 }

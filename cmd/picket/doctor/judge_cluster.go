@@ -11,7 +11,7 @@ import (
 
 func (j *judge) skew() {
 	if j.f.Daemon == nil {
-		j.skip("the peers' clocks: " + needsDaemon)
+		j.skip("clock skew between nodes: " + needsDaemon)
 		return
 	}
 	answered := 0
@@ -30,14 +30,15 @@ func (j *judge) skew() {
 		}
 		if level != OK {
 			j.say(p.Name, level,
-				fmt.Sprintf("the clock of %s is %v off this node's (known to within %d ms)", p.Name, off, p.ErrorMS),
-				"synchronise both clocks with NTP")
+				fmt.Sprintf("the clock of %s differs from this node's by %v (accurate to %d ms)", p.Name, off, p.ErrorMS),
+				"synchronize both clocks with NTP")
 		}
 	}
-	if answered == 0 {
-		j.skip("no peer answered")
+	if len(j.f.Daemon.Peers) == 0 {
+		j.skip("clock skew was not checked, because there are no other nodes")
 	}
-	j.fine(fmt.Sprintf("the clocks of %d peers agree with this one to within a second", answered))
+	j.skipSilentPeers("clock skew was")
+	j.fine(fmt.Sprintf("the clocks of %d peer(s) are within one second of this node's clock", answered))
 }
 
 func (j *judge) certificate() {
@@ -49,14 +50,14 @@ func (j *judge) certificate() {
 	switch left := d.CertUntil.Sub(j.f.Now); {
 	case j.f.Now.Before(d.CertFrom):
 		j.say("", Bad,
-			fmt.Sprintf("this node's certificate is valid from %s only: the clock is behind", d.CertFrom.Format(time.RFC3339)),
-			"set the clock")
+			fmt.Sprintf("this node's certificate is not valid until %s, so the clock is probably behind", d.CertFrom.Format(time.RFC3339)),
+			"correct the system clock")
 	case left <= 0:
-		j.say("", Bad, fmt.Sprintf("this node's certificate ran out at %s", d.CertUntil.Format(time.RFC3339)),
-			"see that the clock is right, and mend what picket status names; then: picket reload, which renews it")
+		j.say("", Bad, fmt.Sprintf("this node's certificate expired at %s", d.CertUntil.Format(time.RFC3339)),
+			"check the system clock and fix any problems shown by picket status; then renew the certificate: picket reload")
 	case left < certSoon:
-		j.say("", Warn, fmt.Sprintf("this node's certificate runs out at %s", d.CertUntil.Format(time.RFC3339)),
-			"mend what picket status names; then: picket reload, which renews it")
+		j.say("", Warn, fmt.Sprintf("this node's certificate expires at %s", d.CertUntil.Format(time.RFC3339)),
+			"fix any problems shown by picket status; then renew the certificate: picket reload")
 	default:
 		j.ok(fmt.Sprintf("this node's certificate is valid until %s", d.CertUntil.Format("2006-01-02")))
 	}
@@ -64,7 +65,7 @@ func (j *judge) certificate() {
 
 func (j *judge) versions() {
 	if j.f.Status == nil {
-		j.skip("the versions of the nodes: " + needsDaemon)
+		j.skip("node versions: " + needsDaemon)
 		return
 	}
 	by := map[string][]string{}
@@ -79,37 +80,37 @@ func (j *judge) versions() {
 			parts = append(parts, strings.Join(names, ", ")+": "+v)
 		}
 		slices.Sort(parts)
-		j.say("", Warn, "the nodes run different versions ("+strings.Join(parts, "; ")+")", "finish the upgrade: docs/how-to/upgrade.md")
+		j.say("", Warn, "the nodes run different versions ("+strings.Join(parts, "; ")+")", "finish the rolling upgrade; see docs/how-to/upgrade.md")
 	}
 	if u := j.f.Status.Upgrade; u != nil { // no warning: a script that upgrades may end with picket doctor
 		j.fine(u.Text + "; " + u.Action)
-		return
 	}
-	j.fine("all nodes run one version")
+	j.skipSilentPeers("the running version was")
+	j.fine("all nodes run the same version")
 }
 
 func (j *judge) quorum() {
 	if j.f.Status == nil {
-		j.skip("the voters: " + needsDaemon)
+		j.skip("quorum: " + needsDaemon)
 		return
 	}
 	q := j.f.Status.Quorum
 	switch {
 	case !q.OK:
-		j.say("", Bad, fmt.Sprintf("%d of %d voters are reachable: no quorum, nothing may run here", q.Reachable, q.Voters),
-			"bring back nodes or links: picket status")
+		j.say("", Bad, fmt.Sprintf("only %d of %d voters are reachable, so this node has no quorum and cannot run groups", q.Reachable, q.Voters),
+			"restore the failed nodes or links; to find them, run: picket status")
 	case q.Voters < 3:
-		j.say("", Warn, fmt.Sprintf("%d voter(s) survive the loss of none", q.Voters), "join a third machine, or give two a witness: picket witness use ADDRESS")
+		j.say("", Warn, fmt.Sprintf("with %d voter(s), the cluster cannot tolerate a node failure", q.Voters), "add a third node, or add a witness to a two-node cluster: picket witness use ADDRESS")
 	case q.Voters%2 == 0:
-		j.say("", Warn, fmt.Sprintf("%d voters survive the loss of no more than %d would", q.Voters, q.Voters-1),
-			"join one more, as a witness if need be")
+		j.say("", Warn, fmt.Sprintf("%d voters tolerate no more failures than %d voters would", q.Voters, q.Voters-1),
+			"add one more node, which can be a witness node")
 	case q.Reachable < q.Voters:
-		j.say("", Warn, fmt.Sprintf("%d of %d voters are reachable", q.Reachable, q.Voters), "bring the others back: picket status")
+		j.say("", Warn, fmt.Sprintf("only %d of %d voters are reachable", q.Reachable, q.Voters), "restore the other voters; to find them, run: picket status")
 	}
 	for _, c := range j.f.Status.Conditions {
 		if c.Code == string(reason.WitnessFails) || c.Code == string(reason.VoteSpent) {
 			j.say("", Warn, c.Text, c.Action)
 		}
 	}
-	j.fine(fmt.Sprintf("%d voters, all reachable: the loss of %d leaves a quorum", q.Voters, (q.Voters-1)/2))
+	j.fine(fmt.Sprintf("all %d voters are reachable, and the cluster keeps quorum if %d of them fail(s)", q.Voters, (q.Voters-1)/2))
 }

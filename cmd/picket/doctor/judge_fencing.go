@@ -32,78 +32,72 @@ func (j *judge) fence() {
 	n := 0
 	for _, x := range j.f.Fence {
 		if len(x.Devices) == 0 && !x.Watchdog && len(x.Held) > 0 {
-			j.say(x.Node, Bad, x.Node+" has no fence device and no watchdog: when it dies, nobody takes over "+strings.Join(x.Held, ", "),
-				"give it one in the cluster file, or give 'proof: expiry' to a group that has an address and no data: docs/how-to/fencing.md")
+			j.say(x.Node, Bad, x.Node+" has no fence device and no watchdog, so these groups cannot fail over automatically if it fails: "+strings.Join(x.Held, ", "),
+				"add a fence device or a watchdog to the cluster configuration, or set 'proof: expiry' on groups that have a virtual IP and no data; see docs/how-to/fencing.md")
 		}
 		for _, d := range x.Devices {
 			n++
 			switch d.State {
 			case "ok":
 			case "":
-				j.say(x.Node+"/"+d.ID, Skipped, "nobody knows now whether "+d.ID+" of "+x.Node+" works: there is no leader", "")
+				j.say(x.Node+"/"+d.ID, Skipped, "the state of fence device "+d.ID+" of "+x.Node+" is unknown, because the cluster has no leader", "")
 			default:
-				j.say(x.Node+"/"+d.ID, Bad, fmt.Sprintf("%s of %s is %s: %s", d.ID, x.Node, d.State, d.Text),
-					"mend what it says; then check it, which switches nothing: picket fence test "+x.Node)
+				j.say(x.Node+"/"+d.ID, Bad, fmt.Sprintf("fence device %s of %s is %s: %s", d.ID, x.Node, d.State, d.Text),
+					"fix the error, then check the device again (this does not power anything off): picket fence test "+x.Node)
 			}
 			if d.InlineEnv {
 				j.say(x.Node+"/"+d.ID, Warn,
-					"the password of "+d.ID+" of "+x.Node+" comes from the daemon's environment, which every node must have alike",
-					"use -f FILE")
+					"the password for fence device "+d.ID+" of "+x.Node+" comes from the daemon's environment, which must be the same on every node",
+					"store the password in a file and use -f FILE")
 			}
 		}
 	}
 	if len(j.f.Fence) == 0 {
-		j.skip("no cluster file is in force yet: picket apply FILE")
+		j.skip("no cluster configuration has been applied yet; run: picket apply FILE")
 	}
 	switch {
 	case n > 0:
-		j.fine(fmt.Sprintf("every node that must be proven dead can be, and all %d fence devices were checked and are good", n))
+		j.fine(fmt.Sprintf("every node that needs fencing can be fenced, and all %d fence devices passed their checks", n))
 	case slices.ContainsFunc(j.f.Fence, func(x FenceFacts) bool { return len(x.Held) > 0 }):
-		j.fine("there is no fence device: watchdogs alone prove a death")
+		j.fine("there are no fence devices; fencing relies on watchdogs only")
 	default:
-		j.fine("no fence device is needed: no group waits for the proof of a death")
+		j.fine("no fence device is needed, because no group requires fencing before failover")
 	}
 }
 
 func (j *judge) passwords() {
 	if j.f.Daemon == nil {
-		j.skip("the BMC password files of every node: " + needsDaemon)
+		j.skip("BMC password files: " + needsDaemon)
 		return
 	}
 	if j.noDevices() {
-		j.ok("without fence devices no password is needed")
+		j.ok("no passwords are needed, because there are no fence devices")
 		return
 	}
-	silent := []string{}
 	say := func(where string, list []control.LocalPassword) {
 		for _, p := range list {
-			j.say(where, Bad, fmt.Sprintf("%s could not fence %s with %s: %s", where, p.Node, p.Device, p.Problem),
-				"put the same password file on every node, mode 0600: docs/how-to/fencing.md")
+			j.say(where, Bad, fmt.Sprintf("%s would be unable to fence %s with %s: %s", where, p.Node, p.Device, p.Problem),
+				"copy the same password file to every node, with mode 0600; see docs/how-to/fencing.md")
 		}
 	}
 	say(j.f.Daemon.Node, j.f.Daemon.Passwords)
 	for _, p := range j.f.Daemon.Peers {
 		say(p.Name, p.Passwords)
-		if !p.Answered {
-			silent = append(silent, p.Name)
-		}
 	}
-	if len(silent) > 0 {
-		j.skip("not known of " + strings.Join(silent, ", ") + ": no answer")
-	}
+	j.skipSilentPeers("BMC password files were")
 	j.fine("every node can read every BMC password that it may need")
 }
 
 func (j *judge) reservations() {
 	if j.f.Daemon == nil {
-		j.skip("whether reserved disks can tell the nodes apart: " + needsDaemon)
+		j.skip("node identities for disk reservations: " + needsDaemon)
 		return
 	}
 	for _, text := range j.f.Daemon.Twins {
 		what, mend, _ := strings.Cut(text, ": give ")
 		j.say("", Bad, what, "give "+mend)
 	}
-	j.fine("no reserved disk is known to take two nodes for one")
+	j.fine("no reserved disk is known to confuse two nodes with each other")
 }
 
 func (j *judge) bmcNetwork() {
@@ -114,11 +108,11 @@ func (j *judge) bmcNetwork() {
 	for _, x := range j.f.Fence {
 		for _, d := range x.Devices {
 			if iface, in := linkTo(j.f.Links, d.Host); in && len(j.f.Links) < 2 {
-				j.say(x.Node+"/"+d.ID, Warn, fmt.Sprintf("the BMC of %s, %s, is in the subnet of this node's only link, %s: one switch takes away heartbeats and the means of fencing together",
+				j.say(x.Node+"/"+d.ID, Warn, fmt.Sprintf("the BMC of %s (%s) is in the subnet of this node's only link, %s, so one switch failure can interrupt both heartbeats and fencing",
 					x.Node, d.Host, iface),
-					"put the BMCs into a management network of their own")
+					"move the BMCs to a separate management network")
 			}
 		}
 	}
-	j.fine("no BMC shares the only network of the heartbeats")
+	j.fine("no BMC shares a network with this node's only heartbeat link")
 }

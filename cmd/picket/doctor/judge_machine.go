@@ -12,53 +12,53 @@ import (
 
 func (j *judge) clock() {
 	if j.f.Clock == nil {
-		j.skip("the kernel does not tell the state of its clock")
+		j.skip("the kernel does not report whether its clock is synchronized")
 		return
 	}
 	if !j.f.Clock.Synchronised {
 		j.say("", Warn,
-			"the kernel's clock is not synchronised: certificates and the times in logs depend on it (leases do not)",
-			"run chrony or systemd-timesyncd")
+			"the system clock is not synchronized; certificates and log timestamps depend on it, but leases do not",
+			"enable chrony or systemd-timesyncd")
 		return
 	}
-	j.ok(fmt.Sprintf("the clock is synchronised, to within %v", j.f.Clock.MaxError.Round(time.Millisecond)))
+	j.ok(fmt.Sprintf("the system clock is synchronized to within %v", j.f.Clock.MaxError.Round(time.Millisecond)))
 }
 
 func (j *judge) realtime() {
 	if j.f.Daemon == nil {
-		j.skip("scheduling and locked memory: " + needsDaemon)
+		j.skip("realtime scheduling and memory locking: " + needsDaemon)
 		return
 	}
 	r := j.f.Daemon.Realtime
 	if !r.Wanted {
-		j.say("", Warn, "node.yaml switches realtime scheduling and locked memory off: a busy machine delays heartbeats",
-			"realtime: auto in node.yaml, then picket reload")
+		j.say("", Warn, "node.yaml disables realtime scheduling and memory locking, so high load can delay heartbeats",
+			"set 'realtime: auto' in node.yaml, then run: picket reload")
 		return
 	}
 	if r.Urgent == 0 {
 		j.say("", Warn,
-			fmt.Sprintf("the daemon has no realtime scheduling (RLIMIT_RTPRIO is %d): a busy machine delays heartbeats", r.RTPrioLimit),
-			"LimitRTPRIO=1 in the unit, or CAP_SYS_NICE; in a container allow it")
+			fmt.Sprintf("the daemon does not have realtime scheduling (RLIMIT_RTPRIO is %d), so high load can delay heartbeats", r.RTPrioLimit),
+			"set LimitRTPRIO=1 in the systemd unit, or grant CAP_SYS_NICE; in a container, the host must allow it")
 	}
 	if !r.Locked {
 		j.say("", Warn,
-			fmt.Sprintf("the daemon's memory is not locked (RLIMIT_MEMLOCK is %d bytes): it can be swapped out", r.MemlockLimit),
-			"LimitMEMLOCK=infinity in the unit, or CAP_IPC_LOCK")
+			fmt.Sprintf("the daemon's memory is not locked (RLIMIT_MEMLOCK is %d bytes), so it can be swapped out", r.MemlockLimit),
+			"set LimitMEMLOCK=infinity in the systemd unit, or grant CAP_IPC_LOCK")
 	}
-	j.fine(fmt.Sprintf("%d of %d threads have realtime scheduling, and the memory is locked", r.Urgent, r.Threads))
+	j.fine(fmt.Sprintf("%d of %d threads have realtime scheduling, and the daemon's memory is locked", r.Urgent, r.Threads))
 }
 
 // unitWants are the settings that the unit needs, with values as systemctl show prints them, and what goes wrong
 // without.
 var unitWants = []struct{ prop, want, why, mend string }{
-	{"KillMode", "process", "a stop of the unit would kill what runs on this node without order", "KillMode=process"},
-	{"Restart", "always", "a daemon that dies stays down, and the node is fenced", "Restart=always"},
-	{"OOMScoreAdjust", "-1000", "the kernel may kill the daemon for memory, and the node is fenced", "OOMScoreAdjust=-1000"},
-	{"Delegate", "yes", "what agents start has no control group that systemd respects", "Delegate=yes"},
-	{"OOMPolicy", "continue", "a service that is killed for memory stops the daemon, and the node is fenced", "OOMPolicy=continue"},
-	{"FileDescriptorStoreMax", "4", "systemd does not keep the watchdog's descriptor over a crash of the daemon", "FileDescriptorStoreMax=4"},
+	{"KillMode", "process", "stopping the unit would kill this node's resources instead of stopping them gracefully", "KillMode=process"},
+	{"Restart", "always", "the daemon is not restarted after a crash, so the node would be fenced", "Restart=always"},
+	{"OOMScoreAdjust", "-1000", "the OOM killer can kill the daemon, so the node could be fenced", "OOMScoreAdjust=-1000"},
+	{"Delegate", "yes", "processes that agents start do not get a control group that systemd leaves alone", "Delegate=yes"},
+	{"OOMPolicy", "continue", "an OOM kill of a service also stops the daemon, so the node would be fenced", "OOMPolicy=continue"},
+	{"FileDescriptorStoreMax", "4", "systemd does not keep the watchdog open if the daemon crashes", "FileDescriptorStoreMax=4"},
 	// WatchdogUSec cannot be compared: the daemon changes it as it runs.
-	{"TimeoutAbortUSec", "500ms", "nobody ends a daemon that hangs, and the node is fenced", "WatchdogSec=30s and TimeoutAbortSec=500ms"},
+	{"TimeoutAbortUSec", "500ms", "a hung daemon is not killed and restarted, so the node would be fenced", "WatchdogSec=30s and TimeoutAbortSec=500ms"},
 	{"LimitMEMLOCK", "infinity", "the daemon's memory cannot be locked", "LimitMEMLOCK=infinity"},
 }
 
@@ -83,16 +83,16 @@ func (j *judge) unit() {
 	}
 	if u.Props["LoadState"] != "loaded" {
 		j.say("", Warn,
-			"systemd has no picket.service (LoadState is "+u.Props["LoadState"]+"): nothing starts the daemon at boot",
-			"install the package of picket again, or run make install")
+			"systemd has no picket.service (LoadState is "+u.Props["LoadState"]+"), so the daemon does not start at boot",
+			"reinstall the package, or run make install")
 		return
 	}
 	if j.f.NoNode && j.f.Daemon == nil {
-		j.skip("picket.service is enabled when this machine becomes a node")
+		j.skip("picket.service was not checked; it is enabled when this machine becomes a cluster node")
 		return
 	}
 	if s := u.Props["UnitFileState"]; s != "enabled" {
-		j.say("", Warn, "picket.service is not enabled ("+s+"): the daemon does not start at boot", "systemctl enable picket")
+		j.say("", Warn, "picket.service is not enabled ("+s+"), so the daemon does not start at boot", "systemctl enable picket")
 	}
 	for _, path := range u.Files.Kept {
 		text, remedy := u.Files.Hides(path)
@@ -101,45 +101,45 @@ func (j *judge) unit() {
 	switch changes := strings.Join(u.Files.Changes(), ", "); {
 	case changes == "":
 	case u.Files.Ours:
-		j.say("files", Warn, "systemd does not have the units of this version; left from another: "+changes, "picket reload")
+		j.say("files", Warn, "the installed systemd units are from a different version: "+changes, "picket reload")
 	case u.Files.Packaged != "":
-		j.say("files", Warn, "picket.service starts "+u.Files.Runs+", and hides the units in "+u.Files.Packaged+" by: "+changes,
-			"install the package of picket again, or run make install")
+		j.say("files", Warn, "picket.service starts "+u.Files.Runs+" and overrides the units in "+u.Files.Packaged+" with: "+changes,
+			"reinstall the package, or run make install")
 	}
 	for _, w := range unitWants {
 		if got, ok := u.Props[w.prop]; ok && got != w.want {
-			j.say(w.prop, Warn, fmt.Sprintf("picket.service has %s=%s: %s", w.prop, got, w.why), w.mend+" in the unit; see systemctl cat picket")
+			j.say(w.prop, Warn, fmt.Sprintf("picket.service has %s=%s: %s", w.prop, got, w.why), "set "+w.mend+" in the unit; to see the current settings, run: systemctl cat picket")
 		}
 	}
 	switch {
 	case u.Launcher == "" && u.Props["NoNewPrivileges"] == "yes":
-		j.say("NoNewPrivileges", Warn, "picket.service is confined and does not tell the daemon: agents and scripts inherit its limits",
-			"Environment=PICKET_CONFINED=1 in the unit; see systemctl cat picket")
+		j.say("NoNewPrivileges", Warn, "picket.service is sandboxed, but the daemon does not know that, so agents and scripts inherit the restrictions",
+			"set Environment=PICKET_CONFINED=1 in the unit; to see the current settings, run: systemctl cat picket")
 	case u.Launcher != "" && u.Launcher != "loaded":
-		j.say("launcher", Warn, "picket-launcher.service is "+u.Launcher+": a spare one starts agents and scripts, without its settings",
-			"systemctl unmask picket-launcher, or install the package of picket again; then: systemctl start picket-launcher")
+		j.say("launcher", Warn, "picket-launcher.service is "+u.Launcher+", so a fallback launcher starts agents and scripts without that unit's settings",
+			"systemctl unmask picket-launcher, or reinstall the package; then run: systemctl start picket-launcher")
 	}
 	for _, prop := range serviceLimits {
 		if own, theirs := u.Props[prop], u.ServiceLimits[prop]; u.Launcher == "loaded" && isMore(own, theirs) {
 			limit := strings.TrimSuffix(prop, "Soft")
-			j.say(limit, Warn, fmt.Sprintf("picket.service has %s=%s, and services have %s: they inherit from picket-launcher.service", limit, own, theirs),
-				"if it is meant for them, write it there: systemctl edit picket-launcher, then systemctl restart picket-launcher")
+			j.say(limit, Warn, fmt.Sprintf("picket.service has %s=%s, but managed services get %s, because they inherit their limits from picket-launcher.service", limit, own, theirs),
+				"if the limit is meant for managed services, set it on the launcher: systemctl edit picket-launcher, then systemctl restart picket-launcher")
 		}
 	}
 	if after := u.Props["After"]; after != "" && !slices.Contains(strings.Fields(after), agentsTarget) {
-		j.say("After", Warn, "picket.service does not wait for "+agentsTarget+
-			": what agents need may come later than picket at boot, and go before their services at a shutdown",
-			"After="+agentsTarget+" and Wants="+agentsTarget+" in the unit; see systemctl cat picket")
+		j.say("After", Warn, "picket.service is not ordered after "+agentsTarget+
+			", so the dependencies of agents may start too late at boot and stop too early at shutdown",
+			"set After="+agentsTarget+" and Wants="+agentsTarget+" in the unit; to see the current settings, run: systemctl cat picket")
 	}
 	if u.Needrestart {
 		j.say("needrestart", Warn,
-			"needrestart restarts picket when a library was replaced that an agent or script uses: every group moves",
+			"needrestart restarts the daemon when a library used by an agent or script is upgraded, which moves every group off this node",
 			`echo '$nrconf{override_rc}{qr(^picket(-launcher.*|-services)?\.service$)} = 0;' > /etc/needrestart/conf.d/picket.conf`)
 	}
 	if u.Props["NeedDaemonReload"] == "yes" {
-		j.say("", Warn, "picket.service was changed on disk and systemd has not read it", "systemctl daemon-reload")
+		j.say("", Warn, "picket.service has changed on disk, and systemd has not reloaded it", "systemctl daemon-reload")
 	}
-	j.fine("picket.service is enabled and as it was shipped in what matters")
+	j.fine("picket.service is enabled and has the required settings")
 }
 
 func (j *judge) sleep() {
@@ -148,13 +148,13 @@ func (j *judge) sleep() {
 	case s.Why != "":
 		j.skip(s.Why)
 	case !s.Can:
-		j.ok("the kernel offers neither suspend nor hibernation")
+		j.ok("the kernel supports neither suspend nor hibernation")
 	case len(s.Open) > 0:
-		text := "this machine can be put to sleep (" + strings.Join(s.Open, ", ") +
-			"): a node that sleeps gives its groups away, or is fenced"
+		text := "this machine can be suspended (" + strings.Join(s.Open, ", ") +
+			"); a suspended node loses its groups or is fenced"
 		j.say("", Warn, text, "systemctl mask sleep.target")
 	default:
-		j.ok("sleep is masked")
+		j.ok("suspend and hibernation are disabled")
 	}
 }
 
@@ -164,15 +164,15 @@ func (j *judge) uuid() {
 		is = j.f.Daemon.UUID
 	}
 	if own, known := j.own(); !is && known && len(own.Devices) == 0 {
-		j.ok("this machine's DMI uuid cannot be read, which only a fence device would need")
+		j.ok("this machine's DMI UUID is unreadable, but only a fence device would need it")
 		return
 	}
 	if !is {
-		j.say("", Warn, "this machine's DMI uuid cannot be read: a BMC cannot be proven to be this machine's",
-			"run picket as root on the machine itself; else 'identity: trusted' on its fence device, if you are sure")
+		j.say("", Warn, "this machine's DMI UUID is unreadable, so the cluster cannot verify that a BMC belongs to this machine",
+			"run the daemon as root directly on the machine, or, if you are sure that the fence device controls this machine, set 'identity: trusted' on it")
 		return
 	}
-	j.ok("the machine's DMI uuid can be read")
+	j.ok("this machine's DMI UUID is readable")
 }
 
 // File systems that lose what was written, and those that can stall with the network.
@@ -203,20 +203,20 @@ func (j *judge) disk() {
 	}
 	switch {
 	case slices.Contains(volatileKinds, d.Kind):
-		j.say(d.Path, Bad, d.Path+" is on "+d.Kind+": a reboot takes the node's vote and its log away", "put it on a local disk")
+		j.say(d.Path, Bad, d.Path+" is on "+d.Kind+", so a reboot erases this node's vote and Raft log", "move the state directory to a local disk")
 	case slices.Contains(remoteKinds, d.Kind):
-		j.say(d.Path, Bad, d.Path+" is on "+d.Kind+", over the network: when the network stalls, so does the node's vote", "put it on a local disk")
+		j.say(d.Path, Bad, d.Path+" is on "+d.Kind+", a network file system, so a network stall also prevents this node from voting", "move the state directory to a local disk")
 	case d.Kind == "overlay":
-		j.say(d.Path, Warn, d.Path+" is on an overlay file system, as in a container: it goes with the container", "mount a volume there")
+		j.say(d.Path, Warn, d.Path+" is on an overlay file system, as in a container, and is lost when the container is removed", "mount a persistent volume there")
 	}
 	switch {
 	case d.Free < freeBad:
-		j.say(d.Path, Bad, fmt.Sprintf("%s has %d MiB left: a node without room gives its services up", d.Path, d.Free>>20), "make room")
+		j.say(d.Path, Bad, fmt.Sprintf("%s has only %d MiB free; a node that runs out of disk space gives up its groups", d.Path, d.Free>>20), "free up disk space")
 	case d.Free < freeWarn:
-		j.say(d.Path, Warn, fmt.Sprintf("%s has %d MiB left", d.Path, d.Free>>20),
-			"make room before it is full: a node without room gives its services up")
+		j.say(d.Path, Warn, fmt.Sprintf("%s has only %d MiB free", d.Path, d.Free>>20),
+			"free up disk space; a node that runs out of it gives up its groups")
 	}
-	j.fine(fmt.Sprintf("%s is on %s with %d MiB left", d.Path, d.Kind, d.Free>>20))
+	j.fine(fmt.Sprintf("%s is on %s with %d MiB free", d.Path, d.Kind, d.Free>>20))
 }
 
 func (j *judge) fsync() {
@@ -229,19 +229,19 @@ func (j *judge) fsync() {
 		j.skip(d.FsyncError)
 		return
 	case len(d.Fsync) == 0:
-		j.skip("it was not measured")
+		j.skip("fsync latency was not measured")
 		return
 	}
 	s := slices.Clone(d.Fsync)
 	slices.Sort(s)
 	mid, most := s[len(s)/2], s[len(s)-1]
-	text := fmt.Sprintf("a small write takes %v to reach the disk, %v at most of %d tries", mid.Round(100*time.Microsecond),
+	text := fmt.Sprintf("fsync latency is %v (median), with a maximum of %v in %d writes", mid.Round(100*time.Microsecond),
 		most.Round(100*time.Microsecond), len(s))
 	switch {
 	case mid > fsyncBad:
-		j.say(d.Path, Bad, text+": leases cannot be renewed in time", "find what else writes (iostat -x 1), or give the state directory another disk")
+		j.say(d.Path, Bad, text+"; leases cannot be renewed in time", "find out what else is writing to the disk (iostat -x 1), or move the state directory to another disk")
 	case mid > fsyncWarn || most > fsyncBad:
-		j.say(d.Path, Warn, text+": every lease renewal waits for it", "find what else writes (iostat -x 1), or take a slower timing profile")
+		j.say(d.Path, Warn, text+"; this delays every lease renewal", "find out what else is writing to the disk (iostat -x 1), or use a slower timing profile")
 	default:
 		j.ok(text)
 	}

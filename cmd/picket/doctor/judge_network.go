@@ -13,49 +13,49 @@ import (
 
 func (j *judge) links() {
 	if len(j.f.Links) == 0 {
-		j.skip("no links are known")
+		j.skip("not checked, because this node's links are unknown")
 	}
 	for _, l := range j.f.Links {
 		switch {
 		case !l.There:
 			j.say(l.Interface, Bad, "interface "+l.Interface+" does not exist",
-				"name the NIC that carries this link's address in node.yaml, or bring it back")
+				"restore the interface, or change node.yaml to the interface that has this link's address")
 		case !l.Up:
 			j.say(l.Interface, Bad, "interface "+l.Interface+" is down",
-				"ip link set "+l.Interface+" up, and let the network configuration do so at boot")
+				"ip link set "+l.Interface+" up, and configure the interface to come up at boot")
 		case !l.Carrier:
-			j.say(l.Interface, Bad, "interface "+l.Interface+" has no carrier", "look at the cable and at the switch's port")
+			j.say(l.Interface, Bad, "interface "+l.Interface+" has no carrier", "check the cable and the switch port")
 		case !l.Prefix.IsValid():
-			j.say(l.Interface, Bad, "interface "+l.Interface+" does not have the address that node.yaml names",
-				"give it the address, or correct node.yaml on this node")
+			j.say(l.Interface, Bad, "interface "+l.Interface+" does not have the address specified in node.yaml",
+				"add the address to the interface, or correct node.yaml on this node")
 		}
 	}
 	if j.f.Daemon != nil {
 		for _, s := range j.f.Daemon.Sockets {
 			if !s.Open {
-				j.say(s.Interface, Bad, "the heartbeat socket of "+s.Interface+" is not open: "+s.Problem,
-					"mend what it says; the daemon tries again by itself")
+				j.say(s.Interface, Bad, "the heartbeat socket on "+s.Interface+" is not open: "+s.Problem,
+					"fix the error; the daemon retries automatically")
 			}
 		}
 	}
-	j.fine(fmt.Sprintf("%d link(s): interface, carrier and address are there", len(j.f.Links)))
+	j.fine(fmt.Sprintf("this node's %d link interface(s) have a carrier and the configured address (peers are checked separately)", len(j.f.Links)))
 }
 
 func (j *judge) singlePoints() {
 	l := j.f.Links
 	if len(l) == 0 {
-		j.skip("no links are known")
+		j.skip("not checked, because this node's links are unknown")
 		return
 	}
 	own, _ := j.own()
 	elsewhere := slices.ContainsFunc(j.f.Service, func(n ServiceNIC) bool { return n.Interface != l[0].Interface })
 	if len(l) == 1 && j.noDevices() && own.Owns && len(own.Held) == 0 && !own.Watchdog && !elsewhere {
-		j.ok("one link is enough: clients use " + l[0].Interface + ", too, and when it fails, another node takes the addresses")
+		j.ok("one link is sufficient: clients also use " + l[0].Interface + ", and the virtual IPs fail over to another node if it fails")
 		return
 	}
 	if len(l) == 1 {
-		j.say(l[0].Interface, Warn, "all heartbeats go over one link: when "+l[0].Interface+" fails, this node is fenced",
-			"add a second link over another NIC and switch")
+		j.say(l[0].Interface, Warn, "all heartbeats use a single link, so this node is fenced if "+l[0].Interface+" fails",
+			"add a second link on a different NIC and switch")
 		return
 	}
 	base := func(x LinkFacts) string {
@@ -70,20 +70,20 @@ func (j *judge) singlePoints() {
 		net = net && x.Prefix.IsValid() && x.Prefix.Masked() == l[0].Prefix.Masked()
 	}
 	if nic {
-		j.say(base(l[0]), Warn, "all links are VLANs of one NIC, "+base(l[0])+": they fail together", "put one link on another NIC")
+		j.say(base(l[0]), Warn, "all links are VLANs on the same NIC, "+base(l[0])+", so they can fail together", "move one link to a different NIC")
 	}
 	if net {
 		j.say(l[0].Prefix.Masked().String(), Warn,
-			"all links are in one subnet, "+l[0].Prefix.Masked().String()+": they probably share a switch",
-			"put one link into a subnet and on a switch of its own")
+			"all links are in the same subnet, "+l[0].Prefix.Masked().String()+", so they probably share a switch",
+			"move one link to a separate subnet and switch")
 	}
-	j.fine(fmt.Sprintf("%d links on different NICs and subnets", len(l)))
+	j.fine(fmt.Sprintf("this node has %d links on different NICs and subnets", len(l)))
 }
 
 // heartbeats judges each link in both directions: what arrives here, and what the peer says arrives there.
 func (j *judge) heartbeats() {
 	if j.f.Daemon == nil {
-		j.skip("whether heartbeats arrive, each way: " + needsDaemon)
+		j.skip("heartbeats in both directions: " + needsDaemon)
 		return
 	}
 	port := fmt.Sprint("UDP ", j.f.Port)
@@ -93,44 +93,52 @@ func (j *judge) heartbeats() {
 		switch {
 		case in && back:
 		case in && p.Back != "":
-			j.say(name, Bad, fmt.Sprintf("%s is heard over %s, but does not hear this node there: %s is lost on the way out",
+			j.say(name, Bad, fmt.Sprintf("heartbeats from %s arrive on %s, but that node does not receive this node's heartbeats: outgoing %s is being dropped",
 				p.Peer, p.Interface, port),
-				fmt.Sprintf("open %s outgoing here and incoming on %s for %s: look at nft list ruleset on both", port, p.Peer, p.PeerAddr))
+				fmt.Sprintf("allow %s outgoing on this node and incoming on %s at %s; check the firewall on both nodes: nft list ruleset", port, p.Peer, p.PeerAddr))
 		case !in && back:
-			j.say(name, Bad, fmt.Sprintf("%s hears this node over %s, but is not heard there: %s is lost on the way in", p.Peer, p.Interface, port),
-				fmt.Sprintf("open %s incoming here from %s and outgoing on %s: look at nft list ruleset on both", port, p.PeerAddr, p.Peer))
+			j.say(name, Bad, fmt.Sprintf("%s receives this node's heartbeats on %s, but its own do not arrive: incoming %s is being dropped", p.Peer, p.Interface, port),
+				fmt.Sprintf("allow %s incoming on this node from %s and outgoing on %s; check the firewall on both nodes: nft list ruleset", port, p.PeerAddr, p.Peer))
 		case !in:
-			j.say(name, Bad, fmt.Sprintf("nothing is heard of %s over %s (%s)", p.Peer, p.Interface, p.State),
-				fmt.Sprintf("see that %s runs (picket status), then its cable, then the firewall for %s on both nodes", p.Peer, port))
+			j.say(name, Bad, fmt.Sprintf("no heartbeats from %s arrive on %s (%s)", p.Peer, p.Interface, p.State),
+				fmt.Sprintf("check that %s is running (picket status), then check its cable, then check that the firewalls of both nodes allow %s", p.Peer, port))
 		default:
 			j.say(name, Warn,
-				fmt.Sprintf("%s is heard over %s and has not said yet whether it hears this node there", p.Peer, p.Interface),
-				"look again in a second")
+				fmt.Sprintf("heartbeats from %s arrive on %s, but that node has not yet reported whether it receives this node's heartbeats", p.Peer, p.Interface),
+				"repeat the check in a few seconds")
 		}
 	}
 	for _, c := range []string{"forged", "cluster", "misdirected"} {
 		if n := j.f.Daemon.Dropped[c]; n > 0 {
 			j.say(c, Warn, fmt.Sprintf("%d packets on the heartbeat port were dropped as %s since the daemon started", n, c),
-				"see who sends them: journalctl -u picket | grep dropped")
+				"to find the sender, run on this node: journalctl -u picket | grep dropped")
 		}
 	}
 	if len(j.f.Daemon.Paths) == 0 {
-		j.skip("there is no link to any peer yet")
+		j.skip("heartbeats were not checked, because there is no link to any peer yet")
+		return
 	}
-	j.fine(fmt.Sprintf("heartbeats arrive both ways on all %d links to peers", len(j.f.Daemon.Paths)))
+	j.skipNodes("heartbeats were", j.peersWhere(func(p control.LocalPeer) bool {
+		return !slices.ContainsFunc(j.f.Daemon.Paths, func(x control.LocalPath) bool { return x.Peer == p.Name })
+	}), "no link is known")
+	j.fine(fmt.Sprintf("heartbeats arrive in both directions on all %d links to peers", len(j.f.Daemon.Paths)))
 }
 
 func (j *judge) tcp() {
 	for _, t := range j.f.TCP {
 		if t.Err != "" {
-			j.say(t.Peer+":"+t.Interface, Bad, fmt.Sprintf("TCP port %d of %s cannot be reached over %s: %s", j.f.Port, t.Peer, t.Interface, t.Err),
-				fmt.Sprintf("see that its daemon runs, then open TCP %d incoming on %s and outgoing here", j.f.Port, t.Peer))
+			j.say(t.Peer+":"+t.Interface, Bad, fmt.Sprintf("cannot connect to TCP port %d of %s through %s: %s", j.f.Port, t.Peer, t.Interface, t.Err),
+				fmt.Sprintf("check that the peer's daemon is running, then allow TCP %d incoming on %s and outgoing on this node", j.f.Port, t.Peer))
 		}
 	}
 	if len(j.f.TCP) == 0 {
-		j.skip("no peer's address is known to this node yet, or the state directory is not readable: run it as root")
+		j.skip("TCP connections were not checked: either this node knows no peer addresses yet, or the state directory is unreadable (run the command as root)")
+		return
 	}
-	j.fine(fmt.Sprintf("TCP port %d answers on all %d links to peers", j.f.Port, len(j.f.TCP)))
+	j.skipNodes("TCP connections were", j.peersWhere(func(p control.LocalPeer) bool {
+		return !slices.ContainsFunc(j.f.TCP, func(x TCPFacts) bool { return x.Peer == p.Name })
+	}), "no address is known")
+	j.fine(fmt.Sprintf("TCP port %d is reachable on all %d links to peers", j.f.Port, len(j.f.TCP)))
 }
 
 func (j *judge) firewall() {
@@ -140,18 +148,18 @@ func (j *judge) firewall() {
 		return
 	}
 	for _, d := range w.Drops {
-		j.say("", Bad, fmt.Sprintf("a rule drops port %d: %s", j.f.Port, d),
-			"remove the rule, or let UDP and TCP of the port pass between the nodes before it")
+		j.say("", Bad, fmt.Sprintf("a firewall rule drops port %d: %s", j.f.Port, d),
+			"remove the rule, or insert an earlier rule that allows UDP and TCP on this port between the nodes")
 	}
 	for _, p := range w.Policy {
-		j.say("", Warn, fmt.Sprintf("%s drops what no rule accepts, and no rule there names port %d", p, j.f.Port),
-			fmt.Sprintf("accept UDP and TCP port %d from the other nodes' link addresses", j.f.Port))
+		j.say("", Warn, fmt.Sprintf("%s drops packets by default and has no rule for port %d", p, j.f.Port),
+			fmt.Sprintf("allow UDP and TCP port %d from the link addresses of the other nodes", j.f.Port))
 	}
-	j.fine(fmt.Sprintf("no rule of this machine drops port %d (by %s)", j.f.Port, w.Tool))
+	j.fine(fmt.Sprintf("no firewall rule on this machine drops port %d (checked with %s)", j.f.Port, w.Tool))
 }
 
 // resetsLink begins a remedy that some drivers answer with a reset of the NIC, such as ixgbe (ixgbe_set_features).
-const resetsLink = "with this node on standby, since some drivers take the link down for a moment: "
+const resetsLink = "put this node in standby first, because some drivers briefly take the link down; then run: "
 
 func (j *judge) offload() {
 	known := false
@@ -159,23 +167,23 @@ func (j *judge) offload() {
 		known = known || l.RxDelay >= 0
 		if l.LRO {
 			j.say(l.Interface, Warn,
-				"large receive offload is on for "+l.Interface+": it holds packets back and breaks bridging",
+				"large receive offload (LRO) is enabled on "+l.Interface+"; it delays packets and breaks bridging",
 				resetsLink+"ethtool -K "+l.Interface+" lro off")
 		}
 		if l.RxDelay > rxDelayMax {
-			j.say(l.Interface, Warn, fmt.Sprintf("%s may hold received packets back for %d us", l.Interface, l.RxDelay),
+			j.say(l.Interface, Warn, fmt.Sprintf("interrupt coalescing on %s can delay received packets by %d us", l.Interface, l.RxDelay),
 				resetsLink+"ethtool -C "+l.Interface+" rx-usecs 50")
 		}
 	}
 	if !known {
-		j.skip("no link's driver tells how it delays packets")
+		j.skip("not checked, because no link's driver reports its interrupt coalescing settings")
 	}
-	j.fine("no NIC holds heartbeats back")
+	j.fine("no NIC setting delays heartbeats")
 }
 
 func (j *judge) rpFilter() {
 	if len(j.f.Links) == 0 {
-		j.skip("no links are known")
+		j.skip("not checked, because this node's links are unknown")
 	}
 	for i, l := range j.f.Links {
 		if l.RPFilter != 1 {
@@ -183,18 +191,18 @@ func (j *judge) rpFilter() {
 		}
 		for _, o := range j.f.Links[:i] {
 			if l.Prefix.IsValid() && o.Prefix.IsValid() && l.Prefix.Masked() == o.Prefix.Masked() {
-				j.say(l.Interface, Bad, fmt.Sprintf("%s and %s are in one subnet and rp_filter is strict: the kernel drops what comes in on the one it would not answer by",
+				j.say(l.Interface, Bad, fmt.Sprintf("%s and %s are in the same subnet and rp_filter is strict, so the kernel drops packets that arrive on the interface that it would not reply on",
 					o.Interface, l.Interface),
-					"sysctl net.ipv4.conf."+l.Interface+".rp_filter=2, or give each link a subnet of its own")
+					"sysctl net.ipv4.conf."+l.Interface+".rp_filter=2, or put each link in a separate subnet")
 			}
 		}
 	}
-	j.fine("the reverse path filter drops no heartbeats")
+	j.fine("the reverse path filter does not drop heartbeats")
 }
 
 func (j *judge) mtu() {
 	if j.f.Daemon == nil {
-		j.skip("the peers' MTU: " + needsDaemon)
+		j.skip("MTU of the peers: " + needsDaemon)
 		return
 	}
 	own := map[string]int{}
@@ -203,11 +211,12 @@ func (j *judge) mtu() {
 	}
 	for _, p := range j.f.Daemon.Paths {
 		if p.MTU != 0 && own[p.Interface] != 0 && p.MTU != own[p.Interface] {
-			j.say(p.Peer+":"+p.Interface, Warn, fmt.Sprintf("%s has MTU %d here and %s has %d on %s: large packets vanish one way",
+			j.say(p.Peer+":"+p.Interface, Warn, fmt.Sprintf("%s has MTU %d on this node, but %s has MTU %d on %s, so large packets are lost in one direction",
 				p.Interface, own[p.Interface], p.PeerInterface, p.MTU, p.Peer),
-				"give both ends, and the switch, one MTU")
+				"configure the same MTU on both nodes and on the switch")
 		}
 	}
+	j.skipSilentPeers("the current MTU was")
 	j.fine("both ends of every link have the same MTU")
 }
 
@@ -219,18 +228,18 @@ func (j *judge) addresses() {
 	}
 	for _, n := range j.f.Service {
 		if n.Manager.Program == linkmon.Networkd && !n.Manager.Keeps {
-			text := fmt.Sprintf("systemd-networkd configures %s by %s, and may remove service addresses when it starts or configures it anew: picket puts them back, with a short gap",
+			text := fmt.Sprintf("systemd-networkd manages %s through %s and may remove virtual IPs when it starts or reconfigures the interface; the daemon restores them after a short interruption",
 				n.Interface, n.Manager.File)
 			j.say(n.Interface, Warn, text, n.Manager.Remedy(n.Interface))
 		}
 	}
-	j.fine("nothing that configures the NICs of service addresses removes them unasked")
+	j.fine("no network manager is configured to remove virtual IPs from their interfaces")
 }
 
 // places reports mount points and addresses of this node's groups that something else has taken.
 func (j *judge) places() {
 	if j.f.Daemon == nil || j.f.Status == nil {
-		j.skip("whether others have a mount point or an address of a group: " + needsDaemon)
+		j.skip("conflicts over mount points and virtual IPs: " + needsDaemon)
 		return
 	}
 	for _, c := range j.f.Status.Conditions {
@@ -238,13 +247,13 @@ func (j *judge) places() {
 			j.say("", Warn, c.Text, c.Action)
 		}
 	}
-	j.fine("nobody else has a mount point or an address of this node's groups")
+	j.fine("nothing else is using the mount points or virtual IPs of this node's groups")
 }
 
 // ping judges what this node sees of its clients' network, as the leader knows it.
 func (j *judge) ping() {
 	if j.f.Daemon == nil || j.f.Status == nil {
-		j.skip("which ping nodes are reached: " + needsDaemon)
+		j.skip("ping targets: " + needsDaemon)
 		return
 	}
 	self := j.f.Daemon.Node
@@ -255,15 +264,15 @@ func (j *judge) ping() {
 	}
 	i := slices.IndexFunc(j.f.Status.Nodes, func(n control.NodeStatus) bool { return n.Name == self })
 	if i < 0 || j.f.Status.Nodes[i].Ping == nil {
-		j.fine("this node has no ping nodes to ask")
+		j.fine("no ping targets are configured for this node")
 		return
 	}
 	p := j.f.Status.Nodes[i].Ping
 	for _, m := range p.Missing {
-		j.say(m, Warn, "the ping node "+m+" does not answer this node",
-			"if others reach it: the cable, the route, the NIC that connectivity names; if nobody does: does it answer ICMP echo?")
+		j.say(m, Warn, "ping target "+m+" does not respond to this node",
+			"if other nodes can reach it, check the cable, the route and the interface in 'connectivity'; otherwise check that it responds to ICMP echo requests")
 	}
-	j.fine(fmt.Sprintf("%d of %d ping nodes are reached", p.Reachable, p.Total))
+	j.fine(fmt.Sprintf("%d of %d ping targets are reachable", p.Reachable, p.Total))
 }
 
 // linkTo reports whether a host is in the subnet of one of the links.

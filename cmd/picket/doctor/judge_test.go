@@ -114,13 +114,13 @@ func TestJudge(t *testing.T) {
 		{"no carrier", func(f *Facts) { f.Links[1].Carrier = false }, "links bad eth1", "no carrier", false},
 		{"no address", func(f *Facts) { f.Links[1].Prefix = netip.Prefix{} }, "links bad eth1", "does not have the address", false},
 		{"socket", func(f *Facts) { f.Daemon.Sockets[0].Open, f.Daemon.Sockets[0].Problem = false, "address in use" }, "links bad eth0", "address in use", false},
-		{"one link", func(f *Facts) { f.Links = f.Links[:1] }, "single-points warn eth0", "one link", false},
-		{"one subnet", func(f *Facts) { f.Links[1].Prefix = netip.MustParsePrefix("192.168.60.21/24"); f.Links[1].RPFilter = 2 }, "single-points warn 192.168.60.0/24", "one subnet", false},
+		{"one link", func(f *Facts) { f.Links = f.Links[:1] }, "single-points warn eth0", "single link", false},
+		{"same subnet", func(f *Facts) { f.Links[1].Prefix = netip.MustParsePrefix("192.168.60.21/24"); f.Links[1].RPFilter = 2 }, "single-points warn 192.168.60.0/24", "same subnet", false},
 		{"VLANs", func(f *Facts) { f.Links[0].Parent, f.Links[1].Parent = "bond0", "bond0" }, "single-points warn bond0", "VLANs", false},
-		{"udp in", func(f *Facts) { f.Daemon.Paths[1].State = "dead" }, "link-beats bad node2:eth1", "lost on the way in", false},
-		{"udp out", func(f *Facts) { f.Daemon.Paths[1].Back = "dead" }, "link-beats bad node2:eth1", "lost on the way out", false},
-		{"udp both", func(f *Facts) { f.Daemon.Paths[1].State, f.Daemon.Paths[1].Back = "dead", "dead" }, "link-beats bad node2:eth1", "nothing is heard", false},
-		{"no word back", func(f *Facts) { f.Daemon.Paths[1].Back = "" }, "link-beats warn node2:eth1", "has not said", false},
+		{"udp in", func(f *Facts) { f.Daemon.Paths[1].State = "dead" }, "link-beats bad node2:eth1", "incoming UDP 6940 is being dropped", false},
+		{"udp out", func(f *Facts) { f.Daemon.Paths[1].Back = "dead" }, "link-beats bad node2:eth1", "outgoing UDP", false},
+		{"udp both", func(f *Facts) { f.Daemon.Paths[1].State, f.Daemon.Paths[1].Back = "dead", "dead" }, "link-beats bad node2:eth1", "no heartbeats from", false},
+		{"no word back", func(f *Facts) { f.Daemon.Paths[1].Back = "" }, "link-beats warn node2:eth1", "has not yet reported", false},
 		{"forged", func(f *Facts) { f.Daemon.Dropped["forged"] = 9 }, "link-beats warn forged", "9 packets", false},
 		{"tcp", func(f *Facts) { f.TCP[2].Err = "no answer within 2 s" }, "tcp bad node3:eth0", "TCP port 6940 of node3", false},
 		{"drop rule", func(f *Facts) { f.Firewall.Drops = []string{"inet filter input: udp dport 6940 drop"} }, "firewall bad ", "udp dport 6940 drop", false},
@@ -129,10 +129,10 @@ func TestJudge(t *testing.T) {
 		{"coalescing", func(f *Facts) { f.Links[0].RxDelay = 5000 }, "offload warn eth0", "5000 us", false},
 		{"rp_filter", func(f *Facts) { f.Links[1].Prefix = netip.MustParsePrefix("192.168.60.21/24") }, "rp-filter bad eth1", "strict", true},
 		{"mtu", func(f *Facts) { f.Daemon.Paths[0].MTU = 9000 }, "mtu warn node2:eth0", "9000", false},
-		{"networkd", func(f *Facts) { f.Service[0].Manager.Keeps = false }, "addresses warn svc0", "by /etc/10", false},
+		{"networkd", func(f *Facts) { f.Service[0].Manager.Keeps = false }, "addresses warn svc0", "through /etc/10", false},
 		{"ping node missing", func(f *Facts) {
 			f.Status.Nodes[0].Ping = &control.PingStatus{Reachable: 1, Total: 2, Missing: []string{"gw"}}
-		}, "ping warn gw", "does not answer", false},
+		}, "ping warn gw", "does not respond", false},
 		{"pings refused", func(f *Facts) {
 			f.Status.Conditions = []control.Condition{{Subject: "node1", Code: "PING_REFUSED", Text: "node1 cannot ask the ping nodes: no right", Action: "mend it"}}
 		}, "ping bad ", "cannot ask", false},
@@ -142,29 +142,29 @@ func TestJudge(t *testing.T) {
 		{"files deleted", func(f *Facts) {
 			f.Status.Conditions = []control.Condition{{Subject: "node1", Code: "FILES_REWRITTEN", Text: "somebody deleted files", Action: "find out who"}}
 		}, "disk warn ", "deleted files", false},
-		{"no ntp", func(f *Facts) { f.Clock.Synchronised = false }, "clock warn ", "not synchronised", false},
+		{"no ntp", func(f *Facts) { f.Clock.Synchronised = false }, "clock warn ", "not synchronized", false},
 		{"skew", func(f *Facts) { f.Daemon.Peers[1].OffsetMS = -5000 }, "skew warn node3", "-5s", false},
 		{"much skew", func(f *Facts) { f.Daemon.Peers[1].OffsetMS = 600000 }, "skew bad node3", "10m0s", false},
-		{"expiring", func(f *Facts) { f.Daemon.CertUntil = f.Now.Add(24 * time.Hour) }, "certificate warn ", "runs out", false},
-		{"expired", func(f *Facts) { f.Daemon.CertUntil = f.Now.Add(-time.Hour) }, "certificate bad ", "ran out", false},
-		{"clock behind", func(f *Facts) { f.Daemon.CertFrom = f.Now.Add(time.Hour) }, "certificate bad ", "valid from", false},
-		{"no realtime", func(f *Facts) { f.Daemon.Realtime.Urgent = 0 }, "realtime warn ", "no realtime", false},
+		{"expiring", func(f *Facts) { f.Daemon.CertUntil = f.Now.Add(24 * time.Hour) }, "certificate warn ", "expires", false},
+		{"expired", func(f *Facts) { f.Daemon.CertUntil = f.Now.Add(-time.Hour) }, "certificate bad ", "expired", false},
+		{"clock behind", func(f *Facts) { f.Daemon.CertFrom = f.Now.Add(time.Hour) }, "certificate bad ", "not valid until", false},
+		{"realtime scheduling (RLIMIT", func(f *Facts) { f.Daemon.Realtime.Urgent = 0 }, "realtime warn ", "realtime scheduling (RLIMIT", false},
 		{"not locked", func(f *Facts) { f.Daemon.Realtime.Locked = false }, "realtime warn ", "not locked", false},
-		{"realtime off", func(f *Facts) { f.Daemon.Realtime.Wanted = false }, "realtime warn ", "switches", false},
+		{"realtime off", func(f *Facts) { f.Daemon.Realtime.Wanted = false }, "realtime warn ", "disables", false},
 		{"no unit", func(f *Facts) { f.Unit.Props["LoadState"] = "not-found" }, "unit warn ", "no picket.service", false},
 		{"disabled", func(f *Facts) { f.Unit.Props["UnitFileState"] = "disabled" }, "unit warn ", "not enabled", false},
 		{"edited unit", func(f *Facts) {
 			f.Unit.Files.Packaged, f.Unit.Files.Kept = "/usr/lib/systemd/system", []string{"/etc/systemd/system/picket.service"}
-		}, "unit warn /etc/systemd/system/picket.service", "hides /usr/lib/systemd/system/picket.service", false},
-		{"KillMode", func(f *Facts) { f.Unit.Props["KillMode"] = "control-group" }, "unit warn KillMode", "without order", false},
+		}, "unit warn /etc/systemd/system/picket.service", "overrides /usr/lib/systemd/system/picket.service", false},
+		{"KillMode", func(f *Facts) { f.Unit.Props["KillMode"] = "control-group" }, "unit warn KillMode", "instead of stopping them gracefully", false},
 		{"confined unawares", func(f *Facts) { f.Unit.Props["NoNewPrivileges"] = "yes" }, "unit warn NoNewPrivileges", "inherit", false},
 		{"a limit for services in the daemon's unit", func(f *Facts) {
 			f.Unit.Launcher, f.Unit.ServiceLimits = "loaded", map[string]string{"LimitNOFILESoft": "1024"}
 			f.Unit.Props["LimitNOFILESoft"] = "65536"
-		}, "unit warn LimitNOFILE", "services have 1024", false},
+		}, "unit warn LimitNOFILE", "services get 1024", false},
 		{"no launcher", func(f *Facts) { f.Unit.Launcher = "masked" }, "unit warn launcher", "is masked", false},
 		{"suspend", func(f *Facts) { f.Sleep.Open = []string{"suspend.target"} }, "sleep warn ", "suspend.target", false},
-		{"uuid", func(f *Facts) { f.Daemon.UUID = false }, "uuid warn ", "uuid", false},
+		{"uuid", func(f *Facts) { f.Daemon.UUID = false }, "uuid warn ", "UUID", false},
 		{"no device", func(f *Facts) { f.Fence[1].Devices = nil }, "fence-devices bad node2", "no fence device", false},
 		{"failed", func(f *Facts) { f.Fence[1].Devices[0].State, f.Fence[1].Devices[0].Text = "failed", "wrong password" }, "fence-devices bad node2/ipmi-1", "wrong password", false},
 		{"twins", func(f *Facts) {
@@ -190,8 +190,8 @@ func TestJudge(t *testing.T) {
 		{"the witness fails for the other node", func(f *Facts) {
 			f.Status.Conditions = []control.Condition{{Code: "WITNESS_FAILS", Text: "node2 cannot use the third vote", Action: "mend that"}}
 		}, "quorum warn ", "third vote", false},
-		{"two voters", func(f *Facts) { f.Status.Quorum = control.Quorum{Voters: 2, Reachable: 2, OK: true} }, "quorum warn ", "loss of none", false},
-		{"even", func(f *Facts) { f.Status.Quorum = control.Quorum{Voters: 4, Reachable: 4, OK: true} }, "quorum warn ", "no more than 3", false},
+		{"two voters", func(f *Facts) { f.Status.Quorum = control.Quorum{Voters: 2, Reachable: 2, OK: true} }, "quorum warn ", "cannot tolerate a node failure", false},
+		{"even", func(f *Facts) { f.Status.Quorum = control.Quorum{Voters: 4, Reachable: 4, OK: true} }, "quorum warn ", "no more failures than 3", false},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			f := well()
@@ -229,7 +229,7 @@ groups:
 	for name, c := range map[string]struct{ node, more, want string }{
 		"addresses that expire": {"{}", "", ""},
 		"a database beside":     {"{}", db, "single-points warn eth0, fence-devices bad node1, fence-devices bad node2"},
-		"watchdogs alone":       {"{fence: [watchdog: {}]}", db, "single-points warn eth0"},
+		"watchdogs only":        {"{fence: [watchdog: {}]}", db, "single-points warn eth0"},
 	} {
 		cl, err := config.ParseCluster(name, fmt.Appendf(nil, file, c.node, c.more))
 		if err != nil {
@@ -273,6 +273,24 @@ func TestOffline(t *testing.T) {
 	}
 	if (Report{Findings: f}).Worst() != Bad {
 		t.Error("a dead daemon is not bad")
+	}
+}
+
+// TestUnreachablePeer checks that no check reports success on behalf of a node that it could not reach.
+func TestUnreachablePeer(t *testing.T) {
+	f := well()
+	f.Daemon.Peers[1] = control.LocalPeer{Name: "node3"}
+	f.Daemon.Paths, f.TCP = f.Daemon.Paths[:2], f.TCP[:2]
+	var got []string
+	for _, x := range Judge(f) {
+		if x.Level == Skipped && strings.Contains(x.Text, "node3") {
+			got = append(got, x.Check)
+		} else if slices.Contains(got, x.Check) {
+			t.Errorf("a skipped check also reported %+v", x)
+		}
+	}
+	if want := []string{"link-beats", "tcp", "mtu", "skew", "passwords", "versions"}; !slices.Equal(got, want) {
+		t.Errorf("skipped checks: %v, want %v", got, want)
 	}
 }
 

@@ -25,7 +25,7 @@ const lateFeed = 2
 // watchdog judges the device: is there one, who holds it, does it do what it was asked for.
 func (j *judge) watchdog() {
 	if j.f.Daemon == nil {
-		j.skip("what the daemon does with a watchdog: " + needsDaemon + "; this machine has: " + j.devices())
+		j.skip("watchdog: " + needsDaemon + "; available on this machine: " + j.devices())
 		return
 	}
 	d := j.f.Daemon.Watchdog
@@ -38,37 +38,37 @@ func (j *judge) watchdog() {
 	case d.Error != "":
 		text, mend, _ := strings.Cut(d.Error, ": ")
 		if mend == "" {
-			mend = "look at: journalctl -u picket | grep watchdog"
+			mend = "check the log on this node: journalctl -u picket | grep watchdog"
 		}
-		j.say(name, Bad, "the watchdog cannot be used: "+text+"; this node starts nothing without it", mend)
+		j.say(name, Bad, "the watchdog cannot be used: "+text+"; this node cannot start any group without it", mend)
 	case d.Open && d.Mode == "granted" && d.FedMS*lateFeed > d.TimeoutMS:
-		j.say(name, Bad, fmt.Sprintf("%s was fed %v ago and resets this machine %v after its last feed: grants of the lease do not come in time",
+		j.say(name, Bad, fmt.Sprintf("%s was last fed %v ago and resets this machine %v after the last feed: lease renewals are arriving late",
 			name, millis(d.FedMS), millis(d.TimeoutMS)),
-			"look at picket status: links, leader and fsync; a slower timing profile gives more time")
+			"check the links, the leader and fsync latency (picket status); a slower timing profile allows more time")
 	case d.Open && d.AskedMS != 0 && d.TimeoutMS != d.AskedMS:
-		j.say(name, Warn, fmt.Sprintf("%s runs with a timeout of %v, and %v is asked for", name, millis(d.TimeoutMS), millis(d.AskedMS)),
-			"wait for the next grant that feeds it; if it stays so the driver refuses it: journalctl -u picket | grep watchdog")
+		j.say(name, Warn, fmt.Sprintf("%s has a timeout of %v instead of the requested %v", name, millis(d.TimeoutMS), millis(d.AskedMS)),
+			"wait for the next lease renewal; if the timeout does not change, the driver is rejecting it, so check the log on this node: journalctl -u picket | grep watchdog")
 	}
 	if d.Failures > 0 && d.Error == "" {
-		j.say(name, Warn, fmt.Sprintf("%d writes to %s failed since the daemon started", d.Failures, name),
-			"look at the device's driver: dmesg | grep -i watchdog")
+		j.say(name, Warn, fmt.Sprintf("%d writes to %s have failed since the daemon started", d.Failures, name),
+			"check the driver's messages on this node: dmesg | grep -i watchdog")
 	}
 	if d.Nowayout {
-		j.say(name, Warn, name+" cannot be disarmed once it is open (nowayout): stopping picket resets this machine",
-			"load its driver with nowayout=0, unless you want just that")
+		j.say(name, Warn, name+" cannot be disarmed once it is open (nowayout), so stopping the daemon resets this machine",
+			"unless this is intended, load the driver with nowayout=0")
 	}
-	j.fine(fmt.Sprintf("%s: timeout %v, %s; this machine has: %s", name, millis(d.AskedMS), watchdogState(d), j.devices()))
+	j.fine(fmt.Sprintf("%s: timeout %v, %s; available on this machine: %s", name, millis(d.AskedMS), watchdogState(d), j.devices()))
 }
 
 // watchdogState says whether and how the daemon feeds the watchdog.
 func watchdogState(d control.LocalWatchdog) string {
 	switch {
 	case !d.Open:
-		return "disarmed while this node owns nothing"
+		return "disarmed while this node runs no groups"
 	case d.Mode == "free":
-		return fmt.Sprintf("read back, fed freely while this node owns nothing, %v ago", millis(d.FedMS))
+		return fmt.Sprintf("timeout verified, fed unconditionally while this node runs no groups, last fed %v ago", millis(d.FedMS))
 	}
-	return fmt.Sprintf("read back, fed for grants of the lease only, %v ago", millis(d.FedMS))
+	return fmt.Sprintf("timeout verified, fed only on lease renewal, last fed %v ago", millis(d.FedMS))
 }
 
 func millis(n int64) time.Duration { return time.Duration(n) * time.Millisecond }
@@ -80,17 +80,17 @@ func (j *judge) withoutWatchdog() {
 	case j.f.NoFence != "":
 		j.skip(j.f.NoFence)
 	case !own.Owns:
-		j.ok("this node may own nothing: it needs no watchdog")
+		j.ok("this node needs no watchdog, because no group can run on it")
 	case j.f.Watchdog.Name == "off" && j.f.Daemon.Watchdog.Configured:
-		j.say("", Bad, "the cluster file gives this node a watchdog and node.yaml says watchdog: off: it gets no group",
-			"watchdog: auto in node.yaml, then picket reload; or take it out of the cluster file")
+		j.say("", Bad, "the cluster configuration specifies a watchdog for this node, but node.yaml has 'watchdog: off', so the node cannot run groups",
+			"set 'watchdog: auto' in node.yaml and run picket reload; or remove the watchdog from the cluster configuration")
 	case len(own.Held) == 0:
-		j.ok("this node needs no watchdog: all of its groups have 'proof: expiry'")
+		j.ok("this node needs no watchdog, because all of its groups have 'proof: expiry'")
 	case len(own.Devices) == 0:
-		j.skip("this node has no watchdog in the cluster file, and no fence device (this machine has: " + j.devices() + ")")
+		j.skip("the cluster configuration specifies neither a watchdog nor a fence device for this node (available on this machine: " + j.devices() + ")")
 	default:
-		j.say("", Warn, "no watchdog guards this node: when its power and its BMC fail together, what it owned is held until an operator confirms (this machine has: "+j.devices()+")",
-			"- watchdog: {} below fence: of this node in the cluster file: docs/how-to/fencing.md")
+		j.say("", Warn, "this node uses no watchdog, so if it loses power together with its BMC, failover is blocked until an operator confirms that it is off (available on this machine: "+j.devices()+")",
+			"add '- watchdog: {}' under this node's 'fence:' in the cluster configuration; see docs/how-to/fencing.md")
 	}
 }
 
@@ -98,7 +98,7 @@ func (j *judge) withoutWatchdog() {
 func (j *judge) devices() string {
 	w := j.f.Watchdog
 	if w.Why != "" {
-		return "not known, " + w.Why
+		return "unknown, " + w.Why
 	}
 	if len(w.Devices) == 0 {
 		return "no watchdog device"
@@ -108,9 +108,9 @@ func (j *judge) devices() string {
 		s := c.Describe()
 		switch {
 		case c.Harmless != "":
-			s += ", of no use: " + c.Harmless
+			s += ", unusable: " + c.Harmless
 		case len(c.Holders) > 0 && (j.f.Daemon == nil || !c.HeldBy(j.f.Daemon.PID)):
-			s += ", held by " + c.Holders[0].String()
+			s += ", in use by " + c.Holders[0].String()
 		}
 		out = append(out, s)
 	}
@@ -120,25 +120,25 @@ func (j *judge) devices() string {
 // watchdogEvidence judges whether other nodes accept the watchdog as proof that this node is dead.
 func (j *judge) watchdogEvidence() {
 	if j.f.Daemon == nil {
-		j.skip("whether the watchdog's evidence counts: " + needsDaemon)
+		j.skip("watchdog fencing: " + needsDaemon)
 		return
 	}
 	d := j.f.Daemon.Watchdog
 	if !d.Wanted && !d.Open || d.Error != "" {
-		j.skip("there is no watchdog whose evidence could count")
+		j.skip("watchdog fencing was not checked, because this node has no working watchdog")
 		return
 	}
-	held := "what this node owned is held until a BMC or an operator proves it dead"
+	held := "failover from this node is blocked until a BMC or an operator confirms that it is down"
 	for _, code := range d.Doubts {
 		text, mend := j.explainDoubt(code)
 		j.say(d.Device, Warn, text+": "+held, mend)
 	}
 	if d.MeasuredMS == 0 && !j.needsDrill(d.Device) {
-		j.say(d.Device, Warn, fmt.Sprintf("the watchdog was never drilled with this timeout: that it resets this machine within %v is its driver's word",
+		j.say(d.Device, Warn, fmt.Sprintf("the watchdog has never been tested with this timeout; only its driver claims that it resets this machine within %v",
 			millis(d.LongestMS)),
 			j.drill())
 	}
-	j.fine(fmt.Sprintf("a drill reset this machine after %v; the others take over %v after its last lease at the latest, even with a dead BMC",
+	j.fine(fmt.Sprintf("the watchdog reset this machine after %v in a drill; failover starts at most %v after the last lease renewal, even if the BMC is down",
 		millis(d.MeasuredMS), millis(d.BoundMS)))
 }
 
@@ -161,25 +161,25 @@ func (j *judge) needsDrill(path string) bool {
 func (j *judge) explainDoubt(code string) (text, mend string) {
 	switch code {
 	case "WATCHDOG_SOFT":
-		return "its watchdog is softdog, a timer of the kernel: it does not reset a kernel that hangs", "load the driver of a hardware watchdog"
+		return "the watchdog is softdog, a kernel timer that cannot reset a hung kernel", "load the driver for a hardware watchdog"
 	case "WATCHDOG_VIRTUAL":
 		why := j.f.Watchdog.Virtual
 		if why == "" {
-			why = "its watchdog is one that hypervisors emulate"
+			why = "its watchdog is a model that hypervisors emulate"
 		}
-		return "it is a virtual machine (" + why + "), and a paused one is not reset", "give it a fence device that its hypervisor answers"
+		return "this node is a virtual machine (" + why + "), and a watchdog does not reset a paused virtual machine", "configure a fence device that uses the hypervisor"
 	case "WATCHDOG_CLOSES":
-		return "its watchdog is disarmed by any close: a daemon that is killed disarms it", reason.New(reason.WatchdogCloses, "node", j.f.Daemon.Node).Action()
+		return "the watchdog is disarmed whenever the device is closed, even if the daemon is killed", reason.New(reason.WatchdogCloses, "node", j.f.Daemon.Node).Action()
 	case "WATCHDOG_SYSTEMD":
 		if err := j.f.Watchdog.Systemd.Safe(); err != nil {
 			text, mend, _ := strings.Cut(err.Error(), ": ")
 			return text, mend
 		}
-		return "systemd may feed the watchdog itself", "set RuntimeWatchdogSec, RebootWatchdogSec and KExecWatchdogSec to 0, then systemctl daemon-reexec"
+		return "systemd may be feeding the watchdog", "set RuntimeWatchdogSec, RebootWatchdogSec and KExecWatchdogSec to 0, then systemctl daemon-reexec"
 	}
 	if d := j.f.Daemon.Watchdog; d.MeasuredMS == 0 && j.needsDrill(d.Device) {
-		return "nobody knows when its watchdog (" + d.Identity + ") resets the machine: its driver is not known, and it was never drilled",
+		return "the reset time of the watchdog (" + d.Identity + ") is unknown, because its driver is not recognized and it has never been tested",
 			j.drill()
 	}
-	return "its watchdog did not take the timeout that it was asked for", "choose a timing profile whose timeout it takes, or another device: watchdog in node.yaml"
+	return "the watchdog did not accept the requested timeout", "choose a timing profile with a timeout that it supports, or set 'watchdog' in node.yaml to another device"
 }

@@ -21,23 +21,23 @@ func TestJudgeWatchdog(t *testing.T) {
 	}{
 		{"busy", func(f *Facts) {
 			f.Daemon.Watchdog.Error = "/dev/watchdog0 is held by process 412 (watchdogd): stop it (only one program can feed a watchdog)"
-		}, "watchdog bad /dev/watchdog0", "held by process 412 (watchdogd); this node starts nothing", "stop it"},
+		}, "watchdog bad /dev/watchdog0", "held by process 412 (watchdogd); this node cannot start any group", "stop it"},
 		{"no way out told", func(f *Facts) { f.Daemon.Watchdog.Error = "it broke" }, "watchdog bad /dev/watchdog0", "it broke", "journalctl"},
-		{"starving", func(f *Facts) { f.Daemon.Watchdog.FedMS = 3000 }, "watchdog bad /dev/watchdog0", "was fed 3s ago and resets this machine 5s after", "picket status"},
-		{"another timeout", func(f *Facts) { f.Daemon.Watchdog.AskedMS = 10000 }, "watchdog warn /dev/watchdog0", "a timeout of 5s, and 10s is asked for", "next grant"},
+		{"starving", func(f *Facts) { f.Daemon.Watchdog.FedMS = 3000 }, "watchdog bad /dev/watchdog0", "was last fed 3s ago and resets this machine 5s after", "picket status"},
+		{"another timeout", func(f *Facts) { f.Daemon.Watchdog.AskedMS = 10000 }, "watchdog warn /dev/watchdog0", "a timeout of 5s instead of the requested 10s", "next lease renewal"},
 		{"failed writes", func(f *Facts) { f.Daemon.Watchdog.Failures = 2 }, "watchdog warn /dev/watchdog0", "2 writes", "dmesg"},
-		{"nowayout", func(f *Facts) { f.Daemon.Watchdog.Nowayout = true }, "watchdog warn /dev/watchdog0", "stopping picket resets this machine", "nowayout=0"},
+		{"nowayout", func(f *Facts) { f.Daemon.Watchdog.Nowayout = true }, "watchdog warn /dev/watchdog0", "stopping the daemon resets this machine", "nowayout=0"},
 		{"none", func(f *Facts) {
 			f.Daemon.Watchdog.Configured, f.Daemon.Watchdog.Wanted, f.Daemon.Watchdog.Open = false, false, false
-		}, "watchdog warn ", "held until an operator confirms (this machine has: /dev/watchdog0 (iTCO_wdt))", "- watchdog: {}"},
+		}, "watchdog warn ", "blocked until an operator confirms that it is off (available on this machine: /dev/watchdog0 (iTCO_wdt))", "- watchdog: {}"},
 		{"off", func(f *Facts) {
 			f.Daemon.Watchdog.Wanted, f.Daemon.Watchdog.Open, f.Watchdog.Name = false, false, "off"
 		}, "watchdog bad ", "watchdog: off", "watchdog: auto"},
-		{"soft", func(f *Facts) { f.Daemon.Watchdog.Doubts = []string{"WATCHDOG_SOFT"} }, "watchdog-evidence warn /dev/watchdog0", "softdog", "load the driver of a hardware watchdog"},
+		{"soft", func(f *Facts) { f.Daemon.Watchdog.Doubts = []string{"WATCHDOG_SOFT"} }, "watchdog-evidence warn /dev/watchdog0", "softdog", "load the driver for a hardware watchdog"},
 		{"virtual", func(f *Facts) {
 			f.Daemon.Watchdog.Doubts, f.Watchdog.Virtual = []string{"WATCHDOG_VIRTUAL"}, "the processor reports a hypervisor"
-		}, "watchdog-evidence warn /dev/watchdog0", "the processor reports a hypervisor", "its hypervisor answers"},
-		{"closes", func(f *Facts) { f.Daemon.Watchdog.Doubts = []string{"WATCHDOG_CLOSES"} }, "watchdog-evidence warn /dev/watchdog0", "is killed disarms it", "nowayout=1"},
+		}, "watchdog-evidence warn /dev/watchdog0", "the processor reports a hypervisor", "uses the hypervisor"},
+		{"closes", func(f *Facts) { f.Daemon.Watchdog.Doubts = []string{"WATCHDOG_CLOSES"} }, "watchdog-evidence warn /dev/watchdog0", "even if the daemon is killed", "nowayout=1"},
 		{"systemd", func(f *Facts) {
 			f.Daemon.Watchdog.Doubts = []string{"WATCHDOG_SYSTEMD"}
 			f.Watchdog.Systemd = watchdog.Systemd{Is: true, On: []string{"RebootWatchdogSec=10min"}}
@@ -45,9 +45,9 @@ func TestJudgeWatchdog(t *testing.T) {
 		{"a driver that nobody has read", func(f *Facts) {
 			f.Daemon.Watchdog.Doubts, f.Daemon.Watchdog.MeasuredMS = []string{"WATCHDOG_UNVERIFIED"}, 0
 			f.Watchdog.Devices = []watchdog.Candidate{{Path: "/dev/watchdog0", Identity: "Fancy"}}
-		}, "watchdog-evidence warn /dev/watchdog0", "its driver is not known", "fence test"},
-		{"unverified", func(f *Facts) { f.Daemon.Watchdog.Doubts = []string{"WATCHDOG_UNVERIFIED"} }, "watchdog-evidence warn /dev/watchdog0", "did not take", "timing profile"},
-		{"never drilled", func(f *Facts) { f.Daemon.Watchdog.MeasuredMS = 0 }, "watchdog-evidence warn /dev/watchdog0", "within 6s is its driver's word", "picket fence test --watchdog node1"},
+		}, "watchdog-evidence warn /dev/watchdog0", "its driver is not recognized", "fence test"},
+		{"unverified", func(f *Facts) { f.Daemon.Watchdog.Doubts = []string{"WATCHDOG_UNVERIFIED"} }, "watchdog-evidence warn /dev/watchdog0", "did not accept", "timing profile"},
+		{"never drilled", func(f *Facts) { f.Daemon.Watchdog.MeasuredMS = 0 }, "watchdog-evidence warn /dev/watchdog0", "only its driver claims that it resets this machine within 6s", "picket fence test --watchdog node1"},
 	} {
 		f := well()
 		c.breaks(&f)
@@ -74,24 +74,24 @@ func TestWatchdogWords(t *testing.T) {
 		return string(Judge(f)[i].Level) + " " + Judge(f)[i].Text
 	}
 	f := well()
-	if got, want := say(f, "watchdog"), "ok /dev/watchdog0: timeout 5s, read back, fed for grants of the lease only, 400ms ago; this machine has: /dev/watchdog0 (iTCO_wdt)"; got != want {
+	if got, want := say(f, "watchdog"), "ok /dev/watchdog0: timeout 5s, timeout verified, fed only on lease renewal, last fed 400ms ago; available on this machine: /dev/watchdog0 (iTCO_wdt)"; got != want {
 		t.Errorf("%q, want %q", got, want)
 	}
-	if got := say(f, "watchdog-evidence"); !strings.Contains(got, "after 5.1s") || !strings.Contains(got, "14.014s after its last lease") {
+	if got := say(f, "watchdog-evidence"); !strings.Contains(got, "after 5.1s") || !strings.Contains(got, "14.014s after the last lease") {
 		t.Error(got)
 	}
 	f.Daemon.Watchdog.Open = false
-	if got := say(f, "watchdog"); !strings.Contains(got, "disarmed while this node owns nothing") {
+	if got := say(f, "watchdog"); !strings.Contains(got, "disarmed while this node runs no groups") {
 		t.Error(got)
 	}
 	f.Daemon = nil
 	f.Watchdog.Devices[0].Holders[0] = watchdog.Process{PID: 1, Name: "systemd"}
-	if got := say(f, "watchdog"); !strings.HasPrefix(got, "skipped") || !strings.Contains(got, "held by process 1 (systemd)") {
+	if got := say(f, "watchdog"); !strings.HasPrefix(got, "skipped") || !strings.Contains(got, "in use by process 1 (systemd)") {
 		t.Error(got)
 	}
 	f = well()
 	f.Fence[0].Owns, f.Daemon.Watchdog.Wanted, f.Daemon.Watchdog.Open = false, false, false
-	if got := say(f, "watchdog"); !strings.HasPrefix(got, "ok this node may own nothing") {
+	if got := say(f, "watchdog"); !strings.HasPrefix(got, "ok this node needs no watchdog, because no group can run") {
 		t.Error(got)
 	}
 }

@@ -91,8 +91,8 @@ func watchdogs(ctx context.Context, name string) WatchdogFacts {
 func (f *Facts) askDaemon(ctx context.Context, c *control.Client) {
 	ctx, cancel := context.WithTimeout(ctx, askTimeout)
 	defer cancel()
-	f.NoFence = "the cluster file and what the leader knows of fence devices: " + needsDaemon
-	f.NoService = "which NICs service addresses come to: " + needsDaemon
+	f.NoFence = "cluster configuration and fence devices: " + needsDaemon
+	f.NoService = "interfaces of the virtual IPs: " + needsDaemon
 	l, err := c.Local(ctx)
 	if err != nil {
 		f.NoDaemon = firstLine(err.Error())
@@ -112,9 +112,9 @@ func (f *Facts) askDaemon(ctx context.Context, c *control.Client) {
 	if text.Source == "" {
 		return
 	}
-	cl, err := config.ParseStored("the cluster file in force", []byte(text.Source))
+	cl, err := config.ParseStored("current cluster configuration", []byte(text.Source))
 	if err != nil {
-		f.NoFence = "the cluster file in force is not understood by this version: " + firstLine(err.Error())
+		f.NoFence = "this version cannot parse the current cluster configuration: " + firstLine(err.Error())
 		f.NoService = f.NoFence
 		return
 	}
@@ -241,9 +241,9 @@ func dialError(err error) string {
 	var ne net.Error
 	switch {
 	case errors.As(err, &ne) && ne.Timeout():
-		return "no answer within 2 s"
+		return "no response within 2 s"
 	case errors.Is(err, unix.ECONNREFUSED):
-		return "refused: nobody listens there, or a firewall says no"
+		return "connection refused: nothing is listening, or a firewall rejects the connection"
 	}
 	var sys *os.SyscallError
 	if errors.As(err, &sys) {
@@ -294,7 +294,7 @@ func systemctl(ctx context.Context, args ...string) ([]byte, error) {
 	}
 }
 
-const noSystemd = "systemd does not run here"
+const noSystemd = "systemd is not running on this machine"
 
 func hasSystemd() bool { _, err := os.Stat("/run/systemd/system"); return err == nil } // sd_booted(3)
 
@@ -309,7 +309,7 @@ func unit(ctx context.Context) UnitFacts {
 	}
 	out, err := systemctl(ctx, "show", "picket.service", "-p", strings.Join(props, ","))
 	if err != nil {
-		return UnitFacts{Why: "systemctl does not answer: " + firstLine(err.Error())}
+		return UnitFacts{Why: "systemctl failed: " + firstLine(err.Error())}
 	}
 	u := UnitFacts{Props: properties(out), Needrestart: needrestart("")}
 	if self, err := os.Executable(); err == nil {
@@ -318,7 +318,7 @@ func unit(ctx context.Context) UnitFacts {
 	if strings.Contains(u.Props["Environment"], "PICKET_CONFINED=1") {
 		out, err := systemctl(ctx, "show", "picket-launcher.service", "-p", "LoadState,"+strings.Join(serviceLimits, ","))
 		if err != nil {
-			return UnitFacts{Why: "systemctl does not answer: " + firstLine(err.Error())}
+			return UnitFacts{Why: "systemctl failed: " + firstLine(err.Error())}
 		}
 		u.ServiceLimits = properties(out)
 		u.Launcher = u.ServiceLimits["LoadState"]

@@ -33,14 +33,14 @@ var fileSystems = map[int64]string{
 func disk(dir string) (*DiskFacts, string) {
 	var s unix.Statfs_t
 	if err := unix.Statfs(dir, &s); err != nil {
-		return nil, fmt.Sprintf("the state directory %s cannot be looked at: %v", dir, err)
+		return nil, fmt.Sprintf("cannot access the state directory %s: %v", dir, err)
 	}
 	d := &DiskFacts{Path: dir, Kind: fileSystems[int64(uint32(s.Type))], Free: s.Bfree * uint64(s.Bsize)}
 	if d.Kind == "" {
 		d.Kind = fmt.Sprintf("file system %#x", uint32(s.Type))
 	}
 	if err := d.timeFsync(); err != nil {
-		d.FsyncError = fmt.Sprintf("fsync could not be timed: %v: run it as root", err)
+		d.FsyncError = fmt.Sprintf("cannot measure fsync latency: %v; run the command as root", err)
 	}
 	return d, ""
 }

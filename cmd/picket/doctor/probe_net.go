@@ -92,19 +92,19 @@ func firewall(ctx context.Context, port int) FirewallFacts {
 	if err == nil {
 		f, err := readNFT(out, port)
 		if err != nil {
-			return FirewallFacts{Why: "what nft prints was not understood: " + err.Error()}
+			return FirewallFacts{Why: "cannot parse the output of nft: " + err.Error()}
 		}
 		return f
 	}
 	if !errors.Is(err, exec.ErrNotFound) {
-		return FirewallFacts{Why: "the packet filter cannot be read: " + firstLine(err.Error()) + ": run it as root"}
+		return FirewallFacts{Why: "cannot read the firewall rules: " + firstLine(err.Error()) + "; run the command as root"}
 	}
 	out, err = runTool(ctx, "iptables-save")
 	switch {
 	case errors.Is(err, exec.ErrNotFound):
-		return FirewallFacts{Why: "neither nft nor iptables-save is installed: the packet filter cannot be read"}
+		return FirewallFacts{Why: "cannot read the firewall rules, because neither nft nor iptables-save is installed"}
 	case err != nil:
-		return FirewallFacts{Why: "the packet filter cannot be read: " + firstLine(err.Error()) + ": run it as root"}
+		return FirewallFacts{Why: "cannot read the firewall rules: " + firstLine(err.Error()) + "; run the command as root"}
 	}
 	return readIPTables(string(out), port)
 }

@@ -82,13 +82,12 @@ func Support(ctx context.Context, o Options, w io.Writer) (Redaction, error) {
 	for i := range b.members {
 		m := &b.members[i]
 		if m.text = r.clean(*m); len(m.text) > maxMember { // in this order: the rest of a secret is not recognised
-			m.text = "[the beginning was cut]\n" + m.text[len(m.text)-maxMember+64:]
+			m.text = "[beginning truncated]\n" + m.text[len(m.text)-maxMember+64:]
 		}
 		fmt.Fprintf(&inside, "%-28s %d bytes\n", m.name, len(m.text))
 	}
 	now, done := time.Now(), r.report()
-	b.add("README", "A support bundle of picket, made at "+now.UTC().Format(time.RFC3339)+". "+redacted+" stands where something was\n"+
-		"taken out. A name.missing says why something is not here.\n\n"+done.String()+"\n"+inside.String())
+	b.add("README", "This picket support bundle was created at "+now.UTC().Format(time.RFC3339)+". "+redacted+" marks removed text.\nA file named NAME.missing explains why NAME could not be collected.\n\n"+done.String()+"\n"+inside.String())
 	return done, b.write(w, now)
 }
 

@@ -160,13 +160,13 @@ func (d Redaction) String() string {
 			b.WriteString(head + "\n  " + strings.Join(items, "\n  ") + "\n")
 		}
 	}
-	list("Taken out, the secrets of:", d.Found...)
-	list("Searched for and not found, the secrets of:", d.NotFound...)
-	list("Taken out by its shape:", d.Shapes...)
-	list("NOT searched for, since it cannot be read here:", d.Unread...)
-	list("What picket cannot know is still inside, with the names of nodes, addresses and users. Read it before you give it away:",
-		"a secret that nothing marks as one: an argument of a script, a parameter with a harmless name",
-		"a secret that a service has from its own files, that is only on another node, or that was changed since",
-		fmt.Sprintf("a secret of fewer than %d characters, or one that a program has encoded in a way of its own", minSecret))
+	list("Removed the secrets from:", d.Found...)
+	list("Searched for, but did not find, the secrets from:", d.NotFound...)
+	list("Removed because it looks like a secret:", d.Shapes...)
+	list("NOT searched for, because these sources are unreadable on this machine:", d.Unread...)
+	list("The bundle still contains node names, addresses and user names. Review it before you share it, because it may also contain:",
+		"secrets that are not marked as such, for example a script argument or a parameter with an ordinary name",
+		"secrets that a service reads from its own files, that exist only on another node, or that have since been changed",
+		fmt.Sprintf("secrets shorter than %d characters, or secrets that a program has encoded in its own way", minSecret))
 	return b.String()
 }

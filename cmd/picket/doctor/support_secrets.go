@@ -53,14 +53,14 @@ func newRedactor(p config.Paths, clusterFiles []string, members []member) *redac
 	learnCluster := func(text string) {
 		if sum := sha256.Sum256([]byte(text)); !seen[sum] {
 			seen[sum] = true
-			r.learnSettings("a cluster file", text)
+			r.learnSettings("a cluster configuration", text)
 		}
 	}
 	for _, text := range clusterFiles {
 		learnCluster(text)
 	}
 	if err := storedFiles(filepath.Join(p.StateDir, "raft"), learnCluster); err != nil {
-		r.unread["the cluster files in the state directory"] = firstLine(err.Error())
+		r.unread["the cluster configurations in the state directory"] = firstLine(err.Error())
 	}
 	seenInState := map[string]bool{}
 	for _, m := range members {
@@ -73,7 +73,7 @@ func newRedactor(p config.Paths, clusterFiles []string, members []member) *redac
 		case nodeMember:
 			r.learnSettings(m.name, m.text)
 		case unitMember:
-			r.learnShapes("the unit", m.text)
+			r.learnShapes("the systemd unit", m.text)
 			for _, f := range unitFile.FindAllStringSubmatch(m.text, -1) {
 				r.learnLoose(f[1])
 			}
@@ -167,7 +167,7 @@ func (r *redactor) readFile(path string) (text string, ok bool) {
 
 func readSmall(path string) ([]byte, error) {
 	if fi, err := os.Stat(path); err == nil && (!fi.Mode().IsRegular() || fi.Size() > maxSecret) { // a device is not opened
-		return nil, fmt.Errorf("it is no regular file of at most %d bytes", maxSecret)
+		return nil, fmt.Errorf("not a regular file of at most %d bytes", maxSecret)
 	}
 	f, err := os.OpenFile(path, os.O_RDONLY|syscall.O_NONBLOCK, 0)
 	if err != nil {

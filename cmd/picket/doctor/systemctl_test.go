@@ -51,7 +51,7 @@ func TestAgentsNeed(t *testing.T) {
 		f.Unit.Props["After"] = after
 		found := false
 		for _, c := range Judge(f) {
-			found = found || strings.Contains(c.Text, "does not wait for resource-agents-deps.target")
+			found = found || strings.Contains(c.Text, "is not ordered after resource-agents-deps.target")
 		}
 		if found != warns {
 			t.Errorf("After=%s: warned %t, want %t", after, found, warns)

@@ -63,9 +63,9 @@ func (r *Register) exchange(ctx context.Context) (warnings []string) {
 		var remote *mesh.RemoteError
 		switch {
 		case errors.As(a.Err, &remote) && remote.Code == cluster.CodeUnknownMethod:
-			warnings = append(warnings, fmt.Sprintf("%s runs an older picket, whose page takes the login until it is upgraded; picket key rotate ends all logins there, too", a.From))
+			warnings = append(warnings, fmt.Sprintf("%s runs an older version of picket and accepts the login until it is upgraded; to end all logins on every node, run: picket key rotate", a.From))
 		case a.Err != nil || err != nil:
-			warnings = append(warnings, fmt.Sprintf("%s does not answer: if it serves the page, it takes the login until it hears from another node", a.From))
+			warnings = append(warnings, fmt.Sprintf("%s did not respond; if it serves the web UI, it accepts the login until another node notifies it", a.From))
 		default:
 			r.learn(theirs...)
 			r.mu.Lock()

@@ -37,9 +37,9 @@ func (r record) end() time.Time { return time.Unix(r.Until, 0).UTC() }
 
 func (r record) maker() string {
 	if r.By == "" {
-		return "somebody unknown"
+		return "an unknown user"
 	}
-	return r.By + " at " + string(r.Node)
+	return r.By + " on " + string(r.Node)
 }
 
 // merge joins what two nodes know of a login. The order does not matter, and nothing undoes an end.
@@ -61,9 +61,9 @@ const keepEnded = 24 * time.Hour
 func (r record) over(now time.Time, oldestKey uint32) string {
 	switch {
 	case r.Key < oldestKey:
-		return "the cluster's key was replaced"
+		return "the cluster key was rotated"
 	case r.Ended == "" && !now.Before(r.end()), now.After(r.end().Add(keepEnded)):
-		return "its time is over"
+		return "it has expired"
 	}
 	return ""
 }

@@ -79,25 +79,25 @@ func New(o Options, calls cluster.Calls) *Register {
 
 // Make makes a login for an operator of this node, and tells the nodes that can be reached.
 func (r *Register) Make(ctx context.Context, by string, ttl time.Duration) (control.Answer, error) {
-	a := control.Answer{Text: "whoever has the token may look at the page"}
+	a := control.Answer{Text: "anyone who has the token can view the web UI"}
 	var watchers []ids.Node
 	if user, watched := userOf(by); watched {
 		if is, err := control.InGroup(ctx, user, r.Operators); is || err != nil {
 			watchers = []ids.Node{r.Self}
 		} else if ttl > unwatchedLife { // a shell that has outlived the membership, or a unit with SupplementaryGroups=
 			ttl = unwatchedLife
-			a.Warnings = []string{fmt.Sprintf("it lasts %v only: this process has the group %s, and its user %s is no member", ttl, r.Operators, user)}
+			a.Warnings = []string{fmt.Sprintf("the login is limited to %v, because this process has the Unix group %s but its user %s is not a member of it", ttl, r.Operators, user)}
 		}
 	}
 	token, grant := r.Keys.Grant(r.Now().Add(ttl))
 	if token == "" {
-		return control.Answer{}, control.Unavailable("", "this node has no key to sign it with", "try again in a moment")
+		return control.Answer{}, control.Unavailable("", "this node has no key for signing the login", "try again in a moment")
 	}
 	made := recordOf(grant)
 	made.By, made.Node, made.Watchers = by, r.Self, watchers
 	if r.count(made) >= maxPerMaker {
-		return control.Answer{}, control.Refused("", fmt.Sprintf("%s has made %d logins whose time is not over", made.maker(), maxPerMaker),
-			"use one of them, or end all logins, as root: picket key rotate")
+		return control.Answer{}, control.Refused("", fmt.Sprintf("%s already has %d unexpired logins", made.maker(), maxPerMaker),
+			"use one of them, or end all logins by running this as root: picket key rotate")
 	}
 	r.learn(made)
 	r.exchange(ctx)
@@ -117,7 +117,7 @@ func (r *Register) List(ctx context.Context) control.Answer {
 			a.Tokens = append(a.Tokens, control.Token{ID: x.ID, By: x.maker(), Expires: x.end()})
 		}
 	}
-	a.Text = fmt.Sprintf("logins to the page: %d", len(a.Tokens))
+	a.Text = fmt.Sprintf("web UI logins: %d", len(a.Tokens))
 	return a
 }
 
@@ -126,19 +126,19 @@ func (r *Register) Revoke(ctx context.Context, by, id string) (control.Answer, e
 	list, _ := r.all()
 	at := slices.IndexFunc(list, func(x record) bool { return x.ID == id })
 	if at < 0 {
-		return control.Answer{}, control.Refused("", "this node knows of no login "+id, "picket web list shows them; picket key rotate ends all")
+		return control.Answer{}, control.Refused("", "this node has no record of login "+id, "to list the logins, run 'picket web list'; to end all of them, run 'picket key rotate'")
 	}
 	x := list[at]
 	maker, _ := userOf(x.By)
 	if user, notRoot := userOf(by); notRoot && user != maker {
-		return control.Answer{}, control.Refused("", fmt.Sprintf("login %s was made by %s: only root may revoke that of another", id, x.maker()),
-			"run it as root, for example with sudo")
+		return control.Answer{}, control.Refused("", fmt.Sprintf("login %s was created by %s, and only root can revoke another user's login", id, x.maker()),
+			"run the command as root, for example with sudo")
 	}
-	x.Ended = cmp.Or(x.Ended, "revoked by "+by+" at "+string(r.Self))
+	x.Ended = cmp.Or(x.Ended, "revoked by "+by+" on "+string(r.Self))
 	r.learn(x)
-	a := control.Answer{Text: fmt.Sprintf("login %s of %s has ended", id, x.maker()), Warnings: r.exchange(ctx)}
+	a := control.Answer{Text: fmt.Sprintf("login %s of %s is no longer valid", id, x.maker()), Warnings: r.exchange(ctx)}
 	if !r.keep() {
-		a.Warnings = append(a.Warnings, "this node could not write that down: after a restart it has to hear it from another; see its log")
+		a.Warnings = append(a.Warnings, "this node could not save the revocation, so after a restart it must learn of it from another node; check this node's log")
 	}
 	return a, nil
 }
@@ -217,14 +217,14 @@ func (r *Register) watchRights(ctx context.Context) {
 	for user, made := range byUser {
 		is, err := control.InGroup(ctx, user, r.Operators)
 		if err != nil {
-			r.Log.Debug("the groups of a user are not known", "user", user, "err", err)
+			r.Log.Debug("cannot look up the Unix groups of a user", "user", user, "err", err)
 			continue
 		}
 		for _, x := range made {
 			if is {
 				x.Watchers = []ids.Node{r.Self}
 			} else if slices.Contains(x.Watchers, r.Self) {
-				x.Ended = fmt.Sprintf("%s is not in the unix group %s of %s any more", user, r.Operators, r.Self)
+				x.Ended = fmt.Sprintf("%s is no longer a member of the Unix group %s on %s", user, r.Operators, r.Self)
 			}
 			r.learn(x)
 		}

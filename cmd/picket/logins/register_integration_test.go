@@ -48,7 +48,7 @@ func TestRights(t *testing.T) {
 		}
 	}
 	ofAlice, ofBob, ofRoot := c.login(n1, alice, 8*time.Hour), c.login(n1, bob, 9*time.Hour), c.login(n1, root, 10*time.Hour)
-	c.hasTold("n3", "made by alice(uid 1000) at n1", "made by bob", "made by root")
+	c.hasTold("n3", "made by alice(uid 1000) on n1", "made by bob", "made by root")
 	look(n1, n2, n3)
 	c.opens(ofAlice, true, n1, n2, n3)
 
@@ -61,7 +61,7 @@ func TestRights(t *testing.T) {
 	look(n1)
 	c.opens(ofAlice, false, n1, n2, n3)
 	c.opens(ofBob, true, n1, n2, n3)
-	c.hasTold("n3", "has ended: alice is not in the unix group oncall of n1 any more")
+	c.hasTold("n3", "has ended: alice is no longer a member of the Unix group oncall on n1")
 
 	late := c.login(n1, alice, 8*time.Hour) // from a shell that still has the group
 	if !late.Until.Equal(c.now.Add(unwatchedLife)) {

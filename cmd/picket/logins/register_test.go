@@ -106,10 +106,10 @@ func TestRevoke(t *testing.T) {
 		t.Errorf("an unknown login: %v", err)
 	}
 	a, err := n2.Revoke(t.Context(), root, g.ID)
-	if want := []string{"n1 does not answer", "n3 runs an older picket"}; err != nil || !slices.EqualFunc(a.Warnings, want, strings.HasPrefix) {
+	if want := []string{"n1 did not respond", "n3 runs an older version"}; err != nil || !slices.EqualFunc(a.Warnings, want, strings.HasPrefix) {
 		t.Errorf("%q, %v", a.Warnings, err)
 	}
-	c.hasTold("n2", "made by root(uid 0) at n1", "made by", "made by root(uid 0) at n1, has ended: revoked by root(uid 0) at n2")
+	c.hasTold("n2", "made by root(uid 0) on n1", "made by", "made by root(uid 0) on n1, has ended: revoked by root(uid 0) on n2")
 	n2 = c.start("n2")
 	c.opens(g, false, n2)
 	c.hasTold("n2")
@@ -121,7 +121,7 @@ func TestRevoke(t *testing.T) {
 	n3.exchange(t.Context())
 	c.opens(g, false, n1, n2, n3)
 	c.opens(other, true, n1, n2, n3)
-	if list := n3.List(t.Context()).Tokens; len(list) != 1 || list[0] != (control.Token{ID: other.ID, By: "root(uid 0) at n1", Expires: other.Until}) {
+	if list := n3.List(t.Context()).Tokens; len(list) != 1 || list[0] != (control.Token{ID: other.ID, By: "root(uid 0) on n1", Expires: other.Until}) {
 		t.Errorf("the list is %v", list)
 	}
 }
@@ -133,7 +133,7 @@ func TestUnlisted(t *testing.T) {
 	of := func(id string) web.Grant { return web.Grant{ID: id, Key: 1, Until: c.now.Add(time.Hour)} }
 	c.opens(of("0000000a"), true, n1)
 	c.opens(of("0000000b"), true, n1)
-	if list := n2.List(t.Context()).Tokens; len(list) != 2 || list[0].By != "somebody unknown" {
+	if list := n2.List(t.Context()).Tokens; len(list) != 2 || list[0].By != "an unknown user" {
 		t.Fatalf("the list is %v", list)
 	}
 	if _, err := n2.Revoke(t.Context(), root, "0000000a"); err != nil {
@@ -157,12 +157,12 @@ func TestEnds(t *testing.T) {
 	c.now = c.now.Add(time.Hour)
 	n2.sweep()
 	n2.exchange(t.Context())
-	c.hasTold("n2", "has ended: its time is over")
+	c.hasTold("n2", "has ended: it has expired")
 	c.now = c.now.Add(-time.Hour)
 	c.opens(revoked, false, n2)
 	c.key++
 	n2.sweep()
-	c.hasTold("n2", "has ended: the cluster's key was replaced")
+	c.hasTold("n2", "has ended: the cluster key was rotated")
 	if list, _ := n2.all(); len(list) != 0 {
 		t.Errorf("%v is left", list)
 	}

@@ -220,9 +220,9 @@ func (d *FenceDevices) check(ctx context.Context, node ids.Node, x state.FenceDe
 	if err != nil {
 		f.Detail, f.NoAnswer = fencing.ClipDetail(err.Error()), call.FaultOf(err) == call.FaultUnreachable
 	} else if st.Identity == fencing.IdentityUnproven {
-		f.OK, f.Detail = false, fmt.Sprintf("it answers, but does not prove that it powers %s: set identity: trusted, but only after you cut the power by it and saw %s go dark", node, node)
+		f.OK, f.Detail = false, fmt.Sprintf("the device responds but cannot prove that it controls the power of %s: set 'identity: trusted', but only after you have used the device and seen %s power off", node, node)
 	} else if !st.On && d.stillHeard(ctx, node) {
-		f.OK, f.Detail = false, fmt.Sprintf("it calls %s off, which is alive: it switches another machine, or %s has moved to another host, or this is one of two power supplies", node, node)
+		f.OK, f.Detail = false, fmt.Sprintf("the device reports %s as off although it is running: the device controls a different machine, or %s has moved to another host, or this is only one of two power supplies", node, node)
 	}
 	f.Wait = d.noteLogin(said, node, x.ID, about, loginResult{
 		ok:      f.OK,

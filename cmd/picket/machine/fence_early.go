@@ -26,7 +26,7 @@ const (
 	earlyMost = 2
 )
 
-var errNoOrder = errors.New("the node is well: no power command was ordered")
+var errNoOrder = errors.New("the node recovered, so no power command was sent")
 
 // earlyLogin is a power attempt that began before it was ordered. It has logged in, checked the machine's
 // identity and read its status. Then it waits before its gate, so no command can leave it: the order brings the

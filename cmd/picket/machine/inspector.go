@@ -71,7 +71,7 @@ func (e *Inspector) Replica(c state.ResourceConfig, cluster resources.Cluster) (
 	}
 	x, ok := r.(resources.Replica)
 	if !ok {
-		return nil, fmt.Errorf("resource %s cannot have a copy on each node", c.ID)
+		return nil, fmt.Errorf("resource %s does not support replication", c.ID)
 	}
 	return x, nil
 }
@@ -120,7 +120,7 @@ func (e *Inspector) Examine(ctx context.Context, c state.ResourceConfig) *resour
 	x, done, err := e.look(c)
 	if errors.Is(err, errUnknownKind) {
 		return &resources.Obstacle{
-			Text: fmt.Sprintf("the picket of this node does not run resources such as %s: upgrade it", c.ID),
+			Text: fmt.Sprintf("the version of picket on this node does not support resources such as %s: upgrade it", c.ID),
 			Sure: true,
 		}
 	}

@@ -62,22 +62,22 @@ func (g *LifeSigns) Register(t cluster.Calls) {
 // its power after its daemon had died could never be confirmed.
 func (g *LifeSigns) signsHere(ctx context.Context, name ids.Node) []string {
 	if name == g.Self() {
-		return []string{"it is answering you"}
+		return []string{"it is the node that is handling this command"}
 	}
 	v, err := g.View(ctx)
 	if err != nil {
-		return []string{"the view of " + string(g.Self()) + " could not be read"}
+		return []string{"the cluster state on " + string(g.Self()) + " could not be read"}
 	}
 	out := []string{}
 	for _, f := range v.Facts.Nodes { // known to the leader, from the heartbeats of the others
 		if f.Name == name && f.Others {
-			out = append(out, "another node still hears it")
+			out = append(out, "another node still receives its heartbeats")
 		}
 	}
 	fresh := 3 * g.Timing(v.State).Dead
 	for _, l := range v.Links {
 		if l.Peer == name && l.Age >= 0 && l.Age < fresh {
-			out = append(out, fmt.Sprintf("%s heard it on %s %s ago", g.Self(), l.Interface, l.Age.Round(time.Millisecond)))
+			out = append(out, fmt.Sprintf("%s received its heartbeat on %s %s ago", g.Self(), l.Interface, l.Age.Round(time.Millisecond)))
 		}
 	}
 	pctx, cancel := context.WithTimeout(ctx, nodeSignsTimeout)
@@ -86,9 +86,9 @@ func (g *LifeSigns) signsHere(ctx context.Context, name ids.Node) []string {
 	for _, a := range answers {
 		switch {
 		case a.Connected:
-			out = append(out, fmt.Sprintf("its kernel answers %s on %s and accepts connections", g.Self(), a.Link))
+			out = append(out, fmt.Sprintf("its kernel responds to %s on %s and accepts connections", g.Self(), a.Link))
 		case a.Refused:
-			out = append(out, fmt.Sprintf("its kernel answers %s on %s", g.Self(), a.Link))
+			out = append(out, fmt.Sprintf("its kernel responds to %s on %s", g.Self(), a.Link))
 		}
 	}
 	return out
@@ -112,7 +112,7 @@ func (g *LifeSigns) outlived(ctx context.Context, name ids.Node) []string {
 	if age < 0 || age > outlivedWindow || heard >= 0 && heard < age+g.Timing(v.State).Dead {
 		return nil
 	}
-	return []string{fmt.Sprintf("it answered %s %s ago", g.Self(), age.Round(time.Second))}
+	return []string{fmt.Sprintf("it responded to %s %s ago", g.Self(), age.Round(time.Second))}
 }
 
 // Alive asks all nodes for signs of life of a node, and returns what they found, or "".

@@ -22,11 +22,11 @@ func TestOutlived(t *testing.T) {
 		heard, lived time.Duration
 		want         string
 	}{
-		{"it hung, and was cut off", 40 * time.Second, 12 * time.Second, "it answered node1 12s ago"},
+		{"it hung, and was cut off", 40 * time.Second, 12 * time.Second, "it responded to node1 12s ago"},
 		{"it lost its power", 12 * time.Second, 12*time.Second + 300*time.Millisecond, ""},
 		{"it was asked while its last heartbeats were under way", 13 * time.Second, 12 * time.Second, ""},
 		{"it hung, and lost its power long ago", time.Hour, 2 * time.Minute, ""},
-		{"this process has never heard it", never, 5 * time.Second, "it answered node1 5s ago"},
+		{"this process has never heard it", never, 5 * time.Second, "it responded to node1 5s ago"},
 		{"nobody has asked it", time.Minute, never, ""},
 	} {
 		up := func(n ids.Node) state.Node {

@@ -51,7 +51,7 @@ func (w *Links) conflictReason(c clash) reason.Reason {
 		args = append(args, "mac", fmt.Sprintf("%s (%s of %s)", c.mac, nic, node),
 			"do", fmt.Sprintf("on %s: ip address del %s dev %s", node, c.addr, nic))
 	} else if args = append(args, "mac", c.mac); rightfulNode(&s, c.addr) == "" {
-		args = append(args, "do", fmt.Sprintf("find the machine with MAC %s, see which of the two %s belongs to, and take it off the other one", c.mac, c.addr))
+		args = append(args, "do", fmt.Sprintf("find the machine with MAC address %s, decide which of the two machines should have %s, and remove the address from the other", c.mac, c.addr))
 	}
 	return reason.New(reason.LinkConflict, args...)
 }

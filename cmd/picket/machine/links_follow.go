@@ -67,7 +67,7 @@ func (w *Links) reportQuiet(p heartbeat.Path) {
 				w.o.Ranks.set(p, mesh.RankUp)
 			}
 			name := string(p.Peer) + ":" + p.Interface
-			w.report(p.Peer, reason.Reason{}, "link "+name+" is quiet again, and "+string(l.State))
+			w.report(p.Peer, reason.Reason{}, "link "+name+" has stopped flapping and is "+string(l.State))
 		}
 	}
 }
@@ -178,7 +178,7 @@ func (w *Links) FollowFrames(ctx context.Context) error {
 			}
 			lost, err := ping.FramesLost(ctx, nic, to)
 			if err != nil {
-				w.o.Log.Debug("cannot ask whether full frames pass", "interface", nic, "err", err)
+				w.o.Log.Debug("cannot test whether full-size frames pass through the link", "interface", nic, "err", err)
 			}
 			for _, x := range on {
 				if slices.Contains(lost, x.At) {

@@ -173,7 +173,7 @@ func TestWhoHasToGiveAnAddressUp(t *testing.T) {
 		{"node2", "192.168.60.13", "02:00:00:00:60:13", "", ""},  // the address of a link of node3
 		{"node3", "192.168.60.50", stranger,
 			"another machine uses 192.168.60.50 of node3: its MAC is 02:00:00:00:60:99, seen on eth0",
-			"find the machine with MAC 02:00:00:00:60:99, see which of the two 192.168.60.50 belongs to, and take it off the other one"},
+			"find the machine with MAC address 02:00:00:00:60:99, decide which of the two machines should have 192.168.60.50, and remove the address from the other"},
 	} {
 		w := NewLinks(LinkOptions{
 			Self:  ids.Node(tc.self),

@@ -44,7 +44,7 @@ func (p *programs) get(o ResourceOptions) (*process.Supervisor, error) {
 	if err != nil {
 		return nil, err
 	}
-	o.Log.Info("what agents start is kept together", "by", h.Containment())
+	o.Log.Info("processes started by agents are tracked in control groups", "by", h.Containment())
 	p.supervisor = h
 	return h, nil
 }

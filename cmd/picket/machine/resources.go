@@ -128,7 +128,7 @@ func (r *Resources) release(x *instance) {
 }
 
 // errUnknownKind is the error of a resource whose kind this version does not have.
-var errUnknownKind = errors.New("is of a kind that this version does not run: upgrade picket on this node")
+var errUnknownKind = errors.New("has a type that this version does not support: upgrade picket on this node")
 
 // newInstance makes a resource that replaces old, which may be nil.
 func (r *Resources) newInstance(c state.ResourceConfig, old *instance) (*instance, error) {
@@ -200,7 +200,7 @@ func (r *Resources) Close() error {
 func (x *instance) claimDisk(ctx context.Context, names []state.Claim) error {
 	claim := x.claim.Load()
 	if claim == nil {
-		return errors.New("nobody can be asked for the disk")
+		return errors.New("no cluster connection is available to authorize claiming the disk")
 	}
 	return (*claim)(ctx, state.Disk{Resource: x.config.ID, Device: x.config.Device(), Claims: names})
 }

@@ -79,7 +79,7 @@ func (r *Resources) findOccupant(ctx context.Context, x *instance, req resources
 		what = wary.Others(ctx, listed)
 	} else if k, _ := kinds.Of(x.config.Kind()); !listed && !k.Programs {
 		if is, err := k.Running(ctx, x.config, r.node()); is && err == nil {
-			what = x.resource.Describe() + " runs"
+			what = x.resource.Describe() + " is running"
 		}
 	}
 	if what == "" {

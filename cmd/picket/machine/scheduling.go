@@ -48,9 +48,9 @@ type Scheduling struct {
 
 // String describes it in a few words.
 func (r Scheduling) String() string {
-	s := fmt.Sprintf("ordinary scheduling at nice %d", r.Nice)
+	s := fmt.Sprintf("normal scheduling at nice %d", r.Nice)
 	if r.Urgent > 0 {
-		s = fmt.Sprintf("realtime scheduling of %d of %d threads", r.Urgent, r.Threads)
+		s = fmt.Sprintf("realtime scheduling for %d of %d threads", r.Urgent, r.Threads)
 	}
 	if r.Locked {
 		return s + ", memory locked"
@@ -82,7 +82,7 @@ func SchedulingOf(pid int) (Scheduling, error) {
 	}
 	status, err := os.ReadFile(fmt.Sprintf("/proc/%d/status", pid))
 	if err != nil {
-		return r, fmt.Errorf("read how much memory process %d has locked: %w", pid, err)
+		return r, fmt.Errorf("read the locked memory size of process %d: %w", pid, err)
 	}
 	r.Locked = lockedKB(string(status)) > 0
 	for id, to := range map[int]*uint64{unix.RLIMIT_RTPRIO: &r.RTPrioLimit, unix.RLIMIT_MEMLOCK: &r.MemlockLimit} {
@@ -154,9 +154,9 @@ func RaisePriority(log *slog.Logger) {
 		return
 	}
 	if err := errors.Join(sched, lock); err != nil {
-		log.Warn("realtime: "+is.String()+"; under heavy load the daemon may run late", "code", reason.RealtimeUnavailable,
+		log.Warn("realtime: "+is.String()+"; the daemon may be delayed under heavy load", "code", reason.RealtimeUnavailable,
 			"why", strings.ReplaceAll(err.Error(), "\n", "; "),
-			"action", "start the daemon from picket.service, or give it LimitRTPRIO=, LimitNICE= and LimitMEMLOCK=infinity (docs/timing.md)")
+			"action", "start the daemon from picket.service, or set LimitRTPRIO=, LimitNICE= and LimitMEMLOCK=infinity in its unit (see docs/timing.md)")
 		return
 	}
 	log.Info("realtime: " + is.String())
@@ -170,13 +170,13 @@ func schedule() error {
 	if err == nil {
 		return nil
 	}
-	err = fmt.Errorf("SCHED_RR is refused: %w", err)
+	err = fmt.Errorf("cannot set SCHED_RR: %w", err)
 	return errors.Join(err, eachThread(func(tid int) error {
 		if now, err := unix.Getpriority(unix.PRIO_PROCESS, tid); err == nil && 20-now <= highNice {
 			return nil // the raw system call returns 20 - nice (getpriority(2))
 		}
 		if err := unix.Setpriority(unix.PRIO_PROCESS, tid, highNice); err != nil {
-			return fmt.Errorf("nice %d is refused: %w", highNice, err)
+			return fmt.Errorf("cannot set nice %d: %w", highNice, err)
 		}
 		return nil
 	}))
@@ -205,7 +205,7 @@ func eachThread(do func(tid int) error) error {
 			return nil
 		}
 	}
-	return errors.New("threads come faster than they can be changed")
+	return errors.New("threads are being created faster than their priority can be set")
 }
 
 // lockMemory keeps the memory of the process from being paged out. It uses ONFAULT because Go reserves far more
@@ -218,7 +218,7 @@ func eachThread(do func(tid int) error) error {
 func lockMemory() error {
 	var l unix.Rlimit
 	if err := unix.Getrlimit(unix.RLIMIT_MEMLOCK, &l); err != nil {
-		return fmt.Errorf("read the limit of locked memory: %w", err)
+		return fmt.Errorf("read the locked memory limit: %w", err)
 	}
 	if l.Cur != unix.RLIM_INFINITY &&
 		unix.Setrlimit(unix.RLIMIT_MEMLOCK, &unix.Rlimit{Cur: unix.RLIM_INFINITY, Max: unix.RLIM_INFINITY}) != nil &&
@@ -247,11 +247,11 @@ func mayLockAll() bool {
 func fetchProgram() error {
 	exe, err := filepath.EvalSymlinks("/proc/self/exe")
 	if err != nil {
-		return fmt.Errorf("find the program's file: %w", err)
+		return fmt.Errorf("find the executable: %w", err)
 	}
 	maps, err := os.ReadFile("/proc/self/maps")
 	if err != nil {
-		return fmt.Errorf("read the program's mappings: %w", err)
+		return fmt.Errorf("read the memory mappings: %w", err)
 	}
 	for l := range strings.Lines(string(maps)) {
 		f := strings.Fields(l)
@@ -260,7 +260,7 @@ func fetchProgram() error {
 		}
 		var from, to uint64
 		if _, err := fmt.Sscanf(f[0], "%x-%x", &from, &to); err != nil || to <= from {
-			return fmt.Errorf("read the program's mappings: %q is none", f[0])
+			return fmt.Errorf("read the memory mappings: invalid address range %q", f[0])
 		}
 		if _, _, no := unix.Syscall(unix.SYS_MLOCK, uintptr(from), uintptr(to-from), 0); no != 0 {
 			return fmt.Errorf("lock the program in memory: %w", no)

@@ -93,7 +93,7 @@ func TestUrgent(t *testing.T) {
 	if n := strings.Count(u.Log, "\n"); n != 1 {
 		t.Errorf("%d lines were logged, want one", n)
 	}
-	if strings.Contains(u.Log, "SCHED_RR is refused") {
+	if strings.Contains(u.Log, "cannot set SCHED_RR") {
 		t.Skip("needs the right to SCHED_RR (CAP_SYS_NICE or LimitRTPRIO): " + u.Log)
 	}
 	if u.Is.Threads < 9 || u.Is.Urgent != u.Is.Threads {
@@ -118,7 +118,7 @@ func TestUrgentRefused(t *testing.T) {
 	if n := strings.Count(u.Log, "\n"); n != 1 || u.Is.Urgent != 0 {
 		t.Errorf("%d lines, %d urgent threads: want one line and none", n, u.Is.Urgent)
 	}
-	for _, want := range []string{"SCHED_RR is refused", "memory is not locked", "LimitRTPRIO="} {
+	for _, want := range []string{"cannot set SCHED_RR", "memory is not locked", "LimitRTPRIO="} {
 		if !strings.Contains(u.Log, want) {
 			t.Errorf("no %q in %s", want, u.Log)
 		}

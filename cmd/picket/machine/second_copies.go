@@ -230,7 +230,7 @@ func (c *SecondCopies) secondCopyReason(g *state.Group, x *secondCopy) reason.Re
 	args := []string{"what", x.what, "group", string(g.Name), "node", string(c.self), "owner", string(g.Owner.Node), "who", x.who}
 	if do := stopCommands(x.list); do != "" {
 		args = append(args, "do", "on "+string(c.self)+", and not on "+string(g.Owner.Node)+": "+do+
-			"; then find out what started it there: a person, configuration management, systemctl enable")
+			"; then find out what started it there, such as a user, configuration management, or systemctl enable")
 	}
 	return reason.New(reason.SecondCopy, args...)
 }

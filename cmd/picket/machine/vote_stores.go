@@ -21,7 +21,7 @@ const (
 )
 
 // errYields ends a job for the taking of a vote.
-var errYields = errors.New("another job is more urgent")
+var errYields = errors.New("interrupted by a more urgent witness request")
 
 // VoteStores does the jobs of the core at the stores of the third vote, one at a time at each.
 type VoteStores struct {

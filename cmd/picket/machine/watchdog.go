@@ -141,9 +141,9 @@ func (g *WatchdogGuard) deviceName(c *state.WatchdogConfig) string {
 func (g *WatchdogGuard) Examine(c state.WatchdogConfig) error {
 	switch {
 	case g == nil:
-		return errors.New("this daemon uses no watchdog")
+		return errors.New("this daemon does not use a watchdog")
 	case g.name == config.WatchdogOff:
-		return errors.New("node.yaml says 'watchdog: off': write 'watchdog: auto' there, then: picket reload")
+		return errors.New("node.yaml has 'watchdog: off': change it to 'watchdog: auto', then run: picket reload")
 	case g.watchdog.Device.Held().Open:
 		return nil // it keeps its timeout if it does not take another one
 	}
@@ -168,7 +168,7 @@ func (g *WatchdogGuard) Hold(set bool) error {
 	s := g.state()
 	want, ok := g.asked(s)
 	if !ok && set {
-		return fmt.Errorf("neither the cluster file nor node.yaml gives %s a watchdog", g.self)
+		return fmt.Errorf("neither the cluster configuration nor node.yaml specifies a watchdog for %s", g.self)
 	}
 	if !set {
 		if w := g.logged(s); w != nil {
@@ -387,7 +387,7 @@ func (g *WatchdogGuard) dropFromSystemd() error {
 		return err
 	}
 	if !g.waitHolder(false) {
-		return errors.New("PID 1 does not let go of the watchdog's descriptor: it is fed for as long as this daemon runs")
+		return errors.New("PID 1 has not released the watchdog's file descriptor, so the watchdog is fed for as long as this daemon runs")
 	}
 	return nil
 }

@@ -63,7 +63,7 @@ func (d *WatchdogDrills) Order(ctx context.Context, op control.Operation) (contr
 	if err := d.PrepareDrill(ctx, name); err != nil {
 		return control.Answer{}, err
 	}
-	note := state.NoteCmd{Operator: op.Operator, Text: "drill of the watchdog of " + op.Node}
+	note := state.NoteCmd{Operator: op.Operator, Text: "watchdog drill on " + op.Node}
 	if _, err := d.Propose(ctx, note); err != nil {
 		return control.Answer{}, err
 	}
@@ -75,8 +75,8 @@ func (d *WatchdogDrills) Order(ctx context.Context, op control.Operation) (contr
 	case err != nil:
 		return control.Answer{}, &control.Error{
 			Class:  control.ClassUnknown,
-			Text:   op.Node + " did not answer: " + err.Error(),
-			Action: "the drill may have begun: look at picket status and, when the node is back, at picket fence devices",
+			Text:   op.Node + " did not respond: " + err.Error(),
+			Action: "the drill may have started; check picket status, and after the node is back, picket fence devices",
 		}
 	}
 	var a control.Answer
@@ -96,8 +96,8 @@ func (d *WatchdogDrills) PrepareDrill(ctx context.Context, name ids.Node) error 
 	q := d.Quorum(v)
 	if left := q.Reachable - 1; d.votes(v, name) && 2*left <= q.Voters {
 		return control.Refused(string(reason.NoQuorum),
-			fmt.Sprintf("without %s only %d of %d voters would be reachable: the cluster would stop", name, left, q.Voters),
-			"bring the other voters back first: picket status")
+			fmt.Sprintf("without %s, only %d of %d voters would be reachable and the cluster would lose quorum", name, left, q.Voters),
+			"restore the other voters first; to find them, run: picket status")
 	}
 	if name == d.Self() {
 		return d.HandOver(ctx) // the cluster should not have to elect a leader because of a drill
@@ -120,8 +120,8 @@ func mayDrill(s state.State, name ids.Node) error {
 	if x != nil && x.Role != state.Witness && !x.Up.IsZero() && !x.Left && !s.IsCondemned(name, x.Up.Boot) &&
 		x.Watchdog == nil {
 		return control.Refused(string(reason.WatchdogMissing),
-			fmt.Sprintf("%s declares no watchdog: there is nothing to drill", name),
-			"on "+string(name)+": picket doctor")
+			fmt.Sprintf("%s has no watchdog to test", name),
+			"on "+string(name)+", run: picket doctor")
 	}
 	return checkIdle(s, name)
 }
@@ -141,24 +141,24 @@ func checkIdle(s state.State, name ids.Node) error {
 	case x == nil:
 		return cluster.Refusal(reason.New(reason.RefusedUnknown, "what", "node", "name", string(name)))
 	case x.Role == state.Witness:
-		return refuse(reason.NodeWitness, "", "%s is a witness: it owns nothing, and is never fenced", name)
+		return refuse(reason.NodeWitness, "", "%s is a witness node, which runs no groups and is never fenced", name)
 	case x.Up.IsZero() || x.Left:
-		return refuse(reason.NodeNotUp, "start picket on "+string(name)+": systemctl start picket", "%s is not up", name)
+		return refuse(reason.NodeNotUp, "start picket on "+string(name)+": systemctl start picket", "%s is not online", name)
 	case s.IsCondemned(name, x.Up.Boot):
 		return refuse(reason.RefusedFenced, "", "%s is being fenced", name)
 	case !x.Standby:
-		return refuse(reason.RefusedOpen, "picket node standby "+string(name), "%s is not on standby: the drill resets it", name)
+		return refuse(reason.RefusedOpen, "picket node standby "+string(name), "%s must be in standby, because the drill resets it", name)
 	}
 	if owned := s.Owned(name, x.Up.Boot); len(owned) > 0 {
-		return refuse(reason.RefusedOpen, "wait until they have moved: picket status", "%s still owns %s", name, strings.Join(ids.Strings(owned), ", "))
+		return refuse(reason.RefusedOpen, "wait until the groups have moved; to check, run: picket status", "%s is still the active node for %s", name, strings.Join(ids.Strings(owned), ", "))
 	}
 	if g, last := plan.LastCopy(&s, name); last != "" && !alone(s.Config.Group(g), name) {
-		return refuse(reason.RefusedOpen, fmt.Sprintf("let another node catch up, while %s runs on %s: picket why %[1]s", g, name),
-			"only %s has every write of %s", name, last)
+		return refuse(reason.RefusedOpen, fmt.Sprintf("wait for another replica to catch up while %s runs on %s; for details, run: picket why %[1]s", g, name),
+			"%s has the only in-sync replica of %s", name, last)
 	}
 	for i := range s.Fences {
 		if f := &s.Fences[i]; f.Open() {
-			return refuse(reason.RefusedOpen, "see: picket fence history", "a fence of %s is under way: drills wait for quiet times", f.Target.Node)
+			return refuse(reason.RefusedOpen, "wait for it to finish; to check, run: picket fence history", "cannot start a drill while %s is being fenced", f.Target.Node)
 		}
 	}
 	return nil
@@ -167,7 +167,7 @@ func checkIdle(s state.State, name ids.Node) error {
 // run starts the drill of this node's watchdog, and answers once it is no longer fed.
 func (d *WatchdogDrills) run(ctx context.Context, operator string) (control.Answer, error) {
 	if d.Guard == nil {
-		return control.Answer{}, control.Refused(string(reason.WatchdogMissing), "this daemon uses no watchdog", "")
+		return control.Answer{}, control.Refused(string(reason.WatchdogMissing), "this daemon does not use a watchdog", "")
 	}
 	v, err := d.View(ctx)
 	if err != nil {
@@ -182,11 +182,11 @@ func (d *WatchdogDrills) run(ctx context.Context, operator string) (control.Answ
 	}
 	for _, l := range v.Local {
 		if l.Phase != resources.PhaseStopped {
-			return refuse(reason.RefusedOpen, fmt.Sprintf("group %s is not stopped on %s", l.Name, self), "see: picket status")
+			return refuse(reason.RefusedOpen, fmt.Sprintf("group %s has not stopped on %s", l.Name, self), "for details, run: picket status")
 		}
 	}
 	if !d.Guard.drilling.CompareAndSwap(false, true) {
-		return refuse(reason.RefusedOpen, "a drill of the watchdog of "+string(self)+" is under way", "wait for its end: picket events")
+		return refuse(reason.RefusedOpen, "a watchdog drill on "+string(self)+" is already in progress", "wait for it to finish; to check, run: picket events")
 	}
 	d.Log.Warn("a watchdog test was requested; this machine is about to be reset", "code", reason.WatchdogDrill, "operator", operator)
 	begun, ended := d.begin()
@@ -195,18 +195,18 @@ func (d *WatchdogDrills) run(ctx context.Context, operator string) (control.Answ
 	select {
 	case what := <-begun:
 		return control.Answer{
-			Text: fmt.Sprintf("%s of %s is armed and no longer fed; it has to reset the machine now. Once %s is back: picket fence devices, and picket node online %s", what, self, self, self),
+			Text: fmt.Sprintf("%s on %s is armed and is no longer being fed, so it should reset the machine now. After %s has restarted, run 'picket fence devices', then 'picket node online %s'", what, self, self, self),
 		}, nil
 	case err := <-ended:
 		if err == nil { // it failed, which took three timeouts; nobody waits for the answer any more
-			err = errors.New("it has ended already")
+			err = errors.New("it has already ended")
 		}
-		return refuse(reason.WatchdogDrillVoid, "the drill did not begin: "+err.Error(), "on "+string(self)+": picket doctor")
+		return refuse(reason.WatchdogDrillVoid, "the drill did not start: "+err.Error(), "on "+string(self)+", run: picket doctor")
 	case <-wait.C:
 		return control.Answer{}, &control.Error{
 			Class:  control.ClassUnknown,
 			Text:   "the watchdog is not armed yet",
-			Action: "the drill may still begin: look at picket events on " + string(self),
+			Action: "the drill may still start; check picket events on " + string(self),
 		}
 	}
 }
@@ -214,7 +214,7 @@ func (d *WatchdogDrills) run(ctx context.Context, operator string) (control.Answ
 // begin starts the drill. begun receives when the watchdog is armed, ended when the drill is over.
 func (d *WatchdogDrills) begin() (begun chan string, ended chan error) {
 	begun, ended = make(chan string, 1), make(chan error, 1)
-	d.Go("drill of the watchdog", func(ctx context.Context) error {
+	d.Go("watchdog drill", func(ctx context.Context) error {
 		err := d.Feeder.Drill(func() error { return d.Guard.drillNow(ctx, begun) })
 		d.Guard.drilling.Store(false)
 		if err != nil {
@@ -236,7 +236,7 @@ func (g *WatchdogGuard) drillNow(ctx context.Context, begun chan<- string) error
 	}
 	s, err := newStamper(g.dir)
 	if err != nil {
-		return fmt.Errorf("its stamps cannot be written: %w", err)
+		return fmt.Errorf("cannot write the drill's timestamps: %w", err)
 	}
 	defer s.f.Close()
 	h := g.watchdog.Device.Held()
@@ -262,7 +262,7 @@ func (g *WatchdogGuard) drillNow(ctx context.Context, begun chan<- string) error
 			break
 		}
 		if err := s.stamp(at); err != nil {
-			return errors.Join(fmt.Errorf("its stamps cannot be written: %w", err), dropStamps(g.dir))
+			return errors.Join(fmt.Errorf("cannot write the drill's timestamps: %w", err), dropStamps(g.dir))
 		}
 		select {
 		case <-t.C:
@@ -302,7 +302,7 @@ func (g *WatchdogGuard) readDrillOutcome() {
 	switch {
 	case found:
 		if err := writeDrill(g.dir, d); err != nil {
-			why = "its result cannot be written: " + err.Error()
+			why = "cannot write the drill's result: " + err.Error()
 			break
 		}
 		g.tell(reason.New(reason.WatchdogDrilled,

@@ -148,10 +148,10 @@ func readStamps(dir string, boot ids.Boot) (d drillResult, found bool, why strin
 	line, rest, ok := bytes.Cut(b, []byte{'\n'})
 	var h stampHeader
 	if !ok || json.Unmarshal(line, &h) != nil || h.Timeout <= 0 {
-		return drillResult{}, false, "it had hardly begun"
+		return drillResult{}, false, "the drill ended before it recorded any timestamps"
 	}
 	if h.Boot == boot {
-		return drillResult{}, false, "the daemon ended in the middle of it"
+		return drillResult{}, false, "the daemon exited during the drill"
 	}
 	last, gap := h.Fed, time.Duration(0)
 	for {
@@ -171,7 +171,7 @@ func readStamps(dir string, boot ids.Boot) (d drillResult, found bool, why strin
 		At:       h.At,
 	}
 	if soonest := h.Timeout - h.Pretimeout - drillEarly; d.Measured < soonest {
-		return drillResult{}, false, fmt.Sprintf("the machine was reset %v after the last feed, before the timeout of %v: that was not its watchdog",
+		return drillResult{}, false, fmt.Sprintf("the machine was reset %v after the last feed, before the timeout of %v, so the watchdog did not cause the reset",
 			d.Measured.Round(time.Millisecond), h.Timeout)
 	}
 	return d, true, ""

@@ -136,7 +136,7 @@ func TestReadStamps(t *testing.T) {
 		measured   time.Duration
 		why        string
 	}{
-		{"none", "", "b", 0, "hardly begun"},
+		{"none", "", "b", 0, "before it recorded any timestamps"},
 		{"on time", stamps(head, 5*time.Second, 50*time.Millisecond), "b", 5050 * time.Millisecond, ""},
 		{"late", stamps(head, 8*time.Second, 100*time.Millisecond), "b", 8100 * time.Millisecond, ""},
 		{"a slow disk", stamps(head, 4900*time.Millisecond, 700*time.Millisecond), "b", 5600 * time.Millisecond, ""},
@@ -148,8 +148,8 @@ func TestReadStamps(t *testing.T) {
 			"2.05s after the last feed, before the timeout of 5s",
 		},
 		{"a pretimeout's panic", stamps(early, 3*time.Second, 50*time.Millisecond), "b", 3050 * time.Millisecond, ""},
-		{"this boot", stamps(head, 5*time.Second, 50*time.Millisecond), "a", 0, "in the middle"},
-		{"garbage", "{}\n1\n2\n", "b", 0, "hardly begun"},
+		{"this boot", stamps(head, 5*time.Second, 50*time.Millisecond), "a", 0, "during the drill"},
+		{"garbage", "{}\n1\n2\n", "b", 0, "before it recorded any timestamps"},
 		{"backwards", stamps(head, 5*time.Second, 50*time.Millisecond) + "1\n", "b", 5050 * time.Millisecond, ""},
 	} {
 		dir := t.TempDir()
@@ -177,21 +177,21 @@ func TestMayDrill(t *testing.T) {
 		want  string
 	}{
 		{"well", func(*state.State) {}, "n1", ""},
-		{"not on standby", func(s *state.State) { s.Nodes[0].Standby = false }, "n1", "not on standby"},
+		{"not on standby", func(s *state.State) { s.Nodes[0].Standby = false }, "n1", "must be in standby"},
 		{"owns", func(s *state.State) {
 			s.Groups = []state.Group{{Name: "web", Owner: s.Nodes[0].Up, Epoch: 5, Phase: state.PhaseRevoked}}
-		}, "n1", "still owns web"},
+		}, "n1", "still the active node for web"},
 		{"the last copy", func(s *state.State) { s.Replicas = []state.Replica{{Resource: "r0", Complete: []ids.Node{"n1"}}} },
-			"n1", "only n1 has every write of r0"},
+			"n1", "n1 has the only in-sync replica of r0"},
 		{"one of two copies", func(s *state.State) { s.Replicas = []state.Replica{{Resource: "r0", Complete: []ids.Node{"n1", "n2"}}} }, "n1", ""},
-		{"no watchdog", func(s *state.State) { s.Nodes[0].Watchdog = nil }, "n1", "declares no watchdog"},
+		{"no watchdog", func(s *state.State) { s.Nodes[0].Watchdog = nil }, "n1", "has no watchdog to test"},
 		{
 			"a fence",
 			func(s *state.State) { s.Fences = []state.Fence{{ID: 3, Target: s.Nodes[1].Up}} },
 			"n1",
-			"a fence of n2 is under way",
+			"n2 is being fenced",
 		},
-		{"left", func(s *state.State) { s.Nodes[0].Left = true }, "n1", "not up"},
+		{"left", func(s *state.State) { s.Nodes[0].Left = true }, "n1", "not online"},
 		{"witness", func(*state.State) {}, "n3", "a witness"},
 		{"stranger", func(*state.State) {}, "n9", "n9 is not known"},
 	} {

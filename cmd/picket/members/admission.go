@@ -70,7 +70,7 @@ func (d *Admission) Join(ctx context.Context, remote netip.AddrPort, body []byte
 	if json.Unmarshal(body, &q) == nil && q.Ask == askStanding {
 		return json.Marshal(reply{Standing: d.standing(q)})
 	}
-	d.Log.Info("a node asks to join", "from", remote.String())
+	d.Log.Info("received a join request", "from", remote.String())
 	out, leader, err := cluster.AskLeader(ctx, d.Cluster, d.Cluster.Call, CallJoin, body)
 	var ce *mesh.CallError
 	switch {
@@ -85,14 +85,14 @@ func (d *Admission) Join(ctx context.Context, remote netip.AddrPort, body []byte
 }
 
 func joinLater() error {
-	return &mesh.RemoteError{Code: joinNoLeader, Msg: "the cluster has no leader right now: try again in a few seconds"}
+	return &mesh.RemoteError{Code: joinNoLeader, Msg: "the cluster currently has no leader: try again in a few seconds"}
 }
 
 // joinMaybe is the answer if this node does not know what happened.
 func joinMaybe(err error) error {
 	return &mesh.RemoteError{
 		Code: joinUnknown,
-		Msg:  "the cluster did not answer in time (" + err.Error() + "), and may have admitted this machine: give the same command again, with the same token",
+		Msg:  "the cluster did not respond in time (" + err.Error() + ") and may have admitted this machine: rerun the command with the same token",
 	}
 }
 
@@ -102,12 +102,12 @@ func (d *Admission) admit(ctx context.Context, body []byte) ([]byte, error) {
 	if !d.Founded(ctx) {
 		return nil, &mesh.RemoteError{
 			Code: joinNoLeader,
-			Msg:  "the cluster is only just being made: try again in a few seconds",
+			Msg:  "the cluster is still being created: try again in a few seconds",
 		}
 	}
 	var q request
 	if err := json.Unmarshal(body, &q); err != nil {
-		return nil, d.refuse(ctx, joinBad, q, errors.New("the join request could not be read: use the same picket version on both nodes"))
+		return nil, d.refuse(ctx, joinBad, q, errors.New("cannot decode the join request: use the same picket version on both nodes"))
 	}
 	if q.Ask == askStanding { // from a node whose addresses in the log are wrong
 		return json.Marshal(reply{Standing: d.standing(q)})
@@ -124,7 +124,7 @@ func (d *Admission) admit(ctx context.Context, body []byte) ([]byte, error) {
 	}
 	// A witness behind a router is not heard either, but may still vote over TCP.
 	if err := checkCommonSubnet(q.Subnets, peersBut(d.Cluster.State(), q.Name)); err != nil && q.Role == config.RoleMember {
-		return nil, bad(notYet{fmt.Errorf("%w: give --link for such a NIC", err)})
+		return nil, bad(notYet{fmt.Errorf("%w: use --link to specify such an interface", err)})
 	}
 	// The signature comes first, so that a request that cannot be signed admits nobody.
 	ca := d.CA()
@@ -178,7 +178,7 @@ func peersBut(s state.State, name string) []Peer {
 func (d *Admission) readsLog(format int) error {
 	s := d.Cluster.State()
 	if s.Knows(8) && format < s.Format {
-		return fmt.Errorf("the picket on this machine is older than that of the cluster, and cannot read its log: install version %s here", s.Node(d.Cluster.Self()).Product())
+		return fmt.Errorf("the version of picket on this machine is too old to read the cluster's Raft log: install version %s on this machine", s.Node(d.Cluster.Self()).Product())
 	}
 	return nil
 }

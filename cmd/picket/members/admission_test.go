@@ -22,9 +22,9 @@ func TestOlderProgramJoins(t *testing.T) {
 	}{
 		{1, 0, ""},
 		{7, 0, ""},
-		{8, 0, "install version 0.3.0 here"},
+		{8, 0, "install version 0.3.0 on this machine"},
 		{8, 8, ""},
-		{9, 8, "older than that of the cluster"},
+		{9, 8, "too old to read the cluster's Raft log"},
 	} {
 		c.Set(state.State{Format: x.inForce, Nodes: []state.Node{{Name: "n1", Version: "0.3.0+format9"}}})
 		if err := d.readsLog(x.joins); x.why != "" {
@@ -45,11 +45,11 @@ func TestRefusalEndsToken(t *testing.T) {
 		deposed      bool
 		want         string
 	}{
-		{"older program", `"name":"n2"`, 8, false, "here; the token has ended: make a new one"},
-		{"bad name", `"name":"N 2","format":8`, 8, false, "; the token has ended: make a new one"},
-		{"bad request", `"links":7`, 8, false, "on both nodes; the token has ended: make a new one"},
-		{"not final", `"name":"N 2"`, 7, false, "the token has ended, except for a leader with an older picket"},
-		{"deposed", `"name":"N 2"`, 8, true, "may still work: end it with picket token revoke " + state.TokenID(pki.HashSecret(secret))},
+		{"older program", `"name":"n2"`, 8, false, "on this machine; the token was revoked: create a new one"},
+		{"bad name", `"name":"N 2","format":8`, 8, false, "; the token was revoked: create a new one"},
+		{"bad request", `"links":7`, 8, false, "on both nodes; the token was revoked: create a new one"},
+		{"not final", `"name":"N 2"`, 7, false, "the token was revoked, although a leader that runs an older version"},
+		{"deposed", `"name":"N 2"`, 8, true, "may still be valid: revoke it with picket token revoke " + state.TokenID(pki.HashSecret(secret))},
 	} {
 		t.Run(x.name, func(t *testing.T) {
 			c := &clustertest.Cluster{Name: "n1", Led: "n1"}

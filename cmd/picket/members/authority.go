@@ -103,7 +103,7 @@ func (a *Authority) find(ctx context.Context, fingerprint string) (pki.CA, error
 			return ca, nil
 		}
 	}
-	return pki.CA{}, errors.New("no other node gives it the new one" + why)
+	return pki.CA{}, errors.New("no other node provided the new CA" + why)
 }
 
 // held returns the CA with that fingerprint if it is this node's, or was offered to it.
@@ -158,7 +158,7 @@ func (a *Authority) register(calls cluster.Calls) {
 		if ca, ok := a.held(string(c.Body)); ok {
 			return ca.Bundle(), nil
 		}
-		return nil, fmt.Errorf("%s does not have that CA", a.Self())
+		return nil, fmt.Errorf("%s does not have the requested CA", a.Self())
 	})
 	calls.On(callCAShown, func(context.Context, cluster.Call) ([]byte, error) {
 		return []byte(a.cert.Identity().Fingerprint().String()), nil

@@ -20,7 +20,7 @@ import (
 func (a *Authority) Rotate(ctx context.Context, who string) (control.Answer, error) {
 	s := a.State()
 	if !s.Knows(8) {
-		return control.Answer{}, cluster.Refusal(s.TooNew("replacement of the CA", 8))
+		return control.Answer{}, cluster.Refusal(s.TooNew("CA rotation", 8))
 	}
 	ca, err := a.CA().Successor(s.CA.Generation+1, a.Now())
 	if err != nil {
@@ -56,8 +56,8 @@ func (a *Authority) offer(ctx context.Context, s state.State, ca pki.CA) error {
 		return nil
 	}
 	return control.Refused(string(reason.RefusedOpen),
-		fmt.Sprintf("the CA stays as it is: only %d of %d nodes could keep a new one%s", kept, len(s.Nodes), why),
-		"mend that, start picket on the nodes that are down, or remove them; then give the command again")
+		fmt.Sprintf("the CA was not rotated, because only %d of %d nodes could store the new one%s", kept, len(s.Nodes), why),
+		"fix the errors, and start or remove the nodes that are down; then rerun the command")
 }
 
 // await waits a short time until the heartbeat key is new and the nodes that are up show a certificate of the CA. It
@@ -96,18 +96,18 @@ func (a *Authority) await(ctx context.Context, ca state.Authority) (has, lacks [
 
 // rotated says how far a replacement has come, and what is left to the operator.
 func rotated(s state.State, has, lacks []ids.Node) string {
-	lines := []string{"the cluster has a new CA, with the fingerprint " + s.CA.Fingerprint}
+	lines := []string{"the cluster has a new CA with fingerprint " + s.CA.Fingerprint}
 	if len(has) > 0 {
 		lines = append(lines, "in use on "+strings.Join(ids.Strings(has), ", "))
 	}
 	if len(lacks) > 0 {
-		lines = append(lines, "not yet on "+strings.Join(ids.Strings(lacks), ", ")+
-			": every node of the cluster gets it when it is back; if one of them is not to be trusted, remove it and give this command again")
+		lines = append(lines, "not yet installed on "+strings.Join(ids.Strings(lacks), ", ")+
+			": each node receives the new CA when it reconnects; if you do not trust one of them, remove it and rerun this command")
 	}
 	if s.Keys.Due || s.Keys.Rotating() {
-		lines = append(lines, "join tokens have ended; logins to the page end when the heartbeat key is new, which goes on by itself (see picket status)")
+		lines = append(lines, "all join tokens were revoked; web UI logins end when the automatic rotation of the heartbeat key finishes (see picket status)")
 	} else {
-		lines = append(lines, "the heartbeat key is new; join tokens and logins to the page have ended")
+		lines = append(lines, "the heartbeat key was rotated, and all join tokens and web UI logins were revoked")
 	}
-	return strings.Join(append(lines, "where a browser was given the old CA, delete it there; the new one: picket web --ca"), "\n")
+	return strings.Join(append(lines, "if you imported the old CA into a browser, delete it there and import the new one: picket web --ca"), "\n")
 }

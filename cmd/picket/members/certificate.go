@@ -93,7 +93,7 @@ func (r *Certificate) renew(id *pki.Identity, ca pki.CA, now time.Time) error {
 		return err
 	}
 	if next.KeyHash != id.KeyHash {
-		return fmt.Errorf("%s is not the key that this node was started with: restart picket", filepath.Join(dir, pki.NodeKeyFile))
+		return fmt.Errorf("%s has changed since the daemon started: restart picket", filepath.Join(dir, pki.NodeKeyFile))
 	}
 	if err := pki.SaveNodeCert(dir, id, next); err != nil {
 		return err

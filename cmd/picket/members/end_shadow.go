@@ -19,13 +19,13 @@ import (
 func EndShadow(ctx context.Context, p config.Paths) ([]string, error) {
 	id, err := pki.LoadNode(filepath.Join(p.StateDir, PKIDir))
 	if errors.Is(err, fs.ErrNotExist) {
-		return nil, fmt.Errorf("this machine is no node of a shadow cluster: there are no keys in %s", p.StateDir)
+		return nil, fmt.Errorf("this machine is not a node of a shadow cluster: there are no keys in %s", p.StateDir)
 	}
 	if err != nil {
 		return nil, err
 	}
 	if !pki.IsShadow(id.CA) {
-		return nil, fmt.Errorf("this machine is a node of %s, which is no shadow cluster: nothing was removed", id.CA.Subject.CommonName)
+		return nil, fmt.Errorf("this machine is a node of %s, which is not a shadow cluster, so nothing was removed", id.CA.Subject.CommonName)
 	}
 	if hasSystemd() && p.StateDir == config.DefaultStateDir {
 		ctx, cancel := context.WithTimeout(ctx, 2*time.Minute)
@@ -36,7 +36,7 @@ func EndShadow(ctx context.Context, p config.Paths) ([]string, error) {
 	}
 	if c, err := net.DialTimeout("unix", p.Socket, time.Second); err == nil {
 		_ = c.Close()
-		return nil, fmt.Errorf("picket still runs on this machine (%s answers): stop it first; nothing was removed", p.Socket)
+		return nil, fmt.Errorf("nothing was removed, because the daemon is still listening on %s: stop it first", p.Socket)
 	}
 	// The node file comes first: without it the machine is no node.
 	if err := os.Remove(p.ConfigPath); err != nil && !errors.Is(err, fs.ErrNotExist) {
@@ -53,6 +53,6 @@ func EndShadow(ctx context.Context, p config.Paths) ([]string, error) {
 		return nil, err
 	}
 	return []string{
-		fmt.Sprintf("The shadow of cluster %s is gone from this machine: %s and what was in %s were removed.", id.CA.Subject.CommonName, p.ConfigPath, p.StateDir),
+		fmt.Sprintf("Removed shadow cluster %s from this machine: deleted %s and the contents of %s.", id.CA.Subject.CommonName, p.ConfigPath, p.StateDir),
 	}, nil
 }

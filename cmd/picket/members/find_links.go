@@ -45,9 +45,9 @@ func findLinks(cluster []netip.AddrPort, nics []nic) ([]config.Link, []string, e
 	var notes []string
 	for _, o := range chosen {
 		links = append(links, o.Link)
-		note := "heartbeats go over " + o.Link.String()
+		note := "heartbeats use " + o.Link.String()
 		if o.leased {
-			note += "; that address is leased and must not change: reserve it in the DHCP server"
+			note += "; this address was assigned by DHCP and must not change, so reserve it on the DHCP server"
 		}
 		notes = append(notes, note)
 	}
@@ -61,12 +61,12 @@ func askForLinks(why string, offers []offer) error {
 	flags := []string{"--link eth0=192.168.60.11"}
 	of := "for example"
 	if len(offers) > 0 {
-		flags, of = nil, "of these:"
+		flags, of = nil, "choosing from:"
 	}
 	for _, o := range offers {
 		flags = append(flags, "--link "+o.Link.String())
 	}
-	return &config.LinksError{Text: fmt.Sprintf("no link was given, and %s: name each NIC that carries heartbeats, %s %s",
+	return &config.LinksError{Text: fmt.Sprintf("no --link was given and %s: specify each heartbeat interface, %s %s",
 		why, of, strings.Join(flags, " "))}
 }
 
@@ -102,6 +102,6 @@ func checkCommonSubnet(subnets []netip.Prefix, peers []Peer) error {
 	if len(subnets) == 0 || len(theirs) == 0 {
 		return nil
 	}
-	return fmt.Errorf("no node of the cluster would hear this one: heartbeats pass no router, and none of its links is in a subnet with %s",
+	return fmt.Errorf("no cluster node would receive this node's heartbeats: heartbeats are not routed, and none of this node's links shares a subnet with %s",
 		strings.Join(theirs, " or "))
 }

@@ -15,7 +15,7 @@ func TestFindLinks(t *testing.T) {
 		"one address":          {"ens3=10.0.0.5/24", "", "[ens3=10.0.0.5]"},
 		"IPv6 beside it":       {"ens3=10.0.0.5/24 ens3=fd00::5/64", "", "[ens3=10.0.0.5]"},
 		"IPv6 alone":           {"ens3=fd00::5/64", "", "[ens3=fd00::5]"},
-		"two NICs":             {"ens3=10.0.0.5/24 docker0=172.17.0.1/16", "", "of these: --link ens3=10.0.0.5 --link docker0=172.17.0.1"},
+		"two NICs":             {"ens3=10.0.0.5/24 docker0=172.17.0.1/16", "", "choosing from: --link ens3=10.0.0.5 --link docker0=172.17.0.1"},
 		"a service address":    {"ens3=10.0.0.5/24 ens3=10.0.0.200/32", "", "has 2 addresses"},
 		"no network":           {"", "", "for example --link"},
 		"join beside a bridge": {"docker0=172.17.0.1/16 ens3=10.0.0.5/24", "10.0.0.4", "[ens3=10.0.0.5]"},

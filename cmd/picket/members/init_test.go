@@ -119,7 +119,7 @@ func TestInit(t *testing.T) {
 		t.Fatal(err)
 	}
 	_, err = Init(t.Context(), b.initOptions("other"))
-	clustertest.Refused(t, err, "already holds a node's state")
+	clustertest.Refused(t, err, "already contains node state")
 	// With neither, what is there was left by a set-up that was cut short: it is made anew.
 	if err := os.Remove(filepath.Join(b.paths.StateDir, RaftDir)); err != nil {
 		t.Fatal(err)
@@ -138,7 +138,7 @@ func TestInitLeavesNothingWhenItFails(t *testing.T) {
 	}
 	before := clustertest.Tree(t, b.root)
 	_, err := Init(t.Context(), b.initOptions("prod"))
-	clustertest.Refused(t, err, "write the node file")
+	clustertest.Refused(t, err, "write the node configuration")
 	if d := cmp.Diff(before, clustertest.Tree(t, b.root)); d != "" {
 		t.Errorf("a failed init left something: %s", d)
 	}
@@ -154,7 +154,7 @@ func TestTwoInits(t *testing.T) {
 		t.Fatal(err)
 	}
 	_, err = Init(t.Context(), b.initOptions("prod"))
-	clustertest.Refused(t, err, "another picket init or join works on it: wait until that has ended")
+	clustertest.Refused(t, err, "another picket init or picket join is using it: wait")
 	// A child process holds such a copy of the descriptor between fork and exec. It must not keep the lock.
 	inherited, err := unix.FcntlInt(st.lock.Fd(), unix.F_DUPFD_CLOEXEC, 0)
 	if err != nil {
@@ -169,7 +169,7 @@ func TestTwoInits(t *testing.T) {
 	before := clustertest.Tree(t, b.root)
 	_, err = Init(t.Context(), b.initOptions("second"))
 	clustertest.Refused(t, err, "this machine is already a picket node, node1 of cluster prod (id "+res.ClusterID+")")
-	clustertest.Refused(t, err, "nothing is left to do here")
+	clustertest.Refused(t, err, "no further setup is needed")
 	if err := os.Remove(b.paths.ConfigPath); err != nil {
 		t.Fatal(err)
 	}

@@ -124,7 +124,7 @@ func (j *joiner) run(ctx context.Context) (res config.JoinResult, err error) {
 
 // admittedBut adds to an error what to do after the cluster has admitted this machine and a later step failed.
 func admittedBut(err error) error {
-	return fmt.Errorf("%w; the cluster has admitted this machine: mend that and give the same command again, with the same token", err)
+	return fmt.Errorf("%w; this node was already admitted, so fix the error and rerun the command with the same token", err)
 }
 
 func (j *joiner) file() string { return filepath.Join(j.StateDir, joiningFile) }
@@ -139,7 +139,7 @@ func (j *joiner) nodeKey(tok pki.Token) ([]byte, error) {
 		return p.Key, nil
 	}
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
-		return nil, fmt.Errorf("read what an earlier join left: %w", err)
+		return nil, fmt.Errorf("read the files of an earlier join attempt: %w", err)
 	}
 	key, _, err := pki.NewNodeKey(ids.Node(j.Name))
 	if err != nil {
@@ -149,7 +149,7 @@ func (j *joiner) nodeKey(tok pki.Token) ([]byte, error) {
 		err = atomicfile.Write(j.file(), b, 0o600)
 	}
 	if err != nil {
-		return nil, fmt.Errorf("keep the node's key: %w", err)
+		return nil, fmt.Errorf("save the node key: %w", err)
 	}
 	return key, nil
 }
@@ -199,7 +199,7 @@ func (j *joiner) ask(ctx context.Context, tok pki.Token, key []byte) (reply, err
 		return rep, err
 	}
 	if err := json.Unmarshal(b, &rep); err != nil {
-		return rep, fmt.Errorf("the cluster's answer could not be read: %w", err)
+		return rep, fmt.Errorf("cannot decode the cluster's response: %w", err)
 	}
 	return rep, nil
 }
@@ -229,14 +229,14 @@ func surelyRefused(err error) bool {
 func takeReply(dir string, keyPEM []byte, rep reply) (*pki.Identity, error) {
 	id, err := pki.NewIdentity(rep.Cert, keyPEM, rep.CACert)
 	if err != nil {
-		return nil, fmt.Errorf("the certificate that the cluster gave does not fit: %w", err)
+		return nil, fmt.Errorf("the cluster returned an invalid certificate: %w", err)
 	}
 	ca, err := pki.ParseCA(rep.CACert, rep.CAKey)
 	if err != nil {
-		return nil, fmt.Errorf("the CA that the cluster gave does not fit: %w", err)
+		return nil, fmt.Errorf("the cluster returned an invalid CA: %w", err)
 	}
 	if err := rep.Ring.Check(); err != nil {
-		return nil, fmt.Errorf("the heartbeat keys that the cluster gave do not fit: %w", err)
+		return nil, fmt.Errorf("the cluster returned invalid heartbeat keys: %w", err)
 	}
 	return id, errors.Join(pki.SaveCA(dir, ca), pki.SaveNode(dir, rep.Cert, keyPEM, rep.CACert), pki.SaveRing(dir, rep.Ring))
 }

@@ -79,7 +79,7 @@ func WireKeys(r pki.Ring) []wire.Key {
 }
 
 // errOtherCA says that a key of the log is sealed under an older or a newer CA than this node has now.
-var errOtherCA = errors.New("the CA is being replaced")
+var errOtherCA = errors.New("the CA is being rotated")
 
 // ringOf makes this node's ring from that of the log. The first key, which init made, is not in the log and
 // comes from the ring that this node has. So does one that was sealed under a CA which has been replaced.
@@ -96,7 +96,7 @@ func (ks *Keys) ringOf(r state.KeyRing, have pki.Ring) (pki.Ring, error) {
 			}
 		}
 		if secret == nil {
-			return out, fmt.Errorf("heartbeat key %d is not on this node: %s", k.ID, ks.Paths.Anew(string(ks.Self())))
+			return out, fmt.Errorf("heartbeat key %d is missing on this node: %s", k.ID, ks.Paths.Anew(string(ks.Self())))
 		}
 		if key := (pki.RingKey{ID: k.ID, Secret: secret}); k.ID == r.Use {
 			out.Keys = slices.Insert(out.Keys, 0, key)
@@ -158,7 +158,7 @@ func (ks *Keys) take(r pki.Ring, err error) {
 		return
 	}
 	ks.ring, ks.failed = r, ""
-	ks.Log.Info("heartbeat keys taken over", "seals", r.Seals(), "keys", len(r.Keys), "index", r.Changed)
+	ks.Log.Info("updated the heartbeat keys", "seals", r.Seals(), "keys", len(r.Keys), "index", r.Changed)
 }
 
 // Ring returns the keys that this node uses now.
@@ -198,7 +198,7 @@ func (ks *Keys) Rotate(ctx context.Context, who string) (control.Answer, error) 
 		if s.Keys.Use >= id && !s.Keys.Rotating() {
 			return control.Answer{
 				Index: s.Keys.Changed,
-				Text:  fmt.Sprintf("heartbeat key %d is in use on all nodes, and the old one is gone", id),
+				Text:  fmt.Sprintf("heartbeat key %d is in use on all nodes, and the old key has been removed", id),
 			}, nil
 		}
 		select {
@@ -207,9 +207,9 @@ func (ks *Keys) Rotate(ctx context.Context, who string) (control.Answer, error) 
 		case <-end:
 		case <-ctx.Done():
 		}
-		text := fmt.Sprintf("heartbeat key %d is being put into use; this goes on by itself (see picket status)", id)
+		text := fmt.Sprintf("rotation to heartbeat key %d continues in the background (see picket status)", id)
 		if w := ids.Strings(ks.rotation().waits); len(w) > 0 {
-			text += ", and waits for " + strings.Join(w, ", ")
+			text += "; it is waiting for " + strings.Join(w, ", ")
 		}
 		return control.Answer{Index: s.Keys.Changed, Text: text}, nil
 	}
@@ -230,7 +230,7 @@ func (ks *Keys) Follow(ctx context.Context, held func(context.Context) map[ids.N
 			return keyAsk
 		}
 		if err := ks.rotateOn(ctx, s, held); err != nil {
-			ks.Log.Debug("the rotation of the heartbeat key waits", "err", err)
+			ks.Log.Debug("heartbeat key rotation is waiting", "err", err)
 		}
 		return keyTick
 	})

@@ -102,16 +102,15 @@ func checkLinks(links []config.Link, confirmed []netip.Addr, nics []nic) ([]conf
 	for i, l := range links {
 		at := slices.IndexFunc(nics, func(n nic) bool { return n.hasName(l.Interface) })
 		on := slices.IndexFunc(nics, func(n nic) bool { return n.hasAddr(l.Addr) })
-		absent := "this machine has no NIC " + l.Interface + ": it has " + listNICs(nics)
+		absent := "this machine has no interface " + l.Interface + ": it has " + listNICs(nics)
 		switch {
 		case at >= 0 && nics[at].hasAddr(l.Addr):
 			if out[i].Interface = nics[at].name; nics[at].name != l.Interface {
 				notes = append(notes,
-					fmt.Sprintf("%s is another name of %s: the node file says %s", l.Interface, nics[at].name, nics[at].name))
+					fmt.Sprintf("%s is an alternative name of %s, so the node configuration uses %s", l.Interface, nics[at].name, nics[at].name))
 			}
 		case l.Addr.IsLoopback() && at >= 0 && !nics[at].loop:
-			known, wrong = false, append(wrong, fmt.Sprintf("no other machine reaches %s, the loopback address that /etc/hosts often gives a host's "+
-				"own name: take an address of %s", l.Addr, listNICs(nics)))
+			known, wrong = false, append(wrong, fmt.Sprintf("%s is a loopback address (/etc/hosts often maps the host name to one), which other machines cannot reach: use an address from %s", l.Addr, listNICs(nics)))
 		case on >= 0:
 			right[i].Interface = nics[on].name
 			text := fmt.Sprintf("%s is on %s, not on %s", l.Addr, nics[on].name, l.Interface)
@@ -121,14 +120,14 @@ func checkLinks(links []config.Link, confirmed []netip.Addr, nics []nic) ([]conf
 			wrong = append(wrong, text)
 		case slices.Contains(confirmed, l.Addr) && at >= 0:
 			out[i].Interface = nics[at].name
-			notes = append(notes, fmt.Sprintf("%s has no address %s now: picket waits for it", nics[at].name, l.Addr))
+			notes = append(notes, fmt.Sprintf("%s does not currently have the address %s; the daemon will wait for it", nics[at].name, l.Addr))
 		case slices.Contains(confirmed, l.Addr):
-			notes = append(notes, absent+"; picket waits for it")
+			notes = append(notes, absent+"; the daemon will wait for it")
 		case at < 0:
 			known, wrong = false, append(wrong, fmt.Sprintf("%s (%s)", absent, confirmHint(l)))
 		default:
 			known, wrong = false, append(wrong,
-				fmt.Sprintf("no NIC of this machine has %s: it has %s (%s)", l.Addr, listNICs(nics), confirmHint(l)))
+				fmt.Sprintf("no interface on this machine has the address %s: it has %s (%s)", l.Addr, listNICs(nics), confirmHint(l)))
 		}
 	}
 	if len(wrong) == 0 {
@@ -146,7 +145,7 @@ func checkLinks(links []config.Link, confirmed []netip.Addr, nics []nic) ([]conf
 
 // confirmHint says how to confirm an address that is not here yet.
 func confirmHint(l config.Link) string {
-	return fmt.Sprintf("if %s comes later: --confirm %s", l, l.Addr)
+	return fmt.Sprintf("if %s will be configured later, add --confirm %s", l, l.Addr)
 }
 
 // listNICs names the NICs that may carry heartbeats, with their addresses.
@@ -158,7 +157,7 @@ func listNICs(nics []nic) string {
 		}
 	}
 	if len(out) == 0 {
-		return "none but lo"
+		return "only lo"
 	}
 	return strings.Join(out, ", ")
 }
@@ -188,9 +187,9 @@ func MissingLinks(links []config.Link) []string {
 		switch {
 		case at >= 0 && nics[at].hasAddr(l.Addr):
 		case at >= 0:
-			out = append(out, fmt.Sprintf("%s has no address %s now: this machine has %s", l.Interface, l.Addr, listNICs(nics)))
+			out = append(out, fmt.Sprintf("%s does not currently have the address %s: this machine has %s", l.Interface, l.Addr, listNICs(nics)))
 		default:
-			out = append(out, fmt.Sprintf("this machine has no NIC %s now: it has %s", l.Interface, listNICs(nics)))
+			out = append(out, fmt.Sprintf("this machine currently has no interface %s: it has %s", l.Interface, listNICs(nics)))
 		}
 	}
 	return out

@@ -27,7 +27,7 @@ func LoadFiles(p config.Paths) (f NodeFiles, err error) {
 	dir := filepath.Join(p.StateDir, PKIDir)
 	if f.ID, err = pki.LoadNode(dir); errors.Is(err, fs.ErrNotExist) {
 		if _, gone := os.Stat(dir); gone != nil {
-			return f, fmt.Errorf("%s is missing, with the keys of %s: if its disk is only not mounted, mount it; if they are lost, %s",
+			return f, fmt.Errorf("%s, which holds the keys of %s, is missing: if its file system is not mounted, mount it; if the keys are lost, %s",
 				dir, f.Conf.Name, p.Anew(f.Conf.Name))
 		}
 	}
@@ -35,10 +35,10 @@ func LoadFiles(p config.Paths) (f NodeFiles, err error) {
 		return f, err
 	}
 	if f.ID.Node != ids.Node(f.Conf.Name) {
-		return f, fmt.Errorf("%s says this is node %s, the certificate in %s says %s: one of them is of another node", p.ConfigPath, f.Conf.Name, dir, f.ID.Node)
+		return f, fmt.Errorf("%s names this node %s, but the certificate in %s is for %s: one of them belongs to another node", p.ConfigPath, f.Conf.Name, dir, f.ID.Node)
 	}
 	if f.ID.ClusterID() != f.Conf.ClusterID {
-		return f, fmt.Errorf("%s names cluster %s, the certificate in %s is of cluster %s: one of them is of another cluster",
+		return f, fmt.Errorf("%s names cluster %s, but the certificate in %s is for cluster %s: one of them belongs to another cluster",
 			p.ConfigPath, f.Conf.ClusterID, dir, f.ID.ClusterID())
 	}
 	f.CA, err = pki.LoadCA(dir)
@@ -48,7 +48,7 @@ func LoadFiles(p config.Paths) (f NodeFiles, err error) {
 // ForgetJoin removes what a repeated join would need. It is called when the node is up.
 func ForgetJoin(stateDir string) error {
 	if err := os.Remove(filepath.Join(stateDir, joiningFile)); err != nil && !errors.Is(err, fs.ErrNotExist) {
-		return fmt.Errorf("take away what the join left: %w", err)
+		return fmt.Errorf("remove the temporary files of the join: %w", err)
 	}
 	return nil
 }
@@ -57,7 +57,7 @@ func ForgetJoin(stateDir string) error {
 func BrowserCA(p config.Paths) ([]byte, error) {
 	ca, err := pki.LoadCA(filepath.Join(p.StateDir, PKIDir))
 	if err != nil {
-		return nil, fmt.Errorf("the cluster's CA cannot be read; run this as root, on a node of the cluster: %w", err)
+		return nil, fmt.Errorf("cannot read the cluster CA (run the command as root on a cluster node): %w", err)
 	}
 	return ca.BrowserCA()
 }

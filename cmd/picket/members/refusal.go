@@ -29,7 +29,7 @@ func (d *Admission) refuse(ctx context.Context, code string, q request, why erro
 	switch {
 	case !slices.ContainsFunc(s.OpenTokens(d.Now().UnixMilli()), func(t state.Token) bool { return t.Hash == hash }):
 	case errors.As(why, &notYet{}):
-		msg += "; the token still works"
+		msg += "; the token is still valid"
 	default:
 		msg += "; " + d.endToken(ctx, s, hash, q.Name)
 	}
@@ -47,12 +47,12 @@ func (d *Admission) endToken(ctx context.Context, s state.State, hash, name stri
 	if _, err := d.Cluster.Propose(ctx, s.EndToken(hash, by)); err != nil {
 		d.Log.Warn("failed to revoke the token of a refused join request",
 			"code", reason.TokenNotRevoked, "token", state.TokenID(hash), "err", err)
-		return fmt.Sprintf("the token may still work: end it with picket token revoke %s, and make a new one with picket token create", state.TokenID(hash))
+		return fmt.Sprintf("the token may still be valid: revoke it with picket token revoke %s, and create a new one with picket token create", state.TokenID(hash))
 	}
 	if !s.Knows(8) {
-		return "the token has ended, except for a leader with an older picket: make a new one with picket token create"
+		return "the token was revoked, although a leader that runs an older version would still accept it: create a new one with picket token create"
 	}
-	return "the token has ended: make a new one with picket token create"
+	return "the token was revoked: create a new one with picket token create"
 }
 
 // checkNotEnded refuses a token that somebody has ended. Before format 8 the log itself would take it.

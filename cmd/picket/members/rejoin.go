@@ -51,7 +51,7 @@ func (d *Admission) removeReplaced(ctx context.Context, s state.State, old *stat
 		d.Log.Warn("a joining machine is replacing an unreachable node of the same name", "code", reason.NodeBeingReplaced, "node", a.Name)
 		// Raft comes first: a voter that has forgotten its votes must not vote, not even for a moment.
 		if err := d.Raft.RemoveServer(ctx, a.Name); err != nil {
-			return notYet{fmt.Errorf("%s could not be taken out of the voters: %w; try again in a few seconds", a.Name, err)}
+			return notYet{fmt.Errorf("cannot remove %s from the voters: %w; try again in a few seconds", a.Name, err)}
 		}
 		if _, err := d.Cluster.Propose(ctx, state.NodeRemove{Name: a.Name, Operator: "picket join of the same machine"}); err != nil {
 			return err
@@ -75,7 +75,7 @@ func (d *Admission) awaitRemoved(ctx context.Context, name ids.Node) error {
 		}
 		select {
 		case <-ctx.Done():
-			return notYet{fmt.Errorf("%s was removed and is still being taken out of the voters: try again in a few seconds", name)}
+			return notYet{fmt.Errorf("the removal of %s from the voters is still in progress: try again in a few seconds", name)}
 		case <-time.After(20 * time.Millisecond):
 		}
 	}
@@ -91,23 +91,23 @@ func (d *Admission) checkReplaceable(ctx context.Context, s state.State, old *st
 	case err != nil:
 		return notYet{err}
 	case sign != "" && same:
-		return notYet{fmt.Errorf("%s is a node of this cluster and lives: %s; if that was this machine, picket has only just ended on it: try again in %v; if not, choose another --name", name, sign, 2*d.Timing(s).Dead)}
+		return notYet{fmt.Errorf("%s is already a node of this cluster and appears to be running: %s; if it is this machine and its daemon has just stopped, try again in %v; otherwise choose a different --name", name, sign, 2*d.Timing(s).Dead)}
 	case sign != "":
-		return fmt.Errorf("%s is a node of this cluster and lives: %s; choose another --name", name, sign)
+		return fmt.Errorf("%s is already a node of this cluster and is running: %s; choose a different --name", name, sign)
 	case !same:
 		var has []string
 		for _, l := range old.Links {
 			has = append(has, l.Addr)
 		}
-		return fmt.Errorf("%s is a node of this cluster already, at %s, and is down: if this machine is to take its place, give it such an address, or first take %s out of the cluster file and run: picket node remove %s; if not, choose another --name",
+		return fmt.Errorf("%s is already a node of this cluster, at %s, and is down: to replace it with this machine, either use one of those addresses, or first remove %s from the cluster configuration and run 'picket node remove %s'; otherwise choose a different --name",
 			name, strings.Join(has, ", "), name, name)
 	}
 	if old.Role != a.Role {
-		return fmt.Errorf("%s is a %s of this cluster: to take its place, join with --role %s", name, old.Role, old.Role)
+		return fmt.Errorf("%s is a %s of this cluster: to replace it, join with --role %s", name, old.Role, old.Role)
 	}
 	if owned := s.OwnedBoots(old.Name); len(owned) > 0 ||
 		slices.ContainsFunc(s.Fences, func(f state.Fence) bool { return f.Open() && f.Target.Node == old.Name }) {
-		return notYet{fmt.Errorf("%s may still own groups, for it is not proven that its old system is off (picket status): switch this machine off, run on another node: picket fence confirm %s, then start it and join again", name, name)}
+		return notYet{fmt.Errorf("%s may still be running groups, because its previous system is not confirmed down (see picket status): power off this machine, run 'picket fence confirm %s' on another node, then power it on and join again", name, name)}
 	}
 	// The state machine is tried first. So nothing is proposed that it would refuse, and no node is removed for
 	// an invalid token.
@@ -129,7 +129,7 @@ func (d *Admission) checkReplaceable(ctx context.Context, s state.State, old *st
 // its addresses. If a kernel refuses the connection there, it is that of the machine which asks to join.
 func (d *Admission) signOfLife(ctx context.Context, s state.State, x *state.Node) (string, error) {
 	if x.Name == d.Cluster.Self() {
-		return "it leads", nil
+		return "it is the leader", nil
 	}
 	v, err := d.View(ctx)
 	if err != nil {
@@ -137,7 +137,7 @@ func (d *Admission) signOfLife(ctx context.Context, s state.State, x *state.Node
 	}
 	for _, f := range v.Facts.Nodes {
 		if f.Name == x.Name && (f.Ever && !f.Silent || f.Others) {
-			return "its heartbeats arrive", nil
+			return "it is sending heartbeats", nil
 		}
 	}
 	pctx, cancel := context.WithTimeout(ctx, answerTimeout)
@@ -149,7 +149,7 @@ func (d *Admission) signOfLife(ctx context.Context, s state.State, x *state.Node
 		}
 	}
 	if t := d.Timing(s); !v.Leading || v.Facts.Settled < 2*t.Dead && !x.Left {
-		return "", fmt.Errorf("the leader has only just been elected and does not know yet whether %s lives: try again in %v", x.Name, 2*t.Dead)
+		return "", fmt.Errorf("the leader was just elected and does not know yet whether %s is running: try again in %v", x.Name, 2*t.Dead)
 	}
 	return "", nil
 }

@@ -30,10 +30,9 @@ func checkNotNode(p config.Paths) error {
 		what = fmt.Sprintf("was a picket node, %s of cluster %s (id %s)", id.Node, id.CA.Subject.CommonName, id.ClusterID())
 	}
 	if err != nil {
-		return fmt.Errorf("this machine %s: %s already holds a node's state; to begin anew, stop picket and remove %s", what, p.StateDir, p.StateDir)
+		return fmt.Errorf("this machine %s: %s already contains node state; to start over, stop picket and remove %s", what, p.StateDir, p.StateDir)
 	}
-	return fmt.Errorf("this machine %s: nothing is left to do here, and picket token create shows what the next machine runs; "+
-		"only to destroy this node and begin anew, stop picket and remove %s and %s", what, p.ConfigPath, p.StateDir)
+	return fmt.Errorf("this machine %s: no further setup is needed here; to add another machine, run 'picket token create'; to destroy this node and start over, stop picket and remove %s and %s", what, p.ConfigPath, p.StateDir)
 }
 
 // removeLeftovers removes what an interrupted set-up left. Without a node file and a log this machine was never
@@ -50,7 +49,7 @@ func (s *stage) removeLeftovers() error {
 		err = errors.Join(err, os.RemoveAll(path))
 	}
 	if err != nil {
-		return fmt.Errorf("clear what an earlier set-up left: %w", err)
+		return fmt.Errorf("remove the files of an earlier setup attempt: %w", err)
 	}
 	return nil
 }
@@ -68,16 +67,16 @@ func newStage(p config.Paths) (*stage, error) {
 	s := &stage{paths: p}
 	if err := s.mkdir(p.StateDir, 0o700); err != nil {
 		if errors.Is(err, fs.ErrPermission) {
-			return nil, fmt.Errorf("make the state directory: %w: become root", err)
+			return nil, fmt.Errorf("create the state directory: %w; run the command as root", err)
 		}
-		return nil, fmt.Errorf("make the state directory: %w", err)
+		return nil, fmt.Errorf("create the state directory: %w", err)
 	}
 	var err error
 	if s.lock, err = os.Open(p.StateDir); err == nil {
 		err = unix.Flock(int(s.lock.Fd()), unix.LOCK_EX|unix.LOCK_NB)
 	}
 	if errors.Is(err, unix.EWOULDBLOCK) {
-		err = errors.New("another picket init or join works on it: wait until that has ended")
+		err = errors.New("another picket init or picket join is using it: wait for that command to finish")
 	}
 	if err != nil {
 		s.cleanUp()
@@ -89,7 +88,7 @@ func newStage(p config.Paths) (*stage, error) {
 	}
 	if s.dir, err = os.MkdirTemp(p.StateDir, stagePrefix); err != nil {
 		s.cleanUp()
-		return nil, fmt.Errorf("make the state directory: %w", err)
+		return nil, fmt.Errorf("create the state directory: %w", err)
 	}
 	if err := os.Mkdir(filepath.Join(s.dir, PKIDir), 0o700); err != nil {
 		s.cleanUp()
@@ -156,10 +155,10 @@ func (s *stage) commit(n config.Node) error {
 		done = append(done, to)
 	}
 	if err := s.mkdir(filepath.Dir(s.paths.ConfigPath), 0o755); err != nil {
-		return undo(fmt.Errorf("write the node file: %w", err))
+		return undo(fmt.Errorf("write the node configuration: %w", err))
 	}
 	if err := n.Write(s.paths.ConfigPath); err != nil {
-		return undo(fmt.Errorf("write the node file: %w", err))
+		return undo(fmt.Errorf("write the node configuration: %w", err))
 	}
 	return os.Remove(s.dir)
 }

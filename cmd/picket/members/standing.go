@@ -180,7 +180,7 @@ func (d *Admission) relink(q request, x *state.Node) {
 	if leader != d.Cluster.Self() {
 		if body, err := json.Marshal(q); err == nil && leader != "" {
 			_, err = d.Cluster.Call(ctx, leader, CallJoin, body)
-			d.Log.Info("the new addresses of a node were passed on to the leader", "node", x.Name, "err", err)
+			d.Log.Info("forwarded a node's new addresses to the leader", "node", x.Name, "err", err)
 		}
 		return
 	}
@@ -189,7 +189,7 @@ func (d *Admission) relink(q request, x *state.Node) {
 			"code", reason.LinksRefused, "node", x.Name, "links", q.Links, "err", err)
 		return
 	}
-	d.Log.Info("a node has other addresses", "node", x.Name, "links", q.Links)
+	d.Log.Info("a node's addresses have changed", "node", x.Name, "links", q.Links)
 }
 
 // setLinks changes a node's addresses. A node that has never been up is admitted again, with its own key and a

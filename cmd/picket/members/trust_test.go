@@ -115,7 +115,7 @@ func TestRotation(t *testing.T) {
 		defer cancel()
 		go func() { _ = f.Keys.Follow(ctx, held) }()
 		a, err := f.Keys.Rotate(ctx, "root")
-		if err != nil || !strings.Contains(a.Text, "waits for node2") || f.sealing.Load() != 1 {
+		if err != nil || !strings.Contains(a.Text, "waiting for node2") || f.sealing.Load() != 1 {
 			t.Fatalf("%q, %v: key %d seals", a.Text, err, f.sealing.Load())
 		}
 		if c := f.Keys.Conditions(f.State()); len(c) != 1 || c[0].Reason.Code != reason.KeyRotating {
@@ -157,7 +157,7 @@ func TestVotes(t *testing.T) {
 		told   reason.Code
 	}{
 		{"all confirm", func(ids.Node) (StoreMemory, error) { return StoreMemory{}, nil }, time.Millisecond, ""},
-		{"one is gone", func(to ids.Node) (StoreMemory, error) {
+		{"key has been removed", func(to ids.Node) (StoreMemory, error) {
 			if to == "node3" {
 				return StoreMemory{}, errors.New("gone")
 			}

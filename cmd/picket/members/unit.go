@@ -15,19 +15,19 @@ import (
 // startUnit enables and starts the unit if systemd runs, and installs it where no package has. Otherwise it returns
 // what to run. The unit works with the default paths only.
 func startUnit(ctx context.Context, p config.Paths, noStart bool) ([]string, error) {
-	manual := "start the daemon: picket daemon --config " + p.ConfigPath + " --state-dir " + p.StateDir + " --socket " + p.Socket
+	manual := "start the daemon with: picket daemon --config " + p.ConfigPath + " --state-dir " + p.StateDir + " --socket " + p.Socket
 	if p.ConfigPath == config.DefaultConfigPath && p.StateDir == config.DefaultStateDir &&
 		p.Socket == config.DefaultSocket {
-		manual = "start the daemon: picket daemon"
+		manual = "start the daemon with: picket daemon"
 	}
 	if noStart {
 		return []string{manual}, nil
 	}
 	if !hasSystemd() {
-		return []string{"systemd does not run here; " + manual}, nil
+		return []string{"systemd is not running on this machine; " + manual}, nil
 	}
-	if manual != "start the daemon: picket daemon" {
-		return []string{"the paths are not the default ones, so no unit was installed; " + manual}, nil
+	if manual != "start the daemon with: picket daemon" {
+		return []string{"no systemd unit was installed, because the paths are not the defaults; " + manual}, nil
 	}
 	return enable(ctx, "picket.service")
 }
@@ -76,18 +76,17 @@ func RenewUnits(ctx context.Context, installed bool) ([]string, error) {
 	}
 	changes := plan.Changes()
 	if err := plan.Apply(); err != nil {
-		return notes, fmt.Errorf("renew the systemd unit: %w", err)
+		return notes, fmt.Errorf("update the systemd unit: %w", err)
 	}
 	switch {
 	case len(changes) == 0:
 	case plan.Packaged == "":
-		notes = append(notes, "renewed for this version: "+strings.Join(changes, ", "))
+		notes = append(notes, "updated for this version: "+strings.Join(changes, ", "))
 	default:
-		notes = append(notes, "the units in "+plan.Packaged+" take the place of picket's copies in /etc")
+		notes = append(notes, "the units in "+plan.Packaged+" replace the copies that picket installed in /etc")
 	}
 	if after, _, err := lookAtUnits(); err == nil && !plan.Ours && plan.Runs != "" && after.Runs != plan.Runs {
-		notes = append(notes, fmt.Sprintf("picket.service starts %[1]s, but a daemon that runs stays %[2]s, also over a reload; "+
-			"to change over in place: ln -sf %[1]s %[2]s && picket reload", self, plan.Runs))
+		notes = append(notes, fmt.Sprintf("picket.service now starts %[1]s, but the running daemon keeps using %[2]s, even after a reload; to switch without a restart, run: ln -sf %[1]s %[2]s && picket reload", self, plan.Runs))
 	}
 	if !hasSystemd() || len(changes) == 0 && !installed {
 		return notes, nil

@@ -32,7 +32,7 @@ func TestCANotKept(t *testing.T) {
 		t.Fatalf("with two nodes that cannot keep it: %v", err)
 	}
 	mode(0o700, second)
-	if a := y.leading().must(control.Operation{Kind: "ca-rotate"}); !strings.Contains(a.Text, "not yet on "+stuck.name) {
+	if a := y.leading().must(control.Operation{Kind: "ca-rotate"}); !strings.Contains(a.Text, "not yet installed on "+stuck.name) {
 		t.Errorf("the answer: %s", a.Text)
 	}
 	eventually(t, patience, "status names it", func() bool {

@@ -139,7 +139,7 @@ func TestCAMissed(t *testing.T) {
 		}
 	}
 	for generation := uint32(1); generation <= 2; generation++ {
-		if a := y.leading().must(control.Operation{Kind: "ca-rotate"}); !strings.Contains(a.Text, "not yet on "+away.name) {
+		if a := y.leading().must(control.Operation{Kind: "ca-rotate"}); !strings.Contains(a.Text, "not yet installed on "+away.name) {
 			t.Errorf("the answer: %s", a.Text)
 		}
 		y.caIs(generation, stay...)

@@ -152,7 +152,7 @@ func forwarded(t *testing.T, y *yard) {
 	_, err := f.operate(control.Operation{Kind: "node-standby", Node: "nobody"})
 	exit(t, err, control.ExitRefused, "node nobody is not known")
 	_, err = f.operate(control.Operation{Kind: "token-create", For: time.Second})
-	exit(t, err, control.ExitUsage, "cannot live 1s")
+	exit(t, err, control.ExitUsage, "invalid join token lifetime 1s")
 	f.must(control.Operation{Kind: "node-standby", Node: "node1", For: time.Hour})
 	s = y.agree()
 	if x := s.Node("node1"); !x.Standby || x.StandbyTerm.For != time.Hour {

@@ -113,7 +113,7 @@ func (r *decisionLog) write(d saved, missed int) error {
 		return err
 	}
 	if len(b) > maxInputBytes {
-		return fmt.Errorf("it is %d bytes long: at most %d are kept", len(b), maxInputBytes)
+		return fmt.Errorf("the decision is %d bytes long, but the limit is %d", len(b), maxInputBytes)
 	}
 	if err := os.MkdirAll(r.dir, 0o700); err != nil {
 		return err
@@ -172,7 +172,7 @@ func SavedDecisions(p config.Paths) ([]control.SavedDecision, error) {
 	dir := filepath.Join(p.StateDir, inputsDir)
 	files, err := inputFiles(dir)
 	if err != nil {
-		return nil, control.Refused("", fmt.Sprintf("the saved decisions cannot be listed: %v", err), "run it as root")
+		return nil, control.Refused("", fmt.Sprintf("cannot list the saved decisions: %v", err), "run the command as root")
 	}
 	out := []control.SavedDecision{}
 	for _, f := range files {
@@ -208,7 +208,7 @@ func replay(version string, p config.Paths, file string) (control.Replay, error)
 	}
 	in, err := readInput(file)
 	if err != nil {
-		return control.Replay{}, control.Usage("%s cannot be replayed: %v", file, err)
+		return control.Replay{}, control.Usage("cannot replay %s: %v", file, err)
 	}
 	pl, same := in.Replay()
 	out := control.Replay{
@@ -258,7 +258,7 @@ func readInput(file string) (plan.Input, error) {
 		return plan.Input{}, err
 	}
 	if !fi.Mode().IsRegular() || fi.Size() > plan.MaxInput {
-		return plan.Input{}, fmt.Errorf("it is not a file of at most %d bytes", plan.MaxInput)
+		return plan.Input{}, fmt.Errorf("not a regular file of at most %d bytes", plan.MaxInput)
 	}
 	b, err := os.ReadFile(file)
 	if err != nil {

@@ -67,7 +67,7 @@ func TestDoctor(t *testing.T) {
 	nft(t, "add", "rule", "inet", "t", "in", "ip", "saddr", n2.addr.String(), "ip", "daddr", n1.addr.String(), "udp", "dport", fmt.Sprint(y.port), "drop")
 	says(n1, "link-beats bad node2:lo", "firewall bad")
 	says(n2, "link-beats bad node1:lo", "firewall bad")
-	if i := slices.IndexFunc(all, func(f exam.Finding) bool { return f.Check == "link-beats" && f.Level == exam.Bad }); !strings.Contains(all[i].Text, "lost on the way out") {
+	if i := slices.IndexFunc(all, func(f exam.Finding) bool { return f.Check == "link-beats" && f.Level == exam.Bad }); !strings.Contains(all[i].Text, "outgoing UDP") {
 		t.Errorf("node2 hears node1 and is not heard: %+v", all[i])
 	}
 	if i := slices.IndexFunc(all, func(f exam.Finding) bool { return f.Check == "firewall" }); !strings.Contains(all[i].Text, "drop") || !strings.Contains(all[i].Text, n2.addr.String()) {

@@ -34,7 +34,7 @@ func TestDaemonsThatDoNotStart(t *testing.T) {
 		return err == nil && len(s.Conditions) > 0 && strings.Contains(s.Conditions[0].Text, "picket does not start on node") &&
 			strings.Contains(s.Conditions[0].Text, "the store is damaged") && !strings.Contains(s.Conditions[0].Action, "systemctl start picket")
 	})
-	if _, err := others[0].cli.Status(t.Context()); err == nil || !strings.Contains(err.Error(), "picket does not start on this node") ||
+	if _, err := others[0].cli.Status(t.Context()); err == nil || !strings.Contains(err.Error(), "the daemon cannot start on this node") ||
 		!strings.Contains(err.Error(), "the store is damaged") {
 		t.Errorf("on its own machine: %v", err)
 	}

@@ -68,7 +68,7 @@ func read(clock int32) time.Duration {
 func session() (uint64, error) {
 	var b [8]byte
 	if _, err := rand.Read(b[:]); err != nil {
-		return 0, fmt.Errorf("draw the session: %w", err)
+		return 0, fmt.Errorf("generate the session id: %w", err)
 	}
 	return binary.BigEndian.Uint64(b[:]) | 1, nil
 }

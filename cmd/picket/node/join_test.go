@@ -90,12 +90,12 @@ func TestInterruptedJoin(t *testing.T) {
 				var err error
 				eventually(t, patience, "a leader is asked", func() bool { // a busy machine elects now and then
 					_, err = members.Join(t.Context(), lost)
-					return err == nil || !strings.Contains(err.Error(), "no leader right now")
+					return err == nil || !strings.Contains(err.Error(), "currently has no leader")
 				})
 				if !errors.Is(err, mesh.ErrJoinUnknown) {
 					t.Fatal(err)
 				}
-				clustertest.Refused(t, err, "give the same command again, with the same token")
+				clustertest.Refused(t, err, "rerun the command with the same token")
 			} else {
 				b.die(c.step, o)
 			}
@@ -180,9 +180,9 @@ func TestJoinWithWrongClock(t *testing.T) {
 	before := clustertest.Tree(t, b.root())
 	for shift, want := range map[time.Duration]string{
 		-49 * time.Hour:         "which is 47h59m", // certificates are dated back by an hour
-		-20000 * 24 * time.Hour: "before the certificate of node1 was made: set the clock (timedatectl set-ntp true, or date --set TIME)",
+		-20000 * 24 * time.Hour: "before the certificate of node1 was issued: set the clock (timedatectl set-ntp true, or date --set TIME)",
 		400 * 24 * time.Hour:    "which is 840h0m", // 35 days after the year
-		401 * 24 * time.Hour:    "after the certificate of node1 has ended: set the clock (timedatectl set-ntp true, or date --set TIME)",
+		401 * 24 * time.Hour:    "after the certificate of node1 expired: set the clock (timedatectl set-ntp true, or date --set TIME)",
 	} {
 		o.Now = func() time.Time { return now.Add(shift) }
 		_, err := members.Join(t.Context(), o)

@@ -110,7 +110,7 @@ func TestKeyRotation(t *testing.T) {
 		t.Fatal(err)
 	}
 	before = y.dropped()
-	if a := y.leading().must(control.Operation{Kind: "key-rotate"}); !strings.Contains(a.Text, "waits for "+slow.name) {
+	if a := y.leading().must(control.Operation{Kind: "key-rotate"}); !strings.Contains(a.Text, "waiting for "+slow.name) {
 		t.Errorf("with a node that cannot keep the key: %s", a.Text)
 	}
 	st, err := y.follower().cli.Status(t.Context())
@@ -119,7 +119,7 @@ func TestKeyRotation(t *testing.T) {
 	}) {
 		t.Errorf("status does not say whom the rotation waits for: %v %v", st.Conditions, err)
 	}
-	if _, err := y.leading().operate(control.Operation{Kind: "key-rotate"}); err == nil || !strings.Contains(err.Error(), "key 5 is being put into use") {
+	if _, err := y.leading().operate(control.Operation{Kind: "key-rotate"}); err == nil || !strings.Contains(err.Error(), "key 5 continues in the background") {
 		t.Errorf("a second rotation began: %v", err)
 	}
 	if err := os.Chmod(keys, 0o700); err != nil {

@@ -145,11 +145,11 @@ func New(o Options) (n *Node, err error) {
 		}
 	}()
 	if o.Reset == nil || o.Fatal == nil || o.Logger == nil {
-		return nil, errors.New("node: Reset, Fatal and Logger must be given")
+		return nil, errors.New("node: Reset, Fatal and Logger are required")
 	}
 	o.Logger = backlog.Logger(o.Logger)
 	if o.Again == nil {
-		o.Again = func() { o.Fatal(errors.New("nobody runs the node anew")) }
+		o.Again = func() { o.Fatal(errors.New("no restart handler is configured")) }
 	}
 	if o.CheckCertificate <= 0 {
 		o.CheckCertificate = members.CertificateEvery
@@ -230,10 +230,10 @@ func (n *Node) Start() (err error) {
 	}
 	// The driver writes the run record into this directory, and it starts before the control socket is opened.
 	if err := os.MkdirAll(filepath.Dir(n.opt.Socket), 0o755); err != nil {
-		return fmt.Errorf("make the directory of the control socket: %w", err)
+		return fmt.Errorf("create the directory for the control socket: %w", err)
 	}
 	events := n.events.Tap()
-	n.life.OnEnd("sessions of fence devices", func() error { return n.fences.Wait() }) // last: nothing else waits for them
+	n.life.OnEnd("fence device sessions", func() error { return n.fences.Wait() }) // last: nothing else waits for them
 	if err := n.openMesh(); err != nil {
 		return err
 	}
@@ -251,7 +251,7 @@ func (n *Node) Start() (err error) {
 		return err
 	}
 	n.openOperations()
-	n.log.Info("picket starts", "node", n.self, "cluster", n.conf.Cluster, "boot", n.host.Boot, "start", n.raft.StartCounter(), "version", Version, "shadow", n.ca.Shadow)
+	n.log.Info("starting picket", "node", n.self, "cluster", n.conf.Cluster, "boot", n.host.Boot, "start", n.raft.StartCounter(), "version", Version, "shadow", n.ca.Shadow)
 	n.refreshPeers()
 	// To open the log may take longer than a node may be silent. One whose kernel refuses connections has restart_grace,
 	// one that takes them and is silent is fenced: so it listens only now.
@@ -274,46 +274,46 @@ func (n *Node) Start() (err error) {
 func (n *Node) follow(events <-chan *control.Event) {
 	run := n.life.Run
 	n.lookAtDisk()
-	run("room for the log", func(ctx context.Context) error { return cluster.Every(ctx, diskEvery, n.lookAtDisk) })
-	run("files for the next start", n.fileKeeper.Follow)
-	run("kernels of late nodes", n.kernels.Follow)
+	run("disk space monitor", func(ctx context.Context) error { return cluster.Every(ctx, diskEvery, n.lookAtDisk) })
+	run("state file monitor", n.fileKeeper.Follow)
+	run("probes of unresponsive nodes", n.kernels.Follow)
 	run("peers", n.followPeers)
-	run("search for peers", n.locator.Follow)
-	run("exchanged addresses", n.locator.FollowSwaps)
-	run("memory of the peers", n.stores.Follow)
+	run("peer discovery", n.locator.Follow)
+	run("address swap detection", n.locator.FollowSwaps)
+	run("peer log positions", n.stores.Follow)
 	run("founding", n.admission.Found)
 	if n.guard != nil {
 		run("watchdog", func(ctx context.Context) error { return n.guard.Follow(ctx, n.driver) })
 	}
-	run("clients' network", n.clients.Follow)
-	run("events for the next start", func(ctx context.Context) error { return n.chronicle.Run(ctx, events) })
-	run("events that were missed", func(ctx context.Context) error { return n.missed.Follow(ctx, n.cluster) })
+	run("client network monitor", n.clients.Follow)
+	run("event log writer", func(ctx context.Context) error { return n.chronicle.Run(ctx, events) })
+	run("missed event retrieval", func(ctx context.Context) error { return n.missed.Follow(ctx, n.cluster) })
 	run("saved decisions", n.decisions.Run)
 	run("key rotation", func(ctx context.Context) error { return n.trust.Keys.Follow(ctx, n.heldKeys) })
-	run("reports of the nodes", n.reports.Follow)
+	run("node reports", n.reports.Follow)
 	run("certificate", func(ctx context.Context) error { return n.trust.Certificate.Follow(ctx, n.opt.CheckCertificate) })
 	run("CA", n.trust.Authority.Follow)
 	run("standing", n.trust.Standing.Follow)
-	run("logins to the page", n.logins.Follow)
+	run("web UI logins", n.logins.Follow)
 	run("votes", n.trust.Votes.Await)
 	run("leaderless", n.leaderless.Follow)
-	run("since when", n.status.Follow)
+	run("status tracking", n.status.Follow)
 	if n.shadow != nil {
-		run("what really runs", n.shadow.Follow)
+		run("shadow observer", n.shadow.Follow)
 	} else { // a shadow's log holds deaths that did not happen
 		run("alerts", n.alerts.Follow)
 		run("status scripts", n.alerts.Scripts)
 	}
 	run("fence device checks", n.fences.Follow)
-	run("copies of resources", n.copiesHere.Follow)
-	run("second copies", n.copies.Follow)
+	run("resource replicas", n.copiesHere.Follow)
+	run("duplicate resource detection", n.copies.Follow)
 	run("removed resources", n.running.ForgetRemoved)
-	run("what nodes lack", n.examiner.Follow)
-	run("TCP checks of the links", func(ctx context.Context) error { n.calls.Watch(ctx, nil); return nil })
-	run("diagnosis of the links", n.links.Follow)
-	run("frames on the links", n.links.FollowFrames)
+	run("node prerequisite checks", n.examiner.Follow)
+	run("TCP link checks", func(ctx context.Context) error { n.calls.Watch(ctx, nil); return nil })
+	run("link diagnosis", n.links.Follow)
+	run("link MTU checks", n.links.FollowFrames)
 	for _, nic := range n.links.NICs() {
-		run("watch for address conflicts on "+nic, func(ctx context.Context) error { return n.links.Clashes(ctx, nic) })
+		run("address conflict detection on "+nic, func(ctx context.Context) error { return n.links.Clashes(ctx, nic) })
 	}
 }
 
@@ -374,7 +374,7 @@ func (n *Node) Shutdown(ctx context.Context) bool {
 			ctx, cancel := context.WithTimeout(ctx, 3*time.Second)
 			defer cancel()
 			if err := n.raftLog().StepDown(ctx, ""); err != nil {
-				n.log.Info("the leadership was not handed over", "err", err)
+				n.log.Info("leadership was not transferred", "err", err)
 			}
 		}
 		// Only now, since a copy may take long to stop.

@@ -128,7 +128,7 @@ func loginReason(self ids.Node, l web.Login) reason.Reason {
 	}
 	with := "a token"
 	if l.Carried {
-		with = "the login of another node's page"
+		with = "a login from another node's web UI"
 	}
 	return reason.New(reason.PageLogin, "from", l.From.String(), "node", string(self), "with", with,
 		"until", l.Until.UTC().Format(time.RFC3339), "more", more, "login", l.ID, "by", l.By)

@@ -133,7 +133,7 @@ func TestPageElsewhere(t *testing.T) {
 	if code, text := v.ask(at[1] + "v1/status"); code != http.StatusOK || !strings.Contains(text, `"node":"node2"`) {
 		t.Errorf("status is answered %d %.200s", code, text)
 	}
-	told(y.boxes[1], "was refused a login to the page of node2", "logged in to the page of node2 with the login of another node's page")
+	told(y.boxes[1], "was refused a login to the page of node2", "logged in to the page of node2 with a login from another node's web UI")
 }
 
 // visitor is a browser that believes the cluster's CA, as far as its requests go.

@@ -32,7 +32,7 @@ func TestRebuiltMachine(t *testing.T) {
 			t.Errorf("join of %v: %v, want %q", o.Links, err, want)
 		}
 	}
-	no(other.joinOptions(first, token()), "node3 is a node of this cluster and lives")
+	no(other.joinOptions(first, token()), "node3 is already a node of this cluster and")
 	first.must(control.Operation{Kind: "node-standby", Node: "node3"})
 	key := old.running().trust.Certificate.Identity().KeyHash
 	old.crash()
@@ -43,7 +43,7 @@ func TestRebuiltMachine(t *testing.T) {
 	}
 	eventually(t, patience, "node3 is missed", func() bool {
 		err := join(other.joinOptions(first, token()))
-		return err != nil && strings.Contains(err.Error(), "and run: picket node remove node3")
+		return err != nil && strings.Contains(err.Error(), "and run 'picket node remove node3")
 	})
 	tok := token()
 	no(old.joinOptions(first, spoil(tok)), "token")

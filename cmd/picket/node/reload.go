@@ -36,7 +36,7 @@ type ReloadTrial func(ctx context.Context, logKinds int) (version string, err er
 const OlderThanLog = "is older than the one that runs"
 
 // ErrNoLauncher is what a trial says of a program that would fork services, in a process that is confined.
-var ErrNoLauncher = errors.New("it would run services within the limits of this daemon, which is confined")
+var ErrNoLauncher = errors.New("it would run services inside this daemon's sandbox")
 
 // ReloadOptions is the node that is to be replaced.
 type ReloadOptions struct {
@@ -78,12 +78,12 @@ func (r *Reloader) Prepare(ctx context.Context) (control.Answer, error) {
 	if r.Trial == nil {
 		return control.Answer{}, control.Refused(
 			"",
-			"this process cannot be reloaded: it was not started by picket daemon",
-			"restart it",
+			"this process cannot be reloaded, because it was not started by 'picket daemon'",
+			"restart it instead",
 		)
 	}
 	if !r.busy.TryLock() {
-		return control.Answer{}, control.Refused("", "a reload is under way already", "wait for its end")
+		return control.Answer{}, control.Refused("", "a reload is already in progress", "wait for it to finish")
 	}
 	done := false
 	defer func() {
@@ -104,23 +104,22 @@ func (r *Reloader) Prepare(ctx context.Context) (control.Answer, error) {
 	if err != nil && strings.Contains(err.Error(), OlderThanLog) {
 		return control.Answer{}, control.Refused(
 			"",
-			"the installed picket cannot take over: it "+OlderThanLog+" and cannot read the log of this cluster, so there is no way back to it",
-			"install picket "+s.Oldest()+" or later; the daemon that runs goes on",
+			"cannot reload into the installed picket binary: it "+OlderThanLog+" and cannot read this cluster's Raft log, so a downgrade to it is not possible",
+			"install picket "+s.Oldest()+" or later; the current daemon keeps running",
 		)
 	}
 	if errors.Is(err, ErrNoLauncher) {
 		return control.Answer{}, control.Refused(
 			"",
-			"the installed picket cannot take over in place: "+err.Error(),
-			"put that version's picket.service in place, as its package and make install do; then, which hands over what "+
-				"runs here: systemctl daemon-reload && systemctl restart picket",
+			"cannot reload into the installed picket binary in place: "+err.Error(),
+			"install that version's picket.service (its package and make install do so), then restart the daemon, which moves this node's groups: systemctl daemon-reload && systemctl restart picket",
 		)
 	}
 	if err != nil {
 		return control.Answer{}, control.Refused(
 			"",
-			"the installed picket cannot take over: "+err.Error(),
-			"mend that, then repeat: picket reload; the daemon that runs goes on",
+			"cannot reload into the installed picket binary: "+err.Error(),
+			"the current daemon keeps running; fix the error, then rerun: picket reload",
 		)
 	}
 	if err := r.awaitRenewal(ctx); err != nil { // without a majority there is no turn to wait for
@@ -143,21 +142,21 @@ func (r *Reloader) Prepare(ctx context.Context) (control.Answer, error) {
 	}
 	done = true // never unlocked: this node ends
 	close(r.agreed)
-	return control.Answer{Text: "picket " + version + " takes over in place; what runs here goes on"}, nil
+	return control.Answer{Text: "picket " + version + " is replacing the daemon in place; this node's resources keep running"}, nil
 }
 
 // mayBecome refuses what a reload cannot change, and addresses that this machine does not have.
 func (r *Reloader) mayBecome(c config.Node) error {
 	was := r.Conf
 	for _, x := range []struct{ key, have, want, how string }{
-		{"name", was.Name, c.Name, "it is the node's name in its certificate: put the old one back, then take the node out and join it anew under the other name (docs/how-to/nodes.md, Rename a node)"},
-		{"cluster", was.Cluster, c.Cluster, "a cluster keeps its name"},
-		{"cluster_id", was.ClusterID, c.ClusterID, "it is the cluster's identity: put the old value back"},
-		{"role", was.Role, c.Role, "the cluster keeps a node's role: take the node out and join it anew in the other role"},
-		{"port", strconv.Itoa(was.Port), strconv.Itoa(c.Port), "all nodes use the same: stop picket on all of them, change it everywhere, start them"},
+		{"name", was.Name, c.Name, "the name is part of the node's certificate; restore the old name, then remove the node and join it again under the new name (see \"Rename a node\" in docs/how-to/nodes.md)"},
+		{"cluster", was.Cluster, c.Cluster, "a cluster cannot be renamed"},
+		{"cluster_id", was.ClusterID, c.ClusterID, "this value identifies the cluster; restore the old value"},
+		{"role", was.Role, c.Role, "the role is fixed when a node joins; remove the node and join it again with the new role"},
+		{"port", strconv.Itoa(was.Port), strconv.Itoa(c.Port), "all nodes must use the same port; stop picket on all nodes, change the port everywhere, then start them"},
 	} {
 		if x.have != x.want {
-			return control.Usage("%s: %s is %s, and a reload cannot change %s: %s", r.File, x.key, x.want, x.have, x.how)
+			return control.Usage("%s: %s is now %s, but a reload cannot change it from %s: %s", r.File, x.key, x.want, x.have, x.how)
 		}
 	}
 	var fresh []config.Link
@@ -168,7 +167,7 @@ func (r *Reloader) mayBecome(c config.Node) error {
 	}
 	if missing := members.MissingLinks(fresh); len(missing) > 0 {
 		return control.Refused("", missing[0],
-			"give the NIC its new address beside the old one first (ip address add), reload, then take the old one away")
+			"first add the new address to the interface alongside the old one (ip address add), then reload, then remove the old address")
 	}
 	return nil
 }
@@ -182,8 +181,8 @@ func (r *Reloader) nothingUnderWay() error {
 		if mine || (f.Open() && r.Leads()) {
 			return control.Refused(
 				"",
-				fmt.Sprintf("this node is busy with the fence of %s", f.Target.Node),
-				"wait until it is over (picket fence history), then repeat it",
+				fmt.Sprintf("this node is currently fencing %s", f.Target.Node),
+				"wait for fencing to finish (see picket fence history), then try again",
 			)
 		}
 	}
@@ -207,19 +206,19 @@ func (r *Reloader) resign(ctx context.Context) error {
 	err := r.StepDown(ctx, "")
 	for err == nil {
 		if leader := r.Leader(); leader != "" && leader != r.Self() {
-			r.Log.Info("the leadership was handed over for a reload", "to", leader)
+			r.Log.Info("transferred leadership before reloading", "to", leader)
 			return nil
 		}
 		select {
 		case <-ctx.Done():
-			err = errors.New("nobody took it")
+			err = errors.New("no other node became the leader")
 		case <-time.After(10 * time.Millisecond):
 		}
 	}
 	return control.Unavailable(
 		"",
-		"this node leads and could not hand the leadership over: "+err.Error(),
-		"look at picket status; repeat it when another voter is well",
+		"this node is the leader and could not transfer leadership: "+err.Error(),
+		"check picket status, and try again when another voter is healthy",
 	)
 }
 
@@ -238,7 +237,7 @@ func (r *Reloader) announceLinks(ctx context.Context, links []state.LinkAddr) er
 		return err
 	}
 	if swap || x.Up.IsZero() || r.Leader() == "" || !r.Hears(ctx) {
-		r.Log.Info("the cluster cannot be told of the new addresses now: the process that takes over does it")
+		r.Log.Info("cannot announce the new addresses to the cluster now; the new process will announce them")
 		return nil // the successor announces them directly to each peer
 	}
 	old := slices.Clone(x.Links)
@@ -284,8 +283,8 @@ func (r *Reloader) awaitRenewal(ctx context.Context) error {
 		case <-ctx.Done():
 			return control.Unavailable(
 				"",
-				"the lease of what runs here is not being renewed: a reload now could stop it",
-				"look at picket status; repeat it when the cluster is well",
+				"this node's lease is not being renewed, so a reload could stop its resources",
+				"check picket status, and try again when the cluster is healthy",
 			)
 		case <-time.After(10 * time.Millisecond):
 		}

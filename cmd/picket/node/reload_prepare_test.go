@@ -53,7 +53,7 @@ func TestPrepare(t *testing.T) {
 			t.Error("the leadership went all the same")
 		}
 	}
-	refuses("was not started by picket daemon")
+	refuses("was not started by 'picket daemon'")
 	r.Trial = func(context.Context, int) (string, error) { return "", errors.New("it is older") }
 	refuses("node.yaml")
 	other := conf
@@ -61,7 +61,7 @@ func TestPrepare(t *testing.T) {
 	for _, x := range []struct {
 		conf config.Node
 		want string
-	}{{other, "a reload cannot change 6940"}, {conf, "it is older"}} {
+	}{{other, "a reload cannot change it from 6940"}, {conf, "it is older"}} {
 		if err := x.conf.Write(r.File); err != nil {
 			t.Fatal(err)
 		}
@@ -69,10 +69,10 @@ func TestPrepare(t *testing.T) {
 	}
 	r.Trial = func(context.Context, int) (string, error) { return "9.9", nil }
 	c.Set(state.State{Fences: []state.Fence{{Target: ids.Incarnation{Node: "node3", Boot: "b", Gen: 1}}}})
-	refuses("busy with the fence of node3")
+	refuses("currently fencing node3")
 	c.Set(state.State{})
 	a, err := r.Prepare(t.Context())
-	if err != nil || !strings.Contains(a.Text, "picket 9.9 takes over") || c.Led != "node2" {
+	if err != nil || !strings.Contains(a.Text, "picket 9.9 is replacing the daemon") || c.Led != "node2" {
 		t.Fatalf("%q, %v; %s leads", a.Text, err, c.Led)
 	}
 	select {
@@ -80,7 +80,7 @@ func TestPrepare(t *testing.T) {
 	default:
 		t.Error("nobody is told to replace the process")
 	}
-	if _, err := r.Prepare(t.Context()); err == nil || !strings.Contains(err.Error(), "under way already") {
+	if _, err := r.Prepare(t.Context()); err == nil || !strings.Contains(err.Error(), "already in progress") {
 		t.Errorf("a second reload: %v", err)
 	}
 }

@@ -73,11 +73,11 @@ func TestReloadRefuses(t *testing.T) {
 		change func(*config.Node)
 		want   string
 	}{
-		"another name":    {func(c *config.Node) { c.Name = "other" }, "name is other"},
-		"another role":    {func(c *config.Node) { c.Role = config.RoleWitness }, "role is witness"},
-		"another cluster": {func(c *config.Node) { c.Cluster = "test" }, "cluster is test"},
-		"another id":      {func(c *config.Node) { c.ClusterID = strings.Repeat("ab", 16) }, "cluster_id is abab"},
-		"another port":    {func(c *config.Node) { c.Port++ }, "all nodes use the same"},
+		"under the new name": {func(c *config.Node) { c.Name = "other" }, "name is other"},
+		"another role":       {func(c *config.Node) { c.Role = config.RoleWitness }, "role is witness"},
+		"another cluster":    {func(c *config.Node) { c.Cluster = "test" }, "cluster is test"},
+		"another id":         {func(c *config.Node) { c.ClusterID = strings.Repeat("ab", 16) }, "cluster_id is abab"},
+		"another port":       {func(c *config.Node) { c.Port++ }, "all nodes must use the same"},
 	} {
 		undo := b.rewrite(c.change)
 		refuses(name, control.ClassUsage, c.want)
@@ -127,7 +127,7 @@ func TestReloadMovesLinks(t *testing.T) {
 		if err != nil {
 			t.Fatalf("%s: %v", b.name, err)
 		}
-		if !strings.Contains(a.Text, "picket v9 takes over") {
+		if !strings.Contains(a.Text, "picket v9 is replacing the daemon") {
 			t.Errorf("answer %+v", a)
 		}
 		if led && b.running().raft.IsLeader() {

@@ -41,10 +41,10 @@ func readRunRecord(path string, boot ids.Boot) ([]core.RunEntry, bool) {
 func writeRunRecord(path string, boot ids.Boot, entries []core.RunEntry) error {
 	b, err := json.Marshal(runRecord{Boot: boot, Entries: entries})
 	if err != nil {
-		return fmt.Errorf("encode the record of what runs: %w", err)
+		return fmt.Errorf("encode the record of running resources: %w", err)
 	}
 	if err := atomicfile.Write(path, b, 0o600); err != nil {
-		err = fmt.Errorf("write the record of what runs, without which nothing is started: %w", err)
+		err = fmt.Errorf("write the record of running resources, which is required before starting any: %w", err)
 		if way := raftnode.WayOut(err, filepath.Dir(path)); way != "" {
 			err = fmt.Errorf("%w: %s", err, way)
 		}

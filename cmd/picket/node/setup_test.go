@@ -254,7 +254,7 @@ func mistype(token string) string {
 
 // toldToWait reports whether a join was one too many for the cluster, and then waits a moment.
 func toldToWait(err error) bool {
-	if err == nil || !strings.Contains(err.Error(), "too many join requests") {
+	if err == nil || !strings.Contains(err.Error(), "too many concurrent join requests") {
 		return false
 	}
 	<-time.After(200 * time.Millisecond)
@@ -318,12 +318,12 @@ func TestRefusedJoins(t *testing.T) {
 	}{
 		{"mistyped", "mistyped", stays, func(o *config.JoinOptions) { o.Token = mistype(mint(later)) }},
 		{"empty", "token is empty", stays, func(o *config.JoinOptions) { o.Token = "" }},
-		{"other cluster", "use a token made by this cluster", stays, func(o *config.JoinOptions) { o.Token = foreign.Text }},
+		{"other cluster", "use a token created by this cluster", stays, func(o *config.JoinOptions) { o.Token = foreign.Text }},
 		{"unknown secret", "not made by this cluster", stays, func(o *config.JoinOptions) { o.Token = mint(time.Time{}) }},
 		{"expired", "it has expired", stays, func(o *config.JoinOptions) { o.Token = mint(time.Now()) }},
 		{"used twice", "it was used already by node2", stays, func(o *config.JoinOptions) { o.Token = used }},
-		{"name taken", "lives: its heartbeats arrive; choose another --name", ended, func(o *config.JoinOptions) { o.Name = "node2" }},
-		{"its own place, too soon", "if not, choose another --name; the token still works", stays, func(o *config.JoinOptions) {
+		{"name taken", "running: it is sending heartbeats; choose a different --name", ended, func(o *config.JoinOptions) { o.Name = "node2" }},
+		{"its own place, too soon", "otherwise choose a different --name; the token is still valid", stays, func(o *config.JoinOptions) {
 			o.Name, o.Links = "node2", second.links()
 		}},
 		{"revoked", "it was ended by root(uid 0)", stays, func(o *config.JoinOptions) {
@@ -337,18 +337,18 @@ func TestRefusedJoins(t *testing.T) {
 			}
 			o.Token = a.Token
 		}},
-		{"the leader's name", "lives: it leads; choose another --name", ended, func(o *config.JoinOptions) { o.Name = "node1" }},
+		{"the leader's name", "running: it is the leader; choose a different --name", ended, func(o *config.JoinOptions) { o.Name = "node1" }},
 		{"address taken", "(node node1) exists already", ended, func(o *config.JoinOptions) { o.Links = first.links() }},
 		{"bad name", "node name", stays, func(o *config.JoinOptions) { o.Name = "Node Three" }},
 		{"bad role", "role", ended, func(o *config.JoinOptions) { o.Role = "king" }},
-		{"unreachable", "no node of the cluster can be reached", stays, func(o *config.JoinOptions) {
+		{"unreachable", "no cluster node is reachable", stays, func(o *config.JoinOptions) {
 			o.Addrs = []netip.AddrPort{netip.AddrPortFrom(first.addr, freeport.Find(t))}
 		}},
-		{"not picket", "it is not a picket node", stays, func(o *config.JoinOptions) { o.Addrs = []netip.AddrPort{deaf(t)} }},
-		{"interrupted", "give the same command again, with the same token", spent, func(o *config.JoinOptions) {
+		{"not picket", "is not a picket node", stays, func(o *config.JoinOptions) { o.Addrs = []netip.AddrPort{deaf(t)} }},
+		{"interrupted", "rerun the command with the same token", spent, func(o *config.JoinOptions) {
 			o.Addrs = []netip.AddrPort{cutter(t, o.Addrs[0], admitted)}
 		}},
-		{"no room for the node file", "write the node file", spent, func(o *config.JoinOptions) {
+		{"no room for the node file", "write the node configuration", spent, func(o *config.JoinOptions) {
 			o.ConfigPath = filepath.Join(third.secret, "node.yaml") // below a file
 		}},
 	} {
@@ -380,7 +380,7 @@ func TestRefusedJoins(t *testing.T) {
 				t.Errorf("a refused join spent a token: %s", d)
 			}
 			if c.token == ended {
-				clustertest.Refused(t, err, "; the token has ended: make a new one with picket token create")
+				clustertest.Refused(t, err, "; the token was revoked: create a new one with picket token create")
 				_, err = joinInTurn(t, third.joinOptions(first, o.Token))
 				clustertest.Refused(t, err, "it was ended by a refused join")
 			}

@@ -43,7 +43,7 @@ func (n *Node) openComparison() error {
 		View:    n.observer.View,
 		Tell:    n.tellEvent,
 		Log:     n.log,
-		Keep:    func(list []control.ShadowRecord) { n.files.Write(shadow.File, "the differences", list) },
+		Keep:    func(list []control.ShadowRecord) { n.files.Write(shadow.File, "the shadow mode differences", list) },
 	}, past, n.answers)
 	return nil
 }
@@ -67,8 +67,8 @@ type shadowSummary struct{ of *shadow.Comparison }
 // Shadow sums up what a shadow cluster has seen.
 func (s shadowSummary) Shadow(ctx context.Context) (control.Shadow, error) {
 	if s.of == nil {
-		return control.Shadow{}, control.Refused("", "this is no shadow cluster: picket itself runs its services",
-			"a shadow cluster is made with: picket init --shadow (docs/how-to/migrate.md)")
+		return control.Shadow{}, control.Refused("", "this is not a shadow cluster: picket manages the services itself",
+			"to create a shadow cluster, run 'picket init --shadow' (see docs/how-to/migrate.md)")
 	}
 	return s.of.Shadow(ctx)
 }

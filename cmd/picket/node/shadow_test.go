@@ -12,7 +12,7 @@ import (
 // TestShadowOnly: only a shadow cluster compares.
 func TestShadowOnly(t *testing.T) {
 	_, err := shadowSummary{}.Shadow(t.Context())
-	if err == nil || !strings.Contains(err.Error(), "no shadow cluster") {
+	if err == nil || !strings.Contains(err.Error(), "not a shadow cluster") {
 		t.Errorf("a real cluster answers %v", err)
 	}
 }

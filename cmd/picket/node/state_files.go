@@ -68,7 +68,7 @@ func readStateFile(dir, file string, v any) error {
 		err = json.Unmarshal(b, v)
 	}
 	if err != nil {
-		return fmt.Errorf("%s cannot be read (%w): remove it and start picket again; the node writes it anew from the log",
+		return fmt.Errorf("cannot read %s (%w): remove the file and start picket again; the node recreates it from the Raft log",
 			path, err)
 	}
 	return nil

@@ -69,7 +69,7 @@ func TestKeptFilesOnAFullDisk(t *testing.T) {
 		t.Error(err)
 	}
 	turn() // full
-	if err := checkWritable(dir); err == nil || !strings.Contains(err.Error(), "is full: free some space") {
+	if err := checkWritable(dir); err == nil || !strings.Contains(err.Error(), "is full: free up space") {
 		t.Errorf("on a full disk: %v", err)
 	}
 	for range 3 {
@@ -90,7 +90,7 @@ func TestKeptFilesOnAFullDisk(t *testing.T) {
 			t.Errorf("%s was complained about %d times:\n%s", file, n, out.String())
 		}
 	}
-	if !strings.Contains(out.String(), "is full: free some space") {
+	if !strings.Contains(out.String(), "is full: free up space") {
 		t.Errorf("no way out:\n%s", out.String())
 	}
 	if left, _ := filepath.Glob(filepath.Join(dir, ".*")); len(left) != 0 {
@@ -117,7 +117,7 @@ func TestRecordOnAFullDisk(t *testing.T) {
 	many := make([]core.RunEntry, 200)
 	err := writeRunRecord(path, "boot", many)
 	if err == nil || !strings.Contains(err.Error(), path[:len(path)-len("run.json")]) ||
-		!strings.Contains(err.Error(), "is full: free some space") {
+		!strings.Contains(err.Error(), "is full: free up space") {
 		t.Errorf("got %v", err)
 	}
 	if got, ok := readRunRecord(path, "boot"); !ok || len(got) != 1 || got[0].Epoch != 7 {

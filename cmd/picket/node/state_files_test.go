@@ -19,7 +19,7 @@ func TestDamagedKeptFiles(t *testing.T) {
 			var v any
 			err := readStateFile(dir, file, &v)
 			if err == nil || !strings.Contains(err.Error(), path) ||
-				!strings.Contains(err.Error(), "remove it and start picket again") {
+				!strings.Contains(err.Error(), "remove the file and start picket again") {
 				t.Errorf("%s with %q: %v", file, text, err)
 			}
 		}

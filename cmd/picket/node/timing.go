@@ -35,7 +35,7 @@ func (n *Node) refreshTiming() {
 	if err := n.raft.Reload(t); err != nil {
 		n.log.Error("failed to apply the Raft timing", "code", reason.SettingsNotApplied, "err", err)
 	}
-	n.files.Write(members.TimingFile, "the timing", t)
+	n.files.Write(members.TimingFile, "the timing settings", t)
 }
 
 // timingPending says that a part of a slower timing waits for the next start of this daemon.

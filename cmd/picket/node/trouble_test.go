@@ -69,7 +69,7 @@ func TestJoinThroughFollower(t *testing.T) {
 	o, now := lost.joinOptions(f, tok), time.Now()
 	o.Now = func() time.Time { now = now.Add(5 * time.Second); return now } // shortens the wait for a leader to one retry
 	_, err := members.Join(t.Context(), o)
-	clustertest.Refused(t, err, "the cluster has no leader right now")
+	clustertest.Refused(t, err, "the cluster currently has no leader")
 	if d := cmp.Diff(before, clustertest.Tree(t, lost.root())); d != "" {
 		t.Error(d)
 	}
@@ -102,7 +102,7 @@ func TestStartErrors(t *testing.T) {
 		t.Errorf("%v is not os.ErrNotExist", err)
 	}
 	_, err = New(Options{Paths: b.paths, Logger: slog.New(slog.DiscardHandler), Reset: func(reason.Reason) {}})
-	clustertest.Refused(t, err, "must be given")
+	clustertest.Refused(t, err, "are required")
 
 	// A second daemon on the same state directory.
 	n, err := New(Options{Paths: b.paths, Logger: slog.New(slog.DiscardHandler), Bits: 24, Host: &Host{Boot: b.boot}, Reset: func(reason.Reason) { t.Error("reset") }, Fatal: func(err error) { t.Error(err) }})
@@ -124,8 +124,8 @@ func TestStartErrors(t *testing.T) {
 	for _, c := range []struct {
 		name, file, from, to, want string
 	}{
-		{"another node's file", b.paths.ConfigPath, `name: "node1"`, `name: "node9"`, "one of them is of another node"},
-		{"another cluster's file", b.paths.ConfigPath, "cluster_id: \"", "cluster_id: \"00", "one of them is of another cluster"},
+		{"another node's file", b.paths.ConfigPath, `name: "node1"`, `name: "node9"`, "one of them belongs to another node"},
+		{"another cluster's file", b.paths.ConfigPath, "cluster_id: \"", "cluster_id: \"00", "one of them belongs to another cluster"},
 		{"no interface", b.paths.ConfigPath, "interface: \"lo\"", "interface: \"l o\"", "interface"},
 		{"no key", filepath.Join(b.paths.StateDir, members.PKIDir, "node.key"), "BEGIN", "BEGAN", "the node key"},
 		{"broken peers", filepath.Join(b.paths.StateDir, members.PeersFile), "[", "{", "peers.json"},
@@ -346,11 +346,11 @@ func TestConfirm(t *testing.T) {
 		})
 	}
 	refused("a kernel that accepts is a sign of life", "while the machine runs", false, func(why string) bool {
-		return strings.Contains(why, "accepts connections") && !strings.Contains(why, "heard it")
+		return strings.Contains(why, "accepts connections") && !strings.Contains(why, "received its heartbeat")
 	})
 	ln.Close()
 	refused("the kernel's answer is the only sign of life", "while the machine runs", false, func(why string) bool {
-		return strings.Contains(why, "its kernel answers") && !strings.Contains(why, " heard it on ")
+		return strings.Contains(why, "its kernel responds") && !strings.Contains(why, " received its heartbeat on ")
 	})
 	if err := (*chassis)(owner).PowerOff(); err != nil {
 		t.Fatal(err)

@@ -80,7 +80,7 @@ func (b *box) anew() error {
 	o := b.joinOptions(l, l.must(control.Operation{Kind: "token-create"}).Token)
 	for {
 		_, err := members.Join(within(b.t, patience), o)
-		if err == nil || !strings.Contains(err.Error(), "too many join requests") {
+		if err == nil || !strings.Contains(err.Error(), "too many concurrent join requests") {
 			return err
 		}
 		<-time.After(time.Second)
@@ -101,7 +101,7 @@ func TestWayBackOfAnOwner(t *testing.T) {
 	b.crash()
 	eventually(t, patience, "it may still own the group", func() bool {
 		err := b.anew()
-		return err != nil && strings.Contains(err.Error(), "switch this machine off, run on another node: picket fence confirm "+b.name)
+		return err != nil && strings.Contains(err.Error(), "power off this machine, run 'picket fence confirm "+b.name)
 	})
 	if err := (*chassis)(b).PowerOff(); err != nil {
 		t.Fatal(err)
@@ -151,7 +151,7 @@ func TestSmallFilesAreMadeAnew(t *testing.T) {
 		if err := os.WriteFile(path, []byte("{"), 0o600); err != nil {
 			t.Fatal(err)
 		}
-		clustertest.Refused(t, b.tryStart(), path+" cannot be read")
+		clustertest.Refused(t, b.tryStart(), "cannot read "+path)
 		if err := os.Remove(path); err != nil {
 			t.Fatal(err)
 		}

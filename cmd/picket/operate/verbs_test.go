@@ -31,10 +31,10 @@ func TestCheck(t *testing.T) {
 			"fence confirm requires --reason: explain how you know that n is off"},
 		{control.Operation{Kind: "watchdog-drill", Node: "n"},
 			"a watchdog test resets the machine, so it requires the node's name a second time: add --confirm n"},
-		{control.Operation{Kind: "fence", Node: "n\nm"}, "a value in the request holds control characters"},
-		{control.Operation{Kind: "fence", Node: "n", Reason: "\x1b[2J"}, "a value in the request holds control characters"},
+		{control.Operation{Kind: "fence", Node: "n\nm"}, "a value in the request contains control characters"},
+		{control.Operation{Kind: "fence", Node: "n", Reason: "\x1b[2J"}, "a value in the request contains control characters"},
 		{control.Operation{Kind: "fence", Node: strings.Repeat("n", 300)}, "a name in the request is too long"},
-		{control.Operation{Kind: "token-create", For: -1}, "a duration of -1ns is not accepted: 0 to 366 days"},
+		{control.Operation{Kind: "token-create", For: -1}, "invalid duration -1ns: it must be between 0 and 366 days"},
 	} {
 		err := Check(x.op)
 		if (err == nil) != (x.want == "") || err != nil && (err.Text != x.want || err.Class != control.ClassUsage) {

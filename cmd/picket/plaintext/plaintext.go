@@ -33,15 +33,15 @@ const saveAdvice = "save it as UTF-8"
 
 // binaryFormats are the first bytes of files that people take for text, since a program shows them as such.
 var binaryFormats = []struct{ magic, what string }{
-	{"PK\x03\x04", "a document of a word processor, or a ZIP archive"},
-	{"\xd0\xcf\x11\xe0", "a document of a word processor"},
-	{`{\rtf`, "a document of a word processor (RTF)"},
+	{"PK\x03\x04", "a word processor document or a ZIP archive"},
+	{"\xd0\xcf\x11\xe0", "a word processor document"},
+	{`{\rtf`, "a word processor document (RTF)"},
 	{"%PDF-", "a PDF"},
-	{"\x1f\x8b", "packed by gzip"},
-	{"\xfd7zXZ\x00", "packed by xz"},
-	{"\x28\xb5\x2f\xfd", "packed by zstd"},
-	{"BZh9", "packed by bzip2"},
-	{"\x7fELF", "a program"},
+	{"\x1f\x8b", "compressed with gzip"},
+	{"\xfd7zXZ\x00", "compressed with xz"},
+	{"\x28\xb5\x2f\xfd", "compressed with zstd"},
+	{"BZh9", "compressed with bzip2"},
+	{"\x7fELF", "an executable"},
 }
 
 // Decode gives the text without its byte-order mark, in UTF-8, its lines ended by "\n". The error is an *Error. With
@@ -50,7 +50,7 @@ var binaryFormats = []struct{ magic, what string }{
 func Decode(b []byte) (string, error) {
 	for _, f := range binaryFormats {
 		if bytes.HasPrefix(b, []byte(f.magic)) {
-			return "", &Error{Text: "the file is no text but " + f.what, Fix: "give the text itself, saved as UTF-8"}
+			return "", &Error{Text: "the file is not plain text: it is " + f.what, Fix: "use a plain text file encoded as UTF-8"}
 		}
 	}
 	text, err := decodeUnicode(b)
@@ -59,7 +59,7 @@ func Decode(b []byte) (string, error) {
 	}
 	text = unixLines(strings.TrimRight(text, "\x1a")) // Ctrl-Z ended the texts of DOS
 	if i := strings.IndexByte(text, 0); i >= 0 {
-		return "", errorAt(text, i, "a zero byte: the file is damaged, or no text", "restore it, or write it anew")
+		return "", errorAt(text, i, "the file contains a NUL byte, so it is damaged or is not a text file", "restore or recreate it")
 	}
 	if utf8.ValidString(text) {
 		return text, nil
@@ -68,7 +68,7 @@ func Decode(b []byte) (string, error) {
 	for i := 0; i < len(text); {
 		r, n := utf8.DecodeRuneInString(text[i:])
 		if r == utf8.RuneError && n == 1 && err == nil {
-			what := fmt.Sprintf("the byte 0x%02X is not UTF-8: the file was saved in a code page", text[i])
+			what := fmt.Sprintf("the byte 0x%02X is not valid UTF-8: the file was saved in a legacy encoding", text[i])
 			err = errorAt(text, i, what, saveAdvice+" (iconv -f WINDOWS-1252 -t UTF-8)")
 		}
 		out.WriteRune(r)
@@ -90,7 +90,7 @@ func errorAt(text string, i int, what, fix string) error {
 func decodeUnicode(b []byte) (string, error) {
 	switch {
 	case bytes.HasPrefix(b, []byte("\x00\x00\xfe\xff")), bytes.HasPrefix(b, []byte("\xff\xfe\x00\x00")):
-		return "", &Error{Text: "the file is UTF-32", Fix: saveAdvice}
+		return "", &Error{Text: "the file is encoded as UTF-32", Fix: saveAdvice}
 	case bytes.HasPrefix(b, []byte("\xff\xfe")):
 		return decodeUTF16(b[2:], binary.LittleEndian)
 	case bytes.HasPrefix(b, []byte("\xfe\xff")):
@@ -119,8 +119,8 @@ func decodeUTF16(b []byte, order binary.ByteOrder) (string, error) {
 	}
 	text := string(utf16.Decode(units))
 	if i := strings.IndexRune(text, utf8.RuneError); len(b) > 0 || i >= 0 {
-		const what = "the file is UTF-16 in one part and something else in another"
-		return "", &Error{Text: what, Fix: "write it anew, and " + saveAdvice}
+		const what = "the file mixes UTF-16 with another encoding"
+		return "", &Error{Text: what, Fix: "recreate it and " + saveAdvice}
 	}
 	return strings.TrimLeft(text, "\ufeff"), nil
 }

@@ -46,21 +46,21 @@ func TestDecode(t *testing.T) {
 
 // TestNoText: each is named, with its place where it has one.
 func TestNoText(t *testing.T) {
-	const itself, mixed = "; give the text itself, saved as UTF-8", "the file is UTF-16 in one part and something else in another; write it anew, and save it as UTF-8"
+	const itself, mixed = "; use a plain text file encoded as UTF-8", "the file mixes UTF-16 with another encoding; recreate it and save it as UTF-8"
 	for b, want := range map[string]string{
-		"PK\x03\x04\x14\x00":     "the file is no text but a document of a word processor, or a ZIP archive" + itself,
-		"\x1f\x8b\x08\x00":       "the file is no text but packed by gzip" + itself,
-		"\xff\xfe\x00\x00n\x00":  "the file is UTF-32; save it as UTF-8",
+		"PK\x03\x04\x14\x00":     "the file is not plain text: it is a word processor document or a ZIP archive" + itself,
+		"\x1f\x8b\x08\x00":       "the file is not plain text: it is compressed with gzip" + itself,
+		"\xff\xfe\x00\x00n\x00":  "the file is encoded as UTF-32; save it as UTF-8",
 		"\xff\xfen\x00\n":        mixed,
 		"\xff\xfe\x00\xd8n\x00":  mixed,
-		"node a\nno\x00de b\n":   "line 2: a zero byte: the file is damaged, or no text; restore it, or write it anew",
-		"node a\n# Stra\xdfe\n#": "line 2: the byte 0xDF is not UTF-8: the file was saved in a code page; save it as UTF-8 (iconv -f WINDOWS-1252 -t UTF-8)",
+		"node a\nno\x00de b\n":   "line 2: the file contains a NUL byte, so it is damaged or is not a text file; restore or recreate it",
+		"node a\n# Stra\xdfe\n#": "line 2: the byte 0xDF is not valid UTF-8: the file was saved in a legacy encoding; save it as UTF-8 (iconv -f WINDOWS-1252 -t UTF-8)",
 	} {
 		text, err := Decode([]byte(b))
 		if err == nil || err.Error() != want {
 			t.Errorf("%q: %v", b, err)
 		}
-		if page := strings.Contains(want, "code page"); page != (text != "") {
+		if page := strings.Contains(want, "legacy encoding"); page != (text != "") {
 			t.Errorf("%q comes with %q", b, text)
 		}
 	}

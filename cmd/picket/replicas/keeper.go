@@ -163,7 +163,7 @@ func (k *keeper) tend(ctx context.Context) time.Duration {
 	k.change(func(m *made) { m.last = c })
 	unlock()
 	if err := k.report(ctx, p, c); err != nil {
-		k.o.Log.Debug("the log does not know yet how a copy is", "resource", k.id, "err", err)
+		k.o.Log.Debug("failed to record the state of a replica in the Raft log; will retry", "resource", k.id, "err", err)
 		return sayAgain
 	}
 	k.reportLag(ctx, c)
@@ -204,7 +204,7 @@ func (k *keeper) step(ctx context.Context, p core.ReplicaPlan) resources.Copy {
 	if p.MustDemote(c) {
 		k.Tell(reason.New(reason.SecondPrimary, "node", string(v.Self), "resource", string(k.id), "group", string(v.Group)))
 		if err := cleanUp(ctx, x); err != nil {
-			return resources.Copy{Is: state.CopyFailed, Why: "it is a primary, and cannot be demoted: " + err.Error(), Primary: true}
+			return resources.Copy{Is: state.CopyFailed, Why: "the replica is a primary and cannot be demoted: " + err.Error(), Primary: true}
 		}
 		c = x.Tend(ctx, v)
 	}
@@ -241,7 +241,7 @@ func (k *keeper) halt(ctx context.Context) error {
 		k.keeper(id).tend(ctx)
 	}
 	if err := m.Halt(ctx); err != nil {
-		return fmt.Errorf("it does not stop: %w", err)
+		return fmt.Errorf("the replica failed to stop: %w", err)
 	}
 	k.change(func(m *made) { m.halted = true })
 	return nil

@@ -31,7 +31,7 @@ func (r *Replicas) answerSay(ctx context.Context, c cluster.Call) ([]byte, error
 		return nil, err
 	}
 	if author := state.Author(e.Cmd); author == "" || author != c.From {
-		return nil, cluster.ToRemote(control.Refused("", fmt.Sprintf("%s may not say that", c.From), ""))
+		return nil, cluster.ToRemote(control.Refused("", fmt.Sprintf("%s is not allowed to send this report", c.From), ""))
 	}
 	index, err := r.o.Cluster.Propose(ctx, e.Cmd)
 	if err != nil {
@@ -43,7 +43,7 @@ func (r *Replicas) answerSay(ctx context.Context, c cluster.Call) ([]byte, error
 // await returns when this node has applied an entry.
 func (r *Replicas) await(ctx context.Context, index uint64) error {
 	if err := r.awaitState(ctx, func(s *state.State) bool { return s.Index >= index }); err != nil {
-		return fmt.Errorf("this node has not read entry %d of the log in time: %w", index, err)
+		return fmt.Errorf("this node did not apply Raft log entry %d in time: %w", index, err)
 	}
 	return nil
 }
@@ -68,7 +68,7 @@ func (r *Replicas) awaitState(ctx context.Context, met func(*state.State) bool) 
 // me is this process in the log.
 func (k *keeper) me(s *state.State) (ids.Incarnation, error) {
 	if !k.announced(s) {
-		return ids.Incarnation{}, errors.New("picket on this node has not reached the cluster yet")
+		return ids.Incarnation{}, errors.New("the daemon on this node has not connected to the cluster yet")
 	}
 	return s.Node(k.o.Cluster.Self()).Up, nil
 }
@@ -162,7 +162,7 @@ func (k *keeper) Ask(ctx context.Context, to ids.Node, args ...string) (string, 
 	}
 	out, err := k.o.Cluster.CallIdempotent(ctx, to, callAsk, body)
 	if remote := (*mesh.RemoteError)(nil); errors.As(err, &remote) {
-		err = fmt.Errorf("%s says: %s", to, remote.Msg)
+		err = fmt.Errorf("%s reports: %s", to, remote.Msg)
 	}
 	if err != nil {
 		return "", err

@@ -68,7 +68,7 @@ func (o owned) awaitDemotions(ctx context.Context) error {
 		return other == "" || o.k.current().last.Primary
 	})
 	if err != nil {
-		return fmt.Errorf("%s still reports that %s is a primary there: %w", other, o.name, err)
+		return fmt.Errorf("%s still reports that its replica of %s is a primary: %w", other, o.name, err)
 	}
 	return nil
 }

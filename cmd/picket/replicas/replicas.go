@@ -165,7 +165,7 @@ func (r *Replicas) answer(ctx context.Context, id ids.Resource, from ids.Node, a
 			return a.Answer(ctx, from, args)
 		}
 	}
-	return "", 0, fmt.Errorf("%s has no copy of %s that could be asked", r.o.Cluster.Self(), id)
+	return "", 0, fmt.Errorf("%s has no replica of %s to query", r.o.Cluster.Self(), id)
 }
 
 func (r *Replicas) answerAsk(ctx context.Context, c cluster.Call) ([]byte, error) {

@@ -319,7 +319,7 @@ func TestANodeSpeaksOnlyForItself(t *testing.T) {
 			state.GroupMode{Group: "db", Stopped: true},
 		} {
 			body, _ := state.Encode(state.Entry{Cmd: cmd})
-			if _, err := w.r.answerSay(w.t.Context(), cluster.Call{From: "n2", Body: body}); !strings.Contains(fmt.Sprint(err), "may not say") {
+			if _, err := w.r.answerSay(w.t.Context(), cluster.Call{From: "n2", Body: body}); !strings.Contains(fmt.Sprint(err), "is not allowed to send") {
 				w.t.Errorf("n2 says %T: %v", cmd, err)
 			}
 		}
@@ -335,7 +335,7 @@ func TestRestartWaitsForTheOtherPrimary(t *testing.T) {
 		w.enter(state.ReplicaReport{Resource: data, Copy: other})
 		ctx, cancel := context.WithTimeout(w.t.Context(), time.Minute)
 		defer cancel()
-		clustertest.Refused(w.t, x.Start(ctx, epoch, false), "n2 still reports that the data is a primary")
+		clustertest.Refused(w.t, x.Start(ctx, epoch, false), "n2 still reports that its replica of the data is a primary")
 		w.did("")
 
 		started := make(chan error)

@@ -41,7 +41,7 @@ func Boot(run string, machine ids.Boot) (ids.Boot, error) {
 func Reset(run string, machine ids.Boot) (ids.Boot, error) {
 	var r [8]byte
 	if _, err := rand.Read(r[:]); err != nil {
-		return "", fmt.Errorf("draw a boot id: %w", err)
+		return "", fmt.Errorf("generate a boot id: %w", err)
 	}
 	l := savedBoot{Machine: machine, Boot: ids.Boot(hex.EncodeToString(r[:]) + "-shadow")}
 	b, err := json.Marshal(l)
@@ -52,7 +52,7 @@ func Reset(run string, machine ids.Boot) (ids.Boot, error) {
 		err = atomicfile.Write(filepath.Join(run, bootFile), b, 0o600)
 	}
 	if err != nil {
-		return "", fmt.Errorf("keep the boot id of the shadow: %w", err)
+		return "", fmt.Errorf("save the boot id for shadow mode: %w", err)
 	}
 	return l.Boot, nil
 }

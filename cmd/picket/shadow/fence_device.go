@@ -28,9 +28,9 @@ func Device(d state.FenceDevice, use device.Use) device.Device { return dryDevic
 
 // Results of power commands that were not sent.
 const (
-	wouldCut = "no command was sent: the machine has power, and would have been switched off"
+	wouldCut = "no command was sent: the machine is on and would have been powered off"
 	wasOff   = "no command was sent: the machine is off already"
-	wouldOn  = "no command was sent: the machine would have been switched on"
+	wouldOn  = "no command was sent: the machine would have been powered on"
 )
 
 // Power succeeds where the real device would have: it answers, proves its identity, and the gate lets the attempt pass.
@@ -47,7 +47,7 @@ func (p dryDevice) Power(ctx context.Context, op fencing.Op, gate fencing.Gate) 
 	}
 	switch {
 	case ctx.Err() != nil:
-		r.Outcome, r.Detail = fencing.OutcomeExpired, fencing.ClipDetail("the time was up: "+context.Cause(ctx).Error())
+		r.Outcome, r.Detail = fencing.OutcomeExpired, fencing.ClipDetail("timed out: "+context.Cause(ctx).Error())
 	case r.Identity == fencing.IdentityMismatch:
 		r.Outcome = fencing.OutcomeRefused
 		fallthrough

@@ -221,7 +221,7 @@ func (c *groupCourse) agree(now time.Time, g Group) []Finding {
 	}
 	r.Same = true
 	if from == on {
-		r.Other, r.Picket = "had it down on "+string(on)+", and started it there again", "would have left it there"
+		r.Other, r.Picket = "restarted it on "+string(on)+" after an outage", "would have left it there"
 		return []Finding{{Group: g.Name, Record: r}} // that it is back was said
 	}
 	r.Other, r.Picket = fmt.Sprintf("moved it from %s to %s", from, on), "would have done the same"
@@ -249,7 +249,7 @@ func (c *groupCourse) differ(g Group, past []control.ShadowRecord) Finding {
 	c.Differs = reason.New(reason.ShadowDiffers, "group", string(g.Name), "on", string(on), "to", string(to), "why", g.Why)
 	switch to {
 	case "":
-		r.Picket = "would run it nowhere"
+		r.Picket = "would not run it on any node"
 		c.Differs = reason.New(reason.ShadowIdle, "group", string(g.Name), "on", string(on), "why", g.Why)
 	case from:
 		r.Picket = "would have left it on " + string(to)
@@ -309,8 +309,8 @@ func (c *groupCourse) twice(now time.Time, gap time.Duration, g Group) []Finding
 		Times:  1,
 		Kind:   control.ShadowTwice,
 		Group:  string(g.Name),
-		Picket: "would have had it on one of them only",
-		Other:  fmt.Sprintf("had %s on %s at the same time", was.Get("what"), was.Get("nodes")),
+		Picket: "would have run it on only one node",
+		Other:  fmt.Sprintf("ran %s on %s at the same time", was.Get("what"), was.Get("nodes")),
 	}
 	if over > 0 {
 		f.Record.Other += " for " + formatMS(over.Milliseconds())

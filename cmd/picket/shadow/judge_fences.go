@@ -75,11 +75,11 @@ func (j *Judge) CheckFences(now time.Time, s state.State, sights map[ids.Node]Ob
 func (j *Judge) otherManagerDid(now time.Time, f *state.Fence, is, was ids.Boot) (string, bool) {
 	switch {
 	case slices.ContainsFunc(f.Attempts, func(a state.Attempt) bool { return a.Report != nil && a.Report.Detail == wasOff }):
-		return "had it off already, or it had no power", true
+		return "had already powered it off, or it had lost power", true
 	case is != "" && is == was:
 		return "left it running", false
 	case is != "" && was != "":
-		return "restarted it, or it did that by itself", true
+		return "restarted it, or it restarted on its own", true
 	case is == "" && now.Sub(time.UnixMilli(f.At)) < fenceResultWait:
 		return notKnownYet, false
 	}
@@ -88,15 +88,15 @@ func (j *Judge) otherManagerDid(now time.Time, f *state.Fence, is, was ids.Boot)
 
 // deviceVerdict says whether a fence device would have obeyed.
 func deviceVerdict(f *state.Fence) string {
-	text := "it has no fence device"
+	text := "the node has no fence device"
 	for _, a := range f.Attempts {
 		if a.Op != fencing.OpOff || a.Report == nil {
 			continue
 		}
 		if a.Report.Outcome == fencing.OutcomeOff {
-			return "its fence device " + a.Device + " would have obeyed"
+			return "its fence device " + a.Device + " would have succeeded"
 		}
-		text = fmt.Sprintf("its fence device %s would not have obeyed: %s", a.Device, a.Report.Detail)
+		text = fmt.Sprintf("its fence device %s would have failed: %s", a.Device, a.Report.Detail)
 	}
 	return text
 }

@@ -93,7 +93,7 @@ func TestSame(t *testing.T) {
 		[]string{"same=true it moved it from node1 to node2; picket would have done the same; 3000/1000 ms, 1 times"})
 	s.look(1, "", "node2") // one look may have been unlucky
 	s.look(3, "node2", "node2")
-	s.want(nil, nil, []string{"same=true it had it down on node2, and started it there again; picket would have left it there; 1000/0 ms, 1 times"})
+	s.want(nil, nil, []string{"same=true it restarted it on node2 after an outage; picket would have left it there; 1000/0 ms, 1 times"})
 }
 
 // TestDifference: one is told once, picket follows, and what it says again and again is counted.
@@ -128,7 +128,7 @@ func TestDifference(t *testing.T) {
 	s = newStory(t)
 	s.look(12, "node2", "")
 	s.want([]string{"web runs on node2; picket would run it nowhere: it likes it there"}, []string{"node2"},
-		[]string{"same=false it runs it on node2; picket would run it nowhere; 0/10000 ms, 1 times"})
+		[]string{"same=false it runs it on node2; picket would not run it on any node; 0/10000 ms, 1 times"})
 }
 
 // TestForgets: once the service has left where picket was taken, that counts for nothing any more.
@@ -152,11 +152,11 @@ func TestTwice(t *testing.T) {
 	s.want(nil, nil, nil)
 	s.look(2, "node1 node2", "node1", both)
 	s.want([]string{"the address of web is on node1 and node2 at the same time"}, nil,
-		[]string{"same=false it had the address of web on node1 and node2 at the same time; picket would have had it on one of them only; 0/0 ms, 1 times"})
+		[]string{"same=false it ran the address of web on node1 and node2 at the same time; picket would have run it on only one node; 0/0 ms, 1 times"})
 	s.look(3, "node1 node2", "node1", both)
 	s.look(1, "node1", "node1")
 	s.want([]string{"the address of web is on one node again, after 5s on several"}, nil,
-		[]string{"same=false it had the address of web on node1 and node2 at the same time for 5s; picket would have had it on one of them only; 0/0 ms, 1 times"})
+		[]string{"same=false it ran the address of web on node1 and node2 at the same time for 5s; picket would have run it on only one node; 0/0 ms, 1 times"})
 }
 
 // TestNextLeader: the leader dies with the service, and the next one goes on from what it was told; the time in which
@@ -215,13 +215,13 @@ func TestFence(t *testing.T) {
 		same bool
 	}{
 		"left": {at("one"), time.Second, "left it running", false},
-		"done": {at("two"), time.Second, "restarted it, or it did that by itself", true},
+		"done": {at("two"), time.Second, "restarted it, or it restarted on its own", true},
 		"gone": {nil, fenceResultWait, "left it down", true},
 	} {
 		j := &Judge{}
 		j.CheckFences(now, state.State{}, at("one"), nil)
 		f := j.CheckFences(now, s, nil, nil)
-		if len(f) != 1 || f[0].Record.Other != notKnownYet || !strings.Contains(f[0].Say.Text(), "ipmi-1 would have obeyed") {
+		if len(f) != 1 || f[0].Record.Other != notKnownYet || !strings.Contains(f[0].Say.Text(), "ipmi-1 would have succeeded") {
 			t.Fatalf("%s: first %+v", name, f)
 		}
 		past := []control.ShadowRecord{*f[0].Record}

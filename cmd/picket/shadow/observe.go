@@ -105,7 +105,7 @@ type programLook struct {
 }
 
 // errNotYet is the result while the first look at a resource still runs.
-var errNotYet = fmt.Errorf("it was not looked at yet")
+var errNotYet = fmt.Errorf("the first check has not finished yet")
 
 // lookAtAll says what of the resources of a node's groups runs on its machine.
 func (e *observer) lookAtAll(ctx context.Context, s state.State, self ids.Node) Observation {
@@ -216,7 +216,7 @@ func locate(gc state.GroupConfig, sights map[ids.Node]Observation, gone func(ids
 				out.RealFor = runningFor(gc, s)
 			}
 		} else if here > 0 {
-			lacks = append(lacks, fmt.Sprintf("%s has it without %s", n, strings.Join(missing, ", ")))
+			lacks = append(lacks, fmt.Sprintf("%s runs the group without %s", n, strings.Join(missing, ", ")))
 		}
 	}
 	if len(lacks) > 0 {
@@ -232,9 +232,9 @@ func locate(gc state.GroupConfig, sights map[ids.Node]Observation, gone func(ids
 	}
 	switch {
 	case len(out.Real) == 0 && len(silent) > 0:
-		out.Unknown = "it may run on " + strings.Join(silent, ", ") + ", where picket does not answer"
+		out.Unknown = "the group may be running on " + strings.Join(silent, ", ") + ", where picket is not responding"
 	case !tells:
-		out.Unknown = "nothing tells yet where it runs"
+		out.Unknown = "it is not known yet where the group runs"
 	}
 	return out
 }

@@ -41,22 +41,22 @@ func TestWhereabouts(t *testing.T) {
 		"one, and the other has the program, too": {
 			at:    map[ids.Node]Observation{"node1": has(vip.ID, web.ID), "node2": has(web.ID)},
 			real:  "node1",
-			lacks: ": node2 has it without ip:10.0.0.200",
+			lacks: ": node2 runs the group without ip:10.0.0.200",
 		},
 		"the address is on both": {
 			at:    map[ids.Node]Observation{"node1": has(vip.ID, web.ID), "node2": has(vip.ID)},
 			real:  "node1",
 			twice: "ip:10.0.0.200 of web on node1 and node2",
-			lacks: ": node2 has it without systemd:nginx.service",
+			lacks: ": node2 runs the group without systemd:nginx.service",
 		},
 		"nobody":                    {at: map[ids.Node]Observation{"node1": has(), "node2": has()}},
-		"no word of one":            {at: map[ids.Node]Observation{"node2": has()}, unknown: "it may run on node1, where picket does not answer"},
+		"no word of one":            {at: map[ids.Node]Observation{"node2": has()}, unknown: "the group may be running on node1, where picket is not responding"},
 		"no word, and it is served": {at: map[ids.Node]Observation{"node2": has(vip.ID, web.ID)}, real: "node2"},
 		"its machine is gone":       {at: map[ids.Node]Observation{"node2": has()}, gone: true},
 		"a part cannot tell":        {at: map[ids.Node]Observation{"node1": has(vip.ID, "?"+web.ID), "node2": has("?" + web.ID)}, real: "node1"},
-		"nothing tells": {
+		"not known yet": {
 			at:      map[ids.Node]Observation{"node1": has("?"+vip.ID, "?"+web.ID), "node2": has("?"+vip.ID, "?"+web.ID)},
-			unknown: "nothing tells yet where it runs",
+			unknown: "it is not known yet where the group runs",
 		},
 	} {
 		g := locate(gc, x.at, func(ids.Node) bool { return x.gone })

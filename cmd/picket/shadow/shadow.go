@@ -84,7 +84,7 @@ func New(h Options, past []control.ShadowRecord, calls cluster.Calls) *Compariso
 	calls.On(callObserve, func(ctx context.Context, c cluster.Call) ([]byte, error) {
 		var j Judge
 		if err := json.Unmarshal(c.Body, &j); err != nil {
-			return nil, fmt.Errorf("what the leader has seen cannot be read: %w", err)
+			return nil, fmt.Errorf("cannot decode the leader's observations: %w", err)
 		}
 		r.keepJudge(&j)
 		return json.Marshal(r.observe(ctx))
@@ -93,7 +93,7 @@ func New(h Options, past []control.ShadowRecord, calls cluster.Calls) *Compariso
 	calls.On(callAnnounce, func(_ context.Context, c cluster.Call) ([]byte, error) {
 		var t announcement
 		if err := json.Unmarshal(c.Body, &t); err != nil {
-			return nil, fmt.Errorf("what the leader tells cannot be read: %w", err)
+			return nil, fmt.Errorf("cannot decode the leader's response: %w", err)
 		}
 		if t.Judge != nil {
 			r.keepJudge(t.Judge)
@@ -178,7 +178,7 @@ func (r *Comparison) lead(ctx context.Context) time.Duration {
 		groups = append(groups, g)
 		if cmd := vouch(&v.State, g); cmd != nil {
 			if _, err := r.Propose(ctx, cmd); err != nil {
-				r.Log.Debug("a copy does not count as complete yet", "group", g.Name, "why", err)
+				r.Log.Debug("a replica is not considered in sync yet", "group", g.Name, "why", err)
 			}
 		}
 	}
@@ -262,7 +262,7 @@ func (r *Comparison) follow(ctx context.Context, f Finding) {
 		return
 	}
 	if _, err := r.Propose(ctx, state.Move{Group: f.Group, To: f.Follow, Operator: follower}); err != nil {
-		r.Log.Info("picket does not follow the service", "group", f.Group, "to", f.Follow, "why", err)
+		r.Log.Info("cannot follow the service to its current node", "group", f.Group, "to", f.Follow, "why", err)
 	}
 }
 
@@ -307,13 +307,13 @@ func groupNow(v core.View, gc state.GroupConfig, sights map[ids.Node]Observation
 	i := slices.IndexFunc(v.Plan.Groups, func(x plan.GroupView) bool { return x.Name == gc.Name })
 	switch {
 	case g == nil || i < 0:
-		out.Unknown = "picket has not decided yet where it belongs"
+		out.Unknown = "picket has not chosen a node for the group yet"
 		return out
 	case v.State.Config.StoppedFor(gc.Name) != "":
-		out.Unknown = "the cluster file has 'start: false' for " + string(v.State.Config.StoppedFor(gc.Name))
+		out.Unknown = "the cluster configuration has 'start: false' for " + string(v.State.Config.StoppedFor(gc.Name))
 		return out
 	case g.Stopped || g.Unmanaged:
-		out.Unknown = "an operator has told picket to leave it alone"
+		out.Unknown = "an operator has excluded the group from management by picket"
 		return out
 	}
 	if machineSilent(v, g.Owner.Node) {

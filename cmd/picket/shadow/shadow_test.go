@@ -16,8 +16,8 @@ func TestWhoStopped(t *testing.T) {
 		{Name: "app", After: []ids.Group{"db"}}, {Name: "db", Stopped: true}, {Name: "web"},
 	}
 	want := []string{
-		"the cluster file has 'start: false' for db", "the cluster file has 'start: false' for db",
-		"an operator has told picket to leave it alone",
+		"the cluster configuration has 'start: false' for db", "the cluster configuration has 'start: false' for db",
+		"an operator has excluded the group from management by picket",
 	}
 	for i, gc := range v.State.Config.Groups {
 		v.State.Groups = append(v.State.Groups, state.Group{Name: gc.Name, Stopped: true})

@@ -160,12 +160,12 @@ func (p Plan) Apply() error {
 // Hides says what is wrong with a file of Kept, and what to do about it.
 func (p Plan) Hides(path string) (text, remedy string) {
 	name := filepath.Base(path)
-	hidden := "the unit that this picket carries"
+	hidden := "the unit built into this picket binary"
 	if p.Packaged != "" {
 		hidden = filepath.Join(p.Packaged, name)
 	}
-	return fmt.Sprintf("%s was edited, or is not picket's, and hides %s: no upgrade mends it", path, hidden),
-		fmt.Sprintf("put what you need of it into a drop-in (systemctl edit %s), then: mv %s /root/ && picket reload && systemctl daemon-reload", name, path)
+	return fmt.Sprintf("%s was edited or was not written by picket, and it overrides %s, so upgrades do not update it", path, hidden),
+		fmt.Sprintf("move the settings that you need to a drop-in (systemctl edit %s), then run: mv %s /root/ && picket reload && systemctl daemon-reload", name, path)
 }
 
 // readFiles adds the regular files that match a pattern.

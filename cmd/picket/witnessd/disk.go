@@ -54,11 +54,10 @@ func openDisk(path string) (_ *disk, err error) {
 	}()
 	var st unix.Stat_t
 	if err := unix.Stat(path, &st); err != nil || int(st.Uid) != os.Geteuid() {
-		return nil, fmt.Errorf("%s is another user's, who could not read what is written here: run it as that user, "+
-			"as systemctl start picket-witness does", path)
+		return nil, fmt.Errorf("%s belongs to another user, who could not read the files that this process would write: run the server as that user, as systemctl start picket-witness does", path)
 	}
 	if err := unix.Flock(int(d.lock.Fd()), unix.LOCK_EX|unix.LOCK_NB); err != nil {
-		return nil, fmt.Errorf("%s cannot be locked (%w): stop the witness that has it, or give this one another --state-dir", path, err)
+		return nil, fmt.Errorf("cannot lock %s (%w): stop the witness server that is using it, or use a different --state-dir", path, err)
 	}
 	// A process that was killed may have left a claim that can be read and is not on the disk yet.
 	if err := errors.Join(d.lock.Chmod(0o700), d.lock.Sync()); err != nil {
@@ -76,7 +75,7 @@ func openDisk(path string) (_ *disk, err error) {
 		return nil, err
 	}
 	if d.cert, err = tls.X509KeyPair(key, key); err != nil {
-		return nil, fmt.Errorf("%s/key.pem is damaged (%w): put it back from a backup, or empty the directory and add the clusters again", path, err)
+		return nil, fmt.Errorf("%s/key.pem is damaged (%w): restore it from a backup, or empty the directory and add the clusters again", path, err)
 	}
 	d.place, err = d.once("seal", func() ([]byte, error) { return []byte(rand.Text() + "\n"), nil })
 	machine, _ := os.ReadFile("/etc/machine-id") // a container may have none

@@ -149,13 +149,13 @@ func (w *Witness) ServePage(ctx context.Context, ln net.Listener, render func(Li
 func (l List) metrics(out io.Writer) {
 	const head = "# HELP picket_witness_%s %s\n# TYPE picket_witness_%[1]s gauge\n"
 	number := map[bool]int{true: 1}
-	fmt.Fprintf(out, head, "writable", "Whether claims can be written.")
+	fmt.Fprintf(out, head, "writable", "Whether the witness server can write vote claims to disk.")
 	fmt.Fprintln(out, "picket_witness_writable", number[l.Trouble == ""])
-	fmt.Fprintf(out, head, "cluster_state", "1, with the state that picket witness list shows.")
+	fmt.Fprintf(out, head, "cluster_state", "Always 1; the state label is the state that picket witness list shows.")
 	for _, c := range l.Clusters {
 		fmt.Fprintf(out, "picket_witness_cluster_state{name=%q,state=%q} 1\n", c.Name, c.State)
 	}
-	fmt.Fprintf(out, head, "node_missed", "Whether the node has not asked for a minute.")
+	fmt.Fprintf(out, head, "node_missed", "Whether the node has not contacted the witness server for a minute.")
 	for _, c := range l.Clusters {
 		for _, n := range c.Nodes {
 			fmt.Fprintf(out, "picket_witness_node_missed{name=%q,node=%q,key=%q} %d\n", c.Name, n.Name, n.Key, number[n.Missed])

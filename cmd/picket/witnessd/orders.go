@@ -35,8 +35,8 @@ type Reply struct {
 }
 
 // ErrDown means that no witness serves the directory.
-var ErrDown = control.Unavailable("", "no witness runs on this machine",
-	"picket witness add NAME sets one up, and systemctl start picket-witness starts one that was; a node shows the witness of its cluster with picket status")
+var ErrDown = control.Unavailable("", "no witness server is running on this machine",
+	"to set one up, run 'picket witness add NAME'; to start an existing one, run 'systemctl start picket-witness'; to see a cluster's witness, run 'picket status' on one of its nodes")
 
 // socket takes orders. The directory is open to its owner and root alone.
 func socket(dir string) string { return filepath.Join(dir, "socket") }
@@ -48,7 +48,7 @@ func Send(ctx context.Context, dir string, o Order) (r Reply, err error) {
 	case errors.Is(err, fs.ErrNotExist) || errors.Is(err, syscall.ECONNREFUSED):
 		return r, ErrDown
 	case errors.Is(err, fs.ErrPermission):
-		return r, control.Refused("", "this user may not open "+dir, "run it as root")
+		return r, control.Refused("", "permission denied for "+dir, "run the command as root")
 	case err != nil:
 		return r, err
 	}
@@ -58,8 +58,8 @@ func Send(ctx context.Context, dir string, o Order) (r Reply, err error) {
 		err = json.NewDecoder(c).Decode(&r)
 	}
 	if err != nil {
-		return r, &control.Error{Class: control.ClassUnknown, Text: "the witness has not answered: " + err.Error(),
-			Action: "see journalctl -u picket-witness, and picket witness list for what was done"}
+		return r, &control.Error{Class: control.ClassUnknown, Text: "the witness server did not respond: " + err.Error(),
+			Action: "run 'picket witness list' to see whether the change was made, and check the log on this machine: journalctl -u picket-witness"}
 	}
 	if r.Error != nil {
 		return r, r.Error
@@ -111,13 +111,13 @@ func (w *Witness) add(name string) (witness.Address, error) {
 	}
 	w.mu.Unlock()
 	if c == nil {
-		return a, control.Refused("", fmt.Sprintf("this witness has %d clusters, which is the most", maxClusters),
-			"remove one, or set up another witness")
+		return a, control.Refused("", fmt.Sprintf("this witness server already has the maximum of %d clusters", maxClusters),
+			"remove a cluster, or set up another witness server")
 	}
 	_, err := w.change(name, c, func(r record) (record, error) {
 		if r.Cluster != "" || c.damage != nil {
-			return r, control.Refused("", "a cluster has the name "+name+" here",
-				"choose another one, or first: picket witness remove "+name)
+			return r, control.Refused("", "a cluster named "+name+" already exists on this witness server",
+				"choose a different name, or first run: picket witness remove "+name)
 		}
 		return record{Token: pki.HashSecret(a.Token[:])}, nil
 	})
@@ -149,7 +149,7 @@ func (w *Witness) remove(name string, force bool) error {
 	c := w.clusters[name]
 	w.mu.Unlock()
 	if c == nil {
-		return control.Usage("there is no cluster '%s' here: picket witness list shows them", name)
+		return control.Usage("this witness server has no cluster '%s'; to list the clusters, run: picket witness list", name)
 	}
 	if err := c.takeTurn(); err != nil {
 		return err
@@ -158,15 +158,15 @@ func (w *Witness) remove(name string, force bool) error {
 	w.mu.Lock()
 	shown := w.show(name, c)
 	w.mu.Unlock()
-	forced := "; or, all the same: picket witness remove " + name + " --force"
+	forced := "; or, to remove it anyway, run: picket witness remove " + name + " --force"
 	switch {
 	case force:
 	case shown.Alone != nil && shown.Alone.Still:
-		return control.Refused("", fmt.Sprintf("%s of %s has gone on alone by this witness's vote, and needs it after a restart", shown.Alone.Node, name),
-			"wait until both nodes are together again"+forced)
+		return control.Refused("", fmt.Sprintf("%s of cluster %s is using this witness's vote to run without its peer, and needs the vote again after a restart", shown.Alone.Node, name),
+			"wait until both nodes are connected again"+forced)
 	case shown.State != Unused && !shown.State.Bad():
-		return control.Refused("", name+" may have been in contact within the last minute, and without its witness it survives the loss of no node",
-			"give it another third vote with picket witness use on one of its nodes, and wait a minute"+forced)
+		return control.Refused("", name+" may have contacted this server within the last minute, and cannot tolerate a node failure without its witness",
+			"run 'picket witness use' on one of its nodes to configure another witness, then wait a minute"+forced)
 	}
 	if err := w.disk.remove(name); err != nil {
 		return unwritable(err)

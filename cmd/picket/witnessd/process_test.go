@@ -44,7 +44,7 @@ func (p *process) start() {
 	p.cmd = exec.Command(p.picket, "witness", "serve", "--state-dir", p.dir, "--listen", p.at, "--page", p.page)
 	must(p.t, p.cmd.Start())
 	p.t.Cleanup(p.kill)
-	wait.Until(p.t, time.Minute, "the witness serves", func() bool {
+	wait.Until(p.t, time.Minute, "witness server started", func() bool {
 		_, err := Send(p.t.Context(), p.dir, Order{})
 		return err == nil
 	})
@@ -87,7 +87,7 @@ func (p *process) get(path string) string {
 func TestProcess(t *testing.T) {
 	t.Parallel()
 	p, ctx := build(t), t.Context()
-	p.says(3, "no witness runs")
+	p.says(3, "no witness server is running")
 	p.says(2, "Shop", "add", "Shop")
 	shop := p.pair("shop", "--host", p.at)
 	a, b := shop.open("node1"), shop.open("node2")
@@ -106,7 +106,7 @@ func TestProcess(t *testing.T) {
 		p.start()
 		step()
 	}
-	p.says(0, `shop +alone +node1, \S+ ago +node1 not since the start, node2 \d`, "list")
+	p.says(0, `shop +alone +node1, \S+ ago +node1 none since startup, node2 \d`, "list")
 	p.says(0, `"still": true`, "list", "--json")
 	if page, metrics := p.get("/"), p.get("/metrics"); !strings.Contains(page, "shop     alone") || !strings.Contains(metrics, "picket_witness_writable 1") {
 		t.Errorf("page:\n%s\nmetrics:\n%s", page, metrics)
@@ -128,9 +128,9 @@ func TestProcess(t *testing.T) {
 		}
 	}
 
-	p.says(4, "has gone on alone", "remove", "shop")
-	p.says(0, "no vote here", "remove", "shop", "--force")
-	p.says(0, "No cluster depends")
+	p.says(4, "to run without its peer", "remove", "shop")
+	p.says(0, "was removed from this witness", "remove", "shop", "--force")
+	p.says(0, "No cluster uses")
 	must(t, errors.Join(p.cmd.Process.Signal(syscall.SIGTERM), p.cmd.Wait()))
 	must(t, os.WriteFile(filepath.Join(p.dir, "mail"+suffix), nil, 0o600))
 	p.start()

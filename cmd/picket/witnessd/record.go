@@ -46,11 +46,10 @@ type caller struct {
 	node ids.Node
 }
 
-const anew = "on the witness run picket witness remove and picket witness add, and here the line that it prints"
+const anew = "run picket witness remove and picket witness add on the witness server, then run the printed command on this node"
 
 // errStranger is also the answer for a name that is not there, so that nobody learns which are.
-var errStranger = errors.New("it does not know this node under that name: a node that has just joined is made known " +
-	"by the other one within seconds; if that cannot be, or the address was used by another cluster, " + anew)
+var errStranger = errors.New("the witness server does not know this node under that cluster name: a node that has just joined is registered by its peer within seconds; if that is not possible, or if another cluster has used this address, " + anew)
 
 var hexID = regexp.MustCompile(`^[0-9a-f]{1,64}$`)
 
@@ -70,9 +69,9 @@ func (r record) after(who caller, q witness.Request, now time.Time) (record, err
 		return r, errStranger
 	case !hexID.MatchString(q.Cluster) || ids.CheckName("node", string(who.node)) != nil || len(q.Keys) > state.MaxNodes ||
 		slices.ContainsFunc(q.Keys, func(k string) bool { return !hexID.MatchString(k) }):
-		return r, errors.New("the request names no cluster of picket")
+		return r, errors.New("the request does not identify a valid cluster")
 	case r.Cluster == "" && !slices.Contains(q.Keys, who.key):
-		return r, errors.New("it waits for the first word of a node that has read the cluster's log, and is named in it")
+		return r, errors.New("the witness server is waiting for first contact from a node that has read the cluster's Raft log and is listed in it")
 	}
 	r = r.withNodes(who, q)
 	claim, offered := r.Votes[q.Epoch]
@@ -83,14 +82,14 @@ func (r record) after(who caller, q witness.Request, now time.Time) (record, err
 			break
 		}
 		if q.Epoch <= r.Floor {
-			return r, fmt.Errorf("vote %s is over, as all are up to %s: if the cluster's log was set back, %s", q.Epoch, r.Floor, anew)
+			return r, fmt.Errorf("vote %s is obsolete, like all votes up to %s: if the cluster's Raft log was restored from a snapshot, %s", q.Epoch, r.Floor, anew)
 		}
 		if len(r.Votes) >= maxVotes {
 			r = r.without(slices.Min(slices.Collect(maps.Keys(r.Votes))))
 		}
 		r = r.with(q.Epoch, vote.Claim{})
 	case witness.OpClaim:
-		if err := ids.CheckName("the node of a claim", string(q.Claim.By)); err != nil {
+		if err := ids.CheckName("claiming node", string(q.Claim.By)); err != nil {
 			return r, err
 		}
 		if offered && claim.By == "" {
@@ -100,7 +99,7 @@ func (r record) after(who caller, q witness.Request, now time.Time) (record, err
 	case witness.OpWithdraw:
 		r = r.without(q.Epoch)
 	default:
-		return r, fmt.Errorf("it does not know the request %.20q: upgrade picket on the witness", q.Op)
+		return r, fmt.Errorf("the witness server does not support the request %.20q: upgrade picket on it", q.Op)
 	}
 	return r, nil
 }

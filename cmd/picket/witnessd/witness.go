@@ -36,7 +36,7 @@ var (
 	requestRate = rate{every: 10 * time.Millisecond, burst: 1000}
 	writeRate   = rate{every: time.Second, burst: 100}
 
-	errTooOften = errors.New("this cluster asks or writes far more often than picket does: see what else has the keys of its nodes")
+	errTooOften = errors.New("this cluster sends far more requests than picket normally does: check whether something else is using its nodes' keys")
 )
 
 // Witness has the records of a state directory.
@@ -197,7 +197,7 @@ func (w *Witness) change(name string, c *cluster, f func(record) (record, error)
 	case err != nil && failed == nil:
 		w.log.Error("failed to write the votes of a cluster", "code", reason.WitnessFileFailed, "cluster", name, "error", err)
 	case err == nil && next.Last != old.Last:
-		w.log.Info("a node goes on alone", "cluster", name, "node", next.Last.By, "vote", next.Last.Epoch)
+		w.log.Info("a node claimed the witness vote to continue without its peer", "cluster", name, "node", next.Last.By, "vote", next.Last.Epoch)
 	}
 	return next, unwritable(err)
 }
@@ -207,7 +207,7 @@ func (c *cluster) takeTurn() error {
 	case c.turn <- struct{}{}:
 		return nil
 	case <-time.After(diskWait):
-		return unwritable(errors.New("its disk does not answer"))
+		return unwritable(errors.New("the disk is not responding"))
 	}
 }
 
@@ -215,7 +215,7 @@ func unwritable(err error) error {
 	if err == nil {
 		return nil
 	}
-	return fmt.Errorf("the witness cannot write (%w): mend the file system of its state directory, or make room on it", err)
+	return fmt.Errorf("the witness server cannot write (%w): repair the file system of its state directory, or free up space on it", err)
 }
 
 // rate allows burst at once, and then one at a time.

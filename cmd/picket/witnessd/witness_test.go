@@ -56,7 +56,7 @@ func TestNodesComeAndGo(t *testing.T) {
 	old := s.pair("shop")
 	p := s.pair("shop") // the first line was lost
 	fails(t, old.open("node1").Check(ctx), unknownToIt)
-	fails(t, p.knowing("node2", 0).Check(ctx), "has read the cluster's log")
+	fails(t, p.knowing("node2", 0).Check(ctx), "has read the cluster's Raft log")
 	must(t, p.knowing("node1", 3, "node1").Check(ctx))
 	fails(t, p.knowing("node2", 5, "node1", "node2").Check(ctx), unknownToIt)
 	must(t, p.knowing("node1", 5, "node1", "node2").Offer(ctx, epoch))
@@ -113,7 +113,7 @@ func TestRestoredFileFreesNoVote(t *testing.T) {
 			if n, err := vote.Take(ctx, p.open("node2"), epoch, second); err != nil || n != (vote.Note{}) {
 				t.Fatalf("%s: the other node finds %+v, %v", name, n, err)
 			}
-			fails(t, a.Offer(ctx, epoch), "is over")
+			fails(t, a.Offer(ctx, epoch), "is obsolete")
 			must(t, a.Offer(ctx, epoch+1))
 			s.stop()
 			s.start()
@@ -127,7 +127,7 @@ func TestDamageStopsOneCluster(t *testing.T) {
 	shop, mail := s.pair("shop"), s.pair("mail")
 	must(t, mail.open("node1").Offer(ctx, epoch))
 	_, err := Open(s.dir, slog.New(slog.DiscardHandler))
-	fails(t, err, "cannot be locked")
+	fails(t, err, "cannot lock")
 	s.stop()
 	must(t, os.Truncate(s.disk.file("shop"), 9))
 	s.start()
@@ -167,7 +167,7 @@ func TestWritesAreBounded(t *testing.T) {
 	for e := epoch + 1; e <= last; e++ {
 		must(t, a.Offer(ctx, e))
 	}
-	fails(t, a.Offer(ctx, last+1), "far more often")
+	fails(t, a.Offer(ctx, last+1), "far more requests")
 	must(t, neighbour.Offer(ctx, epoch))
 	must(t, a.Claim(ctx, last, first))
 	looks(t, a, last, byFirst)
@@ -175,7 +175,7 @@ func TestWritesAreBounded(t *testing.T) {
 	must(t, a.Offer(ctx, last+1))
 
 	looks(t, a, epoch, vote.Note{})
-	fails(t, a.Offer(ctx, epoch), "is over")
+	fails(t, a.Offer(ctx, epoch), "is obsolete")
 	if r, _, err := s.disk.read("shop"); err != nil || len(r.Votes) != maxVotes {
 		t.Errorf("%d votes are kept (%v)", len(r.Votes), err)
 	}
@@ -188,7 +188,7 @@ func TestRequestsAreBounded(t *testing.T) {
 		_, err := a.Offered(ctx, epoch)
 		must(t, err)
 	}
-	fails(t, a.Check(ctx), "far more often")
+	fails(t, a.Check(ctx), "far more requests")
 	must(t, neighbour.Check(ctx))
 	s.pass(time.Second)
 	must(t, a.Check(ctx))
@@ -234,7 +234,7 @@ func TestConnectionsAreBounded(t *testing.T) {
 	fails(t, ask(c, long), "closed")
 	c, long = shop.dial(s.at)
 	long.Keys = strings.Fields(strings.Repeat("ab ", 17))
-	fails(t, ask(c, long), "names no cluster")
+	fails(t, ask(c, long), "does not identify a valid cluster")
 
 	// The clock stands, so this address has used up its handshakes after so many; they are closed without a byte.
 	var last net.Conn
@@ -331,7 +331,7 @@ func TestList(t *testing.T) {
 	must(t, a.Check(ctx))
 	is(NoOffer, false)
 	_, err := s.order(Order{Add: "shop"})
-	fails(t, err, "a cluster has the name")
+	fails(t, err, "already exists on this witness")
 	must(t, errors.Join(a.Offer(ctx, epoch), p.open("node2").Check(ctx)))
 	is(Ready, false)
 	s.stop()

@@ -158,7 +158,7 @@ func ServeCalls(m *Mesh, h Handler) (*Server, error) {
 		case slots <- struct{}{}:
 			defer func() { <-slots }()
 		default:
-			answer(w, nil, &RemoteError{CodeBusy, fmt.Sprintf("%s is busy: %d calls are running", m.o.Self, maxCalls)}, MaxBody)
+			answer(w, nil, &RemoteError{CodeBusy, fmt.Sprintf("%s is busy: %d calls are in progress", m.o.Self, maxCalls)}, MaxBody)
 			return
 		}
 		body, err := readBody(w, r, MaxBody)
@@ -310,11 +310,11 @@ func readAnswer(resp *http.Response, limit int64) ([]byte, error) {
 	case statusRemote:
 		re := &RemoteError{}
 		if err := json.Unmarshal(out, re); err != nil {
-			return nil, fmt.Errorf("cannot read the remote's error: %w", err)
+			return nil, fmt.Errorf("cannot decode the peer's error: %w", err)
 		}
 		return nil, re
 	}
-	return nil, fmt.Errorf("unexpected HTTP status %d: the peer runs another version of picket", resp.StatusCode)
+	return nil, fmt.Errorf("unexpected HTTP status %d: the peer runs a different version of picket", resp.StatusCode)
 }
 
 // CallIdempotent is Call for requests that may run twice. When the best link has not answered within

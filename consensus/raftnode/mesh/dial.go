@@ -273,7 +273,7 @@ func (m *Mesh) connect(ctx context.Context, p path, alpn string, connected func(
 	}
 	if m.o.Admitted != nil && !m.o.Admitted(peer, key) {
 		raw.Close()
-		return nil, fmt.Errorf("%w: %s answers with the key of another machine", ErrNotAdmitted, peer)
+		return nil, fmt.Errorf("%w: %s presented the key of another machine", ErrNotAdmitted, peer)
 	}
 	c := &Conn{Conn: t, alpn: alpn, raw: raw, mesh: m, peer: peer, key: key, link: p.link}
 	if err := m.register(c); err != nil {

@@ -54,7 +54,7 @@ func ServeJoin(m *Mesh, h JoinHandler) (*Server, error) {
 			return
 		}
 		conn.leaveLobby()
-		busy := &RemoteError{CodeBusy, "too many join requests at once: wait a moment and try again"}
+		busy := &RemoteError{CodeBusy, "too many concurrent join requests: wait a moment and try again"}
 		if !rate.take(time.Now()) {
 			answer(w, nil, busy, MaxJoinBody)
 			return
@@ -97,11 +97,11 @@ func (b *bucket) take(now time.Time) bool {
 // Errors of JoinCall; test with errors.Is. A wrong cluster is pki.ErrWrongCluster.
 var (
 	// ErrUnreachable means no address accepted a connection.
-	ErrUnreachable = errors.New("no node of the cluster can be reached")
+	ErrUnreachable = errors.New("no cluster node is reachable")
 	// ErrNotPicket means something answered that is not a picket node.
-	ErrNotPicket = errors.New("it is not a picket node")
+	ErrNotPicket = errors.New("the remote host is not a picket node")
 	// ErrJoinUnknown means the request was sent and no answer came: the join may have been carried out.
-	ErrJoinUnknown = errors.New("the connection broke before the answer came")
+	ErrJoinUnknown = errors.New("the connection was lost before the response arrived")
 )
 
 // JoinCall sends a join request to the first of the addresses that proves to be a node of the cluster
@@ -146,7 +146,7 @@ func openCall(ctx context.Context, dial dialFunc, addrs []netip.AddrPort, conf *
 		case err == nil:
 			return joinSend(ctx, conn, a, body)
 		case errors.Is(err, pki.ErrWrongCluster):
-			return nil, fmt.Errorf("join %s: %w: use a token made by this cluster, or the address of the right one; after picket ca rotate, a new token", a, err)
+			return nil, fmt.Errorf("join %s: %w: use a token created by this cluster, or the address of the correct cluster; after picket ca rotate, create a new token", a, err)
 		case errors.Is(err, ErrNotPicket):
 			odd = fmt.Errorf("join %s: %w", a, err)
 		default:
@@ -156,7 +156,7 @@ func openCall(ctx context.Context, dial dialFunc, addrs []netip.AddrPort, conf *
 	if odd != nil {
 		return nil, odd
 	}
-	return nil, fmt.Errorf("join: %w (%s): check the address, that picket runs there, and that no firewall drops TCP port %d",
+	return nil, fmt.Errorf("join: %w (%s): check the address, that picket is running there, and that no firewall drops TCP port %d",
 		ErrUnreachable, strings.Join(silent, "; "), addrs[0].Port())
 }
 
@@ -176,7 +176,7 @@ func joinConn(ctx context.Context, dial dialFunc, to netip.AddrPort, conf *tls.C
 	if errors.Is(err, pki.ErrWrongCluster) {
 		return nil, err
 	}
-	return nil, fmt.Errorf("%w, or it is one that is too busy to answer: %w", ErrNotPicket, err)
+	return nil, fmt.Errorf("%w, or it is too busy to respond: %w", ErrNotPicket, err)
 }
 
 // joinSend makes the one request of a join connection.
@@ -194,7 +194,7 @@ func joinSend(ctx context.Context, conn *tls.Conn, to netip.AddrPort, body []byt
 	tr := &http.Transport{DisableKeepAlives: true, MaxResponseHeaderBytes: 8 << 10,
 		DialContext: func(context.Context, string, string) (net.Conn, error) {
 			if used {
-				return nil, errors.New("a join is sent once")
+				return nil, errors.New("a join request cannot be resent")
 			}
 			used = true
 			return conn, nil
@@ -212,7 +212,7 @@ func joinSend(ctx context.Context, conn *tls.Conn, to netip.AddrPort, body []byt
 	case errors.As(err, &re):
 		return nil, err
 	case sent.Load():
-		return nil, fmt.Errorf("join %s: %w: %w: the cluster may have admitted this machine; give the same command again, with the same token", to, ErrJoinUnknown, err)
+		return nil, fmt.Errorf("join %s: %w: %w: the cluster may have admitted this machine; rerun the command with the same token", to, ErrJoinUnknown, err)
 	}
 	return nil, fmt.Errorf("join %s: %w", to, err)
 }

@@ -23,7 +23,7 @@ const (
 )
 
 // errStarting is a link's status before its first attempt to listen.
-var errStarting = errors.New("not tried yet")
+var errStarting = errors.New("not listening yet")
 
 // link is one local link with the state of its listener.
 type link struct {

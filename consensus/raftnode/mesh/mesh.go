@@ -124,7 +124,7 @@ func (m *Mesh) mayConnect(n ids.Node, key string) bool {
 // SetIdentity takes over a renewed certificate: handshakes from now on show it, connections live on.
 func (m *Mesh) SetIdentity(id *pki.Identity) error {
 	if id.Node != m.o.Self || id.ClusterID() != m.proof.Load().id.ClusterID() {
-		return fmt.Errorf("mesh: the new certificate is of node %s, this is node %s, or it is of another cluster", id.Node, m.o.Self)
+		return fmt.Errorf("mesh: the new certificate is for node %s instead of %s, or for another cluster", id.Node, m.o.Self)
 	}
 	m.prove(id)
 	return nil
@@ -227,7 +227,7 @@ func (m *Mesh) trusts(c *Conn) bool {
 // time.
 func (m *Mesh) Accept(alpn string) (net.Listener, error) {
 	if alpn != ALPNRaft && alpn != ALPNCall && alpn != ALPNJoin {
-		return nil, fmt.Errorf("mesh: protocol %q is not known", alpn)
+		return nil, fmt.Errorf("mesh: unknown protocol %q", alpn)
 	}
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -235,7 +235,7 @@ func (m *Mesh) Accept(alpn string) (net.Listener, error) {
 		return nil, ErrClosed
 	}
 	if m.serving[alpn] != nil {
-		return nil, fmt.Errorf("mesh: protocol %s has a listener already", alpn)
+		return nil, fmt.Errorf("mesh: protocol %s already has a listener", alpn)
 	}
 	s := &streams{alpn: alpn, ch: make(chan net.Conn, streamQueue), done: make(chan struct{}),
 		addr: net.TCPAddrFromAddrPort(netip.AddrPortFrom(m.o.Links[0].Addr, m.o.Port)),
@@ -258,7 +258,7 @@ func (m *Mesh) register(c *Conn) error {
 		return ErrClosed
 	}
 	if c.peer != "" && m.perPeer[c.peer] >= maxConnsPerPeer { // those of joins are bounded by the lobbies
-		return fmt.Errorf("%s has %d connections open already", c.peer, maxConnsPerPeer)
+		return fmt.Errorf("%s already has %d open connections", c.peer, maxConnsPerPeer)
 	}
 	m.conns[c] = struct{}{}
 	m.perPeer[c.peer]++

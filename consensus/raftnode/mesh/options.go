@@ -109,7 +109,7 @@ func (o *Options) check() error {
 		return errors.New("mesh: no identity given")
 	}
 	if o.Identity.Node != o.Self {
-		return fmt.Errorf("mesh: the certificate names node %s, this is node %s: load the right key directory", o.Identity.Node, o.Self)
+		return fmt.Errorf("mesh: the certificate is for node %s, but this is node %s: use the correct key directory", o.Identity.Node, o.Self)
 	}
 	if len(o.Links) == 0 || len(o.Links) > maxLinks {
 		return fmt.Errorf("mesh: %d links given: 1 to %d are allowed", len(o.Links), maxLinks)
@@ -121,7 +121,7 @@ func (o *Options) check() error {
 			l.Name = l.Interface
 		}
 		if l.Interface == "" || !l.Addr.IsValid() || l.Addr.IsUnspecified() || l.Addr.IsMulticast() {
-			return fmt.Errorf("mesh: link %q needs an interface and one address of it, not %q", l.Interface, l.Addr)
+			return fmt.Errorf("mesh: link %q needs an interface and one of its addresses, not %q", l.Interface, l.Addr)
 		}
 		if seen[l.Name] {
 			return fmt.Errorf("mesh: link %s is given twice", l.Name)

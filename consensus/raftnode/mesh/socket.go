@@ -148,7 +148,7 @@ func (m *Mesh) listenTCP(l Link) (net.Listener, int, error) {
 	lc := net.ListenConfig{Control: control(l.Interface), KeepAlive: -1}
 	ln, err := lc.Listen(m.ctx, network(l.Addr), at.String())
 	if errors.Is(err, unix.EADDRNOTAVAIL) && l.Addr.Is6() && subnet.IsValid() {
-		err = fmt.Errorf("%w: the kernel still asks whether another machine has the address, or one has it (ip -6 addr show dev %s: tentative, dadfailed)", err, l.Interface)
+		err = fmt.Errorf("%w: duplicate address detection is still running, or another machine has the address (look for tentative or dadfailed in: ip -6 addr show dev %s)", err, l.Interface)
 	}
 	if err != nil {
 		return nil, 0, err
@@ -175,7 +175,7 @@ func nic(l Link) (index int, subnet netip.Prefix, err error) {
 	if l.Bits > 0 {
 		p, err := l.Addr.Prefix(l.Bits)
 		if err != nil {
-			return 0, netip.Prefix{}, fmt.Errorf("link %s: prefix length %d does not fit %s", l.Name, l.Bits, l.Addr)
+			return 0, netip.Prefix{}, fmt.Errorf("link %s: prefix length %d is invalid for %s", l.Name, l.Bits, l.Addr)
 		}
 		return i.Index, p, nil
 	}

@@ -26,7 +26,7 @@ func (c CA) PageCert(name ids.Node, at []netip.Addr, now time.Time) (tls.Certifi
 	}
 	own, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
 	if err != nil {
-		return tls.Certificate{}, fmt.Errorf("generate the key of the page: %w", err)
+		return tls.Certificate{}, fmt.Errorf("generate the web UI key: %w", err)
 	}
 	serial, err := newSerial()
 	if err != nil {
@@ -50,7 +50,7 @@ func (c CA) PageCert(name ids.Node, at []netip.Addr, now time.Time) (tls.Certifi
 	}
 	der, err := x509.CreateCertificate(rand.Reader, tmpl, ca, &own.PublicKey, key)
 	if err != nil {
-		return tls.Certificate{}, fmt.Errorf("sign the certificate of the page: %w", err)
+		return tls.Certificate{}, fmt.Errorf("sign the web UI certificate: %w", err)
 	}
 	leaf, err := parseCert(encodeCert(der))
 	return tls.Certificate{Certificate: [][]byte{der}, PrivateKey: own, Leaf: leaf}, err

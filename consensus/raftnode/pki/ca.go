@@ -117,7 +117,7 @@ func ParseCA(certPEM, keyPEM []byte) (CA, error) {
 		return CA{}, fmt.Errorf("the CA key: %w", err)
 	}
 	if pub, ok := cert.PublicKey.(*ecdsa.PublicKey); !ok || !pub.Equal(&key.PublicKey) {
-		return CA{}, errors.New("the CA key does not belong to the CA certificate: take both from the same node")
+		return CA{}, errors.New("the CA key does not match the CA certificate: copy both from the same node")
 	}
 	_, generation := lineage(cert)
 	return CA{
@@ -191,7 +191,7 @@ func Request(keyPEM []byte, name ids.Node) ([]byte, error) {
 	der, err := x509.CreateCertificateRequest(rand.Reader, &x509.CertificateRequest{
 		Subject: pkix.Name{CommonName: string(name)}, DNSNames: []string{DNSName(name)}}, key)
 	if err != nil {
-		return nil, fmt.Errorf("make the certificate request of node %s: %w", name, err)
+		return nil, fmt.Errorf("create the certificate request for node %s: %w", name, err)
 	}
 	return pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE REQUEST", Bytes: der}), nil
 }
@@ -222,14 +222,14 @@ func (c CA) SignNode(csrPEM []byte, name ids.Node, role string, now time.Time, l
 		return nil, err
 	}
 	if role != RoleMember && role != RoleWitness {
-		return nil, fmt.Errorf("role %q is not known: use %s or %s", role, RoleMember, RoleWitness)
+		return nil, fmt.Errorf("unknown role %q: use %s or %s", role, RoleMember, RoleWitness)
 	}
 	csr, err := parseCSR(csrPEM)
 	if err != nil {
 		return nil, err
 	}
 	if csr.Subject.CommonName != string(name) {
-		return nil, fmt.Errorf("the certificate request was made for %q, not for %q", csr.Subject.CommonName, name)
+		return nil, fmt.Errorf("the certificate request is for %q, not for %q", csr.Subject.CommonName, name)
 	}
 	ca, err := ParseCACert(c.Cert)
 	if err != nil {
@@ -297,7 +297,7 @@ func encodeKey(key *ecdsa.PrivateKey) ([]byte, error) {
 // decode returns the DER of the first block of a PEM text, which must be of the type wanted.
 func decode(text []byte, want string) ([]byte, error) {
 	if len(text) > maxPEM {
-		return nil, fmt.Errorf("is %d bytes long: at most %d are read", len(text), maxPEM)
+		return nil, fmt.Errorf("is %d bytes long, but the limit is %d", len(text), maxPEM)
 	}
 	b, _ := pem.Decode(text)
 	if b == nil {
@@ -350,7 +350,7 @@ func parseCSR(text []byte) (*x509.CertificateRequest, error) {
 		return nil, fmt.Errorf("the certificate request is not signed by its own key: %w", err)
 	}
 	if pub, ok := csr.PublicKey.(*ecdsa.PublicKey); !ok || pub.Curve != elliptic.P256() {
-		return nil, errors.New("the certificate request does not hold an ECDSA P-256 key")
+		return nil, errors.New("the certificate request does not contain an ECDSA P-256 key")
 	}
 	return csr, nil
 }

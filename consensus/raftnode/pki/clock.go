@@ -20,10 +20,10 @@ type ClockError struct {
 func (e *ClockError) Error() string {
 	now := e.Now.UTC().Format(time.RFC3339)
 	if e.Now.Before(e.From) {
-		return fmt.Sprintf("this machine's clock says %s, which is %s before the certificate of %s was made: set the clock (timedatectl set-ntp true, or date --set TIME) and join again",
+		return fmt.Sprintf("this machine's clock shows %s, which is %s before the certificate of %s was issued: set the clock (timedatectl set-ntp true, or date --set TIME) and join again",
 			now, e.From.Sub(e.Now).Round(time.Second), e.Node)
 	}
-	return fmt.Sprintf("this machine's clock says %s, which is %s after the certificate of %s has ended: set the clock (timedatectl set-ntp true, or date --set TIME) and join again; if the clock is right, restart picket on %s, which renews its certificate",
+	return fmt.Sprintf("this machine's clock shows %s, which is %s after the certificate of %s expired: set the clock (timedatectl set-ntp true, or date --set TIME) and join again; if the clock is correct, restart picket on %s to renew its certificate",
 		now, e.Now.Sub(e.Until).Round(time.Second), e.Node, e.Node)
 }
 

@@ -131,7 +131,7 @@ func WriteSecret(dir, name string, data []byte) error {
 
 func writeFile(dir, name string, data []byte, mode os.FileMode) error {
 	if err := os.MkdirAll(dir, 0o700); err != nil {
-		return fmt.Errorf("make the key directory %s: %w", dir, err)
+		return fmt.Errorf("create the key directory %s: %w", dir, err)
 	}
 	if err := checkDir(dir); err != nil {
 		return err
@@ -153,7 +153,7 @@ func ReadSecret(dir, name string) ([]byte, error) {
 	path := filepath.Join(dir, name)
 	f, err := os.OpenFile(path, os.O_RDONLY|syscall.O_NOFOLLOW|syscall.O_NONBLOCK|syscall.O_CLOEXEC, 0)
 	if errors.Is(err, syscall.ELOOP) {
-		return nil, fmt.Errorf("%s is a symbolic link: a secret must be a file of its own", path)
+		return nil, fmt.Errorf("%s is a symbolic link, but a secret must be a regular file", path)
 	}
 	if err != nil {
 		return nil, fmt.Errorf("read the secret %s: %w", path, err)
@@ -179,7 +179,7 @@ func checkDir(dir string) error {
 		return fmt.Errorf("read the key directory %s: %w", dir, err)
 	}
 	if st.Mode()&fs.ModeSymlink != 0 {
-		return fmt.Errorf("%s is a symbolic link: the key directory must be a directory of its own", dir)
+		return fmt.Errorf("%s is a symbolic link, but the key directory must be a real directory", dir)
 	}
 	if !st.IsDir() {
 		return fmt.Errorf("%s is not a directory", dir)
@@ -189,11 +189,11 @@ func checkDir(dir string) error {
 
 func checkMode(path string, st os.FileInfo, want string) error {
 	if st.Mode().Perm()&0o077 != 0 {
-		return fmt.Errorf("%s can be read by others (mode %04o): mend it with: chmod %s %s", path, st.Mode().Perm(), want, path)
+		return fmt.Errorf("%s is accessible to other users (mode %04o): fix it with: chmod %s %s", path, st.Mode().Perm(), want, path)
 	}
 	sys, ok := st.Sys().(*syscall.Stat_t)
 	if ok && sys.Uid != 0 && int(sys.Uid) != os.Geteuid() {
-		return fmt.Errorf("%s belongs to uid %d: mend it with: chown %d %s", path, sys.Uid, os.Geteuid(), path)
+		return fmt.Errorf("%s is owned by uid %d: fix it with: chown %d %s", path, sys.Uid, os.Geteuid(), path)
 	}
 	return nil
 }
@@ -214,7 +214,7 @@ func readLimited(f io.Reader, path string) ([]byte, error) {
 		return nil, fmt.Errorf("read %s: %w", path, err)
 	}
 	if len(b) > maxPEM {
-		return nil, fmt.Errorf("%s is longer than %d bytes: it is not one of picket's files", path, maxPEM)
+		return nil, fmt.Errorf("%s is larger than %d bytes, so it was not written by picket", path, maxPEM)
 	}
 	return b, nil
 }

@@ -17,11 +17,11 @@ import (
 // Errors of a handshake; test with errors.Is.
 var (
 	// ErrWrongCluster means the certificate was not signed by this cluster's CA.
-	ErrWrongCluster = errors.New("the certificate is not of this cluster")
+	ErrWrongCluster = errors.New("the certificate does not belong to this cluster")
 	// ErrWrongName means a good certificate of this cluster was shown for another node's name.
-	ErrWrongName = errors.New("the certificate names another node")
+	ErrWrongName = errors.New("the certificate is for a different node")
 	// ErrNoCert means the peer showed no certificate at all.
-	ErrNoCert = errors.New("the peer showed no certificate")
+	ErrNoCert = errors.New("the peer presented no certificate")
 )
 
 // Identity is what a node proves itself with: its certificate and key, and the CA it trusts.
@@ -68,7 +68,7 @@ func NewIdentity(certPEM, keyPEM, caPEM []byte) (*Identity, error) {
 		return nil, fmt.Errorf("the node key: %w", err)
 	}
 	if !key.PublicKey.Equal(leaf.PublicKey) {
-		return nil, fmt.Errorf("the node key does not belong to the certificate of %q", leaf.Subject.CommonName)
+		return nil, fmt.Errorf("the node key does not match the certificate of %q", leaf.Subject.CommonName)
 	}
 	id := &Identity{CA: ca, roots: x509.NewCertPool(), From: leaf.NotBefore, Expires: leaf.NotAfter, KeyHash: KeyHash(leaf)}
 	id.roots.AddCert(ca)
@@ -161,7 +161,7 @@ func verifyLeaf(leaf, ca *x509.Certificate, roots *x509.CertPool) (ids.Node, err
 		at = ca.NotBefore
 	}
 	if at.After(leaf.NotAfter) {
-		return "", fmt.Errorf("%w: its validity ends before the CA's begins", ErrWrongCluster)
+		return "", fmt.Errorf("%w: it expires before the CA becomes valid", ErrWrongCluster)
 	}
 	_, err := leaf.Verify(x509.VerifyOptions{Roots: roots, CurrentTime: at,
 		KeyUsages: []x509.ExtKeyUsage{x509.ExtKeyUsageClientAuth}})
@@ -213,7 +213,7 @@ func (id *Identity) ClientConfig(peer ids.Node, alpn string) *tls.Config {
 				return err
 			}
 			if got != peer {
-				return fmt.Errorf("%w: %s answered where %s was expected", ErrWrongName, got, peer)
+				return fmt.Errorf("%w: %s responded instead of %s", ErrWrongName, got, peer)
 			}
 			return nil
 		},
@@ -289,10 +289,10 @@ func (id *Identity) PeerName(cs tls.ConnectionState) (ids.Node, error) {
 
 func checkALPN(cs tls.ConnectionState, want ...string) error {
 	if cs.Version < tls.VersionTLS13 {
-		return errors.New("the peer speaks a TLS older than 1.3")
+		return errors.New("the peer uses a TLS version older than 1.3")
 	}
 	if !slices.Contains(want, cs.NegotiatedProtocol) {
-		return fmt.Errorf("the peer speaks %q where %s is served: it is not picket, or another version of it",
+		return fmt.Errorf("the peer negotiated protocol %q instead of %s: it is not picket, or it is an incompatible version",
 			cs.NegotiatedProtocol, strings.Join(want, ", "))
 	}
 	return nil
@@ -346,5 +346,5 @@ func verifyPin(chain []*x509.Certificate, pin Fingerprint) error {
 	if len(chain) > 1 {
 		seen = FingerprintOf(chain[len(chain)-1]).String()
 	}
-	return fmt.Errorf("%w: its CA has fingerprint %s, the token was made for %s", ErrWrongCluster, seen, pin)
+	return fmt.Errorf("%w: its CA has fingerprint %s, but the token was created for %s", ErrWrongCluster, seen, pin)
 }

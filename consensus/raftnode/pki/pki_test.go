@@ -151,7 +151,7 @@ func TestSignNodeRefuses(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if _, err := ca.SignNode(csr, "node2", RoleMember, time.Now(), 0); err == nil || !strings.Contains(err.Error(), `made for "node1"`) {
+	if _, err := ca.SignNode(csr, "node2", RoleMember, time.Now(), 0); err == nil || !strings.Contains(err.Error(), `is for "node1"`) {
 		t.Errorf("name: %v", err)
 	}
 	if _, err := ca.SignNode(csr, "node1", "king", time.Now(), 0); err == nil {
@@ -268,7 +268,7 @@ func TestFiles(t *testing.T) {
 	if err := errors.Join(os.Remove(path), WriteSecret(dir, NodeKeyFile, ca.Key)); err != nil {
 		t.Fatal(err)
 	}
-	refuse("key of another", "does not belong")
+	refuse("key of another", "does not match")
 }
 
 // TestVerifyRemembers: a certificate that was found good stays good; one with the same name and key, signed by another CA or altered, is

@@ -32,11 +32,11 @@ type RingKey struct {
 // Check refuses a ring that cannot be used.
 func (r Ring) Check() error {
 	if len(r.Keys) == 0 || len(r.Keys) > MaxRing {
-		return fmt.Errorf("the heartbeat ring holds %d keys: 1 to %d are possible", len(r.Keys), MaxRing)
+		return fmt.Errorf("the heartbeat key ring contains %d keys, but must contain 1 to %d", len(r.Keys), MaxRing)
 	}
 	for i, k := range r.Keys {
 		if k.ID == 0 || len(k.Secret) != HeartbeatKeyLen || (i > 0 && k.ID == r.Keys[0].ID) {
-			return fmt.Errorf("heartbeat key %d has %d bytes instead of %d, or is given twice", k.ID, len(k.Secret), HeartbeatKeyLen)
+			return fmt.Errorf("heartbeat key %d has %d bytes instead of %d, or is a duplicate", k.ID, len(k.Secret), HeartbeatKeyLen)
 		}
 	}
 	return nil
@@ -101,7 +101,7 @@ func LoadRing(dir string) (Ring, error) {
 	}
 	r, err := ParseRing(b)
 	if err != nil {
-		return Ring{}, fmt.Errorf("%s cannot be read as the heartbeat keys: copy the file from another node: %w", filepath.Join(dir, HeartbeatFile), err)
+		return Ring{}, fmt.Errorf("%s is not a valid heartbeat key file (copy it from another node): %w", filepath.Join(dir, HeartbeatFile), err)
 	}
 	return r, nil
 }

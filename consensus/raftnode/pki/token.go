@@ -45,7 +45,7 @@ func HashSecret(secret []byte) string {
 // wall clock of the cluster's side, which alone decides about expiry.
 func NewToken(ca Fingerprint, ttl time.Duration, now time.Time) (Token, error) {
 	if ttl < time.Minute || ttl > 30*24*time.Hour {
-		return Token{}, fmt.Errorf("a join token cannot live %v: use 1m to 720h", ttl)
+		return Token{}, fmt.Errorf("invalid join token lifetime %v: use 1m to 720h", ttl)
 	}
 	secret := make([]byte, secretLen)
 	if _, err := rand.Read(secret); err != nil {
@@ -61,18 +61,18 @@ func NewToken(ca Fingerprint, ttl time.Duration, now time.Time) (Token, error) {
 // single mistyped character is found by the checksum, save one in 16 million.
 func ParseToken(text string) (Token, error) {
 	if len(text) > 1024 {
-		return Token{}, fmt.Errorf("the join token is %d characters long: it must be 97", len(text))
+		return Token{}, fmt.Errorf("the join token is %d characters long, but it must be 97", len(text))
 	}
 	clean := strings.ToLower(strings.Join(strings.Fields(text), ""))
 	if clean == "" {
-		return Token{}, errors.New("the join token is empty: make one with picket token create")
+		return Token{}, errors.New("the join token is empty: create one with picket token create")
 	}
 	parts := strings.Split(clean, ".")
 	if parts[0] != tokenPrefix {
-		return Token{}, errors.New("this is not a join token: one begins with " + tokenPrefix + ". (make one with picket token create)")
+		return Token{}, errors.New("this is not a join token: a token begins with " + tokenPrefix + ". (create one with picket token create)")
 	}
 	if len(parts) != 3 {
-		return Token{}, fmt.Errorf("the join token has %d parts between its dots instead of 3: copy it whole", len(parts))
+		return Token{}, fmt.Errorf("the join token has %d dot-separated parts instead of 3: copy the whole token", len(parts))
 	}
 	secret, err := tokenPart("second", parts[1], secretLen)
 	if err != nil {
@@ -84,7 +84,7 @@ func ParseToken(text string) (Token, error) {
 	}
 	t := Token{Text: clean, Secret: secret, Hash: HashSecret(secret), CA: Fingerprint(tail[:sha256.Size])}
 	if string(tokenSum(secret, t.CA)) != string(tail[sha256.Size:]) {
-		return Token{}, errors.New("the join token is mistyped: its checksum does not fit, copy it again")
+		return Token{}, errors.New("the join token is mistyped: its checksum does not match; copy it again")
 	}
 	return t, nil
 }
@@ -93,11 +93,11 @@ func tokenPart(which, s string, n int) ([]byte, error) {
 	want := tokenAlphabet.EncodedLen(n)
 	for _, c := range []byte(s) {
 		if (c < 'a' || c > 'z') && (c < '2' || c > '7') {
-			return nil, fmt.Errorf("the join token is mistyped: its %s part holds %q, only a-z and 2-7 occur in one", which, c)
+			return nil, fmt.Errorf("the join token is mistyped: its %s part contains %q, but only a-z and 2-7 are valid", which, c)
 		}
 	}
 	if len(s) != want {
-		return nil, fmt.Errorf("the join token is cut or mistyped: its %s part has %d characters instead of %d", which, len(s), want)
+		return nil, fmt.Errorf("the join token is truncated or mistyped: its %s part has %d characters instead of %d", which, len(s), want)
 	}
 	b, err := tokenAlphabet.DecodeString(s)
 	if err != nil {

@@ -284,7 +284,7 @@ func TestSomebodyElses(t *testing.T) {
 		l := newLab(t)
 		l.n1.addr("eth0", cidr, "")
 		a := l.n1.address(Options{ProbeWait: -1})
-		if err := a.Start(t.Context(), 1, false); err == nil || !strings.HasPrefix(err.Error(), cidr+" is on eth0 of this node already") {
+		if err := a.Start(t.Context(), 1, false); err == nil || !strings.HasPrefix(err.Error(), cidr+" is already on interface eth0 of this node") {
 			t.Fatal(err)
 		}
 		stop(t, a)

@@ -213,9 +213,9 @@ func remedies(t *testing.T) {
 		{"by its package", plain, "ln -s ../<u> /usr/lib/systemd/system/multi-user.target.wants/", "is started by multi-user.target"},
 		{"by a target of its own", plain, "mkdir /etc/systemd/system/graphical.target.requires; ln -s ../<u> /etc/systemd/system/graphical.target.requires/", "is enabled at boot"},
 		{"by another name only", plain + "[Install]\nAlias=other-<u>\n", "systemctl enable <u>", "is enabled at boot"},
-		{"by a timer", plain, "printf '[Timer]\nOnBootSec=1d\n[Install]\nWantedBy=timers.target\n' > /etc/systemd/system/<t>; systemctl daemon-reload; systemctl enable --now <t>", "<t> starts <u> by itself"},
-		{"by a timer of its package", plain, "printf '[Timer]\nOnBootSec=1d\n' > /usr/lib/systemd/system/<t>; ln -s ../<t> /usr/lib/systemd/system/timers.target.wants/; systemctl daemon-reload; systemctl start <t>", "<t> starts <u> by itself"},
-		{"by a timer that was started by hand", plain, "printf '[Timer]\nOnBootSec=1d\n' > /etc/systemd/system/<t>; systemctl daemon-reload; systemctl start <t>", "<t> starts <u> by itself"},
+		{"by a timer", plain, "printf '[Timer]\nOnBootSec=1d\n[Install]\nWantedBy=timers.target\n' > /etc/systemd/system/<t>; systemctl daemon-reload; systemctl enable --now <t>", "<t> starts <u> independently of the cluster"},
+		{"by a timer of its package", plain, "printf '[Timer]\nOnBootSec=1d\n' > /usr/lib/systemd/system/<t>; ln -s ../<t> /usr/lib/systemd/system/timers.target.wants/; systemctl daemon-reload; systemctl start <t>", "<t> starts <u> independently of the cluster"},
+		{"by a timer that was started by hand", plain, "printf '[Timer]\nOnBootSec=1d\n' > /etc/systemd/system/<t>; systemctl daemon-reload; systemctl start <t>", "<t> starts <u> independently of the cluster"},
 		{"by a service that is enabled", plain, "printf '[Unit]\nWants=<u>\n[Service]\nExecStart=/bin/sleep 1d\n" +
 			"[Install]\nWantedBy=multi-user.target\n' > /etc/systemd/system/<h>.service; systemctl daemon-reload; systemctl enable <h>", "is started by <h>.service, which is enabled at boot"},
 	} {
@@ -367,7 +367,7 @@ func override(t *testing.T) {
 		sh(t, "rm /etc/systemd/system/%s", path)
 	}
 	install(t, map[string]string{"/etc/systemd/system/web.service.d/~~.conf": again})
-	refusal(t, theUnit(t, "web.service"), "take that line out of /etc/systemd/system/web.service.d/~~.conf")
+	refusal(t, theUnit(t, "web.service"), "remove that line from /etc/systemd/system/web.service.d/~~.conf")
 	sh(t, "rm /etc/systemd/system/web.service.d/~~.conf")
 	started(t, theUnit(t, "web.service"))
 	stopped(t, theUnit(t, "web.service"))

@@ -557,6 +557,9 @@ func danger(s state.State, p Plan, g *state.Group, gv *GroupView, lose []Surviva
 	if r.Code == reason.MajorityLeaves {
 		return Trouble{} // a node is being stopped in order: no event, as its reboot is none
 	}
+	if r.Code == reason.WaitsForCleanup {
+		return Trouble{} // The cleanup ends within seconds. Otherwise CLEANUP_BLOCKS_REJOIN reports it.
+	}
 	if r.Code == reason.NoQuorum {
 		if voters := r.Get("voters"); voters == "1" || voters == "2" {
 			return Trouble{} // a cluster that is still being made

@@ -65,7 +65,7 @@ func troubles() []trouble {
 			"", `node2 (died|is lost|does not answer)`, `look at the power`},
 		{"two nodes die", 0, func(s *story) { s.must(s.Lab.Unplug(s.ctx, "node1")); s.must(s.Lab.Unplug(s.ctx, "node2")) },
 			`web.*not served`, `no (majority|quorum|leader)`, `(?i)bring|power`},
-		{"daemon is killed", 0, func(s *story) { s.must(s.Lab.Kill(s.ctx, "node1")) }, `web`, `not run on node1|node1 (died|was)`, ""},
+		{"daemon is killed", 0, func(s *story) { s.must(s.Lab.Kill(s.ctx, "node1")) }, `web`, `not run on node1|daemon on node1 stopped|node1 (died|was)`, ""},
 		{"daemon hangs", 0, func(s *story) { s.must(s.Lab.Pause(s.ctx, "node1")) }, `web`, node1, ""},
 		{"daemon is stopped", 0, func(s *story) { s.must(s.Lab.StopDaemon(s.ctx, "node2")) }, "", `node2 left`, `start picket on node2`},
 		{"owner is cut off", 0, func(s *story) { s.split("node1", netlab.Both) }, `web`, node1, mend1},

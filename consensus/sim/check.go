@@ -174,6 +174,7 @@ func (w *World) checkEntry(old, st state.State, index uint64, e state.Entry, r s
 	}
 	if !r.OK() {
 		w.stats.Refused++
+		w.noteDiscardedJoin(e.Cmd, r.Refused)
 		return
 	}
 	w.spring(fmt.Sprintf("%T", e.Cmd))

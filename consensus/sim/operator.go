@@ -56,6 +56,10 @@ func (w *World) attend() {
 		switch {
 		case m.forked:
 			w.reinstall(m)
+		case m.mustRejoin && w.healed && w.other(m).proc != nil && w.armed() && w.served():
+			w.say("operator: stops picket on %s, which must join again", m.name)
+			m.mustRejoin, m.forked = false, true
+			m.kill()
 		case m.overruled && m.impounded && (w.healed || w.chance(20)) && w.maySwitchOn(m):
 			w.say("operator: switches the overruled %s on", m.name)
 			m.impounded, m.kept, m.cord = false, false, true

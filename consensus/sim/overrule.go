@@ -115,3 +115,12 @@ func (s *server) forks(leader *disk) bool {
 	m.kill()
 	return true
 }
+
+// noteDiscardedJoin notices a reinstalled node that was told to continue alone before it had received its own admission. Its
+// log then takes it for the old node with a restored disk, and the refusal tells the operator to join it again.
+func (w *World) noteDiscardedJoin(cmd state.Command, refusal reason.Reason) {
+	if up, ok := cmd.(state.NodeUp); ok && refusal.Code == reason.RefusedRestored && w.stats.Forks > 0 {
+		m := w.machine(up.Node)
+		m.mustRejoin = m.joins > 0 && m.proc != nil
+	}
+}

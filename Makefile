@@ -173,10 +173,10 @@ bench: go namespaces ## figures: takeover split into its parts (out/bench), and 
 	$(WITH) test go test -tags integration,slow -run '^$$' -bench . -benchtime $${BENCHTIME:-1s} -p 1 -timeout 60m $$(go list -tags integration,slow ./... | grep -v /integration/bench)
 
 .PHONY: golden
-golden: go ## rewrite golden files and stories, then show what changed: read it before you commit it
-	go test -count=1 ./cmd/picket/config ./cmd/picket/convert/heartbeat ./cmd/picket/convert/keepalived ./cmd/picket/convert/pacemaker ./cmd/picket/cli -update
+golden: go ## regenerate the golden files and the generated reference pages, and list what changed
+	go test -count=1 ./cmd/picket/config ./cmd/picket/convert/heartbeat ./cmd/picket/convert/keepalived ./cmd/picket/convert/pacemaker ./cmd/picket/cli ./consensus/reason -update
 	@for p in $$(grep -rl --include='*_test.go' cockroachdb/datadriven . | xargs -n 1 dirname | sort -u); do go test -count=1 -skip 'Seeds|Mutant' $$p -rewrite || exit 1; done
-	git diff --stat -- '*testdata*'
+	git diff --stat -- '*testdata*' docs
 
 .PHONY: release
 release: go ## a release of a clean main: checks, packages, tag; with URL=https://... a page and signed repositories

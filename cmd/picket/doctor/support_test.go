@@ -138,3 +138,23 @@ func FuzzBundle(f *testing.F) {
 		}
 	})
 }
+
+// FuzzSavedSecret checks that a secret attribute is removed from a saved decision, however JSON escapes it.
+func FuzzSavedSecret(f *testing.F) {
+	for _, seed := range []string{"", `"`, `\`, "<&>", "ü\u2028"} {
+		f.Add(seed)
+	}
+	dir := f.TempDir()
+	f.Fuzz(func(t *testing.T, middle string) {
+		s := state.State{Attributes: []state.Attribute{{Node: "n1", Name: "password", Value: "Zq7Begin" + middle + "Zq7End"}}}
+		text, err := plan.EncodeInput(plan.NewInput(s, plan.Facts{}, plan.Plan{}))
+		if err != nil || len(middle) > 100 {
+			return
+		}
+		saved := member{decisionMembers + "1.json", string(text)}
+		r := newRedactor(config.Paths{ConfigPath: dir + "/node.yaml", StateDir: dir}, nil, []member{saved})
+		if got := r.clean(saved); strings.Contains(got, "Zq7") {
+			t.Errorf("the secret remains in:\n%s", got)
+		}
+	})
+}

@@ -213,3 +213,23 @@ func TestRecordSwaps(t *testing.T) {
 		})
 	}
 }
+
+// FuzzAnnouncement checks that an announcement leaves its sender with a usable address, and changes no other node's.
+func FuzzAnnouncement(f *testing.F) {
+	f.Add([]byte(`{"links":[{"interface":"eth0","addr":"10.0.0.72"}],"others":["10.0.0.73","::1",""]}`))
+	f.Add([]byte(`{"links":[{"interface":"eth0","addr":"none"}]}`))
+	f.Add([]byte(`{}`))
+	f.Fuzz(func(t *testing.T, body []byte) {
+		n := newLocators(1, 2, 3)[0]
+		err := n.receive(nodeName(1), body)
+		if got := n.addressOf(nodeName(1)); !got.IsValid() || err != nil && got != hostAddr(2) {
+			t.Errorf("the sender is expected at %v after the error %v", got, err)
+		}
+		if got := n.addressOf(nodeName(2)); got != hostAddr(3) {
+			t.Errorf("a third node is now expected at %v", got)
+		}
+		if got := len(n.hearsay[nodeName(1)]); got > maxHearsay {
+			t.Errorf("%d addresses of other nodes were accepted", got)
+		}
+	})
+}

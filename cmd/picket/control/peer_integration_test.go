@@ -77,7 +77,7 @@ func TestRoles(t *testing.T) {
 		t.Errorf("the group's list let a stranger in: %s", out)
 	}
 	out := as65533(t, path, 1, uint32(gid))
-	for _, want := range []string{"read: <nil>", "only root can run fence,", "(uid 65533), an operator by the unix group games",
+	for _, want := range []string{"read: <nil>", "only root can run fence,", "(uid 65533), an operator in the Unix group games",
 		"group-move: group-move by user(uid 65533) <nil>"} {
 		if !strings.Contains(out, want) {
 			t.Errorf("an operator: no %q in %s", want, out)

@@ -71,13 +71,13 @@ func (g *LifeSigns) signsHere(ctx context.Context, name ids.Node) []string {
 	out := []string{}
 	for _, f := range v.Facts.Nodes { // known to the leader, from the heartbeats of the others
 		if f.Name == name && f.Others {
-			out = append(out, "another node still receives its heartbeats")
+			out = append(out, "its heartbeats reach a peer")
 		}
 	}
 	fresh := 3 * g.Timing(v.State).Dead
 	for _, l := range v.Links {
 		if l.Peer == name && l.Age >= 0 && l.Age < fresh {
-			out = append(out, fmt.Sprintf("%s received its heartbeat on %s %s ago", g.Self(), l.Interface, l.Age.Round(time.Millisecond)))
+			out = append(out, fmt.Sprintf("it reached %s on %s %s ago", g.Self(), l.Interface, l.Age.Round(time.Millisecond)))
 		}
 	}
 	pctx, cancel := context.WithTimeout(ctx, nodeSignsTimeout)
@@ -86,7 +86,7 @@ func (g *LifeSigns) signsHere(ctx context.Context, name ids.Node) []string {
 	for _, a := range answers {
 		switch {
 		case a.Connected:
-			out = append(out, fmt.Sprintf("its kernel responds to %s on %s and accepts connections", g.Self(), a.Link))
+			out = append(out, fmt.Sprintf("it accepts connections from %s on %s", g.Self(), a.Link))
 		case a.Refused:
 			out = append(out, fmt.Sprintf("its kernel responds to %s on %s", g.Self(), a.Link))
 		}

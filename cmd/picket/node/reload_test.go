@@ -73,18 +73,18 @@ func TestReloadRefuses(t *testing.T) {
 		change func(*config.Node)
 		want   string
 	}{
-		"under the new name": {func(c *config.Node) { c.Name = "other" }, "name is other"},
-		"another role":       {func(c *config.Node) { c.Role = config.RoleWitness }, "role is witness"},
-		"another cluster":    {func(c *config.Node) { c.Cluster = "test" }, "cluster is test"},
-		"another id":         {func(c *config.Node) { c.ClusterID = strings.Repeat("ab", 16) }, "cluster_id is abab"},
-		"another port":       {func(c *config.Node) { c.Port++ }, "all nodes must use the same"},
+		"another name":    {func(c *config.Node) { c.Name = "other" }, "name is now other"},
+		"another role":    {func(c *config.Node) { c.Role = config.RoleWitness }, "role is now witness"},
+		"another cluster": {func(c *config.Node) { c.Cluster = "test" }, "cluster is now test"},
+		"another id":      {func(c *config.Node) { c.ClusterID = strings.Repeat("ab", 16) }, "cluster_id is now abab"},
+		"another port":    {func(c *config.Node) { c.Port++ }, "all nodes must use the same"},
 	} {
 		undo := b.rewrite(c.change)
 		refuses(name, control.ClassUsage, c.want)
 		undo()
 	}
 	undo := b.rewrite(func(c *config.Node) { c.Links[0].Addr = netip.MustParseAddr("192.0.2.7") })
-	refuses("an address that is not here", control.ClassRefused, "lo has no address 192.0.2.7 now")
+	refuses("an address that is not here", control.ClassRefused, "lo does not currently have the address 192.0.2.7")
 	undo()
 	undo = b.rewrite(func(*config.Node) {})
 	text, err := os.ReadFile(b.paths.ConfigPath)
@@ -99,7 +99,7 @@ func TestReloadRefuses(t *testing.T) {
 	refuses("a broken file", control.ClassUsage, fmt.Sprintf("%s:%d", b.paths.ConfigPath, line))
 	undo()
 	trial = errors.New("it is older than the one that runs")
-	refuses("a program that cannot run the node", control.ClassRefused, "cannot take over: it is older")
+	refuses("a program that cannot run the node", control.ClassRefused, "installed picket binary: it is older")
 }
 
 // TestReloadMovesLinks: a node that was given another address tells the others before it goes, and its

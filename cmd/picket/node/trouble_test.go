@@ -346,11 +346,11 @@ func TestConfirm(t *testing.T) {
 		})
 	}
 	refused("a kernel that accepts is a sign of life", "while the machine runs", false, func(why string) bool {
-		return strings.Contains(why, "accepts connections") && !strings.Contains(why, "received its heartbeat")
+		return strings.Contains(why, "accepts connections") && !strings.Contains(why, "it reached ")
 	})
 	ln.Close()
 	refused("the kernel's answer is the only sign of life", "while the machine runs", false, func(why string) bool {
-		return strings.Contains(why, "its kernel responds") && !strings.Contains(why, " received its heartbeat on ")
+		return strings.Contains(why, "its kernel responds") && !strings.Contains(why, "it reached ")
 	})
 	if err := (*chassis)(owner).PowerOff(); err != nil {
 		t.Fatal(err)

@@ -186,7 +186,7 @@ func TestDuplicateAddress(t *testing.T) {
 	await(t, events, "eth0", "the duplicate", func(e Event) bool {
 		err := e.Unusable(two.Addr())
 		return slices.Contains(e.Duplicate, two) && !slices.Contains(e.Tentative, two) && err != nil &&
-			strings.HasPrefix(err.Error(), "another machine on eth0 has fd00:1::2 too")
+			strings.HasPrefix(err.Error(), "another machine on eth0 also has the address fd00:1::2")
 	})
 	setProbes("1")
 	a.AddrAdd(t, "eth0", tree.String())

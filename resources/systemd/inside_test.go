@@ -234,7 +234,7 @@ func remedies(t *testing.T) {
 		for _, how := range []string{"", "--runtime "} {
 			sh(t, "systemctl mask %sm.service", how)
 			said := refusal(t, u, "is masked")
-			sh(t, "%s", said[strings.Index(said, "systemctl"):])
+			sh(t, "%s", strings.TrimSuffix(said[strings.Index(said, "systemctl"):], "'"))
 			started(t, u)
 			stopped(t, u)
 		}

@@ -51,7 +51,7 @@ func (s *story) crash() { s.sh("node1", "rm /run/shop") }
 
 func troubles() []trouble {
 	const (
-		node1 = `node1 (died|was lost|is lost|does not answer|was fenced|went down)`
+		node1 = `node1 (died|was lost|is lost|does not answer|was fenced|went down)|heartbeats of node1 stopped`
 		mend1 = `(?i)(mend|look at|bring|switch) node1`
 		look1 = `power of node1`
 		cable = `check the cable`

@@ -143,6 +143,9 @@ func (p *placement) place(s state.State, f Facts, v nodeViews, k state.Reserved,
 	for i := range p.nodes {
 		if p.nodes[i].Is != "excluded" {
 			p.nodes[i].Reason = v.get(p.nodes[i].Node).eligible
+			if at := slices.IndexFunc(p.group.Failures, demotes(p.nodes[i].Node)); at >= 0 && (p.group.Epoch == 0 || p.group.Owner.Node != p.nodes[i].Node) {
+				p.nodes[i].Reason = failureOf(p.conf, p.group, p.group.Failures[at])
+			}
 			if less := p.sight.verdict(p.nodes[i].Node); !less.IsZero() {
 				p.nodes[i].Reason = less
 			}
@@ -179,10 +182,15 @@ func (p *placement) because(s *state.State, v nodeViews, eligible int) reason.Re
 
 // failures is 1 where the group left a node because it failed there, and 0 elsewhere.
 func failures(g *state.Group, n ids.Node) int {
-	if slices.ContainsFunc(g.Failures, func(f state.Failure) bool { return f.Node == n && (f.Away || f.Excludes()) }) {
+	if slices.ContainsFunc(g.Failures, demotes(n)) {
 		return 1
 	}
 	return 0
+}
+
+// demotes returns a function that reports whether a failure ranks a node after the others.
+func demotes(n ids.Node) func(state.Failure) bool {
+	return func(f state.Failure) bool { return f.Node == n && (f.Away || f.Excludes()) }
 }
 
 // waits says why a group without an owner is not granted although a node could have it: a node that

@@ -357,6 +357,10 @@ func (im *importer) keepCheck(g *group, c *check, behind string, n int) (convert
 			"group moves when it fails",
 			c.kind, show(c.name), behind, convert.Time(toSucceed))
 	}
+	if g.failback {
+		im.mapped(c.at, "unlike keepalived, picket runs %s only on the node that starts the group, so a failback to a node "+
+			"where it fails interrupts the service briefly; remove 'failback' to avoid that", show(c.name))
+	}
 	switch {
 	case c.stopsKeepalived:
 		im.lost(c.at, "remove the commands that stop or start services, and make the script exit with status 1 when "+

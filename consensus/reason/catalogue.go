@@ -39,7 +39,7 @@ var catalogue = sorted(logCatalogue, []Entry{
 	},
 	{NotOfGroup, Info, "on {node} {what}: that is not {group}'s, and is left alone", ""},
 	{ResourceTrouble, Warning, "{op} of {what} failed: {why}", "look at it on {node}; picket why {group} says what follows"},
-	{PreferredNode, Info, "{node} is the most preferred node that may own it", ""},
+	{PreferredNode, Info, "{node} is the highest-ranked eligible node", ""},
 	{OnlyCandidate, Info, "{node} is the only node that may own it now", ""},
 	{Eligible, Info, "{node} may own it", ""},
 	{NextAfterFence, Info, "{node} is next, once {owner} is proven to run it no more", ""},

@@ -682,7 +682,7 @@ func cannedStatus() control.Status {
 				Reason:    control.ReasonText{Code: "WAITS_FOR_FENCE", Text: "it waits for proof that node2 is off", Action: "if you have cut node2's power yourself: picket fence confirm node2"},
 				Resources: []control.ResourceStatus{{ID: "ip:192.168.60.200", Kind: "ip", State: "failed", Text: "00:11:22:33:44:55 has the address"}},
 			},
-			{Name: "db", Wanted: "started", State: "running", Owner: "node1", Epoch: 4000, Reason: control.ReasonText{Code: "PREFERRED_NODE", Text: "node1 is the most preferred node that may own it"}},
+			{Name: "db", Wanted: "started", State: "running", Owner: "node1", Epoch: 4000, Reason: control.ReasonText{Code: "PREFERRED_NODE", Text: "node1 is the highest-ranked eligible node"}},
 		},
 	}
 }

@@ -42,7 +42,7 @@ func (s *scene) Why(_ context.Context, subject string) (control.Explanation, err
 		Verdict: "why " + subject + " is where it is",
 		Code:    "PREFERRED_NODE",
 		Lines: []control.WhyLine{
-			{Name: "node1", Verdict: "chosen", Text: "node1 is the most preferred node that may own it"},
+			{Name: "node1", Verdict: "chosen", Text: "node1 is the highest-ranked eligible node"},
 			{Name: "node2", Verdict: "excluded", Text: "node2 is lost: no heartbeat on any link for 41s"},
 			{Name: "node3", Verdict: "eligible", Text: "node3 comes next"}},
 	}, nil
@@ -134,7 +134,7 @@ func healthy(nodes, groups int) *scene {
 			State:     "running",
 			Owner:     on,
 			Since:     ago(48 * time.Hour),
-			Reason:    control.ReasonText{Code: "PREFERRED_NODE", Text: on + " is the most preferred node that may own it"},
+			Reason:    control.ReasonText{Code: "PREFERRED_NODE", Text: on + " is the highest-ranked eligible node"},
 			Resources: []control.ResourceStatus{{ID: fmt.Sprintf("ip:192.168.60.%d", 100+i), Kind: "ip", State: "running"}, {ID: "systemd:" + name, Kind: "systemd", State: "running"}},
 		})
 	}

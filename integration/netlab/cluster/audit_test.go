@@ -32,13 +32,13 @@ func power(at int, node, from, op string) PowerCommand {
 // failover is a takeover as it should be: node1 owns, dies, is fenced by node2, node2 owns.
 func failover() []entry {
 	return []entry{
-		{0, "group", "", "PREFERRED_NODE", "group web granted to node1 at epoch 1: node1 is the most preferred node that may own it"},
+		{0, "group", "", "PREFERRED_NODE", "group web granted to node1 at epoch 1: node1 is the highest-ranked eligible node"},
 		{10, "group", "", "", "group web runs on node1"},
 		{500, "fence", "node1", "LOST_SILENT", "node1 must be proven dead: no heartbeat of node1"},
 		{510, "fence", "node1", "", "attempt 1: node2 powers it off with ipmi-1"},
 		{600, "fence", "node1", "", "attempt 1 ended: off, identity matched, in 80ms; reads off"},
 		{610, "fence", "node1", "PROVEN_OFF", "node1 was read back as off by ipmi-1"},
-		{620, "group", "", "PREFERRED_NODE", "group web granted to node2 at epoch 7: node2 is the most preferred node that may own it"},
+		{620, "group", "", "PREFERRED_NODE", "group web granted to node2 at epoch 7: node2 is the highest-ranked eligible node"},
 		{625, "fence", "node1", "", "attempt 2: node2 powers it on with ipmi-1"},
 		{650, "group", "", "", "group web runs on node2"},
 		{660, "fence", "node1", "", "attempt 2 ended: on, identity matched, in 30ms; reads on"},

@@ -82,11 +82,24 @@ func (f Facts) tooOften(conf *state.GroupConfig, g *state.Group, fl state.Failur
 }
 
 // failureOf tells of what failed on a node: it runs there again, or other nodes come first.
-func failureOf(conf *state.GroupConfig, g *state.Group, f state.Failure) reason.Reason {
+func failureOf(s *state.State, g *state.Group, f state.Failure) reason.Reason {
+	conf := s.Config.Group(g.Name)
 	if f.Away || f.Excludes() {
-		return reason.New(reason.FailedHere, "group", string(g.Name), "node", string(f.Node), "why", f.Why)
+		return reason.New(reason.FailedHere, "group", string(g.Name), "node", string(f.Node), "why", f.Why, "until", forgottenAfter(s, conf, f))
 	}
 	l := conf.RestartLimit()
 	return reason.New(reason.RestartedHere, "group", string(g.Name), "node", string(f.Node), "count", strconv.Itoa(f.Within()), "limit", strconv.Itoa(l.Count),
 		"window", dur(l.Window), "why", f.Why)
+}
+
+// forgottenAfter describes the event after which the state no longer records a failure. It must agree with the rule in
+// package state, which keeps a failed start so that a failback does not stop a working service again and again.
+func forgottenAfter(s *state.State, conf *state.GroupConfig, f state.Failure) string {
+	switch {
+	case !f.Start:
+		return "a cleanup or the end of the restart period"
+	case conf == nil || conf.Failback || !s.Knows(7):
+		return "a cleanup"
+	}
+	return "a cleanup, or until the restart period has ended and the group is running"
 }

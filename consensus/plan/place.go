@@ -144,7 +144,7 @@ func (p *placement) place(s state.State, f Facts, v nodeViews, k state.Reserved,
 		if p.nodes[i].Is != "excluded" {
 			p.nodes[i].Reason = v.get(p.nodes[i].Node).eligible
 			if at := slices.IndexFunc(p.group.Failures, demotes(p.nodes[i].Node)); at >= 0 && (p.group.Epoch == 0 || p.group.Owner.Node != p.nodes[i].Node) {
-				p.nodes[i].Reason = failureOf(p.conf, p.group, p.group.Failures[at])
+				p.nodes[i].Reason = failureOf(&s, p.group, p.group.Failures[at])
 			}
 			if less := p.sight.verdict(p.nodes[i].Node); !less.IsZero() {
 				p.nodes[i].Reason = less

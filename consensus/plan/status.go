@@ -394,7 +394,7 @@ func groupConditions(s state.State, f Facts) []Condition {
 			if once := fl.Within() < 2 && !fl.Away && !fl.Excludes(); once && g.Phase == state.PhaseStarted {
 				continue // it was restarted, and that was that: the events have it
 			}
-			add(string(g.Name), failureOf(s.Config.Group(g.Name), &g, fl))
+			add(string(g.Name), failureOf(&s, &g, fl))
 		}
 		for _, a := range g.Added {
 			if a.Why != "" && g.Epoch != 0 {

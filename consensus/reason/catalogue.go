@@ -52,7 +52,8 @@ var catalogue = sorted(logCatalogue, []Entry{
 	{NodeWitness, Info, "{node} is a witness: it votes and never owns", ""},
 	{NodeNotUp, Warning, "{node} has not announced itself since the cluster started", "start picket on {node}: systemctl start picket"},
 	{NodeAway, Info, "{node} was stopped in order and is expected back", ""},
-	{NodeLeft, Warning, "{node} left cleanly: its daemon was stopped", "start picket on {node}: systemctl start picket; where it ends again, journalctl -u picket says why"},
+	{NodeLeft, Warning, "{node} left cleanly and has not rejoined",
+		"start picket on {node}: systemctl start picket; if it is already running, run there: picket status; if it exits again, read its log: journalctl -u picket"},
 	{NodeLost, Warning, "{node} is lost: {why}", "look at {node}; it rejoins by itself when it is back"},
 	{NodeStaysOff, Warning, "{node} was switched off by its fence, and could not be switched on again yet: {why}",
 		"picket goes on trying; or switch {node} on by hand"},
@@ -91,7 +92,7 @@ var catalogue = sorted(logCatalogue, []Entry{
 	{
 		FailedHere,
 		Info,
-		"group {group} failed on {node}: {why}; until a cleanup, or the end of the window of restarts, other nodes come first",
+		"group {group} failed on {node}: {why}; other nodes are preferred until {until}",
 		"mend the cause, then: picket group cleanup {group}",
 	},
 	{
@@ -513,6 +514,7 @@ var catalogue = sorted(logCatalogue, []Entry{
 		"start picket on the nodes that are missing: systemctl start picket",
 	},
 	{LeaveWaits, Info, "{node} stays until the others have stopped {groups}: the majority goes with it", ""},
+	{OwnerRebooted, Info, "{node} has rebooted and has not started the group since", ""},
 	{LastKnown, Warning, "so it was when this node last knew; nobody leads the cluster now", "look at the other nodes; a majority of the voters must be reachable"},
 	{LeaderDeaf, Warning, "{node} does not hear {peer}, and hands the leadership to {to}, which does", "check the addresses and netmasks of both: picket doctor"},
 	{LeaderNoRoom, Info, "{node} has no room left for its log, and hands the leadership to {to}, which has", ""},

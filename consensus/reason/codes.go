@@ -286,6 +286,7 @@ const (
 	TooFewVoters      Code = "TOO_FEW_VOTERS"
 	VoterDown         Code = "VOTER_DOWN"
 	LastKnown         Code = "LAST_KNOWN"
+	OwnerRebooted     Code = "OWNER_REBOOTED"
 	// GoesOnAlone, AloneByWord and VoteOffered tell what becomes of the third vote of two nodes. The others are
 	// conditions: a node cannot use the witness, only one of the two could go on alone, and why this one does not.
 	GoesOnAlone    Code = "GOES_ON_ALONE"

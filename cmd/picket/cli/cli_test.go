@@ -101,19 +101,24 @@ func testHooks() Hooks {
 // backend answers from canned data and records operations.
 type backend struct {
 	*control.EventLog
-	state  string
-	lastOp atomic.Pointer[control.Operation]
-	mu     sync.Mutex
-	ops    []string // every operation: kind, group, resource and node
+	state       string
+	lastOp      atomic.Pointer[control.Operation]
+	statusCalls atomic.Int32
+	mu          sync.Mutex
+	ops         []string // every operation: kind, group, resource and node
 }
 
 var _ control.Backend = (*backend)(nil)
 
 func (b *backend) Status(context.Context) (control.Status, error) {
+	b.statusCalls.Add(1)
 	s := cannedStatus()
 	s.State = b.state
 	if b.state == "drained" { // node2 is on standby and well
 		s.State, s.Nodes[1].State = control.StateOK, "online"
+	}
+	if op := b.lastOp.Load(); op != nil && op.Kind == operate.Reload {
+		s.Started = s.Started.Add(time.Minute)
 	}
 	if b.state == "led" {
 		s.Source = control.SourceLeader

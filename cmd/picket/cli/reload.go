@@ -29,13 +29,14 @@ The new binary first checks all of the node's files. If it finds an error, the c
 it with the line number and the running daemon continues unchanged. Reloads on different nodes
 run one at a time. Before the daemon is replaced, it transfers leadership if it is the leader,
 and sends any changed links to the other nodes. The command returns when the new process has
-announced itself to the cluster.
+announced itself to the cluster or, if the node had no quorum before the reload, as soon as the
+new process responds.
 
 Sending SIGHUP to the daemon also reloads it, but only this command updates the systemd unit
 of a picket that was installed without a package.
 
-Exit codes: 0 the new daemon is running, 1 the daemon did not come back, 2 the node
-configuration is invalid, 3 no daemon or no quorum, 4 refused.`,
+Exit codes: 0 the new daemon is running, 1 the daemon did not come back or did not rejoin the
+cluster, 2 the node configuration is invalid, 3 no daemon or no quorum, 4 refused.`,
 		Args: exactly(),
 		RunE: runE(func(cmd *cobra.Command, _ []string) error {
 			err := r.renewUnits(cmd.Context(), unitsOnly)
@@ -61,7 +62,11 @@ configuration is invalid, 3 no daemon or no quorum, 4 refused.`,
 				return r.json(a)
 			}
 			r.answer(printable(a.Text))
-			if i := ownNode(after).Incarnation; i == "" || i == ownNode(before).Incarnation {
+			if !announced(before, after) {
+				if before.State == control.StateNoQuorum {
+					r.say("The new daemon is running. This node had no quorum before the reload; to see whether it has now, run: picket status")
+					return nil
+				}
 				r.say("The new daemon has not announced itself yet, because that requires quorum. See: picket status")
 				return exitWith(control.ExitDegraded)
 			}
@@ -97,7 +102,14 @@ func ownNode(s control.Status) control.NodeStatus {
 	return control.NodeStatus{}
 }
 
-// waitForRestart waits for the process that takes over, and then, for as long again, for its announcement.
+// announced reports whether the answering node has announced a new process to the cluster between two statuses.
+func announced(before, after control.Status) bool {
+	i := ownNode(after).Incarnation
+	return i != "" && i != ownNode(before).Incarnation
+}
+
+// waitForRestart waits for the process that takes over, and then, for as long again, for its announcement. An
+// announcement requires quorum, so it is not expected from a node that had none.
 func (r *runner) waitForRestart(ctx context.Context, before control.Status) (control.Status, error) {
 	var there *control.Status
 	for end := time.Now().Add(restartTimeout); ; {
@@ -109,7 +121,7 @@ func (r *runner) waitForRestart(ctx context.Context, before control.Status) (con
 				end = time.Now().Add(restartTimeout)
 			}
 			there = &s
-			if i := ownNode(s).Incarnation; i != "" && i != ownNode(before).Incarnation {
+			if announced(before, s) || before.State == control.StateNoQuorum {
 				return s, nil
 			}
 		}

@@ -172,7 +172,11 @@ func rowOf(s control.Status, g control.GroupStatus, told []control.Headline) gro
 		}
 	}
 	if g.Source == control.SourceStale {
-		r.why, ordinary = r.why+warning(" (STALE "+ageMS(g.AgeMS)+")"), false
+		mark := "STALE"
+		if g.AgeMS >= 0 {
+			mark += " " + ageMS(g.AgeMS)
+		}
+		r.why, ordinary = r.why+warning(" ("+mark+")"), false
 	}
 	r.calm = ordinary && g.State == "running"
 	return r

@@ -51,7 +51,7 @@ func TestBrief(t *testing.T) {
 	for _, node := range []string{"node1", "node2"} {
 		list = append(list, dated{plan.Condition{
 			Subject: "db",
-			Reason:  reason.New(reason.FailedHere, "group", "db", "node", node, "why", "port 5432 does not answer"),
+			Reason:  reason.New(reason.FailedHere, "group", "db", "node", node, "why", "port 5432 does not answer", "until", "a cleanup"),
 		}, time.Time{}})
 	}
 	got := newBrief(troubles, list, &control.Promise{Text: "the loss of node3, not of node1 (web would be held: node1 is lost: " + password("4s") + ")"})
@@ -69,7 +69,7 @@ func TestBrief(t *testing.T) {
 		"db is in danger: nobody takes over if node2 dies\n",
 		"mail is in danger: node1 is lost; the loss of one more node stops the cluster\n",
 		"fence device ipmi-1 of node1 rejected the credentials from node2, node3",
-		"group db failed on node1, node2: port 5432 does not answer; until a cleanup",
+		"group db failed on node1, node2: port 5432 does not answer; other nodes are preferred until a cleanup",
 		"the loss of node3, not of node1 (web would be held)",
 	} {
 		if !strings.Contains(all, want) {

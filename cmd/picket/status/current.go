@@ -63,7 +63,7 @@ func markStatus(s control.Status, sure bool) control.Status {
 		s.Nodes[i].Source = control.SourceStale
 	}
 	for i := range s.Groups {
-		s.Groups[i].Source = control.SourceStale
+		s.Groups[i].Source, s.Groups[i].AgeMS = s.Source, s.AgeMS
 	}
 	return s
 }

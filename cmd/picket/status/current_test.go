@@ -64,6 +64,9 @@ func TestMarks(t *testing.T) {
 		s := markStatus(control.Status{Source: leader,
 			Nodes: []control.NodeStatus{{Source: leader}}, Groups: []control.GroupStatus{{Source: leader}}}, sure)
 		e := markExplanation(control.Explanation{Source: leader, Lines: []control.WhyLine{{Source: leader}}}, sure)
+		if s.Groups[0].AgeMS != s.AgeMS {
+			t.Errorf("sure %t: the group is %d ms old in a status that is %d ms old", sure, s.Groups[0].AgeMS, s.AgeMS)
+		}
 		for i, got := range []string{s.Source, s.Nodes[0].Source, s.Groups[0].Source, e.Source, e.Lines[0].Source} {
 			if got != want {
 				t.Errorf("sure %t: source %d is %q", sure, i, got)

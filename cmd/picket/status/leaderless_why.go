@@ -103,7 +103,7 @@ func why(self ids.Node, port int, all []voter) cause {
 	}
 	c.why, c.remedy = strings.Join(why, "; "), strings.Join(remedy, between)
 	if slices.ContainsFunc(faults, func(f fault) bool { return f.moved }) {
-		c.remedy += fmt.Sprintf(renumberAdvice, self)
+		c.remedy += renumberAdvice
 	}
 	if led == "" {
 		return c
@@ -177,9 +177,11 @@ func (v voter) fault(self ids.Node, port int) fault {
 	return fault{why: "%s: heartbeats pass, and TCP gets no answer", remedy: "on %s: " + itsLog}
 }
 
-// renumberAdvice ends the remedy if a missing node may have another address. %s is this node.
+// renumberAdvice ends the remedy if a missing node may have another address. It is the same on every node: quorum
+// returns as soon as a majority has found each other, and the advice is then no longer shown there.
 const renumberAdvice = "; if addresses have changed, correct 'links' in /etc/picket/node.yaml on each node that moved, " +
-	"add 'peers: [ADDRESS]' with the new address of a missing node to that file on %s, and run on each of those nodes: picket reload"
+	"choose one running node and add 'peers: [ADDRESS]' with its current address to that file on every other node, " +
+	"and run on each node whose file you changed: picket reload"
 
 // itsLog shows the log of a daemon.
 const itsLog = "journalctl -u picket"

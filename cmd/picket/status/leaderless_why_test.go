@@ -90,7 +90,7 @@ func TestWhyLeaderless(t *testing.T) {
 		"others have one": {[]voter{joined, says("node3", logReport{Leader: "node1", Shut: []ids.Node{"node2"}})},
 			"node1 leads the others; node3 cannot connect to TCP port 6940 of node2", "an outdated address", "node3"},
 		"addresses may have changed": {[]voter{me, {name: "node1", votes: true, neverHeard: true}, {name: "node3", votes: true, neverHeard: true, refused: true}},
-			"another machine now has the address of node3", "'peers: [ADDRESS]'", "node1 node3"},
+			"another machine now has the address of node3", "'peers: [ADDRESS]' with its current address to that file on every other node", "node1 node3"},
 		"nobody is known": {[]voter{{name: "node2", self: true}}, "", "", ""},
 	} {
 		c := why("node2", 6940, x.all)

@@ -39,7 +39,8 @@ func (r *Status) Render(v core.View) control.Status {
 	if v.Leading {
 		s.Source = control.SourceLeader
 	} else {
-		v.Plan = plan.Plan{Nodes: staleNodes(v)}
+		// A former leader still has the facts of its last decision, but their ages no longer advance.
+		v.Plan, v.Facts = plan.Plan{Nodes: staleNodes(v)}, plan.Facts{}
 		s.Source, s.AgeMS = r.source(v)
 	}
 	s.Quorum, s.Witness = r.Quorum(v), witness(v)
@@ -50,7 +51,9 @@ func (r *Status) Render(v core.View) control.Status {
 		clearCutTimes(s.Nodes)
 	}
 	for i := range v.State.Groups {
-		s.Groups = append(s.Groups, renderGroup(v, &v.State.Groups[i], s.Source))
+		g := renderGroup(v, &v.State.Groups[i], s.Source)
+		g.AgeMS = s.AgeMS
+		s.Groups = append(s.Groups, g)
 	}
 	conditions := r.conditions(v, s.Quorum, now)
 	for _, c := range conditions {
@@ -338,6 +341,9 @@ func renderWithoutLeader(v core.View, g *state.Group, last string) (string, cont
 		if l.Name == g.Name && l.Phase != resources.PhaseStopped {
 			return last, ReasonText(reason.New(reason.LastKnown))
 		}
+	}
+	if g.Owner.Boot != v.Inc.Boot {
+		return "stopped", ReasonText(reason.New(reason.OwnerRebooted, "node", string(g.Owner.Node)))
 	}
 	return "stopped", ReasonText(reason.New(reason.LeaseLost, "node", string(g.Owner.Node)))
 }

@@ -142,7 +142,7 @@ func check(l Label, b heartbeat.Beat) error {
 		checkReport("silent", b.Silent),
 	)
 	if b.Term == 0 && b.Word != (heartbeat.Word{}) {
-		err = errors.Join(err, errors.New("Word is set but Term is 0"))
+		err = errors.Join(err, errors.New("the heartbeat has Raft flags but no Raft term"))
 	}
 	if b.DiskFull && !b.DiskShort {
 		err = errors.Join(err, errors.New("DiskFull is set but DiskShort is not"))

@@ -53,10 +53,10 @@ func TestNoText(t *testing.T) {
 		f    Files
 		want string
 	}{
-		{Files{HACF: []byte("PK\x03\x04..."), Resources: []byte("a x\n")}, "ha.cf: the file is no text but a document"},
-		{Files{HACF: good, Resources: []byte("a x\x00\n")}, "haresources:1: a zero byte"},
+		{Files{HACF: []byte("PK\x03\x04..."), Resources: []byte("a x\n")}, "ha.cf: the file is not plain text"},
+		{Files{HACF: good, Resources: []byte("a x\x00\n")}, "haresources:1: the file contains a NUL byte"},
 		{Files{HACF: []byte("\x01node a b"), Resources: []byte("a x\n")}, "ha.cf:1: the first word of the line"},
-		{Files{HACF: good, Resources: []byte("\xff\xfea\x00 \x00x")}, "haresources: the file is UTF-16 in one part"},
+		{Files{HACF: good, Resources: []byte("\xff\xfea\x00 \x00x")}, "haresources: the file mixes UTF-16"},
 	} {
 		_, err := Import(x.f, Options{})
 		if err == nil || !strings.Contains(err.Error(), x.want) || strings.Contains(err.Error(), "is not a node") {

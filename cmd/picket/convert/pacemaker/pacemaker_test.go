@@ -123,7 +123,7 @@ func TestNoConfiguration(t *testing.T) {
 		"":                  "empty",
 		"hello\n":           "not a Pacemaker configuration",
 		"totem {\n}\n":      "corosync.conf",
-		"node a\x00\n":      "zero byte",
+		"node a\x00\n":      "NUL byte",
 		"PK\x03\x04...":     "word processor",
 		"<cib><resources>":  "not valid XML",
 		"<cib></cib>":       "does not list any nodes",

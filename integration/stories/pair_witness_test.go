@@ -28,7 +28,7 @@ func (w *world) serveWitness() *cluster.WitnessMachine {
 func (s *story) changeWitness(address, place string) {
 	s.Helper()
 	said := s.eventually(s.owner, "witness", "use", address)
-	if !strings.Contains(said, "is stored at") || !strings.Contains(said, "survive") {
+	if !strings.Contains(said, "is stored at") || !strings.Contains(said, "tolerates the failure") {
 		s.Errorf("it said:\n%s", said)
 	}
 	s.await("the vote lies at "+place, func(st cluster.Status) bool { return strings.HasSuffix(st.Witness.Place, place) })

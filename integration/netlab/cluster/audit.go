@@ -106,7 +106,11 @@ func Audit(events []Event, powers []PowerCommand) []string {
 	a := &audit{intents: map[string]bool{}, freed: map[string]bool{}, attempts: map[string]*attempt{}, owner: map[string]string{}, granted: map[string]string{}, rounds: map[string]int{}, waits: map[string]bool{}}
 	seen := map[string]bool{}
 	for _, e := range events {
-		key := fmt.Sprintf("%d %s", e.Index, e.Text)
+		text := e.Text
+		if e.Kind == "group" {
+			text, _, _ = strings.Cut(text, ": ") // Versions differ in how they word the reason that follows.
+		}
+		key := fmt.Sprintf("%d %s", e.Index, text)
 		if e.Index == 0 || seen[key] {
 			continue
 		}

@@ -83,7 +83,7 @@ func Failing(g *state.Group) bool {
 }
 
 // checksOldDefinition reports whether d is a health check of a definition that the configuration no longer has. An
-// owner keeps such a definition for as long as the group is unmanaged, so the result says nothing about the service.
+// owner keeps such a definition for as long as the group is unmanaged, so the result does not show whether the service is healthy.
 func (d *Doing) checksOldDefinition(s *state.State, g *state.Group) bool {
 	return d != nil && d.Op == "monitor" && s.HandsOff(g) &&
 		slices.ContainsFunc(g.Dropped, func(r state.ResourceConfig) bool { return r.ID == d.Resource })

@@ -19,7 +19,7 @@ type BlockedCleanup struct {
 // heard reports whether the leader receives heartbeats from the node, or is that node.
 func (x *nodeView) heard() bool { return x.self || x.fact.Ever && !x.fact.Silent }
 
-// rebooted reports whether the node is heard with a boot that it has not announced.
+// rebooted reports whether the node sends heartbeats from a boot that it has not announced.
 func (x *nodeView) rebooted() bool { return x.heard() && x.boot != "" && x.boot != x.node.Up.Boot }
 
 // rejoining returns the reason why a node whose daemon is running has not announced itself. It returns the zero value

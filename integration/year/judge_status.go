@@ -167,7 +167,7 @@ func (f *facts) judgeIncident(say complain, l look, group string, outage span) {
 var confirmAdvice = regexp.MustCompile(`picket fence confirm (node\d)`)
 
 // judgeAdvice checks that picket accepts the commands that it recommends. The administrator never runs fence confirm, which
-// is refused for a node that is heard.
+// is refused for a node that is sending heartbeats.
 func (f *facts) judgeAdvice(say complain) {
 	for _, r := range f.refusals {
 		say(r.at, "%s", r.text)

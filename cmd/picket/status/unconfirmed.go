@@ -13,7 +13,7 @@ import (
 func warnIfUnconfirmed(s *control.Status) {
 	catchingUp := slices.ContainsFunc(s.Conditions, func(c control.Condition) bool { return c.Code == string(reason.CatchingUp) })
 	if s.Source == control.SourceLeader || s.Leaderless() || catchingUp {
-		return // In the last two cases, another condition already says so.
+		return // In the last two cases, another condition already reports the problem.
 	}
 	warning := dated{plan.Condition{Subject: s.Node, Reason: reason.New(reason.StatusUnconfirmed, "node", s.Node)}, s.AsOf}.render()
 	insert := func(list []control.Condition) []control.Condition {

@@ -32,6 +32,7 @@ func crowded() control.Status {
 			s.Troubles[0].Groups = append(s.Troubles[0].Groups, fmt.Sprintf("app-%02d", i))
 		}
 		g.Name = fmt.Sprintf("app-%02d", i)
+		g.Resources = []control.ResourceStatus{{ID: fmt.Sprintf("ip:192.168.60.%d", 100+i), Kind: "ip"}, {ID: "systemd:" + g.Name, Kind: "systemd"}}
 		s.Groups = append(s.Groups, g)
 	}
 	return s

@@ -166,10 +166,8 @@ func rowOf(s control.Status, g control.GroupStatus, told []control.Headline) gro
 	} else if g.Proof != "" {
 		r.why += "; proof: " + plain(g.Proof)
 	}
-	for _, x := range g.Resources {
-		if x.State == "failed" && !above {
-			r.why, ordinary = r.why+"; "+plain(x.ID)+" "+critical("FAILED")+" "+plain(x.Text), false
-		}
+	if slices.ContainsFunc(g.Resources, isFailing) {
+		ordinary = false
 	}
 	if g.Source == control.SourceStale {
 		mark := "STALE"
@@ -255,7 +253,14 @@ func renderGroups(b *strings.Builder, s control.Status, all bool) {
 	for _, r := range rows {
 		cells = append(cells, r.cells())
 	}
-	table(b, []string{"group", "wanted", "state", "node", "why"}, cells)
+	var t strings.Builder
+	table(&t, []string{"group", "wanted", "state", "node", "why"}, cells)
+	for i, line := range slices.Collect(strings.Lines(t.String())) {
+		b.WriteString(line)
+		if i > 0 { // The first line has the column headings.
+			b.WriteString(resourceLines(rows[i-1].groups, all))
+		}
+	}
 }
 
 // groupState is the state of a group; the ones that need somebody are in capitals.

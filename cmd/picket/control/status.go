@@ -2,6 +2,7 @@ package control
 
 import (
 	"slices"
+	"strings"
 	"time"
 )
 
@@ -277,6 +278,8 @@ type GroupStatus struct {
 	Epoch     uint64           `json:"epoch"`
 	Reason    ReasonText       `json:"reason"`
 	Resources []ResourceStatus `json:"resources"`
+	// Addresses are the group's virtual IPs, without prefix lengths. Older daemons omit them; see VirtualIPs.
+	Addresses []string `json:"addresses,omitempty"`
 	// Copies are those of its resources that every node of the group has, by resource, in the order of its nodes.
 	Copies []CopyStatus `json:"copies,omitempty"`
 	// RunsOn are the nodes that serve a group of clones alone. Its Owner serves no more than they do.
@@ -287,6 +290,20 @@ type GroupStatus struct {
 	// Source and AgeMS: who said so and how old it is, in milliseconds.
 	Source string `json:"source,omitempty"`
 	AgeMS  int64  `json:"age_ms"`
+}
+
+// VirtualIPs returns Addresses. If an older daemon omitted them, it derives them from the IDs of the ip resources.
+func (g GroupStatus) VirtualIPs() []string {
+	if len(g.Addresses) > 0 {
+		return g.Addresses
+	}
+	var out []string
+	for _, r := range g.Resources {
+		if addr, ok := strings.CutPrefix(r.ID, "ip:"); ok {
+			out = append(out, addr)
+		}
+	}
+	return out
 }
 
 // CopyStatus is the copy of a resource on one node.
@@ -327,6 +344,16 @@ type ResourceStatus struct {
 	// State is running, starting, stopping, stopped, failed, or unknown (it may still run on a lost node).
 	State string `json:"state"`
 	Text  string `json:"text,omitempty"`
+	// Failure is set if a failure of this resource currently affects the group. Unlike a State of failed, which only the
+	// leader's own resources have, it is reported for resources on any node.
+	Failure *ResourceFailure `json:"failure,omitempty"`
+}
+
+// ResourceFailure describes a failed start, stop or health check of a resource.
+type ResourceFailure struct {
+	Node string `json:"node"`
+	// Text is the error, or "" if the node has not reported it.
+	Text string `json:"text,omitempty"`
 }
 
 // Explanation is the answer of GET /v1/why.

@@ -325,8 +325,14 @@ func renderGroup(v core.View, g *state.Group, source string) control.GroupStatus
 	if c := v.State.Config.Group(g.Name); g.Epoch == 0 && c != nil {
 		list = c.Resources
 	}
+	out.Addresses = virtualIPs(list)
+	failing, failure := failingResource(v, g, out.State)
 	for _, r := range list {
-		out.Resources = append(out.Resources, renderResource(v, g.Name, r, out.State))
+		x := renderResource(v, g.Name, r, out.State)
+		if r.ID == failing {
+			x.Failure = failure
+		}
+		out.Resources = append(out.Resources, x)
 	}
 	return out
 }

@@ -190,6 +190,9 @@ func (r *Status) status(ctx context.Context) (control.Status, error) {
 	if s.Troubles == nil {
 		s.Troubles = []control.Trouble{} // an older leader does not report them
 	}
+	for i, g := range s.Groups {
+		s.Groups[i].Addresses = g.VirtualIPs() // An older leader omits them.
+	}
 	mergeOwn(&s, own, r.Conditions.All())
 	for i := range s.Nodes {
 		for _, o := range own.Nodes {

@@ -28,6 +28,10 @@ type Trouble struct {
 	// Cause is told once for all groups, Action what helps, "" where nothing is needed.
 	Cause, Action string
 	Code          reason.Code
+	// Node is the node that Cause is about, or "". Summary is the beginning of Cause if that names the root cause on
+	// its own, and otherwise "".
+	Node    ids.Node
+	Summary string
 }
 
 // Text is the whole of it in one sentence.
@@ -219,7 +223,7 @@ func ownerUnheard(s state.State, f Facts, g *state.Group) Trouble {
 	if dead := timing(s).Dead; known && g.Owner.Node != f.Self && !x.Ever && !x.Answers && (x.TickAge < 0 || x.TickAge >= dead) &&
 		f.Uptime >= dead {
 		r := reason.New(reason.NodeLost, "node", string(g.Owner.Node), "why", neverHeard)
-		return Trouble{Silent: true, Cause: r.Text(), Action: r.Action(), Code: r.Code}
+		return Trouble{Silent: true, Cause: r.Text(), Action: r.Action(), Code: r.Code, Node: g.Owner.Node}
 	}
 	return Trouble{}
 }
@@ -255,7 +259,7 @@ func stopping(g *state.Group, does *Doing, r reason.Reason) Trouble {
 // down says why nobody serves a group.
 func down(s state.State, facts Facts, p Plan, g *state.Group, gv *GroupView) Trouble {
 	r := gv.Reason
-	t := Trouble{Down: true, Cause: r.Text(), Action: r.Action(), Code: r.Code}
+	t := Trouble{Down: true, Cause: r.Text(), Action: r.Action(), Code: r.Code, Node: ids.Node(r.Get("node"))}
 	switch {
 	case r.Code == reason.WaitsForInitial:
 		return Trouble{} // the cluster has just begun: nothing is known against anybody
@@ -269,7 +273,9 @@ func down(s state.State, facts Facts, p Plan, g *state.Group, gv *GroupView) Tro
 		cause := f.Reason.Past(string(owner))
 		if x, _ := facts.node(owner); x.Silent && owner != facts.Self {
 			cause = f.Reason.Brief(string(owner))
+			t.Summary = cause
 		}
+		t.Node = owner
 		t.Cause = cause + "; " + unproven(r, owner)
 		for _, x := range gv.Nodes {
 			if x.Reason.Code == reason.NextAfterFence && r.Code == reason.WaitsForDrain { // it is proven
@@ -285,6 +291,7 @@ func down(s state.State, facts Facts, p Plan, g *state.Group, gv *GroupView) Tro
 	}
 	for _, x := range p.Nodes {
 		if x.Name == owner && x.State != "online" && !x.Reason.IsZero() && r.Code == reason.WaitsForFence {
+			t.Node, t.Summary = owner, x.Reason.Brief(string(owner))
 			t.Cause = x.Reason.Brief(string(owner)) + "; fencing of " + string(owner) + " has not begun yet"
 		}
 	}
@@ -420,6 +427,9 @@ func without(s state.State, g *state.Group, gv *GroupView) Trouble {
 	if len(failed) > 0 && len(do) == 0 {
 		do = []string{"mend the cause"}
 	}
+	if len(failed) == 0 && len(barred) > 0 {
+		t.Node = barred[0].Node
+	}
 	for _, x := range barred {
 		all = append(all, x.Reason.Text()+fencedFor(s, x))
 		t.first(x.Reason)
@@ -536,6 +546,7 @@ func oneMore(p Plan) Trouble {
 				cause = unproven(x.Reason, x.Name)
 			}
 			t.Cause = cause + "; " + t.Cause
+			t.Node, t.Summary = x.Name, cause
 			if do := x.Reason.Action(); do != "" {
 				t.Action = do
 			}
@@ -572,6 +583,7 @@ func danger(s state.State, p Plan, g *state.Group, gv *GroupView, lose []Surviva
 	rest := GroupView{Name: g.Name, State: "running"}
 	rest.Nodes = slices.DeleteFunc(slices.Clone(gv.Nodes), func(x Verdict) bool { return x.Node == g.Owner.Node })
 	nobody := "nobody takes over if " + owner + " dies: "
+	summary := strings.TrimSuffix(nobody, ": ")
 	for i, x := range rest.Nodes { // its condition knows whether it is a first copy, and what helps
 		for _, c := range p.Conditions {
 			if x.Reason.Code == reason.CopyBehind && c.Subject == string(g.Name) && ofCopy(c.Reason, x.Reason) {
@@ -584,7 +596,7 @@ func danger(s state.State, p Plan, g *state.Group, gv *GroupView, lose []Surviva
 			if why := ownerHinders(p, g); !why.IsZero() {
 				w.Code, w.Cause, w.Action = why.Code, why.Text()+"; "+w.Cause, why.Action()
 			}
-			return Trouble{Code: w.Code, Cause: nobody + w.Cause, Action: w.Action}
+			return Trouble{Code: w.Code, Cause: nobody + w.Cause, Action: w.Action, Summary: summary}
 		}
 	}
 	switch why := r.Get("why"); {
@@ -592,6 +604,8 @@ func danger(s state.State, p Plan, g *state.Group, gv *GroupView, lose []Surviva
 		return Trouble{} // it will be, in some seconds
 	case r.Code == reason.FenceUnproven || r.Code == reason.FenceIdentity:
 		return Trouble{
+			Node: g.Owner.Node, Summary: summary,
+
 			Code:   r.Code,
 			Cause:  nobody + "its fence device cannot prove it off: " + why,
 			Action: "mend that, then: picket fence test " + owner,
@@ -599,5 +613,5 @@ func danger(s state.State, p Plan, g *state.Group, gv *GroupView, lose []Surviva
 	case r.Code == reason.FenceNoDevice: // the owner runs: nobody is to say that it is off
 		r = reason.New(r.Code, "node", owner)
 	}
-	return Trouble{Code: r.Code, Cause: nobody + r.Text(), Action: r.Action()}
+	return Trouble{Code: r.Code, Cause: nobody + r.Text(), Action: r.Action(), Summary: summary}
 }

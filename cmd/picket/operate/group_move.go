@@ -118,17 +118,49 @@ func move(ctx context.Context, r *Operations, op control.Operation) (control.Ans
 			return control.Answer{}, err
 		}
 	}
-	text := fmt.Sprintf("group %s will move to %s", g.Name, to)
-	if g.Owner.Node == to && g.Phase != state.PhaseRevoked {
-		text = fmt.Sprintf("group %s will stay on %s", g.Name, to)
+	a, err := r.commitMove(ctx, op)
+	// Before format 8, the state machine drops a move to the node that is stopping the group, but keeps it after the release.
+	if err != nil && !s.Knows(8) && g.Owner.Node == to && r.awaitRelease(ctx, g) {
+		return r.commitMove(ctx, op)
+	}
+	return a, err
+}
+
+// commitMove commits a move that has passed all checks, and describes it.
+func (r *Operations) commitMove(ctx context.Context, op control.Operation) (control.Answer, error) {
+	s, name, to := r.State(), ids.Group(op.Group), ids.Node(op.To)
+	text := fmt.Sprintf("group %s will move to %s", name, to)
+	if g := s.Group(name); g != nil && g.Owner.Node == to && g.Phase != state.PhaseRevoked {
+		text = fmt.Sprintf("group %s will stay on %s", name, to)
 	}
 	if op.For != 0 {
 		text += fmt.Sprintf(", which is its preferred node for %v; after that, the cluster configuration applies again", op.For)
 	}
-	if others := inTheWay(&s, g.Name, to); len(others) > 0 {
+	if others := inTheWay(&s, name, to); len(others) > 0 {
 		text += fmt.Sprintf("; these groups must not share a node with it and will move away first: %s", strings.Join(others, ", "))
 	}
-	return r.commit(ctx, op, state.Move{Group: g.Name, To: to, Operator: operatorName(op), For: op.For}, text)
+	return r.commit(ctx, op, state.Move{Group: name, To: to, Operator: operatorName(op), For: op.For}, text)
+}
+
+// awaitRelease reports whether the owner has released the group since old was read. It waits up to catchUpTime for a stop
+// that is in progress.
+func (r *Operations) awaitRelease(ctx context.Context, old *state.Group) bool {
+	ctx, cancel := context.WithTimeout(ctx, catchUpTime)
+	defer cancel()
+	for {
+		s := r.State()
+		switch g := s.Group(old.Name); {
+		case g == nil || g.Epoch != old.Epoch:
+			return true
+		case g.Phase != state.PhaseRevoked:
+			return false
+		}
+		select {
+		case <-time.After(50 * time.Millisecond):
+		case <-ctx.Done():
+			return false
+		}
+	}
 }
 
 // foundLacking reports whether a node was found to lack something that a group needs. Virtual IPs do not count, because the

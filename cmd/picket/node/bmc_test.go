@@ -4,6 +4,7 @@ package node
 
 import (
 	"os"
+	"regexp"
 	"strings"
 	"testing"
 
@@ -47,6 +48,27 @@ func TestLeftOff(t *testing.T) {
 	}
 	owner.start()
 	y.settled(3)
+}
+
+// TestFailedFenceAttemptIsWarning checks that log tools can find a failed fence attempt by its level and its reason code.
+func TestFailedFenceAttemptIsWarning(t *testing.T) {
+	t.Parallel()
+	y := newYard(t, 3)
+	y.formed("prod")
+	y.apply(y.file("prod", "web"))
+	owner := y.runs("web")
+	faults := owner.bmc.Faults()
+	faults.Dead = true
+	owner.bmc.SetFaults(faults)
+	if err := (*chassis)(owner).PowerOff(); err != nil {
+		t.Fatal(err)
+	}
+	warning := regexp.MustCompile(`level=WARN .* code=` + string(reason.FenceAttemptFailed))
+	for _, b := range y.boxes {
+		if b != owner {
+			eventually(t, patience, b.name+" logs the failed attempt", func() bool { return warning.MatchString(b.logged()) })
+		}
+	}
 }
 
 func said(s control.Status, code string) bool {

@@ -34,14 +34,15 @@ func demoCmd(f *flags) *cobra.Command {
 		keys = append(keys, s.Key)
 	}
 	c := &cobra.Command{
-		Use: "demo", Short: "Show a three-node cluster fail over, in about a minute", Args: cobra.NoArgs,
-		Long: `Forms a cluster of three picket nodes in a lab of its own, lets six things happen to it,
-and tells of each what was done, what the cluster did and why, and what a client noticed.
-The exit code is 0 if everything held, 1 if not. Interrupt it at any time: nothing stays.`,
+		Use: "demo", Short: "Demonstrate failover in a three-node cluster (takes about a minute)", Args: cobra.NoArgs,
+		Long: `Creates a temporary three-node picket cluster and runs six failure scenarios against it. For each
+scenario, the demo shows the fault, how the cluster responded and why, and the outage that a client saw.
+The exit code is 0 if every check passed, and 1 otherwise. You can press Ctrl-C at any time; the demo
+removes everything that it created.`,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			for _, k := range o.only {
 				if !slices.Contains(keys, k) {
-					return usage(cmd, fmt.Errorf("there is no scene %q: use %s", k, strings.Join(keys, ", ")))
+					return usage(cmd, fmt.Errorf("unknown scenario %q; use one of: %s", k, strings.Join(keys, ", ")))
 				}
 			}
 			if cmd.Flags().Changed("dir") {
@@ -51,14 +52,14 @@ The exit code is 0 if everything held, 1 if not. Interrupt it at any time: nothi
 				o.picket = findPicket()
 			}
 			if o.picket == "" {
-				return errors.New("no picket binary found beside picket-lab or in PATH: build it, or give --picket BIN")
+				return errors.New("cannot find the picket binary next to picket-lab or in PATH; run make build, or specify it with --picket")
 			}
 			return demo(cmd.Context(), o)
 		},
 	}
-	c.Flags().StringVar(&o.picket, "picket", "", "picket binary (default: beside picket-lab, or in PATH)")
-	c.Flags().StringSliceVar(&o.only, "scene", nil, "play only these scenes: "+strings.Join(keys, ", "))
-	c.Flags().BoolVar(&o.keep, "keep", false, "keep the lab's directory with its logs and records")
+	c.Flags().StringVar(&o.picket, "picket", "", "path of the picket binary (default: next to picket-lab, or in PATH)")
+	c.Flags().StringSliceVar(&o.only, "scene", nil, "run only these scenarios: "+strings.Join(keys, ", "))
+	c.Flags().BoolVar(&o.keep, "keep", false, "keep the lab directory, which contains the logs and observer records")
 	return c
 }
 
@@ -70,7 +71,7 @@ func demo(ctx context.Context, o demoOptions) error {
 	if o.dir == "" {
 		d, err := os.MkdirTemp("", "picket-demo-")
 		if err != nil {
-			return fmt.Errorf("make a directory for the lab: %w", err)
+			return fmt.Errorf("cannot create a directory for the lab: %w", err)
 		}
 		made, o.dir = d, filepath.Join(d, "lab")
 	}
@@ -81,7 +82,7 @@ func demo(ctx context.Context, o demoOptions) error {
 		if ctx.Err() != nil {
 			return errors.Join(errors.New("interrupted"), clearUp(made, o.dir))
 		}
-		return fmt.Errorf("form the cluster (the lab's files are in %s): %w", o.dir, err)
+		return fmt.Errorf("cannot create the cluster (the lab's files are in %s): %w", o.dir, err)
 	}
 	sh.formed(ctx, c, time.Since(begin))
 	held, err := demoScenes(ctx, c, o, sh)

@@ -45,7 +45,7 @@ func TestDemo(t *testing.T) {
 	if strings.Contains(out.String(), netlab.ErrUnsupported.Error()) {
 		t.Skipf("needs namespaces, ip and nft: %s", out)
 	}
-	if err != nil || !strings.Contains(out.String(), "Everything held.") {
+	if err != nil || !strings.Contains(out.String(), "All checks passed.") {
 		t.Errorf("%v\n%s", err, out)
 	}
 	plainText(t, out.String())

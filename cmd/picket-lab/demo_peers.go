@@ -32,30 +32,30 @@ func peerFigures(key string) [4]string {
 // tables closes the demonstration: what happened here, and beside it what others did.
 func (s *show) tables(results []cluster.Result) {
 	s.line("")
-	s.line("== What happened " + "===============================================================")
-	s.line(fmt.Sprintf("%-12s %-21s %-15s %-20s %s", "scene", "the cluster", "fenced", "client outage", "verdict"))
+	s.line("== Results " + "=====================================================================")
+	s.line(fmt.Sprintf("%-12s %-21s %-15s %-20s %s", "scenario", "cluster response", "fenced", "client outage", "result"))
 	for _, r := range results {
-		verdict := "held"
+		verdict := "passed"
 		if !r.OK() {
-			verdict = "NOT held"
+			verdict = "FAILED"
 		}
 		s.line(fmt.Sprintf("%-12s %-21s %-15s %-20s %s", r.Key, dash(r.Did), dash(r.Fenced), outageText(r), verdict))
 	}
 	s.line("")
-	s.line("== The same scenes with others: outage in ms, medians ==========================")
-	s.para("", "NOT of this run: measured earlier, on a similar machine in the same kind of lab (Debian 12 packages, 4 to 6 runs each; pulled cord 3).")
+	s.line("== Comparison: median client outage in milliseconds ============================")
+	s.para("", "The other products were NOT measured in this run. Their figures were recorded earlier on a similar machine in the same kind of lab, with Debian 12 packages and 4 to 6 runs each (3 for the cord scenario).")
 	s.line("")
 	s.line(fmt.Sprintf("%-12s %10s | %11s %13s %12s %12s", "", "picket", "heartbeat", "pacemaker", "keepalived", "keepalived"))
-	s.line(fmt.Sprintf("%-12s %10s | %11s %13s %12s %12s", "scene", "this run", "3.0.6", "2.1.5 + IPMI", "advert 1 s", "advert 0.1 s"))
+	s.line(fmt.Sprintf("%-12s %10s | %11s %13s %12s %12s", "scenario", "this run", "3.0.6", "2.1.5 + IPMI", "advert 1 s", "advert 0.1 s"))
 	for _, r := range results {
 		p := peerFigures(r.Key)
 		s.line(fmt.Sprintf("%-12s %10s | %11s %13s %12s %12s", r.Key, here(r), p[0], p[1], p[2], p[3]))
 	}
 	s.line("")
-	s.para("  dual   ", "two living nodes held the address at once; * without end as long as it was watched (the client sees hardly a gap, and its data two masters)")
-	s.para("  never  ", "no takeover in the 104 s it was watched; rightly, but it stays so until somebody finds out why")
-	s.para("  -      ", "not measured. heartbeat and keepalived do not fence here: they take over from a silent node without any proof that it is dead")
-	s.para("  note   ", "heartbeat and pacemaker lost the carrier too when both cables were cut; keepalived's figures and ours are with the carrier kept. heartbeat: deadtime 1 s; pacemaker: token 1000 and fence_ipmilan (cord: token 3000)")
+	s.para("  dual   ", "Split brain: two running nodes had the virtual IP at the same time. With *, this lasted until the observation ended; the client sees almost no outage, but two nodes can modify its data.")
+	s.para("  never  ", "There was no failover in 104 s of observation. This is correct, but the service stays down until an administrator finds the cause.")
+	s.para("  -      ", "Not measured. In this comparison, Heartbeat and keepalived do not use fencing: they take over from an unreachable node without confirming that it is down.")
+	s.para("  note   ", "In both-cables, the links also lost carrier for Heartbeat and Pacemaker, but kept it for keepalived and picket. Heartbeat used deadtime 1 s. Pacemaker used fence_ipmilan and token 1000 (3000 in the cord scenario).")
 }
 
 // unnoticed is below what the tables call a gap between two answers no outage.

@@ -53,21 +53,21 @@ func ascii(text string) string {
 }
 
 func (s *show) intro() {
-	s.line("picket: three nodes keep one service address running, on exactly one of them.")
+	s.line("picket demo: three nodes keep a virtual IP running on exactly one node.")
 	s.line("")
-	s.para("", `Every node below is a real picket daemon on real network cards, in namespaces of this machine. Each has a BMC that speaks IPMI 2.0 and really ends and revives its node. A client on the public network asks the address 200 times a second. Whether the address ever had two owners is judged by observers that are not picket.`)
+	s.para("", `Each node is a real picket daemon with its own network interfaces, running in Linux namespaces on this machine. Each node has a simulated BMC that speaks IPMI 2.0 and really stops and starts the node. A client on the public network polls the virtual IP 200 times a second. Observers that are independent of picket check that two nodes never have the address at the same time (split brain).`)
 	s.line("")
 	s.raw(`   client .250      observer .251
         |                 |
   ------+-----+-----------+----+--------------+------  192.168.60.0/24 (eth0)
               |                |              |
-            node1            node2          node3       service: 192.168.60.200
+            node1            node2          node3       VIP: 192.168.60.200
               |                |              |
         ------+----------------+--------------+------  10.10.10.0/24 (eth1)
          BMC .101         BMC .102       BMC .103       10.20.30.0/24 (mgmt0)
 
 `)
-	s.line("Forming the cluster:")
+	s.line("Creating the cluster:")
 }
 
 // ran shows a command that formed the cluster, without its secrets and the longest of its words.
@@ -86,7 +86,7 @@ func (s *show) ran(node string, argv []string, out netlab.Output) {
 }
 
 func (s *show) formed(ctx context.Context, c *cluster.Cluster, took time.Duration) {
-	s.line(fmt.Sprintf("  formed in %.1f s. picket status:", took.Seconds()))
+	s.line(fmt.Sprintf("  The cluster was ready in %.1f s. Output of picket status:", took.Seconds()))
 	s.line("")
 	out, err := c.Ask(ctx, c.Nodes[0], "status")
 	if err != nil {
@@ -109,7 +109,7 @@ func (s *show) tell(kind, text string, since time.Duration) {
 	head := ""
 	switch kind {
 	case cluster.TellDid:
-		head = "  done     "
+		head = "  action   "
 	case cluster.TellAnswer:
 		head = "             "
 		if text == "" {
@@ -124,10 +124,10 @@ func (s *show) tell(kind, text string, since time.Duration) {
 	case cluster.TellCheck:
 		head = "  ok       "
 	case cluster.TellBroken:
-		head = "  NOT held "
+		head = "  FAILED   "
 	}
 	if kind == cluster.TellEvent && s.part != cluster.TellEvent {
-		s.line("  cluster, in its own words, with the time since the fault:")
+		s.line("  cluster events, with the time since the fault:")
 	}
 	s.part = kind
 	s.para(head, text)
@@ -135,15 +135,15 @@ func (s *show) tell(kind, text string, since time.Duration) {
 
 func (s *show) verdict(r cluster.Result) {
 	if r.OK() {
-		s.line(fmt.Sprintf("  verdict  held (%d expectations)", len(r.Checks)))
+		s.line(fmt.Sprintf("  result   passed (%d checks)", len(r.Checks)))
 		return
 	}
-	s.line("  verdict  NOT held")
+	s.line("  result   FAILED")
 }
 
 func (s *show) judge(r check.Report, took time.Duration) {
 	s.line("")
-	s.para("", fmt.Sprintf("The observers (ARP prober, writer and lock oracle on every node, power and BMC records) watched for %.0f s and saw:", took.Seconds()))
+	s.para("", fmt.Sprintf("Independent observers (an ARP prober, a writer and a lock check on every node, and the power and BMC records) monitored the cluster for %.0f s:", took.Seconds()))
 	s.line("  " + r.Summary())
 	var b strings.Builder
 	if !r.OK() && r.Write(&b) == nil {
@@ -154,13 +154,13 @@ func (s *show) judge(r check.Report, took time.Duration) {
 func (s *show) end(held bool) {
 	s.line("")
 	if held {
-		s.line("Everything held.")
+		s.line("All checks passed.")
 		s.line("")
-		s.line("Next, a cluster of your own. Three virtual machines are enough:")
-		s.line("  make packages       a deb and an rpm; then see docs/tutorials/quick-start.md")
-		s.line("Coming from Pacemaker, Heartbeat or keepalived: docs/how-to/migrate.md")
-		s.line("To break this cluster by hand: docs/reference/lab.md")
+		s.line("To build a cluster of your own, you need three virtual machines:")
+		s.line("  run make packages (deb and rpm), then follow docs/tutorials/quick-start.md")
+		s.line("To migrate from Pacemaker, Heartbeat or keepalived: docs/how-to/migrate.md")
+		s.line("To cause your own failures in this simulated cluster: docs/reference/lab.md")
 		return
 	}
-	s.line("NOT everything held: see the lines marked NOT held.")
+	s.line("Some checks failed. See the lines marked FAILED and the observers' report.")
 }

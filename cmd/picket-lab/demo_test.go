@@ -48,7 +48,7 @@ func TestDemoText(t *testing.T) {
 	s.judge(check.Report{MaxOwners: 1, Observations: 4211}, time.Minute)
 	s.end(true)
 	plainText(t, b.String())
-	for _, want := range []string{"owners at any time: at most 1 (4211 observations)", "NOT of this run", "1741 dual", "held, then 1345 ms", "TOKEN", "make packages"} {
+	for _, want := range []string{"owners at any time: at most 1 (4211 observations)", "NOT measured in this run", "1741 dual", "held, then 1345 ms", "TOKEN", "make packages"} {
 		if !strings.Contains(b.String(), want) {
 			t.Errorf("no %q in the text", want)
 		}
@@ -60,7 +60,7 @@ func TestDemoText(t *testing.T) {
 	s.tell(cluster.TellBroken, "the group moved", 0)
 	s.verdict(cluster.Result{})
 	s.end(false)
-	if strings.Count(b.String(), "NOT") < 3 {
+	if strings.Count(b.String(), "FAILED") < 3 {
 		t.Errorf("a broken expectation is not told aloud: %s", b.String())
 	}
 }

@@ -56,12 +56,12 @@ func TestVerbs(t *testing.T) {
 	}{
 		{"status", "", 0, "node2 (witness)"},
 		{"status --json", "", 0, `"uuid": "6c616200`},
-		{"up", "", 1, "runs in"},
+		{"up", "", 1, "running in"},
 		{"cut node1 eth0 --direction in -v", "", 0, `nft add element bridge picketlab deaf { "node1-eth0" }`},
 		{"status", "", 0, "eth0 cut (in)"},
 		{"cut node1 eth0 --direction sideways", "", 1, "sideways"},
 		{"cut node1", "", 2, "usage: picket-lab cut NODE LINK"},
-		{"cut node1 eth0 --carrier --direction in", "", 2, "leave --direction out"},
+		{"cut node1 eth0 --carrier --direction in", "", 2, "omit --direction"},
 		{"heal node1 eth0 -v", "", 0, "delete element"},
 		{"heal", "", 0, ""},
 		{"exec node1 cat", "from here", 0, "from here"},
@@ -80,14 +80,14 @@ func TestVerbs(t *testing.T) {
 		{"bmc node1 lie-ok", "", 0, ""},
 		{"status", "", 0, "faulty"},
 		{"bmc node1 drunk", "", 2, "drunk"},
-		{"kill node1", "", 1, "no daemon runs on node1"},
+		{"kill node1", "", 1, "not running on node1"},
 		{"ps node1", "", 0, "PPID"},
-		{"watch nonsense", "", 2, "wants an IP address"},
+		{"watch nonsense", "", 2, "requires an IP address"},
 		{"check", "", 1, "NOT OBSERVED"},
 		{"frobnicate", "", 2, "unknown command"},
 		{"status --frob", "", 2, "unknown flag"},
 		{"down", "", 0, ""},
-		{"status", "", 1, "no lab runs in"},
+		{"status", "", 1, "no lab is running in"},
 	} {
 		out, errs, code := lab(t, dir, c.stdin, strings.Fields(c.args)...)
 		if code != c.code || !strings.Contains(out+errs, c.out) {

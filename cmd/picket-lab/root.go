@@ -33,13 +33,14 @@ func newRoot() *cobra.Command {
 	f := &flags{}
 	root := &cobra.Command{
 		Use:   "picket-lab",
-		Short: "A picket cluster on one machine, to be broken by hand",
-		Long: `A picket cluster on one machine, to be broken by hand.
+		Short: "Run a simulated picket cluster on one machine and inject failures",
+		Long: `picket-lab runs a simulated picket cluster on one machine and lets you inject failures.
 
-Every node has namespaces of its own, eth0 on the public network (192.168.60.0/24), eth1 on
-the heartbeat network (10.10.10.0/24) and mgmt0 on the management network (10.20.30.0/24),
-where its BMC listens at 10.20.30.101 and up. A client lives at 192.168.60.250. Nothing
-outside the lab's namespaces and directory is touched.`,
+Each node runs in its own Linux namespaces and has three interfaces: eth0 on the public network
+(192.168.60.0/24), eth1 on the heartbeat network (10.10.10.0/24) and mgmt0 on the management
+network (10.20.30.0/24). The simulated BMCs listen on the management network, starting at
+10.20.30.101. The client's address is 192.168.60.250. picket-lab changes nothing outside its own
+namespaces and directory.`,
 		SilenceUsage:  true,
 		SilenceErrors: true,
 	}
@@ -50,18 +51,18 @@ outside the lab's namespaces and directory is touched.`,
 		return nil
 	}
 	root.RunE = func(c *cobra.Command, _ []string) error { return c.Help() }
-	root.PersistentFlags().StringVar(&f.dir, "dir", netlab.DefaultDir(), "directory of the lab")
-	root.PersistentFlags().BoolVarP(&f.verbose, "verbose", "v", false, "echo every ip and nft command with its namespace")
+	root.PersistentFlags().StringVar(&f.dir, "dir", netlab.DefaultDir(), "lab directory")
+	root.PersistentFlags().BoolVarP(&f.verbose, "verbose", "v", false, "print every ip and nft command and the namespace that it runs in")
 	root.SetFlagErrorFunc(func(c *cobra.Command, err error) error { return usage(c, err) })
 	for _, c := range []*cobra.Command{
 		upCmd(f), downCmd(f), statusCmd(f), cutCmd(f), healCmd(f), powerCmd(f),
-		nodeCmd(f, "plug", "Put a node's cord back: BMC and node come up", (*netlab.Lab).Plug),
-		nodeCmd(f, "unplug", "Pull a node's cord: node and BMC die together", (*netlab.Lab).Unplug),
+		nodeCmd(f, "plug", "Reconnect a node's power cable, which starts the node and its BMC", (*netlab.Lab).Plug),
+		nodeCmd(f, "unplug", "Disconnect a node's power cable, which stops the node and its BMC", (*netlab.Lab).Unplug),
 		nodeCmd(f, "kill", "Kill a node's daemon (SIGKILL)", (*netlab.Lab).Kill),
-		nodeCmd(f, "pause", "Stop a node's daemon (SIGSTOP)", (*netlab.Lab).Pause),
-		nodeCmd(f, "resume", "Let a paused daemon go on (SIGCONT)", (*netlab.Lab).Resume),
+		nodeCmd(f, "pause", "Pause a node's daemon (SIGSTOP)", (*netlab.Lab).Pause),
+		nodeCmd(f, "resume", "Resume a paused daemon (SIGCONT)", (*netlab.Lab).Resume),
 		nodeCmd(f, "start", "Start a node's daemon, now and at every boot", (*netlab.Lab).StartDaemon),
-		nodeCmd(f, "stop", "Stop a node's daemon in order (SIGTERM)", (*netlab.Lab).StopDaemon),
+		nodeCmd(f, "stop", "Stop a node's daemon gracefully (SIGTERM)", (*netlab.Lab).StopDaemon),
 		demoCmd(f), bmcCmd(f), execCmd(f), psCmd(f), watchCmd(f), checkCmd(f), outageCmd(f),
 	} {
 		if args := c.Args; args != nil {

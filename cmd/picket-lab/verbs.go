@@ -29,7 +29,7 @@ func upCmd(f *flags) *cobra.Command {
 	var rootless, foreground bool
 	var vips, single, own []string
 	c := &cobra.Command{
-		Use: "up", Short: "Start a lab; it runs until picket-lab down", Args: cobra.NoArgs,
+		Use: "up", Short: "Start a lab, which runs until you run picket-lab down", Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			o := netlab.Options{Dir: f.dir, Witness: witness, SingleNIC: single, Own: own, Rootless: rootless, Detach: !foreground, Echo: f.echo()}
 			for i := range nodes {
@@ -38,7 +38,7 @@ func upCmd(f *flags) *cobra.Command {
 			for _, v := range vips {
 				a, err := netip.ParseAddr(v)
 				if err != nil {
-					return usage(cmd, fmt.Errorf("--watch wants an IP address: %w", err))
+					return usage(cmd, fmt.Errorf("--watch requires an IP address: %w", err))
 				}
 				o.VIPs = append(o.VIPs, a)
 			}
@@ -50,9 +50,9 @@ func upCmd(f *flags) *cobra.Command {
 			if err != nil {
 				return err
 			}
-			fmt.Printf("lab up in %s: %d nodes, files in %s\n", time.Since(begin).Round(time.Millisecond), nodes, l.Dir())
+			fmt.Printf("lab started in %s with %d nodes; its files are in %s\n", time.Since(begin).Round(time.Millisecond), nodes, l.Dir())
 			if o.Picket == "" {
-				fmt.Fprintln(os.Stderr, "no picket binary found: the nodes have none (give --picket BIN)")
+				fmt.Fprintln(os.Stderr, "warning: no picket binary was found, so the nodes cannot run picket; specify one with --picket")
 			}
 			if !foreground {
 				return nil
@@ -62,13 +62,13 @@ func upCmd(f *flags) *cobra.Command {
 		},
 	}
 	c.Flags().IntVar(&nodes, "nodes", 3, fmt.Sprintf("number of nodes, 1 to %d", netlab.MaxNodes))
-	c.Flags().StringVar(&witness, "witness", "", "node that shall be the witness (for status and demo)")
-	c.Flags().StringSliceVar(&single, "single-nic", nil, "nodes that have eth0 and no other card, as a witness often has")
-	c.Flags().StringSliceVar(&own, "own", nil, "directories of which each node has an empty one; the nodes then have all users of this machine (as root)")
-	c.Flags().StringVar(&picket, "picket", "", "picket binary (default: beside picket-lab, or in PATH)")
-	c.Flags().BoolVar(&rootless, "rootless", false, "insist on a user namespace, also as root")
-	c.Flags().BoolVar(&foreground, "foreground", false, "stay, and end the lab on ctrl-C")
-	c.Flags().StringSliceVar(&vips, "watch", nil, "service addresses to watch from the start")
+	c.Flags().StringVar(&witness, "witness", "", "node to mark as the witness in picket-lab status")
+	c.Flags().StringSliceVar(&single, "single-nic", nil, "nodes that have only the eth0 interface, as is common for a witness")
+	c.Flags().StringSliceVar(&own, "own", nil, "directories that are empty and private on each node; the nodes also get all user IDs of this machine (requires root)")
+	c.Flags().StringVar(&picket, "picket", "", "path of the picket binary (default: next to picket-lab, or in PATH)")
+	c.Flags().BoolVar(&rootless, "rootless", false, "use a user namespace even when running as root")
+	c.Flags().BoolVar(&foreground, "foreground", false, "stay in the foreground, and stop the lab on Ctrl-C")
+	c.Flags().StringSliceVar(&vips, "watch", nil, "virtual IPs for the observers to monitor from the start")
 	return c
 }
 
@@ -90,13 +90,13 @@ func findPicket() string {
 func downCmd(f *flags) *cobra.Command {
 	var keep bool
 	c := &cobra.Command{
-		Use: "down", Short: "End the lab and remove its directory", Args: cobra.NoArgs,
+		Use: "down", Short: "Stop the lab and remove its directory", Args: cobra.NoArgs,
 		RunE: func(*cobra.Command, []string) error {
 			l, err := f.open()
 			if err != nil {
 				// A lab that was killed leaves its files.
 				if !keep && netlab.Remove(f.dir) == nil {
-					fmt.Println("no lab was running; its files are removed")
+					fmt.Println("no lab was running; removed its leftover files")
 					return nil
 				}
 				return err
@@ -107,14 +107,14 @@ func downCmd(f *flags) *cobra.Command {
 			return netlab.Remove(f.dir)
 		},
 	}
-	c.Flags().BoolVar(&keep, "keep", false, "keep the directory with state, logs and records")
+	c.Flags().BoolVar(&keep, "keep", false, "keep the lab directory, which contains the state, logs and observer records")
 	return c
 }
 
 func statusCmd(f *flags) *cobra.Command {
 	var asJSON bool
 	c := &cobra.Command{
-		Use: "status", Short: "Show the lab's nodes, cables and BMCs (not the cluster)", Args: cobra.NoArgs,
+		Use: "status", Short: "Show the state of the lab's nodes, links and BMCs (not the cluster status)", Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			l, err := f.open()
 			if err != nil {
@@ -132,7 +132,7 @@ func statusCmd(f *flags) *cobra.Command {
 			return printStatus(os.Stdout, s)
 		},
 	}
-	c.Flags().BoolVar(&asJSON, "json", false, "as JSON")
+	c.Flags().BoolVar(&asJSON, "json", false, "print JSON")
 	return c
 }
 
@@ -173,16 +173,21 @@ func cutCmd(f *flags) *cobra.Command {
 	var amount, loss, twice int
 	var seed uint64
 	c := &cobra.Command{
-		Use: "cut NODE LINK", Short: "Cut a cable: eth0, eth1, mgmt0, or bmc", Args: cobra.ExactArgs(2),
-		Long: `Cut a cable: eth0, eth1, mgmt0, or bmc (the BMC's own). Packets vanish in the switch and the
-carrier stays, unless --carrier takes the switch port down. "in" is what the node would
-receive, "out" what it sends. A cut outlives the node's boots, until heal.
+		Use: "cut NODE LINK", Short: "Cut or degrade a network link: eth0, eth1, mgmt0 or bmc", Args: cobra.ExactArgs(2),
+		Long: `Cuts or degrades one of a node's network links: eth0, eth1, mgmt0, or bmc (the link of the
+node's BMC). By default, the switch drops the packets and the link keeps its carrier; --carrier takes
+the switch port down instead. The direction "in" means packets to the node, and "out" means packets
+from the node. The fault persists across reboots of the node until you run picket-lab heal. A link can
+have only one fault at a time.
 
---peer cuts only what passes between the node and that one. --what chooses packets: tcp or udp
-(picket's port 6940), large (over --amount bytes: an MTU black hole), loss (--amount percent),
-double (each packet arrives twice; --direction in), jitter (each frame 0 to --amount ms late, so that
-they overtake each other, --loss percent lost, --twice percent twice, by --seed). A cable has one fault
-at a time.`,
+--peer limits the fault to traffic between NODE and one other node. --what selects the kind of fault:
+
+  tcp, udp  drop packets of this protocol on picket's port, 6940
+  large     drop packets larger than --amount bytes (an MTU black hole)
+  loss      drop --amount percent of the packets
+  double    deliver each packet twice (requires --direction in)
+  jitter    delay each frame by 0 to --amount ms, which reorders frames; also drop --loss percent
+            and duplicate --twice percent of them, using the random seed --seed`,
 		RunE: func(cmd *cobra.Command, a []string) error {
 			l, err := f.open()
 			if err != nil {
@@ -190,27 +195,27 @@ at a time.`,
 			}
 			if carrier {
 				if direction != string(netlab.Both) {
-					return usage(cmd, errors.New("--carrier cuts both ways: leave --direction out"))
+					return usage(cmd, errors.New("--carrier always cuts both directions; omit --direction"))
 				}
 				return l.CutCarrier(cmd.Context(), a[0], a[1])
 			}
 			return l.Impair(cmd.Context(), a[0], netlab.Cut{Link: a[1], Direction: netlab.Direction(direction), Peer: peer, What: netlab.What(what), Amount: amount, Loss: loss, Twice: twice, Seed: seed})
 		},
 	}
-	c.Flags().StringVar(&direction, "direction", string(netlab.Both), "in, out or both, seen from the node")
-	c.Flags().BoolVar(&carrier, "carrier", false, "take the carrier away too")
-	c.Flags().StringVar(&peer, "peer", "", "only between this node and that one")
-	c.Flags().StringVar(&what, "what", "", "only these packets, or what happens to them: tcp, udp, large, loss, double, jitter")
+	c.Flags().StringVar(&direction, "direction", string(netlab.Both), "direction to cut, as seen from the node: in, out or both")
+	c.Flags().BoolVar(&carrier, "carrier", false, "take the switch port down, so that the link loses carrier")
+	c.Flags().StringVar(&peer, "peer", "", "affect only traffic between NODE and this node")
+	c.Flags().StringVar(&what, "what", "", "kind of fault: tcp, udp, large, loss, double or jitter (default: drop all packets)")
 	c.Flags().IntVar(&amount, "amount", 0, "bytes for --what large, percent for --what loss, milliseconds for --what jitter")
-	c.Flags().IntVar(&loss, "loss", 0, "percent of the frames that --what jitter loses")
-	c.Flags().IntVar(&twice, "twice", 0, "percent of the frames that --what jitter delivers twice")
-	c.Flags().Uint64Var(&seed, "seed", 0, "what the random numbers of --what jitter begin with")
+	c.Flags().IntVar(&loss, "loss", 0, "percentage of frames to drop with --what jitter")
+	c.Flags().IntVar(&twice, "twice", 0, "percentage of frames to duplicate with --what jitter")
+	c.Flags().Uint64Var(&seed, "seed", 0, "random seed for --what jitter")
 	return c
 }
 
 func healCmd(f *flags) *cobra.Command {
 	return &cobra.Command{
-		Use: "heal [NODE [LINK]]", Short: "Mend one cable, a node's cables, or all", Args: cobra.MaximumNArgs(2),
+		Use: "heal [NODE [LINK]]", Short: "Restore one link, all links of a node, or all links", Args: cobra.MaximumNArgs(2),
 		RunE: func(cmd *cobra.Command, a []string) error {
 			l, err := f.open()
 			if err != nil {
@@ -224,7 +229,7 @@ func healCmd(f *flags) *cobra.Command {
 
 func powerCmd(f *flags) *cobra.Command {
 	return &cobra.Command{
-		Use: "power NODE on|off|plug|unplug", Short: "Switch a node; its BMC lives on unless the cord goes", Args: cobra.ExactArgs(2),
+		Use: "power NODE on|off|plug|unplug", Short: "Power a node on or off; its BMC keeps running unless you unplug the node", Args: cobra.ExactArgs(2),
 		RunE: func(cmd *cobra.Command, a []string) error {
 			l, err := f.open()
 			if err != nil {
@@ -238,7 +243,7 @@ func powerCmd(f *flags) *cobra.Command {
 			case "unplug":
 				return l.Unplug(cmd.Context(), a[0])
 			}
-			return usage(cmd, fmt.Errorf("%q: power is switched on, off, plug or unplug", a[1]))
+			return usage(cmd, fmt.Errorf("unknown power action %q; use on, off, plug or unplug", a[1]))
 		},
 	}
 }
@@ -260,12 +265,20 @@ func nodeCmd(f *flags, verb, short string, do func(*netlab.Lab, context.Context,
 func bmcCmd(f *flags) *cobra.Command {
 	var slow time.Duration
 	c := &cobra.Command{
-		Use: "bmc NODE ok|dead|slow|lie-ok|lie-off|stale-off|refuse-off|wrong-guid|no-guid|fail-guid|reject-login", Short: "Break or heal a node's BMC", Args: cobra.ExactArgs(2),
-		Long: `Break or heal a node's BMC: ok heals it, dead answers nothing, slow delays each answer (--delay),
-lie-ok says OK and does nothing, lie-off also says off while the node runs, stale-off says off until
-the node is switched, refuse-off refuses to switch off what is off, wrong-guid is another machine's
-BMC, no-guid does not know who it is, fail-guid answers that with an error, reject-login refuses the
-password.`,
+		Use: "bmc NODE ok|dead|slow|lie-ok|lie-off|stale-off|refuse-off|wrong-guid|no-guid|fail-guid|reject-login", Short: "Inject or clear a fault in a node's BMC", Args: cobra.ExactArgs(2),
+		Long: `Injects a fault into a node's simulated BMC, or clears the fault:
+
+  ok            the BMC works normally
+  dead          the BMC does not respond
+  slow          the BMC delays each response by --delay
+  lie-ok        the BMC acknowledges power commands but ignores them
+  lie-off       like lie-ok, and the BMC also reports "off" while the node is running
+  stale-off     the BMC reports "off" until the node's power is next switched
+  refuse-off    the BMC refuses to power off a node that is already off
+  wrong-guid    the BMC reports the GUID of another machine
+  no-guid       the BMC has no GUID
+  fail-guid     the BMC returns an error when its GUID is requested
+  reject-login  the BMC rejects the password`,
 		RunE: func(cmd *cobra.Command, a []string) error {
 			faults, ok := map[string]bmcsim.Faults{
 				"ok": {}, "dead": {Dead: true}, "slow": {Slow: slow}, "lie-ok": {LieOK: true}, "lie-off": {LieOff: true},
@@ -273,7 +286,7 @@ password.`,
 				"no-guid": {NoGUID: true}, "fail-guid": {FailGUID: true}, "reject-login": {RejectLogin: true},
 			}[a[1]]
 			if !ok {
-				return usage(cmd, fmt.Errorf("a BMC cannot be %q", a[1]))
+				return usage(cmd, fmt.Errorf("unknown BMC fault %q", a[1]))
 			}
 			l, err := f.open()
 			if err != nil {
@@ -282,7 +295,7 @@ password.`,
 			return l.BMC(cmd.Context(), a[0], faults)
 		},
 	}
-	c.Flags().DurationVar(&slow, "delay", 5*time.Second, "delay of each answer of a slow BMC")
+	c.Flags().DurationVar(&slow, "delay", 5*time.Second, "delay of each response with the slow fault")
 	return c
 }
 
@@ -340,11 +353,11 @@ func psCmd(f *flags) *cobra.Command {
 
 func watchCmd(f *flags) *cobra.Command {
 	return &cobra.Command{
-		Use: "watch ADDRESS", Short: "Let the observers watch a service address", Args: cobra.ExactArgs(1),
+		Use: "watch ADDRESS", Short: "Start monitoring a virtual IP with the observers", Args: cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, a []string) error {
 			vip, err := netip.ParseAddr(a[0])
 			if err != nil {
-				return usage(cmd, fmt.Errorf("watch wants an IP address: %w", err))
+				return usage(cmd, fmt.Errorf("watch requires an IP address: %w", err))
 			}
 			l, err := f.open()
 			if err != nil {
@@ -357,7 +370,7 @@ func watchCmd(f *flags) *cobra.Command {
 
 func checkCmd(f *flags) *cobra.Command {
 	return &cobra.Command{
-		Use: "check", Short: "Judge what the observers saw: was an address ever owned twice?", Args: cobra.NoArgs,
+		Use: "check", Short: "Check the observers' records for split brain", Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			l, err := f.open()
 			if err != nil {
@@ -401,6 +414,6 @@ func outageCmd(f *flags) *cobra.Command {
 			return nil
 		},
 	}
-	c.Flags().DurationVar(&last, "last", 30*time.Second, "how far to look back")
+	c.Flags().DurationVar(&last, "last", 30*time.Second, "length of the period to examine, ending now")
 	return c
 }

@@ -250,7 +250,7 @@ func (a *agent) say(r Record) error {
 		return err
 	}
 	if _, err := a.conn.Write(append(line, '\n')); err != nil {
-		return fmt.Errorf("tell the oracle: %w", err)
+		return fmt.Errorf("send a record to the oracle: %w", err)
 	}
 	return nil
 }

@@ -151,7 +151,7 @@ func (c *checker) stays() {
 		}
 		if r.From > s.to {
 			if r.Kind == KindWrite && r.From-s.to > int64(c.o.MaxGap) && r.From > c.o.Since {
-				c.miss("the agent on %s was silent for %s while %s was there", r.Node, seconds(r.From-s.to), r.VIP)
+				c.miss("the agent on %s sent no records for %s while %s was on that node", r.Node, seconds(r.From-s.to), r.VIP)
 			}
 			s.to = r.From
 		}
@@ -221,7 +221,7 @@ func (c *checker) arp() {
 	power := c.powerOf()
 	for _, r := range c.h.of(StreamARP) {
 		if p := prev[r.VIP]; p != 0 && r.T-p > int64(c.o.MaxGap) && r.T > c.o.Since {
-			c.miss("the ARP prober was silent about %s for %s", r.VIP, seconds(r.T-p))
+			c.miss("the ARP prober recorded nothing about %s for %s", r.VIP, seconds(r.T-p))
 		}
 		prev[r.VIP] = r.T
 		if len(r.MACs) > 0 {
@@ -243,7 +243,7 @@ func (c *checker) arp() {
 				}
 				former[r.VIP][was.mac] = true
 				if former[r.VIP][mac] && !c.acquiredAfter(r.VIP, node, was.last, r.T) {
-					c.violate(RuleOldMAC, r.VIP, r.T, "%s: %s answered ARP again after %s had taken over, without acquiring it anew", r.VIP, node, c.h.who(was.mac))
+					c.violate(RuleOldMAC, r.VIP, r.T, "%s: %s answered ARP again after %s had taken over, without reacquiring the address", r.VIP, node, c.h.who(was.mac))
 				}
 			}
 			cur[r.VIP] = seen{mac, r.From} // T is the end of the window: with rare probes, long after the answer

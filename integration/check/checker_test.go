@@ -209,13 +209,13 @@ func watchCases() []judged {
 			s := takeover()
 			s.arp(5500, 5600, "m1")
 			return s
-		}, "", "ARP prober was silent", 1},
+		}, "", "ARP prober recorded nothing", 1},
 		{"the agent stalled", func() *story {
 			s := takeover()
 			s.holds(4100, 4200, "node1", "c", false)
 			s.add(Record{T: ms(5900), Stream: StreamWriter, Kind: KindWrite, Node: "node1", Boot: "c", VIP: vip, From: ms(5900), To: ms(5900)})
 			return s
-		}, "", "agent on node1 was silent", 1},
+		}, "", "agent on node1 sent no records", 1},
 		{"nobody ever answered", func() *story {
 			s := newStory()
 			s.boot(0, "node1", "a")

@@ -83,7 +83,7 @@ func (o *Oracle) hear(c net.Conn) {
 	for sc.Scan() {
 		var r Record
 		if err := json.Unmarshal(sc.Bytes(), &r); err != nil {
-			o.log.Warn("an agent said something that is no record", "error", err)
+			o.log.Warn("an agent sent an invalid record", "error", err)
 			break
 		}
 		if r.Stream != StreamWriter && r.Stream != StreamLock {

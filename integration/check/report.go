@@ -58,7 +58,7 @@ func (v Violation) timeline(b *strings.Builder) {
 		}
 		prev = text
 		if lines++; lines > maxTimeline {
-			b.WriteString("             ... cut here; the rest is in the record files\n")
+			b.WriteString("             ... truncated; the rest is in the record files\n")
 			return
 		}
 		fmt.Fprintf(b, "  %10s %s\n", seconds(r.T-v.At), text)

@@ -41,7 +41,7 @@ func (m *machine) plugBMC() error {
 	err = m.w.sw.plugIn(m.name, ns, []cable{{LinkBMC, "eth0", MAC(m.index, LinkBMC), addr.String(), Addr6(m.index, LinkBMC)}})
 	if err != nil {
 		ns.close()
-		return fmt.Errorf("plug in the BMC of %s: %w", m.name, err)
+		return fmt.Errorf("connect the BMC of %s: %w", m.name, err)
 	}
 	var conn net.PacketConn
 	err = ns.do(func() (err error) {
@@ -156,7 +156,7 @@ func (m *machine) setFaults(f bmcsim.Faults) error {
 	b := m.bmc
 	m.mu.Unlock()
 	if b == nil {
-		return fmt.Errorf("the BMC of %s has no power; plug it in with: picket-lab plug %s", m.name, m.name)
+		return fmt.Errorf("the BMC of %s has no power; run: picket-lab plug %s", m.name, m.name)
 	}
 	b.sim.SetFaults(f)
 	return nil

@@ -57,14 +57,14 @@ func (s *supervisor) serveConn(c *net.UnixConn) {
 		mu.Lock()
 		defer mu.Unlock()
 		if err := send(c, r); err != nil && !errors.Is(err, unix.EPIPE) { // a client that went away needs no answer
-			s.log.Error("an answer was not sent", "order", req.Op, "node", req.Node, "error", err)
+			s.log.Error("failed to send a response", "order", req.Op, "node", req.Node, "error", err)
 		}
 	}
 	files, err := receive(c, &req)
 	if err != nil {
 		if !errors.Is(err, io.EOF) { // one that only looked whether a lab is here
-			s.log.Error("an order was not understood", "error", err)
-			say(reply{Kind: replyDone, Err: "the lab did not understand the order: " + err.Error()})
+			s.log.Error("received an invalid request", "error", err)
+			say(reply{Kind: replyDone, Err: "the lab cannot decode the request: " + err.Error()})
 		}
 		return
 	}
@@ -118,7 +118,7 @@ func (s *supervisor) handleOrder(req request) (json.RawMessage, error) {
 		m.fault("plug in")
 		return nil, m.plug()
 	case "unplug":
-		m.fault("pull the cord of node and BMC")
+		m.fault("disconnect power from the node and its BMC")
 		return nil, m.unplug()
 	case "start":
 		return nil, m.startDaemon()
@@ -126,7 +126,7 @@ func (s *supervisor) handleOrder(req request) (json.RawMessage, error) {
 		return nil, m.signalDaemon(unix.Signal(req.Sig))
 	case "bmc":
 		if req.BMC == nil {
-			return nil, errors.New("which faults the BMC shall have is missing")
+			return nil, errors.New("the request does not specify the BMC faults")
 		}
 		m.fault(fmt.Sprintf("BMC faults %+v", *req.BMC))
 		return nil, m.setFaults(*req.BMC)
@@ -149,12 +149,12 @@ func (s *supervisor) handleOrder(req request) (json.RawMessage, error) {
 		}
 		return json.Marshal(r.Procs)
 	}
-	return nil, fmt.Errorf("the lab does not know the order %q", req.Op)
+	return nil, fmt.Errorf("the lab does not support the request %q", req.Op)
 }
 
 func (s *supervisor) cut(m *machine, c *Cut) error {
 	if c == nil {
-		return errors.New("which link to cut is missing")
+		return errors.New("the request does not specify the link to cut")
 	}
 	links := []string{LinkPublic}
 	if m != s.client {
@@ -167,17 +167,17 @@ func (s *supervisor) cut(m *machine, c *Cut) error {
 		c.Direction = Both
 	}
 	if c.Direction != Both && c.Direction != In && c.Direction != Out {
-		return fmt.Errorf("a cut goes in, out or both ways, not %q", c.Direction)
+		return fmt.Errorf("the direction must be in, out or both, not %q", c.Direction)
 	}
 	if c.Carrier && c.Direction != Both {
-		return errors.New("a cable without carrier is cut both ways; leave --direction out")
+		return errors.New("loss of carrier always affects both directions; omit --direction")
 	}
 	if err := c.check(); err != nil {
 		return err
 	}
 	if c.Peer != "" {
 		if _, err := s.find(c.Peer, false); err != nil || c.Peer == m.name {
-			return errors.Join(fmt.Errorf("the fault needs another node at its far end, not %q", c.Peer), err)
+			return errors.Join(fmt.Errorf("the peer must be another node of the lab, not %q", c.Peer), err)
 		}
 	}
 	m.fault(fmt.Sprintf("cut %s: %s", c.Link, c))
@@ -191,7 +191,7 @@ func (s *supervisor) heal(req request) error {
 		}
 	}
 	n, err := s.sw.heal(req.Node, req.Link)
-	s.rec.Add(check.Record{Stream: check.StreamFault, Kind: "heal", Node: req.Node, Text: fmt.Sprintf("mended %d cable(s) %s", n, req.Link)})
+	s.rec.Add(check.Record{Stream: check.StreamFault, Kind: "heal", Node: req.Node, Text: fmt.Sprintf("restored %d link(s) %s", n, req.Link)})
 	return err
 }
 

@@ -58,7 +58,7 @@ func (m *machine) watchDaemon(l *life, t *task) {
 	m.mu.Lock()
 	again := m.wanted && m.enabled && m.life == l && !m.dying && m.w.opt.RestartDaemon > 0
 	m.mu.Unlock()
-	m.w.log.Info("the daemon ended", "node", m.name, "code", t.code)
+	m.w.log.Info("the daemon exited", "node", m.name, "code", t.code)
 	if again {
 		time.AfterFunc(m.w.opt.RestartDaemon, func() { m.bootDaemon(l) })
 	}
@@ -94,7 +94,7 @@ func (m *machine) signalDaemon(sig unix.Signal) error {
 	}
 	m.mu.Unlock()
 	if t == nil {
-		return fmt.Errorf("no daemon runs on %s; start it with: picket-lab start %s", m.name, m.name)
+		return fmt.Errorf("the daemon is not running on %s; start it with: picket-lab start %s", m.name, m.name)
 	}
 	m.fault(unix.SignalName(sig) + " to the daemon")
 	if err := l.signal(t.pid, sig); err != nil {
@@ -114,7 +114,7 @@ func (m *machine) signalDaemon(sig unix.Signal) error {
 	case <-t.done:
 		return nil
 	case <-time.After(stopTimeout):
-		return fmt.Errorf("the daemon on %s did not end within %s of %s", m.name, stopTimeout, unix.SignalName(sig))
+		return fmt.Errorf("the daemon on %s did not exit within %s of %s", m.name, stopTimeout, unix.SignalName(sig))
 	}
 }
 

@@ -228,8 +228,8 @@ func TestOptions(t *testing.T) {
 		want string
 	}{
 		{Options{Nodes: []string{"node1", "node1"}}, "two nodes"},
-		{Options{Nodes: []string{"a-name-too-long"}}, "not a node name"},
-		{Options{Nodes: []string{"client"}}, "not a node name"},
+		{Options{Nodes: []string{"a-name-too-long"}}, "not a valid lab node name"},
+		{Options{Nodes: []string{"client"}}, "not a valid lab node name"},
 		{Options{Nodes: strings.Fields("a b c d e f g h i j")}, "at most 9"},
 		{Options{Witness: "node7"}, "witness"},
 	} {

@@ -36,31 +36,31 @@ const picketPort = 6940
 // check says what is wrong with a fault, beside its link and its direction.
 func (c Cut) check() error {
 	if c.Carrier && !c.plain() {
-		return errors.New("a cable without carrier carries no packets to choose among")
+		return errors.New("loss of carrier affects all packets and cannot be limited to a peer or a kind of packet")
 	}
 	if c.What != WhatJitter && (c.Loss != 0 || c.Twice != 0 || c.Seed != 0) {
-		return fmt.Errorf("percentages and a seed beside %q: they belong to %s", c.What, WhatJitter)
+		return fmt.Errorf("--loss, --twice and --seed cannot be used with %q; they apply only to %s", c.What, WhatJitter)
 	}
 	switch c.What {
 	case "", WhatTCP, WhatUDP:
 	case WhatJitter:
 		if c.Peer != "" || c.Amount < 0 || c.Amount > 1000 || c.Loss < 0 || c.Loss > 99 || c.Twice < 0 || c.Twice > 99 {
-			return fmt.Errorf("a delay of up to %d ms, %d %% lost, %d %% twice: 0 to 1000 ms and 0 to 99 %% are possible, and no peer", c.Amount, c.Loss, c.Twice)
+			return fmt.Errorf("invalid jitter (delay %d ms, %d%% lost, %d%% duplicated): the delay must be 0 to 1000 ms, the percentages must be 0 to 99, and --peer is not supported", c.Amount, c.Loss, c.Twice)
 		}
 	case WhatLarge:
 		if c.Amount < 100 || c.Amount > 65535 {
-			return fmt.Errorf("packets over %d bytes: 100 to 65535 are possible", c.Amount)
+			return fmt.Errorf("invalid packet size %d: it must be 100 to 65535 bytes", c.Amount)
 		}
 	case WhatLoss:
 		if c.Amount < 1 || c.Amount > 99 {
-			return fmt.Errorf("a loss of %d %%: 1 to 99 are possible; a cut drops all", c.Amount)
+			return fmt.Errorf("invalid packet loss %d%%: it must be 1 to 99; to drop all packets, omit --what", c.Amount)
 		}
 	case WhatDouble:
 		if c.Direction != In || c.Peer != "" {
-			return errors.New("packets are doubled on their way to the node: use the direction in, and no peer")
+			return errors.New("packet duplication requires --direction in and does not support --peer")
 		}
 	default:
-		return fmt.Errorf("the lab cannot drop %q: it knows %s, %s, %s, %s, %s and %s", c.What, WhatTCP, WhatUDP, WhatLarge, WhatLoss, WhatDouble, WhatJitter)
+		return fmt.Errorf("unknown kind of fault %q; use %s, %s, %s, %s, %s or %s", c.What, WhatTCP, WhatUDP, WhatLarge, WhatLoss, WhatDouble, WhatJitter)
 	}
 	return nil
 }

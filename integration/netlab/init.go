@@ -88,7 +88,7 @@ func initMain() error {
 	}
 	var cfg initConfig
 	if _, err := receive(conn, &cfg); err != nil {
-		return fmt.Errorf("hear the supervisor: %w", err)
+		return fmt.Errorf("read from the supervisor: %w", err)
 	}
 	p := &pid1{conn: conn, children: make(map[int]uint64)}
 	err = errors.Join(unix.Sethostname([]byte(cfg.Hostname)), buildRoot(cfg.Root))
@@ -151,7 +151,7 @@ func (p *pid1) handle(req initRequest, files []*os.File) {
 // run starts a program in a session of its own, so that one signal reaches its whole group.
 func (p *pid1) run(req initRequest, files []*os.File) error {
 	if len(req.Argv) == 0 || len(files) != 3 {
-		return errors.New("run a program: it needs a command line and three files")
+		return errors.New("a request to run a program requires a command line and three file descriptors")
 	}
 	path, err := lookup(req)
 	if err != nil {
@@ -262,7 +262,7 @@ func processes() ([]Process, error) {
 // agentMain runs the address agent on a node; its configuration is the second argument.
 func agentMain() error {
 	if len(os.Args) < 3 {
-		return errors.New("the agent needs its configuration")
+		return errors.New("the agent was started without its configuration")
 	}
 	var cfg check.AgentConfig
 	if err := json.Unmarshal([]byte(os.Args[2]), &cfg); err != nil {

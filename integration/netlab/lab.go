@@ -67,13 +67,13 @@ func (l *Lab) Dir() string { return l.dir }
 func (l *Lab) dial() (*net.UnixConn, error) {
 	d, err := os.OpenFile(l.dir, unix.O_PATH|unix.O_DIRECTORY, 0)
 	if err != nil {
-		return nil, fmt.Errorf("no lab runs in %s; start one with: picket-lab up", l.dir)
+		return nil, fmt.Errorf("no lab is running in %s; start one with: picket-lab up", l.dir)
 	}
 	defer d.Close()
 	path := fmt.Sprintf("/proc/self/fd/%d/%s", d.Fd(), controlSocket)
 	c, err := net.DialUnix("unixpacket", nil, &net.UnixAddr{Net: "unixpacket", Name: path})
 	if err != nil {
-		return nil, fmt.Errorf("no lab runs in %s; start one with: picket-lab up", l.dir)
+		return nil, fmt.Errorf("no lab is running in %s; start one with: picket-lab up", l.dir)
 	}
 	return c, nil
 }
@@ -102,7 +102,7 @@ func (l *Lab) order(ctx context.Context, req request, out any) error {
 	}
 	if out != nil {
 		if err := json.Unmarshal(r.Data, out); err != nil {
-			return fmt.Errorf("understand the lab's answer to %s: %w", req.Op, err)
+			return fmt.Errorf("decode the lab's response to %s: %w", req.Op, err)
 		}
 	}
 	return nil
@@ -117,7 +117,7 @@ func (l *Lab) result(ctx context.Context, c *net.UnixConn) (reply, error) {
 			if ctx.Err() != nil {
 				return r, ctx.Err()
 			}
-			return r, fmt.Errorf("the lab ended before it answered: %w%s", err, l.lastWords())
+			return r, fmt.Errorf("the lab exited before it responded: %w%s", err, l.lastWords())
 		}
 		closeAll(files)
 		switch {
@@ -341,13 +341,13 @@ func (l *Lab) RunInput(ctx context.Context, stdin []byte, node string, argv ...s
 	for i, name := range []string{"stdin", "stdout", "stderr"} {
 		fd, err := unix.MemfdCreate("picket-lab-"+name, unix.MFD_CLOEXEC)
 		if err != nil {
-			return Output{}, fmt.Errorf("make a memory file: %w", err)
+			return Output{}, fmt.Errorf("create a memory file: %w", err)
 		}
 		f[i] = os.NewFile(uintptr(fd), name)
 		defer f[i].Close()
 	}
 	if _, err := f[0].WriteAt(stdin, 0); err != nil {
-		return Output{}, fmt.Errorf("fill the standard input: %w", err)
+		return Output{}, fmt.Errorf("write the standard input: %w", err)
 	}
 	code, err := l.Exec(ctx, node, argv, nil, f, nil)
 	if err != nil {
@@ -357,7 +357,7 @@ func (l *Lab) RunInput(ctx context.Context, stdin []byte, node string, argv ...s
 	for i, s := range map[int]*string{1: &out.Stdout, 2: &out.Stderr} {
 		var b bytes.Buffer
 		if _, err := io.Copy(&b, io.NewSectionReader(f[i], 0, maxOutput)); err != nil {
-			return out, fmt.Errorf("read what %s printed: %w", argv[0], err)
+			return out, fmt.Errorf("read the output of %s: %w", argv[0], err)
 		}
 		*s = b.String()
 	}

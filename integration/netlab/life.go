@@ -91,13 +91,13 @@ func (l *life) await() error {
 	select {
 	case r := <-l.ready:
 		if r.Err != "" {
-			return fmt.Errorf("set %s up: %s", l.name, r.Err)
+			return fmt.Errorf("set up %s: %s", l.name, r.Err)
 		}
 		return nil
 	case <-l.dead:
-		return fmt.Errorf("set %s up: its pid 1 ended: %s", l.name, l.cmd.ProcessState)
+		return fmt.Errorf("set up %s: its init process exited: %s", l.name, l.cmd.ProcessState)
 	case <-time.After(readyTimeout):
-		return fmt.Errorf("set %s up: no answer in %s", l.name, readyTimeout)
+		return fmt.Errorf("set up %s: no response within %s", l.name, readyTimeout)
 	}
 }
 
@@ -145,7 +145,7 @@ func (l *life) ask(req initRequest, files ...*os.File) (<-chan initReply, error)
 		l.mu.Lock()
 		delete(l.wait, req.ID)
 		l.mu.Unlock()
-		return nil, fmt.Errorf("order %s on %s: %w", req.Op, l.name, err)
+		return nil, fmt.Errorf("send request %s to %s: %w", req.Op, l.name, err)
 	}
 	return c, nil
 }
@@ -160,7 +160,7 @@ func (l *life) answer(c <-chan initReply) (initReply, error) {
 	case <-l.dead:
 		return initReply{}, errNodeDied
 	case <-time.After(readyTimeout):
-		return initReply{}, fmt.Errorf("%s did not answer in %s", l.name, readyTimeout)
+		return initReply{}, fmt.Errorf("%s did not respond within %s", l.name, readyTimeout)
 	}
 }
 

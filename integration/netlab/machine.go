@@ -88,7 +88,7 @@ func (m *machine) current() (*life, error) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if m.life == nil {
-		return nil, fmt.Errorf("%s is off; switch it on with: picket-lab power %s on", m.name, m.name)
+		return nil, fmt.Errorf("%s is powered off; power it on with: picket-lab power %s on", m.name, m.name)
 	}
 	return m.life, nil
 }
@@ -264,7 +264,7 @@ func (m *machine) watch(l *life) {
 		err = m.boot("self")
 	}
 	if err != nil {
-		m.w.log.Error("a node ended itself and could not be booted again", "node", m.name, "error", err)
+		m.w.log.Error("a node shut down and could not be rebooted", "node", m.name, "error", err)
 	}
 }
 
@@ -315,7 +315,7 @@ func (m *machine) startAgent(l *life) error {
 		alive := m.life == l && !m.dying
 		m.mu.Unlock()
 		if alive {
-			m.w.log.Warn("the agent ended while its node lives: the writer and lock oracles are blind there", "node", m.name, "code", t.code)
+			m.w.log.Warn("the agent exited while its node is running; the writer and lock observers no longer cover this node", "node", m.name, "code", t.code)
 		}
 	}()
 	return nil

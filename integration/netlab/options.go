@@ -129,7 +129,7 @@ func (o Options) withDefaults() (Options, error) {
 	for _, n := range o.Nodes {
 		// Port names are NODE-LINK and an interface name has at most 15 bytes (IFNAMSIZ).
 		if !nodeName.MatchString(n) || n == Client || n == "observer" {
-			return o, fmt.Errorf("%q is not a node name for the lab: use a lower-case letter and up to eight more letters, digits or dashes", n)
+			return o, fmt.Errorf("%q is not a valid lab node name: use a lower-case letter followed by up to eight letters, digits or dashes", n)
 		}
 		if seen[n] {
 			return o, fmt.Errorf("two nodes are named %q", n)
@@ -141,7 +141,7 @@ func (o Options) withDefaults() (Options, error) {
 	}
 	for _, n := range o.SingleNIC {
 		if !seen[n] {
-			return o, fmt.Errorf("%q, which shall have a single card, is not one of the nodes", n)
+			return o, fmt.Errorf("the single-interface node %q is not one of the nodes", n)
 		}
 	}
 	if o.Dir == "" {

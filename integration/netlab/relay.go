@@ -134,7 +134,7 @@ func packetSocket(dev string) (*os.File, error) {
 		unix.SetsockoptInt(fd, unix.SOL_PACKET, unix.PACKET_VNET_HDR, 1),
 		unix.SetsockoptInt(fd, unix.SOL_PACKET, unix.PACKET_IGNORE_OUTGOING, 1))
 	if err != nil {
-		return nil, errors.Join(fmt.Errorf("set a packet socket for %s up: %w", dev, err), unix.Close(fd))
+		return nil, errors.Join(fmt.Errorf("set up a packet socket for %s: %w", dev, err), unix.Close(fd))
 	}
 	return os.NewFile(uintptr(fd), dev), nil
 }

@@ -296,7 +296,7 @@ func etcFiles(root string, c rootConfig) error {
 func enterRoot(root string) error {
 	old := root + "/.host/root"
 	if err := os.MkdirAll(old, 0o700); err != nil {
-		return fmt.Errorf("create the old root's place: %w", err)
+		return fmt.Errorf("create the mount point for the old root: %w", err)
 	}
 	if err := unix.PivotRoot(root, old); err != nil {
 		return fmt.Errorf("enter the node's root: %w", err)

@@ -35,7 +35,7 @@ func Start(ctx context.Context, o Options) (*Lab, error) {
 	}
 	if c, err := (&Lab{dir: o.Dir}).dial(); err == nil {
 		c.Close()
-		return nil, fmt.Errorf("a lab runs in %s already; end it with: picket-lab down", o.Dir)
+		return nil, fmt.Errorf("a lab is already running in %s; stop it with: picket-lab down", o.Dir)
 	}
 	if err := prepareDir(o); err != nil {
 		return nil, err
@@ -61,15 +61,15 @@ func prepareDir(o Options) error {
 	// The default directory has a name that anybody could have guessed and taken.
 	var st unix.Stat_t
 	if err := unix.Lstat(o.Dir, &st); err != nil {
-		return fmt.Errorf("look at the lab directory: %w", err)
+		return fmt.Errorf("check the lab directory: %w", err)
 	}
 	if st.Mode&unix.S_IFMT != unix.S_IFDIR || int(st.Uid) != os.Getuid() {
-		return fmt.Errorf("%s is not a directory of yours; choose another with --dir", o.Dir)
+		return fmt.Errorf("%s is not a directory that you own; choose another with --dir", o.Dir)
 	}
 	if list, err := os.ReadDir(o.Dir); err != nil {
 		return fmt.Errorf("read the lab directory: %w", err)
 	} else if _, err := os.Stat(filepath.Join(o.Dir, markFile)); err != nil && len(list) > 0 {
-		return fmt.Errorf("%s is not empty and is no lab directory; choose another with --dir", o.Dir)
+		return fmt.Errorf("%s is not empty and is not a lab directory; choose another with --dir", o.Dir)
 	}
 	if err := os.WriteFile(filepath.Join(o.Dir, markFile), nil, 0o644); err != nil {
 		return fmt.Errorf("mark the lab directory: %w", err)
@@ -175,7 +175,7 @@ func namespaces(userNS, users bool) *syscall.SysProcAttr {
 }
 
 func unsupported(err error) error {
-	return fmt.Errorf("%w: it refuses user, network or pid namespaces (see kernel.unprivileged_userns_clone, kernel.apparmor_restrict_unprivileged_userns and user.max_user_namespaces in sysctl): %w", ErrUnsupported, err)
+	return fmt.Errorf("%w: the kernel does not allow user, network or pid namespaces (check the sysctl settings kernel.unprivileged_userns_clone, kernel.apparmor_restrict_unprivileged_userns and user.max_user_namespaces): %w", ErrUnsupported, err)
 }
 
 func greet(c *net.UnixConn, h hello) error {
@@ -184,7 +184,7 @@ func greet(c *net.UnixConn, h hello) error {
 	}
 	var w welcome
 	if _, err := receive(c, &w); err != nil {
-		return fmt.Errorf("the supervisor ended: %w", err)
+		return fmt.Errorf("the supervisor exited: %w", err)
 	}
 	switch {
 	case w.Unsupported:
@@ -210,7 +210,7 @@ func (l *Lab) Close() error {
 		case <-l.ended:
 			return nil
 		case <-ctx.Done():
-			return fmt.Errorf("end the lab: %w", errors.Join(err, ctx.Err()))
+			return fmt.Errorf("stop the lab: %w", errors.Join(err, ctx.Err()))
 		}
 	case err != nil:
 		return err
@@ -225,9 +225,9 @@ func (l *Lab) Close() error {
 		switch {
 		case errors.Is(err, unix.EINTR):
 		case err != nil:
-			return fmt.Errorf("wait for the lab's end: %w", err)
+			return fmt.Errorf("wait for the lab to stop: %w", err)
 		case n == 0:
-			return fmt.Errorf("the lab did not end within %s", startTimeout)
+			return fmt.Errorf("the lab did not stop within %s", startTimeout)
 		default:
 			return nil
 		}
@@ -265,11 +265,11 @@ func (l *Lab) pidfd() (int, error) {
 // one in which a lab runs.
 func Remove(dir string) error {
 	if _, err := os.Stat(filepath.Join(dir, markFile)); err != nil {
-		return fmt.Errorf("%s is no lab directory", dir)
+		return fmt.Errorf("%s is not a lab directory", dir)
 	}
 	if c, err := (&Lab{dir: dir}).dial(); err == nil {
 		c.Close()
-		return fmt.Errorf("a lab runs in %s; end it with: picket-lab down", dir)
+		return fmt.Errorf("a lab is running in %s; stop it with: picket-lab down", dir)
 	}
 	if err := os.RemoveAll(dir); err != nil {
 		return fmt.Errorf("remove the lab directory: %w", err)

@@ -63,7 +63,7 @@ func supervisorMain(log *slog.Logger) error {
 	}
 	var h hello
 	if _, err := receive(conn, &h); err != nil {
-		return fmt.Errorf("hear the starter: %w", err)
+		return fmt.Errorf("read from the parent process: %w", err)
 	}
 	s, ln, err := newSupervisor(h, log)
 	if err != nil {
@@ -144,7 +144,7 @@ func takeLock() error {
 		return fmt.Errorf("open the lab's lock: %w", err)
 	}
 	if err := unix.Flock(fd, unix.LOCK_EX|unix.LOCK_NB); err != nil {
-		return errors.New("a lab runs in this directory already; end it with: picket-lab down")
+		return errors.New("a lab is already running in this directory; stop it with: picket-lab down")
 	}
 	return nil // never closed
 }

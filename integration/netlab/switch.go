@@ -72,7 +72,7 @@ func newSwitch(sh *shell) (*netswitch, error) {
 	// The bridges are a switch, not hosts: no addresses, no chatter of their own.
 	err := os.WriteFile("/proc/sys/net/ipv6/conf/default/disable_ipv6", []byte("1"), 0o644)
 	if err != nil && !errors.Is(err, os.ErrNotExist) {
-		return nil, fmt.Errorf("keep IPv6 off the switch: %w", err)
+		return nil, fmt.Errorf("disable IPv6 on the switch: %w", err)
 	}
 	lines := []string{"link set lo up"}
 	for _, b := range []string{bridgePublic, bridgeHeartbeat, bridgeMgmt} {
@@ -97,7 +97,7 @@ func newSwitch(sh *shell) (*netswitch, error) {
 }
 `)
 	if err != nil {
-		return nil, fmt.Errorf("%w: the kernel must know nftables' bridge family: %w", ErrUnsupported, err)
+		return nil, fmt.Errorf("%w: the kernel must support the nftables bridge family: %w", ErrUnsupported, err)
 	}
 	return &netswitch{sh: sh, cuts: make(map[string]map[string]Cut), ports: make(map[string]bool), relays: make(map[string]*relay)}, nil
 }

@@ -20,7 +20,7 @@ func Rest(ctx context.Context, began time.Time) error {
 }
 
 // ErrNotYet says that what was waited for did not come in time.
-var ErrNotYet = errors.New("it did not come in time")
+var ErrNotYet = errors.New("timed out waiting for the condition")
 
 // want turns a condition into what Await needs: "" when it holds, else what is missing.
 func want(ok bool, what string) string {

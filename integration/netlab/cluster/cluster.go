@@ -224,7 +224,7 @@ func (c *Cluster) Picket(ctx context.Context, node string, args ...string) (netl
 func (c *Cluster) Must(ctx context.Context, node string, args ...string) (netlab.Output, error) {
 	out, err := c.Picket(ctx, node, args...)
 	if err == nil && out.Code != 0 {
-		err = fmt.Errorf("picket %s on %s: exit code %d: %s", args[0], node, out.Code, first(out.Stderr, out.Stdout, "it said nothing"))
+		err = fmt.Errorf("picket %s on %s: exit code %d: %s", args[0], node, out.Code, first(out.Stderr, out.Stdout, "no output"))
 	}
 	return out, err
 }

@@ -30,12 +30,12 @@ type Scene struct {
 // Scenes lists the six scenes in the order in which they are played.
 func Scenes() []Scene {
 	return []Scene{
-		{"switchover", "planned work: standby, and a clean stop of the daemon", switchover},
-		{"one-cable", "one cable of the owner is cut (the heartbeat cable, eth1)", oneCable},
-		{"both-cables", "both cables of the owner are cut", bothCables},
-		{"kill", "kill -9 of the owner's daemon", killDaemon},
-		{"power", "the owner loses power, its BMC still answers", powerCut},
-		{"cord", "the owner's cord is pulled: node and BMC die together", pulledCord},
+		{"switchover", "Switchover: standby, then a graceful stop of the daemon", switchover},
+		{"one-cable", "The active node loses one network link (eth1, the heartbeat link)", oneCable},
+		{"both-cables", "The active node loses both network links", bothCables},
+		{"kill", "The active node's daemon is killed with kill -9", killDaemon},
+		{"power", "The active node loses power, but its BMC still responds", powerCut},
+		{"cord", "The active node and its BMC lose power together", pulledCord},
 	}
 }
 
@@ -104,7 +104,7 @@ func (st *Stage) Play(ctx context.Context, s Scene) (Result, error) {
 		err = st.finish(ctx)
 	}
 	if err != nil && ctx.Err() == nil {
-		st.expect(false, "the scene was not played to its end: %v", err)
+		st.expect(false, "the scenario did not finish: %v", err)
 	}
 	return st.res, err
 }
@@ -124,7 +124,7 @@ func (st *Stage) ready(ctx context.Context) error {
 		return err
 	}
 	g := st.before.Group(Web)
-	st.Tell(TellExplain, fmt.Sprintf("before: %s runs on %s (epoch %d), leader %s, term %d", Web, g.Owner, g.Epoch, st.before.Leader, st.before.Term), 0)
+	st.Tell(TellExplain, fmt.Sprintf("initial state: %s is running on %s (epoch %d); the leader is %s (term %d)", Web, g.Owner, g.Epoch, st.before.Leader, st.before.Term), 0)
 	return nil
 }
 
@@ -201,9 +201,9 @@ func (st *Stage) tellEvents(ctx context.Context) error {
 			text += " [" + e.Code + "]"
 		}
 		if local {
-			text += ", says " + e.From
+			text += ", reported by " + e.From
 		} else {
-			text += fmt.Sprintf(" (log entry %d)", e.Index)
+			text += fmt.Sprintf(" (Raft log entry %d)", e.Index)
 		}
 		st.Tell(TellEvent, text, e.Time.Sub(st.res.Fault))
 	}
@@ -222,14 +222,14 @@ func (st *Stage) client(ctx context.Context, from int64) (time.Duration, error) 
 		if g, err = st.C.Outage(ctx, from, check.Now()); err != nil {
 			return "", err
 		}
-		return want(!g.Open, fmt.Sprintf("the client gets no answer for %d ms", g.Length().Milliseconds())), nil
+		return want(!g.Open, fmt.Sprintf("the client has had no response for %d ms", g.Length().Milliseconds())), nil
 	})
 	return g.Length(), err
 }
 
 // tellClient says what was measured.
 func (st *Stage) tellClient(d time.Duration, what string) {
-	st.Tell(TellClient, fmt.Sprintf("%s: longest time without an answer: %d ms", what, d.Milliseconds()), 0)
+	st.Tell(TellClient, fmt.Sprintf("%s: the longest time without a response was %d ms", what, d.Milliseconds()), 0)
 }
 
 // NoOutage is below what the longest gap between two answers counts as no outage. The client asks
@@ -255,7 +255,7 @@ func (st *Stage) expectFences(ctx context.Context, n int, node, evidence string)
 	}
 	if n == 0 {
 		st.res.Fenced = "no"
-		st.expect(len(list) == 0, "nobody was fenced%s", count(list, 0))
+		st.expect(len(list) == 0, "no node was fenced%s", count(list, 0))
 		return nil
 	}
 	ok := len(list) == n
@@ -263,7 +263,7 @@ func (st *Stage) expectFences(ctx context.Context, n int, node, evidence string)
 		ok = ok && f.Node == node && f.State == "confirmed" && f.Evidence == evidence
 		st.res.Fenced = "yes: " + f.Evidence
 	}
-	st.expect(ok, "fenced exactly once: %s, proof: %s%s", node, evidence, count(list, n))
+	st.expect(ok, "%s was fenced exactly once (proof: %s)%s", node, evidence, count(list, n))
 	return nil
 }
 
@@ -273,7 +273,7 @@ func count(list []Fence, n int) string {
 		return ""
 	}
 	var b strings.Builder
-	fmt.Fprintf(&b, " (in the history: %d fences", len(list))
+	fmt.Fprintf(&b, " (the history contains %d fencing operations", len(list))
 	for _, f := range list {
 		fmt.Fprintf(&b, "; %s %s %s %s", f.Node, f.Code, f.State, f.Evidence)
 	}
@@ -294,6 +294,6 @@ func (st *Stage) finish(ctx context.Context) error {
 		return err
 	}
 	broken := Audit(events, powers)
-	st.expect(len(broken) == 0, "the log covers every power command, and proof came before grant before start%s", strings.Join(append([]string{""}, broken...), "; "))
+	st.expect(len(broken) == 0, "the Raft log records every power command, and shows fencing, assignment and start in that order%s", strings.Join(append([]string{""}, broken...), "; "))
 	return nil
 }

@@ -57,8 +57,8 @@ func switchover(ctx context.Context, st *Stage) error {
 	if err := st.tellEvents(ctx); err != nil {
 		return err
 	}
-	st.tellClient(d, "clean stop")
-	st.expect(s.NodeNamed(two).State == "left", "%s left in order, %s runs on %s", two, Web, s.Group(Web).Owner)
+	st.tellClient(d, "graceful stop")
+	st.expect(s.NodeNamed(two).State == "left", "%s stopped gracefully, and %s is running on %s", two, Web, s.Group(Web).Owner)
 	st.Tell(TellDid, fmt.Sprintf("[%s] systemctl start picket", two), 0)
 	if err := c.Lab.StartDaemon(ctx, two); err != nil {
 		return err
@@ -67,7 +67,7 @@ func switchover(ctx context.Context, st *Stage) error {
 		return err
 	}
 	st.res.Outage = max(st.res.Outage, d)
-	st.res.Did = "released, moved"
+	st.res.Did = "switchover"
 	return st.expectFences(ctx, 0, "", "")
 }
 
@@ -80,7 +80,7 @@ func oneCable(ctx context.Context, st *Stage) error {
 	if err != nil {
 		return err
 	}
-	_, err = c.Await(ctx, takeoverTimeout, func(s Status) string { _, ok := s.Cable(); return want(ok, "the dead link is shown") })
+	_, err = c.Await(ctx, takeoverTimeout, func(s Status) string { _, ok := s.Cable(); return want(ok, "the status reports the failed link") })
 	if err != nil {
 		return err
 	}
@@ -100,7 +100,7 @@ func oneCable(ctx context.Context, st *Stage) error {
 	}
 	cond, _ := s.Cable()
 	st.Tell(TellExplain, fmt.Sprintf("status: %s [%s]; %s", cond.Text, cond.Code, cond.Action), 0)
-	st.tellClient(st.res.Outage, "the cut")
+	st.tellClient(st.res.Outage, "link failure")
 	st.Tell(TellDid, fmt.Sprintf("picket-lab heal %s eth1", one), 0)
 	if err := c.Lab.Heal(ctx, one, ""); err != nil {
 		return err
@@ -114,15 +114,15 @@ func oneCable(ctx context.Context, st *Stage) error {
 	if err != nil {
 		return err
 	}
-	st.expect(election == "", "no election: leader %s, term %d, before %s, %d", s.Leader, s.Term, st.before.Leader, st.before.Term)
+	st.expect(election == "", "there was no leader election: the leader is %s in term %d (before: %s in term %d)", s.Leader, s.Term, st.before.Leader, st.before.Term)
 	st.expect(g.Owner == was.Owner && g.Epoch == was.Epoch, "%s stayed on %s at epoch %d", Web, g.Owner, g.Epoch)
 	touched, err := c.Untouched(ctx, st.fault)
 	if err != nil {
 		return err
 	}
 	st.expect((st.Patient || st.res.Outage < NoOutage) && touched == "",
-		"the client noticed nothing, no node gained or lost the address%s", touched)
-	st.res.Did = "nothing, rightly"
+		"the client saw no outage, and no node gained or lost the virtual IP%s", touched)
+	st.res.Did = "no action needed"
 	return st.expectFences(ctx, 0, "", "")
 }
 
@@ -140,7 +140,7 @@ func (st *Stage) takeover(ctx context.Context, mend func(context.Context) error)
 	if err := st.tellEvents(ctx); err != nil {
 		return err
 	}
-	st.tellClient(st.res.Outage, "takeover")
+	st.tellClient(st.res.Outage, "failover")
 	moved := check.Now()
 	if mend != nil {
 		if err := mend(ctx); err != nil {
@@ -165,11 +165,11 @@ func (st *Stage) takeover(ctx context.Context, mend func(context.Context) error)
 	st.expect(two != one && epoch > st.before.Group(Web).Epoch, "%s moved from %s to %s, with a new epoch (%d)", Web,
 		one, two, epoch)
 	st.expect(s.NodeNamed(one).BootID != st.before.NodeNamed(one).BootID,
-		"%s came back as a new boot, with nothing running", one)
+		"%s rebooted and rejoined with no resources running", one)
 	st.expect(g.Owner == two && g.Epoch == epoch && (st.Patient || after < NoOutage) && touched == "",
-		"its return restarted nothing: %s on %s at epoch %d, address untouched%s, client's longest gap %d ms", Web,
+		"its return caused no restart: %s is on %s at epoch %d, the virtual IP did not change%s, and the client's longest gap was %d ms", Web,
 		g.Owner, g.Epoch, touched, after.Milliseconds())
-	st.res.Did = "fenced, moved"
+	st.res.Did = "fencing, failover"
 	return st.expectFences(ctx, 1, one, "power-off")
 }
 
@@ -207,14 +207,14 @@ func (st *Stage) minority(ctx context.Context, node string) error {
 			n++
 		}
 	}
-	st.expect(n == 0, "%s, cut off and without quorum, sent %d power commands", node, n)
+	st.expect(n == 0, "%s was isolated and had no quorum; it sent %d power commands", node, n)
 	return nil
 }
 
 // killDaemon: the kernel goes on answering for the address; only a fence ends that.
 func killDaemon(ctx context.Context, st *Stage) error {
 	one := st.owner()
-	err := st.makeFault(ctx, fmt.Sprintf("picket-lab kill %s (SIGKILL to the daemon, nobody restarts it)", one), func(ctx context.Context) error { return st.C.Lab.Kill(ctx, one) })
+	err := st.makeFault(ctx, fmt.Sprintf("picket-lab kill %s (SIGKILL to the daemon, which is not restarted)", one), func(ctx context.Context) error { return st.C.Lab.Kill(ctx, one) })
 	if err != nil {
 		return err
 	}
@@ -239,9 +239,9 @@ func powerCut(ctx context.Context, st *Stage) error {
 func pulledCord(ctx context.Context, st *Stage) error {
 	one, two, c := st.owner(), st.other(), st.C
 	if out, err := c.Ask(ctx, two, "fence", "confirm", one, "--confirm", one, "--reason", "a test"); err != nil || out.Code == 0 {
-		st.expect(false, "fence confirm of a living node is refused (%v, exit code %d)", err, out.Code)
+		st.expect(false, "fence confirm is refused for a running node (%v, exit code %d)", err, out.Code)
 	} else {
-		st.expect(out.Code == 4, "while %s lives, fence confirm is refused: %s", one, first(out.Stderr, out.Stdout))
+		st.expect(out.Code == 4, "fence confirm is refused while %s is running: %s", one, first(out.Stderr, out.Stdout))
 	}
 	err := st.makeFault(ctx, fmt.Sprintf("picket-lab unplug %s", one), func(ctx context.Context) error { return c.Lab.Unplug(ctx, one) })
 	if err != nil {
@@ -259,7 +259,7 @@ func pulledCord(ctx context.Context, st *Stage) error {
 	}
 	confirmed := check.Now()
 	st.res.Held = time.Duration(confirmed - st.fault)
-	if err := st.command(ctx, two, "fence", "confirm", one, "--confirm", one, "--reason", "its cord is in my hand"); err != nil {
+	if err := st.command(ctx, two, "fence", "confirm", one, "--confirm", one, "--reason", "power cable is unplugged"); err != nil {
 		return err
 	}
 	s, err := c.Runs(ctx, takeoverTimeout, func(o string) bool { return o != one })
@@ -282,8 +282,8 @@ func pulledCord(ctx context.Context, st *Stage) error {
 	if err := st.tellEvents(ctx); err != nil {
 		return err
 	}
-	st.Tell(TellClient, fmt.Sprintf("no answer for %d ms: held %d ms until the operator's word, served %d ms after it", st.res.Outage.Milliseconds(), st.res.Held.Milliseconds(), freed.Milliseconds()), 0)
-	st.expect(s.Group(Web).Owner == g.Owner && s.Group(Web).Epoch == g.Epoch, "%s moved from %s to %s only then, and stayed there when %s returned", Web, one, g.Owner, one)
+	st.Tell(TellClient, fmt.Sprintf("no response for %d ms: failover was blocked for %d ms until the manual confirmation, and service resumed %d ms later", st.res.Outage.Milliseconds(), st.res.Held.Milliseconds(), freed.Milliseconds()), 0)
+	st.expect(s.Group(Web).Owner == g.Owner && s.Group(Web).Epoch == g.Epoch, "%s moved from %s to %s only after the confirmation, and stayed there when %s returned", Web, one, g.Owner, one)
 	st.res.Did = "HELD until confirmed"
 	return st.audited(ctx, one)
 }
@@ -299,7 +299,7 @@ func (st *Stage) held(ctx context.Context, unproven func(Status) string) error {
 			return err
 		}
 		if miss := unproven(s); miss != "" {
-			st.expect(false, "it stays held for %s: %s; %s", st.Hold, miss, s.Line())
+			st.expect(false, "the group stays HELD for %s: %s; %s", st.Hold, miss, s.Line())
 			return nil
 		}
 		if err := Rest(ctx, began); err != nil {
@@ -324,8 +324,8 @@ func (st *Stage) held(ctx context.Context, unproven func(Status) string) error {
 	if err != nil {
 		return err
 	}
-	st.expect(g.Open, "%s was held for %s: nobody answered for %s", Web, st.Hold, VIP)
-	st.expect(contains(why.Stdout, "FENCE_UNPROVEN") && contains(cond.Action, "picket fence confirm "+one), "status and why give the reason, and the command that frees it: picket fence confirm %s", one)
+	st.expect(g.Open, "%s stayed HELD for %s, and no node responded on %s", Web, st.Hold, VIP)
+	st.expect(contains(why.Stdout, "FENCE_UNPROVEN") && contains(cond.Action, "picket fence confirm "+one), "picket status and picket why show the reason and the command that unblocks the failover: picket fence confirm %s", one)
 	return nil
 }
 
@@ -339,6 +339,6 @@ func (st *Stage) audited(ctx context.Context, node string) error {
 		return err
 	}
 	f := list[len(list)-1]
-	st.expect(f.Operator != "" && contains(f.Reason, "cord is in my hand"), "picket fence history keeps who said so and why: %s, %q", f.Operator, f.Reason)
+	st.expect(f.Operator != "" && contains(f.Reason, "power cable is unplugged"), "picket fence history records who confirmed and why: %s, %q", f.Operator, f.Reason)
 	return nil
 }

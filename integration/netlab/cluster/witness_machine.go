@@ -41,7 +41,7 @@ func (c *Cluster) ServeWitness(ctx context.Context, picket string) (*WitnessMach
 	const listens = "until ss -Hltn 'sport = :6943' | grep -q .; do sleep 0.05; done"
 	if out, err := c.Lab.Run(ctx, netlab.Client, "timeout", "20", "sh", "-c", listens); err != nil || out.Code != 0 {
 		m.Close()
-		return nil, fmt.Errorf("the witness does not listen: %+v, %v", out, err)
+		return nil, fmt.Errorf("the witness is not listening: %+v, %v", out, err)
 	}
 	return m, nil
 }

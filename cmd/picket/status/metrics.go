@@ -69,30 +69,30 @@ func NewMeters(version string) *Meters {
 		seen:    map[heartbeat.Path]arrival{},
 		devices: map[string]bool{},
 		delay: hist("picket_heartbeat_delay_seconds",
-			"Time between two heartbeats of a peer on a link, beyond the configured interval, in seconds; 0 when the next came early.",
+			"Delay of each heartbeat beyond the configured interval, in seconds, by peer and link. An early heartbeat counts as 0.",
 			delayBuckets, "peer", "link"),
 		jitter: hist("picket_heartbeat_jitter_seconds",
-			"Change of the one-way transit time from one heartbeat of a peer on a link to the next, in seconds (RFC 3550, 6.4.1, not smoothed); no clocks are compared.",
+			"Change in one-way transit time between consecutive heartbeats, in seconds, by peer and link (RFC 3550, 6.4.1, not smoothed). It does not depend on synchronized clocks.",
 			delayBuckets, "peer", "link"),
 		late: hist("picket_loop_lateness_seconds",
-			"How late this process's own loops ran, in seconds: a process that did not run heard nothing.",
+			"Scheduling delay of the daemon's internal loops, in seconds. The daemon cannot process heartbeats while it is delayed.",
 			delayBuckets, "loop"),
 		commit: prometheus.NewHistogram(prometheus.HistogramOpts{
 			Name:    "picket_commit_latency_seconds",
-			Help:    "Time from an entry that this node proposed as the leader to its being applied here, in seconds; failed proposals left out.",
+			Help:    "Time from proposing a Raft entry on this node, as the leader, to applying it, in seconds. Failed proposals are excluded.",
 			Buckets: commitBuckets,
 		}),
 		attempts: prometheus.NewCounterVec(prometheus.CounterOpts{
 			Name: "picket_fence_attempts_total",
-			Help: "Power attempts that this process carried out, by the node aimed at, its fence device, and how it ended.",
+			Help: "Power operations performed by this daemon, by target node, fence device, operation and outcome.",
 		}, []string{"node", "device", "op", "outcome"}),
 		terms: prometheus.NewCounter(prometheus.CounterOpts{
 			Name: "picket_raft_term_changes_total",
-			Help: "Changes of the raft term that this process saw: elections, its start left out.",
+			Help: "Raft term changes (elections) observed by this daemon since it started.",
 		}),
 		leads: prometheus.NewCounter(prometheus.CounterOpts{
 			Name: "picket_leader_changes_total",
-			Help: "Times that this process saw another leader than before; the loss of a leader alone does not count.",
+			Help: "Leader changes observed by this daemon. Losing the leader without electing a different one is not counted.",
 		}),
 	}
 	for _, l := range []string{LoopHeartbeat, LoopCore} {
@@ -100,7 +100,7 @@ func NewMeters(version string) *Meters {
 	}
 	build := prometheus.NewGauge(prometheus.GaugeOpts{
 		Name:        "picket_build_info",
-		Help:        "Always 1; the labels name what runs.",
+		Help:        "Always 1. The labels give the picket and Go versions.",
 		ConstLabels: prometheus.Labels{"version": version, "goversion": runtime.Version()},
 	})
 	build.Set(1)

@@ -1,12 +1,12 @@
-# picket: build, demonstrate, test. `make` alone tells what there is.
+# Builds, demonstrates and tests picket. Run `make` to list the targets.
 .DEFAULT_GOAL := help
 SHELL := /bin/bash
 
-# Where packages and tarballs put Go without putting it into PATH.
+# Packages and tarballs install Go in these directories without adding them to PATH.
 export PATH := $(PATH):/usr/local/go/bin:/usr/lib/go-1.26/bin
-# A clone owned by another user (CI) must build too: git refuses to answer Go there.
+# VCS stamping is off, because it fails in a clone that another user owns, as in CI.
 export GOFLAGS := $(GOFLAGS) -buildvcs=false -trimpath
-# Programs are built without C, and so are tests and what vet and staticcheck ask for: everything is compiled once.
+# Use the same setting for builds, tests, vet and staticcheck, so that they share the build cache.
 export CGO_ENABLED := 0
 export STATICCHECK := v0.8.2
 export GOVULNCHECK := v1.11.0
@@ -19,7 +19,7 @@ DESTDIR ?=
 BIN ?= bin
 PROGRAMS ?= picket picket-lab
 SHARE = $(PREFIX)/share
-# Runs a command with a set of test tools, which root gets privately if they are not installed.
+# Runs a command with a set of test tools. For root, missing tools are installed in a private layer.
 WITH := packaging/with-tools.sh
 UNITS := $(wildcard $(addprefix packaging/picket*.,service socket slice))
 
@@ -27,29 +27,29 @@ UNITS := $(wildcard $(addprefix packaging/picket*.,service socket slice))
 help: ## show this help
 	@awk 'BEGIN {FS = ":.*## "} /^[a-z-]+:.*## / {printf "  make %-14s %s\n", $$1, $$2} /^## / {printf "\n%s\n", substr($$0, 4)}' $(MAKEFILE_LIST)
 
-## Use it
+## Build and install
 .PHONY: build
-build: go ## build bin/picket and bin/picket-lab (static, no C needed)
-	@echo 'Building $(PROGRAMS:%=$(BIN)/%). The first build takes some minutes, later ones seconds.'
+build: go ## build bin/picket and bin/picket-lab (static binaries; no C compiler needed)
+	@echo 'Building $(PROGRAMS:%=$(BIN)/%). The first build takes a few minutes; later builds take seconds.'
 	@packaging/progress.sh -ldflags '$(LDFLAGS)' -o $(BIN)/ $(PROGRAMS:%=./cmd/%)
 
 .PHONY: demo
-demo: ## watch three nodes fail over for about a minute (root or not)
-	@echo 'This builds picket, makes a cluster of three nodes in namespaces of this machine,'
-	@echo 'and breaks it in six ways. Ctrl-C ends it at any time.'
+demo: ## demonstrate failover in a three-node cluster (about a minute; does not require root)
+	@echo 'The demo builds picket, creates a three-node cluster in Linux namespaces on this'
+	@echo 'machine, and runs six failure scenarios. Press Ctrl-C to stop it at any time.'
 	@$(MAKE) --no-print-directory namespaces build
 	@echo
 	@$(WITH) lab $(BIN)/picket-lab demo
 
-# A binary for another machine does not run here.
+# A cross-compiled binary cannot run on this machine.
 COMPLETION = $(if $(GOARCH),env -u GOARCH go run ./cmd/picket,$(BIN)/picket) completion
 
-# The man pages name the release, and the day of the commit.
+# The man pages show the release version and the commit date.
 DAY = $(shell date -u -d "@$${SOURCE_DATE_EPOCH:-$$(git log -1 --format=%ct 2>/dev/null)}" +%F 2>/dev/null)
 MANUAL = env -u GOARCH go run ./packaging/manual -version '$(firstword $(subst +, ,$(VERSION)))' -date '$(DAY)'
 
 .PHONY: install
-install: build ## install programs, unit, group, man pages, completions, docs under $(DESTDIR)$(PREFIX)
+install: build ## install the programs, systemd units, Unix groups, man pages, completions and manual under $(DESTDIR)$(PREFIX)
 	install -D -m 0755 -t $(DESTDIR)$(PREFIX)/bin $(PROGRAMS:%=$(BIN)/%)
 	install -d $(DESTDIR)$(PREFIX)/lib/systemd/system
 	install -m 0644 -t $(DESTDIR)$(PREFIX)/lib/systemd/system $(UNITS)
@@ -63,7 +63,7 @@ install: build ## install programs, unit, group, man pages, completions, docs un
 	$(COMPLETION) bash > $(DESTDIR)$(SHARE)/bash-completion/completions/picket
 	$(COMPLETION) zsh > $(DESTDIR)$(SHARE)/zsh/site-functions/_picket
 	$(COMPLETION) fish > $(DESTDIR)$(SHARE)/fish/vendor_completions.d/picket.fish
-	@# The page in Cockpit, where that is installed: it finds packages by their directory.
+	@# The web UI for Cockpit, which discovers it by its directory if Cockpit is installed.
 	install -D -m 0644 -t $(DESTDIR)$(SHARE)/cockpit/picket $(filter-out %/web.js %/elsewhere.js %/worker.js,$(wildcard cmd/picket/web/page/*.js)) cmd/picket/web/page/{style.css,cockpit/*}
 	@# Messages refer to pages by their path in the repository, so the manual keeps its directory layout.
 	install -d $(DESTDIR)$(SHARE)/doc/picket/examples
@@ -73,14 +73,14 @@ install: build ## install programs, unit, group, man pages, completions, docs un
 	install -D -m 0644 cmd/picket/control/README.md $(DESTDIR)$(SHARE)/doc/picket/cmd/picket/control/README.md
 	install -D -m 0644 -t $(DESTDIR)$(SHARE)/doc/picket/consensus consensus/DESIGN.md
 	@[ -n "$(DESTDIR)" ] || for g in picket picket-operators; do getent group $$g >/dev/null || groupadd --system $$g || \
-		echo "note: there is no unix group $$g, whose members need not be root: groupadd --system $$g"; done
+		echo "note: cannot create the Unix group $$g, which gives access to users other than root; run: groupadd --system $$g"; done
 	@[ -n "$(DESTDIR)" ] || $(PREFIX)/bin/picket reload --units-only
 
 .PHONY: packages
-packages: go ## a deb and an rpm in out/packages (elsewhere: OUT=DIR; for another machine: GOARCH=arm64)
+packages: go ## build a deb and an rpm in out/packages (OUT=DIR changes the directory; GOARCH=arm64 cross-compiles)
 	@VERSION='$(VERSION)' packaging/packages.sh
 
-## Test it
+## Test
 .PHONY: test
 test: go ## static checks, unit tests and the most valuable integration tests (under 10 minutes on 2 cores)
 	@$(WITH) test packaging/test.sh checks unit integration cluster
@@ -127,48 +127,48 @@ vm: go ## only the tests on QEMU machines, which have their own kernels, BMCs an
 sim: go ## the simulator with more seeds (SEEDS=2000)
 	go test -count=1 -timeout 24h ./consensus/sim -seeds $${SEEDS:-2000}
 
-## Volume
+## Long-running tests, benchmarks and maintenance
 .PHONY: year
-year: go namespaces ## a year of ordinary life in an hour, judged from outside (SEED=1, WEEKS=52; side by side: YEARS=1; two machines: PAIR=bmc or machine; without PostgreSQL: POSTGRES=false)
+year: go namespaces ## a year of random failures and maintenance, compressed into an hour (SEED=1, WEEKS=52; parallel runs: YEARS=1; two nodes: PAIR=bmc or machine; without PostgreSQL: POSTGRES=false)
 	$(WITH) test go run ./integration/year -pair "$$PAIR" -seed $${SEED:-1} -weeks $${WEEKS:-52} -years $${YEARS:-1} -postgres=$${POSTGRES:-true}
 
 .PHONY: sim-long
-sim-long: go ## the simulated cluster for hours (SEEDS=100000)
+sim-long: go ## the simulator, for hours (SEEDS=100000)
 	go test -count=1 -tags slow -timeout 24h ./consensus/sim -seeds $${SEEDS:-100000}
 
 .PHONY: model
-model: go ## every schedule of a small cluster, over the real state machine (DEPTH=8: minutes and gigabytes)
+model: go ## model-check the real state machine in a small cluster (DEPTH=8, which takes minutes and gigabytes of memory)
 	go test -count=1 -tags slow -timeout 24h -v ./consensus/model -run EverySchedule -depth $${DEPTH:-8}
 
 .PHONY: stories-long
-stories-long: go namespaces ## every story in namespaces again and again (COUNT=20)
+stories-long: go namespaces ## repeat every cluster test in namespaces (COUNT=20)
 	PICKET_STORIES_REPEAT=$${COUNT:-20} $(WITH) all go test -count=1 -tags integration,slow -timeout 24h -v ./integration/stories
 	$(WITH) all go test -count=$${COUNT:-20} -tags integration,slow -p 1 -timeout 24h ./integration/netlab/... ./cmd/picket-lab
 
 .PHONY: soak
-soak: namespaces build ## every scene of the demonstration again and again, judged by the observers (COUNT=50)
+soak: namespaces build ## repeat the demo's scenarios, checked by independent observers (COUNT=50)
 	$(WITH) lab go run ./integration/soak -picket bin/picket -count $${COUNT:-50}
 
 .PHONY: stress
-stress: namespaces build ## a healthy cluster under busy loops and an fsync storm, with and without realtime (STRESS=10m each, TIMING=default)
+stress: namespaces build ## a healthy cluster under CPU and fsync load, with and without realtime scheduling (STRESS=10m each, TIMING=default)
 	$(WITH) lab go run ./integration/stress -picket bin/picket -for $${STRESS:-10m} -timing $${TIMING:-default}
 
 .PHONY: endurance
-endurance: namespaces build ## hours of churn on one cluster: memory, descriptors, goroutines and disk stay flat (FOR=2h; two nodes: PAIR=1)
+endurance: namespaces build ## check for leaks of memory, file descriptors, goroutines and disk space during hours of failovers (FOR=2h; two nodes: PAIR=1)
 	$(WITH) test go run ./integration/endurance -picket bin/picket -for $${FOR:-2h} $${PAIR:+-pair -out out/endurance-pair}
 
 .PHONY: vm-figures
-vm-figures: go namespaces ## the stories on machines many times, and a table of them (ROUNDS=5, CUTS=20; about 50 minutes)
+vm-figures: go namespaces ## repeat the virtual machine tests and tabulate the results (ROUNDS=5, CUTS=20; about 50 minutes)
 	@mkdir -p out
 	PICKET_VM_FIGURES=$(CURDIR)/out/vmlab.md PICKET_VM_ROUNDS=$${ROUNDS:-5} PICKET_VM_CUTS=$${CUTS:-20} $(WITH) vm go test -count=1 -tags vm -timeout 5h -v -run TestFigures ./integration/vmlab
 	@cat out/vmlab.md
 
 .PHONY: fuzz
-fuzz: go ## every fuzz target for a while (FUZZTIME=20s), or 10^7 and 10^6 executions each (FUZZ=count)
+fuzz: go ## run each fuzz target for a fixed time (FUZZTIME=20s), or for 10^7 or 10^6 executions (FUZZ=count)
 	@packaging/fuzz.sh
 
 .PHONY: bench
-bench: go namespaces ## figures: takeover split into its parts (out/bench), and the packages' benchmarks
+bench: go namespaces ## measure the phases of a failover (results in out/bench), and run the Go benchmarks
 	$(WITH) test go test -tags integration,slow -run '^$$' -bench . -benchtime 1x -timeout 120m ./integration/bench
 	$(WITH) test go test -tags integration,slow -run '^$$' -bench . -benchtime $${BENCHTIME:-1s} -p 1 -timeout 60m $$(go list -tags integration,slow ./... | grep -v /integration/bench)
 
@@ -179,18 +179,18 @@ golden: go ## regenerate the golden files and the generated reference pages, and
 	git diff --stat -- '*testdata*' docs
 
 .PHONY: release
-release: go ## a release of a clean main: checks, packages, tag; with URL=https://... a page and signed repositories
+release: go ## test, package and tag a release from a clean main; URL=https://... also builds the site and signed repositories
 	@env -u VERSION -u MAKEFLAGS -u MAKELEVEL packaging/release.sh
 
 .PHONY: publish
-publish: ## send out what make release made: push main and its tags, copy the site (TO=HOST:DIR)
+publish: ## publish a release: push main and its tags, and upload the site (TO=HOST:DIR)
 	@packaging/publish.sh
 
 .PHONY: clean
-clean: ## remove what was built and what tests left in out/
+clean: ## remove bin/ and out/
 	rm -rf bin out
 
-# What a target needs, in one sentence when it is missing.
+# These targets check prerequisites and report what is missing.
 .PHONY: linux go namespaces
 linux:
 	@packaging/host.sh linux

@@ -1,15 +1,15 @@
 #!/bin/sh
-# Stands before the compiler (go build -toolexec) while fuzz.sh builds a target. `go test -fuzz` lets every package that is linked
-# count its branches, and reads all counters after every execution: with the whole daemon linked that is nine tenths of the time.
-# Here only those packages count that were told to with -gcflags=PACKAGE=-d=libfuzzer=1.
+# Wraps the compiler (go build -toolexec) while fuzz.sh builds a target. `go test -fuzz` instruments every linked package
+# and reads all coverage counters after each execution, which takes 90% of the time when the whole daemon is linked.
+# With this wrapper, only the packages selected with -gcflags=PACKAGE=-d=libfuzzer=1 are instrumented.
 tool=$1
 shift
 case $tool in
 */compile) ;;
 *) exec "$tool" "$@" ;;
 esac
-if [ "${1:-}" = -V=full ]; then # so that the build cache keeps what is built here apart
-	printf '%s counts-where-told\n' "$("$tool" "$@")"
+if [ "${1:-}" = -V=full ]; then # a distinct tool ID keeps these objects separate in the build cache
+	printf '%s selective-coverage\n' "$("$tool" "$@")"
 	exit
 fi
 for a; do

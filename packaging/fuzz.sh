@@ -1,22 +1,23 @@
 #!/bin/bash
-# The fuzz targets of packaging/fuzz.list, one after another.
+# Runs the fuzz targets in packaging/fuzz.list sequentially.
 #
-#   FUZZTIME=20s   how long each target runs; or
-#   FUZZ=count     by executions: 10^7 for class open, 10^6 for class inner. What was done is kept in
-#                  out/fuzz/counts, so that it can be done in pieces:
-#   CHUNK=1000000  at most so many executions of each target this time
-#   ONLY=regexp    only targets whose package and name fit
-#   OPEN, INNER    other numbers of executions
-# It ends at the first target that fails; go test has then written the input below testdata/fuzz.
+#   FUZZTIME=20s   How long each target runs.
+#   FUZZ=count     Run a number of executions instead: 10^7 for the class open and 10^6 for the class inner. Progress is
+#                  saved in out/fuzz/counts, so the work can be split over several runs.
+#   CHUNK=1000000  With FUZZ=count, the maximum number of executions per target in this run.
+#   ONLY=regexp    Run only the targets whose package and name match.
+#   OPEN, INNER    Override the number of executions for each class.
+#
+# The script stops at the first target that fails. go test saves the failing input under testdata/fuzz.
 set -u
 cd "$(dirname "$0")/.." || exit 2
 OPEN=${OPEN:-10000000} INNER=${INNER:-1000000} ONLY=${ONLY:-.} FUZZ=${FUZZ:-time} PARALLEL=${PARALLEL:-2}
 out=out/fuzz counts=out/fuzz/counts
 mkdir -p "$out" && touch "$counts" || exit 2
 module=$(go list -m)
-[ -w /dev/shm ] && export TMPDIR=/dev/shm # some targets write files, and wait for the disk each time
+[ -w /dev/shm ] && export TMPDIR=/dev/shm # some targets sync a file on every execution
 
-# counted are the packages whose branches guide a target: its own, those it judges by, and the library that reads the bytes.
+# counted lists the packages whose coverage guides a target: its own package, its validation code and its parsing library.
 counted() {
 	case $1 in
 	cmd/picket/config) echo "$module/$1" github.com/goccy/go-yaml/... ;;
@@ -48,7 +49,7 @@ while IFS=$'\t' read -r class dir name files what; do
 	code=$?
 	n=$(grep -o 'execs: [0-9]*' "$out/last.log" | tail -n 1 | tr -dc 0-9)
 	printf '%s %s %s %s\n' "$dir/$name" "${n:-0}" "$(git rev-parse --short=9 HEAD 2>/dev/null)" "$(date -u +%FT%TZ)" >>"$counts"
-	printf '%-5s %s %s: %d executions (%d of %d in all), %d s: %s\n' "$class" "$dir" "$name" "${n:-0}" $((done + ${n:-0})) "$goal" $(($(date +%s) - began)) "$what"
+	printf '%-5s %s %s: %d executions (%d of %d in total), %d s: %s\n' "$class" "$dir" "$name" "${n:-0}" $((done + ${n:-0})) "$goal" $(($(date +%s) - began)) "$what"
 	if [ $code -ne 0 ]; then
 		cat "$out/last.log"
 		exit $code

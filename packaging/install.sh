@@ -1,11 +1,11 @@
 #!/bin/sh
-# Installs picket by apt or dnf, from @URL@/
+# Installs picket with apt or dnf from @URL@/
 #
-#   sh install.sh            the newest release
-#   sh install.sh VERSION    that one, as for a machine that joins a cluster
+#   sh install.sh            Install the latest release.
+#   sh install.sh VERSION    Install a specific release, for example to match the cluster that this machine will join.
 #
-# It adds that repository and its key, which stands below: the package manager takes nothing from there that this key has not
-# signed. Nothing is started. install.sh.asc is the signature of this file.
+# The script adds the package repository and its signing key, which is included below. The package manager accepts only
+# content that this key has signed. No service is started. The signature of this script is in install.sh.asc.
 set -eu
 
 url='@URL@'
@@ -22,7 +22,7 @@ die() {
 	exit 1
 }
 
-# put writes a file from stdin, and keeps what was there for undo.
+# put writes standard input to a file, and saves the previous version for undo.
 put() {
 	mkdir -p "${1%/*}"
 	[ ! -e "$1" ] || cp -p "$1" "$kept"
@@ -30,7 +30,7 @@ put() {
 	cat >"$1"
 }
 
-# A repository that is refused would make every later update of this machine complain.
+# undo removes the new repository, because an unusable one would cause errors in every later update of this machine.
 undo() {
 	for file in $written; do
 		rm -f "$file"
@@ -51,12 +51,12 @@ by_apt() {
 		Components: main
 		Signed-By: /etc/apt/keyrings/picket.asc
 	EOF
-	# This repository alone: the trouble of another one is no reason to stop.
+	# Update only this repository, so that an error in another one does not stop the installation.
 	apt-get update -o Dir::Etc::SourceList=$sources -o Dir::Etc::SourceParts=- -o APT::Get::List-Cleanup=false \
 		-o APT::Update::Error-Mode=any ||
-		die "apt does not take $url/deb, so nothing was installed. It must be reachable (https needs the package ca-certificates), and signed by $fingerprint"
+		die "apt cannot use the repository $url/deb, so nothing was installed. Check that it is reachable (HTTPS requires the ca-certificates package) and signed by $fingerprint"
 	apt-get install -y -o DPkg::Lock::Timeout=120 "picket${1:+=$1}" </dev/null ||
-		die "apt has not installed picket${1:+ $1}: it says why above. The releases are listed at $url/"
+		die "apt failed to install picket${1:+ $1}; see the errors above. The available releases are listed at $url/"
 }
 
 by_dnf() {
@@ -72,20 +72,20 @@ by_dnf() {
 		gpgkey=file:///etc/pki/rpm-gpg/RPM-GPG-KEY-picket
 	EOF
 	dnf -y --repo picket --refresh --setopt picket.skip_if_unavailable=0 makecache </dev/null ||
-		die "dnf does not take $url/rpm, so nothing was installed. It must be reachable, and signed by $fingerprint"
+		die "dnf cannot use the repository $url/rpm, so nothing was installed. Check that it is reachable and signed by $fingerprint"
 	dnf -y --best install "picket${1:+-$1}" </dev/null ||
-		die "dnf has not installed picket${1:+ $1}: it says why above. The releases are listed at $url/"
+		die "dnf failed to install picket${1:+ $1}; see the errors above. The available releases are listed at $url/"
 }
 
 main() {
 	case "$#:${1:-}" in
 	0: | 1:[0-9]*.*.*) ;;
-	*) die "usage: sh install.sh [VERSION], as in: sh install.sh 1.2.3" ;;
+	*) die "usage: sh install.sh [VERSION], for example: sh install.sh 1.2.3" ;;
 	esac
-	[ "$(id -u)" = 0 ] || die "packages are installed by root: sudo sh install.sh${1:+ $1}"
+	[ "$(id -u)" = 0 ] || die "installing packages requires root; run: sudo sh install.sh${1:+ $1}"
 	case $(uname -sm) in
 	'Linux x86_64' | 'Linux aarch64') ;;
-	*) die "there are packages for Linux on x86_64 and aarch64, and this is $(uname -sm)" ;;
+	*) die "packages are available only for Linux on x86_64 and aarch64, but this system is $(uname -sm)" ;;
 	esac
 	umask 022
 	written=
@@ -97,11 +97,11 @@ main() {
 	elif command -v dnf >/dev/null; then
 		by_dnf "$@"
 	else
-		die "this machine has neither apt nor dnf: take a package or the source from $url/"
+		die "this machine has neither apt nor dnf; download a package or the source from $url/"
 	fi
 	written=
-	echo "picket is installed, and is upgraded like any package. Next: picket status"
+	echo "picket is installed, and the package manager will upgrade it like any other package. Next, run: picket status"
 }
 
-# The braces keep a download that was cut short from doing anything.
+# The braces prevent a truncated download from running anything.
 { main "$@"; }

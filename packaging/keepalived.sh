@@ -1,19 +1,20 @@
 #!/bin/sh
-# What keepalived ran, as a resource of picket: docs/how-to/migrate-keepalived.md. 'picket import keepalived' writes the entries; each node
-# needs this file as /etc/picket/scripts/keepalived, mode 0755, owned by root.
+# Runs keepalived's health checks and notify scripts as picket resources; see docs/how-to/migrate-keepalived.md.
+# 'picket import keepalived' generates the resource entries. Install this file on each node as
+# /etc/picket/scripts/keepalived, with mode 0755 and owned by root.
 #
-#   check NAME COMMAND          what comes behind it in its group runs only where COMMAND ends with 0
-#   watch NAME COMMAND          a check of what comes before it: picket waits for COMMAND to end with 0
-#   notify NAME MASTER BACKUP   MASTER is run as the group starts and BACKUP as it stops, whatever they answer
+#   check NAME COMMAND          The later resources in the group run only on a node where COMMAND exits with 0.
+#   watch NAME COMMAND          Checks the earlier resources in the group. picket waits for COMMAND to exit with 0.
+#   notify NAME MASTER BACKUP   Runs MASTER when the group starts and BACKUP when it stops. Their exit codes are ignored.
 there=/run/picket-$1-$2
 for action; do :; done
-shell=$(command -v bash || echo sh) # many checks read /dev/tcp, which only bash knows
+shell=$(command -v bash || echo sh) # many checks read /dev/tcp, which only bash supports
 run() { "$shell" -c "$1" >&2; }
-# Beside keepalived (picket shadow) nobody has started it here, and it goes by the check alone.
+# In shadow mode (picket shadow), picket never starts the resource, so the status depends only on the check.
 started() { [ -e "$there" ] || [ -n "$PICKET_SHADOW" ]; }
 
 case "$1 $action" in
-"check start") run "$3" || { echo "this check does not succeed: $3" >&2; exit 1; }; : >"$there" ;;
+"check start") run "$3" || { echo "health check failed: $3" >&2; exit 1; }; : >"$there" ;;
 "watch start") : >"$there" ;;
 "check status" | "watch status") if started && run "$3"; then echo running; else echo stopped; fi ;;
 "notify start") run "$3"; : >"$there" ;;

@@ -1,6 +1,6 @@
-# What goes into the deb and the rpm (nfpm.goreleaser.com): the files that `make install` laid out below root/, and those that
-# packaging/papers wrote. picket-lab stays out: no machine of a cluster needs it. packaging/packages.sh reads this, and adds
-# the licences, and the rpm's documents and changelog.
+# The contents of the deb and the rpm (see nfpm.goreleaser.com): the files that `make install` installs under root/, and
+# the files that packaging/papers generates. picket-lab is not packaged, because cluster nodes do not need it.
+# packaging/packages.sh reads this file, and adds the licenses and the rpm's documentation and changelog.
 name: picket
 arch: ${ARCH}
 version: ${PACKAGE_VERSION}
@@ -26,10 +26,10 @@ rpm:
   compression: xz
   summary: High-availability cluster manager with built-in fencing
   group: System/Daemons
-  buildhost: reproducible # or nfpm writes the name of this machine
+  buildhost: reproducible # otherwise nfpm records the build machine's name
 contents:
   - {src: root/usr/bin/picket, dst: /usr/bin/picket}
-  - {src: "root/usr/lib/systemd/system/*", dst: /usr/lib/systemd/system/} # no tree: these directories are the system's
+  - {src: "root/usr/lib/systemd/system/*", dst: /usr/lib/systemd/system/} # not a tree: the system owns these directories
   - {src: root/usr/lib/sysusers.d/picket.conf, dst: /usr/lib/sysusers.d/picket.conf}
   - {src: root/etc/needrestart/conf.d/picket.conf, dst: /etc/needrestart/conf.d/picket.conf, type: config|noreplace}
   - {src: root/usr/share/picket, dst: /usr/share/picket, type: tree}

@@ -1,12 +1,13 @@
 #!/bin/bash
-# Makes a deb and an rpm of what `make install` lays out. Run by make. With the word "version" it says their version only.
+# Builds a deb and an rpm from the files that `make install` installs. Run it through make. With the argument "version",
+# it only prints the package version.
 #
-#   OUT=out/packages   where they go
-#   VERSION=...        the program's version: 0.1.0-dev+gCOMMIT is 0.1.0~dev.TIME+gCOMMIT in a package, which dpkg and rpm
-#                      order by the time of the commit, and before 0.1.0
+#   OUT=out/packages   The output directory.
+#   VERSION=...        The program version. 0.1.0-dev+gCOMMIT becomes 0.1.0~dev.TIME+gCOMMIT in a package, which dpkg and
+#                      rpm sort by commit time and before 0.1.0.
 #
-# The same commit, VERSION and version of Go make the same bytes: nothing here may depend on the directory, the user's
-# settings or the clock.
+# The build is reproducible: the same commit, VERSION and Go version produce the same bytes. Nothing here may depend on
+# the working directory, the user's settings or the clock.
 set -euo pipefail
 umask 022
 export LC_ALL=C
@@ -29,7 +30,7 @@ OUT=$(cd "$OUT" && pwd)
 
 ARCH=$(go env GOARCH)
 export PACKAGE_VERSION ARCH
-# Without git the time is that of this file: git archive gives every file that of the commit.
+# Without git, use this file's modification time, which git archive sets to the commit time.
 export SOURCE_DATE_EPOCH=${SOURCE_DATE_EPOCH:-$(stat -c %Y packaging/VERSION)}
 
 stage=$(mktemp -d)
@@ -45,7 +46,7 @@ cp packaging/nfpm.yaml "$stage/deb.yaml"
 cd "$stage"
 mv root/usr/share/doc/picket/LICENSE .
 gzip -9n changelog root/usr/share/man/*/*
-# rpm wants to know what `--excludedocs` leaves out, and nfpm marks documents only one by one.
+# rpm needs documentation to be marked for `--excludedocs`, and nfpm can only mark files individually.
 {
 	cat deb.yaml
 	find root/usr/share/doc/picket -type d -printf '  - {dst: /%p, type: dir}\n'
@@ -53,7 +54,7 @@ gzip -9n changelog root/usr/share/man/*/*
 	echo "license: $licences"
 	echo "changelog: changelog.json"
 } | sed 's,dst: /root/,dst: /,' >rpm.yaml
-# nfpm keeps the modes and times of what it packs.
+# nfpm preserves file modes and times, so normalize them.
 chmod -R u=rwX,go=rX,g-s .
 find . -exec touch -h -d "@$SOURCE_DATE_EPOCH" {} +
 for format in deb rpm; do

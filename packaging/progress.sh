@@ -1,14 +1,16 @@
 #!/bin/bash
-# progress.sh ARGS...: go build ARGS, which says every few seconds how far it is. A build from the cache says nothing.
+# Usage: progress.sh ARGS...
 #
-#   EVERY=5   seconds between two lines
+# Runs go build ARGS and reports its progress every few seconds. A fully cached build prints nothing.
+#
+#   EVERY=5   The interval between progress lines, in seconds.
 set -u -o pipefail
 
 # With -v, go build names each package that it compiles. Everything else is a download or an error.
 go build -v "$@" 2>&1 | {
 	begun=0 next=${EVERY:-5} part='' total=''
 	while :; do
-		# A read that runs out of time may have taken the beginning of a line.
+		# A read that times out may already have consumed the beginning of a line.
 		if IFS= read -r -t 1 line; then
 			line=$part$line part=
 			if [[ $line =~ ^[[:alnum:]_./~-]+$ ]]; then begun=$((begun + 1)); else echo "$line" >&2; fi

@@ -1,39 +1,40 @@
 #!/bin/bash
-# Makes a release of a clean main: X.Y.Z, where packaging/VERSION says X.Y.Z-dev and CHANGELOG.md has a section "## X.Y.Z".
-# Everything is done in a clone, and comes back when all of it is there: what fails leaves nothing behind.
+# Creates release X.Y.Z from a clean main branch. packaging/VERSION must contain X.Y.Z-dev, and CHANGELOG.md must have a
+# section "## X.Y.Z". The work is done in a clone and copied back at the end, so a failure leaves nothing behind.
 #
-#   CHECK=test       the make target that has to be good
-#   NEXT=X.Y.Z       the version that is worked on next: one more in the middle
-#   OUT=DIR          gets packages, source, checksums and notes: out/picket-X.Y.Z
-#   URL=https://...  where the release will be served: with it, site.sh adds it to the repositories (see there for SITE and KEY)
+#   CHECK=test       The make target that must pass.
+#   NEXT=X.Y.Z       The next development version, by default the next minor version.
+#   OUT=DIR          The directory for the packages, source, checksums and release notes, by default out/picket-X.Y.Z.
+#   URL=https://...  The URL at which the release will be served. If it is set, site.sh adds the release to the package
+#                    repositories. site.sh describes SITE and KEY.
 #
-# The checksums are signed with the key that git signs with here (user.signingKey, gpg.format), if there is one.
-# In the repository it leaves two commits and the tag vX.Y.Z between them. Nothing is sent anywhere.
+# The checksums are signed with git's signing key (user.signingKey, gpg.format), if one is configured. The script adds
+# two commits to the repository and tags the first one vX.Y.Z. It does not publish anything.
 set -eu
 cd "$(dirname "$0")/.."
 die() { echo "release: $*" >&2; exit 1; }
 
 version=$(sed -n '1s/-dev$//p' packaging/VERSION)
 [[ $version =~ ^([0-9]+)\.([0-9]+)\.[0-9]+$ ]] ||
-	die "packaging/VERSION says '$(cat packaging/VERSION)': write the version to release there, as 1.2.3-dev"
+	die "packaging/VERSION contains '$(cat packaging/VERSION)'; it must contain the version to release, in the form 1.2.3-dev"
 next=${NEXT:-${BASH_REMATCH[1]}.$((BASH_REMATCH[2] + 1)).0}
-[[ $next =~ ^[0-9]+\.[0-9]+\.[0-9]+$ && $next != "$version" ]] || die "NEXT is '$next': write it as 1.3.0"
-[ "$(git symbolic-ref -q --short HEAD)" = main ] || die "this is not the branch main: git switch main"
-[ -z "$(git status --porcelain)" ] || die "there are changes that are in no commit: git status"
-! git rev-parse -q --verify "refs/tags/v$version" >/dev/null || die "v$version is there: write the next version into packaging/VERSION"
+[[ $next =~ ^[0-9]+\.[0-9]+\.[0-9]+$ && $next != "$version" ]] || die "NEXT is '$next'; it must differ from $version and have the form 1.3.0"
+[ "$(git symbolic-ref -q --short HEAD)" = main ] || die "the current branch is not main; run: git switch main"
+[ -z "$(git status --porcelain)" ] || die "the working tree has uncommitted changes; see: git status"
+! git rev-parse -q --verify "refs/tags/v$version" >/dev/null || die "the tag v$version already exists; set the next version in packaging/VERSION"
 
-# The section of the changelog, without its heading and the empty lines around it.
+# The release's section of the changelog, without its heading and the surrounding empty lines.
 notes=$(awk -v v="$version" '/^## / { on = $2 == v; next } on' CHANGELOG.md | sed '/./,$!d')
-[ -n "$notes" ] || die "CHANGELOG.md says nothing of it: write a section '## $version'"
+[ -n "$notes" ] || die "CHANGELOG.md has no notes for this release; add a section '## $version'"
 
 OUT=$(realpath -m "${OUT:-out/picket-$version}")
-[ ! -e "$OUT" ] || die "$OUT is there: remove it, or name another directory with OUT"
+[ ! -e "$OUT" ] || die "$OUT already exists; remove it, or set OUT to another directory"
 tmp=$(mktemp -d)
 trap 'rm -rf "$tmp"' EXIT
 repo=$PWD
 base=$(git rev-parse HEAD)
 
-# The key as git-config(1) describes it.
+# Select the signing key as described in git-config(1).
 config() { git -C "$repo" config "$@" || :; }
 method=$(config --default openpgp gpg.format)
 signer=$(config --type=path user.signingKey)
@@ -44,22 +45,22 @@ if [ -z "$signer" ] && [[ $(config --bool tag.gpgSign; config --bool commit.gpgS
 	esac
 fi
 case $method:$signer in
-ssh:key::* | ssh:ssh-*) echo "${signer#key::}" >"$tmp/key.pub" && signer=$tmp/key.pub ;; # its private half is with the agent
+ssh:key::* | ssh:ssh-*) echo "${signer#key::}" >"$tmp/key.pub" && signer=$tmp/key.pub ;; # ssh-agent has the private key
 ssh:[!/]*) signer=$repo/$signer ;;
 esac
 sign() { # FILE
 	case $method in
 	openpgp) "$(config --default "$(config --default gpg gpg.program)" gpg.openpgp.program)" --armor --detach-sign --local-user "$signer" "$1" ;;
 	ssh) "$(config --default ssh-keygen gpg.ssh.program)" -q -Y sign -n file -f "$signer" "$1" ;;
-	*) die "gpg.format is $method: checksums are signed with openpgp or ssh" ;;
-	esac || die "the key $signer does not sign: mend it, or name another with git config user.signingKey"
+	*) die "gpg.format is $method, but checksums can only be signed with openpgp or ssh" ;;
+	esac || die "cannot sign with the key $signer; fix the error above, or select another key with git config user.signingKey"
 }
-# Before the tests take their time.
+# Test the key now, because the tests take a long time.
 [ -z "$signer" ] || { echo trial >"$tmp/trial" && sign "$tmp/trial"; }
 if [ -n "${URL:-}" ]; then
 	[ "$method" != openpgp ] || export KEY=${KEY:-$signer}
 	fingerprint=$(packaging/site.sh --check)
-	# The tag tells the key by another way than the site does.
+	# Put the fingerprint in the tag, so that users can verify the key independently of the site.
 	notes+=$'\n\n'"Install: ${URL%/}/, signed by $fingerprint"
 fi
 
@@ -73,7 +74,7 @@ echo "$version" >packaging/VERSION
 git commit -qam "Release $version"
 env -u URL -u SITE -u KEY make "${CHECK:-test}"
 
-# The packages name the release alone: whoever builds the tag gets the commit beside it.
+# The packages carry the plain release version. A build from the tag would append the commit ID.
 mkdir "$tmp/out"
 for arch in amd64 arm64; do
 	GOARCH=$arch make --no-print-directory packages VERSION="$version" OUT="$tmp/out"
@@ -82,11 +83,11 @@ git archive --format=tar --prefix="picket-$version/" HEAD | gzip -9n >"$tmp/out/
 (cd "$tmp/out" && sha256sum -- * >"$tmp/SHA256SUMS" && mv "$tmp/SHA256SUMS" .)
 [ -z "$signer" ] || sign "$tmp/out/SHA256SUMS"
 printf 'picket %s\n\n%s\n' "$version" "$notes" >"$tmp/out/NOTES.md"
-[ -z "$(git status --porcelain)" ] || die "the build changed files of the repository: $(git status --porcelain | head -n 3)"
+[ -z "$(git status --porcelain)" ] || die "the build modified files in the repository: $(git status --porcelain | head -n 3)"
 
 git tag -a --cleanup=verbatim -F "$tmp/out/NOTES.md" "v$version"
 echo "$next-dev" >packaging/VERSION
-# From now on programs are out there that know this format and these commands, and no later ones.
+# Record the log format and the last command that this release supports. Later versions must stay compatible with them.
 log=consensus/state
 format=$(sed -nE 's/^const Format = ([0-9]+)$/\1/p' $log/format.go)
 kind=$(sed -nE 's/^\t([0-9]+): +of\[.*/\1/p' $log/commands.go | tail -n 1)
@@ -94,17 +95,17 @@ sed -i -E "s/^(const ReleasedFormat, ReleasedKind = ).*/\1$format, $kind/" $log/
 git commit -qam "Work on $next"
 
 cd "$repo"
-[ "$(git rev-parse HEAD)" = "$base" ] || die "main has changed meanwhile: begin again"
+[ "$(git rev-parse HEAD)" = "$base" ] || die "main changed while the release was being built; run make release again"
 [ -z "${URL:-}" ] || packaging/site.sh "$tmp/out"
 mkdir -p "$(dirname "$OUT")"
 cp -r "$tmp/out" "$OUT"
 git pull -q --ff-only --no-tags "$tmp/picket" main
 git fetch -q "$tmp/picket" "refs/tags/v$version:refs/tags/v$version"
 ls -sh "$OUT"
-[ -n "$signer" ] || echo "note: SHA256SUMS is NOT signed: git has no key here (git config user.signingKey)" >&2
+[ -n "$signer" ] || echo "note: SHA256SUMS is NOT signed, because git has no signing key (git config user.signingKey)" >&2
 if [ -n "${URL:-}" ]; then
-	echo "v$version is made. To publish it: make publish${SITE:+ SITE=$SITE} TO=HOST:DIR, with the directory that is served at $URL"
+	echo "Created v$version. To publish it, run: make publish${SITE:+ SITE=$SITE} TO=HOST:DIR, where DIR is the directory that is served at $URL"
 else
-	echo "note: without URL there are no repositories; to add it to them: URL=https://HOST/PATH packaging/site.sh ${OUT#"$repo"/}" >&2
-	echo "v$version is made. To publish it: git push origin main v$version, and the files of ${OUT#"$repo"/}"
+	echo "note: URL was not set, so the release is not in the package repositories; to add it, run: URL=https://HOST/PATH packaging/site.sh ${OUT#"$repo"/}" >&2
+	echo "Created v$version. To publish it, run: git push origin main v$version, and upload the files in ${OUT#"$repo"/}"
 fi

@@ -104,7 +104,7 @@ func TestRelease(t *testing.T) {
 	if out, err := check.CombinedOutput(); err != nil || strings.Count(string(out), "OK") != 3 {
 		t.Errorf("%v: %s", err, out)
 	}
-	if out, err := run("packaging/release.sh"); err == nil || !strings.Contains(out, "CHANGELOG.md says nothing of it: write a section '## 1.3.0'") {
+	if out, err := run("packaging/release.sh"); err == nil || !strings.Contains(out, "CHANGELOG.md has no notes for this release; add a section '## 1.3.0'") {
 		t.Errorf("once more: %v: %s", err, out)
 	}
 }
@@ -166,12 +166,12 @@ func TestSigned(t *testing.T) {
 // TestNoRelease: what is not ready is refused in a sentence, and what fails on the way leaves nothing behind.
 func TestNoRelease(t *testing.T) {
 	for name, c := range map[string]struct{ before, want string }{
-		"no version":     {"echo 1.2 >packaging/VERSION; git commit -qam b", "write the version to release there"},
-		"another branch": {"git switch -qc topic", "this is not the branch main"},
-		"changes":        {"touch new", "there are changes that are in no commit"},
-		"a tag":          {"git tag v1.2.3", "v1.2.3 is there"},
-		"no notes":       {"printf '## 1.2.3\\n\\n## 1.2.2\\n\\nold\\n' >CHANGELOG.md; git commit -qam b", "write a section '## 1.2.3'"},
-		"a lost key":     {"git config gpg.format ssh; git config user.signingKey ../lost", "does not sign"},
+		"no version":     {"echo 1.2 >packaging/VERSION; git commit -qam b", "must contain the version to release"},
+		"another branch": {"git switch -qc topic", "the current branch is not main"},
+		"changes":        {"touch new", "uncommitted changes"},
+		"a tag":          {"git tag v1.2.3", "v1.2.3 already exists"},
+		"no notes":       {"printf '## 1.2.3\\n\\n## 1.2.2\\n\\nold\\n' >CHANGELOG.md; git commit -qam b", "add a section '## 1.2.3'"},
+		"a lost key":     {"git config gpg.format ssh; git config user.signingKey ../lost", "cannot sign with the key"},
 		"checks fail":    {"touch ../made.fails", ""},
 	} {
 		t.Run(name, func(t *testing.T) {

@@ -1,13 +1,13 @@
 #!/bin/bash
-# Adds releases to the folder that a web server hands out: a page, the install script, the downloads, and signed repositories
-# for apt and dnf, which keep every release that they have. Nothing is sent anywhere, and what fails changes nothing.
+# Adds releases to the static download site, which consists of an index page, the install script, the downloads, and signed
+# apt and dnf repositories that keep all earlier releases. The script publishes nothing, and changes nothing if it fails.
 #
-#   site.sh [DIR...]   each DIR is what release.sh made; without one the indexes are only signed again
-#   site.sh --check    says what is missing, and makes nothing
+#   site.sh [DIR...]   Add the releases that release.sh wrote to each DIR. Without DIR, only sign the indexes again.
+#   site.sh --check    Check the prerequisites and print the key's fingerprint, without changing anything.
 #
-#   URL=...            where the folder will be served
-#   KEY=...            the OpenPGP key that signs: user.signingKey of git
-#   SITE=DIR           the folder: out/site
+#   URL=...            The URL at which the site will be served.
+#   KEY=...            The OpenPGP signing key, by default git's user.signingKey.
+#   SITE=DIR           The site directory, by default out/site.
 set -euo pipefail
 umask 022
 here=$(dirname "$(realpath "$0")")
@@ -16,32 +16,32 @@ config() { git -C "$here" config "$@" || :; }
 
 URL=${URL:-}
 URL=${URL%/}
-# It is written into a script, a page and the files of two package managers, so it has nothing that one of them would read.
+# The URL is inserted into a script, a web page and the apt and dnf configuration, so it must not contain special characters.
 [[ $URL =~ ^(https?://|file:///)[][A-Za-z0-9._~:/%+-]+$ ]] ||
-	die "URL is '$URL': give the address at which the folder will be served, as URL=https://HOST/PATH"
+	die "invalid URL '$URL'; specify the address at which the site will be served, in the form URL=https://HOST/PATH"
 for tool in gpg:gpg apt-ftparchive:apt-utils createrepo_c:createrepo-c rpmsign:rpm; do
-	command -v "${tool%:*}" >/dev/null || die "${tool%:*} is missing: apt-get install ${tool#*:}"
+	command -v "${tool%:*}" >/dev/null || die "${tool%:*} is not installed; run: apt-get install ${tool#*:}"
 done
 [ "$(config --default openpgp gpg.format)" != openpgp ] || KEY=${KEY:-$(config user.signingKey)}
-[ -n "${KEY:-}" ] || die "apt and dnf need a key of OpenPGP: name one of gpg --list-secret-keys with KEY=FINGERPRINT"
+[ -n "${KEY:-}" ] || die "apt and dnf require an OpenPGP signing key; choose one from gpg --list-secret-keys and set KEY=FINGERPRINT"
 SITE=$(realpath -m "${SITE:-$here/../out/site}")
 
 tmp=$(mktemp -d)
 trap 'rm -rf "$tmp"' EXIT
 sign() { gpg --yes --local-user "$KEY" --digest-algo SHA256 --armor "$@"; }
-# A name may fit several keys. The one that counts is the one that signs.
+# A name can match several keys, so take the fingerprint from a test signature.
 fingerprint=$(echo trial | sign --clearsign | gpg --status-fd 1 --verify 2>/dev/null | awk '$2 == "VALIDSIG" { print $NF }') ||
-	die "the key $KEY does not sign: mend it, or name another with KEY"
+	die "cannot sign with the key $KEY; fix the error above, or set KEY to another key"
 if [ -e "$SITE/picket.asc" ]; then
 	was=$(gpg --show-keys --with-colons "$SITE/picket.asc" | awk -F: '$1 == "fpr" && !n++ { print $10 }')
 	[ "$was" = "$fingerprint" ] ||
-		die "machines that install from $SITE trust the key $was alone: sign with KEY=$was. If that key is lost, remove $SITE/picket.asc; each of them must then run the new install.sh"
+		die "machines that install from $SITE trust only the key $was; sign with KEY=$was. If that key is lost, remove $SITE/picket.asc; each machine must then run the new install.sh"
 fi
-# The indexes list what is in the folder. One that was lost and is begun anew would take the earlier releases away.
+# The indexes list the contents of the site directory. Starting from an empty one would unpublish the earlier releases.
 for tag in $(git -C "$here" tag --list 'v*' 2>/dev/null); do
 	[ -d "$SITE/releases/${tag#v}" ] ||
 		[[ $(git -C "$here" tag --list --format='%(contents)' "$tag") != *"Install: $URL/,"* ]] ||
-		die "$tag was made for $URL, and $SITE does not have it: copy the published folder there, or name it with SITE"
+		die "$tag was released at $URL, but is missing from $SITE; copy the published site there, or set SITE to its location"
 done
 [ "${1:-}" != --check ] || { echo "$fingerprint"; exit; }
 
@@ -52,16 +52,16 @@ for part in releases deb rpm; do
 done
 for release; do
 	version=$(sed -n '1s/^picket \([0-9.]*\)$/\1/p' "$release/NOTES.md" 2>/dev/null) && [ -n "$version" ] ||
-		die "$release is no release: name a directory that make release made"
-	(cd "$release" && sha256sum --check --strict --quiet SHA256SUMS) || die "$release is not what its SHA256SUMS say"
+		die "$release is not a release directory; specify one that make release created"
+	(cd "$release" && sha256sum --check --strict --quiet SHA256SUMS) || die "the files in $release do not match SHA256SUMS"
 	if [ -d "$site/releases/$version" ]; then
 		cmp -s "$release/SHA256SUMS" "$site/releases/$version/SHA256SUMS" ||
-			die "$SITE has other files as $version, and people may have installed them: release these as the next version"
+			die "$SITE already contains different files for $version, which users may have installed; release these files under a new version"
 		continue
 	fi
 	cp -r "$release" "$site/releases/$version"
 	cp "$release"/*.deb "$site/deb/pool"
-	# dnf checks a signature inside of each package. It goes into a copy: the download keeps the bytes that anybody can build.
+	# dnf requires a signature inside each package. Sign a copy, so that the download stays reproducible.
 	for rpm in "$release"/*.rpm; do
 		cp "$rpm" "$site/rpm"
 		rpmsign --addsign --define "__gpg $(command -v gpg)" --define "_gpg_name $KEY" --define '_gpg_digest_algo sha256' \
@@ -70,9 +70,9 @@ for release; do
 done
 cd "$site"
 versions=$(ls releases | sort -rV)
-[ -n "$versions" ] || die "$SITE has no release yet: name a directory that make release made"
+[ -n "$versions" ] || die "$SITE contains no release yet; specify a directory that make release created"
 
-# Indexes are fetched by their hashes, so a machine that updates while the folder is copied gets ones that fit.
+# apt fetches indexes by hash, so a client that updates during an upload still gets a consistent set.
 (
 	cd deb
 	for arch in amd64 arm64; do
@@ -105,4 +105,4 @@ sed -e "s|@URL@|$URL|g; s|@FINGERPRINT@|$fingerprint|" -e "/^@RELEASES@\$/{r $tm
 
 mkdir -p "$SITE"
 cp -a ./* "$SITE"
-echo "$SITE has" $versions", signed by $fingerprint, for $URL/"
+echo "$SITE contains" $versions", signed by $fingerprint, for $URL/"

@@ -122,13 +122,13 @@ func TestSite(t *testing.T) {
 	})
 	t.Run("refusals", func(t *testing.T) {
 		for script, want := range map[string]string{
-			"URL='https://a.example/$(b)' packaging/site.sh":  "give the address",
-			"KEY=other@b.example packaging/site.sh":           "trust the key",
-			"KEY=nobody@b.example packaging/site.sh":          "does not sign",
-			"SITE=../lost packaging/site.sh out/picket-1.3.0": "v1.2.3 was made for",
-			"packaging/site.sh packaging":                     "is no release",
+			"URL='https://a.example/$(b)' packaging/site.sh":  "invalid URL",
+			"KEY=other@b.example packaging/site.sh":           "trust only the key",
+			"KEY=nobody@b.example packaging/site.sh":          "cannot sign with the key",
+			"SITE=../lost packaging/site.sh out/picket-1.3.0": "v1.2.3 was released at",
+			"packaging/site.sh packaging":                     "is not a release directory",
 			"packaging/publish.sh":                            "make publish TO=",
-			"cp -r out/picket-1.3.0 ../again; (cd ../again; echo >>picket_1.3.0_amd64.deb; sha256sum picket* >SHA256SUMS); packaging/site.sh ../again": "has other files as 1.3.0",
+			"cp -r out/picket-1.3.0 ../again; (cd ../again; echo >>picket_1.3.0_amd64.deb; sha256sum picket* >SHA256SUMS); packaging/site.sh ../again": "different files for 1.3.0",
 		} {
 			if out, err := sh(script); err == nil || !strings.Contains(out, want) {
 				t.Errorf("%s: %v: %s", script, err, out)

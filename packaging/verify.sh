@@ -1,5 +1,5 @@
 #!/bin/bash
-# Runs one static check of the source tree. Exit status 77 means that the check was skipped; the last line says why.
+# Runs one static check of the source tree. Exit status 77 means that the check was skipped; the last line gives the reason.
 set -u
 cd "$(dirname "$0")/.." || exit 2
 
@@ -9,14 +9,14 @@ tags=integration,slow,vm,shiftclock
 case "${1:-}" in
 gofmt)
 	bad=$(gofmt -l $(git ls-files '*.go' 2>/dev/null || find . -name '*.go' -not -path './out/*')) || exit 1
-	[ -z "$bad" ] || { printf 'not formatted (gofmt -w mends it):\n%s\n' "$bad"; exit 1; }
+	[ -z "$bad" ] || { printf 'these files are not formatted; run gofmt -w on them:\n%s\n' "$bad"; exit 1; }
 	;;
 vet)
 	go vet ./... && go vet -tags $tags ./...
 	;;
 staticcheck)
 	tool=honnef.co/go/tools/cmd/staticcheck@${STATICCHECK:?run it through make}
-	# Apart from the run: a tool that cannot be fetched is no finding.
+	# Download the tool first, so that a download failure is not reported as a finding.
 	if ! err=$(go run "$tool" -version 2>&1); then
 		echo "$err"
 		echo "needs $tool, which cannot be fetched: $(tail -n 1 <<<"$err")"
@@ -31,7 +31,7 @@ module)
 	go mod verify && go list -mod=readonly -tags $tags -deps -test ./... >/dev/null
 	;;
 vulnerabilities)
-	# Known ones that the programs can reach, in modules and in this Go. VULNDB: a mirror of the database, or file:///DIR.
+	# Finds reachable known vulnerabilities in the dependencies and in Go itself. VULNDB selects a mirror or file:///DIR.
 	tool=golang.org/x/vuln/cmd/govulncheck@${GOVULNCHECK:?run it through make}
 	db=${VULNDB:-https://vuln.go.dev}
 	if ! err=$(go run "$tool" -h 2>&1); then
@@ -39,19 +39,19 @@ vulnerabilities)
 		echo "needs $tool, which cannot be fetched: $(tail -n 1 <<<"$err")"
 		exit 77
 	fi
-	# A scan asks the database only after it has loaded all packages; a query does at once.
+	# Test access to the database with a query, because a scan contacts it only after loading all packages.
 	if ! err=$(timeout 30 go run "$tool" -db "$db" -mode query -json stdlib@v1.26.0 2>&1 >/dev/null); then
-		echo "needs the database of vulnerabilities at $db, so none were looked for: $(head -n 1 <<<"${err:-no answer in 30 s}")"
+		echo "needs the vulnerability database at $db, which is not reachable: $(head -n 1 <<<"${err:-no response within 30 s}")"
 		exit 77
 	fi
 	go run "$tool" -db "$db" ./cmd/...
 	;;
 systemd-units)
 	command -v systemd-analyze >/dev/null || { echo "needs systemd-analyze: not installed"; exit 77; }
-	systemd-analyze --help | grep -q -e --threshold || { echo "needs systemd-analyze of systemd 250 or later, which scores a file"; exit 77; }
-	# The daemon's exposure, in tenths: a unit without limits has 96.
+	systemd-analyze --help | grep -q -e --threshold || { echo "needs systemd-analyze of systemd 250 or later, which can score a unit file offline"; exit 77; }
+	# The threshold is the daemon's exposure score in tenths. A unit without any restrictions scores 96.
 	out=$(systemd-analyze security --offline=true --threshold=66 --no-pager packaging/picket.service 2>&1) || { echo "$out"; exit 1; }
-	# The binary of ExecStart is not installed where this runs.
+	# The program in ExecStart is usually not installed on a build machine.
 	dir=$(mktemp -d) && trap 'rm -rf "$dir"' EXIT
 	shopt -s nullglob
 	for unit in packaging/picket*.{service,socket,slice}; do
@@ -59,8 +59,8 @@ systemd-units)
 	done
 	out=$(systemd-analyze verify --man=no "$dir"/* 2>&1)
 	code=$?
-	# What it says of other units of this machine is not ours.
-	# systemd 253 and older do not know this key, and ignore it (man systemd.service).
+	# Ignore messages about other units on this machine, and the warning of systemd 253 and older about
+	# FileDescriptorStorePreserve, which those versions ignore (systemd.service(5)).
 	mine=$(grep -E 'picket[^ /]*\.(service|socket|slice)' <<<"$out" | grep -vF "Unknown key 'FileDescriptorStorePreserve'")
 	[ "$code" = 0 ] && [ -z "$mine" ] && exit 0
 	case "$out" in *"Failed to initialize manager"* | *"Failed to lookup"*) echo "needs a working systemd-analyze: $(tail -n 1 <<<"$out")"; exit 77 ;; esac

@@ -65,7 +65,7 @@ func TestVulnerabilities(t *testing.T) {
 	}{
 		{database(t, "Repeat"), 1, "GO-2026-9999"},
 		{database(t, "ToTitle"), 0, "No vulnerabilities found"},
-		{down.URL, 77, "needs the database of vulnerabilities at " + down.URL},
+		{down.URL, 77, "needs the vulnerability database at " + down.URL},
 	} {
 		cmd := exec.CommandContext(t.Context(), filepath.Join(dir, "packaging/verify.sh"), "vulnerabilities")
 		cmd.Env = append(os.Environ(), "VULNDB="+c.db, "GOVULNCHECK="+string(pinned[1]))

@@ -73,7 +73,7 @@ func TestWitness(t *testing.T) {
 
 	m.run("dpkg", "-r", "picket")
 	m.says("inactive", "systemctl is-active picket-witness")
-	m.says("votes of this witness stay", "dpkg -P picket")
+	m.says("votes of this witness server were kept", "dpkg -P picket")
 }
 
 // nodeOf is the store of the only node of a new cluster.

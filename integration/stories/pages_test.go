@@ -87,7 +87,7 @@ func (p *paged) ends(s *story, told ...string) {
 	s.mend()
 	var want []string
 	for _, m := range told {
-		want = append(want, strings.Replace(m, ": ", ": Over: ", 1))
+		want = append(want, strings.Replace(m, ": ", ": Resolved: ", 1))
 	}
 	p.gets(s, 0, want...)
 }
@@ -125,7 +125,7 @@ func TestPages(t *testing.T) {
 			return len(st.Groups) == 20 && s.Missing(st) == ""
 		})
 		s.must(s.Lab.Unplug(s.ctx, s.owner))
-		told := fmt.Sprintf("oncall: %s of cluster prod is down, and %d services with it", s.owner, held)
+		told := fmt.Sprintf("oncall: %s of cluster prod is down, and %d services cannot fail over", s.owner, held)
 		p.gets(s, allDue, told)
 		p.ends(s, told)
 	})
@@ -147,11 +147,11 @@ func TestPages(t *testing.T) {
 		for _, n := range dead {
 			s.must(s.Lab.Unplug(s.ctx, n))
 		}
-		const rest = "o node leads cluster prod, nothing is taken over or fenced"
+		const rest = "o leader in cluster prod, failover and fencing are unavailable"
 		p.gets(s, allDue, "oncall: "+strings.Join(dead, ", ")+" down: n"+rest)
 		s.mend()
 		s.well()
-		p.gets(s, 25*time.Second, "oncall: Over: *"+rest) // the nodes answer a moment before one leads
+		p.gets(s, 25*time.Second, "oncall: Resolved: *"+rest) // the nodes answer a moment before one leads
 	})
 }
 
@@ -197,7 +197,7 @@ func TestPagesOfUpgrade(t *testing.T) {
 		s.apply(clusterFile(s.Nodes, "", "") + "  one: {nodes: [node3], resources: [{ip: 192.168.60.210/24, interface: eth0}]}\n")
 		s.await("it runs", func(st cluster.Status) bool { return st.Group("one").State == "running" })
 		s.must(s.Lab.Power(s.ctx, "node3", false))
-		const told = "oncall: node3 of cluster prod is down, and 1 service with it"
+		const told = "oncall: node3 of cluster prod is down, and 1 service cannot fail over"
 		p.gets(s, allDue, told)
 		p.ends(s, told)
 	})
@@ -214,6 +214,6 @@ func TestPagesOfUpgrade(t *testing.T) {
 			}))
 			s.mend()
 		}
-		p.gets(s, 0, "admins: Cluster prod has changed its leader again and again for an hour")
+		p.gets(s, 0, "admins: Cluster prod has changed its leader repeatedly in the last hour")
 	})
 }

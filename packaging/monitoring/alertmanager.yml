@@ -1,5 +1,5 @@
-# What Alertmanager needs to send one message for each cause that picket.rules.yml finds, and one when it is over. Put in
-# your relay and addresses, or merge the route and the inhibition into your configuration.
+# Alertmanager configuration that sends one message for each cause that picket.rules.yml detects, and one when it is
+# resolved. Fill in your mail relay and addresses, or merge the route and the inhibition rule into your configuration.
 global:
   smtp_smarthost: localhost:25
   smtp_from: alertmanager@example.org
@@ -7,7 +7,7 @@ global:
 
 route:
   receiver: picket-day
-  group_by: [cluster, alertname] # services or fence devices that fail together are one message
+  group_by: [cluster, alertname] # send one message for services or fence devices that fail together
   group_wait: 30s
   group_interval: 1m
   repeat_interval: 24h
@@ -15,8 +15,8 @@ route:
     - matchers: ['severity="critical"']
       receiver: picket-night
 
-# Without a leader, these warnings are old news. They end a minute after a leader is back at the earliest. Inhibit nothing
-# that may end while it is inhibited: Alertmanager would drop its end, and take its next beginning for a repetition.
+# Without a leader, these warnings are stale. They resolve no earlier than a minute after a leader returns. Do not inhibit
+# an alert that can resolve while inhibited: Alertmanager would drop the resolution and treat the next firing as a repeat.
 inhibit_rules:
   - source_matchers: ['alertname=~"PicketNoLeader|PicketClusterSilent"']
     target_matchers: ['alertname=~"PicketNodeDown|PicketNodeStaysAway|PicketServiceInDanger|PicketDegraded"']
@@ -29,16 +29,16 @@ receivers:
         to: oncall@example.org
         send_resolved: true
         headers:
-          # The cause comes first. The same text serves as the title for other kinds of receivers.
+          # The subject starts with the cause. The same template works as the title for other kinds of receivers.
           Subject: >-
-            {{ $list := or .Alerts.Firing .Alerts }}{{ if eq .Status "resolved" }}Over: {{ end }}
+            {{ $list := or .Alerts.Firing .Alerts }}{{ if eq .Status "resolved" }}Resolved: {{ end }}
             {{- (index $list 0).Annotations.summary }}{{ with slice $list 1 }} (and {{ len . }} more){{ end }}
         html: ""
         text: |-
           {{ range .Alerts.Firing }}{{ .Annotations.summary }}.
           {{ .Annotations.description }}
 
-          {{ end }}{{ range .Alerts.Resolved }}Over: {{ .Annotations.summary }}.
+          {{ end }}{{ range .Alerts.Resolved }}Resolved: {{ .Annotations.summary }}.
           {{ end }}
   - name: picket-day
     email_configs:

@@ -60,7 +60,7 @@ func TestAlertmanager(t *testing.T) {
 	for i := range services {
 		services[i].EndsAt = time.Now()
 	}
-	post(services, "oncall: Over: db is down (and 1 more)")
+	post(services, "oncall: Resolved: db is down (and 1 more)")
 	if text := box.Letters()[0].Data; !strings.Contains(text, "no leader.\nLook at it.") || strings.Contains(text, "text/html") {
 		t.Errorf("the first mail:\n%s", text)
 	}

@@ -1,17 +1,17 @@
-# Alerts on clusters of picket, for Prometheus (rule_files). One cause is one alert, and what follows from it raises no
-# other. Severities: critical wakes somebody, warning can wait for the day. Clusters are told apart by the label "cluster"
-# of their targets, and nodes by "instance": see prometheus.yml and alertmanager.yml here.
+# Prometheus alerting rules for picket clusters (add this file to rule_files). Each root cause raises one alert, and its
+# consequences raise none. Critical alerts should page somebody; warnings can wait until working hours. The target label
+# "cluster" identifies the cluster and "instance" identifies the node. See prometheus.yml and alertmanager.yml.
 #
-# The rules are one group, because each rests on those before it.
+# The rules are in one group, because each rule depends on the earlier ones.
 groups:
   - name: picket
     rules:
-      # What is wrong, by the word of the leader. While none speaks, its last word stands: an election neither ends an
-      # alert nor starts its time anew.
+      # The recording rules follow the leader's metrics. While there is no leader, they keep their last values, so that an
+      # election neither resolves an alert nor restarts its timer.
       - record: picket:unled
         expr: count by (cluster) (up{job="picket"}) unless on (cluster) picket_leader == 1
 
-      # That word is too old for an alert to begin with it.
+      # The leader's last report is too old to start a new alert.
       - record: picket:blind
         expr: picket:unled unless on (cluster) max_over_time(picket_leader[45s]) == 1
 
@@ -40,7 +40,7 @@ groups:
           max by (cluster, group) (picket_group_trouble{state="danger"} == 1)
           or picket:service_in_danger and on (cluster) picket:unled
 
-      # A leader of 0.1.0 names neither causes nor conditions.
+      # A leader that runs version 0.1.0 exports neither causes nor conditions.
       - record: picket:old_leader
         expr: picket_leader == 1 unless on (cluster, instance) picket_leader_elections_total
 
@@ -71,7 +71,7 @@ groups:
           max by (cluster, group, node) (picket_copy_complete == 0)
           or picket:copy_lacks and on (cluster) picket:unled
 
-      # A first copy is no fault for half a day.
+      # The initial synchronization of a replica is allowed 12 hours.
       - record: picket:copy_out
         expr: >-
           count by (cluster, group, node) (
@@ -81,18 +81,18 @@ groups:
           )
           or picket:copy_out and on (cluster) picket:unled
 
-      # Where an alert has two halves, the first lets it begin, unless another alert tells its cause. The second keeps
-      # it firing until the fault has been gone for a minute, whatever else happens: a new leader needs some seconds to
-      # learn of it, and "resolved" must be true.
+      # In an alert with two "or" branches, the first branch starts the alert, unless another alert reports its cause. The
+      # second keeps it firing until the fault has been absent for a minute, because a new leader needs a few seconds to
+      # detect the fault, and the alert must not be resolved in that gap.
       - alert: PicketClusterSilent
         expr: max by (cluster) (up{job="picket"}) == 0 unless on (cluster) ALERTS{alertname="PicketNoLeader", alertstate="firing"}
         for: 2m
         labels: {severity: critical}
         annotations:
-          summary: "No node of cluster {{ $labels.cluster }} answers Prometheus"
+          summary: "Prometheus cannot reach any node of cluster {{ $labels.cluster }}"
           description: >-
-            All of them are down, or the network between them and Prometheus is. Whether services run cannot be seen from
-            here: ask a client of them, then a node: picket status.
+            Either all nodes are down, or the network between them and Prometheus has failed. The services may still be
+            running. Test them from a client, then run "picket status" on a node.
 
       - alert: PicketNoLeader
         expr: >-
@@ -105,10 +105,10 @@ groups:
           summary: >-
             {{ with printf "up{job='picket',cluster=%q} == 0" $labels.cluster | query | sortByLabel "instance" }}
             {{- range $i, $n := . }}{{ if $i }}, {{ end }}{{ $n.Labels.instance }}{{ end }} down: no
-            {{- else }}No{{ end }} node leads cluster {{ $labels.cluster }}, nothing is taken over or fenced
+            {{- else }}No{{ end }} leader in cluster {{ $labels.cluster }}, failover and fencing are unavailable
           description: >-
-            Most voters cannot reach each other, or are down; services go on at most where they are. Bring back nodes or
-            links until picket status shows a quorum.
+            A majority of the voters are down or cannot reach each other, so no service can move to another node. Restore
+            nodes or network links until "picket status" shows quorum.
 
       - alert: PicketServicesHeld
         expr: >-
@@ -118,10 +118,10 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: >-
-            {{ $labels.node }} of cluster {{ $labels.cluster }} is down, and {{ $value }} service{{ if gt $value 1.0 }}s{{ end }} with it
+            {{ $labels.node }} of cluster {{ $labels.cluster }} is down, and {{ $value }} service{{ if gt $value 1.0 }}s{{ end }} cannot fail over
           description: >-
-            No other node takes over: {{ $labels.node }} is not proven off, or no other may run them. Go and look at it. On
-            any node, picket status says which services wait, and what ends that.
+            Either fencing of {{ $labels.node }} has not been confirmed, or no other node may run its services. Check the machine.
+            Run "picket status" on any node to see which services are blocked and how to unblock them.
 
       - alert: PicketServiceDown
         expr: >-
@@ -131,7 +131,7 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "{{ $labels.group }} is down on all nodes of cluster {{ $labels.cluster }}"
-          description: "On any node: picket status. Its first lines say why, and what to do."
+          description: 'Run "picket status" on any node. Its first lines show the cause and the next step.'
 
       - alert: PicketNodeDown
         expr: >-
@@ -143,8 +143,8 @@ groups:
         annotations:
           summary: "{{ $labels.node }} of cluster {{ $labels.cluster }} is down"
           description: >-
-            No service waits for it. picket why {{ $labels.node }} says what is known, and whether it is proven off. Mend it
-            before the next node fails.
+            No service is blocked by this node. Run "picket why {{ $labels.node }}" to see its state and whether it has been fenced.
+            Repair it before another node fails.
 
       - alert: PicketNodeStaysAway
         expr: >-
@@ -154,10 +154,12 @@ groups:
         for: 30m
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.node }} of cluster {{ $labels.cluster }} was stopped, and has not come back"
-          description: "That is longer than a reboot takes. Look whether it has booted, then there: systemctl status picket."
+          summary: "{{ $labels.node }} of cluster {{ $labels.cluster }} was stopped and has not returned"
+          description: >-
+            The node has been stopped for longer than a reboot takes. Check that it has booted, then run
+            "systemctl status picket" on {{ $labels.node }}.
 
-      # A new leader says nothing of a device until it was checked.
+      # A new leader exports no result for a device until it has checked the device.
       - alert: PicketFenceDeviceFails
         expr: >-
           last_over_time(picket:device_ok[5m]) == 0 unless on (cluster) picket:blind
@@ -167,10 +169,10 @@ groups:
         for: 15m
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.device }} cannot switch {{ $labels.node }} of cluster {{ $labels.cluster }} off"
+          summary: "Fence device {{ $labels.device }} of {{ $labels.node }} in cluster {{ $labels.cluster }} is failing its checks"
           description: >-
-            If that node dies now, its services may be held. picket fence devices says why; after mending it: picket fence
-            test {{ $labels.node }}.
+            If {{ $labels.node }} fails now, the failover of its services may be blocked. Run "picket fence devices" to see the
+            error. After fixing it, run "picket fence test {{ $labels.node }}".
 
       - alert: PicketCopyOut
         expr: >-
@@ -180,8 +182,10 @@ groups:
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.node }} cannot take {{ $labels.group }} of cluster {{ $labels.cluster }} over"
-          description: "Its copy lacks writes, or has failed. picket why {{ $labels.group }} says why, and how far it has caught up."
+          summary: "{{ $labels.group }} of cluster {{ $labels.cluster }} cannot fail over to {{ $labels.node }}"
+          description: >-
+            The replica on {{ $labels.node }} is out of sync or has failed. Run "picket why {{ $labels.group }}" to see the cause and
+            the replication progress.
 
       - alert: PicketServiceInDanger
         expr: >-
@@ -192,10 +196,10 @@ groups:
         for: 15m
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.group }} of cluster {{ $labels.cluster }} would not survive the next fault"
-          description: "On any node: picket status. Its first lines say what is missing."
+          summary: "{{ $labels.group }} of cluster {{ $labels.cluster }} would not survive another failure"
+          description: 'Run "picket status" on any node. Its first lines show what prevents a failover.'
 
-      # Each node, link and group has an hour of its own: nodes that are on standby in turn do not add up.
+      # Each node, link and group is timed separately, so that consecutive standby periods of different nodes do not add up.
       - alert: PicketDegraded
         expr: >-
           max_over_time(picket:fault[1m]) unless on (cluster) picket:blind unless on (cluster, subject) (
@@ -207,9 +211,10 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: >-
-            Something has been wrong {{ with $labels.subject }}with {{ . }} {{ end }}in cluster {{ $labels.cluster }} for an hour
+            Cluster {{ $labels.cluster }} has been degraded for an hour{{ with $labels.subject }}: check {{ . }}{{ end }}
           description: >-
-            A link, a disk that fills up, a clock, a node that is left on standby: picket status names it, with what to do.
+            Typical causes are a failed link, low disk space, clock skew, or a node that was left on standby. Run
+            "picket status" on any node to see the cause and the next step.
 
       - alert: PicketMetricsMissing
         expr: >-
@@ -224,13 +229,13 @@ groups:
         for: 10m
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.instance }} of cluster {{ $labels.cluster }} does not say how it is"
+          summary: "Metrics from {{ $labels.instance }} of cluster {{ $labels.cluster }} are missing"
           description: >-
-            The cluster has not lost it: its daemon runs and cannot be asked. Look there at "metrics:" in
-            /etc/picket/node.yaml, and at the firewall.
+            The cluster does not report this node as down, but Prometheus cannot collect its metrics. On {{ $labels.instance }}, check
+            the "metrics" key in /etc/picket/node.yaml and the firewall.
 
-      # Work on a node hands the leadership over, up to twice. That is no election, and counts only where it is more than
-      # an upgrade and the way back explain.
+      # Maintenance on a node hands over the leadership up to twice. Handovers are not elections, and raise this alert only
+      # if there are more than a rolling upgrade and a downgrade would cause.
       - alert: PicketLeaderChanges
         expr: >-
           sum by (cluster) (round(increase(picket_leader_elections_total[1h]))) > 3
@@ -238,15 +243,15 @@ groups:
             > 4 * max by (cluster) (max_over_time(picket_quorum_voters[1h]))
         labels: {severity: warning}
         annotations:
-          summary: "Cluster {{ $labels.cluster }} has changed its leader again and again for an hour"
+          summary: "Cluster {{ $labels.cluster }} has changed its leader repeatedly in the last hour"
           description: >-
-            Its links lose packets, its disks stall, or its machines are too busy for its timing: picket doctor on every
-            node, and docs/timing.md.
+            Typical causes are packet loss, slow disks, or machines that are too busy for the timing profile. Run
+            "picket doctor" on every node, and see docs/timing.md.
 
       - alert: PicketNotWatched
         expr: absent(up{job="picket"})
         for: 10m
         labels: {severity: warning}
         annotations:
-          summary: "Prometheus asks no node of picket"
-          description: "The scrape job named picket is missing, or has no targets: see prometheus.yml beside these rules."
+          summary: "Prometheus is not scraping any picket node"
+          description: 'The scrape job "picket" is missing or has no targets. See prometheus.yml, which is shipped with these rules.'

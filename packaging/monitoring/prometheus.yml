@@ -1,5 +1,5 @@
-# What Prometheus needs to watch clusters of picket: merge it into its configuration. On every node, in
-# /etc/picket/node.yaml, an address that Prometheus reaches and others do not, then "picket reload":
+# Merge these settings into your Prometheus configuration to monitor picket clusters. On every node, add an address that
+# only Prometheus can reach to /etc/picket/node.yaml, then run "picket reload":
 #
 #   metrics: 192.168.60.11:6941
 global:
@@ -15,7 +15,7 @@ alerting:
         - targets: ["localhost:9093"]
 
 scrape_configs:
-  - job_name: picket # the alerts know it by this name
+  - job_name: picket # the alerting rules depend on this name
     static_configs:
       - targets: ["192.168.60.11:6941"]
         labels: {cluster: prod, instance: node1} # instance: the node's name in the cluster

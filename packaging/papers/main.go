@@ -15,10 +15,10 @@ import (
 
 func main() {
 	var r release
-	program := flag.String("program", "", "the program that is packed")
-	seconds := flag.Int64("time", 0, "the time of the version, in seconds since 1970")
-	flag.StringVar(&r.version, "version", "", "the version of the package")
-	flag.StringVar(&r.maintainer, "maintainer", "", "who signs the changelog")
+	program := flag.String("program", "", "path of the binary that is being packaged")
+	seconds := flag.Int64("time", 0, "release time, in seconds since 1970")
+	flag.StringVar(&r.version, "version", "", "package version")
+	flag.StringVar(&r.maintainer, "maintainer", "", "maintainer named in the changelog")
 	flag.Parse()
 	r.time = time.Unix(*seconds, 0).UTC()
 	if err := write(*program, r, flag.Arg(0)); err != nil {

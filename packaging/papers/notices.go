@@ -63,7 +63,7 @@ func linked(program string) ([]part, error) {
 	for _, m := range modules {
 		path, name := m[0], m[1]
 		if roots[path] == "" {
-			return nil, fmt.Errorf("the source of %s is not here: build the program from this tree, with a Go that has its LICENSE", name)
+			return nil, fmt.Errorf("cannot find the source of %s: build the program from this tree, with a Go installation that includes its LICENSE file", name)
 		}
 		p, err := read(name, roots[path], packages[path])
 		if err != nil {
@@ -109,14 +109,14 @@ func read(name, root string, packages []string) (part, error) {
 			}
 			licence := identify(string(text))
 			if licence == "" {
-				return p, fmt.Errorf("%s has a licence that is not known here: read %s, then add it to packaging/papers or do without the module", name, path)
+				return p, fmt.Errorf("%s has an unrecognized license: review %s, then add the license to packaging/papers or remove the dependency", name, path)
 			}
 			if !slices.Contains(p.licences, licence) {
 				p.licences = append(p.licences, licence)
 			}
 		}
 		if len(p.licences) == 0 { // the root comes first
-			return p, fmt.Errorf("%s has no licence file in %s: it may not be passed on; do without the module", name, root)
+			return p, fmt.Errorf("%s has no license file in %s, so it cannot be redistributed; remove the dependency", name, root)
 		}
 	}
 	return p, nil
@@ -157,9 +157,9 @@ const preface = `picket, from https://github.com/picket-ha/picket
 
 Copyright 2026 The picket authors
 
-The program is linked statically. These are the notices of everything in it.
-The source of each part is the Go module of that path and version:
-"go mod download PATH@VERSION" fetches it.
+picket is statically linked. These are the license notices of its components.
+The source of each component is the Go module with the given path and version;
+"go mod download PATH@VERSION" downloads it.
 `
 
 // notices is the file of all notices. A text that several parts have stands once.

@@ -41,8 +41,8 @@ func TestNoticesOfWhatIsLinked(t *testing.T) {
 
 func TestWhatMayNotBePassedOn(t *testing.T) {
 	for want, files := range map[string]map[string]string{
-		"m v1 has no licence file":             {"NOTICE": "by us", "a/LICENSE": mit},
-		"m v1 has a licence that is not known": {"LICENSE": mit, "a/LICENSE": "GNU GENERAL PUBLIC LICENSE"},
+		"m v1 has no license file":         {"NOTICE": "by us", "a/LICENSE": mit},
+		"m v1 has an unrecognized license": {"LICENSE": mit, "a/LICENSE": "GNU GENERAL PUBLIC LICENSE"},
 	} {
 		root := module(t, files)
 		if _, err := read("m v1", root, []string{root + "/a"}); err == nil || !strings.Contains(err.Error(), want) {

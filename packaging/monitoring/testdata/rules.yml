@@ -1,4 +1,4 @@
-# What the alerts say of clusters of three nodes: promtool test rules.
+# Expected alerts for three-node clusters. Run with: promtool test rules.
 rule_files: [../picket.rules.yml]
 evaluation_interval: 15s
 tests:
@@ -44,10 +44,10 @@ tests:
         exp_alerts:
           - exp_labels: {severity: critical, cluster: prod, node: node3}
             exp_annotations:
-              summary: node3 of cluster prod is down, and 1 service with it
+              summary: node3 of cluster prod is down, and 1 service cannot fail over
               description: >-
-                No other node takes over: node3 is not proven off, or no other may run them. Go and look at it. On any node,
-                picket status says which services wait, and what ends that.
+                Either fencing of node3 has not been confirmed, or no other node may run its services. Check the machine.
+                Run "picket status" on any node to see which services are blocked and how to unblock them.
       - {eval_time: 20m, alertname: PicketServiceDown}
       - {eval_time: 20m, alertname: PicketNodeDown}
       - {eval_time: 20m, alertname: PicketFenceDeviceFails}
@@ -72,7 +72,8 @@ tests:
           - exp_labels: {severity: critical, cluster: prod, group: web}
             exp_annotations:
               summary: web is down on all nodes of cluster prod
-              description: "On any node: picket status. Its first lines say why, and what to do."
+              description: >-
+                Run "picket status" on any node. Its first lines show the cause and the next step.
       - eval_time: 20m
         alertname: PicketNodeDown
         exp_alerts:
@@ -80,25 +81,26 @@ tests:
             exp_annotations:
               summary: node3 of cluster prod is down
               description: >-
-                No service waits for it. picket why node3 says what is known, and whether it is proven off. Mend it before
-                the next node fails.
+                No service is blocked by this node. Run "picket why node3" to see its state and whether it has been fenced.
+                Repair it before another node fails.
       - eval_time: 20m
         alertname: PicketFenceDeviceFails
         exp_alerts:
           - exp_labels: {severity: warning, cluster: prod, node: node2, device: ipmi-1}
             exp_annotations:
-              summary: ipmi-1 cannot switch node2 of cluster prod off
+              summary: Fence device ipmi-1 of node2 in cluster prod is failing its checks
               description: >-
-                If that node dies now, its services may be held. picket fence devices says why; after mending it: picket fence
-                test node2.
+                If node2 fails now, the failover of its services may be blocked. Run "picket fence devices" to see the
+                error. After fixing it, run "picket fence test node2".
       - eval_time: 80m
         alertname: PicketDegraded
         exp_alerts:
           - exp_labels: {severity: warning, cluster: prod, subject: "node2:eth1"}
             exp_annotations:
-              summary: Something has been wrong with node2:eth1 in cluster prod for an hour
+              summary: "Cluster prod has been degraded for an hour: check node2:eth1"
               description: >-
-                A link, a disk that fills up, a clock, a node that is left on standby: picket status names it, with what to do.
+                Typical causes are a failed link, low disk space, clock skew, or a node that was left on standby. Run
+                "picket status" on any node to see the cause and the next step.
 
   - name: two of three nodes are dead
     interval: 15s
@@ -113,10 +115,10 @@ tests:
         exp_alerts:
           - exp_labels: {severity: critical, cluster: prod}
             exp_annotations:
-              summary: "node2, node3 down: no node leads cluster prod, nothing is taken over or fenced"
+              summary: "node2, node3 down: no leader in cluster prod, failover and fencing are unavailable"
               description: >-
-                Most voters cannot reach each other, or are down; services go on at most where they are. Bring back nodes or
-                links until picket status shows a quorum.
+                A majority of the voters are down or cannot reach each other, so no service can move to another node.
+                Restore nodes or network links until "picket status" shows quorum.
 
   - name: one exporter is gone, and its node is not
     interval: 15s
@@ -131,16 +133,16 @@ tests:
         exp_alerts:
           - exp_labels: {severity: warning, cluster: prod, instance: node2, job: picket}
             exp_annotations:
-              summary: node2 of cluster prod does not say how it is
+              summary: Metrics from node2 of cluster prod are missing
               description: >-
-                The cluster has not lost it: its daemon runs and cannot be asked. Look there at "metrics:" in
-                /etc/picket/node.yaml, and at the firewall.
+                The cluster does not report this node as down, but Prometheus cannot collect its metrics. On node2, check
+                the "metrics" key in /etc/picket/node.yaml and the firewall.
           - exp_labels: {severity: warning, cluster: prod, instance: node1, job: picket}
             exp_annotations:
-              summary: node1 of cluster prod does not say how it is
+              summary: Metrics from node1 of cluster prod are missing
               description: >-
-                The cluster has not lost it: its daemon runs and cannot be asked. Look there at "metrics:" in
-                /etc/picket/node.yaml, and at the firewall.
+                The cluster does not report this node as down, but Prometheus cannot collect its metrics. On node1, check
+                the "metrics" key in /etc/picket/node.yaml and the firewall.
 
   - name: three clusters; one is silent, one has no leader, which changed often before, and one has a service in danger
     interval: 15s
@@ -162,36 +164,37 @@ tests:
         exp_alerts:
           - exp_labels: {severity: critical, cluster: prod}
             exp_annotations:
-              summary: No node of cluster prod answers Prometheus
+              summary: Prometheus cannot reach any node of cluster prod
               description: >-
-                All of them are down, or the network between them and Prometheus is. Whether services run cannot be seen from
-                here: ask a client of them, then a node: picket status.
+                Either all nodes are down, or the network between them and Prometheus has failed. The services may still be
+                running. Test them from a client, then run "picket status" on a node.
       - {eval_time: 20m, alertname: PicketMetricsMissing}
       - eval_time: 20m
         alertname: PicketNoLeader
         exp_alerts:
           - exp_labels: {severity: critical, cluster: test}
             exp_annotations:
-              summary: "No node leads cluster test, nothing is taken over or fenced"
+              summary: No leader in cluster test, failover and fencing are unavailable
               description: >-
-                Most voters cannot reach each other, or are down; services go on at most where they are. Bring back nodes or
-                links until picket status shows a quorum.
+                A majority of the voters are down or cannot reach each other, so no service can move to another node.
+                Restore nodes or network links until "picket status" shows quorum.
       - eval_time: 20m
         alertname: PicketLeaderChanges
         exp_alerts:
           - exp_labels: {severity: warning, cluster: test}
             exp_annotations:
-              summary: Cluster test has changed its leader again and again for an hour
+              summary: Cluster test has changed its leader repeatedly in the last hour
               description: >-
-                Its links lose packets, its disks stall, or its machines are too busy for its timing: picket doctor on every
-                node, and docs/timing.md.
+                Typical causes are packet loss, slow disks, or machines that are too busy for the timing profile. Run
+                "picket doctor" on every node, and see docs/timing.md.
       - eval_time: 20m
         alertname: PicketServiceInDanger
         exp_alerts:
           - exp_labels: {severity: warning, cluster: dev, group: db}
             exp_annotations:
-              summary: db of cluster dev would not survive the next fault
-              description: "On any node: picket status. Its first lines say what is missing."
+              summary: db of cluster dev would not survive another failure
+              description: >-
+                Run "picket status" on any node. Its first lines show what prevents a failover.
 
   - name: Prometheus knows of no cluster at all
     interval: 15s
@@ -203,5 +206,6 @@ tests:
         exp_alerts:
           - exp_labels: {severity: warning, job: picket}
             exp_annotations:
-              summary: Prometheus asks no node of picket
-              description: "The scrape job named picket is missing, or has no targets: see prometheus.yml beside these rules."
+              summary: Prometheus is not scraping any picket node
+              description: >-
+                The scrape job "picket" is missing or has no targets. See prometheus.yml, which is shipped with these rules.

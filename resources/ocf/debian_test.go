@@ -448,7 +448,7 @@ The package contains %d agents, and picket can read the metadata of %d.`, versio
 		line(rows[n])
 	}
 	b.WriteString("\nPromotable agents (`promote: true`) are " +
-		"[tested in complete clusters](../evidence/replicas.md#agents-that-promote).\n")
+		"[tested in complete clusters](../evidence/replicas.md#promotable-agents).\n")
 	return b.String()
 }
 

@@ -102,10 +102,10 @@ var limits = []struct {
 	{"TIME can be 1s to %dh", int(state.MaxRestartWindow / time.Hour), "group", func(n int) string {
 		return fmt.Sprintf("restarts: 1 in %dh", n)
 	}},
-	{"1 to %d fences within", state.MaxQuarantine, "top", func(n int) string {
+	{"N can be 1 to %d, and TIME can be 1m", state.MaxQuarantine, "top", func(n int) string {
 		return fmt.Sprintf("quarantine: %d in 1h", n)
 	}},
-	{"fences within 1m to %dh", 720, "top", func(n int) string { return fmt.Sprintf("quarantine: 1 in %dh", n) }},
+	{"TIME can be 1m to %dh", 720, "top", func(n int) string { return fmt.Sprintf("quarantine: 1 in %dh", n) }},
 	{"1 to %d hosts", state.MaxPingTargets, "top", func(n int) string {
 		return "connectivity: {ping: [" + list(n, "10.9.9.#") + "]}"
 	}},
@@ -124,10 +124,10 @@ var limits = []struct {
 	{"node's watchdog timeout, in whole seconds from 1s to %dm", int(state.MaxWatchdogTimeout / time.Minute), "node", func(n int) string {
 		return fmt.Sprintf("fence: [{watchdog: {timeout: %dm}}]", n)
 	}},
-	{"| `start_timeout` | 1s to %dh", int(state.MaxTimeout / time.Hour), "group", func(n int) string {
+	{"starting all of the resources, from 1s to %dh", int(state.MaxTimeout / time.Hour), "group", func(n int) string {
 		return fmt.Sprintf("start_timeout: %dh", n)
 	}},
-	{"| `stop_timeout` | 1s to %dh", int(state.MaxTimeout / time.Hour), "group", func(n int) string {
+	{"stopping all of the resources, from 1s to %dh", int(state.MaxTimeout / time.Hour), "group", func(n int) string {
 		return fmt.Sprintf("stop_timeout: %dh", n)
 	}},
 	{"interval can be 200ms to %dh", int(state.MaxTimeout / time.Hour), "resource", func(n int) string {

@@ -50,7 +50,7 @@ func takePost() error {
 		_, body, _ := strings.Cut(l.Data, "\n\n")
 		body = strings.ReplaceAll(body, "=\n", "") // quoted-printable
 		tell(post{By: "mail", ID: l.Header("Message-ID"), Thread: l.Header("In-Reply-To"), Title: l.Header("Subject"), Text: body,
-			Again: strings.HasPrefix(body, "This message may come a second time")})
+			Again: strings.HasPrefix(body, "This message may be a duplicate")})
 	}}
 	mails, err := net.Listen("tcp", ":25")
 	if err != nil {
@@ -196,7 +196,7 @@ func TestAlerts(t *testing.T) {
 	w.story("owner-dies", func(s *story) {
 		s.must(s.Lab.Power(s.ctx, s.owner, false))
 		death := func(p post) bool {
-			return strings.Contains(p.Text, "failed and went to") && strings.Contains(p.Text, s.owner+" was lost")
+			return strings.Contains(p.Text, "failed and went to") && strings.Contains(p.Text, s.owner+" was fenced")
 		}
 		one := s.first(b, "mail", "with fence and takeover", death)
 		s.first(b, "hook", "with fence and takeover", death)
@@ -232,7 +232,7 @@ func TestAlerts(t *testing.T) {
 		s.first(b, "mail", "that says that it is a repetition", func(p post) bool { return p.ID == one.ID && p.Again })
 	})
 	w.story("well-again", func(s *story) {
-		end := s.first(b, "mail", "that all is well again", func(p post) bool { return strings.Contains(p.Title, "all is well again") })
+		end := s.first(b, "mail", "that all is well again", func(p post) bool { return strings.Contains(p.Title, "the cluster is healthy") })
 		if end.Thread == "" {
 			s.Errorf("it goes on with nothing: %+v", end)
 		}

@@ -52,7 +52,7 @@ func (s *story) crash() { s.sh("node1", "rm /run/shop") }
 func troubles() []trouble {
 	const (
 		node1 = `node1 (died|was lost|is lost|does not answer|was fenced|went down)|heartbeats of node1 stopped`
-		mend1 = `(?i)(mend|look at|bring|switch) node1`
+		mend1 = `(?i)(repair|find out why|mend|bring|switch) node1`
 		look1 = `power of node1`
 		cable = `check the cable`
 	)
@@ -137,7 +137,7 @@ func (s *story) night(b *mailbox, x trouble) {
 	var alarms []string
 	for _, p := range b.got("mail") {
 		shown["mail"] += p.Title + "\n" + p.Text + "\n"
-		if !strings.Contains(p.Title, "all is well") && !strings.Contains(p.Title, "over: ") {
+		if !strings.Contains(p.Title, "RESOLVED: ") {
 			alarms = append(alarms, p.Title)
 		}
 	}

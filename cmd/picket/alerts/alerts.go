@@ -196,7 +196,7 @@ func (r *Notifier) tell(ctx context.Context, cmd state.Alert) {
 	defer cancel()
 	index, err := r.Propose(ctx, cmd)
 	if err != nil {
-		r.Log.Info("an alert waits: the log did not take it", "err", err)
+		r.Log.Info("failed to record an alert in the Raft log; will retry", "err", err)
 		return
 	}
 	r.composer.Told(cmd)
@@ -281,6 +281,9 @@ func snapshotOf(v core.View, st control.Status, back []status.Return, upto uint6
 	var list []compose.Service
 	for _, b := range back {
 		if b.Failed {
+			if b.Moved {
+				l.FailedOver = append(l.FailedOver, ids.Group(b.Group))
+			}
 			list = append(list, compose.Service{
 				Group: ids.Group(b.Group),
 				Node:  ids.Node(b.Node),
@@ -315,13 +318,16 @@ func passes(st *control.Status, c control.Condition) bool {
 
 // fenceItem tells of a completed fence.
 func fenceItem(f *state.Fence) state.AlertItem {
-	node := string(f.Target.Node)
+	node, what := string(f.Target.Node), " was fenced: "
+	if f.Evidence.Kind == state.Rebooted {
+		what = " went down unexpectedly: "
+	}
 	return state.AlertItem{
 		Kind:     state.AlertFence,
 		Code:     f.Reason.Code,
 		Severity: reason.Warning,
-		Text:     node + " was lost: " + f.Reason.Past(node) + "; " + state.Proof(f).Text(),
-		Action:   "look at " + node + "; what was tried: picket fence history",
+		Text:     node + what + f.Reason.Past(node) + "; " + state.Proof(f).Text(),
+		Action:   "find out why " + node + " failed; to see the fencing attempts, run: picket fence history",
 		Subject:  node,
 		Node:     f.Target.Node,
 		Groups:   slices.Clone(f.Groups),

@@ -319,7 +319,7 @@ func TestLeaderless(t *testing.T) {
 		}
 		list, err := d.Alerts(t.Context())
 		if err != nil || len(list.Messages) != 2 || list.Targets[1].State != "sent" ||
-			!strings.HasPrefix(list.Messages[1].Items[0].Text, "n1 has a majority and a leader again") {
+			!strings.HasPrefix(list.Messages[1].Items[0].Text, "n1 has quorum and a leader again") {
 			t.Errorf("%+v, %v", list, err)
 		}
 	})
@@ -363,7 +363,7 @@ func TestSee(t *testing.T) {
 		got = append(got, i.Kind+" "+string(i.Code)+" "+i.Text)
 	}
 	want := []string{"down FENCE_UNPROVEN web is DOWN", "wrong DISK_FULL ",
-		"fence LOST_SILENT n1 was lost: the heartbeats of n1 stopped; n1 is back with a new boot: the old one is dead",
+		"fence LOST_SILENT n1 went down unexpectedly: the heartbeats of n1 stopped; n1 is back with a new boot: the old one is dead",
 		"service GROUP_RUNS web failed and went to n2: n1 is silent"}
 	if !slices.Equal(got, want) {
 		t.Errorf("%q", got)

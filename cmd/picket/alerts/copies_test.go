@@ -55,5 +55,5 @@ func TestCopiesAreTold(t *testing.T) {
 	scene.Say(statustest.Data, state.Copy{Node: "node2", Is: state.CopyFailed, Why: "it does not start"})
 	lasts(time.Minute)
 	scene.CatchUp()
-	lasts(time.Minute, "db has all its copies again")
+	lasts(time.Minute, "all replicas of db are in sync again")
 }

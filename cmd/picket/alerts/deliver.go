@@ -90,7 +90,7 @@ func (r *Notifier) remind(ctx context.Context, s *state.State, now time.Duration
 		go func() {
 			for _, l := range compose.Reminders(s, t, r.Self(), r.ID, time.Now()) {
 				if err := r.send(ctx, t, l); err != nil {
-					r.Log.Info("an open alert was not told again", "target", state.HideTargets(t.ID), "err", err)
+					r.Log.Info("failed to refresh a firing alert in Alertmanager", "target", state.HideTargets(t.ID), "err", err)
 					break
 				}
 			}
@@ -150,7 +150,7 @@ func (r *Notifier) try(ctx context.Context, k delivery, t state.AlertTarget, l c
 	}
 	if done != nil {
 		if err := r.record(ctx, *done); err != nil {
-			r.Log.Info("that an alert was sent is not noted yet", "target", state.HideTargets(k.target), "alert", k.message, "err", err)
+			r.Log.Info("failed to record the delivery of an alert in the Raft log; will retry", "target", state.HideTargets(k.target), "alert", k.message, "err", err)
 		}
 	}
 	r.mu.Lock()

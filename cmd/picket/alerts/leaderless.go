@@ -151,7 +151,7 @@ func (r *Notifier) leaderlessLetter(s *state.State, over bool) compose.Letter {
 		}
 		for i := range m.Items {
 			m.Items[i].Kind, m.Items[i].Action = state.AlertOver, ""
-			m.Items[i].Text = fmt.Sprintf("%s has a majority and a leader again; before that, %s", r.Self(), compose.InPast(m.Items[i].Text))
+			m.Items[i].Text = fmt.Sprintf("%s has quorum and a leader again; earlier, %s", r.Self(), compose.InPast(m.Items[i].Text))
 		}
 	}
 	l := compose.NewLetter(s, &m, &state.AlertTarget{}, r.Self(), r.ID)
@@ -209,7 +209,7 @@ func (r *Notifier) noteAlone(target string, l compose.Letter) {
 	if m := &r.alone[at]; m.Delivery(target) == nil {
 		m.Deliveries = append(slices.Clip(m.Deliveries), state.AlertDelivery{Target: target, State: state.DeliverySent, At: time.Now().UnixMilli(), By: r.Self()})
 		if r.Event != nil {
-			r.Event(control.Event{Time: time.Now(), Kind: "alert", Text: fmt.Sprintf("%s has sent by itself to %s: %s", r.Self(), target, l.Title())})
+			r.Event(control.Event{Time: time.Now(), Kind: "alert", Text: fmt.Sprintf("%s sent an alert to %s without a leader: %s", r.Self(), target, l.Title())})
 		}
 	}
 }

@@ -109,7 +109,7 @@ func checkScripts(dir string) error {
 	}
 	text, err := os.ReadFile(path)
 	if err == nil && startsResources.Match(text) {
-		err = fmt.Errorf("%s is Heartbeat's own and would start resources itself: take that line out", path)
+		err = fmt.Errorf("%s calls Heartbeat's mach_down or ResourceManager, which would start resources outside picket's control: remove that line", path)
 	}
 	return err
 }
@@ -138,12 +138,12 @@ func (r *Notifier) runStatusScript(ctx context.Context, dir string, node ids.Nod
 			Keep:     2048,
 		})
 		if err == nil && out.Code != 0 {
-			err = fmt.Errorf("it ended with exit code %d", out.Code)
+			err = fmt.Errorf("the script exited with code %d", out.Code)
 		}
 	}
 	if err != nil {
 		r.Log.Warn("a status script failed", "code", reason.StatusScriptFailed, "path", path, "node", node, "status", now, "err", err)
 		return
 	}
-	r.Log.Info("a status script was run", "path", path, "node", node, "status", now)
+	r.Log.Info("ran a status script", "path", path, "node", node, "status", now)
 }

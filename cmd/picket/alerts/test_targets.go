@@ -36,8 +36,8 @@ type testResult struct {
 func (r *Notifier) Test(ctx context.Context) (control.Answer, error) {
 	s := r.State()
 	if len(s.Config.Alerts) == 0 {
-		return control.Answer{}, control.Refused("", "the cluster file names nobody who is to be told",
-			"add 'alerts: [{mail: admin@example.org}]' to it (docs/how-to/monitoring.md), then: picket apply FILE")
+		return control.Answer{}, control.Refused("", "the cluster configuration has no alert targets",
+			"add one, such as 'alerts: [{mail: admin@example.org}]' (see docs/how-to/monitoring.md), then run: picket apply FILE")
 	}
 	ctx, cancel := context.WithTimeout(ctx, testTimeout)
 	defer cancel()
@@ -71,7 +71,7 @@ func testReport(all []testResult, errs []error) (control.Answer, error) {
 	bad := false
 	for i, t := range all {
 		if errs[i] != nil {
-			notes = append(notes, compose.OneLine(fmt.Sprintf("%s could not be asked to send: %s", t.By, errs[i])))
+			notes = append(notes, compose.OneLine(fmt.Sprintf("%s did not run the test: %s", t.By, errs[i])))
 			continue
 		}
 		for j, target := range t.Targets {
@@ -89,8 +89,8 @@ func testReport(all []testResult, errs []error) (control.Answer, error) {
 		failed := func(l string) int { return min(strings.Count(l, ": FAILED: "), 1) }
 		slices.SortStableFunc(lines, func(a, b string) int { return failed(a) - failed(b) })
 		return control.Answer{}, control.Refused(string(reason.AlertsFail),
-			"not every test was sent\n"+strings.Join(append(notes, lines...), "\n"),
-			"mend what failed on that node: any node may be the one that has to send")
+			"some test alerts could not be sent\n"+strings.Join(append(notes, lines...), "\n"),
+			"fix the errors on the nodes that failed, because any node may have to send an alert")
 	}
 	return control.Answer{Text: strings.Join(lines, "\n"), Notes: notes}, nil
 }

@@ -321,7 +321,7 @@ func TestRetryAfter(t *testing.T) {
 		follower.c.gone.Store(true)
 		w.c.Answer = func(ids.Node, string, []byte) ([]byte, error) { return json.Marshal(w.failures()) }
 		list, err := follower.notifier().Alerts(t.Context())
-		if err != nil || !strings.HasSuffix(list.Targets[0].Text, "asks to wait 15m0s: rate_limited") {
+		if err != nil || !strings.HasSuffix(list.Targets[0].Text, "requested a delay of 15m0s: rate_limited") {
 			t.Errorf("%v, %+v", err, list.Targets)
 		}
 

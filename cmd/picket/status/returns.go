@@ -19,6 +19,7 @@ type Return struct {
 	// Index is the log entry that says so. Failed is false if the group was moved in order.
 	Index  uint64
 	Failed bool
+	Moved  bool // The group now runs on a different node.
 }
 
 // Returns lists those after a log entry, the oldest first. upto is the newest entry that was read.
@@ -95,7 +96,7 @@ func returns(events []*control.Event, conf *state.Config) (out []Return) {
 			c.killed = "; it did not end in its time on " + arg(e, "node") + ", and was killed"
 		case code == reason.GroupRuns:
 			if h, ok := c.back(e); ok {
-				out = append(out, Return{Happening: h, Index: e.Index, Failed: c.bad != nil})
+				out = append(out, Return{Happening: h, Index: e.Index, Failed: c.bad != nil, Moved: h.Node != c.runs})
 			}
 			*c = groupCourse{runs: arg(e, "node"), since: e.Time}
 		case c.gone.IsZero() && strings.Contains(e.Text, " released by "): // not by a node on which it never came to run

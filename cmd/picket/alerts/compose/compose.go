@@ -40,6 +40,8 @@ type Snapshot struct {
 	// Happened is what has happened and is over, of the log's entries after those that were told, up to Upto.
 	Happened []state.AlertItem
 	Upto     uint64
+	// FailedOver lists the groups in Happened that moved to another node, as opposed to restarting in place.
+	FailedOver []ids.Group
 	// Moving says that a fence or a takeover is under way. The message waits for its end.
 	Moving bool
 }
@@ -80,7 +82,7 @@ func (c *Composer) Next(s *state.State, l Snapshot) (state.Alert, bool) {
 		return state.Alert{}, false
 	}
 	cmd := state.Alert{After: s.Alerts.Last(), Told: max(l.Upto, s.Alerts.Told), Forget: c.forget(s, l.Now)}
-	happened := c.news(s, l.Happened)
+	happened := c.news(s, l)
 	cmd.Items = slices.Clone(happened[:min(len(happened), state.MaxAlertItems)])
 	cmd.More = len(happened) - len(cmd.Items)
 	rest := c.begin(s, l, now, &cmd)
@@ -114,7 +116,7 @@ func (c *Composer) begin(s *state.State, l Snapshot, now []keyedItem, cmd *state
 		}
 		i := k.item
 		if i.Text = reason.Lasting(i.Text, l.For[i.Text]); !open && t != nil {
-			i.Text += fmt.Sprintf(" (time %d within a day)", t.Times+1)
+			i.Text += fmt.Sprintf(" (%d times within a day)", t.Times+1)
 		}
 		items := add(slices.Clone(cmd.Items), i)
 		if len(items) > state.MaxAlertItems {

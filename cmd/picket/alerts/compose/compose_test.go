@@ -111,17 +111,17 @@ func TestDeath(t *testing.T) {
 	d := open(t)
 	d.look(3, Snapshot{})
 	d.look(2, Snapshot{Wrong: []state.AlertItem{down("web", "db"), wrong(reason.WaitsForFence, "n1", "n1 is being fenced")}, Moving: true})
-	back := Services([]Service{{"web", "n2", "failed and went to n2: n1 is silent", 1 * time.Second, 0}, {"db", "n2", "failed and went to n2: n1 is silent", 4120 * time.Millisecond, 0}})
+	back := Services([]Service{{"web", "n2", "failed over to n2: n1 is silent", 1 * time.Second, 0}, {"db", "n2", "failed over to n2: n1 is silent", 4120 * time.Millisecond, 0}})
 	fence := state.AlertItem{Kind: state.AlertFence, Code: reason.LostSilent, Severity: reason.Warning, Text: "n1 was lost", Subject: "n1",
 		Groups: []ids.Group{"web", "db"}}
 	gone := []state.AlertItem{wrong(reason.NodeFenced, "n1", "n1 was fenced; "+headline.NoFurther), wrong(reason.VoterDown, "n1", "voter n1 is down")}
 	d.look(20, Snapshot{Wrong: gone, Happened: append(back, fence)})
-	d.want("9s n1 was lost; db and web run again after 4.1s. Mend n1: no further loss is survived")
+	d.want("9s " + headline.Lost("n1", false) + "; " + headline.RunAgain([]string{"db", "web"}, "4.1s") + ". Repair n1: quorum is at risk")
 	d.look(60, Snapshot{Wrong: gone})
 	d.want()
 	first := d.s.Alerts.Last()
 	d.look(60, Snapshot{})
-	d.want(fmt.Sprintf("1m54s all is well again: n1 is back >%d", first))
+	d.want(fmt.Sprintf("1m54s RESOLVED: n1 is back online; the cluster is healthy >%d", first))
 	d.look(600, Snapshot{})
 	d.want()
 }
@@ -153,7 +153,7 @@ func TestFlaps(t *testing.T) {
 	}
 	d.said = nil
 	d.look(3*3600, Snapshot{})
-	if len(d.said) != 1 || !strings.Contains(d.said[0], "all is well again") || !strings.Contains(d.s.Alerts.Messages[len(d.s.Alerts.Messages)-1].Items[0].Text, "link n2:eth0 was dead (it came 70 times)") {
+	if len(d.said) != 1 || !strings.Contains(d.said[0], "the cluster is healthy") || !strings.Contains(d.s.Alerts.Messages[len(d.s.Alerts.Messages)-1].Items[0].Text, "link n2:eth0 was dead (occurred 70 times)") {
 		t.Errorf("the end: %q, %+v", d.said, d.s.Alerts.Messages[len(d.s.Alerts.Messages)-1].Items)
 	}
 }
@@ -172,7 +172,7 @@ func TestDayLater(t *testing.T) {
 	times("link n2:eth0 is dead")
 	d.look(3600, Snapshot{})
 	d.look(10, link)
-	times("link n2:eth0 is dead (time 2 within a day)")
+	times("link n2:eth0 is dead (2 times within a day)")
 	d.look(25*3600, Snapshot{})
 	d.look(10, link)
 	times("link n2:eth0 is dead")
@@ -189,7 +189,7 @@ func TestNextLeader(t *testing.T) {
 	d.c = Composer{}
 	d.want()
 	d.look(60, Snapshot{})
-	d.want(fmt.Sprintf("1m40s all is well again; over: the disk of n2 was almost full >%d", d.s.Alerts.Last()-2))
+	d.want(fmt.Sprintf("1m40s RESOLVED: the disk of n2 was almost full; the cluster is healthy >%d", d.s.Alerts.Last()-2))
 }
 
 // What an operator has just done is no alarm, and what stays wrong keeps "all is well" back.
@@ -200,7 +200,7 @@ func TestNotWell(t *testing.T) {
 	d.want("4s voters: 2")
 	d.look(10, Snapshot{Wrong: append(stays, wrong(reason.DiskFull, "n1", "the disk is full"))})
 	d.look(40, Snapshot{Wrong: stays})
-	d.want("14s the disk is full", fmt.Sprintf("49s over: the disk was full >%d", d.s.Alerts.Messages[1].ID))
+	d.want("14s the disk is full", fmt.Sprintf("49s RESOLVED: the disk was full >%d", d.s.Alerts.Messages[1].ID))
 }
 
 // Where others are to be told, what is wrong is told again, and its end once.
@@ -214,7 +214,7 @@ func TestOthers(t *testing.T) {
 	d.look(10, disk)
 	first := d.s.Alerts.Messages[0].ID
 	d.look(60, Snapshot{})
-	d.want("4s the disk is full", fmt.Sprintf("14s the disk is full >%d", first), fmt.Sprintf("49s all is well again; over: the disk was full >%d", first))
+	d.want("4s the disk is full", fmt.Sprintf("14s the disk is full >%d", first), fmt.Sprintf("49s RESOLVED: the disk was full; the cluster is healthy >%d", first))
 }
 
 // TestAnything: whatever comes and goes, nothing is told twice while it lasts, all that lasts is told, and all that was
@@ -245,7 +245,7 @@ func TestAnything(t *testing.T) {
 		n := len(d.said)
 		d.look(20, l)
 		for _, x := range d.said[n:] {
-			if !strings.Contains(x, " over: ") && !strings.Contains(x, " all is well again") {
+			if !strings.Contains(x, resolved) {
 				t.Fatalf("it was told again: %q", d.said[n:])
 			}
 		}
@@ -272,8 +272,9 @@ func TestManyGroups(t *testing.T) {
 	cause := down(all...)
 	d.look(30, Snapshot{Wrong: []state.AlertItem{cause}, For: map[string]time.Duration{cause.Text: 9 * time.Second}})
 	d.look(40, Snapshot{})
-	title := "40 groups (app-33 among them) DOWN for 9s"
-	d.want("4s ACT NOW: "+title, fmt.Sprintf("33s all is well again: 40 groups (app-33 among them) run again after 9.0s >%d", d.s.Alerts.Messages[0].ID))
+	title := "40 groups (including app-33) DOWN for 9s"
+	back := strings.Replace(headline.RunAgain(all, "9.0s"), "groups", "groups (including app-33)", 1)
+	d.want("4s ACT NOW: "+title, fmt.Sprintf("33s RESOLVED: %s; the cluster is healthy >%d", back, d.s.Alerts.Messages[0].ID))
 	for _, m := range d.s.Alerts.Messages {
 		if len(m.Items) != 1 || len(m.Items[0].Groups) != len(all) {
 			t.Errorf("%d items, the first about %d groups", len(m.Items), len(m.Items[0].Groups))
@@ -320,12 +321,12 @@ func TestLate(t *testing.T) {
 		d.c.Correct(&d.s, &l)
 		return fmt.Sprintln(SeverityWord(l.Severity), l.Title()) + l.Body()
 	}
-	if got := late(); !strings.HasPrefix(got, "critical ") || !strings.Contains(got, "late: it is of 1m0s ago") ||
-		!strings.Contains(got, "over: web was DOWN: one") || !strings.Contains(got, "\ndb is DOWN: two") {
+	if got := late(); !strings.HasPrefix(got, "critical ") || !strings.Contains(got, "is 1m0s old") ||
+		!strings.Contains(got, "RESOLVED: web was DOWN: one") || !strings.Contains(got, "\ndb is DOWN: two") {
 		t.Errorf("one of two runs: %s", got)
 	}
 	d.look(1, Snapshot{})
-	if got := late(); !strings.HasPrefix(got, "info prod: over: ") || strings.Contains(got, "is DOWN") {
+	if got := late(); !strings.HasPrefix(got, "info prod: RESOLVED: ") || strings.Contains(got, "is DOWN") {
 		t.Errorf("all runs: %s", got)
 	}
 }
@@ -356,23 +357,23 @@ func TestRunsAgain(t *testing.T) {
 	d := open(t)
 	all := d.withGroups(20)
 	held := down(all...)
-	held.Code, held.Node, held.Text = reason.FenceUnproven, "n1", "n1 is lost; 20 groups are DOWN: it is not proven off"
+	held.Code, held.Node, held.Text = reason.FenceUnproven, "n1", "n1 is lost; 20 groups are DOWN: no BMC"
 	gone := []state.AlertItem{wrong(reason.NodeLost, "n1", "n1 is lost"), wrong(reason.FenceDeviceFailed, "n1", "its BMC does not answer")}
 	d.look(30, Snapshot{Wrong: []state.AlertItem{held, gone[0]}})
 	d.look(48, Snapshot{Wrong: append(gone, held)})
-	d.want("4s ACT NOW: n1 is lost; 20 groups are DOWN: it is not proven off")
+	d.want("4s ACT NOW: n1 is lost; 20 groups are DOWN: no BMC")
 	first := d.s.Alerts.Messages[0].ID
 	var back []Service
 	for _, g := range all {
-		back = append(back, Service{Group: g, Node: "n2", How: "failed and went to n2", Down: 78 * time.Second})
+		back = append(back, Service{Group: g, Node: "n2", How: "failed over to n2", Down: 78 * time.Second})
 	}
 	d.look(60, Snapshot{Wrong: gone, Happened: Services(back)})
-	d.want(fmt.Sprintf("1m21s over: 20 groups run again after 1m18s; before that, n1 was lost; 20 groups were DOWN: it is not proven off >%d", first))
+	d.want(fmt.Sprintf("1m21s RESOLVED: %s; earlier, n1 was lost; 20 groups were DOWN: no BMC >%d", headline.RunAgain(all, "1m18s"), first))
 	if l := NewLetter(&d.s, &d.s.Alerts.Messages[1], &d.s.Config.Alerts[0], "n1", "u"); l.Severity != reason.Info {
 		t.Errorf("good news of severity %d", l.Severity)
 	}
 	d.look(60, Snapshot{Wrong: gone[1:]})
-	d.want(fmt.Sprintf("2m47s all is well again: n1 is back >%d", first))
+	d.want(fmt.Sprintf("2m47s RESOLVED: n1 is back online; the cluster is healthy >%d", first))
 	d.look(120, Snapshot{Wrong: gone[1:]})
 	d.want("4m22s its BMC does not answer")
 }
@@ -386,7 +387,7 @@ func TestNoLongerAtIt(t *testing.T) {
 	d.look(30, Snapshot{Wrong: []state.AlertItem{down("web")}})
 	d.look(30, Snapshot{Wrong: []state.AlertItem{waits}})
 	d.look(30, Snapshot{Wrong: []state.AlertItem{down("web")}})
-	d.want("4s web is DOWN; picket is at it: it waits", fmt.Sprintf("34s ACT NOW: web DOWN >%d", d.s.Alerts.Messages[0].ID))
+	d.want("4s NO ACTION YET: web is DOWN: it waits", fmt.Sprintf("34s ACT NOW: web DOWN >%d", d.s.Alerts.Messages[0].ID))
 }
 
 // Who wants to know of one group hears of it and of its end, however many others are down for other causes.
@@ -434,7 +435,7 @@ func TestAlikeInMail(t *testing.T) {
 	}
 	d.look(10, Snapshot{Wrong: list})
 	body := NewLetter(&d.s, &d.s.Alerts.Messages[0], &d.s.Config.Alerts[0], "n1", "u").Body()
-	if !strings.HasPrefix(body, "group a failed 3 times [FAILED_OFTEN]\n   the same for b and c\n\nWhat") {
+	if !strings.HasPrefix(body, "group a failed 3 times [FAILED_OFTEN]\n   also affects b and c\n\nFor") {
 		t.Error(body)
 	}
 }
@@ -451,6 +452,17 @@ func TestKeepsFailing(t *testing.T) {
 	d.want("4s group web was restarted (+1)", "34s ACT NOW: web DOWN")
 }
 
+// A failover is reported even if the restarts of that service no longer are.
+func TestFailoverAfterRestarts(t *testing.T) {
+	d := open(t)
+	failing := wrong(reason.RestartedHere, "web", "group web was restarted")
+	failing.Groups = []ids.Group{"web"}
+	d.look(10, Snapshot{Wrong: []state.AlertItem{failing}})
+	moved := Services([]Service{{Group: "web", How: "failed over to n2"}})
+	d.look(10, Snapshot{Wrong: []state.AlertItem{failing}, Happened: moved, FailedOver: failing.Groups})
+	d.want("4s group web was restarted", "14s web failed over to n2")
+}
+
 // A held service that an operator has stopped is no trouble any more, and is not said to run.
 func TestStoppedWhileDown(t *testing.T) {
 	d := open(t)
@@ -458,7 +470,7 @@ func TestStoppedWhileDown(t *testing.T) {
 	d.look(10, Snapshot{Wrong: []state.AlertItem{down(g)}})
 	d.do(state.GroupMode{Group: g, Stopped: true, Operator: "ann"})
 	d.look(60, Snapshot{})
-	if len(d.said) != 2 || strings.Contains(d.said[1], "runs again") {
+	if len(d.said) != 2 || strings.Contains(d.said[1], " again") {
 		t.Errorf("%q", d.said)
 	}
 }

@@ -15,8 +15,8 @@ import (
 
 // news is what has happened and somebody wants to know. That a service runs again which was told to be down is no
 // alarm: it is kept for the end of that.
-func (c *Composer) news(s *state.State, happened []state.AlertItem) (out []state.AlertItem) {
-	for _, i := range happened {
+func (c *Composer) news(s *state.State, l Snapshot) (out []state.AlertItem) {
+	for _, i := range l.Happened {
 		ends := i.Kind == state.AlertService
 		for _, g := range i.Groups {
 			t, x := s.Alerts.Topic(downKey+string(g)), c.seen[downKey+string(g)]
@@ -26,7 +26,7 @@ func (c *Composer) news(s *state.State, happened []state.AlertItem) (out []state
 				x.back = &i
 			}
 		}
-		if !ends && !repeats(s, i) && wanted(s, i) {
+		if !ends && !repeats(s, i, l.FailedOver) && wanted(s, i) {
 			out = append(out, i)
 		}
 	}
@@ -34,10 +34,10 @@ func (c *Composer) news(s *state.State, happened []state.AlertItem) (out []state
 }
 
 // repeats reports whether an item is one more restart in place of a service of which it was told that it keeps failing.
-func repeats(s *state.State, i state.AlertItem) bool {
-	return i.Kind == state.AlertService && !strings.Contains(i.Text, " went ") && !slices.ContainsFunc(i.Groups, func(g ids.Group) bool {
+func repeats(s *state.State, i state.AlertItem, failedOver []ids.Group) bool {
+	return i.Kind == state.AlertService && !slices.ContainsFunc(i.Groups, func(g ids.Group) bool {
 		t := s.Alerts.Topic(string(reason.RestartedHere) + " " + string(g))
-		return t == nil || t.Thread == 0
+		return t == nil || t.Thread == 0 || slices.Contains(failedOver, g)
 	})
 }
 
@@ -152,20 +152,19 @@ func (e ending) told(s *state.State) state.AlertItem {
 		if e.down == "" || e.times > 1 {
 			e.down = headline.Outage(e.lasted.Truncate(time.Second), 0)
 		}
-		i.Text = headline.RunAgain(i.Groups, e.down) + "; before that, " + i.Text
+		i.Text = headline.RunAgain(i.Groups, e.down) + "; earlier, " + i.Text
 	}
 	if e.times > 1 {
-		i.Text += fmt.Sprintf(" (it came %d times)", e.times)
+		i.Text += fmt.Sprintf(" (occurred %d times)", e.times)
 	}
 	return i
 }
 
-const isBack = " is back"
-
 // soFar matches how long something had lasted when it was told, which is not how long it lasted.
 var soFar = regexp.MustCompile(` for (\d+[hms])+$`)
 
-var pastTense = strings.NewReplacer(" is ", " was ", " are ", " were ", " has no ", " had no ", " does not ", " did not ",
+var pastTense = strings.NewReplacer(" is ", " was ", " are ", " were ", " has ", " had ", " have ", " had ",
+	" does not ", " did not ", " do not ", " did not ", " cannot ", " could not ", " keeps ", " kept ",
 	" comes and goes", " came and went", " waits for ", " waited for ")
 
 // InPast is a sentence whose claim is over.
@@ -182,10 +181,10 @@ func ended(s *state.State, i state.AlertItem) state.AlertItem {
 	i.Text = InPast(i.Text)
 	if n := s.Node(ids.Node(i.Subject)); i.Kind == state.AlertWrong && isNodeGone(i) && n != nil && !n.Left &&
 		!s.IsCondemned(n.Name, n.Up.Boot) {
-		i.Text = i.Subject + isBack
+		i.Text = i.Subject + " is back online"
 	}
 	if i.Kind == state.AlertWrong && isOfCopy(i) && allReady(s, s.Config.Group(ids.Group(i.Subject))) {
-		i.Text = i.Subject + " has all its copies again"
+		i.Text = "all replicas of " + i.Subject + " are in sync again"
 	}
 	i.Kind, i.Action = state.AlertOver, ""
 	return i

@@ -51,13 +51,13 @@ func (l Letter) withOwn(text string) string {
 	if len(own) == 0 {
 		return text
 	}
-	return text[:at[1]] + " (" + OneLine(headline.List(own, 2)) + " among them)" + text[at[1]:]
+	return text[:at[1]] + " (including " + OneLine(headline.List(own, 2)) + ")" + text[at[1]:]
 }
 
 // lead is the first sentence of a message, and told reports whether it stands for an item.
 func (l Letter) lead() (text string, told func(state.AlertItem) bool) {
 	if len(l.Items) == 0 {
-		return "nothing", func(state.AlertItem) bool { return true }
+		return "nothing to report", func(state.AlertItem) bool { return true }
 	}
 	if l.ends() {
 		return l.end(), func(i state.AlertItem) bool { return true }
@@ -73,8 +73,7 @@ func (l Letter) lead() (text string, told func(state.AlertItem) bool) {
 	case control.ActNow:
 		text = "ACT NOW: " + text
 	case control.ActWait:
-		claim, cause, _ := strings.Cut(text, ": ")
-		text = strings.TrimSuffix(claim+"; picket is at it: "+cause, ": ")
+		text = "NO ACTION YET: " + text
 	}
 	return text, told
 }
@@ -105,14 +104,14 @@ func (l Letter) ends() bool {
 func (l Letter) end() string {
 	text := l.Items[slices.IndexFunc(l.Items, func(i state.AlertItem) bool { return i.Kind == state.AlertOver })].Text
 	if !l.Well {
-		return "over: " + text
+		return resolved + text
 	}
 	first, _ := headline.FirstClause(text)
-	if strings.Contains(first, " again") || strings.HasSuffix(first, isBack) {
-		return "all is well again: " + first
-	}
-	return "all is well again; over: " + first
+	return resolved + first + "; the cluster is healthy"
 }
+
+// resolved precedes the text of a problem that has ended.
+const resolved = "RESOLVED: "
 
 // takeover tells a fence and the services that run again after it as one; "" where the message has no fence.
 func (l Letter) takeover() (text string, told func(state.AlertItem) bool) {
@@ -137,9 +136,9 @@ func (l Letter) takeover() (text string, told func(state.AlertItem) bool) {
 			}
 		}
 		if away(i) {
-			mend, wasOff = ". Mend "+fence.Subject, wasOff || i.Code == reason.NodeLeftOff
-			if strings.HasSuffix(i.Text, headline.NoFurther) {
-				mend += ": " + headline.NoFurther
+			mend, wasOff = ". Repair "+fence.Subject, wasOff || i.Code == reason.NodeLeftOff
+			if strings.Contains(i.Text, headline.NoFurther) {
+				mend += ": quorum is at risk" // The full warning does not fit in a subject, and the body has it.
 			}
 		}
 	}
@@ -177,11 +176,11 @@ func cut(s string, n int) string {
 }
 
 // again is what a message says that may have come before.
-const again = "This message may come a second time: whether it was sent before is not known."
+const again = "This message may be a duplicate, because picket could not confirm an earlier delivery."
 
 // actWords begin what to do.
 var actWords = map[string]string{control.ActNow: "-> ACT NOW: ", control.ActSoon: "-> ACT SOON: ", control.ActNone: "-> ",
-	control.ActWait: ".. picket is at it; "}
+	control.ActWait: ".. picket is handling this; "}
 
 // Body is the message as plain text. It says each clause and each remedy once.
 func (l Letter) Body() string {
@@ -190,7 +189,7 @@ func (l Letter) Body() string {
 		b.WriteString(again + "\n\n")
 	}
 	if l.Late > 0 {
-		fmt.Fprintf(&b, "This message is late: it is of %s ago, and could not be sent before.\n\n", l.Late.Round(time.Second))
+		fmt.Fprintf(&b, "This message is %s old, because it could not be delivered earlier.\n\n", l.Late.Round(time.Second))
 	}
 	items := slices.Clone(l.Items)
 	if text, _ := l.takeover(); text != "" && l.Severity < reason.Critical && !l.ends() {
@@ -205,16 +204,17 @@ func (l Letter) Body() string {
 			continue
 		}
 		if i.Kind == state.AlertOver {
-			b.WriteString("over: ")
+			b.WriteString(resolved)
 		}
 		text, down, timed := strings.Cut(i.Text, downFor)
 		if text, _ = said.Unsaid(text); timed {
 			text += downFor + down
 		}
 		do, last := remedy(i, remedies)
-		if claim, why, ok := strings.Cut(text, ": "); ok && i.Kind == state.AlertDown &&
-			headline.CauseInText(control.Headline{Node: string(i.Node), Text: claim}) {
-			fmt.Fprintf(&b, "%s\n%s   why: %s [%s]\n%s", claim, do, why, i.Code, last)
+		// If the first clause names the node at fault, the action is more urgent than the rest of the cause.
+		if claim, why, ok := strings.Cut(text, ": "); ok && i.Kind == state.AlertDown && i.Node != "" &&
+			strings.Contains(claim, string(i.Node)) {
+			fmt.Fprintf(&b, "%s\n%s   cause: %s [%s]\n%s", claim, do, why, i.Code, last)
 		} else {
 			fmt.Fprintf(&b, "%s [%s]\n%s%s", text, i.Code, do, last)
 		}
@@ -222,19 +222,19 @@ func (l Letter) Body() string {
 			fmt.Fprintf(&b, "   groups: %s\n", names)
 		}
 		if len(same[n]) > 0 {
-			fmt.Fprintf(&b, "   the same for %s\n", headline.List(same[n], len(same[n])))
+			fmt.Fprintf(&b, "   also affects %s\n", headline.List(same[n], len(same[n])))
 		}
 		b.WriteString("\n")
 	}
 	if l.More > 0 {
-		fmt.Fprintf(&b, "and %d more: picket status\n\n", l.More)
+		fmt.Fprintf(&b, "%d more items were omitted; see: picket status\n\n", l.More)
 	}
 	if l.Well {
-		b.WriteString("All is well again.\n")
+		b.WriteString("The cluster is healthy again.\n")
 	} else {
-		b.WriteString("What is wrong now: picket status, on any node.\n")
+		b.WriteString("For the current state, run picket status on any node.\n")
 	}
-	fmt.Fprintf(&b, "\n-- \nAlert %d of cluster %s, %s, sent by %s. What a code means: picket explain CODE\n", l.Number,
+	fmt.Fprintf(&b, "\n-- \nAlert %d of cluster %s, %s, sent by %s. To look up a code, run: picket explain CODE\n", l.Number,
 		l.Cluster, l.At.Format("2006-01-02 15:04:05 MST"), l.By)
 	return b.String()
 }
@@ -258,7 +258,7 @@ func alike(items []state.AlertItem) (out []state.AlertItem, same [][]string) {
 // remedy are the lines that say what to do about an item and its last resort, unless they were given before.
 func remedy(i state.AlertItem, given map[string]bool) (do, last string) {
 	if act(i) == control.ActWait && i.Action == "" {
-		return ".. picket is at it\n", ""
+		return ".. picket is handling this\n", ""
 	}
 	if given[i.Action] {
 		return "", ""
@@ -310,7 +310,7 @@ func Services(list []Service) []state.AlertItem {
 	for n := range out {
 		i := &out[n]
 		if slices.Sort(i.Groups); len(i.Groups) == 1 {
-			i.Action = "what happened: picket events; why it is there: picket why " + string(i.Groups[0])
+			i.Action = "to see what happened, run: picket events; for the choice of node, run: picket why " + string(i.Groups[0])
 		}
 		i.Text = headline.Names(i.Groups) + " " + i.Text
 		if down := headline.Down(outages[n]); down != "" {

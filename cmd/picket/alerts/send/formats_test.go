@@ -131,12 +131,12 @@ func TestRefusals(t *testing.T) {
 		wait         time.Duration
 		refused      bool
 	}{
-		{"words", "", 410, nil, "channel_is_archived\n", "it answers 410 Gone: channel_is_archived", 0, true},
+		{"words", "", 410, nil, "channel_is_archived\n", "the server returned 410 Gone: channel_is_archived", 0, true},
 		{"secrets", state.HookPagerDuty, 400, nil, "URL TOKEN " + hooksim.RoutingKey + " " + canary + "/x", ": /***?sig=*** *** *** ***", 0, true},
 		{"page", "", 502, http.Header{"Content-Type": {"text/html"}}, "<html><head><style>p{}</style></head><h1>No\x1b way</h1>", ": No? way", 0, false},
 		{"connector", state.HookTeams, 200, nil, "Microsoft Teams endpoint returned HTTP error 429", "HTTP error 429", 0, true},
-		{"seconds", "", 429, http.Header{"Retry-After": {"120"}}, "", "asks to wait 2m0s", 2 * time.Minute, false},
-		{"date", "", 503, http.Header{"Retry-After": {"Tue, 14 Nov 2023 22:16:20 GMT"}, "Date": nil}, "", "wait 3m0s", 3 * time.Minute, false},
+		{"seconds", "", 429, http.Header{"Retry-After": {"120"}}, "", "requested a delay of 2m0s", 2 * time.Minute, false},
+		{"date", "", 503, http.Header{"Retry-After": {"Tue, 14 Nov 2023 22:16:20 GMT"}, "Date": nil}, "", "delay of 3m0s", 3 * time.Minute, false},
 		{"its clock", "", 503, http.Header{"Retry-After": {then}, "Date": {"Tue, 14 Nov 2023 22:12:20 GMT"}}, "", "1m0s", time.Minute, false},
 		{"past", "", 429, http.Header{"Retry-After": {"Tue, 14 Nov 2000 22:13:20 GMT"}}, "", "429", 0, false},
 		{"for ever", "", 429, http.Header{"Retry-After": {"99999999999999999999999"}}, "", "1h0m0s", time.Hour, false},
@@ -165,11 +165,11 @@ func TestRefusals(t *testing.T) {
 // TestExamine: what is wrong with the files of a webhook is found without a request, and without a word of them.
 func TestExamine(t *testing.T) {
 	for want, w := range map[string]state.AlertWebhook{
-		"":                    {URLFile: secret(t, "https://hooks.slack.com/services/"+canary), Format: state.HookSlack},
-		"add 'format: slack'": {URLFile: secret(t, "https://hooks.slack.com/services/"+canary)},
-		"holds no address":    {URLFile: secret(t, canary)},
-		"cannot be opened":    {URLFile: "/nowhere"},
-		"holds 11 characters": {URL: "http://127.0.0.1/v2/enqueue", Format: state.HookPagerDuty, RoutingKeyFile: secret(t, canary)},
+		"":                                      {URLFile: secret(t, "https://hooks.slack.com/services/"+canary), Format: state.HookSlack},
+		"add 'format: slack'":                   {URLFile: secret(t, "https://hooks.slack.com/services/"+canary)},
+		"does not contain an HTTP or HTTPS URL": {URLFile: secret(t, canary)},
+		"cannot be opened":                      {URLFile: "/nowhere"},
+		"contains 11 characters":                {URL: "http://127.0.0.1/v2/enqueue", Format: state.HookPagerDuty, RoutingKeyFile: secret(t, canary)},
 	} {
 		got := sender(t).Examine(t.Context(), []state.AlertTarget{{ID: "x", Webhook: &w}})["x"]
 		if !strings.Contains(got, want) || (got == "") != (want == "") || strings.Contains(got, canary) {
@@ -207,7 +207,7 @@ func TestStrictRelay(t *testing.T) {
 			continue
 		}
 		got := relay.Letters()
-		if err != nil || doubt != "" || got[0].Greeting != c.greeting || got[0].From != c.sender || !strings.Contains(got[0].Data, "\nThe page: https://192.0.2.1:6942/") {
+		if err != nil || doubt != "" || got[0].Greeting != c.greeting || got[0].From != c.sender || !strings.Contains(got[0].Data, "\nWeb UI: https://192.0.2.1:6942/") {
 			t.Errorf("%+v: %q, %v, %+v", c, doubt, err, got)
 		}
 	}
@@ -216,8 +216,8 @@ func TestStrictRelay(t *testing.T) {
 // TestRedirects: where one leads is named by its host alone, also where that cannot be read.
 func TestRedirects(t *testing.T) {
 	for location, want := range map[string]string{
-		"https://example.org/" + canary:    "write the address at https://example.org that it names",
-		"https://example.org/%zz" + canary: "redirects are not followed",
+		"https://example.org/" + canary:    "configure the new URL at https://example.org",
+		"https://example.org/%zz" + canary: "does not follow redirects",
 	} {
 		srv := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
 			w.Header().Set("Location", location)

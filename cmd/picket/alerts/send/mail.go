@@ -79,7 +79,7 @@ func (s *Sender) mail(ctx context.Context, m *state.AlertMail, l compose.Letter,
 		e.ErrorCode() == 0
 	why, _, _ := strings.Cut(err.Error(), ", affected ")
 	if errors.Is(ctx.Err(), context.DeadlineExceeded) { // the library speaks of the connection that was closed for it
-		why = fmt.Sprintf("it has not answered in %s", sendTimeout)
+		why = fmt.Sprintf("the server did not respond within %s", sendTimeout)
 	}
 	f := &Failure{Why: m.Server + ": " + why, Maybe: maybe}
 	if e != nil && e.ErrorCode() != 0 && name == "" && needsFullName(m) {
@@ -107,7 +107,7 @@ func dial(ctx context.Context, m *state.AlertMail, host string) (net.Conn, error
 func (s *Sender) letter(m *state.AlertMail, l compose.Letter, from, link string) (*mail.Msg, error) {
 	msg := mail.NewMsg(mail.WithCharset(mail.CharsetUTF8), mail.WithNoDefaultUserAgent())
 	if err := msg.FromFormat("picket "+l.Cluster, from); err != nil {
-		return nil, fmt.Errorf("%s is no sender, write one with 'from:': %w", from, err)
+		return nil, fmt.Errorf("%s is not a valid sender address; set one with 'from:': %w", from, err)
 	}
 	if err := msg.To(m.To); err != nil {
 		return nil, err
@@ -136,7 +136,7 @@ func withLink(body, link string) string {
 		return body
 	}
 	text, signature, signed := strings.Cut(body, signatureMark)
-	text = strings.TrimRight(text, "\n") + "\nThe page: " + link + "\n"
+	text = strings.TrimRight(text, "\n") + "\nWeb UI: " + link + "\n"
 	if signed {
 		text += signatureMark + signature
 	}

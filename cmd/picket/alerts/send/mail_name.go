@@ -15,8 +15,8 @@ import (
 const nameTimeout = 2 * time.Second
 
 // noFullName is the same on every node, so that it is said once for all.
-const noFullName = "the machine has no full domain name, and many relays refuse a sender without one: " +
-	"write 'mail: {to: ..., from: picket@example.org}' with a domain of yours"
+const noFullName = "this machine has no fully qualified domain name, and many mail relays reject a sender without one: " +
+	"set a sender in your own domain, as in 'mail: {to: ..., from: picket@example.org}'"
 
 // domainName is a name of two labels or more that is no IPv4 address.
 var domainName = regexp.MustCompile(`^([A-Za-z0-9]([A-Za-z0-9_-]*[A-Za-z0-9])?\.)+[A-Za-z]([A-Za-z0-9-]*[A-Za-z0-9])?$`)

@@ -29,7 +29,7 @@ func pagerDuty(l compose.Letter, link, routingKey string) (posts []post) {
 				"custom_details": object{"text": fitBytes(bodyOf(x.Letter), pagerDutyDetails)},
 			}
 			if link != "" {
-				e["client_url"], e["links"] = link, []object{{"href": link, "text": "Open the page"}}
+				e["client_url"], e["links"] = link, []object{{"href": link, "text": "Open the web UI"}}
 			}
 			posts = append(posts, post{body: e})
 		}
@@ -37,7 +37,7 @@ func pagerDuty(l compose.Letter, link, routingKey string) (posts []post) {
 		case compose.Closes:
 			posts = append(posts, post{body: event("resolve")})
 		case compose.Passes:
-			posts = append(posts, post{body: event("resolve"), ifLost: "the incident that was just opened is still open there"})
+			posts = append(posts, post{body: event("resolve"), ifLost: "the incident that was just triggered is still open in PagerDuty"})
 		}
 	}
 	return posts
@@ -47,7 +47,7 @@ func pagerDuty(l compose.Letter, link, routingKey string) (posts []post) {
 func readRoutingKey(file string) (string, error) {
 	key, err := call.ReadSecret(file)
 	if key = strings.TrimSpace(key); err == nil && len(key) != routingKeyLength {
-		err = fmt.Errorf("%s holds %d characters: write the integration key of an Events API v2 there, which has %d",
+		err = fmt.Errorf("%s contains %d characters, but it must contain an Events API v2 integration key, which has %d",
 			file, len(key), routingKeyLength)
 	}
 	return key, err

@@ -73,5 +73,5 @@ func (s *Sender) run(ctx context.Context, p *state.AlertProgram, env, hide []str
 	if i := strings.LastIndexByte(said, '\n'); i >= 0 {
 		said = said[i+1:]
 	}
-	return &Failure{Why: shorten(fmt.Sprintf("it ended with exit code %d: %s", out.Code, said)), Maybe: true}
+	return &Failure{Why: shorten(fmt.Sprintf("the program exited with code %d: %s", out.Code, said)), Maybe: true}
 }

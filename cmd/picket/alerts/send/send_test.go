@@ -117,7 +117,7 @@ func TestMail(t *testing.T) {
 	}
 	_, body, _ := strings.Cut(got.Data, "\n\n")
 	text, err := io.ReadAll(quotedprintable.NewReader(strings.NewReader(body)))
-	if err != nil || !strings.HasPrefix(string(text), "This message may come a second time") || strings.ContainsAny(string(text), "\x1b\u202e") ||
+	if err != nil || !strings.HasPrefix(string(text), "This message may be a duplicate") || strings.ContainsAny(string(text), "\x1b\u202e") ||
 		strings.Count(string(text), "\nBcc:") != 0 || !strings.Contains(string(text), "<b>$(touch /tmp/x)</b>") {
 		t.Errorf("%v\n%s", err, text)
 	}
@@ -177,7 +177,7 @@ func TestWebhook(t *testing.T) {
 		code  int
 		maybe bool
 		want  string
-	}{{302, false, "redirects are not followed"}, {403, false, "403"}, {500, true, "500"}} {
+	}{{302, false, "does not follow redirects"}, {403, false, "403"}, {500, true, "500"}} {
 		code = c.code
 		var f *Failure
 		if err := sender(t).Send(t.Context(), target, letter(t)); !errors.As(err, &f) || f.Maybe != c.maybe || !strings.Contains(f.Why, c.want) {
@@ -224,7 +224,7 @@ func TestProgram(t *testing.T) {
 		t.Error("a text was run")
 	}
 	target = program(t, `echo "no route for $community" >&2; exit 3`)
-	if err := sender(t).Send(t.Context(), target, letter(t)); err == nil || !strings.Contains(err.Error(), "exit code 3: no route for") || strings.Contains(err.Error(), canary) {
+	if err := sender(t).Send(t.Context(), target, letter(t)); err == nil || !strings.Contains(err.Error(), "with code 3: no route for") || strings.Contains(err.Error(), canary) {
 		t.Errorf("%v", err)
 	}
 	target = program(t, "sleep 3600 & wait")

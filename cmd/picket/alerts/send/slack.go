@@ -27,7 +27,7 @@ func slack(l compose.Letter, link string) []post {
 	title := escaped(l.Title(), slackHeader, "...")
 	blocks := []object{block("header", title), block("section", escaped(bodyOf(l), slackSection, goesOn))}
 	if link != "" {
-		text := object{"type": "mrkdwn", "verbatim": true, "text": "<" + slackEscapes.Replace(link) + "|Open the page>"}
+		text := object{"type": "mrkdwn", "verbatim": true, "text": "<" + slackEscapes.Replace(link) + "|Open the web UI>"}
 		blocks = append(blocks, object{"type": "section", "text": text})
 	}
 	return []post{{body: object{"text": title, "mrkdwn": false, "unfurl_links": false, "blocks": blocks}}}

@@ -46,7 +46,7 @@ func teams(l compose.Letter, link string) []post {
 		"body":    body,
 	}
 	if link != "" {
-		card["actions"] = []object{{"type": "Action.OpenUrl", "title": "Open the page", "url": link}}
+		card["actions"] = []object{{"type": "Action.OpenUrl", "title": "Open the web UI", "url": link}}
 	}
 	attachment := object{"contentType": "application/vnd.microsoft.card.adaptive", "contentUrl": nil, "content": card}
 	return []post{{body: object{"type": "message", "attachments": []object{attachment}}}}

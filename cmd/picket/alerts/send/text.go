@@ -11,7 +11,7 @@ import (
 const signatureMark = "\n-- \n"
 
 // goesOn ends a text that is too long for its receiver.
-const goesOn = "... (all of it: picket alerts)"
+const goesOn = "... (truncated; run: picket alerts)"
 
 // bodyOf is a letter's text for those who know no signatures.
 func bodyOf(l compose.Letter) string {

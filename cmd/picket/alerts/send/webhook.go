@@ -87,7 +87,7 @@ func open(w *state.AlertWebhook) (r receiver, err error) {
 		}
 	}
 	if r.to, err = url.Parse(strings.TrimSpace(to)); err != nil || r.to.Scheme != "http" && r.to.Scheme != "https" || r.to.Host == "" {
-		return r, fmt.Errorf("%s holds no address of http or https: write one line such as https://example.org/hook", cmp.Or(w.URLFile, "url"))
+		return r, fmt.Errorf("%s does not contain an HTTP or HTTPS URL: it must be one line, such as https://example.org/hook", cmp.Or(w.URLFile, "url"))
 	}
 	if w.URLFile != "" || w.SecretURL() {
 		r.secrets = redact.AddressParts(r.to)
@@ -102,7 +102,7 @@ func open(w *state.AlertWebhook) (r receiver, err error) {
 		}
 		name, value, ok := strings.Cut(line, ":")
 		if value = strings.TrimSpace(value); !ok || value == "" || strings.ContainsAny(name, " \t") {
-			return r, fmt.Errorf("%s holds no header: write one line such as 'Authorization: Bearer ...'", w.HeaderFile)
+			return r, fmt.Errorf("%s does not contain an HTTP header: it must be one line, such as 'Authorization: Bearer ...'", w.HeaderFile)
 		}
 		r.secrets = append(r.secrets, value, value[strings.LastIndexByte(value, ' ')+1:])
 		if login, ok := strings.CutPrefix(value, "Basic "); ok {
@@ -132,7 +132,7 @@ func (r receiver) otherFormat() string {
 	if seems == "" || seems == r.format {
 		return ""
 	}
-	return fmt.Sprintf("the address looks like one of %s, which reads only its own format: add 'format: %[1]s' to the webhook", seems)
+	return fmt.Sprintf("the URL appears to belong to %s, which accepts only its own format: add 'format: %[1]s' to the webhook", seems)
 }
 
 // post makes one request. A redirect is not followed: what goes there was not meant for another address.
@@ -148,7 +148,7 @@ func (s *Sender) post(ctx context.Context, r receiver, p post) *Failure {
 	}
 	req, err := http.NewRequestWithContext(ctx, http.MethodPost, r.to.String(), bytes.NewReader(body))
 	if err != nil {
-		return &Failure{Why: "its address is no address of http or https"}
+		return &Failure{Why: "the webhook's URL is not a valid HTTP or HTTPS URL"}
 	}
 	maps.Copy(req.Header, r.header)
 	maps.Copy(req.Header, p.header)
@@ -168,7 +168,7 @@ func (s *Sender) post(ctx context.Context, r receiver, p post) *Failure {
 			err = u.Err
 		}
 		if before, _, cut := strings.Cut(err.Error(), " Location header "); cut { // net/http quotes one that it cannot read
-			return &Failure{Why: before + " the address of its redirect, and redirects are not followed"}
+			return &Failure{Why: before + " the URL of a redirect, and picket does not follow redirects"}
 		}
 		// Whoever did not answer in time may have read it all.
 		return &Failure{Why: err.Error(), Maybe: !unsent(err)}
@@ -188,20 +188,20 @@ func (r receiver) judge(res *http.Response, said string, now time.Time) *Failure
 	case code/100 == 2 && !(r.format == state.HookTeams && strings.Contains(said, teamsFailed)):
 		return nil
 	case code/100 == 3:
-		to := "that it names"
+		to := ""
 		if u, err := res.Location(); err == nil { // its path may be a new secret
-			to = "at " + u.Scheme + "://" + u.Host + " " + to
+			to = " at " + u.Scheme + "://" + u.Host
 		}
-		return &Failure{Why: "it answers " + res.Status + ", and redirects are not followed: write the address " + to}
+		return &Failure{Why: "the server returned " + res.Status + ", and picket does not follow redirects: configure the new URL" + to}
 	}
-	f := &Failure{Why: "it answers " + res.Status, Maybe: code >= 500, Wait: retryAfter(res.Header, now), remedy: r.otherFormat()}
+	f := &Failure{Why: "the server returned " + res.Status, Maybe: code >= 500, Wait: retryAfter(res.Header, now), remedy: r.otherFormat()}
 	f.Refused = f.Wait == 0 && !slices.Contains([]int{http.StatusRequestTimeout, http.StatusTooManyRequests,
 		http.StatusBadGateway, http.StatusServiceUnavailable, http.StatusGatewayTimeout}, code)
 	if strings.HasPrefix(res.Header.Get("Content-Type"), "text/html") {
 		said = markup.ReplaceAllString(without(r.secrets, said), " ") // a secret may look like markup
 	}
 	if f.Wait > 0 {
-		f.Why += ", and asks to wait " + f.Wait.String()
+		f.Why += " and requested a delay of " + f.Wait.String()
 	}
 	if said = strings.TrimSpace(said); said != "" {
 		f.Why += ": " + said

@@ -36,12 +36,17 @@ type Trouble struct {
 
 // Text is the whole of it in one sentence.
 func (t Trouble) Text() string {
+	is := map[bool]string{true: " is ", false: " are "}[len(t.Groups) == 1]
+	return Named(t.Groups) + is + t.Impact() + ": " + t.Cause
+}
+
+// Impact describes the state of the groups, such as "DOWN on all nodes".
+func (t Trouble) Impact() string {
 	how := [...]string{"in danger", "NOT ANSWERING", "DOWN"}[t.rank()]
 	if t.Silent && t.Code == reason.Releasing {
 		how = "BEING STOPPED"
 	}
-	is := map[bool]string{true: " is ", false: " are "}[len(t.Groups) == 1]
-	return strings.TrimSpace(Named(t.Groups)+is+how+" "+t.Where) + ": " + t.Cause
+	return strings.TrimSpace(how + " " + t.Where)
 }
 
 // rank is how bad it is.

@@ -278,8 +278,8 @@ func (a *statusAnswer) checkNodes() {
 var (
 	claimsSilent = regexp.MustCompile(`(node\d) (?:does not answer(?: on|$)|is unreachable|is not reachable|was fenced and is not back)|` +
 		`no heartbeat of (node\d)|nothing is heard of (node\d)|picket does not run on (node\d)|start picket on (node\d)`)
-	claimsRunsOn  = regexp.MustCompile(`\b(db|web|mail|ftp) (?:failed and |now )?runs on (node\d)`)
-	claimsRunning = regexp.MustCompile(`\b(db|web|mail|ftp) (?:was stopped and )?runs? again`)
+	claimsRunsOn  = regexp.MustCompile(`\b(db|web|mail|ftp) (?:failed and |is now |is )?(?:runs|running) on (node\d)`)
+	claimsRunning = regexp.MustCompile(`\b(db|web|mail|ftp) (?:is|are) running again`)
 )
 
 // sentences returns all prose of the answer that is about the present, or might be taken to be.

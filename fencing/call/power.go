@@ -41,7 +41,7 @@ func (d *Device) readPower(ctx context.Context, a *attempt, s Session) (bool, er
 func (d *Device) firstReading(ctx context.Context, a *attempt, s Session) (on bool, err error) {
 	for on, err = d.readPower(ctx, a, s); err == nil && !on && a.rep.Op == fencing.OpOff && d.Unsure && !d.HeardLately; on, err = d.readPower(ctx, a, s) {
 		a.update(func() {
-			a.stage = "the wait for a reliable status: it reports off, but may not know yet that the machine is booting, " +
+			a.stage = device.AwaitingStatus + ": it reports off, but may not know yet that the machine is booting, " +
 				"until it has been up for " + device.AwakeFor.String()
 		})
 		if !Pause(ctx, d.PollMax) {

@@ -64,6 +64,10 @@ type About struct {
 // call off a running machine for up to a minute.
 const AwakeFor = 90 * time.Second
 
+// AwaitingStatus names the stage of a power attempt that waits for AwakeFor to pass. The status report looks for it in
+// the attempt's error, because such an attempt succeeds later without an operator.
+const AwaitingStatus = "the wait for a reliable status"
+
 // Use says for whom a device is made.
 type Use struct {
 	// Node is the one that it fences, and UUID asks for the DMI UUID that this one declared, "" if it never did.

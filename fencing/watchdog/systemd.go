@@ -44,11 +44,19 @@ func (s Systemd) Safe() error {
 		if slices.ContainsFunc(s.On, func(x string) bool { return strings.HasPrefix(x, oldSettings[1][1]) }) {
 			off = "RuntimeWatchdogSec=0 and ShutdownWatchdogSec=0"
 		}
-		return fmt.Errorf("systemd may feed a watchdog itself (%s): set %s under [Manager] in "+
-			"/etc/systemd/system.conf.d/picket.conf, then run systemctl daemon-reexec", strings.Join(s.On, ", "), off)
+		return &SettingsError{
+			Problem: fmt.Sprintf("systemd may feed a watchdog itself (%s)", strings.Join(s.On, ", ")),
+			Remedy:  "set " + off + " under [Manager] in /etc/systemd/system.conf.d/picket.conf, then run systemctl daemon-reexec",
+		}
 	}
 	return nil
 }
+
+// SettingsError reports systemd settings that interfere with the watchdog, and how to change them.
+type SettingsError struct{ Problem, Remedy string }
+
+// Error returns the problem, followed by the remedy.
+func (e *SettingsError) Error() string { return e.Problem + ": " + e.Remedy }
 
 // ReadSystemd asks PID 1, within a bound.
 func (s System) ReadSystemd(ctx context.Context) Systemd {

@@ -196,11 +196,11 @@ func TestAlerts(t *testing.T) {
 	w.story("owner-dies", func(s *story) {
 		s.must(s.Lab.Power(s.ctx, s.owner, false))
 		death := func(p post) bool {
-			return strings.Contains(p.Text, "failed and went to") && strings.Contains(p.Text, s.owner+" was fenced")
+			return strings.Contains(p.Text, "failed over to") && strings.Contains(p.Text, s.owner+" was fenced")
 		}
 		one := s.first(b, "mail", "with fence and takeover", death)
 		s.first(b, "hook", "with fence and takeover", death)
-		if all := b.got("mail"); len(all) != 1 || one.Again || !strings.HasPrefix(one.Title, "demo: "+s.owner+" died; web runs again after ") {
+		if all := b.got("mail"); len(all) != 1 || one.Again || !strings.HasPrefix(one.Title, "demo: "+s.owner+" went down; web is running again after ") {
 			s.Errorf("%d mails: %+v", len(all), all)
 		}
 		for _, dir := range etc {

@@ -103,7 +103,7 @@ func (f *facts) judgeNodes(say complain) {
 }
 
 // placementClaim matches a statement in a headline that a group is running on a node.
-var placementClaim = regexp.MustCompile(`\b([a-z]+) (?:failed and )?(?:runs|is running) (?:again )?on (node\d)`)
+var placementClaim = regexp.MustCompile(`\b([a-z]+) (?:failed and )?(?:runs|is (?:now )?running) (?:again )?on (node\d)`)
 
 // judgeConsistency checks that the parts of one status agree.
 func (f *facts) judgeConsistency(say complain) {

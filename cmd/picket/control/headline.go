@@ -17,6 +17,12 @@ type Headline struct {
 	// Text has the cause and the services in few words, Detail the rest; "" where there is none.
 	Text   string `json:"text"`
 	Detail string `json:"detail,omitempty"`
+	// Cause and Impact are the two parts of Text, which joins them with "; ". Cause is the root cause in a few words, or
+	// "" if only Detail states it. Impact is its effect on Groups, or "" if it has none. Older daemons omit both.
+	Cause  string `json:"cause,omitempty"`
+	Impact string `json:"impact,omitempty"`
+	// QuorumAtRisk is true if the headline reports that one more node failure would cost the cluster its quorum.
+	QuorumAtRisk bool `json:"quorum_at_risk,omitempty"`
 	// Action is what to do, and harms nothing. Risky is the last resort, which destroys data where whoever uses it is
 	// wrong; "" where there is none.
 	Action string `json:"action,omitempty"`

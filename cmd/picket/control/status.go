@@ -109,6 +109,10 @@ type Happening struct {
 	// Node is the node that started the group at that time, or the one that was fenced and rejoined.
 	Node string `json:"node"`
 	Text string `json:"text"`
+	// Cause is the part of Text that explains a failure, and Code is the reason code of that failure. Both are "" if
+	// the entry is not about a failed group.
+	Cause string `json:"cause,omitempty"`
+	Code  string `json:"code,omitempty"`
 	// Count is how often it happened, DownMS the longest time in milliseconds for which it was certainly down.
 	Count  int   `json:"count"`
 	DownMS int64 `json:"down_ms"`
@@ -259,6 +263,8 @@ type FenceStatus struct {
 	// By is the node that checked; Text says what is wrong, "" when ok.
 	By   string `json:"by,omitempty"`
 	Text string `json:"text,omitempty"`
+	// NoAnswer is true if the check failed because the device did not respond.
+	NoAnswer bool `json:"no_answer,omitempty"`
 	// Cut is when it was last seen to cut the power of its node (RFC 3339), and CutMS how long the machine took to go
 	// off, in milliseconds. Untested says that it never was; where an older version leads or votes, neither is known.
 	Cut      time.Time `json:"cut,omitzero"`
@@ -412,6 +418,13 @@ type Trouble struct {
 	Text   string `json:"text"`
 	Action string `json:"action"`
 	Code   string `json:"code"`
+	// Impact and Cause are the parts of Text. Impact completes "the groups are", without a duration. Summary is the
+	// beginning of Cause if that names the root cause on its own. Node is the node that Cause is about. An older leader
+	// omits all four.
+	Impact  string `json:"impact,omitempty"`
+	Cause   string `json:"cause,omitempty"`
+	Summary string `json:"summary,omitempty"`
+	Node    string `json:"node,omitempty"`
 	// ForMS is how long they have been down, or have not answered, in milliseconds; absent where that is not known.
 	ForMS int64 `json:"for_ms,omitempty"`
 	// Ordered says that somebody wants it so: a start or a stop that takes long, a group that is unmanaged.

@@ -1,6 +1,7 @@
 package doctor
 
 import (
+	"errors"
 	"fmt"
 	"strings"
 	"time"
@@ -36,11 +37,8 @@ func (j *judge) watchdog() {
 	name := d.Device
 	switch {
 	case d.Error != "":
-		text, mend, _ := strings.Cut(d.Error, ": ")
-		if mend == "" {
-			mend = "check the log on this node: journalctl -u picket | grep watchdog"
-		}
-		j.say(name, Bad, "the watchdog cannot be used: "+text+"; this node cannot start any group without it", mend)
+		j.say(name, Bad, "this node cannot start any group, because its watchdog cannot be used: "+d.Error,
+			"fix that error; for details, check the log on this node: journalctl -u picket | grep watchdog")
 	case d.Open && d.Mode == "granted" && d.FedMS*lateFeed > d.TimeoutMS:
 		j.say(name, Bad, fmt.Sprintf("%s was last fed %v ago and resets this machine %v after the last feed: lease renewals are arriving late",
 			name, millis(d.FedMS), millis(d.TimeoutMS)),
@@ -171,11 +169,13 @@ func (j *judge) explainDoubt(code string) (text, mend string) {
 	case "WATCHDOG_CLOSES":
 		return "the watchdog is disarmed whenever the device is closed, even if the daemon is killed", reason.New(reason.WatchdogCloses, "node", j.f.Daemon.Node).Action()
 	case "WATCHDOG_SYSTEMD":
-		if err := j.f.Watchdog.Systemd.Safe(); err != nil {
-			text, mend, _ := strings.Cut(err.Error(), ": ")
-			return text, mend
+		problem, err := "systemd may be feeding the watchdog", j.f.Watchdog.Systemd.Safe()
+		if settings, ok := errors.AsType[*watchdog.SettingsError](err); ok {
+			return settings.Problem, settings.Remedy
+		} else if err != nil {
+			problem = err.Error()
 		}
-		return "systemd may be feeding the watchdog", "set RuntimeWatchdogSec, RebootWatchdogSec and KExecWatchdogSec to 0, then systemctl daemon-reexec"
+		return problem, "set RuntimeWatchdogSec, RebootWatchdogSec and KExecWatchdogSec to 0, then systemctl daemon-reexec"
 	}
 	if d := j.f.Daemon.Watchdog; d.MeasuredMS == 0 && j.needsDrill(d.Device) {
 		return "the reset time of the watchdog (" + d.Identity + ") is unknown, because its driver is not recognized and it has never been tested",

@@ -21,7 +21,7 @@ func TestJudgeWatchdog(t *testing.T) {
 	}{
 		{"busy", func(f *Facts) {
 			f.Daemon.Watchdog.Error = "/dev/watchdog0 is held by process 412 (watchdogd): stop it (only one program can feed a watchdog)"
-		}, "watchdog bad /dev/watchdog0", "held by process 412 (watchdogd); this node cannot start any group", "stop it"},
+		}, "watchdog bad /dev/watchdog0", "cannot start any group, because its watchdog cannot be used: /dev/watchdog0 is held by process 412 (watchdogd): stop it", "journalctl"},
 		{"no way out told", func(f *Facts) { f.Daemon.Watchdog.Error = "it broke" }, "watchdog bad /dev/watchdog0", "it broke", "journalctl"},
 		{"starving", func(f *Facts) { f.Daemon.Watchdog.FedMS = 3000 }, "watchdog bad /dev/watchdog0", "was last fed 3s ago and resets this machine 5s after", "picket status"},
 		{"another timeout", func(f *Facts) { f.Daemon.Watchdog.AskedMS = 10000 }, "watchdog warn /dev/watchdog0", "a timeout of 5s instead of the requested 10s", "next lease renewal"},

@@ -31,8 +31,8 @@ func sceneStatus() *Status {
 	}}
 }
 
-// shown is what a person reads of a scene: the headlines, what is survived, and the copies.
-func shown(r *Status, scene *statustest.Scene, looks Looks) string {
+// sceneHeadlines returns the status of a scene, with its headlines.
+func sceneHeadlines(r *Status, scene *statustest.Scene, looks Looks) control.Status {
 	v := scene.View
 	for r.survive.get(v); ; time.Sleep(time.Millisecond) { // a loaded machine shows the promise before for a while
 		r.survive.mu.Lock()
@@ -53,10 +53,16 @@ func shown(r *Status, scene *statustest.Scene, looks Looks) string {
 	for _, c := range conditions {
 		s.Conditions = append(s.Conditions, c.render())
 	}
-	s.Survives, s.Troubles = r.survive.get(v), r.troubles(v, s.Quorum, s.Conditions)
+	s.Survives, s.Troubles = r.survive.get(v), r.troubles(v, s.Quorum, conditions)
 	s.Brief = newBrief(s.Troubles, conditions, s.Survives)
 	looks.addToAll(s.Groups)
 	headline.Add(&s)
+	return s
+}
+
+// shown is what a person reads of a scene: the headlines, what is survived, and the copies.
+func shown(r *Status, scene *statustest.Scene, looks Looks) string {
+	s := sceneHeadlines(r, scene, looks)
 	var lines []string
 	for _, h := range s.Headlines {
 		lines = append(lines, h.Act+": "+h.Text, h.Detail, h.Action, h.Risky)
@@ -101,7 +107,7 @@ survives the loss of node2 or node3, not of node1 (db would be held: no node may
 node1 ready: has every write
 node2 busy: has no complete copy yet; it is being copied; 40% copied`)
 	reads(t, shown(r, scene.CatchUp(), Looks{"node1": {statustest.Data: {Lag: map[ids.Node]int64{"node2": 0}}}}), `
-none: all is well
+none: the cluster is healthy
 survives the loss of any one node
 node1 ready: has every write
 node2 ready: has every write`)
@@ -127,8 +133,8 @@ survives the loss of any one node
 node1 ready: has every write
 node2 ready: to go on with it would lose all that was written since 2026-03-01 03:00:00 UTC (its lag reached 16 MiB); the cause was: its link is cut`)
 	reads(t, shown(r, scene.Silence("node1"), nil), `
-now: db waits for node1: it may have newer writes; db is DOWN
-node1 is lost: no heartbeat for 1m0s
+now: db is DOWN
+db waits for node1: it may have newer writes; node1 is lost: no heartbeat for 1m0s
 bring node1 back with its data
 only if that is gone for good, lose all that was written since 2026-03-01 03:00:00 UTC (its lag reached 16 MiB): picket group accept-loss db --node node2 --loss 18
 survives the loss of no node (only 1 of 3 voters would be left)
@@ -156,7 +162,7 @@ node1 busy: 503
 node2 busy: 503`)
 	scene.Facts.Unserved = nil
 	reads(t, shown(r, scene.Say(check, state.Copy{Node: "node1", Is: state.CopyReady}).Start("pg", "node1"), nil), `
-none: all is well
+none: the cluster is healthy
 survives the loss of any one node
 node1 ready:
 node2 busy: 503`)
@@ -170,7 +176,7 @@ func TestClonesAlone(t *testing.T) {
 	r, scene := sceneStatus(), statustest.NewScene(t, statustest.Copied("proxy", proxy, state.Cloned))
 	scene.Say(proxy, state.Copy{Node: "node1", Is: state.CopyReady}).Say(proxy, state.Copy{Node: "node2", Is: state.CopyReady})
 	reads(t, shown(r, scene.Start("proxy", "node1"), nil), `
-none: all is well
+none: the cluster is healthy
 survives the loss of any one node
 node1 ready:
 node2 ready:

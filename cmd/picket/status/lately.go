@@ -41,7 +41,7 @@ func fencedLately(s state.State, now time.Time) []control.Happening {
 		}
 		text := fmt.Sprintf("%s was fenced and rejoined: %s", x.Name, f.Reason.Past(string(x.Name)))
 		if f.Evidence.Kind == state.Rebooted {
-			text = fmt.Sprintf("%s went down without leaving and rejoined: %s", x.Name, f.Reason.Past(string(x.Name)))
+			text = fmt.Sprintf("%s went down unexpectedly and rejoined: %s", x.Name, f.Reason.Past(string(x.Name)))
 		}
 		out = append(out, control.Happening{Time: At(f.DoneAt), Node: string(x.Name), Text: text, Count: 1})
 	}

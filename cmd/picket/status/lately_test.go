@@ -51,16 +51,16 @@ func TestLately(t *testing.T) {
 	}{
 		"a first start":                 {[]reason.Reason{runs("web", "node1")}, ""},
 		"a restart in place":            {[]reason.Reason{runs("web", "node1"), fails("web", "node1"), runs("web", "node1")}, "web failed and recovered on node1: port 80 does not answer on node1 x1 1000"},
-		"a takeover":                    {[]reason.Reason{runs("web", "node1"), runs("db", "node2"), silent, reason.New(reason.ProvenOff, "node", "node1"), runs("web", "node2")}, "web failed and went to node2: the heartbeats of node1 stopped x1 2900"},
-		"a move by way of another node": {[]reason.Reason{runs("web", "node2"), reason.New(reason.Failback, "group", "web", "node", "node1"), reason.New(reason.Failback, "group", "web", "node", "node3"), runs("web", "node1")}, "web went from node2 to node1: it goes back to node1, the preferred node: failback is on x1 2000"},
-		"killed":                        {[]reason.Reason{runs("web", "node1"), reason.New(reason.ResourceKilled, "group", "web", "node", "node1"), runs("web", "node1")}, "web stopped and started again; it did not end in its time on node1, and was killed x1 0"},
+		"a takeover":                    {[]reason.Reason{runs("web", "node1"), runs("db", "node2"), silent, reason.New(reason.ProvenOff, "node", "node1"), runs("web", "node2")}, "web failed over to node2: the heartbeats of node1 stopped x1 2900"},
+		"a move by way of another node": {[]reason.Reason{runs("web", "node2"), reason.New(reason.Failback, "group", "web", "node", "node1"), reason.New(reason.Failback, "group", "web", "node", "node3"), runs("web", "node1")}, "web moved from node2 to node1: it goes back to node1, the preferred node: failback is on x1 2000"},
+		"killed":                        {[]reason.Reason{runs("web", "node1"), reason.New(reason.ResourceKilled, "group", "web", "node", "node1"), runs("web", "node1")}, "web was restarted; a resource exceeded its stop timeout on node1 and was killed x1 0"},
 		"still down":                    {[]reason.Reason{runs("web", "node1"), fails("web", "node1")}, ""},
 		"again and again":               {[]reason.Reason{runs("web", "node1"), fails("web", "node1"), runs("web", "node1"), fails("web", "node1"), runs("web", "node1")}, "web failed and recovered on node1: port 80 does not answer on node1 x2 1000"},
-		"a move":                        {[]reason.Reason{runs("web", "node2"), reason.New(reason.Failback, "group", "web", "node", "node1"), runs("web", "node1")}, "web went from node2 to node1: it goes back to node1, the preferred node: failback is on x1 1000"},
+		"a move":                        {[]reason.Reason{runs("web", "node2"), reason.New(reason.Failback, "group", "web", "node", "node1"), runs("web", "node1")}, "web moved from node2 to node1: it goes back to node1, the preferred node: failback is on x1 1000"},
 		"a move that failed":            {[]reason.Reason{runs("web", "node2"), reason.New(reason.Failback, "group", "web", "node", "node1"), reason.New(reason.StartFailedHere, "group", "web", "node", "node1", "why", "it hangs"), runs("web", "node2")}, "web failed and recovered on node2: it hangs on node1 x1 2000"},
-		"the first cause":               {[]reason.Reason{runs("web", "node1"), fails("web", "node1"), silent, runs("web", "node2")}, "web failed and went to node2: port 80 does not answer on node1 x1 2000"},
+		"the first cause":               {[]reason.Reason{runs("web", "node1"), fails("web", "node1"), silent, runs("web", "node2")}, "web failed over to node2: port 80 does not answer on node1 x1 2000"},
 		"a fence of others'":            {[]reason.Reason{runs("web", "node2"), silent, runs("web", "node2")}, ""},
-		"the newest is first":           {[]reason.Reason{runs("a", "node1"), runs("b", "node1"), silent, runs("a", "node2"), runs("b", "node2")}, "b failed and went to node2: the heartbeats of node1 stopped x1 2900; a failed and went to node2: the heartbeats of node1 stopped x1 1900"},
+		"the newest is first":           {[]reason.Reason{runs("a", "node1"), runs("b", "node1"), silent, runs("a", "node2"), runs("b", "node2")}, "b failed over to node2: the heartbeats of node1 stopped x1 2900; a failed over to node2: the heartbeats of node1 stopped x1 1900"},
 	} {
 		var got []string
 		for _, h := range recentReturns(told(now, c.events...), &state.Config{}, now) {
@@ -126,7 +126,7 @@ func TestFencedLately(t *testing.T) {
 		"none":                      {nil, ""},
 		"fenced":                    {[]state.Fence{fence("b1", time.Hour, state.PowerOff)}, "node1 was fenced and rejoined: the heartbeats of node1 stopped x1"},
 		"twice":                     {[]state.Fence{fence("b1", 2*time.Hour, state.PowerOff), fence("b2", time.Hour, state.PowerOff)}, "node1 was fenced and rejoined: the heartbeats of node1 stopped x2"},
-		"rebooted":                  {[]state.Fence{fence("b1", time.Hour, state.Rebooted)}, "node1 went down without leaving and rejoined: the heartbeats of node1 stopped x1"},
+		"rebooted":                  {[]state.Fence{fence("b1", time.Hour, state.Rebooted)}, "node1 went down unexpectedly and rejoined: the heartbeats of node1 stopped x1"},
 		"yesterday":                 {[]state.Fence{fence("b1", latelyFor, state.PowerOff)}, ""},
 		"by a clock that was ahead": {[]state.Fence{fence("b1", -time.Hour, state.PowerOff)}, ""},
 		"away":                      {[]state.Fence{fence("b3", time.Hour, state.PowerOff)}, ""},

@@ -60,7 +60,7 @@ func (r *Status) Render(v core.View) control.Status {
 		s.Conditions = append(s.Conditions, c.render())
 	}
 	s.Survives = r.survive.get(v)
-	s.Troubles = r.troubles(v, s.Quorum, s.Conditions)
+	s.Troubles = r.troubles(v, s.Quorum, conditions)
 	s.Brief = newBrief(s.Troubles, conditions, s.Survives)
 	s.State = control.StateOK
 	for _, c := range s.Conditions {
@@ -238,7 +238,7 @@ func renderDevice(v core.View, node ids.Node, d state.FenceDevice) control.Fence
 			continue
 		}
 		out.AgeMS, out.By, out.Text = f.Age.Milliseconds(), string(f.Executor), f.Why()
-		out.Checked = time.Now().Add(-f.Age)
+		out.Checked, out.NoAnswer = time.Now().Add(-f.Age), f.NoAnswer && f.Wait == 0
 		switch {
 		case f.OK:
 			out.State = "ok"

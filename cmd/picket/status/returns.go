@@ -40,6 +40,7 @@ type outage struct {
 	earliest time.Time // zero where nobody can tell
 	latest   time.Time // zero where all that is known is that it is over
 	why      string
+	code     string // the reason code of the failure
 	lost     string // the node whose loss it was
 	// moved says that the group left in order, from a node that its clients did not reach.
 	moved bool
@@ -87,13 +88,13 @@ func returns(events []*control.Event, conf *state.Config) (out []Return) {
 		case code == reason.LeaseLost:
 			// The owner reports this at once. The log entry comes when there is a majority again, perhaps a
 			// moment before the group runs, and says how long ago it was, unless an older version wrote it.
-			o := outage{why: reason.New(code, "node", c.runs).Text()}
+			o := outage{why: reason.New(code, "node", c.runs).Text(), code: e.Code}
 			if ago, err := time.ParseDuration(arg(e, "ago")); err == nil || e.Index == 0 {
 				o.earliest, o.latest = e.Time.Add(-ago), e.Time.Add(-ago)
 			}
 			c.fails(o)
 		case code == reason.ResourceKilled:
-			c.killed = "; it did not end in its time on " + arg(e, "node") + ", and was killed"
+			c.killed = "; a resource exceeded its stop timeout on " + arg(e, "node") + " and was killed"
 		case code == reason.GroupRuns:
 			if h, ok := c.back(e); ok {
 				out = append(out, Return{Happening: h, Index: e.Index, Failed: c.bad != nil, Moved: h.Node != c.runs})
@@ -114,12 +115,12 @@ func returns(events []*control.Event, conf *state.Config) (out []Return) {
 // lossOf is the outage of the groups of a node that has to be proven dead.
 func lossOf(e *control.Event) outage {
 	silent, _ := time.ParseDuration(arg(e, "age")) // 0 if it was not for silence
-	o := outage{earliest: e.Time.Add(-silent), latest: e.Time.Add(-silent), why: fencedFor(e), lost: e.Node}
+	o := outage{earliest: e.Time.Add(-silent), latest: e.Time.Add(-silent), why: fencedFor(e), code: e.Code, lost: e.Node}
 	switch reason.Code(e.Code) {
 	case reason.LostDaemon, reason.LostLease: // its machine is up, and may serve until its power is cut
 		o.latest = e.Time
 	case reason.NewBoot:
-		o.earliest, o.why = time.Time{}, e.Node+" went down without leaving"
+		o.earliest, o.why = time.Time{}, e.Node+" went down unexpectedly"
 		if away, err := time.ParseDuration(arg(e, "away")); err == nil {
 			o.earliest, o.latest = e.Time.Add(-away), e.Time.Add(-max(away-markEvery, 0))
 		}
@@ -130,7 +131,7 @@ func lossOf(e *control.Event) outage {
 // failureOf is the outage of a group whose resource failed. A check finds what has happened since the one before.
 func failureOf(e *control.Event, conf *state.Config) outage {
 	before, _ := time.ParseDuration(arg(e, "ago")) // while it was unmanaged, or its check hung
-	o := outage{earliest: e.Time.Add(-before), latest: e.Time.Add(-before), why: arg(e, "why") + " on " + arg(e, "node")}
+	o := outage{earliest: e.Time.Add(-before), latest: e.Time.Add(-before), why: arg(e, "why") + " on " + arg(e, "node"), code: e.Code}
 	g, id := conf.Group(ids.Group(e.Group)), arg(e, "resource")
 	if reason.Code(e.Code) != reason.MonitorFailed || g == nil {
 		return o
@@ -252,13 +253,16 @@ func (c *groupCourse) back(e *control.Event) (control.Happening, bool) {
 	case failed && node == c.runs:
 		h.Text = fmt.Sprintf("%s failed and recovered on %s: %s", e.Group, node, c.bad.why)
 	case failed:
-		h.Text = fmt.Sprintf("%s failed and went to %s: %s", e.Group, node, c.bad.why)
+		h.Text = fmt.Sprintf("%s failed over to %s: %s", e.Group, node, c.bad.why)
 	case c.runs != "" && node != c.runs:
-		h.Text = strings.TrimSuffix(fmt.Sprintf("%s went from %s to %s: %s", e.Group, c.runs, node, c.left), ": ")
+		h.Text = strings.TrimSuffix(fmt.Sprintf("%s moved from %s to %s: %s", e.Group, c.runs, node, c.left), ": ")
 	case c.killed != "":
-		h.Text = e.Group + " stopped and started again"
+		h.Text = e.Group + " was restarted"
 	default:
 		return h, false
+	}
+	if failed {
+		h.Cause, h.Code = c.bad.why, c.bad.code
 	}
 	earliest, latest := c.bounds()
 	if h.Text += c.killed; latest.IsZero() {

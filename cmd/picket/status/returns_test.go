@@ -43,27 +43,27 @@ func TestOutageLength(t *testing.T) {
 		want   string
 	}{
 		"a node dies": {[]*control.Event{silent(100, "1.5s"), runs(102, "node2")},
-			"web failed and went to node2: the heartbeats of node1 stopped; 3.5s"},
+			"web failed over to node2: the heartbeats of node1 stopped; 3.5s"},
 		"its addresses expire": {[]*control.Event{at(100, "group", "web", reason.LostSilent, "age", "1s"), runs(105, "node2")},
-			"web failed and went to node2: the heartbeats of node1 stopped; 6.0s"},
+			"web failed over to node2: the heartbeats of node1 stopped; 6.0s"},
 		"its daemon dies": {[]*control.Event{at(100, "fence", "node1", reason.LostDaemon, "age", "3s"), runs(102, "node2")},
-			"web failed and went to node2: the picket daemon on node1 stopped; 2.0s to 5.0s"},
+			"web failed over to node2: the picket daemon on node1 stopped; 2.0s to 5.0s"},
 		"a check finds it": {[]*control.Event{check(100), runs(101, "node1")},
 			"web failed and recovered on node1: script:nginx: status 3 on node1; 1.0s to 11.0s"},
 		"the first check finds it": {[]*control.Event{check(4), runs(5, "node1")},
 			"web failed and recovered on node1: script:nginx: status 3 on node1; 1.0s to 5.0s"},
 		"the power fails": {[]*control.Event{up(7300, "node2", "", "2h"), up(7301, "node1", reason.NewBoot, "2h"), runs(7303, "node1")},
-			"web failed and recovered on node1: node1 went down without leaving; 1h59m52s to 2h0m2s"},
+			"web failed and recovered on node1: node1 went down unexpectedly; 1h59m52s to 2h0m2s"},
 		"the owner does not come back from it": {
 			[]*control.Event{up(7300, "node2", "", "2h"), up(7301, "node3", "", "1h"), silent(7330, "30s"), runs(7333, "node2")},
-			"web failed and went to node2: the heartbeats of node1 stopped; 1h0m22s to 1h0m32s"},
+			"web failed over to node2: the heartbeats of node1 stopped; 1h0m22s to 1h0m32s"},
 		"nobody knows for how long": {[]*control.Event{at(7300, "node", "node1", reason.NewBoot), runs(7302, "node1")},
-			"web failed and recovered on node1: node1 went down without leaving; 2.0s or more"},
+			"web failed and recovered on node1: node1 went down unexpectedly; 2.0s or more"},
 		"two reboots in turn are no power failure": {
 			[]*control.Event{up(1000, "node2", "", "60s"), up(1100, "node3", "", "60s"), silent(1130, "1s"), runs(1132, "node2")},
-			"web failed and went to node2: the heartbeats of node1 stopped; 3.0s"},
+			"web failed over to node2: the heartbeats of node1 stopped; 3.0s"},
 		"its cable is pulled": {[]*control.Event{at(99, "group", "web", reason.NoCarrier), released, runs(101, "node2")},
-			"web went from node1 to node2: no carrier; 2.0s"},
+			"web moved from node1 to node2: no carrier; 2.0s"},
 	} {
 		got := returns(append([]*control.Event{runs(0, "node1")}, c.events...), conf)
 		if len(got) != 1 || got[0].Text+"; "+headline.Down(got[0].Happening) != c.want || !got[0].Failed {

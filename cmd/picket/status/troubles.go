@@ -15,59 +15,93 @@ import (
 	"github.com/picket-ha/picket/resources"
 )
 
-// troubles lists the services that are down or in danger, and why. Only the leader knows. A node without a
-// majority says what it still runs and that it cannot tell of the rest, and gives the first of its own conditions as the cause.
-func (r *Status) troubles(v core.View, q control.Quorum, conditions []control.Condition) []control.Trouble {
-	out := []control.Trouble{}
-	if v.Leading {
-		byHand := r.byHand(v)
-		for _, t := range plan.Troubles(v.State, v.Facts, v.Plan, r.survive.losses(v)) {
-			if t.Groups = slices.DeleteFunc(t.Groups, byHand); len(t.Groups) == 0 {
-				continue
-			}
-			x := control.Trouble{
-				Groups:  ids.Strings(t.Groups),
-				State:   control.TroubleDanger,
-				Code:    string(t.Code),
-				Ordered: t.Ordered,
-			}
-			if t.Down {
-				x.State = control.TroubleDown
-			} else if t.Silent {
-				x.State = control.TroubleUnknown
-			}
-			x.Text, x.Action = r.Reports.FailedStarts.Causes(t.Text(), t.Action)
-			if i := slices.IndexFunc(conditions, func(c control.Condition) bool {
-				return c.Code == string(reason.CannotStartThere) && strings.HasPrefix(c.Text, "group "+x.Groups[0]+" ")
-			}); i >= 0 && x.State == control.TroubleDanger && t.Code == reason.NoCandidate {
-				claim, _, _ := strings.Cut(x.Text, " dies: ") // what follows is of the forecast, as if it had happened
-				x.Text, x.Action = claim+" dies: "+conditions[i].Text, conditions[i].Action
-			}
-			if t.Code == reason.NodeNotAdmitted && slices.ContainsFunc(conditions, isForeign) {
-				x.Action = "another cluster takes this machine for one of its nodes, and may run that: start nothing here. To be a " +
-					"node of it again, stop picket here, move /var/lib/picket and /etc/picket/node.yaml away, and join it"
-			}
-			if t.Down {
-				t.For = max(t.For, downBeforeStart(v, t.Groups))
-			}
-			x.Text, x.ForMS = reason.Lasting(x.Text, t.For), t.For.Milliseconds()
-			out = append(out, x)
-		}
-		return out
+// troubles lists the groups that are down or at risk, with the causes. Only the leader knows them.
+func (r *Status) troubles(v core.View, q control.Quorum, conditions []dated) []control.Trouble {
+	if !v.Leading {
+		return r.troublesWithoutLeader(v, q, conditions)
 	}
+	out, byHand := []control.Trouble{}, r.byHand(v)
+	for _, t := range plan.Troubles(v.State, v.Facts, v.Plan, r.survive.losses(v)) {
+		if t.Groups = slices.DeleteFunc(t.Groups, byHand); len(t.Groups) > 0 {
+			out = append(out, renderTrouble(r.refine(v, t, conditions)))
+		}
+	}
+	return out
+}
+
+// refine adds to a trouble what the planner does not know: the reports of the nodes, and outages that began before this
+// daemon started.
+func (r *Status) refine(v core.View, t plan.Trouble, conditions []dated) plan.Trouble {
+	t.Summary, _ = r.Reports.FailedStarts.Causes(t.Summary, "")
+	t.Cause, t.Action = r.Reports.FailedStarts.Causes(t.Cause, t.Action)
+	cannotStart := slices.IndexFunc(conditions, func(c dated) bool {
+		return c.Reason.Code == reason.CannotStartThere && c.Reason.Get("group") == string(t.Groups[0])
+	})
+	switch {
+	case t.Code == reason.NoCandidate && !t.Down && t.Summary != "" && cannotStart >= 0:
+		// The planner's cause comes from a forecast, and reads as if the start had already failed.
+		why := conditions[cannotStart].Reason
+		t.Cause, t.Action = t.Summary+": "+why.Text(), why.Action()
+	case t.Code == reason.NodeNotAdmitted && slices.ContainsFunc(conditions, isForeign):
+		t.Action = "do not start any services here, because another cluster counts this machine as one of its nodes and may be " +
+			"running them; to rejoin that cluster, stop picket here, move /var/lib/picket and /etc/picket/node.yaml aside, " +
+			"and run picket join"
+	case t.Code == reason.WaitsForNewer:
+		if root := plan.Root(v.Plan, t.Groups[0]); root != nil {
+			first, _, _ := strings.Cut(root.Reason.Get("nodes"), ",")
+			t.Node = ids.Node(first)
+		}
+	}
+	if t.Down {
+		t.For = max(t.For, downBeforeStart(v, t.Groups))
+	}
+	return t
+}
+
+func renderTrouble(t plan.Trouble) control.Trouble {
+	out := control.Trouble{
+		Groups:  ids.Strings(t.Groups),
+		State:   control.TroubleDanger,
+		Text:    reason.Lasting(t.Text(), t.For),
+		Action:  t.Action,
+		Code:    string(t.Code),
+		Impact:  t.Impact(),
+		Cause:   t.Cause,
+		Summary: t.Summary,
+		Node:    string(t.Node),
+		ForMS:   t.For.Milliseconds(),
+		Ordered: t.Ordered,
+	}
+	if t.Down {
+		out.State = control.TroubleDown
+	} else if t.Silent {
+		out.State = control.TroubleUnknown
+	}
+	return out
+}
+
+// troublesWithoutLeader reports which groups this node still runs, and that it cannot tell the state of the others. The
+// cause is the first of its conditions.
+func (r *Status) troublesWithoutLeader(v core.View, q control.Quorum, conditions []dated) []control.Trouble {
+	out := []control.Trouble{}
 	var wanted []ids.Group
 	for i := range v.State.Groups {
 		if g := &v.State.Groups[i]; !g.Stopped && v.State.Config.Group(g.Name) != nil {
 			wanted = append(wanted, g.Name)
 		}
 	}
-	if len(wanted) == 0 || len(conditions) == 0 || q.OK && conditions[0].Code != string(reason.Leaderless) {
+	if len(wanted) == 0 || len(conditions) == 0 || q.OK && conditions[0].Reason.Code != reason.Leaderless {
 		return out
 	}
-	c := conditions[0]
-	if code := reason.Code(c.Code); code == reason.NodeRemoved || code == reason.NodeReplaced {
-		return append(out,
-			control.Trouble{Groups: ids.Strings(wanted), State: control.TroubleUnknown, Action: c.Action, Code: c.Code, Text: c.Text})
+	why, self := conditions[0].Reason, string(r.member().Self())
+	cause := why.Text()
+	switch why.Code {
+	case reason.NodeRemoved, reason.NodeReplaced:
+		return append(out, control.Trouble{
+			Groups: ids.Strings(wanted), State: control.TroubleUnknown, Action: why.Action(), Code: string(why.Code), Text: cause,
+		})
+	case reason.Leaderless:
+		cause = fmt.Sprintf("%s; %s has had no leader for %s", why.Get("why"), self, why.Get("age"))
 	}
 	var here, unknown []ids.Group
 	for _, g := range wanted {
@@ -78,7 +112,7 @@ func (r *Status) troubles(v core.View, q control.Quorum, conditions []control.Co
 			unknown = append(unknown, g)
 		}
 	}
-	add := func(groups []ids.Group, state, claim string) {
+	add := func(groups []ids.Group, state, impact, cause string) {
 		if len(groups) == 0 {
 			return
 		}
@@ -89,13 +123,15 @@ func (r *Status) troubles(v core.View, q control.Quorum, conditions []control.Co
 		out = append(out, control.Trouble{
 			Groups: ids.Strings(groups),
 			State:  state,
-			Action: c.Action,
-			Code:   c.Code,
-			Text:   fmt.Sprintf("%s %s %s: %s", plan.Named(groups), are, claim, c.Text),
+			Action: why.Action(),
+			Code:   string(why.Code),
+			Text:   fmt.Sprintf("%s %s %s: %s", plan.Named(groups), are, impact, cause),
+			Impact: impact,
+			Cause:  cause,
 		})
 	}
-	add(unknown, control.TroubleUnknown, fmt.Sprintf("not served by %s, and it cannot tell whether others do", r.member().Self()))
-	add(here, control.TroubleDanger, fmt.Sprintf("in danger: %s serves only until its lease ends", r.member().Self()))
+	add(unknown, control.TroubleUnknown, "not running on "+self, cause+"; "+self+" cannot tell what is running on other nodes")
+	add(here, control.TroubleDanger, "running on "+self+" only until its lease expires", cause)
 	return out
 }
 
@@ -121,7 +157,7 @@ func downBeforeStart(v core.View, groups []ids.Group) (longest time.Duration) {
 	return longest
 }
 
-func isForeign(c control.Condition) bool { return c.Code == string(reason.ForeignCluster) }
+func isForeign(c dated) bool { return c.Reason.Code == reason.ForeignCluster }
 
 // byHand returns whether a group without an owner or management runs all the same, as some node reports.
 func (r *Status) byHand(v core.View) func(ids.Group) bool {

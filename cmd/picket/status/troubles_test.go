@@ -1,15 +1,22 @@
 package status
 
 import (
+	"slices"
 	"testing"
+	"time"
 
 	"github.com/google/go-cmp/cmp"
 
 	"github.com/picket-ha/picket/cmd/picket/cluster"
 	"github.com/picket-ha/picket/cmd/picket/control"
+	"github.com/picket-ha/picket/cmd/picket/status/headline"
+	"github.com/picket-ha/picket/cmd/picket/status/statustest"
 	"github.com/picket-ha/picket/consensus/core"
 	"github.com/picket-ha/picket/consensus/ids"
+	"github.com/picket-ha/picket/consensus/plan"
+	"github.com/picket-ha/picket/consensus/reason"
 	"github.com/picket-ha/picket/consensus/state"
+	"github.com/picket-ha/picket/fencing/device"
 	"github.com/picket-ha/picket/resources"
 )
 
@@ -24,13 +31,71 @@ func TestTroublesWithoutMajority(t *testing.T) {
 	}
 	var r Status
 	r.Past = &cluster.Past{Member: &cluster.Member{Name: "node1"}}
+	why := reason.New(reason.NoQuorum, "reachable", "1", "voters", "3")
+	got := r.troubles(v, control.Quorum{}, []dated{{Condition: plan.Condition{Reason: why}}})
 	want := []control.Trouble{
-		{Groups: []string{"db", "mail"}, State: control.TroubleUnknown,
-			Text: "db and mail are not served by node1, and it cannot tell whether others do: no quorum"},
-		{Groups: []string{"web"}, State: control.TroubleDanger,
-			Text: "web is in danger: node1 serves only until its lease ends: no quorum"},
+		{Groups: []string{"db", "mail"}, State: control.TroubleUnknown, Code: string(why.Code), Action: why.Action(),
+			Impact: "not running on node1", Cause: why.Text() + "; node1 cannot tell what is running on other nodes"},
+		{Groups: []string{"web"}, State: control.TroubleDanger, Code: string(why.Code), Action: why.Action(),
+			Impact: "running on node1 only until its lease expires", Cause: why.Text()},
 	}
-	if d := cmp.Diff(want, r.troubles(v, control.Quorum{}, []control.Condition{{Text: "no quorum"}})); d != "" {
+	want[0].Text = "db and mail are " + want[0].Impact + ": " + want[0].Cause
+	want[1].Text = "web is " + want[1].Impact + ": " + want[1].Cause
+	if d := cmp.Diff(want, got); d != "" {
 		t.Error(d)
+	}
+}
+
+// TestFencingThatAwaitsDeviceNeedsNoOperator checks that the headlines recognize the wording of the fence drivers.
+func TestFencingThatAwaitsDeviceNeedsNoOperator(t *testing.T) {
+	for why, want := range map[string]string{device.AwaitingStatus: control.ActWait, "the BMC is not responding": control.ActNow} {
+		r := reason.New(reason.FenceUnproven, "node", "node1", "why", why)
+		x := renderTrouble(plan.Trouble{Groups: []ids.Group{"web"}, Down: true, Code: r.Code, Cause: r.Text(), Action: r.Action()})
+		if got := headline.Act(x); got != want {
+			t.Errorf("%s: act is %s, want %s", why, got, want)
+		}
+	}
+}
+
+// TestNewLeaderReportsDownGroup checks the first status of a leader that has not yet received any lease renewal.
+// A group that the Raft log shows as down must have a headline.
+func TestNewLeaderReportsDownGroup(t *testing.T) {
+	failStart := func(s *statustest.Scene, n ids.Node) {
+		up := s.State.Node(n).Up
+		s.Do(state.Grant{Group: "web", To: up, Revision: s.State.Revision, Why: reason.New(reason.PreferredNode, "node", string(n))})
+		s.Do(state.StartFailed{Group: "web", Inc: up, Epoch: s.State.Group("web").Epoch, Why: "exit status 1"})
+	}
+	for name, breakIt := range map[string]func(*statustest.Scene){
+		"the start failed on every node": func(s *statustest.Scene) { failStart(s, "node1"); failStart(s, "node2") },
+		"the start failed on one node":   func(s *statustest.Scene) { failStart(s, "node1") },
+		"the stop failed": func(s *statustest.Scene) {
+			g := s.Start("web", "node1").State.Group("web")
+			s.Do(state.StopFailed{Group: "web", Inc: g.Owner, Epoch: g.Epoch, Why: "busy"})
+		},
+		"the owner is being fenced": func(s *statustest.Scene) {
+			g := s.Start("web", "node1").State.Group("web")
+			s.Do(state.FenceIntent{Target: g.Owner, Reason: reason.New(reason.LostSilent, "node", "node1")})
+		},
+		"the owner is unreachable":  func(s *statustest.Scene) { s.Start("web", "node1").Silence("node1") },
+		"the old owner released it": func(s *statustest.Scene) { s.Start("web", "node1").Release("web") },
+		"both nodes are on standby": func(s *statustest.Scene) {
+			s.Start("web", "node1").Release("web")
+			s.Do(state.NodeMode{Node: "node1", Standby: true, Operator: "root"}, state.NodeMode{Node: "node2", Standby: true, Operator: "root"})
+		},
+	} {
+		for _, uptime := range []time.Duration{0, time.Hour} {
+			scene := statustest.NewScene(t, statustest.Copied("web", "script:/web", ""))
+			breakIt(scene)
+			scene.Facts.Settled, scene.Facts.Uptime, scene.Facts.Devices = 0, uptime, nil
+			for i := range scene.Facts.Nodes {
+				scene.Facts.Nodes[i].TickAge = -1
+			}
+			// A node times outages while it follows, unless they began before its daemon started.
+			scene.Facts.Unserved = []plan.Unserved{{Group: "web", Age: min(uptime, time.Minute), Older: uptime == 0}}
+			s := sceneHeadlines(sceneStatus(), scene.Do(), nil)
+			if !slices.ContainsFunc(s.Headlines, func(h control.Headline) bool { return slices.Contains(h.Groups, "web") }) || !s.Unserved() {
+				t.Errorf("%s, uptime %v: the group is %+v, and the headlines are %+v", name, uptime, s.Groups[0], s.Headlines)
+			}
+		}
 	}
 }

@@ -22,9 +22,12 @@ func Add(s *control.Status) {
 	}
 	for i, c := range s.Brief.Conditions {
 		s.Brief.Conditions[i].Text = Worded(s, c)
+		if node := runningOn(s, c.Subject); c.Code == string(reason.FailedHere) && node != "" {
+			s.Brief.Conditions[i].Text = fmt.Sprintf("%s is running on %s; earlier, %s", c.Subject, node, c.Text)
+		}
 	}
 	if s.Survives != nil && s.Survives.AnyOne && s.Unserved() {
-		s.Brief.Survives += ", of what is served now"
+		s.Brief.Survives += ", for the groups that are running now"
 	}
 	s.Brief.Lately, s.Headlines = foldLately(s.Lately), nil
 	said, unserved := Said{}, 0
@@ -32,14 +35,12 @@ func Add(s *control.Status) {
 		h := Of(s, t)
 		if i := slices.IndexFunc(s.Headlines, func(o control.Headline) bool { return o.Node == h.Node }); i >= 0 && h.Node != "" &&
 			t.Code == string(reason.VoterDown) { // the node that holds some groups endangers the others
-			if o := &s.Headlines[i]; !strings.Contains(o.Detail+o.Action, NoFurther) {
-				o.Detail = join(o.Detail, NoFurther)
-			}
+			warnOfQuorum(&s.Headlines[i])
 			continue
 		}
 		tell(s, &h, t.Action, t.State == control.TroubleDown)
 		if rest, _ := said.Unsaid(h.Sentence()); len(s.Headlines) > 0 {
-			h.Detail = strings.TrimLeft(strings.TrimPrefix(rest, h.Text), ":; ")
+			h.Detail = after(rest, h.Text)
 		}
 		if s.Headlines = append(s.Headlines, h); t.State != control.TroubleDanger {
 			unserved = len(s.Headlines)
@@ -76,15 +77,15 @@ var acts = []string{control.ActNow, control.ActWait, control.ActSoon, control.Ac
 func Alike(list []control.Trouble) (out []control.Trouble) {
 	var keys []string
 	for _, t := range list {
-		claim, cause, _ := strings.Cut(t.Text, ": ")
-		k := t.Code + Gist(claim, t.Groups...) + nameless(cause, t.Groups) // another exit code or address is another cause
+		parts := withParts(t, nil)
+		k := t.Code + Gist(parts.Impact) + nameless(parts.Cause, t.Groups) // another exit code or address is another cause
 		i := slices.Index(keys, k)
 		if i < 0 || len(t.Groups) != 1 {
 			out, keys = append(out, t), append(keys, k)
 			continue
 		}
 		if len(out[i].Groups) == 1 && strings.Contains(out[i].Action, " "+out[i].Groups[0]) {
-			out[i].Action += "; the same for the other groups"
+			out[i].Action += "; do the same for the other groups"
 		}
 		out[i].Groups = append(slices.Clip(out[i].Groups), t.Groups...)
 	}
@@ -98,130 +99,118 @@ func Of(s *control.Status, t control.Trouble) control.Headline {
 	if t.Code == string(reason.Starting) && t.ForMS < triedEnough.Milliseconds() || InProgress(t) {
 		h.Action = "" // nothing hangs yet
 	}
-	claim, cause, _ := strings.Cut(t.Text, ": ")
-	h.Text, h.Detail = counted(claim, t.Groups), cause
-	first, rest := FirstClause(cause)
-	switch h.Node = goneIn(s, first); {
-	case s.Leaderless() && t.Code != string(reason.NodeRemoved) && t.Code != string(reason.NodeReplaced):
-		h.Node = ""
-		withoutLeader(s, &h)
-	case t.Code == string(reason.WaitsForNewer):
-		newer, why := FirstClause(rest)
-		h.Text, h.Detail = first+": "+newer+"; "+h.Text, why
-	case strings.HasPrefix(first, "nobody takes over if "):
-		h.Text, h.Detail = first+"; "+h.Text, rest
-		if h.Node = ""; t.Code == string(reason.FenceUnproven) {
-			h.Node = strings.Fields(first)[4]
+	if t = withParts(t, s.Nodes); t.Impact == "" {
+		h.Text, h.Detail = layOut(t.Text)
+		return h
+	}
+	h.Impact = reason.Lasting(are(t.Groups, t.Impact), time.Duration(t.ForMS)*time.Millisecond)
+	h.Detail = t.Cause
+	state := nodeState(s, t.Node)
+	absent := state != "" && state != "online"
+	if absent || t.Summary != "" {
+		h.Node = t.Node
+	}
+	if t.Summary != "" && len(t.Summary) <= maxCause {
+		h.Cause, h.Detail = t.Summary, after(t.Cause, t.Summary)
+	}
+	switch {
+	case s.Leaderless():
+		h.Act, h.Node, h.Cause = ActOf(reason.Code(t.Code)), "", "no quorum"
+		if s.Quorum.OK {
+			h.Cause = "no leader"
 		}
-	case h.Node == "":
-		if h.Act == control.ActNow && h.Action == "" && h.Risky == "" {
-			h.Action = "mend the cause; it is being tried again"
+		h.Detail = after(t.Cause, h.Cause+":")
+	case t.State == control.TroubleDanger && absent:
+		if t.Code == string(reason.VoterDown) && t.Summary != "" {
+			h.Detail = after(t.Summary, h.Cause) // The rest of the cause is the planner's wording of NoFurther.
+			warnOfQuorum(&h)
+		}
+		if !afterLoss(s, &h) && h.Cause == "" {
+			h.Cause = NodeIs(h.Node, state)
 		}
 	case t.State == control.TroubleDanger:
-		inDanger := h.Text
-		h.Text, h.Detail = first, strings.Replace(rest, oneMore, NoFurther, 1)
-		if !afterLoss(s, &h) {
-			h.Text += "; " + inDanger
-		}
-	case first == h.Node+silent || first == h.Node+" is lost":
-		h.Text = h.Node + " is lost; " + h.Text
-		h.Detail = strings.TrimPrefix(cause, h.Node+" is lost: ")
-	case len(first) <= maxCause:
-		h.Text, h.Detail = first+"; "+h.Text, rest
+		h.QuorumAtRisk = slices.Contains([]reason.Code{reason.VoterDown, reason.LogUnreached, reason.LogStands}, reason.Code(t.Code))
+	case h.Act == control.ActNow && h.Node == "" && h.Action == "" && h.Risky == "":
+		h.Action = "fix the cause; picket keeps retrying"
 	}
+	h.Text = join(h.Cause, h.Impact)
 	return h
 }
 
-const silent = " does not answer on any link"
-
-// maxCause is how long a cause may be that stands before the services.
+// maxCause is the length of the longest cause that precedes the impact in a headline.
 const maxCause = 60
 
-// NoFurther is said where one more voter that is lost takes the majority with it. The planner's words are oneMore.
-const NoFurther, oneMore = "no further loss is survived", "the loss of one more node stops the cluster"
+// NoFurther is the warning that one more node failure would cost the cluster its quorum.
+const NoFurther = "the cluster cannot tolerate another node failure"
 
-// counted puts the number of many groups in the place of their names.
-func counted(claim string, groups []string) string {
-	_, how, ok := strings.Cut(claim, " are ")
-	if !ok {
-		if _, how, ok = strings.Cut(claim, " is "); !ok || len(groups) < 2 {
-			return claim
-		}
+// warnOfQuorum adds NoFurther to a headline, unless it already has that warning.
+func warnOfQuorum(h *control.Headline) {
+	if !h.QuorumAtRisk {
+		h.Detail, h.QuorumAtRisk = join(h.Detail, NoFurther), true
 	}
-	return Names(groups) + " are " + how
 }
 
-// goneIn is the node that is not there and that a text names; "" for none.
-func goneIn(s *control.Status, text string) string {
-	words := word.FindAllString(text, -1)
-	for _, n := range s.Nodes {
-		if n.State != "online" && slices.Contains(words, n.Name) {
-			return n.Name
-		}
+// nodeState returns the state of a node, or "" if the status does not list it.
+func nodeState(s *control.Status, node string) string {
+	if i := slices.IndexFunc(s.Nodes, func(n control.NodeStatus) bool { return n.Name == node }); i >= 0 {
+		return s.Nodes[i].State
 	}
 	return ""
 }
 
-// withoutLeader puts first that nobody leads.
-func withoutLeader(s *control.Status, h *control.Headline) {
-	cause := "no quorum"
-	if s.Quorum.OK {
-		cause = "no leader"
-	}
-	claim, unknown, _ := strings.Cut(h.Text, ", and ")
-	if first, rest := FirstClause(h.Detail); strings.Contains(first, "has had no leader") {
-		h.Detail = join(rest, first)
-	} else if strings.HasPrefix(first, cause) {
-		h.Detail = rest
-	}
-	h.Text, h.Detail = cause+"; "+claim, join(h.Detail, strings.Replace(unknown, "whether others do", "what the others serve", 1))
-	h.Act = ActOf(reason.Code(h.Codes[0]))
-}
-
-// CauseInText reports whether the text of a headline has its cause, so that the remedy may come before the detail.
+// CauseInText reports whether the text of a headline names both the node at fault and the impact, so that the action
+// can be shown before the detail.
 func CauseInText(h control.Headline) bool {
-	if slices.Contains(h.Codes, string(reason.WaitsForNewer)) {
-		return true
+	if h.Cause == "" && h.Impact == "" {
+		return olderCauseInText(h)
 	}
-	return h.Node != "" && strings.HasPrefix(h.Text, h.Node+" ") && strings.Contains(h.Text, "; ") && !strings.HasSuffix(h.Text, "in danger")
+	return h.Node != "" && h.Cause != "" && h.Impact != ""
 }
 
-// afterLoss tells of a node that is gone that its groups run again, and reports whether it had any.
+// afterLoss rewrites the headline of an absent node if its groups are running again elsewhere, and reports whether they
+// are. The previous cause becomes part of the detail.
 func afterLoss(s *control.Status, h *control.Headline) bool {
-	i := slices.IndexFunc(s.Nodes, func(n control.NodeStatus) bool { return n.Name == h.Node })
-	groups, all := takenOver(s, h.Node, s.Nodes[i].Since)
-	if len(groups) == 0 || s.Nodes[i].State == "left" {
+	node := s.Nodes[slices.IndexFunc(s.Nodes, func(n control.NodeStatus) bool { return n.Name == h.Node })]
+	groups, all := takenOver(s, h.Node, node.Since)
+	if len(groups) == 0 || node.State == "left" {
 		return false
 	}
 	wasOff := slices.ContainsFunc(s.Conditions, func(c control.Condition) bool {
 		return c.Code == string(reason.NodeLeftOff) && c.Subject == h.Node
 	})
-	what := Lost(h.Node, wasOff)
-	if _, why, _ := strings.Cut(all.Text, ": "); why != reason.New(reason.LostSilent).Past(h.Node) {
-		why, _ = FirstClause(why)
-		what, h.Text = h.Node+" was fenced", join(why, h.Text)
+	h.Detail = join(h.Cause, h.Detail)
+	h.Cause = Lost(h.Node, wasOff || all.Code == string(reason.NewBoot))
+	if all.Code != string(reason.LostSilent) && all.Code != string(reason.NewBoot) && all.Cause != "" {
+		h.Cause, h.Detail = NodeIs(h.Node, node.State), join(all.Cause, h.Detail)
 	}
-	h.Groups, h.Text, h.Detail = groups, what+"; "+RunAgain(groups, Down(all)), join(h.Text, h.Detail)
-	if detail, last := strings.CutSuffix(h.Detail, "; "+NoFurther); last {
-		h.Detail, h.Action = detail, join("mend "+h.Node+": "+NoFurther, h.Action)
+	h.Groups, h.Impact = groups, RunAgain(groups, Down(all))
+	h.Text = join(h.Cause, h.Impact)
+	if h.QuorumAtRisk {
+		h.Detail = strings.TrimSuffix(strings.TrimSuffix(h.Detail, NoFurther), "; ")
+		h.Action = join("repair "+h.Node+": "+NoFurther, h.Action)
 	}
 	return true
 }
 
-// Lost says in few words what became of a node. Only one that was off before its fence is known to have died.
+// Lost says in few words what became of a node. Only one that was off before its fence is known to have gone down.
 func Lost(node string, wasOff bool) string {
 	if wasOff {
-		return node + " died"
+		return node + " went down"
 	}
-	return node + " was lost"
+	return node + " became unreachable"
 }
 
 // ofCondition is the headline of something that is wrong while the services run.
 func ofCondition(s *control.Status, c control.Condition) control.Headline {
 	h := control.Headline{Act: ActOf(reason.Code(c.Code)), Codes: []string{c.Code}, Since: c.Since}
-	h.Text, h.Detail, _ = strings.Cut(c.Text, ": ")
+	h.Text, h.Detail = layOut(c.Text)
+	h.Cause = h.Text
 	h.Action, h.Risky = SplitAction(c.Action)
-	if goneIn(s, c.Subject) == c.Subject && c.Subject != "" && !s.Leaderless() {
+	if c.Code == string(reason.VoterDown) {
+		h.Detail = ""
+		warnOfQuorum(&h)
+	}
+	if state := nodeState(s, c.Subject); state != "" && state != "online" && !s.Leaderless() {
 		h.Node = c.Subject
 		afterLoss(s, &h)
 	}
@@ -236,16 +225,19 @@ func ofCondition(s *control.Status, c control.Condition) control.Headline {
 // Worded is the text of a condition for a reader who sees nothing else: with the name of its group, and of a silent node
 // without the figures of its heartbeats and its lease.
 func Worded(s *control.Status, c control.Condition) string {
-	switch rest, it := strings.CutPrefix(c.Text, "it "); {
+	switch {
 	case c.Code == string(reason.LostSilent):
-		return c.Subject + silent
+		return reason.New(reason.LostSilent).Brief(c.Subject)
 	case slices.Contains(word.FindAllString(c.Text, -1), c.Subject) ||
 		!slices.ContainsFunc(s.Groups, func(g control.GroupStatus) bool { return g.Name == c.Subject }):
 		return c.Text
-	case it:
-		return "group " + c.Subject + " " + rest
 	}
-	return "of group " + c.Subject + ", " + c.Text
+	for _, subject := range []string{"the group ", "it "} { // Older leaders write "it".
+		if rest, ok := strings.CutPrefix(c.Text, subject); ok {
+			return "group " + c.Subject + " " + rest
+		}
+	}
+	return "in group " + c.Subject + ", " + c.Text
 }
 
 // OfNode is the text of a condition of a node that is gone, with what that means for the others.
@@ -256,8 +248,11 @@ func OfNode(s *control.Status, c control.Condition) string {
 			left++
 		}
 	}
-	if 2*(left-1) > s.Quorum.Voters || strings.Contains(c.Text, oneMore) {
-		return strings.Replace(Worded(s, c), oneMore, NoFurther, 1)
+	switch {
+	case c.Code == string(reason.VoterDown):
+		return "voter " + c.Subject + " is unreachable; " + NoFurther
+	case 2*(left-1) > s.Quorum.Voters:
+		return Worded(s, c)
 	}
 	return Worded(s, c) + "; " + NoFurther
 }
@@ -279,15 +274,15 @@ func tell(s *control.Status, h *control.Headline, action string, down bool) {
 		case c.Told:
 			continue
 		case s.Leaderless() && slices.Contains([]reason.Code{reason.NoQuorum, reason.NoLeader, reason.Leaderless}, code):
-		case code == reason.NodeNotAdmitted && c.Code == h.Codes[0] && !strings.HasPrefix(action, "join it"):
+		case code == reason.NodeNotAdmitted && c.Code == h.Codes[0] && c.Action != action && hasCondition(s, reason.ForeignCluster):
 			// The headline has a remedy of its own, and warns of this one.
 		case ofNode && code == reason.VoterDown:
-			if !down && !strings.Contains(h.Detail+h.Action, NoFurther) {
-				h.Detail = join(h.Detail, NoFurther)
+			if !down {
+				warnOfQuorum(h)
 			}
-		case ofNode && code == reason.FenceDeviceFailed && strings.Contains(first, " of "+h.Node+" does not answer"):
+		case ofNode && code == reason.FenceDeviceFailed && devicesSilent(s, h.Node):
 			if !down && h.Codes[0] != string(reason.FenceUnproven) && !slices.Contains(h.Codes, c.Code) {
-				h.Detail = join(h.Detail, "its fence device does not answer either")
+				h.Detail = join(h.Detail, "its fence device is not responding either")
 			}
 		case ofNode && (c.Code == h.Codes[0] || c.Action == "" || c.Action == action):
 		case down && slices.Contains(h.Groups, c.Subject) && (code == reason.GroupFailed || code == reason.NoCandidate || c.Code == h.Codes[0]):
@@ -301,16 +296,38 @@ func tell(s *control.Status, h *control.Headline, action string, down bool) {
 	}
 }
 
+func hasCondition(s *control.Status, code reason.Code) bool {
+	return slices.ContainsFunc(s.Conditions, func(c control.Condition) bool { return c.Code == string(code) })
+}
+
+// devicesSilent reports whether a node has fence devices that failed their check, and all of those failed by not
+// responding. Any other failure, such as a rejected password, has a remedy of its own.
+func devicesSilent(s *control.Status, node string) (silent bool) {
+	for _, n := range s.Nodes {
+		for _, f := range n.Fence {
+			if n.Name != node || f.State != "failed" {
+				continue
+			}
+			if !f.NoAnswer {
+				return false
+			}
+			silent = true
+		}
+	}
+	return silent
+}
+
 // justNow is for how long a failure that is over stands on top: whom its alert has woken finds it there.
 const justNow = time.Hour
 
 // well is the headline where nothing is wrong.
 func well(s *control.Status) control.Headline {
-	h := control.Headline{Act: control.ActNone, Text: "all is well"}
+	h := control.Headline{Act: control.ActNone, Text: "the cluster is healthy"}
 	if i := slices.IndexFunc(s.Conditions, func(c control.Condition) bool {
 		return c.Code == string(reason.GroupsMove) || c.Code == string(reason.NobodyLeads)
 	}); i >= 0 {
 		h.Act, h.Text, h.Codes = control.ActWait, Worded(s, s.Conditions[i]), []string{s.Conditions[i].Code}
+		h.Cause = h.Text
 		tell(s, &h, "", false)
 		return h
 	}
@@ -322,15 +339,15 @@ func well(s *control.Status) control.Headline {
 	}
 	x := &s.Brief.Lately[i]
 	x.Told = true
-	h.Text, h.Detail, h.Since = "all is well again", fmt.Sprintf("%s; down for %s", x.Text, Down(*x)), x.Time
+	h.Text, h.Detail, h.Since = "the cluster is healthy again", fmt.Sprintf("%s; down for %s", x.Text, Down(*x)), x.Time
 	if slices.ContainsFunc(s.Conditions, func(c control.Condition) bool { return c.Action != "" }) {
-		h.Text = "it is over" // a note below says what is left to mend
+		h.Text = "the outage is over" // A note below says what is left to fix.
 	}
 	if x.Count > 1 {
-		h.Detail += fmt.Sprintf(", %d times within a day", x.Count)
+		h.Detail += fmt.Sprintf(", %d times in the last 24 hours", x.Count)
 	}
 	if node := runningOn(s, x.Group); node != "" && node != x.Node {
-		h.Detail += fmt.Sprintf("; %s now runs on %s", x.Group, node)
+		h.Detail += fmt.Sprintf("; %s is now running on %s", x.Group, node)
 	}
 	return h
 }
@@ -348,7 +365,7 @@ func Act(t control.Trouble) string {
 		return control.ActNone
 	case t.State == control.TroubleDanger && code != reason.CopyFirst:
 		return control.ActSoon
-	case slices.Contains(underWay, code), InProgress(t), code == reason.FenceUnproven && strings.Contains(t.Text, believedSoon):
+	case slices.Contains(underWay, code), InProgress(t), code == reason.FenceUnproven && awaitsDevice(t):
 		return control.ActWait
 	case code == reason.MonitorUnsure: // it counts as failed where that goes on
 		return control.ActWait
@@ -358,8 +375,14 @@ func Act(t control.Trouble) string {
 	return control.ActNow
 }
 
-// believedSoon is what an attempt says of a BMC that has just come back and reads off.
-const believedSoon = "it is believed once it has answered"
+// awaitingStatus equals device.AwaitingStatus, which this package cannot import. A test in package status checks that.
+const awaitingStatus = "the wait for a reliable status"
+
+// awaitsDevice reports whether fencing only waits until a restarted BMC can be trusted. The Raft log has that fact only
+// as the text of the attempt.
+func awaitsDevice(t control.Trouble) bool {
+	return strings.Contains(t.Text, awaitingStatus) || strings.Contains(t.Text, olderAwaitingStatus)
+}
 
 // triedEnough is how long a group that fails to start may be on its way to the next node before somebody is needed.
 const triedEnough = 10 * time.Second

@@ -34,9 +34,15 @@ func moved(s control.Status, ago time.Duration, groups ...string) control.Status
 	for i, g := range groups {
 		s.Groups = append(s.Groups, control.GroupStatus{Name: g, State: "running", Owner: "node2"})
 		s.Lately = append(s.Lately, control.Happening{Time: now.Add(-ago), Group: g, Node: "node2", Lost: "node1", Count: 1, DownMS: int64(3600 - i),
-			Text: g + " failed and went to node2: the heartbeats of node1 stopped"})
+			Text: g + " failed over to node2: the heartbeats of node1 stopped", Cause: "the heartbeats of node1 stopped", Code: string(reason.LostSilent)})
 	}
 	return s
+}
+
+// parts gives a trouble of node1 its structured fields. Its text stays unrelated to them, so that a headline cannot depend on it.
+func parts(t control.Trouble, impact, summary, rest string) control.Trouble {
+	t.Text, t.Impact, t.Summary, t.Cause, t.Node = "unused", impact, summary, summary+"; "+rest, "node1"
+	return t
 }
 
 func apps(n int) (out []string) {
@@ -54,18 +60,35 @@ func TestHeadlines(t *testing.T) {
 	trouble := func(state string, r reason.Reason, text string, groups ...string) control.Trouble {
 		return control.Trouble{State: state, Code: string(r.Code), Action: r.Action(), Text: text, Groups: groups}
 	}
-	danger := trouble(control.TroubleDanger, of(reason.VoterDown), "mailer and web are in danger: node1 is off; "+oneMore, "mailer", "web")
+	danger := trouble(control.TroubleDanger, of(reason.VoterDown), "", "mailer", "web")
+	danger = parts(danger, "at risk", "node1 is off", "the planner warns of the next failure")
 	danger.Action = "switch it on"
 	var scripts []control.Trouble
 	for _, g := range apps(20) {
 		scripts = append(scripts, control.Trouble{State: control.TroubleDown, Code: string(reason.StartFailedHere), Groups: []string{g},
 			Text: g + " is DOWN for 5s: /opt/" + g + "/run ended with 1: NFS is stale", Action: "mend it, then: picket group start " + g})
 	}
-	alone := cluster("lost", trouble(control.TroubleUnknown, reason.New(reason.Leaderless, "remedy", "bring them back"),
-		"web is not served by node3, and it cannot tell whether others do: node3 has had no leader for 9s: nobody is heard", "web"))
+	alone := cluster("lost", control.Trouble{State: control.TroubleUnknown, Code: string(reason.Leaderless), Action: "bring them back",
+		Groups: []string{"web"}, Impact: "not running on node3", Cause: "node1 and node2 are unreachable"})
 	alone.State, alone.Quorum.OK = control.StateNoQuorum, false
 	stuck := moved(with(cluster("fenced"), "node1", reason.New(reason.NodeFenced, "node", "node1", "how", "it is off")), time.Minute, "web")
-	stuck.Lately[0].Text = "web failed and went to node2: group db could not be stopped on node1: it is busy"
+	stuck.Lately[0].Cause, stuck.Lately[0].Code = "db could not be stopped", string(reason.StopFailed)
+	fenced := reason.New(reason.NodeFenced, "node", "node1", "how", "it is off")
+	takenOver := with(moved(cluster("fenced", danger), time.Minute, "web", "mailer"), "node1", of(reason.VoterDown), of(reason.FenceDeviceFailed))
+	rejected := with(moved(cluster("fenced", danger), time.Minute, "web"), "node1", of(reason.FenceDeviceFailed))
+	takenOver.Nodes[0].Fence = []control.FenceStatus{{State: "failed", NoAnswer: true}}
+	rejected.Nodes[0].Fence = []control.FenceStatus{{State: "failed"}}
+	unconfirmed := parts(trouble(control.TroubleDown, of(reason.FenceUnproven).With("do", "check it; only if it is off: picket fence confirm node1"),
+		"", apps(20)...), "DOWN", "node1 is unreachable", "fencing is not confirmed")
+	unconfirmed.ForMS = 9500
+	held := with(with(cluster("fencing", unconfirmed, danger), "node1", of(reason.FenceUnproven), of(reason.VoterDown), of(reason.FenceDeviceFailed)),
+		"node2", reason.New(reason.DiskFull))
+	held.Nodes[0].Fence = takenOver.Nodes[0].Fence
+	heading := func(r reason.Reason) string {
+		text, detail := layOut(r.Text())
+		return text + " | " + detail + " | " + r.Action() + " | "
+	}
+	const atRisk = "soon | node1 is off; mailer and web are at risk | " + NoFurther + " | switch it on | "
 	movedOn, stopped := moved(cluster("online"), time.Minute, "web"), moved(stuck, time.Minute)
 	movedOn.Groups[0].Owner, stopped.Groups = "node3", []control.GroupStatus{{Name: "web", State: "stopped"}}
 	planned := moved(cluster("online"), time.Minute, "web")
@@ -74,53 +97,49 @@ func TestHeadlines(t *testing.T) {
 		status control.Status
 		want   string // each headline: act | text | detail | action | risky; then the conditions that are left
 	}{
-		"well":            {cluster("online"), "none | all is well |  |  | "},
-		"well since long": {moved(cluster("online"), 2*time.Hour, "web"), "none | all is well |  |  | "},
-		"switchover":      {planned, "none | all is well |  |  | "},
-		"moved since the failure": {movedOn, "none | all is well again | web failed and went to node2: the heartbeats of node1 stopped; " +
-			"down for 3.6s; web now runs on node3 |  | "},
-		"stopped since the failure": {stopped, "soon | node1 was fenced and is not back yet |  | look at node1: it is off; it rejoins by itself | "},
+		"well":            {cluster("online"), "none | the cluster is healthy |  |  | "},
+		"well since long": {moved(cluster("online"), 2*time.Hour, "web"), "none | the cluster is healthy |  |  | "},
+		"switchover":      {planned, "none | the cluster is healthy |  |  | "},
+		"moved since the failure": {movedOn, "none | the cluster is healthy again | web failed over to node2: the heartbeats of node1 stopped; " +
+			"down for 3.6s; web is now running on node3 |  | "},
+		"stopped since the failure": {stopped, "soon | " + heading(fenced)},
 		"well again": {moved(cluster("online"), time.Minute, "web", "mailer"),
-			"none | all is well again | mailer and web failed and went to node2: the heartbeats of node1 stopped; down for 3.6s |  | "},
-		"taken over": {
-			with(moved(cluster("fenced", danger), time.Minute, "web", "mailer"), "node1", of(reason.VoterDown), of(reason.FenceDeviceFailed)),
-			"soon | node1 was lost; mailer and web run again after 3.6s | node1 is off; its fence device does not answer either | " +
-				"mend node1: no further loss is survived; switch it on | "},
-		"fenced for a stop": {stuck, "soon | node1 was fenced; web runs again after 3.6s | " +
-			"group db could not be stopped on node1; node1 was fenced and is not back yet | look at node1: it is off; it rejoins by itself | "},
-		"moved before its last start": {moved(cluster("lost", danger), 2*time.Hour, "web"),
-			"soon | node1 is off; mailer and web are in danger | no further loss is survived | switch it on | "},
+			"none | the cluster is healthy again | mailer and web failed over to node2: the heartbeats of node1 stopped; down for 3.6s |  | "},
+		"taken over": {takenOver,
+			"soon | node1 became unreachable; mailer and web are running again after 3.6s | node1 is off; its fence device is not responding either | " +
+				"repair node1: " + NoFurther + "; switch it on | "},
+		"a fence device that rejects the password": {rejected,
+			"soon | node1 became unreachable; web is running again after 3.6s | node1 is off | repair node1: " + NoFurther + "; switch it on | " +
+				"\nFENCE_DEVICE_FAILED"},
+		"fenced for a stop": {stuck,
+			"soon | node1 was fenced; web is running again after 3.6s | db could not be stopped; " + fenced.Text() + " | " + fenced.Action() + " | "},
+		"moved before its last start": {moved(cluster("lost", danger), 2*time.Hour, "web"), atRisk},
 		"moved just after its last start, for the loss before": {
-			moved(cluster("lost", danger), now.Sub(cluster("lost").Nodes[0].Since)-time.Second, "web"),
-			"soon | node1 is off; mailer and web are in danger | no further loss is survived | switch it on | "},
-		"being fenced": {cluster("fencing", trouble(control.TroubleDown,
+			moved(cluster("lost", danger), now.Sub(cluster("lost").Nodes[0].Since)-time.Second, "web"), atRisk},
+		"being fenced, as an older leader reports it": {cluster("fencing", trouble(control.TroubleDown,
 			of(reason.WaitsForFence).With("do", "if you have cut node1's power yourself: picket fence confirm node1"),
 			"web is DOWN: node1 does not answer on any link; node1 is being proven off", "web")),
-			"wait | node1 is lost; web is DOWN | node1 does not answer on any link; node1 is being proven off |  | " +
+			"wait | node1 does not answer on any link; web is DOWN | node1 is being proven off |  | " +
 				"if you have cut node1's power yourself: picket fence confirm node1"},
-		"held": {with(with(cluster("fencing", trouble(control.TroubleDown, of(reason.FenceUnproven),
-			"app-01 and 19 more are DOWN for 9s: node1 does not answer on any link; node1 is not proven off", apps(20)...), danger),
-			"node1", of(reason.FenceUnproven), of(reason.VoterDown), of(reason.FenceDeviceFailed)), "node2", reason.New(reason.DiskFull)),
-			"now | node1 is lost; 20 groups are DOWN for 9s | node1 does not answer on any link; node1 is not proven off; no further loss is survived | " +
-				"go and look: check the fence device and the power of node1 | " +
-				"only if you have seen that node1 has no power: picket fence confirm node1\nDISK_FULL"},
+		"held": {held, "now | node1 is unreachable; 20 groups are DOWN for 9s | fencing is not confirmed; " + NoFurther +
+			" | check it | only if it is off: picket fence confirm node1\nDISK_FULL"},
 		"twenty scripts, one cause": {cluster("online", scripts...),
 			"now | 20 groups are DOWN for 5s | /opt/app-01/run ended with 1: NFS is stale | " +
-				"mend it, then: picket group start app-01; the same for the other groups | "},
+				"mend it, then: picket group start app-01; do the same for the other groups | "},
 		"no majority": {with(alone, "", reason.New(reason.NoQuorum)),
-			"now | no quorum; web is not served by node3 | nobody is heard; node3 has had no leader for 9s; it cannot tell what the others serve | " +
-				"bring them back | "},
+			"now | no quorum; web is not running on node3 | node1 and node2 are unreachable | bring them back | "},
 		"a cable": {with(cluster("online"), "node1:eth1", of(reason.LinkDead), of(reason.LinkLate)),
-			"soon | link node1:eth1 is dead |  | check the cable and the switch port of eth1 | \nLINK_LATE"},
-		"as ordered": {with(cluster("online"), "node1", of(reason.NodeStandby)),
-			"none | node1 is on standby |  | " + of(reason.NodeStandby).Action() + " | "},
+			"soon | " + heading(of(reason.LinkDead)) + "\nLINK_LATE"},
+		"as ordered": {with(cluster("online"), "node1", of(reason.NodeStandby)), "none | " + heading(of(reason.NodeStandby))},
 		"the worst first": {with(cluster("lost", danger), "node2:eth0", of(reason.LinkConflict)),
-			"now | another machine uses 10.0.0.1 of node1 | its MAC is m, seen on eth1 | " + of(reason.LinkConflict).Action() + " | \n" +
-				"soon | node1 is off; mailer and web are in danger | no further loss is survived | switch it on | "},
+			"now | " + heading(of(reason.LinkConflict)) + "\n" + atRisk},
 	} {
 		Add(&c.status)
 		var got []string
 		for _, h := range c.status.Headlines {
+			if h.Text != join(h.Cause, h.Impact) && len(h.Codes) > 0 || h.QuorumAtRisk != strings.Contains(h.Detail+h.Action, NoFurther) {
+				t.Errorf("%s: the fields disagree with the text: %+v", name, h)
+			}
 			got = append(got, strings.Join([]string{h.Act, h.Text, h.Detail, h.Action, h.Risky}, " | "))
 		}
 		for _, x := range c.status.Brief.Conditions {
@@ -168,5 +187,14 @@ func TestDownComesFirst(t *testing.T) {
 	Add(&s)
 	if len(s.Headlines) != 2 || s.Headlines[0].Text != "web is DOWN" || s.Headlines[1].Act != control.ActNow {
 		t.Errorf("%+v", s.Headlines)
+	}
+}
+
+// TestPastFailureIsExplained checks that the note about an earlier failure says where the group is running now.
+func TestPastFailureIsExplained(t *testing.T) {
+	s := with(moved(cluster("online"), 2*time.Hour, "web"), "web", reason.New(reason.FailedHere, "group", "web", "node", "node1"))
+	Add(&s)
+	if c := s.Brief.Conditions[0]; c.Told || !strings.HasPrefix(c.Text, "web is running on node2; earlier, ") {
+		t.Errorf("%+v", c)
 	}
 }

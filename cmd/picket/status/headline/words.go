@@ -34,12 +34,30 @@ func List[T ~string](list []T, most int) string {
 	return strings.Join(names, "")
 }
 
+// are makes a sentence of groups and their state: "db and web are DOWN".
+func are[T ~string](groups []T, state string) string {
+	if len(groups) == 1 {
+		return Names(groups) + " is " + state
+	}
+	return Names(groups) + " are " + state
+}
+
+// NodeIs makes a sentence of a node and its control.NodeStatus.State.
+func NodeIs(node, state string) string {
+	switch state {
+	case "fencing":
+		return node + " is being fenced"
+	case "fenced":
+		return node + " was fenced"
+	case "left":
+		return node + " has left cleanly"
+	}
+	return node + " is " + state
+}
+
 // RunAgain says that groups are served after an outage; one of no length is not known.
 func RunAgain[T ~string](groups []T, down string) string {
-	text := Names(groups) + " run again"
-	if len(groups) == 1 {
-		text = Names(groups) + " runs again"
-	}
+	text := are(groups, "running again")
 	if down != "" {
 		text += " after " + down
 	}
@@ -73,7 +91,7 @@ func duration(d time.Duration) string {
 var risky = regexp.MustCompile(`(?:^|; )((?:only )?if [^;]*: picket (?:fence confirm [^ ;]+|group accept-loss [^;]+|witness overrule [^;]+))$`)
 
 // LastResort stands before that part, wherever it is shown.
-const LastResort = "last resort, and a mistake destroys data: "
+const LastResort = "last resort (a mistake can destroy data): "
 
 // SplitAction takes the last resort off a remedy.
 func SplitAction(action string) (harmless, last string) {
@@ -141,6 +159,18 @@ func (h Said) Unsaid(text string) (rest string, fresh bool) {
 func FirstClause(text string) (first, rest string) {
 	first = clauses.FindString(text)
 	return strings.TrimRight(first, ":; "), text[len(first):]
+}
+
+// layOut divides a text at its first colon into a heading and the rest. Headline.Sentence restores the text, and no
+// decision depends on where it was divided.
+func layOut(text string) (heading, rest string) {
+	heading, rest, _ = strings.Cut(text, ": ")
+	return heading, rest
+}
+
+// after returns the part of text that follows prefix and its punctuation, or all of text if it has another beginning.
+func after(text, prefix string) string {
+	return strings.TrimLeft(strings.TrimPrefix(text, prefix), ":; ")
 }
 
 // join joins the clauses that are not empty.

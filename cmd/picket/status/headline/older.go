@@ -1,0 +1,46 @@
+package headline
+
+import (
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/picket-ha/picket/cmd/picket/control"
+	"github.com/picket-ha/picket/consensus/reason"
+)
+
+// Versions up to 0.2.0 report troubles and headlines only as sentences. This file recovers the structured fields from
+// their wording, which no longer changes.
+
+// olderAwaitingStatus is their wording of awaitingStatus.
+const olderAwaitingStatus = "it is believed once it has answered"
+
+// withParts fills in the structured fields of a trouble from an older leader. It recognizes the node at fault only if
+// that is one of the given nodes and is not online.
+func withParts(t control.Trouble, nodes []control.NodeStatus) control.Trouble {
+	if t.Cause != "" {
+		return t
+	}
+	claim, cause, _ := strings.Cut(t.Text, ": ")
+	if t.Cause = cause; t.Code == string(reason.NodeRemoved) || t.Code == string(reason.NodeReplaced) {
+		return t // The sentence is about the node, and not about its groups.
+	}
+	claim = reason.Timeless(claim, time.Duration(t.ForMS)*time.Millisecond)
+	if _, t.Impact, _ = strings.Cut(claim, " are "); t.Impact == "" {
+		_, t.Impact, _ = strings.Cut(claim, " is ")
+	}
+	first, _ := FirstClause(cause)
+	words := word.FindAllString(first, -1)
+	if i := slices.IndexFunc(nodes, func(n control.NodeStatus) bool { return n.State != "online" && slices.Contains(words, n.Name) }); i >= 0 {
+		t.Node, t.Summary = nodes[i].Name, first
+	}
+	return t
+}
+
+// olderCauseInText is CauseInText for a headline from an older daemon.
+func olderCauseInText(h control.Headline) bool {
+	if slices.Contains(h.Codes, string(reason.WaitsForNewer)) {
+		return true
+	}
+	return h.Node != "" && strings.HasPrefix(h.Text, h.Node+" ") && strings.Contains(h.Text, "; ") && !strings.HasSuffix(h.Text, "in danger")
+}

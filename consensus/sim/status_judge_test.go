@@ -11,6 +11,7 @@ import (
 
 	"github.com/picket-ha/picket/cmd/picket/control"
 	"github.com/picket-ha/picket/cmd/picket/status"
+	"github.com/picket-ha/picket/cmd/picket/status/headline"
 	"github.com/picket-ha/picket/consensus/core"
 	"github.com/picket-ha/picket/consensus/ids"
 	"github.com/picket-ha/picket/consensus/reason"
@@ -277,7 +278,7 @@ func (a *statusAnswer) checkNodes() {
 // Present-tense claims in sentences. The first submatch is a node, or a group followed by a node.
 var (
 	claimsSilent = regexp.MustCompile(`(node\d) (?:does not answer(?: on|$)|is unreachable|is not reachable|was fenced and is not back)|` +
-		`no heartbeat of (node\d)|nothing is heard of (node\d)|picket does not run on (node\d)|start picket on (node\d)`)
+		`no heartbeat of (node\d)|no heartbeats are arriving from (node\d)|picket is not running on (node\d)|picket does not run on (node\d)|start picket on (node\d)`)
 	claimsRunsOn  = regexp.MustCompile(`\b(db|web|mail|ftp) (?:failed and |is now |is )?(?:runs|running) on (node\d)`)
 	claimsRunning = regexp.MustCompile(`\b(db|web|mail|ftp) (?:is|are) running again`)
 )
@@ -382,7 +383,7 @@ func (a *statusAnswer) checkWhy() {
 	}
 	for _, n := range a.Nodes {
 		e := why(n.Name)
-		if !strings.HasPrefix(e.Verdict, n.Name+" is "+n.State) {
+		if !strings.HasPrefix(e.Verdict, headline.NodeIs(n.Name, n.State)) {
 			a.wrong("why", "status has %s %s, and why says %q", n.Name, n.State, e.Verdict)
 		}
 		if a.mentionsClaim(e.Verdict+e.Action) && claimsSilent.MatchString(e.Verdict+e.Action) && a.audible(n.Name) {

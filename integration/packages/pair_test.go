@@ -67,7 +67,7 @@ func TestTwoMachines(t *testing.T) {
 func (p *pair) well(owner string) {
 	p.tb.Helper()
 	p.follow(step{on: []string{owner}, command: "picket status", below: []string{
-		"state OK", "survives the loss of any one node", "the third vote lies at the BMC of " + owner, "db started running " + owner,
+		"state OK", "survives the loss of any one node", "the witness vote is stored at the BMC of " + owner, "db started running " + owner,
 	}})
 }
 

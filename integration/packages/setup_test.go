@@ -140,7 +140,7 @@ func (s *site) quickStart() {
 // backAgain switches a machine on, and waits until the cluster has it again.
 func (s *site) backAgain(name string) {
 	s.switchOn(name)
-	s.nodes[name].says("from the leader", "picket status")
+	s.nodes[name].says("source   the leader", "picket status")
 	s.nodes["node3"].says("online", "picket status | grep '^"+name+" *member'")
 }
 

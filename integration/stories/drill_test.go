@@ -59,7 +59,7 @@ func TestDrill(t *testing.T) {
 		code   int
 		want   string
 	}{
-		{"says-off-and-does-nothing", bmcsim.Faults{LieOff: true}, 1, "it switches nothing, or another machine"},
+		{"says-off-and-does-nothing", bmcsim.Faults{LieOff: true}, 1, "controls either no machine or a different one"},
 		{"another-machines", bmcsim.Faults{WrongGUID: true}, 4, "the drill was not started"},
 		{"says-ok-and-does-nothing", bmcsim.Faults{LieOK: true}, 1, "did not cut the power of "},
 	} {

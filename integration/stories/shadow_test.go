@@ -115,7 +115,7 @@ func TestShadow(t *testing.T) {
 		s.shadow("node3", "both have it on node1", func(is seen) bool {
 			return len(is.Groups) == 1 && slices.Equal(is.Groups[0].On, []string{"node1"}) && is.Groups[0].Picket == "node1"
 		})
-		if out := s.picket("node2", "status"); !strings.Contains(out, "this cluster decides and touches nothing") {
+		if out := s.picket("node2", "status"); !strings.Contains(out, "picket is in shadow mode and changes nothing") {
 			s.Errorf("status does not say what it is:\n%s", out)
 		}
 	})

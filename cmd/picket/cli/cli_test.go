@@ -156,7 +156,7 @@ func (b *backend) Config(_ context.Context, rev uint64) (control.ConfigText, err
 			return t, nil
 		}
 	}
-	return control.ConfigText{}, control.Refused("REFUSED_UNKNOWN", fmt.Sprintf("revision %d is not known", rev), "look at those that are remembered: picket config history")
+	return control.ConfigText{}, control.Refused("REFUSED_UNKNOWN", fmt.Sprintf("revision %d is not known", rev), "to list the stored revisions, run: picket config history")
 }
 
 func (b *backend) Shadow(context.Context) (control.Shadow, error) { return cannedShadow(), nil }
@@ -171,7 +171,7 @@ func (b *backend) ConfigHistory(context.Context) ([]control.ConfigRevision, erro
 
 func (b *backend) Simulate(_ context.Context, q control.SimulateQuery) (control.Forecast, error) {
 	if q.Lose[0] == "nobody" {
-		return control.Forecast{}, control.Usage("%q is no node of this cluster", q.Lose[0])
+		return control.Forecast{}, control.Usage("%q is not a node of this cluster", q.Lose[0])
 	}
 	f := control.Forecast{
 		Lose:    q.Lose,
@@ -385,7 +385,8 @@ func TestRenderStatus(t *testing.T) {
 			State:  control.TroubleUnknown,
 			Code:   "NO_QUORUM",
 			Action: alone.Conditions[0].Action,
-			Text:   "db and web are not served by node1, and it cannot tell whether others do: " + alone.Conditions[0].Text,
+			Impact: "not running on node1",
+			Cause:  alone.Conditions[0].Text + "; node1 cannot tell what is running on other nodes",
 		},
 	}
 	for i := range alone.Nodes {
@@ -529,7 +530,7 @@ func TestStatusOfHungDaemon(t *testing.T) {
 	var said bytes.Buffer
 	interrupts := io.MultiWriter(&said, &cancelAfter{cancel: cancel})
 	Run(ctx, []string{"--socket", sock, "status"}, nil, io.Discard, interrupts, Hooks{})
-	if first, _, _ := strings.Cut(said.String(), "\n"); !strings.Contains(first, "may hang") {
+	if first, _, _ := strings.Cut(said.String(), "\n"); !strings.Contains(first, "may be hung") {
 		t.Errorf("it said: %s", &said)
 	}
 }

@@ -54,7 +54,7 @@ func severity(s reason.Severity) string {
 func renderCode(e reason.Entry) string {
 	var b strings.Builder
 	labelled(&b, "code", string(e.Code))
-	labelled(&b, "grade", severity(e.Severity))
+	labelled(&b, "severity", severity(e.Severity))
 	labelled(&b, "meaning", upperArguments(e.Text))
 	action := upperArguments(e.Action)
 	if action == "" {

@@ -25,7 +25,7 @@ func cannedDrills() []control.FenceRecord {
 		}
 	}
 	return []control.FenceRecord{
-		drill(5001, "ipmi-1", control.DrillOK, "ipmi-1 cut the power of node2: login 0.2 s, off 4.2 s after the command, switched on in 0.9 s, back 48.0 s later", ""),
+		drill(5001, "ipmi-1", control.DrillOK, "ipmi-1 cut the power of node2: login took 0.2 s, power was off 4.2 s after the command, power-on took 0.9 s, and the node rejoined 48.0 s later", ""),
 		drill(5002, "ipmi-2", control.DrillFailed, "ipmi-2 did not cut the power of node2: it still reads on",
 			"do not rely on ipmi-2"),
 		drill(5003, "slow", control.DrillRunning, "slow cut the power of node2; it boots", ""),

@@ -18,14 +18,16 @@ func (r *runner) status() *cobra.Command {
 	c := &cobra.Command{
 		Use:     "status [--all] [--json] [--watch] [--check]",
 		GroupID: "look",
-		Short:   "Show the cluster: what is wrong, what to do, every node, every group",
-		Long: `Shows the cluster as this node sees it: first the cause of what is wrong, the services that
-it concerns, and whether you must act; then what else is wrong, every node and the groups,
-each with its reason. Many groups that stand alike are one row, unless you ask for --all. Every value has an age: "as of" and "heard" say how old what you
-see is. More on a [CODE]: picket explain CODE.
+		Short:   "Show the cluster's health, nodes, resource groups and virtual IPs",
+		Long: `Shows the state of the cluster. If something is wrong, the output begins with the cause, the
+affected resource groups, and whether you need to act. Other warnings follow, then the nodes,
+and then the groups with their virtual IPs and resources. Long lists are shortened, and many
+groups in the same state share one row, unless you use --all. The "source" line says where the
+information comes from and how old it is. To look up a [CODE], run "picket explain CODE".
 
-Exit codes: 0 fine, 1 degraded, 3 no daemon or no quorum; with --check 5 where a
-service that should run is down, or does not answer its check.`,
+The exit code is 0 if the cluster is healthy, 1 if it is degraded, and 3 if the daemon is not
+running or there is no quorum or leader. With --check, it is 5 if a group that should be
+running is down or does not respond to its health check.`,
 		Args: exactly(),
 		RunE: runE(func(cmd *cobra.Command, _ []string) error {
 			if watch {
@@ -48,10 +50,10 @@ service that should run is down, or does not answer its check.`,
 		}),
 	}
 	jsonFlag(c, &asJSON)
-	c.Flags().BoolVar(&all, "all", false, "a row for each group, however many stand alike")
-	c.Flags().BoolVar(&check, "check", false, "exit with 5 where a service that should run is down, or does not answer")
-	c.Flags().BoolVar(&watch, "watch", false, "show it again and again until interrupted")
-	c.Flags().DurationVar(&every, "every", time.Second, "`TIME` between two looks with --watch, at least 100ms")
+	c.Flags().BoolVar(&all, "all", false, "list every group, virtual IP and resource individually")
+	c.Flags().BoolVar(&check, "check", false, "exit with code 5 if a group that should be running is down or not responding")
+	c.Flags().BoolVar(&watch, "watch", false, "refresh the status until interrupted")
+	c.Flags().DurationVar(&every, "every", time.Second, "`TIME` between refreshes with --watch (at least 100ms)")
 	return c
 }
 
@@ -70,8 +72,8 @@ func (r *runner) askStatus(ctx context.Context) (s control.Status, err error) {
 	select {
 	case <-done:
 	case <-time.After(slowStatus):
-		r.say("picket: the daemon of this node has not answered for %v, and may hang; still waiting\n"+
-			"  -> run picket status on another node; here: systemctl status picket", slowStatus)
+		r.say("picket: the daemon on this node has not responded for %v and may be hung; still waiting\n"+
+			"  -> run picket status on another node, or check the daemon on this node: systemctl status picket", slowStatus)
 		<-done
 	}
 	return s, err
@@ -85,7 +87,7 @@ func clipRows(text string, rows int) string {
 		return text
 	}
 	n := rows - 3
-	return strings.Join(lines[:n], "\n") + "\n" + faint(fmt.Sprintf("%d more lines: picket status", len(lines)-n))
+	return strings.Join(lines[:n], "\n") + "\n" + faint(fmt.Sprintf("%d more lines (run picket status to see them)", len(lines)-n))
 }
 
 func statusExit(s control.Status) error {

@@ -39,11 +39,11 @@ func renderNodes(b *strings.Builder, s control.Status, now time.Time) {
 		}
 		below := ""
 		if n.Behind != nil && *n.Behind > maxBehind && (n.State == "online" || n.State == "joining") {
-			below = fmt.Sprintf("%d behind", *n.Behind)
+			below = fmt.Sprintf("log %d behind", *n.Behind)
 		}
 		heard := faint(ageMS(n.AgeMS))
 		if n.Name == s.Node {
-			heard = "here"
+			heard = "self"
 		}
 		if n.Source == control.SourceStale && s.Source != control.SourceStale {
 			heard += warning(" STALE")
@@ -59,7 +59,7 @@ func renderNodes(b *strings.Builder, s control.Status, now time.Time) {
 			below = ""
 		}
 	}
-	table(b, []string{"node", "role", "state", "links", "heard", "since", "fence device"}, rows)
+	table(b, []string{"node", "role", "state", "links", "seen", "since", "fence device"}, rows)
 }
 
 // linkCell counts the links that are up.
@@ -93,7 +93,7 @@ func deviceCells(n control.NodeStatus, led bool) []string {
 	for _, f := range n.Fence {
 		t := plain(f.Device) + " " + deviceState(f)
 		if !led && f.AgeMS < 0 { // only a leader collects the checks
-			t = plain(f.Device) + " not known"
+			t = plain(f.Device) + " unknown"
 		}
 		if f.AgeMS >= 0 && !f.Checked.IsZero() {
 			t += faint(" " + ageMS(f.AgeMS))
@@ -117,7 +117,7 @@ func deviceState(f control.FenceStatus) string {
 // watchdogCell says whether a watchdog counts as proof; the reason is in the conditions.
 func watchdogCell(w control.WatchdogStatus) string {
 	if !w.Admissible {
-		return "watchdog " + warning("NO PROOF")
+		return "watchdog " + warning("NOT TRUSTED")
 	}
 	return fmt.Sprintf("watchdog %s, bound %.1fs", well("ok"), w.BoundS)
 }
@@ -162,7 +162,7 @@ func rowOf(s control.Status, g control.GroupStatus, told []control.Headline) gro
 		r.why = "see above"
 	}
 	if len(g.RunsOn) > 0 {
-		r.groups[0].Owner, r.state, r.why, ordinary = strings.Join(g.RunsOn, ","), groupState("running"), "it has only clones", true
+		r.groups[0].Owner, r.state, r.why, ordinary = strings.Join(g.RunsOn, ","), groupState("running"), "the group consists only of clones", true
 	} else if g.Proof != "" {
 		r.why += "; proof: " + plain(g.Proof)
 	}
@@ -222,9 +222,9 @@ func (r groupRow) cells() []string {
 	for _, n := range slices.Sorted(maps.Keys(owned)) {
 		where = append(where, fmt.Sprintf("%d on %s", owned[n], n))
 	}
-	why, _ := headline.FirstClause(plain(g.Reason.Text))
+	why, _ := headline.FirstClause(plain(g.Reason.Text)) // The rest can differ between the groups.
 	if why += ": " + headline.List(names, maxListed); r.calm {
-		why = strings.Join(where, ", ") + "; a row for each: picket status --all"
+		why = strings.Join(where, ", ") + "; to list them, run: picket status --all"
 	}
 	if len(owned) > 1 {
 		g.Owner = ""
@@ -254,7 +254,7 @@ func renderGroups(b *strings.Builder, s control.Status, all bool) {
 		cells = append(cells, r.cells())
 	}
 	var t strings.Builder
-	table(&t, []string{"group", "wanted", "state", "node", "why"}, cells)
+	table(&t, []string{"group", "wanted", "state", "node", "reason"}, cells)
 	for i, line := range slices.Collect(strings.Lines(t.String())) {
 		b.WriteString(line)
 		if i > 0 { // The first line has the column headings.
@@ -304,7 +304,7 @@ func renderCopies(b *strings.Builder, list []control.CopyStatus) {
 		}
 		rows = append(rows, []string{"  " + orDash(c.Node), is, plain(c.Text)})
 		if i == len(list)-1 || list[i+1].Resource != c.Resource {
-			b.WriteString("\n" + hanging("", "copies of "+plain(c.Resource)))
+			b.WriteString("\n" + hanging("", "replicas of "+plain(c.Resource)))
 			table(b, rows[0], rows[1:])
 			rows = nil
 		}

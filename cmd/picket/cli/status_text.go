@@ -47,12 +47,12 @@ func renderHeadline(b *strings.Builder, h control.Headline, now time.Time) {
 	b.WriteString(hanging("", text))
 	switch {
 	case h.Act == control.ActWait:
-		b.WriteString(hanging(".. ", strings.TrimSuffix(bold("picket is at it")+"; "+plain(h.Action), "; ")))
+		b.WriteString(hanging(".. ", strings.TrimSuffix(bold("picket is handling this")+"; "+plain(h.Action), "; ")))
 	case h.Action != "":
 		b.WriteString(hanging("-> ", actWords[h.Act]+bold(plain(h.Action))))
 	}
 	if detail != "" {
-		b.WriteString(hanging("   ", "why: "+detail))
+		b.WriteString(hanging("   ", "cause: "+detail))
 	}
 	if h.Risky != "" {
 		b.WriteString(hanging("   ", faint(headline.LastResort+plain(h.Risky))))
@@ -76,8 +76,11 @@ func renderHeadlines(b *strings.Builder, list []control.Headline, now time.Time,
 		for _, h := range more {
 			groups = append(groups, h.Groups...)
 		}
-		b.WriteString(hanging("", plain(strings.TrimSuffix(fmt.Sprintf("%d more, of %s", len(more), headline.List(groups, maxListed)), ", of "))+
-			": picket status --all"))
+		text := fmt.Sprintf("%d more not shown", len(more))
+		if len(groups) > 0 {
+			text += ", affecting " + plain(headline.List(groups, maxListed))
+		}
+		b.WriteString(hanging("", text+"; run: picket status --all"))
 	}
 	b.WriteString("\n")
 }
@@ -93,7 +96,7 @@ func renderStatus(s control.Status, now time.Time, all bool) string {
 	renderHeadlines(&b, s.Headlines, now, all)
 	labelled(&b, "cluster", fmt.Sprintf("%s, quorum %d/%d, leader %s, term %d, index %d, revision %d", orDash(s.Cluster),
 		s.Quorum.Reachable, s.Quorum.Voters, orDash(s.Leader), s.Term, s.Index, s.Revision))
-	labelled(&b, "seen", sourceLine(s.Node, s.Source, s.AgeMS, s.AsOf, now))
+	labelled(&b, "source", sourceLine(s.Node, s.Source, s.AgeMS, s.AsOf, now))
 	labelled(&b, "state", stateWord(s))
 	renderConditions(&b, s, now)
 	if s.Brief.Survives != "" {
@@ -108,10 +111,10 @@ func renderStatus(s control.Status, now time.Time, all bool) string {
 	lately := slices.DeleteFunc(slices.Clone(s.Brief.Lately), func(h control.Happening) bool { return h.Told })
 	for i, h := range lately {
 		if i == maxLately {
-			labelled(&b, "", fmt.Sprintf("%d more: picket status --json, picket events", len(lately)-maxLately))
+			labelled(&b, "", fmt.Sprintf("%d more; see picket events or picket status --json", len(lately)-maxLately))
 			break
 		}
-		labelled(&b, map[bool]string{true: "lately"}[i == 0], pastEvent(h, now))
+		labelled(&b, map[bool]string{true: "recent"}[i == 0], pastEvent(h, now))
 	}
 	if s.State == control.StateOK { // while something is wrong these would only distract
 		if t := untested(s.Nodes); t != "" && !s.Shadow {
@@ -137,7 +140,7 @@ func renderStatus(s control.Status, now time.Time, all bool) string {
 func renderShadowed(b *strings.Builder, is bool) {
 	if is {
 		labelled(b, "SHADOW",
-			"this cluster decides and touches nothing: what follows is what picket would have done; what really runs: picket shadow")
+			"picket is in shadow mode and changes nothing. This output shows what it would have done. To see what is actually running, run: picket shadow")
 		b.WriteString("\n")
 	}
 }
@@ -153,7 +156,7 @@ func untested(nodes []control.NodeStatus) string {
 	if len(of) == 0 {
 		return ""
 	}
-	return "fence devices of " + strings.Join(of, ", ") + ": picket fence drill NODE"
+	return "fence devices of " + strings.Join(of, ", ") + "; to test one, run: picket fence drill NODE"
 }
 
 // maxLately is how many past events are listed.
@@ -166,7 +169,7 @@ func pastEvent(h control.Happening, now time.Time) string {
 		when += ", down for " + down
 	}
 	if h.Count > 1 {
-		when += fmt.Sprintf(", %d times within a day", h.Count)
+		when += fmt.Sprintf(", %d times in the last 24 hours", h.Count)
 	}
 	return plain(h.Text) + faint(" ("+when+")")
 }
@@ -205,14 +208,14 @@ func renderConditions(b *strings.Builder, s control.Status, now time.Time) {
 	}
 	also := list
 	if len(s.Headlines[0].Codes) == 0 { // it is a note, and the only thing to say
-		labelled(b, "status", line(list[0]))
+		labelled(b, "note", line(list[0]))
 		if also = list[1:]; list[0].Action != "" {
 			labelled(b, "action", plain(list[0].Action))
 		}
 	}
 	for i, c := range also {
 		if i == maxAlso {
-			labelled(b, "also", fmt.Sprintf("%d more conditions: picket status --json", len(also)-maxAlso))
+			labelled(b, "also", fmt.Sprintf("%d more conditions; see picket status --json", len(also)-maxAlso))
 			break
 		}
 		labelled(b, "also", line(c))
@@ -222,31 +225,27 @@ func renderConditions(b *strings.Builder, s control.Status, now time.Time) {
 	}
 }
 
-// sourceLine says who tells this and how old it is.
+// sourceLine says where an answer comes from and how old it is. ms is control.Status.AgeMS, whose meaning depends on
+// the source.
 func sourceLine(node, source string, ms int64, asOf, now time.Time) string {
-	s := "as of " + sinceAt(asOf, now) + " ago"
+	s := "the leader"
+	switch {
+	case source == control.SourceLog && ms < 0:
+		s = "the local Raft log (no contact with a leader)"
+	case source == control.SourceLog:
+		s = "the local Raft log (last heartbeat from the leader " + ageMS(ms) + " ago)"
+	case source == control.SourceStale && ms < 0:
+		s = warning("STALE: a leader that no quorum has confirmed")
+	case source == control.SourceStale:
+		s = warning("STALE: the local Raft log (last entry " + ageMS(ms) + " ago)")
+	case source != control.SourceLeader:
+		s = "unknown"
+	}
 	if asOf.IsZero() {
-		s = "of unknown age"
+		return s
 	}
-	s = faint(s)
 	if node != "" {
-		s = "by " + plain(node) + ", " + s
+		return s + faint(", read on "+plain(node)+" "+sinceAt(asOf, now)+" ago")
 	}
-	switch source {
-	case control.SourceLeader:
-		s += ", from the leader"
-	case control.SourceLog:
-		s += ", from its own log" + leaderHeard(ms)
-	case control.SourceStale:
-		s += warning(", STALE: last known" + leaderHeard(ms))
-	}
-	return s
-}
-
-// leaderHeard says how long ago the leader was heard; below zero: there is none.
-func leaderHeard(ms int64) string {
-	if ms < 0 {
-		return " (no leader)"
-	}
-	return " (leader heard " + ageMS(ms) + " ago)"
+	return s + faint(", read "+sinceAt(asOf, now)+" ago")
 }

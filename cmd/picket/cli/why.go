@@ -15,9 +15,10 @@ func (r *runner) why() *cobra.Command {
 	return query(r, &cobra.Command{
 		Use:     "why GROUP|NODE",
 		GroupID: "look",
-		Short:   "Explain why a group is where it is, or what holds a node back",
-		Long: `Gives a verdict, then one line per node: chosen, eligible or excluded, each with its
-reason, who said so, and how old that is.`,
+		Short:   "Explain the placement of a resource group or the state of a node",
+		Long: `For a resource group, shows its state and the reason for it, and then whether each node is
+chosen, eligible or excluded, and why. For a node, shows its state, whether it can run each
+group, its warnings and its links. Each line gives the source and the age of its information.`,
 		Example: "  picket why web\n  picket why node2",
 		Args:    exactly("GROUP or NODE"),
 	}, func(ctx context.Context, args []string) (control.Explanation, error) {
@@ -38,11 +39,11 @@ func renderWhy(e control.Explanation, now time.Time) string {
 	if e.Action != "" {
 		labelled(&b, "action", plain(e.Action))
 	}
-	labelled(&b, "seen", sourceLine("", e.Source, e.AgeMS, e.AsOf, now))
+	labelled(&b, "source", sourceLine("", e.Source, e.AgeMS, e.AsOf, now))
 	if len(e.Lines) > 0 {
 		head := "node"
 		if e.Kind == "node" {
-			head = "about"
+			head = "subject"
 		}
 		var rows [][]string
 		for _, l := range e.Lines {
@@ -57,7 +58,7 @@ func renderWhy(e control.Explanation, now time.Time) string {
 			rows = append(rows, []string{orDash(l.Name), verdict, faint(from), strings.TrimSpace(plain(l.Text) + " " + code(l.Code))})
 		}
 		b.WriteString("\n")
-		table(&b, []string{head, "verdict", "source", "why"}, rows)
+		table(&b, []string{head, "verdict", "source", "reason"}, rows)
 	}
 	renderCopies(&b, e.Copies)
 	if len(e.Parts) > 0 {
@@ -66,7 +67,7 @@ func renderWhy(e control.Explanation, now time.Time) string {
 			rows = append(rows, []string{orDash(l.Name), orDash(l.Verdict), plain(l.Text)})
 		}
 		b.WriteString("\n")
-		table(&b, []string{"on the old owner", "verdict", "why"}, rows)
+		table(&b, []string{"resource on the previous node", "verdict", "reason"}, rows)
 	}
 	return b.String()
 }

@@ -58,7 +58,8 @@ type Status struct {
 	// AsOf is the answering node's clock when the answer was made (RFC 3339, with fractions).
 	AsOf time.Time `json:"as_of"`
 	// Source is leader, log or stale: where Nodes and Groups come from. AgeMS is the time in
-	// milliseconds since this node last heard from the leader (0 when it is the leader).
+	// milliseconds since this node last heard from the leader (0 when it is the leader). If Source is stale, it is
+	// the age of the newest Raft log entry, or -1 if the answer comes from a leader that no quorum has confirmed.
 	Source string `json:"source"`
 	AgeMS  int64  `json:"age_ms"`
 	// Troubles are what somebody who is woken has to know first: services that are down, then those in danger, each

@@ -84,7 +84,7 @@ func simulated(t *testing.T, y *yard, f *box) {
 			t.Errorf("%s: without a quorum: %+v, %v", b.name, r, err)
 		}
 		_, err = b.cli.Simulate(within(t, patience), control.SimulateQuery{Lose: []string{"nobody"}})
-		exit(t, err, control.ExitUsage, "is no node of this cluster")
+		exit(t, err, control.ExitUsage, "is not a node of this cluster")
 		// A node that was just started has fence devices to check before it promises what rests on them.
 		eventually(t, patience, b.name+" promises to survive the loss of any one node", func() bool {
 			st, err := b.cli.Status(within(t, patience))
@@ -142,6 +142,6 @@ func TestForecastComesTrue(t *testing.T) {
 	}
 	eventually(t, patience, "the promise is of two nodes", func() bool {
 		st, err = ask.cli.Status(within(t, 3*time.Second))
-		return err == nil && st.Survives != nil && st.Survives.Text == "the loss of no node (only 1 of 3 voters would be left)"
+		return err == nil && st.Survives != nil && st.Survives.Text == "only while no further node fails (only 1 of 3 voters would remain)"
 	})
 }

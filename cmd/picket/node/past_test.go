@@ -38,7 +38,7 @@ func TestRebootedWithoutAMajority(t *testing.T) {
 		t.Errorf("the cluster file: %+v, %v", c, err)
 	}
 	e, err := b.cli.Why(t.Context(), "web")
-	if err != nil || e.Source != control.SourceStale || !strings.Contains(e.Verdict, "nobody leads the cluster now") {
+	if err != nil || e.Source != control.SourceStale || !strings.Contains(e.Verdict, "is unknown, because no leader has answered") {
 		t.Errorf("why web: %+v, %v", e, err)
 	}
 	if s := b.running().replica.State(); s.Group("web") != nil {

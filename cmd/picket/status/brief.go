@@ -108,7 +108,7 @@ func (a jointCondition) action() string {
 		return a.Reason.Action()
 	}
 	if one := a.first.Action(); strings.Contains(one, "picket ") {
-		return one + "; the same for " + strings.Join(a.more, ", ")
+		return one + "; do the same for " + strings.Join(a.more, ", ")
 	}
 	return a.Reason.Action()
 }

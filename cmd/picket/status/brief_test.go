@@ -54,7 +54,7 @@ func TestBrief(t *testing.T) {
 			Reason:  reason.New(reason.FailedHere, "group", "db", "node", node, "why", "port 5432 does not answer", "until", "a cleanup"),
 		}, time.Time{}})
 	}
-	got := newBrief(troubles, list, &control.Promise{Text: "the loss of node3, not of node1 (web would be held: node1 is lost: " + password("4s") + ")"})
+	got := newBrief(troubles, list, &control.Promise{Text: "the loss of node3, but not of node1 (web could not fail over: node1 is lost: " + password("4s") + ")"})
 	all := got.Survives
 	for _, x := range got.Troubles {
 		all += "\n" + x.Text
@@ -70,7 +70,7 @@ func TestBrief(t *testing.T) {
 		"mail is in danger: node1 is lost; the loss of one more node stops the cluster\n",
 		"fence device ipmi-1 of node1 rejected the credentials from node2, node3",
 		"group db failed on node1, node2: port 5432 does not answer; other nodes are preferred until a cleanup",
-		"the loss of node3, not of node1 (web would be held)",
+		"the loss of node3, but not of node1 (web could not fail over)",
 	} {
 		if !strings.Contains(all, want) {
 			t.Errorf("it does not say %q:\n%s", want, all)

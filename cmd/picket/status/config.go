@@ -46,7 +46,7 @@ func newFiles(c cluster.Cluster, current func(context.Context) (state.State, boo
 	answer(callConfig, func(s state.State, body []byte) (any, error) {
 		revision, err := strconv.ParseUint(string(body), 10, 64)
 		if err != nil {
-			return nil, control.Usage("the question could not be read: %v", err)
+			return nil, control.Usage("invalid request: %v", err)
 		}
 		return configText(s, revision, false)
 	})
@@ -133,7 +133,7 @@ func Remembered(s state.State, revision uint64) (state.Revision, error) {
 	r, ok := s.Text(revision)
 	if !ok {
 		e := cluster.Refusal(reason.New(reason.RefusedUnknown, "what", "revision", "name", fmt.Sprint(revision)))
-		e.Action = "look at those that are remembered: picket config history"
+		e.Action = "to list the stored revisions, run: picket config history"
 		return r, e
 	}
 	return r, nil

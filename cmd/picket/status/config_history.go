@@ -61,7 +61,10 @@ func removed(s *state.State) (out []removal) {
 }
 
 // text says who removed it, and how to bring it back.
-func (r removal) text(inForce uint64) string {
+func (r removal) text(inForce uint64) string { return r.description() + "; " + r.wayBack(inForce) }
+
+// description says what was removed, and by whom.
+func (r removal) description() string {
 	var groups []ids.Group
 	var what []string
 	for _, t := range r.things {
@@ -79,15 +82,14 @@ func (r removal) text(inForce uint64) string {
 		by = " by " + r.by.Operator
 	}
 	is := map[bool]string{true: " was", false: " were"}[len(r.things) == 1]
-	return fmt.Sprintf("%s%s taken out of the cluster file%s (revision %d); %s", strings.Join(what, ", "), is, by,
-		r.by.Revision, r.wayBack(inForce))
+	return fmt.Sprintf("%s%s removed from the cluster configuration%s (revision %d)", strings.Join(what, ", "), is, by, r.by.Revision)
 }
 
 // wayBack is the command that brings it back.
 func (r removal) wayBack(inForce uint64) string {
-	back := fmt.Sprintf("to have it back: picket config rollback %d", r.before)
+	back := fmt.Sprintf("to undo that, run: picket config rollback %d", r.before)
 	if r.by.Revision != inForce {
-		back = fmt.Sprintf("the file that had it: picket config show %d", r.before)
+		back = fmt.Sprintf("to see the previous configuration, run: picket config show %d", r.before)
 	}
 	return back
 }
@@ -115,7 +117,7 @@ func removedOf(list []removal, inForce uint64, group string, now time.Time) (out
 		if len(r.things) > 0 && isLately(at, now) {
 			out = append(out, control.WhyLine{
 				Name:    string(r.things[0].Resource),
-				Verdict: "taken out",
+				Verdict: "removed",
 				Text:    r.text(inForce),
 				Source:  control.SourceLog,
 				AgeMS:   now.Sub(at).Milliseconds(),
@@ -133,7 +135,7 @@ func explainRemoved(list []removal, inForce uint64, group string, now time.Time)
 	}
 	r := list[i]
 	r.things = []config.Thing{{Group: ids.Group(group)}}
-	what, back, _ := strings.Cut(r.text(inForce), "; ")
+	what := r.description()
 	if at := At(r.by.At); !at.IsZero() {
 		what += fmt.Sprintf(" %s ago", now.Sub(at).Round(time.Second))
 	}
@@ -141,7 +143,7 @@ func explainRemoved(list []removal, inForce uint64, group string, now time.Time)
 		Subject: group,
 		Kind:    "group",
 		Verdict: what,
-		Action:  back,
+		Action:  r.wayBack(inForce),
 		Lines:   []control.WhyLine{},
 		AsOf:    now,
 		Source:  control.SourceLog,

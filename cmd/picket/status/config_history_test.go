@@ -45,9 +45,9 @@ func TestRemovedLately(t *testing.T) {
 		want  string
 	}{
 		"nothing":     {files: []string{"web", "web shop"}},
-		"a group":     {[]string{"web shop", "web"}, 0, "group shop was taken out of the cluster file by ann (revision 20); to have it back: picket config rollback 10"},
-		"a whole one": {[]string{"db shop", "web"}, 0, "groups db and shop were taken out of the cluster file by ann (revision 20); to have it back: picket config rollback 10"},
-		"more since":  {[]string{"web shop", "web", "web mail"}, 0, "group shop was taken out of the cluster file by ann (revision 20); the file that had it: picket config show 10"},
+		"a group":     {[]string{"web shop", "web"}, 0, "group shop was removed from the cluster configuration by ann (revision 20); to undo that, run: picket config rollback 10"},
+		"a whole one": {[]string{"db shop", "web"}, 0, "groups db and shop were removed from the cluster configuration by ann (revision 20); to undo that, run: picket config rollback 10"},
+		"more since":  {[]string{"web shop", "web", "web mail"}, 0, "group shop was removed from the cluster configuration by ann (revision 20); to see the previous configuration, run: picket config show 10"},
 		"it is back":  {files: []string{"web shop", "web", "web shop"}},
 		"a day later": {files: []string{"web shop", "web"}, after: 24 * time.Hour},
 	} {
@@ -78,8 +78,8 @@ func TestWhyRemoved(t *testing.T) {
 	now := time.UnixMilli(1_000_000_000_000)
 	s := history(t, now, "web shop", "web")
 	e, ok := explainRemoved(removed(s), s.Revision, "shop", now)
-	if !ok || e.Verdict != "group shop was taken out of the cluster file by ann (revision 20) 1h0m0s ago" ||
-		e.Action != "to have it back: picket config rollback 10" {
+	if !ok || e.Verdict != "group shop was removed from the cluster configuration by ann (revision 20) 1h0m0s ago" ||
+		e.Action != "to undo that, run: picket config rollback 10" {
 		t.Errorf("got %+v", e)
 	}
 	if _, ok = explainRemoved(removed(s), s.Revision, "shpo", now); ok {

@@ -41,7 +41,7 @@ func renderCopy(v core.View, r state.ResourceConfig, x *state.Replica, n ids.Nod
 	case at >= 0 && v.Plan.Nodes[at].State != "online":
 		how = string(n) + " is not online"
 	case c == nil:
-		how = "it has not been looked at yet"
+		how = "the replica has not been checked yet"
 	default:
 		out.State, how = string(c.Is), c.Why
 		out.Primary = c.Primary || r.Copies == state.Followed && c.Is == state.CopyReady
@@ -50,20 +50,20 @@ func renderCopy(v core.View, r state.ResourceConfig, x *state.Replica, n ids.Nod
 	switch b := x.Lacks(n); {
 	case r.Copies != state.Promoted:
 	case x.Version == 0:
-		out.Text = "whose data counts is not decided yet"
+		out.Text = "the authoritative replica has not been chosen yet"
 	case slices.Contains(x.Complete, n):
 		owns := v.State.Group(v.State.GroupOf(r.ID)).Owner.Node == n
 		if k, _ := kinds.Of(r.Kind()); k.Caveat != nil && !owns && len(x.Complete) > 1 {
 			out.Caveat = k.Caveat(r)
 		}
-		out.Complete, out.Text = true, strings.TrimSpace("has every write "+out.Caveat)
+		out.Complete, out.Text = true, strings.TrimSpace("has every acknowledged write "+out.Caveat)
 	case b.At == 0:
-		out.Cost, out.Text = cost, "has no complete copy yet"
+		out.Cost, out.Text = cost, "has not completed its initial synchronization"
 	default:
 		out.Cost, out.BehindSince = cost, At(b.At)
-		out.Text = "to go on with it would lose " + out.Cost
+		out.Text = "promoting it would lose " + out.Cost
 		if b.Why != "" && b.Why != how {
-			out.Text += "; the cause was: " + b.Why
+			out.Text += "; reason for falling behind: " + b.Why
 		}
 	}
 	out.Text = clauses(out.Text, how)

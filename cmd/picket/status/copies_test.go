@@ -103,14 +103,14 @@ func TestCopies(t *testing.T) {
 wait: nobody takes over if node1 dies; db is in danger
 node2 is getting its first copy of script:/data, and cannot take db over yet
 how far it is: picket why db
-survives the loss of node2 or node3, not of node1 (db would be held: no node may own it now: node2 cannot take db over, since it may lack writes of script:/data; the cause was: it has had no complete copy since it joined the group)
-node1 ready: has every write
-node2 busy: has no complete copy yet; it is being copied; 40% copied`)
+survives the loss of node2 or node3, but not of node1 (db could not fail over: no node may own it now: node2 cannot take db over, since it may lack writes of script:/data; the cause was: it has had no complete copy since it joined the group)
+node1 ready: has every acknowledged write
+node2 busy: has not completed its initial synchronization; it is being copied; 40% copied`)
 	reads(t, shown(r, scene.CatchUp(), Looks{"node1": {statustest.Data: {Lag: map[ids.Node]int64{"node2": 0}}}}), `
 none: the cluster is healthy
 survives the loss of any one node
-node1 ready: has every write
-node2 ready: has every write`)
+node1 ready: has every acknowledged write
+node2 ready: has every acknowledged write`)
 	reads(t, foretold(scene, "node2")+foretold(scene, "node1"), `
 node1 goes on without the copy on node2: every write of script:/data is on node1
 node2 starts group db: script:/data`)
@@ -118,9 +118,9 @@ node2 starts group db: script:/data`)
 soon: nobody takes over if node1 dies; db is in danger
 node2 cannot take db over, since it may lack writes of script:/data; the cause was: its link is cut
 it catches up by itself while db runs; how far it is, and what hinders it: picket why db
-survives the loss of node2 or node3, not of node1 (db would be held: no node may own it now: node2 cannot take db over, since it may lack writes of script:/data; the cause was: its link is cut)
-node1 ready: has every write
-node2 ready: to go on with it would lose all that was written since 2026-03-01 03:00:00 UTC (its lag reached 16 MiB); the cause was: its link is cut; lags by 20 MiB`)
+survives the loss of node2 or node3, but not of node1 (db could not fail over: no node may own it now: node2 cannot take db over, since it may lack writes of script:/data; the cause was: its link is cut)
+node1 ready: has every acknowledged write
+node2 ready: promoting it would lose all that was written since 2026-03-01 03:00:00 UTC (its lag reached 16 MiB); reason for falling behind: its link is cut; lags by 20 MiB`)
 	reads(t, foretold(scene, "node1"), `
 group db is held: db waits for node1: it may have newer writes; node1 was fenced and is not back yet; to go on with node2 would lose all that was written since 2026-03-01 03:00:00 UTC (its lag reached 16 MiB)`)
 
@@ -130,16 +130,16 @@ now: db is DOWN
 node1 is on standby; node2 cannot take db over, since it may lack writes of script:/data; the cause was: its link is cut
 to use it again: picket node online node1
 survives the loss of any one node
-node1 ready: has every write
-node2 ready: to go on with it would lose all that was written since 2026-03-01 03:00:00 UTC (its lag reached 16 MiB); the cause was: its link is cut`)
+node1 ready: has every acknowledged write
+node2 ready: promoting it would lose all that was written since 2026-03-01 03:00:00 UTC (its lag reached 16 MiB); reason for falling behind: its link is cut`)
 	reads(t, shown(r, scene.Silence("node1"), nil), `
-now: db is DOWN
-db waits for node1: it may have newer writes; node1 is lost: no heartbeat for 1m0s
+now: db is waiting for node1, which may have newer writes; db is DOWN
+node1 is lost: no heartbeat for 1m0s
 bring node1 back with its data
 only if that is gone for good, lose all that was written since 2026-03-01 03:00:00 UTC (its lag reached 16 MiB): picket group accept-loss db --node node2 --loss 18
-survives the loss of no node (only 1 of 3 voters would be left)
-node1 unknown: has every write; node1 is not online
-node2 ready: to go on with it would lose all that was written since 2026-03-01 03:00:00 UTC (its lag reached 16 MiB); the cause was: its link is cut`)
+survives only while no further node fails (only 1 of 3 voters would remain)
+node1 unknown: has every acknowledged write; node1 is not online
+node2 ready: promoting it would lose all that was written since 2026-03-01 03:00:00 UTC (its lag reached 16 MiB); reason for falling behind: its link is cut`)
 }
 
 func TestFollower(t *testing.T) {
@@ -185,7 +185,7 @@ runs on node1, node2`)
 soon: the copy of script:/proxy on node2 has failed
 exit 1
 mend that on node2: it is tried again by itself
-survives the loss of node2 or node3, not of node1 (proxy would be held: no node may own it now: the copy of script:/proxy on node2 has failed: exit 1)
+survives the loss of node2 or node3, but not of node1 (proxy could not fail over: no node may own it now: the copy of script:/proxy on node2 has failed: exit 1)
 node1 ready:
 node2 failed: exit 1
 runs on node1`)

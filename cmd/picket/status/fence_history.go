@@ -88,29 +88,29 @@ func renderDrill(s *state.State, f *state.Fence, now time.Time) *control.Drill {
 
 // drillUnderWay describes a drill whose machine is not proven off yet.
 func drillUnderWay(d *control.Drill, f *state.Fence, with string, now time.Time) {
-	d.Text = fmt.Sprintf("%s is to lose its power by %s", d.Node, with)
+	d.Text = fmt.Sprintf("%s is about to be powered off with %s", d.Node, with)
 	if n := len(f.Attempts); n > 0 {
 		switch a := f.Attempts[n-1]; {
 		case a.Report == nil:
-			d.Text = fmt.Sprintf("%s switches %s off with %s", a.Executor, d.Node, a.Device)
+			d.Text = fmt.Sprintf("%s is powering %s off with %s", a.Executor, d.Node, a.Device)
 		case a.Report.Outcome == fencing.OutcomeOff:
-			d.Text = fmt.Sprintf("%s says that %s is off: it has to fall silent", a.Device, d.Node)
+			d.Text = fmt.Sprintf("%s reports that %s is off; waiting for its heartbeats to stop", a.Device, d.Node)
 		default:
-			d.Text = fmt.Sprintf("%s did not cut the power of %s: %s; %s resets itself now", a.Device, d.Node, a.Report.Detail, d.Node)
+			d.Text = fmt.Sprintf("%s did not cut the power of %s: %s; %s is now resetting itself", a.Device, d.Node, a.Report.Detail, d.Node)
 		}
 	}
 	if now.Sub(At(f.At)) > drillPatience {
 		d.State = control.DrillFailed
-		d.Text += fmt.Sprintf("; after %v nothing proves it dead", drillPatience)
-		d.Action = "look at its console; if it has no power: picket fence confirm " + d.Node
+		d.Text += fmt.Sprintf("; fencing is still not confirmed after %v", drillPatience)
+		d.Action = "check the console of " + d.Node + "; only if you have verified that it has no power, run: picket fence confirm " + d.Node
 	}
 }
 
 // drillFailed describes a drill that did not show that the power was cut.
 func drillFailed(d *control.Drill, s *state.State, f *state.Fence, with string) {
 	d.State = control.DrillFailed
-	d.Action = fmt.Sprintf("do not rely on %s: see that it is the fence device of %s and that its user may switch the power, then: picket fence drill %s", with, d.Node, d.Node)
-	d.Text = fmt.Sprintf("%s was not seen to cut the power of %s", with, d.Node)
+	d.Action = fmt.Sprintf("do not rely on %s: check that it is the fence device of %s and that its user is allowed to control power, then run: picket fence drill %s", with, d.Node, d.Node)
+	d.Text = fmt.Sprintf("picket did not observe %s cutting the power of %s", with, d.Node)
 	for _, a := range f.Attempts {
 		switch r := a.Report; {
 		case a.Op != fencing.OpOff || r == nil || s.Cuts(f, a):
@@ -118,20 +118,20 @@ func drillFailed(d *control.Drill, s *state.State, f *state.Fence, with string) 
 			d.Text = fmt.Sprintf("%s did not cut the power of %s: %s", a.Device, d.Node, r.Detail)
 			return
 		case r.AlreadyOff:
-			d.Text = fmt.Sprintf("%s says that %s was off before it was told to switch it off", a.Device, d.Node)
+			d.Text = fmt.Sprintf("%s reported that %s was already off before the power-off command", a.Device, d.Node)
 		case !f.Proves(a):
-			d.Text = fmt.Sprintf("%s switched a machine off that is not proven to be %s", a.Device, d.Node)
+			d.Text = fmt.Sprintf("%s powered off a machine that could not be identified as %s", a.Device, d.Node)
 		default:
-			d.Text = fmt.Sprintf("%s said that %s was off, and %s ran on: it switches nothing, or another machine", a.Device, d.Node, d.Node)
+			d.Text = fmt.Sprintf("%s reported that %s was off, but %s kept running: the device controls either no machine or a different one", a.Device, d.Node, d.Node)
 		}
 	}
 }
 
 // drillCutPower describes a drill that cut the power.
 func drillCutPower(d *control.Drill, s *state.State, f *state.Fence, with string, now time.Time) {
-	d.Text = fmt.Sprintf("%s cut the power of %s: login %s, off %s after the command", with, d.Node, secs(d.LoginMS), secs(d.OffMS))
+	d.Text = fmt.Sprintf("%s cut the power of %s: login took %s, power was off %s after the command", with, d.Node, secs(d.LoginMS), secs(d.OffMS))
 	if d.OnMS > 0 {
-		d.Text += ", switched on in " + secs(d.OnMS)
+		d.Text += ", power-on took " + secs(d.OnMS)
 	}
 	owed, _ := plan.PowerOwed(s, f)
 	busy := slices.ContainsFunc(f.Attempts, func(a state.Attempt) bool { return a.End == 0 })
@@ -139,20 +139,20 @@ func drillCutPower(d *control.Drill, s *state.State, f *state.Fence, with string
 	case f.Back > 0 && owed == "" && !busy: // a machine with two power supplies is back once the first one is on
 		d.State = control.DrillOK
 		if d.BackMS > 0 {
-			d.Text += ", back " + secs(d.BackMS) + " later"
+			d.Text += ", and the node rejoined " + secs(d.BackMS) + " later"
 		}
 	case d.OnMS == 0 && owed == "" && !busy:
 		d.State = control.DrillFailed
-		d.Text += "; it was not switched on again"
-		d.Action = fmt.Sprintf("switch %s on by hand; why: picket fence history", d.Node)
+		d.Text += "; the node was not powered on again"
+		d.Action = fmt.Sprintf("power %s on manually; for the cause, run: picket fence history", d.Node)
 	case now.Sub(At(f.DoneAt)) > backPatience:
 		d.State = control.DrillFailed
-		d.Text += fmt.Sprintf("; it has not come back within %v", backPatience)
-		d.Action = fmt.Sprintf("look at the console of %s: it has to boot without help, and picket with it (systemctl enable picket)", d.Node)
+		d.Text += fmt.Sprintf("; the node has not rejoined within %v", backPatience)
+		d.Action = fmt.Sprintf("check the console of %s: it must boot unattended and start picket (systemctl enable picket)", d.Node)
 	case d.OnMS == 0:
-		d.Text += "; it is being switched on"
+		d.Text += "; the node is being powered on"
 	default:
-		d.Text += "; it boots"
+		d.Text += "; waiting for the node to boot"
 	}
 }
 
@@ -217,7 +217,7 @@ func FencedAlready(s state.State, x *state.Node) string {
 	}
 	f := s.OpenFence(x.Name, x.Up.Boot)
 	if f == nil {
-		text := fmt.Sprintf("%s was fenced already and has not come back since", x.Name)
+		text := fmt.Sprintf("%s has already been fenced and has not rejoined since", x.Name)
 		for i := range s.Fences {
 			if c := &s.Fences[i]; c.Evidence != nil && c.Target.Node == x.Name && c.Target.Boot == x.Up.Boot {
 				text += ": " + state.Proof(c).Text()
@@ -225,16 +225,16 @@ func FencedAlready(s state.State, x *state.Node) string {
 		}
 		return text
 	}
-	text := fmt.Sprintf("%s is being fenced already: %s", x.Name, f.Reason.Text())
+	text := fmt.Sprintf("%s is already being fenced: %s", x.Name, f.Reason.Text())
 	switch last := len(f.Attempts) - 1; {
 	case last < 0 && len(f.Devices) == 0:
-		text += "; nothing can prove it off: if you are sure that it has no power: picket fence confirm " + string(x.Name)
+		text += "; it has no fence device; only if you have verified that it has no power, run: picket fence confirm " + string(x.Name)
 	case last < 0:
 	case f.Attempts[last].End == 0:
 		text += fmt.Sprintf("; %s is trying %s now", f.Attempts[last].Executor, f.Attempts[last].Device)
 	default:
-		text += fmt.Sprintf("; %s, from %s: %s", f.Attempts[last].Device, f.Attempts[last].Executor,
+		text += fmt.Sprintf("; the last attempt with %s from %s reported: %s", f.Attempts[last].Device, f.Attempts[last].Executor,
 			f.Attempts[last].Report.Detail)
 	}
-	return text + " (picket fence history)"
+	return text + " (see picket fence history)"
 }

@@ -53,23 +53,23 @@ func TestDrill(t *testing.T) {
 		now               time.Duration
 		state, text, todo string
 	}{
-		"opened": {nil, time.Second, "running", "node1 is to lose its power by ipmi-1", ""},
-		"begun":  {[]logged{first}, time.Second, "running", "node2 switches node1 off with ipmi-1", ""},
+		"opened": {nil, time.Second, "running", "node1 is about to be powered off with ipmi-1", ""},
+		"begun":  {[]logged{first}, time.Second, "running", "node2 is powering node1 off with ipmi-1", ""},
 		"off": {[]logged{first, off}, time.Second, "running",
-			"ipmi-1 says that node1 is off: it has to fall silent", ""},
-		"proven": {[]logged{first, off, proven}, time.Second, "running", "; it is being switched on", ""},
-		"boots":  {[]logged{first, off, proven, second, on}, time.Second, "running", "; it boots", ""},
+			"ipmi-1 reports that node1 is off; waiting for its heartbeats to stop", ""},
+		"proven": {[]logged{first, off, proven}, time.Second, "running", "; the node is being powered on", ""},
+		"boots":  {[]logged{first, off, proven, second, on}, time.Second, "running", "; waiting for the node to boot", ""},
 		"back": {[]logged{first, off, proven, second, on, back}, time.Minute, "ok",
-			"ipmi-1 cut the power of node1: login 0.2 s, off 4.0 s after the command, switched on in 5.0 s, back 42.0 s later", ""},
+			"ipmi-1 cut the power of node1: login took 0.2 s, power was off 4.0 s after the command, power-on took 5.0 s, and the node rejoined 42.0 s later", ""},
 		"stays away": {[]logged{first, off, proven, second, on}, 11 * time.Minute, "failed",
-			"it has not come back within 10m0s", "look at the console of node1"},
+			"the node has not rejoined within 10m0s", "check the console of node1"},
 		"does nothing": {[]logged{first, stays}, time.Minute, "running",
-			"ipmi-1 did not cut the power of node1: it still reads on; node1 resets itself now", ""},
+			"ipmi-1 did not cut the power of node1: it still reads on; node1 is now resetting itself", ""},
 		"did nothing": {[]logged{first, stays, proves(time.Minute, byHand)}, time.Minute, "failed",
 			"ipmi-1 did not cut the power of node1: it still reads on", "do not rely on ipmi-1"},
 		"lied": {[]logged{first, off, proves(40*time.Second, late)}, time.Minute, "failed",
-			"it switches nothing, or another machine", "do not rely on ipmi-1"},
-		"proves nothing": {[]logged{first, stays}, 4 * time.Minute, "failed", "nothing proves it dead",
+			"controls either no machine or a different one", "do not rely on ipmi-1"},
+		"proves nothing": {[]logged{first, stays}, 4 * time.Minute, "failed", "fencing is still not confirmed",
 			"picket fence confirm node1"},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -136,7 +136,7 @@ func TestFencedAlready(t *testing.T) {
 	s.Config.Nodes[0].Fence = []state.FenceDevice{{ID: "ipmi-1", Level: 1, IPMI: &state.IPMIOpts{TrustIdentity: true}}}
 	apply(state.FenceIntent{Target: x.Up, Reason: reason.New(reason.LostSilent, "node", "node1", "age", "1s")})
 	fence := at
-	is("node1 is being fenced already: no heartbeat of node1")
+	is("node1 is already being fenced: no heartbeat of node1")
 	begin := state.FenceBegin{
 		Fence:    fence,
 		N:        1,
@@ -157,8 +157,8 @@ func TestFencedAlready(t *testing.T) {
 			Detail:   "it does not answer",
 		},
 	})
-	is("ipmi-1, from node2: it does not answer")
+	is("ipmi-1 from node2 reported: it does not answer")
 	apply(state.FenceConfirm{Fence: fence, Evidence: state.Evidence{Kind: state.Human, Operator: "root", Why: "cords pulled"}})
-	is("node1 was fenced already and has not come back since")
+	is("node1 has already been fenced and has not rejoined since")
 	is("cords pulled")
 }

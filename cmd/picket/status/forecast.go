@@ -22,8 +22,8 @@ func Steps(r plan.Forecast) []control.Step {
 }
 
 func noForecast() error {
-	return control.Unavailable(string(reason.NoLeader), "there is no leader to ask right now",
-		"wait a moment and repeat it; only the leader knows what the fence devices can do")
+	return control.Unavailable(string(reason.NoLeader), "a forecast requires a leader, and none is available",
+		"try again in a few seconds; only the leader has the results of the fence device checks")
 }
 
 // simulate runs a forecast on the leader's own state and facts.
@@ -40,7 +40,7 @@ func (r *Status) simulate(ctx context.Context, v core.View, q control.SimulateQu
 	a := plan.Assume{Proof: plan.Proof(q.Proof)}
 	for _, x := range q.Lose {
 		if v.State.Node(ids.Node(x)) == nil {
-			return control.Forecast{}, control.Usage("%q is no node of this cluster: it has %s", x, known(v.State))
+			return control.Forecast{}, control.Usage("%q is not a node of this cluster, which has %s", x, known(v.State))
 		}
 		a.Lost = append(a.Lost, ids.Node(x))
 	}
@@ -49,8 +49,8 @@ func (r *Status) simulate(ctx context.Context, v core.View, q control.SimulateQu
 		a.Goes = goes
 		then = plan.Simulate(v.State, v.Facts, a)
 	}); err != nil {
-		return control.Forecast{}, control.Unavailable("", "the forecast took too long, and was given up",
-			"repeat it when the cluster has less to do")
+		return control.Forecast{}, control.Unavailable("", "the forecast timed out",
+			"try again when the cluster is less busy")
 	}
 	out := control.Forecast{
 		Lose:    q.Lose,

@@ -43,8 +43,8 @@ type fault struct {
 
 // setBackOfTwo is the fault of a node that cannot join anew, since the only other one has no majority without it.
 var setBackOfTwo = fault{
-	why:    "the state directory of %s was set back, and it does not vote",
-	remedy: "switch %s off, and do what picket status then says on the other node; after that switch %s on, and join it anew",
+	why:    "%s cannot vote, because its state directory was restored from an older copy",
+	remedy: "power %s off and follow the advice of picket status on the other node; then power %s on and join it to the cluster again",
 }
 
 // why returns why a node has no leader. Voters with the same fault are named together.
@@ -109,9 +109,9 @@ func why(self ids.Node, port int, all []voter) cause {
 		return c
 	}
 	if c.why == "" {
-		c.why, c.remedy = "it does not reach this node", fmt.Sprintf("wait a moment; then, on %s: %s", led, itsLog)
+		c.why, c.remedy = "the leader is not reaching this node", waitThenReadLog(led)
 	}
-	c.why = fmt.Sprintf("%s leads the others; %s", led, c.why)
+	c.why = fmt.Sprintf("%s is the leader of the other nodes; %s", led, c.why)
 	return c
 }
 
@@ -132,8 +132,8 @@ func cutOff(self ids.Node, list []plan.Condition, ways []mesh.Way) cause {
 		return cause{}
 	case unplugged:
 		return cause{
-			why:    "none of its NICs has a carrier: " + and(nics),
-			remedy: "check the cables and the switch ports of " + and(nics) + " of " + string(self),
+			why:    "no network interface of " + string(self) + " has a carrier (" + and(nics) + ")",
+			remedy: "check the cables and the switch ports of " + and(nics) + " on " + string(self),
 		}
 	}
 	return cause{why: and(why), remedy: strings.Join(remedy, "; ")}
@@ -147,34 +147,34 @@ func (v voter) fault(self ids.Node, port int) fault {
 	blocked, stuck := and(v.on(mesh.TCPBlocked)), and(v.on(mesh.TCPStuck))
 	switch {
 	case !v.heard && v.fails != "":
-		return fault{why: "picket does not start on %s: " + v.fails, remedy: "mend that on %s; it is tried again by itself every few seconds"}
+		return fault{why: "picket fails to start on %s: " + v.fails, remedy: "fix the problem on %s; the start is retried automatically every few seconds"}
 	case v.neverHeard && v.refused:
 		return fault{
-			why:    "picket does not run on %s, or another machine now has the address of %s",
+			why:    "picket is not running on %s, or another machine now has the address of %s",
 			remedy: "start picket on %s: systemctl start picket",
 			moved:  true,
 		}
 	case !v.heard && v.refused:
-		return fault{why: "picket does not run on %s", remedy: "start picket on %s: systemctl start picket"}
+		return fault{why: "picket is not running on %s", remedy: "start picket on %s: systemctl start picket"}
 	case !v.heard:
-		return fault{why: "nothing is heard of %s on any link", remedy: "bring %s back, or mend the network between", moved: v.neverHeard}
+		return fault{why: "no heartbeats are arriving from %s on any link", remedy: "bring %s back, or repair the network between the nodes", moved: v.neverHeard}
 	case v.passes(): // then a fault of another link is not why it does not answer
 	case blocked != "":
 		why, remedy := "", ""
 		if stuck != "" {
-			why, remedy = ", and large packets are lost on "+stuck, "; compare the MTU of "+stuck+" at both ends"
+			why, remedy = ", and large packets are being dropped on "+stuck, "; compare the MTU of "+stuck+" at both ends"
 		}
 		return fault{
-			why:    fmt.Sprintf("TCP %d to %%s is blocked on %s%s, while heartbeats pass", port, blocked, why),
-			remedy: fmt.Sprintf("open TCP %d to and from %%s on %s (a firewall?)%s", port, blocked, remedy),
+			why:    fmt.Sprintf("TCP port %d of %%s is blocked on %s%s, although heartbeats are arriving", port, blocked, why),
+			remedy: fmt.Sprintf("check the firewall, and open TCP port %d to and from %%s on %s%s", port, blocked, remedy),
 		}
 	case stuck != "":
 		return fault{
-			why:    "large packets to %s are lost on " + stuck,
-			remedy: "compare the MTU of " + stuck + " here, on %s and on the switch between",
+			why:    "large packets to %s are being dropped on " + stuck,
+			remedy: "compare the MTU of " + stuck + " on this node, on %s and on the switch between them",
 		}
 	}
-	return fault{why: "%s: heartbeats pass, and TCP gets no answer", remedy: "on %s: " + itsLog}
+	return fault{why: "heartbeats are arriving from %s, but TCP requests get no response", remedy: "read the log on %s: " + itsLog}
 }
 
 // renumberAdvice ends the remedy if a missing node may have another address. It is the same on every node: quorum
@@ -186,6 +186,10 @@ const renumberAdvice = "; if addresses have changed, correct 'links' in /etc/pic
 // itsLog shows the log of a daemon.
 const itsLog = "journalctl -u picket"
 
+func waitThenReadLog(node ids.Node) string {
+	return fmt.Sprintf("wait a few seconds; if the problem persists, read the log on %s: %s", node, itsLog)
+}
+
 // fault returns what a node reports of itself, or of its way to the node that asks.
 func (w *logReport) fault(self ids.Node, port int) fault {
 	switch {
@@ -194,8 +198,8 @@ func (w *logReport) fault(self ids.Node, port int) fault {
 	case w.hangs():
 		age := (time.Duration(w.StallMS) * time.Millisecond).Round(time.Second)
 		return fault{
-			why:    "the disk of %s hangs: a write has not ended for " + age.String(),
-			remedy: "look at the disk of %s: dmesg there",
+			why:    "the disk of %s is stalled: a write has been pending for " + age.String(),
+			remedy: "check the disk of %s, and run dmesg there",
 		}
 	case slices.Contains(w.Shut, self):
 		return fault{
@@ -204,8 +208,8 @@ func (w *logReport) fault(self ids.Node, port int) fault {
 		}
 	case w.Held:
 		return fault{
-			why:     "the vote of %s is held back until the other voters have confirmed its store",
-			remedy:  "bring the others back",
+			why:     "%s cannot vote until the other voters confirm that its Raft log is current",
+			remedy:  "bring the other voters back",
 			follows: true,
 		}
 	}
@@ -261,8 +265,9 @@ func undecided(all []voter) cause {
 		return cause{}
 	}
 	return cause{
-		why:    fmt.Sprintf("%s answer each other and elect nobody; the newest log is that of %s, up to entry %d", and(names), best.name, best.word.Last),
-		remedy: fmt.Sprintf("wait a moment; then, on %s: %s", best.name, itsLog),
+		why: fmt.Sprintf("no leader has been elected, although enough voters respond; of those that reported their Raft log (%s), %s has the latest entry, %d",
+			and(names), best.name, best.word.Last),
+		remedy: waitThenReadLog(best.name),
 	}
 }
 

@@ -223,7 +223,7 @@ func (l MeteredLog) Leader() (ids.Node, uint64) {
 func (m *Meters) Metrics(ctx context.Context) ([]byte, error) {
 	fams, err := m.reg.Gather()
 	if err != nil {
-		return nil, fmt.Errorf("the metrics could not be gathered: %w", err)
+		return nil, fmt.Errorf("failed to gather metrics: %w", err)
 	}
 	if err := ctx.Err(); err != nil {
 		return nil, err
@@ -232,7 +232,7 @@ func (m *Meters) Metrics(ctx context.Context) ([]byte, error) {
 	enc := expfmt.NewEncoder(&b, expfmt.NewFormat(expfmt.TypeTextPlain))
 	for _, f := range fams {
 		if err := enc.Encode(f); err != nil {
-			return nil, fmt.Errorf("metric %s could not be written: %w", f.GetName(), err)
+			return nil, fmt.Errorf("failed to encode metric %s: %w", f.GetName(), err)
 		}
 	}
 	return b.Bytes(), nil

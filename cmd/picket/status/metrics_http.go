@@ -34,7 +34,7 @@ func (m *Meters) Serve(ctx context.Context, ln net.Listener, log *slog.Logger) e
 		MaxHeaderBytes:    httpMaxHeader,
 		ErrorLog:          slog.NewLogLogger(log.Handler(), slog.LevelDebug),
 	}
-	log.Info("metrics are served", "url", "http://"+ln.Addr().String()+"/metrics")
+	log.Info("serving metrics", "url", "http://"+ln.Addr().String()+"/metrics")
 	defer context.AfterFunc(ctx, func() { srv.Close() })()
 	return srv.Serve(control.Limit(ln, MaxConns))
 }
@@ -46,7 +46,7 @@ func (m *Meters) handler() http.Handler {
 		select {
 		case busy <- struct{}{}:
 		default:
-			http.Error(w, "busy with other scrapes", http.StatusServiceUnavailable)
+			http.Error(w, "too many concurrent scrapes", http.StatusServiceUnavailable)
 			return
 		}
 		b, err := m.Metrics(r.Context())

@@ -153,7 +153,7 @@ func promise(s state.State, list []plan.Survival) *control.Promise {
 		if x.OK {
 			good = append(good, n.Node)
 			if n.BoundS = x.Bound.Seconds(); x.Bound > 0 {
-				slow = append(slow, fmt.Sprintf("%s after %.1f s, by its watchdog", x.Node, n.BoundS))
+				slow = append(slow, fmt.Sprintf("failover from %s relies on its watchdog and takes %.1f s", x.Node, n.BoundS))
 			}
 		} else {
 			r := ReasonText(x.Reason)
@@ -169,10 +169,12 @@ func promise(s state.State, list []plan.Survival) *control.Promise {
 		out.Text = "the loss of any one node"
 	case out.AnyOne:
 		out.Text = "the loss of any one more node"
+	case len(good) == 0 && len(bad) == len(s.Nodes):
+		out.Text = "only while no node fails (" + why + ")"
 	case len(good) == 0:
-		out.Text = "the loss of no node (" + why + ")"
+		out.Text = "only while no further node fails (" + why + ")"
 	default:
-		out.Text = fmt.Sprintf("the loss of %s, not of %s (%s)", strings.Join(good, " or "), strings.Join(bad, " or "), why)
+		out.Text = fmt.Sprintf("the loss of %s, but not of %s (%s)", strings.Join(good, " or "), strings.Join(bad, " or "), why)
 	}
 	if len(slow) > 0 {
 		out.Text += " (" + strings.Join(slow, "; ") + ")"
@@ -185,13 +187,13 @@ const maxNamed = 3
 
 func downReason(x plan.Survival) string {
 	if apart := x.Reason.Get("apart"); apart != "" {
-		return fmt.Sprintf("%s, and are no majority without %s", apart, x.Node)
+		return fmt.Sprintf("%s, so they have no quorum without %s", apart, x.Node)
 	}
 	if third := x.Reason.Get("third"); third != "" {
-		return "the other one would not get the third vote: " + third
+		return "the other node could not take the witness vote: " + third
 	}
 	if x.Reason.Code == reason.NoQuorum {
-		return fmt.Sprintf("only %s of %s voters would be left", x.Reason.Get("reachable"), x.Reason.Get("voters"))
+		return fmt.Sprintf("only %s of %s voters would remain", x.Reason.Get("reachable"), x.Reason.Get("voters"))
 	}
 	g := ids.Strings(x.Groups)
 	if more := len(g) - maxNamed; more > 0 {
@@ -200,9 +202,9 @@ func downReason(x plan.Survival) string {
 	why := x.Reason.Text()
 	switch x.Reason.Code { // their texts are those of a node that is lost already
 	case reason.FenceUnproven:
-		why = string(x.Node) + " could not be proven off: " + x.Reason.Get("why")
+		why = "fencing of " + string(x.Node) + " could not be confirmed: " + x.Reason.Get("why")
 	case reason.WaitsForHandsOff:
 		why = string(x.Node) + " would not be fenced: " + x.Reason.Get("why")
 	}
-	return strings.Join(g, ", ") + " would be held: " + why
+	return strings.Join(g, ", ") + " could not fail over: " + why
 }

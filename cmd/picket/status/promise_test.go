@@ -38,10 +38,11 @@ func TestPromiseText(t *testing.T) {
 	}{
 		{[]plan.Survival{ok("node1"), ok("node2"), ok("node3")}, true, "the loss of any one node"},
 		{[]plan.Survival{ok("node1"), ok("node2")}, true, "the loss of any one more node"},
-		{[]plan.Survival{{Node: "node1", OK: true, Bound: 13013 * time.Millisecond}, ok("node2"), ok("node3")}, true, "the loss of any one node (node1 after 13.0 s, by its watchdog)"},
-		{[]plan.Survival{held, ok("node2"), ok("node3")}, false, "the loss of node2 or node3, not of node1 (web would be held: node1 has no fence device)"},
-		{[]plan.Survival{few("node1"), few("node2")}, false, "the loss of no node (only 1 of 3 voters would be left)"},
-		{[]plan.Survival{many, ok("node2")}, false, "the loss of node2, not of node1 (a, b, c, 2 more would be held: node1 has no fence device)"},
+		{[]plan.Survival{{Node: "node1", OK: true, Bound: 13013 * time.Millisecond}, ok("node2"), ok("node3")}, true, "the loss of any one node (failover from node1 relies on its watchdog and takes 13.0 s)"},
+		{[]plan.Survival{held, ok("node2"), ok("node3")}, false, "the loss of node2 or node3, but not of node1 (web could not fail over: node1 has no fence device)"},
+		{[]plan.Survival{few("node1"), few("node2")}, false, "only while no further node fails (only 1 of 3 voters would remain)"},
+		{[]plan.Survival{few("node1"), few("node2"), few("node3")}, false, "only while no node fails (only 1 of 3 voters would remain)"},
+		{[]plan.Survival{many, ok("node2")}, false, "the loss of node2, but not of node1 (a, b, c, 2 more could not fail over: node1 has no fence device)"},
 	} {
 		p := promise(s, x.list)
 		if p.Text != x.want || p.AnyOne != x.any || len(p.Nodes) != len(x.list) {
@@ -74,7 +75,7 @@ func TestPromiseIsKept(t *testing.T) {
 		}
 	}
 	v.Facts.Devices = devices
-	want(2, "a device fails", "the loss of node2 or node3, not of node1 (g0000, g0001, g0002 would be held: node1 could not be proven off: the login failed)")
+	want(2, "a device fails", "the loss of node2 or node3, but not of node1 (g0000, g0001, g0002 could not fail over: fencing of node1 could not be confirmed: the login failed)")
 	v.State, _ = state.Apply(v.State, v.State.Index+1,
 		state.Entry{Cmd: state.Revoke{Group: "g0000", Epoch: 3, For: time.Second}})
 	p.get(v)

@@ -55,15 +55,15 @@ func witness(v core.View) *control.Witness {
 	}
 	switch {
 	case w.Epoch == "":
-		w.Text = w.Address + ": it counts with two nodes that can both use it"
+		w.Text = w.Address + ": not active until the cluster has exactly two nodes and both can use it"
 	case w.Holder != "":
-		w.Text = w.Holder + " has taken the third vote, and can go on alone"
+		w.Text = w.Holder + " has taken the witness vote and can continue without its peer"
 	case !v.Vote.Place.Kept():
-		w.Text = "the third vote lies nowhere"
+		w.Text = "the witness vote is currently unavailable"
 	case v.Vote.Place.Host() != "":
-		w.Text = "the third vote lies at " + w.Place + ", and goes with its power cord"
+		w.Text = "the witness vote is stored at " + w.Place + ", and is unavailable if that machine loses power"
 	default:
-		w.Text = "the third vote lies at " + w.Place
+		w.Text = "the witness vote is stored at " + w.Place
 	}
 	return w
 }

@@ -227,7 +227,7 @@ func renderDevice(v core.View, node ids.Node, d state.FenceDevice) control.Fence
 		Level:  d.Level,
 		State:  "unproven",
 		AgeMS:  -1,
-		Text:   "it has not been checked yet",
+		Text:   "the device has not been checked yet",
 	}
 	here := func(n ids.Node) bool {
 		return slices.ContainsFunc(v.Plan.Nodes, func(x plan.NodeView) bool { return x.Name == n && x.State == "online" })
@@ -360,7 +360,7 @@ func renderResource(v core.View, g ids.Group, r state.ResourceConfig, group stri
 	if group == "held" || group == "failed" {
 		out.State = "stopped"
 		if group == "held" && v.State.Group(g).Epoch != 0 {
-			out.State, out.Text = "unknown", "it may still run on its old owner"
+			out.State, out.Text = "unknown", "the resource may still be running on its previous node"
 		}
 	}
 	for _, l := range v.Local {

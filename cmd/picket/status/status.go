@@ -107,7 +107,7 @@ func New(o Options, calls cluster.Calls) *Status {
 	answer(callSimulate, func(ctx context.Context, v core.View, _ bool, body []byte) (any, error) {
 		var q control.SimulateQuery
 		if err := json.Unmarshal(body, &q); err != nil {
-			return nil, control.Usage("the question could not be read: %v", err)
+			return nil, control.Usage("invalid request: %v", err)
 		}
 		return r.simulate(ctx, v, q)
 	})

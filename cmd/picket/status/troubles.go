@@ -47,9 +47,11 @@ func (r *Status) refine(v core.View, t plan.Trouble, conditions []dated) plan.Tr
 			"running them; to rejoin that cluster, stop picket here, move /var/lib/picket and /etc/picket/node.yaml aside, " +
 			"and run picket join"
 	case t.Code == reason.WaitsForNewer:
-		if root := plan.Root(v.Plan, t.Groups[0]); root != nil {
-			first, _, _ := strings.Cut(root.Reason.Get("nodes"), ",")
-			t.Node = ids.Node(first)
+		if root := plan.Root(v.Plan, t.Groups[0]); root != nil && root.Reason.Code == t.Code {
+			nodes := root.Reason.Get("nodes")
+			first, _, _ := strings.Cut(nodes, ",")
+			t.Node, t.Summary = ids.Node(first), fmt.Sprintf("%s is waiting for %s, which may have newer writes", root.Name, nodes)
+			t.Cause, _ = r.Reports.FailedStarts.Causes(t.Summary+"; "+root.Reason.Get("why"), "")
 		}
 	}
 	if t.Down {

@@ -15,11 +15,11 @@ func upgrade(s *state.State) *control.Upgrade {
 	if s.Knows(state.Format) || !slices.ContainsFunc(s.Nodes, func(n state.Node) bool { return n.Knows(state.Format) }) {
 		return nil
 	}
-	u := &control.Upgrade{BackTo: s.Oldest(), Older: []string{}, Action: "to end that: picket upgrade finalize"}
+	u := &control.Upgrade{BackTo: s.Oldest(), Older: []string{}, Action: "to complete the upgrade, run: picket upgrade finalize"}
 	var versions []string
 	nodes := map[string][]string{}
 	for _, n := range s.Nodes {
-		v := cmp.Or(n.Product(), "nothing yet")
+		v := cmp.Or(n.Product(), "an unknown version")
 		if nodes[v] == nil {
 			versions = append(versions, v)
 		}
@@ -32,8 +32,8 @@ func upgrade(s *state.State) *control.Upgrade {
 		versions[i] = v + " on " + strings.Join(nodes[v], ", ")
 	}
 	if len(u.Older) > 0 {
-		u.Action = "upgrade " + strings.Join(u.Older, ", ") + ", then: picket upgrade finalize"
+		u.Action = "upgrade " + strings.Join(u.Older, ", ") + ", then run: picket upgrade finalize"
 	}
-	u.Text = strings.Join(versions, "; ") + ": the way back to " + u.BackTo + " is open, and the cluster fences and takes over by its rules"
+	u.Text = strings.Join(versions, "; ") + ": you can still downgrade to " + u.BackTo + ", and fencing and failover follow the rules of that version"
 	return u
 }

@@ -15,8 +15,8 @@ func TestUpgrade(t *testing.T) {
 		second             string
 		text, back, action string
 	}{
-		{1, "0.1.0-dev", "9.0.0 on n1, n3; 0.1.0-dev on n2:", "0.1.0-dev", "upgrade n2, then: picket upgrade finalize"},
-		{7, now, "9.0.0 on n1, n2, n3: the way back to 0.1.0 is open", "0.1.0", "to end that: picket upgrade finalize"},
+		{1, "0.1.0-dev", "9.0.0 on n1, n3; 0.1.0-dev on n2:", "0.1.0-dev", "upgrade n2, then run: picket upgrade finalize"},
+		{7, now, "9.0.0 on n1, n2, n3: you can still downgrade to 0.1.0,", "0.1.0", "to complete the upgrade, run: picket upgrade finalize"},
 	} {
 		s := state.State{Format: x.format, Nodes: []state.Node{{Name: "n1", Version: now}, {Name: "n2", Version: x.second}, {Name: "n3", Version: now}}}
 		if u := upgrade(&s); u == nil || !strings.HasPrefix(u.Text, x.text) || u.BackTo != x.back || u.Action != x.action {

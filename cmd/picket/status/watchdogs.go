@@ -82,7 +82,7 @@ func FitsDeclared(c state.Config, s state.State) error {
 			continue
 		}
 		if err := state.CheckWatchdogTiming(c.Timing, x.Name, x.Watchdog.Timeout); err != nil {
-			return fmt.Errorf("%w (%s was asked of its driver, which took %s)", err, asked, x.Watchdog.Timeout)
+			return fmt.Errorf("%w (a timeout of %s was requested, but the driver set %s)", err, asked, x.Watchdog.Timeout)
 		}
 	}
 	return nil

@@ -1,12 +1,14 @@
 package status
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strings"
 	"time"
 
 	"github.com/picket-ha/picket/cmd/picket/control"
+	"github.com/picket-ha/picket/cmd/picket/status/headline"
 	"github.com/picket-ha/picket/consensus/core"
 	"github.com/picket-ha/picket/consensus/ids"
 	"github.com/picket-ha/picket/consensus/plan"
@@ -25,7 +27,7 @@ func Explain(v core.View, subject string, now time.Time, reported []plan.Conditi
 	if v.State.Node(ids.Node(subject)) != nil {
 		return explainNode(v, e, reported), nil
 	}
-	return e, control.Usage("%q is neither a group nor a node of this cluster: it has %s", subject, known(v.State))
+	return e, control.Usage("%q is neither a group nor a node of this cluster, which has %s", subject, known(v.State))
 }
 
 // maxKnown bounds the names that an error lists.
@@ -43,7 +45,7 @@ func known(s state.State) string {
 	list := func(what string, names []string) string {
 		switch n := len(names); {
 		case n == 0:
-			return "no " + what
+			return "no " + what + "s"
 		case n > maxKnown:
 			return fmt.Sprintf("%ss %s and %d more", what, strings.Join(names[:maxKnown], ", "), n-maxKnown)
 		}
@@ -55,7 +57,7 @@ func known(s state.State) string {
 // textOf is the text of a reason, and never empty: an entry of an older version may have no reason.
 func textOf(r reason.Reason) string {
 	if r.IsZero() {
-		return "no reason was recorded for it"
+		return "no reason was recorded"
 	}
 	return r.Text()
 }
@@ -72,20 +74,21 @@ func explainGroup(v core.View, e control.Explanation, reported []plan.Condition)
 	}
 	if gv == nil {
 		r := reason.New(reason.NoLeader)
-		e.Verdict = fmt.Sprintf("group %s: by the last known log it is owned by %q; nobody leads the cluster now", g.Name, g.Owner.Node)
+		e.Verdict = fmt.Sprintf("the state of group %s is unknown, because no leader has answered; according to this node's Raft log, it is assigned to %s",
+			g.Name, cmp.Or(string(g.Owner.Node), "no node"))
 		e.Code, e.Action = string(r.Code), r.Action()
 		return e
 	}
 	where := ""
 	if g.Epoch != 0 {
-		where = fmt.Sprintf(" on %s since epoch %d", g.Owner.Node, g.Epoch)
+		where = fmt.Sprintf(" on %s (epoch %d)", g.Owner.Node, g.Epoch)
 	}
 	e.Verdict = fmt.Sprintf("group %s is %s%s: %s", g.Name, gv.State, where, textOf(gv.Reason))
 	if next := gv.Heir(); gv.Reason.Code == reason.WaitsForWatchdog && next != "" {
 		e.Verdict += "; then " + string(next) + " takes over"
 	}
 	if on := plan.RunsOn(&v.State, g.Name, v.Plan.Nodes); len(on) > 0 {
-		e.Verdict = fmt.Sprintf("group %s has only clones, and runs on %s", g.Name, state.Names(on))
+		e.Verdict = fmt.Sprintf("group %s consists only of clones, and is running on %s", g.Name, state.Names(on))
 	}
 	e.Code, e.Action = string(gv.Reason.Code), gv.Reason.Action()
 	e.Parts = explainParts(v, g, gv)
@@ -132,7 +135,7 @@ func explainGroup(v core.View, e control.Explanation, reported []plan.Condition)
 func explainNode(v core.View, e control.Explanation, reported []plan.Condition) control.Explanation {
 	e.Kind = "node"
 	n := v.State.Node(ids.Node(e.Subject))
-	e.Verdict = fmt.Sprintf("%s: nobody leads the cluster now", n.Name)
+	e.Verdict = fmt.Sprintf("the state of %s is unknown, because no leader has answered", n.Name)
 	for i := range v.State.Config.Groups {
 		all := renderCopies(v, &v.State.Config.Groups[i])
 		e.Copies = append(e.Copies, slices.DeleteFunc(all, func(c control.CopyStatus) bool { return c.Node != e.Subject })...)
@@ -141,9 +144,8 @@ func explainNode(v core.View, e control.Explanation, reported []plan.Condition) 
 		if x.Name != n.Name {
 			continue
 		}
-		e.Verdict = fmt.Sprintf("%s is %s", n.Name, x.State)
+		e.Verdict = nodeVerdict(x)
 		if !x.Reason.IsZero() {
-			e.Verdict += ": " + x.Reason.Text()
 			e.Code, e.Action = string(x.Reason.Code), x.Reason.Action()
 		}
 	}
@@ -193,6 +195,18 @@ func explainNode(v core.View, e control.Explanation, reported []plan.Condition) 
 	return e
 }
 
+// nodeVerdict states the state of a node and its reason, without saying the state twice.
+func nodeVerdict(x plan.NodeView) string {
+	is := headline.NodeIs(string(x.Name), x.State)
+	switch {
+	case x.Reason.IsZero():
+		return is
+	case strings.HasPrefix(x.Reason.Text(), is):
+		return x.Reason.Text()
+	}
+	return is + ": " + x.Reason.Text()
+}
+
 // linkText describes what a node observes on one of its links.
 func linkText(l heartbeat.LinkView, observer ids.Node) string {
 	switch {
@@ -222,18 +236,18 @@ func explainParts(v core.View, g *state.Group, gv *plan.GroupView) (out []contro
 		l := control.WhyLine{Name: string(r.ID), Verdict: partWaits, Source: control.SourceLeader, AgeMS: -1}
 		switch _, ends := r.Lapses(); {
 		case !ends:
-			l.Text = fmt.Sprintf("needs the death of %s, or its word that it is stopped", g.Owner.Node)
+			l.Text = fmt.Sprintf("%s must be fenced, or report that it has stopped the resource", g.Owner.Node)
 		case r.IP != nil && g.LapseAt != 0:
 			l.Verdict, l.Text = expiry(v, g)
 		case r.IP != nil:
-			l.Text = fmt.Sprintf("expires once %s is lost", g.Owner.Node)
+			l.Text = fmt.Sprintf("the address expires after %s is declared lost", g.Owner.Node)
 			if !all {
-				l.Text += ", but the group waits for what else it runs"
+				l.Text += ", but the group must also wait for its other resources"
 			}
 		case r.Filesystem != nil:
-			l.Verdict, l.Text = partHarmless, "its disk refuses the old owner before the next one mounts it"
+			l.Verdict, l.Text = partHarmless, "the disk is reserved against the previous node before the next node mounts it"
 		default:
-			l.Verdict, l.Text = partHarmless, "may run on two nodes (proof: expiry)"
+			l.Verdict, l.Text = partHarmless, "the resource is allowed to run on two nodes at once (proof: expiry)"
 		}
 		out = append(out, l)
 	}
@@ -247,12 +261,12 @@ func expiry(v core.View, g *state.Group) (verdict, text string) {
 			continue
 		}
 		if x.Age >= g.LapseFor {
-			return partHarmless, fmt.Sprintf("has expired on %s", g.Owner.Node)
+			return partHarmless, fmt.Sprintf("the address has expired on %s", g.Owner.Node)
 		}
-		return partWaits, fmt.Sprintf("has expired on %s in %s at the latest", g.Owner.Node,
+		return partWaits, fmt.Sprintf("the address expires on %s within %s", g.Owner.Node,
 			(g.LapseFor - x.Age).Round(100*time.Millisecond))
 	}
-	return partWaits, fmt.Sprintf("expires on %s", g.Owner.Node)
+	return partWaits, fmt.Sprintf("the address is about to expire on %s", g.Owner.Node)
 }
 
 // explain is Explain, and adds the trouble that a group is in, and what was removed from it.

@@ -118,10 +118,10 @@ func TestExplainParts(t *testing.T) {
 	}{
 		"well": {group(0, address), 0, false, ""},
 		"waits": {group(9, address, proxy), 2 * time.Second, true,
-			"waits has expired on node1 in 1s at the latest|harmless may run on two nodes (proof: expiry)"},
-		"over": {group(9, address), 4 * time.Second, true, "harmless has expired on node1"},
+			"waits the address expires on node1 within 1s|harmless the resource is allowed to run on two nodes at once (proof: expiry)"},
+		"over": {group(9, address), 4 * time.Second, true, "harmless the address has expired on node1"},
 		"a disk besides": {group(0, address, disk), 0, true,
-			"waits expires once node1 is lost, but the group waits for what else it runs|waits needs the death of node1, or its word that it is stopped"},
+			"waits the address expires after node1 is declared lost, but the group must also wait for its other resources|waits node1 must be fenced, or report that it has stopped the resource"},
 	} {
 		var v core.View
 		v.Facts.Lapses = []plan.LapseFact{{Group: "web", Age: c.age}}
@@ -132,6 +132,19 @@ func TestExplainParts(t *testing.T) {
 		}
 		if s := strings.Join(got, "|"); s != c.want {
 			t.Errorf("%s: %s", name, s)
+		}
+	}
+}
+
+func TestNodeVerdict(t *testing.T) {
+	left, lost := reason.New(reason.NodeLeft, "node", "node1"), reason.New(reason.NodeLost, "node", "node1", "why", "no heartbeat")
+	for want, x := range map[string]plan.NodeView{
+		"node1 is online":                  {State: "online"},
+		"node1 is offline: " + left.Text(): {State: "left", Reason: left},
+		lost.Text():                        {State: "lost", Reason: lost},
+	} {
+		if x.Name = "node1"; nodeVerdict(x) != want {
+			t.Errorf("got %q, want %q", nodeVerdict(x), want)
 		}
 	}
 }

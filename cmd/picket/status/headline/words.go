@@ -50,7 +50,7 @@ func NodeIs(node, state string) string {
 	case "fenced":
 		return node + " was fenced"
 	case "left":
-		return node + " has left cleanly"
+		return node + " is offline"
 	}
 	return node + " is " + state
 }

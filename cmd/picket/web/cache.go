@@ -44,7 +44,7 @@ func Shared(api http.Handler) http.Handler {
 				api.ServeHTTP(w, r)
 			case <-time.After(timeout):
 				control.WriteError(w, 0,
-					control.Unavailable("", "this node is busy with other readers of this page", "try again in a moment"))
+					control.Unavailable("", "this node is busy with other web UI requests", "try again in a moment"))
 			case <-r.Context().Done():
 			}
 		}

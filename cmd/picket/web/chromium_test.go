@@ -265,17 +265,22 @@ func (p *tab) told() string {
 // shot writes a picture of the whole page into the directory PICKET_SHOTS, where there is one: to look at it.
 func (p *tab) shot(name string) {
 	p.t.Helper()
-	dir := os.Getenv("PICKET_SHOTS")
-	if dir == "" {
-		return
+	if dir := os.Getenv("PICKET_SHOTS"); dir != "" {
+		p.capture(filepath.Join(dir, name+".png"), with{})
 	}
+}
+
+// capture writes a PNG image of the page. params are those of Page.captureScreenshot.
+func (p *tab) capture(file string, params with) {
+	p.t.Helper()
 	var got struct {
 		Data string `json:"data"`
 	}
-	p.do("Page.captureScreenshot", with{"captureBeyondViewport": true}, &got)
+	params["captureBeyondViewport"] = true
+	p.do("Page.captureScreenshot", params, &got)
 	b, err := base64.StdEncoding.DecodeString(got.Data)
 	if err == nil {
-		err = os.WriteFile(filepath.Join(dir, name+".png"), b, 0o644)
+		err = os.WriteFile(file, b, 0o644)
 	}
 	if err != nil {
 		p.t.Fatal(err)

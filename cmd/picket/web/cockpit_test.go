@@ -125,16 +125,17 @@ func TestCockpit(t *testing.T) {
 		p.until(name+" can be pressed", `(() => { const b = [...document.querySelectorAll("`+in+` button")].find((b) => b.innerText === "`+name+`");
 			b?.click(); return b })()`)
 	}
-	press("#groups details", "Move") // of db, the first
+	press("#groups .open", "Move") // of db, the first
 	p.shot("cockpit-question")
 	press("dialog", "Move")
-	p.until("a refusal is told in the daemon's words", `document.querySelector("dialog").innerText.includes("This was not done. db is not to be touched; ask its owner")`)
+	p.until("a refusal is told in the daemon's words", `document.querySelector("dialog").innerText.includes("The operation was not performed. db is not to be touched; ask its owner")`)
 	press("dialog", "Close")
-	p.until("another group is opened", `(() => { const all = document.querySelectorAll("#groups summary"); all[0].click(); all[2].click(); return true })()`)
-	press("#groups details[open]", "Move")
+	p.until("another group is opened", `(() => { const all = document.querySelectorAll("#groups .toggle"); all[0].click(); all[2].click(); return true })()`)
+	p.until("only that group is open", `document.querySelector("#groups .open .toggle")?.innerText === "web"`)
+	press("#groups .open", "Move")
 	p.until("a node is chosen", `(() => { const s = document.querySelector("dialog select"); s.value = "node3"; return s.value === "node3" })()`)
 	press("dialog", "Move")
 	p.until("the answer is told", `document.querySelector("dialog").innerText.includes("web moves to node3")`)
-	p.until("the page shows it", `[...document.querySelectorAll("#groups summary")].some((s) => s.innerText.includes("web") && s.innerText.includes("on node3"))`)
-	p.until("the event comes by itself", `document.querySelector(".events li").innerText.includes("group-move by root")`)
+	p.until("the page shows it", `[...document.querySelectorAll("#groups .summary")].some((s) => s.cells[0].innerText === "web" && s.cells[2].innerText === "node3")`)
+	p.until("the event comes by itself", `document.querySelector(".events .row").innerText.includes("group-move by root")`)
 }

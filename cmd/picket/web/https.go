@@ -53,7 +53,7 @@ func Daemon(ctx context.Context, ln net.Listener, site *Site, cert func(now time
 	defer context.AfterFunc(ctx, func() { srv.Close() })()
 	certs := &certCache{cert: cert, issuer: issuer, now: site.now, log: site.Log}
 	conf := &tls.Config{MinVersion: tls.VersionTLS13, NextProtos: []string{"http/1.1"}, GetCertificate: certs.get}
-	site.Log.Info("the page is served", "url", "https://"+ln.Addr().String()+"/")
+	site.Log.Info("serving the web UI", "url", "https://"+ln.Addr().String()+"/")
 	return srv.Serve(tls.NewListener(control.LimitClients(&pacedListener{Listener: ln}, MaxPerClient, MaxConns, clientOf), conf))
 }
 

@@ -124,12 +124,12 @@ func TestPageElsewhere(t *testing.T) {
 
 	goOn := func(name string, logins int32) {
 		t.Helper()
-		p.until("the death is told", `document.querySelector(".silent")?.innerText.includes("node1 does not answer")`)
-		p.says("h1", "node1 does not answer") // and not that all is well
+		p.until("the death is told", `document.querySelector(".silent")?.innerText.includes("node1 is not responding")`)
+		p.says("h1", "node1 is not responding") // and not that all is well
 		p.says(".silent a", "node3")
 		p.fits(name)
 		p.run(`document.querySelector(".silent a").click()`)
-		p.until("the other node shows the cluster", `document.querySelector(".seen")?.innerText.includes("as node3 sees it") && !location.href.includes("#")`)
+		p.until("the other node shows the cluster", `document.querySelector(".seen")?.innerText.includes("Served by node3") && !location.href.includes("#")`)
 		if got := carried.Load(); got != logins {
 			t.Errorf("%s: %d logins were carried, want %d", name, got, logins)
 		}

@@ -73,7 +73,7 @@ func (s *Site) tell(l Login) {
 	case l.Refused:
 		s.Log.Warn("refused a web UI login with an invalid token", "code", reason.PageLoginRefused, "from", l.From)
 	default:
-		s.Log.Info("somebody has logged in to the page", "from", l.From, "until", l.Until.UTC().Format(time.RFC3339))
+		s.Log.Info("accepted a web UI login", "from", l.From, "until", l.Until.UTC().Format(time.RFC3339))
 	}
 }
 
@@ -116,9 +116,9 @@ func (s *Site) login(w http.ResponseWriter, r *http.Request) {
 	s.tell(l)
 	switch {
 	case !ok && carried:
-		refuse(w, http.StatusUnauthorized, "Your login has ended, or your computer has another address than it had.", "log in again")
+		refuse(w, http.StatusUnauthorized, "Your login has expired or was revoked, or your computer's IP address has changed.", "log in again")
 	case !ok:
-		refuse(w, http.StatusUnauthorized, "This token is not one of this cluster, or it has ended.", "make another one")
+		refuse(w, http.StatusUnauthorized, "This token is not valid for this cluster, has expired or was revoked.", "create a new login link with picket web")
 	default:
 		http.SetCookie(w, s.newCookie(s.cookieName(r), cookie, g.Until))
 		answer(w, map[string]any{"half": page, "until": g.Until})

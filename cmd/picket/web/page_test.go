@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/picket-ha/picket/cmd/picket/control"
+	"github.com/picket-ha/picket/consensus/reason"
 	"github.com/picket-ha/picket/integration/wait"
 )
 
@@ -44,6 +45,9 @@ func poisoned() *scene {
 	for i := range x.Groups {
 		g := &x.Groups[i]
 		g.Name, g.Owner, g.Reason.Text, g.Reason.Code = next()+g.Name, next(), next(), next()
+		g.Addresses = []string{next()}
+		s.Append(ran(time.Now().Add(-time.Hour), g.Name, next()))
+		s.Append(groupEvent(time.Now().Add(-time.Minute), g.Name, reason.MonitorFailed))
 		g.Resources = append(g.Resources, control.ResourceStatus{ID: next(), Kind: next(), State: "failed", Text: next()})
 	}
 	for i := range x.Nodes {
@@ -57,7 +61,7 @@ func poisoned() *scene {
 		x.Headlines = append(x.Headlines, control.Headline{Act: next(), Text: next(), Detail: next(), Action: next(), Risky: next()})
 		s.Append(control.Event{Time: time.Now(), Kind: next(), Node: next(), Text: next(), Code: next()})
 	}
-	x.Brief, x.Headlines[0].Text = nil, next()
+	x.Brief, x.Headlines[0].Cause, x.Headlines[0].Impact = nil, next(), next()
 	s.fences[0].Node, s.fences[0].Text, s.fences[0].EvidenceText = next(), next(), next()
 	return s
 }
@@ -66,7 +70,7 @@ func poisoned() *scene {
 func (c *chromium) loaded(address string) *tab {
 	c.t.Helper()
 	p := c.open(address)
-	p.until("the state is told", `document.querySelector("#groups") && document.querySelector(".events li")`)
+	p.until("the state is told", `document.querySelector("#groups") && document.querySelector(".events .row")`)
 	return p
 }
 
@@ -74,10 +78,10 @@ func (c *chromium) loaded(address string) *tab {
 func (c *chromium) cluster(address string) *tab {
 	c.t.Helper()
 	p := c.loaded(address)
-	p.run(`document.querySelectorAll(".fold > summary").forEach((x) => x.click())`)
-	p.until("what was folded is there", `!document.querySelector(".fold:not(:has(.row))")`)
-	p.run(`document.querySelectorAll(".row:first-of-type:not(.fold) summary, fieldset label:first-of-type input").forEach((x) => x.click())`)
-	p.until("what was opened is told", `document.querySelector(".explained li") && document.querySelector(".forecast li")`)
+	p.run(`document.querySelectorAll(":is(#groups, #nodes) .fold .toggle").forEach((x) => x.click())`)
+	p.until("what was folded is there", `!document.querySelector(":is(#groups, #nodes) .fold:not(:has(+ .member))")`)
+	p.run(`document.querySelectorAll("main > section").forEach((x) => x.querySelector(".row:not(.fold) .toggle, label input")?.click())`)
+	p.until("what was opened is told", `document.querySelector(".explained .row") && document.querySelector(".forecast li")`)
 	return p
 }
 
@@ -114,6 +118,11 @@ func (p *tab) fits(name string) {
 			var is int
 			if err := p.eval(`document.scrollingElement.scrollWidth`, &is); err != nil || is > width {
 				p.t.Errorf("%s: the page is %d wide in a window of %d (%v)", name, is, width, err)
+			}
+			var wrapped []string
+			const js = `[...document.querySelectorAll("section > table > thead th")].filter((x) => x.offsetHeight > 40).map((x) => x.innerText)`
+			if err := p.eval(js, &wrapped); err != nil || len(wrapped) > 0 {
+				p.t.Errorf("%s: the column headings %q wrap in a window of %d (%v)", name, wrapped, width, err)
 			}
 			var text, back string
 			_ = p.eval(`getComputedStyle(document.body).color`, &text)
@@ -190,7 +199,7 @@ func TestPage(t *testing.T) {
 		if strings.Contains(left.Address, "#") {
 			t.Errorf("%s: the token stays in the address: %s", name, left.Address)
 		}
-		if name == "well" && !strings.Contains(left.Said, "it decides, and touches nothing") {
+		if name == "well" && !strings.Contains(left.Said, "shadow mode") {
 			t.Errorf("a shadow cluster does not say that it is one: %s", left.Said)
 		}
 		if name == "hostile" && !strings.Contains(left.Said, hostile[1]) {
@@ -216,13 +225,13 @@ func TestPageLives(t *testing.T) {
 	}, "customer-100 failed on node1")
 	p.until("the trouble is the headline", `document.querySelector("h1").innerText.includes("customer-100 is DOWN")`)
 	p.until("its remedy is told", `document.querySelector(".todo").innerText.includes("end who uses it")`)
-	p.until("the group comes first", `document.querySelector("#groups .row summary").innerText.includes("customer-100")`)
-	p.until("the event is told", `document.querySelector(".events li").innerText.includes("customer-100 failed on node1")`)
+	p.until("the group comes first", `document.querySelector("#groups .summary").innerText.includes("customer-100")`)
+	p.until("the event is told", `document.querySelector(".events .row").innerText.includes("customer-100 failed on node1")`)
 	p.until("the title tells it, too", `document.title.includes("customer-100 is DOWN")`)
-	p.until("what was opened is open", `document.querySelector("#groups .fold[open] details[open] .explained")`)
+	p.until("what was opened is open", `document.querySelector("#groups .fold.open ~ .member.open .explained")`)
 	p.until("a group is found", `(() => { const i = document.querySelector("#groups input"); i.value = "customer-42"; i.dispatchEvent(new Event("input"));
-		return document.querySelectorAll("#groups .row").length === 1 })()`)
+		return document.querySelectorAll("#groups > table > .row").length === 1 })()`)
 	stop()
-	p.until("the silence is told", `document.querySelector(".silent")?.innerText.includes("node1 does not answer")`)
+	p.until("the silence is told", `document.querySelector(".silent")?.innerText.includes("node1 is not responding")`)
 	p.shot("silent")
 }

@@ -4,6 +4,7 @@ package web
 
 import (
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 	"testing"
@@ -26,9 +27,10 @@ func TestPageTop(t *testing.T) {
 	c := startChromium(t, t.TempDir())
 	s := broken(3, 3)
 	p := c.show(s)
-	p.says("h1", "node2 is lost and not proven off; db is DOWN")
-	p.says(".badge", "✕ You must act")
-	p.says(".head .todo", "What to do: go and look whether node2 has power")
+	p.says("h1", "node2 is unreachable and not fenced; db is DOWN")
+	p.says("h1 .clause", s.status.Headlines[0].Cause, s.status.Headlines[0].Impact)
+	p.says(".badge", "✕ Action required")
+	p.says(".head .todo", "What to do: check whether node2 has power")
 	p.says(".risky", "Can destroy data only if you have seen that node2 has no power: picket fence confirm node2")
 	p.says(".condition", "! voter node2 is not reachable")
 	p.until("the harmless action is bolder and larger than the risky one", `(() => {
@@ -41,45 +43,45 @@ func TestPageTop(t *testing.T) {
 		p.until("the headline is told", fmt.Sprintf(`document.querySelector("h1").innerText.endsWith(%q)`, list[0].Text[1:]))
 		p.fits(name)
 	}
-	waits := control.Headline{Act: control.ActWait, Text: "node2 is lost and being proven off; db is DOWN"}
+	waits := control.Headline{Act: control.ActWait, Text: "node2 is being fenced; db is DOWN"}
 	tell("top-wait", waits)
-	p.says(".badge", "… picket is at it")
+	p.says(".badge", "… Recovering automatically")
 	p.says(".head :is(.trouble, .risky)")
-	soon := control.Headline{Act: control.ActSoon, Text: "node2 died; db runs again after 3.6s", Detail: "no further loss is survived", Action: "mend node2"}
+	soon := control.Headline{Act: control.ActSoon, Text: "node2 went down; db is running again after 3.6s", Detail: "the cluster cannot tolerate another node failure", Action: "repair node2"}
 	tell("top-soon", soon)
-	p.says(".badge", "! Mend it soon")
+	p.says(".badge", "! Repair needed soon")
 	tell("top-ordered", control.Headline{Act: control.ActNone, Text: "node2 is on standby", Action: "to use it again: picket node online node2", Codes: []string{"NODE_STANDBY"}})
-	p.says(".badge", "– As it was ordered")
+	p.says(".badge", "– Requested by an operator")
 	p.says(".head kbd", "picket node online node2")
 	s.change(func(x *control.Status) {
 		then := time.Now().Add(-5 * time.Hour)
 		x.Brief = &control.Brief{Lately: []control.Happening{{Time: then, Text: "web moved", DownMS: 3600, Told: true},
 			{Time: then, Text: "20 groups moved", DownMS: 78_000, MostMS: -1}, {Time: then, Text: "db failed", DownMS: 1000, MostMS: 6000}}}
 	}, "time passes")
-	tell("top-again", control.Headline{Act: control.ActNone, Text: "all is well again", Detail: "web moved; down for 3.6s", Since: time.Now().Add(-5 * time.Hour)})
+	tell("top-again", control.Headline{Act: control.ActNone, Text: "the cluster is healthy again", Detail: "web moved; down for 3.6s", Since: time.Now().Add(-5 * time.Hour)})
 	p.says(".head > p:first-of-type", "web moved; down for 3.6s 5 h ago")
-	p.says(".lately p", "20 groups moved 5 h ago, down for 78 s or more", "db failed 5 h ago, down for 1.0 s to 6.0 s")
-	tell("top-several", control.Headline{Act: "of a later version", Text: "shop is DOWN on all nodes", Action: "mend the cause, then: picket group start shop"},
+	p.says(".lately p", "20 groups moved 5 h ago, down for at least 78 s", "db failed 5 h ago, down for 1.0 s to 6.0 s")
+	tell("top-several", control.Headline{Act: "of a later version", Text: "shop is DOWN on all nodes", Action: "fix the cause, then: picket group start shop"},
 		waits, soon, soon, soon)
-	p.says(".head > .badge, .head > article > .badge", "✕ You must act", "… picket is at it", "! Mend it soon")
-	p.says(".head > .rest > summary", "2 more causes")
+	p.says(".head > .badge, .head > article > .badge", "✕ Action required", "… Recovering automatically", "! Repair needed soon")
+	p.says(".head > .rest > summary", "2 more problems")
 
 	p = c.show(alone())
-	p.says("h1", "no majority; web is not served by node1")
-	p.says("#groups summary", "customer-4 ✕stopped", "web ✕stopped", "? 4 not known: they ran when node1 last knew")
+	p.says("h1", "no quorum; web is not served by node1")
+	p.says("#groups .summary", "customer-4 ✕ stopped", "web ✕ stopped", "4 groups ? unknown")
 	p.fits("no-majority")
 }
 
 // TestPageOfOlderDaemon: without headlines the top is made of the troubles.
 func TestPageOfOlderDaemon(t *testing.T) {
 	c := startChromium(t, t.TempDir())
-	for want, s := range map[string]*scene{"✓ All is well": healthy(3, 3), "db is DOWN": broken(3, 3), "web is not served by node1": alone()} {
+	for want, s := range map[string]*scene{"✓ The cluster is healthy": healthy(3, 3), "db is DOWN": broken(3, 3), "web is not served by node1": alone()} {
 		s.status.Headlines = nil
 		p := c.show(s)
 		p.says("h1", want)
 		if s.status.Brief != nil {
-			p.says(".trouble .risky", "Can destroy data if you are sure that node2 has no power: picket fence confirm node2")
-			p.until("the risky command is no part of what to do", `!document.querySelector(".todo").innerText.includes("confirm")`)
+			p.says(".trouble .risky", "Includes a command that can destroy data "+s.status.Troubles[0].Action)
+			p.says(".trouble .todo")
 		}
 	}
 }
@@ -88,34 +90,34 @@ func TestPageOfOlderDaemon(t *testing.T) {
 // is in it is found. A few groups are not folded.
 func TestPageFolds(t *testing.T) {
 	c := startChromium(t, t.TempDir())
-	const rows = "#nodes > .row > summary, #groups > .row > summary"
+	const rows = ":is(#nodes, #groups) .summary"
 	p := c.show(healthy(3, 4))
-	p.says(rows, "customer-4 ✓running", "db ✓", "files ✓", "web ✓", "node1", "node2", "node3")
+	p.says(rows, "customer-4 ✓ running", "db ✓", "files ✓", "web ✓", "node1", "node2", "node3")
 	p.fits("groups-4")
 
 	p = c.show(healthy(3, 20))
-	p.says(rows, "✓ 20 groups run 7 on node1, 7 on node2, 6 on node3", "node1", "node2", "node3")
+	p.says(rows, "20 groups ✓ running 7 on node1, 7 on node2, 6 on node3", "node1", "node2", "node3")
 	p.fits("groups-20")
 
 	p = c.show(broken(16, 100))
-	p.says(rows, "node2 ✕fencing", "✓ 15 nodes are online", "✕ 7 held", "✓ 93 groups run")
+	p.says(rows, "node2 ✕ being fenced", "15 nodes ✓ online", "7 groups ✕ blocked (held)", "93 groups ✓ running")
 	p.fits("groups-100")
 
 	s := broken(3, 60)
 	s.status.Groups[0].State, s.status.Groups[0].Reason.Text = "failed", "it failed on every node that may own it: port 80 is in use"
 	s.status.Groups[2].State, s.status.Groups[2].Wanted = "stopped", "stopped"
 	p = c.show(s)
-	p.says(rows, "node2 ✕fencing", "node1", "node3", "✕ 20 held: node2 is lost and it is not proven off", "web ✕failed", "files –stopped", "✓ 38 groups run")
+	p.says(rows, "node2 ✕ being fenced", "node1", "node3", "20 groups ✕ blocked (held)", "web ✕ failed", "files – stopped", "38 groups ✓ running")
 	p.fits("groups-held")
-	p.run(`document.querySelector("#groups .fold summary").click()`)
-	p.until("the fold opens", `document.querySelectorAll("#groups .fold .row").length === 20`)
+	p.run(`document.querySelector("#groups .fold .toggle").click()`)
+	p.until("the fold opens", `document.querySelectorAll("#groups .member").length === 20`)
 	if text := p.texts("#groups")[0]; strings.Count(text, "BMC at") != 1 {
 		t.Errorf("the reason of twenty groups is not told once: %s", text)
 	}
 	p.fits("groups-held-open")
-	p.run(`{ const i = document.querySelector("#groups input"); i.value = "customer-42"; i.dispatchEvent(new Event("input")) }`)
+	p.run(`{ const i = document.querySelector("#groups input"); i.value = "192.168.60.141"; i.dispatchEvent(new Event("input")) }`)
 	p.until("the search is done", `!document.querySelector("#groups .fold")`)
-	p.says("#groups summary", "customer-42 ✓running on node3")
+	p.says("#groups .summary", "customer-42 ✓ running node3 192.168.60.141 ip:192.168.60.141 systemd:customer-42")
 }
 
 // TestPageCopies: a group whose copy is behind is not shown as well, and opens to who has what. Clones have no owner to show.
@@ -127,10 +129,10 @@ func TestPageCopies(t *testing.T) {
 		{Resource: "drbd:r0", Node: "node1", State: "ready", Cost: "all since 3:00", Text: "lags by 20 MiB"},
 	}
 	p := startChromium(t, t.TempDir()).show(s)
-	p.says("#groups summary", "db !running on node2", "web ✓running on node1, node3 it has only clones")
-	p.run(`document.querySelector("#groups summary").click()`)
+	p.says("#groups .summary", "db ! running node2", "web ✓ running node1, node3")
+	p.run(`document.querySelector("#groups .toggle").click()`)
 	p.until("the row opens", `!!document.querySelector(".copies")`)
-	p.says(".copies tbody tr", "drbd:r0 node2 ✓primary has every write", "drbd:r0 node1 !behind lags by 20 MiB")
+	p.says(".copies tbody tr", "drbd:r0 ✓ primary node2 has every write", "drbd:r0 ! out of sync node1 lags by 20 MiB")
 	p.fits("copies")
 }
 
@@ -158,15 +160,15 @@ func TestPageFoldsEvents(t *testing.T) {
 	}
 	p := startChromium(t, t.TempDir()).show(s)
 	p.until("all have come", `document.querySelector(".count")?.innerText.startsWith("20 ")`)
-	p.says("#events .event > :last-child", "group app-19 runs on node2 20 like it since ", "node3: its clock was set", "node3: its clock was set",
-		"group app-99 runs on node2", "node1: attempt 4: node3 powers it off with ipmi-1 3 like it since ", "node1: attempt 1:")
-	p.run(`document.querySelector("#events summary").click()`)
-	p.until("the line opens", `document.querySelectorAll("#events details li").length === 20`)
+	p.says("#events .summary > :last-child", "group app-19 runs on node2 20 similar events since ", "node3: its clock was set", "node3: its clock was set",
+		"group app-99 runs on node2", "node1: attempt 4: node3 powers it off with ipmi-1 3 similar events since ", "node1: attempt 1:")
+	p.run(`document.querySelector("#events .toggle").click()`)
+	p.until("the line opens", `document.querySelectorAll("#events .member").length === 20`)
 	runs(time.Minute, 20)
-	p.until("it stays open", `document.querySelectorAll("#events details[open] li").length === 21`)
+	p.until("it stays open", `document.querySelectorAll("#events .open ~ .member").length === 21`)
 	p.fits("events")
 	p.run(`{ const i = document.querySelector("#events input"); i.value = "app-12"; i.dispatchEvent(new Event("input")) }`)
-	p.until("what is folded is found", `!document.querySelector("#events details") && document.querySelector(".event").innerText.includes("app-12")`)
+	p.until("what is folded is found", `!document.querySelector("#events .fold") && document.querySelector("#events .row").innerText.includes("app-12")`)
 }
 
 // TestPageForScreenReaders: what the browser hands to a screen reader has landmarks with names and an outline of
@@ -185,8 +187,11 @@ func TestPageForScreenReaders(t *testing.T) {
 		}
 	}
 	var tree struct{ Nodes []node }
+	p.look(360, 800, "light") // The narrow layout is the one that could lose the structure of the tables.
 	p.do("Accessibility.getFullAXTree", nil, &tree)
 	var outline, rows []string
+	var table string
+	columns := map[string][]string{}
 	var walk func(n node)
 	walk = func(n node) {
 		switch role, name := n.Role.Value, fmt.Sprint(n.Name.Value); role {
@@ -198,9 +203,13 @@ func TestPageForScreenReaders(t *testing.T) {
 					outline = append(outline, fmt.Sprintf("h%v %s", x.Value.Value, name))
 				}
 			}
-		case "DisclosureTriangle":
+		case "table":
+			table = name
+		case "columnheader":
+			columns[table] = append(columns[table], name)
+		case "rowheader":
 			rows = append(rows, name)
-		case "textbox", "checkbox", "button", "link":
+		case "textbox", "checkbox", "combobox", "button", "link", "image":
 			if name == "" {
 				t.Errorf("a %s has no name", role)
 			}
@@ -212,25 +221,39 @@ func TestPageForScreenReaders(t *testing.T) {
 		}
 	}
 	walk(tree.Nodes[0])
-	want := []string{"banner", "main", "region How the cluster is", "h1 " + s.status.Headlines[0].Text, "h2 Also", "h2 Lately",
-		"region Nodes 3", "h2 Nodes 3", "region Groups 60", "h2 Groups 60", "search groups",
-		"region What a loss would do now", "h2 What a loss would do now", "region Fences", "h2 Fences",
-		"region The last day", "h2 The last day", "search events", "contentinfo"}
+	want := []string{"banner", "main", "region Cluster health", "h1 " + s.status.Headlines[0].Text, "h2 Other warnings", "h2 Recent incidents",
+		"region Nodes 3", "h2 Nodes 3", "region Resource groups 60", "h2 Resource groups 60", "search groups",
+		"region Availability", "h2 Availability", "h3 Failovers, switchovers and outages",
+		"region Fault tolerance", "h2 Fault tolerance", "region Fencing history", "h2 Fencing history",
+		"region Events in the last 24 hours", "h2 Events in the last 24 hours", "search events", "contentinfo"}
 	if !slices.Equal(outline, want) {
 		t.Errorf("the outline is\n%q, want\n%q", outline, want)
 	}
-	if !slices.ContainsFunc(rows, func(r string) bool { return strings.HasPrefix(r, "20 held: node2 is lost") }) {
+	wantColumns := map[string][]string{
+		"Nodes":                              {"Node", "State", "Role", "Links", "Fencing"},
+		"Resource groups":                    {"Group", "State", "Node", "Virtual IPs", "Resources", "Details"},
+		"Availability of each group":         {"Group", "Availability", "Downtime", "Timeline"},
+		"Failovers, switchovers and outages": {"Group", "Event", "Nodes", "Downtime", "Running again"},
+		"Fencing history":                    {"Node", "Result", "Started", "Reason"},
+		"Events":                             {"Time", "Type", "Message"},
+	}
+	if !maps.EqualFunc(columns, wantColumns, slices.Equal) {
+		t.Errorf("the column headings are\n%q, want\n%q", columns, wantColumns)
+	}
+	if !slices.Contains(rows, "20 groups") {
 		t.Errorf("the rows are read as %q", rows)
 	}
 
 	const live = `#page > [role="status"]`
-	said := "You must act: " + s.status.Headlines[0].Text
+	said := "Action required: " + s.status.Headlines[0].Text
 	p.says(live, said)
 	later := s.status.Headlines[0]
-	later.Text = strings.Replace(later.Text, "41s", "46s", 1)
+	later.Text, later.Impact = strings.Replace(later.Text, "41s", "46s", 1), strings.Replace(later.Impact, "41s", "46s", 1)
 	s.change(func(x *control.Status) { x.Headlines = []control.Headline{later} }, "time passes")
 	p.until("the headline counts on", `document.querySelector("h1").innerText.includes("46s")`)
 	p.says(live, said)
-	s.change(func(x *control.Status) { x.Headlines = []control.Headline{{Act: control.ActNone, Text: "all is well"}} }, "it is over")
-	p.until("the end is said", `document.querySelector('`+live+`').innerText === "all is well"`)
+	s.change(func(x *control.Status) {
+		x.Headlines = []control.Headline{{Act: control.ActNone, Text: "the cluster is healthy"}}
+	}, "it is over")
+	p.until("the end is said", `document.querySelector('`+live+`').innerText === "the cluster is healthy"`)
 }

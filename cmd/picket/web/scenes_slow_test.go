@@ -23,11 +23,11 @@ func (s *scene) change(f func(*control.Status), text string) {
 // broken is a cluster whose node2 has lost its power together with its BMC.
 func broken(nodes, groups int) *scene {
 	s := healthy(nodes, groups)
-	const why = "node2 does not answer on any link; node2 is not proven off: BMC at 10.20.30.102:623 does not answer; check -H and -p, the cable, and that IPMI over LAN is enabled"
+	const why = "node2 does not answer on any link; fencing of node2 is not confirmed: BMC at 10.20.30.102:623 does not answer; check -H and -p, the cable, and that IPMI over LAN is enabled"
 	const do = "check the fence device and the power of node2; if you are sure that node2 has no power: picket fence confirm node2"
 	x := &s.status
 	x.State, x.Quorum.Reachable = control.StateDegraded, nodes-1
-	x.Survives.Text, x.Survives.AnyOne = "the loss of no node (only 1 of 3 voters would be left)", false
+	x.Survives.Text, x.Survives.AnyOne = "only while no further node fails (only 1 of 3 voters would be left)", false
 	x.Survives.Nodes = nil
 	for _, n := range []string{"node1", "node3"} {
 		x.Survives.Nodes = append(x.Survives.Nodes, control.PromiseNode{
@@ -46,10 +46,10 @@ func broken(nodes, groups int) *scene {
 	for i := range x.Groups {
 		if g := &x.Groups[i]; g.Owner == n.Name {
 			held = append(held, g.Name)
-			g.State, g.Reason = "held", control.ReasonText{Code: "FENCE_UNPROVEN", Text: "node2 is lost and it is not proven off: BMC at 10.20.30.102:623 does not answer", Action: do}
+			g.State, g.Reason = "held", control.ReasonText{Code: "FENCE_UNPROVEN", Text: "fencing of node2 is not confirmed: BMC at 10.20.30.102:623 does not answer", Action: do}
 		}
 	}
-	x.Troubles = []control.Trouble{{Groups: held, State: control.TroubleDown, Code: "FENCE_UNPROVEN", Action: do, Text: strings.Join(held, ", ") + " is DOWN: " + why}}
+	x.Troubles = []control.Trouble{{Groups: held, State: control.TroubleDown, Code: "FENCE_UNPROVEN", ForMS: 41_000, Action: do, Text: strings.Join(held, ", ") + " is DOWN: " + why}}
 	x.Conditions = []control.Condition{
 		{Code: "FENCE_UNPROVEN", Severity: "critical", Subject: held[0], Since: time.Now().Add(-41 * time.Second), Text: why, Action: do},
 		{
@@ -67,9 +67,11 @@ func broken(nodes, groups int) *scene {
 	}
 	x.Headlines = []control.Headline{{
 		Act:    control.ActNow,
-		Text:   "node2 is lost and not proven off; " + down + " DOWN for 41s",
-		Detail: "node2 does not answer on any link; BMC at 10.20.30.102:623 does not answer; once that is proven, node3 takes over",
-		Action: "go and look whether node2 has power, and mend its fence device",
+		Text:   "node2 is unreachable and not fenced; " + down + " DOWN for 41s",
+		Cause:  "node2 is unreachable and not fenced",
+		Impact: down + " DOWN for 41s",
+		Detail: "node2 does not answer on any link; BMC at 10.20.30.102:623 does not answer; node3 takes over when fencing is confirmed",
+		Action: "check whether node2 has power, and repair its fence device",
 		Risky:  "only if you have seen that node2 has no power: picket fence confirm node2",
 		Codes:  []string{"FENCE_UNPROVEN"},
 		Groups: held,
@@ -98,7 +100,7 @@ func alone() *scene {
 	x.Nodes[1].State, x.Nodes[2].State = "lost", "lost"
 	for i := range x.Groups {
 		g := &x.Groups[i]
-		g.Reason = control.ReasonText{Code: "LAST_KNOWN", Text: "so it was when this node last knew; nobody leads the cluster now"}
+		g.Reason = control.ReasonText{Code: "LAST_KNOWN", Text: "this is the last known state; the cluster has no leader"}
 		if g.Owner == x.Node {
 			g.State, g.Reason = "stopped", control.ReasonText{Code: "LEASE_LOST", Text: "node1 lost its lease and stopped it"}
 		}
@@ -106,7 +108,7 @@ func alone() *scene {
 	x.Troubles = []control.Trouble{{Groups: []string{"web"}, State: control.TroubleUnknown, Text: "web is not served by node1: it has no quorum"}}
 	x.Headlines = []control.Headline{{
 		Act:    control.ActNow,
-		Text:   "no majority; web is not served by node1",
+		Text:   "no quorum; web is not served by node1",
 		Detail: "node2 and node3 do not answer on any link",
 		Action: "look at node2 and node3, and at the network",
 	}}

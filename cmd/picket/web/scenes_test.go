@@ -43,7 +43,7 @@ func (s *scene) Why(_ context.Context, subject string) (control.Explanation, err
 		Code:    "PREFERRED_NODE",
 		Lines: []control.WhyLine{
 			{Name: "node1", Verdict: "chosen", Text: "node1 is the highest-ranked eligible node"},
-			{Name: "node2", Verdict: "excluded", Text: "node2 is lost: no heartbeat on any link for 41s"},
+			{Name: "node2", Verdict: "excluded", Text: "node2 is unreachable: no heartbeat on any link for 41s"},
 			{Name: "node3", Verdict: "eligible", Text: "node3 comes next"}},
 	}, nil
 }
@@ -54,7 +54,7 @@ func (s *scene) Simulate(_ context.Context, q control.SimulateQuery) (control.Fo
 		Lose:   q.Lose,
 		Proof:  q.Proof,
 		Quorum: control.ForecastQuorum{Voters: 3, Reachable: 3, Left: 2, Needed: 2, OK: true},
-		Steps: []control.Step{{Kind: "lost", Text: lost + " is lost: no heartbeat on any link"},
+		Steps: []control.Step{{Kind: "lost", Text: lost + " is unreachable: no heartbeat on any link"},
 			{Kind: "power", Text: "node3 cuts its power by ipmi-1 and reads it back as off"},
 			{Kind: "grant", Text: "web is granted to node2"}},
 		Down: []string{},
@@ -84,7 +84,7 @@ func healthy(nodes, groups int) *scene {
 		Quorum:    control.Quorum{Voters: nodes, Reachable: nodes, OK: true},
 		Source:    control.SourceLeader,
 		Version:   "v0.1.0",
-		Headlines: []control.Headline{{Act: control.ActNone, Text: "all is well"}},
+		Headlines: []control.Headline{{Act: control.ActNone, Text: "the cluster is healthy"}},
 		Survives:  &control.Promise{Text: "the loss of any one node", AnyOne: true},
 		Lately: []control.Happening{{
 			Time:   ago(3 * time.Hour),
@@ -92,7 +92,7 @@ func healthy(nodes, groups int) *scene {
 			Node:   "node1",
 			Count:  3,
 			DownMS: 1900,
-			Text:   "db failed and runs on node1 again: port 5432 does not answer on node1",
+			Text:   "db failed and recovered on node1: port 5432 does not answer on node1",
 		}},
 	}
 	for i := range nodes {
@@ -135,6 +135,7 @@ func healthy(nodes, groups int) *scene {
 			Owner:     on,
 			Since:     ago(48 * time.Hour),
 			Reason:    control.ReasonText{Code: "PREFERRED_NODE", Text: on + " is the highest-ranked eligible node"},
+			Addresses: []string{fmt.Sprintf("192.168.60.%d", 100+i)},
 			Resources: []control.ResourceStatus{{ID: fmt.Sprintf("ip:192.168.60.%d", 100+i), Kind: "ip", State: "running"}, {ID: "systemd:" + name, Kind: "systemd", State: "running"}},
 		})
 	}
@@ -142,7 +143,7 @@ func healthy(nodes, groups int) *scene {
 		Intent:       3001,
 		Node:         "node1",
 		Code:         "OPERATOR_FENCE",
-		Text:         "an operator asked for it: hangs",
+		Text:         "an operator requested fencing: hangs",
 		State:        "confirmed",
 		Opened:       ago(50 * time.Hour),
 		Closed:       ago(50*time.Hour - 3*time.Second),

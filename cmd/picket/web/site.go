@@ -21,18 +21,21 @@ var files embed.FS
 
 // pageFiles are the files of the page, by their whole path: no other path is ever looked for.
 var pageFiles = map[string]string{
-	"/":             "text/html; charset=utf-8",
-	"/style.css":    "text/css; charset=utf-8",
-	"/web.js":       "text/javascript; charset=utf-8",
-	"/page.js":      "text/javascript; charset=utf-8",
-	"/sections.js":  "text/javascript; charset=utf-8",
-	"/top.js":       "text/javascript; charset=utf-8",
-	"/folds.js":     "text/javascript; charset=utf-8",
-	"/elsewhere.js": "text/javascript; charset=utf-8",
-	"/worker.js":    "text/javascript; charset=utf-8",
-	"/words.js":     "text/javascript; charset=utf-8",
-	"/dom.js":       "text/javascript; charset=utf-8",
-	"/icon.svg":     "image/svg+xml",
+	"/":                "text/html; charset=utf-8",
+	"/style.css":       "text/css; charset=utf-8",
+	"/web.js":          "text/javascript; charset=utf-8",
+	"/page.js":         "text/javascript; charset=utf-8",
+	"/sections.js":     "text/javascript; charset=utf-8",
+	"/top.js":          "text/javascript; charset=utf-8",
+	"/folds.js":        "text/javascript; charset=utf-8",
+	"/table.js":        "text/javascript; charset=utf-8",
+	"/timeline.js":     "text/javascript; charset=utf-8",
+	"/availability.js": "text/javascript; charset=utf-8",
+	"/elsewhere.js":    "text/javascript; charset=utf-8",
+	"/worker.js":       "text/javascript; charset=utf-8",
+	"/words.js":        "text/javascript; charset=utf-8",
+	"/dom.js":          "text/javascript; charset=utf-8",
+	"/icon.svg":        "image/svg+xml",
 }
 
 // apiPaths are the routes of the control socket that the page uses. All others (the cluster file, profiles) are not for
@@ -84,21 +87,21 @@ func (s *Site) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	}
 	switch {
 	case !s.isKnownHost(r.Host):
-		refuse(w, http.StatusMisdirectedRequest, "this is a node of picket, and not the host that was asked for",
-			"open it by its IP address, or as "+strings.Join(s.Names, " or "))
+		refuse(w, http.StatusMisdirectedRequest, "this picket node does not serve the web UI under the requested host name",
+			"use the node's IP address or the name "+strings.Join(s.Names, " or "))
 	case r.Method != http.MethodGet:
 		w.Header().Set("Allow", http.MethodGet)
-		refuse(w, http.StatusMethodNotAllowed, "this page is to look at: it changes nothing", "use the command line")
+		refuse(w, http.StatusMethodNotAllowed, "the web UI is read-only and accepts only GET requests", "use the picket command to make changes")
 	case file:
 		s.file(w, r.URL.Path, kind)
 	case !s.isSameOrigin(r):
-		refuse(w, http.StatusForbidden, "another site asks for this", "open the page itself")
+		refuse(w, http.StatusForbidden, "cross-site requests are not allowed", "open the web UI directly")
 	case r.URL.Path == "/login":
 		s.login(w, r)
 	case !slices.Contains(apiPaths, r.URL.Path) && r.URL.Path != "/elsewhere":
-		refuse(w, http.StatusNotFound, "there is no such page", "open /")
+		refuse(w, http.StatusNotFound, "page not found", "open the web UI at /")
 	case !loggedIn:
-		refuse(w, http.StatusUnauthorized, "there is no login, or it has ended", "log in")
+		refuse(w, http.StatusUnauthorized, "you are not logged in, or your login has expired or was revoked", "log in with a link from picket web")
 	case r.URL.Path == "/elsewhere":
 		s.elsewhere(w, r, login)
 	default:

@@ -2,7 +2,8 @@
 // strings become text nodes or the values of the few attributes below: there is no way from text to markup.
 
 const attributes = new Set(["class", "id", "for", "type", "name", "placeholder", "role", "title", "href", "datetime",
-  "autocomplete", "aria-label", "aria-labelledby", "aria-live", "aria-pressed", "aria-hidden", "disabled", "colspan", "scope"]);
+  "autocomplete", "aria-label", "aria-labelledby", "aria-live", "aria-pressed", "aria-hidden", "aria-expanded", "disabled", "colspan",
+  "scope", "data-label"]);
 
 // h describes an element. children are strings, numbers, descriptions and lists of them; null and false are nothing.
 export function h(tag, props, ...children) {
@@ -68,5 +69,14 @@ function update(n, c) {
   }
   for (const on of ["onclick", "ontoggle", "oninput", "onchange", "onsubmit"]) n[on] = c.props[on] || null;
   if (c.props.checked !== undefined) n.checked = c.props.checked;
+  if (c.props.selected !== undefined && n.selected !== c.props.selected) n.selected = c.props.selected;
+  if (c.props.extent) place(n, ...c.props.extent);
   patch(n, c.children);
+}
+
+// place positions an element between two fractions of its parent's width. The content security policy forbids style attributes
+// but allows setting single properties, and only numbers reach them.
+function place(n, from, to) {
+  n.style.left = from * 100 + "%";
+  n.style.width = (to - from) * 100 + "%";
 }

@@ -1,5 +1,4 @@
 // What is said once for many: rows that are alike, and events of one cause. Everything here is a function of its arguments.
-import { split } from "./words.js";
 
 const few = 6; // rows in which nothing is wrong that stand by themselves
 const alike = 3; // rows with one trouble that become one
@@ -22,11 +21,8 @@ export function fold(list, kind) {
   });
 }
 
-// cause is the first clause of a group's reason.
-export const cause = (g) => split(g.reason.text)[0];
-
-// trouble is the same for groups that are in one state for one reason. Ages differ between them, and do not count.
-export const trouble = (g) => [g.state, g.reason.code, g.state === "held" ? g.owner : "", cause(g).replace(/\b\d[\w.]*/g, "#")].join(" ");
+// trouble is equal for groups that are in the same state for the same reason.
+export const trouble = (g) => [g.state, g.reason.code, g.state === "held" ? g.owner : ""].join(" ");
 
 // stories makes lists of events, the newest story first and in it the newest event first. A story is what has one cause and
 // no long pause.

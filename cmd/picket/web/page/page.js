@@ -2,6 +2,7 @@
 // handed in: by HTTP from a node (web.js), or through Cockpit (cockpit/cockpit.js).
 import { h, patch } from "./dom.js";
 import * as show from "./sections.js";
+import { timeline } from "./timeline.js";
 import { gone, head } from "./top.js";
 import { sign, urge, whole } from "./words.js";
 
@@ -16,7 +17,8 @@ const maxEvents = 10000; // what a node keeps at most
 //   buttons(kind, item, again)      what can be done to a node or a group; null: nothing
 export function start(root, way) {
   const view = { status: null, now: 0, fences: null, events: [], open: new Set(), why: new Map(), lose: new Set(),
-    noProof: false, forecast: null, find: { groups: "", events: "" }, all: {}, silent: null, spoken: null };
+    noProof: false, forecast: null, find: { groups: "", events: "" }, all: {}, range: 0,
+    confirmed: -Infinity, silent: null, spoken: null };
   const know = { got: 0, asOf: 0, index: -1, seen: new Set(), seq: 0 };
   let wake = () => {};
 
@@ -29,6 +31,7 @@ export function start(root, way) {
       draw();
     },
     all(what) { view.all[what] = true; draw(); },
+    range(ms) { view.range = ms; draw(); },
     find(what, text) { view.find[what] = text.trim(); draw(); },
     lose(name, is) { if (is) view.lose.add(name); else view.lose.delete(name); simulate(); },
     noProof(is) { view.noProof = is; simulate(); },
@@ -57,11 +60,12 @@ export function start(root, way) {
 
   // look asks for everything that may have changed. What somebody has opened is asked for again once the log moved.
   async function look() {
-    const timer = setTimeout(() => { view.silent ||= { text: "It is still being asked.", since: know.got }; draw(); }, late);
+    const timer = setTimeout(() => { view.silent ||= { text: "The request is still pending.", since: know.got }; draw(); }, late);
     const s = whole(await way.get("/v1/status").finally(() => clearTimeout(timer)));
     Object.assign(know, { got: performance.now(), asOf: Date.parse(s.as_of) });
     view.status = s;
     view.silent = null;
+    if (s.source === "leader") view.confirmed = know.asOf;
     const moved = s.index !== know.index || s.leader !== know.leader;
     Object.assign(know, { index: s.index, leader: s.leader });
     if (moved || !view.fences) view.fences = await way.get("/v1/fence-history").catch(() => view.fences);
@@ -148,13 +152,13 @@ export function start(root, way) {
 // summary is the state in one line.
 function summary(view) {
   const s = view.status;
-  if (view.silent) return s ? s.node + " does not answer" : "no answer";
+  if (view.silent) return s ? s.node + " is not responding" : "no response";
   return s ? s.headlines[0].text : "";
 }
 
 function title(view) {
   const s = view.status;
-  if (!s) return view.silent ? "? picket: no answer" : "picket";
+  if (!s) return view.silent ? "? picket: no response" : "picket";
   const { level } = urge(s.headlines[0]);
   return (view.silent ? "? " : level === "good" ? "" : sign(level) + " ") + s.cluster + ": " + summary(view);
 }
@@ -170,28 +174,29 @@ function spoken(view) {
 function all(view, act, way) {
   const s = view.status;
   if (!s) {
-    return h("main", { class: "alone" }, view.silent ? gone(view, way) : h("section", { class: "head off" }, h("h1", {}, "Asking the cluster …")));
+    return h("main", { class: "alone" }, view.silent ? gone(view, way) : h("section", { class: "head off" }, h("h1", {}, "Loading the cluster status…")));
   }
   const part = (id, name, n, body) => h("section", { key: id, id, "aria-labelledby": id + "-name" },
     h("h2", { id: id + "-name" }, name, n !== null && h("small", {}, " " + n)), body);
-  const groups = part("groups", "Groups", s.groups.length, show.groups(view, act));
+  const groups = part("groups", "Resource groups", s.groups.length, show.groups(view, act));
   const nodes = part("nodes", "Nodes", s.nodes.length, show.nodes(view, act));
   return [
     h("header", { key: "top" }, h("b", {}, s.cluster), h("span", { class: "seen" }, seen(s)),
-      h("span", { class: "live " + (view.silent ? "bad" : "good") }, view.silent ? "✕ not live" : "● live")),
+      h("span", { class: "live " + (view.silent ? "bad" : "good") }, view.silent ? "✕ Disconnected" : "● Live")),
     view.silent && gone(view, way),
     h("main", { key: "main", class: view.silent ? "old" : "" },
       head(view, way),
       s.nodes.every((n) => n.state === "online") ? [groups, nodes] : [nodes, groups], // the cause before what follows from it
-      part("loss", "What a loss would do now", null, show.loss(view, act)),
-      part("fences", "Fences", null, show.fences(view, act)),
-      part("events", "The last day", null, show.events(view, act))),
-    h("footer", { key: "foot" }, "picket " + (s.version || "") + ", revision " + s.revision + ", term " + s.term + ", index " + s.index),
+      s.groups.length > 0 && part("timeline", "Availability", null, timeline(view, act)),
+      part("loss", "Fault tolerance", null, show.loss(view, act)),
+      part("fences", "Fencing history", null, show.fences(view, act)),
+      part("events", "Events in the last 24 hours", null, show.events(view, act))),
+    h("footer", { key: "foot" }, "picket " + (s.version || "") + ", configuration revision " + s.revision + ", Raft term " + s.term + ", log index " + s.index),
   ];
 }
 
 function seen(s) {
-  const q = "quorum " + s.quorum.reachable + "/" + s.quorum.voters;
-  if (s.source === "leader") return q + ", as " + s.node + " sees it" + (s.leader === s.node ? ", which leads" : " with leader " + s.leader);
-  return q + ", only what " + s.node + " last knew: look at another node, too";
+  const votes = (s.quorum.ok ? "Quorum: " : "No quorum: ") + s.quorum.reachable + " of " + s.quorum.voters + " votes. ";
+  if (s.source === "leader") return votes + "Leader: " + s.leader + ". Served by " + s.node + ".";
+  return votes + "This is the last state known to " + s.node + " and may be out of date. Check another node too.";
 }

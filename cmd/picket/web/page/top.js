@@ -13,16 +13,16 @@ export function head(view, way) {
   if (view.silent && level === "good") return null; // not with a node that does not answer
   const more = (x, i) => h("article", { key: i, class: "trouble " + urge(x).level }, badge(x), h("h2", {}, x.text), told(view, x));
   const rest = told(view, first);
-  return h("section", { key: "head", class: "head " + level, "aria-label": "How the cluster is" },
-    s.shadow && h("p", { key: "shadow", class: "shadow" }, "This cluster is a shadow: it decides, and touches nothing. ",
-      "What follows is what picket would have done; what really runs says: picket shadow"),
+  return h("section", { key: "head", class: "head " + level, "aria-label": "Cluster health" },
+    s.shadow && h("p", { key: "shadow", class: "shadow" }, "This cluster is in shadow mode: picket makes decisions but does not act on them. ",
+      "This page shows what picket would have done. To see what is really running, run: ", h("kbd", {}, "picket shadow")),
     badge(first),
     h("h1", { key: "h1", class: first.text.length > 100 ? "long" : "" }, level === "good" && h("span", { class: "sign good", "aria-hidden": "true" }, sign(level)),
-      h("span", {}, level === "good" ? first.text.replace(/^all\b/, "All") : clauses(first.text))),
+      h("span", {}, level === "good" ? first.text.replace(/^(all|the)\b/, (w) => w[0].toUpperCase() + w.slice(1)) : clauses(first))),
     level === "good" ? [rest, s.survives && h("p", {}, "The cluster survives " + s.survives.text + ".")] :
       rest.length > 0 && h("div", { key: "first", class: "trouble " + level }, rest),
-    s.source !== "leader" && !view.silent && onward(way, "Another node may know more: "),
-    some("headlines", others.map(more), most - 1, (n) => count(n, "more cause")),
+    s.source !== "leader" && !view.silent && onward(way, "Another node may have newer information: "),
+    some("headlines", others.map(more), most - 1, (n) => count(n, "more problem")),
     conditions(view), lately(view));
 }
 
@@ -40,8 +40,9 @@ function told(view, x) {
   return [(x.detail || since) && h("p", {}, x.detail, codes, since), ...action].filter(Boolean);
 }
 
-// clauses has a line break between cause and services rather than within either.
-const clauses = (text) => text.split(/(?<=;) /).map((c, i) => [i > 0 && " ", h("span", { class: "clause" }, c)]);
+// clauses lets a headline wrap between its cause and its impact rather than within either.
+const clauses = (x) => x.cause && x.impact ?
+  [h("span", { class: "clause" }, x.cause + ";"), " ", h("span", { class: "clause" }, x.impact)] : x.text;
 
 // some shows the first of a list, and the others in a line that opens. That line is not worth it for one.
 function some(key, list, n, words) {
@@ -57,17 +58,17 @@ function conditions(view) {
     h("span", { class: "sign " + level(c), "aria-hidden": "true" }, c.severity === "info" ? "i" : "!"),
     h("div", {}, h("p", {}, c.text, " ", code(c.code),
       known(c.since) && h("small", {}, " for " + age(view.now - Date.parse(c.since)))), todo(c.action)));
-  return list.length > 0 && h("div", { key: "also", class: "conditions" }, h("h2", { class: "unseen" }, "Also"),
+  return list.length > 0 && h("div", { key: "also", class: "conditions" }, h("h2", { class: "unseen" }, "Other warnings"),
     some("conditions", list.map(one), most, (n) => n + " more"));
 }
 
 // lately is what happened to services and is over.
 function lately(view) {
   const one = (x, i) => h("p", { key: i }, x.text, h("small", {}, " " + age(view.now - Date.parse(x.time)) + " ago",
-    x.down_ms > 0 && ", down for " + outage(x), x.count > 1 && ", " + x.count + " times within a day"));
+    x.down_ms > 0 && ", down for " + outage(x), x.count > 1 && ", " + x.count + " times in the last 24 hours"));
   const list = (view.status.brief?.lately || view.status.lately).filter((x) => !x.told);
-  return list.length > 0 && h("div", { key: "lately", class: "lately" }, h("h2", { class: "unseen" }, "Lately"),
-    some("earlier", list.map(one), most, (n) => n + " earlier"));
+  return list.length > 0 && h("div", { key: "lately", class: "lately" }, h("h2", { class: "unseen" }, "Recent incidents"),
+    some("earlier", list.map(one), most, (n) => count(n, "earlier incident")));
 }
 
 // onward offers the pages of the other nodes. It does not go there by itself: the page may ask nobody but its own node, so it
@@ -75,7 +76,7 @@ function lately(view) {
 function onward(way, words) {
   const others = way.elsewhere ? way.elsewhere().others : [];
   return others.length > 0 && h("nav", { key: "onward", class: "onward", "aria-label": "Other nodes" }, h("span", {}, words),
-    others.map((o) => h("a", { key: o.node, href: o.url, class: o.silent ? "doubtful" : "" }, o.node, o.silent && " (did not answer)")));
+    others.map((o) => h("a", { key: o.node, href: o.url, class: o.silent ? "doubtful" : "" }, o.node, o.silent && " (was not responding)")));
 }
 
 // gone says that the node does not answer, that what stands below is old, and where else to look.
@@ -83,9 +84,9 @@ export function gone(view, way) {
   const s = view.status;
   const here = way.elsewhere ? way.elsewhere() : {};
   const node = s ? s.node : here.node;
-  return h("section", { key: "silent", class: "silent", "aria-label": "No answer" },
-    h("h1", {}, node ? node + " does not answer" : "The cluster cannot be asked"),
-    onward(way, here.carried ? "Go on with the same login at " : "Go on at ") || h("p", {}, "On another node: picket status"),
-    h("p", {}, view.silent.text, s && " What you see is of " + clock(s.as_of, view.now) + ", " +
+  return h("section", { key: "silent", class: "silent", "aria-label": "Connection lost" },
+    h("h1", {}, node ? node + " is not responding" : "The cluster status is unavailable"),
+    onward(way, here.carried ? "Continue with the same login on " : "Continue on ") || h("p", {}, "To check the cluster, run this on another node: ", h("kbd", {}, "picket status")),
+    h("p", {}, view.silent.text, s && " The information below is from " + clock(s.as_of, view.now) + ", " +
       age(performance.now() - view.silent.since) + " ago."));
 }

@@ -14,14 +14,14 @@ async function ask(path, params, signal) {
   try {
     answer = await fetch(path + "?" + q, { headers: { "X-Picket": localStorage.getItem(half) || "" }, cache: "no-store", signal });
   } catch {
-    throw new Error("There is no connection to " + location.host + ".");
+    throw new Error("The browser cannot connect to " + location.host + ".");
   }
   if (answer.ok) return answer;
-  const e = (await answer.json().catch(() => ({}))).error || { text: "The answer was " + answer.status + "." };
+  const e = (await answer.json().catch(() => ({}))).error || { text: "The server responded with HTTP status " + answer.status + "." };
   const err = new Error(e.action ? e.text + "; " + e.action : e.text);
   if (answer.status === 401) {
     err.login = true;
-    login(localStorage.getItem(half) && "Your login has ended.");
+    login(localStorage.getItem(half) && "Your login has expired or was revoked.");
   }
   throw err;
 }
@@ -55,9 +55,9 @@ function login(why) {
   patch(root, h("main", { key: "login" }, h("section", { class: "head off" },
     h("h1", {}, "Log in to picket"),
     why && h("p", { role: "alert" }, why),
-    h("p", {}, local ? "Open the address that picket web printed, or paste it here." :
-      "On any node, as root: picket web --token. Open the address that it prints, or paste it here."),
-    h("form", { onsubmit: enter }, h("label", { for: "token" }, "Address or token"),
+    h("p", {}, local ? "Open the URL that picket web printed, or paste it here." :
+      ["To create a login link, run ", h("kbd", {}, "picket web --token"), " as root on any node. Then open the link, or paste it here."]),
+    h("form", { onsubmit: enter }, h("label", { for: "token" }, "Login link or token"),
       h("input", { id: "token", type: "text", autocomplete: "off" }), h("button", {}, "Log in")))));
   document.title = "picket: log in";
 }
@@ -69,7 +69,7 @@ async function open(token) {
     if (answer.ok) localStorage.setItem(half, got.half);
     else if (!token.includes(".") || !localStorage.getItem(half)) return login(got.error.text); // beside a pass, an older login may do
   } catch {
-    return login("There is no connection to " + location.host + ".");
+    return login("The browser cannot connect to " + location.host + ".");
   }
   location.reload();
 }

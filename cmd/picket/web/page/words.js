@@ -3,6 +3,7 @@
 // age says how long something took or is ago, in the largest unit that tells enough.
 export function age(ms) {
   if (!(ms >= 0)) return "never";
+  if (ms < 1000) return Math.round(ms) + " ms";
   const s = ms / 1000;
   if (s < 10) return s.toFixed(1) + " s";
   if (s < 120) return Math.round(s) + " s";
@@ -13,7 +14,8 @@ export function age(ms) {
 
 // outage says how long something was down, and no more exactly than is known.
 export function outage(x) {
-  if (x.most_ms < 0) return age(x.down_ms) + " or more";
+  if (x.most_ms < 0) return "at least " + age(x.down_ms);
+  if (x.down_ms === 0 && x.most_ms > 0) return "at most " + age(x.most_ms);
   return age(x.down_ms) + (x.most_ms >= x.down_ms + 1000 ? " to " + age(x.most_ms) : "");
 }
 
@@ -94,38 +96,36 @@ export function levelOfNode(n, here) {
 
 const order = ["bad", "unknown", "warn", "busy", "off", "good"];
 
-// worstFirst sorts by level, then by name; numbers in names count as numbers.
+const collator = new Intl.Collator("en", { numeric: true });
+
+// byName sorts node2 before node10.
+export const byName = (a, b) => collator.compare(a.name, b.name);
+
+// worstFirst sorts by level, then by name.
 export function worstFirst(list, level) {
-  const by = new Intl.Collator("en", { numeric: true }).compare;
-  return [...list].sort((a, b) => order.indexOf(level(a)) - order.indexOf(level(b)) || by(a.name, b.name));
+  return [...list].sort((a, b) => order.indexOf(level(a)) - order.indexOf(level(b)) || byName(a, b));
 }
 
-// split takes the first clause of a sentence from its cause: "web is DOWN: node1 does not answer".
-export function split(text) {
-  const i = text.indexOf(": ");
-  return i > 0 && i <= 90 ? [text.slice(0, i), text.slice(i + 2)] : [text, ""];
-}
+// virtualIPs returns the addresses of a group. An older daemon reports them only as the IDs of ip resources.
+export const virtualIPs = (g) => g.addresses || g.resources.filter((r) => r.kind === "ip").map((r) => r.id.slice("ip:".length));
 
 const urges = {
-  now: { level: "bad", words: "You must act" },
-  wait: { level: "busy", words: "picket is at it" },
-  soon: { level: "warn", words: "Mend it soon" },
+  now: { level: "bad", words: "Action required" },
+  wait: { level: "busy", words: "Recovering automatically" },
+  soon: { level: "warn", words: "Repair needed soon" },
   none: { level: "good", words: "" },
 };
 
 // urge is how a headline is shown. What a later daemon may add is not taken for harmless.
 export function urge(headline) {
-  if (headline.act === "none" && headline.codes) return { level: "off", words: "As it was ordered" };
+  if (headline.act === "none" && headline.codes) return { level: "off", words: "Requested by an operator" };
   return Object.hasOwn(urges, headline.act) ? urges[headline.act] : urges.now;
 }
 
 // olderHeadlines stand in for those that an older daemon does not send.
 function olderHeadlines(s) {
-  const list = (s.brief || s).troubles.map((t) => {
-    const [text, detail] = split(t.text);
-    return { act: t.state === "danger" ? "soon" : "now", text, detail, action: t.action, groups: t.groups };
-  });
+  const list = (s.brief || s).troubles.map((t) => ({ act: t.state === "danger" ? "soon" : "now", text: t.text, action: t.action, groups: t.groups }));
   if (list.length) return list;
-  if (s.state === "no-quorum") return [{ act: "now", text: "no majority" }];
-  return [s.state === "ok" ? { act: "none", text: "all is well" } : { act: "soon", text: "something needs a look" }];
+  if (s.state === "no-quorum") return [{ act: "now", text: "the cluster has no quorum" }];
+  return [s.state === "ok" ? { act: "none", text: "the cluster is healthy" } : { act: "soon", text: "the cluster is degraded" }];
 }

@@ -2,7 +2,7 @@
 // The node is always asked first, and nothing of the cluster is kept.
 
 const files = ["/", "/style.css", "/icon.svg", "/web.js", "/elsewhere.js", "/page.js", "/top.js", "/sections.js", "/folds.js",
-  "/words.js", "/dom.js"];
+  "/words.js", "/dom.js", "/table.js", "/timeline.js", "/availability.js"];
 const patience = 3000; // milliseconds; a machine without power does not even refuse
 
 let gone = false; // the page itself did not come, so its other files are not waited for

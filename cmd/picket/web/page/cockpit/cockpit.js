@@ -15,8 +15,8 @@ function failure(ex, body) {
     e = JSON.parse(body).error;
   } catch {
     e = { class: ex.problem === "access-denied" || ex.problem === "not-found" ? "unavailable" : "unknown", text:
-      ex.problem === "access-denied" ? "You may not open the control socket: turn on administrative access." :
-        ex.problem ? "picket does not answer on this node: systemctl status picket." : ex.message };
+      ex.problem === "access-denied" ? "You do not have permission to open picket's control socket. Turn on administrative access." :
+        ex.problem ? "The picket daemon is not responding on this node. To check it, run: systemctl status picket" : ex.message };
   }
   const err = new Error(e.action ? e.text + "; " + e.action : e.text);
   err.undone = ["usage", "refused", "unavailable"].includes(e.class);
@@ -52,26 +52,26 @@ const way = {
 function ofNode(n) {
   if (n.role === "witness") return [];
   if (n.mode !== "active") {
-    return [{ name: "Use it again", op: { kind: "node-online", node: n.name }, what: "Use " + n.name + " again?",
-      then: "Groups that prefer it may move there." }];
+    return [{ name: "Bring online", op: { kind: "node-online", node: n.name }, what: "Bring " + n.name + " online?",
+      then: "The node can run resource groups again, and groups that prefer it may move to it." }];
   }
   return [{ name: "Standby", op: { kind: "node-standby", node: n.name }, what: "Put " + n.name + " on standby?",
-    then: "What runs there moves to other nodes, in order." }];
+    then: "picket stops the node's resource groups gracefully and starts them on other nodes." }];
 }
 
 function ofGroup(g, status) {
   const others = status.nodes.filter((n) => n.role === "member" && n.name !== g.owner && n.state === "online" && n.mode === "active");
   const stop = { name: "Stop", op: { kind: "group-stop", group: g.name }, what: "Stop " + g.name + "?",
-    then: "It is down until somebody starts it again." };
+    then: "The group will be unavailable until you start it again." };
   const begin = { name: "Start", op: { kind: "group-start", group: g.name }, what: "Start " + g.name + "?",
-    then: "It starts on the node that is best for it." };
+    then: "picket starts the group on the best eligible node." };
   return [
     g.state === "running" && others.length > 0 && { name: "Move", op: { kind: "group-move", group: g.name }, what: "Move " + g.name + "?",
-      then: "It is stopped on " + g.owner + " and started on the other node.", to: others.map((n) => n.name) },
+      then: "picket stops the group on " + g.owner + " and starts it on the target node. The group is unavailable during the switchover.", to: others.map((n) => n.name) },
     g.wanted === "started" && stop,
     (g.wanted === "stopped" || g.state === "failed") && !g.reason.code.endsWith("_START_FALSE") && begin,
-    { name: "Clean up", op: { kind: "group-cleanup", group: g.name }, what: "Forget the failures of " + g.name + "?",
-      then: "Its moves and bans end, too, and every node may try again." },
+    { name: "Clean up", op: { kind: "group-cleanup", group: g.name }, what: "Clear the recorded failures of " + g.name + "?",
+      then: "This also clears the group's moves and bans, so that all of its nodes can try to start it again." },
   ].filter(Boolean);
 }
 
@@ -85,18 +85,19 @@ function ask(b, again) {
     e.preventDefault();
     const to = box.querySelector("select");
     const op = { ...b.op, id: crypto.getRandomValues(new Uint32Array(4)).join("-"), ...(to && to.value && { to: to.value }) };
-    patch(box, h("p", { role: "status" }, "asking the cluster …"));
+    patch(box, h("p", { role: "status" }, "Sending the request…"));
     try {
       const a = JSON.parse(await settled(socket.post("/v1/operate", op)));
       patch(box, h("p", { role: "status" }, a.text), (a.warnings || []).map((w) => h("p", {}, w)), close);
     } catch (err) {
-      patch(box, h("p", { role: "alert" }, h("b", {}, err.undone ? "This was not done. " : "It is not known whether this was done. "),
+      patch(box, h("p", { role: "alert" }, h("b", {}, err.undone ? "The operation was not performed. " :
+        "The outcome is unknown. Check the status before you try again. "),
         err.message), close);
     }
     again();
   };
   patch(box, h("form", { onsubmit: carryOut }, h("h2", {}, b.what), h("p", {}, b.then),
-    b.to && h("label", {}, "To ", h("select", {}, h("option", { value: "" }, "the next best node"),
+    b.to && h("label", {}, "Target node ", h("select", {}, h("option", { value: "" }, "the next best node"),
       b.to.map((n) => h("option", { value: n }, n)))),
     h("div", { class: "buttons" }, h("button", {}, b.name), h("button", { type: "button", onclick: () => box.close() }, "Cancel"))));
   box.showModal();

@@ -1,0 +1,94 @@
+// The availability section: a bar for each resource group, and tables that give the same information as text.
+import { during, histories, percentage } from "./availability.js";
+import { h } from "./dom.js";
+import { expander, row, showMore, table } from "./table.js";
+import { age, byName, clock, outage } from "./words.js";
+
+const minute = 60e3;
+const day = 24 * 60 * minute;
+const ranges = [[5 * minute, "5 minutes"], [60 * minute, "1 hour"], [6 * 60 * minute, "6 hours"], [day, "24 hours"], [7 * day, "7 days"],
+  [30 * day, "30 days"]];
+
+const states = { up: "Up", down: "Down", stopped: "Stopped on request", unknown: "Unknown" };
+const kinds = {
+  failover: { symbol: "▼", name: "Failover" },
+  switchover: { symbol: "◆", name: "Switchover" },
+  recovery: { symbol: "●", name: "Recovery after a failure" },
+  restart: { symbol: "○", name: "Restart" },
+  ongoing: { symbol: "✕", name: "Ongoing outage" },
+};
+
+const maxGroups = 8;
+const maxIncidents = 5;
+
+export function timeline(view, act) {
+  const s = view.status;
+  if (s.shadow) return h("p", { class: "quiet" }, "Availability is not recorded in shadow mode, because picket does not run the groups.");
+  const to = view.silent ? Date.parse(s.as_of) : view.now;
+  const all = histories(view.events, s, to, view.confirmed);
+  const range = view.range || defaultRange(all, to);
+  const from = to - range;
+  const groups = s.groups.filter((g) => !g.runs_on).map((g) => ({ name: g.name, ...during(all.get(g.name), from, to) }))
+    .sort((a, b) => b.total.down - a.total.down || byName(a, b));
+  const shown = view.all.timeline ? groups : groups.slice(0, maxGroups);
+  return [
+    h("div", { key: "range", class: "range" },
+      h("label", {}, "Show the last ", h("select", { onchange: (e) => act.range(Number(e.target.value)) },
+        ranges.map(([ms, name]) => h("option", { value: ms, selected: ms === range }, name)))),
+      h("small", {}, clock(from, view.now) + " to " + clock(to, view.now))),
+    table("availability", "Availability of each group", ["Group", "Availability", "Downtime", "Timeline"], shown.map((g) =>
+      row({ key: g.name, toggle: expander(view, act, "periods " + g.name), details: () => periodTable(view, g) }, g.name,
+        [percentage(g.total) || "No data", g.total.unknown >= range / 100 && g.total.unknown < range &&
+          h("small", { class: "line" }, age(g.total.unknown) + " unknown")],
+        g.total.down > 0 ? age(g.total.down) : g.total.unknown < range ? "None" : "No data", bar(view, g, from, to)))),
+    showMore(act, "timeline", groups.length - shown.length),
+    legend(),
+    groups.length < s.groups.length && h("p", { class: "quiet" }, "Groups that consist only of clones are not shown."),
+    incidentTable(view, act, groups),
+  ];
+}
+
+// defaultRange is the shortest range that shows all known history, but at most a day.
+function defaultRange(all, now) {
+  const oldest = Math.min(...[...all.values()].map((x) => x.periods[0]?.from ?? now));
+  return Math.min(day, ranges.find(([ms]) => ms >= now - oldest)?.[0] ?? day);
+}
+
+const stateOf = (p) => states[p.state] + (p.node && " on " + p.node);
+
+// bar draws the periods of a group with its incidents above them. The label of an incident occupies the space since the previous
+// one, so labels cannot overlap, and the style sheet hides those that do not fit.
+function bar(view, g, from, to) {
+  const extent = (a, b) => [a, b].map((t) => Math.min(1, (t - from) / (to - from)));
+  const label = (x) => kinds[x.kind].name + " at " + clock(x.time, view.now) + ", downtime " + outage(x);
+  return h("div", { class: "chart", role: "img", "aria-label": "Timeline of " + g.name + ". Expand this row to read it as a table." },
+    h("div", { class: "markers" }, g.incidents.map((x, i) =>
+      h("span", { class: "marker " + x.kind, extent: extent(g.incidents[i - 1]?.time ?? from, x.time) },
+        h("small", { class: outage(x).length > 6 && "long" }, outage(x)), h("b", { title: label(x) }, kinds[x.kind].symbol)))),
+    h("div", { class: "bar" }, g.periods.map((p) =>
+      h("span", { class: "period " + p.state, extent: extent(p.from, p.to), title: stateOf(p) + " from " + clock(p.from, view.now) + " for " + age(p.to - p.from) },
+        h("span", {}, p.node || p.state)))),
+    h("div", { class: "axis" }, h("span", {}, clock(from, view.now)), h("span", {}, clock((from + to) / 2, view.now)), h("span", {}, clock(to, view.now))));
+}
+
+const legend = () => h("ul", { key: "legend", class: "legend", "aria-hidden": "true" },
+  Object.entries(states).map(([state, name]) => h("li", {}, h("span", { class: "period " + state }), name)),
+  Object.entries(kinds).map(([kind, k]) => h("li", { class: kind }, h("b", {}, k.symbol), k.name)));
+
+function periodTable(view, g) {
+  return table("periods", "Timeline of " + g.name, ["From", "State", "Duration"], [...g.periods].reverse().map((p) =>
+    row({}, clock(p.from, view.now), stateOf(p), age(p.to - p.from))));
+}
+
+function incidentTable(view, act, groups) {
+  const all = groups.flatMap((g) => g.incidents.map((x) => ({ ...x, group: g.name }))).sort((a, b) => b.time - a.time);
+  const shown = view.all.incidents ? all : all.slice(0, maxIncidents);
+  const nodes = (x) => x.from && x.to && x.from !== x.to ? "from " + x.from + " to " + x.to : x.to ? "on " + x.to : x.from && "last ran on " + x.from;
+  return [
+    h("h3", { key: "incidents-heading" }, "Failovers, switchovers and outages"),
+    table("incidents", "Failovers, switchovers and outages", ["Group", "Event", "Nodes", "Downtime", "Running again"], shown.map((x) =>
+      row({ kind: x.kind }, x.group, [h("b", { "aria-hidden": "true" }, kinds[x.kind].symbol + " "), kinds[x.kind].name], nodes(x), outage(x),
+        x.kind === "ongoing" ? "Not yet" : clock(x.time, view.now)))) || h("p", { class: "quiet" }, "None are recorded for this period."),
+    showMore(act, "incidents", all.length - shown.length),
+  ];
+}

@@ -1,0 +1,57 @@
+package web
+
+import (
+	"io/fs"
+	"os"
+	"regexp"
+	"testing"
+
+	"github.com/picket-ha/picket/consensus/reason"
+)
+
+// alarming matches phrases that would make a reader think that a healthy cluster has failed.
+var alarming = regexp.MustCompile(`(?i)\bprove[ns]?\b|\bdead\b|\bdeath\b|\bdies\b|\bcondemn`)
+
+// scriptLiterals calls f for each string literal in the scripts of the web UI and of its Cockpit page.
+func scriptLiterals(t *testing.T, f func(file, literal string)) {
+	t.Helper()
+	token := regexp.MustCompile(`"((?:[^"\\\n]|\\.)*)"|// .*`)
+	for _, pattern := range []string{"page/*.js", "page/cockpit/*.js"} {
+		list, err := fs.Glob(os.DirFS("."), pattern)
+		if err != nil || len(list) == 0 {
+			t.Fatalf("no files match %s: %v", pattern, err)
+		}
+		for _, file := range list {
+			source, err := os.ReadFile(file)
+			if err != nil {
+				t.Fatal(err)
+			}
+			for _, m := range token.FindAllSubmatch(source, -1) {
+				f(file, string(m[1]))
+			}
+		}
+	}
+}
+
+// TestScriptsAvoidAlarmingPhrases covers the text of the page itself without a browser. TestHealthyPage checks a rendered page.
+func TestScriptsAvoidAlarmingPhrases(t *testing.T) {
+	scriptLiterals(t, func(file, literal string) {
+		if literal != "dead" && alarming.MatchString(literal) { // "dead" is the API's value for the state of a link.
+			t.Errorf("%s contains %q", file, literal)
+		}
+	})
+}
+
+// TestScriptsUseKnownReasonCodes catches a misspelled code, which would make the timeline silently miss an outage.
+func TestScriptsUseKnownReasonCodes(t *testing.T) {
+	known := map[string]bool{}
+	for _, e := range reason.All() {
+		known[string(e.Code)] = true
+	}
+	code := regexp.MustCompile(`^[A-Z][A-Z_]+$`)
+	scriptLiterals(t, func(file, literal string) {
+		if code.MatchString(literal) && !known[literal] {
+			t.Errorf("%s uses the unknown reason code %s", file, literal)
+		}
+	})
+}

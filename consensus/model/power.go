@@ -12,17 +12,17 @@ import (
 func (k *walker) proofs(w *world, f *state.Fence) {
 	i := nodeOfName(f.Target.Node)
 	confirm := func(how string, ev state.Evidence, physics func(*world)) {
-		k.entry(w, step{"log: %[1]s is proven dead: %[2]s", i, how}, state.FenceConfirm{Fence: f.ID, Evidence: ev}, physics)
+		k.entry(w, step{"log: %[1]s is confirmed down: %[2]s", i, how}, state.FenceConfirm{Fence: f.ID, Evidence: ev}, physics)
 	}
 	confirm("it has rebooted", state.Evidence{Kind: state.Rebooted, NewBoot: w.log.Nodes[i].Up.Boot}, nil)
-	confirm("somebody has switched it off", state.Evidence{Kind: state.Human, Operator: "operator", Why: "off"},
+	confirm("an operator has switched it off", state.Evidence{Kind: state.Human, Operator: "operator", Why: "off"},
 		func(n *world) {
 			if k.keeps(Looked) {
 				n.kill(i, f.Target.Boot)
 			}
 		})
 	// A watchdog that only leases feed has struck when the bound is over.
-	confirm("its watchdog's bound is over", state.Evidence{Kind: state.ByWatchdog, Tick: f.TickIndex, Waited: f.Bound},
+	confirm("its watchdog bound has elapsed", state.Evidence{Kind: state.ByWatchdog, Tick: f.TickIndex, Waited: f.Bound},
 		func(n *world) {
 			m := &n.machines[i]
 			idle := m.on && bootIDs[i][m.boot] == f.Target.Boot && (!m.guarded() || m.late)
@@ -107,11 +107,11 @@ func (k *walker) shot(w *world, i int) {
 		}
 	}
 	if x.pending && x.on { // off it would only do less
-		k.shoots(w, step{"outlet %[2]s of %[1]s goes on, and nobody hears of it", x.node, device}, i, strike)
+		k.shoots(w, step{"outlet %[2]s of %[1]s comes on, but the response is lost", x.node, device}, i, strike)
 	}
 	if x.ended {
 		if x.pending {
-			k.end(w, i, "log: the command to switch outlet %[2]s of %[1]s "+to+" is over", fencing.OutcomeExpired, 0)
+			k.end(w, i, "log: the command to switch outlet %[2]s of %[1]s "+to+" has finished", fencing.OutcomeExpired, 0)
 		}
 		return
 	}
@@ -125,7 +125,7 @@ func (k *walker) shot(w *world, i int) {
 			})
 	}
 	if x.read == 0 && !x.on && w.machines[x.node].power[x.outlet] {
-		k.shoots(w, step{"the fence device calls outlet %[2]s of %[1]s off, and it is on", x.node, device}, i,
+		k.shoots(w, step{"the fence device reports outlet %[2]s of %[1]s as off, but it is on", x.node, device}, i,
 			func(n *world, x *shot) { x.read, x.lie, x.pending = n.era+1, true, false })
 	}
 	if x.read != 0 {
@@ -136,8 +136,8 @@ func (k *walker) shot(w *world, i int) {
 		k.end(w, i, "log: outlet %[2]s of %[1]s was read "+to, outcome, 1)
 		return
 	}
-	k.end(w, i, "log: nobody knows whether outlet %[2]s of %[1]s went "+to, fencing.OutcomeFailed, 1)
-	k.end(w, i, "log: the command to switch outlet %[2]s of %[1]s "+to+" is over", fencing.OutcomeExpired, 0)
+	k.end(w, i, "log: it is unknown whether outlet %[2]s of %[1]s went "+to, fencing.OutcomeFailed, 1)
+	k.end(w, i, "log: the command to switch outlet %[2]s of %[1]s "+to+" has finished", fencing.OutcomeExpired, 0)
 }
 
 // end is the end of an attempt in the log, or of what it had on its way: that is waited out by the leader.

@@ -8,23 +8,23 @@ type Rule string
 // The rules, by what the product does. Each belongs to one of the five that consensus/DESIGN.md rests on.
 const (
 	// Of one owner.
-	TrueWord   Rule = "an owner says that a group is released only when nothing of it runs"
-	LastWord   Rule = "an owner starts nothing again under an epoch that it has said to be over"
-	WholeLapse Rule = "what expires is waited out from the end of its extension on"
+	TrueWord   Rule = "an owner releases a group only after all its resources have stopped"
+	LastWord   Rule = "an owner never starts a resource under an epoch that it has released"
+	WholeLapse Rule = "the wait for expiry begins when extensions stop"
 	// Of the lease.
-	AskedSince   Rule = "a start needs a lease that was asked for after the grant was applied"
-	NoneForDead  Rule = "a condemned boot is given no lease"
-	AllCommitted Rule = "a lease is acted on with all that was committed when it was given"
+	AskedSince   Rule = "a start requires a lease that was requested after the grant was applied"
+	NoneForDead  Rule = "a boot that is marked for fencing gets no lease"
+	AllCommitted Rule = "a node uses a lease only after applying every entry that was committed when it was issued"
 	// Of proof.
-	WholeBound Rule = "the bound of a watchdog is waited out from the intent on"
-	Looked     Rule = "a person who says that a machine is dead has looked"
-	ReadBack   Rule = "a machine is reported off only when it was read off"
-	Quiet      Rule = "a machine that is heard is not off, whatever its fence device says"
-	OneClock   Rule = "readings of two power supplies count only when they are of one time"
+	WholeBound Rule = "the wait for the watchdog bound begins at the fence intent"
+	Looked     Rule = "an operator confirms a machine as down only after checking it"
+	ReadBack   Rule = "a machine is reported as off only after its power state was read as off"
+	Quiet      Rule = "a machine that sends heartbeats is not off, whatever its fence device reports"
+	OneClock   Rule = "readings of two power supplies count only if they were taken at the same time"
 	// Of power commands.
-	SessionOver Rule = "an attempt is over only when its command can have no effect any more"
+	SessionOver Rule = "an attempt ends only when its command can no longer take effect"
 	// Of who may have forgotten.
-	NoWord Rule = "who may have forgotten has no word"
+	NoWord Rule = "a voter that may have lost its state does not vote"
 )
 
 // Options say what is walked.

@@ -10,23 +10,23 @@ import (
 )
 
 var (
-	fenced = Scene{"n1 runs db and is to be proven dead", append(run("n1", "db"), "log: n1 is to be proven dead")}
+	fenced = Scene{"n1 runs db and is marked for fencing", append(run("n1", "db"), "log: n1 is marked for fencing")}
 
 	// replaced is a node whose disk is in another machine than the one that its fence device switches.
-	replaced = Scene{"n2 runs web in another machine and is to be proven dead", slices.Concat(
+	replaced = Scene{"n2 runs web in another machine and is marked for fencing", slices.Concat(
 		run("n2", "web"),
 		[]string{
-			"the disk of n2 is put into another machine, while what runs runs on",
+			"the disk of n2 is put into another machine while its resources keep running",
 			"n2 announces itself",
-			"log: n2 is proven dead: somebody has switched it off",
-			"n2 applies what it had not yet",
+			"log: n2 is confirmed down: an operator has switched it off",
+			"n2 applies the pending entries",
 		},
 		run("n2", "web"),
-		[]string{"log: n2 is to be proven dead"},
+		[]string{"log: n2 is marked for fencing"},
 	)}
 
 	// late are the steps by which a machine is proven off while one of its outlets goes on again.
-	late = []string{"switched off", "read off", "left of n1 goes on"}
+	late = []string{"switched off", "read off", "left of n1 comes on"}
 )
 
 // longest are the rules whose walks take as long as all others together. They run only in the slow tier.

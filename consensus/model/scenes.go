@@ -6,7 +6,7 @@ import "slices"
 func run(node, group string) []string {
 	return []string{
 		"log: " + group + " is granted to " + node,
-		node + " applies what it had not yet",
+		node + " applies the pending entries",
 		node + " asks for a lease and gets it",
 		node + " starts " + group,
 	}
@@ -19,23 +19,23 @@ var Scenes = []Scene{
 	{"n1 was fenced, is back with db, and is to be fenced again while its left outlet is being switched on", slices.Concat(
 		run("n1", "db"),
 		[]string{
-			"log: n1 is to be proven dead",
+			"log: n1 is marked for fencing",
 			"log: outlet left of n1 is to be switched off",
 			"log: outlet right of n1 is to be switched off",
 			"outlet left of n1 is switched off, and read back",
 			"outlet right of n1 is switched off, and read back",
 			"log: outlet left of n1 was read off",
 			"log: outlet right of n1 was read off",
-			"log: n1 is proven dead: it was read off",
+			"log: n1 is confirmed down: it was read off",
 			"log: outlet left of n1 is to be switched on",
 			"log: outlet right of n1 is to be switched on",
 			"outlet right of n1 is switched on, and read back",
 			"log: outlet right of n1 was read on",
 			"n1 boots",
 			"n1 announces itself",
-			"n1 applies what it had not yet",
+			"n1 applies the pending entries",
 		},
 		run("n1", "db"),
-		[]string{"log: n1 is to be proven dead"},
+		[]string{"log: n1 is marked for fencing"},
 	)},
 }

@@ -65,7 +65,7 @@ func (k *walker) decisive(w *world) {
 		n := *w
 		n.before = nil
 		n.applied(w.before)
-		k.yield(step{text: "the newest entry is forgotten by a voter that was set back, and by the log with it"}, &n)
+		k.yield(step{text: "a voter is restored from a snapshot, so the newest entry is forgotten by the log"}, &n)
 	}
 }
 
@@ -110,7 +110,7 @@ func (k *walker) machine(w *world, i int) {
 		n.machines[i].die()
 		n.machines[i].moved = true
 		n.begins(i, m.boot+1)
-		k.yield(step{"the disk of %[1]s is put into another machine, while what runs runs on", i, ""}, &n)
+		k.yield(step{"the disk of %[1]s is put into another machine while its resources keep running", i, ""}, &n)
 	}
 	for o := range outlets[i] {
 		if !m.power[o] {
@@ -129,7 +129,7 @@ func (k *walker) announce(w *world, i int) {
 		k.entry(w, step{"%[1]s announces itself", i, ""}, announcement(i, m.life, w.hardware(i, m.boot)), nil)
 	}
 	if m.hello.process != 0 {
-		k.entry(w, step{"what an earlier process of %[1]s said of itself arrives", i, ""},
+		k.entry(w, step{"a delayed announcement from an earlier process of %[1]s arrives", i, ""},
 			announcement(i, m.hello, w.hardware(i, m.hello.boot)), func(n *world) { n.machines[i].hello = life{} })
 	}
 }
@@ -140,7 +140,7 @@ func (k *walker) process(w *world, i int) {
 	if len(m.views) > 1 {
 		n := *w
 		n.machines[i].catchUp(1)
-		k.yield(step{"%[1]s applies what it had not yet", i, ""}, &n)
+		k.yield(step{"%[1]s applies the pending entries", i, ""}, &n)
 	}
 	v := &m.views[0]
 	if v.gen == 0 {
@@ -263,6 +263,6 @@ func (k *walker) intent(w *world, i int) {
 	if len(w.log.Owned(n.Name, n.Up.Boot)) == 0 {
 		by = "operator"
 	}
-	k.entry(w, step{"log: %[1]s is to be proven dead", i, ""},
+	k.entry(w, step{"log: %[1]s is marked for fencing", i, ""},
 		state.FenceIntent{Target: n.Up, Reason: reason.New(reason.LostSilent), Operator: by}, nil)
 }

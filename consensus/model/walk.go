@@ -122,7 +122,7 @@ func (sc Scene) world() (*world, error) {
 			},
 		}
 		if k.next(w); next == nil {
-			return nil, errors.New(want + " cannot happen, but\n" + strings.Join(all, "\n"))
+			return nil, errors.New(want + " cannot happen; the possible steps are:\n" + strings.Join(all, "\n"))
 		}
 		w = next
 	}

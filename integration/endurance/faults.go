@@ -82,7 +82,7 @@ func whole(s cluster.Status) bool {
 func unseat(ctx context.Context, bed *harness.Bed) error {
 	before, err := bed.StatusOf(ctx, lasting[0])
 	if err != nil || !whole(before) {
-		return errors.Join(errors.New("the cluster is not whole"), err)
+		return errors.Join(errors.New("the cluster has not fully recovered"), err)
 	}
 	err = errors.Join(bed.Lab.Pause(ctx, before.Leader), harness.Pause(ctx, 1500*time.Millisecond),
 		bed.Lab.Resume(context.WithoutCancel(ctx), before.Leader))

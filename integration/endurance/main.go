@@ -34,10 +34,10 @@ func main() {
 	netlab.Reexec()
 	var o options
 	flag.StringVar(&o.picket, "picket", "bin/picket", "picket binary")
-	flag.StringVar(&o.out, "out", "out/endurance", "directory of the results")
-	flag.DurationVar(&o.length, "for", 2*time.Hour, "how long the churn lasts")
-	flag.DurationVar(&o.every, "every", 10*time.Second, "time between two samples")
-	flag.Uint64Var(&o.seed, "seed", 1, "chooses the steps")
+	flag.StringVar(&o.out, "out", "out/endurance", "directory for the results")
+	flag.DurationVar(&o.length, "for", 2*time.Hour, "duration of the test")
+	flag.DurationVar(&o.every, "every", 10*time.Second, "interval between samples")
+	flag.Uint64Var(&o.seed, "seed", 1, "random seed that selects the steps")
 	pair := flag.Bool("pair", false, "use two nodes and a witness vote instead of three nodes")
 	flag.Parse()
 	if *pair {
@@ -53,7 +53,7 @@ func main() {
 func endure(ctx context.Context, o options) (result, error) {
 	r := result{opt: o, began: time.Now()}
 	if err := os.MkdirAll(o.out, 0o755); err != nil {
-		return r, fmt.Errorf("make the directory of the results: %w", err)
+		return r, fmt.Errorf("create the results directory: %w", err)
 	}
 	log, err := os.Create(filepath.Join(o.out, "steps.log"))
 	if err != nil {

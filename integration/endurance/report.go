@@ -14,11 +14,11 @@ func (r result) markdown() string {
 	var b strings.Builder
 	fmt.Fprintf(&b, "## Endurance\n\n%s\n\n", harness.Source(fmt.Sprintf("FOR=%s make endurance", r.opt.length), r.began))
 	warm, _ := warmUp(r.samples, r.opt.length)
-	fmt.Fprintf(&b, "After a warm-up of %s: the floor (10th percentile) of the first third of the rest, that of its last third, "+
-		"and the most of the whole run.\n\n", warm.Round(time.Second))
+	fmt.Fprintf(&b, "The tables exclude a warm-up of %s. They show the 10th percentile of the first and the last third of the remaining "+
+		"samples, and the maximum of the whole run.\n\n", warm.Round(time.Second))
 	for _, node := range lasting {
 		for _, as := range comparableRoles(r.samples, node, warm) {
-			rows := [][]string{{fmt.Sprintf("%s as %s", node, as), "first", "last", "most", "may rise by"}}
+			rows := [][]string{{fmt.Sprintf("%s as %s", node, as), "first", "last", "maximum", "allowed increase"}}
 			for _, f := range figures {
 				t := trendOf(r.samples, node, as, f.name, warm)
 				rows = append(rows, []string{f.name, fmt.Sprintf("%.0f", t.early), fmt.Sprintf("%.0f", t.late),
@@ -36,15 +36,15 @@ func (r result) markdown() string {
 	for _, s := range r.samples {
 		index = max(index, s.index)
 	}
-	fmt.Fprintf(&b, "%d of %d steps succeeded (seed %d) and made %.0f entries of the log: %s.\n\n",
+	fmt.Fprintf(&b, "%d of %d steps succeeded (seed %d) and produced %.0f Raft log entries: %s.\n\n",
 		all.ok, all.played, r.opt.seed, index, strings.Join(steps, "; "))
 	fmt.Fprintf(&b, "The observers: %s\n\n", r.seen.Summary())
 	failures := r.failures()
 	for _, f := range failures {
-		fmt.Fprintf(&b, "* NOT held: %s\n", f)
+		fmt.Fprintf(&b, "* FAILED: %s\n", f)
 	}
 	if len(failures) == 0 {
-		b.WriteString("Every figure is flat, no measured daemon restarted, and the cluster was well at the end.\n")
+		b.WriteString("No measurement increased beyond its limit, no measured daemon restarted, and the cluster was healthy at the end.\n")
 	}
 	return b.String()
 }

@@ -145,7 +145,7 @@ func (s *sampler) sameDaemons(ctx context.Context) {
 		}
 		if life != s.lives[node] && !slices.Contains(s.restarted, node) {
 			s.restarted = append(s.restarted, node)
-			fmt.Printf("the daemon of %s did NOT last: %s; now: %s\n", node, s.lives[node], life)
+			fmt.Printf("the daemon on %s did NOT keep running: %s; now: %s\n", node, s.lives[node], life)
 		}
 	}
 }

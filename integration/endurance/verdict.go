@@ -166,10 +166,10 @@ func (r result) failures() []string {
 	fail(r.interrupted, "the run was interrupted")
 	warm, full := warmUp(r.samples, r.opt.length)
 	for _, node := range lasting {
-		fail(slices.Contains(r.restarted, node), "the daemon of %s did not last", node)
+		fail(slices.Contains(r.restarted, node), "the daemon on %s did not keep running", node)
 		roles := comparableRoles(r.samples, node, warm)
 		if !full || len(roles) == 0 {
-			fail(true, "too few samples of %s after the warm-up to call anything flat", node)
+			fail(true, "too few samples of %s after the warm-up to detect a trend", node)
 			continue
 		}
 		for _, as := range roles {
@@ -184,7 +184,7 @@ func (r result) failures() []string {
 	for _, name := range slices.Sorted(maps.Keys(r.steps)) {
 		fail(r.steps[name].ok == 0, "the step %q never succeeded", name)
 	}
-	fail(!r.seen.OK() || r.seen.MaxOwners != 1, "the observers object: %s", r.seen.Summary())
-	fail(r.unwell != "", "the cluster is not well at the end: %s", r.unwell)
+	fail(!r.seen.OK() || r.seen.MaxOwners != 1, "the observers found a problem: %s", r.seen.Summary())
+	fail(r.unwell != "", "the cluster is not healthy at the end: %s", r.unwell)
 	return list
 }

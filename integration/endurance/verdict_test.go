@@ -79,18 +79,18 @@ func TestWarmUp(t *testing.T) {
 
 func TestFailures(t *testing.T) {
 	for want, change := range map[string]func(*result){
-		"interrupted":        func(r *result) { r.interrupted = true },
-		"node1 did not last": func(r *result) { r.restarted = []string{"node1"} },
-		"samples of node1":   func(r *result) { r.samples = nil },
-		"samples of node2":   func(r *result) { r.samples = r.samples[:2*3*50] },
-		"only 60 of 110":     func(r *result) { r.steps["move"] = count{100, 50} },
-		"only 0 of 0":        func(r *result) { r.steps = nil },
-		"never succeeded":    func(r *result) { r.steps["fence"] = count{10, 0} },
-		"observers object":   func(r *result) { r.seen.MaxOwners = 2 },
-		"not well":           func(r *result) { r.unwell = "web is held" },
+		"interrupted":                func(r *result) { r.interrupted = true },
+		"node1 did not keep running": func(r *result) { r.restarted = []string{"node1"} },
+		"samples of node1":           func(r *result) { r.samples = nil },
+		"samples of node2":           func(r *result) { r.samples = r.samples[:2*3*50] },
+		"only 60 of 110":             func(r *result) { r.steps["move"] = count{100, 50} },
+		"only 0 of 0":                func(r *result) { r.steps = nil },
+		"never succeeded":            func(r *result) { r.steps["fence"] = count{10, 0} },
+		"observers found a problem":  func(r *result) { r.seen.MaxOwners = 2 },
+		"not healthy":                func(r *result) { r.unwell = "web is held" },
 	} {
 		r := twoHours(heap, math.Sqrt)
-		if change(&r); !strings.Contains(strings.Join(r.failures(), "\n"), want) || !strings.Contains(r.markdown(), "NOT held") {
+		if change(&r); !strings.Contains(strings.Join(r.failures(), "\n"), want) || !strings.Contains(r.markdown(), "FAILED") {
 			t.Errorf("no %q in %q", want, r.failures())
 		}
 	}

@@ -66,7 +66,7 @@ func (b *Bed) End() error {
 	}
 	err := b.Lab.Close()
 	if err != nil {
-		err = fmt.Errorf("end the lab: %w", err)
+		err = fmt.Errorf("stop the lab: %w", err)
 		fmt.Fprintln(os.Stderr, err)
 	}
 	_ = os.RemoveAll(b.Dir) // the next run clears it
@@ -87,7 +87,7 @@ func (b *Bed) Judge(ctx context.Context, o check.Options) (check.Report, error) 
 // hold, what was told meanwhile, and the events. It returns where that is.
 func (b *Bed) Keep(ctx context.Context, dir, what string, broken, told []string) string {
 	var t strings.Builder
-	fmt.Fprintf(&t, "%s, commit %s\n\nnot held:\n  %s\n\ntold:\n%s\n\nevents:\n",
+	fmt.Fprintf(&t, "%s, commit %s\n\nfailed checks:\n  %s\n\nscenario log:\n%s\n\nevents:\n",
 		what, Commit(), strings.Join(broken, "\n  "), strings.Join(told, "\n"))
 	if events, err := b.Events(ctx); err == nil {
 		for _, e := range events {

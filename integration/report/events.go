@@ -330,7 +330,7 @@ func readTier(path string) (*tier, error) {
 	for sc.Scan() {
 		var e event
 		if err := json.Unmarshal(sc.Bytes(), &e); err != nil {
-			return nil, fmt.Errorf("read the events: %s holds a line that is none: %w", path, err)
+			return nil, fmt.Errorf("read the events: %s contains an invalid line: %w", path, err)
 		}
 		t.add(e)
 	}

@@ -60,7 +60,7 @@ func run(ctx context.Context, args []string, stdout, stderr io.Writer) int {
 			return 1
 		}
 	default:
-		err = fmt.Errorf("%q is not a verb: use run, step or sum", verb)
+		err = fmt.Errorf("unknown command %q: use run, step or sum", verb)
 	}
 	if err != nil {
 		fmt.Fprintln(stderr, "report:", err)
@@ -96,10 +96,10 @@ func runTier(ctx context.Context, verb string, args []string, stdout, stderr io.
 		return err
 	}
 	if *out == "" || *name == "" || fs.NArg() == 0 || (verb == "step") != (*check != "") {
-		return fmt.Errorf("%s wants -out FILE -tier NAME, step also -name CHECK, and then -- COMMAND", verb)
+		return fmt.Errorf("%s requires -out FILE, -tier NAME and -- COMMAND; step also requires -name CHECK", verb)
 	}
 	if err := os.MkdirAll(filepath.Dir(*out), 0o755); err != nil {
-		return fmt.Errorf("keep the events: %w", err)
+		return fmt.Errorf("save the events: %w", err)
 	}
 	mode := os.O_CREATE | os.O_WRONLY | os.O_APPEND
 	if verb == "run" {
@@ -107,7 +107,7 @@ func runTier(ctx context.Context, verb string, args []string, stdout, stderr io.
 	}
 	f, err := os.OpenFile(*out, mode, 0o644)
 	if err != nil {
-		return fmt.Errorf("keep the events: %w", err)
+		return fmt.Errorf("save the events: %w", err)
 	}
 	defer f.Close()
 	rec := newRecorder(f, *name, stdout)

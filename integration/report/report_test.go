@@ -44,7 +44,7 @@ func TestSummary(t *testing.T) {
 		last      string
 		has, hide []string // in the shown text or the summary; nowhere
 	}{
-		"all pass": {script: pass, last: "1 passed, 0 failed, 0 skipped", hide: []string{"chatter", "skipped, and why", "failed:"}},
+		"all pass": {script: pass, last: "1 passed, 0 failed, 0 skipped", hide: []string{"chatter", "skipped tests, by reason", "failed:"}},
 		"subtests count, their parent does not": {
 			script: pass + `printf "%s\n" '{"Action":"run","Package":"p/b","Test":"T"}
 {"Action":"run","Package":"p/b","Test":"T/one"}
@@ -65,7 +65,7 @@ func TestSummary(t *testing.T) {
 {"Action":"pass","Package":"p/b","Test":"T/01/one"}
 {"Action":"pass","Package":"p/b","Test":"T"}'`,
 			last: "2 passed, 0 failed, 0 skipped",
-			hide: []string{"did not end"},
+			hide: []string{"did not finish"},
 		},
 		"a skip gives its reason": {
 			script: pass + `printf "%s\n" '{"Action":"run","Package":"github.com/picket-ha/picket/s","Test":"TestS"}
@@ -97,7 +97,7 @@ func TestSummary(t *testing.T) {
 {"Action":"fail","Package":"p/c"}'; exit 1`,
 			code: 1,
 			last: "1 passed, 1 failed, 0 skipped",
-			has:  []string{"p/c TestHang (began and did not end)", "| panic: test timed out"},
+			has:  []string{"p/c TestHang (started but did not finish)", "| panic: test timed out"},
 		},
 		"a package that does not build": {
 			script: pass + `printf "%s\n" '{"ImportPath":"p/d","Action":"build-output","Output":"d.go:3: undefined: x\n"}
@@ -186,7 +186,7 @@ func TestTotals(t *testing.T) {
 		t.Fatal(err)
 	}
 	text, code = summarise(t, good, cut)
-	if code != 1 || !strings.Contains(text, "was cut short") {
+	if code != 1 || !strings.Contains(text, "was interrupted") {
 		t.Errorf("code %d:\n%s", code, text)
 	}
 	if text, code := summarise(t, filepath.Join(t.TempDir(), "none")); code != exitBroken || strings.Contains(text, "passed") {
@@ -225,9 +225,9 @@ func TestUsage(t *testing.T) {
 		want string
 	}{
 		{nil, "usage: report run|step|sum"},
-		{[]string{"dance"}, `"dance" is not a verb`},
-		{[]string{"run", "-tier", "x", "--", "true"}, "wants -out FILE"},
-		{[]string{"step", "-out", "f", "-tier", "x", "--", "true"}, "wants -out FILE"},
+		{[]string{"dance"}, `unknown command "dance"`},
+		{[]string{"run", "-tier", "x", "--", "true"}, "requires -out FILE"},
+		{[]string{"step", "-out", "f", "-tier", "x", "--", "true"}, "requires -out FILE"},
 		{[]string{"sum"}, "no event file was given"},
 	} {
 		var out, errs bytes.Buffer

@@ -78,7 +78,7 @@ func summary(w io.Writer, tiers []*tier) bool {
 		for _, x := range bad {
 			how := "failed"
 			if x.action == "" {
-				how = "began and did not end"
+				how = "started but did not finish"
 			}
 			failed = append(failed, fmt.Sprintf("%s (%s)", x.label(), how))
 			for _, l := range x.said() {
@@ -94,10 +94,10 @@ func summary(w io.Writer, tiers []*tier) bool {
 			failed = append(failed, fmt.Sprintf("tier %s: %s", t.name, t.broken))
 		case !t.ended:
 			c.failed++
-			failed = append(failed, fmt.Sprintf("tier %s was cut short", t.name))
+			failed = append(failed, fmt.Sprintf("tier %s was interrupted", t.name))
 		case c.passed+c.failed == 0:
 			c.failed++
-			failed = append(failed, fmt.Sprintf("tier %s ran no test: a tier that saw nothing has proven nothing", t.name))
+			failed = append(failed, fmt.Sprintf("tier %s ran no test, which counts as a failure", t.name))
 		}
 		if len(t.empty) > 0 {
 			sort.Strings(t.empty)
@@ -128,7 +128,7 @@ func summary(w io.Writer, tiers []*tier) bool {
 	}
 	fmt.Fprintf(w, "%-28s %7d %7d %7d %7.0fs %7.0fs\n", "total", total.passed, total.failed, total.skipped,
 		max(0, to.Sub(from).Seconds()), cpu)
-	list(w, "skipped, and why", skipped)
+	list(w, "skipped tests, by reason", skipped)
 	list(w, "noted", notes)
 	list(w, "failed", failed)
 	fmt.Fprintf(w, "\n%d passed, %d failed, %d skipped\n", total.passed, total.failed, total.skipped)

@@ -39,12 +39,12 @@ func main() {
 	netlab.Reexec()
 	var o options
 	flag.StringVar(&o.picket, "picket", "bin/picket", "picket binary")
-	flag.StringVar(&o.out, "out", "out/soak", "directory of the results")
-	flag.IntVar(&o.count, "count", 50, "how often each scene is played")
-	flag.IntVar(&o.perCluster, "per-cluster", 5, "rounds that one cluster plays")
-	flag.DurationVar(&o.hold, "hold", time.Second, "for how long a held group is watched")
-	flag.StringVar(&o.scenes, "scene", "", "only these scenes, with commas")
-	flag.BoolVar(&o.witness, "witness", false, "two nodes and a witness, not three nodes")
+	flag.StringVar(&o.out, "out", "out/soak", "directory for the results")
+	flag.IntVar(&o.count, "count", 50, "how many times to run each scenario")
+	flag.IntVar(&o.perCluster, "per-cluster", 5, "how many rounds to run on one cluster")
+	flag.DurationVar(&o.hold, "hold", time.Second, "how long to observe a group whose failover is blocked")
+	flag.StringVar(&o.scenes, "scene", "", "comma-separated list of the scenarios to run")
+	flag.BoolVar(&o.witness, "witness", false, "use two nodes and a witness instead of three nodes")
 	flag.Parse()
 	harness.Main("soak", func(ctx context.Context) (bool, error) { return soak(ctx, o) })
 }
@@ -63,7 +63,7 @@ func chosen(o options) ([]cluster.Scene, error) {
 	for _, k := range strings.Split(o.scenes, ",") {
 		i := slices.Index(keys, strings.TrimSpace(k))
 		if i < 0 {
-			return nil, fmt.Errorf("there is no scene %q: use %s", k, strings.Join(keys, ", "))
+			return nil, fmt.Errorf("unknown scenario %q: use %s", k, strings.Join(keys, ", "))
 		}
 		list = append(list, all[i])
 	}
@@ -77,7 +77,7 @@ func soak(ctx context.Context, o options) (bool, error) {
 		return false, err
 	}
 	if err := os.MkdirAll(o.out, 0o755); err != nil {
-		return false, fmt.Errorf("make the directory of the results: %w", err)
+		return false, fmt.Errorf("create the results directory: %w", err)
 	}
 	t := &tally{opt: o, began: time.Now()}
 	for _, s := range scenes {
@@ -120,7 +120,7 @@ func (p *player) rounds(ctx context.Context, scenes []cluster.Scene) error {
 		}
 		p.played++
 		fmt.Printf(
-			"round %d of %d: %s, %d scenes did not hold so far\n",
+			"round %d of %d: %s, %d scenarios have failed so far\n",
 			round,
 			p.opt.count,
 			time.Since(begin).Round(100*time.Millisecond),
@@ -175,7 +175,7 @@ func (p *player) play(ctx context.Context, s cluster.Scene, round int) outcome {
 	}
 	o.Fences = len(after) - len(before)
 	if o.Fences > o.Expected {
-		broken("%d fences, %d are expected", o.Fences, o.Expected)
+		broken("%d fences, expected %d", o.Fences, o.Expected)
 	}
 	rep, err := p.bed.Judge(
 		ctx,
@@ -192,10 +192,10 @@ func (p *player) play(ctx context.Context, s cluster.Scene, round int) outcome {
 		var b strings.Builder
 		_ = rep.Write(&b) // a strings.Builder does not fail
 		o.told = append(o.told, b.String())
-		broken("the observers object: %s", rep.Summary())
+		broken("the observers found a problem: %s", rep.Summary())
 	}
 	if o.Observations <= 0 {
-		broken("the observers saw nothing")
+		broken("the observers recorded nothing")
 	}
 	return o
 }
@@ -203,12 +203,12 @@ func (p *player) play(ctx context.Context, s cluster.Scene, round int) outcome {
 // keep leaves the evidence of the first scene that did not hold, and ends the cluster: what follows on
 // it would prove nothing.
 func (p *player) keep(ctx context.Context, o outcome) {
-	fmt.Printf("round %d, %s did NOT hold: %s\n", o.Round, o.Scene, strings.Join(o.Broken, "; "))
+	fmt.Printf("round %d, %s FAILED: %s\n", o.Round, o.Scene, strings.Join(o.Broken, "; "))
 	if p.t.evidence != "" {
 		p.bed.End()
 		return
 	}
-	what := fmt.Sprintf("scene %s of round %d, the %d. round of its cluster", o.Scene, o.Round, p.played+1)
+	what := fmt.Sprintf("scenario %s of round %d (round %d on its cluster)", o.Scene, o.Round, p.played+1)
 	p.t.evidence = p.bed.Keep(
 		ctx,
 		filepath.Join(p.opt.out, fmt.Sprintf("failure-%s-%d", o.Scene, o.Round)),
@@ -216,5 +216,5 @@ func (p *player) keep(ctx context.Context, o outcome) {
 		o.Broken,
 		o.told,
 	)
-	fmt.Printf("its evidence is kept in %s; play it again: %s\n", p.t.evidence, replay(p.opt, o.Scene))
+	fmt.Printf("its logs are in %s; to repeat it, run: %s\n", p.t.evidence, replay(p.opt, o.Scene))
 }

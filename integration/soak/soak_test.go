@@ -79,7 +79,7 @@ func TestMarkdown(t *testing.T) {
 	)
 	text := x.markdown()
 	for _, want := range []string{"COUNT=3 make soak", "| kill | 4 | 3 | 1 | 400 | 501 | 900 | 900 | 900 | 5 | 4 | 1 |", "| one-cable | 3 | 3 | 1 | 240 | 20 | 20 | 20 | 20 | 0 | 0 | 0 |",
-		"| **all** | 7 | 6 | 1 | 640 | - | - | - | - | 5 | 4 | 1 |", "NOT held: round 4, kill: 2 fences"} {
+		"| **all** | 7 | 6 | 1 | 640 | - | - | - | - | 5 | 4 | 1 |", "FAILED: round 4, kill: 2 fences"} {
 		if !strings.Contains(text, want) {
 			t.Errorf("no %q in\n%s", want, text)
 		}

@@ -113,7 +113,7 @@ func (t *tally) markdown() string {
 		args = replay(t.opt, t.opt.scenes)
 	}
 	fmt.Fprintf(&b, "\n%s\n\n", harness.Source(args, t.began))
-	head := []string{"scene", "runs", "held", "owners at any time, at most", "observations"}
+	head := []string{"scenario", "runs", "passed", "maximum simultaneous owners", "observations"}
 	for _, h := range harness.SpreadHead {
 		head = append(head, "outage ms: "+h)
 	}
@@ -126,9 +126,9 @@ func (t *tally) markdown() string {
 		sum.fences, sum.expected, sum.needless = sum.fences+r.fences, sum.expected+r.expected, sum.needless+r.needless
 	}
 	b.WriteString(harness.Table(append(rows, sum.cells())...))
-	fmt.Fprintf(&b, "\n%d expectations were looked at. The outage of `cord` counts from the operator's word.\n", sum.checks)
+	fmt.Fprintf(&b, "\n%d checks were evaluated. The outage of `cord` is measured from the manual confirmation.\n", sum.checks)
 	for _, x := range t.brokenTexts {
-		fmt.Fprintf(&b, "\n* NOT held: %s\n", x)
+		fmt.Fprintf(&b, "\n* FAILED: %s\n", x)
 	}
 	return b.String()
 }

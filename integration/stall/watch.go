@@ -118,13 +118,13 @@ func (w *Watch) Stood(since int64) string {
 	var said []string
 	for _, what := range []string{"processors", "disk"} {
 		if n := times[what]; n > 0 {
-			said = append(said, fmt.Sprintf("its %s %d times, up to %v", what, n, longest[what].Round(time.Millisecond)))
+			said = append(said, fmt.Sprintf("its %s paused %d times, for up to %v", what, n, longest[what].Round(time.Millisecond)))
 		}
 	}
 	if len(said) == 0 {
 		return ""
 	}
-	return "the computer stood still, " + strings.Join(said, " and ")
+	return "the machine stalled: " + strings.Join(said, " and ")
 }
 
 // Starved says in one sentence that the host of this computer, a virtual one, gave more than a fifth of its processors
@@ -146,7 +146,7 @@ func (w *Watch) Starved(since int64) string {
 	if share <= maxSteal {
 		return ""
 	}
-	return fmt.Sprintf("the host of this computer took %.0f %% of its processors away", 100*share)
+	return fmt.Sprintf("the hypervisor took %.0f %% of this machine's CPU time", 100*share)
 }
 
 // host reads every second how much of the processors' time the host has given to others.

@@ -21,7 +21,7 @@ func TestStood(t *testing.T) {
 	}
 	w.add("processors", at(0), at(300*time.Millisecond))
 	w.add("disk", at(time.Second), at(2*time.Second))
-	if s := w.Stood(at(0)); s != "the computer stood still, its processors 1 times, up to 300ms and its disk 1 times, up to 1s" {
+	if s := w.Stood(at(0)); s != "the machine stalled: its processors paused 1 times, for up to 300ms and its disk paused 1 times, for up to 1s" {
 		t.Error(s)
 	}
 	if s := w.Stood(at(2 * time.Second)); s != "" {
@@ -29,7 +29,7 @@ func TestStood(t *testing.T) {
 	}
 	w.asked(at(3 * time.Second))
 	clock.Store(at(8 * time.Second))
-	if s := w.Stood(at(2 * time.Second)); !strings.HasSuffix(s, "its disk 1 times, up to 5s") {
+	if s := w.Stood(at(2 * time.Second)); !strings.HasSuffix(s, "its disk paused 1 times, for up to 5s") {
 		t.Errorf("a disk that has not answered yet: %q", s)
 	}
 	for range 2 * maxKept {
@@ -64,7 +64,7 @@ func TestRobbed(t *testing.T) {
 		t.Errorf("stolen %v of %v, want 30 of 1000", s.stolen, s.time)
 	}
 	w := &Watch{taken: []taken{{10, 0, 1000}, {20, 100, 1200}, {30, 130, 1400}}}
-	for since, want := range map[int64]string{0: "the host of this computer took 32 % of its processors away", 25: "", 30: ""} {
+	for since, want := range map[int64]string{0: "the hypervisor took 32 % of this machine's CPU time", 25: "", 30: ""} {
 		if got := w.Starved(since); got != want {
 			t.Errorf("since %d: %q, want %q", since, got, want)
 		}

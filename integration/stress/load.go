@@ -50,7 +50,7 @@ func load() bool {
 		}
 	case argWrite:
 		if err := write(os.Args[2], os.Args[3]); err != nil {
-			fmt.Fprintln(os.Stderr, "stress: the fsync storm ends:", err)
+			fmt.Fprintln(os.Stderr, "stress: the fsync load stopped:", err)
 			os.Exit(1)
 		}
 		return true

@@ -35,7 +35,7 @@ func main() {
 	}
 	var o options
 	flag.StringVar(&o.picket, "picket", "bin/picket", "picket binary")
-	flag.StringVar(&o.out, "out", "out/stress", "directory of the results")
+	flag.StringVar(&o.out, "out", "out/stress", "directory for the results")
 	flag.DurationVar(&o.length, "for", 10*time.Minute, "how long each of the two runs lasts")
 	flag.IntVar(&o.burners, "burners", 4, "busy loops")
 	flag.IntVar(&o.writers, "writers", 4, "writers that fsync")
@@ -48,7 +48,7 @@ func main() {
 // stress does the runs and writes what came of them.
 func stress(ctx context.Context, o options) (bool, error) {
 	if err := os.MkdirAll(o.out, 0o755); err != nil {
-		return false, fmt.Errorf("make the directory of the results: %w", err)
+		return false, fmt.Errorf("create the results directory: %w", err)
 	}
 	began := time.Now()
 	var runs []run
@@ -64,7 +64,7 @@ func stress(ctx context.Context, o options) (bool, error) {
 		runs = append(runs, r)
 	}
 	if len(runs) == 0 {
-		return false, fmt.Errorf("there is no mode %q: use realtime, ordinary or both", o.modes)
+		return false, fmt.Errorf("unknown mode %q: use realtime, ordinary or both", o.modes)
 	}
 	if err := harness.Write(o.out, "stress", markdown(o, began, runs)); err != nil {
 		return false, err
@@ -73,7 +73,7 @@ func stress(ctx context.Context, o options) (bool, error) {
 	for _, r := range runs {
 		for _, f := range r.faults() {
 			ok = false
-			fmt.Printf("NOT held, %s: %s\n", r.Mode, f)
+			fmt.Printf("FAILED, %s: %s\n", r.Mode, f)
 		}
 	}
 	return ok, nil

@@ -11,8 +11,8 @@ import (
 // markdown is the result as a section for docs/evidence.
 func markdown(o options, began time.Time, runs []run) string {
 	var b strings.Builder
-	fmt.Fprintf(&b, "\n%s %d busy loops and %d writers that fsync 1 MiB after 1 MiB, all\n"+
-		"at nice 0, on the disk that the logs are on; timing `%s`, three nodes, one service address.\n\n",
+	fmt.Fprintf(&b, "\n%s %d busy loops and %d writers that fsync after every MiB, all\n"+
+		"at nice 0 and on the same disk as the Raft logs; timing `%s`, three nodes, one virtual IP.\n\n",
 		harness.Source(command(o), began), o.burners, o.writers, o.timing)
 	var rows [][]string
 	row := func(name string, cell func(run) string) {
@@ -24,35 +24,35 @@ func markdown(o options, began time.Time, runs []run) string {
 	}
 	row("for "+o.length.String()+" each", func(r run) string { return r.Mode })
 	count := func(f func(run) int) func(run) string { return func(r run) string { return fmt.Sprint(f(r)) } }
-	row("**needless fences** (wanted: 0)", count(func(r run) int { return r.Fences }))
-	row("**elections**: changes of the term (wanted with realtime: 0)", count(func(r run) int { return r.Elections }))
-	row("moves of the group", count(func(r run) int { return r.Moves }))
-	row("links called dead", count(func(r run) int { return r.LinksDead }))
-	row("longest time without an answer to the client, ms", func(r run) string { return fmt.Sprint(r.Outage.Milliseconds()) })
+	row("**unnecessary fences** (target: 0)", count(func(r run) int { return r.Fences }))
+	row("**elections**: term changes (target with realtime: 0)", count(func(r run) int { return r.Elections }))
+	row("group moves", count(func(r run) int { return r.Moves }))
+	row("links reported as failed", count(func(r run) int { return r.LinksDead }))
+	row("longest client outage, ms", func(r run) string { return fmt.Sprint(r.Outage.Milliseconds()) })
 	row(
-		"owners at any time, at most (observations)",
+		"maximum simultaneous owners (observations)",
 		func(r run) string { return fmt.Sprintf("%d (%d)", r.MaxOwners, r.Observations) },
 	)
 	low := told
 	for i := 0; i <= len(lateClasses); i++ {
 		d := time.Duration(low) * time.Millisecond
-		row("a daemon's loop ran late by "+className(d), count(func(r run) int { return r.Late[className(d)] }))
+		row("daemon scheduling delays of "+className(d), count(func(r run) int { return r.Late[className(d)] }))
 		if i < len(lateClasses) {
 			low = lateClasses[i]
 		}
 	}
-	row("worst of them", func(r run) string { return r.WorstLate.String() })
+	row("longest scheduling delay", func(r run) string { return r.WorstLate.String() })
 	row("entries committed", count(func(r run) int { return int(r.Entries) }))
-	row("threads of the daemons that were realtime", func(r run) string { return fmt.Sprintf("%d of %d", r.Urgent, r.Threads) })
+	row("daemon threads with realtime scheduling", func(r run) string { return fmt.Sprintf("%d of %d", r.Urgent, r.Threads) })
 	in := ", ms: " + strings.Join(harness.SpreadHead, ", ")
-	row("an ordinary program was woken late by"+in, func(r run) string { return strings.Join(r.Wake.Cells(1), ", ") })
-	row("the storm: fsyncs", count(func(r run) int { return r.Sync.N }))
-	row("one took"+in, func(r run) string { return strings.Join(r.Sync.Cells(1), ", ") })
+	row("scheduling delay of an ordinary process"+in, func(r run) string { return strings.Join(r.Wake.Cells(1), ", ") })
+	row("fsync calls by the load", count(func(r run) int { return r.Sync.N }))
+	row("fsync duration"+in, func(r run) string { return strings.Join(r.Sync.Cells(1), ", ") })
 	b.WriteString(harness.Table(rows...))
 	if len(runs) == 2 {
 		fmt.Fprintf(
 			&b,
-			"\nOrdinary against realtime: times late %s, worst lateness %s, elections %d against %d, fences %d against %d.\n",
+			"\nOrdinary versus realtime scheduling: number of delays %s, longest delay %s, elections %d versus %d, fences %d versus %d.\n",
 			ratio(float64(total(runs[1])), float64(total(runs[0]))),
 			ratio(runs[1].WorstLate.Seconds(), runs[0].WorstLate.Seconds()),
 			runs[1].Elections,
@@ -63,7 +63,7 @@ func markdown(o options, began time.Time, runs []run) string {
 	}
 	for _, r := range runs {
 		if len(r.Told) > 0 {
-			fmt.Fprintf(&b, "\nWhat the daemons said, %s:\n\n    %s\n", r.Mode, strings.Join(r.Told, "\n    "))
+			fmt.Fprintf(&b, "\nDaemon log messages, %s:\n\n    %s\n", r.Mode, strings.Join(r.Told, "\n    "))
 		}
 	}
 	return b.String()

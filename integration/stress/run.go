@@ -106,7 +106,7 @@ func one(ctx context.Context, o options, mode string) (run, error) {
 	}
 	if f := r.faults(); len(f) > 0 {
 		fmt.Printf(
-			"its evidence is kept in %s\n",
+			"its logs are in %s\n",
 			b.Keep(ctx, filepath.Join(o.out, "failure-"+mode), "a busy machine, "+mode, f, r.Told),
 		)
 	}

@@ -79,7 +79,7 @@ func TestMarkdown(t *testing.T) {
 		time.Now(),
 		[]run{a, b},
 	)
-	for _, want := range []string{"STRESS=1m0s make stress", "| a daemon's loop ran late by 100-200 ms | 2 | 7 |", "| a daemon's loop ran late by 1000 ms and more | 0 | 1 |", "times late 4.0 : 1, worst lateness 20.0 : 1"} {
+	for _, want := range []string{"STRESS=1m0s make stress", "| daemon scheduling delays of 100-200 ms | 2 | 7 |", "| daemon scheduling delays of 1000 ms and more | 0 | 1 |", "number of delays 4.0 : 1, longest delay 20.0 : 1"} {
 		if !strings.Contains(text, want) {
 			t.Errorf("no %q in\n%s", want, text)
 		}

@@ -22,7 +22,7 @@ const (
 )
 
 // ErrNone means that namespaces cannot be made here.
-var ErrNone = errors.New("no namespaces can be made here, not even as an ordinary user (unshare -Ur)")
+var ErrNone = errors.New("cannot create namespaces, even in a user namespace (unshare -Ur)")
 
 // Run runs a command in new namespaces, given by flags of unshare(2), and waits for its end: with the rights there are,
 // or else as the root of a user namespace. What it mounts is seen by nobody else. Its error wraps ErrNone where it did
@@ -67,7 +67,7 @@ func Program(flags uintptr) error {
 		return nil
 	}
 	if slices.ContainsFunc(os.Args, func(a string) bool { return strings.HasPrefix(a, "-test.fuzz") }) {
-		return errors.New("not under the fuzzer, whose workers speak over descriptors that another process would not have")
+		return errors.New("cannot run under the fuzzer, whose workers use file descriptors that a child process would not inherit")
 	}
 	cmd := exec.Command(os.Args[0], os.Args[1:]...)
 	cmd.Env = append(os.Environ(), program+"=1")

@@ -53,7 +53,7 @@ func FindDistro(ctx context.Context, cache, suite string, more ...string) (Distr
 	}
 	for _, t := range []string{"apt-get", "dpkg-deb", "tar"} {
 		if _, err := exec.LookPath(t); err != nil {
-			return Distro{}, fmt.Errorf("%w: %s is missing, which fetches systemd", ErrUnavailable, t)
+			return Distro{}, fmt.Errorf("%w: %s is not installed, and is required to download systemd", ErrUnavailable, t)
 		}
 	}
 	ctx, cancel := context.WithTimeout(ctx, 4*time.Minute)

@@ -17,7 +17,7 @@ import (
 
 // ErrUnavailable is in the chain of every error that means that this machine cannot run the lab at all:
 // a tool or the kernel's package is missing. A test skips on it, aloud.
-var ErrUnavailable = errors.New("no machines of their own here")
+var ErrUnavailable = errors.New("virtual machines are not available here")
 
 // Kernel is Debian's kernel, unpacked: nothing of it is installed on this machine.
 type Kernel struct {
@@ -34,7 +34,7 @@ func FindKernel(ctx context.Context, cache string) (Kernel, error) {
 	}
 	for _, t := range []string{"apt-get", "apt-cache", "dpkg-deb", "xz"} {
 		if _, err := exec.LookPath(t); err != nil {
-			return Kernel{}, fmt.Errorf("%w: %s is missing, which fetches Debian's kernel", ErrUnavailable, t)
+			return Kernel{}, fmt.Errorf("%w: %s is not installed, and is required to download Debian's kernel", ErrUnavailable, t)
 		}
 	}
 	ctx, cancel := context.WithTimeout(ctx, 3*time.Minute)
@@ -89,7 +89,7 @@ func newestPackage(ctx context.Context) (string, error) {
 	}
 	name := regexp.MustCompile(`linux-image-[0-9][^\s]*-amd64`).FindString(string(out))
 	if name == "" {
-		return "", fmt.Errorf("%w: apt knows no linux-image-amd64: run apt-get update", ErrUnavailable)
+		return "", fmt.Errorf("%w: apt cannot find linux-image-amd64: run apt-get update", ErrUnavailable)
 	}
 	return name, nil
 }
@@ -140,7 +140,7 @@ func unpackImage(ctx context.Context, tree string) error {
 
 func payloadOf(b []byte) ([]byte, error) {
 	if len(b) < 0x250 || string(b[0x202:0x206]) != "HdrS" {
-		return nil, errors.New("this is no Linux bzImage")
+		return nil, errors.New("the file is not a Linux bzImage")
 	}
 	setup := int(b[0x1f1])
 	if setup == 0 {

@@ -423,7 +423,7 @@ func (l *Lab) observe(vip netip.Addr) error {
 		go func() {
 			defer l.wg.Done()
 			if err := f(); err != nil {
-				l.log.Error("an observer went blind", "observer", what, "err", err)
+				l.log.Error("an observer stopped recording", "observer", what, "err", err)
 			}
 		}()
 	}

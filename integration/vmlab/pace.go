@@ -24,7 +24,7 @@ func (l *Lab) Slow() string {
 	if l.pace <= paceCalm {
 		return ""
 	}
-	return fmt.Sprintf("three machines at once take %v for a piece of work that may take %v: a daemon that begins anew cannot be back before it is lost, or before the watchdog resets its machine",
+	return fmt.Sprintf("with three machines running, a task that should take at most %[2]v takes %[1]v, so a restarted daemon cannot return before it is declared unreachable or its watchdog resets the machine",
 		l.pace.Round(10*time.Millisecond), paceCalm)
 }
 

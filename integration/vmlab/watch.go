@@ -190,7 +190,7 @@ func Interleaved(list []proto.DiskRecord) string {
 		o := owner{r.Node, r.Boot, r.Epoch}
 		switch {
 		case over[o]:
-			return fmt.Sprintf("record %d is of %s, epoch %d, which wrote before %s, epoch %d, took over", i, o.node, o.epoch, cur.node, cur.epoch)
+			return fmt.Sprintf("record %d was written by %s at epoch %d, although %s took over at epoch %d", i, o.node, o.epoch, cur.node, cur.epoch)
 		case i > 0 && o != cur && r.Epoch < cur.epoch:
 			return fmt.Sprintf("record %d of %s has epoch %d, after epoch %d of %s", i, o.node, o.epoch, cur.epoch, cur.node)
 		case i > 0 && r.Boot == last.Boot && r.Seq <= last.Seq:

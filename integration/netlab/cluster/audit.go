@@ -136,7 +136,7 @@ func (a *audit) fence(e Event) {
 			a.breaks("entry %d: %s powers %s off without an open intent", e.Index, m[2], e.Node)
 		}
 		if m[3] == "on" && !a.freed[e.Node] {
-			a.breaks("entry %d: %s powers %s on before it was proven dead", e.Index, m[2], e.Node)
+			a.breaks("entry %d: %s powers %s on before it was confirmed down", e.Index, m[2], e.Node)
 		}
 		a.attempts[key(m[1])] = &attempt{node: e.Node, executor: m[2], op: m[3], begun: e.Time}
 		return
@@ -146,7 +146,7 @@ func (a *audit) fence(e Event) {
 		return
 	case strings.HasPrefix(e.Code, "PROVEN_"):
 		if !a.intents[e.Node] && e.Code != "PROVEN_REBOOTED" {
-			a.breaks("entry %d: %s is proven dead without an intent", e.Index, e.Node)
+			a.breaks("entry %d: %s is confirmed down without an intent", e.Index, e.Node)
 		}
 		a.intents[e.Node], a.freed[e.Node] = false, true
 		for g, owner := range a.owner {
@@ -159,7 +159,7 @@ func (a *audit) fence(e Event) {
 	if m := reEnd.FindStringSubmatch(e.Text); m != nil {
 		t := a.attempts[key(m[1])]
 		if t == nil {
-			a.breaks("entry %d: attempt %s against %s ends and never began", e.Index, m[1], e.Node)
+			a.breaks("entry %d: attempt %s against %s ends but never started", e.Index, m[1], e.Node)
 		} else if m[2] != "expired" { // what expired may still land
 			t.ended = e.Time
 		}
@@ -169,7 +169,7 @@ func (a *audit) fence(e Event) {
 func (a *audit) group(e Event) {
 	if m := reGrant.FindStringSubmatch(e.Text); m != nil {
 		if o := a.owner[m[1]]; o != "" {
-			a.breaks("entry %d: group %s is granted to %s while %s neither released it nor was proven dead", e.Index, m[1], m[2], o)
+			a.breaks("entry %d: group %s is granted to %s, but %s has neither released it nor been confirmed down", e.Index, m[1], m[2], o)
 		}
 		a.owner[m[1]], a.granted[m[1]], a.waits[m[1]] = m[2], m[2], false
 	}

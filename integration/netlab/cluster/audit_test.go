@@ -80,8 +80,8 @@ func TestAudit(t *testing.T) {
 		{"shot at another node", failover(), []PowerCommand{power(530, "node3", "node2", "down")}, "BMC of node3"},
 		{"on where off was decided", failover(), []PowerCommand{power(530, "node1", "node2", "up")}, "power up"},
 		{"cycle", failover(), []PowerCommand{power(530, "node1", "node2", "cycle")}, `received "cycle"`},
-		{"granted before the proof", swapped(failover(), 5, 6), good, "granted to node2 while node1 neither"},
-		{"never proven", without(without(failover(), "node1 was read"), "attempt 2"), good[:1], "granted to node2 while node1 neither"},
+		{"granted before the proof", swapped(failover(), 5, 6), good, "granted to node2, but node1 has neither"},
+		{"never proven", without(without(failover(), "node1 was read"), "attempt 2"), good[:1], "granted to node2, but node1 has neither"},
 		{"runs without a grant", without(failover(), "group web granted to node2"), good, "runs on node2 without a grant"},
 		{"powered on before the proof", swapped(failover(), 5, 7), good, "powers node1 on before"},
 	} {

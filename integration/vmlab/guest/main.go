@@ -26,21 +26,21 @@ func main() {
 		if len(os.Args) > 1 {
 			run(os.Args[1], os.Args[2:])
 		}
-		fmt.Fprintln(os.Stderr, "guest: this is the first program of a machine of picket's lab; it does nothing elsewhere")
+		fmt.Fprintln(os.Stderr, "guest: this program runs only as the init process of a virtual machine in picket's tests")
 		os.Exit(2)
 	}
 	os.Setenv("PATH", proto.Path)
 	if err := boot(); err != nil {
-		say("the machine does not come up: %v", err)
+		say("the machine failed to boot: %v", err)
 		power(unix.LINUX_REBOOT_CMD_POWER_OFF)
 	}
 	if args, err := commandLine(); err == nil && args[proto.ArgRoot] != "" {
-		say("the machine does not come up: %v", enterRoot(args[proto.ArgRoot]))
+		say("the machine failed to boot: %v", enterRoot(args[proto.ArgRoot]))
 		power(unix.LINUX_REBOOT_CMD_POWER_OFF)
 	}
 	go services()
 	if name, boot, err := identity(); err != nil {
-		say("the writer does not start: %v", err)
+		say("the writer failed to start: %v", err)
 	} else {
 		go writer(name, boot)
 	}
@@ -76,7 +76,7 @@ func run(verb string, args []string) {
 		fmt.Fprintln(os.Stderr, "guest:", err)
 		os.Exit(1)
 	}
-	fmt.Fprintf(os.Stderr, "guest: %q is no verb: use reset, poweroff, rows, serve, ward or tell\n", verb)
+	fmt.Fprintf(os.Stderr, "guest: unknown command %q: use reset, poweroff, rows, serve, ward or tell\n", verb)
 	os.Exit(2)
 }
 

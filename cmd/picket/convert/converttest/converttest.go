@@ -55,14 +55,14 @@ func Golden(t *testing.T, dir string, r convert.Result, err error) error {
 	}
 	golden(t, filepath.Join(dir, "findings.txt"), said)
 	if strings.Contains(said+file+strings.Join(r.Next(), "\n"), "canary") {
-		t.Error("a secret of the files is in the answer")
+		t.Error("the output contains a secret from the input files")
 	}
 	if err != nil {
 		return nil
 	}
 	c, err := config.ParseCluster("cluster.yaml", []byte(file))
 	if len(c.Secrets) > 0 {
-		t.Error("a password is in the cluster file")
+		t.Error("the cluster configuration contains a password")
 	}
 	return err
 }

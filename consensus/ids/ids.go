@@ -86,7 +86,7 @@ func CheckName(what, name string) error {
 	}
 	for _, c := range name {
 		if (c < 'a' || c > 'z') && (c < '0' || c > '9') && c != '-' {
-			return fmt.Errorf("%s %q holds %q: only a-z, 0-9 and '-' are allowed", what, clip(name), c)
+			return fmt.Errorf("%s %q contains %q: only a-z, 0-9 and '-' are allowed", what, clip(name), c)
 		}
 	}
 	return nil

@@ -29,7 +29,7 @@ var (
 	// ErrAway says that no launcher has answered in time.
 	ErrAway = errors.New("the launcher did not respond in time (see systemctl status " + Unit + ")")
 	// ErrLost says that the launcher has ended, or hung, before it told what became of a program.
-	ErrLost = errors.New("the launcher exited or hung before it responded (see journalctl -u " + Unit + ")")
+	ErrLost = errors.New("the launcher exited or hung before it responded (on that node, see journalctl -u " + Unit + ")")
 )
 
 const (

@@ -10,14 +10,14 @@ import (
 // What Shapes calls its matches.
 const (
 	JoinToken  = "a join token"
-	PageLogin  = "a login of the page"
+	PageLogin  = "a web UI login token"
 	PrivateKey = "a private key"
-	Option     = "an option of ipmitool"
-	Named      = "a value that is named like a secret"
-	Login      = "a login in an address or a header"
-	Address    = "the path of a webhook"
+	Option     = "a secret ipmitool option"
+	Named      = "a value whose name suggests a secret"
+	Login      = "credentials in a URL or an HTTP header"
+	Address    = "the path of a webhook URL"
 	// WitnessCode is the last part of picket:HOST/NAME/CODE.
-	WitnessCode = "the enrolment code of a witness"
+	WitnessCode = "a witness enrollment code"
 )
 
 const (

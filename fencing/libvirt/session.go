@@ -184,5 +184,5 @@ func (h *hypervisor) explain(ctx context.Context, w *wire, stage string, err err
 		return h.Fail(call.FaultTimeout, err, "answered, but timed out during %s", stage)
 	}
 	return h.Fail(call.FaultUnreachable, err,
-		"closed the connection during %s: check its log (journalctl -u libvirtd)", stage)
+		"closed the connection during %s: on the hypervisor, run journalctl -u libvirtd", stage)
 }

@@ -169,6 +169,17 @@ func (c Candidate) takes(timeout time.Duration) bool {
 	return timeout == 0 || (c.Least == 0 || timeout >= c.Least) && (c.Longest == 0 || timeout <= c.Longest)
 }
 
+// limits describes the timeouts that the driver accepts. A driver may report only one of its limits.
+func (c Candidate) limits() string {
+	switch {
+	case c.Longest == 0:
+		return fmt.Sprintf("its minimum is %v", c.Least)
+	case c.Least == 0:
+		return fmt.Sprintf("its maximum is %v", c.Longest)
+	}
+	return fmt.Sprintf("its range is %v to %v", c.Least, c.Longest)
+}
+
 // busy reports whether others have it open and this process has not: PID 1 may keep a duplicate of ours.
 func (c Candidate) busy(self int) bool {
 	return len(c.Holders) > 0 && !c.HeldBy(self)
@@ -210,8 +221,8 @@ func (c Candidate) Usable(timeout time.Duration, self int) error {
 	case timeout <= 0 || timeout%time.Second != 0:
 		return fmt.Errorf("a watchdog timeout of %v is invalid: it must be a whole number of seconds and at least 1s", timeout)
 	case !c.takes(timeout):
-		return fmt.Errorf("%s does not support a timeout of %v (its range is %v to %v): choose another timing profile or another device",
-			c.Describe(), timeout, c.Least, c.Longest)
+		return fmt.Errorf("%s does not support a timeout of %v (%s): choose another timing profile or another device",
+			c.Describe(), timeout, c.limits())
 	}
 	return nil
 }

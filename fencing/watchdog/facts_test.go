@@ -98,6 +98,8 @@ func TestResets(t *testing.T) {
 func TestUsable(t *testing.T) {
 	alarm := itco
 	alarm.Options, alarm.HasOptions = optAlarmOnly|optSetTimeout, true
+	onlyMin, onlyMax := itco, itco
+	onlyMin.Longest, onlyMax.Least = 0, 0
 	for _, c := range []struct {
 		name    string
 		c       Candidate
@@ -107,6 +109,8 @@ func TestUsable(t *testing.T) {
 		{"fine", itco, 5 * time.Second, ""},
 		{"no limits known", soft, 5 * time.Second, ""},
 		{"too short", itco, time.Second, "its range is 2s to 10m13s"},
+		{"no maximum", onlyMin, time.Second, "(its minimum is 2s)"},
+		{"no minimum", onlyMax, 700 * time.Second, "(its maximum is 10m13s)"},
 		{"too long", itco, 700 * time.Second, "its range is 2s to 10m13s"},
 		{"not whole", itco, 2500 * time.Millisecond, "whole number of seconds"},
 		{"zero", itco, 0, "whole number of seconds"},

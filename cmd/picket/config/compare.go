@@ -101,7 +101,8 @@ func (r *clusterReader) warnUnfenced() {
 			if more := len(groups) - maxNamedGroups; more > 1 {
 				groups = append(groups[:maxNamedGroups:maxNamedGroups], fmt.Sprintf("%d others", more))
 			}
-			fix := fmt.Sprintf("add one: 'fence: [{ipmitool: -I lanplus -H ITS-BMC -U admin -f /etc/picket/%s.bmc}]'", n.Name)
+			fix := fmt.Sprintf("add one: 'fence: [{ipmitool: -I lanplus -H ITS-BMC -U admin -f /etc/picket/%s.bmc}]'; "+
+				"or, for a group that stores no data, set 'proof: expiry'", n.Name)
 			r.warn(r.places["node/"+string(n.Name)], fix,
 				"node %s has no fence device, so if it fails, its groups (%s) cannot fail over until an operator confirms that it is off",
 				n.Name, clip(strings.Join(groups, ", ")))

@@ -382,7 +382,7 @@ func (s *Server) write(w http.ResponseWriter, status int, v any) {
 	b, err := json.Marshal(v)
 	if err != nil {
 		s.log.Error("failed to encode a control response", "code", reason.InternalError, "err", err)
-		http.Error(w, `{"error":{"class":"internal","text":"the answer could not be encoded"}}`, http.StatusInternalServerError)
+		http.Error(w, `{"error":{"class":"internal","text":"the response could not be encoded"}}`, http.StatusInternalServerError)
 		return
 	}
 	rc := http.NewResponseController(w)

@@ -69,7 +69,7 @@ func useLauncher(controlSocket string, log *slog.Logger) {
 // that may be gone.
 func startSpare(socket string) error {
 	return startTransient(fmt.Sprintf("%s-spare-%d", launcher.Unit, time.Now().UnixMilli()),
-		"--description=stands in for "+launcher.Unit+".service", "-p", "OOMScoreAdjust=-1000", "-p", "Nice=-10",
+		"--description=Spare launcher that replaces "+launcher.Unit+".service", "-p", "OOMScoreAdjust=-1000", "-p", "Nice=-10",
 		"/bin/sh", "-c", fmt.Sprintf("exec /proc/%d/exe %s '%s'", os.Getpid(), launcherVerb, socket))
 }
 

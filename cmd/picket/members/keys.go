@@ -244,7 +244,7 @@ func (ks *Keys) rotateOn(ctx context.Context, s state.State, held func(context.C
 		if ks.authority.CA().Generation != s.CA.Generation {
 			return errOtherCA
 		}
-		_, err := ks.offer(ctx, "picket: others know the old one")
+		_, err := ks.offer(ctx, "picket: a former node knows the old key")
 		return err
 	}
 	cmd := state.KeyRotate{Step: state.KeyUse, ID: s.Keys.Newest()}

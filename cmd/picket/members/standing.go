@@ -203,7 +203,7 @@ func (d *Admission) setLinks(ctx context.Context, x *state.Node, links []state.L
 	if err != nil {
 		return err
 	}
-	mint := state.TokenMint{Hash: t.Hash, Expires: t.Expires.UnixMilli(), By: "the node file of " + string(x.Name)}
+	mint := state.TokenMint{Hash: t.Hash, Expires: t.Expires.UnixMilli(), By: "the node configuration of " + string(x.Name)}
 	if _, err := d.Cluster.Propose(ctx, mint); err != nil {
 		return err
 	}

@@ -312,7 +312,7 @@ func TestSupport(t *testing.T) {
 	})
 	token := strings.Split(b.must(control.Operation{Kind: "token-create"}).Token, ".")[1]
 	shaped := []canary{{"a join token of another cluster", rand.Text() + "ABCDEF", private}, {"a strange key", rand.Text(), private},
-		{"a login of the page", b.must(control.Operation{Kind: operate.WebToken, For: time.Hour}).Token, private},
+		{"a web UI login token", b.must(control.Operation{Kind: operate.WebToken, For: time.Hour}).Token, private},
 		{"a quoted -P", rand.Text()[:8] + " " + rand.Text()[:8], private}, {"a setting", rand.Text(), private}, {"a join token", token, private}}
 	a.machine(b, unmarked[1].text, unmarked[2].text)
 	var journal strings.Builder

@@ -84,7 +84,7 @@ func useWitness(ctx context.Context, r *Operations, op control.Operation) (contr
 		return control.Answer{}, err
 	}
 	if !v.State.Knows(8) {
-		return control.Answer{}, cluster.Refusal(v.State.TooNew("a witness that is no node", 8))
+		return control.Answer{}, cluster.Refusal(v.State.TooNew("an external witness", 8))
 	}
 	pair := core.Pair(v.Servers)
 	if address == "" && v.Vote.Counts() && slices.ContainsFunc(v.Plan.Nodes, func(n plan.NodeView) bool { return n.State != "online" }) {

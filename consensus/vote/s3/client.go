@@ -188,7 +188,7 @@ func (c *client) exchange(ctx context.Context, method, name, body string, once b
 
 // refusal is the error for an answer that was not expected. It leaves out the server's text, which may repeat the key.
 func (c *client) refusal(method string, a answer) error {
-	remedy := "check that the address is that of an S3 server, and read the server's log"
+	remedy := "check that the address belongs to an S3 server, and read the server's log"
 	switch {
 	case a.Region != "" && a.Region != c.address.region && region.MatchString(a.Region):
 		remedy = fmt.Sprintf("the bucket is in another region: write ?region=%.40s", a.Region)

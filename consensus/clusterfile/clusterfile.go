@@ -4,8 +4,9 @@
 package clusterfile
 
 import (
+	"errors"
+	"fmt"
 	"iter"
-	"strings"
 	"time"
 )
 
@@ -61,10 +62,24 @@ type Entry struct {
 	Bad func() bool
 }
 
-// Refuse refuses the file for an error that has what to write behind its first colon; nil refuses nothing.
+// Refuse rejects the file because of an error, with the fix that a *ValueError carries. A nil error is ignored.
 func (e *Entry) Refuse(at Place, err error) {
-	if err != nil {
-		text, fix, _ := strings.Cut(err.Error(), ": ")
-		e.Fail(at, fix, "%s", text)
+	if invalid, ok := errors.AsType[*ValueError](err); ok {
+		e.Fail(at, invalid.Fix, "%s", invalid.Problem)
+	} else if err != nil {
+		e.Fail(at, "", "%s", err)
 	}
 }
+
+// ValueError describes an invalid value and how to correct it.
+type ValueError struct {
+	Problem, Fix string
+}
+
+// Invalid returns a *ValueError. Its arguments are in the same order as those of File.Fail.
+func Invalid(fix, format string, args ...any) error {
+	return &ValueError{Problem: fmt.Sprintf(format, args...), Fix: fix}
+}
+
+// Error returns the problem followed by the fix.
+func (e *ValueError) Error() string { return e.Problem + ": " + e.Fix }

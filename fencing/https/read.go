@@ -1,8 +1,6 @@
 package https
 
 import (
-	"errors"
-	"fmt"
 	"net"
 	"net/netip"
 	"net/url"
@@ -26,8 +24,8 @@ func (a Address) String() string { return net.JoinHostPort(a.Host, strconv.Itoa(
 
 var hostName = regexp.MustCompile(`^[A-Za-z0-9_]([A-Za-z0-9_.-]{0,251}[A-Za-z0-9_])?$`)
 
-// ParseAddress reads https://HOST or https://HOST:PORT; a bare HOST means the same. An error has what to write behind
-// its first colon, and nothing of what was written: people put passwords there.
+// ParseAddress reads https://HOST or https://HOST:PORT; a bare HOST means the same. An error is a
+// *clusterfile.ValueError and does not quote the input, because people put passwords there.
 func ParseAddress(s string, port uint16) (Address, error) {
 	if !strings.Contains(s, "://") {
 		s = "https://" + s
@@ -35,28 +33,30 @@ func ParseAddress(s string, port uint16) (Address, error) {
 	u, err := url.Parse(s)
 	switch {
 	case err != nil:
-		return Address{}, errors.New("the address is invalid: write https://HOST or https://HOST:PORT, such as https://10.20.30.101")
+		return Address{}, clusterfile.Invalid("write https://HOST or https://HOST:PORT, such as https://10.20.30.101",
+			"the address is invalid")
 	case strings.EqualFold(u.Scheme, "http"):
-		return Address{}, errors.New("http is unencrypted and would expose the password on the network: write https://")
+		return Address{}, clusterfile.Invalid("write https://",
+			"http is unencrypted and would expose the password on the network")
 	case u.User != nil:
-		return Address{}, errors.New(
-			"the address contains a user name: specify the user and the password file with their own keys",
-		)
+		return Address{}, clusterfile.Invalid("specify the user and the password file with their own keys",
+			"the address contains a user name")
 	case !strings.EqualFold(u.Scheme, "https"):
-		return Address{}, errors.New("the address is not an HTTPS URL: begin it with https://")
+		return Address{}, clusterfile.Invalid("begin it with https://", "the address is not an HTTPS URL")
 	case strings.Trim(u.Path, "/") != "" || u.RawQuery != "" || u.Fragment != "":
-		return Address{}, errors.New("the address must not have a path: write https://" + u.Host)
+		return Address{}, clusterfile.Invalid("write https://"+u.Host, "the address must not have a path")
 	}
 	a := Address{Host: strings.ToLower(u.Hostname()), Port: port}
 	if ip, err := netip.ParseAddr(a.Host); err == nil {
 		a.Host = ip.String()
 	} else if !hostName.MatchString(a.Host) {
-		return Address{}, errors.New("the address has no host: write https://HOST, such as https://10.20.30.101")
+		return Address{}, clusterfile.Invalid("write https://HOST, such as https://10.20.30.101",
+			"the address has no host")
 	}
 	if p := u.Port(); p != "" {
 		n, err := strconv.ParseUint(p, 10, 16)
 		if err != nil || n == 0 {
-			return Address{}, errors.New("the port is invalid: use a port from 1 to 65535")
+			return Address{}, clusterfile.Invalid("use a port from 1 to 65535", "the port is invalid")
 		}
 		a.Port = uint16(n)
 	}
@@ -131,8 +131,8 @@ func Timeout(e *clusterfile.Entry, f clusterfile.Field) time.Duration {
 // sha256Hex is a SHA-256 sum in hex.
 var sha256Hex = regexp.MustCompile(`^[0-9a-f]{64}$`)
 
-// ParseFingerprint reads a fingerprint as this program, browsers or openssl write it. An error has what to write behind
-// its first colon.
+// ParseFingerprint reads a fingerprint as this program, browsers or openssl write it. An error is a
+// *clusterfile.ValueError.
 func ParseFingerprint(s string) (string, error) {
 	p := strings.ToLower(s)
 	if _, behind, ok := strings.Cut(p, "="); ok { // openssl x509 -fingerprint
@@ -144,7 +144,9 @@ func ParseFingerprint(s string) (string, error) {
 	case sha256Hex.MatchString(p):
 		return p, nil
 	case len(p) == 40:
-		return "", errors.New("a 20-byte fingerprint is SHA-1: use the SHA-256 fingerprint (openssl x509 -noout -fingerprint -sha256)")
+		return "", clusterfile.Invalid("use the SHA-256 fingerprint (openssl x509 -noout -fingerprint -sha256)",
+			"a 20-byte fingerprint is SHA-1")
 	}
-	return "", fmt.Errorf("the fingerprint has %d characters: write sha256: followed by 64 hexadecimal digits", len(p))
+	return "", clusterfile.Invalid("write sha256: followed by 64 hexadecimal digits",
+		"the fingerprint has %d characters", len(p))
 }

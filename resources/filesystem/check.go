@@ -15,6 +15,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/picket-ha/picket/consensus/clusterfile"
 	"github.com/picket-ha/picket/consensus/launcher"
 	"github.com/picket-ha/picket/consensus/reason"
 )
@@ -46,11 +47,11 @@ func CheckFsck(policy, kind string) error {
 	switch {
 	case policy == "" || policy == FsckOff:
 	case policy != FsckPreen:
-		return fmt.Errorf("invalid fsck policy %.40q: use off (the kernel replays the journal) or preen (fsck -p runs before each mount)",
-			policy)
+		return clusterfile.Invalid("use off (the kernel replays the journal) or preen (fsck -p runs before each mount)",
+			"invalid fsck policy %.40q", policy)
 	case !slices.Contains(checkable, kind):
-		return fmt.Errorf("fsck preen supports only ext2, ext3 and ext4, not %s: remove 'fsck', because the kernel replays the journal, "+
-			"and repairs must be made manually", kind)
+		return clusterfile.Invalid("remove 'fsck', because the kernel replays the journal, and repairs must be made manually",
+			"fsck preen supports only ext2, ext3 and ext4, not %s", kind)
 	}
 	return nil
 }

@@ -11,6 +11,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/picket-ha/picket/consensus/clusterfile"
 	"github.com/picket-ha/picket/consensus/reason"
 	"github.com/picket-ha/picket/consensus/state"
 )
@@ -41,10 +42,11 @@ func CheckSource(device, kind string) error {
 	_, _, is := export(device)
 	switch {
 	case Remote(kind) && !is:
-		return fmt.Errorf("a file system of type %s requires a server export, but the device is %.80q: "+
-			"write the device as 192.168.60.5:/export, or set 'type' to the file system on the disk", kind, device)
+		return clusterfile.Invalid("write the device as 192.168.60.5:/export, or set 'type' to the file system on the disk",
+			"a file system of type %s requires a server export, but the device is %.80q", kind, device)
 	case !Remote(kind) && is:
-		return fmt.Errorf("device %.80q is an NFS export: set 'type: nfs', or specify a block device", device)
+		return clusterfile.Invalid("set 'type: nfs', or specify a block device",
+			"device %.80q is an NFS export", device)
 	}
 	return nil
 }

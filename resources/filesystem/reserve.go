@@ -2,10 +2,10 @@ package filesystem
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"time"
 
+	"github.com/picket-ha/picket/consensus/clusterfile"
 	"github.com/picket-ha/picket/consensus/ids"
 	"github.com/picket-ha/picket/resources"
 	"github.com/picket-ha/picket/resources/reservation"
@@ -14,7 +14,7 @@ import (
 // CheckReserve says why a file system cannot be reserved; nil if it may.
 func CheckReserve(device, kind string) error {
 	if _, _, is := export(device); is || Remote(kind) {
-		return errors.New("a network file system has no disk to reserve: remove 'reserve'")
+		return clusterfile.Invalid("remove 'reserve'", "a network file system has no disk to reserve")
 	}
 	return nil
 }

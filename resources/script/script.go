@@ -14,6 +14,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/picket-ha/picket/consensus/clusterfile"
 	"github.com/picket-ha/picket/consensus/ids"
 	"github.com/picket-ha/picket/consensus/reason"
 	"github.com/picket-ha/picket/consensus/state"
@@ -107,12 +108,12 @@ func StyleOf(path string) string {
 func CheckArgs(style string, args []string) error {
 	switch {
 	case style != state.StyleLSB && style != state.StyleHeartbeat:
-		return fmt.Errorf("invalid script style '%s': use lsb or heartbeat", process.Clean(style))
+		return clusterfile.Invalid("use lsb or heartbeat", "invalid script style '%s'", process.Clean(style))
 	case style == state.StyleLSB && len(args) > 0:
-		return errors.New("an init script accepts no arguments other than the action: set 'style: " +
-			"heartbeat' if this is a Heartbeat resource script")
+		return clusterfile.Invalid("set 'style: heartbeat' if this is a Heartbeat resource script",
+			"an init script accepts no arguments other than the action")
 	case len(args) > maxArgs:
-		return fmt.Errorf("the script has too many arguments (%d): use at most %d", len(args), maxArgs)
+		return clusterfile.Invalid(fmt.Sprintf("use at most %d", maxArgs), "the script has too many arguments (%d)", len(args))
 	}
 	for _, a := range args {
 		if a == "" || len(a) > maxArg || strings.Contains(a, "::") || process.Clean(a) != a {

@@ -13,6 +13,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/picket-ha/picket/consensus/clusterfile"
 	"github.com/picket-ha/picket/consensus/ids"
 	"github.com/picket-ha/picket/consensus/launcher"
 	"github.com/picket-ha/picket/consensus/reason"
@@ -139,22 +140,20 @@ func CheckUnit(name string) error {
 	base, isService := strings.CutSuffix(name, ".service")
 	switch {
 	case len(name) > 255:
-		return fmt.Errorf("the unit name is too long (%d bytes): use at most 255 bytes", len(name))
+		return clusterfile.Invalid("use at most 255 bytes", "the unit name is too long (%d bytes)", len(name))
 	case strings.IndexFunc(name, func(r rune) bool {
 		return !(r >= 'a' && r <= 'z' || r >= 'A' && r <= 'Z' || r >= '0' && r <= '9' || strings.ContainsRune(`:-_.\@`, r))
 	}) >= 0:
-		return fmt.Errorf(`%q is not a valid unit name: use only letters, digits and :-_.\@`, name)
+		return clusterfile.Invalid("use only letters, digits and :-_.\\@", "%q is not a valid unit name", name)
 	case !isService || base == "" || base[0] == '.':
-		return fmt.Errorf(
-			"%q is not a service unit: specify a name such as nginx.service, "+
-				"because stopping another type of unit does not stop the services that it started",
-			name)
+		return clusterfile.Invalid("specify a name such as nginx.service, because stopping another type of unit does not stop the services that it started",
+			"%q is not a service unit", name)
 	case strings.HasPrefix(base, "@"), strings.HasSuffix(base, "@"):
-		return fmt.Errorf("%s is a template: specify an instance, such as %s1.service", name, base)
+		return clusterfile.Invalid("specify an instance, such as "+base+"1.service", "%s is a template", name)
 	case base == "picket" || base == launcher.Unit || base == launcher.ServicesUnit,
 		strings.HasPrefix(base, "systemd-") || base == "dbus":
-		return fmt.Errorf("%s cannot be managed by the cluster: choose another unit, "+
-			"because picket or the operating system depends on this one", name)
+		return clusterfile.Invalid("choose another unit, because picket or the operating system depends on this one",
+			"%s cannot be managed by the cluster", name)
 	}
 	return nil
 }

@@ -1,0 +1,30 @@
+package clusterfile
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+	"testing"
+)
+
+// failures records the problems and fixes that an entry reports.
+type failures struct {
+	File
+	got []ValueError
+}
+
+func (f *failures) Fail(_ Place, fix, format string, args ...any) {
+	f.got = append(f.got, ValueError{Problem: fmt.Sprintf(format, args...), Fix: fix})
+}
+
+func TestRefuseKeepsColonsInValues(t *testing.T) {
+	var f failures
+	e := Entry{File: &f}
+	e.Refuse(nil, nil)
+	e.Refuse(nil, Invalid("set 'type: nfs'", "device %q is invalid", "a: b"))
+	e.Refuse(nil, errors.New("open: no such file"))
+	want := []ValueError{{Problem: `device "a: b" is invalid`, Fix: "set 'type: nfs'"}, {Problem: "open: no such file"}}
+	if !slices.Equal(f.got, want) {
+		t.Errorf("got %q, want %q", f.got, want)
+	}
+}

@@ -113,7 +113,7 @@ func TestDiskIsClaimed(t *testing.T) {
 		t.Fatalf("%d claims, answers %v", claims, out)
 	}
 	out, _ := b.answers()
-	if len(out) != 1 || out[0].OK || out[0].Final || !strings.Contains(out[0].Why, "group data has on n2 as /dev/vdc") {
+	if len(out) != 1 || out[0].OK || out[0].Final || !strings.Contains(out[0].Why, "group data uses on n2 as /dev/vdc") {
 		t.Fatalf("answers %+v", out)
 	}
 	b.wait(time.Second, "n3")

@@ -341,6 +341,8 @@ type Journal struct {
 	// Line is what the log says instead of Text, in the words that an administrator of Heartbeat knows
 	// (docs/how-to/migrate-heartbeat.md); "" for Text.
 	Line string
+	// Step identifies the log entry for programs; it is empty for most lines.
+	Step state.Step
 }
 
 // LinkChanged says that a link to a peer changed, or, with this node itself as the peer, the carrier of its own NIC.

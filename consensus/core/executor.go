@@ -100,7 +100,7 @@ func (x *executor) step() {
 					Outcome:  fencing.OutcomeExpired,
 					Identity: fencing.IdentityUnproven,
 					Sent:     1,
-					Detail:   "its executor was restarted",
+					Detail:   "the daemon that ran the attempt was restarted",
 				})
 				continue
 			}
@@ -109,7 +109,7 @@ func (x *executor) step() {
 			x.attempt[k] = &attempt{deadline: a.Deadline, heard: heard, awake: heard && !peer.Silent, age: peer.Age}
 			if dev == nil {
 				r := fencing.Report{Op: a.Op, Outcome: fencing.OutcomeFailed, Identity: fencing.IdentityUnproven}
-				r.Detail = "the fence device was corrected before it was used"
+				r.Detail = "the fence device was reconfigured before it was used"
 				x.powerDone(PowerDone{Fence: f.ID, N: a.N, Report: r})
 				continue
 			}
@@ -203,7 +203,7 @@ func (x *executor) powerDone(e PowerDone) {
 			Op:       fencing.OpOff,
 			Outcome:  fencing.OutcomeFailed,
 			Identity: fencing.IdentityUnproven,
-			Detail:   "the fence device's report made no sense",
+			Detail:   "the fence device returned an invalid report",
 		}
 	}
 	if a.resets(e.Report) {

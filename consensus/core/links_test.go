@@ -30,9 +30,9 @@ func TestLinksAreFollowed(t *testing.T) {
 	}
 	want := []string{
 		"n2 eth0 up: link n2:eth0 up",
-		"n2 eth0 dead: link n2:eth0 is dead",
+		"n2 eth0 dead: link n2:eth0 is down",
 		"n1 eth0 dead: eth0 of n1 has no carrier",
-		"n1 eth0 up: eth0 of n1 has its carrier back",
+		"n1 eth0 up: eth0 of n1 has a carrier again",
 	}
 	if !slices.Equal(got, want) {
 		t.Errorf("got  %q\nwant %q", got, want)

@@ -97,7 +97,7 @@ func (m *disks) step() {
 		l := m.mounts(a.Group, a.Serial)
 		switch {
 		case l == nil:
-			m.do(DiskAnswer{Token: a.Token, Final: true, Why: "the group is to stop here"})
+			m.do(DiskAnswer{Token: a.Token, Final: true, Why: "the group is being stopped on this node"})
 			return true
 		case !m.st.Knows(7):
 			m.do(DiskAnswer{Token: a.Token, OK: true})

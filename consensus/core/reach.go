@@ -321,7 +321,7 @@ func (v *reach) tellOf(was, is Reach) {
 	for _, nic := range is.Up {
 		if slices.Contains(was.Down, nic) {
 			v.linkChanged(heartbeat.Path{Peer: v.opt.Self, Interface: nic}, heartbeat.LinkUp, reason.Reason{},
-				nic+" of "+self+" has its carrier back", "")
+				nic+" of "+self+" has a carrier again", "")
 		}
 	}
 	if is.Err != "" && is.Err != was.Err {

@@ -95,8 +95,8 @@ func (s *site) status() string {
 func TestRemediesOfAFence(t *testing.T) {
 	const head, tail = "node n1 ipmi-1\nnode n2 ", "\ngroup web n2,n1 ip1\n"
 	for name, c := range map[string]struct{ before, says, after string }{
-		"no fence device, then one is added": {"", "add one", "ipmi-1 trusted"},
-		"identity unproven, then trusted":    {"ipmi-1", "write identity: trusted", "ipmi-1 trusted"},
+		"no fence device, then one is added": {"", "add a device", "ipmi-1 trusted"},
+		"identity unproven, then trusted":    {"ipmi-1", "set 'identity: trusted'", "ipmi-1 trusted"},
 		"a wrong address, then right":        {"ipmi-1 trusted bmc=nobody", "check the fence device", "ipmi-1 trusted"},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -205,7 +205,7 @@ func TestTalksOn(t *testing.T) {
 	if owner := s.s.Group("web").Owner.Node; owner != "n2" || len(s.told) == 0 {
 		t.Errorf("web is owned by %q after %q", owner, s.told)
 	}
-	if says := s.status(); !strings.Contains(says, "still talks") {
+	if says := s.status(); !strings.Contains(says, "still sending heartbeats") {
 		t.Errorf("status: %s", says)
 	}
 }

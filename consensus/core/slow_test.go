@@ -24,7 +24,7 @@ func TestSlowStart(t *testing.T) {
 			t.Fatalf("not one start: %v", b.runs)
 		}
 		b.holdRuns = false
-		b.done(b.runs[0], "it is not up")
+		b.done(b.runs[0], "it is not online")
 		b.wait(50*time.Millisecond, "n3")
 		b.commitReports()
 		b.wait(50*time.Millisecond, "n3")

@@ -21,7 +21,7 @@ func (c *Core) explain(e Applied) {
 	if n.Kind == "" {
 		return
 	}
-	j := Journal{Kind: n.Kind, Index: e.Index, Reason: n.Reason, Subject: n.Subject, Line: n.Line, Proposed: e.Entry.At}
+	j := Journal{Kind: n.Kind, Index: e.Index, Reason: n.Reason, Subject: n.Subject, Line: n.Line, Step: n.Step, Proposed: e.Entry.At}
 	j.Text = cmp.Or(n.Text, n.Reason.Text())
 	if c.inc.Gen == 0 {
 		j.History, j.At = c.stage == lifeCatchUp && !c.lead.isReady(), e.Entry.At

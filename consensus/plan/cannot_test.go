@@ -24,7 +24,7 @@ func TestTroubleOfWhatCannotStart(t *testing.T) {
 	lose := plan.Promise(s, f, plan.Assume{})
 	got := plan.Troubles(s, f, plan.Decide(s, f), lose)
 	if len(got) != 1 || got[0].Down || !strings.Contains(got[0].Cause, "the package is gone") ||
-		!strings.HasPrefix(got[0].Cause, "nobody takes over if "+string(g.Owner.Node)) {
+		!strings.HasPrefix(got[0].Cause, "no node can take over if "+string(g.Owner.Node)) {
 		t.Errorf("%+v of %+v", got, lose)
 	}
 	for _, x := range lose {

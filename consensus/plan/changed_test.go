@@ -23,7 +23,7 @@ func TestTroubleNamesTheChange(t *testing.T) {
 		g.Failures = []state.Failure{{Node: g.Owner.Node, Why: "it is gone", Index: 5, Recent: []uint64{3, 4, 5}}}
 		got := plan.Troubles(s, f, plan.Decide(s, f), nil)
 		if len(got) != 1 || strings.Contains(got[0].Action, "picket config rollback 1") != c.told ||
-			strings.Contains(got[0].Cause, "it began with revision 2") != c.told {
+			strings.Contains(got[0].Cause, "revision 2") != c.told {
 			t.Errorf("applied by %s: %+v", c.operator, got)
 		}
 	}

@@ -65,7 +65,7 @@ func CopyReason(r *state.ResourceConfig, c state.Copy) reason.Reason {
 	case r.Copies == state.Followed:
 		code = reason.LeadsNot
 	}
-	return reason.New(code, "node", string(c.Node), "resource", string(r.ID), "why", cmp.Or(c.Why, "it is "+string(c.Is)))
+	return reason.New(code, "node", string(c.Node), "resource", string(r.ID), "why", cmp.Or(c.Why, "its state is "+string(c.Is)))
 }
 
 // deserted says why an owner has to give the group up for its own copy: always where the leader that it follows is
@@ -204,7 +204,7 @@ func (p *placement) waitsForCopy(s *state.State, views nodeViews) (string, reaso
 			there = append(there, v)
 		}
 	}
-	why := cmp.Or(whyNobody(there), "the group's nodes do not include it") + caution
+	why := cmp.Or(whyNobody(there), "the group's list of nodes does not include it") + caution
 	return "held", reason.New(reason.WaitsForNewer, append(args, "nodes", state.Names(slices.Concat(nodes, unheard)), "why", why)...)
 }
 
@@ -224,7 +224,7 @@ func ails(c *state.Copy) bool { return c != nil && c.Is == state.CopyReady && c.
 
 // Relist is the remedy where the cluster file leaves out the node that has the data of a group.
 func Relist(g ids.Group, n ids.Node) string {
-	return "keep " + string(n) + " in the nodes of group " + string(g) + " until another one has caught up, then: picket apply FILE"
+	return "keep " + string(n) + " in the nodes of group " + string(g) + " until another replica has caught up, then run: picket apply FILE"
 }
 
 // LastCopy names a resource of which only that node has every write, and its group; "" for none.
@@ -245,7 +245,7 @@ func (p *placement) newest(s *state.State) bool {
 // claims says why the copies of a resource do not agree whose data counts.
 func (p *placement) claims(s *state.State, r ids.Resource) string {
 	if s.Replica(r).Version != 0 {
-		return "the last node that had all of it was removed"
+		return "the last node with an in-sync replica was removed"
 	}
 	var with []ids.Node
 	for _, n := range p.conf.Nodes {
@@ -254,7 +254,7 @@ func (p *placement) claims(s *state.State, r ids.Resource) string {
 		}
 	}
 	if len(with) == 0 {
-		return "no node says that it has any"
+		return "no node reports that it has any data"
 	}
 	return state.Names(with) + " have different data"
 }

@@ -50,7 +50,7 @@ func copyCondition(s *state.State, g ids.Group, r *state.ResourceConfig, n ids.N
 		return reason.Reason{}
 	case !here:
 		why := b.Reason(g, r.ID)
-		why.Args = append(why.Args, reason.Arg{Key: "do", Value: "bring " + string(n) + " back: it catches up by itself"})
+		why.Args = append(why.Args, reason.Arg{Key: "do", Value: "bring " + string(n) + " back; its replica then catches up automatically"})
 		return why
 	case b.At == 0 && b.Since == x.Since && !s.Group(g).Stopped:
 		return reason.New(reason.CopyFirst, "node", string(n), "group", string(g), "resource", string(r.ID))

@@ -41,8 +41,8 @@ func (d DeviceFact) Why() string {
 	if d.Wait == 0 {
 		return d.detail()
 	}
-	return d.detail() + "; the login is tried again in " + dur(max(0, d.Wait-d.Age)) +
-		", or at once when the password file or the device in the cluster file changes"
+	return d.detail() + "; the login is retried in " + dur(max(0, d.Wait-d.Age)) +
+		", or immediately when the password file or the device's configuration changes"
 }
 
 // detail is Detail for a reader on any node.

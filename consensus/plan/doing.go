@@ -94,7 +94,7 @@ func (d *Doing) stands(g *state.Group) (string, reason.Reason) {
 	r, owner := d.reason(g), string(g.Owner.Node)
 	switch {
 	case d.Op == "stop" && r.IsZero(): // the log is about to know
-		return "stopping", reason.New(reason.Releasing, "node", owner, "why", "it leaves, or has lost its lease")
+		return "stopping", reason.New(reason.Releasing, "node", owner, "why", "the node is shutting down or has no valid lease")
 	case d.Op == "stop":
 		return "stopping", r
 	case r.Code == reason.MonitorUnsure || r.Code == reason.FailedIgnored:
@@ -120,7 +120,7 @@ func (d *Doing) reason(g *state.Group) reason.Reason {
 		}
 	}
 	if why == "" {
-		why = "there is no answer yet"
+		why = "there is no result yet"
 	}
 	code := reason.RestartLasts
 	switch {

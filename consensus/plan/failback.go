@@ -41,7 +41,7 @@ func (p *placement) missingProof(s *state.State, x *Inspection) string {
 	switch {
 	case x == nil || !p.conf.Failback:
 	case len(p.sight.nics) > 0 && !p.sight.see[p.best.Node].nics:
-		return "it has reported the state of its network interfaces"
+		return "that node has reported the state of its network interfaces"
 	case NeedsInspection(p.conf) && (x.Revision != s.Revision || !slices.Contains(x.Passed, PassedCheck{p.conf.Name, p.best})):
 		return "a check has found the group's storage and programs there"
 	}

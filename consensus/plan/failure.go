@@ -53,7 +53,7 @@ func (f Facts) failed(conf *state.GroupConfig, g *state.Group, n ids.Node) reaso
 		if left := f.again(fl); left > 0 {
 			in := left.Round(time.Second).String()
 			return reason.New(reason.StartFailedHere, "node", string(n), "group", string(g.Name), "why",
-				fl.Why+"; it is tried there again in "+in, "left", in)
+				fl.Why+"; the next attempt on that node is in "+in, "left", in, "cause", fl.Why)
 		}
 	}
 	return reason.Reason{}

@@ -146,7 +146,7 @@ func inOrders(begin func() *world) Forecast {
 			out.Steps = append(out.Steps, Step{
 				Kind:  StepUnsure,
 				Group: g.Name,
-				Text:  fmt.Sprintf("group %s comes to rest %s: that depends on which group stops first", g.Name, places(ends[i])),
+				Text:  fmt.Sprintf("group %s ends up %s, depending on which group stops first", g.Name, places(ends[i])),
 			})
 		}
 	}
@@ -328,18 +328,18 @@ func (f Forecast) noQuorum() reason.Reason {
 // takes anything over.
 func (w *world) noQuorum() {
 	for _, n := range w.assume.Lost {
-		w.step(Step{Kind: StepLost, Node: n, Text: fmt.Sprintf("%s dies", n)})
+		w.step(Step{Kind: StepLost, Node: n, Text: fmt.Sprintf("%s fails", n)})
 	}
 	why, apart := w.out.noQuorum(), ""
 	if text := why.Get("apart"); text != "" {
 		apart = " (" + text + ")"
 	} else if w.out.Third != "" {
-		apart = " (not the third vote: " + w.out.Third + ")"
+		apart = " (the witness vote is unavailable: " + w.out.Third + ")"
 	}
 	w.step(Step{
 		Kind:   StepQuorum,
 		Reason: why,
-		Text: fmt.Sprintf("%d of %d voters are left%s and %d are needed: nothing is decided, fenced or started until enough are back",
+		Text: fmt.Sprintf("%d of %d voters remain%s, and quorum requires %d: no group is started and no node is fenced until enough nodes return",
 			w.out.Left, w.out.Voters, apart, w.out.Needed),
 	})
 	views := Decide(w.s, w.f).Groups
@@ -355,7 +355,7 @@ func (w *world) noQuorum() {
 				Group:  g.Name,
 				Node:   g.Owner.Node,
 				Reason: why,
-				Text:   fmt.Sprintf("group %s is held: it stays %s's, and nobody can prove %s off", g.Name, g.Owner.Node, g.Owner.Node),
+				Text:   fmt.Sprintf("group %s is held: it stays assigned to %s, because fencing of %s cannot be confirmed", g.Name, g.Owner.Node, g.Owner.Node),
 			})
 		} else {
 			v.State = "stopped"
@@ -364,7 +364,7 @@ func (w *world) noQuorum() {
 				Group:  g.Name,
 				Node:   g.Owner.Node,
 				Reason: reason.New(reason.LeaseLost, "node", string(g.Owner.Node)),
-				Text:   fmt.Sprintf("%s stops group %s within its lease of %v: it cannot renew it", g.Owner.Node, g.Name, timing(w.s).Lease),
+				Text:   fmt.Sprintf("%s stops group %s within its lease of %v, because it cannot renew the lease", g.Owner.Node, g.Name, timing(w.s).Lease),
 			})
 		}
 		w.out.Groups = append(w.out.Groups, v)
@@ -378,9 +378,9 @@ func (w *world) lose() {
 	agrees := w.heir("") != w.f.Self || w.heir(w.f.Self) != "" || w.f.Vote.Counts()
 	for _, n := range w.assume.Lost {
 		owns := w.s.OwnedBoots(n)
-		text := fmt.Sprintf("%s dies; it owns nothing and is not fenced for that", n)
+		text := fmt.Sprintf("%s fails; it has no groups, so it is not fenced", n)
 		if len(owns) > 0 {
-			text = fmt.Sprintf("%s dies while it owns %s", n, joinGroups(w.s.Owned(n, owns[0].Boot)))
+			text = fmt.Sprintf("%s fails while it is the active node of %s", n, joinGroups(w.s.Owned(n, owns[0].Boot)))
 		}
 		w.step(Step{Kind: StepLost, Node: n, Text: text})
 		i := slices.IndexFunc(w.f.Nodes, func(x NodeFact) bool { return x.Name == n })
@@ -410,7 +410,7 @@ func (w *world) lose() {
 		w.step(Step{
 			Kind: StepElect,
 			Node: w.f.Self,
-			Text: fmt.Sprintf("%s led: the others elect a leader among themselves; say %s", old, w.f.Self),
+			Text: fmt.Sprintf("%s was the leader: the remaining nodes elect a new one, assumed here to be %s", old, w.f.Self),
 		})
 	}
 }
@@ -436,7 +436,7 @@ func (w *world) end() {
 		if g.State == "held" || g.State == "failed" {
 			text := fmt.Sprintf("group %s is %s: %s", g.Name, g.State, g.Reason.Text())
 			if g.Reason.Code == reason.WaitsForNewer {
-				text += fmt.Sprintf("; to go on with %s would lose %s", g.Reason.Get("node"), g.Reason.Get("cost"))
+				text += fmt.Sprintf("; continuing with the data on %s would lose %s", g.Reason.Get("node"), g.Reason.Get("cost"))
 			}
 			w.step(Step{
 				Kind:   StepHeld,

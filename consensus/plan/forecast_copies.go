@@ -28,14 +28,14 @@ func (w *world) loseCopies() {
 // goOnWithout lets a living owner take a dead node out of the set.
 func (w *world) goOnWithout(g *state.Group, r ids.Resource, n ids.Node) {
 	if g.Epoch == 0 || !w.alive(g.Owner.Node) || !slices.Contains(w.s.Replica(r).Complete, n) ||
-		!w.enter(state.ReplicaSet{Resource: r, Inc: g.Owner, Epoch: g.Epoch, Node: n, Why: "it has died"}) {
+		!w.enter(state.ReplicaSet{Resource: r, Inc: g.Owner, Epoch: g.Epoch, Node: n, Why: "the node failed"}) {
 		return
 	}
 	w.step(Step{
 		Kind:  StepChange,
 		Node:  g.Owner.Node,
 		Group: g.Name,
-		Text:  fmt.Sprintf("%s goes on without the copy on %s: every write of %s is on %s", g.Owner.Node, n, r, state.Names(w.s.Replica(r).Complete)),
+		Text:  fmt.Sprintf("%s continues without the replica on %s: the in-sync replicas of %s are on %s", g.Owner.Node, n, r, state.Names(w.s.Replica(r).Complete)),
 	})
 }
 
@@ -47,7 +47,7 @@ func (w *world) elect(gc state.GroupConfig, r ids.Resource) bool {
 				Kind:  StepUnsure,
 				Node:  n,
 				Group: gc.Name,
-				Text:  fmt.Sprintf("group %s waits until %s names a leader; say %s", gc.Name, r, n),
+				Text:  fmt.Sprintf("group %s waits until %s reports a leader, assumed here to be %s", gc.Name, r, n),
 			})
 		}
 	}

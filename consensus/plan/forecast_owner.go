@@ -34,7 +34,7 @@ func (w *world) owner(g state.Group) bool {
 				Kind:  StepFail,
 				Node:  n,
 				Group: g.Name,
-				Text:  fmt.Sprintf("%s cannot start group %s, and is passed over: %s", n, g.Name, c.Why),
+				Text:  fmt.Sprintf("%s cannot start group %s and is skipped: %s", n, g.Name, c.Why),
 			})
 		}
 		return w.apply(
@@ -77,7 +77,7 @@ func (w *world) inPlace(g state.Group) bool {
 			Kind:  StepChange,
 			Node:  g.Owner.Node,
 			Group: g.Name,
-			Text:  fmt.Sprintf("%s changes group %s, which goes on running: it %s", g.Owner.Node, g.Name, does),
+			Text:  fmt.Sprintf("%s updates group %s while it keeps running: it %s", g.Owner.Node, g.Name, does),
 		})
 	}
 	if c := w.cannot(g, fresh); c != nil {
@@ -85,7 +85,7 @@ func (w *world) inPlace(g state.Group) bool {
 			Kind:  StepFail,
 			Node:  g.Owner.Node,
 			Group: g.Name,
-			Text:  fmt.Sprintf("%s cannot start %s; the rest of group %s runs on: %s", c.Node, c.Resource, g.Name, c.Why),
+			Text:  fmt.Sprintf("%s cannot start %s; the rest of group %s keeps running: %s", c.Node, c.Resource, g.Name, c.Why),
 		})
 	}
 	settled := len(g.Dropped) > 0 && w.enter(state.Settled{Group: g.Name, Inc: g.Owner, Epoch: g.Epoch, At: g.HeldAt})
@@ -116,7 +116,7 @@ func (w *world) later(g state.Group) {
 		Node:   g.Owner.Node,
 		Group:  g.Name,
 		Reason: untouched(w.s, w.f, &g),
-		Text: fmt.Sprintf("group %s stays as it runs, since nobody is to touch it now; after that, %s %s", g.Name,
+		Text: fmt.Sprintf("group %s is not changed while it is unmanaged or its node is in maintenance mode; afterward, %s %s", g.Name,
 			g.Owner.Node, does),
 	})
 }

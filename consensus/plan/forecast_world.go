@@ -194,12 +194,12 @@ func (w *world) tell(before state.State, cmd state.Command) {
 			Kind:   StepCondemn,
 			Node:   c.Target.Node,
 			Reason: c.Reason,
-			Text:   fmt.Sprintf("%s must be proven dead: %s", c.Target.Node, c.Reason.Text()),
+			Text:   fmt.Sprintf("%s is marked for fencing: %s", c.Target.Node, c.Reason.Text()),
 		})
 	case state.FenceConfirm:
 		fe := w.s.Fence(c.Fence)
 		r := state.Proof(fe)
-		w.step(Step{Kind: StepProof, Node: fe.Target.Node, Reason: r, Text: fmt.Sprintf("%s counts as dead: %s", fe.Target.Node, r.Text())})
+		w.step(Step{Kind: StepProof, Node: fe.Target.Node, Reason: r, Text: fmt.Sprintf("%s is confirmed down: %s", fe.Target.Node, r.Text())})
 	case state.Lapse:
 		owner := before.Group(c.Group).Owner.Node
 		w.step(Step{
@@ -207,14 +207,14 @@ func (w *world) tell(before state.State, cmd state.Command) {
 			Node:   owner,
 			Group:  c.Group,
 			Reason: c.Why,
-			Text:   fmt.Sprintf("the %s of group %s on %s are extended no more: %s", before.Group(c.Group).Expiring(), c.Group, owner, c.Why.Text()),
+			Text:   fmt.Sprintf("the %s of group %s on %s are no longer renewed: %s", before.Group(c.Group).Expiring(), c.Group, owner, c.Why.Text()),
 		})
 	case state.Lapsed:
 		step := Step{Kind: StepProof, Node: before.Group(c.Group).Owner.Node, Group: c.Group}
 		if g := w.s.Group(c.Group); g != nil { // one that was removed is gone with it
 			step.Reason, step.Text = g.Why, g.Why.Text()
 		} else {
-			step.Text = fmt.Sprintf("nothing of group %s, which was removed, does harm on %s any more", c.Group, step.Node)
+			step.Text = fmt.Sprintf("group %s, which was removed, can no longer be active on %s", c.Group, step.Node)
 		}
 		w.step(step)
 	case state.Revoke:
@@ -224,7 +224,7 @@ func (w *world) tell(before state.State, cmd state.Command) {
 			Node:   owner,
 			Group:  c.Group,
 			Reason: c.Why,
-			Text:   fmt.Sprintf("%s is told to stop group %s: %s", owner, c.Group, c.Why.Text()),
+			Text:   fmt.Sprintf("%s is asked to stop group %s: %s", owner, c.Group, c.Why.Text()),
 		})
 	case state.Grant:
 		w.renews(c.To.Node)
@@ -313,16 +313,16 @@ func (w *world) used(x *FenceFact, a state.Attempt) bool {
 		s = Step{
 			Kind: StepPowerOn,
 			Node: target,
-			Text: fmt.Sprintf("%s switches %s on again with %s, in the background", a.Executor, target, a.Device),
+			Text: fmt.Sprintf("%s powers %s on again with %s, in the background", a.Executor, target, a.Device),
 		}
 	case r.Outcome == fencing.OutcomeOff && r.GUID != "":
-		s.Text += "read back as off twice, the machine's identity matches"
+		s.Text += "the device reports off twice, and the machine's identity matches"
 	case r.Outcome == fencing.OutcomeOff:
-		s.Text += "read back as off twice, its identity " + string(r.Identity)
+		s.Text += "the device reports off twice, and the result of the identity check is " + string(r.Identity)
 	default:
 		s.Reason = reason.New(reason.FenceDeviceFailed, "device", a.Device, "node", string(target), "executor", string(a.Executor), "why", r.Detail,
 			"result", DeviceFact{}.result())
-		s.Text += "it fails: " + r.Detail
+		s.Text += "the attempt fails: " + r.Detail
 	}
 	if !w.apply(state.FenceEnd{Fence: fe.ID, N: a.N, Report: r}, s) {
 		return false
@@ -363,7 +363,7 @@ func (w *world) report(fe *state.Fence, a state.Attempt) fencing.Report {
 	for _, d := range w.f.Devices {
 		if d.Executor == a.Executor && d.Node == fe.Target.Node && d.Device == a.Device {
 			if works = d.OK; !works {
-				r.Detail = cmp.Or(d.detail(), "it failed its newest check from "+string(a.Executor))
+				r.Detail = cmp.Or(d.detail(), "the device failed its latest check from "+string(a.Executor))
 			}
 		}
 	}
@@ -372,7 +372,7 @@ func (w *world) report(fe *state.Fence, a state.Attempt) fencing.Report {
 	}
 	if w.lost(fe.Target.Node) && w.assume.Proof != ProofChecked {
 		if works = w.assume.Proof == ProofGiven; !works {
-			r.Detail = "the fence device does not answer, as assumed"
+			r.Detail = "the fence device is assumed not to answer"
 		}
 	}
 	if !works {
@@ -395,4 +395,4 @@ func (w *world) report(fe *state.Fence, a state.Attempt) fencing.Report {
 }
 
 // notChecked begins what is said of a fence device while nothing is known of it.
-const notChecked = "it has not been checked from "
+const notChecked = "the device has not been checked from "

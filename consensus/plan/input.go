@@ -71,7 +71,7 @@ func DecodeInput(b []byte) (Input, error) {
 		return Input{}, fmt.Errorf("decode decision input: %w", err)
 	}
 	if head.Format != InputFormat {
-		return Input{}, fmt.Errorf("decode decision input: format %d of version %q is not known, this version knows %d", head.Format, head.Version, InputFormat)
+		return Input{}, fmt.Errorf("decode decision input: format %d, written by version %q, is not supported; this version reads format %d", head.Format, head.Version, InputFormat)
 	}
 	var in Input
 	d := json.NewDecoder(bytes.NewReader(b))
@@ -80,7 +80,7 @@ func DecodeInput(b []byte) (Input, error) {
 		return Input{}, fmt.Errorf("decode decision input of version %q: %w", head.Version, err)
 	}
 	if _, err := d.Token(); err != io.EOF {
-		return Input{}, fmt.Errorf("decode decision input: bytes follow its end")
+		return Input{}, fmt.Errorf("decode decision input: unexpected data after the end of the input")
 	}
 	return in, in.check()
 }
@@ -88,11 +88,11 @@ func DecodeInput(b []byte) (Input, error) {
 // check refuses a state that no log can have made: the planner relies on what Apply keeps.
 func (in Input) check() error {
 	for _, v := range state.Check(in.State) {
-		return fmt.Errorf("decode decision input: its state breaks invariant %s: %s", v.Rule, v.Text)
+		return fmt.Errorf("decode decision input: the state violates invariant %s: %s", v.Rule, v.Text)
 	}
 	if !slices.IsSortedFunc(in.State.Nodes, func(a, b state.Node) int { return strings.Compare(string(a.Name), string(b.Name)) }) ||
 		!slices.IsSortedFunc(in.State.Groups, func(a, b state.Group) int { return strings.Compare(string(a.Name), string(b.Name)) }) {
-		return fmt.Errorf("decode decision input: its nodes or groups are out of order")
+		return fmt.Errorf("decode decision input: the nodes or groups are not sorted")
 	}
 	for _, f := range in.State.Fences {
 		if (f.Confirmed == 0) != (f.Evidence == nil) {
@@ -100,17 +100,11 @@ func (in Input) check() error {
 		}
 		for _, a := range f.Attempts {
 			if (a.End == 0) != (a.Report == nil) {
-				return fmt.Errorf("decode decision input: attempt %d of fence %d has ended without a report, or reports without an end", a.N, f.ID)
+				return fmt.Errorf("decode decision input: attempt %d of fence %d has ended without a report, or has a report but has not ended", a.N, f.ID)
 			}
 		}
 	}
 	return nil
-}
-
-// Replay decides again and reports whether the same comes of it.
-func (in Input) Replay() (Plan, bool) {
-	p := Decide(in.State, in.Facts)
-	return p, slices.Equal(lines(p), in.Decided)
 }
 
 // Same reports whether two plans differ in numbers only, such as ages: the same things to be done, and the

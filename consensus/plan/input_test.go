@@ -156,3 +156,41 @@ func FuzzDecodeInput(f *testing.F) {
 		in.Replay()
 	})
 }
+
+// A decision that another version worded differently is the same decision, but any other difference counts.
+func TestReplayIgnoresOnlyWording(t *testing.T) {
+	b, err := os.ReadFile(filepath.Join("testdata", "stories", "saved_older_wording.json"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, c := range []struct {
+		name, old, new string
+		same           bool
+	}{
+		{"older wording", "", "", true},
+		{"an argument that was added since", " owner=n1]", "]", true},
+		{"another code", "[WAITS_FOR_FENCE ", "[WAITS_FOR_DRAIN ", false},
+		{"another node in a reason", "owner=n1", "owner=n3", false},
+		{"another duration", "age=5s", "age=6s", false},
+		{"another state", "g0000 held", "g0000 running", false},
+		{"another operation", "do intent/n1", "do confirm/n1", false},
+		{"another target", "condemn n1/a/6", "condemn n1/a/7", false},
+	} {
+		in, err := plan.DecodeInput(b)
+		if err != nil {
+			t.Fatal(err)
+		}
+		then := strings.Join(in.Decided, "\n")
+		if !strings.Contains(then, c.old) {
+			t.Fatalf("%s: the saved decision does not contain %q", c.name, c.old)
+		}
+		in.Decided = strings.Split(strings.Replace(then, c.old, c.new, 1), "\n")
+		p, same := in.Replay()
+		if plan.Render(p) == then+"\n" {
+			t.Fatal("the saved decision has the current wording")
+		}
+		if same != c.same {
+			t.Errorf("%s: same is %t, want %t", c.name, same, c.same)
+		}
+	}
+}

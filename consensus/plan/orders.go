@@ -52,6 +52,14 @@ func untouched(s state.State, f Facts, g *state.Group) reason.Reason {
 	return maintenance(f, s.Node(g.Owner.Node))
 }
 
+// resumeCommand returns the command that ends the unmanaged state or the maintenance mode that a reason describes.
+func resumeCommand(why reason.Reason) string {
+	if why.Code == reason.GroupUnmanaged {
+		return "picket group manage " + why.Get("group")
+	}
+	return "picket node online " + why.Get("node")
+}
+
 // leftAlone reports whether nothing that a boot owns is worth its death for now: nobody would be given it.
 func leftAlone(s state.State, inc ids.Incarnation) bool {
 	if n := s.Node(inc.Node); n != nil && n.Maintenance {

@@ -305,8 +305,8 @@ func powerMayCome(s state.State, name ids.Node) bool {
 
 // Why a node is not here.
 const (
-	neverHeard  = "it has not been heard yet"
-	unannounced = "it is back with a new boot, which has not announced itself yet"
+	neverHeard  = "no heartbeat has been received from it yet"
+	unannounced = "it has rebooted and has not rejoined the cluster yet"
 )
 
 func (x nodeView) lostWhy() string {

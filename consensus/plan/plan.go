@@ -141,16 +141,16 @@ type DeafFact struct {
 
 func (d DeafFact) text() string {
 	if d.TCP {
-		return fmt.Sprintf("%s and %s do not reach each other over TCP", d.Node, d.To)
+		return fmt.Sprintf("%s and %s cannot reach each other over TCP", d.Node, d.To)
 	}
-	return fmt.Sprintf("%s does not listen to %s", d.Node, d.To)
+	return fmt.Sprintf("%s ignores messages from %s", d.Node, d.To)
 }
 
 func (d DeafFact) action() string {
 	if d.TCP {
-		return fmt.Sprintf("let TCP pass between %s and %s (a firewall? the MTU?): picket doctor on both", d.Node, d.To)
+		return fmt.Sprintf("allow TCP traffic between %s and %s (check the firewall and the MTU), and run picket doctor on both nodes", d.Node, d.To)
 	}
-	return fmt.Sprintf("see what status says of %s", d.To)
+	return fmt.Sprintf("see what picket status reports about %s", d.To)
 }
 
 // RevokeFact is how long ago the leader applied the revoke of a group.

@@ -326,21 +326,21 @@ func (s *sight) back(to, owner ids.Node) string {
 	is, must := s.rest(to)
 	switch y, ok := s.see[owner]; {
 	case ok && y.fact.Pending:
-		return string(owner) + " has said what it sees of its clients' network, too"
+		return string(owner) + " has also reported its connectivity to the client network"
 	case x.bad > 0:
 		return x.nic + " has a carrier there"
 	case len(x.unheard) > 0:
-		return "heartbeats pass on " + x.unheard[0] + " there"
+		return "heartbeats arrive on " + x.unheard[0] + " there"
 	case is < must:
-		return "it has been well for " + dur(must)
+		return "that node has been healthy for " + dur(must)
 	case !known || (len(s.nics) == 0 && s.conf == nil):
 		return ""
 	case x.fact.Pending || (s.conf != nil && !x.pings && x.fact.Err == "" && !s.ignore):
-		return "it has said what it sees of its clients' network"
+		return "that node has reported its connectivity to the client network"
 	case x.pings && x.count == 0:
-		return "it reaches a ping node"
+		return "that node reaches a ping node"
 	case x.fact.Since < s.damping():
-		return "what it sees of its clients' network has lasted " + dur(s.damping()-x.fact.Since) + " longer"
+		return "that node's connectivity has been stable for another " + dur(s.damping()-x.fact.Since)
 	}
 	return ""
 }
@@ -392,7 +392,7 @@ func needs(s state.State, n ids.Node, nic string) bool {
 func NoNIC(n ids.Node, nic string, has []string) reason.Reason {
 	have := ""
 	if len(has) > 0 {
-		have = "; it has " + strings.Join(has, ", ")
+		have = "; its interfaces are " + strings.Join(has, ", ")
 	}
 	return reason.New(reason.LinkNoNIC, "node", string(n), "interface", nic, "have", have)
 }

@@ -30,11 +30,11 @@ func powerless(s state.State, f Facts, v nodeViews, x *nodeView, fe *state.Fence
 func spoils(s state.State, v nodeViews, x *nodeView, fe *state.Fence) string {
 	switch {
 	case !trusted(fe):
-		return "a fence device with identity: trusted would, by switching it off and on"
+		return "a fence device with 'identity: trusted' could confirm it by powering the node off and on"
 	case s.NewBootOwns(fe):
-		return "it could be switched off for that once it owns nothing: picket node standby " + string(x.node.Name)
+		return "picket could confirm it by powering the node off once it has no groups; to move them away, run: picket node standby " + string(x.node.Name)
 	case costsMajority(v, x.node.Name):
-		return "it is not switched off for that while the cluster would lose its majority by it"
+		return "picket does not power the node off to confirm it while that would cost the cluster its quorum"
 	}
 	return ""
 }
@@ -108,9 +108,9 @@ func rebootHold(s state.State, f Facts, v nodeViews, x *nodeView, fe *state.Fenc
 		if no := spoils(s, v, x, fe); no != "" {
 			why += "; " + no
 		} else if p := powerHold(s, f, v, fe, groups); p.Code == reason.FenceUnproven {
-			why += "; nor has its fence device yet: " + p.Get("why")
+			why += "; its fence device has not confirmed it yet either: " + p.Get("why")
 		} else {
-			why += "; it is being switched off and on for that"
+			why += "; picket is powering the node off and on to confirm it"
 		}
 	}
 	return reason.New(reason.RebootUnproven, "node", string(fe.Target.Node), "why", why, "groups", groups)

@@ -3,7 +3,6 @@ package plan
 import (
 	"cmp"
 	"slices"
-	"strings"
 
 	"github.com/picket-ha/picket/consensus/ids"
 	"github.com/picket-ha/picket/consensus/reason"
@@ -59,9 +58,9 @@ func (p *placement) stands(s state.State, f Facts, v nodeViews) (string, reason.
 		}
 		if leftAlone(s, g.Owner) {
 			why := untouched(s, f, g)
-			end := strings.TrimPrefix(why.Action(), "to end it: ")
+			end := "run: " + resumeCommand(why)
 			if p.conf != nil && !heir(s, f, v, g) {
-				end = "no other node may run it now, and picket why " + string(g.Name) + " says why: mend that first; then " + end
+				end = "no other node is eligible to run the group; fix the cause that picket why " + string(g.Name) + " shows, then " + end
 			}
 			return "held", reason.New(reason.WaitsForHandsOff, "node", owner, "why", why.Text(), "end", end)
 		}
@@ -197,11 +196,11 @@ func fenceHold(s state.State, f Facts, v nodeViews, fe *state.Fence) reason.Reas
 	case r.Code == reason.FenceNoDevice && running:
 		return r.With("do", r.Action()+"; or power "+node+" off yourself")
 	case r.Code == reason.FenceNoDevice:
-		return r.With("do", r.Action()+"; only if you have seen that "+node+" has no power: picket fence confirm "+node)
+		return r.With("do", r.Action()+"; only if you have verified that "+node+" has no power, run: picket fence confirm "+node)
 	case r.Code == reason.FenceUnproven && running:
 		return r.With("do", node+" is still sending heartbeats; fix its fence device, or power the node off yourself")
 	case r.Code == reason.WaitsForFence && !running:
-		return r.With("do", "if you have cut "+node+"'s power yourself: picket fence confirm "+node)
+		return r.With("do", "if you have cut the power of "+node+" yourself, run: picket fence confirm "+node)
 	case r.Code == reason.WaitsForWatchdog && running:
 		return r.With("do", "wait until "+node+" has been fenced; it is still sending heartbeats")
 	}
@@ -230,15 +229,15 @@ func fenceObstacle(s state.State, f Facts, v nodeViews, fe *state.Fence) reason.
 		return r
 	}
 	if len(fe.Devices) == 0 && !fe.NoPower {
-		if r := watchdogHold(s, f, x, fe, "it has none"); !r.IsZero() {
+		if r := watchdogHold(s, f, x, fe, "none is configured"); !r.IsZero() {
 			return r
 		} else if why := noBound(s, fe); why != "" {
-			return reason.New(reason.FenceUnproven, "node", node, "why", "it has no fence device, and "+why, "groups", groups)
+			return reason.New(reason.FenceUnproven, "node", node, "why", "the node has no fence device, and "+why, "groups", groups)
 		}
 		return reason.New(reason.FenceNoDevice, "node", node)
 	}
 	power := powerHold(s, f, v, fe, groups)
-	how := "under way"
+	how := "in progress"
 	if power.Code == reason.FenceUnproven || power.Code == reason.FenceIdentity {
 		how = power.Get("why")
 	} else if power.Code != reason.WaitsForFence {
@@ -263,7 +262,7 @@ func powerHold(s state.State, f Facts, v nodeViews, fe *state.Fence, groups stri
 		}
 		why := a.Report.Detail
 		if unasked(a) {
-			why = string(a.Executor) + " runs an older version: it read off and sent no command"
+			why = string(a.Executor) + " runs an older version, which found the node off and sent no power-off command"
 		} else if fe.DeviceOf(&a) != nil && a.Report.Outcome == "off" {
 			return reason.New(reason.FenceIdentity, "node", node, "why", state.Admissible(&s, fe, state.Evidence{
 				Kind:    state.PowerOff,
@@ -419,7 +418,7 @@ func Excused(s state.State, all []DeviceFact, df DeviceFact, here func(ids.Node)
 }
 
 // trustWarning goes with the advice to trust a fence device: OpenBMC names itself where others name the machine.
-const trustWarning = "; some BMCs name themselves: identity: trusted is for those, after you cut the power by that BMC and saw the right machine go dark"
+const trustWarning = "; some BMCs report their own identity instead of the machine's: for those, set 'identity: trusted' after you have cut the power through that BMC and seen the right machine turn off"
 
 // deviceConditions names fence devices that no node can use, and owners without one.
 func deviceConditions(s state.State, f Facts, v nodeViews) []Condition {

@@ -18,7 +18,7 @@ func unstopped(s state.State, f Facts, g *state.Group) reason.Reason {
 	for _, r := range f.Revokes {
 		if g.Phase == state.PhaseRevoked && r.Group == g.Name && r.Age > late && f.Settled > late {
 			return reason.New(reason.StopFailed, "node", string(g.Owner.Node), "group", string(g.Name), "why",
-				"no answer in "+dur(r.Age))
+				"the node did not report a result within "+dur(r.Age))
 		}
 	}
 	return reason.Reason{}
@@ -49,24 +49,24 @@ func spared(s state.State, f Facts, v nodeViews, g *state.Group) string {
 	fence := conf != nil && conf.OnStopFail == state.OnStopFailFence
 	switch {
 	case conf != nil && conf.OnStopFail == state.OnStopFailBlock:
-		return "on_stop_fail of the group is block"
+		return "the group's on_stop_fail setting is block"
 	case costsMajority(v, owner):
-		return "the cluster would lose its majority by it"
+		return "the cluster would lose quorum"
 	case fence:
 		return ""
 	case g.Fenced != nil:
-		return "a stop of this group that failed has already cost " + string(g.Fenced.Node) + " its power"
+		return "an earlier failed stop of this group already caused " + string(g.Fenced.Node) + " to be fenced"
 	case conf == nil || g.Stopped:
-		return "the group is not to run anywhere else"
+		return "the group does not need to run elsewhere"
 	case !heir(s, f, v, g):
-		return "no other node could take the group over"
+		return "no other node could take over the group"
 	}
 	for i := range s.Groups {
 		o := &s.Groups[i]
 		runs := o.Phase == state.PhaseGranted || o.Phase == state.PhaseStarted
 		if o.Name != g.Name && runs && o.Owner.SameBoot(g.Owner) && !o.Stopped && s.Config.Group(o.Name) != nil &&
 			!heir(s, f, v, o) {
-			return "group " + string(o.Name) + " runs there and has no other node"
+			return "group " + string(o.Name) + " runs there and has no other eligible node"
 		}
 	}
 	return ""

@@ -48,13 +48,13 @@ func unfree(t *vote.Standing, n ids.Node) string {
 	case t.Holder != "" && t.Holder != n:
 		return string(t.Holder) + " has taken it"
 	case !t.Place.Kept():
-		return "no witness keeps it"
+		return "no witness is storing it"
 	case n != "" && t.Obstacle(n) != "":
 		return fmt.Sprintf("%s cannot use %s: %s", n, t.Place.Shown(), t.Obstacle(n))
 	case t.Read && !t.Note.Offered:
-		return t.Place.Shown() + " does not have it: it was emptied or replaced, or the vote has moved on"
+		return t.Place.Shown() + " does not have it: the witness store was emptied or replaced, or the vote was moved"
 	case t.Read && !t.Note.Free():
-		return fmt.Sprintf("%s took it at entry %d, and its log ends before that: its disk was set back", t.Note.Claim.By, t.Note.Claim.Entry)
+		return fmt.Sprintf("%s took it at entry %d, but its Raft log ends before that entry: its disk was restored to an older state", t.Note.Claim.By, t.Note.Claim.Entry)
 	}
 	return ""
 }
@@ -85,7 +85,7 @@ func (w *world) countVote() {
 		switch dark := w.assume.Proof == ProofNone && w.lost(t.Place.Host()) && t.Holder == ""; {
 		case w.lost(x.Name):
 		case dark:
-			w.out.Third = "it lies at " + t.Place.Shown()
+			w.out.Third = "it is stored at " + t.Place.Shown()
 		case t.Serves(x.Name):
 			left = true
 		default:

@@ -1,6 +1,7 @@
 package plan
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strings"
@@ -42,7 +43,7 @@ func (t Trouble) Text() string {
 
 // Impact describes the state of the groups, such as "DOWN on all nodes".
 func (t Trouble) Impact() string {
-	how := [...]string{"in danger", "NOT ANSWERING", "DOWN"}[t.rank()]
+	how := [...]string{"at risk", "NOT ANSWERING", "DOWN"}[t.rank()]
 	if t.Silent && t.Code == reason.Releasing {
 		how = "BEING STOPPED"
 	}
@@ -142,11 +143,11 @@ func trouble(s state.State, f Facts, p Plan, gv *GroupView, own Unserved, lose [
 	case len(RunsOn(&s, g.Name, p.Nodes)) > 0:
 		return Trouble{} // its clones serve, whoever owns it
 	case r.Code == reason.NobodyLeads && gone.Age >= election:
-		return Trouble{Down: true, Cause: r.Text(), Action: "look at what elects the leader: the group only follows it", Code: r.Code}
+		return Trouble{Down: true, Cause: r.Text(), Action: "check the service that elects the leader; the group only follows that leader", Code: r.Code}
 	case gv.State == "unmanaged" && (g.Epoch == 0 || g.Phase != state.PhaseStarted && gone.lasts()):
 		return Trouble{
 			Down:    true,
-			Cause:   fmt.Sprintf("group %s is unmanaged, and nobody starts it", g.Name),
+			Cause:   fmt.Sprintf("group %s is unmanaged, so picket does not start it", g.Name),
 			Action:  r.Action(),
 			Code:    r.Code,
 			Ordered: true,
@@ -158,7 +159,7 @@ func trouble(s state.State, f Facts, p Plan, gv *GroupView, own Unserved, lose [
 			Down:    does.Failed,
 			Silent:  !does.Failed,
 			Cause:   fmt.Sprintf("%s; resource %s failed on %s: %s", r.Text(), does.Resource, g.Owner.Node, does.Why),
-			Action:  fmt.Sprintf("mend it on %s, or have it started: %s", g.Owner.Node, strings.TrimPrefix(r.Action(), "to end it: ")),
+			Action:  fmt.Sprintf("fix the resource on %s, or let picket restart it by running: %s", g.Owner.Node, resumeCommand(r)),
 			Code:    r.Code,
 			Ordered: true,
 		}
@@ -167,7 +168,7 @@ func trouble(s state.State, f Facts, p Plan, gv *GroupView, own Unserved, lose [
 	case r.Code == reason.MonitorUnsure:
 		t := Trouble{Silent: !does.Unasked, Cause: r.Text(), Action: r.Action(), Code: r.Code}
 		if does.Unasked {
-			t.Action = "mend that on " + r.Get("node") + ": a restart would need it"
+			t.Action = "fix the problem on " + r.Get("node") + ", because a restart of the resource would fail"
 		}
 		return t
 	case gv.State == "starting" && gone.Failed:
@@ -180,20 +181,20 @@ func trouble(s state.State, f Facts, p Plan, gv *GroupView, own Unserved, lose [
 	case gv.State == "stopping" && !gone.Failed && gone.Age >= briefSwitchover && does != nil && does.Op != "start":
 		return stopping(g, does, r)
 	case gv.State == "starting" && own.lasts() && !gone.lasts():
-		return Trouble{Down: true, Cause: "it waits for group " + string(g.Name) + ": " + r.Text(), Code: r.Code, Ordered: !own.Failed}
+		return Trouble{Down: true, Cause: "the group is waiting for group " + string(g.Name) + ": " + r.Text(), Code: r.Code, Ordered: !own.Failed}
 	case moves && gone.lasts():
 		t := Trouble{Down: true, Cause: r.Text(), Action: r.Action(), Code: r.Code, Ordered: !gone.Failed}
 		if does != nil {
 			t.Cause += "; " + waitsFor(does, r)
 			if t.Action == "" {
-				t.Action = fmt.Sprintf("look on %s what %s waits for, and end that", g.Owner.Node, does.Resource)
+				t.Action = fmt.Sprintf("find out what is blocking %s on %s, and fix it", does.Resource, g.Owner.Node)
 			}
 		}
 		return t
 	case r.Code == reason.WaitsForFence && g.Phase == state.PhaseStarted && inGrace(s, f, g.Owner):
 		return Trouble{
-			Cause:  fmt.Sprintf("it runs on unwatched; %s is fenced unless its daemon is back within %s", g.Owner.Node, dur(timing(s).RestartGrace)),
-			Action: fmt.Sprintf("see why it has ended, on %s: journalctl -u picket", g.Owner.Node),
+			Cause:  fmt.Sprintf("the group is still running but is not monitored; %s is fenced unless its daemon returns within %s", g.Owner.Node, dur(timing(s).RestartGrace)),
+			Action: fmt.Sprintf("to see why the daemon exited, run on %s: journalctl -u picket", g.Owner.Node),
 			Code:   r.Code,
 		}
 	case gv.State == "held" || gv.State == "failed":
@@ -203,7 +204,7 @@ func trouble(s state.State, f Facts, p Plan, gv *GroupView, own Unserved, lose [
 			return t
 		}
 		if r.Code == reason.ReachDamped {
-			return Trouble{Cause: "its clients may not reach it: " + r.Get("why") + "; it moves if that lasts", Code: r.Code}
+			return Trouble{Cause: "clients may be unable to reach the group: " + r.Get("why") + "; the group moves if this persists", Code: r.Code}
 		}
 		if t := keepsFailing(s, g); t.Cause != "" {
 			return t
@@ -236,9 +237,9 @@ func ownerUnheard(s state.State, f Facts, g *state.Group) Trouble {
 // waitsFor names what a start or a stop waits for. A start is not cut short for a stop: it may be a recovery.
 func waitsFor(does *Doing, r reason.Reason) string {
 	if does.Op == "start" && r.Code == reason.Releasing {
-		return "first the start of resource " + string(does.Resource) + " has to end, or to use up its start_timeout"
+		return "the start of resource " + string(does.Resource) + " must first finish or exceed its start_timeout"
 	}
-	return "it waits for resource " + string(does.Resource)
+	return "picket is waiting for resource " + string(does.Resource)
 }
 
 // stopping says what an ordered stop waits for. The group is down once one of its resources has stopped. Until then,
@@ -247,8 +248,8 @@ func stopping(g *state.Group, does *Doing, r reason.Reason) Trouble {
 	owner := g.Owner.Node
 	t := Trouble{
 		Silent:  true,
-		Cause:   fmt.Sprintf("%s; %s, and may still answer", r.Text(), waitsFor(does, r)),
-		Action:  fmt.Sprintf("look on %s what %s waits for, and end that", owner, does.Resource),
+		Cause:   fmt.Sprintf("%s; %s, and the service may still respond", r.Text(), waitsFor(does, r)),
+		Action:  fmt.Sprintf("find out what is blocking %s on %s, and fix it", does.Resource, owner),
 		Code:    r.Code,
 		Ordered: true,
 	}
@@ -256,7 +257,7 @@ func stopping(g *state.Group, does *Doing, r reason.Reason) Trouble {
 		t.Down, t.Silent, t.Cause = true, false, r.Text()+"; "+waitsFor(does, r)
 	}
 	if g.RevokeFor > 0 {
-		t.Action += fmt.Sprintf("; a stop that lasts %s has failed, and may cost %s its power", dur(g.RevokeFor), owner)
+		t.Action += fmt.Sprintf("; a stop that takes longer than %s counts as failed, and %s may then be fenced", dur(g.RevokeFor), owner)
 	}
 	return t
 }
@@ -286,11 +287,11 @@ func down(s state.State, facts Facts, p Plan, g *state.Group, gv *GroupView) Tro
 			if x.Reason.Code == reason.NextAfterFence && r.Code == reason.WaitsForDrain { // it is proven
 				t.Cause += "; then " + string(x.Node) + " takes over"
 			} else if x.Reason.Code == reason.NextAfterFence {
-				t.Cause += "; once that is proven, " + string(x.Node) + " takes over"
+				t.Cause += "; once fencing is confirmed, " + string(x.Node) + " takes over"
 			}
 		}
 		if onlyOn(&s, g.Name, owner) {
-			t.Cause += fmt.Sprintf("; then %s waits for %s: it may have newer writes", g.Name, owner)
+			t.Cause += fmt.Sprintf("; %s then waits for %s, which may have newer writes", g.Name, owner)
 		}
 		return t
 	}
@@ -307,9 +308,9 @@ func down(s state.State, facts Facts, p Plan, g *state.Group, gv *GroupView) Tro
 func unproven(r reason.Reason, owner ids.Node) string {
 	switch r.Code {
 	case reason.FenceUnproven, reason.FenceIdentity, reason.RebootUnproven:
-		return fmt.Sprintf("%s is not proven off: %s", owner, r.Get("why"))
+		return fmt.Sprintf("fencing of %s is not confirmed: %s", owner, r.Get("why"))
 	case reason.WaitsForFence, reason.NodeFencing:
-		return fmt.Sprintf("%s is being proven off", owner)
+		return fmt.Sprintf("%s is being fenced", owner)
 	}
 	return r.Text()
 }
@@ -366,7 +367,7 @@ func causes(nodes []Verdict) (failed []cause, barred []Verdict, again string) {
 			continue
 		}
 		left := r.Get("left")
-		text, fix := causeOf(strings.TrimSuffix(r.Get("why"), "; it is tried there again in "+left))
+		text, fix := causeOf(cmp.Or(r.Get("cause"), r.Get("why")))
 		if sooner(left, again) {
 			again = left
 		}
@@ -402,7 +403,7 @@ func whyNobody(nodes []Verdict) string {
 		}
 	}
 	if again != "" {
-		out = append(out, "it is tried again in "+again)
+		out = append(out, "the next attempt is in "+again)
 	}
 	return strings.Join(out, "; ")
 }
@@ -430,7 +431,7 @@ func without(s state.State, g *state.Group, gv *GroupView) Trouble {
 		all = append(all, c.String())
 	}
 	if len(failed) > 0 && len(do) == 0 {
-		do = []string{"mend the cause"}
+		do = []string{"fix the cause"}
 	}
 	if len(failed) == 0 && len(barred) > 0 {
 		t.Node = barred[0].Node
@@ -450,16 +451,16 @@ func without(s state.State, g *state.Group, gv *GroupView) Trouble {
 		if again == "0s" {
 			again = "a moment"
 		}
-		then := "it is tried again by itself"
+		then := "picket retries automatically"
 		if gv.State == "running" { // nothing is tried while it runs elsewhere
-			then = "it may go there again"
+			then = "the group may use that node again"
 		}
-		t.Action += fmt.Sprintf("; %s in %s, or at once: picket group start %s", then, again, g.Name)
+		t.Action += fmt.Sprintf("; %s in %s, or immediately if you run: picket group start %s", then, again, g.Name)
 	} else if len(failed) > 0 {
-		t.Action += fmt.Sprintf(", then: picket group cleanup %s", g.Name)
+		t.Action += fmt.Sprintf(", then run: picket group cleanup %s", g.Name)
 	}
 	if len(failed) > 0 && slices.Contains(commands, fix.Code) {
-		t.Action += "; or, " + fix.Action()
+		t.Action += "; alternatively, " + fix.Action()
 	}
 	t.changed(s, g)
 	return t
@@ -516,17 +517,17 @@ func (t *Trouble) changed(s state.State, g *state.Group) {
 	}
 	its := func(l string) bool { return strings.HasPrefix(l, "group "+string(g.Name)+" ") }
 	if slices.ContainsFunc(now.Summary, func(l string) bool { return its(l) && !strings.HasSuffix(l, " is new") }) {
-		t.Cause += fmt.Sprintf("; it began with revision %d of the cluster file, by %s", now.Revision, now.Operator)
-		t.Action += fmt.Sprintf("; the way back: picket config rollback %d", before.Revision)
+		t.Cause += fmt.Sprintf("; the failures began with configuration revision %d, applied by %s", now.Revision, now.Operator)
+		t.Action += fmt.Sprintf("; to undo that change, run: picket config rollback %d", before.Revision)
 		if slices.ContainsFunc(now.Summary, func(l string) bool { return !its(l) }) { // a group that is new since would end
-			t.Action += " --dry-run shows what else it takes back"
+			t.Action += " (add --dry-run to see what else it would undo)"
 		}
 	}
 }
 
 // oneMore says why the cluster would not survive the loss of one more voter.
 func oneMore(p Plan) Trouble {
-	const next = "the loss of one more node stops the cluster"
+	const next = "the cluster cannot tolerate another node failure"
 	for _, c := range p.Conditions {
 		if c.Reason.Code == reason.LogUnreached ||
 			c.Reason.Code == reason.LogStands { // it is not missing, and yet of no help
@@ -536,7 +537,7 @@ func oneMore(p Plan) Trouble {
 	if slices.ContainsFunc(p.Conditions, func(x Condition) bool { return x.Reason.Code == reason.NodeAway }) {
 		return Trouble{} // a reboot is no event
 	}
-	t := Trouble{Code: reason.VoterDown, Cause: next, Action: "bring back the nodes that are missing"}
+	t := Trouble{Code: reason.VoterDown, Cause: next, Action: "bring back the missing nodes"}
 	if !slices.ContainsFunc(p.Nodes, func(x NodeView) bool { return x.State != "online" }) {
 		for _, c := range p.Conditions {
 			if c.Reason.Code == reason.WitnessFails || c.Reason.Code == reason.VoteSpent {
@@ -581,13 +582,13 @@ func danger(s state.State, p Plan, g *state.Group, gv *GroupView, lose []Surviva
 			return Trouble{} // a cluster that is still being made
 		}
 		if apart := r.Get("apart"); apart != "" {
-			return Trouble{Code: r.Code, Cause: apart + "; the loss of " + owner + " stops the cluster", Action: r.Get("remedy")}
+			return Trouble{Code: r.Code, Cause: apart + "; the cluster loses quorum if " + owner + " fails", Action: r.Get("remedy")}
 		}
 		return oneMore(p)
 	}
 	rest := GroupView{Name: g.Name, State: "running"}
 	rest.Nodes = slices.DeleteFunc(slices.Clone(gv.Nodes), func(x Verdict) bool { return x.Node == g.Owner.Node })
-	nobody := "nobody takes over if " + owner + " dies: "
+	nobody := "no node can take over if " + owner + " fails: "
 	summary := strings.TrimSuffix(nobody, ": ")
 	for i, x := range rest.Nodes { // its condition knows whether it is a first copy, and what helps
 		for _, c := range p.Conditions {
@@ -612,8 +613,8 @@ func danger(s state.State, p Plan, g *state.Group, gv *GroupView, lose []Surviva
 			Node: g.Owner.Node, Summary: summary,
 
 			Code:   r.Code,
-			Cause:  nobody + "its fence device cannot prove it off: " + why,
-			Action: "mend that, then: picket fence test " + owner,
+			Cause:  nobody + "its fence device cannot confirm a power-off: " + why,
+			Action: "fix the problem, then run: picket fence test " + owner,
 		}
 	case r.Code == reason.FenceNoDevice: // the owner runs: nobody is to say that it is off
 		r = reason.New(r.Code, "node", owner)

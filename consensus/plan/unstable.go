@@ -33,11 +33,11 @@ func keepsFailing(s state.State, g *state.Group) Trouble {
 	t := Trouble{
 		Code:   reason.FailedOften,
 		Action: fix,
-		Cause: fmt.Sprintf("it keeps failing, %d times within %s on %s: %s", count,
+		Cause: fmt.Sprintf("the group keeps failing, %d times within %s on %s: %s", count,
 			dur(s.Config.Group(g.Name).RestartLimit().Window), strings.Join(nodes, ", "), why),
 	}
 	if fix == "" {
-		t.Action = fmt.Sprintf("look for the cause on %s: what it wrote there before it ended", newest.Node)
+		t.Action = fmt.Sprintf("look for the cause on %s, in what the service logged before it failed", newest.Node)
 	}
 	t.changed(s, g)
 	return t

@@ -44,13 +44,13 @@ func noBound(s state.State, fe *state.Fence) string {
 	case fe.Bound > 0:
 		return ""
 	case fe.Watchdog == nil && nc != nil && nc.Watchdog != nil:
-		return "it had declared no watchdog"
+		return "it had not reported a watchdog"
 	case fe.Watchdog == nil:
 		return ""
 	case !ok:
-		return "its watchdog does not count: " + texts(doubts, fe.Target.Node)
+		return "its watchdog cannot be used for fencing: " + texts(doubts, fe.Target.Node)
 	case len(fe.Groups) == 0:
-		return "it owned nothing, so its watchdog was not held to the lease"
+		return "it had no groups, so its watchdog was not tied to its lease"
 	}
 	return reason.New(reason.WatchdogUnarmed, "node", string(fe.Target.Node)).Text()
 }

@@ -75,9 +75,9 @@ func (r Reason) Action() string {
 func (r Reason) Brief(node string) string {
 	switch r.Code {
 	case LostSilent:
-		return node + " does not answer on any link"
+		return node + " is unreachable on all links"
 	case LostDaemon:
-		return "picket does not run on " + node + ", though its machine does"
+		return "picket is not running on " + node + ", although the machine is up"
 	case LostLease:
 		return node + " could not renew its lease"
 	case StopFailed:

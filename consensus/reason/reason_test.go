@@ -117,7 +117,7 @@ func TestReason(t *testing.T) {
 	if got, want := r.Text(), "n1 is lost: no heartbeat"; got != want {
 		t.Errorf("%q, want %q", got, want)
 	}
-	if got, want := r.Action(), "look at n1; it rejoins by itself when it is back"; got != want {
+	if got, want := r.Action(), "check n1; it rejoins automatically when it is reachable again"; got != want {
 		t.Errorf("%q, want %q", got, want)
 	}
 	if got, want := r.String(), "NODE_LOST node=n1 why=no heartbeat"; got != want {

@@ -6,6 +6,6 @@ var serviceMutants = []mutant{
 		{"../resources/step.go", "if r.phase != PhaseStopping && (r.phase != PhaseStarting || e.alone) {", "if true {"}}, 64, ""},
 	{"a check without an answer is a failure", []change{
 		{"../resources/monitor.go", "if c != sure && r.countUnsure(e, depth, err, c) {", "if false {"}}, 64, ""},
-	{"a stop for want of a lease has all of its group's time", []change{
+	{"a stop for want of a lease has all of the datas group's time", []change{
 		{"core/owner_stop.go", "if end := o.resetAt(l); end != l.hurried {", "if end := o.resetAt(l); false && end != l.hurried {"}}, 0, "core"},
 }

@@ -63,7 +63,7 @@ var mutantList = []mutant{
 	{"a node that talks is off if its BMC says so", []change{
 		{"plan/fence.go", "return x.fact.Age >= 2*timing(s).Interval && !x.fact.Others", "return true"}}, 1, ""},
 	{"a witness may own", []change{
-		{"state/cmd_grant.go", "case n.Role != Member:\n		return deny(\"a witness owns nothing\")\n	case !slices.Contains(gc.Nodes, cmd.To.Node):", "case false:"},
+		{"state/cmd_grant.go", "case n.Role != Member:\n		return deny(\"a witness does not run groups\")\n	case !slices.Contains(gc.Nodes, cmd.To.Node):", "case false:"},
 		{"plan/place.go", "order := slices.Clone(p.conf.Nodes)", "order := append([]ids.Node{\"node3\"}, p.conf.Nodes...)"},
 		{"plan/place.go", "case x.node.Role != state.Member:", "case false:"}}, 16, ""},
 	{"a take-over that was cut short releases what it had got to", []change{

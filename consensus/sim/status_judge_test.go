@@ -6,6 +6,7 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+	"testing"
 	"testing/synctest"
 	"time"
 
@@ -277,11 +278,27 @@ func (a *statusAnswer) checkNodes() {
 
 // Present-tense claims in sentences. The first submatch is a node, or a group followed by a node.
 var (
-	claimsSilent = regexp.MustCompile(`(node\d) (?:does not answer(?: on|$)|is unreachable|is not reachable|was fenced and is not back)|` +
-		`no heartbeat of (node\d)|no heartbeats are arriving from (node\d)|picket is not running on (node\d)|picket does not run on (node\d)|start picket on (node\d)`)
+	claimsSilent = regexp.MustCompile(`(node\d) (?:does not answer(?: on|$)|is unreachable|is not reachable|was fenced and has not rejoined|` +
+		`has not sent a heartbeat)|no heartbeat of (node\d)|no heartbeats are arriving from (node\d)|` +
+		`picket is not running on (node\d)|start picket on (node\d)`)
 	claimsRunsOn  = regexp.MustCompile(`\b(db|web|mail|ftp) (?:failed and |is now |is )?(?:runs|running) on (node\d)`)
 	claimsRunning = regexp.MustCompile(`\b(db|web|mail|ftp) (?:is|are) running again`)
 )
+
+// The judge must keep recognizing the catalogue's claims when they are reworded.
+func TestJudgeRecognizesClaims(t *testing.T) {
+	for _, code := range []reason.Code{reason.LostSilent, reason.LostDaemon, reason.VoterDown, reason.NodeFenced} {
+		r := reason.New(code, "node", "node1")
+		for _, text := range []string{r.Text(), r.Brief("node1")} {
+			if !claimsSilent.MatchString(text) {
+				t.Errorf("%s: %q is not recognized as a claim that the node is unreachable", code, text)
+			}
+		}
+	}
+	if text := reason.New(reason.GroupRuns, "group", "web", "node", "node1").Text(); !claimsRunsOn.MatchString(text) {
+		t.Errorf("%q is not recognized as a claim about the group's location", text)
+	}
+}
 
 // sentences returns all prose of the answer that is about the present, or might be taken to be.
 func (a *statusAnswer) sentences() (list []string) {

@@ -42,7 +42,7 @@ func TestLeaveTogether(t *testing.T) {
 		w.run(within + 4*time.Minute)
 		for _, line := range w.story {
 			left += strings.Count(line, "picket exits (clean: true)")
-			if strings.Contains(line, "resets itself") || strings.Contains(line, "must be proven dead") ||
+			if strings.Contains(line, "resets itself") || strings.Contains(line, "is marked for fencing") ||
 				strings.Contains(line, "clean: false") {
 				w.violation("%s", strings.TrimSpace(line))
 			}

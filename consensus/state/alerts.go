@@ -312,12 +312,12 @@ func (c ctx) alertsOf(was *Config) {
 // checkAlertTargets re-checks what apply rests on; what a person may have written wrongly is refused with its line before.
 func checkAlertTargets(c *Config) error {
 	if len(c.Alerts) > MaxAlertTargets {
-		return fmt.Errorf("alerts go to %d targets: at most %d are possible", len(c.Alerts), MaxAlertTargets)
+		return fmt.Errorf("the configuration has %d alert targets: at most %d are allowed", len(c.Alerts), MaxAlertTargets)
 	}
 	for i, t := range c.Alerts {
 		if t.ID == "" || len(t.ID) > MaxReason ||
 			slices.ContainsFunc(c.Alerts[:i], func(o AlertTarget) bool { return o.ID == t.ID }) {
-			return fmt.Errorf("two targets of alerts are called %q", t.ID)
+			return fmt.Errorf("two alert targets are named %q", t.ID)
 		}
 		kinds := 0
 		for _, is := range []bool{t.Mail != nil, t.Webhook != nil, t.Program != nil, t.RCD != ""} {
@@ -326,14 +326,14 @@ func checkAlertTargets(c *Config) error {
 			}
 		}
 		if kinds != 1 || t.Program != nil && (t.Program.Timeout <= 0 || t.Program.Timeout > MaxTimeout) {
-			return fmt.Errorf("the target %q of alerts is of no kind", t.ID)
+			return fmt.Errorf("alert target %q has no type", t.ID)
 		}
 		if w := t.Webhook; w != nil && w.Format != "" && !slices.Contains(HookFormats, w.Format) {
-			return fmt.Errorf("the target %q of alerts has the unknown format %q", t.ID, w.Format)
+			return fmt.Errorf("alert target %q has the unknown format %q", t.ID, w.Format)
 		}
 		for _, g := range t.Groups {
 			if c.Group(g) == nil {
-				return fmt.Errorf("alerts name group %s, which is not under groups", g)
+				return fmt.Errorf("the alerts section lists group %s, which is not defined under 'groups'", g)
 			}
 		}
 	}
@@ -344,19 +344,19 @@ func checkAlertTargets(c *Config) error {
 func checkAlerts(s *State, bad func(rule, f string, a ...any)) {
 	a := &s.Alerts
 	if len(s.Config.Alerts) == 0 && (a.Told != 0 || a.Topics != nil || a.Messages != nil) {
-		bad("alerts", "something was told although nobody is to be told")
+		bad("alerts", "alerts are recorded although no target is configured")
 	}
 	if len(a.Messages) > MaxAlerts || len(a.Topics) > MaxAlertTopics || a.Told > s.Index {
-		bad("alerts", "%d messages, %d topics, told up to %d of %d", len(a.Messages), len(a.Topics), a.Told, s.Index)
+		bad("alerts", "%d messages and %d topics are recorded, reported up to entry %d of %d", len(a.Messages), len(a.Topics), a.Told, s.Index)
 	}
 	for i, m := range a.Messages {
 		if i > 0 && m.ID <= a.Messages[i-1].ID || m.Thread > m.ID || len(m.Items) > MaxAlertItems || len(m.Items) == 0 {
-			bad("alerts", "message %d is out of order, or tells nothing", m.ID)
+			bad("alerts", "message %d is out of order or empty", m.ID)
 		}
 	}
 	for i, t := range a.Topics {
 		if i > 0 && t.Key <= a.Topics[i-1].Key || (t.Thread == 0) != (t.Over != 0) {
-			bad("alerts", "topic %q is out of order, or neither open nor over", t.Key)
+			bad("alerts", "topic %q is out of order, or is neither open nor resolved", t.Key)
 		}
 	}
 }

@@ -98,7 +98,7 @@ func IsLoopback(host string) bool {
 
 // HeaderInClear is what a node says of a webhook with a secret header and an address of plain http. Only the node can
 // read an address that is in a file.
-const HeaderInClear = "its secret header goes over plain http, where others can read it: " + EncryptedAddress
+const HeaderInClear = "its secret header is sent over unencrypted HTTP, where others can read it: " + EncryptedAddress
 
 // EncryptedAddress is the remedy for that.
-const EncryptedAddress = "write an address of https, or one of a proxy on localhost"
+const EncryptedAddress = "use an https address, or the address of a proxy on localhost"

@@ -20,18 +20,18 @@ func CheckConfig(c *Config) error {
 		return err
 	}
 	if len(c.Source) > MaxConfigSource || len(c.Nodes) > MaxNodes || len(c.Groups) > MaxGroupsLimit {
-		return fmt.Errorf("the configuration is too large: at most %d nodes, %d groups, %d bytes", MaxNodes, MaxGroupsLimit, MaxConfigSource)
+		return fmt.Errorf("the configuration is too large: the limits are %d nodes, %d groups and %d bytes", MaxNodes, MaxGroupsLimit, MaxConfigSource)
 	}
 	for i, n := range c.Nodes {
 		if err := ids.CheckName("node name", string(n.Name)); err != nil {
 			return err
 		}
 		if i > 0 && c.Nodes[i-1].Name >= n.Name {
-			return fmt.Errorf("nodes are not in order: %s", n.Name)
+			return fmt.Errorf("the nodes are not sorted by name at %s", n.Name)
 		}
 		for j, d := range n.Fence {
 			if d.ID == "" || slices.ContainsFunc(n.Fence[:j], func(o FenceDevice) bool { return o.ID == d.ID }) {
-				return fmt.Errorf("node %s has two fence devices %q", n.Name, d.ID)
+				return fmt.Errorf("node %s has two fence devices named %q", n.Name, d.ID)
 			}
 		}
 	}
@@ -54,7 +54,7 @@ func checkGroups(c *Config) error {
 			return err
 		}
 		if i > 0 && c.Groups[i-1].Name >= g.Name {
-			return fmt.Errorf("groups are not in order: %s", g.Name)
+			return fmt.Errorf("the groups are not sorted by name at %s", g.Name)
 		}
 		if len(g.Nodes) == 0 || len(g.Resources) == 0 || g.StartTimeout <= 0 || g.StopTimeout <= 0 {
 			return fmt.Errorf("group %s needs nodes, resources and timeouts", g.Name)
@@ -63,18 +63,18 @@ func checkGroups(c *Config) error {
 			return fmt.Errorf("group %s: start_timeout and stop_timeout must be at most %v", g.Name, MaxTimeout)
 		}
 		if g.Connectivity != "" && g.Connectivity != ConnectivityIgnore {
-			return fmt.Errorf("group %s: connectivity is %q, not %s", g.Name, g.Connectivity, ConnectivityIgnore)
+			return fmt.Errorf("group %s: connectivity is %q, but the only valid value is %s", g.Name, g.Connectivity, ConnectivityIgnore)
 		}
 		for j, n := range g.Nodes {
 			if c.Node(n) == nil {
-				return fmt.Errorf("group %s names node %s, which is not under nodes", g.Name, n)
+				return fmt.Errorf("group %s lists node %s, which is not defined under 'nodes'", g.Name, n)
 			}
 			if slices.Contains(g.Nodes[:j], n) {
-				return fmt.Errorf("group %s names node %s twice", g.Name, n)
+				return fmt.Errorf("group %s lists node %s twice", g.Name, n)
 			}
 		}
 		if g.OnStopFail != "" && g.OnStopFail != OnStopFailFence && g.OnStopFail != OnStopFailBlock {
-			return fmt.Errorf("group %s: on_stop_fail is %q, not %s or %s", g.Name, g.OnStopFail, OnStopFailFence,
+			return fmt.Errorf("group %s: on_stop_fail is %q, but must be %s or %s", g.Name, g.OnStopFail, OnStopFailFence,
 				OnStopFailBlock)
 		}
 		if err := checkRestarts(&g); err != nil {
@@ -132,17 +132,17 @@ func Check(s State) []Violation {
 	for i := range s.Groups {
 		g := &s.Groups[i]
 		if (g.Epoch == 0) != g.Owner.IsZero() || (g.Epoch == 0) != (g.Phase == "") {
-			bad("I1", "group %s: owner %s, epoch %d and phase %q do not go together", g.Name, g.Owner, g.Epoch, g.Phase)
+			bad("I1", "group %s: owner %s, epoch %d and phase %q are inconsistent", g.Name, g.Owner, g.Epoch, g.Phase)
 		}
 		if uint64(g.LastEpoch) > s.Index || g.Epoch > g.LastEpoch {
 			bad("I1", "group %s: epoch %d, last %d, index %d", g.Name, g.Epoch, g.LastEpoch, s.Index)
 		}
 		if gc := s.Config.Group(g.Name); gc != nil && gc.Stopped && !g.Stopped {
-			bad("start: false", "group %s is not ordered to stay stopped", g.Name)
+			bad("start: false", "group %s is not marked as stopped", g.Name)
 		}
 		if g.Epoch == 0 {
 			if s.Config.Group(g.Name) == nil {
-				bad("rule 7", "group %s is in no configuration and nobody owns it", g.Name)
+				bad("rule 7", "group %s is not in the configuration and has no owner", g.Name)
 			}
 			continue
 		}
@@ -160,7 +160,7 @@ func Check(s State) []Violation {
 		}
 		for j := range s.Fences {
 			if f := &s.Fences[j]; !f.Open() && f.Target.SameBoot(g.Owner) {
-				bad("I2", "group %s is owned by %s, proven dead at %d", g.Name, g.Owner, f.Confirmed)
+				bad("I2", "group %s is owned by %s, which was confirmed down at entry %d", g.Name, g.Owner, f.Confirmed)
 			}
 		}
 		hold := func(r *ResourceConfig, twice bool) {
@@ -188,13 +188,13 @@ func checkNodesAndFences(s State) []Violation {
 	for i := range s.Fences {
 		f := &s.Fences[i]
 		if n := s.Node(f.Target.Node); n != nil && !slices.Contains(n.Condemned, f.Target.Boot) && f.Open() {
-			bad("I4", "fence %d: boot of %s is not condemned", f.ID, f.Target.Node)
+			bad("I4", "fence %d: the boot of %s is not marked for fencing", f.ID, f.Target.Node)
 		}
 		if f.Confirmed != 0 && f.Evidence == nil {
 			bad("I3", "fence %d is confirmed without evidence", f.ID)
 		}
 		if ev := f.Evidence; ev != nil && ((ev.Kind == Human && (ev.Operator == "" || ev.Why == "")) || (ev.Kind == Rebooted && (ev.NewBoot == "" || ev.NewBoot == f.Target.Boot))) {
-			bad("I3", "fence %d: %s without its facts", f.ID, ev.Kind)
+			bad("I3", "fence %d: evidence %s lacks its supporting data", f.ID, ev.Kind)
 		}
 		if f.Evidence != nil && f.Evidence.Kind == PowerOff && powerOffProves(f, f.Evidence.Attempt) != "" {
 			bad("I3", "fence %d: %s", f.ID, powerOffProves(f, f.Evidence.Attempt))
@@ -206,7 +206,7 @@ func checkNodesAndFences(s State) []Violation {
 		}
 		for _, a := range f.Attempts {
 			if a.Executor == f.Target.Node {
-				bad("I6", "fence %d: %s is to fence itself", f.ID, a.Executor)
+				bad("I6", "fence %d: %s would fence itself", f.ID, a.Executor)
 			}
 		}
 	}
@@ -217,10 +217,10 @@ func checkNodesAndFences(s State) []Violation {
 	checkAlerts(&s, bad)
 	for i, n := range s.Nodes {
 		if i > 0 && s.Nodes[i-1].Name >= n.Name {
-			bad("I1", "nodes are not in order: %s", n.Name)
+			bad("I1", "the nodes are not sorted by name at %s", n.Name)
 		}
 		if n.TickIndex > s.Index || n.Admitted > s.Index || n.Up.Gen > s.Index {
-			bad("I1", "node %s has an index from the future", n.Name)
+			bad("I1", "node %s refers to an index beyond the end of the Raft log", n.Name)
 		}
 	}
 	return v
@@ -261,15 +261,15 @@ func CheckStep(old, new State, cmd Command) []Violation {
 		case o.Epoch != 0 && !n.Owner.SameBoot(o.Owner):
 			bad("I2", "group %s went from %s to %s in one epoch", o.Name, o.Owner, n.Owner)
 		case o.Epoch != 0 && o.Phase != n.Phase && n.Phase == PhaseRevoked && old.HandsOff(o) && old.Config.Group(o.Name) != nil:
-			bad("orders", "group %s is revoked by %T although nobody is to touch it", o.Name, cmd)
+			bad("orders", "group %s is revoked by %T although it is unmanaged or its node is in maintenance mode", o.Name, cmd)
 		case o.Epoch == 0 && n.Epoch != 0 && (old.Node(n.Owner.Node).Maintenance || o.Unmanaged || o.Ban(n.Owner.Node) != nil):
 			bad("orders", "group %s is granted to %s against an operator's order", o.Name, n.Owner)
 		case o.Epoch == 0 && n.Epoch != 0 && old.Node(n.Owner.Node).Quarantined != 0 && (!old.Knows(8) || n.Why.Code != reason.LastResort):
 			bad("orders", "group %s is granted to %s, which is quarantined", o.Name, n.Owner)
 		case o.Epoch == 0 && n.Epoch != 0 && n.Epoch <= o.LastEpoch:
-			bad("I1", "group %s: epoch %d does not rise above %d", o.Name, n.Epoch, o.LastEpoch)
+			bad("I1", "group %s: epoch %d is not greater than %d", o.Name, n.Epoch, o.LastEpoch)
 		case o.Epoch == 0 && n.Epoch != 0 && (old.IsCondemned(n.Owner.Node, n.Owner.Boot) || old.PendingPower(n.Owner.Node)):
-			bad("I4", "group %s was granted to %s, which is condemned or may still be hit by a power command", n.Name, n.Owner)
+			bad("I4", "group %s was granted to %s, which is marked for fencing or has a pending power command", n.Name, n.Owner)
 		}
 	}
 	v = append(v, checkStepHeld(old, new, cmd)...)
@@ -290,7 +290,7 @@ func checkStepHeld(old, new State, cmd Command) []Violation {
 		}
 		lost := Goes(slices.Concat(o.Held, o.Dropped), slices.Concat(n.Held, n.Dropped))
 		if said, ok := cmd.(Settled); len(lost) > 0 && !(ok && said.Group == o.Name) {
-			v = append(v, Violation{"rule 7", fmt.Sprintf("group %s: %s may run on %s, and is no longer reserved to it after %T", o.Name, Listed(lost), o.Owner, cmd)})
+			v = append(v, Violation{"rule 7", fmt.Sprintf("group %s: %s may be running on %s, but is no longer reserved for it after %T", o.Name, Listed(lost), o.Owner, cmd)})
 		}
 	}
 	return v
@@ -309,9 +309,9 @@ func checkStepNodes(old, new State, cmd Command) []Violation {
 		dead := slices.Contains(o.Condemned, n.Up.Boot)
 		switch {
 		case n.Up != o.Up && (dead || slices.Contains(o.Past, n.Up.Boot) || n.Up.Gen <= o.Up.Gen):
-			bad("rule 4", "node %s went from %s to %s, an older or a condemned life", o.Name, o.Up, n.Up)
+			bad("rule 4", "node %s changed from incarnation %s to %s, which is older or marked for fencing", o.Name, o.Up, n.Up)
 		case n.TickIndex > o.TickIndex && dead:
-			bad("I4", "node %s got a tick although its boot is condemned", o.Name)
+			bad("I4", "node %s had its lease renewed although its boot is marked for fencing", o.Name)
 		}
 	}
 	for i := range new.Fences {
@@ -319,9 +319,9 @@ func checkStepNodes(old, new State, cmd Command) []Violation {
 		o := old.Fence(n.ID)
 		switch {
 		case o == nil && n.Operator == "" && len(old.Owned(n.Target.Node, n.Target.Boot)) == 0:
-			bad("I7", "fence %d: %s owned nothing", n.ID, n.Target)
+			bad("I7", "fence %d: %s owned no groups", n.ID, n.Target)
 		case o != nil && !o.Open() && (n.Confirmed != o.Confirmed || n.Target != o.Target):
-			bad("I3", "fence %d changed after its proof by %T", n.ID, cmd)
+			bad("I3", "fence %d was changed by %T after it was confirmed", n.ID, cmd)
 		}
 	}
 	return v
@@ -334,11 +334,11 @@ func checkHistory(s State) string {
 	for i, r := range s.History {
 		last := i == len(s.History)-1
 		if size += len(r.Source); last != (r.Revision == s.Revision) || (last && r.Source != "") || (i > 0 && s.History[i-1].Revision >= r.Revision) {
-			return fmt.Sprintf("revision %d is out of place beside revision %d in force", r.Revision, s.Revision)
+			return fmt.Sprintf("revision %d is inconsistent with the current revision %d", r.Revision, s.Revision)
 		}
 	}
 	if len(s.History) > MaxHistory || size > MaxHistoryBytes {
-		return fmt.Sprintf("%d revisions of %d bytes are more than is kept", len(s.History), size)
+		return fmt.Sprintf("%d revisions of %d bytes exceed the history limit", len(s.History), size)
 	}
 	return ""
 }

@@ -21,7 +21,7 @@ func checkRestarts(g *GroupConfig) error {
 		switch r.OnFail {
 		case "", OnFailRestart, OnFailMove, OnFailStop, OnFailFence, OnFailIgnore:
 		default:
-			return fmt.Errorf("group %s: on_fail of resource %s is %q, which is no answer to a failure", g.Name, r.ID, r.OnFail)
+			return fmt.Errorf("group %s: on_fail of resource %s has the invalid value %q", g.Name, r.ID, r.OnFail)
 		}
 	}
 	return nil
@@ -46,12 +46,12 @@ func checkOps(g *GroupConfig, r *ResourceConfig) error {
 		d, most time.Duration
 		of      string
 	}{
-		{"start_timeout", r.StartTimeout, g.StartTimeout, "start_timeout of the group"},
-		{"stop_timeout", r.StopTimeout, g.StopTimeout, "stop_timeout of the group"},
-		{"monitor timeout", r.MonitorTimeout, MaxTimeout, "longest time"},
+		{"start_timeout", r.StartTimeout, g.StartTimeout, "group's start_timeout"},
+		{"stop_timeout", r.StopTimeout, g.StopTimeout, "group's stop_timeout"},
+		{"monitor timeout", r.MonitorTimeout, MaxTimeout, "maximum timeout"},
 	} {
 		if t.d < 0 || t.d > t.most {
-			return fmt.Errorf("group %s: the %s of resource %s is %v, more than the %v that are the %s", g.Name, t.what, r.ID, t.d, t.most, t.of)
+			return fmt.Errorf("group %s: the %s of resource %s is %v, which exceeds the %s of %v", g.Name, t.what, r.ID, t.d, t.of, t.most)
 		}
 	}
 	if len(r.Deep) > MaxDeep {

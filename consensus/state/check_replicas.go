@@ -20,18 +20,18 @@ func checkCopies(c *Config) error {
 			case r.Copies == "":
 				continue
 			case r.Copies != Promoted && r.Copies != Cloned && r.Copies != Followed:
-				return fmt.Errorf("group %s: the copies of %s are %q", g.Name, r.ID, r.Copies)
+				return fmt.Errorf("group %s: resource %s has the invalid replication mode %q", g.Name, r.ID, r.Copies)
 			case r.Copies == Promoted && r.Twice:
 				return fmt.Errorf("group %s: %s must not be promoted on two nodes", g.Name, r.ID)
 			}
 			if count++; count > MaxReplicas {
-				return fmt.Errorf("more than %d resources have a copy on each node", MaxReplicas)
+				return fmt.Errorf("more than %d resources are replicated or cloned", MaxReplicas)
 			}
 		}
 		for _, name := range g.Beside {
 			cloned := func(r ResourceConfig) bool { return r.Copies == Cloned }
 			if o := c.Group(name); o == nil || o == g || !slices.ContainsFunc(o.Resources, cloned) {
-				return fmt.Errorf("group %s runs beside %s, which is no other group with a clone", g.Name, name)
+				return fmt.Errorf("group %s is configured to run beside %s, which is not another group with a clone", g.Name, name)
 			}
 		}
 	}
@@ -56,7 +56,7 @@ func checkStepReplicas(old, new State, cmd Command) (v []Violation) {
 		returns := changed && was != nil && new.Knows(9) &&
 			!slices.ContainsFunc(n.Complete, func(x ids.Node) bool { return x != was.Owner.Node && !slices.Contains(o.Complete, x) })
 		if !(accepted && was == nil || returns || changed && was != nil && slices.Contains(o.Complete, was.Owner.Node)) {
-			bad("%T makes %s of %s, who have every write of %s", cmd, Names(n.Complete), Names(o.Complete), n.Resource)
+			bad("%T changes the in-sync replicas of %s from %s to %s", cmd, n.Resource, Names(o.Complete), Names(n.Complete))
 		}
 	}
 	return v

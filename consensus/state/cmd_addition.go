@@ -40,10 +40,10 @@ func (cmd Addition) what() string { return "added resource of group " + string(c
 func (cmd Addition) news(*State, uint64) News {
 	if cmd.Why != "" {
 		return ofGroup(cmd.Group, reason.Reason{},
-			"resource %s, which was added to group %s, does not start on %s: %s; the group runs on without it",
+			"new resource %s of group %s failed to start on %s: %s; the group keeps running without it",
 			cmd.Resource, cmd.Group, cmd.Inc.Node, cmd.Why)
 	}
-	return ofGroup(cmd.Group, reason.Reason{}, "resource %s, which was added to group %s, runs on %s", cmd.Resource,
+	return ofGroup(cmd.Group, reason.Reason{}, "new resource %s of group %s is running on %s", cmd.Resource,
 		cmd.Group, cmd.Inc.Node)
 }
 

@@ -38,7 +38,7 @@ func (cmd Alert) apply(c ctx) Result {
 	case len(c.s.Config.Alerts) == 0:
 		return refuse(reason.RefusedUnknown, "what", "alert", "name", "without targets")
 	case cmd.After != a.Last() || cmd.Told < a.Told || cmd.Told >= c.index || a.Full() || len(cmd.Items) == 0:
-		return refuse(reason.RefusedOpen, "what", "what was told", "why", "another message came first")
+		return refuse(reason.RefusedOpen, "what", "the alert history", "why", "another alert was recorded first")
 	}
 	m := AlertMessage{ID: c.index, At: c.at, Thread: c.index, Well: cmd.Well, More: max(cmd.More, 0)}
 	if cmd.Thread != 0 && cmd.Thread < c.index {
@@ -127,6 +127,6 @@ func (c ctx) clipItem(i AlertItem) AlertItem {
 func (Alert) what() string { return unnamed }
 
 func (cmd Alert) news(_ *State, index uint64) News {
-	over := map[bool]string{true: "over: "}[cmd.Items[0].Kind == AlertOver]
+	over := map[bool]string{true: "resolved: "}[cmd.Items[0].Kind == AlertOver]
 	return News{Kind: "alert", Text: "alert " + itoa(index) + ": " + over + cmd.Items[0].Text}
 }

@@ -51,12 +51,12 @@ func (cmd AttributeSet) apply(c ctx) Result {
 	case !c.s.Holds(a):
 		return refuse(reason.RefusedStale, "node", string(a.Node))
 	case a.Name == "" || len(a.Name) > MaxReason || len(a.Value) > 2*MaxReason || !utf8.ValidString(a.Name) || !utf8.ValidString(a.Value):
-		return refuse(reason.RefusedConfig, "why", "an attribute has a name of 1 to 512 bytes and a value of at most 1024, in UTF-8")
+		return refuse(reason.RefusedConfig, "why", "an attribute must have a name of 1 to 512 bytes and a value of at most 1024 bytes, both in UTF-8")
 	}
 	list := without(c.s.Attributes, func(o Attribute) bool { return o.compare(a) == 0 || !c.s.Holds(o) })
 	if !cmd.Delete {
 		if len(list) >= MaxAttributes {
-			return refuse(reason.RefusedConfig, "why", "agents have set "+itoa(MaxAttributes)+" attributes, and no more are kept")
+			return refuse(reason.RefusedConfig, "why", "agents have already set the maximum of "+itoa(MaxAttributes)+" attributes")
 		}
 		list = append(list, a)
 		slices.SortFunc(list, Attribute.compare)

@@ -30,8 +30,8 @@ func (cmd CARotate) apply(c ctx) Result {
 	// Until a node has the new CA, it and the others know each other by their keys alone.
 	for i := range c.s.Nodes {
 		if n := &c.s.Nodes[i]; n.Key == "" {
-			return refuse(reason.RefusedOpen, "what", "the CA",
-				"why", "the log does not know the key of "+string(n.Name)+": remove that node and let it join again")
+			return refuse(reason.RefusedOpen, "what", "the recorded node keys",
+				"why", "the Raft log has no key for "+string(n.Name)+"; remove that node and join it again")
 		}
 	}
 	c.s.CA, c.s.Tokens = cmd.Authority, nil

@@ -21,7 +21,7 @@ func (cmd ClaimDisk) apply(c ctx) Result {
 		return r
 	}
 	if len(cmd.Disks) == 0 {
-		return refuse(reason.RefusedConfig, "why", "no disk is claimed")
+		return refuse(reason.RefusedConfig, "why", "the request claims no disk")
 	}
 	g := c.group(cmd.Group)
 	g.Disks = slices.Clone(g.Disks)
@@ -71,11 +71,11 @@ func (c ctx) claimOne(g *Group, d Disk) Result {
 	}
 	switch {
 	case g.Claimed(d) != nil:
-		return refuse(reason.RefusedExists, "what", "claim of the disk", "name", clip(d.Device))
+		return refuse(reason.RefusedExists, "what", "a claim on disk", "name", clip(d.Device))
 	case !g.Mounts(d):
 		return refuse(reason.RefusedStale, "node", string(g.Owner.Node))
 	case same >= maxDisks || len(d.Claims) == 0 || len(d.Claims) > maxDiskClaims || slices.ContainsFunc(d.Claims, bad):
-		return refuse(reason.RefusedConfig, "why", "the claims of a disk are too many, or no text")
+		return refuse(reason.RefusedConfig, "why", "a disk has too many claims, or a claim is not valid text")
 	}
 	d.Waits = c.s.Reserved().taken(g.Name, d.Claims)
 	g.Disks = append(g.Disks, d)

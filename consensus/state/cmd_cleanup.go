@@ -32,5 +32,5 @@ func (cmd Cleanup) apply(c ctx) Result {
 func (cmd Cleanup) what() string { return "cleanup of group " + string(cmd.Group) }
 
 func (cmd Cleanup) news(*State, uint64) News {
-	return ofGroup(cmd.Group, reason.Reason{}, "group %s: its failures were forgotten, by %s", cmd.Group, cmd.Operator)
+	return ofGroup(cmd.Group, reason.Reason{}, "the failure history of group %s was cleared by %s", cmd.Group, cmd.Operator)
 }

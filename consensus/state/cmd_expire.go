@@ -54,24 +54,24 @@ func (cmd Expire) apply(c ctx) Result {
 	if c.outlives(cmd.Entry) || c.risen(cmd.Entry) || c.forgives(cmd.Entry) {
 		return Result{}
 	}
-	return refuse(reason.RefusedUnknown, "what", "wish", "name", itoa(cmd.Entry))
+	return refuse(reason.RefusedUnknown, "what", "operator request", "name", itoa(cmd.Entry))
 }
 
-func (Expire) what() string { return "end of a wish" }
+func (Expire) what() string { return "expiry of a time limit" }
 
 func (cmd Expire) news(*State, uint64) News {
 	switch {
 	case cmd.Group != "":
-		return ofGroup(cmd.Group, reason.Reason{}, "the window of group %s has passed since it failed on %s", cmd.Group, cmd.Node)
+		return ofGroup(cmd.Group, reason.Reason{}, "the restart period of group %s has ended since it failed on %s", cmd.Group, cmd.Node)
 	case cmd.Node != "":
 		return News{}
 	}
-	return ofNode("", "what an operator wanted at %d has ended: its time is over", cmd.Entry)
+	return ofNode("", "the time limit of the operator request in entry %d has expired", cmd.Entry)
 }
 
 func (cmd Expire) planned() string {
 	if cmd.Node != "" {
-		return fmt.Sprintf("what happened on %s at entry %d was long ago", cmd.Node, cmd.Entry)
+		return fmt.Sprintf("expire the failure record of %s from entry %d", cmd.Node, cmd.Entry)
 	}
-	return fmt.Sprintf("the wish of entry %d ends", cmd.Entry)
+	return fmt.Sprintf("expire the operator request of entry %d", cmd.Entry)
 }

@@ -39,9 +39,9 @@ func (cmd FenceBegin) apply(c ctx) Result {
 	case cmd.Op == fencing.OpOff && c.s.NewBootOwns(f):
 		return refuse(reason.RefusedOwned, "group", "of the new boot", "owner", string(f.Target.Node))
 	case cmd.Op == fencing.OpOff && !f.Open():
-		return refuse(reason.RefusedOpen, "what", "the fence", "why", "it is confirmed already")
+		return refuse(reason.RefusedOpen, "what", "the fence's state", "why", "fencing is already confirmed")
 	case cmd.Op == fencing.OpOn && f.Open():
-		return refuse(reason.RefusedOpen, "what", "the fence", "why", "power comes back only after it is confirmed")
+		return refuse(reason.RefusedOpen, "what", "the fence's state", "why", "power is restored only after fencing is confirmed")
 	case cmd.Op == fencing.OpOn && c.s.Back(f) && !(c.knows(7) && slices.Contains(f.Dark(), cmd.Device)) &&
 		(struck == nil || cmd.Device != struck.Device):
 		return refuse(reason.RefusedStale, "node", string(f.Target.Node))
@@ -55,15 +55,15 @@ func (cmd FenceBegin) apply(c ctx) Result {
 	case cmd.N != f.Begun+1:
 		return refuse(reason.RefusedStale, "node", string(cmd.Executor))
 	case underWay(f) >= MaxUnderWay:
-		return refuse(reason.RefusedOpen, "what", "the newest power attempt", "why", "too many are under way")
+		return refuse(reason.RefusedOpen, "what", "the latest power attempt", "why", "too many attempts are in progress")
 	case mayStrike(f) >= MaxAttempts:
-		return refuse(reason.RefusedOpen, "what", "a power command",
-			"why", "too many may still be on their way to "+string(f.Target.Node))
+		return refuse(reason.RefusedOpen, "what", "a pending power command",
+			"why", "too many commands may still take effect on "+string(f.Target.Node))
 	case cmd.Deadline <= 0 || cmd.Deadline > MaxDeadline:
 		return refuse(reason.RefusedConfig, "why", "a power attempt needs a deadline of at most 5m")
 	}
 	if why := c.s.Crosses(f.Target.Node, cmd.Op); why != "" {
-		return refuse(reason.RefusedOpen, "what", "a power command", "why", why)
+		return refuse(reason.RefusedOpen, "what", "a pending power command", "why", why)
 	}
 	f = c.fence(cmd.Fence)
 	f.Begun = cmd.N
@@ -83,8 +83,12 @@ func (cmd FenceBegin) apply(c ctx) Result {
 func (FenceBegin) what() string { return "power attempt" }
 
 func (cmd FenceBegin) news(s *State, _ uint64) News {
-	return s.ofFence(cmd.Fence, reason.Reason{}, "attempt %d: %s powers it %s with %s", cmd.N, cmd.Executor, cmd.Op,
+	news := s.ofFence(cmd.Fence, reason.Reason{}, "attempt %d: %s powers it %s with %s", cmd.N, cmd.Executor, cmd.Op,
 		cmd.Device)
+	if cmd.Op == fencing.OpOff {
+		news.Step = StepPowerOff
+	}
+	return news
 }
 
 func (cmd FenceBegin) planned() string {

@@ -19,7 +19,7 @@ func (cmd FenceConfirm) apply(c ctx) Result {
 		return refuse(reason.RefusedUnknown, "what", "fence", "name", itoa(cmd.Fence))
 	}
 	if !f.Open() {
-		return refuse(reason.RefusedExists, "what", "proof of fence", "name", itoa(cmd.Fence))
+		return refuse(reason.RefusedExists, "what", "a confirmation of fence", "name", itoa(cmd.Fence))
 	}
 	if why := Admissible(c.s, f, cmd.Evidence); why != "" {
 		return refuse(reason.RefusedEvidence, "node", string(f.Target.Node), "why", why)
@@ -39,7 +39,7 @@ func (cmd FenceConfirm) apply(c ctx) Result {
 	return Result{}
 }
 
-func (FenceConfirm) what() string { return "proof of a fence" }
+func (FenceConfirm) what() string { return "fencing confirmation" }
 
 func (cmd FenceConfirm) news(s *State, _ uint64) News {
 	f, ev := s.Fence(cmd.Fence), cmd.Evidence

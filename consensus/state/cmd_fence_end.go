@@ -56,11 +56,12 @@ func (FenceEnd) what() string { return "power attempt" }
 func (cmd FenceEnd) news(s *State, _ uint64) News {
 	r := cmd.Report
 	var why reason.Reason
+	var step Step
 	if r.Outcome != fencing.OutcomeOff && r.Outcome != fencing.OutcomeOn {
-		why = reason.New(reason.FenceAttemptFailed)
+		why, step = reason.New(reason.FenceAttemptFailed, "outcome", string(r.Outcome), "why", r.Detail), StepPowerFailed
 	}
 	return s.ofFence(cmd.Fence, why, "attempt %d ended: %s, identity %s, in %s; %s", cmd.N, r.Outcome,
-		r.Identity, r.Took.Round(time.Millisecond), r.Detail)
+		r.Identity, r.Took.Round(time.Millisecond), r.Detail).as(step)
 }
 
 func (cmd FenceEnd) planned() string {

@@ -28,7 +28,7 @@ func (cmd FenceIntent) apply(c ctx) Result {
 	case cmd.Target.Boot == "" || (n.Up.Boot != cmd.Target.Boot && len(c.s.Owned(cmd.Target.Node, cmd.Target.Boot)) == 0):
 		return refuse(reason.RefusedUnknown, "what", "boot of node", "name", string(cmd.Target.Node))
 	case c.s.OpenFence(cmd.Target.Node, cmd.Target.Boot) != nil:
-		return refuse(reason.RefusedExists, "what", "fence of", "name", string(cmd.Target.Node))
+		return refuse(reason.RefusedExists, "what", "an open fence of", "name", string(cmd.Target.Node))
 	case c.s.IsCondemned(cmd.Target.Node, cmd.Target.Boot):
 		return refuse(reason.RefusedFenced, "node", string(cmd.Target.Node))
 	case cmd.Operator == "" && len(c.s.Owned(cmd.Target.Node, cmd.Target.Boot)) == 0:
@@ -55,14 +55,14 @@ func (cmd FenceIntent) apply(c ctx) Result {
 	return Result{}
 }
 
-func (cmd FenceIntent) what() string { return "fence of " + string(cmd.Target.Node) }
+func (cmd FenceIntent) what() string { return "fencing of " + string(cmd.Target.Node) }
 
 func (cmd FenceIntent) news(s *State, index uint64) News {
-	return s.ofFence(index, cmd.Reason, "%s must be proven dead: %s", cmd.Target.Node, cmd.Reason.Text())
+	return s.ofFence(index, cmd.Reason, "%s is marked for fencing: %s", cmd.Target.Node, cmd.Reason.Text())
 }
 
 func (cmd FenceIntent) planned() string {
-	return fmt.Sprintf("condemn %s [%s]", cmd.Target, cmd.Reason)
+	return fmt.Sprintf("fence %s [%s]", cmd.Target, cmd.Reason)
 }
 
 // openFence appends the intent and condemns the boot.

@@ -37,27 +37,27 @@ func (cmd Grant) apply(c ctx) Result {
 	n := c.s.Node(cmd.To.Node)
 	switch {
 	case n.Role != Member:
-		return deny("a witness owns nothing")
+		return deny("a witness does not run groups")
 	case !slices.Contains(gc.Nodes, cmd.To.Node):
 		return deny("it is not in the group's list of nodes")
 	case g.Stopped && c.s.Config.StoppedFor(g.Name) != "":
-		return deny("the cluster file keeps the group stopped")
+		return deny("the cluster configuration keeps the group stopped")
 	case g.Stopped:
 		return deny("an operator stopped the group")
 	case g.Halted != "":
-		return deny("it was stopped after a failure, until a cleanup")
+		return deny("the group was stopped after a failure and needs a cleanup")
 	case n.Standby || n.Leaving:
-		return deny("it is on standby or leaving")
+		return deny("it is on standby or shutting down")
 	case n.Maintenance:
-		return deny("it is in maintenance")
+		return deny("it is in maintenance mode")
 	case n.Quarantined != 0 && !(c.knows(8) && cmd.Why.Code == reason.LastResort):
-		return deny("it is quarantined: it was fenced too often")
+		return deny("it is quarantined because it was fenced too often")
 	case g.Unmanaged:
 		return deny("the group is unmanaged")
 	case g.Ban(cmd.To.Node) != nil:
 		return deny("an operator banned the group from it")
 	case c.s.PendingPower(cmd.To.Node):
-		return deny("a power command may still be on its way to it")
+		return deny("a power command sent to it may still take effect")
 	}
 	if r, b := c.s.Lacks(gc, cmd.To.Node); b != nil {
 		return deny("it may lack acknowledged writes of " + string(r))
@@ -121,7 +121,7 @@ func (cmd Grant) what() string {
 
 func (cmd Grant) news(_ *State, index uint64) News {
 	return ofGroup(cmd.Group, cmd.Why, "group %s granted to %s at epoch %d: %s", cmd.Group, cmd.To.Node, index,
-		cmd.Why.Text())
+		cmd.Why.Text()).as(StepGrant)
 }
 
 func (cmd Grant) planned() string { return fmt.Sprintf("grant to %s [%s]", cmd.To, cmd.Why) }

@@ -51,9 +51,9 @@ func (cmd GroupBan) apply(c ctx) Result {
 func (cmd GroupBan) what() string { return "ban of group " + string(cmd.Group) }
 
 func (cmd GroupBan) news(*State, uint64) News {
-	is := "kept from " + string(cmd.Node) + lasting(cmd.For)
+	is := "banned from " + string(cmd.Node) + lasting(cmd.For)
 	if cmd.Lift {
-		is = "no longer kept from " + cmp.Or(string(cmd.Node), "any node")
+		is = "no longer banned from " + cmp.Or(string(cmd.Node), "any node")
 	}
-	return ofGroup(cmd.Group, reason.Reason{}, "group %s is %s, by %s", cmd.Group, is, cmd.Operator)
+	return ofGroup(cmd.Group, reason.Reason{}, "group %s is %s (requested by %s)", cmd.Group, is, cmd.Operator)
 }

@@ -29,12 +29,14 @@ func (cmd GroupManage) apply(c ctx) Result {
 	return Result{}
 }
 
-func (cmd GroupManage) what() string { return "manage or unmanage of group " + string(cmd.Group) }
+func (cmd GroupManage) what() string {
+	return "change of the managed state of group " + string(cmd.Group)
+}
 
 func (cmd GroupManage) news(*State, uint64) News {
 	is := "managed again"
 	if cmd.Unmanaged {
-		is = "unmanaged" + lasting(cmd.For) + ": nothing of it is started or stopped"
+		is = "unmanaged" + lasting(cmd.For) + ", so picket does not start or stop its resources"
 	}
-	return ofGroup(cmd.Group, reason.Reason{}, "group %s is %s, by %s", cmd.Group, is, cmd.Operator)
+	return ofGroup(cmd.Group, reason.Reason{}, "group %s is %s (requested by %s)", cmd.Group, is, cmd.Operator)
 }

@@ -52,5 +52,5 @@ func (cmd GroupMode) news(*State, uint64) News {
 	if cmd.Stopped {
 		is = "stopped"
 	}
-	return ofGroup(cmd.Group, reason.Reason{}, "group %s is to be %s, by %s", cmd.Group, is, cmd.Operator)
+	return ofGroup(cmd.Group, reason.Reason{}, "group %s will be %s (requested by %s)", cmd.Group, is, cmd.Operator)
 }

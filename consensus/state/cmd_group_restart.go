@@ -46,10 +46,10 @@ func (cmd GroupRestart) apply(c ctx) Result {
 func (cmd GroupRestart) what() string { return "restart of group " + string(cmd.Group) }
 
 func (cmd GroupRestart) news(*State, uint64) News {
-	what := "all of it"
+	what := "all resources"
 	if cmd.Resource != "" {
-		what = string(cmd.Resource) + " and what stands on it"
+		what = string(cmd.Resource) + " and the resources that depend on it"
 	}
-	return ofGroup(cmd.Group, reason.Reason{}, "group %s is to be restarted where it runs (%s), by %s", cmd.Group,
+	return ofGroup(cmd.Group, reason.Reason{}, "group %s will be restarted in place: %s (requested by %s)", cmd.Group,
 		what, cmd.Operator)
 }

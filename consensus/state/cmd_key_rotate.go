@@ -44,14 +44,14 @@ func (cmd KeyRotate) apply(c ctx) Result {
 	switch cmd.Step {
 	case KeyOffer:
 		if r.Rotating() {
-			return no("heartbeat key %d is being put into use", r.Newest())
+			return no("heartbeat key %d is still being rolled out", r.Newest())
 		}
 		if cmd.ID != r.Newest()+1 || len(cmd.Sealed) == 0 || len(cmd.Sealed) > MaxSealed {
 			return refuse(reason.RefusedConfig,
 				"why", fmt.Sprintf("heartbeat key %d does not follow key %d", cmd.ID, r.Newest()))
 		}
 		if cmd.CA != c.s.CA.Generation { // whoever has the old CA could read it
-			return no("the CA is being replaced, and a new key follows by itself")
+			return no("the CA is being replaced, and a new key follows automatically")
 		}
 		r.Keys, r.Due = append(r.Keys, SealedKey{ID: cmd.ID, Sealed: slices.Clone(cmd.Sealed)}), false
 	case KeyUse, KeyDrop:
@@ -80,12 +80,12 @@ func (KeyRotate) news(*State, uint64) News { return News{} }
 func (c ctx) keyWaits(held []ids.Node) string {
 	for i := range c.s.Fences {
 		if f := &c.s.Fences[i]; f.Open() {
-			return string(f.Target.Node) + " is not proven off yet"
+			return string(f.Target.Node) + " is not confirmed down yet"
 		}
 	}
 	for i := range c.s.Groups {
 		if g := &c.s.Groups[i]; g.Epoch != 0 && !slices.Contains(held, g.Owner.Node) {
-			return string(g.Owner.Node) + " owns group " + string(g.Name) + " and has not confirmed the key"
+			return string(g.Owner.Node) + " is the active node of group " + string(g.Name) + " and has not confirmed the key"
 		}
 	}
 	return ""

@@ -22,12 +22,12 @@ func (cmd Lapse) apply(c ctx) Result {
 	}
 	g := c.s.Group(cmd.Group)
 	if g.LapseAt != 0 {
-		return refuse(reason.RefusedExists, "what", "wait for the addresses of group", "name", string(cmd.Group))
+		return refuse(reason.RefusedExists, "what", "a wait for address expiry in group", "name", string(cmd.Group))
 	}
 	life, ok := g.Lapses()
 	if !ok {
 		return refuse(reason.RefusedEvidence, "node", string(g.Owner.Node), "why",
-			"not all that it may run of group "+string(cmd.Group)+" ends by itself")
+			"some resources of group "+string(cmd.Group)+" that it may be running do not expire automatically")
 	}
 	if r := c.handsOff(g); !r.OK() {
 		return r
@@ -41,18 +41,18 @@ func (cmd Lapse) apply(c ctx) Result {
 	return Result{}
 }
 
-func (cmd Lapse) what() string { return "wait for the addresses of group " + string(cmd.Group) }
+func (cmd Lapse) what() string { return "wait for address expiry in group " + string(cmd.Group) }
 
 func (cmd Lapse) news(s *State, _ uint64) News {
 	what := "addresses"
 	if g := s.Group(cmd.Group); g != nil {
 		what = g.Expiring()
 	}
-	return ofGroup(cmd.Group, cmd.Why, "group %s: its %s are extended no more: %s", cmd.Group, what, cmd.Why.Text())
+	return ofGroup(cmd.Group, cmd.Why, "group %s: its %s are no longer renewed: %s", cmd.Group, what, cmd.Why.Text())
 }
 
 func (cmd Lapse) planned() string {
-	return fmt.Sprintf("extend epoch %d no more [%s]", cmd.Epoch, cmd.Why)
+	return fmt.Sprintf("stop renewing epoch %d [%s]", cmd.Epoch, cmd.Why)
 }
 
 func (cmd Lapse) only() ids.Group { return cmd.Group }

@@ -39,16 +39,16 @@ func (cmd Lapsed) proves(g *Group) string {
 	_, ok := g.Lapses()
 	switch {
 	case g.LapseAt == 0 || cmd.At != g.LapseAt:
-		return fmt.Sprintf("entry %d was timed, the addresses are extended no more since entry %d", cmd.At, g.LapseAt)
+		return fmt.Sprintf("the wait was measured from entry %d, but renewal of the addresses stopped at entry %d", cmd.At, g.LapseAt)
 	case !ok:
-		return "not all that it may run ends by itself"
+		return "some resources that it may be running do not expire automatically"
 	case cmd.Waited < g.LapseFor:
 		return fmt.Sprintf("only %v of %v = %s have passed", cmd.Waited, g.LapseFor, g.LapseSum())
 	}
 	return ""
 }
 
-func (cmd Lapsed) what() string { return "end of the addresses of group " + string(cmd.Group) }
+func (cmd Lapsed) what() string { return "address expiry in group " + string(cmd.Group) }
 
 func (cmd Lapsed) news(s *State, _ uint64) News {
 	g := s.Group(cmd.Group)
@@ -59,5 +59,5 @@ func (cmd Lapsed) news(s *State, _ uint64) News {
 }
 
 func (cmd Lapsed) planned() string {
-	return fmt.Sprintf("epoch %d has ended by itself: waited %v since entry %d", cmd.Epoch, cmd.Waited, cmd.At)
+	return fmt.Sprintf("epoch %d has expired: waited %v since entry %d", cmd.Epoch, cmd.Waited, cmd.At)
 }

@@ -57,7 +57,8 @@ func (cmd MonitorFailed) apply(c ctx) Result {
 		return Result{}
 	}
 	if policy == OnFailStop {
-		g.Halted = g.Why.Text()
+		// The nodes compare a hash of their state across versions, so this text must not follow the catalogue.
+		g.Halted = "resource " + g.Why.Get("resource") + " failed on " + g.Why.Get("node") + ": " + g.Why.Get("why")
 		if c.knows(7) {
 			g.HaltedBy = cmd.Resource
 		}
@@ -66,7 +67,7 @@ func (cmd MonitorFailed) apply(c ctx) Result {
 	return Result{}
 }
 
-func (cmd MonitorFailed) what() string { return "failed monitor of group " + string(cmd.Group) }
+func (cmd MonitorFailed) what() string { return "failed health check of group " + string(cmd.Group) }
 
 // news tells what followed, too.
 func (cmd MonitorFailed) news(s *State, index uint64) News {
@@ -74,9 +75,9 @@ func (cmd MonitorFailed) news(s *State, index uint64) News {
 	if g := s.Group(cmd.Group); g != nil && g.Epoch == cmd.Epoch {
 		switch {
 		case g.RestartAt == index:
-			then = "; it is restarted there"
+			then = "; it will be restarted there"
 		case g.Phase == PhaseStopFailed:
-			then = "; the node is fenced for it"
+			then = "; the node will be fenced"
 		case g.Halted != "":
 			then = "; the group is stopped until a cleanup"
 		}

@@ -42,32 +42,32 @@ func (cmd Move) apply(c ctx) Result {
 		case !slices.Contains(gc.Nodes, cmd.To):
 			return deny("it is not in the group's list of nodes")
 		case n.Role != Member:
-			return deny("a witness owns nothing")
+			return deny("a witness does not run groups")
 		case n.Standby:
-			return deny("it is on standby: picket node online " + string(cmd.To))
+			return deny("it is on standby; run: picket node online " + string(cmd.To))
 		case n.Maintenance:
-			return deny("it is in maintenance: picket node online " + string(cmd.To))
+			return deny("it is in maintenance mode; run: picket node online " + string(cmd.To))
 		case n.Quarantined != 0:
-			return deny("it was fenced too often and is quarantined: picket node clear " + string(cmd.To))
+			return deny("it is quarantined because it was fenced too often; run: picket node clear " + string(cmd.To))
 		case len(gc.With) > 0:
 			return deny(
-				"it runs on the node of group " + string(gc.With[0]) + ": picket group move " + string(
+				"the group is colocated with group " + string(gc.With[0]) + "; run: picket group move " + string(
 					gc.With[0],
 				) + " --to " + string(cmd.To),
 			)
 		case c.s.Group(cmd.Group).Ban(cmd.To) != nil:
-			return deny("it is banned from there: picket group unban " + string(cmd.Group))
+			return deny("the group is banned from it; run: picket group unban " + string(cmd.Group))
 		case n.Up.IsZero() || n.Left || slices.Contains(n.Condemned, n.Up.Boot):
-			return deny("it is not up")
+			return deny("it is not online")
 		}
 		if r, b := c.s.Lacks(gc, cmd.To); b != nil {
-			return deny("it may lack acknowledged writes of " + string(r) + ": picket why " + string(cmd.Group))
+			return deny("it may lack acknowledged writes of " + string(r) + "; for details, run: picket why " + string(cmd.Group))
 		}
 		for r := range c.s.Config.Needs(gc) {
 			if x := c.s.Copy(r.ID, cmd.To); r.Copies == Followed && (x == nil || x.Is != CopyReady) {
-				return deny("the group follows " + string(r.ID) + ": make that node the leader there, and it comes by itself")
+				return deny("the group follows " + string(r.ID) + "; make that node the leader of that service, and the group moves automatically")
 			} else if x != nil && x.Is != CopyReady && x.Is != CopyStopped {
-				return deny("its copy of " + string(r.ID) + " is " + string(x.Is) + ": " + x.Why)
+				return deny("its replica of " + string(r.ID) + " is " + string(x.Is) + ": " + x.Why)
 			}
 		}
 	}
@@ -88,6 +88,6 @@ func (cmd Move) apply(c ctx) Result {
 func (cmd Move) what() string { return "move of group " + string(cmd.Group) }
 
 func (cmd Move) news(*State, uint64) News {
-	return ofGroup(cmd.Group, reason.Reason{}, "group %s is to move to %s%s, by %s", cmd.Group, cmd.To,
+	return ofGroup(cmd.Group, reason.Reason{}, "group %s will move to %s%s (requested by %s)", cmd.Group, cmd.To,
 		lasting(cmd.For), cmd.Operator)
 }

@@ -28,7 +28,7 @@ func (cmd NodeAdmit) apply(c ctx) Result {
 		return refuse(reason.RefusedConfig, "why", "role must be member or witness")
 	}
 	if b, err := hex.DecodeString(cmd.Key); err != nil || (len(b) != 0 && len(b) != 32) {
-		return refuse(reason.RefusedConfig, "why", "the hash of the node's key is not a SHA-256 in hex")
+		return refuse(reason.RefusedConfig, "why", "the hash of the node's key is not a hexadecimal SHA-256 hash")
 	}
 	if r := checkLinks(c.s, cmd.Name, cmd.Links); !r.OK() {
 		return r
@@ -38,7 +38,7 @@ func (cmd NodeAdmit) apply(c ctx) Result {
 		return refuse(reason.RefusedExists, "what", "node", "name", string(cmd.Name))
 	}
 	if old == nil && len(c.s.Nodes) >= MaxNodes {
-		return refuse(reason.RefusedConfig, "why", "the cluster has its largest number of nodes already")
+		return refuse(reason.RefusedConfig, "why", "the cluster already has the maximum number of nodes")
 	}
 	if len(c.s.Nodes) > 0 {
 		if r := c.useToken(cmd); !r.OK() {
@@ -111,15 +111,15 @@ func (c ctx) useToken(cmd NodeAdmit) Result {
 	i := slices.IndexFunc(c.s.Tokens, func(t Token) bool { return t.Hash == cmd.TokenHash && t.Hash != "" })
 	switch {
 	case i < 0:
-		return refuse(reason.RefusedToken, "why", "it was not made by this cluster")
+		return refuse(reason.RefusedToken, "why", "it was not created by this cluster")
 	case c.s.repeats(c.s.Tokens[i], cmd):
 	case c.s.Tokens[i].Used != 0:
 		return refuse(reason.RefusedToken,
-			"why", "it was used already by "+string(c.s.Tokens[i].UsedBy)+": make a new one with picket token create")
+			"why", "it was already used by "+string(c.s.Tokens[i].UsedBy)+"; create a new one with picket token create")
 	case c.s.Tokens[i].Ended != 0:
 		return Result{Refused: EndedToken(c.s.Tokens[i].EndedBy)}
 	case c.at >= c.s.Tokens[i].Expires:
-		return refuse(reason.RefusedToken, "why", "it has expired: make a new one with picket token create")
+		return refuse(reason.RefusedToken, "why", "it has expired; create a new one with picket token create")
 	}
 	c.s.Tokens = slices.Clone(c.s.Tokens)
 	c.s.Tokens[i].Used, c.s.Tokens[i].UsedBy, c.s.Tokens[i].Key = c.index, cmd.Name, cmd.Key
@@ -143,7 +143,7 @@ type TokenMint struct {
 func (cmd TokenMint) apply(c ctx) Result {
 	if b, err := hex.DecodeString(cmd.Hash); err != nil || len(b) != 32 ||
 		slices.ContainsFunc(c.s.Tokens, func(t Token) bool { return t.Hash == cmd.Hash }) {
-		return refuse(reason.RefusedToken, "why", "its hash is not a new SHA-256 in hex")
+		return refuse(reason.RefusedToken, "why", "its hash is not a hexadecimal SHA-256 hash, or is already in use")
 	}
 	c.s.Tokens = bounded(
 		append(slices.Clone(c.s.Tokens), Token{Hash: cmd.Hash, Expires: cmd.Expires, By: clip(cmd.By)}), MaxTokens)
@@ -153,5 +153,5 @@ func (cmd TokenMint) apply(c ctx) Result {
 func (TokenMint) what() string { return "join token" }
 
 func (cmd TokenMint) news(*State, uint64) News {
-	return ofNode("", "a join token was made by %s", cmd.By)
+	return ofNode("", "a join token was created by %s", cmd.By)
 }

@@ -17,18 +17,18 @@ func (cmd NodeLeave) apply(c ctx) Result {
 		return r
 	}
 	if cmd.Done && len(c.s.Owned(cmd.Inc.Node, cmd.Inc.Boot)) > 0 {
-		return refuse(reason.RefusedOpen, "what", "ownership", "why", string(cmd.Inc.Node)+" still owns groups")
+		return refuse(reason.RefusedOpen, "what", "the current group assignments", "why", string(cmd.Inc.Node)+" still has groups")
 	}
 	n := c.node(cmd.Inc.Node)
 	n.Leaving, n.Left = true, cmd.Done
 	return Result{}
 }
 
-func (cmd NodeLeave) what() string { return "leave of " + string(cmd.Inc.Node) }
+func (cmd NodeLeave) what() string { return "shutdown of " + string(cmd.Inc.Node) }
 
 func (cmd NodeLeave) news(*State, uint64) News {
 	if !cmd.Done {
-		return ofNode(cmd.Inc.Node, "%s wants to leave: it gives up what it owns", cmd.Inc.Node)
+		return ofNode(cmd.Inc.Node, "%s is shutting down and releasing its groups", cmd.Inc.Node)
 	}
 	news := ofNode(cmd.Inc.Node, "%s left cleanly", cmd.Inc.Node)
 	news.Line = "Status update for node " + string(cmd.Inc.Node) + ": status left"

@@ -59,7 +59,7 @@ func reachedAt(name ids.Node, links []LinkAddr) string {
 	for _, l := range links {
 		list = append(list, l.Interface+"="+l.Addr)
 	}
-	return string(name) + " is reached at " + strings.Join(list, ", ") + " from now on"
+	return string(name) + " now uses the addresses " + strings.Join(list, ", ")
 }
 
 var _ ofSpeaker = NodeLinks{}

@@ -30,13 +30,13 @@ func (cmd NodeMode) apply(c ctx) Result {
 	return Result{}
 }
 
-func (cmd NodeMode) what() string { return "standby or online of " + string(cmd.Node) }
+func (cmd NodeMode) what() string { return "standby or online request for " + string(cmd.Node) }
 
 func (cmd NodeMode) news(*State, uint64) News {
 	if !cmd.Standby {
-		return ofNode(cmd.Node, "%s is online again, by %s", cmd.Node, cmd.Operator)
+		return ofNode(cmd.Node, "%s is online again (requested by %s)", cmd.Node, cmd.Operator)
 	}
-	news := ofNode(cmd.Node, "%s goes standby%s, by %s", cmd.Node, lasting(cmd.For), cmd.Operator)
+	news := ofNode(cmd.Node, "%s is on standby%s (requested by %s)", cmd.Node, lasting(cmd.For), cmd.Operator)
 	news.Line = fmt.Sprintf("%s wants to go standby, by %s", cmd.Node, cmd.Operator)
 	return news
 }
@@ -55,8 +55,8 @@ func (cmd NodeMaintenance) apply(c ctx) Result {
 	}
 	for i := range c.s.Fences {
 		if f := &c.s.Fences[i]; f.Open() && f.Target.Node == cmd.Node {
-			return refuse(reason.RefusedOpen, "what", "the fence of "+string(cmd.Node),
-				"why", "a machine that has to be proven dead is not in maintenance")
+			return refuse(reason.RefusedOpen, "what", "the fencing of "+string(cmd.Node),
+				"why", "a node that is marked for fencing cannot enter maintenance mode")
 		}
 	}
 	n := c.node(cmd.Node)
@@ -70,6 +70,6 @@ func (cmd NodeMaintenance) apply(c ctx) Result {
 func (cmd NodeMaintenance) what() string { return "maintenance of " + string(cmd.Node) }
 
 func (cmd NodeMaintenance) news(*State, uint64) News {
-	return ofNode(cmd.Node, "%s is in maintenance%s, by %s: nothing there is started, stopped or fenced", cmd.Node,
+	return ofNode(cmd.Node, "%s is in maintenance mode%s (requested by %s): picket does not start or stop its resources or fence it", cmd.Node,
 		lasting(cmd.For), cmd.Operator)
 }

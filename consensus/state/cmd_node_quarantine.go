@@ -27,10 +27,10 @@ func (cmd NodeQuarantine) apply(c ctx) Result {
 		n.Quarantined, n.Cleared, n.Falls = 0, c.index, nil
 		return Result{}
 	case n.Quarantined != 0:
-		return refuse(reason.RefusedExists, "what", "quarantine of", "name", string(cmd.Node))
+		return refuse(reason.RefusedExists, "what", "a quarantine of", "name", string(cmd.Node))
 	}
 	if count, window, is := c.s.Unruly(cmd.Node); !is {
-		return refuse(reason.RefusedOpen, "what", "the quarantine of "+string(cmd.Node),
+		return refuse(reason.RefusedOpen, "what", "the fencing history of "+string(cmd.Node),
 			"why", fmt.Sprintf("it was fenced %d times in %v", count, window))
 	}
 	c.node(cmd.Node).Quarantined = c.index
@@ -41,13 +41,13 @@ func (cmd NodeQuarantine) what() string { return "quarantine of " + string(cmd.N
 
 func (cmd NodeQuarantine) news(s *State, _ uint64) News {
 	if cmd.Clear {
-		return ofNode(cmd.Node, "%s may own groups again, by %s", cmd.Node, cmd.Operator)
+		return ofNode(cmd.Node, "%s may run groups again (cleared by %s)", cmd.Node, cmd.Operator)
 	}
 	return News{Kind: "node", Subject: string(cmd.Node), Reason: s.Quarantine(s.Node(cmd.Node))}
 }
 
 func (cmd NodeQuarantine) planned() string {
-	return fmt.Sprintf("%s owns nothing until it is cleared", cmd.Node)
+	return fmt.Sprintf("quarantine %s", cmd.Node)
 }
 
 // Quarantine says that a node was fenced too often to own anything, and why it was the last time; or nothing.
@@ -56,7 +56,7 @@ func (s *State) Quarantine(n *Node) reason.Reason {
 	if n.Quarantined == 0 && !is {
 		return reason.Reason{}
 	}
-	why := "it was lost again and again"
+	why := "the node failed repeatedly"
 	for i := range s.Fences {
 		if f := &s.Fences[i]; f.Target.Node == n.Name && f.Operator == "" {
 			why = f.Reason.Past(string(n.Name))

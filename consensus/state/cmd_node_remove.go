@@ -19,19 +19,19 @@ func (cmd NodeRemove) apply(c ctx) Result {
 		return refuse(reason.RefusedUnknown, "what", "node", "name", string(cmd.Name))
 	}
 	if len(c.s.Nodes) == 1 {
-		return refuse(reason.RefusedOpen, "what", "the cluster", "why", string(cmd.Name)+" is its last node")
+		return refuse(reason.RefusedOpen, "what", "the cluster's membership", "why", string(cmd.Name)+" is the last node")
 	}
 	if len(c.s.OwnedBoots(cmd.Name)) > 0 {
-		return refuse(reason.RefusedOpen, "what", "ownership", "why", string(cmd.Name)+" owns groups: move them away first")
+		return refuse(reason.RefusedOpen, "what", "the current group assignments", "why", string(cmd.Name)+" still has groups; move them to other nodes first")
 	}
 	for i := range c.s.Fences {
 		if f := &c.s.Fences[i]; f.Open() && f.Target.Node == cmd.Name {
-			return refuse(reason.RefusedOpen, "what", "a fence", "why", string(cmd.Name)+" is not proven off yet")
+			return refuse(reason.RefusedOpen, "what", "an open fence", "why", string(cmd.Name)+" is not confirmed down yet")
 		}
 	}
 	if c.s.PendingPower(cmd.Name) {
-		return refuse(reason.RefusedOpen, "what", "a power command",
-			"why", "one may still be on its way to "+string(cmd.Name)+"; that ends by itself: try again in two minutes")
+		return refuse(reason.RefusedOpen, "what", "a pending power command",
+			"why", "it may still take effect on "+string(cmd.Name)+"; try again in two minutes, when it has expired")
 	}
 	c.s.Nodes = slices.DeleteFunc(slices.Clone(c.s.Nodes), func(x Node) bool { return x.Name == cmd.Name })
 	c.dropCopies(cmd.Name)

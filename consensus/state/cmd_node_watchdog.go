@@ -34,9 +34,9 @@ func (cmd NodeWatchdog) what() string { return "watchdog of " + string(cmd.Inc.N
 func (cmd NodeWatchdog) news(*State, uint64) News {
 	node, w := cmd.Inc.Node, cmd.Watchdog
 	if w == nil {
-		return ofNode(node, "%s has no watchdog to count on any more", node)
+		return ofNode(node, "%s no longer has a watchdog that can be used for fencing", node)
 	}
-	return ofNode(node, "%s guards what it runs with %s (%s, %s, dead within %s)", node, w.Device, w.Identity,
+	return ofNode(node, "%s protects its groups with watchdog %s (%s, timeout %s, resets within %s)", node, w.Device, w.Identity,
 		w.Timeout, w.Longest)
 }
 

@@ -16,6 +16,6 @@ func (cmd NoteCmd) apply(c ctx) Result {
 	return Result{}
 }
 
-func (cmd NoteCmd) what() string { return "note of " + cmd.Operator }
+func (cmd NoteCmd) what() string { return "note by " + cmd.Operator }
 
 func (cmd NoteCmd) news(*State, uint64) News { return ofNode("", "%s, by %s", cmd.Text, cmd.Operator) }

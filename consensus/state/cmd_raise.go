@@ -15,9 +15,9 @@ type Raise struct {
 func (cmd Raise) apply(c ctx) Result {
 	switch {
 	case c.knows(cmd.To):
-		return refuse(reason.RefusedOpen, "what", "format "+strconv.Itoa(cmd.To), "why", "it is in force")
+		return refuse(reason.RefusedOpen, "what", "the current Raft log format", "why", "the cluster already supports format "+strconv.Itoa(cmd.To))
 	case cmd.To > c.s.NextFormat():
-		return Result{Refused: c.s.TooNew("format "+strconv.Itoa(cmd.To)+" of the log", cmd.To)}
+		return Result{Refused: c.s.TooNew("Raft log format "+strconv.Itoa(cmd.To), cmd.To)}
 	}
 	if cmd.To >= 7 && !c.knows(7) {
 		c.s.Format = 7 // what has happened is judged as it was noted: by calendars
@@ -33,19 +33,19 @@ func (cmd Raise) apply(c ctx) Result {
 	return Result{}
 }
 
-func (Raise) what() string { return "newer format of the log" }
+func (Raise) what() string { return "upgrade of the Raft log format" }
 
 func (Raise) news(s *State, _ uint64) News {
 	if len(s.Nodes) == 0 { // a new cluster was not upgraded
 		return News{}
 	}
-	return News{Kind: "config", Text: "the upgrade is final: every node needs picket " + s.Oldest() + " or later"}
+	return News{Kind: "config", Text: "the upgrade is finalized: every node must run picket " + s.Oldest() + " or later"}
 }
 
 // readable refuses a format that this version does not know: what follows in the log would be misread.
 func (cmd Raise) readable() error {
 	if cmd.To > Format {
-		return fmt.Errorf("format %d is not known, this version knows %d: upgrade picket on this node", cmd.To, Format)
+		return fmt.Errorf("format %d is not supported (this version supports up to %d): upgrade picket on this node", cmd.To, Format)
 	}
 	return nil
 }

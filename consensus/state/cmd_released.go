@@ -23,7 +23,7 @@ func (cmd Released) apply(c ctx) Result { return c.released(cmd.Group, cmd.Inc, 
 func (cmd Released) what() string { return "release of group " + string(cmd.Group) }
 
 func (cmd Released) news(*State, uint64) News {
-	return ofGroup(cmd.Group, withDowntime(cmd.Why, cmd.Down), "group %s released by %s: %s", cmd.Group, cmd.Inc.Node, cmd.Why.Text())
+	return ofGroup(cmd.Group, withDowntime(cmd.Why, cmd.Down), "group %s released by %s: %s", cmd.Group, cmd.Inc.Node, cmd.Why.Text()).as(StepRelease)
 }
 
 var _ ofOwner = Released{}

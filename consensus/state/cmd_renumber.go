@@ -22,7 +22,7 @@ type NodeAddresses struct {
 
 func (cmd Renumber) apply(c ctx) Result {
 	if len(cmd.Nodes) == 0 {
-		return refuse(reason.RefusedConfig, "why", "no node is named")
+		return refuse(reason.RefusedConfig, "why", "no node is specified")
 	}
 	after := *c.s
 	after.Nodes = slices.Clone(after.Nodes)
@@ -32,7 +32,7 @@ func (cmd Renumber) apply(c ctx) Result {
 		case at < 0:
 			return refuse(reason.RefusedUnknown, "what", "node", "name", clip(string(x.Node)))
 		case slices.ContainsFunc(cmd.Nodes[:i], func(y NodeAddresses) bool { return y.Node == x.Node }):
-			return refuse(reason.RefusedConfig, "why", "node "+string(x.Node)+" is named twice")
+			return refuse(reason.RefusedConfig, "why", "node "+string(x.Node)+" is specified twice")
 		}
 		after.Nodes[at].Links = slices.Clone(x.Links)
 	}

@@ -22,7 +22,7 @@ func (cmd ReplicaAccept) apply(c ctx) Result {
 		return refuse(reason.RefusedUnknown, "what", "group", "name", clip(string(cmd.Group)))
 	}
 	if c.s.Node(cmd.Node) == nil || !slices.Contains(gc.Nodes, cmd.Node) {
-		return refuse(reason.RefusedNotAllowed, "node", clip(string(cmd.Node)), "group", string(cmd.Group), "why", "it is none of the group's nodes")
+		return refuse(reason.RefusedNotAllowed, "node", clip(string(cmd.Node)), "group", string(cmd.Group), "why", "it is not in the group's list of nodes")
 	}
 	for _, r := range gc.Resources {
 		if g := c.s.promoter(r.ID); g != nil {
@@ -42,7 +42,7 @@ func (cmd ReplicaAccept) apply(c ctx) Result {
 		}
 		r := c.replica(res.ID)
 		for _, n := range r.Complete {
-			c.exclude(r, n, cmd.Operator+" gave its newer writes up", 0)
+			c.exclude(r, n, cmd.Operator+storedLossAccepted, 0)
 		}
 		c.include(r, cmd.Node)
 		r.Accepted = c.index
@@ -50,7 +50,9 @@ func (cmd ReplicaAccept) apply(c ctx) Result {
 	return Result{}
 }
 
-func (cmd ReplicaAccept) what() string { return "loss of data of group " + string(cmd.Group) }
+func (cmd ReplicaAccept) what() string {
+	return "acceptance of data loss in group " + string(cmd.Group)
+}
 
 func (cmd ReplicaAccept) news(*State, uint64) News {
 	return ofGroup(cmd.Group, reason.New(reason.LossAccepted, "operator", cmd.Operator, "loss", itoa(cmd.Loss),

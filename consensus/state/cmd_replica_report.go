@@ -19,14 +19,14 @@ func (cmd ReplicaReport) apply(c ctx) Result {
 		return refuse(reason.RefusedStale, "node", clip(string(word.Node)))
 	}
 	if !slices.Contains([]CopyState{CopyReady, CopyBusy, CopyFailed, CopyLost, CopyStopped}, word.Is) {
-		return refuse(reason.RefusedUnknown, "what", "state of a copy", "name", clip(string(word.Is)))
+		return refuse(reason.RefusedUnknown, "what", "replica state", "name", clip(string(word.Is)))
 	}
 	if word.Position.Known() && !c.knows(9) {
 		return Result{Refused: c.s.TooNew("the position of a replica", 9)}
 	}
 	r := c.replica(cmd.Resource)
 	if r == nil {
-		return refuse(reason.RefusedUnknown, "what", "resource with copies", "name", clip(string(cmd.Resource)))
+		return refuse(reason.RefusedUnknown, "what", "replicated resource", "name", clip(string(cmd.Resource)))
 	}
 	r.Copies = inOrder(r.Copies, word, func(c Copy) ids.Node { return c.Node })
 	// The last one stays: its disk may come back, and nobody else has what was on it.
@@ -43,7 +43,7 @@ func (c Copy) Clipped() Copy {
 }
 
 func (cmd ReplicaReport) what() string {
-	return "word of " + string(cmd.Copy.Node) + " on its copy of " + string(cmd.Resource)
+	return "report from " + string(cmd.Copy.Node) + " on its replica of " + string(cmd.Resource)
 }
 
 // news is nothing: an entry does not know what was before it, so the node itself tells what has changed.

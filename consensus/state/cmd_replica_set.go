@@ -2,6 +2,7 @@ package state
 
 import (
 	"slices"
+	"strings"
 
 	"github.com/picket-ha/picket/consensus/ids"
 	"github.com/picket-ha/picket/consensus/reason"
@@ -47,7 +48,7 @@ func (cmd ReplicaSet) apply(c ctx) Result {
 	case cmd.Complete:
 		c.include(r, cmd.Node)
 	case !others:
-		return refuse(reason.RefusedOpen, "what", "the data of "+string(cmd.Resource), "why", "only "+string(cmd.Node)+" has all of it")
+		return refuse(reason.RefusedOpen, "what", "the in-sync replicas of "+string(cmd.Resource), "why", "only "+string(cmd.Node)+" has all of the data")
 	default:
 		c.exclude(r, cmd.Node, cmd.Why, cmd.Bytes)
 	}
@@ -55,7 +56,7 @@ func (cmd ReplicaSet) apply(c ctx) Result {
 }
 
 func (cmd ReplicaSet) what() string {
-	return "word of " + string(cmd.Inc.Node) + " on the copy of " + string(cmd.Resource) + " on " + string(cmd.Node)
+	return "report from " + string(cmd.Inc.Node) + " on the replica of " + string(cmd.Resource) + " on " + string(cmd.Node)
 }
 
 func (cmd ReplicaSet) news(s *State, index uint64) News {
@@ -72,11 +73,22 @@ func (cmd ReplicaSet) news(s *State, index uint64) News {
 // Author is the only node that may say it.
 func (cmd ReplicaSet) Author() ids.Node { return cmd.Inc.Node }
 
+// storedLossAccepted follows the operator's name in Behind.Why. It is part of the replicated state and cannot be reworded.
+const storedLossAccepted = " gave its newer writes up"
+
+// Cause returns Why in the wording that is shown to people.
+func (b Behind) Cause() string {
+	if operator, ok := strings.CutSuffix(b.Why, storedLossAccepted); ok {
+		return operator + " accepted the loss of its newer writes"
+	}
+	return b.Why
+}
+
 // Reason says that the node cannot take the group over.
 func (b Behind) Reason(g ids.Group, r ids.Resource) reason.Reason {
-	why := b.Why
+	why := b.Cause()
 	if why == "" {
-		why = "it has had no complete copy since it joined the group"
+		why = "its replica has not been in sync since the node joined the group"
 	}
 	return reason.New(reason.CopyBehind, "node", string(b.Node), "group", string(g), "resource", string(r), "why", why)
 }

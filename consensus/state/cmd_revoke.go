@@ -23,9 +23,9 @@ func (cmd Revoke) apply(c ctx) Result {
 	g := c.s.Group(cmd.Group)
 	switch {
 	case g.Phase == PhaseRevoked || g.Phase == PhaseStopFailed:
-		return refuse(reason.RefusedExists, "what", "revoke of group", "name", string(cmd.Group))
+		return refuse(reason.RefusedExists, "what", "a stop request for group", "name", string(cmd.Group))
 	case cmd.For <= 0 || cmd.For > MaxTimeout:
-		return refuse(reason.RefusedConfig, "why", "a revoke needs a deadline of at most "+MaxTimeout.String())
+		return refuse(reason.RefusedConfig, "why", "a stop request needs a deadline of at most "+MaxTimeout.String())
 	}
 	if r := c.handsOff(g); !r.OK() && c.s.Config.Group(g.Name) != nil {
 		return r
@@ -39,10 +39,10 @@ func (cmd Revoke) apply(c ctx) Result {
 	return Result{}
 }
 
-func (cmd Revoke) what() string { return "revoke of group " + string(cmd.Group) }
+func (cmd Revoke) what() string { return "stop request for group " + string(cmd.Group) }
 
 func (cmd Revoke) news(*State, uint64) News {
-	return ofGroup(cmd.Group, cmd.Why.With("stop_within", cmd.For.String()), "group %s is to be released: %s", cmd.Group, cmd.Why.Text())
+	return ofGroup(cmd.Group, cmd.Why.With("stop_within", cmd.For.String()), "group %s will be stopped and released: %s", cmd.Group, cmd.Why.Text())
 }
 
 func (cmd Revoke) planned() string {

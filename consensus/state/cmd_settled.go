@@ -37,7 +37,7 @@ func (cmd Settled) apply(c ctx) Result {
 func (cmd Settled) what() string { return "change of group " + string(cmd.Group) }
 
 func (cmd Settled) news(*State, uint64) News {
-	return ofGroup(cmd.Group, reason.Reason{}, "group %s runs on %s as it is configured now: what went is stopped",
+	return ofGroup(cmd.Group, reason.Reason{}, "group %s runs on %s with its new configuration, and the removed resources are stopped",
 		cmd.Group, cmd.Inc.Node)
 }
 

@@ -17,9 +17,9 @@ func (cmd TokenEnd) apply(c ctx) Result {
 	i := slices.IndexFunc(c.s.Tokens, func(t Token) bool { return t.Hash == cmd.Hash })
 	switch {
 	case i < 0:
-		return refuse(reason.RefusedToken, "why", "it was not made by this cluster")
+		return refuse(reason.RefusedToken, "why", "it was not created by this cluster")
 	case c.s.Tokens[i].Used != 0:
-		return refuse(reason.RefusedToken, "why", "it was used already by "+string(c.s.Tokens[i].UsedBy))
+		return refuse(reason.RefusedToken, "why", "it was already used by "+string(c.s.Tokens[i].UsedBy))
 	case c.s.Tokens[i].Ended != 0:
 		return Result{}
 	}
@@ -28,10 +28,10 @@ func (cmd TokenEnd) apply(c ctx) Result {
 	return Result{}
 }
 
-func (TokenEnd) what() string { return "end of a join token" }
+func (TokenEnd) what() string { return "revocation of a join token" }
 
 func (cmd TokenEnd) news(*State, uint64) News {
-	return ofNode("", "%s, by %s", tokenEnded(cmd.Hash), cmd.By)
+	return ofNode("", "join token %s was revoked by %s", TokenID(cmd.Hash), cmd.By)
 }
 
 // TokenID is what people call the token with that hash.
@@ -67,5 +67,5 @@ func (s *State) OpenTokens(at int64) []Token {
 
 // EndedToken is why a token that somebody has ended is refused.
 func EndedToken(by string) reason.Reason {
-	return reason.New(reason.RefusedToken, "why", "it was ended by "+by+": make a new one with picket token create")
+	return reason.New(reason.RefusedToken, "why", "it was revoked by "+by+"; create a new one with picket token create")
 }

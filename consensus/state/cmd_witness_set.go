@@ -16,17 +16,17 @@ type WitnessSet struct {
 
 func (cmd WitnessSet) apply(c ctx) Result {
 	if len(cmd.Address) > MaxReason || strings.ContainsFunc(cmd.Address, unicode.IsControl) {
-		return refuse(reason.RefusedConfig, "why", "the address of a witness is one line of at most 512 bytes")
+		return refuse(reason.RefusedConfig, "why", "the address of a witness must be one line of at most 512 bytes")
 	}
 	c.s.Witness = cmd.Address
 	return Result{}
 }
 
-func (WitnessSet) what() string { return "a witness that is no node" }
+func (WitnessSet) what() string { return "an external witness" }
 
 func (cmd WitnessSet) news(*State, uint64) News {
 	if cmd.Address == "" {
-		return ofNode("", "%s took the witness away", cmd.Operator)
+		return ofNode("", "%s removed the witness", cmd.Operator)
 	}
-	return ofNode("", "%s made %s the witness", cmd.Operator, vote.Shown(cmd.Address))
+	return ofNode("", "%s set the witness to %s", cmd.Operator, vote.Shown(cmd.Address))
 }

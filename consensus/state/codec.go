@@ -26,7 +26,7 @@ func Encode(e Entry) ([]byte, error) {
 	}
 	number := numbers[reflect.TypeOf(e.Cmd)]
 	if number == 0 {
-		return nil, fmt.Errorf("encode entry: %T has no kind: nobody could read it", e.Cmd)
+		return nil, fmt.Errorf("encode entry: %T has no registered kind and could not be decoded", e.Cmd)
 	}
 	body, err := json.Marshal(struct {
 		At  int64   `json:"at"`
@@ -37,7 +37,7 @@ func Encode(e Entry) ([]byte, error) {
 		return nil, fmt.Errorf("encode entry: %w", err)
 	}
 	if len(body)+3 > MaxEntry {
-		return nil, fmt.Errorf("encode entry: %d bytes are more than the %d allowed", len(body)+3, MaxEntry)
+		return nil, fmt.Errorf("encode entry: %d bytes exceed the limit of %d", len(body)+3, MaxEntry)
 	}
 	return append([]byte{entryMagic, Version, number}, body...), nil
 }
@@ -49,12 +49,12 @@ func Decode(b []byte) (Entry, error) {
 	case len(b) < 3 || b[0] != entryMagic:
 		return Entry{}, fmt.Errorf("decode entry: not a picket entry")
 	case len(b) > MaxEntry:
-		return Entry{}, fmt.Errorf("decode entry: %d bytes are more than the %d allowed", len(b), MaxEntry)
+		return Entry{}, fmt.Errorf("decode entry: %d bytes exceed the limit of %d", len(b), MaxEntry)
 	case b[1] != Version:
-		return Entry{}, fmt.Errorf("decode entry: format %d is not known, this version knows %d: upgrade picket on this node", b[1], Version)
+		return Entry{}, fmt.Errorf("decode entry: format %d is not supported (this version supports %d): upgrade picket on this node", b[1], Version)
 	}
 	if b[2] == 0 || int(b[2]) > NewestKind {
-		return Entry{}, fmt.Errorf("decode entry: kind %d is not known to this version: upgrade picket on this node", b[2])
+		return Entry{}, fmt.Errorf("decode entry: kind %d is not supported by this version: upgrade picket on this node", b[2])
 	}
 	var env struct {
 		At  int64           `json:"at"`
@@ -113,7 +113,7 @@ func DecodeState(b []byte) (State, error) {
 		return State{}, fmt.Errorf("decode state: not a picket snapshot")
 	}
 	if b[1] != snapshotVersion(min(int(b[1]), Format)) {
-		return State{}, fmt.Errorf("decode state: format %d is not known, this version knows %d: upgrade picket on this node", b[1], Format)
+		return State{}, fmt.Errorf("decode state: format %d is not supported (this version supports up to %d): upgrade picket on this node", b[1], Format)
 	}
 	var s State
 	if err := strictJSON(b[3:], &s); err != nil {

@@ -572,7 +572,7 @@ func CheckTiming(t Timing) error {
 	}
 	for _, r := range rows {
 		if r.a > r.b {
-			return fmt.Errorf("timing: %s does not hold: %v > %v", r.text, r.a, r.b)
+			return fmt.Errorf("timing: the rule %s is violated: %v > %v", r.text, r.a, r.b)
 		}
 	}
 	return nil

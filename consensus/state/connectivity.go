@@ -24,7 +24,7 @@ func CheckConnectivity(c *Connectivity) error {
 		return nil
 	}
 	if len(c.Targets) == 0 || len(c.Targets) > MaxPingTargets {
-		return fmt.Errorf("connectivity names %d ping nodes: 1 to %d are possible", len(c.Targets), MaxPingTargets)
+		return fmt.Errorf("connectivity lists %d ping nodes: 1 to %d are allowed", len(c.Targets), MaxPingTargets)
 	}
 	seen := map[netip.Addr]string{}
 	for i, t := range c.Targets {
@@ -32,20 +32,20 @@ func CheckConnectivity(c *Connectivity) error {
 			return err
 		}
 		if i > 0 && c.Targets[i-1].Name >= t.Name {
-			return fmt.Errorf("ping node %s is given twice, or out of order", t.Name)
+			return fmt.Errorf("ping node %s is listed twice or is out of order", t.Name)
 		}
 		if len(t.Addrs) == 0 || len(t.Addrs) > MaxPingAddrs {
-			return fmt.Errorf("ping node %s has %d addresses: 1 to %d are possible", t.Name, len(t.Addrs), MaxPingAddrs)
+			return fmt.Errorf("ping node %s has %d addresses: 1 to %d are allowed", t.Name, len(t.Addrs), MaxPingAddrs)
 		}
 		for _, a := range t.Addrs {
 			if !a.IsValid() || a.Is4In6() || a.Zone() != "" || a.IsUnspecified() || a.IsMulticast() || a.IsLoopback() {
 				return fmt.Errorf("ping node %s: %s is not the address of another machine", t.Name, a)
 			}
 			if a.Is6() && a.IsLinkLocalUnicast() && c.Interface == "" {
-				return fmt.Errorf("ping node %s: %s is a link-local address, which needs connectivity to name an interface", t.Name, a)
+				return fmt.Errorf("ping node %s: %s is a link-local address, which requires an interface in the connectivity section", t.Name, a)
 			}
 			if o, ok := seen[a]; ok {
-				return fmt.Errorf("%s is an address of ping node %s and of %s", a, o, t.Name)
+				return fmt.Errorf("%s is an address of both ping node %s and ping node %s", a, o, t.Name)
 			}
 			seen[a] = t.Name
 		}
@@ -58,7 +58,7 @@ func checkPingTimes(c *Connectivity) error {
 	case c.Interval < MinPingEvery || c.Interval > MaxPingEvery:
 		return fmt.Errorf("connectivity interval is %s: it must be %s to %s", c.Interval, MinPingEvery, MaxPingEvery)
 	case c.Timeout < 2*c.Interval || c.Timeout > MaxPingTimeout:
-		return fmt.Errorf("2 x connectivity interval <= timeout <= %s does not hold: %s, %s (one lost packet is no lost network)", MaxPingTimeout, c.Interval, c.Timeout)
+		return fmt.Errorf("the connectivity timeout must be between twice the interval and %s, so that one lost packet does not count as an outage: the interval is %s and the timeout is %s", MaxPingTimeout, c.Interval, c.Timeout)
 	case c.Damping < 0 || c.Damping > MaxDamping:
 		return fmt.Errorf("connectivity damping is %s: it must be 0 to %s", c.Damping, MaxDamping)
 	}

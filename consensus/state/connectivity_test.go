@@ -19,16 +19,16 @@ func TestCheckConnectivity(t *testing.T) {
 		t.Error(err)
 	}
 	for want, change := range map[string]func(*Connectivity){
-		"names 0 ping nodes":                        func(c *Connectivity) { c.Targets = nil },
-		"out of order":                              func(c *Connectivity) { c.Targets[0], c.Targets[1] = c.Targets[1], c.Targets[0] },
-		"has 0 addresses":                           func(c *Connectivity) { c.Targets[1].Addrs = nil },
-		"an address of ping node":                   func(c *Connectivity) { c.Targets[1].Addrs = c.Targets[0].Addrs },
-		"ping node \"a b\"":                         func(c *Connectivity) { c.Targets[1].Name = "a b" },
-		"not the address of another machine":        func(c *Connectivity) { c.Targets[1].Addrs[0] = netip.MustParseAddr("127.0.0.1") },
-		"needs connectivity to name":                func(c *Connectivity) { c.Targets[1].Addrs[0] = netip.MustParseAddr("fe80::1") },
-		"interval is 1ms":                           func(c *Connectivity) { c.Interval = time.Millisecond },
-		"2 x connectivity interval <= timeout <= 1": func(c *Connectivity) { c.Timeout = 300 * time.Millisecond },
-		"damping is 1h":                             func(c *Connectivity) { c.Damping = time.Hour },
+		"lists 0 ping nodes":                  func(c *Connectivity) { c.Targets = nil },
+		"out of order":                        func(c *Connectivity) { c.Targets[0], c.Targets[1] = c.Targets[1], c.Targets[0] },
+		"has 0 addresses":                     func(c *Connectivity) { c.Targets[1].Addrs = nil },
+		"an address of both ping node":        func(c *Connectivity) { c.Targets[1].Addrs = c.Targets[0].Addrs },
+		"ping node \"a b\"":                   func(c *Connectivity) { c.Targets[1].Name = "a b" },
+		"not the address of another machine":  func(c *Connectivity) { c.Targets[1].Addrs[0] = netip.MustParseAddr("127.0.0.1") },
+		"requires an interface":               func(c *Connectivity) { c.Targets[1].Addrs[0] = netip.MustParseAddr("fe80::1") },
+		"interval is 1ms":                     func(c *Connectivity) { c.Interval = time.Millisecond },
+		"between twice the interval and 1m0s": func(c *Connectivity) { c.Timeout = 300 * time.Millisecond },
+		"damping is 1h":                       func(c *Connectivity) { c.Damping = time.Hour },
 	} {
 		c := good()
 		change(c)

@@ -131,13 +131,13 @@ func (c ctx) mayDrill(n *Node, cmd FenceIntent) Result {
 	case cmd.Operator == "":
 		return refuse(reason.RefusedIdle, "node", string(n.Name))
 	case !n.Standby:
-		return not("ownership", string(n.Name)+" is not on standby")
+		return not("the state of the node", string(n.Name)+" is not on standby")
 	case len(c.s.OwnedBoots(n.Name)) > 0:
-		return not("ownership", string(n.Name)+" owns groups")
+		return not("the current group assignments", string(n.Name)+" still has groups")
 	case slices.ContainsFunc(c.s.Fences, func(f Fence) bool { return f.Open() }):
-		return not("a fence", "drills wait for its end")
+		return not("an open fence", "a drill cannot start until it is confirmed")
 	case c.s.PendingPower(n.Name):
-		return not("a power command", "one may still be on its way to "+string(n.Name))
+		return not("a pending power command", "it may still take effect on "+string(n.Name))
 	}
 	return Result{}
 }

@@ -111,7 +111,7 @@ func checkStepDevices(old, new State, cmd Command) []Violation {
 			}
 			was, is := o.DeviceOf(&o.Attempts[k]), n.DeviceOf(a)
 			if is != nil && (was == nil || !was.SameOptions(*is)) {
-				why := "attempt " + itoa(uint64(a.N)) + " passes for one with another fence device"
+				why := "attempt " + itoa(uint64(a.N)) + " is attributed to a different fence device"
 				v = append(v, Violation{"rule 9", why})
 			}
 		}

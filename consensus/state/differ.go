@@ -42,7 +42,7 @@ func resourceDiffs(old, list []ResourceConfig) string {
 	var was, is []ids.Resource
 	for _, r := range old {
 		if find(list, r.ID) == nil {
-			out = append(out, string(r.ID)+" goes")
+			out = append(out, string(r.ID)+" is removed")
 		} else {
 			was = append(was, r.ID)
 		}
@@ -59,7 +59,7 @@ func resourceDiffs(old, list []ResourceConfig) string {
 		is = append(is, r.ID)
 	}
 	if !slices.Equal(was, is) {
-		out = append(out, "their order changes")
+		out = append(out, "the order of the resources changes")
 	}
 	return listed(out)
 }

@@ -29,14 +29,14 @@ func TestResourceDiffs(t *testing.T) {
 		want      string
 	}{
 		{[]ResourceConfig{a, b}, []ResourceConfig{a, b}, ""},
-		{[]ResourceConfig{a, b}, []ResourceConfig{b}, "ip:10.0.0.1 goes"},
+		{[]ResourceConfig{a, b}, []ResourceConfig{b}, "ip:10.0.0.1 is removed"},
 		{[]ResourceConfig{a}, []ResourceConfig{a, c}, "ip:10.0.0.3 is new"},
-		{[]ResourceConfig{a, b}, []ResourceConfig{b, a}, "their order changes"},
-		{[]ResourceConfig{a, b}, []ResourceConfig{c, b}, "ip:10.0.0.1 goes, ip:10.0.0.3 is new"},
+		{[]ResourceConfig{a, b}, []ResourceConfig{b, a}, "the order of the resources changes"},
+		{[]ResourceConfig{a, b}, []ResourceConfig{c, b}, "ip:10.0.0.1 is removed, ip:10.0.0.3 is new"},
 		{[]ResourceConfig{a}, []ResourceConfig{named(addr("1", "eth1", 9), "1")}, "ip:10.0.0.1 changes (interface, monitor)"},
 		{[]ResourceConfig{disk}, []ResourceConfig{other}, "filesystem:/webdata changes (device, on_fail, options)"},
 		{[]ResourceConfig{other}, []ResourceConfig{disk}, "filesystem:/webdata changes (device, on_fail, options)"},
-		{many, nil, "ip:10.0.0.1a goes, ip:10.0.0.1b goes, ip:10.0.0.1c goes, ip:10.0.0.1d goes, ip:10.0.0.1e goes, ip:10.0.0.1f goes, 3 more"},
+		{many, nil, "ip:10.0.0.1a is removed, ip:10.0.0.1b is removed, ip:10.0.0.1c is removed, ip:10.0.0.1d is removed, ip:10.0.0.1e is removed, ip:10.0.0.1f is removed, 3 more"},
 	} {
 		if got := resourceDiffs(x.old, x.list); got != x.want {
 			t.Errorf("%q, want %q", got, x.want)

@@ -47,7 +47,7 @@ func shown(d time.Duration) string { return d.Round(shownStep).String() }
 func (ev *Evidence) Fate() string {
 	switch {
 	case ev == nil:
-		return "it was proven dead"
+		return "it was confirmed down"
 	case ev.Kind == PowerOff:
 		return "it was powered off and on"
 	case ev.Kind == ByWatchdog:
@@ -55,7 +55,7 @@ func (ev *Evidence) Fate() string {
 	case ev.Kind == Rebooted:
 		return "it has rebooted"
 	}
-	return "it counts as off by the word of " + ev.Operator
+	return "it is considered off on the manual confirmation of " + ev.Operator
 }
 
 // Admissible returns "" when the evidence proves the fence's target dead (invariant I3, rules 9 and
@@ -65,10 +65,10 @@ func Admissible(s *State, f *Fence, ev Evidence) string {
 	case PowerOff:
 		why := powerOffProves(f, ev.Attempt)
 		if why == "" && s.Knows(7) && powerOffProves(f.asked(), ev.Attempt) != "" {
-			return "no command was sent before it was read off"
+			return "the device reported off, but no power-off command had been sent"
 		}
 		if why == "" && !s.together(f, ev) {
-			return "not all of its power supplies were read off at the same time: one may be on again"
+			return "its power supplies were not all reported off at the same time, so one may be on again"
 		}
 		return why
 	case ByWatchdog:
@@ -77,20 +77,20 @@ func Admissible(s *State, f *Fence, ev Evidence) string {
 		n := s.Node(f.Target.Node)
 		switch {
 		case n == nil || ev.NewBoot == "" || ev.NewBoot == f.Target.Boot || n.Up.Boot != ev.NewBoot:
-			return "that boot is not the node's newest"
+			return "that boot is not the node's latest"
 		case f.UUID == "" || n.UUID == "":
-			return "a machine that cannot read its uuid cannot prove that it is the same machine"
+			return "the machine's UUID cannot be read, so it cannot be identified as the same machine"
 		case f.UUID != n.UUID:
-			return "the new boot is of another machine"
+			return "the new boot belongs to another machine"
 		}
 		return ""
 	case Human:
 		if ev.Operator == "" || ev.Why == "" {
-			return "a human's word needs a name and a reason"
+			return "a manual confirmation requires an operator name and a reason"
 		}
 		return ""
 	}
-	return "no such kind of evidence"
+	return "the kind of evidence is not known"
 }
 
 // asked is the fence without what was read off and no command was sent: a BMC may say off of a machine that runs.
@@ -193,7 +193,7 @@ func powerOffProves(f *Fence, attempt int) string {
 	}
 	dev := f.DeviceOf(&f.Attempts[i])
 	if dev == nil {
-		return "the fence device that it used was corrected, or taken out"
+		return "the fence device that the attempt used was reconfigured or removed"
 	}
 	for _, d := range f.Devices {
 		if d.Level != dev.Level {
@@ -229,7 +229,7 @@ func attemptProves(f *Fence, d FenceDevice, a Attempt) string {
 	case a.Op != fencing.OpOff || a.End == 0 || r == nil:
 		return "the attempt has not ended"
 	case r.Op != fencing.OpOff || r.Outcome != fencing.OutcomeOff || r.OffReadings < 2:
-		return "it was not read back as off twice"
+		return "the device did not report off twice"
 	case d.Trusted():
 		return ""
 	case !fencing.MatchUUID(r.GUID, f.UUID):

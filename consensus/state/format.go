@@ -174,11 +174,11 @@ func Needs(c *Config) (format int, what string) {
 				needs(7, "reserve")
 			}
 			if r.Copies != "" {
-				needs(8, "a resource with a copy on each node")
+				needs(8, "a replicated or cloned resource")
 			}
 		}
 		if longCheck(&c.Groups[i]) {
-			needs(8, "a check that may take longer than half of the stop_timeout")
+			needs(8, "a health check that may take longer than half of the stop_timeout")
 		}
 		if c.Groups[i].Stopped {
 			needs(8, "'start: false'")
@@ -193,7 +193,7 @@ func Needs(c *Config) (format int, what string) {
 // checkFormat re-checks that nothing of a format is there before it is in force.
 func checkFormat(s *State, bad func(rule, f string, a ...any)) {
 	if f, _ := Needs(&s.Config); !s.Knows(f) {
-		bad("format", "the configuration needs a format that is not in force")
+		bad("format", "the configuration requires a newer format than the cluster uses")
 	}
 	calendars, entries := false, false
 	for i := range s.Nodes {
@@ -206,13 +206,13 @@ func checkFormat(s *State, bad func(rule, f string, a ...any)) {
 		}
 	}
 	if s.Knows(8) && calendars || !s.Knows(8) && entries {
-		bad("format", "windows are of another format than the one in force")
+		bad("format", "the time windows belong to a different format than the cluster uses")
 	}
 	for i := range s.Replicas {
 		x := &s.Replicas[i]
 		if !s.Knows(9) && (slices.ContainsFunc(x.Behind, func(b Behind) bool { return b.Rejoined }) ||
 			slices.ContainsFunc(x.Copies, func(c Copy) bool { return c.Position.Known() })) {
-			bad("format", "the replicas of %s have what belongs to format 9", x.Resource)
+			bad("format", "the replicas of %s have fields that require format 9", x.Resource)
 		}
 	}
 	if s.Knows(7) {
@@ -220,20 +220,20 @@ func checkFormat(s *State, bad func(rule, f string, a ...any)) {
 	}
 	for i := range s.Nodes {
 		if s.Nodes[i].Cuts != nil {
-			bad("format", "node %s has what belongs to format 7", s.Nodes[i].Name)
+			bad("format", "node %s has fields that require format 7", s.Nodes[i].Name)
 		}
 	}
 	for i := range s.Fences {
 		f := &s.Fences[i]
 		if f.Drill != "" || f.Corrected != 0 || slices.ContainsFunc(f.Attempts, func(a Attempt) bool { return a.Former }) {
-			bad("format", "fence %d has what belongs to format 7", f.ID)
+			bad("format", "fence %d has fields that require format 7", f.ID)
 		}
 	}
 	for i := range s.Groups {
 		g := &s.Groups[i]
 		if g.Fenced != nil || g.Added != nil || g.HaltedBy != "" ||
 			slices.ContainsFunc(g.Failures, func(f Failure) bool { return f.Resource != "" }) {
-			bad("format", "group %s has what belongs to format 7", g.Name)
+			bad("format", "group %s has fields that require format 7", g.Name)
 		}
 	}
 }

@@ -101,7 +101,7 @@ func changes(old, c *Config, s *State) []string {
 	var out []string
 	for _, g := range old.Groups {
 		if c.Group(g.Name) == nil {
-			out = append(out, fmt.Sprintf("group %s is removed: it is stopped first", g.Name))
+			out = append(out, fmt.Sprintf("group %s is removed after it has been stopped", g.Name))
 		}
 	}
 	for i := range c.Groups {
@@ -129,17 +129,17 @@ func changes(old, c *Config, s *State) []string {
 	}
 	if !reflect.DeepEqual(old.Alerts, c.Alerts) {
 		out = append(out, map[bool]string{
-			true:  "nobody is told by alerts any more",
-			false: "alerts go to other targets, or otherwise",
+			true:  "alerts are no longer sent",
+			false: "the alert targets or their settings change",
 		}[len(c.Alerts) == 0])
 	}
 	if old.SingleNode != c.SingleNode {
-		out = append(out, map[bool]string{true: "single_node is accepted: groups run although a node that they name has not joined",
+		out = append(out, map[bool]string{true: "single_node is accepted: groups run even if a node that they list has not joined",
 			false: "single_node is no longer accepted"}[c.SingleNode])
 	}
 	if old.WatchdogEvidence != c.WatchdogEvidence {
-		out = append(out, map[bool]string{true: "watchdog_evidence is any: software and virtual watchdogs count as proof of death",
-			false: "watchdog_evidence is no longer any: only hardware watchdogs on bare metal count as proof of death"}[c.WatchdogEvidence == EvidenceAny])
+		out = append(out, map[bool]string{true: "watchdog_evidence is any: software and virtual watchdogs count as confirmation of fencing",
+			false: "watchdog_evidence is no longer any: only hardware watchdogs on bare metal count as confirmation of fencing"}[c.WatchdogEvidence == EvidenceAny])
 	}
 	return out
 }
@@ -161,9 +161,9 @@ func startChange(old, c *Config, name ids.Group, g *Group) string {
 	case is == name:
 		return fmt.Sprintf("group %s is kept stopped (start: false)", name)
 	case is != "":
-		return fmt.Sprintf("group %s is kept stopped: it needs group %s, which has 'start: false'", name, is)
+		return fmt.Sprintf("group %s is kept stopped: it depends on group %s, which has 'start: false'", name, is)
 	case g != nil && g.StoppedBy != "":
-		return fmt.Sprintf("group %s stays stopped, as %s ordered, until: picket group start %s", name, g.StoppedBy, name)
+		return fmt.Sprintf("group %s stays stopped, as %s requested, until you run: picket group start %s", name, g.StoppedBy, name)
 	}
 	return fmt.Sprintf("group %s is no longer kept stopped", name)
 }
@@ -177,23 +177,23 @@ func groupChanges(old, g *GroupConfig, runs bool) []string {
 	switch {
 	case SameResources(old.Resources, g.Resources):
 	case !runs:
-		say("has other resources: %s", resourceDiffs(old.Resources, g.Resources))
+		say("has changed resources: %s", resourceDiffs(old.Resources, g.Resources))
 	case promotesMore(old.Resources, g.Resources):
-		say("is stopped and started again, for only a start promotes: %s", resourceDiffs(old.Resources, g.Resources))
+		say("is restarted, because a replica is promoted only when the group starts: %s", resourceDiffs(old.Resources, g.Resources))
 	case len(Restarts(old.Resources, g.Resources, g.Parallel)) > 0:
-		say("goes on running: %s; what comes after is restarted: %s", resourceDiffs(old.Resources, g.Resources), Listed(Restarts(old.Resources, g.Resources, g.Parallel)))
+		say("keeps running: %s; these dependent resources are restarted: %s", resourceDiffs(old.Resources, g.Resources), Listed(Restarts(old.Resources, g.Resources, g.Parallel)))
 	default:
-		say("goes on running: %s", resourceDiffs(old.Resources, g.Resources))
+		say("keeps running: %s", resourceDiffs(old.Resources, g.Resources))
 	}
 	if !slices.Equal(old.Nodes, g.Nodes) {
 		names := make([]string, len(g.Nodes))
 		for i, n := range g.Nodes {
 			names[i] = string(n)
 		}
-		say("has other nodes: %s", strings.Join(names, ", "))
+		say("has a new list of nodes: %s", strings.Join(names, ", "))
 	}
 	if old.Failback != g.Failback {
-		say("%s", map[bool]string{true: "goes back to a preferred node from now on", false: "stays where it is from now on"}[g.Failback])
+		say("%s", map[bool]string{true: "now fails back to its preferred node", false: "no longer fails back"}[g.Failback])
 	}
 	now := g.policies()
 	for i, was := range old.policies() {
@@ -207,21 +207,21 @@ func groupChanges(old, g *GroupConfig, runs bool) []string {
 	if old.OnStopFail != g.OnStopFail {
 		say(
 			"%s",
-			map[string]string{OnStopFailFence: "has its node fenced each time it cannot be stopped", OnStopFailBlock: "never has its node fenced because it cannot be stopped",
-				"": "has its node fenced once at most because it cannot be stopped"}[g.OnStopFail],
+			map[string]string{OnStopFailFence: "now has its node fenced whenever its stop fails", OnStopFailBlock: "no longer has its node fenced when its stop fails",
+				"": "now has at most one node fenced when its stop fails"}[g.OnStopFail],
 		)
 	}
 	if old.StopTimeout != g.StopTimeout || old.StartTimeout != g.StartTimeout {
-		say("has other timeouts: start %v, stop %v", g.StartTimeout, g.StopTimeout)
+		say("has new timeouts: start %v, stop %v", g.StartTimeout, g.StopTimeout)
 	}
 	return out
 }
 
 func policyChange(key string, names []ids.Group) string {
 	if len(names) == 0 {
-		return map[string]string{"with": "is bound to no other group's node any more", "apart": "may run beside any group again", "after": "waits for no other group any more"}[key]
+		return map[string]string{"with": "is no longer colocated with another group", "apart": "may share a node with any group again", "after": "no longer starts after another group"}[key]
 	}
-	return map[string]string{"with": "runs on the node of ", "apart": "never runs beside ", "after": "starts after, and stops before, "}[key] + join(names)
+	return map[string]string{"with": "is colocated with ", "apart": "never shares a node with ", "after": "starts after, and stops before, "}[key] + join(names)
 }
 
 // nodeChanges tells of nodes that come and go, and of their fence devices.
@@ -229,7 +229,7 @@ func nodeChanges(old, c *Config) []string {
 	var out []string
 	for _, n := range old.Nodes {
 		if c.Node(n.Name) == nil {
-			out = append(out, fmt.Sprintf("node %s is no longer named", n.Name))
+			out = append(out, fmt.Sprintf("node %s is no longer listed", n.Name))
 		}
 	}
 	for _, n := range c.Nodes {
@@ -239,10 +239,10 @@ func nodeChanges(old, c *Config) []string {
 		case o == nil:
 			out = append(out, fmt.Sprintf("node %s is new", n.Name))
 		case !slices.EqualFunc(o.Fence, n.Fence, sameDevice):
-			out = append(out, fmt.Sprintf("node %s has other fence devices: they are checked anew", n.Name))
+			out = append(out, fmt.Sprintf("node %s has changed fence devices, which will be checked again", n.Name))
 		}
 		if o != nil && o.MaxGroups != n.MaxGroups {
-			out = append(out, fmt.Sprintf("node %s may own %s: what it has already stays", n.Name, most(n.MaxGroups)))
+			out = append(out, fmt.Sprintf("node %s may run %s; its current groups stay", n.Name, most(n.MaxGroups)))
 		}
 		out = append(out, watchdogChanges(o, &n)...)
 	}
@@ -264,11 +264,11 @@ func watchdogChanges(old, n *NodeConfig) []string {
 	case !had && old == nil:
 		return nil // the node itself is the news
 	case !had:
-		return []string{fmt.Sprintf("node %s is guarded by its watchdog: it gets no group before it has declared one", n.Name)}
+		return []string{fmt.Sprintf("node %s now uses a watchdog, and receives no group until it has reported one", n.Name)}
 	case n.Watchdog == nil:
-		return []string{fmt.Sprintf("node %s is no longer guarded by a watchdog", n.Name)}
+		return []string{fmt.Sprintf("node %s no longer uses a watchdog", n.Name)}
 	case *old.Watchdog != *n.Watchdog:
-		return []string{fmt.Sprintf("the watchdog of node %s is set anew", n.Name)}
+		return []string{fmt.Sprintf("the watchdog settings of node %s change", n.Name)}
 	}
 	return nil
 }

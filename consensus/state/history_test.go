@@ -135,21 +135,21 @@ func TestChanges(t *testing.T) {
 	for _, x := range []struct{ old, new, want string }{
 		{base, base, ""},
 		{"", base, "group db is new; group web is new"},
-		{base, "node n1 ipmi-1\nnode n2\ngroup web n1,n2 ip1\n", "group db is removed: it is stopped first"},
-		{base, strings.Replace(base, "ip1", "ip7", 1), "group web has other resources: ip:10.9.0.1 goes, ip:10.9.0.7 is new"},
+		{base, "node n1 ipmi-1\nnode n2\ngroup web n1,n2 ip1\n", "group db is removed after it has been stopped"},
+		{base, strings.Replace(base, "ip1", "ip7", 1), "group web has changed resources: ip:10.9.0.1 is removed, ip:10.9.0.7 is new"},
 		{base, strings.Replace(base, "ip1", "ip1 stopped", 1), "group web is kept stopped (start: false)"},
 		{strings.Replace(base, "ip1", "ip1 stopped", 1), base, "group web is no longer kept stopped"},
 		{"", "node n1\ngroup app n1 ip1 with=db\ngroup db n1 ip2 stopped\n", "group app is new; " +
-			"group app is kept stopped: it needs group db, which has 'start: false'; group db is new; group db is kept stopped (start: false)"},
-		{base, strings.Replace(base, "db n1,n2", "db n2,n1", 1), "group db has other nodes: n2, n1"},
-		{base, strings.Replace(base, "ip1", "ip1 failback", 1), "group web goes back to a preferred node from now on"},
-		{base, strings.Replace(base, "ip1", "ip1 stop=3s", 1), "group web has other timeouts: start 20s, stop 3s"},
-		{base, strings.Replace(base, "node n1 ipmi-1", "node n1 ipmi-1 ipmi-2", 1), "node n1 has other fence devices: they are checked anew"},
+			"group app is kept stopped: it depends on group db, which has 'start: false'; group db is new; group db is kept stopped (start: false)"},
+		{base, strings.Replace(base, "db n1,n2", "db n2,n1", 1), "group db has a new list of nodes: n2, n1"},
+		{base, strings.Replace(base, "ip1", "ip1 failback", 1), "group web now fails back to its preferred node"},
+		{base, strings.Replace(base, "ip1", "ip1 stop=3s", 1), "group web has new timeouts: start 20s, stop 3s"},
+		{base, strings.Replace(base, "node n1 ipmi-1", "node n1 ipmi-1 ipmi-2", 1), "node n1 has changed fence devices, which will be checked again"},
 		{base, base + "node n3\n", "node n3 is new"},
-		{base + "node n3\n", base, "node n3 is no longer named"},
+		{base + "node n3\n", base, "node n3 is no longer listed"},
 		{base, base + "timing fast\n", "the timing changes from default to fast"},
 		{base, base + "timing default drain=3s\n", "the timing changes"},
-		{base, base + "single\n", "single_node is accepted: groups run although a node that they name has not joined"},
+		{base, base + "single\n", "single_node is accepted: groups run even if a node that they list has not joined"},
 		{base + "single\n", base, "single_node is no longer accepted"},
 	} {
 		old := read(x.old)
@@ -169,13 +169,13 @@ func TestChangesOfWhatRuns(t *testing.T) {
 	if err := errors.Join(err1, err2); err != nil {
 		t.Fatal(err)
 	}
-	const idle = "group app has other resources: ip:10.9.0.3 changes (interface)"
+	const idle = "group app has changed resources: ip:10.9.0.3 changes (interface)"
 	for _, x := range []struct {
 		is   state.Group
 		want string
 	}{
 		{state.Group{Phase: state.PhaseStarted},
-			"group app goes on running: ip:10.9.0.3 changes (interface); what comes after is restarted: ip:10.9.0.4, ip:10.9.0.5"},
+			"group app keeps running: ip:10.9.0.3 changes (interface); these dependent resources are restarted: ip:10.9.0.4, ip:10.9.0.5"},
 		{state.Group{Failures: []state.Failure{{Node: "n1", Start: true}}}, idle},
 		{state.Group{Phase: state.PhaseStopFailed}, idle},
 		{state.Group{Phase: state.PhaseStarted, Stopped: true}, idle},

@@ -61,7 +61,7 @@ func checkKeys(r KeyRing, index uint64, bad func(rule, f string, a ...any)) {
 	}
 	for i, k := range r.Keys {
 		if i > 0 && k.ID != r.Keys[i-1].ID+1 || (len(k.Sealed) == 0) != (k.ID == FirstKey) {
-			bad("keys", "key %d follows another or has no content", k.ID)
+			bad("keys", "key %d is out of sequence or empty", k.ID)
 		}
 	}
 }

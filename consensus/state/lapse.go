@@ -108,7 +108,7 @@ func checkLapse(g *GroupConfig, r *ResourceConfig) error {
 		t = r.IP.Lifetime
 	case r.Filesystem != nil:
 		if t = r.Filesystem.ReserveLife; t != 0 && !r.Filesystem.Reserve {
-			return fmt.Errorf("group %s: %s has a lifetime and no reservation", g.Name, r.ID)
+			return fmt.Errorf("group %s: %s has a lifetime but no reservation", g.Name, r.ID)
 		}
 	}
 	if t < 0 || t > MaxLifetime || t%time.Second != 0 {
@@ -130,7 +130,7 @@ func checkLapses(s State, bad func(rule, f string, a ...any)) {
 			g.Phase == PhaseGranted || g.Phase == PhaseStarted {
 			bad(
 				"I2",
-				"group %s is waited for since entry %d for %v, and what %s holds does not lapse so",
+				"group %s has been waiting for expiry since entry %d for %v, but the resources that %s holds do not expire in that time",
 				g.Name,
 				g.LapseAt,
 				g.LapseFor,

@@ -16,6 +16,25 @@ type News struct {
 	Text    string // "" for that of Reason
 	// Line is what the log says instead of Text, in the words that an administrator of Heartbeat knows; "" for Text.
 	Line string
+	// Step is set for the entries that programs need to recognize and whose reason code does not identify them.
+	Step Step
+}
+
+// Step identifies what an entry does, independently of its wording. The values appear in JSON and must not change.
+type Step string
+
+// The steps of a failover.
+const (
+	StepGrant       Step = "grant"        // a group is assigned to a node
+	StepRelease     Step = "release"      // the active node has stopped a group and released it
+	StepPowerOff    Step = "power-off"    // an attempt to power a node off begins
+	StepPowerFailed Step = "power-failed" // an attempt to power a node off or on has failed, was refused or has expired
+)
+
+// as returns the news with its step set.
+func (n News) as(step Step) News {
+	n.Step = step
+	return n
 }
 
 // Tell is what an entry with that index did, or why it was refused. s is the state after it.
@@ -29,7 +48,8 @@ func Tell(s *State, index uint64, cmd Command, r Result) News {
 // What names a command in an operator's words.
 func What(cmd Command) string { return cmd.what() }
 
-// Planned is what a leader wants with a command, as golden stories and saved decisions show it.
+// Planned is what a leader wants with a command, as golden stories and saved decisions show it. plan.Replay
+// compares these descriptions across versions, so a reworded one needs an entry in its table of former wordings.
 func Planned(cmd Command) string {
 	if c, ok := cmd.(interface{ planned() string }); ok {
 		return c.planned()

@@ -41,7 +41,7 @@ func CheckPolicies(c *Config) *PolicyError {
 		}
 		if n := t.yieldsTo(i, turns); n >= 0 {
 			g, n := c.Groups[i].Name, c.Groups[n].Name
-			return &PolicyError{g, "apart", fmt.Sprintf("group %s gives way to group %s ('apart'), which needs it ('after' or 'with'): name %s in 'apart' of group %s instead", g, n, g, n)}
+			return &PolicyError{g, "apart", fmt.Sprintf("group %s yields to group %s ('apart'), which depends on it ('after' or 'with'): list %s under 'apart' of group %s instead", g, n, g, n)}
 		}
 	}
 	return nil
@@ -60,11 +60,11 @@ func (g *GroupConfig) policies() []policyList {
 func checkName(g *GroupConfig, l policyList, i int, known bool) *PolicyError {
 	switch n := l.names[i]; {
 	case n == g.Name:
-		return &PolicyError{g.Name, l.key, fmt.Sprintf("group %s names itself in '%s'", g.Name, l.key)}
+		return &PolicyError{g.Name, l.key, fmt.Sprintf("group %s lists itself in '%s'", g.Name, l.key)}
 	case !known:
-		return &PolicyError{g.Name, l.key, fmt.Sprintf("group %s names group %s in '%s', and there is no such group", g.Name, n, l.key)}
+		return &PolicyError{g.Name, l.key, fmt.Sprintf("group %s lists group %s in '%s', but there is no such group", g.Name, n, l.key)}
 	case i > 0 && l.names[i-1] >= n:
-		return &PolicyError{g.Name, l.key, fmt.Sprintf("the groups in '%s' of group %s are not in order, or one is there twice: %s", l.key, g.Name, n)}
+		return &PolicyError{g.Name, l.key, fmt.Sprintf("the groups in '%s' of group %s are not sorted or contain a duplicate: %s", l.key, g.Name, n)}
 	}
 	return nil
 }
@@ -75,7 +75,7 @@ func circle(c *Config, path []int, keys []string) *PolicyError {
 	for i, key := range keys {
 		steps = append(steps, fmt.Sprintf("%s needs %s (%s)", c.Groups[path[i]].Name, c.Groups[path[i+1]].Name, key))
 	}
-	return &PolicyError{c.Groups[path[0]].Name, keys[0], "groups that wait for each other could never start: " + strings.Join(steps, ", ")}
+	return &PolicyError{c.Groups[path[0]].Name, keys[0], "groups that depend on each other could never start: " + strings.Join(steps, ", ")}
 }
 
 // together are a group and everything that its node has to own besides it.
@@ -98,20 +98,20 @@ func checkTogether(c *Config, g *GroupConfig) *PolicyError {
 	for _, o := range all[1:] {
 		common = slices.DeleteFunc(common, func(n ids.Node) bool { return !slices.Contains(o.Nodes, n) })
 		if len(common) == 0 {
-			return &PolicyError{g.Name, "with", fmt.Sprintf("group %s has to run on the node of group %s, and no node is in the lists of both", g.Name, o.Name)}
+			return &PolicyError{g.Name, "with", fmt.Sprintf("group %s must be colocated with group %s, but their lists of nodes have no node in common", g.Name, o.Name)}
 		}
 	}
 	for _, a := range all {
 		for _, b := range all {
 			if a.apartFrom(b.Name) {
-				return &PolicyError{g.Name, "with", fmt.Sprintf("group %s puts groups %s and %s on one node ('with'), and %s never runs beside %s ('apart')", g.Name, a.Name, b.Name, a.Name, b.Name)}
+				return &PolicyError{g.Name, "with", fmt.Sprintf("group %s puts groups %s and %s on one node ('with'), but %s must not share a node with %s ('apart')", g.Name, a.Name, b.Name, a.Name, b.Name)}
 			}
 		}
 	}
 	for _, n := range g.Apart {
 		for _, o := range c.together(c.Group(n)) {
 			if slices.Contains(all, o) {
-				return &PolicyError{g.Name, "apart", fmt.Sprintf("groups %s and %s both have to run on the node of group %s ('with'), and never beside each other ('apart')", g.Name, n, o.Name)}
+				return &PolicyError{g.Name, "apart", fmt.Sprintf("groups %s and %s must both be colocated with group %s ('with'), but must not share a node ('apart')", g.Name, n, o.Name)}
 			}
 		}
 	}
@@ -123,17 +123,17 @@ func checkTogether(c *Config, g *GroupConfig) *PolicyError {
 func (s *State) policyDenies(gc *GroupConfig, to ids.Node) string {
 	for _, n := range gc.With {
 		if o := s.Group(n); o == nil || o.Owner.Node != to || (o.Phase != PhaseGranted && o.Phase != PhaseStarted) {
-			return "it has to run with group " + string(n) + ", which that node does not own"
+			return "the group must be colocated with group " + string(n) + ", which is not on that node"
 		}
 	}
 	for _, n := range gc.After {
 		if o := s.Group(n); o == nil || !s.Runs(o) {
-			return "it starts after group " + string(n) + ", which does not run"
+			return "the group starts after group " + string(n) + ", which is not running"
 		}
 	}
 	for _, n := range s.Config.apartFrom(gc) {
 		if o := s.Group(n); o != nil && o.Epoch != 0 && o.Owner.Node == to {
-			return "it never runs beside group " + string(n) + ", which that node owns"
+			return "the group must not share a node with group " + string(n) + ", which is on that node"
 		}
 	}
 	owns := 0
@@ -143,7 +143,7 @@ func (s *State) policyDenies(gc *GroupConfig, to ids.Node) string {
 		}
 	}
 	if nc := s.Config.Node(to); nc != nil && nc.MaxGroups > 0 && owns >= nc.MaxGroups {
-		return fmt.Sprintf("it owns %d groups, and its max_groups is %d", owns, nc.MaxGroups)
+		return fmt.Sprintf("it has %d groups, and its max_groups is %d", owns, nc.MaxGroups)
 	}
 	return ""
 }

@@ -21,11 +21,11 @@ func (s *State) Crosses(n ids.Node, op fencing.Op) string {
 			continue
 		}
 		if op == fencing.OpOn && f.Open() {
-			return string(n) + " is to be proven off"
+			return string(n) + " is marked for fencing"
 		}
 		for _, a := range f.Attempts {
 			if a.Op != op && (a.End == 0 || a.Op == fencing.OpOn && a.mayAct() && f.HasParts(a.Device)) {
-				return "a power-" + string(a.Op) + " may still be on its way to " + string(n)
+				return "a power-" + string(a.Op) + " command may still take effect on " + string(n)
 			}
 		}
 	}

@@ -203,9 +203,9 @@ func (r *Replica) Lacks(n ids.Node) Behind {
 // Cost says what is lost if the node is promoted.
 func (b Behind) Cost() string {
 	if b.At == 0 {
-		return "all that other nodes have and " + string(b.Node) + " has not"
+		return "all data that other nodes have and " + string(b.Node) + " does not"
 	}
-	cost := "all that was written since " + time.UnixMilli(b.At).UTC().Format("2006-01-02 15:04:05 UTC")
+	cost := "all data written since " + time.UnixMilli(b.At).UTC().Format("2006-01-02 15:04:05 UTC")
 	if b.Bytes > 0 {
 		cost += " (its lag reached " + Size(b.Bytes) + ")"
 	}

@@ -83,7 +83,7 @@ func (c ctx) term(d time.Duration) Term {
 
 func checkTerm(d time.Duration) Result {
 	if d < 0 || d > MaxTerm {
-		return refuse(reason.RefusedConfig, "why", fmt.Sprintf("a wish lasts from 0 (no end) to %d days, not %v", MaxTerm/(24*time.Hour), d))
+		return refuse(reason.RefusedConfig, "why", fmt.Sprintf("the duration must be between 0 (no limit) and %d days, not %v", MaxTerm/(24*time.Hour), d))
 	}
 	return Result{}
 }
@@ -126,7 +126,7 @@ func (g *Group) unlist(gc *GroupConfig) {
 func checkTerms(s State, bad func(rule, f string, a ...any)) {
 	for _, t := range s.Terms() {
 		if t.Entry == 0 || t.Entry > s.Index || t.For <= 0 || t.For > MaxTerm {
-			bad("orders", "an order of entry %d lasts %v at index %d", t.Entry, t.For, s.Index)
+			bad("orders", "the operator request of entry %d has the duration %v at index %d", t.Entry, t.For, s.Index)
 		}
 	}
 	for _, n := range s.Nodes {
@@ -134,16 +134,16 @@ func checkTerms(s State, bad func(rule, f string, a ...any)) {
 			bad("orders", "node %s is quarantined since %d and was cleared at %d", n.Name, n.Quarantined, n.Cleared)
 		}
 		if (!n.Standby && !n.StandbyTerm.IsZero()) || (!n.Maintenance && !n.MaintenanceTerm.IsZero()) {
-			bad("orders", "node %s: the end of an order that is over", n.Name)
+			bad("orders", "node %s has a time limit for an operator request that has ended", n.Name)
 		}
 	}
 	for _, g := range s.Groups {
 		if (g.MoveTo == "" && !g.MoveTerm.IsZero()) || (!g.Unmanaged && !g.UnmanagedTerm.IsZero()) {
-			bad("orders", "group %s: the end of an order that is over", g.Name)
+			bad("orders", "group %s has a time limit for an operator request that has ended", g.Name)
 		}
 		for i := range g.Bans {
 			if i > 0 && g.Bans[i-1].Node >= g.Bans[i].Node {
-				bad("orders", "group %s: its bans are not in order", g.Name)
+				bad("orders", "group %s: its bans are not sorted", g.Name)
 			}
 		}
 	}

@@ -76,17 +76,17 @@ const MaxDoubts = 8
 func CheckWatchdog(w *Watchdog) error {
 	switch {
 	case w.Device == "" || w.Device != clip(w.Device) || w.Identity != clip(w.Identity):
-		return fmt.Errorf("a watchdog needs a device of at most %d bytes", MaxReason)
+		return fmt.Errorf("a watchdog needs a device name of at most %d bytes", MaxReason)
 	case w.Timeout < time.Second || w.Longest < w.Timeout || w.Longest > MaxTimeout:
-		return fmt.Errorf("watchdog %s: timeout %v and longest %v do not go together: 1s <= timeout <= longest <= %v", w.Device, w.Timeout, w.Longest, MaxTimeout)
+		return fmt.Errorf("watchdog %s: timeout %v and longest reset time %v violate the rule 1s <= timeout <= longest <= %v", w.Device, w.Timeout, w.Longest, MaxTimeout)
 	case w.Measured < 0 || w.Measured > w.Longest:
-		return fmt.Errorf("watchdog %s: a drill measured %v, longer than the longest of %v", w.Device, w.Measured, w.Longest)
+		return fmt.Errorf("watchdog %s: a drill measured %v, which exceeds the longest reset time of %v", w.Device, w.Measured, w.Longest)
 	case len(w.Doubts) > MaxDoubts || !slices.IsSorted(w.Doubts):
-		return fmt.Errorf("watchdog %s: its doubts are not a short sorted list", w.Device)
+		return fmt.Errorf("watchdog %s: its list of warnings is too long or not sorted", w.Device)
 	}
 	for _, d := range w.Doubts {
 		if _, known := doubts[d]; !known {
-			return fmt.Errorf("watchdog %s: doubt %q is not known", w.Device, clip(string(d)))
+			return fmt.Errorf("watchdog %s: warning %q is not known", w.Device, clip(string(d)))
 		}
 	}
 	return nil
@@ -157,16 +157,16 @@ func (f *Fence) BoundSum() string {
 // proposer waited the whole of it on its own clock since it applied that tick (rules 2 and 8).
 func watchdogProves(f *Fence, ev Evidence) string {
 	if f.Bound <= 0 || f.Watchdog == nil {
-		return "there is no watchdog whose bound counts"
+		return "the node has no watchdog that can be used for fencing"
 	}
 	if ok, _ := f.Watchdog.Admissible(f.WatchdogAny); !ok {
-		return "its watchdog is not one whose evidence is taken"
+		return "its watchdog is not of a kind that is accepted for fencing"
 	}
 	switch {
 	case ev.Tick != f.TickIndex:
-		return fmt.Sprintf("entry %d was timed, the bound counts from entry %d", ev.Tick, f.TickIndex)
+		return fmt.Sprintf("the wait was measured from entry %d, but must be measured from entry %d", ev.Tick, f.TickIndex)
 	case ev.Waited < f.Bound:
-		return fmt.Sprintf("only %v of the watchdog's bound of %v = %s have passed", ev.Waited, f.Bound, f.BoundSum())
+		return fmt.Sprintf("only %v of the watchdog's maximum reset time of %v = %s have passed", ev.Waited, f.Bound, f.BoundSum())
 	}
 	return ""
 }

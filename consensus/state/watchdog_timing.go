@@ -24,11 +24,11 @@ func CheckWatchdogTiming(t Timing, node ids.Node, tw time.Duration) error {
 	case t.WatchdogMargin <= 0 || t.WatchdogMargin > MaxWatchdogTimeout:
 		return fmt.Errorf("timing: watchdog_margin is %v: it must be more than 0 and at most %v", t.WatchdogMargin, MaxWatchdogTimeout)
 	case t.Lease > tw:
-		return fmt.Errorf("timing: lease <= watchdog timeout of %s does not hold: %v > %v", node, t.Lease, tw)
+		return fmt.Errorf("timing: the rule lease <= watchdog timeout of %s is violated: %v > %v", node, t.Lease, tw)
 	case t.RestartGrace > tw:
-		return fmt.Errorf("timing: restart_grace <= watchdog timeout of %s does not hold: %v > %v", node, t.RestartGrace, tw)
+		return fmt.Errorf("timing: the rule restart_grace <= watchdog timeout of %s is violated: %v > %v", node, t.RestartGrace, tw)
 	case t.RestartGrace-2*t.Interval < restart:
-		return fmt.Errorf("timing: restart of the daemon <= restart_grace - 2 x interval does not hold, and %s has a watchdog: %v > %v", node, restart, t.RestartGrace-2*t.Interval)
+		return fmt.Errorf("timing: the rule daemon restart time <= restart_grace - 2 x interval is violated for %s, which has a watchdog: %v > %v", node, restart, t.RestartGrace-2*t.Interval)
 	}
 	return nil
 }
@@ -36,7 +36,7 @@ func CheckWatchdogTiming(t Timing, node ids.Node, tw time.Duration) error {
 // CheckWatchdogs checks what a configuration asks of the watchdogs of its nodes, all of them together.
 func CheckWatchdogs(c *Config) error {
 	if e := c.WatchdogEvidence; e != "" && e != EvidenceAny {
-		return fmt.Errorf("watchdog_evidence is %q: the only value is %s", clip(e), EvidenceAny)
+		return fmt.Errorf("watchdog_evidence is %q: the only valid value is %s", clip(e), EvidenceAny)
 	}
 	for i := range c.Nodes {
 		n := &c.Nodes[i]

@@ -14,12 +14,12 @@ func TestWatchdogTiming(t *testing.T) {
 	const s = time.Second
 	for want, change := range map[string]func(*state.Config){
 		"": func(*state.Config) {},
-		"lease <= watchdog timeout of n2 does not hold: 5s > 4s": func(c *state.Config) { c.Nodes[1].Watchdog.Timeout = 4 * s },
-		"lease <= watchdog timeout of n1 does not hold: 5s > 3s": func(c *state.Config) { c.Timing.Watchdog = 3 * s },
-		"restart_grace <= watchdog timeout of n1 does not hold: 5.5s > 5s": func(c *state.Config) {
+		"lease <= watchdog timeout of n2 is violated: 5s > 4s": func(c *state.Config) { c.Nodes[1].Watchdog.Timeout = 4 * s },
+		"lease <= watchdog timeout of n1 is violated: 5s > 3s": func(c *state.Config) { c.Timing.Watchdog = 3 * s },
+		"restart_grace <= watchdog timeout of n1 is violated: 5.5s > 5s": func(c *state.Config) {
 			c.Timing.RestartGrace = 5500 * time.Millisecond
 		},
-		"restart of the daemon <= restart_grace - 2 x interval does not hold, and n1 has a watchdog: 600ms > 599ms": func(c *state.Config) {
+		"daemon restart time <= restart_grace - 2 x interval is violated for n1, which has a watchdog: 600ms > 599ms": func(c *state.Config) {
 			c.Timing.Interval, c.Timing.Warn, c.Timing.Dead = 50*time.Millisecond, 100*time.Millisecond, 200*time.Millisecond
 			c.Timing.RestartGrace = 699 * time.Millisecond
 		},
@@ -28,7 +28,7 @@ func TestWatchdogTiming(t *testing.T) {
 		"the watchdog timeout of n2 is 10m1s":                            func(c *state.Config) { c.Nodes[1].Watchdog.Timeout = 601 * s },
 		"watchdog_margin is 0s: it must be more than 0":                  func(c *state.Config) { c.Timing.WatchdogMargin = 0 },
 		"the pretimeout of its watchdog is 20s: it must be whole second": func(c *state.Config) { c.Nodes[1].Watchdog.Pretimeout = 20 * s },
-		"watchdog_evidence is \"all\": the only value is any":            func(c *state.Config) { c.WatchdogEvidence = "all" },
+		"watchdog_evidence is \"all\": the only valid value is any":      func(c *state.Config) { c.WatchdogEvidence = "all" },
 	} {
 		p, err := state.Profile("default")
 		if err != nil {

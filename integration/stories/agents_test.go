@@ -196,7 +196,7 @@ func (s *story) changes(file string, ocf bool) {
 		}
 	}
 	s.must(apply("{fake: {file: /etc/picket/app.secret}}", "{fake: other}"))
-	settled := "group app runs on " + n + " as it is configured now"
+	settled := "group app runs on " + n + " with its new configuration"
 	same(settled, 1)
 	s.must(apply(dummy, ""))
 	same(settled, 2)

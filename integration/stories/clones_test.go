@@ -79,7 +79,7 @@ func TestClones(t *testing.T) {
 		s.apply(file)
 		s.cloned("+cache +proxy", s.Nodes...)
 		s.unmoved(s.well())
-		if said := s.refused("node1", "group", "restart", "proxy"); !strings.Contains(said, "one node after the other") {
+		if said := s.refused("node1", "group", "restart", "proxy"); !strings.Contains(said, "one node at a time") {
 			s.Errorf("group restart says: %s", said)
 		}
 	})

@@ -36,7 +36,7 @@ func TestWaitsForNewer(t *testing.T) {
 		s.must(s.Apply(s.ctx, clusterFile(s.Nodes, "", "")+"  db:\n    nodes: [node1, node2]\n    resources:\n"+
 			"      - {ocf: pacemaker:Stateful, params: {state: /run/stateful}, promote: true, monitor: 1s}\n"))
 		s.reads("node3", "status", "state OK", "node1 primary has every acknowledged write", "node2 ready has every acknowledged write according to its agent")
-		s.reads("node3", "simulate --lose node2", "node1 goes on without the copy on node2")
+		s.reads("node3", "simulate --lose node2", "node1 continues without the replica on node2")
 
 		s.must(s.Lab.Power(s.ctx, "node2", false))
 		s.reads("node3", "status", "DEGRADED", "node2 unknown promoting it would lose all that was written since")

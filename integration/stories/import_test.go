@@ -47,7 +47,7 @@ func (s *story) dryRun(node, file string) []string {
 	}
 	var told []string
 	for _, x := range a.Steps {
-		told = append(told, map[string]string{"revoke": "group " + x.Group + " is to be released", "stop": "group " + x.Group + " released by " + x.Node,
+		told = append(told, map[string]string{"revoke": "group " + x.Group + " will be stopped and released", "stop": "group " + x.Group + " released by " + x.Node,
 			"grant": "group " + x.Group + " granted to " + x.Node, "start": "group " + x.Group + " runs on " + x.Node, "change": x.Node + ": acquired "}[x.Kind])
 	}
 	return told

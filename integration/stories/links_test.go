@@ -127,7 +127,7 @@ func (s *story) othersDoNotReachEachOther() {
 	for _, link := range []string{netlab.LinkPublic, netlab.LinkHeartbeat} {
 		s.must(s.Lab.Impair(s.ctx, pair[0], netlab.Cut{Link: link, What: netlab.WhatTCP, Peer: pair[1]}))
 	}
-	want := fmt.Sprintf("%s and %s do not reach each other over TCP", pair[0], pair[1])
+	want := fmt.Sprintf("%s and %s cannot reach each other over TCP", pair[0], pair[1])
 	s.must(cluster.Until(s.ctx, act, func() (string, error) {
 		said := strings.Join(strings.Fields(s.picket(lead, "status")), " ")
 		if _, survives, _ := strings.Cut(said, " survives "); strings.Contains(survives, want) {

@@ -83,7 +83,7 @@ func (s *story) leaseKept() {
 		log, err := os.ReadFile(filepath.Join(s.Lab.Dir(), "nodes", n, "daemon.log"))
 		s.must(err)
 		for _, line := range strings.Split(string(log), "\n") {
-			if strings.Contains(line, "lost its lease") || strings.Contains(line, "this machine is reset") {
+			if strings.Contains(line, "LEASE_LOST") || strings.Contains(line, "this machine is reset") {
 				s.Fatalf("%s: %s", n, line)
 			}
 		}

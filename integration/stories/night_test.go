@@ -51,8 +51,8 @@ func (s *story) crash() { s.sh("node1", "rm /run/shop") }
 
 func troubles() []trouble {
 	const (
-		node1 = `node1 (became unreachable|is unreachable|is lost|does not answer|was fenced|went down)|heartbeats of node1 stopped`
-		mend1 = `(?i)(repair|find out why|mend|bring|switch) node1`
+		node1 = `node1 (became unreachable|is unreachable|is lost|was fenced|went down)|heartbeats of node1 stopped`
+		mend1 = `(?i)(repair|find out why|check|bring|power) node1`
 		look1 = `power of node1`
 		cable = `check the cable`
 	)
@@ -62,10 +62,10 @@ func troubles() []trouble {
 		{"owner and BMC die", 0, func(s *story) { s.must(s.Lab.Unplug(s.ctx, "node1")) }, `web.*DOWN`, node1, look1},
 		{"owner of 22 groups and BMC die", 20, func(s *story) { s.must(s.Lab.Unplug(s.ctx, "node1")) }, `DOWN`, node1, look1},
 		{"idle node dies", 0, func(s *story) { s.must(s.Lab.Unplug(s.ctx, "node2")) },
-			"", `node2 (went down|is unreachable|is lost|does not answer)`, `look at the power`},
+			"", `node2 (went down|is unreachable|is lost)`, `check node2, including its power`},
 		{"two nodes die", 0, func(s *story) { s.must(s.Lab.Unplug(s.ctx, "node1")); s.must(s.Lab.Unplug(s.ctx, "node2")) },
 			`web.*not running`, `no (majority|quorum|leader)`, `(?i)bring|power`},
-		{"daemon is killed", 0, func(s *story) { s.must(s.Lab.Kill(s.ctx, "node1")) }, `web`, `not run on node1|daemon on node1 stopped|node1 (went down|became|was)`, ""},
+		{"daemon is killed", 0, func(s *story) { s.must(s.Lab.Kill(s.ctx, "node1")) }, `web`, `not running on node1|daemon on node1 stopped|node1 (went down|became|was)`, ""},
 		{"daemon hangs", 0, func(s *story) { s.must(s.Lab.Pause(s.ctx, "node1")) }, `web`, node1, ""},
 		{"daemon is stopped", 0, func(s *story) { s.must(s.Lab.StopDaemon(s.ctx, "node2")) }, "", `node2 left`, `start picket on node2`},
 		{"owner is cut off", 0, func(s *story) { s.split("node1", netlab.Both) }, `web`, node1, mend1},

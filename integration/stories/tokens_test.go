@@ -43,11 +43,11 @@ func TestOldTokens(t *testing.T) {
 			}
 			s.replaceAll(shared.picket, s.byRestart)
 			s.atRest()
-			refused(ofRelease, "it was ended by a refused join of node1")
+			refused(ofRelease, "it was revoked by a refused join of node1")
 			s.picket(s.owner, "upgrade", "finalize")
-			refused(ofRelease, "it was ended by a refused join of node1")
+			refused(ofRelease, "it was revoked by a refused join of node1")
 			refused(line, "the token was revoked: create a new one")
-			refused(line, "it was ended by a refused join of node1")
+			refused(line, "it was revoked by a refused join of node1")
 		})
 	})
 }

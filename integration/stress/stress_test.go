@@ -12,7 +12,7 @@ func late(at time.Time, text string) cluster.Event {
 	return cluster.Event{
 		Time: at,
 		Code: "LOOP_LATE",
-		Text: "heartbeat loop ran " + text + " late (> 100ms)",
+		Text: "the heartbeat loop ran " + text + " late (limit 100ms)",
 		From: "node1",
 	}
 }
@@ -27,8 +27,8 @@ func TestEvents(t *testing.T) {
 		{
 			Time: after,
 			Code: "LINK_DEAD",
-			Text: "link node2:eth0 is dead",
-		}, {Time: after, Kind: "fence", Text: "node2 must be proven dead"},
+			Text: "link node2:eth0 is down",
+		}, {Time: after, Kind: "fence", Text: "node2 is marked for fencing"},
 		{Time: after, Kind: "node", Text: "nothing to tell"},
 	}, began)
 	for class, want := range map[string]int{"100-200 ms": 2, "200-400 ms": 1, "600-1000 ms": 0, "1000 ms and more": 1} {

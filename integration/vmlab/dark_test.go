@@ -78,7 +78,7 @@ func cord(s *story) {
 			s.Errorf("an attempt says that it worked, against a BMC without power: %+v", a)
 		}
 	}
-	s.order(s.events("node2"), "node1 must be proven dead", "attempt 1: .* powers it off", "PROVEN_WATCHDOG ", "group web granted to node2", "group web runs on node2")
+	s.order(s.events("node2"), "node1 is marked for fencing", "attempt 1: .* powers it off", "PROVEN_WATCHDOG ", "group web granted to node2", "group web runs on node2")
 	s.outage("the cord is pulled", cut)
 	s.must(one.PlugCord())
 	s.runsOn("node1", wellLimit)

@@ -127,7 +127,7 @@ func TestDRBD(t *testing.T) {
 			s.alike(primary)
 			if story.name == "held" { // A node that hears of its own fence resets itself if it is quicker than its BMC.
 				before = slices.DeleteFunc(s.resets(), func(line string) bool {
-					return !slices.Contains(before, line) && !strings.Contains(line, "has been condemned")
+					return !slices.Contains(before, line) && !strings.Contains(line, "is marked for fencing")
 				})
 			}
 			if story.name != "island" { // a primary that is cut off cannot unmount what is suspended

@@ -163,7 +163,7 @@ func (s *story) drilled(before declared, atMost, atLeast time.Duration) {
 	known := 0 * time.Second
 	b, err := s.get(s.node("node2"), "/v1/events?since=0")
 	s.must(err)
-	if m := regexp.MustCompile(`after the last feed, known to within ([0-9a-zµ.]+)`).FindAllSubmatch(b, -1); m != nil {
+	if m := regexp.MustCompile(`after the last feed, measured to within ([0-9a-zµ.]+)`).FindAllSubmatch(b, -1); m != nil {
 		known, err = time.ParseDuration(string(m[len(m)-1][1]))
 		s.must(err)
 	} else {

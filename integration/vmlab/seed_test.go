@@ -138,7 +138,7 @@ func powerOff(s *story) {
 	s.figure("takeover after", time.Duration(s.notBefore("node2", one.Died(cut))-cut))
 	s.outage("the power goes", cut)
 	s.oneFence("node1", boot, "power-off")
-	s.order(s.events("node2"), "node1 must be proven dead", "attempt 1: .* powers it off", "PROVEN_OFF ", "group web granted to node2", "group web runs on node2")
+	s.order(s.events("node2"), "node1 is marked for fencing", "attempt 1: .* powers it off", "PROVEN_OFF ", "group web granted to node2", "group web runs on node2")
 	s.must(one.PowerOn())
 	s.runsOn("node1", wellLimit)
 	if now := one.Boot(); now == boot {
@@ -179,7 +179,7 @@ func cutAll(s *story) {
 	s.figure("powered off after", time.Duration(death-cut))
 	s.figure("takeover after", time.Duration(took-cut))
 	s.oneFence("node1", boot, "power-off")
-	s.order(s.events("node2"), "node1 must be proven dead", "attempt 1: .* powers it off", "attempt 1 ended", "PROVEN_OFF ", "group web granted to node2", "group web runs on node2")
+	s.order(s.events("node2"), "node1 is marked for fencing", "attempt 1: .* powers it off", "attempt 1 ended", "PROVEN_OFF ", "group web granted to node2", "group web runs on node2")
 	// It boots behind cut cables.
 	_, err := one.AwaitBoot(s.ctx, "")
 	s.must(err)
@@ -220,7 +220,7 @@ func pause(s *story) {
 	s.figure("powered off after", time.Duration(death-paused))
 	s.figure("takeover after", time.Duration(took-paused))
 	f := s.oneFence("node1", boot, "power-off")
-	s.order(s.events("node2"), "node1 must be proven dead", "attempt 1: .* powers it off", "PROVEN_OFF ", "group web granted to node2", "group web runs on node2")
+	s.order(s.events("node2"), "node1 is marked for fencing", "attempt 1: .* powers it off", "PROVEN_OFF ", "group web granted to node2", "group web runs on node2")
 	time.Sleep(time.Until(time.Now().Add(25*time.Second - time.Duration(check.Now()-paused))))
 	_ = one.Resume() // it is another boot by now, or off: nothing of the paused one can go on
 	s.outage("the hypervisor pauses the owner", paused)

@@ -369,7 +369,7 @@ func (s *story) figure(what string, d time.Duration) {
 func (s *story) noticed(teller, node string, cut int64) {
 	s.Helper()
 	for _, e := range s.events(teller) {
-		if !strings.HasPrefix(e.Text, node+" must be proven dead") {
+		if !strings.HasPrefix(e.Text, node+" is marked for fencing") {
 			continue
 		}
 		from, _, err := s.node(teller).Harness(e.Time)

@@ -102,7 +102,7 @@ type lossOffer struct {
 
 var (
 	reAcceptLoss = regexp.MustCompile(`picket group accept-loss ` + pg + ` --node (node\d) --loss \d+`)
-	reLossCost   = regexp.MustCompile(`^bring (.*) back with its data; only if that is gone for good, lose (.*): picket group`)
+	reLossCost   = regexp.MustCompile(`^bring (.*) back with its data; only if .* you accept losing (.*), run: picket group`)
 	reLossTime   = regexp.MustCompile(`written since (\d+-\d\d-\d\d \d\d:\d\d:\d\d) UTC`)
 	reMoveAside  = regexp.MustCompile(`pg_ctlcluster \d+ main stop; mv \S+/main \S+/main\.old`)
 )

@@ -10,6 +10,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/picket-ha/picket/consensus/reason"
 )
 
 // dbScene builds the facts of a week with the PostgreSQL group. The row that is acknowledged at time t has the number t.
@@ -54,7 +56,7 @@ func (s *dbScene) inSyncDuring(from, to time.Duration, inSync ...string) {
 
 // accepts records an accept-loss command at 38 s whose cost names a time of the week.
 func (s *dbScene) accepts(since time.Duration) {
-	cost := "all that was written since " + weekStart.Add(since).Format(time.DateTime) + " UTC (its lag reached 16 KiB)"
+	cost := "all data written since " + weekStart.Add(since).Format(time.DateTime) + " UTC (its lag reached 16 KiB)"
 	s.db.accepted = append(s.db.accepted, acceptedLoss{int64(38 * sec), lossOffer{cost: cost}})
 }
 
@@ -118,7 +120,7 @@ func TestDatabaseJudges(t *testing.T) {
 		"row lost after the command":            {losing(25*sec, 41*sec), ruleRows},
 		"cost without a time": {func(s *dbScene) {
 			losing(25*sec, 30*sec)(s)
-			s.db.accepted[0].cost = "all that other nodes have and node2 has not"
+			s.db.accepted[0].cost = "all data that other nodes have and node2 has not"
 		}, ruleRows},
 		"cost from a clock that is ahead":     {wrongClock("clock-ahead", time.Hour, 25*sec), ""},
 		"row lost before the clock was ahead": {wrongClock("clock-ahead", time.Hour, 19*sec), ruleRows},
@@ -201,17 +203,17 @@ func TestDatabaseJudges(t *testing.T) {
 func TestLossOffer(t *testing.T) {
 	const (
 		command = "picket group accept-loss pg --node node1 --loss 4711"
-		cost    = "all that was written since 2026-03-01 03:00:00 UTC (its lag reached 16 KiB)"
+		cost    = "all data written since 2026-03-01 03:00:00 UTC (its lag reached 16 KiB)"
 	)
 	for _, c := range []struct {
 		code, action string
 		want         lossOffer
 	}{
-		{"WAITS_FOR_NEWER", "bring node2, node3 back with its data; only if that is gone for good, lose " + cost + ": " + command,
+		{"WAITS_FOR_NEWER", reason.New(reason.WaitsForNewer, "nodes", "node2, node3", "cost", cost, "group", pg, "node", "node1", "loss", "4711").Action(),
 			lossOffer{command, cost, []string{"node2", "node3"}}},
-		{"DATA_UNKNOWN", "choose the node whose data is kept, and overwrites that of the others; for node1: " + command,
+		{"DATA_UNKNOWN", "choose the node whose data is kept and overwrites the data on the others; to choose node1, run: " + command,
 			lossOffer{command: command, cost: "the replica's cost"}},
-		{"COPY_BEHIND", "bring node2 back: it catches up by itself", lossOffer{}},
+		{"COPY_BEHIND", "bring node2 back; its replica then catches up automatically", lossOffer{}},
 	} {
 		var s databaseStatus
 		text := `{"troubles": [{"code": "` + c.code + `", "action": "` + c.action + `"}],

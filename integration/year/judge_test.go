@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/picket-ha/picket/consensus/reason"
 	"github.com/picket-ha/picket/integration/check"
 )
 
@@ -256,6 +257,40 @@ func TestSteps(t *testing.T) {
 	} {
 		if got := steps("node3", "", action); !slices.Equal(got, want) {
 			t.Errorf("%s: %v", action, got)
+		}
+	}
+}
+
+// The administrator must keep understanding the catalogue's advice when it is reworded.
+func TestStepsFollowTheCatalogue(t *testing.T) {
+	back, command := []step{{node: "node2"}}, func(line string) []step { return []step{{"node3", line}} }
+	for code, want := range map[reason.Code][]step{
+		reason.NodeLost:          back,
+		reason.LostSilent:        back,
+		reason.NodeFenced:        back,
+		reason.NodeLeft:          back,
+		reason.NodeNotUp:         back,
+		reason.NodeLeftOff:       back,
+		reason.NodeStaysOff:      back,
+		reason.VoterDown:         back,
+		reason.FenceUnproven:     back,
+		reason.NoQuorum:          {{node: "node1"}, {node: "node2"}, {node: "node3"}},
+		reason.WaitsForWatchdog:  nil,
+		reason.GroupFailed:       command("picket group start web"),
+		reason.FailedOften:       command("picket group cleanup web"),
+		reason.GroupUnmanaged:    command("picket group manage web"),
+		reason.GroupBanned:       command("picket group unban web --node node2"),
+		reason.NodeStandby:       command("picket node online node2"),
+		reason.NodeQuarantined:   command("picket node clear node2"),
+		reason.FenceDeviceFailed: command("picket fence test node2"),
+		reason.FilesRewritten:    {{"node2", "picket reload"}},
+		reason.TimingPending:     {{"node2", "picket reload"}},
+		reason.LinkNoRoute:       {{"node2", "export BY_HAND=1; ip route add S dev I src A"}},
+		reason.SecondCopy:        {{"node2", groupNamed("web").byHand("stop")}},
+	} {
+		r := reason.New(code, "node", "node2", "owner", "node1", "group", "web", "subnet", "S", "interface", "I", "address", "A")
+		if got := steps("node3", r.Text(), r.Action()); !slices.Equal(got, want) {
+			t.Errorf("%s: %q gives the steps %v, want %v", code, r.Action(), got, want)
 		}
 	}
 }

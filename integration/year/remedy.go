@@ -16,9 +16,10 @@ import (
 // step is one thing that a remedy asks for: a command line on a node, or with line "" that the node runs picket again.
 type step struct{ node, line string }
 
+// The patterns accept the advice of this version and of the released ones. TestStepsFollowTheCatalogue checks them.
 var (
 	reCommand = regexp.MustCompile(`picket (group (?:start|cleanup|manage|unban)|node (?:online|clear)|fence test|alerts test) ([a-z][a-z0-9]*)( --node node\d)?`)
-	reBack    = regexp.MustCompile(`(?:start picket on|bring|switch|look at(?: the power and the network of)?|power of) (node\d)`)
+	reBack    = regexp.MustCompile(`(?:start picket on|bring|switch|check|look at(?: the power, the network and the daemon of)?|and the power of) (node\d)|power (node\d) on`)
 	reReload  = regexp.MustCompile(`on (node\d): picket reload`)
 	reMissing = regexp.MustCompile(`missing`)
 	reLine    = regexp.MustCompile(`^on (node\d)(?:, and not on node\d)?: (.*); then find out`)
@@ -36,7 +37,7 @@ func steps(node, text, action string) []step {
 	}
 	var list []step
 	for _, m := range reBack.FindAllStringSubmatch(action, -1) {
-		list = append(list, step{node: m[1]})
+		list = append(list, step{node: m[1] + m[2]})
 	}
 	if m := reReload.FindStringSubmatch(action); m != nil {
 		list = append(list, step{m[1], "picket reload"})

@@ -14,6 +14,7 @@ import (
 
 	"github.com/picket-ha/picket/cmd/picket/control"
 	"github.com/picket-ha/picket/consensus/reason"
+	"github.com/picket-ha/picket/consensus/state"
 	"github.com/picket-ha/picket/integration/terminal"
 )
 
@@ -102,32 +103,35 @@ func TestWatchOnTerminal(t *testing.T) {
 func TestFoldEvents(t *testing.T) {
 	log := control.NewEventLog(1000)
 	second := 0
-	add := func(kind, subject string, code reason.Code, format string, args ...any) {
-		e := control.Event{Time: at(0).Add(time.Duration(second) * time.Second), Kind: kind, Node: subject, Code: string(code),
-			Text: fmt.Sprintf(format, args...)}
+	add := func(kind, subject string, step state.Step, why reason.Reason, format string, args ...any) {
+		e := control.EventOf(kind, why)
+		e.Time, e.Node, e.Step = at(0).Add(time.Duration(second)*time.Second), subject, string(step)
+		e.Text = fmt.Sprintf(format, args...)
 		if kind == "group" || kind == "resource" {
 			e.Node, e.Group = "", subject
 		}
 		log.Append(e)
 	}
+	var none reason.Reason
+	noAnswer := reason.New(reason.FenceAttemptFailed, "outcome", "failed", "why", "the BMC does not answer")
 	for n := 1; n <= 4; n++ {
-		add("fence", "alpha", "", "attempt %d: %s powers it off with ipmi-1", n, []string{"beta", "gamma"}[n%2])
-		add("fence", "alpha", "", "attempt %d ended: failed, identity unproven, in 5.00%ds; the BMC does not answer", n, n)
+		add("fence", "alpha", state.StepPowerOff, none, "attempt %d: %s powers it off with ipmi-1", n, []string{"beta", "gamma"}[n%2])
+		add("fence", "alpha", state.StepPowerFailed, noAnswer, "attempt %d ended: failed, identity unproven, in 5.00%ds; the BMC does not answer", n, n)
 		second += 10
 	}
-	add("fence", "alpha", "", "attempt 5: beta powers it off with ipmi-1")
-	add("fence", "alpha", "", "attempt 5 ended: off, identity matched, in 41ms")
+	add("fence", "alpha", state.StepPowerOff, none, "attempt 5: beta powers it off with ipmi-1")
+	add("fence", "alpha", "", none, "attempt 5 ended: off, identity matched, in 41ms")
 	for _, why := range []string{"it is locked", "it is locked", "it is full", "it is locked"} {
 		second++
-		add("group", "db", reason.PreferredNode, "group db granted to node%d at epoch %d: it is preferred", second%2, second)
-		add("resource", "db", "", "acquiring script db")
-		add("group", "db", reason.StartFailedHere, "group db failed to start on node%d: %s", second%2, why)
+		add("group", "db", state.StepGrant, reason.New(reason.PreferredNode), "group db granted to node%d at epoch %d: it is preferred", second%2, second)
+		add("resource", "db", "", none, "acquiring script db")
+		add("group", "db", "", reason.New(reason.StartFailedHere, "why", why), "group db failed to start on node%d: %s", second%2, why)
 	}
 	for i := range 20 {
-		add("group", fmt.Sprintf("app-%02d", i), reason.GroupRuns, "group app-%02d runs on node%d", i, 1+i/19)
+		add("group", fmt.Sprintf("app-%02d", i), "", reason.New(reason.GroupRuns), "group app-%02d runs on node%d", i, 1+i/19)
 	}
-	add("group", "db", reason.GroupRuns, "group db runs on node3")
-	add("group", "db", reason.StartFailedHere, "group db failed to start on node1: it is locked")
+	add("group", "db", "", reason.New(reason.GroupRuns), "group db runs on node3")
+	add("group", "db", "", reason.New(reason.StartFailedHere, "why", "it is locked"), "group db failed to start on node1: it is locked")
 	var list []control.Event
 	for _, e := range log.All() {
 		list = append(list, *e)

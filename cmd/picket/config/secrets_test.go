@@ -90,7 +90,7 @@ func TestHeaderInClear(t *testing.T) {
 		return []byte(framed("top", "alerts:\n  - webhook: {url: '"+address+"', header_file: /etc/picket/hook}"))
 	}
 	_, err := ParseCluster("c.yaml", file("HTTP://example.org/hook"))
-	if err == nil || !strings.Contains(err.Error(), "c.yaml:3:20: the secret header would be sent to example.org unencrypted; write an address of https") {
+	if err == nil || !strings.Contains(err.Error(), "c.yaml:3:20: the secret header would be sent to example.org unencrypted; use an https address") {
 		t.Error(err)
 	}
 	if c, err := ParseStored("c.yaml", file("http://example.org/hook")); err != nil || len(c.Config.Alerts) != 1 {

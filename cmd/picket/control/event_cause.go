@@ -7,41 +7,48 @@ import (
 	"strings"
 
 	"github.com/picket-ha/picket/consensus/reason"
+	"github.com/picket-ha/picket/consensus/state"
 )
 
-var (
-	// attempt matches the events of a fence's attempt to cut the power, and what came of one that did not.
-	attempt = regexp.MustCompile(`^attempt \d+(?:: \S+ powers it off with (.*)| ended: ((?:failed|refused|expired).*))$`)
-	figure  = regexp.MustCompile(`\b[0-9][0-9a-zµ.:]*`)
-)
+// figure matches the counts, durations and addresses in which two occurrences of one problem may differ.
+var figure = regexp.MustCompile(`\b[0-9][0-9a-zµ.:]*`)
 
-// causeOf is Event.Cause. It has no meaning but that of being equal.
+// causeOf computes Event.Cause. The value is meaningful only when it is compared with another.
 func causeOf(e Event) string {
-	text := e.Text
-	switch m := attempt.FindStringSubmatch(text); {
-	case e.Kind == "fence" && m != nil:
-		text = e.Node + " " + m[1] + " " + m[2]
+	var text string
+	switch {
+	case e.Step == string(state.StepPowerOff):
+		text = e.Node
+	case e.Step == string(state.StepPowerFailed):
+		text = e.Node + " " + e.arg("outcome") + " " + e.arg("why")
 	case e.Group == "":
 		return ""
-	case e.Code == string(reason.StartFailedHere): // wherever it is tried
-		_, text, _ = strings.Cut(text, ": ")
-		fallthrough
+	case e.Code == string(reason.StartFailedHere): // The node on which the start failed does not matter.
+		text = strings.ReplaceAll(e.arg("why"), e.Group, "")
 	default:
-		text = strings.ReplaceAll(text, e.Group, "")
+		text = strings.ReplaceAll(e.Text, e.Group, "")
 	}
 	h := fnv.New64a()
 	h.Write([]byte(e.Kind + " " + e.Code + " " + figure.ReplaceAllString(text, "")))
 	return strconv.FormatUint(h.Sum64(), 36)
 }
 
-// Failed reports whether an event ends a try that has failed: a start of a group, or an attempt to cut the power.
-func (e Event) Failed() bool {
-	m := attempt.FindStringSubmatch(e.Text)
-	return e.Kind == "fence" && m != nil && m[2] != "" || e.Group != "" && e.Code == string(reason.StartFailedHere)
+// arg returns the value of an argument of the event's reason, or an empty string.
+func (e Event) arg(key string) string {
+	for _, a := range e.Args {
+		if a.Key == key {
+			return a.Value
+		}
+	}
+	return ""
 }
 
-// Tries reports whether an event begins such a try.
+// Failed reports whether an event ends an attempt that has failed: a start of a group, or a power command.
+func (e Event) Failed() bool {
+	return e.Step == string(state.StepPowerFailed) || e.Group != "" && e.Code == string(reason.StartFailedHere)
+}
+
+// Tries reports whether an event begins such an attempt.
 func (e Event) Tries() bool {
-	m := attempt.FindStringSubmatch(e.Text)
-	return e.Kind == "fence" && m != nil && m[1] != "" || e.Kind == "group" && strings.Contains(e.Text, " granted to ")
+	return e.Step == string(state.StepPowerOff) || e.Step == string(state.StepGrant)
 }

@@ -30,6 +30,9 @@ type Event struct {
 	Text string `json:"text"`
 	// Args are the reason's arguments, in order.
 	Args []Arg `json:"args,omitempty"`
+	// Step identifies a step of a failover whose code does not: grant, release, power-off or power-failed. It is empty
+	// for other events, and for those recorded by older versions.
+	Step string `json:"step,omitempty"`
 	// Cause is the same for events that a reader may take as one: the tries that fail for one reason, and what happens
 	// alike to many groups. It is "" for an event that stands by itself.
 	Cause string `json:"cause,omitempty"`

@@ -134,8 +134,8 @@ func TestJudge(t *testing.T) {
 			f.Status.Nodes[0].Ping = &control.PingStatus{Reachable: 1, Total: 2, Missing: []string{"gw"}}
 		}, "ping warn gw", "does not respond", false},
 		{"pings refused", func(f *Facts) {
-			f.Status.Conditions = []control.Condition{{Subject: "node1", Code: "PING_REFUSED", Text: "node1 cannot ask the ping nodes: no right", Action: "mend it"}}
-		}, "ping bad ", "cannot ask", false},
+			f.Status.Conditions = []control.Condition{{Subject: "node1", Code: "PING_REFUSED", Text: "node1 cannot ping the ping nodes: no right", Action: "mend it"}}
+		}, "ping bad ", "cannot ping", false},
 		{"another disk", func(f *Facts) {
 			f.Status.Conditions = []control.Condition{{Subject: "node1", Code: "PLACE_TAKEN", Text: "/dev/vdb is mounted on /data", Action: "end it"}}
 		}, "places warn ", "mounted on /data", false},

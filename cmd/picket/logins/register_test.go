@@ -109,7 +109,7 @@ func TestRevoke(t *testing.T) {
 	if want := []string{"n1 did not respond", "n3 runs an older version"}; err != nil || !slices.EqualFunc(a.Warnings, want, strings.HasPrefix) {
 		t.Errorf("%q, %v", a.Warnings, err)
 	}
-	c.hasTold("n2", "made by root(uid 0) on n1", "made by", "made by root(uid 0) on n1, has ended: revoked by root(uid 0) on n2")
+	c.hasTold("n2", "created by root(uid 0) on n1", "created by", "created by root(uid 0) on n1, has ended: revoked by root(uid 0) on n2")
 	n2 = c.start("n2")
 	c.opens(g, false, n2)
 	c.hasTold("n2")
@@ -153,7 +153,7 @@ func TestEnds(t *testing.T) {
 	if _, err := n1.Revoke(t.Context(), root, revoked.ID); err != nil {
 		t.Fatal(err)
 	}
-	c.hasTold("n2", "was made", "was made", "was made", "revoked")
+	c.hasTold("n2", "was created", "was created", "was created", "revoked")
 	c.now = c.now.Add(time.Hour)
 	n2.sweep()
 	n2.exchange(t.Context())

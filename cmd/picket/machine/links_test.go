@@ -86,7 +86,7 @@ func TestADeadLinkIsNamedOnce(t *testing.T) {
 		t.Errorf("told %v", told)
 	}
 	p := heartbeat.Path{Peer: "node2", Interface: "eth0"}
-	if r := flapReason(p); r.Text() != "link node2:eth0 comes and goes: more than 8 changes in 20s" ||
+	if r := flapReason(p); r.Text() != "link node2:eth0 is flapping: more than 8 changes in 20s" ||
 		flapWindow != 20*time.Second {
 		t.Errorf("%q", r.Text())
 	}
@@ -164,15 +164,15 @@ func TestWhoHasToGiveAnAddressUp(t *testing.T) {
 	}}
 	for _, tc := range []struct{ self, addr, mac, text, action string }{
 		{"node3", "192.168.60.200", node2,
-			"another machine uses 192.168.60.200 of node3: its MAC is 02:00:00:00:60:12 (lan0 of node2), seen on eth0",
+			"another machine is using address 192.168.60.200 of node3: its MAC address is 02:00:00:00:60:12 (lan0 of node2), seen on eth0",
 			"on node2: ip address del 192.168.60.200 dev lan0"},
 		{"node3", "192.168.60.200", stranger,
-			"another machine uses 192.168.60.200 of node3: its MAC is 02:00:00:00:60:99, seen on eth0",
-			"find the machine with MAC 02:00:00:00:60:99 and take 192.168.60.200 off there: it belongs to node3"},
+			"another machine is using address 192.168.60.200 of node3: its MAC address is 02:00:00:00:60:99, seen on eth0",
+			"find the machine with MAC address 02:00:00:00:60:99 and remove 192.168.60.200 from it, because that address belongs to node3"},
 		{"node2", "192.168.60.200", "02:00:00:00:60:13", "", ""}, // node3 says it
 		{"node2", "192.168.60.13", "02:00:00:00:60:13", "", ""},  // the address of a link of node3
 		{"node3", "192.168.60.50", stranger,
-			"another machine uses 192.168.60.50 of node3: its MAC is 02:00:00:00:60:99, seen on eth0",
+			"another machine is using address 192.168.60.50 of node3: its MAC address is 02:00:00:00:60:99, seen on eth0",
 			"find the machine with MAC address 02:00:00:00:60:99, decide which of the two machines should have 192.168.60.50, and remove the address from the other"},
 	} {
 		w := NewLinks(LinkOptions{

@@ -137,7 +137,7 @@ func TestResourceWords(t *testing.T) {
 	s.play(s.runner.Tick(2 * time.Second))
 	failed := []string{
 		"releasing file system /webdata (/dev/sdb5, ext3)",
-		"in the way of the stop of file system /webdata (/dev/sdb5, ext3): bash (pid 7, cwd)",
+		"the stop of file system /webdata (/dev/sdb5, ext3) is blocked by: bash (pid 7, cwd)",
 		"stop of file system /webdata (/dev/sdb5, ext3) failed: " + s.disk.err.Error(),
 	}
 	if diff := cmp.Diff(failed, s.heard()); diff != "" {
@@ -149,7 +149,7 @@ func TestResourceWords(t *testing.T) {
 
 	s.disk.err = nil
 	s.play(s.runner.Tick(4 * time.Second))
-	const inTheWay = "in the way of the stop of file system /webdata (/dev/sdb5, ext3): bash (pid 7, cwd)"
+	const inTheWay = "the stop of file system /webdata (/dev/sdb5, ext3) is blocked by: bash (pid 7, cwd)"
 	if n := strings.Count(s.log.String(), inTheWay); n != 4 {
 		t.Errorf("the log tells %d times who was in the way", n)
 	}

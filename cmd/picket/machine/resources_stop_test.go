@@ -60,7 +60,7 @@ func TestStopRights(t *testing.T) {
 	if d := cmp.Diff([]string{"proven", "given", "all"}, w.stops); d != "" || stops != 2 {
 		t.Errorf("the script was stopped %d times, the disk: %s", stops, d)
 	}
-	const left = "on node1 /dev/vdb (ext4) is mounted on /webdata: that is not web's, and is left alone"
+	const left = "on node1, /dev/vdb (ext4) is mounted on /webdata: this does not belong to group web, so picket leaves it alone"
 	if heard := s.heard(); len(slices.DeleteFunc(heard, func(x string) bool { return x != left })) != 1 {
 		t.Errorf("told: %q", heard)
 	}

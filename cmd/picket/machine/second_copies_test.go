@@ -79,7 +79,7 @@ func TestCopies(t *testing.T) {
 			t.Errorf("nothing runs twice: %q, %v was asked for", got, w.m.asked)
 		}
 		w.m.runs["script:foo"] = true
-		const want = "script:foo of group web runs on node2, too, while node1 owns the group: picket did not start it there (process 7)"
+		const want = "script:foo of group web is also running on node2, although node1 is the active node: picket did not start it there (process 7)"
 		if got := w.look(t, 55*time.Second); got != want {
 			t.Errorf("got %q", got)
 		}
@@ -91,7 +91,7 @@ func TestCopies(t *testing.T) {
 		if got := w.look(t, 10*time.Second); got != "" {
 			t.Errorf("when it is over: %q", got)
 		}
-		if len(w.events) != 2 || w.events[0] != want || !strings.Contains(w.events[1], "no longer runs on node2") {
+		if len(w.events) != 2 || w.events[0] != want || !strings.Contains(w.events[1], "no longer running on node2") {
 			t.Errorf("events: %q", w.events)
 		}
 	})
@@ -206,7 +206,7 @@ func TestByHand(t *testing.T) {
 			t.Errorf("it does not run: %q", got)
 		}
 		w.m.runs["script:foo"] = true
-		const want = "group web is unmanaged and has no owner, and runs on node2: a person has started it there"
+		const want = "group web is unmanaged and not assigned to a node, but was started manually on node2"
 		if got := w.look(t, 12*time.Second); got != want {
 			t.Errorf("it runs: %q", got)
 		}

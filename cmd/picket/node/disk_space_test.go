@@ -5,7 +5,7 @@ import "testing"
 func TestSpace(t *testing.T) {
 	const mib, gib = 1 << 20, 1 << 30
 	say := func(left string) string {
-		return "the disk of node1 is almost full: " + left + " are left below /var/lib/picket"
+		return "the disk of node1 is almost full: " + left + " free in /var/lib/picket"
 	}
 	for name, c := range map[string]struct {
 		space
@@ -23,7 +23,7 @@ func TestSpace(t *testing.T) {
 		"no inodes":          {space: space{free: gib, root: gib, size: 8 * gib, most: 1 << 19}, want: say("0 inodes")},
 		"inodes as it needs": {space: space{free: gib, root: gib, size: 8 * gib}},
 		"read-only": {space: space{size: 8 * gib, readOnly: true}, once: true,
-			want: "the disk of node1 has become read-only below /var/lib/picket: the next entry of the log ends picket there, and what node1 owns moves after a fence"},
+			want: "the file system of /var/lib/picket on node1 has become read-only: picket exits there at the next Raft log entry, and the groups of node1 fail over after it is fenced"},
 	} {
 		got := ""
 		if c.short() {

@@ -147,7 +147,7 @@ func TestRepeatedJoinIsTheSameMachine(t *testing.T) {
 		x := thief.joinOptions(first, o.Token)
 		x.Name = name
 		_, err := members.Join(t.Context(), x)
-		clustertest.Refused(t, err, "it was used already by node2: make a new one with picket token create")
+		clustertest.Refused(t, err, "it was already used by node2; create a new one with picket token create")
 	}
 	if d := cmp.Diff(before, clustertest.Tree(t, thief.root())); d != "" {
 		t.Errorf("a refused join left something: %s", d)

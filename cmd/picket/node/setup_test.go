@@ -321,12 +321,12 @@ func TestRefusedJoins(t *testing.T) {
 		{"other cluster", "use a token created by this cluster", stays, func(o *config.JoinOptions) { o.Token = foreign.Text }},
 		{"unknown secret", "not made by this cluster", stays, func(o *config.JoinOptions) { o.Token = mint(time.Time{}) }},
 		{"expired", "it has expired", stays, func(o *config.JoinOptions) { o.Token = mint(time.Now()) }},
-		{"used twice", "it was used already by node2", stays, func(o *config.JoinOptions) { o.Token = used }},
+		{"used twice", "it was already used by node2", stays, func(o *config.JoinOptions) { o.Token = used }},
 		{"name taken", "running: it is sending heartbeats; choose a different --name", ended, func(o *config.JoinOptions) { o.Name = "node2" }},
 		{"its own place, too soon", "otherwise choose a different --name; the token is still valid", stays, func(o *config.JoinOptions) {
 			o.Name, o.Links = "node2", second.links()
 		}},
-		{"revoked", "it was ended by root(uid 0)", stays, func(o *config.JoinOptions) {
+		{"revoked", "it was revoked by root(uid 0)", stays, func(o *config.JoinOptions) {
 			a := first.must(control.Operation{Kind: "token-create"})
 			listed := func() bool {
 				return slices.ContainsFunc(first.must(control.Operation{Kind: "token-list"}).Tokens, func(t control.Token) bool { return t.ID == a.TokenID })
@@ -382,7 +382,7 @@ func TestRefusedJoins(t *testing.T) {
 			if c.token == ended {
 				clustertest.Refused(t, err, "; the token was revoked: create a new one with picket token create")
 				_, err = joinInTurn(t, third.joinOptions(first, o.Token))
-				clustertest.Refused(t, err, "it was ended by a refused join")
+				clustertest.Refused(t, err, "it was revoked by a refused join")
 			}
 			if c.token != spent && admitted() {
 				t.Error("a refused join admitted the node")

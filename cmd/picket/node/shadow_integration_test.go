@@ -46,7 +46,7 @@ func TestShadow(t *testing.T) {
 			t.Errorf("%s has hands of type %T", b.name, n.resources)
 		}
 	}
-	y.told(reason.ShadowNowhere, "web runs on none of its nodes")
+	y.told(reason.ShadowNowhere, "web is not running on any of its nodes")
 
 	setAddress(t, y.address(0)) // the machines of this test share their interfaces
 	y.told(reason.ShadowTwice, "node1, node2 and node3 at the same time")

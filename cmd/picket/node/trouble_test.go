@@ -46,7 +46,7 @@ func TestJoinThroughFollower(t *testing.T) {
 	if errs[0] != nil {
 		won, lost, errs[1] = lost, won, errs[0]
 	}
-	clustertest.Refused(t, errs[1], "it was used already by "+won.name)
+	clustertest.Refused(t, errs[1], "it was already used by "+won.name)
 	if got := clustertest.Tree(t, lost.root()); len(got) != 2 { // the directory, and the password file of the BMC
 		t.Errorf("a refused join left %v", got)
 	}

@@ -63,7 +63,7 @@ func TestAcceptLoss(t *testing.T) {
 	scene.Silence("node1")
 	remove := control.Operation{Kind: "node-remove", Node: "node1"}
 	refused(remove, "only node1 has every write of script:/data")
-	refused(control.Operation{Kind: accept.Kind, Group: "db", Node: "node2"}, "loses all that was written since 2026-03-01 03:00:00 UTC (its lag reached 16 MiB)")
+	refused(control.Operation{Kind: accept.Kind, Group: "db", Node: "node2"}, "loses all data written since 2026-03-01 03:00:00 UTC (its lag reached 16 MiB)")
 	if got := refusal(t, scene, accept) + refusal(t, scene, remove); got != "" {
 		t.Error(got)
 	}
@@ -133,7 +133,7 @@ func TestCopyChanges(t *testing.T) {
 		"script:/data will be replicated to node3, which can take over once the initial copy is complete",
 		"script:/data will be stopped on node1; its data remains there but is no longer updated",
 		"only node1 has every write of script:/data, but the file omits that node, so db would wait for it; "+
-			"keep node1 in the nodes of group db until another one has caught up, then: picket apply FILE")
+			"keep node1 in the nodes of group db until another replica has caught up, then run: picket apply FILE")
 	told(&scene.State, state.Config{},
 		"script:/data will be stopped on node1, node2; its data remains there but is no longer updated",
 		"picket will no longer record that only node1 has every write of script:/data, so make a note of it")
@@ -152,7 +152,7 @@ func TestForecastOfNewCopies(t *testing.T) {
 		if err := checkNotElsewhere(then, set.Running); !res.OK() || err != nil || then.Owners["db"] != "node2" {
 			t.Errorf("%s: %v, %v, %+v", name, res, err, then.Steps)
 		}
-		if changes := scene.State.Changes(&set.Config); name == "by picket" && !strings.HasPrefix(changes[0], "group db is stopped and started again") {
+		if changes := scene.State.Changes(&set.Config); name == "by picket" && !strings.HasPrefix(changes[0], "group db is restarted") {
 			t.Errorf("%q", changes)
 		}
 	}

@@ -63,7 +63,7 @@ func TestAgain(t *testing.T) {
 		}
 		return out
 	}
-	if got := standing(); len(got) != 1 || got[0] != "group web could not start on node2 if it had to: "+string(webIP)+" lacks something" {
+	if got := standing(); len(got) != 1 || got[0] != "group web would not be able to start on node2: "+string(webIP)+" lacks something" {
 		t.Errorf("%v", got)
 	}
 	s.Replicas = []state.Replica{{Resource: webIP, Copies: []state.Copy{{Node: "node2", Is: state.CopyReady}}}}

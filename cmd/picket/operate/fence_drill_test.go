@@ -114,7 +114,7 @@ func TestFenceDrill(t *testing.T) {
 	refused("node9 is not known", func(_ *Operations, op *control.Operation, _ *state.State) { op.Node = "node9" }, nil)
 	refused("ipmi-7 of node2 is not known",
 		func(_ *Operations, op *control.Operation, _ *state.State) { op.Device = "ipmi-7" }, nil)
-	refused("does not know a drill of a fence device",
+	refused("a drill of a fence device is not supported",
 		func(_ *Operations, _ *control.Operation, s *state.State) { s.Format = 5 }, nil)
 	refused("this node is needed", func(r *Operations, _ *control.Operation, _ *state.State) {
 		r.PrepareDrill = func(context.Context, ids.Node) error { return control.Refused("", "this node is needed", "") }
@@ -138,7 +138,7 @@ func TestShadowDrills(t *testing.T) {
 		return control.Answer{}, nil
 	}
 	for _, op := range []control.Operation{{Kind: FenceDrill, Node: "node2", Device: "ipmi-1"}, {Kind: "alerts-test"}} {
-		if _, err := r.Operate(t.Context(), op); err == nil || !strings.Contains(err.Error(), "shadow cluster") {
+		if _, err := r.Operate(t.Context(), op); err == nil || !strings.Contains(err.Error(), "not available in shadow mode") {
 			t.Errorf("%s: %v", op.Kind, err)
 		}
 	}

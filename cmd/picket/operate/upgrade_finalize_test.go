@@ -81,9 +81,9 @@ func TestWithFormat(t *testing.T) {
 		{upgrading(1, now), seven, `format 7, "a downgrade to picket 0.1.0-dev, which does not support on_stop_fail; you can still downgrade to 0.1.0"`},
 		{upgrading(1, "0.1.0+format7"), seven, `format 7, "a downgrade`},
 		{upgrading(7, now), seven, `format 7, ""`},
-		{upgrading(1, "0.1.0-dev"), seven, "does not know on_stop_fail: node2 (picket 0.1.0-dev)"},
-		{upgrading(1, now), eight, "the way back to picket 0.1.0-dev is open; to close it for good: picket upgrade finalize"},
-		{upgrading(7, now), eight, "the way back to picket 0.1.0 is open"},
+		{upgrading(1, "0.1.0-dev"), seven, "on_stop_fail is not supported by the version of picket on these nodes: node2 (picket 0.1.0-dev)"},
+		{upgrading(1, now), eight, "a downgrade to picket 0.1.0-dev is still possible; to give up the option to downgrade, run: picket upgrade finalize"},
+		{upgrading(7, now), eight, "a downgrade to picket 0.1.0 is still possible"},
 		{upgrading(8, now), eight, `format 8, ""`},
 	} {
 		then, closes, err := withFormat(x.s, &x.c)

@@ -88,8 +88,8 @@ func TestSame(t *testing.T) {
 	s.look(1, "", "")
 	s.look(1, "", "node2")
 	s.look(3, "node2", "node2")
-	s.want([]string{"web runs on none of its nodes", "web runs on node2 again, after 3s without service",
-		"web went from node1 to node2, as picket decided: 3s without service, picket 1s"}, nil,
+	s.want([]string{"web is not running on any of its nodes", "web runs on node2 again, after 3s of downtime",
+		"web moved from node1 to node2, as picket would have decided: the downtime was 3s, compared with 1s for picket"}, nil,
 		[]string{"same=true it moved it from node1 to node2; picket would have done the same; 3000/1000 ms, 1 times"})
 	s.look(1, "", "node2") // one look may have been unlucky
 	s.look(3, "node2", "node2")
@@ -127,7 +127,7 @@ func TestDifference(t *testing.T) {
 		[]string{"same=false it runs it on node2; picket would run it on node1; 0/0 ms, 1 times"})
 	s = newStory(t)
 	s.look(12, "node2", "")
-	s.want([]string{"web runs on node2; picket would run it nowhere: it likes it there"}, []string{"node2"},
+	s.want([]string{"web runs on node2; picket would not run it on any node: it likes it there"}, []string{"node2"},
 		[]string{"same=false it runs it on node2; picket would not run it on any node; 0/10000 ms, 1 times"})
 }
 
@@ -151,11 +151,11 @@ func TestTwice(t *testing.T) {
 	s.look(1, "node1", "node1")
 	s.want(nil, nil, nil)
 	s.look(2, "node1 node2", "node1", both)
-	s.want([]string{"the address of web is on node1 and node2 at the same time"}, nil,
+	s.want([]string{"the address of web is active on node1 and node2 at the same time"}, nil,
 		[]string{"same=false it ran the address of web on node1 and node2 at the same time; picket would have run it on only one node; 0/0 ms, 1 times"})
 	s.look(3, "node1 node2", "node1", both)
 	s.look(1, "node1", "node1")
-	s.want([]string{"the address of web is on one node again, after 5s on several"}, nil,
+	s.want([]string{"the address of web is active on only one node again, after 5s on several"}, nil,
 		[]string{"same=false it ran the address of web on node1 and node2 at the same time for 5s; picket would have run it on only one node; 0/0 ms, 1 times"})
 }
 
@@ -176,7 +176,7 @@ func TestNextLeader(t *testing.T) {
 	s.look(1, "", "", func(g *Group) { g.Unknown = "node1 does not answer" })
 	s.look(1, "", "")
 	s.look(1, "node2", "node2")
-	s.want([]string{"web went from node1 to node2, as picket decided: 4s without service, picket 4s"}, nil,
+	s.want([]string{"web moved from node1 to node2, as picket would have decided: the downtime was 4s, compared with 4s for picket"}, nil,
 		[]string{"same=true it moved it from node1 to node2; picket would have done the same; 4000/4000 ms, 1 times"})
 }
 

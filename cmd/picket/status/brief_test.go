@@ -14,20 +14,20 @@ import (
 // the cluster cannot survive the loss of a node because of it.
 func TestBrief(t *testing.T) {
 	password := func(left string) string {
-		return "BMC at 10.20.30.101:623 does not accept user admin with this password; the login is tried again in " + left
+		return "BMC at 10.20.30.101:623 does not accept user admin with this password; the login is retried in " + left
 	}
 	troubles := []control.Trouble{
 		{
 			Groups: []string{"web"},
 			State:  control.TroubleDanger,
-			Action: "mend that, then: picket fence test node1",
-			Text:   "web is in danger: nobody takes over if node1 dies: its fence device cannot prove it off: " + password("3s"),
+			Action: "fix the problem, then run: picket fence test node1",
+			Text:   "web is in danger: nobody takes over if node1 dies: its fence device cannot confirm a power-off: " + password("3s"),
 		},
 		{
 			Groups: []string{"db"},
 			State:  control.TroubleDanger,
-			Action: "mend that, then: picket fence test node2",
-			Text:   "db is in danger: nobody takes over if node2 dies: its fence device cannot prove it off: " + password("31s"),
+			Action: "fix the problem, then run: picket fence test node2",
+			Text:   "db is in danger: nobody takes over if node2 dies: its fence device cannot confirm a power-off: " + password("31s"),
 		},
 		{
 			Groups: []string{"mail"},

@@ -89,8 +89,8 @@ func TestCatchingUp(t *testing.T) {
 		}
 		return strings.Join(codes, "\n")
 	}
-	if s := told(); !strings.HasPrefix(s, "CATCHING_UP node1 has not read the newest log entries yet") ||
-		!strings.HasSuffix(s, "at entry 497") {
+	if s := told(); !strings.HasPrefix(s, "CATCHING_UP node1 has not read the newest Raft log entries yet") ||
+		!strings.HasSuffix(s, "as of entry 497 on its disk") {
 		t.Errorf("it says %q", s)
 	}
 	v.CaughtUp = true

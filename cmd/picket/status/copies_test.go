@@ -100,10 +100,10 @@ func reads(t *testing.T, got, want string) {
 func TestCopies(t *testing.T) {
 	r, scene := sceneStatus(), statustest.Replicated(t)
 	reads(t, shown(r, scene, Looks{"node2": {statustest.Data: {Progress: "40% copied"}}}), `
-wait: nobody takes over if node1 dies; db is in danger
-node2 is getting its first copy of script:/data, and cannot take db over yet
-how far it is: picket why db
-survives the loss of node2 or node3, but not of node1 (db could not fail over: no node may own it now: node2 cannot take db over, since it may lack writes of script:/data; the cause was: it has had no complete copy since it joined the group)
+wait: no node can take over if node1 fails; db is at risk
+node2 is initializing its replica of script:/data and cannot take over db yet
+to see the progress, run: picket why db
+survives the loss of node2 or node3, but not of node1 (db could not fail over: no node is eligible to run the group: node2 cannot take over db, because its replica of script:/data is not in sync; the cause was: its replica has not been in sync since the node joined the group)
 node1 ready: has every acknowledged write
 node2 busy: has not completed its initial synchronization; it is being copied; 40% copied`)
 	reads(t, shown(r, scene.CatchUp(), Looks{"node1": {statustest.Data: {Lag: map[ids.Node]int64{"node2": 0}}}}), `
@@ -112,34 +112,34 @@ survives the loss of any one node
 node1 ready: has every acknowledged write
 node2 ready: has every acknowledged write`)
 	reads(t, foretold(scene, "node2")+foretold(scene, "node1"), `
-node1 goes on without the copy on node2: every write of script:/data is on node1
+node1 continues without the replica on node2: the in-sync replicas of script:/data are on node1
 node2 starts group db: script:/data`)
 	reads(t, shown(r, scene.FallBehind(), Looks{"node1": {statustest.Data: {Lag: map[ids.Node]int64{"node2": 20 << 20}}}}), `
-soon: nobody takes over if node1 dies; db is in danger
-node2 cannot take db over, since it may lack writes of script:/data; the cause was: its link is cut
-it catches up by itself while db runs; how far it is, and what hinders it: picket why db
-survives the loss of node2 or node3, but not of node1 (db could not fail over: no node may own it now: node2 cannot take db over, since it may lack writes of script:/data; the cause was: its link is cut)
+soon: no node can take over if node1 fails; db is at risk
+node2 cannot take over db, because its replica of script:/data is not in sync; the cause was: its link is cut
+the replica catches up automatically while db runs; to see its progress and any obstacles, run: picket why db
+survives the loss of node2 or node3, but not of node1 (db could not fail over: no node is eligible to run the group: node2 cannot take over db, because its replica of script:/data is not in sync; the cause was: its link is cut)
 node1 ready: has every acknowledged write
-node2 ready: promoting it would lose all that was written since 2026-03-01 03:00:00 UTC (its lag reached 16 MiB); reason for falling behind: its link is cut; lags by 20 MiB`)
+node2 ready: promoting it would lose all data written since 2026-03-01 03:00:00 UTC (its lag reached 16 MiB); reason for falling behind: its link is cut; lags by 20 MiB`)
 	reads(t, foretold(scene, "node1"), `
-group db is held: db waits for node1: it may have newer writes; node1 was fenced and is not back yet; to go on with node2 would lose all that was written since 2026-03-01 03:00:00 UTC (its lag reached 16 MiB)`)
+group db is held: db is waiting for node1: newer writes may exist there; node1 was fenced and has not rejoined yet; continuing with the data on node2 would lose all data written since 2026-03-01 03:00:00 UTC (its lag reached 16 MiB)`)
 
 	// No loss is offered while the node that has it all is there.
 	reads(t, shown(r, scene.Do(state.NodeMode{Node: "node1", Standby: true}).Release("db"), nil), `
 now: db is DOWN
-node1 is on standby; node2 cannot take db over, since it may lack writes of script:/data; the cause was: its link is cut
-to use it again: picket node online node1
+node1 is on standby; node2 cannot take over db, because its replica of script:/data is not in sync; the cause was: its link is cut
+to use the node again, run: picket node online node1
 survives the loss of any one node
 node1 ready: has every acknowledged write
-node2 ready: promoting it would lose all that was written since 2026-03-01 03:00:00 UTC (its lag reached 16 MiB); reason for falling behind: its link is cut`)
+node2 ready: promoting it would lose all data written since 2026-03-01 03:00:00 UTC (its lag reached 16 MiB); reason for falling behind: its link is cut`)
 	reads(t, shown(r, scene.Silence("node1"), nil), `
 now: db is waiting for node1, which may have newer writes; db is DOWN
 node1 is lost: no heartbeat for 1m0s
 bring node1 back with its data
-only if that is gone for good, lose all that was written since 2026-03-01 03:00:00 UTC (its lag reached 16 MiB): picket group accept-loss db --node node2 --loss 18
+only if that data is permanently lost, and you accept losing all data written since 2026-03-01 03:00:00 UTC (its lag reached 16 MiB), run: picket group accept-loss db --node node2 --loss 18
 survives only while no further node fails (only 1 of 3 voters would remain)
 node1 unknown: has every acknowledged write; node1 is not online
-node2 ready: promoting it would lose all that was written since 2026-03-01 03:00:00 UTC (its lag reached 16 MiB); reason for falling behind: its link is cut`)
+node2 ready: promoting it would lose all data written since 2026-03-01 03:00:00 UTC (its lag reached 16 MiB); reason for falling behind: its link is cut`)
 }
 
 func TestFollower(t *testing.T) {
@@ -148,15 +148,15 @@ func TestFollower(t *testing.T) {
 	scene.Say(check, state.Copy{Node: "node1", Is: state.CopyBusy, Why: "503"})
 	scene.Say(check, state.Copy{Node: "node2", Is: state.CopyBusy, Why: "503"})
 	reads(t, shown(r, scene, nil), `
-wait: group pg waits for follow:leader to say where the leader is: node1 does not lead: 503; node2 does not lead: 503
+wait: group pg is waiting for follow:leader to report a leader: node1 is not the service's leader: 503; node2 is not the service's leader: 503
 survives the loss of any one node
 node1 busy: 503
 node2 busy: 503`)
 	scene.Facts.Unserved = []plan.Unserved{{Group: "pg", Age: 2 * time.Minute}}
 	reads(t, shown(r, scene, nil), `
 now: pg is DOWN for 2m0s
-it waits for follow:leader to say where the leader is: node1 does not lead: 503; node2 does not lead: 503
-look at what elects the leader: the group only follows it
+the group is waiting for follow:leader to report a leader: node1 is not the service's leader: 503; node2 is not the service's leader: 503
+check the service that elects the leader; the group only follows that leader
 survives the loss of any one node
 node1 busy: 503
 node2 busy: 503`)
@@ -167,7 +167,7 @@ survives the loss of any one node
 node1 ready:
 node2 busy: 503`)
 	reads(t, foretold(scene, "node1"), `
-group pg waits until follow:leader names a leader; say node2
+group pg waits until follow:leader reports a leader, assumed here to be node2
 node2 starts group pg: follow:leader`)
 }
 
@@ -182,10 +182,10 @@ node1 ready:
 node2 ready:
 runs on node1, node2`)
 	reads(t, shown(r, scene.Say(proxy, state.Copy{Node: "node2", Is: state.CopyFailed, Why: "exit 1"}), nil), `
-soon: the copy of script:/proxy on node2 has failed
+soon: the replica of script:/proxy on node2 has failed
 exit 1
-mend that on node2: it is tried again by itself
-survives the loss of node2 or node3, but not of node1 (proxy could not fail over: no node may own it now: the copy of script:/proxy on node2 has failed: exit 1)
+fix the problem on node2; picket retries automatically
+survives the loss of node2 or node3, but not of node1 (proxy could not fail over: no node is eligible to run the group: the replica of script:/proxy on node2 has failed: exit 1)
 node1 ready:
 node2 failed: exit 1
 runs on node1`)

@@ -136,7 +136,7 @@ func TestFencedAlready(t *testing.T) {
 	s.Config.Nodes[0].Fence = []state.FenceDevice{{ID: "ipmi-1", Level: 1, IPMI: &state.IPMIOpts{TrustIdentity: true}}}
 	apply(state.FenceIntent{Target: x.Up, Reason: reason.New(reason.LostSilent, "node", "node1", "age", "1s")})
 	fence := at
-	is("node1 is already being fenced: no heartbeat of node1")
+	is("node1 is already being fenced: node1 has not sent a heartbeat")
 	begin := state.FenceBegin{
 		Fence:    fence,
 		N:        1,

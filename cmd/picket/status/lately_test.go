@@ -52,11 +52,11 @@ func TestLately(t *testing.T) {
 		"a first start":                 {[]reason.Reason{runs("web", "node1")}, ""},
 		"a restart in place":            {[]reason.Reason{runs("web", "node1"), fails("web", "node1"), runs("web", "node1")}, "web failed and recovered on node1: port 80 does not answer on node1 x1 1000"},
 		"a takeover":                    {[]reason.Reason{runs("web", "node1"), runs("db", "node2"), silent, reason.New(reason.ProvenOff, "node", "node1"), runs("web", "node2")}, "web failed over to node2: the heartbeats of node1 stopped x1 2900"},
-		"a move by way of another node": {[]reason.Reason{runs("web", "node2"), reason.New(reason.Failback, "group", "web", "node", "node1"), reason.New(reason.Failback, "group", "web", "node", "node3"), runs("web", "node1")}, "web moved from node2 to node1: it goes back to node1, the preferred node: failback is on x1 2000"},
+		"a move by way of another node": {[]reason.Reason{runs("web", "node2"), reason.New(reason.Failback, "group", "web", "node", "node1"), reason.New(reason.Failback, "group", "web", "node", "node3"), runs("web", "node1")}, "web moved from node2 to node1: the group fails back to node1, its preferred node x1 2000"},
 		"killed":                        {[]reason.Reason{runs("web", "node1"), reason.New(reason.ResourceKilled, "group", "web", "node", "node1"), runs("web", "node1")}, "web was restarted; a resource exceeded its stop timeout on node1 and was killed x1 0"},
 		"still down":                    {[]reason.Reason{runs("web", "node1"), fails("web", "node1")}, ""},
 		"again and again":               {[]reason.Reason{runs("web", "node1"), fails("web", "node1"), runs("web", "node1"), fails("web", "node1"), runs("web", "node1")}, "web failed and recovered on node1: port 80 does not answer on node1 x2 1000"},
-		"a move":                        {[]reason.Reason{runs("web", "node2"), reason.New(reason.Failback, "group", "web", "node", "node1"), runs("web", "node1")}, "web moved from node2 to node1: it goes back to node1, the preferred node: failback is on x1 1000"},
+		"a move":                        {[]reason.Reason{runs("web", "node2"), reason.New(reason.Failback, "group", "web", "node", "node1"), runs("web", "node1")}, "web moved from node2 to node1: the group fails back to node1, its preferred node x1 1000"},
 		"a move that failed":            {[]reason.Reason{runs("web", "node2"), reason.New(reason.Failback, "group", "web", "node", "node1"), reason.New(reason.StartFailedHere, "group", "web", "node", "node1", "why", "it hangs"), runs("web", "node2")}, "web failed and recovered on node2: it hangs on node1 x1 2000"},
 		"the first cause":               {[]reason.Reason{runs("web", "node1"), fails("web", "node1"), silent, runs("web", "node2")}, "web failed over to node2: port 80 does not answer on node1 x1 2000"},
 		"a fence of others'":            {[]reason.Reason{runs("web", "node2"), silent, runs("web", "node2")}, ""},
@@ -97,7 +97,7 @@ func TestLatelyWithoutMajority(t *testing.T) {
 	} {
 		got := recentReturns(c.events, &state.Config{}, now)
 		if len(got) != 1 || got[0].DownMS != c.down ||
-			got[0].Text != "db failed and recovered on node1: node1 lost its lease and stopped it" {
+			got[0].Text != "db failed and recovered on node1: node1 stopped the group because it had no valid lease" {
 			t.Errorf("%+v, want it down for %d ms", got, c.down)
 		}
 	}

@@ -97,7 +97,7 @@ func TestPromiseFollowsAPause(t *testing.T) {
 	for _, c := range []struct {
 		age  time.Duration
 		want string
-	}{{0, "tried again in 20s"}, {5 * time.Second, "tried again in 15s"}, {time.Minute, "the loss of any one node"}} {
+	}{{0, "next attempt is in 20s"}, {5 * time.Second, "next attempt is in 15s"}, {time.Minute, "the loss of any one node"}} {
 		v.Facts.Failures = []plan.FailureFact{{Entry: 9, Age: c.age}}
 		v.Plan = plan.Decide(v.State, v.Facts)
 		for p.get(v); p.busy(); { // a loaded machine shows the promise before for a while

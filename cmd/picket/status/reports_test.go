@@ -13,14 +13,14 @@ import (
 // The report of a daemon that does not start replaces what others see of it, until the node is heard again.
 func TestAiling(t *testing.T) {
 	var a FailedStarts
-	seen := "web is DOWN: " + reason.New(reason.LostDaemon).Brief("node2") + "; node2 is being proven off"
+	seen := "web is DOWN: " + reason.New(reason.LostDaemon).Brief("node2") + "; node2 is being fenced"
 	if got, do := a.Causes(seen, "wait"); got != seen || do != "wait" {
 		t.Errorf("nobody has said anything: %q", got)
 	}
 	a.note("node2", "the file system of /var/lib/picket is full"+strings.Repeat("\xff", 2*state.MaxReason))
-	if got, do := a.Causes(seen, "wait"); !strings.HasPrefix(do, "mend that on node2") ||
-		!strings.HasPrefix(got, "web is DOWN: picket does not start on node2: the file system of /var/lib/picket is full") ||
-		!strings.HasSuffix(got, "; node2 is being proven off") {
+	if got, do := a.Causes(seen, "wait"); !strings.HasPrefix(do, "fix the problem on node2") ||
+		!strings.HasPrefix(got, "web is DOWN: picket fails to start on node2: the file system of /var/lib/picket is full") ||
+		!strings.HasSuffix(got, "; node2 is being fenced") {
 		t.Errorf("%q", got)
 	}
 	up := false

@@ -37,7 +37,7 @@ func (r *Status) member() Source {
 // EventOf converts a journal line of the core to an event with the current time.
 func EventOf(j core.Journal) control.Event {
 	ev := control.EventOf(j.Kind, j.Reason)
-	ev.Index, ev.Text = j.Index, j.Text
+	ev.Index, ev.Text, ev.Step = j.Index, j.Text, string(j.Step)
 	switch j.Kind {
 	case "group":
 		ev.Group = j.Subject

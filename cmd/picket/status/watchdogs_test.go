@@ -91,7 +91,7 @@ func TestFitsDeclared(t *testing.T) {
 	s := statustest.Guarded(w, nil)
 	err := FitsDeclared(s.Config, s)
 	if err == nil ||
-		!strings.Contains(err.Error(), "lease <= watchdog timeout of n1 does not hold: 5s > 4s (a timeout of 5s was requested, but the driver set 4s)") {
+		!strings.Contains(err.Error(), "lease <= watchdog timeout of n1 is violated: 5s > 4s (a timeout of 5s was requested, but the driver set 4s)") {
 		t.Error(err)
 	}
 	c := s.Config

@@ -38,7 +38,7 @@ func TestWhyNamesOthers(t *testing.T) {
 			got = append(got, l.Name+" "+l.Verdict+" "+l.Text)
 		}
 	}
-	if len(got) != 1 || !strings.HasPrefix(got[0], "node2 left alone on node2 /dev/vdb is mounted on /data") {
+	if len(got) != 1 || !strings.HasPrefix(got[0], "node2 left alone on node2, /dev/vdb is mounted on /data") {
 		t.Errorf("%q", got)
 	}
 }
@@ -86,7 +86,7 @@ func TestWhyNamesTheHeir(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if waits := strings.Contains(e.Verdict, "waits for the bound of node1's watchdog") && strings.Contains(e.Verdict, "4.2") && e.Code == string(reason.WaitsForWatchdog); waits != c.fence {
+		if waits := strings.Contains(e.Verdict, "waiting for the watchdog to reset node1") && strings.Contains(e.Verdict, "4.2") && e.Code == string(reason.WaitsForWatchdog); waits != c.fence {
 			t.Errorf("%s: it waits for the watchdog: %t, want %t: %+v", c.name, waits, c.fence, e)
 		}
 		if !strings.HasSuffix(e.Verdict, c.heir) || c.heir == "" && strings.Contains(e.Verdict, "takes over") {

@@ -17,14 +17,14 @@ import (
 // clock, observers CLOCK_MONOTONIC_RAW, and the distance of the two is read once per audit.
 const slack = 2 * time.Millisecond
 
-// Lines of the log, as picket events tells them.
+// Lines of the log as picket events prints them, in this version and in the released ones.
 var (
 	reBegin   = regexp.MustCompile(`^attempt (\d+): (\S+) powers it (off|on) with (\S+)$`)
 	reEnd     = regexp.MustCompile(`^attempt (\d+) ended: (\S+?),`)
-	reIntent  = regexp.MustCompile(`^(\S+) must be proven dead: `)
+	reIntent  = regexp.MustCompile(`^(\S+) (?:is marked for fencing|must be proven dead): `)
 	reGrant   = regexp.MustCompile(`^group (\S+) granted to (\S+) at epoch (\d+): `)
 	reRuns    = regexp.MustCompile(`^group (\S+) runs on (\S+)$`)
-	reWaits   = regexp.MustCompile(`^group (\S+): its (?:addresses|leases) are extended no more: `)
+	reWaits   = regexp.MustCompile(`^group (\S+): its (?:addresses|leases) are (?:no longer renewed|extended no more): `)
 	reExpired = regexp.MustCompile(`^the (?:addresses|leases) of group (\S+) have expired on (\S+): .* for (\S+), longer than (\S+) = `)
 	reRelease = regexp.MustCompile(`^group (\S+) (?:released by|failed to start on) (\S+): `)
 )
@@ -106,11 +106,7 @@ func Audit(events []Event, powers []PowerCommand) []string {
 	a := &audit{intents: map[string]bool{}, freed: map[string]bool{}, attempts: map[string]*attempt{}, owner: map[string]string{}, granted: map[string]string{}, rounds: map[string]int{}, waits: map[string]bool{}}
 	seen := map[string]bool{}
 	for _, e := range events {
-		text := e.Text
-		if e.Kind == "group" {
-			text, _, _ = strings.Cut(text, ": ") // Versions differ in how they word the reason that follows.
-		}
-		key := fmt.Sprintf("%d %s", e.Index, text)
+		key := fmt.Sprintf("%d %s %s %s %s", e.Index, e.Kind, e.Node, e.Group, meaning(e))
 		if e.Index == 0 || seen[key] {
 			continue
 		}
@@ -126,6 +122,17 @@ func Audit(events []Event, powers []PowerCommand) []string {
 		a.power(p)
 	}
 	return a.broken
+}
+
+// meaning identifies an event independently of its wording, so that an entry that nodes of different versions have reported
+// counts once.
+func meaning(e Event) string {
+	for _, re := range []*regexp.Regexp{reBegin, reEnd, reIntent, reGrant, reRuns, reWaits, reExpired, reRelease} {
+		if re.MatchString(e.Text) {
+			return re.String()
+		}
+	}
+	return e.Code
 }
 
 func (a *audit) fence(e Event) {

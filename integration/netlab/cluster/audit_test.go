@@ -2,6 +2,7 @@ package cluster
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -34,7 +35,7 @@ func failover() []entry {
 	return []entry{
 		{0, "group", "", "PREFERRED_NODE", "group web granted to node1 at epoch 1: node1 is the highest-ranked eligible node"},
 		{10, "group", "", "", "group web runs on node1"},
-		{500, "fence", "node1", "LOST_SILENT", "node1 must be proven dead: no heartbeat of node1"},
+		{500, "fence", "node1", "LOST_SILENT", "node1 is marked for fencing: node1 has not sent a heartbeat"},
 		{510, "fence", "node1", "", "attempt 1: node2 powers it off with ipmi-1"},
 		{600, "fence", "node1", "", "attempt 1 ended: off, identity matched, in 80ms; reads off"},
 		{610, "fence", "node1", "PROVEN_OFF", "node1 was read back as off by ipmi-1"},
@@ -72,7 +73,7 @@ func TestAudit(t *testing.T) {
 	}{
 		{"as it should be", failover(), good, ""},
 		{"a command resent within its attempt", failover(), append(good, power(540, "node1", "node2", "down")), ""},
-		{"no intent", without(failover(), "node1 must be"), good, "without an open intent"},
+		{"no intent", without(failover(), "node1 is marked"), good, "without an open intent"},
 		{"no attempt in the log", without(failover(), "attempt 1"), good, "no attempt in the log covers it"},
 		{"shot before the attempt was committed", failover(), []PowerCommand{power(505, "node1", "node2", "down")}, "no attempt in the log covers it"},
 		{"shot after the attempt ended", failover(), []PowerCommand{power(610, "node1", "node2", "down")}, "no attempt in the log covers it"},
@@ -121,5 +122,18 @@ func TestFile(t *testing.T) {
 	}
 	if strings.Contains(f, "node3") {
 		t.Errorf("the witness is in\n%s", f)
+	}
+}
+
+// During an upgrade, nodes report one entry in the wording of their own version.
+func TestAuditUnderstandsReleasedWording(t *testing.T) {
+	const intent = 2
+	current, released := story(failover()...), story(failover()...)
+	released[intent].Text = "node1 must be proven dead: no heartbeat of node1"
+	mixed := slices.Insert(slices.Clone(current), intent+2, released[intent])
+	for name, events := range map[string][]Event{"released": released, "mixed": mixed} {
+		if broken := Audit(events, []PowerCommand{power(530, "node1", "node2", "down")}); len(broken) > 0 {
+			t.Errorf("%s: %q", name, broken)
+		}
 	}
 }

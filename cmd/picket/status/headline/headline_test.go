@@ -117,10 +117,10 @@ func TestHeadlines(t *testing.T) {
 		"moved just after its last start, for the loss before": {
 			moved(cluster("lost", danger), now.Sub(cluster("lost").Nodes[0].Since)-time.Second, "web"), atRisk},
 		"being fenced, as an older leader reports it": {cluster("fencing", trouble(control.TroubleDown,
-			of(reason.WaitsForFence).With("do", "if you have cut node1's power yourself: picket fence confirm node1"),
-			"web is DOWN: node1 does not answer on any link; node1 is being proven off", "web")),
-			"wait | node1 does not answer on any link; web is DOWN | node1 is being proven off |  | " +
-				"if you have cut node1's power yourself: picket fence confirm node1"},
+			of(reason.WaitsForFence).With("do", "if you have cut the power of the power of node1 yourself, run: picket fence confirm node1"),
+			"web is DOWN: node1 does not answer on any link; node1 is being fenced", "web")),
+			"wait | node1 does not answer on any link; web is DOWN | node1 is being fenced |  | " +
+				"if you have cut the power of the power of node1 yourself, run: picket fence confirm node1"},
 		"held": {held, "now | node1 is unreachable; 20 groups are DOWN for 9s | fencing is not confirmed; " + NoFurther +
 			" | check it | only if it is off: picket fence confirm node1\nDISK_FULL"},
 		"twenty scripts, one cause": {cluster("online", scripts...),
@@ -182,7 +182,7 @@ func TestNothingIsHidden(t *testing.T) {
 // A service that is down is told before a node that needs a person.
 func TestDownComesFirst(t *testing.T) {
 	down := control.Trouble{State: control.TroubleDown, Code: string(reason.Starting), Groups: []string{"web"},
-		Text: "web is DOWN: it is being started on node2"}
+		Text: "web is DOWN: the group is starting on node2"}
 	s := with(cluster("fenced", down), "node1", reason.New(reason.NodeQuarantined, "node", "node1", "why", "it was lost"))
 	Add(&s)
 	if len(s.Headlines) != 2 || s.Headlines[0].Text != "web is DOWN" || s.Headlines[1].Act != control.ActNow {

@@ -43,7 +43,7 @@ func (t Trouble) Text() string {
 
 // Impact describes the state of the groups, such as "DOWN on all nodes".
 func (t Trouble) Impact() string {
-	how := [...]string{"at risk", "NOT ANSWERING", "DOWN"}[t.rank()]
+	how := [...]string{"at risk", "NOT RESPONDING", "DOWN"}[t.rank()]
 	if t.Silent && t.Code == reason.Releasing {
 		how = "BEING STOPPED"
 	}

@@ -323,17 +323,22 @@ func (a *statusAnswer) checkSentences() {
 			continue
 		}
 		for _, m := range claimsSilent.FindAllStringSubmatch(text, -1) {
+			node := strings.Join(m[1:], "")
+			claim := strings.Replace(m[0], node, "NODE", 1)
 			a.seen["unreachable"]++
-			if node := strings.Join(m[1:], ""); a.audible(node) {
-				a.wrong(strings.Replace(m[0], node, "NODE", 1), "the heartbeats of %s arrive, and status says %q", node, text)
+			a.seen[claim]++
+			if a.audible(node) {
+				a.wrong(claim, "the heartbeats of %s arrive, and status says %q", node, text)
 			}
 		}
 		for _, m := range claimsRunsOn.FindAllStringSubmatch(text, -1) {
+			a.seen["location"]++
 			if g := a.group(m[1]); g.Owner != m[2] {
 				a.wrong("location", "the table has %s on %q, and the text says %q", g.Name, g.Owner, text)
 			}
 		}
 		for _, m := range claimsRunning.FindAllStringSubmatch(text, -1) {
+			a.seen["running again"]++
 			if g := a.group(m[1]); g.State != "running" && g.State != "unmanaged" {
 				a.wrong("running", "the table has %s as %s, and the text says %q", g.Name, g.State, text)
 			}

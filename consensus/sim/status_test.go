@@ -56,7 +56,7 @@ var statusScenes = []statusScene{
 		w.run(4 * time.Second)
 		w.operate(state.Move{Group: "db", To: "node2", Operator: "root"})
 		w.run(2 * time.Second)
-	}, []reason.Code{"downtime"}},
+	}, []reason.Code{"downtime", "location"}},
 
 	{"power failure", Options{}, func(w *World, node1 *machine) {
 		node1.powerOff("power cut")
@@ -66,7 +66,7 @@ var statusScenes = []statusScene{
 		w.operate(state.GroupMode{Group: "db", Operator: "root"})
 		node1.powerOn(0)
 		w.run(5 * time.Second)
-	}, []reason.Code{"unreachable", "downtime"}},
+	}, []reason.Code{"unreachable", "downtime", "running again"}},
 
 	{"service is changed by hand during maintenance", Options{}, func(w *World, node1 *machine) {
 		w.operate(state.NodeMaintenance{Node: "node1", Operator: "root"})
@@ -88,7 +88,7 @@ var statusScenes = []statusScene{
 		m.setNIC(0, nic{outCut: true, inCut: true})
 		m.setNIC(1, nic{outCut: true, inCut: true})
 		w.run(8 * time.Second)
-	}, []reason.Code{reason.NoQuorum, reason.NoLeader}},
+	}, []reason.Code{reason.NoQuorum, reason.NoLeader, "no heartbeats are arriving from NODE"}},
 
 	{"running node is fenced", Options{}, func(w *World, node1 *machine) {
 		node1.noTCP = true // It does not learn of the fence, and sends heartbeats until it loses its power.

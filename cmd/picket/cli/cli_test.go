@@ -377,7 +377,7 @@ func TestRenderStatus(t *testing.T) {
 		Severity: "critical",
 		Since:    at(-41),
 		Text:     "no quorum: 1 of 3 voters can be reached",
-		Action:   "bring back at least one of the missing nodes; nothing is started or fenced until then",
+		Action:   "bring back enough of the missing nodes to restore quorum",
 	}}
 	alone.Troubles = []control.Trouble{
 		{
@@ -570,10 +570,10 @@ func cannedStatus() control.Status {
 				Severity: "critical",
 				Subject:  "node2",
 				Since:    at(-41),
-				Text:     "node2 is lost and it is not proven off: ipmi-1 does not answer; web held",
-				Action:   "check the fence device and the power of node2; if you are sure that node2 has no power: picket fence confirm node2",
+				Text:     "node2 is unreachable, and fencing is not confirmed: ipmi-1 is not responding; failover is blocked for web",
+				Action:   "check the fence device and the power of node2; only if you have verified that node2 has no power, run: picket fence confirm node2",
 			},
-			{Code: "VOTER_DOWN", Severity: "warning", Subject: "node2", Text: "voter node2 is not reachable: the loss of one more node stops the cluster"},
+			{Code: "VOTER_DOWN", Severity: "warning", Subject: "node2", Text: "voter node2 is unreachable: the cluster cannot tolerate another node failure"},
 		},
 		Nodes: []control.NodeStatus{
 			{
@@ -659,21 +659,25 @@ func cannedStatus() control.Status {
 				Node:   "node1",
 				Count:  3,
 				DownMS: 1900,
-				Text:   "db failed and runs on node1 again: port 5432 does not answer on node1",
+				Text:   "db failed and recovered on node1: port 5432 refused the connection on node1",
 			},
 			{
 				Time:  at(-21600),
 				Group: "web",
 				Node:  "node2",
 				Count: 1,
-				Text:  "web went from node1 to node2: node1 is on standby",
+				Text:  "web moved from node1 to node2: node1 is on standby",
 			}},
 		Troubles: []control.Trouble{{
-			Groups: []string{"web"},
-			State:  control.TroubleDown,
-			Code:   "FENCE_UNPROVEN",
-			Text:   "web is DOWN: no heartbeat of node2 on any link and no lease tick for 1.2s; node2 is not proven off: ipmi-1 does not answer",
-			Action: "check the fence device and the power of node2; if you are sure that node2 has no power: picket fence confirm node2",
+			Groups:  []string{"web"},
+			State:   control.TroubleDown,
+			Code:    "FENCE_UNPROVEN",
+			Text:    "web is DOWN: node2 is unreachable on all links; fencing of node2 is not confirmed: ipmi-1 is not responding",
+			Impact:  "DOWN",
+			Cause:   "node2 is unreachable on all links; fencing of node2 is not confirmed: ipmi-1 is not responding",
+			Summary: "node2 is unreachable on all links",
+			Node:    "node2",
+			Action:  "check the fence device and the power of node2; only if you have verified that node2 has no power, run: picket fence confirm node2",
 		}},
 		Groups: []control.GroupStatus{
 			{
@@ -685,7 +689,7 @@ func cannedStatus() control.Status {
 				Since:     at(-41),
 				AgeMS:     120,
 				Source:    control.SourceLog,
-				Reason:    control.ReasonText{Code: "WAITS_FOR_FENCE", Text: "it waits for proof that node2 is off", Action: "if you have cut node2's power yourself: picket fence confirm node2"},
+				Reason:    control.ReasonText{Code: "WAITS_FOR_FENCE", Text: "picket is waiting for confirmation that node2 is off", Action: "if you have cut the power of node2 yourself, run: picket fence confirm node2"},
 				Resources: []control.ResourceStatus{{ID: "ip:192.168.60.200", Kind: "ip", State: "failed", Text: "00:11:22:33:44:55 has the address"}},
 			},
 			{Name: "db", Wanted: "started", State: "running", Owner: "node1", Epoch: 4000, Reason: control.ReasonText{Code: "PREFERRED_NODE", Text: "node1 is the highest-ranked eligible node"}},
@@ -698,9 +702,9 @@ func cannedWhy() control.Explanation {
 		Trouble: &cannedStatus().Troubles[0],
 		Subject: "web",
 		Kind:    "group",
-		Verdict: "it waits for proof that node2 is off",
+		Verdict: "picket is waiting for confirmation that node2 is off",
 		Code:    "WAITS_FOR_FENCE",
-		Action:  "if you have cut node2's power yourself: picket fence confirm node2",
+		Action:  "if you have cut the power of node2 yourself, run: picket fence confirm node2",
 		AsOf:    at(59),
 		Source:  control.SourceLeader,
 		Lines: []control.WhyLine{

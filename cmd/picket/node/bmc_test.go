@@ -102,7 +102,7 @@ func (y *yard) refusedLogin(b *box) {
 	b.bmc.SetFaults(f)
 	eventually(t, patience, "the refusal is told, and when it is tried next", func() bool {
 		d := device()
-		return d.State != "ok" && strings.Contains(d.Text, "check -U") && strings.Contains(d.Text, "tried again in ")
+		return d.State != "ok" && strings.Contains(d.Text, "check -U") && strings.Contains(d.Text, "the login is retried in ")
 	})
 	f.RejectLogin = false
 	b.bmc.SetFaults(f)

@@ -31,7 +31,7 @@ func TestDaemonsThatDoNotStart(t *testing.T) {
 			}
 		}
 		s, err := b.cli.Status(t.Context())
-		return err == nil && len(s.Conditions) > 0 && strings.Contains(s.Conditions[0].Text, "picket does not start on node") &&
+		return err == nil && len(s.Conditions) > 0 && strings.Contains(s.Conditions[0].Text, "picket fails to start on node") &&
 			strings.Contains(s.Conditions[0].Text, "the Raft store is damaged") && !strings.Contains(s.Conditions[0].Action, "systemctl start picket")
 	})
 	if _, err := others[0].cli.Status(t.Context()); err == nil || !strings.Contains(err.Error(), "the daemon cannot start on this node") ||

@@ -31,7 +31,7 @@ func told(now time.Time, list ...reason.Reason) []*control.Event {
 			e.Args = append(e.Args, control.Arg{Key: a.Key, Value: a.Value})
 		}
 		if e.Text = r.Text(); r.Code == reason.Failback {
-			e.Text = "group " + e.Group + " released by node2: " + r.Text()
+			e.Step = string(state.StepRelease)
 		}
 		out = append(out, e)
 	}

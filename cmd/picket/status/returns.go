@@ -100,7 +100,9 @@ func returns(events []*control.Event, conf *state.Config) (out []Return) {
 				out = append(out, Return{Happening: h, Index: e.Index, Failed: c.bad != nil, Moved: h.Node != c.runs})
 			}
 			*c = groupCourse{runs: arg(e, "node"), since: e.Time}
-		case c.gone.IsZero() && strings.Contains(e.Text, " released by "): // not by a node on which it never came to run
+		case c.gone.IsZero() && e.Step == string(state.StepRelease): // not by a node on which it never came to run
+			c.left, c.gone = reasonOf(e).Text(), e.Time
+		case c.gone.IsZero() && e.Step == "" && strings.Contains(e.Text, " released by "): // An older version saved the event.
 			_, c.left, _ = strings.Cut(e.Text, ": ")
 			c.gone = e.Time
 		case code == reason.NoCarrier: // it is to be released, and the kernel has told that at once
@@ -115,7 +117,7 @@ func returns(events []*control.Event, conf *state.Config) (out []Return) {
 // lossOf is the outage of the groups of a node that has to be proven dead.
 func lossOf(e *control.Event) outage {
 	silent, _ := time.ParseDuration(arg(e, "age")) // 0 if it was not for silence
-	o := outage{earliest: e.Time.Add(-silent), latest: e.Time.Add(-silent), why: fencedFor(e), code: e.Code, lost: e.Node}
+	o := outage{earliest: e.Time.Add(-silent), latest: e.Time.Add(-silent), why: reasonOf(e).Past(e.Node), code: e.Code, lost: e.Node}
 	switch reason.Code(e.Code) {
 	case reason.LostDaemon, reason.LostLease: // its machine is up, and may serve until its power is cut
 		o.latest = e.Time
@@ -188,13 +190,13 @@ func condemns(c reason.Code) bool {
 	)
 }
 
-// fencedFor is the cause of a fence, in the words of status.
-func fencedFor(e *control.Event) string {
+// reasonOf rebuilds the reason of an event.
+func reasonOf(e *control.Event) reason.Reason {
 	r := reason.Reason{Code: reason.Code(e.Code)}
 	for _, a := range e.Args {
 		r.Args = append(r.Args, reason.Arg{Key: a.Key, Value: a.Value})
 	}
-	return r.Past(e.Node)
+	return r
 }
 
 func (c *groupCourse) fails(o outage) {

@@ -25,7 +25,7 @@ func (m *machine) hibernate() {
 
 // goOn wakes a machine from its image.
 func (m *machine) goOn() {
-	m.w.say("%s goes on from its image (%s)", m.name, m.boot)
+	m.w.say("%s resumes from its image (%s)", m.name, m.boot)
 	m.w.stats.Woken++
 	m.on, m.image = true, false
 	m.thaw()
@@ -51,7 +51,7 @@ func (w *World) restartBMC(m *machine) {
 
 // unlearn is a BMC that is back from a restart: every check has failed meanwhile.
 func (w *World) unlearn(m *machine) {
-	w.say("fault: the BMC of %s does not know yet that it runs", m.name)
+	w.say("fault: the BMC of %s has not yet detected that it is running", m.name)
 	m.bmc.stale, m.bmc.lies = true, "" // one that lies of the status and of the command is believed (fencing/DESIGN.md)
 	for _, o := range w.machines {
 		if o.proc != nil {

@@ -103,7 +103,7 @@ func (w *World) checkRun(p *process, a core.Run) {
 	case !ok:
 		w.violation("%s starts %s at epoch %d, which it never saw granted to it", p.m.name, g, a.Request.Epoch)
 	case !p.watch.any || p.watch.granted < since:
-		w.violation("%s starts %s without a lease that was asked for after the grant", p.m.name, g)
+		w.violation("%s starts %s without a lease that was requested after the grant", p.m.name, g)
 	case now >= p.watch.granted+t.Lease:
 		w.violation("%s starts %s after its lease has ended", p.m.name, g)
 	}
@@ -148,11 +148,11 @@ func (w *World) checkStart(p *process, a core.Run, cur *running) {
 		}
 	}
 	if w.truth.doomed[p.m.boot] {
-		w.violation("%s starts %s after its watchdog was taken for its death", p.m.name, a.Request.Resource)
+		w.violation("%s starts %s after it was confirmed down by its watchdog", p.m.name, a.Request.Resource)
 	}
 	g := w.ledger.head.Group(a.Request.Group)
 	if g == nil || g.Epoch != a.Request.Epoch || g.Owner.Node != p.m.name || g.Owner.Boot != p.m.boot {
-		w.violation("%s starts %s at epoch %d and does not own it by the log", p.m.name, a.Request.Group, a.Request.Epoch)
+		w.violation("%s starts %s at epoch %d, but the Raft log does not assign it to that node", p.m.name, a.Request.Group, a.Request.Epoch)
 	}
 	if cur != nil && cur.group != a.Request.Group {
 		w.violation("%s takes %s of group %s over for group %s", p.m.name, a.Request.Resource, cur.group, a.Request.Group)
@@ -221,7 +221,7 @@ func (w *World) checkEntry(old, st state.State, index uint64, e state.Entry, r s
 			w.checkConfirmed(index, f)
 			w.checkWaited(index, f, cmd.Evidence.Waited)
 		} else if m := w.machine(f.Target.Node); m.on && m.boot == f.Target.Boot {
-			w.violation("[%d] %s is declared dead by %s and lives", index, f.Target, cmd.Evidence.Kind)
+			w.violation("[%d] %s is confirmed down by %s but is still running", index, f.Target, cmd.Evidence.Kind)
 		}
 	case state.MonitorFailed:
 		if r.OK() {
@@ -237,7 +237,7 @@ func (w *World) checkEntry(old, st state.State, index uint64, e state.Entry, r s
 // checkCondemned finds a boot that goes on after its intent (invariant I4).
 func (w *World) checkCondemned(old state.State, index uint64, n ids.Node, b ids.Boot, what string) {
 	if old.IsCondemned(n, b) {
-		w.violation("[%d] I4: condemned boot %s %s", index, b, what)
+		w.violation("[%d] I4: boot %s is marked for fencing and %s", index, b, what)
 	}
 }
 
@@ -249,7 +249,7 @@ func (w *World) checkReleased(old state.State, index uint64, name ids.Group, inc
 	}
 	for _, r := range m.sortedRuns() {
 		if m.runs[r].group == name && m.runs[r].epoch == old.Group(name).Epoch {
-			w.violation("[%d] %s says that it released %s, and %s runs there", index, inc.Node, name, r)
+			w.violation("[%d] %s reports that it released %s, but %s is still running there", index, inc.Node, name, r)
 		}
 	}
 }

@@ -124,7 +124,7 @@ func (w *World) serveClients() {
 			p.acknowledge()
 			p.accept()
 			if !slices.ContainsFunc(w.machines, p.storesOn) {
-				w.say("%s: the primary ends, because no disk has its data", m.name)
+				w.say("%s: the primary exits, because no disk has its data", m.name)
 				m.stopDatabase()
 			}
 		}

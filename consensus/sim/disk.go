@@ -44,7 +44,7 @@ func (p *process) writes() bool {
 	m.platter.broken = false
 	m.w.after(0, func() {
 		if m.proc == p {
-			m.w.say("%s: picket ends: its disk refuses a write", m.name)
+			m.w.say("%s: picket exits because a disk write failed", m.name)
 			m.kill()
 			m.later(unitRestart, m.startDaemon)
 		}

@@ -125,7 +125,7 @@ func (w *World) gentleFault() {
 		if len(w.machines) == 2 {
 			d = w.between(0, t.Dead-3*t.Interval) // no third one hears them
 		}
-		w.say("fault: %s and %s do not hear each other for %v", m.name, o.name, d)
+		w.say("fault: %s and %s cannot reach each other for %v", m.name, o.name, d)
 		w.block(m.name, o.name, true)
 		w.block(o.name, m.name, true)
 		w.after(d, func() {
@@ -167,7 +167,7 @@ func (w *World) pauseFor(m *machine, d time.Duration) {
 	if p == nil || p.paused || m.image {
 		return
 	}
-	w.say("fault: %s: picket stands still for %v", m.name, d)
+	w.say("fault: %s: picket is paused for %v", m.name, d)
 	p.pause()
 	w.after(d, p.resume)
 }
@@ -199,7 +199,7 @@ func (w *World) networkFault() {
 		w.block(m.name, o.name, true)
 		undo = func() { w.block(m.name, o.name, false) }
 	case 2:
-		w.say("fault: %s and %s do not hear each other for %v", m.name, o.name, d)
+		w.say("fault: %s and %s cannot reach each other for %v", m.name, o.name, d)
 		w.block(m.name, o.name, true)
 		w.block(o.name, m.name, true)
 		undo = func() { w.block(m.name, o.name, false); w.block(o.name, m.name, false) }
@@ -208,7 +208,7 @@ func (w *World) networkFault() {
 		w.net.loss = 1 + w.rng.IntN(50)
 		undo = func() { w.net.loss = 0 }
 	case 4:
-		w.say("fault: nobody hears anybody for %v", d)
+		w.say("fault: all nodes are isolated for %v", d)
 		for _, x := range w.machines {
 			x.setNIC(0, nic{outCut: true})
 			x.setNIC(1, nic{outCut: true})
@@ -244,7 +244,7 @@ func (w *World) processFault() {
 		w.pauseFor(m, d)
 	case 3:
 		if m.on && !m.frozen {
-			w.say("fault: %s stands still, kernel and all, for %v", m.name, d)
+			w.say("fault: %s is paused, including its kernel, for %v", m.name, d)
 			m.freeze()
 			w.after(d, m.thaw)
 		}
@@ -267,7 +267,7 @@ func (w *World) powerFault() {
 			m.powerOn(d)
 		}
 	case 2:
-		w.say("fault: the cord of %s is pulled for %v", m.name, d)
+		w.say("fault: the power cable of %s is unplugged for %v", m.name, d)
 		m.cord = false
 		m.powerOff("cord pulled")
 		w.after(d, func() { m.cord = true; m.powerOn(time.Second) })
@@ -282,7 +282,7 @@ func (w *World) powerFault() {
 		b.dead = true
 		w.after(d, func() { b.dead = false })
 	case 6:
-		w.say("fault: the BMC of %s says OK and does nothing for %v", m.name, d)
+		w.say("fault: the BMC of %s acknowledges but ignores commands for %v", m.name, d)
 		b.lies = "ok"
 		w.after(d, func() { b.lies = "" })
 	case 7:

@@ -26,14 +26,14 @@ func (p *process) hang(d time.Duration, watched bool) {
 		return
 	}
 	w.stats.Hangs++
-	w.say("fault: the core of %s stands still for %v", p.m.name, d)
+	w.say("fault: the core of %s hangs for %v", p.m.name, d)
 	p.hung.on, p.hung.since, p.hung.clock = true, w.now, p.m.clock()
 	if most := core.Patience(w.timing()); watched && d > most {
 		w.after(w.between(most*3/4, most), func() {
 			if p.dead || p.m.image {
 				return
 			}
-			w.say("%s: the service manager ends picket, whose core stands still", p.m.name)
+			w.say("%s: the service manager kills picket, because its core hangs", p.m.name)
 			p.m.kill()
 			p.m.later(w.between(100*time.Millisecond, unitBack), p.m.startDaemon)
 		})
@@ -49,7 +49,7 @@ func (p *process) goOn() {
 	}
 	w := p.m.w
 	took := w.now - p.hung.since
-	w.say("heal: the core of %s goes on", p.m.name)
+	w.say("heal: the core of %s resumes", p.m.name)
 	p.hung.on = false
 	p.hung.still.Ended(w.now, took)
 	p.step(core.Late{By: took})

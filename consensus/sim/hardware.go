@@ -40,7 +40,7 @@ func (m *machine) rebootByForce(hangs time.Duration) {
 	if !m.on || m.frozen {
 		return
 	}
-	m.w.say("fault: %s is told to reboot by force, and hangs in it for %v", m.name, hangs)
+	m.w.say("fault: a forced reboot of %s hangs for %v", m.name, hangs)
 	m.dog.kept = false
 	m.kill()
 	m.later(hangs, func() { m.reset("it reboots") })

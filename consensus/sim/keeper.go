@@ -154,7 +154,7 @@ func (p *process) reportByCall(a core.ReportByCall) {
 	w := p.m.w
 	e, err := state.Decode(a.Entry)
 	if err != nil {
-		w.violation("%s sends what does not decode: %v", p.m.name, err)
+		w.violation("%s sends a message that cannot be decoded: %v", p.m.name, err)
 		return
 	}
 	w.stats.Calls++

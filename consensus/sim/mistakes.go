@@ -116,7 +116,7 @@ func (w *World) checkMistake(kind Mistake, nodes []ids.Node, before map[ids.Grou
 			return
 		}
 	}
-	w.violation("%s is not tried again: %s", mistaken, fmt.Sprint(w.planOf(mistaken)))
+	w.violation("%s is not retried: %s", mistaken, fmt.Sprint(w.planOf(mistaken)))
 }
 
 func (w *World) members() (n int) {

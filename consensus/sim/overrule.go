@@ -70,7 +70,7 @@ func (w *World) checkOldLog(s *server) {
 	case s.speaks() && m.held.Word == s.vote.Epoch && w.other(m).overruled:
 		w.switchBranch(s)
 	case m.overruled && w.warned && !w.other(m).leading():
-		w.say("the overruled %s goes on with its old log, as status has warned", m.name)
+		w.say("the overruled %s continues with its old log, as status has warned", m.name)
 		w.stats.Hazards++
 		w.ended = true
 	default:
@@ -108,9 +108,9 @@ func (s *server) forks(leader *disk) bool {
 		return false
 	}
 	m := s.p.m
-	m.w.say("%s: picket ends: its log has forked, and the node must join again", m.name)
+	m.w.say("%s: picket exits: its log has forked, and the node must join again", m.name)
 	if m.forked = true; len(m.runs) > 0 {
-		m.w.violation("%s ends for a forked log while it runs %v", m.name, m.sortedRuns())
+		m.w.violation("%s exits because of a forked log while it runs %v", m.name, m.sortedRuns())
 	}
 	m.kill()
 	return true

@@ -69,7 +69,7 @@ func (s *server) changeVote(a core.ChangeVote) {
 		s.p.later(100*time.Millisecond, func() { done(false, true) })
 		return
 	}
-	w.say("raft: %s changes the third vote to %s %s", s.p.m.name, a.To.Epoch, a.To.Place)
+	w.say("raft: %s changes the witness vote to %s %s", s.p.m.name, a.To.Epoch, a.To.Place)
 	w.stats.Renewed++
 	if a.To.Place == vote.Nowhere {
 		w.voteMoved = w.now
@@ -96,7 +96,7 @@ func (s *server) complete() bool {
 // checkRound judges a round that has confirmed a leader: no later one was elected before it began.
 func (w *World) checkRound(s *server, r *round) {
 	if r.term < w.maxTerm && w.elected < r.begun {
-		w.violation("TWO SIDES GO ON: %s is confirmed in term %d, after term %d began", s.p.m.name, r.term, w.maxTerm)
+		w.violation("TWO SIDES CONTINUE: %s is confirmed in term %d, after term %d began", s.p.m.name, r.term, w.maxTerm)
 	}
 }
 
@@ -139,7 +139,7 @@ func (w *World) storeFault() {
 // part cuts the cables between the two for a while.
 func (w *World) part(d time.Duration) {
 	a, b := w.machines[0].name, w.machines[1].name
-	w.say("fault: %s and %s do not hear each other for %v", a, b, d)
+	w.say("fault: %s and %s cannot reach each other for %v", a, b, d)
 	w.block(a, b, true)
 	w.block(b, a, true)
 	w.after(d, func() {
@@ -169,10 +169,10 @@ func (w *World) pairFault() {
 		}
 		w.operate(state.WitnessSet{Address: w.address(), Operator: "root"})
 	case 4:
-		w.say("fault: the site loses its power")
+		w.say("fault: all nodes lose power")
 		for _, m := range w.machines {
 			m.cord = false
-			m.powerOff("the site has no power")
+			m.powerOff("all nodes have lost power")
 			w.after(w.long(), func() { m.cord = true; m.powerOn(time.Second) })
 		}
 	case 5:

@@ -321,7 +321,7 @@ func (at *attempt) strike(session time.Duration) {
 		b.tried[at.a.Fence] = true
 	}
 	w.checkShot(at, t)
-	t.powerOff(fmt.Sprintf("its BMC was told so by %s", at.p.m.name))
+	t.powerOff(fmt.Sprintf("its BMC received the command from %s", at.p.m.name))
 }
 
 // lostWord reports whether nobody knows what a command of a fence did, since who sent it was restarted: by the log it may

@@ -309,6 +309,6 @@ func (l *ledger) commit(w *World, e entry) {
 // compare checks that equal logs gave equal states.
 func (l *ledger) compare(w *World, n ids.Node, st state.State) {
 	if got := st.Digest(); got != l.digests[st.Index] && !w.corrupted {
-		w.violation("%s has another state at %d than the log gives", n, st.Index)
+		w.violation("the state of %s at %d differs from the result of replaying the log", n, st.Index)
 	}
 }

@@ -20,7 +20,7 @@ func (m *machine) unread(d time.Duration) {
 		return
 	}
 	m.w.stats.Unread++
-	m.w.say("fault: nobody takes what %s logs for %v", m.name, d)
+	m.w.say("fault: the log output of %s is blocked for %v", m.name, d)
 	p.log.nobodyReads = true
 	m.w.after(d, func() {
 		p.log.nobodyReads = false
@@ -44,12 +44,12 @@ func (p *process) writeLog() {
 		_, lost, ok := p.log.lines.Next()
 		switch {
 		case !ok && p.log.told != p.log.put:
-			p.m.w.violation("LOG: %s has logged %d lines and told of %d", p.m.name, p.log.put, p.log.told)
+			p.m.w.violation("LOG: %s has logged %d lines but accounted for %d", p.m.name, p.log.put, p.log.told)
 			return
 		case !ok:
 			return
 		case n > backlog.Room+1:
-			p.m.w.violation("LOG: %s has kept more lines than have room", p.m.name)
+			p.m.w.violation("LOG: %s has buffered more lines than its limit", p.m.name)
 			return
 		}
 		p.log.told += max(lost, 1)

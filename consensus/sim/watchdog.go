@@ -429,7 +429,7 @@ func (w *World) checkConfirmed(index uint64, f *state.Fence) {
 	}
 	w.truth.doomed[m.boot] = true
 	if len(m.runs) > 0 {
-		w.violation("[%d] %s is declared dead by its watchdog and runs %v", index, f.Target, m.sortedRuns())
+		w.violation("[%d] %s is confirmed down by its watchdog but runs %v", index, f.Target, m.sortedRuns())
 	}
 }
 
@@ -490,7 +490,7 @@ func (w *World) watchdogFault() {
 	m, d := w.owner(), w.long()
 	switch w.rng.IntN(11) {
 	case 0:
-		w.say("fault: the cord of %s is pulled for %v", m.name, d+20*time.Second)
+		w.say("fault: the power cable of %s is unplugged for %v", m.name, d+20*time.Second)
 		m.cord = false
 		m.powerOff("cord pulled")
 		w.after(d+20*time.Second, func() { m.cord = true; m.powerOn(time.Second) })

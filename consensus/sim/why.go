@@ -35,12 +35,12 @@ func (w *World) checkWhy(p *process) {
 	}
 	for _, g := range v.State.Groups {
 		if !named["group "+string(g.Name)] {
-			w.violation("%s leads and has no word on group %s", p.m.name, g.Name)
+			w.violation("%s leads but has no explanation for group %s", p.m.name, g.Name)
 		}
 	}
 	for _, n := range v.State.Nodes {
 		if !named["node "+string(n.Name)] {
-			w.violation("%s leads and has no word on node %s", p.m.name, n.Name)
+			w.violation("%s leads but has no explanation for node %s", p.m.name, n.Name)
 		}
 	}
 }
@@ -68,10 +68,10 @@ func (w *World) answered(p *process, what, is string, r reason.Reason) {
 	case is == "":
 		w.violation("%s: %s has no state", p.m.name, what)
 	case r.IsZero():
-		w.violation("%s: %s is %s and nobody knows why", p.m.name, what, is)
+		w.violation("%s: %s is %s without a reason", p.m.name, what, is)
 	case text == string(r.Code):
 		w.violation("%s: %s is %s for %s, which is not in the catalogue", p.m.name, what, is, r.Code)
 	case strings.TrimSpace(text) == "" || strings.ContainsAny(text+r.Action(), "{}"):
-		w.violation("%s: %s is %s: the sentence %q has an empty place", p.m.name, what, is, text+" / "+r.Action())
+		w.violation("%s: %s is %s: the sentence %q has an unfilled placeholder", p.m.name, what, is, text+" / "+r.Action())
 	}
 }

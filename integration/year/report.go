@@ -24,7 +24,7 @@ func (f *facts) timeline(found []violation) string {
 	}
 	for _, t := range f.troubles {
 		if add(t.from, "* %s %s %s", t.kind, t.group, t.node); t.err != nil {
-			add(t.to, "* %s did not come about: %v", t.kind, t.err)
+			add(t.to, "* %s could not be injected: %v", t.kind, t.err)
 		} else if t.to-t.from > time.Second {
 			add(t.to, "* %s is over", t.kind)
 		}
@@ -164,12 +164,12 @@ func (t *tally) String() string {
 	}
 	rows := [][]string{
 		{"played", ""},
-		{"weeks; of them with a release among the nodes", fmt.Sprintf("%d; %d", t.weeks, t.mixed)},
-		{"time in which nothing excused the loss of a service", fmt.Sprintf("%d %%", 100*t.strict/max(t.moments, 1))},
+		{"weeks; weeks in which a node ran a released version", fmt.Sprintf("%d; %d", t.weeks, t.mixed)},
+		{"time during which every service had to be available", fmt.Sprintf("%d %%", 100*t.strict/max(t.moments, 1))},
 		{"troubles", fmt.Sprintf("%d, of %d of %d kinds", played, len(t.kinds), all)},
-		{"starts of services; machines off; remedies followed", fmt.Sprintf("%d; %d; %d", t.lives, t.outs, t.remedies)},
+		{"service starts; machines powered off; recommended commands run", fmt.Sprintf("%d; %d; %d", t.lives, t.outs, t.remedies)},
 		{"longest wait for a service that a majority could serve, unless scripts were slow", t.wait.String()},
-		{"answers to the client; looks at status", fmt.Sprintf("%d; %d", t.answers, t.looks)},
+		{"responses to the client; status checks", fmt.Sprintf("%d; %d", t.answers, t.looks)},
 		{"weeks with PostgreSQL; rows acknowledged", fmt.Sprintf("%d; %d", t.db.weeks, t.db.acks)},
 		{"accept-loss commands; acknowledged rows lost, including accepted losses", fmt.Sprintf("%d; %d", t.db.accepted, t.db.missing)},
 		{"longest wait for a database that could be served, unless scripts were slow", t.db.wait.String()},

@@ -94,7 +94,7 @@ func parseStory(name, text string) (story, error) {
 		}
 	}
 	if s.events() == 0 {
-		return s, fmt.Errorf("%s: nothing happens in this story", name)
+		return s, fmt.Errorf("%s: the scenario has no events", name)
 	}
 	usesDatabase := slices.ContainsFunc(slices.Concat(s.weeks...), func(e event) bool { return e.group == pg })
 	if (usesDatabase || s.placed[pg] != "") && !s.postgres {
@@ -128,7 +128,7 @@ func (s *story) parseLine(f []string) error {
 		e, err := parseEvent(f)
 		w := &s.weeks[len(s.weeks)-1]
 		if err == nil && len(*w) > 0 && e.at < (*w)[len(*w)-1].at {
-			err = fmt.Errorf("%s is before the line above: write events in their order", e.at)
+			err = fmt.Errorf("%s is earlier than the previous line: list the events in chronological order", e.at)
 		}
 		*w = append(*w, e)
 		return err
@@ -148,17 +148,17 @@ func parseEvent(f []string) (e event, err error) {
 	}
 	switch e.n, err = strconv.Atoi(f[5]); {
 	case err != nil || e.n < 0:
-		return e, fmt.Errorf("the variant %q is no number from 0 on", f[5])
+		return e, fmt.Errorf("the variant %q is not a non-negative integer", f[5])
 	case kindNamed(e.kind) == nil:
-		return e, fmt.Errorf("there is no kind %q: -kinds lists them", e.kind)
+		return e, fmt.Errorf("unknown kind %q: use -kinds to list the kinds", e.kind)
 	case groupNamed(e.group) == nil:
-		return e, fmt.Errorf("there is no group %q: use web, db, app or pg", e.group)
+		return e, fmt.Errorf("unknown group %q: use web, db, app or pg", e.group)
 	case e.group == pg && kindNamed(e.kind).needsScript():
 		return e, fmt.Errorf("%s requires a script, and group %s has none", e.kind, pg)
 	case e.group != pg && kindNamed(e.kind).only == pg:
 		return e, fmt.Errorf("%s applies only to group %s", e.kind, pg)
 	case !slices.Contains(roles, e.where) && !slices.Contains(nodes, e.where):
-		return e, fmt.Errorf("%q is no node: use %s", e.where, strings.Join(slices.Concat(roles, nodes), ", "))
+		return e, fmt.Errorf("unknown node %q: use %s", e.where, strings.Join(slices.Concat(roles, nodes), ", "))
 	}
 	return e, nil
 }

@@ -66,12 +66,12 @@ func TestWeights(t *testing.T) {
 
 func TestParseRefuses(t *testing.T) {
 	for text, want := range map[string]string{
-		"":                                "nothing happens",
+		"":                                "has no events",
 		"1s crash web owner 0s 0":         "x:1: write witness",
-		"week\n1s crush web owner 0s 0":   `x:2: there is no kind "crush"`,
-		"week\r\n1s crash web node4 0s 0": `x:2: "node4" is no node`,
+		"week\n1s crush web owner 0s 0":   `x:2: unknown kind "crush"`,
+		"week\r\n1s crash web node4 0s 0": `x:2: unknown node "node4"`,
 		"week\n1s crash web owner 0s -1":  "x:2: the variant",
-		"week\n2s move db same 0s 0\n1s move db same 0s 0": "x:3: 1s is before",
+		"week\n2s move db same 0s 0\n1s move db same 0s 0": "x:3: 1s is earlier",
 	} {
 		if _, err := parseStory("x", text); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%q: %v", text, err)

@@ -159,7 +159,7 @@ func trouble(s state.State, f Facts, p Plan, gv *GroupView, own Unserved, lose [
 			Down:    does.Failed,
 			Silent:  !does.Failed,
 			Cause:   fmt.Sprintf("%s; resource %s failed on %s: %s", r.Text(), does.Resource, g.Owner.Node, does.Why),
-			Action:  fmt.Sprintf("fix the resource on %s, or let picket restart it by running: %s", g.Owner.Node, resumeCommand(r)),
+			Action:  fmt.Sprintf("fix the resource on %s; or, to have it restarted automatically, run: %s", g.Owner.Node, resumeCommand(r)),
 			Code:    r.Code,
 			Ordered: true,
 		}
@@ -181,7 +181,13 @@ func trouble(s state.State, f Facts, p Plan, gv *GroupView, own Unserved, lose [
 	case gv.State == "stopping" && !gone.Failed && gone.Age >= briefSwitchover && does != nil && does.Op != "start":
 		return stopping(g, does, r)
 	case gv.State == "starting" && own.lasts() && !gone.lasts():
-		return Trouble{Down: true, Cause: "the group is waiting for group " + string(g.Name) + ": " + r.Text(), Code: r.Code, Ordered: !own.Failed}
+		cause := "the group is waiting for group " + string(g.Name)
+		if r.Code == reason.Starting {
+			cause += ", which is starting on " + r.Get("node")
+		} else {
+			cause += ": " + r.Text()
+		}
+		return Trouble{Down: true, Cause: cause, Code: r.Code, Ordered: !own.Failed}
 	case moves && gone.lasts():
 		t := Trouble{Down: true, Cause: r.Text(), Action: r.Action(), Code: r.Code, Ordered: !gone.Failed}
 		if does != nil {

@@ -212,7 +212,7 @@ var catalogue = sorted(logCatalogue, []Entry{
 
 	{LostSilent, Warning,
 		"{node} has not sent a heartbeat on any link or renewed its lease for {age}",
-		"check {node}, including its power, its network and its picket daemon; it is fenced only if a group must fail over from it"},
+		"check {node}, including its power, its network and its daemon; it is fenced only if a group must fail over from it"},
 	{LostDaemon, Warning,
 		"picket is not running on {node}: the machine is up but refuses connections, and has sent no heartbeat for {age}",
 		"to find the cause, such as a full or failed disk, run on {node}: journalctl -u picket"},
@@ -666,7 +666,7 @@ var catalogue = sorted(logCatalogue, []Entry{
 		"alert {alert} could not be delivered to {target} and will not be retried: {why}",
 		"read the alert with: picket alerts; fix the cause, then run: picket alerts test"},
 	{AlertTest, Info, "this is a test alert sent from {node}: no action is needed", ""},
-	{AllWell, Info, "all nodes are online, and every group is in its intended state", ""},
+	{AllWell, Info, "all nodes are online and all groups are in the desired state", ""},
 })
 
 func sorted(parts ...[]Entry) []Entry {

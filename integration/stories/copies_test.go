@@ -39,7 +39,7 @@ func TestWaitsForNewer(t *testing.T) {
 		s.reads("node3", "simulate --lose node2", "node1 continues without the replica on node2")
 
 		s.must(s.Lab.Power(s.ctx, "node2", false))
-		s.reads("node3", "status", "DEGRADED", "node2 unknown promoting it would lose all that was written since")
+		s.reads("node3", "status", "DEGRADED", "node2 unknown promoting it would lose all data written since")
 		leader := s.await("somebody leads", func(st cluster.Status) bool { return st.Leader != "" && st.Leader != "node2" }).Leader
 		s.reads(leader, "metrics", "picket_copy_state{", "picket_copy_complete{", "picket_copy_behind_seconds{")
 		s.reads("node3", "node standby node1", "waiting: group db")

@@ -128,7 +128,7 @@ func TestFollowRedis(t *testing.T) {
 		other, third := s.others()[0], s.others()[1]
 		promote(s, other)
 		s.until(func() string {
-			if !strings.Contains(s.told(), "says that "+other+" leads") {
+			if !strings.Contains(s.told(), "reports that "+other+" is its leader") {
 				return other + " leads too"
 			}
 			return ""

@@ -305,10 +305,10 @@ func staleFirst(s *dbStory) cluster.Group {
 		s.must(cluster.Until(s.ctx, act, func() (string, error) { return "", s.Lab.StartDaemon(s.ctx, n) }))
 	}
 	waits := func(st cluster.Status) bool { return st.Group("db").Reason.Code == "WAITS_FOR_NEWER" }
-	s.awaitIn(2*settle, "db waits for "+s.primary, waits) // after a power failure a BMC is believed after 90 s
+	s.awaitIn(2*settle, "db is waiting for "+s.primary, waits) // after a power failure a BMC is believed after 90 s
 	g := s.stays("db waits", 3*time.Second, waits).Group("db")
 	s.Logf("%s", g.Reason.Text)
-	if !strings.Contains(g.Reason.Text, "db waits for "+s.primary) || s.sql(s.standby, "select pg_is_in_recovery()") != "t" {
+	if !strings.Contains(g.Reason.Text, "db is waiting for "+s.primary) || s.sql(s.standby, "select pg_is_in_recovery()") != "t" {
 		s.Errorf("the stale node does not wait: %+v", g)
 	}
 	return g

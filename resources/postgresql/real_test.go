@@ -289,7 +289,7 @@ func TestPair(t *testing.T) {
 	b.tend()
 	b.promote()
 	p.whole()
-	if p.tells("brought up to date") || b.sql("show max_connections") != "130" {
+	if p.tells("being resynchronized") || b.sql("show max_connections") != "130" {
 		t.Fatal("it was copied, or the settings were not carried")
 	}
 
@@ -332,7 +332,7 @@ func TestPair(t *testing.T) {
 	p.must(b.db.Halt(p.ctx()))
 	p.sh(`echo 'no_such = 1' >/etc/postgresql/$V/b/conf.d/wrong.conf`)
 	p.until("it says what helps", func() bool { return strings.Contains(b.tend().Why, "if the data files are damaged") })
-	if p.tells("brought up to date") {
+	if p.tells("being resynchronized") {
 		t.Fatal("it was copied")
 	}
 	p.sh(`rm /etc/postgresql/$V/b/conf.d/wrong.conf`)

@@ -22,7 +22,8 @@ import (
 const unknown = "¿"
 
 // called are the words behind "picket" where it is not a command but the program that a sentence is about.
-var called = []string{"on", "looks", "goes", "itself", "there", "that", "and", "at", "as", "does", "puts", "resets", "when", "has", "again"}
+var called = []string{"on", "looks", "goes", "itself", "there", "that", "and", "at", "as", "does", "puts", "resets", "when", "has", "again",
+	"changed", "checks", "continues", "is", "keeps", "opens", "retries", "starts", "stops", "then", "waits"}
 
 // unit are the words before "picket" where it is the unit of systemd.
 var unit = []string{"-u", "start", "stop", "enable", "cat"}
@@ -186,7 +187,7 @@ var machineCommands = map[string]string{
 }
 
 // programs are what commands of a machine begin with, where a command may stand in a sentence.
-var programs = regexp.MustCompile(`(?:^|[:;,(] |\(|then |or |and )((?:systemctl|journalctl|dmesg|df|iostat|nft|timedatectl|sysctl|ethtool|` +
+var programs = regexp.MustCompile(`(?:^|[:;,(] |\(|then |or |and |run |with )((?:systemctl|journalctl|dmesg|df|iostat|nft|timedatectl|sysctl|ethtool|` +
 	`rm|mv|kill|pkill|reboot|shutdown|poweroff|umount|fsck|dd|mkfs|wipefs|ip (?:link|addr|address|route)|echo ')(?:[ ;,.)].+|$))`)
 
 // harmful names the first command of a machine that nobody has judged, or "".

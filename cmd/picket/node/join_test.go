@@ -157,7 +157,7 @@ func TestRepeatedJoinIsTheSameMachine(t *testing.T) {
 		t.Fatal(err)
 	}
 	_, err := members.Join(t.Context(), o)
-	clustertest.Refused(t, err, "make a new one with picket token create")
+	clustertest.Refused(t, err, "create a new one with picket token create")
 	o.Token = first.must(control.Operation{Kind: "token-create"}).Token
 	if _, err := members.Join(t.Context(), o); err != nil {
 		t.Fatal(err)

@@ -119,7 +119,7 @@ func TestKeyRotation(t *testing.T) {
 	}) {
 		t.Errorf("status does not say whom the rotation waits for: %v %v", st.Conditions, err)
 	}
-	if _, err := y.leading().operate(control.Operation{Kind: "key-rotate"}); err == nil || !strings.Contains(err.Error(), "key 5 is being put into use") {
+	if _, err := y.leading().operate(control.Operation{Kind: "key-rotate"}); err == nil || !strings.Contains(err.Error(), "key 5 is still being rolled out") {
 		t.Errorf("a second rotation began: %v", err)
 	}
 	if err := os.Chmod(keys, 0o700); err != nil {

@@ -51,7 +51,7 @@ func TestLoginsEnd(t *testing.T) {
 		})
 	}
 	first := maker.must(control.Operation{Kind: operate.WebToken, For: time.Hour})
-	tells(last, "login "+first.TokenID+" to the page was made by root(uid 0) on node1")
+	tells(last, "login "+first.TokenID+" was created by root(uid 0) on node1")
 	away.crash()
 	maker.crash()
 
@@ -80,7 +80,7 @@ func TestLoginsEnd(t *testing.T) {
 	y.settled(3)
 	maker.must(control.Operation{Kind: "key-rotate"})
 	otherStream.ends()
-	tells(away, "login "+second.TokenID+" to the page, made by root(uid 0) on node2, has ended: the cluster key was rotated")
+	tells(away, "login "+second.TokenID+", created by root(uid 0) on node2, has ended: the cluster key was rotated")
 
 	third := away.must(control.Operation{Kind: operate.WebToken})
 	fourth := away.must(control.Operation{Kind: operate.WebToken})

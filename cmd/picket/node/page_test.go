@@ -123,7 +123,7 @@ func TestPageElsewhere(t *testing.T) {
 			t.Errorf("%s tells %q, want %q (%v)", b.name, got, want, err)
 		}
 	}
-	told(y.boxes[0], "logged in to the page of node1 with a token, until 20")
+	told(y.boxes[0], "logged in to the web UI of node1 with a token, valid until 20")
 	v = newVisitor(t, y.boxes[0])
 	y.boxes[0].crash()
 	if code := v.login(at[1], token[:41]); code != http.StatusUnauthorized {
@@ -133,7 +133,7 @@ func TestPageElsewhere(t *testing.T) {
 	if code, text := v.ask(at[1] + "v1/status"); code != http.StatusOK || !strings.Contains(text, `"node":"node2"`) {
 		t.Errorf("status is answered %d %.200s", code, text)
 	}
-	told(y.boxes[1], "was refused a login to the page of node2", "logged in to the page of node2 with a login from another node's web UI")
+	told(y.boxes[1], "was refused access to the web UI of node2", "logged in to the web UI of node2 with a login from another node's web UI")
 }
 
 // visitor is a browser that believes the cluster's CA, as far as its requests go.

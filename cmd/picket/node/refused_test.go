@@ -32,11 +32,11 @@ func TestWrongAssertion(t *testing.T) {
 	y.runs("web")
 
 	_, err := y.leading().operate(control.Operation{Kind: "node-maintenance", Node: "node2"})
-	clustertest.Refused(t, err, "it would break rule 99, a test dislikes it")
+	clustertest.Refused(t, err, "it would violate invariant rule 99 (a test dislikes it)")
 	for _, want := range []string{"grant of group db", "maintenance"} {
 		eventually(t, patience, "the refused "+want+" is saved and told", func() bool {
 			for _, b := range y.boxes {
-				if y.savedRefusal(b, want) && strings.Contains(b.logged(), "it would break rule 99") {
+				if y.savedRefusal(b, want) && strings.Contains(b.logged(), "it would violate invariant rule 99") {
 					return true
 				}
 			}

@@ -403,7 +403,7 @@ func (y *yard) helped(c remedy) {
 		y.t.Fatalf("%s advises %q: %v, %v", c.code, do, list, err)
 	}
 	exit, said := y.leading().types(c.answers, list[0]...)
-	for end := time.Now().Add(patience); strings.Contains(said, "again in some seconds") && time.Now().Before(end); {
+	for end := time.Now().Add(patience); strings.Contains(said, "repeat the command in a few seconds") && time.Now().Before(end); {
 		exit, said = y.leading().types(c.answers, list[0]...) // as it is told
 	}
 	if exit != c.exit {

@@ -133,7 +133,7 @@ func TestCertificates(t *testing.T) {
 	eventually(t, patience, "the new CA does not end", func() bool { return l.condition("CA_ENDING") == "" })
 	ahead.Store(int64(-400 * day))
 	eventually(t, patience, "a clock before the cluster's own time is named", func() bool {
-		return strings.Contains(y.boxes[0].condition("CLOCK_WRONG"), "399 days before this cluster was made")
+		return strings.Contains(y.boxes[0].condition("CLOCK_WRONG"), "399 days before this cluster was created")
 	})
 	if now, at := l.running().raft.Leader(); now != l.running().self || at != term {
 		t.Errorf("a clock that jumped changed the leader: %s of term %d, now %s of term %d", l.name, term, now, at)

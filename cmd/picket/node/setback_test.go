@@ -209,7 +209,7 @@ func TestRemovedNode(t *testing.T) {
 		t.Helper()
 		eventually(t, patience, b.name+" says "+code, func() bool {
 			c := b.condition(code)
-			return strings.Contains(c, "no other node listens to") && strings.Contains(c, b.paths.StateDir) && strings.Contains(c, b.paths.ConfigPath)
+			return strings.Contains(c, "the other nodes ignore") && strings.Contains(c, b.paths.StateDir) && strings.Contains(c, b.paths.ConfigPath)
 		})
 	}
 	says(old, "NODE_REMOVED") // while it ran

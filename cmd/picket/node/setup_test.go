@@ -319,7 +319,7 @@ func TestRefusedJoins(t *testing.T) {
 		{"mistyped", "mistyped", stays, func(o *config.JoinOptions) { o.Token = mistype(mint(later)) }},
 		{"empty", "token is empty", stays, func(o *config.JoinOptions) { o.Token = "" }},
 		{"other cluster", "use a token created by this cluster", stays, func(o *config.JoinOptions) { o.Token = foreign.Text }},
-		{"unknown secret", "not made by this cluster", stays, func(o *config.JoinOptions) { o.Token = mint(time.Time{}) }},
+		{"unknown secret", "not created by this cluster", stays, func(o *config.JoinOptions) { o.Token = mint(time.Time{}) }},
 		{"expired", "it has expired", stays, func(o *config.JoinOptions) { o.Token = mint(time.Now()) }},
 		{"used twice", "it was already used by node2", stays, func(o *config.JoinOptions) { o.Token = used }},
 		{"name taken", "running: it is sending heartbeats; choose a different --name", ended, func(o *config.JoinOptions) { o.Name = "node2" }},
@@ -338,7 +338,7 @@ func TestRefusedJoins(t *testing.T) {
 			o.Token = a.Token
 		}},
 		{"the leader's name", "running: it is the leader; choose a different --name", ended, func(o *config.JoinOptions) { o.Name = "node1" }},
-		{"address taken", "(node node1) exists already", ended, func(o *config.JoinOptions) { o.Links = first.links() }},
+		{"address taken", "(node node1) already exists", ended, func(o *config.JoinOptions) { o.Links = first.links() }},
 		{"bad name", "node name", stays, func(o *config.JoinOptions) { o.Name = "Node Three" }},
 		{"bad role", "role", ended, func(o *config.JoinOptions) { o.Role = "king" }},
 		{"unreachable", "no cluster node is reachable", stays, func(o *config.JoinOptions) {

@@ -56,7 +56,7 @@ func TestStartFalse(t *testing.T) {
 	if c, err := y.follower().cli.Config(within(t, patience), 0); err != nil || c.Source != stopped {
 		t.Errorf("the file in force: %v\n%s", err, c.Source)
 	}
-	if w, err := y.follower().cli.Why(within(t, patience), "app"); err != nil || !strings.Contains(fmt.Sprint(w), "'start: false' of group db") {
+	if w, err := y.follower().cli.Why(within(t, patience), "app"); err != nil || !strings.Contains(fmt.Sprint(w), "'start: false' from group db") {
 		t.Errorf("why app: %v, %+v", err, w)
 	}
 	f, err := y.leading().cli.Simulate(within(t, patience), control.SimulateQuery{Lose: []string{y.runs("web").name}, Proof: control.ProofGiven})
@@ -67,7 +67,7 @@ func TestStartFalse(t *testing.T) {
 		for _, group := range []string{"db", "app"} {
 			_, err := y.follower().operate(control.Operation{Kind: kind, Group: group})
 			var e *control.Error
-			if !errors.As(err, &e) || e.Exit() != control.ExitRefused || !strings.Contains(e.Action, "'start: false' of group db") {
+			if !errors.As(err, &e) || e.Exit() != control.ExitRefused || !strings.Contains(e.Action, "'start: false' from group db") {
 				t.Errorf("%s %s: %v", kind, group, err)
 			}
 		}
@@ -77,7 +77,7 @@ func TestStartFalse(t *testing.T) {
 	at := strings.LastIndex(stopped[:strings.Index(stopped, "  web:")], serviceNIC)
 	lacking := stopped[:at] + "eno9" + stopped[at+len(serviceNIC):]
 	if a := y.apply(lacking); len(a.Steps) > 0 || !strings.Contains(strings.Join(a.Notes, "\n"), "eno9 does not exist") ||
-		!slices.Equal(a.Changes[:1], []string{"group db has other resources: ip:" + y.address(1).Addr().String() + " changes (interface)"}) {
+		!slices.Equal(a.Changes[:1], []string{"group db has changed resources: ip:" + y.address(1).Addr().String() + " changes (interface)"}) {
 		t.Errorf("%+v", a)
 	}
 	_, err = y.leading().operate(control.Operation{Kind: "apply", Text: strings.Replace(lacking, "    start: false\n", "", 1)})

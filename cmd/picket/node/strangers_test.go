@@ -47,7 +47,7 @@ func TestTwoClusters(t *testing.T) {
 		eventually(t, patience, by.name+" names the machine of another cluster", func() bool {
 			st, err := by.cli.Status(within(t, 3*time.Second))
 			return err == nil && slices.ContainsFunc(st.Conditions, func(c control.Condition) bool {
-				return c.Code == "FOREIGN_CLUSTER" && strings.Contains(c.Text, "the machine at "+at.addr.String()+" belongs to another cluster and talks to "+by.name)
+				return c.Code == "FOREIGN_CLUSTER" && strings.Contains(c.Text, "the machine at "+at.addr.String()+" belongs to another cluster but is contacting "+by.name)
 			})
 		})
 		events := 0

@@ -506,7 +506,7 @@ func TestHeaderInClear(t *testing.T) {
 	for address, refused := range map[string]bool{"http://192.0.2.1/hook": true, "https://192.0.2.1/hook": false, "http://localhost:9/hook": false} {
 		a.write(a.dir+"/url", address+"\n", 0o600)
 		_, err := y.leading().operate(control.Operation{Kind: operate.ApplyCheck, File: "c.yaml", Text: file})
-		if (err != nil) != refused || refused && !regexp.MustCompile(`c.yaml:\d+:5: on node1: its secret header goes over plain http`).MatchString(err.Error()) {
+		if (err != nil) != refused || refused && !regexp.MustCompile(`c.yaml:\d+:5: on node1: its secret header is sent over unencrypted HTTP`).MatchString(err.Error()) {
 			t.Errorf("%s: %v", address, err)
 		}
 	}

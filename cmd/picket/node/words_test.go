@@ -69,7 +69,7 @@ func TestWords(t *testing.T) {
 	eventually(t, patience, "both logs are written", func() bool {
 		return strings.Contains(now.log.String(), "group web runs on "+now.name) && strings.Contains(old.log.String(), "group web released by "+old.name)
 	})
-	inOrder(t, "the old owner", old.log.String(), old.name+` wants to go standby, by root`, `group web is to be released`, `releasing .*web`, `released .* in \d+ ms.*web`, `group web released by `+old.name)
+	inOrder(t, "the old owner", old.log.String(), old.name+` wants to go standby, by root`, `group web will be stopped and released`, `releasing .*web`, `released .* in \d+ ms.*web`, `group web released by `+old.name)
 	inOrder(t, "the new owner", now.log.String(), old.name+` wants to go standby, by root`, `group web released by `+old.name, `group web granted to `+now.name, `acquiring .*web`, `acquired .* in \d+ ms.*web`, `group web runs on `+now.name)
 	lost := y.boxes[0]
 	if lost == now {

@@ -59,8 +59,8 @@ func TestPageTop(t *testing.T) {
 			{Time: then, Text: "20 groups moved", DownMS: 78_000, MostMS: -1}, {Time: then, Text: "db failed", DownMS: 1000, MostMS: 6000}}}
 	}, "time passes")
 	tell("top-again", control.Headline{Act: control.ActNone, Text: "the cluster is healthy again", Detail: "web moved; down for 3.6s", Since: time.Now().Add(-5 * time.Hour)})
-	p.says(".head > p:first-of-type", "web moved; down for 3.6s 5 h ago")
-	p.says(".lately p", "20 groups moved 5 h ago, down for at least 78 s", "db failed 5 h ago, down for 1.0 s to 6.0 s")
+	p.says(".head > p:first-of-type", "web moved; down for 3.6s (5 h ago)")
+	p.says(".lately p", "20 groups moved (5 h ago, down for at least 78 s)", "db failed (5 h ago, down for 1.0 s to 6.0 s)")
 	tell("top-several", control.Headline{Act: "of a later version", Text: "shop is DOWN on all nodes", Action: "fix the cause, then: picket group start shop"},
 		waits, soon, soon, soon)
 	p.says(".head > .badge, .head > article > .badge", "✕ Action required", "… Recovering automatically", "! Repair needed soon")

@@ -20,9 +20,12 @@ export function todo(action, risky) {
   ].filter(Boolean);
 }
 
-// typed sets off the command at the end of a text.
+// Naming the subcommands tells a command from a sentence about picket. One that is missing here is merely shown as plain text.
+const command = /(?<=^|: )picket (alerts|apply|ca|config|doctor|events|fence|group|key|node|reload|status|support|token|upgrade|why|witness)\b[^;:]*$/;
+
+// typed displays a command at the end of a text in a monospace font, so that one click selects it.
 function typed(text) {
-  const i = text.search(/(?<=(^|: ))picket (?!(is|has|goes|tries) )[^;:]+$/);
+  const i = text.search(command);
   return i < 0 ? text : [text.slice(0, i), h("kbd", {}, text.slice(i))];
 }
 
@@ -60,7 +63,7 @@ export function nodes(view, act) {
         () => of.map((n) => one(n, "member ")))));
 }
 
-const deviceStates = { ok: "ready", unproven: "not checked yet" };
+const deviceStates = { ok: "ready", unproven: "not verified" };
 const deviceState = (f) => Object.hasOwn(deviceStates, f.state) ? deviceStates[f.state] : f.state;
 
 function fencingMethods(n) {
@@ -97,7 +100,7 @@ function explained(view, name) {
   const e = view.why.get(name);
   if (!e) return h("p", { class: "quiet" }, "Loading the explanation…");
   if (e.error) return h("p", { class: "quiet" }, e.error);
-  const level = { chosen: "good", eligible: "off", excluded: "warn", waits: "busy", critical: "bad", warning: "warn" };
+  const level = { owner: "good", chosen: "good", eligible: "off", excluded: "warn", waits: "busy", critical: "bad", warning: "warn" };
   const list = [...(e.parts || []), ...(e.lines || [])].filter((l) => e.kind !== "node" || !l.name.startsWith("link ")); // shown above
   return h("div", { class: "explained" },
     h("p", {}, h("b", {}, e.verdict), " ", code(e.code)), todo(e.action),
@@ -203,7 +206,7 @@ export function loss(view, act) {
         onchange: (e) => act.lose(n.name, e.target.checked) }), " ", h("b", {}, n.name), " ",
       x ? mark(x.ok ? "good" : "bad", outcome(x)) : h("small", {}, nodeState(n)));
     }), h("label", { class: "with-devices" }, h("input", { type: "checkbox", checked: view.noProof,
-      onchange: (e) => act.noProof(e.target.checked) }), " Their fence devices fail too, as when a node and its BMC lose power together")),
+      onchange: (e) => act.noProof(e.target.checked) }), " Assume that the fence devices of the selected nodes fail too")),
     p && causes(p.nodes).map(([text, of]) => h("p", { key: "r" + of[0], class: "quiet" }, h("b", {}, "If " + (of.length > 1 ? "any of " : "") + names(of) + " failed: "), text)),
     view.lose.size > 0 && h("div", { key: "forecast", class: "forecast", "aria-live": "polite" }, !f ? "Running the simulation…" :
       f.error ? f.error : forecast(f)),
@@ -243,7 +246,7 @@ export function fences(view, act) {
     ["Ended", known(f.closed) && clock(f.closed, view.now)],
     ["Fencing test", f.drill && [f.drill.state, " ", f.drill.text]],
   ]), table("attempts", "Attempts to fence " + f.node, ["Device", "Result", "Run by", "Duration", "Details"], f.attempts.map((a) =>
-    row({}, a.device, a.outcome === "off" ? "powered off" : a.outcome, a.executor, a.took_ms > 0 && age(a.took_ms), a.text)))];
+    row({}, a.device, a.outcome === "off" || a.outcome === "on" ? "powered " + a.outcome : a.outcome, a.executor, a.took_ms > 0 && age(a.took_ms), a.text)))];
   return [table("fences", "Fencing history", ["Node", "Result", "Started", "Reason"], newest.slice(0, most).map((f) => {
     const key = "fence " + f.intent;
     const level = f.state === "open" ? "bad" : f.state === "confirmed" ? "good" : "off";

@@ -34,7 +34,7 @@ function badge(x) {
 
 // told is what a headline has beside its text.
 function told(view, x) {
-  const since = known(x.since) && h("small", {}, " " + age(Math.max(0, view.now - Date.parse(x.since))) + " ago");
+  const since = known(x.since) && h("small", {}, " (" + age(Math.max(0, view.now - Date.parse(x.since))) + " ago)");
   const codes = (x.codes || []).map((c) => [" ", code(c)]);
   const action = x.act === "wait" ? [x.action && h("p", {}, x.action), ...todo("", x.risky)] : todo(x.action, x.risky); // waiting is no deed
   return [(x.detail || since) && h("p", {}, x.detail, codes, since), ...action].filter(Boolean);
@@ -64,8 +64,8 @@ function conditions(view) {
 
 // lately is what happened to services and is over.
 function lately(view) {
-  const one = (x, i) => h("p", { key: i }, x.text, h("small", {}, " " + age(view.now - Date.parse(x.time)) + " ago",
-    x.down_ms > 0 && ", down for " + outage(x), x.count > 1 && ", " + x.count + " times in the last 24 hours"));
+  const one = (x, i) => h("p", { key: i }, x.text, h("small", {}, " (" + age(view.now - Date.parse(x.time)) + " ago",
+    x.down_ms > 0 && ", down for " + outage(x), x.count > 1 && ", " + x.count + " times in the last 24 hours", ")"));
   const list = (view.status.brief?.lately || view.status.lately).filter((x) => !x.told);
   return list.length > 0 && h("div", { key: "lately", class: "lately" }, h("h2", { class: "unseen" }, "Recent incidents"),
     some("earlier", list.map(one), most, (n) => count(n, "earlier incident")));

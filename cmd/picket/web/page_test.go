@@ -70,7 +70,7 @@ func poisoned() *scene {
 func (c *chromium) loaded(address string) *tab {
 	c.t.Helper()
 	p := c.open(address)
-	p.until("the state is told", `document.querySelector("#groups") && document.querySelector(".events .row")`)
+	p.until("the state is told", `document.querySelector(".fences") && document.querySelector(".events .row")`)
 	return p
 }
 

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/picket-ha/picket/cmd/picket/control"
+	"github.com/picket-ha/picket/consensus/state"
 )
 
 // show serves a scene and loads it, until the test ends.
@@ -150,7 +151,8 @@ func TestPageFoldsEvents(t *testing.T) {
 		add(ago, "group", "", name, "group "+name+" runs on node2")
 	}
 	for i, ago := range []time.Duration{180, 30, 25, 20} {
-		add(ago*time.Minute, "fence", "node1", "", fmt.Sprintf("attempt %d: node3 powers it off with ipmi-1", i+1))
+		s.Append(control.Event{Time: now.Add(-ago * time.Minute), Kind: "fence", Node: "node1", Step: string(state.StepPowerOff),
+			Text: fmt.Sprintf("attempt %d: node3 powers it off with ipmi-1", i+1)})
 	}
 	runs(3*time.Minute, 99)
 	for i := range 20 {
@@ -234,7 +236,7 @@ func TestPageForScreenReaders(t *testing.T) {
 		"Resource groups":                    {"Group", "State", "Node", "Virtual IPs", "Resources", "Details"},
 		"Availability of each group":         {"Group", "Availability", "Downtime", "Timeline"},
 		"Failovers, switchovers and outages": {"Group", "Event", "Nodes", "Downtime", "Running again"},
-		"Fencing history":                    {"Node", "Result", "Started", "Reason"},
+		"Fencing history":                    {"Node", "Result", "Started", "Original cause"},
 		"Events":                             {"Time", "Type", "Message"},
 	}
 	if !maps.EqualFunc(columns, wantColumns, slices.Equal) {

@@ -14,6 +14,7 @@ import (
 
 	"github.com/picket-ha/picket/cmd/picket/control"
 	"github.com/picket-ha/picket/consensus/reason"
+	"github.com/picket-ha/picket/consensus/state"
 )
 
 var screenshot = flag.String("screenshot", "", "write the manual's screenshot of the web UI to this `file`")
@@ -95,6 +96,8 @@ func TestAvailability(t *testing.T) {
 	}
 	noLeader := nodeEvent(at(806), "node", "node3", reason.Leaderless, "age", "6s")
 	noLeader.Index = 0
+	released := event(100, reason.RefusedNotOwner)
+	released.Step = string(state.StepRelease)
 
 	// Each case covers the seconds from 0 to 1000. A period is written as its start and its state.
 	for _, c := range []struct {
@@ -126,6 +129,10 @@ func TestAvailability(t *testing.T) {
 		events: []control.Event{runs(0, "node1"), event(100, reason.Moved, "stop_within", "1m30s"),
 			event(170, reason.Moved, "down", "1m5s"), lost(172, "node1"), runs(175, "node2")}, group: running("node2", 175),
 		periods: "0 up node1, 100 unknown, 105 down, 175 up node2", incidents: "switchover node1>node2 70..75", percentage: "92.964%",
+	}, {
+		name:   "a node stops a group without an order",
+		events: []control.Event{runs(0, "node1"), released, runs(104, "node1")}, group: running("node1", 104),
+		periods: "0 up node1, 100 down, 104 up node1", incidents: "restart node1>node1 4..4", percentage: "99.600%",
 	}, {
 		name: "a switchover whose stop fails becomes a failover",
 		events: []control.Event{runs(0, "node1"), event(100, reason.Moved, "stop_within", "10s"),
@@ -301,7 +308,6 @@ func TestHealthyPage(t *testing.T) {
 	s.status.Nodes[2].Fence = nil
 	p := startChromium(t, t.TempDir()).show(s)
 	p.says("#groups .summary", "db ✓ running node2 192.168.60.101 postgresql:17/main", "web ✓ running node3 192.168.60.100 systemd:haproxy")
-	p.until("the fencing history has arrived", `document.querySelector(".fences")`)
 	p.run(`document.querySelectorAll(".toggle").forEach((x) => x.click())`)
 	p.until("every row is expanded", `!document.querySelector("[aria-expanded=false]") && document.querySelectorAll(".explained").length === 5`)
 	if text := p.texts("body")[0]; alarming.MatchString(text) {

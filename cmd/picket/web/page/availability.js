@@ -165,14 +165,18 @@ function noteGroupEvent(h, e, blackout) {
   } else if (detectedFailures.has(e.code)) {
     const first = !h.outage;
     fail(h, at, at).unbounded ||= first;
-  } else if (arg(e, "stop_within")) { // The leader orders a stop. The event that completes it has the same code.
+  } else if (arg(e, "stop_within")) { // The leader orders a stop.
     interrupt(h, e.at, Infinity).stopCode = e.code;
-  } else if (e.code && (e.code === h.outage?.stopCode || localStops.has(e.code) || arg(e, "down"))) {
+  } else if (isRelease(h, e)) {
     const o = interrupt(h, at, at);
     o.requested ||= !o.failed && requestedStops.has(o.stopCode);
     o.released = !o.failed;
   }
 }
+
+// isRelease reports whether an event completes a stop. Events that an older version saved have no step, but a release repeats the
+// code of its order.
+const isRelease = (h, e) => e.step ? e.step === "release" : e.code && (e.code === h.outage?.stopCode || localStops.has(e.code));
 
 // noteStart ends the current outage. reported is the daemon's account of it, if the status has one. That takes precedence, because
 // the daemon also knows the intervals of the health checks.

@@ -247,7 +247,7 @@ export function fences(view, act) {
     ["Fencing test", f.drill && [f.drill.state, " ", f.drill.text]],
   ]), table("attempts", "Attempts to fence " + f.node, ["Device", "Result", "Run by", "Duration", "Details"], f.attempts.map((a) =>
     row({}, a.device, a.outcome === "off" || a.outcome === "on" ? "powered " + a.outcome : a.outcome, a.executor, a.took_ms > 0 && age(a.took_ms), a.text)))];
-  return [table("fences", "Fencing history", ["Node", "Result", "Started", "Reason"], newest.slice(0, most).map((f) => {
+  return [table("fences", "Fencing history", ["Node", "Result", "Started", "Original cause"], newest.slice(0, most).map((f) => {
     const key = "fence " + f.intent;
     const level = f.state === "open" ? "bad" : f.state === "confirmed" ? "good" : "off";
     return row({ key, kind: level, toggle: expander(view, act, key), details: () => details(f) }, f.node,

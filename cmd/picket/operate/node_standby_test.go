@@ -33,3 +33,10 @@ func TestStandbyConsequences(t *testing.T) {
 		}
 	}
 }
+
+// TestStandbyClaimsNoMove checks that the answer is also true of a node that runs no groups.
+func TestStandbyClaimsNoMove(t *testing.T) {
+	if _, text := nodeStandby.Command(control.Operation{Node: "node3"}); text != "node3 is on standby" {
+		t.Errorf("got %q", text)
+	}
+}

@@ -476,7 +476,7 @@ func whyAll(t *testing.T, y *yard) {
 			}
 		}
 		_, err := b.cli.Why(t.Context(), "nothing")
-		exit(t, err, control.ExitUsage, "it has nodes node1, node2, node3 and groups db, web")
+		exit(t, err, control.ExitUsage, "which has nodes node1, node2, node3 and groups db, web")
 	}
 }
 

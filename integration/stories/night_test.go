@@ -52,7 +52,7 @@ func (s *story) crash() { s.sh("node1", "rm /run/shop") }
 func troubles() []trouble {
 	const (
 		node1 = `node1 (became unreachable|is unreachable|is lost|was fenced|went down)|heartbeats of node1 stopped`
-		mend1 = `(?i)(repair|find out why|check|bring|power) node1`
+		mend1 = `(?i)(repair|check|bring|power) node1`
 		look1 = `power of node1`
 		cable = `check the cable`
 	)

@@ -318,16 +318,13 @@ func passes(st *control.Status, c control.Condition) bool {
 
 // fenceItem tells of a completed fence.
 func fenceItem(f *state.Fence) state.AlertItem {
-	node, what := string(f.Target.Node), " was fenced: "
-	if f.Evidence.Kind == state.Rebooted {
-		what = " went down unexpectedly: "
-	}
+	node := string(f.Target.Node)
 	return state.AlertItem{
 		Kind:     state.AlertFence,
 		Code:     f.Reason.Code,
 		Severity: reason.Warning,
-		Text:     node + what + f.Reason.Past(node) + "; " + state.Proof(f).Text(),
-		Action:   "find out why " + node + " failed; to see the fencing attempts, run: picket fence history",
+		Text:     node + " went down: " + f.Reason.Past(node) + "; " + state.Proof(f).Text(),
+		Action:   "check " + node + "; to see the fencing attempts, run: picket fence history",
 		Subject:  node,
 		Node:     f.Target.Node,
 		Groups:   slices.Clone(f.Groups),

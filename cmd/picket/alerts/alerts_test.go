@@ -363,7 +363,7 @@ func TestSee(t *testing.T) {
 		got = append(got, i.Kind+" "+string(i.Code)+" "+i.Text)
 	}
 	want := []string{"down FENCE_UNPROVEN web is DOWN", "wrong DISK_FULL ",
-		"fence LOST_SILENT n1 went down unexpectedly: the heartbeats of n1 stopped; n1 has rebooted, so its previous services are no longer running",
+		"fence LOST_SILENT n1 went down: the heartbeats of n1 stopped; n1 has rebooted, so its previous services are no longer running",
 		"service GROUP_RUNS web failed and went to n2: n1 is silent"}
 	if !slices.Equal(got, want) {
 		t.Errorf("%q", got)

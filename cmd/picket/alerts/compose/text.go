@@ -147,6 +147,7 @@ func (l Letter) takeover() (text string, told func(state.AlertItem) bool) {
 		_, cause, _ = strings.Cut(fence.Text, ": ")
 		cause, _ = headline.FirstClause(cause)
 		text, cause = fence.Subject+" was fenced", ": "+cause
+		down = "" // The cause must fit in the subject, and the body has the downtime.
 	}
 	if slices.Sort(groups); len(groups) > 0 {
 		text += "; " + headline.RunAgain(groups, down)

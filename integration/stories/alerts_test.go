@@ -196,7 +196,7 @@ func TestAlerts(t *testing.T) {
 	w.story("owner-dies", func(s *story) {
 		s.must(s.Lab.Power(s.ctx, s.owner, false))
 		death := func(p post) bool {
-			return strings.Contains(p.Text, "failed over to") && strings.Contains(p.Text, s.owner+" went down: ")
+			return strings.Contains(p.Text, "failed over to") && strings.Contains(p.Text, s.owner+" is fenced")
 		}
 		one := s.first(b, "mail", "with fence and takeover", death)
 		s.first(b, "hook", "with fence and takeover", death)

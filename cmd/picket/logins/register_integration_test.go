@@ -48,7 +48,7 @@ func TestRights(t *testing.T) {
 		}
 	}
 	ofAlice, ofBob, ofRoot := c.login(n1, alice, 8*time.Hour), c.login(n1, bob, 9*time.Hour), c.login(n1, root, 10*time.Hour)
-	c.hasTold("n3", "made by alice(uid 1000) on n1", "made by bob", "made by root")
+	c.hasTold("n3", "created by alice(uid 1000) on n1", "created by bob", "created by root")
 	look(n1, n2, n3)
 	c.opens(ofAlice, true, n1, n2, n3)
 

@@ -61,7 +61,7 @@ func TestLoginsEnd(t *testing.T) {
 	}
 	v, _ := visit(last, first.Token)
 	other, _ := visit(last, second.Token)
-	tells(last, "(login "+first.TokenID+", made by root(uid 0) on node1)")
+	tells(last, "(login "+first.TokenID+", created by root(uid 0) on node1)")
 	stream, otherStream := v.follow(at[last]), other.follow(at[last])
 	if a := last.must(control.Operation{Kind: "web-revoke", Text: first.TokenID}); len(a.Warnings) != 2 {
 		t.Errorf("two nodes are down, and it warns %q", a.Warnings)
@@ -76,7 +76,7 @@ func TestLoginsEnd(t *testing.T) {
 
 	maker.start()
 	away.start()
-	tells(away, "made by root(uid 0) on node1, has ended: revoked by root(uid 0) on node2")
+	tells(away, "created by root(uid 0) on node1, has ended: revoked by root(uid 0) on node2")
 	y.settled(3)
 	maker.must(control.Operation{Kind: "key-rotate"})
 	otherStream.ends()

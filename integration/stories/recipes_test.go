@@ -26,7 +26,7 @@ func (s *story) recipe(file, heading string) (steps []step) {
 	s.must(err)
 	_, text, _ := strings.Cut(string(page), "# "+heading+"\n")
 	text, _, _ = strings.Cut(text, "\n#")
-	for _, m := range regexp.MustCompile(`(?m)^    (node\d)# (.*?)(?:   .*)?$`).FindAllStringSubmatch(text, -1) {
+	for _, m := range regexp.MustCompile(`(?m)^ {4,}(node\d)# (.*?)(?:   .*)?$`).FindAllStringSubmatch(text, -1) {
 		steps = append(steps, step{m[1], m[2]})
 	}
 	if len(steps) == 0 {
@@ -64,7 +64,7 @@ func (s *story) types(steps []step, sed string) (printed string) {
 			}
 			return "", err
 		}))
-		if strings.HasPrefix(x.line, "picket join") {
+		if strings.HasPrefix(x.line, "picket join") || strings.HasPrefix(x.line, "picket init") {
 			s.must(cluster.Until(s.ctx, act, func() (string, error) { return "", s.Lab.StartDaemon(s.ctx, x.node) }))
 		}
 	}
@@ -77,6 +77,18 @@ func (s *story) serveOn(node string) {
 	s.eventually("node1", "group", "move", cluster.Web, "--to", node)
 	s.await(node+" has the service", func(st cluster.Status) bool { return running(st) && st.Group(cluster.Web).Owner == node })
 	s.must(s.Answers(s.ctx, act))
+}
+
+// reinstall erases picket's state and node configuration from a machine that is unplugged, and plugs it in again.
+func (s *story) reinstall(node string) {
+	s.Helper()
+	home := filepath.Join(s.Lab.Dir(), "nodes", node)
+	files, err := filepath.Glob(filepath.Join(home, "lib", "*"))
+	s.must(err)
+	for _, path := range append(files, filepath.Join(home, "etc", "node.yaml")) {
+		s.must(os.RemoveAll(path))
+	}
+	s.must(s.Lab.Plug(s.ctx, node))
 }
 
 func (s *story) pkiOf(node string) string {
@@ -139,13 +151,7 @@ func TestRecipes(t *testing.T) {
 		steps := s.recipe("nodes.md", "Replace a node")
 		s.types(steps[:1], "")
 		s.eventually("node1", "fence", "confirm", "node3", "--confirm", "node3", "--reason", "burnt")
-		home := filepath.Join(s.Lab.Dir(), "nodes", "node3")
-		files, err := filepath.Glob(filepath.Join(home, "lib", "*"))
-		s.must(err)
-		for _, path := range append(files, filepath.Join(home, "etc", "node.yaml")) {
-			s.must(os.RemoveAll(path))
-		}
-		s.must(s.Lab.Plug(s.ctx, "node3"))
+		s.reinstall("node3")
 		s.types(slices.DeleteFunc(steps[2:], func(x step) bool { return strings.HasPrefix(x.line, "mv ") }), "")
 		s.serveOn("node3")
 	})

@@ -112,7 +112,10 @@ func (d *Device) succeed(a *attempt, sent int) {
 	if a.rep.Op == fencing.OpOn {
 		o, state = fencing.OutcomeOn, "on"
 	}
-	how := fmt.Sprintf("after %d power command(s)", sent)
+	how := fmt.Sprintf("after %d power commands", sent)
+	if sent == 1 {
+		how = "after 1 power command"
+	}
 	switch {
 	case sent == 0:
 		how = "already"

@@ -112,5 +112,5 @@ func (j *judge) quorum() {
 			j.say("", Warn, c.Text, c.Action)
 		}
 	}
-	j.fine(fmt.Sprintf("all %d voters are reachable, and the cluster keeps quorum if %d of them fail(s)", q.Voters, (q.Voters-1)/2))
+	j.fine(fmt.Sprintf("all %d voters are reachable, and quorum survives the loss of %d of them", q.Voters, (q.Voters-1)/2))
 }

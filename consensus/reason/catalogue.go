@@ -156,7 +156,7 @@ var catalogue = sorted(logCatalogue, []Entry{
 		"{node} resets itself; find out why the stop was slow, because a stop that exceeds the stop budget causes a reset whenever the lease is lost"},
 	{WokeLate, Critical,
 		"{node} stalled for {gap} (suspended for {slept}), and its watchdog, with a timeout of {timeout}, should have reset it",
-		"{node} resets itself; to disable suspend, run there: systemctl mask suspend.target hibernate.target"},
+		"{node} resets itself; to disable suspend, run there: systemctl mask sleep.target"},
 	{WatchdogFailed, Critical,
 		"the watchdog of {node} cannot be used: {why}",
 		"run picket doctor on {node}; the node runs no groups until its watchdog can be armed"},

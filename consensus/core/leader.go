@@ -31,6 +31,7 @@ type leading struct {
 	doings    map[ids.Node]doings
 	cleans    map[ids.Node]cleans
 	blocked   map[ids.Node]blockedCleanup
+	starting  map[ids.Node]time.Duration // when a node was first seen about to clean up
 	rounds    map[uint64]*round
 	verifying map[uint64]question
 	stood     map[attemptKey]time.Duration // when an attempt was last told that it stands
@@ -75,6 +76,7 @@ func (d *leader) begin() {
 		doings:    map[ids.Node]doings{},
 		cleans:    map[ids.Node]cleans{},
 		blocked:   map[ids.Node]blockedCleanup{},
+		starting:  map[ids.Node]time.Duration{},
 		rounds:    map[uint64]*round{},
 		verifying: map[uint64]question{},
 		stood:     map[attemptKey]time.Duration{},

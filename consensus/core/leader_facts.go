@@ -224,6 +224,11 @@ func (d *leader) facts() plan.Facts {
 		f.Endings = append(f.Endings, plan.EndingAge{Entry: x.Entry, Age: since(d.marks.ending, x.Entry, d.now)})
 	}
 	f.Doings, f.Unserved = d.doingsNow(), d.unserved()
+	for i := range d.st.Nodes {
+		if n := &d.st.Nodes[i]; d.expectsCleans(n) {
+			f.Nodes[i].Cleans = d.justReleased(f.Unserved, n.Name)
+		}
+	}
 	for i := range d.st.Groups {
 		g := &d.st.Groups[i]
 		if g.Phase == state.PhaseRevoked {

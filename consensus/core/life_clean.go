@@ -6,6 +6,7 @@ import (
 
 	"github.com/picket-ha/picket/consensus/ids"
 	"github.com/picket-ha/picket/consensus/plan"
+	"github.com/picket-ha/picket/consensus/state"
 )
 
 // A node that starts without a record stops what an init script or a person may have started there (rule 13). Meanwhile
@@ -69,6 +70,36 @@ func (d *leader) cleansNow(n ids.Node) []ids.Group {
 		return c.groups
 	}
 	return nil
+}
+
+// expectsCleans reports whether a node's daemon has just started and is about to clean up, but has not said so yet. It must
+// first read the log, and a grant in that interval would start a group beside an instance that the node is about to stop.
+func (d *leader) expectsCleans(n *state.Node) bool {
+	_, reported := d.cleans[n.Name]
+	starts := d.inc.Gen == 0 && !d.opt.HasRecord
+	if p := d.peers.of(n.Name); n.Name != d.opt.Self {
+		starts = p.Ever && !p.Silent && p.Beat.Gen == 0 && (n.Left || p.Beat.Boot != n.Up.Boot)
+	}
+	if reported || !starts || n.Up.IsZero() { // A group waits for the first start of its nodes by other rules.
+		delete(d.starting, n.Name)
+		return false
+	}
+	if _, ok := d.starting[n.Name]; !ok {
+		d.starting[n.Name] = d.now
+	}
+	return d.now-d.starting[n.Name] < d.timing.Dead
+}
+
+// justReleased lists the groups of a node that have had no owner for less than Dead, sorted by name. Other groups do not wait
+// for a report that has not come, so a daemon that starts again and again cannot keep them down.
+func (d *leader) justReleased(unserved []plan.Unserved, n ids.Node) (out []ids.Group) {
+	for _, u := range unserved {
+		conf := d.st.Config.Group(u.Group)
+		if conf != nil && slices.Contains(conf.Nodes, n) && d.st.Group(u.Group).Epoch == 0 && u.Unowned < d.timing.Dead {
+			out = append(out, u.Group)
+		}
+	}
+	return out
 }
 
 // blockedCleanup is the newest report of a starting node that cannot stop a resource.

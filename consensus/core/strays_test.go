@@ -7,6 +7,7 @@ import (
 	"github.com/picket-ha/picket/consensus/ids"
 	"github.com/picket-ha/picket/consensus/internal/story"
 	"github.com/picket-ha/picket/consensus/state"
+	"github.com/picket-ha/picket/heartbeat"
 	"github.com/picket-ha/picket/resources"
 )
 
@@ -122,4 +123,43 @@ func TestGrantWaitsForCleanUp(t *testing.T) {
 			want(t, "grants afterwards", count(b.did(), "propose Grant"), 1)
 		})
 	}
+}
+
+// TestGrantWaitsForFirstCleanupReport checks that the leader gives a starting daemon time to report what it is stopping, and that
+// a daemon which never reports cannot keep a group down.
+func TestGrantWaitsForFirstCleanupReport(t *testing.T) {
+	starting := func(_ *bench, hb *heartbeat.Beat) {
+		if hb.From == "n2" {
+			hb.Boot, hb.Gen = "new", 0
+		}
+	}
+	begin := func(t *testing.T) *bench {
+		b := newBench(t, "n1", cluster(t, "up n2 boot=b", "up n3 boot=c", "want web stopped"), Options{HasRecord: true})
+		b.lead()
+		b.hear(secs, nil)
+		b.hear(100*time.Millisecond, starting)
+		return b
+	}
+	t.Run("for a limited time", func(t *testing.T) {
+		b := begin(t)
+		b.commit("want web started")
+		b.hear(b.c.timing.Dead/2, starting)
+		want(t, "grants meanwhile", count(b.did(), "propose Grant"), 0)
+		b.hear(b.c.timing.Dead/2+100*time.Millisecond, starting)
+		want(t, "grants afterwards", count(b.did(), "propose Grant"), 1)
+	})
+	t.Run("not after a report without the group", func(t *testing.T) {
+		b := begin(t)
+		b.step(Received{From: "n2", Msg: Message{Cleans: []ids.Group{"other"}}})
+		b.commit("want web started")
+		b.hear(100*time.Millisecond, starting)
+		want(t, "grants", count(b.did(), "propose Grant"), 1)
+	})
+	t.Run("not for a node that has been starting for long", func(t *testing.T) {
+		b := begin(t)
+		b.hear(b.c.timing.Dead, starting)
+		b.commit("want web started")
+		b.hear(100*time.Millisecond, starting)
+		want(t, "grants", count(b.did(), "propose Grant"), 1)
+	})
 }

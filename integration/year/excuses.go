@@ -14,6 +14,8 @@ const (
 	linger = 12 * time.Second
 	// booting is how long a machine takes from its power to its vote.
 	booting = 2 * time.Second
+	// bmcProbation is how long a BMC must have answered before picket believes that a machine was already off.
+	bmcProbation = 90 * time.Second
 	// late is how much later than what came of it a cause may be written down.
 	late = time.Second
 )
@@ -136,7 +138,16 @@ func (f *facts) mayInterrupt(group, node string, t time.Duration) bool {
 // provable reports whether a fence device would prove a node off.
 func (f *facts) provable(node string, s span) bool {
 	return !f.had(unprovable, node, "", s) && slices.ContainsFunc(f.members, func(n string) bool {
-		return n != node && f.inMajority(n, s) && !f.had(unarmed, n, "", s)
+		return n != node && f.inMajority(n, s) && !f.had(unarmed, n, "", s) && !f.distrusts(n, node, s.to)
+	})
+}
+
+// distrusts reports whether a node cannot yet believe a BMC which says that target is off. A node that has booted since
+// the target went off has never seen that BMC report "on", and must assume that it has just restarted.
+func (f *facts) distrusts(node, target string, t time.Duration) bool {
+	off := slices.IndexFunc(f.outs, func(o out) bool { return o.node == target && o.from <= t && t <= o.to })
+	return off >= 0 && slices.ContainsFunc(f.outs, func(o out) bool {
+		return o.node == node && o.to >= f.outs[off].from && o.from <= t && t < o.to+booting+bmcProbation
 	})
 }
 

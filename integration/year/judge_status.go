@@ -153,6 +153,9 @@ func (f *facts) judgeDowntime(say complain) {
 // judgeIncident compares an outage with the entry for it in one look, if there is one.
 func (f *facts) judgeIncident(say complain, l look, group string, outage span) {
 	for _, x := range l.Lately {
+		if x.Last != nil {
+			x.DownMS, x.MostMS = x.Last.DownMS, x.Last.MostMS
+		}
 		ended := f.at(l.to) - l.AsOf.Sub(x.Time)
 		measured := x.MostMS > 0 || x.MostMS == 0 && x.DownMS > 0 // Other incidents, such as a killed process, state no downtime.
 		if x.Group != group || (ended-outage.to).Abs() > downtimeError/2 || !measured {

@@ -68,7 +68,7 @@ func (s *scene) says(at time.Duration, state, claim string, about ...string) *lo
 func (s *scene) reportsOutage(downMS, mostMS int64) {
 	s.moves(47 * sec)
 	s.happens("move", "web", "node1", 29*sec, 29*sec)
-	s.says(50*sec, "ok", "").Lately = []incident{{time.Time{}.Add(47 * sec), "web", 1, downMS, mostMS}}
+	s.says(50*sec, "ok", "").Lately = []incident{{time.Time{}.Add(47 * sec), "web", 1, downMS, mostMS, nil}}
 }
 
 func (s *scene) pair(third string) *scene {
@@ -144,6 +144,22 @@ func TestJudges(t *testing.T) {
 			s.happens("picket-hangs", "web", "node1", 29*sec, 59*sec)
 			s.happens("bmc-dead", "web", "node1", 20*sec, 55*sec)
 		}, ""},
+
+		"off, and the others have rebooted since": {func(s *scene) {
+			s.moves(70 * sec)
+			s.outs = []out{{"node1", 30 * sec, 68 * sec, "lab"}, {"node2", 31 * sec, 35 * sec, "lab"}, {"node3", 31 * sec, 35 * sec, "lab"}}
+		}, ""},
+		"off, and one other has rebooted since": {func(s *scene) {
+			s.moves(70 * sec)
+			s.outs = []out{{"node1", 30 * sec, 68 * sec, "lab"}, {"node2", 31 * sec, 35 * sec, "lab"}}
+		}, ruleServed},
+		"powered on while its fence waits": {func(s *scene) {
+			s.outs = []out{{"node3", 30 * sec, 68 * sec, "lab"}, {"node3", 69 * sec, 70 * sec, "bmc"},
+				{"node1", 31 * sec, 35 * sec, "lab"}, {"node2", 31 * sec, 35 * sec, "lab"}}
+		}, ""},
+		"powered on long after its fence": {func(s *scene) {
+			s.outs = []out{{"node3", 30 * sec, 68 * sec, "lab"}, {"node3", 69 * sec, 70 * sec, "bmc"}}
+		}, rulePower},
 
 		"called down while it serves": {func(s *scene) { s.says(50*sec, "degraded", "down", "db", "web") }, ruleStatus},
 		"not called down": {func(s *scene) {

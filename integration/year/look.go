@@ -48,6 +48,8 @@ type incident struct {
 	Count  int
 	DownMS int64 `json:"down_ms"`
 	MostMS int64 `json:"most_ms"`
+	// Last has the duration of the newest outage if Count is above 1.
+	Last *incident
 }
 
 type explanation struct {

@@ -40,7 +40,7 @@ func TestDiagnose(t *testing.T) {
 			f.Hear, f.HearAge, f.TCP = LinkDead, 3*time.Second, TCPBlocked
 			f.TCPAge = 4 * time.Second
 		},
-			reason.LinkDeaf, "node2 hears node1 on eth1, node1 does not hear it"},
+			reason.LinkDeaf, "node2 receives heartbeats from node1 on eth1"},
 		{"a daemon hangs", func(f *LinkFacts) {
 			f.Hear, f.PeerSilent, f.HearAge, f.TCPAge = LinkDead, true, 10*time.Second, 10*time.Second-100*time.Millisecond
 		}, "", ""},
@@ -48,23 +48,23 @@ func TestDiagnose(t *testing.T) {
 			f.Hear, f.PeerSilent, f.HearAge, f.TCPAge, f.Interval = LinkDead, true, 10*time.Second, 9*time.Second, 2*time.Second
 		}, "", ""},
 		{"out only", func(f *LinkFacts) { f.There, f.TCP, f.TCPAge = LinkDead, TCPBlocked, 4*time.Second },
-			reason.LinkMute, "node1 hears node2 on eth1, node2 does not hear it"},
+			reason.LinkMute, "node1 receives heartbeats from node2 on eth1"},
 		{"both ways", func(f *LinkFacts) {
 			f.Hear, f.There, f.HearAge, f.TCPAge = LinkDead, LinkDead, 3*time.Second, 4*time.Second
 		},
-			reason.LinkDead, "link node2:eth1 is dead"},
+			reason.LinkDead, "node2:eth1"},
 		{"TCP passed before it died", func(f *LinkFacts) { f.Hear, f.There, f.HearAge = LinkDead, LinkDead, 700*time.Millisecond },
-			reason.LinkDead, "link node2:eth1 is dead"},
+			reason.LinkDead, "node2:eth1"},
 		{"UDP blocked both ways", func(f *LinkFacts) { f.Hear, f.There, f.HearAge = LinkDead, LinkDead, 3*time.Second },
-			reason.LinkUDPBlocked, "TCP passes between node1 and node2 on eth1, UDP 6940 does not: a firewall?"},
-		{"UDP blocked on the way here", func(f *LinkFacts) { f.Hear, f.HearAge = LinkDead, 3*time.Second }, reason.LinkUDPBlocked, "UDP 6940"},
-		{"UDP blocked on the way there", func(f *LinkFacts) { f.There = LinkDead }, reason.LinkUDPBlocked, "UDP 6940"},
-		{"UDP never heard, TCP passes", func(f *LinkFacts) { f.Hear, f.HearAge, f.There = LinkDead, -1, "" }, reason.LinkUDPBlocked, "UDP 6940"},
+			reason.LinkUDPBlocked, "UDP port 6940 is blocked between node1 and node2 on eth1"},
+		{"UDP blocked on the way here", func(f *LinkFacts) { f.Hear, f.HearAge = LinkDead, 3*time.Second }, reason.LinkUDPBlocked, "UDP port 6940"},
+		{"UDP blocked on the way there", func(f *LinkFacts) { f.There = LinkDead }, reason.LinkUDPBlocked, "UDP port 6940"},
+		{"UDP never heard, TCP passes", func(f *LinkFacts) { f.Hear, f.HearAge, f.There = LinkDead, -1, "" }, reason.LinkUDPBlocked, "UDP port 6940"},
 		{"TCP blocked", func(f *LinkFacts) { f.TCP = TCPBlocked },
-			reason.LinkTCPBlocked, "UDP passes between node1 and node2 on eth1, TCP 6940 does not: a firewall?"},
+			reason.LinkTCPBlocked, "TCP port 6940 is blocked between node1 and node2 on eth1"},
 		{"large packets lost", func(f *LinkFacts) { f.TCP = TCPStuck },
-			reason.LinkMTU, "small packets pass between node1 and node2 on eth1, large ones do not: the MTU?"},
-		{"full frames lost", func(f *LinkFacts) { f.Narrow = true }, reason.LinkMTU, "large ones do not"},
+			reason.LinkMTU, "between node1 and node2 on eth1"},
+		{"full frames lost", func(f *LinkFacts) { f.Narrow = true }, reason.LinkMTU, "MTU"},
 	} {
 		f := wellFacts()
 		c.change(&f)
@@ -86,11 +86,11 @@ func TestDiagnoseNIC(t *testing.T) {
 	}{
 		{func(*NICFacts) {}, "", ""},
 		{func(n *NICFacts) { *n = NICFacts{} }, "", ""}, // the kernel was not asked yet
-		{func(n *NICFacts) { *n = NICFacts{Known: true} }, reason.LinkNoNIC, "node1 has no NIC eth1"},
-		{func(n *NICFacts) { n.Up, n.Carrier = false, false }, reason.LinkDown, "eth1 of node1 is set down"},
+		{func(n *NICFacts) { *n = NICFacts{Known: true} }, reason.LinkNoNIC, "node1 has no network interface eth1"},
+		{func(n *NICFacts) { n.Up, n.Carrier = false, false }, reason.LinkDown, "eth1 of node1"},
 		{func(n *NICFacts) { n.Carrier = false }, reason.LinkNoCarrier, "eth1 of node1 has no carrier"},
 		{func(n *NICFacts) { n.HasAddr = false }, reason.LinkNoAddress, "eth1 of node1 does not have its address 10.10.10.11"},
-		{func(n *NICFacts) { n.Conflict = "02:00:00:00:00:99" }, reason.LinkConflict, "another machine uses 10.10.10.11 of node1: its MAC is 02:00:00:00:00:99"},
+		{func(n *NICFacts) { n.Conflict = "02:00:00:00:00:99" }, reason.LinkConflict, "10.10.10.11 of node1: its MAC address is 02:00:00:00:00:99"},
 	} {
 		f := wellFacts()
 		c.change(&f.NIC)

@@ -147,7 +147,7 @@ var logCatalogue = []Entry{
 		"read the cause in the log message, and check that no other resource uses the same disk"},
 	{FilesystemErrors, Warning,
 		"a file system had errors, or could not be flushed to its disk",
-		"read the kernel log and check the disk; run fsck only while no node has the file system mounted"},
+		"read the kernel log and check the disk; repair the file system only while no node has it mounted"},
 	{FilesystemFull, Warning,
 		"a managed file system has no free space or has reached a quota",
 		"free space on the file system or enlarge it"},

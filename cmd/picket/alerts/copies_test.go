@@ -49,7 +49,7 @@ func TestCopiesAreTold(t *testing.T) {
 	scene.CatchUp()
 	lasts(time.Minute)
 	scene.FallBehind()
-	lasts(time.Minute, "node2 cannot take over db, because its replica of script:/data is not in sync; the cause was: its link is cut")
+	lasts(time.Minute, "node2 cannot take over db, because its replica of script:/data is not in sync: the recorded cause is \"its link is cut\"")
 	composer = compose.Composer{}
 	lasts(time.Minute)
 	scene.Say(statustest.Data, state.Copy{Node: "node2", Is: state.CopyFailed, Why: "it does not start"})

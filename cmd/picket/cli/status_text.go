@@ -165,13 +165,10 @@ const maxLately = 5
 // pastEvent says what happened to a service, how long ago, and how long it was not served.
 func pastEvent(h control.Happening, now time.Time) string {
 	when := sinceAt(h.Time, now) + " ago"
-	if down := headline.Down(h); down != "" {
+	if down := headline.Down(h.Newest()); down != "" {
 		when += ", down for " + down
 	}
-	if h.Count > 1 {
-		when += fmt.Sprintf(", %d times in the last 24 hours", h.Count)
-	}
-	return plain(h.Text) + faint(" ("+when+")")
+	return plain(h.Text) + faint(" ("+when+headline.Recurrence(h)+")")
 }
 
 func stateWord(s control.Status) string {

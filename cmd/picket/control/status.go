@@ -119,12 +119,28 @@ type Happening struct {
 	DownMS int64 `json:"down_ms"`
 	// MostMS is how long it was at most, where it may have begun before it was noticed; -1 where nobody can tell.
 	MostMS int64 `json:"most_ms,omitempty"`
+	// Last is the duration of the newest outage if Count is above 1. Older versions omit it.
+	Last *Downtime `json:"last,omitempty"`
 	// Planned says that nothing failed: the group was stopped on request. DownMS then counts from the stop.
 	Planned bool `json:"planned,omitempty"`
 	// Lost is the node whose loss was the cause, if one's was.
 	Lost string `json:"lost,omitempty"`
 	// Told says, in Brief, that one of Status.Headlines tells it.
 	Told bool `json:"told,omitempty"`
+}
+
+// Downtime is the duration of one outage. Its fields have the same meaning as in Happening.
+type Downtime struct {
+	DownMS int64 `json:"down_ms"`
+	MostMS int64 `json:"most_ms,omitempty"`
+}
+
+// Newest returns h with the duration of its newest outage instead of its longest.
+func (h Happening) Newest() Happening {
+	if h.Last != nil {
+		h.DownMS, h.MostMS = h.Last.DownMS, h.Last.MostMS
+	}
+	return h
 }
 
 // Widen makes the times of h those of the longer of two outages.

@@ -108,7 +108,7 @@ func refusedFiles(t *testing.T, y *yard) {
 		{"unknown key", strings.Replace(good, "groups:", "gruops:", 1), "test.yaml:", control.ExitUsage, 0},
 		{"another cluster", strings.Replace(good, "cluster: prod", "cluster: test", 1), `the file is for cluster "test"`, control.ExitRefused, 0},
 		{"stale revision", good + "# changed\n", "the configuration is at revision", control.ExitRefused, before.Revision - 1},
-		{"impossible timing", strings.Replace(good, "timing: "+steady, "timing: {profile: cautious, lease: 1s}", 1), "does not hold", control.ExitUsage, 0},
+		{"impossible timing", strings.Replace(good, "timing: "+steady, "timing: {profile: cautious, lease: 1s}", 1), "lease - stop budget", control.ExitUsage, 0},
 		{"a password", strings.Replace(good, "-f "+y.boxes[0].secret, "-P s3cr3t-inl1ne", 1), "contains a password", control.ExitUsage, 0},
 	} {
 		for _, kind := range []string{"apply", "apply-check"} {

@@ -112,7 +112,7 @@ func TestRevertedDisk(t *testing.T) {
 				t.Error("the reverted node may vote")
 			}
 			eventually(t, patience, "it says why", func() bool {
-				return strings.Contains(c.condition("STORE_SET_BACK"), "and join it again as node3")
+				return strings.Contains(c.condition("STORE_SET_BACK"), "join it again as node3")
 			})
 			eventually(t, patience, "the node that lost nothing may vote", func() bool { return !a.running().raft.VotesHeld() })
 			b.start()

@@ -103,7 +103,7 @@ func TestCopies(t *testing.T) {
 wait: no node can take over if node1 fails; db is at risk
 node2 is initializing its replica of script:/data and cannot take over db yet
 to see the progress, run: picket why db
-survives the loss of node2 or node3, but not of node1 (db could not fail over: no node is eligible to run the group: node2 cannot take over db, because its replica of script:/data is not in sync; the cause was: its replica has not been in sync since the node joined the group)
+survives the loss of node2 or node3, but not of node1 (db could not fail over: no node is eligible to run the group: node2 cannot take over db, because its replica of script:/data is not in sync: the recorded cause is "its replica has not been in sync since the node joined the group")
 node1 ready: has every acknowledged write
 node2 busy: has not completed its initial synchronization; it is being copied; 40% copied`)
 	reads(t, shown(r, scene.CatchUp(), Looks{"node1": {statustest.Data: {Lag: map[ids.Node]int64{"node2": 0}}}}), `
@@ -116,9 +116,9 @@ node1 continues without the replica on node2: the in-sync replicas of script:/da
 node2 starts group db: script:/data`)
 	reads(t, shown(r, scene.FallBehind(), Looks{"node1": {statustest.Data: {Lag: map[ids.Node]int64{"node2": 20 << 20}}}}), `
 soon: no node can take over if node1 fails; db is at risk
-node2 cannot take over db, because its replica of script:/data is not in sync; the cause was: its link is cut
+node2 cannot take over db, because its replica of script:/data is not in sync: the recorded cause is "its link is cut"
 the replica catches up automatically while db runs; to see its progress and any obstacles, run: picket why db
-survives the loss of node2 or node3, but not of node1 (db could not fail over: no node is eligible to run the group: node2 cannot take over db, because its replica of script:/data is not in sync; the cause was: its link is cut)
+survives the loss of node2 or node3, but not of node1 (db could not fail over: no node is eligible to run the group: node2 cannot take over db, because its replica of script:/data is not in sync: the recorded cause is "its link is cut")
 node1 ready: has every acknowledged write
 node2 ready: promoting it would lose all data written since 2026-03-01 03:00:00 UTC (its lag reached 16 MiB); reason for falling behind: its link is cut; lags by 20 MiB`)
 	reads(t, foretold(scene, "node1"), `
@@ -127,7 +127,7 @@ group db is held: db is waiting for node1: newer writes may exist there; node1 w
 	// No loss is offered while the node that has it all is there.
 	reads(t, shown(r, scene.Do(state.NodeMode{Node: "node1", Standby: true}).Release("db"), nil), `
 now: db is DOWN
-node1 is on standby; node2 cannot take over db, because its replica of script:/data is not in sync; the cause was: its link is cut
+node1 is on standby; node2 cannot take over db, because its replica of script:/data is not in sync: the recorded cause is "its link is cut"
 to use the node again, run: picket node online node1
 survives the loss of any one node
 node1 ready: has every acknowledged write

@@ -54,7 +54,9 @@ func repeated(list []control.Happening) []control.Happening {
 	out := list[:0]
 	for _, h := range list {
 		if i := slices.IndexFunc(out, func(o control.Happening) bool { return o.Text == h.Text }); i >= 0 {
-			out[i].Count++
+			if out[i].Count++; out[i].Last == nil && out[i].Group != "" {
+				out[i].Last = &control.Downtime{DownMS: out[i].DownMS, MostMS: out[i].MostMS}
+			}
 			out[i].Widen(h)
 			continue
 		}

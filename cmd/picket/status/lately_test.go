@@ -142,3 +142,13 @@ func TestFencedLately(t *testing.T) {
 		}
 	}
 }
+
+func TestRepeatedKeepsTheNewestOutage(t *testing.T) {
+	outage := func(ms int64) control.Happening {
+		return control.Happening{Group: "web", Text: "web failed over to node2", Count: 1, DownMS: ms, MostMS: ms + 100}
+	}
+	got := repeated([]control.Happening{outage(3000), outage(18000), outage(5000)})
+	if len(got) != 1 || got[0].Count != 3 || got[0].DownMS != 18000 || got[0].Newest().DownMS != 3000 || got[0].Newest().MostMS != 3100 {
+		t.Errorf("repeated returned %+v", got)
+	}
+}

@@ -307,7 +307,7 @@ func (r readings) status(s sink, st control.Status) {
 		}
 	}
 	for _, h := range slices.Backward(r.Lately()) { // the newest comes first
-		if h.DownMS > 0 && !h.Planned {
+		if h = h.Newest(); h.DownMS > 0 && !h.Planned {
 			outage[h.Group] = h.DownMS
 		}
 	}

@@ -332,20 +332,18 @@ func well(s *control.Status) control.Headline {
 		return h
 	}
 	i := slices.IndexFunc(s.Brief.Lately, func(x control.Happening) bool {
-		return x.DownMS > 0 && !x.Planned && s.AsOf.Sub(x.Time) < justNow
+		return x.Newest().DownMS > 0 && !x.Planned && s.AsOf.Sub(x.Time) < justNow
 	})
 	if i < 0 {
 		return h
 	}
 	x := &s.Brief.Lately[i]
 	x.Told = true
-	h.Text, h.Detail, h.Since = "the cluster is healthy again", fmt.Sprintf("%s; down for %s", x.Text, Down(*x)), x.Time
+	h.Text, h.Detail, h.Since = "the cluster is healthy again", fmt.Sprintf("%s; down for %s", x.Text, Down(x.Newest())), x.Time
 	if slices.ContainsFunc(s.Conditions, func(c control.Condition) bool { return c.Action != "" }) {
 		h.Text = "the outage is over" // A note below says what is left to fix.
 	}
-	if x.Count > 1 {
-		h.Detail += fmt.Sprintf(", %d times in the last 24 hours", x.Count)
-	}
+	h.Detail += Recurrence(*x)
 	if node := runningOn(s, x.Group); node != "" && node != x.Node {
 		h.Detail += fmt.Sprintf("; %s is now running on %s", x.Group, node)
 	}

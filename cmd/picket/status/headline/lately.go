@@ -1,6 +1,7 @@
 package headline
 
 import (
+	"fmt"
 	"slices"
 	"strings"
 	"time"
@@ -24,6 +25,10 @@ func foldLately(list []control.Happening) []control.Happening {
 			continue
 		}
 		groups[i] = append(groups[i], h.Group)
+		if last := out[i].Newest(); last.Last != nil || h.Last != nil {
+			last.Widen(h.Newest())
+			out[i].Last = &control.Downtime{DownMS: last.DownMS, MostMS: last.MostMS}
+		}
 		out[i].Widen(h)
 	}
 	said := Said{}
@@ -46,18 +51,33 @@ func Down(h control.Happening) string {
 	return Outage(time.Duration(h.DownMS)*time.Millisecond, time.Duration(h.MostMS)*time.Millisecond)
 }
 
+// Recurrence returns a clause that says how often an incident happened and how long the longest outage was. It returns "" for
+// an incident that happened once.
+func Recurrence(h control.Happening) string {
+	if h.Count < 2 {
+		return ""
+	}
+	text := fmt.Sprintf(", %d times in the last 24 hours", h.Count)
+	if longest := Down(h); longest != Down(h.Newest()) {
+		text += ", the longest for " + longest
+	}
+	return text
+}
+
 // takenOver lists the groups of a node that run again after its newest loss since a time. all has the longest outage.
 func takenOver(s *control.Status, node string, since time.Time) (groups []string, all control.Happening) {
+	var lostAt time.Time
 	for _, h := range s.Lately {
+		h = h.Newest()
 		// What an earlier boot has cost may have ended after this one came up, but has not begun since.
 		began := h.Time.Add(-time.Duration(h.DownMS) * time.Millisecond)
 		if h.Lost != node || h.Group == "" || began.Before(since) || slices.Contains(groups, h.Group) || runningOn(s, h.Group) == "" {
 			continue
 		}
 		if len(groups) == 0 {
-			all = h
+			all, lostAt = h, began
 		}
-		if all.Time.Sub(h.Time) < together {
+		if lostAt.Sub(began).Abs() < atOnce { // Otherwise it belongs to an earlier loss.
 			groups = append(groups, h.Group)
 			all.Widen(h)
 		}

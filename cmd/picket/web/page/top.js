@@ -65,7 +65,8 @@ function conditions(view) {
 // lately is what happened to services and is over.
 function lately(view) {
   const one = (x, i) => h("p", { key: i }, x.text, h("small", {}, " (" + age(view.now - Date.parse(x.time)) + " ago",
-    x.down_ms > 0 && ", down for " + outage(x), x.count > 1 && ", " + x.count + " times in the last 24 hours", ")"));
+    (x.last ?? x).down_ms > 0 && ", down for " + outage(x.last ?? x), x.count > 1 && ", " + x.count + " times in the last 24 hours",
+    x.last?.down_ms < x.down_ms && ", the longest for " + outage(x), ")"));
   const list = (view.status.brief?.lately || view.status.lately).filter((x) => !x.told);
   return list.length > 0 && h("div", { key: "lately", class: "lately" }, h("h2", { class: "unseen" }, "Recent incidents"),
     some("earlier", list.map(one), most, (n) => count(n, "earlier incident")));

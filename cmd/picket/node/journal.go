@@ -42,10 +42,13 @@ func (n *Node) write(j core.Journal) {
 	if line == "" {
 		line = j.Text
 	}
-	if reason.Explain(j.Reason.Code).Severity >= reason.Warning {
-		n.log.Warn(line, "code", j.Reason.Code)
-	} else {
+	switch {
+	case reason.Explain(j.Reason.Code).Severity < reason.Warning:
 		n.log.Info(line)
+	case ev.Group != "":
+		n.log.Warn(line, "code", j.Reason.Code, "group", ev.Group)
+	default:
+		n.log.Warn(line, "code", j.Reason.Code)
 	}
 }
 

@@ -320,6 +320,7 @@ func (c *Core) Report(now time.Duration) heartbeat.Beat {
 // leadership takes in who leads. Whoever it is begins anew with each term.
 func (c *Core) leadership(e Leadership) {
 	led := c.leads()
+	c.lead.noteLeader(c.leader, e.Leader)
 	c.leader = e.Leader
 	if led && c.leads() && e.Term == c.term {
 		return

@@ -55,6 +55,8 @@ type leader struct {
 	marks     marks
 	stamps    lease.Stamps
 	born      time.Duration // when this process started, moved by its own lateness
+	// leaderLost is when this node last knew of a leader, and leaderless how long it took until the current one was known.
+	leaderLost, leaderless time.Duration
 
 	plan     plan.Plan // the newest, with the facts that it was made from
 	known    plan.Facts
@@ -63,7 +65,7 @@ type leader struct {
 }
 
 func newLeader(s *shared, p *peers, x *executor, r *reach, v *voter, c *checksums) *leader {
-	d := &leader{shared: s, peers: p, exec: x, reach: r, voter: v, checksums: c, marks: newMarks(), born: s.now}
+	d := &leader{shared: s, peers: p, exec: x, reach: r, voter: v, checksums: c, marks: newMarks(), born: s.now, leaderLost: s.now}
 	d.queue = newProposals(s, d.mayRevoke)
 	return d
 }
@@ -88,6 +90,16 @@ func (d *leader) begin() {
 	d.reach.begin()
 	if d.leads() {
 		d.do(Barrier{d.term})
+	}
+}
+
+// noteLeader measures the time without a leader, given the leader that was known until now and the one that is known from now on.
+func (d *leader) noteLeader(was, is ids.Node) {
+	if was != "" {
+		d.leaderLost = d.now
+	}
+	if is != was {
+		d.leaderless = d.now - d.leaderLost
 	}
 }
 

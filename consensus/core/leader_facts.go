@@ -169,6 +169,7 @@ func (d *leader) facts() plan.Facts {
 		Self:       d.opt.Self,
 		Boot:       d.opt.Boot,
 		Settled:    d.now - d.settled,
+		Leaderless: d.leaderless,
 		Uptime:     d.now - d.born,
 		SinceAlone: d.peers.sinceAlone(),
 		Devices:    d.exec.deviceFacts(),

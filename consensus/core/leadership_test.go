@@ -214,3 +214,15 @@ func TestHeirs(t *testing.T) {
 		})
 	}
 }
+
+func TestLeaderlessTime(t *testing.T) {
+	b := newBench(t, "n1", cluster(t, "up n2 boot=b", "up n3 boot=c"), Options{HasRecord: true})
+	b.follow()
+	b.hear(5*secs, nil)
+	b.step(Leadership{Term: 2})
+	b.hear(3*secs, nil)
+	b.lead()
+	if got := b.c.lead.facts().Leaderless; got != 3*secs {
+		t.Errorf("the new leader reports %v without a leader, want 3s", got)
+	}
+}

@@ -48,6 +48,7 @@ func parseFacts(s state.State, text string) (plan.Facts, error) {
 		case "":
 		case "self":
 			f.Self, f.Settled, f.Uptime = ids.Node(l.Word(1)), l.Dur("settled", f.Settled), l.Dur("uptime", f.Uptime)
+			f.Leaderless = l.Dur("leaderless", 0)
 			f.SinceAlone, f.Boot = l.Dur("alone", 0), ids.Boot(l.Args["boot"])
 		case "node":
 			nodeFact(&f, l)

@@ -25,6 +25,8 @@ type Facts struct {
 	// against anybody. Here, and in Uptime, Age, TickAge and the age of a revoke, the time does not
 	// count during which this process itself did not run (rule 12).
 	Settled time.Duration `json:"settled"`
+	// Leaderless is how long this process knew of no leader before it was elected. It affects only reasons.
+	Leaderless time.Duration `json:"leaderless,omitempty"`
 	// Uptime is the time since this process could first hear others: initial_dead counts from it.
 	Uptime time.Duration `json:"uptime"`
 	// SinceAlone is the time since this process last heard nobody at all; 0: that never happened.

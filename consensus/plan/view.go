@@ -98,6 +98,9 @@ func view(s state.State, f Facts) nodeViews {
 		} else if !v.self {
 			v.lost, v.why = lostLease(s, f, n, fact, t)
 		}
+		if v.lost {
+			v.why = withLeaderlessTime(v.why, f, fact, t)
+		}
 		// Rule 12: while its ticks are applied it is not lost, however silent its links. One that is missing
 		// may have needed a new connection.
 		v.ticks = len(s.Owned(n.Name, n.Up.Boot)) > 0 && !fact.Refused &&
@@ -172,6 +175,17 @@ func lost(s state.State, f Facts, n *state.Node, fact NodeFact, t state.Timing) 
 		return false, reason.New(reason.WaitsForAgreement, "node", name)
 	}
 	return true, silentWhy(name, age, fact)
+}
+
+// withLeaderlessTime adds to the reason for a lost node how long ago the previous leader was lost, if that was well before the
+// node fell silent and the node has not renewed its lease since. It may have stopped its groups then, without being able to
+// report that.
+func withLeaderlessTime(why reason.Reason, f Facts, fact NodeFact, t state.Timing) reason.Reason {
+	renewed := fact.TickAge >= 0 && fact.TickAge < f.Settled
+	if ago := f.Settled + f.Leaderless; !renewed && f.Leaderless > t.Lease/4 && ago > fact.Age+t.Lease/4 {
+		return why.With("leader_lost", dur(ago))
+	}
+	return why
 }
 
 // silentWhy says which silence it is: a machine whose kernel refuses connections runs, and picket on it

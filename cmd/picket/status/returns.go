@@ -127,6 +127,9 @@ func lossOf(e *control.Event) outage {
 			o.earliest, o.latest = e.Time.Add(-away), e.Time.Add(-max(away-markEvery, 0))
 		}
 	}
+	if ago, err := time.ParseDuration(arg(e, "leader_lost")); err == nil { // It may have stopped its groups for lack of a lease.
+		o.earliest = earlier(o.earliest, e.Time.Add(-ago))
+	}
 	return o
 }
 

@@ -48,6 +48,9 @@ func TestOutageLength(t *testing.T) {
 			"web failed over to node2: the heartbeats of node1 stopped; 6.0s"},
 		"its daemon dies": {[]*control.Event{at(100, "fence", "node1", reason.LostDaemon, "age", "3s"), runs(102, "node2")},
 			"web failed over to node2: the picket daemon on node1 stopped; 2.0s to 5.0s"},
+		"its daemon dies while there is no leader": {
+			[]*control.Event{at(100, "fence", "node1", reason.LostDaemon, "age", "3s", "leader_lost", "14s"), runs(102, "node2")},
+			"web failed over to node2: the picket daemon on node1 stopped; 2.0s to 16.0s"},
 		"a check finds it": {[]*control.Event{check(100), runs(101, "node1")},
 			"web failed and recovered on node1: script:nginx: status 3 on node1; 1.0s to 11.0s"},
 		"the first check finds it": {[]*control.Event{check(4), runs(5, "node1")},

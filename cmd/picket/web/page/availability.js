@@ -147,7 +147,7 @@ function noteAbsence(absences, e) {
 
 function noteNodeFailure(h, e, blackout) {
   const away = durationArg(e, "away");
-  let earliest = e.at - durationArg(e, "age");
+  let earliest = e.at - Math.max(durationArg(e, "age"), durationArg(e, "leader_lost"));
   let latest = earliest;
   if (e.code === "LOST_DAEMON" || e.code === "LOST_LEASE") latest = e.at; // The machine can serve clients until it is fenced.
   if (e.code === "NEW_BOOT") [earliest, latest] = [away ? e.at - away : -Infinity, e.at - Math.max(away - aliveInterval, 0)];

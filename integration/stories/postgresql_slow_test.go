@@ -221,3 +221,21 @@ func TestPostgreSQLCrashes(t *testing.T) {
 		}
 	})
 }
+
+// TestPostgreSQLPasswordChange follows the procedure in the manual for replacing the replication password.
+func TestPostgreSQLPasswordChange(t *testing.T) {
+	longShop(t).story("delete-and-restart", func(s *dbStory) {
+		const file = "/etc/postgresql/$V/main/picket.pgpass"
+		old := s.sh(s.primary, "cat "+file+"; rm "+file)
+		s.picket(s.primary, "group", "restart", "db")
+		s.until("every node has the same new password", func() bool {
+			var all []string
+			for _, n := range s.p.nodes {
+				text, _ := s.p.sh(s.ctx, n, "cat "+file)
+				all = append(all, text)
+			}
+			return all[0] != "" && all[0] != old && len(slices.Compact(all)) == 1
+		})
+		s.answers("select count(*) from pg_stat_replication where state = 'streaming'", strconv.Itoa(len(s.p.nodes)-1))
+	})
+}

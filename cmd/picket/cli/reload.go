@@ -36,7 +36,8 @@ Sending SIGHUP to the daemon also reloads it, but only this command updates the 
 of a picket that was installed without a package.
 
 Exit codes: 0 the new daemon is running, 1 the daemon did not come back or did not rejoin the
-cluster, 2 the node configuration is invalid, 3 no daemon or no quorum, 4 refused.`,
+cluster, 2 the node configuration is invalid, 3 no daemon, or this node runs groups and has no
+quorum, or it cannot transfer its leadership, 4 refused.`,
 		Args: exactly(),
 		RunE: runE(func(cmd *cobra.Command, _ []string) error {
 			err := r.renewUnits(cmd.Context(), unitsOnly)

@@ -239,9 +239,9 @@ func (j *judge) fsync() {
 		most.Round(100*time.Microsecond), len(s))
 	switch {
 	case mid > fsyncBad:
-		j.say(d.Path, Bad, text+"; leases cannot be renewed in time", "find out what else is writing to the disk (iostat -x 1), or move the state directory to another disk")
+		j.say(d.Path, Bad, text+"; every failover waits for several such writes, and a leader with this disk may have to step down", "find out what else is writing to the disk (iostat -x 1), or move the state directory to another disk")
 	case mid > fsyncWarn || most > fsyncBad:
-		j.say(d.Path, Warn, text+"; this delays every lease renewal", "find out what else is writing to the disk (iostat -x 1), or use a slower timing profile")
+		j.say(d.Path, Warn, text+"; this delays every failover and every change to the cluster", "find out what else is writing to the disk (iostat -x 1), or use a slower timing profile")
 	default:
 		j.ok(text)
 	}

@@ -19,7 +19,7 @@ func TestRenumber(t *testing.T) {
 		for i, n := range s.Nodes {
 			old, now := fmt.Sprintf(from, 11+i), fmt.Sprintf(to, 11+i)
 			s.edit(n, old, now)
-			if out := s.refused(n, "reload"); !strings.Contains(out, link+" has no address "+now) {
+			if out := s.refused(n, "reload"); !strings.Contains(out, link+" does not currently have the address "+now) {
 				s.Errorf("without the address: %s", out)
 			}
 			s.on(n, "ip", "address", "add", now+"/24", "dev", link)

@@ -280,7 +280,7 @@ func (u *Unit) notStarted(p Props, result string) error {
 	case result == "canceled":
 		return fmt.Errorf("%s was not started because another systemd job replaced the start job", u.opt.Unit)
 	}
-	return fmt.Errorf("%s is %s after the start%s: on that node, see journalctl -u %s", u.opt.Unit, p.ActiveState, p.why(),
+	return fmt.Errorf("the state of %s is %s%s: on that node, see journalctl -u %s", u.opt.Unit, p.ActiveState, p.why(),
 		u.opt.Unit)
 }
 

@@ -135,7 +135,7 @@ func TestStartFails(t *testing.T) {
 		unit                Props
 		want                string
 	}{
-		{"exit status", "failed", "failed", Props{ID: web, Result: "exit-code", Exit: 3}, "web.service is failed after the start (exit status 3): on that node, see journalctl -u web.service"},
+		{"exit status", "failed", "failed", Props{ID: web, Result: "exit-code", Exit: 3}, "the state of web.service is failed (exit status 3): on that node, see journalctl -u web.service"},
 		{"timeout", "failed", "failed", Props{ID: web, Result: "timeout"}, "(timeout)"},
 		{"dependency", "dependency", "inactive", Props{ID: web}, "a dependency failed"},
 		{"canceled", "canceled", "inactive", Props{ID: web}, "another systemd job replaced"},

@@ -138,6 +138,9 @@ func failureOf(e *control.Event, conf *state.Config) outage {
 	before, _ := time.ParseDuration(arg(e, "ago")) // while it was unmanaged, or its check hung
 	o := outage{earliest: e.Time.Add(-before), latest: e.Time.Add(-before), why: arg(e, "why") + " on " + arg(e, "node"), code: e.Code}
 	g, id := conf.Group(ids.Group(e.Group)), arg(e, "resource")
+	if reason.Code(e.Code) == reason.StartFailedHere { // The error can be long, and the group usually recovers on another node.
+		o.why = "the start on " + arg(e, "node") + " failed: " + arg(e, "why")
+	}
 	if reason.Code(e.Code) != reason.MonitorFailed || g == nil {
 		return o
 	}

@@ -31,9 +31,9 @@ func TestStopsInTime(t *testing.T) {
 	}
 }
 
-// TestLater: every age among the facts grows with the time that passes, but for those that a heartbeat or an answer ends.
+// TestLater: every age among the facts grows with the time that passes, but for those that a heartbeat, an answer or an election ends.
 func TestLater(t *testing.T) {
-	stay := map[string]bool{"Lag": true, "Still": true, "Mute": true, "Wait": true}
+	stay := map[string]bool{"Lag": true, "Still": true, "Mute": true, "Wait": true, "Leaderless": true}
 	var fill, check func(v reflect.Value, name string)
 	fill = func(v reflect.Value, _ string) {
 		switch {

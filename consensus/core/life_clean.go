@@ -91,7 +91,7 @@ func (d *leader) expectsCleans(n *state.Node) bool {
 }
 
 // justReleased lists the groups of a node that have had no owner for less than Dead, sorted by name. Other groups do not wait
-// for a report that has not come, so a daemon that starts again and again cannot keep them down.
+// for a report that has not come, so a daemon in a crash loop cannot keep them down.
 func (d *leader) justReleased(unserved []plan.Unserved, n ids.Node) (out []ids.Group) {
 	for _, u := range unserved {
 		conf := d.st.Config.Group(u.Group)

@@ -93,7 +93,7 @@ func failureOf(s *state.State, g *state.Group, f state.Failure) reason.Reason {
 }
 
 // forgottenAfter describes the event after which the state no longer records a failure. It must agree with the rule in
-// package state, which keeps a failed start so that a failback does not stop a working service again and again.
+// package state, which keeps a failed start so that a failback does not repeatedly stop a working service.
 func forgottenAfter(s *state.State, conf *state.GroupConfig, f state.Failure) string {
 	switch {
 	case !f.Start:

@@ -22,7 +22,7 @@ type savedLine struct {
 	args map[string]string // without proseArgs
 }
 
-// proseArgs are the arguments of reasons whose values are phrases for people.
+// proseArgs are the arguments of reasons whose values are human-readable phrases.
 var proseArgs = []string{"apart", "because", "by", "cause", "cost", "do", "end", "have", "how", "power", "remedy", "result",
 	"until", "what", "why"}
 

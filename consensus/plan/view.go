@@ -178,7 +178,7 @@ func lost(s state.State, f Facts, n *state.Node, fact NodeFact, t state.Timing) 
 }
 
 // withLeaderlessTime adds to the reason for a lost node how long ago the previous leader was lost, if that was well before the
-// node fell silent and the node has not renewed its lease since. It may have stopped its groups then, without being able to
+// node stopped responding and it has not renewed its lease since. It may have stopped its groups then, without being able to
 // report that.
 func withLeaderlessTime(why reason.Reason, f Facts, fact NodeFact, t state.Timing) reason.Reason {
 	renewed := fact.TickAge >= 0 && fact.TickAge < f.Settled

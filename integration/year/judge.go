@@ -171,7 +171,7 @@ func (f *facts) judgePower(say complain) {
 		for s.from > 0 && (f.had(unprovable|handsOff, o.node, "", s) || f.had(unarmed, "", "", s)) && o.from-s.from < f.end {
 			s.from -= linger
 		}
-		// A fence that is waiting to believe the BMC goes on when someone powers the machine on.
+		// Fencing that is waiting for a reliable BMC status continues when someone powers the machine on.
 		waited := slices.ContainsFunc(f.outs, func(earlier out) bool {
 			return earlier.node == o.node && earlier.from < o.from && s.meets(earlier.to, earlier.to) &&
 				!slices.ContainsFunc(f.members, func(n string) bool { return n != o.node && !f.distrusts(n, o.node, earlier.to) })

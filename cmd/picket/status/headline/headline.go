@@ -192,7 +192,7 @@ func afterLoss(s *control.Status, h *control.Headline) bool {
 	return true
 }
 
-// Lost says in few words what became of a node. Only one that was off before its fence is known to have gone down.
+// Lost describes the loss of a node. It reports that the node went down only if it was already off when it was fenced.
 func Lost(node string, wasOff bool) string {
 	if wasOff {
 		return node + " went down"

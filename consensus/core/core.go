@@ -364,7 +364,7 @@ func (c *Core) received(e Received) {
 	}
 }
 
-// late takes in that this process did not run for a while (rule 12): what it did not hear, apply or read
+// late takes in that this process did not run for a while (rule 20): what it did not hear, apply or read
 // in that time counts against nobody. That time is taken out of every age that counts against somebody,
 // and no more: to begin all of them anew would make a leader blind that is a little late time and again.
 // Waits that protect, such as the drain or the life of a BMC session, go on by the clock.

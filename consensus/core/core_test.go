@@ -39,7 +39,7 @@ func TestCleanStart(t *testing.T) {
 	}
 }
 
-// TestNothingBeforeBarrier: a new leader decides nothing, and grants no tick, before its Barrier (rule 12).
+// TestNothingBeforeBarrier: a new leader decides nothing, and grants no tick, before its Barrier (rule 20).
 func TestNothingBeforeBarrier(t *testing.T) {
 	b := newBench(t, "n1", cluster(t), Options{HasRecord: true})
 	b.step(Leadership{Leader: "n1", Term: 2})
@@ -86,7 +86,7 @@ func TestStartNeedsLease(t *testing.T) {
 }
 
 // TestSelfStop: without grants the stop begins at L-S after the last granted renewal was sent, and Released is
-// repeated until it is applied; the epoch is never run again (I5, rules 4 and 14).
+// repeated until it is applied; the epoch is never run again (rules 3, 6 and 22).
 func TestSelfStop(t *testing.T) {
 	b := newBench(t, "n1", cluster(t, "up n3 boot=c"), Options{HasRecord: true})
 	b.own()
@@ -121,7 +121,7 @@ func TestSelfStop(t *testing.T) {
 }
 
 // TestReleasedIsFinal: after Released was proposed nothing runs under its epoch, even where the log still
-// names the node as the owner, and even with a fresh lease (rule 4).
+// names the node as the owner, and even with a fresh lease (rule 3).
 func TestReleasedIsFinal(t *testing.T) {
 	b := newBench(t, "n1", cluster(t, "up n3 boot=c"), Options{HasRecord: true})
 	b.own()
@@ -204,7 +204,7 @@ func TestRecordOfAnotherEpoch(t *testing.T) {
 }
 
 // TestStrays: without a record everything that is configured is stopped, verified, before the announcement; a
-// stray that cannot be stopped is tried again and nothing is announced (rule 13).
+// stray that cannot be stopped is tried again and nothing is announced (rule 5).
 func TestStrays(t *testing.T) {
 	b := newBench(t, "n1", cluster(t, "up n3 boot=c"), Options{})
 	b.holdRuns = true
@@ -229,7 +229,7 @@ func TestStrays(t *testing.T) {
 }
 
 // TestCondemned: a node that hears that its boot is condemned resets itself, and does nothing after; the
-// intent of another boot, or of another node, is nothing to it (I4).
+// intent of another boot, or of another node, is nothing to it (rule 10).
 func TestCondemned(t *testing.T) {
 	b := newBench(t, "n1", cluster(t, "up n3 boot=c", "up n1 boot=old uuid=1", "grant web n1", "intent n1 why=LOST_SILENT", "up n2 boot=b"), Options{HasRecord: true})
 	b.follow()
@@ -302,7 +302,7 @@ func TestPastBoot(t *testing.T) {
 }
 
 // TestRenewalsHeard: an owner whose grants do not reach it gets no more; one that hears them does; a
-// stranger's, an older life's and a condemned one's renewals get none (rule 12).
+// stranger's, an older life's and a condemned one's renewals get none (rule 20).
 func TestRenewalsHeard(t *testing.T) {
 	b := newBench(t, "n1", cluster(t, "up n3 boot=c", "up n2 boot=b", "grant web n2"), Options{HasRecord: true})
 	b.lead()
@@ -331,7 +331,7 @@ func TestRenewalsHeard(t *testing.T) {
 	}
 }
 
-// TestMembership: voters come in pairs, so that two never need each other (rule 15).
+// TestMembership: voters come in pairs, so that two never need each other (rule 23).
 func TestMembership(t *testing.T) {
 	b := newBench(t, "n1", cluster(t, "up n2 boot=b", "up n3 boot=c"), Options{HasRecord: true})
 	b.step(Servers{List: []Server{{"n1", true}}})
@@ -361,7 +361,7 @@ func TestMembership(t *testing.T) {
 }
 
 // TestExecutor: a power command only for an open attempt that names this node, each asked of the leader, the
-// answer waited for, the end reported until it is applied (I6).
+// answer waited for, the end reported until it is applied (rule 15).
 func TestExecutor(t *testing.T) {
 	s := cluster(t, "up n3 boot=c", "up n2 boot=b", "grant web n2", "intent n2 why=LOST_SILENT")
 	b := newBench(t, "n1", s, Options{HasRecord: true})

@@ -25,7 +25,7 @@ func TestRestartInPlace(t *testing.T) {
 	want(t, "later starts", count(b.did(), "start ip"), 0)
 }
 
-// TestRestartNeedsLease: without the lease nothing is started, whatever the log orders (invariant I5).
+// TestRestartNeedsLease: without the lease nothing is started, whatever the log orders (rule 6).
 func TestRestartNeedsLease(t *testing.T) {
 	b := newBench(t, "n1", cluster(t, "up n3 boot=c"), Options{HasRecord: true})
 	b.own()

@@ -76,7 +76,7 @@ func TestAddedIsRestartedToo(t *testing.T) {
 	want(t, "starts of the added one", count(d, "start ip:10.9.0.2"), 1)
 }
 
-// TestAddedNeedsLease: without the lease nothing is started, whatever the configuration adds (invariant I5).
+// TestAddedNeedsLease: without the lease nothing is started, whatever the configuration adds (rule 6).
 func TestAddedNeedsLease(t *testing.T) {
 	b := newBench(t, "n1", cluster(t, "up n3 boot=c"), Options{HasRecord: true})
 	b.own()
@@ -102,7 +102,7 @@ func (b *bench) commitSettled() (n int) {
 }
 
 // TestChangedInPlace: what a new configuration takes out of a running group is stopped as it was, what it brings is started; both are written
-// down first, and only when the stop is verified does the log hear that nothing of it runs (rule 7).
+// down first, and only when the stop is verified does the log hear that nothing of it runs (rule 4).
 func TestChangedInPlace(t *testing.T) {
 	b := newBench(t, "n1", older(t, "up n3 boot=c"), Options{HasRecord: true})
 	b.own()

@@ -71,7 +71,7 @@ func newLeader(s *shared, p *peers, x *executor, r *reach, v *voter, c *checksum
 }
 
 // begin begins a term with nothing: no fact, no proposal and no verification of an earlier one is believed, and nothing
-// is decided before the Barrier (rule 12).
+// is decided before the Barrier (rule 20).
 func (d *leader) begin() {
 	d.leading = leading{
 		renewals:  map[ids.Node]Renew{},
@@ -291,7 +291,7 @@ type question struct {
 }
 
 // takeAsk answers an executor only after raft has confirmed, by a round begun now, that this node
-// still leads (invariant I6).
+// still leads (rule 15).
 func (d *leader) takeAsk(from ids.Node, a Ask) {
 	if !d.leads() || !d.ready || !d.stands(from, a) {
 		d.do(Send{from, Message{Stand: &Stand{Nonce: a.Nonce}}})

@@ -74,7 +74,7 @@ func (d *leader) grantAll(r *round) {
 	}
 }
 
-// mayLease reports whether an incarnation may be granted a lease: the newest of its node, and not condemned (I4).
+// mayLease reports whether an incarnation may be granted a lease: the newest of its node, and not condemned (rule 10).
 func (d *leader) mayLease(inc ids.Incarnation) bool {
 	n := d.st.Node(inc.Node)
 	return n != nil && n.Up == inc && !n.Left && !d.st.IsCondemned(inc.Node, inc.Boot)
@@ -108,7 +108,7 @@ func (d *leader) waits(inc ids.Incarnation) bool {
 }
 
 // takeRenewal queues a renewal of the newest incarnation of a node that shows that it hears its
-// grants; every other gets none (rule 12).
+// grants; every other gets none (rule 20).
 func (d *leader) takeRenewal(from ids.Node, r Renew) {
 	if r.Inc.Node != from || !d.isReady() || !d.mayLease(r.Inc) {
 		return

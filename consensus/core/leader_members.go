@@ -8,7 +8,7 @@ import (
 )
 
 // membership brings raft's configuration to what the log says: every admitted node that speaks is a
-// server; voters are added so that an even number of them never lasts (rule 15).
+// server; voters are added so that an even number of them never lasts (rule 23).
 func (d *leader) membership() {
 	if len(d.servers) == 0 {
 		return
@@ -31,7 +31,7 @@ func (d *leader) membership() {
 		here := p.Ever && !p.Silent
 		if p.Ever && p.Beat.Start < n.Start && p.Beat.Start != 0 &&
 			p.Age+d.timing.Interval < since(d.marks.up, n.Up.Gen, d.now) {
-			// Its state directory went back in time: a restored backup must not vote (rule 3). A heartbeat
+			// Its state directory went back in time: a restored backup must not vote (rule 18). A heartbeat
 			// from before the announcement says nothing: the announcement came first, over another way.
 			if known[n.Name] {
 				d.member(Membership{Name: n.Name, Remove: true})

@@ -22,7 +22,7 @@ func (d *leader) expired(f *state.Fence) []int {
 }
 
 // overdue lists the open attempts whose deadline is over: another may be tried beside them, although
-// they still bar the target's new boot from owning anything (rule 10).
+// they still bar the target's new boot from owning anything (rule 16).
 func (d *leader) overdue(f *state.Fence) []int {
 	var out []int
 	for _, a := range f.Attempts {

@@ -24,7 +24,7 @@ type offering struct {
 	roundFor vote.Vote
 }
 
-// tendVote gives two nodes a third vote that both can take, and takes it from any other number (rule 16). joins says
+// tendVote gives two nodes a third vote that both can take, and takes it from any other number (rule 25). joins says
 // that the second node could become a voter; the answer is whether it may.
 func (d *leader) tendVote(joins bool) bool {
 	voters := len(d.voters())

@@ -86,7 +86,7 @@ func TestLeasesByRounds(t *testing.T) {
 }
 
 // TestLeaseKnowsWhatIsCommitted: a leader grants nothing before it has applied what was committed when the round began,
-// so a boot whose intent anybody knows of gets nothing (I4).
+// so a boot whose intent anybody knows of gets nothing (rule 10).
 func TestLeaseKnowsWhatIsCommitted(t *testing.T) {
 	l := newLeasing(t)
 	l.renew()

@@ -140,7 +140,7 @@ func (n *life) caughtUp() bool {
 	return n.st.Index >= n.caught
 }
 
-// condemned resets the node when its own boot has an intent (invariant I4). An intent of another boot
+// condemned resets the node when its own boot has an intent (rule 10). An intent of another boot
 // is history.
 func (n *life) condemned() {
 	if n.drilled() {

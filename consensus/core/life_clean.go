@@ -9,7 +9,7 @@ import (
 	"github.com/picket-ha/picket/consensus/state"
 )
 
-// A node that starts without a record stops what an init script or a person may have started there (rule 13). Meanwhile
+// A node that starts without a record stops what an init script or a person may have started there (rule 5). Meanwhile
 // nobody is granted such a group, or two copies would run until that stop has ended. No proof rests on this word.
 
 // sayCleans tells the leader which groups are still being stopped. One whose stop has had its time holds nobody up any

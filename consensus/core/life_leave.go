@@ -88,7 +88,7 @@ func (n *life) followed(name ids.Group) bool {
 
 // finishing reports whether a node that has stopped everything must stay a little longer: it executes a
 // power command itself, or its going would take the majority along while a fence is under way. A machine
-// that was powered off and not yet on again would stay off: nobody without a majority commands it (I6).
+// that was powered off and not yet on again would stay off: nobody without a majority commands it (rule 15).
 func (n *life) finishing() bool {
 	if n.keepsMajority() {
 		n.doneAt = n.now

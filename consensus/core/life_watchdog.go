@@ -77,7 +77,7 @@ func (n *life) sleptOver() bool {
 }
 
 // asleep resets a node that guards something and finds that it did not run for as long as its watchdog waits, or
-// that the machine was suspended: the hardware should have struck, and what the others wait for may be over (R6).
+// that the machine was suspended: the hardware should have struck, and what the others wait for may be over.
 func (n *life) asleep(now time.Duration) bool {
 	gap, slept := now-n.woke, time.Duration(0)
 	if n.rawSet && n.rawWas {

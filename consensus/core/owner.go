@@ -183,7 +183,7 @@ func (o *owner) renew() {
 		}
 	}
 	if !need || o.inc.Gen == 0 || (o.wantsWatchdog() && !o.dog.isArmed() && !o.mayRun()) {
-		o.lease.Rest() // the first renewal of a streak is sent once the watchdog is armed (R4)
+		o.lease.Rest() // the first renewal of a streak is sent once the watchdog is armed (rule 7)
 		return
 	}
 	if o.lease.Stale(o.now) && !o.mayRun() {
@@ -256,8 +256,8 @@ func (o *owner) driveGroup(l *local) {
 	o.failures(l, g)
 }
 
-// covered reports whether something of a group may be started, as far as the watchdog (R4, rule 5) and the lease go: its
-// renewal was sent after the grant, and after the watchdog was armed (invariant I5).
+// covered reports whether something of a group may be started, as far as the watchdog (rule 7) and the lease go: its
+// renewal was sent after the grant, and after the watchdog was armed (rule 6).
 func (o *owner) covered(l *local) bool {
 	return o.dog.ready(l.mayRun) && o.lease.MayStart(o.now, o.dog.since(l.since), o.st.Index)
 }

@@ -12,7 +12,7 @@ import (
 )
 
 // takeOver puts in place what a new configuration changed of a group that this node owns, without giving it up: what
-// goes is stopped, what is new is started, which needs the lease as any start does (invariant I5). Before anything is
+// goes is stopped, what is new is started, which needs the lease as any start does (rule 6). Before anything is
 // touched it is written down what may run of both lists.
 func (o *owner) takeOver(l *local, g *state.Group, phase resources.Phase) bool {
 	if o.st.HandsOff(g) || g.HeldAt <= l.heldAt || g.Phase == state.PhaseRevoked ||
@@ -80,7 +80,7 @@ func (o *owner) halfChanged(l *local) bool {
 }
 
 // restart carries out the log's order to restart a resource, or the whole group, in place, once, under the epoch that
-// the group has. As a start it needs the lease (invariant I5); without one it waits, and the end of the lease stops the
+// the group has. As a start it needs the lease (rule 6); without one it waits, and the end of the lease stops the
 // group.
 func (o *owner) restart(l *local, g *state.Group) {
 	if o.st.HandsOff(g) || g.RestartAt <= l.restarted || g.Phase == state.PhaseRevoked || !o.covered(l) || !o.mayBegin() {
@@ -155,7 +155,7 @@ func (l *local) setAdded(g *state.Group) {
 
 // added starts what a group was given while it ran, beside the others, one at a time, and tells the log how it went.
 // One that does not start is tried again for ever, after pauses that grow. It needs the lease as any start does
-// (invariant I5).
+// (rule 6).
 func (o *owner) added(l *local, g *state.Group) {
 	if g == nil || len(g.Added)+l.runner.Added() == 0 || g.Epoch != l.epoch || g.Owner != o.inc ||
 		l.stopping || l.final || l.mayRun || l.runner.Phase() != resources.PhaseRunning || l.heldAt != g.HeldAt ||

@@ -91,7 +91,7 @@ func (m *disks) seen(e DisksSeen) {
 // disksKey is the key of the report of all disks of a group under this epoch.
 func (l *local) disksKey() string { return fmt.Sprintf("disks/%s/%d", l.name, l.epoch) }
 
-// step answers those who are about to mount something, once the log has given them the disk (rule 7).
+// step answers those who are about to mount something, once the log has given them the disk (rule 4).
 func (m *disks) step() {
 	m.asks = slices.DeleteFunc(m.asks, func(a *diskAsk) bool {
 		l := m.mounts(a.Group, a.Serial)

@@ -36,7 +36,7 @@ type local struct {
 	// stray: it is stopped only to be sure, before the node announces itself; right says what of it may be touched.
 	stray bool
 	right resources.Right
-	// stopping once begun is finished (rule 14); final: nothing is ever run under this epoch again (rule 4).
+	// stopping once begun is finished (rule 22); final: nothing is ever run under this epoch again (rule 3).
 	stopping, final bool
 	began           time.Duration // when the stop began
 	firstStopped    time.Duration // when the stop first removed a resource, zero before
@@ -186,7 +186,7 @@ func (s *groups) mayRun() bool {
 }
 
 // owes reports whether a group is on this node that it has not given back, be it only granted. What it has given
-// back is no more a reason to be reset, whether or not the log has heard of it (R4).
+// back is no more a reason to be reset, whether or not the log has heard of it.
 func (s *groups) owes() bool {
 	for _, l := range s.byName {
 		if !l.stray && !l.final {

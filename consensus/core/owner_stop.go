@@ -66,7 +66,7 @@ func (o *owner) downtime(name ids.Group) time.Duration {
 	return 0
 }
 
-// selfStop begins to stop everything when the lease is about to end (invariant I5), and has the stops that are under way
+// selfStop begins to stop everything when the lease is about to end (rule 6), and has the stops that are under way
 // hurry.
 func (o *owner) selfStop() {
 	for _, l := range o.locals() {
@@ -237,7 +237,7 @@ func (o *owner) advances() []Advance {
 }
 
 // cleanUp stops what may have been left running on this boot. It is done only where no record of this boot exists: a
-// record says exactly what may run (rule 13). Of a group that this boot owns by the log that is what the log says that it
+// record says exactly what may run (rule 5). Of a group that this boot owns by the log that is what the log says that it
 // holds, which may be something else by now, and what is configured. Of any other one nothing was started here: what
 // runs is somebody else's, unless it is shown to be the group's own.
 func (o *owner) cleanUp() {

@@ -68,12 +68,12 @@ func newWatchdog(s *shared, over guarded) *watchdog {
 	return w
 }
 
-// ready reports whether a group may be started, as far as the watchdog goes (R4, rule 5). What already
+// ready reports whether a group may be started, as far as the watchdog goes (rule 7). What already
 // ran before a watchdog was wanted is taken over without: it is guarded from its next own grant on.
 func (w *watchdog) ready(taken bool) bool {
 	switch {
 	case w.phase == dogArmed:
-		// A longer timeout is in the log before anything relies on it (rule 8), and that no duplicate counts.
+		// A longer timeout is in the log before anything relies on it (rule 12), and that no duplicate counts.
 		said := w.logged()
 		return said == nil || w.facts == nil || (w.facts.Longest <= said.Longest && !said.Held)
 	case w.left > 0:
@@ -93,7 +93,7 @@ func (w *watchdog) since(since time.Duration) time.Duration {
 }
 
 // step asks for what the watchdog must be now. While anything may run it is fed by grants only, and
-// opened, if at all, on a grant of this process's own: opening feeds (rule 1).
+// opened, if at all, on a grant of this process's own: opening feeds (rule 13).
 func (w *watchdog) step() {
 	switch {
 	case w.phase == dogAsked:

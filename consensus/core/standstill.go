@@ -10,7 +10,7 @@ import (
 const slowAgain = 2 * time.Minute
 
 // Standstill judges a loop that stands still in the middle of a turn of its core. Such a node must not lead: its raft
-// would go on, and nobody else decide (rule 11). An election does not mend a machine that is slow for its work, so a turn
+// would go on, and nobody else decide (rule 21). An election does not mend a machine that is slow for its work, so a turn
 // may take twice as long as one that has ended by itself lately. The zero value is ready.
 type Standstill struct {
 	longest, at time.Duration // the longest turn, and when it ended

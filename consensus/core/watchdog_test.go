@@ -84,7 +84,7 @@ func runGuarded(t *testing.T) *bench {
 }
 
 // TestArmedBeforeRenewal: a grant arms the watchdog first; the first renewal leaves after that, and a start needs
-// one that was sent later (R4, rule 5).
+// one that was sent later (rule 7).
 func TestArmedBeforeRenewal(t *testing.T) {
 	b := upGuarded(t, Options{})
 	b.wantDog("up, owning nothing", 0, 0, 0, 0) // taken before: it relaxed at the start
@@ -146,7 +146,7 @@ func TestFeedsByGrants(t *testing.T) {
 }
 
 // TestIdleIsRelaxedWithoutQuorum: what stopped in time relaxes its watchdog although nobody hears of the
-// release: a node that runs nothing is not reset for want of a leader (R4).
+// release: a node that runs nothing is not reset for want of a leader.
 func TestIdleIsRelaxedWithoutQuorum(t *testing.T) {
 	b := runGuarded(t)
 	b.take()
@@ -157,7 +157,7 @@ func TestIdleIsRelaxedWithoutQuorum(t *testing.T) {
 }
 
 // TestAdoptsOnOwnGrant: over something that may run, the watchdog that the process before left running is opened
-// on the first own grant, not before, and in place of that feed (rule 1).
+// on the first own grant, not before, and in place of that feed (rule 13).
 func TestAdoptsOnOwnGrant(t *testing.T) {
 	s := guardedCluster(t)
 	held := s.Config.Group("web").Resources
@@ -249,7 +249,7 @@ func TestLostWatchdog(t *testing.T) {
 }
 
 // TestGapResets: an owner that did not run for its watchdog's timeout, or whose machine slept, resets; an idle
-// node, and a slewed clock, do not (R6).
+// node, and a slewed clock, do not.
 func TestGapResets(t *testing.T) {
 	for name, c := range map[string]struct {
 		boot, raw time.Duration
@@ -335,7 +335,7 @@ func TestUnconfigured(t *testing.T) {
 }
 
 // TestStaleStreak: while nothing runs here, a streak of renewals that has been granted nothing for a whole lease is begun anew: the
-// leader gives no grant to an owner that it takes for deaf (rule 12). A group that was granted meanwhile would never start.
+// leader gives no grant to an owner that it takes for deaf (rule 20). A group that was granted meanwhile would never start.
 func TestStaleStreak(t *testing.T) {
 	b := upGuarded(t, Options{})
 	conf := b.s.Config

@@ -44,7 +44,7 @@ const (
 	endPatience = time.Second
 )
 
-// feeding is the loop that owns the watchdog. Its mode, in lease.Feeder, is the loop's own variable (rule 5).
+// feeding is the loop that owns the watchdog. Its mode, in lease.Feeder, is the loop's own variable (rule 7).
 //
 // The orders wait in a list that core keeps short: it asks for no second Hold before the first is answered, says
 // Relax once between two of them, and of several Feeds the newest stands for all. So core's loop never waits for

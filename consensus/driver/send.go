@@ -76,7 +76,7 @@ func (d *Driver) sender(to ids.Node, q chan []byte) {
 }
 
 // relay lets another server deliver what could not be sent: an owner that the leader can only be
-// reached from by way of a third node still renews and releases (rule 12).
+// reached from by way of a third node still renews and releases (rule 20).
 func (d *Driver) relay(to ids.Node, b []byte) {
 	for _, s := range d.log.Servers() {
 		if s.Name == to || s.Name == d.o.Core.Self {

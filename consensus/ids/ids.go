@@ -46,7 +46,7 @@ type Incarnation struct {
 func (i Incarnation) IsZero() bool { return i == Incarnation{} }
 
 // SameBoot reports whether two incarnations are lives of the same boot of the same node: what
-// a fence kills is a boot, whatever the generation (invariant I4).
+// a fence kills is a boot, whatever the generation (rule 10).
 func (i Incarnation) SameBoot(o Incarnation) bool { return i.Node == o.Node && i.Boot == o.Boot }
 
 // String renders an incarnation as node/boot/generation with the boot id shortened to eight bytes.

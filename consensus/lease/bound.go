@@ -11,7 +11,7 @@ import (
 const Rho = 1000
 
 // Bound is W: how long after a voter applied the newest tick of a boot nothing of that boot can run any more,
-// where its hardware watchdog is fed by grants of renewals only (consensus/DESIGN.md, "The watchdog's bound").
+// where its hardware watchdog is fed by grants of renewals only (consensus/DESIGN.md, "The watchdog bound").
 //
 //	W = (1 + 1/Rho) x ((2 + c) x longest + drain), rounded up
 //

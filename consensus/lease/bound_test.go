@@ -93,7 +93,7 @@ func TestSince(t *testing.T) {
 	if got := st.Since(at(20*s, 15*s), "n1", "a", 111); got != 3*s {
 		t.Errorf("asked for, without two seconds of lateness: %v, want 3s", got)
 	}
-	// A process that restarts stamps nothing that it stamped before (rule 8).
+	// A process that restarts stamps nothing that it stamped before (rule 12).
 	var again lease.Stamps
 	if got := again.Since(at(100*s, 100*s), "n1", "a", 110); got != 0 {
 		t.Errorf("a restarted process knows an age: %v", got)

@@ -20,7 +20,7 @@ func (m Mode) String() string {
 	return [...]string{"off", "free", "granted"}[m]
 }
 
-// Feeder is the rule by which a watchdog is fed (rules 1 and 5 of the protocol). Its mode is the one
+// Feeder is the rule by which a watchdog is fed (rules 7 and 13). Its mode is the one
 // variable of the feeding loop: whoever writes to the device asks MayFeed immediately before each write, in
 // that very loop, and tells Fed immediately after it. The zero value is a device that is not open. It is not
 // safe for concurrent use.
@@ -41,7 +41,7 @@ type Feeder struct {
 func (f *Feeder) Mode() Mode { return f.mode }
 
 // Since returns the reading after which nothing but a grant has fed the watchdog, and false outside of the
-// mode Granted. A start needs a grant whose renewal was sent after it (rule 5).
+// mode Granted. A start needs a grant whose renewal was sent after it (rule 7).
 func (f *Feeder) Since() (time.Duration, bool) { return f.since, f.mode == Granted }
 
 // Free takes the device into the mode Free: nothing runs, verified. now is read after whatever was done to

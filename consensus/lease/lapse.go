@@ -15,8 +15,8 @@ const kernelLate = 1100 * time.Millisecond
 func Reach(lifetime time.Duration) time.Duration { return lifetime * 3 / 20 }
 
 // Lapse is how long after the newest granted renewal of an owner its addresses of that lifetime are gone, whatever
-// became of its daemon: the last extension, the lifetime, and what the kernel may be late (consensus/DESIGN.md, "Addresses
-// that expire").
+// became of its daemon: the last extension, the lifetime, and what the kernel may be late (consensus/DESIGN.md, "Address
+// expiry").
 //
 //	E = (1 + 1/Rho) x (reach + lifetime + 1.1s), rounded up
 func Lapse(lifetime time.Duration) time.Duration {

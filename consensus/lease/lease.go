@@ -19,7 +19,7 @@ type Config struct {
 type Renewal struct {
 	K uint64 `json:"k"` // rises by one with every renewal of a process
 	// StreakStart is the K that began this streak of renewals; LastGrant the newest K of the streak that was
-	// granted, zero while none was. The leader gives no tick to an owner that receives no grants (rule 12).
+	// granted, zero while none was. The leader gives no tick to an owner that receives no grants (rule 20).
 	StreakStart uint64 `json:"first"`
 	LastGrant   uint64 `json:"last_grant"`
 }
@@ -153,7 +153,7 @@ func (o *Owner) StopBy(from time.Duration) time.Duration {
 
 // MayStart reports whether a group granted and applied here at `since` may be started now: the lease
 // comes of a renewal that was sent after that, it does not end within the stop budget, and the local
-// state is at least as new as the tick (invariant I5, rule 5).
+// state is at least as new as the tick (rules 6 and 7).
 func (o *Owner) MayStart(now, since time.Duration, applied uint64) bool {
 	return o.granted.k != 0 && o.granted.at >= since && applied >= o.index && now < o.granted.at+o.cfg.Lease-o.cfg.Budget
 }

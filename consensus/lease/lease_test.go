@@ -115,7 +115,7 @@ func TestGranted(t *testing.T) {
 }
 
 // TestMayStart: a lease of a renewal sent at or after the grant was applied, not within the stop budget, and
-// the local log at least at the tick (I5, rule 5).
+// the local log at least at the tick (rules 6 and 7).
 func TestMayStart(t *testing.T) {
 	for name, c := range map[string]struct {
 		now, since time.Duration
@@ -154,7 +154,7 @@ func TestNeedsFresh(t *testing.T) {
 	}
 }
 
-// TestAge: the newest tick of any generation of that very boot, by this process's own clock (rules 2, 8).
+// TestAge: the newest tick of any generation of that very boot, by this process's own clock (rules 8 and 12).
 func TestAge(t *testing.T) {
 	var s Stamps
 	if _, ok := s.Age(1000*ms, "n1", "a"); ok {

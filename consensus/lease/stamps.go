@@ -19,7 +19,7 @@ type mark struct {
 
 const marks = 64
 
-// Clock is one reading of both clocks by which evidence waits (consensus/DESIGN.md, "The watchdog's bound"): a time has passed
+// Clock is one reading of both clocks by which evidence waits (consensus/DESIGN.md, "The watchdog bound"): a time has passed
 // when it has passed on each of them. CLOCK_BOOTTIME is slewed by whoever sets the time; CLOCK_MONOTONIC_RAW is
 // not, and stands still while the machine is suspended.
 type Clock struct {
@@ -28,7 +28,7 @@ type Clock struct {
 }
 
 // Stamps is every voter's side: when, on its own clock, it applied which tick. Stamps live outside the
-// state and its snapshots and are never reused after a restart (rule 8).
+// state and its snapshots and are never reused after a restart (rule 12).
 type Stamps struct {
 	node map[ids.Node][]mark
 	// asked says since when the age counts of an entry that is no tick which this process applied: an intent, or a tick
@@ -155,7 +155,7 @@ func (s *Stamps) Age(now time.Duration, n ids.Node, b ids.Boot) (time.Duration, 
 }
 
 // Hears reports whether the owner shows that it receives grants: the last one it names was applied
-// here within the lease, or, while it names none, the first tick of its streak was (rule 12). A tick
+// here within the lease, or, while it names none, the first tick of its streak was (rule 20). A tick
 // that this process never applied counts as fresh: it may be older than this process.
 func (s *Stamps) Hears(now time.Duration, inc ids.Incarnation, r Renewal, lease time.Duration) bool {
 	k := r.LastGrant

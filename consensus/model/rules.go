@@ -5,7 +5,7 @@ import "github.com/picket-ha/picket/consensus/state"
 // Rule is what the log cannot see, and whoever acts keeps by itself. Each guards the steps that name it.
 type Rule string
 
-// The rules, by what the product does. Each belongs to one of the five that consensus/DESIGN.md rests on.
+// The rules, by what the product does. Each belongs to one of the five principles in consensus/DESIGN.md.
 const (
 	// Of one owner.
 	TrueWord   Rule = "an owner releases a group only after all its resources have stopped"

@@ -41,7 +41,7 @@ func fences(s state.State, f Facts, v nodeViews) []Op {
 }
 
 // intents condemns the boots of one node that must die: an owner that is lost, and an owner that could
-// not stop what it was told to stop. A node that owns nothing is left alone (invariant I7).
+// not stop what it was told to stop. A node that owns nothing is left alone (rule 19).
 func intents(s state.State, f Facts, v nodeViews, x nodeView) []Op {
 	var ops []Op
 	for _, inc := range s.OwnedBoots(x.node.Name) {
@@ -111,7 +111,7 @@ func pursue(s state.State, f Facts, v nodeViews, x *nodeView, fe *state.Fence) [
 	confirm := func(ev state.Evidence) []Op {
 		return []Op{{fmt.Sprintf("confirm/%d", fe.ID), state.FenceConfirm{Fence: fe.ID, Evidence: ev}}}
 	}
-	// A new boot of the same machine, heard after the intent, proves the old one dead (I3). The drain
+	// A new boot of the same machine, heard after the intent, proves the old one dead (rule 9). The drain
 	// counts from the intent at the latest.
 	if ff.Heard != "" && ff.Heard != fe.Target.Boot && ff.Heard == x.node.Up.Boot {
 		ev := state.Evidence{Kind: state.Rebooted, NewBoot: ff.Heard}
@@ -168,7 +168,7 @@ func unasked(a state.Attempt) bool {
 }
 
 // quiet reports whether nothing authenticated of the condemned boot has arrived for two heartbeat
-// intervals: a machine that talks is not off, whatever its BMC says (rule 9).
+// intervals: a machine that talks is not off, whatever its BMC says (rule 11).
 func quiet(s state.State, x *nodeView, fe *state.Fence) bool {
 	if !x.fact.Ever {
 		// This process never heard it. If another does, and no later boot has announced itself, what it

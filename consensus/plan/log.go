@@ -55,7 +55,7 @@ func (x *nodeView) logWhy(t state.Timing) reason.Reason {
 }
 
 // late says that a node cannot be given a group for what it has of the log. Of what it owns it is never a reason: an
-// owner that does not get its ticks is lost by rule 12, and any other one is well.
+// owner that does not get its ticks is lost by rule 20, and any other one is well.
 func (v nodeViews) late(s state.State, g *state.Group, n ids.Node) reason.Reason {
 	if g.Epoch != 0 && g.Owner.Node == n {
 		return reason.Reason{}

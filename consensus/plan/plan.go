@@ -23,7 +23,7 @@ type Facts struct {
 	Boot ids.Boot `json:"boot,omitempty"`
 	// Settled is the time since this leader's first applied entry of its term: nothing older is held
 	// against anybody. Here, and in Uptime, Age, TickAge and the age of a revoke, the time does not
-	// count during which this process itself did not run (rule 12).
+	// count during which this process itself did not run (rule 20).
 	Settled time.Duration `json:"settled"`
 	// Leaderless is how long this process knew of no leader before it was elected. It affects only reasons.
 	Leaderless time.Duration `json:"leaderless,omitempty"`

@@ -9,7 +9,7 @@ import (
 )
 
 // unstopped says why a group counts as one that could not be stopped, or nothing: its owner said so, or its revoke is
-// long past its deadline (rule 14).
+// long past its deadline (rule 22).
 func unstopped(s state.State, f Facts, g *state.Group) reason.Reason {
 	if g.Phase == state.PhaseStopFailed {
 		return g.Why

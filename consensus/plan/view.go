@@ -36,7 +36,7 @@ type nodeView struct {
 	leftOff bool
 	// dark says why it could not be switched on again after that fence.
 	dark string
-	// lost: rule 12 holds for the boot it last announced; why says by which half.
+	// lost: rule 20 holds for the boot it last announced; why says by which half.
 	lost bool
 	why  reason.Reason
 	// doomed: its boot is condemned by this very plan.
@@ -101,7 +101,7 @@ func view(s state.State, f Facts) nodeViews {
 		if v.lost {
 			v.why = withLeaderlessTime(v.why, f, fact, t)
 		}
-		// Rule 12: while its ticks are applied it is not lost, however silent its links. One that is missing
+		// Rule 20: while its ticks are applied it is not lost, however silent its links. One that is missing
 		// may have needed a new connection.
 		v.ticks = len(s.Owned(n.Name, n.Up.Boot)) > 0 && !fact.Refused &&
 			(fact.Answers || fact.TickAge >= 0 && fact.TickAge < t.Dead+t.Renew)
@@ -138,7 +138,7 @@ func timing(s state.State) state.Timing {
 	return s.Config.Timing
 }
 
-// lost is rule 12 for a node that is not heard: every link silent, no tick, and another quorate member
+// lost is rule 20 for a node that is not heard: every link silent, no tick, and another quorate member
 // says so too; or, for an owner, its newest tick too old. An owner that answers raft is heard: a firewall that drops
 // heartbeats and a renewal that is late are no death.
 func lost(s state.State, f Facts, n *state.Node, fact NodeFact, t state.Timing) (bool, reason.Reason) {
@@ -197,7 +197,7 @@ func silentWhy(name string, age time.Duration, fact NodeFact) reason.Reason {
 	return reason.New(reason.LostSilent, "node", name, "age", dur(age))
 }
 
-// lostLease is the second half of rule 12: an owner whose ticks stopped is lost even while its links
+// lostLease is the second half of rule 20: an owner whose ticks stopped is lost even while its links
 // still speak. Nothing from before this leader settled is held against it.
 func lostLease(s state.State, f Facts, n *state.Node, fact NodeFact, t state.Timing) (bool, reason.Reason) {
 	owned := s.Owned(n.Name, n.Up.Boot)

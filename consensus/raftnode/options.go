@@ -15,7 +15,7 @@ import (
 
 // FSM is the state machine behind the log. The three methods are called from one goroutine, must do
 // no I/O and must be quick: while one runs, nothing commits on this node. A panic is not recovered:
-// an entry that cannot be applied must stop the process (invariant I8).
+// an entry that cannot be applied must stop the process (rule 17).
 type FSM interface {
 	// Apply applies one committed entry and returns what Propose hands to the proposer.
 	Apply(index, term uint64, data []byte) any

@@ -15,7 +15,7 @@ import (
 var errHeld = errors.New("this node cannot vote until its peers confirm that its Raft store has not been rolled back")
 
 // voteGate holds a node's votes back, asked and given, until its peers have confirmed that its store was not set
-// back: a restored one has forgotten votes and entries that others count on (consensus/DESIGN.md, rule 3).
+// back: a restored one has forgotten votes and entries that others count on (consensus/DESIGN.md, rule 18).
 type voteGate struct {
 	held   atomic.Bool
 	forgot atomic.Bool // for good: see setback.go

@@ -27,7 +27,7 @@ type inner interface {
 // store adds to a bbolt store what hashicorp/raft leaves out. Every entry and every stable value
 // carries a CRC-32C over its place and its content, checked on each read; and any error other than
 // "not found" ends the process before raft, which only logs such errors, can go on without its disk
-// (invariant I8).
+// (rule 17).
 type store struct {
 	swap  sync.RWMutex // held for writing while the file is written anew (again.go)
 	in    inner

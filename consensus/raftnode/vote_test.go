@@ -47,7 +47,7 @@ func (c *cluster) decidesNothing(m *member, why string) {
 	}
 }
 
-// TestThirdVote: either of two nodes goes on alone with the vote of its configuration, and with no other (rule 16).
+// TestThirdVote: either of two nodes goes on alone with the vote of its configuration, and with no other (rule 25).
 func TestThirdVote(t *testing.T) {
 	for _, survivor := range []string{"leader", "follower"} {
 		t.Run(survivor, func(t *testing.T) {

@@ -42,12 +42,12 @@ func (w *World) watchSend(p *process, a core.Send) {
 }
 
 // checkRenewed finds a renewal that is granted although it was sent when the boot's intent was committed already: the bound
-// of its watchdog counts from there (invariant I4).
+// of its watchdog counts from there (rule 10).
 func (w *World) checkRenewed(p *process, r core.Renewed) {
 	for _, f := range w.ledger.head.Fences {
 		if f.Target.Node == r.Inc.Node && f.Target.Boot == r.Inc.Boot &&
 			w.truth.sent[tickOf{r.Inc, r.K}] > w.ledger.at[f.ID-1] {
-			w.violation("I4: %s grants %s a renewal that was sent after its intent %d was committed", p.m.name, r.Inc, f.ID)
+			w.violation("rule 10: %s grants %s a renewal that was sent after its intent %d was committed", p.m.name, r.Inc, f.ID)
 		}
 	}
 }
@@ -82,7 +82,7 @@ func (w *World) watchState(p *process, st state.State) {
 }
 
 // checkRun judges a start when it is asked for: own NodeUp applied, a lease that comes of a renewal sent
-// after the grant was applied, and that does not end within the stop budget (invariant I5, rules 4, 5).
+// after the grant was applied, and that does not end within the stop budget (rules 3, 6 and 7).
 func (w *World) checkRun(p *process, a core.Run) {
 	g := a.Request.Group
 	if p.watch.stops == nil {
@@ -113,7 +113,7 @@ func (w *World) checkRun(p *process, a core.Run) {
 // leaseSlack is how long after its lease a group may run until its stop is asked for.
 const leaseSlack = 100 * time.Millisecond
 
-// checkLease finds what runs on a node after its lease without a stop under way (invariant I5).
+// checkLease finds what runs on a node after its lease without a stop under way (rule 6).
 func (w *World) checkLease(p *process) {
 	if p.dead {
 		return
@@ -234,10 +234,10 @@ func (w *World) checkEntry(old, st state.State, index uint64, e state.Entry, r s
 	}
 }
 
-// checkCondemned finds a boot that goes on after its intent (invariant I4).
+// checkCondemned finds a boot that goes on after its intent (rule 10).
 func (w *World) checkCondemned(old state.State, index uint64, n ids.Node, b ids.Boot, what string) {
 	if old.IsCondemned(n, b) {
-		w.violation("[%d] I4: boot %s is marked for fencing and %s", index, b, what)
+		w.violation("[%d] rule 10: boot %s is marked for fencing and %s", index, b, what)
 	}
 }
 
@@ -254,7 +254,7 @@ func (w *World) checkReleased(old state.State, index uint64, name ids.Group, inc
 	}
 }
 
-// checkGate judges the word that lets a command go (invariant I6): the intent and the attempt are
+// checkGate judges the word that lets a command go (rule 15): the intent and the attempt are
 // committed, and a quorum round that began after the question has confirmed a leader.
 func (w *World) checkGate(p *process, at *attempt) {
 	if at.a.N == 0 && at.a.Op == fencing.OpOn {

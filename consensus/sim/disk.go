@@ -20,7 +20,7 @@ const unitRestart = 5 * time.Second
 
 func (m *machine) stalled() bool { return m.w.now < m.platter.end }
 
-// mute reports whether a leader on this machine has fallen silent: its writes hang for too long (rule 11).
+// mute reports whether a leader on this machine has fallen silent: its writes hang for too long (rule 21).
 func (m *machine) mute() bool {
 	return m.stalled() && m.w.now-m.platter.began > m.w.timing().DiskStall
 }
@@ -35,7 +35,7 @@ func (p *process) written(do func()) {
 }
 
 // writes reports whether a write of the store succeeds. One that fails ends the process before raft
-// sees it (I8); the service manager starts it again.
+// sees it (rule 17); the service manager starts it again.
 func (p *process) writes() bool {
 	m := p.m
 	if !m.platter.full && !m.platter.broken {

@@ -71,7 +71,7 @@ func (p *process) holds(ev core.Event) bool {
 	return true
 }
 
-// mute reports whether this process must not lead: its writes hang, or its core stands still (rule 11).
+// mute reports whether this process must not lead: its writes hang, or its core stands still (rule 21).
 func (p *process) mute() bool {
 	w := p.m.w
 	return p.m.mute() || p.hung.on && p.hung.still.Is(w.timing(), w.now, w.now-p.hung.since)

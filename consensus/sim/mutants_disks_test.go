@@ -1,6 +1,6 @@
 package sim
 
-// What keeps one disk from two nodes (consensus/DESIGN.md, rule 7), each taken out.
+// What keeps one disk from two nodes (consensus/DESIGN.md, rule 4), each taken out.
 var diskMutants = []mutant{
 	{"a disk is reserved by nothing but its mount point", []change{
 		{"state/reserve.go", "	case !s.Knows(7):", "	case true:"},

@@ -1,6 +1,6 @@
 package sim
 
-// Rules about addresses that expire (consensus/DESIGN.md, "Addresses that expire"), each taken out.
+// Rules about addresses that expire (consensus/DESIGN.md, "Address expiry"), each taken out.
 var expiryMutants = []mutant{
 	{"an address is gone once its lifetime is over", []change{
 		{"lease/lapse.go", "x := Reach(lifetime) + lifetime + kernelLate", "x := lifetime"}}, 64, ""},

@@ -3,7 +3,7 @@ package sim
 // inPairs is the pkg of mutants that the worlds of two machines must notice, in as many of each way as seeds says.
 const inPairs = "sim/."
 
-// Rule 16, each part taken out, and what makes two machines go on.
+// Rule 25, each part taken out, and what makes two machines go on.
 var pairMutants = []mutant{
 	{"of two: who has written a claim has the vote", []change{
 		{"vote/vote.go", "		return Note{}, err\n	}\n	return Look(ctx, s, e)", "		return Note{}, err\n	}\n	return Note{Offered: true, Claim: c}, nil"}}, 400, inPairs},

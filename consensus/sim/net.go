@@ -145,7 +145,7 @@ func (p *process) send(a core.Send) {
 		w.tcp(p.m, to, arrive)
 		return
 	}
-	// What cannot be delivered is passed on by another node, some time later (rule 12).
+	// What cannot be delivered is passed on by another node, some time later (rule 20).
 	p.later(w.between(time.Millisecond, 2*time.Second), func() {
 		for _, x := range w.machines {
 			if x != p.m && x != to && w.stream(p.m, x) {

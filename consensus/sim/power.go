@@ -337,7 +337,7 @@ func (w *World) lostWord(fence uint64) bool {
 	return false
 }
 
-// givesBackUnheard is lostWord for a node without a majority that gives power back (I6): its log has a power-off that
+// givesBackUnheard is lostWord for a node without a majority that gives power back (rule 15): its log has a power-off that
 // began, and no leader is left to write how that ended. The fence must in truth be open: then nobody has taken over.
 func (w *World) givesBackUnheard(at *attempt) bool {
 	f, truth := at.p.raft.st.Fence(at.a.Fence), w.ledger.head.Fence(at.a.Fence)

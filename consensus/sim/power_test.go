@@ -95,7 +95,7 @@ func (w *World) lit() bool {
 }
 
 // helpless reports whether two machines were hit late and nobody who runs can help: he has begun anew and found no majority,
-// without which a log says nothing, or has no word on machines with two power supplies (consensus/DESIGN.md, I6).
+// without which a log says nothing, or has no word on machines with two power supplies (consensus/DESIGN.md, rule 15).
 func (w *World) helpless() bool {
 	if w.opt.Outlets && w.leader() == nil {
 		return true

@@ -395,7 +395,7 @@ func (w *World) checkGuarded(m *machine) {
 }
 
 // checkArmed judges a start: its watchdog is fed by grants only, and its lease comes of a renewal that was sent
-// since that is so (R4, rule 5).
+// since that is so (rule 7).
 func (w *World) checkArmed(p *process, g ids.Group) {
 	if !w.opt.Watchdog {
 		return

@@ -13,7 +13,7 @@ import (
 type Result struct {
 	// Refused is why the entry was refused; zero when it applied.
 	Refused reason.Reason
-	// Accepted are the renewals that a LeaseTick granted: only these are answered (rule 8).
+	// Accepted are the renewals that a LeaseTick granted: only these are answered (rule 12).
 	Accepted []Tick
 }
 
@@ -80,8 +80,8 @@ func (c ctx) fence(id uint64) *Fence {
 	return c.s.Fence(id)
 }
 
-// current checks that inc is the newest incarnation of its node and is not condemned: rule 4 and
-// invariant I4 in one place.
+// current checks that inc is the newest incarnation of its node and is not condemned: rule 3 and
+// rule 10 in one place.
 func (c ctx) current(inc ids.Incarnation) Result {
 	n := c.s.Node(inc.Node)
 	switch {

@@ -117,7 +117,7 @@ func checkLimits(c *Config) error {
 
 // Violation is one broken invariant.
 type Violation struct {
-	Rule string // I1, I2, ... or the rule of the design
+	Rule string // a safety rule of consensus/DESIGN.md, such as "rule 4"
 	Text string
 }
 
@@ -132,40 +132,40 @@ func Check(s State) []Violation {
 	for i := range s.Groups {
 		g := &s.Groups[i]
 		if (g.Epoch == 0) != g.Owner.IsZero() || (g.Epoch == 0) != (g.Phase == "") {
-			bad("I1", "group %s: owner %s, epoch %d and phase %q are inconsistent", g.Name, g.Owner, g.Epoch, g.Phase)
+			bad("rule 1", "group %s: owner %s, epoch %d and phase %q are inconsistent", g.Name, g.Owner, g.Epoch, g.Phase)
 		}
 		if uint64(g.LastEpoch) > s.Index || g.Epoch > g.LastEpoch {
-			bad("I1", "group %s: epoch %d, last %d, index %d", g.Name, g.Epoch, g.LastEpoch, s.Index)
+			bad("rule 1", "group %s: epoch %d, last %d, index %d", g.Name, g.Epoch, g.LastEpoch, s.Index)
 		}
 		if gc := s.Config.Group(g.Name); gc != nil && gc.Stopped && !g.Stopped {
 			bad("start: false", "group %s is not marked as stopped", g.Name)
 		}
 		if g.Epoch == 0 {
 			if s.Config.Group(g.Name) == nil {
-				bad("rule 7", "group %s is not in the configuration and has no owner", g.Name)
+				bad("rule 4", "group %s is not in the configuration and has no owner", g.Name)
 			}
 			continue
 		}
 		if o, ok := epochs[g.Epoch]; ok {
-			bad("I1", "groups %s and %s share epoch %d", o, g.Name, g.Epoch)
+			bad("rule 1", "groups %s and %s share epoch %d", o, g.Name, g.Epoch)
 		}
 		epochs[g.Epoch] = g.Name
 		n := s.Node(g.Owner.Node)
 		if n == nil {
-			bad("rule 7", "group %s is owned by %s, which was removed", g.Name, g.Owner.Node)
+			bad("rule 4", "group %s is owned by %s, which was removed", g.Name, g.Owner.Node)
 		} else if n.Role != Member {
-			bad("I5", "group %s is owned by witness %s", g.Name, g.Owner.Node)
+			bad("rule 6", "group %s is owned by witness %s", g.Name, g.Owner.Node)
 		} else if n.Up.Boot != g.Owner.Boot && s.OpenFence(g.Owner.Node, g.Owner.Boot) == nil {
-			bad("rule 10", "group %s is owned by an older boot of %s without an open fence", g.Name, g.Owner.Node)
+			bad("rule 16", "group %s is owned by an older boot of %s without an open fence", g.Name, g.Owner.Node)
 		}
 		for j := range s.Fences {
 			if f := &s.Fences[j]; !f.Open() && f.Target.SameBoot(g.Owner) {
-				bad("I2", "group %s is owned by %s, which was confirmed down at entry %d", g.Name, g.Owner, f.Confirmed)
+				bad("rule 2", "group %s is owned by %s, which was confirmed down at entry %d", g.Name, g.Owner, f.Confirmed)
 			}
 		}
 		hold := func(r *ResourceConfig, twice bool) {
 			if o, ok := held[r.ID]; ok && (o != g.Name || !twice) {
-				bad("rule 7", "resource %s is held by groups %s and %s", r.ID, o, g.Name)
+				bad("rule 4", "resource %s is held by groups %s and %s", r.ID, o, g.Name)
 			}
 			held[r.ID] = g.Name
 		}
@@ -188,25 +188,25 @@ func checkNodesAndFences(s State) []Violation {
 	for i := range s.Fences {
 		f := &s.Fences[i]
 		if n := s.Node(f.Target.Node); n != nil && !slices.Contains(n.Condemned, f.Target.Boot) && f.Open() {
-			bad("I4", "fence %d: the boot of %s is not marked for fencing", f.ID, f.Target.Node)
+			bad("rule 10", "fence %d: the boot of %s is not marked for fencing", f.ID, f.Target.Node)
 		}
 		if f.Confirmed != 0 && f.Evidence == nil {
-			bad("I3", "fence %d is confirmed without evidence", f.ID)
+			bad("rule 9", "fence %d is confirmed without evidence", f.ID)
 		}
 		if ev := f.Evidence; ev != nil && ((ev.Kind == Human && (ev.Operator == "" || ev.Why == "")) || (ev.Kind == Rebooted && (ev.NewBoot == "" || ev.NewBoot == f.Target.Boot))) {
-			bad("I3", "fence %d: evidence %s lacks its supporting data", f.ID, ev.Kind)
+			bad("rule 9", "fence %d: evidence %s lacks its supporting data", f.ID, ev.Kind)
 		}
 		if f.Evidence != nil && f.Evidence.Kind == PowerOff && powerOffProves(f, f.Evidence.Attempt) != "" {
-			bad("I3", "fence %d: %s", f.ID, powerOffProves(f, f.Evidence.Attempt))
+			bad("rule 9", "fence %d: %s", f.ID, powerOffProves(f, f.Evidence.Attempt))
 		}
 		for j := range s.Fences[:i] {
 			if o := &s.Fences[j]; o.Open() && f.Open() && o.Target.SameBoot(f.Target) {
-				bad("I4", "fences %d and %d are open for one boot of %s", o.ID, f.ID, f.Target.Node)
+				bad("rule 10", "fences %d and %d are open for one boot of %s", o.ID, f.ID, f.Target.Node)
 			}
 		}
 		for _, a := range f.Attempts {
 			if a.Executor == f.Target.Node {
-				bad("I6", "fence %d: %s would fence itself", f.ID, a.Executor)
+				bad("rule 15", "fence %d: %s would fence itself", f.ID, a.Executor)
 			}
 		}
 	}
@@ -217,16 +217,16 @@ func checkNodesAndFences(s State) []Violation {
 	checkAlerts(&s, bad)
 	for i, n := range s.Nodes {
 		if i > 0 && s.Nodes[i-1].Name >= n.Name {
-			bad("I1", "the nodes are not sorted by name at %s", n.Name)
+			bad("rule 1", "the nodes are not sorted by name at %s", n.Name)
 		}
 		if n.TickIndex > s.Index || n.Admitted > s.Index || n.Up.Gen > s.Index {
-			bad("I1", "node %s refers to an index beyond the end of the Raft log", n.Name)
+			bad("rule 1", "node %s refers to an index beyond the end of the Raft log", n.Name)
 		}
 	}
 	return v
 }
 
-// frees reports whether a command may end an ownership (I2).
+// frees reports whether a command may end an ownership (rule 2).
 func frees(cmd Command) bool {
 	switch cmd.(type) {
 	case Released, StartFailed, FenceConfirm, Lapsed:
@@ -246,7 +246,7 @@ func CheckStep(old, new State, cmd Command) []Violation {
 		if n == nil {
 			if o.Epoch != 0 {
 				if !frees(cmd) {
-					bad("rule 7", "group %s left the state while %s owned it", o.Name, o.Owner)
+					bad("rule 4", "group %s left the state while %s owned it", o.Name, o.Owner)
 				}
 			}
 			continue
@@ -254,12 +254,12 @@ func CheckStep(old, new State, cmd Command) []Violation {
 		switch {
 		case o.Epoch != 0 && n.Epoch == 0:
 			if !frees(cmd) {
-				bad("I2", "group %s lost its owner by %T", o.Name, cmd)
+				bad("rule 2", "group %s lost its owner by %T", o.Name, cmd)
 			}
 		case o.Epoch != 0 && n.Epoch != o.Epoch:
-			bad("I2", "group %s went from epoch %d to %d without a release", o.Name, o.Epoch, n.Epoch)
+			bad("rule 2", "group %s went from epoch %d to %d without a release", o.Name, o.Epoch, n.Epoch)
 		case o.Epoch != 0 && !n.Owner.SameBoot(o.Owner):
-			bad("I2", "group %s went from %s to %s in one epoch", o.Name, o.Owner, n.Owner)
+			bad("rule 2", "group %s went from %s to %s in one epoch", o.Name, o.Owner, n.Owner)
 		case o.Epoch != 0 && o.Phase != n.Phase && n.Phase == PhaseRevoked && old.HandsOff(o) && old.Config.Group(o.Name) != nil:
 			bad("orders", "group %s is revoked by %T although it is unmanaged or its node is in maintenance mode", o.Name, cmd)
 		case o.Epoch == 0 && n.Epoch != 0 && (old.Node(n.Owner.Node).Maintenance || o.Unmanaged || o.Ban(n.Owner.Node) != nil):
@@ -267,9 +267,9 @@ func CheckStep(old, new State, cmd Command) []Violation {
 		case o.Epoch == 0 && n.Epoch != 0 && old.Node(n.Owner.Node).Quarantined != 0 && (!old.Knows(8) || n.Why.Code != reason.LastResort):
 			bad("orders", "group %s is granted to %s, which is quarantined", o.Name, n.Owner)
 		case o.Epoch == 0 && n.Epoch != 0 && n.Epoch <= o.LastEpoch:
-			bad("I1", "group %s: epoch %d is not greater than %d", o.Name, n.Epoch, o.LastEpoch)
+			bad("rule 1", "group %s: epoch %d is not greater than %d", o.Name, n.Epoch, o.LastEpoch)
 		case o.Epoch == 0 && n.Epoch != 0 && (old.IsCondemned(n.Owner.Node, n.Owner.Boot) || old.PendingPower(n.Owner.Node)):
-			bad("I4", "group %s was granted to %s, which is marked for fencing or has a pending power command", n.Name, n.Owner)
+			bad("rule 10", "group %s was granted to %s, which is marked for fencing or has a pending power command", n.Name, n.Owner)
 		}
 	}
 	v = append(v, checkStepHeld(old, new, cmd)...)
@@ -279,7 +279,7 @@ func CheckStep(old, new State, cmd Command) []Violation {
 	return append(append(v, checkStepNodes(old, new, cmd)...), checkStepWatchdogs(old, new, cmd)...)
 }
 
-// checkStepHeld re-checks that what an owner may have running stays reserved to it until it has said that it is stopped (rule 7).
+// checkStepHeld re-checks that what an owner may have running stays reserved to it until it has said that it is stopped (rule 4).
 func checkStepHeld(old, new State, cmd Command) []Violation {
 	var v []Violation
 	for i := range old.Groups {
@@ -290,7 +290,7 @@ func checkStepHeld(old, new State, cmd Command) []Violation {
 		}
 		lost := Goes(slices.Concat(o.Held, o.Dropped), slices.Concat(n.Held, n.Dropped))
 		if said, ok := cmd.(Settled); len(lost) > 0 && !(ok && said.Group == o.Name) {
-			v = append(v, Violation{"rule 7", fmt.Sprintf("group %s: %s may be running on %s, but is no longer reserved for it after %T", o.Name, Listed(lost), o.Owner, cmd)})
+			v = append(v, Violation{"rule 4", fmt.Sprintf("group %s: %s may be running on %s, but is no longer reserved for it after %T", o.Name, Listed(lost), o.Owner, cmd)})
 		}
 	}
 	return v
@@ -309,9 +309,9 @@ func checkStepNodes(old, new State, cmd Command) []Violation {
 		dead := slices.Contains(o.Condemned, n.Up.Boot)
 		switch {
 		case n.Up != o.Up && (dead || slices.Contains(o.Past, n.Up.Boot) || n.Up.Gen <= o.Up.Gen):
-			bad("rule 4", "node %s changed from incarnation %s to %s, which is older or marked for fencing", o.Name, o.Up, n.Up)
+			bad("rule 3", "node %s changed from incarnation %s to %s, which is older or marked for fencing", o.Name, o.Up, n.Up)
 		case n.TickIndex > o.TickIndex && dead:
-			bad("I4", "node %s had its lease renewed although its boot is marked for fencing", o.Name)
+			bad("rule 10", "node %s had its lease renewed although its boot is marked for fencing", o.Name)
 		}
 	}
 	for i := range new.Fences {
@@ -319,9 +319,9 @@ func checkStepNodes(old, new State, cmd Command) []Violation {
 		o := old.Fence(n.ID)
 		switch {
 		case o == nil && n.Operator == "" && len(old.Owned(n.Target.Node, n.Target.Boot)) == 0:
-			bad("I7", "fence %d: %s owned no groups", n.ID, n.Target)
+			bad("rule 19", "fence %d: %s owned no groups", n.ID, n.Target)
 		case o != nil && !o.Open() && (n.Confirmed != o.Confirmed || n.Target != o.Target):
-			bad("I3", "fence %d was changed by %T after it was confirmed", n.ID, cmd)
+			bad("rule 9", "fence %d was changed by %T after it was confirmed", n.ID, cmd)
 		}
 	}
 	return v

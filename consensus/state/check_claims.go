@@ -13,7 +13,7 @@ type use struct {
 }
 
 // checkStepClaims re-checks that no step lets the owner of a group use what another group's owner may still be using
-// (rule 7). What two groups had before that counted is left to them.
+// (rule 4). What two groups had before that counted is left to them.
 func checkStepClaims(old, new State, cmd Command) []Violation {
 	var v []Violation
 	if !old.Knows(7) {
@@ -49,7 +49,7 @@ func checkStepClaims(old, new State, cmd Command) []Violation {
 					if u.group == i || !c.Against(u.claim) || o != nil && holds(o.Held, *r) {
 						continue
 					}
-					v = append(v, Violation{"rule 7", fmt.Sprintf("%T gives %s to group %s, and %s of group %s uses %s",
+					v = append(v, Violation{"rule 4", fmt.Sprintf("%T gives %s to group %s, and %s of group %s uses %s",
 						cmd, r.ID, n.Name, u.by.ID, new.Groups[u.group].Name, c.What)})
 				}
 			}

@@ -38,10 +38,10 @@ func checkCopies(c *Config) error {
 	return nil
 }
 
-// checkStepReplicas re-checks I9: only a node of the set becomes an owner, and the set grows only by the word of an owner
+// checkStepReplicas re-checks rule 24: only a node of the set becomes an owner, and the set grows only by the word of an owner
 // that is in it or adds only itself, or of an operator while nobody is promoted.
 func checkStepReplicas(old, new State, cmd Command) (v []Violation) {
-	bad := func(f string, a ...any) { v = append(v, Violation{"I9", fmt.Sprintf(f, a...)}) }
+	bad := func(f string, a ...any) { v = append(v, Violation{"rule 24", fmt.Sprintf(f, a...)}) }
 	for i := range new.Replicas {
 		n, o := &new.Replicas[i], old.Replica(new.Replicas[i].Resource)
 		was, is := old.promoter(n.Resource), new.promoter(n.Resource)

@@ -22,7 +22,7 @@ type ConfigSet struct {
 }
 
 // apply replaces the configuration whole. A group that is owned stays in the state, with what it
-// holds, until its owner has released it (rule 7).
+// holds, until its owner has released it (rule 4).
 func (cmd ConfigSet) apply(c ctx) Result {
 	if cmd.Base != c.s.Revision {
 		return refuse(reason.RefusedRevision, "have", itoa(c.s.Revision), "want", itoa(cmd.Base))

@@ -96,7 +96,7 @@ func (cmd FenceBegin) planned() string {
 }
 
 // NewBootOwns reports whether a later boot of the target's machine owns something: a power command
-// for the old boot would hit an owner that nobody condemned (invariant I6).
+// for the old boot would hit an owner that nobody condemned (rule 15).
 func (s *State) NewBootOwns(f *Fence) bool {
 	n := s.Node(f.Target.Node)
 	return n != nil && n.Up.Boot != f.Target.Boot && len(s.Owned(n.Name, n.Up.Boot)) > 0

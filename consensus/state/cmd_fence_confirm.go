@@ -12,7 +12,7 @@ type FenceConfirm struct {
 	Evidence Evidence `json:"evidence"`
 }
 
-// apply is where death is accepted, and only on admissible evidence (invariant I3).
+// apply is where death is accepted, and only on admissible evidence (rule 9).
 func (cmd FenceConfirm) apply(c ctx) Result {
 	f := c.s.Fence(cmd.Fence)
 	if f == nil {

@@ -19,7 +19,7 @@ type FenceIntent struct {
 }
 
 // apply condemns a boot. Without an operator's word only a boot that owns something may be
-// condemned (invariant I7).
+// condemned (rule 19).
 func (cmd FenceIntent) apply(c ctx) Result {
 	n := c.s.Node(cmd.Target.Node)
 	switch {

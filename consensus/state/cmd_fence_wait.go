@@ -15,7 +15,7 @@ type Uptime struct {
 }
 
 // FenceWait notes by when an attempt had ended whose command may still strike, on the clock of the machine that it bars.
-// So the wait for that command goes on across restarts of daemons and changes of leader (rule 10).
+// So the wait for that command goes on across restarts of daemons and changes of leader (rule 16).
 type FenceWait struct {
 	Fence uint64 `json:"fence"`
 	N     int    `json:"n"`

@@ -16,7 +16,7 @@ type Grant struct {
 	Why      reason.Reason   `json:"why"`
 }
 
-// apply is the only way to own. Invariants I1 and I2 live here: no owner, or no grant.
+// apply is the only way to own. Rules 1 and 2 live here: no owner, or no grant.
 func (cmd Grant) apply(c ctx) Result {
 	g, gc := c.s.Group(cmd.Group), c.s.Config.Group(cmd.Group)
 	if g == nil || gc == nil {

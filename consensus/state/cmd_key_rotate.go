@@ -35,7 +35,7 @@ type KeyRotate struct {
 // apply moves the ring one step on. A key is offered first, sealed with when all hold it, and the old one
 // dropped when all seal with the new one. A packet that is not understood is no sign of life, so the steps
 // that can make one so wait for every owner, and for every open fence: a condemned boot that still talks
-// must be understood until it is proven dead (rule 9).
+// must be understood until it is proven dead (rule 11).
 func (cmd KeyRotate) apply(c ctx) Result {
 	r := c.ring()
 	no := func(f string, a ...any) Result {

@@ -9,7 +9,7 @@ import (
 )
 
 // Lapsed ends an ownership without a word of the owner and without its death: all that it may run of the group has
-// ended by itself, or does no harm (invariant I2).
+// ended by itself, or does no harm (rule 2).
 type Lapsed struct {
 	Group ids.Group `json:"group"`
 	Epoch ids.Epoch `json:"epoch"`

@@ -67,7 +67,7 @@ func (cmd NodeAdmit) news(*State, uint64) News {
 }
 
 // condemnedBefore returns the boots that were condemned under a name that was removed since: a node
-// that is admitted again does not wash its boot clean (invariant I4).
+// that is admitted again does not wash its boot clean (rule 10).
 func (s *State) condemnedBefore(name ids.Node) []ids.Boot {
 	var out []ids.Boot
 	for i := range s.Fences {

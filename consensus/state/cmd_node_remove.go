@@ -7,7 +7,7 @@ import (
 	"github.com/picket-ha/picket/consensus/reason"
 )
 
-// NodeRemove takes a node out of the cluster. Refused for an owner or with an intent open (rule 7).
+// NodeRemove takes a node out of the cluster. Refused for an owner or with an intent open (rule 4).
 type NodeRemove struct {
 	Name     ids.Node `json:"name"`
 	Operator string   `json:"operator"`

@@ -29,7 +29,7 @@ type NodeUp struct {
 
 // apply makes the entry's index the generation of a process. On the boot of its predecessor it
 // inherits what that owned (the daemon was restarted); on a new boot, what the old boot owned gets a
-// fence that needs no power command (rule 10).
+// fence that needs no power command (rule 16).
 func (cmd NodeUp) apply(c ctx) Result {
 	old := c.s.Node(cmd.Node)
 	if old == nil {
@@ -42,7 +42,7 @@ func (cmd NodeUp) apply(c ctx) Result {
 		return refuse(reason.RefusedFenced, "node", string(cmd.Node))
 	}
 	// A late announcement of an earlier boot, or of a process that left, must not take the place of
-	// the living one, and even less condemn the boot that owns now (rule 4).
+	// the living one, and even less condemn the boot that owns now (rule 3).
 	if slices.Contains(old.Past, cmd.Boot) || (old.Left && old.Up.Boot == cmd.Boot && old.Session == cmd.Session) {
 		return refuse(reason.RefusedStale, "node", string(cmd.Node))
 	}
@@ -83,7 +83,7 @@ func (cmd NodeUp) apply(c ctx) Result {
 		}
 	}
 	// Renewals count from one in every process; TickIndex stays, since the ticks of all generations
-	// of a boot count for how long that boot may act (rule 2).
+	// of a boot count for how long that boot may act (rule 8).
 	n.TickK, n.Session, n.Start = 0, cmd.Session, max(n.Start, cmd.Start)
 	n.Up = inc
 	n.UUID = uuid
@@ -126,7 +126,7 @@ func (cmd NodeUp) heard(s *State) bool {
 }
 
 // adopt hands the groups of an older generation of the same boot to the newest one: same machine,
-// same kernel, so what runs there is still exactly one copy (rule 13).
+// same kernel, so what runs there is still exactly one copy (rule 5).
 func (c ctx) adopt(old, inc ids.Incarnation) {
 	c.s.Groups = slices.Clone(c.s.Groups)
 	for i := range c.s.Groups {

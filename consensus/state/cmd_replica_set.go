@@ -8,7 +8,7 @@ import (
 	"github.com/picket-ha/picket/consensus/reason"
 )
 
-// ReplicaSet is the owner's word that another node has every acknowledged write, or may lack some from now on (I9).
+// ReplicaSet is the owner's word that another node has every acknowledged write, or may lack some from now on (rule 24).
 // From format 9 on, a primary that has lost its disk and has all data again can also add itself.
 type ReplicaSet struct {
 	Resource ids.Resource    `json:"resource"`

@@ -43,7 +43,7 @@ func Encode(e Entry) ([]byte, error) {
 }
 
 // Decode parses an entry strictly: unknown fields, kinds or versions and trailing bytes are errors. A
-// committed entry that does not decode must stop the process (invariant I8).
+// committed entry that does not decode must stop the process (rule 17).
 func Decode(b []byte) (Entry, error) {
 	switch {
 	case len(b) < 3 || b[0] != entryMagic:

@@ -19,7 +19,7 @@ type Config struct {
 	// Timing holds every interval that the safety argument or the detector uses.
 	Timing Timing `json:"timing"`
 	// SingleNode is "accepted" where the operator allows grants while a node named in a group is not
-	// admitted yet (consensus/DESIGN.md, rule 15: "single_node: accepted").
+	// admitted yet (consensus/DESIGN.md, rule 23: "single_node: accepted").
 	SingleNode bool `json:"single_node,omitempty"`
 	// WatchdogEvidence is EvidenceAny where software and virtual watchdogs count as evidence of death, too;
 	// otherwise "".
@@ -57,7 +57,7 @@ type Timing struct {
 	// InitialDead is how long after quorum was first reached a node that never spoke is waited for.
 	InitialDead time.Duration `json:"initial_dead"`
 	// RestartGrace is how long a node whose kernel refuses connections (daemon dead, kernel alive) is
-	// left before it is called lost; never less than Dead (consensus/DESIGN.md, rule 13).
+	// left before it is called lost; never less than Dead (consensus/DESIGN.md, rule 5).
 	RestartGrace time.Duration `json:"restart_grace"`
 	// RaftHeartbeat, RaftElection and RaftLease are hashicorp/raft's HeartbeatTimeout,
 	// ElectionTimeout and LeaderLeaseTimeout. They are local settings of the store at start-up.
@@ -85,7 +85,7 @@ type Timing struct {
 }
 
 // Lost is D_lost = L + 2h: the age of an owner's newest tick at which it is lost even though its
-// links still speak (consensus/DESIGN.md, rule 12).
+// links still speak (consensus/DESIGN.md, rule 20).
 func (t Timing) Lost() time.Duration { return t.Lease + 2*t.Renew }
 
 // PairGrace is for how long the leader of two nodes stays that without a word of the other, so that no election is
@@ -164,7 +164,7 @@ type GroupConfig struct {
 	// Failback moves the group to a more preferred node when one is free; the default is to stay.
 	Failback  bool             `json:"failback,omitempty"`
 	Resources []ResourceConfig `json:"resources"`
-	// StopTimeout bounds an orderly stop; past it the stop has failed (consensus/DESIGN.md, rule 14).
+	// StopTimeout bounds an orderly stop; past it the stop has failed (consensus/DESIGN.md, rule 22).
 	StopTimeout time.Duration `json:"stop_timeout"`
 	// StartTimeout bounds a start.
 	StartTimeout time.Duration `json:"start_timeout"`

@@ -101,7 +101,7 @@ func checkStepDevices(old, new State, cmd Command) []Violation {
 		_, format := cmd.(Raise)
 		may := (file || format) && o.Open() && new.Knows(7)
 		if !may && !slices.EqualFunc(o.Devices, n.Devices, sameDevice) {
-			v = append(v, Violation{"rule 9", "the fence devices of a fence of " + string(n.Target.Node) + " changed"})
+			v = append(v, Violation{"rule 11", "the fence devices of a fence of " + string(n.Target.Node) + " changed"})
 		}
 		for j := range n.Attempts {
 			a := &n.Attempts[j]
@@ -112,7 +112,7 @@ func checkStepDevices(old, new State, cmd Command) []Violation {
 			was, is := o.DeviceOf(&o.Attempts[k]), n.DeviceOf(a)
 			if is != nil && (was == nil || !was.SameOptions(*is)) {
 				why := "attempt " + itoa(uint64(a.N)) + " is attributed to a different fence device"
-				v = append(v, Violation{"rule 9", why})
+				v = append(v, Violation{"rule 11", why})
 			}
 		}
 	}

@@ -133,7 +133,7 @@ func checkDisks(s *State, bad func(rule, f string, a ...any)) {
 	for i := range s.Groups {
 		g := &s.Groups[i]
 		if len(g.Disks) > 0 && (g.Epoch == 0 || !s.Knows(7)) {
-			bad("rule 7", "group %s has claimed a disk without an owner, or before format 7", g.Name)
+			bad("rule 4", "group %s has claimed a disk without an owner, or before format 7", g.Name)
 		}
 		for _, d := range g.Disks {
 			if d.Waits != "" {
@@ -142,7 +142,7 @@ func checkDisks(s *State, bad func(rule, f string, a ...any)) {
 			for _, c := range d.Claims {
 				for _, o := range all[c.What] {
 					if o.group != g.Name && c.Against(o.Claim) {
-						bad("rule 7", "%s", fmt.Sprintf("groups %s and %s both have %s", o.group, g.Name, c.What))
+						bad("rule 4", "%s", fmt.Sprintf("groups %s and %s both have %s", o.group, g.Name, c.What))
 					}
 				}
 				all[c.What] = append(all[c.What], has{g.Name, c})

@@ -58,8 +58,8 @@ func (ev *Evidence) Fate() string {
 	return "it is considered off on the manual confirmation of " + ev.Operator
 }
 
-// Admissible returns "" when the evidence proves the fence's target dead (invariant I3, rules 9 and
-// 10), and otherwise one clause that says why not.
+// Admissible returns "" when the evidence proves the fence's target dead (rules 9, 11 and
+// 16), and otherwise one clause that says why not.
 func Admissible(s *State, f *Fence, ev Evidence) string {
 	switch ev.Kind {
 	case PowerOff:

@@ -10,7 +10,7 @@ import (
 const maxDropped = 256
 
 // takeOver has owners put the configuration in place while their groups run. From here on an owner may have the new
-// resources running, so they are reserved to it as the others are (rule 7). What goes, or comes back with other
+// resources running, so they are reserved to it as the others are (rule 4). What goes, or comes back with other
 // parameters, stays reserved until the owner has said that it is stopped (Settled). One that another owner still holds
 // follows when that has given it back: this is called whenever something became free.
 func (c ctx) takeOver() {

@@ -129,7 +129,7 @@ func checkLapses(s State, bad func(rule, f string, a ...any)) {
 		if !ok || !s.Knows(7) || g.LapseFor != lease.Lapse(life) || g.LapseAt > s.Index ||
 			g.Phase == PhaseGranted || g.Phase == PhaseStarted {
 			bad(
-				"I2",
+				"rule 2",
 				"group %s has been waiting for expiry since entry %d for %v, but the resources that %s holds do not expire in that time",
 				g.Name,
 				g.LapseAt,

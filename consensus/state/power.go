@@ -62,7 +62,7 @@ func (s *State) Unsettled(a Attempt) bool {
 }
 
 // PendingPower reports whether a power-off attempt against the node may still strike: its command may
-// be on its way, so no boot of that node may own anything (rule 10).
+// be on its way, so no boot of that node may own anything (rule 16).
 func (s *State) PendingPower(n ids.Node) bool {
 	for i := range s.Fences {
 		if s.Fences[i].Target.Node != n {

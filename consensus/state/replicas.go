@@ -30,7 +30,7 @@ type Replica struct {
 	Resource ids.Resource `json:"resource"`
 	// Since is the log index of the configuration that brought the resource.
 	Since uint64 `json:"since"`
-	// Complete are the nodes that have every acknowledged write, sorted (I9). Version is the log index of the newest entry
+	// Complete are the nodes that have every acknowledged write, sorted (rule 24). Version is the log index of the newest entry
 	// that spoke of it; 0 before the first grant, and for ever where nothing is promoted.
 	Complete []ids.Node `json:"complete,omitempty"`
 	Version  uint64     `json:"version,omitempty"`

@@ -91,7 +91,7 @@ func (w *writes) step() bool {
 	return false
 }
 
-// TestNoAcknowledgedWriteIsLost holds I9, and shows that this world notices a missing rule.
+// TestNoAcknowledgedWriteIsLost holds rule 24, and shows that this world notices a missing rule.
 func TestNoAcknowledgedWriteIsLost(t *testing.T) {
 	for _, fault := range []string{"", "a late word counts", "the owner does not wait for the log"} {
 		lost, grants := -1, 0

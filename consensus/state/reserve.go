@@ -8,7 +8,7 @@ import (
 	"github.com/picket-ha/picket/consensus/reason"
 )
 
-// Reserved is what the owners of groups may be using, by Claim.What (rule 7). It is made once for many questions.
+// Reserved is what the owners of groups may be using, by Claim.What (rule 4). It is made once for many questions.
 type Reserved map[string][]keeper
 
 // keeper is a group whose owner may be using something.

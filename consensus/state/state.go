@@ -94,7 +94,7 @@ type Node struct {
 	// Session is the announcing process's own mark: the same announcement twice is one.
 	Session uint64 `json:"session"`
 	// Start is the highest start counter of its state directory that ever announced itself: one behind
-	// it comes from a restored backup (rule 3).
+	// it comes from a restored backup (rule 18).
 	Start uint64 `json:"start,omitempty"`
 	// UUID is the machine's DMI product uuid as that incarnation declared it; "" where unreadable.
 	UUID string `json:"uuid"`
@@ -122,10 +122,10 @@ type Node struct {
 	Maintenance     bool `json:"maintenance,omitempty"`
 	MaintenanceTerm Term `json:"maintenance_term,omitzero"`
 	// TickK and TickIndex are the newest accepted lease renewal of any generation of the current boot
-	// (consensus/DESIGN.md, rule 2) and the log index of its tick.
+	// (consensus/DESIGN.md, rule 8) and the log index of its tick.
 	TickK     uint64 `json:"tick_k"`
 	TickIndex uint64 `json:"tick_index"`
-	// Condemned are the boots with an intent, open or closed, newest last (invariant I4).
+	// Condemned are the boots with an intent, open or closed, newest last (rule 10).
 	Condemned []ids.Boot `json:"condemned,omitempty"`
 	// Past are the boots that a NodeUp of a later one replaced, newest last: they never come back.
 	Past []ids.Boot `json:"past,omitempty"`
@@ -148,12 +148,12 @@ const (
 type Group struct {
 	Name ids.Group `json:"name"`
 	// Owner and Epoch are set by Grant and cleared only by Released of that owner and epoch, by
-	// FenceConfirm of that owner's boot, or by Lapsed of that epoch (invariants I1, I2).
+	// FenceConfirm of that owner's boot, or by Lapsed of that epoch (rules 1 and 2).
 	Owner ids.Incarnation `json:"owner"`
 	Epoch ids.Epoch       `json:"epoch"`
 	Phase Phase           `json:"phase"`
 	// Held is what the owner may have running: the resources of the configuration at the grant. They
-	// stay reserved to it until it has released them, whatever the configuration says since (rule 7).
+	// stay reserved to it until it has released them, whatever the configuration says since (rule 4).
 	Held []ResourceConfig `json:"held,omitempty"`
 	// Dropped is what the owner may still have running besides, of configurations that were in force earlier in this epoch: gone
 	// from the group since, or with other parameters. It stays reserved as Held does, until the owner says that it is stopped
@@ -254,7 +254,7 @@ type Fence struct {
 	// UUID is what the target's machine declared at NodeUp: the identity its fence device must show.
 	UUID string `json:"uuid"`
 	// Devices are those of the configuration in force while the fence is open, and of its proof since (devices.go).
-	// Before format 7 they are those of the intent (rule 9).
+	// Before format 7 they are those of the intent (rule 11).
 	Devices []FenceDevice `json:"devices,omitempty"`
 	// Corrected is how many attempts had begun when they last changed.
 	Corrected int           `json:"corrected,omitempty"`
@@ -323,7 +323,7 @@ type Attempt struct {
 // EvidenceKind says why a boot is believed dead.
 type EvidenceKind string
 
-// The admissible kinds of evidence (invariant I3).
+// The admissible kinds of evidence (rule 9).
 const (
 	PowerOff EvidenceKind = "power-off" // sent, then read back off twice, identity proven in the same session
 	Rebooted EvidenceKind = "rebooted"  // same machine, new boot id, heard after the intent
@@ -437,7 +437,7 @@ func (s *State) OwnedBoots(n ids.Node) []ids.Incarnation {
 	return out
 }
 
-// IsCondemned reports whether that boot has an intent, open or closed (invariant I4).
+// IsCondemned reports whether that boot has an intent, open or closed (rule 10).
 func (s *State) IsCondemned(n ids.Node, b ids.Boot) bool {
 	node := s.Node(n)
 	return node != nil && slices.Contains(node.Condemned, b)

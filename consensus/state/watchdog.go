@@ -13,7 +13,7 @@ import (
 // Watchdog is what a node says of its hardware watchdog, at NodeUp and whenever it changes. It is a promise:
 // from the moment at which the entry is applied, this boot runs nothing unless that watchdog is armed with
 // that timeout and fed by grants only. A longer timeout is logged before it is set; a shorter one is set,
-// read back, and then logged (rule 8).
+// read back, and then logged (rule 12).
 type Watchdog struct {
 	Device   string `json:"device"`   // e.g. /dev/watchdog0
 	Identity string `json:"identity"` // the driver's own name for it (WDIOC_GETSUPPORT)
@@ -154,7 +154,7 @@ func (f *Fence) BoundSum() string {
 }
 
 // watchdogProves accepts the bound of the watchdog: it is pinned, the tick is the newest of that boot, and the
-// proposer waited the whole of it on its own clock since it applied that tick (rules 2 and 8).
+// proposer waited the whole of it on its own clock since it applied that tick (rules 8 and 12).
 func watchdogProves(f *Fence, ev Evidence) string {
 	if f.Bound <= 0 || f.Watchdog == nil {
 		return "the node has no watchdog that can be used for fencing"

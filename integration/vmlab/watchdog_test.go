@@ -129,7 +129,7 @@ func (d dogs) quiet(what string, since span, wait time.Duration) {
 	}
 }
 
-// TestWatchdogOfTheKernel asks Debian's kernel for the facts that rule 1 and the bound W of consensus/DESIGN.md stand
+// TestWatchdogOfTheKernel asks Debian's kernel for the facts that rule 13 and the bound W of consensus/DESIGN.md stand
 // on.
 func TestWatchdogOfTheKernel(t *testing.T) {
 	ctx, cancel := context.WithTimeout(context.Background(), 8*time.Minute)

@@ -11,7 +11,7 @@ import (
 )
 
 // An address with a lifetime is removed by the kernel unless a grant of this node's lease extends it (consensus/DESIGN.md,
-// "Addresses that expire"): whatever becomes of this process, nobody extends it then.
+// "Address expiry"): whatever becomes of this process, nobody extends it then.
 
 // grantEvery is the pause between two looks for a newer grant.
 const grantEvery = 2 * time.Millisecond

@@ -34,7 +34,7 @@ type Replica struct {
 }
 
 // Apply applies one committed entry. An entry that does not decode, or that leaves a broken invariant
-// behind, stops the process: what is committed must not be guessed at (invariant I8). A leader has tried it before (Try).
+// behind, stops the process: what is committed must not be guessed at (rule 17). A leader has tried it before (Try).
 func (r *Replica) Apply(index, term uint64, data []byte) any {
 	e, err := state.Decode(data)
 	if err != nil {

@@ -215,7 +215,7 @@ func (g *WatchdogGuard) changing(asked time.Duration, h watchdog.Held) bool {
 
 // pendingChange returns the timeout that is to be set in place of the next feed. The driver may round it up to
 // minutes, and a process that ends then leaves those armed. So it is tried only when the log holds the longer of
-// the two timeouts (rule 8), and says that this watchdog proves nothing for now.
+// the two timeouts (rule 12), and says that this watchdog proves nothing for now.
 func (g *WatchdogGuard) pendingChange() (watchdog.Settings, bool) {
 	s := g.state()
 	want, ok := g.asked(s)
@@ -230,7 +230,7 @@ func (g *WatchdogGuard) pendingChange() (watchdog.Settings, bool) {
 }
 
 // Feed feeds the device, or sets another timeout, which feeds it too. It touches the device only once. A second
-// feed after a pause would keep the machine alive for longer than the bound counts (rule 1).
+// feed after a pause would keep the machine alive for longer than the bound counts (rule 13).
 func (g *WatchdogGuard) Feed() error {
 	var err error
 	if set, ok := g.pendingChange(); ok {

@@ -55,7 +55,7 @@ func (p seen) opened(start, session, last uint64) bool {
 
 // peerStores remembers how far the store of every peer has come, and notices a peer whose state directory went back in
 // time: a restored backup has forgotten votes and entries that it once promised to keep, and must neither vote nor be
-// believed (rule 3).
+// believed (rule 18).
 type peerStores struct {
 	mu     sync.Mutex
 	files  *stateFiles

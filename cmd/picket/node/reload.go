@@ -1,6 +1,6 @@
 // A reload replaces this process's program by what is installed now, in place: the same pid, the same
 // boot, and a new process as far as the cluster is concerned. What runs is left alone and taken over, as
-// after a crash of the daemon (rule 13), but nothing is begun before everything was checked.
+// after a crash of the daemon (rule 5), but nothing is begun before everything was checked.
 
 package node
 

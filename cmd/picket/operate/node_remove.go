@@ -37,7 +37,7 @@ The machine still has the cluster's secrets. The output lists what to destroy an
 }
 
 // remove takes a node out of the cluster. It must not be in the cluster file any more: a group that names a
-// removed node could never be granted again (rule 15).
+// removed node could never be granted again (rule 23).
 func remove(ctx context.Context, r *Operations, op control.Operation) (control.Answer, error) {
 	for _, g := range r.State().Config.Groups {
 		if slices.Contains(g.Nodes, ids.Node(op.Node)) {

@@ -1,4 +1,4 @@
-// Package replica is a model of the in-sync replica set (I9 of consensus/DESIGN.md) over the real state.Apply.
+// Package replica is a model of the in-sync replica set (rule 24 of consensus/DESIGN.md) over the real state.Apply.
 package replica
 
 import (

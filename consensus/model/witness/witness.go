@@ -1,4 +1,4 @@
-// Package witness is a model of two Raft nodes with a witness vote (rule 16 of consensus/DESIGN.md).
+// Package witness is a model of two Raft nodes with a witness vote (rule 25 of consensus/DESIGN.md).
 package witness
 
 import (

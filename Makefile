@@ -142,7 +142,7 @@ model: go ## model-check the real state machine in a small cluster (DEPTH=8, whi
 
 .PHONY: stories-long
 stories-long: go namespaces ## repeat every cluster test in namespaces (COUNT=20)
-	PICKET_STORIES_REPEAT=$${COUNT:-20} $(WITH) all go test -count=1 -tags integration,slow -timeout 24h -v ./integration/stories
+	PICKET_STORIES_REPEAT=$${COUNT:-20} $(WITH) all go test -count=1 -tags integration,slow -timeout 24h -v ./integration/e2e
 	$(WITH) all go test -count=$${COUNT:-20} -tags integration,slow -p 1 -timeout 24h ./integration/netlab/... ./cmd/picket-lab
 
 .PHONY: soak

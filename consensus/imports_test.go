@@ -48,7 +48,7 @@ var rules = []rule{
 	{"consensus/vote/sel", []string{"fencing/ipmi", "fencing/call", "fencing/device"}, false, "a BMC is spoken to behind the guards of fencing, whoever speaks"},
 	{"consensus/vote/stores", []string{"consensus/vote", "fencing/device"}, false, "it names the kinds of stores, for whoever reads an address"},
 	{"consensus/core", []string{"consensus/plan", "consensus/lease", "fencing", "resources", "heartbeat"}, true, "one node as one machine, run by driver and by sim alike: contracts only, no device, no socket"},
-	{"consensus/internal/story", []string{"fencing"}, true, "the language of the golden stories; tests only"},
+	{"consensus/internal/scenario", []string{"fencing"}, true, "the language of the golden stories; tests only"},
 	{"consensus/sim", []string{"consensus/core", "consensus/plan", "consensus/lease", "fencing", "resources", "heartbeat"}, false, "it executes the same core as production; a second one would prove nothing"},
 	{"consensus/model", []string{"fencing"}, true, "it walks the real state machine, and knows of nobody who plans or decides: anything may be proposed"},
 	{"consensus/model/internal/search", []string{}, true, "a breadth-first search that knows no model"},
@@ -100,14 +100,14 @@ var rules = []rule{
 
 // testOnly are the packages that tests of every package share, and nothing else imports: what each is written once for.
 var testOnly = map[string]string{
-	"consensus/internal/story":           "the language of the golden stories",
+	"consensus/internal/scenario":        "the language of the golden stories",
 	"consensus/vote/votetest":            "the contract that every store of a vote keeps",
 	"fencing/internal/memnet":            "an in-memory network for fence devices",
 	"resources/internal/proctest":        "helpers for tests that start processes",
 	"consensus/raftnode/internal/memnet": "an in-memory network for Raft nodes",
 	"integration/freeport":               "the look for a free port of loopback",
 	"integration/hooksim":                "receivers of webhooks that refuse what the real ones refuse",
-	"integration/postbox":                "a mail server that keeps what it gets",
+	"integration/smtptest":               "a mail server that keeps what it gets",
 	"integration/property":               "property tests with a fixed seed",
 	"integration/tempdir":                "a temporary directory that suits sockets and scripts",
 	"integration/terminal":               "a terminal to type at",

@@ -68,7 +68,7 @@ func (e *ear) Heard(now time.Duration, iface string, b Beat) Verdict {
 }
 
 func TestStories(t *testing.T) {
-	datadriven.Walk(t, "testdata/stories", func(t *testing.T, path string) {
+	datadriven.Walk(t, "testdata/scenarios", func(t *testing.T, path string) {
 		w := &world{cfg: Config{Interval: 200 * time.Millisecond, Warn: 500 * time.Millisecond, Dead: time.Second}}
 		datadriven.RunTest(t, path, func(t *testing.T, td *datadriven.TestData) string {
 			var out strings.Builder

@@ -40,7 +40,7 @@ make --no-print-directory install PREFIX=/usr DESTDIR="$stage/root" BIN="$stage/
 	exit 1
 }
 cp packaging/package/* "$stage"
-licences=$(env -u GOARCH go run ./packaging/papers -program "$stage/bin/picket" -version "$PACKAGE_VERSION" \
+licences=$(env -u GOARCH go run ./packaging/notices -program "$stage/bin/picket" -version "$PACKAGE_VERSION" \
 	-time "$SOURCE_DATE_EPOCH" -maintainer "$(sed -n 's/^maintainer: //p' packaging/nfpm.yaml)" "$stage")
 cp packaging/nfpm.yaml "$stage/deb.yaml"
 cd "$stage"

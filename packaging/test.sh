@@ -28,8 +28,8 @@ for tier; do
 		;;
 	unit) go_test ./... ;;
 	integration) go_test -tags integration -p 3 -parallel 4 $(with_integration_tests "${product[@]}" ./packaging/...) ;;
-	# The package integration/stories takes longest, and go test starts packages in the order given.
-	cluster) go_test -tags integration -p 2 -parallel 4 -timeout 20m ./integration/stories $(with_integration_tests ./integration/... ./cmd/picket-lab) ;;
+	# The package integration/e2e takes longest, and go test starts packages in the order given.
+	cluster) go_test -tags integration -p 2 -parallel 4 -timeout 20m ./integration/e2e $(with_integration_tests ./integration/... ./cmd/picket-lab) ;;
 	race) CGO_ENABLED=1 go_test -race -tags integration -timeout 1h "${product[@]}" ;;
 	slow) go_test -tags integration,slow -p 1 -parallel 3 -timeout 3h ./... ;;
 	vm) go_test -tags vm -timeout 2h ./integration/vmlab ;;

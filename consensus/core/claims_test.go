@@ -5,7 +5,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/picket-ha/picket/consensus/internal/story"
+	"github.com/picket-ha/picket/consensus/internal/scenario"
 	"github.com/picket-ha/picket/consensus/state"
 )
 
@@ -18,7 +18,7 @@ func raised(t *testing.T) state.State {
 // configure puts groups into force beside the nodes of the bench.
 func (b *bench) configure(groups string) {
 	b.t.Helper()
-	conf, err := story.Config("node n1 ipmi-1\nnode n2 ipmi-1\n" + groups)
+	conf, err := scenario.Config("node n1 ipmi-1\nnode n2 ipmi-1\n" + groups)
 	if err != nil {
 		b.t.Fatal(err)
 	}
@@ -46,7 +46,7 @@ func TestDiskChangesGroup(t *testing.T) {
 
 // found is what a machine finds /dev/vdb to be.
 func found(mount string) state.Disk {
-	return state.Disk{Resource: story.Resource(mount + "@/dev/vdb").ID, Device: "/dev/vdb",
+	return state.Disk{Resource: scenario.Resource(mount + "@/dev/vdb").ID, Device: "/dev/vdb",
 		Claims: []state.Claim{{What: "uuid1"}}}
 }
 

@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/picket-ha/picket/consensus/ids"
-	"github.com/picket-ha/picket/consensus/internal/story"
+	"github.com/picket-ha/picket/consensus/internal/scenario"
 	"github.com/picket-ha/picket/consensus/state"
 	"github.com/picket-ha/picket/heartbeat"
 	"github.com/picket-ha/picket/resources"
@@ -40,7 +40,7 @@ const (
 
 // newBench starts the core of a node on boot a at 100 s.
 func newBench(t *testing.T, self ids.Node, s state.State, o Options) *bench {
-	o.Self, o.Boot, o.Session, o.UUID, o.Now = self, "a", session, story.UUID("1"), 100*secs
+	o.Self, o.Boot, o.Session, o.UUID, o.Now = self, "a", session, scenario.UUID("1"), 100*secs
 	b := &bench{t: t, c: New(o), now: o.Now, s: s}
 	b.step(Restored{s})
 	var paths []heartbeat.Path
@@ -72,14 +72,14 @@ func older(t *testing.T, lines ...string) state.State {
 func founded(t *testing.T, format int, lines []string) state.State {
 	t.Helper()
 	s := state.State{Format: format}
-	conf, err := story.Config("node n1 ipmi-1\nnode n2 ipmi-1\ngroup web n1,n2 ip1\n")
+	conf, err := scenario.Config("node n1 ipmi-1\nnode n2 ipmi-1\ngroup web n1,n2 ip1\n")
 	if err != nil {
 		t.Fatal(err)
 	}
 	for _, line := range append([]string{"admit n1 member eth0=10.0.0.1", "mint a", "mint b", "admit n2 member eth0=10.0.0.2 tok=a", "admit n3 witness eth0=10.0.0.3 tok=b", "CONFIG"}, lines...) {
 		var cmd state.Command = state.ConfigSet{Config: conf}
 		if line != "CONFIG" {
-			if cmd, err = story.Command(s, line); err != nil {
+			if cmd, err = scenario.Command(s, line); err != nil {
 				t.Fatal(err)
 			}
 		}
@@ -139,7 +139,7 @@ func (b *bench) commitCmd(cmd state.Command) state.Result {
 // commit puts a line into the log, as another leader would.
 func (b *bench) commit(line string) {
 	b.t.Helper()
-	cmd, err := story.Command(b.s, line)
+	cmd, err := scenario.Command(b.s, line)
 	if err != nil {
 		b.t.Fatal(err)
 	}

@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/picket-ha/picket/consensus/ids"
-	"github.com/picket-ha/picket/consensus/internal/story"
+	"github.com/picket-ha/picket/consensus/internal/scenario"
 	"github.com/picket-ha/picket/consensus/state"
 	"github.com/picket-ha/picket/fencing"
 	"github.com/picket-ha/picket/heartbeat"
@@ -45,7 +45,7 @@ func dies(t *testing.T, word heartbeat.Beat) *bench {
 		for _, a := range b.take() {
 			if p, ok := a.(Power); ok {
 				r := readOff(fencing.IdentityMatched)
-				r.GUID = story.UUID("2")
+				r.GUID = scenario.UUID("2")
 				b.step(PowerDone{Fence: p.Fence, N: p.N, Report: r})
 			}
 		}

@@ -6,14 +6,14 @@ import (
 	"testing"
 	"time"
 
-	"github.com/picket-ha/picket/consensus/internal/story"
+	"github.com/picket-ha/picket/consensus/internal/scenario"
 	"github.com/picket-ha/picket/consensus/state"
 )
 
 // reconfigure commits another list of resources of web.
 func (b *bench) reconfigure(resources string) {
 	b.t.Helper()
-	conf, err := story.Config("node n1 ipmi-1\nnode n2 ipmi-1\ngroup web n1,n2 " + resources + "\n")
+	conf, err := scenario.Config("node n1 ipmi-1\nnode n2 ipmi-1\ngroup web n1,n2 " + resources + "\n")
 	if err != nil {
 		b.t.Fatal(err)
 	}

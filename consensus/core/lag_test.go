@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"github.com/picket-ha/picket/consensus/ids"
-	"github.com/picket-ha/picket/consensus/internal/story"
+	"github.com/picket-ha/picket/consensus/internal/scenario"
 	"github.com/picket-ha/picket/consensus/plan"
 	"github.com/picket-ha/picket/consensus/reason"
 	"github.com/picket-ha/picket/consensus/state"
@@ -15,7 +15,7 @@ import (
 // lagging is a cluster led by n1 whose group prefers n2. All are up.
 func lagging(t *testing.T) *bench {
 	t.Helper()
-	conf, err := story.Config("node n1 ipmi-1\nnode n2 ipmi-1\nnode n3 ipmi-1\ngroup web n2,n1 ip1 failback\n")
+	conf, err := scenario.Config("node n1 ipmi-1\nnode n2 ipmi-1\nnode n3 ipmi-1\ngroup web n2,n1 ip1 failback\n")
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -4,7 +4,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/picket-ha/picket/consensus/internal/story"
+	"github.com/picket-ha/picket/consensus/internal/scenario"
 	"github.com/picket-ha/picket/consensus/reason"
 	"github.com/picket-ha/picket/consensus/state"
 )
@@ -21,7 +21,7 @@ func TestWaitForAddresses(t *testing.T) {
 		"an earlier leader's": {func(l *leasing) { l.older = 1 }, 0},
 	} {
 		l := newLeasing(t)
-		conf, err := story.Config("node n1 ipmi-1\nnode n2 ipmi-1\ngroup web n1,n2 ip1^\n")
+		conf, err := scenario.Config("node n1 ipmi-1\nnode n2 ipmi-1\ngroup web n1,n2 ip1^\n")
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -42,7 +42,7 @@ func TestWaitForAddresses(t *testing.T) {
 // TestAddressesExpireWithinTheLease: a node knows that its addresses are gone while its lease holds, and tells of it when
 // they are back.
 func TestAddressesExpireWithinTheLease(t *testing.T) {
-	conf, err := story.Config("node n1 ipmi-1\nnode n2 ipmi-1\ngroup web n1,n2 ip1^\n")
+	conf, err := scenario.Config("node n1 ipmi-1\nnode n2 ipmi-1\ngroup web n1,n2 ip1^\n")
 	if err != nil {
 		t.Fatal(err)
 	}

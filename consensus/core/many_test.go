@@ -10,7 +10,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/picket-ha/picket/consensus/ids"
-	"github.com/picket-ha/picket/consensus/internal/story"
+	"github.com/picket-ha/picket/consensus/internal/scenario"
 	"github.com/picket-ha/picket/consensus/reason"
 	"github.com/picket-ha/picket/consensus/state"
 	"github.com/picket-ha/picket/heartbeat"
@@ -76,7 +76,7 @@ func newCrowd(t testing.TB) *crowd {
 		most:  map[string]int{},
 	}
 	for _, line := range []string{"admit n1 member eth0=10.0.0.1", "mint a", "mint b", "admit n2 member eth0=10.0.0.2 tok=a", "admit n3 member eth0=10.0.0.3 tok=b"} {
-		cmd, err := story.Command(w.s, line)
+		cmd, err := scenario.Command(w.s, line)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -88,7 +88,7 @@ func newCrowd(t testing.TB) *crowd {
 	}
 	for i, n := range w.nodes {
 		w.cores[n] = New(
-			Options{Self: n, Boot: ids.Boot("boot-" + n), Session: uint64(i) + 1, UUID: story.UUID(string(n)), Now: w.now},
+			Options{Self: n, Boot: ids.Boot("boot-" + n), Session: uint64(i) + 1, UUID: scenario.UUID(string(n)), Now: w.now},
 		)
 		var paths []heartbeat.Path
 		for _, p := range w.nodes {

@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/picket-ha/picket/consensus/ids"
-	"github.com/picket-ha/picket/consensus/internal/story"
+	"github.com/picket-ha/picket/consensus/internal/scenario"
 	"github.com/picket-ha/picket/consensus/plan"
 	"github.com/picket-ha/picket/consensus/state"
 	"github.com/picket-ha/picket/resources"
@@ -74,7 +74,7 @@ func TestAloneWaitsForNothing(t *testing.T) {
 func TestOrderPassesMonitors(t *testing.T) {
 	b := newBench(t, "n1", cluster(t, "up n3 boot=c"), Options{HasRecord: true})
 	b.own()
-	conf, err := story.Config("node n1 ipmi-1\nnode n2 ipmi-1\ngroup db n1,n2 ip2\ngroup web n1,n2 ip1\n")
+	conf, err := scenario.Config("node n1 ipmi-1\nnode n2 ipmi-1\ngroup db n1,n2 ip2\ngroup web n1,n2 ip1\n")
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/picket-ha/picket/consensus/ids"
-	"github.com/picket-ha/picket/consensus/internal/story"
+	"github.com/picket-ha/picket/consensus/internal/scenario"
 	"github.com/picket-ha/picket/consensus/plan"
 	"github.com/picket-ha/picket/consensus/reason"
 	"github.com/picket-ha/picket/consensus/state"
@@ -26,7 +26,7 @@ var (
 func pinging(t *testing.T) *bench {
 	t.Helper()
 	b := owning(t)
-	conf, err := story.Config("ping gw damping=500ms\nnode n1 ipmi-1\nnode n2 ipmi-1\ngroup web n1,n2 ip1\n")
+	conf, err := scenario.Config("ping gw damping=500ms\nnode n1 ipmi-1\nnode n2 ipmi-1\ngroup web n1,n2 ip1\n")
 	if err != nil {
 		t.Fatal(err)
 	}

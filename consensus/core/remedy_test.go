@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/picket-ha/picket/consensus/ids"
-	"github.com/picket-ha/picket/consensus/internal/story"
+	"github.com/picket-ha/picket/consensus/internal/scenario"
 	"github.com/picket-ha/picket/consensus/state"
 	"github.com/picket-ha/picket/fencing"
 )
@@ -39,7 +39,7 @@ func readOff(id fencing.Identity) fencing.Report {
 
 func (s *site) configure(text string) {
 	s.t.Helper()
-	conf, err := story.Config(text)
+	conf, err := scenario.Config(text)
 	if err != nil {
 		s.t.Fatal(err)
 	}

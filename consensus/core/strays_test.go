@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"github.com/picket-ha/picket/consensus/ids"
-	"github.com/picket-ha/picket/consensus/internal/story"
+	"github.com/picket-ha/picket/consensus/internal/scenario"
 	"github.com/picket-ha/picket/consensus/state"
 	"github.com/picket-ha/picket/heartbeat"
 	"github.com/picket-ha/picket/resources"
@@ -25,7 +25,7 @@ func TestStraysOfAnOldConfiguration(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			s := cluster(t, "up n1 boot=a session=5", "up n3 boot=c", "grant web n1", "started web")
-			conf, err := story.Config("node n1 ipmi-1\nnode n2 ipmi-1\n" + c.conf + "\n")
+			conf, err := scenario.Config("node n1 ipmi-1\nnode n2 ipmi-1\n" + c.conf + "\n")
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -65,7 +65,7 @@ func TestRightOfStrays(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			s := cluster(t, append([]string{"up n3 boot=c"}, c.lines...)...)
-			conf, err := story.Config("node n1 ipmi-1\nnode n2 ipmi-1\ngroup web " + c.nodes + " ip1\n")
+			conf, err := scenario.Config("node n1 ipmi-1\nnode n2 ipmi-1\ngroup web " + c.nodes + " ip1\n")
 			if err != nil {
 				t.Fatal(err)
 			}

@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"github.com/picket-ha/picket/consensus/ids"
-	"github.com/picket-ha/picket/consensus/internal/story"
+	"github.com/picket-ha/picket/consensus/internal/scenario"
 	"github.com/picket-ha/picket/consensus/plan"
 	"github.com/picket-ha/picket/consensus/state"
 )
@@ -33,13 +33,13 @@ func crowd(t testing.TB, n, each int) state.State {
 		var err error
 		if l == "CONFIG" {
 			var c state.Config
-			c, err = story.Config(conf.String())
+			c, err = scenario.Config(conf.String())
 			for i := range c.Groups {
 				addresses(&c.Groups[i], i*each, each)
 			}
 			cmd = state.ConfigSet{Config: c}
 		} else {
-			cmd, err = story.Command(s, l)
+			cmd, err = scenario.Command(s, l)
 		}
 		if err != nil {
 			t.Fatalf("%s: %v", l, err)
@@ -74,7 +74,7 @@ func BenchmarkThousandAddresses(b *testing.B) {
 		b.Fatal(err)
 	}
 	next := func(line string) (state.State, state.Command) {
-		cmd, err := story.Command(s, line)
+		cmd, err := scenario.Command(s, line)
 		if err != nil {
 			b.Fatal(err)
 		}

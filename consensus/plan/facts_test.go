@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/picket-ha/picket/consensus/ids"
-	"github.com/picket-ha/picket/consensus/internal/story"
+	"github.com/picket-ha/picket/consensus/internal/scenario"
 	"github.com/picket-ha/picket/consensus/plan"
 	"github.com/picket-ha/picket/consensus/state"
 	"github.com/picket-ha/picket/consensus/vote"
@@ -43,7 +43,7 @@ func parseFacts(s state.State, text string) (plan.Facts, error) {
 		f.Fences = append(f.Fences, plan.FenceFact{ID: s.Fences[i].ID, SinceProof: -1, SinceEnd: -1})
 	}
 	for _, line := range strings.Split(strings.TrimSpace(text), "\n") {
-		l := story.Split(line)
+		l := scenario.Split(line)
 		switch l.Word(0) {
 		case "":
 		case "self":
@@ -121,7 +121,7 @@ func parseFacts(s state.State, text string) (plan.Facts, error) {
 	return f, nil
 }
 
-func nodeFact(f *plan.Facts, l story.Line) {
+func nodeFact(f *plan.Facts, l scenario.Line) {
 	i := slices.IndexFunc(f.Nodes, func(n plan.NodeFact) bool { return string(n.Name) == l.Word(1) })
 	if i < 0 {
 		f.Nodes = append(f.Nodes, plan.NodeFact{Name: ids.Node(l.Word(1)), TickAge: -1})
@@ -157,7 +157,7 @@ func nodeFact(f *plan.Facts, l story.Line) {
 	n.Well = l.Dur("well", n.Well)
 }
 
-func fenceFact(s state.State, f *plan.Facts, l story.Line) {
+func fenceFact(s state.State, f *plan.Facts, l scenario.Line) {
 	for i := range s.Fences {
 		if string(s.Fences[i].Target.Node) != l.Word(1) {
 			continue

@@ -10,7 +10,7 @@ import (
 	"pgregory.net/rapid"
 
 	"github.com/picket-ha/picket/consensus/ids"
-	"github.com/picket-ha/picket/consensus/internal/story"
+	"github.com/picket-ha/picket/consensus/internal/scenario"
 	"github.com/picket-ha/picket/consensus/plan"
 	"github.com/picket-ha/picket/consensus/reason"
 	"github.com/picket-ha/picket/consensus/state"
@@ -156,7 +156,7 @@ func large(tb testing.TB, groups int) (state.State, plan.Facts) {
 		}
 	}
 	line := func(l string) {
-		cmd, err := story.Command(s, l)
+		cmd, err := scenario.Command(s, l)
 		if err != nil {
 			tb.Fatal(err)
 		}
@@ -170,7 +170,7 @@ func large(tb testing.TB, groups int) (state.State, plan.Facts) {
 	for i := range groups {
 		fmt.Fprintf(&text, "group g%04d n%d,n%d,n%d disk%d\n", i, i%3+1, (i+1)%3+1, (i+2)%3+1, i)
 	}
-	c, err := story.Config(text.String())
+	c, err := scenario.Config(text.String())
 	if err != nil {
 		tb.Fatal(err)
 	}

@@ -4,7 +4,7 @@ import (
 	"slices"
 	"testing"
 
-	"github.com/picket-ha/picket/consensus/internal/story"
+	"github.com/picket-ha/picket/consensus/internal/scenario"
 	"github.com/picket-ha/picket/consensus/plan"
 	"github.com/picket-ha/picket/consensus/state"
 )
@@ -15,7 +15,7 @@ func TestInPlace(t *testing.T) {
 	s, f := large(t, 1)
 	foresee := func(s state.State, resources string) []plan.Step {
 		t.Helper()
-		c, err := story.Config("node n1 ipmi-1\nnode n2 ipmi-1\nnode n3 ipmi-1\ngroup g0000 n1,n2,n3 " + resources)
+		c, err := scenario.Config("node n1 ipmi-1\nnode n2 ipmi-1\nnode n3 ipmi-1\ngroup g0000 n1,n2,n3 " + resources)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -65,7 +65,7 @@ func TestForeseeUnable(t *testing.T) {
 		if name == "added where it runs" {
 			old = ""
 		}
-		conf, err := story.Config("node n1 ipmi-1\nnode n2 ipmi-1\nnode n3 ipmi-1\n" + old + c.file)
+		conf, err := scenario.Config("node n1 ipmi-1\nnode n2 ipmi-1\nnode n3 ipmi-1\n" + old + c.file)
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -14,7 +14,7 @@ import (
 	"github.com/picket-ha/picket/consensus/state"
 )
 
-var update = flag.Bool("update", false, "rewrite the saved input testdata/stories/saved.json")
+var update = flag.Bool("update", false, "rewrite the saved input testdata/scenarios/saved.json")
 
 // replayed makes a saved decision again: what was decided then must be decided now, and it must be sound.
 func replayed(t *testing.T, path string) {
@@ -57,7 +57,7 @@ func TestInput(t *testing.T) {
 		t.Fatal(err)
 	}
 	if *update {
-		if err := os.WriteFile(filepath.Join("testdata", "stories", "saved.json"), b, 0o644); err != nil {
+		if err := os.WriteFile(filepath.Join("testdata", "scenarios", "saved.json"), b, 0o644); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -80,7 +80,7 @@ func TestInput(t *testing.T) {
 	if _, same := back.Replay(); same {
 		t.Error("another decision passes for the same")
 	}
-	golden, err := os.ReadFile(filepath.Join("testdata", "stories", "saved.json"))
+	golden, err := os.ReadFile(filepath.Join("testdata", "scenarios", "saved.json"))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -159,7 +159,7 @@ func FuzzDecodeInput(f *testing.F) {
 
 // A decision that another version worded differently is the same decision, but any other difference counts.
 func TestReplayIgnoresOnlyWording(t *testing.T) {
-	b, err := os.ReadFile(filepath.Join("testdata", "stories", "saved_older_wording.json"))
+	b, err := os.ReadFile(filepath.Join("testdata", "scenarios", "saved_older_wording.json"))
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -9,7 +9,7 @@ import (
 
 	"github.com/picket-ha/picket/integration/property"
 
-	"github.com/picket-ha/picket/consensus/internal/story"
+	"github.com/picket-ha/picket/consensus/internal/scenario"
 	"github.com/picket-ha/picket/consensus/plan"
 	"github.com/picket-ha/picket/consensus/state"
 	"github.com/picket-ha/picket/integration/tier"
@@ -126,14 +126,14 @@ func randomState(t *rapid.T) state.State {
 	var s state.State
 	try := func(line string) {
 		if n, ok := strings.CutPrefix(line, "config "); ok {
-			c, err := story.Config(configs[n[0]-'0'])
+			c, err := scenario.Config(configs[n[0]-'0'])
 			if err != nil {
 				t.Fatal(err)
 			}
 			s, _ = state.Apply(s, s.Index+1, state.Entry{Cmd: state.ConfigSet{Base: s.Revision, Config: c}})
 			return
 		}
-		cmd, err := story.Command(s, line)
+		cmd, err := scenario.Command(s, line)
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -11,16 +11,16 @@ import (
 	"github.com/cockroachdb/datadriven"
 
 	"github.com/picket-ha/picket/consensus/ids"
-	"github.com/picket-ha/picket/consensus/internal/story"
+	"github.com/picket-ha/picket/consensus/internal/scenario"
 	"github.com/picket-ha/picket/consensus/plan"
 	"github.com/picket-ha/picket/consensus/reason"
 	"github.com/picket-ha/picket/consensus/state"
 )
 
-// TestStories runs the golden stories in testdata/stories. Verbs:
+// TestStories runs the golden stories in testdata/scenarios. Verbs:
 //
-//	config  [running=(GROUP,NODE)] a ConfigSet of the input (story.Config)
-//	apply   one command a line (story.Command)
+//	config  [running=(GROUP,NODE)] a ConfigSet of the input (scenario.Config)
+//	apply   one command a line (scenario.Command)
 //	decide  the facts in the input (parseFacts), answered by the plan
 //	do      the same, and the plan's ops are applied
 //	simulate [lose=N,N] [proof=given|none] what would happen from here on, by the facts in the input
@@ -32,7 +32,7 @@ import (
 // Every decision is made again from shuffled facts, its ops are applied to the very state they were
 // decided on, and deciding after that must not ask for any of them again.
 func TestStories(t *testing.T) {
-	datadriven.Walk(t, "testdata/stories", func(t *testing.T, path string) {
+	datadriven.Walk(t, "testdata/scenarios", func(t *testing.T, path string) {
 		if strings.HasSuffix(path, ".json") {
 			replayed(t, path)
 			return
@@ -41,7 +41,7 @@ func TestStories(t *testing.T) {
 		datadriven.RunTest(t, path, func(t *testing.T, d *datadriven.TestData) string {
 			switch d.Cmd {
 			case "config":
-				c, err := story.Config(d.Input)
+				c, err := scenario.Config(d.Input)
 				if err != nil {
 					d.Fatalf(t, "%v", err)
 				}
@@ -55,7 +55,7 @@ func TestStories(t *testing.T) {
 				return ""
 			case "apply":
 				for _, line := range strings.Split(strings.TrimSpace(d.Input), "\n") {
-					cmd, err := story.Command(s, line)
+					cmd, err := scenario.Command(s, line)
 					if err != nil {
 						d.Fatalf(t, "%v", err)
 					}
@@ -139,7 +139,7 @@ func sound(t failer, s state.State, f plan.Facts, p plan.Plan) state.State {
 	}
 	for _, op := range plan.Decide(next, f).Ops {
 		if keys[op.Key] {
-			t.Fatalf("%s is wanted again after it was done:\n%s", op.Key, story.Show(next))
+			t.Fatalf("%s is wanted again after it was done:\n%s", op.Key, scenario.Show(next))
 		}
 	}
 	return next
@@ -147,7 +147,7 @@ func sound(t failer, s state.State, f plan.Facts, p plan.Plan) state.State {
 
 // TestStoriesShowEveryCode makes sure that every code that this package gives is told in a story.
 func TestStoriesShowEveryCode(t *testing.T) {
-	stories, err := filepath.Glob("testdata/stories/*.txt")
+	stories, err := filepath.Glob("testdata/scenarios/*.txt")
 	if err != nil || len(stories) == 0 {
 		t.Fatal("no stories", err)
 	}

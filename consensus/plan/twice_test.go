@@ -7,7 +7,7 @@ import (
 	"testing"
 
 	"github.com/picket-ha/picket/consensus/ids"
-	"github.com/picket-ha/picket/consensus/internal/story"
+	"github.com/picket-ha/picket/consensus/internal/scenario"
 	"github.com/picket-ha/picket/consensus/plan"
 	"github.com/picket-ha/picket/consensus/state"
 )
@@ -84,13 +84,13 @@ func TestOneStopForOneStandby(t *testing.T) {
 	for seed := range uint64(1500) {
 		r := rand.New(rand.NewPCG(seed, 1))
 		file := tied(r)
-		conf, err := story.Config(file)
+		conf, err := scenario.Config(file)
 		if err != nil {
 			continue
 		}
 		var s state.State
 		do := func(line string) {
-			cmd, err := story.Command(s, line)
+			cmd, err := scenario.Command(s, line)
 			if err != nil {
 				t.Fatal(err)
 			}

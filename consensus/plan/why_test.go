@@ -10,7 +10,7 @@ import (
 	"github.com/picket-ha/picket/cmd/picket/status"
 	"github.com/picket-ha/picket/consensus/core"
 	"github.com/picket-ha/picket/consensus/ids"
-	"github.com/picket-ha/picket/consensus/internal/story"
+	"github.com/picket-ha/picket/consensus/internal/scenario"
 	"github.com/picket-ha/picket/consensus/plan"
 	"github.com/picket-ha/picket/consensus/reason"
 	"github.com/picket-ha/picket/consensus/state"
@@ -58,7 +58,7 @@ func whyAll(t failer, s state.State, f plan.Facts, p plan.Plan) int {
 // nodes heard, with one silent, and with everything silent.
 func TestWhyInStateStories(t *testing.T) {
 	asked := 0
-	datadriven.Walk(t, "../state/testdata/stories", func(t *testing.T, path string) {
+	datadriven.Walk(t, "../state/testdata/scenarios", func(t *testing.T, path string) {
 		var s state.State
 		apply := func(cmd state.Command) {
 			s, _ = state.Apply(s, s.Index+1, state.Entry{Cmd: cmd})
@@ -72,7 +72,7 @@ func TestWhyInStateStories(t *testing.T) {
 		}
 		lines := func(input string) {
 			for _, line := range strings.Split(strings.TrimSpace(input), "\n") {
-				cmd, err := story.Command(s, line)
+				cmd, err := scenario.Command(s, line)
 				if err != nil {
 					t.Fatal(err)
 				}
@@ -84,7 +84,7 @@ func TestWhyInStateStories(t *testing.T) {
 			case "new":
 				s = state.State{}
 			case "config":
-				c, err := story.Config(d.Input)
+				c, err := scenario.Config(d.Input)
 				if err != nil {
 					d.Fatalf(t, "%v", err)
 				}

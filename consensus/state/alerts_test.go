@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/picket-ha/picket/consensus/ids"
-	"github.com/picket-ha/picket/consensus/internal/story"
+	"github.com/picket-ha/picket/consensus/internal/scenario"
 	"github.com/picket-ha/picket/consensus/reason"
 	"github.com/picket-ha/picket/consensus/state"
 )
@@ -55,7 +55,7 @@ func tell(t *testing.T) *told {
 	x.line("admit n1 member eth0=10.0.0.1")
 	x.line("up n1 boot=a uuid=1 newest")
 	var err error
-	if x.c, err = story.Config("node n1 ipmi-1\ngroup db n1 disk1\ngroup web n1 ip1\n"); err != nil {
+	if x.c, err = scenario.Config("node n1 ipmi-1\ngroup db n1 disk1\ngroup web n1 ip1\n"); err != nil {
 		t.Fatal(err)
 	}
 	x.c.Alerts = []state.AlertTarget{{ID: "mail:ann", Mail: &state.AlertMail{To: "ann", Server: "m:25"}},
@@ -75,7 +75,7 @@ func (x *told) do(cmd state.Command) state.Result {
 
 func (x *told) line(l string) {
 	x.t.Helper()
-	cmd, err := story.Command(x.s, l)
+	cmd, err := scenario.Command(x.s, l)
 	if err != nil {
 		x.t.Fatal(err)
 	}

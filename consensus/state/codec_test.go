@@ -15,7 +15,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"github.com/picket-ha/picket/consensus/ids"
-	"github.com/picket-ha/picket/consensus/internal/story"
+	"github.com/picket-ha/picket/consensus/internal/scenario"
 	"github.com/picket-ha/picket/consensus/reason"
 	"github.com/picket-ha/picket/consensus/state"
 	"github.com/picket-ha/picket/consensus/vote"
@@ -36,21 +36,21 @@ func dog() *state.Watchdog {
 
 // every is one full command of every kind. A field that is added must be set here, too.
 func every(t testing.TB) []state.Command {
-	c, err := story.Config("node n1 ipmi-1@2 trusted\nnode n2\ngroup web n1,n2 ip1,disk1 failback\nsingle\n")
+	c, err := scenario.Config("node n1 ipmi-1@2 trusted\nnode n2\ngroup web n1,n2 ip1,disk1 failback\nsingle\n")
 	if err != nil {
 		t.Fatal(err)
 	}
 	c.Source = "cluster: prod\n"
 	inc := ids.Incarnation{Node: "n1", Boot: "5c0a7e32-7d9c-4b0c-9df4-6d7b2b6d4a11", Gen: 7}
 	why := reason.New(reason.LostSilent, "node", "n1", "age", "1s")
-	report := fencing.Report{Op: fencing.OpOff, Outcome: fencing.OutcomeOff, Detail: "off", GUID: story.UUID("1"), Identity: fencing.IdentityMatched,
+	report := fencing.Report{Op: fencing.OpOff, Outcome: fencing.OutcomeOff, Detail: "off", GUID: scenario.UUID("1"), Identity: fencing.IdentityMatched,
 		OffReadings: 2, AlreadyOff: true, Sent: 1, Took: 3 * time.Second, Login: time.Second, Power: 2 * time.Second}
 	item := state.AlertItem{Kind: state.AlertWrong, Code: reason.NodeFenced, Severity: reason.Critical, Text: "n1 was fenced", Action: "look at it",
 		Subject: "n1", Node: "n1", Groups: []ids.Group{"web"}}
 	return []state.Command{
-		state.NodeAdmit{Name: "n1", Role: state.Member, Links: []state.LinkAddr{{Interface: "eth0", Addr: "10.0.0.1"}}, TokenHash: story.Hash("a"), Key: story.Hash("b")},
+		state.NodeAdmit{Name: "n1", Role: state.Member, Links: []state.LinkAddr{{Interface: "eth0", Addr: "10.0.0.1"}}, TokenHash: scenario.Hash("a"), Key: scenario.Hash("b")},
 		state.NodeRemove{Name: "n1", Operator: "ann"},
-		state.NodeUp{Node: "n1", Boot: inc.Boot, Session: 1<<64 - 1, UUID: story.UUID("1"), Version: "0.1", Start: 12, Watchdog: dog()},
+		state.NodeUp{Node: "n1", Boot: inc.Boot, Session: 1<<64 - 1, UUID: scenario.UUID("1"), Version: "0.1", Start: 12, Watchdog: dog()},
 		state.NodeLeave{Inc: inc, Done: true},
 		state.ConfigSet{Base: 3, Config: c, Operator: "ann", Summary: []string{"group web is new"}},
 		state.LeaseTick{Ticks: []state.Tick{{Inc: inc, K: 9}}},
@@ -69,7 +69,7 @@ func every(t testing.TB) []state.Command {
 		state.GroupMode{Group: "web", Stopped: true, Operator: "ann"},
 		state.Move{Group: "web", To: "n2", Operator: "ann", For: time.Hour},
 		state.Cleanup{Group: "web", Operator: "ann"},
-		state.TokenMint{Hash: story.Hash("a"), Expires: 1700000000000, By: "ann"},
+		state.TokenMint{Hash: scenario.Hash("a"), Expires: 1700000000000, By: "ann"},
 		state.NoteCmd{Operator: "ann", Text: "hello"},
 		state.NodeLinks{Inc: inc, Links: []state.LinkAddr{{Interface: "eth0", Addr: "10.0.0.9"}}},
 		state.KeyRotate{Step: state.KeyUse, ID: 2, Sealed: []byte("sealed"), Held: []ids.Node{"n1"}, Operator: "ann"},
@@ -90,8 +90,8 @@ func every(t testing.TB) []state.Command {
 		state.Alert{After: 7, Told: 9, Thread: 7, Well: true, Items: []state.AlertItem{item}, More: 2,
 			Begun: []state.AlertBegun{{Key: "down web", Item: item}}, Over: []string{"node n1"}},
 		state.Alerted{Message: 7, Target: "mail:ann@example.org", Why: "connection refused", By: "n2"},
-		state.CARotate{Authority: state.Authority{Generation: 2, Fingerprint: story.Hash("a")}, Operator: "ann"},
-		state.TokenEnd{Hash: story.Hash("a"), By: "ann"},
+		state.CARotate{Authority: state.Authority{Generation: 2, Fingerprint: scenario.Hash("a")}, Operator: "ann"},
+		state.TokenEnd{Hash: scenario.Hash("a"), By: "ann"},
 		state.ReplicaReport{Resource: "drbd:r0", Copy: state.Copy{Node: "n1", Boot: inc.Boot, Is: state.CopyBusy, Why: "it catches up",
 			Primary: true, Origin: "4F1A", After: 9, Score: 1 << 40}},
 		state.ReplicaSet{Resource: "drbd:r0", Inc: inc, Epoch: 9, Node: "n2", Complete: true, Version: 11, Why: "not connected", Bytes: 4096},
@@ -113,7 +113,7 @@ func full(t testing.TB) state.State {
 	for _, line := range strings.Split(lines, "|") {
 		var cmd state.Command
 		if line == "CONFIG" {
-			c, err := story.Config("node n1 ipmi-1\nnode n2 ipmi-1\ngroup db n1,n2 disk1\ngroup web n1,n2 ip1\n")
+			c, err := scenario.Config("node n1 ipmi-1\nnode n2 ipmi-1\ngroup db n1,n2 disk1\ngroup web n1,n2 ip1\n")
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -121,7 +121,7 @@ func full(t testing.TB) state.State {
 			cmd = state.ConfigSet{Base: s.Revision, Config: c, Operator: "ann", Summary: summaryOf(s, c)}
 		} else {
 			var err error
-			if cmd, err = story.Command(s, line); err != nil {
+			if cmd, err = scenario.Command(s, line); err != nil {
 				t.Fatal(err)
 			}
 		}
@@ -286,7 +286,7 @@ func TestDigest(t *testing.T) {
 	if a.Digest() == b.Digest() {
 		t.Error("different states, equal digests")
 	}
-	c, err := story.Config("node n1\n")
+	c, err := scenario.Config("node n1\n")
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -9,7 +9,7 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
-	"github.com/picket-ha/picket/consensus/internal/story"
+	"github.com/picket-ha/picket/consensus/internal/scenario"
 	"github.com/picket-ha/picket/consensus/reason"
 	"github.com/picket-ha/picket/consensus/state"
 )
@@ -17,7 +17,7 @@ import (
 // applyFile puts a configuration with that text into force.
 func applyFile(t *testing.T, s state.State, text, source string) state.State {
 	t.Helper()
-	c, err := story.Config(text)
+	c, err := scenario.Config(text)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -125,7 +125,7 @@ func TestHistoryOfOldSnapshot(t *testing.T) {
 // TestChanges: every kind of change is said, and nothing where nothing changed.
 func TestChanges(t *testing.T) {
 	read := func(text string) *state.Config {
-		c, err := story.Config(text)
+		c, err := scenario.Config(text)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -164,8 +164,8 @@ func TestChanges(t *testing.T) {
 
 // Only a group that runs is said to go on running.
 func TestChangesOfWhatRuns(t *testing.T) {
-	old, err1 := story.Config("node n1\ngroup app n1 ip3,ip4,ip5\n")
-	c, err2 := story.Config("node n1\ngroup app n1 ip3',ip4,ip5\n")
+	old, err1 := scenario.Config("node n1\ngroup app n1 ip3,ip4,ip5\n")
+	c, err2 := scenario.Config("node n1\ngroup app n1 ip3',ip4,ip5\n")
 	if err := errors.Join(err1, err2); err != nil {
 		t.Fatal(err)
 	}

@@ -13,7 +13,7 @@ import (
 	"github.com/picket-ha/picket/integration/property"
 
 	"github.com/picket-ha/picket/consensus/ids"
-	"github.com/picket-ha/picket/consensus/internal/story"
+	"github.com/picket-ha/picket/consensus/internal/scenario"
 	"github.com/picket-ha/picket/consensus/reason"
 	"github.com/picket-ha/picket/consensus/state"
 	"github.com/picket-ha/picket/consensus/vote"
@@ -32,7 +32,7 @@ func start(t *rapid.T) state.State {
 		}
 	}
 	for _, line := range strings.Split(lines, "\n") {
-		cmd, err := story.Command(s, line)
+		cmd, err := scenario.Command(s, line)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -67,7 +67,7 @@ func config(t *rapid.T, n int) state.Config {
 		"node n1\nnode n2 ipmi-1\nnode n3\ngroup db n1,n2 data1,ip3\ngroup web n2,n1 clone1,ip1\n",
 		"node n1\nnode n2 ipmi-1\nnode n3\ngroup db n1,n2,n3 ip3\ngroup web n2,n1 data1,data2,leader1\n",
 	}[n]
-	c, err := story.Config(text)
+	c, err := scenario.Config(text)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -180,7 +180,7 @@ func (g gen) num() int { return rapid.IntRange(-1, 5).Draw(g.t, "n") }
 // copies is a word on a resource that each node has, mostly one that lets its group go on.
 func (g gen) copies() state.Command {
 	r, n := g.s.Replicas[g.one(len(g.s.Replicas))], pick(g, "n1", "n2", g.node())
-	gr, by := g.s.Group(g.s.GroupOf(r.Resource)), story.Inc(g.s, string(n))
+	gr, by := g.s.Group(g.s.GroupOf(r.Resource)), scenario.Inc(g.s, string(n))
 	switch kind := g.one(6); {
 	case kind == 0 && g.odd(4):
 		return state.WitnessSet{Address: g.text(), Operator: "root"}
@@ -212,7 +212,7 @@ func (g gen) command() state.Command {
 	case 17, 18:
 		return g.alert()
 	case 0:
-		return state.NodeAdmit{Name: g.node(), Role: pick(g, state.Member, state.Witness, state.Role("x")), TokenHash: pick(g, story.Hash("d"), story.Hash("e"), ""), Key: pick(g, "", story.Hash("k"), "zz"),
+		return state.NodeAdmit{Name: g.node(), Role: pick(g, state.Member, state.Witness, state.Role("x")), TokenHash: pick(g, scenario.Hash("d"), scenario.Hash("e"), ""), Key: pick(g, "", scenario.Hash("k"), "zz"),
 			Links: []state.LinkAddr{{Interface: "eth0", Addr: pick(g, "10.0.0.1", "10.0.0.9", "10.0.0.8", "fe80::1%"+strings.Repeat("z", 600))}}}
 	case 1:
 		if !g.odd(4) {
@@ -224,7 +224,7 @@ func (g gen) command() state.Command {
 			Node:     g.node(),
 			Boot:     g.boot(),
 			Session:  rapid.Uint64Range(0, 3).Draw(g.t, "session"),
-			UUID:     pick(g, story.UUID("1"), story.UUID("2"), "", "zz"),
+			UUID:     pick(g, scenario.UUID("1"), scenario.UUID("2"), "", "zz"),
 			Version:  pick(g, state.Declare("1"), state.Declare("1"), g.text()),
 			Watchdog: g.watchdog(),
 		}
@@ -250,9 +250,9 @@ func (g gen) command() state.Command {
 			state.Expire{Entry: g.s.Index - uint64(g.one(12))}, state.Expire{Entry: g.s.Index - uint64(g.one(12))})
 	case 9:
 		if g.odd(3) {
-			return state.TokenEnd{Hash: pick(g, story.Hash(g.text()), story.Hash("f")), By: g.text()}
+			return state.TokenEnd{Hash: pick(g, scenario.Hash(g.text()), scenario.Hash("f")), By: g.text()}
 		}
-		return state.TokenMint{Hash: pick(g, story.Hash(g.text()), story.Hash("f"), strings.Repeat("z", 64)), Expires: 5, By: g.text()}
+		return state.TokenMint{Hash: pick(g, scenario.Hash(g.text()), scenario.Hash("f"), strings.Repeat("z", 64)), Expires: 5, By: g.text()}
 	case 10:
 		if g.odd(2) {
 			return state.Raise{To: pick(g, 2, 2, 2, 0, 1)}
@@ -271,7 +271,7 @@ func (g gen) command() state.Command {
 		return state.NodeWatchdog{Inc: g.inc(), Watchdog: g.watchdog()}
 	case 12, 13:
 		if g.odd(8) {
-			next := state.Authority{Generation: g.s.CA.Generation + uint32(pick(g, 1, 1, 0)), Fingerprint: pick(g, story.Hash("a"), g.text())}
+			next := state.Authority{Generation: g.s.CA.Generation + uint32(pick(g, 1, 1, 0)), Fingerprint: pick(g, scenario.Hash("a"), g.text())}
 			return state.CARotate{Authority: next, Operator: g.text()}
 		}
 		return state.KeyRotate{Step: pick(g, state.KeyOffer, state.KeyUse, state.KeyUse, state.KeyDrop, state.KeyDrop, "x"), ID: g.s.Keys.Newest() + uint32(pick(g, 0, 0, 1)),
@@ -368,7 +368,7 @@ func (g gen) ownership() state.Command {
 			Op: pick(g, fencing.OpOff, fencing.OpOff, fencing.OpOn, "cycle"), Deadline: g.dur()}
 	case 1, 2, 3:
 		out := pick(g, fencing.OutcomeOff, fencing.OutcomeFailed, fencing.OutcomeOn, fencing.OutcomeExpired, "x")
-		r := fencing.Report{Op: fencing.OpOff, Outcome: out, Identity: fencing.IdentityMatched, OffReadings: pick(g, 2, 2, 1, -1), Sent: 1, GUID: pick(g, story.UUID("1"), story.UUID("2"), "zz"), Detail: pick(g, "", "ok", strings.Repeat("d", 400))}
+		r := fencing.Report{Op: fencing.OpOff, Outcome: out, Identity: fencing.IdentityMatched, OffReadings: pick(g, 2, 2, 1, -1), Sent: 1, GUID: pick(g, scenario.UUID("1"), scenario.UUID("2"), "zz"), Detail: pick(g, "", "ok", strings.Repeat("d", 400))}
 		if out == fencing.OutcomeOn {
 			r.Op = fencing.OpOn
 		}
@@ -426,7 +426,7 @@ func step(t *rapid.T, s state.State, cmd state.Command, applied map[string]int) 
 		t.Fatalf("%#v changed the state it was given", cmd)
 	}
 	for _, v := range append(state.Check(next), state.CheckStep(s, next, e.Cmd)...) {
-		t.Fatalf("after %#v: %s: %s\n%s", cmd, v.Rule, v.Text, story.Show(next))
+		t.Fatalf("after %#v: %s: %s\n%s", cmd, v.Rule, v.Text, scenario.Show(next))
 	}
 	if !r.OK() {
 		same := next

@@ -8,7 +8,7 @@ import (
 	"testing"
 
 	"github.com/picket-ha/picket/consensus/ids"
-	"github.com/picket-ha/picket/consensus/internal/story"
+	"github.com/picket-ha/picket/consensus/internal/scenario"
 	"github.com/picket-ha/picket/consensus/state"
 )
 
@@ -41,7 +41,7 @@ func (w *writes) apply(cmd state.Command) bool {
 }
 
 func (w *writes) do(format string, args ...any) bool {
-	cmd, err := story.Command(w.s, fmt.Sprintf(format, args...))
+	cmd, err := scenario.Command(w.s, fmt.Sprintf(format, args...))
 	if err != nil {
 		w.t.Fatal(err)
 	}
@@ -101,7 +101,7 @@ func TestNoAcknowledgedWriteIsLost(t *testing.T) {
 				"admit n3 member eth0=10.0.0.3 tok=b|up n1 boot=a newest|up n2 boot=a newest|up n3 boot=a newest|raise", "|") {
 				w.do("%s", line)
 			}
-			c, err := story.Config("node n1\nnode n2\nnode n3\ngroup db n1,n2,n3 data1")
+			c, err := scenario.Config("node n1\nnode n2\nnode n3\ngroup db n1,n2,n3 data1")
 			if err != nil || !w.apply(state.ConfigSet{Config: c}) {
 				t.Fatal("no configuration", err)
 			}

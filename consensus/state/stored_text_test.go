@@ -4,13 +4,13 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/picket-ha/picket/consensus/internal/story"
+	"github.com/picket-ha/picket/consensus/internal/scenario"
 	"github.com/picket-ha/picket/consensus/state"
 )
 
 // Nodes compare a hash of their state across versions, so the text that Apply stores must not follow the catalogue.
 func TestHaltedKeepsItsWording(t *testing.T) {
-	c, err := story.Config("node n1 bmc\ngroup shop n1 ip2 onfail=stop")
+	c, err := scenario.Config("node n1 bmc\ngroup shop n1 ip2 onfail=stop")
 	if err != nil {
 		t.Fatal(err)
 	}

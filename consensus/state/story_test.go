@@ -11,16 +11,16 @@ import (
 	"github.com/cockroachdb/datadriven"
 
 	"github.com/picket-ha/picket/consensus/ids"
-	"github.com/picket-ha/picket/consensus/internal/story"
+	"github.com/picket-ha/picket/consensus/internal/scenario"
 	"github.com/picket-ha/picket/consensus/reason"
 	"github.com/picket-ha/picket/consensus/state"
 )
 
-// TestStories runs the golden stories in testdata/stories. Verbs:
+// TestStories runs the golden stories in testdata/scenarios. Verbs:
 //
 //	new     an empty state
-//	config  [base=N] [running=(GROUP,NODE)] a ConfigSet of the configuration in the input (story.Config)
-//	apply   [at=MS] [id=ID] one command a line (story.Command); each is answered by its index and ok, or by why it
+//	config  [base=N] [running=(GROUP,NODE)] a ConfigSet of the configuration in the input (scenario.Config)
+//	apply   [at=MS] [id=ID] one command a line (scenario.Command); each is answered by its index and ok, or by why it
 //	        was refused
 //	repeat  n=N the same, N times, with {i} in the lines replaced; answered by the last of each
 //	show    the state
@@ -28,7 +28,7 @@ import (
 //
 // Every invariant is re-checked after every entry.
 func TestStories(t *testing.T) {
-	datadriven.Walk(t, "testdata/stories", func(t *testing.T, path string) {
+	datadriven.Walk(t, "testdata/scenarios", func(t *testing.T, path string) {
 		w := world{}
 		datadriven.RunTest(t, path, func(t *testing.T, d *datadriven.TestData) string {
 			switch d.Cmd {
@@ -36,7 +36,7 @@ func TestStories(t *testing.T) {
 				w = world{}
 				return ""
 			case "config":
-				c, err := story.Config(d.Input)
+				c, err := scenario.Config(d.Input)
 				if err != nil {
 					d.Fatalf(t, "%v", err)
 				}
@@ -63,7 +63,7 @@ func TestStories(t *testing.T) {
 				}
 				return out
 			case "show":
-				return story.Show(w.s)
+				return scenario.Show(w.s)
 			case "links":
 				var b strings.Builder
 				for _, n := range w.s.Nodes {
@@ -83,7 +83,7 @@ func (w *world) lines(t *testing.T, e state.Entry, input string) string {
 	t.Helper()
 	var b strings.Builder
 	for _, line := range strings.Split(strings.TrimSpace(input), "\n") {
-		cmd, err := story.Command(w.s, line)
+		cmd, err := scenario.Command(w.s, line)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -116,7 +116,7 @@ func (w *world) apply(t *testing.T, e state.Entry) string {
 
 // TestStoriesShowEveryRefusal makes sure that no refusal of this package goes untold.
 func TestStoriesShowEveryRefusal(t *testing.T) {
-	files, err := filepath.Glob("testdata/stories/*.txt")
+	files, err := filepath.Glob("testdata/scenarios/*.txt")
 	if err != nil || len(files) == 0 {
 		t.Fatal("no stories", err)
 	}

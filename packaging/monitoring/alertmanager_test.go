@@ -13,14 +13,14 @@ import (
 
 	"github.com/picket-ha/picket/integration/freeport"
 	"github.com/picket-ha/picket/integration/pager"
-	"github.com/picket-ha/picket/integration/postbox"
+	"github.com/picket-ha/picket/integration/smtptest"
 	"github.com/picket-ha/picket/integration/wait"
 )
 
 // TestAlertmanager runs one with the configuration that is shipped. What fails together is one mail that begins with the
 // cause, and one when it is over; a cluster without a leader keeps its warnings back, and not those of another.
 func TestAlertmanager(t *testing.T) {
-	var box postbox.Server
+	var box smtptest.Server
 	at := pager.Alertmanager(t, pager.Files{Dir: ".", Port: freeport.Find, Times: map[string]string{"30s": "2s", "1m": "2s"}}, box.Serve)
 	type alert struct {
 		Labels      map[string]string `json:"labels"`

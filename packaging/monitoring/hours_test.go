@@ -22,7 +22,7 @@ const (
 )
 
 // moment is a cluster of three nodes at one scrape. The series that it makes are those that real daemons export in
-// TestPages (integration/stories).
+// TestPages (integration/e2e).
 type moment struct {
 	at         time.Duration
 	leader     string            // "" for none

@@ -14,7 +14,7 @@ import (
 	"github.com/picket-ha/picket/resources"
 )
 
-// service is one whose answers a test sets. Real ones are cloned in integration/stories.
+// service is one whose answers a test sets. Real ones are cloned in integration/e2e.
 type service struct {
 	runs          bool
 	start, check  error

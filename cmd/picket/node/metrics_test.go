@@ -144,7 +144,7 @@ func (y *yard) measuresWhatIsWatched(t *testing.T) {
 	}
 	there["picket_group_last_outage_seconds"] = true                            // of a group that was down: TestReadOutage
 	there["picket_group_trouble_cause"], there["picket_condition"] = true, true // while something is wrong: TestCauses
-	// Of a cluster with copies: TestWaitsForNewer of integration/stories.
+	// Of a cluster with copies: TestWaitsForNewer of integration/e2e.
 	there["picket_copy_state"], there["picket_copy_complete"], there["picket_copy_behind_seconds"] = true, true, true
 	for _, file := range []string{"grafana.json", "picket.rules.yml"} {
 		text, err := os.ReadFile("../../../packaging/monitoring/" + file)

@@ -41,7 +41,7 @@ import (
 	"github.com/picket-ha/picket/consensus/state"
 	"github.com/picket-ha/picket/consensus/vote/witness"
 	"github.com/picket-ha/picket/fencing/devices"
-	"github.com/picket-ha/picket/integration/postbox"
+	"github.com/picket-ha/picket/integration/smtptest"
 	"github.com/picket-ha/picket/integration/testns"
 	"github.com/picket-ha/picket/resources/kinds"
 	"github.com/picket-ha/picket/resources/ocf"
@@ -181,7 +181,7 @@ func (a *aviary) clusterFile(y *yard) string {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { ln.Close() })
-	mail, password := &postbox.Server{}, a.odd("mail password_file", private)
+	mail, password := &smtptest.Server{}, a.odd("mail password_file", private)
 	mail.Refuse("550 no relay for " + base64.StdEncoding.EncodeToString([]byte("\x00picket\x00"+password)))
 	go mail.Serve(ln)
 	mailFile := a.file(password + "\r\n")

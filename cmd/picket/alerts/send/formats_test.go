@@ -14,7 +14,7 @@ import (
 	"github.com/picket-ha/picket/consensus/reason"
 	"github.com/picket-ha/picket/consensus/state"
 	"github.com/picket-ha/picket/integration/hooksim"
-	"github.com/picket-ha/picket/integration/postbox"
+	"github.com/picket-ha/picket/integration/smtptest"
 )
 
 // paths are those of the receivers by their format.
@@ -189,7 +189,7 @@ func TestStrictRelay(t *testing.T) {
 		{"node2", "localhost.localdomain.", "", "", ""},
 		{"node2", "hangs", "", "", ""},
 	} {
-		relay := postbox.Server{Strict: true}
+		relay := smtptest.Server{Strict: true}
 		target := state.AlertTarget{ID: "x", Link: page, Mail: &state.AlertMail{To: "ann@example.org", From: c.from, Server: office(t, &relay), TLS: state.MailTLSNone}}
 		s := sender(t)
 		s.Host, s.Canonical = c.host, func(ctx context.Context, _ string) (string, error) {

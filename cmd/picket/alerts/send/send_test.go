@@ -21,7 +21,7 @@ import (
 	"github.com/picket-ha/picket/consensus/ids"
 	"github.com/picket-ha/picket/consensus/reason"
 	"github.com/picket-ha/picket/consensus/state"
-	"github.com/picket-ha/picket/integration/postbox"
+	"github.com/picket-ha/picket/integration/smtptest"
 	"github.com/picket-ha/picket/resources/process"
 )
 
@@ -68,7 +68,7 @@ func sender(t *testing.T) *Sender {
 	}
 }
 
-func office(t *testing.T, s *postbox.Server) string {
+func office(t *testing.T, s *smtptest.Server) string {
 	t.Helper()
 	ln, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
@@ -92,7 +92,7 @@ func secret(t *testing.T, text string) string {
 // TestMail: one mail with the headers that mail programs go by; whatever is in the texts, it makes no header, no second
 // mail and no line of its own.
 func TestMail(t *testing.T) {
-	var s postbox.Server
+	var s smtptest.Server
 	at := office(t, &s)
 	target := &state.AlertTarget{Mail: &state.AlertMail{To: "ann@example.org", Server: at, TLS: state.MailTLSNone, User: "picket", PasswordFile: secret(t, canary)}}
 	l := letter(t)
@@ -128,7 +128,7 @@ func TestMail(t *testing.T) {
 
 // TestMailFails: a server that refuses has not got it, one that hangs up after it may have.
 func TestMailFails(t *testing.T) {
-	var s postbox.Server
+	var s smtptest.Server
 	at := office(t, &s)
 	target := &state.AlertTarget{Mail: &state.AlertMail{To: "ann@example.org", Server: at, TLS: state.MailTLSNone, User: "picket", PasswordFile: secret(t, canary)}}
 	try := func(maybe bool, want string) {

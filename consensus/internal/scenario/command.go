@@ -1,0 +1,316 @@
+package scenario
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/picket-ha/picket/consensus/ids"
+	"github.com/picket-ha/picket/consensus/reason"
+	"github.com/picket-ha/picket/consensus/state"
+	"github.com/picket-ha/picket/fencing"
+)
+
+// Command reads one command. Where an argument is absent, it takes what fits the state: the newest
+// incarnation, the epoch of the group, the revision, the next attempt. F is a fence's index, or a node
+// for its newest fence.
+//
+//	admit N ROLE [IF=ADDR]... [tok=X key=X]  remove N                 up N boot=B [session=S] [uuid=U] [start=C] [DOG]
+//	watchdog N [DOG]                       DOG: tw=D [longest=D] [dev=D] [doubt=CODE,CODE] [held] [armed]
+//	leave N [done]                         standby N [off] [for=D]  tick N [k=K] ...
+//	quarantine|clear N                     renumber N=ADDRESS...
+//	maintenance N [for=D]                  unmanage|manage G [for=D]
+//	ban G N [for=D]                        unban G [N]              expire ENTRY
+//	intent N why=CODE [op=NAME] [drill=D]  begin F [n=N] exec=N dev=D [on] [for=D]
+//	end F N OUTCOME [guid=U] [detail=T]    confirm F off=N [apart=D waited=D] | reboot=B | human=NAME [reason=T] | waited=D [tick=I]
+//	grant G N [rev=R]                      started|released|startfailed|stopfailed G [by=INC] [e=EPOCH]
+//	revoke G [e=EPOCH] [for=D] why=CODE    monitor G RESOURCE       want G stopped|started
+//	settled G [at=INDEX]                   restart G [RESOURCE]
+//	lapse G why=CODE                       lapsed G waited=D [at=INDEX]
+//	disk G RESOURCE DEVICE NAME[~][,NAME[~]]...    what its owner finds a device to be; ~: others share it
+//	released G told                        an owner repeats why it was revoked
+//	move G [N] [for=D]                     cleanup G                mint X [ttl=MS]    note TEXT
+//	key offer|use|drop [id=N] [sealed=X] [held=N,N]
+func Command(s state.State, text string) (state.Command, error) {
+	l := Split(text)
+	cmd := nodeCommand(s, &l)
+	if cmd == nil {
+		cmd = fenceCommand(s, &l)
+	}
+	if cmd == nil {
+		cmd = groupCommand(s, &l)
+	}
+	if cmd == nil {
+		cmd = replicaCommand(s, &l)
+	}
+	switch {
+	case l.Bad != nil:
+		return nil, fmt.Errorf("%s: %w", text, l.Bad)
+	case cmd == nil:
+		return nil, fmt.Errorf("%s: no such command", text)
+	}
+	return cmd, nil
+}
+
+// Hash is the stored form of the token that a story calls x.
+func Hash(x string) string { return fmt.Sprintf("%064x", x) }
+
+func nodeCommand(s state.State, l *Line) state.Command {
+	n := ids.Node(l.Word(1))
+	switch l.Word(0) {
+	case "admit":
+		c := state.NodeAdmit{Name: n, Role: state.Role(l.Word(2))}
+		c.Links = links(l)
+		if t, ok := l.Args["tok"]; ok {
+			c.TokenHash = Hash(t)
+		}
+		if k, ok := l.Args["key"]; ok {
+			c.Key = Hash(k)
+		}
+		return c
+	case "links":
+		return state.NodeLinks{Inc: Inc(s, l.Word(1)), Links: links(l)}
+	case "renumber":
+		var c state.Renumber
+		for _, name := range slices.Sorted(maps.Keys(l.Args)) {
+			c.Nodes = append(c.Nodes, state.NodeAddresses{Node: ids.Node(name), Links: []state.LinkAddr{{Interface: "eth0", Addr: l.Args[name]}}})
+		}
+		return c
+	case "remove":
+		return state.NodeRemove{Name: n, Operator: "op"}
+	case "up":
+		version := "1"
+		if l.Has("newest") {
+			version = state.Declare(version)
+		}
+		return state.NodeUp{
+			Node:     n,
+			Boot:     ids.Boot(l.Args["boot"]),
+			Session:  l.Uint("session", 1),
+			UUID:     UUID(l.Args["uuid"]),
+			Version:  version,
+			Start:    l.Uint("start", 0),
+			Watchdog: watchdog(l),
+		}
+	case "watchdog":
+		return state.NodeWatchdog{Inc: Inc(s, l.Word(1)), Watchdog: watchdog(l)}
+	case "leave":
+		return state.NodeLeave{Inc: Inc(s, l.Word(1)), Done: l.Has("done")}
+	case "standby":
+		return state.NodeMode{Node: n, Standby: !l.Has("off"), Operator: "op", For: l.Dur("for", 0)}
+	case "quarantine", "clear":
+		return state.NodeQuarantine{Node: n, Clear: l.Word(0) == "clear", Operator: "op"}
+	case "maintenance":
+		return state.NodeMaintenance{Node: n, Operator: "op", For: l.Dur("for", 0)}
+	case "tick":
+		var t state.LeaseTick
+		for _, w := range l.Words[1:] {
+			t.Ticks = append(t.Ticks, state.Tick{Inc: Inc(s, w), K: l.Uint("k", 1)})
+		}
+		return t
+	case "mint":
+		return state.TokenMint{Hash: Hash(l.Word(1)), Expires: int64(l.Uint("ttl", 1000)), By: "op"}
+	case "endtoken":
+		return state.TokenEnd{Hash: Hash(l.Word(1)), By: "op"}
+	case "key":
+		c := state.KeyRotate{Step: state.KeyStep(l.Word(1)), Operator: "op"}
+		c.ID = uint32(l.Uint("id", uint64(s.Keys.Newest())))
+		if c.Step == state.KeyOffer {
+			c.ID = uint32(l.Uint("id", uint64(s.Keys.Newest()+1)))
+			c.Sealed = []byte(l.Args["sealed"])
+			c.CA = uint32(l.Uint("ca", uint64(s.CA.Generation)))
+		}
+		for _, n := range strings.FieldsFunc(l.Args["held"], func(r rune) bool { return r == ',' }) {
+			c.Held = append(c.Held, ids.Node(n))
+		}
+		return c
+	case "ca":
+		next := state.Authority{Generation: uint32(l.Uint("generation", uint64(s.CA.Generation+1))), Fingerprint: Hash(l.Word(1))}
+		return state.CARotate{Authority: next, Operator: "op"}
+	case "raise":
+		return state.Raise{To: int(l.Uint("to", state.Format))}
+	case "note":
+		return state.NoteCmd{Operator: "op", Text: strings.Join(l.Words[1:], " ")}
+	}
+	return nil
+}
+
+func fenceCommand(s state.State, l *Line) state.Command {
+	id, err := strconv.ParseUint(l.Word(1), 10, 64)
+	for _, f := range s.Fences {
+		if err != nil && string(f.Target.Node) == l.Word(1) {
+			id = f.ID
+		}
+	}
+	switch l.Word(0) {
+	case "intent":
+		return state.FenceIntent{
+			Target:   Inc(s, l.Word(1)),
+			Reason:   why(*l),
+			Operator: l.Args["op"],
+			Drill:    l.Args["drill"],
+		}
+	case "begin":
+		c := state.FenceBegin{
+			Fence:    id,
+			Executor: ids.Node(l.Args["exec"]),
+			Device:   l.Args["dev"],
+			Op:       fencing.OpOff,
+			Deadline: l.Dur("for", 15*time.Second),
+		}
+		if l.Has("on") {
+			c.Op = fencing.OpOn
+		}
+		if l.Has("cycle") {
+			c.Op = "cycle"
+		}
+		c.N = 1
+		if f := s.Fence(id); f != nil {
+			c.N = f.Begun + 1
+		}
+		c.N = int(l.Uint("n", uint64(c.N)))
+		return c
+	case "end":
+		var n int
+		fmt.Sscan(l.Word(2), &n)
+		return state.FenceEnd{Fence: id, N: n, Report: report(l)}
+	case "confirm":
+		ev := state.Evidence{Kind: "guess"}
+		switch {
+		case l.Args["off"] != "":
+			ev = state.Evidence{Kind: state.PowerOff, Attempt: int(l.Uint("off", 0)), Waited: l.Dur("waited", 0)}
+			if f := s.Fence(id); f != nil && len(f.Parts(ev.Attempt)) > 1 {
+				ev.Apart = l.Dur("apart", time.Second)
+			}
+		case l.Args["reboot"] != "":
+			ev = state.Evidence{Kind: state.Rebooted, NewBoot: ids.Boot(l.Args["reboot"])}
+		case l.Args["human"] != "":
+			ev = state.Evidence{Kind: state.Human, Operator: l.Args["human"], Why: l.Args["reason"]}
+		case l.Args["waited"] != "":
+			ev = state.Evidence{Kind: state.ByWatchdog, Waited: l.Dur("waited", 0), Tick: l.Uint("tick", 0)}
+			if f := s.Fence(id); f != nil {
+				ev.Tick = l.Uint("tick", f.TickIndex)
+			}
+		}
+		return state.FenceConfirm{Fence: id, Evidence: ev}
+	}
+	return nil
+}
+
+func lapse(s state.State, l *Line, g ids.Group, epoch ids.Epoch) state.Command {
+	if l.Word(0) == "lapse" {
+		return state.Lapse{Group: g, Epoch: epoch, Why: why(*l)}
+	}
+	var at uint64
+	if gr := s.Group(g); gr != nil {
+		at = gr.LapseAt
+	}
+	return state.Lapsed{Group: g, Epoch: epoch, At: l.Uint("at", at), Waited: l.Dur("waited", 0)}
+}
+
+func groupCommand(s state.State, l *Line) state.Command {
+	g := ids.Group(l.Word(1))
+	var inc ids.Incarnation
+	epoch := ids.Epoch(0)
+	if gr := s.Group(g); gr != nil {
+		inc, epoch = gr.Owner, gr.Epoch
+	}
+	if by, ok := l.Args["by"]; ok {
+		inc = Inc(s, by)
+	}
+	epoch = ids.Epoch(l.Uint("e", uint64(epoch)))
+	switch l.Word(0) {
+	case "grant":
+		return state.Grant{Group: g, To: Inc(s, l.Word(2)), Revision: l.Uint("rev", s.Revision), Why: why(*l)}
+	case "started":
+		return state.Started{Group: g, Inc: inc, Epoch: epoch}
+	case "revoke":
+		return state.Revoke{Group: g, Epoch: epoch, Why: why(*l), For: l.Dur("for", 10*time.Second)}
+	case "lapse", "lapsed":
+		return lapse(s, l, g, epoch)
+	case "released":
+		c := state.Released{Group: g, Inc: inc, Epoch: epoch, Why: why(*l)}
+		if gr := s.Group(g); gr != nil && l.Has("told") {
+			c.Why = gr.Why
+		}
+		return c
+	case "startfailed":
+		c := state.StartFailed{Group: g, Inc: inc, Epoch: epoch, Why: l.Args["cause"]}
+		if id := l.Args["of"]; id != "" {
+			c.Resource, c.At = Resource(id).ID, l.Uint("at", s.Group(g).HeldAt)
+		}
+		return c
+	case "added":
+		return state.Addition{Group: g, Inc: inc, Epoch: epoch, Resource: Resource(l.Word(2)).ID, Why: l.Args["cause"]}
+	case "stopfailed":
+		return state.StopFailed{Group: g, Inc: inc, Epoch: epoch, Why: l.Args["cause"]}
+	case "monitor":
+		return state.MonitorFailed{
+			Group:    g,
+			Inc:      inc,
+			Epoch:    epoch,
+			Resource: Resource(l.Word(2)).ID,
+			Why:      l.Args["cause"],
+			N:        l.Uint("n", 0),
+		}
+	case "settled":
+		var at uint64
+		if gr := s.Group(g); gr != nil {
+			at = gr.HeldAt
+		}
+		return state.Settled{Group: g, Inc: inc, Epoch: epoch, At: l.Uint("at", at)}
+	case "disk":
+		d := state.Disk{Resource: Resource(l.Word(2)).ID, Device: l.Word(3)}
+		for _, w := range list(l.Word(4)) {
+			w, shared := strings.CutSuffix(w, "~")
+			d.Claims = append(d.Claims, state.Claim{What: w, Shared: shared})
+		}
+		return state.ClaimDisk{Group: g, Inc: inc, Epoch: epoch, Disks: []state.Disk{d}}
+	case "restart":
+		return state.GroupRestart{Group: g, Resource: ids.Resource(l.Word(2)), Operator: "op"}
+	case "want":
+		return state.GroupMode{Group: g, Stopped: l.Has("stopped"), Operator: "op"}
+	case "move":
+		return state.Move{Group: g, To: ids.Node(l.Word(2)), Operator: "op", For: l.Dur("for", 0)}
+	case "unmanage", "manage":
+		return state.GroupManage{Group: g, Unmanaged: l.Word(0) == "unmanage", Operator: "op", For: l.Dur("for", 0)}
+	case "ban", "unban":
+		return state.GroupBan{Group: g, Node: ids.Node(l.Word(2)), Lift: l.Word(0) == "unban", Operator: "op", For: l.Dur("for", 0)}
+	case "expire":
+		n, _ := strconv.ParseUint(l.Word(1), 10, 64)
+		return state.Expire{Entry: n}
+	case "cleanup":
+		return state.Cleanup{Group: g, Operator: "op"}
+	}
+	return nil
+}
+
+// watchdog reads a declaration; without tw= there is none.
+func watchdog(l *Line) *state.Watchdog {
+	if l.Args["tw"] == "" {
+		return nil
+	}
+	w := &state.Watchdog{Device: "/dev/watchdog0", Identity: "story", Timeout: l.Dur("tw", 0), Held: l.Has("held"), Armed: l.Has("armed")}
+	w.Longest = l.Dur("longest", w.Timeout+time.Second)
+	if d := l.Args["dev"]; d != "" {
+		w.Device = d
+	}
+	for _, d := range list(strings.ReplaceAll(l.Args["doubt"], " ", "_")) {
+		w.Doubts = append(w.Doubts, reason.Code(d))
+	}
+	return w
+}
+
+// links reads ethN=ADDRESS in the order of their names.
+func links(l *Line) []state.LinkAddr {
+	var out []state.LinkAddr
+	for _, k := range []string{"eth0", "eth1", "eth2", "eth0123456789abcdef"} {
+		if a, ok := l.Args[k]; ok {
+			out = append(out, state.LinkAddr{Interface: k, Addr: a})
+		}
+	}
+	return out
+}

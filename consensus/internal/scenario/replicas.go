@@ -1,0 +1,72 @@
+package scenario
+
+import (
+	"cmp"
+	"fmt"
+	"strings"
+
+	"github.com/picket-ha/picket/consensus/ids"
+	"github.com/picket-ha/picket/consensus/state"
+)
+
+// copies are the words of resources with a copy on each node, by how they begin.
+var copies = map[string]state.Copies{"data": state.Promoted, "clone": state.Cloned, "leader": state.Followed}
+
+// replicaCommand reads what is said of copies. R is a resource such as data1.
+//
+//	copy R N STATE [primary] [origin=X] [score=N] [offset=N] [after=EPOCH] [cause=TEXT] [boot=B]
+//	include R N [v=VERSION] | exclude R N [bytes=N] [cause=TEXT]     both: [by=INC] [e=EPOCH]
+//	accept G N [loss=N]
+//	attribute N|- NAME [VALUE] by=INC [boot=B]                       without a value it is deleted
+func replicaCommand(s state.State, l *Line) state.Command {
+	r, n := Resource(l.Word(1)).ID, ids.Node(l.Word(2))
+	g := cmp.Or(s.Group(s.GroupOf(r)), &state.Group{})
+	switch l.Word(0) {
+	case "copy":
+		return state.ReplicaReport{Resource: r, Copy: state.Copy{
+			Node:     n,
+			Boot:     cmp.Or(ids.Boot(l.Args["boot"]), Inc(s, l.Word(2)).Boot),
+			Is:       state.CopyState(l.Word(3)),
+			Why:      l.Args["cause"],
+			Primary:  l.Has("primary"),
+			Origin:   l.Args["origin"],
+			After:    ids.Epoch(l.Uint("after", uint64(g.LastEpoch-g.Epoch))),
+			Score:    int64(l.Uint("score", 0)),
+			Position: state.Position{Epoch: ids.Epoch(l.Uint("written", 0)), Offset: int64(l.Uint("offset", 0))},
+		}}
+	case "include", "exclude":
+		c := state.ReplicaSet{Resource: r, Inc: g.Owner, Epoch: ids.Epoch(l.Uint("e", uint64(g.Epoch))), Node: n,
+			Why: l.Args["cause"], Bytes: int64(l.Uint("bytes", 0))}
+		if by, ok := l.Args["by"]; ok {
+			c.Inc = Inc(s, by)
+		}
+		if x := s.Replica(r); x != nil && l.Word(0) == "include" {
+			c.Complete, c.Version = true, l.Uint("v", x.Version)
+		}
+		return c
+	case "accept":
+		return state.ReplicaAccept{Group: ids.Group(l.Word(1)), Node: n, Loss: l.Uint("loss", 0), Operator: "op"}
+	case "attribute":
+		a := state.Attribute{Node: ids.Node(strings.Trim(l.Word(1), "-")), Name: l.Word(2), Boot: ids.Boot(l.Args["boot"]), Value: l.Word(3)}
+		return state.AttributeSet{By: Inc(s, l.Args["by"]), Attribute: a, Delete: a.Value == ""}
+	}
+	return nil
+}
+
+func showReplicas(b *strings.Builder, s state.State) {
+	for _, r := range s.Replicas {
+		fmt.Fprintf(b, "replica %s complete=%v@%d", r.Resource, r.Complete, r.Version)
+		for _, x := range r.Behind {
+			fmt.Fprintf(b, " behind=%s@%d+%d", x.Node, x.Since, x.Bytes)
+		}
+		for _, c := range r.Copies {
+			fmt.Fprintf(b, " %s=%s", c.Node, c.Is)
+		}
+		b.WriteString("\n")
+	}
+	for _, a := range s.Attributes {
+		fmt.Fprintf(b, "attribute %s/%s %s=%s", a.Node, a.Boot, a.Name, a.Value)
+		flag(b, "over", !s.Holds(a))
+		b.WriteString("\n")
+	}
+}

@@ -1,0 +1,213 @@
+package scenario
+
+import (
+	"fmt"
+	"strings"
+
+	"github.com/picket-ha/picket/consensus/ids"
+	"github.com/picket-ha/picket/consensus/state"
+)
+
+// Show renders a state, one line for each node, group, fence and attempt, token and note.
+func Show(s state.State) string {
+	var b strings.Builder
+	fmt.Fprintf(&b, "index %d revision %d\n", s.Index, s.Revision)
+	for _, n := range s.Nodes {
+		fmt.Fprintf(&b, "node %s %s up=%s", n.Name, n.Role, n.Up)
+		flag(&b, "leaving", n.Leaving && !n.Left)
+		flag(&b, "left", n.Left)
+		flag(&b, "standby", n.Standby)
+		term(&b, n.StandbyTerm)
+		if n.Quarantined != 0 {
+			fmt.Fprintf(&b, " quarantined=%d", n.Quarantined)
+		}
+		for _, f := range n.Falls {
+			fmt.Fprintf(&b, " fell@%d", f.Entry)
+			flag(&b, "fresh", f.Fresh)
+			flag(&b, "alone", f.Alone)
+		}
+		flag(&b, "maintenance", n.Maintenance)
+		term(&b, n.MaintenanceTerm)
+		if n.TickIndex != 0 {
+			fmt.Fprintf(&b, " tick=%d@%d", n.TickK, n.TickIndex)
+		}
+		if n.Watchdog != nil {
+			fmt.Fprintf(&b, " watchdog=%s", showWatchdog(n.Watchdog, n.Guard))
+		}
+		boots(&b, "condemned", n.Condemned)
+		boots(&b, "past", n.Past)
+		for _, c := range n.Cuts {
+			fmt.Fprintf(&b, " cut=%s@%d", c.Device, c.Fence)
+		}
+		b.WriteString("\n")
+	}
+	for _, g := range s.Groups {
+		showGroup(&b, g)
+	}
+	showReplicas(&b, s)
+	for _, f := range s.Fences {
+		showFence(&b, f)
+	}
+	for _, t := range s.Tokens {
+		fmt.Fprintf(&b, "token ...%s by=%s used=%d %s\n", t.Hash[len(t.Hash)-4:], t.By, t.Used, t.UsedBy)
+		if t.Ended != 0 {
+			fmt.Fprintf(&b, "  ended=%d by=%s\n", t.Ended, t.EndedBy)
+		}
+	}
+	if f := s.CA.Fingerprint; f != "" {
+		fmt.Fprintf(&b, "ca %d ...%s\n", s.CA.Generation, f[len(f)-4:])
+	}
+	for _, k := range s.Keys.Keys {
+		fmt.Fprintf(&b, "key %d", k.ID)
+		flag(&b, "in-use", k.ID == s.Keys.Use)
+		fmt.Fprintf(&b, " of %d\n", s.Keys.Changed)
+	}
+	for _, r := range s.History {
+		if len(s.History) > 1 {
+			fmt.Fprintf(&b, "revision %d %s: %s\n", r.Revision, r.Operator, strings.Join(r.Summary, "; "))
+		}
+	}
+	for _, n := range s.Notes {
+		fmt.Fprintf(&b, "note %d %s: %s\n", n.Index, n.Operator, n.Text)
+	}
+	return b.String()
+}
+
+// showWatchdog renders what was declared, and behind a slash what counts of it: since which index, and longest.
+func showWatchdog(w *state.Watchdog, g *state.Guard) string {
+	out := fmt.Sprintf("%s,%v,%v", w.Device, w.Timeout, w.Longest)
+	if w.Held {
+		out += ",held"
+	}
+	if w.Armed {
+		out += ",armed"
+	}
+	for _, d := range w.Doubts {
+		out += "," + string(d)
+	}
+	if g != nil {
+		out += fmt.Sprintf("/%d,%v", g.Since, g.Longest)
+		if g.Held {
+			out += ",held"
+		}
+	}
+	return out
+}
+
+func term(b *strings.Builder, t state.Term) {
+	if !t.IsZero() {
+		fmt.Fprintf(b, "(for %v since %d)", t.For, t.Entry)
+	}
+}
+
+func flag(b *strings.Builder, name string, is bool) {
+	if is {
+		b.WriteString(" " + name)
+	}
+}
+
+func boots(b *strings.Builder, name string, list []ids.Boot) {
+	if len(list) == 0 {
+		return
+	}
+	fmt.Fprintf(b, " %s=%v", name, list)
+}
+
+func showGroup(b *strings.Builder, g state.Group) {
+	fmt.Fprintf(b, "group %s", g.Name)
+	if g.Epoch != 0 {
+		fmt.Fprintf(b, " owner=%s epoch=%d %s", g.Owner, g.Epoch, g.Phase)
+		for _, r := range g.Held {
+			fmt.Fprintf(b, " %s", r.ID)
+		}
+		for _, r := range g.Dropped {
+			fmt.Fprintf(b, " -%s", r.ID)
+		}
+	}
+	for _, d := range g.Disks {
+		fmt.Fprintf(b, " disk=%s", d.Device)
+		if d.Waits != "" {
+			fmt.Fprintf(b, "(waits for %s)", d.Waits)
+		}
+	}
+	if g.RevokeFor != 0 {
+		fmt.Fprintf(b, " revoke=%d for=%v", g.RevokeAt, g.RevokeFor)
+	}
+	flag(b, "stopped", g.Stopped)
+	if g.MoveTo != "" {
+		fmt.Fprintf(b, " move=%s", g.MoveTo)
+		term(b, g.MoveTerm)
+	}
+	flag(b, "unmanaged", g.Unmanaged)
+	term(b, g.UnmanagedTerm)
+	for _, x := range g.Bans {
+		fmt.Fprintf(b, " ban=%s", x.Node)
+		term(b, x.Term)
+	}
+	for _, f := range g.Failures {
+		fmt.Fprintf(b, " failed=%s*%d", f.Node, f.Count)
+		if f.Recent != nil {
+			fmt.Fprintf(b, "@%d", f.Recent)
+		}
+		flag(b, "start", f.Start)
+		flag(b, "barred", f.Barred && !f.Start)
+		flag(b, "away", f.Away && !f.Excludes())
+	}
+	for _, l := range g.Left {
+		fmt.Fprintf(b, " left=%s*%d@%d", l.Node, l.Count, l.Entry)
+	}
+	if g.HeldAt != 0 {
+		fmt.Fprintf(b, " held@%d", g.HeldAt)
+	}
+	if g.RestartAt != 0 {
+		fmt.Fprintf(b, " restart=%s@%d", g.Restart, g.RestartAt)
+	}
+	flag(b, "halted", g.Halted != "")
+	for _, a := range g.Added {
+		fmt.Fprintf(b, " added=%s", a.Resource)
+		flag(b, "(fails)", a.Why != "")
+	}
+	if g.Fenced != nil {
+		fmt.Fprintf(b, " fenced=%s@%d", g.Fenced.Node, g.Fenced.Fence)
+	}
+	if !g.Why.IsZero() {
+		fmt.Fprintf(b, " why=[%s]", g.Why)
+	}
+	b.WriteString("\n")
+}
+
+func showFence(b *strings.Builder, f state.Fence) {
+	fmt.Fprintf(b, "fence %d %s groups=%v drain=%v", f.ID, f.Target, f.Groups, f.Drain)
+	flag(b, "no-power", f.NoPower)
+	if f.Operator != "" {
+		fmt.Fprintf(b, " operator=%s", f.Operator)
+	}
+	if f.Drill != "" {
+		fmt.Fprintf(b, " drill=%s", f.Drill)
+	}
+	if f.Open() {
+		b.WriteString(" open")
+	} else {
+		fmt.Fprintf(b, " confirmed=%d by %s", f.Confirmed, f.Evidence.Kind)
+	}
+	if !f.Reason.IsZero() {
+		fmt.Fprintf(b, " why=[%s]", f.Reason)
+	}
+	b.WriteString("\n")
+	if f.Watchdog != nil {
+		fmt.Fprintf(b, "  watchdog %s", showWatchdog(f.Watchdog, nil))
+		flag(b, "any", f.WatchdogAny)
+		if f.Bound != 0 {
+			fmt.Fprintf(b, " tick=%d bound=%v = %s", f.TickIndex, f.Bound, f.BoundSum())
+		}
+		b.WriteString("\n")
+	}
+	for _, a := range f.Attempts {
+		fmt.Fprintf(b, "  attempt %d %s %s with %s", a.N, a.Executor, a.Op, a.Device)
+		if a.Report != nil {
+			fmt.Fprintf(b, ": %s %s", a.Report.Outcome, a.Report.Identity)
+		}
+		flag(b, "former", a.Former)
+		b.WriteString("\n")
+	}
+}

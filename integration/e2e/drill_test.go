@@ -1,0 +1,77 @@
+//go:build integration && slow
+
+package e2e
+
+import (
+	"strings"
+	"testing"
+
+	"github.com/picket-ha/picket/integration/bmcsim"
+	"github.com/picket-ha/picket/integration/netlab/cluster"
+)
+
+// drill drains a node and drills its fence devices from another one, and returns what was said and the exit code.
+func (s *story) drill(from, node string) (said string, code int) {
+	s.Helper()
+	s.picket(from, "node", "standby", node)
+	s.await("it owns nothing", func(st cluster.Status) bool { return running(st) && st.Group(cluster.Web).Owner != node })
+	// Longer than a command usually takes: a liar is given half a minute.
+	out, err := s.Lab.Run(s.ctx, from, "picket", "fence", "drill", node, "--confirm", node)
+	s.must(err)
+	s.picket(from, "node", "online", node)
+	return strings.Join(strings.Fields(out.Stdout+" "+out.Stderr), " "), out.Code
+}
+
+// devices is what picket fence devices says, in one line.
+func (s *story) devices() string {
+	s.Helper()
+	return strings.Join(strings.Fields(s.picket(s.owner, "fence", "devices")), " ")
+}
+
+// TestDrill: a fence device that cuts the power says so, with figures; one that lies is found out although a condemned
+// machine would reset itself, and one of another machine is told nothing.
+func TestDrill(t *testing.T) {
+	w := form(t)
+	w.story("cuts-the-power", func(s *story) {
+		n := s.others()[0]
+		if out := s.devices(); !strings.Contains(out, "has never powered the node off") {
+			s.Errorf("a device that was never used is not shown as untested:\n%s", out)
+		}
+		said, code := s.drill(s.owner, n)
+		if code != 0 || !strings.Contains(said, "cut the power of "+n+": login ") || !strings.Contains(said, " later") {
+			s.Errorf("exit %d: %s", code, said)
+		}
+		if out := s.devices(); !strings.Contains(out, "powered the node off on ") {
+			s.Errorf("the drill is not remembered:\n%s", out)
+		}
+	})
+	w.story("the-leader", func(s *story) {
+		n := s.before.Leader
+		from := s.Nodes[(s.Index(n)+1)%len(s.Nodes)]
+		if said, code := s.drill(from, n); code != 0 || !strings.Contains(said, "cut the power of "+n) {
+			s.Errorf("exit %d: %s", code, said)
+		}
+	})
+	// The last one leaves a command that may still strike for a minute: until then the node cannot be drilled again.
+	for _, x := range []struct {
+		name   string
+		faults bmcsim.Faults
+		code   int
+		want   string
+	}{
+		{"says-off-and-does-nothing", bmcsim.Faults{LieOff: true}, 1, "controls either no machine or a different one"},
+		{"another-machines", bmcsim.Faults{WrongGUID: true}, 4, "the drill was not started"},
+		{"says-ok-and-does-nothing", bmcsim.Faults{LieOK: true}, 1, "did not cut the power of "},
+	} {
+		w.story(x.name, func(s *story) {
+			n := s.others()[1]
+			s.must(s.Lab.BMC(s.ctx, n, x.faults))
+			if said, code := s.drill(s.owner, n); code != x.code || !strings.Contains(said, x.want) {
+				s.Errorf("exit %d, want %d and %q: %s", code, x.code, x.want, said)
+			}
+			if x.code == 4 {
+				s.noPower(n)
+			}
+		})
+	}
+}

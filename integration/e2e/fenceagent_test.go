@@ -1,0 +1,69 @@
+//go:build integration
+
+package e2e
+
+import (
+	"os/exec"
+	"strings"
+	"testing"
+
+	"github.com/picket-ha/picket/integration/netlab/cluster"
+)
+
+// A fence agent as the only fence device: takeovers are proven by it, from the log to the power and back.
+func TestFenceAgent(t *testing.T) {
+	for _, p := range []string{"fence_apc_snmp", "ipmitool"} {
+		if _, err := exec.LookPath(p); err != nil {
+			t.Skipf("needs %s: not installed (make test provides it)", p)
+		}
+	}
+	w := form(t)
+	file, err := w.ByAgent(clusterFile(w.Nodes, "", ""))
+	if err != nil {
+		t.Fatal(err)
+	}
+	if err := w.Apply(t.Context(), file); err != nil {
+		t.Fatal(err)
+	}
+	online := func(st cluster.Status) string {
+		for _, n := range st.Nodes {
+			if n.State != "online" || len(n.Fence) != 1 || n.Fence[0].State != "ok" {
+				return n.Name + " is not online, or its fence device not well"
+			}
+		}
+		return ""
+	}
+	for what, strike := range map[string]func(node string) error{
+		"its daemon is killed": func(n string) error { return w.Lab.Kill(t.Context(), n) },
+		"it loses power":       func(n string) error { return w.Lab.Power(t.Context(), n, false) },
+	} {
+		// Not by w.story: a cluster that trusts its fence devices is never called well.
+		st, err := w.Await(t.Context(), settle, online)
+		if err != nil {
+			t.Fatal(err)
+		}
+		one := st.Group(cluster.Web).Owner
+		if err := strike(one); err != nil {
+			t.Fatal(err)
+		}
+		if _, err := w.Runs(t.Context(), settle, func(owner string) bool { return owner != one }); err != nil {
+			t.Fatalf("%s: %v", what, err)
+		}
+		all, err := w.Fences(t.Context())
+		if err != nil || len(all) == 0 {
+			t.Fatalf("%s: no fence: %v", what, err)
+		}
+		f := all[len(all)-1]
+		if f.Node != one || len(f.Attempts) == 0 || f.Attempts[0].Device != "agent-1" {
+			t.Errorf("%s: %+v", what, f)
+		}
+		t.Logf("%s: %s, %s", what, f.Evidence, f.Attempts[0].Text)
+		if err := w.Lab.Power(t.Context(), one, true); err != nil {
+			t.Fatal(err)
+		}
+	}
+	if out, err := w.Picket(t.Context(), w.Nodes[0], "config", "show"); err != nil ||
+		!strings.Contains(out.Stdout, "fence_apc_snmp") {
+		t.Errorf("%+v, %v", out, err)
+	}
+}

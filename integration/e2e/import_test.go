@@ -1,0 +1,115 @@
+//go:build integration
+
+package e2e
+
+import (
+	"encoding/json"
+	"fmt"
+	"os"
+	"strings"
+	"testing"
+
+	"github.com/picket-ha/picket/integration/netlab"
+	"github.com/picket-ha/picket/integration/netlab/cluster"
+)
+
+// heartbeatScript is a script of resource.d: arguments first, the action last, its status a word and not an exit code.
+const heartbeatScript = `#!/bin/sh
+flag=/run/web.$1
+case "$2" in
+start) touch "$flag" ;;
+stop) rm -f "$flag" ;;
+status) if [ -e "$flag" ]; then echo running; else echo stopped; fi ;;
+esac
+exit 0
+`
+
+// heartbeatFiles are those of a cluster of two nodes as Heartbeat's guide has them, with BMCs.
+func heartbeatFiles() map[string]string {
+	cf := "logfacility local0\nkeepalive 2\ndeadtime 30\nwarntime 10\ninitdead 120\nudpport 694\nbcast eth0 eth1\nauto_failback on\n"
+	for i := range 2 {
+		cf += fmt.Sprintf("stonith_host * external/ipmi node%d %s %s not-the-password lanplus\n", i+1, netlab.Addr(i, netlab.LinkBMC), netlab.BMCUser)
+	}
+	return map[string]string{"ha.cf": cf + "node node1\nnode node2\n", "authkeys": "auth 1\n1 sha1 0123456789abcdef\n",
+		"haresources": "node1 " + cluster.VIP + "/24/eth0 web::site\n", "resource.d/web": heartbeatScript}
+}
+
+// dryRun asks what applying a file would do, and gives the events that then must be told, in order.
+func (s *story) dryRun(node, file string) []string {
+	s.Helper()
+	out, err := s.Lab.RunInput(s.ctx, []byte(file), node, "picket", "apply", "--dry-run", "--json", "-")
+	s.must(err)
+	var a struct {
+		Steps []struct{ Kind, Node, Group string }
+	}
+	if err := json.Unmarshal([]byte(out.Stdout), &a); err != nil || out.Code != 0 {
+		s.Fatalf("apply --dry-run: exit %d: %v\n%s%s", out.Code, err, out.Stdout, out.Stderr)
+	}
+	var told []string
+	for _, x := range a.Steps {
+		told = append(told, map[string]string{"revoke": "group " + x.Group + " will be stopped and released", "stop": "group " + x.Group + " released by " + x.Node,
+			"grant": "group " + x.Group + " granted to " + x.Node, "start": "group " + x.Group + " runs on " + x.Node, "change": x.Node + ": acquired "}[x.Kind])
+	}
+	return told
+}
+
+// TestHeartbeatImport: the files of a Heartbeat cluster, read on one of its nodes, become a cluster file that is applied as it is and runs: the
+// address, then the script; both move and come back, in step, and nobody is fenced.
+func TestHeartbeatImport(t *testing.T) {
+	if fi, err := os.Stat("/etc/ha.d"); err != nil || !fi.IsDir() {
+		t.Skip("needs /etc/ha.d, which the package resource-agents makes: a node's /etc is the host's, and cannot be written")
+	}
+	w := form(t, func(o *cluster.Options) { o.Lab.Witness = "node3" })
+	w.story("imported", func(s *story) {
+		for _, n := range []string{"node1", "node2"} {
+			s.run(n, "mount", "-t", "tmpfs", "tmpfs", "/etc/ha.d")
+			for name, text := range heartbeatFiles() {
+				out, err := s.Lab.RunInput(s.ctx, []byte(text), n, "sh", "-c", "mkdir -p /etc/ha.d/resource.d && cat >/etc/ha.d/"+name+" && chmod 700 /etc/ha.d/"+name)
+				s.must(err)
+				if out.Code != 0 {
+					s.Fatalf("%s on %s: %s", name, n, out.Stderr)
+				}
+			}
+		}
+		out, err := s.Ask(s.ctx, "node1", "import", "heartbeat", "--cluster", "demo", "/etc/ha.d")
+		s.must(err)
+		if out.Code != 0 || !strings.Contains(out.Stderr, "two nodes and no quorum") {
+			s.Fatalf("exit %d: %s", out.Code, out.Stderr)
+		}
+		foreseen := s.dryRun("node1", out.Stdout)
+		if len(foreseen) != 1 { // the address runs already, the script is new
+			s.Errorf("the dry run foresees %q", foreseen)
+		}
+		s.must(s.Apply(s.ctx, out.Stdout))
+		at := func(node string) func(cluster.Status) bool {
+			return func(st cluster.Status) bool { return running(st) && st.Group(cluster.Web).Owner == node }
+		}
+		s.await("what was foreseen has happened, in that order", func(st cluster.Status) bool {
+			told := s.told()
+			for _, x := range foreseen {
+				_, after, ok := strings.Cut(told, x)
+				if !ok {
+					return false
+				}
+				told = after
+			}
+			return at("node1")(st)
+		})
+		s.run("node1", "test", "-e", "/run/web.site")
+		s.picket("node1", "node", "standby", "node1")
+		s.await("node2 has it", at("node2"))
+		s.run("node2", "test", "-e", "/run/web.site")
+		s.run("node1", "test", "!", "-e", "/run/web.site")
+		s.picket("node1", "node", "online", "node1")
+		s.await("node1 has it again", at("node1"))
+		s.run("node1", "test", "-e", "/run/web.site")
+		told := s.told()
+		for _, pair := range [][2]string{{"released script", "released address"}, {"acquired address", "acquired script"}} {
+			if a, b := strings.Index(told, pair[0]), strings.LastIndex(told, pair[1]); a < 0 || b < a {
+				s.Errorf("%q does not come before %q:\n%s", pair[0], pair[1], told)
+			}
+		}
+		s.noFence()
+		s.must(s.Answers(s.ctx, act))
+	})
+}

@@ -1,0 +1,103 @@
+//go:build integration && slow
+
+package e2e
+
+import (
+	"os"
+	"strings"
+	"testing"
+
+	"github.com/picket-ha/picket/integration/netlab/cluster"
+)
+
+// keepalivedConf is that of a usual pair: an address, a check of the node, notify programs that start and stop a
+// service, and a check of that service.
+const keepalivedConf = `vrrp_script healthy {
+    script "test -e /run/healthy"
+    interval 0.5
+}
+vrrp_script serves {
+    script "sh /run/serve status"
+    interval 0.5
+    weight 10
+}
+vrrp_instance web {
+    state BACKUP
+    nopreempt
+    interface eth0
+    virtual_router_id 51
+    priority PRIORITY
+    authentication {
+        auth_type PASS
+        auth_pass canary
+    }
+    virtual_ipaddress {
+        ` + cluster.VIP + `/24
+    }
+    track_script {
+        healthy
+        serves
+    }
+    notify_master "sh /run/serve start"
+    notify_backup "sh /run/serve stop"
+}
+`
+
+// serve stands for a service that runs on the master alone, and is ready a moment after its start.
+const serve = `#!/bin/sh
+case $1 in
+start) (sleep 1; touch /run/master) >/dev/null 2>&1 & ;;
+stop) rm -f /run/master ;;
+status) stat /run/master >/dev/null 2>&1 ;;
+esac
+`
+
+// TestKeepalivedImport: the files of a keepalived pair become a cluster file that is applied as it is. The address is
+// served where the check succeeds, leaves a node where it fails, one whose owner is killed, and one whose service
+// ends; nobody is fenced.
+func TestKeepalivedImport(t *testing.T) {
+	script, err := os.ReadFile("../../packaging/keepalived.sh")
+	if err != nil {
+		t.Fatal(err)
+	}
+	w := form(t, func(o *cluster.Options) { o.Lab.Witness = "node3" })
+	w.story("imported", func(s *story) {
+		s.everywhere("scripts/keepalived", string(script))
+		for n, priority := range map[string]string{"node1": "101", "node2": "100"} {
+			out, err := s.Lab.RunInput(s.ctx, []byte(strings.Replace(keepalivedConf, "PRIORITY", priority, 1)), "node1", "sh", "-c",
+				"mkdir -p /run/"+n+" && cat >/run/"+n+"/keepalived.conf")
+			if s.must(err); out.Code != 0 {
+				s.Fatalf("%s: %s", n, out.Stderr)
+			}
+			s.run(n, "touch", "/run/healthy")
+			s.run(n, "sh", "-c", `printf %s "$0" >/run/serve`, serve)
+		}
+		out, err := s.Ask(s.ctx, "node1", "import", "keepalived", "--cluster", "demo", "/run/node1/keepalived.conf",
+			"/run/node2/keepalived.conf")
+		s.must(err)
+		if out.Code != 0 || !strings.Contains(out.Stderr, "VRRP has no quorum") || strings.Contains(out.Stdout+out.Stderr, "canary") {
+			s.Fatalf("exit %d: %s%s", out.Code, out.Stdout, out.Stderr)
+		}
+		s.must(s.Apply(s.ctx, out.Stdout))
+		has := func(node string) {
+			s.Helper()
+			s.await(node+" has it", func(st cluster.Status) bool {
+				out, err := s.Lab.Run(s.ctx, node, "test", "-e", "/run/master")
+				return running(st) && st.Group(cluster.Web).Owner == node && err == nil && out.Code == 0
+			})
+			s.must(s.Answers(s.ctx, act))
+		}
+		has("node1")
+		s.run("node1", "rm", "/run/healthy")
+		has("node2")
+		s.run("node1", "test", "!", "-e", "/run/master")
+		s.run("node1", "touch", "/run/healthy")
+		s.picket("node1", "group", "cleanup", cluster.Web)
+		s.must(s.Lab.Kill(s.ctx, "node2"))
+		has("node1")
+		s.must(s.Lab.StartDaemon(s.ctx, "node2"))
+		s.run("node1", "rm", "/run/master")
+		has("node2")
+		s.noFence()
+	})
+}

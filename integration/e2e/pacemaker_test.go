@@ -1,0 +1,245 @@
+//go:build integration && slow
+
+package e2e
+
+import (
+	"context"
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/picket-ha/picket/integration/netlab"
+	"github.com/picket-ha/picket/integration/netlab/cluster"
+)
+
+// corosyncFile has the patience that a busy computer needs. In a user namespace Corosync may neither raise its priority
+// nor force the size of its sockets' buffers.
+const corosyncFile = `totem {
+	version: 2
+	cluster_name: demo
+	token: 5000
+	crypto_cipher: none
+	crypto_hash: none
+}
+system {
+	sched_rr: no
+	move_to_root_cgroup: no
+	allow_knet_handle_fallback: yes
+}
+logging {
+	to_syslog: no
+	to_logfile: yes
+	logfile: /etc/picket/corosync.log
+}
+quorum {
+	provider: corosync_votequorum
+}
+nodelist {
+%s}
+`
+
+// startPacemaker starts both daemons on a node. Only uid 0 exists there, so Pacemaker's user and group are given that
+// number. What is replaced in /etc and /var/lib are the node's own links to the host's files.
+const startPacemaker = `set -e
+for f in passwd group; do
+	sed -E 's/^(hacluster:x):[0-9]+:[0-9]+/\1:0:0/; s/^(haclient:x):[0-9]+/\1:0/' /etc/$f >/tmp/$f
+	mv /tmp/$f /etc/$f
+done
+rm -f /var/lib/pacemaker /var/lib/corosync
+mkdir -p /var/lib/corosync /var/lib/pacemaker/cib /var/lib/pacemaker/pengine /var/lib/pacemaker/cores
+mount -t tmpfs -o size=512m tmpfs /dev/shm
+corosync -c /etc/picket/corosync.conf
+PCMK_logfile=/etc/picket/pacemaker.log PCMK_logfacility=none setsid pacemakerd >/dev/null 2>&1 &
+`
+
+// pacemakerCIB is an address and a service that prefer node1 and stay where they are, and a BMC for each node. A fence
+// only switches off, and the agent sends nothing to a machine that is off: so any power command would be picket's.
+const pacemakerCIB = `<configuration>
+  <crm_config>
+    <cluster_property_set id="options">
+      <nvpair id="name" name="cluster-name" value="demo"/>
+      <nvpair id="action" name="stonith-action" value="off"/>
+    </cluster_property_set>
+  </crm_config>
+  <nodes/>
+  <resources>
+    <group id="web">
+      <primitive id="address" class="ocf" provider="heartbeat" type="IPaddr2">
+        <instance_attributes id="address-params">
+          <nvpair id="address-ip" name="ip" value="` + cluster.VIP + `"/>
+          <nvpair id="address-bits" name="cidr_netmask" value="24"/>
+          <nvpair id="address-nic" name="nic" value="eth0"/>
+        </instance_attributes>
+        <operations><op id="address-monitor" name="monitor" interval="10s"/></operations>
+      </primitive>
+      <primitive id="shop" class="ocf" provider="heartbeat" type="Dummy">
+        <operations><op id="shop-monitor" name="monitor" interval="10s"/></operations>
+      </primitive>
+    </group>
+%s  </resources>
+  <constraints>
+    <rsc_location id="first" rsc="web" node="node1" score="30"/>
+    <rsc_location id="second" rsc="web" node="node2" score="20"/>
+    <rsc_location id="third" rsc="web" node="node3" score="10"/>
+  </constraints>
+  <rsc_defaults>
+    <meta_attributes id="defaults"><nvpair id="sticky" name="resource-stickiness" value="100"/></meta_attributes>
+  </rsc_defaults>
+  <op_defaults>
+    <meta_attributes id="times"><nvpair id="timeout" name="timeout" value="60s"/></meta_attributes>
+  </op_defaults>
+</configuration>`
+
+const pacemakerBMC = `    <primitive id="bmc-%[1]s" class="stonith" type="fence_ipmilan">
+      <instance_attributes id="%[1]s-params">
+        <nvpair id="%[1]s-host" name="pcmk_host_list" value="%[1]s"/>
+        <nvpair id="%[1]s-ip" name="ip" value="%[2]s"/>
+        <nvpair id="%[1]s-user" name="username" value="` + netlab.BMCUser + `"/>
+        <nvpair id="%[1]s-password" name="password" value="` + netlab.BMCPassword + `"/>
+        <nvpair id="%[1]s-lanplus" name="lanplus" value="1"/>
+        <nvpair id="%[1]s-cipher" name="cipher" value="17"/>
+        <nvpair id="%[1]s-level" name="privlvl" value="operator"/>
+      </instance_attributes>
+    </primitive>
+`
+
+// pacemaker makes a cluster of Pacemaker of all nodes, and waits until it serves on node1.
+func pacemaker(ctx context.Context, c *cluster.Cluster) error {
+	return runPacemaker(ctx, c, corosyncFile, pacemakerCIB, "crm_resource --wait && crm_resource --locate --resource shop | grep 'on: node1'")
+}
+
+// runPacemaker starts one with those files, and waits until a command says that it serves.
+func runPacemaker(ctx context.Context, c *cluster.Cluster, corosync, cib, serves string) error {
+	var nodes, bmcs string
+	for i, n := range c.Nodes {
+		nodes += fmt.Sprintf("\tnode {\n\t\tname: %s\n\t\tnodeid: %d\n\t\tring0_addr: %s\n\t}\n", n, i+1, netlab.Addr(i, netlab.LinkHeartbeat))
+		bmcs += fmt.Sprintf(pacemakerBMC, n, netlab.Addr(i, netlab.LinkBMC))
+	}
+	for _, n := range c.Nodes {
+		for name, text := range map[string]string{"corosync.conf": fmt.Sprintf(corosync, nodes), "cib.xml": fmt.Sprintf(cib, bmcs)} {
+			if err := os.WriteFile(filepath.Join(c.Lab.Dir(), "nodes", n, "etc", name), []byte(text), 0o600); err != nil {
+				return err
+			}
+		}
+		if out, err := c.Lab.Run(ctx, n, "sh", "-c", startPacemaker); err != nil || out.Code != 0 {
+			return fmt.Errorf("start Pacemaker on %s: %v: %s%s", n, err, out.Stdout, out.Stderr)
+		}
+	}
+	for _, step := range []string{
+		"crm_mon -1 | grep 'Online: . node1 node2 node3 '",
+		"cibadmin --modify --allow-create --scope configuration --xml-file /etc/picket/cib.xml",
+		serves,
+	} {
+		err := cluster.Until(ctx, settle, func() (string, error) {
+			out, err := c.Lab.Run(ctx, "node1", "sh", "-c", step)
+			if out.Code != 0 {
+				return step + ": " + out.Stdout + out.Stderr, err
+			}
+			return "", err
+		})
+		if err != nil {
+			log, _ := os.ReadFile(filepath.Join(c.Lab.Dir(), "nodes/node1/etc/pacemaker.log"))
+			return fmt.Errorf("%w\n%s", err, log[max(0, len(log)-4000):])
+		}
+	}
+	return nil
+}
+
+// traces is what a cluster manager changes on a node when it starts or stops the group.
+func (s *story) traces(node string) string {
+	s.Helper()
+	return s.run(node, "sh", "-c", "ip -o -4 addr | sed 's/valid_lft.*//'; ip route; cat /proc/mounts; "+
+		"grep -r . /proc/sys/net/ipv4/conf/eth0 /proc/sys/net/ipv4/conf/all 2>/dev/null; find /run -name 'Dummy*' -printf '%p %T@\n'")
+}
+
+// TestShadowBesidePacemaker: Debian's Pacemaker and Corosync run the service, and a shadow cluster has the file that
+// the import makes of their live CIB. It says what it would have done, follows, and changes nothing.
+func TestShadowBesidePacemaker(t *testing.T) {
+	for _, program := range []string{"corosync", "pacemakerd", "cibadmin", "fence_ipmilan", "ipmitool"} {
+		if _, err := exec.LookPath(program); err != nil {
+			t.Skipf("needs %s: make test-all provides it", program)
+		}
+	}
+	w := form(t, func(o *cluster.Options) { o.Shadow, o.Ready = true, pacemaker })
+	bothOn := func(node string, records int) func(seen) bool {
+		return func(is seen) bool {
+			return len(is.Records) >= records && len(is.Groups) == 1 && is.Groups[0].Picket == node && slices.Equal(is.Groups[0].On, []string{node})
+		}
+	}
+	before := map[string]string{}
+	unchanged := func(s *story, nodes ...string) {
+		s.Helper()
+		for _, n := range nodes {
+			if is := s.traces(n); is != before[n] {
+				s.Errorf("something has changed on %s:\n%s\nand was\n%s", n, is, before[n])
+			}
+		}
+	}
+	w.once("imported", func(s *story) {
+		for _, n := range s.Nodes {
+			before[n] = s.traces(n)
+		}
+		out, err := s.Lab.Run(s.ctx, "node1", "sh", "-c", "cibadmin -Q | picket import pacemaker -")
+		if s.must(err); out.Code != 0 || !strings.Contains(out.Stdout, "heartbeat:Dummy") {
+			s.Fatalf("exit code %d: %s%s", out.Code, out.Stdout, out.Stderr)
+		}
+		for _, m := range regexp.MustCompile(`-f /etc/picket/(\S+)`).FindAllStringSubmatch(out.Stdout, -1) {
+			for _, n := range s.Nodes {
+				s.must(os.WriteFile(filepath.Join(s.Lab.Dir(), "nodes", n, "etc", m[1]), []byte(netlab.BMCPassword), 0o600))
+			}
+		}
+		s.apply(regexp.MustCompile(`(?m)^timing:.*\n`).ReplaceAllString(out.Stdout, "") + "timing: " + timing + "\n")
+		s.well()
+		s.shadow("node3", "both have it on node1", bothOn("node1", 0))
+		unchanged(s, s.Nodes...)
+	})
+	w.once("a fence on paper", func(s *story) {
+		s.picket("node1", "fence", "node3")
+		s.await("node3 is back as after a reboot", func(st cluster.Status) bool {
+			return st.State == "ok" && strings.Contains(s.told(), "node3 would have been reset")
+		})
+		unchanged(s, s.Nodes...)
+	})
+	w.once("Pacemaker moves it", func(s *story) {
+		s.run("node1", "sh", "-ec", "crm_resource --move --resource web --node node2; crm_resource --wait; crm_resource --clear --resource web")
+		is := s.shadow("node3", "a difference, and picket has followed", bothOn("node2", 1))
+		if r := is.Records[len(is.Records)-1]; r.Same || r.Other != "moved it from node1 to node2" || r.Picket != "would have left it on node1" {
+			s.Errorf("the difference is %+v", r)
+		}
+		unchanged(s, "node3")
+	})
+	w.once("its node dies", func(s *story) {
+		earlier := len(s.shadow("node3", "it answers", bothOn("node2", 0)).Records)
+		s.must(s.Lab.Power(s.ctx, "node2", false))
+		s.must(cluster.Until(s.ctx, settle, func() (string, error) {
+			out, err := s.Lab.Run(s.ctx, "node1", "crm_resource", "--locate", "--resource", "shop")
+			if !strings.Contains(out.Stdout, "on: node1") {
+				return "Pacemaker has taken over: " + out.Stdout, err
+			}
+			return "", err
+		}))
+		is := s.shadow("node3", "both have moved it, and a fence would have been", bothOn("node1", earlier+2))
+		var moved, fenced bool
+		for _, r := range is.Records[earlier:] {
+			moved = moved || r.Kind == "move" && r.Same && r.Other == "moved it from node2 to node1" && r.OtherDownMS > 0
+			fenced = fenced || r.Kind == "fence" && r.Same && r.Node == "node2" && strings.Contains(r.Picket, "would have succeeded")
+		}
+		if !moved || !fenced {
+			s.Errorf("the records are %+v", is.Records[earlier:])
+		}
+		s.must(s.Answers(s.ctx, act))
+		s.Log(s.picket("node3", "shadow"), s.run("node1", "stonith_admin", "--history", "*"))
+		unchanged(s, "node3")
+		if failed := s.run("node1", "crm_mon", "-1"); strings.Contains(failed, "Failed") {
+			s.Errorf("Pacemaker has noticed something:\n%s", failed)
+		}
+	})
+	if sent, err := w.PowerCommands(t.Context(), 0); err != nil || len(sent) > 0 {
+		t.Errorf("power commands: %+v, %v", sent, err)
+	}
+}

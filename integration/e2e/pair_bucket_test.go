@@ -1,0 +1,205 @@
+//go:build integration && slow
+
+package e2e
+
+import (
+	"context"
+	"crypto/ecdsa"
+	"crypto/elliptic"
+	"crypto/rand"
+	"crypto/x509"
+	"encoding/pem"
+	"errors"
+	"math/big"
+	"net"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"syscall"
+	"testing"
+	"time"
+
+	"github.com/picket-ha/picket/integration/netlab"
+	"github.com/picket-ha/picket/integration/netlab/cluster"
+)
+
+const (
+	bucketAddress = "s3:https://192.168.60.250:9000/votes/demo?ca=/etc/picket/minio.crt"
+	bucketKey     = "aws_access_key_id=picket\naws_secret_access_key=hushhushhush\n"
+	minioDir      = netlab.NodeLabDir + "/shared/minio"
+)
+
+// minio is a real S3 server on the client's machine.
+type minio struct {
+	signals chan os.Signal
+	lab     *netlab.Lab
+	kill    func()
+}
+
+func keyFile(lab *netlab.Lab, node string) string {
+	return filepath.Join(lab.Dir(), "nodes", node, "etc", "witness.credentials")
+}
+
+// install gives the server its bucket and a certificate, and each node that certificate and the key.
+func (m *minio) install(c *cluster.Cluster, program string) error {
+	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
+	if err != nil {
+		return err
+	}
+	own := &x509.Certificate{SerialNumber: big.NewInt(1), NotAfter: time.Now().Add(24 * time.Hour), IPAddresses: []net.IP{{192, 168, 60, 250}}}
+	der, err1 := x509.CreateCertificate(rand.Reader, own, own, &key.PublicKey, key)
+	secret, err2 := x509.MarshalPKCS8PrivateKey(key)
+	binary, err3 := os.ReadFile(program)
+	dir, cert := filepath.Join(c.Lab.Dir(), "shared", "minio"), pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: der})
+	err = errors.Join(err1, err2, err3,
+		os.MkdirAll(dir+"/data/votes", 0o700),
+		os.WriteFile(dir+"/minio", binary, 0o700),
+		os.WriteFile(dir+"/public.crt", cert, 0o600),
+		os.WriteFile(dir+"/private.key", pem.EncodeToMemory(&pem.Block{Type: "PRIVATE KEY", Bytes: secret}), 0o600))
+	for _, n := range c.Nodes {
+		file := keyFile(c.Lab, n)
+		err = errors.Join(err, os.WriteFile(file, []byte(bucketKey), 0o600), os.WriteFile(filepath.Dir(file)+"/minio.crt", cert, 0o644))
+	}
+	m.lab, m.signals = c.Lab, make(chan os.Signal)
+	return err
+}
+
+// start runs the server until kill, or the end of the lab.
+func (m *minio) start() {
+	done := make(chan struct{})
+	m.kill = func() { m.signals <- syscall.SIGKILL; <-done }
+	go func() {
+		defer close(done)
+		null, _ := os.OpenFile(os.DevNull, os.O_RDWR, 0)
+		defer null.Close()
+		_, _ = m.lab.Exec(context.Background(), netlab.Client,
+			[]string{minioDir + "/minio", "server", "--certs-dir", minioDir, minioDir + "/data"},
+			[]string{"HOME=/run", "MINIO_ROOT_USER=picket", "MINIO_ROOT_PASSWORD=hushhushhush", "MINIO_UPDATE=off", "MINIO_BROWSER=off"},
+			[3]*os.File{null, null, null}, m.signals)
+	}()
+}
+
+// hang stops the server until the returned function is called.
+func (m *minio) hang() (goOn func()) {
+	m.signals <- syscall.SIGSTOP
+	return func() { m.signals <- syscall.SIGCONT }
+}
+
+// cannotVote waits until each node says that just these fail at the witness, with a remedy, and promises to survive the
+// loss of a node only where the other one could take the vote. Nothing else may have happened.
+func (s *story) cannotVote(remedy string, nodes ...string) {
+	s.Helper()
+	for _, asked := range s.Nodes {
+		s.must(cluster.Until(s.ctx, act, func() (string, error) {
+			st, err := s.StatusOf(s.ctx, asked)
+			if err != nil || len(st.Survives.Nodes) != 2 {
+				return asked + " answers", nil
+			}
+			for i, n := range st.Survives.Nodes {
+				c, told := st.Has("WITNESS_FAILS", n.Node+":"+bucketAddress)
+				if fails := slices.Contains(nodes, n.Node); told != fails || told && !strings.Contains(c.Text, remedy) || st.Survives.Nodes[1-i].OK == fails {
+					return asked + " tells how " + n.Node + " stands; " + st.Line() + "; " + c.Text, nil
+				}
+			}
+			return "", nil
+		}))
+	}
+	out, err := s.Ask(s.ctx, s.owner, "status")
+	s.must(err)
+	s.Logf("%s", out.Stdout)
+	st, err := s.Status(s.ctx)
+	s.must(err)
+	s.unmoved(st)
+	s.noElection(st)
+	s.noOutage()
+	s.noFence()
+}
+
+// Two machines whose third vote lies in a bucket. The cluster is founded before the server runs and the nodes have its key.
+func TestTwoMachinesAndABucket(t *testing.T) {
+	servers := filepath.SplitList(os.Getenv("PICKET_S3_SERVERS"))
+	i := slices.IndexFunc(servers, func(p string) bool { return filepath.Base(p) == "minio" })
+	if i < 0 {
+		t.Skip("needs MinIO, which Debian does not package: name the program in PICKET_S3_SERVERS")
+	}
+	var m minio
+	w := form(t, twoMachines(bucketAddress), func(o *cluster.Options) {
+		o.Ready = func(ctx context.Context, c *cluster.Cluster) error {
+			out, _ := c.Ask(ctx, c.Nodes[0], "status")
+			if t.Log(out.Stdout); !strings.Contains(out.Stdout, "witness.credentials") {
+				t.Error("status does not ask for the key")
+			}
+			if err := m.install(c, servers[i]); err != nil {
+				return err
+			}
+			m.start()
+			_, err := c.Await(ctx, settle, func(st cluster.Status) string {
+				if st.Quorum.Reachable < 3 {
+					return "there are three votes"
+				}
+				return ""
+			})
+			return err
+		}
+	})
+	w.story("server-hangs", func(s *story) {
+		goOn := m.hang()
+		defer goOn()
+		s.cannotVote("check that the server is running", s.Nodes...)
+		goOn()
+		s.cannotVote("")
+	})
+	w.story("server-is-killed", func(s *story) {
+		m.kill()
+		func() {
+			defer m.start()
+			s.cannotVote("check that the server is running", s.Nodes...)
+		}()
+		s.cannotVote("")
+	})
+	w.pairStories(func(string) string { return bucketAddress })
+	w.story("claim-outlasts-the-server", func(s *story) {
+		s.must(s.Lab.Power(s.ctx, s.owner, false))
+		s.takenOver()
+		s.must(s.Lab.Power(s.ctx, s.standby(), false))
+		m.kill()
+		func() {
+			defer m.start()
+			s.must(s.Lab.Power(s.ctx, s.owner, true))
+			s.waits(s.owner, "VOTE_NOT_FOUND")
+		}()
+		s.waits(s.owner, "OTHER_WENT_ON")
+	})
+	w.story("standby-has-a-wrong-key", func(s *story) {
+		mend := func() { s.must(os.WriteFile(keyFile(s.Lab, s.standby()), []byte(bucketKey), 0o600)) }
+		defer mend()
+		s.must(os.WriteFile(keyFile(s.Lab, s.standby()), []byte(strings.Replace(bucketKey, "hush", "loud", 1)), 0o600))
+		s.cannotVote("put a valid access key", s.standby())
+		s.must(s.Lab.Power(s.ctx, s.owner, false))
+		s.waits(s.standby(), "VOTE_NOT_FOUND")
+		s.noPower("")
+		mend()
+		s.takenOver()
+	})
+	w.story("owner-has-no-key", func(s *story) {
+		defer func() { s.must(os.WriteFile(keyFile(s.Lab, s.owner), []byte(bucketKey), 0o600)) }()
+		s.must(os.Remove(keyFile(s.Lab, s.owner)))
+		s.cannotVote("the lines aws_access_key_id=", s.owner)
+		s.must(s.Lab.Power(s.ctx, s.owner, false))
+		s.takenOver()
+	})
+	w.story("to-other-witnesses-and-back", func(s *story) {
+		s.changeWitness("bmc", "BMC of "+s.owner)
+		s.must(os.Chmod(keyFile(s.Lab, s.standby()), 0o644))
+		if said := s.refused(s.owner, "witness", "use", bucketAddress); !strings.Contains(said, s.standby()) || !strings.Contains(said, "chmod 600") {
+			s.Errorf("of a key that all may read it said: %s", said)
+		}
+		s.must(os.Chmod(keyFile(s.Lab, s.standby()), 0o600))
+		s.changeWitness(bucketAddress, bucketAddress)
+		defer m.hang()()
+		s.changeWitness(w.serveWitness().Address, witnessPlace)
+		s.must(s.Lab.Power(s.ctx, s.owner, false))
+		s.takenOver()
+	})
+}

@@ -1,0 +1,239 @@
+//go:build integration && slow
+
+package e2e
+
+import (
+	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
+	"strconv"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/picket-ha/picket/integration/netlab"
+	"github.com/picket-ha/picket/integration/netlab/cluster"
+	"github.com/picket-ha/picket/integration/stall"
+)
+
+// inserter is the client of a host: it connects anew for each row, and writes down when which one was acknowledged.
+const inserter = `(n=$2
+while n=$((n + 1)); do
+	timeout 1 psql -qw -h $1 -d "$3" -c "insert into acked values ($n)" && echo $n $(date +%s%N) >>/run/acked
+	sleep 0.05
+done) >/dev/null 2>&1 &`
+
+// database is PostgreSQL on node1 and node2 under a cluster manager.
+type database struct {
+	hosts []string // where clients look for the primary
+	login string   // a connection string
+	// ready waits until a node could take over, move has the primary go there, and back revives it after a crash.
+	ready, back func(node string)
+	move        func(from, to string)
+}
+
+// acked returns the numbers and the times of the rows that were acknowledged.
+func (s *story) acked() (rows []string, times []time.Time) {
+	for line := range strings.Lines(s.seen(netlab.Client, "/run/acked")) {
+		row, at, _ := strings.Cut(strings.TrimSpace(line), " ")
+		if ns, err := strconv.ParseInt(at, 10, 64); err == nil {
+			rows, times = append(rows, row), append(times, time.Unix(0, ns))
+		}
+	}
+	slices.SortFunc(times, time.Time.Compare)
+	return rows, times
+}
+
+// writes waits until some more rows are acknowledged.
+func (s *story) writes() {
+	s.Helper()
+	before, _ := s.acked()
+	s.succeeds(netlab.Client, fmt.Sprintf("[ $(wc -l </run/acked) -gt %d ]", len(before)+10))
+}
+
+// outages logs, for a move and for the death of the primary's machine, the longest time without an acknowledged row.
+func (s *story) outages(db database) {
+	s.Helper()
+	psql := func(node string) string { return "psql -At -h " + s.addr(node) + " -d '" + db.login + "' -c " }
+	first, second := "node1", "node2"
+	s.succeeds(netlab.Client, psql(first)+"'select 1'")
+	if s.on(netlab.Client, "sh", "-c", psql(first)+"'select pg_is_in_recovery()'") != "f\n" {
+		first, second = second, first
+	}
+	s.succeeds(netlab.Client, psql(first)+"'create table if not exists acked (n bigint)'")
+	for i, host := range db.hosts {
+		s.on(netlab.Client, "sh", "-c", inserter, "-", host, strconv.Itoa(i*1e9), db.login)
+	}
+	measure := func(what, to string, fault func()) {
+		db.ready(to)
+		s.writes()
+		_, before := s.acked()
+		fault()
+		s.succeeds(netlab.Client, "timeout 5 "+psql(to)+"'select pg_is_in_recovery()' | grep -x f")
+		s.writes()
+		rows, times := s.acked()
+		var longest time.Duration
+		for i := len(before); i < len(times); i++ {
+			longest = max(longest, times[i].Sub(times[i-1]))
+		}
+		stored := strings.Fields(s.on(netlab.Client, "sh", "-c", psql(to)+"'select n from acked'"))
+		lost := slices.DeleteFunc(rows, func(row string) bool { return slices.Contains(stored, row) })
+		load := strings.Fields(s.seen(to, "/proc/loadavg"))[0]
+		s.Logf("%s: outage %.2f s, %d acknowledged rows lost so far, load %s", what, longest.Seconds(), len(lost), load)
+	}
+	for round := 1; ; round++ {
+		measure("move", second, func() { db.move(first, second) })
+		measure("crash", first, func() { s.must(s.Lab.Power(s.ctx, second, false)) })
+		if round == shared.repeat {
+			return
+		}
+		s.must(s.Lab.Power(s.ctx, second, true))
+		db.back(second)
+	}
+}
+
+// bare is a lab whose nodes run no picket.
+func bare(t *testing.T) *world {
+	t.Helper()
+	stall.Report(t)
+	nodes := []string{"node1", "node2", "node3"}
+	lab, err := netlab.Start(t.Context(), netlab.Options{Dir: filepath.Join(t.TempDir(), "lab"), Nodes: nodes, EchoEvery: echoEvery})
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() {
+		if err := lab.Close(); err != nil {
+			t.Errorf("close the lab: %v", err)
+		}
+	})
+	return &world{Cluster: &cluster.Cluster{Lab: lab, Nodes: nodes}, t: t}
+}
+
+// TestPeers measures what a client of PostgreSQL sees under each cluster manager, -repeat times. It judges nothing
+// but that the client is served again.
+func TestPeers(t *testing.T) {
+	if os.Getenv("PICKET_PEERS") == "" {
+		t.Skip("measures for minutes, and wants the machine for itself: set PICKET_PEERS")
+	}
+	needs(t, "psql", "patroni", "etcd", "corosync", "pacemakerd", "fence_ipmilan", "/usr/lib/ocf/resource.d/heartbeat/pgsqlms")
+	for name, times := range map[string]string{"patroni-defaults": patroniDefaults, "patroni-least": patroniLeast} {
+		t.Run(name, func(t *testing.T) { bare(t).once("outages", func(s *story) { s.underPatroni(times) }) })
+	}
+	t.Run("pacemaker", func(t *testing.T) { bare(t).once("outages", (*story).underPacemaker) })
+	t.Run("picket", underPicket)
+}
+
+func underPicket(t *testing.T) {
+	p := formShop(t, "node1", "node2")
+	p.story("set-up", setUpShop)
+	p.once("outages", func(s *story) {
+		s.outages(database{
+			hosts: []string{dbAddress},
+			login: "user=shop password=shop",
+			ready: func(string) { (&dbStory{story: s, p: p}).whole() },
+			move:  func(_, to string) { s.picket("node3", "group", "move", "db", "--to", to) },
+			back:  func(string) { s.mend() },
+		})
+	})
+}
+
+// underPatroni has no address: its clients ask both nodes all the time, which no proxy can beat.
+func (s *story) underPatroni(times string) {
+	s.patroni(times)
+	s.outages(database{
+		hosts: []string{s.addr("node1"), s.addr("node2")},
+		login: "user=postgres",
+		ready: func(n string) { s.succeeds(n, "curl -sf http://127.0.0.1:8008/synchronous") },
+		move:  s.switchover,
+		back:  func(n string) { s.succeeds(n, startPatroni) },
+	})
+}
+
+// pafCIB is a cluster of the agent pgsqlms. It does not slow down for the load of the computer, which all nodes share.
+const pafCIB = `<configuration>
+  <crm_config>
+    <cluster_property_set id="options">
+      <nvpair id="action" name="stonith-action" value="off"/><nvpair id="load" name="load-threshold" value="10000%%"/>
+    </cluster_property_set>
+  </crm_config>
+  <nodes/>
+  <resources>
+    <clone id="db">
+      <meta_attributes id="db-meta">
+        <nvpair id="promotable" name="promotable" value="true"/><nvpair id="notify" name="notify" value="true"/>
+      </meta_attributes>
+      <primitive id="pg" class="ocf" provider="heartbeat" type="pgsqlms">
+        <instance_attributes id="pg-params">
+          <nvpair id="bindir" name="bindir" value="/etc/picket/bin"/>
+          <nvpair id="pgdata" name="pgdata" value="/etc/picket/data"/>
+          <nvpair id="pghost" name="pghost" value="/run"/>
+        </instance_attributes>
+        <operations>
+          <op id="pg-primary" name="monitor" interval="15s" timeout="10s" role="Promoted"/>
+          <op id="pg-standby" name="monitor" interval="16s" timeout="10s" role="Unpromoted"/>
+        </operations>
+      </primitive>
+    </clone>
+    <primitive id="address" class="ocf" provider="heartbeat" type="IPaddr2">
+      <instance_attributes id="address-params">
+        <nvpair id="address-ip" name="ip" value="` + cluster.VIP + `"/><nvpair id="address-bits" name="cidr_netmask" value="24"/>
+      </instance_attributes>
+      <operations><op id="address-monitor" name="monitor" interval="10s"/></operations>
+    </primitive>
+%s  </resources>
+  <constraints>
+    <rsc_location id="third" rsc="db" node="node3" score="-INFINITY" resource-discovery="never"/>
+    <rsc_colocation id="with" rsc="address" with-rsc="db" with-rsc-role="Promoted" score="INFINITY"/>
+    <rsc_order id="up" first="db" first-action="promote" then="address" then-action="start" symmetrical="false"/>
+    <rsc_order id="down" first="db" first-action="demote" then="address" then-action="stop" symmetrical="false"/>
+  </constraints>
+  <op_defaults><meta_attributes id="times"><nvpair id="timeout" name="timeout" value="60s"/></meta_attributes></op_defaults>
+</configuration>`
+
+const (
+	// pafPrograms lets the agent become postgres, who is root on a node, and PostgreSQL's programs take them for another.
+	pafPrograms = `sed -E 's/^(postgres:x):[0-9]+:[0-9]+/\1:0:0/' /etc/passwd | sort -t: -k3,3n -k1,1 >/tmp/passwd
+echo server:x:999:999::/:/bin/sh >>/tmp/passwd
+mv /tmp/passwd /etc/passwd
+mkdir -p /etc/picket/bin
+for p in $(ls -d /usr/lib/postgresql/*/bin | tail -n 1)/*; do
+	case ${p##*/} in
+	initdb | pg_ctl | postgres) printf '#!/bin/sh\nexec unshare --map-user=999 --map-group=999 %s "$@"\n' $p >/etc/picket/bin/${p##*/}
+		chmod +x /etc/picket/bin/${p##*/};;
+	*) ln -sf $p /etc/picket/bin;;
+	esac
+done
+`
+	pafPrimary = `cd /etc/picket
+bin/initdb -N -U postgres data
+printf 'host all all all trust\nhost replication all all trust\n' >>data/pg_hba.conf
+printf "listen_addresses = '*'\nunix_socket_directories = '/run'\ndynamic_shared_memory_type = mmap\n" >>data/postgresql.conf
+echo "primary_conninfo = 'host=192.168.60.12 user=postgres application_name=node1'" >>data/postgresql.conf
+bin/pg_ctl -D data -l data.log start`
+	pafStandby = `cd /etc/picket
+case $(hostname) in node1) other=192.168.60.12;; *) other=192.168.60.11;; esac
+rm -rf data
+bin/pg_basebackup -N -c fast -h $other -U postgres -D data
+echo "primary_conninfo = 'host=$other user=postgres application_name=$(hostname)'" >>data/postgresql.conf
+touch data/standby.signal`
+)
+
+func (s *story) underPacemaker() {
+	s.on("node1", "sh", "-ec", pafPrograms+pafPrimary)
+	s.on("node2", "sh", "-ec", pafPrograms+pafStandby)
+	s.on("node1", "sh", "-ec", "cd /etc/picket; bin/pg_ctl -D data stop")
+	s.must(runPacemaker(s.ctx, s.Cluster, strings.Replace(corosyncFile, "\ttoken: 5000\n", "", 1), pafCIB,
+		"crm_resource --locate --resource address | grep 'on: node'"))
+	s.outages(database{
+		hosts: []string{cluster.VIP},
+		login: "user=postgres",
+		ready: func(n string) {
+			s.succeeds("node3", "crm_resource --wait && crm_attribute -q -G -N "+n+" -n master-pg | grep -x 1000")
+		},
+		move: func(_, to string) {
+			s.on("node3", "sh", "-ec", "crm_resource --move --promoted -r db -N "+to+"; crm_resource --wait; crm_resource --clear -r db")
+		},
+		back: func(n string) { s.succeeds(n, "set -e\n"+pafPrograms+pafStandby+"\n"+startPacemaker) },
+	})
+}

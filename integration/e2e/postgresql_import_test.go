@@ -1,0 +1,135 @@
+//go:build integration && slow
+
+package e2e
+
+import (
+	"regexp"
+	"strings"
+	"testing"
+)
+
+// debianCIB has an agent run Debian's cluster on node1 and node2, as the manuals of both agents show it.
+const debianCIB = `<configuration>
+  <crm_config>
+    <cluster_property_set id="options">
+      <nvpair id="name" name="cluster-name" value="demo"/>
+      <nvpair id="action" name="stonith-action" value="off"/><nvpair id="load" name="load-threshold" value="10000%%"/>
+    </cluster_property_set>
+  </crm_config>
+  <nodes/>
+  <resources>
+    <clone id="copies">
+      <meta_attributes id="db-meta">
+        <nvpair id="promotable" name="promotable" value="true"/><nvpair id="notify" name="notify" value="true"/>
+        <nvpair id="two" name="clone-max" value="2"/>
+      </meta_attributes>
+      <primitive id="db" class="ocf" provider="heartbeat" type="AGENT">
+        <instance_attributes id="pg-params">PARAMS</instance_attributes>
+        <operations>
+          <op id="pg-primary" name="monitor" interval="3s" role="Promoted"/>
+          <op id="pg-standby" name="monitor" interval="4s" role="Unpromoted"/>
+        </operations>
+      </primitive>
+    </clone>
+    <primitive id="address" class="ocf" provider="heartbeat" type="IPaddr2">
+      <instance_attributes id="address-params">
+        <nvpair id="address-ip" name="ip" value="` + dbAddress + `"/><nvpair id="address-bits" name="cidr_netmask" value="24"/>
+        <nvpair id="address-nic" name="nic" value="eth0"/>
+      </instance_attributes>
+      <operations><op id="address-monitor" name="monitor" interval="10s"/></operations>
+    </primitive>
+%s  </resources>
+  <constraints>
+    <rsc_location id="third" rsc="copies" node="node3" score="-INFINITY" resource-discovery="never"/>
+    <rsc_colocation id="with" rsc="address" with-rsc="copies" with-rsc-role="Promoted" score="INFINITY"/>
+    <rsc_order id="up" first="copies" first-action="promote" then="address" then-action="start" symmetrical="false"/>
+    <rsc_order id="down" first="copies" first-action="demote" then="address" then-action="stop" symmetrical="false"/>
+  </constraints>
+  <op_defaults><meta_attributes id="times"><nvpair id="timeout" name="timeout" value="60s"/></meta_attributes></op_defaults>
+</configuration>`
+
+// A database that Pacemaker runs comes to picket by the steps that the import prints, under its client.
+func TestPostgreSQLFromPacemaker(t *testing.T) {
+	for _, agent := range []struct{ name, params, prepare string }{
+		{
+			"pgsqlms", "bindir=/usr/lib/postgresql/$V/bin pgdata=/etc/postgresql/$V/main datadir=/var/lib/postgresql/$V/main pghost=/var/run/postgresql",
+			`echo "primary_conninfo = 'host=` + dbAddress + ` application_name=$(uname -n)'" >>/etc/postgresql/$V/main/postgresql.conf`,
+		},
+		{
+			"pgsql", "pgctl=/usr/lib/postgresql/$V/bin/pg_ctl pgdata=/var/lib/postgresql/$V/main config=/etc/postgresql/$V/main/postgresql.conf " +
+				"socketdir=/var/run/postgresql tmpdir=/var/lib/postgresql/tmp logfile=/var/log/postgresql/postgresql-$V-main.log " +
+				"rep_mode=sync node_list=node1,node2 restore_command=false master_ip=" + dbAddress,
+			// Its way to set a score ends with 105 under Debian 12's Pacemaker: it gets the older one.
+			`f=/usr/lib/ocf/lib/heartbeat/ocf-shellfuncs; sed 's/crm_attribute -p /crm_master -l reboot /' $f >/tmp/funcs; mount --bind /tmp/funcs $f`,
+		},
+	} {
+		t.Run(agent.name, func(t *testing.T) {
+			needs(t, "corosync", "pacemakerd", "fence_ipmilan", "/usr/lib/ocf/resource.d/heartbeat/"+agent.name)
+			p := formShop(t, "node1", "node2")
+			params := regexp.MustCompile(`(\w+)=(\S+)`).ReplaceAllString(agent.params, `<nvpair id="pg-$1" name="$1" value="$2"/>`)
+			params = strings.NewReplacer("$V", p.version, ",", " ").Replace(params)
+			p.story("handed-over", func(s *dbStory) {
+				s.underAgent(strings.NewReplacer("AGENT", agent.name, "PARAMS", params).Replace(debianCIB), agent.prepare)
+				s.handOver()
+			})
+			p.story("move", moveShop)
+			p.story("crash-and-rewind", crashShop)
+		})
+	}
+}
+
+// underAgent makes node2 a standby by hand, and gives both to Pacemaker.
+func (s *dbStory) underAgent(cib, prepare string) {
+	const access = `printf 'host replication postgres %s\n' "$(uname -n) reject" '` + dbAddress + `/32 reject' 'samenet trust' >>/etc/postgresql/$V/main/pg_hba.conf; `
+	s.sh("node1", access+"pg_ctlcluster $V main reload")
+	s.sh("node2", access+`pg_ctlcluster $V main stop; rm -r $D; as pg_basebackup -N -c fast -h node1 -D $D; as touch $D/standby.signal
+		pg_conftool $V main set listen_addresses '*'; pg_conftool $V main set max_connections 120; pg_conftool $V main set wal_log_hints on
+		echo 'host shop shop 192.168.60.0/24 scram-sha-256' >>/etc/postgresql/$V/main/pg_hba.conf; `+prepare)
+	s.sh("node1", "pg_ctlcluster $V main stop; "+prepare)
+	s.must(runPacemaker(s.ctx, s.Cluster, corosyncFile, cib, "crm_resource --locate --resource address | grep 'on: node1'"))
+	s.succeeds("node3", "crm_attribute -q -G -N node2 -n master-db -l reboot | grep -x 100 || crm_attribute -q -G -N node2 -n master-db | grep -x 1000")
+	s.writes()
+}
+
+// handOver does what the import says, and nothing else.
+func (s *dbStory) handOver() {
+	before := s.started("node1")
+	out, err := s.Lab.Run(s.ctx, "node1", "sh", "-c", "cibadmin -Q | picket import pacemaker -")
+	if s.must(err); out.Code != 0 {
+		s.Fatalf("exit code %d: %s%s", out.Code, out.Stdout, out.Stderr)
+	}
+	says := func(words string) {
+		s.Helper()
+		if !strings.Contains(strings.Join(strings.Fields(out.Stderr), " "), words) {
+			s.Fatalf("the import does not say %q", words)
+		}
+	}
+	// The lab has a group of its own, and its timing.
+	_, groups, _ := strings.Cut(out.Stdout, "\ngroups:\n")
+	file := clusterFile(s.Nodes, "", "") + groups
+	dry, err := s.Lab.RunInput(s.ctx, []byte(file), "node1", "picket", "apply", "--dry-run", "-")
+	if s.must(err); dry.Code != 0 {
+		s.Fatalf("the dry run ends with %d: %s%s", dry.Code, dry.Stdout, dry.Stderr)
+	}
+	s.Log(dry.Stdout, dry.Stderr)
+	s.Logf("the client waited %s", s.outage(func() {
+		const maintenance = "crm_attribute --name maintenance-mode --update true"
+		says(maintenance)
+		s.on("node1", "sh", "-c", maintenance)
+		says("systemctl disable --now pacemaker corosync")
+		for _, n := range s.Nodes { // what the two units do for a stop; a node has processes of its own
+			s.sh(n, `for p in pacemakerd corosync; do pid=$(pidof $p); kill $pid; while grep -qs '^State:.[^Z]' /proc/$pid/status; do sleep 0.1; done; done`)
+		}
+		says("remove primary_conninfo, synchronous_standby_names and the lines that end in 'added by pgsql RA' from postgresql.conf")
+		for _, n := range s.p.nodes {
+			s.sh(n, `sed -i -E '/added by pgsql RA$|^primary_conninfo|^synchronous_standby_names/d' /etc/postgresql/$V/main/postgresql.conf`)
+		}
+		s.apply(file)
+		s.whole()
+	}))
+	if s.primary != "node1" || s.started("node1") != before {
+		s.Errorf("the primary was not taken over as it ran: it is on %s", s.primary)
+	}
+	s.neverTells("COPY_ANEW")
+	s.noFence()
+}

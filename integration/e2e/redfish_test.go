@@ -1,0 +1,63 @@
+//go:build integration
+
+package e2e
+
+import (
+	"fmt"
+	"regexp"
+	"strings"
+	"testing"
+
+	"github.com/picket-ha/picket/integration/netlab"
+	"github.com/picket-ha/picket/integration/netlab/cluster"
+)
+
+// redfishFile is the lab's cluster file with its BMCs spoken to over HTTPS, by the fingerprints that are known.
+func redfishFile(nodes []string, pins map[string]string) string {
+	file := clusterFile(nodes, "", "")
+	for i, n := range nodes {
+		at := netlab.Addr(i, netlab.LinkBMC)
+		entry := fmt.Sprintf("redfish: https://%s\n        user: %s\n        password_file: /etc/picket/%s.bmc", at,
+			netlab.BMCUser, n)
+		if pins[n] != "" {
+			entry += "\n        fingerprint: sha256:" + pins[n]
+		}
+		old := regexp.MustCompile(`ipmitool: .* -H ` + regexp.QuoteMeta(at.String()) + ` .*`)
+		file = old.ReplaceAllLiteralString(file, entry)
+	}
+	return file
+}
+
+// BMCs whose certificates nobody vouches for are made known by what picket says of them, and then the owner dies: it is
+// cut off by Redfish, and another node takes over.
+func TestRedfish(t *testing.T) {
+	w := form(t)
+	w.story("unknown-certificate-then-a-dead-owner", func(s *story) {
+		s.must(s.Apply(s.ctx, redfishFile(s.Nodes, nil)))
+		pins := map[string]string{}
+		shown := regexp.MustCompile(`fingerprint: sha256:([0-9a-f]{64})`)
+		for i, n := range s.Nodes {
+			s.must(cluster.Until(s.ctx, act, func() (string, error) {
+				out, _ := s.Ask(s.ctx, s.Nodes[(i+1)%3], "fence", "test", n) // it fails: that is the point
+				if m := shown.FindStringSubmatch(strings.Join(strings.Fields(out.Stdout+out.Stderr), " ")); m != nil {
+					pins[n] = m[1]
+					return "", nil
+				}
+				return "the fingerprint of the BMC of " + n + ": " + out.Stdout + out.Stderr, nil
+			}))
+		}
+		s.must(s.Apply(s.ctx, redfishFile(s.Nodes, pins)))
+		_, err := s.AwaitOK(s.ctx, settle)
+		s.must(err)
+		s.must(s.Lab.Kill(s.ctx, s.owner))
+		s.await("another node has the group", func(st cluster.Status) bool {
+			g := st.Group(cluster.Web)
+			return running(st) && g.Owner != s.owner
+		})
+		list, err := s.PowerCommands(s.ctx, s.from)
+		s.must(err)
+		if len(list) == 0 || list[0].Node != s.owner || list[0].Op != "down" {
+			s.Errorf("power commands: %+v", list)
+		}
+	})
+}

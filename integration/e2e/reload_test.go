@@ -1,0 +1,160 @@
+//go:build integration
+
+package e2e
+
+import (
+	"fmt"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/picket-ha/picket/integration/netlab/cluster"
+)
+
+// nodeFile is a node's own file, as the harness reaches it.
+func (s *story) nodeFile(node string) string {
+	return filepath.Join(s.Lab.Dir(), "nodes", node, "etc", "node.yaml")
+}
+
+// edit replaces a text in a node's file, once.
+func (s *story) edit(node, from, to string) {
+	s.Helper()
+	b, err := os.ReadFile(s.nodeFile(node))
+	s.must(err)
+	if strings.Count(string(b), from) != 1 {
+		s.Fatalf("%q stands not once in the file of %s:\n%s", from, node, b)
+	}
+	s.must(os.WriteFile(s.nodeFile(node), []byte(strings.Replace(string(b), from, to, 1)), 0o644))
+}
+
+// on runs a program on a node; it has to succeed.
+func (s *story) on(node string, argv ...string) string {
+	s.Helper()
+	out, err := s.Lab.Run(s.ctx, node, argv...)
+	s.must(err)
+	if out.Code != 0 {
+		s.Fatalf("%v on %s: exit code %d: %s%s", argv, node, out.Code, out.Stdout, out.Stderr)
+	}
+	return out.Stdout
+}
+
+func (s *story) pid(node string) int {
+	s.Helper()
+	n, err := s.Lab.Node(s.ctx, node)
+	s.must(err)
+	return n.DaemonPID
+}
+
+// reloaded runs a reload and demands that it is the same process, a new announcement, and that nothing
+// else has changed.
+func (s *story) reloaded(node string, how func()) {
+	s.Helper()
+	pid, was := s.pid(node), s.before.NodeNamed(node).Incarnation
+	begin := time.Now()
+	how()
+	st := s.await(node+" has announced itself anew", func(st cluster.Status) bool {
+		n := st.NodeNamed(node)
+		return n.State == "online" && n.Incarnation != was
+	})
+	s.Logf("%s: up again after %d ms; term %d -> %d", node, time.Since(begin).Milliseconds(), s.before.Term, st.Term)
+	if now := s.pid(node); now != pid || pid == 0 {
+		s.Errorf("the daemon of %s was pid %d and is %d", node, pid, now)
+	}
+	st = s.well()
+	s.unmoved(st)
+	if st.Term > s.before.Term+1 {
+		s.Errorf("term %d after %d: more than one change of the leader", st.Term, s.before.Term)
+	}
+	s.before = st
+	s.noFence()
+	s.noOutage()
+}
+
+// A reload replaces the program and takes over the node file. Nothing moves, nothing stops, nobody is
+// fenced, and what cannot be taken over changes nothing.
+func TestReload(t *testing.T) {
+	w := form(t)
+	for i, n := range w.Nodes {
+		play := w.story
+		if i == 1 {
+			play = w.slowStory
+		}
+		play(n, func(s *story) {
+			s.edit(n, "log_level: info", "log_level: debug")
+			s.reloaded(n, func() {
+				if out := s.picket(n, "reload"); !strings.Contains(out, "is replacing the daemon in place") {
+					s.Errorf("it answered %q", out)
+				}
+			})
+			if log, err := os.ReadFile(filepath.Join(s.Lab.Dir(), "nodes", n, "daemon.log")); err != nil || !strings.Contains(string(log), "level=DEBUG") {
+				s.Errorf("the log level was not taken over (%v)", err)
+			}
+		})
+	}
+	w.story("sighup", func(s *story) {
+		s.reloaded(s.owner, func() { s.on(s.owner, "kill", "-HUP", fmt.Sprint(s.pid(s.owner))) })
+	})
+	w.slowStory("again-and-again", func(s *story) { // the stories before this one are three reloads, two of them of one node
+		for i := range 10 {
+			n := s.Nodes[i%len(s.Nodes)]
+			s.reloaded(n, func() { s.picket(n, "reload") })
+		}
+	})
+	w.story("bad-file", func(s *story) {
+		s.edit(s.owner, "log_level: debug", "log_level: loud")
+		out, err := s.Ask(s.ctx, s.owner, "reload")
+		s.must(err)
+		if out.Code != 2 || !strings.Contains(out.Stderr, "/etc/picket/node.yaml:") || !strings.Contains(out.Stderr, "log_level 'loud'") {
+			s.Errorf("exit code %d: %s", out.Code, out.Stderr)
+		}
+		s.edit(s.owner, "log_level: loud", "log_level: debug")
+		s.same()
+	})
+	w.story("bad-binary", func(s *story) {
+		path := filepath.Join(s.Lab.Dir(), "bin", "picket")
+		good := path + ".good"
+		s.must(os.Rename(path, good))
+		s.must(os.WriteFile(path, []byte("#!/bin/sh\necho 'this is not the picket you know' >&2\nexit 1\n"), 0o755))
+		client := filepath.Base(good)
+		out, err := s.Lab.Run(s.ctx, s.owner, client, "reload")
+		s.must(os.Rename(good, path))
+		s.must(err)
+		if out.Code != 4 || !strings.Contains(out.Stderr, "this is not the picket you know") {
+			s.Errorf("exit code %d: %s%s", out.Code, out.Stdout, out.Stderr)
+		}
+		s.same()
+	})
+}
+
+// same demands that nobody has announced itself anew and nothing has moved.
+func (s *story) same() {
+	s.Helper()
+	st := s.well()
+	for _, n := range s.Nodes {
+		if a, b := s.before.NodeNamed(n).Incarnation, st.NodeNamed(n).Incarnation; a != b {
+			s.Errorf("%s was %s and is %s", n, a, b)
+		}
+	}
+	s.noElection(st)
+	s.unmoved(st)
+	s.noFence()
+	s.noOutage()
+}
+
+// dropLink takes a link out of a node's file and reloads; it returns the file as it was.
+func (s *story) dropLink(node, link string) []byte {
+	s.Helper()
+	b, err := os.ReadFile(s.nodeFile(node))
+	s.must(err)
+	var keep []string
+	for _, l := range strings.Split(string(b), "\n") {
+		if !strings.Contains(l, fmt.Sprintf("interface: %q", link)) {
+			keep = append(keep, l)
+		}
+	}
+	s.must(os.WriteFile(s.nodeFile(node), []byte(strings.Join(keep, "\n")), 0o644))
+	s.reloaded(node, func() { s.picket(node, "reload") })
+	return b
+}

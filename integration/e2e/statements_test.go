@@ -1,0 +1,175 @@
+//go:build integration && slow
+
+package e2e
+
+import (
+	"encoding/json"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/picket-ha/picket/integration/check"
+	"github.com/picket-ha/picket/integration/netlab"
+	"github.com/picket-ha/picket/integration/netlab/cluster"
+)
+
+// stubbornScript fails to stop while /etc/picket/stuck exists. While /etc/picket/broken exists, it fails even if nothing runs.
+// A copy under another name is a different service.
+const stubbornScript = `#!/bin/sh
+marker=/run/$(basename "$0")
+if [ -e /etc/picket/broken ]; then echo "the instance is in an odd state" >&2; [ "$1" = status ] && exit 4; exit 1; fi
+case $1 in
+start) touch $marker ;;
+stop) [ -e /etc/picket/stuck -a -e $marker ] && exit 1; rm -f $marker ;;
+status) [ -e $marker ] || exit 3 ;;
+esac
+`
+
+// scriptedWebFile returns a cluster configuration in which web has a script before its virtual IP.
+func scriptedWebFile(nodes []string, script string) string {
+	return strings.Replace(clusterFile(nodes, "", ""), "    resources:\n",
+		"    stop_timeout: 12s\n    resources:\n      - {script: /etc/picket/scripts/"+script+", monitor: 1s}\n", 1)
+}
+
+// statement is a condition or a trouble.
+type statement struct{ Code, State, Text, Action string }
+
+// statements holds the parts of picket status --json that TestStatements checks.
+type statements struct {
+	State                string
+	Conditions, Troubles []statement
+	Headlines            []struct{ Act, Text, Detail, Action, Risky string }
+	Lately               []struct {
+		Group  string
+		DownMS int64 `json:"down_ms"`
+		MostMS int64 `json:"most_ms"`
+	}
+}
+
+func (st statements) condition(code string) (statement, bool) {
+	i := slices.IndexFunc(st.Conditions, func(c statement) bool { return c.Code == code })
+	if i < 0 {
+		return statement{}, false
+	}
+	return st.Conditions[i], true
+}
+
+// awaitStatements polls the status of a node until it satisfies ok.
+func (s *story) awaitStatements(node, what string, ok func(statements) bool) (st statements) {
+	s.Helper()
+	s.must(cluster.Until(s.ctx, settle, func() (string, error) {
+		out, err := s.Ask(s.ctx, node, "status", "--json")
+		if st = (statements{}); err != nil || json.Unmarshal([]byte(out.Stdout), &st) != nil || !ok(st) {
+			return what + "; the status is " + out.Stdout, nil
+		}
+		return "", nil
+	}))
+	return st
+}
+
+// awaitCondition polls the status of a node until it has a condition.
+func (s *story) awaitCondition(node, code string) (st statements, c statement) {
+	s.Helper()
+	st = s.awaitStatements(node, node+" reports "+code, func(st statements) (found bool) {
+		c, found = st.condition(code)
+		return found
+	})
+	return st, c
+}
+
+// TestStatements checks the statements of status that depend on real scripts, BMCs and clients. TestStatus of the
+// simulator checks the others.
+func TestStatements(t *testing.T) {
+	w := form(t)
+	w.story("setup", func(s *story) {
+		s.everywhere("scripts/app", stubbornScript)
+		s.everywhere("scripts/app2", stubbornScript)
+		s.apply(scriptedWebFile(s.Nodes, "app"))
+	})
+	w.story("the downtime after a failed stop", (*story).downtimeAfterFailedStop)
+	w.story("a script blocks a rebooted node", (*story).scriptBlocksRejoin)
+	w.story("a service is replaced during maintenance", (*story).serviceReplacedInMaintenance)
+	w.story("a BMC rejects the password", (*story).bmcRejectsPassword)
+}
+
+func (s *story) downtimeAfterFailedStop() {
+	defer s.everywhere("stuck", "")
+	next := s.others()[0]
+	s.sh(s.owner, "touch /etc/picket/stuck")
+	moved := make(chan struct{})
+	go func() {
+		defer close(moved)
+		_, _ = s.Ask(s.ctx, next, "group", "move", cluster.Web, "--to", next) // Its result does not matter here.
+	}()
+	defer func() { <-moved }()
+	st := s.awaitStatements(next, "web is down before its stop has failed", func(st statements) bool {
+		return slices.ContainsFunc(st.Troubles, func(t statement) bool {
+			return t.State == "down" && (t.Code == "RELEASING" || t.Code == "STOP_LASTS")
+		})
+	})
+	if st.State == "ok" {
+		s.Errorf("the state is ok while web is down: %+v", st)
+	}
+	st = s.awaitStatements(next, "the outage is reported", func(st statements) bool {
+		return len(st.Lately) > 0 && st.Lately[0].Group == cluster.Web
+	})
+	s.must(s.Answers(s.ctx, act))
+	gap, err := s.Outage(s.ctx, s.from, check.Now())
+	s.must(err)
+	// The tolerance is half of the outage, which grows with the delays of a busy machine.
+	least, most := time.Duration(st.Lately[0].DownMS)*time.Millisecond, time.Duration(st.Lately[0].MostMS)*time.Millisecond
+	if actual := gap.Length(); least < actual/2 || most < least || most > actual*3/2 {
+		s.Errorf("the client had no service for %v, and status reports %v to %v", actual, least, most)
+	}
+}
+
+func (s *story) scriptBlocksRejoin() {
+	defer s.everywhere("broken", "")
+	// Unplugging also cuts off the BMC, so the node is not fenced before it returns.
+	s.must(s.Lab.Unplug(s.ctx, s.owner))
+	s.must(os.WriteFile(filepath.Join(s.Lab.Dir(), "nodes", s.owner, "etc", "broken"), nil, 0o644))
+	s.await("web is held", func(st cluster.Status) bool { return st.Group(cluster.Web).State == "held" })
+	s.cut(s.owner, netlab.Both, netlab.LinkBMC)
+	s.must(s.Lab.Plug(s.ctx, s.owner))
+	for _, node := range []string{s.others()[0], s.owner} {
+		st, c := s.awaitCondition(node, "CLEANUP_BLOCKS_REJOIN")
+		if !strings.Contains(c.Text, "/etc/picket/scripts/app") {
+			s.Errorf("%s does not name the script: %s", node, c.Text)
+		}
+		for _, h := range st.Headlines {
+			if strings.Contains(h.Action+h.Risky, "fence confirm") || strings.Contains(h.Text+h.Detail, "on any link") {
+				s.Errorf("%s treats the running %s as unreachable: %+v", node, s.owner, h)
+			}
+		}
+	}
+}
+
+func (s *story) serviceReplacedInMaintenance() {
+	s.picket(s.owner, "node", "maintenance", s.owner)
+	defer s.picket(s.owner, "node", "online", s.owner)
+	s.sh(s.owner, "/etc/picket/scripts/app stop && /etc/picket/scripts/app2 start")
+	s.apply(scriptedWebFile(s.Nodes, "app2"))
+	st, _ := s.awaitCondition(s.owner, "CHECK_OUTDATED")
+	if len(st.Troubles) > 0 || st.Headlines[0].Act == "now" {
+		s.Errorf("status demands action: %+v", st)
+	}
+}
+
+func (s *story) bmcRejectsPassword() {
+	target, asked := s.owner, s.others()[0]
+	password, err := os.ReadFile(filepath.Join(s.Lab.Dir(), "nodes", asked, "etc", target+".bmc"))
+	s.must(err)
+	s.everywhere(target+".bmc", "not-the-password\n")
+	defer func() {
+		s.everywhere(target+".bmc", string(password))
+		s.picket(asked, "fence", "test", target)
+	}()
+	_, err = s.Ask(s.ctx, asked, "fence", "test", target)
+	s.must(err)
+	if _, c := s.awaitCondition(asked, "FENCE_DEVICE_FAILED"); !strings.Contains(c.Text, "rejected the credentials") {
+		s.Errorf("status does not say that the login was rejected: %s", c.Text)
+	}
+}

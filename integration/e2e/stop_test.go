@@ -1,0 +1,101 @@
+//go:build integration
+
+package e2e
+
+import (
+	"os"
+	"path/filepath"
+	"strings"
+	"sync"
+	"testing"
+
+	"github.com/picket-ha/picket/integration/netlab/cluster"
+)
+
+// slowScript is a service that needs longer to stop than a lease of the fast profile lasts.
+const slowScript = `#!/bin/sh
+P=/run/slow.pid
+[ "$1" = status ] || echo "$1" >> /run/slow.log
+case $1 in
+start) setsid sleep 100000 > /dev/null 2>&1 & echo $! > $P;;
+stop) [ -f $P ] || exit 0; sleep 5; kill $(cat $P) 2> /dev/null; rm -f $P; echo stopped >> /run/slow.log;;
+status) [ -f $P ] && kill -0 $(cat $P) 2> /dev/null || exit 3;;
+esac
+`
+
+const slowGroup = `  slow:
+    nodes: [node1, node2, node3]
+    stop_timeout: 60s
+    resources:
+      - script: /etc/picket/scripts/slow
+`
+
+func slow(st cluster.Status) cluster.Group { return st.Group("slow") }
+
+// All daemons are stopped, as for work on the mains or by a UPS: the service is stopped in order, whoever has it by
+// then, no machine is reset, and all runs again afterwards.
+func TestEverybodyStops(t *testing.T) {
+	w := form(t)
+	for _, n := range w.Nodes {
+		dir := filepath.Join(w.Lab.Dir(), "nodes", n, "etc", "scripts")
+		if err := os.MkdirAll(dir, 0o755); err != nil {
+			t.Fatal(err)
+		}
+		if err := os.WriteFile(filepath.Join(dir, "slow"), []byte(slowScript), 0o755); err != nil {
+			t.Fatal(err)
+		}
+	}
+	if err := w.Apply(t.Context(), clusterFile(w.Nodes, "", "")+slowGroup); err != nil {
+		t.Fatal(err)
+	}
+	w.story("one after the other", func(s *story) {
+		s.everybodyStops(func(stop func(string)) {
+			for _, n := range s.Nodes {
+				stop(n)
+			}
+		})
+	})
+	w.story("at once", func(s *story) {
+		s.everybodyStops(func(stop func(string)) {
+			var wg sync.WaitGroup
+			for _, n := range s.Nodes {
+				wg.Go(func() { stop(n) })
+			}
+			wg.Wait()
+		})
+	})
+}
+
+func (s *story) everybodyStops(how func(stop func(string))) {
+	how(func(n string) {
+		if err := s.Lab.StopDaemon(s.ctx, n); err != nil {
+			s.Errorf("stop the daemon of %s: %v", n, err)
+		}
+	})
+	for _, n := range s.Nodes {
+		// A machine that was reset has lost its /run, or was cut down in the middle of a stop.
+		if log := s.seen(n, "/run/slow.log"); log != "" && !strings.HasSuffix(strings.TrimSpace(log), "stop\nstopped") {
+			s.Errorf("on %s the service was asked for and did: %s", n, strings.Fields(log))
+		}
+		if s.lives(n, "/run/slow.pid") {
+			s.Errorf("the service still runs on %s", n)
+		}
+	}
+	for _, n := range s.Nodes {
+		s.must(s.Lab.StartDaemon(s.ctx, n))
+	}
+	st := s.await("all are back, and the service runs again", func(st cluster.Status) bool {
+		for _, n := range s.Nodes {
+			if now := st.NodeNamed(n); now.State != "online" || now.Incarnation == s.before.NodeNamed(n).Incarnation {
+				return false
+			}
+		}
+		return slow(st).State == "running"
+	})
+	for _, n := range s.Nodes {
+		if was, is := s.before.NodeNamed(n).BootID, st.NodeNamed(n).BootID; was != is {
+			s.Errorf("%s was reset: boot %s, then %s", n, was, is)
+		}
+	}
+	s.noFence()
+}

@@ -1,0 +1,53 @@
+//go:build integration && slow
+
+package e2e
+
+import (
+	"fmt"
+	"regexp"
+	"strings"
+	"testing"
+
+	"github.com/picket-ha/picket/integration/netlab"
+)
+
+// The line from which scripts take a join token is word for word that of each release. A token can be ended while the
+// way back is open, and stays so when the upgrade is final.
+func TestOldTokens(t *testing.T) {
+	varying := regexp.MustCompile(`picket1\.[a-z0-9]+\.[a-z0-9]+|\d+(\.\d+){3}`) // the token, and the leader's addresses
+	shape := func(line string) string { return varying.ReplaceAllString(line, "X") }
+	eachRelease(t, func(t *testing.T, old release) {
+		w := formOld(t, old.program)
+		w.story("upgraded", func(s *story) {
+			ofRelease := s.picket(s.owner, "token", "create")
+			s.replaceAll(shared.picket, s.byReload)
+			s.atRest()
+			line := s.picket(s.owner, "token", "create")
+			if shape(line) != shape(ofRelease) {
+				s.Errorf("it prints %q, and printed %q", line, ofRelease)
+			}
+			// A second node1, with files of its own, is refused for its name.
+			refused := func(line, want string) {
+				s.Helper()
+				script := fmt.Sprintf(`d=$(mktemp -d); echo '%s' | picket --config $d/node.yaml --state-dir $d/lib join %s --token-file - --name node1 --link eth0=%s --no-start`,
+					line, netlab.Addr(0, netlab.LinkPublic), netlab.Addr(2, netlab.LinkPublic))
+				out, err := s.Lab.Run(s.ctx, s.Nodes[2], "sh", "-c", script)
+				if s.must(err); out.Code == 0 || !strings.Contains(out.Stderr, want) {
+					s.Errorf("exit %d: %s; want %q", out.Code, out.Stderr, want)
+				}
+			}
+			if old.format < 8 { // such a release does not know that a token can be ended
+				refused(ofRelease, "the token was revoked, although a leader that runs an older version")
+			} else {
+				refused(ofRelease, "the token was revoked: create a new one")
+			}
+			s.replaceAll(shared.picket, s.byRestart)
+			s.atRest()
+			refused(ofRelease, "it was revoked by a refused join of node1")
+			s.picket(s.owner, "upgrade", "finalize")
+			refused(ofRelease, "it was revoked by a refused join of node1")
+			refused(line, "the token was revoked: create a new one")
+			refused(line, "it was revoked by a refused join of node1")
+		})
+	})
+}

@@ -1,0 +1,56 @@
+// Command papers writes what a package owes besides its program: the notices of everything that is linked into it, and the
+// changes of its version, each in the form of the deb and of the rpm. packaging/packages.sh runs it at the root of the
+// repository. It prints the licences of the program as one SPDX expression.
+//
+//	go run ./packaging/notices -program bin/picket -version 0.2.0 -time 1798243200 -maintainer 'Name <address>' DIR
+package main
+
+import (
+	"flag"
+	"fmt"
+	"os"
+	"path/filepath"
+	"time"
+)
+
+func main() {
+	var r release
+	program := flag.String("program", "", "path of the binary that is being packaged")
+	seconds := flag.Int64("time", 0, "release time, in seconds since 1970")
+	flag.StringVar(&r.version, "version", "", "package version")
+	flag.StringVar(&r.maintainer, "maintainer", "", "maintainer named in the changelog")
+	flag.Parse()
+	r.time = time.Unix(*seconds, 0).UTC()
+	if err := write(*program, r, flag.Arg(0)); err != nil {
+		fmt.Fprintln(os.Stderr, "papers: "+err.Error())
+		os.Exit(1)
+	}
+}
+
+func write(program string, r release, dir string) error {
+	parts, err := linked(program)
+	if err != nil {
+		return err
+	}
+	changelog, err := os.ReadFile("CHANGELOG.md")
+	if err != nil {
+		return err
+	}
+	r.changes = changes(string(changelog), r.version)
+	rpm, err := r.rpm()
+	if err != nil {
+		return err
+	}
+	for name, text := range map[string]string{
+		"copyright":      notices(parts, debianReferences),
+		"NOTICES":        notices(parts, func(text string) string { return text }),
+		"changelog":      r.debian(),
+		"changelog.json": rpm,
+	} {
+		if err := os.WriteFile(filepath.Join(dir, name), []byte(text), 0o644); err != nil {
+			return err
+		}
+	}
+	fmt.Println(expression(parts))
+	return nil
+}

@@ -1,0 +1,199 @@
+package main
+
+import (
+	"debug/buildinfo"
+	"fmt"
+	"maps"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+)
+
+// part is a module that is linked into the program, or Go itself.
+type part struct {
+	name     string // with its version
+	licences []string
+	files    []notice
+}
+
+// notice is a file of a part that has to go with every copy.
+type notice struct{ path, text string }
+
+// linked reads the notices of a program's own module, of Go, and of the modules in its build information.
+func linked(program string) ([]part, error) {
+	info, err := buildinfo.ReadFile(program)
+	if err != nil {
+		return nil, err
+	}
+	// The build information names modules only. A package may have a licence of its own.
+	list := exec.Command("go", "list", "-deps", "-f",
+		"{{if .Module}}{{.Module.Path}}\t{{.Module.Dir}}\t{{.Dir}}{{end}}", info.Path)
+	list.Env, list.Stderr = os.Environ(), os.Stderr
+	for _, s := range info.Settings {
+		if s.Key == "GOOS" || s.Key == "GOARCH" || s.Key == "CGO_ENABLED" {
+			list.Env = append(list.Env, s.Key+"="+s.Value)
+		}
+	}
+	out, err := list.Output()
+	if err != nil {
+		return nil, fmt.Errorf("go list %s: %w", info.Path, err)
+	}
+	goroot, err := exec.Command("go", "env", "GOROOT").Output()
+	if err != nil {
+		return nil, fmt.Errorf("go env GOROOT: %w", err)
+	}
+	roots, packages := map[string]string{"go": strings.TrimSpace(string(goroot))}, map[string][]string{}
+	for line := range strings.Lines(string(out)) {
+		f := strings.Split(strings.TrimSuffix(line, "\n"), "\t")
+		roots[f[0]], packages[f[0]] = f[1], append(packages[f[0]], f[2])
+	}
+	// Distributions move Go's licence out of its root. The Go project's modules carry the same files.
+	if _, err := os.Stat(filepath.Join(roots["go"], "LICENSE")); err != nil {
+		roots["go"] = roots["golang.org/x/sys"]
+	}
+
+	modules := [][2]string{{info.Main.Path, info.Main.Path}, {"go", "Go, its runtime and standard library, " + info.GoVersion}}
+	for _, m := range info.Deps {
+		modules = append(modules, [2]string{m.Path, m.Path + " " + m.Version})
+	}
+	var parts []part
+	for _, m := range modules {
+		path, name := m[0], m[1]
+		if roots[path] == "" {
+			return nil, fmt.Errorf("cannot find the source of %s: build the program from this tree, with a Go installation that includes its LICENSE file", name)
+		}
+		p, err := read(name, roots[path], packages[path])
+		if err != nil {
+			return nil, err
+		}
+		parts = append(parts, p)
+	}
+	return parts, nil
+}
+
+var (
+	licenceFile = regexp.MustCompile(`(?i)^(licen[cs]e|copying)(-\w+)?(\.md|\.txt)?$`)
+	noticeFile  = regexp.MustCompile(`(?i)^(notice|patents|copyright)(\.md|\.txt)?$`)
+)
+
+// read collects the notices in the root of a module, and on the way from there to each of its packages.
+func read(name, root string, packages []string) (part, error) {
+	dirs := map[string]bool{root: true}
+	for _, dir := range packages {
+		for ; len(dir) > len(root); dir = filepath.Dir(dir) {
+			dirs[dir] = true
+		}
+	}
+	p := part{name: name}
+	for _, dir := range slices.Sorted(maps.Keys(dirs)) {
+		entries, err := os.ReadDir(dir)
+		if err != nil {
+			return p, err
+		}
+		for _, e := range entries {
+			isLicence := licenceFile.MatchString(e.Name())
+			if e.IsDir() || !isLicence && !noticeFile.MatchString(e.Name()) {
+				continue
+			}
+			path := filepath.Join(dir, e.Name())
+			text, err := os.ReadFile(path)
+			if err != nil {
+				return p, err
+			}
+			p.files = append(p.files, notice{path[len(root)+1:], strings.ReplaceAll(string(text), "\r\n", "\n")})
+			if !isLicence {
+				continue
+			}
+			licence := identify(string(text))
+			if licence == "" {
+				return p, fmt.Errorf("%s has an unrecognized license: review %s, then add the license to packaging/notices or remove the dependency", name, path)
+			}
+			if !slices.Contains(p.licences, licence) {
+				p.licences = append(p.licences, licence)
+			}
+		}
+		if len(p.licences) == 0 { // the root comes first
+			return p, fmt.Errorf("%s has no license file in %s, so it cannot be redistributed; remove the dependency", name, root)
+		}
+	}
+	return p, nil
+}
+
+// known are the licences that picket may be passed on with, each by words that those after it lack.
+var known = []struct{ spdx, words string }{
+	{"MPL-2.0", "mozilla public license, version 2.0"},
+	{"Apache-2.0", "terms and conditions for use, reproduction, and distribution"},
+	{"MIT", "permission is hereby granted, free of charge, to any person obtaining a copy"},
+	{"ISC", "distribute this software for any purpose with or without fee is hereby granted"},
+	{"BSD-3-Clause", "to endorse or promote products derived from this software"},
+	{"BSD-2-Clause", "redistributions in binary form must reproduce the above copyright"},
+}
+
+var space = regexp.MustCompile(`(\s|//)+`)
+
+func identify(text string) string {
+	text = strings.ToLower(space.ReplaceAllString(text, " "))
+	for _, k := range known {
+		if strings.Contains(text, k.words) {
+			return k.spdx
+		}
+	}
+	return ""
+}
+
+func expression(parts []part) string {
+	var all []string
+	for _, p := range parts {
+		all = append(all, p.licences...)
+	}
+	slices.Sort(all)
+	return strings.Join(slices.Compact(all), " AND ")
+}
+
+const preface = `picket, from https://github.com/picket-ha/picket
+
+Copyright 2026 The picket authors
+
+picket is statically linked. These are the license notices of its components.
+The source of each component is the Go module with the given path and version;
+"go mod download PATH@VERSION" downloads it.
+`
+
+// notices is the file of all notices. A text that several parts have stands once.
+func notices(parts []part, shorten func(string) string) string {
+	var b strings.Builder
+	b.WriteString(preface)
+	first := map[string]string{}
+	for _, p := range parts {
+		fmt.Fprintf(&b, "\n%s\n%s\nLicense: %s\n", strings.Repeat("=", 78), p.name, strings.Join(p.licences, " AND "))
+		for _, f := range p.files {
+			if where, ok := first[f.text]; ok {
+				fmt.Fprintf(&b, "\n--- %s: the same as %s\n", f.path, where)
+				continue
+			}
+			first[f.text] = f.path + " of " + p.name
+			fmt.Fprintf(&b, "\n--- %s\n\n%s\n", f.path, strings.Trim(shorten(f.text), "\n"))
+		}
+	}
+	return b.String()
+}
+
+// common are the texts that every Debian has, and that a copyright file refers to (Debian Policy 12.5). What stands before
+// and after them stays: that is where the holders are named.
+var common = map[string]*regexp.Regexp{
+	"Apache-2.0": regexp.MustCompile(`(?s)[ \t]*Apache License[\s=]+_?Version 2\.0, January 2004.*additional\s+liability\.([\s_]*END OF TERMS AND CONDITIONS_?)?`),
+	"MPL-2.0":    regexp.MustCompile(`(?s)Mozilla Public License, version 2\.0\s+1\. Definitions.*Mozilla\s+Public\s+License,\s+v\.\s+2\.0\.`),
+}
+
+// blankAppendix is the advice at the end of Apache's licence, where nobody has put a name into it.
+var blankAppendix = regexp.MustCompile(`(?s)[\s#]*APPENDIX: How to apply.*Copyright [\[{]yyyy[\]}] [\[{]name of copyright owner[\]}].*limitations under the License\.`)
+
+func debianReferences(text string) string {
+	for name, licence := range common {
+		text = licence.ReplaceAllLiteralString(text, "On Debian systems the text of the licence is in\n/usr/share/common-licenses/"+name+".")
+	}
+	return blankAppendix.ReplaceAllLiteralString(text, "")
+}

@@ -33,8 +33,8 @@ func (r *Runner) Try(now time.Duration, id ids.Resource) []Request {
 		return nil
 	}
 	for _, e := range r.entries {
-		if e.spec.ID == id && !e.dropped && r.runsWithout(e) && !e.dirty && !twin(r.entries, e) {
-			e.alone, e.state, e.err, e.dirty = true, StateStarting, "", true
+		if e.spec.ID == id && !e.dropped && r.runsWithout(e) && !e.mayRun() && !twin(r.entries, e) {
+			e.run, e.trial, e.state, e.err = runPossible, trialActive, StateStarting, ""
 			return []Request{
 				r.request(e, flight{op: OpStart}, "start", r.now+r.startTimeout, e.spec.StartTimeout, r.startTimeout),
 			}
@@ -56,12 +56,12 @@ func (r *Runner) HasUnstopped() bool {
 // runsWithout reports whether the group runs without an entry. An entry whose earlier form does not stop cannot start,
 // either.
 func (r *Runner) runsWithout(e *entry) bool {
-	return !e.started &&
-		(e.alone || r.added[e.spec.ID] || (r.twins && !e.dropped && twin(r.entries, e) && r.stuck(e.spec.ID)))
+	return !e.isStarted() &&
+		(e.isOnTrial() || r.added[e.spec.ID] || (r.twins && !e.dropped && twin(r.entries, e) && r.stuck(e.spec.ID)))
 }
 
 func (r *Runner) stuck(id ids.Resource) bool {
-	return slices.ContainsFunc(r.entries, func(e *entry) bool { return e.spec.ID == id && e.stuck })
+	return slices.ContainsFunc(r.entries, func(e *entry) bool { return e.spec.ID == id && e.isStuck() })
 }
 
 // stepAlone stops added resources that did not start, while everything else runs.
@@ -70,9 +70,9 @@ func (r *Runner) stepAlone() []Request {
 	for i := len(r.entries) - 1; i >= 0; i-- {
 		e := r.entries[i]
 		switch {
-		case !e.alone || e.started || e.op != nil || (e.stuck && r.now < e.next):
-		case e.dirty:
-			e.stuck = false
+		case !e.isOnTrial() || e.op != nil || (e.isStuck() && r.now < e.next):
+		case e.mayRun():
+			e.clearStuck()
 			out = append(out, r.stop(e)...)
 		case e.dropped:
 			r.remove(i)
@@ -84,9 +84,9 @@ func (r *Runner) stepAlone() []Request {
 // setAside keeps an entry that did not stop from failing the whole group: it is tried again after a while, and with the
 // whole group.
 func (r *Runner) setAside(e *entry) bool {
-	if !e.alone || (r.phase != PhaseRunning && r.phase != PhaseStarting) {
+	if !e.isOnTrial() || (r.phase != PhaseRunning && r.phase != PhaseStarting) {
 		return false
 	}
-	e.stuck, e.next, r.stopBy, r.due = true, r.now+stuckPause, nil, after(r.now, 0)
+	e.trial, e.next, r.stopBy, r.due = trialStuck, r.now+stuckPause, nil, after(r.now, 0)
 	return true
 }

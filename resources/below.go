@@ -23,7 +23,7 @@ func (r *Runner) checkBelow(e *entry) {
 		return
 	}
 	for _, b := range r.entries[:slices.Index(r.entries, e)] {
-		if b.started && !b.dropped && b.spec.Monitor > 0 && b.state == StateRunning && r.now-b.lastWell >= belowFresh {
+		if b.isStarted() && !b.dropped && b.spec.Monitor > 0 && b.state == StateRunning && r.now-b.lastWell >= belowFresh {
 			b.beingChecked, b.next, e.reportBy = true, min(b.next, r.now), r.now+belowWait
 		}
 	}

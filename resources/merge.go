@@ -19,11 +19,13 @@ func (r *Runner) merge(specs []Spec) {
 	}
 	wanted := len(list)
 	for i, e := range old {
-		if find(list, e.spec) >= 0 || (!e.dirty && !e.adopt && e.op == nil) {
+		if find(list, e.spec) >= 0 || (!e.mayRun() && !e.adopt && e.op == nil) {
 			continue
 		}
 		e.dropped = true
-		e.dirty = e.dirty || e.adopt
+		if e.adopt {
+			e.markMayRun()
+		}
 		at := 0
 		for j := i - 1; j >= 0 && at == 0; j-- {
 			at = find(list, old[j].spec) + 1
@@ -42,7 +44,7 @@ func (r *Runner) merge(specs []Spec) {
 				replaced = i
 			}
 		}
-		if replaced >= 0 && i > replaced && e.started && !e.dropped && !r.parallel {
+		if replaced >= 0 && i > replaced && e.isStarted() && !e.dropped && !r.parallel {
 			e.redo, e.report = true, nil
 		}
 	}

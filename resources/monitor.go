@@ -10,7 +10,7 @@ import (
 func (r *Runner) stepMonitor() []Request {
 	var out []Request
 	for _, e := range r.entries {
-		if !e.started {
+		if !e.isStarted() {
 			continue
 		}
 		at, i, ok := e.check()
@@ -46,7 +46,10 @@ func (r *Runner) settle() []Request {
 	var out []Request
 	waits := false
 	for _, e := range r.entries {
-		if e.unsettled = e.unsettled && r.hung[e.spec.ID] == 0; !e.unsettled {
+		if r.hung[e.spec.ID] != 0 {
+			e.endSettling()
+		}
+		if e.run != runSettling {
 			continue
 		}
 		waits = true
@@ -187,7 +190,8 @@ func (r *Runner) monitored(e *entry, depth int, err string, c certainty) {
 		return
 	}
 	if e.unasked = c == unasked; err == "" {
-		e.unsettled, e.lastWell = false, r.now
+		e.endSettling()
+		e.lastWell = r.now
 		if depth >= e.doubted {
 			e.doubts, e.doubted = 0, 0
 		}
@@ -206,7 +210,7 @@ func (r *Runner) monitored(e *entry, depth int, err string, c certainty) {
 		err = fmt.Sprintf("%s, %d times in a row", err, e.doubts)
 	}
 	e.doubts, e.doubted = 0, 0
-	if e.unsettled && r.phase == PhaseStarting {
+	if e.run == runSettling && r.phase == PhaseStarting {
 		r.startFailed(e, "the resource started but then failed its health check: "+err)
 		return
 	}

@@ -25,7 +25,7 @@ func (r *Runner) startAll() []Request {
 			if r.phase != PhaseStarting {
 				return out // it cannot be stopped
 			}
-		case e.dropped && !e.stuck:
+		case e.dropped && !e.isStuck():
 			r.remove(i)
 		}
 	}
@@ -38,7 +38,7 @@ func (r *Runner) startAll() []Request {
 	}
 	for _, e := range r.entries {
 		switch {
-		case e.started, r.runsWithout(e):
+		case e.isStarted(), r.runsWithout(e):
 		case e.in(OpStart):
 			waits = true
 		case r.now >= *r.startBy:
@@ -72,7 +72,7 @@ func (r *Runner) stopAllNow() []Request {
 		switch {
 		case e.in(OpStop):
 			waits = true
-		case e.dirty:
+		case e.mayRun():
 			waits = true
 			if stops < parallelMax {
 				reqs := r.stop(e)

@@ -59,7 +59,7 @@ func (r *Runner) findProblem() (out Problem, ok bool) {
 	for _, e := range r.entries {
 		l := Problem{ID: e.spec.ID, Err: e.err, Since: r.now}
 		switch {
-		case r.phase == PhaseStarting && !e.dropped && (!e.started || e.redo || e.unsettled) && !r.runsWithout(e):
+		case r.phase == PhaseStarting && !e.dropped && (!e.isStarted() || e.redo || e.run == runSettling) && !r.runsWithout(e):
 			l.Op, l.Failed = OpStart, e.state == StateFailed || e.fails > 0
 			if i := slices.IndexFunc(r.entries, func(o *entry) bool { return o.in(OpStop) }); i >= 0 && l.Err == "" {
 				l.ID, l.Err = r.entries[i].spec.ID, stillStops
@@ -71,16 +71,16 @@ func (r *Runner) findProblem() (out Problem, ok bool) {
 		case r.phase == PhaseStopping && e.in(OpStart): // the stop waits for it
 			l.Op = OpStart
 			return l, true
-		case r.phase == PhaseStopping && e.dirty:
+		case r.phase == PhaseStopping && e.mayRun():
 			l.Op, l.Failed = OpStop, e.fails > 0 || r.undo
 			if out, ok = l, true; e.fails > 0 {
 				return out, true
 			}
 			out.Err = ""
-		case r.phase == PhaseRunning && e.started && e.state == StateFailed:
+		case r.phase == PhaseRunning && e.isStarted() && e.state == StateFailed:
 			l.Op, l.Failed = OpMonitor, true
 			return l, true
-		case r.phase == PhaseRunning && e.started && e.owesAnswer(r.now):
+		case r.phase == PhaseRunning && e.isStarted() && e.owesAnswer(r.now):
 			l.Op, l.Since, l.Unasked = OpMonitor, e.asked, e.unasked
 			out, ok = l, true
 		}

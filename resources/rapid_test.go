@@ -140,7 +140,7 @@ func (w *world) checkStop(q Request) {
 // beside the others, is being stopped.
 func (w *world) aside(id ids.Resource) bool {
 	return slices.ContainsFunc(w.r.entries, func(e *entry) bool {
-		return e.spec.ID == id && (e.dropped && e.alone || !e.dropped && w.r.runsWithout(e))
+		return e.spec.ID == id && (e.dropped && e.isOnTrial() || !e.dropped && w.r.runsWithout(e))
 	})
 }
 
@@ -209,6 +209,25 @@ func (w *world) check() {
 	}
 	if p == PhaseStopFailed && w.r.Failure() == "" {
 		w.t.Fatalf("stop-failed without a word")
+	}
+	for _, e := range w.r.entries {
+		w.checkStates(e)
+	}
+}
+
+// checkStates checks the conditions that the documentation of runState, proofState and trialState gives for each state.
+func (w *world) checkStates(e *entry) {
+	switch {
+	case (e.in(OpStart) || e.in(OpStop)) && e.run != runPossible:
+		w.t.Fatalf("a start or stop is in progress outside runPossible: %+v", e)
+	case e.proof == proofStale && !e.in(OpStop):
+		w.t.Fatalf("proofStale without a stop in progress: %+v", e)
+	case e.proof == proofAwaitsStart && (e.late == 0 || e.op != nil || e.run != runPossible):
+		w.t.Fatalf("proofAwaitsStart, but the entry is not waiting for an abandoned start: %+v", e)
+	case e.isOnTrial() && e.isStarted():
+		w.t.Fatalf("a started resource is on trial: %+v", e)
+	case e.isStuck() && (e.op != nil || e.run != runPossible):
+		w.t.Fatalf("trialStuck, but the entry is not waiting for another stop: %+v", e)
 	}
 }
 

@@ -49,51 +49,6 @@ type Runner struct {
 	due     *time.Duration // when a step is owed (Update returns no requests)
 }
 
-// entry is one resource of the group.
-type entry struct {
-	spec      Spec
-	state     string
-	err       string
-	adopt     bool // it may have been running before the start that is under way, which then takes it over
-	dropped   bool // no longer in the group; removed once it is stopped
-	dirty     bool // a start was asked for, or it became unknown, since the last verified stop
-	started   bool // its start went well and no stop was asked for since
-	unsettled bool // its start could not tell whether it stays, and it has not been checked since
-	op        *flight
-	// late is the number of a start that was given up without an answer. It may still take effect, so no stop is a
-	// proof while late is set.
-	late uint64
-	// stoppedEarly says that a stop succeeded while late was set: the entry now waits for that start's answer.
-	stoppedEarly bool
-	// alone says that it was started beside a group that ran without it (Try), and has not run since; stuck that it
-	// does not stop.
-	alone, stuck bool
-	// redo says that it runs and is to be stopped and started again, in its turn.
-	redo bool
-	// again says that the stop under way proves nothing: it may have looked before a given-up start took effect.
-	// Another must follow.
-	again bool
-	// fails counts the stops in a row that went wrong, retry is when the next one is due.
-	fails int
-	retry time.Duration
-	// patience is what its last start has said about checks. doubts counts those in a row that could not tell, doubted
-	// is the depth of the deepest of them.
-	patience        time.Duration
-	doubts, doubted int
-	unasked         bool // the newest check did not reach the service
-	// asked is when the newest check began, or the first of those in a row that could not tell; took how long the last
-	// good one did.
-	asked, took time.Duration
-	next        time.Duration   // when the next monitor is due
-	deep        []time.Duration // when each of the spec's deep checks is due
-	depth       int             // that of the check that failed last
-	report      *ResourceState  // monitor failure not yet drained
-	// beingChecked says that it is checked because a resource above it failed; reportBy is when that failure is
-	// reported at the latest. lastWell is when it was last found well.
-	beingChecked       bool
-	reportBy, lastWell time.Duration
-}
-
 // flight is a request that was not answered yet.
 type flight struct {
 	seq      uint64
@@ -202,9 +157,9 @@ func (r *Runner) cut() {
 	for _, e := range r.entries {
 		e.retry = min(e.retry, r.now+leastPause)
 		if f := e.op; f != nil && f.op != OpMonitor && f.deadline > r.hurry {
-			e.op, e.again, r.ends[e.spec.ID] = nil, false, f.seq
+			e.op, e.proof, r.ends[e.spec.ID] = nil, proofOpen, f.seq
 			if f.op == OpStart { // no stop is proof before it has answered
-				e.late, e.stoppedEarly = f.seq, false
+				e.late = f.seq
 			}
 		}
 	}
@@ -216,8 +171,10 @@ func (r *Runner) cut() {
 func (r *Runner) MarkUnknown(now time.Duration) {
 	r.clock(now)
 	for _, e := range r.entries {
-		e.dirty = true
-		e.again = e.again || (e.op != nil && e.op.op == OpStop)
+		e.markMayRun()
+		if e.in(OpStop) {
+			e.proof = proofStale
+		}
 	}
 	switch r.phase {
 	case PhaseStopped, PhaseStartFailed, PhaseStopFailed:
@@ -251,8 +208,10 @@ func (r *Runner) Done(now time.Duration, res Result) []Request {
 			r.answer(e, f, res)
 			return r.step()
 		case e.late == res.Seq:
-			e.late, e.stoppedEarly = 0, false
-			e.again = e.op != nil && e.op.op == OpStop
+			e.late, e.proof = 0, proofOpen
+			if e.in(OpStop) {
+				e.proof = proofStale
+			}
 			return r.step()
 		}
 	}
@@ -286,7 +245,7 @@ func (r *Runner) Check(now, d time.Duration) {
 // Next calls due at once.
 func (r *Runner) Restart(now time.Duration, id ids.Resource) bool {
 	r.clock(now)
-	i := slices.IndexFunc(r.entries, func(e *entry) bool { return (id == "" || e.spec.ID == id) && e.started && !e.dropped })
+	i := slices.IndexFunc(r.entries, func(e *entry) bool { return (id == "" || e.spec.ID == id) && e.isStarted() && !e.dropped })
 	if i < 0 || (r.phase != PhaseRunning && r.phase != PhaseStarting) {
 		return false
 	}
@@ -300,7 +259,7 @@ func (r *Runner) Restart(now time.Duration, id ids.Resource) bool {
 // redo marks an entry to be started again, and those that come after it in an ordered group.
 func (r *Runner) redo(i int) {
 	for j, e := range r.entries {
-		if e.started && (j == i || (j > i && !r.parallel)) {
+		if e.isStarted() && (j == i || (j > i && !r.parallel)) {
 			e.redo, e.report = true, nil
 		}
 	}
@@ -409,7 +368,7 @@ func (r *Runner) Next() time.Duration {
 		case e.retry > r.now && (r.phase == PhaseStopping || r.phase == PhaseStarting):
 			take(e.retry)
 		case r.phase == PhaseRunning && r.runsWithout(e):
-			if e.stuck {
+			if e.isStuck() {
 				take(e.next)
 			}
 		case e.op == nil && r.phase == PhaseRunning:

@@ -51,7 +51,7 @@ func (r *Runner) stepStart() []Request {
 		if e.unwanted() {
 			return r.stop(e)
 		}
-		if e.dropped && !e.stuck {
+		if e.dropped && !e.isStuck() {
 			r.remove(i)
 		}
 	}
@@ -60,7 +60,7 @@ func (r *Runner) stepStart() []Request {
 		r.startBy = after(r.now, r.startTime(r.startTimeout))
 	}
 	for _, e := range r.entries {
-		if e.started || r.runsWithout(e) {
+		if e.isStarted() || r.runsWithout(e) {
 			continue
 		}
 		if r.now >= *r.startBy {
@@ -84,7 +84,7 @@ func (r *Runner) stepStop() []Request {
 	}
 	for i := len(r.entries) - 1; i >= 0; i-- {
 		e := r.entries[i]
-		if e.dirty {
+		if e.mayRun() {
 			return r.stop(e)
 		}
 		if e.dropped {
@@ -105,11 +105,13 @@ func (r *Runner) rest() {
 }
 
 // unwanted says that an entry has to be stopped before the group is as its list says.
-func (e *entry) unwanted() bool { return e.dirty && !e.stuck && (e.dropped || !e.started || e.redo) }
+func (e *entry) unwanted() bool {
+	return e.mayRun() && !e.isStuck() && (e.dropped || !e.isStarted() || e.redo)
+}
 
 // start asks for the start of one resource.
 func (r *Runner) start(e *entry) Request {
-	e.state, e.err, e.dirty = StateStarting, "", true
+	e.run, e.state, e.err = runPossible, StateStarting, ""
 	return r.request(e, flight{op: OpStart}, "start", *r.startBy, r.startTime(e.spec.StartTimeout),
 		r.startTime(r.startTimeout))
 }
@@ -125,7 +127,7 @@ func (r *Runner) stop(e *entry) []Request {
 	}
 	if r.now >= *r.stopBy {
 		why := "the group's stop timeout expired before this resource could be stopped"
-		if e.stoppedEarly {
+		if e.proof == proofAwaitsStart {
 			why = "an earlier start timed out without a result and may still take effect"
 		} else if e.fails > 0 {
 			why = e.err
@@ -133,7 +135,7 @@ func (r *Runner) stop(e *entry) []Request {
 		r.stopFailed(e, why)
 		return nil
 	}
-	if e.stoppedEarly || r.now < e.retry {
+	if e.proof == proofAwaitsStart || r.now < e.retry {
 		return nil
 	}
 	if e.op != nil { // a monitor: it may take long, and a stop waits for nothing that can be ended
@@ -143,7 +145,7 @@ func (r *Runner) stop(e *entry) []Request {
 	if r.hurry > r.now {
 		by = min(by, r.hurry)
 	}
-	e.state, e.started, e.unsettled = StateStopping, false, false
+	e.run, e.state = runPossible, StateStopping
 	req := r.request(e, flight{op: OpStop}, "stop", by, e.spec.StopTimeout, r.stopTimeout)
 	if e.op.deadline == r.hurry {
 		e.op.limit = "the node's lease"
@@ -183,7 +185,7 @@ func (r *Runner) answer(e *entry, f *flight, res Result) {
 	if f.op == OpStop && err != "" && res.Advancing {
 		// The next step asks again. The budget begins anew for the whole group: what comes after it loses no time by
 		// it.
-		e.again, e.err, r.stopBy = false, err, nil
+		e.proof, e.err, r.stopBy = proofOpen, err, nil
 		return
 	}
 	switch f.op {
@@ -193,11 +195,14 @@ func (r *Runner) answer(e *entry, f *flight, res Result) {
 			r.startFailed(e, err)
 			return
 		}
-		e.state, e.err, e.started, e.alone = StateRunning, "", true, false
+		e.run, e.trial, e.state, e.err = runStarted, trialNone, StateRunning, ""
 		e.patience, e.doubts, e.doubted = res.Patience, 0, 0
 		e.schedule(r.now)
 		if res.Settles > 0 {
-			e.unsettled, e.next = r.phase == PhaseStarting, r.now+res.Settles
+			e.next = r.now + res.Settles
+			if r.phase == PhaseStarting {
+				e.run = runSettling
+			}
 		}
 	case OpStop:
 		if err != "" && e.fails > 0 && f.nearDeadline(r.now) {
@@ -222,13 +227,13 @@ func (r *Runner) stopped(e *entry, err string) {
 	switch {
 	case err != "":
 		r.tryAgain(e, err)
-	case e.again:
-		e.again = false
+	case e.proof == proofStale:
+		e.proof = proofOpen
 	case e.late != 0:
-		e.stoppedEarly = true
+		e.proof = proofAwaitsStart
 		e.state = StateUnknown
 	default:
-		e.dirty, e.adopt, e.redo = false, false, false
+		e.run, e.adopt, e.redo = runStopped, false, false
 		e.state, e.fails, e.retry = StateStopped, 0, 0
 		if r.phase == PhaseRunning {
 			r.stopBy = nil
@@ -241,7 +246,7 @@ func (r *Runner) overdue(e *entry) {
 	f := e.op
 	switch f.op {
 	case OpStart:
-		e.op, e.late, e.stoppedEarly, r.late = nil, f.seq, false, true
+		e.op, e.late, e.proof, r.late = nil, f.seq, proofOpen, true
 		r.startFailed(e, "the operation did not finish before "+f.limit+" expired")
 	case OpStop:
 		e.op = nil
@@ -260,8 +265,8 @@ func (r *Runner) overdue(e *entry) {
 // tryAgain notes why a stop failed. Another one follows after a pause as long as the group's time lasts, since the
 // cause may go away. The pauses grow, and become shorter again towards the end of that time.
 func (r *Runner) tryAgain(e *entry, why string) {
-	e.again = false
-	if r.phase != PhaseStopping && (r.phase != PhaseStarting || e.alone) {
+	e.proof = proofOpen
+	if r.phase != PhaseStopping && (r.phase != PhaseStarting || e.isOnTrial()) {
 		r.stopFailed(e, why)
 		return
 	}
@@ -277,10 +282,10 @@ func (r *Runner) tryAgain(e *entry, why string) {
 // stopped anyway.
 func (r *Runner) startFailed(e *entry, why string) {
 	e.err = why
-	if e.dirty {
+	if e.mayRun() {
 		e.state = StateFailed
 	}
-	if e.alone && (r.phase == PhaseRunning || r.phase == PhaseStarting) {
+	if e.isOnTrial() && (r.phase == PhaseRunning || r.phase == PhaseStarting) {
 		return // the others run on
 	}
 	if r.phase != PhaseStopFailed { // what may still run is the graver news
@@ -310,8 +315,14 @@ func (r *Runner) stopAll() {
 	r.phase, r.undo = PhaseStopping, false
 	r.startBy, r.stopBy = nil, nil
 	for _, e := range r.entries {
-		e.stoppedEarly, e.stuck, e.retry = false, false, 0
-		e.dirty = e.dirty || e.adopt // it may have been running all along, whether its turn had come or not
+		e.retry = 0
+		e.clearStuck()
+		if e.proof == proofAwaitsStart {
+			e.proof = proofOpen
+		}
+		if e.adopt { // it may have been running all along, whether its turn had come or not
+			e.markMayRun()
+		}
 	}
 }
 
@@ -328,7 +339,7 @@ func (r *Runner) Busy() bool {
 // settled reports whether the group is as its list says: nothing dropped is left, everything is up.
 func (r *Runner) settled() bool {
 	for _, e := range r.entries {
-		if (e.dropped && !e.stuck) || (!e.started && !r.runsWithout(e)) || e.redo {
+		if (e.dropped && !e.isStuck()) || (!e.isStarted() && !r.runsWithout(e)) || e.redo {
 			return false
 		}
 	}

@@ -68,7 +68,7 @@ var mutantList = []mutant{
 		{"plan/place.go", "case x.node.Role != state.Member:", "case false:"}}, 16, ""},
 	{"a take-over that was cut short releases what it had got to", []change{
 		{"core/owner_stop.go", "	if l.mayRun {\n		l.runner.MarkUnknown(o.now)", "	if l.mayRun && l.runner.Phase() == resources.PhaseStopped {\n		l.runner.MarkUnknown(o.now)"},
-		{"../resources/step.go", "		e.dirty = e.dirty || e.adopt // it may", "		// it may"}}, 512, ""},
+		{"../resources/step.go", "if e.adopt { // it may", "if false { // it may"}}, 512, ""},
 	{"a leader waits to hear its own new boot", []change{
 		{"core/leader_facts.go", "if fe.Target.Node == d.opt.Self && d.inc.Gen != 0 {", "if false {"}}, 1, ""},
 	{"a lost lease is never begun anew", []change{

@@ -1,0 +1,144 @@
+package resources
+
+import "time"
+
+// entry is one resource of the group. Three state machines describe it: run says whether the resource may be running,
+// proof says whether a successful stop would prove that it is not, and trial says whether it is handled apart from the
+// rest of the group.
+type entry struct {
+	spec  Spec
+	run   runState
+	proof proofState
+	trial trialState
+
+	// state and err are what Resources reports. state also records the result of the last health check, so it cannot be
+	// derived from run. It never decides whether the resource may still be running.
+	state string
+	err   string
+
+	// The following flags are independent facts and not stages: they can hold together, and none of them is tied to
+	// one of the states above.
+	adopt   bool // it may have been running before the start that is under way, which then takes it over
+	dropped bool // no longer in the group; removed once it is stopped
+	redo    bool // it is to be stopped and started again in its turn; a verified stop clears the flag
+
+	op *flight
+	// late is the number of a start that was given up without an answer. It may still take effect, so no stop is a
+	// proof while late is set.
+	late uint64
+	// fails counts the stops in a row that went wrong, retry is when the next one is due.
+	fails int
+	retry time.Duration
+
+	// The remaining fields belong to the health checks. unasked and beingChecked are independent of each other and of
+	// the states above.
+
+	// patience is what its last start has said about checks. doubts counts those in a row that could not tell, doubted
+	// is the depth of the deepest of them.
+	patience        time.Duration
+	doubts, doubted int
+	unasked         bool // the newest check did not reach the service
+	// asked is when the newest check began, or the first of those in a row that could not tell; took how long the last
+	// good one did.
+	asked, took time.Duration
+	next        time.Duration   // when the next monitor is due
+	deep        []time.Duration // when each of the spec's deep checks is due
+	depth       int             // that of the check that failed last
+	report      *ResourceState  // monitor failure not yet drained
+	// beingChecked says that it is checked because a resource above it failed; reportBy is when that failure is
+	// reported at the latest. lastWell is when it was last found well.
+	beingChecked       bool
+	reportBy, lastWell time.Duration
+}
+
+// runState is what the runner knows about whether a resource is running. The group counts as stopped only when every
+// entry is in runStopped.
+type runState uint8
+
+const (
+	// runStopped means that the resource needs no stop: it was never started, or a stop has been verified since. The
+	// entry moves to runPossible when a start is requested, when MarkUnknown is called, or when an entry with adopt is
+	// dropped or its group begins to stop.
+	runStopped runState = iota
+	// runPossible means that the resource may be running but does not count as started: a start or stop is in progress
+	// or has failed, or nothing is known. A successful start leads to runSettling or runStarted. A verified stop (see
+	// proofState) leads to runStopped, and is the only way to return to that state.
+	runPossible
+	// runSettling means that a start in PhaseStarting succeeded but could not tell whether the service stays up
+	// (StartInfo.Settles). The group does not reach PhaseRunning yet, and a failed health check counts as a failed start.
+	// The entry moves to runStarted after a successful health check, or when no check is possible because an earlier one
+	// has not returned. It moves to runPossible when a stop is requested.
+	runSettling
+	// runStarted means that the start succeeded. A failed health check does not change this state. The entry moves to
+	// runPossible when a stop is requested.
+	runStarted
+)
+
+// mayRun reports whether the resource needs a verified stop before the group counts as stopped.
+func (e *entry) mayRun() bool { return e.run != runStopped }
+
+// isStarted reports whether the last start succeeded and no stop has been requested since.
+func (e *entry) isStarted() bool { return e.run == runSettling || e.run == runStarted }
+
+// markMayRun makes the resource need a verified stop. A started resource remains started.
+func (e *entry) markMayRun() {
+	if e.run == runStopped {
+		e.run = runPossible
+	}
+}
+
+// endSettling stops waiting for the first health check of a settling resource. It has no effect in other states.
+func (e *entry) endSettling() {
+	if e.run == runSettling {
+		e.run = runStarted
+	}
+}
+
+// proofState tracks the verification of a stop. A successful stop proves that the resource is down only if no start can
+// have taken effect after the stop examined it.
+type proofState uint8
+
+const (
+	// proofOpen is the normal state. A successful stop is verified, unless an abandoned start (entry.late) has not
+	// returned, in which case the entry moves to proofAwaitsStart. The entry moves to proofStale if the abandoned start
+	// returns, or MarkUnknown is called, while a stop is in progress.
+	proofOpen proofState = iota
+	// proofStale means that a stop is in progress and will prove nothing, so another stop must follow. The entry returns
+	// to proofOpen when the stop ends, whatever its result, or is abandoned.
+	proofStale
+	// proofAwaitsStart means that a stop succeeded while an abandoned start could still take effect. No operation is in
+	// progress, and no further stop is requested in this state. The entry returns to proofOpen, and is stopped again,
+	// when that start returns or when a new stop of the whole group begins.
+	proofAwaitsStart
+)
+
+// trialState says whether a resource is on trial: Try started it beside a group that runs without it, and it has not
+// started successfully since. While the group is starting or running, the failures of such a resource do not fail the
+// group.
+type trialState uint8
+
+const (
+	// trialNone means that the resource is not on trial. Try moves the entry to trialActive.
+	trialNone trialState = iota
+	// trialActive means that the start by Try is in progress or has failed. After a failure the resource is stopped on its
+	// own, and remains in this state, even across a stop of the group, until Try starts it successfully. That leads to
+	// trialNone. A stop that fails while the group is starting or running leads to trialStuck.
+	trialActive
+	// trialStuck means that the resource failed to stop and may still be running (runPossible). No operation is in
+	// progress, and the group carries on without it. The entry returns to trialActive, and the stop is retried, after
+	// stuckPause in a running group or when a stop of the whole group begins.
+	trialStuck
+)
+
+// isOnTrial reports whether Try started the resource and it has not started successfully since.
+func (e *entry) isOnTrial() bool { return e.trial != trialNone }
+
+// isStuck reports whether the resource is on trial and waits for its failed stop to be retried.
+func (e *entry) isStuck() bool { return e.trial == trialStuck }
+
+// clearStuck allows the stop of a stuck resource to be retried. It has no effect in other states.
+func (e *entry) clearStuck() {
+	if e.trial == trialStuck {
+		e.trial = trialActive
+	}
+}

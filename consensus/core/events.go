@@ -405,7 +405,7 @@ type Renew struct {
 	// Advances are the stops that were given more time; an older leader does not know them.
 	Advances []Advance `json:"advances,omitempty"`
 	// Doings are the groups that are not as the log has them, likewise.
-	Doings []plan.Doing `json:"doings,omitempty"`
+	Doings []plan.GroupActivity `json:"doings,omitempty"`
 }
 
 // Renewed is the grant of one renewal. Index is the entry that the owner must have applied to act on it: what was

@@ -4,7 +4,7 @@ import "github.com/picket-ha/picket/consensus/plan"
 
 // Examined is all that nodes were last found to be unable to start. Every node is told, so that the one which leads
 // after the owner's death knows it, too.
-type Examined []plan.Cannot
+type Examined []plan.StartBlocker
 
 func (Examined) event() {}
 
@@ -14,10 +14,10 @@ type Inspected plan.Inspection
 func (Inspected) event() {}
 
 // cannot lists the findings that the log has not overtaken.
-func (d *leader) cannot() []plan.Cannot {
-	var out []plan.Cannot
+func (d *leader) cannot() []plan.StartBlocker {
+	var out []plan.StartBlocker
 	for _, c := range d.examined {
-		if c.Stands(&d.st) {
+		if c.StillApplies(&d.st) {
 			out = append(out, c)
 		}
 	}

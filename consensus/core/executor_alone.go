@@ -40,7 +40,7 @@ func (x *executor) giveBack() {
 		if n.Name == x.opt.Self || n.Left || n.Maintenance || x.peers.hears(n.Name) || !x.isVoter(n.Name) {
 			continue
 		}
-		if fe, dev := plan.Taken(&x.st, n.Name); fe != nil {
+		if fe, dev := plan.PowerToRestore(&x.st, n.Name); fe != nil {
 			off = append(off, Power{
 				Fence:    fe.ID,
 				Node:     n.Name,

@@ -89,7 +89,7 @@ func TestLateLeaderBlamesNobody(t *testing.T) {
 	b.commit("standby n3") // which n2 cannot have yet
 	b.now += 30 * secs
 	b.step(Late{By: 30 * secs})
-	if f := b.fact("n2"); f.Lag >= b.c.timing.Dead || !f.Replicates(b.c.timing) {
+	if f := b.fact("n2"); f.Lag >= b.c.timing.Dead || !f.IsReplicating(b.c.timing) {
 		t.Errorf("after 30 s in which nothing was heard: %+v", f)
 	}
 	b.hear(secs, nil)
@@ -98,7 +98,7 @@ func TestLateLeaderBlamesNobody(t *testing.T) {
 			hb.Session, hb.Start, hb.Applied = 9, 2, 1
 		}
 	})
-	if f := b.fact("n2"); !f.Replicates(b.c.timing) {
+	if f := b.fact("n2"); !f.IsReplicating(b.c.timing) {
 		t.Errorf("a process that has just started: %+v", f)
 	}
 }

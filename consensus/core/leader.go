@@ -193,7 +193,7 @@ type Decision struct {
 // note counts a decision that differs from the one before in more than numbers. A leader decides many times
 // a second, and nearly always the same.
 func (d *leader) note() {
-	if d.noted != 0 && d.decision.Term == d.term && d.decision.Plan.Same(d.plan) {
+	if d.noted != 0 && d.decision.Term == d.term && d.decision.Plan.Equivalent(d.plan) {
 		return
 	}
 	d.noted++
@@ -315,7 +315,7 @@ func (d *leader) stands(from ids.Node, a Ask) bool {
 	for _, t := range f.Attempts {
 		if t.N == a.N {
 			return t.End == 0 && t.Executor == from && !slices.Contains(d.expired(f), t.N) &&
-				(t.Op != fencing.OpOff || f.Open() && !t.Former && !plan.Carries(d.st, d.facts(), f.Target.Node))
+				(t.Op != fencing.OpOff || f.Open() && !t.Former && !plan.QuorumDependsOn(d.st, d.facts(), f.Target.Node))
 		}
 	}
 	return false

@@ -222,7 +222,7 @@ func (d *leader) facts() plan.Facts {
 		f.Fences = append(f.Fences, ff)
 	}
 	for _, x := range d.st.Endings() {
-		f.Endings = append(f.Endings, plan.EndingAge{Entry: x.Entry, Age: since(d.marks.ending, x.Entry, d.now)})
+		f.Endings = append(f.Endings, plan.ExpiryAge{Entry: x.Entry, Age: since(d.marks.ending, x.Entry, d.now)})
 	}
 	f.Doings, f.Unserved = d.doingsNow(), d.unserved()
 	for i := range d.st.Nodes {

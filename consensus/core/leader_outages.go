@@ -26,7 +26,7 @@ func (d *leader) outages(cmd state.Command) {
 	}
 	if c, ok := cmd.(state.Started); ok { // what its owner said before is over
 		for n, x := range d.doings {
-			x.list = slices.DeleteFunc(slices.Clone(x.list), func(y plan.Doing) bool { return y.Group == c.Group })
+			x.list = slices.DeleteFunc(slices.Clone(x.list), func(y plan.GroupActivity) bool { return y.Group == c.Group })
 			d.doings[n] = x
 		}
 	}
@@ -80,18 +80,18 @@ func (d *leader) unanswered(g *state.Group) time.Duration {
 }
 
 // unserved is that as facts. What a snapshot brought is as old as this process knows it.
-func (d *leader) unserved() (out []plan.Unserved) {
+func (d *leader) unserved() (out []plan.Outage) {
 	for i := range d.st.Groups {
 		g := &d.st.Groups[i]
 		x, known := d.marks.outage[g.Name]
 		if !known && g.Phase != state.PhaseStarted && !g.Stopped {
-			x = outage{since: d.now, failed: plan.Failing(g), older: true}
+			x = outage{since: d.now, failed: plan.IsDisplacedByFailure(g), older: true}
 		} else if !known {
 			continue
 		}
 		x = x.ownedBy(g, d.now)
 		d.marks.outage[g.Name] = x
-		u := plan.Unserved{Group: g.Name, Age: d.now - x.since, Failed: x.failed, Older: x.older}
+		u := plan.Outage{Group: g.Name, Age: d.now - x.since, Failed: x.failed, Older: x.older}
 		if g.Epoch == 0 {
 			u.Unowned = d.now - max(x.freed, d.settled) // Reports need a leader.
 		}

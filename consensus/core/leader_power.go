@@ -14,7 +14,7 @@ import (
 func (d *leader) expired(f *state.Fence) []int {
 	var out []int
 	for _, a := range f.Attempts {
-		if d.st.Unsettled(a) && d.exceeded(d.lastWord(f, a), a.Deadline+plan.SessionLife) {
+		if d.st.Unsettled(a) && d.exceeded(d.lastWord(f, a), a.Deadline+plan.BMCSessionLifetime) {
 			out = append(out, a.N)
 		}
 	}

@@ -9,7 +9,7 @@ import (
 // TestWaitForLateCommand: a leader that is restarted goes on with the wait of its predecessor, and never cuts it short.
 // A machine that boots again has another clock, of which nothing is known.
 func TestWaitForLateCommand(t *testing.T) {
-	const whole, before = 15*secs + plan.SessionLife, 50 * secs
+	const whole, before = 15*secs + plan.BMCSessionLifetime, 50 * secs
 	for name, reboots := range map[string]bool{"its machine runs on": false, "its machine boots again": true} {
 		t.Run(name, func(t *testing.T) {
 			s := cluster(t, "up n3 boot=c", "up n2 boot=old uuid=2", "up n1 boot=a session=77", "want web stopped",

@@ -27,7 +27,7 @@ func (d *leader) lasts() time.Duration {
 			span = min(span, d.timing.Dead-n.Lag)
 		}
 	}
-	if span <= decideEvery || !plan.Decide(d.st, later(d.known.Rested(d.st), span)).Same(d.plan) {
+	if span <= decideEvery || !plan.Decide(d.st, later(d.known.AtSteadyState(d.st), span)).Equivalent(d.plan) {
 		return decideEvery
 	}
 	return span
@@ -58,7 +58,7 @@ func (d *leader) atRest() bool {
 	}
 	for i := range d.st.Fences {
 		f := &d.st.Fences[i]
-		if owed, _ := plan.PowerOwed(&d.st, f); owed != "" || f.Open() ||
+		if owed, _ := plan.PendingPowerOn(&d.st, f); owed != "" || f.Open() ||
 			slices.ContainsFunc(f.Attempts, d.st.Unsettled) {
 			return false
 		}

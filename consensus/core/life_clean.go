@@ -35,7 +35,7 @@ func (n *life) sayCleans() {
 func (n *life) reportBlockedCleanup() {
 	for _, l := range n.owner.locals() {
 		problem, ok := l.runner.Problem(n.now)
-		if !l.stray || !ok || !n.passed(l.since, plan.Lasting) {
+		if !l.stray || !ok || !n.passed(l.since, plan.SlowOperationThreshold) {
 			continue
 		}
 		if n.leader != "" && (n.blockedAt == 0 || n.passed(n.blockedAt, n.timing.Retry)) {
@@ -92,7 +92,7 @@ func (d *leader) expectsCleans(n *state.Node) bool {
 
 // justReleased lists the groups of a node that have had no owner for less than Dead, sorted by name. Other groups do not wait
 // for a report that has not come, so a daemon in a crash loop cannot keep them down.
-func (d *leader) justReleased(unserved []plan.Unserved, n ids.Node) (out []ids.Group) {
+func (d *leader) justReleased(unserved []plan.Outage, n ids.Node) (out []ids.Group) {
 	for _, u := range unserved {
 		conf := d.st.Config.Group(u.Group)
 		if conf != nil && slices.Contains(conf.Nodes, n) && d.st.Group(u.Group).Epoch == 0 && u.Unowned < d.timing.Dead {

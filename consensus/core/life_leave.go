@@ -108,7 +108,7 @@ func (n *life) finishing() bool {
 	}
 	for i := range n.st.Fences {
 		f := &n.st.Fences[i]
-		if owed, _ := plan.PowerOwed(&n.st, f); owed != "" || (f.Open() && len(f.Devices) > 0) {
+		if owed, _ := plan.PendingPowerOn(&n.st, f); owed != "" || (f.Open() && len(f.Devices) > 0) {
 			return true
 		}
 	}

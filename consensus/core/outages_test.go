@@ -83,7 +83,7 @@ func TestOutageBeganBeforeItsStop(t *testing.T) {
 	b.holdRuns = true
 	d := b.c.lead
 	g := d.st.Group("web")
-	d.doings[g.Owner.Node] = doings{list: []plan.Doing{{Group: g.Name, Epoch: g.Epoch, Op: "monitor", For: 8 * secs}}, at: d.now}
+	d.doings[g.Owner.Node] = doings{list: []plan.GroupActivity{{Group: g.Name, Epoch: g.Epoch, Op: "monitor", For: 8 * secs}}, at: d.now}
 	b.commit("revoke web why=CONFIG_CHANGED for=5m")
 	b.hear(3*secs, nil)
 	if got := b.told(); got.For < 11*secs {
@@ -109,7 +109,7 @@ func TestRestartOutlivesItsLeader(t *testing.T) {
 // A reload of its owner does not make a service answer; the word of the process that asked does.
 func TestUnansweredOutlivesAReload(t *testing.T) {
 	old, next := ids.Incarnation{Node: "n1", Boot: "a", Gen: 1}, ids.Incarnation{Node: "n1", Boot: "a", Gen: 2}
-	d := doings{}.after(Renew{Inc: old, Doings: []plan.Doing{{Group: "web", Op: "monitor", For: 2 * secs}}}, 100*secs)
+	d := doings{}.after(Renew{Inc: old, Doings: []plan.GroupActivity{{Group: "web", Op: "monitor", For: 2 * secs}}}, 100*secs)
 	if got := d.after(Renew{Inc: old}, 101*secs).list; len(got) != 0 {
 		t.Errorf("it has answered: %+v", got)
 	}

@@ -199,7 +199,7 @@ func (o *owner) startAdded(l *local, id ids.Resource, t try) {
 		l.tries = map[ids.Resource]try{}
 	}
 	t.n++
-	t.next = o.now + plan.Pause(t.n)
+	t.next = o.now + plan.StartRetryDelay(t.n)
 	l.tries[id] = t
 	o.run(l, reqs)
 }

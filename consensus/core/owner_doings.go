@@ -21,14 +21,14 @@ const (
 )
 
 // doings lists the groups that are not as the log has them, as they go with every renewal.
-func (o *owner) doings() []plan.Doing {
-	var out []plan.Doing
+func (o *owner) doings() []plan.GroupActivity {
+	var out []plan.GroupActivity
 	for _, l := range o.locals() {
 		x, ok := l.runner.Problem(o.now)
 		if !ok || l.stray || l.final || len(out) == maxDoings {
 			continue
 		}
-		d := plan.Doing{
+		d := plan.GroupActivity{
 			Group:      l.name,
 			Epoch:      l.epoch,
 			Resource:   x.ID,
@@ -39,7 +39,7 @@ func (o *owner) doings() []plan.Doing {
 			Incomplete: l.firstStopped != 0,
 		}
 		if l.mayRun && x.Op != resources.OpStop { // what an earlier process left running is taken over, and serves meanwhile
-			if d.Op, d.Failed = string(resources.OpMonitor), false; d.For < plan.Lasting {
+			if d.Op, d.Failed = string(resources.OpMonitor), false; d.For < plan.SlowOperationThreshold {
 				continue
 			}
 		}
@@ -61,7 +61,7 @@ func clipWhy(why string) string {
 
 // doings is what an owner said with its newest renewal.
 type doings struct {
-	list []plan.Doing
+	list []plan.GroupActivity
 	at   time.Duration
 	inc  ids.Incarnation
 	// replaced is when that process first spoke in the place of another.
@@ -70,7 +70,7 @@ type doings struct {
 
 // inherited is for how long a check that had no answer counts against a group after its owner's daemon was replaced: the
 // next one has not asked yet.
-const inherited = plan.Lasting / 2
+const inherited = plan.SlowOperationThreshold / 2
 
 // after is what holds once an owner has renewed.
 func (was doings) after(r Renew, now time.Duration) doings {
@@ -79,7 +79,7 @@ func (was doings) after(r Renew, now time.Duration) doings {
 		is.replaced = now
 	}
 	for _, x := range was.list {
-		said := func(y plan.Doing) bool { return y.Group == x.Group }
+		said := func(y plan.GroupActivity) bool { return y.Group == x.Group }
 		if now-is.replaced < inherited && (was.inc != r.Inc || x.Inherited) && x.Op == "monitor" && !slices.ContainsFunc(r.Doings, said) {
 			x.For, x.Inherited = x.For+now-was.at, true
 			is.list = append(slices.Clip(is.list), x)
@@ -90,8 +90,8 @@ func (was doings) after(r Renew, now time.Duration) doings {
 
 // doingsNow is what all owners say, as of now. Of a restart after a failure the log tells where they do not: a new leader
 // has had no renewal yet, and a reloaded owner does not know yet what it has taken over.
-func (d *leader) doingsNow() []plan.Doing {
-	var out []plan.Doing
+func (d *leader) doingsNow() []plan.GroupActivity {
+	var out []plan.GroupActivity
 	for _, n := range slices.Sorted(maps.Keys(d.doings)) {
 		for _, x := range d.doings[n].list {
 			x.For += d.now - d.doings[n].at
@@ -100,9 +100,9 @@ func (d *leader) doingsNow() []plan.Doing {
 	}
 	for i := range d.st.Groups {
 		g := &d.st.Groups[i]
-		said := func(x plan.Doing) bool { return x.Group == g.Name && x.Epoch == g.Epoch }
+		said := func(x plan.GroupActivity) bool { return x.Group == g.Name && x.Epoch == g.Epoch }
 		if d.recovers(g) && g.Phase == state.PhaseStarted && !d.st.HandsOff(g) && !slices.ContainsFunc(out, said) {
-			out = append(out, plan.Doing{Group: g.Name, Epoch: g.Epoch, Resource: g.Restart, Op: string(resources.OpStart), Failed: true})
+			out = append(out, plan.GroupActivity{Group: g.Name, Epoch: g.Epoch, Resource: g.Restart, Op: string(resources.OpStart), Failed: true})
 		}
 	}
 	return out

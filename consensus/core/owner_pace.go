@@ -167,7 +167,7 @@ func (o *owner) prepareAhead(cmd state.Command, decide func() plan.Plan) {
 	}
 	for _, x := range decide().Groups {
 		g := o.st.Group(x.Name)
-		if g.Epoch == 0 || !g.Owner.SameBoot(f.Target) || x.Heir() != o.opt.Self {
+		if g.Epoch == 0 || !g.Owner.SameBoot(f.Target) || x.FailoverTarget() != o.opt.Self {
 			continue
 		}
 		for _, r := range g.Held {

@@ -111,5 +111,5 @@ func (p *peers) replicates(n ids.Node) bool {
 	}
 	f := plan.NodeFact{Mute: p.unanswered(n)}
 	f.Lag, f.Still = p.lag(n)
-	return p.hears(n) && f.Replicates(p.timing)
+	return p.hears(n) && f.IsReplicating(p.timing)
 }

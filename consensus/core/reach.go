@@ -252,19 +252,19 @@ func (v *reach) well(nodes []plan.NodeFact, list []plan.ReachFact) {
 }
 
 // compare says which nodes reach more than which others, and since when.
-func (v *reach) compare(list []plan.ReachFact) []plan.AheadFact {
+func (v *reach) compare(list []plan.ReachFact) []plan.PingLeadFact {
 	conf := v.st.Config.Connectivity
 	if conf == nil {
 		clear(v.ahead)
 		return nil
 	}
-	var out []plan.AheadFact
+	var out []plan.PingLeadFact
 	now := make(map[aheadKey]time.Duration, len(v.ahead))
 	for _, a := range list {
 		for _, b := range list {
-			if k := (aheadKey{a.Node, b.Node}); plan.Ahead(conf, a, b) {
-				f, w := plan.AheadFact{Node: a.Node, Than: b.Node, For: since(v.ahead, k, v.now)}, v.words[a.Node]
-				f.Regained = w.hasRegained && v.now-w.regained < f.For+plan.FindAgain
+			if k := (aheadKey{a.Node, b.Node}); plan.ReachesMorePingNodes(conf, a, b) {
+				f, w := plan.PingLeadFact{Node: a.Node, Than: b.Node, For: since(v.ahead, k, v.now)}, v.words[a.Node]
+				f.Regained = w.hasRegained && v.now-w.regained < f.For+plan.PingRecoverySkew
 				out = append(out, f)
 				now[k] = v.ahead[k]
 			}
@@ -311,9 +311,9 @@ func (v *reach) tellOf(was, is Reach) {
 	}
 	for _, nic := range is.Down {
 		if !slices.Contains(was.Down, nic) {
-			r := plan.NICDown(v.opt.Self, nic, is.Off)
+			r := plan.NICDownReason(v.opt.Self, nic, is.Off)
 			if slices.Contains(is.Absent, nic) {
-				r = plan.NoNIC(v.opt.Self, nic, is.NICs)
+				r = plan.MissingNICReason(v.opt.Self, nic, is.NICs)
 			}
 			v.linkChanged(heartbeat.Path{Peer: v.opt.Self, Interface: nic}, heartbeat.LinkDead, r, "", "")
 		}

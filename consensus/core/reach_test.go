@@ -103,7 +103,7 @@ func TestPingNodeReturns(t *testing.T) {
 	b = pinging(t)
 	b.step(blind)
 	b.watch(3*secs, says(blind))
-	if at, want := b.watch(6*secs, says(sees)), damping+plan.FindAgain; at < want || at > want+200*time.Millisecond {
+	if at, want := b.watch(6*secs, says(sees)), damping+plan.PingRecoverySkew; at < want || at > want+200*time.Millisecond {
 		t.Errorf("n1 does not find it, and it moved after %s, not %s", at, want)
 	}
 }

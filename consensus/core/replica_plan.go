@@ -157,7 +157,7 @@ func (p ReplicaPlan) Event(was *state.Copy, now state.Copy) reason.Reason {
 	case was != nil && was.Is == now.Is && was.Why == now.Why:
 		return reason.Reason{}
 	case now.Is != state.CopyReady || now.Why != "":
-		return plan.CopyReason(&p.Config, now)
+		return plan.ReplicaReason(&p.Config, now)
 	case p.Config.Copies == state.Followed:
 		return reason.New(reason.Leads, "node", string(now.Node), "resource", string(p.id))
 	}

@@ -9,8 +9,8 @@ import (
 	"github.com/picket-ha/picket/consensus/state"
 )
 
-// Cannot is a resource of a group that a node cannot start, and why.
-type Cannot struct {
+// StartBlocker is a resource of a group that a node cannot start, and why.
+type StartBlocker struct {
 	Group    ids.Group    `json:"group"`
 	Resource ids.Resource `json:"resource"`
 	Node     ids.Node     `json:"node"`
@@ -18,19 +18,19 @@ type Cannot struct {
 }
 
 // Reason says it to people.
-func (c Cannot) Reason() reason.Reason {
+func (c StartBlocker) Reason() reason.Reason {
 	return reason.New(reason.CannotStartThere, "group", string(c.Group), "node", string(c.Node), "resource", string(c.Resource), "why", c.Why)
 }
 
-// Stands reports whether the log has not overtaken the finding. A group that runs there by now lacks nothing, whatever
+// StillApplies reports whether the log has not overtaken the finding. A group that runs there by now lacks nothing, whatever
 // was found, and neither does a copy that is ready.
-func (c Cannot) Stands(s *state.State) bool {
+func (c StartBlocker) StillApplies(s *state.State) bool {
 	g, x := s.Group(c.Group), s.Copy(c.Resource, c.Node)
 	return g != nil && (x == nil || x.Is != state.CopyReady) && (g.Phase != state.PhaseStarted || g.Owner.Node != c.Node)
 }
 
 // byPlace orders findings by group and node. Those of one place stay in the order of the group's resources.
-func byPlace(a, b Cannot) int {
+func byPlace(a, b StartBlocker) int {
 	return cmp.Or(cmp.Compare(a.Group, b.Group), cmp.Compare(a.Node, b.Node))
 }
 
@@ -41,7 +41,7 @@ func (p *placement) unable(f Facts, n ids.Node) reason.Reason {
 	if p.group.MoveTo == n || p.group.Epoch != 0 && p.group.Owner.Node == n {
 		return reason.Reason{}
 	}
-	here := Cannot{Group: p.group.Name, Node: n}
+	here := StartBlocker{Group: p.group.Name, Node: n}
 	first, _ := slices.BinarySearchFunc(f.Cannot, here, byPlace)
 	for _, c := range f.Cannot[first:] {
 		if byPlace(c, here) != 0 {

@@ -14,14 +14,14 @@ import (
 func TestTroubleOfWhatCannotStart(t *testing.T) {
 	s, f := large(t, 1)
 	g := s.Groups[0]
-	var list []plan.Cannot
+	var list []plan.StartBlocker
 	for _, n := range s.Config.Groups[0].Nodes {
 		if n != g.Owner.Node {
-			list = append(list, plan.Cannot{Group: g.Name, Resource: s.Config.Groups[0].Resources[0].ID, Node: n, Why: "the package is gone"})
+			list = append(list, plan.StartBlocker{Group: g.Name, Resource: s.Config.Groups[0].Resources[0].ID, Node: n, Why: "the package is gone"})
 		}
 	}
 	f.Cannot = list
-	lose := plan.Promise(s, f, plan.Assume{})
+	lose := plan.PredictSurvival(s, f, plan.Assumptions{})
 	got := plan.Troubles(s, f, plan.Decide(s, f), lose)
 	if len(got) != 1 || got[0].Down || !strings.Contains(got[0].Cause, "the package is gone") ||
 		!strings.HasPrefix(got[0].Cause, "no node can take over if "+string(g.Owner.Node)) {
@@ -46,7 +46,7 @@ func TestFindingLeavesTheLastResort(t *testing.T) {
 	for _, n := range conf.Nodes {
 		g.Failures = append(g.Failures, state.Failure{Node: n, Index: 1, Count: 4, Recent: []uint64{1, 1, 1, 1}, Barred: true, Why: "it crashed"})
 		for _, r := range conf.Resources {
-			f.Cannot = append(f.Cannot, plan.Cannot{Group: g.Name, Resource: r.ID, Node: n, Why: "it seems to be gone"})
+			f.Cannot = append(f.Cannot, plan.StartBlocker{Group: g.Name, Resource: r.ID, Node: n, Why: "it seems to be gone"})
 		}
 	}
 	f.Failures = []plan.FailureFact{{Entry: 1, Age: time.Minute}}

@@ -11,9 +11,9 @@ import (
 	"github.com/picket-ha/picket/consensus/state"
 )
 
-// ReportPatience is how long a failover waits for every replica to report after the last owner has ended. Then it chooses
+// ReplicaReportTimeout is how long a failover waits for every replica to report after the last owner has ended. Then it chooses
 // among those that have: a node whose data disk hangs never reports.
-const ReportPatience = 10 * time.Second
+const ReplicaReportTimeout = 10 * time.Second
 
 // copies says what speaks against a node for the copies that the group needs there.
 func (p *placement) copies(s *state.State, n ids.Node) reason.Reason {
@@ -38,7 +38,7 @@ func (p *placement) copies(s *state.State, n ids.Node) reason.Reason {
 		case owns && r.Copies == state.Promoted && c.Is != state.CopyLost:
 			// What is wrong with a primary its monitor says, and on_fail decides.
 		default:
-			return CopyReason(r, *c)
+			return ReplicaReason(r, *c)
 		}
 	}
 	return reason.Reason{}
@@ -54,8 +54,8 @@ func (p *placement) besideStopped(s *state.State) reason.Reason {
 	return reason.Reason{}
 }
 
-// CopyReason says how a copy is that is not well.
-func CopyReason(r *state.ResourceConfig, c state.Copy) reason.Reason {
+// ReplicaReason says how a copy is that is not well.
+func ReplicaReason(r *state.ResourceConfig, c state.Copy) reason.Reason {
 	code := reason.CopyBusy
 	switch {
 	case c.Is == state.CopyFailed || c.Is == state.CopyLost:
@@ -77,7 +77,7 @@ func (p *placement) deserted(s *state.State) reason.Reason {
 	owner := p.group.Owner.Node
 	for r := range s.Config.Needs(p.conf) {
 		if c := s.Copy(r.ID, owner); r.Copies == state.Followed && c != nil && c.Is != state.CopyReady {
-			return CopyReason(r, *c)
+			return ReplicaReason(r, *c)
 		}
 	}
 	if p.best.IsZero() || p.best.Node == owner || !p.wait.IsZero() {
@@ -184,11 +184,11 @@ func (p *placement) waitsForCopy(s *state.State, views nodeViews) (string, reaso
 	}
 	for _, n := range nodes {
 		// Nothing has to be given up for a node that is up with its copy: what keeps the group from it is the cause.
-		if x := views.get(n); x != nil && x.here && !x.lost && !x.condemned() && Usable(s, p.conf, n) {
+		if x := views.get(n); x != nil && x.here && !x.lost && !x.condemned() && HasUsableReplicas(s, p.conf, n) {
 			if slices.Contains(p.conf.Nodes, n) {
 				return "", reason.Reason{}
 			}
-			args = append(args, "do", Relist(p.group.Name, n))
+			args = append(args, "do", KeepNodeListedAdvice(p.group.Name, n))
 		}
 	}
 	var there []Verdict
@@ -197,7 +197,7 @@ func (p *placement) waitsForCopy(s *state.State, views nodeViews) (string, reaso
 			if c := s.Copy(resource, v.Node); v.Reason.Code == reason.CopyBehind && c == nil {
 				return "starting", reason.New(reason.CopyUnheard, "node", string(v.Node), "resource", string(resource))
 			} else if v.Reason.Code == reason.CopyBehind && c.Is == state.CopyFailed {
-				v.Reason = CopyReason(p.conf.Resource(resource), *c)
+				v.Reason = ReplicaReason(p.conf.Resource(resource), *c)
 			} else if x := views.get(v.Node); x != nil && !x.here && slices.Contains(commands, v.Reason.Code) {
 				v.Reason = reason.New(reason.NodeLost, "node", string(v.Node), "why", x.lostWhy()) // its standby is not the cause
 			}
@@ -208,8 +208,8 @@ func (p *placement) waitsForCopy(s *state.State, views nodeViews) (string, reaso
 	return "held", reason.New(reason.WaitsForNewer, append(args, "nodes", state.Names(slices.Concat(nodes, unheard)), "why", why)...)
 }
 
-// Usable reports whether a node has every write of a group, and has not said that its copy is broken.
-func Usable(s *state.State, g *state.GroupConfig, n ids.Node) bool {
+// HasUsableReplicas reports whether a node has every write of a group, and has not said that its copy is broken.
+func HasUsableReplicas(s *state.State, g *state.GroupConfig, n ids.Node) bool {
 	_, lacks := s.Lacks(g, n)
 	return lacks == nil && !slices.ContainsFunc(g.Resources, func(r state.ResourceConfig) bool {
 		return r.Copies == state.Promoted && broken(s.Copy(r.ID, n))
@@ -222,13 +222,13 @@ func broken(c *state.Copy) bool {
 
 func ails(c *state.Copy) bool { return c != nil && c.Is == state.CopyReady && c.Why != "" }
 
-// Relist is the remedy where the cluster file leaves out the node that has the data of a group.
-func Relist(g ids.Group, n ids.Node) string {
+// KeepNodeListedAdvice is the remedy where the cluster file leaves out the node that has the data of a group.
+func KeepNodeListedAdvice(g ids.Group, n ids.Node) string {
 	return "keep " + string(n) + " in the nodes of group " + string(g) + " until another replica has caught up, then run: picket apply FILE"
 }
 
-// LastCopy names a resource of which only that node has every write, and its group; "" for none.
-func LastCopy(s *state.State, n ids.Node) (ids.Group, ids.Resource) {
+// SoleInSyncReplica names a resource of which only that node has every write, and its group; "" for none.
+func SoleInSyncReplica(s *state.State, n ids.Node) (ids.Group, ids.Resource) {
 	for _, r := range s.Replicas {
 		if len(r.Complete) == 1 && r.Complete[0] == n {
 			return s.GroupOf(r.Resource), r.Resource

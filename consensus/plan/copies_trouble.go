@@ -42,10 +42,10 @@ func copyCondition(s *state.State, g ids.Group, r *state.ResourceConfig, n ids.N
 	x, c := s.Replica(r.ID), s.Copy(r.ID, n)
 	switch b := x.Lacks(n); {
 	case here && broken(c) && (c.Is == state.CopyFailed || x.Version != 0):
-		return CopyReason(r, *c)
+		return ReplicaReason(r, *c)
 	case x.Version == 0 || slices.Contains(x.Complete, n):
 		if here && ails(c) {
-			return CopyReason(r, *c)
+			return ReplicaReason(r, *c)
 		}
 		return reason.Reason{}
 	case !here:
@@ -83,8 +83,8 @@ func onlyOn(s *state.State, g ids.Group, owner ids.Node) bool {
 	})
 }
 
-// RunsOn are the nodes that serve a group of clones alone; nil for any other group.
-func RunsOn(s *state.State, g ids.Group, nodes []NodeView) (out []ids.Node) {
+// NodesRunningClones are the nodes that serve a group of clones alone; nil for any other group.
+func NodesRunningClones(s *state.State, g ids.Group, nodes []NodeView) (out []ids.Node) {
 	conf := s.Config.Group(g)
 	if conf == nil || len(conf.Resources) == 0 {
 		return nil

@@ -9,9 +9,9 @@ import (
 	"github.com/picket-ha/picket/consensus/state"
 )
 
-// Doing is what an owner says of a group that is not as the log has it: a resource that it restarts in place, that it
+// GroupActivity is what an owner says of a group that is not as the log has it: a resource that it restarts in place, that it
 // stops, that failed, or whose check has no answer.
-type Doing struct {
+type GroupActivity struct {
 	Group    ids.Group    `json:"group"`
 	Epoch    ids.Epoch    `json:"epoch"`
 	Resource ids.Resource `json:"resource"`
@@ -31,9 +31,9 @@ type Doing struct {
 	For time.Duration `json:"for"`
 }
 
-// Unserved is for how long, by the log, nobody has served a group. Failed says that something failed: nobody has
+// Outage is for how long, by the log, nobody has served a group. Failed says that something failed: nobody has
 // ordered it.
-type Unserved struct {
+type Outage struct {
 	Group  ids.Group     `json:"group"`
 	Age    time.Duration `json:"age"`
 	Failed bool          `json:"failed,omitempty"`
@@ -44,16 +44,16 @@ type Unserved struct {
 }
 
 // lasts reports whether it is more than the moment that a move takes.
-func (u Unserved) lasts() bool { return u.Failed || u.Older || u.Age >= briefSwitchover }
+func (u Outage) lasts() bool { return u.Failed || u.Older || u.Age >= briefSwitchover }
 
 // briefSwitchover is how long an ordered stop and start may take before status reports the group as down.
 const briefSwitchover = 3 * time.Second
 
-// Lasting is the time after which an ordered start or stop is slow enough to need an operator's attention.
-const Lasting = 10 * time.Second
+// SlowOperationThreshold is the time after which an ordered start or stop is slow enough to need an operator's attention.
+const SlowOperationThreshold = 10 * time.Second
 
 // doing is what the owner of a group says of it beside the log, nil for nothing.
-func (f Facts) doing(g *state.Group) *Doing {
+func (f Facts) doing(g *state.Group) *GroupActivity {
 	for i := range f.Doings {
 		if d := &f.Doings[i]; d.Group == g.Name && d.Epoch == g.Epoch {
 			return d
@@ -64,12 +64,12 @@ func (f Facts) doing(g *state.Group) *Doing {
 
 // unserved is for how long nobody serves a group, by the log and by its owner. Where neither tells whether something
 // failed, its failures do.
-func (f Facts) unserved(g *state.Group) Unserved {
-	out := Unserved{Group: g.Name}
-	if i := slices.IndexFunc(f.Unserved, func(u Unserved) bool { return u.Group == g.Name }); i >= 0 {
+func (f Facts) unserved(g *state.Group) Outage {
+	out := Outage{Group: g.Name}
+	if i := slices.IndexFunc(f.Unserved, func(u Outage) bool { return u.Group == g.Name }); i >= 0 {
 		out = f.Unserved[i]
 	} else if g.Phase != state.PhaseStarted {
-		out.Failed = Failing(g)
+		out.Failed = IsDisplacedByFailure(g)
 	}
 	if d := f.doing(g); d != nil {
 		out.Age, out.Failed = max(out.Age, d.For), out.Failed || d.Failed
@@ -77,20 +77,20 @@ func (f Facts) unserved(g *state.Group) Unserved {
 	return out
 }
 
-// Failing reports whether a group is kept from a node, or has left one, since it failed there.
-func Failing(g *state.Group) bool {
+// IsDisplacedByFailure reports whether a group is kept from a node, or has left one, since it failed there.
+func IsDisplacedByFailure(g *state.Group) bool {
 	return slices.ContainsFunc(g.Failures, func(f state.Failure) bool { return f.Excludes() || f.Away })
 }
 
 // checksOldDefinition reports whether d is a health check of a definition that the configuration no longer has. An
 // owner keeps such a definition for as long as the group is unmanaged, so the result does not show whether the service is healthy.
-func (d *Doing) checksOldDefinition(s *state.State, g *state.Group) bool {
+func (d *GroupActivity) checksOldDefinition(s *state.State, g *state.Group) bool {
 	return d != nil && d.Op == "monitor" && s.HandsOff(g) &&
 		slices.ContainsFunc(g.Dropped, func(r state.ResourceConfig) bool { return r.ID == d.Resource })
 }
 
 // stands is how a group is that the log calls started.
-func (d *Doing) stands(g *state.Group) (string, reason.Reason) {
+func (d *GroupActivity) stands(g *state.Group) (string, reason.Reason) {
 	r, owner := d.reason(g), string(g.Owner.Node)
 	switch {
 	case d.Op == "stop" && r.IsZero(): // the log is about to know
@@ -109,8 +109,8 @@ func (d *Doing) stands(g *state.Group) (string, reason.Reason) {
 
 // reason says it of a group that the log calls running or leaving; nothing for what was ordered and has not lasted, and
 // for a stop that goes on.
-func (d *Doing) reason(g *state.Group) reason.Reason {
-	if d == nil || d.Op == "stop" && d.Why == "" || d.For < Lasting && !d.Failed && d.Op != "monitor" {
+func (d *GroupActivity) reason(g *state.Group) reason.Reason {
+	if d == nil || d.Op == "stop" && d.Why == "" || d.For < SlowOperationThreshold && !d.Failed && d.Op != "monitor" {
 		return reason.Reason{}
 	}
 	why := d.Why

@@ -9,17 +9,17 @@ import (
 	"github.com/picket-ha/picket/consensus/state"
 )
 
-// EndingAge is the age of something that ends by itself (state.Ending), such as an operator's order: the time since this
+// ExpiryAge is the age of something that ends by itself (state.Ending), such as an operator's order: the time since this
 // leader applied its entry, or since it was started where it found it in a snapshot. It runs by the clock, also while the
 // leader itself did not.
-type EndingAge struct {
+type ExpiryAge struct {
 	Entry uint64        `json:"entry"`
 	Age   time.Duration `json:"age"`
 }
 
 // age is how old an order is; 0 where the leader does not know.
 func (f Facts) age(entry uint64) time.Duration {
-	i, ok := slices.BinarySearchFunc(f.Endings, entry, func(w EndingAge, e uint64) int { return cmp.Compare(w.Entry, e) })
+	i, ok := slices.BinarySearchFunc(f.Endings, entry, func(w ExpiryAge, e uint64) int { return cmp.Compare(w.Entry, e) })
 	if !ok {
 		return 0
 	}

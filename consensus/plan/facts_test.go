@@ -60,7 +60,7 @@ func parseFacts(s state.State, text string) (plan.Facts, error) {
 				NoAnswer: l.Has("noanswer")})
 		case "wishes":
 			for _, t := range s.Endings() {
-				f.Endings = append(f.Endings, plan.EndingAge{Entry: t.Entry, Age: l.Dur("age", 0)})
+				f.Endings = append(f.Endings, plan.ExpiryAge{Entry: t.Entry, Age: l.Dur("age", 0)})
 			}
 		case "failures":
 			for _, g := range s.Groups {
@@ -72,7 +72,7 @@ func parseFacts(s state.State, text string) (plan.Facts, error) {
 			f.Revokes = slices.DeleteFunc(f.Revokes, func(r plan.RevokeFact) bool { return string(r.Group) == l.Word(1) }) // core gives one a group
 			f.Revokes = append(f.Revokes, plan.RevokeFact{Group: ids.Group(l.Word(1)), Age: l.Dur("age", 0)})
 		case "doing":
-			d := plan.Doing{Group: ids.Group(l.Word(1)), Resource: ids.Resource(l.Word(2)), Op: l.Args["op"],
+			d := plan.GroupActivity{Group: ids.Group(l.Word(1)), Resource: ids.Resource(l.Word(2)), Op: l.Args["op"],
 				Failed: l.Has("failed"), Unasked: l.Has("unasked"), Incomplete: l.Has("incomplete"), Why: l.Args["why"], For: l.Dur("for", 0)}
 			if g := s.Group(d.Group); g != nil {
 				d.Epoch = g.Epoch
@@ -80,7 +80,7 @@ func parseFacts(s state.State, text string) (plan.Facts, error) {
 			f.Doings = append(f.Doings, d)
 		case "unserved":
 			f.Unserved = append(f.Unserved,
-				plan.Unserved{Group: ids.Group(l.Word(1)), Age: l.Dur("for", 0), Failed: l.Has("failed"), Older: l.Has("older"), Unowned: l.Dur("unowned", 0)})
+				plan.Outage{Group: ids.Group(l.Word(1)), Age: l.Dur("for", 0), Failed: l.Has("failed"), Older: l.Has("older"), Unowned: l.Dur("unowned", 0)})
 		case "lapse":
 			f.Lapses = slices.DeleteFunc(f.Lapses, func(x plan.LapseFact) bool { return string(x.Group) == l.Word(1) })
 			f.Lapses = append(f.Lapses, plan.LapseFact{Group: ids.Group(l.Word(1)), Age: l.Dur("age", 0)})
@@ -99,7 +99,7 @@ func parseFacts(s state.State, text string) (plan.Facts, error) {
 		case "diverged":
 			f.Diverged = append(f.Diverged, plan.Divergence{Node: ids.Node(l.Word(1)), Index: s.Index})
 		case "cannot":
-			f.Cannot = append(f.Cannot, plan.Cannot{Group: ids.Group(l.Word(1)), Node: ids.Node(l.Word(2)), Resource: ids.Resource(l.Word(3)), Why: "it is not there"})
+			f.Cannot = append(f.Cannot, plan.StartBlocker{Group: ids.Group(l.Word(1)), Node: ids.Node(l.Word(2)), Resource: ids.Resource(l.Word(3)), Why: "it is not there"})
 		case "inspected":
 			f.Inspection = &plan.Inspection{Revision: l.Uint("revision", s.Revision)}
 			for _, n := range names(l.Args["passed"]) {
@@ -108,9 +108,9 @@ func parseFacts(s state.State, text string) (plan.Facts, error) {
 				f.Inspection.Passed = append(f.Inspection.Passed, plan.PassedCheck{Group: ids.Group(l.Word(1)), Node: node})
 			}
 		case "deaf":
-			f.Deaf = append(f.Deaf, plan.DeafFact{Node: ids.Node(l.Word(1)), To: ids.Node(l.Word(2)), TCP: l.Has("tcp")})
+			f.Deaf = append(f.Deaf, plan.BlockedPeerFact{Node: ids.Node(l.Word(1)), To: ids.Node(l.Word(2)), TCP: l.Has("tcp")})
 		case "ahead":
-			f.Ahead = append(f.Ahead, plan.AheadFact{Node: ids.Node(l.Word(1)), Than: ids.Node(l.Word(2)), For: l.Dur("for", 0)})
+			f.Ahead = append(f.Ahead, plan.PingLeadFact{Node: ids.Node(l.Word(1)), Than: ids.Node(l.Word(2)), For: l.Dur("for", 0)})
 		default:
 			return f, fmt.Errorf("%s: not a fact", line)
 		}

@@ -16,8 +16,8 @@ const (
 	againMax = 5 * time.Minute
 )
 
-// Pause is the time from the n-th failed start in a row to the next one.
-func Pause(n int) time.Duration {
+// StartRetryDelay is the time from the n-th failed start in a row to the next one.
+func StartRetryDelay(n int) time.Duration {
 	d := againMin
 	for i := 1; i < n && d < againMax; i++ {
 		d *= 2
@@ -29,10 +29,10 @@ func Pause(n int) time.Duration {
 func (f Facts) again(fl state.Failure) time.Duration {
 	for _, x := range f.Failures {
 		if x.Entry == fl.Index {
-			return max(0, Pause(fl.Count)-x.Age)
+			return max(0, StartRetryDelay(fl.Count)-x.Age)
 		}
 	}
-	return Pause(fl.Count)
+	return StartRetryDelay(fl.Count)
 }
 
 // often reports whether a service failed more often on a node than may be answered by a restart: then the node waits

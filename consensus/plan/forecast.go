@@ -11,23 +11,23 @@ import (
 	"github.com/picket-ha/picket/consensus/state"
 )
 
-// Proof says what a forecast assumes of the fence devices of the nodes that it takes away.
-type Proof string
+// ProofAssumption says what a forecast assumes of the fence devices of the nodes that it takes away.
+type ProofAssumption string
 
 // Assumptions on proof.
 const (
-	ProofChecked Proof = "checked" // a device does what its newest check from the executing node says it can
-	ProofGiven   Proof = "given"   // every device answers and proves its machine off
-	ProofNone    Proof = "none"    // no device answers: node and BMC lost their power together
+	ProofChecked ProofAssumption = "checked" // a device does what its newest check from the executing node says it can
+	ProofGiven   ProofAssumption = "given"   // every device answers and proves its machine off
+	ProofNone    ProofAssumption = "none"    // no device answers: node and BMC lost their power together
 )
 
-// Assume is what a forecast takes for granted beside the state and the facts.
-type Assume struct {
+// Assumptions is what a forecast takes for granted beside the state and the facts.
+type Assumptions struct {
 	// Lost are the nodes that die at this moment.
 	Lost  []ids.Node
-	Proof Proof
+	Proof ProofAssumption
 	// Cannot is what nodes were found to be unable to start of a new configuration. Simulate goes by the facts.
-	Cannot []Cannot
+	Cannot []StartBlocker
 	// Watchdogs says of nodes whether they will declare a watchdog once a new configuration asks for one.
 	Watchdogs map[ids.Node]bool
 	// Goes is asked before each round, and false ends the forecast unsettled: whoever asked may be gone, or others have to
@@ -74,7 +74,7 @@ type Forecast struct {
 	// Quorum says that Left is enough.
 	Quorum bool
 	// Apart are those of Left that do not count, for another one cannot be of one majority with them.
-	Apart []DeafFact
+	Apart []BlockedPeerFact
 	// Third says why nobody who is left has the third vote of two nodes.
 	Third string
 	Steps []Step
@@ -97,14 +97,14 @@ func (w *world) rounds() int { return 200 + 4*len(w.s.Groups) }
 
 // Simulate says what would happen from here on if those nodes died now; with none, what the planner still
 // has to do. Neither the state nor the facts are changed.
-func Simulate(s state.State, f Facts, a Assume) Forecast {
+func Simulate(s state.State, f Facts, a Assumptions) Forecast {
 	a.Cannot = f.Cannot
 	return inOrders(func() *world { return newWorld(s, f, a) })
 }
 
-// Foresee says what would happen if an entry were applied now: another configuration, say, of which nodes cannot start
+// SimulateEntry says what would happen if an entry were applied now: another configuration, say, of which nodes cannot start
 // something. Of one that the state machine refuses, only the refusal is told.
-func Foresee(s state.State, f Facts, e state.Entry, a Assume) (Forecast, state.Result) {
+func SimulateEntry(s state.State, f Facts, e state.Entry, a Assumptions) (Forecast, state.Result) {
 	if _, r := state.Apply(s, s.Index+1, e); !r.OK() {
 		return Forecast{}, r
 	}
@@ -220,21 +220,21 @@ type Survival struct {
 	Bound time.Duration
 }
 
-// Promise says for every node that is here whether the cluster would survive its loss, with proof as far as
+// PredictSurvival says for every node that is here whether the cluster would survive its loss, with proof as far as
 // the newest checks of its fence devices allow. Of the assumptions only Goes counts.
-func Promise(s state.State, f Facts, a Assume) []Survival {
+func PredictSurvival(s state.State, f Facts, a Assumptions) []Survival {
 	var out []Survival
 	f = normal(f)
 	for _, x := range view(s, f) {
 		if !x.here || x.lost || x.condemned() || !x.stores {
 			continue
 		}
-		out = append(out, survival(s, f, Assume{Lost: []ids.Node{x.node.Name}, Proof: ProofChecked, Goes: a.Goes}))
+		out = append(out, survival(s, f, Assumptions{Lost: []ids.Node{x.node.Name}, Proof: ProofChecked, Goes: a.Goes}))
 	}
 	return out
 }
 
-func survival(s state.State, f Facts, a Assume) Survival {
+func survival(s state.State, f Facts, a Assumptions) Survival {
 	n, w := a.Lost[0], newWorld(s, f, a)
 	w.count()
 	if w.out.Quorum && len(s.OwnedBoots(n)) == 0 {
@@ -277,7 +277,7 @@ func (w *world) count() {
 			continue
 		}
 		w.out.Voters++
-		if x.Name == w.f.Self || (x.Ever && !x.Silent && x.Replicates(timing(w.s))) {
+		if x.Name == w.f.Self || (x.Ever && !x.Silent && x.IsReplicating(timing(w.s))) {
 			w.out.Reachable++
 			if !w.lost(x.Name) {
 				w.out.Left++
@@ -293,15 +293,17 @@ func (w *world) count() {
 
 // apart lists the voters that are left and cannot be part of one majority with all others, each with one of those that does not speak
 // with it. Where the leader stays, it holds them together.
-func (w *world) apart() []DeafFact {
+func (w *world) apart() []BlockedPeerFact {
 	if !w.lost(w.f.Self) {
 		return nil
 	}
-	var out []DeafFact
-	is := func(n ids.Node) bool { return slices.ContainsFunc(out, func(d DeafFact) bool { return d.To == n }) }
+	var out []BlockedPeerFact
+	is := func(n ids.Node) bool {
+		return slices.ContainsFunc(out, func(d BlockedPeerFact) bool { return d.To == n })
+	}
 	votes := func(n ids.Node) bool {
 		return !w.lost(n) && slices.ContainsFunc(w.f.Nodes, func(x NodeFact) bool {
-			return x.Name == n && x.Voter && x.Ever && !x.Silent && x.Replicates(timing(w.s))
+			return x.Name == n && x.Voter && x.Ever && !x.Silent && x.IsReplicating(timing(w.s))
 		})
 	}
 	for _, d := range w.f.Deaf {
@@ -421,7 +423,7 @@ func (w *world) heir(but ids.Node) ids.Node {
 		return w.f.Self
 	}
 	for _, x := range w.f.Nodes {
-		if x.Voter && x.Name != but && x.Ever && !x.Silent && x.Replicates(timing(w.s)) && !w.lost(x.Name) {
+		if x.Voter && x.Name != but && x.Ever && !x.Silent && x.IsReplicating(timing(w.s)) && !w.lost(x.Name) {
 			return x.Name
 		}
 	}

@@ -93,7 +93,7 @@ func (w *world) inPlace(g state.Group) bool {
 }
 
 // cannot is the first of some resources that the owner of a group cannot start, or nil.
-func (w *world) cannot(g state.Group, list []state.ResourceConfig) *Cannot {
+func (w *world) cannot(g state.Group, list []state.ResourceConfig) *StartBlocker {
 	for _, r := range list {
 		for i, c := range w.assume.Cannot {
 			if c.Group == g.Name && c.Node == g.Owner.Node && c.Resource == r.ID {

@@ -20,7 +20,7 @@ import (
 func forecast(t *testing.T, d *datadriven.TestData, s state.State, f plan.Facts) string {
 	if d.Cmd == "troubles" {
 		var b strings.Builder
-		for _, x := range plan.Troubles(s, f, plan.Decide(s, f), plan.Promise(s, f, plan.Assume{})) {
+		for _, x := range plan.Troubles(s, f, plan.Decide(s, f), plan.PredictSurvival(s, f, plan.Assumptions{})) {
 			age := ""
 			if x.For > 0 {
 				age = fmt.Sprintf(" for %v", x.For)
@@ -31,7 +31,7 @@ func forecast(t *testing.T, d *datadriven.TestData, s state.State, f plan.Facts)
 	}
 	if d.Cmd == "promise" {
 		var b strings.Builder
-		for _, x := range plan.Promise(s, f, plan.Assume{}) {
+		for _, x := range plan.PredictSurvival(s, f, plan.Assumptions{}) {
 			fmt.Fprintf(&b, "%s %t", x.Node, x.OK)
 			if !x.OK {
 				fmt.Fprintf(&b, " %v [%s]", x.Groups, x.Reason)
@@ -47,7 +47,7 @@ func forecast(t *testing.T, d *datadriven.TestData, s state.State, f plan.Facts)
 	proof := string(plan.ProofChecked)
 	d.MaybeScanArgs(t, "lose", &lose)
 	d.MaybeScanArgs(t, "proof", &proof)
-	a := plan.Assume{Proof: plan.Proof(proof)}
+	a := plan.Assumptions{Proof: plan.ProofAssumption(proof)}
 	for _, n := range lose {
 		a.Lost = append(a.Lost, ids.Node(n))
 	}
@@ -92,7 +92,7 @@ func TestForecastAnything(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		a := plan.Assume{Proof: rapid.SampledFrom([]plan.Proof{plan.ProofChecked, plan.ProofGiven, plan.ProofNone}).Draw(t, "proof")}
+		a := plan.Assumptions{Proof: rapid.SampledFrom([]plan.ProofAssumption{plan.ProofChecked, plan.ProofGiven, plan.ProofNone}).Draw(t, "proof")}
 		for _, n := range s.Nodes {
 			if rapid.IntRange(0, 3).Draw(t, "lost") == 0 {
 				a.Lost = append(a.Lost, n.Name)
@@ -196,12 +196,12 @@ func large(tb testing.TB, groups int) (state.State, plan.Facts) {
 // BenchmarkPromise is the cost of the promise line of a cluster of 3 nodes and 200 groups, uncached.
 func BenchmarkPromise(b *testing.B) {
 	s, f := large(b, 200)
-	for _, x := range plan.Promise(s, f, plan.Assume{}) {
+	for _, x := range plan.PredictSurvival(s, f, plan.Assumptions{}) {
 		if !x.OK {
 			b.Fatalf("%+v", x)
 		}
 	}
 	for b.Loop() {
-		plan.Promise(s, f, plan.Assume{})
+		plan.PredictSurvival(s, f, plan.Assumptions{})
 	}
 }

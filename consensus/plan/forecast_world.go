@@ -16,7 +16,7 @@ import (
 type world struct {
 	s      state.State
 	f      Facts
-	assume Assume
+	assume Assumptions
 	out    Forecast
 	// tries are the power attempts that a fence may still begin before it is given up.
 	tries map[uint64]int
@@ -38,10 +38,10 @@ const (
 	lastAlone
 )
 
-func newWorld(s state.State, f Facts, a Assume) *world {
-	f = normal(f).Rested(s) // both make copies: these are changed
-	f.Revokes = nil         // whoever is told to stop does so
-	f.Lapses = nil          // set by expire, once the fence devices have had their turn
+func newWorld(s state.State, f Facts, a Assumptions) *world {
+	f = normal(f).AtSteadyState(s) // both make copies: these are changed
+	f.Revokes = nil                // whoever is told to stop does so
+	f.Lapses = nil                 // set by expire, once the fence devices have had their turn
 	s.Groups = slices.Clone(s.Groups)
 	for i := range s.Groups {
 		s.Groups[i].Left = nil // a node that it had to leave has been well for long enough
@@ -103,8 +103,8 @@ func (w *world) look() {
 	for i := range w.f.Reach {
 		w.f.Reach[i].Since, w.f.Reach[i].Passing = maxAge, maxAge
 		for _, than := range w.f.Reach {
-			if a := w.f.Reach[i]; w.s.Config.Connectivity != nil && Ahead(w.s.Config.Connectivity, a, than) {
-				w.f.Ahead = append(w.f.Ahead, AheadFact{Node: a.Node, Than: than.Node, For: maxAge})
+			if a := w.f.Reach[i]; w.s.Config.Connectivity != nil && ReachesMorePingNodes(w.s.Config.Connectivity, a, than) {
+				w.f.Ahead = append(w.f.Ahead, PingLeadFact{Node: a.Node, Than: than.Node, For: maxAge})
 			}
 		}
 	}

@@ -19,7 +19,7 @@ func TestInPlace(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		then, r := plan.Foresee(s, f, state.Entry{Cmd: state.ConfigSet{Base: s.Revision, Config: c}}, plan.Assume{})
+		then, r := plan.SimulateEntry(s, f, state.Entry{Cmd: state.ConfigSet{Base: s.Revision, Config: c}}, plan.Assumptions{})
 		if !r.OK() {
 			t.Fatal(r.Refused.Text())
 		}
@@ -49,16 +49,16 @@ func TestForeseeUnable(t *testing.T) {
 	s, f := large(t, 1)
 	for name, c := range map[string]struct {
 		file   string
-		cannot []plan.Cannot
+		cannot []plan.StartBlocker
 		want   []string
 	}{
-		"one node": {"group new n1,n2,n3 ip7", []plan.Cannot{{"new", "ip:10.9.0.7", "n1", "no NIC"}},
+		"one node": {"group new n1,n2,n3 ip7", []plan.StartBlocker{{"new", "ip:10.9.0.7", "n1", "no NIC"}},
 			[]string{"grant n1", "fail n1", "grant n2", "start n2"}},
-		"all nodes": {"group new n1,n2 ip7", []plan.Cannot{{"new", "ip:10.9.0.7", "n1", "no NIC"},
+		"all nodes": {"group new n1,n2 ip7", []plan.StartBlocker{{"new", "ip:10.9.0.7", "n1", "no NIC"},
 			{"new", "ip:10.9.0.7", "n2", "no NIC"}}, []string{"grant n1", "fail n1", "grant n2", "fail n2", "held "}},
-		"another group": {"group new n1 ip7", []plan.Cannot{{"old", "ip:10.9.0.7", "n1", "no NIC"}},
+		"another group": {"group new n1 ip7", []plan.StartBlocker{{"old", "ip:10.9.0.7", "n1", "no NIC"}},
 			[]string{"grant n1", "start n1"}},
-		"added where it runs": {"group g0000 n1,n2,n3 disk0,ip7", []plan.Cannot{{"g0000", "ip:10.9.0.7", "n1", "no NIC"}},
+		"added where it runs": {"group g0000 n1,n2,n3 disk0,ip7", []plan.StartBlocker{{"g0000", "ip:10.9.0.7", "n1", "no NIC"}},
 			[]string{"change n1", "fail n1"}},
 	} {
 		old := "group g0000 n1,n2,n3 disk0\n"
@@ -69,7 +69,7 @@ func TestForeseeUnable(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		then, r := plan.Foresee(s, f, state.Entry{Cmd: state.ConfigSet{Base: s.Revision, Config: conf}}, plan.Assume{Cannot: c.cannot})
+		then, r := plan.SimulateEntry(s, f, state.Entry{Cmd: state.ConfigSet{Base: s.Revision, Config: conf}}, plan.Assumptions{Cannot: c.cannot})
 		if !r.OK() {
 			t.Fatal(r.Refused.Text())
 		}

@@ -107,9 +107,9 @@ func (in Input) check() error {
 	return nil
 }
 
-// Same reports whether two plans differ in numbers only, such as ages: the same things to be done, and the
+// Equivalent reports whether two plans differ in numbers only, such as ages: the same things to be done, and the
 // same verdicts on everything.
-func (p Plan) Same(q Plan) bool {
+func (p Plan) Equivalent(q Plan) bool {
 	return slices.EqualFunc(p.Ops, q.Ops, func(a, b Op) bool { return a.Key == b.Key }) &&
 		slices.EqualFunc(p.Nodes, q.Nodes, func(a, b NodeView) bool {
 			return a.Name == b.Name && a.State == b.State && a.Reason.Code == b.Reason.Code

@@ -117,24 +117,24 @@ func TestSame(t *testing.T) {
 	base := plan.Decide(s, f)
 	older := f
 	older.Settled, older.Uptime = f.Settled*2, f.Uptime*2
-	if !base.Same(plan.Decide(s, older)) {
+	if !base.Equivalent(plan.Decide(s, older)) {
 		t.Error("time alone makes a new decision")
 	}
 	silent := f
 	silent.Nodes = append([]plan.NodeFact{}, f.Nodes...)
 	silent.Nodes[0].Silent, silent.Nodes[0].Age, silent.Nodes[0].TickAge = true, 5e9, 5e9
 	waiting := plan.Decide(s, silent)
-	if base.Same(waiting) {
+	if base.Equivalent(waiting) {
 		t.Error("a silent node makes no new decision")
 	}
 	silent.Nodes[0].Agreed = true
-	if lost := plan.Decide(s, silent); waiting.Same(lost) || len(lost.Ops) == 0 {
+	if lost := plan.Decide(s, silent); waiting.Equivalent(lost) || len(lost.Ops) == 0 {
 		t.Error("a lost node makes no new decision")
 	}
 	failed := f
 	failed.Devices = append([]plan.DeviceFact{}, f.Devices...)
 	failed.Devices[0].OK = false
-	if base.Same(plan.Decide(s, failed)) {
+	if base.Equivalent(plan.Decide(s, failed)) {
 		t.Error("a failed fence device makes no new decision")
 	}
 }

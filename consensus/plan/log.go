@@ -8,16 +8,16 @@ import (
 	"github.com/picket-ha/picket/consensus/state"
 )
 
-// Replicates reports whether the log reaches the node and is stored there, as far as the leader can tell: whoever
+// IsReplicating reports whether the log reaches the node and is stored there, as far as the leader can tell: whoever
 // does not store entries counts for no majority and can be given nothing.
-func (f NodeFact) Replicates(t state.Timing) bool { return f.Mute < t.Dead && !f.stands(t) }
+func (f NodeFact) IsReplicating(t state.Timing) bool { return f.Mute < t.Dead && !f.stands(t) }
 
 // stands: it lacks entries, and has stored none for as long as a silent node is waited for.
 func (f NodeFact) stands(t state.Timing) bool { return f.Lag >= t.Dead && f.Still >= t.Dead }
 
-// Rested are the facts once what is only a matter of waiting is over: a node that stores the log has all of it,
+// AtSteadyState are the facts once what is only a matter of waiting is over: a node that stores the log has all of it,
 // another one never will.
-func (f Facts) Rested(s state.State) Facts {
+func (f Facts) AtSteadyState(s state.State) Facts {
 	t := timing(s)
 	f.Nodes = slices.Clone(f.Nodes)
 	for i := range f.Nodes {

@@ -48,7 +48,7 @@ func placements(s state.State, f Facts, v nodeViews) []placement {
 	for _, i := range r.order {
 		p := &out[i]
 		if p.conf != nil {
-			p.reportsOverdue = len(s.Replicas) > 0 && p.group.Epoch == 0 && f.unserved(p.group).Unowned >= ReportPatience
+			p.reportsOverdue = len(s.Replicas) > 0 && p.group.Epoch == 0 && f.unserved(p.group).Unowned >= ReplicaReportTimeout
 			r.meet(out, i)
 			p.place(s, f, v, k, r, out, i)
 		}

@@ -38,20 +38,20 @@ type Facts struct {
 	Revokes []RevokeFact `json:"revokes,omitempty"`
 	Lapses  []LapseFact  `json:"lapses,omitempty"`
 	// Reach is what the nodes say of their clients' network, Ahead who has seen more of it than whom, and for how long.
-	Reach []ReachFact `json:"reach,omitempty"`
-	Ahead []AheadFact `json:"ahead,omitempty"`
+	Reach []ReachFact    `json:"reach,omitempty"`
+	Ahead []PingLeadFact `json:"ahead,omitempty"`
 	// Failures are the ages of failures that keep a group from a node.
 	Failures []FailureFact `json:"failures,omitempty"`
 	// Deaf are the nodes that listen to nothing that some other says.
-	Deaf []DeafFact `json:"deaf,omitempty"`
+	Deaf []BlockedPeerFact `json:"deaf,omitempty"`
 	// Endings are the ages of what ends by itself.
-	Endings []EndingAge `json:"wishes,omitempty"`
+	Endings []ExpiryAge `json:"wishes,omitempty"`
 	// Doings are what owners say of their groups beside the log.
-	Doings []Doing `json:"doings,omitempty"`
+	Doings []GroupActivity `json:"doings,omitempty"`
 	// Unserved are the groups that nobody serves, by the log.
-	Unserved []Unserved `json:"unserved,omitempty"`
+	Unserved []Outage `json:"unserved,omitempty"`
 	// Cannot is what nodes were found to be unable to start.
-	Cannot []Cannot `json:"cannot,omitempty"`
+	Cannot []StartBlocker `json:"cannot,omitempty"`
 	// Inspection tells which nodes are known to be ready for a failback. If it is nil, a failback requires no proof, as in
 	// shadow clusters and in decisions that older versions have recorded.
 	Inspection *Inspection `json:"inspection,omitempty"`
@@ -133,22 +133,22 @@ type AttemptFact struct {
 	Age time.Duration `json:"age"`
 }
 
-// DeafFact is a node that refuses whatever another one says, or that cannot speak with it over TCP though each hears the other: without a
+// BlockedPeerFact is a node that refuses whatever another one says, or that cannot speak with it over TCP though each hears the other: without a
 // third that has both, the two are no majority.
-type DeafFact struct {
+type BlockedPeerFact struct {
 	Node ids.Node `json:"node"`
 	To   ids.Node `json:"to"`
 	TCP  bool     `json:"tcp,omitempty"` // neither reaches the other
 }
 
-func (d DeafFact) text() string {
+func (d BlockedPeerFact) text() string {
 	if d.TCP {
 		return fmt.Sprintf("%s and %s cannot reach each other over TCP", d.Node, d.To)
 	}
 	return fmt.Sprintf("%s ignores messages from %s", d.Node, d.To)
 }
 
-func (d DeafFact) action() string {
+func (d BlockedPeerFact) action() string {
 	if d.TCP {
 		return fmt.Sprintf("allow TCP traffic between %s and %s (check the firewall and the MTU), and run picket doctor on both nodes", d.Node, d.To)
 	}
@@ -191,8 +191,8 @@ type GroupView struct {
 	Nodes  []Verdict     `json:"nodes"`
 }
 
-// Heir is the node that gets the group once its owner is proven dead, or "".
-func (g GroupView) Heir() ids.Node {
+// FailoverTarget is the node that gets the group once its owner is proven dead, or "".
+func (g GroupView) FailoverTarget() ids.Node {
 	for _, x := range g.Nodes {
 		if x.Reason.Code == reason.NextAfterFence {
 			return x.Node
@@ -233,9 +233,9 @@ const (
 	AttemptDeadline = 15 * time.Second
 	// slowDeadline is how long one may take at a device that was too slow for that.
 	slowDeadline = time.Minute
-	// SessionLife is how long a BMC may keep acting on a session that was given up: 60 s is the
+	// BMCSessionLifetime is how long a BMC may keep acting on a session that was given up: 60 s is the
 	// session inactivity timeout of IPMI 2.0 section 6.12.15.
-	SessionLife = 63 * time.Second
+	BMCSessionLifetime = 63 * time.Second
 	// retryMin and retryMax bound the pause between two attempts.
 	retryMin = 1 * time.Second
 	retryMax = 30 * time.Second
@@ -282,7 +282,7 @@ func normal(f Facts) Facts {
 		return string(d.Node) + "/" + d.Device + "/" + string(d.Executor)
 	})
 	f.Reach = sortedBy(f.Reach, func(r ReachFact) string { return string(r.Node) })
-	f.Ahead = sortedBy(f.Ahead, func(a AheadFact) string { return string(a.Node) + "/" + string(a.Than) })
+	f.Ahead = sortedBy(f.Ahead, func(a PingLeadFact) string { return string(a.Node) + "/" + string(a.Than) })
 	f.Revokes = sortedBy(f.Revokes, func(r RevokeFact) string { return string(r.Group) })
 	f.Lapses = sortedBy(f.Lapses, func(l LapseFact) string { return string(l.Group) })
 	f.Diverged = sortedBy(f.Diverged, func(d Divergence) string { return string(d.Node) })
@@ -291,7 +291,7 @@ func normal(f Facts) Facts {
 	f.Failures = slices.Clone(f.Failures)
 	slices.SortFunc(f.Failures, func(a, b FailureFact) int { return cmp.Compare(a.Entry, b.Entry) })
 	f.Endings = slices.Clone(f.Endings)
-	slices.SortFunc(f.Endings, func(a, b EndingAge) int { return cmp.Compare(a.Entry, b.Entry) })
+	slices.SortFunc(f.Endings, func(a, b ExpiryAge) int { return cmp.Compare(a.Entry, b.Entry) })
 	f.Fences = slices.Clone(f.Fences)
 	slices.SortFunc(f.Fences, func(a, b FenceFact) int {
 		switch {

@@ -61,10 +61,10 @@ func did(a state.Attempt) bool {
 		(!a.Former || r.Identity == fencing.IdentityMatched)
 }
 
-// PowerOwed reports whether something that was powered off by a fence still waits to be switched on again, by which
+// PendingPowerOn reports whether something that was powered off by a fence still waits to be switched on again, by which
 // fence device, and how often that was tried. It follows from the log alone: whoever leads next owes it too. A machine
 // that is back has power, but may have two power supplies. A command that came late may have hit the next boot.
-func PowerOwed(s *state.State, fe *state.Fence) (device string, tries int) {
+func PendingPowerOn(s *state.State, fe *state.Fence) (device string, tries int) {
 	n := s.Node(fe.Target.Node)
 	if n == nil || fe.Open() {
 		return "", 0
@@ -98,7 +98,7 @@ func switchedOn(fe *state.Fence, dev string, since uint64) (tries int, on bool) 
 
 // staysOff says why the machine of a fence could not be switched on again, or "".
 func staysOff(s *state.State, fe *state.Fence) string {
-	dev, _ := PowerOwed(s, fe)
+	dev, _ := PendingPowerOn(s, fe)
 	for _, a := range slices.Backward(fe.Attempts) {
 		if a.Op == fencing.OpOn && a.Device == dev && a.Report != nil {
 			return cmp.Or(a.Report.Detail, string(a.Report.Outcome))
@@ -107,10 +107,10 @@ func staysOff(s *state.State, fe *state.Fence) string {
 	return ""
 }
 
-// Taken returns the fence device by which a node may have lost its power, by the log of a node that is left alone: its newest
+// PowerToRestore returns the fence device by which a node may have lost its power, by the log of a node that is left alone: its newest
 // fence has switched it off, or its command may still have struck. Nil for none, and where it has two power supplies: to
 // switch one on could spoil the proof of others.
-func Taken(s *state.State, n ids.Node) (*state.Fence, *state.FenceDevice) {
+func PowerToRestore(s *state.State, n ids.Node) (*state.Fence, *state.FenceDevice) {
 	for i := range slices.Backward(s.Fences) {
 		fe := &s.Fences[i]
 		if fe.Target.Node != n {
@@ -119,7 +119,7 @@ func Taken(s *state.State, n ids.Node) (*state.Fence, *state.FenceDevice) {
 		if fe.Evidence != nil && fe.Evidence.Kind == state.Human || leftOff(fe) {
 			return nil, nil
 		}
-		owed, _ := PowerOwed(s, fe)
+		owed, _ := PendingPowerOn(s, fe)
 		for _, a := range slices.Backward(fe.Attempts) {
 			d := fe.DeviceOf(&a)
 			if d != nil && (a.Device == owed || a.MayStrike() || fe.Open() && did(a)) && !fe.HasParts(a.Device) {
@@ -145,7 +145,7 @@ func overruled(s *state.State, fe *state.Fence, dev string) bool {
 
 // powerOn switches a node that was powered off on again, in the background of the takeover.
 func powerOn(s state.State, f Facts, v nodeViews, x *nodeView, fe *state.Fence) []Op {
-	dev, tries := PowerOwed(&s, fe)
+	dev, tries := PendingPowerOn(&s, fe)
 	under := func(a state.Attempt) bool { return a.End == 0 }
 	if dev == "" || slices.ContainsFunc(fe.Attempts, under) || s.Crosses(fe.Target.Node, fencing.OpOn) != "" {
 		return nil

@@ -39,8 +39,8 @@ type ReachFact struct {
 	Pending bool `json:"pending,omitempty"`
 }
 
-// AheadFact is how long Node has reached strictly more ping nodes than Than, without a break.
-type AheadFact struct {
+// PingLeadFact is how long Node has reached strictly more ping nodes than Than, without a break.
+type PingLeadFact struct {
 	Node ids.Node      `json:"node"`
 	Than ids.Node      `json:"than"`
 	For  time.Duration `json:"for"`
@@ -48,13 +48,13 @@ type AheadFact struct {
 	Regained bool `json:"regained,omitempty"`
 }
 
-// FindAgain is how much later than one node another may find a ping node that is back, beside the interval of their
+// PingRecoverySkew is how much later than one node another may find a ping node that is back, beside the interval of their
 // questions. A kernel that has forgotten a MAC address asks for it once a second (retrans_time_ms in arp(7), RFC 4861
 // section 10), each at its own moment; a second more is for a question that is lost.
-const FindAgain = 2 * time.Second
+const PingRecoverySkew = 2 * time.Second
 
-// Ahead reports whether a reaches strictly more ping nodes than b. Where either is not known, it does not.
-func Ahead(c *state.Connectivity, a, b ReachFact) bool {
+// ReachesMorePingNodes reports whether a reaches strictly more ping nodes than b. Where either is not known, it does not.
+func ReachesMorePingNodes(c *state.Connectivity, a, b ReachFact) bool {
 	x, y := a.see(c, nil, false), b.see(c, nil, false)
 	return x.pings && y.pings && x.count > y.count
 }
@@ -151,7 +151,7 @@ type sight struct {
 	conf  *state.Connectivity
 	nodes []ids.Node // those that may own it, in the order of preference
 	see   map[ids.Node]seen
-	ahead []AheadFact
+	ahead []PingLeadFact
 	nics  []string
 	// ignore says that neither ping nodes nor heartbeats decide where this group lives.
 	ignore bool
@@ -304,7 +304,7 @@ func (s *sight) leave(owner, to ids.Node) (why reason.Reason, left time.Duration
 			if a.Node == to && a.Than == owner {
 				left -= a.For
 				if a.Regained {
-					left += FindAgain
+					left += PingRecoverySkew
 				}
 			}
 		}
@@ -388,8 +388,8 @@ func needs(s state.State, n ids.Node, nic string) bool {
 	})
 }
 
-// NoNIC says that a node lacks a NIC, and which ones it has: the name in a file is mostly what is wrong.
-func NoNIC(n ids.Node, nic string, has []string) reason.Reason {
+// MissingNICReason says that a node lacks a NIC, and which ones it has: the name in a file is mostly what is wrong.
+func MissingNICReason(n ids.Node, nic string, has []string) reason.Reason {
 	have := ""
 	if len(has) > 0 {
 		have = "; its interfaces are " + strings.Join(has, ", ")
@@ -397,8 +397,8 @@ func NoNIC(n ids.Node, nic string, has []string) reason.Reason {
 	return reason.New(reason.LinkNoNIC, "node", string(n), "interface", nic, "have", have)
 }
 
-// NICDown says why a NIC has no carrier. off are the NICs that are set down: no cable helps those.
-func NICDown(node ids.Node, nic string, off []string) reason.Reason {
+// NICDownReason says why a NIC has no carrier. off are the NICs that are set down: no cable helps those.
+func NICDownReason(node ids.Node, nic string, off []string) reason.Reason {
 	code := reason.LinkNoCarrier
 	if slices.Contains(off, nic) {
 		code = reason.LinkDown
@@ -430,12 +430,12 @@ func reachConditions(s state.State, f Facts, v nodeViews) []Condition {
 		}
 		for _, nic := range r.Down {
 			if !itself(nic) && !slices.Contains(r.Absent, nic) {
-				add(name+":"+nic, NICDown(x.node.Name, nic, r.Off))
+				add(name+":"+nic, NICDownReason(x.node.Name, nic, r.Off))
 			}
 		}
 		for _, nic := range r.Absent {
 			if !itself(nic) && needs(s, x.node.Name, nic) {
-				add(name+":"+nic, NoNIC(x.node.Name, nic, r.NICs))
+				add(name+":"+nic, MissingNICReason(x.node.Name, nic, r.NICs))
 			}
 		}
 		switch c := s.Config.Connectivity; {

@@ -297,7 +297,7 @@ func fenceNews(s state.State, f Facts, v nodeViews, fe *state.Fence) reason.Reas
 	if x := v.get(fe.Target.Node); why == "" || x == nil || !x.here {
 		return reason.Reason{}
 	}
-	dev, _ := PowerOwed(&s, fe)
+	dev, _ := PendingPowerOn(&s, fe)
 	return reason.New(reason.PowerSupplyOff, "node", string(fe.Target.Node), "device", dev, "why", why)
 }
 
@@ -404,10 +404,10 @@ func groupConditions(s state.State, f Facts) []Condition {
 	return out
 }
 
-// Excused reports whether a failed check of a fence device is no fault: that of a witness, while a
+// IsExcusedCheckFailure reports whether a failed check of a fence device is no fault: that of a witness, while a
 // member that is here and is not the target has proven the device. A witness often has one NIC and no
 // way to the BMCs. What it says of a wrong machine counts all the same.
-func Excused(s state.State, all []DeviceFact, df DeviceFact, here func(ids.Node) bool) bool {
+func IsExcusedCheckFailure(s state.State, all []DeviceFact, df DeviceFact, here func(ids.Node) bool) bool {
 	if df.OK || df.Identity == string(fencing.IdentityMismatch) || s.Node(df.Executor) == nil || s.Node(df.Executor).Role != state.Witness {
 		return false
 	}
@@ -442,7 +442,7 @@ func deviceConditions(s state.State, f Facts, v nodeViews) []Condition {
 				out = append(out, Condition{string(nc.Name), reason.New(reason.FenceTrusted, "device", d.ID, "node", string(nc.Name))})
 			}
 			for _, df := range f.Devices {
-				if df.Node != nc.Name || df.Device != d.ID || df.Executor == nc.Name || !here(df.Executor) || Excused(s, f.Devices, df, here) {
+				if df.Node != nc.Name || df.Device != d.ID || df.Executor == nc.Name || !here(df.Executor) || IsExcusedCheckFailure(s, f.Devices, df, here) {
 					continue // what a node that is gone once saw is no news
 				}
 				if df.Identity == string(fencing.IdentityMismatch) {

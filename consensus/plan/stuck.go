@@ -96,8 +96,8 @@ func costsMajority(v nodeViews, without ids.Node) bool {
 // go, and nobody could switch it on again.
 func carries(v nodeViews, x *nodeView) bool { return x.fact.Answers && costsMajority(v, x.node.Name) }
 
-// Carries is the same for the last word before a power command, which may have been decided when the machine was dead.
-func Carries(s state.State, f Facts, n ids.Node) bool {
+// QuorumDependsOn is the same for the last word before a power command, which may have been decided when the machine was dead.
+func QuorumDependsOn(s state.State, f Facts, n ids.Node) bool {
 	v := view(s, f)
 	x := v.get(n)
 	return x != nil && carries(v, x)

@@ -38,7 +38,7 @@ type Trouble struct {
 // Text is the whole of it in one sentence.
 func (t Trouble) Text() string {
 	is := map[bool]string{true: " is ", false: " are "}[len(t.Groups) == 1]
-	return Named(t.Groups) + is + t.Impact() + ": " + t.Cause
+	return FormatGroups(t.Groups) + is + t.Impact() + ": " + t.Cause
 }
 
 // Impact describes the state of the groups, such as "DOWN on all nodes".
@@ -64,8 +64,8 @@ func (t Trouble) rank() int {
 // maxNamed bounds the groups that one sentence names.
 const maxNamed = 5
 
-// Named lists groups in a sentence, the first few by their names.
-func Named(list []ids.Group) string {
+// FormatGroups lists groups in a sentence, the first few by their names.
+func FormatGroups(list []ids.Group) string {
 	names := strings.Split(joinGroups(list), ",")
 	if more := len(names) - maxNamed; more > 1 {
 		names = append(names[:maxNamed:maxNamed], fmt.Sprintf("%d more", more))
@@ -106,8 +106,8 @@ func Troubles(s state.State, f Facts, p Plan, lose []Survival) []Trouble {
 	return out
 }
 
-// Root is the view of the group whose trouble a group has: its own, unless it waits for another; nil for an unknown group.
-func Root(p Plan, g ids.Group) *GroupView {
+// RootCauseGroup is the view of the group whose trouble a group has: its own, unless it waits for another; nil for an unknown group.
+func RootCauseGroup(p Plan, g ids.Group) *GroupView {
 	i := slices.IndexFunc(p.Groups, func(x GroupView) bool { return x.Name == g })
 	if i < 0 {
 		return nil
@@ -132,7 +132,7 @@ func root(all []GroupView, gv *GroupView) *GroupView {
 }
 
 // trouble is that of a group, or of the one that it waits for. own is the outage of the first.
-func trouble(s state.State, f Facts, p Plan, gv *GroupView, own Unserved, lose []Survival) Trouble {
+func trouble(s state.State, f Facts, p Plan, gv *GroupView, own Outage, lose []Survival) Trouble {
 	g := s.Group(gv.Name)
 	if g == nil {
 		return Trouble{}
@@ -140,7 +140,7 @@ func trouble(s state.State, f Facts, p Plan, gv *GroupView, own Unserved, lose [
 	r, gone, does := gv.Reason, f.unserved(g), f.doing(g)
 	moves := gv.State == "starting" || gv.State == "stopping"
 	switch {
-	case len(RunsOn(&s, g.Name, p.Nodes)) > 0:
+	case len(NodesRunningClones(&s, g.Name, p.Nodes)) > 0:
 		return Trouble{} // its clones serve, whoever owns it
 	case r.Code == reason.NobodyLeads && gone.Age >= election:
 		return Trouble{Down: true, Cause: r.Text(), Action: "check the service that elects the leader; the group only follows that leader", Code: r.Code}
@@ -241,7 +241,7 @@ func ownerUnheard(s state.State, f Facts, g *state.Group) Trouble {
 }
 
 // waitsFor names what a start or a stop waits for. A start is not cut short for a stop: it may be a recovery.
-func waitsFor(does *Doing, r reason.Reason) string {
+func waitsFor(does *GroupActivity, r reason.Reason) string {
 	if does.Op == "start" && r.Code == reason.Releasing {
 		return "the start of resource " + string(does.Resource) + " must first finish or exceed its start_timeout"
 	}
@@ -250,7 +250,7 @@ func waitsFor(does *Doing, r reason.Reason) string {
 
 // stopping says what an ordered stop waits for. The group is down once one of its resources has stopped. Until then,
 // picket cannot tell whether it still serves clients.
-func stopping(g *state.Group, does *Doing, r reason.Reason) Trouble {
+func stopping(g *state.Group, does *GroupActivity, r reason.Reason) Trouble {
 	owner := g.Owner.Node
 	t := Trouble{
 		Silent:  true,

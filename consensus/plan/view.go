@@ -78,7 +78,7 @@ func view(s state.State, f Facts) nodeViews {
 			node:   n,
 			fact:   fact,
 			self:   n.Name == f.Self,
-			stores: n.Name == f.Self || fact.Replicates(t),
+			stores: n.Name == f.Self || fact.IsReplicating(t),
 			open:   s.OpenFence(n.Name, n.Up.Boot) != nil,
 			twice:  f.Vote.Serves(n.Name),
 		}

@@ -191,7 +191,7 @@ func (s *scene) must() time.Duration {
 		out = 45 * time.Second
 	}
 	if slices.ContainsFunc(s.w.ledger.head.Nodes, func(n state.Node) bool { return st.PendingPower(n.Name) }) {
-		out = 2 * plan.SessionLife
+		out = 2 * plan.BMCSessionLifetime
 	}
 	for _, g := range st.Groups {
 		for _, l := range g.Left {

@@ -146,7 +146,7 @@ func (s *scene) foretell(st state.State, f plan.Facts) outcome {
 			s.served = append(s.served, g.Name)
 		}
 	}
-	a := plan.Assume{Proof: plan.ProofChecked}
+	a := plan.Assumptions{Proof: plan.ProofChecked}
 	switch s.lost = []ids.Node{m.name}; s.act {
 	case actFile:
 		s.lost = nil
@@ -160,7 +160,7 @@ func (s *scene) foretell(st state.State, f plan.Facts) outcome {
 	a.Lost = s.lost
 	out := foretold(plan.Simulate(st, f, a))
 	if s.act == actLose {
-		promise := plan.Promise(st, f, plan.Assume{})
+		promise := plan.PredictSurvival(st, f, plan.Assumptions{})
 		if i := slices.IndexFunc(promise, func(x plan.Survival) bool { return x.Node == m.name }); i >= 0 {
 			out.promised(promise[i].Groups)
 			s.promised = true
@@ -174,7 +174,7 @@ func (s *scene) foretell(st state.State, f plan.Facts) outcome {
 func (s *scene) otherFile(st state.State, f plan.Facts) plan.Forecast {
 	for range 50 {
 		s.file = s.randomFile()
-		if then, r := plan.Foresee(st, f, state.Entry{Cmd: state.ConfigSet{Base: st.Revision, Config: s.file}}, plan.Assume{}); r.OK() {
+		if then, r := plan.SimulateEntry(st, f, state.Entry{Cmd: state.ConfigSet{Base: st.Revision, Config: s.file}}, plan.Assumptions{}); r.OK() {
 			return then
 		}
 	}

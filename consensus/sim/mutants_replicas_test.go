@@ -22,7 +22,7 @@ var replicaMutants = []mutant{
 	{"replicas: an owner cannot return to the in-sync set", []change{
 		{"state/cmd_replica_set.go", "cmd.Node == cmd.Inc.Node && c.knows(9)", "false"}}, 1000, withReplicas},
 	{"replicas: a failover waits for every report", []change{
-		{"plan/place.go", "f.unserved(p.group).Unowned >= ReportPatience", "false"}}, 1000, withReplicas},
+		{"plan/place.go", "f.unserved(p.group).Unowned >= ReplicaReportTimeout", "false"}}, 1000, withReplicas},
 	{"replicas of two: the vote is made unavailable without asking the other node", []change{
 		{"core/leader_vote.go", "		d.askPartner()\n		return\n", "		next = vote.Vote{Epoch: d.newEpoch()}\n"}}, 2000, withReplicas},
 	{"replicas: status recommends the replica that is known longest", []change{

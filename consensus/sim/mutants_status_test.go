@@ -8,8 +8,8 @@ const statusDir = "../cmd/picket/status/"
 // statusMutants each restore a false statement that status has made in the past.
 var statusMutants = []mutant{
 	{"status: a group is healthy for the first 10 s of a stop", []change{
-		{"plan/doing.go", "u.Age >= briefSwitchover", "u.Age >= Lasting"},
-		{"plan/trouble.go", "gone.Age >= briefSwitchover", "gone.Age >= Lasting"}}, 0, inStatus},
+		{"plan/doing.go", "u.Age >= briefSwitchover", "u.Age >= SlowOperationThreshold"},
+		{"plan/trouble.go", "gone.Age >= briefSwitchover", "gone.Age >= SlowOperationThreshold"}}, 0, inStatus},
 	{"status: downtime counts from the failure of a stop", []change{
 		{statusDir + "returns.go", "		c.noteStop(e)\n", ""}}, 0, inStatus},
 	{"status: a rebooted node is called unreachable", []change{

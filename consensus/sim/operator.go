@@ -175,7 +175,7 @@ func (w *World) acceptAnyLoss(m *machine) {
 	_, lacks := v.State.Lacks(gc, m.name)
 	number, _ := v.State.Loss(dataResource, m.name)
 	if lacks != nil && v.Leading && !slices.ContainsFunc(v.Plan.Nodes, func(n plan.NodeView) bool {
-		return n.State == "online" && plan.Usable(&v.State, gc, n.Name)
+		return n.State == "online" && plan.HasUsableReplicas(&v.State, gc, n.Name)
 	}) {
 		w.operate(state.ReplicaAccept{Group: dataGroup, Node: m.name, Loss: number, Operator: "root"})
 	}

@@ -88,7 +88,7 @@ func (a *statusAnswer) try(action, verb, object string, node ids.Node) string {
 	if !result.OK() {
 		return "is refused: " + result.Refused.Text()
 	}
-	if plan.Decide(after, v.Facts).Same(plan.Decide(v.State, v.Facts)) {
+	if plan.Decide(after, v.Facts).Equivalent(plan.Decide(v.State, v.Facts)) {
 		return "changes nothing"
 	}
 	return ""

@@ -247,7 +247,7 @@ func (w *Links) look(now time.Duration) map[string]reason.Reason {
 			case reason.LinkConflict:
 				r = w.conflictReason(clash{nic: nic, addr: w.addrOn(nic), mac: f.NIC.Conflict})
 			case reason.LinkNoNIC:
-				r = plan.NoNIC(w.o.Self, nic, netif.Names())
+				r = plan.MissingNICReason(w.o.Self, nic, netif.Names())
 			}
 			out[string(w.o.Self)+":"+nic] = r
 		} else if subnet, gone := w.lostRoute(now, b, ways, nic); gone {

@@ -152,7 +152,7 @@ func checkIdle(s state.State, name ids.Node) error {
 	if owned := s.Owned(name, x.Up.Boot); len(owned) > 0 {
 		return refuse(reason.RefusedOpen, "wait until the groups have moved; to check, run: picket status", "%s is still the active node for %s", name, strings.Join(ids.Strings(owned), ", "))
 	}
-	if g, last := plan.LastCopy(&s, name); last != "" && !alone(s.Config.Group(g), name) {
+	if g, last := plan.SoleInSyncReplica(&s, name); last != "" && !alone(s.Config.Group(g), name) {
 		return refuse(reason.RefusedOpen, fmt.Sprintf("wait for another replica to catch up while %s runs on %s; for details, run: picket why %[1]s", g, name),
 			"%s has the only in-sync replica of %s", name, last)
 	}

@@ -33,7 +33,7 @@ var (
 // Examined is what the nodes said about a cluster file, as far as the apply depends on it.
 type Examined struct {
 	// Cannot lists the resources that nodes certainly could not start.
-	Cannot []plan.Cannot
+	Cannot []plan.StartBlocker
 	// Watchdogs says of the nodes that could tell whether they have the watchdog that the file gives them.
 	Watchdogs map[ids.Node]bool
 	// Running says where groups run already that the cluster has not started.
@@ -127,8 +127,8 @@ func (r *Operations) foresee(ctx context.Context, s state.State, cmd state.Confi
 	var then plan.Forecast
 	var res state.Result
 	late := status.RunForecast(ctx, func(goes func() bool) {
-		then, res = plan.Foresee(withHungStops(s, v.Plan), v.Facts, state.Entry{At: time.Now().UnixMilli(), Cmd: cmd},
-			plan.Assume{Cannot: found.Cannot, Watchdogs: found.Watchdogs, Goes: goes})
+		then, res = plan.SimulateEntry(withHungStops(s, v.Plan), v.Facts, state.Entry{At: time.Now().UnixMilli(), Cmd: cmd},
+			plan.Assumptions{Cannot: found.Cannot, Watchdogs: found.Watchdogs, Goes: goes})
 	})
 	switch {
 	case !res.OK():

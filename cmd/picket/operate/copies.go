@@ -84,7 +84,7 @@ func droppedCopies(s *state.State, c *state.Config) (out []string) {
 			out = append(out, fmt.Sprintf("picket will no longer record that only %s has every write of %s, so make a note of it", state.Names(x.Complete), x.Resource))
 		case nodes != nil && len(missing(x.Complete, nodes)) == len(x.Complete):
 			out = append(out, fmt.Sprintf("only %s has every write of %s, but the file omits that node, so %s would wait for it; %s",
-				state.Names(x.Complete), x.Resource, g, plan.Relist(g, x.Complete[0])))
+				state.Names(x.Complete), x.Resource, g, plan.KeepNodeListedAdvice(g, x.Complete[0])))
 		}
 	}
 	return out

@@ -148,7 +148,7 @@ func TestForecastOfNewCopies(t *testing.T) {
 	} {
 		set := state.ConfigSet{Base: scene.State.Revision, Config: scene.State.Config, Running: map[ids.Group]ids.Node{"db": "node2"}}
 		set.Config.Groups = []state.GroupConfig{statustest.Copied("db", statustest.Data, state.Promoted)}
-		then, res := plan.Foresee(scene.State, scene.Facts, state.Entry{Cmd: set}, plan.Assume{})
+		then, res := plan.SimulateEntry(scene.State, scene.Facts, state.Entry{Cmd: set}, plan.Assumptions{})
 		if err := checkNotElsewhere(then, set.Running); !res.OK() || err != nil || then.Owners["db"] != "node2" {
 			t.Errorf("%s: %v, %v, %+v", name, res, err, then.Steps)
 		}

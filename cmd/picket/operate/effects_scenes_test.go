@@ -143,7 +143,7 @@ var groupStates = []groupState{
 		"failed", reason.GroupHalted},
 	{"failed and ignored", strings.Replace(plainGroup, "systemd: web", "systemd: web, on_fail: ignore", 1), func(w *world) {
 		g := w.state.Group(web)
-		w.doings = []plan.Doing{{Group: web, Epoch: g.Epoch, Resource: g.Held[0].ID, Op: "monitor", Failed: true, For: time.Hour}}
+		w.doings = []plan.GroupActivity{{Group: web, Epoch: g.Epoch, Resource: g.Held[0].ID, Op: "monitor", Failed: true, For: time.Hour}}
 	}, "running", reason.FailedIgnored},
 	{"failed stop, about to be fenced", plainGroup, steps(decided(moveWeb), failStop), "held", reason.StopFailed},
 	{"failed stop, blocked", webWith("on_stop_fail: block"), steps(decided(moveWeb), failStop), "held", reason.StopBlocked},

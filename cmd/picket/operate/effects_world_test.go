@@ -42,7 +42,7 @@ type machine struct {
 type world struct {
 	state    state.State
 	machines map[ids.Node]machine
-	doings   []plan.Doing
+	doings   []plan.GroupActivity
 	// restarts counts the in-place restarts of web.
 	restarts int
 	// refused is the first command that the state machine refused while a scene was set up.
@@ -112,10 +112,10 @@ func (w *world) deviceFact(by, of ids.Node) plan.DeviceFact {
 	return f
 }
 
-func (w *world) lacks(c *state.Config) (out []plan.Cannot) {
+func (w *world) lacks(c *state.Config) (out []plan.StartBlocker) {
 	for _, n := range allNodes {
 		if conf := c.Group(web); conf != nil && w.machines[n].lacksFiles {
-			out = append(out, plan.Cannot{Group: web, Node: n, Resource: conf.Resources[0].ID, Why: "a file is missing"})
+			out = append(out, plan.StartBlocker{Group: web, Node: n, Resource: conf.Resources[0].ID, Why: "a file is missing"})
 		}
 	}
 	return out
@@ -299,7 +299,7 @@ func (w *world) operate(ctx context.Context, op control.Operation) (control.Answ
 		Examine: func(_ context.Context, c *config.Cluster, _ state.State, _ control.Operation, _ *control.Answer) (Examined, error) {
 			return Examined{Cannot: w.lacks(&c.Config)}, nil
 		},
-		Lacks: func(context.Context) []plan.Cannot { return w.lacks(&w.state.Config) },
+		Lacks: func(context.Context) []plan.StartBlocker { return w.lacks(&w.state.Config) },
 		Agent: func(context.Context, state.ResourceConfig) (ocf.Metadata, error) {
 			return ocf.Metadata{}, errors.New("not installed")
 		},

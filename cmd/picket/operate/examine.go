@@ -224,7 +224,7 @@ type verdict struct {
 	// impossible lists the groups that none of their nodes can run, and why.
 	impossible []string
 	// cannot lists what each node certainly could not start, for the forecast.
-	cannot []plan.Cannot
+	cannot []plan.StartBlocker
 }
 
 // judge sums up the answers, each thing once, with its place in the file. A group that was in force with exactly

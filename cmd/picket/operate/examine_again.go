@@ -61,14 +61,14 @@ func (r *Examiner) Follow(ctx context.Context) error {
 }
 
 // Again asks the nodes what they could not start, and tells the planner.
-func (r *Examiner) Again(ctx context.Context) []plan.Cannot {
+func (r *Examiner) Again(ctx context.Context) []plan.StartBlocker {
 	list, _ := r.examineAll(ctx, r.State())
 	return list
 }
 
 // examineAll is Again for a given state. settled is false if something is missing, or if a failback may be waiting for a
 // node that did not answer.
-func (r *Examiner) examineAll(ctx context.Context, s state.State) (list []plan.Cannot, settled bool) {
+func (r *Examiner) examineAll(ctx context.Context, s state.State) (list []plan.StartBlocker, settled bool) {
 	asked := questions(s.Config, state.Config{}, s.Nodes, true)
 	for n, q := range asked {
 		asked[n] = question{Resources: q.Resources}
@@ -86,7 +86,7 @@ func (r *Examiner) examineAll(ctx context.Context, s state.State) (list []plan.C
 
 // tellOthers passes findings on to whoever may lead next. One that misses them, or is too old to know the call, tries
 // the group where it cannot start, and then elsewhere.
-func (r *Examiner) tellOthers(ctx context.Context, list []plan.Cannot) {
+func (r *Examiner) tellOthers(ctx context.Context, list []plan.StartBlocker) {
 	ctx, cancel := context.WithTimeout(ctx, examineTimeout)
 	defer cancel()
 	if body, err := json.Marshal(list); err == nil {
@@ -104,8 +104,8 @@ func (r *Examiner) told(_ context.Context, c cluster.Call) ([]byte, error) {
 }
 
 // cannot lists what each node certainly could not start.
-func (e nodeAnswers) cannot(c state.Config) []plan.Cannot {
-	var out []plan.Cannot
+func (e nodeAnswers) cannot(c state.Config) []plan.StartBlocker {
+	var out []plan.StartBlocker
 	for _, g := range c.Groups {
 		if c.StoppedFor(g.Name) != "" {
 			continue
@@ -116,7 +116,7 @@ func (e nodeAnswers) cannot(c state.Config) []plan.Cannot {
 					continue
 				}
 				for _, n := range f.nodes {
-					out = append(out, plan.Cannot{Group: g.Name, Resource: r.ID, Node: n, Why: strings.Replace(f.o.Text, " on this node", "", 1)})
+					out = append(out, plan.StartBlocker{Group: g.Name, Resource: r.ID, Node: n, Why: strings.Replace(f.o.Text, " on this node", "", 1)})
 				}
 			}
 		}

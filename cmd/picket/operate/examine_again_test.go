@@ -57,7 +57,7 @@ func TestAgain(t *testing.T) {
 	}
 	standing := func() (out []string) {
 		for _, c := range known["node1"] {
-			if c.Stands(&s) {
+			if c.StillApplies(&s) {
 				out = append(out, c.Reason().Text())
 			}
 		}

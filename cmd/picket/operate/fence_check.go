@@ -93,7 +93,7 @@ func testDevices(ctx context.Context, r *Operations, op control.Operation) (cont
 		for _, f := range c.Facts {
 			switch text := fmt.Sprintf("%s of %s: %s", f.Device, name, f.Detail); {
 			case f.OK:
-			case plan.Excused(s, facts(all), f, func(ids.Node) bool { return true }):
+			case plan.IsExcusedCheckFailure(s, facts(all), f, func(ids.Node) bool { return true }):
 				notes = append(notes, fmt.Sprintf("the check from witness %s failed, which is harmless while a member can use the device: %s", c.By, text))
 			default:
 				wrong = append(wrong, text)

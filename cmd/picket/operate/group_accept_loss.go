@@ -60,7 +60,7 @@ func acceptLoss(ctx context.Context, r *Operations, op control.Operation) (contr
 	if g := s.Config.Group(name); g != nil && slices.Contains(g.Nodes, node) {
 		_, lacks := s.Lacks(g, node)
 		for _, n := range v.Plan.Nodes {
-			if lacks != nil && n.State == "online" && plan.Usable(&s, g, n.Name) {
+			if lacks != nil && n.State == "online" && plan.HasUsableReplicas(&s, g, n.Name) {
 				return control.Answer{}, needless(v.Plan, s.Group(name), g, n.Name)
 			}
 		}
@@ -74,7 +74,7 @@ func needless(p plan.Plan, g *state.Group, conf *state.GroupConfig, n ids.Node) 
 	text := fmt.Sprintf("%s is online and has every write of %s, so no data needs to be lost", n, g.Name)
 	do := "the other replicas catch up while the group runs there; see: picket why " + string(g.Name)
 	if why := exclusion(p, g.Name, n); !slices.Contains(conf.Nodes, n) {
-		do = plan.Relist(g.Name, n)
+		do = plan.KeepNodeListedAdvice(g.Name, n)
 	} else if !why.IsZero() && g.Epoch == 0 {
 		do = fmt.Sprintf("allow the group to run there (%s); see: picket why %s", why.Text(), g.Name)
 	}

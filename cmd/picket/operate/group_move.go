@@ -167,7 +167,7 @@ func (r *Operations) awaitRelease(ctx context.Context, old *state.Group) bool {
 // planner tracks network interfaces separately.
 func foundLacking(s *state.State, f plan.Facts, g ids.Group, n ids.Node) bool {
 	conf := s.Config.Group(g)
-	return conf != nil && slices.ContainsFunc(f.Cannot, func(c plan.Cannot) bool {
+	return conf != nil && slices.ContainsFunc(f.Cannot, func(c plan.StartBlocker) bool {
 		r := conf.Resource(c.Resource)
 		return c.Group == g && c.Node == n && r != nil && r.IP == nil
 	})

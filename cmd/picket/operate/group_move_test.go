@@ -63,7 +63,7 @@ func moving(phase state.Phase, to ids.Node, lacks bool) (*clustertest.Cluster, *
 		Config: state.Config{Groups: []state.GroupConfig{{Name: "web", Nodes: []ids.Node{"node2", "node1"}}}},
 		Groups: []state.Group{{Name: "web", Owner: up("node1"), Epoch: 1, Phase: phase, MoveTo: to}},
 	})
-	found := plan.Cannot{Group: "web", Node: "node2", Why: "its script is missing"}
+	found := plan.StartBlocker{Group: "web", Node: "node2", Why: "its script is missing"}
 	other := plan.Verdict{Node: "node2", Is: "eligible"}
 	if lacks {
 		other.Is, other.Reason = "excluded", found.Reason()
@@ -72,7 +72,7 @@ func moving(phase state.Phase, to ids.Node, lacks bool) (*clustertest.Cluster, *
 		Cluster: c,
 		Log:     slog.New(slog.DiscardHandler),
 		Founded: func(context.Context) bool { return true },
-		Lacks:   func(context.Context) []plan.Cannot { return []plan.Cannot{found} },
+		Lacks:   func(context.Context) []plan.StartBlocker { return []plan.StartBlocker{found} },
 		View: func(context.Context) (core.View, error) {
 			return core.View{Leading: true, Plan: plan.Plan{Groups: []plan.GroupView{{Name: "web", Nodes: []plan.Verdict{other}}}}}, nil
 		},

@@ -47,10 +47,10 @@ func remove(ctx context.Context, r *Operations, op control.Operation) (control.A
 		}
 	}
 	s := r.State()
-	if g, last := plan.LastCopy(&s, ids.Node(op.Node)); last != "" {
+	if g, last := plan.SoleInSyncReplica(&s, ids.Node(op.Node)); last != "" {
 		return control.Answer{}, control.Refused(string(reason.RefusedOpen),
 			fmt.Sprintf("only %s has every write of %s", op.Node, last),
-			fmt.Sprintf("%s; to discard its writes instead, see: picket why %s", plan.Relist(g, ids.Node(op.Node)), g))
+			fmt.Sprintf("%s; to discard its writes instead, see: picket why %s", plan.KeepNodeListedAdvice(g, ids.Node(op.Node)), g))
 	}
 	// One of two that is no longer listened to would take the third vote.
 	if v, err := r.View(ctx); err != nil {

@@ -41,7 +41,7 @@ type Options struct {
 	// Examine asks the nodes about a cluster file, and adds to the answer what they lack.
 	Examine func(context.Context, *config.Cluster, state.State, control.Operation, *control.Answer) (Examined, error)
 	// Lacks asks the nodes now what they could not start.
-	Lacks func(context.Context) []plan.Cannot
+	Lacks func(context.Context) []plan.StartBlocker
 	// AskCopy has this node's copy of a resource answer a program.
 	AskCopy func(context.Context, ids.Resource, []string) (out string, code int, err error)
 	// Agent reads the metadata of a resource's agent on this machine.

@@ -65,11 +65,11 @@ func (r *Operations) predictor(ctx context.Context, cmd state.Command) func() *o
 		s, facts := withHungStops(before, v.Plan), assumedFacts(v, cmd)
 		o := &outlook{before: before, now: v.Plan}
 		late := status.RunForecast(ctx, func(goes func() bool) {
-			assume := plan.Assume{Cannot: facts.Cannot, Goes: goes}
+			assume := plan.Assumptions{Cannot: facts.Cannot, Goes: goes}
 			if cmd == nil {
 				o.then = plan.Simulate(s, facts, assume)
 			} else {
-				o.then, _ = plan.Foresee(s, facts, state.Entry{At: time.Now().UnixMilli(), Cmd: cmd}, assume)
+				o.then, _ = plan.SimulateEntry(s, facts, state.Entry{At: time.Now().UnixMilli(), Cmd: cmd}, assume)
 			}
 		})
 		if late != nil || !o.then.Settled || !o.then.Quorum {
@@ -103,7 +103,7 @@ func assumedFacts(v core.View, cmd state.Command) plan.Facts {
 	}
 	// A move has either examined its target again or was forced, so earlier findings about the target no longer count.
 	if m, ok := cmd.(state.Move); ok {
-		f.Cannot = slices.DeleteFunc(slices.Clone(f.Cannot), func(c plan.Cannot) bool { return c.Group == m.Group && c.Node == m.To })
+		f.Cannot = slices.DeleteFunc(slices.Clone(f.Cannot), func(c plan.StartBlocker) bool { return c.Group == m.Group && c.Node == m.To })
 	}
 	return f
 }

@@ -75,7 +75,7 @@ func (r removal) description() string {
 		}
 	}
 	if len(groups) > 0 {
-		what = append([]string{map[bool]string{true: "group ", false: "groups "}[len(groups) == 1] + plan.Named(groups)}, what...)
+		what = append([]string{map[bool]string{true: "group ", false: "groups "}[len(groups) == 1] + plan.FormatGroups(groups)}, what...)
 	}
 	by := ""
 	if r.by.Operator != "" {

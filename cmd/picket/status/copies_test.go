@@ -81,7 +81,7 @@ func shown(r *Status, scene *statustest.Scene, looks Looks) string {
 
 // foretold are the steps after the loss of a node that are about a group, and not those of any takeover.
 func foretold(scene *statustest.Scene, lose ids.Node) (text string) {
-	for _, s := range plan.Simulate(scene.State, scene.Facts, plan.Assume{Lost: []ids.Node{lose}, Proof: plan.ProofChecked}).Steps {
+	for _, s := range plan.Simulate(scene.State, scene.Facts, plan.Assumptions{Lost: []ids.Node{lose}, Proof: plan.ProofChecked}).Steps {
 		if slices.Contains([]string{plan.StepChange, plan.StepUnsure, plan.StepStart, plan.StepHeld}, s.Kind) {
 			text += "\n" + s.Text
 		}
@@ -152,7 +152,7 @@ wait: group pg is waiting for follow:leader to report a leader: node1 is not the
 survives the loss of any one node
 node1 busy: 503
 node2 busy: 503`)
-	scene.Facts.Unserved = []plan.Unserved{{Group: "pg", Age: 2 * time.Minute}}
+	scene.Facts.Unserved = []plan.Outage{{Group: "pg", Age: 2 * time.Minute}}
 	reads(t, shown(r, scene, nil), `
 now: pg is DOWN for 2m0s
 the group is waiting for follow:leader to report a leader: node1 is not the service's leader: 503; node2 is not the service's leader: 503

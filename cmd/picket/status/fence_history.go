@@ -133,7 +133,7 @@ func drillCutPower(d *control.Drill, s *state.State, f *state.Fence, with string
 	if d.OnMS > 0 {
 		d.Text += ", power-on took " + secs(d.OnMS)
 	}
-	owed, _ := plan.PowerOwed(s, f)
+	owed, _ := plan.PendingPowerOn(s, f)
 	busy := slices.ContainsFunc(f.Attempts, func(a state.Attempt) bool { return a.End == 0 })
 	switch {
 	case f.Back > 0 && owed == "" && !busy: // a machine with two power supplies is back once the first one is on

@@ -37,7 +37,7 @@ func (r *Status) simulate(ctx context.Context, v core.View, q control.SimulateQu
 	if q.Proof == "" {
 		q.Proof = control.ProofChecked
 	}
-	a := plan.Assume{Proof: plan.Proof(q.Proof)}
+	a := plan.Assumptions{Proof: plan.ProofAssumption(q.Proof)}
 	for _, x := range q.Lose {
 		if v.State.Node(ids.Node(x)) == nil {
 			return control.Forecast{}, control.Usage("%q is not a node of this cluster, which has %s", x, known(v.State))

@@ -43,7 +43,7 @@ func causes(s sink, v core.View, st control.Status) {
 
 // isCause reports whether a group has its trouble because of a node.
 func isCause(v core.View, t control.Trouble, group ids.Group, n control.NodeStatus) bool {
-	gv := plan.Root(v.Plan, group)
+	gv := plan.RootCauseGroup(v.Plan, group)
 	if gv == nil || v.State.Group(gv.Name) == nil {
 		return false
 	}

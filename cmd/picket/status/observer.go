@@ -32,12 +32,12 @@ func (o *Observer) View(ctx context.Context) (core.View, error) {
 		list = append(list, r.Conditions...)
 		for _, to := range r.Shut { // if one of the two gets through, it can lead
 			if x.Name < to && slices.Contains(o.Reports.Of(to).Shut, x.Name) {
-				v.Facts.Deaf = append(v.Facts.Deaf, plan.DeafFact{Node: x.Name, To: to, TCP: true})
+				v.Facts.Deaf = append(v.Facts.Deaf, plan.BlockedPeerFact{Node: x.Name, To: to, TCP: true})
 			}
 		}
 	}
 	for _, c := range list {
-		f := plan.DeafFact{Node: ids.Node(c.Reason.Get("by")), To: ids.Node(c.Reason.Get("node"))}
+		f := plan.BlockedPeerFact{Node: ids.Node(c.Reason.Get("by")), To: ids.Node(c.Reason.Get("node"))}
 		if c.Reason.Code == reason.NodeShutOut && !slices.Contains(v.Facts.Deaf, f) {
 			v.Facts.Deaf = append(v.Facts.Deaf, f)
 		}

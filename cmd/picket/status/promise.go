@@ -48,7 +48,7 @@ func (p *promises) get(v core.View) *control.Promise {
 	if !v.Leading || v.Facts.Self == "" || len(v.State.Nodes) == 0 {
 		return nil
 	}
-	facts := timeless(v.Facts.Rested(v.State))
+	facts := timeless(v.Facts.AtSteadyState(v.State))
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	current := p.made != nil && (!time.Now().After(p.rest) ||
@@ -74,7 +74,7 @@ func (p *promises) make(v core.View, facts plan.Facts) {
 	defer stop()
 	var lose []plan.Survival
 	began := time.Now()
-	err := RunForecast(ctx, func(goes func() bool) { lose = plan.Promise(v.State, v.Facts, plan.Assume{Goes: goes}) })
+	err := RunForecast(ctx, func(goes func() bool) { lose = plan.PredictSurvival(v.State, v.Facts, plan.Assumptions{Goes: goes}) })
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if err == nil {
@@ -101,7 +101,7 @@ func (p *promises) losses(v core.View) []plan.Survival {
 
 // sameVerdicts reports whether time has changed nothing between two plans, not even the rest of a pause that a promise tells.
 func sameVerdicts(a, b plan.Plan) bool {
-	return a.Same(b) && slices.EqualFunc(a.Groups, b.Groups, func(g, h plan.GroupView) bool {
+	return a.Equivalent(b) && slices.EqualFunc(a.Groups, b.Groups, func(g, h plan.GroupView) bool {
 		return slices.EqualFunc(g.Nodes, h.Nodes, func(x, y plan.Verdict) bool { return x.Reason.Get("left") == y.Reason.Get("left") })
 	})
 }

@@ -85,7 +85,7 @@ func (r *Status) Stores(v core.View, name ids.Node) bool {
 		return Heard(v, name) && !Shut(r.Ways(), name) && !r.Leaderless.Faulty(name)
 	}
 	t := r.Timing(v.State)
-	if slices.ContainsFunc(v.Facts.Nodes, func(f plan.NodeFact) bool { return f.Name == name && !f.Replicates(t) }) {
+	if slices.ContainsFunc(v.Facts.Nodes, func(f plan.NodeFact) bool { return f.Name == name && !f.IsReplicating(t) }) {
 		return false
 	}
 	return Heard(v, name) || slices.ContainsFunc(r.Raft.Followers(), func(f raftnode.Follower) bool {

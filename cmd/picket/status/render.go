@@ -234,7 +234,7 @@ func renderDevice(v core.View, node ids.Node, d state.FenceDevice) control.Fence
 	}
 	for _, f := range v.Facts.Devices {
 		if f.Node != node || f.Device != d.ID || f.Executor == node || (out.State == "failed" && f.OK) ||
-			plan.Excused(v.State, v.Facts.Devices, f, here) {
+			plan.IsExcusedCheckFailure(v.State, v.Facts.Devices, f, here) {
 			continue
 		}
 		out.AgeMS, out.By, out.Text = f.Age.Milliseconds(), string(f.Executor), f.Why()
@@ -320,7 +320,7 @@ func renderGroup(v core.View, g *state.Group, source string) control.GroupStatus
 			out.State, out.Reason = p.State, ReasonText(p.Reason)
 		}
 	}
-	out.Copies, out.RunsOn = renderCopies(v, conf), ids.Strings(plan.RunsOn(&v.State, g.Name, v.Plan.Nodes))
+	out.Copies, out.RunsOn = renderCopies(v, conf), ids.Strings(plan.NodesRunningClones(&v.State, g.Name, v.Plan.Nodes))
 	list := g.Held
 	if c := v.State.Config.Group(g.Name); g.Epoch == 0 && c != nil {
 		list = c.Resources
@@ -387,5 +387,5 @@ func movingGroups(p plan.Plan) []plan.Condition {
 	if len(names) == 0 {
 		return nil
 	}
-	return []plan.Condition{{Reason: reason.New(reason.GroupsMove, "groups", plan.Named(names))}}
+	return []plan.Condition{{Reason: reason.New(reason.GroupsMove, "groups", plan.FormatGroups(names))}}
 }

@@ -28,18 +28,18 @@ func TestGroupAddresses(t *testing.T) {
 func TestFailingResource(t *testing.T) {
 	failures := []state.Failure{{Node: "node1", Resource: "a", Index: 5}, {Node: "node2", Resource: "b", Index: 7}}
 	for name, c := range map[string]struct {
-		doing plan.Doing
+		doing plan.GroupActivity
 		phase state.Phase
 		state string
 		want  ids.Resource
 		node  string
 	}{
 		"recovered":                   {state: "running"},
-		"health check without result": {doing: plan.Doing{Resource: "c", Op: "monitor", Why: "timeout"}, state: "running"},
-		"ordered stop":                {doing: plan.Doing{Resource: "c", Op: "stop"}, state: "stopping"},
-		"failed health check":         {doing: plan.Doing{Resource: "c", Op: "monitor", Failed: true}, state: "running", want: "c", node: "node1"},
-		"failing stop":                {doing: plan.Doing{Resource: "c", Op: "stop", Why: "busy"}, state: "stopping", want: "c", node: "node1"},
-		"restart of a later resource": {doing: plan.Doing{Resource: "c", Op: "start", Failed: true}, state: "starting", want: "a", node: "node1"},
+		"health check without result": {doing: plan.GroupActivity{Resource: "c", Op: "monitor", Why: "timeout"}, state: "running"},
+		"ordered stop":                {doing: plan.GroupActivity{Resource: "c", Op: "stop"}, state: "stopping"},
+		"failed health check":         {doing: plan.GroupActivity{Resource: "c", Op: "monitor", Failed: true}, state: "running", want: "c", node: "node1"},
+		"failing stop":                {doing: plan.GroupActivity{Resource: "c", Op: "stop", Why: "busy"}, state: "stopping", want: "c", node: "node1"},
+		"restart of a later resource": {doing: plan.GroupActivity{Resource: "c", Op: "start", Failed: true}, state: "starting", want: "a", node: "node1"},
 		"on_fail: fence":              {phase: state.PhaseStopFailed, state: "held", want: "d", node: "node1"},
 		"failed everywhere":           {state: "failed", want: "b", node: "node2"},
 	} {
@@ -51,7 +51,7 @@ func TestFailingResource(t *testing.T) {
 		}
 		if c.doing.Resource != "" {
 			c.doing.Group, c.doing.Epoch = g.Name, g.Epoch
-			v.Facts.Doings = []plan.Doing{c.doing}
+			v.Facts.Doings = []plan.GroupActivity{c.doing}
 		}
 		if id, f := failingResource(v, g, c.state); id != c.want || f != nil && f.Node != c.node {
 			t.Errorf("%s: got %q, %+v; want %q on %q", name, id, f, c.want, c.node)

@@ -47,7 +47,7 @@ func (r *Status) refine(v core.View, t plan.Trouble, conditions []dated) plan.Tr
 			"running them; to rejoin that cluster, stop picket here, move /var/lib/picket and /etc/picket/node.yaml aside, " +
 			"and run picket join"
 	case t.Code == reason.WaitsForNewer:
-		if root := plan.Root(v.Plan, t.Groups[0]); root != nil && root.Reason.Code == t.Code {
+		if root := plan.RootCauseGroup(v.Plan, t.Groups[0]); root != nil && root.Reason.Code == t.Code {
 			nodes := root.Reason.Get("nodes")
 			first, _, _ := strings.Cut(nodes, ",")
 			t.Node, t.Summary = ids.Node(first), fmt.Sprintf("%s is waiting for %s, which may have newer writes", root.Name, nodes)
@@ -127,7 +127,7 @@ func (r *Status) troublesWithoutLeader(v core.View, q control.Quorum, conditions
 			State:  state,
 			Action: why.Action(),
 			Code:   string(why.Code),
-			Text:   fmt.Sprintf("%s %s %s: %s", plan.Named(groups), are, impact, cause),
+			Text:   fmt.Sprintf("%s %s %s: %s", plan.FormatGroups(groups), are, impact, cause),
 			Impact: impact,
 			Cause:  cause,
 		})

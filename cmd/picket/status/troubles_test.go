@@ -91,7 +91,7 @@ func TestNewLeaderReportsDownGroup(t *testing.T) {
 				scene.Facts.Nodes[i].TickAge = -1
 			}
 			// A node times outages while it follows, unless they began before its daemon started.
-			scene.Facts.Unserved = []plan.Unserved{{Group: "web", Age: min(uptime, time.Minute), Older: uptime == 0}}
+			scene.Facts.Unserved = []plan.Outage{{Group: "web", Age: min(uptime, time.Minute), Older: uptime == 0}}
 			s := sceneHeadlines(sceneStatus(), scene.Do(), nil)
 			if !slices.ContainsFunc(s.Headlines, func(h control.Headline) bool { return slices.Contains(h.Groups, "web") }) || !s.Unserved() {
 				t.Errorf("%s, uptime %v: the group is %+v, and the headlines are %+v", name, uptime, s.Groups[0], s.Headlines)

@@ -84,10 +84,10 @@ func explainGroup(v core.View, e control.Explanation, reported []plan.Condition)
 		where = fmt.Sprintf(" on %s (epoch %d)", g.Owner.Node, g.Epoch)
 	}
 	e.Verdict = fmt.Sprintf("group %s is %s%s: %s", g.Name, gv.State, where, textOf(gv.Reason))
-	if next := gv.Heir(); gv.Reason.Code == reason.WaitsForWatchdog && next != "" {
+	if next := gv.FailoverTarget(); gv.Reason.Code == reason.WaitsForWatchdog && next != "" {
 		e.Verdict += "; then " + string(next) + " takes over"
 	}
-	if on := plan.RunsOn(&v.State, g.Name, v.Plan.Nodes); len(on) > 0 {
+	if on := plan.NodesRunningClones(&v.State, g.Name, v.Plan.Nodes); len(on) > 0 {
 		e.Verdict = fmt.Sprintf("group %s consists only of clones, and is running on %s", g.Name, state.Names(on))
 	}
 	e.Code, e.Action = string(gv.Reason.Code), gv.Reason.Action()

@@ -70,7 +70,7 @@ func (s *Scene) Say(r ids.Resource, c state.Copy) *Scene {
 func (s *Scene) Start(g ids.Group, n ids.Node) *Scene {
 	s.t.Helper()
 	up := s.State.Node(n).Up
-	s.Do(state.Grant{Group: g, To: up, Revision: s.State.Revision, Why: plan.Root(s.Plan, g).Nodes[0].Reason})
+	s.Do(state.Grant{Group: g, To: up, Revision: s.State.Revision, Why: plan.RootCauseGroup(s.Plan, g).Nodes[0].Reason})
 	return s.Do(state.Started{Group: g, Inc: up, Epoch: s.State.Group(g).Epoch})
 }
 

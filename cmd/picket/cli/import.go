@@ -27,14 +27,14 @@ func (r *runner) showImport(res convert.Result) error {
 	fmt.Fprint(r.err, printable(renderFindings(res.Findings)))
 	file := res.ClusterFile()
 	r.answer(file)
-	fmt.Fprint(r.err, printable(renderNext(res.Next())))
+	fmt.Fprint(r.err, printable(renderNext(res.MigrationSteps())))
 	err := r.verdict(res, file)
 	if len(res.Unserved) > 0 {
 		r.say("%s must keep running, because the cluster configuration does not manage this replicated data: %s.",
-			res.Manager, convert.List(res.Unserved))
+			res.Manager, convert.JoinAnd(res.Unserved))
 		return exitWith(control.ExitUnserved)
 	}
-	if s := res.NoTakeover(); s != "" {
+	if s := res.FencingWarning(); s != "" {
 		r.say("warning: %s", s)
 	}
 	return err
@@ -47,7 +47,7 @@ func (r *runner) verdict(res convert.Result, file string) error {
 			printable(err.Error()))
 		return exitWith(control.ExitDegraded)
 	}
-	if res.Lacks() {
+	if res.HasLosses() {
 		fmt.Fprintf(r.err, "\nThe cluster configuration on stdout is valid, but it does not do everything that %s "+
 			"did.\nSee \"Missing from the cluster configuration\" above.\n",
 			res.Manager)
@@ -101,7 +101,7 @@ func renderFindings(list []convert.Finding) string {
 		for k, l := range wrap(f.Sentence(), width-19) {
 			place := ""
 			if k == 0 {
-				place = f.Place()
+				place = f.Location()
 			}
 			fmt.Fprintf(&b, "  %-16s %s\n", place, l)
 		}

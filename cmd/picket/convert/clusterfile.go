@@ -11,15 +11,15 @@ func (r Result) ClusterFile() string {
 	var b strings.Builder
 	fmt.Fprintf(&b, "# Generated from %s by picket import %s.\n# Review this file, then run:\n",
 		r.Source, strings.ToLower(r.Manager))
-	for _, c := range r.commands() {
-		fmt.Fprintf(&b, "#   %s\n", c.command)
+	for _, c := range r.setupCommands() {
+		fmt.Fprintf(&b, "#   %s\n", c.line)
 	}
 	fmt.Fprintf(&b, "#   picket apply --dry-run FILE\ncluster: %s\n", r.Cluster)
 	if r.Timing != "" {
 		fmt.Fprintf(&b, "timing: %s\n", r.Timing)
 	}
 	if r.InitialDead > 0 {
-		fmt.Fprintf(&b, "heartbeat: {initial_dead: %s}\n", Time(r.InitialDead))
+		fmt.Fprintf(&b, "heartbeat: {initial_dead: %s}\n", FormatDuration(r.InitialDead))
 	}
 	r.writeConnectivity(&b)
 	b.WriteString("nodes:\n")
@@ -54,17 +54,17 @@ func (r Result) writeConnectivity(b *strings.Builder) {
 		for _, a := range p.Addrs {
 			addrs = append(addrs, a.String())
 		}
-		if p.Single() {
+		if p.IsSingleHost() {
 			hosts = append(hosts, Scalar(addrs[0]))
 		} else {
-			hosts = append(hosts, Map(Pair{Key: "name", Value: p.Name}, ListPair("any", addrs)))
+			hosts = append(hosts, FlowMap(Pair{Key: "name", Value: p.Name}, ListPair("any", addrs)))
 		}
 	}
 	keys := []Pair{{Key: "ping", Value: "[" + strings.Join(hosts, ", ") + "]", YAML: true}}
 	if r.Damping > 0 {
-		keys = append(keys, Pair{Key: "damping", Value: Time(r.Damping)})
+		keys = append(keys, Pair{Key: "damping", Value: FormatDuration(r.Damping)})
 	}
-	fmt.Fprintf(b, "connectivity: %s\n", Map(keys...))
+	fmt.Fprintf(b, "connectivity: %s\n", FlowMap(keys...))
 }
 
 func (r Result) writeNode(b *strings.Builder, n Node) {
@@ -127,8 +127,8 @@ func writeItem(b *strings.Builder, indent string, keys []Pair) {
 	}
 }
 
-func writePair(b *strings.Builder, lead string, p Pair) {
-	b.WriteString(lead)
+func writePair(b *strings.Builder, prefix string, p Pair) {
+	b.WriteString(prefix)
 	switch {
 	case p.Key == "":
 		fmt.Fprintf(b, "# %s\n", p.Note)
@@ -136,13 +136,13 @@ func writePair(b *strings.Builder, lead string, p Pair) {
 	case len(p.Below) > 0:
 		fmt.Fprintf(b, "%s:", p.Key)
 	default:
-		b.WriteString(p.text())
+		b.WriteString(p.inline())
 	}
 	if p.Note != "" {
 		fmt.Fprintf(b, " # %s", p.Note)
 	}
 	b.WriteByte('\n')
 	for _, q := range p.Below {
-		writePair(b, strings.Repeat(" ", len(lead)+2), q)
+		writePair(b, strings.Repeat(" ", len(prefix)+2), q)
 	}
 }

@@ -41,8 +41,8 @@ type Result struct {
 	Findings []Finding
 }
 
-// Lacks reports whether the cluster file lacks something that matters.
-func (r Result) Lacks() bool {
+// HasLosses reports whether the cluster file lacks something that matters.
+func (r Result) HasLosses() bool {
 	return slices.ContainsFunc(r.Findings, func(f Finding) bool { return f.Grade == Lost })
 }
 
@@ -55,7 +55,7 @@ type Node struct {
 
 // hasBMC reports whether a fence device of the node reads its password from PasswordFile.
 func (n Node) hasBMC() bool {
-	return slices.ContainsFunc(n.Fence, func(keys []Pair) bool { return keys[0].Key == ipmitool })
+	return slices.ContainsFunc(n.Fence, func(keys []Pair) bool { return keys[0].Key == ipmitoolKey })
 }
 
 // Group is a group of the cluster file.
@@ -81,8 +81,8 @@ type Ping struct {
 // PingHost makes a Ping of one host.
 func PingHost(a netip.Addr) Ping { return Ping{Name: a.String(), Addrs: []netip.Addr{a}} }
 
-// Single reports whether it is one host.
-func (p Ping) Single() bool { return len(p.Addrs) == 1 && p.Name == p.Addrs[0].String() }
+// IsSingleHost reports whether it is one host.
+func (p Ping) IsSingleHost() bool { return len(p.Addrs) == 1 && p.Name == p.Addrs[0].String() }
 
 // Pingable reports whether an address can be that of another machine, as the reader of cluster files asks for.
 func Pingable(a netip.Addr) bool {

@@ -29,8 +29,8 @@ func FuzzScalar(f *testing.F) {
 	})
 }
 
-// TestOrder: grades first, then the files in the order of the importer, then lines; errors likewise, 20 at most.
-func TestOrder(t *testing.T) {
+// TestLogSortsFindings: grades first, then the files in the order of the importer, then lines; errors likewise, 20 at most.
+func TestLogSortsFindings(t *testing.T) {
 	l := Log{Files: []string{"b", "a"}}
 	l.Dropped("b", 1, "", "four")
 	l.Todo("a", 9, "do it", "three")
@@ -52,15 +52,15 @@ func TestOrder(t *testing.T) {
 	}
 }
 
-// TestSteps: two nodes get a third voter, and the service is stopped right before the file is applied.
-func TestSteps(t *testing.T) {
+// TestMigrationSteps: two nodes get a third voter, and the service is stopped right before the file is applied.
+func TestMigrationSteps(t *testing.T) {
 	bmc := BMC{Host: "h", User: "u", Port: 623}
 	r := Result{
 		Manager: "Other", Cluster: "c", Stop: "stop it", Disable: []string{"haproxy", "nginx"},
 		Groups: []Group{{Name: "g", Nodes: []string{"a", "b"}}},
 		Nodes:  []Node{{Host: "A.example", Name: "a", Fence: [][]Pair{bmc.Fence("a")}}, {Host: "b", Name: "b"}},
 	}
-	all := strings.Join(r.Next(), "\n")
+	all := strings.Join(r.MigrationSteps(), "\n")
 	for _, want := range []string{
 		"on A.example: picket init --cluster c --name a --link IF=ADDRESS", "on b: picket join", "--role witness",
 		"/etc/picket/NODE.bmc", "--dry-run", "stop it\non every node, run 'systemctl disable --now haproxy nginx'", "\nrun 'picket apply FILE'",
@@ -72,14 +72,14 @@ func TestSteps(t *testing.T) {
 		}
 		all = all[i:]
 	}
-	if s := bmc.Fence("a")[0].Value + Time(90*time.Minute); s !=
+	if s := bmc.Fence("a")[0].Value + FormatDuration(90*time.Minute); s !=
 		"-I lanplus -H h -U u -f /etc/picket/a.bmc1h30m" {
 		t.Error(s)
 	}
 }
 
-// TestBMC: an address or a login that is more than a word would be read as further options, or break the file.
-func TestBMC(t *testing.T) {
+// TestBMCValid: an address or a login that is more than a word would be read as further options, or break the file.
+func TestBMCValid(t *testing.T) {
 	for host, want := range map[string]bool{
 		"10.0.0.1": true, "bmc-1.example.org": true, "fd00::1": true,
 		"": false, "-L": false, "10.0.0.1 x: y": false, "fe80::1%a: b": false,

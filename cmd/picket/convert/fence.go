@@ -15,13 +15,13 @@ type BMC struct {
 	Old                   bool // it supports cipher suite 3 only
 }
 
-// ipmitool is the key of a fence device that is a BMC.
-const ipmitool = "ipmitool"
+// ipmitoolKey is the key of a fence device that is a BMC.
+const ipmitoolKey = "ipmitool"
 
 // Valid reports whether address and login can stand among options without quotes.
 func (c BMC) Valid() bool {
 	a, err := netip.ParseAddr(c.Host)
-	return (Word(c.Host) || err == nil && a.Zone() == "") && Word(c.User) && len(c.User) <= 16
+	return (IsPlainWord(c.Host) || err == nil && a.Zone() == "") && IsPlainWord(c.User) && len(c.User) <= 16
 }
 
 // Fence is the entry of the BMC under the fence devices of a node.
@@ -37,7 +37,7 @@ func (c BMC) Fence(node string) []Pair {
 	if c.Privilege != "" {
 		s += " -L " + c.Privilege
 	}
-	return []Pair{{Key: ipmitool, Value: s, YAML: true}}
+	return []Pair{{Key: ipmitoolKey, Value: s, YAML: true}}
 }
 
 // Watchdog is the fence device of a node with a hardware watchdog.
@@ -51,16 +51,16 @@ var SelfService = map[string]string{
 	"suicide":      "relies on the failed node to reset itself",
 }
 
-// agents are the fence agents that switch what other types of cluster-glue do.
-var agents = map[string]string{
+// replacementAgents are the fence agents that switch what other types of cluster-glue do.
+var replacementAgents = map[string]string{
 	"apcmaster": "fence_apc", "apcmastersnmp": "fence_apc_snmp", "external/rackpdu": "fence_apc_snmp",
 	"wti_nps": "fence_wti", "wti_mpc": "fence_wti", "external/drac5": "fence_drac5", "external/riloe": "fence_ilo",
 	"external/ibmrsa-telnet": "fence_rsa", "external/vcenter": "fence_vmware_soap", "external/libvirt": "fence_virsh",
 }
 
-// Replacement is what to do about a stonith type of cluster-glue that picket does not run.
-func Replacement(kind string) string {
-	if a := agents[kind]; a != "" {
+// StonithRemedy is what to do about a stonith type of cluster-glue that picket does not run.
+func StonithRemedy(kind string) string {
+	if a := replacementAgents[kind]; a != "" {
 		return "add the fence device 'agent: " + a + "' to each node, with its outlet or virtual machine as 'port:' " +
 			"(docs/reference/fence-devices.md)"
 	}

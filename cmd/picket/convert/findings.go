@@ -39,8 +39,8 @@ type Finding struct {
 	Fix   string // how to mend it, "" where nothing is to be done
 }
 
-// Place is FILE:LINE, or the part of it that is known.
-func (f Finding) Place() string {
+// Location is FILE:LINE, or the part of it that is known.
+func (f Finding) Location() string {
 	switch {
 	case f.Line == 0:
 		return f.File
@@ -59,10 +59,10 @@ func (f Finding) Sentence() string {
 }
 
 // String is the finding in one line.
-func (f Finding) String() string { return string(f.Grade) + " " + f.placed() }
+func (f Finding) String() string { return string(f.Grade) + " " + f.withLocation() }
 
-func (f Finding) placed() string {
-	if p := f.Place(); p != "" {
+func (f Finding) withLocation() string {
+	if p := f.Location(); p != "" {
 		return p + ": " + f.Sentence()
 	}
 	return f.Sentence()
@@ -75,24 +75,24 @@ type Errors []Finding
 func (e Errors) Error() string {
 	var lines []string
 	for _, f := range e {
-		lines = append(lines, f.placed())
+		lines = append(lines, f.withLocation())
 	}
 	return strings.Join(lines, "\n")
 }
 
 // Log gathers findings and errors. Files are the names of the files in the order in which they are reported.
 type Log struct {
-	Files    []string
-	Findings []Finding
-	Unserved []string // for Result
-	errs     Errors
-	numbers  map[string][]int // of the lines that Read has found, by file
+	Files       []string
+	Findings    []Finding
+	Unserved    []string // for Result
+	errs        Errors
+	sourceLines map[string][]int // of the lines that Read has found, by file
 }
 
 // Fail notes a place that cannot be read.
 func (l *Log) Fail(file string, line int, fix, format string, args ...any) {
 	if len(l.errs) < maxErrors {
-		l.errs = append(l.errs, Finding{File: file, Line: l.Number(file, line), Text: fmt.Sprintf(format, args...), Fix: fix})
+		l.errs = append(l.errs, Finding{File: file, Line: l.SourceLine(file, line), Text: fmt.Sprintf(format, args...), Fix: fix})
 	}
 }
 
@@ -102,31 +102,31 @@ func (l *Log) Unreadable(file string, e *plaintext.Error) { l.Fail(file, e.Line,
 // Lost notes something that ran there and would not run here, or a relation that always held there and would not hold
 // here. The text says what the loss means. An import with such a finding has failed.
 func (l *Log) Lost(file string, line int, fix, format string, args ...any) {
-	l.find(Lost, file, line, fix, fmt.Sprintf(format, args...))
+	l.addFinding(Lost, file, line, fix, fmt.Sprintf(format, args...))
 }
 
 // Unsafe notes what was unsafe there.
 func (l *Log) Unsafe(file string, line int, fix, format string, args ...any) {
-	l.find(Unsafe, file, line, fix, fmt.Sprintf(format, args...))
+	l.addFinding(Unsafe, file, line, fix, fmt.Sprintf(format, args...))
 }
 
 // Todo notes what is left to a person; fix says what to do.
 func (l *Log) Todo(file string, line int, fix, format string, args ...any) {
-	l.find(Todo, file, line, fix, fmt.Sprintf(format, args...))
+	l.addFinding(Todo, file, line, fix, fmt.Sprintf(format, args...))
 }
 
 // Mapped notes what is said in another way.
 func (l *Log) Mapped(file string, line int, fix, format string, args ...any) {
-	l.find(Mapped, file, line, fix, fmt.Sprintf(format, args...))
+	l.addFinding(Mapped, file, line, fix, fmt.Sprintf(format, args...))
 }
 
 // Dropped notes what has no counterpart, with the reason.
 func (l *Log) Dropped(file string, line int, fix, format string, args ...any) {
-	l.find(Dropped, file, line, fix, fmt.Sprintf(format, args...))
+	l.addFinding(Dropped, file, line, fix, fmt.Sprintf(format, args...))
 }
 
-func (l *Log) find(g Grade, file string, line int, fix, text string) {
-	f := Finding{Grade: g, File: file, Line: l.Number(file, line), Text: text, Fix: fix}
+func (l *Log) addFinding(g Grade, file string, line int, fix, text string) {
+	f := Finding{Grade: g, File: file, Line: l.SourceLine(file, line), Text: text, Fix: fix}
 	limit := maxFindings
 	if g == Lost { // lesser findings must not crowd out a loss
 		limit *= 2
@@ -147,7 +147,7 @@ func (l *Log) Failed() bool { return len(l.errs) > 0 }
 
 // Errors are the places that could not be read, in order.
 func (l *Log) Errors() Errors {
-	slices.SortStableFunc(l.errs, l.compare)
+	slices.SortStableFunc(l.errs, l.compareLocations)
 	return l.errs
 }
 
@@ -157,20 +157,20 @@ func (l *Log) Sorted() []Finding {
 		if d := slices.Index(Grades, a.Grade) - slices.Index(Grades, b.Grade); d != 0 {
 			return d
 		}
-		return l.compare(a, b)
+		return l.compareLocations(a, b)
 	})
 	return l.Findings
 }
 
-func (l *Log) compare(a, b Finding) int {
+func (l *Log) compareLocations(a, b Finding) int {
 	if d := slices.Index(l.Files, a.File) - slices.Index(l.Files, b.File); d != 0 {
 		return d
 	}
 	return a.Line - b.Line
 }
 
-// Reasons is a table of words of which nothing is made: each reason comes before the words that it is for.
-func Reasons(pairs ...string) map[string]string {
+// ReasonTable is a table of words of which nothing is made: each reason comes before the words that it is for.
+func ReasonTable(pairs ...string) map[string]string {
 	out := map[string]string{}
 	for i := 0; i < len(pairs); i += 2 {
 		for w := range strings.FieldsSeq(pairs[i+1]) {
@@ -182,41 +182,41 @@ func Reasons(pairs ...string) map[string]string {
 
 // Findings that readers have in common.
 
-// Named tells the administrator that a node has another name in picket.
-func (l *Log) Named(file string, line int, host, name string) {
+// NoteRenamedNode tells the administrator that a node has another name in picket.
+func (l *Log) NoteRenamedNode(file string, line int, host, name string) {
 	if name != host {
 		l.Todo(file, line, "pass '--name "+name+"' to 'picket init' or 'picket join' on that node",
-			"node %s is renamed to %s", Show(host), name)
+			"node %s is renamed to %s", Printable(host), name)
 	}
 }
 
-// PingAddr reads the address of a host that is pinged. In the message, what stands before the host.
-func (l *Log) PingAddr(file string, line int, what, host string) (a netip.Addr, ok bool) {
+// ParsePingAddr reads the address of a host that is pinged. In the message, what stands before the host.
+func (l *Log) ParsePingAddr(file string, line int, label, host string) (a netip.Addr, ok bool) {
 	a, err := netip.ParseAddr(host)
 	if err != nil || a.Zone() != "" {
 		l.Todo(file, line, "add its IP address to 'connectivity: {ping: [...]}'",
 			"the %s %s was not imported, because picket pings only IP addresses so that a DNS outage cannot cause a failover",
-			what, Show(host))
+			label, Printable(host))
 		return a, false
 	}
 	return a.Unmap(), true
 }
 
-// Unfenced notes how many of the nodes have no fence device.
-func (l *Log) Unfenced(file string, none, all int) {
-	if none > 0 {
+// NoteUnfencedNodes notes how many of the nodes have no fence device.
+func (l *Log) NoteUnfencedNodes(file string, unfenced, total int) {
+	if unfenced > 0 {
 		l.Todo(file, 0, "add a BMC ('fence: [{ipmitool: ...}]'), a hardware watchdog ('watchdog: {}'), or both",
 			"%d of %d nodes have no fence device: if a node without a fence device or a watchdog fails, failover is "+
-				"blocked until an operator confirms that the node is down", none, all)
+				"blocked until an operator confirms that the node is down", unfenced, total)
 	}
 }
 
-// ThirdVote is the remedy for two nodes.
-const ThirdVote = "add a witness vote stored in the BMCs, on a file share or on a small server ('picket witness use'), " +
+// WitnessRemedy is the remedy for two nodes.
+const WitnessRemedy = "add a witness vote stored in the BMCs, on a file share or on a small server ('picket witness use'), " +
 	"or join a third machine with --role witness"
 
-// Witness asks for a third voter; more is added to the remedy.
-func (l *Log) Witness(file, more string) {
-	l.Todo(file, 0, ThirdVote+more,
+// NoteMissingWitness asks for a third voter; more is added to the remedy.
+func (l *Log) NoteMissingWitness(file, extraRemedy string) {
+	l.Todo(file, 0, WitnessRemedy+extraRemedy,
 		"picket requires quorum, so a cluster with only two votes cannot tolerate the loss of either node")
 }

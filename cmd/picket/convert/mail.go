@@ -26,7 +26,7 @@ func (m Mail) Keys() []Pair {
 		if m.Server != "" {
 			value = append(value, Pair{Key: "server", Value: m.Server})
 		}
-		mail = Pair{Key: "mail", Value: Map(value...), YAML: true}
+		mail = Pair{Key: "mail", Value: FlowMap(value...), YAML: true}
 	}
 	if len(m.Groups) == 0 {
 		return []Pair{mail}
@@ -42,8 +42,8 @@ func MailAddress(s string, local bool) string {
 		s += "@localhost"
 	}
 	a, err := mail.ParseAddress(s)
-	odd := func(r rune) bool { return r <= ' ' || r > '~' || r == ',' }
-	if err != nil || a.Address != s || len(s) > 254 || strings.ContainsFunc(s, odd) {
+	isInvalid := func(r rune) bool { return r <= ' ' || r > '~' || r == ',' }
+	if err != nil || a.Address != s || len(s) > 254 || strings.ContainsFunc(s, isInvalid) {
 		return ""
 	}
 	return s

@@ -12,8 +12,8 @@ import (
 // drbdDevice matches the names that DRBD and its rules for udev give: /dev/drbd0, /dev/drbd_r0, /dev/drbd/by-res/r0.
 var drbdDevice = regexp.MustCompile(`^/dev/drbd(\d+$|_[^/]+$|/)`)
 
-// OnDRBD reports whether a device is one of DRBD's.
-func OnDRBD(device string) bool { return drbdDevice.MatchString(path.Clean(device)) }
+// IsDRBDDevice reports whether a device is one of DRBD's.
+func IsDRBDDevice(device string) bool { return drbdDevice.MatchString(path.Clean(device)) }
 
 // Promoted makes a resource of a kind that picket replicates itself.
 func Promoted(kind, name string) Resource {
@@ -36,46 +36,46 @@ func (l *Log) DRBD(file string, line int, name string) Resource {
 	return r
 }
 
-// Unpromoted notes a device of DRBD whose resource the configuration does not name.
-func (l *Log) Unpromoted(file string, line int, device string) {
-	l.Unserved = append(l.Unserved, Show(device))
+// NoteUnmanagedDRBD notes a device of DRBD whose resource the configuration does not name.
+func (l *Log) NoteUnmanagedDRBD(file string, line int, device string) {
+	l.Unserved = append(l.Unserved, Printable(device))
 	l.Lost(file, line, "add 'drbd: RESOURCE' before it, using the name from 'drbdadm sh-resources'",
 		"the configuration does not specify the DRBD resource for %s, so it could be used on a node with outdated data",
-		Show(device))
+		Printable(device))
 }
 
-// has reports whether a resource of the group has a key.
-func (g Group) has(key string) bool {
+// hasResourceKey reports whether a resource of the group has a key.
+func (g Group) hasResourceKey(key string) bool {
 	return slices.ContainsFunc(g.Resources, func(r Resource) bool {
 		return slices.ContainsFunc(r.Keys, func(p Pair) bool { return p.Key == key })
 	})
 }
 
-// has reports whether a resource of any group has a key.
-func (r Result) has(key string) bool {
-	return slices.ContainsFunc(r.Groups, func(g Group) bool { return g.has(key) })
+// hasResourceKey reports whether a resource of any group has a key.
+func (r Result) hasResourceKey(key string) bool {
+	return slices.ContainsFunc(r.Groups, func(g Group) bool { return g.hasResourceKey(key) })
 }
 
-// drbdFiles is what resources/drbd asks of DRBD's files. drbdadm reads a handler anew at each call, so they must not
+// drbdConfigStep is what resources/drbd asks of DRBD's files. drbdadm reads a handler anew at each call, so they must not
 // change while the other cluster manager relies on its own.
-const drbdFiles = "on every node, edit the files in /etc/drbd.d. Set handlers { fence-peer \"/usr/bin/picket drbd " +
+const drbdConfigStep = "on every node, edit the files in /etc/drbd.d. Set handlers { fence-peer \"/usr/bin/picket drbd " +
 	"fence-peer\"; } and net { protocol C; }. For DRBD 8.4, also set disk { fencing resource-and-stonith; }. For DRBD " +
 	"9, set net { fencing resource-and-stonith; } and options { auto-promote no; }. Remove the handlers that call " +
 	"crm-fence-peer, crm-unfence-peer or drbd-peer-outdater, and fix anything else that the dry run reported"
 
-// handOver is what replicated data needs before the other cluster manager ends, and between that and the apply.
-func (r Result) handOver() (before, after []string) {
-	if r.has("drbd") {
+// replicationSteps is what replicated data needs before the other cluster manager ends, and between that and the apply.
+func (r Result) replicationSteps() (before, after []string) {
+	if r.hasResourceKey("drbd") {
 		before = append(before, "on every node, check that 'drbdadm dstate all' reports UpToDate/UpToDate for each resource")
-		after = append(after, drbdFiles, "on every node, run 'systemctl disable drbd' (without --now), because picket "+
+		after = append(after, drbdConfigStep, "on every node, run 'systemctl disable drbd' (without --now), because picket "+
 			"brings up DRBD itself")
 	}
-	if r.has("postgresql") { // they stand behind the line that reads picket's file
+	if r.hasResourceKey("postgresql") { // they stand behind the line that reads picket's file
 		after = append(after, "on every node, remove primary_conninfo, synchronous_standby_names and the lines that "+
 			"end in 'added by pgsql RA' from postgresql.conf, because they would override picket's settings. Do not "+
 			"reload or restart PostgreSQL")
 	}
-	if r.has("postgresql") || r.has("promote") {
+	if r.hasResourceKey("postgresql") || r.hasResourceKey("promote") {
 		before = append(before, "check that each replicated service has exactly one primary and that "+
 			"all replicas have caught up")
 	}

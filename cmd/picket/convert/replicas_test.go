@@ -2,12 +2,12 @@ package convert
 
 import "testing"
 
-func TestOnDRBD(t *testing.T) {
+func TestIsDRBDDevice(t *testing.T) {
 	for device, want := range map[string]bool{
 		"/dev/drbd0": true, "/dev//drbd12": true, "/dev/drbd_web": true, "/dev/drbd/by-res/r0/0": true,
 		"/dev/drbdvg/data": false, "/dev/mapper/drbd0": false, "/srv/drbd0": false, "nas:/dev/drbd0": false,
 	} {
-		if OnDRBD(device) != want {
+		if IsDRBDDevice(device) != want {
 			t.Errorf("%s: not %v", device, want)
 		}
 	}

@@ -21,14 +21,14 @@ type Resource struct {
 }
 
 // Omitted is a comment in the place of a resource.
-func Omitted(why string) Resource { return Resource{Keys: []Pair{{Note: why}}} }
+func Omitted(reason string) Resource { return Resource{Keys: []Pair{{Note: reason}}} }
 
-// Runs reports whether it is a resource and not a comment.
-func (r Resource) Runs() bool { return len(r.Keys) > 0 && r.Keys[0].Key != "" }
+// IsImported reports whether it is a resource and not a comment.
+func (r Resource) IsImported() bool { return len(r.Keys) > 0 && r.Keys[0].Key != "" }
 
 // Address makes a resource of a service address. What is not known of its network (bits is 0) and its NIC is left to
 // the administrator; by names who had found it out.
-func (l *Log) Address(file string, line int, a netip.Addr, bits int, iface, by string) Resource {
+func (l *Log) Address(file string, line int, a netip.Addr, bits int, iface, resolvedBy string) Resource {
 	ip := &state.IPResource{Prefix: netip.PrefixFrom(a, a.BitLen()), Interface: iface}
 	r := Resource{Conf: state.ResourceConfig{ID: ids.Resource("ip:" + a.String()), IP: ip}}
 	var missing []string
@@ -53,7 +53,7 @@ func (l *Log) Address(file string, line int, a netip.Addr, bits int, iface, by s
 		l.Todo(file, line, add,
 			"the network of %s is not fully specified, because %s looked it up in the routing table (run 'ip route get "+
 				"%s' on the active node to see it)",
-			a, by, a)
+			a, resolvedBy, a)
 	}
 	return r
 }
@@ -80,53 +80,53 @@ func MaskBits(s string, a netip.Addr) (int, bool) {
 // What the agent Filesystem mounts, and picket does not: what lies on no block device and on no NFS server, mounts with
 // these options, and file systems on directories that belong to the machine itself (resources/filesystem, options.go).
 var (
-	agentTypes = []string{
+	agentOnlyTypes = []string{
 		"bind", "ceph", "cifs", "fuse", "glusterfs", "lustre", "none", "overlay", "ramfs", "smb3", "smbfs", "tmpfs",
 		"zfs",
 	}
-	agentOptions = []string{"bind", "group", "loop", "move", "owner", "rbind", "user", "users"}
-	agentDirs    = []string{"/home", "/opt", "/tmp", "/usr", "/var"}
+	agentOnlyOptions = []string{"bind", "group", "loop", "move", "owner", "rbind", "user", "users"}
+	agentOnlyDirs    = []string{"/home", "/opt", "/tmp", "/usr", "/var"}
 )
 
-// mountedTypes are the file systems of Linux that clusters have on disks and servers. Another word is most often a slip.
-var mountedTypes = []string{
+// knownFSTypes are the file systems of Linux that clusters have on disks and servers. Another word is most often a slip.
+var knownFSTypes = []string{
 	"btrfs", "bcachefs", "exfat", "ext2", "ext3", "ext4", "f2fs", "gfs", "gfs2", "jfs", "nfs", "nfs4", "nilfs2", "ntfs",
 	"ntfs3", "ocfs2", "reiserfs", "vfat", "xfs",
 }
 
-// countedDisk matches the names that the kernel gives to disks in the order in which it finds them.
-var countedDisk = regexp.MustCompile(`^/dev/((sd|hd|vd|xvd)[a-z]+\d*|nvme\d+n\d+(p\d+)?|dm-\d+)$`)
+// unstableDiskName matches the names that the kernel gives to disks in the order in which it finds them.
+var unstableDiskName = regexp.MustCompile(`^/dev/((sd|hd|vd|xvd)[a-z]+\d*|nvme\d+n\d+(p\d+)?|dm-\d+)$`)
 
-// export matches the begin of SERVER:/PATH.
-var export = regexp.MustCompile(`^([\w.-]+|\[[\w:.%]+\]):/`)
+// nfsExport matches the begin of SERVER:/PATH.
+var nfsExport = regexp.MustCompile(`^([\w.-]+|\[[\w:.%]+\]):/`)
 
-// unjournalled is what the agent Filesystem gives to 'fsck -p' before each mount (is_fsck_needed, resource-agents
+// unjournaledType is what the agent Filesystem gives to 'fsck -p' before each mount (is_fsck_needed, resource-agents
 // 4.12), of the types that picket can check.
-const unjournalled = "ext2"
+const unjournaledType = "ext2"
 
 // Mount is a file system as the agent Filesystem takes it. By is the cluster manager that ran the agent.
 type Mount struct{ Device, Dir, Type, Options, By string }
 
-// plain says it in the words of the cluster file, and reports whether picket mounts such a file system itself.
-func (m Mount) plain() (Mount, bool) {
+// normalize says it in the words of the cluster file, and reports whether picket mounts such a file system itself.
+func (m Mount) normalize() (Mount, bool) {
 	m.Dir, m.Type = path.Clean(m.Dir), strings.ToLower(m.Type)
 	if m.Type == "auto" {
 		m.Type = ""
 	}
-	if m.Type == "" && export.MatchString(m.Device) {
+	if m.Type == "" && nfsExport.MatchString(m.Device) {
 		m.Type = "nfs"
 	}
 	if m.Type == "nfs3" {
 		m.Type, m.Options = "nfs", strings.Trim("vers=3,"+m.Options, ",")
 	}
-	special := func(o string) bool { return slices.Contains(agentOptions, o) }
-	return m, !slices.Contains(agentTypes, m.Type) && !slices.Contains(agentDirs, m.Dir) &&
-		!slices.ContainsFunc(strings.Split(m.Options, ","), special)
+	needsAgent := func(o string) bool { return slices.Contains(agentOnlyOptions, o) }
+	return m, !slices.Contains(agentOnlyTypes, m.Type) && !slices.Contains(agentOnlyDirs, m.Dir) &&
+		!slices.ContainsFunc(strings.Split(m.Options, ","), needsAgent)
 }
 
 // Mount makes a resource of a file system. It is not ok if only the agent can mount it: then m is what the agent needs.
-func (l *Log) Mount(file string, line int, as Mount) (r Resource, m Mount, ok bool) {
-	if m, ok = as.plain(); !ok {
+func (l *Log) Mount(file string, line int, original Mount) (r Resource, m Mount, ok bool) {
+	if m, ok = original.normalize(); !ok {
 		return r, m, false
 	}
 	switch {
@@ -134,33 +134,33 @@ func (l *Log) Mount(file string, line int, as Mount) (r Resource, m Mount, ok bo
 		m.Device = "LABEL=" + strings.TrimSpace(strings.TrimPrefix(m.Device, "-L"))
 	case strings.HasPrefix(m.Device, "-U"):
 		m.Device = "UUID=" + strings.TrimSpace(strings.TrimPrefix(m.Device, "-U"))
-	case countedDisk.MatchString(path.Clean(m.Device)):
+	case unstableDiskName.MatchString(path.Clean(m.Device)):
 		l.Todo(file, line, "use its name in /dev/disk/by-id, which identifies the same disk on every node",
-			"%s can refer to a different disk after a reboot or on another node", Show(m.Device))
+			"%s can refer to a different disk after a reboot or on another node", Printable(m.Device))
 	}
 	if strings.HasPrefix(m.Device, "/") {
 		m.Device = path.Clean(m.Device)
 	}
 	r.Keys = []Pair{{Key: "filesystem", Value: m.Dir}, {Key: "device", Value: m.Device}}
 	if m.Type == "" {
-		add := "add the file system type, such as 'type: ext4' (see 'blkid " + Show(m.Device) + "')"
+		add := "add the file system type, such as 'type: ext4' (see 'blkid " + Printable(m.Device) + "')"
 		r.Keys[0].Note = add
-		l.Todo(file, line, add, "%s has no file system type, and picket does not guess one", Show(m.Dir))
+		l.Todo(file, line, add, "%s has no file system type, and picket does not guess one", Printable(m.Dir))
 	} else {
 		r.Keys = append(r.Keys, Pair{Key: "type", Value: m.Type})
 	}
-	if m.Type != "" && !slices.Contains(mountedTypes, m.Type) {
-		l.Todo(file, line, "set the actual type, such as 'type: ext4' (see 'blkid "+Show(m.Device)+"')",
-			"%s has the unrecognized file system type %s", Show(m.Dir), Show(m.Type))
+	if m.Type != "" && !slices.Contains(knownFSTypes, m.Type) {
+		l.Todo(file, line, "set the actual type, such as 'type: ext4' (see 'blkid "+Printable(m.Device)+"')",
+			"%s has the unrecognized file system type %s", Printable(m.Dir), Printable(m.Type))
 	}
 	if m.Options != "" && m.Options != "defaults" {
 		r.Keys = append(r.Keys, Pair{Key: "options", Value: m.Options})
 	}
-	if m.Type == unjournalled {
+	if m.Type == unjournaledType {
 		r.Keys = append(r.Keys, Pair{Key: "fsck", Value: "preen"})
 		l.Mapped(file, line, "ext3 and ext4 do not need this check (add a journal with 'tune2fs -j')",
 			"%s gets 'fsck: preen' so that it is checked before each mount, as %s did, because ext2 has no journal",
-			Show(m.Dir), m.By)
+			Printable(m.Dir), m.By)
 	}
 	r.Conf = state.ResourceConfig{
 		ID:         ids.Resource("filesystem:" + m.Dir),

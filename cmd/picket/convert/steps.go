@@ -5,45 +5,45 @@ import (
 	"strings"
 )
 
-// command makes a node; on is the machine on which it is run.
-type command struct{ on, command string }
+// setupCommand makes a node; on is the machine on which it is run.
+type setupCommand struct{ host, line string }
 
-// commands are those that make the nodes, in order.
-func (r Result) commands() []command {
+// setupCommands are those that make the nodes, in order.
+func (r Result) setupCommands() []setupCommand {
 	links := " --link IF=ADDRESS"
 	if len(r.Links) > 0 {
 		links = " --link " + strings.Join(r.Links, "=ADDRESS --link ") + "=ADDRESS"
 	}
-	var out []command
+	var out []setupCommand
 	for i, n := range r.Nodes {
 		verb := "picket join ADDRESS --token-file - --name " + n.Name
 		if i == 0 {
 			verb = "picket init --cluster " + r.Cluster + " --name " + n.Name
 		}
-		out = append(out, command{Show(n.Host), verb + links})
+		out = append(out, setupCommand{Printable(n.Host), verb + links})
 	}
 	if len(r.Nodes) == 2 {
-		out = append(out, command{"a third machine", "picket join ADDRESS --token-file - --name witness --role witness --link IF=ADDRESS"})
+		out = append(out, setupCommand{"a third machine", "picket join ADDRESS --token-file - --name witness --role witness --link IF=ADDRESS"})
 	}
 	return out
 }
 
-// NoTakeover says which nodes lack a fence device and what that means, "" if none does.
-func (r Result) NoTakeover() string {
-	var none []string
+// FencingWarning says which nodes lack a fence device and what that means, "" if none does.
+func (r Result) FencingWarning() string {
+	var unfenced []string
 	for _, n := range r.Nodes {
 		if len(n.Fence) == 0 {
-			none = append(none, n.Name)
+			unfenced = append(unfenced, n.Name)
 		}
 	}
-	if !r.Fencing || len(none) == 0 || len(r.Groups) == 0 {
+	if !r.Fencing || len(unfenced) == 0 || len(r.Groups) == 0 {
 		return ""
 	}
-	who := List(none) + " have"
-	if len(none) == 1 {
-		who = none[0] + " has"
+	subject := JoinAnd(unfenced) + " have"
+	if len(unfenced) == 1 {
+		subject = unfenced[0] + " has"
 	}
-	return "until " + who + " a fence device, the groups of a failed node without one do not fail over automatically"
+	return "until " + subject + " a fence device, the groups of a failed node without one do not fail over automatically"
 }
 
 // fenceRemedy says how a node that dies comes to be taken over.
@@ -52,27 +52,27 @@ func (r Result) fenceRemedy() string {
 	var expiring []string
 	for _, g := range r.Groups {
 		proof := slices.ContainsFunc(g.Settings, func(p Pair) bool { return p.Key == "proof" })
-		if !proof && !slices.ContainsFunc(g.Resources, func(x Resource) bool { return !x.Runs() || x.Keys[0].Key != "ip" }) {
+		if !proof && !slices.ContainsFunc(g.Resources, func(x Resource) bool { return !x.IsImported() || x.Keys[0].Key != "ip" }) {
 			expiring = append(expiring, g.Name)
 		}
 	}
 	if len(expiring) > 0 {
-		fix += "; a group that contains only virtual IPs (" + List(expiring) + ") needs no fence device if you add " +
+		fix += "; a group that contains only virtual IPs (" + JoinAnd(expiring) + ") needs no fence device if you add " +
 			"'proof: expiry' to it"
 	}
 	return fix
 }
 
-// Next is what the administrator does from here on, in order, a sentence or a command each. The service is down between
+// MigrationSteps is what the administrator does from here on, in order, a sentence or a command each. The service is down between
 // the stop of the other cluster manager and the apply, and at no other time.
-func (r Result) Next() []string {
+func (r Result) MigrationSteps() []string {
 	if r.Stop == "" {
 		return []string{"keep " + r.Manager + " as it is, because there is nothing for picket to take over"}
 	}
 	if len(r.Unserved) > 0 {
 		return []string{
 			"keep " + r.Manager + " running and do not apply the cluster configuration, because picket would not " +
-				"manage the replicated data of " + List(r.Unserved),
+				"manage the replicated data of " + JoinAnd(r.Unserved),
 			"resolve the problems at the top of this report, and then follow the steps in docs/how-to/migrate.md",
 		}
 	}
@@ -86,38 +86,38 @@ func (r Result) Next() []string {
 		"complete the required actions listed above, and review the cluster configuration",
 		"install picket " + machines + ". " + r.Manager + " can keep running meanwhile",
 	}
-	for i, c := range r.commands() {
-		s := "on " + c.on + ": " + c.command
+	for i, c := range r.setupCommands() {
+		s := "on " + c.host + ": " + c.line
 		if i == 1 {
-			s += " (each join prompts for a token, which 'picket token create' prints on " + Show(r.Nodes[0].Host) + ")"
+			s += " (each join prompts for a token, which 'picket token create' prints on " + Printable(r.Nodes[0].Host) + ")"
 		}
 		steps = append(steps, s)
 	}
 	if slices.ContainsFunc(r.Nodes, Node.hasBMC) {
 		steps = append(steps, "on every machine, write the password of each BMC to "+PasswordFile("NODE")+" (mode 0600)")
 	}
-	if s := r.NoTakeover(); s != "" {
+	if s := r.FencingWarning(); s != "" {
 		steps = append(steps, s+": "+r.fenceRemedy())
 	}
 	dryRun := "run 'picket apply --dry-run FILE' and fix the problems that it reports"
-	if r.has("drbd") {
+	if r.hasResourceKey("drbd") {
 		dryRun += ", except those in /etc/drbd.d, which you must not change while " + r.Manager + " is running"
 	}
 	steps = append(steps, dryRun)
-	if r.Lacks() {
+	if r.HasLosses() {
 		steps = append(steps, "do not continue until everything listed as missing above has been added or is known to "+
 			"be unnecessary")
 	}
-	before, after := r.handOver()
+	before, after := r.replicationSteps()
 	if len(r.Disable) > 0 {
 		after = append(after, "on every node, run 'systemctl disable --now "+strings.Join(r.Disable, " ")+
-			"', because picket now starts and stops "+List(r.Disable))
+			"', because picket now starts and stops "+JoinAnd(r.Disable))
 	}
 	steps = slices.Concat(steps, before, []string{r.Stop}, after)
 	steps = append(steps, "run 'picket apply FILE', and then check the result with 'picket status'")
 	for _, g := range r.Groups {
 		// Some agents need a new copy of the data after each move.
-		if g.Stopped == "" && len(g.With) == 0 && !g.has("clone") && !g.has("promote") && !g.has("follow") && len(g.Nodes) > 1 {
+		if g.Stopped == "" && len(g.With) == 0 && !g.hasResourceKey("clone") && !g.hasResourceKey("promote") && !g.hasResourceKey("follow") && len(g.Nodes) > 1 {
 			return append(steps, "test a switchover: picket group move "+g.Name+" --to "+g.Nodes[1])
 		}
 	}

@@ -28,7 +28,7 @@ func (l *Log) Read(file, name string, data []byte) (Text, bool) {
 	if !errors.As(err, &bad) || s != "" {
 		found, bad = captured.Read(s, name)
 	}
-	delete(l.numbers, file)
+	delete(l.sourceLines, file)
 	if bad != nil {
 		l.Unreadable(file, bad)
 		return Text{}, false
@@ -46,27 +46,27 @@ func (l *Log) Read(file, name string, data []byte) (Text, bool) {
 	for _, line := range found.Lines {
 		lines, numbers = append(lines, line.Text), append(numbers, line.Number)
 	}
-	if l.numbers == nil {
-		l.numbers = map[string][]int{}
+	if l.sourceLines == nil {
+		l.sourceLines = map[string][]int{}
 	}
-	l.numbers[file] = numbers
+	l.sourceLines[file] = numbers
 	exact := strings.Join(lines, "\n")
 	return Text{Lines: strings.Split(plaintext.Plain(exact), "\n"), Exact: exact}, true
 }
 
-// Number is the number that a line of a Text has in the user's file.
-func (l *Log) Number(file string, line int) int {
-	if numbers := l.numbers[file]; line > 0 && len(numbers) > 0 {
+// SourceLine is the number that a line of a Text has in the user's file.
+func (l *Log) SourceLine(file string, line int) int {
+	if numbers := l.sourceLines[file]; line > 0 && len(numbers) > 0 {
 		return numbers[min(line, len(numbers))-1]
 	}
 	return line
 }
 
-// Show makes a word of the files printable, and short enough for a message.
-func Show(s string) string { return Long(s, 80) }
+// Printable makes a word of the files printable, and short enough for a message.
+func Printable(s string) string { return PrintableN(s, 80) }
 
-// Long makes a text of the files printable, and cuts it to n bytes at most.
-func Long(s string, n int) string {
+// PrintableN makes a text of the files printable, and cuts it to n bytes at most.
+func PrintableN(s string, n int) string {
 	s = strings.Map(func(r rune) rune {
 		if r < ' ' || r > '~' {
 			return '?'
@@ -79,8 +79,8 @@ func Long(s string, n int) string {
 	return s
 }
 
-// Name makes a name for picket of a text: its lower-case letters, digits and hyphens. It is "" if none is left.
-func Name(s string) string {
+// SanitizeName makes a name for picket of a text: its lower-case letters, digits and hyphens. It is "" if none is left.
+func SanitizeName(s string) string {
 	var b strings.Builder
 	for _, r := range strings.ToLower(s) {
 		switch {
@@ -100,30 +100,30 @@ func Name(s string) string {
 	return out
 }
 
-// List is "a", "a and b" or "a, b and c".
-func List(words []string) string {
+// JoinAnd is "a", "a and b" or "a, b and c".
+func JoinAnd(words []string) string {
 	if len(words) < 2 {
 		return strings.Join(words, "")
 	}
 	return strings.Join(words[:len(words)-1], ", ") + " and " + words[len(words)-1]
 }
 
-// Word says whether a text can stand in an option string, or a command line, without quotes.
-func Word(s string) bool {
+// IsPlainWord says whether a text can stand in an option string, or a command line, without quotes.
+func IsPlainWord(s string) bool {
 	return s != "" && len(s) <= 253 && s[0] != '-' && strings.IndexFunc(s, func(r rune) bool {
 		return !(r >= 'a' && r <= 'z' || r >= 'A' && r <= 'Z' || r >= '0' && r <= '9' || strings.ContainsRune("._-:@", r))
 	}) < 0
 }
 
-// Names gives hosts their names in picket: the first labels of the host names, as long as they differ.
-func Names(hosts []string) []string {
+// NodeNames gives hosts their names in picket: the first labels of the host names, as long as they differ.
+func NodeNames(hosts []string) []string {
 	var out []string
 	used := map[string]bool{}
 	for i, h := range hosts {
 		label, _, _ := strings.Cut(h, ".")
-		n := Name(label)
+		n := SanitizeName(label)
 		if n == "" || used[n] {
-			n = Name(h)
+			n = SanitizeName(h)
 		}
 		for k := i + 1; n == "" || used[n]; k++ {
 			n = fmt.Sprintf("node%d", k)
@@ -134,8 +134,8 @@ func Names(hosts []string) []string {
 	return out
 }
 
-// Unique returns a name that is not used yet: the given one, or that with a number behind it.
-func Unique(name string, used map[string]bool) string {
+// UniqueName returns a name that is not used yet: the given one, or that with a number behind it.
+func UniqueName(name string, used map[string]bool) string {
 	out := name
 	for n := 2; used[out]; n++ {
 		out = fmt.Sprintf("%s-%d", name, n)
@@ -145,12 +145,12 @@ func Unique(name string, used map[string]bool) string {
 }
 
 // ClusterName is the name that the administrator gave, or else the first one of the configuration that can be used.
-func ClusterName(said string, found ...string) string {
-	if said != "" {
-		return said
+func ClusterName(requested string, candidates ...string) string {
+	if requested != "" {
+		return requested
 	}
-	for _, s := range found {
-		if n := Name(s); n != "" {
+	for _, s := range candidates {
+		if n := SanitizeName(s); n != "" {
 			return n
 		}
 	}

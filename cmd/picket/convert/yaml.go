@@ -14,18 +14,18 @@ type Pair struct {
 	Note       string // a comment behind it; without a key the comment stands alone
 }
 
-func (p Pair) text() string {
+func (p Pair) inline() string {
 	if p.YAML {
 		return p.Key + ": " + p.Value
 	}
 	return p.Key + ": " + Scalar(p.Value)
 }
 
-// Map writes a mapping in one line.
-func Map(pairs ...Pair) string {
+// FlowMap writes a mapping in one line.
+func FlowMap(pairs ...Pair) string {
 	var all []string
 	for _, p := range pairs {
-		all = append(all, p.text())
+		all = append(all, p.inline())
 	}
 	return "{" + strings.Join(all, ", ") + "}"
 }
@@ -65,8 +65,8 @@ func Scalar(s string) string {
 	return b.String() + `"`
 }
 
-// Time writes a duration as a cluster file has it.
-func Time(d time.Duration) string {
+// FormatDuration writes a duration as a cluster file has it.
+func FormatDuration(d time.Duration) string {
 	s := d.String()
 	if strings.HasSuffix(s, "m0s") {
 		s = strings.TrimSuffix(s, "0s")

@@ -54,7 +54,7 @@ func Golden(t *testing.T, dir string, r convert.Result, err error) error {
 		golden(t, filepath.Join(dir, "cluster.yaml"), file)
 	}
 	golden(t, filepath.Join(dir, "findings.txt"), said)
-	if strings.Contains(said+file+strings.Join(r.Next(), "\n"), "canary") {
+	if strings.Contains(said+file+strings.Join(r.MigrationSteps(), "\n"), "canary") {
 		t.Error("the output contains a secret from the input files")
 	}
 	if err != nil {
@@ -79,7 +79,7 @@ func Printable(t *testing.T, r convert.Result, err error) {
 		if _, err := parser.ParseBytes([]byte(file), 0); err != nil {
 			t.Fatalf("not YAML: %v\n%s", err, file)
 		}
-		lines = append(strings.Split(file, "\n"), r.Next()...)
+		lines = append(strings.Split(file, "\n"), r.MigrationSteps()...)
 	}
 	for _, f := range r.Findings {
 		lines = append(lines, f.String())

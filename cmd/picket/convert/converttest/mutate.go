@@ -112,7 +112,7 @@ func (mt MutationTest) output(source Source) string {
 	if err != nil {
 		return err.Error()
 	}
-	lines := r.Next()
+	lines := r.MigrationSteps()
 	for _, f := range r.Findings {
 		lines = append(lines, string(f.Grade)+" "+f.Sentence())
 	}

@@ -47,12 +47,12 @@ func (im *importer) readKeys() {
 		}
 		n, err := strconv.Atoi(words[0])
 		if err != nil || n < 1 || n > 15 || len(words) < 2 {
-			im.Dropped("authkeys", apart.Number("authkeys", i+1), "",
+			im.Dropped("authkeys", apart.SourceLine("authkeys", i+1), "",
 				"this line was ignored, because it is neither 'auth NUMBER' nor 'NUMBER METHOD KEY' "+
 					"with a number from 1 to 15")
 			continue
 		}
-		k := key{line: apart.Number("authkeys", i+1), method: strings.ToLower(words[1])}
+		k := key{line: apart.SourceLine("authkeys", i+1), method: strings.ToLower(words[1])}
 		if len(words) > 2 {
 			k.length = len(words[2])
 		}

@@ -24,7 +24,7 @@ func (r resource) onDRBD() string {
 	case c.Script != nil:
 		words = c.Script.Args
 	}
-	if i := slices.IndexFunc(words, convert.OnDRBD); i >= 0 {
+	if i := slices.IndexFunc(words, convert.IsDRBDDevice); i >= 0 {
 		return words[i]
 	}
 	return ""
@@ -38,9 +38,9 @@ func (im *importer) judgeDRBD() {
 			switch {
 			case promoted[g.leader()]:
 			case r.isScript("drbdupper", "drbdlinks", "datadisk"): // drbdupper names its own resource, and not the one below
-				im.Unpromoted("haresources", g.line, r.word)
+				im.NoteUnmanagedDRBD("haresources", g.line, r.word)
 			case r.onDRBD() != "":
-				im.Unpromoted("haresources", g.line, r.onDRBD())
+				im.NoteUnmanagedDRBD("haresources", g.line, r.onDRBD())
 			case r.Conf.Copies != state.Promoted:
 				continue
 			}

@@ -52,7 +52,7 @@ func (im *importer) stonith(line int, key string, args *words.List) {
 			"add each device to its node as 'fence: [{ipmitool: -I lanplus -H ... -U ... -f /etc/picket/NODE.bmc}]'",
 			"stonith %s was not imported, because the importer does not read that parameter file", kind+" "+show(args.Peek(first)))
 	case !isIPMI:
-		im.Lost("ha.cf", line, convert.Replacement(kind),
+		im.Lost("ha.cf", line, convert.StonithRemedy(kind),
 			"%s %s was not imported, because picket does not run Heartbeat's STONITH plugins", key, show(kind))
 	default:
 		im.bmc(line, kind, args)

@@ -49,7 +49,7 @@ var taken = []string{
 }
 
 // dropped are the directives that have no counterpart, and why.
-var dropped = convert.Reasons("picket does not use serial links",
+var dropped = convert.ReasonTable("picket does not use serial links",
 	"baud", "picket nodes do not forward each other's packets", "hopfudge",
 	"picket uses UDP and TCP port 6940 on every node; open that port in your firewalls", "udpport",
 	"the timing profile sets the heartbeat interval",
@@ -289,7 +289,7 @@ func (im *importer) time(line int, key string, values *words.List) {
 	if !strings.ContainsAny(value, "0123456789") {
 		value = values.Take(last-1) + value
 	}
-	d, ok := convert.Duration(value)
+	d, ok := convert.ParseDuration(value)
 	if !ok {
 		im.Fail("ha.cf", line, "write a number of seconds, such as 30, or a value with a unit, such as 1500ms",
 			"%s %s is not a valid duration", key, show(value))

@@ -52,7 +52,7 @@ func (e PacemakerError) Error() string {
 const importCIB = "run 'cibadmin -Q | picket import pacemaker -' on one of the nodes, or run 'picket import pacemaker' " +
 	"on a copy of /var/lib/heartbeat/crm/cib.xml"
 
-func show(s string) string { return convert.Show(s) }
+func show(s string) string { return convert.Printable(s) }
 
 // importer is the state of an import.
 type importer struct {

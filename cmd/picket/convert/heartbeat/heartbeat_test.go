@@ -150,7 +150,7 @@ func TestTimes(t *testing.T) {
 		"30": "30s", "1500ms": "1.5s", "1.5": "1.5s", "2m": "2m0s", "1h": "1h0m0s", "0": "0s", "999999999": "168h0m0s",
 		"": "", "x": "", "5y": "", "1.": "1s", ".5": "", "1..5": "",
 	} {
-		d, ok := convert.Duration(s)
+		d, ok := convert.ParseDuration(s)
 		if got := map[bool]string{true: d.String()}[ok]; got != want {
 			t.Errorf("%q is %q, not %q", s, got, want)
 		}

@@ -165,7 +165,7 @@ func (im *importer) agent(line int, m convert.Mount) resource {
 	for _, k := range keys {
 		params = append(params, state.Param{Name: k.Key, Value: k.Value})
 	}
-	id := convert.Name(m.Dir)
+	id := convert.SanitizeName(m.Dir)
 	if id == "" {
 		id = "root"
 	}
@@ -176,7 +176,7 @@ func (im *importer) agent(line int, m convert.Mount) resource {
 		Keys: []convert.Pair{
 			{Key: "ocf", Value: "heartbeat:Filesystem", YAML: true},
 			{Key: "name", Value: id},
-			{Key: "params", Value: convert.Map(keys...), YAML: true},
+			{Key: "params", Value: convert.FlowMap(keys...), YAML: true},
 		},
 		Conf: state.ResourceConfig{
 			ID:  ids.Resource("ocf:heartbeat:Filesystem:" + id),

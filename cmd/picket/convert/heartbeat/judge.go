@@ -72,7 +72,7 @@ func (im *importer) judgeFencing() {
 		im.Unsafe("ha.cf", 0, "",
 			"only some nodes had a STONITH device, and the others were assumed to be down when they were unreachable; %s", risk)
 	}
-	im.Unfenced("ha.cf", none, len(im.cf.nodes))
+	im.NoteUnfencedNodes("ha.cf", none, len(im.cf.nodes))
 	if im.cf.watchdog == "" {
 		im.Unsafe("ha.cf", 0, "add 'fence: [{watchdog: {}}]' to each node that has a hardware watchdog",
 			"there was no watchdog, so if the heartbeat daemon was killed, its resources kept running while the other "+
@@ -98,14 +98,14 @@ func (im *importer) judgeWitness() {
 	if len(im.cf.nodes) > 2 {
 		return
 	}
-	im.Witness("ha.cf", "")
+	im.NoteMissingWitness("ha.cf", "")
 	media, service := im.heartbeatNICs(), im.serviceNICs()
 	if len(im.cf.media) == 0 || slices.ContainsFunc(media, func(m string) bool { return slices.Contains(service, m) }) {
 		return
 	}
 	over := "a serial link"
 	if len(media) > 0 {
-		over = convert.List(media)
+		over = convert.JoinAnd(media)
 	}
 	net := "the client network"
 	if len(service) > 0 {
@@ -152,7 +152,7 @@ func (im *importer) judgeTimes() {
 	im.Mapped("ha.cf", 0, "", "deadtime %v becomes the failure detection time %v of 'timing: %s': %s", dead, t.Dead, t.Profile, why)
 	if own {
 		im.Mapped("ha.cf", 0, "",
-			"initdead %v becomes 'heartbeat: {initial_dead: %s}'", im.cf.initdead, convert.Time(t.InitialDead))
+			"initdead %v becomes 'heartbeat: {initial_dead: %s}'", im.cf.initdead, convert.FormatDuration(t.InitialDead))
 	} else if im.cf.initdead > 0 {
 		im.Dropped("ha.cf", 0, "",
 			"initdead %v: the timing profile waits %v for nodes that have not been seen since startup",

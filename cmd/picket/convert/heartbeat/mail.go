@@ -111,7 +111,7 @@ func (im *importer) recipients(n notice, first bool) []string {
 		im.Mapped("haresources", n.line, fix,
 			"%s becomes an entry in 'alerts': picket emails %s when the group has a problem and when it recovers, but "+
 				"not after a manual move",
-			scriptMail, convert.Long(convert.List(out), 200))
+			scriptMail, convert.PrintableN(convert.JoinAnd(out), 200))
 	}
 	return out
 }

@@ -66,9 +66,9 @@ func (im *importer) nameNodes() {
 	for _, n := range im.cf.nodes {
 		hosts = append(hosts, n.host)
 	}
-	for i, name := range convert.Names(hosts) {
+	for i, name := range convert.NodeNames(hosts) {
 		n := &im.cf.nodes[i]
 		n.name = name
-		im.Named("ha.cf", n.line, n.host, name)
+		im.NoteRenamedNode("ha.cf", n.line, n.host, name)
 	}
 }

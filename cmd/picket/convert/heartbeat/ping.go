@@ -18,7 +18,7 @@ type pingNode struct {
 
 // String returns the address of a ping node, or the name of a group with its addresses.
 func (p pingNode) String() string {
-	if p.Single() {
+	if p.IsSingleHost() {
 		return p.Name
 	}
 	return fmt.Sprintf("%s %v", p.Name, p.Addrs)
@@ -26,13 +26,13 @@ func (p pingNode) String() string {
 
 // ping adds a ping node, or a group of them with its name.
 func (im *importer) ping(line int, group string, hosts ...string) {
-	p := pingNode{Ping: convert.Ping{Name: convert.Name(group)}, line: line}
+	p := pingNode{Ping: convert.Ping{Name: convert.SanitizeName(group)}, line: line}
 	for _, h := range hosts {
 		if host, _, ok := strings.Cut(h, "/"); ok {
 			im.Mapped("ha.cf", line, "", "the ping node %s is read as %s", show(h), show(host))
 			h = host
 		}
-		if a, ok := im.PingAddr("ha.cf", line, "ping node", h); ok {
+		if a, ok := im.ParsePingAddr("ha.cf", line, "ping node", h); ok {
 			p.Addrs = append(p.Addrs, a)
 		}
 	}
@@ -66,9 +66,9 @@ func (im *importer) settlePings() {
 	// Groups first: a host that is in one of them need not be asked alone.
 	slices.SortStableFunc(all, func(a, b pingNode) int {
 		switch {
-		case a.Single() == b.Single():
+		case a.IsSingleHost() == b.IsSingleHost():
 			return 0
-		case b.Single():
+		case b.IsSingleHost():
 			return -1
 		}
 		return 1
@@ -112,7 +112,7 @@ func (im *importer) pingOnce(p pingNode, asked map[netip.Addr]string) pingNode {
 	p.Addrs = addrs
 	for _, o := range im.cf.pings {
 		if strings.EqualFold(o.Name, p.Name) && len(addrs) > 0 {
-			p.Name += "-" + convert.Name(addrs[0].String())
+			p.Name += "-" + convert.SanitizeName(addrs[0].String())
 		}
 	}
 	return p

@@ -70,10 +70,10 @@ func (im *importer) readResources() {
 }
 
 // number is that of a line of haresources in the user's file, for the text of a message.
-func (im *importer) number(line int) int { return im.Number("haresources", line) }
+func (im *importer) number(line int) int { return im.SourceLine("haresources", line) }
 
 func (im *importer) group(line int, words []string) {
-	text := fmt.Sprintf("haresources:%d: %s", im.number(line), convert.Long(strings.Join(words, " "), 200))
+	text := fmt.Sprintf("haresources:%d: %s", im.number(line), convert.PrintableN(strings.Join(words, " "), 200))
 	g := &group{line: line, texts: []string{text}, node: im.node(words[0])}
 	if c := foreignRune(strings.Join(words, "")); c != "" {
 		im.Fail("haresources", line, "use only ASCII characters", "the line contains the invalid character %s", c)
@@ -128,7 +128,7 @@ func (im *importer) refuse(line int, words []string) {
 	}
 	fix := "use a name from the 'node' lines of ha.cf"
 	if len(nodes) > 0 && len(nodes) <= 4 {
-		fix += ": " + convert.List(nodes)
+		fix += ": " + convert.JoinAnd(nodes)
 	}
 	im.Fail("haresources", line, fix, "%s is not a node in ha.cf", show(w))
 }
@@ -139,19 +139,19 @@ func (im *importer) nameGroups() {
 	for i, g := range im.groups {
 		rank, best := 0, ""
 		for _, r := range g.resources {
-			if !r.Runs() {
+			if !r.IsImported() {
 				continue
 			}
 			k, v := r.Keys[0].Key, strings.TrimSuffix(path.Base(r.Keys[0].Value), ".service")
 			at := map[string]int{"filesystem": 1, "script": 2, "systemd": 2}[k]
-			if at >= rank && at > 0 && convert.Name(v) != "" && !slices.Contains(shippedScripts, v) {
-				rank, best = at, convert.Name(v)
+			if at >= rank && at > 0 && convert.SanitizeName(v) != "" && !slices.Contains(shippedScripts, v) {
+				rank, best = at, convert.SanitizeName(v)
 			}
 		}
 		if best == "" {
 			best = fmt.Sprintf("group%d", i+1)
 		}
-		g.name = convert.Unique(best, used)
+		g.name = convert.UniqueName(best, used)
 		im.Mapped("haresources", g.line, "", "this line for %s becomes group %s", show(g.node.host), g.name)
 	}
 }

@@ -104,7 +104,7 @@ func (g *group) times() (start, stop string) {
 		switch {
 		case slices.ContainsFunc(r.Keys, func(p convert.Pair) bool { return p.Key == "fsck" }):
 			return "1h", "10m"
-		case r.Runs() && r.Conf.IP == nil:
+		case r.IsImported() && r.Conf.IP == nil:
 			start, stop = "10m", "10m"
 		}
 	}
@@ -116,7 +116,7 @@ func (im *importer) serviceNICs() []string {
 	var out []string
 	for _, g := range im.groups {
 		for _, r := range g.resources {
-			if ip := r.Conf.IP; ip != nil && convert.Word(ip.Interface) && !slices.Contains(out, ip.Interface) {
+			if ip := r.Conf.IP; ip != nil && convert.IsPlainWord(ip.Interface) && !slices.Contains(out, ip.Interface) {
 				out = append(out, ip.Interface)
 			}
 		}
@@ -128,7 +128,7 @@ func (im *importer) serviceNICs() []string {
 func (im *importer) heartbeatNICs() []string {
 	var out []string
 	for _, m := range im.cf.media {
-		if m.kind != "serial" && convert.Word(m.device) && !slices.Contains(out, m.device) {
+		if m.kind != "serial" && convert.IsPlainWord(m.device) && !slices.Contains(out, m.device) {
 			out = append(out, m.device)
 		}
 	}

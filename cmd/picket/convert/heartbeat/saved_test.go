@@ -122,7 +122,7 @@ func TestNext(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	all := strings.Join(r.Next(), "\n")
+	all := strings.Join(r.MigrationSteps(), "\n")
 	for _, want := range []string{
 		"picket init --shadow", "review the cluster configuration", "install picket",
 		"on ha1: picket init --cluster picket --name ha1 --link eth1=ADDRESS --link eth0=", "on ha2: picket join",
@@ -132,7 +132,7 @@ func TestNext(t *testing.T) {
 	} {
 		i := strings.Index(all, want)
 		if i < 0 {
-			t.Fatalf("%q is missing, or too early:\n%s", want, strings.Join(r.Next(), "\n"))
+			t.Fatalf("%q is missing, or too early:\n%s", want, strings.Join(r.MigrationSteps(), "\n"))
 		}
 		all = all[i:]
 	}

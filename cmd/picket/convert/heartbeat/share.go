@@ -36,7 +36,7 @@ func (im *importer) settle() {
 			}
 			continue
 		}
-		if !slices.ContainsFunc(g.resources, func(r resource) bool { return r.Runs() }) {
+		if !slices.ContainsFunc(g.resources, func(r resource) bool { return r.IsImported() }) {
 			if len(g.notices) > 0 {
 				im.mailOnly = append(im.mailOnly, g)
 			} else {
@@ -100,7 +100,7 @@ func (im *importer) judgeShared(g *group, r resource, before []resource, o *grou
 		return
 	}
 	// Of the lines of one node, Heartbeat had started it with the earlier one, too.
-	if i := slices.IndexFunc(before, func(x resource) bool { return x.Runs() && x.Conf.IP == nil }); i >= 0 && g.node != o.node {
+	if i := slices.IndexFunc(before, func(x resource) bool { return x.IsImported() && x.Conf.IP == nil }); i >= 0 && g.node != o.node {
 		im.Lost("haresources", g.line, "move the earlier resource into the other line's group, ahead of the shared one",
 			"%s started after %s, but now starts with line %d and does not wait for it",
 			show(r.word), show(before[i].word), im.number(o.line))

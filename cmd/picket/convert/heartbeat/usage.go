@@ -48,7 +48,7 @@ func (im *importer) overrideEarlier(line int, key string, values []string) {
 		key = "auto_failback"
 	}
 	if earlier, ok := im.cf.single[key]; ok && earlier.text != s.text {
-		im.Dropped("ha.cf", earlier.line, "", "%s is overridden by line %d", show(earlier.text), im.Number("ha.cf", line))
+		im.Dropped("ha.cf", earlier.line, "", "%s is overridden by line %d", show(earlier.text), im.SourceLine("ha.cf", line))
 	}
 	im.cf.single[key] = s
 }

@@ -44,8 +44,8 @@ func TestInterface(t *testing.T) {
 			t.Fatal(err)
 		}
 		_, nic, _ := strings.Cut(r.ClusterFile(), "interface: ")
-		if strings.TrimSpace(nic) != x.want || r.Lacks() != (x.want == "") {
-			t.Errorf("%q: lacks %v\n%s", x.lines, r.Lacks(), r.ClusterFile())
+		if strings.TrimSpace(nic) != x.want || r.HasLosses() != (x.want == "") {
+			t.Errorf("%q: lacks %v\n%s", x.lines, r.HasLosses(), r.ClusterFile())
 		}
 	}
 }

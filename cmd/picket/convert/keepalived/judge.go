@@ -16,7 +16,7 @@ var everywhere = place{file: "all nodes"}
 // judge notes what was unsafe in the cluster as a whole, and what is left to do.
 func (im *importer) judge() {
 	for _, l := range im.unused {
-		im.dropped(l.at, "", "%s: %s", convert.List(l.settings), l.why)
+		im.dropped(l.at, "", "%s: %s", convert.JoinAnd(l.settings), l.why)
 	}
 	im.virtualServers()
 	im.judgeMail()
@@ -34,7 +34,7 @@ func (im *importer) judge() {
 		im.sameNumber(n)
 	}
 	if len(im.nodes) == 2 {
-		im.todo(everywhere, convert.ThirdVote,
+		im.todo(everywhere, convert.WitnessRemedy,
 			"picket requires quorum, so a cluster with only two votes cannot tolerate the loss of either node")
 	}
 	if len(im.adapted) > 0 {
@@ -193,9 +193,9 @@ func (im *importer) virtualServers() {
 		}
 		how := ""
 		if len(servers) > 0 {
-			how = " (real servers: " + convert.Long(convert.List(servers), 120)
+			how = " (real servers: " + convert.PrintableN(convert.JoinAnd(servers), 120)
 			if len(by) > 0 {
-				how += ", checked by " + convert.Long(convert.List(by), 80)
+				how += ", checked by " + convert.PrintableN(convert.JoinAnd(by), 80)
 			}
 			how += ")"
 		}

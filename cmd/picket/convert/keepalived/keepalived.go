@@ -155,7 +155,7 @@ func (im *importer) decode(sources []Source) {
 			}
 		}
 	}
-	for i, name := range convert.Names(hosts) {
+	for i, name := range convert.NodeNames(hosts) {
 		im.nodes[i].name = name
 	}
 }

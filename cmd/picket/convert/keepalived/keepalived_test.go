@@ -58,7 +58,7 @@ func TestStepsDisableProxy(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	steps := r.Next()
+	steps := r.MigrationSteps()
 	step := func(command string) int {
 		return slices.IndexFunc(steps, func(s string) bool { return strings.Contains(s, command) })
 	}

@@ -70,7 +70,7 @@ func mailServer(host, port string) string {
 		return ""
 	case err == nil && a.Is6() && a.Zone() == "":
 		host = "[" + host + "]"
-	case !convert.Word(host) || strings.ContainsAny(host, ":@"):
+	case !convert.IsPlainWord(host) || strings.ContainsAny(host, ":@"):
 		return ""
 	}
 	return fmt.Sprintf("%s:%d", host, n)
@@ -95,14 +95,14 @@ func (im *importer) judgeMail() {
 	case len(m.words) == 0:
 		return
 	case len(im.groups) == 0:
-		im.dropped(m.at, "", "%s: keepalived keeps running and sends email as before", convert.List(m.settings))
+		im.dropped(m.at, "", "%s: keepalived keeps running and sends email as before", convert.JoinAnd(m.settings))
 		return
 	case len(m.to) == 0:
-		im.dropped(m.at, "", "%s: notification_email has no recipients", convert.List(m.settings))
+		im.dropped(m.at, "", "%s: notification_email has no recipients", convert.JoinAnd(m.settings))
 		return
 	case m.off && !m.on:
 		im.dropped(m.at, "to receive email, add an entry to 'alerts' (docs/how-to/monitoring.md)",
-			"%s: smtp_alert is off, so no email alert is configured", convert.List(m.settings))
+			"%s: smtp_alert is off, so no email alert is configured", convert.JoinAnd(m.settings))
 		return
 	}
 	if len(m.server) > 0 {
@@ -110,12 +110,12 @@ func (im *importer) judgeMail() {
 	}
 	if len(m.server) > 1 {
 		im.todo(m.at, "make sure that every node can reach it",
-			"the files name several mail servers (%s), and the first one is used", convert.Long(convert.List(m.server), 200))
+			"the files name several mail servers (%s), and the first one is used", convert.PrintableN(convert.JoinAnd(m.server), 200))
 	}
 	im.recipients()
 	im.sender()
 	if len(im.alerts.To) == 0 {
-		im.dropped(m.at, "", "%s: none of the recipients can be imported", convert.List(m.settings))
+		im.dropped(m.at, "", "%s: none of the recipients can be imported", convert.JoinAnd(m.settings))
 		return
 	}
 	told := ""
@@ -131,7 +131,7 @@ func (im *importer) judgeMail() {
 	}
 	im.Mapped(m.at.file, m.at.line, fix,
 		"%s: an entry in 'alerts' emails %s when a problem begins and when it is resolved%s",
-		convert.List(m.words), convert.Long(convert.List(im.alerts.To), 200), told)
+		convert.JoinAnd(m.words), convert.PrintableN(convert.JoinAnd(im.alerts.To), 200), told)
 }
 
 // recipients adds the recipients that a cluster file can have.
@@ -158,16 +158,16 @@ func (im *importer) recipients() {
 	if len(examples) > 0 {
 		im.dropped(m.at, "to receive email, add your own addresses to 'alerts' (docs/how-to/monitoring.md)",
 			"notification_email: addresses from keepalived's sample configuration were not imported: %s",
-			convert.Long(convert.List(examples), 200))
+			convert.PrintableN(convert.JoinAnd(examples), 200))
 	}
 	if len(odd) > 0 {
 		im.todo(m.at, "add it to 'alerts' in the form admin@example.org",
-			"notification_email: invalid email addresses were not imported: %s", convert.Long(convert.List(odd), 200))
+			"notification_email: invalid email addresses were not imported: %s", convert.PrintableN(convert.JoinAnd(odd), 200))
 	}
 	if len(more) > 0 {
 		im.todo(m.at, "use a mailing list or an alias on your mail server",
 			"notification_email: picket supports at most %d recipients, so these were not imported: %s",
-			convert.MaxRecipients, convert.Long(convert.List(more), 200))
+			convert.MaxRecipients, convert.PrintableN(convert.JoinAnd(more), 200))
 	}
 }
 
@@ -177,7 +177,7 @@ func (im *importer) sender() {
 	const own = "the sender is picket@HOSTNAME"
 	switch {
 	case len(m.from) > 1:
-		im.mapped(m.at, "notification_email_from has several values (%s), so %s", convert.Long(convert.List(m.from), 200), own)
+		im.mapped(m.at, "notification_email_from has several values (%s), so %s", convert.PrintableN(convert.JoinAnd(m.from), 200), own)
 	case len(m.from) == 1:
 		from := convert.MailAddress(m.from[0], false)
 		if from == "" || strings.HasSuffix(from, example) {

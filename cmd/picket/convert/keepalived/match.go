@@ -170,7 +170,7 @@ func (im *importer) judgeElection(s *service) {
 	}
 	im.mapped(s.first(im.nodes).at,
 		"%s runs on %s: picket has no priorities, so these settings only determine the order of 'nodes', and the preferred "+
-			"node's settings determine 'failback'", show(s.name), convert.List(all))
+			"node's settings determine 'failback'", show(s.name), convert.JoinAnd(all))
 }
 
 // judgeDifferences notes what differs between the nodes of a service, and what follows from that.
@@ -239,7 +239,7 @@ func (im *importer) missingAddresses(s *service, a, b *node) {
 		if len(list) > 0 {
 			im.unsafe(s.on[not].at, "the group has the addresses of all nodes, so check that you want all of them",
 				"%s on %s lacks %s, which %s has, so not all virtual IPs failed over",
-				show(s.name), not.name, convert.List(list), has.name)
+				show(s.name), not.name, convert.JoinAnd(list), has.name)
 		}
 	}
 	lacks(a, b)

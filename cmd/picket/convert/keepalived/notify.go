@@ -80,9 +80,9 @@ func (im *importer) notify(g *group) (out []convert.Resource, does effects) {
 		}
 		name := g.name
 		if len(out) > 0 {
-			name += "-" + cmp.Or(convert.Name(f.name), "more")
+			name += "-" + cmp.Or(convert.SanitizeName(f.name), "more")
 		}
-		r, ok := runAdapter("notify", convert.Unique(name, im.adapted), cmp.Or(start, ":"), cmp.Or(stop, ":"))
+		r, ok := runAdapter("notify", convert.UniqueName(name, im.adapted), cmp.Or(start, ":"), cmp.Or(stop, ":"))
 		if !ok || len(out) >= maxItems/4 {
 			im.lost(f.at, "put the commands into one script, and use that script instead",
 				"the notify programs of %s were not imported, because there are too many of them or their commands "+

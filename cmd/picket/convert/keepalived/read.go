@@ -404,4 +404,4 @@ func (im *importer) sync(n *node, block *entry) {
 }
 
 // show makes a word of the files printable.
-func show(s string) string { return convert.Show(s) }
+func show(s string) string { return convert.Printable(s) }

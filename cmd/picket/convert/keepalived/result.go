@@ -27,9 +27,9 @@ func (im *importer) result() convert.Result {
 			read = append(read, n.name)
 		}
 	}
-	r.Source = "the keepalived.conf of " + convert.List(read)
+	r.Source = "the keepalived.conf of " + convert.JoinAnd(read)
 	for _, i := range im.nodes[0].instances {
-		if convert.Word(i.nic) && !slices.Contains(r.Links, i.nic) {
+		if convert.IsPlainWord(i.nic) && !slices.Contains(r.Links, i.nic) {
 			r.Links = append(r.Links, i.nic)
 		}
 	}
@@ -66,7 +66,7 @@ func (g *group) result() convert.Group {
 		i := s.first(g.nodes)
 		was = append(was, fmt.Sprintf("%s, virtual_router_id %d", show(s.name), i.vrid))
 	}
-	out.Was = []string{convert.Long(strings.Join(was, "; "), 110)}
+	out.Was = []string{convert.PrintableN(strings.Join(was, "; "), 110)}
 	for _, n := range g.nodes {
 		out.Nodes = append(out.Nodes, n.name)
 	}
@@ -78,7 +78,7 @@ func (g *group) result() convert.Group {
 	}
 	if 2*g.slowest > usualStop {
 		out.Settings = append(out.Settings,
-			convert.Pair{Key: "stop_timeout", Value: convert.Time(2 * g.slowest), Note: "twice the " +
+			convert.Pair{Key: "stop_timeout", Value: convert.FormatDuration(2 * g.slowest), Note: "twice the " +
 				"longest health check timeout"})
 	}
 	return out

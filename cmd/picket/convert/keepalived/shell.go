@@ -44,7 +44,7 @@ func calls(text string) []call {
 func resolve(text string) string {
 	values := map[string]string{}
 	for _, m := range setting.FindAllStringSubmatch(text, -1) {
-		values[m[1]] = convert.Long(m[2]+m[3], 200)
+		values[m[1]] = convert.PrintableN(m[2]+m[3], 200)
 	}
 	return reference.ReplaceAllStringFunc(setting.ReplaceAllString(text, ""), func(name string) string {
 		return cmp.Or(values[strings.Trim(name, "${}")], name)

@@ -319,7 +319,7 @@ func (im *importer) server(c *check, unit string) convert.Resource {
 			"replace the resource with a health check (docs/how-to/health-checks.md)",
 		"picket will start %s, and only on the node that has the virtual IPs", unit)
 	return convert.Resource{Keys: []convert.Pair{
-		{Key: "systemd", Value: unit + ".service"}, {Key: "monitor", Value: convert.Time(every(c.interval))},
+		{Key: "systemd", Value: unit + ".service"}, {Key: "monitor", Value: convert.FormatDuration(every(c.interval))},
 	}}
 }
 
@@ -329,7 +329,7 @@ func (im *importer) keepCheck(g *group, c *check, behind string, n int) (convert
 	if behind != "" {
 		verb = "watch"
 	}
-	r, ok := runAdapter(verb, convert.Unique(g.name+"-"+convert.Name(c.name), im.adapted), c.test())
+	r, ok := runAdapter(verb, convert.UniqueName(g.name+"-"+convert.SanitizeName(c.name), im.adapted), c.test())
 	if c.command == "" {
 		im.lost(c.at, "write the command on one line inside one pair of double quotes, and import again",
 			"%s %s was not imported, because it has no command that the importer can parse; the virtual IPs stay on a "+
@@ -355,7 +355,7 @@ func (im *importer) keepCheck(g *group, c *check, behind string, n int) (convert
 	default:
 		im.mapped(c.at, "%s %s may depend on %s, so it runs last: it must succeed within %s, and the "+
 			"group moves when it fails",
-			c.kind, show(c.name), behind, convert.Time(toSucceed))
+			c.kind, show(c.name), behind, convert.FormatDuration(toSucceed))
 	}
 	if g.failback {
 		im.mapped(c.at, "unlike keepalived, picket runs %s only on the node that starts the group, so a failback to a node "+
@@ -374,13 +374,13 @@ func (im *importer) keepCheck(g *group, c *check, behind string, n int) (convert
 	g.slowest = max(g.slowest, last)
 	g.takeTime(c, "interval", every(c.interval))
 	g.takeTime(c, "timeout", last)
-	r.Keys = append(r.Keys, convert.Pair{Key: "monitor", YAML: true, Value: convert.Map(
-		convert.Pair{Key: "interval", Value: convert.Time(every(c.interval))},
-		convert.Pair{Key: "timeout", Value: convert.Time(last)},
+	r.Keys = append(r.Keys, convert.Pair{Key: "monitor", YAML: true, Value: convert.FlowMap(
+		convert.Pair{Key: "interval", Value: convert.FormatDuration(every(c.interval))},
+		convert.Pair{Key: "timeout", Value: convert.FormatDuration(last)},
 	)})
 	if behind != "" {
 		r.Keys = append(r.Keys,
-			convert.Pair{Key: "start_timeout", Value: convert.Time(toSucceed)}, convert.Pair{Key: "on_fail", Value: "move"})
+			convert.Pair{Key: "start_timeout", Value: convert.FormatDuration(toSucceed)}, convert.Pair{Key: "on_fail", Value: "move"})
 	}
 	return r, true
 }

@@ -38,7 +38,7 @@ func (e *entry) String() string {
 	for _, b := range e.block {
 		inside = append(inside, b.String())
 	}
-	return show(strings.Join(e.words, " ")) + " { " + convert.Long(strings.Join(inside, ", "), 400) + " }"
+	return show(strings.Join(e.words, " ")) + " { " + convert.PrintableN(strings.Join(inside, ", "), 400) + " }"
 }
 
 // droppedSettings are settings that have no equivalent for the same reason.

@@ -26,14 +26,14 @@ const (
 // known are the keywords of each block, and why there is no counterpart; "" for those that become something. Keywords
 // of older versions are there, too (install_keyword in the sources of keepalived 0.5 to 2.4).
 var known = map[string]map[string]string{
-	"": convert.Reasons("", `global_defs vrrp_instance vrrp_sync_group vrrp_script vrrp_track_process track_file vrrp_track_file
+	"": convert.ReasonTable("", `global_defs vrrp_instance vrrp_sync_group vrrp_script vrrp_track_process track_file vrrp_track_file
 		bfd_instance virtual_server virtual_server_group SSL static_ipaddress static_routes static_rules`,
 		carrier, "linkbeat_use_polling linkbeat_interfaces",
 		"'damping' in 'connectivity' sets how long a difference must last before a group moves", "interface_up_down_delays",
 		garp, "garp_group", stays, "track_group",
 		self, "net_namespace net_namespace_ipvs namespace_with_ipsets instance use_pid_dir child_wait_time",
 		ipvs, "real_server_group local_address_group"),
-	"global_defs": convert.Reasons("", `router_id lvs_id default_interface vrrp_strict startup_script shutdown_script vrrp_version
+	"global_defs": convert.ReasonTable("", `router_id lvs_id default_interface vrrp_strict startup_script shutdown_script vrrp_version
 		notification_email notification_email_from smtp_server`,
 		mailed, "smtp_alert smtp_alert_vrrp smtp_alert_checker no_email_faults no_checker_emails",
 		posted, "smtp_helo_name smtp_connect_timeout",
@@ -66,7 +66,7 @@ var known = map[string]map[string]string{
 		reload_check_config reload_time_file reload_repeat reload_file include_check config_save_dir tmp_config_directory
 		data_use_instance json_version iproute_usr_dir iproute_etc_dir state_dump_file stats_dump_file json_dump_file
 		plugin_dir`),
-	"vrrp_instance": convert.Reasons("", `state interface priority virtual_router_id advert_int authentication auth_type auth_pass
+	"vrrp_instance": convert.ReasonTable("", `state interface priority virtual_router_id advert_int authentication auth_type auth_pass
 		auth_hmac virtual_ipaddress virtual_ipaddress_excluded virtual_routes virtual_rules nopreempt preempt
 		preempt_delay unicast_src_ip mcast_src_ip unicast_peer track_interface track_script track_process track_file
 		track_bfd notify_master notify_backup notify_fault notify_stop notify version strict_mode`,
@@ -83,16 +83,16 @@ var known = map[string]map[string]string{
 		"picket uses only the node's default network namespace and routing domain",
 		"vrf", nothing, "debug", fixed, "no_virtual_ipaddress",
 		ipvs, "lvs_sync_daemon_interface lvs_sync_daemon_inteface"),
-	"vrrp_sync_group": convert.Reasons("", `group track_interface track_script track_process track_file track_bfd notify_master
+	"vrrp_sync_group": convert.ReasonTable("", `group track_interface track_script track_process track_file track_bfd notify_master
 		notify_backup notify_fault notify_stop notify`, mailed, "smtp_alert", told, "notify_deleted notify_priority_changes",
 		"all resources of a picket group always run on the same node", "global_tracking sync_group_tracking_weight"),
-	"vrrp_script": convert.Reasons("", "script interval timeout weight fall", root, "user",
+	"vrrp_script": convert.ReasonTable("", "script interval timeout weight fall", root, "user",
 		"a node becomes eligible for the group again after a period without failures, or after 'picket group cleanup'", "rise",
 		"a health check must always succeed before the virtual IP is added", "init_fail"),
-	"vrrp_track_process": convert.Reasons("", "process weight", counted, "full_command param_match quorum quorum_max",
+	"vrrp_track_process": convert.ReasonTable("", "process weight", counted, "full_command param_match quorum quorum_max",
 		"systemd reports when a service is ready and when it has exited", "delay terminate_delay fork_delay"),
-	"track_file": convert.Reasons("", "file weight init_file"),
-	"bfd_instance": convert.Reasons("", "neighbor_ip neighbour_ip weight", pinged, `source_ip min_rx min_tx idle_tx multiplier passive ttl
+	"track_file": convert.ReasonTable("", "file weight init_file"),
+	"bfd_instance": convert.ReasonTable("", "neighbor_ip neighbour_ip weight", pinged, `source_ip min_rx min_tx idle_tx multiplier passive ttl
 		hoplimit max_hops multihop vrrp checker`),
 }
 

@@ -67,7 +67,7 @@ passive ttl hoplimit max_hops`
 
 // within are the keywords inside of blocks that are dealt with as a whole: those of LVS, which stay in keepalived.conf as
 // they are, of garp_group and of auth_hmac.
-var within = convert.Reasons("", `garp_interval gna_interval interfaces active_key time_window anti_replay mode
+var within = convert.ReasonTable("", `garp_interval gna_interval interfaces active_key time_window anti_replay mode
 	ip_family retry delay_before_retry warmup connect_timeout delay_loop inhibit_on_failure lb_algo
 	lvs_sched hashed ops flag-1 flag-2 flag-3 sh-port sh-fallback mh-port mh-fallback lb_kind lvs_method
 	persistence_engine persistence_timeout persistence_granularity protocol ha_suspend smtp_alert virtualhost snmp_name

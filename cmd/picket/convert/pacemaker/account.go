@@ -32,7 +32,7 @@ func (im *importer) tell(line int, names []string, v verdict) {
 	say := map[convert.Grade]func(int, string, string, ...any){
 		convert.Lost: im.lost, convert.Todo: im.todo, convert.Mapped: im.mapped, convert.Dropped: im.dropped,
 	}
-	say[v.grade](line, v.fix, "%s: %s", convert.List(names), v.text)
+	say[v.grade](line, v.fix, "%s: %s", convert.JoinAnd(names), v.text)
 }
 
 // accountForResources names each primitive that the cluster file does not start.
@@ -216,7 +216,7 @@ func (im *importer) relationVerdict(r *relation) verdict {
 			}
 		}
 		return r.broken("choose one of them for 'after'",
-			"%s can start before any of %s is running", a, convert.List(covering(r.oneOf)))
+			"%s can start before any of %s is running", a, convert.JoinAnd(covering(r.oneOf)))
 	}
 	worst := moot("%s is not in the cluster configuration", show(r.b.id))
 	for _, x := range r.a.all() {

@@ -21,7 +21,7 @@ const (
 )
 
 // needlessAgents are agents without which everything else runs, and why.
-var needlessAgents = convert.Reasons(
+var needlessAgents = convert.ReasonTable(
 	tellsPacemaker, `SysInfo HealthCPU HealthSMART HealthIOWait SystemHealth ifspeed attribute NodeUtilization drbd-attr
 		SAPHanaFilesystem`,
 	watchesDisk, "diskd storage-mon",
@@ -30,7 +30,7 @@ var needlessAgents = convert.Reasons(
 )
 
 // unusedAgents are agents that picket cannot run, and why.
-var unusedAgents = convert.Reasons(
+var unusedAgents = convert.ReasonTable(
 	needsDLM, "controld dlm o2cb clvm clvmd lvmlockd cmirrord gfs_controld ocfs2",
 	"it adds a node through pacemaker_remote. Install picket on that machine and add it as a regular node", "remote",
 	"picket does not support multi-site tickets", "booth-site",

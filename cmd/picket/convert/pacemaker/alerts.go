@@ -69,7 +69,7 @@ func (im *importer) alertItems() (out [][]convert.Pair) {
 			keys = append(keys, convert.ListPair("to", to))
 		}
 		if d, ok := im.takeDuration(a.meta, "timeout", time.Second, 5*time.Minute); ok {
-			keys = append(keys, convert.Pair{Key: "timeout", Value: convert.Time(d)})
+			keys = append(keys, convert.Pair{Key: "timeout", Value: convert.FormatDuration(d)})
 		}
 		if params := im.params(a.params, a.id, "every node"); len(params.Below) > 0 {
 			keys = append(keys, params)

@@ -51,7 +51,7 @@ func TestAnyConfiguration(t *testing.T) {
 			t.Fatalf("seed %d:\n%s\n\n%s\n%s\n%s",
 				seed, strings.Join(j.wrong, "\n"), m.crm(), r.ClusterFile(), converttest.Findings(r))
 		}
-		seen[fmt.Sprint("lacks: ", r.Lacks())]++
+		seen[fmt.Sprint("lacks: ", r.HasLosses())]++
 	}
 	t.Log(seen)
 	for _, what := range []string{"lacks: true", "lacks: false", "stopped", "beside", "promoted", "with", "apart", "after", "lost"} {
@@ -95,7 +95,7 @@ func (j *trial) compareForms() {
 			j.fail("%s: %v", form, err)
 			continue
 		}
-		if r.ClusterFile() != j.result.ClusterFile() || r.Lacks() != j.result.Lacks() {
+		if r.ClusterFile() != j.result.ClusterFile() || r.HasLosses() != j.result.HasLosses() {
 			j.fail("%s (-CIB +this):\n%s%s", form, cmp.Diff(j.result.ClusterFile(), r.ClusterFile()), converttest.Findings(r))
 		}
 		for _, s := range j.constraints {

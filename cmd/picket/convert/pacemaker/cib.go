@@ -294,7 +294,7 @@ func (im *importer) resource(e *elem, in *resource) *resource {
 			return nil // pcs 0.11.5 shows a fence device within its clone, and once more
 		}
 		im.lost(e.line, "remove one of the definitions", "%s is also defined on line %d, and only the first definition is used",
-			show(r.id), im.Number("", old.line))
+			show(r.id), im.SourceLine("", old.line))
 		return nil
 	}
 	im.byID[r.id] = r

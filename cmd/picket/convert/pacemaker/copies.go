@@ -50,8 +50,8 @@ func (im *importer) accountForCopies() {
 		if p.unit == nil || p.state == stopped {
 			continue
 		}
-		if p.is("Filesystem") && convert.OnDRBD(p.params.get("device")) && !slices.ContainsFunc(im.primitives, (*resource).usesDRBD) {
-			im.Unpromoted("", p.line, p.params.get("device"))
+		if p.is("Filesystem") && convert.IsDRBDDevice(p.params.get("device")) && !slices.ContainsFunc(im.primitives, (*resource).usesDRBD) {
+			im.NoteUnmanagedDRBD("", p.line, p.params.get("device"))
 		}
 		if !p.promotes() && p.fate != everywhere {
 			continue
@@ -67,7 +67,7 @@ func (im *importer) accountForCopies() {
 			im.lost(clone.line, "append those nodes to the group's 'nodes', which also allows promotion there",
 				"%s no longer has a replica on %s, where it was not allowed to be promoted, because replicas run only "+
 					"on the nodes of group %s",
-				show(clone.id), convert.List(nodeNames(barred)), p.unit.name)
+				show(clone.id), convert.JoinAnd(nodeNames(barred)), p.unit.name)
 		}
 	}
 }

@@ -151,7 +151,7 @@ func (im *importer) addDevice(d *resource) {
 	im.mapped(d.line,
 		"after you apply the configuration, test it on each node with 'picket fence drill NODE'; "+
 			"if picket cannot verify which machine the device powers off, add 'identity: trusted'",
-		"%s becomes a fence device of %s", show(d.id), convert.List(of))
+		"%s becomes a fence device of %s", show(d.id), convert.JoinAnd(of))
 	im.dropFenceOptions(d)
 }
 
@@ -202,7 +202,7 @@ func (im *importer) fence(d *resource, n *node, port string) []convert.Pair {
 	case strings.HasPrefix(kind, "fence_"):
 		return im.fenceAgent(d, n, port)
 	}
-	im.lost(d.line, convert.Replacement(kind),
+	im.lost(d.line, convert.StonithRemedy(kind),
 		"%s was not imported for %s, because its type %s is a cluster-glue plugin, which picket does not run",
 		show(d.id), n.name, show(kind))
 	return nil
@@ -289,7 +289,7 @@ func (im *importer) fenceAgent(d *resource, n *node, port string) []convert.Pair
 	timeout := d.params.effective("pcmk_off_timeout", "pcmk_reboot_timeout")
 	if t, ok := duration(timeout.get("pcmk_off_timeout", "pcmk_reboot_timeout")); ok && t > 40*time.Second {
 		t, _ = im.takeDuration(timeout, timeout[0].name, 0, 5*time.Minute)
-		keys = append(keys, convert.Pair{Key: "timeout", Value: convert.Time(t), YAML: true})
+		keys = append(keys, convert.Pair{Key: "timeout", Value: convert.FormatDuration(t), YAML: true})
 	}
 	return keys
 }

@@ -166,7 +166,7 @@ func secretValue(v string) bool {
 
 // secretFile is the file from which a secret parameter is read.
 func secretFile(of, param string) string {
-	return "/etc/picket/" + convert.Name(of) + "." + strings.ReplaceAll(param, "_", "-")
+	return "/etc/picket/" + convert.SanitizeName(of) + "." + strings.ReplaceAll(param, "_", "-")
 }
 
 // params are the parameters of an agent. Secrets are read from files on the given nodes.
@@ -199,11 +199,11 @@ func (im *importer) ocf(r *resource) convert.Resource {
 	name := r.id
 	if strings.Trim(strings.ToLower(name), "abcdefghijklmnopqrstuvwxyz0123456789._+@-") != "" || len(name) > 63 ||
 		strings.ContainsRune("._+@-", rune((name + ".")[0])) {
-		name = convert.Name(r.id)
+		name = convert.SanitizeName(r.id)
 	}
 	keys := []convert.Pair{{
 		Key: "ocf", Value: r.provider + ":" + r.agent,
-		YAML: convert.Word(r.provider) && convert.Word(r.agent), // the colon between them needs no quotes
+		YAML: convert.IsPlainWord(r.provider) && convert.IsPlainWord(r.agent), // the colon between them needs no quotes
 	}}
 	if name != "" {
 		keys = append(keys, convert.Pair{Key: "name", Value: name})

@@ -19,7 +19,7 @@ const (
 )
 
 // unusedProperties maps the cluster properties that have no equivalent to the reason.
-var unusedProperties = convert.Reasons(
+var unusedProperties = convert.ReasonTable(
 	internalOption, `dc-version cluster-infrastructure last-lrm-refresh have-watchdog dc-deadtime election-timeout
 		shutdown-escalation cluster-delay join-integration-timeout join-finalization-timeout transition-delay
 		cluster-recheck-interval load-threshold batch-limit node-action-limit migration-limit pe-error-series-max
@@ -44,7 +44,7 @@ const noACLs = "picket has no ACLs: root can change the cluster, and the Unix gr
 	"(see 'group' in node.yaml)"
 
 // unusedMeta maps the meta attributes that have no equivalent to the reason.
-var unusedMeta = convert.Reasons(
+var unusedMeta = convert.ReasonTable(
 	"picket has no priorities for choosing among groups when not all of them can run", "priority",
 	"a failed resource affects its whole group unless it has 'on_fail: ignore'", "critical",
 	"picket starts a resource only when it has confirmed that no other node runs it", "requires",
@@ -95,7 +95,7 @@ func (im *importer) judgeRest() {
 	}
 	slices.Sort(tags)
 	if len(tags) > 0 {
-		im.dropped(0, "", "picket has no tags, so constraints on %s were applied to each tagged resource", convert.List(tags))
+		im.dropped(0, "", "picket has no tags, so constraints on %s were applied to each tagged resource", convert.JoinAnd(tags))
 	}
 	if len(im.units) == 0 {
 		im.lost(0, "import the complete output of 'cibadmin -Q', or add groups to the cluster configuration",
@@ -147,7 +147,7 @@ func (im *importer) judgeFencing() {
 		im.unsafe(line("startup-fencing"), "",
 			"with startup-fencing=false, a node that had not been seen since startup was assumed to be down; %s", risk)
 	}
-	im.Unfenced("", none, len(im.nodes))
+	im.NoteUnfencedNodes("", none, len(im.nodes))
 }
 
 func (im *importer) judgeQuorum() {
@@ -168,7 +168,7 @@ func (im *importer) judgeQuorum() {
 			"the cluster has two nodes and no tie-breaker: with Corosync's two_node option both nodes keep quorum when "+
 				"the links fail, and each tries to fence the other")
 	}
-	im.Witness("", " (you can reuse a qnetd host if you have one)")
+	im.NoteMissingWitness("", " (you can reuse a qnetd host if you have one)")
 }
 
 func (im *importer) judgeClusterName() {

@@ -51,7 +51,7 @@ type importer struct {
 	alerts  [][]convert.Pair
 }
 
-func show(s string) string { return convert.Show(s) }
+func show(s string) string { return convert.Printable(s) }
 
 // Each of these notes something about a line of the text.
 
@@ -304,10 +304,10 @@ func (im *importer) findMembers() {
 		im.fail(0, "", "the configuration has %d nodes, but picket supports at most %d", len(im.nodes), state.MaxNodes)
 		return
 	}
-	for i, name := range convert.Names(hosts) {
+	for i, name := range convert.NodeNames(hosts) {
 		n := im.nodes[i]
 		n.name = name
-		im.Named("", n.line, n.host, name)
+		im.NoteRenamedNode("", n.line, n.host, name)
 		if yes(n.attrs.takeIf(isBoolean, "standby")) {
 			im.todo(n.line, "run 'picket node standby "+n.name+"' before you apply the configuration",
 				"%s is in standby mode", n.name)
@@ -355,6 +355,6 @@ func (im *importer) guessNodes() {
 			names = append(names, show(n.host))
 		}
 		im.todo(0, "if there are more nodes, list all of them with --nodes node1,node2",
-			"the input has no node list, so the importer uses the nodes that it mentions: %s", convert.List(names))
+			"the input has no node list, so the importer uses the nodes that it mentions: %s", convert.JoinAnd(names))
 	}
 }

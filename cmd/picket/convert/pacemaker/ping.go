@@ -55,7 +55,7 @@ func (im *importer) choosePings() {
 			continue
 		}
 		for _, h := range p.hosts {
-			a, ok := im.PingAddr("", p.line, "ping host", h)
+			a, ok := im.ParsePingAddr("", p.line, "ping host", h)
 			switch {
 			case !ok:
 			case asked[a]:

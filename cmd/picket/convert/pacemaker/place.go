@@ -395,7 +395,7 @@ func (im *importer) narrowUnits() {
 			continue
 		}
 		barred := slices.DeleteFunc(slices.Clone(u.nodes()), func(n *node) bool { return slices.Contains(nodes, n) })
-		who, where := convert.List(names(confined)), convert.List(nodeNames(barred))
+		who, where := convert.JoinAnd(names(confined)), convert.JoinAnd(nodeNames(barred))
 		if len(nodes) < 2 {
 			im.todo(u.line(), "remove those nodes from its 'nodes' if the group is not useful on its own",
 				"group %s can run on %s, where %s cannot follow it, because it would otherwise have no node to fail over to",

@@ -58,7 +58,7 @@ func (im *importer) result() convert.Result {
 	}
 	for _, p := range im.pings {
 		if p.dampen.takeIf(isDuration, "dampen"); p.damp > 0 && p.damp != r.Damping {
-			im.approximate(p.dampen, "'connectivity' has one damping time for all hosts, which is "+convert.Time(r.Damping))
+			im.approximate(p.dampen, "'connectivity' has one damping time for all hosts, which is "+convert.FormatDuration(r.Damping))
 		}
 	}
 	for _, n := range im.nodes {

@@ -57,7 +57,7 @@ func duration(s string) (time.Duration, bool) {
 		d, err := time.ParseDuration(strings.ToLower(rest))
 		return d, err == nil && d >= 0
 	}
-	return convert.Duration(s)
+	return convert.ParseDuration(s)
 }
 
 // takeDuration returns a duration, limited to the range that picket accepts. It reports a value outside the range.
@@ -65,7 +65,7 @@ func (im *importer) takeDuration(list pairs, name string, least, most time.Durat
 	d, ok := duration(list.takeIf(isDuration, name))
 	limited := min(max(d, least), most)
 	if ok && limited != d {
-		im.approximate(list.effective(name), "the nearest value that picket accepts is "+convert.Time(limited))
+		im.approximate(list.effective(name), "the nearest value that picket accepts is "+convert.FormatDuration(limited))
 	}
 	return limited, ok
 }
@@ -206,7 +206,7 @@ func (im *importer) timeouts(r *resource, ops []op, out *convert.Resource) {
 			return cmp.Compare(y, x)
 		})
 		if d, ok := im.takeDuration(im.timeoutOptions(own[key]), "timeout", 0, time.Hour); ok {
-			addKey(out, key, convert.Time(d))
+			addKey(out, key, convert.FormatDuration(d))
 		}
 		if r.promotes() {
 			im.approximate(own[key], "picket has one timeout for start and promote and one for stop and demote; the longer value is used")
@@ -228,7 +228,7 @@ func (im *importer) monitor(r *resource, deep bool) string {
 		case n > 0 && deep && n <= state.MaxDepth && len(deeper) < state.MaxDeep && !seen[n]:
 			seen[n] = true
 			depth := convert.Pair{Key: "depth", Value: strconv.Itoa(n)}
-			deeper = append(deeper, convert.Map(append([]convert.Pair{depth}, im.frequency(r, o)...)...))
+			deeper = append(deeper, convert.FlowMap(append([]convert.Pair{depth}, im.frequency(r, o)...)...))
 		}
 	}
 	var keys []convert.Pair
@@ -236,14 +236,14 @@ func (im *importer) monitor(r *resource, deep bool) string {
 	case basic != nil:
 		keys = im.frequency(r, *basic)
 	case len(deeper) > 0:
-		keys = []convert.Pair{{Key: "interval", Value: convert.Time(time.Minute)}}
+		keys = []convert.Pair{{Key: "interval", Value: convert.FormatDuration(time.Minute)}}
 	default:
 		return ""
 	}
 	if len(deeper) > 0 {
 		keys = append(keys, convert.Pair{Key: "depth", Value: "[" + strings.Join(deeper, ", ") + "]", YAML: true})
 	}
-	return convert.Map(keys...)
+	return convert.FlowMap(keys...)
 }
 
 // frequency returns the interval and the timeout of a monitor that is imported.
@@ -253,10 +253,10 @@ func (im *importer) frequency(r *resource, o op) []convert.Pair {
 		im.approximate(o.pairs.effective("role"), "picket uses the same monitor settings for all roles")
 	}
 	every, _ := im.takeDuration(o.pairs, "interval", 200*time.Millisecond, time.Hour)
-	keys := []convert.Pair{{Key: "interval", Value: convert.Time(every)}}
+	keys := []convert.Pair{{Key: "interval", Value: convert.FormatDuration(every)}}
 	// A stop may have to wait for a running monitor.
 	if d, ok := im.takeDuration(im.timeoutOptions(o.pairs), "timeout", 0, 30*time.Minute); ok {
-		keys = append(keys, convert.Pair{Key: "timeout", Value: convert.Time(d)})
+		keys = append(keys, convert.Pair{Key: "timeout", Value: convert.FormatDuration(d)})
 	}
 	return keys
 }
@@ -291,7 +291,7 @@ func (im *importer) restarts(u *unit) string {
 	case window < time.Second:
 		window = state.MaxRestartWindow
 	}
-	return fmt.Sprintf("%d in %s", min(least-1, state.MaxRestarts), convert.Time(min(window, state.MaxRestartWindow)))
+	return fmt.Sprintf("%d in %s", min(least-1, state.MaxRestarts), convert.FormatDuration(min(window, state.MaxRestartWindow)))
 }
 
 // stopFails returns the value of the on_stop_fail key.

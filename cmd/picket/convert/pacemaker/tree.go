@@ -111,7 +111,7 @@ func fromXML(text string) (*elem, *plaintext.Error) {
 		if err != nil {
 			var s *xml.SyntaxError
 			if errors.As(err, &s) {
-				return nil, &plaintext.Error{Line: s.Line, Text: "the input is not valid XML: " + convert.Long(s.Msg, 200),
+				return nil, &plaintext.Error{Line: s.Line, Text: "the input is not valid XML: " + convert.PrintableN(s.Msg, 200),
 					Fix: whole}
 			}
 			return nil, &plaintext.Error{Line: line, Text: "the input is not valid XML", Fix: whole}

@@ -150,7 +150,7 @@ func (u *unit) base() string {
 			best += "-" + u.members[0].id
 		}
 	}
-	return cmp.Or(convert.Name(best), "group")
+	return cmp.Or(convert.SanitizeName(best), "group")
 }
 
 // line is the first one of the text that is about a unit.
@@ -167,11 +167,11 @@ func (im *importer) nameUnits() {
 	slices.SortStableFunc(im.units, func(a, b *unit) int { return strings.Compare(a.base(), b.base()) })
 	used := map[string]bool{}
 	for _, u := range im.units {
-		u.name = convert.Unique(u.base(), used)
+		u.name = convert.UniqueName(u.base(), used)
 		switch parts := covering(u.members); {
 		case len(parts) > 1:
 			im.mapped(u.line(), "", "%s are merged into group %s, because they always ran on the same node",
-				convert.List(parts), u.name)
+				convert.JoinAnd(parts), u.name)
 		case parts[0] != u.name:
 			im.mapped(u.line(), "", "%s becomes group %s", parts[0], u.name)
 		}

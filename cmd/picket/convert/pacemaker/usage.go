@@ -224,7 +224,9 @@ func (im *importer) reportNotes() {
 		}
 		return out
 	}
-	list := func(items []string) string { return convert.List(slices.Compact(slices.Sorted(slices.Values(items)))) }
+	list := func(items []string) string {
+		return convert.JoinAnd(slices.Compact(slices.Sorted(slices.Values(items))))
+	}
 	var byOwner, bySettings []entry
 	slices.SortStableFunc(im.notes, func(a, b note) int { return a.line - b.line })
 	for _, n := range im.notes {
@@ -259,7 +261,7 @@ func (im *importer) ownerOf(e *elem) string {
 		return fmt.Sprintf("%s (%s)", im.ownerOf(e.parent), show(e.get("name")))
 	case "rsc_location", "rsc_colocation", "rsc_order", "rsc_ticket":
 		if e.get("id") == "" { // pcs prints ids only on request
-			return fmt.Sprintf("the %s constraint on line %d", strings.TrimPrefix(e.name, "rsc_"), im.Number("", e.line))
+			return fmt.Sprintf("the %s constraint on line %d", strings.TrimPrefix(e.name, "rsc_"), im.SourceLine("", e.line))
 		}
 		return show(e.get("id"))
 	case "primitive", "group", "clone", "master", "bundle", "template", "alert", "tag":

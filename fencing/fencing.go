@@ -93,11 +93,11 @@ type Report struct {
 func (r Report) Check() error {
 	switch {
 	case r.Op != OpOff && r.Op != OpOn:
-		return fmt.Errorf("fence report: unknown operation %q: want off or on", clip(string(r.Op)))
-	case !r.Outcome.known():
-		return fmt.Errorf("fence report: unknown outcome %q", clip(string(r.Outcome)))
-	case !r.Identity.known():
-		return fmt.Errorf("fence report: unknown identity %q", clip(string(r.Identity)))
+		return fmt.Errorf("fence report: unknown operation %q: want off or on", clipForError(string(r.Op)))
+	case !r.Outcome.isKnown():
+		return fmt.Errorf("fence report: unknown outcome %q", clipForError(string(r.Outcome)))
+	case !r.Identity.isKnown():
+		return fmt.Errorf("fence report: unknown identity %q", clipForError(string(r.Identity)))
 	case len(r.Detail) > MaxDetail:
 		return fmt.Errorf("fence report: detail is %d bytes long, but the limit is %d", len(r.Detail), MaxDetail)
 	case !utf8.ValidString(r.Detail):
@@ -111,14 +111,14 @@ func (r Report) Check() error {
 	}
 	if r.GUID != "" {
 		if c, err := CanonicalUUID(r.GUID); err != nil || c != r.GUID {
-			return fmt.Errorf("fence report: guid %q is not in canonical form", clip(r.GUID))
+			return fmt.Errorf("fence report: guid %q is not in canonical form", clipForError(r.GUID))
 		}
 	}
-	return r.checkClaims()
+	return r.checkConsistency()
 }
 
-// checkClaims refuses combinations of fields that no honest device can report.
-func (r Report) checkClaims() error {
+// checkConsistency refuses combinations of fields that no honest device can report.
+func (r Report) checkConsistency() error {
 	switch {
 	case r.Outcome == OutcomeOff && r.Op != OpOff, r.Outcome == OutcomeOn && r.Op != OpOn:
 		return fmt.Errorf("fence report: outcome %q cannot result from operation %q", r.Outcome, r.Op)
@@ -135,7 +135,7 @@ func (r Report) checkClaims() error {
 	return nil
 }
 
-func (o Outcome) known() bool {
+func (o Outcome) isKnown() bool {
 	switch o {
 	case OutcomeOff, OutcomeOn, OutcomeFailed, OutcomeRefused, OutcomeExpired:
 		return true
@@ -143,7 +143,7 @@ func (o Outcome) known() bool {
 	return false
 }
 
-func (i Identity) known() bool {
+func (i Identity) isKnown() bool {
 	switch i {
 	case IdentityMatched, IdentityTrusted, IdentityUnproven, IdentityMismatch:
 		return true
@@ -195,7 +195,7 @@ func ClipDetail(s string) string {
 	return s[:cut] + "..."
 }
 
-func clip(s string) string {
+func clipForError(s string) string {
 	if len(s) > 40 {
 		return s[:40] + "..."
 	}

@@ -9,9 +9,9 @@ import (
 )
 
 const (
-	network  = "8f3a5c1e-0d2b-4e6f-9a7c-1b2d3e4f5a6b"
-	smbios   = "1e5c3a8f-2b0d-6f4e-9a7c-1b2d3e4f5a6b"
-	backward = "6b5a4f3e-2d1b-7c9a-6f4e-2b0d1e5c3a8f"
+	networkOrderUUID = "8f3a5c1e-0d2b-4e6f-9a7c-1b2d3e4f5a6b"
+	smbiosOrderUUID  = "1e5c3a8f-2b0d-6f4e-9a7c-1b2d3e4f5a6b"
+	ipmiOrderUUID    = "6b5a4f3e-2d1b-7c9a-6f4e-2b0d1e5c3a8f"
 )
 
 func TestMatchUUID(t *testing.T) {
@@ -19,19 +19,19 @@ func TestMatchUUID(t *testing.T) {
 		guid, uuid string
 		want       bool
 	}{
-		{network, network, true},
-		{smbios, network, true},
-		{network, smbios, true},
-		{backward, network, true},
-		{network, backward, true},
-		{strings.ToUpper(network), network, true},
-		{strings.ReplaceAll(smbios, "-", ""), " " + strings.ToUpper(network) + "\n", true},
-		{"8f3a5c1e-0d2b-4e6f-9a7c-1b2d3e4f5a6c", network, false},
-		{"8f3a5c1e-0d2b-4e6f-9a7c-1b2d3e4f5a6", network, false},
-		{network + "00", network, false},
+		{networkOrderUUID, networkOrderUUID, true},
+		{smbiosOrderUUID, networkOrderUUID, true},
+		{networkOrderUUID, smbiosOrderUUID, true},
+		{ipmiOrderUUID, networkOrderUUID, true},
+		{networkOrderUUID, ipmiOrderUUID, true},
+		{strings.ToUpper(networkOrderUUID), networkOrderUUID, true},
+		{strings.ReplaceAll(smbiosOrderUUID, "-", ""), " " + strings.ToUpper(networkOrderUUID) + "\n", true},
+		{"8f3a5c1e-0d2b-4e6f-9a7c-1b2d3e4f5a6c", networkOrderUUID, false},
+		{"8f3a5c1e-0d2b-4e6f-9a7c-1b2d3e4f5a6", networkOrderUUID, false},
+		{networkOrderUUID + "00", networkOrderUUID, false},
 		{"", "", false},
-		{"", network, false},
-		{network, "", false},
+		{"", networkOrderUUID, false},
+		{networkOrderUUID, "", false},
 		{"not a uuid", "not a uuid", false},
 		{"00000000-0000-0000-0000-000000000000", "00000000-0000-0000-0000-000000000000", false},
 		{"ffffffff-ffff-ffff-ffff-ffffffffffff", "FFFFFFFF-FFFF-FFFF-FFFF-FFFFFFFFFFFF", false},
@@ -50,12 +50,12 @@ func TestMatchUUID(t *testing.T) {
 }
 
 func TestCanonicalUUID(t *testing.T) {
-	for _, in := range []string{network, strings.ToUpper(network), strings.ReplaceAll(network, "-", ""), "\t" + network + "\n"} {
-		if got, err := CanonicalUUID(in); err != nil || got != network {
+	for _, in := range []string{networkOrderUUID, strings.ToUpper(networkOrderUUID), strings.ReplaceAll(networkOrderUUID, "-", ""), "\t" + networkOrderUUID + "\n"} {
+		if got, err := CanonicalUUID(in); err != nil || got != networkOrderUUID {
 			t.Errorf("CanonicalUUID(%q) = %q, %v", in, got, err)
 		}
 	}
-	for _, in := range []string{"", "x", network[1:], network + "0", strings.Replace(network, "8", "g", 1), strings.Repeat("0", 1000), "{" + network + "}"} {
+	for _, in := range []string{"", "x", networkOrderUUID[1:], networkOrderUUID + "0", strings.Replace(networkOrderUUID, "8", "g", 1), strings.Repeat("0", 1000), "{" + networkOrderUUID + "}"} {
 		if got, err := CanonicalUUID(in); err == nil || got != "" || len(err.Error()) > 200 {
 			t.Errorf("CanonicalUUID(%q) = %q, %v", in, got, err)
 		}
@@ -63,45 +63,45 @@ func TestCanonicalUUID(t *testing.T) {
 }
 
 func FuzzMatchUUID(f *testing.F) {
-	f.Add(network, smbios)
-	f.Add(network, backward)
+	f.Add(networkOrderUUID, smbiosOrderUUID)
+	f.Add(networkOrderUUID, ipmiOrderUUID)
 	f.Add("", "\xff")
 	f.Fuzz(func(t *testing.T, a, b string) {
 		got := MatchUUID(a, b)
 		if got != MatchUUID(b, a) {
 			t.Fatalf("not symmetric: %q %q", a, b)
 		}
-		if got && (FillerUUID(a) || FillerUUID(b)) {
+		if got && (IsFillerUUID(a) || IsFillerUUID(b)) {
 			t.Fatalf("a filler matched: %q %q", a, b)
 		}
 		c, err := CanonicalUUID(a)
 		if err != nil {
-			if got || !FillerUUID(a) {
+			if got || !IsFillerUUID(a) {
 				t.Fatalf("%q is no uuid", a)
 			}
 			return
 		}
-		if again, err := CanonicalUUID(c); err != nil || again != c || len(c) != 36 {
+		if second, err := CanonicalUUID(c); err != nil || second != c || len(c) != 36 {
 			t.Fatalf("canonical form of %q is not stable: %q", a, c)
 		}
 		raw, _ := parseUUID(a)
-		for _, order := range [][16]byte{raw, mixed(raw), reversed(raw)} {
-			if MatchUUID(FormatUUID(order), a) == FillerUUID(a) {
+		for _, order := range [][16]byte{raw, swapSMBIOSFields(raw), reverseBytes(raw)} {
+			if MatchUUID(FormatUUID(order), a) == IsFillerUUID(a) {
 				t.Fatalf("%q in another order", a)
 			}
 		}
-		if mixed(mixed(raw)) != raw || reversed(reversed(raw)) != raw {
+		if swapSMBIOSFields(swapSMBIOSFields(raw)) != raw || reverseBytes(reverseBytes(raw)) != raw {
 			t.Fatal("the orders do not undo themselves")
 		}
 	})
 }
 
-func good() Report {
+func validReport() Report {
 	return Report{
 		Op:          OpOff,
 		Outcome:     OutcomeOff,
 		Detail:      "reads off",
-		GUID:        smbios,
+		GUID:        smbiosOrderUUID,
 		Identity:    IdentityMatched,
 		OffReadings: 2,
 		Sent:        1,
@@ -120,7 +120,7 @@ func TestReportCheck(t *testing.T) {
 		"refused":      func(r *Report) { r.Outcome, r.Identity, r.Sent = OutcomeRefused, IdentityMismatch, 0 },
 		"unproven off": func(r *Report) { r.Identity, r.GUID = IdentityUnproven, "" },
 	} {
-		r := good()
+		r := validReport()
 		f(&r)
 		if err := r.Check(); err != nil {
 			t.Errorf("%s: %v", name, err)
@@ -144,7 +144,7 @@ func TestReportCheck(t *testing.T) {
 		"another machine":  func(r *Report) { r.Identity = IdentityMismatch },
 		"match of nothing": func(r *Report) { r.GUID = "" },
 	} {
-		r := good()
+		r := validReport()
 		f(&r)
 		if err := r.Check(); err == nil {
 			t.Errorf("%s: accepted", name)
@@ -154,18 +154,18 @@ func TestReportCheck(t *testing.T) {
 
 // The JSON form is in logs on disk: it may grow and never change.
 func TestReportJSON(t *testing.T) {
-	raw, err := json.Marshal(good())
+	raw, err := json.Marshal(validReport())
 	if err != nil {
 		t.Fatal(err)
 	}
-	const want = `{"op":"off","outcome":"off","detail":"reads off","guid":"` + smbios + `","identity":"matched",` +
+	const want = `{"op":"off","outcome":"off","detail":"reads off","guid":"` + smbiosOrderUUID + `","identity":"matched",` +
 		`"off_readings":2,"sent":1,"took_ns":30000000,"login_ns":10000000,"power_ns":20000000}`
 	if string(raw) != want {
 		t.Errorf("got  %s\nwant %s", raw, want)
 	}
-	var back Report
-	if err := json.Unmarshal(raw, &back); err != nil || back != good() {
-		t.Errorf("%+v, %v", back, err)
+	var decoded Report
+	if err := json.Unmarshal(raw, &decoded); err != nil || decoded != validReport() {
+		t.Errorf("%+v, %v", decoded, err)
 	}
 }
 

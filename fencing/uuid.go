@@ -29,7 +29,7 @@ func FormatUUID(b [16]byte) string {
 // network order (RFC 9562 section 4); the mixed order of SMBIOS (DSP0134 section 7.2.1), where the
 // first three fields are little-endian; and least significant byte first (IPMI 2.0 section 20.8).
 // All three are tried. Case and dashes do not matter. An unreadable or filler UUID (see
-// [FillerUUID]) matches nothing, not even itself: boards that ship with the same filler would all
+// [IsFillerUUID]) matches nothing, not even itself: boards that ship with the same filler would all
 // pass for each other.
 func MatchUUID(guid, uuid string) bool {
 	g, err := parseUUID(guid)
@@ -40,56 +40,56 @@ func MatchUUID(guid, uuid string) bool {
 	if err != nil || isFiller(g) || isFiller(u) {
 		return false
 	}
-	return g == u || mixed(g) == u || reversed(g) == u
+	return g == u || swapSMBIOSFields(g) == u || reverseBytes(g) == u
 }
 
-// FillerUUID reports whether a string is no UUID at all or one that vendors leave in many boards:
+// IsFillerUUID reports whether a string is no UUID at all or one that vendors leave in many boards:
 // all bytes alike (zeros, ones, fe...), or one of the well-known templates, in any byte order.
-func FillerUUID(s string) bool {
+func IsFillerUUID(s string) bool {
 	b, err := parseUUID(s)
 	return err != nil || isFiller(b)
 }
 
-// maxUUIDText bounds what is looked at; 32 digits, 4 dashes, braces and blanks fit well.
-const maxUUIDText = 64
+// maxUUIDLength bounds what is looked at; 32 digits, 4 dashes, braces and blanks fit well.
+const maxUUIDLength = 64
 
 func parseUUID(s string) (b [16]byte, err error) {
-	if len(s) > maxUUIDText {
+	if len(s) > maxUUIDLength {
 		return b, fmt.Errorf("uuid is %d bytes long: want 32 hexadecimal digits such as 8f3a5c1e-0d2b-4e6f-9a7c-1b2d3e4f5a6b", len(s))
 	}
 	h := strings.ReplaceAll(strings.TrimSpace(s), "-", "")
-	if n, err := hex.Decode(b[:], []byte(clip32(h))); len(h) != 32 || n != 16 || err != nil {
-		return [16]byte{}, fmt.Errorf("uuid %q is not 32 hexadecimal digits such as 8f3a5c1e-0d2b-4e6f-9a7c-1b2d3e4f5a6b", clip(s))
+	if n, err := hex.Decode(b[:], []byte(clipTo32Bytes(h))); len(h) != 32 || n != 16 || err != nil {
+		return [16]byte{}, fmt.Errorf("uuid %q is not 32 hexadecimal digits such as 8f3a5c1e-0d2b-4e6f-9a7c-1b2d3e4f5a6b", clipForError(s))
 	}
 	return b, nil
 }
 
-// clip32 keeps hex.Decode inside its 16 byte destination.
-func clip32(s string) string {
+// clipTo32Bytes keeps hex.Decode inside its 16 byte destination.
+func clipTo32Bytes(s string) string {
 	if len(s) > 32 {
 		return s[:32]
 	}
 	return s
 }
 
-// mixed swaps the first three fields: network order to SMBIOS order and back.
-func mixed(b [16]byte) [16]byte {
+// swapSMBIOSFields swaps the first three fields: network order to SMBIOS order and back.
+func swapSMBIOSFields(b [16]byte) [16]byte {
 	b[0], b[1], b[2], b[3] = b[3], b[2], b[1], b[0]
 	b[4], b[5] = b[5], b[4]
 	b[6], b[7] = b[7], b[6]
 	return b
 }
 
-// reversed turns all sixteen bytes round: network order to IPMI order and back.
-func reversed(b [16]byte) [16]byte {
+// reverseBytes turns all sixteen bytes round: network order to IPMI order and back.
+func reverseBytes(b [16]byte) [16]byte {
 	for i, j := 0, len(b)-1; i < j; i, j = i+1, j-1 {
 		b[i], b[j] = b[j], b[i]
 	}
 	return b
 }
 
-// fillers are templates that vendors leave in many boards, in every byte order.
-var fillers = func() map[[16]byte]bool {
+// fillerUUIDs are templates that vendors leave in many boards, in every byte order.
+var fillerUUIDs = func() map[[16]byte]bool {
 	all := map[[16]byte]bool{}
 	for _, s := range []string{
 		"03000200-0400-0500-0006-000700080009", // AMI template, the most common of all
@@ -104,7 +104,7 @@ var fillers = func() map[[16]byte]bool {
 		"4c4c4544-0000-2010-8020-80c04f202020", // Dell with a blank service tag
 		"a1b2c3d4-e5f6-7890-abcd-ef1234567890",
 	} {
-		for _, b := range Orders(s) {
+		for _, b := range UUIDByteOrders(s) {
 			all[b] = true
 		}
 	}
@@ -115,18 +115,18 @@ var fillers = func() map[[16]byte]bool {
 func isFiller(b [16]byte) bool {
 	for _, x := range b[1:] {
 		if x != b[0] {
-			return fillers[b]
+			return fillerUUIDs[b]
 		}
 	}
 	return true
 }
 
-// Orders are the values that the sixteen bytes of a UUID have in the three orders of [MatchUUID], the given one first;
+// UUIDByteOrders are the values that the sixteen bytes of a UUID have in the three orders of [MatchUUID], the given one first;
 // none where it cannot be read.
-func Orders(uuid string) [][16]byte {
+func UUIDByteOrders(uuid string) [][16]byte {
 	b, err := parseUUID(uuid)
 	if err != nil {
 		return nil
 	}
-	return [][16]byte{b, mixed(b), reversed(b)}
+	return [][16]byte{b, swapSMBIOSFields(b), reverseBytes(b)}
 }

@@ -53,7 +53,7 @@ func (cmd NodeUp) apply(c ctx) Result {
 		return refuse(reason.RefusedRestored, "node", string(cmd.Node), "have", itoa(old.Start), "start", itoa(cmd.Start))
 	}
 	uuid, err := fencing.CanonicalUUID(cmd.UUID)
-	if err != nil || fencing.FillerUUID(uuid) {
+	if err != nil || fencing.IsFillerUUID(uuid) {
 		uuid = "" // an unreadable identity is none: evidence that needs one is refused later
 	}
 	prev := *old

@@ -148,7 +148,7 @@ func (s *session) find(ctx context.Context) error {
 		return nil
 	}
 	declared, err := fencing.CanonicalUUID(s.d.declared())
-	if s.port == "" && (err != nil || fencing.FillerUUID(declared)) {
+	if s.port == "" && (err != nil || fencing.IsFillerUUID(declared)) {
 		return s.d.server.Fail(
 			call.FaultIdentity,
 			err,

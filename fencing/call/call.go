@@ -298,7 +298,7 @@ func (d *Device) identity(uuid, declared string) fencing.Identity {
 		return fencing.IdentityMatched
 	case d.server.Trusted:
 		return fencing.IdentityTrusted
-	case fencing.FillerUUID(uuid), fencing.FillerUUID(declared): // nothing to compare
+	case fencing.IsFillerUUID(uuid), fencing.IsFillerUUID(declared): // nothing to compare
 		return fencing.IdentityUnproven
 	}
 	return fencing.IdentityMismatch

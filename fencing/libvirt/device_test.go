@@ -74,7 +74,7 @@ func TestOffAndOn(t *testing.T) {
 // The machine is found by its UUID in whatever order its node read it, and by the name that the operator wrote.
 func TestFound(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		orders := fencing.Orders(nodeUUID)
+		orders := fencing.UUIDByteOrders(nodeUUID)
 		for _, o := range orders {
 			g := &guest{name: "x", uuid: fencing.FormatUUID(o), state: 1}
 			f := newFake(t, &guest{name: "other", uuid: otherUUID}, g)

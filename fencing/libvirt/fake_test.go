@@ -156,7 +156,7 @@ func (f *fake) call(proc uint32, body []byte) (out []byte, code libvirt.ErrorNum
 	running := g.state != uint32(libvirt.DomainShutoff)
 	switch {
 	case proc == procLookupByName, proc == procLookupByUUID:
-		u := fencing.Orders(g.uuid)[0]
+		u := fencing.UUIDByteOrders(g.uuid)[0]
 		return append(append(xdr(g.name), u[:]...), xdr(uint32(7))...), 0, ""
 	case proc == procGetState:
 		return xdr(g.state, g.reason), 0, ""

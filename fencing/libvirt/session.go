@@ -84,16 +84,16 @@ func (h *hypervisor) login(ctx context.Context, begun func(call.Conn) bool) (cal
 func (s *session) UUID(ctx context.Context) (string, error) {
 	declared := s.use.UUID()
 	var err error
-	switch orders := fencing.Orders(s.domain); {
+	switch orders := fencing.UUIDByteOrders(s.domain); {
 	case len(orders) > 0:
 		s.machine, err = s.l.DomainLookupByUUID(orders[0])
 	case s.domain != "":
 		s.machine, err = s.l.DomainLookupByName(s.domain)
-	case fencing.FillerUUID(declared):
+	case fencing.IsFillerUUID(declared):
 		return "", s.Fail(call.FaultIdentity, nil,
 			"cannot find %s, which has not reported its UUID: start picket on that node once, or set port:", s.use.Node)
 	default:
-		for _, u := range fencing.Orders(declared) {
+		for _, u := range fencing.UUIDByteOrders(declared) {
 			if s.machine, err = s.l.DomainLookupByUUID(u); !libvirt.IsNotFound(err) {
 				break
 			}

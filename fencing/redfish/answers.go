@@ -55,7 +55,7 @@ func readSystem(body []byte) (system, error) {
 	_ = json.Unmarshal(d.Actions.Reset.Types, &s.Resets)
 	s.Early, s.Chassis = openBMC(d.Links, d.SerialConsole)
 	// A filler tells nothing, and is no other machine's.
-	if id, err := fencing.CanonicalUUID(text(d.UUID)); err == nil && !fencing.FillerUUID(id) {
+	if id, err := fencing.CanonicalUUID(text(d.UUID)); err == nil && !fencing.IsFillerUUID(id) {
 		s.UUID = id
 	}
 	return s, nil

@@ -282,7 +282,7 @@ func down(s state.State, facts Facts, p Plan, g *state.Group, gv *GroupView) Tro
 	}
 	owner := g.Owner.Node
 	if f := s.OpenFence(owner, g.Owner.Boot); f != nil {
-		cause := f.Reason.Past(string(owner))
+		cause := f.Reason.BriefPast(string(owner))
 		if x, _ := facts.node(owner); x.Silent && owner != facts.Self {
 			cause = f.Reason.Brief(string(owner))
 			t.Summary = cause
@@ -504,7 +504,7 @@ func fencedFor(s state.State, x Verdict) string {
 	for i := len(s.Fences) - 1; i >= 0; i-- {
 		if f := &s.Fences[i]; f.Target.Node == x.Node &&
 			slices.Contains([]reason.Code{reason.NodeFencing, reason.NodeFenced, reason.NodeLeftOff}, x.Reason.Code) {
-			return " (" + f.Reason.Past(string(f.Target.Node)) + ")"
+			return " (" + f.Reason.BriefPast(string(f.Target.Node)) + ")"
 		}
 	}
 	return ""

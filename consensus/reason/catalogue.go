@@ -6,7 +6,7 @@ import (
 )
 
 // catalogue is sorted by code at package initialisation; it is never written again.
-var catalogue = sorted(logCatalogue, []Entry{
+var catalogue = mergeSorted(logCatalogue, []Entry{
 	{ResourceAcquiring, Info, "acquiring {what}", ""},
 	{ResourceAcquired, Info, "acquired {what} in {ms} ms", ""},
 	{ResourceReleasing, Info, "releasing {what}", ""},
@@ -114,10 +114,10 @@ var catalogue = sorted(logCatalogue, []Entry{
 		"group {group} was stopped after a failure (on_fail: stop): {why}",
 		"fix the cause, then run: picket group cleanup {group}"},
 	{LateAttempt, Warning, "a power command sent to {node} may still take effect", ""},
-	{GroupStartFalse, Info, "the cluster configuration keeps group {group} stopped (start: false)", startAgain},
+	{GroupStartFalse, Info, "the cluster configuration keeps group {group} stopped (start: false)", adviceEnableStart},
 	{NeedsStartFalse, Info,
 		"the group depends on group {group}, which the cluster configuration keeps stopped (start: false)",
-		startAgain},
+		adviceEnableStart},
 	{GroupStopped, Info, "{by} stopped group {group}", "to start the group again, run: picket group start {group}"},
 	{NoCandidate, Critical, "no node is eligible to run the group: {why}", ""},
 	{GroupFailed, Critical,
@@ -142,7 +142,7 @@ var catalogue = sorted(logCatalogue, []Entry{
 		"wait until {node} has stopped the resource or has been fenced; if this persists, run: picket why {node}"},
 	{ClaimKept, Warning,
 		"{resource} needs {what}, which is still reserved for group {group} on {node}: that node has not reported that it stopped using it",
-		askWhy},
+		adviceRunWhy},
 	{DiskKept, Warning,
 		"{device} on {node} is the same disk that group {group} uses on {owner} as {as}: only one group may mount it",
 		"to run both groups, give each its own disk; for details, run: picket why {group}"},
@@ -174,16 +174,16 @@ var catalogue = sorted(logCatalogue, []Entry{
 	{WithElsewhere, Info,
 		"the group is colocated with group {group}, which is on {node}",
 		"to move both groups, run: picket group move {group}"},
-	{WithNowhere, Info, "the group is colocated with group {group}, which is not assigned to a node", askWhy},
-	{WaitsForWith, Info, "the group is waiting until {node} has group {group}, with which it is colocated", askWhy},
+	{WithNowhere, Info, "the group is colocated with group {group}, which is not assigned to a node", adviceRunWhy},
+	{WaitsForWith, Info, "the group is waiting until {node} has group {group}, with which it is colocated", adviceRunWhy},
 	{ApartFrom, Info, "the group must not share a node with group {group}, which is on {node} or is about to move there", ""},
 	{WaitsForApart, Info, "the group is waiting for group {group} to leave {node}, because they must not share a node", ""},
-	{WaitsForAfter, Info, "the group starts after group {group}, which is not running yet", askWhy},
+	{WaitsForAfter, Info, "the group starts after group {group}, which is not running yet", adviceRunWhy},
 	{AfterStops, Info, "the group must stop before group {group}, which has to stop: {why}", ""},
-	{AfterGone, Info, "the group depends on group {group}, which is no longer running", askWhy},
+	{AfterGone, Info, "the group depends on group {group}, which is no longer running", adviceRunWhy},
 	{WaitsForAfterStop, Info,
 		"the group must stop, and is waiting for group {group}, which depends on it, to stop first: {why}",
-		askWhy},
+		adviceRunWhy},
 	{NodeMaintenance, Warning,
 		"{node} is in maintenance mode {until}: picket does not start or stop its resources or fence it",
 		"to end maintenance mode, run: picket node online {node}"},
@@ -421,7 +421,7 @@ var catalogue = sorted(logCatalogue, []Entry{
 	{RefusedSelf, Info, "{node} cannot perform this operation on itself", ""},
 	{RefusedRestored, Critical,
 		"the state directory of {node} was restored from a backup: it is at start {start}, but the cluster has already seen start {have}",
-		joinAgain},
+		adviceRejoin},
 	{RefusedNoWatchdog, Info,
 		"{node} cannot run group {group}: it is configured to use a watchdog but has not reported one",
 		"run picket doctor on {node}"},
@@ -442,7 +442,7 @@ var catalogue = sorted(logCatalogue, []Entry{
 		"to manage the group again, run: picket group manage {group}"},
 	{RefusedStartFalse, Info,
 		"group {name} stays stopped: the cluster configuration sets 'start: false' for group {group}",
-		startAgain},
+		adviceEnableStart},
 	{RefusedIdleGroup, Info,
 		"group {group} is not running, so it cannot be restarted",
 		"to see what the group is waiting for, run: picket why {group}"},
@@ -567,10 +567,10 @@ var catalogue = sorted(logCatalogue, []Entry{
 	{ClockSkew, Warning,
 		"the clock of {node} is {by} {is} the leader's",
 		"on the node whose clock is wrong, run: timedatectl set-ntp true; safety does not depend on the clock, but tokens and log timestamps do"},
-	{NodeRemoved, Critical, "{node} was removed from cluster {cluster}: the other nodes ignore it", reuseMachine},
+	{NodeRemoved, Critical, "{node} was removed from cluster {cluster}: the other nodes ignore it", adviceReuseMachine},
 	{NodeReplaced, Critical,
 		"another machine has joined cluster {cluster} as {node}: the other nodes ignore this machine",
-		reuseMachine},
+		adviceReuseMachine},
 	{TimingPending, Info,
 		"{node} was started with a faster timing profile: as the leader it steps down after a pause of {pause}, which may cause active nodes to lose their leases",
 		"reload one node at a time; run on {node}: picket reload"},
@@ -582,18 +582,18 @@ var catalogue = sorted(logCatalogue, []Entry{
 		"run picket status on that machine to identify its cluster; if a node has left that cluster, remove it there (picket node remove NODE); two clusters must not use the same address"},
 	{NodeShutOut, Critical,
 		"{by} ignores {node}, whose state directory was restored to an older state (start {start}, last Raft log entry {last}; {by} has seen {have_start} and {have_last})",
-		joinAgain},
+		adviceRejoin},
 	{StoreSetBack, Critical,
 		"the state directory of {node} was restored to an older state (start {start}, last Raft log entry {last}; a peer has seen {have_start} and {have_last}): the node does not vote",
-		joinAgain},
+		adviceRejoin},
 	{MemorySetBack, Critical,
 		"{node} was restored from a snapshot that included its memory: it has lost the last {ahead}, which {by} has seen",
 		"{node} resets itself; take and restore snapshots of a cluster node only while it is powered off"},
 	{KeyRotating, Info,
 		"heartbeat key {id} is being rolled out; the rotation is waiting for {nodes}",
 		"no action is needed; picket waits one minute for an unreachable node that has no groups, and that node receives the key when it returns"},
-	{ShadowDiffers, Warning, "{group} runs on {on}; picket would run it on {to}: {why}", listDifferences},
-	{ShadowIdle, Warning, "{group} runs on {on}; picket would not run it on any node: {why}", listDifferences},
+	{ShadowDiffers, Warning, "{group} runs on {on}; picket would run it on {to}: {why}", adviceListDifferences},
+	{ShadowIdle, Warning, "{group} runs on {on}; picket would not run it on any node: {why}", adviceListDifferences},
 	{ShadowSame, Info,
 		"{group} moved from {from} to {on}, as picket would have decided: the downtime was {down}, compared with {own} for picket",
 		""},
@@ -605,7 +605,7 @@ var catalogue = sorted(logCatalogue, []Entry{
 		"{what} is active on {nodes} at the same time",
 		"check the cluster manager that runs it, and stop it on all but one node; in shadow mode, picket stops nothing"},
 	{ShadowOnce, Info, "{what} is active on only one node again, after {down} on several", ""},
-	{ShadowFence, Warning, "picket would have fenced {node}: {why}; {device}", listDifferences},
+	{ShadowFence, Warning, "picket would have fenced {node}: {why}; {device}", adviceListDifferences},
 	{ShadowReset, Warning,
 		"{node} would have been reset: {why}",
 		"no action is needed; the machine was not reset, and the daemon simulates a reboot in {after}"},
@@ -639,14 +639,14 @@ var catalogue = sorted(logCatalogue, []Entry{
 		"let the other replicas catch up, and demote {resource} on {node} manually before you end unmanaged mode or maintenance mode"},
 	{WaitsForNewer, Critical,
 		"{group} is waiting for {nodes}: newer writes may exist there; {why}",
-		"bring {nodes} back with its data; only if that data is permanently lost, and you accept losing {cost}, run: " + acceptLoss},
+		"bring {nodes} back with its data; only if that data is permanently lost, and you accept losing {cost}, run: " + acceptLossCommand},
 	{DataUnknown, Critical,
 		"{group} cannot tell which node has the authoritative data of {resource}: {why}",
-		"choose the node whose data is kept and overwrites the data on the others; to choose {node}, run: " + acceptLoss},
+		"choose the node whose data is kept and overwrites the data on the others; to choose {node}, run: " + acceptLossCommand},
 	{LossAccepted, Warning, "{operator} accepted data loss {loss}: {group} continues with the data on {node}", ""},
 	{RefusedLoss, Warning,
 		"if {group} continues with the data on {node}, it loses {cost}",
-		"to accept that loss, run: " + acceptLoss},
+		"to accept that loss, run: " + acceptLossCommand},
 	{RefusedNoLoss, Info,
 		"{node} has every write of {group}: there is no data loss to accept",
 		"to see what the group is waiting for, run: picket why {group}"},
@@ -669,7 +669,7 @@ var catalogue = sorted(logCatalogue, []Entry{
 	{AllWell, Info, "all nodes are online and all groups are in the desired state", ""},
 })
 
-func sorted(parts ...[]Entry) []Entry {
+func mergeSorted(parts ...[]Entry) []Entry {
 	e := slices.Concat(parts...)
 	sort.Slice(e, func(i, j int) bool { return e[i].Code < e[j].Code })
 	return e
@@ -677,12 +677,12 @@ func sorted(parts ...[]Entry) []Entry {
 
 // Advice that several codes share.
 const (
-	startAgain = "to start the group, remove 'start: false' from group {group} in the cluster configuration, then run: picket apply FILE"
-	acceptLoss = "picket group accept-loss {group} --node {node} --loss {loss}"
-	askWhy     = "for details, run: picket why {group}"
-	joinAgain  = "on {node}, run systemctl stop picket and move /var/lib/picket and /etc/picket/node.yaml aside; " +
+	adviceEnableStart = "to start the group, remove 'start: false' from group {group} in the cluster configuration, then run: picket apply FILE"
+	acceptLossCommand = "picket group accept-loss {group} --node {node} --loss {loss}"
+	adviceRunWhy      = "for details, run: picket why {group}"
+	adviceRejoin      = "on {node}, run systemctl stop picket and move /var/lib/picket and /etc/picket/node.yaml aside; " +
 		"then join it again as {node} with the command that picket token create prints on another node"
-	reuseMachine = "to use this machine again, run systemctl stop picket and move {file} and {dir} aside; " +
+	adviceReuseMachine = "to use this machine again, run systemctl stop picket and move {file} and {dir} aside; " +
 		"then join it with the command that picket token create prints on a node of the cluster"
-	listDifferences = "picket changed nothing; to list every difference, run: picket shadow"
+	adviceListDifferences = "picket changed nothing; to list every difference, run: picket shadow"
 )

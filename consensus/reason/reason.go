@@ -60,7 +60,7 @@ func (r Reason) Get(key string) string {
 
 // Text renders the reason as one sentence for a human. A code outside the catalogue renders as the
 // code itself, so that nothing is ever silent.
-func (r Reason) Text() string { return r.fill(Explain(r.Code).Text) }
+func (r Reason) Text() string { return r.expand(Explain(r.Code).Text) }
 
 // Action renders what the operator may do about it, or "" when nothing is needed. Whoever gave the reason may know
 // better than the catalogue: the argument "do" goes before it.
@@ -68,7 +68,7 @@ func (r Reason) Action() string {
 	if do := r.Get("do"); do != "" {
 		return do
 	}
-	return r.fill(Explain(r.Code).Action)
+	return r.expand(Explain(r.Code).Action)
 }
 
 // Brief says in few words what happened to a node that was lost.
@@ -88,8 +88,8 @@ func (r Reason) Brief(node string) string {
 	return r.Text()
 }
 
-// Past is Brief in the past tense, for a node that may have recovered since.
-func (r Reason) Past(node string) string {
+// BriefPast is Brief in the past tense, for a node that may have recovered since.
+func (r Reason) BriefPast(node string) string {
 	switch r.Code {
 	case LostSilent:
 		return "the heartbeats of " + node + " stopped"
@@ -115,28 +115,28 @@ func (r Reason) String() string {
 	return b.String()
 }
 
-// fill puts the arguments into their places. A place may stay empty: an older node does not give every argument.
-func (r Reason) fill(s string) string {
+// expand puts the arguments into their places. A place may stay empty: an older node does not give every argument.
+func (r Reason) expand(template string) string {
 	var b strings.Builder
 	for {
-		text, rest, _ := strings.Cut(s, "{")
+		text, rest, _ := strings.Cut(template, "{")
 		b.WriteString(text)
 		key, after, ok := strings.Cut(rest, "}")
 		if !ok {
 			return b.String()
 		}
-		b.WriteString(shown(key, r.Get(key)))
-		s = after
+		b.WriteString(formatArg(key, r.Get(key)))
+		template = after
 	}
 }
 
-// maxGroups is how many groups a sentence names.
-const maxGroups = 5
+// maxListedGroups is how many groups a sentence names.
+const maxListedGroups = 5
 
-// shown is an argument as a sentence has it: of many groups it names the first ones.
-func shown(key, value string) string {
-	if names := strings.Split(value, ","); key == "groups" && len(names) > maxGroups+1 {
-		return strings.Join(names[:maxGroups], ",") + " and " + strconv.Itoa(len(names)-maxGroups) + " more"
+// formatArg is an argument as a sentence has it: of many groups it names the first ones.
+func formatArg(key, value string) string {
+	if names := strings.Split(value, ","); key == "groups" && len(names) > maxListedGroups+1 {
+		return strings.Join(names[:maxListedGroups], ",") + " and " + strconv.Itoa(len(names)-maxListedGroups) + " more"
 	}
 	return value
 }

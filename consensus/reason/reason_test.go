@@ -16,8 +16,8 @@ import (
 	"github.com/picket-ha/picket/consensus/reason"
 )
 
-// constants reads the code constants of this package from its source: name -> code.
-func constants(t *testing.T) map[string]reason.Code {
+// parseCodeConstants reads the code constants of this package from its source: name -> code.
+func parseCodeConstants(t *testing.T) map[string]reason.Code {
 	t.Helper()
 	out := map[string]reason.Code{}
 	collect := func(n ast.Node) bool {
@@ -52,7 +52,7 @@ func constants(t *testing.T) map[string]reason.Code {
 // TestCatalogue: every constant is in the catalogue once, and nothing else is; no text is empty.
 func TestCatalogue(t *testing.T) {
 	known := map[reason.Code]bool{}
-	for name, c := range constants(t) {
+	for name, c := range parseCodeConstants(t) {
 		if known[c] {
 			t.Errorf("%s: the code %s is taken twice", name, c)
 		}
@@ -81,10 +81,10 @@ func TestCatalogue(t *testing.T) {
 	}
 }
 
-// TestEveryCodeIsGiven looks for codes that the catalogue explains and nothing ever says: an explanation
+// TestEveryCodeIsUsed looks for codes that the catalogue explains and nothing ever says: an explanation
 // of what cannot happen misleads. And for codes written out by hand: they would have no explanation.
-func TestEveryCodeIsGiven(t *testing.T) {
-	given, byHand, files := map[string]bool{}, regexp.MustCompile(`reason\.Code\("|reason\.New\("`), 0
+func TestEveryCodeIsUsed(t *testing.T) {
+	used, literalCode, files := map[string]bool{}, regexp.MustCompile(`reason\.Code\("|reason\.New\("`), 0
 	err := filepath.WalkDir("../..", func(path string, d fs.DirEntry, err error) error {
 		if err != nil || d.IsDir() || !strings.HasSuffix(path, ".go") || strings.HasSuffix(path, "_test.go") || filepath.Base(filepath.Dir(path)) == "reason" {
 			return err
@@ -95,9 +95,9 @@ func TestEveryCodeIsGiven(t *testing.T) {
 		}
 		files++
 		for _, m := range regexp.MustCompile(`reason\.([A-Z][A-Za-z]*)`).FindAllSubmatch(src, -1) {
-			given[string(m[1])] = true
+			used[string(m[1])] = true
 		}
-		if at := byHand.FindIndex(src); at != nil {
+		if at := literalCode.FindIndex(src); at != nil {
 			t.Errorf("%s: %s...: use a constant of the catalogue", path, src[at[0]:min(at[1]+20, len(src))])
 		}
 		return nil
@@ -105,8 +105,8 @@ func TestEveryCodeIsGiven(t *testing.T) {
 	if err != nil || files < 100 {
 		t.Fatal(files, err)
 	}
-	for name, c := range constants(t) {
-		if !given[name] {
+	for name, c := range parseCodeConstants(t) {
+		if !used[name] {
 			t.Errorf("%s (%s) is explained and given nowhere", name, c)
 		}
 	}
@@ -132,12 +132,12 @@ func TestReason(t *testing.T) {
 	}
 }
 
-var places = regexp.MustCompile(`\{([a-z_]+)\}`)
+var placeholderPattern = regexp.MustCompile(`\{([a-z_]+)\}`)
 
-// TestArguments looks at every reason.New(...) of the deciding packages: each argument that the text or the
+// TestCallsSupplyPlaceholders looks at every reason.New(...) of the deciding packages: each argument that the text or the
 // action has a place for is given there.
-func TestArguments(t *testing.T) {
-	consts, calls := constants(t), 0
+func TestCallsSupplyPlaceholders(t *testing.T) {
+	consts, calls := parseCodeConstants(t), 0
 	for _, pkg := range []string{"../state", "../plan", "../core"} {
 		files, err := filepath.Glob(pkg + "/*.go")
 		if err != nil {
@@ -161,14 +161,14 @@ func TestArguments(t *testing.T) {
 				if !ok || len(call.Args) == 0 || call.Ellipsis != token.NoPos {
 					return true
 				}
-				name := callee(call)
-				code, ok := consts[selector(call.Args[0])]
+				name := calleeName(call)
+				code, ok := consts[reasonSelector(call.Args[0])]
 				if !ok || (name != "New" && name != "refuse") {
 					return true
 				}
 				calls++
-				e, keys := reason.Explain(code), given(call.Args[1:])
-				for _, m := range places.FindAllStringSubmatch(e.Text+e.Action, -1) {
+				e, keys := reason.Explain(code), literalKeys(call.Args[1:])
+				for _, m := range placeholderPattern.FindAllStringSubmatch(e.Text+e.Action, -1) {
 					if !slices.Contains(keys, m[1]) {
 						t.Errorf("%s: %s is built without %q", set.Position(call.Pos()), code, m[1])
 					}
@@ -182,7 +182,7 @@ func TestArguments(t *testing.T) {
 	}
 }
 
-func callee(c *ast.CallExpr) string {
+func calleeName(c *ast.CallExpr) string {
 	switch f := c.Fun.(type) {
 	case *ast.Ident:
 		return f.Name
@@ -192,8 +192,8 @@ func callee(c *ast.CallExpr) string {
 	return ""
 }
 
-// selector returns X of reason.X, or "".
-func selector(e ast.Expr) string {
+// reasonSelector returns X of reason.X, or "".
+func reasonSelector(e ast.Expr) string {
 	s, ok := e.(*ast.SelectorExpr)
 	if !ok {
 		return ""
@@ -204,8 +204,8 @@ func selector(e ast.Expr) string {
 	return s.Sel.Name
 }
 
-// given lists the keys of alternating keys and values.
-func given(args []ast.Expr) []string {
+// literalKeys lists the keys of alternating keys and values.
+func literalKeys(args []ast.Expr) []string {
 	var out []string
 	for i := 0; i < len(args); i += 2 {
 		if l, ok := args[i].(*ast.BasicLit); ok {

@@ -17,7 +17,7 @@ var update = flag.Bool("update", false, "rewrite the manual's list of reason cod
 // TestReference checks that the manual's list of reason codes matches the catalogue. With -update it rewrites the page.
 func TestReference(t *testing.T) {
 	const page = "../../docs/reference/reason-codes.md"
-	want := reference()
+	want := renderReference()
 	if *update {
 		if err := os.WriteFile(page, []byte(want), 0o644); err != nil {
 			t.Fatal(err)
@@ -43,7 +43,7 @@ running daemon. The [troubleshooting guide](../how-to/troubleshooting.md) covers
 In an actual message, each placeholder such as {node} is replaced with its value.
 `
 
-func reference() string {
+func renderReference() string {
 	escape := strings.NewReplacer(`\`, `\\`, "`", "\\`", "*", `\*`, "<", `\<`, "|", `\|`).Replace
 	sections := map[reason.Severity]string{
 		reason.Critical: "## Critical\n\nA service is down, blocked or at risk.",

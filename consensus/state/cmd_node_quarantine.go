@@ -59,7 +59,7 @@ func (s *State) Quarantine(n *Node) reason.Reason {
 	why := "the node failed repeatedly"
 	for i := range s.Fences {
 		if f := &s.Fences[i]; f.Target.Node == n.Name && f.Operator == "" {
-			why = f.Reason.Past(string(n.Name))
+			why = f.Reason.BriefPast(string(n.Name))
 		}
 	}
 	return reason.New(reason.NodeQuarantined, "node", string(n.Name), "count", fmt.Sprint(count), "window",

@@ -39,9 +39,9 @@ func fencedLately(s state.State, now time.Time) []control.Happening {
 		if f.Open() || f.Drill != "" || !back || !isLately(At(f.DoneAt), now) {
 			continue
 		}
-		text := fmt.Sprintf("%s was fenced and rejoined: %s", x.Name, f.Reason.Past(string(x.Name)))
+		text := fmt.Sprintf("%s was fenced and rejoined: %s", x.Name, f.Reason.BriefPast(string(x.Name)))
 		if f.Evidence.Kind == state.Rebooted {
-			text = fmt.Sprintf("%s went down unexpectedly and rejoined: %s", x.Name, f.Reason.Past(string(x.Name)))
+			text = fmt.Sprintf("%s went down unexpectedly and rejoined: %s", x.Name, f.Reason.BriefPast(string(x.Name)))
 		}
 		out = append(out, control.Happening{Time: At(f.DoneAt), Node: string(x.Name), Text: text, Count: 1})
 	}

@@ -117,7 +117,7 @@ func returns(events []*control.Event, conf *state.Config) (out []Return) {
 // lossOf is the outage of the groups of a node that has to be proven dead.
 func lossOf(e *control.Event) outage {
 	silent, _ := time.ParseDuration(arg(e, "age")) // 0 if it was not for silence
-	o := outage{earliest: e.Time.Add(-silent), latest: e.Time.Add(-silent), why: reasonOf(e).Past(e.Node), code: e.Code, lost: e.Node}
+	o := outage{earliest: e.Time.Add(-silent), latest: e.Time.Add(-silent), why: reasonOf(e).BriefPast(e.Node), code: e.Code, lost: e.Node}
 	switch reason.Code(e.Code) {
 	case reason.LostDaemon, reason.LostLease: // its machine is up, and may serve until its power is cut
 		o.latest = e.Time

@@ -64,7 +64,7 @@ func renderTrouble(t plan.Trouble) control.Trouble {
 	out := control.Trouble{
 		Groups:  ids.Strings(t.Groups),
 		State:   control.TroubleDanger,
-		Text:    reason.Lasting(t.Text(), t.For),
+		Text:    reason.WithDuration(t.Text(), t.For),
 		Action:  t.Action,
 		Code:    string(t.Code),
 		Impact:  t.Impact(),

@@ -115,7 +115,7 @@ func (c *Composer) begin(s *state.State, l Snapshot, now []keyedItem, cmd *state
 			continue
 		}
 		i := k.item
-		if i.Text = reason.Lasting(i.Text, l.For[i.Text]); !open && t != nil {
+		if i.Text = reason.WithDuration(i.Text, l.For[i.Text]); !open && t != nil {
 			i.Text += fmt.Sprintf(" (%d times within a day)", t.Times+1)
 		}
 		items := add(slices.Clone(cmd.Items), i)

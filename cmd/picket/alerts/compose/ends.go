@@ -147,7 +147,7 @@ func (e ending) alike(o ending) bool {
 func (e ending) told(s *state.State) state.AlertItem {
 	i := ended(s, e.item)
 	if !e.runs {
-		i.Text = reason.Lasting(i.Text, e.lasted)
+		i.Text = reason.WithDuration(i.Text, e.lasted)
 	} else {
 		if e.down == "" || e.times > 1 {
 			e.down = headline.Outage(e.lasted.Truncate(time.Second), 0)

@@ -103,7 +103,7 @@ func Of(s *control.Status, t control.Trouble) control.Headline {
 		h.Text, h.Detail = layOut(t.Text)
 		return h
 	}
-	h.Impact = reason.Lasting(are(t.Groups, t.Impact), time.Duration(t.ForMS)*time.Millisecond)
+	h.Impact = reason.WithDuration(are(t.Groups, t.Impact), time.Duration(t.ForMS)*time.Millisecond)
 	h.Detail = t.Cause
 	state := nodeState(s, t.Node)
 	absent := state != "" && state != "online"

@@ -25,7 +25,7 @@ func withParts(t control.Trouble, nodes []control.NodeStatus) control.Trouble {
 	if t.Cause = cause; t.Code == string(reason.NodeRemoved) || t.Code == string(reason.NodeReplaced) {
 		return t // The sentence is about the node, and not about its groups.
 	}
-	claim = reason.Timeless(claim, time.Duration(t.ForMS)*time.Millisecond)
+	claim = reason.WithoutDuration(claim, time.Duration(t.ForMS)*time.Millisecond)
 	if _, t.Impact, _ = strings.Cut(claim, " are "); t.Impact == "" {
 		_, t.Impact, _ = strings.Cut(claim, " is ")
 	}

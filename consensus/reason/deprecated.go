@@ -1,0 +1,15 @@
+package reason
+
+import (
+	"time"
+)
+
+// Lasting is the former name of [WithDuration].
+//
+// Deprecated: Use [WithDuration] instead.
+func Lasting(text string, d time.Duration) string { return WithDuration(text, d) }
+
+// Timeless is the former name of [WithoutDuration].
+//
+// Deprecated: Use [WithoutDuration] instead.
+func Timeless(text string, d time.Duration) string { return WithoutDuration(text, d) }

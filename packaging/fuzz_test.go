@@ -33,7 +33,7 @@ var excused = map[string]string{
 	"cmd/picket/machine/former_owner.go":   "hardware addresses from a node of the cluster, which are only compared",
 	"cmd/picket/machine/watchdog_drill.go": "answers of nodes of the cluster: the types of control (FuzzAnswers)",
 	"cmd/picket/status/reports.go":         "answers of nodes of the cluster: the types of control (FuzzAnswers)",
-	"consensus/state/differ.go":            "a resource that it has written itself in the line before",
+	"consensus/state/diff.go":              "a resource that it has written itself in the line before",
 	"resources/process/keeper.go":          "the pipes between the daemon and the keeper that it has started itself",
 	"consensus/raftnode/fsm.go":            "a head of fixed length before FuzzDecodeState's bytes, under raft's checksum",
 	"consensus/raftnode/snapshots.go":      "a head of fixed length before FuzzDecodeState's bytes, under raft's checksum",

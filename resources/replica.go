@@ -9,7 +9,7 @@ import (
 	"github.com/picket-ha/picket/consensus/state"
 )
 
-// Replica is a resource of which each node of its group has a copy (state.Copies). As a Resource it is what the owner
+// Replica is a resource of which each node of its group has a copy (state.ReplicationMode). As a Resource it is what the owner
 // has beyond that: Start promotes, Stop demotes and verifies it, Monitor checks the primary. So a promotion has the
 // log entry, the lease and the proof of any start. The calls on one Replica never overlap, but for Answer.
 type Replica interface {
@@ -92,7 +92,7 @@ type Peer struct {
 	Up bool
 	// Complete says that it is in the set. Where it is not, Behind says since when.
 	Complete bool
-	Behind   state.Behind
+	Behind   state.OutOfSyncNode
 	// Copy is its newest word on this boot; zero for none.
 	Copy state.Copy
 }

@@ -87,7 +87,7 @@ func (c *checksums) step() {
 			continue
 		}
 		x := c.with(n.Name)
-		if x.index < newest.Index && n.Knows(9) && (x.sent != newest || c.passed(x.sentAt, c.timing.Dead)) {
+		if x.index < newest.Index && n.SupportsFormat(9) && (x.sent != newest || c.passed(x.sentAt, c.timing.Dead)) {
 			x.sent, x.sentAt = newest, c.now
 			c.awaits(c.now + c.timing.Dead)
 			c.do(Send{n.Name, Message{Checksum: &newest}})
@@ -150,7 +150,7 @@ func (c *checksums) diverged() (out []plan.Divergence) {
 			continue
 		}
 		d := x.divergence
-		fenced := c.st.IsCondemned(n.Name, d.boot) && c.st.OpenFence(n.Name, d.boot) == nil
+		fenced := c.st.IsMarkedForFencing(n.Name, d.boot) && c.st.OpenFence(n.Name, d.boot) == nil
 		if n.Admitted == d.admitted && !fenced && !(n.Left && n.Session == d.session) {
 			out = append(out, plan.Divergence{Node: n.Name, Index: d.index})
 		}

@@ -20,7 +20,7 @@ func (b *bench) checksumsSent(to ids.Node) (out []Checksum) {
 
 // checksumBench is the leader n1 after it has heard n2 and n3 for a while.
 func checksumBench(t *testing.T, s state.State) *bench {
-	b := newBench(t, "n1", s, Options{HasRecord: true, Version: state.Declare("test")})
+	b := newBench(t, "n1", s, Options{HasRecord: true, Version: state.VersionWithFormat("test")})
 	b.lead()
 	b.wait(3*time.Second, "n2", "n3")
 	return b

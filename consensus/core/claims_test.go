@@ -90,7 +90,7 @@ func mounting(t *testing.T, s state.State) *bench {
 	b := newBench(t, "n1", s, Options{HasRecord: true})
 	b.configure("group data n2,n1 /srv/data@/dev/vdc\ngroup web n1,n2 /srv/web@/dev/vdb\n")
 	b.commit("grant data n2")
-	if b.s.Knows(7) {
+	if b.s.FormatEnabled(7) {
 		b.commit("disk data /srv/data@/dev/vdc /dev/vdc uuid1")
 	}
 	b.follow()

@@ -310,7 +310,7 @@ func (c *Core) Report(now time.Duration) heartbeat.Beat {
 		LastIndex: c.st.Index,
 		Leaving:   c.stage >= lifeLeaving,
 	}
-	if c.st.Knows(8) {
+	if c.st.FormatEnabled(8) {
 		b.DiskShort, b.DiskFull = c.disk.Short, c.disk.Full
 	}
 	c.peers.report(now, &b)

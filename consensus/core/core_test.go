@@ -497,7 +497,7 @@ func TestLateIsNoProof(t *testing.T) {
 	b.wait(60*secs, "n2", "n3")
 	b.take()
 	b.commit("want web started")
-	b.wait(b.c.timing.Lost()-500*time.Millisecond, "n2", "n3")
+	b.wait(b.c.timing.LostTimeout()-500*time.Millisecond, "n2", "n3")
 	d = b.did()
 	if count(d, "propose Grant") != 1 || count(d, "FenceIntent") != 0 {
 		t.Errorf("a new ownership after an idle minute:\n%s", d)
@@ -511,7 +511,7 @@ func TestLateIsNoProof(t *testing.T) {
 	b.step(Leadership{Leader: "n3", Term: 3})
 	b.step(Leadership{Leader: "n1", Term: 4})
 	b.step(BarrierDone{Term: 4, OK: true})
-	b.wait(b.c.timing.Lost()-500*time.Millisecond, "n2", "n3")
+	b.wait(b.c.timing.LostTimeout()-500*time.Millisecond, "n2", "n3")
 	want(t, "intents soon after a change of leader", count(b.did(), "FenceIntent"), 0)
 }
 

@@ -37,7 +37,7 @@ func TestDiskInHeartbeats(t *testing.T) {
 	for _, s := range []state.State{cluster(t), older(t)} {
 		b := newBench(t, "n1", s, Options{HasRecord: true})
 		b.step(Disk{Short: true, Full: true})
-		want := s.Knows(8)
+		want := s.FormatEnabled(8)
 		if hb := b.c.Report(b.now); hb.DiskShort != want || hb.DiskFull != want {
 			t.Errorf("format %d: short %t, full %t", s.Format, hb.DiskShort, hb.DiskFull)
 		}

@@ -255,7 +255,7 @@ func (d *leader) takeReport(from ids.Node, b []byte) {
 	if err != nil {
 		return
 	}
-	if d.st.Speaker(e.Cmd) != from || d.st.Heard(e.Cmd) {
+	if d.st.Reporter(e.Cmd) != from || d.st.IsRedundantReport(e.Cmd) {
 		return // a node speaks for itself only
 	}
 	if from != d.opt.Self && d.voter.owesRecord() {
@@ -264,7 +264,7 @@ func (d *leader) takeReport(from ids.Node, b []byte) {
 	_, started := e.Cmd.(state.Started)
 	push := !started
 	key := "report/" + string(from) + "/" + reportKey(e.Cmd, b)
-	if state.PerGroup(e.Cmd) {
+	if state.IsPerGroup(e.Cmd) {
 		d.queue.wait(key, e.Cmd, push)
 		return
 	}

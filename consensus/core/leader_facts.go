@@ -67,7 +67,7 @@ func (d *leader) mark(e Applied) {
 	d.queue.applied(e.Entry.Cmd)
 	d.outages(e.Entry.Cmd)
 	if begins(e.Entry.Cmd) {
-		for _, x := range d.st.Endings() {
+		for _, x := range d.st.PendingExpiries() {
 			since(d.marks.ending, x.Entry, d.now)
 		}
 	}
@@ -145,7 +145,7 @@ func (d *leader) resumeLeases(before state.State, e Applied) {
 	}
 	for i := range before.Groups {
 		g := &before.Groups[i]
-		if now := d.st.Group(g.Name); now != nil && before.HandsOff(g) && !d.st.HandsOff(now) {
+		if now := d.st.Group(g.Name); now != nil && before.IsUnmanaged(g) && !d.st.IsUnmanaged(now) {
 			d.marks.grant[g.Owner.Node] = d.now
 		}
 	}
@@ -221,7 +221,7 @@ func (d *leader) facts() plan.Facts {
 		}
 		f.Fences = append(f.Fences, ff)
 	}
-	for _, x := range d.st.Endings() {
+	for _, x := range d.st.PendingExpiries() {
 		f.Endings = append(f.Endings, plan.ExpiryAge{Entry: x.Entry, Age: since(d.marks.ending, x.Entry, d.now)})
 	}
 	f.Doings, f.Unserved = d.doingsNow(), d.unserved()
@@ -240,7 +240,7 @@ func (d *leader) facts() plan.Facts {
 				Age: d.stamps.Since(d.clock(), g.Owner.Node, g.Owner.Boot, g.LapseAt)})
 		}
 		for _, fl := range g.Failures {
-			if fl.Excludes() {
+			if fl.ExcludesNode() {
 				f.Failures = append(f.Failures, plan.FailureFact{Entry: fl.Index, Age: since(d.marks.fail, fl.Index, d.now)})
 			}
 		}

@@ -54,7 +54,7 @@ func (d *leader) preferIdle() {
 // idleLeader returns the node that should lead in this owner's place, or "". Nothing may be under way
 // that a change of the leader would hold up: no fence, no power command, no group on its way.
 func (d *leader) idleLeader() ids.Node {
-	if len(d.st.OwnedBoots(d.opt.Self)) == 0 || d.stage != lifeUp {
+	if len(d.st.OwningBoots(d.opt.Self)) == 0 || d.stage != lifeUp {
 		return ""
 	}
 	for i := range d.st.Fences {
@@ -106,9 +106,9 @@ func Heirs(s state.State, nodes []ids.Node) []ids.Node {
 	rank := func(name ids.Node) int {
 		n := s.Node(name)
 		switch {
-		case n == nil || n.Up.Gen == 0 || n.Leaving || n.Left || s.IsCondemned(name, n.Up.Boot):
+		case n == nil || n.Up.Gen == 0 || n.Leaving || n.Left || s.IsMarkedForFencing(name, n.Up.Boot):
 			return idleRanks + 1
-		case len(s.OwnedBoots(name)) > 0:
+		case len(s.OwningBoots(name)) > 0:
 			return idleRanks
 		}
 		return idleRank(n)
@@ -120,7 +120,7 @@ func Heirs(s state.State, nodes []ids.Node) []ids.Node {
 
 // mayLead reports whether a node could lead better than this owner: as well, and it owns nothing.
 func (d *leader) mayLead(n *state.Node) bool {
-	return len(d.st.OwnedBoots(n.Name)) == 0 && d.leadsAsWell(n)
+	return len(d.st.OwningBoots(n.Name)) == 0 && d.leadsAsWell(n)
 }
 
 // leadsAsWell reports whether a node could lead as well as this one: a voter that is up, is caught up, hears everybody
@@ -130,7 +130,7 @@ func (d *leader) leadsAsWell(n *state.Node) bool {
 	switch {
 	case n.Name == d.opt.Self || !d.isVoter(n.Name) || n.Up.Gen == 0 || n.Leaving || n.Left,
 		!p.Ever || p.Silent || p.Beat.Leaving || p.Beat.Boot != n.Up.Boot || p.Beat.Gen != n.Up.Gen,
-		d.st.IsCondemned(n.Name, n.Up.Boot),
+		d.st.IsMarkedForFencing(n.Name, n.Up.Boot),
 		p.Beat.DiskShort && !d.disk.Short, p.Beat.DiskFull && !d.disk.Full,
 		p.Beat.Applied+TransferLag < d.st.Index, !d.peers.replicates(n.Name), d.peers.refuses(n.Name):
 		return false
@@ -162,8 +162,8 @@ func (d *leader) rescuer() (to, peer ids.Node) {
 	}
 	for i := range d.st.Nodes {
 		n := &d.st.Nodes[i]
-		if n.Name == d.opt.Self || d.peers.quiet(n.Name) < 3*d.timing.Interval || len(d.st.Owned(n.Name, n.Up.Boot)) == 0 ||
-			d.st.IsCondemned(n.Name, n.Up.Boot) {
+		if n.Name == d.opt.Self || d.peers.quiet(n.Name) < 3*d.timing.Interval || len(d.st.OwnedGroups(n.Name, n.Up.Boot)) == 0 ||
+			d.st.IsMarkedForFencing(n.Name, n.Up.Boot) {
 			continue
 		}
 		for j := range d.st.Nodes {

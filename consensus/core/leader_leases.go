@@ -77,7 +77,7 @@ func (d *leader) grantAll(r *round) {
 // mayLease reports whether an incarnation may be granted a lease: the newest of its node, and not condemned (rule 10).
 func (d *leader) mayLease(inc ids.Incarnation) bool {
 	n := d.st.Node(inc.Node)
-	return n != nil && n.Up == inc && !n.Left && !d.st.IsCondemned(inc.Node, inc.Boot)
+	return n != nil && n.Up == inc && !n.Left && !d.st.IsMarkedForFencing(inc.Node, inc.Boot)
 }
 
 // flushTicks proposes one entry with every renewal asked for: the way of formats before 4. While one is on its way the next batch

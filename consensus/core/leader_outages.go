@@ -31,14 +31,14 @@ func (d *leader) outages(cmd state.Command) {
 		}
 	}
 	unstarted, _ := cmd.(state.StartFailed)
-	only := state.Only(cmd)
+	only := state.AffectedGroup(cmd)
 	for i := range d.st.Groups {
 		g := &d.st.Groups[i]
 		if only != "" && g.Name != only {
 			continue
 		}
-		dead := g.Epoch != 0 && d.st.IsCondemned(g.Owner.Node, g.Owner.Boot)
-		restarts := d.st.Knows(8) && g.RestartAt != 0
+		dead := g.Epoch != 0 && d.st.IsMarkedForFencing(g.Owner.Node, g.Owner.Boot)
+		restarts := d.st.FormatEnabled(8) && g.RestartAt != 0
 		if g.Phase == state.PhaseStarted && !dead && !restarts || g.Stopped && g.Epoch == 0 {
 			delete(d.marks.outage, g.Name)
 			continue

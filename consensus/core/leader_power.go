@@ -64,10 +64,10 @@ func (d *leader) noteWaits() {
 	for i := range d.st.Fences {
 		f := &d.st.Fences[i]
 		for _, a := range f.Attempts {
-			if !a.MayStrike() {
+			if !a.MayStillPowerOff() {
 				continue
 			}
-			if now, applied := d.uptime(f.Target.Node); applied >= a.End && now.Clock > 0 && d.st.NeedsWait(f, a, now.Boot) {
+			if now, applied := d.uptime(f.Target.Node); applied >= a.End && now.Clock > 0 && d.st.NeedsFenceWait(f, a, now.Boot) {
 				d.queue.propose(fmt.Sprintf("wait/%d/%d", f.ID, a.N), state.FenceWait{Fence: f.ID, N: a.N, Since: now}, false)
 			}
 		}

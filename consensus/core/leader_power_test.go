@@ -27,10 +27,10 @@ func TestWaitForLateCommand(t *testing.T) {
 			next := newBench(t, "n1", b.s, Options{HasRecord: true})
 			next.now = b.now
 			next.lead()
-			if next.hear(left-secs, nil); !next.s.PendingPower("n2") {
+			if next.hear(left-secs, nil); !next.s.HasPendingPowerOff("n2") {
 				t.Fatal("the wait was cut short")
 			}
-			if next.hear(2*secs, nil); next.s.PendingPower("n2") {
+			if next.hear(2*secs, nil); next.s.HasPendingPowerOff("n2") {
 				t.Fatal("the wait began anew")
 			}
 		})

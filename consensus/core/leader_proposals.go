@@ -74,7 +74,7 @@ func (q *proposals) flush() {
 	for ; n < len(q.waiting) && q.room(q.waiting[n].cmd); n++ {
 		w := q.waiting[n]
 		delete(q.queued, w.key)
-		if !q.st.Heard(w.cmd) {
+		if !q.st.IsRedundantReport(w.cmd) {
 			q.propose(w.key, w.cmd, w.push)
 		}
 	}
@@ -137,7 +137,7 @@ func (q *proposals) propose(key string, cmd state.Command, push bool) {
 	if _, busy := q.inflight[key]; busy || !q.room(cmd) {
 		return
 	}
-	id, p := q.id(), proposal{key, push, state.PerGroup(cmd)}
+	id, p := q.id(), proposal{key, push, state.IsPerGroup(cmd)}
 	q.inflight[key], q.byID[id] = id, p
 	if p.bulk {
 		q.bulk++
@@ -171,7 +171,7 @@ func (q *proposals) proposed(e Proposed) {
 // room reports whether an entry may be proposed now. What the plan wants and finds no room is wanted again by the next
 // plan.
 func (q *proposals) room(cmd state.Command) bool {
-	return (!state.PerGroup(cmd) || q.bulk < maxUnderWay) && q.may(cmd)
+	return (!state.IsPerGroup(cmd) || q.bulk < maxUnderWay) && q.may(cmd)
 }
 
 func (q *proposals) busy(key string) bool {

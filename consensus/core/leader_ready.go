@@ -72,7 +72,7 @@ func (d *leader) asks(name ids.Group) (longest time.Duration) {
 		return 0
 	}
 	for i := range g.Resources {
-		longest = max(longest, g.Resources[i].Asks())
+		longest = max(longest, g.Resources[i].ProbeDuration())
 	}
 	if longest > readyMost {
 		return 0

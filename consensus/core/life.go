@@ -146,7 +146,7 @@ func (n *life) condemned() {
 	if n.drilled() {
 		return
 	}
-	if n.st.IsCondemned(n.opt.Self, n.opt.Boot) {
+	if n.st.IsMarkedForFencing(n.opt.Self, n.opt.Boot) {
 		n.resetNow(n.about(reason.RefusedFenced))
 	}
 }
@@ -158,7 +158,7 @@ const drillPatience = 15 * time.Second
 // owns nothing, so it may: if it reset itself like any condemned one, a device that does nothing would pass the drill.
 func (n *life) drilled() bool {
 	f := n.st.OpenFence(n.opt.Self, n.opt.Boot)
-	if f == nil || f.Drill == "" || f.DrillFails() || n.leads() {
+	if f == nil || f.Drill == "" || f.DrillFailed() || n.leads() {
 		return false
 	}
 	if n.drillSeen == 0 {
@@ -181,7 +181,7 @@ func (n *life) announcement() state.NodeUp {
 		Start:    n.opt.Start,
 		Watchdog: n.owner.dog.declaration(),
 	}
-	if n.opt.Away > 0 && n.st.Knows(8) {
+	if n.opt.Away > 0 && n.st.FormatEnabled(8) {
 		up.Away = (n.opt.Away + n.now - n.opt.Now).Round(100 * time.Millisecond)
 	}
 	return up
@@ -192,7 +192,7 @@ func (n *life) announcement() state.NodeUp {
 func (n *life) report(delayed func(state.Command) bool) {
 	n.reports.step(delayed, func(cmd state.Command) bool {
 		claim, ok := cmd.(state.ClaimDisk)
-		return n.st.Shows(cmd, n.inc) || ok && !n.owner.claims(claim)
+		return n.st.ReflectsReport(cmd, n.inc) || ok && !n.owner.claims(claim)
 	}, func(cmd state.Command, after time.Duration) state.Command {
 		switch cmd := cmd.(type) {
 		case state.NodeUp:
@@ -202,12 +202,12 @@ func (n *life) report(delayed func(state.Command) bool) {
 				cmd.Why = n.about(reason.LeaseLost, "ago", ms(after))
 			}
 			cmd.Down = n.owner.downtime(cmd.Group)
-			return state.By(n.inc, cmd)
+			return state.WithIncarnation(n.inc, cmd)
 		case state.StopFailed:
 			cmd.Down = n.owner.downtime(cmd.Group)
-			return state.By(n.inc, cmd)
+			return state.WithIncarnation(n.inc, cmd)
 		}
-		return state.By(n.inc, cmd)
+		return state.WithIncarnation(n.inc, cmd)
 	})
 }
 

@@ -42,7 +42,7 @@ func (n *life) leave() {
 	node := n.st.Node(n.opt.Self)
 	// A process that was never announced has nothing to hand over, nor has one that owns nothing and hears no majority.
 	stranger := n.inc.Gen == 0 || node == nil || node.Up != n.inc
-	idle := len(n.st.Owned(n.opt.Self, n.opt.Boot)) == 0
+	idle := len(n.st.OwnedGroups(n.opt.Self, n.opt.Boot)) == 0
 	if !stranger && !node.Leaving && !n.passed(n.leaveAt, n.timing.Lease) && !(idle && n.alone()) {
 		n.reports.say("leave", state.NodeLeave{Inc: n.inc})
 		return
@@ -81,8 +81,8 @@ func (n *life) followed(name ids.Group) bool {
 			return true
 		}
 		g := n.st.Group(gc.Name)
-		return n.leader != "" && g != nil && g.Epoch != 0 && g.Owner.Node != n.opt.Self && !n.st.HandsOff(g) &&
-			n.peers.hears(g.Owner.Node) && !n.st.IsCondemned(g.Owner.Node, g.Owner.Boot)
+		return n.leader != "" && g != nil && g.Epoch != 0 && g.Owner.Node != n.opt.Self && !n.st.IsUnmanaged(g) &&
+			n.peers.hears(g.Owner.Node) && !n.st.IsMarkedForFencing(g.Owner.Node, g.Owner.Boot)
 	})
 }
 

@@ -28,16 +28,16 @@ func (n *life) keepsMajority() bool {
 		return false
 	}
 	var names, look []string
-	patience := n.timing.Lost()
+	patience := n.timing.LostTimeout()
 	for i := range n.st.Groups {
 		g := &n.st.Groups[i]
 		if g.Epoch == 0 || g.Owner.Node == n.opt.Self || !n.peers.hears(g.Owner.Node) ||
-			n.st.IsCondemned(g.Owner.Node, g.Owner.Boot) ||
-			n.st.HandsOff(g) {
+			n.st.IsMarkedForFencing(g.Owner.Node, g.Owner.Boot) ||
+			n.st.IsUnmanaged(g) {
 			continue
 		}
 		if g.Phase == state.PhaseRevoked {
-			patience = max(patience, g.RevokeFor+n.timing.Lost())
+			patience = max(patience, g.RevokeFor+n.timing.LostTimeout())
 		}
 		names, look = append(names, string(g.Name)), append(look, string(g.Name)+"="+string(g.Phase))
 	}
@@ -80,7 +80,7 @@ func (n *life) decides() bool {
 		leaves := n.peers.leaves(s.Name)
 		switch {
 		case s.Name == n.opt.Self:
-		case n.st.IsCondemned(s.Name, n.peers.of(s.Name).Beat.Boot): // it was heard a moment ago, and is about to die
+		case n.st.IsMarkedForFencing(s.Name, n.peers.of(s.Name).Beat.Boot): // it was heard a moment ago, and is about to die
 		case n.peers.restarts(s.Name) && !leaves: // its daemon is being started anew
 			now, after = now+1, after+1
 		case !n.peers.replicates(s.Name):

@@ -13,11 +13,11 @@ const factsPatience = 500 * time.Millisecond
 // sayWatchdog brings what the log says of the watchdog up to date.
 func (n *life) sayWatchdog() {
 	want, node := n.owner.dog.declaration(), n.st.Node(n.opt.Self)
-	if node == nil || node.Up != n.inc || node.Declares(want) || (n.badDog != nil && want.Same(n.badDog.Watchdog)) {
+	if node == nil || node.Up != n.inc || node.HasDeclaredWatchdog(want) || (n.badDog != nil && want.SameSettings(n.badDog.Watchdog)) {
 		n.reports.drop("watchdog")
 		return
 	}
-	if old, ok := n.reports.open("watchdog").(state.NodeWatchdog); ok && !old.Watchdog.Same(want) {
+	if old, ok := n.reports.open("watchdog").(state.NodeWatchdog); ok && !old.Watchdog.SameSettings(want) {
 		n.reports.drop("watchdog") // what was sent is not so any more
 	}
 	n.reports.correct("watchdog", state.NodeWatchdog{Inc: n.inc, Watchdog: want})

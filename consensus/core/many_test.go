@@ -124,11 +124,11 @@ func (w *crowd) step(n ids.Node, ev Event) {
 		case Barrier:
 			w.later(n, BarrierDone{Term: a.Term, OK: true})
 		case Propose:
-			if state.PerGroup(a.Cmd) {
+			if state.IsPerGroup(a.Cmd) {
 				w.begins("entries")
 			}
 			w.queue = append(w.queue, func() {
-				if state.PerGroup(a.Cmd) {
+				if state.IsPerGroup(a.Cmd) {
 					w.open["entries"]--
 				}
 				w.commit(a.Cmd)

@@ -223,7 +223,7 @@ func (o *owner) driveGroup(l *local) {
 	case g == nil || g.Owner != o.inc || g.Epoch != l.epoch:
 	case o.takeOver(l, g, phase):
 	case phase == resources.PhaseStopped:
-		if o.stage == lifeUp && !o.st.HandsOff(g) && o.covered(l) && o.disksFree(l, g) && o.mayBegin() {
+		if o.stage == lifeUp && !o.st.IsUnmanaged(g) && o.covered(l) && o.disksFree(l, g) && o.mayBegin() {
 			o.startGroup(l)
 		}
 	case phase == resources.PhaseStartFailed: // everything that may have been running is stopped, verified
@@ -232,7 +232,7 @@ func (o *owner) driveGroup(l *local) {
 			o.slow[l.name] = min(o.slow[l.name]+1, maxSlow)
 		}
 		f := state.StartFailed{Group: l.name, Inc: o.inc, Epoch: l.epoch, Why: l.runner.Failure()}
-		if o.st.Knows(7) {
+		if o.st.FormatEnabled(7) {
 			f.Resource, f.At = l.runner.Culprit(), l.heldAt
 		}
 		o.reports.say("group/"+string(l.name), f)
@@ -245,7 +245,7 @@ func (o *owner) driveGroup(l *local) {
 		delete(o.slow, l.name)
 		if _, lacks := l.runner.Problem(o.now); g.Phase == state.PhaseGranted {
 			o.reports.say("started/"+string(l.name), state.Started{Group: l.name, Inc: o.inc, Epoch: l.epoch})
-		} else if !lacks && g.RestartAt != 0 && g.RestartAt == l.restarted && o.st.Knows(8) {
+		} else if !lacks && g.RestartAt != 0 && g.RestartAt == l.restarted && o.st.FormatEnabled(8) {
 			o.reports.say("started/"+string(l.name),
 				state.Started{Group: l.name, Inc: o.inc, Epoch: l.epoch, Restart: g.RestartAt})
 		}
@@ -387,6 +387,6 @@ func (o *owner) claims(cmd state.ClaimDisk) bool {
 // start that waits for a long stop elsewhere would fail, and count against this node. What may run already is taken
 // over all the same.
 func (o *owner) disksFree(l *local, g *state.Group) bool {
-	why := o.st.DiskKept(g)
+	why := o.st.DiskWaitReason(g)
 	return l.mayRun || why.IsZero()
 }

@@ -15,7 +15,7 @@ import (
 // goes is stopped, what is new is started, which needs the lease as any start does (rule 6). Before anything is
 // touched it is written down what may run of both lists.
 func (o *owner) takeOver(l *local, g *state.Group, phase resources.Phase) bool {
-	if o.st.HandsOff(g) || g.HeldAt <= l.heldAt || g.Phase == state.PhaseRevoked ||
+	if o.st.IsUnmanaged(g) || g.HeldAt <= l.heldAt || g.Phase == state.PhaseRevoked ||
 		(phase != resources.PhaseRunning && phase != resources.PhaseStopped) {
 		return false
 	}
@@ -83,7 +83,7 @@ func (o *owner) halfChanged(l *local) bool {
 // the group has. As a start it needs the lease (rule 6); without one it waits, and the end of the lease stops the
 // group.
 func (o *owner) restart(l *local, g *state.Group) {
-	if o.st.HandsOff(g) || g.RestartAt <= l.restarted || g.Phase == state.PhaseRevoked || !o.covered(l) || !o.mayBegin() {
+	if o.st.IsUnmanaged(g) || g.RestartAt <= l.restarted || g.Phase == state.PhaseRevoked || !o.covered(l) || !o.mayBegin() {
 		return
 	}
 	l.restarted, l.begun = g.RestartAt, o.now
@@ -99,7 +99,7 @@ func (o *owner) restart(l *local, g *state.Group) {
 // and not answered; what is still broken when that ends is.
 func (o *owner) failures(l *local, g *state.Group) {
 	found := l.runner.MonitorFailures()
-	if g != nil && o.st.HandsOff(g) {
+	if g != nil && o.st.IsUnmanaged(g) {
 		l.untouched, l.failed = true, nil
 		return
 	}
@@ -132,7 +132,7 @@ func (o *owner) failures(l *local, g *state.Group) {
 	m := l.failed[0]
 	l.failed = l.failed[1:]
 	failed := state.MonitorFailed{Group: l.name, Inc: o.inc, Epoch: l.epoch, Resource: m.ID, Why: m.Err, N: g.MonitorSeen + 1}
-	if x, ok := l.runner.Problem(o.now); ok && x.ID == m.ID && o.now-x.Since >= time.Second && o.st.Knows(8) {
+	if x, ok := l.runner.Problem(o.now); ok && x.ID == m.ID && o.now-x.Since >= time.Second && o.st.FormatEnabled(8) {
 		failed.Ago = (o.now - x.Since).Round(time.Second)
 	}
 	o.reports.say(key, failed)
@@ -159,7 +159,7 @@ func (l *local) setAdded(g *state.Group) {
 func (o *owner) added(l *local, g *state.Group) {
 	if g == nil || len(g.Added)+l.runner.Added() == 0 || g.Epoch != l.epoch || g.Owner != o.inc ||
 		l.stopping || l.final || l.mayRun || l.runner.Phase() != resources.PhaseRunning || l.heldAt != g.HeldAt ||
-		o.st.HandsOff(g) {
+		o.st.IsUnmanaged(g) {
 		return
 	}
 	if len(g.Added) < l.runner.Added() { // what has run in the group is started with it from now on

@@ -72,7 +72,7 @@ func (m *disks) look(l *local) {
 			list = append(list, r)
 		}
 	}
-	if len(list) == 0 || !m.st.Knows(7) {
+	if len(list) == 0 || !m.st.FormatEnabled(7) {
 		return
 	}
 	if l.serial == 0 {
@@ -99,19 +99,19 @@ func (m *disks) step() {
 		case l == nil:
 			m.do(DiskAnswer{Token: a.Token, Final: true, Why: "the group is being stopped on this node"})
 			return true
-		case !m.st.Knows(7):
+		case !m.st.FormatEnabled(7):
 			m.do(DiskAnswer{Token: a.Token, OK: true})
 			return true
 		}
 		g := m.st.Group(a.Group)
-		switch has := g.Claimed(a.Disk); {
+		switch has := g.ClaimedDisk(a.Disk); {
 		case has == nil:
 			m.claim(l, a.Disk)
 		case has.Waits == "":
 			m.do(DiskAnswer{Token: a.Token, OK: true})
 			return true
 		default:
-			if why := m.st.DiskKept(g); why.Text() != a.told {
+			if why := m.st.DiskWaitReason(g); why.Text() != a.told {
 				a.told = why.Text()
 				m.do(DiskAnswer{Token: a.Token, Why: a.told})
 			}

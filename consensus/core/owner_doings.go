@@ -101,7 +101,7 @@ func (d *leader) doingsNow() []plan.GroupActivity {
 	for i := range d.st.Groups {
 		g := &d.st.Groups[i]
 		said := func(x plan.GroupActivity) bool { return x.Group == g.Name && x.Epoch == g.Epoch }
-		if d.recovers(g) && g.Phase == state.PhaseStarted && !d.st.HandsOff(g) && !slices.ContainsFunc(out, said) {
+		if d.recovers(g) && g.Phase == state.PhaseStarted && !d.st.IsUnmanaged(g) && !slices.ContainsFunc(out, said) {
 			out = append(out, plan.GroupActivity{Group: g.Name, Epoch: g.Epoch, Resource: g.Restart, Op: string(resources.OpStart), Failed: true})
 		}
 	}
@@ -110,5 +110,5 @@ func (d *leader) doingsNow() []plan.GroupActivity {
 
 // recovers reports whether, by the log, a group is being restarted in place since it failed.
 func (d *leader) recovers(g *state.Group) bool {
-	return g.RestartAt != 0 && d.st.Knows(8) && slices.ContainsFunc(g.Failures, func(f state.Failure) bool { return f.Index == g.RestartAt })
+	return g.RestartAt != 0 && d.st.FormatEnabled(8) && slices.ContainsFunc(g.Failures, func(f state.Failure) bool { return f.Index == g.RestartAt })
 }

@@ -53,8 +53,8 @@ func (o *owner) expiredFor(l *local) time.Duration {
 	}
 	var gone time.Duration
 	for _, r := range l.held {
-		if r.IP != nil && r.Life() > 0 {
-			gone = max(gone, o.now-l.kept-r.Life())
+		if r.IP != nil && r.Lifetime() > 0 {
+			gone = max(gone, o.now-l.kept-r.Lifetime())
 		}
 	}
 	return gone
@@ -65,7 +65,7 @@ func (o *owner) expiredFor(l *local) time.Duration {
 func reachOf(list []state.ResourceConfig) time.Duration {
 	reach := lease.Reach(state.MaxLifetime)
 	for _, r := range list {
-		if t := r.Life(); t > 0 {
+		if t := r.Lifetime(); t > 0 {
 			reach = min(reach, lease.Reach(t))
 		}
 	}
@@ -74,13 +74,13 @@ func reachOf(list []state.ResourceConfig) time.Duration {
 
 // expires reports whether a group may have something that needs a grant.
 func expires(l *local) bool {
-	is := func(r state.ResourceConfig) bool { return r.Life() > 0 }
+	is := func(r state.ResourceConfig) bool { return r.Lifetime() > 0 }
 	return slices.ContainsFunc(l.held, is) || slices.ContainsFunc(l.dropped, is)
 }
 
 // lapses reports whether all that may run of a group ends by itself, or does no harm: nobody waits for the death of
 // this machine because of it.
 func lapses(l *local) bool {
-	stays := func(r state.ResourceConfig) bool { _, ok := r.Lapses(); return !ok }
+	stays := func(r state.ResourceConfig) bool { _, ok := r.ExpiresAfter(); return !ok }
 	return expires(l) && !slices.ContainsFunc(l.held, stays) && !slices.ContainsFunc(l.dropped, stays)
 }

@@ -227,7 +227,7 @@ func (o *owner) touched(cmd state.Command) {
 	if _, tick := cmd.(state.LeaseTick); tick {
 		return
 	}
-	g := state.Only(cmd)
+	g := state.AffectedGroup(cmd)
 	if g == "" || (o.look.group != "" && o.look.group != g) {
 		o.look.all = true
 	}
@@ -247,7 +247,7 @@ func (o *owner) atPeace(l *local, g *state.Group) bool {
 	return l.runner.Phase() == resources.PhaseRunning && !l.stray && !l.stopping && !l.final && !l.mayRun && !l.untouched &&
 		len(l.failed)+len(l.dropped) == 0 && g != nil && g.Owner == o.inc && g.Epoch == l.epoch && g.Phase == state.PhaseStarted &&
 		g.HeldAt <= l.heldAt && g.RestartAt <= l.restarted && len(g.Dropped)+len(g.Added) == 0 &&
-		!o.st.HandsOff(g)
+		!o.st.IsUnmanaged(g)
 }
 
 // looked notes when a group is to be looked at next.

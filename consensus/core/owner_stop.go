@@ -60,7 +60,7 @@ func (o *owner) driveStop(l *local, phase resources.Phase) {
 // downtime returns how long ago the stop of a group removed its first resource. It returns 0 if that has not happened,
 // or if the log format has no field for it.
 func (o *owner) downtime(name ids.Group) time.Duration {
-	if l := o.byName[name]; l != nil && l.firstStopped != 0 && o.st.Knows(9) {
+	if l := o.byName[name]; l != nil && l.firstStopped != 0 && o.st.FormatEnabled(9) {
 		return (o.now - l.firstStopped).Round(time.Millisecond)
 	}
 	return 0
@@ -122,7 +122,7 @@ func (o *owner) resetAt(l *local) time.Duration {
 // unleased is the first group that may run here without a lease, and is not in people's hands; "" for none.
 func (o *owner) unleased() ids.Group {
 	for _, l := range o.locals() {
-		if g := o.st.Group(l.name); !l.atRest() && !lapses(l) && o.leaseOver(l) && (g == nil || !o.st.HandsOff(g)) {
+		if g := o.st.Group(l.name); !l.atRest() && !lapses(l) && o.leaseOver(l) && (g == nil || !o.st.IsUnmanaged(g)) {
 			return l.name
 		}
 	}

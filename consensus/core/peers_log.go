@@ -100,7 +100,7 @@ func (p *peers) unanswered(n ids.Node) time.Duration {
 // justUnmuted reports whether a node has answered raft again for less time than an owner may go without a lease.
 func (p *peers) justUnmuted(n ids.Node) bool {
 	at, ok := p.unmuted[n]
-	return ok && !p.passed(at, p.timing.Lost())
+	return ok && !p.passed(at, p.timing.LostTimeout())
 }
 
 // replicates reports whether a node can be counted on to store an entry: it is heard, answers raft as far as this

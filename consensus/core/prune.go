@@ -48,7 +48,7 @@ func (d *leader) prune(a alive) {
 	for i := range d.st.Nodes {
 		gens[d.st.Nodes[i].Up.Gen] = true
 	}
-	for _, x := range d.st.Endings() {
+	for _, x := range d.st.PendingExpiries() {
 		endings[x.Entry] = true
 	}
 	for i := range d.st.Groups {

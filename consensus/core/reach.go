@@ -182,7 +182,7 @@ func (v *reach) pause() time.Duration {
 		if v.burst--; v.burst > 0 {
 			return reachAgain
 		}
-	} else if v.st.Knows(7) {
+	} else if v.st.FormatEnabled(7) {
 		return reachEvery
 	}
 	return reachSoon

@@ -130,7 +130,7 @@ func (p ReplicaPlan) Report(c resources.Copy, now *state.State) (state.ReplicaRe
 	case g == nil || p.Config.Copies != state.Promoted:
 	case g.Epoch == 0:
 		w.After, w.Score = g.LastEpoch, c.Score
-		if s.Knows(9) {
+		if s.FormatEnabled(9) {
 			w.Position = c.Position
 		}
 	case c.Primary && g.Owner.Node != self:

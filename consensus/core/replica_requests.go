@@ -57,7 +57,7 @@ func replicaKey(token uint64) string { return fmt.Sprintf("replica/%020d", token
 
 func (r *replicaRequests) add(e ReplicaRequest) {
 	if state.Author(e.Cmd) != r.opt.Self {
-		r.do(ReplicaAnswer{e.Token, reason.New(reason.RefusedUnknown, "what", "replica request", "name", state.What(e.Cmd))})
+		r.do(ReplicaAnswer{e.Token, reason.New(reason.RefusedUnknown, "what", "replica request", "name", state.DescribeCommand(e.Cmd))})
 		return
 	}
 	r.pending = append(r.pending, e)

@@ -92,7 +92,7 @@ func replicaView(s *state.State, self ids.Node, id ids.Resource, silent []ids.No
 	if gc := s.Config.Group(v.Group); gc != nil {
 		names, start, stop = slices.Clone(gc.Nodes), gc.StartTimeout, gc.StopTimeout
 		before, _ := neighboringClones(gc, id)
-		for r := range s.Config.Needs(&state.GroupConfig{Beside: gc.Beside}) {
+		for r := range s.Config.RequiredReplicas(&state.GroupConfig{Beside: gc.Beside}) {
 			before = append(before, r.ID)
 		}
 		for _, r := range slices.Backward(before) {
@@ -113,7 +113,7 @@ func replicaView(s *state.State, self ids.Node, id ids.Resource, silent []ids.No
 		}
 	}
 	for _, a := range s.Attributes {
-		if s.Holds(a) {
+		if s.IsAttributeValid(a) {
 			v.Attributes = append(v.Attributes, a)
 		}
 	}
@@ -123,11 +123,11 @@ func replicaView(s *state.State, self ids.Node, id ids.Resource, silent []ids.No
 func replicaPeer(s *state.State, x *state.Replica, n *state.Node, silent []ids.Node) resources.Peer {
 	p := resources.Peer{
 		Name:     n.Name,
-		Up:       !n.Up.IsZero() && !n.Left && !s.IsCondemned(n.Name, n.Up.Boot) && !slices.Contains(silent, n.Name),
+		Up:       !n.Up.IsZero() && !n.Left && !s.IsMarkedForFencing(n.Name, n.Up.Boot) && !slices.Contains(silent, n.Name),
 		Complete: slices.Contains(x.Complete, n.Name),
 	}
 	if !p.Complete {
-		p.Behind = x.Lacks(n.Name)
+		p.Behind = x.OutOfSyncRecord(n.Name)
 	}
 	if c := s.Copy(x.Resource, n.Name); c != nil {
 		p.Copy = *c

@@ -82,7 +82,7 @@ func (r *reports) step(delayed, settled func(state.Command) bool, asNow func(sta
 			continue
 		}
 		rep.sent, rep.ever = r.now, true
-		if state.Author(rep.cmd) != "" && !r.st.Knows(9) && !r.leads() {
+		if state.Author(rep.cmd) != "" && !r.st.FormatEnabled(9) && !r.leads() {
 			r.do(ReportByCall{r.leader, b})
 			continue
 		}

@@ -45,8 +45,8 @@ func TestPatience(t *testing.T) {
 			t.Fatal(err)
 		}
 		back := Patience(p) + 700*time.Millisecond
-		if oldest := p.Renew + p.GrantLatency + back; oldest > p.Lost() || oldest > p.Watchdog {
-			t.Errorf("%s: it is back %v after its newest lease, lost after %v, struck after %v", name, oldest, p.Lost(), p.Watchdog)
+		if oldest := p.Renew + p.GrantLatency + back; oldest > p.LostTimeout() || oldest > p.Watchdog {
+			t.Errorf("%s: it is back %v after its newest lease, lost after %v, struck after %v", name, oldest, p.LostTimeout(), p.Watchdog)
 		}
 		if Patience(p)*3/4 <= p.DiskStall {
 			t.Errorf("%s: no turn may take longer than another", name)

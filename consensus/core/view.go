@@ -17,7 +17,7 @@ import (
 // that it has applied little, so that a node which has read as much counts as caught up, and reads the rest of its old
 // log after that.
 func (c *Core) explain(e Applied) {
-	n := state.Tell(&c.st, e.Index, e.Entry.Cmd, e.Result)
+	n := state.EventFor(&c.st, e.Index, e.Entry.Cmd, e.Result)
 	if n.Kind == "" {
 		return
 	}

@@ -69,7 +69,7 @@ func (v *voter) step() {
 	}
 	v.stores.step()
 	v.stores.withdraw(v.overruled() != "")
-	if v.held.Word != 0 && !v.st.Knows(9) && v.partnerReplaced(v.held.Word) {
+	if v.held.Word != 0 && !v.st.FormatEnabled(9) && v.partnerReplaced(v.held.Word) {
 		v.reunited = v.held.Word
 	}
 	if v.vote.Place == vote.GivenTo(v.opt.Self) && v.mayTakeGift() && !v.holds(v.vote) {
@@ -127,13 +127,13 @@ func (v *voter) needed() bool {
 		return false
 	case v.contested() && v.st.Votes.Overruled == v.opt.Self:
 		return false // The other node has this vote from an operator, whatever the store says.
-	case leaving && len(v.st.Owned(v.opt.Self, v.opt.Boot)) == 0:
+	case leaving && len(v.st.OwnedGroups(v.opt.Self, v.opt.Boot)) == 0:
 		return false // it would take the vote along
 	case other == "":
 		return true
 	case v.inc.Gen == 0 && len(v.opt.Record) == 0 && !v.passed(v.opt.Now, v.timing.InitialDead):
 		return false // the other one may be booting, too, or go on by a person's word: its own claim is no excuse
-	case v.peers.leaves(other) && !leaving, v.leads() && v.st.IsCondemned(other, peer.Beat.Boot):
+	case v.peers.leaves(other) && !leaving, v.leads() && v.st.IsMarkedForFencing(other, peer.Beat.Boot):
 		return true
 	case !v.peers.hears(other):
 		return !v.peers.answers(other) && (v.peers.refuses(other) || v.passed(v.now-v.peers.quiet(other), v.turn()))
@@ -277,7 +277,7 @@ func (v *voter) present() bool {
 	other := v.partner()
 	n, beat := v.st.Node(other), v.peers.of(other).Beat
 	return n != nil && v.peers.replicates(other) && n.Up.Boot == beat.Boot && n.Up.Gen == beat.Gen && !n.Left &&
-		!v.st.IsCondemned(other, beat.Boot) && beat.Applied+TransferLag >= v.st.Index
+		!v.st.IsMarkedForFencing(other, beat.Boot) && beat.Applied+TransferLag >= v.st.Index
 }
 
 // best is the place for the next vote, of those that this node can use, and with both the other one too. In a BMC it

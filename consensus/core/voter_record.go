@@ -48,12 +48,12 @@ func (v *voter) contested() bool {
 
 // owesRecord reports whether the log should record an overrule by this node, and does not yet.
 func (v *voter) owesRecord() bool {
-	return v.st.Knows(9) && v.held.Word != 0 && v.held.Word != v.st.Votes.Overrule
+	return v.st.FormatEnabled(9) && v.held.Word != 0 && v.held.Word != v.st.Votes.Overrule
 }
 
 // recordVote keeps the record of the witness vote in the log up to date, and withdraws the offers that it lists.
 func (d *leader) recordVote() {
-	if !d.st.Knows(9) {
+	if !d.st.FormatEnabled(9) {
 		return
 	}
 	next, changed := d.voter.nextRecord()

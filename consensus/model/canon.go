@@ -115,7 +115,7 @@ func (f *form) sum(w *world) uint64 {
 func (f *form) attempts(fence *state.Fence) {
 	for i := range fence.Attempts {
 		a := &fence.Attempts[i]
-		if a.Op == fencing.OpOff && a.End != 0 && !a.MayStrike() && a.Struck == 0 && a.Report.Outcome != fencing.OutcomeOff {
+		if a.Op == fencing.OpOff && a.End != 0 && !a.MayStillPowerOff() && a.Struck == 0 && a.Report.Outcome != fencing.OutcomeOff {
 			continue
 		}
 		f.write(reflect.ValueOf(a).Elem())

@@ -62,7 +62,7 @@ func config() state.Config {
 	address := &state.IPResource{
 		Prefix:    netip.MustParsePrefix("192.168.60.200/24"),
 		Interface: "eth0",
-		Lifetime:  timing.AddressLife(),
+		Lifetime:  timing.AddressLifetime(),
 	}
 	for i, r := range [groups]state.ResourceConfig{
 		db:  {ID: "systemd:postgresql", Systemd: &state.SystemdResource{Unit: "postgresql.service"}},
@@ -138,7 +138,7 @@ func announcement(node int, p life, machine int) state.NodeUp {
 		Session:  session(node, p.process),
 		Start:    uint64(p.process),
 		UUID:     uuids[machine],
-		Version:  state.Declare("model"),
+		Version:  state.VersionWithFormat("model"),
 		Watchdog: watchdog(node),
 	}
 }

@@ -45,7 +45,7 @@ func (k *walker) proofs(w *world, f *state.Fence) {
 // readings are those that prove a machine off together.
 func (w *world) readings(f *state.Fence, attempt int) []shot {
 	var out []shot
-	for _, a := range f.Parts(attempt) {
+	for _, a := range f.LevelProofs(attempt) {
 		i := slices.IndexFunc(w.shots, func(x shot) bool { return x.fence == f.ID && x.n == a.N })
 		out = append(out, w.shots[i])
 	}

@@ -183,7 +183,7 @@ func (m *machine) mayStart(g int, k *walker) bool {
 // that in the same step: what it does between the two it could do before.
 func (k *walker) lease(w *world, i int) {
 	m, v := &w.machines[i], &w.machines[i].views[0]
-	if k.keeps(NoneForDead) && w.log.IsCondemned(nodeNames[i], bootIDs[i][m.boot]) || w.log.Nodes[i].Up.Gen != v.gen {
+	if k.keeps(NoneForDead) && w.log.IsMarkedForFencing(nodeNames[i], bootIDs[i][m.boot]) || w.log.Nodes[i].Up.Gen != v.gen {
 		return
 	}
 	n := *w
@@ -194,7 +194,7 @@ func (k *walker) lease(w *world, i int) {
 	} else {
 		x.catchUp(0)
 	}
-	x.late = w.log.IsCondemned(nodeNames[i], bootIDs[i][m.boot]) || w.log.Groups[web].LapseAt != 0 && x.may[web] != 0
+	x.late = w.log.IsMarkedForFencing(nodeNames[i], bootIDs[i][m.boot]) || w.log.Groups[web].LapseAt != 0 && x.may[web] != 0
 	x.leased = !k.keeps(AskedSince)
 	if x.may != m.may || x.late != m.late || x.leased != m.leased {
 		k.yield(step{"%[1]s asks for a lease and gets it", i, ""}, &n)
@@ -260,7 +260,7 @@ func (w *world) expires(g int) {
 func (k *walker) intent(w *world, i int) {
 	n := &w.log.Nodes[i]
 	by := ""
-	if len(w.log.Owned(n.Name, n.Up.Boot)) == 0 {
+	if len(w.log.OwnedGroups(n.Name, n.Up.Boot)) == 0 {
 		by = "operator"
 	}
 	k.entry(w, step{"log: %[1]s is marked for fencing", i, ""},

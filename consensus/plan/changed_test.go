@@ -14,7 +14,7 @@ func TestTroubleNamesTheChange(t *testing.T) {
 	for _, c := range []struct {
 		operator string
 		told     bool
-	}{{"root", true}, {state.BackTo("root", 1), false}} {
+	}{{"root", true}, {state.RollbackOperator("root", 1), false}} {
 		s, f := large(t, 1)
 		g := &s.Groups[0]
 		s.Revision = 2

@@ -21,13 +21,13 @@ func (p *placement) copies(s *state.State, n ids.Node) reason.Reason {
 		return why
 	}
 	owns := p.group.Owner.Node == n
-	if r, b := s.Lacks(p.conf, n); b != nil && (!owns || s.Replica(r).Version != 0) {
+	if r, b := s.MissingWrites(p.conf, n); b != nil && (!owns || s.Replica(r).Version != 0) {
 		return b.Reason(p.group.Name, r)
 	}
 	if why := s.PrimaryElsewhere(p.conf, n); !why.IsZero() && !owns {
 		return why
 	}
-	for r := range s.Config.Needs(p.conf) {
+	for r := range s.Config.RequiredReplicas(p.conf) {
 		switch c := s.Copy(r.ID, n); {
 		case p.reportsOverdue && r.Copies == state.Promoted && c != nil && c.Is == state.CopyReady && c.After != p.group.LastEpoch:
 			return reason.New(reason.CopyUnheard, "node", string(n), "resource", string(r.ID))
@@ -75,7 +75,7 @@ func (p *placement) deserted(s *state.State) reason.Reason {
 		return why
 	}
 	owner := p.group.Owner.Node
-	for r := range s.Config.Needs(p.conf) {
+	for r := range s.Config.RequiredReplicas(p.conf) {
 		if c := s.Copy(r.ID, owner); r.Copies == state.Followed && c != nil && c.Is != state.CopyReady {
 			return ReplicaReason(r, *c)
 		}
@@ -108,7 +108,7 @@ func (p *placement) ailing(s *state.State, n ids.Node) (count int) {
 	if len(s.Replicas) == 0 {
 		return 0
 	}
-	for r := range s.Config.Needs(p.conf) {
+	for r := range s.Config.RequiredReplicas(p.conf) {
 		if ails(s.Copy(r.ID, n)) {
 			count++
 		}
@@ -125,14 +125,14 @@ func (p *placement) unseen(s *state.State) reason.Reason {
 			break
 		}
 		if ver.Reason.Code == reason.CopyUnheard || ver.Reason.Code == reason.CopyBusy {
-			for r := range s.Config.Needs(p.conf) {
-				if c := s.Copy(r.ID, ver.Node); r.Everywhere() && (c == nil || r.Copies == state.Cloned && c.Is == state.CopyBusy) {
+			for r := range s.Config.RequiredReplicas(p.conf) {
+				if c := s.Copy(r.ID, ver.Node); r.RunsEverywhere() && (c == nil || r.Copies == state.Cloned && c.Is == state.CopyBusy) {
 					return reason.New(reason.CopyUnheard, "node", string(ver.Node), "resource", string(r.ID))
 				}
 			}
 		}
 	}
-	for r := range s.Config.Needs(p.conf) {
+	for r := range s.Config.RequiredReplicas(p.conf) {
 		for _, ver := range p.nodes {
 			counts := ver.Is == "chosen" || ver.Is == "eligible" && p.scored() && p.group.MoveTo != p.best.Node
 			if c := s.Copy(r.ID, ver.Node); counts && r.Copies == state.Promoted && (c == nil || c.After != p.group.LastEpoch) {
@@ -175,8 +175,8 @@ func (p *placement) waitsForCopy(s *state.State, views nodeViews) (string, reaso
 	if i := slices.IndexFunc(fallbacks, func(f fallback) bool { return f.unreported }); i >= 0 && len(fallbacks) > 1 && !p.reportsOverdue {
 		return "starting", reason.New(reason.CopyUnheard, "node", string(fallbacks[i].behind.Node), "resource", string(resource))
 	}
-	nodes, unheard := s.Candidates(p.conf, resource)
-	number, cost := s.Loss(resource, best.behind.Node)
+	nodes, unheard := s.PromotionCandidates(p.conf, resource)
+	number, cost := s.DataLoss(resource, best.behind.Node)
 	args := []string{"group", string(p.group.Name), "resource", string(resource), "node", string(best.behind.Node),
 		"loss", strconv.FormatUint(number, 10), "cost", cost}
 	if len(nodes)+len(unheard) == 0 {
@@ -205,12 +205,12 @@ func (p *placement) waitsForCopy(s *state.State, views nodeViews) (string, reaso
 		}
 	}
 	why := cmp.Or(whyNobody(there), "the group's list of nodes does not include it") + caution
-	return "held", reason.New(reason.WaitsForNewer, append(args, "nodes", state.Names(slices.Concat(nodes, unheard)), "why", why)...)
+	return "held", reason.New(reason.WaitsForNewer, append(args, "nodes", state.JoinNodes(slices.Concat(nodes, unheard)), "why", why)...)
 }
 
 // HasUsableReplicas reports whether a node has every write of a group, and has not said that its copy is broken.
 func HasUsableReplicas(s *state.State, g *state.GroupConfig, n ids.Node) bool {
-	_, lacks := s.Lacks(g, n)
+	_, lacks := s.MissingWrites(g, n)
 	return lacks == nil && !slices.ContainsFunc(g.Resources, func(r state.ResourceConfig) bool {
 		return r.Copies == state.Promoted && broken(s.Copy(r.ID, n))
 	})
@@ -256,5 +256,5 @@ func (p *placement) claims(s *state.State, r ids.Resource) string {
 	if len(with) == 0 {
 		return "no node reports that it has any data"
 	}
-	return state.Names(with) + " have different data"
+	return state.JoinNodes(with) + " have different data"
 }

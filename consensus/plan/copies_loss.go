@@ -24,7 +24,7 @@ const (
 // fallback is a node whose data an operator could choose to continue with.
 type fallback struct {
 	resource ids.Resource
-	behind   state.Behind
+	behind   state.OutOfSyncNode
 	here     bool
 	grade    int
 	// position is zero unless the node has reported it since the last owner ended, and it can be compared with others.
@@ -47,7 +47,7 @@ func (f fallback) compare(o fallback) int {
 // fallbacks lists the nodes of the group that may lack acknowledged writes, whatever else keeps the group from them.
 func (p *placement) fallbacks(s *state.State, views nodeViews) (out []fallback) {
 	for _, v := range p.nodes {
-		r, b := s.Lacks(p.conf, v.Node)
+		r, b := s.MissingWrites(p.conf, v.Node)
 		x := views.get(v.Node)
 		if b == nil || x == nil || x.node.Role != state.Member {
 			continue
@@ -106,5 +106,5 @@ func compareFirst(best *fallback, maybeBetter []ids.Node) string {
 	if len(maybeBetter) == 0 {
 		return ""
 	}
-	return "; picket cannot tell whether the data on " + state.Names(maybeBetter) + " is newer than that on " + string(best.behind.Node)
+	return "; picket cannot tell whether the data on " + state.JoinNodes(maybeBetter) + " is newer than that on " + string(best.behind.Node)
 }

@@ -18,7 +18,7 @@ const election = time.Minute
 func copyConditions(s *state.State, v nodeViews) (out []Condition) {
 	for _, p := range s.UnexpectedPrimaries() {
 		code := reason.PrimaryElsewhere
-		if s.LeavesAlone(p) {
+		if s.IsPrimaryUnmanaged(p) {
 			code = reason.PrimaryByHand
 		}
 		out = append(out, Condition{string(p.Group), p.Reason(code)})
@@ -40,7 +40,7 @@ func copyConditions(s *state.State, v nodeViews) (out []Condition) {
 
 func copyCondition(s *state.State, g ids.Group, r *state.ResourceConfig, n ids.Node, here bool) reason.Reason {
 	x, c := s.Replica(r.ID), s.Copy(r.ID, n)
-	switch b := x.Lacks(n); {
+	switch b := x.OutOfSyncRecord(n); {
 	case here && broken(c) && (c.Is == state.CopyFailed || x.Version != 0):
 		return ReplicaReason(r, *c)
 	case x.Version == 0 || slices.Contains(x.Complete, n):
@@ -78,7 +78,7 @@ func ownerHinders(p Plan, g *state.Group) reason.Reason {
 func onlyOn(s *state.State, g ids.Group, owner ids.Node) bool {
 	conf := cmp.Or(s.Config.Group(g), &state.GroupConfig{})
 	return len(conf.Nodes) > 1 && !slices.ContainsFunc(conf.Nodes, func(n ids.Node) bool {
-		_, lacks := s.Lacks(conf, n)
+		_, lacks := s.MissingWrites(conf, n)
 		return n != owner && lacks == nil
 	})
 }

@@ -79,13 +79,13 @@ func (f Facts) unserved(g *state.Group) Outage {
 
 // IsDisplacedByFailure reports whether a group is kept from a node, or has left one, since it failed there.
 func IsDisplacedByFailure(g *state.Group) bool {
-	return slices.ContainsFunc(g.Failures, func(f state.Failure) bool { return f.Excludes() || f.Away })
+	return slices.ContainsFunc(g.Failures, func(f state.Failure) bool { return f.ExcludesNode() || f.Away })
 }
 
 // checksOldDefinition reports whether d is a health check of a definition that the configuration no longer has. An
 // owner keeps such a definition for as long as the group is unmanaged, so the result does not show whether the service is healthy.
 func (d *GroupActivity) checksOldDefinition(s *state.State, g *state.Group) bool {
-	return d != nil && d.Op == "monitor" && s.HandsOff(g) &&
+	return d != nil && d.Op == "monitor" && s.IsUnmanaged(g) &&
 		slices.ContainsFunc(g.Dropped, func(r state.ResourceConfig) bool { return r.ID == d.Resource })
 }
 

@@ -9,7 +9,7 @@ import (
 	"github.com/picket-ha/picket/consensus/state"
 )
 
-// ExpiryAge is the age of something that ends by itself (state.Ending), such as an operator's order: the time since this
+// ExpiryAge is the age of something that ends by itself (state.PendingExpiry), such as an operator's order: the time since this
 // leader applied its entry, or since it was started where it found it in a snapshot. It runs by the clock, also while the
 // leader itself did not.
 type ExpiryAge struct {
@@ -29,7 +29,7 @@ func (f Facts) age(entry uint64) time.Duration {
 // expiries ends what has had its time.
 func expiries(s state.State, f Facts) []Op {
 	var ops []Op
-	for _, e := range s.Endings() {
+	for _, e := range s.PendingExpiries() {
 		if f.age(e.Entry) < e.For {
 			continue
 		}

@@ -59,7 +59,7 @@ func parseFacts(s state.State, text string) (plan.Facts, error) {
 				Device: l.Word(3), OK: !l.Has("failed"), Detail: l.Args["detail"], Age: l.Dur("age", 0), Wait: l.Dur("wait", 0),
 				NoAnswer: l.Has("noanswer")})
 		case "wishes":
-			for _, t := range s.Endings() {
+			for _, t := range s.PendingExpiries() {
 				f.Endings = append(f.Endings, plan.ExpiryAge{Entry: t.Entry, Age: l.Dur("age", 0)})
 			}
 		case "failures":

@@ -38,13 +38,13 @@ func (f Facts) again(fl state.Failure) time.Duration {
 // often reports whether a service failed more often on a node than may be answered by a restart: then the node waits
 // for the end of the window, unless no other can run it (respite).
 func often(conf *state.GroupConfig, f state.Failure) bool {
-	return !f.Start && f.Within() > max(1, conf.RestartLimit().Count)
+	return !f.Start && f.RecentCount() > max(1, conf.RestartLimit().Count)
 }
 
 // failed says why the failures of a group on a node keep it from there now, or nothing.
 func (f Facts) failed(conf *state.GroupConfig, g *state.Group, n ids.Node) reason.Reason {
 	for _, fl := range g.Failures {
-		if fl.Node != n || !fl.Excludes() {
+		if fl.Node != n || !fl.ExcludesNode() {
 			continue
 		}
 		if often(conf, fl) {
@@ -64,7 +64,7 @@ func (f Facts) failed(conf *state.GroupConfig, g *state.Group, n ids.Node) reaso
 func (f Facts) respite(g *state.Group) time.Duration {
 	var left time.Duration
 	for _, fl := range g.Failures {
-		if fl.Excludes() && !fl.Start {
+		if fl.ExcludesNode() && !fl.Start {
 			left = max(left, f.again(fl))
 		}
 	}
@@ -74,7 +74,7 @@ func (f Facts) respite(g *state.Group) time.Duration {
 // tooOften says that a group failed more often on a node than may be answered by a restart.
 func (f Facts) tooOften(conf *state.GroupConfig, g *state.Group, fl state.Failure) reason.Reason {
 	window := conf.RestartLimit().Window
-	args := []string{"group", string(g.Name), "node", string(fl.Node), "count", strconv.Itoa(fl.Within()), "window", dur(window), "why", fl.Why}
+	args := []string{"group", string(g.Name), "node", string(fl.Node), "count", strconv.Itoa(fl.RecentCount()), "window", dur(window), "why", fl.Why}
 	if len(fl.Recent) > 0 { // else calendars decide
 		args = append(args, "left", min(max(0, window-f.age(fl.Index)), f.respite(g)).Round(time.Second).String())
 	}
@@ -84,11 +84,11 @@ func (f Facts) tooOften(conf *state.GroupConfig, g *state.Group, fl state.Failur
 // failureOf tells of what failed on a node: it runs there again, or other nodes come first.
 func failureOf(s *state.State, g *state.Group, f state.Failure) reason.Reason {
 	conf := s.Config.Group(g.Name)
-	if f.Away || f.Excludes() {
+	if f.Away || f.ExcludesNode() {
 		return reason.New(reason.FailedHere, "group", string(g.Name), "node", string(f.Node), "why", f.Why, "until", forgottenAfter(s, conf, f))
 	}
 	l := conf.RestartLimit()
-	return reason.New(reason.RestartedHere, "group", string(g.Name), "node", string(f.Node), "count", strconv.Itoa(f.Within()), "limit", strconv.Itoa(l.Count),
+	return reason.New(reason.RestartedHere, "group", string(g.Name), "node", string(f.Node), "count", strconv.Itoa(f.RecentCount()), "limit", strconv.Itoa(l.Count),
 		"window", dur(l.Window), "why", f.Why)
 }
 
@@ -98,7 +98,7 @@ func forgottenAfter(s *state.State, conf *state.GroupConfig, f state.Failure) st
 	switch {
 	case !f.Start:
 		return "a cleanup or the end of the restart period"
-	case conf == nil || conf.Failback || !s.Knows(7):
+	case conf == nil || conf.Failback || !s.FormatEnabled(7):
 		return "a cleanup"
 	}
 	return "a cleanup, or until the restart period has ended and the group is running"

@@ -44,8 +44,8 @@ func fences(s state.State, f Facts, v nodeViews) []Op {
 // not stop what it was told to stop. A node that owns nothing is left alone (rule 19).
 func intents(s state.State, f Facts, v nodeViews, x nodeView) []Op {
 	var ops []Op
-	for _, inc := range s.OwnedBoots(x.node.Name) {
-		if s.IsCondemned(inc.Node, inc.Boot) {
+	for _, inc := range s.OwningBoots(x.node.Name) {
+		if s.IsMarkedForFencing(inc.Node, inc.Boot) {
 			continue
 		}
 		why := unstoppable(s, f, v, inc)
@@ -92,7 +92,7 @@ func expire(s *state.State, fe *state.Fence, ff FenceFact, x *nodeView) []Op {
 			ops = append(ops, Op{fmt.Sprintf("end/%d/%d", fe.ID, a.N), state.FenceEnd{
 				Fence:  fe.ID,
 				N:      a.N,
-				Silent: s.Knows(8) && x != nil && x.fact.Silent,
+				Silent: s.FormatEnabled(8) && x != nil && x.fact.Silent,
 				Report: fencing.Report{
 					Op:       a.Op,
 					Outcome:  fencing.OutcomeExpired,
@@ -115,7 +115,7 @@ func pursue(s state.State, f Facts, v nodeViews, x *nodeView, fe *state.Fence) [
 	// counts from the intent at the latest.
 	if ff.Heard != "" && ff.Heard != fe.Target.Boot && ff.Heard == x.node.Up.Boot {
 		ev := state.Evidence{Kind: state.Rebooted, NewBoot: ff.Heard}
-		if state.Admissible(&s, fe, ev) == "" {
+		if state.WhyInadmissible(&s, fe, ev) == "" {
 			if ff.SinceIntent < fe.Drain {
 				return nil
 			}
@@ -123,7 +123,7 @@ func pursue(s state.State, f Facts, v nodeViews, x *nodeView, fe *state.Fence) [
 		}
 	}
 	if ev, ok := proven(s, ff, x, fe); ok {
-		if s.Knows(8) {
+		if s.FormatEnabled(8) {
 			ev.Waited = ff.SinceProof
 		}
 		if ff.SinceProof >= fe.Drain && quiet(s, x, fe) && !talksOn(s, x, fe, ev.Attempt) {
@@ -154,8 +154,8 @@ func proven(s state.State, ff FenceFact, x *nodeView, fe *state.Fence) (state.Ev
 			continue
 		}
 		ev := state.Evidence{Kind: state.PowerOff, Attempt: a.N}
-		ev.Apart, _ = apart(s, ff, fe.Target.Node, asked.Parts(a.N))
-		if state.Admissible(&s, &asked, ev) == "" {
+		ev.Apart, _ = apart(s, ff, fe.Target.Node, asked.LevelProofs(a.N))
+		if state.WhyInadmissible(&s, &asked, ev) == "" {
 			return ev, true
 		}
 	}
@@ -183,7 +183,7 @@ func quiet(s state.State, x *nodeView, fe *state.Fence) bool {
 
 // nextAttempt begins the next power attempt when none is under way and the pause is over.
 func nextAttempt(s state.State, f Facts, v nodeViews, x *nodeView, fe *state.Fence, ff FenceFact) []Op {
-	if len(fe.Devices) == 0 || s.NewBootOwns(fe) || s.Suspended(fe) || carries(v, x) || s.Crosses(fe.Target.Node, fencing.OpOff) != "" {
+	if len(fe.Devices) == 0 || s.NewBootOwnsGroups(fe) || s.IsFenceSuspended(fe) || carries(v, x) || s.PowerConflict(fe.Target.Node, fencing.OpOff) != "" {
 		return nil
 	}
 	under := 0
@@ -192,7 +192,7 @@ func nextAttempt(s state.State, f Facts, v nodeViews, x *nodeView, fe *state.Fen
 			under++
 		}
 	}
-	if under >= state.MaxUnderWay {
+	if under >= state.MaxAttemptsInFlight {
 		return nil
 	}
 	for _, a := range fe.Attempts {
@@ -228,32 +228,32 @@ func nextAttempt(s state.State, f Facts, v nodeViews, x *nodeView, fe *state.Fen
 // for none, or where the newest attempt did not get further.
 func stale(s state.State, ff FenceFact, fe *state.Fence) string {
 	n := len(fe.Attempts)
-	if n == 0 || !fe.Proves(fe.Attempts[n-1]) {
+	if n == 0 || !fe.ProvesOff(fe.Attempts[n-1]) {
 		return ""
 	}
-	if _, first := apart(s, ff, fe.Target.Node, fe.Parts(fe.Attempts[n-1].N)); first != "" {
+	if _, first := apart(s, ff, fe.Target.Node, fe.LevelProofs(fe.Attempts[n-1].N)); first != "" {
 		return first
 	}
-	return s.Stale(fe, fe.Attempts[n-1].N)
+	return s.StaleDevice(fe, fe.Attempts[n-1].N)
 }
 
 // apart is the longest time that may lie between the readings of a level's fence devices: from when the first was begun
 // until the last had ended. Where that is too long, one may be on again, or another leader has begun one and nobody knows
 // when it was read, it is 0, and first is the device to be read again.
 func apart(s state.State, ff FenceFact, target ids.Node, parts []state.Attempt) (d time.Duration, first string) {
-	if len(parts) < 2 || !s.Knows(8) {
+	if len(parts) < 2 || !s.FormatEnabled(8) {
 		return 0, ""
 	}
 	for _, a := range parts {
 		i := slices.IndexFunc(ff.Began, func(b AttemptFact) bool { return b.N == a.N })
-		if i < 0 || s.LitSince(target, a) {
+		if i < 0 || s.MayBePoweredOnSince(target, a) {
 			return 0, a.Device
 		}
 		if took := max(1, ff.Began[i].Age-ff.SinceProof); took > d {
 			d, first = took, a.Device
 		}
 	}
-	if d > state.Within(parts) {
+	if d > state.MaxReadingGap(parts) {
 		return 0, first
 	}
 	return d, ""

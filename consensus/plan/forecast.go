@@ -237,7 +237,7 @@ func PredictSurvival(s state.State, f Facts, a Assumptions) []Survival {
 func survival(s state.State, f Facts, a Assumptions) Survival {
 	n, w := a.Lost[0], newWorld(s, f, a)
 	w.count()
-	if w.out.Quorum && len(s.OwnedBoots(n)) == 0 {
+	if w.out.Quorum && len(s.OwningBoots(n)) == 0 {
 		return Survival{Node: n, OK: true} // it votes, and that is all
 	}
 	r := Simulate(s, f, a)
@@ -379,10 +379,10 @@ func (w *world) lose() {
 	t := timing(w.s)
 	agrees := w.heir("") != w.f.Self || w.heir(w.f.Self) != "" || w.f.Vote.Counts()
 	for _, n := range w.assume.Lost {
-		owns := w.s.OwnedBoots(n)
+		owns := w.s.OwningBoots(n)
 		text := fmt.Sprintf("%s fails; it has no groups, so it is not fenced", n)
 		if len(owns) > 0 {
-			text = fmt.Sprintf("%s fails while it is the active node of %s", n, joinGroups(w.s.Owned(n, owns[0].Boot)))
+			text = fmt.Sprintf("%s fails while it is the active node of %s", n, joinGroups(w.s.OwnedGroups(n, owns[0].Boot)))
 		}
 		w.step(Step{Kind: StepLost, Node: n, Text: text})
 		i := slices.IndexFunc(w.f.Nodes, func(x NodeFact) bool { return x.Name == n })
@@ -403,7 +403,7 @@ func (w *world) lose() {
 		x.Answers = false
 		x.Age, x.TickAge = max(x.Age, t.Dead), max(x.TickAge, t.Dead)
 		if !agrees { // then only its lease tells
-			x.TickAge, w.f.Settled = max(x.TickAge, t.Lost()), max(w.f.Settled, t.Lost())
+			x.TickAge, w.f.Settled = max(x.TickAge, t.LostTimeout()), max(w.f.Settled, t.LostTimeout())
 		}
 	}
 	if w.lost(w.f.Self) {

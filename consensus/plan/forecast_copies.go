@@ -35,7 +35,7 @@ func (w *world) goOnWithout(g *state.Group, r ids.Resource, n ids.Node) {
 		Kind:  StepChange,
 		Node:  g.Owner.Node,
 		Group: g.Name,
-		Text:  fmt.Sprintf("%s continues without the replica on %s: the in-sync replicas of %s are on %s", g.Owner.Node, n, r, state.Names(w.s.Replica(r).Complete)),
+		Text:  fmt.Sprintf("%s continues without the replica on %s: the in-sync replicas of %s are on %s", g.Owner.Node, n, r, state.JoinNodes(w.s.Replica(r).Complete)),
 	})
 }
 

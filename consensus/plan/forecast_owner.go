@@ -14,7 +14,7 @@ func (w *world) owner(g state.Group) bool {
 	switch {
 	case g.Epoch == 0 || !w.alive(n) || !w.owns(&g):
 		return false
-	case w.s.HandsOff(&g) && g.Phase != state.PhaseRevoked:
+	case w.s.IsUnmanaged(&g) && g.Phase != state.PhaseRevoked:
 		w.later(g)
 		return false
 	}
@@ -43,7 +43,7 @@ func (w *world) owner(g state.Group) bool {
 				Kind:  StepStart,
 				Node:  n,
 				Group: g.Name,
-				Text:  fmt.Sprintf("%s starts group %s: %s", n, g.Name, state.Listed(g.Held)),
+				Text:  fmt.Sprintf("%s starts group %s: %s", n, g.Name, state.JoinResources(g.Held)),
 			},
 		)
 	case state.PhaseStarted:
@@ -55,7 +55,7 @@ func (w *world) owner(g state.Group) bool {
 				Kind:  StepStop,
 				Node:  n,
 				Group: g.Name,
-				Text:  fmt.Sprintf("%s stops group %s and releases it: %s", n, g.Name, state.Listed(backward(runs))),
+				Text:  fmt.Sprintf("%s stops group %s and releases it: %s", n, g.Name, state.JoinResources(backward(runs))),
 			},
 		)
 	}
@@ -65,12 +65,12 @@ func (w *world) owner(g state.Group) bool {
 // owns reports whether the boot that owns a group is the one that its node runs, and not condemned.
 func (w *world) owns(g *state.Group) bool {
 	n := w.s.Node(g.Owner.Node)
-	return n != nil && n.Up.Boot == g.Owner.Boot && !w.s.IsCondemned(g.Owner.Node, g.Owner.Boot)
+	return n != nil && n.Up.Boot == g.Owner.Boot && !w.s.IsMarkedForFencing(g.Owner.Node, g.Owner.Boot)
 }
 
 // inPlace lets the owner of a running group stop and start what a new configuration changed of it (state.Group.HeldAt).
 func (w *world) inPlace(g state.Group) bool {
-	does, fresh := turns(w.runs[g.Name], g), state.Goes(g.Held, w.runs[g.Name])
+	does, fresh := turns(w.runs[g.Name], g), state.ResourcesToStop(g.Held, w.runs[g.Name])
 	w.runs[g.Name] = g.Held
 	if does != "" {
 		w.step(Step{
@@ -123,14 +123,14 @@ func (w *world) later(g state.Group) {
 
 // turns says what an owner stops and starts to turn what runs into what the group holds now; "" for nothing.
 func turns(runs []state.ResourceConfig, g state.Group) string {
-	again := state.Restarts(runs, g.Held, g.HeldParallel)
+	again := state.ResourcesToRestart(runs, g.Held, g.HeldParallel)
 	var does []string
 	for _, x := range []struct {
 		verb string
 		list []state.ResourceConfig
-	}{{"stops", append(state.Goes(runs, g.Held), again...)}, {"starts", append(state.Goes(g.Held, runs), again...)}} {
+	}{{"stops", append(state.ResourcesToStop(runs, g.Held), again...)}, {"starts", append(state.ResourcesToStop(g.Held, runs), again...)}} {
 		if len(x.list) > 0 {
-			does = append(does, x.verb+" "+state.Listed(x.list))
+			does = append(does, x.verb+" "+state.JoinResources(x.list))
 		}
 	}
 	return strings.Join(does, " and ")

@@ -128,7 +128,7 @@ func (w *world) served() map[ids.Group]ids.Node {
 	out := map[ids.Group]ids.Node{}
 	for i := range w.s.Groups {
 		g := &w.s.Groups[i]
-		if (g.Phase == state.PhaseStarted || g.Phase == state.PhaseGranted) && !w.s.IsCondemned(g.Owner.Node, g.Owner.Boot) && w.heard(g.Owner.Node) {
+		if (g.Phase == state.PhaseStarted || g.Phase == state.PhaseGranted) && !w.s.IsMarkedForFencing(g.Owner.Node, g.Owner.Boot) && w.heard(g.Owner.Node) {
 			out[g.Name] = g.Owner.Node
 		}
 	}
@@ -198,7 +198,7 @@ func (w *world) tell(before state.State, cmd state.Command) {
 		})
 	case state.FenceConfirm:
 		fe := w.s.Fence(c.Fence)
-		r := state.Proof(fe)
+		r := state.ConfirmationReason(fe)
 		w.step(Step{Kind: StepProof, Node: fe.Target.Node, Reason: r, Text: fmt.Sprintf("%s is confirmed down: %s", fe.Target.Node, r.Text())})
 	case state.Lapse:
 		owner := before.Group(c.Group).Owner.Node
@@ -207,7 +207,7 @@ func (w *world) tell(before state.State, cmd state.Command) {
 			Node:   owner,
 			Group:  c.Group,
 			Reason: c.Why,
-			Text:   fmt.Sprintf("the %s of group %s on %s are no longer renewed: %s", before.Group(c.Group).Expiring(), c.Group, owner, c.Why.Text()),
+			Text:   fmt.Sprintf("the %s of group %s on %s are no longer renewed: %s", before.Group(c.Group).DescribeExpiring(), c.Group, owner, c.Why.Text()),
 		})
 	case state.Lapsed:
 		step := Step{Kind: StepProof, Node: before.Group(c.Group).Owner.Node, Group: c.Group}

@@ -128,7 +128,7 @@ func lines(p Plan) []string { return strings.Split(strings.TrimSuffix(Render(p),
 func Render(p Plan) string {
 	var b strings.Builder
 	for _, op := range p.Ops {
-		fmt.Fprintf(&b, "do %s: %s\n", op.Key, state.Planned(op.Cmd))
+		fmt.Fprintf(&b, "do %s: %s\n", op.Key, state.DescribePlanned(op.Cmd))
 	}
 	for _, n := range p.Nodes {
 		fmt.Fprintf(&b, "node %s %s", n.Name, n.State)

@@ -46,7 +46,7 @@ func lapses(s state.State, f Facts, v nodeViews) []Op {
 // forsaken says why the addresses of a group are to be extended no more, or nothing: its owner is lost, or cannot stop
 // it, and all that it may run ends by itself.
 func forsaken(s state.State, f Facts, v nodeViews, g *state.Group) reason.Reason {
-	if _, ok := g.Lapses(); !ok || !s.Knows(7) || s.HandsOff(g) {
+	if _, ok := g.ExpiresAfter(); !ok || !s.FormatEnabled(7) || s.IsUnmanaged(g) {
 		return reason.Reason{}
 	}
 	x := v.get(g.Owner.Node)
@@ -63,12 +63,12 @@ func forsaken(s state.State, f Facts, v nodeViews, g *state.Group) reason.Reason
 // device, which might prove it sooner.
 func harmless(s state.State, inc ids.Incarnation) bool {
 	nc := s.Config.Node(inc.Node)
-	return s.Knows(7) && (nc == nil || len(nc.Fence) == 0) && s.OnlyLapses(inc.Node, inc.Boot)
+	return s.FormatEnabled(7) && (nc == nil || len(nc.Fence) == 0) && s.OwnsOnlyExpiringGroups(inc.Node, inc.Boot)
 }
 
 // lapseHold says how far the wait for a group's addresses is.
 func lapseHold(f Facts, g *state.Group) reason.Reason {
 	age := f.lapse(g.Name)
-	return reason.New(reason.WaitsForLapse, "what", g.Expiring(), "node", string(g.Owner.Node), "waited", dur(age),
-		"bound", dur(g.LapseFor), "sum", g.LapseSum(), "left", dur(max(0, g.LapseFor-age)))
+	return reason.New(reason.WaitsForLapse, "what", g.DescribeExpiring(), "node", string(g.Owner.Node), "waited", dur(age),
+		"bound", dur(g.LapseFor), "sum", g.LapseFormula(), "left", dur(max(0, g.LapseFor-age)))
 }

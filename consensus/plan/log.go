@@ -80,12 +80,12 @@ func (p *placement) lastResort(s state.State, f Facts, v nodeViews, besides func
 		}
 	}
 	for i, ver := range p.nodes {
-		if ver.Reason.Code == reason.NodeQuarantined && s.Knows(8) {
+		if ver.Reason.Code == reason.NodeQuarantined && s.FormatEnabled(8) {
 			p.best, p.nodes[i].Is = v.get(ver.Node).node.Up, "chosen"
 			return
 		}
 	}
-	rested := s.Knows(8) && f.respite(p.group) == 0
+	rested := s.FormatEnabled(8) && f.respite(p.group) == 0
 	for i, ver := range p.nodes {
 		if !rested || ver.Reason.Code != reason.FailedOften {
 			continue

@@ -17,7 +17,7 @@ import (
 func majorityStops(s state.State, f Facts) reason.Reason {
 	t := timing(s)
 	patient := t
-	patient.Dead = min(toldAfter*t.Dead, t.Lost()/2) // who leaves waits for t.Lost()
+	patient.Dead = min(toldAfter*t.Dead, t.LostTimeout()/2) // who leaves waits for t.Lost()
 	voters, here, stay := 0, 0, 0
 	var leave []string
 	for _, n := range f.Nodes {

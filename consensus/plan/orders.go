@@ -9,7 +9,7 @@ import (
 )
 
 // until says when an order ends, for the end of a sentence.
-func (f Facts) until(t state.Term) string {
+func (f Facts) until(t state.OverrideExpiry) string {
 	if t.IsZero() {
 		return "until an operator ends it"
 	}
@@ -44,7 +44,7 @@ func banned(f Facts, g *state.Group, n ids.Node) reason.Reason {
 // untouched says why nothing is done about a group although it has an owner, or nothing.
 func untouched(s state.State, f Facts, g *state.Group) reason.Reason {
 	switch {
-	case !s.HandsOff(g):
+	case !s.IsUnmanaged(g):
 		return reason.Reason{}
 	case g.Unmanaged:
 		return unmanaged(f, g)

@@ -190,7 +190,7 @@ func failures(g *state.Group, n ids.Node) int {
 
 // demotes returns a function that reports whether a failure ranks a node after the others.
 func demotes(n ids.Node) func(state.Failure) bool {
-	return func(f state.Failure) bool { return f.Node == n && (f.Away || f.Excludes()) }
+	return func(f state.Failure) bool { return f.Node == n && (f.Away || f.ExcludesNode()) }
 }
 
 // waits says why a group without an owner is not granted although a node could have it: a node that
@@ -226,7 +226,7 @@ func (p *placement) waits(s state.State, f Facts, v nodeViews, order []ids.Node,
 		}
 	}
 	for i := range p.conf.Resources {
-		if why := k.Keeps(&s, p.group.Name, &p.conf.Resources[i]); !why.IsZero() {
+		if why := k.ConflictReason(&s, p.group.Name, &p.conf.Resources[i]); !why.IsZero() {
 			return why
 		}
 	}
@@ -255,7 +255,7 @@ func exclusion(f Facts, v nodeViews, conf *state.GroupConfig, g *state.Group, na
 func (v nodeViews) exclude(s state.State, f Facts) {
 	for i := range v {
 		v[i].excluded, v[i].eligible = v[i].exclusion(s, f), reason.New(reason.Eligible, "node", string(v[i].node.Name))
-		v[i].quarantine = s.Quarantine(v[i].node)
+		v[i].quarantine = s.QuarantineReason(v[i].node)
 	}
 }
 
@@ -283,7 +283,7 @@ func (x *nodeView) exclusion(s state.State, f Facts) reason.Reason {
 		return reason.New(reason.NodeLost, "node", n, "why", x.lostWhy())
 	case needsWatchdog(s, x.node):
 		return reason.New(reason.WatchdogMissing, "node", n)
-	case s.PendingPower(name):
+	case s.HasPendingPowerOff(name):
 		return reason.New(reason.LateAttempt, "node", n)
 	case x.doomed || powerMayCome(s, name):
 		return reason.New(reason.NodeFencing, "node", n)
@@ -358,7 +358,7 @@ func (p *placement) leave(s state.State, f Facts, x *nodeView, k state.Reserved,
 	switch {
 	case p.conf == nil:
 		return reason.New(reason.Removed)
-	case s.HandsOff(p.group):
+	case s.IsUnmanaged(p.group):
 		return reason.Reason{}
 	case p.group.Stopped:
 		return stoppedBy(&s.Config, p.group)
@@ -372,7 +372,7 @@ func (p *placement) leave(s state.State, f Facts, x *nodeView, k state.Reserved,
 		return banned(f, p.group, x.node.Name)
 	case !slices.Contains(p.conf.Nodes, x.node.Name):
 		return reason.New(reason.NodeNotListed, "node", owner)
-	case !state.SameResources(p.group.Held, p.conf.Resources) && !s.Incomplete(p.group, k):
+	case !state.SameResources(p.group.Held, p.conf.Resources) && !s.AwaitsResources(p.group, k):
 		return reason.New(reason.ConfigChanged)
 	}
 	if why := r.parted(s, all, at, x.node.Name); !why.IsZero() {

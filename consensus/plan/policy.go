@@ -197,7 +197,7 @@ func (r relations) early(s state.State, v nodeViews, places []placement, i int) 
 		}
 	}
 	for _, j := range pick(r.after, i) {
-		if o := &places[j]; !s.Runs(o.group) || !o.keeps() || v.dying(o.group) {
+		if o := &places[j]; !s.IsRunning(o.group) || !o.keeps() || v.dying(o.group) {
 			return reason.New(reason.WaitsForAfter, "group", string(o.group.Name))
 		}
 	}
@@ -216,7 +216,7 @@ func (r relations) parted(s state.State, places []placement, i int, owner ids.No
 		switch o := &places[j]; {
 		case !o.out.IsZero():
 			return reason.New(reason.AfterStops, "group", string(o.group.Name), "why", o.out.Text())
-		case !s.Runs(o.group):
+		case !s.IsRunning(o.group):
 			return reason.New(reason.AfterGone, "group", string(o.group.Name))
 		}
 	}

@@ -29,7 +29,7 @@ func poweredOff(s *state.State, fe *state.Fence) []string {
 		}
 	}
 	if k := fe.Evidence.Kind; k != state.PowerOff && k != state.ByWatchdog {
-		if n := s.Node(fe.Target.Node); !s.Knows(8) || n == nil || n.Up.Boot == fe.Target.Boot {
+		if n := s.Node(fe.Target.Node); !s.FormatEnabled(8) || n == nil || n.Up.Boot == fe.Target.Boot {
 			return nil
 		}
 		return by
@@ -69,14 +69,14 @@ func PendingPowerOn(s *state.State, fe *state.Fence) (device string, tries int) 
 	if n == nil || fe.Open() {
 		return "", 0
 	}
-	if late := s.StruckLate(fe); late != nil {
+	if late := s.LatePowerOff(fe); late != nil {
 		if tries, on := switchedOn(fe, late.Device, late.Struck); !on {
 			return late.Device, tries
 		}
 	}
-	dark, back := fe.Dark(), s.Back(fe)
+	dark, back := fe.PoweredOffDevices(), s.HasBootedSincePowerOff(fe)
 	for _, dev := range poweredOff(s, fe) {
-		if slices.Contains(dark, dev) && !overruled(s, fe, dev) && (!back || s.Knows(7) && fe.HasParts(dev)) {
+		if slices.Contains(dark, dev) && !overruled(s, fe, dev) && (!back || s.FormatEnabled(7) && fe.SharesLevel(dev)) {
 			tries, _ := switchedOn(fe, dev, 0)
 			return dev, tries
 		}
@@ -122,7 +122,7 @@ func PowerToRestore(s *state.State, n ids.Node) (*state.Fence, *state.FenceDevic
 		owed, _ := PendingPowerOn(s, fe)
 		for _, a := range slices.Backward(fe.Attempts) {
 			d := fe.DeviceOf(&a)
-			if d != nil && (a.Device == owed || a.MayStrike() || fe.Open() && did(a)) && !fe.HasParts(a.Device) {
+			if d != nil && (a.Device == owed || a.MayStillPowerOff() || fe.Open() && did(a)) && !fe.SharesLevel(a.Device) {
 				return fe, d
 			}
 		}
@@ -135,7 +135,7 @@ func PowerToRestore(s *state.State, n ids.Node) (*state.Fence, *state.FenceDevic
 // or leaves the machine off.
 func overruled(s *state.State, fe *state.Fence, dev string) bool {
 	return slices.ContainsFunc(s.Fences, func(o state.Fence) bool {
-		if !s.Knows(8) || o.ID <= fe.ID || o.Target.Node != fe.Target.Node || o.Open() {
+		if !s.FormatEnabled(8) || o.ID <= fe.ID || o.Target.Node != fe.Target.Node || o.Open() {
 			return false
 		}
 		return o.Evidence.Kind == state.Human || leftOff(&o) ||
@@ -147,10 +147,10 @@ func overruled(s *state.State, fe *state.Fence, dev string) bool {
 func powerOn(s state.State, f Facts, v nodeViews, x *nodeView, fe *state.Fence) []Op {
 	dev, tries := PendingPowerOn(&s, fe)
 	under := func(a state.Attempt) bool { return a.End == 0 }
-	if dev == "" || slices.ContainsFunc(fe.Attempts, under) || s.Crosses(fe.Target.Node, fencing.OpOn) != "" {
+	if dev == "" || slices.ContainsFunc(fe.Attempts, under) || s.PowerConflict(fe.Target.Node, fencing.OpOn) != "" {
 		return nil
 	}
-	if x.fact.Ever && !x.fact.Silent && x.fact.Boot != fe.Target.Boot && !s.Back(fe) {
+	if x.fact.Ever && !x.fact.Silent && x.fact.Boot != fe.Target.Boot && !s.HasBootedSincePowerOff(fe) {
 		return nil // it is back already and about to announce itself
 	}
 	if ff := f.fence(fe.ID); tries > 0 && ff.SinceEnd < backoff(tries) {

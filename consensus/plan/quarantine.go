@@ -11,7 +11,7 @@ func quarantines(s state.State) []Op {
 	var ops []Op
 	for i := range s.Nodes {
 		if n := &s.Nodes[i]; n.Quarantined == 0 {
-			if _, _, is := s.Unruly(n.Name); is {
+			if _, _, is := s.ExceedsFenceLimit(n.Name); is {
 				ops = append(ops, Op{"quarantine/" + string(n.Name), state.NodeQuarantine{Node: n.Name}})
 			}
 		}

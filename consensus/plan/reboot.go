@@ -10,13 +10,13 @@ func rebootDoubt(s *state.State, x *nodeView, fe *state.Fence) string {
 	if !x.here || x.node.Up.Boot == fe.Target.Boot {
 		return ""
 	}
-	return state.Admissible(s, fe, state.Evidence{Kind: state.Rebooted, NewBoot: x.node.Up.Boot})
+	return state.WhyInadmissible(s, fe, state.Evidence{Kind: state.Rebooted, NewBoot: x.node.Up.Boot})
 }
 
 // powerless reports whether a fence begins no power command for now: the new boot is expected to speak, or has spoken
 // and would be switched off for nothing.
 func powerless(s state.State, f Facts, v nodeViews, x *nodeView, fe *state.Fence) bool {
-	if s.Knows(7) && rebootDoubt(&s, x, fe) != "" {
+	if s.FormatEnabled(7) && rebootDoubt(&s, x, fe) != "" {
 		soon := fe.Bound > 0 && !boundOver(fe, f.fence(fe.ID)) // its watchdog proves it without a reboot
 		return x.self || soon || spoils(s, v, x, fe) != ""
 	}
@@ -31,7 +31,7 @@ func spoils(s state.State, v nodeViews, x *nodeView, fe *state.Fence) string {
 	switch {
 	case !trusted(fe):
 		return "a fence device with 'identity: trusted' could confirm it by powering the node off and on"
-	case s.NewBootOwns(fe):
+	case s.NewBootOwnsGroups(fe):
 		return "picket could confirm it by powering the node off once it has no groups; to move them away, run: picket node standby " + string(x.node.Name)
 	case costsMajority(v, x.node.Name):
 		return "picket does not power the node off to confirm it while that would cost the cluster its quorum"
@@ -57,7 +57,7 @@ func trusted(fe *state.Fence) bool {
 // talksOn reports whether a later boot, which was up when the machine was read off, is still heard: then it was not
 // this machine that was switched off.
 func talksOn(s state.State, x *nodeView, fe *state.Fence, attempt int) bool {
-	if !s.Knows(7) || x.node.Up.Boot == fe.Target.Boot {
+	if !s.FormatEnabled(7) || x.node.Up.Boot == fe.Target.Boot {
 		return false
 	}
 	for _, a := range fe.Attempts {
@@ -79,7 +79,7 @@ func (x *nodeView) talks() bool {
 // overtaken reports whether a later boot, which is heard, has announced itself between the begin of an attempt and its
 // report, which may come late where there was no majority. Nobody can say which was first: it is asked again.
 func overtaken(s state.State, x *nodeView, fe *state.Fence, a state.Attempt) bool {
-	return s.Knows(7) && x != nil && x.node.Up.Boot != fe.Target.Boot && a.End != 0 &&
+	return s.FormatEnabled(7) && x != nil && x.node.Up.Boot != fe.Target.Boot && a.End != 0 &&
 		a.Begin < x.node.Up.Gen && x.node.Up.Gen <= a.End && x.talks()
 }
 
@@ -87,7 +87,7 @@ func overtaken(s state.State, x *nodeView, fe *state.Fence, a state.Attempt) boo
 // has to lead for that.
 func yields(s state.State, v nodeViews, x *nodeView) bool {
 	for i := range s.Fences {
-		if fe := &s.Fences[i]; fe.Open() && fe.Target.Node == x.node.Name && s.Knows(7) && !s.Suspended(fe) &&
+		if fe := &s.Fences[i]; fe.Open() && fe.Target.Node == x.node.Name && s.FormatEnabled(7) && !s.IsFenceSuspended(fe) &&
 			rebootDoubt(&s, x, fe) != "" && spoils(s, v, x, fe) == "" {
 			return true
 		}
@@ -99,12 +99,12 @@ func yields(s state.State, v nodeViews, x *nodeView) bool {
 func rebootHold(s state.State, f Facts, v nodeViews, x *nodeView, fe *state.Fence, groups string) reason.Reason {
 	why := ""
 	if heard := f.fence(fe.ID).Heard; x != nil && heard != "" && heard != fe.Target.Boot && heard == x.node.Up.Boot {
-		why = state.Admissible(&s, fe, state.Evidence{Kind: state.Rebooted, NewBoot: heard})
+		why = state.WhyInadmissible(&s, fe, state.Evidence{Kind: state.Rebooted, NewBoot: heard})
 	}
 	if why == "" {
 		return reason.Reason{}
 	}
-	if s.Knows(7) {
+	if s.FormatEnabled(7) {
 		if no := spoils(s, v, x, fe); no != "" {
 			why += "; " + no
 		} else if p := powerHold(s, f, v, fe, groups); p.Code == reason.FenceUnproven {

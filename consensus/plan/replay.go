@@ -26,7 +26,7 @@ type savedLine struct {
 var proseArgs = []string{"apart", "because", "by", "cause", "cost", "do", "end", "have", "how", "power", "remedy", "result",
 	"until", "what", "why"}
 
-// formerHeads translates the descriptions of operations in older versions to those of state.Planned.
+// formerHeads translates the descriptions of operations in older versions to those of state.DescribePlanned.
 var formerHeads = []struct {
 	former  *regexp.Regexp
 	current string

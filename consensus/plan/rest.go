@@ -9,19 +9,19 @@ import (
 
 // restAfter is how long a node has to be well before a group goes back there of itself that had to leave it, whatever for:
 // a NIC or a machine that comes and goes moves a group once. After the second time it is twice that, and so on, until the
-// node has been well for state.LeftMemory.
+// node has been well for state.EvictionRetention.
 const restAfter = 10 * time.Second
 
 // rest is how long a node has been well since a group had to leave it, and how long it has to be.
 func (f Facts) rest(g *state.Group, n ids.Node) (is, must time.Duration) {
-	l := g.LeftOf(n)
+	l := g.EvictionFrom(n)
 	if l == nil || l.Count == 0 {
 		return 0, 0
 	}
 	x, _ := f.node(n)
 	must = restAfter
-	for i := 1; i < l.Count && must < state.LeftMemory; i++ {
+	for i := 1; i < l.Count && must < state.EvictionRetention; i++ {
 		must *= 2
 	}
-	return min(x.Well, f.age(l.Entry)), min(must, state.LeftMemory)
+	return min(x.Well, f.age(l.Entry)), min(must, state.EvictionRetention)
 }

@@ -49,7 +49,7 @@ func (p *placement) stands(s state.State, f Facts, v nodeViews) (string, reason.
 		return "held", lapseHold(f, g)
 	}
 	x := v.get(g.Owner.Node)
-	if x == nil || g.Owner.Boot != x.node.Up.Boot || s.IsCondemned(g.Owner.Node, g.Owner.Boot) {
+	if x == nil || g.Owner.Boot != x.node.Up.Boot || s.IsMarkedForFencing(g.Owner.Node, g.Owner.Boot) {
 		return "held", p.heldBy(s, f, v)
 	}
 	if x.lost || x.rebooted() || (!x.here && x.fact.Ever && !x.ticks) {
@@ -85,7 +85,7 @@ func (p *placement) stands(s state.State, f Facts, v nodeViews) (string, reason.
 		if !p.hold.IsZero() {
 			return "running", p.hold
 		}
-		if kept := s.DiskKept(g); !kept.IsZero() {
+		if kept := s.DiskWaitReason(g); !kept.IsZero() {
 			return "running", kept
 		}
 		if p.conf != nil && !p.conf.Failback && !p.best.IsZero() && p.best.Node != g.Owner.Node && p.out.IsZero() {
@@ -96,7 +96,7 @@ func (p *placement) stands(s state.State, f Facts, v nodeViews) (string, reason.
 		}
 		return "running", why
 	case state.PhaseGranted:
-		if kept := s.DiskKept(g); !kept.IsZero() {
+		if kept := s.DiskWaitReason(g); !kept.IsZero() {
 			return "starting", kept
 		}
 		return "starting", reason.New(reason.Starting, "node", owner)
@@ -130,7 +130,7 @@ func (p *placement) granted(s *state.State) reason.Reason {
 
 // stoppedBy says who wanted a group to be stopped.
 func stoppedBy(c *state.Config, g *state.Group) reason.Reason {
-	switch line := c.StoppedFor(g.Name); line {
+	switch line := c.StartDisabledBy(g.Name); line {
 	case "":
 		return reason.New(reason.GroupStopped, "group", string(g.Name), "by", cmp.Or(g.StoppedBy, "an operator"))
 	case g.Name:
@@ -210,7 +210,7 @@ func fenceHold(s state.State, f Facts, v nodeViews, fe *state.Fence) reason.Reas
 // fenceObstacle returns what an open fence is waiting for.
 func fenceObstacle(s state.State, f Facts, v nodeViews, fe *state.Fence) reason.Reason {
 	x := v.get(fe.Target.Node)
-	node, groups := string(fe.Target.Node), joinGroups(s.Owned(fe.Target.Node, fe.Target.Boot))
+	node, groups := string(fe.Target.Node), joinGroups(s.OwnedGroups(fe.Target.Node, fe.Target.Boot))
 	if ev, ok := proven(s, f.fence(fe.ID), x, fe); ok {
 		ff := f.fence(fe.ID)
 		if x != nil && (!quiet(s, x, fe) || talksOn(s, x, fe, ev.Attempt)) {
@@ -257,14 +257,14 @@ func powerHold(s state.State, f Facts, v nodeViews, fe *state.Fence, groups stri
 	}
 	for i := len(fe.Attempts) - 1; i >= 0; i-- {
 		a := fe.Attempts[i]
-		if a.Report == nil || a.Former || !unasked(a) && fe.Proves(a) {
+		if a.Report == nil || a.Former || !unasked(a) && fe.ProvesOff(a) {
 			continue // one that proves its part waits for the others of its level
 		}
 		why := a.Report.Detail
 		if unasked(a) {
 			why = string(a.Executor) + " runs an older version, which found the node off and sent no power-off command"
 		} else if fe.DeviceOf(&a) != nil && a.Report.Outcome == "off" {
-			return reason.New(reason.FenceIdentity, "node", node, "why", state.Admissible(&s, fe, state.Evidence{
+			return reason.New(reason.FenceIdentity, "node", node, "why", state.WhyInadmissible(&s, fe, state.Evidence{
 				Kind:    state.PowerOff,
 				Attempt: a.N,
 			}))
@@ -349,7 +349,7 @@ func conditions(s state.State, f Facts, v nodeViews, groups []GroupView) []Condi
 			add(name, maintenance(f, x.node))
 		}
 		if x.node.Quarantined != 0 {
-			add(name, s.Quarantine(x.node))
+			add(name, s.QuarantineReason(x.node))
 		}
 	}
 	for _, c := range deviceConditions(s, f, v) {
@@ -384,13 +384,13 @@ func groupConditions(s state.State, f Facts) []Condition {
 			add(string(g.Name), reason.New(reason.CheckOutdated, "group", string(g.Name), "node", string(g.Owner.Node),
 				"resource", string(d.Resource)))
 		}
-		if g.Stopped && s.Config.Group(g.Name) != nil && s.Config.StoppedFor(g.Name) == "" { // what the file says is no condition
+		if g.Stopped && s.Config.Group(g.Name) != nil && s.Config.StartDisabledBy(g.Name) == "" { // what the file says is no condition
 			add(string(g.Name), stoppedBy(&s.Config, g))
 		}
 	}
 	for _, g := range s.Groups {
 		for _, fl := range g.Failures {
-			if once := fl.Within() < 2 && !fl.Away && !fl.Excludes(); once && g.Phase == state.PhaseStarted {
+			if once := fl.RecentCount() < 2 && !fl.Away && !fl.ExcludesNode(); once && g.Phase == state.PhaseStarted {
 				continue // it was restarted, and that was that: the events have it
 			}
 			add(string(g.Name), failureOf(&s, &g, fl))
@@ -425,7 +425,7 @@ func deviceConditions(s state.State, f Facts, v nodeViews) []Condition {
 	var out []Condition
 	owners := map[ids.Node]bool{}
 	for _, g := range s.Config.Groups {
-		if _, lapses := g.Lapses(); lapses {
+		if _, lapses := g.ExpiresAfter(); lapses {
 			continue // nobody waits for the death of its owner
 		}
 		for _, n := range g.Nodes {

@@ -14,7 +14,7 @@ func unstopped(s state.State, f Facts, g *state.Group) reason.Reason {
 	if g.Phase == state.PhaseStopFailed {
 		return g.Why
 	}
-	late := g.RevokeFor + timing(s).Lost()
+	late := g.RevokeFor + timing(s).LostTimeout()
 	for _, r := range f.Revokes {
 		if g.Phase == state.PhaseRevoked && r.Group == g.Name && r.Age > late && f.Settled > late {
 			return reason.New(reason.StopFailed, "node", string(g.Owner.Node), "group", string(g.Name), "why",
@@ -32,7 +32,7 @@ func unstoppable(s state.State, f Facts, v nodeViews, inc ids.Incarnation) reaso
 		if g.Epoch == 0 || !g.Owner.SameBoot(inc) {
 			continue
 		}
-		if _, lapses := g.Lapses(); lapses && s.Knows(7) {
+		if _, lapses := g.ExpiresAfter(); lapses && s.FormatEnabled(7) {
 			continue // it ends by itself
 		}
 		if why := unstopped(s, f, g); !why.IsZero() && spared(s, f, v, g) == "" {
@@ -116,11 +116,11 @@ func heir(s state.State, f Facts, v nodeViews, g *state.Group) bool {
 		if no.IsZero() && len(s.Replicas) > 0 {
 			no = (&placement{group: g, conf: conf}).copies(&s, n)
 		}
-		if no.IsZero() && !s.Knows(8) {
-			no = s.Quarantine(x.node)
+		if no.IsZero() && !s.FormatEnabled(8) {
+			no = s.QuarantineReason(x.node)
 		}
 		return no.IsZero() &&
-			!slices.ContainsFunc(g.Failures, func(fl state.Failure) bool { return fl.Node == n && fl.Excludes() })
+			!slices.ContainsFunc(g.Failures, func(fl state.Failure) bool { return fl.Node == n && fl.ExcludesNode() })
 	})
 }
 

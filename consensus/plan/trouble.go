@@ -225,7 +225,7 @@ func trouble(s state.State, f Facts, p Plan, gv *GroupView, own Outage, lose []S
 // inGrace reports whether the machine of an owner runs, and its daemon still has time to come back.
 func inGrace(s state.State, f Facts, owner ids.Incarnation) bool {
 	x, _ := f.node(owner.Node)
-	return x.Refused && x.Boot == owner.Boot && x.Age < timing(s).RestartGrace && !s.IsCondemned(owner.Node, owner.Boot)
+	return x.Refused && x.Boot == owner.Boot && x.Age < timing(s).RestartGrace && !s.IsMarkedForFencing(owner.Node, owner.Boot)
 }
 
 // ownerUnheard is for the seconds after a power failure in which the log still calls a group running or stopping: its owner has not been
@@ -518,7 +518,7 @@ func (t *Trouble) changed(s state.State, g *state.Group) {
 		return
 	}
 	now, before := s.History[n-1], s.History[n-2]
-	if now.WentBack() { // to what worked, from what did not
+	if now.IsRollback() { // to what worked, from what did not
 		return
 	}
 	its := func(l string) bool { return strings.HasPrefix(l, "group "+string(g.Name)+" ") }

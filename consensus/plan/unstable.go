@@ -17,10 +17,10 @@ func keepsFailing(s state.State, g *state.Group) Trouble {
 	var nodes []string
 	count, newest := 0, state.Failure{}
 	for _, f := range g.Failures {
-		if f.Within() == 0 {
+		if f.RecentCount() == 0 {
 			continue
 		}
-		count += f.Within()
+		count += f.RecentCount()
 		nodes = append(nodes, string(f.Node))
 		if f.Index > newest.Index {
 			newest = f

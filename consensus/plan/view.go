@@ -85,7 +85,7 @@ func view(s state.State, f Facts) nodeViews {
 		if v.boot = fact.Boot; v.self {
 			v.boot = f.Boot
 		}
-		v.falls = v.open || s.PendingPower(n.Name) || s.Off(n)
+		v.falls = v.open || s.HasPendingPowerOff(n.Name) || s.IsPoweredOff(n)
 		for j := range s.Fences {
 			if fe := &s.Fences[j]; fe.Evidence != nil && fe.Target.Node == n.Name && fe.Target.Boot == n.Up.Boot {
 				v.proof, v.leftOff, v.dark = fe.Evidence, leftOff(fe), staysOff(&s, fe)
@@ -103,7 +103,7 @@ func view(s state.State, f Facts) nodeViews {
 		}
 		// Rule 20: while its ticks are applied it is not lost, however silent its links. One that is missing
 		// may have needed a new connection.
-		v.ticks = len(s.Owned(n.Name, n.Up.Boot)) > 0 && !fact.Refused &&
+		v.ticks = len(s.OwnedGroups(n.Name, n.Up.Boot)) > 0 && !fact.Refused &&
 			(fact.Answers || fact.TickAge >= 0 && fact.TickAge < t.Dead+t.Renew)
 		out = append(out, v)
 	}
@@ -128,7 +128,7 @@ func (x *nodeView) gone(f Facts, t state.Timing) bool {
 
 // agreed reports whether the silence of a node is more than the leader's own deafness: another quorate member says so,
 // or none of them could, and it has lasted for as long as an owner may go without a tick.
-func (f NodeFact) agreed(t state.Timing) bool { return f.Agreed || f.Alone && f.Age >= t.Lost() }
+func (f NodeFact) agreed(t state.Timing) bool { return f.Agreed || f.Alone && f.Age >= t.LostTimeout() }
 
 func timing(s state.State) state.Timing {
 	if s.Revision == 0 {
@@ -169,7 +169,7 @@ func lost(s state.State, f Facts, n *state.Node, fact NodeFact, t state.Timing) 
 	switch {
 	case !fact.Ever && age < after:
 		return false, reason.New(reason.WaitsForInitial, "node", name, "left", dur(after-age))
-	case age < after || tick < t.Dead || fact.Answers && len(s.Owned(n.Name, n.Up.Boot)) > 0:
+	case age < after || tick < t.Dead || fact.Answers && len(s.OwnedGroups(n.Name, n.Up.Boot)) > 0:
 		return false, reason.Reason{}
 	case !fact.agreed(t):
 		return false, reason.New(reason.WaitsForAgreement, "node", name)
@@ -200,7 +200,7 @@ func silentWhy(name string, age time.Duration, fact NodeFact) reason.Reason {
 // lostLease is the second half of rule 20: an owner whose ticks stopped is lost even while its links
 // still speak. Nothing from before this leader settled is held against it.
 func lostLease(s state.State, f Facts, n *state.Node, fact NodeFact, t state.Timing) (bool, reason.Reason) {
-	owned := s.Owned(n.Name, n.Up.Boot)
+	owned := s.OwnedGroups(n.Name, n.Up.Boot)
 	if len(owned) == 0 {
 		return false, reason.Reason{}
 	}
@@ -209,7 +209,7 @@ func lostLease(s state.State, f Facts, n *state.Node, fact NodeFact, t state.Tim
 	if age < 0 || age > f.Settled {
 		age = f.Settled
 	}
-	if age < t.Lost() {
+	if age < t.LostTimeout() {
 		return false, reason.Reason{}
 	}
 	return true, reason.New(reason.LostLease, "node", string(n.Name), "groups", joinGroups(owned), "age", dur(age))
@@ -265,7 +265,7 @@ func (x nodeView) fenced() reason.Reason {
 		return reason.New(reason.NodeStaysOff, "node", string(x.node.Name), "why", x.dark)
 	}
 	if name := string(x.node.Name); x.proof == nil || x.proof.Operator == "" {
-		return reason.New(reason.NodeFenced, "node", name, "how", x.proof.Fate())
+		return reason.New(reason.NodeFenced, "node", name, "how", x.proof.DescribeOutcome())
 	}
 	return reason.New(reason.NodeConfirmed, "node", string(x.node.Name), "operator", x.proof.Operator)
 }

@@ -33,7 +33,7 @@ func watchdogHold(s state.State, f Facts, x *nodeView, fe *state.Fence, power st
 		return reason.New(reason.WatchdogContradicted, "node", node, "bound", fe.Bound.Round(10*time.Millisecond).String())
 	}
 	return reason.New(reason.WaitsForWatchdog, "node", node, "waited", dur(max(0, ff.SinceTick)), "bound", dur(fe.Bound), "tick", fmt.Sprint(fe.TickIndex),
-		"sum", fe.BoundSum(), "left", dur(max(0, fe.Bound-max(0, ff.SinceTick))), "power", power)
+		"sum", fe.BoundFormula(), "left", dur(max(0, fe.Bound-max(0, ff.SinceTick))), "power", power)
 }
 
 // noBound says why the fence's watchdog proves nothing; "" where its node has none at all.

@@ -122,13 +122,13 @@ func (t *transport) agree(term uint64, asked raft.RaftState, most time.Duration)
 // voteLook is how often a request that waits for the third vote looks whether it still makes sense.
 const voteLook = 500 * time.Millisecond
 
-// appendToVote answers entries. A heartbeat is answered without the vote, too, for Timing.PairGrace after the last word
+// appendToVote answers entries. A heartbeat is answered without the vote, too, for Timing.TwoNodeLeaderGrace after the last word
 // of the other node: that keeps raft from stepping down, and counts in no round.
 func (t *transport) appendToVote(req *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse, heartbeat bool) (err error) {
 	most := awayMost
 	if heartbeat {
 		time.Sleep(t.pause)
-		if most = 0; !t.holdsNow() && len(t.answering(t.timing.Load().PairGrace())) > 0 {
+		if most = 0; !t.holdsNow() && len(t.answering(t.timing.Load().TwoNodeLeaderGrace())) > 0 {
 			resp.Term, resp.Success = req.Term, true
 			return nil
 		}

@@ -77,7 +77,7 @@ func Shapes(text string) (found []Match, files []string) {
 		}
 	}
 	for _, at := range address.FindAllStringSubmatchIndex(text, -1) {
-		if state.SecretAddress(text[at[0]:at[1]]) {
+		if state.IsSecretURL(text[at[0]:at[1]]) {
 			found = append(found, Match{at[2], at[3], Address})
 		}
 	}
@@ -118,7 +118,7 @@ func Params(text string, params []state.Param) string {
 	var secrets Set
 	for _, p := range params {
 		found, _ := Shapes(p.Value)
-		if IsSecret(p.Name, p.Value) || state.SecretAddress(p.Value) {
+		if IsSecret(p.Name, p.Value) || state.IsSecretURL(p.Value) {
 			found = []Match{{0, len(p.Value), Named}}
 		}
 		for _, m := range found {

@@ -206,7 +206,7 @@ func (w *World) checkEntry(old, st state.State, index uint64, e state.Entry, r s
 		}
 	case state.FenceIntent:
 		w.stats.Fences++
-		if cmd.Operator == "" && len(old.Owned(cmd.Target.Node, cmd.Target.Boot)) == 0 {
+		if cmd.Operator == "" && len(old.OwnedGroups(cmd.Target.Node, cmd.Target.Boot)) == 0 {
 			w.violation("[%d] %s is to be fenced and owned nothing", index, cmd.Target.Node)
 		}
 		if n := old.Node(cmd.Target.Node); cmd.Operator == "" && n != nil && n.Maintenance {
@@ -236,7 +236,7 @@ func (w *World) checkEntry(old, st state.State, index uint64, e state.Entry, r s
 
 // checkCondemned finds a boot that goes on after its intent (rule 10).
 func (w *World) checkCondemned(old state.State, index uint64, n ids.Node, b ids.Boot, what string) {
-	if old.IsCondemned(n, b) {
+	if old.IsMarkedForFencing(n, b) {
 		w.violation("[%d] rule 10: boot %s is marked for fencing and %s", index, b, what)
 	}
 }
@@ -299,8 +299,8 @@ func (w *World) checkShot(at *attempt, t *machine) {
 	case t.on && t.boot != f.Target.Boot:
 		w.stats.Late++
 		w.say("late shot: boot %s of %s is powered off for %s", t.boot, t.name, f.Target.Boot)
-		if len(w.ledger.head.Owned(t.name, t.boot)) > 0 && !w.ledger.head.IsCondemned(t.name, t.boot) {
-			w.violation("late shot: %s owns %v and is powered off for its old boot", t.name, w.ledger.head.Owned(t.name, t.boot))
+		if len(w.ledger.head.OwnedGroups(t.name, t.boot)) > 0 && !w.ledger.head.IsMarkedForFencing(t.name, t.boot) {
+			w.violation("late shot: %s owns %v and is powered off for its old boot", t.name, w.ledger.head.OwnedGroups(t.name, t.boot))
 		}
 	}
 }

@@ -85,7 +85,7 @@ func (w *World) checkReplicaEntry(old state.State, index uint64, cmd state.Comma
 	}
 	switch cmd := cmd.(type) {
 	case state.Released:
-		if cmd.Group == dataGroup && cmd.Epoch == w.clients.switchover && !old.IsCondemned(cmd.Inc.Node, cmd.Inc.Boot) &&
+		if cmd.Group == dataGroup && cmd.Epoch == w.clients.switchover && !old.IsMarkedForFencing(cmd.Inc.Node, cmd.Inc.Boot) &&
 			old.Node(cmd.Inc.Node).Session == w.clients.demotedBy.session && w.clients.demotedBy.m.db.damage == "" {
 			w.stats.Switchovers++
 			w.clients.drained = true
@@ -103,8 +103,8 @@ func (w *World) checkReplicaEntry(old state.State, index uint64, cmd state.Comma
 
 // checkLossNamed compares what an accept-loss gives up with the cost that its number stood for.
 func (w *World) checkLossNamed(old state.State, index uint64, m *machine) {
-	named, lost := old.Replica(dataResource).Lacks(m.name), w.missing(m)
-	_, cost := old.Loss(dataResource, m.name)
+	named, lost := old.Replica(dataResource).OutOfSyncRecord(m.name), w.missing(m)
+	_, cost := old.DataLoss(dataResource, m.name)
 	if !strings.Contains(cost, "written since") || len(lost) == 0 || w.opt.Async {
 		return // The cost has no date, or the date does not cover the permitted lag.
 	}
@@ -126,7 +126,7 @@ func (w *World) checkAdvice(p *process, why reason.Reason, advised *machine) {
 		return m.proc != nil && c != nil && c.Boot == m.boot && c.After == s.Group(dataGroup).LastEpoch &&
 			(c.Is == state.CopyLost) == (m.db.damage != "") && c.Is != state.CopyFailed && c.Is != state.CopyStopped
 	}
-	if !s.Knows(9) || s.Index != w.ledger.head.Index || advised.db.damage != "" && !reported(advised) {
+	if !s.FormatEnabled(9) || s.Index != w.ledger.head.Index || advised.db.damage != "" && !reported(advised) {
 		return // Status cannot know better.
 	}
 	for _, o := range w.machines {

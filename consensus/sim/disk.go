@@ -123,7 +123,7 @@ func (w *World) configured() bool {
 	return slices.EqualFunc(w.ledger.head.Config.Groups, w.config().Groups, func(a, b state.GroupConfig) bool {
 		return a.Name == b.Name && a.Failback == b.Failback && slices.Equal(a.Nodes, b.Nodes) &&
 			slices.EqualFunc(a.Resources, b.Resources, func(x, y state.ResourceConfig) bool {
-				return x.ID == y.ID && x.Device() == y.Device() && x.Life() == y.Life()
+				return x.ID == y.ID && x.Device() == y.Device() && x.Lifetime() == y.Lifetime()
 			})
 	})
 }

@@ -37,7 +37,7 @@ func (w *World) expiring(c *state.Config) {
 			c.Nodes[i].Fence = nil
 		}
 	}
-	if !w.ledger.head.Knows(7) {
+	if !w.ledger.head.FormatEnabled(7) {
 		return
 	}
 	for i := range c.Groups {
@@ -52,12 +52,12 @@ func (w *World) expiring(c *state.Config) {
 			r := &g.Resources[j]
 			if r.IP == nil {
 				fs := *r.Filesystem
-				fs.Reserve, fs.ReserveLife = true, c.Timing.AddressLife()
+				fs.Reserve, fs.ReserveLife = true, c.Timing.AddressLifetime()
 				r.Filesystem = &fs
 				continue
 			}
 			ip := *r.IP
-			ip.Lifetime = c.Timing.AddressLife()
+			ip.Lifetime = c.Timing.AddressLifetime()
 			r.IP = &ip
 		}
 	}
@@ -65,7 +65,7 @@ func (w *World) expiring(c *state.Config) {
 
 // raised applies the cluster file anew once the log knows more: until then it could not say all.
 func (w *World) raised() {
-	if w.opt.Expiry && w.ledger.head.Knows(7) {
+	if w.opt.Expiry && w.ledger.head.FormatEnabled(7) {
 		w.after(w.between(0, 3*time.Second), func() { w.configure(w.config()) })
 	}
 }
@@ -141,9 +141,9 @@ func (p *process) shutOut(a core.Run) string {
 	}
 	key := w.keys[disk]
 	switch {
-	case a.Resource.Life() == 0 && key.epoch != 0 && key.node != p.m.name:
+	case a.Resource.Lifetime() == 0 && key.epoch != 0 && key.node != p.m.name:
 		return "the disk refuses what is not registered"
-	case a.Resource.Life() == 0:
+	case a.Resource.Lifetime() == 0:
 		return ""
 	case key.epoch > a.Request.Epoch:
 		return "a later owner has the disk"
@@ -169,7 +169,7 @@ type owner struct {
 
 // inTime lets a start wait for a grant that lets its address be set.
 func (p *process) inTime(a core.Run, do func() string, done func(string)) {
-	life := a.Resource.Life()
+	life := a.Resource.Lifetime()
 	end := p.m.clock() + a.Request.Timeout
 	var try func()
 	try = func() {

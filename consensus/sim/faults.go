@@ -133,16 +133,16 @@ func (w *World) gentleFault() {
 			w.block(m.name, o.name, false)
 			w.block(o.name, m.name, false)
 		})
-		w.run(d + t.Lost())
+		w.run(d + t.LostTimeout())
 	case 1:
 		d := w.between(10*time.Millisecond, t.Dead-4*t.Interval)
 		w.pauseFor(m, d)
-		w.run(d + t.Lost())
+		w.run(d + t.LostTimeout())
 	case 2:
 		w.say("fault: %s: picket is killed and comes back", m.name)
 		m.kill()
 		w.after(w.between(100*time.Millisecond, t.RestartGrace-6*t.Interval), m.startDaemon)
-		w.run(2 * t.Lost())
+		w.run(2 * t.LostTimeout())
 	}
 }
 
@@ -155,11 +155,11 @@ func (w *World) standStill() {
 	}
 	d := w.between(t.Dead/2, min(3*t.Dead, t.Lease-t.StopBudget-t.Renew-t.Retry))
 	for _, m := range w.machines {
-		if n := w.ledger.head.Node(m.name); n != nil && len(w.ledger.head.Owned(m.name, n.Up.Boot)) == 0 {
+		if n := w.ledger.head.Node(m.name); n != nil && len(w.ledger.head.OwnedGroups(m.name, n.Up.Boot)) == 0 {
 			w.pauseFor(m, d+w.between(0, t.Interval/4))
 		}
 	}
-	w.run(d + t.Lost())
+	w.run(d + t.LostTimeout())
 }
 
 func (w *World) pauseFor(m *machine, d time.Duration) {

@@ -52,7 +52,7 @@ func (s *scene) known(file bool) {
 			name, start := strings.CutPrefix(what, "start ")
 			g := s.w.ledger.head.Group(ids.Group(name))
 			return start && (file || g == nil || !slices.ContainsFunc(g.Failures, func(f state.Failure) bool {
-				return f.Node == m.name && f.Excludes()
+				return f.Node == m.name && f.ExcludesNode()
 			}))
 		})
 	}
@@ -190,7 +190,7 @@ func (s *scene) must() time.Duration {
 	if slices.ContainsFunc(s.w.ledger.head.Fences, func(f state.Fence) bool { return f.Open() }) {
 		out = 45 * time.Second
 	}
-	if slices.ContainsFunc(s.w.ledger.head.Nodes, func(n state.Node) bool { return st.PendingPower(n.Name) }) {
+	if slices.ContainsFunc(s.w.ledger.head.Nodes, func(n state.Node) bool { return st.HasPendingPowerOff(n.Name) }) {
 		out = 2 * plan.BMCSessionLifetime
 	}
 	for _, g := range st.Groups {

@@ -65,7 +65,7 @@ func (s *scene) truth() outcome {
 			proof[f.Target.Node] = "not proven dead"
 			s.note("fenced", f.Open(), "not proven dead")
 			if !f.Open() {
-				proof[f.Target.Node] = string(state.Proof(&f).Code)
+				proof[f.Target.Node] = string(state.ConfirmationReason(&f).Code)
 			}
 		}
 	}
@@ -116,7 +116,7 @@ func (s *scene) end(g *state.Group, p *process) end {
 // stays as it was.
 func (w *World) serves(g *state.Group) bool {
 	m := w.machine(g.Owner.Node)
-	if !w.ledger.head.HandsOff(g) || m == nil {
+	if !w.ledger.head.IsUnmanaged(g) || m == nil {
 		return w.why(g) == ""
 	}
 	return slices.ContainsFunc(m.sortedRuns(), func(r ids.Resource) bool { return m.runs[r].group == g.Name })

@@ -90,7 +90,7 @@ func (w *World) version(m *machine) string {
 	if w.opt.Older && m.starts == 1 {
 		return "sim"
 	}
-	return state.Declare("sim")
+	return state.VersionWithFormat("sim")
 }
 
 // finalize is the operator who ends an upgrade soon after the last node has the new version, and repeats what was lost.

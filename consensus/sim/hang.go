@@ -102,8 +102,8 @@ func (w *World) hangFault() {
 	case p == nil:
 	case w.gentle: // a core that owns something is back in time where the unit watches it; one that does not may stay away
 		w.spared = len(w.machines) > 2 || w.reaches(w.other(m), someStore) // or else two of three voters fail
-		p.hang(d, len(w.ledger.head.Owned(m.name, m.boot)) > 0)
-		w.run(d + 2*w.timing().Lost())
+		p.hang(d, len(w.ledger.head.OwnedGroups(m.name, m.boot)) > 0)
+		w.run(d + 2*w.timing().LostTimeout())
 		w.spared = false
 	default:
 		p.hang(d, w.chance(70))

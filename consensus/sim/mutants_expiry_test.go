@@ -35,10 +35,10 @@ var expiryMutants = []mutant{
 		"core",
 	},
 	{"what a new configuration lets expire counts before its owner has put it in place", []change{
-		{"state/lapse.go", "return lapses(slices.Concat(g.Held, g.Dropped))", "return lapses(g.Held)"}}, 0, "state"},
+		{"state/lapse.go", "return expiresAfter(slices.Concat(g.Held, g.Dropped))", "return expiresAfter(g.Held)"}}, 0, "state"},
 	{"a disk ends by itself", []change{
-		{"state/lapse.go", "	return 0, r.Twice || r.Everywhere()\n", "	return 0, true\n"}}, 0, "state"},
+		{"state/lapse.go", "\treturn 0, r.Twice || r.RunsEverywhere()\n", "	return 0, true\n"}}, 0, "state"},
 	{"a disk that does not refuse its old owner ends by itself", []change{
 		{"state/lapse.go", "		return t, t > 0\n", "		return t, true\n"},
-		{"state/lapse.go", "r.Filesystem != nil && r.Life() > 0 && r.ID", "r.Filesystem != nil && r.ID"}}, 0, "state"},
+		{"state/lapse.go", "r.Filesystem != nil && r.Lifetime() > 0 && r.ID", "r.Filesystem != nil && r.ID"}}, 0, "state"},
 }

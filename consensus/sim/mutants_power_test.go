@@ -3,12 +3,12 @@ package sim
 // How machines are switched off and on, each rule taken out. Short worlds must notice (TestPower), or a story.
 var powerMutants = []mutant{
 	{"an outlet is switched on while another fence switches it off", []change{
-		{"state/power.go", "if !s.Knows(8) {\n		return \"\"", "if true {\n		return \"\""},
+		{"state/power.go", "if !s.FormatEnabled(8) {\n\t\treturn \"\"", "if true {\n		return \"\""},
 		{"state/evidence.go", "a.Op == fencing.OpOn && a.Device == off.Device && (a.End == 0 || a.End > off.Begin)", "false"}}, 40, inShortWorlds},
 	{"a machine that a late command has hit stays off", []change{
-		{"plan/power.go", "late := s.StruckLate(fe); late != nil", "late := s.StruckLate(fe); late != nil && late.N < 0"}}, 400, inShortWorlds},
+		{"plan/power.go", "late := s.LatePowerOff(fe); late != nil", "late := s.LatePowerOff(fe); late != nil && late.N < 0"}}, 400, inShortWorlds},
 	{"a new boot that was hit for the old one stays off", []change{
-		{"plan/power.go", "!s.Knows(8) || n == nil || n.Up.Boot == fe.Target.Boot", "s != nil || n == nil"}}, 1, ""},
+		{"plan/power.go", "!s.FormatEnabled(8) || n == nil || n.Up.Boot == fe.Target.Boot", "s != nil || n == nil"}}, 1, ""},
 	{"what a hypervisor calls off is dead", []change{
 		{"sim/power.go", "at.was && at.b.virtual", "false"}}, 60, inShortWorlds},
 	{"a device that is just back is believed", []change{

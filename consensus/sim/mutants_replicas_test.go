@@ -7,8 +7,8 @@ const withReplicas = "sim/../sim"
 // Each of these takes out a rule about replicas or about overruling a node.
 var replicaMutants = []mutant{
 	{"replicas: a node outside the in-sync set is promoted", []change{
-		{"state/replicas.go", "func (s *State) Lacks(g *GroupConfig, n ids.Node) (ids.Resource, *Behind) {", "func (s *State) Lacks(g *GroupConfig, n ids.Node) (ids.Resource, *Behind) {\n	if s.Group(g.Name).LastEpoch != 0 {\n		return \"\", nil\n	}"},
-		{"state/check_replicas.go", "(v []Violation) {\n	bad :=", "(v []Violation) {\n	if cmd != nil {\n		return nil\n	}\n	bad :="},
+		{"state/replicas.go", "func (s *State) MissingWrites(g *GroupConfig, n ids.Node) (ids.Resource, *OutOfSyncNode) {", "func (s *State) MissingWrites(g *GroupConfig, n ids.Node) (ids.Resource, *OutOfSyncNode) {\n\tif s.Group(g.Name).LastEpoch != 0 {\n\t\treturn \"\", nil\n\t}"},
+		{"state/check_replicas.go", "(v []Violation) {\n\tviolate :=", "(v []Violation) {\n\tif cmd != nil {\n\t\treturn nil\n\t}\n\tviolate :="},
 		{"core/replica_plan.go", "if v := p.View; !v.Node(v.Self).Complete {", "if v := p.View; false {"}}, 100, withReplicas},
 	// Two overrules from the same term are too rare in random worlds. The model of the witness vote finds them.
 	{"overrule: both nodes go to the same term", []change{
@@ -20,7 +20,7 @@ var replicaMutants = []mutant{
 	{"replicas: a group is released before a lagging standby has left the set", []change{
 		{"core/replica_requests.go", "return needed && cmd.Epoch == epoch", "return false && needed && cmd.Epoch == epoch"}}, 1000, withReplicas},
 	{"replicas: an owner cannot return to the in-sync set", []change{
-		{"state/cmd_replica_set.go", "cmd.Node == cmd.Inc.Node && c.knows(9)", "false"}}, 1000, withReplicas},
+		{"state/cmd_replica_set.go", "cmd.Node == cmd.Inc.Node && c.formatEnabled(9)", "false"}}, 1000, withReplicas},
 	{"replicas: a failover waits for every report", []change{
 		{"plan/place.go", "f.unserved(p.group).Unowned >= ReplicaReportTimeout", "false"}}, 1000, withReplicas},
 	{"replicas of two: the vote is made unavailable without asking the other node", []change{

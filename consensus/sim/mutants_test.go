@@ -30,7 +30,7 @@ var mutantList = []mutant{
 		{"core/leader_facts.go", "if a.Report.Outcome == fencing.OutcomeOff {", "if true {"}}, 64, ""},
 	{"a condemned boot may go on", []change{
 		{"state/cmd_node_up.go", "if slices.Contains(old.Condemned, cmd.Boot) {", "if false {"},
-		{"core/life.go", "if n.st.IsCondemned(n.opt.Self, n.opt.Boot) {", "if false {"}}, 48, ""},
+		{"core/life.go", "if n.st.IsMarkedForFencing(n.opt.Self, n.opt.Boot) {", "if false {"}}, 48, ""},
 	{"a start needs no lease", []change{
 		{"lease/lease.go", "return o.granted.k != 0 && o.granted.at >= since && applied >= o.index && now < o.granted.at+o.cfg.Lease-o.cfg.Budget", "return true"}}, 8, ""},
 	{"a start takes a lease from before the grant", []change{
@@ -55,7 +55,7 @@ var mutantList = []mutant{
 	{"a new boot takes over what its old boot owned", []change{
 		{"state/cmd_node_up.go", "if o.Boot == cmd.Boot {", "if true {"}}, 32, ""},
 	{"a revoke is taken for a release", []change{
-		{"state/cmd_revoke.go", "g.Phase = PhaseRevoked\n	g.RevokeAt = c.index\n	g.RevokeFor = cmd.For\n	g.Why = clipReason(cmd.Why)\n	g.Since = c.at", "c.free(g, cmd.Why)"}}, 16, ""},
+		{"state/cmd_revoke.go", "g.Phase = PhaseRevoked\n	g.RevokeAt = c.index\n	g.RevokeFor = cmd.For\n	g.Why = clipReason(cmd.Why)\n	g.Since = c.at", "c.endOwnership(g, cmd.Why)"}}, 16, ""},
 	{"a shot may go although its fence is closed", []change{
 		{"core/leader.go", "f.Open() && !t.Former", "true || !t.Former"}}, 400, ""},
 	{"a power attempt that ended cannot strike any more", []change{
@@ -82,7 +82,7 @@ var mutantList = []mutant{
 	{"a node goes whose majority a fence needs", []change{
 		{"core/life_leave.go", "if n.passed(n.doneAt, finishPatience) ||", "if true ||"}}, 1, ""},
 	{"a node that is about to die makes a majority", []change{
-		{"core/life_together.go", "case n.st.IsCondemned(s.Name, n.peers.of(s.Name).Beat.Boot):", "case false:"}}, 1, ""},
+		{"core/life_together.go", "case n.st.IsMarkedForFencing(s.Name, n.peers.of(s.Name).Beat.Boot):", "case false:"}}, 1, ""},
 	{"a node that has said that it goes is not needed any more", []change{
 		{"core/life_leave.go", "(needed || n.lastToLead())", "n.lastToLead()"}}, 0, "core"},
 	{"the leadership is handed on without patience", []change{
@@ -103,8 +103,8 @@ var mutantList = []mutant{
 	{"a sentence has an empty place", []change{
 		{"plan/status.go", "return \"held\", reason.New(reason.WaitsForFence, \"node\", owner)", "return \"held\", reason.New(reason.WaitsForFence)"}}, 8, ""},
 	{"a node is fenced that owned nothing", []change{
-		{"state/cmd_fence_intent.go", "case cmd.Operator == \"\" && len(c.s.Owned(cmd.Target.Node, cmd.Target.Boot)) == 0:", "case false:"},
-		{"plan/fence.go", "	for _, inc := range s.OwnedBoots(x.node.Name) {", "	for _, inc := range []ids.Incarnation{x.node.Up} {\n		if inc.Gen == 0 {\n			continue\n		}"},
+		{"state/cmd_fence_intent.go", "case cmd.Operator == \"\" && len(c.s.OwnedGroups(cmd.Target.Node, cmd.Target.Boot)) == 0:", "case false:"},
+		{"plan/fence.go", "\tfor _, inc := range s.OwningBoots(x.node.Name) {", "	for _, inc := range []ids.Incarnation{x.node.Up} {\n		if inc.Gen == 0 {\n			continue\n		}"},
 		{"plan/fence.go", "why.IsZero() || leftAlone(s, inc)", "why.IsZero()"}}, 32, ""},
 }
 

@@ -30,9 +30,9 @@ var watchdogMutants = []mutant{
 	{"a leader grants before it has read what is committed", []change{
 		{"core/leader_leases.go", "r.done && d.st.Index >= r.commit", "r.done"}}, 0, "core"},
 	{"a condemned boot is granted its lease", []change{
-		{"core/leader_leases.go", " && !d.st.IsCondemned(inc.Node, inc.Boot)", ""}}, 0, "core"},
+		{"core/leader_leases.go", " && !d.st.IsMarkedForFencing(inc.Node, inc.Boot)", ""}}, 0, "core"},
 	{"a tick is a lease beside the rounds", []change{
-		{"state/cmd_lease_tick.go", "	if c.knows(7) {", "	if false {"}}, 0, "state"},
+		{"state/cmd_lease_tick.go", "\tif c.formatEnabled(7) {", "	if false {"}}, 0, "state"},
 	{"a follower counts from the newest renewal that it knows of", []change{
 		{"lease/stamps.go", "	if leads {\n		m = ", "	if true {\n		m = "}}, 0, "lease"},
 	{"a leader counts from its own renewals for the intent of another one", []change{
@@ -44,7 +44,7 @@ var watchdogMutants = []mutant{
 	{"the declaration of a watchdog does not count", []change{
 		{"core/leader_facts.go", "	case state.NodeWatchdog:\n		d.stamps.Taken(d.clock(), cmd.Inc.Node)\n", ""}}, 0, "core"},
 	{"a tick is accepted after the intent", []change{
-		{"state/cmd_lease_tick.go", "if !c.current(t.Inc).OK() || t.K", "if (!c.current(t.Inc).OK() && !c.s.IsCondemned(t.Inc.Node, t.Inc.Boot)) || t.K"}}, 0, "state"},
+		{"state/cmd_lease_tick.go", "if !c.requireCurrent(t.Inc).OK() || t.K", "if (!c.requireCurrent(t.Inc).OK() && !c.s.IsMarkedForFencing(t.Inc.Node, t.Inc.Boot)) || t.K"}}, 0, "state"},
 	{"a grant feeds as of its answer", []change{
 		{"core/owner_watchdog.go", "	w.do(WatchdogFeed{Sent: at})", "	w.do(WatchdogFeed{Sent: w.now})"}}, 0, ""},
 	{"an old grant feeds", []change{
@@ -76,5 +76,5 @@ var watchdogMutants = []mutant{
 	{"a machine that slept goes on", []change{
 		{"core/life_watchdog.go", "	if first || w == nil || !n.owner.mayRun() {", "	if first || w == nil || !n.owner.mayRun() || gap >= 0 {"}}, 0, ""},
 	{"a virtual watchdog counts", []change{
-		{"state/watchdog.go", "		if !takeAny || !doubts[d] {", "		if false {"}}, 0, ""},
+		{"state/watchdog.go", "\t\tif !acceptAny || !doubtOverridable[d] {", "		if false {"}}, 0, ""},
 }

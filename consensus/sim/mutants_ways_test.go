@@ -21,7 +21,7 @@ var waysMutants = []mutant{
 	{"a new boot that proves nothing keeps its power", []change{
 		{"plan/reboot.go", "return x.self || soon || spoils(s, v, x, fe) != \"\"", "return x.self || soon || true"}}, 1, ""},
 	{"a machine that was switched off for an old boot stays off", []change{
-		{"state/devices.go", "return !s.Knows(7) || n.Up.Gen > f.switchedOff()", "return true"}}, 1, ""},
+		{"state/devices.go", "return !s.FormatEnabled(7) || n.Up.Gen > f.lastPowerOffIndex()", "return true"}}, 1, ""},
 	{"a machine whose new boot talks on was switched off", []change{
 		{"plan/reboot.go", "return x.self || !x.fact.Silent || x.fact.Others", "return false"}}, 1, ""},
 }

@@ -172,8 +172,8 @@ func (w *World) acceptAnyLoss(m *machine) {
 	}
 	v := p.c.View()
 	gc := v.State.Config.Group(dataGroup)
-	_, lacks := v.State.Lacks(gc, m.name)
-	number, _ := v.State.Loss(dataResource, m.name)
+	_, lacks := v.State.MissingWrites(gc, m.name)
+	number, _ := v.State.DataLoss(dataResource, m.name)
 	if lacks != nil && v.Leading && !slices.ContainsFunc(v.Plan.Nodes, func(n plan.NodeView) bool {
 		return n.State == "online" && plan.HasUsableReplicas(&v.State, gc, n.Name)
 	}) {
@@ -199,7 +199,7 @@ func (w *World) switchOverByHand(to *machine) {
 
 // reinstall replaces the system disk of a machine, keeps its data disk, and joins it again under its name.
 func (w *World) reinstall(m *machine) {
-	if m.reinstalling || !w.ledger.head.Knows(state.Format) || w.leader() == nil || w.leader().m == m && len(w.machines) == 2 ||
+	if m.reinstalling || !w.ledger.head.FormatEnabled(state.Format) || w.leader() == nil || w.leader().m == m && len(w.machines) == 2 ||
 		slices.ContainsFunc(w.machines, func(o *machine) bool { return o.reinstalling || o != m && o.overruled }) {
 		return
 	}
@@ -224,7 +224,7 @@ func (w *World) rejoin(m *machine, index uint64) {
 		m.powerOn(0)
 		return
 	case p == nil || !p.c.View().Leading:
-	case n != nil && (len(st.OwnedBoots(m.name)) > 0 || st.PendingPower(m.name) || st.OpenFence(m.name, n.Up.Boot) != nil):
+	case n != nil && (len(st.OwningBoots(m.name)) > 0 || st.HasPendingPowerOff(m.name) || st.OpenFence(m.name, n.Up.Boot) != nil):
 		w.confirmOff(m)
 	case slices.ContainsFunc(p.raft.conf, func(s core.Server) bool { return s.Name == m.name }):
 		p.raft.member(core.Membership{Name: m.name, Remove: true})

@@ -57,7 +57,7 @@ func (w *World) switchBranch(s *server) {
 	best := slices.MaxFunc(w.branches, func(a, b ledger) int { return a.shared(s.d) - b.shared(s.d) })
 	w.ledger = best.upTo(best.shared(s.d))
 	w.told = map[uint64]bool{}
-	if m := s.p.m; !w.ledger.head.IsCondemned(m.name, m.boot) {
+	if m := s.p.m; !w.ledger.head.IsMarkedForFencing(m.name, m.boot) {
 		delete(w.truth.doomed, m.boot) // The node that relied on this machine's watchdog is off, and its decision is discarded.
 	}
 }

@@ -126,6 +126,6 @@ func (w *World) order(n ids.Node, g ids.Group) {
 
 // unruly reports whether a node is to be quarantined.
 func (w *World) unruly(n ids.Node) bool {
-	_, _, is := w.ledger.head.Unruly(n)
+	_, _, is := w.ledger.head.ExceedsFenceLimit(n)
 	return is
 }

@@ -77,7 +77,7 @@ func powerWorld(seed uint64) *World {
 		w.run(5 * time.Second)
 	}
 	for _, m := range w.machines {
-		if !m.on && !w.helpless() && !(w.opt.Virtual && w.ledger.head.Crosses(m.name, fencing.OpOn) != "") {
+		if !m.on && !w.helpless() && !(w.opt.Virtual && w.ledger.head.PowerConflict(m.name, fencing.OpOn) != "") {
 			w.violation("%s is left off for nothing: %s", m.name, w.wordOn(m.name))
 		}
 	}
@@ -161,7 +161,7 @@ func (w *World) powerless() {
 	}
 	d := w.between(time.Second, 40*time.Second)
 	// One that is migrated, or suspended, while its fence strikes passes for dead (docs/safety.md).
-	if w.opt.Virtual && w.chance(60) && w.ledger.head.Crosses(m.name, fencing.OpOn) == "" {
+	if w.opt.Virtual && w.chance(60) && w.ledger.head.PowerConflict(m.name, fencing.OpOn) == "" {
 		if w.chance(40) {
 			w.save(m, d)
 			return

@@ -101,14 +101,14 @@ func (p *process) diskAnswer(a core.DiskAnswer) {
 
 // mayMount reports whether a start can have got past the claim of its disk.
 func (p *process) mayMount(a core.Run) bool {
-	if diskOf(a.Resource) == 0 || !p.raft.st.Knows(7) {
+	if diskOf(a.Resource) == 0 || !p.raft.st.FormatEnabled(7) {
 		return true
 	}
 	g := p.raft.st.Group(a.Request.Group)
 	if g == nil {
 		return false
 	}
-	has := g.Claimed(foundDisk(a.Resource))
+	has := g.ClaimedDisk(foundDisk(a.Resource))
 	return has != nil && has.Waits == ""
 }
 
@@ -181,7 +181,7 @@ func (w *World) claimsCount() bool {
 			}
 		}
 	}
-	return st.Knows(7)
+	return st.FormatEnabled(7)
 }
 
 // remount puts a cluster file into force that gives disks to other groups, mount points and names: what one apply can

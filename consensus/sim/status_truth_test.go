@@ -128,7 +128,7 @@ func (t *groundTruth) record(w *World) {
 // disrupts reports whether a machine with a running daemon cannot check a group, has begun to stop it, or is marked for
 // fencing. Status reports such a group as down, although some or all of it may still run.
 func (m *machine) disrupts(group ids.Group) bool {
-	return m.faulty["monitor "+string(group)] != "" || m.proc.watch.stops[group] || m.w.ledger.head.IsCondemned(m.name, m.boot)
+	return m.faulty["monitor "+string(group)] != "" || m.proc.watch.stops[group] || m.w.ledger.head.IsMarkedForFencing(m.name, m.boot)
 }
 
 // serving returns the running machine that has all resources of a group, or nil.

@@ -128,6 +128,6 @@ func (w *World) couldServe(m *machine) bool {
 		return true
 	}
 	alive := slices.ContainsFunc(w.machines, func(o *machine) bool { return o.db.primary != nil })
-	failed := slices.ContainsFunc(st.Group(dataGroup).Failures, func(f state.Failure) bool { return f.Node == m.name && f.Excludes() })
+	failed := slices.ContainsFunc(st.Group(dataGroup).Failures, func(f state.Failure) bool { return f.Node == m.name && f.ExcludesNode() })
 	return !alive && !failed && !st.Node(m.name).Standby
 }

@@ -12,21 +12,21 @@ import (
 
 // Bounds on what is remembered of alerts. They travel in every snapshot.
 const (
-	MaxAlertTargets = 32  // of one cluster file, each recipient counted
-	MaxAlerts       = 32  // messages kept, the newest
-	MaxAlertItems   = 12  // of one message
-	MaxAlertTopics  = 320 // of what was told, as long as it is not over, and for a while after that: every group, and more
-	maxAlertGroups  = 256 // that one item names, as many as a cluster file has
-	fewAlertGroups  = 16  // the same before format 8
+	MaxAlertTargets             = 32  // of one cluster file, each recipient counted
+	MaxAlerts                   = 32  // messages kept, the newest
+	MaxAlertItems               = 12  // of one message
+	MaxAlertTopics              = 320 // of what was told, as long as it is not over, and for a while after that: every group, and more
+	maxAlertGroups              = 256 // that one item names, as many as a cluster file has
+	maxAlertGroupsBeforeFormat8 = 16  // the same before format 8
 )
 
-// AlertMemory is how long it counts that something was told before: what comes again is told, and its end later.
-const AlertMemory = 24 * time.Hour
+// AlertTopicRetention is how long it counts that something was told before: what comes again is told, and its end later.
+const AlertTopicRetention = 24 * time.Hour
 
 // AlertTarget is one place that alerts go to: one recipient of a mail, one URL, one recipient of a program. One of the
 // kinds is set.
 type AlertTarget struct {
-	// ID says what it is: "mail:admin@example.org". Unique. People are shown HideTargets of it.
+	// ID says what it is: "mail:admin@example.org". Unique. People are shown RedactTargets of it.
 	ID string `json:"id"`
 	// Least is the mildest severity that goes there; zero stands for warnings. Groups are those that it is about; none: all.
 	Least  reason.Severity `json:"least,omitempty"`
@@ -55,10 +55,10 @@ type AlertMail struct {
 
 // How a mail goes to its server.
 const (
-	MailTLSNone = "none"     // in the clear
-	MailTLSMay  = "may"      // STARTTLS where the server offers it, whatever its certificate
-	MailTLSMust = "starttls" // STARTTLS, by a certificate that is valid
-	MailTLSOnly = "tls"      // TLS from the first byte, by a certificate that is valid
+	MailTLSNone          = "none"     // in the clear
+	MailTLSOpportunistic = "may"      // STARTTLS where the server offers it, whatever its certificate
+	MailTLSRequired      = "starttls" // STARTTLS, by a certificate that is valid
+	MailTLSImplicit      = "tls"      // TLS from the first byte, by a certificate that is valid
 )
 
 // AlertWebhook is an address that alerts are posted to. What is secret of it is in files of the node that sends.
@@ -83,14 +83,14 @@ const (
 // HookFormats are all of them.
 var HookFormats = []string{HookSlack, HookTeams, HookPagerDuty, HookAlertmanager, HookNtfy}
 
-// Speaks reports whether the target is a webhook of that format.
-func (t *AlertTarget) Speaks(format string) bool {
+// UsesHookFormat reports whether the target is a webhook of that format.
+func (t *AlertTarget) UsesHookFormat(format string) bool {
 	return t.Webhook != nil && t.Webhook.Format == format
 }
 
 // KeepsIncidents reports whether the target holds open what it was told, until it is told the end.
 func (t *AlertTarget) KeepsIncidents() bool {
-	return t.Speaks(HookPagerDuty) || t.Speaks(HookAlertmanager)
+	return t.UsesHookFormat(HookPagerDuty) || t.UsesHookFormat(HookAlertmanager)
 }
 
 // AlertProgram is an alert agent of Pacemaker, or one that reads the same environment.
@@ -126,11 +126,11 @@ type AlertItem struct {
 
 // Kinds of items.
 const (
-	AlertDown    = "down"    // services that should run and do not
-	AlertWrong   = "wrong"   // anything else that lasts
-	AlertFence   = "fence"   // a node was proven dead
-	AlertService = "service" // services failed and run again
-	AlertOver    = "over"    // what was told has ended
+	AlertDown     = "down"    // services that should run and do not
+	AlertProblem  = "wrong"   // anything else that lasts
+	AlertFence    = "fence"   // a node was proven dead
+	AlertService  = "service" // services failed and run again
+	AlertResolved = "over"    // what was told has ended
 )
 
 // AlertTopic is something that was told, so that its end is told once, too, whoever leads then.
@@ -196,8 +196,8 @@ type Alerts struct {
 	Messages []AlertMessage `json:"messages,omitempty"` // oldest first
 }
 
-// Last is the newest message, 0 for none.
-func (a *Alerts) Last() uint64 {
+// LastMessageID is the newest message, 0 for none.
+func (a *Alerts) LastMessageID() uint64 {
 	if len(a.Messages) == 0 {
 		return 0
 	}
@@ -206,15 +206,15 @@ func (a *Alerts) Last() uint64 {
 
 // Topic returns what was told under a key, or nil.
 func (a *Alerts) Topic(key string) *AlertTopic {
-	i := search(len(a.Topics), key, func(i int) string { return a.Topics[i].Key })
+	i := searchByName(len(a.Topics), key, func(i int) string { return a.Topics[i].Key })
 	if i < 0 {
 		return nil
 	}
 	return &a.Topics[i]
 }
 
-// Incidents are those that are open for a target.
-func (a *Alerts) Incidents(t *AlertTarget) (open []AlertIncident) {
+// OpenIncidents are those that are open for a target.
+func (a *Alerts) OpenIncidents(t *AlertTarget) (open []AlertIncident) {
 	for _, x := range a.Topics {
 		if x.Thread == 0 || !t.Wants(x.Item) {
 			continue
@@ -229,15 +229,15 @@ func (a *Alerts) Incidents(t *AlertTarget) (open []AlertIncident) {
 }
 
 // closeIncidents notes in the newest message which incidents it has ended. No target keeps any before format 8.
-func (c ctx) closeIncidents(was *Alerts) {
+func (c applyContext) closeIncidents(was *Alerts) {
 	m := &c.s.Alerts.Messages[len(c.s.Alerts.Messages)-1]
 	for i := range c.s.Config.Alerts {
 		t := &c.s.Config.Alerts[i]
 		if !t.KeepsIncidents() {
 			continue
 		}
-		open := c.s.Alerts.Incidents(t)
-		ended := slices.DeleteFunc(was.Incidents(t), func(x AlertIncident) bool { return slices.Contains(open, x) })
+		open := c.s.Alerts.OpenIncidents(t)
+		ended := slices.DeleteFunc(was.OpenIncidents(t), func(x AlertIncident) bool { return slices.Contains(open, x) })
 		if len(ended) == 0 {
 			continue
 		}
@@ -278,9 +278,9 @@ func (c *Config) Alert(id string) *AlertTarget {
 	return nil
 }
 
-// alertsOf brings what was told in step with a new configuration. Where its targets are others, what is wrong now is told
+// reconcileAlerts brings what was told in step with a new configuration. Where its targets are others, what is wrong now is told
 // anew: some of them know nothing of it.
-func (c ctx) alertsOf(was *Config) {
+func (c applyContext) reconcileAlerts(was *Config) {
 	now := &c.s.Config
 	if len(now.Alerts) == 0 {
 		c.s.Alerts = Alerts{}
@@ -341,22 +341,22 @@ func checkAlertTargets(c *Config) error {
 }
 
 // checkAlerts re-checks what the state remembers of alerts.
-func checkAlerts(s *State, bad func(rule, f string, a ...any)) {
+func checkAlerts(s *State, violate func(rule, f string, a ...any)) {
 	a := &s.Alerts
 	if len(s.Config.Alerts) == 0 && (a.Told != 0 || a.Topics != nil || a.Messages != nil) {
-		bad("alerts", "alerts are recorded although no target is configured")
+		violate("alerts", "alerts are recorded although no target is configured")
 	}
 	if len(a.Messages) > MaxAlerts || len(a.Topics) > MaxAlertTopics || a.Told > s.Index {
-		bad("alerts", "%d messages and %d topics are recorded, reported up to entry %d of %d", len(a.Messages), len(a.Topics), a.Told, s.Index)
+		violate("alerts", "%d messages and %d topics are recorded, reported up to entry %d of %d", len(a.Messages), len(a.Topics), a.Told, s.Index)
 	}
 	for i, m := range a.Messages {
 		if i > 0 && m.ID <= a.Messages[i-1].ID || m.Thread > m.ID || len(m.Items) > MaxAlertItems || len(m.Items) == 0 {
-			bad("alerts", "message %d is out of order or empty", m.ID)
+			violate("alerts", "message %d is out of order or empty", m.ID)
 		}
 	}
 	for i, t := range a.Topics {
 		if i > 0 && t.Key <= a.Topics[i-1].Key || (t.Thread == 0) != (t.Over != 0) {
-			bad("alerts", "topic %q is out of order, or is neither open nor resolved", t.Key)
+			violate("alerts", "topic %q is out of order, or is neither open nor resolved", t.Key)
 		}
 	}
 }

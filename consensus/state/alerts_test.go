@@ -12,48 +12,48 @@ import (
 	"github.com/picket-ha/picket/consensus/state"
 )
 
-func (g gen) targets() []state.AlertTarget {
+func (g generator) alertTargets() []state.AlertTarget {
 	out := []state.AlertTarget{{ID: "mail:a", Mail: &state.AlertMail{To: "a", Server: "b:25"}}}
-	if g.odd(2) {
+	if g.oneIn(2) {
 		out = append(out, state.AlertTarget{ID: "program:/a", Program: &state.AlertProgram{Path: "/a", Timeout: g.dur()}, Least: reason.Critical})
 	}
-	if g.odd(3) {
+	if g.oneIn(3) {
 		out = append(out, state.AlertTarget{ID: "webhook:a", Webhook: &state.AlertWebhook{URL: "a", Format: state.HookAlertmanager}})
 	}
-	if g.odd(9) {
+	if g.oneIn(9) {
 		out = append(out, state.AlertTarget{ID: "mail:a", RCD: "/b"})
 	}
 	return out
 }
 
-func (g gen) alert() state.Command {
+func (g generator) alertCommand() state.Command {
 	a := &g.s.Alerts
-	if len(a.Messages) > 0 && !g.odd(3) {
-		m := a.Messages[g.one(len(a.Messages))]
+	if len(a.Messages) > 0 && !g.oneIn(3) {
+		m := a.Messages[g.intN(len(a.Messages))]
 		return state.Alerted{Message: m.ID, Target: pick(g, "mail:a", "mail:a", "program:/a"), By: g.node(), Why: pick(g, "", "", g.text())}
 	}
-	item := state.AlertItem{Kind: g.text(), Code: reason.Code(g.text()), Severity: reason.Severity(g.one(4)), Text: g.text(), Node: g.node(), Groups: []ids.Group{"web"}}
-	cmd := state.Alert{After: a.Last() + uint64(pick(g, 0, 0, 0, 1)), Told: g.s.Index - uint64(g.one(3)), Thread: a.Last(), Items: []state.AlertItem{item}, More: g.num()}
-	for range g.one(4) {
+	item := state.AlertItem{Kind: g.text(), Code: reason.Code(g.text()), Severity: reason.Severity(g.intN(4)), Text: g.text(), Node: g.node(), Groups: []ids.Group{"web"}}
+	cmd := state.Alert{After: a.LastMessageID() + uint64(pick(g, 0, 0, 0, 1)), Told: g.s.Index - uint64(g.intN(3)), Thread: a.LastMessageID(), Items: []state.AlertItem{item}, More: g.num()}
+	for range g.intN(4) {
 		key := pick(g, "a", "b", "c", g.text())
-		cmd.Begun = append(cmd.Begun, state.AlertBegun{Key: key, Item: item})
+		cmd.Begun = append(cmd.Begun, state.OpenAlertTopic{Key: key, Item: item})
 		cmd.Over = append(cmd.Over, pick(g, "a", "b", key))
 	}
 	return cmd
 }
 
-// told is a cluster of one node whose alerts go to two places.
-type told struct {
+// alertCluster is a cluster of one node whose alerts go to two places.
+type alertCluster struct {
 	t *testing.T
 	s state.State
 	c state.Config
 }
 
-func tell(t *testing.T) *told {
+func newAlertCluster(t *testing.T) *alertCluster {
 	t.Helper()
-	x := &told{t: t}
-	x.line("admit n1 member eth0=10.0.0.1")
-	x.line("up n1 boot=a uuid=1 newest")
+	x := &alertCluster{t: t}
+	x.applyLine("admit n1 member eth0=10.0.0.1")
+	x.applyLine("up n1 boot=a uuid=1 newest")
 	var err error
 	if x.c, err = scenario.Config("node n1 ipmi-1\ngroup db n1 disk1\ngroup web n1 ip1\n"); err != nil {
 		t.Fatal(err)
@@ -63,7 +63,7 @@ func tell(t *testing.T) *told {
 	return x
 }
 
-func (x *told) do(cmd state.Command) state.Result {
+func (x *alertCluster) apply(cmd state.Command) state.Result {
 	x.t.Helper()
 	var r state.Result
 	x.s, r = state.Apply(x.s, x.s.Index+1, state.Entry{At: int64(x.s.Index) * 1000, Cmd: cmd})
@@ -73,24 +73,24 @@ func (x *told) do(cmd state.Command) state.Result {
 	return r
 }
 
-func (x *told) line(l string) {
+func (x *alertCluster) applyLine(l string) {
 	x.t.Helper()
 	cmd, err := scenario.Command(x.s, l)
 	if err != nil {
 		x.t.Fatal(err)
 	}
-	if r := x.do(cmd); !r.OK() {
+	if r := x.apply(cmd); !r.OK() {
 		x.t.Fatalf("%s: %s", l, r.Refused)
 	}
 }
 
-func (x *told) set() state.Result {
+func (x *alertCluster) applyConfig() state.Result {
 	x.t.Helper()
-	return x.do(state.ConfigSet{Base: x.s.Revision, Config: x.c, Operator: "ann"})
+	return x.apply(state.ConfigSet{Base: x.s.Revision, Config: x.c, Operator: "ann"})
 }
 
 // deliveries are those of the newest message: "mail:ann mail:bob=sent".
-func (x *told) deliveries() string {
+func (x *alertCluster) deliveries() string {
 	var out []string
 	for _, d := range x.s.Alerts.Messages[len(x.s.Alerts.Messages)-1].Deliveries {
 		if d.State != "" {
@@ -103,43 +103,43 @@ func (x *told) deliveries() string {
 
 // TestAlerts: what is told waits for its targets in the log, and of two leaders one tells it.
 func TestAlerts(t *testing.T) {
-	x := tell(t)
-	if x.set().OK() {
+	x := newAlertCluster(t)
+	if x.applyConfig().OK() {
 		t.Fatal("a configuration with alerts is in force before every node knows them")
 	}
-	x.line("raise")
-	if r := x.set(); !r.OK() {
+	x.applyLine("raise")
+	if r := x.applyConfig(); !r.OK() {
 		t.Fatal(r.Refused)
 	}
-	item := state.AlertItem{Kind: state.AlertWrong, Code: reason.NodeFenced, Severity: reason.Warning, Text: "n1 was fenced"}
-	down := state.AlertItem{Kind: state.AlertWrong, Code: reason.NodeFenced, Severity: reason.Critical, Text: "web is DOWN", Groups: []ids.Group{"web"}}
-	first := state.Alert{Told: x.s.Index, Items: []state.AlertItem{item}, Begun: []state.AlertBegun{{Key: "n1", Item: item}}}
-	if r := x.do(first); !r.OK() {
+	item := state.AlertItem{Kind: state.AlertProblem, Code: reason.NodeFenced, Severity: reason.Warning, Text: "n1 was fenced"}
+	down := state.AlertItem{Kind: state.AlertProblem, Code: reason.NodeFenced, Severity: reason.Critical, Text: "web is DOWN", Groups: []ids.Group{"web"}}
+	first := state.Alert{Told: x.s.Index, Items: []state.AlertItem{item}, Begun: []state.OpenAlertTopic{{Key: "n1", Item: item}}}
+	if r := x.apply(first); !r.OK() {
 		t.Fatal(r.Refused)
 	}
 	if got := x.deliveries(); got != "mail:ann" {
 		t.Errorf("a warning of no group goes to %s", got)
 	}
-	if x.do(first).OK() {
+	if x.apply(first).OK() {
 		t.Error("a second leader told the same")
 	}
-	id := x.s.Alerts.Last()
-	if r := x.do(state.Alert{After: id, Told: x.s.Index, Thread: id, Items: []state.AlertItem{item, down}}); !r.OK() || x.deliveries() != "mail:ann mail:bob" {
+	id := x.s.Alerts.LastMessageID()
+	if r := x.apply(state.Alert{After: id, Told: x.s.Index, Thread: id, Items: []state.AlertItem{item, down}}); !r.OK() || x.deliveries() != "mail:ann mail:bob" {
 		t.Errorf("%v: %s", r.Refused, x.deliveries())
 	}
-	sent := state.Alerted{Message: x.s.Alerts.Last(), Target: "mail:bob", By: "n1"}
-	if r := x.do(sent); !r.OK() || x.deliveries() != "mail:ann mail:bob=sent" {
+	sent := state.Alerted{Message: x.s.Alerts.LastMessageID(), Target: "mail:bob", By: "n1"}
+	if r := x.apply(sent); !r.OK() || x.deliveries() != "mail:ann mail:bob=sent" {
 		t.Errorf("%v: %s", r.Refused, x.deliveries())
 	}
-	if x.do(sent).OK() {
+	if x.apply(sent).OK() {
 		t.Error("it was noted twice")
 	}
 	x.c.Alerts = x.c.Alerts[1:]
-	if x.set(); x.deliveries() != "mail:ann=given-up mail:bob=sent" || !x.s.Alerts.Topics[0].Stale {
+	if x.applyConfig(); x.deliveries() != "mail:ann=given-up mail:bob=sent" || !x.s.Alerts.Topics[0].Stale {
 		t.Errorf("a target that is gone: %s; %+v", x.deliveries(), x.s.Alerts.Topics)
 	}
 	x.c.Alerts = nil
-	if x.set(); x.s.Alerts.Last() != 0 || x.s.Alerts.Told != 0 {
+	if x.applyConfig(); x.s.Alerts.LastMessageID() != 0 || x.s.Alerts.Told != 0 {
 		t.Errorf("nobody is to be told, and this is left: %+v", x.s.Alerts)
 	}
 }
@@ -147,19 +147,19 @@ func TestAlerts(t *testing.T) {
 // TestAlertsBounded: a target that never answers costs no more than so many messages, and none of those that wait is
 // dropped for a newer one.
 func TestAlertsBounded(t *testing.T) {
-	x := tell(t)
-	x.line("raise")
-	x.set()
+	x := newAlertCluster(t)
+	x.applyLine("raise")
+	x.applyConfig()
 	for i := range 3 * state.MaxAlertTopics {
 		item := state.AlertItem{Severity: reason.Warning, Text: strings.Repeat("x", 2*state.MaxReason)}
-		cmd := state.Alert{After: x.s.Alerts.Last(), Told: x.s.Index, Items: slicesOf(item, state.MaxAlertItems+3),
-			Begun: []state.AlertBegun{{Key: fmt.Sprint(i), Item: item}}}
+		cmd := state.Alert{After: x.s.Alerts.LastMessageID(), Told: x.s.Index, Items: repeatValue(item, state.MaxAlertItems+3),
+			Begun: []state.OpenAlertTopic{{Key: fmt.Sprint(i), Item: item}}}
 		full := x.s.Alerts.Full()
-		if r := x.do(cmd); r.OK() == full || full != (i >= state.MaxAlerts && i%2 == 0) {
+		if r := x.apply(cmd); r.OK() == full || full != (i >= state.MaxAlerts && i%2 == 0) {
 			t.Fatalf("message %d: full %t, %v", i, full, r.Refused)
 		}
 		if i >= state.MaxAlerts && i%2 == 0 {
-			x.do(state.Alerted{Message: x.s.Alerts.Messages[7].ID, Target: "mail:ann"})
+			x.apply(state.Alerted{Message: x.s.Alerts.Messages[7].ID, Target: "mail:ann"})
 		}
 	}
 	if m := x.s.Alerts.Messages[0]; len(m.Items) != state.MaxAlertItems || m.More != 3 || len(m.Items[0].Text) != state.MaxReason {
@@ -167,7 +167,7 @@ func TestAlertsBounded(t *testing.T) {
 	}
 }
 
-func slicesOf[T any](v T, n int) []T {
+func repeatValue[T any](v T, n int) []T {
 	out := make([]T, n)
 	for i := range out {
 		out[i] = v
@@ -175,44 +175,44 @@ func slicesOf[T any](v T, n int) []T {
 	return out
 }
 
-// TestTopics: what was told ends once, and how often it came is remembered for a day.
-func TestTopics(t *testing.T) {
-	x := tell(t)
-	x.line("raise")
-	x.set()
+// TestAlertTopics: what was told ends once, and how often it came is remembered for a day.
+func TestAlertTopics(t *testing.T) {
+	x := newAlertCluster(t)
+	x.applyLine("raise")
+	x.applyConfig()
 	item := state.AlertItem{Severity: reason.Warning, Text: "a link is dead"}
-	say := func(begun, over string, forget ...string) *state.AlertTopic {
+	sendAlert := func(begun, over string, forget ...string) *state.AlertTopic {
 		t.Helper()
-		cmd := state.Alert{After: x.s.Alerts.Last(), Told: x.s.Index, Items: []state.AlertItem{item}, Forget: forget}
+		cmd := state.Alert{After: x.s.Alerts.LastMessageID(), Told: x.s.Index, Items: []state.AlertItem{item}, Forget: forget}
 		if begun != "" {
-			cmd.Begun = []state.AlertBegun{{Key: begun, Item: item}}
+			cmd.Begun = []state.OpenAlertTopic{{Key: begun, Item: item}}
 		}
 		if over != "" {
 			cmd.Over = []string{over}
 		}
-		if r := x.do(cmd); !r.OK() {
+		if r := x.apply(cmd); !r.OK() {
 			t.Fatal(r.Refused)
 		}
 		return x.s.Alerts.Topic("link")
 	}
-	if got := say("link", ""); got == nil || got.Thread != x.s.Alerts.Last() || got.Times != 1 {
+	if got := sendAlert("link", ""); got == nil || got.Thread != x.s.Alerts.LastMessageID() || got.Times != 1 {
 		t.Errorf("%+v", got)
 	}
-	if got := say("link", "other"); got.Thread == x.s.Alerts.Last() || got.Times != 1 {
+	if got := sendAlert("link", "other"); got.Thread == x.s.Alerts.LastMessageID() || got.Times != 1 {
 		t.Errorf("it was open already: %+v", got)
 	}
-	if got := say("", "link"); got.Thread != 0 || got.Over == 0 {
+	if got := sendAlert("", "link"); got.Thread != 0 || got.Over == 0 {
 		t.Errorf("it is over: %+v", got)
 	}
-	if got := say("link", ""); got.Thread != x.s.Alerts.Last() || got.Over != 0 || got.Times != 2 {
+	if got := sendAlert("link", ""); got.Thread != x.s.Alerts.LastMessageID() || got.Over != 0 || got.Times != 2 {
 		t.Errorf("it came again: %+v", got)
 	}
-	say("", "link")
+	sendAlert("", "link")
 	x.s.Index += uint64(25 * time.Hour / time.Second)
-	if got := say("other", ""); got == nil {
+	if got := sendAlert("other", ""); got == nil {
 		t.Error("a calendar that jumped has forgotten it")
 	}
-	if got := say("", "", "link", "other"); got != nil || x.s.Alerts.Topic("other") == nil {
+	if got := sendAlert("", "", "link", "other"); got != nil || x.s.Alerts.Topic("other") == nil {
 		t.Errorf("a day later: %+v, and what is not over: %+v", got, x.s.Alerts.Topic("other"))
 	}
 }
@@ -224,7 +224,7 @@ func TestFormatOfWebhooks(t *testing.T) {
 		8: {{Webhook: &state.AlertWebhook{Format: state.HookSlack}}, {Webhook: &state.AlertWebhook{RoutingKeyFile: "/a"}}, {Link: "a"}},
 	} {
 		for _, target := range targets {
-			if got, _ := state.Needs(&state.Config{Alerts: []state.AlertTarget{target}}); got != want {
+			if got, _ := state.RequiredFormat(&state.Config{Alerts: []state.AlertTarget{target}}); got != want {
 				t.Errorf("%+v needs format %d", target, got)
 			}
 		}

@@ -29,34 +29,34 @@ func Apply(s State, index uint64, e Entry) (State, Result) {
 	if e.Cmd == nil {
 		return s, refuse(reason.RefusedUnknown, "what", "command", "name", "?")
 	}
-	if r := s.inForce(e.Cmd); !r.OK() {
+	if r := s.checkCommandFormat(e.Cmd); !r.OK() {
 		return s, r
 	}
 	next := s
-	c := ctx{s: &next, index: index, at: e.At}
-	if r := c.once(e); !r.OK() {
+	c := applyContext{s: &next, index: index, at: e.At}
+	if r := c.deduplicate(e); !r.OK() {
 		return s, r
 	}
 	r := e.Cmd.apply(c)
 	if !r.OK() {
 		return s, r
 	}
-	c.forget()
+	c.pruneFailures()
 	if _, set := e.Cmd.(ConfigSet); set || len(next.Replicas) > 0 {
-		c.listReplicas()
+		c.reconcileReplicas()
 	}
 	return next, r
 }
 
-// ctx is one application: the state being made, the entry's index and wall clock.
-type ctx struct {
+// applyContext is one application: the state being made, the entry's index and wall clock.
+type applyContext struct {
 	s     *State
 	index uint64
 	at    int64
 }
 
-// node returns a node of a cloned list, ready to be changed.
-func (c ctx) node(n ids.Node) *Node {
+// mutableNode returns a node of a cloned list, ready to be changed.
+func (c applyContext) mutableNode(n ids.Node) *Node {
 	if c.s.Node(n) == nil {
 		return nil
 	}
@@ -64,7 +64,7 @@ func (c ctx) node(n ids.Node) *Node {
 	return c.s.Node(n)
 }
 
-func (c ctx) group(g ids.Group) *Group {
+func (c applyContext) mutableGroup(g ids.Group) *Group {
 	if c.s.Group(g) == nil {
 		return nil
 	}
@@ -72,7 +72,7 @@ func (c ctx) group(g ids.Group) *Group {
 	return c.s.Group(g)
 }
 
-func (c ctx) fence(id uint64) *Fence {
+func (c applyContext) mutableFence(id uint64) *Fence {
 	if c.s.Fence(id) == nil {
 		return nil
 	}
@@ -80,9 +80,9 @@ func (c ctx) fence(id uint64) *Fence {
 	return c.s.Fence(id)
 }
 
-// current checks that inc is the newest incarnation of its node and is not condemned: rule 3 and
+// requireCurrent checks that inc is the newest incarnation of its node and is not condemned: rule 3 and
 // rule 10 in one place.
-func (c ctx) current(inc ids.Incarnation) Result {
+func (c applyContext) requireCurrent(inc ids.Incarnation) Result {
 	n := c.s.Node(inc.Node)
 	switch {
 	case n == nil:
@@ -95,8 +95,8 @@ func (c ctx) current(inc ids.Incarnation) Result {
 	return Result{}
 }
 
-// owned checks that the group has an owner, of that epoch.
-func (c ctx) owned(g ids.Group, e ids.Epoch) Result {
+// requireEpoch checks that the group has an owner, of that epoch.
+func (c applyContext) requireEpoch(g ids.Group, e ids.Epoch) Result {
 	gr := c.s.Group(g)
 	if gr == nil {
 		return refuse(reason.RefusedUnknown, "what", "group", "name", string(g))
@@ -107,8 +107,8 @@ func (c ctx) owned(g ids.Group, e ids.Epoch) Result {
 	return Result{}
 }
 
-// owns checks that inc owns the group at that epoch.
-func (c ctx) owns(g ids.Group, inc ids.Incarnation, e ids.Epoch) Result {
+// requireOwner checks that inc owns the group at that epoch.
+func (c applyContext) requireOwner(g ids.Group, inc ids.Incarnation, e ids.Epoch) Result {
 	gr := c.s.Group(g)
 	if gr == nil {
 		return refuse(reason.RefusedUnknown, "what", "group", "name", string(g))
@@ -142,7 +142,7 @@ func clipReason(r reason.Reason) reason.Reason {
 	return out
 }
 
-func bounded[T any](s []T, n int) []T {
+func keepLast[T any](s []T, n int) []T {
 	if len(s) > n {
 		return slices.Clone(s[len(s)-n:])
 	}

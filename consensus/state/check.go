@@ -84,7 +84,7 @@ func checkGroups(c *Config) error {
 			if r.ID == "" || r.Monitor < 0 || r.Monitor > MaxTimeout {
 				return fmt.Errorf("group %s: resource %q needs an id, and a monitor interval of at most %v", g.Name, r.ID, MaxTimeout)
 			}
-			if err := errors.Join(checkOps(&g, &r), checkLapse(&g, &r)); err != nil {
+			if err := errors.Join(checkOperationTimeouts(&g, &r), checkLifetime(&g, &r)); err != nil {
 				return err
 			}
 			if o, ok := owner[r.ID]; ok {
@@ -96,7 +96,7 @@ func checkGroups(c *Config) error {
 	if err := CheckPolicies(c); err != nil {
 		return err
 	}
-	if err := checkCopies(c); err != nil {
+	if err := checkReplicationConfig(c); err != nil {
 		return err
 	}
 	return checkLimits(c)
@@ -109,8 +109,8 @@ func checkLimits(c *Config) error {
 			return fmt.Errorf("node %s: max_groups must be 0 to %d", n.Name, MaxGroupsLimit)
 		}
 	}
-	if l := c.Quarantine; l != nil && (l.Count < 0 || l.Count > MaxQuarantine || (l.Count > 0 && (l.Window <= 0 || l.Window > MaxTerm))) {
-		return fmt.Errorf("quarantine must be 1 to %d fences within at most %d days, or off", MaxQuarantine, MaxTerm/(24*time.Hour))
+	if l := c.Quarantine; l != nil && (l.Count < 0 || l.Count > MaxQuarantineCount || (l.Count > 0 && (l.Window <= 0 || l.Window > MaxOverrideDuration))) {
+		return fmt.Errorf("quarantine must be 1 to %d fences within at most %d days, or off", MaxQuarantineCount, MaxOverrideDuration/(24*time.Hour))
 	}
 	return nil
 }
@@ -124,48 +124,48 @@ type Violation struct {
 // Check re-checks every invariant that one state can show. It returns nothing on a sound state.
 func Check(s State) []Violation {
 	var v []Violation
-	bad := func(rule, f string, a ...any) { v = append(v, Violation{rule, fmt.Sprintf(f, a...)}) }
-	checkFormat(&s, bad)
-	checkDisks(&s, bad)
-	held := make(map[ids.Resource]ids.Group, s.inUse())
+	violate := func(rule, f string, a ...any) { v = append(v, Violation{rule, fmt.Sprintf(f, a...)}) }
+	checkFormat(&s, violate)
+	checkDisks(&s, violate)
+	held := make(map[ids.Resource]ids.Group, s.countHeldResources())
 	epochs := make(map[ids.Epoch]ids.Group, len(s.Groups))
 	for i := range s.Groups {
 		g := &s.Groups[i]
 		if (g.Epoch == 0) != g.Owner.IsZero() || (g.Epoch == 0) != (g.Phase == "") {
-			bad("rule 1", "group %s: owner %s, epoch %d and phase %q are inconsistent", g.Name, g.Owner, g.Epoch, g.Phase)
+			violate("rule 1", "group %s: owner %s, epoch %d and phase %q are inconsistent", g.Name, g.Owner, g.Epoch, g.Phase)
 		}
 		if uint64(g.LastEpoch) > s.Index || g.Epoch > g.LastEpoch {
-			bad("rule 1", "group %s: epoch %d, last %d, index %d", g.Name, g.Epoch, g.LastEpoch, s.Index)
+			violate("rule 1", "group %s: epoch %d, last %d, index %d", g.Name, g.Epoch, g.LastEpoch, s.Index)
 		}
 		if gc := s.Config.Group(g.Name); gc != nil && gc.Stopped && !g.Stopped {
-			bad("start: false", "group %s is not marked as stopped", g.Name)
+			violate("start: false", "group %s is not marked as stopped", g.Name)
 		}
 		if g.Epoch == 0 {
 			if s.Config.Group(g.Name) == nil {
-				bad("rule 4", "group %s is not in the configuration and has no owner", g.Name)
+				violate("rule 4", "group %s is not in the configuration and has no owner", g.Name)
 			}
 			continue
 		}
 		if o, ok := epochs[g.Epoch]; ok {
-			bad("rule 1", "groups %s and %s share epoch %d", o, g.Name, g.Epoch)
+			violate("rule 1", "groups %s and %s share epoch %d", o, g.Name, g.Epoch)
 		}
 		epochs[g.Epoch] = g.Name
 		n := s.Node(g.Owner.Node)
 		if n == nil {
-			bad("rule 4", "group %s is owned by %s, which was removed", g.Name, g.Owner.Node)
+			violate("rule 4", "group %s is owned by %s, which was removed", g.Name, g.Owner.Node)
 		} else if n.Role != Member {
-			bad("rule 6", "group %s is owned by witness %s", g.Name, g.Owner.Node)
+			violate("rule 6", "group %s is owned by witness %s", g.Name, g.Owner.Node)
 		} else if n.Up.Boot != g.Owner.Boot && s.OpenFence(g.Owner.Node, g.Owner.Boot) == nil {
-			bad("rule 16", "group %s is owned by an older boot of %s without an open fence", g.Name, g.Owner.Node)
+			violate("rule 16", "group %s is owned by an older boot of %s without an open fence", g.Name, g.Owner.Node)
 		}
 		for j := range s.Fences {
 			if f := &s.Fences[j]; !f.Open() && f.Target.SameBoot(g.Owner) {
-				bad("rule 2", "group %s is owned by %s, which was confirmed down at entry %d", g.Name, g.Owner, f.Confirmed)
+				violate("rule 2", "group %s is owned by %s, which was confirmed down at entry %d", g.Name, g.Owner, f.Confirmed)
 			}
 		}
 		hold := func(r *ResourceConfig, twice bool) {
 			if o, ok := held[r.ID]; ok && (o != g.Name || !twice) {
-				bad("rule 4", "resource %s is held by groups %s and %s", r.ID, o, g.Name)
+				violate("rule 4", "resource %s is held by groups %s and %s", r.ID, o, g.Name)
 			}
 			held[r.ID] = g.Name
 		}
@@ -176,58 +176,58 @@ func Check(s State) []Violation {
 			hold(&g.Dropped[i], true)
 		}
 	}
-	if bad := checkHistory(s); bad != "" {
-		v = append(v, Violation{"history", bad})
+	if violate := checkHistory(s); violate != "" {
+		v = append(v, Violation{"history", violate})
 	}
 	return append(v, checkNodesAndFences(s)...)
 }
 
 func checkNodesAndFences(s State) []Violation {
 	var v []Violation
-	bad := func(rule, f string, a ...any) { v = append(v, Violation{rule, fmt.Sprintf(f, a...)}) }
+	violate := func(rule, f string, a ...any) { v = append(v, Violation{rule, fmt.Sprintf(f, a...)}) }
 	for i := range s.Fences {
 		f := &s.Fences[i]
 		if n := s.Node(f.Target.Node); n != nil && !slices.Contains(n.Condemned, f.Target.Boot) && f.Open() {
-			bad("rule 10", "fence %d: the boot of %s is not marked for fencing", f.ID, f.Target.Node)
+			violate("rule 10", "fence %d: the boot of %s is not marked for fencing", f.ID, f.Target.Node)
 		}
 		if f.Confirmed != 0 && f.Evidence == nil {
-			bad("rule 9", "fence %d is confirmed without evidence", f.ID)
+			violate("rule 9", "fence %d is confirmed without evidence", f.ID)
 		}
 		if ev := f.Evidence; ev != nil && ((ev.Kind == Human && (ev.Operator == "" || ev.Why == "")) || (ev.Kind == Rebooted && (ev.NewBoot == "" || ev.NewBoot == f.Target.Boot))) {
-			bad("rule 9", "fence %d: evidence %s lacks its supporting data", f.ID, ev.Kind)
+			violate("rule 9", "fence %d: evidence %s lacks its supporting data", f.ID, ev.Kind)
 		}
-		if f.Evidence != nil && f.Evidence.Kind == PowerOff && powerOffProves(f, f.Evidence.Attempt) != "" {
-			bad("rule 9", "fence %d: %s", f.ID, powerOffProves(f, f.Evidence.Attempt))
+		if f.Evidence != nil && f.Evidence.Kind == PowerOff && whyPowerOffUnproven(f, f.Evidence.Attempt) != "" {
+			violate("rule 9", "fence %d: %s", f.ID, whyPowerOffUnproven(f, f.Evidence.Attempt))
 		}
 		for j := range s.Fences[:i] {
 			if o := &s.Fences[j]; o.Open() && f.Open() && o.Target.SameBoot(f.Target) {
-				bad("rule 10", "fences %d and %d are open for one boot of %s", o.ID, f.ID, f.Target.Node)
+				violate("rule 10", "fences %d and %d are open for one boot of %s", o.ID, f.ID, f.Target.Node)
 			}
 		}
 		for _, a := range f.Attempts {
 			if a.Executor == f.Target.Node {
-				bad("rule 15", "fence %d: %s would fence itself", f.ID, a.Executor)
+				violate("rule 15", "fence %d: %s would fence itself", f.ID, a.Executor)
 			}
 		}
 	}
-	checkKeys(s.Keys, s.Index, bad)
-	checkWatchdogs(s, bad)
-	checkLapses(s, bad)
-	checkTerms(s, bad)
-	checkAlerts(&s, bad)
+	checkKeys(s.Keys, s.Index, violate)
+	checkWatchdogs(s, violate)
+	checkLapses(s, violate)
+	checkOverrides(s, violate)
+	checkAlerts(&s, violate)
 	for i, n := range s.Nodes {
 		if i > 0 && s.Nodes[i-1].Name >= n.Name {
-			bad("rule 1", "the nodes are not sorted by name at %s", n.Name)
+			violate("rule 1", "the nodes are not sorted by name at %s", n.Name)
 		}
 		if n.TickIndex > s.Index || n.Admitted > s.Index || n.Up.Gen > s.Index {
-			bad("rule 1", "node %s refers to an index beyond the end of the Raft log", n.Name)
+			violate("rule 1", "node %s refers to an index beyond the end of the Raft log", n.Name)
 		}
 	}
 	return v
 }
 
-// frees reports whether a command may end an ownership (rule 2).
-func frees(cmd Command) bool {
+// endsOwnership reports whether a command may end an ownership (rule 2).
+func endsOwnership(cmd Command) bool {
 	switch cmd.(type) {
 	case Released, StartFailed, FenceConfirm, Lapsed:
 		return true
@@ -239,37 +239,37 @@ func frees(cmd Command) bool {
 // by a later generation of its own boot, or, from nobody, at a strictly greater epoch.
 func CheckStep(old, new State, cmd Command) []Violation {
 	var v []Violation
-	bad := func(rule, f string, a ...any) { v = append(v, Violation{rule, fmt.Sprintf(f, a...)}) }
+	violate := func(rule, f string, a ...any) { v = append(v, Violation{rule, fmt.Sprintf(f, a...)}) }
 	for i := range old.Groups {
 		o := &old.Groups[i]
 		n := new.groupAt(i, o.Name)
 		if n == nil {
 			if o.Epoch != 0 {
-				if !frees(cmd) {
-					bad("rule 4", "group %s left the state while %s owned it", o.Name, o.Owner)
+				if !endsOwnership(cmd) {
+					violate("rule 4", "group %s left the state while %s owned it", o.Name, o.Owner)
 				}
 			}
 			continue
 		}
 		switch {
 		case o.Epoch != 0 && n.Epoch == 0:
-			if !frees(cmd) {
-				bad("rule 2", "group %s lost its owner by %T", o.Name, cmd)
+			if !endsOwnership(cmd) {
+				violate("rule 2", "group %s lost its owner by %T", o.Name, cmd)
 			}
 		case o.Epoch != 0 && n.Epoch != o.Epoch:
-			bad("rule 2", "group %s went from epoch %d to %d without a release", o.Name, o.Epoch, n.Epoch)
+			violate("rule 2", "group %s went from epoch %d to %d without a release", o.Name, o.Epoch, n.Epoch)
 		case o.Epoch != 0 && !n.Owner.SameBoot(o.Owner):
-			bad("rule 2", "group %s went from %s to %s in one epoch", o.Name, o.Owner, n.Owner)
-		case o.Epoch != 0 && o.Phase != n.Phase && n.Phase == PhaseRevoked && old.HandsOff(o) && old.Config.Group(o.Name) != nil:
-			bad("orders", "group %s is revoked by %T although it is unmanaged or its node is in maintenance mode", o.Name, cmd)
+			violate("rule 2", "group %s went from %s to %s in one epoch", o.Name, o.Owner, n.Owner)
+		case o.Epoch != 0 && o.Phase != n.Phase && n.Phase == PhaseRevoked && old.IsUnmanaged(o) && old.Config.Group(o.Name) != nil:
+			violate("orders", "group %s is revoked by %T although it is unmanaged or its node is in maintenance mode", o.Name, cmd)
 		case o.Epoch == 0 && n.Epoch != 0 && (old.Node(n.Owner.Node).Maintenance || o.Unmanaged || o.Ban(n.Owner.Node) != nil):
-			bad("orders", "group %s is granted to %s against an operator's order", o.Name, n.Owner)
-		case o.Epoch == 0 && n.Epoch != 0 && old.Node(n.Owner.Node).Quarantined != 0 && (!old.Knows(8) || n.Why.Code != reason.LastResort):
-			bad("orders", "group %s is granted to %s, which is quarantined", o.Name, n.Owner)
+			violate("orders", "group %s is granted to %s against an operator's order", o.Name, n.Owner)
+		case o.Epoch == 0 && n.Epoch != 0 && old.Node(n.Owner.Node).Quarantined != 0 && (!old.FormatEnabled(8) || n.Why.Code != reason.LastResort):
+			violate("orders", "group %s is granted to %s, which is quarantined", o.Name, n.Owner)
 		case o.Epoch == 0 && n.Epoch != 0 && n.Epoch <= o.LastEpoch:
-			bad("rule 1", "group %s: epoch %d is not greater than %d", o.Name, n.Epoch, o.LastEpoch)
-		case o.Epoch == 0 && n.Epoch != 0 && (old.IsCondemned(n.Owner.Node, n.Owner.Boot) || old.PendingPower(n.Owner.Node)):
-			bad("rule 10", "group %s was granted to %s, which is marked for fencing or has a pending power command", n.Name, n.Owner)
+			violate("rule 1", "group %s: epoch %d is not greater than %d", o.Name, n.Epoch, o.LastEpoch)
+		case o.Epoch == 0 && n.Epoch != 0 && (old.IsMarkedForFencing(n.Owner.Node, n.Owner.Boot) || old.HasPendingPowerOff(n.Owner.Node)):
+			violate("rule 10", "group %s was granted to %s, which is marked for fencing or has a pending power command", n.Name, n.Owner)
 		}
 	}
 	v = append(v, checkStepHeld(old, new, cmd)...)
@@ -288,9 +288,9 @@ func checkStepHeld(old, new State, cmd Command) []Violation {
 		if n == nil || o.Epoch == 0 || n.Epoch != o.Epoch || (SameResources(o.Held, n.Held) && len(o.Dropped) == len(n.Dropped)) {
 			continue
 		}
-		lost := Goes(slices.Concat(o.Held, o.Dropped), slices.Concat(n.Held, n.Dropped))
-		if said, ok := cmd.(Settled); len(lost) > 0 && !(ok && said.Group == o.Name) {
-			v = append(v, Violation{"rule 4", fmt.Sprintf("group %s: %s may be running on %s, but is no longer reserved for it after %T", o.Name, Listed(lost), o.Owner, cmd)})
+		lost := ResourcesToStop(slices.Concat(o.Held, o.Dropped), slices.Concat(n.Held, n.Dropped))
+		if settled, ok := cmd.(Settled); len(lost) > 0 && !(ok && settled.Group == o.Name) {
+			v = append(v, Violation{"rule 4", fmt.Sprintf("group %s: %s may be running on %s, but is no longer reserved for it after %T", o.Name, JoinResources(lost), o.Owner, cmd)})
 		}
 	}
 	return v
@@ -299,29 +299,29 @@ func checkStepHeld(old, new State, cmd Command) []Violation {
 // checkStepNodes re-checks what one step may do to incarnations and fences.
 func checkStepNodes(old, new State, cmd Command) []Violation {
 	var v []Violation
-	bad := func(rule, f string, a ...any) { v = append(v, Violation{rule, fmt.Sprintf(f, a...)}) }
+	violate := func(rule, f string, a ...any) { v = append(v, Violation{rule, fmt.Sprintf(f, a...)}) }
 	for i := range old.Nodes {
 		o := &old.Nodes[i]
 		n := new.Node(o.Name)
 		if n == nil {
 			continue
 		}
-		dead := slices.Contains(o.Condemned, n.Up.Boot)
+		marked := slices.Contains(o.Condemned, n.Up.Boot)
 		switch {
-		case n.Up != o.Up && (dead || slices.Contains(o.Past, n.Up.Boot) || n.Up.Gen <= o.Up.Gen):
-			bad("rule 3", "node %s changed from incarnation %s to %s, which is older or marked for fencing", o.Name, o.Up, n.Up)
-		case n.TickIndex > o.TickIndex && dead:
-			bad("rule 10", "node %s had its lease renewed although its boot is marked for fencing", o.Name)
+		case n.Up != o.Up && (marked || slices.Contains(o.Past, n.Up.Boot) || n.Up.Gen <= o.Up.Gen):
+			violate("rule 3", "node %s changed from incarnation %s to %s, which is older or marked for fencing", o.Name, o.Up, n.Up)
+		case n.TickIndex > o.TickIndex && marked:
+			violate("rule 10", "node %s had its lease renewed although its boot is marked for fencing", o.Name)
 		}
 	}
 	for i := range new.Fences {
 		n := &new.Fences[i]
 		o := old.Fence(n.ID)
 		switch {
-		case o == nil && n.Operator == "" && len(old.Owned(n.Target.Node, n.Target.Boot)) == 0:
-			bad("rule 19", "fence %d: %s owned no groups", n.ID, n.Target)
+		case o == nil && n.Operator == "" && len(old.OwnedGroups(n.Target.Node, n.Target.Boot)) == 0:
+			violate("rule 19", "fence %d: %s owned no groups", n.ID, n.Target)
 		case o != nil && !o.Open() && (n.Confirmed != o.Confirmed || n.Target != o.Target):
-			bad("rule 9", "fence %d was changed by %T after it was confirmed", n.ID, cmd)
+			violate("rule 9", "fence %d was changed by %T after it was confirmed", n.ID, cmd)
 		}
 	}
 	return v

@@ -5,22 +5,22 @@ import (
 	"strings"
 )
 
-// use is something that the owner of a group may be using, for checkStepClaims.
-type use struct {
-	group int // the place in State.Groups
-	by    *ResourceConfig
-	claim Claim
+// claimUse is something that the owner of a group may be using, for checkStepClaims.
+type claimUse struct {
+	group    int // the place in State.Groups
+	resource *ResourceConfig
+	claim    Claim
 }
 
 // checkStepClaims re-checks that no step lets the owner of a group use what another group's owner may still be using
 // (rule 4). What two groups had before that counted is left to them.
 func checkStepClaims(old, new State, cmd Command) []Violation {
 	var v []Violation
-	if !old.Knows(7) {
+	if !old.FormatEnabled(7) {
 		return nil
 	}
 	var changed []int
-	of := map[string]bool{} // what the groups that have changed use
+	wanted := map[string]bool{} // what the groups that have changed use
 	for i := range new.Groups {
 		n, o := &new.Groups[i], old.groupAt(i, new.Groups[i].Name)
 		if len(n.Held) == 0 || o != nil && o.Epoch == n.Epoch && SameResources(o.Held, n.Held) {
@@ -29,28 +29,28 @@ func checkStepClaims(old, new State, cmd Command) []Violation {
 		changed = append(changed, i)
 		for j := range n.Held {
 			for _, c := range n.Held[j].Claims() {
-				of[c.What] = true
+				wanted[c.What] = true
 			}
 		}
 	}
 	if len(changed) == 0 {
 		return nil
 	}
-	all := uses(&new, of)
+	all := claimUses(&new, wanted)
 	for _, i := range changed {
 		n, o := &new.Groups[i], old.groupAt(i, new.Groups[i].Name)
 		for j := range n.Held {
 			r := &n.Held[j]
 			for _, c := range r.Claims() {
-				if strings.HasPrefix(c.What, onDirectory) {
+				if strings.HasPrefix(c.What, directoryPrefix) {
 					continue
 				}
 				for _, u := range all[c.What] {
-					if u.group == i || !c.Against(u.claim) || o != nil && holds(o.Held, *r) {
+					if u.group == i || !c.ConflictsWith(u.claim) || o != nil && containsResource(o.Held, *r) {
 						continue
 					}
 					v = append(v, Violation{"rule 4", fmt.Sprintf("%T gives %s to group %s, and %s of group %s uses %s",
-						cmd, r.ID, n.Name, u.by.ID, new.Groups[u.group].Name, c.What)})
+						cmd, r.ID, n.Name, u.resource.ID, new.Groups[u.group].Name, c.What)})
 				}
 			}
 		}
@@ -58,9 +58,9 @@ func checkStepClaims(old, new State, cmd Command) []Violation {
 	return v
 }
 
-// inUse is how many resources the owners of all groups have: maps that are made for them after every entry need not
+// countHeldResources is how many resources the owners of all groups have: maps that are made for them after every entry need not
 // grow.
-func (s *State) inUse() int {
+func (s *State) countHeldResources() int {
 	n := 0
 	for i := range s.Groups {
 		n += len(s.Groups[i].Held) + len(s.Groups[i].Dropped)
@@ -68,16 +68,16 @@ func (s *State) inUse() int {
 	return n
 }
 
-// uses lists what of some things the owners of all groups may be using, by any configuration of their epochs.
-func uses(s *State, of map[string]bool) map[string][]use {
-	out := make(map[string][]use, len(of))
+// claimUses lists what of some things the owners of all groups may be using, by any configuration of their epochs.
+func claimUses(s *State, wanted map[string]bool) map[string][]claimUse {
+	out := make(map[string][]claimUse, len(wanted))
 	for i := range s.Groups {
 		g := &s.Groups[i]
 		for _, list := range [][]ResourceConfig{g.Held, g.Dropped} {
 			for j := range list {
 				for _, c := range list[j].Claims() {
-					if of[c.What] {
-						out[c.What] = append(out[c.What], use{i, &list[j], c})
+					if wanted[c.What] {
+						out[c.What] = append(out[c.What], claimUse{i, &list[j], c})
 					}
 				}
 			}

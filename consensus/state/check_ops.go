@@ -6,10 +6,10 @@ import (
 	"time"
 )
 
-// MaxDepth is the deepest check that can be asked for, MaxDeep how many checks of a depth one resource may have.
+// MaxMonitorDepth is the deepest check that can be asked for, MaxDeepMonitors how many checks of a depth one resource may have.
 const (
-	MaxDepth = 100
-	MaxDeep  = 8
+	MaxMonitorDepth = 100
+	MaxDeepMonitors = 8
 )
 
 // checkRestarts says what is wrong with how failures are answered.
@@ -30,17 +30,17 @@ func checkRestarts(g *GroupConfig) error {
 // MaxRestartWindow is the longest window in which failures are counted.
 const MaxRestartWindow = 7 * 24 * time.Hour
 
-// longCheck reports whether a check may take more than half of the group's time for a stop. Before format 8 a stop waited
+// hasLongMonitor reports whether a check may take more than half of the group's time for a stop. Before format 8 a stop waited
 // for a check that was under way, and such a configuration was refused.
-func longCheck(g *GroupConfig) bool {
+func hasLongMonitor(g *GroupConfig) bool {
 	return slices.ContainsFunc(g.Resources, func(r ResourceConfig) bool {
 		return r.MonitorTimeout > g.StopTimeout/2 ||
 			slices.ContainsFunc(r.Deep, func(d DeepMonitor) bool { return d.Timeout > g.StopTimeout/2 })
 	})
 }
 
-// checkOps says what is wrong with the times of one resource's operations: starts and stops lie within its group's.
-func checkOps(g *GroupConfig, r *ResourceConfig) error {
+// checkOperationTimeouts says what is wrong with the times of one resource's operations: starts and stops lie within its group's.
+func checkOperationTimeouts(g *GroupConfig, r *ResourceConfig) error {
 	for _, t := range []struct {
 		what    string
 		d, most time.Duration
@@ -54,13 +54,13 @@ func checkOps(g *GroupConfig, r *ResourceConfig) error {
 			return fmt.Errorf("group %s: the %s of resource %s is %v, which exceeds the %s of %v", g.Name, t.what, r.ID, t.d, t.of, t.most)
 		}
 	}
-	if len(r.Deep) > MaxDeep {
-		return fmt.Errorf("group %s: resource %s has %d deep checks: at most %d are accepted", g.Name, r.ID, len(r.Deep), MaxDeep)
+	if len(r.Deep) > MaxDeepMonitors {
+		return fmt.Errorf("group %s: resource %s has %d deep checks: at most %d are accepted", g.Name, r.ID, len(r.Deep), MaxDeepMonitors)
 	}
 	for i, d := range r.Deep {
 		switch {
-		case d.Depth < 1 || d.Depth > MaxDepth || d.Interval <= 0 || d.Interval > MaxTimeout:
-			return fmt.Errorf("group %s: a deep check of resource %s needs a depth of 1 to %d and an interval of at most %v", g.Name, r.ID, MaxDepth, MaxTimeout)
+		case d.Depth < 1 || d.Depth > MaxMonitorDepth || d.Interval <= 0 || d.Interval > MaxTimeout:
+			return fmt.Errorf("group %s: a deep check of resource %s needs a depth of 1 to %d and an interval of at most %v", g.Name, r.ID, MaxMonitorDepth, MaxTimeout)
 		case d.Timeout < 0 || d.Timeout > MaxTimeout:
 			return fmt.Errorf("group %s: the timeout of the check of depth %d of resource %s is %v: at most %v is accepted",
 				g.Name, d.Depth, r.ID, d.Timeout, MaxTimeout)

@@ -10,8 +10,8 @@ import (
 // MaxReplicas is how many resources of a configuration may have copies: each keeps every node of its group busy.
 const MaxReplicas = 64
 
-// checkCopies re-checks what a configuration says of copies.
-func checkCopies(c *Config) error {
+// checkReplicationConfig re-checks what a configuration says of copies.
+func checkReplicationConfig(c *Config) error {
 	count := 0
 	for i := range c.Groups {
 		g := &c.Groups[i]
@@ -41,31 +41,31 @@ func checkCopies(c *Config) error {
 // checkStepReplicas re-checks rule 24: only a node of the set becomes an owner, and the set grows only by the word of an owner
 // that is in it or adds only itself, or of an operator while nobody is promoted.
 func checkStepReplicas(old, new State, cmd Command) (v []Violation) {
-	bad := func(f string, a ...any) { v = append(v, Violation{"rule 24", fmt.Sprintf(f, a...)}) }
+	violate := func(f string, a ...any) { v = append(v, Violation{"rule 24", fmt.Sprintf(f, a...)}) }
 	for i := range new.Replicas {
 		n, o := &new.Replicas[i], old.Replica(new.Replicas[i].Resource)
-		was, is := old.promoter(n.Resource), new.promoter(n.Resource)
+		was, is := old.promotingGroup(n.Resource), new.promotingGroup(n.Resource)
 		if is != nil && (was == nil || was.Epoch != is.Epoch) && !slices.Contains(n.Complete, is.Owner.Node) {
-			bad("%s is promoted on %s, which may lack acknowledged writes", n.Resource, is.Owner.Node)
+			violate("%s is promoted on %s, which may lack acknowledged writes", n.Resource, is.Owner.Node)
 		}
 		if o == nil || o.Version == 0 || !slices.ContainsFunc(n.Complete, func(x ids.Node) bool { return !slices.Contains(o.Complete, x) }) {
 			continue
 		}
 		_, accepted := cmd.(ReplicaAccept)
 		_, changed := cmd.(ReplicaSet)
-		returns := changed && was != nil && new.Knows(9) &&
+		addsSelf := changed && was != nil && new.FormatEnabled(9) &&
 			!slices.ContainsFunc(n.Complete, func(x ids.Node) bool { return x != was.Owner.Node && !slices.Contains(o.Complete, x) })
-		if !(accepted && was == nil || returns || changed && was != nil && slices.Contains(o.Complete, was.Owner.Node)) {
-			bad("%T changes the in-sync replicas of %s from %s to %s", cmd, n.Resource, Names(o.Complete), Names(n.Complete))
+		if !(accepted && was == nil || addsSelf || changed && was != nil && slices.Contains(o.Complete, was.Owner.Node)) {
+			violate("%T changes the in-sync replicas of %s from %s to %s", cmd, n.Resource, JoinNodes(o.Complete), JoinNodes(n.Complete))
 		}
 	}
 	return v
 }
 
-// promoter is the group whose owner may have a resource promoted, or nil.
-func (s *State) promoter(r ids.Resource) *Group {
+// promotingGroup is the group whose owner may have a resource promoted, or nil.
+func (s *State) promotingGroup(r ids.Resource) *Group {
 	for i := range s.Groups {
-		if g := &s.Groups[i]; promotes(g.Held, r) || promotes(g.Dropped, r) {
+		if g := &s.Groups[i]; hasPromotable(g.Held, r) || hasPromotable(g.Dropped, r) {
 			return g
 		}
 	}

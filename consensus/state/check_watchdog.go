@@ -8,39 +8,39 @@ import (
 )
 
 // checkWatchdogs re-checks what one state shows of watchdogs and their evidence (rules 8, 9 and 12).
-func checkWatchdogs(s State, bad func(rule, f string, a ...any)) {
+func checkWatchdogs(s State, violate func(rule, f string, a ...any)) {
 	for i := range s.Fences {
 		f := &s.Fences[i]
 		if f.Evidence != nil && f.Evidence.Kind == ByWatchdog {
-			if why := watchdogProves(f, *f.Evidence); why != "" {
-				bad("rule 9", "fence %d: %s", f.ID, why)
+			if why := whyWatchdogUnproven(f, *f.Evidence); why != "" {
+				violate("rule 9", "fence %d: %s", f.ID, why)
 			}
 			if n := s.Node(f.Target.Node); n != nil && n.Up.Boot == f.Target.Boot && n.TickIndex > f.TickIndex {
-				bad("rule 12", "fence %d timed tick %d, and %s has tick %d", f.ID, f.TickIndex, n.Name, n.TickIndex)
+				violate("rule 12", "fence %d timed tick %d, and %s has tick %d", f.ID, f.TickIndex, n.Name, n.TickIndex)
 			}
 		}
 		if f.Bound == 0 {
 			continue
 		}
 		if f.Watchdog == nil || len(f.Groups) == 0 || f.TickIndex == 0 || f.TickIndex > f.ID ||
-			f.TickIndex == f.ID && !s.Knows(7) {
-			bad("rule 12", "fence %d has a watchdog bound but no watchdog, no groups or no earlier lease renewal", f.ID)
+			f.TickIndex == f.ID && !s.FormatEnabled(7) {
+			violate("rule 12", "fence %d has a watchdog bound but no watchdog, no groups or no earlier lease renewal", f.ID)
 			continue
 		}
 		if want := lease.Bound(f.Watchdog.Longest, f.BoundDrain, f.Watchdog.Held); f.Bound != want {
-			bad("rule 12", "fence %d has the bound %v, but it must be %v = %s", f.ID, f.Bound, want, f.BoundSum())
+			violate("rule 12", "fence %d has the bound %v, but it must be %v = %s", f.ID, f.Bound, want, f.BoundFormula())
 		}
 		if ok, why := f.Watchdog.Admissible(f.WatchdogAny); !ok {
-			bad("rule 9", "fence %d has a bound although its watchdog is not trustworthy: %v", f.ID, why)
+			violate("rule 9", "fence %d has a bound although its watchdog is not trustworthy: %v", f.ID, why)
 		}
 	}
 	for i := range s.Nodes {
 		n := &s.Nodes[i]
 		if n.Watchdog != nil && CheckWatchdog(n.Watchdog) != nil {
-			bad("rule 12", "node %s: %v", n.Name, CheckWatchdog(n.Watchdog))
+			violate("rule 12", "node %s: %v", n.Name, CheckWatchdog(n.Watchdog))
 		}
 		if g := n.Guard; g != nil && (n.Watchdog == nil || g.Since == 0 || g.Since > s.Index || g.Longest < n.Watchdog.Longest || (g.Held && !n.Watchdog.Held)) {
-			bad("rule 12", "node %s: the watchdog settings in effect are not covered by those that it reported", n.Name)
+			violate("rule 12", "node %s: the watchdog settings in effect are not covered by those that it reported", n.Name)
 		}
 	}
 }
@@ -49,25 +49,25 @@ func checkWatchdogs(s State, bad func(rule, f string, a ...any)) {
 // itself, and what an intent pinned never changes.
 func checkStepWatchdogs(old, new State, cmd Command) []Violation {
 	var v []Violation
-	bad := func(rule, f string, a ...any) { v = append(v, Violation{rule, fmt.Sprintf(f, a...)}) }
+	violate := func(rule, f string, a ...any) { v = append(v, Violation{rule, fmt.Sprintf(f, a...)}) }
 	for i := range old.Nodes {
 		o := &old.Nodes[i]
 		n := new.Node(o.Name)
-		if n == nil || n.Guard == nil || n.Up.Boot != o.Up.Boot || len(old.Owned(o.Name, o.Up.Boot)) == 0 || n.Watchdog.Armed {
+		if n == nil || n.Guard == nil || n.Up.Boot != o.Up.Boot || len(old.OwnedGroups(o.Name, o.Up.Boot)) == 0 || n.Watchdog.Armed {
 			continue
 		}
 		switch {
 		case o.Guard == nil:
-			bad("rule 12", "the watchdog of owner %s became valid for fencing through %T without a report that it is armed", o.Name, cmd)
+			violate("rule 12", "the watchdog of owner %s became valid for fencing through %T without a report that it is armed", o.Name, cmd)
 		case n.Guard.Longest < o.Guard.Longest || (n.Guard.Held && !o.Guard.Held) || n.Guard.Since != o.Guard.Since:
-			bad("rule 12", "the watchdog settings that may still be armed on owner %s were reduced by %T: from %+v to %+v", o.Name, cmd, *o.Guard, *n.Guard)
+			violate("rule 12", "the watchdog settings that may still be armed on owner %s were reduced by %T: from %+v to %+v", o.Name, cmd, *o.Guard, *n.Guard)
 		}
 	}
 	for i := range new.Fences {
 		n := &new.Fences[i]
 		o := old.Fence(n.ID)
 		if o != nil && (n.Bound != o.Bound || n.BoundDrain != o.BoundDrain || n.TickIndex != o.TickIndex || n.WatchdogAny != o.WatchdogAny || !reflect.DeepEqual(n.Watchdog, o.Watchdog)) {
-			bad("rule 11", "the values that fence %d recorded when it began were changed by %T", n.ID, cmd)
+			violate("rule 11", "the values that fence %d recorded when it began were changed by %T", n.ID, cmd)
 		}
 	}
 	return v

@@ -13,29 +13,29 @@ func scriptClaims(s *ScriptResource) []Claim {
 	name := path.Base(s.Path)
 	switch {
 	case path.Base(path.Dir(s.Path)) == "init.d":
-		return []Claim{{What: onUnit + strings.TrimSuffix(name, ".sh") + ".service"}}
+		return []Claim{{What: unitPrefix + strings.TrimSuffix(name, ".sh") + ".service"}}
 	case len(s.Args) == 0:
 		return nil
 	}
 	switch name {
 	case "IPaddr", "IPaddr2", "IPv6addr":
 		return addressClaims(s.Args[0])
-	case mounter:
-		return sourceClaims(s.Args[0], len(s.Args) > 3 && readOnly(s.Args[3]))
+	case filesystemAgent:
+		return mountSourceClaims(s.Args[0], len(s.Args) > 3 && isReadOnly(s.Args[3]))
 	case "LVM":
-		return []Claim{{What: onVolumes + path.Base(s.Args[0])}}
+		return []Claim{{What: volumeGroupPrefix + path.Base(s.Args[0])}}
 	case "drbddisk", "drbdupper":
-		return []Claim{{What: onDRBD + s.Args[0]}}
+		return []Claim{{What: drbdPrefix + s.Args[0]}}
 	}
 	var out []Claim
 	for _, a := range s.Args {
-		out = append(out, namedDevices(a)...)
+		out = append(out, deviceClaimsInText(a)...)
 	}
 	return out
 }
 
-// mounter is the agent, and the script of Heartbeat, that mounts a file system.
-const mounter = "Filesystem"
+// filesystemAgent is the agent, and the script of Heartbeat, that mounts a file system.
+const filesystemAgent = "Filesystem"
 
 // param is the value of a parameter, "" where it is not given.
 func (o *OCFResource) param(name string) string {
@@ -45,8 +45,8 @@ func (o *OCFResource) param(name string) string {
 	return ""
 }
 
-// dataParams are parameters of agents that name the directory of a program's data.
-var dataParams = []string{"datadir", "data_dir", "pgdata", "dbpath", "db_path"}
+// dataDirParams are parameters of agents that name the directory of a program's data.
+var dataDirParams = []string{"datadir", "data_dir", "pgdata", "dbpath", "db_path"}
 
 // agentClaims are what the parameters of an OCF agent say that it uses. Those of agents that are not known here count
 // where they name a device or the directory of a database.
@@ -55,21 +55,21 @@ func agentClaims(o *OCFResource) []Claim {
 	for _, p := range o.Params {
 		switch v := p.Value; {
 		case v == "":
-		case o.Agent == mounter && p.Name == "device":
-			out = append(out, sourceClaims(v, readOnly(o.param("options")))...)
+		case o.Agent == filesystemAgent && p.Name == "device":
+			out = append(out, mountSourceClaims(v, isReadOnly(o.param("options")))...)
 		case strings.HasPrefix(o.Agent, "IP") && (p.Name == "ip" || p.Name == "ipv6addr"):
 			out = append(out, addressClaims(v)...)
 		case p.Name == "vgname" || p.Name == "volgrpname": // of one group two volumes may be activated on two nodes
 			lv := o.param("lvname")
-			if out = append(out, Claim{What: onVolumes + v, Shared: lv != ""}); lv != "" {
-				out = append(out, Claim{What: onDevice + logicalVolume(v, lv)})
+			if out = append(out, Claim{What: volumeGroupPrefix + v, Shared: lv != ""}); lv != "" {
+				out = append(out, Claim{What: devicePrefix + logicalVolumePath(v, lv)})
 			}
 		case p.Name == "drbd_resource":
-			out = append(out, Claim{What: onDRBD + v})
-		case slices.Contains(dataParams, p.Name) && strings.HasPrefix(v, "/"):
-			out = append(out, Claim{What: onDirectory + path.Clean(v)})
+			out = append(out, Claim{What: drbdPrefix + v})
+		case slices.Contains(dataDirParams, p.Name) && strings.HasPrefix(v, "/"):
+			out = append(out, Claim{What: directoryPrefix + path.Clean(v)})
 		default:
-			out = append(out, namedDevices(v)...)
+			out = append(out, deviceClaimsInText(v)...)
 		}
 	}
 	return out
@@ -82,33 +82,33 @@ func addressClaims(s string) []Claim {
 	if err != nil {
 		return nil
 	}
-	return []Claim{{What: onAddress + a.Unmap().String()}}
+	return []Claim{{What: addressPrefix + a.Unmap().String()}}
 }
 
-// diskKinds begin the names of disks directly below /dev, and diskDirs are directories of nothing but disks.
+// diskNamePrefixes begin the names of disks directly below /dev, and diskDirs are directories of nothing but disks.
 var (
-	diskKinds = []string{
+	diskNamePrefixes = []string{
 		"bcache", "dasd", "dm-", "drbd", "hd", "loop", "md", "mmcblk", "nbd", "nvme", "pmem", "rbd", "sd", "vd", "xvd",
 		"zd",
 	}
 	diskDirs = []string{"block", "disk", "drbd", "mapper", "md", "rbd", "zvol"}
 )
 
-// namesDisk reports whether a path below /dev is that of a disk or a volume, and not of a terminal, a watchdog or the
+// isDiskName reports whether a path below /dev is that of a disk or a volume, and not of a terminal, a watchdog or the
 // like.
-func namesDisk(name string) bool {
+func isDiskName(name string) bool {
 	dir, rest, inside := strings.Cut(name, "/")
 	if !inside {
-		return slices.ContainsFunc(diskKinds, func(k string) bool { return strings.HasPrefix(name, k) })
+		return slices.ContainsFunc(diskNamePrefixes, func(k string) bool { return strings.HasPrefix(name, k) })
 	}
-	return slices.Contains(diskDirs, dir) || !slices.Contains(devDirs, dir) && !strings.Contains(rest, "/")
+	return slices.Contains(diskDirs, dir) || !slices.Contains(nonLVMDirs, dir) && !strings.Contains(rest, "/")
 }
 
-// namedDevices are the disks that a text names, with blanks between them.
-func namedDevices(text string) []Claim {
+// deviceClaimsInText are the disks that a text names, with blanks between them.
+func deviceClaimsInText(text string) []Claim {
 	var out []Claim
 	for _, w := range strings.Fields(text) {
-		if name, ok := strings.CutPrefix(path.Clean(w), "/dev/"); ok && namesDisk(name) {
+		if name, ok := strings.CutPrefix(path.Clean(w), "/dev/"); ok && isDiskName(name) {
 			out = append(out, deviceClaims(w)...)
 		}
 	}

@@ -10,11 +10,11 @@ import (
 	"github.com/picket-ha/picket/consensus/state"
 )
 
-func disk(device, options string) state.ResourceConfig {
+func filesystemResource(device, options string) state.ResourceConfig {
 	return state.ResourceConfig{Filesystem: &state.FilesystemResource{Device: device, Options: options}}
 }
 
-func agent(name string, params ...string) state.ResourceConfig {
+func ocfResource(name string, params ...string) state.ResourceConfig {
 	o := &state.OCFResource{Provider: "heartbeat", Agent: name}
 	for _, p := range params {
 		k, v, _ := strings.Cut(p, ":=")
@@ -23,15 +23,15 @@ func agent(name string, params ...string) state.ResourceConfig {
 	return state.ResourceConfig{OCF: o}
 }
 
-func script(path, style string, args ...string) state.ResourceConfig {
+func scriptResource(path, style string, args ...string) state.ResourceConfig {
 	return state.ResourceConfig{Script: &state.ScriptResource{Path: path, Style: style, Args: args}}
 }
 
-func address(p, nic string) state.ResourceConfig {
+func ipResource(p, nic string) state.ResourceConfig {
 	return state.ResourceConfig{IP: &state.IPResource{Prefix: netip.MustParsePrefix(p), Interface: nic}}
 }
 
-func unit(name string) state.ResourceConfig {
+func systemdResource(name string) state.ResourceConfig {
 	return state.ResourceConfig{Systemd: &state.SystemdResource{Unit: name}}
 }
 
@@ -42,59 +42,59 @@ func TestClaims(t *testing.T) {
 		a, b state.ResourceConfig
 		same bool
 	}{
-		{disk("/dev/vdb", ""), disk("/dev/vdb", "ro"), true},
-		{disk("/dev/vdb", ""), disk("/dev/vdc", ""), false},
-		{disk("UUID=0F1e-22", ""), disk("/dev/disk/by-uuid/0f1E-22", ""), true},
-		{disk("LABEL=data", ""), disk("/dev/disk/by-label/data", ""), true},
-		{disk("LABEL=data", ""), disk("LABEL=Data", ""), false},
-		{disk("LABEL=data", ""), disk("UUID=data", ""), false},
-		{disk("/dev/my-vg/l-v", ""), disk("/dev/mapper/my--vg-l--v", ""), true},
-		{disk("/dev/my/vg-lv", ""), disk("/dev/mapper/my-vg-lv", ""), false},
-		{disk("/dev/vg/lv", ""), disk("/dev/disk/by-id/dm-name-vg-lv", ""), true},
-		{disk("/dev/sdb1", ""), disk("/dev/sdb", ""), true},
-		{disk("/dev/sdb1", ""), disk("/dev/sdb2", ""), false},
-		{disk("/dev/nvme0n1p2", ""), disk("/dev/nvme0n1", ""), true},
-		{disk("/dev/nvme0n1", ""), disk("/dev/nvme0n2", ""), false},
-		{disk("/dev/disk/by-id/wwn-0x5-part1", ""), disk("/dev/disk/by-id/wwn-0x5", ""), true},
-		{disk("/dev/disk/by-id/wwn-0x5", ""), disk("/dev/disk/by-id/wwn-0x51", ""), false},
-		{disk("nas:/export/", "ro"), disk("NAS:/export", "ro,hard"), false},
-		{disk("nas:/export/", "ro"), disk("NAS:/export", "ro,rw"), true},
-		{disk("[fd00::1]:/export", ""), disk("fd00::1:/export", ""), true},
-		{disk("nas:/a", ""), disk("nas:/b", ""), false},
-		{address("10.0.0.1/24", "eth0"), address("10.0.0.1/16", "eth1"), true},
-		{address("10.0.0.1/24", "eth0"), agent("IPaddr2", "ip:=10.0.0.1", "cidr_netmask:=24"), true},
-		{address("10.0.0.1/24", "eth0"), script(hb+"IPaddr", state.StyleHeartbeat, "10.0.0.1/24/eth0"), true},
-		{address("10.0.0.1/24", "eth0"), address("10.0.0.10/24", "eth0"), false},
-		{unit("nginx.service"), script("/etc/init.d/nginx", state.StyleLSB), true},
-		{unit("nginx.service"), script("/etc/picket/scripts/nginx", state.StyleLSB), false},
-		{unit("db@1.service"), unit("db@2.service"), false},
-		{disk("/dev/vdb", ""), agent("Filesystem", "device:=/dev/vdb", "directory:=/srv"), true},
-		{disk("UUID=7", ""), agent("Filesystem", "device:=-U 7"), true},
-		{disk("nas:/a", "ro"), agent("Filesystem", "device:=nas:/a", "options:=ro"), false},
-		{disk("/dev/md1", ""), agent("Raid1", "raiddev:=/dev/md1"), true},
-		{disk("/dev/vdb", ""), script(hb+"Filesystem", state.StyleHeartbeat, "/dev/vdb", "/srv", "ext4"), true},
-		{disk("/dev/vg/a", ""), agent("LVM-activate", "vgname:=vg", "lvname:=a"), true},
-		{agent("LVM-activate", "vgname:=vg", "lvname:=a"), agent("LVM-activate", "vgname:=vg", "lvname:=b"), false},
-		{agent("LVM-activate", "vgname:=vg", "lvname:=a"), agent("LVM-activate", "vgname:=vg"), true},
-		{agent("LVM-activate", "vgname:=vg"), script(hb+"LVM", state.StyleHeartbeat, "/dev/vg"), true},
-		{agent("drbd", "drbd_resource:=r0"), script(hb+"drbddisk", state.StyleHeartbeat, "r0"), true},
-		{agent("mysql", "datadir:=/srv/db/", "log:=/dev/null"), agent("mariadb", "datadir:=/srv/db"), true},
-		{agent("ZFS", "importargs:=-d /dev/disk/by-id/"), agent("ZFS", "importargs:=-d /dev/disk/by-id"), false},
-		{agent("x", "in:=/dev/disk/by-uuid/ /dev/drbd/by-res"), agent("y", "in:=/dev/drbd/by-res /dev/disk/by-uuid"), false},
-		{agent("ZFS", "importargs:=-d /dev/disk/by-id/wwn-0x5"), disk("/dev/disk/by-id/wwn-0x5", ""), true},
-		{agent("x", "log:=/dev/null"), agent("y", "log:=/dev/null"), false},
-		{agent("docker", "run_opts:=--device /dev/fuse"), agent("podman", "run_opts:=--device /dev/fuse"), false},
-		{agent("x", "card:=/dev/dri/card0"), agent("y", "card:=/dev/dri/card0"), false},
-		{agent("iSCSILogicalUnit", "path:=/dev/vg/a"), disk("/dev/mapper/vg-a", ""), true},
+		{filesystemResource("/dev/vdb", ""), filesystemResource("/dev/vdb", "ro"), true},
+		{filesystemResource("/dev/vdb", ""), filesystemResource("/dev/vdc", ""), false},
+		{filesystemResource("UUID=0F1e-22", ""), filesystemResource("/dev/disk/by-uuid/0f1E-22", ""), true},
+		{filesystemResource("LABEL=data", ""), filesystemResource("/dev/disk/by-label/data", ""), true},
+		{filesystemResource("LABEL=data", ""), filesystemResource("LABEL=Data", ""), false},
+		{filesystemResource("LABEL=data", ""), filesystemResource("UUID=data", ""), false},
+		{filesystemResource("/dev/my-vg/l-v", ""), filesystemResource("/dev/mapper/my--vg-l--v", ""), true},
+		{filesystemResource("/dev/my/vg-lv", ""), filesystemResource("/dev/mapper/my-vg-lv", ""), false},
+		{filesystemResource("/dev/vg/lv", ""), filesystemResource("/dev/disk/by-id/dm-name-vg-lv", ""), true},
+		{filesystemResource("/dev/sdb1", ""), filesystemResource("/dev/sdb", ""), true},
+		{filesystemResource("/dev/sdb1", ""), filesystemResource("/dev/sdb2", ""), false},
+		{filesystemResource("/dev/nvme0n1p2", ""), filesystemResource("/dev/nvme0n1", ""), true},
+		{filesystemResource("/dev/nvme0n1", ""), filesystemResource("/dev/nvme0n2", ""), false},
+		{filesystemResource("/dev/disk/by-id/wwn-0x5-part1", ""), filesystemResource("/dev/disk/by-id/wwn-0x5", ""), true},
+		{filesystemResource("/dev/disk/by-id/wwn-0x5", ""), filesystemResource("/dev/disk/by-id/wwn-0x51", ""), false},
+		{filesystemResource("nas:/export/", "ro"), filesystemResource("NAS:/export", "ro,hard"), false},
+		{filesystemResource("nas:/export/", "ro"), filesystemResource("NAS:/export", "ro,rw"), true},
+		{filesystemResource("[fd00::1]:/export", ""), filesystemResource("fd00::1:/export", ""), true},
+		{filesystemResource("nas:/a", ""), filesystemResource("nas:/b", ""), false},
+		{ipResource("10.0.0.1/24", "eth0"), ipResource("10.0.0.1/16", "eth1"), true},
+		{ipResource("10.0.0.1/24", "eth0"), ocfResource("IPaddr2", "ip:=10.0.0.1", "cidr_netmask:=24"), true},
+		{ipResource("10.0.0.1/24", "eth0"), scriptResource(hb+"IPaddr", state.StyleHeartbeat, "10.0.0.1/24/eth0"), true},
+		{ipResource("10.0.0.1/24", "eth0"), ipResource("10.0.0.10/24", "eth0"), false},
+		{systemdResource("nginx.service"), scriptResource("/etc/init.d/nginx", state.StyleLSB), true},
+		{systemdResource("nginx.service"), scriptResource("/etc/picket/scripts/nginx", state.StyleLSB), false},
+		{systemdResource("db@1.service"), systemdResource("db@2.service"), false},
+		{filesystemResource("/dev/vdb", ""), ocfResource("Filesystem", "device:=/dev/vdb", "directory:=/srv"), true},
+		{filesystemResource("UUID=7", ""), ocfResource("Filesystem", "device:=-U 7"), true},
+		{filesystemResource("nas:/a", "ro"), ocfResource("Filesystem", "device:=nas:/a", "options:=ro"), false},
+		{filesystemResource("/dev/md1", ""), ocfResource("Raid1", "raiddev:=/dev/md1"), true},
+		{filesystemResource("/dev/vdb", ""), scriptResource(hb+"Filesystem", state.StyleHeartbeat, "/dev/vdb", "/srv", "ext4"), true},
+		{filesystemResource("/dev/vg/a", ""), ocfResource("LVM-activate", "vgname:=vg", "lvname:=a"), true},
+		{ocfResource("LVM-activate", "vgname:=vg", "lvname:=a"), ocfResource("LVM-activate", "vgname:=vg", "lvname:=b"), false},
+		{ocfResource("LVM-activate", "vgname:=vg", "lvname:=a"), ocfResource("LVM-activate", "vgname:=vg"), true},
+		{ocfResource("LVM-activate", "vgname:=vg"), scriptResource(hb+"LVM", state.StyleHeartbeat, "/dev/vg"), true},
+		{ocfResource("drbd", "drbd_resource:=r0"), scriptResource(hb+"drbddisk", state.StyleHeartbeat, "r0"), true},
+		{ocfResource("mysql", "datadir:=/srv/db/", "log:=/dev/null"), ocfResource("mariadb", "datadir:=/srv/db"), true},
+		{ocfResource("ZFS", "importargs:=-d /dev/disk/by-id/"), ocfResource("ZFS", "importargs:=-d /dev/disk/by-id"), false},
+		{ocfResource("x", "in:=/dev/disk/by-uuid/ /dev/drbd/by-res"), ocfResource("y", "in:=/dev/drbd/by-res /dev/disk/by-uuid"), false},
+		{ocfResource("ZFS", "importargs:=-d /dev/disk/by-id/wwn-0x5"), filesystemResource("/dev/disk/by-id/wwn-0x5", ""), true},
+		{ocfResource("x", "log:=/dev/null"), ocfResource("y", "log:=/dev/null"), false},
+		{ocfResource("docker", "run_opts:=--device /dev/fuse"), ocfResource("podman", "run_opts:=--device /dev/fuse"), false},
+		{ocfResource("x", "card:=/dev/dri/card0"), ocfResource("y", "card:=/dev/dri/card0"), false},
+		{ocfResource("iSCSILogicalUnit", "path:=/dev/vg/a"), filesystemResource("/dev/mapper/vg-a", ""), true},
 	} {
 		c.a.ID, c.b.ID = "a", "b"
 		theirs := c.b.Claims()
-		clash := func(x state.Claim) bool { return slices.ContainsFunc(theirs, x.Against) }
+		clash := func(x state.Claim) bool { return slices.ContainsFunc(theirs, x.ConflictsWith) }
 		same := slices.ContainsFunc(c.a.Claims(), clash)
 		if same != c.same {
 			t.Errorf("%v and %v: one thing: %t, not %t", c.a.Claims(), theirs, same, c.same)
 		}
-		if found, want := givesTwice(c.a, c.b), state.Clash(&c.a, &c.b); (found == nil) != (want == "") {
+		if found, want := doubleGrantViolations(c.a, c.b), state.ConflictingClaim(&c.a, &c.b); (found == nil) != (want == "") {
 			t.Errorf("%v and %v: a step that gives both breaks %q, and is told: %v", c.a.Claims(), theirs, want, found)
 		}
 	}
@@ -102,18 +102,18 @@ func TestClaims(t *testing.T) {
 
 // TestDirectoryOfDevices: nodes of format 7 keep it for one group, so all do until format 8 is in force.
 func TestDirectoryOfDevices(t *testing.T) {
-	a, b := agent("ZFS", "importargs:=-d /dev/disk/by-id"), agent("ZFS", "importargs:=-d /dev/disk/by-id")
+	a, b := ocfResource("ZFS", "importargs:=-d /dev/disk/by-id"), ocfResource("ZFS", "importargs:=-d /dev/disk/by-id")
 	a.ID, b.ID = "a", "b"
 	s := state.State{Groups: []state.Group{{Name: "a", Epoch: 2, Held: []state.ResourceConfig{a}}}}
 	for s.Format = 7; s.Format <= 8; s.Format++ {
-		if why := s.Reserved().Keeps(&s, "b", &b); why.IsZero() != (s.Format == 8) {
+		if why := s.Reserved().ConflictReason(&s, "b", &b); why.IsZero() != (s.Format == 8) {
 			t.Errorf("format %d: %v", s.Format, why)
 		}
 	}
 }
 
-// givesTwice is what CheckStep says to a grant of one resource while another group's owner has the other.
-func givesTwice(a, b state.ResourceConfig) (out []state.Violation) {
+// doubleGrantViolations is what CheckStep says to a grant of one resource while another group's owner has the other.
+func doubleGrantViolations(a, b state.ResourceConfig) (out []state.Violation) {
 	n := state.Node{Name: "n1", Up: ids.Incarnation{Node: "n1", Boot: "b", Gen: 1}}
 	before := state.State{Format: state.Format, Index: 2, Nodes: []state.Node{n}, Groups: []state.Group{
 		{Name: "a"}, {Name: "b", Owner: n.Up, Epoch: 2, LastEpoch: 2, Held: []state.ResourceConfig{b}}}}

@@ -18,44 +18,44 @@ type Addition struct {
 }
 
 // apply takes the owner's word on an added resource: it runs, or why it does not.
-func (cmd Addition) apply(c ctx) Result {
-	if r := c.owns(cmd.Group, cmd.Inc, cmd.Epoch); !r.OK() {
+func (cmd Addition) apply(c applyContext) Result {
+	if r := c.requireOwner(cmd.Group, cmd.Inc, cmd.Epoch); !r.OK() {
 		return r
 	}
-	if c.s.Group(cmd.Group).Tells(cmd) {
+	if c.s.Group(cmd.Group).ReflectsAddition(cmd) {
 		return refuse(reason.RefusedStale, "node", string(cmd.Inc.Node))
 	}
-	g := c.group(cmd.Group)
+	g := c.mutableGroup(cmd.Group)
 	g.Added = slices.Clone(g.Added)
 	if cmd.Why != "" {
-		g.AddedAs(cmd.Resource).Why = clip(cmd.Why)
+		g.FindAdded(cmd.Resource).Why = clip(cmd.Why)
 		return Result{}
 	}
-	g.Added = orNil(slices.DeleteFunc(g.Added, func(a Added) bool { return a.Resource == cmd.Resource }))
+	g.Added = nilIfEmpty(slices.DeleteFunc(g.Added, func(a AddedResource) bool { return a.Resource == cmd.Resource }))
 	return Result{}
 }
 
-func (cmd Addition) what() string { return "added resource of group " + string(cmd.Group) }
+func (cmd Addition) describe() string { return "added resource of group " + string(cmd.Group) }
 
-func (cmd Addition) news(*State, uint64) News {
+func (cmd Addition) event(*State, uint64) Event {
 	if cmd.Why != "" {
-		return ofGroup(cmd.Group, reason.Reason{},
+		return groupEvent(cmd.Group, reason.Reason{},
 			"new resource %s of group %s failed to start on %s: %s; the group keeps running without it",
 			cmd.Resource, cmd.Group, cmd.Inc.Node, cmd.Why)
 	}
-	return ofGroup(cmd.Group, reason.Reason{}, "new resource %s of group %s is running on %s", cmd.Resource,
+	return groupEvent(cmd.Group, reason.Reason{}, "new resource %s of group %s is running on %s", cmd.Resource,
 		cmd.Group, cmd.Inc.Node)
 }
 
-var _ ofOwner = Addition{}
+var _ ownerReport = Addition{}
 
-func (cmd Addition) word() word                    { return word{cmd.Group, cmd.Inc, cmd.Epoch, 0} }
-func (cmd Addition) shown(_ *State, g *Group) bool { return g.Tells(cmd) }
+func (cmd Addition) ownership() ownershipRef             { return ownershipRef{cmd.Group, cmd.Inc, cmd.Epoch, 0} }
+func (cmd Addition) isReflected(_ *State, g *Group) bool { return g.ReflectsAddition(cmd) }
 
-func (cmd Addition) by(inc ids.Incarnation) Command { cmd.Inc = inc; return cmd }
+func (cmd Addition) withIncarnation(inc ids.Incarnation) Command { cmd.Inc = inc; return cmd }
 
-// Tells reports whether the group shows what an addition says.
-func (g *Group) Tells(cmd Addition) bool {
-	a := g.AddedAs(cmd.Resource)
+// ReflectsAddition reports whether the group shows what an addition says.
+func (g *Group) ReflectsAddition(cmd Addition) bool {
+	a := g.FindAdded(cmd.Resource)
 	return a == nil || (cmd.Why != "" && a.Why == clip(cmd.Why))
 }

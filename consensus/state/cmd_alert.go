@@ -20,24 +20,24 @@ type Alert struct {
 	Items  []AlertItem `json:"items"`
 	More   int         `json:"more,omitempty"`
 	// Begun are the keys of what lasts, with how it is told; Over those of what has ended.
-	Begun []AlertBegun `json:"begun,omitempty"`
-	Over  []string     `json:"over,omitempty"`
-	// Forget are the keys of what has been over for longer than AlertMemory, on the proposer's clock (format 8).
+	Begun []OpenAlertTopic `json:"begun,omitempty"`
+	Over  []string         `json:"over,omitempty"`
+	// Forget are the keys of what has been over for longer than AlertTopicRetention, on the proposer's clock (format 8).
 	Forget []string `json:"forget,omitempty"`
 }
 
-// AlertBegun is something that is told and lasts.
-type AlertBegun struct {
+// OpenAlertTopic is something that is told and lasts.
+type OpenAlertTopic struct {
 	Key  string    `json:"key"`
 	Item AlertItem `json:"item"`
 }
 
-func (cmd Alert) apply(c ctx) Result {
+func (cmd Alert) apply(c applyContext) Result {
 	a := &c.s.Alerts
 	switch {
 	case len(c.s.Config.Alerts) == 0:
 		return refuse(reason.RefusedUnknown, "what", "alert", "name", "without targets")
-	case cmd.After != a.Last() || cmd.Told < a.Told || cmd.Told >= c.index || a.Full() || len(cmd.Items) == 0:
+	case cmd.After != a.LastMessageID() || cmd.Told < a.Told || cmd.Told >= c.index || a.Full() || len(cmd.Items) == 0:
 		return refuse(reason.RefusedOpen, "what", "the alert history", "why", "another alert was recorded first")
 	}
 	m := AlertMessage{ID: c.index, At: c.at, Thread: c.index, Well: cmd.Well, More: max(cmd.More, 0)}
@@ -49,7 +49,7 @@ func (cmd Alert) apply(c ctx) Result {
 			m.More++
 			continue
 		}
-		m.Items = append(m.Items, c.clipItem(i))
+		m.Items = append(m.Items, c.clipAlertItem(i))
 	}
 	for i := range c.s.Config.Alerts {
 		if t := &c.s.Config.Alerts[i]; slices.ContainsFunc(cmd.Items, t.Wants) {
@@ -63,18 +63,18 @@ func (cmd Alert) apply(c ctx) Result {
 		a.Messages = slices.Delete(a.Messages, i, i+1)
 	}
 	was := *a
-	cmd.topics(c, m.Thread)
+	cmd.updateTopics(c, m.Thread)
 	c.closeIncidents(&was)
 	return Result{}
 }
 
-// topics notes what has begun and what is over, and forgets what was over long ago.
-func (cmd Alert) topics(c ctx, thread uint64) {
+// updateTopics notes what has begun and what is over, and forgets what was over long ago.
+func (cmd Alert) updateTopics(c applyContext, thread uint64) {
 	list := slices.DeleteFunc(slices.Clone(c.s.Alerts.Topics), func(t AlertTopic) bool {
-		if c.knows(8) {
+		if c.formatEnabled(8) {
 			return t.Thread == 0 && slices.Contains(cmd.Forget, t.Key)
 		}
-		return t.Thread == 0 && c.at-t.Over > AlertMemory.Milliseconds()
+		return t.Thread == 0 && c.at-t.Over > AlertTopicRetention.Milliseconds()
 	})
 	at := func(key string) (int, bool) {
 		return slices.BinarySearchFunc(list, key, func(t AlertTopic, k string) int { return cmpString(t.Key, k) })
@@ -98,25 +98,25 @@ func (cmd Alert) topics(c ctx, thread uint64) {
 			t.Thread, t.Over = thread, 0
 			t.Times++
 		}
-		t.Item, t.Stale = c.clipItem(b.Item), false
+		t.Item, t.Stale = c.clipAlertItem(b.Item), false
 	}
 	for _, key := range cmd.Over {
 		if i, known := at(clip(key)); known && list[i].Thread != 0 {
 			list[i].Thread, list[i].Over = 0, max(c.at, 1)
 		}
 	}
-	c.s.Alerts.Topics = orNil(list)
+	c.s.Alerts.Topics = nilIfEmpty(list)
 }
 
-// clipItem bounds what came with an entry.
-func (c ctx) clipItem(i AlertItem) AlertItem {
+// clipAlertItem bounds what came with an entry.
+func (c applyContext) clipAlertItem(i AlertItem) AlertItem {
 	i.Kind, i.Code = clip(i.Kind), reason.Code(clip(string(i.Code)))
 	i.Text, i.Action, i.Subject, i.Node = clip(i.Text), clip(i.Action), clip(i.Subject), ids.Node(clip(string(i.Node)))
-	most := maxAlertGroups
-	if !c.knows(8) {
-		most = fewAlertGroups
+	limit := maxAlertGroups
+	if !c.formatEnabled(8) {
+		limit = maxAlertGroupsBeforeFormat8
 	}
-	i.Groups = i.Groups[:min(len(i.Groups), most)]
+	i.Groups = i.Groups[:min(len(i.Groups), limit)]
 	i.Groups = slices.Clone(i.Groups)
 	for j, g := range i.Groups {
 		i.Groups[j] = ids.Group(clip(string(g)))
@@ -124,9 +124,9 @@ func (c ctx) clipItem(i AlertItem) AlertItem {
 	return i
 }
 
-func (Alert) what() string { return unnamed }
+func (Alert) describe() string { return genericDescription }
 
-func (cmd Alert) news(_ *State, index uint64) News {
-	over := map[bool]string{true: "resolved: "}[cmd.Items[0].Kind == AlertOver]
-	return News{Kind: "alert", Text: "alert " + itoa(index) + ": " + over + cmd.Items[0].Text}
+func (cmd Alert) event(_ *State, index uint64) Event {
+	over := map[bool]string{true: "resolved: "}[cmd.Items[0].Kind == AlertResolved]
+	return Event{Kind: "alert", Text: "alert " + itoa(index) + ": " + over + cmd.Items[0].Text}
 }

@@ -16,7 +16,7 @@ type Alerted struct {
 	By  ids.Node `json:"by"`
 }
 
-func (cmd Alerted) apply(c ctx) Result {
+func (cmd Alerted) apply(c applyContext) Result {
 	a := &c.s.Alerts
 	i := slices.IndexFunc(a.Messages, func(m AlertMessage) bool { return m.ID == cmd.Message })
 	j := -1
@@ -42,17 +42,17 @@ func (cmd Alerted) apply(c ctx) Result {
 	return Result{}
 }
 
-func (Alerted) what() string { return unnamed }
+func (Alerted) describe() string { return genericDescription }
 
-func (cmd Alerted) news(*State, uint64) News {
+func (cmd Alerted) event(*State, uint64) Event {
 	if cmd.Why == "" {
-		return News{
+		return Event{
 			Kind: "alert",
-			Text: "alert " + itoa(cmd.Message) + " was sent by " + string(cmd.By) + " to " + HideTargets(cmd.Target),
+			Text: "alert " + itoa(cmd.Message) + " was sent by " + string(cmd.By) + " to " + RedactTargets(cmd.Target),
 		}
 	}
-	return News{
+	return Event{
 		Kind:   "alert",
-		Reason: reason.New(reason.AlertGivenUp, "target", HideTargets(cmd.Target), "alert", itoa(cmd.Message), "why", cmd.Why),
+		Reason: reason.New(reason.AlertGivenUp, "target", RedactTargets(cmd.Target), "alert", itoa(cmd.Message), "why", cmd.Why),
 	}
 }

@@ -26,10 +26,10 @@ func (a Attribute) compare(b Attribute) int {
 	return cmp.Or(cmp.Compare(a.Node, b.Node), cmp.Compare(a.Name, b.Name), cmp.Compare(a.Boot, b.Boot))
 }
 
-// Holds reports whether an attribute is still valid: its boot is its node's newest, and not condemned.
-func (s *State) Holds(a Attribute) bool {
+// IsAttributeValid reports whether an attribute is still valid: its boot is its node's newest, and not condemned.
+func (s *State) IsAttributeValid(a Attribute) bool {
 	n := s.Node(a.Node)
-	return a.Boot == "" || n != nil && n.Up.Boot == a.Boot && !s.IsCondemned(a.Node, a.Boot)
+	return a.Boot == "" || n != nil && n.Up.Boot == a.Boot && !s.IsMarkedForFencing(a.Node, a.Boot)
 }
 
 // AttributeSet sets or deletes an attribute for an agent on a node.
@@ -39,21 +39,21 @@ type AttributeSet struct {
 	Delete    bool            `json:"delete,omitempty"`
 }
 
-func (cmd AttributeSet) apply(c ctx) Result {
+func (cmd AttributeSet) apply(c applyContext) Result {
 	a := cmd.Attribute
 	switch n := c.s.Node(cmd.By.Node); {
 	case n == nil || n.Up != cmd.By: // one that has left still stops its copies
 		return refuse(reason.RefusedStale, "node", clip(string(cmd.By.Node)))
-	case c.s.IsCondemned(cmd.By.Node, cmd.By.Boot):
+	case c.s.IsMarkedForFencing(cmd.By.Node, cmd.By.Boot):
 		return refuse(reason.RefusedFenced, "node", string(cmd.By.Node))
 	case a.Node != "" && c.s.Node(a.Node) == nil:
 		return refuse(reason.RefusedUnknown, "what", "node", "name", clip(string(a.Node)))
-	case !c.s.Holds(a):
+	case !c.s.IsAttributeValid(a):
 		return refuse(reason.RefusedStale, "node", string(a.Node))
 	case a.Name == "" || len(a.Name) > MaxReason || len(a.Value) > 2*MaxReason || !utf8.ValidString(a.Name) || !utf8.ValidString(a.Value):
 		return refuse(reason.RefusedConfig, "why", "an attribute must have a name of 1 to 512 bytes and a value of at most 1024 bytes, both in UTF-8")
 	}
-	list := without(c.s.Attributes, func(o Attribute) bool { return o.compare(a) == 0 || !c.s.Holds(o) })
+	list := cloneWithout(c.s.Attributes, func(o Attribute) bool { return o.compare(a) == 0 || !c.s.IsAttributeValid(o) })
 	if !cmd.Delete {
 		if len(list) >= MaxAttributes {
 			return refuse(reason.RefusedConfig, "why", "agents have already set the maximum of "+itoa(MaxAttributes)+" attributes")
@@ -65,9 +65,9 @@ func (cmd AttributeSet) apply(c ctx) Result {
 	return Result{}
 }
 
-func (cmd AttributeSet) what() string { return "attribute " + clip(cmd.Attribute.Name) }
+func (cmd AttributeSet) describe() string { return "attribute " + clip(cmd.Attribute.Name) }
 
-func (cmd AttributeSet) news(*State, uint64) News { return News{} }
+func (cmd AttributeSet) event(*State, uint64) Event { return Event{} }
 
 // Author is the only node that may say it.
 func (cmd AttributeSet) Author() ids.Node { return cmd.By.Node }

@@ -22,7 +22,7 @@ type CARotate struct {
 }
 
 // apply also ends what rests on the old CA: join tokens pin it, and the heartbeat keys of the log are sealed under it.
-func (cmd CARotate) apply(c ctx) Result {
+func (cmd CARotate) apply(c applyContext) Result {
 	if b, err := hex.DecodeString(cmd.Fingerprint); err != nil || len(b) != 32 || cmd.Generation != c.s.CA.Generation+1 {
 		return refuse(reason.RefusedConfig,
 			"why", fmt.Sprintf("CA %d does not follow CA %d, or has no fingerprint", cmd.Generation, c.s.CA.Generation))
@@ -35,13 +35,13 @@ func (cmd CARotate) apply(c ctx) Result {
 		}
 	}
 	c.s.CA, c.s.Tokens = cmd.Authority, nil
-	c.s.Keys = c.ring()
+	c.s.Keys = c.cloneKeyRing()
 	c.s.Keys.Due = true
 	return Result{}
 }
 
-func (CARotate) what() string { return "replacement of the CA" }
+func (CARotate) describe() string { return "replacement of the CA" }
 
-func (cmd CARotate) news(*State, uint64) News {
-	return ofNode("", "the cluster's CA was replaced by %s; the new one has the fingerprint %s", cmd.Operator, cmd.Fingerprint)
+func (cmd CARotate) event(*State, uint64) Event {
+	return nodeEvent("", "the cluster's CA was replaced by %s; the new one has the fingerprint %s", cmd.Operator, cmd.Fingerprint)
 }

@@ -16,53 +16,53 @@ type ClaimDisk struct {
 	Disks []Disk          `json:"disks"`
 }
 
-func (cmd ClaimDisk) apply(c ctx) Result {
-	if r := c.owns(cmd.Group, cmd.Inc, cmd.Epoch); !r.OK() {
+func (cmd ClaimDisk) apply(c applyContext) Result {
+	if r := c.requireOwner(cmd.Group, cmd.Inc, cmd.Epoch); !r.OK() {
 		return r
 	}
 	if len(cmd.Disks) == 0 {
 		return refuse(reason.RefusedConfig, "why", "the request claims no disk")
 	}
-	g := c.group(cmd.Group)
+	g := c.mutableGroup(cmd.Group)
 	g.Disks = slices.Clone(g.Disks)
-	refused, some := Result{}, false
+	refused, anyClaimed := Result{}, false
 	for _, d := range cmd.Disks { // one that cannot be claimed keeps no other from it
-		if r := c.claimOne(g, d); !r.OK() {
+		if r := c.claimDisk(g, d); !r.OK() {
 			refused = r
 			continue
 		}
-		some = true
+		anyClaimed = true
 	}
-	if some {
+	if anyClaimed {
 		return Result{}
 	}
 	return refused
 }
 
-func (cmd ClaimDisk) what() string { return "claim of disks for group " + string(cmd.Group) }
+func (cmd ClaimDisk) describe() string { return "claim of disks for group " + string(cmd.Group) }
 
-// news tells only of a disk that has to be waited for.
-func (cmd ClaimDisk) news(s *State, _ uint64) News {
+// event tells only of a disk that has to be waited for.
+func (cmd ClaimDisk) event(s *State, _ uint64) Event {
 	if g := s.Group(cmd.Group); g != nil {
-		if r := s.DiskKept(g); !r.IsZero() {
-			return ofGroup(cmd.Group, r, "")
+		if r := s.DiskWaitReason(g); !r.IsZero() {
+			return groupEvent(cmd.Group, r, "")
 		}
 	}
-	return News{}
+	return Event{}
 }
 
-var _ ofOwner = ClaimDisk{}
+var _ ownerReport = ClaimDisk{}
 
-func (cmd ClaimDisk) word() word { return word{cmd.Group, cmd.Inc, cmd.Epoch, 0} }
+func (cmd ClaimDisk) ownership() ownershipRef { return ownershipRef{cmd.Group, cmd.Inc, cmd.Epoch, 0} }
 
-// shown reports whether the log has an answer for every one of the disks.
-func (cmd ClaimDisk) shown(_ *State, g *Group) bool {
-	return !slices.ContainsFunc(cmd.Disks, func(d Disk) bool { return g.Claimed(d) == nil && g.Mounts(d) })
+// isReflected reports whether the log has an answer for every one of the disks.
+func (cmd ClaimDisk) isReflected(_ *State, g *Group) bool {
+	return !slices.ContainsFunc(cmd.Disks, func(d Disk) bool { return g.ClaimedDisk(d) == nil && g.MayHaveMounted(d) })
 }
 
-func (cmd ClaimDisk) by(inc ids.Incarnation) Command { cmd.Inc = inc; return cmd }
+func (cmd ClaimDisk) withIncarnation(inc ids.Incarnation) Command { cmd.Inc = inc; return cmd }
 
-func (c ctx) claimOne(g *Group, d Disk) Result {
+func (c applyContext) claimDisk(g *Group, d Disk) Result {
 	same := 0
 	for i := range g.Disks {
 		if g.Disks[i].Resource == d.Resource {
@@ -70,14 +70,14 @@ func (c ctx) claimOne(g *Group, d Disk) Result {
 		}
 	}
 	switch {
-	case g.Claimed(d) != nil:
+	case g.ClaimedDisk(d) != nil:
 		return refuse(reason.RefusedExists, "what", "a claim on disk", "name", clip(d.Device))
-	case !g.Mounts(d):
+	case !g.MayHaveMounted(d):
 		return refuse(reason.RefusedStale, "node", string(g.Owner.Node))
-	case same >= maxDisks || len(d.Claims) == 0 || len(d.Claims) > maxDiskClaims || slices.ContainsFunc(d.Claims, bad):
+	case same >= maxDisksPerResource || len(d.Claims) == 0 || len(d.Claims) > maxDiskClaims || slices.ContainsFunc(d.Claims, isInvalidClaim):
 		return refuse(reason.RefusedConfig, "why", "a disk has too many claims, or a claim is not valid text")
 	}
-	d.Waits = c.s.Reserved().taken(g.Name, d.Claims)
+	d.Waits = c.s.Reserved().conflictingGroup(g.Name, d.Claims)
 	g.Disks = append(g.Disks, d)
 	return Result{}
 }

@@ -11,15 +11,15 @@ type Cleanup struct {
 	Operator string    `json:"operator"`
 }
 
-func (cmd Cleanup) apply(c ctx) Result {
-	g := c.group(cmd.Group)
+func (cmd Cleanup) apply(c applyContext) Result {
+	g := c.mutableGroup(cmd.Group)
 	if g == nil {
 		return refuse(reason.RefusedUnknown, "what", "group", "name", string(cmd.Group))
 	}
-	g.returns("")
+	g.clearEvictionsFrom("")
 	g.Failures = nil
 	g.MoveTo = ""
-	g.MoveTerm = Term{}
+	g.MoveTerm = OverrideExpiry{}
 	g.Bans = nil
 	g.Halted = ""
 	g.HaltedBy = ""
@@ -29,8 +29,8 @@ func (cmd Cleanup) apply(c ctx) Result {
 	return Result{}
 }
 
-func (cmd Cleanup) what() string { return "cleanup of group " + string(cmd.Group) }
+func (cmd Cleanup) describe() string { return "cleanup of group " + string(cmd.Group) }
 
-func (cmd Cleanup) news(*State, uint64) News {
-	return ofGroup(cmd.Group, reason.Reason{}, "the failure history of group %s was cleared by %s", cmd.Group, cmd.Operator)
+func (cmd Cleanup) event(*State, uint64) Event {
+	return groupEvent(cmd.Group, reason.Reason{}, "the failure history of group %s was cleared by %s", cmd.Group, cmd.Operator)
 }

@@ -23,12 +23,12 @@ type ConfigSet struct {
 
 // apply replaces the configuration whole. A group that is owned stays in the state, with what it
 // holds, until its owner has released it (rule 4).
-func (cmd ConfigSet) apply(c ctx) Result {
+func (cmd ConfigSet) apply(c applyContext) Result {
 	if cmd.Base != c.s.Revision {
 		return refuse(reason.RefusedRevision, "have", itoa(c.s.Revision), "want", itoa(cmd.Base))
 	}
-	if f, what := Needs(&cmd.Config); !c.knows(f) {
-		return Result{Refused: c.s.TooNew(what, f)}
+	if f, what := RequiredFormat(&cmd.Config); !c.formatEnabled(f) {
+		return Result{Refused: c.s.TooNewReason(what, f)}
 	}
 	if err := CheckConfig(&cmd.Config); err != nil {
 		return refuse(reason.RefusedConfig, "why", clip(err.Error()))
@@ -36,10 +36,10 @@ func (cmd ConfigSet) apply(c ctx) Result {
 	var groups []Group
 	for _, g := range c.s.Groups {
 		if gc := cmd.Config.Group(g.Name); gc != nil || g.Epoch != 0 {
-			g.unlist(gc)
-			c.corrected(&g, c.s.Config.Group(g.Name), gc)
-			c.addsOnTheWay(&g, c.s.Config.Group(g.Name), gc)
-			g.share(gc)
+			g.dropUnlistedBans(gc)
+			c.clearFailuresOfChanged(&g, c.s.Config.Group(g.Name), gc)
+			c.recordAddedDuringMove(&g, c.s.Config.Group(g.Name), gc)
+			g.shareResourceSlice(gc)
 			groups = append(groups, g)
 		}
 	}
@@ -49,32 +49,32 @@ func (cmd ConfigSet) apply(c ctx) Result {
 		}
 	}
 	for i := range groups {
-		cmd.begin(c, &groups[i])
-		cmd.startOrStop(c, &groups[i])
+		cmd.pinRunningGroup(c, &groups[i])
+		cmd.applyStartSetting(c, &groups[i])
 	}
 	slices.SortFunc(groups, func(a, b Group) int { return cmpString(string(a.Name), string(b.Name)) })
-	c.s.History = c.s.remember(cmd, c.index, c.at)
+	c.s.History = c.s.appendHistory(cmd, c.index, c.at)
 	was := c.s.Config
 	c.s.Config, c.s.Revision, c.s.Groups = cmd.Config, c.index, groups
-	c.takeOver()
-	c.correctDevices()
-	c.keepCuts(&was)
-	c.alertsOf(&was)
+	c.reconcileHeld()
+	c.refreshFenceDevices()
+	c.reconcilePowerCuts(&was)
+	c.reconcileAlerts(&was)
 	return Result{}
 }
 
-// begin sends a group to where it runs already, by the entry that brings it: no grant can come before.
-func (cmd ConfigSet) begin(c ctx, g *Group) {
+// pinRunningGroup sends a group to where it runs already, by the entry that brings it: no grant can come before.
+func (cmd ConfigSet) pinRunningGroup(c applyContext, g *Group) {
 	to, gc := cmd.Running[g.Name], cmd.Config.Group(g.Name)
-	if c.knows(8) && g.Epoch == 0 && gc != nil && slices.Contains(gc.Nodes, to) && cmd.Config.StoppedFor(g.Name) == "" {
-		g.MoveTo, g.MoveTerm, g.Why = to, Term{}, reason.New(reason.RanAlready, "node", string(to))
+	if c.formatEnabled(8) && g.Epoch == 0 && gc != nil && slices.Contains(gc.Nodes, to) && cmd.Config.StartDisabledBy(g.Name) == "" {
+		g.MoveTo, g.MoveTerm, g.Why = to, OverrideExpiry{}, reason.New(reason.RanAlready, "node", string(to))
 	}
 }
 
-// startOrStop orders a group to be stopped when 'start: false' comes into the file, and takes that order back when the
+// applyStartSetting orders a group to be stopped when 'start: false' comes into the file, and takes that order back when the
 // line goes. An operator's order outlasts it, so that going back to a former file starts nothing that was stopped then.
-func (cmd ConfigSet) startOrStop(c ctx, g *Group) {
-	switch was, is := c.s.Config.StoppedFor(g.Name) != "", cmd.Config.StoppedFor(g.Name) != ""; {
+func (cmd ConfigSet) applyStartSetting(c applyContext, g *Group) {
+	switch was, is := c.s.Config.StartDisabledBy(g.Name) != "", cmd.Config.StartDisabledBy(g.Name) != ""; {
 	case is && !was && g.Stopped:
 		g.StoppedBy = cmp.Or(g.StoppedBy, "an operator") // an order of before format 8 has no name
 	case is && !was:
@@ -84,8 +84,8 @@ func (cmd ConfigSet) startOrStop(c ctx, g *Group) {
 	}
 }
 
-func (cmd ConfigSet) what() string { return "configuration by " + cmd.Operator }
+func (cmd ConfigSet) describe() string { return "configuration by " + cmd.Operator }
 
-func (cmd ConfigSet) news(_ *State, index uint64) News {
-	return News{Kind: "config", Text: fmt.Sprintf("configuration revision %d set by %s", index, cmd.Operator)}
+func (cmd ConfigSet) event(_ *State, index uint64) Event {
+	return Event{Kind: "config", Text: fmt.Sprintf("configuration revision %d set by %s", index, cmd.Operator)}
 }

@@ -19,54 +19,54 @@ type Expire struct {
 
 // apply ends the order of one entry, if it is still in force: one that an operator has undone or renewed since is
 // another.
-func (cmd Expire) apply(c ctx) Result {
-	mine := func(t Term) bool { return !t.IsZero() && t.Entry == cmd.Entry }
+func (cmd Expire) apply(c applyContext) Result {
+	matches := func(t OverrideExpiry) bool { return !t.IsZero() && t.Entry == cmd.Entry }
 	for i := range c.s.Nodes {
 		name := c.s.Nodes[i].Name
 		switch {
-		case mine(c.s.Nodes[i].StandbyTerm):
-			n := c.node(name)
-			n.Standby, n.StandbyTerm = false, Term{}
+		case matches(c.s.Nodes[i].StandbyTerm):
+			n := c.mutableNode(name)
+			n.Standby, n.StandbyTerm = false, OverrideExpiry{}
 			return Result{}
-		case mine(c.s.Nodes[i].MaintenanceTerm):
-			n := c.node(name)
-			n.Maintenance, n.MaintenanceTerm = false, Term{}
+		case matches(c.s.Nodes[i].MaintenanceTerm):
+			n := c.mutableNode(name)
+			n.Maintenance, n.MaintenanceTerm = false, OverrideExpiry{}
 			return Result{}
 		}
 	}
 	for i := range c.s.Groups {
 		g := &c.s.Groups[i]
 		switch {
-		case mine(g.MoveTerm):
-			g = c.group(g.Name)
-			g.MoveTo, g.MoveTerm = "", Term{}
+		case matches(g.MoveTerm):
+			g = c.mutableGroup(g.Name)
+			g.MoveTo, g.MoveTerm = "", OverrideExpiry{}
 			return Result{}
-		case mine(g.UnmanagedTerm):
-			g = c.group(g.Name)
-			g.Unmanaged, g.UnmanagedTerm = false, Term{}
+		case matches(g.UnmanagedTerm):
+			g = c.mutableGroup(g.Name)
+			g.Unmanaged, g.UnmanagedTerm = false, OverrideExpiry{}
 			return Result{}
-		case slices.ContainsFunc(g.Bans, func(b Ban) bool { return mine(b.Term) }):
-			g = c.group(g.Name)
-			g.Bans = orNil(slices.DeleteFunc(slices.Clone(g.Bans), func(b Ban) bool { return mine(b.Term) }))
+		case slices.ContainsFunc(g.Bans, func(b Ban) bool { return matches(b.Term) }):
+			g = c.mutableGroup(g.Name)
+			g.Bans = nilIfEmpty(slices.DeleteFunc(slices.Clone(g.Bans), func(b Ban) bool { return matches(b.Term) }))
 			return Result{}
 		}
 	}
-	if c.outlives(cmd.Entry) || c.risen(cmd.Entry) || c.forgives(cmd.Entry) {
+	if c.expireFailure(cmd.Entry) || c.expireCrash(cmd.Entry) || c.clearEvictions(cmd.Entry) {
 		return Result{}
 	}
 	return refuse(reason.RefusedUnknown, "what", "operator request", "name", itoa(cmd.Entry))
 }
 
-func (Expire) what() string { return "expiry of a time limit" }
+func (Expire) describe() string { return "expiry of a time limit" }
 
-func (cmd Expire) news(*State, uint64) News {
+func (cmd Expire) event(*State, uint64) Event {
 	switch {
 	case cmd.Group != "":
-		return ofGroup(cmd.Group, reason.Reason{}, "the restart period of group %s has ended since it failed on %s", cmd.Group, cmd.Node)
+		return groupEvent(cmd.Group, reason.Reason{}, "the restart period of group %s has ended since it failed on %s", cmd.Group, cmd.Node)
 	case cmd.Node != "":
-		return News{}
+		return Event{}
 	}
-	return ofNode("", "the time limit of the operator request in entry %d has expired", cmd.Entry)
+	return nodeEvent("", "the time limit of the operator request in entry %d has expired", cmd.Entry)
 }
 
 func (cmd Expire) planned() string {

@@ -25,25 +25,25 @@ const MaxDeadline = 5 * time.Minute
 
 // apply records a power attempt before its command: off while the fence is open, on after it was
 // confirmed and before a new boot has announced itself.
-func (cmd FenceBegin) apply(c ctx) Result {
+func (cmd FenceBegin) apply(c applyContext) Result {
 	f := c.s.Fence(cmd.Fence)
 	if f == nil {
 		return refuse(reason.RefusedUnknown, "what", "fence", "name", itoa(cmd.Fence))
 	}
 	exec := c.s.Node(cmd.Executor)
-	struck := c.s.StruckLate(f)
+	late := c.s.LatePowerOff(f)
 	dev := (&NodeConfig{Fence: f.Devices}).Device(cmd.Device)
 	switch {
-	case cmd.Op == fencing.OpOff && c.s.Suspended(f):
+	case cmd.Op == fencing.OpOff && c.s.IsFenceSuspended(f):
 		return refuse(reason.RefusedMaintenance, "node", string(f.Target.Node))
-	case cmd.Op == fencing.OpOff && c.s.NewBootOwns(f):
+	case cmd.Op == fencing.OpOff && c.s.NewBootOwnsGroups(f):
 		return refuse(reason.RefusedOwned, "group", "of the new boot", "owner", string(f.Target.Node))
 	case cmd.Op == fencing.OpOff && !f.Open():
 		return refuse(reason.RefusedOpen, "what", "the fence's state", "why", "fencing is already confirmed")
 	case cmd.Op == fencing.OpOn && f.Open():
 		return refuse(reason.RefusedOpen, "what", "the fence's state", "why", "power is restored only after fencing is confirmed")
-	case cmd.Op == fencing.OpOn && c.s.Back(f) && !(c.knows(7) && slices.Contains(f.Dark(), cmd.Device)) &&
-		(struck == nil || cmd.Device != struck.Device):
+	case cmd.Op == fencing.OpOn && c.s.HasBootedSincePowerOff(f) && !(c.formatEnabled(7) && slices.Contains(f.PoweredOffDevices(), cmd.Device)) &&
+		(late == nil || cmd.Device != late.Device):
 		return refuse(reason.RefusedStale, "node", string(f.Target.Node))
 	case cmd.Op != fencing.OpOff && cmd.Op != fencing.OpOn:
 		return refuse(reason.RefusedUnknown, "what", "power command", "name", clip(string(cmd.Op)))
@@ -54,18 +54,18 @@ func (cmd FenceBegin) apply(c ctx) Result {
 		return refuse(reason.RefusedSelf, "node", string(cmd.Executor))
 	case cmd.N != f.Begun+1:
 		return refuse(reason.RefusedStale, "node", string(cmd.Executor))
-	case underWay(f) >= MaxUnderWay:
+	case countInFlight(f) >= MaxAttemptsInFlight:
 		return refuse(reason.RefusedOpen, "what", "the latest power attempt", "why", "too many attempts are in progress")
-	case mayStrike(f) >= MaxAttempts:
+	case countPendingPowerOffs(f) >= MaxAttempts:
 		return refuse(reason.RefusedOpen, "what", "a pending power command",
 			"why", "too many commands may still take effect on "+string(f.Target.Node))
 	case cmd.Deadline <= 0 || cmd.Deadline > MaxDeadline:
 		return refuse(reason.RefusedConfig, "why", "a power attempt needs a deadline of at most 5m")
 	}
-	if why := c.s.Crosses(f.Target.Node, cmd.Op); why != "" {
+	if why := c.s.PowerConflict(f.Target.Node, cmd.Op); why != "" {
 		return refuse(reason.RefusedOpen, "what", "a pending power command", "why", why)
 	}
-	f = c.fence(cmd.Fence)
+	f = c.mutableFence(cmd.Fence)
 	f.Begun = cmd.N
 	f.Attempts = append(slices.Clone(f.Attempts), Attempt{
 		N:        cmd.N,
@@ -80,31 +80,31 @@ func (cmd FenceBegin) apply(c ctx) Result {
 	return Result{}
 }
 
-func (FenceBegin) what() string { return "power attempt" }
+func (FenceBegin) describe() string { return "power attempt" }
 
-func (cmd FenceBegin) news(s *State, _ uint64) News {
-	news := s.ofFence(cmd.Fence, reason.Reason{}, "attempt %d: %s powers it %s with %s", cmd.N, cmd.Executor, cmd.Op,
+func (cmd FenceBegin) event(s *State, _ uint64) Event {
+	event := s.fenceEvent(cmd.Fence, reason.Reason{}, "attempt %d: %s powers it %s with %s", cmd.N, cmd.Executor, cmd.Op,
 		cmd.Device)
 	if cmd.Op == fencing.OpOff {
-		news.Step = StepPowerOff
+		event.Step = StepPowerOff
 	}
-	return news
+	return event
 }
 
 func (cmd FenceBegin) planned() string {
 	return fmt.Sprintf("%s powers it %s with %s within %v", cmd.Executor, cmd.Op, cmd.Device, cmd.Deadline)
 }
 
-// NewBootOwns reports whether a later boot of the target's machine owns something: a power command
+// NewBootOwnsGroups reports whether a later boot of the target's machine owns something: a power command
 // for the old boot would hit an owner that nobody condemned (rule 15).
-func (s *State) NewBootOwns(f *Fence) bool {
+func (s *State) NewBootOwnsGroups(f *Fence) bool {
 	n := s.Node(f.Target.Node)
-	return n != nil && n.Up.Boot != f.Target.Boot && len(s.Owned(n.Name, n.Up.Boot)) > 0
+	return n != nil && n.Up.Boot != f.Target.Boot && len(s.OwnedGroups(n.Name, n.Up.Boot)) > 0
 }
 
-// Suspended reports whether a fence sends no power command for now: nobody asked for it, and the machine is in
+// IsFenceSuspended reports whether a fence sends no power command for now: nobody asked for it, and the machine is in
 // maintenance. Its new boot may still prove the old one dead.
-func (s *State) Suspended(f *Fence) bool {
+func (s *State) IsFenceSuspended(f *Fence) bool {
 	n := s.Node(f.Target.Node)
 	return f.Open() && f.Operator == "" && n != nil && n.Maintenance
 }
@@ -119,7 +119,7 @@ func (s *State) trimAttempts(f *Fence) {
 		if s.Unsettled(a) || (f.Evidence != nil && f.Evidence.Attempt == a.N) {
 			return true
 		}
-		if d == nil || proved[d.ID] || attemptProves(f, *d, a) != "" {
+		if d == nil || proved[d.ID] || whyAttemptUnproven(f, *d, a) != "" {
 			return false
 		}
 		proved[d.ID] = true
@@ -127,7 +127,7 @@ func (s *State) trimAttempts(f *Fence) {
 	}
 	drop := len(f.Attempts) - MaxAttempts
 	f.Attempts = slices.DeleteFunc(f.Attempts, func(a Attempt) bool {
-		if keep(a) || drop <= 0 || s.Knows(8) && !f.Open() && a.Op == fencing.OpOff {
+		if keep(a) || drop <= 0 || s.FormatEnabled(8) && !f.Open() && a.Op == fencing.OpOff {
 			return false
 		}
 		drop--

@@ -13,7 +13,7 @@ type FenceConfirm struct {
 }
 
 // apply is where death is accepted, and only on admissible evidence (rule 9).
-func (cmd FenceConfirm) apply(c ctx) Result {
+func (cmd FenceConfirm) apply(c applyContext) Result {
 	f := c.s.Fence(cmd.Fence)
 	if f == nil {
 		return refuse(reason.RefusedUnknown, "what", "fence", "name", itoa(cmd.Fence))
@@ -21,36 +21,36 @@ func (cmd FenceConfirm) apply(c ctx) Result {
 	if !f.Open() {
 		return refuse(reason.RefusedExists, "what", "a confirmation of fence", "name", itoa(cmd.Fence))
 	}
-	if why := Admissible(c.s, f, cmd.Evidence); why != "" {
+	if why := WhyInadmissible(c.s, f, cmd.Evidence); why != "" {
 		return refuse(reason.RefusedEvidence, "node", string(f.Target.Node), "why", why)
 	}
-	f = c.fence(cmd.Fence)
-	ev := clean(cmd.Evidence)
+	f = c.mutableFence(cmd.Fence)
+	ev := sanitizeEvidence(cmd.Evidence)
 	f.Confirmed, f.Evidence, f.DoneAt = c.index, &ev, c.at
-	for _, name := range c.s.Owned(f.Target.Node, f.Target.Boot) {
-		g := c.group(name)
+	for _, name := range c.s.OwnedGroups(f.Target.Node, f.Target.Boot) {
+		g := c.mutableGroup(name)
 		c.noteStopFence(f, g)
-		c.free(g, proof(f, ev))
-		c.dropRemoved(name)
+		c.endOwnership(g, evidenceReason(f, ev))
+		c.dropIfUnconfigured(name)
 	}
-	c.takeOver()
-	c.seeCuts(f.ID)
+	c.reconcileHeld()
+	c.recordPowerCuts(f.ID)
 	c.s.trimFences(c.s.Fences)
 	return Result{}
 }
 
-func (FenceConfirm) what() string { return "fencing confirmation" }
+func (FenceConfirm) describe() string { return "fencing confirmation" }
 
-func (cmd FenceConfirm) news(s *State, _ uint64) News {
+func (cmd FenceConfirm) event(s *State, _ uint64) Event {
 	f, ev := s.Fence(cmd.Fence), cmd.Evidence
 	if f == nil {
-		return News{}
+		return Event{}
 	}
 	if ev.Kind == ByWatchdog {
-		return s.ofFence(f.ID, Proof(f), "") // with its arithmetic
+		return s.fenceEvent(f.ID, ConfirmationReason(f), "") // with its arithmetic
 	}
 	dev := ""
-	if a := f.attempt(ev.Attempt); a != nil {
+	if a := f.findAttempt(ev.Attempt); a != nil {
 		dev = a.Device
 	}
 	code := map[EvidenceKind]reason.Code{
@@ -58,7 +58,7 @@ func (cmd FenceConfirm) news(s *State, _ uint64) News {
 		Rebooted: reason.ProvenRebooted,
 		Human:    reason.ProvenHuman,
 	}[ev.Kind]
-	return s.ofFence(f.ID,
+	return s.fenceEvent(f.ID,
 		reason.New(code, "node", string(f.Target.Node), "device", dev, "operator", ev.Operator, "why", ev.Why), "")
 }
 
@@ -70,8 +70,8 @@ func (cmd FenceConfirm) planned() string {
 	return fmt.Sprintf("proof %s attempt %d boot %q", ev.Kind, ev.Attempt, ev.NewBoot)
 }
 
-// clean keeps of an evidence what its kind needs, bounded.
-func clean(ev Evidence) Evidence {
+// sanitizeEvidence keeps of an evidence what its kind needs, bounded.
+func sanitizeEvidence(ev Evidence) Evidence {
 	switch ev.Kind {
 	case PowerOff:
 		return Evidence{Kind: ev.Kind, Attempt: ev.Attempt, Apart: ev.Apart, Waited: ev.Waited}

@@ -19,7 +19,7 @@ type FenceEnd struct {
 	Silent bool `json:"silent,omitempty"`
 }
 
-func (cmd FenceEnd) apply(c ctx) Result {
+func (cmd FenceEnd) apply(c applyContext) Result {
 	f := c.s.Fence(cmd.Fence)
 	if f == nil {
 		return refuse(reason.RefusedUnknown, "what", "fence", "name", itoa(cmd.Fence))
@@ -35,9 +35,9 @@ func (cmd FenceEnd) apply(c ctx) Result {
 	if err := cmd.Report.Check(); err != nil {
 		return refuse(reason.RefusedEvidence, "node", string(f.Target.Node), "why", clip(err.Error()))
 	}
-	f = c.fence(cmd.Fence)
+	f = c.mutableFence(cmd.Fence)
 	f.Attempts = slices.Clone(f.Attempts)
-	if cmd.Silent && f.Attempts[i].Op == fencing.OpOff && c.s.begunAnew(f) {
+	if cmd.Silent && f.Attempts[i].Op == fencing.OpOff && c.s.hasTargetRestarted(f) {
 		f.Attempts[i].Struck = c.index
 	}
 	if settles {
@@ -47,46 +47,46 @@ func (cmd FenceEnd) apply(c ctx) Result {
 	rep := cmd.Report
 	rep.Detail = clip(rep.Detail)
 	f.Attempts[i].End, f.Attempts[i].Report, f.Attempts[i].DoneAt = c.index, &rep, c.at
-	c.seeCuts(f.ID)
+	c.recordPowerCuts(f.ID)
 	return Result{}
 }
 
-func (FenceEnd) what() string { return "power attempt" }
+func (FenceEnd) describe() string { return "power attempt" }
 
-func (cmd FenceEnd) news(s *State, _ uint64) News {
+func (cmd FenceEnd) event(s *State, _ uint64) Event {
 	r := cmd.Report
 	var why reason.Reason
 	var step Step
 	if r.Outcome != fencing.OutcomeOff && r.Outcome != fencing.OutcomeOn {
 		why, step = reason.New(reason.FenceAttemptFailed, "outcome", string(r.Outcome), "why", r.Detail), StepPowerFailed
 	}
-	return s.ofFence(cmd.Fence, why, "attempt %d ended: %s, identity %s, in %s; %s", cmd.N, r.Outcome,
-		r.Identity, r.Took.Round(time.Millisecond), r.Detail).as(step)
+	return s.fenceEvent(cmd.Fence, why, "attempt %d ended: %s, identity %s, in %s; %s", cmd.N, r.Outcome,
+		r.Identity, r.Took.Round(time.Millisecond), r.Detail).withStep(step)
 }
 
 func (cmd FenceEnd) planned() string {
 	return fmt.Sprintf("%s: %s", cmd.Report.Outcome, cmd.Report.Detail)
 }
 
-var _ ofSpeaker = FenceEnd{}
+var _ selfReport = FenceEnd{}
 
-// speaker is who was to do it: it alone knows how it ended.
-func (cmd FenceEnd) speaker(s *State) ids.Node {
-	if a := s.Fence(cmd.Fence).attempt(cmd.N); a != nil {
+// reporter is who was to do it: it alone knows how it ended.
+func (cmd FenceEnd) reporter(s *State) ids.Node {
+	if a := s.Fence(cmd.Fence).findAttempt(cmd.N); a != nil {
 		return a.Executor
 	}
 	return ""
 }
 
-func (cmd FenceEnd) by(ids.Incarnation) Command { return cmd }
+func (cmd FenceEnd) withIncarnation(ids.Incarnation) Command { return cmd }
 
-func (cmd FenceEnd) shown(s *State, _ ids.Incarnation) bool {
-	a := s.Fence(cmd.Fence).attempt(cmd.N)
+func (cmd FenceEnd) isReflected(s *State, _ ids.Incarnation) bool {
+	a := s.Fence(cmd.Fence).findAttempt(cmd.N)
 	return a == nil || a.End != 0
 }
 
-// attempt returns the attempt of that number, or nil: also of no fence.
-func (f *Fence) attempt(n int) *Attempt {
+// findAttempt returns the attempt of that number, or nil: also of no fence.
+func (f *Fence) findAttempt(n int) *Attempt {
 	for i := 0; f != nil && i < len(f.Attempts); i++ {
 		if f.Attempts[i].N == n {
 			return &f.Attempts[i]

@@ -20,23 +20,23 @@ type FenceIntent struct {
 
 // apply condemns a boot. Without an operator's word only a boot that owns something may be
 // condemned (rule 19).
-func (cmd FenceIntent) apply(c ctx) Result {
+func (cmd FenceIntent) apply(c applyContext) Result {
 	n := c.s.Node(cmd.Target.Node)
 	switch {
 	case n == nil:
 		return refuse(reason.RefusedUnknown, "what", "node", "name", string(cmd.Target.Node))
-	case cmd.Target.Boot == "" || (n.Up.Boot != cmd.Target.Boot && len(c.s.Owned(cmd.Target.Node, cmd.Target.Boot)) == 0):
+	case cmd.Target.Boot == "" || (n.Up.Boot != cmd.Target.Boot && len(c.s.OwnedGroups(cmd.Target.Node, cmd.Target.Boot)) == 0):
 		return refuse(reason.RefusedUnknown, "what", "boot of node", "name", string(cmd.Target.Node))
 	case c.s.OpenFence(cmd.Target.Node, cmd.Target.Boot) != nil:
 		return refuse(reason.RefusedExists, "what", "an open fence of", "name", string(cmd.Target.Node))
-	case c.s.IsCondemned(cmd.Target.Node, cmd.Target.Boot):
+	case c.s.IsMarkedForFencing(cmd.Target.Node, cmd.Target.Boot):
 		return refuse(reason.RefusedFenced, "node", string(cmd.Target.Node))
-	case cmd.Operator == "" && len(c.s.Owned(cmd.Target.Node, cmd.Target.Boot)) == 0:
+	case cmd.Operator == "" && len(c.s.OwnedGroups(cmd.Target.Node, cmd.Target.Boot)) == 0:
 		return refuse(reason.RefusedIdle, "node", string(cmd.Target.Node))
 	case cmd.Operator == "" && n.Maintenance:
 		return refuse(reason.RefusedMaintenance, "node", string(cmd.Target.Node))
 	}
-	if r := c.mayDrill(n, cmd); !r.OK() {
+	if r := c.checkDrill(n, cmd); !r.OK() {
 		return r
 	}
 	uuid := ""
@@ -45,20 +45,20 @@ func (cmd FenceIntent) apply(c ctx) Result {
 	}
 	c.openFence(cmd.Target, uuid, cmd.Reason, clip(cmd.Operator), false)
 	if cmd.Operator == "" {
-		c.fell(cmd.Target.Node, true)
+		c.recordCrash(cmd.Target.Node, true)
 	}
 	if cmd.Drill != "" {
-		f := c.fence(c.index)
+		f := c.mutableFence(c.index)
 		f.Drill = cmd.Drill
-		f.Devices = f.drilled(f.Devices)
+		f.Devices = f.selectDevices(f.Devices)
 	}
 	return Result{}
 }
 
-func (cmd FenceIntent) what() string { return "fencing of " + string(cmd.Target.Node) }
+func (cmd FenceIntent) describe() string { return "fencing of " + string(cmd.Target.Node) }
 
-func (cmd FenceIntent) news(s *State, index uint64) News {
-	return s.ofFence(index, cmd.Reason, "%s is marked for fencing: %s", cmd.Target.Node, cmd.Reason.Text())
+func (cmd FenceIntent) event(s *State, index uint64) Event {
+	return s.fenceEvent(index, cmd.Reason, "%s is marked for fencing: %s", cmd.Target.Node, cmd.Reason.Text())
 }
 
 func (cmd FenceIntent) planned() string {
@@ -66,7 +66,7 @@ func (cmd FenceIntent) planned() string {
 }
 
 // openFence appends the intent and condemns the boot.
-func (c ctx) openFence(target ids.Incarnation, uuid string, why reason.Reason, operator string, noPower bool) {
+func (c applyContext) openFence(target ids.Incarnation, uuid string, why reason.Reason, operator string, noPower bool) {
 	f := Fence{
 		ID:       c.index,
 		Target:   target,
@@ -80,18 +80,18 @@ func (c ctx) openFence(target ids.Incarnation, uuid string, why reason.Reason, o
 	if nc := c.s.Config.Node(target.Node); nc != nil {
 		f.Devices = slices.Clone(nc.Fence)
 	}
-	f.Groups = c.s.Owned(target.Node, target.Boot)
-	f.Drain = c.drain(f.Groups)
-	c.pinBound(&f, c.s.Node(target.Node))
+	f.Groups = c.s.OwnedGroups(target.Node, target.Boot)
+	f.Drain = c.drainTime(f.Groups)
+	c.pinWatchdogBound(&f, c.s.Node(target.Node))
 	c.s.trimFences(append(slices.Clone(c.s.Fences), f))
-	n := c.node(target.Node)
-	n.Condemned = c.s.trimCondemned(target.Node, append(slices.Clone(n.Condemned), target.Boot))
+	n := c.mutableNode(target.Node)
+	n.Condemned = c.s.trimMarkedBoots(target.Node, append(slices.Clone(n.Condemned), target.Boot))
 }
 
-// trimCondemned forgets the oldest condemned boots beyond MaxCondemned, but never one that is not
+// trimMarkedBoots forgets the oldest condemned boots beyond MaxRememberedBoots, but never one that is not
 // proven dead yet.
-func (s *State) trimCondemned(node ids.Node, boots []ids.Boot) []ids.Boot {
-	for i := 0; len(boots) > MaxCondemned && i < len(boots); {
+func (s *State) trimMarkedBoots(node ids.Node, boots []ids.Boot) []ids.Boot {
+	for i := 0; len(boots) > MaxRememberedBoots && i < len(boots); {
 		if s.OpenFence(node, boots[i]) != nil {
 			i++
 			continue
@@ -101,11 +101,11 @@ func (s *State) trimCondemned(node ids.Node, boots []ids.Boot) []ids.Boot {
 	return boots
 }
 
-func (c ctx) drain(groups []ids.Group) time.Duration {
+func (c applyContext) drainTime(groups []ids.Group) time.Duration {
 	for _, name := range groups {
 		g := c.s.Group(name)
 		for _, r := range slices.Concat(g.Held, g.Dropped) {
-			if r.Drains() {
+			if r.NeedsDrain() {
 				return c.s.Config.Timing.Drain
 			}
 		}

@@ -22,29 +22,29 @@ type FenceWait struct {
 	Since Uptime `json:"since"`
 }
 
-func (cmd FenceWait) apply(c ctx) Result {
+func (cmd FenceWait) apply(c applyContext) Result {
 	f := c.s.Fence(cmd.Fence)
 	if f == nil {
 		return refuse(reason.RefusedUnknown, "what", "fence", "name", itoa(cmd.Fence))
 	}
 	i := slices.IndexFunc(f.Attempts, func(a Attempt) bool { return a.N == cmd.N })
-	if i < 0 || cmd.Since.Clock <= 0 || !c.s.NeedsWait(f, f.Attempts[i], cmd.Since.Boot) {
+	if i < 0 || cmd.Since.Clock <= 0 || !c.s.NeedsFenceWait(f, f.Attempts[i], cmd.Since.Boot) {
 		return refuse(reason.RefusedStale, "node", string(f.Target.Node))
 	}
-	f = c.fence(cmd.Fence)
+	f = c.mutableFence(cmd.Fence)
 	f.Attempts = slices.Clone(f.Attempts)
 	f.Attempts[i].EndedBy = cmd.Since
 	return Result{}
 }
 
-// NeedsWait reports whether an attempt that has ended bars that boot, the newest of its machine, and has no reading of
+// NeedsFenceWait reports whether an attempt that has ended bars that boot, the newest of its machine, and has no reading of
 // its clock yet.
-func (s *State) NeedsWait(f *Fence, a Attempt, boot ids.Boot) bool {
+func (s *State) NeedsFenceWait(f *Fence, a Attempt, boot ids.Boot) bool {
 	n := s.Node(f.Target.Node)
-	return s.Knows(8) && a.End != 0 && a.MayStrike() && n != nil && n.Up.Boot == boot && boot != f.Target.Boot &&
+	return s.FormatEnabled(8) && a.End != 0 && a.MayStillPowerOff() && n != nil && n.Up.Boot == boot && boot != f.Target.Boot &&
 		a.EndedBy.Boot != boot
 }
 
-func (FenceWait) what() string { return "wait for a power command" }
+func (FenceWait) describe() string { return "wait for a power command" }
 
-func (FenceWait) news(*State, uint64) News { return News{} }
+func (FenceWait) event(*State, uint64) Event { return Event{} }

@@ -17,7 +17,7 @@ type Grant struct {
 }
 
 // apply is the only way to own. Rules 1 and 2 live here: no owner, or no grant.
-func (cmd Grant) apply(c ctx) Result {
+func (cmd Grant) apply(c applyContext) Result {
 	g, gc := c.s.Group(cmd.Group), c.s.Config.Group(cmd.Group)
 	if g == nil || gc == nil {
 		return refuse(reason.RefusedUnknown, "what", "group", "name", string(cmd.Group))
@@ -28,7 +28,7 @@ func (cmd Grant) apply(c ctx) Result {
 	if cmd.Revision != c.s.Revision {
 		return refuse(reason.RefusedRevision, "have", itoa(c.s.Revision), "want", itoa(cmd.Revision))
 	}
-	if r := c.current(cmd.To); !r.OK() {
+	if r := c.requireCurrent(cmd.To); !r.OK() {
 		return r
 	}
 	deny := func(why string) Result {
@@ -40,7 +40,7 @@ func (cmd Grant) apply(c ctx) Result {
 		return deny("a witness does not run groups")
 	case !slices.Contains(gc.Nodes, cmd.To.Node):
 		return deny("it is not in the group's list of nodes")
-	case g.Stopped && c.s.Config.StoppedFor(g.Name) != "":
+	case g.Stopped && c.s.Config.StartDisabledBy(g.Name) != "":
 		return deny("the cluster configuration keeps the group stopped")
 	case g.Stopped:
 		return deny("an operator stopped the group")
@@ -50,22 +50,22 @@ func (cmd Grant) apply(c ctx) Result {
 		return deny("it is on standby or shutting down")
 	case n.Maintenance:
 		return deny("it is in maintenance mode")
-	case n.Quarantined != 0 && !(c.knows(8) && cmd.Why.Code == reason.LastResort):
+	case n.Quarantined != 0 && !(c.formatEnabled(8) && cmd.Why.Code == reason.LastResort):
 		return deny("it is quarantined because it was fenced too often")
 	case g.Unmanaged:
 		return deny("the group is unmanaged")
 	case g.Ban(cmd.To.Node) != nil:
 		return deny("an operator banned the group from it")
-	case c.s.PendingPower(cmd.To.Node):
+	case c.s.HasPendingPowerOff(cmd.To.Node):
 		return deny("a power command sent to it may still take effect")
 	}
-	if r, b := c.s.Lacks(gc, cmd.To.Node); b != nil {
+	if r, b := c.s.MissingWrites(gc, cmd.To.Node); b != nil {
 		return deny("it may lack acknowledged writes of " + string(r))
 	}
-	if why := c.s.PrimaryElsewhere(gc, cmd.To.Node); !why.IsZero() && c.knows(9) {
+	if why := c.s.PrimaryElsewhere(gc, cmd.To.Node); !why.IsZero() && c.formatEnabled(9) {
 		return Result{Refused: why}
 	}
-	if why := c.s.policyDenies(gc, cmd.To.Node); why != "" {
+	if why := c.s.whyPolicyDenies(gc, cmd.To.Node); why != "" {
 		return deny(why)
 	}
 	if nc := c.s.Config.Node(cmd.To.Node); nc != nil && nc.Watchdog != nil && n.Watchdog == nil {
@@ -78,16 +78,16 @@ func (cmd Grant) apply(c ctx) Result {
 			}
 		}
 	}
-	kept := c.s.Reserved()
+	reserved := c.s.Reserved()
 	for i := range gc.Resources {
-		if why := kept.Keeps(c.s, cmd.Group, &gc.Resources[i]); !why.IsZero() {
+		if why := reserved.ConflictReason(c.s, cmd.Group, &gc.Resources[i]); !why.IsZero() {
 			return Result{Refused: why}
 		}
 	}
 	c.carryPrimaries(gc)
-	c.found(gc)
-	g = c.group(cmd.Group)
-	if c.knows(9) && promotesMore(nil, gc.Resources) {
+	c.initInSyncSets(gc)
+	g = c.mutableGroup(cmd.Group)
+	if c.formatEnabled(9) && addsPromotable(nil, gc.Resources) {
 		c.noteFailedSwitchover(g, cmd.To.Node)
 	}
 	g.Owner = cmd.To
@@ -106,22 +106,22 @@ func (cmd Grant) apply(c ctx) Result {
 
 // noteFailedSwitchover cancels a move, or delays the next failback, if the group was released for another node than the one that
 // gets it. A replica shows only after the demotion whether it can take over, so every further attempt is another outage.
-func (c ctx) noteFailedSwitchover(g *Group, to ids.Node) {
+func (c applyContext) noteFailedSwitchover(g *Group, to ids.Node) {
 	switch target := ids.Node(g.Why.Get("node")); {
 	case g.Why.Code == reason.Moved && target != to && g.MoveTo == target:
-		g.MoveTo, g.MoveTerm = "", Term{}
+		g.MoveTo, g.MoveTerm = "", OverrideExpiry{}
 	case g.Why.Code == reason.Failback && target != to && c.s.Node(target) != nil:
 		c.delayFailback(g, target, 1)
 	}
 }
 
-func (cmd Grant) what() string {
+func (cmd Grant) describe() string {
 	return "grant of group " + string(cmd.Group) + " to " + string(cmd.To.Node)
 }
 
-func (cmd Grant) news(_ *State, index uint64) News {
-	return ofGroup(cmd.Group, cmd.Why, "group %s granted to %s at epoch %d: %s", cmd.Group, cmd.To.Node, index,
-		cmd.Why.Text()).as(StepGrant)
+func (cmd Grant) event(_ *State, index uint64) Event {
+	return groupEvent(cmd.Group, cmd.Why, "group %s granted to %s at epoch %d: %s", cmd.Group, cmd.To.Node, index,
+		cmd.Why.Text()).withStep(StepGrant)
 }
 
 func (cmd Grant) planned() string { return fmt.Sprintf("grant to %s [%s]", cmd.To, cmd.Why) }

@@ -18,8 +18,8 @@ type GroupBan struct {
 	Operator string        `json:"operator"`
 }
 
-func (cmd GroupBan) apply(c ctx) Result {
-	if r := checkTerm(cmd.For); !r.OK() {
+func (cmd GroupBan) apply(c applyContext) Result {
+	if r := checkOverrideDuration(cmd.For); !r.OK() {
 		return r
 	}
 	g, gc := c.s.Group(cmd.Group), c.s.Config.Group(cmd.Group)
@@ -27,7 +27,7 @@ func (cmd GroupBan) apply(c ctx) Result {
 	case g == nil || gc == nil:
 		return refuse(reason.RefusedUnknown, "what", "group", "name", string(cmd.Group))
 	case cmd.Lift && cmd.Node == "":
-		c.group(cmd.Group).Bans = nil
+		c.mutableGroup(cmd.Group).Bans = nil
 		return Result{}
 	case cmd.Lift && g.Ban(cmd.Node) == nil:
 		return refuse(reason.RefusedUnknown, "what", "ban from node", "name", clip(string(cmd.Node)))
@@ -35,25 +35,25 @@ func (cmd GroupBan) apply(c ctx) Result {
 		return refuse(reason.RefusedNotAllowed, "node", clip(string(cmd.Node)), "group", string(cmd.Group),
 			"why", "it is not in the group's list of nodes")
 	}
-	g = c.group(cmd.Group)
+	g = c.mutableGroup(cmd.Group)
 	g.Bans = slices.DeleteFunc(slices.Clone(g.Bans), func(b Ban) bool { return b.Node == cmd.Node })
 	if !cmd.Lift {
-		g.Bans = append(g.Bans, Ban{Node: cmd.Node, Term: c.term(cmd.For)})
+		g.Bans = append(g.Bans, Ban{Node: cmd.Node, Term: c.overrideExpiry(cmd.For)})
 		slices.SortFunc(g.Bans, func(a, b Ban) int { return cmpString(string(a.Node), string(b.Node)) })
 	}
 	if g.MoveTo == cmd.Node && !cmd.Lift {
-		g.MoveTo, g.MoveTerm = "", Term{}
+		g.MoveTo, g.MoveTerm = "", OverrideExpiry{}
 	}
-	g.Bans = orNil(g.Bans)
+	g.Bans = nilIfEmpty(g.Bans)
 	return Result{}
 }
 
-func (cmd GroupBan) what() string { return "ban of group " + string(cmd.Group) }
+func (cmd GroupBan) describe() string { return "ban of group " + string(cmd.Group) }
 
-func (cmd GroupBan) news(*State, uint64) News {
-	is := "banned from " + string(cmd.Node) + lasting(cmd.For)
+func (cmd GroupBan) event(*State, uint64) Event {
+	status := "banned from " + string(cmd.Node) + durationSuffix(cmd.For)
 	if cmd.Lift {
-		is = "no longer banned from " + cmp.Or(string(cmd.Node), "any node")
+		status = "no longer banned from " + cmp.Or(string(cmd.Node), "any node")
 	}
-	return ofGroup(cmd.Group, reason.Reason{}, "group %s is %s (requested by %s)", cmd.Group, is, cmd.Operator)
+	return groupEvent(cmd.Group, reason.Reason{}, "group %s is %s (requested by %s)", cmd.Group, status, cmd.Operator)
 }

@@ -15,28 +15,28 @@ type GroupManage struct {
 	Operator  string        `json:"operator"`
 }
 
-func (cmd GroupManage) apply(c ctx) Result {
-	if r := checkTerm(cmd.For); !r.OK() {
+func (cmd GroupManage) apply(c applyContext) Result {
+	if r := checkOverrideDuration(cmd.For); !r.OK() {
 		return r
 	}
-	g := c.group(cmd.Group)
+	g := c.mutableGroup(cmd.Group)
 	if g == nil || c.s.Config.Group(cmd.Group) == nil {
 		return refuse(reason.RefusedUnknown, "what", "group", "name", string(cmd.Group))
 	}
-	if g.Unmanaged, g.UnmanagedTerm = cmd.Unmanaged, c.term(cmd.For); !cmd.Unmanaged {
-		g.UnmanagedTerm = Term{}
+	if g.Unmanaged, g.UnmanagedTerm = cmd.Unmanaged, c.overrideExpiry(cmd.For); !cmd.Unmanaged {
+		g.UnmanagedTerm = OverrideExpiry{}
 	}
 	return Result{}
 }
 
-func (cmd GroupManage) what() string {
+func (cmd GroupManage) describe() string {
 	return "change of the managed state of group " + string(cmd.Group)
 }
 
-func (cmd GroupManage) news(*State, uint64) News {
-	is := "managed again"
+func (cmd GroupManage) event(*State, uint64) Event {
+	status := "managed again"
 	if cmd.Unmanaged {
-		is = "unmanaged" + lasting(cmd.For) + ", so picket does not start or stop its resources"
+		status = "unmanaged" + durationSuffix(cmd.For) + ", so picket does not start or stop its resources"
 	}
-	return ofGroup(cmd.Group, reason.Reason{}, "group %s is %s (requested by %s)", cmd.Group, is, cmd.Operator)
+	return groupEvent(cmd.Group, reason.Reason{}, "group %s is %s (requested by %s)", cmd.Group, status, cmd.Operator)
 }

@@ -12,28 +12,28 @@ type GroupMode struct {
 	Operator string    `json:"operator"`
 }
 
-func (cmd GroupMode) apply(c ctx) Result {
-	g := c.group(cmd.Group)
+func (cmd GroupMode) apply(c applyContext) Result {
+	g := c.mutableGroup(cmd.Group)
 	if g == nil || c.s.Config.Group(cmd.Group) == nil {
 		return refuse(reason.RefusedUnknown, "what", "group", "name", string(cmd.Group))
 	}
-	if r := c.mayOrder(g); !r.OK() {
+	if r := c.requireControllable(g); !r.OK() {
 		return r
 	}
-	if r := c.s.MayRun(g.Name); !r.OK() && !cmd.Stopped {
+	if r := c.s.CheckStartAllowed(g.Name); !r.OK() && !cmd.Stopped {
 		return r
 	}
 	g.setStopped(cmd.Stopped)
-	if cmd.Stopped && c.knows(8) {
+	if cmd.Stopped && c.formatEnabled(8) {
 		g.StoppedBy = clip(cmd.Operator)
 	}
 	return Result{}
 }
 
-// MayRun refuses an order to start or move a group that the cluster file keeps stopped.
-func (s *State) MayRun(g ids.Group) Result {
-	if line := s.Config.StoppedFor(g); line != "" {
-		return refuse(reason.RefusedStartFalse, "name", string(g), "group", string(line))
+// CheckStartAllowed refuses an order to start or move a group that the cluster file keeps stopped.
+func (s *State) CheckStartAllowed(g ids.Group) Result {
+	if disabledBy := s.Config.StartDisabledBy(g); disabledBy != "" {
+		return refuse(reason.RefusedStartFalse, "name", string(g), "group", string(disabledBy))
 	}
 	return Result{}
 }
@@ -45,12 +45,12 @@ func (g *Group) setStopped(stopped bool) {
 	}
 }
 
-func (cmd GroupMode) what() string { return "start or stop of group " + string(cmd.Group) }
+func (cmd GroupMode) describe() string { return "start or stop of group " + string(cmd.Group) }
 
-func (cmd GroupMode) news(*State, uint64) News {
-	is := "started"
+func (cmd GroupMode) event(*State, uint64) Event {
+	status := "started"
 	if cmd.Stopped {
-		is = "stopped"
+		status = "stopped"
 	}
-	return ofGroup(cmd.Group, reason.Reason{}, "group %s will be %s (requested by %s)", cmd.Group, is, cmd.Operator)
+	return groupEvent(cmd.Group, reason.Reason{}, "group %s will be %s (requested by %s)", cmd.Group, status, cmd.Operator)
 }

@@ -17,15 +17,15 @@ type GroupRestart struct {
 }
 
 // apply has an operator's restart carried out where the group runs. It counts as no failure.
-func (cmd GroupRestart) apply(c ctx) Result {
+func (cmd GroupRestart) apply(c applyContext) Result {
 	g := c.s.Group(cmd.Group)
 	if g == nil || c.s.Config.Group(cmd.Group) == nil {
 		return refuse(reason.RefusedUnknown, "what", "group", "name", string(cmd.Group))
 	}
-	if r := c.mayOrder(g); !r.OK() {
+	if r := c.requireControllable(g); !r.OK() {
 		return r
 	}
-	if r := c.s.MayRun(g.Name); !r.OK() {
+	if r := c.s.CheckStartAllowed(g.Name); !r.OK() {
 		return r
 	}
 	if g.Phase != PhaseStarted {
@@ -34,22 +34,24 @@ func (cmd GroupRestart) apply(c ctx) Result {
 	if cmd.Resource != "" && !slices.ContainsFunc(g.Held, func(r ResourceConfig) bool { return r.ID == cmd.Resource }) {
 		return refuse(reason.RefusedUnknown, "what", "resource", "name", clip(string(cmd.Resource)))
 	}
-	restarted := func(r ResourceConfig) bool { return !r.Everywhere() && (cmd.Resource == "" || cmd.Resource == r.ID) }
+	restarted := func(r ResourceConfig) bool {
+		return !r.RunsEverywhere() && (cmd.Resource == "" || cmd.Resource == r.ID)
+	}
 	if !slices.ContainsFunc(g.Held, restarted) {
 		return refuse(reason.RefusedEverywhere, "what", cmp.Or(string(cmd.Resource), "group "+string(cmd.Group)), "group", string(cmd.Group))
 	}
-	g = c.group(cmd.Group)
+	g = c.mutableGroup(cmd.Group)
 	g.Restart, g.RestartAt = cmd.Resource, c.index
 	return Result{}
 }
 
-func (cmd GroupRestart) what() string { return "restart of group " + string(cmd.Group) }
+func (cmd GroupRestart) describe() string { return "restart of group " + string(cmd.Group) }
 
-func (cmd GroupRestart) news(*State, uint64) News {
+func (cmd GroupRestart) event(*State, uint64) Event {
 	what := "all resources"
 	if cmd.Resource != "" {
 		what = string(cmd.Resource) + " and the resources that depend on it"
 	}
-	return ofGroup(cmd.Group, reason.Reason{}, "group %s will be restarted in place: %s (requested by %s)", cmd.Group,
+	return groupEvent(cmd.Group, reason.Reason{}, "group %s will be restarted in place: %s (requested by %s)", cmd.Group,
 		what, cmd.Operator)
 }

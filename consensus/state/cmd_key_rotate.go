@@ -36,30 +36,30 @@ type KeyRotate struct {
 // dropped when all seal with the new one. A packet that is not understood is no sign of life, so the steps
 // that can make one so wait for every owner, and for every open fence: a condemned boot that still talks
 // must be understood until it is proven dead (rule 11).
-func (cmd KeyRotate) apply(c ctx) Result {
-	r := c.ring()
-	no := func(f string, a ...any) Result {
+func (cmd KeyRotate) apply(c applyContext) Result {
+	r := c.cloneKeyRing()
+	deny := func(f string, a ...any) Result {
 		return refuse(reason.RefusedOpen, "what", "a key rotation", "why", fmt.Sprintf(f, a...))
 	}
 	switch cmd.Step {
 	case KeyOffer:
 		if r.Rotating() {
-			return no("heartbeat key %d is still being rolled out", r.Newest())
+			return deny("heartbeat key %d is still being rolled out", r.Newest())
 		}
 		if cmd.ID != r.Newest()+1 || len(cmd.Sealed) == 0 || len(cmd.Sealed) > MaxSealed {
 			return refuse(reason.RefusedConfig,
 				"why", fmt.Sprintf("heartbeat key %d does not follow key %d", cmd.ID, r.Newest()))
 		}
 		if cmd.CA != c.s.CA.Generation { // whoever has the old CA could read it
-			return no("the CA is being replaced, and a new key follows automatically")
+			return deny("the CA is being replaced, and a new key follows automatically")
 		}
 		r.Keys, r.Due = append(r.Keys, SealedKey{ID: cmd.ID, Sealed: slices.Clone(cmd.Sealed)}), false
 	case KeyUse, KeyDrop:
 		if !r.Rotating() || cmd.ID != r.Newest() || (cmd.Step == KeyUse) == (r.Use == cmd.ID) {
 			return refuse(reason.RefusedConfig, "why", fmt.Sprintf("heartbeat key %d is not at that step of a rotation", cmd.ID))
 		}
-		if why := c.keyWaits(cmd.Held); why != "" {
-			return no("%s", why)
+		if why := c.keyRotationBlocker(cmd.Held); why != "" {
+			return deny("%s", why)
 		}
 		if r.Use = cmd.ID; cmd.Step == KeyDrop {
 			r.Keys = slices.DeleteFunc(r.Keys, func(k SealedKey) bool { return k.ID != cmd.ID })
@@ -72,12 +72,12 @@ func (cmd KeyRotate) apply(c ctx) Result {
 	return Result{}
 }
 
-func (KeyRotate) what() string { return unnamed }
+func (KeyRotate) describe() string { return genericDescription }
 
-func (KeyRotate) news(*State, uint64) News { return News{} }
+func (KeyRotate) event(*State, uint64) Event { return Event{} }
 
-// keyWaits says what the next step of a rotation waits for, or "". held are the nodes that are ready.
-func (c ctx) keyWaits(held []ids.Node) string {
+// keyRotationBlocker says what the next step of a rotation waits for, or "". held are the nodes that are ready.
+func (c applyContext) keyRotationBlocker(held []ids.Node) string {
 	for i := range c.s.Fences {
 		if f := &c.s.Fences[i]; f.Open() {
 			return string(f.Target.Node) + " is not confirmed down yet"

@@ -16,23 +16,23 @@ type Lapse struct {
 	Why   reason.Reason `json:"why"`
 }
 
-func (cmd Lapse) apply(c ctx) Result {
-	if r := c.owned(cmd.Group, cmd.Epoch); !r.OK() {
+func (cmd Lapse) apply(c applyContext) Result {
+	if r := c.requireEpoch(cmd.Group, cmd.Epoch); !r.OK() {
 		return r
 	}
 	g := c.s.Group(cmd.Group)
 	if g.LapseAt != 0 {
 		return refuse(reason.RefusedExists, "what", "a wait for address expiry in group", "name", string(cmd.Group))
 	}
-	life, ok := g.Lapses()
+	life, ok := g.ExpiresAfter()
 	if !ok {
 		return refuse(reason.RefusedEvidence, "node", string(g.Owner.Node), "why",
 			"some resources of group "+string(cmd.Group)+" that it may be running do not expire automatically")
 	}
-	if r := c.handsOff(g); !r.OK() {
+	if r := c.requireManaged(g); !r.OK() {
 		return r
 	}
-	g = c.group(cmd.Group)
+	g = c.mutableGroup(cmd.Group)
 	g.LapseAt, g.LapseFor = c.index, lease.Lapse(life)
 	if g.Phase == PhaseGranted || g.Phase == PhaseStarted {
 		g.Phase, g.RevokeAt, g.RevokeFor = PhaseRevoked, c.index, g.HeldStop
@@ -41,14 +41,14 @@ func (cmd Lapse) apply(c ctx) Result {
 	return Result{}
 }
 
-func (cmd Lapse) what() string { return "wait for address expiry in group " + string(cmd.Group) }
+func (cmd Lapse) describe() string { return "wait for address expiry in group " + string(cmd.Group) }
 
-func (cmd Lapse) news(s *State, _ uint64) News {
+func (cmd Lapse) event(s *State, _ uint64) Event {
 	what := "addresses"
 	if g := s.Group(cmd.Group); g != nil {
-		what = g.Expiring()
+		what = g.DescribeExpiring()
 	}
-	return ofGroup(cmd.Group, cmd.Why, "group %s: its %s are no longer renewed: %s", cmd.Group, what, cmd.Why.Text())
+	return groupEvent(cmd.Group, cmd.Why, "group %s: its %s are no longer renewed: %s", cmd.Group, what, cmd.Why.Text())
 }
 
 func (cmd Lapse) planned() string {

@@ -18,44 +18,44 @@ type Lapsed struct {
 	Waited time.Duration `json:"waited"`
 }
 
-func (cmd Lapsed) apply(c ctx) Result {
-	if r := c.owned(cmd.Group, cmd.Epoch); !r.OK() {
+func (cmd Lapsed) apply(c applyContext) Result {
+	if r := c.requireEpoch(cmd.Group, cmd.Epoch); !r.OK() {
 		return r
 	}
 	g := c.s.Group(cmd.Group)
-	if why := cmd.proves(g); why != "" {
+	if why := cmd.whyUnproven(g); why != "" {
 		return refuse(reason.RefusedEvidence, "node", string(g.Owner.Node), "why", why)
 	}
-	r := reason.New(reason.ProvenLapsed, "what", g.Expiring(), "group", string(g.Name), "node", string(g.Owner.Node),
-		"waited", shown(cmd.Waited), "bound", shown(g.LapseFor), "sum", g.LapseSum())
-	c.free(c.group(cmd.Group), r)
-	c.dropRemoved(cmd.Group)
-	c.takeOver()
+	r := reason.New(reason.ProvenLapsed, "what", g.DescribeExpiring(), "group", string(g.Name), "node", string(g.Owner.Node),
+		"waited", formatDuration(cmd.Waited), "bound", formatDuration(g.LapseFor), "sum", g.LapseFormula())
+	c.endOwnership(c.mutableGroup(cmd.Group), r)
+	c.dropIfUnconfigured(cmd.Group)
+	c.reconcileHeld()
 	return Result{}
 }
 
-// proves says why the wait proves nothing, or "".
-func (cmd Lapsed) proves(g *Group) string {
-	_, ok := g.Lapses()
+// whyUnproven says why the wait proves nothing, or "".
+func (cmd Lapsed) whyUnproven(g *Group) string {
+	_, ok := g.ExpiresAfter()
 	switch {
 	case g.LapseAt == 0 || cmd.At != g.LapseAt:
 		return fmt.Sprintf("the wait was measured from entry %d, but renewal of the addresses stopped at entry %d", cmd.At, g.LapseAt)
 	case !ok:
 		return "some resources that it may be running do not expire automatically"
 	case cmd.Waited < g.LapseFor:
-		return fmt.Sprintf("only %v of %v = %s have passed", cmd.Waited, g.LapseFor, g.LapseSum())
+		return fmt.Sprintf("only %v of %v = %s have passed", cmd.Waited, g.LapseFor, g.LapseFormula())
 	}
 	return ""
 }
 
-func (cmd Lapsed) what() string { return "address expiry in group " + string(cmd.Group) }
+func (cmd Lapsed) describe() string { return "address expiry in group " + string(cmd.Group) }
 
-func (cmd Lapsed) news(s *State, _ uint64) News {
+func (cmd Lapsed) event(s *State, _ uint64) Event {
 	g := s.Group(cmd.Group)
 	if g == nil {
-		return News{}
+		return Event{}
 	}
-	return ofGroup(cmd.Group, g.Why, "%s", g.Why.Text())
+	return groupEvent(cmd.Group, g.Why, "%s", g.Why.Text())
 }
 
 func (cmd Lapsed) planned() string {

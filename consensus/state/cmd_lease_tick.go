@@ -5,7 +5,7 @@ import (
 )
 
 // LeasesByRounds reports whether the leader grants leases by a round of the voters, and not by LeaseTick entries.
-func (s *State) LeasesByRounds() bool { return s.Knows(7) }
+func (s *State) LeasesByRounds() bool { return s.FormatEnabled(7) }
 
 // Tick is one accepted renewal.
 type Tick struct {
@@ -21,22 +21,22 @@ type LeaseTick struct {
 // apply grants renewals. A tick of a condemned boot, of an older generation, of a node that left,
 // or one that does not rise, is not accepted; the others of the batch are. From format 7 on none is: the leader grants
 // without an entry, and the two ways never go side by side.
-func (cmd LeaseTick) apply(c ctx) Result {
+func (cmd LeaseTick) apply(c applyContext) Result {
 	var r Result
-	if c.knows(7) {
+	if c.formatEnabled(7) {
 		return r
 	}
 	for _, t := range cmd.Ticks {
-		if !c.current(t.Inc).OK() || t.K <= c.s.Node(t.Inc.Node).TickK {
+		if !c.requireCurrent(t.Inc).OK() || t.K <= c.s.Node(t.Inc.Node).TickK {
 			continue
 		}
-		n := c.node(t.Inc.Node)
+		n := c.mutableNode(t.Inc.Node)
 		n.TickK, n.TickIndex = t.K, c.index
 		r.Accepted = append(r.Accepted, t)
 	}
 	return r
 }
 
-func (LeaseTick) what() string { return unnamed }
+func (LeaseTick) describe() string { return genericDescription }
 
-func (LeaseTick) news(*State, uint64) News { return News{} }
+func (LeaseTick) event(*State, uint64) Event { return Event{} }

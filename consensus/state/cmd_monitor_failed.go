@@ -23,15 +23,15 @@ type MonitorFailed struct {
 
 // apply counts the failure and says what follows: the resource is restarted in place, or the group is revoked, or
 // its owner is to be fenced. Where it starts next is the planner's.
-func (cmd MonitorFailed) apply(c ctx) Result {
-	if r := c.owns(cmd.Group, cmd.Inc, cmd.Epoch); !r.OK() {
+func (cmd MonitorFailed) apply(c applyContext) Result {
+	if r := c.requireOwner(cmd.Group, cmd.Inc, cmd.Epoch); !r.OK() {
 		return r
 	}
 	g := c.s.Group(cmd.Group)
 	if (g.Phase != PhaseStarted && g.Phase != PhaseGranted) || (cmd.N != 0 && cmd.N <= g.MonitorSeen) {
 		return refuse(reason.RefusedStale, "node", string(cmd.Inc.Node))
 	}
-	if r := c.handsOff(g); !r.OK() {
+	if r := c.requireManaged(g); !r.OK() {
 		return r
 	}
 	policy := g.OnFail(cmd.Resource)
@@ -42,10 +42,10 @@ func (cmd MonitorFailed) apply(c ctx) Result {
 	limit := c.s.Config.Group(cmd.Group).RestartLimit()
 	args := []string{"resource", clip(string(cmd.Resource)), "node", string(cmd.Inc.Node),
 		"group", string(cmd.Group), "why", clip(cmd.Why)}
-	f := c.fail(cmd.Group, cmd.Inc.Node, cmd.Resource, cmd.Why)
+	f := c.recordFailure(cmd.Group, cmd.Inc.Node, cmd.Resource, cmd.Why)
 	g = c.s.Group(cmd.Group) // a copy of this step's own since
 	g.MonitorSeen = max(g.MonitorSeen+1, cmd.N)
-	f.Barred = f.Barred || f.Within() > limit.Count
+	f.Barred = f.Barred || f.RecentCount() > limit.Count
 	if policy == OnFailRestart && !f.Barred {
 		g.Restart, g.RestartAt = cmd.Resource, c.index
 		return Result{}
@@ -59,7 +59,7 @@ func (cmd MonitorFailed) apply(c ctx) Result {
 	if policy == OnFailStop {
 		// The nodes compare a hash of their state across versions, so this text must not follow the catalogue.
 		g.Halted = "resource " + g.Why.Get("resource") + " failed on " + g.Why.Get("node") + ": " + g.Why.Get("why")
-		if c.knows(7) {
+		if c.formatEnabled(7) {
 			g.HaltedBy = cmd.Resource
 		}
 	}
@@ -67,10 +67,12 @@ func (cmd MonitorFailed) apply(c ctx) Result {
 	return Result{}
 }
 
-func (cmd MonitorFailed) what() string { return "failed health check of group " + string(cmd.Group) }
+func (cmd MonitorFailed) describe() string {
+	return "failed health check of group " + string(cmd.Group)
+}
 
-// news tells what followed, too.
-func (cmd MonitorFailed) news(s *State, index uint64) News {
+// event tells what followed, too.
+func (cmd MonitorFailed) event(s *State, index uint64) Event {
 	then := ""
 	if g := s.Group(cmd.Group); g != nil && g.Epoch == cmd.Epoch {
 		switch {
@@ -87,19 +89,21 @@ func (cmd MonitorFailed) news(s *State, index uint64) News {
 	if cmd.Ago > 0 {
 		why.Args = append(why.Args, reason.Arg{Key: "ago", Value: cmd.Ago.String()})
 	}
-	return ofGroup(cmd.Group, why, "resource %s of group %s failed on %s: %s%s", cmd.Resource, cmd.Group,
+	return groupEvent(cmd.Group, why, "resource %s of group %s failed on %s: %s%s", cmd.Resource, cmd.Group,
 		cmd.Inc.Node, cmd.Why, then)
 }
 
-var _ ofOwner = MonitorFailed{}
+var _ ownerReport = MonitorFailed{}
 
-func (cmd MonitorFailed) word() word { return word{cmd.Group, cmd.Inc, cmd.Epoch, 0} }
-
-func (cmd MonitorFailed) shown(s *State, g *Group) bool {
-	return (g.Phase != PhaseGranted && g.Phase != PhaseStarted) || s.HandsOff(g) || (cmd.N != 0 && g.MonitorSeen >= cmd.N)
+func (cmd MonitorFailed) ownership() ownershipRef {
+	return ownershipRef{cmd.Group, cmd.Inc, cmd.Epoch, 0}
 }
 
-func (cmd MonitorFailed) by(inc ids.Incarnation) Command { cmd.Inc = inc; return cmd }
+func (cmd MonitorFailed) isReflected(s *State, g *Group) bool {
+	return (g.Phase != PhaseGranted && g.Phase != PhaseStarted) || s.IsUnmanaged(g) || (cmd.N != 0 && g.MonitorSeen >= cmd.N)
+}
+
+func (cmd MonitorFailed) withIncarnation(inc ids.Incarnation) Command { cmd.Inc = inc; return cmd }
 
 // heard: each failure is put into the log, where its number tells whether it is counted.
 func (MonitorFailed) heard(*State) bool { return false }

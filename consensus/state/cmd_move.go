@@ -17,18 +17,18 @@ type Move struct {
 	For      time.Duration `json:"for,omitempty"`
 }
 
-func (cmd Move) apply(c ctx) Result {
+func (cmd Move) apply(c applyContext) Result {
 	gc := c.s.Config.Group(cmd.Group)
 	if gc == nil || c.s.Group(cmd.Group) == nil {
 		return refuse(reason.RefusedUnknown, "what", "group", "name", string(cmd.Group))
 	}
-	if r := checkTerm(cmd.For); !r.OK() {
+	if r := checkOverrideDuration(cmd.For); !r.OK() {
 		return r
 	}
-	if r := c.mayOrder(c.s.Group(cmd.Group)); !r.OK() {
+	if r := c.requireControllable(c.s.Group(cmd.Group)); !r.OK() {
 		return r
 	}
-	if r := c.s.MayRun(cmd.Group); !r.OK() && cmd.To != "" {
+	if r := c.s.CheckStartAllowed(cmd.Group); !r.OK() && cmd.To != "" {
 		return r
 	}
 	if cmd.To != "" {
@@ -60,10 +60,10 @@ func (cmd Move) apply(c ctx) Result {
 		case n.Up.IsZero() || n.Left || slices.Contains(n.Condemned, n.Up.Boot):
 			return deny("it is not online")
 		}
-		if r, b := c.s.Lacks(gc, cmd.To); b != nil {
+		if r, b := c.s.MissingWrites(gc, cmd.To); b != nil {
 			return deny("it may lack acknowledged writes of " + string(r) + "; for details, run: picket why " + string(cmd.Group))
 		}
-		for r := range c.s.Config.Needs(gc) {
+		for r := range c.s.Config.RequiredReplicas(gc) {
 			if x := c.s.Copy(r.ID, cmd.To); r.Copies == Followed && (x == nil || x.Is != CopyReady) {
 				return deny("the group follows " + string(r.ID) + "; make that node the leader of that service, and the group moves automatically")
 			} else if x != nil && x.Is != CopyReady && x.Is != CopyStopped {
@@ -71,23 +71,23 @@ func (cmd Move) apply(c ctx) Result {
 			}
 		}
 	}
-	g := c.group(cmd.Group)
-	g.MoveTo, g.MoveTerm = cmd.To, c.term(cmd.For)
+	g := c.mutableGroup(cmd.Group)
+	g.MoveTo, g.MoveTerm = cmd.To, c.overrideExpiry(cmd.For)
 	// An owner that is stopping the group has to get it anew.
-	stays := g.Owner.Node == cmd.To && (g.Phase != PhaseRevoked || !c.knows(8))
+	stays := g.Owner.Node == cmd.To && (g.Phase != PhaseRevoked || !c.formatEnabled(8))
 	if cmd.To == "" || (stays && !gc.Failback && cmd.For == 0) {
-		g.MoveTo, g.MoveTerm = "", Term{}
+		g.MoveTo, g.MoveTerm = "", OverrideExpiry{}
 	}
 	g.Failures = slices.DeleteFunc(slices.Clone(g.Failures), func(f Failure) bool { return f.Node == cmd.To })
 	if cmd.To != "" {
-		g.returns(cmd.To)
+		g.clearEvictionsFrom(cmd.To)
 	}
 	return Result{}
 }
 
-func (cmd Move) what() string { return "move of group " + string(cmd.Group) }
+func (cmd Move) describe() string { return "move of group " + string(cmd.Group) }
 
-func (cmd Move) news(*State, uint64) News {
-	return ofGroup(cmd.Group, reason.Reason{}, "group %s will move to %s%s (requested by %s)", cmd.Group, cmd.To,
-		lasting(cmd.For), cmd.Operator)
+func (cmd Move) event(*State, uint64) Event {
+	return groupEvent(cmd.Group, reason.Reason{}, "group %s will move to %s%s (requested by %s)", cmd.Group, cmd.To,
+		durationSuffix(cmd.For), cmd.Operator)
 }

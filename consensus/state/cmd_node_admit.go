@@ -20,7 +20,7 @@ type NodeAdmit struct {
 	Key string `json:"key,omitempty"`
 }
 
-func (cmd NodeAdmit) apply(c ctx) Result {
+func (cmd NodeAdmit) apply(c applyContext) Result {
 	if err := ids.CheckName("node name", string(cmd.Name)); err != nil {
 		return refuse(reason.RefusedConfig, "why", err.Error())
 	}
@@ -51,7 +51,7 @@ func (cmd NodeAdmit) apply(c ctx) Result {
 		Links:     slices.Clone(cmd.Links),
 		Admitted:  c.index,
 		Key:       cmd.Key,
-		Condemned: c.s.condemnedBefore(cmd.Name),
+		Condemned: c.s.previouslyMarkedBoots(cmd.Name),
 	}
 	nodes := slices.DeleteFunc(slices.Clone(c.s.Nodes), func(x Node) bool { return x.Name == cmd.Name })
 	nodes = append(nodes, n)
@@ -60,15 +60,15 @@ func (cmd NodeAdmit) apply(c ctx) Result {
 	return Result{}
 }
 
-func (cmd NodeAdmit) what() string { return "admission of " + string(cmd.Name) }
+func (cmd NodeAdmit) describe() string { return "admission of " + string(cmd.Name) }
 
-func (cmd NodeAdmit) news(*State, uint64) News {
-	return ofNode(cmd.Name, "%s was admitted as a %s", cmd.Name, cmd.Role)
+func (cmd NodeAdmit) event(*State, uint64) Event {
+	return nodeEvent(cmd.Name, "%s was admitted as a %s", cmd.Name, cmd.Role)
 }
 
-// condemnedBefore returns the boots that were condemned under a name that was removed since: a node
+// previouslyMarkedBoots returns the boots that were condemned under a name that was removed since: a node
 // that is admitted again does not wash its boot clean (rule 10).
-func (s *State) condemnedBefore(name ids.Node) []ids.Boot {
+func (s *State) previouslyMarkedBoots(name ids.Node) []ids.Boot {
 	var out []ids.Boot
 	for i := range s.Fences {
 		if t := s.Fences[i].Target; t.Node == name && !slices.Contains(out, t.Boot) {
@@ -107,17 +107,17 @@ func checkLinks(s *State, name ids.Node, links []LinkAddr) Result {
 // useToken consumes a join token: single use, and expired by the proposing leader's wall clock. A machine
 // that never heard the answer may ask again with the token and the key it was admitted with, until its
 // daemon is up.
-func (c ctx) useToken(cmd NodeAdmit) Result {
+func (c applyContext) useToken(cmd NodeAdmit) Result {
 	i := slices.IndexFunc(c.s.Tokens, func(t Token) bool { return t.Hash == cmd.TokenHash && t.Hash != "" })
 	switch {
 	case i < 0:
 		return refuse(reason.RefusedToken, "why", "it was not created by this cluster")
-	case c.s.repeats(c.s.Tokens[i], cmd):
+	case c.s.isRetriedAdmission(c.s.Tokens[i], cmd):
 	case c.s.Tokens[i].Used != 0:
 		return refuse(reason.RefusedToken,
 			"why", "it was already used by "+string(c.s.Tokens[i].UsedBy)+"; create a new one with picket token create")
 	case c.s.Tokens[i].Ended != 0:
-		return Result{Refused: EndedToken(c.s.Tokens[i].EndedBy)}
+		return Result{Refused: RevokedTokenReason(c.s.Tokens[i].EndedBy)}
 	case c.at >= c.s.Tokens[i].Expires:
 		return refuse(reason.RefusedToken, "why", "it has expired; create a new one with picket token create")
 	}
@@ -126,8 +126,8 @@ func (c ctx) useToken(cmd NodeAdmit) Result {
 	return Result{}
 }
 
-// repeats reports whether an admission is the one that used the token, asked for again.
-func (s *State) repeats(t Token, cmd NodeAdmit) bool {
+// isRetriedAdmission reports whether an admission is the one that used the token, asked for again.
+func (s *State) isRetriedAdmission(t Token, cmd NodeAdmit) bool {
 	n := s.Node(cmd.Name)
 	return t.Used != 0 && t.UsedBy == cmd.Name && t.Key != "" && t.Key == cmd.Key && n != nil && n.Admitted == t.Used &&
 		n.Up.IsZero()
@@ -140,18 +140,18 @@ type TokenMint struct {
 	By      string `json:"by"`
 }
 
-func (cmd TokenMint) apply(c ctx) Result {
+func (cmd TokenMint) apply(c applyContext) Result {
 	if b, err := hex.DecodeString(cmd.Hash); err != nil || len(b) != 32 ||
 		slices.ContainsFunc(c.s.Tokens, func(t Token) bool { return t.Hash == cmd.Hash }) {
 		return refuse(reason.RefusedToken, "why", "its hash is not a hexadecimal SHA-256 hash, or is already in use")
 	}
-	c.s.Tokens = bounded(
+	c.s.Tokens = keepLast(
 		append(slices.Clone(c.s.Tokens), Token{Hash: cmd.Hash, Expires: cmd.Expires, By: clip(cmd.By)}), MaxTokens)
 	return Result{}
 }
 
-func (TokenMint) what() string { return "join token" }
+func (TokenMint) describe() string { return "join token" }
 
-func (cmd TokenMint) news(*State, uint64) News {
-	return ofNode("", "a join token was created by %s", cmd.By)
+func (cmd TokenMint) event(*State, uint64) Event {
+	return nodeEvent("", "a join token was created by %s", cmd.By)
 }

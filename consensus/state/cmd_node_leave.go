@@ -12,36 +12,36 @@ type NodeLeave struct {
 	Done bool            `json:"done,omitempty"`
 }
 
-func (cmd NodeLeave) apply(c ctx) Result {
-	if r := c.current(cmd.Inc); !r.OK() {
+func (cmd NodeLeave) apply(c applyContext) Result {
+	if r := c.requireCurrent(cmd.Inc); !r.OK() {
 		return r
 	}
-	if cmd.Done && len(c.s.Owned(cmd.Inc.Node, cmd.Inc.Boot)) > 0 {
+	if cmd.Done && len(c.s.OwnedGroups(cmd.Inc.Node, cmd.Inc.Boot)) > 0 {
 		return refuse(reason.RefusedOpen, "what", "the current group assignments", "why", string(cmd.Inc.Node)+" still has groups")
 	}
-	n := c.node(cmd.Inc.Node)
+	n := c.mutableNode(cmd.Inc.Node)
 	n.Leaving, n.Left = true, cmd.Done
 	return Result{}
 }
 
-func (cmd NodeLeave) what() string { return "shutdown of " + string(cmd.Inc.Node) }
+func (cmd NodeLeave) describe() string { return "shutdown of " + string(cmd.Inc.Node) }
 
-func (cmd NodeLeave) news(*State, uint64) News {
+func (cmd NodeLeave) event(*State, uint64) Event {
 	if !cmd.Done {
-		return ofNode(cmd.Inc.Node, "%s is shutting down and releasing its groups", cmd.Inc.Node)
+		return nodeEvent(cmd.Inc.Node, "%s is shutting down and releasing its groups", cmd.Inc.Node)
 	}
-	news := ofNode(cmd.Inc.Node, "%s left cleanly", cmd.Inc.Node)
-	news.Line = "Status update for node " + string(cmd.Inc.Node) + ": status left"
-	return news
+	event := nodeEvent(cmd.Inc.Node, "%s left cleanly", cmd.Inc.Node)
+	event.Line = "Status update for node " + string(cmd.Inc.Node) + ": status left"
+	return event
 }
 
-var _ ofSpeaker = NodeLeave{}
+var _ selfReport = NodeLeave{}
 
-func (cmd NodeLeave) speaker(*State) ids.Node { return cmd.Inc.Node }
+func (cmd NodeLeave) reporter(*State) ids.Node { return cmd.Inc.Node }
 
-func (cmd NodeLeave) by(inc ids.Incarnation) Command { cmd.Inc = inc; return cmd }
+func (cmd NodeLeave) withIncarnation(inc ids.Incarnation) Command { cmd.Inc = inc; return cmd }
 
-func (cmd NodeLeave) shown(s *State, inc ids.Incarnation) bool {
+func (cmd NodeLeave) isReflected(s *State, inc ids.Incarnation) bool {
 	n := s.Node(cmd.Inc.Node)
 	return n == nil || n.Up != inc || (n.Leaving && (!cmd.Done || n.Left))
 }

@@ -16,17 +16,17 @@ type NodeLinks struct {
 }
 
 // apply replaces the addresses under which a node is reached.
-func (cmd NodeLinks) apply(c ctx) Result {
+func (cmd NodeLinks) apply(c applyContext) Result {
 	n := c.s.Node(cmd.Inc.Node)
-	gone := c.knows(7) && n != nil &&
+	isNewest := c.formatEnabled(7) && n != nil &&
 		n.Up == cmd.Inc // it left or was fenced: its next process must be found before it can announce itself
-	if r := c.current(cmd.Inc); !r.OK() && !gone {
+	if r := c.requireCurrent(cmd.Inc); !r.OK() && !isNewest {
 		return r
 	}
 	if r := checkNewLinks(c.s, cmd.Inc.Node, cmd.Links); !r.OK() {
 		return r
 	}
-	c.node(cmd.Inc.Node).Links = slices.Clone(cmd.Links)
+	c.mutableNode(cmd.Inc.Node).Links = slices.Clone(cmd.Links)
 	return Result{}
 }
 
@@ -48,13 +48,13 @@ func checkNewLinks(s *State, name ids.Node, links []LinkAddr) Result {
 	return Result{}
 }
 
-func (cmd NodeLinks) what() string { return "addresses of " + string(cmd.Inc.Node) }
+func (cmd NodeLinks) describe() string { return "addresses of " + string(cmd.Inc.Node) }
 
-func (cmd NodeLinks) news(*State, uint64) News {
-	return ofNode(cmd.Inc.Node, "%s", reachedAt(cmd.Inc.Node, cmd.Links))
+func (cmd NodeLinks) event(*State, uint64) Event {
+	return nodeEvent(cmd.Inc.Node, "%s", describeLinks(cmd.Inc.Node, cmd.Links))
 }
 
-func reachedAt(name ids.Node, links []LinkAddr) string {
+func describeLinks(name ids.Node, links []LinkAddr) string {
 	var list []string
 	for _, l := range links {
 		list = append(list, l.Interface+"="+l.Addr)
@@ -62,13 +62,13 @@ func reachedAt(name ids.Node, links []LinkAddr) string {
 	return string(name) + " now uses the addresses " + strings.Join(list, ", ")
 }
 
-var _ ofSpeaker = NodeLinks{}
+var _ selfReport = NodeLinks{}
 
-func (cmd NodeLinks) speaker(*State) ids.Node { return cmd.Inc.Node }
+func (cmd NodeLinks) reporter(*State) ids.Node { return cmd.Inc.Node }
 
-func (cmd NodeLinks) by(inc ids.Incarnation) Command { cmd.Inc = inc; return cmd }
+func (cmd NodeLinks) withIncarnation(inc ids.Incarnation) Command { cmd.Inc = inc; return cmd }
 
-func (cmd NodeLinks) shown(s *State, inc ids.Incarnation) bool {
+func (cmd NodeLinks) isReflected(s *State, inc ids.Incarnation) bool {
 	n := s.Node(inc.Node)
 	return n == nil || slices.Equal(n.Links, cmd.Links)
 }

@@ -16,29 +16,29 @@ type NodeMode struct {
 	For      time.Duration `json:"for,omitempty"`
 }
 
-func (cmd NodeMode) apply(c ctx) Result {
-	if r := checkTerm(cmd.For); !r.OK() {
+func (cmd NodeMode) apply(c applyContext) Result {
+	if r := checkOverrideDuration(cmd.For); !r.OK() {
 		return r
 	}
-	n := c.node(cmd.Node)
+	n := c.mutableNode(cmd.Node)
 	if n == nil {
 		return refuse(reason.RefusedUnknown, "what", "node", "name", string(cmd.Node))
 	}
-	if n.Standby, n.StandbyTerm = cmd.Standby, c.term(cmd.For); !cmd.Standby {
-		n.StandbyTerm, n.Maintenance, n.MaintenanceTerm = Term{}, false, Term{}
+	if n.Standby, n.StandbyTerm = cmd.Standby, c.overrideExpiry(cmd.For); !cmd.Standby {
+		n.StandbyTerm, n.Maintenance, n.MaintenanceTerm = OverrideExpiry{}, false, OverrideExpiry{}
 	}
 	return Result{}
 }
 
-func (cmd NodeMode) what() string { return "standby or online request for " + string(cmd.Node) }
+func (cmd NodeMode) describe() string { return "standby or online request for " + string(cmd.Node) }
 
-func (cmd NodeMode) news(*State, uint64) News {
+func (cmd NodeMode) event(*State, uint64) Event {
 	if !cmd.Standby {
-		return ofNode(cmd.Node, "%s is online again (requested by %s)", cmd.Node, cmd.Operator)
+		return nodeEvent(cmd.Node, "%s is online again (requested by %s)", cmd.Node, cmd.Operator)
 	}
-	news := ofNode(cmd.Node, "%s is on standby%s (requested by %s)", cmd.Node, lasting(cmd.For), cmd.Operator)
-	news.Line = fmt.Sprintf("%s wants to go standby, by %s", cmd.Node, cmd.Operator)
-	return news
+	event := nodeEvent(cmd.Node, "%s is on standby%s (requested by %s)", cmd.Node, durationSuffix(cmd.For), cmd.Operator)
+	event.Line = fmt.Sprintf("%s wants to go standby, by %s", cmd.Node, cmd.Operator)
+	return event
 }
 
 // NodeMaintenance takes picket's hands off a node, for a while or until NodeMode clears it.
@@ -49,8 +49,8 @@ type NodeMaintenance struct {
 }
 
 // apply is refused while a boot of the node is condemned and not proven dead: what has begun is finished first.
-func (cmd NodeMaintenance) apply(c ctx) Result {
-	if r := checkTerm(cmd.For); !r.OK() {
+func (cmd NodeMaintenance) apply(c applyContext) Result {
+	if r := checkOverrideDuration(cmd.For); !r.OK() {
 		return r
 	}
 	for i := range c.s.Fences {
@@ -59,17 +59,17 @@ func (cmd NodeMaintenance) apply(c ctx) Result {
 				"why", "a node that is marked for fencing cannot enter maintenance mode")
 		}
 	}
-	n := c.node(cmd.Node)
+	n := c.mutableNode(cmd.Node)
 	if n == nil {
 		return refuse(reason.RefusedUnknown, "what", "node", "name", string(cmd.Node))
 	}
-	n.Maintenance, n.MaintenanceTerm = true, c.term(cmd.For)
+	n.Maintenance, n.MaintenanceTerm = true, c.overrideExpiry(cmd.For)
 	return Result{}
 }
 
-func (cmd NodeMaintenance) what() string { return "maintenance of " + string(cmd.Node) }
+func (cmd NodeMaintenance) describe() string { return "maintenance of " + string(cmd.Node) }
 
-func (cmd NodeMaintenance) news(*State, uint64) News {
-	return ofNode(cmd.Node, "%s is in maintenance mode%s (requested by %s): picket does not start or stop its resources or fence it", cmd.Node,
-		lasting(cmd.For), cmd.Operator)
+func (cmd NodeMaintenance) event(*State, uint64) Event {
+	return nodeEvent(cmd.Node, "%s is in maintenance mode%s (requested by %s): picket does not start or stop its resources or fence it", cmd.Node,
+		durationSuffix(cmd.For), cmd.Operator)
 }

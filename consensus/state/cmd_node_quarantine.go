@@ -17,43 +17,43 @@ type NodeQuarantine struct {
 }
 
 // apply takes from a node the right to own, or gives it back. What it owns, and its vote, it keeps.
-func (cmd NodeQuarantine) apply(c ctx) Result {
+func (cmd NodeQuarantine) apply(c applyContext) Result {
 	n := c.s.Node(cmd.Node)
 	switch {
 	case n == nil:
 		return refuse(reason.RefusedUnknown, "what", "node", "name", string(cmd.Node))
 	case cmd.Clear:
-		n = c.node(cmd.Node)
+		n = c.mutableNode(cmd.Node)
 		n.Quarantined, n.Cleared, n.Falls = 0, c.index, nil
 		return Result{}
 	case n.Quarantined != 0:
 		return refuse(reason.RefusedExists, "what", "a quarantine of", "name", string(cmd.Node))
 	}
-	if count, window, is := c.s.Unruly(cmd.Node); !is {
+	if count, window, exceeded := c.s.ExceedsFenceLimit(cmd.Node); !exceeded {
 		return refuse(reason.RefusedOpen, "what", "the fencing history of "+string(cmd.Node),
 			"why", fmt.Sprintf("it was fenced %d times in %v", count, window))
 	}
-	c.node(cmd.Node).Quarantined = c.index
+	c.mutableNode(cmd.Node).Quarantined = c.index
 	return Result{}
 }
 
-func (cmd NodeQuarantine) what() string { return "quarantine of " + string(cmd.Node) }
+func (cmd NodeQuarantine) describe() string { return "quarantine of " + string(cmd.Node) }
 
-func (cmd NodeQuarantine) news(s *State, _ uint64) News {
+func (cmd NodeQuarantine) event(s *State, _ uint64) Event {
 	if cmd.Clear {
-		return ofNode(cmd.Node, "%s may run groups again (cleared by %s)", cmd.Node, cmd.Operator)
+		return nodeEvent(cmd.Node, "%s may run groups again (cleared by %s)", cmd.Node, cmd.Operator)
 	}
-	return News{Kind: "node", Subject: string(cmd.Node), Reason: s.Quarantine(s.Node(cmd.Node))}
+	return Event{Kind: "node", Subject: string(cmd.Node), Reason: s.QuarantineReason(s.Node(cmd.Node))}
 }
 
 func (cmd NodeQuarantine) planned() string {
 	return fmt.Sprintf("quarantine %s", cmd.Node)
 }
 
-// Quarantine says that a node was fenced too often to own anything, and why it was the last time; or nothing.
-func (s *State) Quarantine(n *Node) reason.Reason {
-	count, window, is := s.Unruly(n.Name)
-	if n.Quarantined == 0 && !is {
+// QuarantineReason says that a node was fenced too often to own anything, and why it was the last time; or nothing.
+func (s *State) QuarantineReason(n *Node) reason.Reason {
+	count, window, exceeded := s.ExceedsFenceLimit(n.Name)
+	if n.Quarantined == 0 && !exceeded {
 		return reason.Reason{}
 	}
 	why := "the node failed repeatedly"
@@ -66,9 +66,9 @@ func (s *State) Quarantine(n *Node) reason.Reason {
 		window.String(), "why", why)
 }
 
-// MaxQuarantine bounds the number of fences that a quarantine is configured for: more are not remembered for every
+// MaxQuarantineCount bounds the number of fences that a quarantine is configured for: more are not remembered for every
 // node.
-const MaxQuarantine = 16
+const MaxQuarantineCount = 16
 
 // quarantineLimit is how many fences within which window are too many; a Count of 0 for no number.
 func (c *Config) quarantineLimit() Limit {
@@ -78,22 +78,22 @@ func (c *Config) quarantineLimit() Limit {
 	return *c.Quarantine
 }
 
-// Unruly reports whether a node was fenced so often within the window of the configuration that it is to own nothing
+// ExceedsFenceLimit reports whether a node was fenced so often within the window of the configuration that it is to own nothing
 // until an operator clears it, and how often. Fences that an operator asked for do not count, nor those before the last
 // clearing.
-func (s *State) Unruly(n ids.Node) (count int, window time.Duration, is bool) {
+func (s *State) ExceedsFenceLimit(n ids.Node) (count int, window time.Duration, exceeded bool) {
 	l, node := s.Config.quarantineLimit(), s.Node(n)
 	if l.Count <= 0 || node == nil {
 		return 0, l.Window, false
 	}
-	count = len(s.counted(node))
+	count = len(s.countedFences(node))
 	return count, l.Window, count >= l.Count
 }
 
-// counted are the fences that count against a node, newest first.
-func (s *State) counted(node *Node) []uint64 {
+// countedFences are the fences that count against a node, newest first.
+func (s *State) countedFences(node *Node) []uint64 {
 	var out []uint64
-	if s.Knows(8) {
+	if s.FormatEnabled(8) {
 		for _, f := range slices.Backward(node.Falls) {
 			if fence := s.Fence(f.Entry); f.Alone && (fence == nil || !fence.Open()) {
 				out = append(out, f.Entry)

@@ -13,7 +13,7 @@ type NodeRemove struct {
 	Operator string   `json:"operator"`
 }
 
-func (cmd NodeRemove) apply(c ctx) Result {
+func (cmd NodeRemove) apply(c applyContext) Result {
 	n := c.s.Node(cmd.Name)
 	if n == nil {
 		return refuse(reason.RefusedUnknown, "what", "node", "name", string(cmd.Name))
@@ -21,7 +21,7 @@ func (cmd NodeRemove) apply(c ctx) Result {
 	if len(c.s.Nodes) == 1 {
 		return refuse(reason.RefusedOpen, "what", "the cluster's membership", "why", string(cmd.Name)+" is the last node")
 	}
-	if len(c.s.OwnedBoots(cmd.Name)) > 0 {
+	if len(c.s.OwningBoots(cmd.Name)) > 0 {
 		return refuse(reason.RefusedOpen, "what", "the current group assignments", "why", string(cmd.Name)+" still has groups; move them to other nodes first")
 	}
 	for i := range c.s.Fences {
@@ -29,22 +29,22 @@ func (cmd NodeRemove) apply(c ctx) Result {
 			return refuse(reason.RefusedOpen, "what", "an open fence", "why", string(cmd.Name)+" is not confirmed down yet")
 		}
 	}
-	if c.s.PendingPower(cmd.Name) {
+	if c.s.HasPendingPowerOff(cmd.Name) {
 		return refuse(reason.RefusedOpen, "what", "a pending power command",
 			"why", "it may still take effect on "+string(cmd.Name)+"; try again in two minutes, when it has expired")
 	}
 	c.s.Nodes = slices.DeleteFunc(slices.Clone(c.s.Nodes), func(x Node) bool { return x.Name == cmd.Name })
-	c.dropCopies(cmd.Name)
+	c.dropNodeReplicas(cmd.Name)
 	if c.s.Votes.Overruled == cmd.Name {
 		c.s.Votes.Overruled = ""
 	}
-	c.s.Keys = c.ring()
+	c.s.Keys = c.cloneKeyRing()
 	c.s.Keys.Due = true
 	return Result{}
 }
 
-func (cmd NodeRemove) what() string { return "removal of " + string(cmd.Name) }
+func (cmd NodeRemove) describe() string { return "removal of " + string(cmd.Name) }
 
-func (cmd NodeRemove) news(*State, uint64) News {
-	return ofNode(cmd.Name, "%s was removed by %s", cmd.Name, cmd.Operator)
+func (cmd NodeRemove) event(*State, uint64) Event {
+	return nodeEvent(cmd.Name, "%s was removed by %s", cmd.Name, cmd.Operator)
 }

@@ -30,7 +30,7 @@ type NodeUp struct {
 // apply makes the entry's index the generation of a process. On the boot of its predecessor it
 // inherits what that owned (the daemon was restarted); on a new boot, what the old boot owned gets a
 // fence that needs no power command (rule 16).
-func (cmd NodeUp) apply(c ctx) Result {
+func (cmd NodeUp) apply(c applyContext) Result {
 	old := c.s.Node(cmd.Node)
 	if old == nil {
 		return refuse(reason.RefusedUnknown, "what", "node", "name", string(cmd.Node))
@@ -58,28 +58,28 @@ func (cmd NodeUp) apply(c ctx) Result {
 	}
 	prev := *old
 	inc := ids.Incarnation{Node: cmd.Node, Boot: cmd.Boot, Gen: c.index}
-	for _, o := range c.s.OwnedBoots(cmd.Node) {
+	for _, o := range c.s.OwningBoots(cmd.Node) {
 		if o.Boot == cmd.Boot {
-			c.adopt(o, inc)
+			c.adoptGroups(o, inc)
 		} else if c.s.OpenFence(cmd.Node, o.Boot) == nil {
-			groups := join(c.s.Owned(o.Node, o.Boot))
+			groups := joinGroups(c.s.OwnedGroups(o.Node, o.Boot))
 			c.openFence(o, prev.UUID, reason.New(reason.NewBoot, "node", string(cmd.Node), "groups", groups), "", true)
 		}
 	}
 	if prev.Up.Boot != "" && prev.Up.Boot != cmd.Boot && !prev.Left && !slices.Contains(prev.Condemned, prev.Up.Boot) {
-		c.fell(cmd.Node, c.s.Fence(c.index) != nil)
+		c.recordCrash(cmd.Node, c.s.Fence(c.index) != nil)
 	}
-	c.backFromDrill(cmd)
+	c.recordDrillReturn(cmd)
 	declared := cmd.Watchdog.clone()
 	if declared != nil && CheckWatchdog(declared) != nil {
 		declared = nil // nonsense is no promise, and no reason to keep a node out
 	}
-	n := c.node(cmd.Node)
-	n.Guard, n.Watchdog = c.guard(n, cmd.Boot, declared), declared
+	n := c.mutableNode(cmd.Node)
+	n.Guard, n.Watchdog = c.nextGuard(n, cmd.Boot, declared), declared
 	if n.Up.Boot != cmd.Boot {
 		n.TickIndex = 0
 		if n.Up.Boot != "" {
-			n.Past = bounded(append(slices.Clone(n.Past), n.Up.Boot), MaxCondemned)
+			n.Past = keepLast(append(slices.Clone(n.Past), n.Up.Boot), MaxRememberedBoots)
 		}
 	}
 	// Renewals count from one in every process; TickIndex stays, since the ticks of all generations
@@ -96,42 +96,42 @@ func (cmd NodeUp) apply(c ctx) Result {
 	return Result{}
 }
 
-func (cmd NodeUp) what() string { return "announcement of " + string(cmd.Node) }
+func (cmd NodeUp) describe() string { return "announcement of " + string(cmd.Node) }
 
-func (cmd NodeUp) news(s *State, index uint64) News {
-	news := ofNode(cmd.Node, "%s is up (boot %.8s, generation %d)", cmd.Node, cmd.Boot, index)
-	news.Line = fmt.Sprintf("Status update for node %s: status active (boot %.8s, generation %d)", cmd.Node,
+func (cmd NodeUp) event(s *State, index uint64) Event {
+	event := nodeEvent(cmd.Node, "%s is up (boot %.8s, generation %d)", cmd.Node, cmd.Boot, index)
+	event.Line = fmt.Sprintf("Status update for node %s: status active (boot %.8s, generation %d)", cmd.Node,
 		cmd.Boot, index)
 	if f := s.Fence(index); f != nil { // nobody had noticed that it was gone
-		news.Reason = reason.Reason{Code: f.Reason.Code, Args: slices.Clone(f.Reason.Args)}
+		event.Reason = reason.Reason{Code: f.Reason.Code, Args: slices.Clone(f.Reason.Args)}
 	}
 	if cmd.Away > 0 {
-		news.Reason.Args = append(news.Reason.Args, reason.Arg{Key: "away", Value: cmd.Away.String()})
+		event.Reason.Args = append(event.Reason.Args, reason.Arg{Key: "away", Value: cmd.Away.String()})
 	}
-	return news
+	return event
 }
 
-var _ ofSpeaker = NodeUp{}
+var _ selfReport = NodeUp{}
 
-func (cmd NodeUp) speaker(*State) ids.Node    { return cmd.Node }
-func (cmd NodeUp) by(ids.Incarnation) Command { return cmd }
+func (cmd NodeUp) reporter(*State) ids.Node                { return cmd.Node }
+func (cmd NodeUp) withIncarnation(ids.Incarnation) Command { return cmd }
 
-func (cmd NodeUp) shown(s *State, _ ids.Incarnation) bool {
+func (cmd NodeUp) isReflected(s *State, _ ids.Incarnation) bool {
 	n := s.Node(cmd.Node)
 	return n != nil && n.Up.Boot == cmd.Boot && n.Session == cmd.Session
 }
 
 func (cmd NodeUp) heard(s *State) bool {
-	return cmd.shown(s, ids.Incarnation{}) && !s.Node(cmd.Node).Left
+	return cmd.isReflected(s, ids.Incarnation{}) && !s.Node(cmd.Node).Left
 }
 
-// adopt hands the groups of an older generation of the same boot to the newest one: same machine,
+// adoptGroups hands the groups of an older generation of the same boot to the newest one: same machine,
 // same kernel, so what runs there is still exactly one copy (rule 5).
-func (c ctx) adopt(old, inc ids.Incarnation) {
+func (c applyContext) adoptGroups(old, inc ids.Incarnation) {
 	c.s.Groups = slices.Clone(c.s.Groups)
 	for i := range c.s.Groups {
 		if g := &c.s.Groups[i]; g.Epoch != 0 && g.Owner.SameBoot(old) {
-			if g.Owner = inc; g.Phase == PhaseStopFailed && c.knows(7) {
+			if g.Owner = inc; g.Phase == PhaseStopFailed && c.formatEnabled(7) {
 				continue // why is still true
 			}
 			g.Why = reason.New(reason.Adopted, "node", string(inc.Node))
@@ -139,7 +139,7 @@ func (c ctx) adopt(old, inc ids.Incarnation) {
 	}
 }
 
-func join(g []ids.Group) string {
+func joinGroups(g []ids.Group) string {
 	out := ""
 	for i, x := range g {
 		if i > 0 {

@@ -14,8 +14,8 @@ type NodeWatchdog struct {
 }
 
 // apply replaces what a node declares of its watchdog.
-func (cmd NodeWatchdog) apply(c ctx) Result {
-	if r := c.current(cmd.Inc); !r.OK() {
+func (cmd NodeWatchdog) apply(c applyContext) Result {
+	if r := c.requireCurrent(cmd.Inc); !r.OK() {
 		return r
 	}
 	if cmd.Watchdog != nil {
@@ -23,47 +23,47 @@ func (cmd NodeWatchdog) apply(c ctx) Result {
 			return refuse(reason.RefusedConfig, "why", clip(err.Error()))
 		}
 	}
-	n := c.node(cmd.Inc.Node)
-	n.Guard = c.guard(n, cmd.Inc.Boot, cmd.Watchdog)
+	n := c.mutableNode(cmd.Inc.Node)
+	n.Guard = c.nextGuard(n, cmd.Inc.Boot, cmd.Watchdog)
 	n.Watchdog = cmd.Watchdog.clone()
 	return Result{}
 }
 
-func (cmd NodeWatchdog) what() string { return "watchdog of " + string(cmd.Inc.Node) }
+func (cmd NodeWatchdog) describe() string { return "watchdog of " + string(cmd.Inc.Node) }
 
-func (cmd NodeWatchdog) news(*State, uint64) News {
+func (cmd NodeWatchdog) event(*State, uint64) Event {
 	node, w := cmd.Inc.Node, cmd.Watchdog
 	if w == nil {
-		return ofNode(node, "%s no longer has a watchdog that can be used for fencing", node)
+		return nodeEvent(node, "%s no longer has a watchdog that can be used for fencing", node)
 	}
-	return ofNode(node, "%s protects its groups with watchdog %s (%s, timeout %s, resets within %s)", node, w.Device, w.Identity,
+	return nodeEvent(node, "%s protects its groups with watchdog %s (%s, timeout %s, resets within %s)", node, w.Device, w.Identity,
 		w.Timeout, w.Longest)
 }
 
-var _ ofSpeaker = NodeWatchdog{}
+var _ selfReport = NodeWatchdog{}
 
-func (cmd NodeWatchdog) speaker(*State) ids.Node { return cmd.Inc.Node }
+func (cmd NodeWatchdog) reporter(*State) ids.Node { return cmd.Inc.Node }
 
-func (cmd NodeWatchdog) by(inc ids.Incarnation) Command { cmd.Inc = inc; return cmd }
+func (cmd NodeWatchdog) withIncarnation(inc ids.Incarnation) Command { cmd.Inc = inc; return cmd }
 
-func (cmd NodeWatchdog) shown(s *State, inc ids.Incarnation) bool {
+func (cmd NodeWatchdog) isReflected(s *State, inc ids.Incarnation) bool {
 	n := s.Node(inc.Node)
-	return n == nil || n.Declares(cmd.Watchdog)
+	return n == nil || n.HasDeclaredWatchdog(cmd.Watchdog)
 }
 
 func (cmd NodeWatchdog) heard(s *State) bool {
 	n := s.Node(cmd.Inc.Node)
-	return n != nil && n.Up == cmd.Inc && n.Declares(cmd.Watchdog)
+	return n != nil && n.Up == cmd.Inc && n.HasDeclaredWatchdog(cmd.Watchdog)
 }
 
-// Declares reports whether the log says already what a node wants to declare. That the watchdog is armed is worth an
+// HasDeclaredWatchdog reports whether the log says already what a node wants to declare. That the watchdog is armed is worth an
 // entry only where what is declared does not count for want of it.
-func (n *Node) Declares(w *Watchdog) bool {
-	return w.Same(n.Watchdog) && (w == nil || !w.Armed || n.Watchdog.Armed || n.Guard != nil)
+func (n *Node) HasDeclaredWatchdog(w *Watchdog) bool {
+	return w.SameSettings(n.Watchdog) && (w == nil || !w.Armed || n.Watchdog.Armed || n.Guard != nil)
 }
 
-// Same compares what is declared, not whether it is armed just now.
-func (w *Watchdog) Same(o *Watchdog) bool {
+// SameSettings compares what is declared, not whether it is armed just now.
+func (w *Watchdog) SameSettings(o *Watchdog) bool {
 	if w == nil || o == nil {
 		return w == o
 	}
@@ -71,22 +71,22 @@ func (w *Watchdog) Same(o *Watchdog) bool {
 		w.Measured == o.Measured && w.Held == o.Held && slices.Equal(w.Doubts, o.Doubts)
 }
 
-// guard returns what counts once w is declared for a boot of n, where n still holds what was declared before.
+// nextGuard returns what counts once w is declared for a boot of n, where n still holds what was declared before.
 //
 // A boot that owns nothing runs nothing, and before it starts something it arms what it declares: a new
 // declaration stands for itself. One that owns something may run it under what was armed before, by this process or by
 // one before it. There a declaration counts from its own index where it says that it is armed. One that is not armed
 // yet (a restarted daemon opens nothing before it has a grant) only goes on with what was armed before, and with the
 // longer of the two; where nothing was, it counts for nothing.
-func (c ctx) guard(n *Node, boot ids.Boot, w *Watchdog) *Guard {
+func (c applyContext) nextGuard(n *Node, boot ids.Boot, w *Watchdog) *Guard {
 	if w == nil {
 		return nil
 	}
 	fresh := &Guard{Since: c.index, Longest: w.Longest, Held: w.Held}
-	if n.Up.Boot != boot || len(c.s.Owned(n.Name, boot)) == 0 {
+	if n.Up.Boot != boot || len(c.s.OwnedGroups(n.Name, boot)) == 0 {
 		return fresh
 	}
-	same := n.Guard != nil && n.Watchdog != nil && n.Watchdog.Device == w.Device && !cleared(n.Watchdog, w)
+	same := n.Guard != nil && n.Watchdog != nil && n.Watchdog.Device == w.Device && !hasClearedDoubt(n.Watchdog, w)
 	if same && (!w.Armed || (w.Longest >= n.Guard.Longest && w.Held == n.Guard.Held)) {
 		return &Guard{Since: n.Guard.Since, Longest: max(n.Guard.Longest, w.Longest), Held: n.Guard.Held && w.Held}
 	}
@@ -96,7 +96,7 @@ func (c ctx) guard(n *Node, boot ids.Boot, w *Watchdog) *Guard {
 	return nil
 }
 
-// cleared reports whether a doubt of before is gone: what was doubtful until now begins to count now.
-func cleared(was, is *Watchdog) bool {
+// hasClearedDoubt reports whether a doubt of before is gone: what was doubtful until now begins to count now.
+func hasClearedDoubt(was, is *Watchdog) bool {
 	return slices.ContainsFunc(was.Doubts, func(d reason.Code) bool { return !slices.Contains(is.Doubts, d) })
 }

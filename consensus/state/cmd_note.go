@@ -10,12 +10,14 @@ type NoteCmd struct {
 	Text     string `json:"text"`
 }
 
-func (cmd NoteCmd) apply(c ctx) Result {
+func (cmd NoteCmd) apply(c applyContext) Result {
 	note := Note{Index: c.index, At: c.at, Operator: clip(cmd.Operator), Text: clip(cmd.Text)}
-	c.s.Notes = bounded(append(slices.Clone(c.s.Notes), note), MaxNotes)
+	c.s.Notes = keepLast(append(slices.Clone(c.s.Notes), note), MaxNotes)
 	return Result{}
 }
 
-func (cmd NoteCmd) what() string { return "note by " + cmd.Operator }
+func (cmd NoteCmd) describe() string { return "note by " + cmd.Operator }
 
-func (cmd NoteCmd) news(*State, uint64) News { return ofNode("", "%s, by %s", cmd.Text, cmd.Operator) }
+func (cmd NoteCmd) event(*State, uint64) Event {
+	return nodeEvent("", "%s, by %s", cmd.Text, cmd.Operator)
+}

@@ -12,34 +12,34 @@ type Raise struct {
 	To int `json:"to"`
 }
 
-func (cmd Raise) apply(c ctx) Result {
+func (cmd Raise) apply(c applyContext) Result {
 	switch {
-	case c.knows(cmd.To):
+	case c.formatEnabled(cmd.To):
 		return refuse(reason.RefusedOpen, "what", "the current Raft log format", "why", "the cluster already supports format "+strconv.Itoa(cmd.To))
 	case cmd.To > c.s.NextFormat():
-		return Result{Refused: c.s.TooNew("Raft log format "+strconv.Itoa(cmd.To), cmd.To)}
+		return Result{Refused: c.s.TooNewReason("Raft log format "+strconv.Itoa(cmd.To), cmd.To)}
 	}
-	if cmd.To >= 7 && !c.knows(7) {
+	if cmd.To >= 7 && !c.formatEnabled(7) {
 		c.s.Format = 7 // what has happened is judged as it was noted: by calendars
-		c.correctDevices()
+		c.refreshFenceDevices()
 		for i := range c.s.Fences {
-			c.seeCuts(c.s.Fences[i].ID)
+			c.recordPowerCuts(c.s.Fences[i].ID)
 		}
 	}
-	if cmd.To >= 8 && !c.knows(8) {
-		c.leaveCalendars()
+	if cmd.To >= 8 && !c.formatEnabled(8) {
+		c.migrateTimeWindows()
 	}
 	c.s.Format = cmd.To
 	return Result{}
 }
 
-func (Raise) what() string { return "upgrade of the Raft log format" }
+func (Raise) describe() string { return "upgrade of the Raft log format" }
 
-func (Raise) news(s *State, _ uint64) News {
+func (Raise) event(s *State, _ uint64) Event {
 	if len(s.Nodes) == 0 { // a new cluster was not upgraded
-		return News{}
+		return Event{}
 	}
-	return News{Kind: "config", Text: "the upgrade is finalized: every node must run picket " + s.Oldest() + " or later"}
+	return Event{Kind: "config", Text: "the upgrade is finalized: every node must run picket " + s.OldestVersion() + " or later"}
 }
 
 // readable refuses a format that this version does not know: what follows in the log would be misread.

@@ -18,40 +18,42 @@ type Released struct {
 	Down time.Duration `json:"down,omitempty"`
 }
 
-func (cmd Released) apply(c ctx) Result { return c.released(cmd.Group, cmd.Inc, cmd.Epoch, cmd.Why) }
-
-func (cmd Released) what() string { return "release of group " + string(cmd.Group) }
-
-func (cmd Released) news(*State, uint64) News {
-	return ofGroup(cmd.Group, withDowntime(cmd.Why, cmd.Down), "group %s released by %s: %s", cmd.Group, cmd.Inc.Node, cmd.Why.Text()).as(StepRelease)
+func (cmd Released) apply(c applyContext) Result {
+	return c.applyRelease(cmd.Group, cmd.Inc, cmd.Epoch, cmd.Why)
 }
 
-var _ ofOwner = Released{}
+func (cmd Released) describe() string { return "release of group " + string(cmd.Group) }
 
-func (cmd Released) word() word                { return word{cmd.Group, cmd.Inc, cmd.Epoch, 0} }
-func (cmd Released) shown(*State, *Group) bool { return false }
+func (cmd Released) event(*State, uint64) Event {
+	return groupEvent(cmd.Group, withDowntime(cmd.Why, cmd.Down), "group %s released by %s: %s", cmd.Group, cmd.Inc.Node, cmd.Why.Text()).withStep(StepRelease)
+}
 
-func (cmd Released) by(inc ids.Incarnation) Command { cmd.Inc = inc; return cmd }
+var _ ownerReport = Released{}
 
-// released ends an ownership by the owner's own word. A condemned owner's word counts too: a clean
+func (cmd Released) ownership() ownershipRef         { return ownershipRef{cmd.Group, cmd.Inc, cmd.Epoch, 0} }
+func (cmd Released) isReflected(*State, *Group) bool { return false }
+
+func (cmd Released) withIncarnation(inc ids.Incarnation) Command { cmd.Inc = inc; return cmd }
+
+// applyRelease ends an ownership by the owner's own word. A condemned owner's word counts too: a clean
 // stop that was already on its way is the truth, and shortens the hold.
-func (c ctx) released(name ids.Group, inc ids.Incarnation, e ids.Epoch, why reason.Reason) Result {
-	if r := c.owns(name, inc, e); !r.OK() {
+func (c applyContext) applyRelease(name ids.Group, inc ids.Incarnation, e ids.Epoch, why reason.Reason) Result {
+	if r := c.requireOwner(name, inc, e); !r.OK() {
 		return r
 	}
-	g := c.group(name)
+	g := c.mutableGroup(name)
 	if g.Phase == PhaseRevoked || g.Phase == PhaseStarted {
 		g.Fenced = nil // a stop that went well
 	}
-	c.free(g, clipReason(why))
-	c.dropRemoved(name)
-	c.takeOver()
+	c.endOwnership(g, clipReason(why))
+	c.dropIfUnconfigured(name)
+	c.reconcileHeld()
 	return Result{}
 }
 
-// free ends an ownership. A group that the configuration no longer names leaves the state with it.
-func (c ctx) free(g *Group, why reason.Reason) {
-	c.leaves(g, why)
+// endOwnership ends an ownership. A group that the configuration no longer names leaves the state with it.
+func (c applyContext) endOwnership(g *Group, why reason.Reason) {
+	c.recordEviction(g, why)
 	g.Owner = ids.Incarnation{}
 	g.Epoch = 0
 	g.Phase = ""
@@ -70,7 +72,7 @@ func (c ctx) free(g *Group, why reason.Reason) {
 	g.MonitorSeen, g.Restart, g.RestartAt = 0, "", 0
 }
 
-func (c ctx) dropRemoved(name ids.Group) {
+func (c applyContext) dropIfUnconfigured(name ids.Group) {
 	if g := c.s.Group(name); g != nil && g.Epoch == 0 && c.s.Config.Group(name) == nil {
 		c.s.Groups = slices.DeleteFunc(slices.Clone(c.s.Groups), func(x Group) bool { return x.Name == name })
 	}

@@ -20,7 +20,7 @@ type NodeAddresses struct {
 	Links []LinkAddr `json:"links"`
 }
 
-func (cmd Renumber) apply(c ctx) Result {
+func (cmd Renumber) apply(c applyContext) Result {
 	if len(cmd.Nodes) == 0 {
 		return refuse(reason.RefusedConfig, "why", "no node is specified")
 	}
@@ -45,12 +45,12 @@ func (cmd Renumber) apply(c ctx) Result {
 	return Result{}
 }
 
-func (Renumber) what() string { return "new addresses of several nodes" }
+func (Renumber) describe() string { return "new addresses of several nodes" }
 
-func (cmd Renumber) news(*State, uint64) News {
+func (cmd Renumber) event(*State, uint64) Event {
 	var parts []string
 	for _, x := range cmd.Nodes {
-		parts = append(parts, reachedAt(x.Node, x.Links))
+		parts = append(parts, describeLinks(x.Node, x.Links))
 	}
-	return ofNode("", "%s", strings.Join(parts, "; "))
+	return nodeEvent("", "%s", strings.Join(parts, "; "))
 }

@@ -8,7 +8,7 @@ import (
 )
 
 // ReplicaAccept is an operator's word that the data of a group is what one node has, and the rest is lost. Loss is the
-// number of what that node lacks (State.Loss): who names it has read what it costs.
+// number of what that node lacks (State.DataLoss): who names it has read what it costs.
 type ReplicaAccept struct {
 	Group    ids.Group `json:"group"`
 	Node     ids.Node  `json:"node"`
@@ -16,7 +16,7 @@ type ReplicaAccept struct {
 	Operator string    `json:"operator"`
 }
 
-func (cmd ReplicaAccept) apply(c ctx) Result {
+func (cmd ReplicaAccept) apply(c applyContext) Result {
 	gc := c.s.Config.Group(cmd.Group)
 	if gc == nil {
 		return refuse(reason.RefusedUnknown, "what", "group", "name", clip(string(cmd.Group)))
@@ -25,36 +25,36 @@ func (cmd ReplicaAccept) apply(c ctx) Result {
 		return refuse(reason.RefusedNotAllowed, "node", clip(string(cmd.Node)), "group", string(cmd.Group), "why", "it is not in the group's list of nodes")
 	}
 	for _, r := range gc.Resources {
-		if g := c.s.promoter(r.ID); g != nil {
+		if g := c.s.promotingGroup(r.ID); g != nil {
 			return refuse(reason.RefusedOwned, "group", string(g.Name), "owner", string(g.Owner.Node))
 		}
 	}
-	resource, behind := c.s.Lacks(gc, cmd.Node)
+	resource, behind := c.s.MissingWrites(gc, cmd.Node)
 	if behind == nil {
 		return refuse(reason.RefusedNoLoss, "node", string(cmd.Node), "group", string(cmd.Group))
 	}
-	if number, cost := c.s.Loss(resource, cmd.Node); number != cmd.Loss {
+	if number, cost := c.s.DataLoss(resource, cmd.Node); number != cmd.Loss {
 		return refuse(reason.RefusedLoss, "node", string(cmd.Node), "group", string(cmd.Group), "cost", cost, "loss", itoa(number))
 	}
 	for _, res := range gc.Resources {
 		if res.Copies != Promoted || slices.Contains(c.s.Replica(res.ID).Complete, cmd.Node) {
 			continue
 		}
-		r := c.replica(res.ID)
+		r := c.mutableReplica(res.ID)
 		for _, n := range r.Complete {
-			c.exclude(r, n, cmd.Operator+storedLossAccepted, 0)
+			c.removeFromSync(r, n, cmd.Operator+storedLossAccepted, 0)
 		}
-		c.include(r, cmd.Node)
+		c.addToSync(r, cmd.Node)
 		r.Accepted = c.index
 	}
 	return Result{}
 }
 
-func (cmd ReplicaAccept) what() string {
+func (cmd ReplicaAccept) describe() string {
 	return "acceptance of data loss in group " + string(cmd.Group)
 }
 
-func (cmd ReplicaAccept) news(*State, uint64) News {
-	return ofGroup(cmd.Group, reason.New(reason.LossAccepted, "operator", cmd.Operator, "loss", itoa(cmd.Loss),
+func (cmd ReplicaAccept) event(*State, uint64) Event {
+	return groupEvent(cmd.Group, reason.New(reason.LossAccepted, "operator", cmd.Operator, "loss", itoa(cmd.Loss),
 		"group", string(cmd.Group), "node", string(cmd.Node)), "")
 }

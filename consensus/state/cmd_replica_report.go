@@ -13,25 +13,25 @@ type ReplicaReport struct {
 	Copy     Copy         `json:"copy"`
 }
 
-func (cmd ReplicaReport) apply(c ctx) Result {
-	word := cmd.Copy.Clipped()
-	if n := c.s.Node(word.Node); n == nil || n.Up.Boot != word.Boot {
-		return refuse(reason.RefusedStale, "node", clip(string(word.Node)))
+func (cmd ReplicaReport) apply(c applyContext) Result {
+	report := cmd.Copy.Clipped()
+	if n := c.s.Node(report.Node); n == nil || n.Up.Boot != report.Boot {
+		return refuse(reason.RefusedStale, "node", clip(string(report.Node)))
 	}
-	if !slices.Contains([]CopyState{CopyReady, CopyBusy, CopyFailed, CopyLost, CopyStopped}, word.Is) {
-		return refuse(reason.RefusedUnknown, "what", "replica state", "name", clip(string(word.Is)))
+	if !slices.Contains([]CopyState{CopyReady, CopyBusy, CopyFailed, CopyLost, CopyStopped}, report.Is) {
+		return refuse(reason.RefusedUnknown, "what", "replica state", "name", clip(string(report.Is)))
 	}
-	if word.Position.Known() && !c.knows(9) {
-		return Result{Refused: c.s.TooNew("the position of a replica", 9)}
+	if report.Position.Known() && !c.formatEnabled(9) {
+		return Result{Refused: c.s.TooNewReason("the position of a replica", 9)}
 	}
-	r := c.replica(cmd.Resource)
+	r := c.mutableReplica(cmd.Resource)
 	if r == nil {
 		return refuse(reason.RefusedUnknown, "what", "replicated resource", "name", clip(string(cmd.Resource)))
 	}
-	r.Copies = inOrder(r.Copies, word, func(c Copy) ids.Node { return c.Node })
+	r.Copies = upsertByNode(r.Copies, report, func(c Copy) ids.Node { return c.Node })
 	// The last one stays: its disk may come back, and nobody else has what was on it.
-	if word.Is == CopyLost && len(r.Complete) > 1 && slices.Contains(r.Complete, word.Node) {
-		c.exclude(r, word.Node, word.Why, 0)
+	if report.Is == CopyLost && len(r.Complete) > 1 && slices.Contains(r.Complete, report.Node) {
+		c.removeFromSync(r, report.Node, report.Why, 0)
 	}
 	return Result{}
 }
@@ -42,12 +42,12 @@ func (c Copy) Clipped() Copy {
 	return c
 }
 
-func (cmd ReplicaReport) what() string {
+func (cmd ReplicaReport) describe() string {
 	return "report from " + string(cmd.Copy.Node) + " on its replica of " + string(cmd.Resource)
 }
 
-// news is nothing: an entry does not know what was before it, so the node itself tells what has changed.
-func (cmd ReplicaReport) news(*State, uint64) News { return News{} }
+// event is nothing: an entry does not know what was before it, so the node itself tells what has changed.
+func (cmd ReplicaReport) event(*State, uint64) Event { return Event{} }
 
 // Author is the only node that may say it.
 func (cmd ReplicaReport) Author() ids.Node { return cmd.Copy.Node }

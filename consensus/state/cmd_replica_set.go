@@ -24,50 +24,50 @@ type ReplicaSet struct {
 	Bytes int64  `json:"bytes,omitempty"`
 }
 
-func (cmd ReplicaSet) apply(c ctx) Result {
-	g := c.s.promoter(cmd.Resource)
+func (cmd ReplicaSet) apply(c applyContext) Result {
+	g := c.s.promotingGroup(cmd.Resource)
 	if g == nil {
 		return refuse(reason.RefusedUnknown, "what", "promoted resource", "name", clip(string(cmd.Resource)))
 	}
-	if r := c.owns(g.Name, cmd.Inc, cmd.Epoch); !r.OK() {
+	if r := c.requireOwner(g.Name, cmd.Inc, cmd.Epoch); !r.OK() {
 		return r
 	}
 	// An owner that is about to lose its power would take with it the only copy that counts.
-	if c.s.IsCondemned(cmd.Inc.Node, cmd.Inc.Boot) {
+	if c.s.IsMarkedForFencing(cmd.Inc.Node, cmd.Inc.Boot) {
 		return refuse(reason.RefusedFenced, "node", string(cmd.Inc.Node))
 	}
-	returns := cmd.Complete && cmd.Node == cmd.Inc.Node && c.knows(9)
-	if c.s.Node(cmd.Node) == nil || cmd.Node == cmd.Inc.Node && !returns {
+	addsSelf := cmd.Complete && cmd.Node == cmd.Inc.Node && c.formatEnabled(9)
+	if c.s.Node(cmd.Node) == nil || cmd.Node == cmd.Inc.Node && !addsSelf {
 		return refuse(reason.RefusedUnknown, "what", "other node", "name", clip(string(cmd.Node)))
 	}
-	r := c.replica(cmd.Resource)
+	r := c.mutableReplica(cmd.Resource)
 	others := slices.ContainsFunc(r.Complete, func(n ids.Node) bool { return n != cmd.Node })
 	switch {
-	case cmd.Complete && (cmd.Version != r.Version || !returns && !slices.Contains(r.Complete, cmd.Inc.Node)):
+	case cmd.Complete && (cmd.Version != r.Version || !addsSelf && !slices.Contains(r.Complete, cmd.Inc.Node)):
 		return refuse(reason.RefusedLate, "resource", string(cmd.Resource))
 	case cmd.Complete:
-		c.include(r, cmd.Node)
+		c.addToSync(r, cmd.Node)
 	case !others:
 		return refuse(reason.RefusedOpen, "what", "the in-sync replicas of "+string(cmd.Resource), "why", "only "+string(cmd.Node)+" has all of the data")
 	default:
-		c.exclude(r, cmd.Node, cmd.Why, cmd.Bytes)
+		c.removeFromSync(r, cmd.Node, cmd.Why, cmd.Bytes)
 	}
 	return Result{}
 }
 
-func (cmd ReplicaSet) what() string {
+func (cmd ReplicaSet) describe() string {
 	return "report from " + string(cmd.Inc.Node) + " on the replica of " + string(cmd.Resource) + " on " + string(cmd.Node)
 }
 
-func (cmd ReplicaSet) news(s *State, index uint64) News {
+func (cmd ReplicaSet) event(s *State, index uint64) Event {
 	g := s.GroupOf(cmd.Resource)
-	switch b := s.Replica(cmd.Resource).Lacks(cmd.Node); {
+	switch b := s.Replica(cmd.Resource).OutOfSyncRecord(cmd.Node); {
 	case cmd.Complete:
-		return ofGroup(g, reason.New(reason.CopyComplete, "node", string(cmd.Node), "resource", string(cmd.Resource)), "")
+		return groupEvent(g, reason.New(reason.CopyComplete, "node", string(cmd.Node), "resource", string(cmd.Resource)), "")
 	case b.Since == index:
-		return ofGroup(g, b.Reason(g, cmd.Resource), "")
+		return groupEvent(g, b.Reason(g, cmd.Resource), "")
 	}
-	return News{}
+	return Event{}
 }
 
 // Author is the only node that may say it.
@@ -77,7 +77,7 @@ func (cmd ReplicaSet) Author() ids.Node { return cmd.Inc.Node }
 const storedLossAccepted = " gave its newer writes up"
 
 // Cause returns Why in the wording that is shown to people.
-func (b Behind) Cause() string {
+func (b OutOfSyncNode) Cause() string {
 	if operator, ok := strings.CutSuffix(b.Why, storedLossAccepted); ok {
 		return operator + " accepted the loss of its newer writes"
 	}
@@ -85,7 +85,7 @@ func (b Behind) Cause() string {
 }
 
 // Reason says that the node cannot take the group over.
-func (b Behind) Reason(g ids.Group, r ids.Resource) reason.Reason {
+func (b OutOfSyncNode) Reason(g ids.Group, r ids.Resource) reason.Reason {
 	why := b.Cause()
 	if why == "" {
 		why = "its replica has not been in sync since the node joined the group"

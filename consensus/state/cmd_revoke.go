@@ -16,8 +16,8 @@ type Revoke struct {
 	For   time.Duration `json:"for"`
 }
 
-func (cmd Revoke) apply(c ctx) Result {
-	if r := c.owned(cmd.Group, cmd.Epoch); !r.OK() {
+func (cmd Revoke) apply(c applyContext) Result {
+	if r := c.requireEpoch(cmd.Group, cmd.Epoch); !r.OK() {
 		return r
 	}
 	g := c.s.Group(cmd.Group)
@@ -27,10 +27,10 @@ func (cmd Revoke) apply(c ctx) Result {
 	case cmd.For <= 0 || cmd.For > MaxTimeout:
 		return refuse(reason.RefusedConfig, "why", "a stop request needs a deadline of at most "+MaxTimeout.String())
 	}
-	if r := c.handsOff(g); !r.OK() && c.s.Config.Group(g.Name) != nil {
+	if r := c.requireManaged(g); !r.OK() && c.s.Config.Group(g.Name) != nil {
 		return r
 	}
-	g = c.group(cmd.Group)
+	g = c.mutableGroup(cmd.Group)
 	g.Phase = PhaseRevoked
 	g.RevokeAt = c.index
 	g.RevokeFor = cmd.For
@@ -39,10 +39,10 @@ func (cmd Revoke) apply(c ctx) Result {
 	return Result{}
 }
 
-func (cmd Revoke) what() string { return "stop request for group " + string(cmd.Group) }
+func (cmd Revoke) describe() string { return "stop request for group " + string(cmd.Group) }
 
-func (cmd Revoke) news(*State, uint64) News {
-	return ofGroup(cmd.Group, cmd.Why.With("stop_within", cmd.For.String()), "group %s will be stopped and released: %s", cmd.Group, cmd.Why.Text())
+func (cmd Revoke) event(*State, uint64) Event {
+	return groupEvent(cmd.Group, cmd.Why.With("stop_within", cmd.For.String()), "group %s will be stopped and released: %s", cmd.Group, cmd.Why.Text())
 }
 
 func (cmd Revoke) planned() string {

@@ -18,32 +18,36 @@ type Settled struct {
 }
 
 // apply ends the reservation of what an owner has stopped for a new configuration.
-func (cmd Settled) apply(c ctx) Result {
-	if r := c.owns(cmd.Group, cmd.Inc, cmd.Epoch); !r.OK() {
+func (cmd Settled) apply(c applyContext) Result {
+	if r := c.requireOwner(cmd.Group, cmd.Inc, cmd.Epoch); !r.OK() {
 		return r
 	}
-	g := c.group(cmd.Group)
+	g := c.mutableGroup(cmd.Group)
 	if g.HeldAt != cmd.At || len(g.Dropped) == 0 {
 		return refuse(reason.RefusedStale, "node", string(cmd.Inc.Node))
 	}
 	g.Dropped = nil
 	if len(g.Disks) > 0 {
-		g.Disks = slices.DeleteFunc(slices.Clone(g.Disks), func(d Disk) bool { return !d.mounts(g.Held) })
+		g.Disks = slices.DeleteFunc(slices.Clone(g.Disks), func(d Disk) bool { return !d.belongsTo(g.Held) })
 	}
-	c.takeOver()
+	c.reconcileHeld()
 	return Result{}
 }
 
-func (cmd Settled) what() string { return "change of group " + string(cmd.Group) }
+func (cmd Settled) describe() string { return "change of group " + string(cmd.Group) }
 
-func (cmd Settled) news(*State, uint64) News {
-	return ofGroup(cmd.Group, reason.Reason{}, "group %s runs on %s with its new configuration, and the removed resources are stopped",
+func (cmd Settled) event(*State, uint64) Event {
+	return groupEvent(cmd.Group, reason.Reason{}, "group %s runs on %s with its new configuration, and the removed resources are stopped",
 		cmd.Group, cmd.Inc.Node)
 }
 
-var _ ofOwner = Settled{}
+var _ ownerReport = Settled{}
 
-func (cmd Settled) word() word                    { return word{cmd.Group, cmd.Inc, cmd.Epoch, cmd.At} }
-func (cmd Settled) shown(_ *State, g *Group) bool { return g.HeldAt != cmd.At || len(g.Dropped) == 0 }
+func (cmd Settled) ownership() ownershipRef {
+	return ownershipRef{cmd.Group, cmd.Inc, cmd.Epoch, cmd.At}
+}
+func (cmd Settled) isReflected(_ *State, g *Group) bool {
+	return g.HeldAt != cmd.At || len(g.Dropped) == 0
+}
 
-func (cmd Settled) by(inc ids.Incarnation) Command { cmd.Inc = inc; return cmd }
+func (cmd Settled) withIncarnation(inc ids.Incarnation) Command { cmd.Inc = inc; return cmd }

@@ -14,12 +14,12 @@ type Started struct {
 	Restart uint64 `json:"restart,omitempty"`
 }
 
-func (cmd Started) apply(c ctx) Result {
-	if r := c.owns(cmd.Group, cmd.Inc, cmd.Epoch); !r.OK() {
+func (cmd Started) apply(c applyContext) Result {
+	if r := c.requireOwner(cmd.Group, cmd.Inc, cmd.Epoch); !r.OK() {
 		return r
 	}
-	g := c.group(cmd.Group)
-	if c.knows(8) && cmd.Restart != 0 && g.Phase == PhaseStarted && g.RestartAt == cmd.Restart {
+	g := c.mutableGroup(cmd.Group)
+	if c.formatEnabled(8) && cmd.Restart != 0 && g.Phase == PhaseStarted && g.RestartAt == cmd.Restart {
 		g.Restart, g.RestartAt, g.Since = "", 0, c.at
 		return Result{}
 	}
@@ -27,29 +27,31 @@ func (cmd Started) apply(c ctx) Result {
 		return refuse(reason.RefusedStale, "node", string(cmd.Inc.Node))
 	}
 	g.Phase, g.Since = PhaseStarted, c.at
-	c.ran(g)
+	c.clearExclusion(g)
 	if gc := c.s.Config.Group(cmd.Group); g.MoveTo == cmd.Inc.Node && gc != nil && !gc.Failback && g.MoveTerm.IsZero() {
 		g.MoveTo = "" // a move leaves no residue behind
 	}
 	return Result{}
 }
 
-func (cmd Started) what() string { return "start of group " + string(cmd.Group) }
+func (cmd Started) describe() string { return "start of group " + string(cmd.Group) }
 
-func (cmd Started) news(*State, uint64) News {
-	return ofGroup(cmd.Group, reason.New(reason.GroupRuns, "group", string(cmd.Group), "node", string(cmd.Inc.Node)), "")
+func (cmd Started) event(*State, uint64) Event {
+	return groupEvent(cmd.Group, reason.New(reason.GroupRuns, "group", string(cmd.Group), "node", string(cmd.Inc.Node)), "")
 }
 
-var _ ofOwner = Started{}
+var _ ownerReport = Started{}
 
 func (cmd Started) only() ids.Group { return cmd.Group }
-func (cmd Started) word() word      { return word{cmd.Group, cmd.Inc, cmd.Epoch, cmd.Restart} }
+func (cmd Started) ownership() ownershipRef {
+	return ownershipRef{cmd.Group, cmd.Inc, cmd.Epoch, cmd.Restart}
+}
 
-func (cmd Started) shown(_ *State, g *Group) bool {
+func (cmd Started) isReflected(_ *State, g *Group) bool {
 	if cmd.Restart != 0 {
 		return g.Phase != PhaseStarted || g.RestartAt != cmd.Restart
 	}
 	return g.Phase != PhaseGranted
 }
 
-func (cmd Started) by(inc ids.Incarnation) Command { cmd.Inc = inc; return cmd }
+func (cmd Started) withIncarnation(inc ids.Incarnation) Command { cmd.Inc = inc; return cmd }

@@ -17,26 +17,26 @@ type StopFailed struct {
 	Down time.Duration `json:"down,omitempty"`
 }
 
-func (cmd StopFailed) apply(c ctx) Result {
-	if r := c.owns(cmd.Group, cmd.Inc, cmd.Epoch); !r.OK() {
+func (cmd StopFailed) apply(c applyContext) Result {
+	if r := c.requireOwner(cmd.Group, cmd.Inc, cmd.Epoch); !r.OK() {
 		return r
 	}
-	g := c.group(cmd.Group)
+	g := c.mutableGroup(cmd.Group)
 	g.Phase, g.Since = PhaseStopFailed, c.at
 	g.Why = reason.New(reason.StopFailed, "node", string(cmd.Inc.Node), "group", string(cmd.Group), "why", clip(cmd.Why))
 	return Result{}
 }
 
-func (cmd StopFailed) what() string { return "failed stop of group " + string(cmd.Group) }
+func (cmd StopFailed) describe() string { return "failed stop of group " + string(cmd.Group) }
 
-func (cmd StopFailed) news(*State, uint64) News {
+func (cmd StopFailed) event(*State, uint64) Event {
 	why := reason.New(reason.StopFailed, "node", string(cmd.Inc.Node), "group", string(cmd.Group), "why", cmd.Why)
-	return ofGroup(cmd.Group, withDowntime(why, cmd.Down), "group %s failed to stop on %s: %s", cmd.Group, cmd.Inc.Node, cmd.Why)
+	return groupEvent(cmd.Group, withDowntime(why, cmd.Down), "group %s failed to stop on %s: %s", cmd.Group, cmd.Inc.Node, cmd.Why)
 }
 
-var _ ofOwner = StopFailed{}
+var _ ownerReport = StopFailed{}
 
-func (cmd StopFailed) word() word                    { return word{cmd.Group, cmd.Inc, cmd.Epoch, 0} }
-func (cmd StopFailed) shown(_ *State, g *Group) bool { return g.Phase == PhaseStopFailed }
+func (cmd StopFailed) ownership() ownershipRef             { return ownershipRef{cmd.Group, cmd.Inc, cmd.Epoch, 0} }
+func (cmd StopFailed) isReflected(_ *State, g *Group) bool { return g.Phase == PhaseStopFailed }
 
-func (cmd StopFailed) by(inc ids.Incarnation) Command { cmd.Inc = inc; return cmd }
+func (cmd StopFailed) withIncarnation(inc ids.Incarnation) Command { cmd.Inc = inc; return cmd }

@@ -13,7 +13,7 @@ type TokenEnd struct {
 	By string `json:"by"`
 }
 
-func (cmd TokenEnd) apply(c ctx) Result {
+func (cmd TokenEnd) apply(c applyContext) Result {
 	i := slices.IndexFunc(c.s.Tokens, func(t Token) bool { return t.Hash == cmd.Hash })
 	switch {
 	case i < 0:
@@ -28,44 +28,44 @@ func (cmd TokenEnd) apply(c ctx) Result {
 	return Result{}
 }
 
-func (TokenEnd) what() string { return "revocation of a join token" }
+func (TokenEnd) describe() string { return "revocation of a join token" }
 
-func (cmd TokenEnd) news(*State, uint64) News {
-	return ofNode("", "join token %s was revoked by %s", TokenID(cmd.Hash), cmd.By)
+func (cmd TokenEnd) event(*State, uint64) Event {
+	return nodeEvent("", "join token %s was revoked by %s", TokenID(cmd.Hash), cmd.By)
 }
 
 // TokenID is what people call the token with that hash.
 func TokenID(hash string) string { return hash[:min(len(hash), 8)] }
 
-// tokenEnded is the text of the note that EndToken makes. Logs hold it: it cannot be reworded.
-func tokenEnded(hash string) string { return "join token " + TokenID(hash) + " was ended" }
+// revocationNote is the text of the note that RevokeTokenCommand makes. Logs hold it: it cannot be reworded.
+func revocationNote(hash string) string { return "join token " + TokenID(hash) + " was ended" }
 
-// EndToken is the command that ends a token. Before format 8 it is a note, which Apply does not heed: a leader of this
-// version does (TokenEndedBy), and one of an older version admits with the token all the same.
-func (s *State) EndToken(hash, by string) Command {
-	if !s.Knows(8) {
-		return NoteCmd{Operator: by, Text: tokenEnded(hash)}
+// RevokeTokenCommand is the command that ends a token. Before format 8 it is a note, which Apply does not heed: a leader of this
+// version does (TokenRevokedBy), and one of an older version admits with the token all the same.
+func (s *State) RevokeTokenCommand(hash, by string) Command {
+	if !s.FormatEnabled(8) {
+		return NoteCmd{Operator: by, Text: revocationNote(hash)}
 	}
 	return TokenEnd{Hash: hash, By: by}
 }
 
-// TokenEndedBy says who has ended a token by either command of EndToken, if anybody has.
-func (s *State) TokenEndedBy(t Token) (by string, ended bool) {
-	if i := slices.IndexFunc(s.Notes, func(n Note) bool { return n.Text == tokenEnded(t.Hash) }); i >= 0 {
+// TokenRevokedBy says who has ended a token by either command of RevokeTokenCommand, if anybody has.
+func (s *State) TokenRevokedBy(t Token) (by string, ended bool) {
+	if i := slices.IndexFunc(s.Notes, func(n Note) bool { return n.Text == revocationNote(t.Hash) }); i >= 0 {
 		return s.Notes[i].Operator, true
 	}
 	return t.EndedBy, t.Ended != 0
 }
 
-// OpenTokens lists the tokens that would admit a new machine at a time, in ms since 1970.
-func (s *State) OpenTokens(at int64) []Token {
+// UsableTokens lists the tokens that would admit a new machine at a time, in ms since 1970.
+func (s *State) UsableTokens(at int64) []Token {
 	return slices.DeleteFunc(slices.Clone(s.Tokens), func(t Token) bool {
-		_, ended := s.TokenEndedBy(t)
+		_, ended := s.TokenRevokedBy(t)
 		return ended || t.Used != 0 || at >= t.Expires
 	})
 }
 
-// EndedToken is why a token that somebody has ended is refused.
-func EndedToken(by string) reason.Reason {
+// RevokedTokenReason is why a token that somebody has ended is refused.
+func RevokedTokenReason(by string) reason.Reason {
 	return reason.New(reason.RefusedToken, "why", "it was revoked by "+by+"; create a new one with picket token create")
 }

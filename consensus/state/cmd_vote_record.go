@@ -30,7 +30,7 @@ type VoteRecordSet struct {
 	Record VoteRecord `json:"record"`
 }
 
-func (cmd VoteRecordSet) apply(c ctx) Result {
+func (cmd VoteRecordSet) apply(c applyContext) Result {
 	r := cmd.Record
 	if r.Index != c.s.Votes.Index {
 		return refuse(reason.RefusedOpen, "what", "the record of witness votes", "why", "a newer entry has changed it")
@@ -42,11 +42,11 @@ func (cmd VoteRecordSet) apply(c ctx) Result {
 	if c.s.Node(r.Overruled) == nil {
 		r.Overruled = ""
 	}
-	r.Index, r.Retired = c.index, orNil(r.Retired)
+	r.Index, r.Retired = c.index, nilIfEmpty(r.Retired)
 	c.s.Votes = r
 	return Result{}
 }
 
-func (VoteRecordSet) what() string { return "record of witness votes" }
+func (VoteRecordSet) describe() string { return "record of witness votes" }
 
-func (VoteRecordSet) news(*State, uint64) News { return News{} }
+func (VoteRecordSet) event(*State, uint64) Event { return Event{} }

@@ -14,7 +14,7 @@ type WitnessSet struct {
 	Operator string `json:"operator,omitempty"`
 }
 
-func (cmd WitnessSet) apply(c ctx) Result {
+func (cmd WitnessSet) apply(c applyContext) Result {
 	if len(cmd.Address) > MaxReason || strings.ContainsFunc(cmd.Address, unicode.IsControl) {
 		return refuse(reason.RefusedConfig, "why", "the address of a witness must be one line of at most 512 bytes")
 	}
@@ -22,11 +22,11 @@ func (cmd WitnessSet) apply(c ctx) Result {
 	return Result{}
 }
 
-func (WitnessSet) what() string { return "an external witness" }
+func (WitnessSet) describe() string { return "an external witness" }
 
-func (cmd WitnessSet) news(*State, uint64) News {
+func (cmd WitnessSet) event(*State, uint64) Event {
 	if cmd.Address == "" {
-		return ofNode("", "%s removed the witness", cmd.Operator)
+		return nodeEvent("", "%s removed the witness", cmd.Operator)
 	}
-	return ofNode("", "%s set the witness to %s", cmd.Operator, vote.Shown(cmd.Address))
+	return nodeEvent("", "%s set the witness to %s", cmd.Operator, vote.Shown(cmd.Address))
 }

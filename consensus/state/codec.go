@@ -24,7 +24,7 @@ func Encode(e Entry) ([]byte, error) {
 	if e.Cmd == nil {
 		return nil, fmt.Errorf("encode entry: no command")
 	}
-	number := numbers[reflect.TypeOf(e.Cmd)]
+	number := kindByType[reflect.TypeOf(e.Cmd)]
 	if number == 0 {
 		return nil, fmt.Errorf("encode entry: %T has no registered kind and could not be decoded", e.Cmd)
 	}
@@ -61,19 +61,19 @@ func Decode(b []byte) (Entry, error) {
 		Cmd json.RawMessage `json:"cmd"`
 		ID  string          `json:"id"`
 	}
-	if err := strictJSON(b[3:], &env); err != nil {
+	if err := unmarshalStrict(b[3:], &env); err != nil {
 		return Entry{}, fmt.Errorf("decode entry of kind %d: %w", b[2], err)
 	}
-	cmd, err := commands[b[2]].read(env.Cmd)
+	cmd, err := commands[b[2]].decode(env.Cmd)
 	if err != nil {
 		return Entry{}, fmt.Errorf("decode entry of kind %d: command: %w", b[2], err)
 	}
 	return Entry{At: env.At, Cmd: cmd, ID: env.ID}, nil
 }
 
-// strictJSON parses one JSON object. A null, or nothing at all, is not one: it would leave v as it is,
+// unmarshalStrict parses one JSON object. A null, or nothing at all, is not one: it would leave v as it is,
 // and a command of zeros is not what somebody committed.
-func strictJSON(b []byte, v any) error {
+func unmarshalStrict(b []byte, v any) error {
 	if len(b) == 0 || b[0] != '{' {
 		return fmt.Errorf("not a JSON object")
 	}
@@ -116,11 +116,11 @@ func DecodeState(b []byte) (State, error) {
 		return State{}, fmt.Errorf("decode state: format %d is not supported (this version supports up to %d): upgrade picket on this node", b[1], Format)
 	}
 	var s State
-	if err := strictJSON(b[3:], &s); err != nil {
+	if err := unmarshalStrict(b[3:], &s); err != nil {
 		return State{}, fmt.Errorf("decode state: %w", err)
 	}
 	for i := range s.Groups {
-		s.Groups[i].share(s.Config.Group(s.Groups[i].Name))
+		s.Groups[i].shareResourceSlice(s.Config.Group(s.Groups[i].Name))
 	}
 	return s, nil
 }

@@ -28,14 +28,14 @@ func typeName(v any) string { return fmt.Sprintf("%T", v) }
 
 func equalPrefix(a, b netip.Prefix) bool { return a == b }
 
-// dog is a declaration with every field set.
-func dog() *state.Watchdog {
+// fullWatchdog is a declaration with every field set.
+func fullWatchdog() *state.Watchdog {
 	return &state.Watchdog{Device: "/dev/watchdog0", Identity: "iTCO_wdt", Timeout: 3 * time.Second, Longest: 4 * time.Second, Measured: 3200 * time.Millisecond,
 		Held: true, Armed: true, Doubts: []reason.Code{reason.WatchdogSoft, reason.WatchdogSystemd}}
 }
 
-// every is one full command of every kind. A field that is added must be set here, too.
-func every(t testing.TB) []state.Command {
+// sampleCommands is one full command of every kind. A field that is added must be set here, too.
+func sampleCommands(t testing.TB) []state.Command {
 	c, err := scenario.Config("node n1 ipmi-1@2 trusted\nnode n2\ngroup web n1,n2 ip1,disk1 failback\nsingle\n")
 	if err != nil {
 		t.Fatal(err)
@@ -45,12 +45,12 @@ func every(t testing.TB) []state.Command {
 	why := reason.New(reason.LostSilent, "node", "n1", "age", "1s")
 	report := fencing.Report{Op: fencing.OpOff, Outcome: fencing.OutcomeOff, Detail: "off", GUID: scenario.UUID("1"), Identity: fencing.IdentityMatched,
 		OffReadings: 2, AlreadyOff: true, Sent: 1, Took: 3 * time.Second, Login: time.Second, Power: 2 * time.Second}
-	item := state.AlertItem{Kind: state.AlertWrong, Code: reason.NodeFenced, Severity: reason.Critical, Text: "n1 was fenced", Action: "look at it",
+	item := state.AlertItem{Kind: state.AlertProblem, Code: reason.NodeFenced, Severity: reason.Critical, Text: "n1 was fenced", Action: "look at it",
 		Subject: "n1", Node: "n1", Groups: []ids.Group{"web"}}
 	return []state.Command{
 		state.NodeAdmit{Name: "n1", Role: state.Member, Links: []state.LinkAddr{{Interface: "eth0", Addr: "10.0.0.1"}}, TokenHash: scenario.Hash("a"), Key: scenario.Hash("b")},
 		state.NodeRemove{Name: "n1", Operator: "ann"},
-		state.NodeUp{Node: "n1", Boot: inc.Boot, Session: 1<<64 - 1, UUID: scenario.UUID("1"), Version: "0.1", Start: 12, Watchdog: dog()},
+		state.NodeUp{Node: "n1", Boot: inc.Boot, Session: 1<<64 - 1, UUID: scenario.UUID("1"), Version: "0.1", Start: 12, Watchdog: fullWatchdog()},
 		state.NodeLeave{Inc: inc, Done: true},
 		state.ConfigSet{Base: 3, Config: c, Operator: "ann", Summary: []string{"group web is new"}},
 		state.LeaseTick{Ticks: []state.Tick{{Inc: inc, K: 9}}},
@@ -73,7 +73,7 @@ func every(t testing.TB) []state.Command {
 		state.NoteCmd{Operator: "ann", Text: "hello"},
 		state.NodeLinks{Inc: inc, Links: []state.LinkAddr{{Interface: "eth0", Addr: "10.0.0.9"}}},
 		state.KeyRotate{Step: state.KeyUse, ID: 2, Sealed: []byte("sealed"), Held: []ids.Node{"n1"}, Operator: "ann"},
-		state.NodeWatchdog{Inc: inc, Watchdog: dog()},
+		state.NodeWatchdog{Inc: inc, Watchdog: fullWatchdog()},
 		state.NodeMaintenance{Node: "n1", For: time.Hour, Operator: "ann"},
 		state.GroupManage{Group: "web", Unmanaged: true, For: time.Hour, Operator: "ann"},
 		state.GroupBan{Group: "web", Node: "n1", Lift: true, For: time.Hour, Operator: "ann"},
@@ -88,7 +88,7 @@ func every(t testing.TB) []state.Command {
 		state.Lapse{Group: "web", Epoch: 9, Why: why},
 		state.Lapsed{Group: "web", Epoch: 9, At: 12, Waited: 5 * time.Second},
 		state.Alert{After: 7, Told: 9, Thread: 7, Well: true, Items: []state.AlertItem{item}, More: 2,
-			Begun: []state.AlertBegun{{Key: "down web", Item: item}}, Over: []string{"node n1"}},
+			Begun: []state.OpenAlertTopic{{Key: "down web", Item: item}}, Over: []string{"node n1"}},
 		state.Alerted{Message: 7, Target: "mail:ann@example.org", Why: "connection refused", By: "n2"},
 		state.CARotate{Authority: state.Authority{Generation: 2, Fingerprint: scenario.Hash("a")}, Operator: "ann"},
 		state.TokenEnd{Hash: scenario.Hash("a"), By: "ann"},
@@ -106,8 +106,8 @@ func every(t testing.TB) []state.Command {
 	}
 }
 
-// full is a state in which every kind of thing occurs.
-func full(t testing.TB) state.State {
+// sampleState is a state in which every kind of thing occurs.
+func sampleState(t testing.TB) state.State {
 	var s state.State
 	lines := "admit n1 member eth0=10.0.0.1 eth1=10.1.0.1|mint a ttl=1800000000000|admit n2 member eth0=10.0.0.2 tok=a key=b|up n1 boot=a uuid=1|up n2 boot=b uuid=2|CONFIG|grant web n1 why=PREFERRED_NODE|started web|tick n1 k=4|revoke web why=NODE_STANDBY|standby n1|released web|grant web n2|monitor web ip1 cause=gone|move db n2|grant db n2|startfailed db cause=no_disk|want db stopped|intent n2 why=LOST_SILENT|begin n2 exec=n1 dev=ipmi-1|end n2 1 off guid=2|confirm n2 off=1|standby n1 off|grant web n1|up n1 boot=a2 uuid=1|leave n1|key offer sealed=x|note hello|CONFIG"
 	for _, line := range strings.Split(lines, "|") {
@@ -133,8 +133,8 @@ func full(t testing.TB) state.State {
 	return s
 }
 
-// golden compares bytes with a file of their hex and text form: three bytes of head, then JSON.
-func golden(t *testing.T, name string, b []byte) {
+// checkGolden compares bytes with a file of their hex and text form: three bytes of head, then JSON.
+func checkGolden(t *testing.T, name string, b []byte) {
 	t.Helper()
 	file := filepath.Join("testdata", "codec", name+".golden")
 	text := hex.EncodeToString(b[:3]) + " " + string(b[3:]) + "\n"
@@ -158,14 +158,14 @@ func golden(t *testing.T, name string, b []byte) {
 // TestGoldenBytes holds the bytes of every kind of entry and of a snapshot.
 func TestGoldenBytes(t *testing.T) {
 	kinds := map[byte]bool{}
-	for _, cmd := range every(t) {
+	for _, cmd := range sampleCommands(t) {
 		e := state.Entry{At: 1700000000123, Cmd: cmd}
 		b, err := state.Encode(e)
 		if err != nil {
 			t.Fatal(err)
 		}
 		kinds[b[2]] = true
-		golden(t, fmt.Sprintf("%02d_%s", b[2], strings.TrimPrefix(typeName(cmd), "state.")), b)
+		checkGolden(t, fmt.Sprintf("%02d_%s", b[2], strings.TrimPrefix(typeName(cmd), "state.")), b)
 		got, err := state.Decode(b)
 		if err != nil {
 			t.Fatal(err)
@@ -177,22 +177,22 @@ func TestGoldenBytes(t *testing.T) {
 	if len(kinds) != state.NewestKind {
 		t.Errorf("%d kinds are tested, there are %d", len(kinds), state.NewestKind)
 	}
-	b, err := state.EncodeState(full(t))
+	b, err := state.EncodeState(sampleState(t))
 	if err != nil {
 		t.Fatal(err)
 	}
-	golden(t, "state", b)
+	checkGolden(t, "state", b)
 }
 
-// TestNoKind: what is not in the table of commands never gets into a log, where it would stop every node.
-func TestNoKind(t *testing.T) {
+// TestEncodeRejectsUnregisteredType: what is not in the table of commands never gets into a log, where it would stop every node.
+func TestEncodeRejectsUnregisteredType(t *testing.T) {
 	if b, err := state.Encode(state.Entry{Cmd: &state.NoteCmd{}}); err == nil {
 		t.Errorf("encoded as %x", b)
 	}
 }
 
-// TestOldBytes: entries and a snapshot that were written before watchdogs were known mean what they meant, byte for byte.
-func TestOldBytes(t *testing.T) {
+// TestPreWatchdogBytesRoundTrip: entries and a snapshot that were written before watchdogs were known mean what they meant, byte for byte.
+func TestPreWatchdogBytesRoundTrip(t *testing.T) {
 	files, err := filepath.Glob("testdata/codec/before_watchdog/*.golden")
 	if err != nil || len(files) != 4 {
 		t.Fatal(files, err)
@@ -278,7 +278,7 @@ func TestDecodeRefuses(t *testing.T) {
 
 // TestDigest: equal states have equal digests, and any difference shows.
 func TestDigest(t *testing.T) {
-	a, b := full(t), full(t)
+	a, b := sampleState(t), sampleState(t)
 	if a.Digest() != b.Digest() || len(a.Digest()) != 64 {
 		t.Errorf("equal states, digests %s and %s", a.Digest(), b.Digest())
 	}
@@ -298,7 +298,7 @@ func TestDigest(t *testing.T) {
 
 // TestBatchOrder: the order of the renewals in a batch does not matter.
 func TestBatchOrder(t *testing.T) {
-	s := full(t)
+	s := sampleState(t)
 	s, _ = state.Apply(s, s.Index+1, state.Entry{Cmd: state.NodeUp{Node: "n2", Boot: "b9", Session: 4}})
 	a, b := state.Tick{Inc: s.Node("n1").Up, K: 5}, state.Tick{Inc: s.Node("n2").Up, K: 6}
 	x, rx := state.Apply(s, s.Index+1, state.Entry{Cmd: state.LeaseTick{Ticks: []state.Tick{a, b}}})
@@ -309,14 +309,14 @@ func TestBatchOrder(t *testing.T) {
 }
 
 func FuzzDecode(f *testing.F) {
-	for _, cmd := range every(f) {
+	for _, cmd := range sampleCommands(f) {
 		b, err := state.Encode(state.Entry{At: 1, Cmd: cmd})
 		if err != nil {
 			f.Fatal(err)
 		}
 		f.Add(b)
 	}
-	s := full(f)
+	s := sampleState(f)
 	f.Fuzz(func(t *testing.T, b []byte) {
 		e, err := state.Decode(b)
 		if err != nil {
@@ -341,7 +341,7 @@ func FuzzDecode(f *testing.F) {
 }
 
 func FuzzDecodeState(f *testing.F) {
-	b, err := state.EncodeState(full(f))
+	b, err := state.EncodeState(sampleState(f))
 	if err != nil {
 		f.Fatal(err)
 	}

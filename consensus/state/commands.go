@@ -10,16 +10,16 @@ import (
 // all that is asked of every command; who reports what to the leader says more of it (report.go).
 type Command interface {
 	// apply changes the state, or refuses.
-	apply(c ctx) Result
-	// what names the command where it is refused, in an operator's words.
-	what() string
-	// news is what it did, as the state shows it after the entry with that index.
-	news(s *State, index uint64) News
+	apply(c applyContext) Result
+	// describe names the command where it is refused, in an operator's words.
+	describe() string
+	// event is what it did, as the state shows it after the entry with that index.
+	event(s *State, index uint64) Event
 }
 
 // commands are all kinds of commands, by the byte that names each on disk, with the format that each came with. A new one
 // comes last, with the newest Format; DESIGN.md has the recipe. A byte is never used anew.
-var commands = [...]kind{
+var commands = [...]commandKind{
 	1:  of[NodeAdmit](1),
 	2:  of[NodeRemove](1),
 	3:  of[NodeUp](1),
@@ -91,28 +91,30 @@ func LogKinds(format int) int {
 	return newest + max(0, format-7)
 }
 
-// kind is how the commands of one kind are known and read.
-type kind struct {
-	is     reflect.Type
+// commandKind is how the commands of one kind are known and read.
+type commandKind struct {
+	typ    reflect.Type
 	format int // no entry has the command before that is in force
-	read   func([]byte) (Command, error)
+	decode func([]byte) (Command, error)
 }
 
-func of[T Command](format int) kind { return kind{reflect.TypeFor[T](), format, read[T]} }
+func of[T Command](format int) commandKind {
+	return commandKind{reflect.TypeFor[T](), format, decodeCommand[T]}
+}
 
-// numbers are the bytes of the kinds.
-var numbers = func() map[reflect.Type]byte {
+// kindByType are the bytes of the kinds.
+var kindByType = func() map[reflect.Type]byte {
 	out := map[reflect.Type]byte{}
 	for i, k := range commands[1:] {
-		out[k.is] = byte(i + 1)
+		out[k.typ] = byte(i + 1)
 	}
 	return out
 }()
 
-// read is the command of one type.
-func read[T Command](b []byte) (Command, error) {
+// decodeCommand is the command of one type.
+func decodeCommand[T Command](b []byte) (Command, error) {
 	var c T
-	err := strictJSON(b, &c)
+	err := unmarshalStrict(b, &c)
 	if x, ok := any(c).(interface{ readable() error }); err == nil && ok {
 		err = x.readable()
 	}
@@ -121,7 +123,7 @@ func read[T Command](b []byte) (Command, error) {
 
 // Holds reports whether an encoded entry has a command of that kind, without a look at the rest.
 func Holds[T Command](b []byte) bool {
-	return len(b) > 2 && b[0] == entryMagic && b[2] == numbers[reflect.TypeFor[T]()]
+	return len(b) > 2 && b[0] == entryMagic && b[2] == kindByType[reflect.TypeFor[T]()]
 }
 
 // Entry is a command with the proposer's wall clock (ms since 1970), which is used for display, for
@@ -129,13 +131,13 @@ func Holds[T Command](b []byte) bool {
 type Entry struct {
 	At  int64
 	Cmd Command
-	// ID names the command of an operator, which is carried out once however often it is in the log (done.go).
+	// ID names the command of an operator, which is carried out once however often it is in the log (dedup.go).
 	ID string
 }
 
-// Only is the one group for whose owner an entry may have changed something; "" where it may be any. What is given back
+// AffectedGroup is the one group for whose owner an entry may have changed something; "" where it may be any. What is given back
 // may be taken over by another group.
-func Only(cmd Command) ids.Group {
+func AffectedGroup(cmd Command) ids.Group {
 	if c, ok := cmd.(interface{ only() ids.Group }); ok {
 		return c.only()
 	}

@@ -84,22 +84,22 @@ type Timing struct {
 	WatchdogMargin time.Duration `json:"watchdog_margin,omitempty"`
 }
 
-// Lost is D_lost = L + 2h: the age of an owner's newest tick at which it is lost even though its
+// LostTimeout is D_lost = L + 2h: the age of an owner's newest tick at which it is lost even though its
 // links still speak (consensus/DESIGN.md, rule 20).
-func (t Timing) Lost() time.Duration { return t.Lease + 2*t.Renew }
+func (t Timing) LostTimeout() time.Duration { return t.Lease + 2*t.Renew }
 
-// PairGrace is for how long the leader of two nodes stays that without a word of the other, so that no election is
+// TwoNodeLeaderGrace is for how long the leader of two nodes stays that without a word of the other, so that no election is
 // needed once it has the third vote. It decides nothing meanwhile.
-func (t Timing) PairGrace() time.Duration { return 3 * t.Dead }
+func (t Timing) TwoNodeLeaderGrace() time.Duration { return 3 * t.Dead }
 
-// renewal is how long a renewal of a lease may take, from the moment at which the one before it was sent: through the
+// maxRenewalTime is how long a renewal of a lease may take, from the moment at which the one before it was sent: through the
 // longest election and a stalled disk, with a message lost.
-func (t Timing) renewal() time.Duration {
-	return t.Renew + t.GrantLatency + t.election() + t.Retry + t.DiskStall
+func (t Timing) maxRenewalTime() time.Duration {
+	return t.Renew + t.GrantLatency + t.maxElectionTime() + t.Retry + t.DiskStall
 }
 
-// election is E, the longest one.
-func (t Timing) election() time.Duration { return 3*t.RaftHeartbeat + 2*t.RaftElection }
+// maxElectionTime is E, the longest one.
+func (t Timing) maxElectionTime() time.Duration { return 3*t.RaftHeartbeat + 2*t.RaftElection }
 
 // NodeConfig is what the cluster file says of one node.
 type NodeConfig struct {
@@ -247,7 +247,7 @@ type ResourceConfig struct {
 	OCF        *OCFResource        `json:"ocf,omitempty"`
 	Other      *Other              `json:"other,omitempty"`
 	// Copies says that each node of the group has a copy of it; "": only the owner runs it.
-	Copies Copies `json:"copies,omitempty"`
+	Copies ReplicationMode `json:"copies,omitempty"`
 	// Twice is the operator's word that it may run on two nodes at once: it holds no data.
 	Twice bool `json:"twice,omitempty"`
 	// OnFail is what a failed monitor comes to, one of the OnFail constants; "" is OnFailRestart.
@@ -286,12 +286,12 @@ func (r ResourceConfig) Kind() string {
 	return "unknown"
 }
 
-// Drains reports whether writes of a dead owner may still land after its death, so that a takeover
+// NeedsDrain reports whether writes of a dead owner may still land after its death, so that a takeover
 // must wait Timing.Drain after a power-off was read back. An address holds no data: it does not.
-func (r ResourceConfig) Drains() bool { return r.IP == nil && !r.Twice && !r.Everywhere() }
+func (r ResourceConfig) NeedsDrain() bool { return r.IP == nil && !r.Twice && !r.RunsEverywhere() }
 
-// Everywhere reports whether the owner has nothing of the resource that the other nodes of its group have not.
-func (r ResourceConfig) Everywhere() bool { return r.Copies == Cloned || r.Copies == Followed }
+// RunsEverywhere reports whether the owner has nothing of the resource that the other nodes of its group have not.
+func (r ResourceConfig) RunsEverywhere() bool { return r.Copies == Cloned || r.Copies == Followed }
 
 // IPResource is a service address (resources/ip).
 type IPResource struct {
@@ -324,7 +324,7 @@ type FilesystemResource struct {
 	DeviceWait time.Duration `json:"device_wait,omitempty"`
 	// Reserve has the disk refuse all other machines (resources/reservation).
 	Reserve bool `json:"reserve,omitempty"`
-	// ReserveLife is Timing.AddressLife where the reservation is what proves an owner harmless, and 0 elsewhere.
+	// ReserveLife is Timing.AddressLifetime where the reservation is what proves an owner harmless, and 0 elsewhere.
 	// Nothing expires on the disk: it is how long a machine may still register with it.
 	ReserveLife time.Duration `json:"reserve_life,omitempty"`
 }
@@ -376,7 +376,7 @@ func (c *Config) Node(n ids.Node) *NodeConfig {
 
 // Group returns the configuration of a group, or nil.
 func (c *Config) Group(g ids.Group) *GroupConfig {
-	if i := search(len(c.Groups), string(g), func(i int) string { return string(c.Groups[i].Name) }); i >= 0 {
+	if i := searchByName(len(c.Groups), string(g), func(i int) string { return string(c.Groups[i].Name) }); i >= 0 {
 		return &c.Groups[i]
 	}
 	for i := range c.Groups {
@@ -387,13 +387,13 @@ func (c *Config) Group(g ids.Group) *GroupConfig {
 	return nil
 }
 
-// StoppedFor names the group whose 'start: false' keeps a group stopped: the group itself, or one that it needs by
+// StartDisabledBy names the group whose 'start: false' keeps a group stopped: the group itself, or one that it needs by
 // 'with' or 'after', however indirectly. It is "" for a group that the file lets run.
-func (c *Config) StoppedFor(g ids.Group) ids.Group {
+func (c *Config) StartDisabledBy(g ids.Group) ids.Group {
 	if !slices.ContainsFunc(c.Groups, func(gc GroupConfig) bool { return gc.Stopped }) {
 		return ""
 	}
-	for gc := range c.Needed(g) {
+	for gc := range c.GroupAndDependencies(g) {
 		if gc.Stopped {
 			return gc.Name
 		}
@@ -401,8 +401,8 @@ func (c *Config) StoppedFor(g ids.Group) ids.Group {
 	return ""
 }
 
-// Needed yields a group, and then all groups without which it does not run ('with', 'after'), the nearest first.
-func (c *Config) Needed(g ids.Group) iter.Seq[*GroupConfig] {
+// GroupAndDependencies yields a group, and then all groups without which it does not run ('with', 'after'), the nearest first.
+func (c *Config) GroupAndDependencies(g ids.Group) iter.Seq[*GroupConfig] {
 	return func(yield func(*GroupConfig) bool) {
 		seen := map[ids.Group]bool{g: true}
 		for queue := []ids.Group{g}; len(queue) > 0; queue = queue[1:] {
@@ -550,12 +550,12 @@ func CheckTiming(t Timing) error {
 		{"dead <= initial_dead", t.Dead, t.InitialDead},
 		{"dead <= restart_grace", t.Dead, t.RestartGrace},
 		{"renew + grant + election + retry + disk stall <= lease - stop budget",
-			t.renewal(), t.Lease - t.StopBudget},
+			t.maxRenewalTime(), t.Lease - t.StopBudget},
 		{"failed transfer: renew + grant + 2 x raft election + retry <= lease - stop budget",
 			t.Renew + t.GrantLatency + 2*t.RaftElection + t.Retry, t.Lease - t.StopBudget},
 		{"renew + grant + election + retry + disk stall <= lost (lease + 2 x renew)",
-			t.renewal(), t.Lost()},
-		{"restart_grace <= lost - renew - grant", t.RestartGrace, t.Lost() - t.Renew - t.GrantLatency},
+			t.maxRenewalTime(), t.LostTimeout()},
+		{"restart_grace <= lost - renew - grant", t.RestartGrace, t.LostTimeout() - t.Renew - t.GrantLatency},
 	}
 	for _, d := range []struct {
 		name string

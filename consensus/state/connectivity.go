@@ -10,12 +10,12 @@ import (
 
 // Bounds of Connectivity.
 const (
-	MaxPingTargets = 16 // ping nodes
-	MaxPingAddrs   = 8  // addresses of one ping node
-	MinPingEvery   = 50 * time.Millisecond
-	MaxPingEvery   = 10 * time.Second
-	MaxPingTimeout = time.Minute
-	MaxDamping     = 10 * time.Minute
+	MaxPingTargets  = 16 // ping nodes
+	MaxPingAddrs    = 8  // addresses of one ping node
+	MinPingInterval = 50 * time.Millisecond
+	MaxPingInterval = 10 * time.Second
+	MaxPingTimeout  = time.Minute
+	MaxDamping      = 10 * time.Minute
 )
 
 // CheckConnectivity returns an error that says what is wrong with the ping nodes and their timings, or nil.
@@ -55,8 +55,8 @@ func CheckConnectivity(c *Connectivity) error {
 
 func checkPingTimes(c *Connectivity) error {
 	switch {
-	case c.Interval < MinPingEvery || c.Interval > MaxPingEvery:
-		return fmt.Errorf("connectivity interval is %s: it must be %s to %s", c.Interval, MinPingEvery, MaxPingEvery)
+	case c.Interval < MinPingInterval || c.Interval > MaxPingInterval:
+		return fmt.Errorf("connectivity interval is %s: it must be %s to %s", c.Interval, MinPingInterval, MaxPingInterval)
 	case c.Timeout < 2*c.Interval || c.Timeout > MaxPingTimeout:
 		return fmt.Errorf("the connectivity timeout must be between twice the interval and %s, so that one lost packet does not count as an outage: the interval is %s and the timeout is %s", MaxPingTimeout, c.Interval, c.Timeout)
 	case c.Damping < 0 || c.Damping > MaxDamping:

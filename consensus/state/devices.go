@@ -6,21 +6,21 @@ import (
 	"github.com/picket-ha/picket/fencing"
 )
 
-// correctDevices gives every open fence the fence devices that the configuration in force has for its target. What was
+// refreshFenceDevices gives every open fence the fence devices that the configuration in force has for its target. What was
 // tried with a device that is another one by now, or gone, never says anything of those that the fence has: ids such as
 // "ipmi-1" are given anew, an address may lead to another machine, and an operator's word on whose a device is was not
 // given for what was read before. A configuration that does not name the node says nothing of its devices.
-func (c ctx) correctDevices() {
-	if !c.knows(7) {
+func (c applyContext) refreshFenceDevices() {
+	if !c.formatEnabled(7) {
 		return
 	}
 	for i := range c.s.Fences {
 		f, nc := &c.s.Fences[i], c.s.Config.Node(c.s.Fences[i].Target.Node)
-		if !f.Open() || nc == nil || slices.EqualFunc(f.Devices, f.drilled(nc.Fence), sameDevice) {
+		if !f.Open() || nc == nil || slices.EqualFunc(f.Devices, f.selectDevices(nc.Fence), sameDevice) {
 			continue
 		}
-		devices := f.drilled(nc.Fence)
-		f = c.fence(f.ID)
+		devices := f.selectDevices(nc.Fence)
+		f = c.mutableFence(f.ID)
 		f.Attempts = slices.Clone(f.Attempts)
 		for j := range f.Attempts {
 			a := &f.Attempts[j]
@@ -40,9 +40,9 @@ func (f *Fence) DeviceOf(a *Attempt) *FenceDevice {
 	return (&NodeConfig{Fence: f.Devices}).Device(a.Device)
 }
 
-// Dark lists the fence devices that a fence has read off and not on again since, the last one first: a machine with two
+// PoweredOffDevices lists the fence devices that a fence has read off and not on again since, the last one first: a machine with two
 // power supplies needs both of them.
-func (f *Fence) Dark() []string {
+func (f *Fence) PoweredOffDevices() []string {
 	var seen, out []string
 	for i := len(f.Attempts) - 1; i >= 0; i-- {
 		a := &f.Attempts[i]
@@ -61,18 +61,18 @@ func (f *Fence) Dark() []string {
 	return out
 }
 
-// Back reports whether a boot of the target's machine has announced itself since a fence switched it off. Before format
+// HasBootedSincePowerOff reports whether a boot of the target's machine has announced itself since a fence switched it off. Before format
 // 7, any later boot counts as one.
-func (s *State) Back(f *Fence) bool {
+func (s *State) HasBootedSincePowerOff(f *Fence) bool {
 	n := s.Node(f.Target.Node)
 	if n == nil || n.Up.Boot == f.Target.Boot {
 		return false
 	}
-	return !s.Knows(7) || n.Up.Gen > f.switchedOff()
+	return !s.FormatEnabled(7) || n.Up.Gen > f.lastPowerOffIndex()
 }
 
-// switchedOff is the log index at which the newest attempt ended that read the machine off; 0 for none.
-func (f *Fence) switchedOff() uint64 {
+// lastPowerOffIndex is the log index at which the newest attempt ended that read the machine off; 0 for none.
+func (f *Fence) lastPowerOffIndex() uint64 {
 	at := uint64(0)
 	for _, a := range f.Attempts {
 		if a.Op == fencing.OpOff && a.Report != nil && a.Report.Outcome == fencing.OutcomeOff {
@@ -82,9 +82,9 @@ func (f *Fence) switchedOff() uint64 {
 	return at
 }
 
-// Off reports whether a node's machine was read off, and no boot has announced itself since.
-func (s *State) Off(n *Node) bool {
-	return slices.ContainsFunc(s.Fences, func(f Fence) bool { return f.Target.Node == n.Name && f.switchedOff() > n.Up.Gen })
+// IsPoweredOff reports whether a node's machine was read off, and no boot has announced itself since.
+func (s *State) IsPoweredOff(n *Node) bool {
+	return slices.ContainsFunc(s.Fences, func(f Fence) bool { return f.Target.Node == n.Name && f.lastPowerOffIndex() > n.Up.Gen })
 }
 
 // checkStepDevices re-checks that the devices of a fence change by a configuration only, and that no attempt ever says
@@ -97,10 +97,10 @@ func checkStepDevices(old, new State, cmd Command) []Violation {
 		if o == nil {
 			continue
 		}
-		_, file := cmd.(ConfigSet)
-		_, format := cmd.(Raise)
-		may := (file || format) && o.Open() && new.Knows(7)
-		if !may && !slices.EqualFunc(o.Devices, n.Devices, sameDevice) {
+		_, isConfigSet := cmd.(ConfigSet)
+		_, isRaise := cmd.(Raise)
+		mayChange := (isConfigSet || isRaise) && o.Open() && new.FormatEnabled(7)
+		if !mayChange && !slices.EqualFunc(o.Devices, n.Devices, sameDevice) {
 			v = append(v, Violation{"rule 11", "the fence devices of a fence of " + string(n.Target.Node) + " changed"})
 		}
 		for j := range n.Attempts {

@@ -25,9 +25,9 @@ type Disk struct {
 
 // Bounds of what an owner may claim.
 const (
-	maxDiskClaims = 64  // of one disk
-	maxClaim      = 512 // bytes of Claim.What
-	maxDisks      = 8   // that one resource was found to be in one epoch
+	maxDiskClaims       = 64  // of one disk
+	maxClaimLen         = 512 // bytes of Claim.What
+	maxDisksPerResource = 8   // that one resource was found to be in one epoch
 )
 
 // Device is the name of the device that a resource mounts, "" for none.
@@ -35,25 +35,25 @@ func (r *ResourceConfig) Device() string {
 	switch {
 	case r.Filesystem != nil:
 		return r.Filesystem.Device
-	case r.OCF != nil && r.OCF.Agent == mounter:
+	case r.OCF != nil && r.OCF.Agent == filesystemAgent:
 		return r.OCF.param("device")
-	case r.Script != nil && path.Base(r.Script.Path) == mounter && len(r.Script.Args) > 0:
+	case r.Script != nil && path.Base(r.Script.Path) == filesystemAgent && len(r.Script.Args) > 0:
 		return r.Script.Args[0]
 	}
 	return ""
 }
 
-// mounts reports whether a disk is of a resource in a list.
-func (d *Disk) mounts(list []ResourceConfig) bool {
+// belongsTo reports whether a disk is of a resource in a list.
+func (d *Disk) belongsTo(list []ResourceConfig) bool {
 	return d.Device != "" &&
 		slices.ContainsFunc(list, func(r ResourceConfig) bool { return r.ID == d.Resource && r.Device() == d.Device })
 }
 
-// Mounts reports whether the owner of a group may have a disk mounted, by any configuration of this epoch.
-func (g *Group) Mounts(d Disk) bool { return d.mounts(g.Held) || d.mounts(g.Dropped) }
+// MayHaveMounted reports whether the owner of a group may have a disk mounted, by any configuration of this epoch.
+func (g *Group) MayHaveMounted(d Disk) bool { return d.belongsTo(g.Held) || d.belongsTo(g.Dropped) }
 
-// Claimed returns what the log says of a disk that an owner has asked for, or nil.
-func (g *Group) Claimed(d Disk) *Disk {
+// ClaimedDisk returns what the log says of a disk that an owner has asked for, or nil.
+func (g *Group) ClaimedDisk(d Disk) *Disk {
 	for i := range g.Disks {
 		x := &g.Disks[i]
 		if x.Resource == d.Resource && x.Device == d.Device && slices.Equal(x.Claims, d.Claims) {
@@ -63,10 +63,12 @@ func (g *Group) Claimed(d Disk) *Disk {
 	return nil
 }
 
-func bad(c Claim) bool { return c.What == "" || len(c.What) > maxClaim || !utf8.ValidString(c.What) }
+func isInvalidClaim(c Claim) bool {
+	return c.What == "" || len(c.What) > maxClaimLen || !utf8.ValidString(c.What)
+}
 
-// taken is another group whose owner may be using one of some things, or "".
-func (r Reserved) taken(g ids.Group, claims []Claim) ids.Group {
+// conflictingGroup is another group whose owner may be using one of some things, or "".
+func (r Reserved) conflictingGroup(g ids.Group, claims []Claim) ids.Group {
 	for _, c := range claims {
 		for _, k := range r[c.What] {
 			if k.group != g && !(c.Shared && k.shared) {
@@ -77,21 +79,21 @@ func (r Reserved) taken(g ids.Group, claims []Claim) ids.Group {
 	return ""
 }
 
-// handOver gives disks to the owners that wait for them, as far as they are free by now.
-func (c ctx) handOver() {
-	var kept Reserved // made where a disk waits, and anew once one was given
+// grantWaitingDisks gives disks to the owners that wait for them, as far as they are free by now.
+func (c applyContext) grantWaitingDisks() {
+	var reserved Reserved // made where a disk waits, and anew once one was given
 	for i := range c.s.Groups {
 		name := c.s.Groups[i].Name
 		for j, d := range c.s.Groups[i].Disks {
 			if d.Waits == "" {
 				continue
 			}
-			if kept == nil {
-				kept = c.s.Reserved()
+			if reserved == nil {
+				reserved = c.s.Reserved()
 			}
-			if by := kept.taken(name, d.Claims); by != d.Waits {
-				kept = nil
-				g := c.group(name)
+			if by := reserved.conflictingGroup(name, d.Claims); by != d.Waits {
+				reserved = nil
+				g := c.mutableGroup(name)
 				g.Disks = slices.Clone(g.Disks)
 				g.Disks[j].Waits = by
 			}
@@ -99,8 +101,8 @@ func (c ctx) handOver() {
 	}
 }
 
-// DiskKept says which disk the owner of a group waits for, and who has it; nothing where it waits for none.
-func (s *State) DiskKept(g *Group) reason.Reason {
+// DiskWaitReason says which disk the owner of a group waits for, and who has it; nothing where it waits for none.
+func (s *State) DiskWaitReason(g *Group) reason.Reason {
 	for i := range g.Disks {
 		d := &g.Disks[i]
 		o := s.Group(d.Waits)
@@ -109,7 +111,7 @@ func (s *State) DiskKept(g *Group) reason.Reason {
 		}
 		as := ""
 		for _, x := range o.Disks {
-			if slices.ContainsFunc(x.Claims, func(c Claim) bool { return slices.ContainsFunc(d.Claims, c.Against) }) {
+			if slices.ContainsFunc(x.Claims, func(c Claim) bool { return slices.ContainsFunc(d.Claims, c.ConflictsWith) }) {
 				as = x.Device
 			}
 		}
@@ -124,7 +126,7 @@ func (s *State) DiskKept(g *Group) reason.Reason {
 
 // checkDisks re-checks that no disk is given to the owners of two groups, and that nothing of format 7 is there
 // before it is in force.
-func checkDisks(s *State, bad func(rule, f string, a ...any)) {
+func checkDisks(s *State, violate func(rule, f string, a ...any)) {
 	type has struct {
 		group ids.Group
 		Claim
@@ -132,8 +134,8 @@ func checkDisks(s *State, bad func(rule, f string, a ...any)) {
 	all := map[string][]has{}
 	for i := range s.Groups {
 		g := &s.Groups[i]
-		if len(g.Disks) > 0 && (g.Epoch == 0 || !s.Knows(7)) {
-			bad("rule 4", "group %s has claimed a disk without an owner, or before format 7", g.Name)
+		if len(g.Disks) > 0 && (g.Epoch == 0 || !s.FormatEnabled(7)) {
+			violate("rule 4", "group %s has claimed a disk without an owner, or before format 7", g.Name)
 		}
 		for _, d := range g.Disks {
 			if d.Waits != "" {
@@ -141,8 +143,8 @@ func checkDisks(s *State, bad func(rule, f string, a ...any)) {
 			}
 			for _, c := range d.Claims {
 				for _, o := range all[c.What] {
-					if o.group != g.Name && c.Against(o.Claim) {
-						bad("rule 4", "%s", fmt.Sprintf("groups %s and %s both have %s", o.group, g.Name, c.What))
+					if o.group != g.Name && c.ConflictsWith(o.Claim) {
+						violate("rule 4", "%s", fmt.Sprintf("groups %s and %s both have %s", o.group, g.Name, c.What))
 					}
 				}
 				all[c.What] = append(all[c.What], has{g.Name, c})

@@ -9,22 +9,22 @@ import (
 	"github.com/picket-ha/picket/fencing"
 )
 
-// Proof says in an operator's words why the target of a confirmed fence counts as dead.
-func Proof(f *Fence) reason.Reason {
+// ConfirmationReason says in an operator's words why the target of a confirmed fence counts as dead.
+func ConfirmationReason(f *Fence) reason.Reason {
 	if f.Evidence == nil {
 		return reason.Reason{}
 	}
-	return proof(f, *f.Evidence)
+	return evidenceReason(f, *f.Evidence)
 }
 
-func proof(f *Fence, ev Evidence) reason.Reason {
+func evidenceReason(f *Fence, ev Evidence) reason.Reason {
 	node := string(f.Target.Node)
 	switch ev.Kind {
 	case Rebooted:
 		return reason.New(reason.ProvenRebooted, "node", node)
 	case ByWatchdog:
-		return reason.New(reason.ProvenWatchdog, "node", node, "tick", itoa(ev.Tick), "waited", shown(ev.Waited),
-			"bound", shown(f.Bound), "sum", f.BoundSum())
+		return reason.New(reason.ProvenWatchdog, "node", node, "tick", itoa(ev.Tick), "waited", formatDuration(ev.Waited),
+			"bound", formatDuration(f.Bound), "sum", f.BoundFormula())
 	case Human:
 		return reason.New(reason.ProvenHuman, "node", node, "operator", ev.Operator, "why", ev.Why)
 	}
@@ -37,14 +37,14 @@ func proof(f *Fence, ev Evidence) reason.Reason {
 	return reason.New(reason.ProvenOff, "node", node, "device", dev)
 }
 
-// shownStep is what durations are rounded to in sentences; the evidence and the fence keep them exactly.
-const shownStep = 10 * time.Millisecond
+// displayPrecision is what durations are rounded to in sentences; the evidence and the fence keep them exactly.
+const displayPrecision = 10 * time.Millisecond
 
-func shown(d time.Duration) string { return d.Round(shownStep).String() }
+func formatDuration(d time.Duration) string { return d.Round(displayPrecision).String() }
 
-// Fate says in one clause what became of a machine that was proven dead by that evidence; nil for evidence that is
+// DescribeOutcome says in one clause what became of a machine that was proven dead by that evidence; nil for evidence that is
 // not kept any more.
-func (ev *Evidence) Fate() string {
+func (ev *Evidence) DescribeOutcome() string {
 	switch {
 	case ev == nil:
 		return "it was confirmed down"
@@ -58,21 +58,21 @@ func (ev *Evidence) Fate() string {
 	return "it is considered off on the manual confirmation of " + ev.Operator
 }
 
-// Admissible returns "" when the evidence proves the fence's target dead (rules 9, 11 and
+// WhyInadmissible returns "" when the evidence proves the fence's target dead (rules 9, 11 and
 // 16), and otherwise one clause that says why not.
-func Admissible(s *State, f *Fence, ev Evidence) string {
+func WhyInadmissible(s *State, f *Fence, ev Evidence) string {
 	switch ev.Kind {
 	case PowerOff:
-		why := powerOffProves(f, ev.Attempt)
-		if why == "" && s.Knows(7) && powerOffProves(f.asked(), ev.Attempt) != "" {
+		why := whyPowerOffUnproven(f, ev.Attempt)
+		if why == "" && s.FormatEnabled(7) && whyPowerOffUnproven(f.withoutUnsentAttempts(), ev.Attempt) != "" {
 			return "the device reported off, but no power-off command had been sent"
 		}
-		if why == "" && !s.together(f, ev) {
+		if why == "" && !s.wereOffTogether(f, ev) {
 			return "its power supplies were not all reported off at the same time, so one may be on again"
 		}
 		return why
 	case ByWatchdog:
-		return watchdogProves(f, ev)
+		return whyWatchdogUnproven(f, ev)
 	case Rebooted:
 		n := s.Node(f.Target.Node)
 		switch {
@@ -93,9 +93,9 @@ func Admissible(s *State, f *Fence, ev Evidence) string {
 	return "the kind of evidence is not known"
 }
 
-// asked is the fence without what was read off and no command was sent: a BMC may say off of a machine that runs.
+// withoutUnsentAttempts is the fence without what was read off and no command was sent: a BMC may say off of a machine that runs.
 // Before format 7 executors sent none then.
-func (f *Fence) asked() *Fence {
+func (f *Fence) withoutUnsentAttempts() *Fence {
 	out := *f
 	out.Attempts = slices.DeleteFunc(slices.Clone(f.Attempts), func(a Attempt) bool {
 		return a.Report != nil && a.Report.Outcome == fencing.OutcomeOff && a.Report.Sent == 0
@@ -103,27 +103,27 @@ func (f *Fence) asked() *Fence {
 	return &out
 }
 
-// partsWithin is how far apart the fence devices of one level may have been read off: one that was off long ago may be
+// defaultReadingGap is how far apart the fence devices of one level may have been read off: one that was off long ago may be
 // on again, and the machine with it. What takes its time to switch has more.
-const partsWithin = time.Minute
+const defaultReadingGap = time.Minute
 
-// together reports whether the devices of a level were read off at about the same time.
-func (s *State) together(f *Fence, ev Evidence) bool {
-	parts := f.Parts(ev.Attempt)
+// wereOffTogether reports whether the devices of a level were read off at about the same time.
+func (s *State) wereOffTogether(f *Fence, ev Evidence) bool {
+	parts := f.LevelProofs(ev.Attempt)
 	switch {
-	case !s.Knows(7) || len(parts) < 2:
+	case !s.FormatEnabled(7) || len(parts) < 2:
 		return true
-	case s.Knows(8):
-		return ev.Apart > 0 && ev.Apart <= Within(parts) &&
-			!slices.ContainsFunc(parts, func(a Attempt) bool { return s.LitSince(f.Target.Node, a) })
+	case s.FormatEnabled(8):
+		return ev.Apart > 0 && ev.Apart <= MaxReadingGap(parts) &&
+			!slices.ContainsFunc(parts, func(a Attempt) bool { return s.MayBePoweredOnSince(f.Target.Node, a) })
 	}
-	_, ok := byCalendar(parts)
+	_, ok := withinGapByWallClock(parts)
 	return ok
 }
 
-// LitSince reports whether a fence device that was read off may have been switched on since: an earlier fence of the node
+// MayBePoweredOnSince reports whether a fence device that was read off may have been switched on since: an earlier fence of the node
 // owed it that power.
-func (s *State) LitSince(n ids.Node, off Attempt) bool {
+func (s *State) MayBePoweredOnSince(n ids.Node, off Attempt) bool {
 	return slices.ContainsFunc(s.Fences, func(f Fence) bool {
 		return f.Target.Node == n && slices.ContainsFunc(f.Attempts, func(a Attempt) bool {
 			return a.Op == fencing.OpOn && a.Device == off.Device && (a.End == 0 || a.End > off.Begin)
@@ -131,17 +131,17 @@ func (s *State) LitSince(n ids.Node, off Attempt) bool {
 	})
 }
 
-// Within is how far apart the readings of a level may be.
-func Within(parts []Attempt) time.Duration {
-	d := partsWithin
+// MaxReadingGap is how far apart the readings of a level may be.
+func MaxReadingGap(parts []Attempt) time.Duration {
+	d := defaultReadingGap
 	for _, a := range parts {
 		d = max(d, 2*a.Deadline)
 	}
 	return d
 }
 
-// Parts returns the newest proof of each fence device that is of the level of an attempt.
-func (f *Fence) Parts(attempt int) []Attempt {
+// LevelProofs returns the newest proof of each fence device that is of the level of an attempt.
+func (f *Fence) LevelProofs(attempt int) []Attempt {
 	i := slices.IndexFunc(f.Attempts, func(a Attempt) bool { return a.N == attempt })
 	if i < 0 || f.DeviceOf(&f.Attempts[i]) == nil {
 		return nil
@@ -150,7 +150,7 @@ func (f *Fence) Parts(attempt int) []Attempt {
 	for _, d := range f.Devices {
 		newest := -1
 		for j, a := range f.Attempts {
-			if d.Level == f.DeviceOf(&f.Attempts[i]).Level && a.Device == d.ID && f.Proves(a) {
+			if d.Level == f.DeviceOf(&f.Attempts[i]).Level && a.Device == d.ID && f.ProvesOff(a) {
 				newest = j
 			}
 		}
@@ -161,18 +161,18 @@ func (f *Fence) Parts(attempt int) []Attempt {
 	return out
 }
 
-// Stale returns, for an attempt that proves its level off, the fence device of it that was read off too long before the
+// StaleDevice returns, for an attempt that proves its level off, the fence device of it that was read off too long before the
 // others; "" for none. It goes by the times of the entries, and says nothing from format 8 on.
-func (s *State) Stale(f *Fence, attempt int) string {
-	if oldest, ok := byCalendar(f.Parts(attempt)); !ok && s.Knows(7) && !s.Knows(8) {
+func (s *State) StaleDevice(f *Fence, attempt int) string {
+	if oldest, ok := withinGapByWallClock(f.LevelProofs(attempt)); !ok && s.FormatEnabled(7) && !s.FormatEnabled(8) {
 		return oldest
 	}
 	return ""
 }
 
-// byCalendar reports whether parts were read off at about the same time by the times of the entries, and which was the
+// withinGapByWallClock reports whether parts were read off at about the same time by the times of the entries, and which was the
 // first.
-func byCalendar(parts []Attempt) (oldest string, ok bool) {
+func withinGapByWallClock(parts []Attempt) (oldest string, ok bool) {
 	first, last := int64(0), int64(0)
 	for _, a := range parts {
 		if oldest == "" || a.DoneAt < first {
@@ -180,13 +180,13 @@ func byCalendar(parts []Attempt) (oldest string, ok bool) {
 		}
 		last = max(last, a.DoneAt)
 	}
-	return oldest, last-first <= partsWithin.Milliseconds()
+	return oldest, last-first <= defaultReadingGap.Milliseconds()
 }
 
-// powerOffProves demands, for the level of the named attempt, an ended attempt of this very fence for
+// whyPowerOffUnproven demands, for the level of the named attempt, an ended attempt of this very fence for
 // every device of the level, each read back off twice with the machine's identity proven in the same
 // session, or trusted by the operator's word for that device.
-func powerOffProves(f *Fence, attempt int) string {
+func whyPowerOffUnproven(f *Fence, attempt int) string {
 	i := slices.IndexFunc(f.Attempts, func(a Attempt) bool { return a.N == attempt })
 	if i < 0 {
 		return "there is no such attempt"
@@ -205,7 +205,7 @@ func powerOffProves(f *Fence, attempt int) string {
 				continue
 			}
 			ended = a.End != 0
-			if why = attemptProves(f, d, a); why == "" {
+			if why = whyAttemptUnproven(f, d, a); why == "" {
 				break
 			}
 		}
@@ -216,14 +216,14 @@ func powerOffProves(f *Fence, attempt int) string {
 	return ""
 }
 
-// Proves reports whether an attempt proves off what its own fence device switches: where a level has several, that is a
+// ProvesOff reports whether an attempt proves off what its own fence device switches: where a level has several, that is a
 // part.
-func (f *Fence) Proves(a Attempt) bool {
+func (f *Fence) ProvesOff(a Attempt) bool {
 	d := f.DeviceOf(&a)
-	return d != nil && attemptProves(f, *d, a) == ""
+	return d != nil && whyAttemptUnproven(f, *d, a) == ""
 }
 
-func attemptProves(f *Fence, d FenceDevice, a Attempt) string {
+func whyAttemptUnproven(f *Fence, d FenceDevice, a Attempt) string {
 	r := a.Report
 	switch {
 	case a.Op != fencing.OpOff || a.End == 0 || r == nil:

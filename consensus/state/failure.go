@@ -25,9 +25,9 @@ func (g *GroupConfig) RestartLimit() Limit {
 	return *g.Restarts
 }
 
-// fail counts a failure of a group on a node, and what of its failures lies within the window.
-func (c ctx) fail(name ids.Group, node ids.Node, id ids.Resource, why string) *Failure {
-	g := c.group(name)
+// recordFailure counts a failure of a group on a node, and what of its failures lies within the window.
+func (c applyContext) recordFailure(name ids.Group, node ids.Node, id ids.Resource, why string) *Failure {
+	g := c.mutableGroup(name)
 	g.Failures = slices.Clone(g.Failures)
 	i := slices.IndexFunc(g.Failures, func(f Failure) bool { return f.Node == node })
 	if i < 0 {
@@ -38,45 +38,47 @@ func (c ctx) fail(name ids.Group, node ids.Node, id ids.Resource, why string) *F
 	limit := c.s.Config.Group(name).RestartLimit()
 	f := &g.Failures[i]
 	f.Count, f.Why, f.Index = f.Count+1, clip(why), c.index
-	if c.knows(7) {
+	if c.formatEnabled(7) {
 		f.Resource = ids.Resource(clip(string(id)))
 	}
-	if c.knows(8) {
-		f.Recent = bounded(append(slices.Clone(f.Recent), c.index), MaxRestarts+1)
+	if c.formatEnabled(8) {
+		f.Recent = keepLast(append(slices.Clone(f.Recent), c.index), MaxRestarts+1)
 		return f
 	}
-	f.Times = append(slices.DeleteFunc(slices.Clone(f.Times), func(t int64) bool { return c.past(t, limit.Window) }), c.at)
+	f.Times = append(slices.DeleteFunc(slices.Clone(f.Times), func(t int64) bool { return c.isOlderThan(t, limit.Window) }), c.at)
 	f.Times = f.Times[max(0, len(f.Times)-MaxRestarts-1):]
 	return f
 }
 
-// past reports whether a moment lies further back than a window, on the calendars of the leaders: before format 8.
-func (c ctx) past(t int64, window time.Duration) bool { return c.at-t > window.Milliseconds() }
+// isOlderThan reports whether a moment lies further back than a window, on the calendars of the leaders: before format 8.
+func (c applyContext) isOlderThan(t int64, window time.Duration) bool {
+	return c.at-t > window.Milliseconds()
+}
 
-// ran ends what a failed start said of a node: the group has started there.
-func (c ctx) ran(g *Group) {
-	if c.knows(7) {
-		g.Failures = orNil(
-			slices.DeleteFunc(slices.Clone(g.Failures), func(f Failure) bool { return f.Node == g.Owner.Node && f.Excludes() }))
+// clearExclusion ends what a failed start said of a node: the group has started there.
+func (c applyContext) clearExclusion(g *Group) {
+	if c.formatEnabled(7) {
+		g.Failures = nilIfEmpty(
+			slices.DeleteFunc(slices.Clone(g.Failures), func(f Failure) bool { return f.Node == g.Owner.Node && f.ExcludesNode() }))
 	}
 }
 
-// forget drops failures whose window has passed since the last one. A start that failed stays: nothing says that it
+// pruneFailures drops failures whose window has passed since the last one. A start that failed stays: nothing says that it
 // would go better, and a group that goes back to its preferred node would be taken down to try. Where none goes back,
 // and it runs, there is nothing to remember.
-func (c ctx) forget() {
+func (c applyContext) pruneFailures() {
 	for i := range c.s.Groups {
-		over := func(f Failure) bool {
+		expired := func(f Failure) bool {
 			g, gc := &c.s.Groups[i], c.s.Config.Group(c.s.Groups[i].Name)
-			stays := f.Start && !(c.knows(7) && g.Phase == PhaseStarted && gc != nil && !gc.Failback)
-			if stays || c.knows(8) {
+			stays := f.Start && !(c.formatEnabled(7) && g.Phase == PhaseStarted && gc != nil && !gc.Failback)
+			if stays || c.formatEnabled(8) {
 				return !stays && len(f.Recent) == 0
 			}
-			return len(f.Times) > 0 && c.past(f.Times[len(f.Times)-1], gc.RestartLimit().Window)
+			return len(f.Times) > 0 && c.isOlderThan(f.Times[len(f.Times)-1], gc.RestartLimit().Window)
 		}
-		if slices.ContainsFunc(c.s.Groups[i].Failures, over) {
-			g := c.group(c.s.Groups[i].Name)
-			g.Failures = slices.DeleteFunc(slices.Clone(g.Failures), over)
+		if slices.ContainsFunc(c.s.Groups[i].Failures, expired) {
+			g := c.mutableGroup(c.s.Groups[i].Name)
+			g.Failures = slices.DeleteFunc(slices.Clone(g.Failures), expired)
 			if len(g.Failures) == 0 {
 				g.Failures = nil
 			}

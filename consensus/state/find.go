@@ -2,9 +2,9 @@ package state
 
 import "github.com/picket-ha/picket/consensus/ids"
 
-// search is the place of a name among n sorted ones, or -1. The elements stay where they are: a Group is large, and is
+// searchByName is the place of a name among n sorted ones, or -1. The elements stay where they are: a Group is large, and is
 // looked for hundreds of times for each entry.
-func search(n int, name string, at func(int) string) int {
+func searchByName(n int, name string, at func(int) string) int {
 	lo, hi := 0, n
 	for lo < hi {
 		mid := int(uint(lo+hi) >> 1)

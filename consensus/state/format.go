@@ -41,34 +41,34 @@ const Format = 9
 // The released commits are ad1f0a1 (format 1), c1918b1 (format 7) and 31651f6 (format 8). Their formats are frozen.
 const ReleasedFormat, ReleasedKind = 8, 48
 
-// releases name the first version that knows each format.
-var releases = map[int]string{1: "0.1.0-dev", 7: "0.1.0", 8: "0.2.0", 9: "0.3.0"}
+// firstVersionByFormat name the first version that knows each format.
+var firstVersionByFormat = map[int]string{1: "0.1.0-dev", 7: "0.1.0", 8: "0.2.0", 9: "0.3.0"}
 
-// Oldest is the oldest version of picket that reads the log.
-func (s *State) Oldest() string {
+// OldestVersion is the oldest version of picket that reads the log.
+func (s *State) OldestVersion() string {
 	f := s.Format
-	for f > 1 && releases[f] == "" {
+	for f > 1 && firstVersionByFormat[f] == "" {
 		f--
 	}
-	return releases[max(f, 1)]
+	return firstVersionByFormat[max(f, 1)]
 }
 
-// formatMark precedes the format in the version that a node declares: the only text of NodeUp that format 1 can carry.
-const formatMark = "format"
+// formatTag precedes the format in the version that a node declares: the only text of NodeUp that format 1 can carry.
+const formatTag = "format"
 
-// Declare adds the format that this program knows to its version, as semver's build metadata.
-func Declare(version string) string {
+// VersionWithFormat adds the format that this program knows to its version, as semver's build metadata.
+func VersionWithFormat(version string) string {
 	sep := "+"
 	if strings.Contains(version, "+") {
 		sep = "."
 	}
-	return version + sep + formatMark + strconv.Itoa(Format)
+	return version + sep + formatTag + strconv.Itoa(Format)
 }
 
-// Declared splits what a node declared into its version and the format that it knows: 1 where it names none.
-func Declared(version string) (product string, format int) {
+// SplitVersion splits what a node declared into its version and the format that it knows: 1 where it names none.
+func SplitVersion(version string) (product string, format int) {
 	if i := strings.LastIndexAny(version, "+."); i >= 0 {
-		if n, ok := strings.CutPrefix(version[i+1:], formatMark); ok {
+		if n, ok := strings.CutPrefix(version[i+1:], formatTag); ok {
 			if f, err := strconv.Atoi(n); err == nil && f > 1 {
 				return version[:i], f
 			}
@@ -77,67 +77,67 @@ func Declared(version string) (product string, format int) {
 	return version, 1
 }
 
-// Knows reports whether the rules and fields of a format are in force.
-func (s *State) Knows(format int) bool { return format <= max(s.Format, 1) }
+// FormatEnabled reports whether the rules and fields of a format are in force.
+func (s *State) FormatEnabled(format int) bool { return format <= max(s.Format, 1) }
 
 // NextFormat is the newest format that every node knows, if it is not in force yet; 0 for none.
 func (s *State) NextFormat() int {
 	to := Format
 	for i := range s.Nodes {
-		_, f := Declared(s.Nodes[i].Version) // of one that was never up: 1
+		_, f := SplitVersion(s.Nodes[i].Version) // of one that was never up: 1
 		to = min(to, f)
 	}
-	if s.Knows(to) {
+	if s.FormatEnabled(to) {
 		return 0
 	}
 	return to
 }
 
-func (c ctx) knows(format int) bool { return c.s.Knows(format) }
+func (c applyContext) formatEnabled(format int) bool { return c.s.FormatEnabled(format) }
 
-// Older names the nodes whose program does not know a format, with their versions.
-func (s *State) Older(format int) string {
+// DescribeOlderNodes names the nodes whose program does not know a format, with their versions.
+func (s *State) DescribeOlderNodes(format int) string {
 	var out []string
 	for i := range s.Nodes {
-		if n := &s.Nodes[i]; !n.Knows(format) {
-			out = append(out, fmt.Sprintf("%s (picket %s)", n.Name, cmp.Or(n.Product(), "not started yet")))
+		if n := &s.Nodes[i]; !n.SupportsFormat(format) {
+			out = append(out, fmt.Sprintf("%s (picket %s)", n.Name, cmp.Or(n.ProductVersion(), "not started yet")))
 		}
 	}
 	return strings.Join(out, ", ")
 }
 
-// Knows reports whether the node's newest process knows a format. One that was never up has declared nothing.
-func (n *Node) Knows(format int) bool {
-	_, f := Declared(n.Version)
+// SupportsFormat reports whether the node's newest process knows a format. One that was never up has declared nothing.
+func (n *Node) SupportsFormat(format int) bool {
+	_, f := SplitVersion(n.Version)
 	return f >= format
 }
 
-// inForce refuses a command of a format that is not in force: the program of a node that does not know it would end on
+// checkCommandFormat refuses a command of a format that is not in force: the program of a node that does not know it would end on
 // such an entry.
-func (s *State) inForce(cmd Command) Result {
-	if f := commands[numbers[reflect.TypeOf(cmd)]].format; !s.Knows(f) {
-		return Result{Refused: s.TooNew(cmd.what(), f)}
+func (s *State) checkCommandFormat(cmd Command) Result {
+	if f := commands[kindByType[reflect.TypeOf(cmd)]].format; !s.FormatEnabled(f) {
+		return Result{Refused: s.TooNewReason(cmd.describe(), f)}
 	}
 	return Result{}
 }
 
-// TooNew is why what belongs to a format that is not in force is refused: nodes do not know it, or may still go back.
-func (s *State) TooNew(what string, format int) reason.Reason {
-	if older := s.Older(format); older != "" {
+// TooNewReason is why what belongs to a format that is not in force is refused: nodes do not know it, or may still go back.
+func (s *State) TooNewReason(what string, format int) reason.Reason {
+	if older := s.DescribeOlderNodes(format); older != "" {
 		return reason.New(reason.RefusedOlder, "what", what, "nodes", older)
 	}
-	return reason.New(reason.RefusedNotFinal, "what", what, "version", s.Oldest())
+	return reason.New(reason.RefusedNotFinal, "what", what, "version", s.OldestVersion())
 }
 
-// Product is the version of picket that the node's newest incarnation declared.
-func (n *Node) Product() string {
-	p, _ := Declared(n.Version)
+// ProductVersion is the version of picket that the node's newest incarnation declared.
+func (n *Node) ProductVersion() string {
+	p, _ := SplitVersion(n.Version)
 	return p
 }
 
-// Needs is the format that a configuration belongs to, and what of it: an older version would end on an entry that
+// RequiredFormat is the format that a configuration belongs to, and what of it: an older version would end on an entry that
 // holds it.
-func Needs(c *Config) (format int, what string) {
+func RequiredFormat(c *Config) (format int, what string) {
 	format = 1
 	needs := func(f int, w string) {
 		if f > format {
@@ -177,7 +177,7 @@ func Needs(c *Config) (format int, what string) {
 				needs(8, "a replicated or cloned resource")
 			}
 		}
-		if longCheck(&c.Groups[i]) {
+		if hasLongMonitor(&c.Groups[i]) {
 			needs(8, "a health check that may take longer than half of the stop_timeout")
 		}
 		if c.Groups[i].Stopped {
@@ -191,49 +191,49 @@ func Needs(c *Config) (format int, what string) {
 }
 
 // checkFormat re-checks that nothing of a format is there before it is in force.
-func checkFormat(s *State, bad func(rule, f string, a ...any)) {
-	if f, _ := Needs(&s.Config); !s.Knows(f) {
-		bad("format", "the configuration requires a newer format than the cluster uses")
+func checkFormat(s *State, violate func(rule, f string, a ...any)) {
+	if f, _ := RequiredFormat(&s.Config); !s.FormatEnabled(f) {
+		violate("format", "the configuration requires a newer format than the cluster uses")
 	}
-	calendars, entries := false, false
+	hasWallClockTimes, entries := false, false
 	for i := range s.Nodes {
 		entries = entries || s.Nodes[i].Falls != nil
 	}
 	for i := range s.Groups {
 		entries = entries || s.Groups[i].Left != nil
 		for _, f := range s.Groups[i].Failures {
-			calendars, entries = calendars || f.Times != nil, entries || f.Recent != nil
+			hasWallClockTimes, entries = hasWallClockTimes || f.Times != nil, entries || f.Recent != nil
 		}
 	}
-	if s.Knows(8) && calendars || !s.Knows(8) && entries {
-		bad("format", "the time windows belong to a different format than the cluster uses")
+	if s.FormatEnabled(8) && hasWallClockTimes || !s.FormatEnabled(8) && entries {
+		violate("format", "the time windows belong to a different format than the cluster uses")
 	}
 	for i := range s.Replicas {
 		x := &s.Replicas[i]
-		if !s.Knows(9) && (slices.ContainsFunc(x.Behind, func(b Behind) bool { return b.Rejoined }) ||
+		if !s.FormatEnabled(9) && (slices.ContainsFunc(x.Behind, func(b OutOfSyncNode) bool { return b.Rejoined }) ||
 			slices.ContainsFunc(x.Copies, func(c Copy) bool { return c.Position.Known() })) {
-			bad("format", "the replicas of %s have fields that require format 9", x.Resource)
+			violate("format", "the replicas of %s have fields that require format 9", x.Resource)
 		}
 	}
-	if s.Knows(7) {
+	if s.FormatEnabled(7) {
 		return
 	}
 	for i := range s.Nodes {
 		if s.Nodes[i].Cuts != nil {
-			bad("format", "node %s has fields that require format 7", s.Nodes[i].Name)
+			violate("format", "node %s has fields that require format 7", s.Nodes[i].Name)
 		}
 	}
 	for i := range s.Fences {
 		f := &s.Fences[i]
 		if f.Drill != "" || f.Corrected != 0 || slices.ContainsFunc(f.Attempts, func(a Attempt) bool { return a.Former }) {
-			bad("format", "fence %d has fields that require format 7", f.ID)
+			violate("format", "fence %d has fields that require format 7", f.ID)
 		}
 	}
 	for i := range s.Groups {
 		g := &s.Groups[i]
 		if g.Fenced != nil || g.Added != nil || g.HaltedBy != "" ||
 			slices.ContainsFunc(g.Failures, func(f Failure) bool { return f.Resource != "" }) {
-			bad("format", "group %s has fields that require format 7", g.Name)
+			violate("format", "group %s has fields that require format 7", g.Name)
 		}
 	}
 }

@@ -9,21 +9,21 @@ import (
 	"github.com/picket-ha/picket/consensus/state"
 )
 
-// TestDeclared: what a node declares carries its format where format 1 has a text, and is told apart from any version.
-func TestDeclared(t *testing.T) {
+// TestSplitVersion: what a node declares carries its format where format 1 has a text, and is told apart from any version.
+func TestSplitVersion(t *testing.T) {
 	for _, c := range []struct {
 		in, product string
 		format      int
 	}{
-		{state.Declare("0.1.0-dev+gad1f0a183"), "0.1.0-dev+gad1f0a183", state.Format},
-		{state.Declare("0.1.0"), "0.1.0", state.Format},
+		{state.VersionWithFormat("0.1.0-dev+gad1f0a183"), "0.1.0-dev+gad1f0a183", state.Format},
+		{state.VersionWithFormat("0.1.0"), "0.1.0", state.Format},
 		{"0.1.0-dev+gad1f0a183", "0.1.0-dev+gad1f0a183", 1},
 		{"0.1.0+format7", "0.1.0", 7},
 		{"0.1.0+format", "0.1.0+format", 1},
 		{"0.1.0+format-2", "0.1.0+format-2", 1},
 		{"", "", 1},
 	} {
-		if p, f := state.Declared(c.in); p != c.product || f != c.format {
+		if p, f := state.SplitVersion(c.in); p != c.product || f != c.format {
 			t.Errorf("%q: %q, format %d; want %q, %d", c.in, p, f, c.product, c.format)
 		}
 	}
@@ -37,7 +37,7 @@ func TestRaise(t *testing.T) {
 		s, r = state.Apply(s, s.Index+1, state.Entry{Cmd: cmd})
 		return r
 	}
-	old, now := "0.1.0-dev+gad1f0a183", state.Declare("0.2.0")
+	old, now := "0.1.0-dev+gad1f0a183", state.VersionWithFormat("0.2.0")
 	up := func(n ids.Node, session uint64, version string) {
 		t.Helper()
 		if r := do(state.NodeUp{Node: n, Boot: ids.Boot("boot-" + string(n)), Session: session, Version: version}); !r.OK() {
@@ -53,7 +53,7 @@ func TestRaise(t *testing.T) {
 	}
 	up("n1", 1, old)
 	up("n2", 1, now)
-	if s.NextFormat() != 0 || do(state.Raise{To: 7}).OK() || s.Knows(7) {
+	if s.NextFormat() != 0 || do(state.Raise{To: 7}).OK() || s.FormatEnabled(7) {
 		t.Fatal("format 7 came in force although n1 does not know it")
 	}
 	for _, cmd := range []state.Command{state.Raise{To: 7}, state.Lapse{Group: "web", Epoch: 1}} {
@@ -68,7 +68,7 @@ func TestRaise(t *testing.T) {
 	if r := do(state.Lapse{Group: "web", Epoch: 1}); r.Refused.Code != reason.RefusedNotFinal {
 		t.Errorf("%v: a program that comes back ends on a command that it does not know", r.Refused)
 	}
-	if do(state.Raise{To: state.Format + 1}).OK() || !do(state.Raise{To: 7}).OK() || !s.Knows(7) || s.Knows(8) {
+	if do(state.Raise{To: state.Format + 1}).OK() || !do(state.Raise{To: 7}).OK() || !s.FormatEnabled(7) || s.FormatEnabled(8) {
 		t.Fatalf("format %d is in force after it was raised to 7", s.Format)
 	}
 	if s.NextFormat() != state.Format || !do(state.Raise{To: state.Format}).OK() || s.NextFormat() != 0 {

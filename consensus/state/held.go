@@ -9,12 +9,12 @@ import (
 // follow is stopped and started as a whole.
 const maxDropped = 256
 
-// takeOver has owners put the configuration in place while their groups run. From here on an owner may have the new
+// reconcileHeld has owners put the configuration in place while their groups run. From here on an owner may have the new
 // resources running, so they are reserved to it as the others are (rule 4). What goes, or comes back with other
 // parameters, stays reserved until the owner has said that it is stopped (Settled). One that another owner still holds
 // follows when that has given it back: this is called whenever something became free.
-func (c ctx) takeOver() {
-	var kept Reserved
+func (c applyContext) reconcileHeld() {
+	var reserved Reserved
 	for i := range c.s.Groups {
 		g := &c.s.Groups[i]
 		gc := c.s.Config.Group(g.Name)
@@ -22,41 +22,41 @@ func (c ctx) takeOver() {
 			(SameResources(g.Held, gc.Resources) && g.HeldParallel == gc.Parallel) {
 			continue
 		}
-		if kept == nil {
-			kept = c.s.Reserved()
+		if reserved == nil {
+			reserved = c.s.Reserved()
 		}
-		now := slices.DeleteFunc(slices.Clone(gc.Resources), func(r ResourceConfig) bool { return kept.lacks(c.s, g, r) })
+		now := slices.DeleteFunc(slices.Clone(gc.Resources), func(r ResourceConfig) bool { return reserved.mustWaitFor(c.s, g, r) })
 		if len(now) == len(gc.Resources) {
 			now = gc.Resources // the very list, as at a grant (SameResources)
 		}
-		dropped := Goes(slices.Concat(g.Dropped, g.Held), now)
-		if len(dropped) > maxDropped || promotesMore(g.Held, now) || (SameResources(g.Held, now) && g.HeldParallel == gc.Parallel) {
+		dropped := ResourcesToStop(slices.Concat(g.Dropped, g.Held), now)
+		if len(dropped) > maxDropped || addsPromotable(g.Held, now) || (SameResources(g.Held, now) && g.HeldParallel == gc.Parallel) {
 			continue
 		}
-		g = c.group(g.Name)
-		c.adds(g, now)
+		g = c.mutableGroup(g.Name)
+		c.recordAdded(g, now)
 		g.Held = now
 		g.HeldParallel = gc.Parallel
 		g.HeldAt = c.index
 		g.Dropped = dropped
-		kept.add(c.s, g)
+		reserved.add(c.s, g)
 	}
-	c.handOver()
+	c.grantWaitingDisks()
 }
 
-// Incomplete reports whether an owned group lacks a resource of its configuration that another owner has not given back
+// AwaitsResources reports whether an owned group lacks a resource of its configuration that another owner has not given back
 // yet. kept is what all owners have.
-func (s *State) Incomplete(g *Group, kept Reserved) bool {
+func (s *State) AwaitsResources(g *Group, reserved Reserved) bool {
 	gc := s.Config.Group(g.Name)
 	if gc == nil {
 		return false
 	}
-	return slices.ContainsFunc(gc.Resources, func(r ResourceConfig) bool { return kept.lacks(s, g, r) })
+	return slices.ContainsFunc(gc.Resources, func(r ResourceConfig) bool { return reserved.mustWaitFor(s, g, r) })
 }
 
-// Goes lists the resources that a group has to stop, as they are, on its way from one list to another: those that are
+// ResourcesToStop lists the resources that a group has to stop, as they are, on its way from one list to another: those that are
 // no longer in it, and those that are with other parameters. Nil for none; no resource is listed twice.
-func Goes(old, now []ResourceConfig) (out []ResourceConfig) {
+func ResourcesToStop(old, now []ResourceConfig) (out []ResourceConfig) {
 	for _, o := range old {
 		same := func(n ResourceConfig) bool { return n.ID == o.ID && SameParameters(o, n) }
 		if !slices.ContainsFunc(now, same) && !slices.ContainsFunc(out, same) {
@@ -66,17 +66,17 @@ func Goes(old, now []ResourceConfig) (out []ResourceConfig) {
 	return out
 }
 
-// Restarts lists the resources of a running group that are stopped and started again for a new list although they are
+// ResourcesToRestart lists the resources of a running group that are stopped and started again for a new list although they are
 // the same: those that come after one with other parameters in an ordered group, since they may stand on it.
-func Restarts(old, now []ResourceConfig, parallel bool) (out []ResourceConfig) {
-	behind := false
+func ResourcesToRestart(old, now []ResourceConfig, parallel bool) (out []ResourceConfig) {
+	afterChanged := false
 	for _, n := range now {
 		i := slices.IndexFunc(old, func(o ResourceConfig) bool { return o.ID == n.ID })
 		switch {
 		case i < 0:
 		case !SameParameters(old[i], n):
-			behind = !parallel
-		case behind:
+			afterChanged = !parallel
+		case afterChanged:
 			out = append(out, n)
 		}
 	}

@@ -34,8 +34,8 @@ type Revision struct {
 	Source string `json:"source,omitempty"`
 }
 
-// Text returns the cluster file of a revision that is still remembered. It reports false where it is not.
-func (s *State) Text(revision uint64) (Revision, bool) {
+// FindRevision returns the cluster file of a revision that is still remembered. It reports false where it is not.
+func (s *State) FindRevision(revision uint64) (Revision, bool) {
 	for _, r := range s.History {
 		if r.Revision == revision {
 			if revision == s.Revision {
@@ -50,9 +50,9 @@ func (s *State) Text(revision uint64) (Revision, bool) {
 	return Revision{}, false
 }
 
-// remember returns the history with a new configuration at its end. The oldest ones go when there are
+// appendHistory returns the history with a new configuration at its end. The oldest ones go when there are
 // too many, or when their texts together are too long.
-func (s *State) remember(cmd ConfigSet, index uint64, at int64) []Revision {
+func (s *State) appendHistory(cmd ConfigSet, index uint64, at int64) []Revision {
 	h := slices.Clone(s.History)
 	if s.Revision != 0 {
 		if len(h) == 0 || h[len(h)-1].Revision != s.Revision {
@@ -60,8 +60,8 @@ func (s *State) remember(cmd ConfigSet, index uint64, at int64) []Revision {
 		}
 		h[len(h)-1].Source = s.Config.Source
 	}
-	h = append(h, Revision{Revision: index, At: at, Operator: clip(cmd.Operator), Summary: summary(cmd.Summary)})
-	h = bounded(h, MaxHistory)
+	h = append(h, Revision{Revision: index, At: at, Operator: clip(cmd.Operator), Summary: limitSummary(cmd.Summary)})
+	h = keepLast(h, MaxHistory)
 	size := 0
 	for i := len(h) - 2; i >= 0; i-- {
 		if size += len(h[i].Source); size > MaxHistoryBytes {
@@ -71,7 +71,7 @@ func (s *State) remember(cmd ConfigSet, index uint64, at int64) []Revision {
 	return h
 }
 
-func summary(all []string) []string {
+func limitSummary(all []string) []string {
 	var out []string
 	for i, c := range all {
 		if i == maxSummary-1 && len(all) > maxSummary {
@@ -83,18 +83,18 @@ func summary(all []string) []string {
 }
 
 // Changes says in sentences what a configuration changes against an older one; old is nil where there is none.
-func Changes(old, c *Config) []string { return changes(old, c, &State{}) }
+func Changes(old, c *Config) []string { return describeChanges(old, c, &State{}) }
 
 // Changes says in sentences what a configuration changes against the one in force, and which groups go on running.
 // What starts, stops and moves is the planner's to say.
 func (s *State) Changes(c *Config) []string {
 	if s.Revision == 0 {
-		return changes(nil, c, s)
+		return describeChanges(nil, c, s)
 	}
-	return changes(&s.Config, c, s)
+	return describeChanges(&s.Config, c, s)
 }
 
-func changes(old, c *Config, s *State) []string {
+func describeChanges(old, c *Config, s *State) []string {
 	if old == nil {
 		old = &Config{Timing: c.Timing, SingleNode: c.SingleNode}
 	}
@@ -107,7 +107,7 @@ func changes(old, c *Config, s *State) []string {
 	for i := range c.Groups {
 		name := c.Groups[i].Name
 		g := s.Group(name)
-		runs := g != nil && s.Runs(g) && !g.Stopped && c.StoppedFor(name) == ""
+		runs := g != nil && s.IsRunning(g) && !g.Stopped && c.StartDisabledBy(name) == ""
 		out = append(out, groupChanges(old.Group(name), &c.Groups[i], runs)...)
 		if text := startChange(old, c, name, g); text != "" {
 			out = append(out, text)
@@ -144,18 +144,20 @@ func changes(old, c *Config, s *State) []string {
 	return out
 }
 
-// backTo stands in the name of who applied a former cluster file again.
-const backTo = ", back to revision "
+// rollbackMarker stands in the name of who applied a former cluster file again.
+const rollbackMarker = ", back to revision "
 
-// BackTo is how an operator is named who goes back to a former revision.
-func BackTo(operator string, revision uint64) string { return fmt.Sprint(operator, backTo, revision) }
+// RollbackOperator is how an operator is named who goes back to a former revision.
+func RollbackOperator(operator string, revision uint64) string {
+	return fmt.Sprint(operator, rollbackMarker, revision)
+}
 
-// WentBack reports whether a revision is a former one that was applied again.
-func (r *Revision) WentBack() bool { return strings.Contains(r.Operator, backTo) }
+// IsRollback reports whether a revision is a former one that was applied again.
+func (r *Revision) IsRollback() bool { return strings.Contains(r.Operator, rollbackMarker) }
 
 // startChange tells of a group that 'start: false' begins or ceases to keep stopped. g is nil where its state is not known.
 func startChange(old, c *Config, name ids.Group, g *Group) string {
-	switch was, is := old.StoppedFor(name), c.StoppedFor(name); {
+	switch was, is := old.StartDisabledBy(name), c.StartDisabledBy(name); {
 	case was == is:
 		return ""
 	case is == name:
@@ -173,46 +175,46 @@ func groupChanges(old, g *GroupConfig, runs bool) []string {
 		return []string{fmt.Sprintf("group %s is new", g.Name)}
 	}
 	var out []string
-	say := func(f string, a ...any) { out = append(out, fmt.Sprintf("group %s ", g.Name)+fmt.Sprintf(f, a...)) }
+	add := func(f string, a ...any) { out = append(out, fmt.Sprintf("group %s ", g.Name)+fmt.Sprintf(f, a...)) }
 	switch {
 	case SameResources(old.Resources, g.Resources):
 	case !runs:
-		say("has changed resources: %s", resourceDiffs(old.Resources, g.Resources))
-	case promotesMore(old.Resources, g.Resources):
-		say("is restarted, because a replica is promoted only when the group starts: %s", resourceDiffs(old.Resources, g.Resources))
-	case len(Restarts(old.Resources, g.Resources, g.Parallel)) > 0:
-		say("keeps running: %s; these dependent resources are restarted: %s", resourceDiffs(old.Resources, g.Resources), Listed(Restarts(old.Resources, g.Resources, g.Parallel)))
+		add("has changed resources: %s", resourceDiffs(old.Resources, g.Resources))
+	case addsPromotable(old.Resources, g.Resources):
+		add("is restarted, because a replica is promoted only when the group starts: %s", resourceDiffs(old.Resources, g.Resources))
+	case len(ResourcesToRestart(old.Resources, g.Resources, g.Parallel)) > 0:
+		add("keeps running: %s; these dependent resources are restarted: %s", resourceDiffs(old.Resources, g.Resources), JoinResources(ResourcesToRestart(old.Resources, g.Resources, g.Parallel)))
 	default:
-		say("keeps running: %s", resourceDiffs(old.Resources, g.Resources))
+		add("keeps running: %s", resourceDiffs(old.Resources, g.Resources))
 	}
 	if !slices.Equal(old.Nodes, g.Nodes) {
 		names := make([]string, len(g.Nodes))
 		for i, n := range g.Nodes {
 			names[i] = string(n)
 		}
-		say("has a new list of nodes: %s", strings.Join(names, ", "))
+		add("has a new list of nodes: %s", strings.Join(names, ", "))
 	}
 	if old.Failback != g.Failback {
-		say("%s", map[bool]string{true: "now fails back to its preferred node", false: "no longer fails back"}[g.Failback])
+		add("%s", map[bool]string{true: "now fails back to its preferred node", false: "no longer fails back"}[g.Failback])
 	}
 	now := g.policies()
 	for i, was := range old.policies() {
 		if !slices.Equal(was.names, now[i].names) {
-			say("%s", policyChange(was.key, now[i].names))
+			add("%s", policyChange(was.key, now[i].names))
 		}
 	}
 	if !slices.Equal(old.Beside, g.Beside) {
-		say("runs beside the clones of %s", cmp.Or(join(g.Beside), "no other group"))
+		add("runs beside the clones of %s", cmp.Or(joinGroups(g.Beside), "no other group"))
 	}
 	if old.OnStopFail != g.OnStopFail {
-		say(
+		add(
 			"%s",
 			map[string]string{OnStopFailFence: "now has its node fenced whenever its stop fails", OnStopFailBlock: "no longer has its node fenced when its stop fails",
 				"": "now has at most one node fenced when its stop fails"}[g.OnStopFail],
 		)
 	}
 	if old.StopTimeout != g.StopTimeout || old.StartTimeout != g.StartTimeout {
-		say("has new timeouts: start %v, stop %v", g.StartTimeout, g.StopTimeout)
+		add("has new timeouts: start %v, stop %v", g.StartTimeout, g.StopTimeout)
 	}
 	return out
 }
@@ -221,7 +223,7 @@ func policyChange(key string, names []ids.Group) string {
 	if len(names) == 0 {
 		return map[string]string{"with": "is no longer colocated with another group", "apart": "may share a node with any group again", "after": "no longer starts after another group"}[key]
 	}
-	return map[string]string{"with": "is colocated with ", "apart": "never shares a node with ", "after": "starts after, and stops before, "}[key] + join(names)
+	return map[string]string{"with": "is colocated with ", "apart": "never shares a node with ", "after": "starts after, and stops before, "}[key] + joinGroups(names)
 }
 
 // nodeChanges tells of nodes that come and go, and of their fence devices.
@@ -242,14 +244,14 @@ func nodeChanges(old, c *Config) []string {
 			out = append(out, fmt.Sprintf("node %s has changed fence devices, which will be checked again", n.Name))
 		}
 		if o != nil && o.MaxGroups != n.MaxGroups {
-			out = append(out, fmt.Sprintf("node %s may run %s; its current groups stay", n.Name, most(n.MaxGroups)))
+			out = append(out, fmt.Sprintf("node %s may run %s; its current groups stay", n.Name, describeGroupLimit(n.MaxGroups)))
 		}
 		out = append(out, watchdogChanges(o, &n)...)
 	}
 	return out
 }
 
-func most(n int) string {
+func describeGroupLimit(n int) string {
 	if n == 0 {
 		return "any number of groups"
 	}
@@ -275,9 +277,9 @@ func watchdogChanges(old, n *NodeConfig) []string {
 
 func sameDevice(a, b FenceDevice) bool { return reflect.DeepEqual(a, b) }
 
-// share has a group hold the very list of its configuration where the two are equal, as after its grant: a decision
+// shareResourceSlice has a group hold the very list of its configuration where the two are equal, as after its grant: a decision
 // compares them, many times a second.
-func (g *Group) share(gc *GroupConfig) {
+func (g *Group) shareResourceSlice(gc *GroupConfig) {
 	if gc != nil && SameResources(g.Held, gc.Resources) {
 		g.Held = gc.Resources
 	}

@@ -68,7 +68,7 @@ func TestHistory(t *testing.T) {
 		t.Fatalf("%d are remembered", len(back.History))
 	}
 	for i, h := range back.History {
-		got, ok := back.Text(h.Revision)
+		got, ok := back.FindRevision(h.Revision)
 		want := texts[len(texts)-state.MaxHistory+i]
 		if !ok || got.Source != want || got.Operator != fmt.Sprintf("op%d", h.Revision-1) || got.At != int64(h.Revision-1)*1000 {
 			t.Errorf("revision %d: %+v, want %q", h.Revision, got, want)
@@ -77,7 +77,7 @@ func TestHistory(t *testing.T) {
 			t.Errorf("revision %d: summary %q", h.Revision, got.Summary)
 		}
 	}
-	if _, ok := back.Text(1); ok {
+	if _, ok := back.FindRevision(1); ok {
 		t.Error("a revision that was forgotten is still given")
 	}
 }
@@ -89,7 +89,7 @@ func TestHistoryBytes(t *testing.T) {
 	for i := range state.MaxHistory + 2 {
 		s = applyFile(t, s, "node n1\ngroup web n1 ip1\n", strings.Repeat(string(rune('a'+i)), state.MaxConfigSource))
 		if n := len(s.History); i > 0 {
-			if _, ok := s.Text(s.History[n-2].Revision); !ok || n < 2 {
+			if _, ok := s.FindRevision(s.History[n-2].Revision); !ok || n < 2 {
 				t.Fatal("the file before that in force is not kept")
 			}
 		}
@@ -113,11 +113,11 @@ func TestHistoryOfOldSnapshot(t *testing.T) {
 	s := applyFile(t, state.State{}, "node n1\ngroup web n1 ip1\n", "# first\n")
 	first := s.Revision
 	s.History = nil
-	if r, ok := s.Text(first); !ok || r.Source != "# first\n" {
+	if r, ok := s.FindRevision(first); !ok || r.Source != "# first\n" {
 		t.Fatalf("%+v", r)
 	}
 	s = applyFile(t, s, "node n1\ngroup web n1 ip2\n", "# second\n")
-	if r, ok := s.Text(first); !ok || r.Source != "# first\n" || len(s.History) != 2 {
+	if r, ok := s.FindRevision(first); !ok || r.Source != "# first\n" || len(s.History) != 2 {
 		t.Fatalf("%+v %d", r, len(s.History))
 	}
 }
@@ -163,7 +163,7 @@ func TestChanges(t *testing.T) {
 }
 
 // Only a group that runs is said to go on running.
-func TestChangesOfWhatRuns(t *testing.T) {
+func TestChangesOfRunningGroup(t *testing.T) {
 	old, err1 := scenario.Config("node n1\ngroup app n1 ip3,ip4,ip5\n")
 	c, err2 := scenario.Config("node n1\ngroup app n1 ip3',ip4,ip5\n")
 	if err := errors.Join(err1, err2); err != nil {

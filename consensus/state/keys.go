@@ -41,8 +41,8 @@ func (r *KeyRing) Newest() uint32 {
 // Rotating reports whether a rotation is under way: a new key is offered, or the old one not yet dropped.
 func (r *KeyRing) Rotating() bool { return len(r.Keys) > 1 }
 
-// ring returns the ring, ready to be changed.
-func (c ctx) ring() KeyRing {
+// cloneKeyRing returns the ring, ready to be changed.
+func (c applyContext) cloneKeyRing() KeyRing {
 	r := c.s.Keys
 	r.Keys = slices.Clone(r.Keys)
 	if len(r.Keys) == 0 {
@@ -51,17 +51,17 @@ func (c ctx) ring() KeyRing {
 	return r
 }
 
-func checkKeys(r KeyRing, index uint64, bad func(rule, f string, a ...any)) {
+func checkKeys(r KeyRing, index uint64, violate func(rule, f string, a ...any)) {
 	if len(r.Keys) == 0 && r.Use == 0 && r.Changed == 0 && !r.Due {
 		return
 	}
 	if len(r.Keys) < 1 || len(r.Keys) > 2 || r.Changed > index ||
 		!slices.ContainsFunc(r.Keys, func(k SealedKey) bool { return k.ID == r.Use }) {
-		bad("keys", "key %d is in use, of %d keys, changed at %d of %d", r.Use, len(r.Keys), r.Changed, index)
+		violate("keys", "key %d is in use, of %d keys, changed at %d of %d", r.Use, len(r.Keys), r.Changed, index)
 	}
 	for i, k := range r.Keys {
 		if i > 0 && k.ID != r.Keys[i-1].ID+1 || (len(k.Sealed) == 0) != (k.ID == FirstKey) {
-			bad("keys", "key %d is out of sequence or empty", k.ID)
+			violate("keys", "key %d is out of sequence or empty", k.ID)
 		}
 	}
 }

@@ -12,26 +12,26 @@ import (
 // MaxLifetime is the longest lifetime of an address that expires.
 const MaxLifetime = time.Minute
 
-// AddressLife is the lifetime that addresses get which expire unless a granted renewal extends them: whole seconds, as
+// AddressLifetime is the lifetime that addresses get which expire unless a granted renewal extends them: whole seconds, as
 // the kernel counts them, and long enough for the owner to outlive the death of the leader.
-func (t Timing) AddressLife() time.Duration {
+func (t Timing) AddressLifetime() time.Duration {
 	gap := t.Renew + t.GrantLatency + t.Retry + t.Dead + t.RaftElection
 	return min((gap + time.Second - 1).Truncate(time.Second), MaxLifetime)
 }
 
-// Lapses returns how long after its last extension nothing of a resource can do harm any more, whatever became of its
+// ExpiresAfter returns how long after its last extension nothing of a resource can do harm any more, whatever became of its
 // owner: an address that the kernel removes, a file system whose disk refuses it, or 0 for what may run twice. ok is
 // false for anything else.
-func (r ResourceConfig) Lapses() (lifetime time.Duration, ok bool) {
-	if t := r.Life(); r.IP != nil || r.Filesystem != nil {
+func (r ResourceConfig) ExpiresAfter() (lifetime time.Duration, ok bool) {
+	if t := r.Lifetime(); r.IP != nil || r.Filesystem != nil {
 		return t, t > 0
 	}
-	return 0, r.Twice || r.Everywhere()
+	return 0, r.Twice || r.RunsEverywhere()
 }
 
-// Life is how long what a grant of the lease lets the owner do with a resource lasts: an address that is extended, a
+// Lifetime is how long what a grant of the lease lets the owner do with a resource lasts: an address that is extended, a
 // disk that it may register with; 0 where no grant is needed.
-func (r ResourceConfig) Life() time.Duration {
+func (r ResourceConfig) Lifetime() time.Duration {
 	switch {
 	case r.IP != nil:
 		return r.IP.Lifetime
@@ -41,14 +41,14 @@ func (r ResourceConfig) Life() time.Duration {
 	return 0
 }
 
-// lapses is the longest lifetime of some resources, if all of them lapse and one has a lifetime. The owner of
+// expiresAfter is the longest lifetime of some resources, if all of them lapse and one has a lifetime. The owner of
 // clones alone has nothing to wait for, and nobody is fenced for them: they count with the least that there is.
-func lapses(list []ResourceConfig) (lifetime time.Duration, ok bool) {
-	if len(list) > 0 && !slices.ContainsFunc(list, func(r ResourceConfig) bool { return !r.Everywhere() }) {
+func expiresAfter(list []ResourceConfig) (lifetime time.Duration, ok bool) {
+	if len(list) > 0 && !slices.ContainsFunc(list, func(r ResourceConfig) bool { return !r.RunsEverywhere() }) {
 		return time.Second, true
 	}
 	for _, r := range list {
-		t, ok := r.Lapses()
+		t, ok := r.ExpiresAfter()
 		if !ok {
 			return 0, false
 		}
@@ -57,51 +57,53 @@ func lapses(list []ResourceConfig) (lifetime time.Duration, ok bool) {
 	return lifetime, lifetime > 0
 }
 
-// Lapses returns the same for all that the owner of a group may have running. It has no disk but those that refuse it
+// ExpiresAfter returns the same for all that the owner of a group may have running. It has no disk but those that refuse it
 // once another owner has taken them.
-func (g *Group) Lapses() (lifetime time.Duration, ok bool) {
-	if g.Epoch == 0 || slices.ContainsFunc(g.Disks, func(d Disk) bool { return !g.refused(d) }) {
+func (g *Group) ExpiresAfter() (lifetime time.Duration, ok bool) {
+	if g.Epoch == 0 || slices.ContainsFunc(g.Disks, func(d Disk) bool { return !g.hasExpiringReservation(d) }) {
 		return 0, false
 	}
-	return lapses(slices.Concat(g.Held, g.Dropped))
+	return expiresAfter(slices.Concat(g.Held, g.Dropped))
 }
 
-// refused reports whether a disk refuses the owner of the group once another one has taken it.
-func (g *Group) refused(d Disk) bool {
-	is := func(r ResourceConfig) bool {
-		return r.Filesystem != nil && r.Life() > 0 && r.ID == d.Resource && r.Device() == d.Device
+// hasExpiringReservation reports whether a disk refuses the owner of the group once another one has taken it.
+func (g *Group) hasExpiringReservation(d Disk) bool {
+	matches := func(r ResourceConfig) bool {
+		return r.Filesystem != nil && r.Lifetime() > 0 && r.ID == d.Resource && r.Device() == d.Device
 	}
-	return slices.ContainsFunc(g.Held, is) || slices.ContainsFunc(g.Dropped, is)
+	return slices.ContainsFunc(g.Held, matches) || slices.ContainsFunc(g.Dropped, matches)
 }
 
-// Lapses returns the same for a group as it is configured.
-func (g *GroupConfig) Lapses() (lifetime time.Duration, ok bool) { return lapses(g.Resources) }
+// ExpiresAfter returns the same for a group as it is configured.
+func (g *GroupConfig) ExpiresAfter() (lifetime time.Duration, ok bool) {
+	return expiresAfter(g.Resources)
+}
 
-// Expiring names for people what a wait for the group is for: its addresses, or where it has none what lets its owner
+// DescribeExpiring names for people what a wait for the group is for: its addresses, or where it has none what lets its owner
 // register with disks.
-func (g *Group) Expiring() string {
-	is := func(r ResourceConfig) bool { return r.IP != nil }
-	if slices.ContainsFunc(g.Held, is) || slices.ContainsFunc(g.Dropped, is) {
+func (g *Group) DescribeExpiring() string {
+	isAddress := func(r ResourceConfig) bool { return r.IP != nil }
+	if slices.ContainsFunc(g.Held, isAddress) || slices.ContainsFunc(g.Dropped, isAddress) {
 		return "addresses"
 	}
 	return "leases"
 }
 
-// LapseSum spells out the arithmetic of a group's LapseFor.
-func (g *Group) LapseSum() string {
-	life, _ := g.Lapses()
+// LapseFormula spells out the arithmetic of a group's LapseFor.
+func (g *Group) LapseFormula() string {
+	life, _ := g.ExpiresAfter()
 	return lease.LapseSum(life)
 }
 
-// OnlyLapses reports whether all that a boot owns lapses by itself.
-func (s *State) OnlyLapses(n ids.Node, b ids.Boot) bool {
-	owned := s.Owned(n, b)
+// OwnsOnlyExpiringGroups reports whether all that a boot owns lapses by itself.
+func (s *State) OwnsOnlyExpiringGroups(n ids.Node, b ids.Boot) bool {
+	owned := s.OwnedGroups(n, b)
 	return len(owned) > 0 &&
-		!slices.ContainsFunc(owned, func(g ids.Group) bool { _, ok := s.Group(g).Lapses(); return !ok })
+		!slices.ContainsFunc(owned, func(g ids.Group) bool { _, ok := s.Group(g).ExpiresAfter(); return !ok })
 }
 
-// checkLapse refuses lifetimes that the kernel does not count.
-func checkLapse(g *GroupConfig, r *ResourceConfig) error {
+// checkLifetime refuses lifetimes that the kernel does not count.
+func checkLifetime(g *GroupConfig, r *ResourceConfig) error {
 	var t time.Duration
 	switch {
 	case r.IP != nil:
@@ -119,16 +121,16 @@ func checkLapse(g *GroupConfig, r *ResourceConfig) error {
 }
 
 // checkLapses re-checks what one state shows of groups that are waited for.
-func checkLapses(s State, bad func(rule, f string, a ...any)) {
+func checkLapses(s State, violate func(rule, f string, a ...any)) {
 	for i := range s.Groups {
 		g := &s.Groups[i]
 		if g.LapseAt == 0 {
 			continue
 		}
-		life, ok := g.Lapses()
-		if !ok || !s.Knows(7) || g.LapseFor != lease.Lapse(life) || g.LapseAt > s.Index ||
+		life, ok := g.ExpiresAfter()
+		if !ok || !s.FormatEnabled(7) || g.LapseFor != lease.Lapse(life) || g.LapseAt > s.Index ||
 			g.Phase == PhaseGranted || g.Phase == PhaseStarted {
-			bad(
+			violate(
 				"rule 2",
 				"group %s has been waiting for expiry since entry %d for %v, but the resources that %s holds do not expire in that time",
 				g.Name,

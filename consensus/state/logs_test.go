@@ -31,7 +31,7 @@ func TestReleasedLogs(t *testing.T) {
 			lines.Buffer(nil, state.MaxEntry)
 			for lines.Scan() {
 				if !strings.HasPrefix(lines.Text(), "#") {
-					s = replayed(t, s, lines.Text())
+					s = replayLine(t, s, lines.Text())
 				}
 			}
 			if lines.Err() != nil || s.Index == 0 {
@@ -41,8 +41,8 @@ func TestReleasedLogs(t *testing.T) {
 	}
 }
 
-// replayed applies an entry in a line of such a file: its index, the digest of the state after it, its kind, its command.
-func replayed(t *testing.T, s state.State, line string) state.State {
+// replayLine applies an entry in a line of such a file: its index, the digest of the state after it, its kind, its command.
+func replayLine(t *testing.T, s state.State, line string) state.State {
 	t.Helper()
 	var index uint64
 	var kind byte

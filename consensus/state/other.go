@@ -30,8 +30,8 @@ func NewOther(kind string, options any) *Other {
 	return &Other{Kind: kind, Options: b}
 }
 
-// Into gives the options back.
-func (o *Other) Into(options any) error { return strictJSON(o.Options, options) }
+// DecodeOptions gives the options back.
+func (o *Other) DecodeOptions(options any) error { return unmarshalStrict(o.Options, options) }
 
 // Kind names the device's kind, as its id begins.
 func (d FenceDevice) Kind() string {

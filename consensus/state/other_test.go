@@ -8,12 +8,12 @@ import (
 	"github.com/picket-ha/picket/consensus/ids"
 )
 
-type flagged struct {
+type flagOptions struct {
 	Path string `json:"path"`
 	Wide bool   `json:"wide,omitempty"`
 }
 
-func otherResource(o flagged, claims ...Claim) ResourceConfig {
+func otherResource(o flagOptions, claims ...Claim) ResourceConfig {
 	x := NewOther("flag", o)
 	x.Claims = claims
 	return ResourceConfig{ID: "flag:/run/a", Other: x}
@@ -22,15 +22,15 @@ func otherResource(o flagged, claims ...Claim) ResourceConfig {
 // TestOther: the state machine judges a resource of a kind that it does not know by what stands beside its options, and
 // gives these back as they were.
 func TestOther(t *testing.T) {
-	r := otherResource(flagged{Path: "/run/<a>"}, Claim{What: onDevice + "/dev/sdb"})
+	r := otherResource(flagOptions{Path: "/run/<a>"}, Claim{What: devicePrefix + "/dev/sdb"})
 	if !reflect.DeepEqual(r.Claims(), []Claim{{What: "flag:/run/a"}, {What: "device /dev/sdb"}}) || r.Kind() != "flag" {
 		t.Errorf("%s uses %v", r.Kind(), r.Claims())
 	}
 	disk := ResourceConfig{ID: "filesystem:/x", Filesystem: &FilesystemResource{Device: "/dev/sdb"}}
-	if Clash(&r, &disk) != "device /dev/sdb" || !r.Drains() {
+	if ConflictingClaim(&r, &disk) != "device /dev/sdb" || !r.NeedsDrain() {
 		t.Error("another group may have its disk")
 	}
-	if got := resourceDiffs([]ResourceConfig{r}, []ResourceConfig{otherResource(flagged{"/run/b", true})}); got !=
+	if got := resourceDiffs([]ResourceConfig{r}, []ResourceConfig{otherResource(flagOptions{"/run/b", true})}); got !=
 		"flag:/run/a changes (path, wide)" {
 		t.Error(got)
 	}
@@ -63,8 +63,8 @@ func TestOther(t *testing.T) {
 		t.Fatal(err)
 	}
 	back := s.Config.Groups[0].Resources[0]
-	var o flagged
-	if err := back.Other.Into(&o); err != nil || o.Path != "/run/<a>" || !SameParameters(r, back) {
+	var o flagOptions
+	if err := back.Other.DecodeOptions(&o); err != nil || o.Path != "/run/<a>" || !SameParameters(r, back) {
 		t.Errorf("%+v, %v", o, err)
 	}
 	s.Format--
@@ -75,8 +75,8 @@ func TestOther(t *testing.T) {
 
 // TestOtherDevice: the same of a fence device.
 func TestOtherDevice(t *testing.T) {
-	a := FenceDevice{ID: "pdu-1", Level: 1, Other: NewOther("pdu", flagged{Path: "7"})}
-	b := FenceDevice{ID: "pdu-2", Level: 2, Other: NewOther("pdu", flagged{Path: "7"})}
+	a := FenceDevice{ID: "pdu-1", Level: 1, Other: NewOther("pdu", flagOptions{Path: "7"})}
+	b := FenceDevice{ID: "pdu-2", Level: 2, Other: NewOther("pdu", flagOptions{Path: "7"})}
 	if a.Kind() != "pdu" || a.Trusted() || !a.SameOptions(b) || a.Options() != b.Options() {
 		t.Errorf("%s, and %s", a.Options(), b.Options())
 	}
@@ -84,7 +84,7 @@ func TestOtherDevice(t *testing.T) {
 	if !b.Trusted() || a.SameOptions(b) || (FenceDevice{}).SameOptions(FenceDevice{}) {
 		t.Error("an operator's word is not seen, or nothing is the same as nothing")
 	}
-	if f, what := Needs(&Config{Nodes: []NodeConfig{{Name: "n1", Fence: []FenceDevice{a}}}}); f != 7 ||
+	if f, what := RequiredFormat(&Config{Nodes: []NodeConfig{{Name: "n1", Fence: []FenceDevice{a}}}}); f != 7 ||
 		what != "pdu" {
 		t.Errorf("format %d for %q", f, what)
 	}

@@ -24,22 +24,22 @@ func CheckPolicies(c *Config) *PolicyError {
 	if !slices.ContainsFunc(c.Groups, func(g GroupConfig) bool { return len(g.With)+len(g.Apart)+len(g.After) > 0 }) {
 		return nil
 	}
-	t, err := tie(c)
+	t, err := newPolicyGraph(c)
 	if err != nil {
 		return err
 	}
-	order, err := t.order(c)
+	order, err := t.topologicalOrder(c)
 	if err != nil {
 		return err
 	}
-	t.closures(c, order)
-	apart := t.neverTogether()
-	turns := t.turns()
+	t.computeClosures(c, order)
+	apart := t.colocationConflicts()
+	livelocked := t.livelockedGroups()
 	for i := range c.Groups {
 		if apart.has(i) {
-			return checkTogether(c, &c.Groups[i])
+			return checkColocation(c, &c.Groups[i])
 		}
-		if n := t.yieldsTo(i, turns); n >= 0 {
+		if n := t.yieldsToDependent(i, livelocked); n >= 0 {
 			g, n := c.Groups[i].Name, c.Groups[n].Name
 			return &PolicyError{g, "apart", fmt.Sprintf("group %s yields to group %s ('apart'), which depends on it ('after' or 'with'): list %s under 'apart' of group %s instead", g, n, g, n)}
 		}
@@ -56,8 +56,8 @@ func (g *GroupConfig) policies() []policyList {
 	return []policyList{{"with", g.With}, {"apart", g.Apart}, {"after", g.After}}
 }
 
-// checkName checks the group that stands at a place of a list.
-func checkName(g *GroupConfig, l policyList, i int, known bool) *PolicyError {
+// checkPolicyEntry checks the group that stands at a place of a list.
+func checkPolicyEntry(g *GroupConfig, l policyList, i int, known bool) *PolicyError {
 	switch n := l.names[i]; {
 	case n == g.Name:
 		return &PolicyError{g.Name, l.key, fmt.Sprintf("group %s lists itself in '%s'", g.Name, l.key)}
@@ -69,8 +69,8 @@ func checkName(g *GroupConfig, l policyList, i int, known bool) *PolicyError {
 	return nil
 }
 
-// circle names the groups of a circle of with and after, the first one twice.
-func circle(c *Config, path []int, keys []string) *PolicyError {
+// cycleError names the groups of a circle of with and after, the first one twice.
+func cycleError(c *Config, path []int, keys []string) *PolicyError {
 	var steps []string
 	for i, key := range keys {
 		steps = append(steps, fmt.Sprintf("%s needs %s (%s)", c.Groups[path[i]].Name, c.Groups[path[i+1]].Name, key))
@@ -78,8 +78,8 @@ func circle(c *Config, path []int, keys []string) *PolicyError {
 	return &PolicyError{c.Groups[path[0]].Name, keys[0], "groups that depend on each other could never start: " + strings.Join(steps, ", ")}
 }
 
-// together are a group and everything that its node has to own besides it.
-func (c *Config) together(g *GroupConfig) []*GroupConfig {
+// colocatedGroups are a group and everything that its node has to own besides it.
+func (c *Config) colocatedGroups(g *GroupConfig) []*GroupConfig {
 	all := []*GroupConfig{g}
 	for i := 0; i < len(all); i++ {
 		for _, n := range all[i].With {
@@ -91,9 +91,9 @@ func (c *Config) together(g *GroupConfig) []*GroupConfig {
 	return all
 }
 
-// checkTogether refuses groups that would have to share a node, and cannot.
-func checkTogether(c *Config, g *GroupConfig) *PolicyError {
-	all := c.together(g)
+// checkColocation refuses groups that would have to share a node, and cannot.
+func checkColocation(c *Config, g *GroupConfig) *PolicyError {
+	all := c.colocatedGroups(g)
 	common := slices.Clone(g.Nodes)
 	for _, o := range all[1:] {
 		common = slices.DeleteFunc(common, func(n ids.Node) bool { return !slices.Contains(o.Nodes, n) })
@@ -103,13 +103,13 @@ func checkTogether(c *Config, g *GroupConfig) *PolicyError {
 	}
 	for _, a := range all {
 		for _, b := range all {
-			if a.apartFrom(b.Name) {
+			if a.listsApart(b.Name) {
 				return &PolicyError{g.Name, "with", fmt.Sprintf("group %s puts groups %s and %s on one node ('with'), but %s must not share a node with %s ('apart')", g.Name, a.Name, b.Name, a.Name, b.Name)}
 			}
 		}
 	}
 	for _, n := range g.Apart {
-		for _, o := range c.together(c.Group(n)) {
+		for _, o := range c.colocatedGroups(c.Group(n)) {
 			if slices.Contains(all, o) {
 				return &PolicyError{g.Name, "apart", fmt.Sprintf("groups %s and %s must both be colocated with group %s ('with'), but must not share a node ('apart')", g.Name, n, o.Name)}
 			}
@@ -118,20 +118,20 @@ func checkTogether(c *Config, g *GroupConfig) *PolicyError {
 	return nil
 }
 
-// policyDenies says why the policies of a configuration forbid that a node is granted a group now; "" where they do
+// whyPolicyDenies says why the policies of a configuration forbid that a node is granted a group now; "" where they do
 // not. They only ever restrict what the rules of ownership allow.
-func (s *State) policyDenies(gc *GroupConfig, to ids.Node) string {
+func (s *State) whyPolicyDenies(gc *GroupConfig, to ids.Node) string {
 	for _, n := range gc.With {
 		if o := s.Group(n); o == nil || o.Owner.Node != to || (o.Phase != PhaseGranted && o.Phase != PhaseStarted) {
 			return "the group must be colocated with group " + string(n) + ", which is not on that node"
 		}
 	}
 	for _, n := range gc.After {
-		if o := s.Group(n); o == nil || !s.Runs(o) {
+		if o := s.Group(n); o == nil || !s.IsRunning(o) {
 			return "the group starts after group " + string(n) + ", which is not running"
 		}
 	}
-	for _, n := range s.Config.apartFrom(gc) {
+	for _, n := range s.Config.antiColocatedGroups(gc) {
 		if o := s.Group(n); o != nil && o.Epoch != 0 && o.Owner.Node == to {
 			return "the group must not share a node with group " + string(n) + ", which is on that node"
 		}
@@ -148,24 +148,24 @@ func (s *State) policyDenies(gc *GroupConfig, to ids.Node) string {
 	return ""
 }
 
-// apartFrom reports whether a group names another one in 'apart'.
-func (g *GroupConfig) apartFrom(n ids.Group) bool {
+// listsApart reports whether a group names another one in 'apart'.
+func (g *GroupConfig) listsApart(n ids.Group) bool {
 	_, ok := slices.BinarySearch(g.Apart, n)
 	return ok
 }
 
-// apartFrom returns the groups that never run beside a group, whichever of the two says so.
-func (c *Config) apartFrom(gc *GroupConfig) []ids.Group {
+// antiColocatedGroups returns the groups that never run beside a group, whichever of the two says so.
+func (c *Config) antiColocatedGroups(gc *GroupConfig) []ids.Group {
 	out := slices.Clone(gc.Apart)
 	for i := range c.Groups {
-		if c.Groups[i].apartFrom(gc.Name) {
+		if c.Groups[i].listsApart(gc.Name) {
 			out = append(out, c.Groups[i].Name)
 		}
 	}
 	return out
 }
 
-// Runs reports whether a group runs as far as the log knows: started, by an owner that is not condemned.
-func (s *State) Runs(g *Group) bool {
-	return g.Phase == PhaseStarted && !s.IsCondemned(g.Owner.Node, g.Owner.Boot)
+// IsRunning reports whether a group runs as far as the log knows: started, by an owner that is not condemned.
+func (s *State) IsRunning(g *Group) bool {
+	return g.Phase == PhaseStarted && !s.IsMarkedForFencing(g.Owner.Node, g.Owner.Boot)
 }

@@ -10,8 +10,8 @@ import (
 	"github.com/picket-ha/picket/consensus/ids"
 )
 
-// mutual are n groups of which each keeps apart from all others, or none from any.
-func mutual(n int, apart bool) *Config {
+// mutuallyApartConfig are n groups of which each keeps apart from all others, or none from any.
+func mutuallyApartConfig(n int, apart bool) *Config {
 	c := &Config{}
 	for i := range n {
 		c.Groups = append(c.Groups, GroupConfig{Name: ids.Group(fmt.Sprintf("g%04d", i)), Nodes: []ids.Node{"n1", "n2", "n3"}})
@@ -26,11 +26,11 @@ func mutual(n int, apart bool) *Config {
 	return c
 }
 
-// TestPoliciesGrowWithTheFile: four times the groups that all keep apart are sixteen times the names, and may take that
+// TestCheckPoliciesScalesWithInput: four times the groups that all keep apart are sixteen times the names, and may take that
 // much longer, and some more.
-func TestPoliciesGrowWithTheFile(t *testing.T) {
+func TestCheckPoliciesScalesWithInput(t *testing.T) {
 	cost := func(n int) time.Duration {
-		c, best := mutual(n, true), time.Hour
+		c, best := mutuallyApartConfig(n, true), time.Hour
 		for range 5 {
 			began := time.Now()
 			if err := CheckPolicies(c); err != nil {

@@ -9,21 +9,21 @@ import (
 	"github.com/picket-ha/picket/consensus/ids"
 )
 
-// slowPolicies finds what CheckPolicies finds by walking the policies anew from each group, and from each that it names:
+// naiveCheckPolicies finds what CheckPolicies finds by walking the policies anew from each group, and from each that it names:
 // nothing is remembered.
-func slowPolicies(c *Config) *PolicyError {
-	if t, err := tie(c); err != nil {
+func naiveCheckPolicies(c *Config) *PolicyError {
+	if t, err := newPolicyGraph(c); err != nil {
 		return err
-	} else if _, err := t.order(c); err != nil {
+	} else if _, err := t.topologicalOrder(c); err != nil {
 		return err
 	}
 	for i := range c.Groups {
 		g := &c.Groups[i]
-		if err := checkTogether(c, g); err != nil {
+		if err := checkColocation(c, g); err != nil {
 			return err
 		}
 		for _, n := range g.Apart {
-			if slowNeeds(c, n, g.Name, false, nil) {
+			if naiveDependsOn(c, n, g.Name, false, nil) {
 				return &PolicyError{Group: g.Name, Key: "apart", Text: string(n)}
 			}
 		}
@@ -31,8 +31,8 @@ func slowPolicies(c *Config) *PolicyError {
 	return nil
 }
 
-// slowNeeds reports whether policies lead from a group to another, one of them being with or after.
-func slowNeeds(c *Config, from, to ids.Group, needs bool, path []string) bool {
+// naiveDependsOn reports whether policies lead from a group to another, one of them being with or after.
+func naiveDependsOn(c *Config, from, to ids.Group, needs bool, path []string) bool {
 	at := fmt.Sprint(from, needs)
 	if from == to || slices.Contains(path, at) {
 		return from == to && needs
@@ -40,7 +40,7 @@ func slowNeeds(c *Config, from, to ids.Group, needs bool, path []string) bool {
 	path = append(slices.Clone(path), at)
 	for _, l := range c.Group(from).policies() {
 		for _, n := range l.names {
-			if slowNeeds(c, n, to, needs || l.key != "apart", path) {
+			if naiveDependsOn(c, n, to, needs || l.key != "apart", path) {
 				return true
 			}
 		}
@@ -48,8 +48,8 @@ func slowNeeds(c *Config, from, to ids.Group, needs bool, path []string) bool {
 	return false
 }
 
-// someGroups are a few groups with policies that need not make sense.
-func someGroups(r *rand.Rand) *Config {
+// randomPolicyConfig are a few groups with policies that need not make sense.
+func randomPolicyConfig(r *rand.Rand) *Config {
 	c := &Config{}
 	n := 2 + r.IntN(5)
 	name := func(i int) ids.Group { return ids.Group(fmt.Sprintf("g%d", i)) }
@@ -71,12 +71,12 @@ func someGroups(r *rand.Rand) *Config {
 	return c
 }
 
-// TestPoliciesAreCheckedAsEver: what is worked out for all groups at once is what a walk from each of them finds.
-func TestPoliciesAreCheckedAsEver(t *testing.T) {
+// TestCheckPoliciesMatchesNaiveSearch: what is worked out for all groups at once is what a walk from each of them finds.
+func TestCheckPoliciesMatchesNaiveSearch(t *testing.T) {
 	kinds := map[string]int{}
 	for seed := range uint64(5000) {
-		c := someGroups(rand.New(rand.NewPCG(seed, 1)))
-		got, want := CheckPolicies(c), slowPolicies(c)
+		c := randomPolicyConfig(rand.New(rand.NewPCG(seed, 1)))
+		got, want := CheckPolicies(c), naiveCheckPolicies(c)
 		if (got == nil) != (want == nil) || got != nil && (got.Group != want.Group || got.Key != want.Key) {
 			t.Fatalf("seed %d: %v, and a walk finds %v, in %+v", seed, got, want, c.Groups)
 		}

@@ -20,8 +20,8 @@ import (
 	"github.com/picket-ha/picket/fencing"
 )
 
-// start is a cluster of three nodes and a witness with two groups, as every random walk begins.
-func start(t *rapid.T) state.State {
+// initialState is a cluster of three nodes and a witness with two groups, as every random walk begins.
+func initialState(t *rapid.T) state.State {
 	var s state.State
 	lines := "admit n1 member eth0=10.0.0.1\nmint a\nmint b\nmint c\nadmit n2 member eth0=10.0.0.2 tok=a\nadmit n3 member eth0=10.0.0.3 tok=b\nadmit w witness eth0=10.0.0.4 tok=c\nmint d\nmint e\nup n1 boot=a uuid=1\nup n2 boot=b uuid=2\nup w boot=c uuid=3"
 	// The newest format is in force, or every node knows it and it is about to be; otherwise n3 was never up, and it is not.
@@ -39,12 +39,12 @@ func start(t *rapid.T) state.State {
 		s, _ = state.Apply(s, s.Index+1, state.Entry{Cmd: cmd})
 	}
 	first := 0
-	if s.Knows(state.Format) {
+	if s.FormatEnabled(state.Format) {
 		first = rapid.SampledFrom([]int{0, 7, 7, 8}).Draw(t, "first")
 	}
-	c := config(t, first)
-	if s.Knows(state.Format) && rapid.Bool().Draw(t, "alerts") {
-		c.Alerts = gen{t, s}.targets()[:1]
+	c := sampleConfig(t, first)
+	if s.FormatEnabled(state.Format) && rapid.Bool().Draw(t, "alerts") {
+		c.Alerts = generator{t, s}.alertTargets()[:1]
 	}
 	s, r := state.Apply(s, s.Index+1, state.Entry{Cmd: state.ConfigSet{Config: c}})
 	if !r.OK() {
@@ -53,8 +53,8 @@ func start(t *rapid.T) state.State {
 	return s
 }
 
-// config is one of a few configurations that take groups and resources from each other.
-func config(t *rapid.T, n int) state.Config {
+// sampleConfig is one of a few configurations that take groups and resources from each other.
+func sampleConfig(t *rapid.T, n int) state.Config {
 	text := []string{
 		"node n1 ipmi-1 ipmi-2\nnode n2 ipmi-1 trusted\nnode n3\ngroup db n1,n2 disk1\ngroup web n2,n1 ip1,ip2\n",
 		"node n1 ipmi-1\nnode n2 ipmi-1@1 ipmi-2@2\nnode n3\ngroup db n1,n2,n3 disk1,ip2\n",
@@ -74,19 +74,19 @@ func config(t *rapid.T, n int) state.Config {
 	return c
 }
 
-// gen draws commands that make sense on a state, and ones that do not.
-type gen struct {
+// generator draws commands that make sense on a state, and ones that do not.
+type generator struct {
 	t *rapid.T
 	s state.State
 }
 
-func pick[T any](g gen, of ...T) T { return rapid.SampledFrom(of).Draw(g.t, "pick") }
+func pick[T any](g generator, of ...T) T { return rapid.SampledFrom(of).Draw(g.t, "pick") }
 
-// odd is true once in n draws.
-func (g gen) odd(n int) bool { return g.one(n) == n-1 }
+// oneIn is true once in n draws.
+func (g generator) oneIn(n int) bool { return g.intN(n) == n-1 }
 
-// one draws evenly from 0 to n-1 (rapid.IntRange prefers the ends).
-func (g gen) one(n int) int {
+// intN draws evenly from 0 to n-1 (rapid.IntRange prefers the ends).
+func (g generator) intN(n int) int {
 	of := make([]int, n)
 	for i := range of {
 		of[i] = i
@@ -94,62 +94,62 @@ func (g gen) one(n int) int {
 	return pick(g, of...)
 }
 
-func (g gen) text() string {
+func (g generator) text() string {
 	return pick(g, "", "why", "\x00\xff{why}", strings.Repeat("ä", 700), strings.Repeat("x", 511)+"ü", "<&>\u2028")
 }
 
-func (g gen) node() ids.Node {
-	if g.odd(12) {
+func (g generator) node() ids.Node {
+	if g.oneIn(12) {
 		return pick[ids.Node](g, "", "nobody", "N1", ids.Node(strings.Repeat("n", 5000)))
 	}
 	return pick[ids.Node](g, "n1", "n2", "n3", "w")
 }
 
-func (g gen) boot() ids.Boot {
-	if g.odd(15) {
+func (g generator) boot() ids.Boot {
+	if g.oneIn(15) {
 		return pick(g, "", "Boot", ids.Boot(strings.Repeat("b", 99)))
 	}
 	return pick[ids.Boot](g, "a", "b", "c", "d", "e", "f", "g", "h")
 }
 
-func (g gen) inc() ids.Incarnation {
+func (g generator) inc() ids.Incarnation {
 	n := g.node()
-	if x := g.s.Node(n); x != nil && !g.odd(5) {
+	if x := g.s.Node(n); x != nil && !g.oneIn(5) {
 		return x.Up
 	}
 	return ids.Incarnation{Node: n, Boot: g.boot(), Gen: rapid.Uint64Range(0, g.s.Index+1).Draw(g.t, "gen")}
 }
 
-func (g gen) group() state.Group {
-	if len(g.s.Groups) == 0 || g.odd(10) {
+func (g generator) group() state.Group {
+	if len(g.s.Groups) == 0 || g.oneIn(10) {
 		return state.Group{Name: pick[ids.Group](g, "", "gone", ids.Group(strings.Repeat("g", 5000))), Epoch: 7}
 	}
 	return g.s.Groups[rapid.IntRange(0, len(g.s.Groups)-1).Draw(g.t, "group")]
 }
 
-// mine is a group, and mostly its true owner and epoch.
-func (g gen) mine() (ids.Group, ids.Incarnation, ids.Epoch) {
+// groupAndOwner is a group, and mostly its true owner and epoch.
+func (g generator) groupAndOwner() (ids.Group, ids.Incarnation, ids.Epoch) {
 	gr := g.group()
 	inc, e := gr.Owner, gr.Epoch
-	if g.odd(5) {
+	if g.oneIn(5) {
 		inc = g.inc()
 	}
-	if g.odd(8) {
+	if g.oneIn(8) {
 		e = ids.Epoch(rapid.Uint64Range(0, g.s.Index+5).Draw(g.t, "epoch"))
 	}
 	return gr.Name, inc, e
 }
 
-func (g gen) fence() state.Fence {
-	if len(g.s.Fences) == 0 || g.odd(15) {
+func (g generator) fence() state.Fence {
+	if len(g.s.Fences) == 0 || g.oneIn(15) {
 		return state.Fence{ID: rapid.Uint64Range(0, 99).Draw(g.t, "fence")}
 	}
 	return g.s.Fences[rapid.IntRange(0, len(g.s.Fences)-1).Draw(g.t, "fence")]
 }
 
-func (g gen) why() reason.Reason {
+func (g generator) randomReason() reason.Reason {
 	r := reason.New(pick(g, reason.LostSilent, reason.Code(g.text())), "node", g.text())
-	if g.odd(10) {
+	if g.oneIn(10) {
 		for range 50 {
 			r.Args = append(r.Args, reason.Arg{Key: g.text(), Value: g.text()})
 		}
@@ -157,66 +157,68 @@ func (g gen) why() reason.Reason {
 	return r
 }
 
-func (g gen) dur() time.Duration {
+func (g generator) dur() time.Duration {
 	return pick(g, 10*time.Second, time.Minute, time.Second, time.Millisecond, 4*time.Minute, 0, 1<<63-1, -1<<63)
 }
 
 // watchdog is mostly one that counts.
-func (g gen) watchdog() *state.Watchdog {
-	if g.odd(4) {
+func (g generator) watchdog() *state.Watchdog {
+	if g.oneIn(4) {
 		return nil
 	}
-	w := &state.Watchdog{Device: pick(g, "/dev/watchdog0", "/dev/watchdog0", "/dev/watchdog1", g.text()), Timeout: pick(g, 3*time.Second, 5*time.Second, 10*time.Second, g.dur()), Held: g.odd(3), Armed: g.odd(2)}
+	w := &state.Watchdog{Device: pick(g, "/dev/watchdog0", "/dev/watchdog0", "/dev/watchdog1", g.text()), Timeout: pick(g, 3*time.Second, 5*time.Second, 10*time.Second, g.dur()), Held: g.oneIn(3), Armed: g.oneIn(2)}
 	w.Longest = w.Timeout + pick(g, time.Second, time.Second, 3*time.Second, -1, 1<<62)
 	w.Doubts = pick(g, nil, nil, []reason.Code{reason.WatchdogSoft}, []reason.Code{reason.WatchdogSoft, reason.WatchdogSystemd}, []reason.Code{"X"})
 	return w
 }
 
-// term is how long an operator's order lasts.
-func (g gen) term() time.Duration { return pick(g, 0, time.Minute, time.Hour, -1, 1<<62) }
+// overrideDuration is how long an operator's order lasts.
+func (g generator) overrideDuration() time.Duration {
+	return pick(g, 0, time.Minute, time.Hour, -1, 1<<62)
+}
 
-func (g gen) num() int { return rapid.IntRange(-1, 5).Draw(g.t, "n") }
+func (g generator) num() int { return rapid.IntRange(-1, 5).Draw(g.t, "n") }
 
-// copies is a word on a resource that each node has, mostly one that lets its group go on.
-func (g gen) copies() state.Command {
-	r, n := g.s.Replicas[g.one(len(g.s.Replicas))], pick(g, "n1", "n2", g.node())
+// replicaCommand is a word on a resource that each node has, mostly one that lets its group go on.
+func (g generator) replicaCommand() state.Command {
+	r, n := g.s.Replicas[g.intN(len(g.s.Replicas))], pick(g, "n1", "n2", g.node())
 	gr, by := g.s.Group(g.s.GroupOf(r.Resource)), scenario.Inc(g.s, string(n))
-	switch kind := g.one(6); {
-	case kind == 0 && g.odd(4):
+	switch kind := g.intN(6); {
+	case kind == 0 && g.oneIn(4):
 		return state.WitnessSet{Address: g.text(), Operator: "root"}
-	case kind == 0 && g.odd(3):
+	case kind == 0 && g.oneIn(3):
 		v := vote.Vote{Epoch: 1, Place: vote.Place(g.text())}
 		return state.VoteRecordSet{Record: state.VoteRecord{Index: pick(g, g.s.Votes.Index, 0), Current: v, Retired: pick(g, nil, []vote.Vote{}, []vote.Vote{v}), Overruled: g.node()}}
 	case kind == 0:
-		return state.AttributeSet{By: g.inc(), Attribute: state.Attribute{Node: n, Name: pick(g, "a", g.text()), Boot: pick(g, "", by.Boot), Value: g.text()}, Delete: g.odd(4)}
+		return state.AttributeSet{By: g.inc(), Attribute: state.Attribute{Node: n, Name: pick(g, "a", g.text()), Boot: pick(g, "", by.Boot), Value: g.text()}, Delete: g.oneIn(4)}
 	case kind == 1:
 		return state.ReplicaReport{Resource: r.Resource, Copy: state.Copy{Node: n, Boot: pick(g, by.Boot, g.boot()),
-			Is: pick(g, state.CopyReady, state.CopyLost, state.CopyFailed, "x"), Why: g.text(), Origin: g.text(), Primary: g.odd(3),
+			Is: pick(g, state.CopyReady, state.CopyLost, state.CopyFailed, "x"), Why: g.text(), Origin: g.text(), Primary: g.oneIn(3),
 			After: pick(g, gr.LastEpoch, 0), Position: pick(g, state.Position{}, state.Position{Offset: 1})}}
 	case gr.Epoch != 0:
-		return state.ReplicaSet{Resource: r.Resource, Inc: gr.Owner, Epoch: gr.Epoch, Node: n, Complete: g.odd(2), Version: pick(g, r.Version, 0), Why: g.text(), Bytes: int64(g.num())}
+		return state.ReplicaSet{Resource: r.Resource, Inc: gr.Owner, Epoch: gr.Epoch, Node: n, Complete: g.oneIn(2), Version: pick(g, r.Version, 0), Why: g.text(), Bytes: int64(g.num())}
 	case slices.Contains(r.Complete, n):
 		return state.Grant{Group: gr.Name, To: by, Revision: g.s.Revision}
 	}
-	return state.ReplicaAccept{Group: gr.Name, Node: n, Loss: pick(g, r.Lacks(n).Since, r.Lacks(n).Since, r.Since, 0), Operator: g.text()}
+	return state.ReplicaAccept{Group: gr.Name, Node: n, Loss: pick(g, r.OutOfSyncRecord(n).Since, r.OutOfSyncRecord(n).Since, r.Since, 0), Operator: g.text()}
 }
 
-func (g gen) command() state.Command {
-	if len(g.s.Replicas) > 0 && g.odd(3) {
-		return g.copies()
+func (g generator) command() state.Command {
+	if len(g.s.Replicas) > 0 && g.oneIn(3) {
+		return g.replicaCommand()
 	}
-	if g.odd(2) {
-		return g.ownership()
+	if g.oneIn(2) {
+		return g.ownershipCommand()
 	}
-	switch g.one(19) {
+	switch g.intN(19) {
 	case 17, 18:
-		return g.alert()
+		return g.alertCommand()
 	case 0:
 		return state.NodeAdmit{Name: g.node(), Role: pick(g, state.Member, state.Witness, state.Role("x")), TokenHash: pick(g, scenario.Hash("d"), scenario.Hash("e"), ""), Key: pick(g, "", scenario.Hash("k"), "zz"),
 			Links: []state.LinkAddr{{Interface: "eth0", Addr: pick(g, "10.0.0.1", "10.0.0.9", "10.0.0.8", "fe80::1%"+strings.Repeat("z", 600))}}}
 	case 1:
-		if !g.odd(4) {
-			return g.ownership()
+		if !g.oneIn(4) {
+			return g.ownershipCommand()
 		}
 		return state.NodeRemove{Name: g.node(), Operator: g.text()}
 	case 2, 3, 4:
@@ -225,41 +227,41 @@ func (g gen) command() state.Command {
 			Boot:     g.boot(),
 			Session:  rapid.Uint64Range(0, 3).Draw(g.t, "session"),
 			UUID:     pick(g, scenario.UUID("1"), scenario.UUID("2"), "", "zz"),
-			Version:  pick(g, state.Declare("1"), state.Declare("1"), g.text()),
+			Version:  pick(g, state.VersionWithFormat("1"), state.VersionWithFormat("1"), g.text()),
 			Watchdog: g.watchdog(),
 		}
 	case 5:
-		return state.NodeLeave{Inc: g.inc(), Done: g.odd(2)}
+		return state.NodeLeave{Inc: g.inc(), Done: g.oneIn(2)}
 	case 6:
-		c := config(g.t, rapid.IntRange(0, 9).Draw(g.t, "config"))
-		if g.odd(6) {
+		c := sampleConfig(g.t, rapid.IntRange(0, 9).Draw(g.t, "config"))
+		if g.oneIn(6) {
 			c.Groups = append(c.Groups, state.GroupConfig{Name: "z", StartTimeout: g.dur(), StopTimeout: g.dur(), Nodes: []ids.Node{g.node()}, Resources: []state.ResourceConfig{{ID: ids.Resource(g.text())}}})
 		}
-		if g.odd(2) {
-			c.Alerts = g.targets()
+		if g.oneIn(2) {
+			c.Alerts = g.alertTargets()
 		}
 		set := state.ConfigSet{Base: g.s.Revision - uint64(pick(g, 0, 0, 0, 1)), Config: c, Operator: g.text()}
-		if g.odd(3) {
+		if g.oneIn(3) {
 			set.Running = map[ids.Group]ids.Node{g.group().Name: g.node()}
 		}
 		return set
 	case 7:
 		return state.LeaseTick{Ticks: []state.Tick{{Inc: g.inc(), K: rapid.Uint64Range(0, 20).Draw(g.t, "k")}, {Inc: g.inc(), K: 1}}}
 	case 8:
-		return pick[state.Command](g, state.NodeQuarantine{Node: g.node(), Clear: g.odd(3)}, state.NodeMode{Node: g.node(), Standby: g.odd(4), Operator: g.text(), For: g.term()}, state.NodeMode{Node: g.node()}, state.NodeMaintenance{Node: g.node(), For: g.term()},
-			state.Expire{Entry: g.s.Index - uint64(g.one(12))}, state.Expire{Entry: g.s.Index - uint64(g.one(12))})
+		return pick[state.Command](g, state.NodeQuarantine{Node: g.node(), Clear: g.oneIn(3)}, state.NodeMode{Node: g.node(), Standby: g.oneIn(4), Operator: g.text(), For: g.overrideDuration()}, state.NodeMode{Node: g.node()}, state.NodeMaintenance{Node: g.node(), For: g.overrideDuration()},
+			state.Expire{Entry: g.s.Index - uint64(g.intN(12))}, state.Expire{Entry: g.s.Index - uint64(g.intN(12))})
 	case 9:
-		if g.odd(3) {
+		if g.oneIn(3) {
 			return state.TokenEnd{Hash: pick(g, scenario.Hash(g.text()), scenario.Hash("f")), By: g.text()}
 		}
 		return state.TokenMint{Hash: pick(g, scenario.Hash(g.text()), scenario.Hash("f"), strings.Repeat("z", 64)), Expires: 5, By: g.text()}
 	case 10:
-		if g.odd(2) {
+		if g.oneIn(2) {
 			return state.Raise{To: pick(g, 2, 2, 2, 0, 1)}
 		}
 		return state.NoteCmd{Operator: g.text(), Text: g.text()}
 	case 11:
-		if g.odd(3) {
+		if g.oneIn(3) {
 			moved := func() state.NodeAddresses {
 				link := state.LinkAddr{Interface: "eth0", Addr: pick(g, "10.0.0.1", "10.0.0.2", "10.0.0.9", "10.9.0.1", "")}
 				return state.NodeAddresses{Node: g.inc().Node, Links: []state.LinkAddr{link}}
@@ -270,7 +272,7 @@ func (g gen) command() state.Command {
 	case 14, 15:
 		return state.NodeWatchdog{Inc: g.inc(), Watchdog: g.watchdog()}
 	case 12, 13:
-		if g.odd(8) {
+		if g.oneIn(8) {
 			next := state.Authority{Generation: g.s.CA.Generation + uint32(pick(g, 1, 1, 0)), Fingerprint: pick(g, scenario.Hash("a"), g.text())}
 			return state.CARotate{Authority: next, Operator: g.text()}
 		}
@@ -280,33 +282,33 @@ func (g gen) command() state.Command {
 	return nil
 }
 
-func (g gen) ownership() state.Command {
-	name, inc, epoch := g.mine()
-	kind := g.one(20)
-	if len(g.s.Fences) > 0 && g.odd(2) {
+func (g generator) ownershipCommand() state.Command {
+	name, inc, epoch := g.groupAndOwner()
+	kind := g.intN(20)
+	if len(g.s.Fences) > 0 && g.oneIn(2) {
 		kind = 17
 	}
 	for _, gr := range g.s.Groups {
-		if _, ends := gr.Lapses(); ends && g.odd(6) {
+		if _, ends := gr.ExpiresAfter(); ends && g.oneIn(6) {
 			kind, name, epoch = 15, gr.Name, gr.Epoch
 		}
-		if n := len(gr.Held); n > 0 && gr.Held[n-1].Device() != "" && len(gr.Disks) == 0 && g.odd(4) {
+		if n := len(gr.Held); n > 0 && gr.Held[n-1].Device() != "" && len(gr.Disks) == 0 && g.oneIn(4) {
 			kind, name, inc, epoch = 18, gr.Name, gr.Owner, gr.Epoch
 		}
 	}
 	switch kind {
 	case 0, 1, 2:
-		return state.Grant{Group: name, To: g.inc(), Revision: g.s.Revision - uint64(pick(g, 0, 0, 0, 1)), Why: g.why()}
+		return state.Grant{Group: name, To: g.inc(), Revision: g.s.Revision - uint64(pick(g, 0, 0, 0, 1)), Why: g.randomReason()}
 	case 3:
 		var restart uint64
-		if gr := g.s.Group(name); gr != nil && g.odd(2) {
+		if gr := g.s.Group(name); gr != nil && g.oneIn(2) {
 			restart = gr.RestartAt
 		}
 		return state.Started{Group: name, Inc: inc, Epoch: epoch, Restart: restart}
 	case 4:
-		return state.Revoke{Group: name, Epoch: epoch, Why: g.why(), For: g.dur()}
+		return state.Revoke{Group: name, Epoch: epoch, Why: g.randomReason(), For: g.dur()}
 	case 5:
-		return state.Released{Group: name, Inc: inc, Epoch: epoch, Why: g.why()}
+		return state.Released{Group: name, Inc: inc, Epoch: epoch, Why: g.randomReason()}
 	case 6:
 		return state.StartFailed{
 			Group:    name,
@@ -322,13 +324,13 @@ func (g gen) ownership() state.Command {
 			state.GroupRestart{Group: name, Resource: ids.Resource(g.text()), Operator: g.text()})
 	case 14:
 		id := ids.Resource(g.text())
-		if gr := g.s.Group(name); gr != nil && len(gr.Added) > 0 && !g.odd(4) {
+		if gr := g.s.Group(name); gr != nil && len(gr.Added) > 0 && !g.oneIn(4) {
 			id = gr.Added[0].Resource
 		}
 		return state.Addition{Group: name, Inc: inc, Epoch: epoch, Resource: id, Why: pick(g, "", g.text())}
 	case 18, 19:
-		d := state.Disk{Resource: ids.Resource(g.text()), Claims: []state.Claim{{What: pick(g, "a", "b", g.text()), Shared: g.odd(2)}}}
-		if gr := g.s.Group(name); gr != nil && len(gr.Held) > 0 && !g.odd(8) {
+		d := state.Disk{Resource: ids.Resource(g.text()), Claims: []state.Claim{{What: pick(g, "a", "b", g.text()), Shared: g.oneIn(2)}}}
+		if gr := g.s.Group(name); gr != nil && len(gr.Held) > 0 && !g.oneIn(8) {
 			r := gr.Held[len(gr.Held)-1]
 			d.Resource, d.Device = r.ID, r.Device()
 		}
@@ -338,31 +340,31 @@ func (g gen) ownership() state.Command {
 			return state.Lapsed{Group: name, Epoch: epoch, At: gr.LapseAt + uint64(pick(g, 0, 0, 1)),
 				Waited: gr.LapseFor - time.Duration(pick(g, 0, 0, 1))}
 		}
-		return state.Lapse{Group: name, Epoch: epoch, Why: g.why()}
+		return state.Lapse{Group: name, Epoch: epoch, Why: g.randomReason()}
 	case 12, 13:
 		at := g.s.Index
-		if gr := g.s.Group(name); gr != nil && !g.odd(5) {
+		if gr := g.s.Group(name); gr != nil && !g.oneIn(5) {
 			at = gr.HeldAt
 		}
 		return state.Settled{Group: name, Inc: inc, Epoch: epoch, At: at}
 	case 9:
-		return pick[state.Command](g, state.GroupMode{Group: name, Stopped: g.odd(2)}, state.Move{Group: name, To: g.node(), For: g.term()}, state.Cleanup{Group: name},
-			state.GroupManage{Group: name, Unmanaged: g.odd(4), For: g.term()}, state.GroupManage{Group: name}, state.GroupBan{Group: name, Node: g.node(), Lift: g.odd(2), For: g.term()})
+		return pick[state.Command](g, state.GroupMode{Group: name, Stopped: g.oneIn(2)}, state.Move{Group: name, To: g.node(), For: g.overrideDuration()}, state.Cleanup{Group: name},
+			state.GroupManage{Group: name, Unmanaged: g.oneIn(4), For: g.overrideDuration()}, state.GroupManage{Group: name}, state.GroupBan{Group: name, Node: g.node(), Lift: g.oneIn(2), For: g.overrideDuration()})
 	case 10, 11:
-		c := state.FenceIntent{Target: inc, Reason: g.why(), Operator: pick(g, "", "", g.text())}
-		if g.odd(3) {
+		c := state.FenceIntent{Target: inc, Reason: g.randomReason(), Operator: pick(g, "", "", g.text())}
+		if g.oneIn(3) {
 			c.Target = g.inc()
 		}
-		if g.odd(4) {
+		if g.oneIn(4) {
 			c.Drill = pick(g, "ipmi-1", "ipmi-1", "ipmi-2", g.text())
 		}
 		return c
 	}
 	f := g.fence()
-	if g.odd(12) {
+	if g.oneIn(12) {
 		return state.FenceWait{Fence: f.ID, N: f.Begun, Since: state.Uptime{Boot: g.boot(), Clock: g.dur()}}
 	}
-	switch g.one(5) {
+	switch g.intN(5) {
 	case 0:
 		return state.FenceBegin{Fence: f.ID, N: f.Begun + pick(g, 1, 1, 1, 0, 2), Executor: g.node(), Device: pick(g, "ipmi-1", "ipmi-1", "ipmi-2", g.text()),
 			Op: pick(g, fencing.OpOff, fencing.OpOff, fencing.OpOn, "cycle"), Deadline: g.dur()}
@@ -379,10 +381,10 @@ func (g gen) ownership() state.Command {
 		state.Evidence{Kind: state.ByWatchdog, Tick: f.TickIndex, Waited: f.Bound - time.Duration(pick(g, 0, 0, 1))}, state.Evidence{Kind: state.ByWatchdog, Tick: f.TickIndex - 1, Waited: time.Hour})}
 }
 
-// TestApplyAnything walks at random and re-checks after every step: no panic, every invariant, no change
+// TestApplyRandomCommands walks at random and re-checks after every step: no panic, every invariant, no change
 // of the state that was given, refusals that change nothing but the index, entries and states that
 // survive their encoding, and the same state on a node that restored a snapshot.
-func TestApplyAnything(t *testing.T) {
+func TestApplyRandomCommands(t *testing.T) {
 	applied := map[string]int{}
 	// A property that never reaches the interesting commands proves nothing: the walks go on until each was applied. Some need
 	// several others before them, and one in a few hundred runs of 100 walks has none of one kind.
@@ -397,16 +399,16 @@ func TestApplyAnything(t *testing.T) {
 	}
 	for round := 0; round == 0 || (round < 50 && !t.Failed() && len(missing()) > 0); round++ {
 		property.CheckRound(t, round, func(t *rapid.T) {
-			s := start(t)
+			s := initialState(t)
 			var old []state.Command
 			for range rapid.IntRange(50, 90).Draw(t, "steps") {
-				g := gen{t, s}
+				g := generator{t, s}
 				cmd := g.command()
-				if len(old) > 0 && g.odd(8) {
+				if len(old) > 0 && g.oneIn(8) {
 					cmd = pick(g, old...) // a replay
 				}
 				old = append(old, cmd)
-				s = step(t, s, cmd, applied)
+				s = applyAndCheck(t, s, cmd, applied)
 			}
 		})
 	}
@@ -415,7 +417,7 @@ func TestApplyAnything(t *testing.T) {
 	}
 }
 
-func step(t *rapid.T, s state.State, cmd state.Command, applied map[string]int) state.State {
+func applyAndCheck(t *rapid.T, s state.State, cmd state.Command, applied map[string]int) state.State {
 	was := s.Digest()
 	e := state.Entry{At: 3, Cmd: cmd}
 	if cmd != nil {

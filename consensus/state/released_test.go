@@ -15,13 +15,13 @@ func TestFormatsOfCommands(t *testing.T) {
 		switch {
 		case i == 0 || i < 35 && k.format == 1:
 		case k.format > Format:
-			t.Errorf("%v came with format %d, and the newest is %d", k.is, k.format, Format)
+			t.Errorf("%v came with format %d, and the newest is %d", k.typ, k.format, Format)
 		case i > ReleasedKind && k.format <= ReleasedFormat:
-			t.Errorf("%v came with format %d: the newest release has that and does not know it; raise Format", k.is, k.format)
+			t.Errorf("%v came with format %d: the newest release has that and does not know it; raise Format", k.typ, k.format)
 		case i <= ReleasedKind && k.format > ReleasedFormat:
-			t.Errorf("%v has format %d, but the newest release, of format %d, already knows it", k.is, k.format, ReleasedFormat)
+			t.Errorf("%v has format %d, but the newest release, of format %d, already knows it", k.typ, k.format, ReleasedFormat)
 		case i >= 35 && k.format < commands[i-1].format && commands[i-1].format != 1:
-			t.Errorf("%v came with format %d, after one of format %d", k.is, k.format, commands[i-1].format)
+			t.Errorf("%v came with format %d, after one of format %d", k.typ, k.format, commands[i-1].format)
 		}
 	}
 }
@@ -36,7 +36,7 @@ func TestLogKinds(t *testing.T) {
 	if LogKinds(0) != 33 || LogKinds(1) != 33 || LogKinds(7) != 40 {
 		t.Error("the program of format 1 counts to 33: it must take its own logs, and no others")
 	}
-	if releases[Format] == "" {
+	if firstVersionByFormat[Format] == "" {
 		t.Errorf("the version that brings format %d has no name", Format)
 	}
 	if LogKinds(Format) < LogKinds(Format-1) {

@@ -11,17 +11,17 @@ import (
 	"github.com/picket-ha/picket/consensus/ids"
 )
 
-// Copies says of a resource that each node of its group has a copy, and what the owner's has that the others have not.
-type Copies string
+// ReplicationMode says of a resource that each node of its group has a copy, and what the owner's has that the others have not.
+type ReplicationMode string
 
 // The values of ResourceConfig.Copies.
 const (
 	// Promoted: the owner's copy is the primary, and the others replicate it.
-	Promoted Copies = "promoted"
+	Promoted ReplicationMode = "promoted"
 	// Cloned: all copies are alike, and the owner needs its own.
-	Cloned Copies = "cloned"
+	Cloned ReplicationMode = "cloned"
 	// Followed: somebody else runs the copies and elects one, and the group is only where that one is.
-	Followed Copies = "followed"
+	Followed ReplicationMode = "followed"
 )
 
 // Replica is what the log knows of the copies of one resource. It belongs to the resource and not to its group, so that
@@ -37,13 +37,13 @@ type Replica struct {
 	// Accepted is the log index at which an operator last gave writes up.
 	Accepted uint64 `json:"accepted,omitempty"`
 	// Behind are the nodes that have left that set, sorted.
-	Behind []Behind `json:"behind,omitempty"`
+	Behind []OutOfSyncNode `json:"behind,omitempty"`
 	// Copies are what the nodes say of their own, sorted by node.
 	Copies []Copy `json:"copies,omitempty"`
 }
 
-// Behind is a node that may lack acknowledged writes.
-type Behind struct {
+// OutOfSyncNode is a node that may lack acknowledged writes.
+type OutOfSyncNode struct {
 	Node ids.Node `json:"node"`
 	// Since is the log index at which it left the set: the number by which an operator accepts the loss. At is the
 	// proposer's wall clock then (ms since 1970), for display only.
@@ -103,7 +103,7 @@ func (p Position) Compare(o Position) int {
 
 // Replica returns what is known of the copies of a resource, or nil.
 func (s *State) Replica(r ids.Resource) *Replica {
-	i := search(len(s.Replicas), string(r), func(i int) string { return string(s.Replicas[i].Resource) })
+	i := searchByName(len(s.Replicas), string(r), func(i int) string { return string(s.Replicas[i].Resource) })
 	if i < 0 {
 		return nil
 	}
@@ -122,8 +122,8 @@ func (s *State) Copy(r ids.Resource, n ids.Node) *Copy {
 	return nil
 }
 
-// Needs yields the resources of which a group needs the copy on its owner: its own, and the clones that it runs beside.
-func (c *Config) Needs(g *GroupConfig) iter.Seq[*ResourceConfig] {
+// RequiredReplicas yields the resources of which a group needs the copy on its owner: its own, and the clones that it runs beside.
+func (c *Config) RequiredReplicas(g *GroupConfig) iter.Seq[*ResourceConfig] {
 	return func(yield func(*ResourceConfig) bool) {
 		for i := range g.Resources {
 			if r := &g.Resources[i]; r.Copies != "" && !yield(r) {
@@ -140,10 +140,10 @@ func (c *Config) Needs(g *GroupConfig) iter.Seq[*ResourceConfig] {
 	}
 }
 
-// Candidates are the nodes that may be promoted. Before the first grant the copies have to agree: every node has spoken,
+// PromotionCandidates are the nodes that may be promoted. Before the first grant the copies have to agree: every node has spoken,
 // and all that claim the newest data claim the same. Where some are promoted, only those count. unheard are the nodes that
 // have yet to speak.
-func (s *State) Candidates(g *GroupConfig, r ids.Resource) (nodes, unheard []ids.Node) {
+func (s *State) PromotionCandidates(g *GroupConfig, r ids.Resource) (nodes, unreported []ids.Node) {
 	if x := s.Replica(r); x != nil && x.Version != 0 {
 		return x.Complete, nil
 	}
@@ -151,7 +151,7 @@ func (s *State) Candidates(g *GroupConfig, r ids.Resource) (nodes, unheard []ids
 	for _, n := range g.Nodes {
 		switch c := s.Copy(r, n); {
 		case c == nil && s.Node(n) != nil, c != nil && c.Is == CopyFailed && c.Origin == "":
-			unheard = append(unheard, n)
+			unreported = append(unreported, n)
 		case c != nil && c.Origin != "":
 			claims = append(claims, c)
 		}
@@ -159,8 +159,8 @@ func (s *State) Candidates(g *GroupConfig, r ids.Resource) (nodes, unheard []ids
 	if slices.ContainsFunc(claims, func(c *Copy) bool { return c.Primary }) {
 		claims = slices.DeleteFunc(claims, func(c *Copy) bool { return !c.Primary })
 	}
-	if len(unheard) > 0 || slices.ContainsFunc(claims, func(c *Copy) bool { return c.Origin != claims[0].Origin }) {
-		return nil, unheard
+	if len(unreported) > 0 || slices.ContainsFunc(claims, func(c *Copy) bool { return c.Origin != claims[0].Origin }) {
+		return nil, unreported
 	}
 	for _, c := range claims {
 		nodes = append(nodes, c.Node)
@@ -169,45 +169,45 @@ func (s *State) Candidates(g *GroupConfig, r ids.Resource) (nodes, unheard []ids
 	return nodes, nil
 }
 
-// Lacks says what a node may lack of the data of a group, or nil if it has all of it. Of several resources it is the
+// MissingWrites says what a node may lack of the data of a group, or nil if it has all of it. Of several resources it is the
 // one that the node has lacked longest.
-func (s *State) Lacks(g *GroupConfig, n ids.Node) (ids.Resource, *Behind) {
+func (s *State) MissingWrites(g *GroupConfig, n ids.Node) (ids.Resource, *OutOfSyncNode) {
 	var which ids.Resource
-	var most *Behind
+	var oldest *OutOfSyncNode
 	for i := range g.Resources {
 		r := &g.Resources[i]
 		if r.Copies != Promoted {
 			continue
 		}
-		if nodes, _ := s.Candidates(g, r.ID); slices.Contains(nodes, n) {
+		if nodes, _ := s.PromotionCandidates(g, r.ID); slices.Contains(nodes, n) {
 			continue
 		}
-		if b := s.Replica(r.ID).Lacks(n); most == nil || b.Since < most.Since {
-			which, most = r.ID, &b
+		if b := s.Replica(r.ID).OutOfSyncRecord(n); oldest == nil || b.Since < oldest.Since {
+			which, oldest = r.ID, &b
 		}
 	}
-	return which, most
+	return which, oldest
 }
 
-// Lacks is what is known of a node that is not in the set. Of one that never was, At is zero.
-func (r *Replica) Lacks(n ids.Node) Behind {
+// OutOfSyncRecord is what is known of a node that is not in the set. Of one that never was, At is zero.
+func (r *Replica) OutOfSyncRecord(n ids.Node) OutOfSyncNode {
 	if r == nil {
-		return Behind{Node: n}
+		return OutOfSyncNode{Node: n}
 	}
-	if i := slices.IndexFunc(r.Behind, func(b Behind) bool { return b.Node == n }); i >= 0 {
+	if i := slices.IndexFunc(r.Behind, func(b OutOfSyncNode) bool { return b.Node == n }); i >= 0 {
 		return r.Behind[i]
 	}
-	return Behind{Node: n, Since: r.Since}
+	return OutOfSyncNode{Node: n, Since: r.Since}
 }
 
-// Cost says what is lost if the node is promoted.
-func (b Behind) Cost() string {
+// DescribeLoss says what is lost if the node is promoted.
+func (b OutOfSyncNode) DescribeLoss() string {
 	if b.At == 0 {
 		return "all data that other nodes have and " + string(b.Node) + " does not"
 	}
 	cost := "all data written since " + time.UnixMilli(b.At).UTC().Format("2006-01-02 15:04:05 UTC")
 	if b.Bytes > 0 {
-		cost += " (its lag reached " + Size(b.Bytes) + ")"
+		cost += " (its lag reached " + FormatBytes(b.Bytes) + ")"
 	}
 	if b.Rejoined {
 		cost += ", and more if its data was replaced when it joined again"
@@ -215,22 +215,22 @@ func (b Behind) Cost() string {
 	return cost
 }
 
-// Loss returns what is lost if a node outside the in-sync set is promoted, and the number by which an operator accepts
+// DataLoss returns what is lost if a node outside the in-sync set is promoted, and the number by which an operator accepts
 // that. A replica whose data is damaged may lack anything, whenever it left the set.
-func (s *State) Loss(r ids.Resource, n ids.Node) (number uint64, cost string) {
+func (s *State) DataLoss(r ids.Resource, n ids.Node) (number uint64, cost string) {
 	x := s.Replica(r)
-	b := x.Lacks(n)
+	b := x.OutOfSyncRecord(n)
 	if c := s.Copy(r, n); c == nil || c.Is != CopyLost {
-		return b.Since, b.Cost()
+		return b.Since, b.DescribeLoss()
 	}
-	if s.Knows(9) {
+	if s.FormatEnabled(9) {
 		b.Since = x.Since // The number that an operator read before the damage is no longer accepted.
 	}
-	return b.Since, Behind{Node: n}.Cost()
+	return b.Since, OutOfSyncNode{Node: n}.DescribeLoss()
 }
 
-// Size is a number of bytes for people, rounded down.
-func Size(bytes int64) string {
+// FormatBytes is a number of bytes for people, rounded down.
+func FormatBytes(bytes int64) string {
 	units := []string{"bytes", "KiB", "MiB", "GiB", "TiB"}
 	for len(units) > 1 && bytes >= 10<<10 {
 		bytes, units = bytes>>10, units[1:]
@@ -238,8 +238,8 @@ func Size(bytes int64) string {
 	return fmt.Sprintf("%d %s", bytes, units[0])
 }
 
-// Names lists nodes in a sentence.
-func Names(nodes []ids.Node) string {
+// JoinNodes lists nodes in a sentence.
+func JoinNodes(nodes []ids.Node) string {
 	out := make([]string, len(nodes))
 	for i, n := range nodes {
 		out[i] = string(n)
@@ -247,8 +247,8 @@ func Names(nodes []ids.Node) string {
 	return strings.Join(out, ", ")
 }
 
-// replica returns one of a cloned list, ready to be changed.
-func (c ctx) replica(r ids.Resource) *Replica {
+// mutableReplica returns one of a cloned list, ready to be changed.
+func (c applyContext) mutableReplica(r ids.Resource) *Replica {
 	if c.s.Replica(r) == nil {
 		return nil
 	}
@@ -256,52 +256,52 @@ func (c ctx) replica(r ids.Resource) *Replica {
 	return c.s.Replica(r)
 }
 
-// without is a list less what matches, and nil where nothing is left: a state is the same after a snapshot.
-func without[T any](list []T, match func(T) bool) []T {
+// cloneWithout is a list less what matches, and nil where nothing is left: a state is the same after a snapshot.
+func cloneWithout[T any](list []T, match func(T) bool) []T {
 	if list = slices.DeleteFunc(slices.Clone(list), match); len(list) == 0 {
 		return nil
 	}
 	return list
 }
 
-// inOrder adds to a list that is sorted by node, in the place of what it has of that node.
-func inOrder[T any](list []T, x T, node func(T) ids.Node) []T {
-	list = append(without(list, func(o T) bool { return node(o) == node(x) }), x)
+// upsertByNode adds to a list that is sorted by node, in the place of what it has of that node.
+func upsertByNode[T any](list []T, x T, node func(T) ids.Node) []T {
+	list = append(cloneWithout(list, func(o T) bool { return node(o) == node(x) }), x)
 	slices.SortFunc(list, func(a, b T) int { return cmp.Compare(node(a), node(b)) })
 	return list
 }
 
-// exclude takes a node out of the set, or says anew how much it lacks.
-func (c ctx) exclude(r *Replica, n ids.Node, why string, bytes int64) {
-	b := r.Lacks(n)
+// removeFromSync takes a node out of the set, or says anew how much it lacks.
+func (c applyContext) removeFromSync(r *Replica, n ids.Node, why string, bytes int64) {
+	b := r.OutOfSyncRecord(n)
 	if slices.Contains(r.Complete, n) {
-		b = Behind{Node: n, Since: c.index, At: c.at}
+		b = OutOfSyncNode{Node: n, Since: c.index, At: c.at}
 	}
 	b.Why, b.Bytes = cmp.Or(b.Why, clip(why)), max(b.Bytes, bytes)
-	r.Complete, r.Version = without(r.Complete, func(x ids.Node) bool { return x == n }), c.index
-	r.Behind = inOrder(r.Behind, b, func(b Behind) ids.Node { return b.Node })
+	r.Complete, r.Version = cloneWithout(r.Complete, func(x ids.Node) bool { return x == n }), c.index
+	r.Behind = upsertByNode(r.Behind, b, func(b OutOfSyncNode) ids.Node { return b.Node })
 }
 
-// include puts a node into the set.
-func (c ctx) include(r *Replica, n ids.Node) {
-	r.Complete, r.Version = inOrder(r.Complete, n, func(n ids.Node) ids.Node { return n }), c.index
-	r.Behind = without(r.Behind, func(b Behind) bool { return b.Node == n })
+// addToSync puts a node into the set.
+func (c applyContext) addToSync(r *Replica, n ids.Node) {
+	r.Complete, r.Version = upsertByNode(r.Complete, n, func(n ids.Node) ids.Node { return n }), c.index
+	r.Behind = cloneWithout(r.Behind, func(b OutOfSyncNode) bool { return b.Node == n })
 }
 
-// found makes the first sets of a group of what its copies have agreed on.
-func (c ctx) found(g *GroupConfig) {
+// initInSyncSets makes the first sets of a group of what its copies have agreed on.
+func (c applyContext) initInSyncSets(g *GroupConfig) {
 	for _, r := range g.Resources {
 		if r.Copies == Promoted && c.s.Replica(r.ID).Version == 0 {
-			nodes, _ := c.s.Candidates(g, r.ID)
+			nodes, _ := c.s.PromotionCandidates(g, r.ID)
 			for _, n := range nodes {
-				c.include(c.replica(r.ID), n)
+				c.addToSync(c.mutableReplica(r.ID), n)
 			}
 		}
 	}
 }
 
-// listReplicas keeps one Replica for each resource with copies that the configuration names or an owner may run.
-func (c ctx) listReplicas() {
+// reconcileReplicas keeps one Replica for each resource with copies that the configuration names or an owner may run.
+func (c applyContext) reconcileReplicas() {
 	var list []Replica
 	add := func(resources []ResourceConfig) {
 		for i := range resources {
@@ -321,49 +321,49 @@ func (c ctx) listReplicas() {
 	c.s.Replicas = slices.CompactFunc(list, func(a, b Replica) bool { return a.Resource == b.Resource })
 }
 
-// dropCopies takes a node that leaves the cluster out of every in-sync set, because another machine may join under its
+// dropNodeReplicas takes a node that leaves the cluster out of every in-sync set, because another machine may join under its
 // name. While the configuration lists the node, the log remembers when it left the set: it may come back with the best data.
-func (c ctx) dropCopies(n ids.Node) {
+func (c applyContext) dropNodeReplicas(n ids.Node) {
 	for _, old := range c.s.Replicas {
-		r := c.replica(old.Resource)
+		r := c.mutableReplica(old.Resource)
 		if slices.Contains(r.Complete, n) {
-			c.exclude(r, n, "", 0)
-		} else if c.knows(9) && r.Version != 0 {
+			c.removeFromSync(r, n, "", 0)
+		} else if c.formatEnabled(9) && r.Version != 0 {
 			r.Version = c.index // An Include that is on its way was meant for the old machine.
 		}
 		gc := c.s.Config.Group(c.s.GroupOf(r.Resource))
-		r.Behind = without(r.Behind, func(b Behind) bool {
-			return c.s.Node(b.Node) == nil && !(c.knows(9) && b.At != 0 && gc != nil && slices.Contains(gc.Nodes, b.Node))
+		r.Behind = cloneWithout(r.Behind, func(b OutOfSyncNode) bool {
+			return c.s.Node(b.Node) == nil && !(c.formatEnabled(9) && b.At != 0 && gc != nil && slices.Contains(gc.Nodes, b.Node))
 		})
-		if i := slices.IndexFunc(r.Behind, func(b Behind) bool { return b.Node == n }); i >= 0 {
+		if i := slices.IndexFunc(r.Behind, func(b OutOfSyncNode) bool { return b.Node == n }); i >= 0 {
 			r.Behind[i].Rejoined, r.Behind[i].Why = true, cmp.Or(r.Behind[i].Why, "it was removed from the cluster")
 		}
-		r.Copies = without(r.Copies, func(x Copy) bool { return x.Node == n })
+		r.Copies = cloneWithout(r.Copies, func(x Copy) bool { return x.Node == n })
 	}
-	c.s.Attributes = without(c.s.Attributes, func(a Attribute) bool { return a.Node == n })
+	c.s.Attributes = cloneWithout(c.s.Attributes, func(a Attribute) bool { return a.Node == n })
 }
 
-// promotes reports whether a list has that resource as one that is promoted.
-func promotes(list []ResourceConfig, id ids.Resource) bool {
+// hasPromotable reports whether a list has that resource as one that is promoted.
+func hasPromotable(list []ResourceConfig, id ids.Resource) bool {
 	return slices.ContainsFunc(list, func(r ResourceConfig) bool { return r.ID == id && r.Copies == Promoted })
 }
 
-// promotesMore reports whether a new list of a group has something to promote that the old one has not. Only a grant
+// addsPromotable reports whether a new list of a group has something to promote that the old one has not. Only a grant
 // asks who may be promoted, so an owner never takes that over while it runs.
-func promotesMore(old, now []ResourceConfig) bool {
-	return slices.ContainsFunc(now, func(r ResourceConfig) bool { return r.Copies == Promoted && !promotes(old, r.ID) })
+func addsPromotable(old, now []ResourceConfig) bool {
+	return slices.ContainsFunc(now, func(r ResourceConfig) bool { return r.Copies == Promoted && !hasPromotable(old, r.ID) })
 }
 
 // GroupOf names the group that has a resource: by the configuration, or else by what its owner may still run.
 func (s *State) GroupOf(r ids.Resource) ids.Group {
-	is := func(c ResourceConfig) bool { return c.ID == r }
+	matches := func(c ResourceConfig) bool { return c.ID == r }
 	for i := range s.Config.Groups {
-		if g := &s.Config.Groups[i]; slices.ContainsFunc(g.Resources, is) {
+		if g := &s.Config.Groups[i]; slices.ContainsFunc(g.Resources, matches) {
 			return g.Name
 		}
 	}
 	for i := range s.Groups {
-		if g := &s.Groups[i]; slices.ContainsFunc(g.Held, is) || slices.ContainsFunc(g.Dropped, is) {
+		if g := &s.Groups[i]; slices.ContainsFunc(g.Held, matches) || slices.ContainsFunc(g.Dropped, matches) {
 			return g.Name
 		}
 	}

@@ -19,8 +19,8 @@ func (p Primary) Reason(code reason.Code) reason.Reason {
 	return reason.New(code, "resource", string(p.Resource), "node", string(p.Node), "group", string(p.Group))
 }
 
-// LeavesAlone reports whether unmanaged mode or maintenance keeps picket from demoting a primary.
-func (s *State) LeavesAlone(p Primary) bool {
+// IsPrimaryUnmanaged reports whether unmanaged mode or maintenance keeps picket from demoting a primary.
+func (s *State) IsPrimaryUnmanaged(p Primary) bool {
 	return s.Group(p.Group).Unmanaged || s.Node(p.Node).Maintenance
 }
 
@@ -30,7 +30,7 @@ func (s *State) UnexpectedPrimaries() (out []Primary) {
 		x := &s.Replicas[i]
 		for j := range x.Copies {
 			if c := &x.Copies[j]; c.Primary {
-				if g := s.Group(s.GroupOf(x.Resource)); g != nil && s.isUnexpected(g, x, c) {
+				if g := s.Group(s.GroupOf(x.Resource)); g != nil && s.isUnexpectedPrimary(g, x, c) {
 					out = append(out, Primary{g.Name, x.Resource, c.Node})
 				}
 			}
@@ -48,14 +48,14 @@ func (s *State) UnexpectedPrimaries() (out []Primary) {
 func (s *State) UnexpectedPrimary(g *Group, r ids.Resource, except ids.Node) *Copy {
 	x := s.Replica(r)
 	for i := 0; x != nil && i < len(x.Copies); i++ {
-		if c := &x.Copies[i]; c.Node != except && s.isUnexpected(g, x, c) {
+		if c := &x.Copies[i]; c.Node != except && s.isUnexpectedPrimary(g, x, c) {
 			return c
 		}
 	}
 	return nil
 }
 
-func (s *State) isUnexpected(g *Group, x *Replica, c *Copy) bool {
+func (s *State) isUnexpectedPrimary(g *Group, x *Replica, c *Copy) bool {
 	if x.Version == 0 {
 		return false // Before the first grant, Candidates chooses among the primaries.
 	}
@@ -65,7 +65,7 @@ func (s *State) isUnexpected(g *Group, x *Replica, c *Copy) bool {
 	if gc := s.Config.Group(g.Name); gc == nil || !slices.Contains(gc.Nodes, c.Node) {
 		return false // A node that the group no longer lists does not report again.
 	}
-	return !s.IsCondemned(c.Node, c.Boot) || s.OpenFence(c.Node, c.Boot) != nil
+	return !s.IsMarkedForFencing(c.Node, c.Boot) || s.OpenFence(c.Node, c.Boot) != nil
 }
 
 // PrimaryElsewhere says why a node must not be given a group, because it would promote its replica while another node reports
@@ -88,13 +88,13 @@ func (s *State) PrimaryElsewhere(gc *GroupConfig, n ids.Node) reason.Reason {
 }
 
 // carryPrimaries keeps the reports of unexpected primaries in force across a grant, which is about to change the newest epoch.
-func (c ctx) carryPrimaries(gc *GroupConfig) {
-	if !c.knows(9) {
+func (c applyContext) carryPrimaries(gc *GroupConfig) {
+	if !c.formatEnabled(9) {
 		return
 	}
 	for _, p := range c.s.UnexpectedPrimaries() {
 		if p.Group == gc.Name {
-			r := c.replica(p.Resource)
+			r := c.mutableReplica(p.Resource)
 			r.Copies = slices.Clone(r.Copies)
 			r.Copies[slices.IndexFunc(r.Copies, func(x Copy) bool { return x.Node == p.Node })].After = ids.Epoch(c.index)
 		}

@@ -12,26 +12,26 @@ import (
 	"github.com/picket-ha/picket/consensus/state"
 )
 
-// writes is a world of three copies under a writer. The owner keeps the contract of resources.Cluster; its words reach
+// replicationModel is a world of three copies under a writer. The owner keeps the contract of resources.Cluster; its words reach
 // the log late, twice, or after its death, and anybody may be proposed as the next owner.
-type writes struct {
+type replicationModel struct {
 	t   *testing.T
 	rng *rand.Rand
 	s   state.State
-	// has is the number of the newest write on each node's disk, acked that of the newest acknowledged one.
-	has   map[ids.Node]int
-	acked int
-	// waits are the nodes for which the owner's writes wait, and sent the words that are on their way.
-	waits []ids.Node
-	sent  []state.ReplicaSet
-	// asked is the newest word of the owner on each node: only the answer to that one lets it stop waiting.
-	asked map[ids.Node]int
+	// newestWrite is the number of the newest write on each node's disk, acked that of the newest acknowledged one.
+	newestWrite map[ids.Node]int
+	acked       int
+	// syncNodes are the nodes for which the owner's writes wait, and sent the words that are on their way.
+	syncNodes []ids.Node
+	sent      []state.ReplicaSet
+	// newestReport is the newest word of the owner on each node: only the answer to that one lets it stop waiting.
+	newestReport map[ids.Node]int
 	// fault is a rule that is taken out.
 	fault  string
 	grants int
 }
 
-func (w *writes) apply(cmd state.Command) bool {
+func (w *replicationModel) apply(cmd state.Command) bool {
 	next, r := state.Apply(w.s, w.s.Index+1, state.Entry{At: 1, Cmd: cmd})
 	for _, v := range append(state.Check(next), state.CheckStep(w.s, next, cmd)...) {
 		w.t.Fatalf("%#v: %s: %s", cmd, v.Rule, v.Text)
@@ -40,7 +40,7 @@ func (w *writes) apply(cmd state.Command) bool {
 	return r.OK()
 }
 
-func (w *writes) do(format string, args ...any) bool {
+func (w *replicationModel) applyLine(format string, args ...any) bool {
 	cmd, err := scenario.Command(w.s, fmt.Sprintf(format, args...))
 	if err != nil {
 		w.t.Fatal(err)
@@ -49,44 +49,44 @@ func (w *writes) do(format string, args ...any) bool {
 }
 
 // step reports whether an acknowledged write was lost.
-func (w *writes) step() bool {
+func (w *replicationModel) step() bool {
 	n := ids.Node(fmt.Sprint("n", 1+w.rng.Intn(3)))
 	g, r := w.s.Group("db"), w.s.Replica("data1")
 	owner := g.Owner.Node
 	switch kind := w.rng.Intn(12); {
 	case owner == "":
-		if w.do("grant db %s", n) {
+		if w.applyLine("grant db %s", n) {
 			w.grants++
-			w.waits, w.asked = slices.Clone(w.s.Replica("data1").Complete), map[ids.Node]int{}
-			return w.has[n] < w.acked
+			w.syncNodes, w.newestReport = slices.Clone(w.s.Replica("data1").Complete), map[ids.Node]int{}
+			return w.newestWrite[n] < w.acked
 		}
 	case kind < 3:
 		w.acked++
-		for _, x := range w.waits {
-			w.has[x] = w.acked
+		for _, x := range w.syncNodes {
+			w.newestWrite[x] = w.acked
 		}
 	case kind < 6 && n != owner:
-		word := state.ReplicaSet{Resource: r.Resource, Inc: g.Owner, Epoch: g.Epoch, Node: n, Complete: kind == 3, Version: r.Version}
-		if word.Complete {
-			w.has[n], w.waits = w.acked, append(w.waits, n)
+		report := state.ReplicaSet{Resource: r.Resource, Inc: g.Owner, Epoch: g.Epoch, Node: n, Complete: kind == 3, Version: r.Version}
+		if report.Complete {
+			w.newestWrite[n], w.syncNodes = w.acked, append(w.syncNodes, n)
 		}
-		w.sent, w.asked[n] = append(w.sent, word), len(w.sent)
+		w.sent, w.newestReport[n] = append(w.sent, report), len(w.sent)
 	case kind < 10 && len(w.sent) > 0:
 		i := len(w.sent) - 1 - w.rng.Intn(min(len(w.sent), 6))
-		word := w.sent[i]
-		ours := word.Epoch == g.Epoch
+		report := w.sent[i]
+		ours := report.Epoch == g.Epoch
 		if w.fault == "a late word counts" {
-			word.Version = r.Version
+			report.Version = r.Version
 		}
-		if (w.apply(word) || w.fault == "the owner does not wait for the log") && ours && !word.Complete && w.asked[word.Node] == i {
-			w.waits = slices.DeleteFunc(w.waits, func(x ids.Node) bool { return x == word.Node })
+		if (w.apply(report) || w.fault == "the owner does not wait for the log") && ours && !report.Complete && w.newestReport[report.Node] == i {
+			w.syncNodes = slices.DeleteFunc(w.syncNodes, func(x ids.Node) bool { return x == report.Node })
 		}
 	case kind == 10:
-		w.do("intent %s why=LOST_SILENT", owner)
-	case w.do("confirm %s human=op reason=seen", owner):
-		w.do("up %s boot=b%d newest", owner, w.s.Index)
+		w.applyLine("intent %s why=LOST_SILENT", owner)
+	case w.applyLine("confirm %s human=op reason=seen", owner):
+		w.applyLine("up %s boot=b%d newest", owner, w.s.Index)
 	default:
-		w.do("released db")
+		w.applyLine("released db")
 	}
 	return false
 }
@@ -96,17 +96,17 @@ func TestNoAcknowledgedWriteIsLost(t *testing.T) {
 	for _, fault := range []string{"", "a late word counts", "the owner does not wait for the log"} {
 		lost, grants := -1, 0
 		for seed := 0; seed < 300 && lost < 0; seed++ {
-			w := &writes{t: t, rng: rand.New(rand.NewSource(int64(seed))), has: map[ids.Node]int{}, fault: fault}
+			w := &replicationModel{t: t, rng: rand.New(rand.NewSource(int64(seed))), newestWrite: map[ids.Node]int{}, fault: fault}
 			for line := range strings.SplitSeq("admit n1 member eth0=10.0.0.1|mint a|mint b|admit n2 member eth0=10.0.0.2 tok=a|"+
 				"admit n3 member eth0=10.0.0.3 tok=b|up n1 boot=a newest|up n2 boot=a newest|up n3 boot=a newest|raise", "|") {
-				w.do("%s", line)
+				w.applyLine("%s", line)
 			}
 			c, err := scenario.Config("node n1\nnode n2\nnode n3\ngroup db n1,n2,n3 data1")
 			if err != nil || !w.apply(state.ConfigSet{Config: c}) {
 				t.Fatal("no configuration", err)
 			}
 			for i := range 3 {
-				w.do("copy data1 n%d ready origin=empty", i+1)
+				w.applyLine("copy data1 n%d ready origin=empty", i+1)
 			}
 			for range 200 {
 				if w.step() {

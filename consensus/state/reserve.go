@@ -9,10 +9,10 @@ import (
 )
 
 // Reserved is what the owners of groups may be using, by Claim.What (rule 4). It is made once for many questions.
-type Reserved map[string][]keeper
+type Reserved map[string][]holder
 
-// keeper is a group whose owner may be using something.
-type keeper struct {
+// holder is a group whose owner may be using something.
+type holder struct {
 	group  ids.Group
 	node   ids.Node
 	shared bool
@@ -20,7 +20,7 @@ type keeper struct {
 
 // Reserved lists what the owners of all groups may be using, by any configuration of their epochs.
 func (s *State) Reserved() Reserved {
-	r := make(Reserved, s.inUse())
+	r := make(Reserved, s.countHeldResources())
 	for i := range s.Groups {
 		r.add(s, &s.Groups[i])
 	}
@@ -34,9 +34,9 @@ func (r Reserved) add(s *State, g *Group) {
 	}
 	for _, list := range [][]ResourceConfig{g.Held, g.Dropped} {
 		for i := range list {
-			for _, c := range s.claims(&list[i]) {
-				if !strings.HasPrefix(c.What, onDirectory) || !s.names(g.Name, c) {
-					r[c.What] = append(r[c.What], keeper{g.Name, g.Owner.Node, c.Shared})
+			for _, c := range s.effectiveClaims(&list[i]) {
+				if !strings.HasPrefix(c.What, directoryPrefix) || !s.configHasClaim(g.Name, c) {
+					r[c.What] = append(r[c.What], holder{g.Name, g.Owner.Node, c.Shared})
 				}
 			}
 		}
@@ -44,33 +44,33 @@ func (r Reserved) add(s *State, g *Group) {
 	for _, d := range g.Disks {
 		for _, c := range d.Claims {
 			if d.Waits == "" {
-				r[c.What] = append(r[c.What], keeper{g.Name, g.Owner.Node, c.Shared})
+				r[c.What] = append(r[c.What], holder{g.Name, g.Owner.Node, c.Shared})
 			}
 		}
 	}
 }
 
-// claims are those of a resource that count: before format 7 its id alone.
-func (s *State) claims(r *ResourceConfig) []Claim {
+// effectiveClaims are those of a resource that count: before format 7 its id alone.
+func (s *State) effectiveClaims(r *ResourceConfig) []Claim {
 	switch {
-	case !s.Knows(7):
+	case !s.FormatEnabled(7):
 		return []Claim{{What: string(r.ID)}}
-	case !s.Knows(8):
-		return r.mentions()
+	case !s.FormatEnabled(8):
+		return r.unfilteredClaims()
 	}
 	return r.Claims()
 }
 
-// names reports whether the configuration in force gives a group something with that claim.
-func (s *State) names(g ids.Group, c Claim) bool {
+// configHasClaim reports whether the configuration in force gives a group something with that claim.
+func (s *State) configHasClaim(g ids.Group, c Claim) bool {
 	gc := s.Config.Group(g)
 	return gc != nil &&
 		slices.ContainsFunc(gc.Resources, func(r ResourceConfig) bool { return slices.Contains(r.Claims(), c) })
 }
 
-// Keeps says which other group's owner may still be using what a resource of a group needs, or nothing.
-func (r Reserved) Keeps(s *State, g ids.Group, res *ResourceConfig) reason.Reason {
-	for _, c := range s.claims(res) {
+// ConflictReason says which other group's owner may still be using what a resource of a group needs, or nothing.
+func (r Reserved) ConflictReason(s *State, g ids.Group, res *ResourceConfig) reason.Reason {
+	for _, c := range s.effectiveClaims(res) {
 		for _, k := range r[c.What] {
 			switch {
 			case k.group == g || c.Shared && k.shared:
@@ -85,14 +85,14 @@ func (r Reserved) Keeps(s *State, g ids.Group, res *ResourceConfig) reason.Reaso
 	return reason.Reason{}
 }
 
-// lacks reports whether a group has to do without a resource until another owner has given back what it needs. What
+// mustWaitFor reports whether a group has to do without a resource until another owner has given back what it needs. What
 // it has already is not taken from it.
-func (r Reserved) lacks(s *State, g *Group, res ResourceConfig) bool {
-	why := r.Keeps(s, g.Name, &res)
-	return !why.IsZero() && !holds(g.Held, res)
+func (r Reserved) mustWaitFor(s *State, g *Group, res ResourceConfig) bool {
+	why := r.ConflictReason(s, g.Name, &res)
+	return !why.IsZero() && !containsResource(g.Held, res)
 }
 
-// holds reports whether a resource is in a list, as it is.
-func holds(list []ResourceConfig, r ResourceConfig) bool {
+// containsResource reports whether a resource is in a list, as it is.
+func containsResource(list []ResourceConfig, r ResourceConfig) bool {
 	return slices.ContainsFunc(list, func(h ResourceConfig) bool { return h.ID == r.ID && SameParameters(h, r) })
 }

@@ -20,7 +20,7 @@ func TestFilesystemBytes(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	golden(t, "05_ConfigSet_filesystem", b)
+	checkGolden(t, "05_ConfigSet_filesystem", b)
 	got, err := state.Decode(b)
 	if err != nil {
 		t.Fatal(err)
@@ -33,8 +33,8 @@ func TestFilesystemBytes(t *testing.T) {
 // TestSameResources: any parameter that differs makes another resource of it.
 func TestSameResources(t *testing.T) {
 	a := state.ResourceConfig{ID: "filesystem:/webdata", Filesystem: &state.FilesystemResource{Mount: "/webdata", Device: "/dev/sdb5", Type: "ext3"}}
-	if a.Kind() != "filesystem" || !a.Drains() {
-		t.Errorf("kind %s, drains %v: a dead owner's writes may still land", a.Kind(), a.Drains())
+	if a.Kind() != "filesystem" || !a.NeedsDrain() {
+		t.Errorf("kind %s, drains %v: a dead owner's writes may still land", a.Kind(), a.NeedsDrain())
 	}
 	list := func(r state.ResourceConfig) []state.ResourceConfig { return []state.ResourceConfig{r} }
 	again := a
@@ -59,9 +59,9 @@ func TestSameResources(t *testing.T) {
 	}
 }
 
-// TestUntouched: a list that an entry left alone is the very one of the state before.
-func TestUntouched(t *testing.T) {
-	s := full(t)
+// TestSameSlice: a list that an entry left alone is the very one of the state before.
+func TestSameSlice(t *testing.T) {
+	s := sampleState(t)
 	next, r := state.Apply(s, s.Index+1, state.Entry{Cmd: state.NodeMode{Node: "n1", Standby: true, Operator: "ann"}})
 	if !r.OK() || state.Untouched(s.Nodes, next.Nodes) || !state.Untouched(s.Groups, next.Groups) {
 		t.Errorf("%v: nodes untouched %v, groups untouched %v", r.Refused, state.Untouched(s.Nodes, next.Nodes),

@@ -69,7 +69,7 @@ func difference(list, other []string) []string {
 func schema() []string {
 	fields := describe("entry", reflect.TypeFor[Entry](), "")
 	for i, k := range commands[1:] {
-		fields = append(fields, describe(fmt.Sprintf("command%02d", i+1), k.is, fmt.Sprintf("format%d", k.format))...)
+		fields = append(fields, describe(fmt.Sprintf("command%02d", i+1), k.typ, fmt.Sprintf("format%d", k.format))...)
 	}
 	return append(fields, describe("state", reflect.TypeFor[State](), "")...)
 }

@@ -17,17 +17,17 @@ import (
 
 // Bounds on what the state remembers.
 const (
-	MaxNodes       = 16  // nodes in a cluster
-	MaxFences      = 64  // closed fences kept as history
-	MaxAttempts    = 32  // attempts kept per fence, beside those under way and those that prove
-	MaxUnderWay    = 16  // attempts of one fence under way at once
-	MaxCondemned   = 128 // condemned boots, and past boots, remembered per node
-	MaxTokens      = 64  // join tokens kept, the newest
-	MaxNotes       = 64  // operator notes kept
-	MaxLinks       = 8   // links per node
-	MaxReason      = 512 // bytes of one free text in an entry
-	MaxArgs        = 16  // arguments of one reason
-	MaxGroupsLimit = 4096
+	MaxNodes            = 16  // nodes in a cluster
+	MaxFences           = 64  // closed fences kept as history
+	MaxAttempts         = 32  // attempts kept per fence, beside those under way and those that prove
+	MaxAttemptsInFlight = 16  // attempts of one fence under way at once
+	MaxRememberedBoots  = 128 // condemned boots, and past boots, remembered per node
+	MaxTokens           = 64  // join tokens kept, the newest
+	MaxNotes            = 64  // operator notes kept
+	MaxLinks            = 8   // links per node
+	MaxReason           = 512 // bytes of one free text in an entry
+	MaxArgs             = 16  // arguments of one reason
+	MaxGroupsLimit      = 4096
 	// MaxTimeout bounds every start, stop and revoke: sums of durations stay far from overflowing.
 	MaxTimeout = time.Hour
 )
@@ -55,7 +55,7 @@ type State struct {
 	// Alerts is what was told to those whom Config.Alerts names.
 	Alerts Alerts `json:"alerts,omitzero"`
 	// Done are the newest commands of operators that came with an id, oldest first.
-	Done []Done `json:"done,omitempty"`
+	Done []AppliedCommand `json:"done,omitempty"`
 	// Replicas are the resources of which each node of a group has a copy, sorted; Attributes what their agents tell each other.
 	Replicas   []Replica   `json:"replicas,omitempty"`
 	Attributes []Attribute `json:"attributes,omitempty"`
@@ -110,17 +110,17 @@ type Node struct {
 	Leaving bool `json:"leaving,omitempty"`
 	Left    bool `json:"left,omitempty"`
 	// Standby is the operator's order that the node owns nothing.
-	Standby     bool `json:"standby,omitempty"`
-	StandbyTerm Term `json:"standby_term,omitzero"`
+	Standby     bool           `json:"standby,omitempty"`
+	StandbyTerm OverrideExpiry `json:"standby_term,omitzero"`
 	// Quarantined is the log index at which it lost the right to own, 0 while it has it: it was fenced too often. Cleared is the
 	// index at which an operator gave that back last.
 	Quarantined uint64 `json:"quarantined,omitempty"`
 	Cleared     uint64 `json:"cleared,omitempty"`
 	// Falls are the newest ends of its boots that nobody asked for (format 8), oldest first.
-	Falls []Fall `json:"falls,omitempty"`
+	Falls []Crash `json:"falls,omitempty"`
 	// Maintenance is the operator's order that nothing of the node is started, stopped or fenced.
-	Maintenance     bool `json:"maintenance,omitempty"`
-	MaintenanceTerm Term `json:"maintenance_term,omitzero"`
+	Maintenance     bool           `json:"maintenance,omitempty"`
+	MaintenanceTerm OverrideExpiry `json:"maintenance_term,omitzero"`
 	// TickK and TickIndex are the newest accepted lease renewal of any generation of the current boot
 	// (consensus/DESIGN.md, rule 8) and the log index of its tick.
 	TickK     uint64 `json:"tick_k"`
@@ -130,7 +130,7 @@ type Node struct {
 	// Past are the boots that a NodeUp of a later one replaced, newest last: they never come back.
 	Past []ids.Boot `json:"past,omitempty"`
 	// Cuts say when each of its fence devices was last seen to cut its power, sorted by device; none: never.
-	Cuts []Cut `json:"cuts,omitempty"`
+	Cuts []PowerCut `json:"cuts,omitempty"`
 }
 
 // Phase says how far the owner of a group has come, as the log knows it.
@@ -188,21 +188,21 @@ type Group struct {
 	StoppedBy string `json:"stopped_by,omitempty"`
 	// MoveTo is where an operator sent it; cleared when it has started there and failback is off,
 	// when it does not start there, or when its term ends.
-	MoveTo   ids.Node `json:"move_to,omitempty"`
-	MoveTerm Term     `json:"move_term,omitzero"`
+	MoveTo   ids.Node       `json:"move_to,omitempty"`
+	MoveTerm OverrideExpiry `json:"move_term,omitzero"`
 	// Unmanaged is the operator's order that nothing of it is started or stopped.
-	Unmanaged     bool `json:"unmanaged,omitempty"`
-	UnmanagedTerm Term `json:"unmanaged_term,omitzero"`
+	Unmanaged     bool           `json:"unmanaged,omitempty"`
+	UnmanagedTerm OverrideExpiry `json:"unmanaged_term,omitzero"`
 	// Bans are the nodes that an operator keeps it from, sorted by node.
 	Bans []Ban `json:"bans,omitempty"`
 	// Failures are the nodes on which it failed since the last cleanup, sorted by node.
 	Failures []Failure `json:"failures,omitempty"`
 	// Left are the nodes that it had to leave and has not been forgiven (format 8), sorted by node.
-	Left []Left `json:"left,omitempty"`
+	Left []Eviction `json:"left,omitempty"`
 	// Fenced is the fence that a failed stop of it has cost; nil: none, or its stops go well again.
 	Fenced *StopFence `json:"fenced,omitempty"`
 	// Added are its resources that have not run since they were added to it while it ran.
-	Added []Added `json:"added,omitempty"`
+	Added []AddedResource `json:"added,omitempty"`
 	// HaltedBy is the resource whose failure stopped the group.
 	HaltedBy ids.Resource `json:"halted_by,omitempty"`
 	// Halted says why a failure stopped the group (on_fail: stop): nobody runs it before a cleanup.
@@ -238,11 +238,11 @@ type Failure struct {
 	Resource ids.Resource `json:"resource,omitempty"`
 }
 
-// Within counts its failures within the window.
-func (f Failure) Within() int { return len(f.Times) + len(f.Recent) }
+// RecentCount counts its failures within the window.
+func (f Failure) RecentCount() int { return len(f.Times) + len(f.Recent) }
 
-// Excludes reports whether the node may not own the group for what failed there.
-func (f Failure) Excludes() bool { return f.Start || f.Barred }
+// ExcludesNode reports whether the node may not own the group for what failed there.
+func (f Failure) ExcludesNode() bool { return f.Start || f.Barred }
 
 // MaxRestarts is the largest Count of GroupConfig.Restarts.
 const MaxRestarts = 100
@@ -374,7 +374,7 @@ type Note struct {
 
 // Node returns the node of that name, or nil.
 func (s *State) Node(n ids.Node) *Node {
-	i := search(len(s.Nodes), string(n), func(i int) string { return string(s.Nodes[i].Name) })
+	i := searchByName(len(s.Nodes), string(n), func(i int) string { return string(s.Nodes[i].Name) })
 	if i < 0 {
 		return nil
 	}
@@ -383,7 +383,7 @@ func (s *State) Node(n ids.Node) *Node {
 
 // Group returns the group of that name, or nil.
 func (s *State) Group(g ids.Group) *Group {
-	i := search(len(s.Groups), string(g), func(i int) string { return string(s.Groups[i].Name) })
+	i := searchByName(len(s.Groups), string(g), func(i int) string { return string(s.Groups[i].Name) })
 	if i < 0 {
 		return nil
 	}
@@ -411,8 +411,8 @@ func (s *State) OpenFence(n ids.Node, b ids.Boot) *Fence {
 	return nil
 }
 
-// Owned returns the groups that any generation of that boot owns, sorted by name.
-func (s *State) Owned(n ids.Node, b ids.Boot) []ids.Group {
+// OwnedGroups returns the groups that any generation of that boot owns, sorted by name.
+func (s *State) OwnedGroups(n ids.Node, b ids.Boot) []ids.Group {
 	var out []ids.Group
 	for i := range s.Groups {
 		if g := &s.Groups[i]; g.Owner.Node == n && g.Owner.Boot == b && g.Epoch != 0 {
@@ -422,8 +422,8 @@ func (s *State) Owned(n ids.Node, b ids.Boot) []ids.Group {
 	return out
 }
 
-// OwnedBoots returns the boots of a node that own something, in order of their groups.
-func (s *State) OwnedBoots(n ids.Node) []ids.Incarnation {
+// OwningBoots returns the boots of a node that own something, in order of their groups.
+func (s *State) OwningBoots(n ids.Node) []ids.Incarnation {
 	var out []ids.Incarnation
 	for i := range s.Groups {
 		g := &s.Groups[i]
@@ -437,8 +437,8 @@ func (s *State) OwnedBoots(n ids.Node) []ids.Incarnation {
 	return out
 }
 
-// IsCondemned reports whether that boot has an intent, open or closed (rule 10).
-func (s *State) IsCondemned(n ids.Node, b ids.Boot) bool {
+// IsMarkedForFencing reports whether that boot has an intent, open or closed (rule 10).
+func (s *State) IsMarkedForFencing(n ids.Node, b ids.Boot) bool {
 	node := s.Node(n)
 	return node != nil && slices.Contains(node.Condemned, b)
 }

@@ -21,8 +21,8 @@ type StopFence struct {
 }
 
 // costs remembers of every group of a dead boot whether its own failed stop was why that was fenced.
-func (c ctx) noteStopFence(f *Fence, g *Group) {
-	if !c.knows(7) || (f.Reason.Code != reason.StopFailed && f.Reason.Code != reason.FailedFence) ||
+func (c applyContext) noteStopFence(f *Fence, g *Group) {
+	if !c.formatEnabled(7) || (f.Reason.Code != reason.StopFailed && f.Reason.Code != reason.FailedFence) ||
 		f.Reason.Get("group") != string(g.Name) {
 		return
 	}

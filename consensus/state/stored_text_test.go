@@ -14,17 +14,17 @@ func TestHaltedKeepsItsWording(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	var w world
-	w.lines(t, state.Entry{}, "admit n1 member eth0=10.0.0.1\nup n1 boot=a uuid=1")
+	var w scenarioRunner
+	w.applyLines(t, state.Entry{}, "admit n1 member eth0=10.0.0.1\nup n1 boot=a uuid=1")
 	w.apply(t, state.Entry{Cmd: state.ConfigSet{Config: c}})
-	out := w.lines(t, state.Entry{}, "grant shop n1\nstarted shop\nmonitor shop ip2 n=1 cause=crashed")
+	out := w.applyLines(t, state.Entry{}, "grant shop n1\nstarted shop\nmonitor shop ip2 n=1 cause=crashed")
 	if got, want := w.s.Group("shop").Halted, "resource ip:10.9.0.2 failed on n1: crashed"; got != want {
 		t.Errorf("Halted is %q, want %q, after:\n%s", got, want, out)
 	}
 }
 
 func TestBehindCauseTranslatesStoredText(t *testing.T) {
-	b := state.Behind{Node: "n1", Why: "ann gave its newer writes up"}
+	b := state.OutOfSyncNode{Node: "n1", Why: "ann gave its newer writes up"}
 	if got := b.Reason("db", "drbd:r0").Text(); !strings.Contains(got, "ann accepted the loss") {
 		t.Errorf("got %q", got)
 	}

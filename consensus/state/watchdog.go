@@ -45,7 +45,7 @@ type Guard struct {
 const EvidenceAny = "any"
 
 // The doubts, and whether watchdog_evidence: any overrides them.
-var doubts = map[reason.Code]bool{
+var doubtOverridable = map[reason.Code]bool{
 	reason.WatchdogSoft:       true,
 	reason.WatchdogVirtual:    true,
 	reason.WatchdogCloses:     false,
@@ -56,12 +56,12 @@ var doubts = map[reason.Code]bool{
 // Admissible reports whether the watchdog's bound is evidence of death, and otherwise the doubts that stand in the
 // way. takeAny is the operator's word that software and virtual watchdogs count (EvidenceAny). A nil watchdog is
 // none.
-func (w *Watchdog) Admissible(takeAny bool) (ok bool, why []reason.Code) {
+func (w *Watchdog) Admissible(acceptAny bool) (ok bool, why []reason.Code) {
 	if w == nil {
 		return false, nil
 	}
 	for _, d := range w.Doubts {
-		if !takeAny || !doubts[d] {
+		if !acceptAny || !doubtOverridable[d] {
 			why = append(why, d)
 		}
 	}
@@ -85,7 +85,7 @@ func CheckWatchdog(w *Watchdog) error {
 		return fmt.Errorf("watchdog %s: its list of warnings is too long or not sorted", w.Device)
 	}
 	for _, d := range w.Doubts {
-		if _, known := doubts[d]; !known {
+		if _, known := doubtOverridable[d]; !known {
 			return fmt.Errorf("watchdog %s: warning %q is not known", w.Device, clip(string(d)))
 		}
 	}
@@ -125,9 +125,9 @@ func (w *Watchdog) clone() *Watchdog {
 	return &x
 }
 
-// pinBound writes into a new fence what the target's watchdog proves, and when: whatever the configuration or
+// pinWatchdogBound writes into a new fence what the target's watchdog proves, and when: whatever the configuration or
 // another boot of the node says later changes nothing. A boot that owns nothing feeds freely: no bound.
-func (c ctx) pinBound(f *Fence, n *Node) {
+func (c applyContext) pinWatchdogBound(f *Fence, n *Node) {
 	if n.Up.Boot != f.Target.Boot || n.Watchdog == nil {
 		return
 	}
@@ -139,23 +139,23 @@ func (c ctx) pinBound(f *Fence, n *Node) {
 	f.Watchdog.Longest = max(n.Guard.Longest, f.Watchdog.Timeout+t.WatchdogMargin)
 	f.Watchdog.Held = n.Guard.Held
 	f.TickIndex, f.BoundDrain = max(n.TickIndex, n.Guard.Since), t.Drain
-	if c.knows(7) {
+	if c.formatEnabled(7) {
 		f.TickIndex = f.ID // nothing is granted to a boot from here on: the intent itself is what is timed
 	}
 	f.Bound = lease.Bound(f.Watchdog.Longest, f.BoundDrain, f.Watchdog.Held)
 }
 
-// BoundSum spells out the arithmetic of the fence's bound; "" where it has none.
-func (f *Fence) BoundSum() string {
+// BoundFormula spells out the arithmetic of the fence's bound; "" where it has none.
+func (f *Fence) BoundFormula() string {
 	if f.Bound == 0 || f.Watchdog == nil {
 		return ""
 	}
-	return lease.Sum(f.Watchdog.Longest.Round(shownStep), f.BoundDrain, f.Watchdog.Held)
+	return lease.Sum(f.Watchdog.Longest.Round(displayPrecision), f.BoundDrain, f.Watchdog.Held)
 }
 
-// watchdogProves accepts the bound of the watchdog: it is pinned, the tick is the newest of that boot, and the
+// whyWatchdogUnproven accepts the bound of the watchdog: it is pinned, the tick is the newest of that boot, and the
 // proposer waited the whole of it on its own clock since it applied that tick (rules 8 and 12).
-func watchdogProves(f *Fence, ev Evidence) string {
+func whyWatchdogUnproven(f *Fence, ev Evidence) string {
 	if f.Bound <= 0 || f.Watchdog == nil {
 		return "the node has no watchdog that can be used for fencing"
 	}
@@ -166,7 +166,7 @@ func watchdogProves(f *Fence, ev Evidence) string {
 	case ev.Tick != f.TickIndex:
 		return fmt.Sprintf("the wait was measured from entry %d, but must be measured from entry %d", ev.Tick, f.TickIndex)
 	case ev.Waited < f.Bound:
-		return fmt.Sprintf("only %v of the watchdog's maximum reset time of %v = %s have passed", ev.Waited, f.Bound, f.BoundSum())
+		return fmt.Sprintf("only %v of the watchdog's maximum reset time of %v = %s have passed", ev.Waited, f.Bound, f.BoundFormula())
 	}
 	return ""
 }

@@ -11,8 +11,8 @@ import (
 // MaxWatchdogTimeout is the longest timeout that may be asked of a watchdog. The bound is about three times that.
 const MaxWatchdogTimeout = 10 * time.Minute
 
-// restart is how long a daemon that was killed takes to come back: RestartSec=100ms of the unit, and its start.
-const restart = 600 * time.Millisecond
+// daemonRestartTime is how long a daemon that was killed takes to come back: RestartSec=100ms of the unit, and its start.
+const daemonRestartTime = 600 * time.Millisecond
 
 // CheckWatchdogTiming checks the timing against the watchdog of one node, whose timeout is tw (consensus/DESIGN.md, "Timing"):
 // the watchdog outlasts the lease that feeds it, and the time in which a restarted daemon takes over what runs. The
@@ -27,8 +27,8 @@ func CheckWatchdogTiming(t Timing, node ids.Node, tw time.Duration) error {
 		return fmt.Errorf("timing: the rule lease <= watchdog timeout of %s is violated: %v > %v", node, t.Lease, tw)
 	case t.RestartGrace > tw:
 		return fmt.Errorf("timing: the rule restart_grace <= watchdog timeout of %s is violated: %v > %v", node, t.RestartGrace, tw)
-	case t.RestartGrace-2*t.Interval < restart:
-		return fmt.Errorf("timing: the rule daemon restart time <= restart_grace - 2 x interval is violated for %s, which has a watchdog: %v > %v", node, restart, t.RestartGrace-2*t.Interval)
+	case t.RestartGrace-2*t.Interval < daemonRestartTime:
+		return fmt.Errorf("timing: the rule daemon restart time <= restart_grace - 2 x interval is violated for %s, which has a watchdog: %v > %v", node, daemonRestartTime, t.RestartGrace-2*t.Interval)
 	}
 	return nil
 }

@@ -32,7 +32,7 @@ var Kind = device.Kind{
 // options are those of a device. One whose options cannot be read has none, and every call of it fails.
 func options(d state.FenceDevice) (o Options) {
 	if d.Other != nil {
-		_ = d.Other.Into(&o)
+		_ = d.Other.DecodeOptions(&o)
 		o.Timeout = d.Other.Timeout
 	}
 	return o

@@ -59,7 +59,7 @@ var Kind = device.Kind{
 
 func options(d state.FenceDevice) (o Options) {
 	if d.Other != nil {
-		_ = d.Other.Into(&o) // what this version did not write itself leads nowhere, and says so
+		_ = d.Other.DecodeOptions(&o) // what this version did not write itself leads nowhere, and says so
 	}
 	return o
 }

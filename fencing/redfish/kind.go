@@ -49,7 +49,7 @@ var Kind = device.Kind{
 
 // options gives an entry back. One that cannot be read, of a newer version, has no address: nothing is sent.
 func options(d state.FenceDevice) (o Options) {
-	if d.Other == nil || d.Other.Into(&o) != nil {
+	if d.Other == nil || d.Other.DecodeOptions(&o) != nil {
 		return Options{}
 	}
 	return o

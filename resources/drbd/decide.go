@@ -126,7 +126,7 @@ func (s sight) copy() resources.Copy {
 	case s.disk == negotiating:
 		c.Is, c.Why = state.CopyFailed, "DRBD is attaching the disk"
 	case target:
-		c.Is, c.Why, c.Progress = bad, "DRBD is resynchronizing the replica", state.Size(toGo)+" remaining"
+		c.Is, c.Why, c.Progress = bad, "DRBD is resynchronizing the replica", state.FormatBytes(toGo)+" remaining"
 	case s.forced():
 	case s.origin == justCreated && !s.whole():
 		c.Is, c.Why = bad, "the replica has never been synchronized"

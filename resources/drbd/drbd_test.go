@@ -170,7 +170,7 @@ func TestWhoDiscards(t *testing.T) {
 	} {
 		s := alone(t, upToDate)
 		s.view.Owner, s.view.Nodes = "b", []resources.Peer{
-			{Name: "a", Behind: state.Behind{At: 1}},
+			{Name: "a", Behind: state.OutOfSyncNode{At: 1}},
 			{Name: "b", Up: true, Complete: true, Copy: state.Copy{Is: state.CopyReady, Primary: true}},
 		}
 		if spoil(&s.view.Nodes[0], &s.view.Nodes[1]); s.discards() != (name == "") {

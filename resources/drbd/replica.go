@@ -55,7 +55,7 @@ var (
 
 func newReplica(c state.ResourceConfig, on kind.Node) (*replica, error) {
 	var o options
-	if err := c.Other.Into(&o); err != nil {
+	if err := c.Other.DecodeOptions(&o); err != nil {
 		return nil, err
 	}
 	r := &replica{name: o.Name, cluster: on.Cluster, shadow: on.Shadow, setAside: map[ids.Node]bool{}}

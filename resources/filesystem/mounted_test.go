@@ -172,7 +172,7 @@ func TestCopies(t *testing.T) {
 		{disk(), disk(), true},
 		{disk(lun7), disk(onLUN7), true}, // it lies on the disk, and has no name of its own
 	} {
-		same := slices.ContainsFunc(c.a, func(x state.Claim) bool { return slices.ContainsFunc(c.b, x.Against) })
+		same := slices.ContainsFunc(c.a, func(x state.Claim) bool { return slices.ContainsFunc(c.b, x.ConflictsWith) })
 		if same != c.same {
 			t.Errorf("%v and %v: one disk: %t, not %t", c.a, c.b, same, c.same)
 		}

@@ -24,7 +24,7 @@ var Kind = kind.Kind{
 	Read: read,
 	New: func(c state.ResourceConfig, on kind.Node) (resources.Resource, error) {
 		f := &Follower{id: c.ID, on: on}
-		return f, c.Other.Into(&f.opt)
+		return f, c.Other.DecodeOptions(&f.opt)
 	},
 	Running: func(context.Context, state.ResourceConfig, kind.Node) (bool, error) { return false, nil },
 }

@@ -74,7 +74,7 @@ type Node struct {
 	// Programs runs programs, and Tools is the directory of those that replace Pacemaker's.
 	Programs func() (*process.Supervisor, error)
 	Tools    func() (string, error)
-	// Cluster is given to the one resource of this node that is its copy (state.Copies); New returns a resources.Replica
+	// Cluster is given to the one resource of this node that is its copy (state.ReplicationMode); New returns a resources.Replica
 	// then. It is nil where a resource is only made to be examined or described.
 	Cluster resources.Cluster
 	// Claim asks the cluster for a disk by its names, which are the same on every node. It returns when this node has

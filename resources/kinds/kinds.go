@@ -45,7 +45,7 @@ func Asks(c state.ResourceConfig) bool {
 // Single reports whether a resource is one that this version knows, and that runs on one node only.
 func Single(c state.ResourceConfig) bool {
 	k, ok := Of(c.Kind())
-	return ok && !c.Everywhere() && (k.Shared == nil || !k.Shared(c))
+	return ok && !c.RunsEverywhere() && (k.Shared == nil || !k.Shared(c))
 }
 
 // Same reports whether one resource, made once, serves two configurations.

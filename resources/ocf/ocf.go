@@ -50,7 +50,7 @@ type Options struct {
 	Interval time.Duration
 	Places   Places
 	// Copies says whether other nodes run it too. Cluster has their attributes; without it those are files of this node.
-	Copies  state.Copies
+	Copies  state.ReplicationMode
 	Cluster resources.Cluster
 	// Supervisor runs the agent.
 	Supervisor *process.Supervisor

@@ -17,7 +17,7 @@ const (
 	whyFull = "the file system of the data directory is almost full, and PostgreSQL shuts down when it cannot write WAL"
 )
 
-var whyBacklog = "the standby has more than " + state.Size(mostBacklog) + " of WAL to replay, which would delay a failover"
+var whyBacklog = "the standby has more than " + state.FormatBytes(mostBacklog) + " of WAL to replay, which would delay a failover"
 
 // ailments says what will go wrong with a copy that works; "" for nothing. What was said before ends only at half of
 // its cause, so that a number near its limit does not fill the log.

@@ -45,7 +45,7 @@ type place struct {
 
 func newPlace(c state.ResourceConfig, on kind.Node) (place, error) {
 	p := place{id: c.ID, on: on}
-	err := c.Other.Into(&p.options)
+	err := c.Other.DecodeOptions(&p.options)
 	p.etc = fmt.Sprintf("/etc/postgresql/%d/%s", p.Version, p.Name)
 	return p, err
 }

@@ -87,10 +87,10 @@ func read(e *clusterfile.Entry, res *state.ResourceConfig) {
 // caveat is what max_loss lets a standby lack.
 func caveat(c state.ResourceConfig) string {
 	var o options
-	if c.Other.Into(&o) != nil || o.MaxLoss == 0 {
+	if c.Other.DecodeOptions(&o) != nil || o.MaxLoss == 0 {
 		return ""
 	}
-	return "except for up to " + state.Size(o.MaxLoss) + " (max_loss)"
+	return "except for up to " + state.FormatBytes(o.MaxLoss) + " (max_loss)"
 }
 
 // parseBytes reads a size as PostgreSQL does, with 1024 bytes to a kB; -1 for what is none.
@@ -106,7 +106,7 @@ func parseBytes(s string) int64 {
 // Unit is the unit of systemd that runs the same cluster as a resource of this kind; "" for another kind.
 func Unit(c state.ResourceConfig) string {
 	var o options
-	if c.Kind() != kindName || c.Other.Into(&o) != nil {
+	if c.Kind() != kindName || c.Other.DecodeOptions(&o) != nil {
 		return ""
 	}
 	return o.unit()

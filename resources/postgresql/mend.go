@@ -160,7 +160,7 @@ func (m *mender) mend(ctx context.Context, rewind bool, ahead int64) error {
 	}
 	// Before version 16 pg_rewind would look at the wrong timeline of a copy that has no checkpoint on its newest.
 	if c := m.control; rewind && c.rewindable && (m.Version >= 16 || c.endTimeline <= c.timeline) {
-		m.announce("by pg_rewind from "+string(m.view.Owner), "the diverged writes ("+state.Size(ahead)+" of WAL) are discarded, "+
+		m.announce("by pg_rewind from "+string(m.view.Owner), "the diverged writes ("+state.FormatBytes(ahead)+" of WAL) are discarded, "+
 			"and later changes are copied")
 		if err = m.rewind(ctx); err == nil || ctx.Err() != nil {
 			return err
@@ -215,7 +215,7 @@ func (m *mender) copy(ctx context.Context, size int64) error {
 	// A cluster that looks empty may have roles, or tables of single-user mode. It is small, so it is kept too.
 	another := m.control.system != "" && m.control.system != m.offer.System
 	keep := m.foreign(m.offer) || another
-	how, cost := "by a base backup from "+string(m.view.Owner), state.Size(size)+" are copied"
+	how, cost := "by a base backup from "+string(m.view.Owner), state.FormatBytes(size)+" are copied"
 	if why := m.notBeside(size); why != "" {
 		if m.foreign(m.offer) || another && m.control.objectsBefore {
 			return fmt.Errorf("%s contains other data that cannot be moved aside because %s: empty the directory manually", m.data, why)
@@ -299,7 +299,7 @@ func (m *mender) backUp(ctx context.Context, dir string, size int64, more ...str
 	defer stop()
 	go func() {
 		for counting.Err() == nil {
-			text := fmt.Sprintf("%s of %s copied", state.Size(min(sizeOf(dir), size)), state.Size(size))
+			text := fmt.Sprintf("%s of %s copied", state.FormatBytes(min(sizeOf(dir), size)), state.FormatBytes(size))
 			m.progress.Store(&text)
 			select {
 			case <-counting.Done():

@@ -155,7 +155,7 @@ func newPair(t *testing.T) *pair {
 		})
 		p.must(err)
 		m.db = r.(*Database)
-		p.view.Nodes = append(p.view.Nodes, resources.Peer{Name: m.name, Up: true, Addrs: []netip.Addr{netip.MustParseAddr(addr)}, Behind: state.Behind{Since: 1}})
+		p.view.Nodes = append(p.view.Nodes, resources.Peer{Name: m.name, Up: true, Addrs: []netip.Addr{netip.MustParseAddr(addr)}, Behind: state.OutOfSyncNode{Since: 1}})
 		t.Cleanup(func() {
 			p.must(errors.Join(m.db.Close(), m.db.stop(p.ctx())))
 			if b, _ := os.ReadFile(fmt.Sprintf("/var/log/postgresql/postgresql-%d-%s.log", p.version, name)); t.Failed() {

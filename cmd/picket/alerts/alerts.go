@@ -208,7 +208,7 @@ func (r *Notifier) tell(ctx context.Context, cmd state.Alert) {
 // targetID is the id of the target that status shows so. By it the log keeps a target from being told of itself.
 func targetID(c *state.Config, shown string) string {
 	for _, t := range c.Alerts {
-		if state.HideTargets(t.ID) == shown {
+		if state.RedactTargets(t.ID) == shown {
 			return t.ID
 		}
 	}
@@ -244,7 +244,7 @@ func snapshotOf(v core.View, st control.Status, back []status.Return, upto uint6
 	}
 	for _, c := range st.Conditions {
 		i := state.AlertItem{
-			Kind:     state.AlertWrong,
+			Kind:     state.AlertProblem,
 			Code:     reason.Code(c.Code),
 			Severity: reason.Explain(reason.Code(c.Code)).Severity,
 			Text:     headline.Worded(&st, c),
@@ -323,7 +323,7 @@ func fenceItem(f *state.Fence) state.AlertItem {
 		Kind:     state.AlertFence,
 		Code:     f.Reason.Code,
 		Severity: reason.Warning,
-		Text:     node + " went down: " + f.Reason.BriefPast(node) + "; " + state.Proof(f).Text(),
+		Text:     node + " went down: " + f.Reason.BriefPast(node) + "; " + state.ConfirmationReason(f).Text(),
 		Action:   "check " + node + "; to see the fencing attempts, run: picket fence history",
 		Subject:  node,
 		Node:     f.Target.Node,

@@ -76,7 +76,7 @@ func open(t *testing.T) *desk {
 	}
 	conf := state.Config{Cluster: "prod", Timing: p, Nodes: []state.NodeConfig{{Name: "n1"}}, Alerts: []state.AlertTarget{target("ann"), target("bob")}}
 	for _, cmd := range []state.Command{state.NodeAdmit{Name: "n1", Role: state.Member, Links: []state.LinkAddr{{Interface: "eth0", Addr: "10.0.0.1"}}},
-		state.NodeUp{Node: "n1", Boot: "a", Session: 1, Version: state.Declare("1")}, state.Raise{To: state.Format}, state.ConfigSet{Config: conf}} {
+		state.NodeUp{Node: "n1", Boot: "a", Session: 1, Version: state.VersionWithFormat("1")}, state.Raise{To: state.Format}, state.ConfigSet{Config: conf}} {
 		if _, err := c.Propose(t.Context(), cmd); err != nil {
 			t.Fatal(err)
 		}

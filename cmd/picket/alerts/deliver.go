@@ -82,7 +82,7 @@ const remindEvery = time.Minute
 func (r *Notifier) remind(ctx context.Context, s *state.State, now time.Duration) {
 	for i := range s.Config.Alerts {
 		t := &s.Config.Alerts[i]
-		if !t.Speaks(state.HookAlertmanager) || r.busy[t.ID] || now < max(r.remindAt[t.ID], r.quietUntil[t.ID]) ||
+		if !t.UsesHookFormat(state.HookAlertmanager) || r.busy[t.ID] || now < max(r.remindAt[t.ID], r.quietUntil[t.ID]) ||
 			slices.ContainsFunc(slices.Collect(maps.Keys(r.deliveries)), func(k delivery) bool { return k.target == t.ID }) {
 			continue
 		}
@@ -90,7 +90,7 @@ func (r *Notifier) remind(ctx context.Context, s *state.State, now time.Duration
 		go func() {
 			for _, l := range compose.Reminders(s, t, r.Self(), r.ID, time.Now()) {
 				if err := r.send(ctx, t, l); err != nil {
-					r.Log.Info("failed to refresh a firing alert in Alertmanager", "target", state.HideTargets(t.ID), "err", err)
+					r.Log.Info("failed to refresh a firing alert in Alertmanager", "target", state.RedactTargets(t.ID), "err", err)
 					break
 				}
 			}
@@ -146,11 +146,11 @@ func (r *Notifier) try(ctx context.Context, k delivery, t state.AlertTarget, l c
 	r.mu.Unlock()
 	if err != nil {
 		r.Log.Warn("failed to send an alert; will retry",
-			"code", reason.AlertsFail, "target", state.HideTargets(k.target), "alert", k.message, "err", err)
+			"code", reason.AlertsFail, "target", state.RedactTargets(k.target), "alert", k.message, "err", err)
 	}
 	if done != nil {
 		if err := r.record(ctx, *done); err != nil {
-			r.Log.Info("failed to record the delivery of an alert in the Raft log; will retry", "target", state.HideTargets(k.target), "alert", k.message, "err", err)
+			r.Log.Info("failed to record the delivery of an alert in the Raft log; will retry", "target", state.RedactTargets(k.target), "alert", k.message, "err", err)
 		}
 	}
 	r.mu.Lock()
@@ -224,7 +224,7 @@ func (r *Notifier) Conditions() []plan.Condition {
 	r.mu.Unlock()
 	var out []plan.Condition
 	for _, t := range slices.Sorted(maps.Keys(failing)) {
-		shown := state.HideTargets(t)
+		shown := state.RedactTargets(t)
 		out = append(out, plan.Condition{
 			Subject: shown,
 			Reason:  reason.New(reason.AlertsFail, "target", shown, "node", string(r.Self()), "why", failing[t]),

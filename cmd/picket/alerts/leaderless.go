@@ -82,7 +82,7 @@ func (r *Notifier) checkLeader(ctx context.Context, s *state.State) {
 	}
 	l := r.leaderlessLetter(s, false)
 	r.broadcast(ctx, s, l, func(t *state.AlertTarget) bool {
-		return (!o.told[t.ID] || t.Speaks(state.HookAlertmanager)) && slices.ContainsFunc(l.Items, t.Wants)
+		return (!o.told[t.ID] || t.UsesHookFormat(state.HookAlertmanager)) && slices.ContainsFunc(l.Items, t.Wants)
 	}, func(target string, err error) {
 		o.told[target] = o.told[target] || err == nil
 		o.owed[target] = o.owed[target] || err == nil || failure(err).Maybe
@@ -150,7 +150,7 @@ func (r *Notifier) leaderlessLetter(s *state.State, over bool) compose.Letter {
 			m.Items = []state.AlertItem{{Code: reason.NoQuorum, Severity: reason.Critical, Text: "the cluster had no leader"}}
 		}
 		for i := range m.Items {
-			m.Items[i].Kind, m.Items[i].Action = state.AlertOver, ""
+			m.Items[i].Kind, m.Items[i].Action = state.AlertResolved, ""
 			m.Items[i].Text = fmt.Sprintf("%s has quorum and a leader again; earlier, %s", r.Self(), compose.InPast(m.Items[i].Text))
 		}
 	}
@@ -178,7 +178,7 @@ func (r *Notifier) broadcast(ctx context.Context, s *state.State, l compose.Lett
 			err := r.send(ctx, t, l)
 			if err != nil {
 				r.Log.Warn("failed to send an alert; will retry",
-					"code", reason.AlertsFail, "target", state.HideTargets(t.ID), "err", err)
+					"code", reason.AlertsFail, "target", state.RedactTargets(t.ID), "err", err)
 			}
 			r.mu.Lock()
 			defer r.mu.Unlock()

@@ -28,7 +28,7 @@ func (r *Notifier) Alerts(ctx context.Context) (control.Alerts, error) {
 	out := control.Alerts{Targets: []control.AlertTarget{}, Messages: []control.AlertMessage{}}
 	for i := range s.Config.Alerts {
 		t := &s.Config.Alerts[i]
-		x := control.AlertTarget{Target: state.HideTargets(t.ID), Severity: compose.SeverityWord(max(t.Least, reason.Warning))}
+		x := control.AlertTarget{Target: state.RedactTargets(t.ID), Severity: compose.SeverityWord(max(t.Least, reason.Warning))}
 		for _, g := range t.Groups {
 			x.Groups = append(x.Groups, string(g))
 		}
@@ -59,13 +59,13 @@ func (r *Notifier) Alerts(ctx context.Context) (control.Alerts, error) {
 				Kind:     i.Kind,
 				Code:     string(i.Code),
 				Severity: compose.SeverityWord(i.Severity),
-				Text:     state.HideTargets(i.Text),
+				Text:     state.RedactTargets(i.Text),
 				Action:   i.Action,
 			})
 		}
 		for _, d := range m.Deliveries {
 			x.Deliveries = append(x.Deliveries, control.AlertDelivery{
-				Target: state.HideTargets(d.Target),
+				Target: state.RedactTargets(d.Target),
 				State:  deliveryWord(d),
 				Time:   status.At(d.At),
 				Node:   string(d.By),

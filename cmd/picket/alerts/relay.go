@@ -50,7 +50,7 @@ func (r *Notifier) sendByAny(ctx context.Context, t *state.AlertTarget, l compos
 	r.mu.Unlock()
 	q := relayed{Message: l.Number, Target: t.ID, Again: l.Again, Late: l.Late}
 	for n, i := range l.Items {
-		if i.Kind == state.AlertOver {
+		if i.Kind == state.AlertResolved {
 			q.Over = append(q.Over, n)
 		}
 	}
@@ -59,7 +59,7 @@ func (r *Notifier) sendByAny(ctx context.Context, t *state.AlertTarget, l compos
 		switch r.askRelay(ctx, to, body) {
 		case relaySent:
 			r.Log.Warn("this node could not send an alert, so another node sent it",
-				"code", reason.AlertsFail, "target", state.HideTargets(t.ID), "by", to, "err", err)
+				"code", reason.AlertsFail, "target", state.RedactTargets(t.ID), "by", to, "err", err)
 			return to, nil
 		case relayUnknown:
 			return "", &send.Failure{Why: own.Why, Maybe: true}

@@ -89,7 +89,7 @@ func statuses(s *state.State, peers []heartbeat.PeerView) map[ids.Node]string {
 		case !p.Ever:
 		case !p.Silent:
 			out[p.Peer] = statusActive
-		case len(s.OwnedBoots(p.Peer)) == 0:
+		case len(s.OwningBoots(p.Peer)) == 0:
 			out[p.Peer] = statusDead
 		default:
 			out[p.Peer] = statusActive

@@ -81,7 +81,7 @@ func testReport(all []testResult, errs []error) (control.Answer, error) {
 			} else if doubt := t.Doubts[target]; doubt != "" {
 				text += ", but " + doubt
 			}
-			lines = append(lines, compose.OneLine(fmt.Sprintf("%s from %s: %s", state.HideTargets(target), t.By, text)))
+			lines = append(lines, compose.OneLine(fmt.Sprintf("%s from %s: %s", state.RedactTargets(target), t.By, text)))
 		}
 	}
 	slices.Sort(lines)

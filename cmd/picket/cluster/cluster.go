@@ -31,7 +31,7 @@ type Cluster interface {
 
 // Entry makes the entry of a command. The id is left out while a node would end on it.
 func Entry(s state.State, at int64, id string, cmd state.Command) state.Entry {
-	if !s.Knows(8) {
+	if !s.FormatEnabled(8) {
 		id = ""
 	}
 	return state.Entry{At: at, Cmd: cmd, ID: id}

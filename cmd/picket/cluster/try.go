@@ -55,7 +55,7 @@ func (r *Replica) try(s state.State, e state.Entry) (state.State, reason.Reason)
 		return s, res.Refused
 	}
 	if v := r.broken(s, next, e.Cmd); len(v) > 0 {
-		return s, reason.New(reason.RefusedInvariant, "what", state.What(e.Cmd), "rule", v[0].Rule, "why", v[0].Text,
+		return s, reason.New(reason.RefusedInvariant, "what", state.DescribeCommand(e.Cmd), "rule", v[0].Rule, "why", v[0].Text,
 			"node", string(r.Self))
 	}
 	return next, reason.Reason{}

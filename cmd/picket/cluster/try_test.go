@@ -46,7 +46,7 @@ func TestTry(t *testing.T) {
 	if _, err := m.Try(entry(t, state.Raise{To: 7})); !errors.As(err, &no) || no.Why.Code != reason.RefusedOlder {
 		t.Errorf("a format that the node has not declared: %v", err)
 	}
-	m.Apply(6, 1, entry(t, state.NodeUp{Node: "node1", Boot: "b", Session: 9, Version: state.Declare("9.0.0")}))
+	m.Apply(6, 1, entry(t, state.NodeUp{Node: "node1", Boot: "b", Session: 9, Version: state.VersionWithFormat("9.0.0")}))
 	if _, err := m.Try(entry(t, state.Lapse{Group: "web"})); !errors.As(err, &no) || no.Why.Code != reason.RefusedNotFinal {
 		t.Errorf("a command that the version to which the node may go back does not know: %v", err)
 	}

@@ -60,7 +60,7 @@ func (r *clusterReader) alerts(f field) {
 	for _, it := range items {
 		for _, t := range r.alert(it) {
 			if r.cfg.Alert(t.ID) != nil {
-				r.fail(it, "remove one", "alerts lists the target %s twice", clip(state.HideTargets(t.ID)))
+				r.fail(it, "remove one", "alerts lists the target %s twice", clip(state.RedactTargets(t.ID)))
 				return
 			}
 			r.cfg.Alerts = append(r.cfg.Alerts, t)
@@ -281,17 +281,17 @@ func (r *clusterReader) server(f field, s string) string {
 func (r *clusterReader) mailTLS(f, tls field, m *state.AlertMail) {
 	host, port, _ := net.SplitHostPort(m.Server)
 	here := state.IsLoopback(host)
-	m.TLS = state.MailTLSMay
+	m.TLS = state.MailTLSOpportunistic
 	switch {
 	case here:
 		m.TLS = state.MailTLSNone
 	case port == "465":
-		m.TLS = state.MailTLSOnly
+		m.TLS = state.MailTLSImplicit
 	case m.User != "":
-		m.TLS = state.MailTLSMust
+		m.TLS = state.MailTLSRequired
 	}
 	if tls.key != nil {
-		known := []string{state.MailTLSNone, state.MailTLSMay, state.MailTLSMust, state.MailTLSOnly}
+		known := []string{state.MailTLSNone, state.MailTLSOpportunistic, state.MailTLSRequired, state.MailTLSImplicit}
 		s, ok := r.text(tls, "tls", alternatives(known))
 		if !ok {
 			return
@@ -302,13 +302,13 @@ func (r *clusterReader) mailTLS(f, tls field, m *state.AlertMail) {
 				"invalid tls mode '%s'", clip(s))
 			return
 		}
-		if m.TLS = s; m.User != "" && !here && (s == state.MailTLSNone || s == state.MailTLSMay) {
+		if m.TLS = s; m.User != "" && !here && (s == state.MailTLSNone || s == state.MailTLSOpportunistic) {
 			r.fail(tls.valueOrKey(), "write starttls or tls", "the password could be sent to %s unencrypted", clip(host))
 		}
 	}
 	if port == "0" {
 		port = map[bool]string{true: "587", false: "25"}[m.User != ""]
-		if m.TLS == state.MailTLSOnly {
+		if m.TLS == state.MailTLSImplicit {
 			port = "465"
 		}
 		m.Server = net.JoinHostPort(host, port)

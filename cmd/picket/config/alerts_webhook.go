@@ -30,7 +30,7 @@ var (
 // blotAddresses removes the path and the query of secret addresses from a line. What follows keeps its column.
 func blotAddresses(line string) string {
 	return hookAddress.ReplaceAllStringFunc(line, func(s string) string {
-		if !state.SecretAddress("https://"+s) && !chatFormat.MatchString(line) {
+		if !state.IsSecretURL("https://"+s) && !chatFormat.MatchString(line) {
 			return s
 		}
 		at := strings.IndexAny(s, "/?") + 1
@@ -85,8 +85,8 @@ func (r *clusterReader) webhook(f field) []state.AlertTarget {
 		r.fitsFormat(address, w)
 		r.checkSecrets(address, w)
 		name := w.URL + w.URLFile
-		if w.SecretURL() && !state.SecretAddress(w.URL) { // only its format tells, which is not in the id
-			name = state.HideAddress(w.URL)
+		if w.HasSecretURL() && !state.IsSecretURL(w.URL) { // only its format tells, which is not in the id
+			name = state.RedactURL(w.URL)
 		}
 		// All services of PagerDuty have one address.
 		return []state.AlertTarget{{ID: strings.TrimSpace("webhook:" + name + " " + w.RoutingKeyFile), Webhook: &w}}
@@ -120,7 +120,7 @@ func (r *clusterReader) fitsFormat(f field, w state.AlertWebhook) {
 		r.fail(f.valueOrKey(), "write a URL such as "+example, "%s does not accept alerts at this URL", w.Format)
 		return
 	}
-	seems := state.HookFormatAt(u.Hostname(), u.Path)
+	seems := state.DetectHookFormat(u.Hostname(), u.Path)
 	if seems != "" && seems != w.Format {
 		r.warn(f.valueOrKey(), "write 'webhook: {url: ..., format: "+seems+"}'", "this looks like a URL of %s, which accepts only its own format", seems)
 	}
@@ -132,15 +132,15 @@ func (r *clusterReader) checkSecrets(f field, w state.AlertWebhook) {
 	if u == nil {
 		return
 	}
-	if w.SecretURL() && (w.Format != state.HookNtfy || w.HeaderFile == "") { // a topic with a token is closed to others
+	if w.HasSecretURL() && (w.Format != state.HookNtfy || w.HeaderFile == "") { // a topic with a token is closed to others
 		r.warn(f.valueOrKey(), addressToFile, "everyone who can see the cluster configuration can post to this URL")
 	}
 	switch {
 	case u.Scheme == "https" || state.IsLoopback(u.Hostname()):
 	case w.HeaderFile != "" && !r.stored:
-		r.fail(f.valueOrKey(), state.EncryptedAddress, "the secret header would be sent to %s unencrypted", clip(u.Hostname()))
+		r.fail(f.valueOrKey(), state.PlaintextHeaderRemedy, "the secret header would be sent to %s unencrypted", clip(u.Hostname()))
 	case w.RoutingKeyFile != "":
-		r.warn(f.valueOrKey(), state.EncryptedAddress, "the routing key is sent to %s unencrypted", clip(u.Hostname()))
+		r.warn(f.valueOrKey(), state.PlaintextHeaderRemedy, "the routing key is sent to %s unencrypted", clip(u.Hostname()))
 	}
 }
 

@@ -429,8 +429,8 @@ func (r *clusterReader) quarantine(f field) *state.Limit {
 		return &state.Limit{}
 	}
 	n, d, ok := parseLimit(s)
-	if !ok || n < 1 || n > state.MaxQuarantine || d < time.Minute || d > 30*24*time.Hour {
-		r.fail(f.val, "write "+form, "quarantine is '%s', but must be 1 to %d fences within 1m to 720h", clip(s), state.MaxQuarantine)
+	if !ok || n < 1 || n > state.MaxQuarantineCount || d < time.Minute || d > 30*24*time.Hour {
+		r.fail(f.val, "write "+form, "quarantine is '%s', but must be 1 to %d fences within 1m to 720h", clip(s), state.MaxQuarantineCount)
 		return nil
 	}
 	return &state.Limit{Count: n, Window: d}

@@ -89,7 +89,7 @@ const maxNamedGroups = 4
 func (r *clusterReader) warnUnfenced() {
 	may := map[ids.Node][]string{}
 	for _, g := range r.cfg.Groups {
-		if _, lapses := g.Lapses(); lapses {
+		if _, lapses := g.ExpiresAfter(); lapses {
 			continue // nobody waits for the death of its owner
 		}
 		for _, n := range g.Nodes {
@@ -124,8 +124,8 @@ func (r *clusterReader) checkClaims() {
 				me := claimant{g.Name, res, c}
 				for _, u := range first[c.What] {
 					if what == "" && u.group != g.Name && (u.res.Filesystem == nil || res.Filesystem == nil) &&
-						c.Against(u.claim) {
-						other, what = u, state.Clash(res, u.res)
+						c.ConflictsWith(u.claim) {
+						other, what = u, state.ConflictingClaim(res, u.res)
 					}
 				}
 				first[c.What] = first[c.What].add(me)

@@ -44,9 +44,9 @@ func (r *clusterReader) connectivity(f field) {
 		case "interface":
 			c.Interface = r.interfaceName(k)
 		case "interval":
-			c.Interval = r.duration(k, "connectivity interval", DefaultPingInterval, state.MinPingEvery, state.MaxPingEvery)
+			c.Interval = r.duration(k, "connectivity interval", DefaultPingInterval, state.MinPingInterval, state.MaxPingInterval)
 		case "timeout":
-			c.Timeout = r.duration(k, "connectivity timeout", DefaultPingTimeout, 2*state.MinPingEvery, state.MaxPingTimeout)
+			c.Timeout = r.duration(k, "connectivity timeout", DefaultPingTimeout, 2*state.MinPingInterval, state.MaxPingTimeout)
 		case "damping":
 			c.Damping = r.duration(k, "connectivity damping", state.DefaultDamping, 0, state.MaxDamping)
 		}

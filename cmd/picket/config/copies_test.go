@@ -30,7 +30,7 @@ func TestCopiesAreRead(t *testing.T) {
 	}
 	c, warnings := meaning(t, copiesHead+"proof: expiry\n    "+groupOf(aFollow, "{systemd: redis, clone: true}", anAddress))
 	g := c.Group("web")
-	if _, lapses := g.Lapses(); !lapses || g.Resources[0].Copies != state.Followed || g.Resources[0].Monitor != minMonitor {
+	if _, lapses := g.ExpiresAfter(); !lapses || g.Resources[0].Copies != state.Followed || g.Resources[0].Monitor != minMonitor {
 		t.Errorf("%+v", g)
 	}
 	if len(warnings) != 1 || strings.Contains(warnings[0], "two nodes at once") {

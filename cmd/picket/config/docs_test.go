@@ -94,7 +94,7 @@ func TestTimingDocument(t *testing.T) {
 			fmt.Sprintf("%g s", p.Dead.Seconds()),
 			fmt.Sprintf("%g s", (p.Dead - 2*p.Interval).Seconds()),
 			fmt.Sprintf("%.1f s", bound.Seconds()),
-			fmt.Sprintf("%.1f s", lease.Lapse(p.AddressLife()).Seconds()),
+			fmt.Sprintf("%.1f s", lease.Lapse(p.AddressLifetime()).Seconds()),
 		}
 		if got := guide[name]; len(got) == 0 || !slices.Equal(got[1:], want) {
 			t.Errorf("docs/timing.md says of %s %v, the code %v", name, got, want)

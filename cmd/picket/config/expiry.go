@@ -30,7 +30,7 @@ func (r *clusterReader) applyExpiry() {
 	for i := range r.cfg.Groups {
 		g := &r.cfg.Groups[i]
 		at := r.places["proof/"+string(g.Name)]
-		if _, lapses := g.Lapses(); at == nil || lapses { // clones alone need no proof
+		if _, lapses := g.ExpiresAfter(); at == nil || lapses { // clones alone need no proof
 			continue
 		}
 		reserved := slices.ContainsFunc(g.Resources, func(res state.ResourceConfig) bool {
@@ -42,17 +42,17 @@ func (r *clusterReader) applyExpiry() {
 		for j := range g.Resources {
 			res := &g.Resources[j]
 			switch {
-			case res.Everywhere():
+			case res.RunsEverywhere():
 			case res.Copies == state.Promoted:
 				r.fail(at, "remove the line, because the old primary must be fenced",
 					"group %s has 'proof: expiry', but %s must never be a primary on two nodes", g.Name, res.ID)
 			case res.IP != nil:
 				ip := *res.IP
-				ip.Lifetime = r.cfg.Timing.AddressLife()
+				ip.Lifetime = r.cfg.Timing.AddressLifetime()
 				res.IP, lasting = &ip, lasting+1
 			case res.Filesystem != nil && res.Filesystem.Reserve:
 				fs := *res.Filesystem
-				fs.ReserveLife = r.cfg.Timing.AddressLife()
+				fs.ReserveLife = r.cfg.Timing.AddressLifetime()
 				res.Filesystem, lasting = &fs, lasting+1
 			case res.Filesystem != nil || isDisk(res) || !reserved && holdsData(res):
 				r.refuseTwice(g.Name, res)
@@ -71,7 +71,7 @@ func (r *clusterReader) applyExpiry() {
 		}
 		r.warn(at, "",
 			"group %s has 'proof: expiry', so a paused virtual machine keeps the group's virtual IPs for up to %s after it resumes%s",
-			g.Name, r.cfg.Timing.AddressLife(), mayRunTwice(twice, data, reserved))
+			g.Name, r.cfg.Timing.AddressLifetime(), mayRunTwice(twice, data, reserved))
 		r.warnOfLease(g.Name)
 	}
 }
@@ -79,9 +79,9 @@ func (r *clusterReader) applyExpiry() {
 // warnOfLease says that a long lease does not keep addresses that expire.
 func (r *clusterReader) warnOfLease(g ids.Group) {
 	t := r.cfg.Timing
-	if at := r.timingPlaces["lease"]; at != nil && t.Lease > 2*t.AddressLife() {
+	if at := r.timingPlaces["lease"]; at != nil && t.Lease > 2*t.AddressLifetime() {
 		r.warn(at, "to keep them longer, increase 'grant_latency' under 'timing', which delays failover by the same amount",
-			"the lease is %s, but without quorum the virtual IPs of group %s expire after %s", t.Lease, g, t.AddressLife())
+			"the lease is %s, but without quorum the virtual IPs of group %s expire after %s", t.Lease, g, t.AddressLifetime())
 	}
 }
 

@@ -50,11 +50,11 @@ func TestProofByReservation(t *testing.T) {
 			continue
 		}
 		g := got.Config.Groups[0]
-		life, lapses := g.Lapses()
-		if lapses != c.proof || c.proof && life != got.Config.Timing.AddressLife() {
+		life, lapses := g.ExpiresAfter()
+		if lapses != c.proof || c.proof && life != got.Config.Timing.AddressLifetime() {
 			t.Errorf("%s: it lapses after %v: %v", c.name, life, lapses)
 		}
-		if format, _ := state.Needs(&got.Config); format < 6 {
+		if format, _ := state.RequiredFormat(&got.Config); format < 6 {
 			t.Errorf("%s: it belongs to format %d", c.name, format)
 		}
 	}

@@ -90,10 +90,10 @@ var limits = []struct {
 	{"can run at a time, from 1 to %d.", MaxGroups, "node", func(n int) string {
 		return fmt.Sprintf("max_groups: %d", n)
 	}},
-	{"up to %d deep checks", state.MaxDeep, "resource", func(n int) string {
+	{"up to %d deep checks", state.MaxDeepMonitors, "resource", func(n int) string {
 		return "- {ocf: 'heartbeat:x', monitor: {depth: [" + list(n, "{depth: #}") + "]}}"
 	}},
-	{"`OCF_CHECK_LEVEL`, from 1 to %d.", state.MaxDepth, "resource", func(n int) string {
+	{"`OCF_CHECK_LEVEL`, from 1 to %d.", state.MaxMonitorDepth, "resource", func(n int) string {
 		return fmt.Sprintf("- {ocf: 'heartbeat:x', monitor: {depth: [{depth: %d}]}}", n)
 	}},
 	{"N can be 0 to %d,", state.MaxRestarts, "group", func(n int) string {
@@ -102,7 +102,7 @@ var limits = []struct {
 	{"TIME can be 1s to %dh", int(state.MaxRestartWindow / time.Hour), "group", func(n int) string {
 		return fmt.Sprintf("restarts: 1 in %dh", n)
 	}},
-	{"N can be 1 to %d, and TIME can be 1m", state.MaxQuarantine, "top", func(n int) string {
+	{"N can be 1 to %d, and TIME can be 1m", state.MaxQuarantineCount, "top", func(n int) string {
 		return fmt.Sprintf("quarantine: %d in 1h", n)
 	}},
 	{"TIME can be 1m to %dh", 720, "top", func(n int) string { return fmt.Sprintf("quarantine: 1 in %dh", n) }},
@@ -112,7 +112,7 @@ var limits = []struct {
 	{"with up to %d addresses", state.MaxPingAddrs, "top", func(n int) string {
 		return "connectivity: {ping: [{name: gw, any: [" + list(n, "10.9.9.#") + "]}]}"
 	}},
-	{"pings to one address, from 50ms to %ds", int(state.MaxPingEvery / time.Second), "top", func(n int) string {
+	{"pings to one address, from 50ms to %ds", int(state.MaxPingInterval / time.Second), "top", func(n int) string {
 		return fmt.Sprintf("connectivity: {ping: 10.9.9.9, interval: %ds, timeout: 1m}", n)
 	}},
 	{"at least twice `interval`, and at most %dm", int(state.MaxPingTimeout / time.Minute), "top", func(n int) string {

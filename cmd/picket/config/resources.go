@@ -103,7 +103,7 @@ func (r *clusterReader) resource(what string, n ast.Node) (state.ResourceConfig,
 		if !e.Bad() && clone != nil {
 			r.clone(*clone, &res)
 		}
-		if !e.Bad() && res.Everywhere() {
+		if !e.Bad() && res.RunsEverywhere() {
 			r.refuseIdleKeys(fields, &res)
 		}
 	case len(r.errs)+r.more == before:
@@ -250,7 +250,7 @@ func (r *clusterReader) depths(what string, f field) []state.DeepMonitor {
 			}
 			switch k.name {
 			case "depth":
-				d.Depth = r.integer(k, "depth of "+what, 1, state.MaxDepth)
+				d.Depth = r.integer(k, "depth of "+what, 1, state.MaxMonitorDepth)
 			case "interval":
 				d.Interval = r.duration(k, "interval of a deep check in the "+what, time.Minute, 200*time.Millisecond, time.Hour)
 			case "timeout":
@@ -266,8 +266,8 @@ func (r *clusterReader) depths(what string, f field) []state.DeepMonitor {
 		}
 		out = append(out, d)
 	}
-	if len(out) > state.MaxDeep {
-		r.fail(f.key, "", "%s has %d deep checks, but the maximum is %d", what, len(out), state.MaxDeep)
+	if len(out) > state.MaxDeepMonitors {
+		r.fail(f.key, "", "%s has %d deep checks, but the maximum is %d", what, len(out), state.MaxDeepMonitors)
 	}
 	sort.SliceStable(out, func(i, j int) bool { return out[i].Depth < out[j].Depth })
 	return out

@@ -49,7 +49,7 @@ func SecretsOf(text string) (s Secrets) {
 			}
 		}
 		for _, t := range c.Config.Alerts {
-			if t.Webhook != nil && t.Webhook.SecretURL() {
+			if t.Webhook != nil && t.Webhook.HasSecretURL() {
 				s.Values = append(s.Values, SecretValue{Keys: []string{"alerts", "webhook"}, Text: t.Webhook.URL, Address: true})
 			}
 		}
@@ -93,7 +93,7 @@ func (s *Secrets) scalar(n ast.Node, keys []string, text string) {
 		s.Files = append(s.Files, text)
 	case redact.IsSecret(name, text):
 		s.Values = append(s.Values, SecretValue{Keys: keys, Text: text, at: n})
-	case state.SecretAddress(text):
+	case state.IsSecretURL(text):
 		s.Values = append(s.Values, SecretValue{Keys: keys, Text: text, Address: true, at: n})
 	default:
 		found, files := redact.Shapes(text)

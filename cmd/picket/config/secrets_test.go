@@ -77,8 +77,8 @@ func TestSecretAddresses(t *testing.T) {
 			t.Errorf("%s: %s", address, said)
 		}
 		_, twice := ParseCluster("c.yaml", []byte(framed("top", "alerts:"+entry+entry)))
-		shown := state.HideTargets(c.Config.Alerts[0].ID)
-		if twice == nil || strings.Contains(said+shown+twice.Error(), "canary") == secret || state.HideTargets(shown) != shown {
+		shown := state.RedactTargets(c.Config.Alerts[0].ID)
+		if twice == nil || strings.Contains(said+shown+twice.Error(), "canary") == secret || state.RedactTargets(shown) != shown {
 			t.Errorf("%s: %s: %v", address, shown, twice)
 		}
 	}

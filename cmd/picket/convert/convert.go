@@ -88,7 +88,7 @@ func (p Ping) IsSingleHost() bool { return len(p.Addrs) == 1 && p.Name == p.Addr
 func Pingable(a netip.Addr) bool {
 	return state.CheckConnectivity(&state.Connectivity{
 		Targets:  []state.PingTarget{{Name: a.String(), Addrs: []netip.Addr{a}}},
-		Interval: state.MinPingEvery,
+		Interval: state.MinPingInterval,
 		Timeout:  state.MaxPingTimeout,
 	}) == nil
 }

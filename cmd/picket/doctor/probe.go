@@ -142,7 +142,7 @@ func serviceNICs(cl config.Cluster, self string) []ServiceNIC {
 func fenceFacts(cl config.Cluster, s control.Status) []FenceFacts {
 	owns, held := map[ids.Node]bool{}, map[ids.Node][]string{}
 	for _, g := range cl.Config.Groups {
-		_, expires := g.Lapses()
+		_, expires := g.ExpiresAfter()
 		for _, n := range g.Nodes {
 			if owns[n] = true; !expires {
 				held[n] = append(held[n], string(g.Name))

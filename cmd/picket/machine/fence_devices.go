@@ -343,7 +343,7 @@ func (d *FenceDevices) heardByAnyone(node ids.Node) func(context.Context) bool {
 	return func(ctx context.Context) bool {
 		s := d.o.State()
 		self := s.Node(d.o.Self)
-		if !s.Knows(8) || self == nil { // older versions do not know the question
+		if !s.FormatEnabled(8) || self == nil { // older versions do not know the question
 			return true
 		}
 		for i := range s.Fences {

@@ -49,7 +49,7 @@ func (d *FenceDevices) LogInEarly(node, leader ids.Node) {
 	s := d.o.State()
 	n, nc := s.Node(node), s.Config.Node(node)
 	if n == nil || nc == nil || len(nc.Fence) == 0 || s.Config.Timing.Warn > earlyWarn || n.Left || n.Maintenance ||
-		len(s.Owned(node, n.Up.Boot)) == 0 ||
+		len(s.OwnedGroups(node, n.Up.Boot)) == 0 ||
 		!mayLead(s, d.o.Self, node, leader) {
 		return
 	}

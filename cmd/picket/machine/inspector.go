@@ -48,7 +48,7 @@ func (e *Inspector) Running(ctx context.Context, c state.ResourceConfig) (bool, 
 	if !ok {
 		return false, fmt.Errorf("resource %s %w", c.ID, errUnknownKind)
 	}
-	if c.Everywhere() {
+	if c.RunsEverywhere() {
 		return false, nil // the owner has nothing that others have not
 	}
 	return k.Running(ctx, c, e.node())

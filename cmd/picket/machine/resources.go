@@ -297,7 +297,7 @@ func (r *Resources) mayRepair(x *instance) bool {
 // it out of picket's management.
 func stillOwned(s state.State, self ids.Node, start resources.Request) bool {
 	g := s.Group(start.Group)
-	return g != nil && g.Owner.Node == self && g.Epoch == start.Epoch && !s.HandsOff(g) &&
+	return g != nil && g.Owner.Node == self && g.Epoch == start.Epoch && !s.IsUnmanaged(g) &&
 		(g.Phase == state.PhaseGranted || g.Phase == state.PhaseStarted)
 }
 

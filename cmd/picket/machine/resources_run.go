@@ -43,7 +43,7 @@ func (r *Resources) RunResource(ctx context.Context, c state.ResourceConfig, req
 	default:
 		return info, onOneLine(check(ctx, x.resource, req.Depth))
 	}
-	if c.Everywhere() { // it neither comes nor goes with the group
+	if c.RunsEverywhere() { // it neither comes nor goes with the group
 		return info, run()
 	}
 	what := x.resource.Describe()

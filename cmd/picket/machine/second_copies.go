@@ -91,7 +91,7 @@ func (c *SecondCopies) Follow(ctx context.Context) error {
 // runs of it here is then a second copy.
 func runsElsewhere(s *state.State, self ids.Node, gc *state.GroupConfig) *state.Group {
 	g, n := s.Group(gc.Name), s.Node(self)
-	if g == nil || n == nil || n.Maintenance || g.Phase != state.PhaseStarted || g.Owner.Node == self || s.HandsOff(g) ||
+	if g == nil || n == nil || n.Maintenance || g.Phase != state.PhaseStarted || g.Owner.Node == self || s.IsUnmanaged(g) ||
 		!slices.Contains(gc.Nodes, self) {
 		return nil
 	}

@@ -117,7 +117,7 @@ func (d *WatchdogDrills) votes(v core.View, name ids.Node) bool {
 // mayDrill refuses the drill of a node that has no watchdog, or on which anything depends.
 func mayDrill(s state.State, name ids.Node) error {
 	x := s.Node(name)
-	if x != nil && x.Role != state.Witness && !x.Up.IsZero() && !x.Left && !s.IsCondemned(name, x.Up.Boot) &&
+	if x != nil && x.Role != state.Witness && !x.Up.IsZero() && !x.Left && !s.IsMarkedForFencing(name, x.Up.Boot) &&
 		x.Watchdog == nil {
 		return control.Refused(string(reason.WatchdogMissing),
 			fmt.Sprintf("%s has no watchdog to test", name),
@@ -144,12 +144,12 @@ func checkIdle(s state.State, name ids.Node) error {
 		return refuse(reason.NodeWitness, "", "%s is a witness node, which runs no groups and is never fenced", name)
 	case x.Up.IsZero() || x.Left:
 		return refuse(reason.NodeNotUp, "start picket on "+string(name)+": systemctl start picket", "%s is not online", name)
-	case s.IsCondemned(name, x.Up.Boot):
+	case s.IsMarkedForFencing(name, x.Up.Boot):
 		return refuse(reason.RefusedFenced, "", "%s is being fenced", name)
 	case !x.Standby:
 		return refuse(reason.RefusedOpen, "picket node standby "+string(name), "%s must be in standby, because the drill resets it", name)
 	}
-	if owned := s.Owned(name, x.Up.Boot); len(owned) > 0 {
+	if owned := s.OwnedGroups(name, x.Up.Boot); len(owned) > 0 {
 		return refuse(reason.RefusedOpen, "wait until the groups have moved; to check, run: picket status", "%s is still the active node for %s", name, strings.Join(ids.Strings(owned), ", "))
 	}
 	if g, last := plan.SoleInSyncReplica(&s, name); last != "" && !alone(s.Config.Group(g), name) {

@@ -177,8 +177,8 @@ func peersBut(s state.State, name string) []Peer {
 // that it cannot read. The programs of formats 1 and 7 send the same request, so under format 7 both are let in.
 func (d *Admission) readsLog(format int) error {
 	s := d.Cluster.State()
-	if s.Knows(8) && format < s.Format {
-		return fmt.Errorf("the version of picket on this machine is too old to read the cluster's Raft log: install version %s on this machine", s.Node(d.Cluster.Self()).Product())
+	if s.FormatEnabled(8) && format < s.Format {
+		return fmt.Errorf("the version of picket on this machine is too old to read the cluster's Raft log: install version %s on this machine", s.Node(d.Cluster.Self()).ProductVersion())
 	}
 	return nil
 }
@@ -236,7 +236,7 @@ func (d *Admission) foundOnce(ctx context.Context, f bootstrapRequest) error {
 		return err
 	}
 	s := d.Cluster.State()
-	if len(s.Nodes) == 0 && !s.Knows(state.Format) { // a new cluster has no version to go back to
+	if len(s.Nodes) == 0 && !s.FormatEnabled(state.Format) { // a new cluster has no version to go back to
 		if _, err := d.Cluster.Propose(ctx, state.Raise{To: state.Format}); err != nil {
 			return err
 		}

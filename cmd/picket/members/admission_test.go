@@ -68,8 +68,8 @@ func TestRefusalEndsToken(t *testing.T) {
 				t.Errorf("without a token: %v, and %v", err, c.Proposed())
 			}
 			clustertest.Refused(t, ask(secret), x.want)
-			if s := c.State(); len(s.OpenTokens(0)) != 0 != x.deposed {
-				t.Errorf("open are %v", s.OpenTokens(0))
+			if s := c.State(); len(s.UsableTokens(0)) != 0 != x.deposed {
+				t.Errorf("open are %v", s.UsableTokens(0))
 			}
 		})
 	}

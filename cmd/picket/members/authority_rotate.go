@@ -19,8 +19,8 @@ import (
 // that it is lost no sooner than the log is.
 func (a *Authority) Rotate(ctx context.Context, who string) (control.Answer, error) {
 	s := a.State()
-	if !s.Knows(8) {
-		return control.Answer{}, cluster.Refusal(s.TooNew("CA rotation", 8))
+	if !s.FormatEnabled(8) {
+		return control.Answer{}, cluster.Refusal(s.TooNewReason("CA rotation", 8))
 	}
 	ca, err := a.CA().Successor(s.CA.Generation+1, a.Now())
 	if err != nil {

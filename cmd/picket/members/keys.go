@@ -262,7 +262,7 @@ func (ks *Keys) rotateOn(ctx context.Context, s state.State, held func(context.C
 		switch {
 		case ok && (rep.Seals == cmd.ID || (cmd.Step == state.KeyUse && slices.Contains(rep.Opens, cmd.ID))):
 			cmd.Held = append(cmd.Held, x.Name)
-		case len(s.OwnedBoots(x.Name)) > 0:
+		case len(s.OwningBoots(x.Name)) > 0:
 			r.waits = append(r.waits, x.Name)
 		case !ok && (x.Up.IsZero() || x.Left || time.Since(r.began) > keyTimeout):
 		default:

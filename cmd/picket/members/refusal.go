@@ -27,7 +27,7 @@ func (d *Admission) refuse(ctx context.Context, code string, q request, why erro
 	d.Log.Warn("refused a join request", "code", reason.JoinRefused, "why", why)
 	msg, hash, s := why.Error(), pki.HashSecret(q.Secret), d.Cluster.State()
 	switch {
-	case !slices.ContainsFunc(s.OpenTokens(d.Now().UnixMilli()), func(t state.Token) bool { return t.Hash == hash }):
+	case !slices.ContainsFunc(s.UsableTokens(d.Now().UnixMilli()), func(t state.Token) bool { return t.Hash == hash }):
 	case errors.As(why, &notYet{}):
 		msg += "; the token is still valid"
 	default:
@@ -44,12 +44,12 @@ func (d *Admission) endToken(ctx context.Context, s state.State, hash, name stri
 	if ids.CheckName("node name", name) == nil {
 		by += " of " + name
 	}
-	if _, err := d.Cluster.Propose(ctx, s.EndToken(hash, by)); err != nil {
+	if _, err := d.Cluster.Propose(ctx, s.RevokeTokenCommand(hash, by)); err != nil {
 		d.Log.Warn("failed to revoke the token of a refused join request",
 			"code", reason.TokenNotRevoked, "token", state.TokenID(hash), "err", err)
 		return fmt.Sprintf("the token may still be valid: revoke it with picket token revoke %s, and create a new one with picket token create", state.TokenID(hash))
 	}
-	if !s.Knows(8) {
+	if !s.FormatEnabled(8) {
 		return "the token was revoked, although a leader that runs an older version would still accept it: create a new one with picket token create"
 	}
 	return "the token was revoked: create a new one with picket token create"
@@ -58,8 +58,8 @@ func (d *Admission) endToken(ctx context.Context, s state.State, hash, name stri
 // checkNotEnded refuses a token that somebody has ended. Before format 8 the log itself would take it.
 func checkNotEnded(s state.State, hash string) error {
 	for _, t := range s.Tokens {
-		if by, ended := s.TokenEndedBy(t); t.Hash == hash && t.Used == 0 && ended {
-			return cluster.Refusal(state.EndedToken(by))
+		if by, ended := s.TokenRevokedBy(t); t.Hash == hash && t.Used == 0 && ended {
+			return cluster.Refusal(state.RevokedTokenReason(by))
 		}
 	}
 	return nil

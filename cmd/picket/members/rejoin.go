@@ -105,7 +105,7 @@ func (d *Admission) checkReplaceable(ctx context.Context, s state.State, old *st
 	if old.Role != a.Role {
 		return fmt.Errorf("%s is a %s of this cluster: to replace it, join with --role %s", name, old.Role, old.Role)
 	}
-	if owned := s.OwnedBoots(old.Name); len(owned) > 0 ||
+	if owned := s.OwningBoots(old.Name); len(owned) > 0 ||
 		slices.ContainsFunc(s.Fences, func(f state.Fence) bool { return f.Open() && f.Target.Node == old.Name }) {
 		return notYet{fmt.Errorf("%s may still be running groups, because its previous system is not confirmed down (see picket status): power off this machine, run 'picket fence confirm %s' on another node, then power it on and join again", name, name)}
 	}
@@ -119,7 +119,7 @@ func (d *Admission) checkReplaceable(ctx context.Context, s state.State, old *st
 	switch {
 	case r.OK():
 		return nil
-	case s.PendingPower(old.Name): // that ends by itself
+	case s.HasPendingPowerOff(old.Name): // that ends by itself
 		return notYet{cluster.Refusal(r.Refused)}
 	}
 	return cluster.Refusal(r.Refused)

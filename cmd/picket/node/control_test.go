@@ -270,7 +270,7 @@ func standby(t *testing.T, y *yard) {
 	eventually(t, patience, "it moves away", func() bool {
 		s := y.leading().running().replica.State()
 		g := s.Group("web")
-		return g.Phase == state.PhaseStarted && g.Owner.Node != ids.Node(at.name) && len(s.Owned(ids.Node(at.name), at.boot)) == 0
+		return g.Phase == state.PhaseStarted && g.Owner.Node != ids.Node(at.name) && len(s.OwnedGroups(ids.Node(at.name), at.boot)) == 0
 	})
 	st, err := y.follower().cli.Status(t.Context())
 	if err != nil {

@@ -137,7 +137,7 @@ func TestForecastComesTrue(t *testing.T) {
 		}
 	}
 	proof := slices.IndexFunc(told.Steps, func(x control.Step) bool { return x.Kind == "proof" })
-	if f == nil || f.Evidence == nil || told.Steps[proof].Code != string(state.Proof(f).Code) || heirs["web"] == owner.name {
+	if f == nil || f.Evidence == nil || told.Steps[proof].Code != string(state.ConfirmationReason(f).Code) || heirs["web"] == owner.name {
 		t.Errorf("told %+v, and it was %+v", told.Steps, f)
 	}
 	eventually(t, patience, "the promise is of two nodes", func() bool {

@@ -19,7 +19,7 @@ func (n *Node) content() heartbeat.Beat {
 // word is what heartbeats say of raft. A leader of 0.1.0 takes the word of a follower for an answer to raft's own
 // heartbeats, and sends none: so nothing is said before every node has a later version.
 func (n *Node) word() (term uint64, leads bool) {
-	if s := n.replica.State(); !s.Knows(8) {
+	if s := n.replica.State(); !s.FormatEnabled(8) {
 		return 0, false
 	}
 	return n.raft.Word()

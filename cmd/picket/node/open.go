@@ -85,7 +85,7 @@ func (n *Node) openCore() error {
 			Boot:      n.host.Boot,
 			Session:   n.session,
 			UUID:      n.host.UUID,
-			Version:   state.Declare(Version),
+			Version:   state.VersionWithFormat(Version),
 			Links:     members.LinkAddrs(n.conf.Links),
 			Timing:    n.kept,
 			Now:       BootClock(),

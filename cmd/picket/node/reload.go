@@ -105,7 +105,7 @@ func (r *Reloader) Prepare(ctx context.Context) (control.Answer, error) {
 		return control.Answer{}, control.Refused(
 			"",
 			"cannot reload into the installed picket binary: it "+OlderThanLog+" and cannot read this cluster's Raft log, so a downgrade to it is not possible",
-			"install picket "+s.Oldest()+" or later; the current daemon keeps running",
+			"install picket "+s.OldestVersion()+" or later; the current daemon keeps running",
 		)
 	}
 	if errors.Is(err, ErrNoLauncher) {

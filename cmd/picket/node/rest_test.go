@@ -23,7 +23,7 @@ func TestNothingIsWrittenAtRest(t *testing.T) {
 	y.apply(y.file("prod", "web"))
 	y.runs("web")
 	y.settled(3)
-	eventually(t, patience, "the newest format is in force", func() bool { return y.agree().Knows(state.Format) })
+	eventually(t, patience, "the newest format is in force", func() bool { return y.agree().FormatEnabled(state.Format) })
 	files := func() map[string]string {
 		all := map[string]string{}
 		for _, b := range y.boxes {

@@ -207,7 +207,7 @@ func TestStrays(t *testing.T) {
 	// An address that nobody owns and that picket has set, left behind on a machine that joins in: the group is stopped first.
 	idle := y.boxes[0]
 	for _, b := range y.boxes {
-		if s := y.agree(); len(s.Owned(ids.Node(b.name), b.boot)) == 0 {
+		if s := y.agree(); len(s.OwnedGroups(ids.Node(b.name), b.boot)) == 0 {
 			idle = b
 		}
 	}

@@ -80,7 +80,7 @@ func apply(ctx context.Context, r *Operations, op control.Operation) (control.An
 		return a, nil
 	}
 	set := state.ConfigSet{Base: base, Config: c.Config, Operator: op.Operator, Summary: a.Changes}
-	if s.Knows(8) {
+	if s.FormatEnabled(8) {
 		set.Running = found.Running
 	}
 	if err := r.foresee(ctx, s, set, found, op.Force, &a); err != nil {
@@ -170,7 +170,7 @@ func addApplyWaits(a *control.Answer, o *outlook) {
 			continue
 		}
 		waits := o.untilSettled(g.Name)
-		if conf := o.then.State.Config.Group(g.Name); waits == nil && g.Epoch != 0 && o.then.State.HandsOff(&g) &&
+		if conf := o.then.State.Config.Group(g.Name); waits == nil && g.Epoch != 0 && o.then.State.IsUnmanaged(&g) &&
 			(!slices.Contains(conf.Nodes, g.Owner.Node) || !state.SameResources(g.Held, conf.Resources)) {
 			waits = o.groupWait(g.Name, "keeps running with its old configuration")
 		}

@@ -33,6 +33,6 @@ func rollback(ctx context.Context, r *Operations, op control.Operation) (control
 			fmt.Sprintf("the text of revision %d is no longer stored", op.Target), "apply your own copy of the file: picket apply FILE")
 	}
 	op.File, op.Text = fmt.Sprintf("revision %d", op.Target), old.Source
-	op.Operator = state.BackTo(op.Operator, op.Target)
+	op.Operator = state.RollbackOperator(op.Operator, op.Target)
 	return apply(ctx, r, op)
 }

@@ -43,7 +43,7 @@ func copiesLost(s control.Status, node string) (text string) {
 			case len(others) == 0:
 				text += fmt.Sprintf("\nIt has the ONLY UP-TO-DATE REPLICA of %s. Without it, %s can start only if you accept data loss.", c.Resource, g.Name)
 			default:
-				text += fmt.Sprintf("\nUntil it has caught up again, %s is up to date only on %s.", c.Resource, state.Names(others))
+				text += fmt.Sprintf("\nUntil it has caught up again, %s is up to date only on %s.", c.Resource, state.JoinNodes(others))
 			}
 		}
 	}
@@ -58,16 +58,16 @@ func copyChanges(s *state.State, c *state.Config) (out []string) {
 			switch fresh := missing(is[r.ID], was[r.ID]); {
 			case len(fresh) == 0:
 			case was[r.ID] != nil:
-				out = append(out, fmt.Sprintf("%s will be replicated to %s, which can take over once the initial copy is complete", r.ID, state.Names(fresh)))
+				out = append(out, fmt.Sprintf("%s will be replicated to %s, which can take over once the initial copy is complete", r.ID, state.JoinNodes(fresh)))
 			case len(fresh) > 1:
 				out = append(out, fmt.Sprintf("%s will be replicated between %s; nodes without its data receive a copy, and failover is not "+
-					"possible until one is complete (picket status shows the progress)", r.ID, state.Names(fresh)))
+					"possible until one is complete (picket status shows the progress)", r.ID, state.JoinNodes(fresh)))
 			}
 		}
 	}
 	for _, x := range s.Replicas {
 		if gone := missing(was[x.Resource], is[x.Resource]); len(gone) > 0 {
-			out = append(out, fmt.Sprintf("%s will be stopped on %s; its data remains there but is no longer updated", x.Resource, state.Names(gone)))
+			out = append(out, fmt.Sprintf("%s will be stopped on %s; its data remains there but is no longer updated", x.Resource, state.JoinNodes(gone)))
 		}
 	}
 	return out
@@ -81,10 +81,10 @@ func droppedCopies(s *state.State, c *state.Config) (out []string) {
 		switch nodes, g := is[x.Resource], s.GroupOf(x.Resource); {
 		case len(x.Complete) == 0:
 		case nodes == nil && len(x.Behind) > 0:
-			out = append(out, fmt.Sprintf("picket will no longer record that only %s has every write of %s, so make a note of it", state.Names(x.Complete), x.Resource))
+			out = append(out, fmt.Sprintf("picket will no longer record that only %s has every write of %s, so make a note of it", state.JoinNodes(x.Complete), x.Resource))
 		case nodes != nil && len(missing(x.Complete, nodes)) == len(x.Complete):
 			out = append(out, fmt.Sprintf("only %s has every write of %s, but the file omits that node, so %s would wait for it; %s",
-				state.Names(x.Complete), x.Resource, g, plan.KeepNodeListedAdvice(g, x.Complete[0])))
+				state.JoinNodes(x.Complete), x.Resource, g, plan.KeepNodeListedAdvice(g, x.Complete[0])))
 		}
 	}
 	return out

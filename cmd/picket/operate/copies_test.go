@@ -48,7 +48,7 @@ func withNodes(scene *statustest.Scene, nodes ...ids.Node) state.Config {
 // Nothing is given up while a node is up that has it all, and that node is not removed.
 func TestAcceptLoss(t *testing.T) {
 	scene := statustest.Replicated(t).CatchUp().FallBehind()
-	accept := control.Operation{Kind: "group-accept-loss", Group: "db", Node: "node2", Loss: scene.State.Replica(statustest.Data).Lacks("node2").Since}
+	accept := control.Operation{Kind: "group-accept-loss", Group: "db", Node: "node2", Loss: scene.State.Replica(statustest.Data).OutOfSyncRecord("node2").Since}
 	refused := func(op control.Operation, want string) {
 		t.Helper()
 		if got := refusal(t, scene, op); !strings.Contains(got, want) || got == "" {
@@ -76,7 +76,7 @@ func TestAcceptLoss(t *testing.T) {
 func TestAcceptLossOfBrokenCopy(t *testing.T) {
 	scene := statustest.Replicated(t).CatchUp().FallBehind().Release("db")
 	scene.Say(statustest.Data, state.Copy{Node: "node1", Is: state.CopyLost, Why: "its disk is gone"})
-	loss := scene.State.Replica(statustest.Data).Lacks("node2").Since
+	loss := scene.State.Replica(statustest.Data).OutOfSyncRecord("node2").Since
 	if got := refusal(t, scene, control.Operation{Kind: "group-accept-loss", Group: "db", Node: "node2", Loss: loss}); got != "" {
 		t.Error(got)
 	}
@@ -191,7 +191,7 @@ func TestResumeManagement(t *testing.T) {
 		t.Run(test.resume.Kind, func(t *testing.T) {
 			scene := statustest.Replicated(t).CatchUp()
 			primary := state.Primary{Group: "db", Resource: statustest.Data, Node: "node2"}
-			if got := refusal(t, scene.Do(test.pause), test.resume); got != "" || scene.State.LeavesAlone(primary) {
+			if got := refusal(t, scene.Do(test.pause), test.resume); got != "" || scene.State.IsPrimaryUnmanaged(primary) {
 				t.Fatalf("without a second primary, it has no effect: %s", got)
 			}
 			scene.Do(test.pause).Say(statustest.Data, state.Copy{Node: "node2", Is: state.CopyReady, Primary: true, After: scene.State.Group("db").Epoch})
@@ -199,7 +199,7 @@ func TestResumeManagement(t *testing.T) {
 				t.Errorf("the refusal is %q", got)
 			}
 			test.resume.Force = true
-			if got := refusal(t, scene, test.resume); got != "" || scene.State.LeavesAlone(primary) {
+			if got := refusal(t, scene, test.resume); got != "" || scene.State.IsPrimaryUnmanaged(primary) {
 				t.Errorf("with --force, it has no effect: %s", got)
 			}
 		})

@@ -64,15 +64,15 @@ var effects = []effect{
 	{kind: "group-unban", variant: "--node", perNode: true, holds: func(c cell) bool { return c.after.state.Group(web).Ban(c.node) == nil && c.settled(web) }},
 	{kind: "group-cleanup", holds: func(c cell) bool { return c.after.state.Group(web).Halted == "" && c.settled(web) }},
 	{kind: "group-unmanage", holds: func(c cell) bool { return c.after.state.Group(web).Unmanaged && c.leftAlone(web) }},
-	{kind: "group-manage", holds: func(c cell) bool { return !c.after.state.HandsOff(c.after.state.Group(web)) && c.settled(web) }},
+	{kind: "group-manage", holds: func(c cell) bool { return !c.after.state.IsUnmanaged(c.after.state.Group(web)) && c.settled(web) }},
 	{kind: "group-accept-loss", perNode: true,
 		fill: func(op *control.Operation, w *world) {
-			if r, behind := w.state.Lacks(w.state.Config.Group(web), ids.Node(op.Node)); behind != nil {
-				op.Loss, _ = w.state.Loss(r, behind.Node)
+			if r, behind := w.state.MissingWrites(w.state.Config.Group(web), ids.Node(op.Node)); behind != nil {
+				op.Loss, _ = w.state.DataLoss(r, behind.Node)
 			}
 		},
 		holds: func(c cell) bool {
-			_, behind := c.after.state.Lacks(c.after.state.Config.Group(web), c.node)
+			_, behind := c.after.state.MissingWrites(c.after.state.Config.Group(web), c.node)
 			return behind == nil && c.settled(web)
 		}},
 
@@ -100,18 +100,18 @@ var effects = []effect{
 		holds: func(c cell) bool {
 			was, conf, g := c.before.state.Config.Group(web), c.after.state.Config.Group(web), c.after.state.Group(web)
 			return c.applied() && (reflect.DeepEqual(was, conf) ||
-				c.settled(web) && (g.Epoch == 0 || state.SameResources(g.Held, conf.Resources) && !c.after.state.HandsOff(g)))
+				c.settled(web) && (g.Epoch == 0 || state.SameResources(g.Held, conf.Resources) && !c.after.state.IsUnmanaged(g)))
 		}},
 	{kind: Apply, variant: "removing all groups",
 		fill:  func(op *control.Operation, _ *world) { op.Text = strings.TrimSuffix(clusterText(""), "groups:\n") },
 		holds: func(c cell) bool { return c.applied() && len(c.after.state.Groups) == 0 }},
 	{kind: Rollback, fill: func(op *control.Operation, w *world) { op.Target = w.state.History[0].Revision },
 		holds: func(c cell) bool { return c.after.state.Config.Source == c.before.state.History[0].Source }},
-	{kind: "token-create", holds: func(c cell) bool { return len(c.after.state.OpenTokens(time.Now().UnixMilli())) == 2 }},
+	{kind: "token-create", holds: func(c cell) bool { return len(c.after.state.UsableTokens(time.Now().UnixMilli())) == 2 }},
 	{kind: "token-revoke", fill: func(op *control.Operation, _ *world) { op.Text = state.TokenID(openToken) },
-		holds: func(c cell) bool { return len(c.after.state.OpenTokens(time.Now().UnixMilli())) == 0 }},
+		holds: func(c cell) bool { return len(c.after.state.UsableTokens(time.Now().UnixMilli())) == 0 }},
 	{kind: finalizeKind, fill: func(_ *control.Operation, w *world) { w.state.Format-- },
-		holds: func(c cell) bool { return c.after.state.Knows(state.Format) }},
+		holds: func(c cell) bool { return c.after.state.FormatEnabled(state.Format) }},
 
 	// Packages members, logins, machine, replicas and core carry these out, and test them.
 	{kind: "key-rotate"},
@@ -132,7 +132,7 @@ func runsOnNode(c cell) bool { return c.after.runsOn(web) == c.node }
 func removedNode(c cell) bool { return c.after.state.Node(c.node) == nil }
 
 func fenced(c cell) bool {
-	return c.after.state.IsCondemned(c.node, c.before.state.Node(c.node).Up.Boot) && !c.after.beingFenced(c.node) && c.all(c.movedOff)
+	return c.after.state.IsMarkedForFencing(c.node, c.before.state.Node(c.node).Up.Boot) && !c.after.beingFenced(c.node) && c.all(c.movedOff)
 }
 
 // available reports whether the planner would give a new group to the node. A witness only has to lose its modes.
@@ -171,7 +171,7 @@ func (c cell) movedOff(name ids.Group) bool {
 // leftAlone reports whether picket has neither started nor stopped a group, and does not fence its owner.
 func (c cell) leftAlone(name ids.Group) bool {
 	was, is := c.before.state.Group(name), c.after.state.Group(name)
-	return is.Epoch == was.Epoch && !c.after.state.IsCondemned(is.Owner.Node, is.Owner.Boot)
+	return is.Epoch == was.Epoch && !c.after.state.IsMarkedForFencing(is.Owner.Node, is.Owner.Boot)
 }
 
 // all reports whether a condition holds for every group that the node owned before the operation.

@@ -92,7 +92,7 @@ func (w *world) boot(n ids.Node, announced bool) {
 	w.set(n, func(m *machine) { m.boot, m.unreachable = boot, false })
 	if announced {
 		uuid := "8f3a5c1e-0d2b-4e6f-9a7c-00000000000" + string(n[len(n)-1:])
-		w.do(state.NodeUp{Node: n, Boot: boot, Session: 1, UUID: uuid, Version: state.Declare("1")})
+		w.do(state.NodeUp{Node: n, Boot: boot, Session: 1, UUID: uuid, Version: state.VersionWithFormat("1")})
 	}
 }
 
@@ -237,7 +237,7 @@ func (w *world) reportReplicas() {
 // serves reports whether the boot that owns a group is alive and may act.
 func (w *world) serves(g *state.Group) bool {
 	m := w.machines[g.Owner.Node]
-	return g.Epoch != 0 && !m.unreachable && m.boot == g.Owner.Boot && !w.state.IsCondemned(g.Owner.Node, g.Owner.Boot)
+	return g.Epoch != 0 && !m.unreachable && m.boot == g.Owner.Boot && !w.state.IsMarkedForFencing(g.Owner.Node, g.Owner.Boot)
 }
 
 func (w *world) runOwners() {
@@ -246,7 +246,7 @@ func (w *world) runOwners() {
 		case !w.serves(&g):
 		case g.Phase == state.PhaseRevoked && !m.stopHangs:
 			w.try(state.Released{Group: g.Name, Inc: g.Owner, Epoch: g.Epoch, Why: g.Why})
-		case w.state.HandsOff(&g):
+		case w.state.IsUnmanaged(&g):
 		case g.Phase == state.PhaseGranted && g.Name == web && m.lacksFiles:
 			w.try(state.StartFailed{Group: g.Name, Inc: g.Owner, Epoch: g.Epoch, At: g.HeldAt, Why: "a file is missing"})
 		case g.Phase == state.PhaseGranted:

@@ -78,7 +78,7 @@ func questions(c, old state.Config, nodes []state.Node, all bool) map[ids.Node]q
 	out := map[ids.Node]question{}
 	for _, g := range c.Groups {
 		was := mayRun(old, g.Name)
-		if c.StoppedFor(g.Name) != "" {
+		if c.StartDisabledBy(g.Name) != "" {
 			was = old.Group(g.Name)
 		}
 		for _, r := range g.Resources {
@@ -128,7 +128,7 @@ func questions(c, old state.Config, nodes []state.Node, all bool) map[ids.Node]q
 // mayRun is a group of a configuration, unless that keeps it stopped: nothing was demanded of such a group, so it counts
 // as new when it is to run.
 func mayRun(c state.Config, g ids.Group) *state.GroupConfig {
-	if c.StoppedFor(g) != "" {
+	if c.StartDisabledBy(g) != "" {
 		return nil
 	}
 	return c.Group(g)
@@ -328,7 +328,7 @@ func broughtBy(c *state.Config, g state.GroupConfig, i int, o resources.Obstacle
 	if !o.Absent {
 		return ""
 	}
-	for gc := range c.Needed(g.Name) {
+	for gc := range c.GroupAndDependencies(g.Name) {
 		before := gc.Resources
 		if gc.Name == g.Name {
 			if g.Parallel {

@@ -107,7 +107,7 @@ func (r *Examiner) told(_ context.Context, c cluster.Call) ([]byte, error) {
 func (e nodeAnswers) cannot(c state.Config) []plan.StartBlocker {
 	var out []plan.StartBlocker
 	for _, g := range c.Groups {
-		if c.StoppedFor(g.Name) != "" {
+		if c.StartDisabledBy(g.Name) != "" {
 			continue
 		}
 		for i, r := range g.Resources {

@@ -36,7 +36,7 @@ func (e nodeAnswers) judgeAlerts(c config.Cluster, v *verdict) {
 			if at.Text = onNodes(by[text]) + ": " + text; !slices.Contains(v.warnings, at.Head()) {
 				v.warnings = append(v.warnings, at.Head())
 			}
-			if text == state.HeaderInClear {
+			if text == state.PlaintextHeaderWarning {
 				v.impossible = append(v.impossible, at.Head())
 			}
 		}

@@ -19,12 +19,12 @@ func neverStarted(c state.Config, s state.State) map[ids.Group][]state.ResourceC
 	out, kept := map[ids.Group][]state.ResourceConfig{}, s.Reserved()
 	for _, gc := range c.Groups {
 		was, g := s.Config.Group(gc.Name), s.Group(gc.Name)
-		if g != nil && g.Epoch == 0 && s.Config.StoppedFor(gc.Name) != "" && c.StoppedFor(gc.Name) == "" {
+		if g != nil && g.Epoch == 0 && s.Config.StartDisabledBy(gc.Name) != "" && c.StartDisabledBy(gc.Name) == "" {
 			was = nil // somebody may have started it by hand while the file kept it stopped
 		}
 		for _, r := range gc.Resources {
 			ran := was != nil && was.Resource(r.ID) != nil && g != nil && g.LastEpoch != 0
-			why := kept.Keeps(&s, gc.Name, &r)
+			why := kept.ConflictReason(&s, gc.Name, &r)
 			if !ran && why.IsZero() && kinds.Single(r) {
 				out[gc.Name] = append(out[gc.Name], r)
 			}
@@ -69,7 +69,7 @@ func (e nodeAnswers) running(c config.Cluster, s state.State, unknown map[ids.Gr
 		if g := s.Group(gc.Name); g != nil {
 			owner = g.Owner.Node
 		}
-		if c.Config.StoppedFor(gc.Name) != "" {
+		if c.Config.StartDisabledBy(gc.Name) != "" {
 			for _, x := range e.sites(gc, list) {
 				d := c.AtResource(ids.Resource(x.what[0]))
 				d.Text = fmt.Sprintf("group %s is configured to stay stopped, but %s is running on %s", gc.Name, strings.Join(x.what, ", "), x.node)

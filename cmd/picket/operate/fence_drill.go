@@ -40,8 +40,8 @@ func drillDevice(ctx context.Context, r *Operations, op control.Operation) (cont
 		return control.Answer{}, cluster.Refusal(reason.New(reason.RefusedUnknown, "what", "node", "name", op.Node))
 	case nc == nil || nc.Device(op.Device) == nil:
 		return control.Answer{}, cluster.Refusal(reason.New(reason.RefusedUnknown, "what", "fence device", "name", op.Device+" of "+op.Node))
-	case !s.Knows(7):
-		return control.Answer{}, cluster.Refusal(s.TooNew("a drill of a fence device", 7))
+	case !s.FormatEnabled(7):
+		return control.Answer{}, cluster.Refusal(s.TooNewReason("a drill of a fence device", 7))
 	}
 	if err := r.refuseInShadow("the drill of a fence device"); err != nil {
 		return control.Answer{}, err

@@ -58,7 +58,7 @@ func acceptLoss(ctx context.Context, r *Operations, op control.Operation) (contr
 	}
 	s, name, node := r.State(), ids.Group(op.Group), ids.Node(op.Node)
 	if g := s.Config.Group(name); g != nil && slices.Contains(g.Nodes, node) {
-		_, lacks := s.Lacks(g, node)
+		_, lacks := s.MissingWrites(g, node)
 		for _, n := range v.Plan.Nodes {
 			if lacks != nil && n.State == "online" && plan.HasUsableReplicas(&s, g, n.Name) {
 				return control.Answer{}, needless(v.Plan, s.Group(name), g, n.Name)

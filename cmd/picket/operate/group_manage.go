@@ -49,7 +49,7 @@ func (r *Operations) resumeManagement(ctx context.Context, op control.Operation,
 	before := r.State()
 	after, _ := state.Apply(before, before.Index+1, state.Entry{Cmd: cmd})
 	for _, p := range before.UnexpectedPrimaries() {
-		if !op.Force && before.LeavesAlone(p) && !after.LeavesAlone(p) {
+		if !op.Force && before.IsPrimaryUnmanaged(p) && !after.IsPrimaryUnmanaged(p) {
 			why := p.Reason(reason.PrimaryByHand)
 			return control.Answer{}, control.Refused(string(why.Code), why.Text(), why.Action()+"; to demote it now, add --force")
 		}

@@ -72,7 +72,7 @@ func staysOn(s *state.State, p plan.Plan, g *state.Group, n ids.Node) bool {
 	switch {
 	case conf == nil || g.Owner.Node != n || g.Phase == state.PhaseRevoked || view.State == "held":
 		return false
-	case s.HandsOff(g):
+	case s.IsUnmanaged(g):
 		return true
 	case g.Stopped || view.Reason.Code == reason.WaitsForAfterStop || slices.ContainsFunc(p.Ops, revokes):
 		return false
@@ -88,7 +88,7 @@ func move(ctx context.Context, r *Operations, op control.Operation) (control.Ans
 	if g == nil {
 		return control.Answer{}, cluster.Refusal(reason.New(reason.RefusedUnknown, "what", "group", "name", op.Group))
 	}
-	if res := s.MayRun(g.Name); !res.OK() {
+	if res := s.CheckStartAllowed(g.Name); !res.OK() {
 		return control.Answer{}, cluster.Refusal(res.Refused)
 	}
 	v, err := r.View(ctx)
@@ -120,7 +120,7 @@ func move(ctx context.Context, r *Operations, op control.Operation) (control.Ans
 	}
 	a, err := r.commitMove(ctx, op)
 	// Before format 8, the state machine drops a move to the node that is stopping the group, but keeps it after the release.
-	if err != nil && !s.Knows(8) && g.Owner.Node == to && r.awaitRelease(ctx, g) {
+	if err != nil && !s.FormatEnabled(8) && g.Owner.Node == to && r.awaitRelease(ctx, g) {
 		return r.commitMove(ctx, op)
 	}
 	return a, err

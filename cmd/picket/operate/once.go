@@ -24,8 +24,8 @@ func (r *Operations) once(ctx context.Context, op control.Operation) (control.An
 		return r.orDone(op, *first, nil)
 	}
 	defer r.repeats.end(op.ID)
-	if s := r.State(); s.DoneAt(op.ID) != 0 {
-		return doneAlready(op, s.DoneAt(op.ID)), nil
+	if s := r.State(); s.IndexOfCommand(op.ID) != 0 {
+		return doneAlready(op, s.IndexOfCommand(op.ID)), nil
 	}
 	a, err := r.run(ctx, op)
 	if a, err = r.orDone(op, a, err); err == nil {
@@ -47,7 +47,7 @@ func identity(op control.Operation) string {
 // committed meanwhile, and be the very reason for a refusal.
 func (r *Operations) orDone(op control.Operation, a control.Answer, err error) (control.Answer, error) {
 	s := r.State()
-	if at := s.DoneAt(op.ID); at != 0 && (err != nil || a.Index != at) {
+	if at := s.IndexOfCommand(op.ID); at != 0 && (err != nil || a.Index != at) {
 		return doneAlready(op, at), nil
 	}
 	return a, err

@@ -84,7 +84,7 @@ func displacedToken(s state.State, now time.Time) []string {
 		return nil
 	}
 	t := s.Tokens[0]
-	if !slices.Contains(s.OpenTokens(now.UnixMilli()), t) {
+	if !slices.Contains(s.UsableTokens(now.UnixMilli()), t) {
 		return nil
 	}
 	return []string{

@@ -23,7 +23,7 @@ var tokenList = Verb{
 	Run: func(_ context.Context, r *Operations, _ control.Operation) (control.Answer, error) {
 		s := r.State()
 		var a control.Answer
-		for _, t := range s.OpenTokens(time.Now().UnixMilli()) {
+		for _, t := range s.UsableTokens(time.Now().UnixMilli()) {
 			a.Tokens = append(a.Tokens, control.Token{ID: state.TokenID(t.Hash), By: t.By, Expires: time.UnixMilli(t.Expires).UTC()})
 		}
 		a.Text = fmt.Sprintf("valid join tokens: %d", len(a.Tokens))
@@ -55,12 +55,12 @@ func revokeToken(ctx context.Context, r *Operations, op control.Operation) (cont
 		return control.Answer{}, control.Refused("", fmt.Sprintf("join token %s was already used by %s and cannot be used again", op.Text, t.UsedBy),
 			"if you do not recognize that node, run: picket node remove "+string(t.UsedBy))
 	}
-	i, err := r.ProposeOnce(ctx, op.ID, s.EndToken(t.Hash, operatorName(op)))
+	i, err := r.ProposeOnce(ctx, op.ID, s.RevokeTokenCommand(t.Hash, operatorName(op)))
 	if err != nil {
 		return control.Answer{}, err
 	}
 	a := control.Answer{Text: "join token " + op.Text + " is revoked", Index: i}
-	if !s.Knows(8) {
+	if !s.FormatEnabled(8) {
 		a.Warnings = []string{"the upgrade is not finalized; if a node with an older version becomes the leader, it accepts the token until " +
 			time.UnixMilli(t.Expires).UTC().Format(time.RFC3339)}
 	}

@@ -49,21 +49,21 @@ func CheckFinalized(a control.Answer, op control.Operation, who string) error {
 
 func finalize(ctx context.Context, r *Operations, op control.Operation) (control.Answer, error) {
 	s := r.State()
-	if s.Knows(state.Format) {
+	if s.FormatEnabled(state.Format) {
 		return control.Answer{Text: fmt.Sprintf(nothingToFinalize+formatNote, state.Format)}, nil
 	}
-	if older := s.Older(state.Format); older != "" {
+	if older := s.DescribeOlderNodes(state.Format); older != "" {
 		return control.Answer{}, control.Refused(string(reason.RefusedOlder), "not every node runs the new version: "+older,
 			"upgrade picket on those nodes, or start it if it has never run there; if a node is gone permanently, run: picket node remove NODE")
 	}
 	i, err := r.raise(ctx, state.Format, op)
-	return control.Answer{Index: i, Text: "the upgrade is finalized; you can no longer downgrade to picket " + s.Oldest()}, err
+	return control.Answer{Index: i, Text: "the upgrade is finalized; you can no longer downgrade to picket " + s.OldestVersion()}, err
 }
 
 // raise puts a format in force. It does not matter whether somebody else was faster.
 func (r *Operations) raise(ctx context.Context, format int, op control.Operation) (uint64, error) {
 	i, err := r.Propose(ctx, state.Raise{To: format})
-	if s := r.State(); err != nil && s.Knows(format) {
+	if s := r.State(); err != nil && s.FormatEnabled(format) {
 		return s.Index, nil
 	}
 	if err == nil { // the entry has no room for a name: 0.1.0 reads it, too
@@ -79,16 +79,16 @@ const unasked = 7
 // withFormat returns the state with the format that a configuration needs, and what it costs to put that in force; ""
 // where it is in force.
 func withFormat(s state.State, c *state.Config) (then state.State, closes string, err error) {
-	format, what := state.Needs(c)
-	if s.Knows(format) {
+	format, what := state.RequiredFormat(c)
+	if s.FormatEnabled(format) {
 		return s, "", nil
 	}
 	if format <= unasked {
 		if then, res := state.Apply(s, s.Index+1, state.Entry{Cmd: state.Raise{To: format}}); res.OK() {
 			return then, fmt.Sprintf("a downgrade to picket %s, which does not support %s; you can still downgrade to %s",
-				s.Oldest(), what, then.Oldest()), nil
+				s.OldestVersion(), what, then.OldestVersion()), nil
 		}
 	}
-	why := s.TooNew(what, format)
+	why := s.TooNewReason(what, format)
 	return s, "", control.Refused(string(reason.RefusedConfig), why.Text(), why.Action()+"; or remove that setting from the file until then")
 }

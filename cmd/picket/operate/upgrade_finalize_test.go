@@ -17,7 +17,7 @@ import (
 func upgrading(format int, other string) state.State {
 	return state.State{
 		Format: format,
-		Nodes:  []state.Node{{Name: "node1", Version: state.Declare("9.0.0")}, {Name: "node2", Version: other}},
+		Nodes:  []state.Node{{Name: "node1", Version: state.VersionWithFormat("9.0.0")}, {Name: "node2", Version: other}},
 	}
 }
 
@@ -42,13 +42,13 @@ func TestFinalize(t *testing.T) {
 		_, err := r.Operate(t.Context(), op)
 		wantRefused(t, err, want)
 	}
-	c.Set(upgrading(7, state.Declare("9.0.0")))
+	c.Set(upgrading(7, state.VersionWithFormat("9.0.0")))
 	for _, want := range []string{"downgrade to picket 0.1.0", "nothing to do"} {
 		if a, err := r.Operate(t.Context(), op); err != nil || !strings.Contains(a.Text, want) {
 			t.Errorf("%q, %v; want %q", a.Text, err, want)
 		}
 	}
-	if s := c.State(); !s.Knows(state.Format) || len(c.Proposed()) != 1 {
+	if s := c.State(); !s.FormatEnabled(state.Format) || len(c.Proposed()) != 1 {
 		t.Errorf("format %d is in force after %v", s.Format, c.Proposed())
 	}
 }
@@ -71,7 +71,7 @@ func TestWithFormat(t *testing.T) {
 	plain := state.Config{}
 	seven := state.Config{Groups: []state.GroupConfig{{OnStopFail: "block"}}}
 	eight := state.Config{Groups: []state.GroupConfig{{OnStopFail: "block", Resources: []state.ResourceConfig{{MonitorTimeout: 1}}}}}
-	now := state.Declare("9.0.0")
+	now := state.VersionWithFormat("9.0.0")
 	for _, x := range []struct {
 		s    state.State
 		c    state.Config

@@ -121,7 +121,7 @@ func untilAvailable(o *outlook, op control.Operation) []wait {
 	if why.IsZero() && n.Leaving {
 		why = reason.New(reason.NodeLeft, "node", op.Node)
 	} else if why.IsZero() {
-		why = s.Quarantine(n)
+		why = s.QuarantineReason(n)
 	}
 	for _, g := range o.then.Groups {
 		for _, v := range g.Nodes {
@@ -144,7 +144,7 @@ var nodeWideExclusions = []reason.Code{reason.WatchdogMissing, reason.LateAttemp
 // unmanaged mode nor maintenance cancels a stop or a fence that has begun.
 func (o *outlook) untilLeftAlone(name ids.Group) []wait {
 	was, is := o.before.Group(name), o.then.State.Group(name)
-	if was == nil || was.Epoch == 0 || is != nil && is.Epoch == was.Epoch && !o.then.State.IsCondemned(is.Owner.Node, is.Owner.Boot) {
+	if was == nil || was.Epoch == 0 || is != nil && is.Epoch == was.Epoch && !o.then.State.IsMarkedForFencing(is.Owner.Node, is.Owner.Boot) {
 		return nil
 	}
 	what := fmt.Sprintf("picket first finishes stopping group %s or fencing %s", name, was.Owner.Node)

@@ -98,7 +98,7 @@ func overrule(ctx context.Context, r *Operations, op control.Operation) (control
 		if n := v.State.Node(other); n != nil {
 			fence = v.State.OpenFence(other, n.Up.Boot)
 		}
-		return led && (fence != nil || len(v.State.OwnedBoots(other)) == 0)
+		return led && (fence != nil || len(v.State.OwningBoots(other)) == 0)
 	})
 	if !led {
 		return refuse(fmt.Sprintf("%s has not become the leader yet", r.Self()), "to see why, run: picket status")

@@ -83,8 +83,8 @@ func useWitness(ctx context.Context, r *Operations, op control.Operation) (contr
 	if err != nil {
 		return control.Answer{}, err
 	}
-	if !v.State.Knows(8) {
-		return control.Answer{}, cluster.Refusal(v.State.TooNew("an external witness", 8))
+	if !v.State.FormatEnabled(8) {
+		return control.Answer{}, cluster.Refusal(v.State.TooNewReason("an external witness", 8))
 	}
 	pair := core.Pair(v.Servers)
 	if address == "" && v.Vote.Counts() && slices.ContainsFunc(v.Plan.Nodes, func(n plan.NodeView) bool { return n.State != "online" }) {

@@ -87,7 +87,7 @@ func (k *keeper) wakeIfChanged() {
 		if n := &v.Nodes[i]; n.Name == v.Self {
 			n.Copy = state.Copy{}
 		} else {
-			n.Copy.Score, n.Copy.Position, n.Behind = 0, state.Position{}, state.Behind{}
+			n.Copy.Score, n.Copy.Position, n.Behind = 0, state.Position{}, state.OutOfSyncNode{}
 		}
 	}
 	k.mu.Lock()

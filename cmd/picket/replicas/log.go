@@ -123,7 +123,7 @@ func (k *keeper) SetAttribute(ctx context.Context, n ids.Node, name string, fore
 	cmd := state.AttributeSet{By: me, Attribute: state.Attribute{Node: n, Name: name}, Delete: value == nil}
 	a := &cmd.Attribute
 	if node := s.Node(n); node != nil && !forever {
-		if a.Boot = node.Up.Boot; a.Boot == "" || !s.Holds(*a) {
+		if a.Boot = node.Up.Boot; a.Boot == "" || !s.IsAttributeValid(*a) {
 			return nil // it would have ended with a boot that is over
 		}
 	}

@@ -36,7 +36,7 @@ func (o owned) do(ctx context.Context, call func(resources.Replica) error) error
 
 // Start promotes the replica.
 func (o owned) Start(ctx context.Context, epoch ids.Epoch, adopt bool) error {
-	if o.conf.Everywhere() {
+	if o.conf.RunsEverywhere() {
 		return nil
 	}
 	defer o.k.Wake()

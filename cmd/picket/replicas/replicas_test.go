@@ -303,7 +303,7 @@ func TestTheSet(t *testing.T) {
 			w.copy.with(func() { w.copy.lag += 1 << 20 })
 			time.Sleep(time.Second)
 		}
-		if b, n := w.state().Replica(data).Lacks("n2"), w.state().Index-before; b.Bytes < 500<<20 || n > 12 || b.Why != "not connected" {
+		if b, n := w.state().Replica(data).OutOfSyncRecord("n2"), w.state().Index-before; b.Bytes < 500<<20 || n > 12 || b.Why != "not connected" {
 			w.t.Errorf("%d entries say that n2 lacks %+v", n, b)
 		}
 	})

@@ -187,7 +187,7 @@ func runningFor(gc state.GroupConfig, s Observation) time.Duration {
 // runs on others without an observation is not known.
 func locate(gc state.GroupConfig, sights map[ids.Node]Observation, gone func(ids.Node) bool) Group {
 	out := Group{Name: gc.Name}
-	gc.Resources = slices.DeleteFunc(slices.Clone(gc.Resources), state.ResourceConfig.Everywhere)
+	gc.Resources = slices.DeleteFunc(slices.Clone(gc.Resources), state.ResourceConfig.RunsEverywhere)
 	var silent, lacks []string
 	tells := false
 	at := map[ids.Resource][]ids.Node{}

@@ -274,7 +274,7 @@ func vouch(s *state.State, is Group) state.Command {
 		return nil
 	}
 	for _, n := range gc.Nodes {
-		id, lacks := s.Lacks(gc, n)
+		id, lacks := s.MissingWrites(gc, n)
 		if lacks == nil || s.Replica(id).Version == 0 {
 			continue
 		}
@@ -309,8 +309,8 @@ func groupNow(v core.View, gc state.GroupConfig, sights map[ids.Node]Observation
 	case g == nil || i < 0:
 		out.Unknown = "picket has not chosen a node for the group yet"
 		return out
-	case v.State.Config.StoppedFor(gc.Name) != "":
-		out.Unknown = "the cluster configuration has 'start: false' for " + string(v.State.Config.StoppedFor(gc.Name))
+	case v.State.Config.StartDisabledBy(gc.Name) != "":
+		out.Unknown = "the cluster configuration has 'start: false' for " + string(v.State.Config.StartDisabledBy(gc.Name))
 		return out
 	case g.Stopped || g.Unmanaged:
 		out.Unknown = "an operator has excluded the group from management by picket"

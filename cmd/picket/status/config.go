@@ -114,7 +114,7 @@ func configText(s state.State, revision uint64, lastKnown bool) (control.ConfigT
 func configHistory(s state.State, lastKnown bool) []control.ConfigRevision {
 	out := []control.ConfigRevision{}
 	for _, h := range s.History {
-		old, _ := s.Text(h.Revision)
+		old, _ := s.FindRevision(h.Revision)
 		out = append(out, control.ConfigRevision{
 			Revision:  old.Revision,
 			Applied:   At(old.At),
@@ -130,7 +130,7 @@ func configHistory(s state.State, lastKnown bool) []control.ConfigRevision {
 
 // Remembered returns an applied cluster file that the log still has.
 func Remembered(s state.State, revision uint64) (state.Revision, error) {
-	r, ok := s.Text(revision)
+	r, ok := s.FindRevision(revision)
 	if !ok {
 		e := cluster.Refusal(reason.New(reason.RefusedUnknown, "what", "revision", "name", fmt.Sprint(revision)))
 		e.Action = "to list the stored revisions, run: picket config history"

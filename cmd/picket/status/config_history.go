@@ -40,8 +40,8 @@ func (r *removals) get(s *state.State) []removal {
 // removed compares the remembered cluster files, and returns the removals, the newest first.
 func removed(s *state.State) (out []removal) {
 	for i := len(s.History) - 1; i > 0; i-- {
-		was, _ := s.Text(s.History[i-1].Revision)
-		is, _ := s.Text(s.History[i].Revision)
+		was, _ := s.FindRevision(s.History[i-1].Revision)
+		is, _ := s.FindRevision(s.History[i].Revision)
 		from, err1 := config.ParseStored("", []byte(was.Source))
 		to, err2 := config.ParseStored("", []byte(is.Source))
 		if err1 != nil || err2 != nil {

@@ -46,8 +46,8 @@ func renderCopy(v core.View, r state.ResourceConfig, x *state.Replica, n ids.Nod
 		out.State, how = string(c.Is), c.Why
 		out.Primary = c.Primary || r.Copies == state.Followed && c.Is == state.CopyReady
 	}
-	_, cost := v.State.Loss(r.ID, n)
-	switch b := x.Lacks(n); {
+	_, cost := v.State.DataLoss(r.ID, n)
+	switch b := x.OutOfSyncRecord(n); {
 	case r.Copies != state.Promoted:
 	case x.Version == 0:
 		out.Text = "the authoritative replica has not been chosen yet"
@@ -95,7 +95,7 @@ func (l Looks) addTo(copies []control.CopyStatus) {
 			}
 		}
 		if c.LagBytes != nil && *c.LagBytes > 0 {
-			c.Text = clauses(c.Text, "lags by "+state.Size(*c.LagBytes))
+			c.Text = clauses(c.Text, "lags by "+state.FormatBytes(*c.LagBytes))
 		}
 		c.Progress = l[n][r].Progress
 		c.Text = clauses(c.Text, c.Progress)

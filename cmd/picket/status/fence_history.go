@@ -22,11 +22,11 @@ const (
 
 // addLastCut adds when the fence device last cut the power of its node.
 func addLastCut(out *control.FenceStatus, s state.State, x state.Node) {
-	if cut := x.Cut(out.Device); cut != nil {
+	if cut := x.LastPowerCut(out.Device); cut != nil {
 		out.Cut, out.CutMS = At(cut.At), cut.Took.Milliseconds()
 		return
 	}
-	out.Untested = s.Knows(7) // older versions do not record it
+	out.Untested = s.FormatEnabled(7) // older versions do not record it
 }
 
 // addFailedCut lets the newest attempt of an open fence count where it has failed: a device is not checked meanwhile, and
@@ -60,10 +60,10 @@ func renderDrill(s *state.State, f *state.Fence, now time.Time) *control.Drill {
 		case a.Report == nil:
 		case a.Op == fencing.OpOn && a.Report.Outcome == fencing.OutcomeOn && d.OnMS == 0:
 			d.OnMS, on = max(1, a.Report.Took.Milliseconds()), a.DoneAt
-		case a.Op == fencing.OpOff && f.Proves(a):
+		case a.Op == fencing.OpOff && f.ProvesOff(a):
 			d.LoginMS = max(d.LoginMS, a.Report.Login.Milliseconds())
 			d.OffMS = max(d.OffMS, a.Report.Power.Milliseconds())
-			cut[a.Device] = cut[a.Device] || s.Cuts(f, a)
+			cut[a.Device] = cut[a.Device] || s.ProvesPowerCut(f, a)
 		}
 	}
 	proven := 0
@@ -113,13 +113,13 @@ func drillFailed(d *control.Drill, s *state.State, f *state.Fence, with string) 
 	d.Text = fmt.Sprintf("picket did not observe %s cutting the power of %s", with, d.Node)
 	for _, a := range f.Attempts {
 		switch r := a.Report; {
-		case a.Op != fencing.OpOff || r == nil || s.Cuts(f, a):
+		case a.Op != fencing.OpOff || r == nil || s.ProvesPowerCut(f, a):
 		case r.Outcome != fencing.OutcomeOff:
 			d.Text = fmt.Sprintf("%s did not cut the power of %s: %s", a.Device, d.Node, r.Detail)
 			return
 		case r.AlreadyOff:
 			d.Text = fmt.Sprintf("%s reported that %s was already off before the power-off command", a.Device, d.Node)
-		case !f.Proves(a):
+		case !f.ProvesOff(a):
 			d.Text = fmt.Sprintf("%s powered off a machine that could not be identified as %s", a.Device, d.Node)
 		default:
 			d.Text = fmt.Sprintf("%s reported that %s was off, but %s kept running: the device controls either no machine or a different one", a.Device, d.Node, d.Node)
@@ -175,7 +175,7 @@ func (r *Status) FenceHistory(context.Context) ([]control.FenceRecord, error) {
 			Attempts: []control.FenceAttempt{},
 		}
 		if f.Bound > 0 {
-			rec.BoundS, rec.BoundSum, rec.BoundTick = f.Bound.Seconds(), f.BoundSum(), f.TickIndex
+			rec.BoundS, rec.BoundSum, rec.BoundTick = f.Bound.Seconds(), f.BoundFormula(), f.TickIndex
 		}
 		for _, a := range f.Attempts {
 			level := 0
@@ -196,7 +196,7 @@ func (r *Status) FenceHistory(context.Context) ([]control.FenceRecord, error) {
 		}
 		if !f.Open() {
 			rec.State, rec.Closed, rec.Evidence = "confirmed", At(f.DoneAt), string(f.Evidence.Kind)
-			rec.EvidenceText = state.Proof(&f).Text()
+			rec.EvidenceText = state.ConfirmationReason(&f).Text()
 			if f.Evidence.Operator != "" {
 				rec.Operator, rec.Reason = f.Evidence.Operator, f.Evidence.Why
 			}
@@ -212,7 +212,7 @@ func (r *Status) FenceHistory(context.Context) ([]control.FenceRecord, error) {
 // FencedAlready describes the fence of a node's newest boot, or returns "" if there is none. An operator who
 // asks for another one is told that.
 func FencedAlready(s state.State, x *state.Node) string {
-	if !s.IsCondemned(x.Name, x.Up.Boot) {
+	if !s.IsMarkedForFencing(x.Name, x.Up.Boot) {
 		return ""
 	}
 	f := s.OpenFence(x.Name, x.Up.Boot)
@@ -220,7 +220,7 @@ func FencedAlready(s state.State, x *state.Node) string {
 		text := fmt.Sprintf("%s has already been fenced and has not rejoined since", x.Name)
 		for i := range s.Fences {
 			if c := &s.Fences[i]; c.Evidence != nil && c.Target.Node == x.Name && c.Target.Boot == x.Up.Boot {
-				text += ": " + state.Proof(c).Text()
+				text += ": " + state.ConfirmationReason(c).Text()
 			}
 		}
 		return text

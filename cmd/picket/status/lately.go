@@ -35,7 +35,7 @@ func fencedLately(s state.State, now time.Time) []control.Happening {
 	for i := range s.Fences {
 		f := &s.Fences[i]
 		x := s.Node(f.Target.Node)
-		back := x != nil && !x.Left && x.Up.Boot != f.Target.Boot && !s.IsCondemned(x.Name, x.Up.Boot)
+		back := x != nil && !x.Left && x.Up.Boot != f.Target.Boot && !s.IsMarkedForFencing(x.Name, x.Up.Boot)
 		if f.Open() || f.Drill != "" || !back || !isLately(At(f.DoneAt), now) {
 			continue
 		}

@@ -84,7 +84,7 @@ func (r *Local) Local(ctx context.Context) (control.Local, error) {
 		if x.Name == r.Self() {
 			continue
 		}
-		p := control.LocalPeer{Name: string(x.Name), Version: x.Product(), Passwords: []control.LocalPassword{}}
+		p := control.LocalPeer{Name: string(x.Name), Version: x.ProductVersion(), Passwords: []control.LocalPassword{}}
 		if a, ok := heard[x.Name]; ok {
 			p.Answered, p.Passwords = true, a.Passwords
 			half := a.Got.Sub(a.Sent) / 2

@@ -153,7 +153,7 @@ func (r *Status) renderNode(v core.View, x state.Node, source string) control.No
 		Fence:       []control.FenceStatus{},
 		Source:      source,
 		AgeMS:       -1,
-		Version:     x.Product(),
+		Version:     x.ProductVersion(),
 		Since:       At(x.UpAt),
 	}
 	if x.Quarantined != 0 {
@@ -185,7 +185,7 @@ func (r *Status) renderNode(v core.View, x state.Node, source string) control.No
 		}
 	}
 	for _, f := range v.Facts.Nodes {
-		if f.Name == x.Name && f.TickAge >= 0 && len(v.State.Owned(x.Name, x.Up.Boot)) > 0 {
+		if f.Name == x.Name && f.TickAge >= 0 && len(v.State.OwnedGroups(x.Name, x.Up.Boot)) > 0 {
 			ms := f.TickAge.Milliseconds()
 			out.TickAgeMS = &ms
 		}
@@ -298,7 +298,7 @@ func renderGroup(v core.View, g *state.Group, source string) control.GroupStatus
 	}
 	conf := v.State.Config.Group(g.Name)
 	if conf != nil {
-		if _, ends := conf.Lapses(); ends {
+		if _, ends := conf.ExpiresAfter(); ends {
 			out.Proof = "expiry"
 		}
 	}

@@ -88,7 +88,7 @@ func TestOutageLength(t *testing.T) {
 // resource had stopped.
 func TestOutageIncludesStop(t *testing.T) {
 	event := func(second int64, cmd state.Command) *control.Event {
-		news := state.Tell(&state.State{}, 1, cmd, state.Result{})
+		news := state.EventFor(&state.State{}, 1, cmd, state.Result{})
 		e := EventOf(core.Journal{Kind: news.Kind, Index: 1, Subject: news.Subject, Reason: news.Reason, Text: news.Text})
 		e.Time = time.Unix(1_000_000+second, 0)
 		return &e

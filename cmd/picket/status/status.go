@@ -184,7 +184,7 @@ func (r *Status) status(ctx context.Context) (control.Status, error) {
 		return markStatus(own, sure), nil
 	}
 	s.Node, s.Index, s.Version, s.Started, s.AsOf, s.Agents = own.Node, own.Index, own.Version, own.Started, own.AsOf, own.Agents
-	if x := v.State.Node(v.Leader); x != nil && !x.Knows(state.Format) {
+	if x := v.State.Node(v.Leader); x != nil && !x.SupportsFormat(state.Format) {
 		s.Upgrade = own.Upgrade // an older leader knows nothing of it
 	}
 	if s.Troubles == nil {

@@ -12,19 +12,19 @@ import (
 // upgrade tells of an upgrade that is not final; nil where there is none. It is no condition: a script that waits for
 // none after an upgrade would wait for ever.
 func upgrade(s *state.State) *control.Upgrade {
-	if s.Knows(state.Format) || !slices.ContainsFunc(s.Nodes, func(n state.Node) bool { return n.Knows(state.Format) }) {
+	if s.FormatEnabled(state.Format) || !slices.ContainsFunc(s.Nodes, func(n state.Node) bool { return n.SupportsFormat(state.Format) }) {
 		return nil
 	}
-	u := &control.Upgrade{BackTo: s.Oldest(), Older: []string{}, Action: "to complete the upgrade, run: picket upgrade finalize"}
+	u := &control.Upgrade{BackTo: s.OldestVersion(), Older: []string{}, Action: "to complete the upgrade, run: picket upgrade finalize"}
 	var versions []string
 	nodes := map[string][]string{}
 	for _, n := range s.Nodes {
-		v := cmp.Or(n.Product(), "an unknown version")
+		v := cmp.Or(n.ProductVersion(), "an unknown version")
 		if nodes[v] == nil {
 			versions = append(versions, v)
 		}
 		nodes[v] = append(nodes[v], string(n.Name))
-		if !n.Knows(state.Format) {
+		if !n.SupportsFormat(state.Format) {
 			u.Older = append(u.Older, string(n.Name))
 		}
 	}

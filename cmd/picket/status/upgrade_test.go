@@ -9,7 +9,7 @@ import (
 
 // TestUpgrade: status says who runs what, how far back the way leads, and what comes next.
 func TestUpgrade(t *testing.T) {
-	now := state.Declare("9.0.0")
+	now := state.VersionWithFormat("9.0.0")
 	for _, x := range []struct {
 		format             int
 		second             string

@@ -88,7 +88,7 @@ func explainGroup(v core.View, e control.Explanation, reported []plan.Condition)
 		e.Verdict += "; then " + string(next) + " takes over"
 	}
 	if on := plan.NodesRunningClones(&v.State, g.Name, v.Plan.Nodes); len(on) > 0 {
-		e.Verdict = fmt.Sprintf("group %s consists only of clones, and is running on %s", g.Name, state.Names(on))
+		e.Verdict = fmt.Sprintf("group %s consists only of clones, and is running on %s", g.Name, state.JoinNodes(on))
 	}
 	e.Code, e.Action = string(gv.Reason.Code), gv.Reason.Action()
 	e.Parts = explainParts(v, g, gv)
@@ -231,10 +231,10 @@ func explainParts(v core.View, g *state.Group, gv *plan.GroupView) (out []contro
 	if g.Epoch == 0 || gv.State != "held" {
 		return nil
 	}
-	_, all := g.Lapses()
+	_, all := g.ExpiresAfter()
 	for _, r := range slices.Concat(g.Held, g.Dropped) {
 		l := control.WhyLine{Name: string(r.ID), Verdict: partWaits, Source: control.SourceLeader, AgeMS: -1}
-		switch _, ends := r.Lapses(); {
+		switch _, ends := r.ExpiresAfter(); {
 		case !ends:
 			l.Text = fmt.Sprintf("%s must be fenced, or report that it has stopped the resource", g.Owner.Node)
 		case r.IP != nil && g.LapseAt != 0:

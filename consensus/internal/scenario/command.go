@@ -84,7 +84,7 @@ func nodeCommand(s state.State, l *Line) state.Command {
 	case "up":
 		version := "1"
 		if l.Has("newest") {
-			version = state.Declare(version)
+			version = state.VersionWithFormat(version)
 		}
 		return state.NodeUp{
 			Node:     n,
@@ -182,7 +182,7 @@ func fenceCommand(s state.State, l *Line) state.Command {
 		switch {
 		case l.Args["off"] != "":
 			ev = state.Evidence{Kind: state.PowerOff, Attempt: int(l.Uint("off", 0)), Waited: l.Dur("waited", 0)}
-			if f := s.Fence(id); f != nil && len(f.Parts(ev.Attempt)) > 1 {
+			if f := s.Fence(id); f != nil && len(f.LevelProofs(ev.Attempt)) > 1 {
 				ev.Apart = l.Dur("apart", time.Second)
 			}
 		case l.Args["reboot"] != "":

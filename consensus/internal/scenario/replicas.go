@@ -10,7 +10,7 @@ import (
 )
 
 // copies are the words of resources with a copy on each node, by how they begin.
-var copies = map[string]state.Copies{"data": state.Promoted, "clone": state.Cloned, "leader": state.Followed}
+var copies = map[string]state.ReplicationMode{"data": state.Promoted, "clone": state.Cloned, "leader": state.Followed}
 
 // replicaCommand reads what is said of copies. R is a resource such as data1.
 //
@@ -66,7 +66,7 @@ func showReplicas(b *strings.Builder, s state.State) {
 	}
 	for _, a := range s.Attributes {
 		fmt.Fprintf(b, "attribute %s/%s %s=%s", a.Node, a.Boot, a.Name, a.Value)
-		flag(b, "over", !s.Holds(a))
+		flag(b, "over", !s.IsAttributeValid(a))
 		b.WriteString("\n")
 	}
 }

@@ -94,7 +94,7 @@ func showWatchdog(w *state.Watchdog, g *state.Guard) string {
 	return out
 }
 
-func term(b *strings.Builder, t state.Term) {
+func term(b *strings.Builder, t state.OverrideExpiry) {
 	if !t.IsZero() {
 		fmt.Fprintf(b, "(for %v since %d)", t.For, t.Entry)
 	}
@@ -151,7 +151,7 @@ func showGroup(b *strings.Builder, g state.Group) {
 		}
 		flag(b, "start", f.Start)
 		flag(b, "barred", f.Barred && !f.Start)
-		flag(b, "away", f.Away && !f.Excludes())
+		flag(b, "away", f.Away && !f.ExcludesNode())
 	}
 	for _, l := range g.Left {
 		fmt.Fprintf(b, " left=%s*%d@%d", l.Node, l.Count, l.Entry)
@@ -198,7 +198,7 @@ func showFence(b *strings.Builder, f state.Fence) {
 		fmt.Fprintf(b, "  watchdog %s", showWatchdog(f.Watchdog, nil))
 		flag(b, "any", f.WatchdogAny)
 		if f.Bound != 0 {
-			fmt.Fprintf(b, " tick=%d bound=%v = %s", f.TickIndex, f.Bound, f.BoundSum())
+			fmt.Fprintf(b, " tick=%d bound=%v = %s", f.TickIndex, f.Bound, f.BoundFormula())
 		}
 		b.WriteString("\n")
 	}

@@ -128,7 +128,7 @@ func (g *logGraph) intern(e *editor) *logState {
 		if slices.Contains(replica.Complete, name) {
 			key.set = key.set.with(i)
 		}
-		if s.IsCondemned(name, s.Node(name).Up.Boot) {
+		if s.IsMarkedForFencing(name, s.Node(name).Up.Boot) {
 			key.fencing = key.fencing.with(i)
 		}
 		if c := s.Copy(Resource, name); c != nil && c.Primary && c.After == group.LastEpoch {
@@ -218,7 +218,7 @@ func (e *editor) do(o op, i, arg int) {
 		e.commit(state.FenceConfirm{Fence: s.OpenFence(name, up.Boot).ID, Evidence: evidence})
 		e.boot(i)
 	case opAccept:
-		number, _ := s.Loss(Resource, name)
+		number, _ := s.DataLoss(Resource, name)
 		e.commit(state.ReplicaAccept{Group: Group, Node: name, Loss: number, Operator: "operator"})
 	case opRejoin:
 		e.commit(state.NodeRemove{Name: name, Operator: "operator"})
@@ -253,7 +253,7 @@ func (e *editor) admit(i int) {
 
 func (e *editor) boot(i int) {
 	boot := ids.Boot(fmt.Sprintf("boot-%d", e.state.Index))
-	e.commit(state.NodeUp{Node: names[i], Boot: boot, Session: e.state.Index, Version: state.Declare("model")})
+	e.commit(state.NodeUp{Node: names[i], Boot: boot, Session: e.state.Index, Version: state.VersionWithFormat("model")})
 }
 
 func plan(s *state.State, self ids.Node) core.ReplicaPlan {

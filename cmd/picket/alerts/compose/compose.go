@@ -81,7 +81,7 @@ func (c *Composer) Next(s *state.State, l Snapshot) (state.Alert, bool) {
 		c.fresh = 0
 		return state.Alert{}, false
 	}
-	cmd := state.Alert{After: s.Alerts.Last(), Told: max(l.Upto, s.Alerts.Told), Forget: c.forget(s, l.Now)}
+	cmd := state.Alert{After: s.Alerts.LastMessageID(), Told: max(l.Upto, s.Alerts.Told), Forget: c.forget(s, l.Now)}
 	happened := c.news(s, l)
 	cmd.Items = slices.Clone(happened[:min(len(happened), state.MaxAlertItems)])
 	cmd.More = len(happened) - len(cmd.Items)
@@ -123,7 +123,7 @@ func (c *Composer) begin(s *state.State, l Snapshot, now []keyedItem, cmd *state
 			rest++
 			continue
 		}
-		cmd.Items, cmd.Begun = items, append(cmd.Begun, state.AlertBegun{Key: k.key, Item: k.forTopic()})
+		cmd.Items, cmd.Begun = items, append(cmd.Begun, state.OpenAlertTopic{Key: k.key, Item: k.forTopic()})
 		if open {
 			cmd.Thread = t.Thread
 		}
@@ -158,7 +158,7 @@ func (c *Composer) withoutEchoes(s *state.State, at time.Duration, now []keyedIt
 		c.goneAt = map[string]time.Duration{}
 	}
 	for _, k := range now {
-		if isNodeGone(k.item) && k.item.Kind == state.AlertWrong && wanted(s, k.item) {
+		if isNodeGone(k.item) && k.item.Kind == state.AlertProblem && wanted(s, k.item) {
 			c.goneAt[k.item.Subject] = at
 		}
 	}
@@ -191,7 +191,7 @@ func priority(i state.AlertItem) int {
 	switch i.Kind {
 	case state.AlertDown:
 		r += 3
-	case state.AlertWrong:
+	case state.AlertProblem:
 		r += 2
 	case state.AlertService:
 		r++
@@ -252,7 +252,7 @@ func (c *Composer) forget(s *state.State, at time.Duration) []string {
 		if !known {
 			since = at
 		}
-		if c.overSince[t.Key] = since; at-since > state.AlertMemory && s.Knows(8) {
+		if c.overSince[t.Key] = since; at-since > state.AlertTopicRetention && s.FormatEnabled(8) {
 			out = append(out, t.Key)
 		}
 	}
@@ -395,5 +395,5 @@ func keys(s *state.State, i state.AlertItem) (out []string) {
 	case strings.HasPrefix(string(i.Code), "LINK_") || i.Code == reason.NICDeaf:
 		return []string{"link " + i.Subject}
 	}
-	return []string{string(i.Code) + " " + state.HideTargets(i.Subject)}
+	return []string{string(i.Code) + " " + state.RedactTargets(i.Subject)}
 }

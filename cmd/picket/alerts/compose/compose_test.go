@@ -39,7 +39,7 @@ func open(t tb) *desk {
 	t.Helper()
 	d := &desk{t: t}
 	for _, cmd := range []state.Command{state.NodeAdmit{Name: "n1", Role: state.Member, Links: []state.LinkAddr{{Interface: "eth0", Addr: "10.0.0.1"}}},
-		state.NodeUp{Node: "n1", Boot: "a", Session: 1, Version: state.Declare("1")}, state.Raise{To: state.Format}} {
+		state.NodeUp{Node: "n1", Boot: "a", Session: 1, Version: state.VersionWithFormat("1")}, state.Raise{To: state.Format}} {
 		d.do(cmd)
 	}
 	p, err := state.Profile("default")
@@ -98,7 +98,7 @@ func (d *desk) want(lines ...string) {
 }
 
 func wrong(code reason.Code, subject, text string) state.AlertItem {
-	return state.AlertItem{Kind: state.AlertWrong, Code: code, Severity: reason.Explain(code).Severity, Subject: subject, Text: text}
+	return state.AlertItem{Kind: state.AlertProblem, Code: code, Severity: reason.Explain(code).Severity, Subject: subject, Text: text}
 }
 
 func down(groups ...ids.Group) state.AlertItem {
@@ -119,7 +119,7 @@ func TestDeath(t *testing.T) {
 	d.want("9s " + headline.Lost("n1", false) + "; " + headline.RunAgain([]string{"db", "web"}, "4.1s") + ". Repair n1: quorum is at risk")
 	d.look(60, Snapshot{Wrong: gone})
 	d.want()
-	first := d.s.Alerts.Last()
+	first := d.s.Alerts.LastMessageID()
 	d.look(60, Snapshot{})
 	d.want(fmt.Sprintf("1m54s RESOLVED: n1 is back online; the cluster is healthy >%d", first))
 	d.look(600, Snapshot{})
@@ -189,7 +189,7 @@ func TestNextLeader(t *testing.T) {
 	d.c = Composer{}
 	d.want()
 	d.look(60, Snapshot{})
-	d.want(fmt.Sprintf("1m40s RESOLVED: the disk of n2 was almost full; the cluster is healthy >%d", d.s.Alerts.Last()-2))
+	d.want(fmt.Sprintf("1m40s RESOLVED: the disk of n2 was almost full; the cluster is healthy >%d", d.s.Alerts.LastMessageID()-2))
 }
 
 // What an operator has just done is no alarm, and what stays wrong keeps "all is well" back.

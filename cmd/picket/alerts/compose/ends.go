@@ -136,7 +136,7 @@ func runs(s *state.State, t state.AlertTopic) bool {
 		return false
 	}
 	g := s.Group(t.Item.Groups[0])
-	return g != nil && g.Phase == state.PhaseStarted && !g.Stopped && !s.IsCondemned(g.Owner.Node, g.Owner.Boot)
+	return g != nil && g.Phase == state.PhaseStarted && !g.Stopped && !s.IsMarkedForFencing(g.Owner.Node, g.Owner.Boot)
 }
 
 func (e ending) alike(o ending) bool {
@@ -179,14 +179,14 @@ func InPast(text string) string {
 // ended is an item for the message that it is over.
 func ended(s *state.State, i state.AlertItem) state.AlertItem {
 	i.Text = InPast(i.Text)
-	if n := s.Node(ids.Node(i.Subject)); i.Kind == state.AlertWrong && isNodeGone(i) && n != nil && !n.Left &&
-		!s.IsCondemned(n.Name, n.Up.Boot) {
+	if n := s.Node(ids.Node(i.Subject)); i.Kind == state.AlertProblem && isNodeGone(i) && n != nil && !n.Left &&
+		!s.IsMarkedForFencing(n.Name, n.Up.Boot) {
 		i.Text = i.Subject + " is back online"
 	}
-	if i.Kind == state.AlertWrong && isOfCopy(i) && allReady(s, s.Config.Group(ids.Group(i.Subject))) {
+	if i.Kind == state.AlertProblem && isOfCopy(i) && allReady(s, s.Config.Group(ids.Group(i.Subject))) {
 		i.Text = "all replicas of " + i.Subject + " are in sync again"
 	}
-	i.Kind, i.Action = state.AlertOver, ""
+	i.Kind, i.Action = state.AlertResolved, ""
 	return i
 }
 
@@ -194,7 +194,7 @@ func ended(s *state.State, i state.AlertItem) state.AlertItem {
 // over when its group is removed.
 func allReady(s *state.State, g *state.GroupConfig) bool {
 	return g != nil && !slices.ContainsFunc(g.Nodes, func(n ids.Node) bool {
-		_, lacks := s.Lacks(g, n)
+		_, lacks := s.MissingWrites(g, n)
 		return lacks != nil || slices.ContainsFunc(g.Resources, func(r state.ResourceConfig) bool {
 			c := s.Copy(r.ID, n)
 			return r.Copies != "" && r.Copies != state.Followed && (c == nil || c.Is != state.CopyReady)

@@ -75,7 +75,7 @@ func (l Letter) runs(i state.AlertItem, run func(kind string, own ...string)) {
 		for _, g := range i.Groups {
 			operation(string(g), "start", 0, "ok")
 		}
-	case i.Kind == state.AlertOver && lost:
+	case i.Kind == state.AlertResolved && lost:
 		node(ids.Node(i.Subject), "member")
 	case lost:
 		node(ids.Node(i.Subject), "lost")
@@ -89,14 +89,14 @@ func (l Letter) runs(i state.AlertItem, run func(kind string, own ...string)) {
 }
 
 func failed(i state.AlertItem) int {
-	if i.Kind == state.AlertOver {
+	if i.Kind == state.AlertResolved {
 		return 0
 	}
 	return 1
 }
 
 func said(i state.AlertItem) string {
-	if i.Kind == state.AlertOver {
+	if i.Kind == state.AlertResolved {
 		return "ok"
 	}
 	return i.Text

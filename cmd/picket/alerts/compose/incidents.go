@@ -36,14 +36,14 @@ func (l Letter) Incidents() []Incident {
 		return []Incident{l.aloneIncident()}
 	}
 	var out []Incident
-	open := l.state.Alerts.Incidents(l.target)
+	open := l.state.Alerts.OpenIncidents(l.target)
 	for _, x := range open {
 		if part, ok := l.part(x.Thread); ok {
 			out = append(out, part.incident(x, Opens))
 		}
 	}
 	news := l
-	news.Items = slices.DeleteFunc(slices.Clone(l.Items), func(i state.AlertItem) bool { return i.Kind == state.AlertOver })
+	news.Items = slices.DeleteFunc(slices.Clone(l.Items), func(i state.AlertItem) bool { return i.Kind == state.AlertResolved })
 	if len(out) == 0 && len(news.Items) > 0 && !slices.ContainsFunc(l.message.Items, l.covered) {
 		out = append(out, news.incident(state.AlertIncident{Thread: l.Number, Severity: l.Severity}, Passes))
 	}
@@ -83,7 +83,7 @@ func (l Letter) aloneIncident() Incident {
 // covered reports whether an item is part of an incident that another message has opened or closes. So is the fence
 // that comes at last, and that services run again after it: whoever has to know is awake.
 func (l Letter) covered(i state.AlertItem) bool {
-	if i.Kind == state.AlertOver || !l.target.Wants(i) {
+	if i.Kind == state.AlertResolved || !l.target.Wants(i) {
 		return false
 	}
 	if l.inLog(i) {
@@ -101,7 +101,7 @@ func (l Letter) covered(i state.AlertItem) bool {
 
 // inLog reports whether the log follows what an item tells until its end. It has room for a number of topics only.
 func (l Letter) inLog(i state.AlertItem) bool {
-	return (lasts(i) || i.Kind == state.AlertOver) &&
+	return (lasts(i) || i.Kind == state.AlertResolved) &&
 		slices.ContainsFunc(l.topics(i), func(key string) bool { return l.state.Alerts.Topic(key) != nil })
 }
 
@@ -123,7 +123,7 @@ func (l Letter) part(thread uint64) (part Letter, ok bool) {
 // is left out: it was never opened, and would come as news at the moment of the all-clear.
 func Reminders(s *state.State, t *state.AlertTarget, by ids.Node, unique string, now time.Time) []Letter {
 	var out []Letter
-	for _, x := range s.Alerts.Incidents(t) {
+	for _, x := range s.Alerts.OpenIncidents(t) {
 		if slices.ContainsFunc(s.Alerts.Messages, func(m state.AlertMessage) bool {
 			return m.Thread == x.Thread &&
 				slices.ContainsFunc(m.Items, func(i state.AlertItem) bool { return i.Severity > x.Severity && t.Wants(i) })

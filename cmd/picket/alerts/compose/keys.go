@@ -32,13 +32,13 @@ func (l Letter) Keyed() []Keyed {
 		switch {
 		case l.Alone != "":
 			put(i, l.Alone)
-		case i.Kind == state.AlertDown || i.Kind == state.AlertOver && l.wasDown(i):
+		case i.Kind == state.AlertDown || i.Kind == state.AlertResolved && l.wasDown(i):
 			for _, g := range i.Groups {
 				if i.Groups = []ids.Group{g}; l.target.Wants(i) { // it would not be told the end of the others
 					put(i, downKey+string(g))
 				}
 			}
-		case i.Kind == state.AlertWrong || i.Kind == state.AlertOver:
+		case i.Kind == state.AlertProblem || i.Kind == state.AlertResolved:
 			put(i, l.topics(i)[0])
 		default:
 			put(i, fmt.Sprintf("%s %d.%d", i.Kind, l.Number, n+1))
@@ -48,11 +48,11 @@ func (l Letter) Keyed() []Keyed {
 }
 
 // lasts reports whether an item begins something whose end is told.
-func lasts(i state.AlertItem) bool { return i.Kind == state.AlertDown || i.Kind == state.AlertWrong }
+func lasts(i state.AlertItem) bool { return i.Kind == state.AlertDown || i.Kind == state.AlertProblem }
 
 // topics are the keys of what an item begins or ends.
 func (l Letter) topics(i state.AlertItem) []string {
-	if i.Kind == state.AlertOver && l.wasDown(i) {
+	if i.Kind == state.AlertResolved && l.wasDown(i) {
 		i.Kind = state.AlertDown
 	}
 	return keys(l.state, i)

@@ -67,7 +67,7 @@ func NewLetter(s *state.State, m *state.AlertMessage, t *state.AlertTarget, by i
 			continue
 		}
 		i.Text, i.Action, i.Subject, i.Node = OneLine(i.Text), OneLine(i.Action), OneLine(i.Subject), ids.Node(OneLine(string(i.Node)))
-		i.Text, i.Subject = state.HideTargets(i.Text), state.HideTargets(i.Subject)
+		i.Text, i.Subject = state.RedactTargets(i.Text), state.RedactTargets(i.Subject)
 		i.Code = reason.Code(OneLine(string(i.Code)))
 		i.Groups = slices.Clone(i.Groups)
 		if t.Program != nil && len(t.Groups) > 0 { // it is run for each group
@@ -87,7 +87,7 @@ func NewLetter(s *state.State, m *state.AlertMessage, t *state.AlertTarget, by i
 
 // weigh raises the letter's severity to that of an item which is not over.
 func (l *Letter) weigh(i state.AlertItem) {
-	if i.Kind != state.AlertOver {
+	if i.Kind != state.AlertResolved {
 		l.Severity = max(l.Severity, i.Severity)
 	}
 }

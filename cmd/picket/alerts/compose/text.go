@@ -62,12 +62,12 @@ func (l Letter) lead() (text string, told func(state.AlertItem) bool) {
 	if l.ends() {
 		return l.end(), func(i state.AlertItem) bool { return true }
 	}
-	first := l.Items[slices.IndexFunc(l.Items, func(i state.AlertItem) bool { return i.Kind != state.AlertOver })]
+	first := l.Items[slices.IndexFunc(l.Items, func(i state.AlertItem) bool { return i.Kind != state.AlertResolved })]
 	if text, told = l.takeover(); text != "" && first.Severity < reason.Critical {
 		return text, told
 	}
 	told = func(i state.AlertItem) bool {
-		return i.Kind == first.Kind && i.Code == first.Code && (i.Kind == state.AlertWrong || i.Text == first.Text) || follows(i, first)
+		return i.Kind == first.Kind && i.Code == first.Code && (i.Kind == state.AlertProblem || i.Text == first.Text) || follows(i, first)
 	}
 	switch text = first.Text; act(first) {
 	case control.ActNow:
@@ -80,7 +80,7 @@ func (l Letter) lead() (text string, told func(state.AlertItem) bool) {
 
 // follows reports whether an item is of the lost node that another one tells of.
 func follows(i, of state.AlertItem) bool {
-	return of.Kind == state.AlertDown && i.Kind == state.AlertWrong && i.Subject != "" && i.Subject == string(of.Node) && isNodeGone(i)
+	return of.Kind == state.AlertDown && i.Kind == state.AlertProblem && i.Subject != "" && i.Subject == string(of.Node) && isNodeGone(i)
 }
 
 // act says whether somebody must act on an item.
@@ -88,7 +88,7 @@ func act(i state.AlertItem) string {
 	switch i.Kind {
 	case state.AlertDown:
 		return headline.Act(control.Trouble{State: control.TroubleDown, Code: string(i.Code), Text: i.Text, Action: i.Action})
-	case state.AlertWrong:
+	case state.AlertProblem:
 		return headline.ActOf(i.Code)
 	}
 	return control.ActNone
@@ -96,13 +96,13 @@ func act(i state.AlertItem) string {
 
 // ends reports whether the message tells of ends, and of nothing that lasts.
 func (l Letter) ends() bool {
-	return slices.ContainsFunc(l.Items, func(i state.AlertItem) bool { return i.Kind == state.AlertOver }) &&
+	return slices.ContainsFunc(l.Items, func(i state.AlertItem) bool { return i.Kind == state.AlertResolved }) &&
 		!slices.ContainsFunc(l.Items, lasts)
 }
 
 // end is the first sentence of such a message.
 func (l Letter) end() string {
-	text := l.Items[slices.IndexFunc(l.Items, func(i state.AlertItem) bool { return i.Kind == state.AlertOver })].Text
+	text := l.Items[slices.IndexFunc(l.Items, func(i state.AlertItem) bool { return i.Kind == state.AlertResolved })].Text
 	if !l.Well {
 		return resolved + text
 	}
@@ -124,7 +124,7 @@ func (l Letter) takeover() (text string, told func(state.AlertItem) bool) {
 		return i.Kind == state.AlertService && slices.ContainsFunc(i.Groups, func(g ids.Group) bool { return slices.Contains(fence.Groups, g) })
 	}
 	away := func(i state.AlertItem) bool {
-		return i.Kind == state.AlertWrong && i.Subject == fence.Subject && isNodeGone(i)
+		return i.Kind == state.AlertProblem && i.Subject == fence.Subject && isNodeGone(i)
 	}
 	var groups []ids.Group
 	down, mend, wasOff := "", "", false
@@ -195,7 +195,7 @@ func (l Letter) Body() string {
 	items := slices.Clone(l.Items)
 	if text, _ := l.takeover(); text != "" && l.Severity < reason.Critical && !l.ends() {
 		b.WriteString(text + ".\n\n")
-		past := func(i state.AlertItem) int { return map[bool]int{true: 1}[i.Kind != state.AlertWrong] }
+		past := func(i state.AlertItem) int { return map[bool]int{true: 1}[i.Kind != state.AlertProblem] }
 		slices.SortStableFunc(items, func(a, b state.AlertItem) int { return past(a) - past(b) })
 	}
 	said, remedies := headline.Said{}, map[string]bool{"": true}
@@ -204,7 +204,7 @@ func (l Letter) Body() string {
 		if slices.ContainsFunc(items, func(o state.AlertItem) bool { return follows(i, o) && (i.Action == "" || i.Action == o.Action) }) {
 			continue
 		}
-		if i.Kind == state.AlertOver {
+		if i.Kind == state.AlertResolved {
 			b.WriteString(resolved)
 		}
 		text, down, timed := strings.Cut(i.Text, downFor)

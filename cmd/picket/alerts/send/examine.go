@@ -30,7 +30,7 @@ func examineWebhook(w *state.AlertWebhook) string {
 	case err != nil:
 		return shorten(err.Error())
 	case r.inClear(): // it is refused at apply, and sent where it is in force: nobody would hear of an outage otherwise
-		return state.HeaderInClear
+		return state.PlaintextHeaderWarning
 	case w.URLFile != "": // an address in the cluster file is judged there
 		return r.otherFormat()
 	}

@@ -43,7 +43,7 @@ func beginAndEnd(target *state.AlertTarget, at time.Time, n int, text string) (b
 	last := state.AlertMessage{ID: 9, Thread: 7, At: at.UnixMilli(), Well: true,
 		Deliveries: []state.AlertDelivery{{Target: target.ID, Closes: []state.AlertIncident{{Thread: 7, Severity: reason.Critical}}}}}
 	for k := range n {
-		i := state.AlertItem{Kind: state.AlertWrong, Code: reason.DiskFull, Severity: reason.Critical, Text: text, Action: text, Subject: fmt.Sprintf("n%02d", k)}
+		i := state.AlertItem{Kind: state.AlertProblem, Code: reason.DiskFull, Severity: reason.Critical, Text: text, Action: text, Subject: fmt.Sprintf("n%02d", k)}
 		if k > 0 { // what is alike would be said once
 			i.Text, i.Action = fmt.Sprintf("t%d %s", k, text), fmt.Sprintf("a%d %s", k, text)
 		}
@@ -51,7 +51,7 @@ func beginAndEnd(target *state.AlertTarget, at time.Time, n int, text string) (b
 		open.Alerts.Topics = append(open.Alerts.Topics, state.AlertTopic{Key: key, Thread: 7, Item: i})
 		over.Alerts.Topics = append(over.Alerts.Topics, state.AlertTopic{Key: key, Over: last.At, Item: i})
 		first.Items = append(first.Items, i)
-		i.Kind, i.Action = state.AlertOver, ""
+		i.Kind, i.Action = state.AlertResolved, ""
 		last.Items = append(last.Items, i)
 	}
 	return compose.NewLetter(&open, &first, target, "node2", "u1"), compose.NewLetter(&over, &last, target, "node3", "u1")
@@ -250,7 +250,7 @@ func TestHeaderInClear(t *testing.T) {
 		if err := s.Send(t.Context(), &target, letter(t)); err != nil || k.header.Get("Authorization") == "" {
 			t.Errorf("%v, %v", err, k.header)
 		}
-		if got := s.Examine(t.Context(), []state.AlertTarget{target})["x"]; got != state.HeaderInClear {
+		if got := s.Examine(t.Context(), []state.AlertTarget{target})["x"]; got != state.PlaintextHeaderWarning {
 			t.Errorf("%q", got)
 		}
 	}

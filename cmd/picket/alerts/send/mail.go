@@ -32,13 +32,13 @@ func (s *Sender) mail(ctx context.Context, m *state.AlertMail, l compose.Letter,
 	defer cancel()
 	opts := []mail.Option{mail.WithPort(number), mail.WithTimeout(sendTimeout)}
 	switch m.TLS {
-	case state.MailTLSMay:
+	case state.MailTLSOpportunistic:
 		// Whoever may read a mail in the clear gains nothing from a certificate that nobody vouches for.
 		opts = append(opts, mail.WithTLSPolicy(mail.TLSOpportunistic),
 			mail.WithTLSConfig(&tls.Config{ServerName: host, InsecureSkipVerify: true}))
-	case state.MailTLSMust:
+	case state.MailTLSRequired:
 		opts = append(opts, mail.WithTLSPolicy(mail.TLSMandatory))
-	case state.MailTLSOnly:
+	case state.MailTLSImplicit:
 		opts = append(opts, mail.WithTLSPolicy(mail.TLSOpportunistic)) // it finds that the connection has TLS already
 	default:
 		opts = append(opts, mail.WithTLSPolicy(mail.NoTLS))
@@ -96,7 +96,7 @@ func dial(ctx context.Context, m *state.AlertMail, host string) (net.Conn, error
 		return nil, err
 	}
 	context.AfterFunc(ctx, func() { c.Close() })
-	if m.TLS != state.MailTLSOnly {
+	if m.TLS != state.MailTLSImplicit {
 		return c, nil
 	}
 	t := tls.Client(c, &tls.Config{ServerName: host, MinVersion: tls.VersionTLS12})

@@ -21,7 +21,7 @@ func ntfy(l compose.Letter, link string) []post {
 		priority, tag = "5", "rotating_light"
 	case l.Severity == reason.Warning:
 		priority, tag = "3", "warning"
-	case slices.ContainsFunc(l.Items, func(i state.AlertItem) bool { return i.Kind != state.AlertOver }): // a test is to be heard
+	case slices.ContainsFunc(l.Items, func(i state.AlertItem) bool { return i.Kind != state.AlertResolved }): // a test is to be heard
 		priority = "3"
 	}
 	// The server decodes words of RFC 2047 in every header, so a title that only looks like one has to be encoded, too.

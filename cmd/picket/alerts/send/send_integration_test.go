@@ -25,8 +25,8 @@ func TestPacemakersAgents(t *testing.T) {
 	l.NodeIDs = map[ids.Node]uint64{"node1": 3}
 	l.Items = []state.AlertItem{{Kind: state.AlertFence, Code: reason.LostSilent, Text: "node1 was lost", Subject: "node1", Node: "node1"},
 		{Kind: state.AlertService, Code: reason.GroupRuns, Text: "web went to node2", Node: "node2", Groups: []ids.Group{"web"}},
-		{Kind: state.AlertWrong, Code: reason.DiskFull, Text: "the disk of node2 is almost full", Subject: "node2"},
-		{Kind: state.AlertOver, Code: reason.NodeFenced, Text: "node1 was fenced", Subject: "node1"}}
+		{Kind: state.AlertProblem, Code: reason.DiskFull, Text: "the disk of node2 is almost full", Subject: "node2"},
+		{Kind: state.AlertResolved, Code: reason.NodeFenced, Text: "node1 was fenced", Subject: "node1"}}
 	if err := sender(t).Send(t.Context(), target, l); err != nil {
 		t.Fatal(err)
 	}

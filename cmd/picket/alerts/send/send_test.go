@@ -39,7 +39,7 @@ func letter(t *testing.T) compose.Letter {
 // letterWith returns an alert that has the given text in every field.
 func letterWith(text string) compose.Letter {
 	item := state.AlertItem{
-		Kind:     state.AlertWrong,
+		Kind:     state.AlertProblem,
 		Code:     reason.Code(text),
 		Severity: reason.Critical,
 		Text:     text,
@@ -145,7 +145,7 @@ func TestMailFails(t *testing.T) {
 	s.Mute(true)
 	try(true, at)
 	s.Mute(false)
-	target.Mail.TLS = state.MailTLSMust
+	target.Mail.TLS = state.MailTLSRequired
 	try(false, "STARTTLS")
 	target.Mail.PasswordFile = "/nowhere"
 	try(false, "/nowhere")

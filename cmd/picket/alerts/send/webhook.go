@@ -89,7 +89,7 @@ func open(w *state.AlertWebhook) (r receiver, err error) {
 	if r.to, err = url.Parse(strings.TrimSpace(to)); err != nil || r.to.Scheme != "http" && r.to.Scheme != "https" || r.to.Host == "" {
 		return r, fmt.Errorf("%s does not contain an HTTP or HTTPS URL: it must be one line, such as https://example.org/hook", cmp.Or(w.URLFile, "url"))
 	}
-	if w.URLFile != "" || w.SecretURL() {
+	if w.URLFile != "" || w.HasSecretURL() {
 		r.secrets = redact.AddressParts(r.to)
 		if path := r.to.EscapedPath(); len(r.secrets) == 0 && len(path) > 1 { // a short topic of ntfy
 			r.secrets = []string{path[1:]}
@@ -128,7 +128,7 @@ func (r receiver) inClear() bool {
 
 // otherFormat says so where the address plainly asks for another format.
 func (r receiver) otherFormat() string {
-	seems := state.HookFormatAt(r.to.Hostname(), r.to.Path)
+	seems := state.DetectHookFormat(r.to.Hostname(), r.to.Path)
 	if seems == "" || seems == r.format {
 		return ""
 	}

@@ -132,7 +132,7 @@ func sharedRemedy(r resource) string {
 func (im *importer) userOf(r resource) *group {
 	for _, g := range im.groups {
 		for _, o := range g.resources {
-			if o.Conf.ID != "" && (o.Conf.ID == r.Conf.ID || state.Clash(&r.Conf, &o.Conf) != "") {
+			if o.Conf.ID != "" && (o.Conf.ID == r.Conf.ID || state.ConflictingClaim(&r.Conf, &o.Conf) != "") {
 				return g
 			}
 		}

@@ -117,7 +117,7 @@ func (im *importer) judgeTiming() {
 
 // life is how long a takeover by expiry takes (docs/timing.md).
 func life(t state.Timing) time.Duration {
-	x := t.AddressLife()
+	x := t.AddressLifetime()
 	return (x*115/100 + 1100*time.Millisecond).Round(100 * time.Millisecond)
 }
 

@@ -225,7 +225,7 @@ func (im *importer) monitor(r *resource, deep bool) string {
 		case !o.repeats():
 		case n == 0 && (basic == nil || interval(o) < interval(*basic)):
 			basic = &o
-		case n > 0 && deep && n <= state.MaxDepth && len(deeper) < state.MaxDeep && !seen[n]:
+		case n > 0 && deep && n <= state.MaxMonitorDepth && len(deeper) < state.MaxDeepMonitors && !seen[n]:
 			seen[n] = true
 			depth := convert.Pair{Key: "depth", Value: strconv.Itoa(n)}
 			deeper = append(deeper, convert.FlowMap(append([]convert.Pair{depth}, im.frequency(r, o)...)...))

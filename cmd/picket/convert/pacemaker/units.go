@@ -63,7 +63,7 @@ func (im *importer) convertPrimitives() {
 			if !o.runs() || o.top() == p.top() && o.state == stopped {
 				continue
 			}
-			if what := state.Clash(&p.out.Conf, &o.out.Conf); what != "" {
+			if what := state.ConflictingClaim(&p.out.Conf, &o.out.Conf); what != "" {
 				p.fate, p.reason = leftOut, show(o.id)+" also uses "+show(what)
 				break
 			}

@@ -21,7 +21,7 @@ type Scene struct {
 }
 
 // Copied is a group on node1 and node2 whose one resource has copies.
-func Copied(g ids.Group, r ids.Resource, copies state.Copies) state.GroupConfig {
+func Copied(g ids.Group, r ids.Resource, copies state.ReplicationMode) state.GroupConfig {
 	return state.GroupConfig{
 		Name: g, Nodes: []ids.Node{"node1", "node2"}, StartTimeout: time.Second, StopTimeout: time.Second,
 		Resources: []state.ResourceConfig{{ID: r, Copies: copies, Script: &state.ScriptResource{Path: "/" + string(g)}}},

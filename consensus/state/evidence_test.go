@@ -7,8 +7,8 @@ import (
 	"github.com/picket-ha/picket/fencing"
 )
 
-// TestPartsTogether: a machine with two power supplies is off when both are off at the same time.
-func TestPartsTogether(t *testing.T) {
+// TestPowerSuppliesOffTogether: a machine with two power supplies is off when both are off at the same time.
+func TestPowerSuppliesOffTogether(t *testing.T) {
 	const uuid = "8f3a5c1e-0d2b-4e6f-9a7c-000000000002"
 	off := func(n int, dev string, at time.Duration) Attempt {
 		return Attempt{
@@ -47,10 +47,10 @@ func TestPartsTogether(t *testing.T) {
 	} {
 		s := &State{Format: c.format}
 		last := c.f.Attempts[len(c.f.Attempts)-1].N
-		if got := s.Stale(c.f, last); got != c.stale {
+		if got := s.StaleDevice(c.f, last); got != c.stale {
 			t.Errorf("%s: %q is to be read again, want %q", name, got, c.stale)
 		}
-		if why := Admissible(s, c.f, Evidence{Kind: PowerOff, Attempt: last}); (why == "") != c.proves {
+		if why := WhyInadmissible(s, c.f, Evidence{Kind: PowerOff, Attempt: last}); (why == "") != c.proves {
 			t.Errorf("%s: %q", name, why)
 		}
 	}

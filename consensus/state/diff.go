@@ -13,16 +13,16 @@ import (
 // maxListed is how many resources one sentence lists.
 const maxListed = 6
 
-// Listed names resources in a sentence, in their order; more than six are counted.
-func Listed(list []ResourceConfig) string {
+// JoinResources names resources in a sentence, in their order; more than six are counted.
+func JoinResources(list []ResourceConfig) string {
 	var out []string
 	for _, r := range list {
 		out = append(out, string(r.ID))
 	}
-	return listed(out)
+	return joinLimited(out)
 }
 
-func listed(parts []string) string {
+func joinLimited(parts []string) string {
 	if more := len(parts) - maxListed; more > 1 {
 		parts = append(slices.Clone(parts[:maxListed]), fmt.Sprintf("%d more", more))
 	}
@@ -61,13 +61,13 @@ func resourceDiffs(old, list []ResourceConfig) string {
 	if !slices.Equal(was, is) {
 		out = append(out, "the order of the resources changes")
 	}
-	return listed(out)
+	return joinLimited(out)
 }
 
 // changedKeys names what differs between two resources of one id, in the words of the log's encoding, which are those of the cluster file
 // with few exceptions. The parameters of a kind stand for themselves.
 func changedKeys(a, b ResourceConfig) []string {
-	x, y := flat(a), flat(b)
+	x, y := flattenResource(a), flattenResource(b)
 	var out []string
 	for k := range x {
 		if !reflect.DeepEqual(x[k], y[k]) {
@@ -83,8 +83,8 @@ func changedKeys(a, b ResourceConfig) []string {
 	return out
 }
 
-// flat is a resource as one mapping of keys to values: those of its kind beside its own.
-func flat(r ResourceConfig) map[string]any {
+// flattenResource is a resource as one mapping of keys to values: those of its kind beside its own.
+func flattenResource(r ResourceConfig) map[string]any {
 	out := map[string]any{}
 	raw, err := json.Marshal(r)
 	if err != nil || json.Unmarshal(raw, &out) != nil {

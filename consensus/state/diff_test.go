@@ -42,7 +42,7 @@ func TestResourceDiffs(t *testing.T) {
 			t.Errorf("%q, want %q", got, x.want)
 		}
 	}
-	if got := Listed(many[:7]); got != "ip:10.0.0.1a, ip:10.0.0.1b, ip:10.0.0.1c, ip:10.0.0.1d, ip:10.0.0.1e, ip:10.0.0.1f, ip:10.0.0.1g" {
+	if got := JoinResources(many[:7]); got != "ip:10.0.0.1a, ip:10.0.0.1b, ip:10.0.0.1c, ip:10.0.0.1d, ip:10.0.0.1e, ip:10.0.0.1f, ip:10.0.0.1g" {
 		t.Errorf("%q: seven are named, or one would be counted", got)
 	}
 }

@@ -8,8 +8,8 @@ import (
 	"github.com/picket-ha/picket/consensus/state"
 )
 
-// TestDoneOnce: of the entries with one id the first that applies counts, also after a snapshot, until it is forgotten.
-func TestDoneOnce(t *testing.T) {
+// TestCommandIDAppliesOnce: of the entries with one id the first that applies counts, also after a snapshot, until it is forgotten.
+func TestCommandIDAppliesOnce(t *testing.T) {
 	s := state.State{Format: 7, Nodes: []state.Node{{Name: "n1", Role: state.Member, Version: "0.1.0+format7"}}}
 	do := func(id string, cmd state.Command) reason.Code {
 		t.Helper()
@@ -33,10 +33,10 @@ func TestDoneOnce(t *testing.T) {
 		t.Fatalf("%q: a program of format 7 ends on an id", code)
 	}
 	s.Format = 8
-	if do("a", state.NodeMode{Node: "n9"}) != reason.RefusedUnknown || s.DoneAt("a") != 0 {
+	if do("a", state.NodeMode{Node: "n9"}) != reason.RefusedUnknown || s.IndexOfCommand("a") != 0 {
 		t.Fatal("what was refused counts as done")
 	}
-	if do("a", standby) != "" || s.DoneAt("a") != s.Index || do("", online) != "" || len(s.Done) != 1 {
+	if do("a", standby) != "" || s.IndexOfCommand("a") != s.Index || do("", online) != "" || len(s.Done) != 1 {
 		t.Fatalf("done: %v", s.Done)
 	}
 	b, err := state.EncodeState(s)
@@ -46,22 +46,22 @@ func TestDoneOnce(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	for i := range state.MaxDone {
+	for i := range state.MaxAppliedCommands {
 		if do("a", standby) != reason.RefusedRepeated || s.Nodes[0].Standby {
 			t.Fatalf("it was carried out again after %d others", i)
 		}
 		do(fmt.Sprint(i), online)
 	}
-	if len(s.Done) != state.MaxDone || s.DoneAt("a") != 0 {
+	if len(s.Done) != state.MaxAppliedCommands || s.IndexOfCommand("a") != 0 {
 		t.Errorf("%d are remembered", len(s.Done))
 	}
 }
 
-// TestBytesOfAnID: they are on disks for good.
-func TestBytesOfAnID(t *testing.T) {
+// TestCommandIDGoldenBytes: they are on disks for good.
+func TestCommandIDGoldenBytes(t *testing.T) {
 	b, err := state.Encode(state.Entry{At: 1700000000123, Cmd: state.NodeMode{Node: "n1", Operator: "op"}, ID: "a"})
 	if err != nil {
 		t.Fatal(err)
 	}
-	golden(t, "18_NodeMode_id", b)
+	checkGolden(t, "18_NodeMode_id", b)
 }

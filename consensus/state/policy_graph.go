@@ -6,33 +6,33 @@ import (
 	"github.com/picket-ha/picket/consensus/ids"
 )
 
-// ties are the policies of a configuration by the places of its groups. What they say together is worked out for all
+// policyGraph are the policies of a configuration by the places of its groups. What they say together is worked out for all
 // groups at once, in about as many steps as the file names groups.
-type ties struct {
+type policyGraph struct {
 	with, apart, after [][]int
-	// below are a group and all that its node has to own besides it, above those of which it is one.
-	below, above []set
-	// lone are the groups that no node could have together with those below them.
-	lone set
+	// requires are a group and all that its node has to own besides it, above those of which it is one.
+	requires, requiredBy []bitSet
+	// unplaceable are the groups that no node could have together with those below them.
+	unplaceable bitSet
 }
 
-// set is a set of small numbers.
-type set []uint64
+// bitSet is a set of small numbers.
+type bitSet []uint64
 
-func newSet(n int) set { return make(set, (n+63)/64) }
+func newBitSet(n int) bitSet { return make(bitSet, (n+63)/64) }
 
-func (s set) has(i int) bool { return s[i/64]&(1<<(i%64)) != 0 }
-func (s set) add(i int)      { s[i/64] |= 1 << (i % 64) }
+func (s bitSet) has(i int) bool { return s[i/64]&(1<<(i%64)) != 0 }
+func (s bitSet) add(i int)      { s[i/64] |= 1 << (i % 64) }
 
-// join adds what is in o.
-func (s set) join(o set) {
+// union adds what is in o.
+func (s bitSet) union(o bitSet) {
 	for i := range s {
 		s[i] |= o[i]
 	}
 }
 
-// keep leaves what is in o, too, and reports whether that is anything.
-func (s set) keep(o set) (any bool) {
+// intersect leaves what is in o, too, and reports whether that is anything.
+func (s bitSet) intersect(o bitSet) (any bool) {
 	for i := range s {
 		s[i] &= o[i]
 		any = any || s[i] != 0
@@ -40,7 +40,7 @@ func (s set) keep(o set) (any bool) {
 	return any
 }
 
-func (s set) meets(o set) bool {
+func (s bitSet) overlaps(o bitSet) bool {
 	for i := range s {
 		if s[i]&o[i] != 0 {
 			return true
@@ -49,14 +49,14 @@ func (s set) meets(o set) bool {
 	return false
 }
 
-// tie reads the policies, and refuses names that are no other group's.
-func tie(c *Config) (*ties, *PolicyError) {
+// newPolicyGraph reads the policies, and refuses names that are no other group's.
+func newPolicyGraph(c *Config) (*policyGraph, *PolicyError) {
 	n := len(c.Groups)
 	at := make(map[ids.Group]int, n)
 	for i := range c.Groups {
 		at[c.Groups[i].Name] = i
 	}
-	t := &ties{with: make([][]int, n), apart: make([][]int, n), after: make([][]int, n)}
+	t := &policyGraph{with: make([][]int, n), apart: make([][]int, n), after: make([][]int, n)}
 	for i := range c.Groups {
 		g := &c.Groups[i]
 		for k, to := range [][][]int{t.with, t.apart, t.after} {
@@ -64,7 +64,7 @@ func tie(c *Config) (*ties, *PolicyError) {
 			to[i] = make([]int, len(l.names))
 			for x, name := range l.names {
 				j, ok := at[name]
-				if err := checkName(g, l, x, ok); err != nil {
+				if err := checkPolicyEntry(g, l, x, ok); err != nil {
 					return nil, err
 				}
 				to[i][x] = j
@@ -74,9 +74,9 @@ func tie(c *Config) (*ties, *PolicyError) {
 	return t, nil
 }
 
-// order lists the groups so that each comes after those that it needs. A circle of with and after has no such order:
+// topologicalOrder lists the groups so that each comes after those that it needs. A circle of with and after has no such order:
 // each of its groups would wait for another one for ever.
-func (t *ties) order(c *Config) ([]int, *PolicyError) {
+func (t *policyGraph) topologicalOrder(c *Config) ([]int, *PolicyError) {
 	order := make([]int, 0, len(t.with))
 	depth := make([]int, len(t.with)) // on the path, from 1 on; -1 for what is in order
 	var path []int
@@ -85,7 +85,7 @@ func (t *ties) order(c *Config) ([]int, *PolicyError) {
 	visit = func(i int) *PolicyError {
 		switch at := depth[i] - 1; {
 		case at >= 0:
-			return circle(c, append(path[at:], i), keys[at:])
+			return cycleError(c, append(path[at:], i), keys[at:])
 		case at < -1:
 			return nil
 		}
@@ -116,89 +116,89 @@ func (t *ties) order(c *Config) ([]int, *PolicyError) {
 	return order, nil
 }
 
-// closures follows with through all groups.
-func (t *ties) closures(c *Config, order []int) {
+// computeClosures follows with through all groups.
+func (t *policyGraph) computeClosures(c *Config, order []int) {
 	n, node := len(order), map[ids.Node]int{}
-	t.below, t.above, t.lone = make([]set, n), make([]set, n), newSet(n)
+	t.requires, t.requiredBy, t.unplaceable = make([]bitSet, n), make([]bitSet, n), newBitSet(n)
 	for i := range c.Groups {
-		t.below[i], t.above[i] = newSet(n), newSet(n)
-		t.below[i].add(i)
-		t.above[i].add(i)
+		t.requires[i], t.requiredBy[i] = newBitSet(n), newBitSet(n)
+		t.requires[i].add(i)
+		t.requiredBy[i].add(i)
 		for _, x := range c.Groups[i].Nodes {
 			if _, ok := node[x]; !ok {
 				node[x] = len(node)
 			}
 		}
 	}
-	may := make([]set, n) // the nodes that may own all below a group
+	eligible := make([]bitSet, n) // the nodes that may own all below a group
 	for _, i := range order {
-		may[i] = newSet(len(node))
+		eligible[i] = newBitSet(len(node))
 		for _, x := range c.Groups[i].Nodes {
-			may[i].add(node[x])
+			eligible[i].add(node[x])
 		}
 		for _, j := range t.with[i] {
-			t.below[i].join(t.below[j])
-			if !may[i].keep(may[j]) {
-				t.lone.add(i)
+			t.requires[i].union(t.requires[j])
+			if !eligible[i].intersect(eligible[j]) {
+				t.unplaceable.add(i)
 			}
 		}
 	}
 	for _, i := range slices.Backward(order) {
 		for _, j := range t.with[i] {
-			t.above[j].join(t.above[i])
+			t.requiredBy[j].union(t.requiredBy[i])
 		}
 	}
 }
 
-// neverTogether are the groups of which checkTogether finds something.
-func (t *ties) neverTogether() set {
-	out := slices.Clone(t.lone)
+// colocationConflicts are the groups of which checkColocation finds something.
+func (t *policyGraph) colocationConflicts() bitSet {
+	out := slices.Clone(t.unplaceable)
 	for i, list := range t.apart {
 		for _, j := range list {
-			if t.below[i].meets(t.below[j]) {
+			if t.requires[i].overlaps(t.requires[j]) {
 				out.add(i)
 			}
-			if t.above[i].meets(t.above[j]) {
-				both := slices.Clone(t.above[i])
-				both.keep(t.above[j])
-				out.join(both)
+			if t.requiredBy[i].overlaps(t.requiredBy[j]) {
+				both := slices.Clone(t.requiredBy[i])
+				both.intersect(t.requiredBy[j])
+				out.union(both)
 			}
 		}
 	}
 	return out
 }
 
-// turns are the groups that are in a circle of policies in which one gives way and one needs another: on a single node
+// livelockedGroups are the groups that are in a circle of policies in which one gives way and one needs another: on a single node
 // those would take turns for ever. Groups that only give way to each other are fine.
-func (t *ties) turns() set {
-	circle := t.circles()
-	gives, needs := map[int]bool{}, map[int]bool{}
+func (t *policyGraph) livelockedGroups() bitSet {
+	component := t.components()
+	hasApart, hasDependency := map[int]bool{}, map[int]bool{}
 	inside := func(of [][]int, mark map[int]bool) {
 		for i, list := range of {
 			for _, j := range list {
-				if circle[i] == circle[j] {
-					mark[circle[i]] = true
+				if component[i] == component[j] {
+					mark[component[i]] = true
 				}
 			}
 		}
 	}
-	inside(t.apart, gives)
-	inside(t.with, needs)
-	inside(t.after, needs)
-	out := newSet(len(t.apart))
-	for i, c := range circle {
-		if gives[c] && needs[c] {
+	inside(t.apart, hasApart)
+	inside(t.with, hasDependency)
+	inside(t.after, hasDependency)
+	out := newBitSet(len(t.apart))
+	for i, c := range component {
+		if hasApart[c] && hasDependency[c] {
 			out.add(i)
 		}
 	}
 	return out
 }
 
-// circles numbers the groups so that two have one number where each is reached from the other by policies: the strongly
+// components numbers the groups so that two have one number where each is reached from the other by policies: the strongly
 // connected components, by Tarjan's algorithm (SIAM J. Comput. 1, 1972).
-func (t *ties) circles() []int {
+func (t *policyGraph) components() []int {
 	n := len(t.apart)
-	seen, low, circle := make([]int, n), make([]int, n), make([]int, n)
+	seen, low, component := make([]int, n), make([]int, n), make([]int, n)
 	var stack []int
 	count := 0
 	var visit func(i int)
@@ -211,7 +211,7 @@ func (t *ties) circles() []int {
 				if seen[j] == 0 {
 					visit(j)
 				}
-				if circle[j] == 0 {
+				if component[j] == 0 {
 					low[i] = min(low[i], low[j])
 				}
 			}
@@ -219,8 +219,8 @@ func (t *ties) circles() []int {
 		if low[i] != seen[i] {
 			return
 		}
-		for circle[i] == 0 {
-			circle[stack[len(stack)-1]] = i + 1
+		for component[i] == 0 {
+			component[stack[len(stack)-1]] = i + 1
 			stack = stack[:len(stack)-1]
 		}
 	}
@@ -229,12 +229,12 @@ func (t *ties) circles() []int {
 			visit(i)
 		}
 	}
-	return circle
+	return component
 }
 
-// yieldsTo is the first group to which a group gives way although that one needs it, on whatever way, or -1.
-func (t *ties) yieldsTo(g int, turns set) int {
-	if !turns.has(g) {
+// yieldsToDependent is the first group to which a group gives way although that one needs it, on whatever way, or -1.
+func (t *policyGraph) yieldsToDependent(g int, livelocked bitSet) int {
+	if !livelocked.has(g) {
 		return -1
 	}
 	type step struct {

@@ -12,11 +12,11 @@ import (
 	"github.com/picket-ha/picket/consensus/state"
 )
 
-// shownOnly are the fields that hold a calendar.
-var shownOnly = []string{"at", "done_at", "up_at", "since", "over", "back"}
+// wallClockFields are the fields that hold a calendar.
+var wallClockFields = []string{"at", "done_at", "up_at", "since", "over", "back"}
 
-// decided is a state without what calendars only show.
-func decided(t *rapid.T, s state.State) any {
+// withoutWallClocks is a state without what calendars only show.
+func withoutWallClocks(t *rapid.T, s state.State) any {
 	b, err := json.Marshal(s)
 	if err != nil {
 		t.Fatal(err)
@@ -29,7 +29,7 @@ func decided(t *rapid.T, s state.State) any {
 	strip = func(v any) {
 		switch x := v.(type) {
 		case map[string]any:
-			for _, k := range shownOnly {
+			for _, k := range wallClockFields {
 				delete(x, k)
 			}
 			for _, o := range x {
@@ -45,19 +45,19 @@ func decided(t *rapid.T, s state.State) any {
 	return v
 }
 
-// TestCalendars: from format 8 on the same entries make the same state, whatever the calendars of their proposers say.
+// TestWallClockDoesNotAffectState: from format 8 on the same entries make the same state, whatever the calendars of their proposers say.
 // Join tokens alone end by a date.
-func TestCalendars(t *testing.T) {
+func TestWallClockDoesNotAffectState(t *testing.T) {
 	const hour = int64(3600_000)
 	applied := map[string]int{}
 	property.Check(t, func(t *rapid.T) {
-		s := start(t)
-		if !s.Knows(8) {
+		s := initialState(t)
+		if !s.FormatEnabled(8) {
 			return
 		}
 		other := s
 		for range rapid.IntRange(50, 90).Draw(t, "steps") {
-			g := gen{t, s}
+			g := generator{t, s}
 			cmd := g.command()
 			if _, admits := cmd.(state.NodeAdmit); admits || cmd == nil {
 				continue
@@ -74,7 +74,7 @@ func TestCalendars(t *testing.T) {
 			}
 			s, other = next, then
 		}
-		if diff := cmp.Diff(decided(t, s), decided(t, other)); diff != "" {
+		if diff := cmp.Diff(withoutWallClocks(t, s), withoutWallClocks(t, other)); diff != "" {
 			t.Fatalf("another calendar makes another state:\n%s", diff)
 		}
 	})

@@ -8,8 +8,8 @@ import (
 	"github.com/picket-ha/picket/consensus/reason"
 )
 
-// News is what an applied entry tells an operator; the zero value tells nothing.
-type News struct {
+// Event is what an applied entry tells an operator; the zero value tells nothing.
+type Event struct {
 	Kind    string // node, fence, group or config
 	Subject string // the node or group that it is about
 	Reason  reason.Reason
@@ -31,41 +31,41 @@ const (
 	StepPowerFailed Step = "power-failed" // an attempt to power a node off or on has failed, was refused or has expired
 )
 
-// as returns the news with its step set.
-func (n News) as(step Step) News {
+// withStep returns the news with its step set.
+func (n Event) withStep(step Step) Event {
 	n.Step = step
 	return n
 }
 
-// Tell is what an entry with that index did, or why it was refused. s is the state after it.
-func Tell(s *State, index uint64, cmd Command, r Result) News {
+// EventFor is what an entry with that index did, or why it was refused. s is the state after it.
+func EventFor(s *State, index uint64, cmd Command, r Result) Event {
 	if r.OK() {
-		return cmd.news(s, index)
+		return cmd.event(s, index)
 	}
-	return News{Kind: "refused", Reason: r.Refused, Text: "refused: " + cmd.what() + ": " + r.Refused.Text()}
+	return Event{Kind: "refused", Reason: r.Refused, Text: "refused: " + cmd.describe() + ": " + r.Refused.Text()}
 }
 
-// What names a command in an operator's words.
-func What(cmd Command) string { return cmd.what() }
+// DescribeCommand names a command in an operator's words.
+func DescribeCommand(cmd Command) string { return cmd.describe() }
 
-// Planned is what a leader wants with a command, as golden stories and saved decisions show it. plan.Replay
+// DescribePlanned is what a leader wants with a command, as golden stories and saved decisions show it. plan.Replay
 // compares these descriptions across versions, so a reworded one needs an entry in its table of former wordings.
-func Planned(cmd Command) string {
+func DescribePlanned(cmd Command) string {
 	if c, ok := cmd.(interface{ planned() string }); ok {
 		return c.planned()
 	}
 	return fmt.Sprintf("%#v", cmd)
 }
 
-// unnamed is what a command is called that no operator asks for.
-const unnamed = "an entry"
+// genericDescription is what a command is called that no operator asks for.
+const genericDescription = "an entry"
 
-func ofNode(n ids.Node, text string, args ...any) News {
-	return News{Kind: "node", Subject: string(n), Text: fmt.Sprintf(text, args...)}
+func nodeEvent(n ids.Node, text string, args ...any) Event {
+	return Event{Kind: "node", Subject: string(n), Text: fmt.Sprintf(text, args...)}
 }
 
-func ofGroup(g ids.Group, why reason.Reason, text string, args ...any) News {
-	return News{Kind: "group", Subject: string(g), Reason: why, Text: fmt.Sprintf(text, args...)}
+func groupEvent(g ids.Group, why reason.Reason, text string, args ...any) Event {
+	return Event{Kind: "group", Subject: string(g), Reason: why, Text: fmt.Sprintf(text, args...)}
 }
 
 // withDowntime adds to the reason of an event how long the group has already been down, if that is known.
@@ -76,17 +76,17 @@ func withDowntime(why reason.Reason, down time.Duration) reason.Reason {
 	return why.With("down", down.String())
 }
 
-// ofFence is about the target of a fence.
-func (s *State) ofFence(id uint64, why reason.Reason, text string, args ...any) News {
+// fenceEvent is about the target of a fence.
+func (s *State) fenceEvent(id uint64, why reason.Reason, text string, args ...any) Event {
 	f := s.Fence(id)
 	if f == nil {
-		return News{}
+		return Event{}
 	}
-	return News{Kind: "fence", Subject: string(f.Target.Node), Reason: why, Text: fmt.Sprintf(text, args...)}
+	return Event{Kind: "fence", Subject: string(f.Target.Node), Reason: why, Text: fmt.Sprintf(text, args...)}
 }
 
-// lasting says for how long an operator wants something; "" for no end.
-func lasting(d time.Duration) string {
+// durationSuffix says for how long an operator wants something; "" for no end.
+func durationSuffix(d time.Duration) string {
 	if d == 0 {
 		return ""
 	}

@@ -16,7 +16,7 @@ import (
 	"github.com/picket-ha/picket/consensus/state"
 )
 
-// TestStories runs the golden stories in testdata/scenarios. Verbs:
+// TestScenarios runs the golden stories in testdata/scenarios. Verbs:
 //
 //	new     an empty state
 //	config  [base=N] [running=(GROUP,NODE)] a ConfigSet of the configuration in the input (scenario.Config)
@@ -27,13 +27,13 @@ import (
 //	links   the links of every node
 //
 // Every invariant is re-checked after every entry.
-func TestStories(t *testing.T) {
+func TestScenarios(t *testing.T) {
 	datadriven.Walk(t, "testdata/scenarios", func(t *testing.T, path string) {
-		w := world{}
+		w := scenarioRunner{}
 		datadriven.RunTest(t, path, func(t *testing.T, d *datadriven.TestData) string {
 			switch d.Cmd {
 			case "new":
-				w = world{}
+				w = scenarioRunner{}
 				return ""
 			case "config":
 				c, err := scenario.Config(d.Input)
@@ -53,13 +53,13 @@ func TestStories(t *testing.T) {
 				var e state.Entry
 				d.MaybeScanArgs(t, "at", &e.At)
 				d.MaybeScanArgs(t, "id", &e.ID)
-				return w.lines(t, e, d.Input)
+				return w.applyLines(t, e, d.Input)
 			case "repeat":
 				var n int
 				d.ScanArgs(t, "n", &n)
 				out := ""
 				for i := range n {
-					out = w.lines(t, state.Entry{}, strings.ReplaceAll(d.Input, "{i}", fmt.Sprint(i)))
+					out = w.applyLines(t, state.Entry{}, strings.ReplaceAll(d.Input, "{i}", fmt.Sprint(i)))
 				}
 				return out
 			case "show":
@@ -77,9 +77,9 @@ func TestStories(t *testing.T) {
 	})
 }
 
-type world struct{ s state.State }
+type scenarioRunner struct{ s state.State }
 
-func (w *world) lines(t *testing.T, e state.Entry, input string) string {
+func (w *scenarioRunner) applyLines(t *testing.T, e state.Entry, input string) string {
 	t.Helper()
 	var b strings.Builder
 	for _, line := range strings.Split(strings.TrimSpace(input), "\n") {
@@ -94,7 +94,7 @@ func (w *world) lines(t *testing.T, e state.Entry, input string) string {
 }
 
 // apply applies one command at the next index and re-checks everything.
-func (w *world) apply(t *testing.T, e state.Entry) string {
+func (w *scenarioRunner) apply(t *testing.T, e state.Entry) string {
 	t.Helper()
 	before, was, cmd := w.s, w.s.Digest(), e.Cmd
 	after, r := state.Apply(w.s, w.s.Index+1, e)
@@ -114,8 +114,8 @@ func (w *world) apply(t *testing.T, e state.Entry) string {
 	return fmt.Sprintf("%d ok\n", after.Index)
 }
 
-// TestStoriesShowEveryRefusal makes sure that no refusal of this package goes untold.
-func TestStoriesShowEveryRefusal(t *testing.T) {
+// TestScenariosCoverEveryRefusal makes sure that no refusal of this package goes untold.
+func TestScenariosCoverEveryRefusal(t *testing.T) {
 	files, err := filepath.Glob("testdata/scenarios/*.txt")
 	if err != nil || len(files) == 0 {
 		t.Fatal("no stories", err)

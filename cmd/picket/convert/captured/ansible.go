@@ -11,67 +11,67 @@ import (
 )
 
 var (
-	// adHoc matches the head of what a command has printed on a host; behind it comes all of that with 'ansible -o'.
-	adHoc = regexp.MustCompile(`^\S+ \| (?:CHANGED|SUCCESS|success|FAILED!?) \| rc=(-?\d+) (?:>>\s*|\| \(stdout\) ?(.*))$`)
-	// result matches the head of any other result, of a task or of a play.
-	result = regexp.MustCompile(`^(\S+ \| [A-Z]+!? =>|(ok|changed|fatal|failed|skipping): \[|(TASK|PLAY) \[|PLAY RECAP )`)
-	// logged matches what log_path has before the first line of an entry.
-	logged  = regexp.MustCompile(`^\d{4}-\d\d-\d\d \d\d:\d\d:\d\d,\d+ p=\d+ u=\S+ +(n=\S+ )?([A-Z]+)?\| +`)
-	warning = regexp.MustCompile(`^\[(DEPRECATION )?WARNING\]: `)
+	// adHocHeader matches the head of what a command has printed on a host; behind it comes all of that with 'ansible -o'.
+	adHocHeader = regexp.MustCompile(`^\S+ \| (?:CHANGED|SUCCESS|success|FAILED!?) \| rc=(-?\d+) (?:>>\s*|\| \(stdout\) ?(.*))$`)
+	// resultHeader matches the head of any other result, of a task or of a play.
+	resultHeader = regexp.MustCompile(`^(\S+ \| [A-Z]+!? =>|(ok|changed|fatal|failed|skipping): \[|(TASK|PLAY) \[|PLAY RECAP )`)
+	// logPrefix matches what log_path has before the first line of an entry.
+	logPrefix      = regexp.MustCompile(`^\d{4}-\d\d-\d\d \d\d:\d\d:\d\d,\d+ p=\d+ u=\S+ +(n=\S+ )?([A-Z]+)?\| +`)
+	ansibleWarning = regexp.MustCompile(`^\[(DEPRECATION )?WARNING\]: `)
 	// Keys that hold what was printed or read, as the callbacks for JSON and for YAML write them.
-	jsonKey = regexp.MustCompile(`"(?:[\w.]*\.)?(stdout_lines|stdout|msg|content)": ?`)
-	yamlKey = regexp.MustCompile(`^( *)(?:[\w.]*\.)?(stdout_lines|stdout|msg|content):(?: +|$)`)
-	printed = regexp.MustCompile(`"(?:[\w.]*\.)?stdout(?:_lines)?": ?["\[]|^ *(?:[\w.]*\.)?stdout(?:_lines)?:( |$)`)
-	cutOff  = regexp.MustCompile(`^(fatal|failed): \[|^\S+ \| (FAILED|UNREACHABLE)`)
+	jsonKey      = regexp.MustCompile(`"(?:[\w.]*\.)?(stdout_lines|stdout|msg|content)": ?`)
+	yamlKey      = regexp.MustCompile(`^( *)(?:[\w.]*\.)?(stdout_lines|stdout|msg|content):(?: +|$)`)
+	stdoutKey    = regexp.MustCompile(`"(?:[\w.]*\.)?stdout(?:_lines)?": ?["\[]|^ *(?:[\w.]*\.)?stdout(?:_lines)?:( |$)`)
+	failedResult = regexp.MustCompile(`^(fatal|failed): \[|^\S+ \| (FAILED|UNREACHABLE)`)
 )
 
-// ansible leaves what a task of Ansible's has printed.
-func (r *reader) ansible() bool {
+// stripAnsible leaves what a task of Ansible's has printed.
+func (r *reader) stripAnsible() bool {
 	for i, l := range r.Lines {
-		r.Lines[i].Text = l.Text[len(logged.FindString(l.Text)):]
+		r.Lines[i].Text = l.Text[len(logPrefix.FindString(l.Text)):]
 	}
-	if !r.has(adHoc) && !r.has(result) && !r.has(printed) {
+	if !r.anyLineMatches(adHocHeader) && !r.anyLineMatches(resultHeader) && !r.anyLineMatches(stdoutKey) {
 		return false
 	}
 	var parts [][]Line
 	for lines := r.Lines; len(lines) > 0; {
-		n := 1 + slices.IndexFunc(lines[1:], func(l Line) bool { return adHoc.MatchString(l.Text) || result.MatchString(l.Text) })
+		n := 1 + slices.IndexFunc(lines[1:], func(l Line) bool { return adHocHeader.MatchString(l.Text) || resultHeader.MatchString(l.Text) })
 		if n == 0 {
 			n = len(lines)
 		}
-		parts = append(parts, r.outputsOf(lines[:n])...)
+		parts = append(parts, r.resultOutputs(lines[:n])...)
 		lines = lines[n:]
 	}
 	first := r.Lines[0]
-	lines, ok := r.choose(parts, "output", "keep only the result of one task on one host in the file")
+	lines, ok := r.selectConfig(parts, "output", "keep only the result of one task on one host in the file")
 	if ok && len(lines) == 0 {
-		return r.refuse(first, "run the task with -v, or print its 'stdout_lines' with the debug module",
+		return r.fail(first, "run the task with -v, or print its 'stdout_lines' with the debug module",
 			"this Ansible log does not contain the output of a successful command")
 	}
 	r.Lines = lines
 	return ok
 }
 
-// outputsOf returns what one result holds. A command that has failed may have printed a part only: that is no output.
-func (r *reader) outputsOf(lines []Line) [][]Line {
-	m := adHoc.FindStringSubmatch(lines[0].Text)
+// resultOutputs returns what one result holds. A command that has failed may have printed a part only: that is no output.
+func (r *reader) resultOutputs(lines []Line) [][]Line {
+	m := adHocHeader.FindStringSubmatch(lines[0].Text)
 	switch {
-	case cutOff.MatchString(lines[0].Text) || m != nil && m[1] != "0":
-		r.skip(lines...)
+	case failedResult.MatchString(lines[0].Text) || m != nil && m[1] != "0":
+		r.ignore(lines...)
 		return nil
 	case m != nil && m[2] != "":
 		out, _, _ := strings.Cut(m[2], " (stderr) ")
-		return [][]Line{split(lines[0].Number, strings.NewReplacer(`\r`, "", `\n`, "\n").Replace(out))}
+		return [][]Line{splitLines(lines[0].Number, strings.NewReplacer(`\r`, "", `\n`, "\n").Replace(out))}
 	case m != nil:
-		return [][]Line{slices.DeleteFunc(slices.Clone(lines[1:]), func(l Line) bool { return warning.MatchString(l.Text) })}
+		return [][]Line{slices.DeleteFunc(slices.Clone(lines[1:]), func(l Line) bool { return ansibleWarning.MatchString(l.Text) })}
 	}
 	values := r.jsonValues(lines)
 	if len(values) == 0 {
 		values = r.yamlValues(lines)
 	}
 	for _, v := range values["content"] { // of the module slurp
-		if text, err := base64.StdEncoding.DecodeString(strings.Join(words(v), "")); err == nil {
-			values["stdout"] = append(values["stdout"], split(v[0].Number, strings.ToValidUTF8(string(text), "\ufffd")))
+		if text, err := base64.StdEncoding.DecodeString(strings.Join(allWords(v), "")); err == nil {
+			values["stdout"] = append(values["stdout"], splitLines(v[0].Number, strings.ToValidUTF8(string(text), "\ufffd")))
 		}
 	}
 	for _, key := range []string{"stdout_lines", "stdout", "msg"} { // the first has a line of the log for each line
@@ -82,7 +82,7 @@ func (r *reader) outputsOf(lines []Line) [][]Line {
 	return nil
 }
 
-const giveWhole = "import the complete log as Ansible wrote it, without wrapping its lines"
+const completeLogRemedy = "import the complete log as Ansible wrote it, without wrapping its lines"
 
 // jsonValues are the texts and the lists of texts behind the keys of jsonKey.
 func (r *reader) jsonValues(lines []Line) map[string][][]Line {
@@ -104,11 +104,11 @@ func (r *reader) jsonValues(lines []Line) map[string][][]Line {
 		for list := false; ; {
 			t, err := d.Token()
 			if err != nil {
-				r.refuse(lineAt(m[0]), giveWhole, "the JSON that begins on this line is truncated or invalid")
+				r.fail(lineAt(m[0]), completeLogRemedy, "the JSON that begins on this line is truncated or invalid")
 				return nil
 			}
 			if s, ok := t.(string); ok {
-				out = append(out, split(lineAt(m[1]+int(d.InputOffset())-1).Number, s)...)
+				out = append(out, splitLines(lineAt(m[1]+int(d.InputOffset())-1).Number, s)...)
 			} else if list = !list && t == json.Delim('['); list {
 				continue
 			}
@@ -116,7 +116,7 @@ func (r *reader) jsonValues(lines []Line) map[string][][]Line {
 				break
 			}
 		}
-		if key := text[m[2]:m[3]]; !blank(out) {
+		if key := text[m[2]:m[3]]; !allBlank(out) {
 			values[key] = append(values[key], out)
 		}
 	}
@@ -135,12 +135,12 @@ func (r *reader) yamlValues(lines []Line) map[string][][]Line {
 		value := []Line{{lines[i].Number, lines[i].Text[len(m[0]):]}}
 		for ; i+1 < len(lines); i++ {
 			next := lines[i+1]
-			if !next.blank() && !strings.HasPrefix(next.Text, m[1]+" ") && !strings.HasPrefix(next.Text, m[1]+"- ") {
+			if !next.isBlank() && !strings.HasPrefix(next.Text, m[1]+" ") && !strings.HasPrefix(next.Text, m[1]+"- ") {
 				break
 			}
 			value = append(value, next)
 		}
-		if out := r.yamlValue(value); !blank(out) && out[0].Text != "<omitted>" {
+		if out := r.yamlValue(value); !allBlank(out) && out[0].Text != "<omitted>" {
 			values[m[2]] = append(values[m[2]], out)
 		}
 	}
@@ -149,13 +149,13 @@ func (r *reader) yamlValues(lines []Line) map[string][][]Line {
 
 // yamlValue reads a scalar, or a list of them.
 func (r *reader) yamlValue(value []Line) []Line {
-	if !value[0].blank() {
-		return r.scalar(value)
+	if !value[0].isBlank() {
+		return r.yamlScalar(value)
 	}
-	if value = value[1:]; blank(value) {
+	if value = value[1:]; allBlank(value) {
 		return nil
 	}
-	dash := strings.Repeat(" ", indent(value[0].Text)) + "- "
+	dash := strings.Repeat(" ", indentWidth(value[0].Text)) + "- "
 	var out []Line
 	for len(value) > 0 && strings.HasPrefix(value[0].Text, dash) {
 		n := 1
@@ -163,13 +163,13 @@ func (r *reader) yamlValue(value []Line) []Line {
 			n++
 		}
 		value[0].Text = value[0].Text[len(dash):]
-		out, value = append(out, r.scalar(value[:n])...), value[n:]
+		out, value = append(out, r.yamlScalar(value[:n])...), value[n:]
 	}
 	return out
 }
 
-// scalar reads a literal, a quoted or a plain scalar.
-func (r *reader) scalar(value []Line) []Line {
+// yamlScalar reads a literal, a quoted or a plain scalar.
+func (r *reader) yamlScalar(value []Line) []Line {
 	first := value[0]
 	switch {
 	case first.Text == "[]":
@@ -177,12 +177,12 @@ func (r *reader) scalar(value []Line) []Line {
 	case strings.HasPrefix(first.Text, "|"):
 		body, least := value[1:], -1
 		for _, l := range body {
-			if !l.blank() && (least < 0 || indent(l.Text) < least) {
-				least = indent(l.Text)
+			if !l.isBlank() && (least < 0 || indentWidth(l.Text) < least) {
+				least = indentWidth(l.Text)
 			}
 		}
 		for i, l := range body {
-			body[i].Text = l.Text[min(max(least, 0), indent(l.Text)):]
+			body[i].Text = l.Text[min(max(least, 0), indentWidth(l.Text)):]
 		}
 		return body
 	case strings.HasPrefix(first.Text, `"`), strings.HasPrefix(first.Text, "'"):
@@ -191,15 +191,15 @@ func (r *reader) scalar(value []Line) []Line {
 			b.WriteString(l.Text + "\n")
 		}
 		var s string
-		if !oneQuoted.MatchString(b.String()) || yaml.Unmarshal([]byte(b.String()), &s) != nil {
-			r.refuse(first, giveWhole, "the YAML that begins on this line is truncated or invalid")
+		if !quotedScalar.MatchString(b.String()) || yaml.Unmarshal([]byte(b.String()), &s) != nil {
+			r.fail(first, completeLogRemedy, "the YAML that begins on this line is truncated or invalid")
 		}
-		return split(first.Number, s)
+		return splitLines(first.Number, s)
 	}
-	return []Line{{first.Number, strings.Join(words(value), " ")}}
+	return []Line{{first.Number, strings.Join(allWords(value), " ")}}
 }
 
-// oneQuoted matches one quoted scalar, which leaves the parser of YAML nothing to recurse into.
-var oneQuoted = regexp.MustCompile(`(?s)^("([^"\\]|\\.)*"|'([^']|'')*')\s*$`)
+// quotedScalar matches one quoted scalar, which leaves the parser of YAML nothing to recurse into.
+var quotedScalar = regexp.MustCompile(`(?s)^("([^"\\]|\\.)*"|'([^']|'')*')\s*$`)
 
-func indent(s string) int { return len(s) - len(strings.TrimLeft(s, " ")) }
+func indentWidth(s string) int { return len(s) - len(strings.TrimLeft(s, " ")) }

@@ -30,34 +30,34 @@ type Text struct {
 // maxLayers is more than a quoted mail about a numbered listing from a terminal has.
 const maxLayers = 8
 
-// conflict matches the markers with which version control systems begin and end a merge conflict. The line of equals signs
+// conflictMarker matches the markers with which version control systems begin and end a merge conflict. The line of equals signs
 // between them could also underline a heading.
-var conflict = regexp.MustCompile(`^(<{7}(\s|$)|>{7} \w)`)
+var conflictMarker = regexp.MustCompile(`^(<{7}(\s|$)|>{7} \w)`)
 
 // reader takes the layers off.
 type reader struct {
 	Text
-	name   string // of the file that is wanted, "" for any
-	mailed bool   // a mail program has had the text, and may have folded its lines
-	err    *plaintext.Error
+	wantedFile string // of the file that is wanted, "" for any
+	fromMail   bool   // a mail program has had the text, and may have folded its lines
+	err        *plaintext.Error
 }
 
 // Read takes the layers off a text. name is that of the file which is wanted, such as ha.cf, where a session shows
 // several; "" takes all. A text without any layer comes back line by line.
 func Read(text, name string) (Text, *plaintext.Error) {
-	r := &reader{name: name}
+	r := &reader{wantedFile: name}
 	for i, s := range strings.Split(text, "\n") {
-		r.Lines = append(r.Lines, Line{i + 1, spaced(s)})
+		r.Lines = append(r.Lines, Line{i + 1, normalizeSpaces(s)})
 	}
-	if i := slices.IndexFunc(r.Lines, func(l Line) bool { return conflict.MatchString(l.Text) }); i >= 0 {
-		r.refuse(r.Lines[i], "resolve the conflict and import the file again",
+	if i := slices.IndexFunc(r.Lines, func(l Line) bool { return conflictMarker.MatchString(l.Text) }); i >= 0 {
+		r.fail(r.Lines[i], "resolve the conflict and import the file again",
 			"this line is a merge conflict marker, so the file contains two versions of the configuration")
 		return Text{}, r.err
 	}
 	// The outermost first. Each reports whether it has taken something off.
-	layers := []func() bool{r.headers, r.printable, r.quotes, r.terminal, r.styles, r.fences, r.ansible, r.session, r.prefixes}
+	layers := []func() bool{r.stripMailHeaders, r.stripQuotedPrintable, r.stripQuoting, r.stripTerminalCodes, r.stripStyleTags, r.stripCodeFences, r.stripAnsible, r.stripSession, r.stripPrefixes}
 	for range maxLayers {
-		if !slices.ContainsFunc(layers, func(off func() bool) bool { return off() || r.err != nil }) {
+		if !slices.ContainsFunc(layers, func(strip func() bool) bool { return strip() || r.err != nil }) {
 			break
 		}
 		if r.err != nil {
@@ -69,51 +69,51 @@ func Read(text, name string) (Text, *plaintext.Error) {
 	return r.Text, nil
 }
 
-// refuse ends the reading at a line. It returns false, for layers to return.
-func (r *reader) refuse(l Line, fix, format string, args ...any) bool {
+// fail ends the reading at a line. It returns false, for layers to return.
+func (r *reader) fail(l Line, fix, format string, args ...any) bool {
 	if r.err == nil {
 		r.err = &plaintext.Error{Line: l.Number, Text: fmt.Sprintf(format, args...), Fix: fix}
 	}
 	return false
 }
 
-// skip notes lines that are no part of the configuration.
-func (r *reader) skip(lines ...Line) {
+// ignore notes lines that are no part of the configuration.
+func (r *reader) ignore(lines ...Line) {
 	for _, l := range lines {
-		if !l.blank() {
+		if !l.isBlank() {
 			r.Around = append(r.Around, l.Number)
 		}
 	}
 }
 
-// has reports whether a line matches.
-func (r *reader) has(re *regexp.Regexp) bool { return index(r.Lines, re) >= 0 }
+// anyLineMatches reports whether a line matches.
+func (r *reader) anyLineMatches(re *regexp.Regexp) bool { return indexMatch(r.Lines, re) >= 0 }
 
-func index(lines []Line, re *regexp.Regexp) int {
+func indexMatch(lines []Line, re *regexp.Regexp) int {
 	return slices.IndexFunc(lines, func(l Line) bool { return re.MatchString(l.Text) })
 }
 
-func (l Line) blank() bool { return strings.TrimSpace(l.Text) == "" }
+func (l Line) isBlank() bool { return strings.TrimSpace(l.Text) == "" }
 
-func blank(lines []Line) bool {
-	return !slices.ContainsFunc(lines, func(l Line) bool { return !l.blank() })
+func allBlank(lines []Line) bool {
+	return !slices.ContainsFunc(lines, func(l Line) bool { return !l.isBlank() })
 }
 
-// spaced has blanks for the no-break spaces of mails and web pages.
-func spaced(s string) string { return strings.ReplaceAll(s, "\u00a0", " ") }
+// normalizeSpaces has blanks for the no-break spaces of mails and web pages.
+func normalizeSpaces(s string) string { return strings.ReplaceAll(s, "\u00a0", " ") }
 
-// split makes lines of a text that was packed into one.
-func split(number int, text string) []Line {
+// splitLines makes lines of a text that was packed into one.
+func splitLines(number int, text string) []Line {
 	var out []Line
 	for s := range strings.SplitSeq(text, "\n") {
-		out = append(out, Line{number, spaced(strings.TrimRight(s, "\r"))})
+		out = append(out, Line{number, normalizeSpaces(strings.TrimRight(s, "\r"))})
 	}
 	return out
 }
 
-// statement matches lines that only a configuration of Pacemaker, keepalived or Heartbeat has, and no sentence about one.
+// configStatement matches lines that only a configuration of Pacemaker, keepalived or Heartbeat has, and no sentence about one.
 // The name of a file and the number of the line may still stand before it.
-var statement = regexp.MustCompile(`^[\s>]*([\w./-]+:)?\s*(\d+[\t :-])?\s*(` + strings.Join([]string{
+var configStatement = regexp.MustCompile(`^[\s>]*([\w./-]+:)?\s*(\d+[\t :-])?\s*(` + strings.Join([]string{
 	`<[a-z_]+( [\w-]+=".*)?/?>`,
 	`primitive \S+ \S*[:A-Z]\S*`,
 	`(location|colocation|order) \S+ .*(inf|INFINITY|\d|Mandatory|Optional): `,
@@ -127,15 +127,15 @@ var statement = regexp.MustCompile(`^[\s>]*([\w./-]+:)?\s*(\d+[\t :-])?\s*(` + s
 	`[\w.-]+\s+\d+\.\d+\.\d+\.\d+/\d+`,
 }, "|") + `)`)
 
-// choose returns the one among several parts of a text that is the configuration. Parts that say the same are one. what
+// selectConfig returns the one among several parts of a text that is the configuration. Parts that say the same are one. what
 // names a part in a message.
-func (r *reader) choose(parts [][]Line, what, fix string) ([]Line, bool) {
-	parts = slices.DeleteFunc(parts, blank)
-	if slices.ContainsFunc(parts, func(p []Line) bool { return index(p, statement) >= 0 }) {
+func (r *reader) selectConfig(parts [][]Line, what, fix string) ([]Line, bool) {
+	parts = slices.DeleteFunc(parts, allBlank)
+	if slices.ContainsFunc(parts, func(p []Line) bool { return indexMatch(p, configStatement) >= 0 }) {
 		parts = slices.DeleteFunc(parts, func(p []Line) bool {
-			other := index(p, statement) < 0
+			other := indexMatch(p, configStatement) < 0
 			if other {
-				r.skip(p...)
+				r.ignore(p...)
 			}
 			return other
 		})
@@ -143,17 +143,17 @@ func (r *reader) choose(parts [][]Line, what, fix string) ([]Line, bool) {
 	if len(parts) == 0 {
 		return nil, true
 	}
-	first := words(parts[0])
+	first := allWords(parts[0])
 	for _, p := range parts[1:] {
-		if !slices.Equal(words(p), first) {
-			return nil, r.refuse(p[0], fix, "this %s differs from the one on line %d, and only one can be imported",
+		if !slices.Equal(allWords(p), first) {
+			return nil, r.fail(p[0], fix, "this %s differs from the one on line %d, and only one can be imported",
 				what, parts[0][0].Number)
 		}
 	}
 	return parts[0], true
 }
 
-func words(lines []Line) []string {
+func allWords(lines []Line) []string {
 	var out []string
 	for _, l := range lines {
 		out = append(out, strings.Fields(l.Text)...)

@@ -12,7 +12,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 )
 
-func load(t testing.TB, path string) string {
+func readTestFile(t testing.TB, path string) string {
 	t.Helper()
 	b, err := os.ReadFile(path)
 	if err != nil {
@@ -21,19 +21,19 @@ func load(t testing.TB, path string) string {
 	return strings.ReplaceAll(string(b), "\r\n", "\n")
 }
 
-// said is what the lines say, whatever their blanks and empty lines.
-func said(lines []Line) []string {
+// normalizedLines is what the lines say, whatever their blanks and empty lines.
+func normalizedLines(lines []Line) []string {
 	var out []string
 	for _, l := range lines {
-		if !l.blank() {
+		if !l.isBlank() {
 			out = append(out, strings.Join(strings.Fields(l.Text), " "))
 		}
 	}
 	return out
 }
 
-// each writes every line in a format, which may use its number and its text.
-func each(format string) func(string) string {
+// formatEachLine writes every line in a format, which may use its number and its text.
+func formatEachLine(format string) func(string) string {
 	return func(s string) string {
 		var b strings.Builder
 		for i, l := range strings.Split(strings.TrimSuffix(s, "\n"), "\n") {
@@ -43,11 +43,11 @@ func each(format string) func(string) string {
 	}
 }
 
-func around(before, after string) func(string) string {
+func surroundWith(before, after string) func(string) string {
 	return func(s string) string { return before + s + after }
 }
 
-func encode(s string) string {
+func encodeQuotedPrintable(s string) string {
 	var b strings.Builder
 	for l := range strings.Lines(s) {
 		w := quotedprintable.NewWriter(&b)
@@ -61,73 +61,73 @@ func encode(s string) string {
 
 // Ways to capture a text. Those of the first list happen at a terminal, those of the second afterwards.
 var (
-	shows = map[string]func(string) string{
-		"as it is":        around("", ""),
-		"colours":         each("\x1b[36m%[2]s\x1b[0m\x1b[K"),
-		"cat -v":          each("^[[1;36m%[2]s^[[0m^M"),
-		"lost escapes":    each("[36m%[2]s[0m"),
+	terminalCaptures = map[string]func(string) string{
+		"as it is":        surroundWith("", ""),
+		"colours":         formatEachLine("\x1b[36m%[2]s\x1b[0m\x1b[K"),
+		"cat -v":          formatEachLine("^[[1;36m%[2]s^[[0m^M"),
+		"lost escapes":    formatEachLine("[36m%[2]s[0m"),
 		"more":            strings.NewReplacer("group", "\x1b[7m--More--\x1b[27m\r\x1b[Kgroup").Replace,
-		"cat -n":          each("%6d\t%s"),
-		"vi":              func(s string) string { return each("%3d %s")(s) + "~   \n~\n" },
-		"grep -n":         each("%d:%s"),
-		"grep -Hn":        each("/root/cib.txt:%d:%s"),
-		"pdsh":            func(s string) string { return each("n1: %[2]s")(s) + each("n2: %[2]s")(s) },
-		"tail":            around("==> cib.txt <==\n", ""),
-		"Red Hat":         around("[root@n1 ~]# crm configure show\n", "[root@n1 ~]# "),
-		"SUSE":            around("n1:~ # crm status\nOnline: [ n1 n2 ]\nn1:~ # crm configure show\n", ""),
-		"ssh":             around("$ ssh -t n1 sudo crm configure show\n[sudo] password for me: \n", "Connection to n1 closed.\n"),
-		"a here-document": around("root@n1:/etc# cat > x <<'END'\n", "END\nroot@n1:/etc# exit\n"),
+		"cat -n":          formatEachLine("%6d\t%s"),
+		"vi":              func(s string) string { return formatEachLine("%3d %s")(s) + "~   \n~\n" },
+		"grep -n":         formatEachLine("%d:%s"),
+		"grep -Hn":        formatEachLine("/root/cib.txt:%d:%s"),
+		"pdsh":            func(s string) string { return formatEachLine("n1: %[2]s")(s) + formatEachLine("n2: %[2]s")(s) },
+		"tail":            surroundWith("==> cib.txt <==\n", ""),
+		"Red Hat":         surroundWith("[root@n1 ~]# crm configure show\n", "[root@n1 ~]# "),
+		"SUSE":            surroundWith("n1:~ # crm status\nOnline: [ n1 n2 ]\nn1:~ # crm configure show\n", ""),
+		"ssh":             surroundWith("$ ssh -t n1 sudo crm configure show\n[sudo] password for me: \n", "Connection to n1 closed.\n"),
+		"a here-document": surroundWith("root@n1:/etc# cat > x <<'END'\n", "END\nroot@n1:/etc# exit\n"),
 		"no last line feed": func(s string) string {
 			return "root@n1:~# cat x\n" + strings.TrimSuffix(s, "\n") + "root@n1:~# \n"
 		},
 	}
-	sends = map[string]func(string) string{
-		"as it is":         around("", ""),
-		"Markdown":         around("# Ours\n\nIt has:\n\n```text\n", "```\n\nand says\n\n~~~\nno route\n~~~\n"),
+	transports = map[string]func(string) string{
+		"as it is":         surroundWith("", ""),
+		"Markdown":         surroundWith("# Ours\n\nIt has:\n\n```text\n", "```\n\nand says\n\n~~~\nno route\n~~~\n"),
 		"glued fences":     func(s string) string { return "```" + strings.TrimSuffix(s, "\n") + "```\n" },
-		"a forum":          around("[code]\n", "[/code]\n"),
-		"a forum's styles": each("[COLOR=#333333][FONT=Courier New]%[2]s[/FONT][/COLOR]"),
-		"a quote":          each("> %[2]s"),
-		"no-break spaces":  func(s string) string { return strings.ReplaceAll(each("> %[2]s")(s), " ", "\u00a0") },
-		"quoted-printable": encode,
+		"a forum":          surroundWith("[code]\n", "[/code]\n"),
+		"a forum's styles": formatEachLine("[COLOR=#333333][FONT=Courier New]%[2]s[/FONT][/COLOR]"),
+		"a quote":          formatEachLine("> %[2]s"),
+		"no-break spaces":  func(s string) string { return strings.ReplaceAll(formatEachLine("> %[2]s")(s), " ", "\u00a0") },
+		"quoted-printable": encodeQuotedPrintable,
 		"a mail": func(s string) string {
 			return "From: a@example.org\nSubject: a\n long one\nContent-Transfer-Encoding: quoted-printable\n\n" +
-				encode(s) + "-- \nA.\n"
+				encodeQuotedPrintable(s) + "-- \nA.\n"
 		},
 		"an answer to an answer": func(s string) string {
-			return "B wrote:\n> A wrote:\n" + each("> > %[2]s")(s) + ">\n> The order is wrong.\n\nNo, the node is.\n"
+			return "B wrote:\n> A wrote:\n" + formatEachLine("> > %[2]s")(s) + ">\n> The order is wrong.\n\nNo, the node is.\n"
 		},
-		"a quote, encoded": func(s string) string { return encode(each(">> %[2]s")(s)) },
-		"encoded, quoted":  func(s string) string { return each("> %[2]s")(encode(s)) },
+		"a quote, encoded": func(s string) string { return encodeQuotedPrintable(formatEachLine(">> %[2]s")(s)) },
+		"encoded, quoted":  func(s string) string { return formatEachLine("> %[2]s")(encodeQuotedPrintable(s)) },
 	}
 )
 
-// TestLayers: however a configuration was shown and then sent, it says the same.
-func TestLayers(t *testing.T) {
-	plain := load(t, "testdata/plain.txt")
-	for a, show := range shows {
-		for b, send := range sends {
+// TestReadStripsLayers: however a configuration was shown and then sent, it says the same.
+func TestReadStripsLayers(t *testing.T) {
+	plain := readTestFile(t, "testdata/plain.txt")
+	for a, show := range terminalCaptures {
+		for b, send := range transports {
 			text := show(plain)
 			got, err := Read(send(strings.TrimSuffix(text, "\n")+"\n"), "")
-			if d := cmp.Diff(said(split(1, plain)), said(got.Lines)); err != nil || d != "" || got.Gap != 0 {
+			if d := cmp.Diff(normalizedLines(splitLines(1, plain)), normalizedLines(got.Lines)); err != nil || d != "" || got.Gap != 0 {
 				t.Errorf("%s, %s: %v, gap at %d (-want +got):\n%s", a, b, err, got.Gap, d)
 			}
 		}
 	}
 }
 
-// TestRecordings: the files are what script(1) and ansible-core 2.14 have made of plain.txt. The number of a line is
+// TestReadRecordings: the files are what script(1) and ansible-core 2.14 have made of plain.txt. The number of a line is
 // that of a line of the recording which has it.
-func TestRecordings(t *testing.T) {
+func TestReadRecordings(t *testing.T) {
 	files, _ := filepath.Glob("testdata/*.txt")
 	if len(files) < 10 {
 		t.Fatalf("only %q", files)
 	}
-	want := said(split(1, load(t, "testdata/plain.txt")))
+	want := normalizedLines(splitLines(1, readTestFile(t, "testdata/plain.txt")))
 	for _, f := range files {
-		text := load(t, f)
+		text := readTestFile(t, f)
 		got, err := Read(text, "")
-		if d := cmp.Diff(want, said(got.Lines)); err != nil || d != "" {
+		if d := cmp.Diff(want, normalizedLines(got.Lines)); err != nil || d != "" {
 			t.Errorf("%s: %v (-want +got):\n%s", f, err, d)
 			continue
 		}
@@ -138,8 +138,8 @@ func TestRecordings(t *testing.T) {
 	}
 }
 
-// TestUntouched: what configurations have by themselves is no layer.
-func TestUntouched(t *testing.T) {
+// TestReadKeepsPlainConfig: what configurations have by themselves is no layer.
+func TestReadKeepsPlainConfig(t *testing.T) {
 	for _, text := range []string{
 		"# cat /etc/ha.d/ha.cf\n# ls\nnode a b\n",
 		"notification_email {\nroot@example.org # who is told\n}\n$A=1\n$A\n",
@@ -162,7 +162,7 @@ func TestUntouched(t *testing.T) {
 	}
 }
 
-func TestLines(t *testing.T) {
+func TestReadLineNumbers(t *testing.T) {
 	const long = "primitive fs Filesystem params device=/dev/disk/by-id/wwn-0x5000"
 	for text, want := range map[string]Text{
 		long + "\nfstype=xfs\nnode a":                   {Lines: []Line{{1, long + " fstype=xfs"}, {3, "node a"}}},
@@ -188,8 +188,8 @@ func TestLines(t *testing.T) {
 	}
 }
 
-// TestRefused: what has two meanings, or may be a part only, is refused at its line, with a remedy.
-func TestRefused(t *testing.T) {
+// TestReadRejectsAmbiguousInput: what has two meanings, or may be a part only, is refused at its line, with a remedy.
+func TestReadRejectsAmbiguousInput(t *testing.T) {
 	for text, want := range map[string]string{
 		"node a\n\x1b[?1049h\x1b[5;1Hnode b":                                   "line 2: this line contains screen output",
 		"```\ndeadtime 10\n```\nor\n```\ndeadtime 20\n```":                     "line 6: this code block differs from the one on line 2",
@@ -216,9 +216,9 @@ func TestRefused(t *testing.T) {
 func FuzzRead(f *testing.F) {
 	files, _ := filepath.Glob("testdata/*.txt")
 	for _, file := range files {
-		f.Add(load(f, file))
+		f.Add(readTestFile(f, file))
 	}
-	for _, ways := range []map[string]func(string) string{shows, sends} {
+	for _, ways := range []map[string]func(string) string{terminalCaptures, transports} {
 		for _, way := range ways {
 			f.Add(way("deadtime 10\nnode a=b\nnode c\n"))
 		}

@@ -14,62 +14,62 @@ import (
 var (
 	firstHeader = regexp.MustCompile(`^(From \S+ .*\d{4}$|(?i:From|To|Subject|Date|Received|Return-Path|Delivered-To|` +
 		`Message-ID|MIME-Version|Content-Type|Content-Transfer-Encoding): )`)
-	header = regexp.MustCompile(`^([\w-]+:( |$)|[ \t]+\S)`)
-	packed = regexp.MustCompile(`content-transfer-encoding: base64|content-type: (multipart|text/html)`)
+	headerLine          = regexp.MustCompile(`^([\w-]+:( |$)|[ \t]+\S)`)
+	unsupportedEncoding = regexp.MustCompile(`content-transfer-encoding: base64|content-type: (multipart|text/html)`)
 )
 
-// headers takes the head off a mail, and undoes what that says was done to the body.
-func (r *reader) headers() bool {
+// stripMailHeaders takes the head off a mail, and undoes what that says was done to the body.
+func (r *reader) stripMailHeaders() bool {
 	if len(r.Lines) == 0 || !firstHeader.MatchString(r.Lines[0].Text) {
 		return false
 	}
 	n := 1
-	for n < len(r.Lines) && header.MatchString(r.Lines[n].Text) {
+	for n < len(r.Lines) && headerLine.MatchString(r.Lines[n].Text) {
 		n++
 	}
-	head := strings.ToLower(strings.Join(words(r.Lines[:n]), " "))
-	if packed.MatchString(head) {
-		return r.refuse(r.Lines[0], "save the text or the attachment with an email client, and import that file",
+	head := strings.ToLower(strings.Join(allWords(r.Lines[:n]), " "))
+	if unsupportedEncoding.MatchString(head) {
+		return r.fail(r.Lines[0], "save the text or the attachment with an email client, and import that file",
 			"this is a multipart, HTML or base64-encoded email")
 	}
-	r.Lines, r.mailed = r.Lines[n:], true
+	r.Lines, r.fromMail = r.Lines[n:], true
 	if strings.Contains(head, "content-transfer-encoding: quoted-printable") {
-		r.decode()
+		r.decodeQuotedPrintable()
 	}
 	if head = strings.ReplaceAll(head, `"`, ""); strings.Contains(head, "format=flowed") {
-		r.flow(strings.Contains(head, "delsp=yes"))
+		r.joinFlowed(strings.Contains(head, "delsp=yes"))
 	}
-	if i := index(r.Lines, signature); i >= 0 && index(r.Lines[i:], statement) < 0 {
-		r.skip(r.Lines[i:]...)
+	if i := indexMatch(r.Lines, signatureSeparator); i >= 0 && indexMatch(r.Lines[i:], configStatement) < 0 {
+		r.ignore(r.Lines[i:]...)
 		r.Lines = r.Lines[:i]
 	}
 	return true
 }
 
 var (
-	signature = regexp.MustCompile(`^(-- ?|_{20,})$`)
-	// encoded matches what no text has but in quoted-printable: 'timeout=20' could be either. unencoded matches what that
+	signatureSeparator = regexp.MustCompile(`^(-- ?|_{20,})$`)
+	// qpEvidence matches what no text has but in quoted-printable: 'timeout=20' could be either. unencoded matches what that
 	// never has.
-	encoded   = regexp.MustCompile(`=3D|=C2=A0|^(=09|=20)|=0D$`)
-	unencoded = regexp.MustCompile(`=([^0-9A-F]|.[^0-9A-F]|.$)`)
+	qpEvidence  = regexp.MustCompile(`=3D|=C2=A0|^(=09|=20)|=0D$`)
+	qpViolation = regexp.MustCompile(`=([^0-9A-F]|.[^0-9A-F]|.$)`)
 )
 
-// printable decodes quoted-printable (RFC 2045) that no header announces.
-func (r *reader) printable() bool {
-	if !r.has(encoded) || r.has(unencoded) {
+// stripQuotedPrintable decodes quoted-printable (RFC 2045) that no header announces.
+func (r *reader) stripQuotedPrintable() bool {
+	if !r.anyLineMatches(qpEvidence) || r.anyLineMatches(qpViolation) {
 		return false
 	}
 	for i, l := range r.Lines[1:] {
-		if strings.HasSuffix(r.Lines[i].Text, "=") && quote.MatchString(l.Text) && quote.MatchString(r.Lines[i].Text) {
+		if strings.HasSuffix(r.Lines[i].Text, "=") && quotePrefix.MatchString(l.Text) && quotePrefix.MatchString(r.Lines[i].Text) {
 			return false // it was quoted afterwards, and the quotes come off first
 		}
 	}
-	r.decode()
-	r.mailed = true
+	r.decodeQuotedPrintable()
+	r.fromMail = true
 	return true
 }
 
-func (r *reader) decode() {
+func (r *reader) decodeQuotedPrintable() {
 	var out []Line
 	for i := 0; i < len(r.Lines); i++ {
 		number := r.Lines[i].Number
@@ -85,24 +85,24 @@ func (r *reader) decode() {
 		if !utf8.Valid(text) { // of Latin-1 only the no-break space matters
 			text = bytes.ReplaceAll(text, []byte{0xa0}, []byte{' '})
 		}
-		out = append(out, split(number, strings.ToValidUTF8(string(text), "\ufffd"))...)
+		out = append(out, splitLines(number, strings.ToValidUTF8(string(text), "\ufffd"))...)
 	}
 	r.Lines = out
 }
 
-// flow joins the lines of format=flowed (RFC 3676): one that ends with a blank goes on in the next of the same depth.
-func (r *reader) flow(deleteBlank bool) {
+// joinFlowed joins the lines of format=flowed (RFC 3676): one that ends with a blank goes on in the next of the same depth.
+func (r *reader) joinFlowed(deleteSpace bool) {
 	var out []Line
 	for i := 0; i < len(r.Lines); i++ {
 		l := r.Lines[i]
-		marks, text := stuffed(l.Text)
+		marks, text := splitFlowedLine(l.Text)
 		var b strings.Builder
 		for ; strings.HasSuffix(text, " ") && text != "-- " && i+1 < len(r.Lines); i++ {
-			same, next := stuffed(r.Lines[i+1].Text)
+			same, next := splitFlowedLine(r.Lines[i+1].Text)
 			if same != marks {
 				break
 			}
-			if deleteBlank {
+			if deleteSpace {
 				text = text[:len(text)-1]
 			}
 			b.WriteString(text)
@@ -116,44 +116,44 @@ func (r *reader) flow(deleteBlank bool) {
 	r.Lines = out
 }
 
-// stuffed splits a line of format=flowed into the marks of its quote and its text.
-func stuffed(s string) (marks, text string) {
+// splitFlowedLine splits a line of format=flowed into the marks of its quote and its text.
+func splitFlowedLine(s string) (marks, text string) {
 	text = strings.TrimLeft(s, ">")
 	return s[:len(s)-len(text)], strings.TrimPrefix(text, " ")
 }
 
-// quote matches the marks before a quoted line.
-var quote = regexp.MustCompile(`^ ?>(?: {0,2}>)* ?`)
+// quotePrefix matches the marks before a quoted line.
+var quotePrefix = regexp.MustCompile(`^ ?>(?: {0,2}>)* ?`)
 
 // openTag matches a line of XML whose tag goes on in the next one.
 var openTag = regexp.MustCompile(`^\s*(<\w[^>]*|[\w-]+="[^>]*")$`)
 
-// foldedAt is the least width at which mail programs fold lines.
-const foldedAt = 65
+// minFoldWidth is the least width at which mail programs fold lines.
+const minFoldWidth = 65
 
-// folded reports whether a line may be the rest of the one before it: its first word did not fit there.
-func folded(before, rest string) bool {
+// mayBeFolded reports whether a line may be the rest of the one before it: its first word did not fit there.
+func mayBeFolded(before, rest string) bool {
 	w := strings.Fields(rest)
-	return len(w) > 0 && strings.TrimSpace(before) != "" && len(before)+1+len(w[0]) > foldedAt
+	return len(w) > 0 && strings.TrimSpace(before) != "" && len(before)+1+len(w[0]) > minFoldWidth
 }
 
-// quotes leaves the lines of the depth of quoting that has the configuration, without their marks.
-func (r *reader) quotes() bool {
-	if !r.has(quote) {
+// stripQuoting leaves the lines of the depth of quoting that has the configuration, without their marks.
+func (r *reader) stripQuoting() bool {
+	if !r.anyLineMatches(quotePrefix) {
 		return false
 	}
 	depths, bare := make([]int, len(r.Lines)), slices.Clone(r.Lines)
 	statements, used := map[int]int{}, map[int]bool{}
 	for i, l := range r.Lines {
-		marks := quote.FindString(l.Text)
+		marks := quotePrefix.FindString(l.Text)
 		depths[i], bare[i].Text = strings.Count(marks, ">"), l.Text[len(marks):]
 		if i > 0 && depths[i] > depths[i-1] && strings.HasSuffix(bare[i-1].Text, `\`) {
 			depths[i] = depths[i-1] // the mark is the prompt of a shell for the rest of a command
 		}
-		if statement.MatchString(bare[i].Text) {
+		if configStatement.MatchString(bare[i].Text) {
 			statements[depths[i]]++
 		}
-		if !bare[i].blank() {
+		if !bare[i].isBlank() {
 			used[depths[i]] = true
 		}
 	}
@@ -169,34 +169,34 @@ func (r *reader) quotes() bool {
 	}
 	var out []Line
 	for i, l := range bare {
-		inside := i > 0 && depths[i-1] == depth && !bare[i-1].blank()
-		goesOn := i+1 < len(bare) && depths[i+1] == depth
+		inside := i > 0 && depths[i-1] == depth && !bare[i-1].isBlank()
+		quoteResumes := i+1 < len(bare) && depths[i+1] == depth
 		switch {
 		case depths[i] == depth:
 			out = append(out, l)
 		case depth == 0 && inside && openTag.MatchString(bare[i-1].Text):
 			return false // the mark ends a tag of XML
-		case l.blank():
-		case depths[i] < depth && inside && folded(r.Lines[i-1].Text, l.Text) && (goesOn || strings.ContainsAny(l.Text, `=\`)):
+		case l.isBlank():
+		case depths[i] < depth && inside && mayBeFolded(r.Lines[i-1].Text, l.Text) && (quoteResumes || strings.ContainsAny(l.Text, `=\`)):
 			out[len(out)-1].Text = strings.TrimRight(out[len(out)-1].Text, " ") + " " + strings.TrimSpace(l.Text)
-		case statement.MatchString(l.Text):
-			return r.refuse(l, "keep one configuration in the file, with all of its lines at the same quoting level",
+		case configStatement.MatchString(l.Text):
+			return r.fail(l, "keep one configuration in the file, with all of its lines at the same quoting level",
 				"this line has a different quoting level from the rest of the configuration, so it could be either "+
 					"part of it or a reply")
 		default:
-			r.skip(l)
+			r.ignore(l)
 		}
 	}
-	r.Lines, r.mailed = out, true
+	r.Lines, r.fromMail = out, true
 	return true
 }
 
 var (
-	// restOfList matches the begin of a line with which no statement begins: a parameter, or a backslash alone.
-	restOfList = regexp.MustCompile(`^([\w.-]+=\S|\\$)`)
-	// restOfLine matches more of the kind, which a file that somebody has typed may have by mistake: a resource of
+	// paramContinuation matches the begin of a line with which no statement begins: a parameter, or a backslash alone.
+	paramContinuation = regexp.MustCompile(`^([\w.-]+=\S|\\$)`)
+	// mailContinuation matches more of the kind, which a file that somebody has typed may have by mistake: a resource of
 	// Heartbeat's, the id of an operation of pcs.
-	restOfLine = regexp.MustCompile(`^(\w+::[\w/]|\(\S+\)$)`)
+	mailContinuation = regexp.MustCompile(`^(\w+::[\w/]|\(\S+\)$)`)
 )
 
 // unfold joins the lines that a mail program or an archive has folded, where the rest cannot be a line of its own.
@@ -205,7 +205,7 @@ func (r *reader) unfold() {
 	for i := 0; i < len(r.Lines); i++ {
 		l := r.Lines[i]
 		parts, open := []string{l.Text}, strings.Count(l.Text, `"`)%2 == 1
-		for ; i+1 < len(r.Lines) && r.goesOn(r.Lines[i].Text, r.Lines[i+1].Text, open); i++ {
+		for ; i+1 < len(r.Lines) && r.isContinuation(r.Lines[i].Text, r.Lines[i+1].Text, open); i++ {
 			parts[len(parts)-1] = strings.TrimRight(parts[len(parts)-1], " ")
 			parts = append(parts, r.Lines[i+1].Text)
 			open = open != (strings.Count(r.Lines[i+1].Text, `"`)%2 == 1)
@@ -215,12 +215,12 @@ func (r *reader) unfold() {
 	r.Lines = out
 }
 
-// goesOn reports whether a line is the rest of the one before it, at whose end a quote may be open.
-func (r *reader) goesOn(before, rest string, open bool) bool {
+// isContinuation reports whether a line is the rest of the one before it, at whose end a quote may be open.
+func (r *reader) isContinuation(before, rest string, inQuote bool) bool {
 	before = strings.TrimRight(before, " ")
-	if !folded(before, rest) || strings.HasSuffix(before, `\`) || strings.ContainsAny(strings.TrimSpace(before)[:1], "#!<") {
+	if !mayBeFolded(before, rest) || strings.HasSuffix(before, `\`) || strings.ContainsAny(strings.TrimSpace(before)[:1], "#!<") {
 		return false
 	}
-	return restOfList.MatchString(rest) && strings.Contains(before, "=") ||
-		r.mailed && (restOfLine.MatchString(rest) || open && strings.Count(rest, `"`)%2 == 1)
+	return paramContinuation.MatchString(rest) && strings.Contains(before, "=") ||
+		r.fromMail && (mailContinuation.MatchString(rest) || inQuote && strings.Count(rest, `"`)%2 == 1)
 }

@@ -9,32 +9,32 @@ import (
 )
 
 var (
-	// numbered matches what 'cat -n', nl, 'grep -n' and editors write before a line.
-	numbered = regexp.MustCompile(`^ *(\d+)(?:[\t :-]|$)`)
-	// filed matches what 'grep -H' writes there, and hosted what pdsh and clush do.
-	filed  = regexp.MustCompile(`^((?:[\w.~-]*/)+[\w.-]+|[\w.-]+\.(?:cf|conf|xml|txt)|haresources|authkeys):`)
-	hosted = regexp.MustCompile(`^([a-z][\w.-]*):(?: |$)`)
-	// titled matches what head and tail write above each file.
-	titled = regexp.MustCompile(`^==> (\S+) <==$`)
+	// lineNumberPrefix matches what 'cat -n', nl, 'grep -n' and editors write before a line.
+	lineNumberPrefix = regexp.MustCompile(`^ *(\d+)(?:[\t :-]|$)`)
+	// filePrefix matches what 'grep -H' writes there, and hosted what pdsh and clush do.
+	filePrefix = regexp.MustCompile(`^((?:[\w.~-]*/)+[\w.-]+|[\w.-]+\.(?:cf|conf|xml|txt)|haresources|authkeys):`)
+	hostPrefix = regexp.MustCompile(`^([a-z][\w.-]*):(?: |$)`)
+	// fileTitle matches what head and tail write above each file.
+	fileTitle = regexp.MustCompile(`^==> (\S+) <==$`)
 )
 
-// prefixes takes off what a program has written before every line, or above every file.
-func (r *reader) prefixes() bool {
-	return r.numbers() || r.sources(filed, 1) || r.sources(hosted, 3) || r.titles()
+// stripPrefixes takes off what a program has written before every line, or above every file.
+func (r *reader) stripPrefixes() bool {
+	return r.stripLineNumbers() || r.stripSourcePrefixes(filePrefix, 1) || r.stripSourcePrefixes(hostPrefix, 3) || r.stripFileTitles()
 }
 
-// filled are the lines that have a prefix if any has: not the empty ones, those by which grep separates, or vi's tildes.
-func (r *reader) filled() []Line {
+// contentLines are the lines that have a prefix if any has: not the empty ones, those by which grep separates, or vi's tildes.
+func (r *reader) contentLines() []Line {
 	return slices.DeleteFunc(slices.Clone(r.Lines), func(l Line) bool {
-		return l.blank() || l.Text == "--" || strings.TrimSpace(l.Text) == "~"
+		return l.isBlank() || l.Text == "--" || strings.TrimSpace(l.Text) == "~"
 	})
 }
 
-// numbers takes off numbers that rise from line to line.
-func (r *reader) numbers() bool {
-	lines, last, gap := r.filled(), 0, 0
+// stripLineNumbers takes off numbers that rise from line to line.
+func (r *reader) stripLineNumbers() bool {
+	lines, last, gap := r.contentLines(), 0, 0
 	for i, l := range lines {
-		m := numbered.FindStringSubmatch(l.Text)
+		m := lineNumberPrefix.FindStringSubmatch(l.Text)
 		if m == nil {
 			return false
 		}
@@ -54,55 +54,55 @@ func (r *reader) numbers() bool {
 	return true
 }
 
-// sources takes off the names of files or hosts, if each stands before some lines at least.
-func (r *reader) sources(prefix *regexp.Regexp, least int) bool {
+// stripSourcePrefixes takes off the names of files or hosts, if each stands before some lines at least.
+func (r *reader) stripSourcePrefixes(prefix *regexp.Regexp, minLines int) bool {
 	var names []string
-	of := map[string][]Line{}
-	for _, l := range r.filled() {
+	bySource := map[string][]Line{}
+	for _, l := range r.contentLines() {
 		m := prefix.FindStringSubmatch(l.Text)
 		if m == nil {
 			return false
 		}
-		if of[m[1]] == nil {
+		if bySource[m[1]] == nil {
 			names = append(names, m[1])
 		}
-		of[m[1]] = append(of[m[1]], Line{l.Number, l.Text[len(m[0]):]})
+		bySource[m[1]] = append(bySource[m[1]], Line{l.Number, l.Text[len(m[0]):]})
 	}
-	return !slices.ContainsFunc(names, func(n string) bool { return len(of[n]) < least }) && r.among(names, of)
+	return !slices.ContainsFunc(names, func(n string) bool { return len(bySource[n]) < minLines }) && r.selectSource(names, bySource)
 }
 
-// titles takes off the names that stand above files.
-func (r *reader) titles() bool {
+// stripFileTitles takes off the names that stand above files.
+func (r *reader) stripFileTitles() bool {
 	var names []string
-	of := map[string][]Line{}
-	for _, l := range r.filled() {
-		if m := titled.FindStringSubmatch(l.Text); m != nil {
+	bySource := map[string][]Line{}
+	for _, l := range r.contentLines() {
+		if m := fileTitle.FindStringSubmatch(l.Text); m != nil {
 			names = append(names, m[1])
 		} else if len(names) == 0 {
 			return false
 		} else {
-			of[names[len(names)-1]] = append(of[names[len(names)-1]], l)
+			bySource[names[len(names)-1]] = append(bySource[names[len(names)-1]], l)
 		}
 	}
-	return r.among(names, of)
+	return r.selectSource(names, bySource)
 }
 
-// among leaves the lines of the source that is meant.
-func (r *reader) among(names []string, of map[string][]Line) bool {
+// selectSource leaves the lines of the source that is meant.
+func (r *reader) selectSource(names []string, bySource map[string][]Line) bool {
 	if len(names) == 0 {
 		return false
 	}
-	wanted := func(name string) bool { return path.Base(name) == r.name }
+	wanted := func(name string) bool { return path.Base(name) == r.wantedFile }
 	named := slices.ContainsFunc(names, wanted)
 	var parts [][]Line
 	for _, n := range names {
 		if wanted(n) || !named {
-			parts = append(parts, of[n])
+			parts = append(parts, bySource[n])
 		} else {
-			r.skip(of[n]...)
+			r.ignore(bySource[n]...)
 		}
 	}
-	lines, ok := r.choose(parts, "file or host", "put the lines of each one in a separate file")
+	lines, ok := r.selectConfig(parts, "file or host", "put the lines of each one in a separate file")
 	r.Lines = lines
 	return ok
 }

@@ -149,8 +149,8 @@ func optionsOf(agent, dir, port string) Options {
 	}
 }
 
-func use() device.Use {
-	return device.Use{Node: "node2", UUID: func() string { return uuid }, Takeover: true, SeenOn: true}
+func use() device.Params {
+	return device.Params{Node: "node2", UUID: func() string { return uuid }, Takeover: true, SeenOn: true}
 }
 
 func open(context.Context) error { return nil }

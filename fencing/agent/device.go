@@ -30,12 +30,12 @@ type Device struct {
 	trusted  bool
 	declared func() string
 	server   call.Server
-	use      device.Use
+	use      device.Params
 	off      known.Off
 }
 
 // New makes the device of a node. It starts nothing.
-func New(o Options, trusted bool, use device.Use) *Device {
+func New(o Options, trusted bool, use device.Params) *Device {
 	if use.UUID == nil {
 		use.UUID = func() string { return "" }
 	}

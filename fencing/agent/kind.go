@@ -23,8 +23,8 @@ var Kind = device.Kind{
 	ID:    kindName,
 	Keys:  []string{"params", "port", "identity", "timeout"},
 	Read:  read,
-	About: func(d state.FenceDevice) device.About { return about(options(d)) },
-	New: func(d state.FenceDevice, use device.Use) device.Device {
+	About: func(d state.FenceDevice) device.Info { return about(options(d)) },
+	New: func(d state.FenceDevice, use device.Params) device.Device {
 		return New(options(d), d.Trusted(), use)
 	},
 }
@@ -38,8 +38,8 @@ func options(d state.FenceDevice) (o Options) {
 	return o
 }
 
-func about(o Options) device.About {
-	is := device.About{Host: o.get("ip"), Outlet: o.Port, CheckTime: o.checkDuration(), Program: true}
+func about(o Options) device.Info {
+	is := device.Info{Host: o.get("ip"), Outlet: o.Port, CheckTime: o.checkDuration(), Program: true}
 	if is.Outlet == "" && known.Finds[o.Agent] != known.ByPort {
 		is.Outlet = "the machine of " + string(o.Node)
 	}
@@ -61,7 +61,7 @@ func about(o Options) device.About {
 var agentName = regexp.MustCompile(`^fence_[a-z0-9_-]{1,60}$`)
 
 // read reads the keys of an agent.
-func read(e *clusterfile.Entry, node ids.Node, d *state.FenceDevice) device.Inline {
+func read(e *clusterfile.Entry, node ids.Node, d *state.FenceDevice) device.InlineSecret {
 	r := reader{e: e, node: node, o: Options{Node: node}, at: map[string]clusterfile.Field{}}
 	trusted := false
 	for f := range e.Own {
@@ -88,11 +88,11 @@ func read(e *clusterfile.Entry, node ids.Node, d *state.FenceDevice) device.Inli
 		}
 	}
 	if e.Bad() || r.o.Agent == "" {
-		return device.Inline{}
+		return device.InlineSecret{}
 	}
 	r.pacemaker()
 	if r.checkSupported(); e.Bad() {
-		return device.Inline{}
+		return device.InlineSecret{}
 	}
 	r.check()
 	r.setTimeout()
@@ -100,7 +100,7 @@ func read(e *clusterfile.Entry, node ids.Node, d *state.FenceDevice) device.Inli
 	d.Other = state.NewOther(kindName, r.o)
 	d.Other.Trusted, d.Other.Timeout = trusted, r.o.Timeout
 	if len(r.inline) == 0 {
-		return device.Inline{}
+		return device.InlineSecret{}
 	}
 	first := r.inline[0]
 	first.More = r.inline[1:]
@@ -116,7 +116,7 @@ type reader struct {
 	timeout clusterfile.Field
 	at      map[string]clusterfile.Field // parameters, by their new names
 	pcmk    []clusterfile.Field          // Pacemaker's own
-	inline  []device.Inline
+	inline  []device.InlineSecret
 }
 
 // agent reads the name.
@@ -207,7 +207,7 @@ func (r *reader) param(p clusterfile.Field, v string) {
 			r.o.Port = v
 		}
 	case known.Secret(name):
-		r.inline = append(r.inline, device.Inline{At: p.Val, Text: v, Password: v, Key: p.Name, File: inFile(name)})
+		r.inline = append(r.inline, device.InlineSecret{At: p.Val, Text: v, Password: v, Key: p.Name, File: inFile(name)})
 		r.e.Warn(p.Key, "store the value in a file with mode 0600 on every node, and set '"+p.Name+"_file: FILE' instead",
 			"the secret parameter '%s' is visible to anyone who can read this file", p.Name)
 	default:

@@ -24,27 +24,27 @@ func TestOffByItself(t *testing.T) {
 	for _, c := range []struct {
 		what, agent string
 		seen        bool // this process has read it on
-		use         device.Use
+		use         device.Params
 		proves      bool
 	}{
-		{"an outlet, a moment ago", "fence_apc", true, device.Use{SeenOn: true}, true},
-		{"an outlet, of a device that may have been restarted", "fence_apc", true, device.Use{}, false},
-		{"an outlet, longer ago", "fence_apc", true, device.Use{Awake: true}, true},
-		{"an outlet, since before the start", "fence_apc", false, device.Use{Awake: true}, true},
-		{"the same, and the machine was heard", "fence_apc", false, device.Use{Awake: true, Lived: lived}, false},
-		{"an outlet that there may not be", "fence_apc_snmp", false, device.Use{Awake: true}, false},
-		{"an outlet that there is", "fence_apc_snmp", true, device.Use{Awake: true}, true},
-		{"an instance of a cloud", "fence_aws", true, device.Use{}, true},
-		{"an instance that nobody saw on", "fence_aws", false, device.Use{}, true},
-		{"an instance that nobody saw on, of a node that lived", "fence_aws", false, device.Use{Lived: lived}, false},
-		{"suspended", "fence_vmware_soap", true, device.Use{SeenOn: true, Awake: true}, false},
-		{"suspended, after a restart of the daemon", "fence_vmware_soap", false, device.Use{Awake: true, Lived: lived}, false},
-		{"off after a power failure", "fence_vmware_soap", false, device.Use{Awake: true}, true},
-		{"the same, at once", "fence_vmware_soap", false, device.Use{}, false},
-		{"migrated", "fence_virsh", true, device.Use{SeenOn: true, Awake: true}, false},
-		{"migrated, after a restart of all daemons", "fence_virsh", false, device.Use{Awake: true}, false},
-		{"migrated, by an agent that says yes to everything", "fence_xvm", true, device.Use{SeenOn: true, Awake: true}, false},
-		{"an agent that nobody has read", "fence_else", true, device.Use{SeenOn: true, Awake: true}, false},
+		{"an outlet, a moment ago", "fence_apc", true, device.Params{SeenOn: true}, true},
+		{"an outlet, of a device that may have been restarted", "fence_apc", true, device.Params{}, false},
+		{"an outlet, longer ago", "fence_apc", true, device.Params{Awake: true}, true},
+		{"an outlet, since before the start", "fence_apc", false, device.Params{Awake: true}, true},
+		{"the same, and the machine was heard", "fence_apc", false, device.Params{Awake: true, Lived: lived}, false},
+		{"an outlet that there may not be", "fence_apc_snmp", false, device.Params{Awake: true}, false},
+		{"an outlet that there is", "fence_apc_snmp", true, device.Params{Awake: true}, true},
+		{"an instance of a cloud", "fence_aws", true, device.Params{}, true},
+		{"an instance that nobody saw on", "fence_aws", false, device.Params{}, true},
+		{"an instance that nobody saw on, of a node that lived", "fence_aws", false, device.Params{Lived: lived}, false},
+		{"suspended", "fence_vmware_soap", true, device.Params{SeenOn: true, Awake: true}, false},
+		{"suspended, after a restart of the daemon", "fence_vmware_soap", false, device.Params{Awake: true, Lived: lived}, false},
+		{"off after a power failure", "fence_vmware_soap", false, device.Params{Awake: true}, true},
+		{"the same, at once", "fence_vmware_soap", false, device.Params{}, false},
+		{"migrated", "fence_virsh", true, device.Params{SeenOn: true, Awake: true}, false},
+		{"migrated, after a restart of all daemons", "fence_virsh", false, device.Params{Awake: true}, false},
+		{"migrated, by an agent that says yes to everything", "fence_xvm", true, device.Params{SeenOn: true, Awake: true}, false},
+		{"an agent that nobody has read", "fence_else", true, device.Params{SeenOn: true, Awake: true}, false},
 	} {
 		t.Run(c.what, func(t *testing.T) {
 			does := honest

@@ -92,7 +92,7 @@ type Device struct {
 var _ fencing.Device = (*Device)(nil)
 
 // New makes the device of a node. It opens nothing.
-func New(s Server, use device.Use) *Device {
+func New(s Server, use device.Params) *Device {
 	if use.UUID == nil {
 		use.UUID = func() string { return "" }
 	}

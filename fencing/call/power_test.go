@@ -41,7 +41,7 @@ func (*lastQuestion) Heard() bool                                      { return 
 func TestTimeIsUpDuringAQuestion(t *testing.T) {
 	for answers, want := range map[int]string{0: "stopped answering", 3: "may not know yet"} {
 		q := &lastQuestion{Context: t.Context(), answers: answers}
-		d := New(Server{Kind: "BMC"}, device.Use{Node: "node2", Unsure: true})
+		d := New(Server{Kind: "BMC"}, device.Params{Node: "node2", Unsure: true})
 		d.PollMax = time.Millisecond
 		a := newAttempt(fencing.OpOff)
 		a.conn = q

@@ -22,15 +22,15 @@ type Kind struct {
 	// Keys are the others that go with it.
 	Keys []string
 	// Read reads an entry of a node's list. What is wrong it refuses there.
-	Read func(e *clusterfile.Entry, node ids.Node, d *state.FenceDevice) Inline
+	Read func(e *clusterfile.Entry, node ids.Node, d *state.FenceDevice) InlineSecret
 	// About says of a device what others have to know.
-	About func(d state.FenceDevice) About
+	About func(d state.FenceDevice) Info
 	// New makes the device; it opens nothing.
-	New func(d state.FenceDevice, use Use) Device
+	New func(d state.FenceDevice, use Params) Device
 }
 
-// Inline is a password that stands in the cluster file itself, which can name a file instead.
-type Inline struct {
+// InlineSecret is a password that stands in the cluster file itself, which can name a file instead.
+type InlineSecret struct {
 	// At is where Text stands, which holds the password: options of ipmitool, or the value of a key.
 	At       clusterfile.Place
 	Text     string
@@ -39,11 +39,11 @@ type Inline struct {
 	Key  string
 	File func(d *state.FenceDevice, path string)
 	// More are other secrets of the same device.
-	More []Inline
+	More []InlineSecret
 }
 
-// About is where a device is, and what its login needs.
-type About struct {
+// Info is where a device is, and what its login needs.
+type Info struct {
 	// Host and Port are where it is reached, and Outlet what it switches there, "" if that is one machine. Two nodes
 	// cannot have the same.
 	Host   string
@@ -68,8 +68,8 @@ const AwakeFor = 90 * time.Second
 // the attempt's error, because such an attempt succeeds later without an operator.
 const AwaitingStatus = "the wait for a reliable status"
 
-// Use says for whom a device is made.
-type Use struct {
+// Params says for whom a device is made.
+type Params struct {
 	// Node is the one that it fences, and UUID asks for the DMI UUID that this one declared, "" if it never did.
 	Node ids.Node
 	UUID func() string
@@ -95,11 +95,11 @@ type Use struct {
 }
 
 // Connect connects by Dial, or by net.Dialer.
-func (u Use) Connect(ctx context.Context, network, addr string) (net.Conn, error) {
-	if u.Dial == nil {
+func (p Params) Connect(ctx context.Context, network, addr string) (net.Conn, error) {
+	if p.Dial == nil {
 		return (&net.Dialer{}).DialContext(ctx, network, addr)
 	}
-	return u.Dial(ctx, network, addr)
+	return p.Dial(ctx, network, addr)
 }
 
 // Device is a fencing.Device with what the daemon asks of its login.

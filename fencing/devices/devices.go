@@ -30,15 +30,15 @@ func of(d state.FenceDevice) int {
 }
 
 // About says where a device is, and what its login needs.
-func About(d state.FenceDevice) device.About {
+func About(d state.FenceDevice) device.Info {
 	if i := of(d); i >= 0 {
 		return All[i].About(d)
 	}
-	return device.About{}
+	return device.Info{}
 }
 
 // New makes a device. One of a kind that this version does not have fails whatever is asked of it.
-func New(d state.FenceDevice, use device.Use) device.Device {
+func New(d state.FenceDevice, use device.Params) device.Device {
 	if i := of(d); i >= 0 {
 		if d.Other != nil {
 			use.Timeout = d.Other.Timeout

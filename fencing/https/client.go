@@ -41,7 +41,7 @@ type Client struct {
 	Account string
 
 	server  *call.Server
-	use     device.Use
+	use     device.Params
 	wait    time.Duration // for one request
 	counter *call.Counter
 	base    string
@@ -51,7 +51,7 @@ type Client struct {
 }
 
 // New makes a client; it reads the file of authorities, and sends nothing.
-func New(s *call.Server, use device.Use, line *call.Counter, a Address, t Trust) (*Client, error) {
+func New(s *call.Server, use device.Params, line *call.Counter, a Address, t Trust) (*Client, error) {
 	roots, err := t.roots()
 	if err != nil {
 		return nil, s.Fail(call.FaultPassword, err, "cannot be queried: %v", err)

@@ -29,10 +29,10 @@ import (
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
 // patient lifts the limit on a request, for tests in real time that are not about that limit.
-var patient = device.Use{Timeout: time.Hour}
+var patient = device.Params{Timeout: time.Hour}
 
 // client speaks to a server that shows what it likes.
-func client(t *testing.T, at net.Addr, use device.Use) (*Client, *call.Counter) {
+func client(t *testing.T, at net.Addr, use device.Params) (*Client, *call.Counter) {
 	t.Helper()
 	line := &call.Counter{}
 	a := netip.MustParseAddrPort(at.String())
@@ -152,7 +152,7 @@ func TestWhatAnswers(t *testing.T) {
 		network := &memnet.Network{}
 		deaf := network.Listen()
 		defer deaf.Close()
-		cl, _ := client(t, deaf.Addr(), device.Use{Dial: network.Dial})
+		cl, _ := client(t, deaf.Addr(), device.Params{Dial: network.Dial})
 		_, err := cl.Get(t.Context(), "/")
 		if call.FaultOf(err) != call.FaultTimeout || !strings.Contains(err.Error(), "accepts connections") {
 			t.Errorf("deaf: %q, %v; want %q, %q", call.FaultOf(err), err, call.FaultTimeout, "takes connections")
@@ -198,7 +198,7 @@ func TestCAFile(t *testing.T) {
 
 // TestUnknownName: a server that cannot be found for want of DNS is not called silent.
 func TestUnknownName(t *testing.T) {
-	use := device.Use{Dial: func(context.Context, string, string) (net.Conn, error) {
+	use := device.Params{Dial: func(context.Context, string, string) (net.Conn, error) {
 		return nil, &net.OpError{Op: "dial", Net: "tcp", Err: &net.DNSError{Err: "no answer", Name: "bmc1", IsTimeout: true}}
 	}}
 	c, err := New(&call.Server{Kind: "BMC", Address: "bmc1:443"}, use, &call.Counter{}, Address{Host: "bmc1", Port: 443}, Trust{})

@@ -30,7 +30,7 @@ func benched(b *testing.B) (*Device, *machine) {
 	}
 	a := sim.Addr().(*net.UDPAddr)
 	return New(state.IPMIOpts{Host: a.IP.String(), Port: uint16(a.Port), User: testUser, PasswordFile: file},
-		device.Use{Node: "node2", UUID: func() string { return testGUID }}), m
+		device.Params{Node: "node2", UUID: func() string { return testGUID }}), m
 }
 
 // BenchmarkVerify is one of the checks that every node makes of every other node's BMC while nothing happens. The time

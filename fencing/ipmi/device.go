@@ -22,7 +22,7 @@ type Device struct {
 	CloseWait time.Duration
 
 	opts   state.IPMIOpts
-	use    device.Use
+	use    device.Params
 	log    *slog.Logger
 	addr   string
 	server call.Server
@@ -33,7 +33,7 @@ type Device struct {
 var _ fencing.Device = (*Device)(nil)
 
 // New makes the device of a node from options as [Parse] returns them. It opens nothing.
-func New(o state.IPMIOpts, use device.Use) *Device {
+func New(o state.IPMIOpts, use device.Params) *Device {
 	if o.Port == 0 {
 		o.Port = DefaultPort
 	}

@@ -95,7 +95,7 @@ func newRig(t *testing.T, change ...func(*state.IPMIOpts, *bmcsim.Options)) *rig
 
 func (r *rig) device() *Device {
 	h := slog.NewTextHandler(&lockedWriter{b: r.logs}, &slog.HandlerOptions{Level: slog.LevelDebug})
-	use := device.Use{Node: "node2", UUID: func() string { return r.uuid }, Log: slog.New(h)}
+	use := device.Params{Node: "node2", UUID: func() string { return r.uuid }, Log: slog.New(h)}
 	if r.net != nil {
 		use.Dial = r.net.Dial
 	}
@@ -520,7 +520,7 @@ func TestNothingListens(t *testing.T) {
 	dialer := net.Dialer{Resolver: &net.Resolver{PreferGo: true, Dial: func(context.Context, string, string) (net.Conn, error) {
 		return nil, errors.New("no name server")
 	}}}
-	d := New(r.opts, device.Use{Node: "node2", Dial: dialer.DialContext})
+	d := New(r.opts, device.Params{Node: "node2", Dial: dialer.DialContext})
 	if _, err := d.Verify(t.Context()); call.FaultOf(err) != call.FaultUnreachable {
 		t.Errorf("no such host: %v", err)
 	}
@@ -535,7 +535,7 @@ func TestPasswordSources(t *testing.T) {
 		verify := func(o func(*state.IPMIOpts)) error {
 			opts := r.opts
 			o(&opts)
-			d := New(opts, device.Use{Node: "node2", UUID: func() string { return testGUID }, Dial: r.net.Dial})
+			d := New(opts, device.Params{Node: "node2", UUID: func() string { return testGUID }, Dial: r.net.Dial})
 			ctx, cancel := context.WithTimeout(t.Context(), 5*time.Second)
 			defer cancel()
 			_, err := d.Verify(ctx)
@@ -596,7 +596,7 @@ func TestUnknownName(t *testing.T) {
 		{net.DNSError{Err: "no answer", Name: "bmc1", IsTimeout: true}, "cannot be resolved: DNS does not answer this node"},
 	} {
 		d := New(state.IPMIOpts{Host: "bmc1", User: testUser, PasswordFile: passFile(t, testPass+"\n")},
-			device.Use{Node: "node2", Dial: func(context.Context, string, string) (net.Conn, error) {
+			device.Params{Node: "node2", Dial: func(context.Context, string, string) (net.Conn, error) {
 				return nil, &net.OpError{Op: "dial", Net: "udp", Err: &c.why}
 			}})
 		rep := d.Power(t.Context(), fencing.OpOff, func(context.Context) error { return nil })

@@ -22,7 +22,7 @@ func FuzzEventLog(f *testing.F) {
 	f.Add(uint16(7), []byte("\xff\xff\x07\x00\xea0123456789abc"))
 	f.Add(uint16(8), []byte("\xff\xff\x07\x00\xea0123456789abc"))
 	f.Add(uint16(First), []byte("\x51\x00\x00"))
-	d := New(state.IPMIOpts{Host: "127.0.0.1"}, device.Use{}) // it has no password, and so sends nothing
+	d := New(state.IPMIOpts{Host: "127.0.0.1"}, device.Params{}) // it has no password, and so sends nothing
 	f.Fuzz(func(t *testing.T, id uint16, answer []byte) {
 		l := d.EventLog(false)
 		l.open = parrot(answer)

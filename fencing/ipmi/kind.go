@@ -15,18 +15,18 @@ var Kind = device.Kind{
 	ID:   "ipmi",
 	Keys: []string{"identity"},
 	Read: read,
-	About: func(d state.FenceDevice) device.About {
-		is := device.About{Host: d.IPMI.Host, Port: d.IPMI.Port, PasswordEnv: d.IPMI.PasswordEnv}
+	About: func(d state.FenceDevice) device.Info {
+		is := device.Info{Host: d.IPMI.Host, Port: d.IPMI.Port, PasswordEnv: d.IPMI.PasswordEnv}
 		if f := d.IPMI.PasswordFile; f != "" {
 			is.Secrets = []string{f}
 		}
 		return is
 	},
-	New: func(d state.FenceDevice, use device.Use) device.Device { return New(*d.IPMI, use) },
+	New: func(d state.FenceDevice, use device.Params) device.Device { return New(*d.IPMI, use) },
 }
 
 // read reads the keys of a BMC.
-func read(e *clusterfile.Entry, node ids.Node, d *state.FenceDevice) (in device.Inline) {
+func read(e *clusterfile.Entry, node ids.Node, d *state.FenceDevice) (in device.InlineSecret) {
 	trusted := false
 	for f := range e.Own {
 		switch f.Name {
@@ -49,16 +49,16 @@ func read(e *clusterfile.Entry, node ids.Node, d *state.FenceDevice) (in device.
 }
 
 // options reads the options of ipmitool.
-func options(e *clusterfile.Entry, node ids.Node, f clusterfile.Field) (*state.IPMIOpts, device.Inline) {
+func options(e *clusterfile.Entry, node ids.Node, f clusterfile.Field) (*state.IPMIOpts, device.InlineSecret) {
 	s, ok := e.Text(f, "ipmitool",
 		"an option string such as -I lanplus -H 10.20.30.101 -U admin -f /etc/picket/node1.bmc")
 	if !ok {
-		return nil, device.Inline{}
+		return nil, device.InlineSecret{}
 	}
 	p, err := Parse(s)
 	if err != nil {
 		e.Fail(f.Val, "", "fence device of %s: %s", node, clusterfile.Printable(err.Error()))
-		return nil, device.Inline{}
+		return nil, device.InlineSecret{}
 	}
 	for _, w := range p.Warnings {
 		if !strings.HasPrefix(w, "-P") { // said below, in terms of this file
@@ -69,5 +69,5 @@ func options(e *clusterfile.Entry, node ids.Node, f clusterfile.Field) (*state.I
 		e.Warn(f.Val, "store the password in a file with mode 0600, and use -f FILE instead",
 			"fence device of %s: the password (-P) is visible to anyone who can read this file", node)
 	}
-	return &p.Opts, device.Inline{At: f.Val, Text: s, Password: p.Password}
+	return &p.Opts, device.InlineSecret{At: f.Val, Text: s, Password: p.Password}
 }

@@ -100,7 +100,7 @@ type algorithms struct {
 type dialer struct {
 	ctx  context.Context
 	addr string
-	use  device.Use
+	use  device.Params
 	w    *wire
 }
 

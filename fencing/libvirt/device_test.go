@@ -34,7 +34,7 @@ func node1() *guest {
 // at makes the device of node1 at a fake hypervisor, as for a takeover soon after a check that read on.
 func at(f *fake, domain string) *Device {
 	return New(Options{URI: "qemu+unix:///system?socket=" + f.path, Domain: domain, Node: "node1"}, false,
-		device.Use{Dial: f.dial, Node: "node1", UUID: func() string { return nodeUUID }, Takeover: true, SeenOn: true, Awake: true})
+		device.Params{Dial: f.dial, Node: "node1", UUID: func() string { return nodeUUID }, Takeover: true, SeenOn: true, Awake: true})
 }
 
 // power runs one attempt and holds what must be true of every report.
@@ -111,7 +111,7 @@ func TestUndeclared(t *testing.T) {
 		f := newFake(t, node1())
 		for _, name := range []string{"", "node1-vm"} {
 			d := New(Options{URI: "qemu+unix:///system?socket=" + f.path, Domain: name, Node: "node1"}, false,
-				device.Use{Dial: f.dial, Node: "node1"})
+				device.Params{Dial: f.dial, Node: "node1"})
 			st, err := d.Verify(wait.Context(t, 10*time.Second))
 			if (err == nil) != (name != "") || st.Identity != fencing.IdentityUnproven {
 				t.Errorf("%q: %+v, %v", name, st, err)
@@ -168,13 +168,13 @@ func TestOffLongAgo(t *testing.T) {
 			t.Errorf("it was on a moment ago: %+v", r)
 		}
 		d := New(Options{URI: "qemu+unix:///system?socket=" + f.path, Node: "node1"}, false,
-			device.Use{Dial: f.dial, Node: "node1", UUID: func() string { return nodeUUID }, Takeover: true, Awake: true})
+			device.Params{Dial: f.dial, Node: "node1", UUID: func() string { return nodeUUID }, Takeover: true, Awake: true})
 		if r := power(t, d, fencing.OpOff, 30*time.Second); r.Outcome != fencing.OutcomeFailed || r.Sent != 0 {
 			t.Errorf("%+v", r)
 		} else {
 			t.Log(r.Detail)
 		}
-		seen := device.Use{Dial: f.dial, Node: "node1", UUID: func() string { return nodeUUID }, Takeover: true, SeenBoot: true}
+		seen := device.Params{Dial: f.dial, Node: "node1", UUID: func() string { return nodeUUID }, Takeover: true, SeenBoot: true}
 		if r := power(t, New(Options{URI: "qemu+unix:///system?socket=" + f.path, Node: "node1"}, false, seen), fencing.OpOff,
 			30*time.Second); r.Outcome != fencing.OutcomeOff {
 			t.Errorf("that boot ran there: %+v", r)

@@ -27,7 +27,7 @@ func (u *dialError) Unwrap() error { return u.err }
 
 // dial connects to the libvirt of a target. The library's own dialers bound the first packet only, and leave ssh
 // connections behind.
-func (t *target) dial(ctx context.Context, use device.Use) (net.Conn, error) {
+func (t *target) dial(ctx context.Context, use device.Params) (net.Conn, error) {
 	network, addr := "tcp", net.JoinHostPort(t.host, t.port)
 	if t.transport == "unix" {
 		network, addr = "unix", t.socket

@@ -21,7 +21,7 @@ import (
 // refusedBy verifies a device and holds that it fails with a fault, a word that says what to check, and no secret.
 func refusedBy(t *testing.T, uri string, fault call.Fault, word string) {
 	t.Helper()
-	d := New(Options{URI: uri, Node: "node1"}, false, device.Use{
+	d := New(Options{URI: uri, Node: "node1"}, false, device.Params{
 		Node: "node1",
 		UUID: func() string { return nodeUUID },
 	})

@@ -31,11 +31,11 @@ var Kind = device.Kind{
 	ID:   "libvirt",
 	Keys: []string{"port", "identity"},
 	Read: read,
-	About: func(d state.FenceDevice) device.About {
+	About: func(d state.FenceDevice) device.Info {
 		o := options(d)
 		t, _, _ := parse(o.URI)
 		port, _ := strconv.ParseUint(t.port, 10, 16)
-		is := device.About{
+		is := device.Info{
 			Host:      t.host,
 			Port:      uint16(port),
 			Outlet:    cmp.Or(o.Domain, "the machine of "+string(o.Node)),
@@ -54,7 +54,7 @@ var Kind = device.Kind{
 		}
 		return is
 	},
-	New: func(d state.FenceDevice, use device.Use) device.Device { return New(options(d), d.Trusted(), use) },
+	New: func(d state.FenceDevice, use device.Params) device.Device { return New(options(d), d.Trusted(), use) },
 }
 
 func options(d state.FenceDevice) (o Options) {
@@ -71,7 +71,7 @@ type Device struct {
 }
 
 // New makes the device of a node. It opens nothing.
-func New(o Options, trusted bool, use device.Use) *Device {
+func New(o Options, trusted bool, use device.Params) *Device {
 	// It says how a run has ended. That it was the run that is meant a check knows, however long ago it was.
 	use.SeenOn = use.SeenOn || use.SeenBoot
 	h := newHost(o, use)
@@ -94,7 +94,7 @@ func (d *Device) CheckPassword() (err error) {
 }
 
 // read reads the keys of a virtual machine.
-func read(e *clusterfile.Entry, node ids.Node, d *state.FenceDevice) (none device.Inline) {
+func read(e *clusterfile.Entry, node ids.Node, d *state.FenceDevice) (none device.InlineSecret) {
 	o, trusted := Options{Node: node}, false
 	for f := range e.Own {
 		switch f.Name {

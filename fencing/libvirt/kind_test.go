@@ -22,40 +22,40 @@ const other = "libvirt: qemu+tls://hv2.example.com/system"
 func TestClusterFile(t *testing.T) {
 	for _, c := range []struct {
 		entry, warning string
-		about          device.About
+		about          device.Info
 	}{
-		{"libvirt: qemu+tls://hv1.example.com/system", "", device.About{
+		{"libvirt: qemu+tls://hv1.example.com/system", "", device.Info{
 			Host:      "hv1.example.com",
 			Port:      16514,
 			Outlet:    "the machine of node1",
 			Secrets:   []string{"/etc/pki/libvirt/private/clientkey.pem"},
 			Certified: true,
 		}},
-		{"libvirt: qemu://hv1:99/system?pkipath=/p\n        port: vm1", "", device.About{
+		{"libvirt: qemu://hv1:99/system?pkipath=/p\n        port: vm1", "", device.Info{
 			Host:      "hv1",
 			Port:      99,
 			Outlet:    "vm1",
 			Secrets:   []string{"/p/clientkey.pem"},
 			Certified: true,
 		}},
-		{"libvirt: qemu+ssh://ha@hv1/system?keyfile=/k&no_tty=1", "no_tty has no effect", device.About{
+		{"libvirt: qemu+ssh://ha@hv1/system?keyfile=/k&no_tty=1", "no_tty has no effect", device.Info{
 			Host:      "hv1",
 			Port:      22,
 			Outlet:    "the machine of node1",
 			Secrets:   []string{"/k"},
 			Certified: true,
 		}},
-		{"libvirt: qemu+tcp://[2001:db8::1]/system", "no encryption", device.About{
+		{"libvirt: qemu+tcp://[2001:db8::1]/system", "no encryption", device.Info{
 			Host:   "2001:db8::1",
 			Port:   16509,
 			Outlet: "the machine of node1",
 		}},
-		{"libvirt: qemu:///system", "on the node that performs the fencing", device.About{
+		{"libvirt: qemu:///system", "on the node that performs the fencing", device.Info{
 			Host:   "/var/run/libvirt/libvirt-sock",
 			Outlet: "the machine of node1",
 		}},
 		{"libvirt: qemu:///system?mode=direct\n        identity: trusted", "trusted, not verified",
-			device.About{Host: "/var/run/libvirt/virtqemud-sock", Outlet: "the machine of node1"}},
+			device.Info{Host: "/var/run/libvirt/virtqemud-sock", Outlet: "the machine of node1"}},
 	} {
 		got, err := config.ParseCluster("c.yaml", []byte(file(c.entry, other)))
 		if err != nil {
@@ -73,7 +73,7 @@ func TestClusterFile(t *testing.T) {
 		if (c.warning == "") != (len(got.Warnings) == 0) || !strings.Contains(w, c.warning) {
 			t.Errorf("%s: %s", c.entry, w)
 		}
-		if name := devices.New(d, device.Use{Node: "node1"}).Describe(); !strings.HasPrefix(name, "libvirt at ") {
+		if name := devices.New(d, device.Params{Node: "node1"}).Describe(); !strings.HasPrefix(name, "libvirt at ") {
 			t.Error(name)
 		}
 	}

@@ -150,7 +150,7 @@ const testUUID = "6695eb01-f6a4-8304-79aa-97f2502e193f"
 
 func (d *daemon) device(uri, uuid string) *Device {
 	return New(Options{URI: uri, Node: "node1"}, false,
-		device.Use{Node: "node1", UUID: func() string { return uuid }, Takeover: true, SeenOn: true})
+		device.Params{Node: "node1", UUID: func() string { return uuid }, Takeover: true, SeenOn: true})
 }
 
 // Each way to a hypervisor ends at Debian's own libvirtd.

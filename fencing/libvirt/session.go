@@ -22,10 +22,10 @@ type hypervisor struct {
 	call.Server
 	target
 	domain string // a name or a UUID; "" where the machine is found by the UUID that its node declared
-	use    device.Use
+	use    device.Params
 }
 
-func newHost(o Options, use device.Use) *hypervisor {
+func newHost(o Options, use device.Params) *hypervisor {
 	t, _, _ := parse(o.URI) // it was read before: a wrong one does not get this far
 	if use.UUID == nil {
 		use.UUID = func() string { return "" }

@@ -61,17 +61,17 @@ func Open(file string, log *slog.Logger) *Cache {
 }
 
 // Maker makes a fence device for one use.
-type Maker func(state.FenceDevice, device.Use) device.Device
+type Maker func(state.FenceDevice, device.Params) device.Device
 
 // AlwaysLookUp reports whether a device has to be looked up each time: an old address may be another machine's by now,
 // and neither the server nor the machine that it switches would show that.
-func AlwaysLookUp(d state.FenceDevice, is device.About) bool {
+func AlwaysLookUp(d state.FenceDevice, is device.Info) bool {
 	return is.Program || d.Trusted() && !is.Certified
 }
 
 // Device makes devices that are found by this cache.
-func (b *Cache) Device(make Maker, about func(state.FenceDevice) device.About) Maker {
-	return func(d state.FenceDevice, use device.Use) device.Device {
+func (b *Cache) Device(make Maker, about func(state.FenceDevice) device.Info) Maker {
+	return func(d state.FenceDevice, use device.Params) device.Device {
 		v := &tracker{book: b, alwaysLookUp: AlwaysLookUp(d, about(d))}
 		use.Dial = v.dial
 		return trackedDevice{make(d, use), v}

@@ -96,7 +96,7 @@ func (s *server) open(t *testing.T, file string) *Cache {
 // prober is a device that is well where it can be connected to.
 type prober struct {
 	device.NoLogin
-	use  device.Use
+	use  device.Params
 	addr string
 	id   fencing.Identity
 }
@@ -134,9 +134,9 @@ func TestRemembered(t *testing.T) {
 	check := func(d state.FenceDevice, id fencing.Identity) error {
 		t.Helper()
 		b := dns.open(t, file) // each time as after a restart
-		dev := b.Device(func(_ state.FenceDevice, use device.Use) device.Device {
+		dev := b.Device(func(_ state.FenceDevice, use device.Params) device.Device {
 			return prober{use: use, addr: net.JoinHostPort(bmc, port), id: id}
-		}, func(d state.FenceDevice) device.About { return device.About{Certified: d.IPMI == nil} })(d, device.Use{})
+		}, func(d state.FenceDevice) device.Info { return device.Info{Certified: d.IPMI == nil} })(d, device.Params{})
 		ctx := wait.Context(t, time.Minute)
 		if dns.how.Load() == "silent" && d.IPMI != nil {
 			ctx = hurried{ctx} // This lookup is expected to time out.

@@ -39,7 +39,7 @@ type rig struct {
 	c     *proxmoxsim.Cluster
 	s     *httpsim.Server
 	o     Options
-	use   device.Use
+	use   device.Params
 	trust bool
 	d     Device
 	logs  *testlog.Log
@@ -52,7 +52,7 @@ func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 func newRig(t testing.TB, change func(*rig)) *rig {
 	t.Helper()
 	r := &rig{t: t, logs: &testlog.Log{}}
-	r.use = device.Use{
+	r.use = device.Params{
 		Node:     "node2",
 		UUID:     func() string { return testUUID },
 		Takeover: true,

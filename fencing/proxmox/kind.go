@@ -39,9 +39,9 @@ var Kind = device.Kind{
 	ID:   name,
 	Keys: append([]string{"token", "token_file", "port", "identity", "timeout"}, https.Keys...),
 	Read: read,
-	About: func(d state.FenceDevice) device.About {
+	About: func(d state.FenceDevice) device.Info {
 		o := options(d)
-		is := device.About{Outlet: "vm " + o.VM, Secrets: []string{o.TokenFile}, Certified: !o.Trust.Insecure, CheckTime: https.RequestTimeout(d.Other.Timeout)}
+		is := device.Info{Outlet: "vm " + o.VM, Secrets: []string{o.TokenFile}, Certified: !o.Trust.Insecure, CheckTime: https.RequestTimeout(d.Other.Timeout)}
 		if o.VM == "" {
 			is.Outlet = "the machine of " + string(o.For)
 		}
@@ -50,7 +50,7 @@ var Kind = device.Kind{
 		}
 		return is
 	},
-	New: func(d state.FenceDevice, use device.Use) device.Device {
+	New: func(d state.FenceDevice, use device.Params) device.Device {
 		return New(options(d), d.Trusted(), use)
 	},
 }
@@ -67,7 +67,7 @@ func options(d state.FenceDevice) (o Options) {
 var isToken = regexp.MustCompile(`^[^\s:/!@=]+(@[^\s:/!@=]+)+![A-Za-z][A-Za-z0-9._-]+$`)
 
 // read reads the keys of a machine.
-func read(e *clusterfile.Entry, node ids.Node, d *state.FenceDevice) (none device.Inline) {
+func read(e *clusterfile.Entry, node ids.Node, d *state.FenceDevice) (none device.InlineSecret) {
 	o := Options{For: node}
 	is, trusted, timeout := false, false, time.Duration(0)
 	for f := range e.Own {
@@ -145,7 +145,7 @@ type Device struct {
 }
 
 // New makes a device; it opens nothing.
-func New(o Options, trusted bool, use device.Use) Device {
+func New(o Options, trusted bool, use device.Params) Device {
 	p := &cluster{o: o, use: use}
 	var at []string
 	for _, a := range o.Servers {

@@ -32,7 +32,7 @@ const (
 // cluster is a cluster of Proxmox VE, and for whom it is asked.
 type cluster struct {
 	o      Options
-	use    device.Use
+	use    device.Params
 	server call.Server
 }
 

@@ -38,7 +38,7 @@ type rig struct {
 	t     testing.TB
 	b     *redfishsim.BMC
 	o     Options
-	use   device.Use
+	use   device.Params
 	d     Device
 	trust bool
 	logs  *testlog.Log
@@ -47,7 +47,7 @@ type rig struct {
 func newRig(t testing.TB, change ...func(*rig, *redfishsim.Options)) *rig {
 	t.Helper()
 	r := &rig{t: t, logs: &testlog.Log{}}
-	r.use = device.Use{
+	r.use = device.Params{
 		Node:   "node2",
 		UUID:   func() string { return testUUID },
 		SeenOn: true,

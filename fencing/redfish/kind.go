@@ -31,9 +31,9 @@ var Kind = device.Kind{
 	ID:   name,
 	Keys: append([]string{"user", "password_file", "port", "identity", "timeout"}, https.Keys...),
 	Read: read,
-	About: func(d state.FenceDevice) device.About {
+	About: func(d state.FenceDevice) device.Info {
 		o := options(d)
-		return device.About{
+		return device.Info{
 			Host:      o.Host,
 			Port:      o.Port,
 			Outlet:    o.System,
@@ -42,7 +42,7 @@ var Kind = device.Kind{
 			CheckTime: https.RequestTimeout(d.Other.Timeout),
 		}
 	},
-	New: func(d state.FenceDevice, use device.Use) device.Device {
+	New: func(d state.FenceDevice, use device.Params) device.Device {
 		return New(options(d), d.Trusted(), use)
 	},
 }
@@ -56,7 +56,7 @@ func options(d state.FenceDevice) (o Options) {
 }
 
 // read reads the keys of a BMC.
-func read(e *clusterfile.Entry, node ids.Node, d *state.FenceDevice) (none device.Inline) {
+func read(e *clusterfile.Entry, node ids.Node, d *state.FenceDevice) (none device.InlineSecret) {
 	var o Options
 	is, trusted, timeout := false, false, time.Duration(0)
 	for f := range e.Own {
@@ -110,7 +110,7 @@ type Device struct {
 }
 
 // New makes a device; it opens nothing.
-func New(o Options, trusted bool, use device.Use) Device {
+func New(o Options, trusted bool, use device.Params) Device {
 	b := &bmc{o: o, use: use}
 	b.server = call.Server{
 		Kind:       "BMC",

@@ -34,7 +34,7 @@ const (
 // bmc is a BMC, and for whom it is asked.
 type bmc struct {
 	o      Options
-	use    device.Use
+	use    device.Params
 	server call.Server
 }
 

@@ -51,7 +51,7 @@ type Secret struct {
 	Password string
 	// Line and Column are where the text begins that holds it.
 	Line, Column int
-	in           device.Inline
+	in           device.InlineSecret
 }
 
 // String hides the password from %v and %s.

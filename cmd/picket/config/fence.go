@@ -124,7 +124,7 @@ func (r *clusterReader) device(name ids.Node, nth int, n ast.Node) (dev state.Fe
 		r.fail(n, "write "+ipmiExample(name), "%s does not specify its kind", what)
 		return dev, hasLevel, false
 	}
-	for _, x := range append([]device.Inline{in}, in.More...) {
+	for _, x := range append([]device.InlineSecret{in}, in.More...) {
 		if x.Password != "" {
 			line, col := positionOf(toNode(x.At))
 			r.secrets = append(r.secrets, Secret{

@@ -107,7 +107,7 @@ func (w *deviceRecord) noteLogin(now time.Time, s checkInputs, f loginResult) {
 }
 
 // addTo adds what is known of the device to a use of it with these options.
-func (w *deviceRecord) addTo(options string, u device.Use) device.Use {
+func (w *deviceRecord) addTo(options string, u device.Params) device.Params {
 	if w.device == options {
 		u.SeenOn = time.Since(w.lastOn) < seenFor
 		u.SeenBoot = w.onInBoot != "" && w.onInBoot == u.Boot

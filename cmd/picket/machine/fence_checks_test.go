@@ -102,12 +102,12 @@ func TestSeenBoot(t *testing.T) {
 	w.noteLogin(now, is, loginResult{ok: true, on: true})
 	w.noteLogin(now, is, loginResult{})
 	w.noteLogin(now, is, loginResult{ok: true})
-	if !w.addTo("a", device.Use{Boot: "b"}).SeenBoot || w.addTo("a", device.Use{Boot: "c"}).SeenBoot ||
-		w.addTo("x", device.Use{Boot: "b"}).SeenBoot || w.addTo("a", device.Use{}).SeenBoot {
+	if !w.addTo("a", device.Params{Boot: "b"}).SeenBoot || w.addTo("a", device.Params{Boot: "c"}).SeenBoot ||
+		w.addTo("x", device.Params{Boot: "b"}).SeenBoot || w.addTo("a", device.Params{}).SeenBoot {
 		t.Errorf("%+v", w)
 	}
 	w.noteLogin(now, checkInputs{device: "x", boot: "b"}, loginResult{ok: true})
-	if w.addTo("x", device.Use{Boot: "b"}).SeenBoot {
+	if w.addTo("x", device.Params{Boot: "b"}).SeenBoot {
 		t.Errorf("another device: %+v", w)
 	}
 }
@@ -141,7 +141,7 @@ func TestTracksPower(t *testing.T) {
 		for _, x := range c.checks {
 			w.noteLogin(now.Add(-x.ago), x.is, x.end)
 		}
-		if u := w.addTo("a", device.Use{}); u.Awake != c.awake || u.Unsure == c.awake {
+		if u := w.addTo("a", device.Params{}); u.Awake != c.awake || u.Unsure == c.awake {
 			t.Errorf("%s: %+v", name, u)
 		}
 	}

@@ -33,7 +33,7 @@ type FenceOptions struct {
 	// Every is the interval between two checks of a device. The default is 25 s.
 	Every time.Duration
 	// Device makes a device for one use. The default is devices.New.
-	Device func(d state.FenceDevice, use device.Use) device.Device
+	Device func(d state.FenceDevice, use device.Params) device.Device
 	// Checked receives the result of each check, and Fenced that of each power attempt.
 	Checked func(plan.DeviceFact)
 	Fenced  func(node ids.Node, device string, r fencing.Report)
@@ -203,7 +203,7 @@ func (d *FenceDevices) check(ctx context.Context, node ids.Node, x state.FenceDe
 	defer cancel()
 	s := d.o.State()
 	about := checkInputsOf(s, node, x)
-	dev := d.o.Device(x, device.Use{
+	dev := d.o.Device(x, device.Params{
 		Node: node,
 		Log:  d.o.Log,
 		UUID: func() string {
@@ -253,7 +253,7 @@ func (d *FenceDevices) stillHeard(ctx context.Context, node ids.Node) bool {
 func (d *FenceDevices) Power(ctx context.Context, p core.Power, gate fencing.Gate) fencing.Report {
 	r, early := d.useEarlyLogin(ctx, p, gate)
 	if !early {
-		u := device.Use{
+		u := device.Params{
 			Node:        p.Node,
 			UUID:        func() string { return p.UUID },
 			Log:         d.o.Log,
@@ -335,7 +335,7 @@ func (d *FenceDevices) everHeard(ctx context.Context, node ids.Node) bool {
 	return err != nil || age >= 0
 }
 
-// heardByAnyone is device.Use.Lived for a node. A machine that a hypervisor calls off may only be suspended.
+// heardByAnyone is device.Params.Lived for a node. A machine that a hypervisor calls off may only be suspended.
 // That is impossible if every daemon started after the node was gone, as after a power failure. So each daemon
 // is asked whether it has heard the node. A daemon that was restarted has forgotten, but then the log has an
 // open fence of the node from before. A node that does not answer has no say.

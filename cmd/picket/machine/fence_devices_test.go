@@ -141,7 +141,7 @@ func TestSlowAndAlive(t *testing.T) {
 			Self:    "node1",
 			State:   func() state.State { return state.State{} },
 			Checked: func(plan.DeviceFact) {},
-			Device:  func(state.FenceDevice, device.Use) device.Device { return slow{} },
+			Device:  func(state.FenceDevice, device.Params) device.Device { return slow{} },
 			Heard:   func(context.Context, ids.Node) (time.Duration, error) { return 0, nil },
 		})
 		if f := d.Check(t.Context(), "node2", state.FenceDevice{ID: "ipmi-1", IPMI: &state.IPMIOpts{}}); f.OK {

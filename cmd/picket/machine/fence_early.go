@@ -34,7 +34,7 @@ var errNoOrder = errors.New("the node recovered, so no power command was sent")
 type earlyLogin struct {
 	device state.FenceDevice
 	uuid   string
-	use    device.Use
+	use    device.Params
 	cancel context.CancelFunc
 	ready  chan struct{} // closed when it waits for the order
 	order  chan fencing.Gate
@@ -70,7 +70,7 @@ func (d *FenceDevices) LogInEarly(node, leader ids.Node) {
 	}
 	ctx, cancel := context.WithCancel(d.o.Context)
 	e.cancel, w.early, w.lastEarly = cancel, e, e.began
-	e.use = w.addTo(x.Options(), device.Use{
+	e.use = w.addTo(x.Options(), device.Params{
 		Node:        node,
 		UUID:        func() string { return e.uuid },
 		Log:         d.o.Log,

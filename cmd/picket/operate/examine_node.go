@@ -132,7 +132,7 @@ func (r *Examiner) here(ctx context.Context, q question) answer {
 		out.Servers = names.Servers()
 	}
 	for _, f := range q.Fence {
-		if err := devices.New(f.Device, device.Use{Node: f.Node, Log: r.Log}).CheckPassword(); err != nil {
+		if err := devices.New(f.Device, device.Params{Node: f.Node, Log: r.Log}).CheckPassword(); err != nil {
 			text := err.Error()
 			if errors.Is(err, fs.ErrNotExist) {
 				text += ": copy it from another node and set its mode to 0600"

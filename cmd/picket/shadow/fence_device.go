@@ -24,7 +24,9 @@ type readOnlyDevice interface {
 type dryDevice struct{ readOnlyDevice }
 
 // Device makes a fence device that switches nothing.
-func Device(d state.FenceDevice, use device.Use) device.Device { return dryDevice{devices.New(d, use)} }
+func Device(d state.FenceDevice, use device.Params) device.Device {
+	return dryDevice{devices.New(d, use)}
+}
 
 // Results of power commands that were not sent.
 const (

@@ -140,7 +140,7 @@ func Passwords(self ids.Node, s state.State, log *slog.Logger) []control.LocalPa
 			if nc.Name == self {
 				continue
 			}
-			if err := devices.New(d, device.Use{Node: nc.Name, Log: log}).CheckPassword(); err != nil {
+			if err := devices.New(d, device.Params{Node: nc.Name, Log: log}).CheckPassword(); err != nil {
 				out = append(out, control.LocalPassword{Node: string(nc.Name), Device: d.ID, Problem: err.Error()})
 			}
 		}

@@ -45,7 +45,7 @@ type Options struct {
 	// calls that follow each other add up.
 	Patience time.Duration
 	// Use gives Log and Dial.
-	Use device.Use
+	Use device.Params
 }
 
 type store struct {

@@ -102,7 +102,7 @@ func ofBMC(host ids.Node, u Use) (sel.Options, error) {
 		BMC:      *bmc,
 		Other:    find(u.Pair[1-at]),
 		Patience: u.Patience,
-		Use: device.Use{Node: host, Log: u.Log, Dial: func(ctx context.Context, network, addr string) (net.Conn, error) {
+		Use: device.Params{Node: host, Log: u.Log, Dial: func(ctx context.Context, network, addr string) (net.Conn, error) {
 			c, _, err := u.Witness.Names.Dial(ctx, network, addr) // checks of the fence device keep its address
 			return c, err
 		}},

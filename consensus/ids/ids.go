@@ -73,20 +73,20 @@ func Strings[T ~string](names []T) []string {
 // CheckName returns an error that says what is wrong with a node, group or cluster name, or nil.
 // A name is 1 to 63 bytes of a-z, 0-9 and '-', begins with a letter and does not end with '-'
 // (the letters-digits-hyphen rule of RFC 1035 2.3.1, lower case only).
-func CheckName(what, name string) error {
+func CheckName(label, name string) error {
 	switch {
 	case name == "":
-		return fmt.Errorf("%s is empty: give it a name such as %q", what, "node1")
+		return fmt.Errorf("%s is empty: give it a name such as %q", label, "node1")
 	case len(name) > MaxName:
-		return fmt.Errorf("%s is %d bytes long: at most %d are allowed", what, len(name), MaxName)
+		return fmt.Errorf("%s is %d bytes long: at most %d are allowed", label, len(name), MaxName)
 	case name[0] < 'a' || name[0] > 'z':
-		return fmt.Errorf("%s %q must begin with a letter a-z", what, clip(name))
+		return fmt.Errorf("%s %q must begin with a letter a-z", label, truncate(name))
 	case strings.HasSuffix(name, "-"):
-		return fmt.Errorf("%s %q must not end with '-'", what, clip(name))
+		return fmt.Errorf("%s %q must not end with '-'", label, truncate(name))
 	}
 	for _, c := range name {
 		if (c < 'a' || c > 'z') && (c < '0' || c > '9') && c != '-' {
-			return fmt.Errorf("%s %q contains %q: only a-z, 0-9 and '-' are allowed", what, clip(name), c)
+			return fmt.Errorf("%s %q contains %q: only a-z, 0-9 and '-' are allowed", label, truncate(name), c)
 		}
 	}
 	return nil
@@ -105,7 +105,7 @@ func CheckBoot(b Boot) error {
 	return nil
 }
 
-func clip(s string) string {
+func truncate(s string) string {
 	if len(s) > 40 {
 		return s[:40] + "..."
 	}

@@ -201,7 +201,7 @@ func removeIn(dir, name string) error {
 func (m *mender) rewind(ctx context.Context) error {
 	return m.unfinished(func() error {
 		_, err := m.run(ctx, m.lane(), m.program("pg_rewind"), "--no-ensure-shutdown", "--target-pgdata", m.data,
-			"--source-server", m.offer.source(m.etc, "dbname=postgres"))
+			"--source-server", m.offer.source(m.etc, resyncOptions, "dbname=postgres"))
 		return err
 	})
 }
@@ -307,7 +307,7 @@ func (m *mender) backUp(ctx context.Context, dir string, size int64, more ...str
 			}
 		}
 	}()
-	_, err := m.run(ctx, m.lane(), append([]string{m.program("pg_basebackup"), "--pgdata", dir, "--dbname", m.offer.source(m.etc),
+	_, err := m.run(ctx, m.lane(), append([]string{m.program("pg_basebackup"), "--pgdata", dir, "--dbname", m.offer.source(m.etc, resyncOptions),
 		"--slot", slot(m.view.Self), "--checkpoint=fast", "--no-password", "--no-manifest"}, more...)...)
 	return err
 }

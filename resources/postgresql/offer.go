@@ -149,11 +149,21 @@ func (o *offer) knock(ctx context.Context, a netip.Addr) error {
 	return c.Close(ctx)
 }
 
-// source is how programs of PostgreSQL reach the primary. They give up a link that dies.
-func (o *offer) source(etc string, more ...string) string {
+// Server settings for connections to the primary. A WAL sender that is terminated sends its last message with a blocking
+// write, during which wal_sender_timeout does not apply. If the peer is unreachable or frozen, only tcp_user_timeout ends
+// that write, and until then the sender keeps its slot and can block every checkpoint. The timeout also applies to a peer
+// that has stopped reading, so a resynchronization, which may wait for a slow disk, gets more time.
+const (
+	standbyOptions = "-cwal_sender_timeout=5s -ctcp_user_timeout=15s"
+	resyncOptions  = "-ctcp_user_timeout=60s"
+)
+
+// source returns the connection string with which PostgreSQL's programs reach the primary. Both ends give up a dead link.
+func (o *offer) source(etc, serverOptions string, more ...string) string {
 	return strings.Join(append([]string{
 		fmt.Sprintf("host=%s port=%d user=%s passfile=%s/%s", o.host, number(o.Port), remoteRole, etc, passwordFile),
 		"keepalives_idle=5 keepalives_interval=2 tcp_user_timeout=15000",
+		"options='" + serverOptions + "'",
 	}, more...), " ")
 }
 

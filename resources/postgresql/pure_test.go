@@ -3,8 +3,11 @@ package postgresql
 import (
 	"os"
 	"slices"
+	"strings"
 	"testing"
 	"time"
+
+	"github.com/jackc/pgx/v5/pgconn"
 
 	"github.com/picket-ha/picket/consensus/ids"
 	"github.com/picket-ha/picket/consensus/state"
@@ -168,6 +171,21 @@ func TestTimelineAt(t *testing.T) {
 	for position, want := range map[int64]int64{50: 1, 100: 1, 101: 3, 200: 3, 201: 4} {
 		if got := timelineAt(position, 4, ends); got != want {
 			t.Errorf("timelineAt(%d) = %d, want %d", position, got, want)
+		}
+	}
+}
+
+// The quoted options must survive the configuration file, from which a standby also reads its connection string back.
+func TestConnectionsSetTCPTimeoutOnPrimary(t *testing.T) {
+	o := &offer{host: "192.0.2.1", Port: "5432"}
+	for _, options := range []string{standbyOptions, resyncOptions} {
+		file := settings{"primary_conninfo": o.source(t.TempDir(), options, "application_name=b")}.text()
+		conf, err := pgconn.ParseConfig(settings{}.read(file)["primary_conninfo"])
+		if err != nil {
+			t.Fatal(err)
+		}
+		if got := conf.RuntimeParams["options"]; got != options || !strings.Contains(got, "-ctcp_user_timeout=") {
+			t.Errorf("the primary receives the options %q, want %q with a tcp_user_timeout", got, options)
 		}
 	}
 }

@@ -556,6 +556,30 @@ func TestHungAsynchronousPrimary(t *testing.T) {
 	}
 }
 
+// A checkpoint terminates the WAL sender of a slot that holds too much WAL, and waits for it to exit. The sender must exit
+// even if its socket is full.
+func TestCheckpointWithFrozenStandby(t *testing.T) {
+	p := newRunningPair(t, 16<<20)
+	if p == nil {
+		return
+	}
+	p.a.sql("alter system set max_slot_wal_keep_size = 1")
+	p.a.sql("alter system set wal_keep_size = 0")
+	p.a.sql("select pg_reload_conf()")
+	receiver := int(number(p.b.sql("select pid from pg_stat_wal_receiver")))
+	p.must(unix.Kill(receiver, unix.SIGSTOP))
+	defer func() { p.must(unix.Kill(receiver, unix.SIGCONT)) }()
+	for range 3 {
+		p.a.sql("select pg_logical_emit_message(true, 'test', ''); select pg_switch_wal()")
+	}
+	if _, err := p.a.db.checkpoint(p.ctx(), "0"); err != nil {
+		t.Fatalf("the checkpoint did not finish: %v", err)
+	}
+	if got := p.a.sql("select wal_status from pg_replication_slots"); got != "lost" {
+		t.Errorf("the slot's WAL is %q, want lost", got)
+	}
+}
+
 // An empty mount point must not take a complete replica out of the in-sync set.
 func TestLateMount(t *testing.T) {
 	p := newRunningPair(t, 0)

@@ -177,7 +177,7 @@ func (d *Database) configureStandby(v resources.View, o *offer) error {
 	switch {
 	case v.Owner == "" || v.Owner == v.Self || d.rec.Epoch != v.Epoch:
 	case o != nil && o.host != "":
-		r.upstream = o.source(d.etc, "application_name="+string(v.Self), "options=-cwal_sender_timeout=5s")
+		r.upstream = o.source(d.etc, standbyOptions, "application_name="+string(v.Self))
 	default:
 		text, _ := readIn(d.etc, confFile)
 		r.upstream = settings{}.read(text)["primary_conninfo"]

@@ -35,8 +35,10 @@ func TestPromotedPgsql(t *testing.T) {
 
 func TestPromotedPAF(t *testing.T) {
 	const follow = `echo "primary_conninfo = 'host=` + storeAddr + ` application_name=$(uname -n)'" >` + agentPgData + "/postgresql.auto.conf"
-	p := agentPg("pgsqlms", "bindir: "+agentPgBin+", pghost: /tmp", follow)
-	p.refusal, p.demotes = "has probably crashed", true
+	// A demoted primary still has the virtual IP. Streaming from itself would hide that it reports too early a position.
+	const rejectSelf = "sed -i '1i host replication postgres " + storeAddr + "/32 reject' " + agentPgData + "/pg_hba.conf"
+	p := agentPg("pgsqlms", "bindir: "+agentPgBin+", pghost: /tmp", follow+"; "+rejectSelf)
+	p.refusal, p.demotes, p.elects = "has probably crashed", true, true
 	p.mend = agentPgCopy(storeAddr) + follow
 	playPromoted(t, p)
 }

@@ -36,6 +36,8 @@ type promotable struct {
 	stall, resume string
 	// mayRestart says that the agent also fails the replica when the primary dies, so that either node may be promoted.
 	mayRestart bool
+	// elects says that the agent compares the replicas before a promotion and can refuse it.
+	elects bool
 	// lossless says that a write which was acknowledged is on the other node.
 	lossless bool
 }
@@ -119,6 +121,9 @@ func playPromoted(t *testing.T, p promotable) {
 		tell("killed daemon", x.killedDaemon)
 		tell("killed service", x.killedService)
 		tell("missed writes", x.missedWrites)
+		if p.elects {
+			tell("promoted again", x.promotedAgain)
+		}
 		if p.stall != "" {
 			tell("standby", x.standby)
 			tell("broken replication", x.brokenReplication)
@@ -307,6 +312,19 @@ func (x *promotedPlay) missedWrites(s *story) {
 	s.picket(owner, "node", "online", owner)
 	x.runsOn(s, owner)
 	x.replicates(s)
+}
+
+// promotedAgain checks that a demoted primary is promoted again while the only other in-sync replica is on standby.
+func (x *promotedPlay) promotedAgain(s *story) {
+	owner, other := x.pair(s.before)
+	s.picket(owner, "node", "standby", other)
+	s.picket(owner, "node", "standby", owner)
+	s.await("nobody has store", func(st cluster.Status) bool { return st.Group("store").Owner == "" })
+	s.picket(owner, "node", "online", owner)
+	x.runsOn(s, owner)
+	s.picket(owner, "node", "online", other)
+	x.replicates(s)
+	s.noFence()
 }
 
 func (x *promotedPlay) standby(s *story) {

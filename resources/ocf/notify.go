@@ -75,6 +75,9 @@ func (r *replica) Answer(ctx context.Context, from ids.Node, args []string) (str
 // notified tells the agent what a node is about to do, and first what it has missed.
 func (r *replica) notified(ctx context.Context, from ids.Node, args []string) error {
 	return r.inTurn(ctx, func() error {
+		if from != r.opt.Node && args[1] == "promote" {
+			r.lastPrimary = false
+		}
 		if err := r.catchUp(ctx); args[0] == "post" {
 			return err
 		}
@@ -91,6 +94,9 @@ func (r *replica) catchUp(ctx context.Context) error {
 		return nil
 	}
 	primary, promotion := b.primary()
+	if primary != "" && primary != b.Self {
+		r.lastPrimary = false
+	}
 	// Pacemaker heeds no failure of a notification. Here one counts: that of which a copy learns whom to follow.
 	follows := b.follows(b.Self)
 	if old, _, _ := strings.Cut(follows, " "); b.Founded && follows != "" && follows != promotion {
@@ -151,9 +157,26 @@ func (r *replica) with(when string, e event, do func() error) error {
 		defer r.mu.Unlock()
 		r.notice = notice
 	}
-	tell(r.board().notice(when, e))
+	b := r.board()
+	if when == "pre" && e.action == "promote" && e.node == b.Self {
+		b = r.electorate(b)
+	}
+	tell(b.notice(when, e))
 	defer tell(nil)
 	return do()
+}
+
+// electorate returns b with only those replicas active that may be preferred to this one. The agent pgsqlms refuses a
+// promotion if any active replica reports a later position, and a restarted PostgreSQL server reports too early a
+// position until it has streamed. A refusal in favor of a replica that picket cannot promote would repeat forever.
+func (r *replica) electorate(b board) board {
+	b.Nodes = slices.Clone(b.Nodes)
+	for i, p := range b.Nodes {
+		if b.Founded && (!p.Complete || r.lastPrimary) {
+			b.Nodes[i].Up = false // This node is active regardless.
+		}
+	}
+	return b
 }
 
 // run runs an action that may start the service, or a part of it.

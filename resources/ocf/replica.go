@@ -36,6 +36,9 @@ type replica struct {
 	found bool       // the service ran unpromoted before picket had to do with it
 	// released is the promotion whose end the agent was notified of, until the Raft log has recorded that.
 	released string
+	// lastPrimary is set from a clean demotion until the replica restarts or any node is promoted. In that time no other
+	// replica can have newer data.
+	lastPrimary bool
 
 	// These belong to the keeper's calls, which never overlap.
 	leads   bool      // Start has promoted it, and no Stop has come since
@@ -323,7 +326,7 @@ func (r *replica) restart(ctx context.Context, code int, failure error) error {
 		if err := r.Agent.Start(limited, b.Epoch, false); err != nil {
 			return err
 		}
-		r.found, r.seen = false, true
+		r.found, r.seen, r.lastPrimary = false, true, false
 		r.known = slices.DeleteFunc(b.active(), func(n ids.Node) bool { return n == b.Self })
 		if promotion == b.role(b.Self) { // its own, from before a crash
 			promotion = ""
@@ -371,6 +374,7 @@ func (r *replica) Start(ctx context.Context, epoch ids.Epoch, _ bool) error {
 		if err := r.run(ctx, "promote"); err != nil {
 			return err
 		}
+		r.lastPrimary = false
 		return r.note(ctx, roleOf, mark(b.Self, epoch))
 	})
 	if err == nil {
@@ -436,6 +440,9 @@ func (r *replica) demote(ctx context.Context) error {
 		case codeSuccess, codeDegraded:
 			if e.again == "" { // after a crash, a disconnected replica must still be able to take over
 				r.noteBinlogEnd(ctx, b.role(b.Self))
+				if primary, _ := b.primary(); primary == b.Self {
+					r.lastPrimary = true
+				}
 			}
 			return r.note(ctx, roleOf, unpromotedRole)
 		case codeNotRunning:

@@ -227,6 +227,65 @@ func TestDemotion(t *testing.T) {
 	}
 }
 
+// The agent pgsqlms refuses a promotion in favor of any replica that its pre-promote notification lists as active.
+func TestReplicasInPrePromoteNotification(t *testing.T) {
+	t.Parallel()
+	const agent = `notify) echo "$OCF_RESKEY_CRM_meta_notify_type-$OCF_RESKEY_CRM_meta_notify_operation" >>$D/did
+echo "$OCF_RESKEY_CRM_meta_notify_active_uname" >$D/$OCF_RESKEY_CRM_meta_notify_type-$OCF_RESKEY_CRM_meta_notify_operation ;;`
+	demote := func(p *pair) {
+		p.lead()
+		wants(p.t, "stop", p.Stop(p.t.Context()), "")
+		p.owner("", 0)
+	}
+	for name, c := range map[string]struct {
+		before func(*pair)
+		want   string
+	}{
+		"in-sync peer": {func(*pair) {}, "node1 node2"},
+		"out-of-sync peer": {func(p *pair) {
+			p.log.with(func(v *resources.View) { v.Nodes[1].Complete = false })
+		}, "node1"},
+		"last primary": {demote, "node1"},
+		"crashed primary": {func(p *pair) {
+			p.lead()
+			p.ends(codeFailedPromoted)
+			wants(p.t, "monitor", p.Monitor(p.t.Context()), "failed while promoted")
+			wants(p.t, "stop", p.Stop(p.t.Context()), "")
+		}, "node1 node2"},
+		"restarted since the demotion": {func(p *pair) {
+			demote(p)
+			wants(p.t, "halt", p.Halt(p.t.Context()), "")
+			p.tended()
+			p.tended()
+		}, "node1 node2"},
+		"peer announced a promotion": {func(p *pair) {
+			demote(p)
+			_, _, err := p.Answer(p.t.Context(), "node2", []string{"pre", "promote", ""})
+			wants(p.t, "notification", err, "")
+		}, "node1 node2"},
+		"peer was promoted": {func(p *pair) {
+			demote(p)
+			p.owner("node2", 8)
+			p.is("node2", roleOf, "node2 8")
+			p.tended()
+			p.is("node2", roleOf, unpromotedRole)
+		}, "node1 node2"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			p := newPair(t, agent)
+			c.before(p)
+			p.owner("node1", 9)
+			wants(t, "start", p.Start(t.Context(), 9, false), "")
+			if got := p.read("pre-promote"); got != c.want {
+				t.Errorf("pre-promote lists %q as active, want %q", got, c.want)
+			}
+			if got := p.read("post-promote"); got != "node1 node2" {
+				t.Errorf("post-promote lists %q as active, want both nodes", got)
+			}
+		})
+	}
+}
+
 func TestADemotionNeedsNoMajority(t *testing.T) {
 	t.Parallel()
 	p := newPair(t, "")

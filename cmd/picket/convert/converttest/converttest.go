@@ -17,7 +17,7 @@ import (
 
 var update = flag.Bool("update", false, "rewrite the golden files")
 
-func golden(t *testing.T, path, got string) {
+func compareGolden(t *testing.T, path, got string) {
 	t.Helper()
 	if *update {
 		if err := os.WriteFile(path, []byte(got), 0o644); err != nil {
@@ -33,8 +33,8 @@ func golden(t *testing.T, path, got string) {
 	}
 }
 
-// Findings are those of a result, one per line.
-func Findings(r convert.Result) string {
+// FormatFindings are those of a result, one per line.
+func FormatFindings(r convert.Result) string {
 	var b strings.Builder
 	for _, f := range r.Findings {
 		b.WriteString(f.String() + "\n")
@@ -42,19 +42,19 @@ func Findings(r convert.Result) string {
 	return b.String()
 }
 
-// Golden compares a result with cluster.yaml and findings.txt of a directory. No secret may be in it: those of the test
+// CheckGolden compares a result with cluster.yaml and findings.txt of a directory. No secret may be in it: those of the test
 // files have the word canary. It returns what the reader of cluster files says against the cluster file.
-func Golden(t *testing.T, dir string, r convert.Result, err error) error {
+func CheckGolden(t *testing.T, dir string, r convert.Result, err error) error {
 	t.Helper()
-	said, file := Findings(r), ""
+	report, file := FormatFindings(r), ""
 	if err != nil {
-		said = "error:\n" + err.Error() + "\n"
+		report = "error:\n" + err.Error() + "\n"
 	} else {
 		file = r.ClusterFile()
-		golden(t, filepath.Join(dir, "cluster.yaml"), file)
+		compareGolden(t, filepath.Join(dir, "cluster.yaml"), file)
 	}
-	golden(t, filepath.Join(dir, "findings.txt"), said)
-	if strings.Contains(said+file+strings.Join(r.MigrationSteps(), "\n"), "canary") {
+	compareGolden(t, filepath.Join(dir, "findings.txt"), report)
+	if strings.Contains(report+file+strings.Join(r.MigrationSteps(), "\n"), "canary") {
 		t.Error("the output contains a secret from the input files")
 	}
 	if err != nil {
@@ -67,9 +67,9 @@ func Golden(t *testing.T, dir string, r convert.Result, err error) error {
 	return err
 }
 
-// Printable checks what holds for any input: the cluster file is YAML, and each finding, error and step is one printable
+// CheckPrintable checks what holds for any input: the cluster file is YAML, and each finding, error and step is one printable
 // line.
-func Printable(t *testing.T, r convert.Result, err error) {
+func CheckPrintable(t *testing.T, r convert.Result, err error) {
 	t.Helper()
 	var lines []string
 	if err != nil {

@@ -102,9 +102,9 @@ func (mt MutationTest) Run(t *testing.T) {
 	}
 }
 
-// incidental matches output that changes with the source even if the importer ignores the change: line numbers, and the
+// incidentalOutput matches output that changes with the source even if the importer ignores the change: line numbers, and the
 // comments that quote the source in the generated configuration.
-var incidental = regexp.MustCompile(`(?m)\bline \d+|^ *#.*$`)
+var incidentalOutput = regexp.MustCompile(`(?m)\bline \d+|^ *#.*$`)
 
 // output returns the generated configuration and the report, or the error.
 func (mt MutationTest) output(source Source) string {
@@ -117,7 +117,7 @@ func (mt MutationTest) output(source Source) string {
 		lines = append(lines, string(f.Grade)+" "+f.Sentence())
 	}
 	slices.Sort(lines)
-	return incidental.ReplaceAllString(r.ClusterFile()+strings.Join(lines, "\n"), "")
+	return incidentalOutput.ReplaceAllString(r.ClusterFile()+strings.Join(lines, "\n"), "")
 }
 
 func (mt MutationTest) mutations() (out []mutation) {
@@ -136,7 +136,7 @@ func (mt MutationTest) mutations() (out []mutation) {
 				}
 			}
 			for _, a := range mt.Additions {
-				a.each(file, text, add)
+				a.forEachMutation(file, text, add)
 			}
 		}
 	}
@@ -167,7 +167,7 @@ func (mt MutationTest) replacements(word string) []string {
 	return out
 }
 
-func (a Addition) each(file, text string, add func(start, end int, from, to string)) {
+func (a Addition) forEachMutation(file, text string, add func(start, end int, from, to string)) {
 	if !regexp.MustCompile(a.File).MatchString(file) {
 		return
 	}

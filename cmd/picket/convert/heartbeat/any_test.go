@@ -54,7 +54,7 @@ func TestAnyLines(t *testing.T) {
 		if _, err := config.ParseCluster("x", []byte(r.ClusterFile())); err != nil && !misordered.MatchString(err.Error()) {
 			t.Fatalf("seed %d: %v\n%s\n%s", seed, err, res.String(), r.ClusterFile())
 		}
-		said := strings.ToLower(converttest.Findings(r))
+		said := strings.ToLower(converttest.FormatFindings(r))
 		for _, w := range strings.Fields(res.String()) {
 			body := strings.ToLower(withoutComments(r.ClusterFile()))
 			if !strings.Contains(body, mark(w)) && !strings.Contains(said, mark(w)) {

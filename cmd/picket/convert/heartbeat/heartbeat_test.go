@@ -41,7 +41,7 @@ func TestImport(t *testing.T) {
 		t.Run(filepath.Base(dir), func(t *testing.T) {
 			r, err := Import(load(t, dir), Options{})
 			open := filepath.Base(dir) == "sample"
-			if err := converttest.Golden(t, dir, r, err); (err != nil) != open {
+			if err := converttest.CheckGolden(t, dir, r, err); (err != nil) != open {
 				t.Errorf("the reader of cluster files: %v", err)
 			}
 		})
@@ -165,6 +165,6 @@ func FuzzImport(f *testing.F) {
 	}
 	f.Fuzz(func(t *testing.T, cf, resources, keys []byte) {
 		r, err := Import(Files{HACF: cf, Resources: resources, Authkeys: keys}, Options{})
-		converttest.Printable(t, r, err)
+		converttest.CheckPrintable(t, r, err)
 	})
 }

@@ -28,7 +28,7 @@ func TestManyMails(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		left := strings.Count(converttest.Findings(r), "example.org was not imported")
+		left := strings.Count(converttest.FormatFindings(r), "example.org was not imported")
 		if n := len(c.Config.Alerts); n != x.want || n+left != x.lines*x.each {
 			t.Errorf("%d lines with %d mails: %d are told, and %d named", x.lines, x.each, n, left)
 		}

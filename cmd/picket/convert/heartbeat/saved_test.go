@@ -102,7 +102,7 @@ func TestInspect(t *testing.T) {
 		!strings.Contains(r.ClusterFile(), "script: /etc/ha.d/resource.d/db\n") {
 		t.Error(r.ClusterFile())
 	}
-	said := converttest.Findings(r)
+	said := converttest.FormatFindings(r)
 	for _, want := range []string{
 		"killnfsd was not imported, because it ignores its action", "gateway was not imported, because it ignores its action",
 		"db has no working 'status'",

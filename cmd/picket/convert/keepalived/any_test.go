@@ -104,7 +104,7 @@ func FuzzImport(f *testing.F) {
 		r, err := Import([]Source{
 			{Path: "a/keepalived.conf", Text: a, Beside: map[string][]byte{"b.conf": b}}, {Path: "b/keepalived.conf", Text: b},
 		}, Options{})
-		converttest.Printable(t, r, err)
+		converttest.CheckPrintable(t, r, err)
 		Wants(a)
 	})
 }

@@ -45,7 +45,7 @@ func TestImport(t *testing.T) {
 	for _, dir := range dirs {
 		t.Run(filepath.Base(dir), func(t *testing.T) {
 			r, err := Import(load(t, dir), Options{})
-			if err := converttest.Golden(t, dir, r, err); err != nil {
+			if err := converttest.CheckGolden(t, dir, r, err); err != nil {
 				t.Errorf("the reader of cluster files: %v", err)
 			}
 		})

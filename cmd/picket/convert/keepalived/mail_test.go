@@ -73,7 +73,7 @@ func TestMail(t *testing.T) {
 		if x.want == "32" {
 			got = fmt.Sprint(len(names))
 		}
-		all := converttest.Findings(r)
+		all := converttest.FormatFindings(r)
 		if got != x.want {
 			t.Errorf("%s: alerts go to %q, not %q\n%s", x.name, got, x.want, all)
 		}

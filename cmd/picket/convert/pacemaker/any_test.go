@@ -49,7 +49,7 @@ func TestAnyConfiguration(t *testing.T) {
 		}
 		if len(j.wrong) > 0 {
 			t.Fatalf("seed %d:\n%s\n\n%s\n%s\n%s",
-				seed, strings.Join(j.wrong, "\n"), m.crm(), r.ClusterFile(), converttest.Findings(r))
+				seed, strings.Join(j.wrong, "\n"), m.crm(), r.ClusterFile(), converttest.FormatFindings(r))
 		}
 		seen[fmt.Sprint("lacks: ", r.HasLosses())]++
 	}
@@ -96,7 +96,7 @@ func (j *trial) compareForms() {
 			continue
 		}
 		if r.ClusterFile() != j.result.ClusterFile() || r.HasLosses() != j.result.HasLosses() {
-			j.fail("%s (-CIB +this):\n%s%s", form, cmp.Diff(j.result.ClusterFile(), r.ClusterFile()), converttest.Findings(r))
+			j.fail("%s (-CIB +this):\n%s%s", form, cmp.Diff(j.result.ClusterFile(), r.ClusterFile()), converttest.FormatFindings(r))
 		}
 		for _, s := range j.constraints {
 			if got, want := grades(r, s.id), grades(j.result, s.id); !slices.Equal(got, want) {

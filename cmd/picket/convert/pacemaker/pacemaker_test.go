@@ -34,7 +34,7 @@ func TestForms(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			if err := converttest.Golden(t, dir, r, err); err != nil {
+			if err := converttest.CheckGolden(t, dir, r, err); err != nil {
 				t.Errorf("the reader of cluster files: %v", err)
 			}
 			forms, err := filepath.Glob(filepath.Join(dir, "*-*.txt"))
@@ -50,7 +50,7 @@ func TestForms(t *testing.T) {
 				if d := cmp.Diff(r.ClusterFile(), o.ClusterFile()); d != "" {
 					t.Errorf("%s (-xml +this):\n%s", f, d)
 				}
-				said := converttest.Findings(o)
+				said := converttest.FormatFindings(o)
 				if strings.Contains(said, "recognize") || strings.Contains(said+o.ClusterFile(), "canary") {
 					t.Errorf("%s:\n%s", f, said)
 				}
@@ -100,7 +100,7 @@ func TestEveryElement(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		return strings.Contains(converttest.Findings(r), noEquivalent)
+		return strings.Contains(converttest.FormatFindings(r), noEquivalent)
 	}
 	for _, name := range meta {
 		if unexplained(name+"=1", "") {
@@ -149,6 +149,6 @@ func FuzzImport(f *testing.F) {
 	}
 	f.Fuzz(func(t *testing.T, text []byte) {
 		r, err := Import(text, Options{Nodes: []string{"a", "b"}})
-		converttest.Printable(t, r, err)
+		converttest.CheckPrintable(t, r, err)
 	})
 }

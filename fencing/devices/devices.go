@@ -25,46 +25,46 @@ var All = []device.Kind{
 	proxmox.Kind,
 }
 
-func of(d state.FenceDevice) int {
+func kindIndex(d state.FenceDevice) int {
 	return slices.IndexFunc(All, func(k device.Kind) bool { return k.ID == d.Kind() })
 }
 
-// About says where a device is, and what its login needs.
-func About(d state.FenceDevice) device.Info {
-	if i := of(d); i >= 0 {
+// InfoOf says where a device is, and what its login needs.
+func InfoOf(d state.FenceDevice) device.Info {
+	if i := kindIndex(d); i >= 0 {
 		return All[i].About(d)
 	}
 	return device.Info{}
 }
 
 // New makes a device. One of a kind that this version does not have fails whatever is asked of it.
-func New(d state.FenceDevice, use device.Params) device.Device {
-	if i := of(d); i >= 0 {
+func New(d state.FenceDevice, params device.Params) device.Device {
+	if i := kindIndex(d); i >= 0 {
 		if d.Other != nil {
-			use.Timeout = d.Other.Timeout
+			params.Timeout = d.Other.Timeout
 		}
-		return All[i].New(d, use)
+		return All[i].New(d, params)
 	}
-	return unknown{}
+	return unsupportedDevice{}
 }
 
-type unknown struct{ device.NoLogin }
+type unsupportedDevice struct{ device.NoLogin }
 
-var errUnknown = errors.New("this version of picket does not support this kind of fence device")
+var errUnsupportedKind = errors.New("this version of picket does not support this kind of fence device")
 
-func (unknown) Describe() string {
+func (unsupportedDevice) Describe() string {
 	return "a kind of fence device that this version of picket does not support"
 }
 
-func (unknown) Verify(context.Context) (fencing.Status, error) {
-	return fencing.Status{Identity: fencing.IdentityUnproven}, errUnknown
+func (unsupportedDevice) Verify(context.Context) (fencing.Status, error) {
+	return fencing.Status{Identity: fencing.IdentityUnproven}, errUnsupportedKind
 }
 
-func (unknown) Power(_ context.Context, op fencing.Op, _ fencing.Gate) fencing.Report {
+func (unsupportedDevice) Power(_ context.Context, op fencing.Op, _ fencing.Gate) fencing.Report {
 	return fencing.Report{
 		Op:       op,
 		Outcome:  fencing.OutcomeFailed,
 		Identity: fencing.IdentityUnproven,
-		Detail:   errUnknown.Error(),
+		Detail:   errUnsupportedKind.Error(),
 	}
 }

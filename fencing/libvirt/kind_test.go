@@ -63,7 +63,7 @@ func TestClusterFile(t *testing.T) {
 			continue
 		}
 		d := got.Config.Node("node1").Fence[0]
-		if is := devices.About(d); !reflect.DeepEqual(is, c.about) || d.Kind() != "libvirt" || d.ID != "libvirt-1" {
+		if is := devices.InfoOf(d); !reflect.DeepEqual(is, c.about) || d.Kind() != "libvirt" || d.ID != "libvirt-1" {
 			t.Errorf("%s: %+v", c.entry, is)
 		}
 		if d.Trusted() != strings.Contains(c.entry, "trusted") {

@@ -42,7 +42,7 @@ func TestClusterFile(t *testing.T) {
 			t.Errorf("%s: %v; want %q", c.one, err, c.want)
 		}
 		if err == nil {
-			a := devices.About(got.Config.Nodes[0].Fence[0])
+			a := devices.InfoOf(got.Config.Nodes[0].Fence[0])
 			if a.Port != 8006 || len(a.Secrets) != 1 {
 				t.Errorf("%s: %+v", c.one, a)
 			}

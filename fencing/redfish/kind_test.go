@@ -64,7 +64,7 @@ func TestClusterFile(t *testing.T) {
 				t.Errorf("%s: warned of %q; want %q", entry, warned.String(), want)
 			}
 			d := c.Config.Nodes[0].Fence[0]
-			if a := devices.About(d); a.Port == 0 || len(a.Secrets) != 1 || d.ID != "redfish-1" {
+			if a := devices.InfoOf(d); a.Port == 0 || len(a.Secrets) != 1 || d.ID != "redfish-1" {
 				t.Errorf("%s: %+v, %+v", entry, d, a)
 			}
 		}
@@ -83,7 +83,7 @@ func TestTimeout(t *testing.T) {
 			t.Fatal(err)
 		}
 		d := c.Config.Nodes[0].Fence[0]
-		if got := devices.About(d).CheckTime; d.Other.Timeout != want[0] || got != want[1] {
+		if got := devices.InfoOf(d).CheckTime; d.Other.Timeout != want[0] || got != want[1] {
 			t.Errorf("%s: %v and %v, want %v", entry, d.Other.Timeout, got, want)
 		}
 	}

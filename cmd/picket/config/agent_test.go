@@ -137,7 +137,7 @@ func TestAgentEverywhere(t *testing.T) {
 	if !reflect.DeepEqual(old.Config, none.Config) {
 		t.Errorf("%s\n%s", old.Config.Nodes[0].Fence[0].Other.Options, none.Config.Nodes[0].Fence[0].Other.Options)
 	}
-	if is := devices.About(none.Config.Nodes[0].Fence[0]); is.Host != "h" || is.Outlet != "2" ||
+	if is := devices.InfoOf(none.Config.Nodes[0].Fence[0]); is.Host != "h" || is.Outlet != "2" ||
 		is.Secrets[0] != "/etc/picket/p" {
 		t.Errorf("%+v", is)
 	}

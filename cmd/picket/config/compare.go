@@ -59,7 +59,7 @@ func (r *clusterReader) checkSharedBMC() {
 	for _, n := range r.cfg.Nodes {
 		for _, d := range n.Fence {
 			at := r.places["fence/"+string(n.Name)+"/"+d.ID]
-			is := devices.About(d)
+			is := devices.InfoOf(d)
 			key := socket{strings.ToLower(is.Host), is.Port, is.Outlet}
 			if other, dup := seen[key]; dup {
 				if is.Outlet != "" {

@@ -45,7 +45,7 @@ func SecretsOf(text string) (s Secrets) {
 	if c, err := ParseStored("", []byte(text)); err == nil {
 		for _, n := range c.Config.Nodes {
 			for _, f := range n.Fence {
-				s.Files = append(s.Files, devices.About(f).Secrets...)
+				s.Files = append(s.Files, devices.InfoOf(f).Secrets...)
 			}
 		}
 		for _, t := range c.Config.Alerts {

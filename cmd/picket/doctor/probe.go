@@ -163,7 +163,7 @@ func fenceFacts(cl config.Cluster, s control.Status) []FenceFacts {
 		x := FenceFacts{Node: string(n.Name), Owns: owns[n.Name], Held: held[n.Name], Watchdog: n.Watchdog != nil}
 		for _, d := range n.Fence {
 			k := known[at{x.Node, d.ID}]
-			is := devices.About(d)
+			is := devices.InfoOf(d)
 			x.Devices = append(x.Devices, FenceDevice{
 				ID:        d.ID,
 				State:     k.State,

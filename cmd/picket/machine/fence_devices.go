@@ -125,7 +125,7 @@ func (d *FenceDevices) wasOK(node ids.Node, x state.FenceDevice) bool {
 
 // checkInputsOf returns the inputs of a check as they are now.
 func checkInputsOf(s state.State, node ids.Node, d state.FenceDevice) checkInputs {
-	x := checkInputs{device: d.Options(), secret: fileStamps(devices.About(d).Secrets), revision: s.Revision}
+	x := checkInputs{device: d.Options(), secret: fileStamps(devices.InfoOf(d).Secrets), revision: s.Revision}
 	if n := s.Node(node); n != nil {
 		x.boot = n.Up.Boot
 	}
@@ -175,13 +175,13 @@ func (d *FenceDevices) intervals(c *state.Config) func(state.FenceDevice) time.D
 	n := 0
 	for _, nc := range c.Nodes {
 		for _, x := range nc.Fence {
-			if nc.Name != d.o.Self && devices.About(x).Program {
+			if nc.Name != d.o.Self && devices.InfoOf(x).Program {
 				n++
 			}
 		}
 	}
 	return func(x state.FenceDevice) time.Duration {
-		if n > manyPrograms && devices.About(x).Program {
+		if n > manyPrograms && devices.InfoOf(x).Program {
 			return d.o.Every * time.Duration(n) / manyPrograms
 		}
 		return d.o.Every
@@ -197,7 +197,7 @@ func (d *FenceDevices) Check(ctx context.Context, node ids.Node, x state.FenceDe
 
 func (d *FenceDevices) check(ctx context.Context, node ids.Node, x state.FenceDevice) plan.DeviceFact {
 	d.mu.Lock()
-	limit := cmp.Or(devices.About(x).CheckTime, checkTimeout) << d.record(node, x.ID).timeouts
+	limit := cmp.Or(devices.InfoOf(x).CheckTime, checkTimeout) << d.record(node, x.ID).timeouts
 	d.mu.Unlock()
 	bounded, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()

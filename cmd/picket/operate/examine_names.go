@@ -18,7 +18,7 @@ import (
 func named(c state.Config) (all, blind []string) {
 	for _, x := range c.Nodes {
 		for _, d := range x.Fence {
-			is := devices.About(d)
+			is := devices.InfoOf(d)
 			host := is.Host
 			if _, err := netip.ParseAddr(host); err == nil || host == "" || strings.ContainsAny(host, " /") {
 				continue

@@ -113,7 +113,7 @@ func (d *Device) login(ctx context.Context, begun func(call.Conn) bool) (call.Se
 	}
 	s := &session{Counter: &call.Counter{}, d: d, path: path, in: in, port: d.opts.Port}
 	if !begun(s.Counter) {
-		return nil, d.server.Fail(call.FaultBusy, nil, "was not contacted because the timeout had expired")
+		return nil, d.server.Errorf(call.FaultBusy, nil, "was not contacted because the timeout had expired")
 	}
 	if err := s.find(ctx); err != nil {
 		return nil, err
@@ -149,7 +149,7 @@ func (s *session) find(ctx context.Context) error {
 	}
 	declared, err := fencing.CanonicalUUID(s.d.declared())
 	if s.port == "" && (err != nil || fencing.IsFillerUUID(declared)) {
-		return s.d.server.Fail(
+		return s.d.server.Errorf(
 			call.FaultIdentity,
 			err,
 			"cannot find the machine because %s has not reported its UUID: set 'port:'",
@@ -169,7 +169,7 @@ func (s *session) find(ctx context.Context) error {
 	}
 	m, err := findMachine(parseMachines(got.out, how), s.port, declared)
 	if err != nil {
-		return s.d.server.Fail(call.FaultIdentity, err, "%v", err)
+		return s.d.server.Errorf(call.FaultIdentity, err, "%v", err)
 	}
 	if s.port == "" {
 		s.port = m.port
@@ -192,7 +192,7 @@ func (s *session) run(ctx context.Context, action string, more ...string) (outco
 	}
 	got, err := run(ctx, j)
 	if err == nil && got.code < 128 {
-		s.Answered()
+		s.MarkAnswered()
 	}
 	return got, err
 }
@@ -215,7 +215,7 @@ func snmpDir(conf []string) (string, error) {
 // failed makes an error of how an agent ended.
 func (s *session) failed(ctx context.Context, action string, got outcome, err error) error {
 	if err != nil {
-		return s.d.server.Fail(call.FaultTimeout, err, "ran '%s' and %v", action, err)
+		return s.d.server.Errorf(call.FaultTimeout, err, "ran '%s' and %v", action, err)
 	}
 	k := faultOf(got)
 	if k == call.FaultLogin && !s.listens(ctx) {
@@ -225,7 +225,7 @@ func (s *session) failed(ctx context.Context, action string, got outcome, err er
 	if got.code > 128 {
 		how = fmt.Sprintf("was killed by signal %d", got.code-128)
 	}
-	return s.d.server.Fail(k, nil, "ran '%s' and %s: %s", action, how, errorLine(got, s.in.hide))
+	return s.d.server.Errorf(k, nil, "ran '%s' and %s: %s", action, how, errorLine(got, s.in.hide))
 }
 
 // listens reports whether the device takes connections. Agents have one message for a device that is not reached and
@@ -276,7 +276,7 @@ func (s *session) On(ctx context.Context) (bool, error) {
 	}
 	if s.ordered && !on {
 		if early := s.d.off.StillOnFor; early > 0 && !call.Pause(ctx, early-offFor(s.key(), s.d.use.Boot)) {
-			return false, s.d.server.Fail(call.FaultTimeout, ctx.Err(), "reports %s as off, but the machine may still be running", s.d.opts.Node)
+			return false, s.d.server.Errorf(call.FaultTimeout, ctx.Err(), "reports %s as off, but the machine may still be running", s.d.opts.Node)
 		}
 		err = s.checkOff(ctx)
 	}
@@ -290,7 +290,7 @@ func (s *session) checkOff(ctx context.Context) error {
 		return nil
 	}
 	if why := s.offDoubt(ctx); why != "" {
-		return s.d.server.Fail(call.FaultIdentity, nil, "reports %s off without a fence command: %s; check, then run picket fence confirm %s",
+		return s.d.server.Errorf(call.FaultIdentity, nil, "reports %s off without a fence command: %s; check, then run picket fence confirm %s",
 			s.d.opts.Node, why, s.d.opts.Node)
 	}
 	return nil
@@ -360,8 +360,8 @@ func (s *session) Switch(ctx context.Context, op fencing.Op) (bool, error) {
 			}
 		}
 	}
-	if !s.Send() {
-		return false, s.d.server.Fail(call.FaultBusy, nil, "was sent no command because the timeout had expired")
+	if !s.TrySend() {
+		return false, s.d.server.Errorf(call.FaultBusy, nil, "was sent no command because the timeout had expired")
 	}
 	got, err := s.run(ctx, string(op))
 	switch {
@@ -373,13 +373,13 @@ func (s *session) Switch(ctx context.Context, op fencing.Op) (bool, error) {
 				return false, err
 			}
 			if why := s.offDoubt(ctx); why != "" {
-				return true, s.d.server.Fail(call.FaultTimeout, nil, "reports that the machine is already off: %s", why)
+				return true, s.d.server.Errorf(call.FaultTimeout, nil, "reports that the machine is already off: %s", why)
 			}
 		}
-		return true, s.d.server.Fail(call.FaultState, nil, "reports that the machine is already %s", op)
+		return true, s.d.server.Errorf(call.FaultState, nil, "reports that the machine is already %s", op)
 	case op == fencing.OpOff && s.on:
 		if is, _ := s.suspended(ctx); is { // that was under way
-			return true, s.d.server.Fail(call.FaultIdentity, nil, "has suspended %s, which could resume from its saved memory", s.d.opts.Node)
+			return true, s.d.server.Errorf(call.FaultIdentity, nil, "has suspended %s, which could resume from its saved memory", s.d.opts.Node)
 		}
 		updateHistory(s.key(), func(p *history) { p.endedBoot = &s.d.use.Boot })
 	}

@@ -81,64 +81,64 @@ type Device struct {
 	// Limit bounds a call whose context has no earlier deadline; 1 min.
 	Limit time.Duration
 
-	server   Server
-	node     ids.Node
-	declared func() string
-	log      *slog.Logger
-	slot     chan struct{} // held by the one call that is being carried out, and by its logout
-	refused  atomic.Bool   // the newest call ended at the login, which was refused
+	server       Server
+	node         ids.Node
+	declaredUUID func() string
+	log          *slog.Logger
+	slot         chan struct{} // held by the one call that is being carried out, and by its logout
+	loginRefused atomic.Bool   // the newest call ended at the login, which was refused
 }
 
 var _ fencing.Device = (*Device)(nil)
 
 // New makes the device of a node. It opens nothing.
-func New(s Server, use device.Params) *Device {
-	if use.UUID == nil {
-		use.UUID = func() string { return "" }
+func New(s Server, params device.Params) *Device {
+	if params.UUID == nil {
+		params.UUID = func() string { return "" }
 	}
-	if use.Log == nil {
-		use.Log = slog.New(slog.DiscardHandler)
+	if params.Log == nil {
+		params.Log = slog.New(slog.DiscardHandler)
 	}
 	d := &Device{
-		PollMin:     100 * time.Millisecond,
-		PollMax:     500 * time.Millisecond,
-		ConfirmGap:  25 * time.Millisecond,
-		Settle:      4500 * time.Millisecond,
-		ResendAfter: 5 * time.Second,
-		Limit:       time.Minute,
-		SeenOn:      use.SeenOn,
-		Awake:       use.Awake,
-		Unsure:      use.Unsure && !use.SeenOn,
-		Restarted:   use.Restarted,
-		HeardLately: use.HeardLately,
-		server:      s,
-		node:        use.Node,
-		declared:    use.UUID,
-		log:         use.Log.With("fence", s.Kind, "node", string(use.Node)),
-		slot:        make(chan struct{}, 1),
+		PollMin:      100 * time.Millisecond,
+		PollMax:      500 * time.Millisecond,
+		ConfirmGap:   25 * time.Millisecond,
+		Settle:       4500 * time.Millisecond,
+		ResendAfter:  5 * time.Second,
+		Limit:        time.Minute,
+		SeenOn:       params.SeenOn,
+		Awake:        params.Awake,
+		Unsure:       params.Unsure && !params.SeenOn,
+		Restarted:    params.Restarted,
+		HeardLately:  params.HeardLately,
+		server:       s,
+		node:         params.Node,
+		declaredUUID: params.UUID,
+		log:          params.Log.With("fence", s.Kind, "node", string(params.Node)),
+		slot:         make(chan struct{}, 1),
 	}
-	if use.Takeover {
+	if params.Takeover {
 		d.PollMin = 20 * time.Millisecond // a machine that is off is off: every poll waits on the way to a takeover
 	}
 	return d
 }
 
 // Describe names the device: "BMC at 10.0.0.1:623".
-func (d *Device) Describe() string { return d.server.name() }
+func (d *Device) Describe() string { return d.server.describe() }
 
-func (s *Server) name() string { return s.Kind + " at " + s.Address }
+func (s *Server) describe() string { return s.Kind + " at " + s.Address }
 
 // LoginRefused reports whether the login of the newest call was refused: user, password or privilege. Many devices
 // block an address for some minutes after a few of these.
-func (d *Device) LoginRefused() bool { return d.refused.Load() }
+func (d *Device) LoginRefused() bool { return d.loginRefused.Load() }
 
 // CheckPassword finds nothing wrong: a kind with a password has its own.
 func (d *Device) CheckPassword() error { return nil }
 
-// noteRefusal notes how a call ended.
-func (d *Device) noteRefusal(a *attempt) {
-	k := FaultOf(a.err)
-	d.refused.Store(a.rep.Login == 0 && (k == FaultLogin || k == FaultPrivilege))
+// recordLoginRefusal notes how a call ended.
+func (d *Device) recordLoginRefusal(a *attempt) {
+	fault := FaultOf(a.err)
+	d.loginRefused.Store(a.report.Login == 0 && (fault == FaultLogin || fault == FaultPrivilege))
 }
 
 // Close waits until no call and no logout is under way, or until ctx ends, which is its only error.
@@ -149,7 +149,7 @@ func (d *Device) Close(ctx context.Context) error {
 		<-d.slot
 		return nil
 	case <-ctx.Done():
-		return fmt.Errorf("a request to %s is still in progress: %w", d.server.name(), ctx.Err())
+		return fmt.Errorf("a request to %s is still in progress: %w", d.server.describe(), ctx.Err())
 	}
 }
 
@@ -158,19 +158,19 @@ func (d *Device) Close(ctx context.Context) error {
 type attempt struct {
 	start time.Time
 
-	mu        sync.Mutex
-	rep       fencing.Report
-	err       error
-	on        bool // the newest reading
-	read      bool // there was one
-	accepted  int  // commands that were accepted
-	alreadySo bool // it refused the command because the machine is in that state already
-	unsure    bool // it has read off from the start, and may be wrong
-	stage     string
-	conn      Conn
-	power     time.Time // the first power command, or the first reading
-	sealed    bool
-	done      chan struct{}
+	mu                 sync.Mutex
+	report             fencing.Report
+	err                error
+	lastReadOn         bool // the newest reading
+	hasReading         bool // there was one
+	accepted           int  // commands that were accepted
+	refusedAsRedundant bool // it refused the command because the machine is in that state already
+	statusUnreliable   bool // it has read off from the start, and may be wrong
+	stage              string
+	conn               Conn
+	powerStart         time.Time // the first power command, or the first reading
+	sealed             bool
+	done               chan struct{}
 }
 
 // update changes the attempt; it reports false, and does nothing, when the caller has gone.
@@ -186,7 +186,7 @@ func (a *attempt) update(f func()) bool {
 
 // finish sets the outcome.
 func (a *attempt) finish(o fencing.Outcome, detail string, err error) {
-	a.update(func() { a.rep.Outcome, a.rep.Detail, a.err = o, detail, err })
+	a.update(func() { a.report.Outcome, a.report.Detail, a.err = o, detail, err })
 }
 
 // seal ends the attempt for the caller. From here on the worker can send no power command.
@@ -195,19 +195,19 @@ func (a *attempt) seal() {
 	defer a.mu.Unlock()
 	a.sealed = true
 	if a.conn != nil {
-		a.rep.Sent = a.conn.Forbid()
+		a.report.Sent = a.conn.Forbid()
 	}
 	now := time.Now()
-	a.rep.Took = now.Sub(a.start)
-	if !a.power.IsZero() {
-		a.rep.Power = now.Sub(a.power)
+	a.report.Took = now.Sub(a.start)
+	if !a.powerStart.IsZero() {
+		a.report.Power = now.Sub(a.powerStart)
 	}
 }
 
-// do runs work in a session, in a goroutine of its own, and returns when it has set an outcome or when ctx ends.
+// runInSession runs work in a session, in a goroutine of its own, and returns when it has set an outcome or when ctx ends.
 // Everything in a library that can hang or panic runs there. The goroutine holds the slot until it has finished, so at
 // most one is ever left behind per device.
-func (d *Device) do(ctx context.Context, a *attempt, work func(context.Context, Session)) {
+func (d *Device) runInSession(ctx context.Context, a *attempt, work func(context.Context, Session)) {
 	ctx, cancel := context.WithTimeout(ctx, d.Limit)
 	a.stage = "waiting for an earlier request to finish"
 	select {
@@ -220,13 +220,13 @@ func (d *Device) do(ctx context.Context, a *attempt, work func(context.Context, 
 	go func() {
 		defer func() { <-d.slot }()
 		defer cancel()
-		defer d.answer(a)
-		s := d.begin(ctx, a)
+		defer d.releaseCaller(a)
+		s := d.openSession(ctx, a)
 		if s == nil {
 			return
 		}
 		defer d.logout(s)
-		defer d.answer(a) // before the logout
+		defer d.releaseCaller(a) // before the logout
 		work(ctx, s)
 	}()
 	select {
@@ -236,11 +236,11 @@ func (d *Device) do(ctx context.Context, a *attempt, work func(context.Context, 
 	a.seal()
 }
 
-// answer releases the caller, and turns a panic of a library into a failure. It is deferred.
-func (d *Device) answer(a *attempt) {
+// releaseCaller releases the caller, and turns a panic of a library into a failure. It is deferred.
+func (d *Device) releaseCaller(a *attempt) {
 	if p := recover(); p != nil {
 		d.log.Error("a fence device library panicked", "code", reason.InternalError, "at", d.server.Address, "panic", fmt.Sprint(p))
-		err := d.server.Fail(FaultProtocol, nil, "sent a response that crashed the client library; check its firmware")
+		err := d.server.Errorf(FaultProtocol, nil, "sent a response that crashed the client library; check its firmware")
 		a.finish(fencing.OutcomeFailed, err.Error(), err)
 	}
 	select {
@@ -261,38 +261,38 @@ func (d *Device) logout(s Session) {
 	s.Close()
 }
 
-// begin logs in and reads the identity. On failure it sets the outcome and returns nil. On a
+// openSession logs in and reads the identity. On failure it sets the outcome and returns nil. On a
 // mismatch it logs out and returns nil: nobody gets a session with the wrong machine.
-func (d *Device) begin(ctx context.Context, a *attempt) Session {
+func (d *Device) openSession(ctx context.Context, a *attempt) Session {
 	a.update(func() { a.stage = "the login" })
-	s, err := d.server.Login(ctx, func(l Conn) bool { return a.update(func() { a.conn = l }) })
+	s, err := d.server.Login(ctx, func(c Conn) bool { return a.update(func() { a.conn = c }) })
 	if err != nil {
-		d.failed(ctx, a, err)
+		d.finishWithError(ctx, a, err)
 		return nil
 	}
-	a.update(func() { a.rep.Login, a.stage = time.Since(a.start), "the identity query" })
+	a.update(func() { a.report.Login, a.stage = time.Since(a.start), "the identity query" })
 	uuid, err := s.UUID(ctx)
 	if err != nil {
-		d.failed(ctx, a, err)
+		d.finishWithError(ctx, a, err)
 		d.logout(s)
 		return nil
 	}
-	declared := d.declared()
-	id := d.identity(uuid, declared)
-	a.update(func() { a.rep.GUID, a.rep.Identity = uuid, id })
+	declared := d.declaredUUID()
+	id := d.checkIdentity(uuid, declared)
+	a.update(func() { a.report.GUID, a.report.Identity = uuid, id })
 	if id != fencing.IdentityMismatch {
 		return s
 	}
-	err = d.server.Fail(FaultIdentity, nil, "controls machine %s, but %s is %s: no command was sent; %s", uuid, d.node,
-		shown(declared), d.server.OtherHint)
+	err = d.server.Errorf(FaultIdentity, nil, "controls machine %s, but %s is %s: no command was sent; %s", uuid, d.node,
+		formatUUIDForMessage(declared), d.server.OtherHint)
 	a.finish(fencing.OutcomeRefused, err.Error(), err)
-	d.answer(a)
+	d.releaseCaller(a)
 	d.logout(s)
 	return nil
 }
 
-// identity compares what the server calls the machine with what the node declared.
-func (d *Device) identity(uuid, declared string) fencing.Identity {
+// checkIdentity compares what the server calls the machine with what the node declared.
+func (d *Device) checkIdentity(uuid, declared string) fencing.Identity {
 	switch {
 	case fencing.MatchUUID(uuid, declared):
 		return fencing.IdentityMatched
@@ -304,7 +304,7 @@ func (d *Device) identity(uuid, declared string) fencing.Identity {
 	return fencing.IdentityMismatch
 }
 
-func shown(uuid string) string {
+func formatUUIDForMessage(uuid string) string {
 	if c, err := fencing.CanonicalUUID(uuid); err == nil {
 		return c
 	}

@@ -33,8 +33,8 @@ type Error struct {
 }
 
 // NewError makes an error of a whole sentence.
-func NewError(k Fault, cause error, sentence string) *Error {
-	return &Error{Fault: k, err: cause, msg: sentence}
+func NewError(fault Fault, cause error, msg string) *Error {
+	return &Error{Fault: fault, err: cause, msg: msg}
 }
 
 // Error is the sentence.
@@ -52,23 +52,23 @@ func FaultOf(err error) Fault {
 	return ""
 }
 
-// Fail makes an error whose sentence begins with the server's name.
-func (s *Server) Fail(k Fault, cause error, format string, args ...any) *Error {
-	return &Error{Fault: k, err: cause, msg: s.name() + " " + fmt.Sprintf(format, args...)}
+// Errorf makes an error whose sentence begins with the server's name.
+func (s *Server) Errorf(fault Fault, cause error, format string, args ...any) *Error {
+	return &Error{Fault: fault, err: cause, msg: s.describe() + " " + fmt.Sprintf(format, args...)}
 }
 
-// Over reports whether ctx has ended or is about to: a socket's deadline set from ctx's fires a
+// IsExpired reports whether ctx has ended or is about to: a socket's deadline set from ctx's fires a
 // little before ctx itself does.
-func Over(ctx context.Context) bool {
+func IsExpired(ctx context.Context) bool {
 	at, ok := ctx.Deadline()
 	return ctx.Err() != nil || ok && time.Until(at) < 5*time.Millisecond
 }
 
-// RefusedPause is the pause after that many refused logins in a row. The first is short, because lost packets can look
+// LoginBackoff is the pause after that many refused logins in a row. The first is short, because lost packets can look
 // like a refusal. The others keep it at two refusals a minute: an iDRAC blocks an address after three or more.
-func RefusedPause(times int) time.Duration {
-	if times <= 1 {
+func LoginBackoff(refusals int) time.Duration {
+	if refusals <= 1 {
 		return 10 * time.Second
 	}
-	return min(time.Minute<<min(times-2, 6), time.Hour)
+	return min(time.Minute<<min(refusals-2, 6), time.Hour)
 }

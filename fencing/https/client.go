@@ -54,7 +54,7 @@ type Client struct {
 func New(s *call.Server, use device.Params, line *call.Counter, a Address, t Trust) (*Client, error) {
 	roots, err := t.roots()
 	if err != nil {
-		return nil, s.Fail(call.FaultPassword, err, "cannot be queried: %v", err)
+		return nil, s.Errorf(call.FaultPassword, err, "cannot be queried: %v", err)
 	}
 	c := &Client{
 		Header:  http.Header{},
@@ -88,7 +88,7 @@ func (c *Client) dial(ctx context.Context, network, addr string) (net.Conn, erro
 	if err != nil {
 		return nil, err
 	}
-	c.counter.Answered()
+	c.counter.MarkAnswered()
 	return &boundConn{Conn: conn, stop: context.AfterFunc(c.ctx, func() { _ = conn.Close() })}, nil
 }
 
@@ -180,7 +180,7 @@ func (s *commandBody) Read(p []byte) (int, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if !s.left && !s.over {
-		s.left = s.line.Send()
+		s.left = s.line.TrySend()
 		s.over = !s.left
 	}
 	if s.over {
@@ -202,11 +202,11 @@ func (c *Client) do(ctx context.Context, method, path, kind string, body io.Read
 	ctx, cancel := context.WithTimeout(ctx, c.wait)
 	defer cancel()
 	if !strings.HasPrefix(path, "/") { // paths come from the server, too
-		return a, c.server.Fail(call.FaultProtocol, nil, "returned a path that points to another server: check its firmware")
+		return a, c.server.Errorf(call.FaultProtocol, nil, "returned a path that points to another server: check its firmware")
 	}
 	req, err := http.NewRequestWithContext(ctx, method, c.base+path, body)
 	if err != nil {
-		return a, c.server.Fail(call.FaultProtocol, nil, "returned an invalid path: check its firmware")
+		return a, c.server.Errorf(call.FaultProtocol, nil, "returned an invalid path: check its firmware")
 	}
 	req.Header = c.Header.Clone()
 	req.Header.Set("Accept", "application/json") // a browser would be sent to a page to log in
@@ -226,7 +226,7 @@ func (c *Client) do(ctx context.Context, method, path, kind string, body io.Read
 	case err != nil:
 		return a, c.explain(ctx, err)
 	case len(a.Body) > maxBody:
-		return a, c.server.Fail(call.FaultProtocol, nil, "sent a response larger than %d MiB: check the address",
+		return a, c.server.Errorf(call.FaultProtocol, nil, "sent a response larger than %d MiB: check the address",
 			maxBody>>20)
 	}
 	return a, nil

@@ -24,27 +24,27 @@ func (c *Client) explain(ctx context.Context, err error) *call.Error {
 	s := c.server
 	switch {
 	case errors.As(err, &who):
-		return s.Fail(call.FaultIdentity, nil, "%s; verify it, then set fingerprint: sha256:%s", who.why, who.fingerprint)
+		return s.Errorf(call.FaultIdentity, nil, "%s; verify it, then set fingerprint: sha256:%s", who.why, who.fingerprint)
 	case errors.As(err, &plain), errors.Is(err, http.ErrSchemeMismatch):
-		return s.Fail(call.FaultProtocol, nil, "does not use TLS: check the port")
+		return s.Errorf(call.FaultProtocol, nil, "does not use TLS: check the port")
 	case errors.As(err, &op) && op.Op == "remote error", strings.Contains(err.Error(), ": tls: "): // no common version
-		return s.Fail(call.FaultSuite, nil, "has no cipher in common with picket, which requires TLS 1.2 with AES: update its firmware")
+		return s.Errorf(call.FaultSuite, nil, "has no cipher in common with picket, which requires TLS 1.2 with AES: update its firmware")
 	case errors.Is(err, syscall.ECONNREFUSED):
-		return s.Fail(call.FaultRefused, nil, "refuses connections: check the port, and that HTTPS is enabled there")
+		return s.Errorf(call.FaultRefused, nil, "refuses connections: check the port, and that HTTPS is enabled there")
 	case names.Missing(err) != "":
-		return s.Fail(call.FaultUnreachable, nil, "cannot be resolved: %s", names.Missing(err))
+		return s.Errorf(call.FaultUnreachable, nil, "cannot be resolved: %s", names.Missing(err))
 	case errors.Is(err, context.DeadlineExceeded), errors.As(err, &slow) && slow.Timeout(), ctx.Err() != nil:
 		if !c.counter.Heard() {
-			return s.Fail(call.FaultUnreachable, nil, "does not answer; %s", s.SilentHint)
+			return s.Errorf(call.FaultUnreachable, nil, "does not answer; %s", s.SilentHint)
 		}
-		return s.Fail(call.FaultTimeout, nil, "accepts connections but did not answer in time")
+		return s.Errorf(call.FaultTimeout, nil, "accepts connections but did not answer in time")
 	case errors.Is(err, syscall.EHOSTUNREACH), errors.Is(err, syscall.ENETUNREACH), errors.Is(err, syscall.EPERM):
-		return s.Fail(call.FaultUnreachable, nil, "cannot be reached: this node has no route to it")
+		return s.Errorf(call.FaultUnreachable, nil, "cannot be reached: this node has no route to it")
 	case errors.Is(err, io.EOF), errors.Is(err, io.ErrUnexpectedEOF), errors.Is(err, syscall.ECONNRESET),
 		errors.Is(err, syscall.EPIPE):
-		return s.Fail(call.FaultTimeout, nil, "closed the connection without answering")
+		return s.Errorf(call.FaultTimeout, nil, "closed the connection without answering")
 	}
-	return s.Fail(call.FaultProtocol, nil, "sent an invalid response; %s", s.SilentHint)
+	return s.Errorf(call.FaultProtocol, nil, "sent an invalid response; %s", s.SilentHint)
 }
 
 // Refusal says what a status other than success means. what is what was asked for.
@@ -52,18 +52,18 @@ func (c *Client) Refusal(a Answer, what string) *call.Error {
 	s := c.server
 	switch {
 	case a.Status == http.StatusUnauthorized:
-		return s.Fail(call.FaultLogin, nil, "refused the login: check %s", c.Account)
+		return s.Errorf(call.FaultLogin, nil, "refused the login: check %s", c.Account)
 	case a.Status == http.StatusForbidden:
-		return s.Fail(call.FaultPrivilege, nil, "denied this account's request for %s: check its role", what)
+		return s.Errorf(call.FaultPrivilege, nil, "denied this account's request for %s: check its role", what)
 	case a.Status == http.StatusNotFound:
-		return s.Fail(call.FaultProtocol, nil, "returned HTTP 404 (not found) for %s", what)
+		return s.Errorf(call.FaultProtocol, nil, "returned HTTP 404 (not found) for %s", what)
 	case a.Status >= 300 && a.Status < 400:
-		return s.Fail(call.FaultProtocol, nil, "redirected the request for %s: configure the address that it redirects to",
+		return s.Errorf(call.FaultProtocol, nil, "redirected the request for %s: configure the address that it redirects to",
 			what)
 	case a.Status == http.StatusTooManyRequests, a.Status == http.StatusServiceUnavailable:
-		return s.Fail(call.FaultBusy, nil, "is busy or still starting (HTTP %d)", a.Status)
+		return s.Errorf(call.FaultBusy, nil, "is busy or still starting (HTTP %d)", a.Status)
 	case a.Status >= 500:
-		return s.Fail(call.FaultBusy, nil, "failed to handle the request for %s (HTTP %d)", what, a.Status)
+		return s.Errorf(call.FaultBusy, nil, "failed to handle the request for %s (HTTP %d)", what, a.Status)
 	}
-	return s.Fail(call.FaultProtocol, nil, "refused the request for %s (HTTP %d)", what, a.Status)
+	return s.Errorf(call.FaultProtocol, nil, "refused the request for %s (HTTP %d)", what, a.Status)
 }

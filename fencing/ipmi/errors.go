@@ -14,7 +14,7 @@ import (
 )
 
 func (d *Device) fail(k call.Fault, cause error, format string, args ...any) *call.Error {
-	return d.server.Fail(k, cause, format, args...)
+	return d.server.Errorf(k, cause, format, args...)
 }
 
 // explain turns an error of the library into one of ours. ctx is the call's: its state counts for
@@ -61,7 +61,7 @@ func (d *Device) explain(ctx context.Context, w *wire, what string, err error) e
 			err,
 			"does not answer; check -H and -p, the cable, and that IPMI over LAN is enabled",
 		)
-	case call.Over(ctx) || f.late:
+	case call.IsExpired(ctx) || f.late:
 		return d.fail(call.FaultTimeout, err, "stopped answering during %s; check its load and the network path to it", what)
 	}
 	return d.fail(call.FaultProtocol, err, "sent a response to %s that is not valid IPMI 2.0; check -H, -p and its firmware", what)

@@ -246,7 +246,7 @@ func (l *EventLog) login(ctx context.Context) (*session, error) {
 		l.refusals, l.again = 0, time.Time{}
 	case k == call.FaultLogin || k == call.FaultPrivilege:
 		l.refusals++
-		l.refusal, l.password, l.again = err, sum, time.Now().Add(call.RefusedPause(l.refusals))
+		l.refusal, l.password, l.again = err, sum, time.Now().Add(call.LoginBackoff(l.refusals))
 	}
 	return s, err
 }

@@ -50,7 +50,7 @@ func (d *Device) login(ctx context.Context, onWire func(*wire) bool) (*session, 
 	}
 	for try := 1; ; try++ {
 		s, err := d.loginOnce(ctx, password, try, onWire)
-		if err == nil || call.Over(ctx) || try == maxLogins {
+		if err == nil || call.IsExpired(ctx) || try == maxLogins {
 			return s, err
 		}
 		again := errors.Is(err, errRepeated)

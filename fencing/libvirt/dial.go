@@ -60,15 +60,15 @@ func (h *hypervisor) explainDial(err error) error {
 	var u *dialError
 	switch {
 	case errors.As(err, &u):
-		return h.Fail(u.fault, err, "%s", u.text)
+		return h.Errorf(u.fault, err, "%s", u.text)
 	case names.Missing(err) != "":
-		return h.Fail(call.FaultUnreachable, err, "cannot be resolved: %s", names.Missing(err))
+		return h.Errorf(call.FaultUnreachable, err, "cannot be resolved: %s", names.Missing(err))
 	case errors.Is(err, syscall.ECONNREFUSED), errors.Is(err, os.ErrNotExist):
-		return h.Fail(call.FaultRefused, err, "is not listening on %s: %s", h.where(), h.remedy())
+		return h.Errorf(call.FaultRefused, err, "is not listening on %s: %s", h.where(), h.remedy())
 	case errors.Is(err, os.ErrPermission):
-		return h.Fail(call.FaultPrivilege, err, "allows only members of the socket's group to connect")
+		return h.Errorf(call.FaultPrivilege, err, "allows only members of the socket's group to connect")
 	}
-	return h.Fail(call.FaultUnreachable, err, "does not answer; %s", h.SilentHint)
+	return h.Errorf(call.FaultUnreachable, err, "does not answer; %s", h.SilentHint)
 }
 
 func (t *target) where() string {

@@ -59,7 +59,7 @@ func (h *hypervisor) login(ctx context.Context, begun func(call.Conn) bool) (cal
 	// The line first: whoever gives up while the connection is made must find it forbidden.
 	w := newWire()
 	if !begun(w) {
-		return nil, h.Fail(call.FaultTimeout, nil, "was not contacted because the operation had ended")
+		return nil, h.Errorf(call.FaultTimeout, nil, "was not contacted because the operation had ended")
 	}
 	c, err := h.dial(ctx, h.use)
 	if err != nil {
@@ -90,7 +90,7 @@ func (s *session) UUID(ctx context.Context) (string, error) {
 	case s.domain != "":
 		s.machine, err = s.l.DomainLookupByName(s.domain)
 	case fencing.IsFillerUUID(declared):
-		return "", s.Fail(call.FaultIdentity, nil,
+		return "", s.Errorf(call.FaultIdentity, nil,
 			"cannot find %s, which has not reported its UUID: start picket on that node once, or set port:", s.use.Node)
 	default:
 		for _, u := range fencing.UUIDByteOrders(declared) {
@@ -104,7 +104,7 @@ func (s *session) UUID(ctx context.Context) (string, error) {
 		if name == "" {
 			name = "with the UUID of " + string(s.use.Node)
 		}
-		return "", s.Fail(call.FaultIdentity, err,
+		return "", s.Errorf(call.FaultIdentity, err,
 			"has no machine %s: it may run on another host; check virsh list --all there", clip(name))
 	}
 	if err != nil {
@@ -122,7 +122,7 @@ func (s *session) look(ctx context.Context) (bool, error) {
 	}
 	v := judge(r, s.ended)
 	if why, ok := inconclusive[v]; ok {
-		return false, s.Fail(why.fault, nil, why.text, clip(s.machine.Name))
+		return false, s.Errorf(why.fault, nil, why.text, clip(s.machine.Name))
 	}
 	s.seenOn = s.seenOn || v == on
 	return v == on, nil
@@ -138,7 +138,7 @@ func (s *session) Switch(ctx context.Context, op fencing.Op) (sent bool, err err
 		return false, err
 	}
 	if op == fencing.OpOff && !running && !s.seenOn && !s.use.SeenOn {
-		return false, s.Fail(call.FaultIdentity, nil,
+		return false, s.Errorf(call.FaultIdentity, nil,
 			"reports %s as shut off for some time, so another host may have started it: check, then virsh start it",
 			clip(s.machine.Name))
 	}
@@ -173,16 +173,16 @@ func (h *hypervisor) explain(ctx context.Context, w *wire, stage string, err err
 	var e libvirt.Error
 	switch {
 	case strange:
-		return h.Fail(call.FaultProtocol, err,
+		return h.Errorf(call.FaultProtocol, err,
 			"sent a response that is not libvirt's protocol: check the port and the transport")
 	case errors.As(err, &e):
 		k, text := refusal(libvirt.ErrorNumber(e.Code), e.Message, sasl)
-		return h.Fail(k, err, "%s", text)
-	case call.Over(ctx) && !w.Heard():
-		return h.Fail(call.FaultUnreachable, err, "does not answer; %s", h.SilentHint)
-	case call.Over(ctx):
-		return h.Fail(call.FaultTimeout, err, "answered, but timed out during %s", stage)
+		return h.Errorf(k, err, "%s", text)
+	case call.IsExpired(ctx) && !w.Heard():
+		return h.Errorf(call.FaultUnreachable, err, "does not answer; %s", h.SilentHint)
+	case call.IsExpired(ctx):
+		return h.Errorf(call.FaultTimeout, err, "answered, but timed out during %s", stage)
 	}
-	return h.Fail(call.FaultUnreachable, err,
+	return h.Errorf(call.FaultUnreachable, err,
 		"closed the connection during %s: on the hypervisor, run journalctl -u libvirtd", stage)
 }

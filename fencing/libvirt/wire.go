@@ -66,7 +66,7 @@ func (w *wire) Write(p []byte) (int, error) {
 	}
 	proc, serial := binary.BigEndian.Uint32(p[12:]), binary.BigEndian.Uint32(p[20:])
 	command := proc == procCreate || proc == procDestroy
-	if command && !w.Send() {
+	if command && !w.TrySend() {
 		return 0, net.ErrClosed
 	}
 	w.mu.Lock()
@@ -98,7 +98,7 @@ func (w *wire) Read(p []byte) (int, error) {
 			return 0, io.EOF
 		}
 		if ours {
-			w.Answered()
+			w.MarkAnswered()
 			w.rest = b
 		}
 	}

@@ -63,11 +63,11 @@ func secret(o Options) (string, error) {
 // login finds the machine. A token needs no session.
 func (p *cluster) login(ctx context.Context, begun func(call.Conn) bool) (call.Session, error) {
 	if len(p.o.Servers) == 0 {
-		return nil, p.server.Fail(call.FaultProtocol, nil, "cannot be queried: this version of picket cannot parse its address")
+		return nil, p.server.Errorf(call.FaultProtocol, nil, "cannot be queried: this version of picket cannot parse its address")
 	}
 	key, err := secret(p.o)
 	if err != nil {
-		return nil, p.server.Fail(call.FaultPassword, err, "cannot be queried: %v", err)
+		return nil, p.server.Errorf(call.FaultPassword, err, "cannot be queried: %v", err)
 	}
 	line := &call.Counter{}
 	var all []*https.Client
@@ -83,7 +83,7 @@ func (p *cluster) login(ctx context.Context, begun func(call.Conn) bool) (call.S
 	}
 	if !begun(line) {
 		closeAll(all)
-		return nil, p.server.Fail(call.FaultTimeout, nil, "was not contacted because the operation had ended")
+		return nil, p.server.Errorf(call.FaultTimeout, nil, "was not contacted because the operation had ended")
 	}
 	c, a, err := https.First(ctx, all, resources)
 	if err != nil {
@@ -113,7 +113,7 @@ func (s *session) find(ctx context.Context, a https.Answer) error {
 	}
 	list, err := machines(a.Body)
 	if err != nil {
-		return s.server.Fail(call.FaultProtocol, nil, "%v", err)
+		return s.server.Errorf(call.FaultProtocol, nil, "%v", err)
 	}
 	declared := ""
 	if s.use.UUID != nil {
@@ -122,7 +122,7 @@ func (s *session) find(ctx context.Context, a https.Answer) error {
 	if s.o.VM != "" {
 		list = slices.DeleteFunc(list, func(g guest) bool { return string(g.ID) != s.o.VM })
 	} else if len(list) > maxSearch {
-		return s.server.Fail(call.FaultIdentity, nil, "lists %d machines: set 'port' to the VMID of %s", len(list),
+		return s.server.Errorf(call.FaultIdentity, nil, "lists %d machines: set 'port' to the VMID of %s", len(list),
 			s.use.Node)
 	}
 	for _, g := range list {
@@ -135,7 +135,7 @@ func (s *session) find(ctx context.Context, a https.Answer) error {
 		}
 		conf, err := data[settings](body)
 		if err != nil {
-			return s.server.Fail(call.FaultProtocol, nil, "%v", err)
+			return s.server.Errorf(call.FaultProtocol, nil, "%v", err)
 		}
 		s.uuid, s.saved = conf.uuid(), conf.Memory.isTrue()
 		if s.o.VM != "" || fencing.MatchUUID(s.uuid, declared) {
@@ -146,7 +146,7 @@ func (s *session) find(ctx context.Context, a https.Answer) error {
 	if s.o.VM != "" {
 		which = s.o.VM
 	}
-	return s.server.Fail(call.FaultIdentity, nil, "lists no machine %s: check 'port', and that the token has VM.Audit on it", which)
+	return s.server.Errorf(call.FaultIdentity, nil, "lists no machine %s: check 'port', and that the token has VM.Audit on it", which)
 }
 
 // allowed checks, in a check, that the token may switch the machine: otherwise only a fence would find that out.
@@ -158,7 +158,7 @@ func (s *session) allowed(ctx context.Context) error {
 	}
 	rights, err := data[map[string]map[string]flexString](body)
 	if _, may := rights[path]["VM.PowerMgmt"]; err == nil && !may {
-		return s.server.Fail(call.FaultPrivilege, nil, "%s", s.denied())
+		return s.server.Errorf(call.FaultPrivilege, nil, "%s", s.denied())
 	}
 	return nil
 }
@@ -173,7 +173,7 @@ func (s *session) get(ctx context.Context, path, what string) ([]byte, error) {
 	far := strings.HasPrefix(path, api+"/nodes/")
 	switch {
 	case far && (call.FaultOf(err) == call.FaultTimeout || a.Status >= 595): // connections of pveproxy that failed
-		return nil, s.server.Fail(call.FaultTimeout, nil, "gets no answer from its node %s, where VM %s may still be running: "+
+		return nil, s.server.Errorf(call.FaultTimeout, nil, "gets no answer from its node %s, where VM %s may still be running: "+
 			"check that node", s.node, s.id)
 	case err != nil:
 		return nil, err
@@ -193,20 +193,20 @@ func (s *session) On(ctx context.Context) (bool, error) {
 		return false, err
 	}
 	if now.HA.Managed.isTrue() { // its commands wait for the next round, and may hit the machine after its restart
-		return false, s.server.Fail(call.FaultProtocol, nil, "manages VM %s with its own HA, which delays power commands: "+
+		return false, s.server.Errorf(call.FaultProtocol, nil, "manages VM %s with its own HA, which delays power commands: "+
 			"run ha-manager set vm:%s --state ignored", s.id, s.id)
 	}
 	on, err := now.on(s.saved)
 	switch {
 	case errors.Is(err, errAsleep):
-		return false, s.server.Fail(call.FaultState, nil, "has hibernated VM %s, which could resume: "+
+		return false, s.server.Errorf(call.FaultState, nil, "has hibernated VM %s, which could resume: "+
 			"discard its saved memory with: qm set %s --delete vmstate", s.id, s.id)
 	case err != nil:
-		return false, s.server.Fail(call.FaultProtocol, nil, "%v", err)
+		return false, s.server.Errorf(call.FaultProtocol, nil, "%v", err)
 	case s.use.Takeover:
 		return on, nil
 	case on && now.Lock != "":
-		return false, s.server.Fail(call.FaultBusy, nil, "could not power off VM %s because it is locked (%s)", s.id,
+		return false, s.server.Errorf(call.FaultBusy, nil, "could not power off VM %s because it is locked (%s)", s.id,
 			lockName(now.Lock))
 	}
 	return on, s.allowed(ctx)
@@ -229,7 +229,7 @@ func (s *session) status(ctx context.Context) (status, error) {
 	}
 	now, err := data[status](body)
 	if err != nil {
-		return now, s.server.Fail(call.FaultProtocol, nil, "%v", err)
+		return now, s.server.Errorf(call.FaultProtocol, nil, "%v", err)
 	}
 	return now, nil
 }
@@ -261,7 +261,7 @@ func (s *session) Switch(ctx context.Context, op fencing.Op) (bool, error) {
 	}
 	if !a.OK() {
 		if a.Status == http.StatusForbidden {
-			return left, s.server.Fail(call.FaultPrivilege, nil, "%s", s.denied())
+			return left, s.server.Errorf(call.FaultPrivilege, nil, "%s", s.denied())
 		}
 		return left, s.c.Refusal(a, "power control")
 	}
@@ -289,10 +289,10 @@ func (s *session) follow(ctx context.Context, op fencing.Op, task string) error 
 			if final {
 				fault = call.FaultProtocol
 			}
-			return s.server.Fail(fault, nil, "did not change the power state of VM %s: %s", s.id, why)
+			return s.server.Errorf(fault, nil, "did not change the power state of VM %s: %s", s.id, why)
 		}
 		if !call.Pause(ctx, gap) {
-			return s.server.Fail(call.FaultTimeout, ctx.Err(), "has not yet changed the power state of VM %s", s.id)
+			return s.server.Errorf(call.FaultTimeout, ctx.Err(), "has not yet changed the power state of VM %s", s.id)
 		}
 	}
 }

@@ -63,11 +63,11 @@ func password(o Options) (string, error) {
 // login finds the machine. It needs no session with most BMCs: see DESIGN.md.
 func (b *bmc) login(ctx context.Context, begun func(call.Conn) bool) (call.Session, error) {
 	if b.o.Host == "" {
-		return nil, b.server.Fail(call.FaultProtocol, nil, "cannot be queried: this version of picket cannot parse its address")
+		return nil, b.server.Errorf(call.FaultProtocol, nil, "cannot be queried: this version of picket cannot parse its address")
 	}
 	p, err := password(b.o)
 	if err != nil {
-		return nil, b.server.Fail(call.FaultPassword, err, "cannot be queried: %v", err)
+		return nil, b.server.Errorf(call.FaultPassword, err, "cannot be queried: %v", err)
 	}
 	line := &call.Counter{}
 	c, err := https.New(&b.server, b.use, line, b.o.Address, b.o.Trust)
@@ -78,7 +78,7 @@ func (b *bmc) login(ctx context.Context, begun func(call.Conn) bool) (call.Sessi
 	s := &session{bmc: b, c: c, password: p}
 	if !begun(line) {
 		s.Close()
-		return nil, b.server.Fail(call.FaultTimeout, nil, "was not contacted because the operation had ended")
+		return nil, b.server.Errorf(call.FaultTimeout, nil, "was not contacted because the operation had ended")
 	}
 	c.Header.Set("Authorization", "Basic "+base64.StdEncoding.EncodeToString([]byte(b.o.User+":"+p)))
 	if err := s.find(ctx); err != nil {
@@ -185,7 +185,7 @@ func (s *session) find(ctx context.Context) error {
 	} else if busy != nil {
 		return busy
 	}
-	return s.server.Fail(call.FaultIdentity, nil, "%s has the UUID of %s: select the right one with 'port'", what,
+	return s.server.Errorf(call.FaultIdentity, nil, "%s has the UUID of %s: select the right one with 'port'", what,
 		s.use.Node)
 }
 
@@ -212,7 +212,7 @@ func (s *session) list(ctx context.Context) (all []string, err error) {
 		}
 	}
 	if len(all) == 0 {
-		return nil, s.server.Fail(call.FaultProtocol, nil, "lists no systems: check that it is a Redfish BMC and has finished starting")
+		return nil, s.server.Errorf(call.FaultProtocol, nil, "lists no systems: check that it is a Redfish BMC and has finished starting")
 	}
 	return all, nil
 }
@@ -224,14 +224,14 @@ func (s *session) read(ctx context.Context) error {
 	case err != nil:
 		return err
 	case a.Status == http.StatusNotFound && s.o.System != "":
-		return s.server.Fail(call.FaultIdentity, nil, "has no system '%s': set 'port' to one of: %s", s.o.System,
+		return s.server.Errorf(call.FaultIdentity, nil, "has no system '%s': set 'port' to one of: %s", s.o.System,
 			s.ids(ctx))
 	case !a.OK():
 		return s.c.Refusal(a, "the system resource")
 	}
 	now, err := readSystem(a.Body)
 	if err != nil {
-		return s.server.Fail(call.FaultProtocol, nil, "sent a response that is not a Redfish system: check its address")
+		return s.server.Errorf(call.FaultProtocol, nil, "sent a response that is not a Redfish system: check its address")
 	}
 	s.now, s.fresh = now, true
 	return nil
@@ -270,15 +270,15 @@ func (s *session) On(ctx context.Context) (bool, error) {
 	}
 	s.fresh = false
 	if s.now.UUID != "" && s.uuid != "" && s.now.UUID != s.uuid {
-		return false, s.server.Fail(call.FaultIdentity, nil, "now reports a different machine than a moment ago, "+
+		return false, s.server.Errorf(call.FaultIdentity, nil, "now reports a different machine than a moment ago, "+
 			"so its readings cannot be trusted")
 	}
 	on, err := s.now.on()
 	if err != nil {
-		return false, s.server.Fail(call.FaultProtocol, nil, "%v", err)
+		return false, s.server.Errorf(call.FaultProtocol, nil, "%v", err)
 	}
 	if s.now.Early && s.now.Chassis == "" {
-		return false, s.server.Fail(call.FaultProtocol, nil, "cannot report when the power is really off: use ipmitool")
+		return false, s.server.Errorf(call.FaultProtocol, nil, "cannot report when the power is really off: use ipmitool")
 	}
 	if s.now.Early && !on {
 		if on, err = s.powered(ctx); err != nil {
@@ -288,7 +288,7 @@ func (s *session) On(ctx context.Context) (bool, error) {
 	if !s.use.Takeover { // a check: it says today what a fence would find out at night
 		s.resets(ctx)
 		if _, err := s.now.resetType(fencing.OpOff); err != nil {
-			return false, s.server.Fail(call.FaultProtocol, nil, "%v", err)
+			return false, s.server.Errorf(call.FaultProtocol, nil, "%v", err)
 		}
 	}
 	return on, nil
@@ -306,7 +306,7 @@ func (s *session) powered(ctx context.Context) (bool, error) {
 		on, err = c.on()
 	}
 	if err != nil {
-		return false, s.server.Fail(call.FaultProtocol, nil, "does not report whether its chassis has power")
+		return false, s.server.Errorf(call.FaultProtocol, nil, "does not report whether its chassis has power")
 	}
 	return on, nil
 }
@@ -331,17 +331,17 @@ func (s *session) Switch(ctx context.Context, op fencing.Op) (bool, error) {
 		err = errors.New("does not provide a target for power commands: check its firmware, or use ipmitool")
 	}
 	if err != nil {
-		return false, s.server.Fail(call.FaultProtocol, nil, "%v", err)
+		return false, s.server.Errorf(call.FaultProtocol, nil, "%v", err)
 	}
 	left, a, err := s.c.Command(ctx, s.now.Reset, jsonType, `{"ResetType":"`+how+`"}`)
 	switch {
 	case err != nil || a.OK():
 		return left, err
 	case a.Status >= 400 && a.Status < 500 && already(op, a.Body):
-		return left, s.server.Fail(call.FaultState, nil, "reports that the machine is already %s", op)
+		return left, s.server.Errorf(call.FaultState, nil, "reports that the machine is already %s", op)
 	case a.Status == http.StatusConflict, a.Status == http.StatusBadRequest && s.now.State == "Off":
 		// It may have meant that. The status is read again, and says what this is worth.
-		return left, s.server.Fail(call.FaultBusy, nil, "cannot accept the power command now (HTTP %d)", a.Status)
+		return left, s.server.Errorf(call.FaultBusy, nil, "cannot accept the power command now (HTTP %d)", a.Status)
 	}
 	return left, s.c.Refusal(a, "power control")
 }

@@ -95,7 +95,7 @@ func (w *deviceRecord) noteLogin(now time.Time, s checkInputs, f loginResult) {
 		w.refusals++
 	}
 	if w.refusals > 0 {
-		w.nextLogin = now.Add(call.RefusedPause(w.refusals))
+		w.nextLogin = now.Add(call.LoginBackoff(w.refusals))
 	}
 	if !f.ok {
 		w.lastOn, w.lastFailure = time.Time{}, now

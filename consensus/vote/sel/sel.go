@@ -215,7 +215,7 @@ func (s *store) write(ctx context.Context, b body) error {
 	}
 	s.written = b
 	if s.unseen++; s.unseen > 1 { // one may have met a clearing
-		s.writeAgain = time.Now().Add(call.RefusedPause(s.unseen - 1))
+		s.writeAgain = time.Now().Add(call.LoginBackoff(s.unseen - 1))
 	}
 	for range s.looks {
 		if _, err := s.read(ctx, s.key(0)); err != nil {

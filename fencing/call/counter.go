@@ -4,33 +4,33 @@ import "sync"
 
 // Counter is a [Conn] for a kind that counts its power commands itself.
 type Counter struct {
-	mu          sync.Mutex
-	sent        int
-	over, heard bool
+	mu                  sync.Mutex
+	sent                int
+	forbidden, answered bool
 }
 
-// Send is called immediately before a power command leaves. If it reports false the call is over, and none may.
-func (c *Counter) Send() bool {
+// TrySend is called immediately before a power command leaves. If it reports false the call is over, and none may.
+func (c *Counter) TrySend() bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if !c.over {
+	if !c.forbidden {
 		c.sent++
 	}
-	return !c.over
+	return !c.forbidden
 }
 
-// Answered notes that the server has answered.
-func (c *Counter) Answered() {
+// MarkAnswered notes that the server has answered.
+func (c *Counter) MarkAnswered() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.heard = true
+	c.answered = true
 }
 
 // Forbid lets no command out from now on.
 func (c *Counter) Forbid() int {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.over = true
+	c.forbidden = true
 	return c.sent
 }
 
@@ -38,5 +38,5 @@ func (c *Counter) Forbid() int {
 func (c *Counter) Heard() bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	return c.heard
+	return c.answered
 }

@@ -28,30 +28,30 @@ import (
 // TestMain fails where a goroutine is left.
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
-// patient lifts the limit on a request, for tests in real time that are not about that limit.
-var patient = device.Params{Timeout: time.Hour}
+// longTimeout lifts the limit on a request, for tests in real time that are not about that limit.
+var longTimeout = device.Params{Timeout: time.Hour}
 
-// client speaks to a server that shows what it likes.
-func client(t *testing.T, at net.Addr, use device.Params) (*Client, *call.Counter) {
+// newTestClient speaks to a server that shows what it likes.
+func newTestClient(t *testing.T, at net.Addr, params device.Params) (*Client, *call.Counter) {
 	t.Helper()
-	line := &call.Counter{}
+	counter := &call.Counter{}
 	a := netip.MustParseAddrPort(at.String())
-	c, err := New(&call.Server{Kind: "BMC", Address: at.String(), SilentHint: "check the cable"}, use, line,
+	c, err := New(&call.Server{Kind: "BMC", Address: at.String(), SilentHint: "check the cable"}, params, counter,
 		Address{Host: a.Addr().String(), Port: a.Port()}, Trust{Insecure: true})
 	if err != nil {
 		t.Fatal(err)
 	}
 	t.Cleanup(c.Close)
-	return c, line
+	return c, counter
 }
 
-// told is a server that notes the bodies that came whole.
-type told struct {
+// bodyRecorder is a server that notes the bodies that came whole.
+type bodyRecorder struct {
 	mu     sync.Mutex
 	bodies []string
 }
 
-func (h *told) ServeHTTP(_ http.ResponseWriter, r *http.Request) {
+func (h *bodyRecorder) ServeHTTP(_ http.ResponseWriter, r *http.Request) {
 	b, err := io.ReadAll(r.Body)
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -60,19 +60,19 @@ func (h *told) ServeHTTP(_ http.ResponseWriter, r *http.Request) {
 	}
 }
 
-func (h *told) all() string {
+func (h *bodyRecorder) joined() string {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	return strings.Join(h.bodies, " ")
 }
 
-// TestCommand: a power command leaves once, on a new connection where the old one has ended, and never after the end of
+// TestCommandIsSentAtMostOnce: a power command leaves once, on a new connection where the old one has ended, and never after the end of
 // the call.
-func TestCommand(t *testing.T) {
-	h := &told{}
+func TestCommandIsSentAtMostOnce(t *testing.T) {
+	h := &bodyRecorder{}
 	s := httptest.NewTLSServer(h)
 	defer s.Close()
-	c, line := client(t, s.Listener.Addr(), patient)
+	c, counter := newTestClient(t, s.Listener.Addr(), longTimeout)
 	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
 	defer cancel()
 	for range 20 {
@@ -83,38 +83,38 @@ func TestCommand(t *testing.T) {
 		h.mu.Lock()
 		h.bodies = nil
 		h.mu.Unlock()
-		left, a, err := c.Command(ctx, "/", "text/plain", "off")
-		if got := h.all(); left != (got == "off") && err == nil || got != "off" && got != "" {
-			t.Fatalf("the server was told %q; left: %v, %+v, %v", got, left, a, err)
+		sent, a, err := c.SendCommand(ctx, "/", "text/plain", "off")
+		if got := h.joined(); sent != (got == "off") && err == nil || got != "off" && got != "" {
+			t.Fatalf("the server was told %q; left: %v, %+v, %v", got, sent, a, err)
 		}
 	}
-	before := line.Forbid()
+	before := counter.Forbid()
 	h.mu.Lock()
 	h.bodies = nil
 	h.mu.Unlock()
-	if left, _, err := c.Command(ctx, "/", "text/plain", "late"); left || err == nil {
-		t.Errorf("left after the end: %v, %v", left, err)
+	if sent, _, err := c.SendCommand(ctx, "/", "text/plain", "late"); sent || err == nil {
+		t.Errorf("left after the end: %v, %v", sent, err)
 	}
-	if got := h.all(); got != "" || line.Forbid() != before {
+	if got := h.joined(); got != "" || counter.Forbid() != before {
 		t.Errorf("told %q after the end", got)
 	}
 }
 
-// TestWhatAnswers: what is no HTTPS server, or a bad one, is named.
-func TestWhatAnswers(t *testing.T) {
+// TestBadServerErrors: what is no HTTPS server, or a bad one, is named.
+func TestBadServerErrors(t *testing.T) {
 	plain := httptest.NewServer(http.NotFoundHandler())
 	defer plain.Close()
-	old := httptest.NewUnstartedServer(http.NotFoundHandler())
-	old.Config.ErrorLog = nil
-	old.TLS = &tls.Config{MinVersion: tls.VersionTLS10, MaxVersion: tls.VersionTLS11}
-	old.StartTLS()
-	defer old.Close()
+	oldTLS := httptest.NewUnstartedServer(http.NotFoundHandler())
+	oldTLS.Config.ErrorLog = nil
+	oldTLS.TLS = &tls.Config{MinVersion: tls.VersionTLS10, MaxVersion: tls.VersionTLS11}
+	oldTLS.StartTLS()
+	defer oldTLS.Close()
 	// The local port of a connection stays reserved, and nothing listens on it.
-	gone, err := net.Dial("tcp", plain.Listener.Addr().String())
+	closedPort, err := net.Dial("tcp", plain.Listener.Addr().String())
 	if err != nil {
 		t.Fatal(err)
 	}
-	defer gone.Close()
+	defer closedPort.Close()
 	var b bytes.Buffer
 	z := gzip.NewWriter(&b)
 	_, _ = z.Write(make([]byte, 2*maxBody))
@@ -134,12 +134,12 @@ func TestWhatAnswers(t *testing.T) {
 		text string
 	}{
 		"plain HTTP":  {plain.Listener.Addr(), call.FaultProtocol, "does not use TLS"},
-		"old TLS":     {old.Listener.Addr(), call.FaultSuite, "update its firmware"},
-		"nobody":      {gone.LocalAddr(), call.FaultRefused, "refuses connections"},
+		"old TLS":     {oldTLS.Listener.Addr(), call.FaultSuite, "update its firmware"},
+		"nobody":      {closedPort.LocalAddr(), call.FaultRefused, "refuses connections"},
 		"gzip bomb":   {bomb.Listener.Addr(), call.FaultProtocol, "larger than 4 MiB"},
 		"long header": {header.Listener.Addr(), call.FaultProtocol, "invalid response"},
 	} {
-		cl, _ := client(t, c.at, patient)
+		cl, _ := newTestClient(t, c.at, longTimeout)
 		ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
 		_, err := cl.Get(ctx, "/")
 		cancel()
@@ -150,9 +150,9 @@ func TestWhatAnswers(t *testing.T) {
 	// In virtual time the connection is always made before the request times out.
 	synctest.Test(t, func(t *testing.T) {
 		network := &memnet.Network{}
-		deaf := network.Listen()
-		defer deaf.Close()
-		cl, _ := client(t, deaf.Addr(), device.Params{Dial: network.Dial})
+		silent := network.Listen()
+		defer silent.Close()
+		cl, _ := newTestClient(t, silent.Addr(), device.Params{Dial: network.Dial})
 		_, err := cl.Get(t.Context(), "/")
 		if call.FaultOf(err) != call.FaultTimeout || !strings.Contains(err.Error(), "accepts connections") {
 			t.Errorf("deaf: %q, %v; want %q, %q", call.FaultOf(err), err, call.FaultTimeout, "takes connections")
@@ -160,18 +160,18 @@ func TestWhatAnswers(t *testing.T) {
 	})
 }
 
-// TestPaths: a path that a server has given leads nowhere else.
-func TestPaths(t *testing.T) {
-	h := &told{}
+// TestInvalidPathsAreRejected: a path that a server has given leads nowhere else.
+func TestInvalidPathsAreRejected(t *testing.T) {
+	h := &bodyRecorder{}
 	s := httptest.NewTLSServer(h)
 	defer s.Close()
-	c, _ := client(t, s.Listener.Addr(), patient)
+	c, _ := newTestClient(t, s.Listener.Addr(), longTimeout)
 	for _, p := range []string{"", "x", "@127.0.0.1:1/", ":1/", "https://127.0.0.1:1/", "/\n"} {
 		if _, err := c.Post(context.Background(), p, "text/plain", "x"); call.FaultOf(err) != call.FaultProtocol {
 			t.Errorf("%q: %v", p, err)
 		}
 	}
-	if got := h.all(); got != "" {
+	if got := h.joined(); got != "" {
 		t.Errorf("told %q", got)
 	}
 }
@@ -196,12 +196,12 @@ func TestCAFile(t *testing.T) {
 	}
 }
 
-// TestUnknownName: a server that cannot be found for want of DNS is not called silent.
-func TestUnknownName(t *testing.T) {
-	use := device.Params{Dial: func(context.Context, string, string) (net.Conn, error) {
+// TestDNSFailureIsReported: a server that cannot be found for want of DNS is not called silent.
+func TestDNSFailureIsReported(t *testing.T) {
+	params := device.Params{Dial: func(context.Context, string, string) (net.Conn, error) {
 		return nil, &net.OpError{Op: "dial", Net: "tcp", Err: &net.DNSError{Err: "no answer", Name: "bmc1", IsTimeout: true}}
 	}}
-	c, err := New(&call.Server{Kind: "BMC", Address: "bmc1:443"}, use, &call.Counter{}, Address{Host: "bmc1", Port: 443}, Trust{})
+	c, err := New(&call.Server{Kind: "BMC", Address: "bmc1:443"}, params, &call.Counter{}, Address{Host: "bmc1", Port: 443}, Trust{})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -14,18 +14,18 @@ import (
 	"github.com/picket-ha/picket/fencing/names"
 )
 
-// explain says why there was no answer. Errors of net/http are not passed on: they hold what a server has sent, and a
+// translateError says why there was no answer. Errors of net/http are not passed on: they hold what a server has sent, and a
 // server can send back what it was sent.
-func (c *Client) explain(ctx context.Context, err error) *call.Error {
-	var who *untrustedError
-	var plain tls.RecordHeaderError
+func (c *Client) translateError(ctx context.Context, err error) *call.Error {
+	var untrusted *untrustedError
+	var notTLS tls.RecordHeaderError
 	var op *net.OpError
-	var slow net.Error
+	var netErr net.Error
 	s := c.server
 	switch {
-	case errors.As(err, &who):
-		return s.Errorf(call.FaultIdentity, nil, "%s; verify it, then set fingerprint: sha256:%s", who.why, who.fingerprint)
-	case errors.As(err, &plain), errors.Is(err, http.ErrSchemeMismatch):
+	case errors.As(err, &untrusted):
+		return s.Errorf(call.FaultIdentity, nil, "%s; verify it, then set fingerprint: sha256:%s", untrusted.reason, untrusted.fingerprint)
+	case errors.As(err, &notTLS), errors.Is(err, http.ErrSchemeMismatch):
 		return s.Errorf(call.FaultProtocol, nil, "does not use TLS: check the port")
 	case errors.As(err, &op) && op.Op == "remote error", strings.Contains(err.Error(), ": tls: "): // no common version
 		return s.Errorf(call.FaultSuite, nil, "has no cipher in common with picket, which requires TLS 1.2 with AES: update its firmware")
@@ -33,7 +33,7 @@ func (c *Client) explain(ctx context.Context, err error) *call.Error {
 		return s.Errorf(call.FaultRefused, nil, "refuses connections: check the port, and that HTTPS is enabled there")
 	case names.Missing(err) != "":
 		return s.Errorf(call.FaultUnreachable, nil, "cannot be resolved: %s", names.Missing(err))
-	case errors.Is(err, context.DeadlineExceeded), errors.As(err, &slow) && slow.Timeout(), ctx.Err() != nil:
+	case errors.Is(err, context.DeadlineExceeded), errors.As(err, &netErr) && netErr.Timeout(), ctx.Err() != nil:
 		if !c.counter.Heard() {
 			return s.Errorf(call.FaultUnreachable, nil, "does not answer; %s", s.SilentHint)
 		}
@@ -47,8 +47,8 @@ func (c *Client) explain(ctx context.Context, err error) *call.Error {
 	return s.Errorf(call.FaultProtocol, nil, "sent an invalid response; %s", s.SilentHint)
 }
 
-// Refusal says what a status other than success means. what is what was asked for.
-func (c *Client) Refusal(a Answer, what string) *call.Error {
+// StatusError says what a status other than success means. what is what was asked for.
+func (c *Client) StatusError(a Response, what string) *call.Error {
 	s := c.server
 	switch {
 	case a.Status == http.StatusUnauthorized:

@@ -26,15 +26,15 @@ type Trust struct {
 
 // CheckFiles says why the file of authorities could not be used now, or nil.
 func (t Trust) CheckFiles() error {
-	_, err := t.roots()
+	_, err := t.loadRoots()
 	return err
 }
 
 // maxCAFile is larger than the list of authorities of a system.
 const maxCAFile = 1 << 20
 
-// roots reads the authorities at the moment of use: a changed file needs no restart. nil are the system's.
-func (t Trust) roots() (*x509.CertPool, error) {
+// loadRoots reads the authorities at the moment of use: a changed file needs no restart. nil are the system's.
+func (t Trust) loadRoots() (*x509.CertPool, error) {
 	if t.CAFile == "" || len(t.Fingerprints) > 0 || t.Insecure {
 		return nil, nil
 	}
@@ -59,9 +59,9 @@ func (t Trust) roots() (*x509.CertPool, error) {
 }
 
 // untrustedError says that a server did not prove to be the one meant.
-type untrustedError struct{ why, fingerprint string }
+type untrustedError struct{ reason, fingerprint string }
 
-func (s *untrustedError) Error() string { return s.why }
+func (s *untrustedError) Error() string { return s.reason }
 
 // Fingerprint is the SHA-256 sum of a certificate, as the cluster file has it behind "sha256:".
 func Fingerprint(c *x509.Certificate) string {
@@ -69,12 +69,12 @@ func Fingerprint(c *x509.Certificate) string {
 	return hex.EncodeToString(sum[:])
 }
 
-// config makes the rules of a handshake with host. All of the proof is in VerifyConnection, so that what was wrong can
+// tlsConfig makes the rules of a handshake with host. All of the proof is in VerifyConnection, so that what was wrong can
 // be said together with the fingerprint that was seen.
-func (t Trust) config(host string, roots *x509.CertPool) *tls.Config {
+func (t Trust) tlsConfig(host string, roots *x509.CertPool) *tls.Config {
 	return &tls.Config{
 		MinVersion:   tls.VersionTLS12,
-		CipherSuites: suites,
+		CipherSuites: cipherSuites,
 		ServerName:   host,
 		//nolint:gosec // verified below
 		InsecureSkipVerify: true,
@@ -82,14 +82,14 @@ func (t Trust) config(host string, roots *x509.CertPool) *tls.Config {
 			if len(s.PeerCertificates) == 0 {
 				return errors.New("no certificate")
 			}
-			return t.verify(host, roots, s.PeerCertificates)
+			return t.verifyChain(host, roots, s.PeerCertificates)
 		},
 	}
 }
 
-// suites are those of crypto/tls and, after them, AES with a key exchange by RSA, which proves the server as well, and
+// cipherSuites are those of crypto/tls and, after them, AES with a key exchange by RSA, which proves the server as well, and
 // is all that old BMCs know. Whoever has recorded a session and steals the BMC's key later can read it.
-var suites = func() (ids []uint16) {
+var cipherSuites = func() (ids []uint16) {
 	for _, s := range tls.CipherSuites() {
 		ids = append(ids, s.ID)
 	}
@@ -101,35 +101,35 @@ var suites = func() (ids []uint16) {
 	return ids
 }()
 
-// verify judges what a server has shown. A certificate that is known itself may be expired, and made for any name: BMCs
+// verifyChain judges what a server has shown. A certificate that is known itself may be expired, and made for any name: BMCs
 // come with such ones, and at 3 a.m. nobody renews them.
-func (t Trust) verify(host string, roots *x509.CertPool, shown []*x509.Certificate) error {
-	leaf := shown[0]
-	seen := Fingerprint(leaf)
+func (t Trust) verifyChain(host string, roots *x509.CertPool, chain []*x509.Certificate) error {
+	leaf := chain[0]
+	fingerprint := Fingerprint(leaf)
 	switch {
 	case t.Insecure:
 		return nil
-	case slices.Contains(t.Fingerprints, seen):
+	case slices.Contains(t.Fingerprints, fingerprint):
 		return nil
 	case len(t.Fingerprints) > 0:
-		return &untrustedError{"has a certificate that does not match", seen}
+		return &untrustedError{"has a certificate that does not match", fingerprint}
 	}
-	between := x509.NewCertPool()
-	for _, c := range shown[1:] {
-		between.AddCert(c)
+	intermediates := x509.NewCertPool()
+	for _, c := range chain[1:] {
+		intermediates.AddCert(c)
 	}
-	_, err := leaf.Verify(x509.VerifyOptions{DNSName: host, Roots: roots, Intermediates: between})
+	_, err := leaf.Verify(x509.VerifyOptions{DNSName: host, Roots: roots, Intermediates: intermediates})
 	if err == nil {
 		return nil
 	}
-	why := "has an untrusted certificate"
+	reason := "has an untrusted certificate"
 	var invalid x509.CertificateInvalidError
-	var name x509.HostnameError
+	var hostErr x509.HostnameError
 	switch {
 	case errors.As(err, &invalid) && invalid.Reason == x509.Expired:
-		why = "has an expired certificate"
-	case errors.As(err, &name):
-		why = "has a certificate for another name"
+		reason = "has an expired certificate"
+	case errors.As(err, &hostErr):
+		reason = "has a certificate for another name"
 	}
-	return &untrustedError{why, seen}
+	return &untrustedError{reason, fingerprint}
 }

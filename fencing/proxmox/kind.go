@@ -82,7 +82,7 @@ func read(e *clusterfile.Entry, node ids.Node, d *state.FenceDevice) (none devic
 					"token is not a valid API token ID")
 			}
 		case "token_file":
-			o.TokenFile = https.File(e, f, "a file with the token's secret, such as /etc/picket/pve.token")
+			o.TokenFile = https.ReadFilePath(e, f, "a file with the token's secret, such as /etc/picket/pve.token")
 		case "port":
 			o.VM, _ = e.Text(f, "port", "the number of the virtual machine, such as 101")
 			if o.VM != "" && !isID.MatchString(o.VM) {
@@ -90,9 +90,9 @@ func read(e *clusterfile.Entry, node ids.Node, d *state.FenceDevice) (none devic
 					clusterfile.Clip(o.VM))
 			}
 		case "identity":
-			trusted = https.Trusted(e, f)
+			trusted = https.ReadTrusted(e, f)
 		case "timeout":
-			timeout = https.Timeout(e, f)
+			timeout = https.ReadTimeout(e, f)
 		default:
 			o.Trust.Read(e, f)
 		}

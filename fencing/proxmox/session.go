@@ -85,7 +85,7 @@ func (p *cluster) login(ctx context.Context, begun func(call.Conn) bool) (call.S
 		closeAll(all)
 		return nil, p.server.Errorf(call.FaultTimeout, nil, "was not contacted because the operation had ended")
 	}
-	c, a, err := https.First(ctx, all, resources)
+	c, a, err := https.GetFirst(ctx, all, resources)
 	if err != nil {
 		return nil, err
 	}
@@ -107,9 +107,9 @@ func closeAll(all []*https.Client) {
 func (s *session) vm(what string) string { return api + "/nodes/" + s.node + "/qemu/" + s.id + what }
 
 // find finds the machine in the list of all: the one that is named, or the one with the UUID that the node declared.
-func (s *session) find(ctx context.Context, a https.Answer) error {
+func (s *session) find(ctx context.Context, a https.Response) error {
 	if !a.OK() {
-		return s.c.Refusal(a, "the list of machines")
+		return s.c.StatusError(a, "the list of machines")
 	}
 	list, err := machines(a.Body)
 	if err != nil {
@@ -178,7 +178,7 @@ func (s *session) get(ctx context.Context, path, what string) ([]byte, error) {
 	case err != nil:
 		return nil, err
 	case !a.OK():
-		return nil, s.c.Refusal(a, what)
+		return nil, s.c.StatusError(a, what)
 	}
 	return a.Body, nil
 }
@@ -255,7 +255,7 @@ func (s *session) Switch(ctx context.Context, op fencing.Op) (bool, error) {
 	if op == fencing.OpOn {
 		path, body = s.vm("/status/start"), "timeout=30"
 	}
-	left, a, err := s.c.Command(ctx, path, formType, body)
+	left, a, err := s.c.SendCommand(ctx, path, formType, body)
 	if err != nil {
 		return left, err
 	}
@@ -263,7 +263,7 @@ func (s *session) Switch(ctx context.Context, op fencing.Op) (bool, error) {
 		if a.Status == http.StatusForbidden {
 			return left, s.server.Errorf(call.FaultPrivilege, nil, "%s", s.denied())
 		}
-		return left, s.c.Refusal(a, "power control")
+		return left, s.c.StatusError(a, "power control")
 	}
 	task, err := data[string](a.Body)
 	if err != nil || !strings.HasPrefix(task, "UPID:") {

@@ -74,13 +74,13 @@ func read(e *clusterfile.Entry, node ids.Node, d *state.FenceDevice) (none devic
 				e.Fail(f.Where(), "use an account whose name has no colon", "user has a colon in its name")
 			}
 		case "password_file":
-			o.PasswordFile = https.File(e, f, "a file with the password, such as /etc/picket/"+string(node)+".bmc")
+			o.PasswordFile = https.ReadFilePath(e, f, "a file with the password, such as /etc/picket/"+string(node)+".bmc")
 		case "port":
 			o.System, _ = e.Text(f, "port", "the ID of one of the BMC's systems, such as System.Embedded.1")
 		case "identity":
-			trusted = https.Trusted(e, f)
+			trusted = https.ReadTrusted(e, f)
 		case "timeout":
-			timeout = https.Timeout(e, f)
+			timeout = https.ReadTimeout(e, f)
 		default:
 			o.Trust.Read(e, f)
 		}

@@ -90,7 +90,7 @@ func (b *bmc) login(ctx context.Context, begun func(call.Conn) bool) (call.Sessi
 
 // ask asks for a document. If basic authentication is switched off, a session is opened: such a BMC does not offer it
 // in its refusal (RFC 9110 section 11.6.1), and has not looked at the password yet.
-func (s *session) ask(ctx context.Context, path string) (https.Answer, error) {
+func (s *session) ask(ctx context.Context, path string) (https.Response, error) {
 	a, err := s.c.Get(ctx, path)
 	if err == nil && a.Status == http.StatusUnauthorized && !s.opened && !offersBasic(a.Header) {
 		if err := s.open(ctx); err != nil {
@@ -108,7 +108,7 @@ func (s *session) get(ctx context.Context, path, what string) ([]byte, error) {
 	case err != nil:
 		return nil, err
 	case !a.OK():
-		return nil, s.c.Refusal(a, what)
+		return nil, s.c.StatusError(a, what)
 	}
 	return a.Body, nil
 }
@@ -135,7 +135,7 @@ func (s *session) open(ctx context.Context) error {
 	}
 	token := a.Header.Get("X-Auth-Token")
 	if !a.OK() || token == "" {
-		return s.c.Refusal(a, "a session")
+		return s.c.StatusError(a, "a session")
 	}
 	s.opened = true
 	// Only a session is ended, whatever the BMC names.
@@ -227,7 +227,7 @@ func (s *session) read(ctx context.Context) error {
 		return s.server.Errorf(call.FaultIdentity, nil, "has no system '%s': set 'port' to one of: %s", s.o.System,
 			s.ids(ctx))
 	case !a.OK():
-		return s.c.Refusal(a, "the system resource")
+		return s.c.StatusError(a, "the system resource")
 	}
 	now, err := readSystem(a.Body)
 	if err != nil {
@@ -333,7 +333,7 @@ func (s *session) Switch(ctx context.Context, op fencing.Op) (bool, error) {
 	if err != nil {
 		return false, s.server.Errorf(call.FaultProtocol, nil, "%v", err)
 	}
-	left, a, err := s.c.Command(ctx, s.now.Reset, jsonType, `{"ResetType":"`+how+`"}`)
+	left, a, err := s.c.SendCommand(ctx, s.now.Reset, jsonType, `{"ResetType":"`+how+`"}`)
 	switch {
 	case err != nil || a.OK():
 		return left, err
@@ -343,7 +343,7 @@ func (s *session) Switch(ctx context.Context, op fencing.Op) (bool, error) {
 		// It may have meant that. The status is read again, and says what this is worth.
 		return left, s.server.Errorf(call.FaultBusy, nil, "cannot accept the power command now (HTTP %d)", a.Status)
 	}
-	return left, s.c.Refusal(a, "power control")
+	return left, s.c.StatusError(a, "power control")
 }
 
 // Close logs out where there was a login.

@@ -22,7 +22,7 @@ type Address struct {
 // String is the address as a URL has it.
 func (a Address) String() string { return net.JoinHostPort(a.Host, strconv.Itoa(int(a.Port))) }
 
-var hostName = regexp.MustCompile(`^[A-Za-z0-9_]([A-Za-z0-9_.-]{0,251}[A-Za-z0-9_])?$`)
+var hostNamePattern = regexp.MustCompile(`^[A-Za-z0-9_]([A-Za-z0-9_.-]{0,251}[A-Za-z0-9_])?$`)
 
 // ParseAddress reads https://HOST or https://HOST:PORT; a bare HOST means the same. An error is a
 // *clusterfile.ValueError and does not quote the input, because people put passwords there.
@@ -49,7 +49,7 @@ func ParseAddress(s string, port uint16) (Address, error) {
 	a := Address{Host: strings.ToLower(u.Hostname()), Port: port}
 	if ip, err := netip.ParseAddr(a.Host); err == nil {
 		a.Host = ip.String()
-	} else if !hostName.MatchString(a.Host) {
+	} else if !hostNamePattern.MatchString(a.Host) {
 		return Address{}, clusterfile.Invalid("write https://HOST, such as https://10.20.30.101",
 			"the address has no host")
 	}
@@ -70,7 +70,7 @@ var Keys = []string{"ca_file", "fingerprint", "insecure"}
 func (t *Trust) Read(e *clusterfile.Entry, f clusterfile.Field) {
 	switch f.Name {
 	case "ca_file":
-		t.CAFile = File(e, f, "a file of PEM certificates, such as /etc/picket/bmc-ca.pem")
+		t.CAFile = ReadFilePath(e, f, "a file of PEM certificates, such as /etc/picket/bmc-ca.pem")
 	case "fingerprint":
 		for _, s := range e.Texts(f, "fingerprint", "the SHA-256 fingerprint of the device's certificate, or a list of fingerprints",
 			"a fingerprint") {
@@ -99,8 +99,8 @@ func (t *Trust) Check(e *clusterfile.Entry) {
 	}
 }
 
-// File reads the name of a file that is read on each node.
-func File(e *clusterfile.Entry, f clusterfile.Field, example string) string {
+// ReadFilePath reads the name of a file that is read on each node.
+func ReadFilePath(e *clusterfile.Entry, f clusterfile.Field, example string) string {
 	s, ok := e.Text(f, f.Name, example)
 	if !ok {
 		return ""
@@ -113,8 +113,8 @@ func File(e *clusterfile.Entry, f clusterfile.Field, example string) string {
 	return filepath.Clean(s)
 }
 
-// Trusted reads 'identity: trusted'.
-func Trusted(e *clusterfile.Entry, f clusterfile.Field) bool {
+// ReadTrusted reads 'identity: trusted'.
+func ReadTrusted(e *clusterfile.Entry, f clusterfile.Field) bool {
 	s, _ := e.Text(f, "identity", "trusted")
 	if s != "trusted" && s != "" {
 		e.Fail(f.Where(), "write 'identity: trusted', or remove the line to verify the identity by the machine's UUID",
@@ -123,25 +123,25 @@ func Trusted(e *clusterfile.Entry, f clusterfile.Field) bool {
 	return s == "trusted"
 }
 
-// Timeout reads how long one power operation may take; 0 where that is not said. Less than the usual time is no use.
-func Timeout(e *clusterfile.Entry, f clusterfile.Field) time.Duration {
+// ReadTimeout reads how long one power operation may take; 0 where that is not said. Less than the usual time is no use.
+func ReadTimeout(e *clusterfile.Entry, f clusterfile.Field) time.Duration {
 	return e.Duration(f, "timeout", 0, 15*time.Second, 5*time.Minute)
 }
 
-// sha256Hex is a SHA-256 sum in hex.
-var sha256Hex = regexp.MustCompile(`^[0-9a-f]{64}$`)
+// sha256HexPattern is a SHA-256 sum in hex.
+var sha256HexPattern = regexp.MustCompile(`^[0-9a-f]{64}$`)
 
 // ParseFingerprint reads a fingerprint as this program, browsers or openssl write it. An error is a
 // *clusterfile.ValueError.
 func ParseFingerprint(s string) (string, error) {
 	p := strings.ToLower(s)
-	if _, behind, ok := strings.Cut(p, "="); ok { // openssl x509 -fingerprint
-		p = behind
+	if _, after, ok := strings.Cut(p, "="); ok { // openssl x509 -fingerprint
+		p = after
 	}
 	p = strings.TrimPrefix(strings.TrimSpace(p), "sha256:")
 	p = strings.NewReplacer(":", "", " ", "").Replace(p)
 	switch {
-	case sha256Hex.MatchString(p):
+	case sha256HexPattern.MatchString(p):
 		return p, nil
 	case len(p) == 40:
 		return "", clusterfile.Invalid("use the SHA-256 fingerprint (openssl x509 -noout -fingerprint -sha256)",

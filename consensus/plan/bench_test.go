@@ -14,11 +14,11 @@ import (
 	"github.com/picket-ha/picket/consensus/state"
 )
 
-// many is a state of three nodes that own n groups of one address each, all running.
-func many(t testing.TB, n int) state.State { return crowd(t, n, 1) }
+// clusterWithGroups is a state of three nodes that own n groups of one address each, all running.
+func clusterWithGroups(t testing.TB, n int) state.State { return clusterWithAddresses(t, n, 1) }
 
-// crowd is the same with more addresses in each group.
-func crowd(t testing.TB, n, each int) state.State {
+// clusterWithAddresses is the same with more addresses in each group.
+func clusterWithAddresses(t testing.TB, n, perGroup int) state.State {
 	t.Helper()
 	var conf strings.Builder
 	conf.WriteString("node n1 ipmi-1\nnode n2 ipmi-1\nnode n3 ipmi-1\n")
@@ -35,7 +35,7 @@ func crowd(t testing.TB, n, each int) state.State {
 			var c state.Config
 			c, err = scenario.Config(conf.String())
 			for i := range c.Groups {
-				addresses(&c.Groups[i], i*each, each)
+				setAddresses(&c.Groups[i], i*perGroup, perGroup)
 			}
 			cmd = state.ConfigSet{Config: c}
 		} else {
@@ -52,12 +52,12 @@ func crowd(t testing.TB, n, each int) state.State {
 	return s
 }
 
-// addresses gives a group the addresses from number first on.
-func addresses(g *state.GroupConfig, first, n int) {
-	like := g.Resources[0]
+// setAddresses gives a group the addresses from number first on.
+func setAddresses(g *state.GroupConfig, first, n int) {
+	template := g.Resources[0]
 	g.Resources = nil
 	for i := first; i < first+n; i++ {
-		r, ip := like, *like.IP
+		r, ip := template, *template.IP
 		ip.Prefix = netip.PrefixFrom(netip.AddrFrom4([4]byte{10, 9, byte(i / 250), byte(1 + i%250)}), 32)
 		r.ID, r.IP = ids.Resource("ip:"+ip.Prefix.Addr().String()), &ip
 		g.Resources = append(g.Resources, r)
@@ -67,7 +67,7 @@ func addresses(g *state.GroupConfig, first, n int) {
 // BenchmarkThousandAddresses is what one step of a move costs with a thousand addresses in 20 groups: a decision of the
 // leader, and what every node does about a grant.
 func BenchmarkThousandAddresses(b *testing.B) {
-	s := crowd(b, 20, 50)
+	s := clusterWithAddresses(b, 20, 50)
 	s.Format = state.Format
 	f, err := parseFacts(s, "self n3")
 	if err != nil {
@@ -105,7 +105,7 @@ func BenchmarkThousandAddresses(b *testing.B) {
 // cluster can have.
 func BenchmarkDecide(b *testing.B) {
 	for _, n := range []int{1, 50, 200} {
-		s := many(b, n)
+		s := clusterWithGroups(b, n)
 		f, err := parseFacts(s, "self n3")
 		if err != nil {
 			b.Fatal(err)
@@ -124,7 +124,7 @@ func BenchmarkDecide(b *testing.B) {
 // apart is many with groups of which each keeps apart from all others, put into force while they run.
 func apart(t testing.TB, n int) state.State {
 	t.Helper()
-	s := many(t, n)
+	s := clusterWithGroups(t, n)
 	c := s.Config
 	c.Groups = slices.Clone(c.Groups)
 	for i := range c.Groups {
@@ -141,8 +141,8 @@ func apart(t testing.TB, n int) state.State {
 	return s
 }
 
-// decides is how long a decision takes at best: what else runs on the machine makes it longer, and never shorter.
-func decides(t testing.TB, s state.State) time.Duration {
+// minDecisionTime is how long a decision takes at best: what else runs on the machine makes it longer, and never shorter.
+func minDecisionTime(t testing.TB, s state.State) time.Duration {
 	t.Helper()
 	f, err := parseFacts(s, "self n3")
 	if err != nil {
@@ -159,17 +159,17 @@ func decides(t testing.TB, s state.State) time.Duration {
 
 // BenchmarkApart says how much longer a decision on 80 groups takes where each keeps apart from all others.
 func BenchmarkApart(b *testing.B) {
-	alone, related := many(b, 80), apart(b, 80)
+	alone, related := clusterWithGroups(b, 80), apart(b, 80)
 	ratio := 0.0
 	for b.Loop() {
-		ratio = float64(decides(b, related)) / float64(decides(b, alone))
+		ratio = float64(minDecisionTime(b, related)) / float64(minDecisionTime(b, alone))
 	}
 	b.ReportMetric(ratio, "times-unrelated")
 }
 
 // BenchmarkApply is what one renewal costs every node, and what a snapshot of the state takes.
 func BenchmarkApply(b *testing.B) {
-	s := many(b, 200)
+	s := clusterWithGroups(b, 200)
 	tick := state.Entry{At: 1, Cmd: state.LeaseTick{Ticks: []state.Tick{{Inc: s.Nodes[0].Up, K: 1 << 40}}}}
 	b.Run("tick/groups=200", func(b *testing.B) {
 		b.ReportAllocs()

@@ -25,8 +25,8 @@ type DeviceFact struct {
 	NoAnswer bool `json:"no_answer,omitempty"`
 }
 
-// result describes what a failed check observed. The name of the node that ran the check follows it.
-func (d DeviceFact) result() string {
+// failurePhrase describes what a failed check observed. The name of the node that ran the check follows it.
+func (d DeviceFact) failurePhrase() string {
 	switch {
 	case d.Wait > 0:
 		return "rejected the credentials from"
@@ -39,19 +39,19 @@ func (d DeviceFact) result() string {
 // Why says what is wrong with the device, and when a refused login is tried again.
 func (d DeviceFact) Why() string {
 	if d.Wait == 0 {
-		return d.detail()
+		return d.detailWithNode()
 	}
-	return d.detail() + "; the login is retried in " + dur(max(0, d.Wait-d.Age)) +
+	return d.detailWithNode() + "; the login is retried in " + formatDuration(max(0, d.Wait-d.Age)) +
 		", or immediately when the password file or the device's configuration changes"
 }
 
-// detail is Detail for a reader on any node.
-func (d DeviceFact) detail() string {
+// detailWithNode is Detail for a reader on any node.
+func (d DeviceFact) detailWithNode() string {
 	return strings.Replace(d.Detail, " on this node", " on "+string(d.Executor), 1)
 }
 
-// device returns a node's newest check of a fence device, or nil.
-func (f Facts) device(executor, node ids.Node, device string) *DeviceFact {
+// deviceCheck returns a node's newest check of a fence device, or nil.
+func (f Facts) deviceCheck(executor, node ids.Node, device string) *DeviceFact {
 	i := slices.IndexFunc(f.Devices, func(d DeviceFact) bool {
 		return d.Executor == executor && d.Node == node && d.Device == device
 	})
@@ -61,22 +61,22 @@ func (f Facts) device(executor, node ids.Node, device string) *DeviceFact {
 	return &f.Devices[i]
 }
 
-// answersAgain finds a fence device that let nobody in when it was tried last, and whose check by some node has
+// findRecoveredDevice finds a fence device that let nobody in when it was tried last, and whose check by some node has
 // succeeded since. That ends the pause of the fence. One that lets executors in and does not do what it is told keeps
 // the pause.
-func answersAgain(f Facts, v nodeViews, fe *state.Fence, ff FenceFact) (device string, executor ids.Node) {
-	for _, dev := range byLevel(fe) {
-		newest := slices.Clone(fe.Attempts)
-		newest = slices.DeleteFunc(newest, func(a state.Attempt) bool { return a.Device != dev.ID || a.Former })
-		if len(newest) == 0 {
+func findRecoveredDevice(f Facts, v nodeViews, fe *state.Fence, ff FenceFact) (device string, executor ids.Node) {
+	for _, dev := range devicesByLevel(fe) {
+		attempts := slices.Clone(fe.Attempts)
+		attempts = slices.DeleteFunc(attempts, func(a state.Attempt) bool { return a.Device != dev.ID || a.Former })
+		if len(attempts) == 0 {
 			continue
 		}
-		if r := newest[len(newest)-1].Report; r == nil || r.Login > 0 {
+		if r := attempts[len(attempts)-1].Report; r == nil || r.Login > 0 {
 			continue
 		}
 		for _, x := range v {
-			d := f.device(x.node.Name, fe.Target.Node, dev.ID)
-			if x.executes(fe.Target.Node) && d != nil && d.OK && d.Age < ff.SinceEnd && (executor == "" || x.self) {
+			d := f.deviceCheck(x.node.Name, fe.Target.Node, dev.ID)
+			if x.canExecuteFence(fe.Target.Node) && d != nil && d.OK && d.Age < ff.SinceEnd && (executor == "" || x.self) {
 				device, executor = dev.ID, x.node.Name
 			}
 		}
@@ -87,17 +87,17 @@ func answersAgain(f Facts, v nodeViews, fe *state.Fence, ff FenceFact) (device s
 	return "", ""
 }
 
-// refusedAll returns why no node may try a fence device of an open fence now, where that is because they refuse every
+// loginRefusalReason returns why no node may try a fence device of an open fence now, where that is because they refuse every
 // login; "" while one can be tried.
-func refusedAll(f Facts, v nodeViews, fe *state.Fence) string {
+func loginRefusalReason(f Facts, v nodeViews, fe *state.Fence) string {
 	why, left := "", time.Duration(0)
 	for _, dev := range fe.Devices {
-		if executor(f, v, fe.Target.Node, dev.ID, 0) != "" {
+		if chooseExecutor(f, v, fe.Target.Node, dev.ID, 0) != "" {
 			return ""
 		}
 		for _, x := range v {
-			d := f.device(x.node.Name, fe.Target.Node, dev.ID)
-			if x.executes(fe.Target.Node) && d != nil && d.Wait > 0 && (why == "" || d.Wait-d.Age < left) {
+			d := f.deviceCheck(x.node.Name, fe.Target.Node, dev.ID)
+			if x.canExecuteFence(fe.Target.Node) && d != nil && d.Wait > 0 && (why == "" || d.Wait-d.Age < left) {
 				why, left = d.Why(), d.Wait-d.Age
 			}
 		}

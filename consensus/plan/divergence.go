@@ -21,8 +21,8 @@ func (d Divergence) Reason(self ids.Node) reason.Reason {
 	return reason.New(reason.StateDiverged, "node", string(self), "other", string(d.Node), "entry", strconv.FormatUint(d.Index, 10))
 }
 
-// diverged returns the reason for the first divergence, or the zero Reason if there is none.
-func (f Facts) diverged() reason.Reason {
+// divergenceReason returns the reason for the first divergence, or the zero Reason if there is none.
+func (f Facts) divergenceReason() reason.Reason {
 	if len(f.Diverged) == 0 {
 		return reason.Reason{}
 	}
@@ -36,9 +36,9 @@ func divergenceConditions(f Facts) (out []Condition) {
 	return out
 }
 
-// unlessDiverged removes the operations that fence a node or end its ownership while states differ, because this node's
+// dropOpsIfDiverged removes the operations that fence a node or end its ownership while states differ, because this node's
 // state may be the wrong one. A fence that an operator has ordered goes on: it is a way to resolve the divergence.
-func unlessDiverged(s *state.State, f Facts, ops []Op) []Op {
+func dropOpsIfDiverged(s *state.State, f Facts, ops []Op) []Op {
 	if len(f.Diverged) == 0 {
 		return ops
 	}

@@ -19,14 +19,14 @@ import (
 // n3 unless said.
 //
 //	self N [settled=D] [uptime=D] [alone=D]
-//	node N [never] [heard] [silent=D | age=D] [boot=B] [agreed] [others] [alone] [refused] [tick=D] [nonvoter] [leaving] [lag=D still=D] [mute=D] [well=D]
+//	node N [never] [heard] [silent=D | age=D] [boot=B] [isSilenceConfirmed] [others] [alone] [refused] [tick=D] [nonvoter] [leaving] [lag=D still=D] [mute=D] [well=D]
 //	       [cleanup=RESOURCE [why=T]]   a resource of web that it cannot stop before it announces itself
 //	fence N [proof=D] [end=D] [intent=D] [tick=D] [heard=B] [expired=N,N] [overdue=N,N] [began=D,D]
 //	                       began: how long ago this leader began its attempts, in their order
-//	device EXECUTOR NODE DEVICE [failed] [detail=T] [age=D] [wait=D] [noanswer]
+//	device EXECUTOR NODE DEVICE [failureExclusion] [detail=T] [age=D] [wait=D] [noanswer]
 //	revoke G age=D
-//	doing G RESOURCE for=D [op=start|stop|monitor] [failed] [unasked] [incomplete] [why=T]   what the owner of a group says of it
-//	unserved G for=D [failed]
+//	doing G RESOURCE for=D [op=start|stop|monitor] [failureExclusion] [readOffWithoutCommand] [incomplete] [why=T]   what the owner of a group says of it
+//	unserved G for=D [failureExclusion]
 //	reach N [has=P,P] [misses=P,P] [up=NIC,NIC] [down=NIC,NIC] [heard=NIC] [unheard=NIC passing=D] [err=T] [since=D] [pending] [absent=NIC,NIC nics=NIC,NIC]
 //	ahead N M for=D
 //	inspected G [passed=N,N] [revision=R] [gen=G]   the nodes that have the storage and programs of a group
@@ -51,9 +51,9 @@ func parseFacts(s state.State, text string) (plan.Facts, error) {
 			f.Leaderless = l.Dur("leaderless", 0)
 			f.SinceAlone, f.Boot = l.Dur("alone", 0), ids.Boot(l.Args["boot"])
 		case "node":
-			nodeFact(&f, l)
+			parseNodeFact(&f, l)
 		case "fence":
-			fenceFact(s, &f, l)
+			parseFenceFact(s, &f, l)
 		case "device":
 			f.Devices = append(f.Devices, plan.DeviceFact{Executor: ids.Node(l.Word(1)), Node: ids.Node(l.Word(2)),
 				Device: l.Word(3), OK: !l.Has("failed"), Detail: l.Args["detail"], Age: l.Dur("age", 0), Wait: l.Dur("wait", 0),
@@ -85,14 +85,14 @@ func parseFacts(s state.State, text string) (plan.Facts, error) {
 			f.Lapses = slices.DeleteFunc(f.Lapses, func(x plan.LapseFact) bool { return string(x.Group) == l.Word(1) })
 			f.Lapses = append(f.Lapses, plan.LapseFact{Group: ids.Group(l.Word(1)), Age: l.Dur("age", 0)})
 		case "reach":
-			f.Reach = append(f.Reach, plan.ReachFact{Node: ids.Node(l.Word(1)), Reached: names(l.Args["has"]), Missing: names(l.Args["misses"]), Up: names(l.Args["up"]),
-				Down: names(l.Args["down"]), Heard: names(l.Args["heard"]), Unheard: names(l.Args["unheard"]), Passing: l.Dur("passing", time.Minute), Err: l.Args["err"], Since: l.Dur("since", time.Minute), Pending: l.Has("pending"),
-				Off: names(l.Args["off"]), Absent: names(l.Args["absent"]), NICs: names(l.Args["nics"])})
+			f.Reach = append(f.Reach, plan.ReachFact{Node: ids.Node(l.Word(1)), Reached: splitList(l.Args["has"]), Missing: splitList(l.Args["misses"]), Up: splitList(l.Args["up"]),
+				Down: splitList(l.Args["down"]), Heard: splitList(l.Args["heard"]), Unheard: splitList(l.Args["unheard"]), Passing: l.Dur("passing", time.Minute), Err: l.Args["err"], Since: l.Dur("since", time.Minute), Pending: l.Has("pending"),
+				Off: splitList(l.Args["off"]), Absent: splitList(l.Args["absent"]), NICs: splitList(l.Args["nics"])})
 		case "vote":
 			by := ids.Node(l.Args["claim"])
 			f.Vote = &vote.Standing{Vote: vote.Vote{Epoch: 1, Place: vote.Place(l.Word(1))}, Read: true, Holder: by,
 				Note: vote.Note{Offered: !l.Has("emptied"), Claim: vote.Claim{By: by, Entry: s.Index}}}
-			for _, n := range names(l.Args["fails"]) {
+			for _, n := range splitList(l.Args["fails"]) {
 				f.Vote.Obstacles = append(f.Vote.Obstacles, vote.Obstacle{Node: ids.Node(n), Place: f.Vote.Place, Why: "no answer"})
 			}
 			f.Vote.Overruled = ids.Node(l.Args["overruled"])
@@ -102,7 +102,7 @@ func parseFacts(s state.State, text string) (plan.Facts, error) {
 			f.Cannot = append(f.Cannot, plan.StartBlocker{Group: ids.Group(l.Word(1)), Node: ids.Node(l.Word(2)), Resource: ids.Resource(l.Word(3)), Why: "it is not there"})
 		case "inspected":
 			f.Inspection = &plan.Inspection{Revision: l.Uint("revision", s.Revision)}
-			for _, n := range names(l.Args["passed"]) {
+			for _, n := range splitList(l.Args["passed"]) {
 				node := s.Node(ids.Node(n)).Up
 				node.Gen = l.Uint("gen", node.Gen)
 				f.Inspection.Passed = append(f.Inspection.Passed, plan.PassedCheck{Group: ids.Group(l.Word(1)), Node: node})
@@ -121,7 +121,7 @@ func parseFacts(s state.State, text string) (plan.Facts, error) {
 	return f, nil
 }
 
-func nodeFact(f *plan.Facts, l scenario.Line) {
+func parseNodeFact(f *plan.Facts, l scenario.Line) {
 	i := slices.IndexFunc(f.Nodes, func(n plan.NodeFact) bool { return string(n.Name) == l.Word(1) })
 	if i < 0 {
 		f.Nodes = append(f.Nodes, plan.NodeFact{Name: ids.Node(l.Word(1)), TickAge: -1})
@@ -157,7 +157,7 @@ func nodeFact(f *plan.Facts, l scenario.Line) {
 	n.Well = l.Dur("well", n.Well)
 }
 
-func fenceFact(s state.State, f *plan.Facts, l scenario.Line) {
+func parseFenceFact(s state.State, f *plan.Facts, l scenario.Line) {
 	for i := range s.Fences {
 		if string(s.Fences[i].Target.Node) != l.Word(1) {
 			continue
@@ -165,23 +165,23 @@ func fenceFact(s state.State, f *plan.Facts, l scenario.Line) {
 		x := &f.Fences[i]
 		x.SinceProof, x.SinceEnd, x.SinceIntent = l.Dur("proof", -1), l.Dur("end", -1), l.Dur("intent", 0)
 		x.SinceTick = l.Dur("tick", 0)
-		for n, age := range names(l.Args["began"]) {
+		for n, age := range splitList(l.Args["began"]) {
 			if d, err := time.ParseDuration(age); err == nil {
 				x.Began = append(x.Began, plan.AttemptFact{N: n + 1, Age: d})
 			}
 		}
-		x.Heard, x.Expired, x.Overdue = ids.Boot(l.Args["heard"]), numbers(l.Args["expired"]), numbers(l.Args["overdue"])
+		x.Heard, x.Expired, x.Overdue = ids.Boot(l.Args["heard"]), parseInts(l.Args["expired"]), parseInts(l.Args["overdue"])
 	}
 }
 
-func names(s string) []string {
+func splitList(s string) []string {
 	if s == "" {
 		return nil
 	}
 	return strings.Split(s, ",")
 }
 
-func numbers(s string) []int {
+func parseInts(s string) []int {
 	var out []int
 	for _, w := range strings.Split(s, ",") {
 		if n, err := strconv.Atoi(w); err == nil {

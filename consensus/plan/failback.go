@@ -33,14 +33,14 @@ func NeedsInspection(g *state.GroupConfig) bool {
 
 // failbackCondition returns the condition for which a failback to the best node is waiting, or an empty string.
 func (p *placement) failbackCondition(owner ids.Node) string {
-	return cmp.Or(p.sight.back(p.best.Node, owner), p.unproven)
+	return cmp.Or(p.connectivity.failbackCondition(p.best.Node, owner), p.failbackPending)
 }
 
-// missingProof returns what must still be shown about the best node before a failback, or an empty string.
-func (p *placement) missingProof(s *state.State, x *Inspection) string {
+// missingFailbackEvidence returns what must still be shown about the best node before a failback, or an empty string.
+func (p *placement) missingFailbackEvidence(s *state.State, x *Inspection) string {
 	switch {
 	case x == nil || !p.conf.Failback:
-	case len(p.sight.nics) > 0 && !p.sight.see[p.best.Node].nics:
+	case len(p.connectivity.nics) > 0 && !p.connectivity.byNode[p.best.Node].carriersKnown:
 		return "that node has reported the state of its network interfaces"
 	case NeedsInspection(p.conf) && (x.Revision != s.Revision || !slices.Contains(x.Passed, PassedCheck{p.conf.Name, p.best})):
 		return "a check has found the group's storage and programs there"

@@ -91,15 +91,15 @@ type Forecast struct {
 	Settled bool
 }
 
-// rounds bounds a forecast: a fence of all devices by all nodes, and a start, take far fewer than the first number. Groups
+// maxRounds bounds a forecast: a fence of all devices by all nodes, and a start, take far fewer than the first number. Groups
 // that stop and start one after the other (`after`) take two each.
-func (w *world) rounds() int { return 200 + 4*len(w.s.Groups) }
+func (w *world) maxRounds() int { return 200 + 4*len(w.s.Groups) }
 
 // Simulate says what would happen from here on if those nodes died now; with none, what the planner still
 // has to do. Neither the state nor the facts are changed.
 func Simulate(s state.State, f Facts, a Assumptions) Forecast {
 	a.Cannot = f.Cannot
-	return inOrders(func() *world { return newWorld(s, f, a) })
+	return simulateAllOrders(func() *world { return newWorld(s, f, a) })
 }
 
 // SimulateEntry says what would happen if an entry were applied now: another configuration, say, of which nodes cannot start
@@ -108,7 +108,7 @@ func SimulateEntry(s state.State, f Facts, e state.Entry, a Assumptions) (Foreca
 	if _, r := state.Apply(s, s.Index+1, e); !r.OK() {
 		return Forecast{}, r
 	}
-	return inOrders(func() *world {
+	return simulateAllOrders(func() *world {
 		w := newWorld(s, f, a)
 		w.s, _ = state.Apply(w.s, s.Index+1, e)
 		w.declareWatchdogs()
@@ -116,51 +116,51 @@ func SimulateEntry(s state.State, f Facts, e state.Entry, a Assumptions) (Foreca
 	}), state.Result{}
 }
 
-// inOrders plays a world. Where several groups have to stop, it is not known which of them has stopped first, and by
+// simulateAllOrders plays a world. Where several groups have to stop, it is not known which of them has stopped first, and by
 // the policies another one may then take the room that became free: what depends on that is told as such.
-func inOrders(begin func() *world) Forecast {
-	w := begin()
-	out := w.play()
+func simulateAllOrders(makeWorld func() *world) Forecast {
+	w := makeWorld()
+	out := w.run()
 	stops := 0
 	for _, x := range out.Steps {
 		if x.Kind == StepStop {
 			stops++
 		}
 	}
-	if stops < 2 || !out.Quorum || !contended(w.s.Config) {
+	if stops < 2 || !out.Quorum || !hasPlacementContention(w.s.Config) {
 		return out
 	}
-	ends := make([][]ids.Node, len(out.Groups))
-	for _, o := range []order{together, firstAlone, lastAlone} {
-		v := begin()
+	finalOwners := make([][]ids.Node, len(out.Groups))
+	for _, o := range []ownerOrder{allAtOnce, firstGroupFirst, lastGroupFirst} {
+		v := makeWorld()
 		v.order = o
-		r := v.play()
+		r := v.run()
 		for i, g := range out.Groups {
-			if n := r.Owners[g.Name]; !slices.Contains(ends[i], n) {
-				ends[i] = append(ends[i], n)
+			if n := r.Owners[g.Name]; !slices.Contains(finalOwners[i], n) {
+				finalOwners[i] = append(finalOwners[i], n)
 			}
 		}
 	}
 	for i, g := range out.Groups {
-		if len(ends[i]) > 1 {
+		if len(finalOwners[i]) > 1 {
 			out.Steps = append(out.Steps, Step{
 				Kind:  StepUnsure,
 				Group: g.Name,
-				Text:  fmt.Sprintf("group %s ends up %s, depending on which group stops first", g.Name, places(ends[i])),
+				Text:  fmt.Sprintf("group %s ends up %s, depending on which group stops first", g.Name, describeLocations(finalOwners[i])),
 			})
 		}
 	}
 	return out
 }
 
-// contended reports whether a group may have to wait for the room that another one has.
-func contended(c state.Config) bool {
+// hasPlacementContention reports whether a group may have to wait for the room that another one has.
+func hasPlacementContention(c state.Config) bool {
 	return slices.ContainsFunc(c.Groups, func(g state.GroupConfig) bool { return len(g.Apart) > 0 }) ||
 		slices.ContainsFunc(c.Nodes, func(n state.NodeConfig) bool { return n.MaxGroups > 0 })
 }
 
-// places lists where a group may end: "on n1 or nowhere".
-func places(list []ids.Node) string {
+// describeLocations lists where a group may end: "on n1 or nowhere".
+func describeLocations(list []ids.Node) string {
 	var out []string
 	for _, n := range list {
 		if n == "" {
@@ -172,35 +172,35 @@ func places(list []ids.Node) string {
 	return strings.Join(out, " or ")
 }
 
-// play lets a world go on until nothing happens any more.
-func (w *world) play() Forecast {
-	w.count()
-	w.look()
+// run lets a world go on until nothing happens any more.
+func (w *world) run() Forecast {
+	w.countQuorum()
+	w.settleConnectivity()
 	if !w.out.Quorum {
-		w.noQuorum()
+		w.recordQuorumLoss()
 	} else {
-		w.lose()
-		w.loseCopies()
-		for range w.rounds() {
+		w.failLostNodes()
+		w.failLostReplicas()
+		for range w.maxRounds() {
 			if w.assume.Goes != nil && !w.assume.Goes() {
 				break
 			}
-			if w.out.Settled = !w.decide() && !w.react(); w.out.Settled {
+			if w.out.Settled = !w.stepPlanner() && !w.stepEnvironment(); w.out.Settled {
 				break
 			}
 		}
-		w.end()
+		w.recordOutcome()
 	}
-	still := w.served()
-	w.out.Owners = still
+	served := w.servedGroups()
+	w.out.Owners = served
 	if !w.out.Quorum {
-		w.out.Owners, still = map[ids.Group]ids.Node{}, nil
+		w.out.Owners, served = map[ids.Group]ids.Node{}, nil
 	}
 	for _, g := range w.s.Groups {
-		if _, was := w.before[g.Name]; !was {
+		if _, was := w.initialOwners[g.Name]; !was {
 			continue
 		}
-		if _, is := still[g.Name]; !is {
+		if _, is := served[g.Name]; !is {
 			w.out.Down = append(w.out.Down, g.Name)
 		}
 	}
@@ -224,19 +224,19 @@ type Survival struct {
 // the newest checks of its fence devices allow. Of the assumptions only Goes counts.
 func PredictSurvival(s state.State, f Facts, a Assumptions) []Survival {
 	var out []Survival
-	f = normal(f)
-	for _, x := range view(s, f) {
-		if !x.here || x.lost || x.condemned() || !x.stores {
+	f = sortFacts(f)
+	for _, x := range assessNodes(s, f) {
+		if !x.present || x.lost || x.isCondemned() || !x.storesLog {
 			continue
 		}
-		out = append(out, survival(s, f, Assumptions{Lost: []ids.Node{x.node.Name}, Proof: ProofChecked, Goes: a.Goes}))
+		out = append(out, simulateNodeLoss(s, f, Assumptions{Lost: []ids.Node{x.node.Name}, Proof: ProofChecked, Goes: a.Goes}))
 	}
 	return out
 }
 
-func survival(s state.State, f Facts, a Assumptions) Survival {
+func simulateNodeLoss(s state.State, f Facts, a Assumptions) Survival {
 	n, w := a.Lost[0], newWorld(s, f, a)
-	w.count()
+	w.countQuorum()
 	if w.out.Quorum && len(s.OwningBoots(n)) == 0 {
 		return Survival{Node: n, OK: true} // it votes, and that is all
 	}
@@ -249,76 +249,76 @@ func survival(s state.State, f Facts, a Assumptions) Survival {
 	}
 	switch {
 	case !r.Quorum:
-		out.Reason = r.noQuorum()
+		out.Reason = r.noQuorumReason()
 	case !out.OK:
 		for i := range r.Groups {
 			if r.Groups[i].Name == r.Down[0] {
-				out.Reason = root(r.Groups, &r.Groups[i]).withoutNode(n)
+				out.Reason = followDependencies(r.Groups, &r.Groups[i]).reasonWithoutNode(n)
 			}
 		}
 	}
 	return out
 }
 
-// withoutNode is the reason of a group that nobody serves, for a reader who knows that a node was assumed to be gone: what
+// reasonWithoutNode is the reason of a group that nobody serves, for a reader who knows that a node was assumed to be gone: what
 // would be said of that node then is not so.
-func (gv *GroupView) withoutNode(n ids.Node) reason.Reason {
+func (gv *GroupView) reasonWithoutNode(n ids.Node) reason.Reason {
 	if gv.Reason.Code != reason.NoCandidate && gv.Reason.Code != reason.WaitsForNewer {
 		return gv.Reason
 	}
 	rest := slices.DeleteFunc(slices.Clone(gv.Nodes), func(x Verdict) bool { return x.Node == n })
-	return reason.New(reason.NoCandidate, "why", whyNobody(rest))
+	return reason.New(reason.NoCandidate, "why", describeExclusions(rest))
 }
 
-// count does the arithmetic of the quorum.
-func (w *world) count() {
+// countQuorum does the arithmetic of the quorum.
+func (w *world) countQuorum() {
 	for _, x := range w.f.Nodes {
 		if !x.Voter {
 			continue
 		}
 		w.out.Voters++
-		if x.Name == w.f.Self || (x.Ever && !x.Silent && x.IsReplicating(timing(w.s))) {
+		if x.Name == w.f.Self || (x.Ever && !x.Silent && x.IsReplicating(timingOf(w.s))) {
 			w.out.Reachable++
-			if !w.lost(x.Name) {
+			if !w.isLost(x.Name) {
 				w.out.Left++
 			}
 		}
 	}
-	w.countVote()
-	w.out.Apart = w.apart()
+	w.countWitnessVote()
+	w.out.Apart = w.blockedVoters()
 	w.out.Left -= len(w.out.Apart)
 	w.out.Needed = w.out.Voters/2 + 1
 	w.out.Quorum = w.out.Left >= w.out.Needed
 }
 
-// apart lists the voters that are left and cannot be part of one majority with all others, each with one of those that does not speak
+// blockedVoters lists the voters that are left and cannot be part of one majority with all others, each with one of those that does not speak
 // with it. Where the leader stays, it holds them together.
-func (w *world) apart() []BlockedPeerFact {
-	if !w.lost(w.f.Self) {
+func (w *world) blockedVoters() []BlockedPeerFact {
+	if !w.isLost(w.f.Self) {
 		return nil
 	}
 	var out []BlockedPeerFact
-	is := func(n ids.Node) bool {
+	isListed := func(n ids.Node) bool {
 		return slices.ContainsFunc(out, func(d BlockedPeerFact) bool { return d.To == n })
 	}
-	votes := func(n ids.Node) bool {
-		return !w.lost(n) && slices.ContainsFunc(w.f.Nodes, func(x NodeFact) bool {
-			return x.Name == n && x.Voter && x.Ever && !x.Silent && x.IsReplicating(timing(w.s))
+	isRemainingVoter := func(n ids.Node) bool {
+		return !w.isLost(n) && slices.ContainsFunc(w.f.Nodes, func(x NodeFact) bool {
+			return x.Name == n && x.Voter && x.Ever && !x.Silent && x.IsReplicating(timingOf(w.s))
 		})
 	}
 	for _, d := range w.f.Deaf {
-		if votes(d.Node) && votes(d.To) && !is(d.Node) && !is(d.To) {
+		if isRemainingVoter(d.Node) && isRemainingVoter(d.To) && !isListed(d.Node) && !isListed(d.To) {
 			out = append(out, d)
 		}
 	}
 	return out
 }
 
-// noQuorum says that too few voters are left, and why, where they are not gone.
-func (f Forecast) noQuorum() reason.Reason {
+// noQuorumReason says that too few voters are left, and why, where they are not gone.
+func (f Forecast) noQuorumReason() reason.Reason {
 	args := []string{"reachable", fmt.Sprint(f.Left), "voters", fmt.Sprint(f.Voters)}
 	if len(f.Apart) > 0 {
-		args = append(args, "apart", f.Apart[0].text(), "remedy", f.Apart[0].action())
+		args = append(args, "apart", f.Apart[0].text(), "remedy", f.Apart[0].remedy())
 	}
 	if f.Third != "" {
 		args = append(args, "third", f.Third)
@@ -326,23 +326,23 @@ func (f Forecast) noQuorum() reason.Reason {
 	return reason.New(reason.NoQuorum, args...)
 }
 
-// noQuorum tells what happens when too few voters are left: owners stop as their leases end, and nobody
+// recordQuorumLoss tells what happens when too few voters are left: owners stop as their leases end, and nobody
 // takes anything over.
-func (w *world) noQuorum() {
+func (w *world) recordQuorumLoss() {
 	for _, n := range w.assume.Lost {
-		w.step(Step{Kind: StepLost, Node: n, Text: fmt.Sprintf("%s fails", n)})
+		w.addStep(Step{Kind: StepLost, Node: n, Text: fmt.Sprintf("%s fails", n)})
 	}
-	why, apart := w.out.noQuorum(), ""
+	why, detail := w.out.noQuorumReason(), ""
 	if text := why.Get("apart"); text != "" {
-		apart = " (" + text + ")"
+		detail = " (" + text + ")"
 	} else if w.out.Third != "" {
-		apart = " (the witness vote is unavailable: " + w.out.Third + ")"
+		detail = " (the witness vote is unavailable: " + w.out.Third + ")"
 	}
-	w.step(Step{
+	w.addStep(Step{
 		Kind:   StepQuorum,
 		Reason: why,
 		Text: fmt.Sprintf("%d of %d voters remain%s, and quorum requires %d: no group is started and no node is fenced until enough nodes return",
-			w.out.Left, w.out.Voters, apart, w.out.Needed),
+			w.out.Left, w.out.Voters, detail, w.out.Needed),
 	})
 	views := Decide(w.s, w.f).Groups
 	for i, g := range w.s.Groups {
@@ -351,8 +351,8 @@ func (w *world) noQuorum() {
 			continue
 		}
 		v := GroupView{Name: g.Name, State: "held", Reason: why}
-		if w.lost(g.Owner.Node) || !w.owns(&g) {
-			w.step(Step{
+		if w.isLost(g.Owner.Node) || !w.isOwnerCurrent(&g) {
+			w.addStep(Step{
 				Kind:   StepHeld,
 				Group:  g.Name,
 				Node:   g.Owner.Node,
@@ -361,12 +361,12 @@ func (w *world) noQuorum() {
 			})
 		} else {
 			v.State = "stopped"
-			w.step(Step{
+			w.addStep(Step{
 				Kind:   StepStop,
 				Group:  g.Name,
 				Node:   g.Owner.Node,
 				Reason: reason.New(reason.LeaseLost, "node", string(g.Owner.Node)),
-				Text:   fmt.Sprintf("%s stops group %s within its lease of %v, because it cannot renew the lease", g.Owner.Node, g.Name, timing(w.s).Lease),
+				Text:   fmt.Sprintf("%s stops group %s within its lease of %v, because it cannot renew the lease", g.Owner.Node, g.Name, timingOf(w.s).Lease),
 			})
 		}
 		w.out.Groups = append(w.out.Groups, v)
@@ -374,17 +374,17 @@ func (w *world) noQuorum() {
 	w.out.Settled = true
 }
 
-// lose takes the nodes away: silent everywhere, for as long as it takes to be called lost.
-func (w *world) lose() {
-	t := timing(w.s)
-	agrees := w.heir("") != w.f.Self || w.heir(w.f.Self) != "" || w.f.Vote.Counts()
+// failLostNodes takes the nodes away: silent everywhere, for as long as it takes to be called lost.
+func (w *world) failLostNodes() {
+	t := timingOf(w.s)
+	silenceConfirmed := w.pickVoter("") != w.f.Self || w.pickVoter(w.f.Self) != "" || w.f.Vote.Counts()
 	for _, n := range w.assume.Lost {
 		owns := w.s.OwningBoots(n)
 		text := fmt.Sprintf("%s fails; it has no groups, so it is not fenced", n)
 		if len(owns) > 0 {
 			text = fmt.Sprintf("%s fails while it is the active node of %s", n, joinGroups(w.s.OwnedGroups(n, owns[0].Boot)))
 		}
-		w.step(Step{Kind: StepLost, Node: n, Text: text})
+		w.addStep(Step{Kind: StepLost, Node: n, Text: text})
 		i := slices.IndexFunc(w.f.Nodes, func(x NodeFact) bool { return x.Name == n })
 		if i < 0 {
 			continue
@@ -397,19 +397,19 @@ func (w *world) lose() {
 			}
 		}
 		x.Silent = true
-		x.Agreed = agrees
+		x.Agreed = silenceConfirmed
 		x.Others = false
 		x.Refused = false
 		x.Answers = false
 		x.Age, x.TickAge = max(x.Age, t.Dead), max(x.TickAge, t.Dead)
-		if !agrees { // then only its lease tells
+		if !silenceConfirmed { // then only its lease tells
 			x.TickAge, w.f.Settled = max(x.TickAge, t.LostTimeout()), max(w.f.Settled, t.LostTimeout())
 		}
 	}
-	if w.lost(w.f.Self) {
+	if w.isLost(w.f.Self) {
 		old := w.f.Self
-		w.f.Self, w.f.Boot = w.heir(""), ""
-		w.step(Step{
+		w.f.Self, w.f.Boot = w.pickVoter(""), ""
+		w.addStep(Step{
 			Kind: StepElect,
 			Node: w.f.Self,
 			Text: fmt.Sprintf("%s was the leader: the remaining nodes elect a new one, assumed here to be %s", old, w.f.Self),
@@ -417,21 +417,21 @@ func (w *world) lose() {
 	}
 }
 
-// heir is a voter that is left and is not that one, the present leader first; "" for none.
-func (w *world) heir(but ids.Node) ids.Node {
-	if w.f.Self != but && !w.lost(w.f.Self) {
+// pickVoter is a voter that is left and is not that one, the present leader first; "" for none.
+func (w *world) pickVoter(except ids.Node) ids.Node {
+	if w.f.Self != except && !w.isLost(w.f.Self) {
 		return w.f.Self
 	}
 	for _, x := range w.f.Nodes {
-		if x.Voter && x.Name != but && x.Ever && !x.Silent && x.IsReplicating(timing(w.s)) && !w.lost(x.Name) {
+		if x.Voter && x.Name != except && x.Ever && !x.Silent && x.IsReplicating(timingOf(w.s)) && !w.isLost(x.Name) {
 			return x.Name
 		}
 	}
 	return ""
 }
 
-// end tells how everything stands at the end.
-func (w *world) end() {
+// recordOutcome tells how everything stands at the end.
+func (w *world) recordOutcome() {
 	p := Decide(w.s, w.f)
 	w.out.Groups, w.out.Nodes, w.out.State = p.Groups, p.Nodes, w.s
 	for _, g := range p.Groups {
@@ -440,7 +440,7 @@ func (w *world) end() {
 			if g.Reason.Code == reason.WaitsForNewer {
 				text += fmt.Sprintf("; continuing with the data on %s would lose %s", g.Reason.Get("node"), g.Reason.Get("cost"))
 			}
-			w.step(Step{
+			w.addStep(Step{
 				Kind:   StepHeld,
 				Group:  g.Name,
 				Node:   w.s.Group(g.Name).Owner.Node,

@@ -8,22 +8,22 @@ import (
 	"github.com/picket-ha/picket/consensus/state"
 )
 
-// owner lets a living owner do what it was told of a group.
-func (w *world) owner(g state.Group) bool {
+// stepOwner lets a living owner do what it was told of a group.
+func (w *world) stepOwner(g state.Group) bool {
 	n := g.Owner.Node
 	switch {
-	case g.Epoch == 0 || !w.alive(n) || !w.owns(&g):
+	case g.Epoch == 0 || !w.isAlive(n) || !w.isOwnerCurrent(&g):
 		return false
 	case w.s.IsUnmanaged(&g) && g.Phase != state.PhaseRevoked:
-		w.later(g)
+		w.recordDeferredUpdate(g)
 		return false
 	}
-	runs := w.runs[g.Name]
+	runs := w.running[g.Name]
 	switch g.Phase {
 	case state.PhaseGranted:
-		w.runs[g.Name] = g.Held
-		if c := w.cannot(g, g.Held); c != nil {
-			return w.apply(state.StartFailed{
+		w.running[g.Name] = g.Held
+		if c := w.findStartBlocker(g, g.Held); c != nil {
+			return w.applyAndRecord(state.StartFailed{
 				Group:    g.Name,
 				Inc:      g.Owner,
 				Epoch:    g.Epoch,
@@ -37,7 +37,7 @@ func (w *world) owner(g state.Group) bool {
 				Text:  fmt.Sprintf("%s cannot start group %s and is skipped: %s", n, g.Name, c.Why),
 			})
 		}
-		return w.apply(
+		return w.applyAndRecord(
 			state.Started{Group: g.Name, Inc: g.Owner, Epoch: g.Epoch},
 			Step{
 				Kind:  StepStart,
@@ -47,53 +47,53 @@ func (w *world) owner(g state.Group) bool {
 			},
 		)
 	case state.PhaseStarted:
-		return w.inPlace(g)
+		return w.updateInPlace(g)
 	case state.PhaseRevoked:
-		return w.apply(
+		return w.applyAndRecord(
 			state.Released{Group: g.Name, Inc: g.Owner, Epoch: g.Epoch, Why: g.Why},
 			Step{
 				Kind:  StepStop,
 				Node:  n,
 				Group: g.Name,
-				Text:  fmt.Sprintf("%s stops group %s and releases it: %s", n, g.Name, state.JoinResources(backward(runs))),
+				Text:  fmt.Sprintf("%s stops group %s and releases it: %s", n, g.Name, state.JoinResources(inStopOrder(runs))),
 			},
 		)
 	}
 	return false
 }
 
-// owns reports whether the boot that owns a group is the one that its node runs, and not condemned.
-func (w *world) owns(g *state.Group) bool {
+// isOwnerCurrent reports whether the boot that owns a group is the one that its node runs, and not condemned.
+func (w *world) isOwnerCurrent(g *state.Group) bool {
 	n := w.s.Node(g.Owner.Node)
 	return n != nil && n.Up.Boot == g.Owner.Boot && !w.s.IsMarkedForFencing(g.Owner.Node, g.Owner.Boot)
 }
 
-// inPlace lets the owner of a running group stop and start what a new configuration changed of it (state.Group.HeldAt).
-func (w *world) inPlace(g state.Group) bool {
-	does, fresh := turns(w.runs[g.Name], g), state.ResourcesToStop(g.Held, w.runs[g.Name])
-	w.runs[g.Name] = g.Held
-	if does != "" {
-		w.step(Step{
+// updateInPlace lets the owner of a running group stop and start what a new configuration changed of it (state.Group.HeldAt).
+func (w *world) updateInPlace(g state.Group) bool {
+	changes, added := describeResourceChanges(w.running[g.Name], g), state.ResourcesToStop(g.Held, w.running[g.Name])
+	w.running[g.Name] = g.Held
+	if changes != "" {
+		w.addStep(Step{
 			Kind:  StepChange,
 			Node:  g.Owner.Node,
 			Group: g.Name,
-			Text:  fmt.Sprintf("%s updates group %s while it keeps running: it %s", g.Owner.Node, g.Name, does),
+			Text:  fmt.Sprintf("%s updates group %s while it keeps running: it %s", g.Owner.Node, g.Name, changes),
 		})
 	}
-	if c := w.cannot(g, fresh); c != nil {
-		w.step(Step{
+	if c := w.findStartBlocker(g, added); c != nil {
+		w.addStep(Step{
 			Kind:  StepFail,
 			Node:  g.Owner.Node,
 			Group: g.Name,
 			Text:  fmt.Sprintf("%s cannot start %s; the rest of group %s keeps running: %s", c.Node, c.Resource, g.Name, c.Why),
 		})
 	}
-	settled := len(g.Dropped) > 0 && w.enter(state.Settled{Group: g.Name, Inc: g.Owner, Epoch: g.Epoch, At: g.HeldAt})
-	return settled || does != ""
+	settled := len(g.Dropped) > 0 && w.tryApply(state.Settled{Group: g.Name, Inc: g.Owner, Epoch: g.Epoch, At: g.HeldAt})
+	return settled || changes != ""
 }
 
-// cannot is the first of some resources that the owner of a group cannot start, or nil.
-func (w *world) cannot(g state.Group, list []state.ResourceConfig) *StartBlocker {
+// findStartBlocker is the first of some resources that the owner of a group cannot start, or nil.
+func (w *world) findStartBlocker(g state.Group, list []state.ResourceConfig) *StartBlocker {
 	for _, r := range list {
 		for i, c := range w.assume.Cannot {
 			if c.Group == g.Name && c.Node == g.Owner.Node && c.Resource == r.ID {
@@ -104,49 +104,49 @@ func (w *world) cannot(g state.Group, list []state.ResourceConfig) *StartBlocker
 	return nil
 }
 
-// later tells once what is not changed as long as nobody is to touch the group.
-func (w *world) later(g state.Group) {
-	does := turns(w.runs[g.Name], g)
-	if does == "" || w.putOff[g.Name] == g.HeldAt {
+// recordDeferredUpdate tells once what is not changed as long as nobody is to touch the group.
+func (w *world) recordDeferredUpdate(g state.Group) {
+	changes := describeResourceChanges(w.running[g.Name], g)
+	if changes == "" || w.deferredAt[g.Name] == g.HeldAt {
 		return
 	}
-	w.putOff[g.Name] = g.HeldAt
-	w.step(Step{
+	w.deferredAt[g.Name] = g.HeldAt
+	w.addStep(Step{
 		Kind:   StepLater,
 		Node:   g.Owner.Node,
 		Group:  g.Name,
-		Reason: untouched(w.s, w.f, &g),
+		Reason: suspensionReason(w.s, w.f, &g),
 		Text: fmt.Sprintf("group %s is not changed while it is unmanaged or its node is in maintenance mode; afterward, %s %s", g.Name,
-			g.Owner.Node, does),
+			g.Owner.Node, changes),
 	})
 }
 
-// turns says what an owner stops and starts to turn what runs into what the group holds now; "" for nothing.
-func turns(runs []state.ResourceConfig, g state.Group) string {
-	again := state.ResourcesToRestart(runs, g.Held, g.HeldParallel)
-	var does []string
+// describeResourceChanges says what an owner stops and starts to turn what runs into what the group holds now; "" for nothing.
+func describeResourceChanges(runs []state.ResourceConfig, g state.Group) string {
+	restarted := state.ResourcesToRestart(runs, g.Held, g.HeldParallel)
+	var actions []string
 	for _, x := range []struct {
 		verb string
 		list []state.ResourceConfig
-	}{{"stops", append(state.ResourcesToStop(runs, g.Held), again...)}, {"starts", append(state.ResourcesToStop(g.Held, runs), again...)}} {
+	}{{"stops", append(state.ResourcesToStop(runs, g.Held), restarted...)}, {"starts", append(state.ResourcesToStop(g.Held, runs), restarted...)}} {
 		if len(x.list) > 0 {
-			does = append(does, x.verb+" "+state.JoinResources(x.list))
+			actions = append(actions, x.verb+" "+state.JoinResources(x.list))
 		}
 	}
-	return strings.Join(does, " and ")
+	return strings.Join(actions, " and ")
 }
 
-// backward are resources in the order in which they are stopped.
-func backward(list []state.ResourceConfig) []state.ResourceConfig {
+// inStopOrder are resources in the order in which they are stopped.
+func inStopOrder(list []state.ResourceConfig) []state.ResourceConfig {
 	out := slices.Clone(list)
 	slices.Reverse(out)
 	return out
 }
 
-func (w *world) apply(cmd state.Command, s Step) bool {
-	if !w.enter(cmd) {
+func (w *world) applyAndRecord(cmd state.Command, s Step) bool {
+	if !w.tryApply(cmd) {
 		return false
 	}
-	w.step(s)
+	w.addStep(s)
 	return true
 }

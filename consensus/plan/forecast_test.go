@@ -16,8 +16,8 @@ import (
 	"github.com/picket-ha/picket/consensus/state"
 )
 
-// forecast answers the verbs simulate, promise and troubles of a story.
-func forecast(t *testing.T, d *datadriven.TestData, s state.State, f plan.Facts) string {
+// runForecastCommand answers the verbs simulate, promise and troubles of a story.
+func runForecastCommand(t *testing.T, d *datadriven.TestData, s state.State, f plan.Facts) string {
 	if d.Cmd == "troubles" {
 		var b strings.Builder
 		for _, x := range plan.Troubles(s, f, plan.Decide(s, f), plan.PredictSurvival(s, f, plan.Assumptions{})) {
@@ -43,12 +43,12 @@ func forecast(t *testing.T, d *datadriven.TestData, s state.State, f plan.Facts)
 		}
 		return b.String()
 	}
-	var lose []string
+	var survivals []string
 	proof := string(plan.ProofChecked)
-	d.MaybeScanArgs(t, "lose", &lose)
+	d.MaybeScanArgs(t, "lose", &survivals)
 	d.MaybeScanArgs(t, "proof", &proof)
 	a := plan.Assumptions{Proof: plan.ProofAssumption(proof)}
-	for _, n := range lose {
+	for _, n := range survivals {
 		a.Lost = append(a.Lost, ids.Node(n))
 	}
 	was := s.Digest()
@@ -78,15 +78,15 @@ func renderForecast(r plan.Forecast) string {
 	return b.String()
 }
 
-// TestForecastAnything: on any state and facts a forecast settles, changes nothing, gives reasons that are in
+// TestForecastProperties: on any state and facts a forecast settles, changes nothing, gives reasons that are in
 // the catalogue, keeps every invariant of ownership, and says the same twice.
-func TestForecastAnything(t *testing.T) {
+func TestForecastProperties(t *testing.T) {
 	kinds := map[string]int{}
 	check := func(t *rapid.T) {
 		s := randomState(t)
 		var text strings.Builder
 		for range rapid.IntRange(0, 8).Draw(t, "facts") {
-			text.WriteString(fill(t, rapid.SampledFrom(facts).Draw(t, "fact")) + "\n")
+			text.WriteString(fillTemplate(t, rapid.SampledFrom(factTemplates).Draw(t, "fact")) + "\n")
 		}
 		f, err := parseFacts(s, text.String())
 		if err != nil {
@@ -133,7 +133,7 @@ func TestForecastAnything(t *testing.T) {
 			t.Fatal("served without a quorum")
 		}
 	}
-	until(t, check, kinds, plan.StepLost, plan.StepElect, plan.StepQuorum, plan.StepCondemn, plan.StepPower,
+	checkUntilCovered(t, check, kinds, plan.StepLost, plan.StepElect, plan.StepQuorum, plan.StepCondemn, plan.StepPower,
 		plan.StepProof, plan.StepPowerOn, plan.StepRevoke, plan.StepStop, plan.StepGrant, plan.StepStart, plan.StepHeld)
 }
 
@@ -146,8 +146,8 @@ func slicesHas(list []ids.Node, n ids.Node) bool {
 	return false
 }
 
-// large is a cluster of three nodes with that many groups, each owned and running, all devices checked.
-func large(tb testing.TB, groups int) (state.State, plan.Facts) {
+// healthyCluster is a cluster of three nodes with that many groups, each owned and running, all devices checked.
+func healthyCluster(tb testing.TB, groups int) (state.State, plan.Facts) {
 	var s state.State
 	apply := func(cmd state.Command) {
 		var r state.Result
@@ -193,9 +193,9 @@ func large(tb testing.TB, groups int) (state.State, plan.Facts) {
 	return s, f
 }
 
-// BenchmarkPromise is the cost of the promise line of a cluster of 3 nodes and 200 groups, uncached.
-func BenchmarkPromise(b *testing.B) {
-	s, f := large(b, 200)
+// BenchmarkPredictSurvival is the cost of the promise line of a cluster of 3 nodes and 200 groups, uncached.
+func BenchmarkPredictSurvival(b *testing.B) {
+	s, f := healthyCluster(b, 200)
 	for _, x := range plan.PredictSurvival(s, f, plan.Assumptions{}) {
 		if !x.OK {
 			b.Fatalf("%+v", x)

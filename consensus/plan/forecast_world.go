@@ -18,45 +18,45 @@ type world struct {
 	f      Facts
 	assume Assumptions
 	out    Forecast
-	// tries are the power attempts that a fence may still begin before it is given up.
-	tries map[uint64]int
-	// before are the groups that were served when it began.
-	before map[ids.Group]ids.Node
-	// runs are the resources of each group that run, as far as owners were told, and put off is for which configuration it
+	// attemptLimits are the power attempts that a fence may still begin before it is given up.
+	attemptLimits map[uint64]int
+	// initialOwners are the groups that were served when it began.
+	initialOwners map[ids.Group]ids.Node
+	// running are the resources of each group that run, as far as owners were told, and put off is for which configuration it
 	// was told that they stay so.
-	runs   map[ids.Group][]state.ResourceConfig
-	putOff map[ids.Group]uint64
-	order  order
+	running    map[ids.Group][]state.ResourceConfig
+	deferredAt map[ids.Group]uint64
+	order      ownerOrder
 }
 
-// order is how the owners of several groups come to an end with what they were told.
-type order int
+// ownerOrder is how the owners of several groups come to an end with what they were told.
+type ownerOrder int
 
 const (
-	together order = iota
-	firstAlone
-	lastAlone
+	allAtOnce ownerOrder = iota
+	firstGroupFirst
+	lastGroupFirst
 )
 
 func newWorld(s state.State, f Facts, a Assumptions) *world {
-	f = normal(f).AtSteadyState(s) // both make copies: these are changed
-	f.Revokes = nil                // whoever is told to stop does so
-	f.Lapses = nil                 // set by expire, once the fence devices have had their turn
+	f = sortFacts(f).AtSteadyState(s) // both make copies: these are changed
+	f.Revokes = nil                   // whoever is told to stop does so
+	f.Lapses = nil                    // set by expire, once the fence devices have had their turn
 	s.Groups = slices.Clone(s.Groups)
 	for i := range s.Groups {
 		s.Groups[i].Left = nil // a node that it had to leave has been well for long enough
 	}
 	w := &world{
-		s:      s,
-		f:      f,
-		assume: a,
-		tries:  map[uint64]int{},
-		runs:   map[ids.Group][]state.ResourceConfig{},
-		putOff: map[ids.Group]uint64{},
+		s:             s,
+		f:             f,
+		assume:        a,
+		attemptLimits: map[uint64]int{},
+		running:       map[ids.Group][]state.ResourceConfig{},
+		deferredAt:    map[ids.Group]uint64{},
 	}
-	w.before = w.served()
+	w.initialOwners = w.servedGroups()
 	for _, g := range s.Groups {
-		w.runs[g.Name] = g.Held
+		w.running[g.Name] = g.Held
 	}
 	for i := range w.f.Fences { // what is only a matter of waiting has been waited for
 		x := &w.f.Fences[i]
@@ -92,10 +92,10 @@ func (w *world) declareWatchdogs() {
 	}
 }
 
-// look lets what the nodes see of their clients' network last. Who dies sees nothing, and who has not said anything yet
+// settleConnectivity lets what the nodes see of their clients' network last. Who dies sees nothing, and who has not said anything yet
 // is not waited for.
-func (w *world) look() {
-	w.f.Reach = slices.DeleteFunc(w.f.Reach, func(r ReachFact) bool { return r.Pending || w.lost(r.Node) })
+func (w *world) settleConnectivity() {
+	w.f.Reach = slices.DeleteFunc(w.f.Reach, func(r ReachFact) bool { return r.Pending || w.isLost(r.Node) })
 	w.f.Ahead = nil
 	if x := w.f.Inspection; x != nil && x.Revision != w.s.Revision {
 		w.f.Inspection = nil // A new configuration will be inspected at once, and Assume.Cannot lists what will fail.
@@ -110,57 +110,57 @@ func (w *world) look() {
 	}
 }
 
-func (w *world) step(s Step) { w.out.Steps = append(w.out.Steps, s) }
+func (w *world) addStep(s Step) { w.out.Steps = append(w.out.Steps, s) }
 
-func (w *world) lost(n ids.Node) bool { return slices.Contains(w.assume.Lost, n) }
+func (w *world) isLost(n ids.Node) bool { return slices.Contains(w.assume.Lost, n) }
 
-// alive reports whether a node is heard and still there.
-func (w *world) alive(n ids.Node) bool {
-	if w.lost(n) {
+// isAlive reports whether a node is heard and still there.
+func (w *world) isAlive(n ids.Node) bool {
+	if w.isLost(n) {
 		return false
 	}
 	x, ok := w.f.node(n)
 	return n == w.f.Self || (ok && x.Ever && !x.Silent)
 }
 
-// served are the groups that a living, uncondemned owner runs or is starting.
-func (w *world) served() map[ids.Group]ids.Node {
+// servedGroups are the groups that a living, uncondemned owner runs or is starting.
+func (w *world) servedGroups() map[ids.Group]ids.Node {
 	out := map[ids.Group]ids.Node{}
 	for i := range w.s.Groups {
 		g := &w.s.Groups[i]
-		if (g.Phase == state.PhaseStarted || g.Phase == state.PhaseGranted) && !w.s.IsMarkedForFencing(g.Owner.Node, g.Owner.Boot) && w.heard(g.Owner.Node) {
+		if (g.Phase == state.PhaseStarted || g.Phase == state.PhaseGranted) && !w.s.IsMarkedForFencing(g.Owner.Node, g.Owner.Boot) && w.isHeard(g.Owner.Node) {
 			out[g.Name] = g.Owner.Node
 		}
 	}
 	return out
 }
 
-// heard reports whether the facts, as they are now, have the node speak.
-func (w *world) heard(n ids.Node) bool {
+// isHeard reports whether the facts, as they are now, have the node speak.
+func (w *world) isHeard(n ids.Node) bool {
 	x, ok := w.f.node(n)
 	return n == w.f.Self || (ok && x.Ever && !x.Silent)
 }
 
-// decide lets the planner decide and the state machine apply. It reports whether anything happened.
-func (w *world) decide() bool {
-	did := false
-	p, _, _ := act(w.s, normal(w.f))
+// stepPlanner lets the planner decide and the state machine apply. It reports whether anything happened.
+func (w *world) stepPlanner() bool {
+	progressed := false
+	p, _, _ := decideOps(w.s, sortFacts(w.f))
 	for _, op := range p.Ops {
-		if b, ok := op.Cmd.(state.FenceBegin); ok && b.Op == fencing.OpOff && w.given(b.Fence) {
+		if b, ok := op.Cmd.(state.FenceBegin); ok && b.Op == fencing.OpOff && w.attemptsExhausted(b.Fence) {
 			continue
 		}
 		before := w.s
-		if !w.enter(op.Cmd) {
+		if !w.tryApply(op.Cmd) {
 			continue // decided together with something that came first
 		}
-		did = true
-		w.tell(before, op.Cmd)
+		progressed = true
+		w.recordStep(before, op.Cmd)
 	}
-	return did
+	return progressed
 }
 
-// enter has the state machine apply an entry.
-func (w *world) enter(cmd state.Command) bool {
+// tryApply has the state machine apply an entry.
+func (w *world) tryApply(cmd state.Command) bool {
 	next, r := state.Apply(w.s, w.s.Index+1, state.Entry{Cmd: cmd})
 	if r.OK() {
 		w.s = next
@@ -168,29 +168,29 @@ func (w *world) enter(cmd state.Command) bool {
 	return r.OK()
 }
 
-// given reports whether every device was tried by every node that could: one more round tells nothing.
-func (w *world) given(fence uint64) bool {
+// attemptsExhausted reports whether every device was tried by every node that could: one more round tells nothing.
+func (w *world) attemptsExhausted(fence uint64) bool {
 	fe := w.s.Fence(fence)
-	if _, ok := w.tries[fence]; !ok {
-		w.tries[fence] = fe.Begun
+	if _, ok := w.attemptLimits[fence]; !ok {
+		w.attemptLimits[fence] = fe.Begun
 		for _, x := range w.f.Nodes {
 			for _, dev := range fe.Devices {
-				d := w.f.device(x.Name, fe.Target.Node, dev.ID)
-				if x.Voter && x.Name != fe.Target.Node && w.alive(x.Name) && (d == nil || d.Wait == 0) {
-					w.tries[fence]++
+				d := w.f.deviceCheck(x.Name, fe.Target.Node, dev.ID)
+				if x.Voter && x.Name != fe.Target.Node && w.isAlive(x.Name) && (d == nil || d.Wait == 0) {
+					w.attemptLimits[fence]++
 				}
 			}
 		}
 	}
-	return fe.Begun >= w.tries[fence]
+	return fe.Begun >= w.attemptLimits[fence]
 }
 
-// tell writes the step of one command, and what the leader would know of it.
-func (w *world) tell(before state.State, cmd state.Command) {
+// recordStep writes the step of one command, and what the leader would know of it.
+func (w *world) recordStep(before state.State, cmd state.Command) {
 	switch c := cmd.(type) {
 	case state.FenceIntent:
 		w.f.Fences = append(w.f.Fences, FenceFact{ID: w.s.Index, SinceProof: -1, SinceEnd: -1, SinceIntent: maxAge})
-		w.step(Step{
+		w.addStep(Step{
 			Kind:   StepCondemn,
 			Node:   c.Target.Node,
 			Reason: c.Reason,
@@ -199,10 +199,10 @@ func (w *world) tell(before state.State, cmd state.Command) {
 	case state.FenceConfirm:
 		fe := w.s.Fence(c.Fence)
 		r := state.ConfirmationReason(fe)
-		w.step(Step{Kind: StepProof, Node: fe.Target.Node, Reason: r, Text: fmt.Sprintf("%s is confirmed down: %s", fe.Target.Node, r.Text())})
+		w.addStep(Step{Kind: StepProof, Node: fe.Target.Node, Reason: r, Text: fmt.Sprintf("%s is confirmed down: %s", fe.Target.Node, r.Text())})
 	case state.Lapse:
 		owner := before.Group(c.Group).Owner.Node
-		w.step(Step{
+		w.addStep(Step{
 			Kind:   StepRevoke,
 			Node:   owner,
 			Group:  c.Group,
@@ -216,10 +216,10 @@ func (w *world) tell(before state.State, cmd state.Command) {
 		} else {
 			step.Text = fmt.Sprintf("group %s, which was removed, can no longer be active on %s", c.Group, step.Node)
 		}
-		w.step(step)
+		w.addStep(step)
 	case state.Revoke:
 		owner := before.Group(c.Group).Owner.Node
-		w.step(Step{
+		w.addStep(Step{
 			Kind:   StepRevoke,
 			Node:   owner,
 			Group:  c.Group,
@@ -227,8 +227,8 @@ func (w *world) tell(before state.State, cmd state.Command) {
 			Text:   fmt.Sprintf("%s is asked to stop group %s: %s", owner, c.Group, c.Why.Text()),
 		})
 	case state.Grant:
-		w.renews(c.To.Node)
-		w.step(Step{
+		w.renewLease(c.To.Node)
+		w.addStep(Step{
 			Kind:   StepGrant,
 			Node:   c.To.Node,
 			Group:  c.Group,
@@ -238,38 +238,38 @@ func (w *world) tell(before state.State, cmd state.Command) {
 	}
 }
 
-// renews says that a node holds its lease from now on: a leader counts the age of its ticks from the grant, and what
+// renewLease says that a node holds its lease from now on: a leader counts the age of its ticks from the grant, and what
 // it knew of one that owned nothing says nothing.
-func (w *world) renews(n ids.Node) {
+func (w *world) renewLease(n ids.Node) {
 	if i := slices.IndexFunc(w.f.Nodes, func(x NodeFact) bool { return x.Name == n }); i >= 0 {
 		w.f.Nodes[i].TickAge = 0
 	}
 }
 
-// react lets living nodes and fence devices do what they were told, and waits end. It reports whether
+// stepEnvironment lets living nodes and fence devices do what they were told, and waits end. It reports whether
 // anything happened.
-func (w *world) react() bool {
-	did := false
+func (w *world) stepEnvironment() bool {
+	progressed := false
 	for i := range w.s.Fences {
-		did = w.power(w.s.Fences[i].ID) || did
+		progressed = w.stepFence(w.s.Fences[i].ID) || progressed
 	}
-	did = did || w.expire()
-	did = w.tend() || did
+	progressed = progressed || w.finishLapseWaits()
+	progressed = w.reportReplicas() || progressed
 	groups := slices.Clone(w.s.Groups)
-	if w.order == lastAlone {
+	if w.order == lastGroupFirst {
 		slices.Reverse(groups)
 	}
 	for _, g := range groups {
-		if did = w.owner(*w.s.Group(g.Name)) || did; did && w.order != together {
+		if progressed = w.stepOwner(*w.s.Group(g.Name)) || progressed; progressed && w.order != allAtOnce {
 			return true
 		}
 	}
-	return did
+	return progressed
 }
 
-// power ends the attempts of one fence that are under way.
-func (w *world) power(id uint64) bool {
-	did := false
+// stepFence ends the attempts of one fence that are under way.
+func (w *world) stepFence(id uint64) bool {
+	progressed := false
 	i := slices.IndexFunc(w.f.Fences, func(x FenceFact) bool { return x.ID == id })
 	if i < 0 {
 		w.f.Fences = append(w.f.Fences, FenceFact{ID: id, SinceProof: -1, SinceEnd: -1, SinceIntent: maxAge})
@@ -278,35 +278,35 @@ func (w *world) power(id uint64) bool {
 	x := &w.f.Fences[i]
 	for _, a := range slices.Clone(w.s.Fence(id).Attempts) {
 		switch {
-		case a.End == 0 && w.alive(a.Executor):
-			did = w.used(x, a) || did
+		case a.End == 0 && w.isAlive(a.Executor):
+			progressed = w.finishAttempt(x, a) || progressed
 		case w.s.Unsettled(a) && !slices.Contains(x.Expired, a.N):
 			// Its executor is gone, or its command may still strike: the life of the BMC's session ends.
-			x.Expired, x.Overdue, did = append(x.Expired, a.N), append(x.Overdue, a.N), true
+			x.Expired, x.Overdue, progressed = append(x.Expired, a.N), append(x.Overdue, a.N), true
 		}
 	}
-	if fe := w.s.Fence(id); fe.Open() && fe.Bound > 0 && x.SinceTick < fe.Bound && w.given(id) && !slices.ContainsFunc(fe.Attempts, func(a state.Attempt) bool { return a.End == 0 }) {
-		x.SinceTick, did = fe.Bound, true
+	if fe := w.s.Fence(id); fe.Open() && fe.Bound > 0 && x.SinceTick < fe.Bound && w.attemptsExhausted(id) && !slices.ContainsFunc(fe.Attempts, func(a state.Attempt) bool { return a.End == 0 }) {
+		x.SinceTick, progressed = fe.Bound, true
 	}
-	return did
+	return progressed
 }
 
-// expire lets the wait for addresses end, where no fence device proves anything sooner.
-func (w *world) expire() (did bool) {
+// finishLapseWaits lets the wait for addresses end, where no fence device proves anything sooner.
+func (w *world) finishLapseWaits() (progressed bool) {
 	for i := range w.s.Groups {
 		g := &w.s.Groups[i]
-		if g.LapseAt != 0 && w.f.lapse(g.Name) < g.LapseFor {
-			w.f.Lapses, did = append(w.f.Lapses, LapseFact{Group: g.Name, Age: g.LapseFor}), true
+		if g.LapseAt != 0 && w.f.lapseAge(g.Name) < g.LapseFor {
+			w.f.Lapses, progressed = append(w.f.Lapses, LapseFact{Group: g.Name, Age: g.LapseFor}), true
 		}
 	}
-	return did
+	return progressed
 }
 
-// used ends one attempt with what the fence device would say.
-func (w *world) used(x *FenceFact, a state.Attempt) bool {
+// finishAttempt ends one attempt with what the fence device would say.
+func (w *world) finishAttempt(x *FenceFact, a state.Attempt) bool {
 	fe := w.s.Fence(x.ID)
 	target := fe.Target.Node
-	r := w.report(fe, a)
+	r := w.predictReport(fe, a)
 	s := Step{Kind: StepPower, Node: target, Text: fmt.Sprintf("%s powers %s off with %s: ", a.Executor, target, a.Device)}
 	switch {
 	case a.Op == fencing.OpOn:
@@ -321,23 +321,23 @@ func (w *world) used(x *FenceFact, a state.Attempt) bool {
 		s.Text += "the device reports off twice, and the result of the identity check is " + string(r.Identity)
 	default:
 		s.Reason = reason.New(reason.FenceDeviceFailed, "device", a.Device, "node", string(target), "executor", string(a.Executor), "why", r.Detail,
-			"result", DeviceFact{}.result())
+			"result", DeviceFact{}.failurePhrase())
 		s.Text += "the attempt fails: " + r.Detail
 	}
-	if !w.apply(state.FenceEnd{Fence: fe.ID, N: a.N, Report: r}, s) {
+	if !w.applyAndRecord(state.FenceEnd{Fence: fe.ID, N: a.N, Report: r}, s) {
 		return false
 	}
 	x.SinceEnd = maxAge
 	if r.Outcome == fencing.OutcomeOff {
 		x.SinceProof, x.Began = maxAge, append(slices.Clone(x.Began), AttemptFact{a.N, maxAge})
-		w.falls(fe)
+		w.markPoweredOff(fe)
 	}
 	return true
 }
 
-// falls silences a machine that was switched off: the condemned boot, if it talked on, or a later one. One that has talked
+// markPoweredOff silences a machine that was switched off: the condemned boot, if it talked on, or a later one. One that has talked
 // on after such a command does so again.
-func (w *world) falls(fe *state.Fence) {
+func (w *world) markPoweredOff(fe *state.Fence) {
 	offs := 0
 	for _, a := range w.s.Fence(fe.ID).Attempts {
 		if a.Report != nil && a.Report.Outcome == fencing.OutcomeOff {
@@ -348,12 +348,12 @@ func (w *world) falls(fe *state.Fence) {
 	i := slices.IndexFunc(w.f.Nodes, func(x NodeFact) bool { return x.Name == fe.Target.Node })
 	if i >= 0 && n != nil && (n.Up.Boot != fe.Target.Boot || offs == 1) {
 		x := &w.f.Nodes[i]
-		x.Silent, x.Others, x.Answers, x.Age = true, false, false, max(x.Age, timing(w.s).Dead)
+		x.Silent, x.Others, x.Answers, x.Age = true, false, false, max(x.Age, timingOf(w.s).Dead)
 	}
 }
 
-// report is what a device would say to an executor.
-func (w *world) report(fe *state.Fence, a state.Attempt) fencing.Report {
+// predictReport is what a device would say to an executor.
+func (w *world) predictReport(fe *state.Fence, a state.Attempt) fencing.Report {
 	r := fencing.Report{Op: a.Op, Outcome: fencing.OutcomeFailed, Identity: fencing.IdentityUnproven}
 	if a.Op == fencing.OpOn { // it was read back off just before: it answers
 		r.Outcome, r.Sent = fencing.OutcomeOn, 1
@@ -363,21 +363,21 @@ func (w *world) report(fe *state.Fence, a state.Attempt) fencing.Report {
 	for _, d := range w.f.Devices {
 		if d.Executor == a.Executor && d.Node == fe.Target.Node && d.Device == a.Device {
 			if works = d.OK; !works {
-				r.Detail = cmp.Or(d.detail(), "the device failed its latest check from "+string(a.Executor))
+				r.Detail = cmp.Or(d.detailWithNode(), "the device failed its latest check from "+string(a.Executor))
 			}
 		}
 	}
 	if d := fe.DeviceOf(&a); d != nil {
 		trusted = d.Trusted()
 	}
-	if w.lost(fe.Target.Node) && w.assume.Proof != ProofChecked {
+	if w.isLost(fe.Target.Node) && w.assume.Proof != ProofChecked {
 		if works = w.assume.Proof == ProofGiven; !works {
 			r.Detail = "the fence device is assumed not to answer"
 		}
 	}
 	if !works {
 		if r.Detail == "" {
-			r.Detail = notChecked + string(a.Executor) + " yet"
+			r.Detail = notCheckedPrefix + string(a.Executor) + " yet"
 		}
 		return r
 	}
@@ -394,5 +394,5 @@ func (w *world) report(fe *state.Fence, a state.Attempt) fencing.Report {
 	return r
 }
 
-// notChecked begins what is said of a fence device while nothing is known of it.
-const notChecked = "the device has not been checked from "
+// notCheckedPrefix begins what is said of a fence device while nothing is known of it.
+const notCheckedPrefix = "the device has not been checked from "

@@ -10,7 +10,7 @@ import (
 // FuzzReadInput is a saved decision, which may have come by mail: what is read can be decided again, if
 // the state in it is one that commands can make.
 func FuzzReadInput(f *testing.F) {
-	s := many(f, 2)
+	s := clusterWithGroups(f, 2)
 	facts, err := parseFacts(s, "node n1 silent=5s agreed")
 	if err != nil {
 		f.Fatal(err)

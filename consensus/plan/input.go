@@ -48,7 +48,7 @@ func NewInput(s state.State, f Facts, p Plan) Input {
 	s.Keys = state.KeyRing{}
 	s.Alerts, s.Config.Alerts = state.Alerts{}, nil
 	s.Config.Source = ""
-	return Input{Format: InputFormat, State: s, Facts: f, Decided: lines(p)}
+	return Input{Format: InputFormat, State: s, Facts: f, Decided: renderLines(p)}
 }
 
 // EncodeInput renders an input as one JSON object.
@@ -82,11 +82,11 @@ func DecodeInput(b []byte) (Input, error) {
 	if _, err := d.Token(); err != io.EOF {
 		return Input{}, fmt.Errorf("decode decision input: unexpected data after the end of the input")
 	}
-	return in, in.check()
+	return in, in.validate()
 }
 
-// check refuses a state that no log can have made: the planner relies on what Apply keeps.
-func (in Input) check() error {
+// validate refuses a state that no log can have made: the planner relies on what Apply keeps.
+func (in Input) validate() error {
 	for _, v := range state.Check(in.State) {
 		return fmt.Errorf("decode decision input: the state violates invariant %s: %s", v.Rule, v.Text)
 	}
@@ -121,7 +121,7 @@ func (p Plan) Equivalent(q Plan) bool {
 		slices.EqualFunc(p.Conditions, q.Conditions, func(a, b Condition) bool { return a.Subject == b.Subject && a.Reason.Code == b.Reason.Code })
 }
 
-func lines(p Plan) []string { return strings.Split(strings.TrimSuffix(Render(p), "\n"), "\n") }
+func renderLines(p Plan) []string { return strings.Split(strings.TrimSuffix(Render(p), "\n"), "\n") }
 
 // Render shows a plan, one line for each thing to do, node, group, verdict and condition, each with its
 // reason: the form of the golden stories and of saved inputs.

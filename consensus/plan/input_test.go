@@ -16,8 +16,8 @@ import (
 
 var update = flag.Bool("update", false, "rewrite the saved input testdata/scenarios/saved.json")
 
-// replayed makes a saved decision again: what was decided then must be decided now, and it must be sound.
-func replayed(t *testing.T, path string) {
+// checkReplay makes a saved decision again: what was decided then must be decided now, and it must be sound.
+func checkReplay(t *testing.T, path string) {
 	b, err := os.ReadFile(path)
 	if err != nil {
 		t.Fatal(err)
@@ -30,12 +30,12 @@ func replayed(t *testing.T, path string) {
 	if !same {
 		t.Errorf("%s: it is decided otherwise now: %s", path, cmp.Diff(strings.Join(in.Decided, "\n")+"\n", plan.Render(p)))
 	}
-	sound(t, in.State, in.Facts, p)
+	checkPlan(t, in.State, in.Facts, p)
 }
 
-// decision is a decision with everything that a state can hold.
-func decision(t *testing.T) plan.Input {
-	s, f := large(t, 3)
+// sampleInput is a decision with everything that a state can hold.
+func sampleInput(t *testing.T) plan.Input {
+	s, f := healthyCluster(t, 3)
 	for _, c := range []state.Command{state.TokenMint{Hash: strings.Repeat("ab", 32), Expires: 1, By: "canary-by"}, state.NoteCmd{Operator: "ann", Text: "canary-note"}} {
 		var r state.Result
 		if s, r = state.Apply(s, s.Index+1, state.Entry{Cmd: c}); !r.OK() {
@@ -49,9 +49,9 @@ func decision(t *testing.T) plan.Input {
 	return in
 }
 
-// TestInput: a saved decision reads back as it was, decides the same, and holds nothing that it need not.
-func TestInput(t *testing.T) {
-	in := decision(t)
+// TestInputRoundTrip: a saved decision reads back as it was, decides the same, and holds nothing that it need not.
+func TestInputRoundTrip(t *testing.T) {
+	in := sampleInput(t)
 	b, err := plan.EncodeInput(in)
 	if err != nil {
 		t.Fatal(err)
@@ -89,9 +89,9 @@ func TestInput(t *testing.T) {
 	}
 }
 
-// TestDecodeInputRefuses: what this version does not know is never guessed at.
-func TestDecodeInputRefuses(t *testing.T) {
-	b, err := plan.EncodeInput(decision(t))
+// TestDecodeInputRejectsInvalid: what this version does not know is never guessed at.
+func TestDecodeInputRejectsInvalid(t *testing.T) {
+	b, err := plan.EncodeInput(sampleInput(t))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -111,9 +111,9 @@ func TestDecodeInputRefuses(t *testing.T) {
 	}
 }
 
-// TestSame: ages alone make no new decision; everything else does.
-func TestSame(t *testing.T) {
-	s, f := large(t, 3)
+// TestPlanEquivalent: ages alone make no new decision; everything else does.
+func TestPlanEquivalent(t *testing.T) {
+	s, f := healthyCluster(t, 3)
 	base := plan.Decide(s, f)
 	older := f
 	older.Settled, older.Uptime = f.Settled*2, f.Uptime*2
@@ -141,7 +141,7 @@ func TestSame(t *testing.T) {
 
 // FuzzDecodeInput: whatever is in a file, it is refused or decided, and never ends the process.
 func FuzzDecodeInput(f *testing.F) {
-	s, facts := large(f, 1)
+	s, facts := healthyCluster(f, 1)
 	b, err := json.Marshal(plan.NewInput(s, facts, plan.Plan{})) // compact: the fuzzer minimises what it keeps
 	if err != nil {
 		f.Fatal(err)

@@ -15,7 +15,7 @@ type LapseFact struct {
 	Age   time.Duration `json:"age"`
 }
 
-func (f Facts) lapse(g ids.Group) time.Duration {
+func (f Facts) lapseAge(g ids.Group) time.Duration {
 	for _, x := range f.Lapses {
 		if x.Group == g {
 			return x.Age
@@ -24,51 +24,51 @@ func (f Facts) lapse(g ids.Group) time.Duration {
 	return 0
 }
 
-// lapses ends the ownership of groups that end by themselves, beside all fences: whichever proves first.
-func lapses(s state.State, f Facts, v nodeViews) []Op {
+// lapseOps ends the ownership of groups that end by themselves, beside all fences: whichever proves first.
+func lapseOps(s state.State, f Facts, v nodeViews) []Op {
 	var ops []Op
 	for i := range s.Groups {
 		g := &s.Groups[i]
 		if g.LapseAt != 0 {
-			if age := f.lapse(g.Name); age >= g.LapseFor {
+			if age := f.lapseAge(g.Name); age >= g.LapseFor {
 				ops = append(ops, Op{"lapsed/" + string(g.Name),
 					state.Lapsed{Group: g.Name, Epoch: g.Epoch, At: g.LapseAt, Waited: age}})
 			}
 			continue
 		}
-		if why := forsaken(s, f, v, g); !why.IsZero() {
+		if why := expiryReason(s, f, v, g); !why.IsZero() {
 			ops = append(ops, Op{"lapse/" + string(g.Name), state.Lapse{Group: g.Name, Epoch: g.Epoch, Why: why}})
 		}
 	}
 	return ops
 }
 
-// forsaken says why the addresses of a group are to be extended no more, or nothing: its owner is lost, or cannot stop
+// expiryReason says why the addresses of a group are to be extended no more, or nothing: its owner is lost, or cannot stop
 // it, and all that it may run ends by itself.
-func forsaken(s state.State, f Facts, v nodeViews, g *state.Group) reason.Reason {
+func expiryReason(s state.State, f Facts, v nodeViews, g *state.Group) reason.Reason {
 	if _, ok := g.ExpiresAfter(); !ok || !s.FormatEnabled(7) || s.IsUnmanaged(g) {
 		return reason.Reason{}
 	}
 	x := v.get(g.Owner.Node)
 	if x != nil && x.lost && g.Owner.SameBoot(x.node.Up) {
-		return x.why
+		return x.lostReason
 	}
 	if fe := s.OpenFence(g.Owner.Node, g.Owner.Boot); fe != nil {
 		return fe.Reason
 	}
-	return unstopped(s, f, g)
+	return stopFailureReason(s, f, g)
 }
 
-// harmless reports whether nobody needs the death of a boot: all that it owns ends by itself, and its node has no fence
+// reliesOnlyOnExpiry reports whether nobody needs the death of a boot: all that it owns ends by itself, and its node has no fence
 // device, which might prove it sooner.
-func harmless(s state.State, inc ids.Incarnation) bool {
+func reliesOnlyOnExpiry(s state.State, inc ids.Incarnation) bool {
 	nc := s.Config.Node(inc.Node)
 	return s.FormatEnabled(7) && (nc == nil || len(nc.Fence) == 0) && s.OwnsOnlyExpiringGroups(inc.Node, inc.Boot)
 }
 
-// lapseHold says how far the wait for a group's addresses is.
-func lapseHold(f Facts, g *state.Group) reason.Reason {
-	age := f.lapse(g.Name)
-	return reason.New(reason.WaitsForLapse, "what", g.DescribeExpiring(), "node", string(g.Owner.Node), "waited", dur(age),
-		"bound", dur(g.LapseFor), "sum", g.LapseFormula(), "left", dur(max(0, g.LapseFor-age)))
+// lapseWaitReason says how far the wait for a group's addresses is.
+func lapseWaitReason(f Facts, g *state.Group) reason.Reason {
+	age := f.lapseAge(g.Name)
+	return reason.New(reason.WaitsForLapse, "what", g.DescribeExpiring(), "node", string(g.Owner.Node), "waited", formatDuration(age),
+		"bound", formatDuration(g.LapseFor), "sum", g.LapseFormula(), "left", formatDuration(max(0, g.LapseFor-age)))
 }

@@ -148,7 +148,7 @@ func (d BlockedPeerFact) text() string {
 	return fmt.Sprintf("%s ignores messages from %s", d.Node, d.To)
 }
 
-func (d BlockedPeerFact) action() string {
+func (d BlockedPeerFact) remedy() string {
 	if d.TCP {
 		return fmt.Sprintf("allow TCP traffic between %s and %s (check the firewall and the MTU), and run picket doctor on both nodes", d.Node, d.To)
 	}
@@ -231,52 +231,52 @@ type Plan struct {
 const (
 	// AttemptDeadline is how long one power attempt may take.
 	AttemptDeadline = 15 * time.Second
-	// slowDeadline is how long one may take at a device that was too slow for that.
-	slowDeadline = time.Minute
+	// maxAttemptDeadline is how long one may take at a device that was too slow for that.
+	maxAttemptDeadline = time.Minute
 	// BMCSessionLifetime is how long a BMC may keep acting on a session that was given up: 60 s is the
 	// session inactivity timeout of IPMI 2.0 section 6.12.15.
 	BMCSessionLifetime = 63 * time.Second
-	// retryMin and retryMax bound the pause between two attempts.
-	retryMin = 1 * time.Second
-	retryMax = 30 * time.Second
+	// minFenceBackoff and maxFenceBackoff bound the pause between two attempts.
+	minFenceBackoff = 1 * time.Second
+	maxFenceBackoff = 30 * time.Second
 )
 
 // Decide is the whole planner, as stages that each return a new value: how the nodes are, what must be
 // fenced, what must be released, where the rest belongs.
 func Decide(s state.State, f Facts) Plan {
-	f = normal(f)
-	p, v, places := act(s, f)
-	p.Nodes = v.views(f)
-	p.Groups = groupViews(s, f, v, places)
+	f = sortFacts(f)
+	p, v, placements := decideOps(s, f)
+	p.Nodes = v.export(f)
+	p.Groups = groupViews(s, f, v, placements)
 	for i := range p.Nodes {
 		x := v.get(p.Nodes[i].Name)
 		if fe := s.OpenFence(x.node.Name, x.node.Up.Boot); fe != nil {
-			p.Nodes[i].Reason = fenceHold(s, f, v, fe)
+			p.Nodes[i].Reason = fenceWaitReason(s, f, v, fe)
 		}
 	}
-	p.Conditions = slices.Concat(divergenceConditions(f), conditions(s, f, v, p.Groups), voteConditions(f), cannotConditions(f))
+	p.Conditions = slices.Concat(divergenceConditions(f), collectConditions(s, f, v, p.Groups), voteConditions(f), startBlockerConditions(f))
 	return p
 }
 
-// act is the part of a decision that does something: all of it that a forecast needs on its way.
-func act(s state.State, f Facts) (Plan, nodeViews, []placement) {
-	v := view(s, f)
-	p := Plan{Ops: slices.Concat(expiries(s, f), quarantines(s))}
-	p.Ops = append(p.Ops, unlessDiverged(&s, f, fences(s, f, v))...)
-	v.doom(p.Ops)
+// decideOps is the part of a decision that does something: all of it that a forecast needs on its way.
+func decideOps(s state.State, f Facts) (Plan, nodeViews, []placement) {
+	v := assessNodes(s, f)
+	p := Plan{Ops: slices.Concat(expiryOps(s, f), quarantineOps(s))}
+	p.Ops = append(p.Ops, dropOpsIfDiverged(&s, f, fenceOps(s, f, v))...)
+	v.markForFencing(p.Ops)
 	if x := v.get(f.Self); x != nil {
-		p.Yield = len(intents(s, f, v, *x)) > 0 || yields(s, v, x)
+		p.Yield = len(fenceIntentOps(s, f, v, *x)) > 0 || mustYieldForPowerOff(s, v, x)
 	}
-	p.Ops = append(p.Ops, unlessDiverged(&s, f, lapses(s, f, v))...)
-	places := placements(s, f, v)
-	p.Ops = append(p.Ops, releases(places)...)
-	p.Next = heirs(places)
-	p.Ops = append(p.Ops, grants(s, places)...)
-	return p, v, places
+	p.Ops = append(p.Ops, dropOpsIfDiverged(&s, f, lapseOps(s, f, v))...)
+	placements := computePlacements(s, f, v)
+	p.Ops = append(p.Ops, revokeOps(placements)...)
+	p.Next = switchoverTargets(placements)
+	p.Ops = append(p.Ops, grantOps(s, placements)...)
+	return p, v, placements
 }
 
-// normal sorts the facts, so that the order in which they were collected does not matter.
-func normal(f Facts) Facts {
+// sortFacts sorts the facts, so that the order in which they were collected does not matter.
+func sortFacts(f Facts) Facts {
 	f.Nodes = sortedBy(f.Nodes, func(n NodeFact) string { return string(n.Name) })
 	f.Devices = sortedBy(f.Devices, func(d DeviceFact) string {
 		return string(d.Node) + "/" + d.Device + "/" + string(d.Executor)
@@ -287,7 +287,7 @@ func normal(f Facts) Facts {
 	f.Lapses = sortedBy(f.Lapses, func(l LapseFact) string { return string(l.Group) })
 	f.Diverged = sortedBy(f.Diverged, func(d Divergence) string { return string(d.Node) })
 	f.Cannot = slices.Clone(f.Cannot)
-	slices.SortStableFunc(f.Cannot, byPlace)
+	slices.SortStableFunc(f.Cannot, compareByGroupAndNode)
 	f.Failures = slices.Clone(f.Failures)
 	slices.SortFunc(f.Failures, func(a, b FailureFact) int { return cmp.Compare(a.Entry, b.Entry) })
 	f.Endings = slices.Clone(f.Endings)

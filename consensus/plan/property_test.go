@@ -15,7 +15,7 @@ import (
 	"github.com/picket-ha/picket/integration/tier"
 )
 
-var configs = []string{
+var configTemplates = []string{
 	"node n1 ipmi-1 ipmi-2\nnode n2 ipmi-1 trusted\nnode n3\ngroup db n1,n2 disk1\ngroup web n2,n1 ip1 failback\n",
 	"node n1 ipmi-1\nnode n2\nnode n3\ngroup api n1,n2 disk1\ngroup web n2,n1 ip1,ip2\nsingle\n",
 	"node n1 ipmi-1\nnode n2\nnode n3\ngroup api n1,n2 ip3^,svc^\ngroup db n1,n2 disk1\ngroup web n2,n1 ip1^\n",
@@ -23,7 +23,7 @@ var configs = []string{
 	"node n1 ipmi-1 max=2\nnode n2 ipmi-1\nnode n3 ipmi-1 max=1\ngroup api n3,n1 ip2 apart=web\ngroup db n1,n2 disk1 failback\ngroup web n2,n1 ip1 with=db after=db\ngroup zoo n1,n2,n3 ip3 after=web apart=db failback\n",
 }
 
-var commands = []string{"up n1 boot=B session=S uuid=1", "up n2 boot=B session=S uuid=2", "up n2 boot=B session=S", "grant web n1", "grant web n2", "grant db n1", "grant db n2",
+var operatorClearableCodes = []string{"up n1 boot=B session=S uuid=1", "up n2 boot=B session=S uuid=2", "up n2 boot=B session=S", "grant web n1", "grant web n2", "grant db n1", "grant db n2",
 	"grant api n2", "started web", "started db", "revoke web why=CONFIG_CHANGED", "revoke db why=CONFIG_CHANGED", "released web", "startfailed web cause=x", "stopfailed web cause=x", "stopfailed db cause=x",
 	"monitor web ip1 cause=x", "standby n1", "standby n1 off", "standby n2 off", "leave n1", "leave n2 done", "want web stopped", "want web started", "move web n1", "move db n2",
 	"intent n1 why=OPERATOR_FENCE op=ann", "intent n2 why=LOST_SILENT", "intent n1 why=LOST_SILENT", "begin n1 exec=n2 dev=ipmi-1", "begin n2 exec=n3 dev=ipmi-1", "begin n1 exec=n3 dev=ipmi-2",
@@ -32,13 +32,13 @@ var commands = []string{"up n1 boot=B session=S uuid=1", "up n2 boot=B session=S
 	"watchdog n2 tw=3s", "watchdog n2 tw=3s doubt=WATCHDOG_SOFT", "watchdog n2", "tick n1 k=N", "tick n2 k=N", "confirm n1 waited=S", "confirm n2 waited=S", "up w boot=B uuid=9",
 	"config 2", "lapse web why=LOST_SILENT", "lapse api why=LOST_SILENT", "lapsed web waited=S", "lapsed api waited=5s"}
 
-var facts = []string{"self n1", "self n3 settled=S uptime=S", "self n2 uptime=S", "node n1 silent=S agreed", "node n2 silent=S agreed", "node n1 silent=S", "node n2 never agreed", "node n1 never others",
+var factTemplates = []string{"self n1", "self n3 settled=S uptime=S", "self n2 uptime=S", "node n1 silent=S agreed", "node n2 silent=S agreed", "node n1 silent=S", "node n2 never agreed", "node n1 never others",
 	"node n1 boot=B", "node n2 boot=B", "node n2 boot=B silent=S agreed", "node n1 tick=S", "node n2 tick=S others", "node n1 silent=S agreed refused", "fence n1 proof=S end=S intent=S heard=B", "fence n2 proof=S end=S intent=S heard=B",
 	"fence n1 tick=S", "fence n2 tick=S", "fence n1 overdue=N expired=N", "fence n2 end=S overdue=N", "device n2 n1 ipmi-1 failed", "device n3 n1 ipmi-1", "device n3 n2 ipmi-1 failed", "revoke web age=S", "revoke db age=S", "node n3 nonvoter",
 	"lapse web age=S", "lapse api age=5s"}
 
-// fill replaces the capitals of a template by small random values.
-func fill(t *rapid.T, s string) string {
+// fillTemplate replaces the capitals of a template by small random values.
+func fillTemplate(t *rapid.T, s string) string {
 	one := func(of ...string) string { return rapid.SampledFrom(of).Draw(t, "value") }
 	w := strings.Fields(s)
 	for i := range w {
@@ -68,15 +68,15 @@ func fill(t *rapid.T, s string) string {
 	return strings.Join(w, " ")
 }
 
-// TestDecideAnything: on any state that commands can make, and any facts, the plan does not depend on the
+// TestDecideProperties: on any state that commands can make, and any facts, the plan does not depend on the
 // order of the facts, is never refused, asks for nothing twice, and gives a reason for everything.
-func TestDecideAnything(t *testing.T) {
+func TestDecideProperties(t *testing.T) {
 	ops := map[string]int{}
 	check := func(t *rapid.T) {
 		s := randomState(t)
 		var text strings.Builder
 		for range rapid.IntRange(0, 8).Draw(t, "facts") {
-			text.WriteString(fill(t, rapid.SampledFrom(facts).Draw(t, "fact")) + "\n")
+			text.WriteString(fillTemplate(t, rapid.SampledFrom(factTemplates).Draw(t, "fact")) + "\n")
 		}
 		f, err := parseFacts(s, text.String())
 		if err != nil {
@@ -84,22 +84,22 @@ func TestDecideAnything(t *testing.T) {
 		}
 		for range 3 {
 			p := plan.Decide(s, f)
-			explained(t, p)
+			checkReasons(t, p)
 			for _, op := range p.Ops {
 				ops[fmt.Sprintf("%T", op.Cmd)]++
 			}
-			s = sound(t, s, f, p)
+			s = checkPlan(t, s, f, p)
 		}
 	}
-	until(t, check, ops, "state.Grant", "state.Revoke", "state.FenceIntent", "state.FenceBegin", "state.FenceEnd",
+	checkUntilCovered(t, check, ops, "state.Grant", "state.Revoke", "state.FenceIntent", "state.FenceBegin", "state.FenceEnd",
 		"state.FenceConfirm")
 }
 
-// until checks a property many more times than rapid's hundred, for a plan takes microseconds, and goes on until each
+// checkUntilCovered checks a property many more times than rapid's hundred, for a plan takes microseconds, and goes on until each
 // of the wanted kinds has been there: one in some hundred runs would lack the rarest.
-func until(t *testing.T, check func(*rapid.T), seen map[string]int, wanted ...string) {
+func checkUntilCovered(t *testing.T, check func(*rapid.T), seen map[string]int, wanted ...string) {
 	t.Helper()
-	never := func() string {
+	firstMissing := func() string {
 		for _, k := range wanted {
 			if seen[k] == 0 {
 				return k
@@ -111,13 +111,13 @@ func until(t *testing.T, check func(*rapid.T), seen map[string]int, wanted ...st
 	if tier.Slow {
 		rounds = 20
 	}
-	for i := 0; i < rounds || never() != "" && i < 2000; i++ {
+	for i := 0; i < rounds || firstMissing() != "" && i < 2000; i++ {
 		property.CheckRound(t, i, check)
 		if t.Failed() {
 			return
 		}
 	}
-	if k := never(); k != "" {
+	if k := firstMissing(); k != "" {
 		t.Errorf("no random state ever came to %s: %v", k, seen)
 	}
 }
@@ -126,7 +126,7 @@ func randomState(t *rapid.T) state.State {
 	var s state.State
 	try := func(line string) {
 		if n, ok := strings.CutPrefix(line, "config "); ok {
-			c, err := scenario.Config(configs[n[0]-'0'])
+			c, err := scenario.Config(configTemplates[n[0]-'0'])
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -144,14 +144,14 @@ func randomState(t *rapid.T) state.State {
 		try(line)
 	}
 	for range rapid.IntRange(20, 60).Draw(t, "steps") {
-		try(fill(t, rapid.SampledFrom(commands).Draw(t, "command")))
+		try(fillTemplate(t, rapid.SampledFrom(operatorClearableCodes).Draw(t, "command")))
 	}
 	return s
 }
 
-// explained checks that nothing stands without a reason and that every reason is in the catalogue with
+// checkReasons checks that nothing stands without a reason and that every reason is in the catalogue with
 // all its arguments.
-func explained(t *rapid.T, p plan.Plan) {
+func checkReasons(t *rapid.T, p plan.Plan) {
 	for _, g := range p.Groups {
 		if g.Reason.IsZero() && g.State != "running" {
 			t.Fatalf("group %s is %s without a reason", g.Name, g.State)

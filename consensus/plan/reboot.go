@@ -5,42 +5,42 @@ import (
 	"github.com/picket-ha/picket/consensus/state"
 )
 
-// rebootDoubt says why a later boot that talks does not prove the target of a fence dead, or "".
-func rebootDoubt(s *state.State, x *nodeView, fe *state.Fence) string {
-	if !x.here || x.node.Up.Boot == fe.Target.Boot {
+// rebootEvidenceProblem says why a later boot that talks does not prove the target of a fence dead, or "".
+func rebootEvidenceProblem(s *state.State, x *nodeView, fe *state.Fence) string {
+	if !x.present || x.node.Up.Boot == fe.Target.Boot {
 		return ""
 	}
 	return state.WhyInadmissible(s, fe, state.Evidence{Kind: state.Rebooted, NewBoot: x.node.Up.Boot})
 }
 
-// powerless reports whether a fence begins no power command for now: the new boot is expected to speak, or has spoken
+// shouldDeferPowerOff reports whether a fence begins no power command for now: the new boot is expected to speak, or has spoken
 // and would be switched off for nothing.
-func powerless(s state.State, f Facts, v nodeViews, x *nodeView, fe *state.Fence) bool {
-	if s.FormatEnabled(7) && rebootDoubt(&s, x, fe) != "" {
-		soon := fe.Bound > 0 && !boundOver(fe, f.fence(fe.ID)) // its watchdog proves it without a reboot
-		return x.self || soon || spoils(s, v, x, fe) != ""
+func shouldDeferPowerOff(s state.State, f Facts, v nodeViews, x *nodeView, fe *state.Fence) bool {
+	if s.FormatEnabled(7) && rebootEvidenceProblem(&s, x, fe) != "" {
+		watchdogPending := fe.Bound > 0 && !watchdogBoundElapsed(fe, f.fence(fe.ID)) // its watchdog proves it without a reboot
+		return x.self || watchdogPending || powerOffSkipReason(s, v, x, fe) != ""
 	}
 	// A boot that has just announced itself has to be heard first.
-	return fe.NoPower && (!x.gone(f, timing(s)) || f.fence(fe.ID).SinceIntent < timing(s).Dead)
+	return fe.NoPower && (!x.isConfirmedSilent(f, timingOf(s)) || f.fence(fe.ID).SinceIntent < timingOf(s).Dead)
 }
 
-// spoils says why the machine of a fence is not switched off although its new boot proves nothing, or "". Off is off
+// powerOffSkipReason says why the machine of a fence is not switched off although its new boot proves nothing, or "". Off is off
 // for every boot of a machine, so a device of which an operator says that it is this machine's proves the old one dead,
 // too. Without that word the machine would lose its power time and again, and nothing be proven.
-func spoils(s state.State, v nodeViews, x *nodeView, fe *state.Fence) string {
+func powerOffSkipReason(s state.State, v nodeViews, x *nodeView, fe *state.Fence) string {
 	switch {
-	case !trusted(fe):
+	case !hasTrustedLevel(fe):
 		return "a fence device with 'identity: trusted' could confirm it by powering the node off and on"
 	case s.NewBootOwnsGroups(fe):
 		return "picket could confirm it by powering the node off once it has no groups; to move them away, run: picket node standby " + string(x.node.Name)
-	case costsMajority(v, x.node.Name):
+	case losesQuorumWithout(v, x.node.Name):
 		return "picket does not power the node off to confirm it while that would cost the cluster its quorum"
 	}
 	return ""
 }
 
-// trusted reports whether the operator vouches for all fence devices of one level.
-func trusted(fe *state.Fence) bool {
+// hasTrustedLevel reports whether the operator vouches for all fence devices of one level.
+func hasTrustedLevel(fe *state.Fence) bool {
 	levels := map[int]bool{}
 	for _, d := range fe.Devices {
 		before, seen := levels[d.Level]
@@ -54,9 +54,9 @@ func trusted(fe *state.Fence) bool {
 	return false
 }
 
-// talksOn reports whether a later boot, which was up when the machine was read off, is still heard: then it was not
+// survivedPowerOff reports whether a later boot, which was up when the machine was read off, is still heard: then it was not
 // this machine that was switched off.
-func talksOn(s state.State, x *nodeView, fe *state.Fence, attempt int) bool {
+func survivedPowerOff(s state.State, x *nodeView, fe *state.Fence, attempt int) bool {
 	if !s.FormatEnabled(7) || x.node.Up.Boot == fe.Target.Boot {
 		return false
 	}
@@ -65,38 +65,38 @@ func talksOn(s state.State, x *nodeView, fe *state.Fence, attempt int) bool {
 			return false
 		}
 	}
-	return x.talks()
+	return x.isNewestBootHeard()
 }
 
-// talks reports whether the newest boot that a node has announced is still heard.
-func (x *nodeView) talks() bool {
+// isNewestBootHeard reports whether the newest boot that a node has announced is still heard.
+func (x *nodeView) isNewestBootHeard() bool {
 	if x.fact.Ever && x.fact.Boot != x.node.Up.Boot {
 		return false // a boot that has not announced itself yet: somebody has switched it on
 	}
 	return x.self || !x.fact.Silent || x.fact.Others
 }
 
-// overtaken reports whether a later boot, which is heard, has announced itself between the begin of an attempt and its
+// racedWithReboot reports whether a later boot, which is heard, has announced itself between the begin of an attempt and its
 // report, which may come late where there was no majority. Nobody can say which was first: it is asked again.
-func overtaken(s state.State, x *nodeView, fe *state.Fence, a state.Attempt) bool {
+func racedWithReboot(s state.State, x *nodeView, fe *state.Fence, a state.Attempt) bool {
 	return s.FormatEnabled(7) && x != nil && x.node.Up.Boot != fe.Target.Boot && a.End != 0 &&
-		a.Begin < x.node.Up.Gen && x.node.Up.Gen <= a.End && x.talks()
+		a.Begin < x.node.Up.Gen && x.node.Up.Gen <= a.End && x.isNewestBootHeard()
 }
 
-// yields reports whether the leader's own machine is to be switched off for what an earlier boot of it owned: another
+// mustYieldForPowerOff reports whether the leader's own machine is to be switched off for what an earlier boot of it owned: another
 // has to lead for that.
-func yields(s state.State, v nodeViews, x *nodeView) bool {
+func mustYieldForPowerOff(s state.State, v nodeViews, x *nodeView) bool {
 	for i := range s.Fences {
 		if fe := &s.Fences[i]; fe.Open() && fe.Target.Node == x.node.Name && s.FormatEnabled(7) && !s.IsFenceSuspended(fe) &&
-			rebootDoubt(&s, x, fe) != "" && spoils(s, v, x, fe) == "" {
+			rebootEvidenceProblem(&s, x, fe) != "" && powerOffSkipReason(s, v, x, fe) == "" {
 			return true
 		}
 	}
 	return false
 }
 
-// rebootHold is the reason of a fence whose target's machine is back with a boot that proves nothing, or none.
-func rebootHold(s state.State, f Facts, v nodeViews, x *nodeView, fe *state.Fence, groups string) reason.Reason {
+// rebootWaitReason is the reason of a fence whose target's machine is back with a boot that proves nothing, or none.
+func rebootWaitReason(s state.State, f Facts, v nodeViews, x *nodeView, fe *state.Fence, groups string) reason.Reason {
 	why := ""
 	if heard := f.fence(fe.ID).Heard; x != nil && heard != "" && heard != fe.Target.Boot && heard == x.node.Up.Boot {
 		why = state.WhyInadmissible(&s, fe, state.Evidence{Kind: state.Rebooted, NewBoot: heard})
@@ -105,9 +105,9 @@ func rebootHold(s state.State, f Facts, v nodeViews, x *nodeView, fe *state.Fenc
 		return reason.Reason{}
 	}
 	if s.FormatEnabled(7) {
-		if no := spoils(s, v, x, fe); no != "" {
-			why += "; " + no
-		} else if p := powerHold(s, f, v, fe, groups); p.Code == reason.FenceUnproven {
+		if excluded := powerOffSkipReason(s, v, x, fe); excluded != "" {
+			why += "; " + excluded
+		} else if p := powerOffWaitReason(s, f, v, fe, groups); p.Code == reason.FenceUnproven {
 			why += "; its fence device has not confirmed it yet either: " + p.Get("why")
 		} else {
 			why += "; picket is powering the node off and on to confirm it"

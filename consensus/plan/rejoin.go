@@ -16,21 +16,23 @@ type BlockedCleanup struct {
 	Why string `json:"why,omitempty"`
 }
 
-// heard reports whether the leader receives heartbeats from the node, or is that node.
-func (x *nodeView) heard() bool { return x.self || x.fact.Ever && !x.fact.Silent }
+// isHeard reports whether the leader receives heartbeats from the node, or is that node.
+func (x *nodeView) isHeard() bool { return x.self || x.fact.Ever && !x.fact.Silent }
 
-// rebooted reports whether the node sends heartbeats from a boot that it has not announced.
-func (x *nodeView) rebooted() bool { return x.heard() && x.boot != "" && x.boot != x.node.Up.Boot }
+// hasUnannouncedBoot reports whether the node sends heartbeats from a boot that it has not announced.
+func (x *nodeView) hasUnannouncedBoot() bool {
+	return x.isHeard() && x.boot != "" && x.boot != x.node.Up.Boot
+}
 
-// rejoining returns the reason why a node whose daemon is running has not announced itself. It returns the zero value
+// rejoinReason returns the reason why a node whose daemon is running has not announced itself. It returns the zero value
 // if the node has announced itself or is not heard.
-func (x *nodeView) rejoining() reason.Reason {
-	restarted := x.heard() && (x.node.Up.Gen == 0 || x.node.Left && !x.fact.Leaving)
-	if !restarted && !x.rebooted() {
+func (x *nodeView) rejoinReason() reason.Reason {
+	restarted := x.isHeard() && (x.node.Up.Gen == 0 || x.node.Left && !x.fact.Leaving)
+	if !restarted && !x.hasUnannouncedBoot() {
 		return reason.Reason{}
 	}
 	name := string(x.node.Name)
-	if x.shutOut {
+	if x.logUnreachable {
 		return reason.New(reason.LogUnreached, "node", name)
 	}
 	if c := x.fact.Cleanup; c != nil {

@@ -10,7 +10,7 @@ import (
 // reason codes and their structured arguments, and ignores wording, which differs between versions.
 func (in Input) Replay() (Plan, bool) {
 	p := Decide(in.State, in.Facts)
-	return p, slices.EqualFunc(in.Decided, lines(p), func(then, now string) bool {
+	return p, slices.EqualFunc(in.Decided, renderLines(p), func(then, now string) bool {
 		return parseLine(then).equal(parseLine(now))
 	})
 }

@@ -11,16 +11,16 @@ import (
 )
 
 // groupViews says of every group how it stands and why, from the same values the ops came from.
-func groupViews(s state.State, f Facts, v nodeViews, places []placement) []GroupView {
-	out := make([]GroupView, 0, len(places))
-	for _, p := range places {
-		gv := GroupView{Name: p.group.Name, Nodes: slices.Clone(p.nodes)}
-		gv.State, gv.Reason = p.stands(s, f, v)
+func groupViews(s state.State, f Facts, v nodeViews, placements []placement) []GroupView {
+	out := make([]GroupView, 0, len(placements))
+	for _, p := range placements {
+		gv := GroupView{Name: p.group.Name, Nodes: slices.Clone(p.verdicts)}
+		gv.State, gv.Reason = p.groupStatus(s, f, v)
 		for i := range gv.Nodes {
 			if p.group.Epoch != 0 && gv.Nodes[i].Node == p.group.Owner.Node {
 				gv.Nodes[i].Is = "owner"
-				if gv.Nodes[i].Reason.IsZero() || !excludes(gv.Nodes[i].Reason) {
-					gv.Nodes[i].Reason = p.granted(&s)
+				if gv.Nodes[i].Reason.IsZero() || !isExclusion(gv.Nodes[i].Reason) {
+					gv.Nodes[i].Reason = p.ownershipReason(&s)
 				}
 			} else if p.group.Epoch != 0 && gv.Nodes[i].Is == "chosen" {
 				gv.Nodes[i].Is = "eligible"
@@ -34,64 +34,64 @@ func groupViews(s state.State, f Facts, v nodeViews, places []placement) []Group
 	return out
 }
 
-func excludes(r reason.Reason) bool {
+func isExclusion(r reason.Reason) bool {
 	return r.Code != reason.Eligible && r.Code != reason.PreferredNode && r.Code != reason.OnlyCandidate && r.Code != reason.Moved && r.Code != reason.ReachesMore &&
 		r.Code != reason.BestCopy
 }
 
-func (p *placement) stands(s state.State, f Facts, v nodeViews) (string, reason.Reason) {
+func (p *placement) groupStatus(s state.State, f Facts, v nodeViews) (string, reason.Reason) {
 	g := p.group
 	if g.Epoch == 0 {
-		return p.unowned(&s, f, v)
+		return p.unownedStatus(&s, f, v)
 	}
 	owner := string(g.Owner.Node)
 	if g.LapseAt != 0 {
-		return "held", lapseHold(f, g)
+		return "held", lapseWaitReason(f, g)
 	}
 	x := v.get(g.Owner.Node)
 	if x == nil || g.Owner.Boot != x.node.Up.Boot || s.IsMarkedForFencing(g.Owner.Node, g.Owner.Boot) {
-		return "held", p.heldBy(s, f, v)
+		return "held", p.heldReason(s, f, v)
 	}
-	if x.lost || x.rebooted() || (!x.here && x.fact.Ever && !x.ticks) {
-		if why := f.diverged(); !why.IsZero() {
+	if x.lost || x.hasUnannouncedBoot() || (!x.present && x.fact.Ever && !x.renewsLease) {
+		if why := f.divergenceReason(); !why.IsZero() {
 			return "held", why
 		}
-		if leftAlone(s, g.Owner) {
-			why := untouched(s, f, g)
+		if isBootUnmanaged(s, g.Owner) {
+			why := suspensionReason(s, f, g)
 			end := "run: " + resumeCommand(why)
-			if p.conf != nil && !heir(s, f, v, g) {
+			if p.conf != nil && !hasFailoverTarget(s, f, v, g) {
 				end = "no other node is eligible to run the group; fix the cause that picket why " + string(g.Name) + " shows, then " + end
 			}
 			return "held", reason.New(reason.WaitsForHandsOff, "node", owner, "why", why.Text(), "end", end)
 		}
-		if x.unreplaceable(s, f, v, g.Owner) {
+		if x.isIrreplaceableOwner(s, f, v, g.Owner) {
 			return "held", reason.New(reason.OwnerUnreached, "node", owner)
 		}
-		if x.rebooted() {
-			return "held", x.rejoining()
+		if x.hasUnannouncedBoot() {
+			return "held", x.rejoinReason()
 		}
 		return "held", reason.New(reason.WaitsForFence, "node", owner)
 	}
-	if why := untouched(s, f, g); !why.IsZero() && g.Phase != state.PhaseRevoked && g.Phase != state.PhaseStopFailed {
+	if why := suspensionReason(s, f, g); !why.IsZero() && g.Phase != state.PhaseRevoked && g.Phase != state.PhaseStopFailed {
 		return "unmanaged", why
 	}
-	doing := f.doing(g)
+	activity := f.activity(g)
 	switch g.Phase {
 	case state.PhaseStarted:
-		why := p.granted(&s)
-		if doing != nil {
-			return doing.stands(g)
+		why := p.ownershipReason(&s)
+		if activity != nil {
+			return activity.groupStatus(g)
 		}
-		if !p.hold.IsZero() {
-			return "running", p.hold
+		if !p.releaseWait.IsZero() {
+			return "running", p.releaseWait
 		}
 		if kept := s.DiskWaitReason(g); !kept.IsZero() {
 			return "running", kept
 		}
-		if p.conf != nil && !p.conf.Failback && !p.best.IsZero() && p.best.Node != g.Owner.Node && p.out.IsZero() {
+		if p.conf != nil && !p.conf.Failback && !p.best.IsZero() && p.best.Node != g.Owner.Node && p.releaseReason.IsZero() {
 			why = reason.New(reason.Stays, "node", owner)
 		}
-		if r := p.settles(x.node.Name); !r.IsZero() {
+		if r := p.pendingMoveReason(x.node.Name); !r.IsZero() {
 			why = r
 		}
 		return "running", why
@@ -101,97 +101,97 @@ func (p *placement) stands(s state.State, f Facts, v nodeViews) (string, reason.
 		}
 		return "starting", reason.New(reason.Starting, "node", owner)
 	case state.PhaseStopFailed:
-		if r := stuck(s, f, v, g); !r.IsZero() {
+		if r := stopBlockedReason(s, f, v, g); !r.IsZero() {
 			return "held", r
 		}
 		return "held", g.Why
 	}
-	if r := stuck(s, f, v, g); !r.IsZero() {
+	if r := stopBlockedReason(s, f, v, g); !r.IsZero() {
 		return "held", r
 	}
-	if r := doing.reason(g); r.Code == reason.StopLasts {
+	if r := activity.reason(g); r.Code == reason.StopLasts {
 		return "stopping", r
 	}
 	return "stopping", reason.New(reason.Releasing, "node", owner, "why", g.Why.Text())
 }
 
-// granted is why a group was given to its owner. That no other node was there may be over, and so may the owner's
+// ownershipReason is why a group was given to its owner. That no other node was there may be over, and so may the owner's
 // quarantine.
-func (p *placement) granted(s *state.State) reason.Reason {
+func (p *placement) ownershipReason(s *state.State) reason.Reason {
 	owner := p.group.Owner.Node
 	other := func(x Verdict) bool { return x.Is != "excluded" && x.Node != owner }
 	switch code := p.group.Why.Code; {
-	case code == reason.OnlyCandidate && slices.ContainsFunc(p.nodes, other),
+	case code == reason.OnlyCandidate && slices.ContainsFunc(p.verdicts, other),
 		code == reason.LastResort && s.Node(owner).Quarantined == 0:
 		return reason.New(reason.Eligible, "node", string(owner))
 	}
 	return p.group.Why
 }
 
-// stoppedBy says who wanted a group to be stopped.
-func stoppedBy(c *state.Config, g *state.Group) reason.Reason {
-	switch line := c.StartDisabledBy(g.Name); line {
+// stoppedReason says who wanted a group to be stopped.
+func stoppedReason(c *state.Config, g *state.Group) reason.Reason {
+	switch origin := c.StartDisabledBy(g.Name); origin {
 	case "":
 		return reason.New(reason.GroupStopped, "group", string(g.Name), "by", cmp.Or(g.StoppedBy, "an operator"))
 	case g.Name:
-		return reason.New(reason.GroupStartFalse, "group", string(line))
+		return reason.New(reason.GroupStartFalse, "group", string(origin))
 	default:
-		return reason.New(reason.NeedsStartFalse, "group", string(line))
+		return reason.New(reason.NeedsStartFalse, "group", string(origin))
 	}
 }
 
-func (p *placement) unowned(s *state.State, f Facts, v nodeViews) (string, reason.Reason) {
+func (p *placement) unownedStatus(s *state.State, f Facts, v nodeViews) (string, reason.Reason) {
 	g := p.group
 	switch {
 	case g.Unmanaged && p.conf != nil:
-		return "unmanaged", unmanaged(f, g)
+		return "unmanaged", unmanagedReason(f, g)
 	case g.Stopped:
-		return "stopped", stoppedBy(&s.Config, g)
+		return "stopped", stoppedReason(&s.Config, g)
 	case p.conf == nil:
 		return "stopped", reason.New(reason.Removed)
 	case g.Halted != "":
 		return "failed", reason.New(reason.GroupHalted, "group", string(g.Name), "why", g.Halted)
-	case p.wait.Code == reason.WaitsForLog, p.wait.Code == reason.WaitsForCleanup, p.wait.Code == reason.CopyUnheard:
-		return "starting", p.wait
-	case !p.wait.IsZero():
-		return "held", p.wait
+	case p.waitReason.Code == reason.WaitsForLog, p.waitReason.Code == reason.WaitsForCleanup, p.waitReason.Code == reason.CopyUnheard:
+		return "starting", p.waitReason
+	case !p.waitReason.IsZero():
+		return "held", p.waitReason
 	case !p.best.IsZero():
 		return "starting", reason.New(reason.Starting, "node", string(p.best.Node))
 	}
-	for _, n := range p.nodes { // the group that it runs with says why, and this one only follows
+	for _, n := range p.verdicts { // the group that it runs with says why, and this one only follows
 		if n.Reason.Code == reason.WithNowhere {
 			return "held", n.Reason
 		}
 	}
-	if is, why := p.waitsForCopy(s, v); is != "" {
-		return is, why
+	if status, why := p.replicaWaitStatus(s, v); status != "" {
+		return status, why
 	}
-	failed := len(p.nodes) > 0
-	for _, n := range p.nodes {
+	failed := len(p.verdicts) > 0
+	for _, n := range p.verdicts {
 		failed = failed && (n.Reason.Code == reason.StartFailedHere || n.Reason.Code == reason.FailedOften)
 	}
 	if failed {
-		return "failed", reason.New(reason.GroupFailed, "group", string(g.Name), "why", whyNobody(p.nodes))
+		return "failed", reason.New(reason.GroupFailed, "group", string(g.Name), "why", describeExclusions(p.verdicts))
 	}
-	return "held", reason.New(reason.NoCandidate, "why", whyNobody(p.nodes))
+	return "held", reason.New(reason.NoCandidate, "why", describeExclusions(p.verdicts))
 }
 
-// heldBy says what a group waits for while its owner is condemned.
-func (p *placement) heldBy(s state.State, f Facts, v nodeViews) reason.Reason {
+// heldReason says what a group waits for while its owner is condemned.
+func (p *placement) heldReason(s state.State, f Facts, v nodeViews) reason.Reason {
 	g := p.group
 	fe := s.OpenFence(g.Owner.Node, g.Owner.Boot)
 	if fe == nil {
 		return reason.New(reason.WaitsForFence, "node", string(g.Owner.Node))
 	}
-	return fenceHold(s, f, v, fe)
+	return fenceWaitReason(s, f, v, fe)
 }
 
-// fenceHold says why an open fence is not confirmed yet. It does not recommend picket fence confirm while the node is
+// fenceWaitReason says why an open fence is not confirmed yet. It does not recommend picket fence confirm while the node is
 // sending heartbeats, because the command is refused then.
-func fenceHold(s state.State, f Facts, v nodeViews, fe *state.Fence) reason.Reason {
+func fenceWaitReason(s state.State, f Facts, v nodeViews, fe *state.Fence) reason.Reason {
 	r, x := fenceObstacle(s, f, v, fe), v.get(fe.Target.Node)
 	node := string(fe.Target.Node)
-	running := x != nil && x.node.Up.Boot == fe.Target.Boot && (x.heard() || x.fact.Others)
+	running := x != nil && x.node.Up.Boot == fe.Target.Boot && (x.isHeard() || x.fact.Others)
 	switch {
 	case r.Code == reason.FenceNoDevice && running:
 		return r.With("do", r.Action()+"; or power "+node+" off yourself")
@@ -211,57 +211,57 @@ func fenceHold(s state.State, f Facts, v nodeViews, fe *state.Fence) reason.Reas
 func fenceObstacle(s state.State, f Facts, v nodeViews, fe *state.Fence) reason.Reason {
 	x := v.get(fe.Target.Node)
 	node, groups := string(fe.Target.Node), joinGroups(s.OwnedGroups(fe.Target.Node, fe.Target.Boot))
-	if ev, ok := proven(s, f.fence(fe.ID), x, fe); ok {
+	if ev, ok := powerOffEvidence(s, f.fence(fe.ID), x, fe); ok {
 		ff := f.fence(fe.ID)
-		if x != nil && (!quiet(s, x, fe) || talksOn(s, x, fe, ev.Attempt)) {
+		if x != nil && (!isTargetQuiet(s, x, fe) || survivedPowerOff(s, x, fe, ev.Attempt)) {
 			// After a correct power-off, this node and then the others each need up to Dead to notice the silence.
-			if ff.SinceProof < 2*timing(s).Dead {
+			if ff.SinceProof < 2*timingOf(s).Dead {
 				return reason.New(reason.WaitsForSilence, "node", node)
 			}
 			return reason.New(reason.FenceContradicted, "node", node)
 		}
-		return reason.New(reason.WaitsForDrain, "node", node, "left", dur(max(0, fe.Drain-ff.SinceProof)))
+		return reason.New(reason.WaitsForDrain, "node", node, "left", formatDuration(max(0, fe.Drain-ff.SinceProof)))
 	}
-	if x != nil && x.rebooted() {
-		return x.rejoining() // The announcement of the new boot will prove that the old one has ended.
+	if x != nil && x.hasUnannouncedBoot() {
+		return x.rejoinReason() // The announcement of the new boot will prove that the old one has ended.
 	}
-	if r := rebootHold(s, f, v, x, fe, groups); !r.IsZero() {
+	if r := rebootWaitReason(s, f, v, x, fe, groups); !r.IsZero() {
 		return r
 	}
 	if len(fe.Devices) == 0 && !fe.NoPower {
-		if r := watchdogHold(s, f, x, fe, "none is configured"); !r.IsZero() {
+		if r := watchdogWaitReason(s, f, x, fe, "none is configured"); !r.IsZero() {
 			return r
-		} else if why := noBound(s, fe); why != "" {
+		} else if why := unusableWatchdogReason(s, fe); why != "" {
 			return reason.New(reason.FenceUnproven, "node", node, "why", "the node has no fence device, and "+why, "groups", groups)
 		}
 		return reason.New(reason.FenceNoDevice, "node", node)
 	}
-	power := powerHold(s, f, v, fe, groups)
+	power := powerOffWaitReason(s, f, v, fe, groups)
 	how := "in progress"
 	if power.Code == reason.FenceUnproven || power.Code == reason.FenceIdentity {
 		how = power.Get("why")
 	} else if power.Code != reason.WaitsForFence {
 		how = power.Text()
 	}
-	if r := watchdogHold(s, f, x, fe, how); !r.IsZero() {
+	if r := watchdogWaitReason(s, f, x, fe, how); !r.IsZero() {
 		return r
 	}
 	return power
 }
 
-// powerHold says how far the power commands of an open fence have come.
-func powerHold(s state.State, f Facts, v nodeViews, fe *state.Fence, groups string) reason.Reason {
+// powerOffWaitReason says how far the power commands of an open fence have come.
+func powerOffWaitReason(s state.State, f Facts, v nodeViews, fe *state.Fence, groups string) reason.Reason {
 	node := string(fe.Target.Node)
-	if why := refusedAll(f, v, fe); why != "" {
+	if why := loginRefusalReason(f, v, fe); why != "" {
 		return reason.New(reason.FenceUnproven, "node", node, "why", why, "groups", groups)
 	}
 	for i := len(fe.Attempts) - 1; i >= 0; i-- {
 		a := fe.Attempts[i]
-		if a.Report == nil || a.Former || !unasked(a) && fe.ProvesOff(a) {
+		if a.Report == nil || a.Former || !readOffWithoutCommand(a) && fe.ProvesOff(a) {
 			continue // one that proves its part waits for the others of its level
 		}
 		why := a.Report.Detail
-		if unasked(a) {
+		if readOffWithoutCommand(a) {
 			why = string(a.Executor) + " runs an older version, which found the node off and sent no power-off command"
 		} else if fe.DeviceOf(&a) != nil && a.Report.Outcome == "off" {
 			return reason.New(reason.FenceIdentity, "node", node, "why", state.WhyInadmissible(&s, fe, state.Evidence{
@@ -272,66 +272,66 @@ func powerHold(s state.State, f Facts, v nodeViews, fe *state.Fence, groups stri
 		if why == "" {
 			why = string(a.Report.Outcome)
 		}
-		if no := noBound(s, fe); no != "" {
-			why += "; " + no
+		if excluded := unusableWatchdogReason(s, fe); excluded != "" {
+			why += "; " + excluded
 		}
 		return reason.New(reason.FenceUnproven, "node", node, "why", why, "groups", groups)
 	}
 	if len(fe.Devices) == 0 {
 		return reason.New(reason.WaitsForFence, "node", node)
 	}
-	usable := func(d state.FenceDevice) bool { return executor(f, v, fe.Target.Node, d.ID, 0) != "" }
+	usable := func(d state.FenceDevice) bool { return chooseExecutor(f, v, fe.Target.Node, d.ID, 0) != "" }
 	if !slices.ContainsFunc(fe.Devices, usable) {
 		return reason.New(reason.FenceNoExecutor, "node", node)
 	}
 	return reason.New(reason.WaitsForFence, "node", node)
 }
 
-// fenceNews is what an operator should know of a fence: why it is not confirmed yet, or that a machine which is back lacks a
+// fenceCondition is what an operator should know of a fence: why it is not confirmed yet, or that a machine which is back lacks a
 // power supply since.
-func fenceNews(s state.State, f Facts, v nodeViews, fe *state.Fence) reason.Reason {
+func fenceCondition(s state.State, f Facts, v nodeViews, fe *state.Fence) reason.Reason {
 	if fe.Open() {
-		return fenceHold(s, f, v, fe)
+		return fenceWaitReason(s, f, v, fe)
 	}
-	why := staysOff(&s, fe)
-	if x := v.get(fe.Target.Node); why == "" || x == nil || !x.here {
+	why := powerOnFailure(&s, fe)
+	if x := v.get(fe.Target.Node); why == "" || x == nil || !x.present {
 		return reason.Reason{}
 	}
 	dev, _ := PendingPowerOn(&s, fe)
 	return reason.New(reason.PowerSupplyOff, "node", string(fe.Target.Node), "device", dev, "why", why)
 }
 
-// wrong are the reasons for which a group that runs, or is on its way, is news.
-var wrong = []reason.Code{reason.LastResort, reason.RestartLasts, reason.StopLasts, reason.MonitorUnsure,
+// noteworthyGroupCodes are the reasons for which a group that runs, or is on its way, is news.
+var noteworthyGroupCodes = []reason.Code{reason.LastResort, reason.RestartLasts, reason.StopLasts, reason.MonitorUnsure,
 	reason.FailedIgnored, reason.NobodyLeads}
 
-// conditions collects what an operator should know, the most damaging first.
-func conditions(s state.State, f Facts, v nodeViews, groups []GroupView) []Condition {
+// collectConditions collects what an operator should know, the most damaging first.
+func collectConditions(s state.State, f Facts, v nodeViews, groups []GroupView) []Condition {
 	var out []Condition
-	told := map[string]bool{} // a group that is held for a fence has nothing to add to it
+	reported := map[string]bool{} // a group that is held for a fence has nothing to add to it
 	add := func(subject string, r reason.Reason) {
 		out = append(out, Condition{subject, r})
-		told[r.String()] = true
+		reported[r.String()] = true
 	}
 	for i := range s.Fences {
-		if r := fenceNews(s, f, v, &s.Fences[i]); !r.IsZero() {
+		if r := fenceCondition(s, f, v, &s.Fences[i]); !r.IsZero() {
 			add(string(s.Fences[i].Target.Node), r)
 		}
 	}
 	for _, g := range groups {
-		if (g.State == "held" || g.State == "failed" || slices.Contains(wrong, g.Reason.Code)) && !told[g.Reason.String()] &&
+		if (g.State == "held" || g.State == "failed" || slices.Contains(noteworthyGroupCodes, g.Reason.Code)) && !reported[g.Reason.String()] &&
 			g.Reason.Code != reason.StateDiverged {
 			add(string(g.Name), g.Reason)
 		}
 	}
 	out = append(out, groupConditions(s, f)...)
-	out = append(out, copyConditions(&s, v)...)
+	out = append(out, replicaConditions(&s, v)...)
 	for _, gc := range s.Config.Groups {
 		for _, n := range gc.Nodes {
 			if s.Node(n) != nil || s.Config.SingleNode {
 				continue
 			}
-			if r := reason.New(reason.NodeNotAdmitted, "node", string(n), "group", string(gc.Name)); !told[r.String()] {
+			if r := reason.New(reason.NodeNotAdmitted, "node", string(n), "group", string(gc.Name)); !reported[r.String()] {
 				add(string(n), r)
 			}
 		}
@@ -341,12 +341,12 @@ func conditions(s state.State, f Facts, v nodeViews, groups []GroupView) []Condi
 		if st := x.state(); st == "fencing" {
 			continue // its open fence is told already
 		} else if st != "online" && !x.reason(f).IsZero() {
-			add(name, x.news(f))
+			add(name, x.conditionReason(f))
 		} else if x.node.Standby && !x.node.Maintenance {
-			add(name, standby(f, x.node))
+			add(name, standbyReason(f, x.node))
 		}
 		if x.node.Maintenance {
-			add(name, maintenance(f, x.node))
+			add(name, maintenanceReason(f, x.node))
 		}
 		if x.node.Quarantined != 0 {
 			add(name, s.QuarantineReason(x.node))
@@ -378,14 +378,14 @@ func groupConditions(s state.State, f Facts) []Condition {
 	for i := range s.Groups {
 		g := &s.Groups[i]
 		if g.Unmanaged {
-			add(string(g.Name), unmanaged(f, g))
+			add(string(g.Name), unmanagedReason(f, g))
 		}
-		if d := f.doing(g); d.checksOldDefinition(&s, g) {
+		if d := f.activity(g); d.checksOldDefinition(&s, g) {
 			add(string(g.Name), reason.New(reason.CheckOutdated, "group", string(g.Name), "node", string(g.Owner.Node),
 				"resource", string(d.Resource)))
 		}
 		if g.Stopped && s.Config.Group(g.Name) != nil && s.Config.StartDisabledBy(g.Name) == "" { // what the file says is no condition
-			add(string(g.Name), stoppedBy(&s.Config, g))
+			add(string(g.Name), stoppedReason(&s.Config, g))
 		}
 	}
 	for _, g := range s.Groups {
@@ -393,7 +393,7 @@ func groupConditions(s state.State, f Facts) []Condition {
 			if once := fl.RecentCount() < 2 && !fl.Away && !fl.ExcludesNode(); once && g.Phase == state.PhaseStarted {
 				continue // it was restarted, and that was that: the events have it
 			}
-			add(string(g.Name), failureOf(&s, &g, fl))
+			add(string(g.Name), failureReason(&s, &g, fl))
 		}
 		for _, a := range g.Added {
 			if a.Why != "" && g.Epoch != 0 {
@@ -407,13 +407,13 @@ func groupConditions(s state.State, f Facts) []Condition {
 // IsExcusedCheckFailure reports whether a failed check of a fence device is no fault: that of a witness, while a
 // member that is here and is not the target has proven the device. A witness often has one NIC and no
 // way to the BMCs. What it says of a wrong machine counts all the same.
-func IsExcusedCheckFailure(s state.State, all []DeviceFact, df DeviceFact, here func(ids.Node) bool) bool {
+func IsExcusedCheckFailure(s state.State, all []DeviceFact, df DeviceFact, isPresent func(ids.Node) bool) bool {
 	if df.OK || df.Identity == string(fencing.IdentityMismatch) || s.Node(df.Executor) == nil || s.Node(df.Executor).Role != state.Witness {
 		return false
 	}
 	return slices.ContainsFunc(all, func(o DeviceFact) bool {
 		x := s.Node(o.Executor)
-		return o.Node == df.Node && o.Device == df.Device && o.OK && o.Executor != df.Node && x != nil && x.Role != state.Witness && here(x.Name)
+		return o.Node == df.Node && o.Device == df.Device && o.OK && o.Executor != df.Node && x != nil && x.Role != state.Witness && isPresent(x.Name)
 	})
 }
 
@@ -432,9 +432,9 @@ func deviceConditions(s state.State, f Facts, v nodeViews) []Condition {
 			owners[n] = true
 		}
 	}
-	here := func(n ids.Node) bool { x := v.get(n); return x != nil && x.here }
+	isPresent := func(n ids.Node) bool { x := v.get(n); return x != nil && x.present }
 	for _, nc := range s.Config.Nodes {
-		if owners[nc.Name] && len(nc.Fence) == 0 && !guarded(s, nc.Name) {
+		if owners[nc.Name] && len(nc.Fence) == 0 && !hasWatchdogProof(s, nc.Name) {
 			out = append(out, Condition{string(nc.Name), reason.New(reason.FenceNoDevice, "node", string(nc.Name))})
 		}
 		for _, d := range nc.Fence {
@@ -442,7 +442,7 @@ func deviceConditions(s state.State, f Facts, v nodeViews) []Condition {
 				out = append(out, Condition{string(nc.Name), reason.New(reason.FenceTrusted, "device", d.ID, "node", string(nc.Name))})
 			}
 			for _, df := range f.Devices {
-				if df.Node != nc.Name || df.Device != d.ID || df.Executor == nc.Name || !here(df.Executor) || IsExcusedCheckFailure(s, f.Devices, df, here) {
+				if df.Node != nc.Name || df.Device != d.ID || df.Executor == nc.Name || !isPresent(df.Executor) || IsExcusedCheckFailure(s, f.Devices, df, isPresent) {
 					continue // what a node that is gone once saw is no news
 				}
 				if df.Identity == string(fencing.IdentityMismatch) {
@@ -450,7 +450,7 @@ func deviceConditions(s state.State, f Facts, v nodeViews) []Condition {
 					out = append(out, Condition{string(nc.Name), r})
 				} else if !df.OK {
 					r := reason.New(reason.FenceDeviceFailed, "device", d.ID, "node", string(nc.Name),
-						"executor", string(df.Executor), "why", df.Why(), "result", df.result())
+						"executor", string(df.Executor), "why", df.Why(), "result", df.failurePhrase())
 					out = append(out, Condition{string(nc.Name), r})
 				}
 			}

@@ -61,14 +61,14 @@ func (t Trouble) rank() int {
 	return 0
 }
 
-// maxNamed bounds the groups that one sentence names.
-const maxNamed = 5
+// maxListedGroups bounds the groups that one sentence names.
+const maxListedGroups = 5
 
 // FormatGroups lists groups in a sentence, the first few by their names.
 func FormatGroups(list []ids.Group) string {
 	names := strings.Split(joinGroups(list), ",")
-	if more := len(names) - maxNamed; more > 1 {
-		names = append(names[:maxNamed:maxNamed], fmt.Sprintf("%d more", more))
+	if more := len(names) - maxListedGroups; more > 1 {
+		names = append(names[:maxListedGroups:maxListedGroups], fmt.Sprintf("%d more", more))
 	}
 	if last := len(names) - 1; last > 0 {
 		return strings.Join(names[:last], ", ") + " and " + names[last]
@@ -79,7 +79,7 @@ func FormatGroups(list []ids.Group) string {
 // Troubles says of every service that is wanted whether it is down or in danger, by the views of a plan and the facts
 // that it was made from, and by what the loss of each node would mean. What waits for another group has that one's
 // cause. The services that are down come first.
-func Troubles(s state.State, f Facts, p Plan, lose []Survival) []Trouble {
+func Troubles(s state.State, f Facts, p Plan, survivals []Survival) []Trouble {
 	var out []Trouble
 	add := func(g ids.Group, t Trouble) {
 		for i := range out {
@@ -92,12 +92,12 @@ func Troubles(s state.State, f Facts, p Plan, lose []Survival) []Trouble {
 		out = append(out, t)
 	}
 	for i := range p.Groups {
-		gv := root(p.Groups, &p.Groups[i])
+		gv := followDependencies(p.Groups, &p.Groups[i])
 		if g := s.Group(p.Groups[i].Name); g == nil || g.Stopped || s.Config.Group(g.Name) == nil {
 			continue
-		} else if t := trouble(s, f, p, gv, f.unserved(g), lose); t.Cause != "" {
+		} else if t := groupTrouble(s, f, p, gv, f.outage(g), survivals); t.Cause != "" {
 			if t.rank() > 0 {
-				t.For = f.unserved(g).Age
+				t.For = f.outage(g).Age
 			}
 			add(g.Name, t)
 		}
@@ -112,11 +112,11 @@ func RootCauseGroup(p Plan, g ids.Group) *GroupView {
 	if i < 0 {
 		return nil
 	}
-	return root(p.Groups, &p.Groups[i])
+	return followDependencies(p.Groups, &p.Groups[i])
 }
 
-// root follows a group that waits for another one to that one.
-func root(all []GroupView, gv *GroupView) *GroupView {
+// followDependencies follows a group that waits for another one to that one.
+func followDependencies(all []GroupView, gv *GroupView) *GroupView {
 	for range all { // there are no circles, and none would hold it up
 		i := -1
 		switch gv.Reason.Code {
@@ -131,20 +131,20 @@ func root(all []GroupView, gv *GroupView) *GroupView {
 	return gv
 }
 
-// trouble is that of a group, or of the one that it waits for. own is the outage of the first.
-func trouble(s state.State, f Facts, p Plan, gv *GroupView, own Outage, lose []Survival) Trouble {
+// groupTrouble is that of a group, or of the one that it waits for. own is the outage of the first.
+func groupTrouble(s state.State, f Facts, p Plan, gv *GroupView, ownOutage Outage, survivals []Survival) Trouble {
 	g := s.Group(gv.Name)
 	if g == nil {
 		return Trouble{}
 	}
-	r, gone, does := gv.Reason, f.unserved(g), f.doing(g)
-	moves := gv.State == "starting" || gv.State == "stopping"
+	r, outage, activity := gv.Reason, f.outage(g), f.activity(g)
+	inTransition := gv.State == "starting" || gv.State == "stopping"
 	switch {
 	case len(NodesRunningClones(&s, g.Name, p.Nodes)) > 0:
 		return Trouble{} // its clones serve, whoever owns it
-	case r.Code == reason.NobodyLeads && gone.Age >= election:
+	case r.Code == reason.NobodyLeads && outage.Age >= externalElectionTimeout:
 		return Trouble{Down: true, Cause: r.Text(), Action: "check the service that elects the leader; the group only follows that leader", Code: r.Code}
-	case gv.State == "unmanaged" && (g.Epoch == 0 || g.Phase != state.PhaseStarted && gone.lasts()):
+	case gv.State == "unmanaged" && (g.Epoch == 0 || g.Phase != state.PhaseStarted && outage.isReportable()):
 		return Trouble{
 			Down:    true,
 			Cause:   fmt.Sprintf("group %s is unmanaged, so picket does not start it", g.Name),
@@ -152,131 +152,131 @@ func trouble(s state.State, f Facts, p Plan, gv *GroupView, own Outage, lose []S
 			Code:    r.Code,
 			Ordered: true,
 		}
-	case gv.State == "unmanaged" && does.checksOldDefinition(&s, g):
+	case gv.State == "unmanaged" && activity.checksOldDefinition(&s, g):
 		return Trouble{}
-	case gv.State == "unmanaged" && does != nil && (does.Op == "monitor" || does.Failed):
+	case gv.State == "unmanaged" && activity != nil && (activity.Op == "monitor" || activity.Failed):
 		return Trouble{
-			Down:    does.Failed,
-			Silent:  !does.Failed,
-			Cause:   fmt.Sprintf("%s; resource %s failed on %s: %s", r.Text(), does.Resource, g.Owner.Node, does.Why),
+			Down:    activity.Failed,
+			Silent:  !activity.Failed,
+			Cause:   fmt.Sprintf("%s; resource %s failed on %s: %s", r.Text(), activity.Resource, g.Owner.Node, activity.Why),
 			Action:  fmt.Sprintf("fix the resource on %s; or, to have it restarted automatically, run: %s", g.Owner.Node, resumeCommand(r)),
 			Code:    r.Code,
 			Ordered: true,
 		}
 	case r.Code == reason.RestartLasts || r.Code == reason.StopLasts:
-		return Trouble{Down: true, Cause: r.Text(), Action: r.Action(), Code: r.Code, Ordered: !gone.Failed}
+		return Trouble{Down: true, Cause: r.Text(), Action: r.Action(), Code: r.Code, Ordered: !outage.Failed}
 	case r.Code == reason.MonitorUnsure:
-		t := Trouble{Silent: !does.Unasked, Cause: r.Text(), Action: r.Action(), Code: r.Code}
-		if does.Unasked {
+		t := Trouble{Silent: !activity.Unasked, Cause: r.Text(), Action: r.Action(), Code: r.Code}
+		if activity.Unasked {
 			t.Action = "fix the problem on " + r.Get("node") + ", because a restart of the resource would fail"
 		}
 		return t
-	case gv.State == "starting" && gone.Failed:
-		t := without(s, g, gv)
+	case gv.State == "starting" && outage.Failed:
+		t := noCandidateTrouble(s, g, gv)
 		if t.Where, t.Action = "", ""; t.Cause != "" {
 			t.Cause += "; "
 		}
 		t.Cause += r.Text()
 		return t
-	case gv.State == "stopping" && !gone.Failed && gone.Age >= briefSwitchover && does != nil && does.Op != "start":
-		return stopping(g, does, r)
-	case gv.State == "starting" && own.lasts() && !gone.lasts():
+	case gv.State == "stopping" && !outage.Failed && outage.Age >= briefSwitchover && activity != nil && activity.Op != "start":
+		return slowStopTrouble(g, activity, r)
+	case gv.State == "starting" && ownOutage.isReportable() && !outage.isReportable():
 		cause := "the group is waiting for group " + string(g.Name)
 		if r.Code == reason.Starting {
 			cause += ", which is starting on " + r.Get("node")
 		} else {
 			cause += ": " + r.Text()
 		}
-		return Trouble{Down: true, Cause: cause, Code: r.Code, Ordered: !own.Failed}
-	case moves && gone.lasts():
-		t := Trouble{Down: true, Cause: r.Text(), Action: r.Action(), Code: r.Code, Ordered: !gone.Failed}
-		if does != nil {
-			t.Cause += "; " + waitsFor(does, r)
+		return Trouble{Down: true, Cause: cause, Code: r.Code, Ordered: !ownOutage.Failed}
+	case inTransition && outage.isReportable():
+		t := Trouble{Down: true, Cause: r.Text(), Action: r.Action(), Code: r.Code, Ordered: !outage.Failed}
+		if activity != nil {
+			t.Cause += "; " + describeWait(activity, r)
 			if t.Action == "" {
-				t.Action = fmt.Sprintf("find out what is blocking %s on %s, and fix it", does.Resource, g.Owner.Node)
+				t.Action = fmt.Sprintf("find out what is blocking %s on %s, and fix it", activity.Resource, g.Owner.Node)
 			}
 		}
 		return t
-	case r.Code == reason.WaitsForFence && g.Phase == state.PhaseStarted && inGrace(s, f, g.Owner):
+	case r.Code == reason.WaitsForFence && g.Phase == state.PhaseStarted && isInRestartGrace(s, f, g.Owner):
 		return Trouble{
-			Cause:  fmt.Sprintf("the group is still running but is not monitored; %s is fenced unless its daemon returns within %s", g.Owner.Node, dur(timing(s).RestartGrace)),
+			Cause:  fmt.Sprintf("the group is still running but is not monitored; %s is fenced unless its daemon returns within %s", g.Owner.Node, formatDuration(timingOf(s).RestartGrace)),
 			Action: fmt.Sprintf("to see why the daemon exited, run on %s: journalctl -u picket", g.Owner.Node),
 			Code:   r.Code,
 		}
 	case gv.State == "held" || gv.State == "failed":
-		return down(s, f, p, g, gv)
+		return downTrouble(s, f, p, g, gv)
 	case gv.State == "running":
-		if t := ownerUnheard(s, f, g); t.Cause != "" {
+		if t := unheardOwnerTrouble(s, f, g); t.Cause != "" {
 			return t
 		}
 		if r.Code == reason.ReachDamped {
 			return Trouble{Cause: "clients may be unable to reach the group: " + r.Get("why") + "; the group moves if this persists", Code: r.Code}
 		}
-		if t := keepsFailing(s, g); t.Cause != "" {
+		if t := repeatedFailureTrouble(s, g); t.Cause != "" {
 			return t
 		}
-		return danger(s, p, g, gv, lose)
-	case moves && g.Epoch != 0:
-		return ownerUnheard(s, f, g)
+		return failoverRiskTrouble(s, p, g, gv, survivals)
+	case inTransition && g.Epoch != 0:
+		return unheardOwnerTrouble(s, f, g)
 	}
 	return Trouble{}
 }
 
-// inGrace reports whether the machine of an owner runs, and its daemon still has time to come back.
-func inGrace(s state.State, f Facts, owner ids.Incarnation) bool {
+// isInRestartGrace reports whether the machine of an owner runs, and its daemon still has time to come back.
+func isInRestartGrace(s state.State, f Facts, owner ids.Incarnation) bool {
 	x, _ := f.node(owner.Node)
-	return x.Refused && x.Boot == owner.Boot && x.Age < timing(s).RestartGrace && !s.IsMarkedForFencing(owner.Node, owner.Boot)
+	return x.Refused && x.Boot == owner.Boot && x.Age < timingOf(s).RestartGrace && !s.IsMarkedForFencing(owner.Node, owner.Boot)
 }
 
-// ownerUnheard is for the seconds after a power failure in which the log still calls a group running or stopping: its owner has not been
+// unheardOwnerTrouble is for the seconds after a power failure in which the log still calls a group running or stopping: its owner has not been
 // heard yet.
-func ownerUnheard(s state.State, f Facts, g *state.Group) Trouble {
+func unheardOwnerTrouble(s state.State, f Facts, g *state.Group) Trouble {
 	x, known := f.node(g.Owner.Node)
-	if dead := timing(s).Dead; known && g.Owner.Node != f.Self && !x.Ever && !x.Answers && (x.TickAge < 0 || x.TickAge >= dead) &&
+	if dead := timingOf(s).Dead; known && g.Owner.Node != f.Self && !x.Ever && !x.Answers && (x.TickAge < 0 || x.TickAge >= dead) &&
 		f.Uptime >= dead {
-		r := reason.New(reason.NodeLost, "node", string(g.Owner.Node), "why", neverHeard)
+		r := reason.New(reason.NodeLost, "node", string(g.Owner.Node), "why", neverHeardText)
 		return Trouble{Silent: true, Cause: r.Text(), Action: r.Action(), Code: r.Code, Node: g.Owner.Node}
 	}
 	return Trouble{}
 }
 
-// waitsFor names what a start or a stop waits for. A start is not cut short for a stop: it may be a recovery.
-func waitsFor(does *GroupActivity, r reason.Reason) string {
-	if does.Op == "start" && r.Code == reason.Releasing {
-		return "the start of resource " + string(does.Resource) + " must first finish or exceed its start_timeout"
+// describeWait names what a start or a stop waits for. A start is not cut short for a stop: it may be a recovery.
+func describeWait(activity *GroupActivity, r reason.Reason) string {
+	if activity.Op == "start" && r.Code == reason.Releasing {
+		return "the start of resource " + string(activity.Resource) + " must first finish or exceed its start_timeout"
 	}
-	return "picket is waiting for resource " + string(does.Resource)
+	return "picket is waiting for resource " + string(activity.Resource)
 }
 
-// stopping says what an ordered stop waits for. The group is down once one of its resources has stopped. Until then,
+// slowStopTrouble says what an ordered stop waits for. The group is down once one of its resources has stopped. Until then,
 // picket cannot tell whether it still serves clients.
-func stopping(g *state.Group, does *GroupActivity, r reason.Reason) Trouble {
+func slowStopTrouble(g *state.Group, activity *GroupActivity, r reason.Reason) Trouble {
 	owner := g.Owner.Node
 	t := Trouble{
 		Silent:  true,
-		Cause:   fmt.Sprintf("%s; %s, and the service may still respond", r.Text(), waitsFor(does, r)),
-		Action:  fmt.Sprintf("find out what is blocking %s on %s, and fix it", does.Resource, owner),
+		Cause:   fmt.Sprintf("%s; %s, and the service may still respond", r.Text(), describeWait(activity, r)),
+		Action:  fmt.Sprintf("find out what is blocking %s on %s, and fix it", activity.Resource, owner),
 		Code:    r.Code,
 		Ordered: true,
 	}
-	if does.Incomplete {
-		t.Down, t.Silent, t.Cause = true, false, r.Text()+"; "+waitsFor(does, r)
+	if activity.Incomplete {
+		t.Down, t.Silent, t.Cause = true, false, r.Text()+"; "+describeWait(activity, r)
 	}
 	if g.RevokeFor > 0 {
-		t.Action += fmt.Sprintf("; a stop that takes longer than %s counts as failed, and %s may then be fenced", dur(g.RevokeFor), owner)
+		t.Action += fmt.Sprintf("; a stop that takes longer than %s counts as failed, and %s may then be fenced", formatDuration(g.RevokeFor), owner)
 	}
 	return t
 }
 
-// down says why nobody serves a group.
-func down(s state.State, facts Facts, p Plan, g *state.Group, gv *GroupView) Trouble {
+// downTrouble says why nobody serves a group.
+func downTrouble(s state.State, facts Facts, p Plan, g *state.Group, gv *GroupView) Trouble {
 	r := gv.Reason
 	t := Trouble{Down: true, Cause: r.Text(), Action: r.Action(), Code: r.Code, Node: ids.Node(r.Get("node"))}
 	switch {
 	case r.Code == reason.WaitsForInitial:
 		return Trouble{} // the cluster has just begun: nothing is known against anybody
 	case r.Code == reason.NoCandidate || r.Code == reason.GroupFailed:
-		return without(s, g, gv)
+		return noCandidateTrouble(s, g, gv)
 	case g.Epoch == 0 || r.Code == reason.StopFailed || isRejoining(r):
 		return t
 	}
@@ -288,7 +288,7 @@ func down(s state.State, facts Facts, p Plan, g *state.Group, gv *GroupView) Tro
 			t.Summary = cause
 		}
 		t.Node = owner
-		t.Cause = cause + "; " + unproven(r, owner)
+		t.Cause = cause + "; " + describeFenceWait(r, owner)
 		for _, x := range gv.Nodes {
 			if x.Reason.Code == reason.NextAfterFence && r.Code == reason.WaitsForDrain { // it is proven
 				t.Cause += "; then " + string(x.Node) + " takes over"
@@ -296,7 +296,7 @@ func down(s state.State, facts Facts, p Plan, g *state.Group, gv *GroupView) Tro
 				t.Cause += "; once fencing is confirmed, " + string(x.Node) + " takes over"
 			}
 		}
-		if onlyOn(&s, g.Name, owner) {
+		if isOnlyInSyncNode(&s, g.Name, owner) {
 			t.Cause += fmt.Sprintf("; %s then waits for %s, which may have newer writes", g.Name, owner)
 		}
 		return t
@@ -310,8 +310,8 @@ func down(s state.State, facts Facts, p Plan, g *state.Group, gv *GroupView) Tro
 	return t
 }
 
-// unproven says in few words what the end of an owner waits for.
-func unproven(r reason.Reason, owner ids.Node) string {
+// describeFenceWait says in few words what the end of an owner waits for.
+func describeFenceWait(r reason.Reason, owner ids.Node) string {
 	switch r.Code {
 	case reason.FenceUnproven, reason.FenceIdentity, reason.RebootUnproven:
 		return fmt.Sprintf("fencing of %s is not confirmed: %s", owner, r.Get("why"))
@@ -321,14 +321,14 @@ func unproven(r reason.Reason, owner ids.Node) string {
 	return r.Text()
 }
 
-// cause is one reason why a group fails, and the nodes on which it does.
-type cause struct {
+// failureCause is one reason why a group fails, and the nodes on which it does.
+type failureCause struct {
 	text, fix string
 	nodes     []string
 }
 
 // String is the cause with its nodes, and the remedy where the resource names one.
-func (c cause) String() string {
+func (c failureCause) String() string {
 	s := c.text + " on " + strings.Join(c.nodes, ", ")
 	if c.fix != "" {
 		s += " (" + c.fix + ")"
@@ -336,11 +336,11 @@ func (c cause) String() string {
 	return s
 }
 
-// remedies are what the commands begin with that resources name as the way out, after the cause and a colon.
-var remedies = []string{"chmod ", "chown ", "systemctl ", "install "}
+// remedyPrefixes are what the commands begin with that resources name as the way out, after the cause and a colon.
+var remedyPrefixes = []string{"chmod ", "chown ", "systemctl ", "install "}
 
-// causeOf shortens what was said of a failed resource, and takes the remedy off.
-func causeOf(why string) (text, fix string) {
+// splitCause shortens what was said of a failed resource, and takes the remedy off.
+func splitCause(why string) (text, fix string) {
 	why = strings.Replace(why, " on this node", "", 1) // its name follows
 	text = why
 	if id, rest, ok := strings.Cut(strings.TrimPrefix(why, "resource "), " failed to start: "); ok && rest != "" {
@@ -349,7 +349,7 @@ func causeOf(why string) (text, fix string) {
 		}
 		text = rest
 	}
-	for _, v := range remedies {
+	for _, v := range remedyPrefixes {
 		if i := strings.LastIndex(text, ": "+v); i > 0 {
 			return text[:i], text[i+2:]
 		}
@@ -357,9 +357,9 @@ func causeOf(why string) (text, fix string) {
 	return text, ""
 }
 
-// causes says why none of a group's nodes may own it: what failed, each cause once, then why others are barred. again
+// classifyExclusions says why none of a group's nodes may own it: what failed, each cause once, then why others are barred. again
 // is when the first of them is tried again, "" for not by itself.
-func causes(nodes []Verdict) (failed []cause, barred []Verdict, again string) {
+func classifyExclusions(nodes []Verdict) (failed []failureCause, barred []Verdict, nextRetry string) {
 	for _, x := range nodes {
 		r := x.Reason
 		switch r.Code {
@@ -373,30 +373,30 @@ func causes(nodes []Verdict) (failed []cause, barred []Verdict, again string) {
 			continue
 		}
 		left := r.Get("left")
-		text, fix := causeOf(cmp.Or(r.Get("cause"), r.Get("why")))
-		if sooner(left, again) {
-			again = left
+		text, fix := splitCause(cmp.Or(r.Get("cause"), r.Get("why")))
+		if isSooner(left, nextRetry) {
+			nextRetry = left
 		}
-		i := slices.IndexFunc(failed, func(c cause) bool { return c.text == text })
+		i := slices.IndexFunc(failed, func(c failureCause) bool { return c.text == text })
 		if i < 0 {
-			i, failed = len(failed), append(failed, cause{text: text, fix: fix})
+			i, failed = len(failed), append(failed, failureCause{text: text, fix: fix})
 		}
 		failed[i].nodes = append(failed[i].nodes, string(x.Node))
 	}
-	return failed, barred, again
+	return failed, barred, nextRetry
 }
 
-// sooner reports whether a time is the shorter one of two that may be "", for never.
-func sooner(a, b string) bool {
+// isSooner reports whether a time is the shorter one of two that may be "", for never.
+func isSooner(a, b string) bool {
 	x, errA := time.ParseDuration(a)
 	y, errB := time.ParseDuration(b)
 	return errA == nil && (errB != nil || x < y)
 }
 
-// whyNobody is causes as one text, for the reason of a group without an owner.
-func whyNobody(nodes []Verdict) string {
+// describeExclusions is causes as one text, for the reason of a group without an owner.
+func describeExclusions(nodes []Verdict) string {
 	var out []string
-	failed, barred, again := causes(nodes)
+	failed, barred, nextRetry := classifyExclusions(nodes)
 	for _, c := range failed {
 		out = append(out, c.String())
 	}
@@ -408,82 +408,82 @@ func whyNobody(nodes []Verdict) string {
 			out = append(out, x.Reason.Text())
 		}
 	}
-	if again != "" {
-		out = append(out, "the next attempt is in "+again)
+	if nextRetry != "" {
+		out = append(out, "the next attempt is in "+nextRetry)
 	}
 	return strings.Join(out, "; ")
 }
 
-// without says why none of a group's nodes may own it, and what to do.
-func without(s state.State, g *state.Group, gv *GroupView) Trouble {
+// noCandidateTrouble says why none of a group's nodes may own it, and what to do.
+func noCandidateTrouble(s state.State, g *state.Group, gv *GroupView) Trouble {
 	t := Trouble{Down: true, Code: gv.Reason.Code}
-	failed, barred, again := causes(gv.Nodes)
+	failed, barred, nextRetry := classifyExclusions(gv.Nodes)
 	if len(failed) == 0 {
 		for _, f := range g.Failures { // of a node that is tried again just now
-			if text, fix := causeOf(f.Why); text != "" {
-				failed = append(failed, cause{text, fix, []string{string(f.Node)}})
+			if text, fix := splitCause(f.Why); text != "" {
+				failed = append(failed, failureCause{text, fix, []string{string(f.Node)}})
 				break
 			}
 		}
 	} else {
 		t.Code = reason.StartFailedHere
 	}
-	var all, do []string
+	var causeTexts, actions []string
 	for _, c := range failed {
 		if c.fix != "" {
-			do = append(do, c.fix+" on "+strings.Join(c.nodes, ", "))
+			actions = append(actions, c.fix+" on "+strings.Join(c.nodes, ", "))
 		}
 		c.fix = ""
-		all = append(all, c.String())
+		causeTexts = append(causeTexts, c.String())
 	}
-	if len(failed) > 0 && len(do) == 0 {
-		do = []string{"fix the cause"}
+	if len(failed) > 0 && len(actions) == 0 {
+		actions = []string{"fix the cause"}
 	}
 	if len(failed) == 0 && len(barred) > 0 {
 		t.Node = barred[0].Node
 	}
 	for _, x := range barred {
-		all = append(all, x.Reason.Text()+fencedFor(s, x))
-		t.first(x.Reason)
+		causeTexts = append(causeTexts, x.Reason.Text()+fenceCauseSuffix(s, x))
+		t.setDefaultCode(x.Reason)
 	}
-	fix := quickest(barred)
-	if len(do) == 0 {
-		do = []string{fix.Action()}
+	fix := quickestToClear(barred)
+	if len(actions) == 0 {
+		actions = []string{fix.Action()}
 	}
 	if len(failed) > 0 && len(barred) == 0 && len(gv.Nodes) > 1 {
 		t.Where = "on all nodes"
 	}
-	if t.Cause, t.Action = strings.Join(all, "; "), strings.Join(do, "; "); again != "" {
-		if again == "0s" {
-			again = "a moment"
+	if t.Cause, t.Action = strings.Join(causeTexts, "; "), strings.Join(actions, "; "); nextRetry != "" {
+		if nextRetry == "0s" {
+			nextRetry = "a moment"
 		}
 		then := "picket retries automatically"
 		if gv.State == "running" { // nothing is tried while it runs elsewhere
 			then = "the group may use that node again"
 		}
-		t.Action += fmt.Sprintf("; %s in %s, or immediately if you run: picket group start %s", then, again, g.Name)
+		t.Action += fmt.Sprintf("; %s in %s, or immediately if you run: picket group start %s", then, nextRetry, g.Name)
 	} else if len(failed) > 0 {
 		t.Action += fmt.Sprintf(", then run: picket group cleanup %s", g.Name)
 	}
-	if len(failed) > 0 && slices.Contains(commands, fix.Code) {
+	if len(failed) > 0 && slices.Contains(operatorClearableCodes, fix.Code) {
 		t.Action += "; alternatively, " + fix.Action()
 	}
-	t.changed(s, g)
+	t.addRollbackAdvice(s, g)
 	return t
 }
 
-// commands are the reasons that one harmless command ends: with it the group is served at once.
-var commands = []reason.Code{reason.GroupBanned, reason.NodeStandby, reason.NodeStandbyFor, reason.NodeMaintenance,
+// operatorClearableCodes are the reasons that one harmless command ends: with it the group is served at once.
+var operatorClearableCodes = []reason.Code{reason.GroupBanned, reason.NodeStandby, reason.NodeStandbyFor, reason.NodeMaintenance,
 	reason.NodeQuarantined}
 
-// quickest is the reason that is ended soonest, of those that keep a group from its nodes.
-func quickest(barred []Verdict) reason.Reason {
+// quickestToClear is the reason that is ended soonest, of those that keep a group from its nodes.
+func quickestToClear(barred []Verdict) reason.Reason {
 	var best reason.Reason
-	rank := len(commands) + 1
+	rank := len(operatorClearableCodes) + 1
 	for _, x := range barred {
-		at := slices.Index(commands, x.Reason.Code)
+		at := slices.Index(operatorClearableCodes, x.Reason.Code)
 		if at < 0 {
-			at = len(commands)
+			at = len(operatorClearableCodes)
 		}
 		if at < rank && x.Reason.Action() != "" {
 			best, rank = x.Reason, at
@@ -492,15 +492,15 @@ func quickest(barred []Verdict) reason.Reason {
 	return best
 }
 
-// first takes the code of the first reason.
-func (t *Trouble) first(r reason.Reason) {
+// setDefaultCode takes the code of the first reason.
+func (t *Trouble) setDefaultCode(r reason.Reason) {
 	if t.Code == "" {
 		t.Code = r.Code
 	}
 }
 
-// fencedFor adds to a node that is out for a fence what that was for.
-func fencedFor(s state.State, x Verdict) string {
+// fenceCauseSuffix adds to a node that is out for a fence what that was for.
+func fenceCauseSuffix(s state.State, x Verdict) string {
 	for i := len(s.Fences) - 1; i >= 0; i-- {
 		if f := &s.Fences[i]; f.Target.Node == x.Node &&
 			slices.Contains([]reason.Code{reason.NodeFencing, reason.NodeFenced, reason.NodeLeftOff}, x.Reason.Code) {
@@ -510,8 +510,8 @@ func fencedFor(s state.State, x Verdict) string {
 	return ""
 }
 
-// changed names the cluster file that a failure began with, and the way back.
-func (t *Trouble) changed(s state.State, g *state.Group) {
+// addRollbackAdvice names the cluster file that a failure began with, and the way back.
+func (t *Trouble) addRollbackAdvice(s state.State, g *state.Group) {
 	n := len(s.History)
 	if n < 2 || len(g.Failures) == 0 ||
 		slices.ContainsFunc(g.Failures, func(f state.Failure) bool { return f.Index < s.Revision }) {
@@ -521,18 +521,18 @@ func (t *Trouble) changed(s state.State, g *state.Group) {
 	if now.IsRollback() { // to what worked, from what did not
 		return
 	}
-	its := func(l string) bool { return strings.HasPrefix(l, "group "+string(g.Name)+" ") }
-	if slices.ContainsFunc(now.Summary, func(l string) bool { return its(l) && !strings.HasSuffix(l, " is new") }) {
+	concernsGroup := func(l string) bool { return strings.HasPrefix(l, "group "+string(g.Name)+" ") }
+	if slices.ContainsFunc(now.Summary, func(l string) bool { return concernsGroup(l) && !strings.HasSuffix(l, " is new") }) {
 		t.Cause += fmt.Sprintf("; the failures began with configuration revision %d, applied by %s", now.Revision, now.Operator)
 		t.Action += fmt.Sprintf("; to undo that change, run: picket config rollback %d", before.Revision)
-		if slices.ContainsFunc(now.Summary, func(l string) bool { return !its(l) }) { // a group that is new since would end
+		if slices.ContainsFunc(now.Summary, func(l string) bool { return !concernsGroup(l) }) { // a group that is new since would end
 			t.Action += " (add --dry-run to see what else it would undo)"
 		}
 	}
 }
 
-// oneMore says why the cluster would not survive the loss of one more voter.
-func oneMore(p Plan) Trouble {
+// quorumRiskTrouble says why the cluster would not survive the loss of one more voter.
+func quorumRiskTrouble(p Plan) Trouble {
 	const next = "the cluster cannot tolerate another node failure"
 	for _, c := range p.Conditions {
 		if c.Reason.Code == reason.LogUnreached ||
@@ -555,7 +555,7 @@ func oneMore(p Plan) Trouble {
 		if x.State != "online" && !x.Reason.IsZero() {
 			cause := x.Reason.Brief(string(x.Name))
 			if x.Reason.Code == reason.WaitsForFence { // its text is that of a group that waits
-				cause = unproven(x.Reason, x.Name)
+				cause = describeFenceWait(x.Reason, x.Name)
 			}
 			t.Cause = cause + "; " + t.Cause
 			t.Node, t.Summary = x.Name, cause
@@ -567,16 +567,16 @@ func oneMore(p Plan) Trouble {
 	return t
 }
 
-// danger says why a group that runs would not survive the loss of its node, where it could if all were well.
-func danger(s state.State, p Plan, g *state.Group, gv *GroupView, lose []Survival) Trouble {
+// failoverRiskTrouble says why a group that runs would not survive the loss of its node, where it could if all were well.
+func failoverRiskTrouble(s state.State, p Plan, g *state.Group, gv *GroupView, survivals []Survival) Trouble {
 	if c := s.Config.Group(g.Name); len(c.Nodes) < 2 {
 		return Trouble{}
 	}
-	i := slices.IndexFunc(lose, func(x Survival) bool { return x.Node == g.Owner.Node })
-	if i < 0 || lose[i].OK || lose[i].Reason.Code != reason.NoQuorum && !slices.Contains(lose[i].Groups, g.Name) {
+	i := slices.IndexFunc(survivals, func(x Survival) bool { return x.Node == g.Owner.Node })
+	if i < 0 || survivals[i].OK || survivals[i].Reason.Code != reason.NoQuorum && !slices.Contains(survivals[i].Groups, g.Name) {
 		return Trouble{}
 	}
-	r, owner := lose[i].Reason, string(g.Owner.Node)
+	r, owner := survivals[i].Reason, string(g.Owner.Node)
 	if r.Code == reason.MajorityLeaves {
 		return Trouble{} // a node is being stopped in order: no event, as its reboot is none
 	}
@@ -590,40 +590,40 @@ func danger(s state.State, p Plan, g *state.Group, gv *GroupView, lose []Surviva
 		if apart := r.Get("apart"); apart != "" {
 			return Trouble{Code: r.Code, Cause: apart + "; the cluster loses quorum if " + owner + " fails", Action: r.Get("remedy")}
 		}
-		return oneMore(p)
+		return quorumRiskTrouble(p)
 	}
-	rest := GroupView{Name: g.Name, State: "running"}
-	rest.Nodes = slices.DeleteFunc(slices.Clone(gv.Nodes), func(x Verdict) bool { return x.Node == g.Owner.Node })
-	nobody := "no node can take over if " + owner + " fails: "
-	summary := strings.TrimSuffix(nobody, ": ")
-	for i, x := range rest.Nodes { // its condition knows whether it is a first copy, and what helps
+	others := GroupView{Name: g.Name, State: "running"}
+	others.Nodes = slices.DeleteFunc(slices.Clone(gv.Nodes), func(x Verdict) bool { return x.Node == g.Owner.Node })
+	prefix := "no node can take over if " + owner + " fails: "
+	summary := strings.TrimSuffix(prefix, ": ")
+	for i, x := range others.Nodes { // its condition knows whether it is a first copy, and what helps
 		for _, c := range p.Conditions {
-			if x.Reason.Code == reason.CopyBehind && c.Subject == string(g.Name) && ofCopy(c.Reason, x.Reason) {
-				rest.Nodes[i].Reason = c.Reason
+			if x.Reason.Code == reason.CopyBehind && c.Subject == string(g.Name) && isSameReplica(c.Reason, x.Reason) {
+				others.Nodes[i].Reason = c.Reason
 			}
 		}
 	}
-	if !slices.ContainsFunc(rest.Nodes, func(x Verdict) bool { return x.Is != "excluded" }) {
-		if w := without(s, &state.Group{Name: g.Name}, &rest); w.Cause != "" {
-			if why := ownerHinders(p, g); !why.IsZero() {
+	if !slices.ContainsFunc(others.Nodes, func(x Verdict) bool { return x.Is != "excluded" }) {
+		if w := noCandidateTrouble(s, &state.Group{Name: g.Name}, &others); w.Cause != "" {
+			if why := primaryFailure(p, g); !why.IsZero() {
 				w.Code, w.Cause, w.Action = why.Code, why.Text()+"; "+w.Cause, why.Action()
 			}
-			return Trouble{Code: w.Code, Cause: nobody + w.Cause, Action: w.Action, Summary: summary}
+			return Trouble{Code: w.Code, Cause: prefix + w.Cause, Action: w.Action, Summary: summary}
 		}
 	}
 	switch why := r.Get("why"); {
-	case strings.HasPrefix(why, notChecked):
+	case strings.HasPrefix(why, notCheckedPrefix):
 		return Trouble{} // it will be, in some seconds
 	case r.Code == reason.FenceUnproven || r.Code == reason.FenceIdentity:
 		return Trouble{
 			Node: g.Owner.Node, Summary: summary,
 
 			Code:   r.Code,
-			Cause:  nobody + "its fence device cannot confirm a power-off: " + why,
+			Cause:  prefix + "its fence device cannot confirm a power-off: " + why,
 			Action: "fix the problem, then run: picket fence test " + owner,
 		}
 	case r.Code == reason.FenceNoDevice: // the owner runs: nobody is to say that it is off
 		r = reason.New(r.Code, "node", owner)
 	}
-	return Trouble{Code: r.Code, Cause: nobody + r.Text(), Action: r.Action(), Summary: summary}
+	return Trouble{Code: r.Code, Cause: prefix + r.Text(), Action: r.Action(), Summary: summary}
 }

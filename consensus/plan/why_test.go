@@ -16,10 +16,10 @@ import (
 	"github.com/picket-ha/picket/consensus/state"
 )
 
-// whyAll asks picket why of every group and node, as the leader answers it and as a node without a leader
+// checkWhyAnswers asks picket why of every group and node, as the leader answers it and as a node without a leader
 // does, and returns how many answers it got: each has a verdict, codes that the catalogue explains, and no
 // empty line.
-func whyAll(t failer, s state.State, f plan.Facts, p plan.Plan) int {
+func checkWhyAnswers(t failer, s state.State, f plan.Facts, p plan.Plan) int {
 	t.Helper()
 	var subjects []string
 	for _, n := range s.Nodes {
@@ -54,9 +54,9 @@ func whyAll(t failer, s state.State, f plan.Facts, p plan.Plan) int {
 	return len(subjects)
 }
 
-// TestWhyInStateStories asks why of everything after every entry of the state machine's own stories, with all
+// TestWhyInStateScenarios asks why of everything after every entry of the state machine's own stories, with all
 // nodes heard, with one silent, and with everything silent.
-func TestWhyInStateStories(t *testing.T) {
+func TestWhyInStateScenarios(t *testing.T) {
 	asked := 0
 	datadriven.Walk(t, "../state/testdata/scenarios", func(t *testing.T, path string) {
 		var s state.State
@@ -67,7 +67,7 @@ func TestWhyInStateStories(t *testing.T) {
 				if err != nil {
 					t.Fatal(err)
 				}
-				asked += whyAll(t, s, f, plan.Decide(s, f))
+				asked += checkWhyAnswers(t, s, f, plan.Decide(s, f))
 			}
 		}
 		lines := func(input string) {

@@ -9,9 +9,9 @@ var bmcMutants = []mutant{
 	{"an off that was there before the command is believed at once", []change{
 		{"sim/power.go", "return at.was && !at.agreed", "return false && !at.agreed"}}, 64, ""},
 	{"what was off already is switched on", []change{
-		{"plan/power.go", "fe.Evidence == nil || leftOff(fe)", "fe.Evidence == nil"}}, 1, ""},
+		{"plan/power_on.go", "fe.Evidence == nil || wasAlreadyOff(fe)", "fe.Evidence == nil"}}, 1, ""},
 	{"a command whose answer was lost did not switch the machine off", []change{
-		{"plan/power.go", "r.Sent > 0 && !r.AlreadyOff", "readOff(a) && !r.AlreadyOff"}}, 1, ""},
+		{"plan/power_on.go", "r.Sent > 0 && !r.AlreadyOff", "reportsOff(a) && !r.AlreadyOff"}}, 1, ""},
 	{"a BMC that is back waits for the end of the pause", []change{
 		{"plan/devices.go", "d.OK && d.Age < ff.SinceEnd", "false"}}, 1, ""},
 	{"a machine that hibernated goes on", []change{

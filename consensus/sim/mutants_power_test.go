@@ -6,9 +6,9 @@ var powerMutants = []mutant{
 		{"state/power.go", "if !s.FormatEnabled(8) {\n\t\treturn \"\"", "if true {\n		return \"\""},
 		{"state/evidence.go", "a.Op == fencing.OpOn && a.Device == off.Device && (a.End == 0 || a.End > off.Begin)", "false"}}, 40, inShortWorlds},
 	{"a machine that a late command has hit stays off", []change{
-		{"plan/power.go", "late := s.LatePowerOff(fe); late != nil", "late := s.LatePowerOff(fe); late != nil && late.N < 0"}}, 400, inShortWorlds},
+		{"plan/power_on.go", "late := s.LatePowerOff(fe); late != nil", "late := s.LatePowerOff(fe); late != nil && late.N < 0"}}, 400, inShortWorlds},
 	{"a new boot that was hit for the old one stays off", []change{
-		{"plan/power.go", "!s.FormatEnabled(8) || n == nil || n.Up.Boot == fe.Target.Boot", "s != nil || n == nil"}}, 1, ""},
+		{"plan/power_on.go", "!s.FormatEnabled(8) || n == nil || n.Up.Boot == fe.Target.Boot", "s != nil || n == nil"}}, 1, ""},
 	{"what a hypervisor calls off is dead", []change{
 		{"sim/power.go", "at.was && at.b.virtual", "false"}}, 60, inShortWorlds},
 	{"a device that is just back is believed", []change{

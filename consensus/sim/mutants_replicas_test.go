@@ -22,11 +22,11 @@ var replicaMutants = []mutant{
 	{"replicas: an owner cannot return to the in-sync set", []change{
 		{"state/cmd_replica_set.go", "cmd.Node == cmd.Inc.Node && c.formatEnabled(9)", "false"}}, 1000, withReplicas},
 	{"replicas: a failover waits for every report", []change{
-		{"plan/place.go", "f.unserved(p.group).Unowned >= ReplicaReportTimeout", "false"}}, 1000, withReplicas},
+		{"plan/placement.go", "f.outage(p.group).Unowned >= ReplicaReportTimeout", "false"}}, 1000, withReplicas},
 	{"replicas of two: the vote is made unavailable without asking the other node", []change{
 		{"core/leader_vote.go", "		d.askPartner()\n		return\n", "		next = vote.Vote{Epoch: d.newEpoch()}\n"}}, 2000, withReplicas},
 	{"replicas: status recommends the replica that is known longest", []change{
-		{"plan/copies_loss.go", "f.compare(*best) > 0", "!f.behind.Rejoined && f.behind.Since > best.behind.Since"}}, 1000, withReplicas},
+		{"plan/replicas_loss.go", "f.compare(*best) > 0", "!f.behind.Rejoined && f.behind.Since > best.behind.Since"}}, 1000, withReplicas},
 	{"replicas: damaged data is given the cost of intact data", []change{
 		{"state/replicas.go", "c == nil || c.Is != CopyLost {\n		return b.Since", "c == nil || true {\n		return b.Since"}}, 1000, withReplicas},
 	{"replicas: a failed switchover is repeated", []change{
@@ -38,7 +38,7 @@ var divergenceMutants = []mutant{
 	{"divergence: nodes are fenced", []change{
 		{"plan/divergence.go", "	if len(f.Diverged) == 0 {\n		return ops", "	if true {\n		return ops"}}, 1, diverged},
 	{"divergence: groups are granted", []change{
-		{"plan/place.go", "if why := f.diverged(); !why.IsZero() {", "if why := f.diverged(); false {"}}, 1, diverged},
+		{"plan/placement.go", "if why := f.divergenceReason(); !why.IsZero() {", "if why := f.divergenceReason(); false {"}}, 1, diverged},
 }
 
 // diverged is the pkg of mutants that the tests with a corrupted node must notice.

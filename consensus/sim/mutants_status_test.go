@@ -8,12 +8,12 @@ const statusDir = "../cmd/picket/status/"
 // statusMutants each restore a false statement that status has made in the past.
 var statusMutants = []mutant{
 	{"status: a group is healthy for the first 10 s of a stop", []change{
-		{"plan/doing.go", "u.Age >= briefSwitchover", "u.Age >= SlowOperationThreshold"},
-		{"plan/trouble.go", "gone.Age >= briefSwitchover", "gone.Age >= SlowOperationThreshold"}}, 0, inStatus},
+		{"plan/activity.go", "u.Age >= briefSwitchover", "u.Age >= SlowOperationThreshold"},
+		{"plan/trouble.go", "outage.Age >= briefSwitchover", "outage.Age >= SlowOperationThreshold"}}, 0, inStatus},
 	{"status: downtime counts from the failure of a stop", []change{
 		{statusDir + "returns.go", "		c.noteStop(e)\n", ""}}, 0, inStatus},
 	{"status: a rebooted node is called unreachable", []change{
-		{"plan/rejoin.go", `return x.heard() && x.boot != ""`, `return false && x.boot != ""`},
+		{"plan/rejoin.go", "return x.isHeard() && x.boot != \"\"", `return false && x.boot != ""`},
 		{"plan/trouble.go", "x.Silent && owner != facts.Self", "x.Silent || true"}}, 0, inStatus},
 	{"status: fence confirm is recommended for a running node", []change{
 		{"plan/status.go", "running := x != nil &&", "running := false &&"}}, 0, inStatus},
@@ -24,9 +24,9 @@ var statusMutants = []mutant{
 	{"status: an unconfirmed answer is called healthy", []change{
 		{statusDir + "status.go", "	warnIfUnconfirmed(&s)\n", ""}}, 0, inStatus},
 	{"status: a correct fence is called contradicted", []change{
-		{"plan/status.go", "if ff.SinceProof < 2*timing(s).Dead {", "if false {"}}, 0, inStatus},
+		{"plan/status.go", "if ff.SinceProof < 2*timingOf(s).Dead {", "if false {"}}, 0, inStatus},
 	{"status: a dead link is said to carry heartbeats", []change{
 		{statusDir + "why.go", "case l.State == heartbeat.LinkUp:", "case true:"}}, 0, inStatus},
 	{"status: an outdated definition is reported as an outage", []change{
-		{"plan/trouble.go", `gv.State == "unmanaged" && does.checksOldDefinition(&s, g)`, "false"}}, 0, inStatus},
+		{"plan/trouble.go", "gv.State == \"unmanaged\" && activity.checksOldDefinition(&s, g)", "false"}}, 0, inStatus},
 }

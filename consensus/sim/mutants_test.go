@@ -20,7 +20,7 @@ type mutant struct {
 var mutantList = []mutant{
 	{"a grant does not look for an owner", []change{
 		{"state/cmd_grant.go", "	if g.Epoch != 0 {\n		return refuse(reason.RefusedOwned", "	if false {\n		return refuse(reason.RefusedOwned"},
-		{"plan/place.go", "if g.Epoch != 0 || g.Stopped ||", "if (g.Epoch != 0 && g.Phase != state.PhaseStarted) || g.Stopped ||"}}, 16, ""},
+		{"plan/placement.go", "if g.Epoch != 0 || g.Stopped ||", "if (g.Epoch != 0 && g.Phase != state.PhaseStarted) || g.Stopped ||"}}, 16, ""},
 	{"a grant whose release was lost makes a second owner", []change{
 		{"state/cmd_grant.go", "	if g.Epoch != 0 {\n		return refuse(reason.RefusedOwned", "	if false {\n		return refuse(reason.RefusedOwned"}}, 64, ""},
 	{"what is still to drain is proven with the end of the attempt", []change{
@@ -45,7 +45,7 @@ var mutantList = []mutant{
 		{"core/executor.go", "for _, a := range f.Attempts {\n			k := attemptKey{f.ID, a.N}", "for _, a := range append([]state.Attempt{{N: f.Begun + 1, Executor: x.opt.Self, Device: \"ipmi-1\", Op: fencing.OpOff, Deadline: time.Minute}}, f.Attempts...) {\n			k := attemptKey{f.ID, a.N}"},
 		{"core/leader.go", "	return false\n}\n\nfunc (d *leader) verified", "	return true\n}\n\nfunc (d *leader) verified"}}, 32, ""},
 	{"nobody else must agree that a node is lost", []change{
-		{"plan/view.go", "case !fact.agreed(t):", "case false:"}}, 64, ""},
+		{"plan/node_view.go", "case !fact.isSilenceConfirmed(t):", "case false:"}}, 64, ""},
 	{"what was released may start again", []change{
 		{"core/owner.go", "toStop(g) && g.Owner == o.inc && !l.stopping &&",
 			"toStop(g) && g.Owner == o.inc && l.began == 0 &&"},
@@ -61,11 +61,11 @@ var mutantList = []mutant{
 	{"a power attempt that ended cannot strike any more", []change{
 		{"state/power.go", "return a.Settled == 0 && a.Report.Sent > 0 && a.Report.Outcome != done", "return done == \"\""}}, 1, ""},
 	{"a node that talks is off if its BMC says so", []change{
-		{"plan/fence.go", "return x.fact.Age >= 2*timing(s).Interval && !x.fact.Others", "return true"}}, 1, ""},
+		{"plan/fence.go", "return x.fact.Age >= 2*timingOf(s).Interval && !x.fact.Others", "return true"}}, 1, ""},
 	{"a witness may own", []change{
 		{"state/cmd_grant.go", "case n.Role != Member:\n		return deny(\"a witness does not run groups\")\n	case !slices.Contains(gc.Nodes, cmd.To.Node):", "case false:"},
-		{"plan/place.go", "order := slices.Clone(p.conf.Nodes)", "order := append([]ids.Node{\"node3\"}, p.conf.Nodes...)"},
-		{"plan/place.go", "case x.node.Role != state.Member:", "case false:"}}, 16, ""},
+		{"plan/placement.go", "order := slices.Clone(p.conf.Nodes)", "order := append([]ids.Node{\"node3\"}, p.conf.Nodes...)"},
+		{"plan/placement.go", "case x.node.Role != state.Member:", "case false:"}}, 16, ""},
 	{"a take-over that was cut short releases what it had got to", []change{
 		{"core/owner_stop.go", "	if l.mayRun {\n		l.runner.MarkUnknown(o.now)", "	if l.mayRun && l.runner.Phase() == resources.PhaseStopped {\n		l.runner.MarkUnknown(o.now)"},
 		{"../resources/step.go", "if e.adopt { // it may", "if false { // it may"}}, 512, ""},
@@ -92,12 +92,12 @@ var mutantList = []mutant{
 	{"a release is said before the stop is verified", []change{
 		{"core/owner_stop.go", "	case resources.PhaseStopped, resources.PhaseStartFailed:\n		l.final = true", "	case resources.PhaseStopped, resources.PhaseStartFailed, resources.PhaseStopping:\n		l.final = true"}}, 8, ""},
 	{"a group is given to a node that stores nothing", []change{
-		{"plan/place.go", "no = v.late(s, p.group, n)", "no = reason.Reason{}"},
-		{"plan/log.go", "x.fact.Still < t.Lease:", "true:"}}, 64, ""},
+		{"plan/placement.go", "excluded = v.logExclusion(s, p.group, n)", "excluded = reason.Reason{}"},
+		{"plan/log_replication.go", "x.fact.Still < t.Lease:", "true:"}}, 64, ""},
 	{"a group is held and nobody says why", []change{
 		{
 			"plan/status.go",
-			"	return \"held\", reason.New(reason.NoCandidate, \"why\", whyNobody(p.nodes))",
+			"\treturn \"held\", reason.New(reason.NoCandidate, \"why\", describeExclusions(p.verdicts))",
 			"	return \"held\", reason.Reason{}",
 		}}, 8, ""},
 	{"a sentence has an empty place", []change{
@@ -105,7 +105,7 @@ var mutantList = []mutant{
 	{"a node is fenced that owned nothing", []change{
 		{"state/cmd_fence_intent.go", "case cmd.Operator == \"\" && len(c.s.OwnedGroups(cmd.Target.Node, cmd.Target.Boot)) == 0:", "case false:"},
 		{"plan/fence.go", "\tfor _, inc := range s.OwningBoots(x.node.Name) {", "	for _, inc := range []ids.Incarnation{x.node.Up} {\n		if inc.Gen == 0 {\n			continue\n		}"},
-		{"plan/fence.go", "why.IsZero() || leftAlone(s, inc)", "why.IsZero()"}}, 32, ""},
+		{"plan/fence.go", "why.IsZero() || isBootUnmanaged(s, inc)", "why.IsZero()"}}, 32, ""},
 }
 
 // inShortWorlds is the pkg of mutants that TestPower must notice, in as many short worlds as seeds says.

@@ -19,7 +19,7 @@ var waysMutants = []mutant{
 	{"an open fence keeps the fence devices of its opening", []change{
 		{"state/devices.go", "!f.Open() || nc == nil ||", "true ||"}}, 1, ""},
 	{"a new boot that proves nothing keeps its power", []change{
-		{"plan/reboot.go", "return x.self || soon || spoils(s, v, x, fe) != \"\"", "return x.self || soon || true"}}, 1, ""},
+		{"plan/reboot.go", "return x.self || watchdogPending || powerOffSkipReason(s, v, x, fe) != \"\"", "return x.self || watchdogPending || true"}}, 1, ""},
 	{"a machine that was switched off for an old boot stays off", []change{
 		{"state/devices.go", "return !s.FormatEnabled(7) || n.Up.Gen > f.lastPowerOffIndex()", "return true"}}, 1, ""},
 	{"a machine whose new boot talks on was switched off", []change{

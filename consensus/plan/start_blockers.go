@@ -29,22 +29,22 @@ func (c StartBlocker) StillApplies(s *state.State) bool {
 	return g != nil && (x == nil || x.Is != state.CopyReady) && (g.Phase != state.PhaseStarted || g.Owner.Node != c.Node)
 }
 
-// byPlace orders findings by group and node. Those of one place stay in the order of the group's resources.
-func byPlace(a, b StartBlocker) int {
+// compareByGroupAndNode orders findings by group and node. Those of one place stay in the order of the group's resources.
+func compareByGroupAndNode(a, b StartBlocker) int {
 	return cmp.Or(cmp.Compare(a.Group, b.Group), cmp.Compare(a.Node, b.Node))
 }
 
-// unable says that a node lacks what a group needs, or nothing. A finding may be old or wrong, so it yields to an
+// startBlockerReason says that a node lacks what a group needs, or nothing. A finding may be old or wrong, so it yields to an
 // operator's move, to a start that is under way, and to having no other node (lastResort). Addresses are left to
-// reach.go, which hears of a NIC at once.
-func (p *placement) unable(f Facts, n ids.Node) reason.Reason {
+// connectivity.go, which hears of a NIC at once.
+func (p *placement) startBlockerReason(f Facts, n ids.Node) reason.Reason {
 	if p.group.MoveTo == n || p.group.Epoch != 0 && p.group.Owner.Node == n {
 		return reason.Reason{}
 	}
-	here := StartBlocker{Group: p.group.Name, Node: n}
-	first, _ := slices.BinarySearchFunc(f.Cannot, here, byPlace)
+	key := StartBlocker{Group: p.group.Name, Node: n}
+	first, _ := slices.BinarySearchFunc(f.Cannot, key, compareByGroupAndNode)
 	for _, c := range f.Cannot[first:] {
-		if byPlace(c, here) != 0 {
+		if compareByGroupAndNode(c, key) != 0 {
 			break
 		}
 		if slices.ContainsFunc(p.conf.Resources, func(r state.ResourceConfig) bool { return r.ID == c.Resource && r.IP == nil }) {
@@ -54,11 +54,11 @@ func (p *placement) unable(f Facts, n ids.Node) reason.Reason {
 	return reason.Reason{}
 }
 
-// cannotConditions tells the first finding of each group and node.
-func cannotConditions(f Facts) []Condition {
+// startBlockerConditions tells the first finding of each group and node.
+func startBlockerConditions(f Facts) []Condition {
 	var out []Condition
 	for i, c := range f.Cannot {
-		if i == 0 || byPlace(f.Cannot[i-1], c) != 0 {
+		if i == 0 || compareByGroupAndNode(f.Cannot[i-1], c) != 0 {
 			out = append(out, Condition{Subject: string(c.Group), Reason: c.Reason()})
 		}
 	}

@@ -23,10 +23,10 @@ const (
 
 // fallback is a node whose data an operator could choose to continue with.
 type fallback struct {
-	resource ids.Resource
-	behind   state.OutOfSyncNode
-	here     bool
-	grade    int
+	resource  ids.Resource
+	behind    state.OutOfSyncNode
+	available bool
+	grade     int
 	// position is zero unless the node has reported it since the last owner ended, and it can be compared with others.
 	position state.Position
 	// unmanagedWrites says that the newest write was made by a primary that picket did not promote, at an unknown time.
@@ -46,20 +46,20 @@ func (f fallback) compare(o fallback) int {
 
 // fallbacks lists the nodes of the group that may lack acknowledged writes, whatever else keeps the group from them.
 func (p *placement) fallbacks(s *state.State, views nodeViews) (out []fallback) {
-	for _, v := range p.nodes {
+	for _, v := range p.verdicts {
 		r, b := s.MissingWrites(p.conf, v.Node)
 		x := views.get(v.Node)
 		if b == nil || x == nil || x.node.Role != state.Member {
 			continue
 		}
-		f := fallback{resource: r, behind: *b, here: x.here && !x.lost && !x.condemned(), grade: gradeUnknown}
+		f := fallback{resource: r, behind: *b, available: x.present && !x.lost && !x.isCondemned(), grade: gradeUnknown}
 		replica, c := s.Replica(r), s.Copy(r, v.Node)
 		if b.At != 0 {
 			f.inSyncUntil = b.Since
 		} else if replica.Version != 0 && len(replica.Complete) == 0 && x.node.Admitted > replica.Since {
 			f.inSyncUntil = x.node.Admitted // Before format 9, the log forgot the last in-sync node when it joined again.
 		}
-		f.unreported = f.here && replica.Version != 0 && (c == nil || c.After != p.group.LastEpoch)
+		f.unreported = f.available && replica.Version != 0 && (c == nil || c.After != p.group.LastEpoch)
 		switch {
 		case c != nil && c.Is == state.CopyLost:
 			f.grade = gradeLost
@@ -67,7 +67,7 @@ func (p *placement) fallbacks(s *state.State, views nodeViews) (out []fallback) 
 			f.grade = gradePrimary
 		case c != nil && c.Origin != "":
 			f.grade = gradeClaimed
-		case c != nil && f.here && !f.unreported && c.Is != state.CopyFailed && c.Is != state.CopyStopped:
+		case c != nil && f.available && !f.unreported && c.Is != state.CopyFailed && c.Is != state.CopyStopped:
 			f.grade, f.unmanagedWrites = gradeIntact, c.Position.Known() && c.Position.Epoch == 0
 			if !f.unmanagedWrites {
 				f.position = c.Position
@@ -81,11 +81,11 @@ func (p *placement) fallbacks(s *state.State, views nodeViews) (out []fallback) 
 // bestFallback returns the best replica on a node that is up, and the nodes whose replicas might be better. It returns nil
 // unless lacking writes is all that keeps the group from some node.
 func (p *placement) bestFallback(list []fallback) (best *fallback, maybeBetter []ids.Node) {
-	if !slices.ContainsFunc(p.nodes, func(v Verdict) bool { return v.Reason.Code == reason.CopyBehind }) {
+	if !slices.ContainsFunc(p.verdicts, func(v Verdict) bool { return v.Reason.Code == reason.CopyBehind }) {
 		return nil, nil
 	}
 	for i := range list {
-		if f := &list[i]; f.here && (best == nil || f.compare(*best) > 0) {
+		if f := &list[i]; f.available && (best == nil || f.compare(*best) > 0) {
 			best = f
 		}
 	}
@@ -101,8 +101,8 @@ func (p *placement) bestFallback(list []fallback) (best *fallback, maybeBetter [
 	return best, maybeBetter
 }
 
-// compareFirst is the part of a message that names the replicas which might be better than the recommended one.
-func compareFirst(best *fallback, maybeBetter []ids.Node) string {
+// uncertaintyNote is the part of a message that names the replicas which might be better than the recommended one.
+func uncertaintyNote(best *fallback, maybeBetter []ids.Node) string {
 	if len(maybeBetter) == 0 {
 		return ""
 	}

@@ -17,7 +17,7 @@ import (
 	"github.com/picket-ha/picket/consensus/state"
 )
 
-// TestStories runs the golden stories in testdata/scenarios. Verbs:
+// TestScenarios runs the golden stories in testdata/scenarios. Verbs:
 //
 //	config  [running=(GROUP,NODE)] a ConfigSet of the input (scenario.Config)
 //	apply   one command a line (scenario.Command)
@@ -31,10 +31,10 @@ import (
 //
 // Every decision is made again from shuffled facts, its ops are applied to the very state they were
 // decided on, and deciding after that must not ask for any of them again.
-func TestStories(t *testing.T) {
+func TestScenarios(t *testing.T) {
 	datadriven.Walk(t, "testdata/scenarios", func(t *testing.T, path string) {
 		if strings.HasSuffix(path, ".json") {
-			replayed(t, path)
+			checkReplay(t, path)
 			return
 		}
 		var s state.State
@@ -51,7 +51,7 @@ func TestStories(t *testing.T) {
 					d.ScanArgs(t, "running", &g, &n)
 					set.Running = map[ids.Group]ids.Node{ids.Group(g): ids.Node(n)}
 				}
-				s = must(t, s, set)
+				s = mustApply(t, s, set)
 				return ""
 			case "apply":
 				for _, line := range strings.Split(strings.TrimSpace(d.Input), "\n") {
@@ -71,8 +71,8 @@ func TestStories(t *testing.T) {
 					d.Fatalf(t, "%v", err)
 				}
 				p := plan.Decide(s, f)
-				whyAll(t, s, f, p)
-				next := sound(t, s, f, p)
+				checkWhyAnswers(t, s, f, p)
+				next := checkPlan(t, s, f, p)
 				if d.Cmd == "do" {
 					s = next
 				}
@@ -82,7 +82,7 @@ func TestStories(t *testing.T) {
 				if err != nil {
 					d.Fatalf(t, "%v", err)
 				}
-				return forecast(t, d, s, f)
+				return runForecastCommand(t, d, s, f)
 			}
 			d.Fatalf(t, "unknown verb %s", d.Cmd)
 			return ""
@@ -95,7 +95,7 @@ type failer interface {
 	Fatalf(string, ...any)
 }
 
-func must(t failer, s state.State, cmd state.Command) state.State {
+func mustApply(t failer, s state.State, cmd state.Command) state.State {
 	t.Helper()
 	s, r := state.Apply(s, s.Index+1, state.Entry{Cmd: cmd})
 	if !r.OK() {
@@ -104,8 +104,8 @@ func must(t failer, s state.State, cmd state.Command) state.State {
 	return s
 }
 
-// sound checks what is true of every decision and returns the state after its ops.
-func sound(t failer, s state.State, f plan.Facts, p plan.Plan) state.State {
+// checkPlan checks what is true of every decision and returns the state after its ops.
+func checkPlan(t failer, s state.State, f plan.Facts, p plan.Plan) state.State {
 	t.Helper()
 	rng := rand.New(rand.NewSource(1))
 	g := f
@@ -130,9 +130,9 @@ func sound(t failer, s state.State, f plan.Facts, p plan.Plan) state.State {
 			t.Fatalf("two ops have the key %s", op.Key)
 		}
 		keys[op.Key] = true
-		must(t, s, op.Cmd)
+		mustApply(t, s, op.Cmd)
 		before := next
-		next = must(t, next, op.Cmd)
+		next = mustApply(t, next, op.Cmd)
 		for _, v := range append(state.Check(next), state.CheckStep(before, next, op.Cmd)...) {
 			t.Fatalf("after %s: %s: %s", op.Key, v.Rule, v.Text)
 		}
@@ -145,8 +145,8 @@ func sound(t failer, s state.State, f plan.Facts, p plan.Plan) state.State {
 	return next
 }
 
-// TestStoriesShowEveryCode makes sure that every code that this package gives is told in a story.
-func TestStoriesShowEveryCode(t *testing.T) {
+// TestScenariosCoverEveryCode makes sure that every code that this package gives is told in a story.
+func TestScenariosCoverEveryCode(t *testing.T) {
 	stories, err := filepath.Glob("testdata/scenarios/*.txt")
 	if err != nil || len(stories) == 0 {
 		t.Fatal("no stories", err)
@@ -155,20 +155,20 @@ func TestStoriesShowEveryCode(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	told, source := read(t, stories), ""
+	told, source := readFiles(t, stories), ""
 	for _, f := range src {
 		if !strings.HasSuffix(f, "_test.go") {
-			source += read(t, []string{f})
+			source += readFiles(t, []string{f})
 		}
 	}
-	for name, code := range codes(t) {
+	for name, code := range parseReasonCodes(t) {
 		if strings.Contains(source, "reason."+name) && !strings.Contains(told, "["+string(code)) {
 			t.Errorf("no story shows %s", code)
 		}
 	}
 }
 
-func read(t *testing.T, files []string) string {
+func readFiles(t *testing.T, files []string) string {
 	t.Helper()
 	out := ""
 	for _, f := range files {
@@ -181,11 +181,11 @@ func read(t *testing.T, files []string) string {
 	return out
 }
 
-// codes maps the names of the catalogue's constants to the codes, read from its source.
-func codes(t *testing.T) map[string]reason.Code {
+// parseReasonCodes maps the names of the catalogue's constants to the codes, read from its source.
+func parseReasonCodes(t *testing.T) map[string]reason.Code {
 	t.Helper()
 	out := map[string]reason.Code{}
-	for _, line := range strings.Split(read(t, []string{"../reason/codes.go"}), "\n") {
+	for _, line := range strings.Split(readFiles(t, []string{"../reason/codes.go"}), "\n") {
 		w := strings.Fields(line)
 		if len(w) == 4 && w[1] == "Code" && w[2] == "=" {
 			out[w[0]] = reason.Code(strings.Trim(w[3], "\""))

@@ -7,19 +7,19 @@ import (
 	"github.com/picket-ha/picket/consensus/state"
 )
 
-// majorityStops says that the majority is about to end by clean stops, and names the nodes that take it along; nothing where
+// quorumShutdownReason says that the majority is about to end by clean stops, and names the nodes that take it along; nothing where
 // it stays. Whoever is left then could keep no group: its lease would end, perhaps in the middle of a stop that takes
 // longer than the stop budget. So every group is stopped in order while there is a majority, and none is given to
 // anybody. The nodes that leave wait for that (consensus/core, life_leave.go).
 //
 // A voter counts by its daemon, announced or not: that is what raft's majority is made of. One whose daemon is being
 // started anew is expected back, and so is one whose disk is busy for a moment.
-func majorityStops(s state.State, f Facts) reason.Reason {
-	t := timing(s)
-	patient := t
-	patient.Dead = min(toldAfter*t.Dead, t.LostTimeout()/2) // who leaves waits for t.Lost()
-	voters, here, stay := 0, 0, 0
-	var leave []string
+func quorumShutdownReason(s state.State, f Facts) reason.Reason {
+	t := timingOf(s)
+	lenient := t
+	lenient.Dead = min(logWarningFactor*t.Dead, t.LostTimeout()/2) // who leaves waits for t.Lost()
+	voters, running, staying := 0, 0, 0
+	var leaving []string
 	for _, n := range f.Nodes {
 		if !n.Voter {
 			continue
@@ -34,21 +34,21 @@ func majorityStops(s state.State, f Facts) reason.Reason {
 			if f.Vote.Serves(n.Name) {
 				return reason.Reason{}
 			}
-			here++
-			stay++
-		case n.Name != f.Self && (!n.Ever || n.Silent || n.Mute >= t.Dead || n.stands(patient)):
+			running++
+			staying++
+		case n.Name != f.Self && (!n.Ever || n.Silent || n.Mute >= t.Dead || n.isLogStalled(lenient)):
 		case n.Leaving:
-			here++
-			leave = append(leave, string(n.Name))
+			running++
+			leaving = append(leaving, string(n.Name))
 		case f.Vote.WillServe(n.Name):
 			return reason.Reason{}
 		default:
-			here++
-			stay++
+			running++
+			staying++
 		}
 	}
-	if len(leave) == 0 || voters < 2 || 2*here <= voters || 2*stay > voters {
+	if len(leaving) == 0 || voters < 2 || 2*running <= voters || 2*staying > voters {
 		return reason.Reason{}
 	}
-	return reason.New(reason.MajorityLeaves, "nodes", strings.Join(leave, ", "))
+	return reason.New(reason.MajorityLeaves, "nodes", strings.Join(leaving, ", "))
 }

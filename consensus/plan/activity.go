@@ -43,8 +43,8 @@ type Outage struct {
 	Unowned time.Duration `json:"unowned,omitempty"`
 }
 
-// lasts reports whether it is more than the moment that a move takes.
-func (u Outage) lasts() bool { return u.Failed || u.Older || u.Age >= briefSwitchover }
+// isReportable reports whether it is more than the moment that a move takes.
+func (u Outage) isReportable() bool { return u.Failed || u.Older || u.Age >= briefSwitchover }
 
 // briefSwitchover is how long an ordered stop and start may take before status reports the group as down.
 const briefSwitchover = 3 * time.Second
@@ -52,8 +52,8 @@ const briefSwitchover = 3 * time.Second
 // SlowOperationThreshold is the time after which an ordered start or stop is slow enough to need an operator's attention.
 const SlowOperationThreshold = 10 * time.Second
 
-// doing is what the owner of a group says of it beside the log, nil for nothing.
-func (f Facts) doing(g *state.Group) *GroupActivity {
+// activity is what the owner of a group says of it beside the log, nil for nothing.
+func (f Facts) activity(g *state.Group) *GroupActivity {
 	for i := range f.Doings {
 		if d := &f.Doings[i]; d.Group == g.Name && d.Epoch == g.Epoch {
 			return d
@@ -62,16 +62,16 @@ func (f Facts) doing(g *state.Group) *GroupActivity {
 	return nil
 }
 
-// unserved is for how long nobody serves a group, by the log and by its owner. Where neither tells whether something
+// outage is for how long nobody serves a group, by the log and by its owner. Where neither tells whether something
 // failed, its failures do.
-func (f Facts) unserved(g *state.Group) Outage {
+func (f Facts) outage(g *state.Group) Outage {
 	out := Outage{Group: g.Name}
 	if i := slices.IndexFunc(f.Unserved, func(u Outage) bool { return u.Group == g.Name }); i >= 0 {
 		out = f.Unserved[i]
 	} else if g.Phase != state.PhaseStarted {
 		out.Failed = IsDisplacedByFailure(g)
 	}
-	if d := f.doing(g); d != nil {
+	if d := f.activity(g); d != nil {
 		out.Age, out.Failed = max(out.Age, d.For), out.Failed || d.Failed
 	}
 	return out
@@ -89,8 +89,8 @@ func (d *GroupActivity) checksOldDefinition(s *state.State, g *state.Group) bool
 		slices.ContainsFunc(g.Dropped, func(r state.ResourceConfig) bool { return r.ID == d.Resource })
 }
 
-// stands is how a group is that the log calls started.
-func (d *GroupActivity) stands(g *state.Group) (string, reason.Reason) {
+// groupStatus is how a group is that the log calls started.
+func (d *GroupActivity) groupStatus(g *state.Group) (string, reason.Reason) {
 	r, owner := d.reason(g), string(g.Owner.Node)
 	switch {
 	case d.Op == "stop" && r.IsZero(): // the log is about to know

@@ -9,21 +9,21 @@ import (
 	"github.com/picket-ha/picket/fencing"
 )
 
-// poweredOff lists the fence devices that switched the machine off, the last one first. Where the watchdog's bound was
+// poweredOffDevices lists the fence devices that switched the machine off, the last one first. Where the watchdog's bound was
 // over first, a power command may have switched it off all the same. A human's word says to leave it off, and so does a
 // machine that was off before. Neither was said of a later boot, which a slow device has hit.
-func poweredOff(s *state.State, fe *state.Fence) []string {
-	if fe.Evidence == nil || leftOff(fe) {
+func poweredOffDevices(s *state.State, fe *state.Fence) []string {
+	if fe.Evidence == nil || wasAlreadyOff(fe) {
 		return nil
 	}
-	var by []string
+	var devices []string
 	found := "" // the device that found it off: the answer to another one's command may have been lost
 	for _, a := range slices.Backward(fe.Attempts) {
-		if !readOff(a) || fe.DeviceOf(&a) == nil || slices.Contains(by, a.Device) {
+		if !reportsOff(a) || fe.DeviceOf(&a) == nil || slices.Contains(devices, a.Device) {
 			continue
 		}
-		if slices.ContainsFunc(fe.Attempts, func(b state.Attempt) bool { return b.Device == a.Device && did(b) }) {
-			by = append(by, a.Device)
+		if slices.ContainsFunc(fe.Attempts, func(b state.Attempt) bool { return b.Device == a.Device && didPowerOff(b) }) {
+			devices = append(devices, a.Device)
 		} else if found == "" || a.N == fe.Evidence.Attempt {
 			found = a.Device
 		}
@@ -32,30 +32,30 @@ func poweredOff(s *state.State, fe *state.Fence) []string {
 		if n := s.Node(fe.Target.Node); !s.FormatEnabled(8) || n == nil || n.Up.Boot == fe.Target.Boot {
 			return nil
 		}
-		return by
+		return devices
 	}
-	if len(by) == 0 && found != "" {
-		by = append(by, found)
+	if len(devices) == 0 && found != "" {
+		devices = append(devices, found)
 	}
-	return by
+	return devices
 }
 
-func readOff(a state.Attempt) bool {
+func reportsOff(a state.Attempt) bool {
 	return a.Op == fencing.OpOff && a.Report != nil && a.Report.Outcome == fencing.OutcomeOff
 }
 
-// leftOff reports whether the machine was off before any command of its fence: somebody switched it off, or it
+// wasAlreadyOff reports whether the machine was off before any command of its fence: somebody switched it off, or it
 // hibernates. What the fence did not switch off it does not switch on: a machine that hibernated would go on with
 // file systems mounted that another node has written to since. An attempt that sent its command and lost the answer
 // did it, where the next one finds the machine off.
-func leftOff(fe *state.Fence) bool {
+func wasAlreadyOff(fe *state.Fence) bool {
 	return fe.Evidence != nil && (fe.Evidence.Kind == state.PowerOff || fe.Evidence.Kind == state.ByWatchdog) &&
-		slices.ContainsFunc(fe.Attempts, readOff) && !slices.ContainsFunc(fe.Attempts, did)
+		slices.ContainsFunc(fe.Attempts, reportsOff) && !slices.ContainsFunc(fe.Attempts, didPowerOff)
 }
 
-// did reports whether an attempt switched something off. A device that was corrected since may have been another
+// didPowerOff reports whether an attempt switched something off. A device that was corrected since may have been another
 // machine's.
-func did(a state.Attempt) bool {
+func didPowerOff(a state.Attempt) bool {
 	r := a.Report
 	return a.Op == fencing.OpOff && r != nil && r.Sent > 0 && !r.AlreadyOff &&
 		(!a.Former || r.Identity == fencing.IdentityMatched)
@@ -70,23 +70,23 @@ func PendingPowerOn(s *state.State, fe *state.Fence) (device string, tries int) 
 		return "", 0
 	}
 	if late := s.LatePowerOff(fe); late != nil {
-		if tries, on := switchedOn(fe, late.Device, late.Struck); !on {
+		if tries, on := powerOnAttempts(fe, late.Device, late.Struck); !on {
 			return late.Device, tries
 		}
 	}
 	dark, back := fe.PoweredOffDevices(), s.HasBootedSincePowerOff(fe)
-	for _, dev := range poweredOff(s, fe) {
-		if slices.Contains(dark, dev) && !overruled(s, fe, dev) && (!back || s.FormatEnabled(7) && fe.SharesLevel(dev)) {
-			tries, _ := switchedOn(fe, dev, 0)
+	for _, dev := range poweredOffDevices(s, fe) {
+		if slices.Contains(dark, dev) && !isSupersededByLaterFence(s, fe, dev) && (!back || s.FormatEnabled(7) && fe.SharesLevel(dev)) {
+			tries, _ := powerOnAttempts(fe, dev, 0)
 			return dev, tries
 		}
 	}
 	return "", 0
 }
 
-// switchedOn counts the attempts to switch a machine on by a fence device since an entry of the log, and reports whether
+// powerOnAttempts counts the attempts to switch a machine on by a fence device since an entry of the log, and reports whether
 // it was read on after one.
-func switchedOn(fe *state.Fence, dev string, since uint64) (tries int, on bool) {
+func powerOnAttempts(fe *state.Fence, dev string, since uint64) (tries int, on bool) {
 	for _, a := range fe.Attempts {
 		if a.Op == fencing.OpOn && a.Device == dev && a.Begin > since {
 			tries++
@@ -96,8 +96,8 @@ func switchedOn(fe *state.Fence, dev string, since uint64) (tries int, on bool) 
 	return tries, on
 }
 
-// staysOff says why the machine of a fence could not be switched on again, or "".
-func staysOff(s *state.State, fe *state.Fence) string {
+// powerOnFailure says why the machine of a fence could not be switched on again, or "".
+func powerOnFailure(s *state.State, fe *state.Fence) string {
 	dev, _ := PendingPowerOn(s, fe)
 	for _, a := range slices.Backward(fe.Attempts) {
 		if a.Op == fencing.OpOn && a.Device == dev && a.Report != nil {
@@ -116,13 +116,13 @@ func PowerToRestore(s *state.State, n ids.Node) (*state.Fence, *state.FenceDevic
 		if fe.Target.Node != n {
 			continue
 		}
-		if fe.Evidence != nil && fe.Evidence.Kind == state.Human || leftOff(fe) {
+		if fe.Evidence != nil && fe.Evidence.Kind == state.Human || wasAlreadyOff(fe) {
 			return nil, nil
 		}
 		owed, _ := PendingPowerOn(s, fe)
 		for _, a := range slices.Backward(fe.Attempts) {
 			d := fe.DeviceOf(&a)
-			if d != nil && (a.Device == owed || a.MayStillPowerOff() || fe.Open() && did(a)) && !fe.SharesLevel(a.Device) {
+			if d != nil && (a.Device == owed || a.MayStillPowerOff() || fe.Open() && didPowerOff(a)) && !fe.SharesLevel(a.Device) {
 				return fe, d
 			}
 		}
@@ -131,34 +131,34 @@ func PowerToRestore(s *state.State, n ids.Node) (*state.Fence, *state.FenceDevic
 	return nil, nil
 }
 
-// overruled reports whether a later fence of the node has the last word on a fence device: it has switched it off itself,
+// isSupersededByLaterFence reports whether a later fence of the node has the last word on a fence device: it has switched it off itself,
 // or leaves the machine off.
-func overruled(s *state.State, fe *state.Fence, dev string) bool {
+func isSupersededByLaterFence(s *state.State, fe *state.Fence, dev string) bool {
 	return slices.ContainsFunc(s.Fences, func(o state.Fence) bool {
 		if !s.FormatEnabled(8) || o.ID <= fe.ID || o.Target.Node != fe.Target.Node || o.Open() {
 			return false
 		}
-		return o.Evidence.Kind == state.Human || leftOff(&o) ||
-			slices.ContainsFunc(o.Attempts, func(a state.Attempt) bool { return a.Device == dev && did(a) })
+		return o.Evidence.Kind == state.Human || wasAlreadyOff(&o) ||
+			slices.ContainsFunc(o.Attempts, func(a state.Attempt) bool { return a.Device == dev && didPowerOff(a) })
 	})
 }
 
-// powerOn switches a node that was powered off on again, in the background of the takeover.
-func powerOn(s state.State, f Facts, v nodeViews, x *nodeView, fe *state.Fence) []Op {
+// powerOnOps switches a node that was powered off on again, in the background of the takeover.
+func powerOnOps(s state.State, f Facts, v nodeViews, x *nodeView, fe *state.Fence) []Op {
 	dev, tries := PendingPowerOn(&s, fe)
-	under := func(a state.Attempt) bool { return a.End == 0 }
-	if dev == "" || slices.ContainsFunc(fe.Attempts, under) || s.PowerConflict(fe.Target.Node, fencing.OpOn) != "" {
+	isInProgress := func(a state.Attempt) bool { return a.End == 0 }
+	if dev == "" || slices.ContainsFunc(fe.Attempts, isInProgress) || s.PowerConflict(fe.Target.Node, fencing.OpOn) != "" {
 		return nil
 	}
 	if x.fact.Ever && !x.fact.Silent && x.fact.Boot != fe.Target.Boot && !s.HasBootedSincePowerOff(fe) {
 		return nil // it is back already and about to announce itself
 	}
-	if ff := f.fence(fe.ID); tries > 0 && ff.SinceEnd < backoff(tries) {
+	if ff := f.fence(fe.ID); tries > 0 && ff.SinceEnd < fenceBackoff(tries) {
 		return nil
 	}
-	exec := executor(f, v, fe.Target.Node, dev, tries)
+	exec := chooseExecutor(f, v, fe.Target.Node, dev, tries)
 	if exec == "" {
 		return nil
 	}
-	return begin(fe, dev, exec, fencing.OpOn)
+	return beginAttemptOps(fe, dev, exec, fencing.OpOn)
 }

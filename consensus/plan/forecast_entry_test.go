@@ -11,9 +11,9 @@ import (
 
 // What a configuration changes of a running group is stopped and started where it runs, and is foreseen; not while
 // nobody is to touch the group.
-func TestInPlace(t *testing.T) {
-	s, f := large(t, 1)
-	foresee := func(s state.State, resources string) []plan.Step {
+func TestSimulateEntryUpdatesInPlace(t *testing.T) {
+	s, f := healthyCluster(t, 1)
+	simulate := func(s state.State, resources string) []plan.Step {
 		t.Helper()
 		c, err := scenario.Config("node n1 ipmi-1\nnode n2 ipmi-1\nnode n3 ipmi-1\ngroup g0000 n1,n2,n3 " + resources)
 		if err != nil {
@@ -25,7 +25,7 @@ func TestInPlace(t *testing.T) {
 		}
 		return then.Steps
 	}
-	unmanaged := must(t, s, state.GroupManage{Group: "g0000", Unmanaged: true})
+	unmanaged := mustApply(t, s, state.GroupManage{Group: "g0000", Unmanaged: true})
 	for resources, want := range map[string]string{
 		"disk0":     "",
 		"ip7,disk0": "starts ip:10.9.0.7",
@@ -33,7 +33,7 @@ func TestInPlace(t *testing.T) {
 		"disk0,ip7": "starts ip:10.9.0.7",
 		"ip8,disk0": "starts ip:10.9.0.8",
 	} {
-		got, later := foresee(s, resources), foresee(unmanaged, resources)
+		got, later := simulate(s, resources), simulate(unmanaged, resources)
 		switch {
 		case want == "" && len(got) == 0 && len(later) == 0:
 		case len(got) != 1 || got[0].Kind != plan.StepChange || got[0].Node != "n1" || got[0].Text != "n1 updates group g0000 while it keeps running: it "+want:
@@ -45,8 +45,8 @@ func TestInPlace(t *testing.T) {
 }
 
 // A node that was found to be unable to start something is told as such, and the next one is foreseen.
-func TestForeseeUnable(t *testing.T) {
-	s, f := large(t, 1)
+func TestSimulateEntryWithStartBlockers(t *testing.T) {
+	s, f := healthyCluster(t, 1)
 	for name, c := range map[string]struct {
 		file   string
 		cannot []plan.StartBlocker

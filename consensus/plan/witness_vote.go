@@ -24,13 +24,13 @@ func VoteConditions(t *vote.Standing, self, other ids.Node, heard bool) []Condit
 	case !t.Counts() || other == "" || !heard && t.Held:
 	case !heard && t.Serves(self):
 		add(string(other), reason.VoteWaits, "node", string(self), "other", string(other))
-	case heard && unfree(t, "") != "":
-		add("", reason.VoteSpent, "why", unfree(t, ""))
+	case heard && voteUnavailableReason(t, "") != "":
+		add("", reason.VoteSpent, "why", voteUnavailableReason(t, ""))
 	case heard:
 	case claim.By == other:
 		add(string(other), reason.OtherWentOn, "node", string(self), "other", string(other), "entry", fmt.Sprint(claim.Entry))
 	default:
-		add(string(other), reason.VoteUnbelieved, "node", string(self), "other", string(other), "why", unfree(t, self))
+		add(string(other), reason.VoteUnbelieved, "node", string(self), "other", string(other), "why", voteUnavailableReason(t, self))
 		return out
 	}
 	for _, o := range t.Obstacles {
@@ -42,8 +42,8 @@ func VoteConditions(t *vote.Standing, self, other ids.Node, heard bool) []Condit
 	return out
 }
 
-// unfree says why a node could not take the third vote now, or with "" why neither could; "" where it could.
-func unfree(t *vote.Standing, n ids.Node) string {
+// voteUnavailableReason says why a node could not take the third vote now, or with "" why neither could; "" where it could.
+func voteUnavailableReason(t *vote.Standing, n ids.Node) string {
 	switch {
 	case t.Holder != "" && t.Holder != n:
 		return string(t.Holder) + " has taken it"
@@ -69,8 +69,8 @@ func voteConditions(f Facts) []Condition {
 	return nil
 }
 
-// countVote adds the third vote to the arithmetic of the quorum.
-func (w *world) countVote() {
+// countWitnessVote adds the third vote to the arithmetic of the quorum.
+func (w *world) countWitnessVote() {
 	t := w.f.Vote
 	if !t.Counts() {
 		return
@@ -78,18 +78,18 @@ func (w *world) countVote() {
 	w.out.Voters++
 	reachable, left := false, false
 	for _, x := range w.f.Nodes {
-		if !x.Voter || !w.heard(x.Name) {
+		if !x.Voter || !w.isHeard(x.Name) {
 			continue
 		}
 		reachable = reachable || t.Serves(x.Name)
-		switch dark := w.assume.Proof == ProofNone && w.lost(t.Place.Host()) && t.Holder == ""; {
-		case w.lost(x.Name):
-		case dark:
+		switch storeLost := w.assume.Proof == ProofNone && w.isLost(t.Place.Host()) && t.Holder == ""; {
+		case w.isLost(x.Name):
+		case storeLost:
 			w.out.Third = "it is stored at " + t.Place.Shown()
 		case t.Serves(x.Name):
 			left = true
 		default:
-			w.out.Third = unfree(t, x.Name)
+			w.out.Third = voteUnavailableReason(t, x.Name)
 		}
 	}
 	if reachable {

@@ -15,9 +15,9 @@ import (
 // among those that have: a node whose data disk hangs never reports.
 const ReplicaReportTimeout = 10 * time.Second
 
-// copies says what speaks against a node for the copies that the group needs there.
-func (p *placement) copies(s *state.State, n ids.Node) reason.Reason {
-	if why := p.besideStopped(s); !why.IsZero() {
+// replicaExclusion says what speaks against a node for the copies that the group needs there.
+func (p *placement) replicaExclusion(s *state.State, n ids.Node) reason.Reason {
+	if why := p.stoppedCloneReason(s); !why.IsZero() {
 		return why
 	}
 	owns := p.group.Owner.Node == n
@@ -44,8 +44,8 @@ func (p *placement) copies(s *state.State, n ids.Node) reason.Reason {
 	return reason.Reason{}
 }
 
-// besideStopped names a stopped group whose clones this one needs.
-func (p *placement) besideStopped(s *state.State) reason.Reason {
+// stoppedCloneReason names a stopped group whose clones this one needs.
+func (p *placement) stoppedCloneReason(s *state.State) reason.Reason {
 	for _, name := range p.conf.Beside {
 		if g := s.Group(name); g != nil && g.Stopped {
 			return reason.New(reason.BesideStopped, "group", string(name))
@@ -60,7 +60,7 @@ func ReplicaReason(r *state.ResourceConfig, c state.Copy) reason.Reason {
 	switch {
 	case c.Is == state.CopyFailed || c.Is == state.CopyLost:
 		code = reason.CopyFailed
-	case ails(&c):
+	case isReplicaDegraded(&c):
 		code = reason.CopyAils
 	case r.Copies == state.Followed:
 		code = reason.LeadsNot
@@ -68,10 +68,10 @@ func ReplicaReason(r *state.ResourceConfig, c state.Copy) reason.Reason {
 	return reason.New(code, "node", string(c.Node), "resource", string(r.ID), "why", cmp.Or(c.Why, "its state is "+string(c.Is)))
 }
 
-// deserted says why an owner has to give the group up for its own copy: always where the leader that it follows is
+// replicaReleaseReason says why an owner has to give the group up for its own copy: always where the leader that it follows is
 // elsewhere or its clones are to stop, and otherwise where another node can serve.
-func (p *placement) deserted(s *state.State) reason.Reason {
-	if why := p.besideStopped(s); !why.IsZero() {
+func (p *placement) replicaReleaseReason(s *state.State) reason.Reason {
+	if why := p.stoppedCloneReason(s); !why.IsZero() {
 		return why
 	}
 	owner := p.group.Owner.Node
@@ -80,21 +80,23 @@ func (p *placement) deserted(s *state.State) reason.Reason {
 			return ReplicaReason(r, *c)
 		}
 	}
-	if p.best.IsZero() || p.best.Node == owner || !p.wait.IsZero() {
+	if p.best.IsZero() || p.best.Node == owner || !p.waitReason.IsZero() {
 		return reason.Reason{}
 	}
-	return p.copies(s, owner)
+	return p.replicaExclusion(s, owner)
 }
 
-// scored reports whether the scores of the copies choose the next owner. After a failback they do not: they might choose
+// usesScores reports whether the scores of the copies choose the next owner. After a failback they do not: they might choose
 // the node that has just given way.
-func (p *placement) scored() bool { return p.group.Epoch == 0 && p.group.Why.Code != reason.Failback }
+func (p *placement) usesScores() bool {
+	return p.group.Epoch == 0 && p.group.Why.Code != reason.Failback
+}
 
-// score is that of a node's copy of the first resource that is promoted, if it was looked at after the last owner.
-func (p *placement) score(s *state.State, n ids.Node) int64 {
+// replicaScore is that of a node's copy of the first resource that is promoted, if it was looked at after the last owner.
+func (p *placement) replicaScore(s *state.State, n ids.Node) int64 {
 	for i := range p.conf.Resources {
 		if r := &p.conf.Resources[i]; r.Copies == state.Promoted {
-			if c := s.Copy(r.ID, n); c != nil && p.scored() && c.After == p.group.LastEpoch {
+			if c := s.Copy(r.ID, n); c != nil && p.usesScores() && c.After == p.group.LastEpoch {
 				return c.Score
 			}
 			break
@@ -103,67 +105,67 @@ func (p *placement) score(s *state.State, n ids.Node) int64 {
 	return 0
 }
 
-// ailing counts the copies of a node that the group needs, and that work with a warning.
-func (p *placement) ailing(s *state.State, n ids.Node) (count int) {
+// countDegradedReplicas counts the copies of a node that the group needs, and that work with a warning.
+func (p *placement) countDegradedReplicas(s *state.State, n ids.Node) (count int) {
 	if len(s.Replicas) == 0 {
 		return 0
 	}
 	for r := range s.Config.RequiredReplicas(p.conf) {
-		if ails(s.Copy(r.ID, n)) {
+		if isReplicaDegraded(s.Copy(r.ID, n)) {
 			count++
 		}
 	}
 	return count
 }
 
-// unseen says whose copy has yet to be looked at since the last owner ended: that of the best node, and where scores
+// pendingReplicaReport says whose copy has yet to be looked at since the last owner ended: that of the best node, and where scores
 // choose, those of all that may have the group.
 // A new group also waits for the clones of the nodes that it prefers, which are started at the same moment.
-func (p *placement) unseen(s *state.State) reason.Reason {
-	for _, ver := range p.nodes {
-		if ver.Is == "chosen" || p.group.LastEpoch != 0 {
+func (p *placement) pendingReplicaReport(s *state.State) reason.Reason {
+	for _, verdict := range p.verdicts {
+		if verdict.Is == "chosen" || p.group.LastEpoch != 0 {
 			break
 		}
-		if ver.Reason.Code == reason.CopyUnheard || ver.Reason.Code == reason.CopyBusy {
+		if verdict.Reason.Code == reason.CopyUnheard || verdict.Reason.Code == reason.CopyBusy {
 			for r := range s.Config.RequiredReplicas(p.conf) {
-				if c := s.Copy(r.ID, ver.Node); r.RunsEverywhere() && (c == nil || r.Copies == state.Cloned && c.Is == state.CopyBusy) {
-					return reason.New(reason.CopyUnheard, "node", string(ver.Node), "resource", string(r.ID))
+				if c := s.Copy(r.ID, verdict.Node); r.RunsEverywhere() && (c == nil || r.Copies == state.Cloned && c.Is == state.CopyBusy) {
+					return reason.New(reason.CopyUnheard, "node", string(verdict.Node), "resource", string(r.ID))
 				}
 			}
 		}
 	}
 	for r := range s.Config.RequiredReplicas(p.conf) {
-		for _, ver := range p.nodes {
-			counts := ver.Is == "chosen" || ver.Is == "eligible" && p.scored() && p.group.MoveTo != p.best.Node
-			if c := s.Copy(r.ID, ver.Node); counts && r.Copies == state.Promoted && (c == nil || c.After != p.group.LastEpoch) {
-				return reason.New(reason.CopyUnheard, "node", string(ver.Node), "resource", string(r.ID))
+		for _, verdict := range p.verdicts {
+			isCandidate := verdict.Is == "chosen" || verdict.Is == "eligible" && p.usesScores() && p.group.MoveTo != p.best.Node
+			if c := s.Copy(r.ID, verdict.Node); isCandidate && r.Copies == state.Promoted && (c == nil || c.After != p.group.LastEpoch) {
+				return reason.New(reason.CopyUnheard, "node", string(verdict.Node), "resource", string(r.ID))
 			}
 		}
 	}
 	return reason.Reason{}
 }
 
-// waitsForCopy says how a group stands that no node may have because of its copies; "" where they are not the reason.
-func (p *placement) waitsForCopy(s *state.State, views nodeViews) (string, reason.Reason) {
-	with := func(codes ...reason.Code) *Verdict {
-		if i := slices.IndexFunc(p.nodes, func(v Verdict) bool { return slices.Contains(codes, v.Reason.Code) }); i >= 0 {
-			return &p.nodes[i]
+// replicaWaitStatus says how a group stands that no node may have because of its copies; "" where they are not the reason.
+func (p *placement) replicaWaitStatus(s *state.State, views nodeViews) (string, reason.Reason) {
+	findVerdict := func(codes ...reason.Code) *Verdict {
+		if i := slices.IndexFunc(p.verdicts, func(v Verdict) bool { return slices.Contains(codes, v.Reason.Code) }); i >= 0 {
+			return &p.verdicts[i]
 		}
 		return nil
 	}
-	if why := p.besideStopped(s); !why.IsZero() {
+	if why := p.stoppedCloneReason(s); !why.IsZero() {
 		return "stopped", why
 	}
-	if v := with(reason.LeadsNot); v != nil {
-		if with(reason.StartFailedHere, reason.FailedOften) != nil { // that node may be the leader
+	if v := findVerdict(reason.LeadsNot); v != nil {
+		if findVerdict(reason.StartFailedHere, reason.FailedOften) != nil { // that node may be the leader
 			return "", reason.Reason{}
 		}
-		return "stopped", reason.New(reason.NobodyLeads, "resource", v.Reason.Get("resource"), "why", whyNobody(p.nodes))
+		return "stopped", reason.New(reason.NobodyLeads, "resource", v.Reason.Get("resource"), "why", describeExclusions(p.verdicts))
 	}
-	if v := with(reason.PrimaryElsewhere); v != nil {
+	if v := findVerdict(reason.PrimaryElsewhere); v != nil {
 		return "held", v.Reason
 	}
-	if v := with(reason.CopyUnheard, reason.CopyBusy); v != nil {
+	if v := findVerdict(reason.CopyUnheard, reason.CopyBusy); v != nil {
 		return "starting", v.Reason
 	}
 	fallbacks := p.fallbacks(s, views)
@@ -171,56 +173,56 @@ func (p *placement) waitsForCopy(s *state.State, views nodeViews) (string, reaso
 	if best == nil {
 		return "", reason.Reason{}
 	}
-	resource, caution := best.resource, compareFirst(best, maybeBetter)
+	resource, caution := best.resource, uncertaintyNote(best, maybeBetter)
 	if i := slices.IndexFunc(fallbacks, func(f fallback) bool { return f.unreported }); i >= 0 && len(fallbacks) > 1 && !p.reportsOverdue {
 		return "starting", reason.New(reason.CopyUnheard, "node", string(fallbacks[i].behind.Node), "resource", string(resource))
 	}
-	nodes, unheard := s.PromotionCandidates(p.conf, resource)
-	number, cost := s.DataLoss(resource, best.behind.Node)
+	nodes, unreported := s.PromotionCandidates(p.conf, resource)
+	lossID, cost := s.DataLoss(resource, best.behind.Node)
 	args := []string{"group", string(p.group.Name), "resource", string(resource), "node", string(best.behind.Node),
-		"loss", strconv.FormatUint(number, 10), "cost", cost}
-	if len(nodes)+len(unheard) == 0 {
-		return "held", reason.New(reason.DataUnknown, append(args, "why", p.claims(s, resource)+caution)...)
+		"loss", strconv.FormatUint(lossID, 10), "cost", cost}
+	if len(nodes)+len(unreported) == 0 {
+		return "held", reason.New(reason.DataUnknown, append(args, "why", p.describeUnknownData(s, resource)+caution)...)
 	}
 	for _, n := range nodes {
 		// Nothing has to be given up for a node that is up with its copy: what keeps the group from it is the cause.
-		if x := views.get(n); x != nil && x.here && !x.lost && !x.condemned() && HasUsableReplicas(s, p.conf, n) {
+		if x := views.get(n); x != nil && x.present && !x.lost && !x.isCondemned() && HasUsableReplicas(s, p.conf, n) {
 			if slices.Contains(p.conf.Nodes, n) {
 				return "", reason.Reason{}
 			}
 			args = append(args, "do", KeepNodeListedAdvice(p.group.Name, n))
 		}
 	}
-	var there []Verdict
-	for _, v := range p.nodes {
-		if slices.Contains(nodes, v.Node) || slices.Contains(unheard, v.Node) {
+	var dataHolders []Verdict
+	for _, v := range p.verdicts {
+		if slices.Contains(nodes, v.Node) || slices.Contains(unreported, v.Node) {
 			if c := s.Copy(resource, v.Node); v.Reason.Code == reason.CopyBehind && c == nil {
 				return "starting", reason.New(reason.CopyUnheard, "node", string(v.Node), "resource", string(resource))
 			} else if v.Reason.Code == reason.CopyBehind && c.Is == state.CopyFailed {
 				v.Reason = ReplicaReason(p.conf.Resource(resource), *c)
-			} else if x := views.get(v.Node); x != nil && !x.here && slices.Contains(commands, v.Reason.Code) {
-				v.Reason = reason.New(reason.NodeLost, "node", string(v.Node), "why", x.lostWhy()) // its standby is not the cause
+			} else if x := views.get(v.Node); x != nil && !x.present && slices.Contains(operatorClearableCodes, v.Reason.Code) {
+				v.Reason = reason.New(reason.NodeLost, "node", string(v.Node), "why", x.describeAbsence()) // its standby is not the cause
 			}
-			there = append(there, v)
+			dataHolders = append(dataHolders, v)
 		}
 	}
-	why := cmp.Or(whyNobody(there), "the group's list of nodes does not include it") + caution
-	return "held", reason.New(reason.WaitsForNewer, append(args, "nodes", state.JoinNodes(slices.Concat(nodes, unheard)), "why", why)...)
+	why := cmp.Or(describeExclusions(dataHolders), "the group's list of nodes does not include it") + caution
+	return "held", reason.New(reason.WaitsForNewer, append(args, "nodes", state.JoinNodes(slices.Concat(nodes, unreported)), "why", why)...)
 }
 
 // HasUsableReplicas reports whether a node has every write of a group, and has not said that its copy is broken.
 func HasUsableReplicas(s *state.State, g *state.GroupConfig, n ids.Node) bool {
 	_, lacks := s.MissingWrites(g, n)
 	return lacks == nil && !slices.ContainsFunc(g.Resources, func(r state.ResourceConfig) bool {
-		return r.Copies == state.Promoted && broken(s.Copy(r.ID, n))
+		return r.Copies == state.Promoted && isReplicaBroken(s.Copy(r.ID, n))
 	})
 }
 
-func broken(c *state.Copy) bool {
+func isReplicaBroken(c *state.Copy) bool {
 	return c != nil && (c.Is == state.CopyFailed || c.Is == state.CopyLost)
 }
 
-func ails(c *state.Copy) bool { return c != nil && c.Is == state.CopyReady && c.Why != "" }
+func isReplicaDegraded(c *state.Copy) bool { return c != nil && c.Is == state.CopyReady && c.Why != "" }
 
 // KeepNodeListedAdvice is the remedy where the cluster file leaves out the node that has the data of a group.
 func KeepNodeListedAdvice(g ids.Group, n ids.Node) string {
@@ -237,24 +239,26 @@ func SoleInSyncReplica(s *state.State, n ids.Node) (ids.Group, ids.Resource) {
 	return "", ""
 }
 
-// newest reports whether the scores of the copies have put the best node before another that may have the group.
-func (p *placement) newest(s *state.State) bool {
-	return slices.ContainsFunc(p.nodes, func(v Verdict) bool { return v.Is == "eligible" && p.score(s, v.Node) < p.score(s, p.best.Node) })
+// chosenByScore reports whether the scores of the copies have put the best node before another that may have the group.
+func (p *placement) chosenByScore(s *state.State) bool {
+	return slices.ContainsFunc(p.verdicts, func(v Verdict) bool {
+		return v.Is == "eligible" && p.replicaScore(s, v.Node) < p.replicaScore(s, p.best.Node)
+	})
 }
 
-// claims says why the copies of a resource do not agree whose data counts.
-func (p *placement) claims(s *state.State, r ids.Resource) string {
+// describeUnknownData says why the copies of a resource do not agree whose data counts.
+func (p *placement) describeUnknownData(s *state.State, r ids.Resource) string {
 	if s.Replica(r).Version != 0 {
 		return "the last node with an in-sync replica was removed"
 	}
-	var with []ids.Node
+	var claimants []ids.Node
 	for _, n := range p.conf.Nodes {
 		if c := s.Copy(r, n); c != nil && c.Origin != "" {
-			with = append(with, n)
+			claimants = append(claimants, n)
 		}
 	}
-	if len(with) == 0 {
+	if len(claimants) == 0 {
 		return "no node reports that it has any data"
 	}
-	return state.JoinNodes(with) + " have different data"
+	return state.JoinNodes(claimants) + " have different data"
 }

@@ -12,8 +12,8 @@ import (
 	"github.com/picket-ha/picket/consensus/state"
 )
 
-// tied is a random cluster file of groups with policies.
-func tied(r *rand.Rand) string {
+// randomConstrainedConfig is a random cluster file of groups with policies.
+func randomConstrainedConfig(r *rand.Rand) string {
 	var b strings.Builder
 	for i := 1; i <= 3; i++ {
 		fmt.Fprintf(&b, "node n%d ipmi-1\n", i)
@@ -35,11 +35,11 @@ func tied(r *rand.Rand) string {
 	return b.String()
 }
 
-// settled has the cluster do what the planner wants until it wants nothing, and counts how often each group was stopped.
-func settled(t *testing.T, s *state.State) map[ids.Group]int {
+// runUntilStable has the cluster do what the planner wants until it wants nothing, and counts how often each group was stopped.
+func runUntilStable(t *testing.T, s *state.State) map[ids.Group]int {
 	t.Helper()
 	stops := map[ids.Group]int{}
-	enter := func(cmd state.Command) bool {
+	tryApply := func(cmd state.Command) bool {
 		next, res := state.Apply(*s, s.Index+1, state.Entry{Cmd: cmd})
 		if res.OK() {
 			*s = next
@@ -53,7 +53,7 @@ func settled(t *testing.T, s *state.State) map[ids.Group]int {
 		}
 		acted := false
 		for _, op := range plan.Decide(*s, f).Ops {
-			if !enter(op.Cmd) {
+			if !tryApply(op.Cmd) {
 				continue
 			}
 			acted = true
@@ -64,9 +64,9 @@ func settled(t *testing.T, s *state.State) map[ids.Group]int {
 		for _, g := range s.Groups {
 			switch g.Phase {
 			case state.PhaseGranted:
-				acted = enter(state.Started{Group: g.Name, Inc: g.Owner, Epoch: g.Epoch}) || acted
+				acted = tryApply(state.Started{Group: g.Name, Inc: g.Owner, Epoch: g.Epoch}) || acted
 			case state.PhaseRevoked:
-				acted = enter(state.Released{Group: g.Name, Inc: g.Owner, Epoch: g.Epoch, Why: g.Why}) || acted
+				acted = tryApply(state.Released{Group: g.Name, Inc: g.Owner, Epoch: g.Epoch, Why: g.Why}) || acted
 			}
 		}
 		if !acted {
@@ -77,13 +77,13 @@ func settled(t *testing.T, s *state.State) map[ids.Group]int {
 	return nil
 }
 
-// TestOneStopForOneStandby: whatever policies tie groups together, a node that goes on standby, or comes back from it,
+// TestStandbyStopsGroupAtMostOnce: whatever policies tie groups together, a node that goes on standby, or comes back from it,
 // costs no group more than one stop.
-func TestOneStopForOneStandby(t *testing.T) {
+func TestStandbyStopsGroupAtMostOnce(t *testing.T) {
 	tried := 0
 	for seed := range uint64(1500) {
 		r := rand.New(rand.NewPCG(seed, 1))
-		file := tied(r)
+		file := randomConstrainedConfig(r)
 		conf, err := scenario.Config(file)
 		if err != nil {
 			continue
@@ -105,12 +105,12 @@ func TestOneStopForOneStandby(t *testing.T) {
 			continue
 		}
 		s = next
-		settled(t, &s)
+		runUntilStable(t, &s)
 		tried++
 		node := fmt.Sprintf("n%d", 1+r.IntN(3))
 		for _, what := range []string{"standby " + node, "standby " + node + " off"} {
 			do(what)
-			for g, n := range settled(t, &s) {
+			for g, n := range runUntilStable(t, &s) {
 				if n > 1 {
 					t.Errorf("seed %d: %s stops group %s %d times:\n%s", seed, what, g, n, file)
 				}

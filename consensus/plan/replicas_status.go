@@ -10,12 +10,12 @@ import (
 	"github.com/picket-ha/picket/consensus/state"
 )
 
-// election is how long a group may wait for the leader that it follows before it is called down: others elect with
+// externalElectionTimeout is how long a group may wait for the leader that it follows before it is called down: others elect with
 // time-outs of half a minute.
-const election = time.Minute
+const externalElectionTimeout = time.Minute
 
-// copyConditions names the copies that could not take over, or soon cannot: a group that runs has fewer of them than it seems.
-func copyConditions(s *state.State, v nodeViews) (out []Condition) {
+// replicaConditions names the copies that could not take over, or soon cannot: a group that runs has fewer of them than it seems.
+func replicaConditions(s *state.State, v nodeViews) (out []Condition) {
 	for _, p := range s.UnexpectedPrimaries() {
 		code := reason.PrimaryElsewhere
 		if s.IsPrimaryUnmanaged(p) {
@@ -28,7 +28,7 @@ func copyConditions(s *state.State, v nodeViews) (out []Condition) {
 		for j := range g.Resources {
 			for _, n := range g.Nodes {
 				if r, x := &g.Resources[j], v.get(n); r.Copies != "" && x != nil {
-					if why := copyCondition(s, g.Name, r, n, x.here); !why.IsZero() {
+					if why := replicaCondition(s, g.Name, r, n, x.present); !why.IsZero() {
 						out = append(out, Condition{string(g.Name), why})
 					}
 				}
@@ -38,17 +38,17 @@ func copyConditions(s *state.State, v nodeViews) (out []Condition) {
 	return out
 }
 
-func copyCondition(s *state.State, g ids.Group, r *state.ResourceConfig, n ids.Node, here bool) reason.Reason {
+func replicaCondition(s *state.State, g ids.Group, r *state.ResourceConfig, n ids.Node, present bool) reason.Reason {
 	x, c := s.Replica(r.ID), s.Copy(r.ID, n)
 	switch b := x.OutOfSyncRecord(n); {
-	case here && broken(c) && (c.Is == state.CopyFailed || x.Version != 0):
+	case present && isReplicaBroken(c) && (c.Is == state.CopyFailed || x.Version != 0):
 		return ReplicaReason(r, *c)
 	case x.Version == 0 || slices.Contains(x.Complete, n):
-		if here && ails(c) {
+		if present && isReplicaDegraded(c) {
 			return ReplicaReason(r, *c)
 		}
 		return reason.Reason{}
-	case !here:
+	case !present:
 		why := b.Reason(g, r.ID)
 		why.Args = append(why.Args, reason.Arg{Key: "do", Value: "bring " + string(n) + " back; its replica then catches up automatically"})
 		return why
@@ -59,13 +59,13 @@ func copyCondition(s *state.State, g ids.Group, r *state.ResourceConfig, n ids.N
 	}
 }
 
-// ofCopy reports whether two reasons are of the same copy.
-func ofCopy(a, b reason.Reason) bool {
+// isSameReplica reports whether two reasons are of the same copy.
+func isSameReplica(a, b reason.Reason) bool {
 	return a.Get("node") == b.Get("node") && a.Get("resource") == b.Get("resource")
 }
 
-// ownerHinders is the fault of a primary that keeps the other copies from catching up, or none.
-func ownerHinders(p Plan, g *state.Group) reason.Reason {
+// primaryFailure is the fault of a primary that keeps the other copies from catching up, or none.
+func primaryFailure(p Plan, g *state.Group) reason.Reason {
 	for _, c := range p.Conditions {
 		if c.Subject == string(g.Name) && c.Reason.Code == reason.CopyFailed && c.Reason.Get("node") == string(g.Owner.Node) {
 			return c.Reason
@@ -74,8 +74,8 @@ func ownerHinders(p Plan, g *state.Group) reason.Reason {
 	return reason.Reason{}
 }
 
-// onlyOn reports whether a group has other nodes, and all of them may lack writes.
-func onlyOn(s *state.State, g ids.Group, owner ids.Node) bool {
+// isOnlyInSyncNode reports whether a group has other nodes, and all of them may lack writes.
+func isOnlyInSyncNode(s *state.State, g ids.Group, owner ids.Node) bool {
 	conf := cmp.Or(s.Config.Group(g), &state.GroupConfig{})
 	return len(conf.Nodes) > 1 && !slices.ContainsFunc(conf.Nodes, func(n ids.Node) bool {
 		_, lacks := s.MissingWrites(conf, n)

@@ -17,8 +17,8 @@ type ExpiryAge struct {
 	Age   time.Duration `json:"age"`
 }
 
-// age is how old an order is; 0 where the leader does not know.
-func (f Facts) age(entry uint64) time.Duration {
+// entryAge is how old an order is; 0 where the leader does not know.
+func (f Facts) entryAge(entry uint64) time.Duration {
 	i, ok := slices.BinarySearchFunc(f.Endings, entry, func(w ExpiryAge, e uint64) int { return cmp.Compare(w.Entry, e) })
 	if !ok {
 		return 0
@@ -26,11 +26,11 @@ func (f Facts) age(entry uint64) time.Duration {
 	return f.Endings[i].Age
 }
 
-// expiries ends what has had its time.
-func expiries(s state.State, f Facts) []Op {
+// expiryOps ends what has had its time.
+func expiryOps(s state.State, f Facts) []Op {
 	var ops []Op
 	for _, e := range s.PendingExpiries() {
-		if f.age(e.Entry) < e.For {
+		if f.entryAge(e.Entry) < e.For {
 			continue
 		}
 		if x, known := f.node(e.Node); e.Well && known && x.Well < e.For {

@@ -10,9 +10,9 @@ import (
 	"github.com/picket-ha/picket/consensus/state"
 )
 
-// TestTroubleOfWhatCannotStart: a service that runs and could start nowhere else is in danger, and it is said for what.
-func TestTroubleOfWhatCannotStart(t *testing.T) {
-	s, f := large(t, 1)
+// TestStartBlockersPutGroupAtRisk: a service that runs and could start nowhere else is in danger, and it is said for what.
+func TestStartBlockersPutGroupAtRisk(t *testing.T) {
+	s, f := healthyCluster(t, 1)
 	g := s.Groups[0]
 	var list []plan.StartBlocker
 	for _, n := range s.Config.Groups[0].Nodes {
@@ -21,13 +21,13 @@ func TestTroubleOfWhatCannotStart(t *testing.T) {
 		}
 	}
 	f.Cannot = list
-	lose := plan.PredictSurvival(s, f, plan.Assumptions{})
-	got := plan.Troubles(s, f, plan.Decide(s, f), lose)
+	survivals := plan.PredictSurvival(s, f, plan.Assumptions{})
+	got := plan.Troubles(s, f, plan.Decide(s, f), survivals)
 	if len(got) != 1 || got[0].Down || !strings.Contains(got[0].Cause, "the package is gone") ||
 		!strings.HasPrefix(got[0].Cause, "no node can take over if "+string(g.Owner.Node)) {
-		t.Errorf("%+v of %+v", got, lose)
+		t.Errorf("%+v of %+v", got, survivals)
 	}
-	for _, x := range lose {
+	for _, x := range survivals {
 		if x.OK == (x.Node == ids.Node(g.Owner.Node)) {
 			t.Errorf("the loss of %s: %+v", x.Node, x)
 		}
@@ -38,9 +38,9 @@ func TestTroubleOfWhatCannotStart(t *testing.T) {
 }
 
 // A finding may be wrong: it does not cost a group the last node, on which it has failed too often.
-func TestFindingLeavesTheLastResort(t *testing.T) {
-	s, f := large(t, 1)
-	s = must(t, s, state.Released{Group: s.Groups[0].Name, Inc: s.Groups[0].Owner, Epoch: s.Groups[0].Epoch})
+func TestStartBlockerAllowsLastResort(t *testing.T) {
+	s, f := healthyCluster(t, 1)
+	s = mustApply(t, s, state.Released{Group: s.Groups[0].Name, Inc: s.Groups[0].Owner, Epoch: s.Groups[0].Epoch})
 	s.Format = 8
 	g, conf := &s.Groups[0], s.Config.Groups[0]
 	for _, n := range conf.Nodes {

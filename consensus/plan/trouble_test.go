@@ -8,14 +8,14 @@ import (
 	"github.com/picket-ha/picket/consensus/state"
 )
 
-// TestTroubleNamesTheChange: a service that keeps failing since a new cluster file is told with the way back. Who has just
+// TestTroubleSuggestsRollback: a service that keeps failing since a new cluster file is told with the way back. Who has just
 // gone back is not sent to what did not work.
-func TestTroubleNamesTheChange(t *testing.T) {
+func TestTroubleSuggestsRollback(t *testing.T) {
 	for _, c := range []struct {
 		operator string
 		told     bool
 	}{{"root", true}, {state.RollbackOperator("root", 1), false}} {
-		s, f := large(t, 1)
+		s, f := healthyCluster(t, 1)
 		g := &s.Groups[0]
 		s.Revision = 2
 		s.History = []state.Revision{{Revision: 1, Operator: "root"},

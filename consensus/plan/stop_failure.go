@@ -8,25 +8,25 @@ import (
 	"github.com/picket-ha/picket/consensus/state"
 )
 
-// unstopped says why a group counts as one that could not be stopped, or nothing: its owner said so, or its revoke is
+// stopFailureReason says why a group counts as one that could not be stopped, or nothing: its owner said so, or its revoke is
 // long past its deadline (rule 22).
-func unstopped(s state.State, f Facts, g *state.Group) reason.Reason {
+func stopFailureReason(s state.State, f Facts, g *state.Group) reason.Reason {
 	if g.Phase == state.PhaseStopFailed {
 		return g.Why
 	}
-	late := g.RevokeFor + timing(s).LostTimeout()
+	deadline := g.RevokeFor + timingOf(s).LostTimeout()
 	for _, r := range f.Revokes {
-		if g.Phase == state.PhaseRevoked && r.Group == g.Name && r.Age > late && f.Settled > late {
+		if g.Phase == state.PhaseRevoked && r.Group == g.Name && r.Age > deadline && f.Settled > deadline {
 			return reason.New(reason.StopFailed, "node", string(g.Owner.Node), "group", string(g.Name), "why",
-				"the node did not report a result within "+dur(r.Age))
+				"the node did not report a result within "+formatDuration(r.Age))
 		}
 	}
 	return reason.Reason{}
 }
 
-// unstoppable returns why a boot is to be fenced for a group that it could not stop, or nothing where every such group
+// stopFailureFenceReason returns why a boot is to be fenced for a group that it could not stop, or nothing where every such group
 // is blocked.
-func unstoppable(s state.State, f Facts, v nodeViews, inc ids.Incarnation) reason.Reason {
+func stopFailureFenceReason(s state.State, f Facts, v nodeViews, inc ids.Incarnation) reason.Reason {
 	for i := range s.Groups {
 		g := &s.Groups[i]
 		if g.Epoch == 0 || !g.Owner.SameBoot(inc) {
@@ -35,22 +35,22 @@ func unstoppable(s state.State, f Facts, v nodeViews, inc ids.Incarnation) reaso
 		if _, lapses := g.ExpiresAfter(); lapses && s.FormatEnabled(7) {
 			continue // it ends by itself
 		}
-		if why := unstopped(s, f, g); !why.IsZero() && spared(s, f, v, g) == "" {
+		if why := stopFailureReason(s, f, g); !why.IsZero() && fenceExemptionReason(s, f, v, g) == "" {
 			return why
 		}
 	}
 	return reason.Reason{}
 }
 
-// spared says why the owner of a group that could not be stopped keeps its power all the same, or "". Nothing starts
+// fenceExemptionReason says why the owner of a group that could not be stopped keeps its power all the same, or "". Nothing starts
 // elsewhere either way: to cut the power must be worth more than it costs.
-func spared(s state.State, f Facts, v nodeViews, g *state.Group) string {
+func fenceExemptionReason(s state.State, f Facts, v nodeViews, g *state.Group) string {
 	conf, owner := s.Config.Group(g.Name), g.Owner.Node
 	fence := conf != nil && conf.OnStopFail == state.OnStopFailFence
 	switch {
 	case conf != nil && conf.OnStopFail == state.OnStopFailBlock:
 		return "the group's on_stop_fail setting is block"
-	case costsMajority(v, owner):
+	case losesQuorumWithout(v, owner):
 		return "the cluster would lose quorum"
 	case fence:
 		return ""
@@ -58,79 +58,81 @@ func spared(s state.State, f Facts, v nodeViews, g *state.Group) string {
 		return "an earlier failed stop of this group already caused " + string(g.Fenced.Node) + " to be fenced"
 	case conf == nil || g.Stopped:
 		return "the group does not need to run elsewhere"
-	case !heir(s, f, v, g):
+	case !hasFailoverTarget(s, f, v, g):
 		return "no other node could take over the group"
 	}
 	for i := range s.Groups {
 		o := &s.Groups[i]
 		runs := o.Phase == state.PhaseGranted || o.Phase == state.PhaseStarted
 		if o.Name != g.Name && runs && o.Owner.SameBoot(g.Owner) && !o.Stopped && s.Config.Group(o.Name) != nil &&
-			!heir(s, f, v, o) {
+			!hasFailoverTarget(s, f, v, o) {
 			return "group " + string(o.Name) + " runs there and has no other eligible node"
 		}
 	}
 	return ""
 }
 
-// costsMajority reports whether the voters that are here, store the log and keep their power are no majority without a
+// losesQuorumWithout reports whether the voters that are here, store the log and keep their power are no majority without a
 // node. So one machine after the other is switched off for what it did, never two that the cluster needs.
-func costsMajority(v nodeViews, without ids.Node) bool {
-	voters, here := 0, 0
+func losesQuorumWithout(v nodeViews, without ids.Node) bool {
+	voters, available := 0, 0
 	for i := range v {
 		if !v[i].fact.Voter {
 			continue
 		}
 		voters++
-		if (v[i].self || v[i].here && v[i].stores) && !v[i].falls && v[i].node.Name != without {
-			if v[i].twice {
+		if (v[i].self || v[i].present && v[i].storesLog) && !v[i].goingDown && v[i].node.Name != without {
+			if v[i].hasWitnessVote {
 				return false
 			}
-			here++
+			available++
 		}
 	}
-	return voters > 0 && here*2 <= voters
+	return voters > 0 && available*2 <= voters
 }
 
-// carries reports whether the leader has its majority only with the machine of a fence, whose daemon answers raft: a
+// isNeededForQuorum reports whether the leader has its majority only with the machine of a fence, whose daemon answers raft: a
 // new boot of it is about to announce itself, or the condemned one to reset itself. With its power the majority would
 // go, and nobody could switch it on again.
-func carries(v nodeViews, x *nodeView) bool { return x.fact.Answers && costsMajority(v, x.node.Name) }
+func isNeededForQuorum(v nodeViews, x *nodeView) bool {
+	return x.fact.Answers && losesQuorumWithout(v, x.node.Name)
+}
 
 // QuorumDependsOn is the same for the last word before a power command, which may have been decided when the machine was dead.
 func QuorumDependsOn(s state.State, f Facts, n ids.Node) bool {
-	v := view(s, f)
+	v := assessNodes(s, f)
 	x := v.get(n)
-	return x != nil && carries(v, x)
+	return x != nil && isNeededForQuorum(v, x)
 }
 
-// heir reports whether another node than its owner could run a group: one where it failed to start is none, nor
+// hasFailoverTarget reports whether another node than its owner could run a group: one where it failed to start is none, nor
 // one whose copy could not take over.
-func heir(s state.State, f Facts, v nodeViews, g *state.Group) bool {
+func hasFailoverTarget(s state.State, f Facts, v nodeViews, g *state.Group) bool {
 	conf := s.Config.Group(g.Name)
 	return slices.ContainsFunc(conf.Nodes, func(n ids.Node) bool {
 		x := v.get(n)
-		if n == g.Owner.Node || x == nil || !x.stores || g.Ban(n) != nil {
+		if n == g.Owner.Node || x == nil || !x.storesLog || g.Ban(n) != nil {
 			return false
 		}
-		no := x.exclusion(s, f)
-		if no.IsZero() && len(s.Replicas) > 0 {
-			no = (&placement{group: g, conf: conf}).copies(&s, n)
+		excluded := x.exclusion(s, f)
+		if excluded.IsZero() && len(s.Replicas) > 0 {
+			excluded = (&placement{group: g, conf: conf}).replicaExclusion(&s, n)
 		}
-		if no.IsZero() && !s.FormatEnabled(8) {
-			no = s.QuarantineReason(x.node)
+		if excluded.IsZero() && !s.FormatEnabled(8) {
+			excluded = s.QuarantineReason(x.node)
 		}
-		return no.IsZero() &&
+		return excluded.IsZero() &&
 			!slices.ContainsFunc(g.Failures, func(fl state.Failure) bool { return fl.Node == n && fl.ExcludesNode() })
 	})
 }
 
-// stuck is the reason of a group that stays where it could not be stopped, or nothing where its owner is fenced for it.
-func stuck(s state.State, f Facts, v nodeViews, g *state.Group) reason.Reason {
-	why := unstopped(s, f, g)
+// stopBlockedReason is the reason of a group that stays where it could not be stopped, or nothing where its owner is fenced for it.
+func stopBlockedReason(s state.State, f Facts, v nodeViews, g *state.Group) reason.Reason {
+	why := stopFailureReason(s, f, g)
 	if why.IsZero() {
 		return why
 	}
-	because := spared(s, f, v, g)
+	because := fenceExemptionReason(s, f, v, g)
 	if because == "" {
 		return reason.Reason{}
 	}

@@ -8,12 +8,12 @@ import (
 	"github.com/picket-ha/picket/consensus/state"
 )
 
-// keepsFailingAt is how many failures within the window of restarts, on all nodes together, are more than bad luck: the
+// repeatedFailureThreshold is how many failures within the window of restarts, on all nodes together, are more than bad luck: the
 // group may run at the moment, and its clients are cut off again and again.
-const keepsFailingAt = 3
+const repeatedFailureThreshold = 3
 
-// keepsFailing says that a group which runs has failed time and again.
-func keepsFailing(s state.State, g *state.Group) Trouble {
+// repeatedFailureTrouble says that a group which runs has failed time and again.
+func repeatedFailureTrouble(s state.State, g *state.Group) Trouble {
 	var nodes []string
 	count, newest := 0, state.Failure{}
 	for _, f := range g.Failures {
@@ -26,19 +26,19 @@ func keepsFailing(s state.State, g *state.Group) Trouble {
 			newest = f
 		}
 	}
-	if count < keepsFailingAt {
+	if count < repeatedFailureThreshold {
 		return Trouble{}
 	}
-	why, fix := causeOf(newest.Why)
+	why, fix := splitCause(newest.Why)
 	t := Trouble{
 		Code:   reason.FailedOften,
 		Action: fix,
 		Cause: fmt.Sprintf("the group keeps failing, %d times within %s on %s: %s", count,
-			dur(s.Config.Group(g.Name).RestartLimit().Window), strings.Join(nodes, ", "), why),
+			formatDuration(s.Config.Group(g.Name).RestartLimit().Window), strings.Join(nodes, ", "), why),
 	}
 	if fix == "" {
 		t.Action = fmt.Sprintf("look for the cause on %s, in what the service logged before it failed", newest.Node)
 	}
-	t.changed(s, g)
+	t.addRollbackAdvice(s, g)
 	return t
 }

@@ -1,0 +1,95 @@
+package plan
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+
+	"github.com/picket-ha/picket/consensus/ids"
+	"github.com/picket-ha/picket/consensus/state"
+)
+
+// failLostReplicas tells what the death of nodes does to the groups of others, and lets leaders that die be elected anew.
+func (w *world) failLostReplicas() {
+	for _, gc := range w.s.Config.Groups {
+		for _, r := range gc.Resources {
+			for _, n := range w.assume.Lost {
+				switch c := w.s.Copy(r.ID, n); {
+				case r.Copies == state.Promoted:
+					w.removeFromInSyncSet(w.s.Group(gc.Name), r.ID, n)
+				case r.Copies == state.Followed && c != nil && c.Is == state.CopyReady:
+					w.electExternalLeader(gc, r.ID)
+				}
+			}
+		}
+	}
+}
+
+// removeFromInSyncSet lets a living owner take a dead node out of the set.
+func (w *world) removeFromInSyncSet(g *state.Group, r ids.Resource, n ids.Node) {
+	if g.Epoch == 0 || !w.isAlive(g.Owner.Node) || !slices.Contains(w.s.Replica(r).Complete, n) ||
+		!w.tryApply(state.ReplicaSet{Resource: r, Inc: g.Owner, Epoch: g.Epoch, Node: n, Why: "the node failed"}) {
+		return
+	}
+	w.addStep(Step{
+		Kind:  StepChange,
+		Node:  g.Owner.Node,
+		Group: g.Name,
+		Text:  fmt.Sprintf("%s continues without the replica on %s: the in-sync replicas of %s are on %s", g.Owner.Node, n, r, state.JoinNodes(w.s.Replica(r).Complete)),
+	})
+}
+
+// electExternalLeader takes the first living node whose check works to become the leader that a group follows.
+func (w *world) electExternalLeader(gc state.GroupConfig, r ids.Resource) bool {
+	for _, n := range moveToFront(slices.Clone(gc.Nodes), w.s.Group(gc.Name).MoveTo) {
+		if c := w.s.Copy(r, n); w.isAlive(n) && c != nil && !isReplicaBroken(c) {
+			return w.applyAndRecord(state.ReplicaReport{Resource: r, Copy: state.Copy{Node: n, Boot: c.Boot, Is: state.CopyReady}}, Step{
+				Kind:  StepUnsure,
+				Node:  n,
+				Group: gc.Name,
+				Text:  fmt.Sprintf("group %s waits until %s reports a leader, assumed here to be %s", gc.Name, r, n),
+			})
+		}
+	}
+	return false
+}
+
+// reportReplicas lets living nodes look at their copies.
+func (w *world) reportReplicas() (progressed bool) {
+	for _, gc := range w.s.Config.Groups {
+		for _, r := range gc.Resources {
+			if r.Copies == "" {
+				continue
+			}
+			fresh := len(w.s.Replica(r.ID).Copies) == 0
+			for _, n := range gc.Nodes {
+				if w.isAlive(n) && w.s.Node(n) != nil {
+					progressed = w.reportReplica(gc, r, n) || progressed
+				}
+			}
+			if fresh && r.Copies == state.Followed {
+				progressed = w.electExternalLeader(gc, r.ID) || progressed
+			}
+		}
+	}
+	return progressed
+}
+
+// reportReplica lets a node say how its copy is. One that is there already is as it was. One that a new configuration brings is
+// taken to be well, and the data to be where the group runs, or else on its first node.
+func (w *world) reportReplica(gc state.GroupConfig, r state.ResourceConfig, n ids.Node) bool {
+	g, previous := w.s.Group(gc.Name), w.s.Copy(r.ID, n)
+	c := *cmp.Or(previous, &state.Copy{Node: n, Boot: w.s.Node(n).Up.Boot, Is: state.CopyReady})
+	switch {
+	case previous == nil && r.Copies == state.Followed:
+		c.Is = state.CopyBusy
+	case previous == nil && n == cmp.Or(w.initialOwners[g.Name], g.MoveTo, gc.Nodes[0]):
+		c.Origin = "assumed"
+	case c.Is == state.CopyStopped && !g.Stopped:
+		c.Is, c.Why = state.CopyReady, ""
+	}
+	if g.Epoch == 0 && c.After != g.LastEpoch {
+		c.After, c.Score = g.LastEpoch, 0
+	}
+	return (previous == nil || c != *previous) && w.tryApply(state.ReplicaReport{Resource: r.ID, Copy: c})
+}

@@ -1,0 +1,429 @@
+package plan
+
+import (
+	"cmp"
+	"slices"
+	"time"
+
+	"github.com/picket-ha/picket/consensus/ids"
+	"github.com/picket-ha/picket/consensus/reason"
+	"github.com/picket-ha/picket/consensus/state"
+)
+
+// placement is where one group belongs, with a verdict on every node of its list.
+type placement struct {
+	group *state.Group
+	conf  *state.GroupConfig // nil once the configuration no longer names it
+	// best is the node that should own it; zero when none may, or when it is better to wait.
+	best       ids.Incarnation
+	bestReason reason.Reason
+	// waitReason says that nobody gets it yet although somebody could have it.
+	waitReason reason.Reason
+	// releaseReason is why its owner has to stop it, hold what must stop before it does.
+	releaseReason, releaseWait reason.Reason
+	// quorumShutdown says that no majority will be left (quorum_shutdown.go).
+	quorumShutdown reason.Reason
+	verdicts       []Verdict
+	connectivity   *connectivityRanking
+	// failbackPending is what must still be shown about the best node before the group may fail back to it.
+	failbackPending string
+	// reportsOverdue says that the group has had no owner for longer than replicas take to report.
+	reportsOverdue bool
+	// avoided and crowd are the nodes of groups from which it is apart: by its own policy, and by theirs. idle says that
+	// it takes nothing even where there is room.
+	avoided, displaced []neighbour
+	idle               bool
+}
+
+// computePlacements finds the best node for every group, owned or not.
+func computePlacements(s state.State, f Facts, v nodeViews) []placement {
+	v.computeExclusions(s, f)
+	v.countOwnedGroups(s)
+	out := make([]placement, len(s.Groups))
+	reserved, quorumShutdown := s.Reserved(), quorumShutdownReason(s, f)
+	for i := range s.Groups {
+		out[i] = placement{group: &s.Groups[i], conf: s.Config.Group(s.Groups[i].Name), quorumShutdown: quorumShutdown}
+	}
+	r := buildConstraints(out)
+	for _, i := range r.order {
+		p := &out[i]
+		if p.conf != nil {
+			p.reportsOverdue = len(s.Replicas) > 0 && p.group.Epoch == 0 && f.outage(p.group).Unowned >= ReplicaReportTimeout
+			r.findNeighbours(out, i)
+			p.chooseNode(s, f, v, reserved, r, out, i)
+		}
+		if g := p.group; (g.Phase == state.PhaseGranted || g.Phase == state.PhaseStarted) && v.canRevoke(g) {
+			p.releaseReason = p.findReleaseReason(s, f, v.get(g.Owner.Node), reserved, r, out, i)
+		}
+		p.idle = r.isIdle(out, i)
+		p.reserveSlot(v)
+	}
+	r.orderReleases(v, out)
+	return out
+}
+
+// candidateOrder lists the group's nodes as they are tried.
+func (p *placement) candidateOrder(s *state.State) []ids.Node {
+	// A node on which it failed lately comes after those on which it did not: a service that lost its NIC
+	// must not be tried first where the NIC is gone.
+	order := slices.Clone(p.conf.Nodes)
+	slices.SortStableFunc(order, func(a, b ids.Node) int {
+		if d := failurePenalty(p.group, a) - failurePenalty(p.group, b); d != 0 {
+			return d
+		}
+		return cmp.Or(cmp.Compare(p.replicaScore(s, b), p.replicaScore(s, a)), p.countDegradedReplicas(s, a)-p.countDegradedReplicas(s, b), p.displacementPenalty(a)-p.displacementPenalty(b))
+	})
+	return moveToFront(order, p.group.MoveTo)
+}
+
+func (p *placement) chooseNode(s state.State, f Facts, v nodeViews, reserved state.Reserved, r constraints, all []placement, at int) {
+	// besides is what speaks against a node apart from its own state and from what failed there.
+	otherExclusion := func(n ids.Node) reason.Reason {
+		excluded := banReason(f, p.group, n)
+		if excluded.IsZero() && len(s.Replicas) > 0 {
+			excluded = p.replicaExclusion(&s, n)
+		}
+		if excluded.IsZero() {
+			excluded = r.exclusion(all, at, n)
+		}
+		if excluded.IsZero() {
+			excluded = p.addressProbeExclusion(&s, f, n)
+		}
+		if excluded.IsZero() {
+			excluded = v.logExclusion(s, p.group, n)
+		}
+		if excluded.IsZero() { // nothing that the log has speaks against it then
+			excluded = v.get(n).quarantine
+		}
+		if excluded.IsZero() {
+			excluded = v.get(n).diskSpaceExclusion(p.group)
+		}
+		if excluded.IsZero() {
+			excluded = p.startBlockerReason(f, n)
+		}
+		return excluded
+	}
+	anyExclusion := func(n ids.Node) reason.Reason {
+		if excluded := groupExclusion(f, v, p.conf, p.group, n); !excluded.IsZero() {
+			return excluded
+		}
+		return otherExclusion(n)
+	}
+	order := p.candidateOrder(&s)
+	p.connectivity = p.rankByConnectivity(s, f, order, r.nics[at], func(n ids.Node) bool { excluded := anyExclusion(n); return excluded.IsZero() })
+	order = moveToFront(order, p.connectivity.bestNode(p.group))
+	eligible := 0
+	for _, name := range order {
+		excluded := anyExclusion(name)
+		verdict := Verdict{Node: name, Is: "eligible", Reason: excluded}
+		if !excluded.IsZero() {
+			verdict.Is = "excluded"
+		} else {
+			eligible++
+			if p.best.IsZero() {
+				p.best = v.get(name).node.Up
+				verdict.Is = "chosen"
+			}
+		}
+		p.verdicts = append(p.verdicts, verdict)
+	}
+	if p.chooseLastResort(s, f, v, otherExclusion); p.best.IsZero() {
+		return
+	}
+	p.bestReason, p.failbackPending = p.choiceReason(&s, v, eligible), p.missingFailbackEvidence(&s, f.Inspection)
+	switch p.waitReason = p.grantWaitReason(s, f, v, order, reserved); {
+	case p.group.Epoch != 0:
+	case p.group.Unmanaged:
+		p.waitReason = unmanagedReason(f, p.group)
+	case p.waitReason.IsZero():
+		if p.waitReason = r.startWaitReason(s, v, all, at); p.waitReason.IsZero() {
+			p.waitReason = p.pendingReplicaReport(&s)
+		}
+	}
+	for i := range p.verdicts {
+		if p.verdicts[i].Is != "excluded" {
+			p.verdicts[i].Reason = v.get(p.verdicts[i].Node).eligible
+			if at := slices.IndexFunc(p.group.Failures, penalizesNode(p.verdicts[i].Node)); at >= 0 && (p.group.Epoch == 0 || p.group.Owner.Node != p.verdicts[i].Node) {
+				p.verdicts[i].Reason = failureReason(&s, p.group, p.group.Failures[at])
+			}
+			if less := p.connectivity.nodeReason(p.verdicts[i].Node); !less.IsZero() {
+				p.verdicts[i].Reason = less
+			}
+		}
+		if p.verdicts[i].Is == "chosen" {
+			p.verdicts[i].Reason = p.bestReason
+		}
+	}
+}
+
+// choiceReason says why its best node is that, of so many that may have it.
+func (p *placement) choiceReason(s *state.State, v nodeViews, eligible int) reason.Reason {
+	best := p.best.Node
+	switch {
+	case !v.get(best).quarantine.IsZero():
+		return v.lastResortReason(best)
+	case best == p.group.MoveTo && p.group.Why.Code == reason.RanAlready && p.group.Why.Get("node") == string(best):
+		return p.group.Why
+	case best == p.group.MoveTo:
+		return reason.New(reason.Moved, "node", string(best))
+	case p.chosenByScore(s):
+		return reason.New(reason.BestCopy, "node", string(best))
+	case eligible > 1 && p.connectivity.nodes != nil && p.connectivity.nodes[0] != best:
+		less := p.connectivity.nodeReason(p.connectivity.nodes[0])
+		if less.IsZero() {
+			less = p.group.Why // what it was left for, which may be over
+		}
+		return reason.New(reason.ReachesMore, "node", string(best), "instead", string(p.connectivity.nodes[0]), "why", less.Text())
+	case eligible > 1:
+		return reason.New(reason.PreferredNode, "node", string(best))
+	}
+	return reason.New(reason.OnlyCandidate, "node", string(best))
+}
+
+// failurePenalty is 1 where the group left a node because it failed there, and 0 elsewhere.
+func failurePenalty(g *state.Group, n ids.Node) int {
+	if slices.ContainsFunc(g.Failures, penalizesNode(n)) {
+		return 1
+	}
+	return 0
+}
+
+// penalizesNode returns a function that reports whether a failure ranks a node after the others.
+func penalizesNode(n ids.Node) func(state.Failure) bool {
+	return func(f state.Failure) bool { return f.Node == n && (f.Away || f.ExcludesNode()) }
+}
+
+// grantWaitReason says why a group without an owner is not granted although a node could have it: a node that
+// it needs has not joined, a more preferred one may still be booting, a node still stops a copy, or a resource is reserved.
+func (p *placement) grantWaitReason(s state.State, f Facts, v nodeViews, order []ids.Node, reserved state.Reserved) reason.Reason {
+	if why := f.divergenceReason(); !why.IsZero() {
+		return why
+	}
+	if !p.quorumShutdown.IsZero() {
+		return p.quorumShutdown
+	}
+	if !s.Config.SingleNode {
+		for _, name := range p.conf.Nodes {
+			if s.Node(name) == nil {
+				return reason.New(reason.NodeNotAdmitted, "node", string(name), "group", string(p.group.Name))
+			}
+		}
+	}
+	t := timingOf(s)
+	for _, name := range order {
+		x := v.get(name)
+		if name == p.best.Node || x == nil {
+			break
+		}
+		// Only at the cluster's first start of the group: later, service comes before preference.
+		if p.group.LastEpoch == 0 && x.node.Up.Gen == 0 && f.Uptime < t.InitialDead {
+			return reason.New(reason.WaitsForInitial, "node", string(name), "left", formatDuration((t.InitialDead - f.Uptime).Round(time.Second)))
+		}
+	}
+	for i := range v {
+		if _, stops := slices.BinarySearch(v[i].fact.Cleans, p.group.Name); stops && p.group.Epoch == 0 {
+			return reason.New(reason.WaitsForCleanup, "node", string(v[i].node.Name))
+		}
+	}
+	for i := range p.conf.Resources {
+		if why := reserved.ConflictReason(&s, p.group.Name, &p.conf.Resources[i]); !why.IsZero() {
+			return why
+		}
+	}
+	if nic := p.connectivity.nicDownEverywhere(); nic != "" {
+		return reason.New(reason.CarrierWaits, "interface", nic)
+	}
+	return p.unconfirmedNodeReason(s, v)
+}
+
+// groupExclusion says why a node may not own a group now, or nothing if it may.
+func groupExclusion(f Facts, v nodeViews, conf *state.GroupConfig, g *state.Group, name ids.Node) reason.Reason {
+	x := v.get(name)
+	if x == nil {
+		return reason.New(reason.NodeNotAdmitted, "node", string(name), "group", string(g.Name))
+	}
+	if !x.excluded.IsZero() {
+		return x.excluded
+	}
+	if excluded := f.failureExclusion(conf, g, name); !excluded.IsZero() {
+		return excluded
+	}
+	return x.groupLimitExclusion(g)
+}
+
+// computeExclusions says of every node, once for all groups, why it may own none of them.
+func (v nodeViews) computeExclusions(s state.State, f Facts) {
+	for i := range v {
+		v[i].excluded, v[i].eligible = v[i].exclusion(s, f), reason.New(reason.Eligible, "node", string(v[i].node.Name))
+		v[i].quarantine = s.QuarantineReason(v[i].node)
+	}
+}
+
+func (x *nodeView) exclusion(s state.State, f Facts) reason.Reason {
+	name := x.node.Name
+	n := string(name)
+	switch {
+	case x.node.Role != state.Member:
+		return reason.New(reason.NodeWitness, "node", n)
+	case (x.isCondemned() || !x.present) && !x.rejoinReason().IsZero():
+		return x.rejoinReason()
+	case x.isCondemned() && s.OpenFence(name, x.node.Up.Boot) != nil:
+		return reason.New(reason.NodeFencing, "node", n)
+	case x.isCondemned():
+		return x.fencedReason()
+	case x.node.Left || x.node.Leaving || x.fact.Leaving:
+		return reason.New(reason.NodeLeft, "node", n)
+	case x.node.Up.Gen == 0:
+		return reason.New(reason.NodeNotUp, "node", n)
+	case x.node.Maintenance:
+		return maintenanceReason(f, x.node)
+	case x.node.Standby:
+		return standbyReason(f, x.node)
+	case !x.present || x.lost:
+		return reason.New(reason.NodeLost, "node", n, "why", x.describeAbsence())
+	case lacksRequiredWatchdog(s, x.node):
+		return reason.New(reason.WatchdogMissing, "node", n)
+	case s.HasPendingPowerOff(name):
+		return reason.New(reason.LateAttempt, "node", n)
+	case x.markedForFencing || mayBePoweredOff(s, name):
+		return reason.New(reason.NodeFencing, "node", n)
+	}
+	return reason.Reason{}
+}
+
+// mayBePoweredOff reports whether an earlier boot of the node is not proven dead yet and has a fence device:
+// the machine may have to be switched off for it, which is refused once its new boot owns something.
+// The proof by the new boot's own packet takes one heartbeat; until then it gets nothing.
+func mayBePoweredOff(s state.State, name ids.Node) bool {
+	for i := range s.Fences {
+		if f := &s.Fences[i]; f.Open() && f.Target.Node == name && len(f.Devices) > 0 {
+			return true
+		}
+	}
+	return false
+}
+
+// Why a node is not here.
+const (
+	neverHeardText  = "no heartbeat has been received from it yet"
+	unannouncedText = "it has rebooted and has not rejoined the cluster yet"
+)
+
+func (x nodeView) describeAbsence() string {
+	if !x.lostReason.IsZero() {
+		return x.lostReason.Text()
+	}
+	if !x.fact.Ever {
+		return neverHeardText
+	}
+	if !x.fact.Silent {
+		return unannouncedText
+	}
+	return "no heartbeat for " + formatDuration(x.fact.Age)
+}
+
+// revokeOps decides which owners must stop what they have.
+func revokeOps(placements []placement) []Op {
+	var ops []Op
+	for _, p := range placements {
+		if g := p.group; !p.releaseReason.IsZero() && p.releaseWait.IsZero() {
+			timeout := max(g.HeldStop, time.Second)
+			if p.conf != nil {
+				timeout = max(timeout, p.conf.StopTimeout) // the owner takes more time over while it runs
+			}
+			ops = append(ops, Op{"revoke/" + string(g.Name), state.Revoke{Group: g.Name, Epoch: g.Epoch, Why: p.releaseReason, For: timeout}})
+		}
+	}
+	return ops
+}
+
+// switchoverTargets are the next owners of what is released although it is well where it is: they may make ready before.
+func switchoverTargets(placements []placement) map[ids.Group]ids.Node {
+	out := map[ids.Group]ids.Node{}
+	for _, p := range placements {
+		if p.releaseReason.IsZero() || !p.releaseWait.IsZero() || p.best.IsZero() || p.best.Node == p.group.Owner.Node {
+			continue
+		}
+		switch p.releaseReason.Code {
+		case reason.Moved, reason.NodeStandby, reason.NodeStandbyFor, reason.Failback, reason.NoRoom:
+			out[p.group.Name] = p.best.Node
+		}
+	}
+	return out
+}
+
+// findReleaseReason says why the owner must give the group up, or nothing if it keeps it.
+func (p *placement) findReleaseReason(s state.State, f Facts, x *nodeView, reserved state.Reserved, r constraints, all []placement, at int) reason.Reason {
+	owner := string(x.node.Name)
+	switch {
+	case p.conf == nil:
+		return reason.New(reason.Removed)
+	case s.IsUnmanaged(p.group):
+		return reason.Reason{}
+	case p.group.Stopped:
+		return stoppedReason(&s.Config, p.group)
+	case x.node.Leaving:
+		return reason.New(reason.CleanStop, "node", owner)
+	case x.node.Standby:
+		return standbyReason(f, x.node)
+	case !p.quorumShutdown.IsZero():
+		return p.quorumShutdown
+	case p.group.Ban(x.node.Name) != nil:
+		return banReason(f, p.group, x.node.Name)
+	case !slices.Contains(p.conf.Nodes, x.node.Name):
+		return reason.New(reason.NodeNotListed, "node", owner)
+	case !state.SameResources(p.group.Held, p.conf.Resources) && !s.AwaitsResources(p.group, reserved):
+		return reason.New(reason.ConfigChanged)
+	}
+	if why := r.releaseReason(s, all, at, x.node.Name); !why.IsZero() {
+		return why
+	}
+	if why := p.replicaReleaseReason(&s); !why.IsZero() {
+		return why
+	}
+	switch {
+	case p.best.IsZero() || p.best.Node == x.node.Name || !p.waitReason.IsZero():
+		return reason.Reason{}
+	case !x.self && x.fact.Age > 2*timingOf(s).Interval:
+		return reason.Reason{} // it may have just died: others would stop for a move that never comes
+	case p.group.MoveTo == p.best.Node:
+		return reason.New(reason.Moved, "node", string(p.best.Node))
+	}
+	if full := x.diskSpaceExclusion(p.group); !full.IsZero() {
+		return full
+	}
+	if less, left := p.connectivity.moveReason(x.node.Name, p.best.Node); !less.IsZero() {
+		if left > 0 {
+			return reason.Reason{}
+		}
+		return less
+	}
+	if p.conf.Failback && p.isPreferred(p.best.Node, x.node.Name) && p.failbackCondition(x.node.Name) == "" {
+		return reason.New(reason.Failback, "node", string(p.best.Node))
+	}
+	return reason.Reason{}
+}
+
+// isPreferred reports whether a stands before b in the group's list, or b has been moved away from.
+func (p *placement) isPreferred(a, b ids.Node) bool {
+	if p.group.MoveTo == b {
+		return false
+	}
+	if d := failurePenalty(p.group, a) - failurePenalty(p.group, b); d != 0 {
+		return d < 0
+	}
+	return slices.Index(p.conf.Nodes, a) < slices.Index(p.conf.Nodes, b)
+}
+
+// grantOps gives every group without an owner to its best node.
+func grantOps(s state.State, placements []placement) []Op {
+	var ops []Op
+	for _, p := range placements {
+		g := p.group
+		if g.Epoch != 0 || g.Stopped || g.Halted != "" || p.conf == nil || p.best.IsZero() || !p.waitReason.IsZero() {
+			continue
+		}
+		ops = append(ops, Op{"grant/" + string(g.Name), state.Grant{Group: g.Name, To: p.best, Revision: s.Revision, Why: p.bestReason}})
+	}
+	return ops
+}

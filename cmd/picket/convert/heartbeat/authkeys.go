@@ -7,13 +7,13 @@ import (
 	"github.com/picket-ha/picket/cmd/picket/convert"
 )
 
-// shortKey is the length in bytes below which a shared key counts as guessed: 16 bytes of a password have about 50 bits
+// minKeyLength is the length in bytes below which a shared key counts as guessed: 16 bytes of a password have about 50 bits
 // at best.
-const shortKey = 16
+const minKeyLength = 16
 
-// readKeys judges authkeys. Nothing of it is taken over: picket makes keys and certificates of its own. No finding
+// auditAuthkeys judges authkeys. Nothing of it is taken over: picket makes keys and certificates of its own. No finding
 // holds a key.
-func (im *importer) readKeys() {
+func (im *importer) auditAuthkeys() {
 	if im.files.Authkeys == nil {
 		im.Unsafe("authkeys", 0, "",
 			"the file is missing, so this directory is incomplete: Heartbeat does not start without it")
@@ -28,11 +28,11 @@ func (im *importer) readKeys() {
 		method string
 		length int
 	}
-	found, used := map[int]key{}, 0
-	var apart convert.Log // the import needs no keys, and does not fail for them
-	file, ok := apart.Read("authkeys", "authkeys", im.files.Authkeys)
+	found, activeKey := map[int]key{}, 0
+	var keyLog convert.Log // the import needs no keys, and does not fail for them
+	file, ok := keyLog.Read("authkeys", "authkeys", im.files.Authkeys)
 	if !ok {
-		bad := apart.Errors()[0]
+		bad := keyLog.Errors()[0]
 		im.Unsafe("authkeys", bad.Line, "", "%s, so Heartbeat does not start with this file", bad.Text)
 		return
 	}
@@ -42,23 +42,23 @@ func (im *importer) readKeys() {
 			continue
 		}
 		if words[0] == "auth" && len(words) >= 2 {
-			used, _ = strconv.Atoi(words[1])
+			activeKey, _ = strconv.Atoi(words[1])
 			continue
 		}
 		n, err := strconv.Atoi(words[0])
 		if err != nil || n < 1 || n > 15 || len(words) < 2 {
-			im.Dropped("authkeys", apart.SourceLine("authkeys", i+1), "",
+			im.Dropped("authkeys", keyLog.SourceLine("authkeys", i+1), "",
 				"this line was ignored, because it is neither 'auth NUMBER' nor 'NUMBER METHOD KEY' "+
 					"with a number from 1 to 15")
 			continue
 		}
-		k := key{line: apart.SourceLine("authkeys", i+1), method: strings.ToLower(words[1])}
+		k := key{line: keyLog.SourceLine("authkeys", i+1), method: strings.ToLower(words[1])}
 		if len(words) > 2 {
 			k.length = len(words[2])
 		}
 		found[n] = k
 	}
-	k, ok := found[used]
+	k, ok := found[activeKey]
 	if !ok {
 		im.Unsafe("authkeys", 0, "", "the key number in the 'auth' line is not defined, so Heartbeat does not start "+
 			"with this file")
@@ -74,9 +74,9 @@ func (im *importer) readKeys() {
 	case k.method != "sha1":
 		im.Dropped("authkeys", k.line, "", "the authentication method is not sha1, md5 or crc")
 	}
-	if k.method != "crc" && k.length < shortKey {
+	if k.method != "crc" && k.length < minKeyLength {
 		im.Unsafe("authkeys", k.line, "",
-			"the key is shorter than %d characters, so it can be guessed from one captured packet", shortKey)
+			"the key is shorter than %d characters, so it can be guessed from one captured packet", minKeyLength)
 	}
 	im.Dropped("authkeys", k.line, "",
 		"the keys are not imported: 'picket init' generates new keys, nodes receive them when they join, and 'picket "+

@@ -13,8 +13,8 @@ func (r resource) isScript(names ...string) bool {
 	return r.Conf.Script != nil && slices.Contains(names, path.Base(r.Conf.Script.Path))
 }
 
-// onDRBD is the device of DRBD that a resource uses, "" for none.
-func (r resource) onDRBD() string {
+// drbdDevice is the device of DRBD that a resource uses, "" for none.
+func (r resource) drbdDevice() string {
 	var words []string
 	switch c := r.Conf; {
 	case c.Filesystem != nil:
@@ -30,21 +30,21 @@ func (r resource) onDRBD() string {
 	return ""
 }
 
-// judgeDRBD finds what uses DRBD on a node where no 'drbd' comes before it.
-func (im *importer) judgeDRBD() {
+// auditDRBD finds what uses DRBD on a node where no 'drbd' comes before it.
+func (im *importer) auditDRBD() {
 	promoted := map[*group]bool{} // by the group that leads
 	for _, g := range im.groups {
 		for _, r := range g.resources {
 			switch {
-			case promoted[g.leader()]:
+			case promoted[g.anchor()]:
 			case r.isScript("drbdupper", "drbdlinks", "datadisk"): // drbdupper names its own resource, and not the one below
-				im.NoteUnmanagedDRBD("haresources", g.line, r.word)
-			case r.onDRBD() != "":
-				im.NoteUnmanagedDRBD("haresources", g.line, r.onDRBD())
+				im.NoteUnmanagedDRBD("haresources", g.line, r.spec)
+			case r.drbdDevice() != "":
+				im.NoteUnmanagedDRBD("haresources", g.line, r.drbdDevice())
 			case r.Conf.Copies != state.Promoted:
 				continue
 			}
-			promoted[g.leader()] = true
+			promoted[g.anchor()] = true
 		}
 	}
 }

@@ -9,15 +9,15 @@ import (
 	"github.com/picket-ha/picket/cmd/picket/convert/internal/words"
 )
 
-// fence is a BMC that a stonith_host line names.
-type fence struct {
+// bmcDevice is a BMC that a stonith_host line names.
+type bmcDevice struct {
 	node string // as the line names it
 	convert.BMC
 	line int
 }
 
-// stonith reads the directives stonith and stonith_host.
-func (im *importer) stonith(line int, key string, args *words.List) {
+// parseStonith reads the directives stonith and stonith_host.
+func (im *importer) parseStonith(line int, key string, args *words.List) {
 	first := 1 // the index of the first parameter, which follows the type
 	if key == "stonith_host" {
 		if first = 2; args.Len() < 2 {
@@ -26,7 +26,7 @@ func (im *importer) stonith(line int, key string, args *words.List) {
 			return
 		}
 		if from := args.Take(0); from != "*" {
-			im.Dropped("ha.cf", line, "", "stonith_host %s: every picket node must be able to use every fence device", show(from))
+			im.Dropped("ha.cf", line, "", "stonith_host %s: every picket node must be able to use every fence device", printable(from))
 		}
 	}
 	kind := args.Take(first - 1)
@@ -45,40 +45,40 @@ func (im *importer) stonith(line int, key string, args *words.List) {
 				"device can confirm that a node is down")
 		return
 	}
-	im.cf.stonith++
+	im.cf.stonithCount++
 	switch {
 	case key == "stonith" && isIPMI:
 		im.Lost("ha.cf", line,
 			"add each device to its node as 'fence: [{ipmitool: -I lanplus -H ... -U ... -f /etc/picket/NODE.bmc}]'",
-			"stonith %s was not imported, because the importer does not read that parameter file", kind+" "+show(args.Peek(first)))
+			"stonith %s was not imported, because the importer does not read that parameter file", kind+" "+printable(args.Peek(first)))
 	case !isIPMI:
 		im.Lost("ha.cf", line, convert.StonithRemedy(kind),
-			"%s %s was not imported, because picket does not run Heartbeat's STONITH plugins", key, show(kind))
+			"%s %s was not imported, because picket does not run Heartbeat's STONITH plugins", key, printable(kind))
 	default:
-		im.bmc(line, kind, args)
+		im.parseBMC(line, kind, args)
 	}
 }
 
-// bmc reads the parameters of one BMC. The password is left where it is. They stand in this order:
+// parseBMC reads the parameters of one BMC. The password is left where it is. They stand in this order:
 //
 //	external/ipmi  node, address, login, password, interface
 //	ipmilan        node, address, port, auth, privilege, login, password, method
-func (im *importer) bmc(line int, kind string, args *words.List) {
+func (im *importer) parseBMC(line int, kind string, args *words.List) {
 	const first = 2 // after the host and the type
 	take := func(i int) string { return args.Take(first + i) }
 	// differs reports a parameter that has another value in picket. The value is shown only if it is a known one, because
 	// a misplaced password could be in its position.
-	differs := func(i int, name, same, known, why string) {
+	reportDifference := func(i int, name, same, known, why string) {
 		switch v := strings.ToLower(take(i)); {
 		case v == "" || slices.Contains(strings.Fields(same), v):
 		case slices.Contains(strings.Fields(known), v):
-			im.Dropped("ha.cf", line, "", "the %s %s of the BMC of %s: %s", name, v, show(take(0)), why)
+			im.Dropped("ha.cf", line, "", "the %s %s of the BMC of %s: %s", name, v, printable(take(0)), why)
 		default:
-			im.Dropped("ha.cf", line, checkResult, "the BMC of %s has an unrecognized %s", show(take(0)), name)
+			im.Dropped("ha.cf", line, reviewRemedy, "the BMC of %s has an unrecognized %s", printable(take(0)), name)
 		}
 	}
 	const lanplus = "picket always uses IPMI 2.0 (lanplus)"
-	f := fence{line: line}
+	f := bmcDevice{line: line}
 	need := map[string]int{"external/ipmi": 4, "ipmilan": 7}[kind]
 	if n := args.Len() - first; n < need {
 		im.Fail("ha.cf", line, "", "%s has %d parameters, but requires %d", kind, n, need)
@@ -87,7 +87,7 @@ func (im *importer) bmc(line int, kind string, args *words.List) {
 	f.node, f.Host, f.User = take(0), take(1), take(2)
 	take(need - 1) // the password, which judge reports
 	if kind == "external/ipmi" {
-		differs(4, "interface", "lanplus", "lan open", lanplus)
+		reportDifference(4, "interface", "lanplus", "lan open", lanplus)
 	} else {
 		port, err := strconv.ParseUint(take(2), 10, 16)
 		if err != nil || port == 0 {
@@ -99,9 +99,9 @@ func (im *importer) bmc(line int, kind string, args *words.List) {
 		if strings.HasPrefix(strings.ToLower(take(4)), "admin") {
 			f.Privilege = "ADMINISTRATOR"
 		}
-		differs(3, "authentication type", "", "none straight md2 md5", lanplus)
-		differs(4, "privilege level", "admin administrator operator", "user callback", "picket logs in as OPERATOR")
-		differs(7, "reset method", "", "reset power_cycle", "picket powers the node off, verifies that, and powers it on again")
+		reportDifference(3, "authentication type", "", "none straight md2 md5", lanplus)
+		reportDifference(4, "privilege level", "admin administrator operator", "user callback", "picket logs in as OPERATOR")
+		reportDifference(7, "reset method", "", "reset power_cycle", "picket powers the node off, verifies that, and powers it on again")
 	}
 	im.cf.passwordLine = line
 	if !f.Valid() {
@@ -113,15 +113,15 @@ func (im *importer) bmc(line int, kind string, args *words.List) {
 	im.cf.bmcs = append(im.cf.bmcs, f)
 }
 
-// giveBMCs gives the BMCs to their nodes. ha.cf may name those after them.
-func (im *importer) giveBMCs() {
+// assignBMCs gives the BMCs to their nodes. ha.cf may name those after them.
+func (im *importer) assignBMCs() {
 	for _, f := range im.cf.bmcs {
-		n := im.node(f.node)
+		n := im.findNode(f.node)
 		if n == nil {
 			im.Todo("ha.cf", f.line, "correct the node name",
-				"the BMC at %s belongs to %s, which does not appear in any 'node' line", show(f.Host), show(f.node))
+				"the BMC at %s belongs to %s, which does not appear in any 'node' line", printable(f.Host), printable(f.node))
 			continue
 		}
-		n.fence = append(n.fence, f)
+		n.bmcs = append(n.bmcs, f)
 	}
 }

@@ -17,8 +17,8 @@ type medium struct {
 	line         int
 }
 
-// haCF is what ha.cf says. Lines are 0 where the directive is not there.
-type haCF struct {
+// haConfig is what ha.cf says. Lines are 0 where the directive is not there.
+type haConfig struct {
 	cluster string
 	nodes   []node
 	media   []medium
@@ -34,22 +34,22 @@ type haCF struct {
 	ipfailLine   int
 
 	quorumServer bool
-	stonith      int // how many lines name a device, whatever it is
+	stonithCount int // how many lines name a device, whatever it is
 	passwordLine int // a stonith_host with a password
-	bmcs         []fence
+	bmcs         []bmcDevice
 
-	single map[string]setting // the last occurrence of each directive in lastWins
+	lastSettings map[string]directiveOccurrence // the last occurrence of each directive in lastWins
 }
 
-// taken are the directives that become something, or whose value decides. All others are in dropped.
-var taken = []string{
+// handledDirectives are the directives that become something, or whose value decides. All others are in dropped.
+var handledDirectives = []string{
 	"auto_failback", "autojoin", "bcast", "cluster", "crm", "failfast", "mcast", "mcast6", "nice_failback", "node",
 	"pacemaker", "ping", "ping6", "ping_group", "quorum_server", "realtime", "respawn", "serial", "stonith",
 	"stonith_host", "ucast", "udp", "watchdog", "initdead", "deadtime",
 }
 
-// dropped are the directives that have no counterpart, and why.
-var dropped = convert.ReasonTable("picket does not use serial links",
+// droppedDirectives are the directives that have no counterpart, and why.
+var droppedDirectives = convert.ReasonTable("picket does not use serial links",
 	"baud", "picket nodes do not forward each other's packets", "hopfudge",
 	"picket uses UDP and TCP port 6940 on every node; open that port in your firewalls", "udpport",
 	"the timing profile sets the heartbeat interval",
@@ -76,10 +76,10 @@ var dropped = convert.ReasonTable("picket does not use serial links",
 	"picket does not check Fibre Channel adapters; use a resource's health check to detect a lost disk", "hbaping",
 	"picket has its own network transport", "openais rds")
 
-// directive returns the name of the directive that a line begins with, in the spelling of Heartbeat, and a value that
+// splitDirective returns the name of the directive that a line begins with, in the spelling of Heartbeat, and a value that
 // is written against it. Heartbeat itself takes names in lower case with a blank behind them only.
-func directive(w string) (key, value string) {
-	known := func(k string) bool { return dropped[k] != "" || slices.Contains(taken, k) }
+func splitDirective(w string) (key, value string) {
+	known := func(k string) bool { return droppedDirectives[k] != "" || slices.Contains(handledDirectives, k) }
 	if known(w) {
 		return w, ""
 	}
@@ -91,8 +91,8 @@ func directive(w string) (key, value string) {
 	return key, strings.TrimLeft(w[i:], "=:")
 }
 
-// readCF reads ha.cf as Heartbeat does: a directive per line, '#' begins a comment anywhere.
-func (im *importer) readCF() {
+// parseHAConfig reads ha.cf as Heartbeat does: a directive per line, '#' begins a comment anywhere.
+func (im *importer) parseHAConfig() {
 	file, ok := im.Read("ha.cf", "ha.cf", im.files.HACF)
 	if !ok {
 		return
@@ -102,12 +102,12 @@ func (im *importer) readCF() {
 		if len(fields) == 0 {
 			continue
 		}
-		if c := foreignRune(fields[0]); c != "" {
+		if c := firstInvalidRune(fields[0]); c != "" {
 			im.Fail("ha.cf", i+1, "remove the character, or start the line with '#' if it is a comment",
 				"the first word of the line contains the invalid character %s", c)
 			continue
 		}
-		key, value := directive(fields[0])
+		key, value := splitDirective(fields[0])
 		args := fields[1:]
 		if len(args) > 0 && (args[0] == "=" || args[0] == ":") {
 			args = args[1:]
@@ -116,16 +116,16 @@ func (im *importer) readCF() {
 			args = append([]string{value}, args...)
 		}
 		if len(args) == 0 {
-			im.Fail("ha.cf", i+1, "", "%s has no value", show(key))
+			im.Fail("ha.cf", i+1, "", "%s has no value", printable(key))
 			continue
 		}
-		im.directive(i+1, key, args)
+		im.parseDirective(i+1, key, args)
 	}
-	im.giveBMCs()
+	im.assignBMCs()
 }
 
-// directive reads one line. The values of most directives may have commas between them, too (Heartbeat's DELIMS).
-func (im *importer) directive(line int, key string, args []string) {
+// parseDirective reads one line. The values of most directives may have commas between them, too (Heartbeat's DELIMS).
+func (im *importer) parseDirective(line int, key string, args []string) {
 	list := strings.FieldsFunc(strings.Join(args, " "), func(r rune) bool { return r == ' ' || r == ',' })
 	for i, v := range list {
 		if t := strings.Trim(v, `"';`); t != "" {
@@ -133,58 +133,58 @@ func (im *importer) directive(line int, key string, args []string) {
 		}
 	}
 	if len(list) == 0 {
-		im.Fail("ha.cf", line, "", "%s has no value", show(key))
+		im.Fail("ha.cf", line, "", "%s has no value", printable(key))
 		return
 	}
 	if key == "respawn" || key == "failfast" || key == "stonith" || key == "stonith_host" {
 		list = args
 	}
 	values := words.New(list)
-	im.interpret(line, key, values)
+	im.translateDirective(line, key, values)
 	im.reportUnused(line, key, values)
 	if slices.Contains(lastWins, key) {
 		im.overrideEarlier(line, key, list)
 	}
 }
 
-// interpret translates or reports a directive. It takes the values that it has dealt with.
-func (im *importer) interpret(line int, key string, values *words.List) {
+// translateDirective translates or reports a directive. It takes the values that it has dealt with.
+func (im *importer) translateDirective(line int, key string, values *words.List) {
 	switch key {
 	case "node":
 		for _, h := range values.TakeFrom(0) {
 			im.addNode(line, h)
 		}
 	case "bcast", "udp", "mcast", "mcast6", "ucast", "serial":
-		im.medium(line, key, values)
+		im.parseMedium(line, key, values)
 	case "keepalive", "deadtime", "warntime", "initdead", "deadping":
-		im.time(line, key, values)
+		im.parseTimeDirective(line, key, values)
 	case "auto_failback", "nice_failback":
-		im.failback(line, key, values)
+		im.parseFailback(line, key, values)
 	case "ping", "ping6":
 		for _, h := range values.TakeFrom(0) {
-			im.ping(line, "", h)
+			im.addPingNode(line, "", h)
 		}
 	case "ping_group":
 		if values.Len() > 1 {
-			im.ping(line, values.Take(0), values.TakeFrom(1)...)
+			im.addPingNode(line, values.Take(0), values.TakeFrom(1)...)
 		}
 	case "respawn", "failfast":
-		im.respawn(line, key, values)
+		im.parseRespawn(line, key, values)
 	case "stonith", "stonith_host":
-		im.stonith(line, key, values)
+		im.parseStonith(line, key, values)
 	case "watchdog":
 		im.cf.watchdog, im.cf.watchdogLine = values.Take(0), line
 		im.Mapped("ha.cf", line,
-			"pass '--watchdog "+show(im.cf.watchdog)+"' to 'picket init' and 'picket join', or let them detect the device",
-			"watchdog %s becomes the fence device 'watchdog: {}' on every node", show(im.cf.watchdog))
+			"pass '--watchdog "+printable(im.cf.watchdog)+"' to 'picket init' and 'picket join', or let them detect the device",
+			"watchdog %s becomes the fence device 'watchdog: {}' on every node", printable(im.cf.watchdog))
 	case "crm", "pacemaker":
-		im.pacemaker(line, key, values.TakeFrom(0))
+		im.parseCRMDirective(line, key, values.TakeFrom(0))
 	case "cluster":
 		im.cf.cluster = values.Take(0)
 		im.Mapped("ha.cf", line, "pass the same name to 'picket init --cluster'",
-			"cluster %s becomes 'cluster: %s'", show(im.cf.cluster), im.clusterName())
+			"cluster %s becomes 'cluster: %s'", printable(im.cf.cluster), im.clusterName())
 	case "realtime":
-		switch on, ok := boolean(values.Peek(0)); {
+		switch on, ok := parseBool(values.Peek(0)); {
 		case ok && on:
 			im.Mapped("ha.cf", line, "", "realtime %s becomes 'realtime: auto' in node.yaml, which is the default", values.Take(0))
 		case ok:
@@ -197,17 +197,17 @@ func (im *importer) interpret(line int, key string, values *words.List) {
 			im.Dropped("ha.cf", line, "", "autojoin none: %s", token)
 		} else {
 			im.Todo("ha.cf", line, "check /var/lib/heartbeat/hostcache for nodes that have no 'node' line, and add them",
-				"autojoin %s allowed nodes to join automatically, whereas %s", show(mode), token)
+				"autojoin %s allowed nodes to join automatically, whereas %s", printable(mode), token)
 		}
 	case "quorum_server":
 		im.cf.quorumServer = true
 		im.Todo("ha.cf", line, "join a third machine with --role witness",
-			"quorum_server %s was not imported: picket uses a witness node as a tie-breaker", show(values.Take(0)))
+			"quorum_server %s was not imported: picket uses a witness node as a tie-breaker", printable(values.Take(0)))
 	default:
-		text := key + " " + show(strings.Join(values.TakeFrom(0), " "))
-		switch why := dropped[key]; {
+		text := key + " " + printable(strings.Join(values.TakeFrom(0), " "))
+		switch why := droppedDirectives[key]; {
 		case why == "": // its values may be secrets
-			im.Dropped("ha.cf", line, "", "%s is not a known Heartbeat 3 directive, and was ignored", show(key))
+			im.Dropped("ha.cf", line, "", "%s is not a known Heartbeat 3 directive, and was ignored", printable(key))
 		case key == "env": // so may these
 			im.Dropped("ha.cf", line, "", "%s: %s", key, why)
 		default:
@@ -216,10 +216,10 @@ func (im *importer) interpret(line int, key string, values *words.List) {
 	}
 }
 
-// pacemaker reads who has the resources, in all the words of set_pcmk_support (config.c). Once it is on, it stays on.
-func (im *importer) pacemaker(line int, key string, list []string) {
+// parseCRMDirective reads who has the resources, in all the words of set_pcmk_support (config.c). Once it is on, it stays on.
+func (im *importer) parseCRMDirective(line int, key string, list []string) {
 	for _, v := range list {
-		on, ok := boolean(v)
+		on, ok := parseBool(v)
 		switch {
 		case slices.Contains([]string{"respawn", "manual", "minimal", "valgrind"}, strings.ToLower(v)) || on:
 			if im.cf.crmLine == 0 {
@@ -228,15 +228,15 @@ func (im *importer) pacemaker(line int, key string, list []string) {
 		case !ok:
 			im.Fail("ha.cf", line,
 				"write '"+key+" off' if haresources defines the resources, or '"+key+" on' if Pacemaker manages them",
-				"%s has the value %s, which Heartbeat does not accept", key, show(v))
+				"%s has the value %s, which Heartbeat does not accept", key, printable(v))
 		default:
-			im.Dropped("ha.cf", line, "", "%s %s: the resources are imported from haresources", key, show(v))
+			im.Dropped("ha.cf", line, "", "%s %s: the resources are imported from haresources", key, printable(v))
 		}
 	}
 }
 
-// medium notes the links. They are not in the cluster file, but in the commands that make the nodes.
-func (im *importer) medium(line int, key string, values *words.List) {
+// parseMedium notes the links. They are not in the cluster file, but in the commands that make the nodes.
+func (im *importer) parseMedium(line int, key string, values *words.List) {
 	var devices []string
 	switch key {
 	case "bcast", "udp", "serial":
@@ -257,24 +257,24 @@ func (im *importer) medium(line int, key string, values *words.List) {
 	if rest := values.Unused(); len(rest) > 0 {
 		values.TakeFrom(0)
 		im.Dropped("ha.cf", line, "", "'%s' in %s %s: picket sends heartbeats to the addresses that each node specifies with --link",
-			show(strings.Join(rest, " ")), key, show(devices[0]))
+			printable(strings.Join(rest, " ")), key, printable(devices[0]))
 	}
 	for _, device := range devices {
 		if nic, _, alias := strings.Cut(device, ":"); alias && key != "serial" {
-			im.Mapped("ha.cf", line, "", "%s is an alias, so picket uses the interface %s", show(device), show(nic))
+			im.Mapped("ha.cf", line, "", "%s is an alias, so picket uses the interface %s", printable(device), printable(nic))
 			device = nic
 		}
 		im.cf.media = append(im.cf.media, medium{kind: key, device: device, line: line})
 	}
 	if key == "serial" {
 		im.Dropped("ha.cf", line, "connect the nodes with a second network instead",
-			"serial %s: picket does not support serial links", show(strings.Join(devices, " ")))
+			"serial %s: picket does not support serial links", printable(strings.Join(devices, " ")))
 		return
 	}
 	links := ""
 	for _, m := range im.cf.media {
 		if m.line == line {
-			links += " --link " + show(m.device) + "=ADDRESS"
+			links += " --link " + printable(m.device) + "=ADDRESS"
 		}
 	}
 	im.Mapped("ha.cf", line, "",
@@ -282,8 +282,8 @@ func (im *importer) medium(line int, key string, values *words.List) {
 		key, links[1:])
 }
 
-// time reads one of Heartbeat's times. The unit may be a word of its own.
-func (im *importer) time(line int, key string, values *words.List) {
+// parseTimeDirective reads one of Heartbeat's times. The unit may be a word of its own.
+func (im *importer) parseTimeDirective(line int, key string, values *words.List) {
 	last := values.Len() - 1
 	value := values.Take(last)
 	if !strings.ContainsAny(value, "0123456789") {
@@ -292,7 +292,7 @@ func (im *importer) time(line int, key string, values *words.List) {
 	d, ok := convert.ParseDuration(value)
 	if !ok {
 		im.Fail("ha.cf", line, "write a number of seconds, such as 30, or a value with a unit, such as 1500ms",
-			"%s %s is not a valid duration", key, show(value))
+			"%s %s is not a valid duration", key, printable(value))
 		return
 	}
 	switch key {
@@ -307,21 +307,21 @@ func (im *importer) time(line int, key string, values *words.List) {
 		im.cf.initdead = d
 		return
 	}
-	im.Dropped("ha.cf", line, "", "%s %s: %s", key, show(value), dropped[key])
+	im.Dropped("ha.cf", line, "", "%s %s: %s", key, printable(value), droppedDirectives[key])
 }
 
-// failback reads auto_failback, and its old negative nice_failback. The last word counts, but Heartbeat has to know all
+// parseFailback reads auto_failback, and its old negative nice_failback. The last word counts, but Heartbeat has to know all
 // of them.
-func (im *importer) failback(line int, key string, values *words.List) {
+func (im *importer) parseFailback(line int, key string, values *words.List) {
 	values.Take(values.Len() - 1)
 	for i := range values.Len() {
 		value := values.Peek(i)
-		on, ok := boolean(value)
+		on, ok := parseBool(value)
 		switch {
 		case !ok && key == "auto_failback" && strings.EqualFold(value, "legacy"):
 			im.cf.failback = "legacy"
 		case !ok:
-			im.Fail("ha.cf", line, "write on, off or legacy, and start any comment with '#'", "%s is %s", key, show(value))
+			im.Fail("ha.cf", line, "write on, off or legacy, and start any comment with '#'", "%s is %s", key, printable(value))
 			return
 		case key == "auto_failback" && on:
 			im.cf.failback = "on"
@@ -334,8 +334,8 @@ func (im *importer) failback(line int, key string, values *words.List) {
 	im.cf.failbackLine = line
 }
 
-// respawn reads a program that Heartbeat starts: its own, or a service that something else has to run from now on.
-func (im *importer) respawn(line int, key string, values *words.List) {
+// parseRespawn reads a program that Heartbeat starts: its own, or a service that something else has to run from now on.
+func (im *importer) parseRespawn(line int, key string, values *words.List) {
 	user, program := values.Take(0), values.Take(1)
 	if !strings.HasPrefix(program, "/") {
 		im.Fail("ha.cf", line, "write '"+key+" USER /PATH ...'", "%s requires a user and an absolute path", key)
@@ -355,12 +355,12 @@ func (im *importer) respawn(line int, key string, values *words.List) {
 	default:
 		im.Lost("ha.cf", line,
 			"run it as a systemd unit with Restart=always, or add it to a group as a resource ('systemd: NAME.service')",
-			"%s %s %s was not imported, because picket starts programs only as resources of a group", key, show(user), show(program))
+			"%s %s %s was not imported, because picket starts programs only as resources of a group", key, printable(user), printable(program))
 	}
 }
 
-// boolean reads Heartbeat's words for yes and no.
-func boolean(s string) (v, ok bool) {
+// parseBool reads Heartbeat's words for yes and no.
+func parseBool(s string) (v, ok bool) {
 	switch strings.ToLower(s) {
 	case "true", "on", "yes", "y", "1":
 		return true, true

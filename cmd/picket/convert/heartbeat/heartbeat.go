@@ -12,10 +12,10 @@ import (
 
 // Bounds on what is read. Heartbeat itself knows 100 nodes and two that share resources.
 const (
-	MaxFile   = 1 << 20 // bytes of one file
-	maxNodes  = state.MaxNodes
-	maxGroups = 256
-	maxItems  = 64 // resources of one line
+	MaxFile           = 1 << 20 // bytes of one file
+	maxNodes          = state.MaxNodes
+	maxGroups         = 256
+	maxGroupResources = 64 // resources of one line
 )
 
 // Files are the texts of the directory /etc/ha.d. A nil text is a file that is not there.
@@ -45,21 +45,21 @@ type PacemakerError struct{ Line int }
 func (e PacemakerError) Error() string {
 	return fmt.Sprintf("ha.cf:%d: Pacemaker (crm) manages this cluster, so its resources are in the CIB and not in "+
 		"haresources; %s",
-		e.Line, importCIB)
+		e.Line, importCIBRemedy)
 }
 
-// importCIB is the way to the import from Pacemaker. A machine of Heartbeat 2's time may be too old for picket.
-const importCIB = "run 'cibadmin -Q | picket import pacemaker -' on one of the nodes, or run 'picket import pacemaker' " +
+// importCIBRemedy is the way to the import from Pacemaker. A machine of Heartbeat 2's time may be too old for picket.
+const importCIBRemedy = "run 'cibadmin -Q | picket import pacemaker -' on one of the nodes, or run 'picket import pacemaker' " +
 	"on a copy of /var/lib/heartbeat/crm/cib.xml"
 
-func show(s string) string { return convert.Printable(s) }
+func printable(s string) string { return convert.Printable(s) }
 
 // importer is the state of an import.
 type importer struct {
 	convert.Log
 	files    Files
 	opts     Options
-	cf       haCF
+	cf       haConfig
 	groups   []*group
 	mailOnly []*group // lines of nothing but MailTo
 	alerts   []convert.Mail
@@ -71,7 +71,7 @@ type importer struct {
 // errors hold a key or a password of the files.
 func Import(f Files, o Options) (convert.Result, error) {
 	im := &importer{files: f, opts: o, Log: convert.Log{Files: []string{"ha.cf", "haresources", "authkeys"}}}
-	im.cf.single = map[string]setting{}
+	im.cf.lastSettings = map[string]directiveOccurrence{}
 	for _, x := range []struct {
 		name string
 		text []byte
@@ -83,28 +83,28 @@ func Import(f Files, o Options) (convert.Result, error) {
 	if im.Failed() {
 		return convert.Result{}, im.Errors()
 	}
-	const give = "specify the directory that contains it, usually /etc/ha.d"
+	const dirRemedy = "specify the directory that contains it, usually /etc/ha.d"
 	if f.HACF == nil {
-		im.Fail("ha.cf", 0, give, "the file does not exist")
-	} else if im.readCF(); im.cf.crmLine > 0 {
+		im.Fail("ha.cf", 0, dirRemedy, "the file does not exist")
+	} else if im.parseHAConfig(); im.cf.crmLine > 0 {
 		return convert.Result{}, PacemakerError{im.cf.crmLine}
 	}
 	if f.Resources == nil {
-		im.Fail("haresources", 0, give+"; if Pacemaker manages the resources, "+importCIB, "the file does not exist")
+		im.Fail("haresources", 0, dirRemedy+"; if Pacemaker manages the resources, "+importCIBRemedy, "the file does not exist")
 		return convert.Result{}, im.Errors()
 	}
 	if im.nameNodes(); len(im.cf.nodes) == 0 {
 		return convert.Result{}, im.Errors() // else every line of haresources would be at fault
 	}
-	im.readResources()
+	im.parseHAResources()
 	if im.Failed() {
 		return convert.Result{}, im.Errors()
 	}
-	im.settle()
-	im.settlePings()
-	im.readKeys()
-	im.judge()
-	return im.result(), nil
+	im.resolveGroups()
+	im.selectPingNodes()
+	im.auditAuthkeys()
+	im.audit()
+	return im.buildResult(), nil
 }
 
 // clusterName is what the cluster file begins with.

@@ -14,8 +14,8 @@ import (
 	"github.com/picket-ha/picket/consensus/ids"
 )
 
-// load reads one directory of testdata/clusters. All but the seed's can be read by others.
-func load(t testing.TB, dir string) Files {
+// loadFiles reads one directory of testdata/clusters. All but the seed's can be read by others.
+func loadFiles(t testing.TB, dir string) Files {
 	t.Helper()
 	read := func(name string) []byte {
 		b, err := os.ReadFile(filepath.Join(dir, name))
@@ -39,7 +39,7 @@ func TestImport(t *testing.T) {
 	}
 	for _, dir := range dirs {
 		t.Run(filepath.Base(dir), func(t *testing.T) {
-			r, err := Import(load(t, dir), Options{})
+			r, err := Import(loadFiles(t, dir), Options{})
 			open := filepath.Base(dir) == "sample"
 			if err := converttest.CheckGolden(t, dir, r, err); (err != nil) != open {
 				t.Errorf("the reader of cluster files: %v", err)
@@ -48,9 +48,9 @@ func TestImport(t *testing.T) {
 	}
 }
 
-// TestSeed: the line of the guide is taken over whole, and in force.
-func TestSeed(t *testing.T) {
-	r, err := Import(load(t, "testdata/clusters/seed"), Options{})
+// TestImportTypicalPair: the line of the guide is taken over whole, and in force.
+func TestImportTypicalPair(t *testing.T) {
+	r, err := Import(loadFiles(t, "testdata/clusters/seed"), Options{})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -69,16 +69,16 @@ func TestSeed(t *testing.T) {
 		t.Errorf("connectivity is %+v", c.Config.Connectivity)
 	}
 	for _, want := range []string{"no STONITH", "no watchdog", "two nodes and no quorum"} {
-		says := func(f convert.Finding) bool { return f.Grade == convert.Unsafe && strings.Contains(f.Text, want) }
-		if !slices.ContainsFunc(r.Findings, says) {
+		matches := func(f convert.Finding) bool { return f.Grade == convert.Unsafe && strings.Contains(f.Text, want) }
+		if !slices.ContainsFunc(r.Findings, matches) {
 			t.Errorf("the findings do not say %q", want)
 		}
 	}
 }
 
-// directives are all that Heartbeat 3.0.5 takes in ha.cf (config.c: Directives, WLdirectives; plugins of HBcomm), and
+// allDirectives are all that Heartbeat 3.0.5 takes in ha.cf (config.c: Directives, WLdirectives; plugins of HBcomm), and
 // the old alias udp.
-const directives = `cluster node hopfudge keepalive deadtime deadping initdead warntime watchdog baud udpport
+const allDirectives = `cluster node hopfudge keepalive deadtime deadping initdead warntime watchdog baud udpport
 logfacility logfile debugfile nice_failback auto_failback rtprio hbgenmethod realtime debug normalpoll msgfmt use_logd
 conn_logd_time use_apphbd log_badpack syslogmsgfmt coredumps coreroot crm pacemaker autojoin uuidfrom compression
 compression_threshold traditional_compression env max_rexmit_delay record_config_changes record_pengine_inputs
@@ -93,7 +93,7 @@ func TestEveryDirective(t *testing.T) {
 		"ping6": "fd00::1", "node": "b", "auto_failback": "on", "nice_failback": "off", "crm": "off", "pacemaker": "off",
 		"keepalive": "1", "deadtime": "10", "warntime": "5", "initdead": "20", "deadping": "10",
 	}
-	for _, d := range strings.Fields(directives) {
+	for _, d := range strings.Fields(allDirectives) {
 		v := value[d]
 		if v == "" {
 			v = "word"
@@ -103,22 +103,22 @@ func TestEveryDirective(t *testing.T) {
 			t.Errorf("%s: %v", d, err)
 			continue
 		}
-		said := slices.ContainsFunc(r.Findings, func(f convert.Finding) bool {
+		reported := slices.ContainsFunc(r.Findings, func(f convert.Finding) bool {
 			return f.File == "ha.cf" && (f.Line == 2 || strings.Contains(f.Text, d)) && !strings.Contains(f.Text, "not a known")
 		}) || d == "node" && strings.Contains(r.ClusterFile(), "b:")
-		if !said {
+		if !reported {
 			t.Errorf("nothing is said about %s", d)
 		}
 	}
 	r, err := Import(Files{HACF: []byte("node a\nfrobnicate 1\n"), Resources: []byte("a x\n")}, Options{})
-	says := func(f convert.Finding) bool { return strings.Contains(f.Text, "frobnicate is not a known") }
-	if err != nil || !slices.ContainsFunc(r.Findings, says) {
+	matches := func(f convert.Finding) bool { return strings.Contains(f.Text, "frobnicate is not a known") }
+	if err != nil || !slices.ContainsFunc(r.Findings, matches) {
 		t.Errorf("an unknown directive is not named: %v %v", r.Findings, err)
 	}
 }
 
-// TestOpen: what haresources left to the routing table is asked for, or taken from the options.
-func TestOpen(t *testing.T) {
+// TestUnspecifiedNetwork: what haresources left to the routing table is asked for, or taken from the options.
+func TestUnspecifiedNetwork(t *testing.T) {
 	f := Files{HACF: []byte("node a b\nbcast eth0\n"), Resources: []byte("a 10.0.0.7\n")}
 	r, err := Import(f, Options{})
 	if err != nil {
@@ -144,8 +144,8 @@ func TestOpen(t *testing.T) {
 	}
 }
 
-// TestTimes: Heartbeat's spelling of times.
-func TestTimes(t *testing.T) {
+// TestParseDuration: Heartbeat's spelling of times.
+func TestParseDuration(t *testing.T) {
 	for s, want := range map[string]string{
 		"30": "30s", "1500ms": "1.5s", "1.5": "1.5s", "2m": "2m0s", "1h": "1h0m0s", "0": "0s", "999999999": "168h0m0s",
 		"": "", "x": "", "5y": "", "1.": "1s", ".5": "", "1..5": "",
@@ -160,7 +160,7 @@ func TestTimes(t *testing.T) {
 // FuzzImport: whatever the files hold, the answer is YAML of one mapping, and every finding is one printable line.
 func FuzzImport(f *testing.F) {
 	for _, dir := range []string{"seed", "classic", "fenced", "sample", "everything", "broken"} {
-		x := load(f, "testdata/clusters/"+dir)
+		x := loadFiles(f, "testdata/clusters/"+dir)
 		f.Add(x.HACF, x.Resources, x.Authkeys)
 	}
 	f.Fuzz(func(t *testing.T, cf, resources, keys []byte) {

@@ -37,7 +37,7 @@ func TestLines(t *testing.T) {
 			if c, err := config.ParseCluster("x", []byte(r.ClusterFile())); err != nil {
 				b.WriteString("not complete:\n" + err.Error() + "\n")
 			} else {
-				summary(&b, c.Config)
+				writeSummary(&b, c.Config)
 			}
 			for _, x := range r.Findings {
 				if word != "" && strings.Contains(x.String(), word) {
@@ -52,8 +52,8 @@ func TestLines(t *testing.T) {
 	}
 }
 
-// summary is what a cluster file does, in a few lines.
-func summary(b *strings.Builder, c state.Config) {
+// writeSummary is what a cluster file does, in a few lines.
+func writeSummary(b *strings.Builder, c state.Config) {
 	if c.Connectivity != nil {
 		b.WriteString("ping")
 		for _, t := range c.Connectivity.Targets {

@@ -9,8 +9,8 @@ import (
 	"github.com/picket-ha/picket/cmd/picket/convert/converttest"
 )
 
-// TestManyMails: more addresses than a cluster file takes, and more sets of groups, are named, and the rest is written.
-func TestManyMails(t *testing.T) {
+// TestAlertLimits: more addresses than a cluster file takes, and more sets of groups, are named, and the rest is written.
+func TestAlertLimits(t *testing.T) {
 	for _, x := range []struct{ lines, each, want int }{{20, 1, maxAlerts}, {2, 20, 32}} {
 		res := ""
 		for i := range x.lines {

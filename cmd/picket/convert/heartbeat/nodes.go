@@ -8,10 +8,10 @@ import (
 
 // node is a member of the cluster.
 type node struct {
-	host  string // as uname -n says it, in lower case
-	name  string // in picket
-	line  int
-	fence []fence
+	host string // as uname -n says it, in lower case
+	name string // in picket
+	line int
+	bmcs []bmcDevice
 }
 
 // addNode adds a name of ha.cf's 'node' lines. A machine with and without its domain is one node.
@@ -19,21 +19,21 @@ func (im *importer) addNode(line int, host string) {
 	host = strings.TrimSuffix(strings.ToLower(host), ".")
 	if strings.Trim(host, "abcdefghijklmnopqrstuvwxyz0123456789-_.") != "" || host == "" {
 		im.Fail("ha.cf", line, "write the output of 'uname -n' on that node, and start any comment with '#'",
-			"%s is not a valid host name", show(host))
+			"%s is not a valid host name", printable(host))
 		return
 	}
-	n := im.node(host)
+	n := im.findNode(host)
 	if n == nil {
 		im.cf.nodes = append(im.cf.nodes, node{host: host, line: line})
 		return
 	}
 	if n.host != host {
-		im.Mapped("ha.cf", line, "", "%s and %s are treated as the same node", show(host), show(n.host))
+		im.Mapped("ha.cf", line, "", "%s and %s are treated as the same node", printable(host), printable(n.host))
 	}
 }
 
-// node finds a node by its name, in upper or lower case, and with or without its domain if only one node fits.
-func (im *importer) node(host string) *node {
+// findNode finds a node by its name, in upper or lower case, and with or without its domain if only one node fits.
+func (im *importer) findNode(host string) *node {
 	host = strings.TrimSuffix(strings.ToLower(host), ".")
 	label, domain, _ := strings.Cut(host, ".")
 	var found *node

@@ -24,12 +24,12 @@ func (p pingNode) String() string {
 	return fmt.Sprintf("%s %v", p.Name, p.Addrs)
 }
 
-// ping adds a ping node, or a group of them with its name.
-func (im *importer) ping(line int, group string, hosts ...string) {
+// addPingNode adds a ping node, or a group of them with its name.
+func (im *importer) addPingNode(line int, group string, hosts ...string) {
 	p := pingNode{Ping: convert.Ping{Name: convert.SanitizeName(group)}, line: line}
 	for _, h := range hosts {
 		if host, _, ok := strings.Cut(h, "/"); ok {
-			im.Mapped("ha.cf", line, "", "the ping node %s is read as %s", show(h), show(host))
+			im.Mapped("ha.cf", line, "", "the ping node %s is read as %s", printable(h), printable(host))
 			h = host
 		}
 		if a, ok := im.ParsePingAddr("ha.cf", line, "ping node", h); ok {
@@ -47,8 +47,8 @@ func (im *importer) ping(line int, group string, hosts ...string) {
 	im.cf.pings = append(im.cf.pings, p)
 }
 
-// settlePings keeps the ping nodes that connectivity can have: each address once, and none of the services.
-func (im *importer) settlePings() {
+// selectPingNodes keeps the ping nodes that connectivity can have: each address once, and none of the services.
+func (im *importer) selectPingNodes() {
 	all := im.cf.pings
 	im.cf.pings = nil
 	switch {
@@ -73,9 +73,9 @@ func (im *importer) settlePings() {
 		}
 		return 1
 	})
-	asked := map[netip.Addr]string{}
+	pinged := map[netip.Addr]string{}
 	for _, p := range all {
-		if p = im.pingOnce(p, asked); len(p.Addrs) > 0 {
+		if p = im.filterPingAddrs(p, pinged); len(p.Addrs) > 0 {
 			im.cf.pings = append(im.cf.pings, p)
 		}
 	}
@@ -86,26 +86,26 @@ func (im *importer) settlePings() {
 	}
 }
 
-// pingOnce removes the addresses of a ping node that cannot be asked, or are asked already.
-func (im *importer) pingOnce(p pingNode, asked map[netip.Addr]string) pingNode {
+// filterPingAddrs removes the addresses of a ping node that cannot be asked, or are asked already.
+func (im *importer) filterPingAddrs(p pingNode, pinged map[netip.Addr]string) pingNode {
 	var addrs []netip.Addr
 	for _, a := range p.Addrs {
-		switch g := im.groupWith(a); {
+		switch g := im.groupWithVIP(a); {
 		case !convert.Pingable(a):
 			im.Dropped("ha.cf", p.line, "", "ping node %s was not imported, because it cannot be the address of another host", a)
 		case g != nil:
 			im.Unsafe("ha.cf", p.line, "ping a host outside the cluster, such as the clients' gateway",
 				"ping node %s was not imported, because it is also a virtual IP (haresources line %d) and is always "+
 					"reachable from the node that holds it",
-				a, im.number(g.line))
-		case asked[a] != "":
-			im.Mapped("ha.cf", p.line, "", "%s is pinged only once, as part of ping node %s", a, asked[a])
+				a, im.resourceLineNumber(g.line))
+		case pinged[a] != "":
+			im.Mapped("ha.cf", p.line, "", "%s is pinged only once, as part of ping node %s", a, pinged[a])
 		case len(im.cf.pings) >= state.MaxPingTargets || len(addrs) >= state.MaxPingAddrs:
 			im.Todo("ha.cf", p.line, "choose the hosts that matter most to clients",
 				"ping node %s was not imported, because picket supports at most %d ping nodes with %d addresses each",
 				a, state.MaxPingTargets, state.MaxPingAddrs)
 		default:
-			asked[a] = p.Name
+			pinged[a] = p.Name
 			addrs = append(addrs, a)
 		}
 	}
@@ -118,8 +118,8 @@ func (im *importer) pingOnce(p pingNode, asked map[netip.Addr]string) pingNode {
 	return p
 }
 
-// groupWith is the group that has a service address.
-func (im *importer) groupWith(a netip.Addr) *group {
+// groupWithVIP is the group that has a service address.
+func (im *importer) groupWithVIP(a netip.Addr) *group {
 	for _, g := range im.groups {
 		for _, r := range g.resources {
 			if r.Conf.IP != nil && r.Conf.IP.Prefix.Addr() == a {

@@ -9,13 +9,13 @@ import (
 	"github.com/picket-ha/picket/consensus/state"
 )
 
-// result makes the result of what was read.
-func (im *importer) result() convert.Result {
+// buildResult makes the result of what was read.
+func (im *importer) buildResult() convert.Result {
 	r := convert.Result{
 		Manager: "Heartbeat",
 		Source:  "Heartbeat's ha.cf and haresources",
 		Cluster: im.clusterName(),
-		Links:   im.links(),
+		Links:   im.linkNICs(),
 		Fencing: true,
 		Stop: "on every node, starting with the passive one, run 'systemctl disable --now heartbeat'. The services are " +
 			"down until you apply the cluster configuration",
@@ -23,9 +23,9 @@ func (im *importer) result() convert.Result {
 	if im.usesScripts() {
 		r.Stop += ". Keep the package installed, because picket uses scripts in " + strings.TrimSuffix(resourceDir, "/")
 	}
-	t, own := im.profile()
+	t, customInitialDead := im.timingProfile()
 	r.Timing = t.Profile
-	if own {
+	if customInitialDead {
 		r.InitialDead = t.InitialDead
 	}
 	for _, p := range im.cf.pings {
@@ -33,7 +33,7 @@ func (im *importer) result() convert.Result {
 	}
 	for _, n := range im.cf.nodes {
 		node := convert.Node{Host: n.host, Name: n.name}
-		for _, f := range n.fence {
+		for _, f := range n.bmcs {
 			node.Fence = append(node.Fence, f.Fence(n.name))
 		}
 		if im.cf.watchdog != "" {
@@ -43,8 +43,8 @@ func (im *importer) result() convert.Result {
 	}
 	explained := false
 	for _, g := range im.groups {
-		group := im.asGroup(g)
-		if start, stop := g.times(); start != "" {
+		group := im.convertGroup(g)
+		if start, stop := g.timeouts(); start != "" {
 			if !explained {
 				group.Settings = []convert.Pair{
 					{Note: "Heartbeat had no start or stop timeout. An operation that hangs blocks the service until its"},
@@ -64,24 +64,24 @@ func (im *importer) result() convert.Result {
 	return r
 }
 
-// profile is the timing of the cluster file. own says that its initial_dead is not that of the profile.
-func (im *importer) profile() (t state.Timing, own bool) {
+// timingProfile is the timing of the cluster file. own says that its initial_dead is not that of the profile.
+func (im *importer) timingProfile() (t state.Timing, customInitialDead bool) {
 	t, _ = state.Profile("default")
 	if im.cf.deadtime > 30*time.Second {
 		t, _ = state.Profile("cautious")
 	}
 	if d := im.cf.initdead; d > t.InitialDead {
-		t.InitialDead, own = min(d, time.Hour), true
+		t.InitialDead, customInitialDead = min(d, time.Hour), true
 	}
-	return t, own
+	return t, customInitialDead
 }
 
-// asGroup makes the group of the cluster file, without its times.
-func (im *importer) asGroup(g *group) convert.Group {
-	top := g.leader()
-	out := convert.Group{Was: g.texts, Name: g.name, Nodes: []string{top.node.name}, Failback: im.cf.failback != "off"}
+// convertGroup makes the group of the cluster file, without its times.
+func (im *importer) convertGroup(g *group) convert.Group {
+	top := g.anchor()
+	out := convert.Group{Was: g.sourceLines, Name: g.name, Nodes: []string{top.preferredNode.name}, Failback: im.cf.failback != "off"}
 	for _, n := range im.cf.nodes {
-		if n.name != top.node.name {
+		if n.name != top.preferredNode.name {
 			out.Nodes = append(out.Nodes, n.name)
 		}
 	}
@@ -97,9 +97,9 @@ func (im *importer) asGroup(g *group) convert.Group {
 	return out
 }
 
-// times are the start_timeout and the stop_timeout of a group, "" where it has nothing but addresses. They are long:
+// timeouts are the start_timeout and the stop_timeout of a group, "" where it has nothing but addresses. They are long:
 // crash recovery of a database, the writing back of a machine's memory and a check of a whole file system take minutes.
-func (g *group) times() (start, stop string) {
+func (g *group) timeouts() (start, stop string) {
 	for _, r := range g.resources {
 		switch {
 		case slices.ContainsFunc(r.Keys, func(p convert.Pair) bool { return p.Key == "fsck" }):
@@ -135,8 +135,8 @@ func (im *importer) heartbeatNICs() []string {
 	return out
 }
 
-// links are the NICs for init and join: those of Heartbeat's packets, and those of the services.
-func (im *importer) links() []string {
+// linkNICs are the NICs for init and join: those of Heartbeat's packets, and those of the services.
+func (im *importer) linkNICs() []string {
 	nics := im.heartbeatNICs()
 	for _, n := range im.serviceNICs() {
 		if !slices.Contains(nics, n) && n != "lo" {

@@ -11,8 +11,8 @@ func withoutComment(line string) string {
 	return strings.TrimRight(text, " \t\r\f\v")
 }
 
-// foreignRune is the first character that no name, address or path of Heartbeat's files can have, or "".
-func foreignRune(s string) string {
+// firstInvalidRune is the first character that no name, address or path of Heartbeat's files can have, or "".
+func firstInvalidRune(s string) string {
 	for _, r := range s {
 		if r < ' ' || r > '~' {
 			return fmt.Sprintf("U+%04X", r)

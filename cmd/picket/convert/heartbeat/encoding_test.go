@@ -7,8 +7,8 @@ import (
 	"unicode/utf16"
 )
 
-// wide is a text as Notepad saves it under "Unicode".
-func wide(s string) string {
+// encodeUTF16 is a text as Notepad saves it under "Unicode".
+func encodeUTF16(s string) string {
 	var b strings.Builder
 	for _, u := range utf16.Encode([]rune("\ufeff" + s)) {
 		b.WriteByte(byte(u))
@@ -17,8 +17,8 @@ func wide(s string) string {
 	return b.String()
 }
 
-// TestSaved: the same files, saved by other programs, give the same cluster file.
-func TestSaved(t *testing.T) {
+// TestFileEncodings: the same files, saved by other programs, give the same cluster file.
+func TestFileEncodings(t *testing.T) {
 	const cf, res = "auto_failback off\nnode ha1 ha2 # Zürich\nbcast eth0 eth1\n", "ha1 10.1.0.1/24/eth0 \\\n  httpd\n"
 	const keys = "auth 1\n1 sha1 0123456789abcdef0123\n"
 	plain, err := Import(Files{HACF: []byte(cf), Resources: []byte(res), Authkeys: []byte(keys)}, Options{})
@@ -28,8 +28,8 @@ func TestSaved(t *testing.T) {
 	for name, as := range map[string]func(string) string{
 		"a byte-order mark":  func(s string) string { return "\ufeff" + s },
 		"Windows":            func(s string) string { return strings.ReplaceAll(s, "\n", "\r\n") },
-		"UTF-16":             wide,
-		"UTF-16 and Windows": func(s string) string { return wide(strings.ReplaceAll(s, "\n", "\r\n")) },
+		"UTF-16":             encodeUTF16,
+		"UTF-16 and Windows": func(s string) string { return encodeUTF16(strings.ReplaceAll(s, "\n", "\r\n")) },
 		"a code page":        func(s string) string { return strings.ReplaceAll(s, "ü", "\xfc") },
 		"no-break blanks":    func(s string) string { return strings.ReplaceAll(s, " ", "\u00a0") },
 		"an old Mac":         func(s string) string { return strings.ReplaceAll(s, "\n", "\r") },
@@ -46,8 +46,8 @@ func TestSaved(t *testing.T) {
 	}
 }
 
-// TestNoText: what is no text is named with its file.
-func TestNoText(t *testing.T) {
+// TestRejectsBinaryFiles: what is no text is named with its file.
+func TestRejectsBinaryFiles(t *testing.T) {
 	good := []byte("node a b\nbcast eth0\n")
 	for _, x := range []struct {
 		f    Files
@@ -66,26 +66,26 @@ func TestNoText(t *testing.T) {
 }
 
 // TestManners: which scripts picket may ask for their status, by their text.
-func TestInspect(t *testing.T) {
+func TestClassifyScript(t *testing.T) {
 	const acts = "case \"$1\" in\nstart) a ;;\nstop) b ;;\n"
-	for text, want := range map[string]behaviour{
-		"killall -9 nfsd ; exit 0":                                          ignoresAction,
-		"#!/bin/sh\n# start: $1\nroute add default gw 10.1.0.1\n":           ignoresAction,
-		"#!/bin/bash\n" + acts + "esac\nexit 0\n":                           withoutStatus,
-		acts + "status) exit 0 ;;\nesac\n":                                  withoutStatus,
-		acts + "status)\n  ;;\nesac\n":                                      withoutStatus,
-		acts + "status) pgrep x && echo running || echo stopped ;;\nesac\n": usable,
-		acts + "*) /etc/init.d/x $1 ;;\nesac\n":                             usable,
-		"#!/bin/sh\n/etc/init.d/x $1\n":                                     usable,
-		"exec /etc/init.d/x \"$@\"\n":                                       usable,
-		". /etc/ha.d/shellfuncs\nrun\n":                                     usable,
-		"import sys\nif sys.argv[1] == 'status': print('running')\n":        usable,
-		". /etc/ha.d/shellfuncs\n" + acts + "esac\n":                        withoutStatus,
-		"#!/bin/sh\n": usable,
-		"\x7fELF\x00": usable,
-		"":            usable,
+	for text, want := range map[string]scriptBehavior{
+		"killall -9 nfsd ; exit 0":                                          scriptIgnoresAction,
+		"#!/bin/sh\n# start: $1\nroute add default gw 10.1.0.1\n":           scriptIgnoresAction,
+		"#!/bin/bash\n" + acts + "esac\nexit 0\n":                           scriptLacksStatus,
+		acts + "status) exit 0 ;;\nesac\n":                                  scriptLacksStatus,
+		acts + "status)\n  ;;\nesac\n":                                      scriptLacksStatus,
+		acts + "status) pgrep x && echo running || echo stopped ;;\nesac\n": scriptUsable,
+		acts + "*) /etc/init.d/x $1 ;;\nesac\n":                             scriptUsable,
+		"#!/bin/sh\n/etc/init.d/x $1\n":                                     scriptUsable,
+		"exec /etc/init.d/x \"$@\"\n":                                       scriptUsable,
+		". /etc/ha.d/shellfuncs\nrun\n":                                     scriptUsable,
+		"import sys\nif sys.argv[1] == 'status': print('running')\n":        scriptUsable,
+		". /etc/ha.d/shellfuncs\n" + acts + "esac\n":                        scriptLacksStatus,
+		"#!/bin/sh\n": scriptUsable,
+		"\x7fELF\x00": scriptUsable,
+		"":            scriptUsable,
 	} {
-		if got := inspect(text); got != want {
+		if got := classifyScript(text); got != want {
 			t.Errorf("%d, not %d: %s", got, want, text)
 		}
 	}
@@ -102,19 +102,19 @@ func TestInspect(t *testing.T) {
 		!strings.Contains(r.ClusterFile(), "script: /etc/ha.d/resource.d/db\n") {
 		t.Error(r.ClusterFile())
 	}
-	said := converttest.FormatFindings(r)
+	findings := converttest.FormatFindings(r)
 	for _, want := range []string{
 		"killnfsd was not imported, because it ignores its action", "gateway was not imported, because it ignores its action",
 		"db has no working 'status'",
 	} {
-		if !strings.Contains(said, want) {
-			t.Errorf("the findings do not say %q:\n%s", want, said)
+		if !strings.Contains(findings, want) {
+			t.Errorf("the findings do not say %q:\n%s", want, findings)
 		}
 	}
 }
 
-// TestNext: the steps are in the order in which the service is down for the shortest time.
-func TestNext(t *testing.T) {
+// TestMigrationSteps: the steps are in the order in which the service is down for the shortest time.
+func TestMigrationSteps(t *testing.T) {
 	r, err := Import(Files{
 		HACF:      []byte("node ha1 ha2\nbcast eth1\nstonith_host * external/ipmi ha1 10.2.0.1 admin canary lan\n"),
 		Resources: []byte("ha1 drbddisk::r0 LVM::vg 10.1.0.1/24/eth0\n"),

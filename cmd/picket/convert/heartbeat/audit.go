@@ -7,19 +7,19 @@ import (
 	"github.com/picket-ha/picket/cmd/picket/convert"
 )
 
-// judge notes what was unsafe in the cluster as a whole, and what becomes of its times.
-func (im *importer) judge() {
-	im.judgeFencing()
-	im.judgeLinks()
-	im.judgeTimes()
-	im.judgeFailback()
-	im.judgeDRBD()
+// audit notes what was unsafe in the cluster as a whole, and what becomes of its times.
+func (im *importer) audit() {
+	im.auditFencing()
+	im.auditLinks()
+	im.auditTiming()
+	im.auditFailback()
+	im.auditDRBD()
 	if im.cf.passwordLine > 0 && im.files.OpenCF {
 		im.Unsafe("ha.cf", im.cf.passwordLine, "change the password of the BMC user",
 			"the file contains BMC passwords and is readable by users other than its owner")
 	}
 	for _, n := range im.cf.nodes {
-		for i, f := range n.fence {
+		for i, f := range n.bmcs {
 			if i > 0 {
 				im.Todo("ha.cf", f.line, "keep only one of them",
 					"%s has more than one BMC: the second becomes a second fencing level and uses the same password "+
@@ -40,45 +40,45 @@ func (im *importer) judge() {
 			"Heartbeat did not monitor resources, so a service that crashed on a healthy node stayed down; picket "+
 				"checks every 5 s and restarts or moves the group")
 	}
-	if slices.ContainsFunc(im.groups, func(g *group) bool { s, _ := g.times(); return s != "" }) {
+	if slices.ContainsFunc(im.groups, func(g *group) bool { s, _ := g.timeouts(); return s != "" }) {
 		im.Todo("haresources", 0,
 			"reduce 'start_timeout' and 'stop_timeout' of each group to its worst-case start and stop times",
 			"Heartbeat waited indefinitely for a start or a stop, but picket aborts it after the configured timeout")
 	}
 }
 
-func (im *importer) judgeFencing() {
+func (im *importer) auditFencing() {
 	disk := false
 	for _, g := range im.groups {
 		disk = disk || slices.ContainsFunc(g.resources, func(r resource) bool {
-			return r.Conf.Filesystem != nil || r.Conf.Copies != "" || r.onDRBD() != "" || r.isScript("LVM")
+			return r.Conf.Filesystem != nil || r.Conf.Copies != "" || r.drbdDevice() != "" || r.isScript("LVM")
 		})
 	}
 	risk := "both nodes could hold the virtual IP at the same time"
 	if disk {
 		risk = "both nodes could mount the same disk and corrupt it"
 	}
-	none := 0
+	unfenced := 0
 	for _, n := range im.cf.nodes {
-		if len(n.fence) == 0 {
-			none++
+		if len(n.bmcs) == 0 {
+			unfenced++
 		}
 	}
 	switch {
-	case im.cf.stonith == 0:
+	case im.cf.stonithCount == 0:
 		im.Unsafe("ha.cf", 0, "",
 			"there was no STONITH device, so a node that was unreachable for deadtime was assumed to be down; %s", risk)
-	case none > 0 && none < len(im.cf.nodes):
+	case unfenced > 0 && unfenced < len(im.cf.nodes):
 		im.Unsafe("ha.cf", 0, "",
 			"only some nodes had a STONITH device, and the others were assumed to be down when they were unreachable; %s", risk)
 	}
-	im.NoteUnfencedNodes("ha.cf", none, len(im.cf.nodes))
+	im.NoteUnfencedNodes("ha.cf", unfenced, len(im.cf.nodes))
 	if im.cf.watchdog == "" {
 		im.Unsafe("ha.cf", 0, "add 'fence: [{watchdog: {}}]' to each node that has a hardware watchdog",
 			"there was no watchdog, so if the heartbeat daemon was killed, its resources kept running while the other "+
 				"node also started them")
 	} else {
-		dead := im.cf.dead()
+		dead := im.cf.effectiveDeadtime()
 		fires := (dead + 10*time.Millisecond + time.Second - 1).Truncate(time.Second)
 		im.Unsafe("ha.cf", im.cf.watchdogLine, "",
 			"the watchdog timeout was longer than deadtime: Heartbeat set it to deadtime rounded up (%v), so the other "+
@@ -89,12 +89,12 @@ func (im *importer) judgeFencing() {
 			"the cluster had two nodes and no quorum, so if all links failed, each node assumed that it was the only "+
 				"survivor (split brain)")
 	}
-	im.judgeWitness()
+	im.auditWitness()
 }
 
-// judgeWitness asks for a third voter. It has to share a network with both nodes: where Heartbeat used no NIC of the
+// auditWitness asks for a third voter. It has to share a network with both nodes: where Heartbeat used no NIC of the
 // services, that is most often a cable between the two.
-func (im *importer) judgeWitness() {
+func (im *importer) auditWitness() {
 	if len(im.cf.nodes) > 2 {
 		return
 	}
@@ -117,15 +117,15 @@ func (im *importer) judgeWitness() {
 		over)
 }
 
-// dead is deadtime, or Heartbeat's default.
-func (c haCF) dead() time.Duration {
+// effectiveDeadtime is deadtime, or Heartbeat's default.
+func (c haConfig) effectiveDeadtime() time.Duration {
 	if c.deadtime == 0 {
 		return 30 * time.Second
 	}
 	return c.deadtime
 }
 
-func (im *importer) judgeLinks() {
+func (im *importer) auditLinks() {
 	nics, serial := im.heartbeatNICs(), 0
 	for _, m := range im.cf.media {
 		if m.kind == "serial" {
@@ -142,15 +142,15 @@ func (im *importer) judgeLinks() {
 	}
 }
 
-func (im *importer) judgeTimes() {
-	t, own := im.profile()
-	dead := im.cf.dead()
+func (im *importer) auditTiming() {
+	t, customInitialDead := im.timingProfile()
+	dead := im.cf.effectiveDeadtime()
 	why := "picket confirms that a node is down before a failover, so it does not need to wait as long"
 	if dead <= t.Dead {
 		why = "'timing: fast' uses 500ms and suits machines and networks that never pause"
 	}
 	im.Mapped("ha.cf", 0, "", "deadtime %v becomes the failure detection time %v of 'timing: %s': %s", dead, t.Dead, t.Profile, why)
-	if own {
+	if customInitialDead {
 		im.Mapped("ha.cf", 0, "",
 			"initdead %v becomes 'heartbeat: {initial_dead: %s}'", im.cf.initdead, convert.FormatDuration(t.InitialDead))
 	} else if im.cf.initdead > 0 {
@@ -178,7 +178,7 @@ func (im *importer) judgeTimes() {
 	}
 }
 
-func (im *importer) judgeFailback() {
+func (im *importer) auditFailback() {
 	switch im.cf.failback {
 	case "", "legacy":
 		im.Unsafe("ha.cf", im.cf.failbackLine, "",

@@ -11,12 +11,12 @@ import (
 
 // group is a line of haresources, with the lines that were joined to it.
 type group struct {
-	name      string
-	node      *node // the preferred one
-	line      int
-	texts     []string // the lines, with their numbers
-	resources []resource
-	notices   []notice
+	name          string
+	preferredNode *node // the preferred one
+	line          int
+	sourceLines   []string // the lines, with their numbers
+	resources     []resource
+	mailEntries   []mailEntry
 	// follows is the group on whose node this one always is, nil for none. after are the groups that start before it.
 	follows *group
 	after   []*group
@@ -25,13 +25,13 @@ type group struct {
 // resource is one word of the line.
 type resource struct {
 	convert.Resource
-	word string
+	spec string
 	// findings are those about the resource. They count only if it stays in its group.
 	findings []convert.Finding
 }
 
-// readResources reads haresources: logical lines of a node and its resources.
-func (im *importer) readResources() {
+// parseHAResources reads haresources: logical lines of a node and its resources.
+func (im *importer) parseHAResources() {
 	file, ok := im.Read("haresources", "haresources", im.files.Resources)
 	if !ok {
 		return
@@ -60,77 +60,77 @@ func (im *importer) readResources() {
 			im.Fail("haresources", first, "", "the file has more than %d resource lines", maxGroups)
 			return
 		}
-		im.group(first, words)
+		im.parseResourceLine(first, words)
 	}
 	if len(im.groups) == 0 && !im.Failed() {
-		im.Lost("haresources", 0, "if Pacemaker manages the resources, "+importCIB+"; otherwise add groups to the "+
+		im.Lost("haresources", 0, "if Pacemaker manages the resources, "+importCIBRemedy+"; otherwise add groups to the "+
 			"cluster configuration",
 			"the file does not define any resources")
 	}
 }
 
-// number is that of a line of haresources in the user's file, for the text of a message.
-func (im *importer) number(line int) int { return im.SourceLine("haresources", line) }
+// resourceLineNumber is that of a line of haresources in the user's file, for the text of a message.
+func (im *importer) resourceLineNumber(line int) int { return im.SourceLine("haresources", line) }
 
-func (im *importer) group(line int, words []string) {
-	text := fmt.Sprintf("haresources:%d: %s", im.number(line), convert.PrintableN(strings.Join(words, " "), 200))
-	g := &group{line: line, texts: []string{text}, node: im.node(words[0])}
-	if c := foreignRune(strings.Join(words, "")); c != "" {
+func (im *importer) parseResourceLine(line int, words []string) {
+	text := fmt.Sprintf("haresources:%d: %s", im.resourceLineNumber(line), convert.PrintableN(strings.Join(words, " "), 200))
+	g := &group{line: line, sourceLines: []string{text}, preferredNode: im.findNode(words[0])}
+	if c := firstInvalidRune(strings.Join(words, "")); c != "" {
 		im.Fail("haresources", line, "use only ASCII characters", "the line contains the invalid character %s", c)
 		return
 	}
 	switch {
-	case g.node == nil:
-		im.refuse(line, words)
+	case g.preferredNode == nil:
+		im.failUnknownNode(line, words)
 		return
 	case len(words) == 1:
 		im.Fail("haresources", line, "remove the line, or list resources after the node name",
-			"%s has no resources", show(words[0]))
+			"%s has no resources", printable(words[0]))
 		return
-	case len(words)-1 > maxItems:
+	case len(words)-1 > maxGroupResources:
 		im.Fail("haresources", line, "split it into two lines",
-			"the line has %d resources, but at most %d are supported", len(words)-1, maxItems)
+			"the line has %d resources, but at most %d are supported", len(words)-1, maxGroupResources)
 		return
 	}
-	if !strings.EqualFold(g.node.host, words[0]) {
+	if !strings.EqualFold(g.preferredNode.host, words[0]) {
 		im.Mapped("haresources", line, "",
-			"%s is treated as the node %s in ha.cf, although Heartbeat required an exact match", show(words[0]), show(g.node.host))
+			"%s is treated as the node %s in ha.cf, although Heartbeat required an exact match", printable(words[0]), printable(g.preferredNode.host))
 	}
 	im.servesNFS = slices.ContainsFunc(words[1:], func(w string) bool {
 		return slices.Contains(nfsServers, strings.TrimSuffix(w, ".service"))
 	})
 	for _, w := range words[1:] {
-		if im.mailTo(g, w) {
+		if im.recordMailTo(g, w) {
 			continue
 		}
 		before := len(im.Findings)
-		r := im.resource(line, w)
-		r.word, r.findings = w, slices.Clone(im.Findings[before:])
+		r := im.convertResource(line, w)
+		r.spec, r.findings = w, slices.Clone(im.Findings[before:])
 		im.Findings = im.Findings[:before]
 		g.resources = append(g.resources, r)
 	}
 	im.groups = append(im.groups, g)
 }
 
-// refuse notes why a line that begins with no node is wrong. Most often it belongs to the line before it.
-func (im *importer) refuse(line int, words []string) {
+// failUnknownNode notes why a line that begins with no node is wrong. Most often it belongs to the line before it.
+func (im *importer) failUnknownNode(line int, words []string) {
 	w := words[0]
-	script, args := im.parseWord(w)
-	resource := len(words) == 1 || len(args) > 0 || im.shipped(script, false)
+	script, args := im.splitResourceSpec(w)
+	resource := len(words) == 1 || len(args) > 0 || im.inResourceDir(script, false)
 	if n := len(im.groups); resource && n > 0 {
-		im.Fail("haresources", line, fmt.Sprintf(`end line %d with a backslash if this line continues it`, im.number(line-1)),
-			"the line begins with %s, which is not a node in ha.cf", show(w))
+		im.Fail("haresources", line, fmt.Sprintf(`end line %d with a backslash if this line continues it`, im.resourceLineNumber(line-1)),
+			"the line begins with %s, which is not a node in ha.cf", printable(w))
 		return
 	}
 	var nodes []string
 	for _, n := range im.cf.nodes {
-		nodes = append(nodes, show(n.host))
+		nodes = append(nodes, printable(n.host))
 	}
 	fix := "use a name from the 'node' lines of ha.cf"
 	if len(nodes) > 0 && len(nodes) <= 4 {
 		fix += ": " + convert.JoinAnd(nodes)
 	}
-	im.Fail("haresources", line, fix, "%s is not a node in ha.cf", show(w))
+	im.Fail("haresources", line, fix, "%s is not a node in ha.cf", printable(w))
 }
 
 // nameGroups names each group after its last script, else after its last file system, else by its number.
@@ -152,6 +152,6 @@ func (im *importer) nameGroups() {
 			best = fmt.Sprintf("group%d", i+1)
 		}
 		g.name = convert.UniqueName(best, used)
-		im.Mapped("haresources", g.line, "", "this line for %s becomes group %s", show(g.node.host), g.name)
+		im.Mapped("haresources", g.line, "", "this line for %s becomes group %s", printable(g.preferredNode.host), g.name)
 	}
 }

@@ -13,7 +13,7 @@ import (
 func TestNoHeartbeatSettingIsSilent(t *testing.T) {
 	samples := map[string]converttest.Source{}
 	for _, name := range []string{"seed", "classic", "fenced", "sample", "everything"} {
-		f := load(t, "testdata/clusters/"+name)
+		f := loadFiles(t, "testdata/clusters/"+name)
 		samples[name] = converttest.Source{
 			"ha.cf": string(f.HACF), "haresources": string(f.Resources), "authkeys": string(f.Authkeys),
 		}

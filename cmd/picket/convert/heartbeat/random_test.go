@@ -13,7 +13,7 @@ import (
 )
 
 // words are resources as haresources has them; a %d is one of three numbers, so that lines often share something.
-var typicalWords = []string{
+var typicalResources = []string{
 	"10.1.0.1%d/24/eth0", "IPaddr::10.1.0.1%d/255.255.255.0/eth0:0", "IPaddr2::10.1.0.1%d/24/eth1/10.1.0.255",
 	"httpd", "mysqld", "postfix%d", "drbddisk::r%d", "drbddisk", "LVM::vg%d", "ldirectord::l%d.cf", "killnfsd",
 	"MailTo::root@example.org", "Delay::%d::0", "portblock::tcp::204%d::block",
@@ -22,12 +22,12 @@ var typicalWords = []string{
 	"Filesystem::nas:/web%d::/web/%[1]d::nfs", "Filesystem::nas:/home::/home::nfs::hard", "site::a::%d",
 }
 
-// misordered is what Heartbeat did, too: a file system was mounted over one that lies inside it, or before DRBD was primary.
-var misordered = regexp.MustCompile("which would hide it|which needs a primary")
+// inheritedOrderError is what Heartbeat did, too: a file system was mounted over one that lies inside it, or before DRBD was primary.
+var inheritedOrderError = regexp.MustCompile("which would hide it|which needs a primary")
 
-// TestAnyLines: whatever lines are made of such words, the cluster file is one that can be applied, and nothing is lost
+// TestRandomResourceLines: whatever lines are made of such words, the cluster file is one that can be applied, and nothing is lost
 // but for what the findings name.
-func TestAnyLines(t *testing.T) {
+func TestRandomResourceLines(t *testing.T) {
 	seeds := uint64(150)
 	if tier.Slow {
 		seeds = 400
@@ -38,7 +38,7 @@ func TestAnyLines(t *testing.T) {
 		for range 1 + rnd.IntN(6) {
 			res.WriteString([]string{"ha1", "HA1", "ha2", "ha2.example.org"}[rnd.IntN(4)])
 			for range 1 + rnd.IntN(6) {
-				w := typicalWords[rnd.IntN(len(typicalWords))]
+				w := typicalResources[rnd.IntN(len(typicalResources))]
 				if strings.Contains(w, "%") {
 					w = fmt.Sprintf(w, rnd.IntN(3))
 				}
@@ -51,21 +51,21 @@ func TestAnyLines(t *testing.T) {
 		if err != nil {
 			t.Fatalf("seed %d: %v\n%s", seed, err, res.String())
 		}
-		if _, err := config.ParseCluster("x", []byte(r.ClusterFile())); err != nil && !misordered.MatchString(err.Error()) {
+		if _, err := config.ParseCluster("x", []byte(r.ClusterFile())); err != nil && !inheritedOrderError.MatchString(err.Error()) {
 			t.Fatalf("seed %d: %v\n%s\n%s", seed, err, res.String(), r.ClusterFile())
 		}
-		said := strings.ToLower(converttest.FormatFindings(r))
+		findings := strings.ToLower(converttest.FormatFindings(r))
 		for _, w := range strings.Fields(res.String()) {
 			body := strings.ToLower(withoutComments(r.ClusterFile()))
-			if !strings.Contains(body, mark(w)) && !strings.Contains(said, mark(w)) {
+			if !strings.Contains(body, searchKey(w)) && !strings.Contains(findings, searchKey(w)) {
 				t.Fatalf("seed %d: %s is lost\n%s\n%s", seed, w, res.String(), r.ClusterFile())
 			}
 		}
 	}
 }
 
-// mark is the part of a word that the cluster file has, too: an address, a mount point, the name of a script or a node.
-func mark(w string) string {
+// searchKey is the part of a word that the cluster file has, too: an address, a mount point, the name of a script or a node.
+func searchKey(w string) string {
 	parts := strings.Split(w, "::")
 	switch {
 	case parts[0] == scriptFS:

@@ -20,14 +20,14 @@ const (
 	scriptFS = "Filesystem"
 )
 
-// addresses are the scripts that set an address. All take the same argument.
-var addresses = []string{scriptIP, "IPaddr2", "IPv6addr"}
+// addressScripts are the scripts that set an address. All take the same argument.
+var addressScripts = []string{scriptIP, "IPaddr2", "IPv6addr"}
 
-// parseWord splits a word of haresources into a script and its arguments. The name of the script is in its own
+// splitResourceSpec splits a word of haresources into a script and its arguments. The name of the script is in its own
 // spelling: Heartbeat finds a file by its exact name only.
-func (im *importer) parseWord(w string) (script string, args []string) {
+func (im *importer) splitResourceSpec(w string) (script string, args []string) {
 	addr, _, _ := strings.Cut(w, "/")
-	if _, err := netip.ParseAddr(addr); err == nil || addressWord(w) {
+	if _, err := netip.ParseAddr(addr); err == nil || isBareAddress(w) {
 		return scriptIP, []string{w}
 	}
 	script, rest, _ := strings.Cut(w, "::")
@@ -40,7 +40,7 @@ func (im *importer) parseWord(w string) (script string, args []string) {
 		}
 	}
 	addr, _, _ = strings.Cut(rest, "/")
-	if a, err := netip.ParseAddr(addr); err == nil && a.Is6() && slices.Contains(addresses, script) {
+	if a, err := netip.ParseAddr(addr); err == nil && a.Is6() && slices.Contains(addressScripts, script) {
 		return script, []string{rest} // its '::' separates nothing
 	}
 	for _, a := range strings.Split(rest, "::") {
@@ -51,9 +51,9 @@ func (im *importer) parseWord(w string) (script string, args []string) {
 	return script, args
 }
 
-// addressWord reports whether a word is an address without a script before it, as the glob [0-9]*.[0-9]*.[0-9]*.[0-9]*
+// isBareAddress reports whether a word is an address without a script before it, as the glob [0-9]*.[0-9]*.[0-9]*.[0-9]*
 // of Heartbeat has it.
-func addressWord(w string) bool {
+func isBareAddress(w string) bool {
 	n := 0
 	for part := range strings.SplitSeq(w, ".") {
 		if part == "" || part[0] < '0' || part[0] > '9' {
@@ -64,28 +64,28 @@ func addressWord(w string) bool {
 	return n >= 4
 }
 
-func (im *importer) resource(line int, w string) resource {
-	script, args := im.parseWord(w)
+func (im *importer) convertResource(line int, w string) resource {
+	script, args := im.splitResourceSpec(w)
 	switch {
-	case len(args) > 0 && slices.Contains(addresses, script):
-		return im.address(line, strings.Join(args, "/"))
-	case slices.Contains(addresses, script):
-		im.Fail("haresources", line, "write "+script+"::192.168.60.200/24/eth0", "%s has no address", show(w))
+	case len(args) > 0 && slices.Contains(addressScripts, script):
+		return im.convertAddress(line, strings.Join(args, "/"))
+	case slices.Contains(addressScripts, script):
+		im.Fail("haresources", line, "write "+script+"::192.168.60.200/24/eth0", "%s has no address", printable(w))
 		return resource{}
 	case script == scriptFS && len(args) < 2:
-		im.Fail("haresources", line, "write Filesystem::/dev/sdb1::/webdata::ext4", "%s has no mount point", show(w))
+		im.Fail("haresources", line, "write Filesystem::/dev/sdb1::/webdata::ext4", "%s has no mount point", printable(w))
 		return resource{}
 	case script == scriptFS && len(args) <= 4:
-		return im.filesystem(line, args)
+		return im.convertFilesystem(line, args)
 	}
-	return im.script(line, script, args)
+	return im.convertScript(line, script, args)
 }
 
-// zeros matches the zeros in front of a number.
-var zeros = regexp.MustCompile(`\b0+(\d)`)
+// leadingZeros matches the zeros in front of a number.
+var leadingZeros = regexp.MustCompile(`\b0+(\d)`)
 
-// address reads addr[/masklen[/iface[:label]][/broadcast]].
-func (im *importer) address(line int, spec string) resource {
+// convertAddress reads addr[/masklen[/iface[:label]][/broadcast]].
+func (im *importer) convertAddress(line int, spec string) resource {
 	parts := strings.FieldsFunc(spec, func(r rune) bool { return r == '/' })
 	if len(parts) == 0 {
 		parts = []string{spec}
@@ -93,10 +93,10 @@ func (im *importer) address(line int, spec string) resource {
 	a, err := netip.ParseAddr(parts[0])
 	if err != nil || a.Zone() != "" {
 		fix := "write it in the form 192.168.60.200/24/eth0"
-		if b, err := netip.ParseAddr(zeros.ReplaceAllString(parts[0], "$1")); err == nil {
+		if b, err := netip.ParseAddr(leadingZeros.ReplaceAllString(parts[0], "$1")); err == nil {
 			fix = "write " + b.String() + ", because some programs read numbers with leading zeros as octal"
 		}
-		im.Fail("haresources", line, fix, "%s is not a valid IP address", show(parts[0]))
+		im.Fail("haresources", line, fix, "%s is not a valid IP address", printable(parts[0]))
 		return resource{}
 	}
 	a = a.Unmap()
@@ -104,24 +104,24 @@ func (im *importer) address(line int, spec string) resource {
 	args := words.New(parts[1:])
 	for i, p := range parts[1:] {
 		n, ok := convert.MaskBits(p, a)
-		_, number := strconv.Atoi(p)
+		_, atoiErr := strconv.Atoi(p)
 		switch {
 		case i == 0 && ok:
 			bits = n
 			args.Take(i)
-		case i == 0 && number == nil:
+		case i == 0 && atoiErr == nil:
 			im.Fail("haresources", line, fmt.Sprintf("write a number from 1 to %d",
 				a.BitLen()), "%s has the invalid prefix length %s",
-				a, show(p))
+				a, printable(p))
 			return resource{}
 		case p[0] >= '0' && p[0] <= '9':
 			im.Dropped("haresources", line, "",
 				"the broadcast address %s of %s is not imported, because picket leaves the broadcast address to the kernel",
-				show(args.Take(i)), a)
+				printable(args.Take(i)), a)
 		case iface == "":
 			var alias bool
 			if iface, _, alias = strings.Cut(args.Take(i), ":"); alias {
-				im.Mapped("haresources", line, "", "%s is an alias: picket adds %s to %s itself, without a label", show(p), a, show(iface))
+				im.Mapped("haresources", line, "", "%s is an alias: picket adds %s to %s itself, without a label", printable(p), a, printable(iface))
 			}
 		}
 	}
@@ -135,8 +135,8 @@ func (im *importer) address(line int, spec string) resource {
 	return resource{Resource: im.Address("haresources", line, a, bits, iface, "Heartbeat")}
 }
 
-// filesystem reads device, mount point, type and options.
-func (im *importer) filesystem(line int, args []string) resource {
+// convertFilesystem reads device, mount point, type and options.
+func (im *importer) convertFilesystem(line int, args []string) resource {
 	m := convert.Mount{Device: args[0], Dir: args[1], By: "Heartbeat"}
 	if len(args) > 2 {
 		m.Type = args[2]
@@ -146,14 +146,14 @@ func (im *importer) filesystem(line int, args []string) resource {
 	}
 	r, m, ok := im.Mount("haresources", line, m)
 	if !ok {
-		return im.agent(line, m)
+		return im.convertAgentMount(line, m)
 	}
 	return resource{Resource: r}
 }
 
-// agent makes a resource of a mount that picket does not do itself. Heartbeat's script Filesystem called the same
+// convertAgentMount makes a resource of a mount that picket does not do itself. Heartbeat's script Filesystem called the same
 // agent.
-func (im *importer) agent(line int, m convert.Mount) resource {
+func (im *importer) convertAgentMount(line int, m convert.Mount) resource {
 	keys := []convert.Pair{{Key: "device", Value: m.Device}, {Key: "directory", Value: m.Dir}}
 	if m.Type != "" {
 		keys = append(keys, convert.Pair{Key: "fstype", Value: m.Type})
@@ -171,7 +171,7 @@ func (im *importer) agent(line int, m convert.Mount) resource {
 	}
 	im.Todo("haresources", line, "install the resource-agents package on every node",
 		"picket's built-in filesystem resource cannot mount %s, so it uses the agent 'ocf: heartbeat:Filesystem'",
-		show(m.Dir))
+		printable(m.Dir))
 	return resource{Resource: convert.Resource{
 		Keys: []convert.Pair{
 			{Key: "ocf", Value: "heartbeat:Filesystem", YAML: true},

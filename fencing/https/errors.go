@@ -31,8 +31,8 @@ func (c *Client) translateError(ctx context.Context, err error) *call.Error {
 		return s.Errorf(call.FaultSuite, nil, "has no cipher in common with picket, which requires TLS 1.2 with AES: update its firmware")
 	case errors.Is(err, syscall.ECONNREFUSED):
 		return s.Errorf(call.FaultRefused, nil, "refuses connections: check the port, and that HTTPS is enabled there")
-	case names.Missing(err) != "":
-		return s.Errorf(call.FaultUnreachable, nil, "cannot be resolved: %s", names.Missing(err))
+	case names.ExplainLookupError(err) != "":
+		return s.Errorf(call.FaultUnreachable, nil, "cannot be resolved: %s", names.ExplainLookupError(err))
 	case errors.Is(err, context.DeadlineExceeded), errors.As(err, &netErr) && netErr.Timeout(), ctx.Err() != nil:
 		if !c.counter.Heard() {
 			return s.Errorf(call.FaultUnreachable, nil, "does not answer; %s", s.SilentHint)

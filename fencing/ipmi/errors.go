@@ -27,8 +27,8 @@ func (d *Device) explain(ctx context.Context, w *wire, what string, err error) e
 	f := w.facts()
 	var resp *types.ResponseError
 	switch {
-	case names.Missing(err) != "":
-		return d.fail(call.FaultUnreachable, err, "cannot be resolved: %s", names.Missing(err))
+	case names.ExplainLookupError(err) != "":
+		return d.fail(call.FaultUnreachable, err, "cannot be resolved: %s", names.ExplainLookupError(err))
 	case errors.Is(f.err, syscall.ECONNREFUSED):
 		return d.fail(
 			call.FaultRefused,

@@ -61,8 +61,8 @@ func (h *hypervisor) explainDial(err error) error {
 	switch {
 	case errors.As(err, &u):
 		return h.Errorf(u.fault, err, "%s", u.text)
-	case names.Missing(err) != "":
-		return h.Errorf(call.FaultUnreachable, err, "cannot be resolved: %s", names.Missing(err))
+	case names.ExplainLookupError(err) != "":
+		return h.Errorf(call.FaultUnreachable, err, "cannot be resolved: %s", names.ExplainLookupError(err))
 	case errors.Is(err, syscall.ECONNREFUSED), errors.Is(err, os.ErrNotExist):
 		return h.Errorf(call.FaultRefused, err, "is not listening on %s: %s", h.where(), h.remedy())
 	case errors.Is(err, os.ErrPermission):

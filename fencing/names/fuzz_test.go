@@ -18,7 +18,7 @@ func FuzzOpen(f *testing.F) {
 		if err := os.WriteFile(file, text, 0o600); err != nil {
 			t.Fatal(err)
 		}
-		if b := Open(file, slog.New(slog.DiscardHandler)); b.known == nil {
+		if b := Open(file, slog.New(slog.DiscardHandler)); b.addrs == nil {
 			t.Error("nothing could be remembered in it")
 		}
 	})

@@ -25,9 +25,9 @@ import (
 )
 
 const (
-	// lookupTimeout is how long name servers are waited for if an address is remembered, and shortTimeout how long once
+	// lookupTimeout is how long name servers are waited for if an address is remembered, and shortLookupTimeout how long once
 	// they have not answered.
-	lookupTimeout, shortTimeout = 500 * time.Millisecond, 50 * time.Millisecond
+	lookupTimeout, shortLookupTimeout = 500 * time.Millisecond, 50 * time.Millisecond
 	// maxNames is how many names are remembered. A cluster has fewer devices; a larger file is begun anew.
 	maxNames = 256
 )
@@ -38,20 +38,20 @@ type Cache struct {
 	log      *slog.Logger
 	resolver *net.Resolver // nil: that of the machine
 
-	mu    sync.Mutex
-	known map[string]netip.Addr
-	slow  bool // name servers have not answered the newest question
+	mu               sync.Mutex
+	addrs            map[string]netip.Addr
+	lastLookupFailed bool // name servers have not answered the newest question
 }
 
 // Open reads the cache. A missing or damaged file is an empty one: the next checks fill it.
 func Open(file string, log *slog.Logger) *Cache {
-	b := &Cache{file: file, log: log, known: map[string]netip.Addr{}}
+	b := &Cache{file: file, log: log, addrs: map[string]netip.Addr{}}
 	text, err := os.ReadFile(file)
 	if err == nil {
-		err = json.Unmarshal(text, &b.known)
+		err = json.Unmarshal(text, &b.addrs)
 	}
-	if err != nil || b.known == nil {
-		b.known = map[string]netip.Addr{}
+	if err != nil || b.addrs == nil {
+		b.addrs = map[string]netip.Addr{}
 	}
 	if err != nil && !errors.Is(err, os.ErrNotExist) {
 		log.Warn("failed to read the cached addresses of fence devices; their names will be resolved again",
@@ -65,143 +65,143 @@ type Maker func(state.FenceDevice, device.Params) device.Device
 
 // AlwaysLookUp reports whether a device has to be looked up each time: an old address may be another machine's by now,
 // and neither the server nor the machine that it switches would show that.
-func AlwaysLookUp(d state.FenceDevice, is device.Info) bool {
-	return is.Program || d.Trusted() && !is.Certified
+func AlwaysLookUp(d state.FenceDevice, info device.Info) bool {
+	return info.Program || d.Trusted() && !info.Certified
 }
 
-// Device makes devices that are found by this cache.
-func (b *Cache) Device(make Maker, about func(state.FenceDevice) device.Info) Maker {
-	return func(d state.FenceDevice, use device.Params) device.Device {
-		v := &tracker{book: b, alwaysLookUp: AlwaysLookUp(d, about(d))}
-		use.Dial = v.dial
-		return trackedDevice{make(d, use), v}
+// WrapMaker makes devices that are found by this cache.
+func (b *Cache) WrapMaker(newDevice Maker, infoOf func(state.FenceDevice) device.Info) Maker {
+	return func(d state.FenceDevice, params device.Params) device.Device {
+		v := &addrTracker{cache: b, alwaysLookUp: AlwaysLookUp(d, infoOf(d))}
+		params.Dial = v.dial
+		return trackedDevice{newDevice(d, params), v}
 	}
 }
 
 // Dial connects to something else that is needed when a node is lost, and that proves who it is: call proven once it
 // has. A nil Cache remembers nothing.
-func (b *Cache) Dial(ctx context.Context, network, addr string) (c net.Conn, proven func(), err error) {
+func (b *Cache) Dial(ctx context.Context, network, addr string) (c net.Conn, confirm func(), err error) {
 	if b == nil {
 		c, err = (&net.Dialer{}).DialContext(ctx, network, addr)
 		return c, func() {}, err
 	}
-	v := &tracker{book: b}
+	v := &addrTracker{cache: b}
 	c, err = v.dial(ctx, network, addr)
-	return c, v.confirm, err
+	return c, v.saveAddrs, err
 }
 
 // trackedDevice remembers the address of a device that passed a check.
 type trackedDevice struct {
 	device.Device
-	v *tracker
+	tracker *addrTracker
 }
 
 func (d trackedDevice) Verify(ctx context.Context) (fencing.Status, error) {
 	st, err := d.Device.Verify(ctx)
 	if err == nil && st.Identity != fencing.IdentityUnproven {
-		d.v.confirm()
+		d.tracker.saveAddrs()
 	}
 	return st, err
 }
 
-// tracker notes the addresses of one use of a device.
-type tracker struct {
-	book         *Cache
+// addrTracker notes the addresses of one use of a device.
+type addrTracker struct {
+	cache        *Cache
 	alwaysLookUp bool // what is remembered is not used
 
-	mu sync.Mutex
-	at map[string]netip.Addr // where each name has led
+	mu       sync.Mutex
+	resolved map[string]netip.Addr // where each name has led
 }
 
 // dial is net.Dialer.DialContext, with the remembered address if the name cannot be looked up. It says so before the
 // time is up.
-func (v *tracker) dial(ctx context.Context, network, addr string) (net.Conn, error) {
+func (v *addrTracker) dial(ctx context.Context, network, addr string) (net.Conn, error) {
 	host, port, err := net.SplitHostPort(addr)
-	if _, no := netip.ParseAddr(host); err != nil || no == nil {
+	if _, parseErr := netip.ParseAddr(host); err != nil || parseErr == nil {
 		return (&net.Dialer{}).DialContext(ctx, network, addr)
 	}
-	known, wait := v.book.remembered(ctx, host)
+	cached, wait := v.cache.cachedAddr(ctx, host)
 	if v.alwaysLookUp {
-		known = netip.Addr{}
+		cached = netip.Addr{}
 	}
-	c, err := v.book.lookUp(ctx, network, addr, wait)
-	if missing(err) && known.IsValid() {
-		v.book.log.Warn("failed to resolve a host name; using its last working address", "code", reason.NameLookupFailed, "name", host,
-			"address", known, "error", err)
-		return (&net.Dialer{}).DialContext(ctx, network, net.JoinHostPort(known.String(), port))
+	c, err := v.cache.resolveAndDial(ctx, network, addr, wait)
+	if isDNSError(err) && cached.IsValid() {
+		v.cache.log.Warn("failed to resolve a host name; using its last working address", "code", reason.NameLookupFailed, "name", host,
+			"address", cached, "error", err)
+		return (&net.Dialer{}).DialContext(ctx, network, net.JoinHostPort(cached.String(), port))
 	}
 	if err == nil {
-		if at, err := netip.ParseAddrPort(c.RemoteAddr().String()); err == nil {
+		if remote, err := netip.ParseAddrPort(c.RemoteAddr().String()); err == nil {
 			v.mu.Lock()
 			defer v.mu.Unlock()
-			if v.at == nil {
-				v.at = map[string]netip.Addr{}
+			if v.resolved == nil {
+				v.resolved = map[string]netip.Addr{}
 			}
-			v.at[host] = at.Addr().Unmap()
+			v.resolved[host] = remote.Addr().Unmap()
 		}
 	}
 	return c, err
 }
 
-// missing reports whether a name was not found. "No such name" counts, too: if the first name server is dead, the
+// isDNSError reports whether a name was not found. "No such name" counts, too: if the first name server is dead, the
 // second one, often a public one, is asked for a name of the site.
-func missing(err error) bool {
+func isDNSError(err error) bool {
 	var dns *net.DNSError
 	return errors.As(err, &dns)
 }
 
-// confirm remembers the addresses of this use.
-func (v *tracker) confirm() {
+// saveAddrs remembers the addresses of this use.
+func (v *addrTracker) saveAddrs() {
 	v.mu.Lock()
 	defer v.mu.Unlock()
-	v.book.save(v.at)
+	v.cache.save(v.resolved)
 }
 
-// remembered is the address of a name, if any, and how long name servers are waited for. If none is remembered that is
+// cachedAddr is the address of a name, if any, and how long name servers are waited for. If none is remembered that is
 // most of the time that is left, so that the error still blames the name servers and not the device.
-func (b *Cache) remembered(ctx context.Context, host string) (netip.Addr, time.Duration) {
+func (b *Cache) cachedAddr(ctx context.Context, host string) (netip.Addr, time.Duration) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	known := b.known[host]
-	at, bounded := ctx.Deadline()
+	cached := b.addrs[host]
+	deadline, hasDeadline := ctx.Deadline()
 	switch {
-	case known.IsValid() && b.slow:
-		return known, shortTimeout
-	case known.IsValid():
-		return known, lookupTimeout
-	case bounded:
-		return known, time.Until(at) * 4 / 5
+	case cached.IsValid() && b.lastLookupFailed:
+		return cached, shortLookupTimeout
+	case cached.IsValid():
+		return cached, lookupTimeout
+	case hasDeadline:
+		return cached, time.Until(deadline) * 4 / 5
 	}
-	return known, time.Minute
+	return cached, time.Minute
 }
 
-// lookUp connects, and gives up where the name is not found within wait. A connection may take longer.
-func (b *Cache) lookUp(ctx context.Context, network, addr string, wait time.Duration) (net.Conn, error) {
+// resolveAndDial connects, and gives up where the name is not found within wait. A connection may take longer.
+func (b *Cache) resolveAndDial(ctx context.Context, network, addr string, wait time.Duration) (net.Conn, error) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	type end struct {
+	type dialResult struct {
 		c   net.Conn
 		err error
 	}
-	found, done := make(chan bool, 1), make(chan end, 1)
+	resolved, done := make(chan bool, 1), make(chan dialResult, 1)
 	d := net.Dialer{Resolver: b.resolver, ControlContext: func(context.Context, string, string, syscall.RawConn) error {
 		select {
-		case found <- true: // there is an address to connect to
+		case resolved <- true: // there is an address to connect to
 		default:
 		}
 		return nil
 	}}
 	go func() {
 		c, err := d.DialContext(ctx, network, addr)
-		done <- end{c, err}
+		done <- dialResult{c, err}
 	}()
 	t := time.NewTimer(wait)
 	defer t.Stop()
-	var e end
+	var result dialResult
 	select {
-	case <-found:
-		e = <-done
-	case e = <-done:
+	case <-resolved:
+		result = <-done
+	case result = <-done:
 	case <-t.C:
 		go func() {
 			if late := <-done; late.c != nil {
@@ -209,27 +209,27 @@ func (b *Cache) lookUp(ctx context.Context, network, addr string, wait time.Dura
 			}
 		}()
 		host, _, _ := net.SplitHostPort(addr)
-		e.err = &net.DNSError{Err: "no name server answers", Name: host, IsTimeout: true}
+		result.err = &net.DNSError{Err: "no name server answers", Name: host, IsTimeout: true}
 	}
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	b.slow = missing(e.err)
-	return e.c, e.err
+	b.lastLookupFailed = isDNSError(result.err)
+	return result.c, result.err
 }
 
 // save writes down what is new.
-func (b *Cache) save(at map[string]netip.Addr) {
+func (b *Cache) save(resolved map[string]netip.Addr) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	next := maps.Clone(b.known)
-	maps.Copy(next, at)
-	if maps.Equal(next, b.known) {
+	next := maps.Clone(b.addrs)
+	maps.Copy(next, resolved)
+	if maps.Equal(next, b.addrs) {
 		return
 	}
 	if len(next) > maxNames {
-		next = maps.Clone(at)
+		next = maps.Clone(resolved)
 	}
-	b.known = next
+	b.addrs = next
 	text, err := json.Marshal(next)
 	if err == nil {
 		err = atomicfile.Write(b.file, text, 0o600)
@@ -240,8 +240,8 @@ func (b *Cache) save(at map[string]netip.Addr) {
 	}
 }
 
-// Missing says why a device could not be found by its name; "" where that was not the reason.
-func Missing(err error) string {
+// ExplainLookupError says why a device could not be found by its name; "" where that was not the reason.
+func ExplainLookupError(err error) string {
 	var dns *net.DNSError
 	switch {
 	case !errors.As(err, &dns):

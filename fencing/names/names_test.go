@@ -25,22 +25,22 @@ import (
 // TestMain fails where a goroutine is left.
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
-const bmc = "bmc1.example.net"
+const bmcName = "bmc1.example.net"
 
-// server is a name server on loopback that knows one name; how says what it does with a question.
-type server struct {
+// fakeDNS is a name server on loopback that knows one name; how says what it does with a question.
+type fakeDNS struct {
 	net.PacketConn
-	how atomic.Value // "answers", "silent" or "denies"
+	mode atomic.Value // "answers", "silent" or "denies"
 }
 
-func serve(t *testing.T) *server {
+func startFakeDNS(t *testing.T) *fakeDNS {
 	t.Helper()
 	c, err := net.ListenPacket("udp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
 	}
-	s := &server{PacketConn: c}
-	s.how.Store("answers")
+	s := &fakeDNS{PacketConn: c}
+	s.mode.Store("answers")
 	done := make(chan struct{})
 	go func() {
 		defer close(done)
@@ -50,7 +50,7 @@ func serve(t *testing.T) *server {
 			if err != nil {
 				return
 			}
-			if b := s.answer(buf[:n]); b != nil {
+			if b := s.respond(buf[:n]); b != nil {
 				_, _ = c.WriteTo(b, from)
 			}
 		}
@@ -59,16 +59,16 @@ func serve(t *testing.T) *server {
 	return s
 }
 
-func (s *server) answer(question []byte) []byte {
+func (s *fakeDNS) respond(question []byte) []byte {
 	var m dnsmessage.Message
-	how := s.how.Load()
-	if m.Unpack(question) != nil || how == "silent" {
+	mode := s.mode.Load()
+	if m.Unpack(question) != nil || mode == "silent" {
 		return nil
 	}
 	m.Response, m.Additionals = true, nil
 	q := m.Questions[0]
 	switch {
-	case how == "denies" || q.Name.String() != bmc+".":
+	case mode == "denies" || q.Name.String() != bmcName+".":
 		m.RCode = dnsmessage.RCodeNameError
 	case q.Type == dnsmessage.TypeA:
 		m.Answers = []dnsmessage.Resource{{
@@ -80,8 +80,8 @@ func (s *server) answer(question []byte) []byte {
 	return b
 }
 
-// open reads a cache that asks this server.
-func (s *server) open(t *testing.T, file string) *Cache {
+// openCache reads a cache that asks this server.
+func (s *fakeDNS) openCache(t *testing.T, file string) *Cache {
 	b := Open(file, slog.New(slog.DiscardHandler))
 	b.resolver = &net.Resolver{PreferGo: true, Dial: func(ctx context.Context, _, _ string) (net.Conn, error) {
 		c, err := (&net.Dialer{}).DialContext(ctx, "udp", s.LocalAddr().String())
@@ -93,37 +93,37 @@ func (s *server) open(t *testing.T, file string) *Cache {
 	return b
 }
 
-// prober is a device that is well where it can be connected to.
-type prober struct {
+// dialingDevice is a device that is well where it can be connected to.
+type dialingDevice struct {
 	device.NoLogin
-	use  device.Params
-	addr string
-	id   fencing.Identity
+	params device.Params
+	addr   string
+	id     fencing.Identity
 }
 
-func (prober) Describe() string { return "a device" }
+func (dialingDevice) Describe() string { return "a device" }
 
-func (p prober) Verify(ctx context.Context) (fencing.Status, error) {
-	c, err := p.use.Connect(ctx, "tcp", p.addr)
+func (p dialingDevice) Verify(ctx context.Context) (fencing.Status, error) {
+	c, err := p.params.Connect(ctx, "tcp", p.addr)
 	if err != nil {
 		return fencing.Status{}, err
 	}
 	return fencing.Status{Identity: p.id}, c.Close()
 }
 
-func (p prober) Power(context.Context, fencing.Op, fencing.Gate) fencing.Report {
+func (p dialingDevice) Power(context.Context, fencing.Op, fencing.Gate) fencing.Report {
 	return fencing.Report{}
 }
 
-// hurried is a context whose deadline is always near, but which ends only with its parent.
-type hurried struct{ context.Context }
+// nearDeadline is a context whose deadline is always near, but which ends only with its parent.
+type nearDeadline struct{ context.Context }
 
-func (hurried) Deadline() (time.Time, bool) { return time.Now().Add(200 * time.Millisecond), true }
+func (nearDeadline) Deadline() (time.Time, bool) { return time.Now().Add(200 * time.Millisecond), true }
 
-// TestRemembered: the address of a device that was seen to be the right one is used while no name server knows better,
+// TestCachedAddressIsUsedWithoutDNS: the address of a device that was seen to be the right one is used while no name server knows better,
 // also after a restart.
-func TestRemembered(t *testing.T) {
-	dns := serve(t)
+func TestCachedAddressIsUsedWithoutDNS(t *testing.T) {
+	dns := startFakeDNS(t)
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
@@ -133,13 +133,13 @@ func TestRemembered(t *testing.T) {
 	file := filepath.Join(t.TempDir(), "devices.json")
 	check := func(d state.FenceDevice, id fencing.Identity) error {
 		t.Helper()
-		b := dns.open(t, file) // each time as after a restart
-		dev := b.Device(func(_ state.FenceDevice, use device.Params) device.Device {
-			return prober{use: use, addr: net.JoinHostPort(bmc, port), id: id}
+		b := dns.openCache(t, file) // each time as after a restart
+		dev := b.WrapMaker(func(_ state.FenceDevice, params device.Params) device.Device {
+			return dialingDevice{params: params, addr: net.JoinHostPort(bmcName, port), id: id}
 		}, func(d state.FenceDevice) device.Info { return device.Info{Certified: d.IPMI == nil} })(d, device.Params{})
 		ctx := wait.Context(t, time.Minute)
-		if dns.how.Load() == "silent" && d.IPMI != nil {
-			ctx = hurried{ctx} // This lookup is expected to time out.
+		if dns.mode.Load() == "silent" && d.IPMI != nil {
+			ctx = nearDeadline{ctx} // This lookup is expected to time out.
 		}
 		_, err := dev.Verify(ctx)
 		return err
@@ -149,46 +149,46 @@ func TestRemembered(t *testing.T) {
 	if err := check(redfish, fencing.IdentityUnproven); err != nil {
 		t.Fatal(err)
 	}
-	dns.how.Store("denies")
-	if err := check(redfish, fencing.IdentityMatched); !strings.HasPrefix(Missing(err), "DNS cannot resolve that name") {
+	dns.mode.Store("denies")
+	if err := check(redfish, fencing.IdentityMatched); !strings.HasPrefix(ExplainLookupError(err), "DNS cannot resolve that name") {
 		t.Errorf("an address is remembered that nothing was proven of: %v", err)
 	}
-	dns.how.Store("answers")
+	dns.mode.Store("answers")
 	if err := check(redfish, fencing.IdentityMatched); err != nil {
 		t.Fatal(err)
 	}
-	for _, how := range []string{"silent", "denies"} {
-		dns.how.Store(how)
+	for _, mode := range []string{"silent", "denies"} {
+		dns.mode.Store(mode)
 		if err := check(redfish, fencing.IdentityMatched); err != nil {
-			t.Errorf("the name server %s: %v", how, err)
+			t.Errorf("the name server %s: %v", mode, err)
 		}
 	}
-	dns.how.Store("silent")
-	if err := check(trusted, fencing.IdentityTrusted); !strings.HasPrefix(Missing(err), "DNS does not answer") {
+	dns.mode.Store("silent")
+	if err := check(trusted, fencing.IdentityTrusted); !strings.HasPrefix(ExplainLookupError(err), "DNS does not answer") {
 		t.Errorf("a BMC that proves nothing is used at an old address: %v", err)
 	}
 	if err := os.WriteFile(file, []byte(`{"bmc1.exa`), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	dns.how.Store("answers")
+	dns.mode.Store("answers")
 	if err := check(redfish, fencing.IdentityMatched); err != nil {
 		t.Errorf("a torn file: %v", err)
 	}
-	dns.how.Store("denies")
+	dns.mode.Store("denies")
 	if err := check(redfish, fencing.IdentityMatched); err != nil {
 		t.Errorf("it was not written anew: %v", err)
 	}
 }
 
-// TestMissing: only a name that was not found is blamed on DNS.
-func TestMissing(t *testing.T) {
-	if got := Missing(errors.New("no route")); got != "" {
+// TestExplainLookupError: only a name that was not found is blamed on DNS.
+func TestExplainLookupError(t *testing.T) {
+	if got := ExplainLookupError(errors.New("no route")); got != "" {
 		t.Error(got)
 	}
 }
 
-// TestServers: the name servers of a machine are those of resolv.conf, or what its own stub asks.
-func TestServers(t *testing.T) {
+// TestNameServers: the name servers of a machine are those of resolv.conf, or what its own stub asks.
+func TestNameServers(t *testing.T) {
 	root := t.TempDir()
 	write := func(file, text string) {
 		err := errors.Join(os.MkdirAll(filepath.Dir(root+file), 0o755), os.WriteFile(root+file, []byte(text), 0o644))
@@ -196,39 +196,39 @@ func TestServers(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	is := func(want ...string) {
+	expect := func(want ...string) {
 		t.Helper()
 		var got []string
-		for _, a := range servers(root) {
+		for _, a := range readNameServers(root) {
 			got = append(got, a.String())
 		}
 		if !slices.Equal(got, want) {
 			t.Errorf("got %v, want %v", got, want)
 		}
 	}
-	is()
+	expect()
 	write("/run/systemd/resolve/resolv.conf", "nameserver 192.168.60.200\n")
 	write("/etc/resolv.conf", "# by systemd\nnameserver 127.0.0.53\noptions edns0\n")
-	is("192.168.60.200")
+	expect("192.168.60.200")
 	write("/etc/resolv.conf", "nameserver 10.0.0.1\nnameserver fe80::1%eth0\nnameserver\nsearch example.net\n")
-	is("10.0.0.1", "fe80::1")
+	expect("10.0.0.1", "fe80::1")
 }
 
-// TestUnlisted: names of /etc/hosts need no name server.
-func TestUnlisted(t *testing.T) {
+// TestNotInHostsFile: names of /etc/hosts need no name server.
+func TestNotInHostsFile(t *testing.T) {
 	root := t.TempDir()
 	text := "127.0.0.1 localhost\n10.20.30.101\tBMC1.example.net bmc1 # bmc2\n"
 	if err := errors.Join(os.Mkdir(root+"/etc", 0o755), os.WriteFile(root+"/etc/hosts", []byte(text), 0o644)); err != nil {
 		t.Fatal(err)
 	}
-	if got := unlisted(root, []string{"bmc1", "bmc1.example.net", "bmc2"}); !slices.Equal(got, []string{"bmc2"}) {
+	if got := notInHostsFile(root, []string{"bmc1", "bmc1.example.net", "bmc2"}); !slices.Equal(got, []string{"bmc2"}) {
 		t.Errorf("got %v", got)
 	}
 }
 
-// TestDial: an address is remembered once what answers there has proven who it is.
-func TestDial(t *testing.T) {
-	dns, file := serve(t), filepath.Join(t.TempDir(), "devices.json")
+// TestDialCachesConfirmedAddress: an address is remembered once what answers there has proven who it is.
+func TestDialCachesConfirmedAddress(t *testing.T) {
+	dns, file := startFakeDNS(t), filepath.Join(t.TempDir(), "devices.json")
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
@@ -239,8 +239,8 @@ func TestDial(t *testing.T) {
 		dns           string
 		found, proves bool
 	}{{"answers", true, false}, {"denies", false, false}, {"answers", true, true}, {"denies", true, false}} {
-		dns.how.Store(step.dns)
-		c, proven, err := dns.open(t, file).Dial(t.Context(), "tcp", net.JoinHostPort(bmc, port))
+		dns.mode.Store(step.dns)
+		c, confirm, err := dns.openCache(t, file).Dial(t.Context(), "tcp", net.JoinHostPort(bmcName, port))
 		if (err == nil) != step.found {
 			t.Fatalf("step %d: %v", i, err)
 		}
@@ -248,7 +248,7 @@ func TestDial(t *testing.T) {
 			_ = c.Close()
 		}
 		if step.proves {
-			proven()
+			confirm()
 		}
 	}
 }

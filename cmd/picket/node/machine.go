@@ -117,7 +117,7 @@ func (n *Node) openMachine() {
 		Self:    n.self,
 		State:   n.replica.State,
 		Every:   n.opt.CheckDevices,
-		Device:  book.Device(device, devices.InfoOf),
+		Device:  book.WrapMaker(device, devices.InfoOf),
 		Fenced:  n.meters.Fenced,
 		Heard:   n.heard,
 		Ask:     n.calls.CallIdempotent,

@@ -128,8 +128,8 @@ func (r *Examiner) here(ctx context.Context, q question) answer {
 			*out.Watchdog = err.Error()
 		}
 	}
-	if out.Names = names.Unlisted(q.Names); len(out.Names) > 0 {
-		out.Servers = names.Servers()
+	if out.Names = names.NotInHostsFile(q.Names); len(out.Names) > 0 {
+		out.Servers = names.NameServers()
 	}
 	for _, f := range q.Fence {
 		if err := devices.New(f.Device, device.Params{Node: f.Node, Log: r.Log}).CheckPassword(); err != nil {

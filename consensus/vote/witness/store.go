@@ -100,8 +100,8 @@ func (s *store) call(ctx context.Context, q Request) (vote.Note, error) {
 	switch {
 	case errors.Is(err, errOtherKey):
 		return vote.Note{}, fmt.Errorf("%s: %w", s.at, errOtherKey)
-	case names.Missing(err) != "":
-		return vote.Note{}, fmt.Errorf("cannot resolve %s: %s", s.at, names.Missing(err))
+	case names.ExplainLookupError(err) != "":
+		return vote.Note{}, fmt.Errorf("cannot resolve %s: %s", s.at, names.ExplainLookupError(err))
 	case err != nil:
 		return vote.Note{}, fmt.Errorf("%s does not respond (%w): check that picket-witness.service is running there and that this "+
 			"node can reach TCP port %d, including with large packets",

@@ -7,10 +7,10 @@ import (
 	"strings"
 )
 
-// Servers are the name servers of this machine (resolv.conf(5)), also those behind the stub of systemd-resolved.
-func Servers() []netip.Addr { return servers("") }
+// NameServers are the name servers of this machine (resolv.conf(5)), also those behind the stub of systemd-resolved.
+func NameServers() []netip.Addr { return readNameServers("") }
 
-func servers(root string) (out []netip.Addr) {
+func readNameServers(root string) (out []netip.Addr) {
 	for _, file := range []string{"/etc/resolv.conf", "/run/systemd/resolve/resolv.conf"} {
 		text, _ := os.ReadFile(root + file)
 		for line := range strings.Lines(string(text)) {
@@ -29,10 +29,10 @@ func servers(root string) (out []netip.Addr) {
 	return out
 }
 
-// Unlisted are those of some names that /etc/hosts of this machine does not have (hosts(5)).
-func Unlisted(all []string) []string { return unlisted("", all) }
+// NotInHostsFile are those of some names that /etc/hosts of this machine does not have (hosts(5)).
+func NotInHostsFile(hosts []string) []string { return notInHostsFile("", hosts) }
 
-func unlisted(root string, all []string) (out []string) {
+func notInHostsFile(root string, hosts []string) (out []string) {
 	text, _ := os.ReadFile(root + "/etc/hosts")
 	var listed []string
 	for line := range strings.Lines(string(text)) {
@@ -41,7 +41,7 @@ func unlisted(root string, all []string) (out []string) {
 			listed = append(listed, w[1:]...)
 		}
 	}
-	for _, name := range all {
+	for _, name := range hosts {
 		if !slices.Contains(listed, strings.ToLower(strings.TrimSuffix(name, "."))) {
 			out = append(out, name)
 		}

@@ -90,7 +90,7 @@ echo "$next-dev" >packaging/VERSION
 # Record the log format and the last command that this release supports. Later versions must stay compatible with them.
 log=consensus/state
 format=$(sed -nE 's/^const Format = ([0-9]+)$/\1/p' $log/format.go)
-kind=$(sed -nE 's/^\t([0-9]+): +of\[.*/\1/p' $log/commands.go | tail -n 1)
+kind=$(sed -nE 's/^\t([0-9]+): +kindOf\[.*/\1/p' $log/commands.go | tail -n 1)
 sed -i -E "s/^(const ReleasedFormat, ReleasedKind = ).*/\1$format, $kind/" $log/format.go
 git commit -qam "Work on $next"
 

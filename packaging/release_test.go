@@ -38,7 +38,7 @@ func repository(t *testing.T) (dir string, run func(name string, args ...string)
 	files := map[string]string{"make": quickMake, "repo/.gitignore": "/out/\n",
 		"repo/packaging/VERSION": "1.2.3-dev\n", "repo/CHANGELOG.md": "# Changes\n\n## 1.2.3\n\n* [FIX] a\n* [FEATURE] b\n\n## 1.2.2\n\n* old\n",
 		"repo/consensus/state/format.go":   "const Format = 8\nconst ReleasedFormat, ReleasedKind = 7, 40\n",
-		"repo/consensus/state/commands.go": "\t40: of[Alerted](7),\n\t41: of[GroupNote](8),\n"}
+		"repo/consensus/state/commands.go": "\t40: kindOf[Alerted](7),\n\t41: kindOf[GroupNote](8),\n"}
 	for _, name := range []string{"release.sh", "site.sh", "site.html", "install.sh", "publish.sh"} {
 		text, err := os.ReadFile(name)
 		if err != nil {

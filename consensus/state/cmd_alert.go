@@ -2,6 +2,7 @@ package state
 
 import (
 	"slices"
+	"strings"
 
 	"github.com/picket-ha/picket/consensus/ids"
 	"github.com/picket-ha/picket/consensus/reason"
@@ -77,7 +78,7 @@ func (cmd Alert) updateTopics(c applyContext, thread uint64) {
 		return t.Thread == 0 && c.at-t.Over > AlertTopicRetention.Milliseconds()
 	})
 	at := func(key string) (int, bool) {
-		return slices.BinarySearchFunc(list, key, func(t AlertTopic, k string) int { return cmpString(t.Key, k) })
+		return slices.BinarySearchFunc(list, key, func(t AlertTopic, k string) int { return strings.Compare(t.Key, k) })
 	}
 	for _, b := range cmd.Begun {
 		key := clip(b.Key)

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"slices"
+	"strings"
 
 	"github.com/picket-ha/picket/consensus/ids"
 	"github.com/picket-ha/picket/consensus/reason"
@@ -52,7 +53,7 @@ func (cmd ConfigSet) apply(c applyContext) Result {
 		cmd.pinRunningGroup(c, &groups[i])
 		cmd.applyStartSetting(c, &groups[i])
 	}
-	slices.SortFunc(groups, func(a, b Group) int { return cmpString(string(a.Name), string(b.Name)) })
+	slices.SortFunc(groups, func(a, b Group) int { return strings.Compare(string(a.Name), string(b.Name)) })
 	c.s.History = c.s.appendHistory(cmd, c.index, c.at)
 	was := c.s.Config
 	c.s.Config, c.s.Revision, c.s.Groups = cmd.Config, c.index, groups

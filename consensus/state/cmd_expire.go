@@ -69,7 +69,7 @@ func (cmd Expire) event(*State, uint64) Event {
 	return nodeEvent("", "the time limit of the operator request in entry %d has expired", cmd.Entry)
 }
 
-func (cmd Expire) planned() string {
+func (cmd Expire) describePlanned() string {
 	if cmd.Node != "" {
 		return fmt.Sprintf("expire the failure record of %s from entry %d", cmd.Node, cmd.Entry)
 	}

@@ -91,7 +91,7 @@ func (cmd FenceBegin) event(s *State, _ uint64) Event {
 	return event
 }
 
-func (cmd FenceBegin) planned() string {
+func (cmd FenceBegin) describePlanned() string {
 	return fmt.Sprintf("%s powers it %s with %s within %v", cmd.Executor, cmd.Op, cmd.Device, cmd.Deadline)
 }
 

@@ -62,7 +62,7 @@ func (cmd FenceConfirm) event(s *State, _ uint64) Event {
 		reason.New(code, "node", string(f.Target.Node), "device", dev, "operator", ev.Operator, "why", ev.Why), "")
 }
 
-func (cmd FenceConfirm) planned() string {
+func (cmd FenceConfirm) describePlanned() string {
 	ev := cmd.Evidence
 	if ev.Kind == ByWatchdog {
 		return fmt.Sprintf("proof %s tick %d waited %v", ev.Kind, ev.Tick, ev.Waited)

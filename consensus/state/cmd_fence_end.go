@@ -64,7 +64,7 @@ func (cmd FenceEnd) event(s *State, _ uint64) Event {
 		r.Identity, r.Took.Round(time.Millisecond), r.Detail).withStep(step)
 }
 
-func (cmd FenceEnd) planned() string {
+func (cmd FenceEnd) describePlanned() string {
 	return fmt.Sprintf("%s: %s", cmd.Report.Outcome, cmd.Report.Detail)
 }
 

@@ -61,7 +61,7 @@ func (cmd FenceIntent) event(s *State, index uint64) Event {
 	return s.fenceEvent(index, cmd.Reason, "%s is marked for fencing: %s", cmd.Target.Node, cmd.Reason.Text())
 }
 
-func (cmd FenceIntent) planned() string {
+func (cmd FenceIntent) describePlanned() string {
 	return fmt.Sprintf("fence %s [%s]", cmd.Target, cmd.Reason)
 }
 

@@ -124,6 +124,6 @@ func (cmd Grant) event(_ *State, index uint64) Event {
 		cmd.Why.Text()).withStep(StepGrant)
 }
 
-func (cmd Grant) planned() string { return fmt.Sprintf("grant to %s [%s]", cmd.To, cmd.Why) }
+func (cmd Grant) describePlanned() string { return fmt.Sprintf("grant to %s [%s]", cmd.To, cmd.Why) }
 
-func (cmd Grant) only() ids.Group { return cmd.Group }
+func (cmd Grant) affectedGroup() ids.Group { return cmd.Group }

@@ -3,6 +3,7 @@ package state
 import (
 	"cmp"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/picket-ha/picket/consensus/ids"
@@ -39,7 +40,7 @@ func (cmd GroupBan) apply(c applyContext) Result {
 	g.Bans = slices.DeleteFunc(slices.Clone(g.Bans), func(b Ban) bool { return b.Node == cmd.Node })
 	if !cmd.Lift {
 		g.Bans = append(g.Bans, Ban{Node: cmd.Node, Term: c.overrideExpiry(cmd.For)})
-		slices.SortFunc(g.Bans, func(a, b Ban) int { return cmpString(string(a.Node), string(b.Node)) })
+		slices.SortFunc(g.Bans, func(a, b Ban) int { return strings.Compare(string(a.Node), string(b.Node)) })
 	}
 	if g.MoveTo == cmd.Node && !cmd.Lift {
 		g.MoveTo, g.MoveTerm = "", OverrideExpiry{}

@@ -51,8 +51,8 @@ func (cmd Lapse) event(s *State, _ uint64) Event {
 	return groupEvent(cmd.Group, cmd.Why, "group %s: its %s are no longer renewed: %s", cmd.Group, what, cmd.Why.Text())
 }
 
-func (cmd Lapse) planned() string {
+func (cmd Lapse) describePlanned() string {
 	return fmt.Sprintf("stop renewing epoch %d [%s]", cmd.Epoch, cmd.Why)
 }
 
-func (cmd Lapse) only() ids.Group { return cmd.Group }
+func (cmd Lapse) affectedGroup() ids.Group { return cmd.Group }

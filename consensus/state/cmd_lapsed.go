@@ -58,6 +58,6 @@ func (cmd Lapsed) event(s *State, _ uint64) Event {
 	return groupEvent(cmd.Group, g.Why, "%s", g.Why.Text())
 }
 
-func (cmd Lapsed) planned() string {
+func (cmd Lapsed) describePlanned() string {
 	return fmt.Sprintf("epoch %d has expired: waited %v since entry %d", cmd.Epoch, cmd.Waited, cmd.At)
 }

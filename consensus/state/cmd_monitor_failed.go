@@ -106,4 +106,4 @@ func (cmd MonitorFailed) isReflected(s *State, g *Group) bool {
 func (cmd MonitorFailed) withIncarnation(inc ids.Incarnation) Command { cmd.Inc = inc; return cmd }
 
 // heard: each failure is put into the log, where its number tells whether it is counted.
-func (MonitorFailed) heard(*State) bool { return false }
+func (MonitorFailed) isRedundant(*State) bool { return false }

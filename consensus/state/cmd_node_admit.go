@@ -4,6 +4,7 @@ import (
 	"encoding/hex"
 	"net/netip"
 	"slices"
+	"strings"
 
 	"github.com/picket-ha/picket/consensus/ids"
 	"github.com/picket-ha/picket/consensus/reason"
@@ -55,7 +56,7 @@ func (cmd NodeAdmit) apply(c applyContext) Result {
 	}
 	nodes := slices.DeleteFunc(slices.Clone(c.s.Nodes), func(x Node) bool { return x.Name == cmd.Name })
 	nodes = append(nodes, n)
-	slices.SortFunc(nodes, func(a, b Node) int { return cmpString(string(a.Name), string(b.Name)) })
+	slices.SortFunc(nodes, func(a, b Node) int { return strings.Compare(string(a.Name), string(b.Name)) })
 	c.s.Nodes = nodes
 	return Result{}
 }
@@ -131,27 +132,4 @@ func (s *State) isRetriedAdmission(t Token, cmd NodeAdmit) bool {
 	n := s.Node(cmd.Name)
 	return t.Used != 0 && t.UsedBy == cmd.Name && t.Key != "" && t.Key == cmd.Key && n != nil && n.Admitted == t.Used &&
 		n.Up.IsZero()
-}
-
-// TokenMint stores the hash of a new join token.
-type TokenMint struct {
-	Hash    string `json:"hash"`
-	Expires int64  `json:"expires"` // ms since 1970
-	By      string `json:"by"`
-}
-
-func (cmd TokenMint) apply(c applyContext) Result {
-	if b, err := hex.DecodeString(cmd.Hash); err != nil || len(b) != 32 ||
-		slices.ContainsFunc(c.s.Tokens, func(t Token) bool { return t.Hash == cmd.Hash }) {
-		return refuse(reason.RefusedToken, "why", "its hash is not a hexadecimal SHA-256 hash, or is already in use")
-	}
-	c.s.Tokens = keepLast(
-		append(slices.Clone(c.s.Tokens), Token{Hash: cmd.Hash, Expires: cmd.Expires, By: clip(cmd.By)}), MaxTokens)
-	return Result{}
-}
-
-func (TokenMint) describe() string { return "join token" }
-
-func (cmd TokenMint) event(*State, uint64) Event {
-	return nodeEvent("", "a join token was created by %s", cmd.By)
 }

@@ -46,7 +46,7 @@ func (cmd NodeQuarantine) event(s *State, _ uint64) Event {
 	return Event{Kind: "node", Subject: string(cmd.Node), Reason: s.QuarantineReason(s.Node(cmd.Node))}
 }
 
-func (cmd NodeQuarantine) planned() string {
+func (cmd NodeQuarantine) describePlanned() string {
 	return fmt.Sprintf("quarantine %s", cmd.Node)
 }
 

@@ -121,7 +121,7 @@ func (cmd NodeUp) isReflected(s *State, _ ids.Incarnation) bool {
 	return n != nil && n.Up.Boot == cmd.Boot && n.Session == cmd.Session
 }
 
-func (cmd NodeUp) heard(s *State) bool {
+func (cmd NodeUp) isRedundant(s *State) bool {
 	return cmd.isReflected(s, ids.Incarnation{}) && !s.Node(cmd.Node).Left
 }
 

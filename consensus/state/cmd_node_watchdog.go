@@ -51,7 +51,7 @@ func (cmd NodeWatchdog) isReflected(s *State, inc ids.Incarnation) bool {
 	return n == nil || n.HasDeclaredWatchdog(cmd.Watchdog)
 }
 
-func (cmd NodeWatchdog) heard(s *State) bool {
+func (cmd NodeWatchdog) isRedundant(s *State) bool {
 	n := s.Node(cmd.Inc.Node)
 	return n != nil && n.Up == cmd.Inc && n.HasDeclaredWatchdog(cmd.Watchdog)
 }

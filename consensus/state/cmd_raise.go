@@ -43,7 +43,7 @@ func (Raise) event(s *State, _ uint64) Event {
 }
 
 // readable refuses a format that this version does not know: what follows in the log would be misread.
-func (cmd Raise) readable() error {
+func (cmd Raise) checkSupported() error {
 	if cmd.To > Format {
 		return fmt.Errorf("format %d is not supported (this version supports up to %d): upgrade picket on this node", cmd.To, Format)
 	}

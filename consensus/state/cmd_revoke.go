@@ -45,8 +45,8 @@ func (cmd Revoke) event(*State, uint64) Event {
 	return groupEvent(cmd.Group, cmd.Why.With("stop_within", cmd.For.String()), "group %s will be stopped and released: %s", cmd.Group, cmd.Why.Text())
 }
 
-func (cmd Revoke) planned() string {
+func (cmd Revoke) describePlanned() string {
 	return fmt.Sprintf("revoke epoch %d within %v [%s]", cmd.Epoch, cmd.For, cmd.Why)
 }
 
-func (cmd Revoke) only() ids.Group { return cmd.Group }
+func (cmd Revoke) affectedGroup() ids.Group { return cmd.Group }

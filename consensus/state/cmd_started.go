@@ -42,7 +42,7 @@ func (cmd Started) event(*State, uint64) Event {
 
 var _ ownerReport = Started{}
 
-func (cmd Started) only() ids.Group { return cmd.Group }
+func (cmd Started) affectedGroup() ids.Group { return cmd.Group }
 func (cmd Started) ownership() ownershipRef {
 	return ownershipRef{cmd.Group, cmd.Inc, cmd.Epoch, cmd.Restart}
 }

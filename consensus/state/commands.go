@@ -20,56 +20,56 @@ type Command interface {
 // commands are all kinds of commands, by the byte that names each on disk, with the format that each came with. A new one
 // comes last, with the newest Format; DESIGN.md has the recipe. A byte is never used anew.
 var commands = [...]commandKind{
-	1:  of[NodeAdmit](1),
-	2:  of[NodeRemove](1),
-	3:  of[NodeUp](1),
-	4:  of[NodeLeave](1),
-	5:  of[ConfigSet](1),
-	6:  of[LeaseTick](1),
-	7:  of[FenceIntent](1),
-	8:  of[FenceBegin](1),
-	9:  of[FenceEnd](1),
-	10: of[FenceConfirm](1),
-	11: of[Grant](1),
-	12: of[Started](1),
-	13: of[Revoke](1),
-	14: of[Released](1),
-	15: of[StartFailed](1),
-	16: of[StopFailed](1),
-	17: of[MonitorFailed](1),
-	18: of[NodeMode](1),
-	19: of[GroupMode](1),
-	20: of[Move](1),
-	21: of[Cleanup](1),
-	22: of[TokenMint](1),
-	23: of[NoteCmd](1),
-	24: of[NodeLinks](1),
-	25: of[KeyRotate](1),
-	26: of[NodeWatchdog](1),
-	27: of[NodeMaintenance](1),
-	28: of[GroupManage](1),
-	29: of[GroupBan](1),
-	30: of[Expire](1),
-	31: of[NodeQuarantine](1),
-	32: of[Settled](1),
-	33: of[GroupRestart](1),
-	34: of[Raise](1), // it came with 7, and is what puts that in force: apply asks what every node knows
-	35: of[Addition](7),
-	36: of[ClaimDisk](7),
-	37: of[Lapse](7),
-	38: of[Lapsed](7),
-	39: of[Alert](7),
-	40: of[Alerted](7),
-	41: of[CARotate](8),
-	42: of[TokenEnd](8),
-	43: of[ReplicaReport](8),
-	44: of[ReplicaSet](8),
-	45: of[ReplicaAccept](8),
-	46: of[AttributeSet](8),
-	47: of[WitnessSet](8),
-	48: of[FenceWait](8),
-	49: of[VoteRecordSet](9),
-	50: of[Renumber](9),
+	1:  kindOf[NodeAdmit](1),
+	2:  kindOf[NodeRemove](1),
+	3:  kindOf[NodeUp](1),
+	4:  kindOf[NodeLeave](1),
+	5:  kindOf[ConfigSet](1),
+	6:  kindOf[LeaseTick](1),
+	7:  kindOf[FenceIntent](1),
+	8:  kindOf[FenceBegin](1),
+	9:  kindOf[FenceEnd](1),
+	10: kindOf[FenceConfirm](1),
+	11: kindOf[Grant](1),
+	12: kindOf[Started](1),
+	13: kindOf[Revoke](1),
+	14: kindOf[Released](1),
+	15: kindOf[StartFailed](1),
+	16: kindOf[StopFailed](1),
+	17: kindOf[MonitorFailed](1),
+	18: kindOf[NodeMode](1),
+	19: kindOf[GroupMode](1),
+	20: kindOf[Move](1),
+	21: kindOf[Cleanup](1),
+	22: kindOf[TokenMint](1),
+	23: kindOf[NoteCmd](1),
+	24: kindOf[NodeLinks](1),
+	25: kindOf[KeyRotate](1),
+	26: kindOf[NodeWatchdog](1),
+	27: kindOf[NodeMaintenance](1),
+	28: kindOf[GroupManage](1),
+	29: kindOf[GroupBan](1),
+	30: kindOf[Expire](1),
+	31: kindOf[NodeQuarantine](1),
+	32: kindOf[Settled](1),
+	33: kindOf[GroupRestart](1),
+	34: kindOf[Raise](1), // it came with 7, and is what puts that in force: apply asks what every node knows
+	35: kindOf[Addition](7),
+	36: kindOf[ClaimDisk](7),
+	37: kindOf[Lapse](7),
+	38: kindOf[Lapsed](7),
+	39: kindOf[Alert](7),
+	40: kindOf[Alerted](7),
+	41: kindOf[CARotate](8),
+	42: kindOf[TokenEnd](8),
+	43: kindOf[ReplicaReport](8),
+	44: kindOf[ReplicaSet](8),
+	45: kindOf[ReplicaAccept](8),
+	46: kindOf[AttributeSet](8),
+	47: kindOf[WitnessSet](8),
+	48: kindOf[FenceWait](8),
+	49: kindOf[VoteRecordSet](9),
+	50: kindOf[Renumber](9),
 }
 
 // NewestKind is the newest kind that this version knows. A log may hold any kind up to it.
@@ -98,7 +98,7 @@ type commandKind struct {
 	decode func([]byte) (Command, error)
 }
 
-func of[T Command](format int) commandKind {
+func kindOf[T Command](format int) commandKind {
 	return commandKind{reflect.TypeFor[T](), format, decodeCommand[T]}
 }
 
@@ -115,8 +115,8 @@ var kindByType = func() map[reflect.Type]byte {
 func decodeCommand[T Command](b []byte) (Command, error) {
 	var c T
 	err := unmarshalStrict(b, &c)
-	if x, ok := any(c).(interface{ readable() error }); err == nil && ok {
-		err = x.readable()
+	if x, ok := any(c).(interface{ checkSupported() error }); err == nil && ok {
+		err = x.checkSupported()
 	}
 	return c, err
 }
@@ -138,8 +138,8 @@ type Entry struct {
 // AffectedGroup is the one group for whose owner an entry may have changed something; "" where it may be any. What is given back
 // may be taken over by another group.
 func AffectedGroup(cmd Command) ids.Group {
-	if c, ok := cmd.(interface{ only() ids.Group }); ok {
-		return c.only()
+	if c, ok := cmd.(interface{ affectedGroup() ids.Group }); ok {
+		return c.affectedGroup()
 	}
 	return ""
 }

@@ -1,6 +1,7 @@
 package state
 
 import (
+	"reflect"
 	"slices"
 
 	"github.com/picket-ha/picket/fencing"
@@ -118,3 +119,5 @@ func checkStepDevices(old, new State, cmd Command) []Violation {
 	}
 	return v
 }
+
+func sameDevice(a, b FenceDevice) bool { return reflect.DeepEqual(a, b) }

@@ -32,16 +32,10 @@ func joinLimited(parts []string) string {
 // resourceDiffs says how a list of resources differs from an older one, resource by resource: what goes, what is new, what changes and in
 // which keys. Empty where nothing differs.
 func resourceDiffs(old, list []ResourceConfig) string {
-	find := func(in []ResourceConfig, id ids.Resource) *ResourceConfig {
-		if i := slices.IndexFunc(in, func(r ResourceConfig) bool { return r.ID == id }); i >= 0 {
-			return &in[i]
-		}
-		return nil
-	}
 	var out []string
 	var was, is []ids.Resource
 	for _, r := range old {
-		if find(list, r.ID) == nil {
+		if findResource(list, r.ID) == nil {
 			out = append(out, string(r.ID)+" is removed")
 		} else {
 			was = append(was, r.ID)
@@ -49,7 +43,7 @@ func resourceDiffs(old, list []ResourceConfig) string {
 	}
 	for i := range list {
 		r := &list[i]
-		switch o := find(old, r.ID); {
+		switch o := findResource(old, r.ID); {
 		case o == nil:
 			out = append(out, string(r.ID)+" is new")
 			continue

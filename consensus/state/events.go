@@ -51,8 +51,8 @@ func DescribeCommand(cmd Command) string { return cmd.describe() }
 // DescribePlanned is what a leader wants with a command, as golden stories and saved decisions show it. plan.Replay
 // compares these descriptions across versions, so a reworded one needs an entry in its table of former wordings.
 func DescribePlanned(cmd Command) string {
-	if c, ok := cmd.(interface{ planned() string }); ok {
-		return c.planned()
+	if c, ok := cmd.(interface{ describePlanned() string }); ok {
+		return c.describePlanned()
 	}
 	return fmt.Sprintf("%#v", cmd)
 }

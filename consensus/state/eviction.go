@@ -2,6 +2,7 @@ package state
 
 import (
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/picket-ha/picket/consensus/ids"
@@ -41,7 +42,7 @@ func (c applyContext) recordEviction(g *Group, why reason.Reason) {
 // this is the first time.
 func (c applyContext) delayFailback(g *Group, node ids.Node, first int) {
 	g.Left = slices.Clone(g.Left)
-	i, known := slices.BinarySearchFunc(g.Left, node, func(l Eviction, n ids.Node) int { return cmpString(string(l.Node), string(n)) })
+	i, known := slices.BinarySearchFunc(g.Left, node, func(l Eviction, n ids.Node) int { return strings.Compare(string(l.Node), string(n)) })
 	if !known {
 		g.Left = slices.Insert(g.Left, i, Eviction{Node: node, Entry: c.index, Count: first})
 		return

@@ -2,6 +2,7 @@ package state
 
 import (
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/picket-ha/picket/consensus/ids"
@@ -32,7 +33,7 @@ func (c applyContext) recordFailure(name ids.Group, node ids.Node, id ids.Resour
 	i := slices.IndexFunc(g.Failures, func(f Failure) bool { return f.Node == node })
 	if i < 0 {
 		g.Failures = append(g.Failures, Failure{Node: node})
-		slices.SortFunc(g.Failures, func(a, b Failure) int { return cmpString(string(a.Node), string(b.Node)) })
+		slices.SortFunc(g.Failures, func(a, b Failure) int { return strings.Compare(string(a.Node), string(b.Node)) })
 		i = slices.IndexFunc(g.Failures, func(f Failure) bool { return f.Node == node })
 	}
 	limit := c.s.Config.Group(name).RestartLimit()

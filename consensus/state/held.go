@@ -101,3 +101,17 @@ func (r ResourceConfig) Parameters() ResourceConfig {
 	r.Twice = false
 	return r
 }
+
+// shareResourceSlice has a group hold the very list of its configuration where the two are equal, as after its grant: a decision
+// compares them, many times a second.
+func (g *Group) shareResourceSlice(gc *GroupConfig) {
+	if gc != nil && SameResources(g.Held, gc.Resources) {
+		g.Held = gc.Resources
+	}
+}
+
+// SameResources reports whether two lists of resources are the same in everything.
+func SameResources(a, b []ResourceConfig) bool {
+	// A group that was granted holds the very list of the configuration: no need to look at a thousand addresses.
+	return Untouched(a, b) || slices.EqualFunc(a, b, func(x, y ResourceConfig) bool { return reflect.DeepEqual(x, y) })
+}

@@ -75,8 +75,8 @@ func (s *State) ReflectsReport(cmd Command, inc ids.Incarnation) bool {
 // IsRedundantReport reports whether a leader need not propose what it is told: the state shows it already. A busy node would fill
 // the log with what it repeats. What this node has not read yet it cannot judge.
 func (s *State) IsRedundantReport(cmd Command) bool {
-	if c, ok := cmd.(interface{ heard(s *State) bool }); ok {
-		return c.heard(s)
+	if c, ok := cmd.(interface{ isRedundant(s *State) bool }); ok {
+		return c.isRedundant(s)
 	}
 	c, ok := cmd.(ownerReport)
 	if !ok {

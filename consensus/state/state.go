@@ -442,13 +442,3 @@ func (s *State) IsMarkedForFencing(n ids.Node, b ids.Boot) bool {
 	node := s.Node(n)
 	return node != nil && slices.Contains(node.Condemned, b)
 }
-
-func cmpString(a, b string) int {
-	switch {
-	case a < b:
-		return -1
-	case a > b:
-		return 1
-	}
-	return 0
-}

@@ -1,0 +1,61 @@
+package state
+
+import (
+	"slices"
+
+	"github.com/picket-ha/picket/consensus/reason"
+	"github.com/picket-ha/picket/fencing"
+)
+
+// checkDrill refuses a drill of a node on which anything depends: it cuts the power for no need.
+func (c applyContext) checkDrill(n *Node, cmd FenceIntent) Result {
+	if cmd.Drill == "" {
+		return Result{}
+	}
+	deny := func(what, why string) Result { return refuse(reason.RefusedOpen, "what", what, "why", why) }
+	nc := c.s.Config.Node(n.Name)
+	switch {
+	case !c.formatEnabled(7):
+		return Result{Refused: c.s.TooNewReason("a drill of a fence device", 7)}
+	case nc == nil || nc.Device(cmd.Drill) == nil:
+		return refuse(reason.RefusedUnknown, "what", "fence device", "name", clip(cmd.Drill))
+	case cmd.Operator == "":
+		return refuse(reason.RefusedIdle, "node", string(n.Name))
+	case !n.Standby:
+		return deny("the state of the node", string(n.Name)+" is not on standby")
+	case len(c.s.OwningBoots(n.Name)) > 0:
+		return deny("the current group assignments", string(n.Name)+" still has groups")
+	case slices.ContainsFunc(c.s.Fences, func(f Fence) bool { return f.Open() }):
+		return deny("an open fence", "a drill cannot start until it is confirmed")
+	case c.s.HasPendingPowerOff(n.Name):
+		return deny("a pending power command", "it may still take effect on "+string(n.Name))
+	}
+	return Result{}
+}
+
+// selectDevices are those of a node's fence devices that a fence uses: all, or the level that is drilled. Where that has left
+// the configuration, the others have to prove the death.
+func (f *Fence) selectDevices(all []FenceDevice) []FenceDevice {
+	d := (&NodeConfig{Fence: all}).Device(f.Drill)
+	if f.Drill == "" || d == nil {
+		return all
+	}
+	return slices.DeleteFunc(slices.Clone(all), func(o FenceDevice) bool { return o.Level != d.Level })
+}
+
+// recordDrillReturn notes when a drilled machine was back.
+func (c applyContext) recordDrillReturn(up NodeUp) {
+	for i := range c.s.Fences {
+		f := &c.s.Fences[i]
+		if f.Drill != "" && f.Back == 0 && f.Target.Node == up.Node && f.Target.Boot != up.Boot {
+			c.mutableFence(f.ID).Back = c.at
+		}
+	}
+}
+
+// DrillFailed reports whether an attempt of a drill has ended without switching off what it should.
+func (f *Fence) DrillFailed() bool {
+	return slices.ContainsFunc(f.Attempts, func(a Attempt) bool {
+		return a.Op == fencing.OpOff && a.Report != nil && a.Report.Outcome != fencing.OutcomeOff
+	})
+}

@@ -1,0 +1,211 @@
+package state
+
+import (
+	"fmt"
+	"time"
+)
+
+// Timing is every duration of the protocol, in nanoseconds in JSON. All are positive. The
+// inequalities between them are checked together by CheckTiming.
+type Timing struct {
+	// Profile is the name of the profile the values come from, one of Profiles, or custom. It is a name for people: what
+	// counts are the values, so a node reads the log whatever profiles it knows.
+	Profile string `json:"profile"`
+	// Interval is the time between two heartbeats on a link.
+	Interval time.Duration `json:"interval"`
+	// Warn is the age of the last heartbeat at which a link is called late.
+	Warn time.Duration `json:"warn"`
+	// Dead is the age of the last heartbeat at which a link is called dead.
+	Dead time.Duration `json:"dead"`
+	// InitialDead is how long after quorum was first reached a node that never spoke is waited for.
+	InitialDead time.Duration `json:"initial_dead"`
+	// RestartGrace is how long a node whose kernel refuses connections (daemon dead, kernel alive) is
+	// left before it is called lost; never less than Dead (consensus/DESIGN.md, rule 5).
+	RestartGrace time.Duration `json:"restart_grace"`
+	// RaftHeartbeat, RaftElection and RaftLease are hashicorp/raft's HeartbeatTimeout,
+	// ElectionTimeout and LeaderLeaseTimeout. They are local settings of the store at start-up.
+	RaftHeartbeat time.Duration `json:"raft_heartbeat"`
+	RaftElection  time.Duration `json:"raft_election"`
+	RaftLease     time.Duration `json:"raft_lease"`
+	// Renew is the interval h at which an owner renews its lease.
+	Renew time.Duration `json:"renew"`
+	// Lease is L: how long a granted renewal lets an owner act, from the moment it was sent.
+	Lease time.Duration `json:"lease"`
+	// StopBudget is S: the last part of the lease, kept for stopping resources.
+	StopBudget time.Duration `json:"stop_budget"`
+	// DiskStall is D_c: the age of a store call at which the leader lets others elect.
+	DiskStall time.Duration `json:"disk_stall"`
+	// GrantLatency (g) and Retry (r) are the allowances for a grant's commit and for one lost message.
+	GrantLatency time.Duration `json:"grant_latency"`
+	Retry        time.Duration `json:"retry"`
+	// Drain is delta: how long writes issued before a node's death may still land on shared storage.
+	Drain time.Duration `json:"drain"`
+	// Watchdog is Tw: the timeout asked of the hardware watchdogs, whole seconds. WatchdogMargin is how much longer
+	// than that it takes at most from a feed to the stop of the machine, unless a drill measured more. Both are zero
+	// in configurations of versions that knew no watchdog.
+	Watchdog       time.Duration `json:"watchdog,omitempty"`
+	WatchdogMargin time.Duration `json:"watchdog_margin,omitempty"`
+}
+
+// LostTimeout is D_lost = L + 2h: the age of an owner's newest tick at which it is lost even though its
+// links still speak (consensus/DESIGN.md, rule 20).
+func (t Timing) LostTimeout() time.Duration { return t.Lease + 2*t.Renew }
+
+// TwoNodeLeaderGrace is for how long the leader of two nodes stays that without a word of the other, so that no election is
+// needed once it has the third vote. It decides nothing meanwhile.
+func (t Timing) TwoNodeLeaderGrace() time.Duration { return 3 * t.Dead }
+
+// maxRenewalTime is how long a renewal of a lease may take, from the moment at which the one before it was sent: through the
+// longest election and a stalled disk, with a message lost.
+func (t Timing) maxRenewalTime() time.Duration {
+	return t.Renew + t.GrantLatency + t.maxElectionTime() + t.Retry + t.DiskStall
+}
+
+// maxElectionTime is E, the longest one.
+func (t Timing) maxElectionTime() time.Duration { return 3*t.RaftHeartbeat + 2*t.RaftElection }
+
+// LeaderLease is the lease with which raft is started: long enough for two heartbeats of which one is late. Elections
+// begin no later for it, since the others wait for the heartbeat timeout.
+func (t Timing) LeaderLease() time.Duration { return max(t.RaftLease, t.RaftHeartbeat*3/4) }
+
+// Profiles are the names of the timing profiles, the quickest first.
+var Profiles = []string{"fastest", "fast", "default", "cautious"}
+
+// ProfileNames is how texts list them.
+const ProfileNames = "fastest, fast, default or cautious"
+
+// Profile returns the timing of a named profile (docs/reference/cluster-configuration.md).
+func Profile(name string) (Timing, error) {
+	const ms = time.Millisecond
+	switch name {
+	case "fastest":
+		return Timing{
+			Profile:        name,
+			Interval:       50 * ms,
+			Warn:           125 * ms,
+			Dead:           250 * ms,
+			InitialDead:    10_000 * ms,
+			RestartGrace:   1500 * ms,
+			RaftHeartbeat:  300 * ms,
+			RaftElection:   300 * ms,
+			RaftLease:      150 * ms,
+			Renew:          400 * ms,
+			Lease:          3000 * ms,
+			StopBudget:     500 * ms,
+			DiskStall:      300 * ms,
+			GrantLatency:   100 * ms,
+			Retry:          200 * ms,
+			Drain:          1000 * ms,
+			Watchdog:       3000 * ms,
+			WatchdogMargin: 1000 * ms,
+		}, nil
+	case "fast":
+		return Timing{
+			Profile:        name,
+			Interval:       100 * ms,
+			Warn:           250 * ms,
+			Dead:           500 * ms,
+			InitialDead:    10_000 * ms,
+			RestartGrace:   1500 * ms,
+			RaftHeartbeat:  300 * ms,
+			RaftElection:   300 * ms,
+			RaftLease:      150 * ms,
+			Renew:          400 * ms,
+			Lease:          3000 * ms,
+			StopBudget:     500 * ms,
+			DiskStall:      300 * ms,
+			GrantLatency:   100 * ms,
+			Retry:          200 * ms,
+			Drain:          1000 * ms,
+			Watchdog:       3000 * ms,
+			WatchdogMargin: 1000 * ms,
+		}, nil
+	case "", "default":
+		return Timing{
+			Profile:        "default",
+			Interval:       200 * ms,
+			Warn:           500 * ms,
+			Dead:           1000 * ms,
+			InitialDead:    30_000 * ms,
+			RestartGrace:   3000 * ms,
+			RaftHeartbeat:  400 * ms,
+			RaftElection:   400 * ms,
+			RaftLease:      200 * ms,
+			Renew:          800 * ms,
+			Lease:          5000 * ms,
+			StopBudget:     1000 * ms,
+			DiskStall:      500 * ms,
+			GrantLatency:   100 * ms,
+			Retry:          300 * ms,
+			Drain:          2000 * ms,
+			Watchdog:       5000 * ms,
+			WatchdogMargin: 1000 * ms,
+		}, nil
+	case "cautious":
+		return Timing{
+			Profile:        name,
+			Interval:       400 * ms,
+			Warn:           1000 * ms,
+			Dead:           2000 * ms,
+			InitialDead:    60_000 * ms,
+			RestartGrace:   5000 * ms,
+			RaftHeartbeat:  1000 * ms,
+			RaftElection:   1000 * ms,
+			RaftLease:      1000 * ms,
+			Renew:          1000 * ms,
+			Lease:          10_000 * ms,
+			StopBudget:     2000 * ms,
+			DiskStall:      1000 * ms,
+			GrantLatency:   500 * ms,
+			Retry:          500 * ms,
+			Drain:          10_000 * ms,
+			Watchdog:       10_000 * ms,
+			WatchdogMargin: 1000 * ms,
+		}, nil
+	}
+	return Timing{}, fmt.Errorf("timing profile %q is not known: use %s", name, ProfileNames)
+}
+
+// CheckTiming checks every inequality of consensus/DESIGN.md between the durations and returns the first
+// that fails, in numbers.
+func CheckTiming(t Timing) error {
+	type row struct {
+		text string
+		a, b time.Duration // a <= b must hold
+	}
+	rows := []row{
+		{"raft lease <= raft heartbeat", t.RaftLease, t.RaftHeartbeat},
+		{"raft heartbeat <= raft election", t.RaftHeartbeat, t.RaftElection},
+		{"10ms <= heartbeat interval", 10 * time.Millisecond, t.Interval},
+		{"2 x interval <= warn", 2 * t.Interval, t.Warn},
+		{"warn + interval <= dead", t.Warn + t.Interval, t.Dead},
+		{"dead <= initial_dead", t.Dead, t.InitialDead},
+		{"dead <= restart_grace", t.Dead, t.RestartGrace},
+		{"renew + grant + election + retry + disk stall <= lease - stop budget",
+			t.maxRenewalTime(), t.Lease - t.StopBudget},
+		{"failed transfer: renew + grant + 2 x raft election + retry <= lease - stop budget",
+			t.Renew + t.GrantLatency + 2*t.RaftElection + t.Retry, t.Lease - t.StopBudget},
+		{"renew + grant + election + retry + disk stall <= lost (lease + 2 x renew)",
+			t.maxRenewalTime(), t.LostTimeout()},
+		{"restart_grace <= lost - renew - grant", t.RestartGrace, t.LostTimeout() - t.Renew - t.GrantLatency},
+	}
+	for _, d := range []struct {
+		name string
+		v    time.Duration
+	}{{"interval", t.Interval}, {"warn", t.Warn}, {"dead", t.Dead}, {"initial_dead", t.InitialDead}, {"restart_grace", t.RestartGrace},
+		{"raft_heartbeat", t.RaftHeartbeat}, {"raft_election", t.RaftElection}, {"raft_lease", t.RaftLease}, {"renew", t.Renew},
+		{"lease", t.Lease}, {"stop_budget", t.StopBudget}, {"disk_stall", t.DiskStall}, {"grant_latency", t.GrantLatency}, {"retry", t.Retry}} {
+		if d.v <= 0 || d.v > time.Hour {
+			return fmt.Errorf("timing: %s is %v: it must be more than 0 and at most 1h", d.name, d.v)
+		}
+	}
+	if t.Drain < 0 || t.Drain > time.Hour {
+		return fmt.Errorf("timing: drain is %v: it must be 0 to 1h", t.Drain)
+	}
+	for _, r := range rows {
+		if r.a > r.b {
+			return fmt.Errorf("timing: the rule %s is violated: %v > %v", r.text, r.a, r.b)
+		}
+	}
+	return nil
+}

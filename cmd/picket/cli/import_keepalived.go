@@ -101,7 +101,7 @@ func readKeepalived(arg string) (keepalived.Source, error) {
 // readIncluded reads what the text of a source, and what that names in turn, wants from its directory.
 func readIncluded(root *os.Root, s keepalived.Source) error {
 	for todo := [][]byte{s.Text}; len(todo) > 0; todo = todo[1:] {
-		for _, pattern := range keepalived.Wants(todo[0]) {
+		for _, pattern := range keepalived.ReferencedFiles(todo[0]) {
 			names, err := fs.Glob(root.FS(), pattern)
 			if errors.Is(err, fs.ErrPermission) {
 				return control.Usage("%v; run the command as root, or import a readable copy", err)

@@ -13,15 +13,15 @@ var (
 	flagOptions  = []string{"home", "-nodad", "mngtmpaddr", "noprefixroute", "autojoin", "no_track", "use_vmac"}
 )
 
-// address reads a line of virtual_ipaddress. As for keepalived, an address without a length is one host.
-func (im *importer) address(i *instance, e *entry) {
+// parseAddress reads a line of virtual_ipaddress. As for keepalived, an address without a length is one host.
+func (im *importer) parseAddress(i *instance, e *entry) {
 	word := strings.TrimSuffix(e.take(0), ",")
 	p, err := netip.ParsePrefix(word)
 	if a, aErr := netip.ParseAddr(word); aErr == nil && a.Zone() == "" {
 		p, err = netip.PrefixFrom(a, a.BitLen()), nil
 	}
 	if err != nil {
-		im.noAddress(e)
+		im.failInvalidAddress(e)
 		return
 	}
 	out := address{at: e.at, prefix: p}
@@ -29,13 +29,13 @@ func (im *importer) address(i *instance, e *entry) {
 		w := e.words[k]
 		switch {
 		case slices.Contains(flagOptions, w):
-			why := map[string]string{"use_vmac": mac, "no_track": tracksAll}[w]
-			im.dropped(e.at, "", "%s of %s: %s", e.take(k), p.Addr(), cmp.Or(why, flags))
+			why := map[string]string{"use_vmac": reasonVMAC, "no_track": reasonTracksAll}[w]
+			im.dropped(e.at, "", "%s of %s: %s", e.take(k), p.Addr(), cmp.Or(why, reasonAddressFlags))
 		case !slices.Contains(valueOptions, w):
 			im.unsafe(e.at, "if it is an address that clients use, add it to the group",
-				"keepalived ignored %s on the line of %s", show(e.take(k)), p.Addr())
+				"keepalived ignored %s on the line of %s", printable(e.take(k)), p.Addr())
 		case k+1 < len(e.words):
-			im.option(&out, e.take(k), e.take(k+1))
+			im.parseAddressOption(&out, e.take(k), e.take(k+1))
 			k++
 		}
 	}
@@ -53,54 +53,54 @@ func (im *importer) address(i *instance, e *entry) {
 }
 
 const (
-	flags     = "picket chooses the flags of its addresses"
-	tracksAll = "picket monitors every address and route, and recovers one that is removed"
+	reasonAddressFlags = "picket chooses the flags of its addresses"
+	reasonTracksAll    = "picket monitors every address and route, and recovers one that is removed"
 )
 
-// option reads an option that has a value.
-func (im *importer) option(a *address, key, value string) {
+// parseAddressOption reads an option that has a value.
+func (im *importer) parseAddressOption(a *address, key, value string) {
 	switch key {
 	case "dev":
 		var alias bool
 		if a.nic, _, alias = strings.Cut(value, ":"); alias {
-			im.mapped(a.at, "dev %s: picket adds the address to %s itself, without an alias label", show(value), show(a.nic))
+			im.mapped(a.at, "dev %s: picket adds the address to %s itself, without an alias label", printable(value), printable(a.nic))
 		}
 	case "label":
 		im.dropped(a.at, "",
-			"label %s: picket does not label addresses; 'picket status' shows which node has each one", show(value))
+			"label %s: picket does not label addresses; 'picket status' shows which node has each one", printable(value))
 	case "brd", "broadcast":
-		im.dropped(a.at, "", "%s %s: picket leaves the broadcast address to the kernel", key, show(value))
+		im.dropped(a.at, "", "%s %s: picket leaves the broadcast address to the kernel", key, printable(value))
 	case "scope":
 		if value != "global" {
-			im.dropped(a.at, "", "scope %s: picket always adds addresses with global scope", show(value))
+			im.dropped(a.at, "", "scope %s: picket always adds addresses with global scope", printable(value))
 		}
 	case "peer":
 		im.todo(a.at, "test whether clients can reach the address without it",
-			"peer %s was not imported, because picket does not configure point-to-point addresses", show(value))
+			"peer %s was not imported, because picket does not configure point-to-point addresses", printable(value))
 	case "preferred_lft":
-		im.dropped(a.at, "", "preferred_lft %s: set 'source: true' to let the node use an IPv6 address as a source address", show(value))
+		im.dropped(a.at, "", "preferred_lft %s: set 'source: true' to let the node use an IPv6 address as a source address", printable(value))
 	default:
-		im.dropped(a.at, "", "%s %s: keepalived uses this option only for static addresses", key, show(value))
+		im.dropped(a.at, "", "%s %s: keepalived uses this option only for static addresses", key, printable(value))
 	}
 }
 
-// noAddress refuses a line that has no address, and names the most likely mistake.
-func (im *importer) noAddress(e *entry) {
+// failInvalidAddress refuses a line that has no address, and names the most likely mistake.
+func (im *importer) failInvalidAddress(e *entry) {
 	w := e.key()
 	fix := "write it in the form 192.168.60.200/24"
-	switch _, keyword := known["vrrp_instance"][w]; {
-	case keyword, e.open:
+	switch _, keyword := knownKeywords["vrrp_instance"][w]; {
+	case keyword, e.hasBlock:
 		fix = "add the missing '}' at the end of the preceding address list"
 	case strings.Contains(w, "$"):
-		fix = "define " + show(w) + " in the file, or replace it with the address"
+		fix = "define " + printable(w) + " in the file, or replace it with the address"
 	case strings.ContainsAny(w, "_<>[]") || !strings.ContainsAny(w, "0123456789"):
 		fix = "replace it with the actual address"
 	}
-	im.fail(e.at, fix, "%s is not a valid IP address", show(w))
+	im.fail(e.at, fix, "%s is not a valid IP address", printable(w))
 }
 
-// route reads a line of virtual_routes: '[src A] [to] NET via GATEWAY dev NIC table N'.
-func (im *importer) route(i *instance, e *entry) {
+// parseRoute reads a line of virtual_routes: '[src A] [to] NET via GATEWAY dev NIC table N'.
+func (im *importer) parseRoute(i *instance, e *entry) {
 	e.usage.TakeFrom(0) // the finding below quotes the whole line
 	r := map[string]string{}
 	names := map[string]string{
@@ -111,31 +111,31 @@ func (im *importer) route(i *instance, e *entry) {
 		switch name := names[w]; {
 		case name != "" && k+1 < len(e.words):
 			if k++; r[name] != "" {
-				im.dropped(e.at, "", "the route %s has more than one %s, and the last one is used", show(e.text), name)
+				im.dropped(e.at, "", "the route %s has more than one %s, and the last one is used", printable(e.text), name)
 			}
 			r[name] = e.words[k]
-		case w == "default" || destination(w) && r["destination"] == "":
+		case w == "default" || isDestination(w) && r["destination"] == "":
 			r["destination"] = w
 		case w == "no_track":
-			im.dropped(e.at, "", "no_track of the route %s: %s", show(e.text), tracksAll)
+			im.dropped(e.at, "", "no_track of the route %s: %s", printable(e.text), reasonTracksAll)
 		case w == "scope" && (e.arg(k+1) == "link" || e.arg(k+1) == "global"): // as the kernel chooses
 			k++
 		default:
 			im.lost(e.at, "write a script with start, stop and status actions that sets the route, and add it to the group",
-				"the route %s was not imported, because the Route agent does not support %s", show(e.text), show(w))
+				"the route %s was not imported, because the Route agent does not support %s", printable(e.text), printable(w))
 			return
 		}
 	}
 	if r["destination"] == "" {
-		im.dropped(e.at, "", "the route %s has no destination and was not imported", show(e.text))
+		im.dropped(e.at, "", "the route %s has no destination and was not imported", printable(e.text))
 		return
 	}
 	im.todo(e.at, "install the resource-agents package on every node",
-		"the route %s becomes a resource of the agent 'ocf: heartbeat:Route'", show(e.text))
+		"the route %s becomes a resource of the agent 'ocf: heartbeat:Route'", printable(e.text))
 	i.routes = append(i.routes, route{e.at, r})
 }
 
-func destination(w string) bool {
+func isDestination(w string) bool {
 	_, err := netip.ParsePrefix(w)
 	_, err2 := netip.ParseAddr(w)
 	return err == nil || err2 == nil

@@ -7,20 +7,20 @@ import (
 	"strings"
 )
 
-// reader expands the files of a node as keepalived does (lib/parser.c): comments, conditions, definitions, sequences,
+// expander expands the files of a node as keepalived does (lib/parser.c): comments, conditions, definitions, sequences,
 // lists and included files.
-type reader struct {
+type expander struct {
 	tree
-	id      string // that '@ID' lines are compared with
-	include func(at place, pattern string) []text
-	defs    map[string]definition
-	ids     []string // all that such lines name
-	count   int
-	full    bool // the limits are reached, and the rest was not read
+	nodeID       string // that '@ID' lines are compared with
+	include      func(at position, pattern string) []configFile
+	defs         map[string]definition
+	mentionedIDs []string // all that such lines name
+	lineCount    int
+	limitReached bool // the limits are reached, and the rest was not read
 }
 
-// text is a file.
-type text struct {
+// configFile is a file.
+type configFile struct {
 	name  string
 	lines []string
 }
@@ -31,39 +31,39 @@ type definition []string
 // assignment matches a line that defines something.
 var assignment = regexp.MustCompile(`^\$([A-Za-z_][A-Za-z0-9_]*)=[ \t]*(.*)$`)
 
-// file reads the lines of a file.
-func (r *reader) file(f text, depth int) {
-	for i := 0; i < len(f.lines) && !r.full; i++ {
-		at := place{f.name, i + 1}
-		s, more := decomment(f.lines[i])
+// expandFile reads the lines of a file.
+func (r *expander) expandFile(f configFile, depth int) {
+	for i := 0; i < len(f.lines) && !r.limitReached; i++ {
+		at := position{f.name, i + 1}
+		s, more := stripComment(f.lines[i])
 		if s == "" {
 			continue
 		}
 		var rest []string
-		if bare, ok := r.condition(s); more && (!ok || assignment.MatchString(bare)) {
+		if bare, ok := r.stripConditions(s); more && (!ok || assignment.MatchString(bare)) {
 			for more && i+1 < len(f.lines) && strings.Trim(f.lines[i+1], blanks) != "" {
 				i++
 				var l string
-				l, more = decomment(f.lines[i])
+				l, more = stripComment(f.lines[i])
 				rest = append(rest, l)
 			}
 		}
-		r.line(at, s, rest, depth)
+		r.expandLine(at, s, rest, depth)
 	}
 }
 
-// condition removes '@ID' and '@^ID' from a line. It is not ok if the line is for other nodes.
-func (r *reader) condition(s string) (string, bool) {
+// stripConditions removes '@ID' and '@^ID' from a line. It is not ok if the line is for other nodes.
+func (r *expander) stripConditions(s string) (string, bool) {
 	for strings.HasPrefix(s, "@") {
 		i := strings.IndexAny(s, blanks)
 		if i < 0 {
 			return "", false
 		}
 		id, not := strings.CutPrefix(s[1:i], "^")
-		if !not && !containsFold(r.ids, id) && id != "" {
-			r.ids = append(r.ids, id)
+		if !not && !containsFold(r.mentionedIDs, id) && id != "" {
+			r.mentionedIDs = append(r.mentionedIDs, id)
 		}
-		if strings.EqualFold(id, r.id) == not {
+		if strings.EqualFold(id, r.nodeID) == not {
 			return "", false
 		}
 		s = strings.TrimLeft(s[i:], blanks)
@@ -71,17 +71,17 @@ func (r *reader) condition(s string) (string, bool) {
 	return s, true
 }
 
-// line reads one line; rest are further lines of a definition.
-func (r *reader) line(at place, s string, rest []string, depth int) {
-	if r.count++; r.count > maxLines || depth > maxDepth || len(s) > maxLength {
-		if !r.full {
-			r.full = true
-			r.say(at, "remove any recursive definitions, or import the expanded file",
+// expandLine reads one line; rest are further lines of a definition.
+func (r *expander) expandLine(at position, s string, rest []string, depth int) {
+	if r.lineCount++; r.lineCount > maxLines || depth > maxDepth || len(s) > maxLineLength {
+		if !r.limitReached {
+			r.limitReached = true
+			r.addProblem(at, "remove any recursive definitions, or import the expanded file",
 				"definitions and sequences expand to more than %d lines, or to lines that are too long", maxLines)
 		}
 		return
 	}
-	s, ok := r.condition(s)
+	s, ok := r.stripConditions(s)
 	if !ok || s == "" {
 		return
 	}
@@ -96,36 +96,36 @@ func (r *reader) line(at place, s string, rest []string, depth int) {
 		return
 	}
 	if strings.HasPrefix(s, "~SEQ") || strings.HasPrefix(s, "~LST") {
-		r.repeat(at, s, depth)
+		r.expandRepetition(at, s, depth)
 		return
 	}
 	if !strings.Contains(s, "$") || len(r.defs) == 0 {
-		r.final(at, s, depth)
+		r.emitLine(at, s, depth)
 		return
 	}
-	out := r.replace(at, s)
+	out := r.substitute(at, s)
 	if len(out) == 1 && out[0] == s {
-		r.final(at, s, depth)
+		r.emitLine(at, s, depth)
 		return
 	}
 	for i, l := range out {
 		if m := assignment.FindStringSubmatch(l); m != nil && i+1 < len(out) && strings.HasSuffix(l, `\`) {
-			r.line(at, strings.TrimSuffix(l, `\`), out[i+1:], depth+1)
+			r.expandLine(at, strings.TrimSuffix(l, `\`), out[i+1:], depth+1)
 			return
 		}
-		r.line(at, l, nil, depth+1)
+		r.expandLine(at, l, nil, depth+1)
 	}
 }
 
-// final reads a line in which nothing is left to be replaced.
-func (r *reader) final(at place, s string, depth int) {
+// emitLine reads a line in which nothing is left to be replaced.
+func (r *expander) emitLine(at position, s string, depth int) {
 	word, pattern, _ := strings.Cut(strings.ReplaceAll(s, "\t", " "), " ")
 	if !isInclude(word) || pattern == "" {
-		r.tree.line(at, s)
+		r.tree.addLine(at, s)
 		return
 	}
 	for _, f := range r.include(at, strings.Trim(pattern, `" `)) {
-		r.file(f, depth+1)
+		r.expandFile(f, depth+1)
 	}
 }
 
@@ -135,15 +135,15 @@ func isInclude(w string) bool {
 	return ok && (rest == "" || len(rest) == 1 && strings.Contains("rmwba", rest))
 }
 
-// uses matches $NAME and ${NAME}.
-var uses = regexp.MustCompile(`\$(?:\{([A-Za-z_][A-Za-z0-9_]*)\}|([A-Za-z_][A-Za-z0-9_]*)([ \t,)]|$))`)
+// definitionRef matches $NAME and ${NAME}.
+var definitionRef = regexp.MustCompile(`\$(?:\{([A-Za-z_][A-Za-z0-9_]*)\}|([A-Za-z_][A-Za-z0-9_]*)([ \t,)]|$))`)
 
-// replace replaces the definitions in a line once. Definitions in their values are replaced when the result is read. A
+// substitute replaces the definitions in a line once. Definitions in their values are replaced when the result is read. A
 // definition of several lines ends the line that it stands on.
-func (r *reader) replace(at place, s string) []string {
+func (r *expander) substitute(at position, s string) []string {
 	var b strings.Builder
 	for {
-		m := uses.FindStringSubmatchIndex(s)
+		m := definitionRef.FindStringSubmatchIndex(s)
 		if m == nil {
 			return []string{b.String() + s}
 		}
@@ -160,35 +160,35 @@ func (r *reader) replace(at place, s string) []string {
 			b.WriteString(s[m[0]:end])
 		case len(def) > 1:
 			if strings.TrimSpace(s[end:]) != "" {
-				r.say(at, "move it to a line of its own", "the text after the multi-line definition $%s is ignored", name)
+				r.addProblem(at, "move it to a line of its own", "the text after the multi-line definition $%s is ignored", name)
 			}
 			return append([]string{b.String() + def[0]}, def[1:]...)
 		default:
 			b.WriteString(def[0])
 		}
-		if s = s[end:]; b.Len() > maxLength {
+		if s = s[end:]; b.Len() > maxLineLength {
 			return []string{b.String()}
 		}
 	}
 }
 
-// repeat reads '~SEQ(var, start, step, end) LINE', '~SEQx(...)' and '~LST(var, a, b) LINE'.
-func (r *reader) repeat(at place, s string, depth int) {
+// expandRepetition reads '~SEQ(var, start, step, end) LINE', '~SEQx(...)' and '~LST(var, a, b) LINE'.
+func (r *expander) expandRepetition(at position, s string, depth int) {
 	head, rest, ok := strings.Cut(s, ")")
 	kind, inside, ok2 := strings.Cut(head, "(")
 	kind, rest = strings.TrimSpace(kind), strings.TrimSpace(rest)
 	names, sets := []string(nil), [][]string(nil)
 	if ok && ok2 {
-		inside = strings.Join(r.replace(at, inside), " ")
+		inside = strings.Join(r.substitute(at, inside), " ")
 		if strings.HasPrefix(kind, "~SEQ") {
-			names, sets = sequence(inside, kind == "~SEQx")
+			names, sets = parseSequence(inside, kind == "~SEQx")
 		} else {
-			names, sets = listed(inside)
+			names, sets = parseList(inside)
 		}
 	}
 	if len(sets) == 0 {
-		r.miss(at, "start the line with ~SEQ(NAME, FIRST, LAST) or ~LST(NAME, VALUE, ...)",
-			"%s is not a valid sequence or list", show(head))
+		r.addLoss(at, "start the line with ~SEQ(NAME, FIRST, LAST) or ~LST(NAME, VALUE, ...)",
+			"%s is not a valid sequence or list", printable(head))
 		return
 	}
 	for _, values := range sets {
@@ -199,14 +199,14 @@ func (r *reader) repeat(at place, s string, depth int) {
 			}
 			r.defs[n] = definition{v}
 		}
-		if r.line(at, rest, nil, depth+1); r.full {
+		if r.expandLine(at, rest, nil, depth+1); r.limitReached {
 			return
 		}
 	}
 }
 
-// sequence gives the values of NAME, FIRST, STEP, LAST, of which STEP and FIRST may be missing.
-func sequence(s string, hex bool) ([]string, [][]string) {
+// parseSequence gives the values of NAME, FIRST, STEP, LAST, of which STEP and FIRST may be missing.
+func parseSequence(s string, hex bool) ([]string, [][]string) {
 	parts := strings.Split(s, ",")
 	var n []int64
 	for _, p := range parts[1:] {
@@ -245,8 +245,8 @@ func sequence(s string, hex bool) ([]string, [][]string) {
 	return []string{strings.TrimSpace(parts[0])}, out
 }
 
-// listed gives the values of NAME, A, B and of {N, M}, {A, B}, {C, D}.
-func listed(s string) ([]string, [][]string) {
+// parseList gives the values of NAME, A, B and of {N, M}, {A, B}, {C, D}.
+func parseList(s string) ([]string, [][]string) {
 	var out [][]string
 	for s = strings.TrimSpace(s); s != ""; s = strings.TrimLeft(s, ", \t") {
 		item, rest, _ := strings.Cut(s, ",")

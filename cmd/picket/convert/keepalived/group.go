@@ -12,20 +12,20 @@ import (
 
 // adapter is the script that runs keepalived's checks and notify programs as resources.
 const (
-	adapter = "/etc/picket/scripts/keepalived"
-	shipped = "/usr/share/picket/keepalived.sh"
+	adapterPath       = "/etc/picket/scripts/keepalived"
+	adapterSourcePath = "/usr/share/picket/keepalived.sh"
 )
 
 // group is a group of the cluster file.
 type group struct {
-	name     string
-	at       place
-	services []*service
-	nodes    []*node
-	failback bool
-	hasData  bool // it may write data that two nodes must not write at once
-	with     *group
-	slowest  time.Duration // of its checks
+	name            string
+	at              position
+	services        []*service
+	nodes           []*node
+	failback        bool
+	hasData         bool // it may write data that two nodes must not write at once
+	with            *group
+	maxCheckTimeout time.Duration // of its checks
 
 	resources []convert.Resource
 }
@@ -44,7 +44,7 @@ func (g *group) members() []member {
 	var out []member
 	for _, s := range g.services {
 		for _, n := range g.nodes {
-			if i := s.on[n]; i != nil {
+			if i := s.instances[n]; i != nil {
 				out = append(out, member{i, n})
 			}
 		}
@@ -52,60 +52,60 @@ func (g *group) members() []member {
 	return out
 }
 
-// group makes the groups: one of each service, or of all services of a sync group.
-func (im *importer) group() {
-	of := map[*syncGroup]*group{}
+// buildGroups makes the groups: one of each service, or of all services of a sync group.
+func (im *importer) buildGroups() {
+	bySyncGroup := map[*syncGroup]*group{}
 	used := map[string]bool{}
 	for _, s := range im.services {
-		g := of[s.sync]
+		g := bySyncGroup[s.sync]
 		if g == nil {
-			g = &group{name: s.name, at: s.first(im.nodes).at, nodes: s.ranked(im.nodes)}
+			g = &group{name: s.name, at: s.firstInstance(im.nodes).at, nodes: s.rankedNodes(im.nodes)}
 			if s.sync != nil {
 				g.name, g.at = s.sync.name, s.sync.at
-				of[s.sync] = g
+				bySyncGroup[s.sync] = g
 			}
 			im.groups = append(im.groups, g)
 			g.name = convert.UniqueName(cmp.Or(convert.SanitizeName(g.name), fmt.Sprintf("group%d", len(im.groups))), used)
 		}
 		g.services = append(g.services, s)
-		for _, n := range s.ranked(im.nodes) {
+		for _, n := range s.rankedNodes(im.nodes) {
 			if !slices.Contains(g.nodes, n) {
 				g.nodes = append(g.nodes, n)
 			}
 		}
-		im.judgeDifferences(s)
-		im.judgeElection(s)
+		im.auditDifferences(s)
+		im.reportElection(s)
 	}
 	for _, g := range im.groups {
-		im.order(g)
+		im.decidePlacement(g)
 	}
-	im.balance()
-	im.everywhere = im.sharedProxies()
+	im.findDirector()
+	im.runsEverywhere = im.sharedProxies()
 	for _, g := range slices.Clone(im.groups) {
 		im.addResources(g)
 	}
 	im.groups = slices.DeleteFunc(im.groups, func(g *group) bool {
 		if len(g.resources) == 0 {
-			im.todo(g.at, "", "%s has no virtual IP, so it does not become a group", show(g.services[0].name))
+			im.todo(g.at, "", "%s has no virtual IP, so it does not become a group", printable(g.services[0].name))
 		}
 		return len(g.resources) == 0
 	})
 }
 
-// order says which nodes may have a group, and whether it goes back.
-func (im *importer) order(g *group) {
+// decidePlacement says which nodes may have a group, and whether it goes back.
+func (im *importer) decidePlacement(g *group) {
 	s := g.services[0]
-	top := s.on[g.nodes[0]]
+	top := s.instances[g.nodes[0]]
 	for _, o := range g.services[1:] {
-		if r := o.ranked(im.nodes); r[0] != g.nodes[0] {
-			im.unsafe(o.on[r[0]].at, "",
+		if r := o.rankedNodes(im.nodes); r[0] != g.nodes[0] {
+			im.unsafe(o.instances[r[0]].at, "",
 				"%s prefers %s and %s prefers %s although they are in one sync group, so elections could repeat "+
 					"indefinitely; the group now prefers %s",
-				show(s.name), g.nodes[0].name, show(o.name), r[0].name, g.nodes[0].name)
+				printable(s.name), g.nodes[0].name, printable(o.name), r[0].name, g.nodes[0].name)
 		}
 	}
-	equal := len(g.nodes) > 1 && s.on[g.nodes[1]] != nil && s.on[g.nodes[1]].priority == top.priority
-	if im.alone {
+	equal := len(g.nodes) > 1 && s.instances[g.nodes[1]] != nil && s.instances[g.nodes[1]].priority == top.priority
+	if im.singleFile {
 		g.nodes = append(g.nodes, im.nodes[1:]...)
 		// Where all have nopreempt they are all BACKUP, and the priority alone tells.
 		if top.state != "MASTER" && top.priority < defaultPriority ||
@@ -114,7 +114,7 @@ func (im *importer) order(g *group) {
 		}
 	}
 	g.failback = !top.nopreempt && !equal
-	if im.alone {
+	if im.singleFile {
 		fix := "put the node with the highest priority first in 'nodes'"
 		effect := "starts on that node and does not fail back"
 		if g.failback {
@@ -132,30 +132,30 @@ func (im *importer) order(g *group) {
 				"the group now stays on its current node, as intended")
 	case top.nopreempt:
 		im.mapped(top.preemptAt, "nopreempt matches picket's default: a group stays on its current node")
-	case g.failback && !im.alone:
+	case g.failback && !im.singleFile:
 		im.mapped(top.at, "preemption by the node with the highest priority becomes 'failback: true'")
 	}
 }
 
 // addResources adds the resources of a group in the order in which they start.
 func (im *importer) addResources(g *group) {
-	notifiers, does := im.notify(g)
-	servers, last := im.checks(g, does)
-	room := maxItems - 8 - len(servers) - len(notifiers) - len(last)
-	var over []convert.Resource
+	notifiers, effects := im.convertNotifiers(g)
+	servers, last := im.convertChecks(g, effects)
+	capacity := maxGroupResources - 8 - len(servers) - len(notifiers) - len(last)
+	var overflow []convert.Resource
 	for _, m := range g.members() {
 		for _, a := range m.addrs {
-			r, ok := im.ip(g, m, a)
+			r, ok := im.convertAddress(g, m, a)
 			switch {
 			case !ok:
-			case len(g.resources) < max(room, 1):
+			case len(g.resources) < max(capacity, 1):
 				g.resources = append(g.resources, r)
 			default:
-				over = append(over, r)
+				overflow = append(overflow, r)
 			}
 		}
 	}
-	im.routes(g, room+7)
+	im.addRoutes(g, capacity+7)
 	g.resources = append(g.resources, servers...)
 	if g == im.director {
 		g.resources = append(g.resources, convert.Resource{Keys: []convert.Pair{
@@ -172,55 +172,55 @@ func (im *importer) addResources(g *group) {
 				"no fence device is configured to confirm that",
 			g.name)
 	}
-	for k := 2; len(over) > 0; k++ {
-		n := min(len(over), maxItems)
+	for k := 2; len(overflow) > 0; k++ {
+		n := min(len(overflow), maxGroupResources)
 		im.groups = append(im.groups, &group{
 			name: fmt.Sprintf("%s-part%d", g.name, k), at: g.at, with: g,
-			services: g.services, nodes: g.nodes, failback: g.failback, resources: over[:n],
+			services: g.services, nodes: g.nodes, failback: g.failback, resources: overflow[:n],
 		})
-		over = over[n:]
+		overflow = overflow[n:]
 	}
 }
 
-// ip makes a resource of an address. It is not ok if the cluster file has the address already.
-func (im *importer) ip(g *group, m member, a address) (convert.Resource, bool) {
+// convertAddress makes a resource of an address. It is not ok if the cluster file has the address already.
+func (im *importer) convertAddress(g *group, m member, a address) (convert.Resource, bool) {
 	nic := m.nicOf(a)
 	keys := []convert.Pair{{Key: "ip", Value: a.prefix.String()}, {Key: "interface", Value: nic}}
 	if nic == "" {
 		const add = "add the network interface (--interface)"
 		keys = []convert.Pair{{Key: "ip", Value: a.prefix.String(), Note: add}}
-		im.lost(m.at, add, "%s does not specify an interface on %s, and the importer does not guess one", show(m.name), m.node.name)
+		im.lost(m.at, add, "%s does not specify an interface on %s, and the importer does not guess one", printable(m.name), m.node.name)
 	}
-	if had, ok := im.carried[a.prefix.Addr()]; ok {
+	if existing, ok := im.vips[a.prefix.Addr()]; ok {
 		switch {
-		case had.group != g:
+		case existing.group != g:
 			im.unsafe(a.at, "keep it in only one group",
-				"%s is already in group %s, so it was not added to group %s", a.prefix.Addr(), had.group.name, g.name)
-		case had.nic != nic && had.nic != "" && nic != "":
+				"%s is already in group %s, so it was not added to group %s", a.prefix.Addr(), existing.group.name, g.name)
+		case existing.nic != nic && existing.nic != "" && nic != "":
 			im.lost(a.at,
-				"give the interfaces a common alternative name ('ip link property add dev "+show(nic)+
+				"give the interfaces a common alternative name ('ip link property add dev "+printable(nic)+
 					" altname svc0', or AlternativeName= in systemd.link), and use that name as 'interface'",
 				"%s uses %s on one node but %s on %s; a group has one interface name for all nodes, so it cannot run there",
-				a.prefix.Addr(), show(had.nic), show(nic), m.node.name)
-		case had.bits != a.prefix.Bits():
+				a.prefix.Addr(), printable(existing.nic), printable(nic), m.node.name)
+		case existing.bits != a.prefix.Bits():
 			im.mapped(a.at, "%s has a different prefix length on %s, and the group uses /%d",
-				a.prefix.Addr(), m.node.name, had.bits)
+				a.prefix.Addr(), m.node.name, existing.bits)
 		}
 		return convert.Resource{}, false
 	}
-	im.carried[a.prefix.Addr()] = carried{g, nic, a.prefix.Bits()}
+	im.vips[a.prefix.Addr()] = vipAssignment{g, nic, a.prefix.Bits()}
 	return convert.Resource{Keys: keys}, true
 }
 
-// carried is where the cluster file has an address.
-type carried struct {
+// vipAssignment is where the cluster file has an address.
+type vipAssignment struct {
 	group *group
 	nic   string
 	bits  int
 }
 
-// routes adds a resource of the agent Route for each route, as long as the group has less than most.
-func (im *importer) routes(g *group, most int) {
+// addRoutes adds a resource of the agent Route for each route, as long as the group has less than most.
+func (im *importer) addRoutes(g *group, limit int) {
 	type taken struct {
 		params string
 		node   *node
@@ -238,15 +238,15 @@ func (im *importer) routes(g *group, most int) {
 			key := fmt.Sprint(to, " ", r.params["table"], " ", strings.Contains(r.params["gateway"], ":"))
 			const script = "write a script with start, stop and status actions that sets the routes for each node, and " +
 				"add it to the group"
-			switch had, ok := seen[key]; {
-			case had.params == params:
+			switch existing, ok := seen[key]; {
+			case existing.params == params:
 			case ok:
 				im.lost(r.at, script, "the route to %s on %s was not imported, because the group already has a "+
 					"different route to that destination from %s",
-					show(to), m.node.name, had.node.name)
-			case len(g.resources) >= most:
+					printable(to), m.node.name, existing.node.name)
+			case len(g.resources) >= limit:
 				im.lost(r.at, script, "the route to %s was not imported, because a group can have at most %d resources",
-					show(to), maxItems)
+					printable(to), maxGroupResources)
 			default:
 				seen[key] = taken{params, m.node}
 				g.resources = append(g.resources, convert.Resource{Keys: []convert.Pair{
@@ -259,8 +259,8 @@ func (im *importer) routes(g *group, most int) {
 	}
 }
 
-// runAdapter makes a resource that runs commands. It is not ok if they cannot be arguments of a script.
-func runAdapter(args ...string) (convert.Resource, bool) {
+// adapterResource makes a resource that runs commands. It is not ok if they cannot be arguments of a script.
+func adapterResource(args ...string) (convert.Resource, bool) {
 	for _, a := range args {
 		if len(a) > 256 || strings.Contains(a, "::") ||
 			strings.IndexFunc(a, func(r rune) bool { return r < ' ' || r > '~' }) >= 0 {
@@ -268,12 +268,12 @@ func runAdapter(args ...string) (convert.Resource, bool) {
 		}
 	}
 	return convert.Resource{Keys: []convert.Pair{
-		{Key: "script", Value: adapter}, {Key: "style", Value: "heartbeat"},
+		{Key: "script", Value: adapterPath}, {Key: "style", Value: "heartbeat"},
 		convert.ListPair("args", args),
 	}}, true
 }
 
-// every is an interval as a cluster file takes it.
-func every(d time.Duration) time.Duration {
+// normalizeInterval is an interval as a cluster file takes it.
+func normalizeInterval(d time.Duration) time.Duration {
 	return max(d, 200*time.Millisecond).Round(time.Millisecond)
 }

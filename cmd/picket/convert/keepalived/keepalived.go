@@ -16,9 +16,9 @@ import (
 
 // Bounds on what is read.
 const (
-	MaxFile   = 1 << 20 // bytes of one file
-	maxGroups = 256
-	maxItems  = 64 // resources of one group
+	MaxFile           = 1 << 20 // bytes of one file
+	maxGroups         = 256
+	maxGroupResources = 64 // resources of one group
 )
 
 // confName is what the file is called on the nodes.
@@ -49,61 +49,61 @@ type importer struct {
 	convert.Log
 	opts  Options
 	nodes []*node
-	// alone says that only one file was given. The other nodes are guessed from it.
-	alone    bool
-	services []*service
-	groups   []*group
-	pings    []convert.Ping
-	unused   []*droppedSettings
-	balanced []*entry // blocks of LVS
-	director *group   // the one that has the addresses of all virtual servers
-	mails    mails
-	alerts   convert.Mail
+	// singleFile says that only one file was given. The other nodes are guessed from it.
+	singleFile      bool
+	services        []*service
+	groups          []*group
+	pings           []convert.Ping
+	droppedByReason []*droppedSettings
+	lvsBlocks       []*entry // blocks of LVS
+	director        *group   // the one that has the addresses of all virtual servers
+	mail            mailSettings
+	alerts          convert.Mail
 
-	carried    map[netip.Addr]carried
-	everywhere map[string]bool // servers that have to run on all nodes
-	adapted    map[string]bool // the names of the resources that the script adapter runs
-	followed   []string        // the URLs of resources that follow a leader
-	started    []string        // the units of the proxies that picket starts
-	timing     string
+	vips           map[netip.Addr]vipAssignment
+	runsEverywhere map[string]bool // servers that have to run on all nodes
+	adapterNames   map[string]bool // the names of the resources that the script adapter runs
+	followedURLs   []string        // the URLs of resources that follow a leader
+	startedUnits   []string        // the units of the proxies that picket starts
+	timing         string
 }
 
 // Import reads the files. The error is convert.Errors. It never panics, and neither findings nor errors hold a
 // password of the files.
 func Import(sources []Source, o Options) (convert.Result, error) {
-	im := &importer{opts: o, carried: map[netip.Addr]carried{}, adapted: map[string]bool{}}
-	im.decode(sources)
+	im := &importer{opts: o, vips: map[netip.Addr]vipAssignment{}, adapterNames: map[string]bool{}}
+	im.loadSources(sources)
 	if im.Failed() {
 		return convert.Result{}, im.Errors()
 	}
 	for _, n := range im.nodes {
-		im.read(n)
+		im.parseNode(n)
 	}
 	if !im.Failed() {
-		im.match()
+		im.matchInstances()
 	}
 	if im.Failed() {
 		return convert.Result{}, im.Errors()
 	}
 	im.guessNodes()
-	im.group()
-	im.judge()
+	im.buildGroups()
+	im.audit()
 	for _, n := range im.nodes {
-		if n.reader != nil {
-			im.reportUnused(&n.reader.root, false)
+		if n.parsed != nil {
+			im.reportUnused(&n.parsed.root, false)
 		}
 	}
-	return im.result(), nil
+	return im.buildResult(), nil
 }
 
-// decode reads the files into entries, and finds out which nodes they belong to. One file with '@NODE' lines is that of
+// loadSources reads the files into entries, and finds out which nodes they belong to. One file with '@NODE' lines is that of
 // all nodes that they name.
-func (im *importer) decode(sources []Source) {
+func (im *importer) loadSources(sources []Source) {
 	names, guessed := nodeNames(sources, im.opts.Host)
 	for i, s := range sources {
 		if guessed {
-			im.todo(everywhere, "specify the node names as NODE=FILE",
-				"%s is assumed to belong to a node named %s", show(tail(s.Path)), names[i])
+			im.todo(allNodes, "specify the node names as NODE=FILE",
+				"%s is assumed to belong to a node named %s", printable(shortPath(s.Path)), names[i])
 		}
 		label, _, _ := strings.Cut(names[i], ".")
 		if len(sources) == 1 {
@@ -111,25 +111,25 @@ func (im *importer) decode(sources []Source) {
 		}
 		im.Files = append(im.Files, label)
 		if len(s.Text) > MaxFile {
-			im.Fail(label, 0, "", "%s is larger than %d bytes", show(s.Path), MaxFile)
+			im.Fail(label, 0, "", "%s is larger than %d bytes", printable(s.Path), MaxFile)
 			continue
 		}
 		file, ok := im.Read(label, confName, s.Text)
 		if !ok {
 			continue
 		}
-		if l := templated(file.Lines); l > 0 {
+		if l := firstTemplateLine(file.Lines); l > 0 {
 			im.Fail(label, l, "import the rendered file, which is /etc/keepalived/keepalived.conf on a node",
-				"%s is a template", show(path.Base(s.Path)))
+				"%s is a template", printable(path.Base(s.Path)))
 			continue
 		}
-		n := &node{host: names[i], source: s, text: text{label, file.Lines}, log: &im.Log, nic: im.opts.Interface}
+		n := &node{host: names[i], source: s, file: configFile{label, file.Lines}, log: &im.Log, nic: im.opts.Interface}
 		n.parse(n.host)
-		if len(n.reader.root.block)+len(n.reader.ids)+len(n.reader.odd) == 0 {
+		if len(n.parsed.root.block)+len(n.parsed.mentionedIDs)+len(n.parsed.problems) == 0 {
 			im.Fail(label, 0, "specify the node's keepalived.conf",
-				"%s contains no configuration", show(path.Base(s.Path)))
+				"%s contains no configuration", printable(path.Base(s.Path)))
 		}
-		if ids := n.reader.ids; len(ids) > 1 && len(sources) == 1 && !containsFold(ids, n.host) {
+		if ids := n.parsed.mentionedIDs; len(ids) > 1 && len(sources) == 1 && !containsFold(ids, n.host) {
 			for _, id := range ids {
 				m := *n
 				m.host = id
@@ -148,10 +148,10 @@ func (im *importer) decode(sources []Source) {
 		hosts = append(hosts, n.host)
 	}
 	for _, n := range im.nodes {
-		for _, id := range n.reader.ids {
-			if !containsFold(hosts, id) && !(len(sources) == 1 && containsFold(n.reader.ids, n.host)) {
-				im.lost(everywhere, "specify the file once for each node, using the names in the file: "+show(id)+"=FILE",
-					"the lines that begin with @%s were not imported, because no node has that name", show(id))
+		for _, id := range n.parsed.mentionedIDs {
+			if !containsFold(hosts, id) && !(len(sources) == 1 && containsFold(n.parsed.mentionedIDs, n.host)) {
+				im.lost(allNodes, "specify the file once for each node, using the names in the file: "+printable(id)+"=FILE",
+					"the lines that begin with @%s were not imported, because no node has that name", printable(id))
 			}
 		}
 	}
@@ -160,19 +160,19 @@ func (im *importer) decode(sources []Source) {
 	}
 }
 
-// tail is the name of a file with that of its directory, which is what tells the files of nodes apart.
-func tail(p string) string { return path.Join(path.Base(path.Dir(p)), path.Base(p)) }
+// shortPath is the name of a file with that of its directory, which is what tells the files of nodes apart.
+func shortPath(p string) string { return path.Join(path.Base(path.Dir(p)), path.Base(p)) }
 
-// variable matches what envsubst and the shell replace. keepalived replaces only what the file defines.
-var variable = regexp.MustCompile(`\$\{([A-Za-z]\w*)\}|\{\$([A-Za-z][\w-]*)\}`)
+// shellVariable matches what envsubst and the shell replace. keepalived replaces only what the file defines.
+var shellVariable = regexp.MustCompile(`\$\{([A-Za-z]\w*)\}|\{\$([A-Za-z][\w-]*)\}`)
 
-// templated is the first line that only a template program can read, 0 for none.
-func templated(lines []string) int {
+// firstTemplateLine is the first line that only a template program can read, 0 for none.
+func firstTemplateLine(lines []string) int {
 	all := strings.Join(lines, "\n")
 	for i, l := range lines {
-		l, _ = decomment(l)
+		l, _ = stripComment(l)
 		marks := []string{"{{", "{%", "<%"}
-		if m := variable.FindStringSubmatch(l); m != nil && !strings.Contains(all, "include") &&
+		if m := shellVariable.FindStringSubmatch(l); m != nil && !strings.Contains(all, "include") &&
 			!strings.Contains(all, "$"+m[1]+m[2]+"=") && !strings.Contains(all, "~") {
 			marks = append(marks, m[0])
 		}
@@ -187,38 +187,38 @@ func templated(lines []string) int {
 
 // Each of these notes something about a place.
 
-func (im *importer) fail(at place, fix, format string, args ...any) {
+func (im *importer) fail(at position, fix, format string, args ...any) {
 	im.Fail(at.file, at.line, fix, format, args...)
 }
 
-func (im *importer) lost(at place, fix, format string, args ...any) {
+func (im *importer) lost(at position, fix, format string, args ...any) {
 	im.Lost(at.file, at.line, fix, format, args...)
 }
 
-func (im *importer) unsafe(at place, fix, format string, args ...any) {
+func (im *importer) unsafe(at position, fix, format string, args ...any) {
 	im.Unsafe(at.file, at.line, fix, format, args...)
 }
 
-func (im *importer) todo(at place, fix, format string, args ...any) {
+func (im *importer) todo(at position, fix, format string, args ...any) {
 	im.Todo(at.file, at.line, fix, format, args...)
 }
 
-func (im *importer) mapped(at place, format string, args ...any) {
+func (im *importer) mapped(at position, format string, args ...any) {
 	im.Mapped(at.file, at.line, "", format, args...)
 }
 
-func (im *importer) dropped(at place, fix, format string, args ...any) {
+func (im *importer) dropped(at position, fix, format string, args ...any) {
 	im.Dropped(at.file, at.line, fix, format, args...)
 }
 
-// findings are the sorted findings. Those that differ in their place only are there once, since the files of a cluster
+// uniqueFindings are the sorted findings. Those that differ in their place only are there once, since the files of a cluster
 // are much the same.
-func (im *importer) findings() []convert.Finding {
-	said := map[string]bool{}
+func (im *importer) uniqueFindings() []convert.Finding {
+	seen := map[string]bool{}
 	return slices.DeleteFunc(im.Sorted(), func(f convert.Finding) bool {
 		key := string(f.Grade) + f.Text
-		twice := said[key]
-		said[key] = true
+		twice := seen[key]
+		seen[key] = true
 		return twice
 	})
 }

@@ -12,8 +12,8 @@ import (
 	"github.com/picket-ha/picket/cmd/picket/convert/converttest"
 )
 
-// load reads one directory of testdata/clusters: the files of its nodes, and what lies beside each.
-func load(t testing.TB, dir string) []Source {
+// loadSources reads one directory of testdata/clusters: the files of its nodes, and what lies beside each.
+func loadSources(t testing.TB, dir string) []Source {
 	t.Helper()
 	beside := map[string][]byte{}
 	read := func(path string) []byte {
@@ -44,7 +44,7 @@ func TestImport(t *testing.T) {
 	}
 	for _, dir := range dirs {
 		t.Run(filepath.Base(dir), func(t *testing.T) {
-			r, err := Import(load(t, dir), Options{})
+			r, err := Import(loadSources(t, dir), Options{})
 			if err := converttest.CheckGolden(t, dir, r, err); err != nil {
 				t.Errorf("the reader of cluster files: %v", err)
 			}
@@ -54,7 +54,7 @@ func TestImport(t *testing.T) {
 
 // TestStepsDisableProxy checks that a proxy that picket takes over is disabled after keepalived and before the apply.
 func TestStepsDisableProxy(t *testing.T) {
-	r, err := Import(load(t, "testdata/clusters/pair"), Options{})
+	r, err := Import(loadSources(t, "testdata/clusters/pair"), Options{})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -68,23 +68,23 @@ func TestStepsDisableProxy(t *testing.T) {
 	}
 }
 
-// lines are the entries of a text as keepalived reads it, one behind the other, with their braces.
-func lines(id, s string) []string {
-	n := &node{source: Source{Path: "keepalived.conf"}, text: text{"", strings.Split(s, "\n")}}
+// flattenEntries are the entries of a text as keepalived reads it, one behind the other, with their braces.
+func flattenEntries(id, s string) []string {
+	n := &node{source: Source{Path: "keepalived.conf"}, file: configFile{"", strings.Split(s, "\n")}}
 	n.parse(id)
 	var out []string
 	var walk func(list []*entry)
 	walk = func(list []*entry) {
 		for _, e := range list {
 			out = append(out, e.text)
-			if e.open {
+			if e.hasBlock {
 				out = append(out, "{")
 				walk(e.block)
 				out = append(out, "}")
 			}
 		}
 	}
-	walk(n.reader.root.block)
+	walk(n.parsed.root.block)
 	return out
 }
 
@@ -107,14 +107,14 @@ func TestSyntax(t *testing.T) {
 		"~LST(A, 1, 2) ~LST(B, 5,6) ${A}.${B}":                 {"1.5", "1.6", "2.5", "2.6"},
 		"a ${_INSTANCE}":                                       {"a main"},
 	} {
-		if d := cmp.Diff(want, lines("main", in)); d != "" {
+		if d := cmp.Diff(want, flattenEntries("main", in)); d != "" {
 			t.Errorf("%q (-want +got):\n%s", in, d)
 		}
 	}
-	r := &reader{id: "x", defs: map[string]definition{}}
-	r.file(text{"", []string{"$A=$A $A", "$A", "~SEQ(N, 0, 2000000000) x"}}, 0)
-	if !r.full || len(r.root.block) > maxLines {
-		t.Errorf("a definition that uses itself, and a long sequence: %d entries, full %v", len(r.root.block), r.full)
+	r := &expander{nodeID: "x", defs: map[string]definition{}}
+	r.expandFile(configFile{"", []string{"$A=$A $A", "$A", "~SEQ(N, 0, 2000000000) x"}}, 0)
+	if !r.limitReached || len(r.root.block) > maxLines {
+		t.Errorf("a definition that uses itself, and a long sequence: %d entries, full %v", len(r.root.block), r.limitReached)
 	}
 }
 
@@ -127,7 +127,7 @@ func TestInclude(t *testing.T) {
 	s := Source{Path: "keepalived.conf", Text: []byte("include conf.d/*.conf\nincludea /etc/keepalived/more.conf\ninclude gone.conf"),
 		Beside: map[string][]byte{"conf.d/b.conf": fill("B", "10.0.0.2"), "conf.d/a.conf": fill("A", "10.0.0.1"),
 			"more.conf": []byte("include deep.conf"), "deep.conf": fill("C", "10.0.0.x")}}
-	if d := cmp.Diff([]string{"conf.d/*.conf", "gone.conf", "more.conf"}, Wants(s.Text)); d != "" {
+	if d := cmp.Diff([]string{"conf.d/*.conf", "gone.conf", "more.conf"}, ReferencedFiles(s.Text)); d != "" {
 		t.Errorf("it wants (-want +got):\n%s", d)
 	}
 	_, err := Import([]Source{s}, Options{})
@@ -143,7 +143,7 @@ func TestInclude(t *testing.T) {
 	if a < 0 || b < a || c < b {
 		t.Error(r.ClusterFile())
 	}
-	if !slices.ContainsFunc(texts(r), func(s string) bool { return strings.Contains(s, "gone.conf was not found") }) {
-		t.Errorf("the missing file is not named: %q", texts(r))
+	if !slices.ContainsFunc(findingTexts(r), func(s string) bool { return strings.Contains(s, "gone.conf was not found") }) {
+		t.Errorf("the missing file is not named: %q", findingTexts(r))
 	}
 }

@@ -11,20 +11,20 @@ import (
 	"github.com/picket-ha/picket/cmd/picket/convert"
 )
 
-// mails is what the files say about mail.
-type mails struct {
-	at           place    // of the first of these
-	words        []string // the keywords
-	settings     []string // the keywords with their values
-	to           []string
-	from, server []string // each different one
-	on, off      bool     // smtp_alert, of VRRP
+// mailSettings is what the files say about mail.
+type mailSettings struct {
+	at                position // of the first of these
+	keywords          []string // the keywords
+	settings          []string // the keywords with their values
+	to                []string
+	from, server      []string // each different one
+	alertOn, alertOff bool     // smtp_alert, of VRRP
 }
 
-// mail reads a keyword about the recipients, the sender or the mail server.
-func (im *importer) mail(e *entry) {
-	m := &im.mails
-	if len(m.words) == 0 {
+// parseMailSetting reads a keyword about the recipients, the sender or the mail server.
+func (im *importer) parseMailSetting(e *entry) {
+	m := &im.mail
+	if len(m.keywords) == 0 {
 		m.at = e.at
 	}
 	add := func(list *[]string, s string) {
@@ -32,7 +32,7 @@ func (im *importer) mail(e *entry) {
 			*list = append(*list, s)
 		}
 	}
-	add(&m.words, e.key())
+	add(&m.keywords, e.key())
 	add(&m.settings, "'"+e.String()+"'")
 	switch e.key() {
 	case "notification_email":
@@ -51,7 +51,7 @@ func (im *importer) mail(e *entry) {
 		s := mailServer(e.take(1), e.take(2))
 		if s == "" {
 			im.todo(e.at, "set 'server' in 'alerts' (docs/how-to/monitoring.md)",
-				"smtp_server %s is not a valid host and port", show(strings.Join(e.words[1:], " ")))
+				"smtp_server %s is not a valid host and port", printable(strings.Join(e.words[1:], " ")))
 		}
 		add(&m.server, s)
 	}
@@ -76,23 +76,23 @@ func mailServer(host, port string) string {
 	return fmt.Sprintf("%s:%d", host, n)
 }
 
-// smtpAlert notes whether keepalived sends mail about VRRP: it does with smtp_alert only.
-func (im *importer) smtpAlert(e *entry) {
+// recordSMTPAlert notes whether keepalived sends mail about VRRP: it does with smtp_alert only.
+func (im *importer) recordSMTPAlert(e *entry) {
 	if e.key() == "smtp_alert" || e.key() == "smtp_alert_vrrp" {
 		off := slices.Contains([]string{"false", "off", "no"}, strings.ToLower(e.arg(1)))
-		im.mails.on, im.mails.off = im.mails.on || !off, im.mails.off || off
+		im.mail.alertOn, im.mail.alertOff = im.mail.alertOn || !off, im.mail.alertOff || off
 	}
 }
 
-// example is the domain of the addresses in keepalived's own example, which many files still have.
-const example = "@firewall.loc"
+// sampleDomain is the domain of the addresses in keepalived's own example, which many files still have.
+const sampleDomain = "@firewall.loc"
 
-// judgeMail makes an entry of alerts. It does so, too, if keepalived never sent mail for want of smtp_alert: whoever
+// buildAlert makes an entry of alerts. It does so, too, if keepalived never sent mail for want of smtp_alert: whoever
 // names people wants them told.
-func (im *importer) judgeMail() {
-	m := &im.mails
+func (im *importer) buildAlert() {
+	m := &im.mail
 	switch {
-	case len(m.words) == 0:
+	case len(m.keywords) == 0:
 		return
 	case len(im.groups) == 0:
 		im.dropped(m.at, "", "%s: keepalived keeps running and sends email as before", convert.JoinAnd(m.settings))
@@ -100,7 +100,7 @@ func (im *importer) judgeMail() {
 	case len(m.to) == 0:
 		im.dropped(m.at, "", "%s: notification_email has no recipients", convert.JoinAnd(m.settings))
 		return
-	case m.off && !m.on:
+	case m.alertOff && !m.alertOn:
 		im.dropped(m.at, "to receive email, add an entry to 'alerts' (docs/how-to/monitoring.md)",
 			"%s: smtp_alert is off, so no email alert is configured", convert.JoinAnd(m.settings))
 		return
@@ -112,18 +112,18 @@ func (im *importer) judgeMail() {
 		im.todo(m.at, "make sure that every node can reach it",
 			"the files name several mail servers (%s), and the first one is used", convert.PrintableN(convert.JoinAnd(m.server), 200))
 	}
-	im.recipients()
-	im.sender()
+	im.addRecipients()
+	im.chooseSender()
 	if len(im.alerts.To) == 0 {
 		im.dropped(m.at, "", "%s: none of the recipients can be imported", convert.JoinAnd(m.settings))
 		return
 	}
-	told := ""
+	remark := ""
 	switch {
-	case len(im.balanced) > 0:
-		told = "; keepalived still sends its own email about real servers"
-	case !m.on:
-		told = "; keepalived sent no email, because smtp_alert was not set"
+	case len(im.lvsBlocks) > 0:
+		remark = "; keepalived still sends its own email about real servers"
+	case !m.alertOn:
+		remark = "; keepalived sent no email, because smtp_alert was not set"
 	}
 	fix := "test it with 'picket alerts test'"
 	if im.alerts.Server == "" {
@@ -131,26 +131,26 @@ func (im *importer) judgeMail() {
 	}
 	im.Mapped(m.at.file, m.at.line, fix,
 		"%s: an entry in 'alerts' emails %s when a problem begins and when it is resolved%s",
-		convert.JoinAnd(m.words), convert.PrintableN(convert.JoinAnd(im.alerts.To), 200), told)
+		convert.JoinAnd(m.keywords), convert.PrintableN(convert.JoinAnd(im.alerts.To), 200), remark)
 }
 
-// recipients adds the recipients that a cluster file can have.
-func (im *importer) recipients() {
-	m := &im.mails
+// addRecipients adds the recipients that a cluster file can have.
+func (im *importer) addRecipients() {
+	m := &im.mail
 	host := strings.Trim(im.alerts.Server[:max(strings.LastIndex(im.alerts.Server, ":"), 0)], "[]")
 	a, err := netip.ParseAddr(host)
 	local := host == "" || host == "localhost" || err == nil && a.IsLoopback()
-	var examples, odd, more []string
+	var examples, invalid, overflow []string
 	for _, s := range m.to {
 		to := convert.MailAddress(s, local)
 		switch {
-		case strings.HasSuffix(to, example):
+		case strings.HasSuffix(to, sampleDomain):
 			examples = append(examples, to)
 		case to == "":
-			odd = append(odd, show(s))
+			invalid = append(invalid, printable(s))
 		case containsFold(im.alerts.To, to):
 		case len(im.alerts.To) == convert.MaxRecipients:
-			more = append(more, to)
+			overflow = append(overflow, to)
 		default:
 			im.alerts.To = append(im.alerts.To, to)
 		}
@@ -160,28 +160,28 @@ func (im *importer) recipients() {
 			"notification_email: addresses from keepalived's sample configuration were not imported: %s",
 			convert.PrintableN(convert.JoinAnd(examples), 200))
 	}
-	if len(odd) > 0 {
+	if len(invalid) > 0 {
 		im.todo(m.at, "add it to 'alerts' in the form admin@example.org",
-			"notification_email: invalid email addresses were not imported: %s", convert.PrintableN(convert.JoinAnd(odd), 200))
+			"notification_email: invalid email addresses were not imported: %s", convert.PrintableN(convert.JoinAnd(invalid), 200))
 	}
-	if len(more) > 0 {
+	if len(overflow) > 0 {
 		im.todo(m.at, "use a mailing list or an alias on your mail server",
 			"notification_email: picket supports at most %d recipients, so these were not imported: %s",
-			convert.MaxRecipients, convert.PrintableN(convert.JoinAnd(more), 200))
+			convert.MaxRecipients, convert.PrintableN(convert.JoinAnd(overflow), 200))
 	}
 }
 
-// sender takes the sender if all nodes have the same. If each has its own, the default does that.
-func (im *importer) sender() {
-	m := &im.mails
+// chooseSender takes the sender if all nodes have the same. If each has its own, the default does that.
+func (im *importer) chooseSender() {
+	m := &im.mail
 	const own = "the sender is picket@HOSTNAME"
 	switch {
 	case len(m.from) > 1:
 		im.mapped(m.at, "notification_email_from has several values (%s), so %s", convert.PrintableN(convert.JoinAnd(m.from), 200), own)
 	case len(m.from) == 1:
 		from := convert.MailAddress(m.from[0], false)
-		if from == "" || strings.HasSuffix(from, example) {
-			im.dropped(m.at, "", "notification_email_from %s is invalid or a sample address, so %s", show(m.from[0]), own)
+		if from == "" || strings.HasSuffix(from, sampleDomain) {
+			im.dropped(m.at, "", "notification_email_from %s is invalid or a sample address, so %s", printable(m.from[0]), own)
 			return
 		}
 		im.alerts.From = from

@@ -16,30 +16,30 @@ type node struct {
 	host   string // as its file calls it
 	name   string // in picket
 	source Source
-	text   text
-	reader *reader
+	file   configFile
+	parsed *expander
 	log    *convert.Log // reads the files that are included
 
-	nic       string // default_interface
-	nicEntry  *entry
-	instances []*instance
-	syncs     []*syncGroup
-	checks    []*check
+	nic        string // default_interface
+	nicEntry   *entry
+	instances  []*instance
+	syncGroups []*syncGroup
+	checks     []*check
 }
 
-// check is the one of that name, nil for none.
-func (n *node) check(s subject) *check {
+// findCheck is the one of that name, nil for none.
+func (n *node) findCheck(s trackedObject) *check {
 	for _, c := range n.checks {
-		if c.subject == s {
+		if c.trackedObject == s {
 			return c
 		}
 	}
 	return nil
 }
 
-// syncOf is the sync group of an instance, nil for none. Of two that name it, keepalived heeds the first.
-func (n *node) syncOf(i *instance) *syncGroup {
-	for _, g := range n.syncs {
+// syncGroupOf is the sync group of an instance, nil for none. Of two that name it, keepalived heeds the first.
+func (n *node) syncGroupOf(i *instance) *syncGroup {
+	for _, g := range n.syncGroups {
 		if slices.Contains(g.members, i.name) {
 			return g
 		}
@@ -49,47 +49,47 @@ func (n *node) syncOf(i *instance) *syncGroup {
 
 // parse reads the file as keepalived does if it is started with '-i ID'.
 func (n *node) parse(id string) {
-	n.reader = &reader{id: id, defs: map[string]definition{"_INSTANCE": {id}, "_PWD": {"/etc/keepalived"}}}
-	n.reader.include = n.include
-	n.reader.file(n.text, 0)
+	n.parsed = &expander{nodeID: id, defs: map[string]definition{"_INSTANCE": {id}, "_PWD": {"/etc/keepalived"}}}
+	n.parsed.include = n.readIncludes
+	n.parsed.expandFile(n.file, 0)
 }
 
-// include finds the files that match a pattern among those beside the node's own.
-func (n *node) include(at place, pattern string) []text {
+// readIncludes finds the files that match a pattern among those beside the node's own.
+func (n *node) readIncludes(at position, pattern string) []configFile {
 	var names []string
 	for name := range n.source.Beside {
-		if ok, _ := path.Match(inside(pattern), name); ok {
+		if ok, _ := path.Match(relativePath(pattern), name); ok {
 			names = append(names, name)
 		}
 	}
 	slices.Sort(names)
-	var out []text
+	var out []configFile
 	for _, name := range names {
 		base := path.Base(name)
-		if file, ok := n.log.Read(show(base), base, n.source.Beside[name]); ok {
-			out = append(out, text{show(base), file.Lines})
+		if file, ok := n.log.Read(printable(base), base, n.source.Beside[name]); ok {
+			out = append(out, configFile{printable(base), file.Lines})
 		}
 	}
 	if len(names) == 0 {
-		n.reader.miss(at, "copy it to the same relative location next to "+show(path.Base(n.source.Path))+
+		n.parsed.addLoss(at, "copy it to the same relative location next to "+printable(path.Base(n.source.Path))+
 			", or remove the line if the nodes do not have the file either",
-			"the included file %s was not found", show(pattern))
+			"the included file %s was not found", printable(pattern))
 	}
 	return out
 }
 
-// inside is the path of a file or a pattern from the directory of keepalived.conf. On the nodes that is
+// relativePath is the path of a file or a pattern from the directory of keepalived.conf. On the nodes that is
 // /etc/keepalived.
-func inside(p string) string {
+func relativePath(p string) string {
 	if rest, ok := strings.CutPrefix(path.Clean(p), "/etc/keepalived/"); ok {
 		return rest
 	}
 	return strings.TrimPrefix(path.Clean(p), "/")
 }
 
-// script is the text of a file that a command calls. It is found by its path below /etc/keepalived, or by its name.
-func (s Source) script(p string) ([]byte, bool) {
-	if b, ok := s.Beside[inside(p)]; ok {
+// findScript is the text of a file that a command calls. It is found by its path below /etc/keepalived, or by its name.
+func (s Source) findScript(p string) ([]byte, bool) {
+	if b, ok := s.Beside[relativePath(p)]; ok {
 		return b, true
 	}
 	b, ok := s.Beside[path.Base(p)]
@@ -97,20 +97,20 @@ func (s Source) script(p string) ([]byte, bool) {
 }
 
 var (
-	including = regexp.MustCompile(`(?m)^[ \t]*include[rmwba]?[ \t]+"?([^\s"#!]+)`)
-	calling   = regexp.MustCompile(`(?m)(?:^|[\s"'=;&|(])(/[\w./-]*\w)`)
+	includeDirective = regexp.MustCompile(`(?m)^[ \t]*include[rmwba]?[ \t]+"?([^\s"#!]+)`)
+	absolutePath     = regexp.MustCompile(`(?m)(?:^|[\s"'=;&|(])(/[\w./-]*\w)`)
 )
 
-// Wants returns the files that a text includes or calls, as patterns from the directory of keepalived.conf.
-func Wants(b []byte) []string {
+// ReferencedFiles returns the files that a text includes or calls, as patterns from the directory of keepalived.conf.
+func ReferencedFiles(b []byte) []string {
 	file, _ := new(convert.Log).Read("", confName, b)
 	s := strings.Join(file.Lines, "\n")
 	var out []string
-	for _, m := range including.FindAllStringSubmatch(s, -1) {
-		out = append(out, inside(m[1]))
+	for _, m := range includeDirective.FindAllStringSubmatch(s, -1) {
+		out = append(out, relativePath(m[1]))
 	}
-	for _, m := range calling.FindAllStringSubmatch(s, -1) {
-		out = append(out, inside(m[1]), path.Base(m[1]))
+	for _, m := range absolutePath.FindAllStringSubmatch(s, -1) {
+		out = append(out, relativePath(m[1]), path.Base(m[1]))
 	}
 	slices.Sort(out)
 	return slices.Compact(out)
@@ -163,7 +163,7 @@ func (im *importer) guessNodes() {
 	if len(im.nodes) != 1 || len(im.services) == 0 {
 		return
 	}
-	im.alone = true
+	im.singleFile = true
 	n := im.nodes[0]
 	var peers []netip.Addr
 	for _, i := range n.instances {
@@ -181,13 +181,13 @@ func (im *importer) guessNodes() {
 		}
 		if i < len(peers) {
 			o.host = peers[i].String()
-			im.todo(everywhere, "import its file too, as NODE=FILE",
+			im.todo(allNodes, "import its file too, as NODE=FILE",
 				"the node at %s is named %s, and its configuration is unknown", o.host, o.name)
 		}
 		im.nodes = append(im.nodes, o)
 	}
 	if len(peers) == 0 {
-		im.todo(everywhere, "import the files of all nodes: picket import keepalived NODE=FILE NODE=FILE",
+		im.todo(allNodes, "import the files of all nodes: picket import keepalived NODE=FILE NODE=FILE",
 			"only one file was given, so the other node is named node2 and is assumed to have the same configuration")
 	}
 }

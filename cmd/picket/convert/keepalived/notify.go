@@ -13,24 +13,24 @@ import (
 
 // notifier is a sync group or an instance that has notify programs.
 type notifier struct {
-	programs
-	name  string
-	about string // the words by which keepalived names it to them
-	node  *node  // whose programs these are
+	notifyPrograms
+	name string
+	args string // the words by which keepalived names it to them
+	node *node  // whose programs these are
 	// priority is what keepalived tells them: that of the instance on the node, 0 for a sync group.
 	priority int
 }
 
-// effects are what the notify programs of a group do, as far as their texts tell.
-type effects struct {
-	starts, stops []string // services
-	unread        bool
+// notifyEffects are what the notify programs of a group do, as far as their texts tell.
+type notifyEffects struct {
+	starts, stops   []string // services
+	hasUnreadScript bool
 }
 
 // notifiers are those of a group: keepalived calls the programs of each instance, and those of their sync group.
 func (im *importer) notifiers(g *group) []notifier {
 	var out []notifier
-	add := func(kind, name string, on map[*node]programs, instances map[*node]*instance) {
+	add := func(kind, name string, on map[*node]notifyPrograms, instances map[*node]*instance) {
 		first := slices.IndexFunc(g.nodes, func(n *node) bool { return len(on[n].commands) > 0 })
 		if first < 0 {
 			return
@@ -42,28 +42,28 @@ func (im *importer) notifiers(g *group) []notifier {
 		out = append(out, f)
 		for _, n := range g.nodes {
 			switch p := on[n]; {
-			case n.reader == nil: // its file was not given
+			case n.parsed == nil: // its file was not given
 			case len(p.commands) == 0:
 				im.todo(f.at, "check that they are installed on that node and are correct for it",
 					"%s has notify programs on %s but not on %s, and the group runs them on every node",
-					show(name), f.node.name, n.name)
+					printable(name), f.node.name, n.name)
 			case !maps.Equal(p.commands, f.commands):
 				im.lost(p.at, "use the same script on every node, and let it choose what to do by 'uname -n'",
 					"%s has different notify programs on %s, but the group runs the programs of %s on every node",
-					show(name), n.name, f.node.name)
+					printable(name), n.name, f.node.name)
 			}
 		}
 	}
-	syncs := map[*node]programs{}
+	syncs := map[*node]notifyPrograms{}
 	for _, s := range g.services {
-		on := map[*node]programs{}
-		for n, i := range s.on {
-			on[n] = i.calls
-			if y := n.syncOf(i); y != nil {
-				syncs[n] = y.calls
+		on := map[*node]notifyPrograms{}
+		for n, i := range s.instances {
+			on[n] = i.notify
+			if y := n.syncGroupOf(i); y != nil {
+				syncs[n] = y.notify
 			}
 		}
-		add("INSTANCE", s.name, on, s.on)
+		add("INSTANCE", s.name, on, s.instances)
 	}
 	if y := g.services[0].sync; y != nil {
 		add("GROUP", y.name, syncs, nil)
@@ -71,10 +71,10 @@ func (im *importer) notifiers(g *group) []notifier {
 	return out
 }
 
-// notify makes the resources that run the notify programs of a group.
-func (im *importer) notify(g *group) (out []convert.Resource, does effects) {
+// convertNotifiers makes the resources that run the notify programs of a group.
+func (im *importer) convertNotifiers(g *group) (out []convert.Resource, effects notifyEffects) {
 	for _, f := range im.notifiers(g) {
-		start, stop := im.commands(f)
+		start, stop := im.notifyCommands(f)
 		if start+stop == "" {
 			continue
 		}
@@ -82,31 +82,31 @@ func (im *importer) notify(g *group) (out []convert.Resource, does effects) {
 		if len(out) > 0 {
 			name += "-" + cmp.Or(convert.SanitizeName(f.name), "more")
 		}
-		r, ok := runAdapter("notify", convert.UniqueName(name, im.adapted), cmp.Or(start, ":"), cmp.Or(stop, ":"))
-		if !ok || len(out) >= maxItems/4 {
+		r, ok := adapterResource("notify", convert.UniqueName(name, im.adapterNames), cmp.Or(start, ":"), cmp.Or(stop, ":"))
+		if !ok || len(out) >= maxGroupResources/4 {
 			im.lost(f.at, "put the commands into one script, and use that script instead",
 				"the notify programs of %s were not imported, because there are too many of them or their commands "+
-					"cannot be passed as arguments", show(f.name))
+					"cannot be passed as arguments", printable(f.name))
 			continue
 		}
-		im.inspect(g, f, start+"; "+stop, &does)
+		im.analyzeNotifier(g, f, start+"; "+stop, &effects)
 		r.Keys = append(r.Keys, convert.Pair{Key: "monitor", Value: "1h"}, convert.Pair{Key: "on_fail", Value: "ignore"})
 		im.mapped(f.at,
 			"the notify programs become a resource of group %s, which runs the MASTER program when the group starts "+
 				"and the BACKUP program when it stops. Nodes that never ran the group run neither. You do not need "+
-				"programs that only send notifications: %s", g.name, told)
+				"programs that only send notifications: %s", g.name, reasonEvents)
 		out = append(out, r)
 	}
-	return out, does
+	return out, effects
 }
 
-// commands are what is run as the group starts and as it stops. picket knows one way to stop, and keepalived three.
-func (im *importer) commands(f notifier) (start, stop string) {
+// notifyCommands are what is run as the group starts and as it stops. picket knows one way to stop, and keepalived three.
+func (im *importer) notifyCommands(f notifier) (start, stop string) {
 	c := f.commands
 	start, stop = c["notify_master"], cmp.Or(c["notify_backup"], c["notify_stop"], c["notify_fault"])
-	if start+c["notify_backup"]+c["notify"] == "" && !f.node.source.controls(c["notify_stop"]+"; "+c["notify_fault"]) {
+	if start+c["notify_backup"]+c["notify"] == "" && !f.node.source.mayControlService(c["notify_stop"]+"; "+c["notify_fault"]) {
 		for _, key := range slices.Sorted(maps.Keys(c)) {
-			im.dropped(f.at, "", "%s %s of %s is not run: %s", key, show(program(c[key])), show(f.name), told)
+			im.dropped(f.at, "", "%s %s of %s is not run: %s", key, printable(programName(c[key])), printable(f.name), reasonEvents)
 		}
 		return "", ""
 	}
@@ -117,85 +117,85 @@ func (im *importer) commands(f notifier) (start, stop string) {
 	for _, key := range []string{"notify_fault", "notify_stop"} {
 		if c[key] != "" && c[key] != stop {
 			im.dropped(f.at, "check that "+used+" does everything that is needed",
-				"%s %s of %s is not run, because picket runs %s whenever the group stops", key, show(program(c[key])), show(f.name), used)
+				"%s %s of %s is not run, because picket runs %s whenever the group stops", key, printable(programName(c[key])), printable(f.name), used)
 		}
 	}
 	if all := c["notify"]; all != "" {
 		for one := range strings.SplitSeq(all, "\n") {
-			start = strings.TrimPrefix(fmt.Sprintf("%s; %s %s MASTER %d", start, one, f.about, f.priority), "; ")
-			stop = strings.TrimPrefix(fmt.Sprintf("%s; %s %s BACKUP %d", stop, one, f.about, f.priority), "; ")
+			start = strings.TrimPrefix(fmt.Sprintf("%s; %s %s MASTER %d", start, one, f.args, f.priority), "; ")
+			stop = strings.TrimPrefix(fmt.Sprintf("%s; %s %s BACKUP %d", stop, one, f.args, f.priority), "; ")
 		}
 		if f.priority > 0 {
 			im.mapped(f.at, "the notify program of %s receives the priority of %s (%d) on every node",
-				show(f.name), f.node.name, f.priority)
+				printable(f.name), f.node.name, f.priority)
 		}
 	}
 	return start, stop
 }
 
-// program is the first word of a command: its arguments may hold a password.
-func program(command string) string {
+// programName is the first word of a command: its arguments may hold a password.
+func programName(command string) string {
 	name, _, _ := strings.Cut(command, " ")
 	return name
 }
 
-// controls reports whether a command starts or stops a service, or may do so.
-func (s Source) controls(command string) bool {
-	all, unread := s.expand(command)
-	return len(unread) > 0 || slices.ContainsFunc(all, func(c call) bool { return len(c.starts())+len(c.stops()) > 0 })
+// mayControlService reports whether a command starts or stops a service, or may do so.
+func (s Source) mayControlService(command string) bool {
+	all, unread := s.expandScripts(command)
+	return len(unread) > 0 || slices.ContainsFunc(all, func(c shellCommand) bool { return len(c.startedServices())+len(c.stoppedServices()) > 0 })
 }
 
-// inspect finds out what notify programs do.
-func (im *importer) inspect(g *group, f notifier, command string, does *effects) {
-	all, unread := f.node.source.expand(command)
+// analyzeNotifier finds out what notify programs do.
+func (im *importer) analyzeNotifier(g *group, f notifier, command string, effects *notifyEffects) {
+	all, unread := f.node.source.expandScripts(command)
 	for _, script := range unread {
-		does.unread = true
-		if path.Base(path.Dir(script)) == "bin" && path.Ext(script) == "" && (call{script}).store() != "" {
+		effects.hasUnreadScript = true
+		if path.Base(path.Dir(script)) == "bin" && path.Ext(script) == "" && (shellCommand{script}).dataStore() != "" {
 			continue // the client of a database, which is told below
 		}
 		im.todo(f.at, "if it is a script, copy it next to "+confName+" and import again",
 			"the importer could not read %s, which may start a service that a check depends on, or switch over data "+
-				"that only one node may write", show(script))
+				"that only one node may write", printable(script))
 	}
 	for _, c := range all {
-		does.starts, does.stops = append(does.starts, c.starts()...), append(does.stops, c.stops()...)
-		if store := c.store(); store != "" && !g.hasData {
+		effects.starts, effects.stops = append(effects.starts, c.startedServices()...), append(effects.stops, c.stoppedServices()...)
+		if store := c.dataStore(); store != "" && !g.hasData {
 			g.hasData = true
 			im.lost(f.at,
 				"configure fence devices or watchdogs for the nodes (docs/how-to/fencing.md), or add 'proof: expiry' to the "+
 					"group if no data is at risk",
 				"the notify programs appear to switch over a service that stores data (%s), so group %s fails over "+
-					"only after its node is confirmed down, and no fence device is configured to confirm that", show(store), g.name)
+					"only after its node is confirmed down, and no fence device is configured to confirm that", printable(store), g.name)
 		}
 	}
 }
 
-// judgeEffects tells of the services that notify programs start and stop. units are those that picket runs.
-func (im *importer) judgeEffects(g *group, does effects, units []string) {
-	for _, s := range slices.Compact(slices.Sorted(slices.Values(slices.Concat(does.starts, does.stops)))) {
+// auditNotifyEffects tells of the services that notify programs start and stop. units are those that picket runs.
+func (im *importer) auditNotifyEffects(g *group, effects notifyEffects, units []string) {
+	for _, s := range slices.Compact(slices.Sorted(slices.Values(slices.Concat(effects.starts, effects.stops)))) {
 		switch {
 		case slices.Contains(units, s):
 			im.todo(g.at, "remove those commands from the programs",
 				"the notify programs of %s start or stop %s, which picket now manages",
-				g.name, show(s))
+				g.name, printable(s))
 		case s == "keepalived":
 			im.todo(g.at, "remove those commands from the programs", "the notify programs of %s start or stop keepalived", g.name)
-		case slices.Contains(does.stops, s) && slices.Contains(does.starts, s):
+		case slices.Contains(effects.stops, s) && slices.Contains(effects.starts, s):
 			im.todo(g.at, "disable the service at boot on every node",
 				"keepalived stopped %s on a node that started as a backup, but picket runs no notify program on such a node",
-				show(s))
+				printable(s))
 		}
 	}
 }
 
-// needed reports whether a check may succeed only after the notify programs have run. keepalived lets a node whose check
+// mayAffect reports whether a check may succeed only after the notify programs have run. keepalived lets a node whose check
 // fails become master if the check has a weight; without one it has succeeded there before, until they stopped something.
-func (does effects) needed(c *check) bool {
-	if !c.asksService() {
+func (effects notifyEffects) mayAffect(c *check) bool {
+	if !c.mayTestService() {
 		return false
 	}
-	if asked := cmp.Or(c.unit, c.process); asked != "" && c.weight == 0 {
-		return slices.ContainsFunc(does.stops, func(s string) bool { return strings.HasPrefix(asked, s) || strings.HasPrefix(s, asked) })
+	if target := cmp.Or(c.unit, c.process); target != "" && c.weight == 0 {
+		return slices.ContainsFunc(effects.stops, func(s string) bool { return strings.HasPrefix(target, s) || strings.HasPrefix(s, target) })
 	}
-	return len(does.stops) > 0 || c.weight != 0 && (len(does.starts) > 0 || does.unread)
+	return len(effects.stops) > 0 || c.weight != 0 && (len(effects.starts) > 0 || effects.hasUnreadScript)
 }

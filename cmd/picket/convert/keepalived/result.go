@@ -8,22 +8,22 @@ import (
 	"github.com/picket-ha/picket/cmd/picket/convert"
 )
 
-// result makes the result of what was read.
-func (im *importer) result() convert.Result {
+// buildResult makes the result of what was read.
+func (im *importer) buildResult() convert.Result {
 	r := convert.Result{
 		Manager:  "keepalived",
 		Cluster:  convert.ClusterName(im.opts.Cluster),
 		Timing:   im.timing,
 		Fencing:  slices.ContainsFunc(im.groups, func(g *group) bool { return g.hasData }),
 		Pings:    im.pings,
-		Stop:     im.stop(),
-		Disable:  im.started,
-		Findings: im.findings(),
+		Stop:     im.stopStep(),
+		Disable:  im.startedUnits,
+		Findings: im.uniqueFindings(),
 	}
 	var read []string
 	for _, n := range im.nodes {
 		r.Nodes = append(r.Nodes, convert.Node{Host: n.host, Name: n.name})
-		if n.reader != nil {
+		if n.parsed != nil {
 			read = append(read, n.name)
 		}
 	}
@@ -34,7 +34,7 @@ func (im *importer) result() convert.Result {
 		}
 	}
 	for _, g := range im.groups {
-		r.Groups = append(r.Groups, g.result())
+		r.Groups = append(r.Groups, g.convertGroup())
 	}
 	if len(im.alerts.To) > 0 {
 		r.Alerts = [][]convert.Pair{im.alerts.Keys()}
@@ -42,12 +42,12 @@ func (im *importer) result() convert.Result {
 	return r
 }
 
-// stop says how to end keepalived, or to leave only LVS to it.
-func (im *importer) stop() string {
+// stopStep says how to end keepalived, or to leave only LVS to it.
+func (im *importer) stopStep() string {
 	switch {
 	case len(im.groups) == 0:
 		return ""
-	case len(im.balanced) == 0:
+	case len(im.lvsBlocks) == 0:
 		return "on every node, starting with the backups, run 'systemctl disable --now keepalived'. The virtual IPs " +
 			"are down until you apply the cluster configuration"
 	}
@@ -59,12 +59,12 @@ func (im *importer) stop() string {
 		verb + " keepalived'. The virtual IPs are down until you apply the cluster configuration"
 }
 
-func (g *group) result() convert.Group {
+func (g *group) convertGroup() convert.Group {
 	out := convert.Group{Name: g.name, Failback: g.failback, Resources: g.resources}
 	var was []string
 	for _, s := range g.services {
-		i := s.first(g.nodes)
-		was = append(was, fmt.Sprintf("%s, virtual_router_id %d", show(s.name), i.vrid))
+		i := s.firstInstance(g.nodes)
+		was = append(was, fmt.Sprintf("%s, virtual_router_id %d", printable(s.name), i.vrid))
 	}
 	out.Was = []string{convert.PrintableN(strings.Join(was, "; "), 110)}
 	for _, n := range g.nodes {
@@ -76,9 +76,9 @@ func (g *group) result() convert.Group {
 	if !g.hasData {
 		out.Settings = append(out.Settings, convert.Pair{Key: "proof", Value: "expiry"})
 	}
-	if 2*g.slowest > usualStop {
+	if 2*g.maxCheckTimeout > defaultStopTimeout {
 		out.Settings = append(out.Settings,
-			convert.Pair{Key: "stop_timeout", Value: convert.FormatDuration(2 * g.slowest), Note: "twice the " +
+			convert.Pair{Key: "stop_timeout", Value: convert.FormatDuration(2 * g.maxCheckTimeout), Note: "twice the " +
 				"longest health check timeout"})
 	}
 	return out

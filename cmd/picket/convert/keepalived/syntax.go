@@ -9,24 +9,24 @@ import (
 
 // Limits of a configuration: a definition can be used, and a sequence repeated, thousands of times.
 const (
-	maxLines  = 50000 // of a node, after definitions and sequences
-	maxLength = 16 << 10
-	maxDepth  = 24 // definitions, sequences and included files inside one another
+	maxLines      = 50000 // of a node, after definitions and sequences
+	maxLineLength = 16 << 10
+	maxDepth      = 24 // definitions, sequences and included files inside one another
 )
 
-// place is a line of a file.
-type place struct {
+// position is a line of a file.
+type position struct {
 	file string
 	line int
 }
 
 // entry is a line of the configuration, with the block in braces behind it.
 type entry struct {
-	at    place
-	text  string   // as it stands, without its comment
-	words []string // what is between double quotes is one word
-	block []*entry
-	open  bool // it has a block, maybe an empty one
+	at       position
+	text     string   // as it stands, without its comment
+	words    []string // what is between double quotes is one word
+	block    []*entry
+	hasBlock bool // it has a block, maybe an empty one
 
 	usage     *words.List // see usage.go
 	discarded bool
@@ -42,8 +42,8 @@ func (e *entry) arg(n int) string {
 	return ""
 }
 
-// each returns the entries of the block that have a keyword.
-func (e *entry) each(key string) []*entry {
+// children returns the entries of the block that have a keyword.
+func (e *entry) children(key string) []*entry {
 	var out []*entry
 	for _, c := range e.block {
 		if c.key() == key {
@@ -56,15 +56,15 @@ func (e *entry) each(key string) []*entry {
 // tree puts lines into blocks as read_line of keepalived does (lib/parser.c): a brace outside of double quotes ends a
 // line, wherever it stands. Single quotes mean nothing to it.
 type tree struct {
-	root  entry
-	stack []*entry // the open blocks, without the root
-	last  *entry   // the entry that a brace opens a block for
-	odd   []oddity
+	root     entry
+	stack    []*entry // the open blocks, without the root
+	last     *entry   // the entry that a brace opens a block for
+	problems []syntaxProblem
 }
 
-// oddity is something that keepalived reads in another way than was most likely meant.
-type oddity struct {
-	at        place
+// syntaxProblem is something that keepalived reads in another way than was most likely meant.
+type syntaxProblem struct {
+	at        position
 	text, fix string
 	lost      bool // a part of the configuration was not read
 }
@@ -76,40 +76,40 @@ func (t *tree) top() *entry {
 	return &t.root
 }
 
-func (t *tree) say(at place, fix, format string, args ...any) {
-	t.odd = append(t.odd, oddity{at: at, text: fmt.Sprintf(format, args...), fix: fix})
+func (t *tree) addProblem(at position, fix, format string, args ...any) {
+	t.problems = append(t.problems, syntaxProblem{at: at, text: fmt.Sprintf(format, args...), fix: fix})
 }
 
-// miss notes a part of the configuration that was not read.
-func (t *tree) miss(at place, fix, format string, args ...any) {
-	t.say(at, fix, format, args...)
-	t.odd[len(t.odd)-1].lost = true
+// addLoss notes a part of the configuration that was not read.
+func (t *tree) addLoss(at position, fix, format string, args ...any) {
+	t.addProblem(at, fix, format, args...)
+	t.problems[len(t.problems)-1].lost = true
 }
 
-// line adds a line without its comment.
-func (t *tree) line(at place, s string) {
+// addLine adds a line without its comment.
+func (t *tree) addLine(at position, s string) {
 	for s = strings.TrimSpace(s); s != ""; s = strings.TrimSpace(s) {
-		i := brace(s)
+		i := indexBrace(s)
 		switch i {
 		case -1:
-			t.entry(at, s)
+			t.addEntry(at, s)
 			return
 		case 0:
 			if s[0] == '{' {
-				t.open(at)
+				t.openBlock(at)
 			} else {
-				t.close(at)
+				t.closeBlock(at)
 			}
 			s = s[1:]
 		default:
-			t.entry(at, s[:i])
+			t.addEntry(at, s[:i])
 			s = s[i:]
 		}
 	}
 }
 
-// brace is the index of the first brace outside of double quotes, or -1.
-func brace(s string) int {
+// indexBrace is the index of the first brace outside of double quotes, or -1.
+func indexBrace(s string) int {
 	quoted := false
 	for i, r := range s {
 		switch {
@@ -122,9 +122,9 @@ func brace(s string) int {
 	return -1
 }
 
-func (t *tree) entry(at place, s string) {
+func (t *tree) addEntry(at position, s string) {
 	s = strings.TrimSpace(s)
-	list := fields(s)
+	list := splitWords(s)
 	if len(list) == 0 {
 		return
 	}
@@ -134,28 +134,28 @@ func (t *tree) entry(at place, s string) {
 	t.last = e
 }
 
-func (t *tree) open(at place) {
-	if t.last == nil || t.last.open {
-		t.say(at, "add the keyword that the block belongs to", "this '{' does not follow a "+
+func (t *tree) openBlock(at position) {
+	if t.last == nil || t.last.hasBlock {
+		t.addProblem(at, "add the keyword that the block belongs to", "this '{' does not follow a "+
 			"keyword, so its block was ignored")
 		t.last = &entry{at: at, text: "{", words: []string{"{"}}
 	}
-	t.last.open = true
+	t.last.hasBlock = true
 	t.stack = append(t.stack, t.last)
 	t.last = nil
 }
 
-func (t *tree) close(at place) {
+func (t *tree) closeBlock(at position) {
 	t.last = nil
 	if len(t.stack) == 0 {
-		t.say(at, "remove it, or check whether an earlier block ends too soon", "this '}' does not close a block")
+		t.addProblem(at, "remove it, or check whether an earlier block ends too soon", "this '}' does not close a block")
 		return
 	}
 	t.stack = t.stack[:len(t.stack)-1]
 }
 
-// fields splits a line into words. Blanks separate them, and double quotes begin and end one (alloc_strvec_r).
-func fields(s string) []string {
+// splitWords splits a line into words. Blanks separate them, and double quotes begin and end one (alloc_strvec_r).
+func splitWords(s string) []string {
 	var out []string
 	for s = strings.TrimLeft(s, blanks); s != ""; s = strings.TrimLeft(s, blanks) {
 		if s[0] == '"' {
@@ -176,9 +176,9 @@ func fields(s string) []string {
 
 const blanks = " \t\r\f\v"
 
-// decomment removes a comment, which '#' or '!' begins outside of double quotes. more says that the line ends with a
+// stripComment removes a comment, which '#' or '!' begins outside of double quotes. more says that the line ends with a
 // backslash: then a definition goes on in the next line.
-func decomment(s string) (text string, more bool) {
+func stripComment(s string) (text string, continued bool) {
 	var b strings.Builder
 	quoted := false
 	for i := 0; i < len(s); i++ {

@@ -10,32 +10,32 @@ import (
 	"github.com/picket-ha/picket/cmd/picket/convert"
 )
 
-// usualStop is the default stop_timeout of a group. A check may last half of it.
-const usualStop = 10 * time.Second
+// defaultStopTimeout is the default stop_timeout of a group. A check may last half of it.
+const defaultStopTimeout = 10 * time.Second
 
-// toSucceed is how long a service that notify programs have started may take to pass its check.
-const toSucceed = 30 * time.Second
+// watchStartTimeout is how long a service that notify programs have started may take to pass its check.
+const watchStartTimeout = 30 * time.Second
 
-// tracked is something that a group depends on, with the node and the service that say so.
-type tracked struct {
+// groupTrack is something that a group depends on, with the node and the service that say so.
+type groupTrack struct {
 	track
 	node    *node
 	service *service
 }
 
-// tracks are what an instance of the node depends on, by itself or by its sync group.
-func (n *node) tracks(i *instance) []track {
-	if y := n.syncOf(i); y != nil {
+// tracksOf are what an instance of the node depends on, by itself or by its sync group.
+func (n *node) tracksOf(i *instance) []track {
+	if y := n.syncGroupOf(i); y != nil {
 		return slices.Concat(i.tracks, y.tracks)
 	}
 	return i.tracks
 }
 
-// check is what is tracked, with the weight that it has here; nil if nothing defines it.
-func (t tracked) check() *check {
-	c := check{subject: t.subject, at: t.at, interval: time.Second, command: "grep -qsx 1 /sys/class/net/" + t.name + "/carrier"}
+// resolveCheck is what is tracked, with the weight that it has here; nil if nothing defines it.
+func (t groupTrack) resolveCheck() *check {
+	c := check{trackedObject: t.trackedObject, at: t.at, interval: time.Second, command: "grep -qsx 1 /sys/class/net/" + t.name + "/carrier"}
 	if t.kind != "interface" {
-		defined := t.node.check(t.subject)
+		defined := t.node.findCheck(t.trackedObject)
 		if defined == nil {
 			return nil
 		}
@@ -51,19 +51,19 @@ func (t tracked) check() *check {
 }
 
 // tracks returns what a group depends on, each subject once.
-func (g *group) tracks() []tracked {
-	var out []tracked
+func (g *group) tracks() []groupTrack {
+	var out []groupTrack
 	add := func(n *node, s *service, list []track) {
 		for _, t := range list {
-			if !slices.ContainsFunc(out, func(o tracked) bool { return o.subject == t.subject }) {
-				out = append(out, tracked{t, n, s})
+			if !slices.ContainsFunc(out, func(o groupTrack) bool { return o.trackedObject == t.trackedObject }) {
+				out = append(out, groupTrack{t, n, s})
 			}
 		}
 	}
 	for _, s := range g.services {
 		for _, n := range g.nodes {
-			if i := s.on[n]; i != nil {
-				add(n, s, n.tracks(i))
+			if i := s.instances[n]; i != nil {
+				add(n, s, n.tracksOf(i))
 			}
 		}
 	}
@@ -75,88 +75,88 @@ func (im *importer) sharedProxies() map[string]bool {
 	groups := map[string]map[*group]bool{} // by the proxy; "" for scripts that may ask for any
 	for _, g := range im.groups {
 		for _, t := range g.tracks() {
-			if c := t.check(); c != nil && (c.proxy() != "" || c.asksService() && c.unit+c.process == "") {
-				if groups[c.proxy()] == nil {
-					groups[c.proxy()] = map[*group]bool{}
+			if c := t.resolveCheck(); c != nil && (c.proxyUnit() != "" || c.mayTestService() && c.unit+c.process == "") {
+				if groups[c.proxyUnit()] == nil {
+					groups[c.proxyUnit()] = map[*group]bool{}
 				}
-				groups[c.proxy()][g] = true
+				groups[c.proxyUnit()][g] = true
 			}
 		}
 	}
 	out := map[string]bool{}
-	for unit, asking := range groups {
-		maps.Copy(asking, groups[""])
-		out[unit] = len(asking) > 1 || len(im.balanced) > 0
+	for unit, users := range groups {
+		maps.Copy(users, groups[""])
+		out[unit] = len(users) > 1 || len(im.lvsBlocks) > 0
 	}
 	return out
 }
 
-// checks makes a resource of each check. It adds those that come before the addresses, which then come up only where the
+// convertChecks makes a resource of each check. It adds those that come before the addresses, which then come up only where the
 // checks succeed. The servers that it returns start behind the addresses, and the last checks behind all that they may
 // ask for.
-func (im *importer) checks(g *group, does effects) (servers, last []convert.Resource) {
+func (im *importer) convertChecks(g *group, effects notifyEffects) (servers, last []convert.Resource) {
 	done := map[string]bool{} // commands
 	var units []string
-	watched := im.lvs(g)
-	im.judgeWeights(g)
+	watched := im.hasVirtualServer(g)
+	im.reportWeights(g)
 	for _, t := range g.tracks() {
-		c := t.check()
+		c := t.resolveCheck()
 		if c == nil {
 			im.unsafe(t.at, "check the spelling of the name",
 				"track_%s refers to %s, which is not defined, so keepalived ignored it",
-				t.kind, show(t.name))
+				t.kind, printable(t.name))
 			continue
 		}
-		if c.kind == "interface" && !c.reverse && g.isOn(c.name) {
+		if c.kind == "interface" && !c.reverse && g.usesNIC(c.name) {
 			im.mapped(t.at, "track_interface %s is not needed, because picket monitors the link state of every "+
-				"interface that has a virtual IP", show(t.name))
+				"interface that has a virtual IP", printable(t.name))
 			continue
 		}
-		if c.kind == "interface" && !g.allTrack(t) {
+		if c.kind == "interface" && !g.allNodesTrack(t) {
 			im.lost(t.at, "add a host that is reached through that interface to 'connectivity: {ping: [...]}'",
 				"track_interface %s was not imported, because not all nodes track it and a group has the same checks "+
-					"on every node; the virtual IPs stay on a node where the interface is down", show(t.name))
+					"on every node; the virtual IPs stay on a node where the interface is down", printable(t.name))
 			continue
 		}
 		if c.kind == "file" && c.weight != 0 && (c.weight > 0) != c.reverse {
 			im.lost(t.at, "use 'picket group move' and 'picket node standby' instead",
 				"the number in track_file %s adjusted the priority and so selected the node, but picket does not read it",
-				show(c.name))
+				printable(c.name))
 			continue
 		}
 		watched = watched || c.kind != "interface"
-		im.judgeWeight(t, c)
-		unit := c.proxy()
+		im.auditWeight(t, c)
+		unit := c.proxyUnit()
 		switch {
 		case len(c.pings) > 0 && !c.reverse:
-			im.pingHosts(c)
+			im.addPingHosts(c)
 			im.compareReplaced(g, t, func(o *check) bool { return !o.reverse && slices.Equal(o.pings, c.pings) })
-		case unit != "" && !im.everywhere[unit]:
-			im.compareReplaced(g, t, func(o *check) bool { return o.proxy() == unit })
+		case unit != "" && !im.runsEverywhere[unit]:
+			im.compareReplaced(g, t, func(o *check) bool { return o.proxyUnit() == unit })
 			if !slices.Contains(units, unit) {
-				g.takeTime(c, "interval", every(c.interval))
+				g.markTimeUsed(c, "interval", normalizeInterval(c.interval))
 				units = append(units, unit)
-				servers = append(servers, im.server(c, unit))
+				servers = append(servers, im.convertProxy(c, unit))
 			}
-		case done[c.test()] && c.command != "":
-			im.dropped(c.at, "", "%s runs the same command as another check, so it is imported only once", show(c.name))
+		case done[c.effectiveCommand()] && c.command != "":
+			im.dropped(c.at, "", "%s runs the same command as another check, so it is imported only once", printable(c.name))
 		default:
-			done[c.test()] = true
-			im.everyNode(g, t)
-			if r, ok := im.follow(c); ok {
+			done[c.effectiveCommand()] = true
+			im.compareKept(g, t)
+			if r, ok := im.convertFollowCheck(c); ok {
 				g.resources = append(g.resources, r)
 				continue
 			}
-			why := im.waitsFor(g, c, does)
-			r, ok := im.keepCheck(g, c, why, len(done))
-			if ok && why != "" {
+			dependency := im.checkDependency(g, c, effects)
+			r, ok := im.convertCheck(g, c, dependency, len(done))
+			if ok && dependency != "" {
 				last = append(last, r)
 			} else if ok {
 				g.resources = append(g.resources, r)
 			}
 		}
 	}
-	im.judgeEffects(g, does, units)
+	im.auditNotifyEffects(g, effects, units)
 	if !watched {
 		im.unsafe(g.at, "add the service after the virtual IP, for example 'systemd: haproxy.service'",
 			"keepalived did not monitor the service behind %s, so the virtual IPs stayed on a node "+
@@ -165,106 +165,106 @@ func (im *importer) checks(g *group, does effects) (servers, last []convert.Reso
 	return servers, last
 }
 
-// allTrack reports whether every node of the group tracks something.
-func (g *group) allTrack(t tracked) bool {
+// allNodesTrack reports whether every node of the group tracks something.
+func (g *group) allNodesTrack(t groupTrack) bool {
 	return !slices.ContainsFunc(g.nodes, func(n *node) bool {
-		i := t.service.on[n]
-		return i != nil && !slices.ContainsFunc(n.tracks(i), func(o track) bool { return o.subject == t.subject })
+		i := t.service.instances[n]
+		return i != nil && !slices.ContainsFunc(n.tracksOf(i), func(o track) bool { return o.trackedObject == t.trackedObject })
 	})
 }
 
-// isOn reports whether an address of the group is on a NIC.
-func (g *group) isOn(nic string) bool {
+// usesNIC reports whether an address of the group is on a NIC.
+func (g *group) usesNIC(nic string) bool {
 	return slices.ContainsFunc(g.members(), func(m member) bool {
 		return slices.ContainsFunc(m.addrs, func(a address) bool { return m.nicOf(a) == nic })
 	})
 }
 
-// waitsFor says what of the group itself a check may ask for, "" for nothing. Before that it would never succeed on a
+// checkDependency says what of the group itself a check may ask for, "" for nothing. Before that it would never succeed on a
 // node that is to take over.
-func (im *importer) waitsFor(g *group, c *check, does effects) string {
-	if does.needed(c) {
+func (im *importer) checkDependency(g *group, c *check, effects notifyEffects) string {
+	if effects.mayAffect(c) {
 		return "a service that the notify programs start"
 	}
 	for _, m := range g.members() {
 		for _, a := range m.addrs {
-			if !c.reverse && c.names(a.prefix.Addr()) {
+			if !c.reverse && c.probesAddress(a.prefix.Addr()) {
 				return "the address " + a.prefix.Addr().String()
 			}
 		}
 	}
 	for _, t := range g.tracks() {
-		if p := t.check(); p != nil && p.proxy() != "" && !im.everywhere[p.proxy()] && c.kind == "script" && c.asksService() {
-			return p.proxy() + ", which the group starts"
+		if p := t.resolveCheck(); p != nil && p.proxyUnit() != "" && !im.runsEverywhere[p.proxyUnit()] && c.kind == "script" && c.mayTestService() {
+			return p.proxyUnit() + ", which the group starts"
 		}
 	}
 	return ""
 }
 
-// test is the command that succeeds on a node that may have the group.
-func (c *check) test() string {
+// effectiveCommand is the command that succeeds on a node that may have the group.
+func (c *check) effectiveCommand() string {
 	if c.reverse && c.command != "" && (c.kind != "file" || c.weight == 0) {
 		return "! (" + c.command + ")"
 	}
 	return c.command
 }
 
-// everyNode notes a check that was made on some nodes only, or differs between nodes: a group makes it on each.
-func (im *importer) everyNode(g *group, t tracked) {
-	command := t.check().test()
+// compareKept notes a check that was made on some nodes only, or differs between nodes: a group makes it on each.
+func (im *importer) compareKept(g *group, t groupTrack) {
+	command := t.resolveCheck().effectiveCommand()
 	for _, n := range g.nodes {
 		var all []track
 		for _, s := range g.services {
-			if i := s.on[n]; i != nil {
-				all = append(all, n.tracks(i)...)
+			if i := s.instances[n]; i != nil {
+				all = append(all, n.tracksOf(i)...)
 			}
 		}
 		var other *check
 		same := slices.ContainsFunc(all, func(o track) bool {
-			c := tracked{track: o, node: n}.check()
-			if o.subject == t.subject {
+			c := groupTrack{track: o, node: n}.resolveCheck()
+			if o.trackedObject == t.trackedObject {
 				other = c
 			}
-			return c != nil && c.test() == command
+			return c != nil && c.effectiveCommand() == command
 		})
-		switch i := t.service.on[n]; {
+		switch i := t.service.instances[n]; {
 		case same || i == nil:
 		case other != nil:
 			im.lost(other.at, "use the same script on every node, and let it choose what to do by 'uname -n'",
 				"%s runs a different command on %s, but the group runs the command of %s on every node, so the check "+
 					"may never succeed there",
-				show(t.name), n.name, t.node.name)
+				printable(t.name), n.name, t.node.name)
 		default:
 			im.lost(i.at, "use the same script on every node and let it choose what to do by 'uname -n', or remove the "+
 				"check from the group",
 				"%s is checked on %s but not on %s; the group checks it on every node, and cannot "+
 					"run on a node where it fails",
-				show(t.name), t.node.name, n.name)
+				printable(t.name), t.node.name, n.name)
 		}
 	}
 }
 
 // compareReplaced reports the nodes on which a check that picket replaces with a feature of its own was missing or
 // different. same reports whether another node's check would be replaced in the same way.
-func (im *importer) compareReplaced(g *group, t tracked, same func(*check) bool) {
+func (im *importer) compareReplaced(g *group, t groupTrack, same func(*check) bool) {
 	for _, n := range g.nodes {
-		i := t.service.on[n]
+		i := t.service.instances[n]
 		if i == nil {
 			continue
 		}
-		if !slices.ContainsFunc(n.tracks(i), func(o track) bool { c := (tracked{track: o, node: n}).check(); return c != nil && same(c) }) {
+		if !slices.ContainsFunc(n.tracksOf(i), func(o track) bool { c := (groupTrack{track: o, node: n}).resolveCheck(); return c != nil && same(c) }) {
 			im.todo(i.at, "check that this is correct for "+n.name,
-				"%s of %s has no equivalent on %s, but picket applies it on every node", show(t.name), t.node.name, n.name)
+				"%s of %s has no equivalent on %s, but picket applies it on every node", printable(t.name), t.node.name, n.name)
 		}
 	}
 }
 
-// takeTime records that the cluster configuration has an interval or a timeout of a check. A node that specifies another
+// markTimeUsed records that the cluster configuration has an interval or a timeout of a check. A node that specifies another
 // value keeps it unused.
-func (g *group) takeTime(c *check, keyword string, value time.Duration) {
+func (g *group) markTimeUsed(c *check, keyword string, value time.Duration) {
 	for _, n := range g.nodes {
-		if own := n.check(c.subject); own != nil {
-			for _, e := range own.block.each(keyword) {
+		if own := n.findCheck(c.trackedObject); own != nil {
+			for _, e := range own.block.children(keyword) {
 				if d, err := time.ParseDuration(e.arg(1) + "s"); err == nil && d == value {
 					e.take(1)
 				}
@@ -273,16 +273,16 @@ func (g *group) takeTime(c *check, keyword string, value time.Duration) {
 	}
 }
 
-// judgeWeights reports the weight of everything that any node of a group tracks.
-func (im *importer) judgeWeights(g *group) {
+// reportWeights reports the weight of everything that any node of a group tracks.
+func (im *importer) reportWeights(g *group) {
 	for _, m := range g.members() {
-		for _, t := range m.node.tracks(m.instance) {
-			c := tracked{track: t, node: m.node}.check()
+		for _, t := range m.node.tracksOf(m.instance) {
+			c := groupTrack{track: t, node: m.node}.resolveCheck()
 			if c == nil {
 				continue
 			}
 			if c.block != nil && !t.hasWeight {
-				for _, e := range c.block.each("weight") {
+				for _, e := range c.block.children("weight") {
 					if w, err := strconv.Atoi(e.arg(1)); err == nil && w == c.weight {
 						e.take(1)
 					}
@@ -297,148 +297,148 @@ func (im *importer) judgeWeights(g *group) {
 			}
 			if weight != "0" {
 				im.mapped(t.at, "weight %s of %s %s: picket has no priorities to adjust, so the size of the weight has no effect",
-					weight, c.kind, show(c.name))
+					weight, c.kind, printable(c.name))
 			}
 		}
 	}
 }
 
-// server makes a resource of a proxy that runs where the addresses are.
-func (im *importer) server(c *check, unit string) convert.Resource {
-	im.started = append(im.started, unit)
+// convertProxy makes a resource of a proxy that runs where the addresses are.
+func (im *importer) convertProxy(c *check, unit string) convert.Resource {
+	im.startedUnits = append(im.startedUnits, unit)
 	ended := ""
 	if c.stopsKeepalived {
-		ended = "; " + show(c.script) + ", which stopped keepalived on failure, is no longer needed"
+		ended = "; " + printable(c.script) + ", which stopped keepalived on failure, is no longer needed"
 	}
 	im.mapped(c.at,
 		"%s %s is replaced by 'systemd: %s.service', which picket starts after the virtual IPs and restarts if it "+
 			"fails, moving the group if restarts do not help%s",
-		c.kind, show(c.name), unit, ended)
+		c.kind, printable(c.name), unit, ended)
 	im.todo(c.at,
 		"disable it as described in the migration steps; if it must also run on the other nodes, keep it enabled and "+
 			"replace the resource with a health check (docs/how-to/health-checks.md)",
 		"picket will start %s, and only on the node that has the virtual IPs", unit)
 	return convert.Resource{Keys: []convert.Pair{
-		{Key: "systemd", Value: unit + ".service"}, {Key: "monitor", Value: convert.FormatDuration(every(c.interval))},
+		{Key: "systemd", Value: unit + ".service"}, {Key: "monitor", Value: convert.FormatDuration(normalizeInterval(c.interval))},
 	}}
 }
 
-// keepCheck makes a resource that runs a check as it is, the n-th of its group. behind is what it has to wait for.
-func (im *importer) keepCheck(g *group, c *check, behind string, n int) (convert.Resource, bool) {
+// convertCheck makes a resource that runs a check as it is, the n-th of its group. behind is what it has to wait for.
+func (im *importer) convertCheck(g *group, c *check, dependency string, n int) (convert.Resource, bool) {
 	verb := "check"
-	if behind != "" {
+	if dependency != "" {
 		verb = "watch"
 	}
-	r, ok := runAdapter(verb, convert.UniqueName(g.name+"-"+convert.SanitizeName(c.name), im.adapted), c.test())
+	r, ok := adapterResource(verb, convert.UniqueName(g.name+"-"+convert.SanitizeName(c.name), im.adapterNames), c.effectiveCommand())
 	if c.command == "" {
 		im.lost(c.at, "write the command on one line inside one pair of double quotes, and import again",
 			"%s %s was not imported, because it has no command that the importer can parse; the virtual IPs stay on a "+
-				"node where it would fail", c.kind, show(c.name))
+				"node where it would fail", c.kind, printable(c.name))
 		return r, false
 	}
-	if !ok || n > maxItems/4 {
+	if !ok || n > maxGroupResources/4 {
 		im.lost(c.at, "put the commands into one script, and add a resource with 'args: [check, NAME, SCRIPT]'",
 			"%s %s was not imported, because the group has too many checks or the command cannot be passed as an "+
-				"argument; the virtual IPs stay on a node where it would fail", c.kind, show(c.name))
+				"argument; the virtual IPs stay on a node where it would fail", c.kind, printable(c.name))
 		return r, false
 	}
 	switch {
-	case c.test() != c.command:
+	case c.effectiveCommand() != c.command:
 		im.mapped(c.at,
 			"%s %s has 'reverse' and becomes an inverted health check: the virtual IPs start only on a node where the "+
 				"command fails, and move when it succeeds",
-			c.kind, show(c.name))
-	case behind == "":
+			c.kind, printable(c.name))
+	case dependency == "":
 		im.mapped(c.at,
 			"%s %s becomes a health check: the virtual IPs start only on a node where it succeeds, and move when it fails",
-			c.kind, show(c.name))
+			c.kind, printable(c.name))
 	default:
 		im.mapped(c.at, "%s %s may depend on %s, so it runs last: it must succeed within %s, and the "+
 			"group moves when it fails",
-			c.kind, show(c.name), behind, convert.FormatDuration(toSucceed))
+			c.kind, printable(c.name), dependency, convert.FormatDuration(watchStartTimeout))
 	}
 	if g.failback {
 		im.mapped(c.at, "unlike keepalived, picket runs %s only on the node that starts the group, so a failback to a node "+
-			"where it fails interrupts the service briefly; remove 'failback' to avoid that", show(c.name))
+			"where it fails interrupts the service briefly; remove 'failback' to avoid that", printable(c.name))
 	}
 	switch {
 	case c.stopsKeepalived:
 		im.lost(c.at, "remove the commands that stop or start services, and make the script exit with status 1 when "+
 			"the service is down",
-			"%s moved the virtual IPs by stopping keepalived, which has no effect under picket", show(cmp.Or(c.script, c.name)))
-	case c.script != "" && !c.wasRead:
+			"%s moved the virtual IPs by stopping keepalived, which has no effect under picket", printable(cmp.Or(c.script, c.name)))
+	case c.script != "" && !c.scriptRead:
 		im.todo(c.at, "if it stops or restarts keepalived, make it exit with status 1 instead",
-			"%s was not analyzed, because it is not in the directory of the configuration file", show(c.script))
+			"%s was not analyzed, because it is not in the directory of the configuration file", printable(c.script))
 	}
-	last := every(cmp.Or(c.timeout, usualStop/2))
-	g.slowest = max(g.slowest, last)
-	g.takeTime(c, "interval", every(c.interval))
-	g.takeTime(c, "timeout", last)
+	timeout := normalizeInterval(cmp.Or(c.timeout, defaultStopTimeout/2))
+	g.maxCheckTimeout = max(g.maxCheckTimeout, timeout)
+	g.markTimeUsed(c, "interval", normalizeInterval(c.interval))
+	g.markTimeUsed(c, "timeout", timeout)
 	r.Keys = append(r.Keys, convert.Pair{Key: "monitor", YAML: true, Value: convert.FlowMap(
-		convert.Pair{Key: "interval", Value: convert.FormatDuration(every(c.interval))},
-		convert.Pair{Key: "timeout", Value: convert.FormatDuration(last)},
+		convert.Pair{Key: "interval", Value: convert.FormatDuration(normalizeInterval(c.interval))},
+		convert.Pair{Key: "timeout", Value: convert.FormatDuration(timeout)},
 	)})
-	if behind != "" {
+	if dependency != "" {
 		r.Keys = append(r.Keys,
-			convert.Pair{Key: "start_timeout", Value: convert.FormatDuration(toSucceed)}, convert.Pair{Key: "on_fail", Value: "move"})
+			convert.Pair{Key: "start_timeout", Value: convert.FormatDuration(watchStartTimeout)}, convert.Pair{Key: "on_fail", Value: "move"})
 	}
 	return r, true
 }
 
-// pingHosts adds the hosts that a check pings to connectivity.
-func (im *importer) pingHosts(c *check) {
+// addPingHosts adds the hosts that a check pings to connectivity.
+func (im *importer) addPingHosts(c *check) {
 	for _, a := range c.pings {
 		switch {
-		case im.isOwn(a):
+		case im.isClusterAddress(a):
 			im.unsafe(c.at, "ping a host outside the cluster, such as the clients' gateway",
-				"%s %s pings %s, which was not imported because it is a node's address or a virtual IP", c.kind, show(c.name), a)
+				"%s %s pings %s, which was not imported because it is a node's address or a virtual IP", c.kind, printable(c.name), a)
 		case !slices.ContainsFunc(im.pings, func(p convert.Ping) bool { return p.Addrs[0] == a }):
 			im.pings = append(im.pings, convert.PingHost(a))
 			im.mapped(c.at,
 				"%s %s is replaced by 'connectivity', which has its own ping options: a group moves if another node "+
 					"can reach more of the hosts",
-				c.kind, show(c.name))
+				c.kind, printable(c.name))
 		}
 	}
 }
 
-// judgeWeight notes what a weight meant: a failed check only lowered the priority, and often that moved nothing. A
+// auditWeight notes what a weight meant: a failed check only lowered the priority, and often that moved nothing. A
 // backup with nopreempt, for one, leaves the addresses to a master of lower priority.
-func (im *importer) judgeWeight(t tracked, c *check) {
+func (im *importer) auditWeight(t groupTrack, c *check) {
 	w := c.weight
 	if w == 0 || c.kind == "file" {
 		return
 	}
-	if y := t.node.syncOf(t.service.on[t.node]); y != nil {
-		own := slices.ContainsFunc(t.service.on[t.node].tracks, func(o track) bool { return o.subject == t.subject })
-		if own && !y.weighs && c.kind == "script" {
+	if y := t.node.syncGroupOf(t.service.instances[t.node]); y != nil {
+		own := slices.ContainsFunc(t.service.instances[t.node].tracks, func(o track) bool { return o.trackedObject == t.trackedObject })
+		if own && !y.usesWeights && c.kind == "script" {
 			im.unsafe(t.at, "", "keepalived ignored %s, because it has a weight and its instance is in a sync group; "+
 				"the check now takes effect",
-				show(t.name))
+				printable(t.name))
 		}
 		return
 	}
-	r := t.service.ranked(im.nodes)
+	r := t.service.rankedNodes(im.nodes)
 	if len(r) > 1 && t.node == r[0] {
-		a, b := t.service.on[r[0]], t.service.on[r[1]]
+		a, b := t.service.instances[r[0]], t.service.instances[r[1]]
 		switch gap := a.priority - b.priority; {
 		case gap >= max(w, -w):
 			im.unsafe(t.at, "",
 				"the weight %d of %s does not exceed the priority difference of %d, so the virtual IPs stayed on %s "+
 					"when the check failed there; they now move",
-				w, show(t.name), gap, r[0].name)
+				w, printable(t.name), gap, r[0].name)
 		case b.nopreempt && b.state != "MASTER":
 			im.unsafe(t.at, "",
 				"%s only lowered the priority and %s has nopreempt, so the virtual IPs stayed on %s when the check "+
 					"failed there; they now move",
-				show(t.name), r[1].name, r[0].name)
+				printable(t.name), r[1].name, r[0].name)
 		}
 	}
-	if c.proxy() != "" && !im.everywhere[c.proxy()] {
+	if c.proxyUnit() != "" && !im.runsEverywhere[c.proxyUnit()] {
 		return
 	}
 	im.todo(t.at, "remove the check from the group if the virtual IPs should stay up in that case",
 		"%s has a weight, so one node kept the virtual IPs even if the check failed on every node; now no node has "+
 			"them in that case",
-		show(t.name))
+		printable(t.name))
 }

@@ -18,48 +18,48 @@ func (e *entry) take(n int) string { return e.usage.Take(n) }
 func (e *entry) discard() { e.discarded = true }
 
 var (
-	// runsProgram matches keywords whose arguments are a command line, which may contain a password.
-	runsProgram = regexp.MustCompile(`^notify|script$`)
-	// holdsSecret matches keywords whose arguments or blocks may be secrets.
-	holdsSecret = regexp.MustCompile(`^auth`)
+	// programKeyword matches keywords whose arguments are a command line, which may contain a password.
+	programKeyword = regexp.MustCompile(`^notify|script$`)
+	// secretKeyword matches keywords whose arguments or blocks may be secrets.
+	secretKeyword = regexp.MustCompile(`^auth`)
 )
 
 // String returns an entry as the report shows it, without the arguments of programs and without secrets.
 func (e *entry) String() string {
 	switch {
-	case holdsSecret.MatchString(e.key()):
-		return show(e.key())
-	case runsProgram.MatchString(e.key()):
-		return show(strings.TrimSpace(e.key() + " " + program(e.arg(1))))
+	case secretKeyword.MatchString(e.key()):
+		return printable(e.key())
+	case programKeyword.MatchString(e.key()):
+		return printable(strings.TrimSpace(e.key() + " " + programName(e.arg(1))))
 	case len(e.block) == 0:
-		return show(strings.Join(e.words, " "))
+		return printable(strings.Join(e.words, " "))
 	}
 	var inside []string
 	for _, b := range e.block {
 		inside = append(inside, b.String())
 	}
-	return show(strings.Join(e.words, " ")) + " { " + convert.PrintableN(strings.Join(inside, ", "), 400) + " }"
+	return printable(strings.Join(e.words, " ")) + " { " + convert.PrintableN(strings.Join(inside, ", "), 400) + " }"
 }
 
 // droppedSettings are settings that have no equivalent for the same reason.
 type droppedSettings struct {
-	at       place
+	at       position
 	why      string
 	settings []string
 }
 
 // drop reports a setting that has no equivalent.
 func (im *importer) drop(e *entry, why string) {
-	if !runsProgram.MatchString(e.key()) {
+	if !programKeyword.MatchString(e.key()) {
 		e.discard()
 	}
 	e.take(0)
 	e.take(1)
-	i := slices.IndexFunc(im.unused, func(d *droppedSettings) bool { return d.why == why })
+	i := slices.IndexFunc(im.droppedByReason, func(d *droppedSettings) bool { return d.why == why })
 	if i < 0 {
-		i, im.unused = len(im.unused), append(im.unused, &droppedSettings{at: e.at, why: why})
+		i, im.droppedByReason = len(im.droppedByReason), append(im.droppedByReason, &droppedSettings{at: e.at, why: why})
 	}
-	if d, text := im.unused[i], "'"+e.String()+"'"; !slices.Contains(d.settings, text) {
+	if d, text := im.droppedByReason[i], "'"+e.String()+"'"; !slices.Contains(d.settings, text) {
 		d.settings = append(d.settings, text)
 	}
 }
@@ -81,19 +81,19 @@ func (im *importer) reportUnused(block *entry, secret bool) {
 			im.dropped(e.at, fix, "an unrecognized line in '%s' was not imported", block.key())
 			continue
 		case !e.usage.Used(0):
-			im.dropped(e.at, fix, "'%s' in '%s' was not imported", e, show(strings.Join(block.words, " ")))
+			im.dropped(e.at, fix, "'%s' in '%s' was not imported", e, printable(strings.Join(block.words, " ")))
 			continue
 		case slices.Contains(lastWins, e.key()) && slices.ContainsFunc(block.block[i+1:], overrides):
-			im.dropped(e.at, "", "'%s' is overridden by a later line of '%s'", e, show(strings.Join(block.words, " ")))
+			im.dropped(e.at, "", "'%s' is overridden by a later line of '%s'", e, printable(strings.Join(block.words, " ")))
 		case len(unused) == 0:
-		case secret || holdsSecret.MatchString(e.key()) || runsProgram.MatchString(e.key()):
+		case secret || secretKeyword.MatchString(e.key()) || programKeyword.MatchString(e.key()):
 			im.dropped(e.at, fix, "additional arguments of '%s' were not imported", e)
 		case len(unused) == len(e.words)-1 && len(block.words) > 0:
-			im.dropped(e.at, fix, "'%s' in '%s' was not imported: %s", e, show(strings.Join(block.words, " ")), why)
+			im.dropped(e.at, fix, "'%s' in '%s' was not imported: %s", e, printable(strings.Join(block.words, " ")), why)
 		default:
 			im.dropped(e.at, fix, "'%s' in '%s' was not imported: %s",
-				show(strings.Join(unused, " ")), show(strings.Join(e.words, " ")), why)
+				printable(strings.Join(unused, " ")), printable(strings.Join(e.words, " ")), why)
 		}
-		im.reportUnused(e, secret || holdsSecret.MatchString(e.key()))
+		im.reportUnused(e, secret || secretKeyword.MatchString(e.key()))
 	}
 }

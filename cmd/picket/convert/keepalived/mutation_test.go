@@ -21,7 +21,7 @@ func TestNoKeepalivedSettingIsSilent(t *testing.T) {
 	samples := map[string]converttest.Source{"features": {"a.conf": string(features), "b.conf": string(features)}}
 	for _, name := range []string{"pair", "gateways", "kubernetes", "balancer", "onefile"} {
 		samples[name] = converttest.Source{}
-		for _, s := range load(t, "testdata/clusters/"+name) {
+		for _, s := range loadSources(t, "testdata/clusters/"+name) {
 			samples[name][s.Path] = string(s.Text)
 		}
 	}

@@ -10,47 +10,47 @@ import (
 	"github.com/picket-ha/picket/consensus/state"
 )
 
-// everywhere is the place of findings about the cluster as a whole.
-var everywhere = place{file: "all nodes"}
+// allNodes is the place of findings about the cluster as a whole.
+var allNodes = position{file: "all nodes"}
 
-// judge notes what was unsafe in the cluster as a whole, and what is left to do.
-func (im *importer) judge() {
-	for _, l := range im.unused {
+// audit notes what was unsafe in the cluster as a whole, and what is left to do.
+func (im *importer) audit() {
+	for _, l := range im.droppedByReason {
 		im.dropped(l.at, "", "%s: %s", convert.JoinAnd(l.settings), l.why)
 	}
-	im.virtualServers()
-	im.judgeMail()
+	im.reportVirtualServers()
+	im.buildAlert()
 	if len(im.services) == 0 {
 		return
 	}
-	im.unsafe(everywhere, "",
+	im.unsafe(allNodes, "",
 		"VRRP has no quorum, so if a cable, switch or firewall blocked advertisements, several nodes held the virtual "+
 			"IPs at once (split brain); picket requires quorum")
 	for _, n := range im.nodes {
-		im.untracked(n)
+		im.auditUntrackedChecks(n)
 		for _, i := range n.instances {
-			im.judgeAuth(i)
+			im.auditAuth(i)
 		}
-		im.sameNumber(n)
+		im.auditDuplicateVRIDs(n)
 	}
 	if len(im.nodes) == 2 {
-		im.todo(everywhere, convert.WitnessRemedy,
+		im.todo(allNodes, convert.WitnessRemedy,
 			"picket requires quorum, so a cluster with only two votes cannot tolerate the loss of either node")
 	}
-	if len(im.adapted) > 0 {
-		im.todo(everywhere, "install -D -m 755 "+shipped+" "+adapter,
+	if len(im.adapterNames) > 0 {
+		im.todo(allNodes, "install -D -m 755 "+adapterSourcePath+" "+adapterPath,
 			"health checks and notify programs run through an adapter script that must be installed on every node")
 	}
 	if slices.ContainsFunc(im.groups, func(g *group) bool { return !g.hasData }) {
-		im.mapped(everywhere,
+		im.mapped(allNodes,
 			"no fence device is needed: with 'proof: expiry', the virtual IPs of an unreachable node expire before "+
 				"another node takes them over (docs/concepts/fencing.md)")
 	}
-	im.judgeTiming()
+	im.chooseTiming()
 }
 
-// judgeAuth notes how strangers were kept out.
-func (im *importer) judgeAuth(i *instance) {
+// auditAuth notes how strangers were kept out.
+func (im *importer) auditAuth(i *instance) {
 	switch i.auth {
 	case "PASS":
 		im.unsafe(i.authAt, "",
@@ -61,12 +61,12 @@ func (im *importer) judgeAuth(i *instance) {
 			"there was no authentication, so any host that advertised a higher priority could take over the virtual "+
 				"IPs; picket uses certificates")
 	default:
-		im.dropped(i.authAt, "", "authentication with %s: picket's nodes use certificates, so the keys are not imported", show(i.auth))
+		im.dropped(i.authAt, "", "authentication with %s: picket's nodes use certificates, so the keys are not imported", printable(i.auth))
 	}
 }
 
-// sameNumber finds instances of one node that take each other's adverts for their own.
-func (im *importer) sameNumber(n *node) {
+// auditDuplicateVRIDs finds instances of one node that take each other's adverts for their own.
+func (im *importer) auditDuplicateVRIDs(n *node) {
 	for k, i := range n.instances {
 		for _, o := range n.instances[:k] {
 			family := func(x *instance) bool { return len(x.addrs) > 0 && x.addrs[0].prefix.Addr().Is6() }
@@ -74,30 +74,30 @@ func (im *importer) sameNumber(n *node) {
 				im.unsafe(i.at, "",
 					"%s and %s both use virtual_router_id %d on the same interface, so each mistakes the other's "+
 						"advertisements for its own",
-					show(o.name), show(i.name), i.vrid)
+					printable(o.name), printable(i.name), i.vrid)
 			}
 		}
 	}
 }
 
-// untracked notes checks that nothing depends on, on any node.
-func (im *importer) untracked(n *node) {
+// auditUntrackedChecks notes checks that nothing depends on, on any node.
+func (im *importer) auditUntrackedChecks(n *node) {
 	for _, c := range n.checks {
-		tracks := func(t track) bool { return t.subject == c.subject }
+		tracks := func(t track) bool { return t.trackedObject == c.trackedObject }
 		uses := func(o *node) bool {
 			return slices.ContainsFunc(o.instances, func(i *instance) bool { return slices.ContainsFunc(i.tracks, tracks) }) ||
-				slices.ContainsFunc(o.syncs, func(g *syncGroup) bool { return slices.ContainsFunc(g.tracks, tracks) })
+				slices.ContainsFunc(o.syncGroups, func(g *syncGroup) bool { return slices.ContainsFunc(g.tracks, tracks) })
 		}
 		if !slices.ContainsFunc(im.nodes, uses) {
 			c.block.discard()
 			im.unsafe(c.at, "if it was meant to be used, add it to the group (docs/how-to/health-checks.md)",
-				"%s was not imported, because no track_%s block refers to it and keepalived never ran it", show(c.name), c.kind)
+				"%s was not imported, because no track_%s block refers to it and keepalived never ran it", printable(c.name), c.kind)
 		}
 	}
 }
 
-// judgeTiming chooses the profile by the adverts: a master is dead after three of them, and a part of one.
-func (im *importer) judgeTiming() {
+// chooseTiming chooses the profile by the adverts: a master is dead after three of them, and a part of one.
+func (im *importer) chooseTiming() {
 	advert := time.Duration(0)
 	for _, n := range im.nodes {
 		for _, i := range n.instances {
@@ -109,53 +109,53 @@ func (im *importer) judgeTiming() {
 		im.timing = "cautious"
 	}
 	t, _ := state.Profile(im.timing)
-	im.mapped(everywhere,
+	im.mapped(allNodes,
 		"advert_int %v, which detected a failure after about %v, becomes 'timing: %s', with which a virtual IP fails "+
 			"over after %v; 'timing: fast' is quicker and suits machines and networks that never pause (docs/timing.md)",
-		advert, 3*advert+advert/2, im.timing, life(t))
+		advert, 3*advert+advert/2, im.timing, expiryFailoverTime(t))
 }
 
-// life is how long a takeover by expiry takes (docs/timing.md).
-func life(t state.Timing) time.Duration {
+// expiryFailoverTime is how long a takeover by expiry takes (docs/timing.md).
+func expiryFailoverTime(t state.Timing) time.Duration {
 	x := t.AddressLifetime()
 	return (x*115/100 + 1100*time.Millisecond).Round(100 * time.Millisecond)
 }
 
-// lvs reports whether a group carries the address of a virtual server.
-func (im *importer) lvs(g *group) bool {
-	return slices.ContainsFunc(im.balanced, func(e *entry) bool { return g.has(e.arg(1)) })
+// hasVirtualServer reports whether a group carries the address of a virtual server.
+func (im *importer) hasVirtualServer(g *group) bool {
+	return slices.ContainsFunc(im.lvsBlocks, func(e *entry) bool { return g.hasAddress(e.arg(1)) })
 }
 
-// has reports whether a word is an address of the group.
-func (g *group) has(word string) bool {
+// hasAddress reports whether a word is an address of the group.
+func (g *group) hasAddress(word string) bool {
 	addr, _ := netip.ParseAddr(word)
 	return slices.ContainsFunc(g.members(), func(m member) bool {
 		return slices.ContainsFunc(m.addrs, func(a address) bool { return a.prefix.Addr() == addr })
 	})
 }
 
-// balance finds the group that has the addresses of all virtual servers. There keepalived becomes a resource, for LVS
+// findDirector finds the group that has the addresses of all virtual servers. There keepalived becomes a resource, for LVS
 // alone.
-func (im *importer) balance() {
-	with := slices.DeleteFunc(slices.Clone(im.groups), func(g *group) bool { return !im.lvs(g) })
+func (im *importer) findDirector() {
+	with := slices.DeleteFunc(slices.Clone(im.groups), func(g *group) bool { return !im.hasVirtualServer(g) })
 	if len(with) != 1 {
 		return
 	}
 	// What is balanced on an address that does not move, or by a mark or a list, may be needed on every node.
-	if !slices.ContainsFunc(im.balanced, func(e *entry) bool { return e.key() == "virtual_server" && !with[0].has(e.arg(1)) }) {
+	if !slices.ContainsFunc(im.lvsBlocks, func(e *entry) bool { return e.key() == "virtual_server" && !with[0].hasAddress(e.arg(1)) }) {
 		im.director = with[0]
 	}
 }
 
-// givesUp notes the programs by which a node ends its own keepalived when a real server, most often itself, is down. That
+// auditLVSNotify notes the programs by which a node ends its own keepalived when a real server, most often itself, is down. That
 // moved the addresses.
-func (im *importer) givesUp(n *node, virtual *entry) {
-	servers := virtual.each("real_server")
+func (im *importer) auditLVSNotify(n *node, virtual *entry) {
+	servers := virtual.children("real_server")
 	for _, r := range append(servers, virtual) {
-		for _, e := range slices.Concat(r.each("notify_down"), r.each("quorum_down")) {
-			all, unread := n.source.expand(command(e, true))
+		for _, e := range slices.Concat(r.children("notify_down"), r.children("quorum_down")) {
+			all, unread := n.source.expandScripts(entryCommand(e, true))
 			how := "stops"
-			if !slices.ContainsFunc(all, call.endsKeepalived) {
+			if !slices.ContainsFunc(all, shellCommand.stopsKeepalived) {
 				if how = "may stop"; len(unread) == 0 || len(servers) != 1 {
 					continue
 				}
@@ -167,49 +167,49 @@ func (im *importer) givesUp(n *node, virtual *entry) {
 			}
 			im.lost(e.at,
 				fix+" add a health check before the virtual IP (docs/how-to/health-checks.md): 'args: [check, port, \": "+
-					"</dev/tcp/127.0.0.1/"+show(r.arg(2))+"\"]'",
+					"</dev/tcp/127.0.0.1/"+printable(r.arg(2))+"\"]'",
 				"%s %s %s keepalived to move the virtual IPs away from a node whose service is down, but under picket "+
 					"that does not move them",
-				e.key(), show(program(command(e, true))), how)
+				e.key(), printable(programName(entryCommand(e, true))), how)
 		}
 	}
 }
 
-// virtualServers notes the blocks of LVS, and what to do with keepalived.
-func (im *importer) virtualServers() {
-	for _, e := range im.balanced {
+// reportVirtualServers notes the blocks of LVS, and what to do with keepalived.
+func (im *importer) reportVirtualServers() {
+	for _, e := range im.lvsBlocks {
 		if e.key() != "virtual_server" {
-			im.dropped(e.at, "", "%s stays in keepalived.conf with the virtual servers", show(e.text))
+			im.dropped(e.at, "", "%s stays in keepalived.conf with the virtual servers", printable(e.text))
 			continue
 		}
-		var servers, by []string
-		for _, r := range e.each("real_server") {
+		var servers, checkers []string
+		for _, r := range e.children("real_server") {
 			servers = append(servers, strings.TrimSpace(r.arg(1)+" "+r.arg(2)))
 			for _, c := range r.block {
-				if c.open && !slices.Contains(by, c.key()) {
-					by = append(by, c.key())
+				if c.hasBlock && !slices.Contains(checkers, c.key()) {
+					checkers = append(checkers, c.key())
 				}
 			}
 		}
 		how := ""
 		if len(servers) > 0 {
 			how = " (real servers: " + convert.PrintableN(convert.JoinAnd(servers), 120)
-			if len(by) > 0 {
-				how += ", checked by " + convert.PrintableN(convert.JoinAnd(by), 80)
+			if len(checkers) > 0 {
+				how += ", checked by " + convert.PrintableN(convert.JoinAnd(checkers), 80)
 			}
 			how += ")"
 		}
 		im.dropped(e.at, "", "%s stays in keepalived.conf, because picket is not a load balancer%s",
-			show(strings.Join(e.words, " ")), how)
+			printable(strings.Join(e.words, " ")), how)
 	}
-	if len(im.balanced) == 0 {
+	if len(im.lvsBlocks) == 0 {
 		return
 	}
 	where := "keep it running on every node"
 	if im.director != nil {
 		where = "group " + im.director.name + " starts it on the node that has the virtual IPs"
 	}
-	im.todo(im.balanced[0].at,
+	im.todo(im.lvsBlocks[0].at,
 		"set DAEMON_ARGS=\"--check\" in /etc/default/keepalived (Debian) or KEEPALIVED_OPTIONS=\"-D --check\" in "+
 			"/etc/sysconfig/keepalived (Red Hat), or replace LVS with HAProxy ('systemd: haproxy.service')",
 		"keepalived still runs the virtual servers, but must no longer manage the virtual IPs: %s", where)

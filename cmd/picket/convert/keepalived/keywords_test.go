@@ -8,8 +8,8 @@ import (
 	"github.com/picket-ha/picket/cmd/picket/convert"
 )
 
-// keywords are all that keepalived 2.4.3 takes (install_keyword in its sources), and what older versions took.
-const keywords = `BFD_CHECK DNS_CHECK FILE_CHECK MISC_CHECK PING_CHECK SMTP_CHECK SSL TCP_CHECK UDP_CHECK accept active_key 
+// allKeywords are all that keepalived 2.4.3 takes (install_keyword in its sources), and what older versions took.
+const allKeywords = `BFD_CHECK DNS_CHECK FILE_CHECK MISC_CHECK PING_CHECK SMTP_CHECK SSL TCP_CHECK UDP_CHECK accept active_key 
 advert_int alpha anti_replay auth_hmac auth_pass auth_type authentication bfd_cpu_affinity bfd_instance 
 bfd_no_swap bfd_priority bfd_process_name bfd_rlimit_rtime bfd_rlimit_rttime bfd_rt_priority bind_if 
 bind_port bindto ca certificate check_unicast_src checker checker_cpu_affinity checker_log_all_failures 
@@ -65,9 +65,9 @@ vrrp_track_file vrrp_track_process vrrp_version vrrp_vmac_garp_intvl warmup weig
 lvs_id nat_mask plugin_dir lvs_sync_daemon_inteface neighbor_ip neighbour_ip source_ip min_rx min_tx idle_tx multiplier
 passive ttl hoplimit max_hops`
 
-// within are the keywords inside of blocks that are dealt with as a whole: those of LVS, which stay in keepalived.conf as
+// nestedKeywords are the keywords inside of blocks that are dealt with as a whole: those of LVS, which stay in keepalived.conf as
 // they are, of garp_group and of auth_hmac.
-var within = convert.ReasonTable("", `garp_interval gna_interval interfaces active_key time_window anti_replay mode
+var nestedKeywords = convert.ReasonTable("", `garp_interval gna_interval interfaces active_key time_window anti_replay mode
 	ip_family retry delay_before_retry warmup connect_timeout delay_loop inhibit_on_failure lb_algo
 	lvs_sched hashed ops flag-1 flag-2 flag-3 sh-port sh-fallback mh-port mh-fallback lb_kind lvs_method
 	persistence_engine persistence_timeout persistence_granularity protocol ha_suspend smtp_alert virtualhost snmp_name
@@ -79,25 +79,25 @@ var within = convert.ReasonTable("", `garp_interval gna_interval interfaces acti
 	helo_name host TCP_CHECK UDP_CHECK payload require_reply min_reply_length max_reply_length dynamic password ca
 	certificate key`)
 
-// knows reports whether a keyword is in a table.
-func knows(w string) bool {
-	for _, block := range known {
+// isKnownKeyword reports whether a keyword is in a table.
+func isKnownKeyword(w string) bool {
+	for _, block := range knownKeywords {
 		if _, ok := block[w]; ok {
 			return true
 		}
 	}
-	_, ok := within[w]
+	_, ok := nestedKeywords[w]
 	return ok
 }
 
 // TestEveryKeyword: each is known, and in each block that it may stand in something is said of it or made of it.
 func TestEveryKeyword(t *testing.T) {
-	for w := range strings.FieldsSeq(keywords) {
-		if !knows(w) {
+	for w := range strings.FieldsSeq(allKeywords) {
+		if !isKnownKeyword(w) {
 			t.Errorf("%s is not known", w)
 		}
 	}
-	for block, words := range known {
+	for block, words := range knownKeywords {
 		for w, why := range words {
 			if why == "" || block == "" {
 				continue
@@ -107,21 +107,21 @@ func TestEveryKeyword(t *testing.T) {
 			if err != nil {
 				t.Fatalf("%s: %v", text, err)
 			}
-			said := func(s string) bool { return strings.Contains(s, w) && !strings.Contains(s, "is not a valid keyword") }
-			if !slices.ContainsFunc(texts(r), said) {
-				t.Errorf("nothing is said about %s in %s: %q", w, block, texts(r))
+			mentions := func(s string) bool { return strings.Contains(s, w) && !strings.Contains(s, "is not a valid keyword") }
+			if !slices.ContainsFunc(findingTexts(r), mentions) {
+				t.Errorf("nothing is said about %s in %s: %q", w, block, findingTexts(r))
 			}
 		}
 	}
 	r, err := Import([]Source{{Path: "x", Text: []byte("global_defs {\ngarp_master_delay 1\n}\nfrobnicate 1\n")}}, Options{})
-	all := strings.Join(texts(r), "\n")
+	all := strings.Join(findingTexts(r), "\n")
 	if err != nil || !strings.Contains(all, "frobnicate is not a valid keyword at the top level") ||
 		!strings.Contains(all, "garp_master_delay is not a valid keyword in global_defs") {
 		t.Errorf("what nobody knows is not named: %v\n%s", err, all)
 	}
 }
 
-func texts(r convert.Result) []string {
+func findingTexts(r convert.Result) []string {
 	var out []string
 	for _, f := range r.Findings {
 		out = append(out, f.Text)

@@ -11,8 +11,8 @@ import (
 	"github.com/picket-ha/picket/integration/tier"
 )
 
-// features are lines of an instance; a %d is one of three numbers, so that instances and nodes often share something.
-var features = []string{
+// instanceLines are lines of an instance; a %d is one of three numbers, so that instances and nodes often share something.
+var instanceLines = []string{
 	"state MASTER", "state BACKUP", "nopreempt", "preempt_delay 30", "priority 1%d0", "virtual_router_id 5%d", "advert_int %d.5",
 	"virtual_ipaddress {\n10.0.0.%d\n10.0.1.%[1]d/24 dev eth%[1]d label eth%[1]d:1\n}",
 	"virtual_ipaddress { 10.0.2.%d/24 }", "virtual_ipaddress_excluded {\nfd00::%d/64\n}",
@@ -23,7 +23,7 @@ var features = []string{
 	"unicast_src_ip 10.0.0.1%d\nunicast_peer {\n10.0.0.12\n}", "authentication {\nauth_type PASS\nauth_pass canary%d\n}",
 }
 
-const checked = `
+const checkDefinitions = `
 vrrp_script proxy {
 	script "pidof haproxy"
 }
@@ -40,9 +40,9 @@ vrrp_track_process web { process nginx }
 track_file flag { file /run/flag }
 `
 
-// TestAnyInstances: whatever instances are made of such lines, on two nodes, the cluster file can be applied, and no
+// TestRandomInstances: whatever instances are made of such lines, on two nodes, the cluster file can be applied, and no
 // address is lost but for what the findings name.
-func TestAnyInstances(t *testing.T) {
+func TestRandomInstances(t *testing.T) {
 	seeds := uint64(150)
 	if tier.Slow {
 		seeds = 400
@@ -56,7 +56,7 @@ func TestAnyInstances(t *testing.T) {
 			for i := range 1 + rnd.IntN(3) {
 				fmt.Fprintf(&b, "vrrp_instance VI_%d {\ninterface eth0\nvirtual_ipaddress { 10.9.0.1%[1]d/24 }\n", i)
 				for range rnd.IntN(7) {
-					f := features[rnd.IntN(len(features))]
+					f := instanceLines[rnd.IntN(len(instanceLines))]
 					if strings.Contains(f, "%") {
 						f = fmt.Sprintf(f, 1+rnd.IntN(3))
 					}
@@ -70,7 +70,7 @@ func TestAnyInstances(t *testing.T) {
 			if rnd.IntN(4) == 0 {
 				b.WriteString("virtual_server 10.9.0.10 80 {\nreal_server 10.0.0.9 80 { TCP_CHECK { } }\n}\n")
 			}
-			b.WriteString(checked)
+			b.WriteString(checkDefinitions)
 			all.WriteString(b.String())
 			sources = append(sources, Source{Path: fmt.Sprintf("n%d/keepalived.conf", n), Text: []byte(b.String())})
 		}
@@ -81,14 +81,14 @@ func TestAnyInstances(t *testing.T) {
 		if _, err := config.ParseCluster("x", []byte(r.ClusterFile())); err != nil {
 			t.Fatalf("seed %d: %v\n%s\n%s", seed, err, all.String(), r.ClusterFile())
 		}
-		said := r.ClusterFile() + strings.Join(texts(r), "\n")
+		output := r.ClusterFile() + strings.Join(findingTexts(r), "\n")
 		for _, i := range strings.Fields(all.String()) {
 			a, _, _ := strings.Cut(i, "/")
-			if strings.HasPrefix(a, "10.0.1.") && !strings.Contains(said, a) {
+			if strings.HasPrefix(a, "10.0.1.") && !strings.Contains(output, a) {
 				t.Fatalf("seed %d: %s is lost\n%s\n%s", seed, a, all.String(), r.ClusterFile())
 			}
 		}
-		if strings.Contains(said, "canary") {
+		if strings.Contains(output, "canary") {
 			t.Fatalf("seed %d: a password is in the answer", seed)
 		}
 	}
@@ -97,7 +97,7 @@ func TestAnyInstances(t *testing.T) {
 // FuzzImport: whatever the files hold, the answer is YAML, and every finding is one printable line.
 func FuzzImport(f *testing.F) {
 	for _, dir := range []string{"pair", "gateways", "onefile", "balancer", "mistakes", "broken", "kubernetes"} {
-		s := load(f, "testdata/clusters/"+dir)
+		s := loadSources(f, "testdata/clusters/"+dir)
 		f.Add(s[0].Text, s[len(s)-1].Text)
 	}
 	f.Fuzz(func(t *testing.T, a, b []byte) {
@@ -105,6 +105,6 @@ func FuzzImport(f *testing.F) {
 			{Path: "a/keepalived.conf", Text: a, Beside: map[string][]byte{"b.conf": b}}, {Path: "b/keepalived.conf", Text: b},
 		}, Options{})
 		converttest.CheckPrintable(t, r, err)
-		Wants(a)
+		ReferencedFiles(a)
 	})
 }

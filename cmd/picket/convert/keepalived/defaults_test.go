@@ -6,8 +6,8 @@ import (
 	"testing"
 )
 
-// TestOneFile: the order of the nodes is guessed from state and priority, and the guess is told with its effect.
-func TestOneFile(t *testing.T) {
+// TestSingleFileNodeOrder: the order of the nodes is guessed from state and priority, and the guess is told with its effect.
+func TestSingleFileNodeOrder(t *testing.T) {
 	for _, x := range []struct{ lines, first, effect string }{
 		{"priority 100", "node1", "moves back"},
 		{"state MASTER\npriority 50", "node1", "moves back"},
@@ -21,17 +21,17 @@ func TestOneFile(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		said := slices.ContainsFunc(texts(r), func(s string) bool {
+		reported := slices.ContainsFunc(findingTexts(r), func(s string) bool {
 			return strings.Contains(s, "assumes that web prefers "+x.first+",") && strings.Contains(s, x.effect)
 		})
-		if r.Groups[0].Nodes[0] != x.first || !said {
-			t.Errorf("%q: nodes %v, findings %q", x.lines, r.Groups[0].Nodes, texts(r))
+		if r.Groups[0].Nodes[0] != x.first || !reported {
+			t.Errorf("%q: nodes %v, findings %q", x.lines, r.Groups[0].Nodes, findingTexts(r))
 		}
 	}
 }
 
-// TestInterface: the NIC of an address is never guessed, and is never one that goes with keepalived.
-func TestInterface(t *testing.T) {
+// TestAddressInterface: the NIC of an address is never guessed, and is never one that goes with keepalived.
+func TestAddressInterface(t *testing.T) {
 	for _, x := range []struct{ lines, flag, want string }{
 		{"virtual_ipaddress { 10.0.0.1 }", "", ""},
 		{"virtual_ipaddress { 10.0.0.1 }", "ens4", "ens4"},

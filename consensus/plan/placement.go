@@ -10,10 +10,11 @@ import (
 	"github.com/picket-ha/picket/consensus/state"
 )
 
-// placement is where one group belongs, with a verdict on every node of its list.
+// placement is the planner's working record for one group: the node that should own the group, a verdict on
+// every node in the group's list, and the reasons to release the group or to wait.
 type placement struct {
 	group *state.Group
-	conf  *state.GroupConfig // nil once the configuration no longer names it
+	conf  *state.GroupConfig // nil if the group has been removed from the configuration
 	// best is the node that should own it; zero when none may, or when it is better to wait.
 	best       ids.Incarnation
 	bestReason reason.Reason

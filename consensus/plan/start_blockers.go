@@ -9,7 +9,7 @@ import (
 	"github.com/picket-ha/picket/consensus/state"
 )
 
-// StartBlocker is a resource of a group that a node cannot start, and why.
+// StartBlocker records that a check found a node unable to start one resource of a group, and why.
 type StartBlocker struct {
 	Group    ids.Group    `json:"group"`
 	Resource ids.Resource `json:"resource"`

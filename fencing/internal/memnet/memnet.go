@@ -21,9 +21,9 @@ const dialTime = time.Millisecond
 
 // A Network connects the sockets that are made by its methods. The zero value is ready to use.
 type Network struct {
-	mu      sync.Mutex
-	port    uint16
-	sockets map[string]*socket
+	mu       sync.Mutex
+	lastPort uint16
+	sockets  map[string]*socket
 }
 
 // A message is a datagram, a part of a stream, or a connection that waits to be accepted.
@@ -46,21 +46,21 @@ type socket struct {
 	deadline    time.Time
 }
 
-// open returns a socket with a new port of 127.0.0.1.
-func (n *Network) open(stream bool) *socket {
+// newSocket returns a socket with a new port of 127.0.0.1.
+func (n *Network) newSocket(stream bool) *socket {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	if n.sockets == nil {
-		n.sockets, n.port = map[string]*socket{}, 1024
+		n.sockets, n.lastPort = map[string]*socket{}, 1024
 	}
-	n.port++
-	at := netip.AddrPortFrom(netip.AddrFrom4([4]byte{127, 0, 0, 1}), n.port)
-	s := &socket{network: n, addr: net.UDPAddrFromAddrPort(at), stream: stream}
+	n.lastPort++
+	addr := netip.AddrPortFrom(netip.AddrFrom4([4]byte{127, 0, 0, 1}), n.lastPort)
+	s := &socket{network: n, addr: net.UDPAddrFromAddrPort(addr), stream: stream}
 	if stream {
-		s.addr = net.TCPAddrFromAddrPort(at)
+		s.addr = net.TCPAddrFromAddrPort(addr)
 	}
 	s.changed = sync.NewCond(&s.mu)
-	n.sockets[at.String()] = s
+	n.sockets[addr.String()] = s
 	return s
 }
 
@@ -71,10 +71,10 @@ func (n *Network) lookup(addr string) *socket {
 }
 
 // Listen returns a listener for streams.
-func (n *Network) Listen() net.Listener { return n.open(true) }
+func (n *Network) Listen() net.Listener { return n.newSocket(true) }
 
 // ListenPacket returns a datagram socket.
-func (n *Network) ListenPacket() net.PacketConn { return n.open(false) }
+func (n *Network) ListenPacket() net.PacketConn { return n.newSocket(false) }
 
 // Dial connects to the socket at addr, whose kind determines that of the connection. It fails with ECONNREFUSED if
 // there is none.
@@ -85,14 +85,14 @@ func (n *Network) Dial(ctx context.Context, network, addr string) (net.Conn, err
 	case <-time.After(dialTime):
 	}
 	if to := n.lookup(addr); to != nil {
-		near := n.open(to.stream)
-		if near.peer = to; !to.stream {
-			return near, nil
+		client := n.newSocket(to.stream)
+		if client.peer = to; !to.stream {
+			return client, nil
 		}
-		far := n.open(true)
-		near.peer, far.peer = far, near
-		if to.deliver(message{from: far}) {
-			return near, nil
+		server := n.newSocket(true)
+		client.peer, server.peer = server, client
+		if to.deliver(message{from: server}) {
+			return client, nil
 		}
 	}
 	return nil, &net.OpError{Op: "dial", Net: network, Err: syscall.ECONNREFUSED}

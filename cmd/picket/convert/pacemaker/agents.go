@@ -11,64 +11,64 @@ import (
 
 // Reasons why agents are not used.
 const (
-	needsDLM = "it requires DLM, which depends on Corosync. If only one node writes at a time, you do not need a " +
+	reasonDLM = "it requires DLM, which depends on Corosync. If only one node writes at a time, you do not need a " +
 		"cluster file system: use ext4 or xfs as a 'filesystem' resource in the group that needs it"
-	manyPrimaries = "it accepts writes on several nodes at once, but picket supports only one primary. Run its systemd " +
+	reasonMultiPrimary = "it accepts writes on several nodes at once, but picket supports only one primary. Run its systemd " +
 		"unit with 'clone: true', and give its virtual IP a 'follow:' resource that selects one node (docs/how-to/replicated-agents.md)"
-	tellsPacemaker = "not needed, because it only sets a node attribute for Pacemaker's rules"
-	watchesDisk    = "it reported disk failures to Pacemaker, but picket detects a disk failure only when a resource " +
+	reasonNodeAttribute = "not needed, because it only sets a node attribute for Pacemaker's rules"
+	reasonDiskMonitor   = "it reported disk failures to Pacemaker, but picket detects a disk failure only when a resource " +
 		"on the disk fails"
 )
 
-// needlessAgents are agents without which everything else runs, and why.
-var needlessAgents = convert.ReasonTable(
-	tellsPacemaker, `SysInfo HealthCPU HealthSMART HealthIOWait SystemHealth ifspeed attribute NodeUtilization drbd-attr
+// unneededAgents are agents without which everything else runs, and why.
+var unneededAgents = convert.ReasonTable(
+	reasonNodeAttribute, `SysInfo HealthCPU HealthSMART HealthIOWait SystemHealth ifspeed attribute NodeUtilization drbd-attr
 		SAPHanaFilesystem`,
-	watchesDisk, "diskd storage-mon",
+	reasonDiskMonitor, "diskd storage-mon",
 	"not needed, because it reports Pacemaker's state; use 'picket status' and 'picket events' instead", "ClusterMon",
 	"not needed, because picket monitors the link state of every interface that has a virtual IP", "ethmonitor",
 )
 
-// unusedAgents are agents that picket cannot run, and why.
-var unusedAgents = convert.ReasonTable(
-	needsDLM, "controld dlm o2cb clvm clvmd lvmlockd cmirrord gfs_controld ocfs2",
+// unsupportedAgents are agents that picket cannot run, and why.
+var unsupportedAgents = convert.ReasonTable(
+	reasonDLM, "controld dlm o2cb clvm clvmd lvmlockd cmirrord gfs_controld ocfs2",
 	"it adds a node through pacemaker_remote. Install picket on that machine and add it as a regular node", "remote",
 	"picket does not support multi-site tickets", "booth-site",
-	manyPrimaries, "galera rabbitmq-cluster",
+	reasonMultiPrimary, "galera rabbitmq-cluster",
 )
 
 // clusterFS are file systems that several nodes mount at once.
 var clusterFS = []string{"gfs2", "gfs", "ocfs2"}
 
-// otherUnits are the endings of units of systemd that are no services.
-var otherUnits = []string{".socket", ".timer", ".mount", ".target", ".path"}
+// nonServiceSuffixes are the endings of units of systemd that are no services.
+var nonServiceSuffixes = []string{".socket", ".timer", ".mount", ".target", ".path"}
 
-// unusedWhy is the reason why a primitive becomes nothing, "" if it becomes something, and whether it is missed.
-func (r *resource) unusedWhy() (why string, missed bool) {
+// exclusionReason is the reason why a primitive becomes nothing, "" if it becomes something, and whether it is missed.
+func (r *resource) exclusionReason() (why string, isLoss bool) {
 	switch {
 	case r.class == "" && r.template != "":
-		return "it uses the template " + show(r.template) + ", which is not in the input. Import the complete configuration", true
-	case r.isUnit() && slices.Contains(otherUnits, path.Ext(r.agent)):
-		return "it is the unit " + show(r.agent) + ", but picket manages only service units. Add the corresponding " +
+		return "it uses the template " + printable(r.template) + ", which is not in the input. Import the complete configuration", true
+	case r.isSystemdUnit() && slices.Contains(nonServiceSuffixes, path.Ext(r.agent)):
+		return "it is the unit " + printable(r.agent) + ", but picket manages only service units. Add the corresponding " +
 			"service instead", true
-	case r.agent == "", !r.isUnit() && !slices.Contains([]string{"ocf", "lsb", "heartbeat"}, r.class):
-		return "picket does not support the resource class '" + show(r.class) + "'. Create a systemd unit for it and " +
+	case r.agent == "", !r.isSystemdUnit() && !slices.Contains([]string{"ocf", "lsb", "heartbeat"}, r.class):
+		return "picket does not support the resource class '" + printable(r.class) + "'. Create a systemd unit for it and " +
 			"add that to a group ('systemd: NAME.service')", true
 	case r.class != "ocf": // a unit or a script may be called as an agent is
 		return "", false
-	case r.is("Filesystem") && slices.Contains(clusterFS, strings.ToLower(r.params.get("fstype"))),
-		r.is("LVM-activate") && r.params.get("vg_access_mode") == "lvmlockd":
-		return needsDLM, true
+	case r.usesAgent("Filesystem") && slices.Contains(clusterFS, strings.ToLower(r.params.get("fstype"))),
+		r.usesAgent("LVM-activate") && r.params.get("vg_access_mode") == "lvmlockd":
+		return reasonDLM, true
 	case r.isAddress() && !r.address().IsValid():
 		return "it has no valid IP address. Add it manually, for example 'ip: 192.168.60.200/24' with an 'interface'", true
-	case needlessAgents[r.agent] != "":
-		return needlessAgents[r.agent], false
+	case unneededAgents[r.agent] != "":
+		return unneededAgents[r.agent], false
 	}
-	return unusedAgents[r.agent], true
+	return unsupportedAgents[r.agent], true
 }
 
-// is reports whether it is one of these agents of OCF.
-func (r *resource) is(agents ...string) bool {
+// usesAgent reports whether it is one of these agents of OCF.
+func (r *resource) usesAgent(agents ...string) bool {
 	return r.class == "ocf" && slices.Contains(agents, r.agent)
 }
 
@@ -80,18 +80,18 @@ func (r *resource) supportsProvider(provider string) bool {
 		return provider == "linbit" || provider == "heartbeat"
 	case r.isPing():
 		return provider == "pacemaker" || provider == "heartbeat"
-	case r.is("pgsql", "pgsqlms"):
+	case r.usesAgent("pgsql", "pgsqlms"):
 		return provider == "heartbeat"
 	}
 	return r.class == "ocf"
 }
 
-func (r *resource) isUnit() bool {
+func (r *resource) isSystemdUnit() bool {
 	return r.class == "systemd" || r.class == "service" || r.class == "upstart"
 }
 
 func (r *resource) isAddress() bool {
-	return r.is("IPaddr", "IPaddr2", "IPv6addr") && r.provider == "heartbeat"
+	return r.usesAgent("IPaddr", "IPaddr2", "IPv6addr") && r.provider == "heartbeat"
 }
 
 // address is that of such a primitive; it is not valid if it cannot be read.
@@ -105,7 +105,7 @@ func (r *resource) address() netip.Addr {
 }
 
 // isPing reports whether it pings hosts, and counts them in an attribute of the node.
-func (r *resource) isPing() bool { return r.is("ping", "pingd") }
+func (r *resource) isPing() bool { return r.usesAgent("ping", "pingd") }
 
 // isDRBD reports whether its promotion makes a replicated disk writable.
-func (r *resource) isDRBD() bool { return r.is("drbd") }
+func (r *resource) isDRBD() bool { return r.usesAgent("drbd") }

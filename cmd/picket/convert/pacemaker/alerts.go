@@ -24,18 +24,18 @@ func (im *importer) readAlert(e *elem) {
 		case "recipient":
 			a.recipients = append(a.recipients, k.take("value"))
 			for _, block := range k.takeChildren("instance_attributes", "meta_attributes") {
-				im.noteSettings(convert.Todo, im.nvpairs(block),
-					"picket has no options for individual recipients; define a separate alert for "+show(k.get("value")))
+				im.noteSettings(convert.Todo, im.readNVPairs(block),
+					"picket has no options for individual recipients; define a separate alert for "+printable(k.get("value")))
 			}
 		case "instance_attributes":
-			a.params = append(a.params, im.nvpairs(k)...)
+			a.params = append(a.params, im.readNVPairs(k)...)
 		case "meta_attributes":
-			a.meta = append(a.meta, im.nvpairs(k)...)
+			a.meta = append(a.meta, im.readNVPairs(k)...)
 		case "select":
 			k.discard()
 			im.dropped(k.line, "",
 				"the event filter of the alert %s is not imported: picket calls the agent when a problem begins and "+
-					"when it is resolved", show(a.id))
+					"when it is resolved", printable(a.id))
 		}
 	}
 	im.cib.alerts = append(im.cib.alerts, a)
@@ -44,8 +44,8 @@ func (im *importer) readAlert(e *elem) {
 // maxAlerts and maxRecipients are the limits of a cluster file (docs/reference/alerts.md).
 const maxAlerts, maxRecipients = 16, 32
 
-// alertItems makes the entries of alerts. Pacemaker's alert agents run under picket as they are.
-func (im *importer) alertItems() (out [][]convert.Pair) {
+// convertAlerts makes the entries of alerts. Pacemaker's alert agents run under picket as they are.
+func (im *importer) convertAlerts() (out [][]convert.Pair) {
 	recipients, seen := 0, map[string]bool{}
 	for _, a := range im.cib.alerts {
 		var to []string
@@ -59,7 +59,7 @@ func (im *importer) alertItems() (out [][]convert.Pair) {
 			len(to) == 0 && seen[a.path] {
 			im.todo(a.line, "add it to 'alerts' manually (docs/how-to/monitoring.md)",
 				"the alert %s (%s) was not imported, because its path is not absolute, it is a duplicate, or there are "+
-					"too many alerts", show(a.id), show(a.path))
+					"too many alerts", printable(a.id), printable(a.path))
 			a.e.discard()
 			continue
 		}
@@ -71,42 +71,42 @@ func (im *importer) alertItems() (out [][]convert.Pair) {
 		if d, ok := im.takeDuration(a.meta, "timeout", time.Second, 5*time.Minute); ok {
 			keys = append(keys, convert.Pair{Key: "timeout", Value: convert.FormatDuration(d)})
 		}
-		if params := im.params(a.params, a.id, "every node"); len(params.Below) > 0 {
+		if params := im.convertParams(a.params, a.id, "every node"); len(params.Below) > 0 {
 			keys = append(keys, params)
 		}
 		out = append(out, keys)
 		im.mapped(a.line,
 			"keep the agent installed on every node when you remove Pacemaker, and test it with 'picket alerts test'",
-			"the alert %s becomes an entry in 'alerts' that calls %s", show(a.id), show(a.path))
+			"the alert %s becomes an entry in 'alerts' that calls %s", printable(a.id), printable(a.path))
 	}
 	return out
 }
 
-func (p *pcsParser) alerts(r *row) {
-	for _, k := range r.kids {
-		label, rest := k.head()
+func (p *pcsParser) parseAlerts(r *row) {
+	for _, k := range r.children {
+		label, rest := k.splitLabel()
 		if label != "alert" {
 			continue
 		}
 		id, about, _ := strings.Cut(rest, " ")
-		path := settings(strings.Trim(about, " ()"), k.line).get("path")
-		e := p.root.add(k.line, "alert", "id", id, "path", path)
-		p.recipients(e, k)
+		path := parseOptions(strings.Trim(about, " ()"), k.line).get("path")
+		e := p.root.addChild(k.line, "alert", "id", id, "path", path)
+		p.parseAlertDetails(e, k)
 	}
 }
 
-func (p *pcsParser) recipients(e *elem, r *row) {
-	for _, k := range r.kids {
-		label, rest := k.head()
+func (p *pcsParser) parseAlertDetails(e *elem, r *row) {
+	for _, k := range r.children {
+		label, rest := k.splitLabel()
 		if list := map[string]string{"options": "instance_attributes", "meta options": "meta_attributes"}[label]; list != "" {
-			e.set(k.line, list, settings(rest, k.line))
+			e.addBlock(k.line, list, parseOptions(rest, k.line))
 			continue
 		}
 		if label == "recipient" {
 			id, v, _ := strings.Cut(rest, "value=")
-			p.recipients(e.add(k.line, "recipient", "id", strings.Trim(id, " ("), "value", strings.Trim(v, " ()")), k)
+			p.parseAlertDetails(e.addChild(k.line, "recipient", "id", strings.Trim(id, " ("), "value", strings.Trim(v, " ()")), k)
 		} else {
-			p.recipients(e, k)
+			p.parseAlertDetails(e, k)
 		}
 	}
 }

@@ -9,32 +9,32 @@ import (
 	"github.com/picket-ha/picket/cmd/picket/plaintext"
 )
 
-// prompt matches what stands before a line that was typed, or copied from a terminal.
-var prompt = regexp.MustCompile(
+// crmPrompt matches what stands before a line that was typed, or copied from a terminal.
+var crmPrompt = regexp.MustCompile(
 	`^\s*(\S*[#$]\s+)?(sudo\s+)?(crm\s*\(live[^)]*\)\s*\S*[#>]\s*)?(crm\s+(-F\s+)?configure\s+)?(configure\s+)?`,
 )
 
-// typed matches a line behind the prompt of root, which looks like a comment.
-var typed = regexp.MustCompile(`^\s*#\s+crm\s+configure\s`)
+// rootPromptCommand matches a line behind the prompt of root, which looks like a comment.
+var rootPromptCommand = regexp.MustCompile(`^\s*#\s+crm\s+configure\s`)
 
-// crmWords are the words that a line of 'crm configure show' begins with.
-var crmWords = []string{
+// crmKeywords are the words that a line of 'crm configure show' begins with.
+var crmKeywords = []string{
 	"node", "primitive", "group", "clone", "ms", "master", "bundle", "rsc_template", "location", "colocation",
 	"collocation", "order", "rsc_ticket", "property", "rsc_defaults", "op_defaults", "fencing_topology", "tag", "alert",
 	"role", "user", "acl_target", "acl_group", "xml", "monitor", "schema",
 }
 
-// shellWords are the commands of crm that say nothing of the configuration.
-var shellWords = []string{"commit", "exit", "quit", "bye", "end", "up", "verify", "edit", "show", "crm", "configure"}
+// crmShellCommands are the commands of crm that say nothing of the configuration.
+var crmShellCommands = []string{"commit", "exit", "quit", "bye", "end", "up", "verify", "edit", "show", "crm", "configure"}
 
-// statements are the first words that no statement has within it.
-var statements = []string{
+// statementStarters are the first words that no statement has within it.
+var statementStarters = []string{
 	"node", "primitive", "group", "clone", "ms", "location", "colocation", "order", "property", "rsc_defaults",
 	"op_defaults", "rsc_ticket", "rsc_template", "fencing_topology",
 }
 
-// words splits a line into words as a shell does: with quotes and backslashes.
-func words(s string) (out []string) {
+// splitWords splits a line into words as a shell does: with quotes and backslashes.
+func splitWords(s string) (out []string) {
 	var b strings.Builder
 	var quote rune
 	in, escaped := false, false
@@ -71,39 +71,39 @@ func words(s string) (out []string) {
 
 // crmParser reads what 'crm configure show' prints (crmsh 4 and 5, parse.py), and what is typed there.
 type crmParser struct {
-	root  *elem
-	line  int
-	words []string // what is left of the line
-	stray bool     // it had a word that means nothing where it stands
+	root         *elem
+	line         int
+	words        []string // what is left of the line
+	hasStrayWord bool     // it had a word that means nothing where it stands
 }
 
-// fromCRM returns the tree of the text, and the numbers of the lines that it does not know.
-func (im *importer) fromCRM(lines []string) (root *elem, unknown []int, bad *plaintext.Error) {
+// parseCRM returns the tree of the text, and the numbers of the lines that it does not know.
+func (im *importer) parseCRM(lines []string) (root *elem, unknown []int, bad *plaintext.Error) {
 	p := &crmParser{root: &elem{}}
 	for i := 0; i < len(lines); i++ {
 		first := i + 1
-		text, last, broken := joined(lines, i)
+		text, last, broken := joinStatement(lines, i)
 		i = last
 		if text == "" {
 			continue
 		}
 		verb, rest, _ := strings.Cut(text, " ")
 		verb = strings.ToLower(verb)
-		if !slices.Contains(crmWords, verb) {
-			if !slices.Contains(shellWords, verb) {
+		if !slices.Contains(crmKeywords, verb) {
+			if !slices.Contains(crmShellCommands, verb) {
 				unknown = append(unknown, first)
 			}
 			continue
 		}
 		if verb == "xml" {
-			e, bad := fromXML(rest)
+			e, bad := parseXML(rest)
 			if bad != nil {
 				bad.Line += first - 1
 				return nil, nil, bad
 			}
-			relocate(e, first-1)
-			for _, k := range e.kids {
-				p.raw(k)
+			shiftLines(e, first-1)
+			for _, k := range e.children {
+				p.addXML(k)
 			}
 			continue
 		}
@@ -112,29 +112,29 @@ func (im *importer) fromCRM(lines []string) (root *elem, unknown []int, bad *pla
 				"this statement has an unclosed quote at the end of a line, so the value may be wrong and later "+
 					"settings may be missing")
 		}
-		p.line, p.stray = first, false
-		for _, s := range unflattened(verb + " " + rest) {
+		p.line, p.hasStrayWord = first, false
+		for _, s := range splitStatements(verb + " " + rest) {
 			p.words = s[1:]
-			p.statement(s[0])
-			p.stray = p.stray || len(p.words) > 0
+			p.parseStatement(s[0])
+			p.hasStrayWord = p.hasStrayWord || len(p.words) > 0
 		}
-		if p.stray {
-			im.lost(first, mendLine,
+		if p.hasStrayWord {
+			im.lost(first, unknownLineRemedy,
 				"this statement contains unrecognized words, so a node, resource, setting or constraint may be missing")
 		}
 	}
-	nest(p.root)
+	nestMembers(p.root)
 	return p.root, unknown, nil
 }
 
-// flat matches a text whose line feeds a web page has made blanks: it has a backslash, or a second statement, within it.
-var flat = regexp.MustCompile(`\s\\\s|\s(primitive \S+ \S+|(location|colocation|order) \S+ (\S+ )?[\w+-]+:) `)
+// flattenedText matches a text whose line feeds a web page has made blanks: it has a backslash, or a second statement, within it.
+var flattenedText = regexp.MustCompile(`\s\\\s|\s(primitive \S+ \S+|(location|colocation|order) \S+ (\S+ )?[\w+-]+:) `)
 
-// unflattened returns the words of each statement of a text.
-func unflattened(text string) (out [][]string) {
-	several := flat.MatchString(text) && !strings.HasPrefix(text, "bundle ")
-	for i, w := range words(strings.ReplaceAll(text, ` \ `, " ")) {
-		if i == 0 || several && len(out[len(out)-1]) > 1 && slices.Contains(statements, w) {
+// splitStatements returns the words of each statement of a text.
+func splitStatements(text string) (out [][]string) {
+	several := flattenedText.MatchString(text) && !strings.HasPrefix(text, "bundle ")
+	for i, w := range splitWords(strings.ReplaceAll(text, ` \ `, " ")) {
+		if i == 0 || several && len(out[len(out)-1]) > 1 && slices.Contains(statementStarters, w) {
 			out = append(out, nil)
 		}
 		out[len(out)-1] = append(out[len(out)-1], w)
@@ -142,59 +142,59 @@ func unflattened(text string) (out [][]string) {
 	return out
 }
 
-// raw adds an element that crm shows as XML. Of defaults it shows the block alone, without saying whose they are.
-func (p *crmParser) raw(e *elem) {
+// addXML adds an element that crm shows as XML. Of defaults it shows the block alone, without saying whose they are.
+func (p *crmParser) addXML(e *elem) {
 	in := p.root
 	if e.name == "meta_attributes" {
 		name := "rsc_defaults"
-		if slices.ContainsFunc(e.kids, func(k *elem) bool { return slices.Contains(ofOperations, k.get("name")) }) {
+		if slices.ContainsFunc(e.children, func(k *elem) bool { return slices.Contains(opOnlyDefaults, k.get("name")) }) {
 			name = "op_defaults"
 		}
-		in = in.add(e.line, name)
+		in = in.addChild(e.line, name)
 	}
-	in.kids = append(in.kids, e)
+	in.children = append(in.children, e)
 }
 
-// ofOperations are the defaults that only operations have.
-var ofOperations = []string{"timeout", "interval", "on-fail", "record-pending"}
+// opOnlyDefaults are the defaults that only operations have.
+var opOnlyDefaults = []string{"timeout", "interval", "on-fail", "record-pending"}
 
-// joined returns the statement that begins at a line, without comments, and the index of its last line. It is broken if a
+// joinStatement returns the statement that begins at a line, without comments, and the index of its last line. It is broken if a
 // quote is open where a line ends without a backslash: nobody knows whether a blank stood there.
-func joined(lines []string, first int) (text string, last int, broken bool) {
+func joinStatement(lines []string, first int) (text string, last int, broken bool) {
 	var parts []string
 	open := false
 	for last = first; last < len(lines); last++ {
 		l := lines[last]
-		if isComment(strings.TrimSpace(l)) && !typed.MatchString(l) {
+		if isComment(strings.TrimSpace(l)) && !rootPromptCommand.MatchString(l) {
 			if len(parts) == 0 {
 				break
 			}
 			continue
 		}
-		if cut := prompt.FindString(l); len(parts) == 0 && cut != l {
+		if cut := crmPrompt.FindString(l); len(parts) == 0 && cut != l {
 			l = l[len(cut):]
 		}
 		if len(parts) > 0 { // the prompt of a line that goes on
 			l = strings.TrimPrefix(strings.TrimSpace(l), "> ")
 		}
-		l, more := strings.CutSuffix(strings.TrimSpace(uncommented(l)), `\`)
+		l, more := strings.CutSuffix(strings.TrimSpace(stripComment(l)), `\`)
 		parts = append(parts, l)
-		open = open != oddQuotes(l)
+		open = open != hasOddQuotes(l)
 		broken = broken || open && !more
 		if l == "" && !more {
 			break
 		}
 		gap := slices.IndexFunc(lines[last+1:], func(s string) bool {
 			s = strings.TrimSpace(s)
-			return s != "" && !(more && isComment(s) && !typed.MatchString(s))
+			return s != "" && !(more && isComment(s) && !rootPromptCommand.MatchString(s))
 		})
 		if gap < 0 {
 			break
 		}
 		next := lines[last+1+gap]
-		own := begins(next, lines[first]) ||
-			gap > 0 && (slices.Contains(crmWords, strings.Fields(next)[0]) || prompt.FindString(strings.TrimSpace(next)) != "")
-		if own || !more && !continues(next) && !(open && oddQuotes(next)) {
+		own := startsStatement(next, lines[first]) ||
+			gap > 0 && (slices.Contains(crmKeywords, strings.Fields(next)[0]) || crmPrompt.FindString(strings.TrimSpace(next)) != "")
+		if own || !more && !isContinuation(next) && !(open && hasOddQuotes(next)) {
 			break
 		}
 		last += gap
@@ -202,18 +202,20 @@ func joined(lines []string, first int) (text string, last int, broken bool) {
 	return strings.TrimSpace(strings.Join(parts, " ")), last, broken || open
 }
 
-// inert matches what opens and closes no double quote: one behind a backslash, or within a value in single quotes.
-var inert = regexp.MustCompile(`\\.|='[^']*'`)
+// nonDelimitingQuote matches what opens and closes no double quote: one behind a backslash, or within a value in single quotes.
+var nonDelimitingQuote = regexp.MustCompile(`\\.|='[^']*'`)
 
-func oddQuotes(line string) bool { return strings.Count(inert.ReplaceAllString(line, ""), `"`)%2 == 1 }
+func hasOddQuotes(line string) bool {
+	return strings.Count(nonDelimitingQuote.ReplaceAllString(line, ""), `"`)%2 == 1
+}
 
-// builtIn matches the attributes of nodes that look like comments.
-var builtIn = regexp.MustCompile(`^#(uname|id|kind|is_dc|cluster-name|site-name|role|ra-version|health\S*)(\s|$)`)
+// builtinAttr matches the attributes of nodes that look like comments.
+var builtinAttr = regexp.MustCompile(`^#(uname|id|kind|is_dc|cluster-name|site-name|role|ra-version|health\S*)(\s|$)`)
 
-func isComment(s string) bool { return strings.HasPrefix(s, "#") && !builtIn.MatchString(s) }
+func isComment(s string) bool { return strings.HasPrefix(s, "#") && !builtinAttr.MatchString(s) }
 
-// uncommented is a line without what people write behind it, and behind its backslash, to explain it.
-func uncommented(line string) string {
+// stripComment is a line without what people write behind it, and behind its backslash, to explain it.
+func stripComment(line string) string {
 	var quote rune
 	for i, r := range line {
 		switch {
@@ -230,33 +232,33 @@ func uncommented(line string) string {
 	return line
 }
 
-// begins reports whether a line is a statement of its own, though the one before it ends with a backslash.
-func begins(line, above string) bool {
+// startsStatement reports whether a line is a statement of its own, though the one before it ends with a backslash.
+func startsStatement(line, above string) bool {
 	indent := func(s string) int { return len(s) - len(strings.TrimLeft(s, " \t")) }
 	w := strings.Fields(line)
 	return indent(line) <= indent(above) && !strings.Contains(above, "bundle ") &&
-		(len(w) > 1 && slices.Contains(statements, w[0]) || len(w) == 1 && w[0] == "commit")
+		(len(w) > 1 && slices.Contains(statementStarters, w[0]) || len(w) == 1 && w[0] == "commit")
 }
 
-// continues reports whether a line can only be the rest of the one before it, whose backslash a mail or a web page has
+// isContinuation reports whether a line can only be the rest of the one before it, whose backslash a mail or a web page has
 // lost.
-func continues(line string) bool {
+func isContinuation(line string) bool {
 	w := strings.Fields(line)
 	if len(w) == 0 {
 		return false
 	}
-	_, _, setting := option(w[0])
+	_, _, setting := splitOption(w[0])
 	return setting && w[0][0] != '#' ||
 		blockNames[w[0]] != "" || len(w) > 1 && (w[0] == "op" || w[0] == "operations" || w[0] == "rule")
 }
 
-func relocate(e *elem, by int) {
+func shiftLines(e *elem, by int) {
 	e.line += by
 	for i := range e.attrs {
 		e.attrs[i].line += by
 	}
-	for _, k := range e.kids {
-		relocate(k, by)
+	for _, k := range e.children {
+		shiftLines(k, by)
 	}
 }
 
@@ -277,25 +279,25 @@ func (p *crmParser) peek() string {
 	return p.words[0]
 }
 
-// option splits NAME=VALUE.
-func option(w string) (name, value string, ok bool) {
+// splitOption splits NAME=VALUE.
+func splitOption(w string) (name, value string, ok bool) {
 	name, value, ok = strings.Cut(w, "=")
 	return name, value, ok && name != "" && !strings.ContainsAny(name, " /:(")
 }
 
-// settings returns each NAME=VALUE of a text.
-func settings(text string, line int) (out pairs) {
-	for _, w := range words(text) {
-		if n, v, ok := option(w); ok {
-			out = append(out, nv{name: n, value: v, line: line})
+// parseOptions returns each NAME=VALUE of a text.
+func parseOptions(text string, line int) (out pairs) {
+	for _, w := range splitWords(text) {
+		if n, v, ok := splitOption(w); ok {
+			out = append(out, nameValue{name: n, value: v, line: line})
 		}
 	}
 	return out
 }
 
-// alert ID PATH [attributes N=V ...] [meta N=V ...] [select ...] [to RECIPIENT | to { RECIPIENT ... }] ...
-func (p *crmParser) alert() {
-	e := p.root.add(p.line, "alert", "id", p.next(), "path", p.next())
+// parseAlert ID PATH [attributes N=V ...] [meta N=V ...] [select ...] [to RECIPIENT | to { RECIPIENT ... }] ...
+func (p *crmParser) parseAlert() {
+	e := p.root.addChild(p.line, "alert", "id", p.next(), "path", p.next())
 	in, list, owner := "", e, e // options that follow a recipient belong to it
 	for len(p.words) > 0 {
 		switch w := p.next(); w {
@@ -304,89 +306,89 @@ func (p *crmParser) alert() {
 				p.words = p.words[max(slices.Index(p.words, "}"), 0):]
 				continue
 			}
-			in, list = w, owner.add(p.line, map[string]string{"attributes": "instance_attributes", "meta": "meta_attributes"}[w])
+			in, list = w, owner.addChild(p.line, map[string]string{"attributes": "instance_attributes", "meta": "meta_attributes"}[w])
 		case "select":
-			in, list = w, e.add(p.line, "select")
+			in, list = w, e.addChild(p.line, "select")
 		case "to", "{":
 			if p.peek() == "{" {
 				p.next()
 			}
-			in, owner = "to", e.add(p.line, "recipient", "value", p.next())
+			in, owner = "to", e.addChild(p.line, "recipient", "value", p.next())
 		case "}":
 		default:
-			if n, v, ok := option(w); ok && (in == "attributes" || in == "meta") {
-				list.add(p.line, "nvpair", "name", n, "value", v)
+			if n, v, ok := splitOption(w); ok && (in == "attributes" || in == "meta") {
+				list.addChild(p.line, "nvpair", "name", n, "value", v)
 			} else if in == "to" && !ok {
-				owner = e.add(p.line, "recipient", "value", w)
+				owner = e.addChild(p.line, "recipient", "value", w)
 			} else if in != "select" {
-				p.stray = true
+				p.hasStrayWord = true
 			}
 		}
 	}
 }
 
-func (p *crmParser) statement(verb string) {
+func (p *crmParser) parseStatement(verb string) {
 	switch verb {
 	case "node":
-		p.node()
+		p.parseNode()
 	case "primitive", "rsc_template":
-		p.primitive(p.root, verb)
+		p.parsePrimitive(p.root, verb)
 	case "group", "clone", "ms", "master":
-		p.holder(verb)
+		p.parseGroupOrClone(verb)
 	case "bundle":
-		p.bundle()
+		p.parseBundle()
 	case "location":
-		p.location()
+		p.parseLocation()
 	case "colocation", "collocation":
-		p.colocation()
+		p.parseColocation()
 	case "order":
-		p.order()
+		p.parseOrder()
 	case "rsc_ticket":
-		e := p.root.add(p.line, "rsc_ticket", "id", p.next(), "ticket", strings.TrimSuffix(p.next(), ":"))
-		p.refs(e, "")
+		e := p.root.addChild(p.line, "rsc_ticket", "id", p.next(), "ticket", strings.TrimSuffix(p.next(), ":"))
+		p.parseSets(e, "")
 	case "property", "rsc_defaults", "op_defaults":
-		p.defaults(verb)
+		p.parseDefaults(verb)
 	case "fencing_topology":
-		p.topology()
+		p.parseTopology()
 	case "tag":
-		e := p.root.add(p.line, "tag", "id", strings.TrimSuffix(p.next(), ":"))
+		e := p.root.addChild(p.line, "tag", "id", strings.TrimSuffix(p.next(), ":"))
 		for len(p.words) > 0 {
-			e.add(p.line, "obj_ref", "id", p.next())
+			e.addChild(p.line, "obj_ref", "id", p.next())
 		}
 	case "alert":
-		p.alert()
+		p.parseAlert()
 	case "role", "user", "acl_target", "acl_group":
-		if !slices.ContainsFunc(p.root.kids, func(e *elem) bool { return e.name == "acls" }) {
-			p.root.add(p.line, "acls")
+		if !slices.ContainsFunc(p.root.children, func(e *elem) bool { return e.name == "acls" }) {
+			p.root.addChild(p.line, "acls")
 		}
 		p.words = nil
 	case "schema": // the version of the CIB's syntax
 		p.next()
 	case "monitor": // monitor RSC[:ROLE] INTERVAL[:TIMEOUT]
-		p.monitor()
+		p.parseMonitor()
 	}
 }
 
-func (p *crmParser) monitor() {
-	id, role := ref(p.next())
-	interval, timeout := ref(p.next())
-	i := slices.IndexFunc(p.root.kids, func(e *elem) bool { return e.name == "primitive" && e.get("id") == id })
+func (p *crmParser) parseMonitor() {
+	id, role := splitRef(p.next())
+	interval, timeout := splitRef(p.next())
+	i := slices.IndexFunc(p.root.children, func(e *elem) bool { return e.name == "primitive" && e.get("id") == id })
 	if i < 0 {
-		p.stray = true
+		p.hasStrayWord = true
 		return
 	}
-	p.root.kids[i].add(p.line, "op", "name", "monitor", "role", role, "interval", interval, "timeout", timeout)
+	p.root.children[i].addChild(p.line, "op", "name", "monitor", "role", role, "interval", interval, "timeout", timeout)
 }
 
-// node is 'node [$id=ID | ID:] NAME[:TYPE] [attributes ...] [utilization ...]'.
-func (p *crmParser) node() {
+// parseNode is 'node [$id=ID | ID:] NAME[:TYPE] [attributes ...] [utilization ...]'.
+func (p *crmParser) parseNode() {
 	w := p.next()
 	if strings.HasPrefix(w, "$id=") || strings.HasSuffix(w, ":") {
 		w = p.next()
 	}
 	host, kind, _ := strings.Cut(w, ":")
-	e := p.root.add(p.line, "node", "uname", host, "type", kind)
-	p.blocks(e)
+	e := p.root.addChild(p.line, "node", "uname", host, "type", kind)
+	p.parseBlocks(e)
 }
 
 // blockNames are the words that begin a block of values, with the names of the blocks in the CIB.
@@ -395,8 +397,8 @@ var blockNames = map[string]string{
 	"utilization": "utilization",
 }
 
-// blocks reads blocks of values, and operations.
-func (p *crmParser) blocks(e *elem) {
+// parseBlocks reads blocks of values, and operations.
+func (p *crmParser) parseBlocks(e *elem) {
 	block := "instance_attributes"
 	if e.name == "clone" || e.name == "master" || e.name == "group" {
 		block = "meta_attributes"
@@ -405,7 +407,7 @@ func (p *crmParser) blocks(e *elem) {
 	var open *elem
 	values := func() *elem {
 		if open == nil {
-			open = e.add(p.line, block)
+			open = e.addChild(p.line, block)
 		}
 		return open
 	}
@@ -418,62 +420,62 @@ func (p *crmParser) blocks(e *elem) {
 			block = blockNames[lower]
 		case lower == "operations":
 			open = nil
-			ops = e.add(p.line, "operations")
+			ops = e.addChild(p.line, "operations")
 			for strings.HasPrefix(p.peek(), "$") {
 				name, id, _ := strings.Cut(p.next()[1:], "=")
-				ops.put(p.line, name, id)
+				ops.addAttrs(p.line, name, id)
 			}
 		case lower == "op":
 			open = nil
-			p.op(ops)
+			p.parseOp(ops)
 		case lower == "rule":
 			b := values()
-			b.kids = append(b.kids, p.rule())
+			b.children = append(b.children, p.parseRule())
 		case strings.HasPrefix(w, "$id=") || strings.HasPrefix(w, "$id-ref="):
 			name, id, _ := strings.Cut(w[1:], "=")
-			values().put(p.line, name, id)
+			values().addAttrs(p.line, name, id)
 		case strings.HasPrefix(w, "@"): // @ID[:NAME]
-			id, name := ref(w[1:])
-			values().add(p.line, "nvpair", "id-ref", id, "name", name)
+			id, name := splitRef(w[1:])
+			values().addChild(p.line, "nvpair", "id-ref", id, "name", name)
 		case strings.HasPrefix(w, "description="):
 		case strings.HasSuffix(w, ":") && !strings.Contains(w, "="):
-			values().label(p.line, w)
+			values().setLabel(p.line, w)
 		default:
 			n, v, ok := strings.Cut(w, "=")
 			if !ok {
-				p.stray = true
+				p.hasStrayWord = true
 				continue
 			}
 			id := ""
 			if named, ok := strings.CutPrefix(n, "$"); ok && strings.Contains(named, ":") {
-				id, n = ref(named) // $ID:NAME=VALUE
+				id, n = splitRef(named) // $ID:NAME=VALUE
 			}
-			values().add(p.line, "nvpair", "id", id, "name", n, "value", v)
+			values().addChild(p.line, "nvpair", "id", id, "name", n, "value", v)
 		}
 	}
 }
 
-// label reads the word with a colon that can begin a block of values: its score or its id.
-func (e *elem) label(line int, word string) {
+// setLabel reads the word with a colon that can begin a block of values: its score or its id.
+func (e *elem) setLabel(line int, word string) {
 	if word = strings.TrimSuffix(word, ":"); isScore(word) {
-		e.put(line, "score", word)
+		e.addAttrs(line, "score", word)
 	} else {
-		e.put(line, "id", word)
+		e.addAttrs(line, "id", word)
 	}
 }
 
-func (p *crmParser) op(e *elem) {
-	o := e.add(p.line, "op", "name", p.next())
+func (p *crmParser) parseOp(e *elem) {
+	o := e.addChild(p.line, "op", "name", p.next())
 	for len(p.words) > 0 {
 		w := p.peek()
 		if lower := strings.ToLower(w); lower == "op" || blockNames[lower] != "" || lower == "operations" {
 			return
 		}
 		p.next()
-		if n, v, ok := option(w); ok {
-			o.put(p.line, n, v)
+		if n, v, ok := splitOption(w); ok {
+			o.addAttrs(p.line, n, v)
 		} else if w != "op_params" && w != "op_meta" {
-			p.stray = true
+			p.hasStrayWord = true
 		}
 	}
 }
@@ -487,8 +489,8 @@ var pacemakerAgents = []string{
 	"Stateful", "remote", "o2cb", "attribute", "SystemHealth", "ifspeed", "booth-site",
 }
 
-// agentName splits [CLASS:[PROVIDER:]]TYPE.
-func agentName(s string) (class, provider, agent string) {
+// splitAgentName splits [CLASS:[PROVIDER:]]TYPE.
+func splitAgentName(s string) (class, provider, agent string) {
 	parts := strings.SplitN(strings.Replace(s, "::", ":", 1), ":", 3)
 	switch {
 	case len(parts) == 1 && slices.Contains(pacemakerAgents, s):
@@ -498,77 +500,77 @@ func agentName(s string) (class, provider, agent string) {
 	case len(parts) == 3:
 		return parts[0], parts[1], parts[2]
 	case parts[0] == "ocf":
-		return agentName(parts[1])
+		return splitAgentName(parts[1])
 	case slices.Contains(agentClasses, parts[0]):
 		return parts[0], "", parts[1]
 	}
 	return "ocf", parts[0], parts[1]
 }
 
-// primitive is 'primitive ID AGENT ...'. Within a bundle it comes last.
-func (p *crmParser) primitive(in *elem, verb string) {
+// parsePrimitive is 'primitive ID AGENT ...'. Within a bundle it comes last.
+func (p *crmParser) parsePrimitive(in *elem, verb string) {
 	id, agent := strings.TrimPrefix(p.next(), "id="), p.next()
 	name := map[string]string{"primitive": "primitive", "rsc_template": "template"}[verb]
-	e := in.add(p.line, name, "id", id)
+	e := in.addChild(p.line, name, "id", id)
 	if t, ok := strings.CutPrefix(agent, "@"); ok {
-		e.put(p.line, "template", t)
+		e.addAttrs(p.line, "template", t)
 	} else {
-		class, provider, kind := agentName(agent)
+		class, provider, kind := splitAgentName(agent)
 		if class == "stonith" { // the name of a plugin may have colons
 			_, kind, _ = strings.Cut(agent, ":")
 			provider = ""
 		}
-		e.put(p.line, "class", class, "provider", provider, "type", kind)
+		e.addAttrs(p.line, "class", class, "provider", provider, "type", kind)
 	}
-	p.blocks(e)
+	p.parseBlocks(e)
 }
 
-// holder reads a group or a clone. Its members may be defined later: see nest.
-func (p *crmParser) holder(verb string) {
+// parseGroupOrClone reads a group or a clone. Its members may be defined later: see nest.
+func (p *crmParser) parseGroupOrClone(verb string) {
 	name := verb
 	if verb == "ms" {
 		name = "master"
 	}
-	e := p.root.add(p.line, name, "id", p.next())
+	e := p.root.addChild(p.line, name, "id", p.next())
 	for len(p.words) > 0 {
 		w := p.peek()
 		if blockNames[strings.ToLower(w)] != "" || strings.Contains(w, "=") {
 			break
 		}
-		e.add(p.line, "crmsh-ref", "id", p.next())
+		e.addChild(p.line, "crmsh-ref", "id", p.next())
 	}
-	p.blocks(e)
+	p.parseBlocks(e)
 }
 
-func (p *crmParser) bundle() {
-	e := p.root.add(p.line, "bundle", "id", strings.TrimPrefix(p.next(), "id="))
+func (p *crmParser) parseBundle() {
+	e := p.root.addChild(p.line, "bundle", "id", strings.TrimPrefix(p.next(), "id="))
 	kind := p.next()
 	_, image, _ := strings.Cut(p.peek(), "=")
-	e.add(p.line, kind, "image", image)
+	e.addChild(p.line, kind, "image", image)
 	for len(p.words) > 0 {
 		if w := p.next(); w == "primitive" {
 			id := p.next()
 			if len(p.words) == 0 || blockNames[p.peek()] != "" {
-				e.add(p.line, "crmsh-ref", "id", id)
+				e.addChild(p.line, "crmsh-ref", "id", id)
 			} else {
 				p.words = append([]string{id}, p.words...)
-				p.primitive(e, "primitive")
+				p.parsePrimitive(e, "primitive")
 			}
 		}
 	}
 }
 
-// nest moves the members of groups and clones into them.
-func nest(root *elem) {
+// nestMembers moves the members of groups and clones into them.
+func nestMembers(root *elem) {
 	byID := map[string]*elem{}
-	for _, e := range root.kids {
+	for _, e := range root.children {
 		if e.name == "primitive" || e.name == "group" {
 			byID[e.get("id")] = e
 		}
 	}
 	inside := map[*elem]bool{}
-	for _, e := range root.kids {
-		for i, k := range e.kids {
+	for _, e := range root.children {
+		for i, k := range e.children {
 			if m := byID[k.get("id")]; m != nil && m.name == k.name { // within what is shown as XML, and alone, too
 				inside[m] = true
 			}
@@ -576,40 +578,40 @@ func nest(root *elem) {
 				continue
 			}
 			if m := byID[k.get("id")]; m != nil && m.name != e.name && !inside[m] {
-				e.kids[i] = m
+				e.children[i] = m
 				inside[m] = true
 			}
 		}
 	}
-	root.kids = slices.DeleteFunc(root.kids, func(e *elem) bool { return inside[e] })
+	root.children = slices.DeleteFunc(root.children, func(e *elem) bool { return inside[e] })
 }
 
-// defaults are '[$id=ID | ID:] [rule ...] NAME=VALUE ...'.
-func (p *crmParser) defaults(verb string) {
+// parseDefaults are '[$id=ID | ID:] [rule ...] NAME=VALUE ...'.
+func (p *crmParser) parseDefaults(verb string) {
 	at := p.root
 	name := "cluster_property_set"
 	if verb != "property" {
-		at, name = p.root.add(p.line, verb), "meta_attributes"
+		at, name = p.root.addChild(p.line, verb), "meta_attributes"
 	}
-	b := at.add(p.line, name)
+	b := at.addChild(p.line, name)
 	for len(p.words) > 0 {
 		w := p.next()
 		if strings.EqualFold(w, "rule") {
-			b.kids = append(b.kids, p.rule())
+			b.children = append(b.children, p.parseRule())
 		} else if n, v, ok := strings.Cut(w, "="); ok && !strings.HasPrefix(n, "$") {
-			b.add(p.line, "nvpair", "name", n, "value", v)
+			b.addChild(p.line, "nvpair", "name", n, "value", v)
 		} else if ok {
-			b.put(p.line, n[1:], v)
+			b.addAttrs(p.line, n[1:], v)
 		} else if strings.HasSuffix(w, ":") {
-			b.label(p.line, w)
+			b.setLabel(p.line, w)
 		} else {
-			p.stray = true
+			p.hasStrayWord = true
 		}
 	}
 }
 
-// topology is 'fencing_topology [NODE:] DEVICE[,DEVICE]... ...': a level for each word. Without a node it is for all.
-func (p *crmParser) topology() {
+// parseTopology is 'fencing_topology [NODE:] DEVICE[,DEVICE]... ...': a level for each word. Without a node it is for all.
+func (p *crmParser) parseTopology() {
 	target, n := "*", 0
 	for len(p.words) > 0 {
 		w := p.next()
@@ -622,6 +624,6 @@ func (p *crmParser) topology() {
 			continue
 		}
 		n++
-		p.root.add(p.line, "fencing-level", "target", target, "index", strconv.Itoa(n), "devices", w)
+		p.root.addChild(p.line, "fencing-level", "target", target, "index", strconv.Itoa(n), "devices", w)
 	}
 }

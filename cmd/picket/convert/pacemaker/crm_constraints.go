@@ -23,47 +23,47 @@ func scorePrefix(w string) (string, bool) {
 	return s, ok
 }
 
-// location is 'location ID RSC [OPTIONS] {SCORE: NODE | rule ...}'.
-func (p *crmParser) location() {
-	e := p.root.add(p.line, "rsc_location", "id", p.next())
+// parseLocation is 'location ID RSC [OPTIONS] {SCORE: NODE | rule ...}'.
+func (p *crmParser) parseLocation() {
+	e := p.root.addChild(p.line, "rsc_location", "id", p.next())
 	if w := p.peek(); w == "{" {
 		p.next()
-		s := e.add(p.line, "resource_set")
+		s := e.addChild(p.line, "resource_set")
 		for len(p.words) > 0 {
 			w = p.next()
 			if w == "}" {
 				break
 			}
-			if n, v, ok := option(w); ok {
-				s.put(p.line, n, v)
-			} else if id, role := ref(strings.Trim(w, "()[]")); id != "" {
-				s.add(p.line, "resource_ref", "id", id, "role", role)
+			if n, v, ok := splitOption(w); ok {
+				s.addAttrs(p.line, n, v)
+			} else if id, role := splitRef(strings.Trim(w, "()[]")); id != "" {
+				s.addChild(p.line, "resource_ref", "id", id, "role", role)
 			}
 		}
 	} else if len(w) > 2 && w[0] == '/' && w[len(w)-1] == '/' {
-		e.put(p.line, "rsc-pattern", p.next()[1:len(w)-1])
+		e.addAttrs(p.line, "rsc-pattern", p.next()[1:len(w)-1])
 	} else {
-		e.put(p.line, "rsc", p.next())
+		e.addAttrs(p.line, "rsc", p.next())
 	}
 	for len(p.words) > 0 {
 		w := p.next()
 		if s, ok := scorePrefix(w); ok {
-			e.put(p.line, "score", s, "node", p.next())
+			e.addAttrs(p.line, "score", s, "node", p.next())
 		} else if strings.EqualFold(w, "rule") {
-			e.kids = append(e.kids, p.rule())
-		} else if n, v, ok := option(strings.TrimPrefix(w, "$")); ok {
-			e.put(p.line, n, v)
+			e.children = append(e.children, p.parseRule())
+		} else if n, v, ok := splitOption(strings.TrimPrefix(w, "$")); ok {
+			e.addAttrs(p.line, n, v)
 		} else {
-			p.stray = true
+			p.hasStrayWord = true
 		}
 	}
 }
 
-// unary are operations that take an attribute only.
-var unary = []string{"defined", "not_defined"}
+// unaryOperators are operations that take an attribute only.
+var unaryOperators = []string{"defined", "not_defined"}
 
-// rule is '[$id=..] [$role=..] [SCORE:] EXPRESSION [and|or EXPRESSION]...'.
-func (p *crmParser) rule() *elem {
+// parseRule is '[$id=..] [$role=..] [SCORE:] EXPRESSION [and|or EXPRESSION]...'.
+func (p *crmParser) parseRule() *elem {
 	r := &elem{name: "rule", line: p.line}
 	for len(p.words) > 0 {
 		w := p.peek()
@@ -72,15 +72,15 @@ func (p *crmParser) rule() *elem {
 			if _, err := strconv.Atoi(s); err != nil && !strings.HasSuffix(s, "INFINITY") {
 				name = "score-attribute"
 			}
-			r.put(p.line, name, s)
+			r.addAttrs(p.line, name, s)
 			p.next()
 			break
 		}
-		n, v, ok := option(strings.TrimPrefix(w, "$"))
+		n, v, ok := splitOption(strings.TrimPrefix(w, "$"))
 		if !ok {
 			break
 		}
-		r.put(p.line, n, v)
+		r.addAttrs(p.line, n, v)
 		p.next()
 	}
 	for len(p.words) > 0 && r.get("id-ref") == "" {
@@ -90,25 +90,25 @@ func (p *crmParser) rule() *elem {
 			for len(p.words) > 0 && !slices.Contains([]string{"and", "or", "rule"}, p.peek()) && !endsDate(p.peek()) {
 				p.next()
 			}
-			r.add(p.line, "date_expression")
-		case slices.Contains(unary, w):
-			r.add(p.line, "expression", "operation", w, "attribute", p.next())
+			r.addChild(p.line, "date_expression")
+		case slices.Contains(unaryOperators, w):
+			r.addChild(p.line, "expression", "operation", w, "attribute", p.next())
 		default:
 			operation := p.next()
-			e := r.add(p.line, "expression", "attribute", w, "value", p.next())
+			e := r.addChild(p.line, "expression", "attribute", w, "value", p.next())
 			if kind, o, ok := strings.Cut(operation, ":"); ok { // number:gt
-				e.put(p.line, "type", kind)
+				e.addAttrs(p.line, "type", kind)
 				operation = o
 			}
-			e.put(p.line, "operation", operation)
+			e.addAttrs(p.line, "operation", operation)
 			if source, _, ok := strings.Cut(e.get("value"), "{"); ok { // param{NAME}
-				e.put(p.line, "value-source", source)
+				e.addAttrs(p.line, "value-source", source)
 			}
 		}
 		if w = p.peek(); w != "and" && w != "or" {
 			break
 		}
-		r.put(p.line, "boolean-op", p.next())
+		r.addAttrs(p.line, "boolean-op", p.next())
 	}
 	return r
 }
@@ -119,47 +119,47 @@ var dateParts = strings.Fields(
 
 // endsDate reports whether a word is a setting of what the rule is for.
 func endsDate(w string) bool {
-	name, _, ok := option(w)
+	name, _, ok := splitOption(w)
 	return ok && !slices.Contains(dateParts, name)
 }
 
-// ref splits RSC:ROLE or RSC:ACTION.
-func ref(w string) (id, what string) {
-	id, what, _ = strings.Cut(w, ":")
-	return id, what
+// splitRef splits RSC:ROLE or RSC:ACTION.
+func splitRef(w string) (id, qualifier string) {
+	id, qualifier, _ = strings.Cut(w, ":")
+	return id, qualifier
 }
 
-func (p *crmParser) colocation() {
+func (p *crmParser) parseColocation() {
 	id, s := p.next(), "INFINITY"
 	if v, ok := scorePrefix(p.peek()); ok {
 		s = v
 		p.next()
 	}
-	e := p.root.add(p.line, "rsc_colocation", "id", id, "score", s)
+	e := p.root.addChild(p.line, "rsc_colocation", "id", id, "score", s)
 	if isPair(p.words) {
-		a, aRole := ref(p.next())
-		b, bRole := ref(p.next())
-		e.put(p.line, "rsc", a, "rsc-role", aRole, "with-rsc", b, "with-rsc-role", bRole)
+		a, aRole := splitRef(p.next())
+		b, bRole := splitRef(p.next())
+		e.addAttrs(p.line, "rsc", a, "rsc-role", aRole, "with-rsc", b, "with-rsc-role", bRole)
 	}
-	p.refs(e, "role")
+	p.parseSets(e, "role")
 }
 
-func (p *crmParser) order() {
-	e := p.root.add(p.line, "rsc_order", "id", p.next())
+func (p *crmParser) parseOrder() {
+	e := p.root.addChild(p.line, "rsc_order", "id", p.next())
 	if v, ok := scorePrefix(p.peek()); ok {
 		name := "kind"
 		if _, err := strconv.Atoi(v); err == nil || strings.HasSuffix(v, "INFINITY") {
 			name = "score"
 		}
-		e.put(p.line, name, v)
+		e.addAttrs(p.line, name, v)
 		p.next()
 	}
 	if isPair(p.words) {
-		a, aDoes := ref(p.next())
-		b, bDoes := ref(p.next())
-		e.put(p.line, "first", a, "first-action", aDoes, "then", b, "then-action", bDoes)
+		a, aAction := splitRef(p.next())
+		b, bAction := splitRef(p.next())
+		e.addAttrs(p.line, "first", a, "first-action", aAction, "then", b, "then-action", bAction)
 	}
-	p.refs(e, "action")
+	p.parseSets(e, "action")
 }
 
 // isPair reports whether two resources follow, and no set.
@@ -176,12 +176,12 @@ func isPair(w []string) bool {
 	return n == 2
 }
 
-var brackets = strings.NewReplacer("(", " ( ", ")", " ) ", "[", " [ ", "]", " ] ")
+var bracketSpacer = strings.NewReplacer("(", " ( ", ")", " ) ", "[", " [ ", "]", " ] ")
 
-// refs reads resource sets and the options behind them. Brackets are around resources without an order; of those in
+// parseSets reads resource sets and the options behind them. Brackets are around resources without an order; of those in
 // square ones any will do.
-func (p *crmParser) refs(e *elem, what string) {
-	p.words = strings.Fields(brackets.Replace(strings.Join(p.words, " ")))
+func (p *crmParser) parseSets(e *elem, attr string) {
+	p.words = strings.Fields(bracketSpacer.Replace(strings.Join(p.words, " ")))
 	var s *elem
 	open := false
 	for len(p.words) > 0 {
@@ -191,31 +191,31 @@ func (p *crmParser) refs(e *elem, what string) {
 			open = w == "(" || w == "["
 			s = nil
 			if open {
-				s = e.add(p.line, "resource_set", "sequential", "false")
+				s = e.addChild(p.line, "resource_set", "sequential", "false")
 			}
 			if w == "[" {
-				s.put(p.line, "require-all", "false")
+				s.addAttrs(p.line, "require-all", "false")
 			}
 			continue
 		}
-		if n, v, ok := option(w); ok {
+		if n, v, ok := splitOption(w); ok {
 			at := e
 			if s != nil && (n == "sequential" || n == "require-all") {
 				at = s
 			}
-			at.attrs = slices.Insert(at.attrs, 0, nv{name: n, value: v, line: p.line}) // the last word counts
+			at.attrs = slices.Insert(at.attrs, 0, nameValue{name: n, value: v, line: p.line}) // the last word counts
 			continue
 		}
-		id, does := ref(w)
-		if s == nil || !open && s.get(what) != does { // one set has one role
-			s = e.add(p.line, "resource_set")
+		id, qualifier := splitRef(w)
+		if s == nil || !open && s.get(attr) != qualifier { // one set has one role
+			s = e.addChild(p.line, "resource_set")
 		}
-		if does != "" && what != "" && s.get(what) == "" {
-			s.put(p.line, what, does)
+		if qualifier != "" && attr != "" && s.get(attr) == "" {
+			s.addAttrs(p.line, attr, qualifier)
 		}
-		member := s.add(p.line, "resource_ref", "id", id)
-		if s.get(what) != does { // the set cannot express it, so it is reported as unused
-			member.put(p.line, cmp.Or(what, "role"), does)
+		member := s.addChild(p.line, "resource_ref", "id", id)
+		if s.get(attr) != qualifier { // the set cannot express it, so it is reported as unused
+			member.addAttrs(p.line, cmp.Or(attr, "role"), qualifier)
 		}
 	}
 }

@@ -8,40 +8,40 @@ import (
 	"strings"
 )
 
-// kind says what a relation asks for.
-type kind int
+// relationKind says what a relation asks for.
+type relationKind int
 
 const (
-	with   kind = iota // a runs on the node of b
-	apart              // a does not run on the node of b
-	after              // a starts when b runs, and stops before it
-	at                 // a has scores for nodes
-	ticket             // a runs at the site that has a ticket
-	exotic             // something between a and b for which picket has no word
+	relWith        relationKind = iota // a runs on the node of b
+	relApart                           // a does not run on the node of b
+	relAfter                           // a starts when b runs, and stops before it
+	relLocation                        // a has scores for nodes
+	relTicket                          // a runs at the site that has a ticket
+	relUnsupported                     // something between a and b for which picket has no word
 )
 
 // relation is an edge of the graph, whose vertices are the resources. Sets, tags, templates and patterns are resolved,
 // and an order of stops is turned round.
 type relation struct {
-	kind kind
-	a, b *resource
-	of   *constraint // nil for what holds between the members of a group
+	kind   relationKind
+	a, b   *resource
+	source *constraint // nil for what holds between the members of a group
 	// mandatory is set if it always held. The others were wishes.
 	mandatory bool
 	// score is that of a colocation.
 	score int
-	// needs is set if a does not run without b, or without one of oneOf where that has any.
-	needs bool
-	oneOf []*resource
+	// required is set if a does not run without b, or without one of oneOf where that has any.
+	required bool
+	oneOf    []*resource
 	// promoted is set if it is about the promoted instance of b.
 	promoted bool
-	// raises is set if it is about the start of a promotable a, and not about its promotion alone.
-	raises bool
-	// reads is set if a is with an instance of b that is not promoted.
-	reads bool
-	// what is the name of the ticket, or what an exotic relation says.
-	what  string
-	place *placement
+	// gatesStart is set if it is about the start of a promotable a, and not about its promotion alone.
+	gatesStart bool
+	// withUnpromoted is set if a is with an instance of b that is not promoted.
+	withUnpromoted bool
+	// detail is the name of the ticket, or what an exotic relation says.
+	detail   string
+	location *locationInfo
 }
 
 // constraint is a statement of the configuration about resources.
@@ -55,8 +55,8 @@ type constraint struct {
 // infinity is the score that nothing outweighs (CRM_SCORE_INFINITY).
 const infinity = 1_000_000
 
-// score reads a score. A constraint without one always holds.
-func score(s string) int {
+// parseScore reads a score. A constraint without one always holds.
+func parseScore(s string) int {
 	switch strings.ToLower(strings.TrimLeft(s, "+-")) {
 	case "inf", "infinity", "mandatory", "":
 		if strings.HasPrefix(s, "-") {
@@ -86,14 +86,14 @@ func (im *importer) buildGraph() {
 		}
 		switch c.e.name {
 		case "rsc_location":
-			im.location(c)
+			im.relateLocation(c)
 		case "rsc_colocation":
-			im.colocation(c)
+			im.relateColocation(c)
 		case "rsc_order":
-			im.order(c)
+			im.relateOrder(c)
 		case "rsc_ticket":
-			for _, r := range im.subjects(c) {
-				im.relate(relation{kind: ticket, a: r, of: c, mandatory: true, what: c.e.take("ticket")})
+			for _, r := range im.constraintSubjects(c) {
+				im.addRelation(relation{kind: relTicket, a: r, source: c, mandatory: true, detail: c.e.take("ticket")})
 			}
 		}
 	}
@@ -112,13 +112,13 @@ func (im *importer) buildGraph() {
 	})
 }
 
-func (im *importer) relate(r relation) {
+func (im *importer) addRelation(r relation) {
 	if len(im.relations) >= maxRelations {
 		return
 	}
 	im.relations = append(im.relations, &r)
-	if r.of != nil {
-		r.of.relations = append(r.of.relations, &r)
+	if r.source != nil {
+		r.source.relations = append(r.source.relations, &r)
 	}
 }
 
@@ -129,18 +129,18 @@ func (im *importer) relateMembers(g *resource) {
 		if i == 0 || g.kind != "group" {
 			continue
 		}
-		if !no(g.meta.takeIf(isBoolean, "collocated", "colocated")) {
-			im.relate(relation{kind: with, a: m, b: g.members[i-1], mandatory: true, needs: true})
+		if !isSetAndNotTrue(g.meta.takeIf(isBoolean, "collocated", "colocated")) {
+			im.addRelation(relation{kind: relWith, a: m, b: g.members[i-1], mandatory: true, required: true})
 		}
-		if !no(g.meta.takeIf(isBoolean, "ordered")) {
-			im.relate(relation{kind: after, a: m, b: g.members[i-1], mandatory: true, needs: true})
+		if !isSetAndNotTrue(g.meta.takeIf(isBoolean, "ordered")) {
+			im.addRelation(relation{kind: relAfter, a: m, b: g.members[i-1], mandatory: true, required: true})
 		}
 	}
 }
 
-// resolve returns the resources that a name in a constraint stands for: one, those of a tag, or those that are made of a
+// resolveName returns the resources that a name in a constraint stands for: one, those of a tag, or those that are made of a
 // template.
-func (im *importer) resolve(c *constraint, id string) (out []*resource) {
+func (im *importer) resolveName(c *constraint, id string) (out []*resource) {
 	names, tagged := im.cib.tags[id]
 	if !tagged || im.byID[id] != nil {
 		names = []string{id}
@@ -164,8 +164,8 @@ func (im *importer) resolve(c *constraint, id string) (out []*resource) {
 	return out
 }
 
-// set is a resource set of a constraint, or one side of a constraint without sets.
-type set struct {
+// resourceSet is a resource set of a constraint, or one side of a constraint without sets.
+type resourceSet struct {
 	refs       []*resource
 	attrs      pairs
 	sequential bool
@@ -173,43 +173,43 @@ type set struct {
 
 // first and last are the resources at an end of a set: all of them, if they have no order.
 
-func (s set) first() []*resource {
+func (s resourceSet) first() []*resource {
 	if s.sequential && len(s.refs) > 0 {
 		return s.refs[:1]
 	}
 	return s.refs
 }
 
-func (s set) last() []*resource {
+func (s resourceSet) last() []*resource {
 	if s.sequential && len(s.refs) > 0 {
 		return s.refs[len(s.refs)-1:]
 	}
 	return s.refs
 }
 
-func (im *importer) sets(c *constraint) (out []set) {
+func (im *importer) readSets(c *constraint) (out []resourceSet) {
 	for _, k := range c.e.takeChildren("resource_set") {
-		s := set{attrs: k.attrs, sequential: !no(k.attrs.takeIf(isBoolean, "sequential"))}
+		s := resourceSet{attrs: k.attrs, sequential: !isSetAndNotTrue(k.attrs.takeIf(isBoolean, "sequential"))}
 		for _, ref := range k.takeChildren("resource_ref") {
-			s.refs = append(s.refs, im.resolve(c, ref.get("id"))...)
+			s.refs = append(s.refs, im.resolveName(c, ref.get("id"))...)
 		}
 		out = append(out, s)
 	}
 	return out
 }
 
-// side makes a set of the resource that an attribute of a constraint names, with its role or its action.
-func (im *importer) side(c *constraint, attr string, attrs pairs) set {
-	return set{refs: im.resolve(c, c.e.take(attr)), attrs: attrs}
+// singletonSet makes a set of the resource that an attribute of a constraint names, with its role or its action.
+func (im *importer) singletonSet(c *constraint, attr string, attrs pairs) resourceSet {
+	return resourceSet{refs: im.resolveName(c, c.e.take(attr)), attrs: attrs}
 }
 
-// subjects are the resources that a location or a ticket is about. A pattern is for those that are inside no other.
-func (im *importer) subjects(c *constraint) (out []*resource) {
-	for _, s := range im.sets(c) {
+// constraintSubjects are the resources that a location or a ticket is about. A pattern is for those that are inside no other.
+func (im *importer) constraintSubjects(c *constraint) (out []*resource) {
+	for _, s := range im.readSets(c) {
 		out = append(out, s.refs...)
 	}
 	if id := c.e.take("rsc"); id != "" {
-		return append(out, im.resolve(c, id)...)
+		return append(out, im.resolveName(c, id)...)
 	}
 	pattern, invert := strings.CutPrefix(c.e.take("rsc-pattern"), "!")
 	if pattern == "" {
@@ -228,14 +228,14 @@ func (im *importer) subjects(c *constraint) (out []*resource) {
 	return out
 }
 
-// colocation makes the relations of a colocation (pcmk_sched_colocation.c of Pacemaker 3.0). In a set each resource is
+// relateColocation makes the relations of a colocation (pcmk_sched_colocation.c of Pacemaker 3.0). In a set each resource is
 // with the one before it, or apart from all before it. Of two sets the first of the one is with the last of the other.
-func (im *importer) colocation(c *constraint) {
-	all := im.sets(c)
+func (im *importer) relateColocation(c *constraint) {
+	all := im.readSets(c)
 	if len(all) == 0 {
-		all = []set{
-			im.side(c, "rsc", c.e.attrs.renamed("rsc-role", "role")),
-			im.side(c, "with-rsc", c.e.attrs.renamed("with-rsc-role", "role")),
+		all = []resourceSet{
+			im.singletonSet(c, "rsc", c.e.attrs.renamed("rsc-role", "role")),
+			im.singletonSet(c, "with-rsc", c.e.attrs.renamed("with-rsc-role", "role")),
 		}
 	}
 	if isFalse(c.e.attrs.takeIf(isBoolean, "influence")) {
@@ -246,55 +246,55 @@ func (im *importer) colocation(c *constraint) {
 		if i > 0 {
 			for _, a := range all[i-1].first() {
 				for _, b := range s.last() {
-					im.colocate(c, a, b, all[i-1], s, im.takeScore(c.e.attrs, noWeakConstraints))
+					im.addColocation(c, a, b, all[i-1], s, im.takeScore(c.e.attrs, reasonWeakConstraints))
 				}
 			}
 		}
 		for k := 1; s.sequential && k < len(s.refs); k++ {
-			n := im.takeScore(slices.Concat(s.attrs, c.e.attrs), noWeakConstraints)
+			n := im.takeScore(slices.Concat(s.attrs, c.e.attrs), reasonWeakConstraints)
 			switch ordering := s.attrs.takeIf(oneOf("group", "listed"), "ordering"); {
 			case n < 0:
 				for _, b := range s.refs[:k] {
-					im.colocate(c, s.refs[k], b, s, s, n)
+					im.addColocation(c, s.refs[k], b, s, s, n)
 				}
 			case ordering == "" || ordering == "group":
-				im.colocate(c, s.refs[k], s.refs[k-1], s, s, n)
+				im.addColocation(c, s.refs[k], s.refs[k-1], s, s, n)
 			default:
-				im.colocate(c, s.refs[k-1], s.refs[k], s, s, n)
+				im.addColocation(c, s.refs[k-1], s.refs[k], s, s, n)
 			}
 		}
 	}
 }
 
-func (im *importer) colocate(c *constraint, a, b *resource, x, y set, n int) {
+func (im *importer) addColocation(c *constraint, a, b *resource, x, y resourceSet, n int) {
 	if n == 0 || a == b {
 		return
 	}
 	aRole, bRole := im.takeRole(c, x.attrs, a), im.takeRole(c, y.attrs, b)
-	r := relation{kind: with, a: a, b: b, of: c, score: n, promoted: isPromoted(bRole) && b.top().promotable()}
+	r := relation{kind: relWith, a: a, b: b, source: c, score: n, promoted: isPromoted(bRole) && b.root().isPromotable()}
 	// An address that merely likes the promoted instance is of no use anywhere else, nor is one for readers.
-	r.mandatory = n >= infinity || n <= -infinity || n > 0 && (r.promoted || isUnpromoted(bRole) && b.top().promotable())
-	r.needs = r.mandatory && n > 0
-	r.raises = r.needs && r.promoted && a.top().promotable() && !isPromoted(aRole)
+	r.mandatory = n >= infinity || n <= -infinity || n > 0 && (r.promoted || isUnpromoted(bRole) && b.root().isPromotable())
+	r.required = r.mandatory && n > 0
+	r.gatesStart = r.required && r.promoted && a.root().isPromotable() && !isPromoted(aRole)
 	relation := "runs"
 	if n < 0 {
-		r.kind, relation = apart, "does not run"
+		r.kind, relation = relApart, "does not run"
 	}
 	switch attr := c.e.take("node-attribute"); {
-	case isUnpromoted(aRole) && a.top().promotable():
-		r.kind, r.needs, r.what = exotic, false, "has unpromoted instances that are placed relative to "+show(b.id)
-	case isUnpromoted(bRole) && b.top().promotable():
-		r.kind, r.what = exotic, relation+" where "+show(b.id)+" is not promoted"
-		r.reads = n > 0
-	case attr != "" && !im.tellsNodesApart(attr):
-		r.kind, r.what = exotic, relation+" on a node with the same "+show(attr)+" attribute as the node of "+
-			show(b.id)
+	case isUnpromoted(aRole) && a.root().isPromotable():
+		r.kind, r.required, r.detail = relUnsupported, false, "has unpromoted instances that are placed relative to "+printable(b.id)
+	case isUnpromoted(bRole) && b.root().isPromotable():
+		r.kind, r.detail = relUnsupported, relation+" where "+printable(b.id)+" is not promoted"
+		r.withUnpromoted = n > 0
+	case attr != "" && !im.isUniquePerNode(attr):
+		r.kind, r.detail = relUnsupported, relation+" on a node with the same "+printable(attr)+" attribute as the node of "+
+			printable(b.id)
 	}
-	im.relate(r)
+	im.addRelation(r)
 }
 
-// tellsNodesApart reports whether each node has its own value of an attribute.
-func (im *importer) tellsNodesApart(attr string) bool {
+// isUniquePerNode reports whether each node has its own value of an attribute.
+func (im *importer) isUniquePerNode(attr string) bool {
 	seen := map[string]bool{}
 	for _, n := range im.nodes {
 		v, _ := n.attribute(attr)
@@ -303,55 +303,55 @@ func (im *importer) tellsNodesApart(attr string) bool {
 	return len(seen) == len(im.nodes)
 }
 
-// order makes the relations of an order (pcmk_sched_ordering.c of Pacemaker 3.0).
-func (im *importer) order(c *constraint) {
-	all := im.sets(c)
+// relateOrder makes the relations of an order (pcmk_sched_ordering.c of Pacemaker 3.0).
+func (im *importer) relateOrder(c *constraint) {
+	all := im.readSets(c)
 	if len(all) == 0 {
 		first, then := c.e.attrs.renamed("first-action", "action"), c.e.attrs.renamed("then-action", "action")
-		all = []set{im.side(c, "first", first), im.side(c, "then", slices.Concat(then, first))}
+		all = []resourceSet{im.singletonSet(c, "first", first), im.singletonSet(c, "then", slices.Concat(then, first))}
 	}
 	for i, s := range all {
 		if i > 0 {
 			before, firsts := all[i-1], all[i-1].last()
 			var oneOf []*resource
-			if len(before.refs) > 1 && no(slices.Concat(before.attrs, c.e.attrs).takeIf(isBoolean, "require-all")) {
+			if len(before.refs) > 1 && isSetAndNotTrue(slices.Concat(before.attrs, c.e.attrs).takeIf(isBoolean, "require-all")) {
 				oneOf, firsts = before.refs, before.refs
 			}
 			for _, first := range firsts {
 				for _, then := range s.first() {
-					im.sequence(relation{a: then, b: first, of: c, oneOf: oneOf}, before, s, c.e.attrs)
+					im.addOrder(relation{a: then, b: first, source: c, oneOf: oneOf}, before, s, c.e.attrs)
 				}
 			}
 		}
 		options := slices.Concat(s.attrs, c.e.attrs)
 		for k := 1; s.sequential && k < len(s.refs); k++ {
-			im.sequence(relation{a: s.refs[k], b: s.refs[k-1], of: c}, s, s, options)
+			im.addOrder(relation{a: s.refs[k], b: s.refs[k-1], source: c}, s, s, options)
 		}
 	}
 }
 
-// sequence completes the relation in which something happens to b, of the set first, and then to a.
-func (im *importer) sequence(r relation, first, then set, options pairs) {
+// addOrder completes the relation in which something happens to b, of the set first, and then to a.
+func (im *importer) addOrder(r relation, first, then resourceSet, options pairs) {
 	if r.a == r.b {
 		return
 	}
-	r.kind, r.mandatory = after, im.isMandatory(options)
+	r.kind, r.mandatory = relAfter, im.isMandatory(options)
 	if isFalse(options.takeIf(isBoolean, "symmetrical")) {
 		im.approximate(options.effective("symmetrical"), "picket always stops resources in the reverse of their start order")
 	}
-	firstAction, thenAction := im.takeAction(r.of, first.attrs, r.b), im.takeAction(r.of, then.attrs, r.a)
+	firstAction, thenAction := im.takeAction(r.source, first.attrs, r.b), im.takeAction(r.source, then.attrs, r.a)
 	switch firstStops, thenStops := isStop(firstAction), isStop(thenAction); {
 	case firstStops && thenStops:
 		r.a, r.b, r.oneOf = r.b, r.a, nil
 	case firstStops:
-		r.kind, r.what = exotic, "starts after "+show(r.b.id)+" has stopped"
+		r.kind, r.detail = relUnsupported, "starts after "+printable(r.b.id)+" has stopped"
 	case thenStops:
-		r.kind, r.what = exotic, "stops after "+show(r.b.id)+" has started"
+		r.kind, r.detail = relUnsupported, "stops after "+printable(r.b.id)+" has started"
 	default:
-		r.needs = r.mandatory
-		r.promoted = strings.EqualFold(firstAction, "promote") && r.b.top().promotable()
-		r.raises = r.needs && r.a.top().promotable() && !strings.EqualFold(thenAction, "promote") &&
-			(r.promoted || !r.b.top().promotable())
+		r.required = r.mandatory
+		r.promoted = strings.EqualFold(firstAction, "promote") && r.b.root().isPromotable()
+		r.gatesStart = r.required && r.a.root().isPromotable() && !strings.EqualFold(thenAction, "promote") &&
+			(r.promoted || !r.b.root().isPromotable())
 	}
-	im.relate(r)
+	im.addRelation(r)
 }

@@ -12,43 +12,43 @@ import (
 type model struct {
 	nodes       []string
 	weights     []int // the attribute 'weight' of each node
-	resources   []*item
-	constraints []statement
+	resources   []*modelResource
+	constraints []modelConstraint
 	defaultRole string
 }
 
-type item struct {
+type modelResource struct {
 	kind, id, agent string // agent is class:provider:type
 	meta            [2]string
-	members         []*item
-	in              *item
+	members         []*modelResource
+	parent          *modelResource
 }
 
-type statement struct {
+type modelConstraint struct {
 	kind, id, score string // kind is colocation, order, location or rule
-	refs            []*item
+	refs            []*modelResource
 	node            string
-	loose           bool // the refs but the last are a set without an order, and the last is another set
+	unorderedSet    bool // the refs but the last are a set without an order, and the last is another set
 }
 
 const (
-	dummy      = "ocf:heartbeat:Dummy"
-	replicated = "ocf:heartbeat:redis"
-	leftAgent  = "ocf:heartbeat:galera"
+	dummyAgent       = "ocf:heartbeat:Dummy"
+	replicatedAgent  = "ocf:heartbeat:redis"
+	unsupportedAgent = "ocf:heartbeat:galera"
 )
 
-func (it *item) leaves() []*item {
+func (it *modelResource) leaves() []*modelResource {
 	if it.kind == "primitive" {
-		return []*item{it}
+		return []*modelResource{it}
 	}
-	var out []*item
+	var out []*modelResource
 	for _, m := range it.members {
 		out = append(out, m.leaves()...)
 	}
 	return out
 }
 
-func drawModel(rnd *rand.Rand) *model {
+func randomModel(rnd *rand.Rand) *model {
 	m := &model{}
 	for i := range 2 + rnd.IntN(2) {
 		m.nodes, m.weights = append(m.nodes, fmt.Sprint("n", i)), append(m.weights, rnd.IntN(3)*50)
@@ -56,10 +56,10 @@ func drawModel(rnd *rand.Rand) *model {
 	if rnd.IntN(25) == 0 {
 		m.defaultRole = "Stopped"
 	}
-	var named []*item
+	var named []*modelResource
 	unused := rnd.Perm(100) // so that the order of the names says nothing
-	draw := func(kind, agent string, members ...*item) *item {
-		it := &item{kind: kind, id: fmt.Sprintf("%c%02d", kind[0], unused[0]), agent: agent, members: members}
+	draw := func(kind, agent string, members ...*modelResource) *modelResource {
+		it := &modelResource{kind: kind, id: fmt.Sprintf("%c%02d", kind[0], unused[0]), agent: agent, members: members}
 		unused = unused[1:]
 		switch rnd.IntN(40) {
 		case 0, 1, 2:
@@ -70,49 +70,49 @@ func drawModel(rnd *rand.Rand) *model {
 			it.meta = [2]string{"is-managed", "false"}
 		}
 		for _, o := range members {
-			o.in = it
+			o.parent = it
 		}
 		return it
 	}
 	for range 2 + rnd.IntN(6) {
-		var it *item
+		var it *modelResource
 		switch rnd.IntN(16) {
 		case 0, 1:
 			it = draw("clone", "", draw("primitive", "systemd"))
 		case 2:
-			it = draw("clone", "", draw("primitive", dummy))
+			it = draw("clone", "", draw("primitive", dummyAgent))
 		case 3:
-			it = draw("master", "", draw("primitive", []string{replicated, replicated, leftAgent}[rnd.IntN(3)]))
+			it = draw("master", "", draw("primitive", []string{replicatedAgent, replicatedAgent, unsupportedAgent}[rnd.IntN(3)]))
 		case 4, 5, 6, 7, 8, 9:
-			var members []*item
+			var members []*modelResource
 			for range 1 + rnd.IntN(3) {
-				members = append(members, draw("primitive", dummy))
+				members = append(members, draw("primitive", dummyAgent))
 			}
 			it = draw("group", "", members...)
 			named = append(named, members[rnd.IntN(len(members))])
 		default:
-			it = draw("primitive", dummy)
+			it = draw("primitive", dummyAgent)
 		}
 		m.resources, named = append(m.resources, it), append(named, it, it)
 	}
 	for i := range rnd.IntN(8) {
-		m.constraints = append(m.constraints, m.drawStatement(rnd, fmt.Sprint("k", i), named))
+		m.constraints = append(m.constraints, m.randomConstraint(rnd, fmt.Sprint("k", i), named))
 	}
 	return m
 }
 
-func (m *model) drawStatement(rnd *rand.Rand, id string, named []*item) statement {
+func (m *model) randomConstraint(rnd *rand.Rand, id string, named []*modelResource) modelConstraint {
 	one := func(of ...string) string { return of[rnd.IntN(len(of))] }
-	s := statement{id: id, kind: one("colocation", "colocation", "colocation", "order", "order", "order", "location", "rule")}
+	s := modelConstraint{id: id, kind: one("colocation", "colocation", "colocation", "order", "order", "order", "location", "rule")}
 	for _, i := range rnd.Perm(len(named)) {
-		top := func(it *item) *item { return it.leaves()[0].in }
-		if !slices.ContainsFunc(s.refs, func(o *item) bool { return o == named[i] || top(o) != nil && top(o) == top(named[i]) }) {
+		top := func(it *modelResource) *modelResource { return it.leaves()[0].parent }
+		if !slices.ContainsFunc(s.refs, func(o *modelResource) bool { return o == named[i] || top(o) != nil && top(o) == top(named[i]) }) {
 			s.refs = append(s.refs, named[i])
 		}
 	}
 	n := 2
 	if rnd.IntN(5) == 0 && len(s.refs) > 2 {
-		n, s.loose = 3, rnd.IntN(2) == 0
+		n, s.unorderedSet = 3, rnd.IntN(2) == 0
 	}
 	switch s.kind {
 	case "colocation":
@@ -127,36 +127,36 @@ func (m *model) drawStatement(rnd *rand.Rand, id string, named []*item) statemen
 }
 
 // pairs are what a statement says of two resources each: the first depends on the second.
-func (s statement) pairs() (out [][2]*item) {
+func (s modelConstraint) pairs() (out [][2]*modelResource) {
 	r := s.refs
 	switch {
 	case len(r) == 1:
-	case s.kind == "order" && s.loose:
-		out = [][2]*item{{r[2], r[0]}, {r[2], r[1]}}
-	case s.loose:
-		out = [][2]*item{{r[0], r[2]}, {r[1], r[2]}}
+	case s.kind == "order" && s.unorderedSet:
+		out = [][2]*modelResource{{r[2], r[0]}, {r[2], r[1]}}
+	case s.unorderedSet:
+		out = [][2]*modelResource{{r[0], r[2]}, {r[1], r[2]}}
 	case s.kind == "colocation" && len(r) == 2:
-		out = [][2]*item{{r[0], r[1]}}
+		out = [][2]*modelResource{{r[0], r[1]}}
 	case len(r) == 2:
-		out = [][2]*item{{r[1], r[0]}}
+		out = [][2]*modelResource{{r[1], r[0]}}
 	case s.score == "-INFINITY":
-		out = [][2]*item{{r[1], r[0]}, {r[2], r[1]}, {r[2], r[0]}}
+		out = [][2]*modelResource{{r[1], r[0]}, {r[2], r[1]}, {r[2], r[0]}}
 	default:
-		out = [][2]*item{{r[1], r[0]}, {r[2], r[1]}}
+		out = [][2]*modelResource{{r[1], r[0]}, {r[2], r[1]}}
 	}
 	return out
 }
 
 // sets are the names in each set of a statement with three resources.
-func (s statement) sets() [][]string {
-	if s.loose {
+func (s modelConstraint) sets() [][]string {
+	if s.unorderedSet {
 		return [][]string{{s.refs[0].id, s.refs[1].id}, {s.refs[2].id}}
 	}
 	return [][]string{{s.refs[0].id, s.refs[1].id, s.refs[2].id}}
 }
 
 // scoreName is what the score of a colocation or an order is called.
-func (s statement) scoreName() string {
+func (s modelConstraint) scoreName() string {
 	if s.kind == "order" {
 		return "kind"
 	}
@@ -164,20 +164,20 @@ func (s statement) scoreName() string {
 }
 
 // agentAttrs says the agent of a primitive as the CIB and pcs do, with q around each value.
-func (it *item) agentAttrs(q string) string {
+func (it *modelResource) agentAttrs(q string) string {
 	if it.agent == "systemd" {
 		return "class=" + q + "systemd" + q + " type=" + q + it.id + q
 	}
 	return "class=" + q + "ocf" + q + " provider=" + q + "heartbeat" + q + " type=" + q + strings.Split(it.agent, ":")[2] + q
 }
 
-type page struct{ strings.Builder }
+type lineWriter struct{ strings.Builder }
 
-func (p *page) line(format string, args ...any) { fmt.Fprintf(p, format+"\n", args...) }
+func (p *lineWriter) line(format string, args ...any) { fmt.Fprintf(p, format+"\n", args...) }
 
-// cib writes XML, of today or of Heartbeat 2. That had no sets and no defaults.
-func (m *model) cib(old bool) string {
-	var p page
+// formatCIB writes XML, of today or of Heartbeat 2. That had no sets and no defaults.
+func (m *model) formatCIB(old bool) string {
+	var p lineWriter
 	name := func(s string) string {
 		if old {
 			return strings.ReplaceAll(s, "-", "_")
@@ -190,8 +190,8 @@ func (m *model) cib(old bool) string {
 			i, n, m.weights[i])
 	}
 	p.line("</nodes><resources>")
-	var resource func(*item)
-	resource = func(it *item) {
+	var resource func(*modelResource)
+	resource = func(it *modelResource) {
 		kind, attrs := it.kind, ""
 		if kind == "primitive" {
 			attrs = it.agentAttrs(`"`)
@@ -255,14 +255,14 @@ func (m *model) cib(old bool) string {
 	return p.String()
 }
 
-// crm writes what 'crm configure show' prints: all in another order.
-func (m *model) crm() string {
-	var p page
+// formatCRM writes what 'crm configure show' prints: all in another order.
+func (m *model) formatCRM() string {
+	var p lineWriter
 	for i, n := range m.nodes {
 		p.line("node %d: %s \\\n\tattributes weight=%d", i, n, m.weights[i])
 	}
-	var resource func(*item)
-	resource = func(it *item) {
+	var resource func(*modelResource)
+	resource = func(it *modelResource) {
 		words := []string{strings.Replace(it.kind, "master", "ms", 1), it.id, it.agent}
 		if it.agent == "systemd" {
 			words[2] += ":" + it.id
@@ -286,7 +286,7 @@ func (m *model) crm() string {
 			p.line("location %s %s \\\n\trule weight: defined weight", s.id, a)
 		case s.kind == "location":
 			p.line("location %s %s %s: %s", s.id, a, score, s.node)
-		case s.loose:
+		case s.unorderedSet:
 			p.line("%s %s %s: ( %s %s ) %s", s.kind, s.id, score, a, s.refs[1].id, b)
 		case len(s.refs) == 3:
 			p.line("%s %s %s: %s %s %s", s.kind, s.id, score, a, s.refs[1].id, b)
@@ -300,12 +300,12 @@ func (m *model) crm() string {
 	return p.String()
 }
 
-// pcs writes what 'pcs config' prints, in 0.10 or in 0.11.12.
-func (m *model) pcs(old bool) string {
-	var p page
+// formatPCS writes what 'pcs config' prints, in 0.10 or in 0.11.12.
+func (m *model) formatPCS(old bool) string {
+	var p lineWriter
 	p.line("Pacemaker Nodes:\n %s\nResources:", strings.Join(m.nodes, " "))
-	var resource func(*item, string)
-	resource = func(it *item, indent string) {
+	var resource func(*modelResource, string)
+	resource = func(it *modelResource, indent string) {
 		if it.kind == "primitive" {
 			p.line("%sResource: %s (%s)", indent, it.id, it.agentAttrs(""))
 		} else {
@@ -325,9 +325,9 @@ func (m *model) pcs(old bool) string {
 	}
 	for _, s := range m.constraints {
 		if old {
-			s.oldPCS(&p)
+			s.writeOldPCS(&p)
 		} else {
-			s.newPCS(&p)
+			s.writeNewPCS(&p)
 		}
 	}
 	if m.defaultRole != "" {
@@ -340,7 +340,7 @@ func (m *model) pcs(old bool) string {
 	return p.String()
 }
 
-func (s statement) oldPCS(p *page) {
+func (s modelConstraint) writeOldPCS(p *lineWriter) {
 	a, b := s.refs[0].id, s.refs[len(s.refs)-1].id
 	title := map[string]string{"order": "Ordering", "colocation": "Colocation", "location": "Location", "rule": "Location"}
 	p.line("%s Constraints:", title[s.kind])
@@ -364,7 +364,7 @@ func (s statement) oldPCS(p *page) {
 	}
 }
 
-func (s statement) newPCS(p *page) {
+func (s modelConstraint) writeNewPCS(p *lineWriter) {
 	a, b := s.refs[0].id, s.refs[len(s.refs)-1].id
 	title := map[string]string{"order": "Order", "colocation": "Colocation"}[s.kind]
 	switch {

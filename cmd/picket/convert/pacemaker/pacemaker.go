@@ -30,10 +30,10 @@ type Options struct {
 // importer is the state of an import.
 type importer struct {
 	convert.Log
-	opts    Options
-	cib     cib
-	nodes   []*node // members
-	guessed bool    // the text has no list of them
+	opts       Options
+	cib        cib
+	nodes      []*node // members
+	noNodeList bool    // the text has no list of them
 
 	// The graph.
 	byID       map[string]*resource
@@ -42,16 +42,16 @@ type importer struct {
 
 	// What is made of it.
 	units []*unit
-	pings []ping
+	pings []pingAgent
 	notes []note
 	// usages has an entry for every attribute and nvpair of the source.
 	usages []*usage
-	// devices are the fence devices.
-	devices []*resource
-	alerts  [][]convert.Pair
+	// fenceResources are the fence devices.
+	fenceResources []*resource
+	alerts         [][]convert.Pair
 }
 
-func show(s string) string { return convert.Printable(s) }
+func printable(s string) string { return convert.Printable(s) }
 
 // Each of these notes something about a line of the text.
 
@@ -100,41 +100,41 @@ func Import(text []byte, o Options) (convert.Result, error) {
 	im.trackTree(root)
 	modernize(root)
 	resolveRefs(root)
-	im.read(root)
-	im.tellUnknown(file.Lines, unknown)
-	im.inherit()
+	im.readElement(root)
+	im.reportUnknownLines(file.Lines, unknown)
+	im.inheritSettings()
 	im.findMembers()
 	im.findPings()
 	if im.buildGraph(); im.Failed() {
 		return convert.Result{}, im.Errors()
 	}
 
-	im.findNodes()
-	im.findStopped()
-	im.decideFates()
-	im.findHeld()
-	im.takeClones()
+	im.findAllowedNodes()
+	im.markStopped()
+	im.classifyPrimitives()
+	im.markHeld()
+	im.collapseBoundClones()
 	im.convertPrimitives()
 
 	im.makeUnits()
 	im.mergeUnits()
-	im.putBeside()
-	im.tieUnits()
+	im.linkClones()
+	im.linkUnits()
 	for _, u := range im.units {
 		im.orderMembers(u)
 	}
 	im.nameUnits()
 	im.narrowUnits()
-	im.dropRefused()
-	im.weighUnits()
+	im.dropInvalidLinks()
+	im.scoreUnits()
 	im.separateUnits()
 	im.choosePings()
 
-	im.accountForResources()
-	im.accountForCopies()
-	im.accountForConstraints()
-	im.judge()
-	r := im.result()
+	im.verifyResources()
+	im.verifyReplicas()
+	im.verifyConstraints()
+	im.audit()
+	r := im.buildResult()
 	im.reportUnused(root)
 	r.Findings = im.Sorted()
 	return r, nil
@@ -145,33 +145,33 @@ func (im *importer) parse(file convert.Text) (root *elem, unknown []int) {
 	lines := file.Lines
 	all := strings.Join(lines, "\n")
 	var bad *plaintext.Error
-	form := formOf(lines)
+	form := detectFormat(lines)
 	switch form {
 	case "xml":
-		if root, bad = fromXML(file.Exact); bad != nil {
-			if meant, worse := fromXML(all); worse == nil { // quotes that a word processor has made
-				root, bad = meant, nil
+		if root, bad = parseXML(file.Exact); bad != nil {
+			if plainRoot, plainErr := parseXML(all); plainErr == nil { // quotes that a word processor has made
+				root, bad = plainRoot, nil
 			}
 		}
 	case "pcs":
-		root, unknown = im.fromPCS(lines)
+		root, unknown = im.parsePCS(lines)
 	case "crm":
-		if slices.ContainsFunc(lines, haCF.MatchString) && !strings.Contains(all, "primitive") {
+		if slices.ContainsFunc(lines, haCFDirective.MatchString) && !strings.Contains(all, "primitive") {
 			im.fail(0, "if it contains 'crm on', import /var/lib/heartbeat/crm/cib.xml; otherwise run 'picket import "+
 				"heartbeat' on its directory",
 				"this is Heartbeat's ha.cf, which does not define resources")
 			return nil, nil
 		}
-		root, unknown, bad = im.fromCRM(lines)
+		root, unknown, bad = im.parseCRM(lines)
 	default:
-		im.fail(0, "import the output of 'cibadmin -Q', 'pcs config' or 'crm configure show'", "%s", describe(all))
+		im.fail(0, "import the output of 'cibadmin -Q', 'pcs config' or 'crm configure show'", "%s", describeUnknownInput(all))
 		return nil, nil
 	}
 	if bad != nil {
 		im.Unreadable("", bad)
 		return nil, nil
 	}
-	if form != "crm" && !root.showsConstraints() {
+	if form != "crm" && !root.hasConstraintsSection() {
 		im.lost(0, "import the complete output of 'cibadmin -Q' or 'pcs config'",
 			"the input has no constraints section ('pcs resource' and 'cibadmin -o resources' do not print one), so "+
 				"resources that ran together can now run on different nodes and start in any order")
@@ -179,37 +179,37 @@ func (im *importer) parse(file convert.Text) (root *elem, unknown []int) {
 	return root, unknown
 }
 
-// haCF matches lines of Heartbeat's ha.cf, whose 'node' lines look like those of crmsh.
-var haCF = regexp.MustCompile(`^\s*((crm|pacemaker)\s+(on|yes|true|respawn)\b|([bum]cast|deadtime|auto_failback)\s)`)
+// haCFDirective matches lines of Heartbeat's ha.cf, whose 'node' lines look like those of crmsh.
+var haCFDirective = regexp.MustCompile(`^\s*((crm|pacemaker)\s+(on|yes|true|respawn)\b|([bum]cast|deadtime|auto_failback)\s)`)
 
-// shows matches a command that prints the configuration, with its prompt.
-var shows = regexp.MustCompile(
+// showCommand matches a command that prints the configuration, with its prompt.
+var showCommand = regexp.MustCompile(
 	`^([^=]*[#$>])?\s*(sudo )?(pcs|crm|cd|configure)( +(config|configure|resource|constraint|stonith|property|show|--\w+))*\s*$`)
 
-// mayConfigure reports whether a line has a setting, an agent or a name of the configuration, or begins like a statement.
-func (im *importer) mayConfigure(line string) bool {
+// looksLikeConfig reports whether a line has a setting, an agent or a name of the configuration, or begins like a statement.
+func (im *importer) looksLikeConfig(line string) bool {
 	all := strings.FieldsFunc(line, func(r rune) bool { return strings.ContainsRune(" \t\"'`*>()[]{},:;", r) })
 	for i, w := range all {
-		if strings.Index(w, "=") > 0 || im.byID[w] != nil || im.node(w) != nil ||
+		if strings.Index(w, "=") > 0 || im.byID[w] != nil || im.findNode(w) != nil ||
 			i+1 < len(all) && (slices.Contains(agentClasses, w) && strings.Contains(line, w+":") ||
-				i < 2 && slices.Contains(statements, w)) {
+				i < 2 && slices.Contains(statementStarters, w)) {
 			return true
 		}
 	}
 	return false
 }
 
-const mendLine = "if it is part of the configuration, correct it or import the output of 'cibadmin -Q'; otherwise remove it"
+const unknownLineRemedy = "if it is part of the configuration, correct it or import the output of 'cibadmin -Q'; otherwise remove it"
 
-// tellUnknown names the lines of which nothing was made. Those that cannot be a part of the configuration are what people
+// reportUnknownLines names the lines of which nothing was made. Those that cannot be a part of the configuration are what people
 // write around it.
-func (im *importer) tellUnknown(lines []string, unknown []int) {
+func (im *importer) reportUnknownLines(lines []string, unknown []int) {
 	var others []int
 	for _, l := range unknown {
 		switch {
-		case shows.MatchString(lines[l-1]):
-		case im.mayConfigure(lines[l-1]):
-			im.lost(l, mendLine,
+		case showCommand.MatchString(lines[l-1]):
+		case im.looksLikeConfig(lines[l-1]):
+			im.lost(l, unknownLineRemedy,
 				"this line was not recognized, so a node, resource, setting or constraint may be missing")
 		default:
 			others = append(others, l)
@@ -224,8 +224,8 @@ func (im *importer) tellUnknown(lines []string, unknown []int) {
 	}
 }
 
-// formOf is the form of the text, "" if it is none of the three.
-func formOf(lines []string) string {
+// detectFormat is the form of the text, "" if it is none of the three.
+func detectFormat(lines []string) string {
 	crm := 0
 	for _, l := range lines {
 		t := strings.TrimSpace(l)
@@ -234,7 +234,7 @@ func formOf(lines []string) string {
 		switch {
 		case strings.HasPrefix(t, "<") && crm == 0:
 			return "xml"
-		case strings.HasPrefix(t, "Resource: ") || colon && kinds[label] != "" && strings.Contains(t, ": "):
+		case strings.HasPrefix(t, "Resource: ") || colon && pcsResourceKinds[label] != "" && strings.Contains(t, ": "):
 			return "pcs"
 		case colon && slices.Contains([]string{
 			"cluster name", "resources", "stonith devices", "corosync nodes", "fencing levels", "location constraints",
@@ -242,10 +242,10 @@ func formOf(lines []string) string {
 		}, label):
 			return "pcs"
 		}
-		if cut := prompt.FindString(t); cut != t {
+		if cut := crmPrompt.FindString(t); cut != t {
 			t = t[len(cut):]
 		}
-		if w := strings.Fields(t); len(w) > 1 && slices.Contains(crmWords, strings.ToLower(w[0])) {
+		if w := strings.Fields(t); len(w) > 1 && slices.Contains(crmKeywords, strings.ToLower(w[0])) {
 			crm++
 		}
 	}
@@ -255,8 +255,8 @@ func formOf(lines []string) string {
 	return ""
 }
 
-// describe says what a text is that is no configuration.
-func describe(s string) string {
+// describeUnknownInput says what a text is that is no configuration.
+func describeUnknownInput(s string) string {
 	has := func(words ...string) bool {
 		return slices.ContainsFunc(words, func(w string) bool { return strings.Contains(s, w) })
 	}
@@ -275,7 +275,7 @@ func describe(s string) string {
 
 // findMembers finds the members of the cluster and names them.
 func (im *importer) findMembers() {
-	if im.guessed = len(im.cib.nodes) == 0; im.guessed {
+	if im.noNodeList = len(im.cib.nodes) == 0; im.noNodeList {
 		for _, n := range im.opts.Nodes {
 			im.cib.nodes = append(im.cib.nodes, &node{host: n})
 		}
@@ -289,7 +289,7 @@ func (im *importer) findMembers() {
 		if strings.EqualFold(n.kind, "remote") || strings.EqualFold(n.kind, "ping") {
 			im.todo(n.line, "install picket on it and add it as a regular node, or manage it with another tool",
 				"%s was not imported, because it is a pacemaker_remote node and picket manages only machines that run picket",
-				show(n.host))
+				printable(n.host))
 			n.attrs.markUsed()
 			continue
 		}
@@ -308,11 +308,11 @@ func (im *importer) findMembers() {
 		n := im.nodes[i]
 		n.name = name
 		im.NoteRenamedNode("", n.line, n.host, name)
-		if yes(n.attrs.takeIf(isBoolean, "standby")) {
+		if isTrue(n.attrs.takeIf(isBoolean, "standby")) {
 			im.todo(n.line, "run 'picket node standby "+n.name+"' before you apply the configuration",
 				"%s is in standby mode", n.name)
 		}
-		if yes(n.attrs.takeIf(isBoolean, "maintenance")) {
+		if isTrue(n.attrs.takeIf(isBoolean, "maintenance")) {
 			im.todo(n.line, "run 'picket node maintenance "+n.name+"' before you apply the configuration",
 				"%s is in maintenance mode", n.name)
 		}
@@ -320,28 +320,28 @@ func (im *importer) findMembers() {
 			switch {
 			case strings.HasSuffix(a.name, "-data-status") && a.value != "LATEST" && a.value != "STREAMING|SYNC":
 				im.todo(a.line, "make sure that it has caught up before you apply the configuration",
-					"the database replica on %s may be behind, because its %s is %s", n.name, show(a.name), show(a.value))
+					"the database replica on %s may be behind, because its %s is %s", n.name, printable(a.name), printable(a.value))
 				pairs{a}.markUsed()
-			case agentsNote.MatchString(a.name):
-				im.drop(pairs{a}, replicationState)
+			case agentStateAttr.MatchString(a.name):
+				im.drop(pairs{a}, reasonReplicationState)
 			case a.name != "standby" && a.name != "maintenance":
 				im.drop(pairs{a}, "picket has no node attributes; the importer evaluated location rules with the current values")
 			}
 		}
-		im.drop(n.utilization, noUtilization)
+		im.drop(n.utilization, reasonUtilization)
 	}
 }
 
 // guessNodes takes the nodes from constraints and fence devices, if the text has no list of them.
 func (im *importer) guessNodes() {
 	add := func(host string, line int) {
-		if host != "" && im.node(host) == nil {
+		if host != "" && im.findNode(host) == nil {
 			im.cib.nodes = append(im.cib.nodes, &node{host: host, line: line})
 		}
 	}
 	for _, r := range im.cib.resources {
-		for _, p := range r.all() {
-			for _, h := range targets(p.params) {
+		for _, p := range r.primitives() {
+			for _, h := range listedTargets(p.params) {
 				add(h, p.line)
 			}
 		}
@@ -352,7 +352,7 @@ func (im *importer) guessNodes() {
 	if n := len(im.cib.nodes); n > 0 {
 		var names []string
 		for _, n := range im.cib.nodes {
-			names = append(names, show(n.host))
+			names = append(names, printable(n.host))
 		}
 		im.todo(0, "if there are more nodes, list all of them with --nodes node1,node2",
 			"the input has no node list, so the importer uses the nodes that it mentions: %s", convert.JoinAnd(names))

@@ -12,7 +12,7 @@ import (
 	"github.com/picket-ha/picket/cmd/picket/convert/converttest"
 )
 
-func read(t testing.TB, path string) []byte {
+func readTestFile(t testing.TB, path string) []byte {
 	t.Helper()
 	b, err := os.ReadFile(path)
 	if err != nil {
@@ -21,16 +21,16 @@ func read(t testing.TB, path string) []byte {
 	return b
 }
 
-// TestForms: the same configuration, as the CIB and as crm (4.4) and pcs (0.9, 0.10, 0.11) print it, gives the same
+// TestFormatsAgree: the same configuration, as the CIB and as crm (4.4) and pcs (0.9, 0.10, 0.11) print it, gives the same
 // cluster file, which can be applied, and no password of it (they hold the word canary).
-func TestForms(t *testing.T) {
+func TestFormatsAgree(t *testing.T) {
 	dirs, err := filepath.Glob("testdata/clusters/*")
 	if err != nil || len(dirs) < 2 {
 		t.Fatalf("%d directories: %v", len(dirs), err)
 	}
 	for _, dir := range dirs {
 		t.Run(filepath.Base(dir), func(t *testing.T) {
-			r, err := Import(read(t, filepath.Join(dir, "cib.xml")), Options{})
+			r, err := Import(readTestFile(t, filepath.Join(dir, "cib.xml")), Options{})
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -42,7 +42,7 @@ func TestForms(t *testing.T) {
 				t.Fatalf("%d forms: %v", len(forms), err)
 			}
 			for _, f := range forms {
-				o, err := Import(read(t, f), Options{})
+				o, err := Import(readTestFile(t, f), Options{})
 				if err != nil {
 					t.Errorf("%s: %v", f, err)
 					continue
@@ -50,9 +50,9 @@ func TestForms(t *testing.T) {
 				if d := cmp.Diff(r.ClusterFile(), o.ClusterFile()); d != "" {
 					t.Errorf("%s (-xml +this):\n%s", f, d)
 				}
-				said := converttest.FormatFindings(o)
-				if strings.Contains(said, "recognize") || strings.Contains(said+o.ClusterFile(), "canary") {
-					t.Errorf("%s:\n%s", f, said)
+				findings := converttest.FormatFindings(o)
+				if strings.Contains(findings, "recognize") || strings.Contains(findings+o.ClusterFile(), "canary") {
+					t.Errorf("%s:\n%s", f, findings)
 				}
 			}
 		})
@@ -66,7 +66,7 @@ func TestBlankLines(t *testing.T) {
 		t.Fatal("no configurations")
 	}
 	for _, f := range files {
-		text := string(read(t, f))
+		text := string(readTestFile(t, f))
 		want, _ := Import([]byte(text), Options{})
 		got, err := Import([]byte(strings.ReplaceAll(text, "\n", "  \n\n")), Options{})
 		if d := cmp.Diff(want.ClusterFile(), got.ClusterFile()); err != nil || d != "" || len(got.Findings) != len(want.Findings) {
@@ -75,8 +75,8 @@ func TestBlankLines(t *testing.T) {
 	}
 }
 
-// TestEveryElement: each setting of Pacemaker 3.0 (options.c) is mapped or named with a reason, in the defaults, too.
-func TestEveryElement(t *testing.T) {
+// TestEverySettingHasReason: each setting of Pacemaker 3.0 (options.c) is mapped or named with a reason, in the defaults, too.
+func TestEverySettingHasReason(t *testing.T) {
 	options := strings.Fields(`batch-limit cluster-delay cluster-infrastructure cluster-name cluster-recheck-interval
 		dc-deadtime dc-version election-timeout enable-acl fence-remote-without-quorum stonith-action stonith-enabled
 		stonith-max-attempts fence-reaction stonith-timeout stonith-watchdog-timeout have-watchdog join-finalization-timeout
@@ -100,7 +100,7 @@ func TestEveryElement(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		return strings.Contains(converttest.FormatFindings(r), noEquivalent)
+		return strings.Contains(converttest.FormatFindings(r), reasonNoEquivalent)
 	}
 	for _, name := range meta {
 		if unexplained(name+"=1", "") {
@@ -117,8 +117,8 @@ func TestEveryElement(t *testing.T) {
 	}
 }
 
-// TestNoConfiguration: other texts are refused with what they are, and what to give.
-func TestNoConfiguration(t *testing.T) {
+// TestRejectsOtherInput: other texts are refused with what they are, and what to give.
+func TestRejectsOtherInput(t *testing.T) {
 	for text, want := range map[string]string{
 		"":                  "empty",
 		"hello\n":           "not a Pacemaker configuration",
@@ -145,7 +145,7 @@ func TestNoConfiguration(t *testing.T) {
 func FuzzImport(f *testing.F) {
 	files, _ := filepath.Glob("testdata/clusters/*/*")
 	for _, p := range files {
-		f.Add(read(f, p))
+		f.Add(readTestFile(f, p))
 	}
 	f.Fuzz(func(t *testing.T, text []byte) {
 		r, err := Import(text, Options{Nodes: []string{"a", "b"}})

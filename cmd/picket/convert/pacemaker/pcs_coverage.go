@@ -21,9 +21,9 @@ var (
 	pcsWord    = regexp.MustCompile(`[a-z0-9]+`)
 )
 
-// partlyRead returns the lines with a word that did not reach the tree. pcs output has no grammar that the parser could
+// partlyParsedLines returns the lines with a word that did not reach the tree. pcs output has no grammar that the parser could
 // enforce, so this check is what keeps the parser from skipping a setting silently.
-func (p *pcsParser) partlyRead(all *row) (lines []int) {
+func (p *pcsParser) partlyParsedLines(all *row) (lines []int) {
 	type word struct {
 		line int
 		text string
@@ -37,7 +37,7 @@ func (p *pcsParser) partlyRead(all *row) (lines []int) {
 				kept[word{a.line, w}], kept[word{e.line, w}] = true, true
 			}
 		}
-		for _, k := range e.kids {
+		for _, k := range e.children {
 			collect(k)
 		}
 	}
@@ -45,11 +45,11 @@ func (p *pcsParser) partlyRead(all *row) (lines []int) {
 	// The parser attributes a word to its own row, to an enclosing row, or to a row below the one that introduces it.
 	var below func(r *row, w string) bool
 	below = func(r *row, w string) bool {
-		return kept[word{r.line, w}] || slices.ContainsFunc(r.kids, func(k *row) bool { return below(k, w) })
+		return kept[word{r.line, w}] || slices.ContainsFunc(r.children, func(k *row) bool { return below(k, w) })
 	}
 	var check func(r *row, enclosing []int)
 	check = func(r *row, enclosing []int) {
-		if label, _ := r.head(); pcsCovered.MatchString(r.text) || slices.Contains(p.unknown, r.line) ||
+		if label, _ := r.splitLabel(); pcsCovered.MatchString(r.text) || slices.Contains(p.unknown, r.line) ||
 			strings.HasPrefix(label, "rule") && !below(r, "score") { // ruled keeps only the fact that a block has a rule
 			return
 		}
@@ -60,7 +60,7 @@ func (p *pcsParser) partlyRead(all *row) (lines []int) {
 		if slices.ContainsFunc(split(pcsIDs.ReplaceAllString(r.text, " ")), skipped) {
 			lines = append(lines, r.line)
 		}
-		for _, k := range r.kids {
+		for _, k := range r.children {
 			check(k, append(slices.Clip(enclosing), r.line))
 		}
 	}

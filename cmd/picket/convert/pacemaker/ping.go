@@ -11,14 +11,14 @@ import (
 	"github.com/picket-ha/picket/consensus/state"
 )
 
-// ping is an agent that counts the hosts that a node reaches.
-type ping struct {
-	attr  string // the attribute of the node that has the count
-	hosts []string
-	addrs []netip.Addr // those of the hosts that picket asks
-	damp  time.Duration
-	line  int
-	id    string
+// pingAgent is an agent that counts the hosts that a node reaches.
+type pingAgent struct {
+	attr    string // the attribute of the node that has the count
+	hosts   []string
+	addrs   []netip.Addr // those of the hosts that picket asks
+	damping time.Duration
+	line    int
+	id      string
 
 	dampen pairs // the source of damp
 	e      *elem
@@ -29,62 +29,62 @@ func (im *importer) findPings() {
 		if !r.isPing() {
 			continue
 		}
-		p := ping{attr: cmp.Or(r.params.take("name"), "pingd"), line: r.line, id: r.id, e: r.e, dampen: r.params.effective("dampen")}
+		p := pingAgent{attr: cmp.Or(r.params.take("name"), "pingd"), line: r.line, id: r.id, e: r.e, dampen: r.params.effective("dampen")}
 		p.hosts = strings.Fields(strings.ReplaceAll(r.params.take("host_list"), ",", " "))
-		p.damp, _ = duration(r.params.get("dampen"))
+		p.damping, _ = parseDuration(r.params.get("dampen"))
 		im.pings = append(im.pings, p)
 	}
-	slices.SortFunc(im.pings, func(a, b ping) int { return strings.Compare(a.id, b.id) })
+	slices.SortFunc(im.pings, func(a, b pingAgent) int { return strings.Compare(a.id, b.id) })
 }
 
-// pinged reports whether an attribute has the count of a ping agent.
-func (im *importer) pinged(name string) bool {
-	return name == "pingd" || slices.ContainsFunc(im.pings, func(p ping) bool { return p.attr == name })
+// isPingAttr reports whether an attribute has the count of a ping agent.
+func (im *importer) isPingAttr(name string) bool {
+	return name == "pingd" || slices.ContainsFunc(im.pings, func(p pingAgent) bool { return p.attr == name })
 }
 
 // choosePings chooses the hosts that picket pings, and notes what becomes of the ping agents.
 func (im *importer) choosePings() {
-	used := slices.ContainsFunc(im.units, func(u *unit) bool { return u.pinged })
-	asked := map[netip.Addr]bool{}
+	used := slices.ContainsFunc(im.units, func(u *unit) bool { return u.usesPing })
+	chosen := map[netip.Addr]bool{}
 	for i := range im.pings {
 		p := &im.pings[i]
 		if !used {
 			p.e.discard()
 			im.dropped(p.line, "add 'connectivity: {ping: [...]}' to the cluster configuration if picket should use it",
-				"%s was not imported, because no location rule uses its result", show(p.id))
+				"%s was not imported, because no location rule uses its result", printable(p.id))
 			continue
 		}
 		for _, h := range p.hosts {
 			a, ok := im.ParsePingAddr("", p.line, "ping host", h)
 			switch {
 			case !ok:
-			case asked[a]:
+			case chosen[a]:
 				im.mapped(p.line, "", "the ping host %s is listed more than once; picket counts it once", a)
-			case !convert.Pingable(a), im.isServed(a):
+			case !convert.Pingable(a), im.isVIP(a):
 				im.unsafe(p.line, "ping a host outside the cluster, such as the clients' gateway",
 					"the ping host %s was not imported, because it is a virtual IP of this cluster or cannot be the "+
 						"address of another host",
 					a)
-			case len(asked) >= state.MaxPingTargets:
+			case len(chosen) >= state.MaxPingTargets:
 				im.todo(p.line, "choose the hosts that matter most to clients",
 					"%s was not imported, because picket pings at most %d hosts", a, state.MaxPingTargets)
 			default:
-				asked[a] = true
+				chosen[a] = true
 				p.addrs = append(p.addrs, a)
 			}
 		}
 		if len(p.addrs) > 0 {
 			im.mapped(p.line, "",
 				"%s becomes 'connectivity': a group moves only if another node can reach more of the hosts",
-				show(p.id))
+				printable(p.id))
 		} else {
 			p.e.discard()
-			im.dropped(p.line, "", "%s was not imported, because none of its hosts can be used", show(p.id))
+			im.dropped(p.line, "", "%s was not imported, because none of its hosts can be used", printable(p.id))
 		}
 	}
 }
 
-// isServed reports whether an address is one of the services.
-func (im *importer) isServed(a netip.Addr) bool {
+// isVIP reports whether an address is one of the services.
+func (im *importer) isVIP(a netip.Addr) bool {
 	return slices.ContainsFunc(im.primitives, func(p *resource) bool { return p.isAddress() && p.address() == a })
 }

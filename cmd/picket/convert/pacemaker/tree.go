@@ -14,24 +14,24 @@ import (
 // elem is an element of the CIB. All three forms of a configuration are read into such a tree, so that they have one
 // meaning.
 type elem struct {
-	name  string
-	line  int
-	attrs pairs
-	kids  []*elem
+	name     string
+	line     int
+	attrs    pairs
+	children []*elem
 
 	parent          *elem
 	read, discarded bool // see usage.go
 }
 
-// nv is a name with its value.
-type nv struct {
+// nameValue is a name with its value.
+type nameValue struct {
 	name, value string
 	line        int
 	usage       *usage // set by track
 }
 
 // pairs are names with values, in the order of the text.
-type pairs []nv
+type pairs []nameValue
 
 // get returns the first value that one of the names has, or "". The value still counts as unused: see take.
 func (p pairs) get(names ...string) string {
@@ -49,51 +49,51 @@ func (e *elem) get(name string) string { return e.attrs.get(name) }
 
 func (e *elem) take(name string) string { return e.attrs.take(name) }
 
-// has reports whether an element of that name is directly inside.
-func (e *elem) has(name string) bool {
-	return slices.ContainsFunc(e.kids, func(k *elem) bool { return k.name == name })
+// hasChild reports whether an element of that name is directly inside.
+func (e *elem) hasChild(name string) bool {
+	return slices.ContainsFunc(e.children, func(k *elem) bool { return k.name == name })
 }
 
-// showsConstraints reports whether the text has a constraint, or a part that would hold them: a whole configuration does.
-func (e *elem) showsConstraints() bool {
+// hasConstraintsSection reports whether the text has a constraint, or a part that would hold them: a whole configuration does.
+func (e *elem) hasConstraintsSection() bool {
 	return slices.Contains([]string{"configuration", "constraints", "rsc_location", "rsc_colocation", "rsc_order"}, e.name) ||
-		slices.ContainsFunc(e.kids, (*elem).showsConstraints)
+		slices.ContainsFunc(e.children, (*elem).hasConstraintsSection)
 }
 
-// add appends a new element.
-func (e *elem) add(line int, name string, attrs ...string) *elem {
+// addChild appends a new element.
+func (e *elem) addChild(line int, name string, attrs ...string) *elem {
 	k := &elem{name: name, line: line}
-	k.put(line, attrs...)
-	e.kids = append(e.kids, k)
+	k.addAttrs(line, attrs...)
+	e.children = append(e.children, k)
 	return k
 }
 
-// put adds attributes: names, each with its value. Those without a value are left out.
-func (e *elem) put(line int, attrs ...string) {
+// addAttrs adds attributes: names, each with its value. Those without a value are left out.
+func (e *elem) addAttrs(line int, attrs ...string) {
 	for i := 0; i+1 < len(attrs); i += 2 {
 		if attrs[i+1] != "" {
-			e.attrs = append(e.attrs, nv{name: attrs[i], value: attrs[i+1], line: line})
+			e.attrs = append(e.attrs, nameValue{name: attrs[i], value: attrs[i+1], line: line})
 		}
 	}
 }
 
-// set appends values in a block of their own.
-func (e *elem) set(line int, block string, list pairs) *elem {
-	b := e.add(line, block)
+// addBlock appends values in a block of their own.
+func (e *elem) addBlock(line int, block string, list pairs) *elem {
+	b := e.addChild(line, block)
 	for _, p := range list {
-		b.add(p.line, "nvpair", "name", p.name, "value", p.value)
+		b.addChild(p.line, "nvpair", "name", p.name, "value", p.value)
 	}
 	return b
 }
 
 // Limits of a tree. The CIB of hundreds of resources on 32 nodes has 100,000 elements, most of them in its status.
 const (
-	maxElems = 400_000
-	maxDeep  = 64
+	maxElems     = 400_000
+	maxTreeDepth = 64
 )
 
-// fromXML reads a CIB, whatever is around it, without the status of the cluster.
-func fromXML(text string) (*elem, *plaintext.Error) {
+// parseXML reads a CIB, whatever is around it, without the status of the cluster.
+func parseXML(text string) (*elem, *plaintext.Error) {
 	const whole = "import the complete output of 'cibadmin -Q'"
 	if i := strings.Index(text, "<"); i > 0 {
 		text = strings.Repeat("\n", strings.Count(text[:i], "\n")) + text[i:] // the lines before it are what a tool said
@@ -125,12 +125,12 @@ func fromXML(text string) (*elem, *plaintext.Error) {
 				}
 				continue
 			}
-			if n++; n > maxElems || len(stack) > maxDeep {
+			if n++; n > maxElems || len(stack) > maxTreeDepth {
 				return nil, &plaintext.Error{Line: line, Text: "the XML has too many elements or is nested too deeply"}
 			}
-			e := stack[len(stack)-1].add(line, t.Name.Local)
+			e := stack[len(stack)-1].addChild(line, t.Name.Local)
 			for _, a := range t.Attr {
-				e.put(line, a.Name.Local, a.Value)
+				e.addAttrs(line, a.Name.Local, a.Value)
 			}
 			stack = append(stack, e)
 		case xml.EndElement:

@@ -12,30 +12,32 @@ import (
 
 // unit is what always runs on one node, or is not started at all. It becomes a group of the cluster file.
 type unit struct {
-	name    string
-	state   runState
-	members []*resource // primitives, in order
-	group   *resource   // the group of Pacemaker that it is, or is a part of
-	shared  bool        // several groups stand on it
-	pinged  bool        // a rule asks how many hosts a node reaches
-	chosen  bool        // the configuration leaves the order of some members open
-	only    []*node     // the nodes to which its followers confine it, if they do
-	score   map[*node]int
-	taken   map[*node]int // scores for the nodes on which those begin that it would rather not be beside
+	name         string
+	state        runState
+	members      []*resource // primitives, in order
+	group        *resource   // the group of Pacemaker that it is, or is a part of
+	shared       bool        // several groups stand on it
+	usesPing     bool        // a rule asks how many hosts a node reaches
+	orderGuessed bool        // the configuration leaves the order of some members open
+	restrictedTo []*node     // the nodes to which its followers confine it, if they do
+	score        map[*node]int
+	apartPenalty map[*node]int // scores for the nodes on which those begin that it would rather not be beside
 
 	with, apart, after []*unit
 	clones             []*unit // those that it needs on its node
 }
 
-// cloned reports whether its members run on all of its nodes. No unit has both those and others.
-func (u *unit) cloned() bool { return u.members[0].fate == everywhere }
+// isCloned reports whether its members run on all of its nodes. No unit has both those and others.
+func (u *unit) isCloned() bool { return u.members[0].disposition == dispClone }
 
-// runs reports whether a primitive is one of a group.
-func (r *resource) runs() bool { return r.fate == once || r.fate == everywhere }
+// isGroupMember reports whether a primitive is one of a group.
+func (r *resource) isGroupMember() bool {
+	return r.disposition == dispSingle || r.disposition == dispClone
+}
 
 // units are those that hold the primitives of a resource.
 func (r *resource) units() (out []*unit) {
-	for _, p := range r.all() {
+	for _, p := range r.primitives() {
 		if p.unit != nil && !slices.Contains(out, p.unit) {
 			out = append(out, p.unit)
 		}
@@ -48,23 +50,23 @@ func (r *resource) units() (out []*unit) {
 func (im *importer) convertPrimitives() {
 	var all []*resource
 	for _, p := range im.primitives {
-		if p.runs() {
-			p.out = im.convertResource(p)
-			im.times(p, &p.out)
+		if p.isGroupMember() {
+			p.converted = im.convertResource(p)
+			im.convertOperations(p, &p.converted)
 			all = append(all, p)
 		}
 	}
 	slices.SortFunc(all, func(a, b *resource) int { return cmp.Or(cmp.Compare(a.state, b.state), cmp.Compare(a.id, b.id)) })
 	for i, p := range all {
-		if p.state != stopped {
+		if p.state != stateStopped {
 			continue
 		}
 		for _, o := range all[:i] {
-			if !o.runs() || o.top() == p.top() && o.state == stopped {
+			if !o.isGroupMember() || o.root() == p.root() && o.state == stateStopped {
 				continue
 			}
-			if what := state.ConflictingClaim(&p.out.Conf, &o.out.Conf); what != "" {
-				p.fate, p.reason = leftOut, show(o.id)+" also uses "+show(what)
+			if what := state.ConflictingClaim(&p.converted.Conf, &o.converted.Conf); what != "" {
+				p.disposition, p.exclusion = dispOmitted, printable(o.id)+" also uses "+printable(what)
 				break
 			}
 		}
@@ -74,19 +76,19 @@ func (im *importer) convertPrimitives() {
 // makeUnits makes a unit of each primitive, and of each group. Of a group that is started in part, each
 // part is a unit.
 func (im *importer) makeUnits() {
-	for _, r := range im.sorted() {
+	for _, r := range im.sortedResources() {
 		var u *unit
-		for _, p := range r.all() {
-			if !p.runs() {
+		for _, p := range r.primitives() {
+			if !p.isGroupMember() {
 				continue
 			}
 			var group *resource
-			if p.in != nil && p.in.kind == "group" && !no(p.in.meta.get("collocated", "colocated")) {
-				group = p.in
+			if p.parent != nil && p.parent.kind == "group" && !isSetAndNotTrue(p.parent.meta.get("collocated", "colocated")) {
+				group = p.parent
 			}
-			if u == nil || group == nil || u.state != p.state || u.members[0].fate != p.fate {
+			if u == nil || group == nil || u.state != p.state || u.members[0].disposition != p.disposition {
 				u = &unit{state: p.state, group: group, score: map[*node]int{}}
-				if r.promotable() { // it is no service of its own, but the head of one
+				if r.isPromotable() { // it is no service of its own, but the head of one
 					u.group = nil
 				}
 				im.units = append(im.units, u)
@@ -108,40 +110,42 @@ const (
 	rankService
 )
 
-func (r *resource) rank() int {
+func (r *resource) startRank() int {
 	switch {
-	case r.usesDRBD(), r.is("iscsi", "sfex"):
+	case r.usesDRBD(), r.usesAgent("iscsi", "sfex"):
 		return rankDisk
-	case r.is("LVM", "LVM-activate", "Raid1", "mdraid", "ZFS"):
+	case r.usesAgent("LVM", "LVM-activate", "Raid1", "mdraid", "ZFS"):
 		return rankVolume
-	case r.is("Filesystem"):
+	case r.usesAgent("Filesystem"):
 		return rankMount
-	case r.is("iSCSITarget"), r.promotes(),
+	case r.usesAgent("iSCSITarget"), r.inPromotableClone(),
 		slices.Contains([]string{"nfsserver", "nfs-server", "nfs-kernel-server", "nfs"}, strings.TrimSuffix(r.agent, ".service")):
 		return rankServer
-	case r.is("exportfs", "iSCSILogicalUnit"):
+	case r.usesAgent("exportfs", "iSCSILogicalUnit"):
 		return rankExport
-	case r.is("IPaddr", "IPaddr2", "IPv6addr", "portblock", "IPsrcaddr"):
+	case r.usesAgent("IPaddr", "IPaddr2", "IPv6addr", "portblock", "IPsrcaddr"):
 		return rankAddress
 	}
 	return rankService
 }
 
-// standsOn reports whether a primitive, by what it is, starts after another one.
-func (r *resource) standsOn(o *resource) bool {
-	if r.rank() == rankMount && o.rank() == rankMount {
+// startsAfterByType reports whether a primitive, by what it is, starts after another one.
+func (r *resource) startsAfterByType(o *resource) bool {
+	if r.startRank() == rankMount && o.startRank() == rankMount {
 		return strings.HasPrefix(r.params.get("directory"), path.Clean(o.params.get("directory"))+"/")
 	}
-	return r.rank() > o.rank()
+	return r.startRank() > o.startRank()
 }
 
-func byRank(a, b *resource) int { return cmp.Or(a.rank()-b.rank(), strings.Compare(a.id, b.id)) }
+func byRank(a, b *resource) int {
+	return cmp.Or(a.startRank()-b.startRank(), strings.Compare(a.id, b.id))
+}
 
-// base is the name of the group that a unit is, with its first member if it is a later part; or else of its database, or
+// baseName is the name of the group that a unit is, with its first member if it is a later part; or else of its database, or
 // of its last member.
-func (u *unit) base() string {
+func (u *unit) baseName() string {
 	best := slices.MaxFunc(u.members, byRank).id
-	if i := slices.IndexFunc(u.members, func(p *resource) bool { return p.promotes() && !p.isDRBD() }); i >= 0 {
+	if i := slices.IndexFunc(u.members, func(p *resource) bool { return p.inPromotableClone() && !p.isDRBD() }); i >= 0 {
 		best = u.members[i].id
 	}
 	if u.group != nil {
@@ -153,48 +157,48 @@ func (u *unit) base() string {
 	return cmp.Or(convert.SanitizeName(best), "group")
 }
 
-// line is the first one of the text that is about a unit.
-func (u *unit) line() int {
-	line := u.members[0].top().line
+// firstLine is the first one of the text that is about a unit.
+func (u *unit) firstLine() int {
+	line := u.members[0].root().line
 	for _, p := range u.members {
-		line = min(line, p.top().line)
+		line = min(line, p.root().line)
 	}
 	return line
 }
 
 // nameUnits names the units, and sorts them by name, since their order in the text means nothing.
 func (im *importer) nameUnits() {
-	slices.SortStableFunc(im.units, func(a, b *unit) int { return strings.Compare(a.base(), b.base()) })
+	slices.SortStableFunc(im.units, func(a, b *unit) int { return strings.Compare(a.baseName(), b.baseName()) })
 	used := map[string]bool{}
 	for _, u := range im.units {
-		u.name = convert.UniqueName(u.base(), used)
-		switch parts := covering(u.members); {
+		u.name = convert.UniqueName(u.baseName(), used)
+		switch parts := coveringIDs(u.members); {
 		case len(parts) > 1:
-			im.mapped(u.line(), "", "%s are merged into group %s, because they always ran on the same node",
+			im.mapped(u.firstLine(), "", "%s are merged into group %s, because they always ran on the same node",
 				convert.JoinAnd(parts), u.name)
 		case parts[0] != u.name:
-			im.mapped(u.line(), "", "%s becomes group %s", parts[0], u.name)
+			im.mapped(u.firstLine(), "", "%s becomes group %s", parts[0], u.name)
 		}
-		if u.chosen && !im.parallel(u) {
+		if u.orderGuessed && !im.isParallel(u) {
 			var order []string
 			for _, p := range u.members {
-				order = append(order, show(p.id))
+				order = append(order, printable(p.id))
 			}
-			im.todo(u.line(), "check that no resource depends on a later one",
+			im.todo(u.firstLine(), "check that no resource depends on a later one",
 				"the constraints do not fully determine the start order of group %s, so the importer chose this order: %s",
 				u.name, strings.Join(order, ", "))
 		}
 	}
 }
 
-// covering are the fewest names that stand for exactly these primitives, sorted.
-func covering(all []*resource) (out []string) {
+// coveringIDs are the fewest names that stand for exactly these primitives, sorted.
+func coveringIDs(all []*resource) (out []string) {
 	outside := func(p *resource) bool { return !slices.Contains(all, p) }
 	for _, r := range all {
-		for r.in != nil && !slices.ContainsFunc(r.in.all(), outside) {
-			r = r.in
+		for r.parent != nil && !slices.ContainsFunc(r.parent.primitives(), outside) {
+			r = r.parent
 		}
-		out = append(out, show(r.id))
+		out = append(out, printable(r.id))
 	}
 	slices.Sort(out)
 	return slices.Compact(out)

@@ -19,34 +19,34 @@ import (
 type usage struct {
 	name, value string // as written in the source
 	line        int
-	in          *elem
+	owner       *elem
 	used        bool
 	rejected    bool // the importer knows the setting, but not this value
 }
 
-// sensitive matches the names of settings whose values stay out of the report. It is broader than known.Secret, because
+// sensitiveName matches the names of settings whose values stay out of the report. It is broader than known.Secret, because
 // withholding a harmless value costs little here.
-var sensitive = regexp.MustCompile(`(?i)pass|pwd|secret|token|key|community|credential|script|_kg$`)
+var sensitiveName = regexp.MustCompile(`(?i)pass|pwd|secret|token|key|community|credential|script|_kg$`)
 
 // String returns NAME=VALUE, or only the name if the value may be a secret.
 func (u *usage) String() string {
-	if sensitive.MatchString(u.name) || secretValue(u.value) {
-		return show(u.name)
+	if sensitiveName.MatchString(u.name) || containsSecret(u.value) {
+		return printable(u.name)
 	}
-	return show(u.name) + "=" + show(u.value)
+	return printable(u.name) + "=" + printable(u.value)
 }
 
 // track returns a setting of an element that is reported unless something uses it.
-func (im *importer) track(in *elem, name, value string, line int) nv {
-	u := &usage{name: name, value: value, line: line, in: in}
+func (im *importer) track(in *elem, name, value string, line int) nameValue {
+	u := &usage{name: name, value: value, line: line, owner: in}
 	im.usages = append(im.usages, u)
-	return nv{name: name, value: value, line: line, usage: u}
+	return nameValue{name: name, value: value, line: line, usage: u}
 }
 
 // Attributes that identify or describe an element without configuring anything.
 var (
-	labels   = []string{"id", "id-ref", "description"}
-	cibStamp = strings.Fields(`epoch admin-epoch num-updates validate-with crm-feature-set cib-last-written update-origin
+	labelAttrs    = []string{"id", "id-ref", "description"}
+	cibStampAttrs = strings.Fields(`epoch admin-epoch num-updates validate-with crm-feature-set cib-last-written update-origin
 		update-client update-user have-quorum dc-uuid generated ccm-transition num-peers cib-feature-revision ignore-dtd`)
 )
 
@@ -54,10 +54,10 @@ var (
 func (im *importer) trackTree(e *elem) {
 	for i, a := range e.attrs {
 		e.attrs[i] = im.track(e, a.name, a.value, a.line)
-		e.attrs[i].usage.used = slices.Contains(labels, a.name) || slices.Contains(wrappers, e.name) ||
-			e.name == "cib" && slices.Contains(cibStamp, strings.ReplaceAll(a.name, "_", "-"))
+		e.attrs[i].usage.used = slices.Contains(labelAttrs, a.name) || slices.Contains(wrappers, e.name) ||
+			e.name == "cib" && slices.Contains(cibStampAttrs, strings.ReplaceAll(a.name, "_", "-"))
 	}
-	for _, k := range e.kids {
+	for _, k := range e.children {
 		k.parent = e
 		im.trackTree(k)
 	}
@@ -99,7 +99,7 @@ func (p pairs) renamed(from, to string) pairs {
 
 // unused returns the settings that nothing has used yet.
 func (p pairs) unused() pairs {
-	return slices.DeleteFunc(slices.Clone(p), func(x nv) bool { return x.usage.used })
+	return slices.DeleteFunc(slices.Clone(p), func(x nameValue) bool { return x.usage.used })
 }
 
 // markUsed records that the settings were translated, or that the caller has reported them.
@@ -121,7 +121,7 @@ var (
 
 func isScore(s string) bool { return isInteger(s) || isInfinity(s) }
 
-func isBoolean(s string) bool { return yes(s) || isFalse(s) }
+func isBoolean(s string) bool { return isTrue(s) || isFalse(s) }
 
 func isInteger(s string) bool {
 	_, err := strconv.Atoi(s)
@@ -129,13 +129,13 @@ func isInteger(s string) bool {
 }
 
 func isDuration(s string) bool {
-	_, ok := duration(s)
+	_, ok := parseDuration(s)
 	return ok
 }
 
 // takeChildren returns the child elements that have one of the names, and records that they were read.
 func (e *elem) takeChildren(names ...string) (out []*elem) {
-	for _, k := range e.kids {
+	for _, k := range e.children {
 		if slices.Contains(names, k.name) {
 			k.read, out = true, append(out, k)
 		}
@@ -151,7 +151,7 @@ func (e *elem) isDiscarded() bool { return e != nil && (e.discarded || e.parent.
 // note says that a part of an element was approximated or dropped. Notes with the same reason share findings.
 type note struct {
 	grade     convert.Grade
-	in        *elem
+	owner     *elem
 	line      int
 	what, why string
 }
@@ -167,36 +167,36 @@ func (im *importer) drop(list pairs, why string) {
 func (im *importer) noteSettings(grade convert.Grade, list pairs, why string) {
 	list.markUsed()
 	for _, p := range list {
-		im.notes = append(im.notes, note{grade, p.usage.in, p.line, p.usage.String(), why})
+		im.notes = append(im.notes, note{grade, p.usage.owner, p.line, p.usage.String(), why})
 	}
 }
 
-// noEquivalent is the reason given for a setting that no part of the importer asked for.
-const noEquivalent = "picket has no equivalent, or the setting has no effect here"
+// reasonNoEquivalent is the reason given for a setting that no part of the importer asked for.
+const reasonNoEquivalent = "picket has no equivalent, or the setting has no effect here"
 
 // reportUnused reports every element and every setting that was neither translated nor reported, and then all notes.
 func (im *importer) reportUnused(root *elem) {
 	im.reportUnread(root)
 	for _, u := range im.usages {
-		why := noEquivalent
+		why := reasonNoEquivalent
 		if u.rejected {
 			why = "the importer does not support this value here; check that the cluster configuration does what you intend"
 		}
 		if !u.used {
-			im.notes = append(im.notes, note{convert.Dropped, u.in, u.line, u.String(), why})
+			im.notes = append(im.notes, note{convert.Dropped, u.owner, u.line, u.String(), why})
 		}
 	}
 	im.reportNotes()
 }
 
 func (im *importer) reportUnread(e *elem) {
-	for _, k := range e.kids {
+	for _, k := range e.children {
 		switch {
 		case k.discarded:
 		case k.read:
 			im.reportUnread(k)
 		default:
-			im.unknownElement(k)
+			im.reportUnknownElement(k)
 		}
 	}
 }
@@ -230,20 +230,20 @@ func (im *importer) reportNotes() {
 	var byOwner, bySettings []entry
 	slices.SortStableFunc(im.notes, func(a, b note) int { return a.line - b.line })
 	for _, n := range im.notes {
-		if !n.in.isDiscarded() {
-			byOwner = append(byOwner, entry{subject{n.grade, n.why, im.ownerOf(n.in)}, n.line, []string{n.what}})
+		if !n.owner.isDiscarded() {
+			byOwner = append(byOwner, entry{subject{n.grade, n.why, im.ownerName(n.owner)}, n.line, []string{n.what}})
 		}
 	}
 	for _, e := range merge(byOwner) {
 		bySettings = append(bySettings, entry{subject{e.grade, e.why, list(e.items)}, e.line, []string{e.text}})
 	}
 	for _, e := range merge(bySettings) {
-		im.tell(e.line, []string{e.text + " of " + list(e.items)}, verdict{grade: e.grade, text: e.why})
+		im.reportVerdict(e.line, []string{e.text + " of " + list(e.items)}, verdict{grade: e.grade, text: e.why})
 	}
 }
 
-// ownerOf returns the name under which an administrator knows the object that contains an element.
-func (im *importer) ownerOf(e *elem) string {
+// ownerName returns the name under which an administrator knows the object that contains an element.
+func (im *importer) ownerName(e *elem) string {
 	switch e.name {
 	case "", "cib", "configuration":
 		return "the cluster"
@@ -254,18 +254,18 @@ func (im *importer) ownerOf(e *elem) string {
 	case "quorum":
 		return "the quorum configuration"
 	case "fencing-level":
-		return "fencing level " + show(e.get("index"))
+		return "fencing level " + printable(e.get("index"))
 	case "node":
-		return "node " + show(cmp.Or(e.get("uname"), e.get("id")))
+		return "node " + printable(cmp.Or(e.get("uname"), e.get("id")))
 	case "op":
-		return fmt.Sprintf("%s (%s)", im.ownerOf(e.parent), show(e.get("name")))
+		return fmt.Sprintf("%s (%s)", im.ownerName(e.parent), printable(e.get("name")))
 	case "rsc_location", "rsc_colocation", "rsc_order", "rsc_ticket":
 		if e.get("id") == "" { // pcs prints ids only on request
 			return fmt.Sprintf("the %s constraint on line %d", strings.TrimPrefix(e.name, "rsc_"), im.SourceLine("", e.line))
 		}
-		return show(e.get("id"))
+		return printable(e.get("id"))
 	case "primitive", "group", "clone", "master", "bundle", "template", "alert", "tag":
-		return show(e.get("id"))
+		return printable(e.get("id"))
 	}
-	return im.ownerOf(e.parent)
+	return im.ownerName(e.parent)
 }

@@ -27,29 +27,29 @@ func defaultSeeds() uint64 {
 	return 200
 }
 
-// TestAnyConfiguration: of a random configuration all syntaxes give one valid cluster file; each resource and each
+// TestRandomConfigurations: of a random configuration all syntaxes give one valid cluster file; each resource and each
 // constraint is kept in it or named as lost; and it starts what ran, and nothing else. The file is judged as the reader of
 // cluster files has it.
-func TestAnyConfiguration(t *testing.T) {
+func TestRandomConfigurations(t *testing.T) {
 	seen := map[string]int{}
 	for seed := range *seeds {
-		m := drawModel(rand.New(rand.NewPCG(seed, 0)))
-		r, err := Import([]byte(m.cib(false)), Options{})
+		m := randomModel(rand.New(rand.NewPCG(seed, 0)))
+		r, err := Import([]byte(m.formatCIB(false)), Options{})
 		if err != nil {
 			t.Fatalf("seed %d: %v", seed, err)
 		}
 		c, err := config.ParseCluster("cluster.yaml", []byte(r.ClusterFile()))
-		j := &trial{model: m, result: r, file: c.Config, seen: seen}
+		j := &importChecker{model: m, result: r, file: c.Config, seen: seen}
 		if err != nil {
 			j.fail("%v", err)
 		} else {
-			j.compareForms()
-			j.judgeResources()
-			j.judgeConstraints()
+			j.compareFormats()
+			j.checkResources()
+			j.checkConstraints()
 		}
-		if len(j.wrong) > 0 {
+		if len(j.failures) > 0 {
 			t.Fatalf("seed %d:\n%s\n\n%s\n%s\n%s",
-				seed, strings.Join(j.wrong, "\n"), m.crm(), r.ClusterFile(), converttest.FormatFindings(r))
+				seed, strings.Join(j.failures, "\n"), m.formatCRM(), r.ClusterFile(), converttest.FormatFindings(r))
 		}
 		seen[fmt.Sprint("lacks: ", r.HasLosses())]++
 	}
@@ -61,21 +61,21 @@ func TestAnyConfiguration(t *testing.T) {
 	}
 }
 
-// trial is one import before the judge.
-type trial struct {
+// importChecker is one import before the judge.
+type importChecker struct {
 	*model
-	result convert.Result
-	file   state.Config
-	wrong  []string
-	seen   map[string]int
+	result   convert.Result
+	file     state.Config
+	failures []string
+	seen     map[string]int
 }
 
-func (j *trial) fail(format string, args ...any) {
-	j.wrong = append(j.wrong, fmt.Sprintf(format, args...))
+func (j *importChecker) fail(format string, args ...any) {
+	j.failures = append(j.failures, fmt.Sprintf(format, args...))
 }
 
-// grades are those of the findings that are verdicts on a name.
-func grades(r convert.Result, name string) (out []convert.Grade) {
+// gradesFor are those of the findings that are verdicts on a name.
+func gradesFor(r convert.Result, name string) (out []convert.Grade) {
 	for _, f := range r.Findings {
 		head, _, _ := strings.Cut(f.Text, ": ")
 		words := strings.Fields(strings.NewReplacer(",", "", " and ", " ").Replace(head))
@@ -86,9 +86,9 @@ func grades(r convert.Result, name string) (out []convert.Grade) {
 	return out
 }
 
-func (j *trial) compareForms() {
+func (j *importChecker) compareFormats() {
 	for form, text := range map[string]string{
-		"Heartbeat 2": j.cib(true), "crm": j.crm(), "pcs 0.10": j.pcs(true), "pcs 0.11": j.pcs(false),
+		"Heartbeat 2": j.formatCIB(true), "crm": j.formatCRM(), "pcs 0.10": j.formatPCS(true), "pcs 0.11": j.formatPCS(false),
 	} {
 		r, err := Import([]byte(text), Options{})
 		if err != nil {
@@ -99,15 +99,15 @@ func (j *trial) compareForms() {
 			j.fail("%s (-CIB +this):\n%s%s", form, cmp.Diff(j.result.ClusterFile(), r.ClusterFile()), converttest.FormatFindings(r))
 		}
 		for _, s := range j.constraints {
-			if got, want := grades(r, s.id), grades(j.result, s.id); !slices.Equal(got, want) {
+			if got, want := gradesFor(r, s.id), gradesFor(j.result, s.id); !slices.Equal(got, want) {
 				j.fail("%s: %s is %v, and in the CIB %v", form, s.id, got, want)
 			}
 		}
 	}
 }
 
-// find returns the group that has a primitive, and its place there.
-func (j *trial) find(it *item) (*state.GroupConfig, int) {
+// findResource returns the group that has a primitive, and its place there.
+func (j *importChecker) findResource(it *modelResource) (*state.GroupConfig, int) {
 	for i := range j.file.Groups {
 		for k, r := range j.file.Groups[i].Resources {
 			if strings.HasSuffix(strings.TrimSuffix(string(r.ID), ".service"), ":"+it.id) {
@@ -118,9 +118,9 @@ func (j *trial) find(it *item) (*state.GroupConfig, int) {
 	return nil, 0
 }
 
-// setting is a meta attribute of a primitive, or of what is around it.
-func (it *item) setting(name, otherwise string) string {
-	for ; it != nil; it = it.in {
+// metaValue is a meta attribute of a primitive, or of what is around it.
+func (it *modelResource) metaValue(name, otherwise string) string {
+	for ; it != nil; it = it.parent {
 		if it.meta[0] == name {
 			return it.meta[1]
 		}
@@ -128,15 +128,15 @@ func (it *item) setting(name, otherwise string) string {
 	return otherwise
 }
 
-// idle are the primitives that Pacemaker did not run, for want of a wish, a node, or something that they need.
-func (m *model) idle() map[*item]bool {
-	idle, banned := map[*item]bool{}, map[*item]map[string]bool{}
-	var needs, beside [][2]*item
+// stoppedPrimitives are the primitives that Pacemaker did not run, for want of a wish, a node, or something that they need.
+func (m *model) stoppedPrimitives() map[*modelResource]bool {
+	idle, banned := map[*modelResource]bool{}, map[*modelResource]map[string]bool{}
+	var needs, beside [][2]*modelResource
 	for _, it := range m.resources {
 		for i, p := range it.leaves() {
 			banned[p] = map[string]bool{}
 			if i > 0 {
-				beside = append(beside, [2]*item{p, it.members[i-1]})
+				beside = append(beside, [2]*modelResource{p, it.members[i-1]})
 			}
 		}
 	}
@@ -151,9 +151,9 @@ func (m *model) idle() map[*item]bool {
 				for _, b := range pair[1].leaves() {
 					switch s.score {
 					case "INFINITY":
-						beside = append(beside, [2]*item{a, b})
+						beside = append(beside, [2]*modelResource{a, b})
 					case "Mandatory":
-						needs = append(needs, [2]*item{a, b})
+						needs = append(needs, [2]*modelResource{a, b})
 					}
 				}
 			}
@@ -168,38 +168,38 @@ func (m *model) idle() map[*item]bool {
 	}
 	for range len(banned) + 1 {
 		for p := range banned {
-			without := slices.ContainsFunc(slices.Concat(needs, beside), func(e [2]*item) bool { return e[0] == p && idle[e[1]] })
-			idle[p] = p.setting("is-managed", "") == "" &&
-				(without || p.setting("target-role", m.defaultRole) == "Stopped" || len(banned[p]) == len(m.nodes))
+			without := slices.ContainsFunc(slices.Concat(needs, beside), func(e [2]*modelResource) bool { return e[0] == p && idle[e[1]] })
+			idle[p] = p.metaValue("is-managed", "") == "" &&
+				(without || p.metaValue("target-role", m.defaultRole) == "Stopped" || len(banned[p]) == len(m.nodes))
 		}
 	}
 	return idle
 }
 
-func (j *trial) judgeResources() {
-	idle := j.idle()
+func (j *importChecker) checkResources() {
+	idle := j.stoppedPrimitives()
 	for _, top := range j.resources {
 		for _, p := range top.leaves() {
-			told := grades(j.result, p.id)
+			reported := gradesFor(j.result, p.id)
 			if p != top {
-				told = append(told, grades(j.result, top.id)...)
+				reported = append(reported, gradesFor(j.result, top.id)...)
 			}
-			g, i := j.find(p)
+			g, i := j.findResource(p)
 			if left := slices.Contains(j.result.Unserved, top.id); top.kind == "master" && !idle[p] && left == (g != nil && !g.Stopped) {
 				j.fail("%s is replicated, and whether Pacemaker has to stay for it is told wrongly", p.id)
 			}
 			switch starts := g != nil && !g.Stopped; {
-			case starts && (idle[p] || p.setting("is-managed", "") != ""):
+			case starts && (idle[p] || p.metaValue("is-managed", "") != ""):
 				j.fail("%s is started", p.id)
 			case starts && (top.kind == "master") != (g.Resources[i].Copies == state.Promoted):
 				j.fail("%s is in a %s, and its copies are %q", p.id, top.kind, g.Resources[i].Copies)
 			case starts:
 				j.seen[string(g.Resources[i].Copies)]++
-			case len(told) == 0:
+			case len(reported) == 0:
 				j.fail("%s is not started, and nothing says so", p.id)
 			case idle[p]:
 				j.seen["stopped"]++
-			case !slices.Contains(told, convert.Lost):
+			case !slices.Contains(reported, convert.Lost):
 				j.fail("%s ran, is not started, and is not lost", p.id)
 			}
 		}
@@ -207,7 +207,7 @@ func (j *trial) judgeResources() {
 }
 
 // closure are a group and those to which a key leads from it.
-func (j *trial) closure(g *state.GroupConfig, key func(*state.GroupConfig) []ids.Group) []*state.GroupConfig {
+func (j *importChecker) closure(g *state.GroupConfig, key func(*state.GroupConfig) []ids.Group) []*state.GroupConfig {
 	all := []*state.GroupConfig{g}
 	for _, name := range key(g) {
 		all = append(all, j.closure(j.file.Group(name), key)...)
@@ -215,15 +215,15 @@ func (j *trial) closure(g *state.GroupConfig, key func(*state.GroupConfig) []ids
 	return all
 }
 
-// holds reports whether the file keeps a mandatory relation of a, which it starts, to b.
-func (j *trial) holds(score string, a, b *item) bool {
-	ga, ia := j.find(a)
-	gb, ib := j.find(b)
+// relationHolds reports whether the file keeps a mandatory relation of a, which it starts, to b.
+func (j *importChecker) relationHolds(score string, a, b *modelResource) bool {
+	ga, ia := j.findResource(a)
+	gb, ib := j.findResource(b)
 	with := func(g *state.GroupConfig) []ids.Group { return g.With }
 	cloned := func(g *state.GroupConfig) bool { return g.Resources[0].Copies == state.Cloned }
 	switch {
 	case score == "-INFINITY" && gb == nil:
-		return j.idle()[b]
+		return j.stoppedPrimitives()[b]
 	case score == "-INFINITY" && (cloned(ga) || cloned(gb)):
 		return gb.Stopped || !slices.ContainsFunc(ga.Nodes, func(n ids.Node) bool { return slices.Contains(gb.Nodes, n) })
 	case score == "-INFINITY":
@@ -248,32 +248,32 @@ func (j *trial) holds(score string, a, b *item) bool {
 	return slices.Contains(j.closure(ga, func(g *state.GroupConfig) []ids.Group { return g.After }), gb)
 }
 
-func (j *trial) judgeConstraints() {
-	starts := func(p *item) bool {
-		g, _ := j.find(p)
+func (j *importChecker) checkConstraints() {
+	starts := func(p *modelResource) bool {
+		g, _ := j.findResource(p)
 		return g != nil && !g.Stopped
 	}
 	for _, it := range j.resources {
 		for i := 1; it.kind == "group" && i < len(it.members); i++ {
 			a, b := it.members[i], it.members[i-1]
-			if starts(a) && !(j.holds("INFINITY", a, b) && j.holds("Mandatory", a, b)) &&
-				!slices.Contains(grades(j.result, it.id), convert.Lost) {
+			if starts(a) && !(j.relationHolds("INFINITY", a, b) && j.relationHolds("Mandatory", a, b)) &&
+				!slices.Contains(gradesFor(j.result, it.id), convert.Lost) {
 				j.fail("group %s is torn apart", it.id)
 			}
 		}
 	}
 	for _, s := range j.constraints {
-		told := grades(j.result, s.id)
-		if len(told) != 1 {
-			j.fail("%s has the findings %v", s.id, told)
+		reported := gradesFor(j.result, s.id)
+		if len(reported) != 1 {
+			j.fail("%s has the findings %v", s.id, reported)
 			continue
 		}
-		if told[0] == convert.Lost {
+		if reported[0] == convert.Lost {
 			j.seen["lost"]++
 			continue
 		}
 		for _, p := range s.refs[0].leaves() {
-			if g, _ := j.find(p); s.kind == "location" && s.score == "-INFINITY" && starts(p) &&
+			if g, _ := j.findResource(p); s.kind == "location" && s.score == "-INFINITY" && starts(p) &&
 				slices.Contains(g.Nodes, ids.Node(s.node)) {
 				j.fail("%s: %s may run on %s", s.id, p.id, s.node)
 			}
@@ -281,7 +281,7 @@ func (j *trial) judgeConstraints() {
 		for _, pair := range s.pairs() {
 			for _, a := range pair[0].leaves() {
 				for _, b := range pair[1].leaves() {
-					if s.score != "100" && s.score != "Optional" && starts(a) && !j.holds(s.score, a, b) {
+					if s.score != "100" && s.score != "Optional" && starts(a) && !j.relationHolds(s.score, a, b) {
 						j.fail("%s does not hold between %s and %s, and is not lost", s.id, a.id, b.id)
 					}
 				}

@@ -31,7 +31,7 @@ func modernize(e *elem) {
 		if e.get("to-action") == "" {
 			e.attrs = append(e.attrs, e.attrs.renamed("action", "to-action")...)
 		} else if e.get("action") == "" {
-			e.attrs = append(e.attrs, nv{"action", "start", e.line, &usage{used: true}})
+			e.attrs = append(e.attrs, nameValue{"action", "start", e.line, &usage{used: true}})
 		}
 		if e.attrs.takeIf(oneOf("before", "after"), "type") == "before" {
 			rename("from", "first", "action", "first-action", "to", "then", "to-action", "then-action")
@@ -39,33 +39,33 @@ func modernize(e *elem) {
 			rename("from", "then", "action", "then-action", "to", "first", "to-action", "first-action")
 		}
 	}
-	for _, k := range e.kids {
+	for _, k := range e.children {
 		modernize(k)
 	}
 }
 
-// formerParams are meta attributes that Heartbeat 2, and Pacemaker 1, also took from the parameters of a resource and
+// legacyMetaParams are meta attributes that Heartbeat 2, and Pacemaker 1, also took from the parameters of a resource and
 // from its element.
-var formerParams = strings.Fields(`target-role is-managed resource-stickiness resource-failure-stickiness multiple-active
+var legacyMetaParams = strings.Fields(`target-role is-managed resource-stickiness resource-failure-stickiness multiple-active
 	migration-threshold restart-type clone-max clone-node-max master-max master-node-max globally-unique`)
 
-// moveMeta moves them to where they are today. No agent is asked by a group or a clone, so more of theirs are meant so.
-func (r *resource) moveMeta(e *elem) {
-	isMeta := func(p nv) bool {
+// moveLegacyMeta moves them to where they are today. No agent is asked by a group or a clone, so more of theirs are meant so.
+func (r *resource) moveLegacyMeta(e *elem) {
+	isMeta := func(p nameValue) bool {
 		name := strings.ReplaceAll(p.name, "_", "-")
-		return slices.Contains(formerParams, name) ||
+		return slices.Contains(legacyMetaParams, name) ||
 			r.kind != "primitive" && slices.Contains([]string{"ordered", "collocated", "notify", "interleave"}, name)
 	}
 	for _, p := range slices.Concat(r.params, e.attrs) {
 		if isMeta(p) {
-			r.meta = append(r.meta, currentNames(pairs{p})...)
+			r.meta = append(r.meta, normalizeNames(pairs{p})...)
 		}
 	}
 	r.params = slices.DeleteFunc(r.params, isMeta)
 }
 
-// asAgent makes the agent of a script of Heartbeat that only calls it. Its parameters are named 1, 2, ...
-func (im *importer) asAgent(r *resource) {
+// replaceHeartbeatScript makes the agent of a script of Heartbeat that only calls it. Its parameters are named 1, 2, ...
+func (im *importer) replaceHeartbeatScript(r *resource) {
 	var params pairs
 	switch {
 	case r.class != "heartbeat":
@@ -100,7 +100,7 @@ func resolveRefs(root *elem) {
 		if !plain {
 			refs = append(refs, e)
 		}
-		for _, k := range e.kids {
+		for _, k := range e.children {
 			plain = walk(k) && plain
 		}
 		if plain && e.get("id") != "" { // one that has references itself could lead back to itself
@@ -111,7 +111,7 @@ func resolveRefs(root *elem) {
 	walk(root)
 	for _, e := range refs {
 		if o := byID[e.name+" "+e.get("id-ref")]; o != nil {
-			e.attrs, e.kids = slices.Concat(e.attrs, o.attrs), o.kids
+			e.attrs, e.children = slices.Concat(e.attrs, o.attrs), o.children
 		}
 	}
 }

@@ -16,9 +16,9 @@ import (
 func (im *importer) convertResource(r *resource) convert.Resource {
 	it := im.convertKind(r)
 	switch {
-	case r.fate == everywhere:
+	case r.disposition == dispClone:
 		it.Keys = slices.Insert(it.Keys, 1, convert.Pair{Key: "clone", Value: "true"})
-	case r.promotes() && it.Conf.OCF != nil:
+	case r.inPromotableClone() && it.Conf.OCF != nil:
 		it.Keys = slices.Insert(it.Keys, 1, convert.Pair{Key: "promote", Value: "true"})
 	}
 	return it
@@ -30,22 +30,22 @@ func (im *importer) convertKind(r *resource) convert.Resource {
 		name := r.params.take("drbd_resource")
 		im.drop(r.params, "picket manages DRBD itself, using /etc/drbd.conf")
 		return im.DRBD("", r.line, name)
-	case r.promotes() && r.is("pgsql", "pgsqlms"):
-		if it, ok := im.postgresql(r); ok {
+	case r.inPromotableClone() && r.usesAgent("pgsql", "pgsqlms"):
+		if it, ok := im.convertPostgreSQL(r); ok {
 			return it
 		}
 	case r.isAddress():
-		if it, ok := im.address(r); ok {
+		if it, ok := im.convertAddress(r); ok {
 			return it
 		}
-	case r.is("Filesystem") && r.provider == "heartbeat" && r.fate == once:
-		if it, ok := im.filesystem(r); ok {
+	case r.usesAgent("Filesystem") && r.provider == "heartbeat" && r.disposition == dispSingle:
+		if it, ok := im.convertFilesystem(r); ok {
 			return it
 		}
-	case r.isUnit():
-		return im.service(r)
+	case r.isSystemdUnit():
+		return im.convertService(r)
 	case r.class == "lsb":
-		return im.script(r)
+		return im.convertScript(r)
 	case r.class == "heartbeat" && r.agent == "drbddisk":
 		return im.DRBD("", r.line, r.params.take("1"))
 	case r.class == "heartbeat":
@@ -56,16 +56,16 @@ func (im *importer) convertKind(r *resource) convert.Resource {
 		r.params.markUsed()
 		return convert.Script("/etc/ha.d/resource.d/"+r.agent, state.StyleHeartbeat, args)
 	}
-	return im.ocf(r)
+	return im.convertOCF(r)
 }
 
-// beyondAddress are parameters with which IPaddr2 does more than to set an address.
-var beyondAddress = []string{"lvs_support", "network_namespace", "mac", "unique_clone_address"}
+// agentOnlyIPParams are parameters with which IPaddr2 does more than to set an address.
+var agentOnlyIPParams = []string{"lvs_support", "network_namespace", "mac", "unique_clone_address"}
 
-// address makes a resource of an address. It is not ok if the agent does more.
-func (im *importer) address(r *resource) (convert.Resource, bool) {
+// convertAddress makes a resource of an address. It is not ok if the agent does more.
+func (im *importer) convertAddress(r *resource) (convert.Resource, bool) {
 	_, prefix, _ := strings.Cut(r.params.get("ip", "ipv6addr"), "/")
-	for _, p := range beyondAddress {
+	for _, p := range agentOnlyIPParams {
 		if v := r.params.get(p); v != "" && !strings.EqualFold(v, "false") && v != "0" {
 			return convert.Resource{}, false
 		}
@@ -92,17 +92,17 @@ func (im *importer) address(r *resource) (convert.Resource, bool) {
 	return im.Address("", r.line, a, bits, cmp.Or(nic, im.opts.Interface), "the agent"), true
 }
 
-func (im *importer) filesystem(r *resource) (convert.Resource, bool) {
+func (im *importer) convertFilesystem(r *resource) (convert.Resource, bool) {
 	m := convert.Mount{
 		Device: r.params.get("device"), Dir: r.params.get("directory"), Type: r.params.get("fstype"),
 		Options: r.params.get("options"), By: "the agent",
 	}
-	if m.Device == "" || m.Dir == "" || secretValue(m.Options) {
+	if m.Device == "" || m.Dir == "" || containsSecret(m.Options) {
 		return convert.Resource{}, false
 	}
 	if strings.HasPrefix(path.Clean(m.Dir), "/etc/") { // resources/filesystem, CheckMount
 		im.mapped(r.line, "", "%s keeps its resource agent, because picket's built-in filesystem "+
-			"resource does not mount at %s", show(r.id), show(m.Dir))
+			"resource does not mount at %s", printable(r.id), printable(m.Dir))
 		return convert.Resource{}, false
 	}
 	it, _, ok := im.Mount("", r.line, m)
@@ -120,36 +120,36 @@ func (im *importer) filesystem(r *resource) (convert.Resource, bool) {
 	return it, true
 }
 
-func (im *importer) service(r *resource) convert.Resource {
+func (im *importer) convertService(r *resource) convert.Resource {
 	unit := r.agent
 	if !strings.HasSuffix(unit, ".service") {
 		unit += ".service"
 	}
 	if r.class != "systemd" {
-		im.todo(r.line, "check the unit name with 'systemctl status "+show(unit)+"'",
-			"%s had the class %s, and is imported as a systemd unit", show(r.id), r.class)
+		im.todo(r.line, "check the unit name with 'systemctl status "+printable(unit)+"'",
+			"%s had the class %s, and is imported as a systemd unit", printable(r.id), r.class)
 	}
 	return convert.Unit(unit)
 }
 
-// initScript is the file of a primitive of the class lsb.
-func initScript(r *resource) string {
+// initScriptPath is the file of a primitive of the class lsb.
+func initScriptPath(r *resource) string {
 	if strings.Contains(r.agent, "/") {
 		return r.agent
 	}
 	return "/etc/init.d/" + r.agent
 }
 
-func (im *importer) script(r *resource) convert.Resource {
-	path := initScript(r)
-	im.todo(r.line, "if the service has a systemd unit, use 'systemd: "+show(r.agent)+".service' instead",
+func (im *importer) convertScript(r *resource) convert.Resource {
+	path := initScriptPath(r)
+	im.todo(r.line, "if the service has a systemd unit, use 'systemd: "+printable(r.agent)+".service' instead",
 		"%s becomes 'script: %s', and its 'status' action must return LSB exit codes (0 if running, 3 if stopped)",
-		show(r.id), show(path))
+		printable(r.id), printable(path))
 	return convert.Script(path, state.StyleLSB, nil)
 }
 
-// secretValue reports whether a value has a password in it, as options of CIFS, URLs and command lines may.
-func secretValue(v string) bool {
+// containsSecret reports whether a value has a password in it, as options of CIFS, URLs and command lines may.
+func containsSecret(v string) bool {
 	if v == secretReference {
 		return true
 	}
@@ -165,12 +165,12 @@ func secretValue(v string) bool {
 }
 
 // secretFile is the file from which a secret parameter is read.
-func secretFile(of, param string) string {
-	return "/etc/picket/" + convert.SanitizeName(of) + "." + strings.ReplaceAll(param, "_", "-")
+func secretFile(owner, param string) string {
+	return "/etc/picket/" + convert.SanitizeName(owner) + "." + strings.ReplaceAll(param, "_", "-")
 }
 
-// params are the parameters of an agent. Secrets are read from files on the given nodes.
-func (im *importer) params(list pairs, of, nodes string) convert.Pair {
+// convertParams are the parameters of an agent. Secrets are read from files on the given nodes.
+func (im *importer) convertParams(list pairs, owner, nodes string) convert.Pair {
 	params := convert.Pair{Key: "params"}
 	for _, p := range list {
 		if slices.ContainsFunc(params.Below, func(q convert.Pair) bool { return q.Key == p.name }) {
@@ -179,14 +179,14 @@ func (im *importer) params(list pairs, of, nodes string) convert.Pair {
 		}
 		pairs{p}.markUsed()
 		switch {
-		case !plainName(p.name):
-			im.dropped(p.line, "", "%s of %s was not imported, because it is not a valid parameter name", show(p.name), show(of))
+		case !isValidParamName(p.name):
+			im.dropped(p.line, "", "%s of %s was not imported, because it is not a valid parameter name", printable(p.name), printable(owner))
 		case p.value == "":
-			im.dropped(p.line, "", "%s of %s was not imported, because it is empty", p.name, show(of))
-		case known.Secret(p.name) || secretValue(p.value):
-			file := secretFile(of, p.name)
+			im.dropped(p.line, "", "%s of %s was not imported, because it is empty", p.name, printable(owner))
+		case known.Secret(p.name) || containsSecret(p.value):
+			file := secretFile(owner, p.name)
 			im.todo(p.line, "write it to "+file+" (mode 0600) on "+nodes,
-				"%s of %s is a secret, so picket reads it from a file", p.name, show(of))
+				"%s of %s is a secret, so picket reads it from a file", p.name, printable(owner))
 			params.Below = append(params.Below, convert.Pair{Key: p.name, Value: "{file: " + file + "}", YAML: true})
 		default:
 			params.Below = append(params.Below, convert.Pair{Key: p.name, Value: p.value})
@@ -195,7 +195,7 @@ func (im *importer) params(list pairs, of, nodes string) convert.Pair {
 	return params
 }
 
-func (im *importer) ocf(r *resource) convert.Resource {
+func (im *importer) convertOCF(r *resource) convert.Resource {
 	name := r.id
 	if strings.Trim(strings.ToLower(name), "abcdefghijklmnopqrstuvwxyz0123456789._+@-") != "" || len(name) > 63 ||
 		strings.ContainsRune("._+@-", rune((name + ".")[0])) {
@@ -208,13 +208,13 @@ func (im *importer) ocf(r *resource) convert.Resource {
 	if name != "" {
 		keys = append(keys, convert.Pair{Key: "name", Value: name})
 	}
-	params := im.params(r.params, r.id, "every node of the group")
+	params := im.convertParams(r.params, r.id, "every node of the group")
 	if len(params.Below) > 0 {
 		keys = append(keys, params)
 	}
 	if r.provider == "pacemaker" {
 		im.todo(r.line, "keep the package pacemaker-resource-agents installed",
-			"%s uses the agent %s, which is distributed with Pacemaker", show(r.id), show(r.agent))
+			"%s uses the agent %s, which is distributed with Pacemaker", printable(r.id), printable(r.agent))
 	}
 	conf := state.ResourceConfig{ID: ids.Resource("ocf:" + r.id), OCF: &state.OCFResource{Provider: r.provider, Agent: r.agent}}
 	for _, p := range params.Below {
@@ -223,8 +223,8 @@ func (im *importer) ocf(r *resource) convert.Resource {
 	return convert.Resource{Keys: keys, Conf: conf}
 }
 
-// plainName reports whether a parameter can have that name (resources/ocf, CheckParam).
-func plainName(s string) bool {
+// isValidParamName reports whether a parameter can have that name (resources/ocf, CheckParam).
+func isValidParamName(s string) bool {
 	return s != "" && len(s) <= 63 && (s[0] < '0' || s[0] > '9') && !strings.HasPrefix(s, "CRM_") &&
 		strings.Trim(strings.ToLower(s), "abcdefghijklmnopqrstuvwxyz0123456789_") == ""
 }

@@ -9,72 +9,72 @@ import (
 
 // Reasons that apply to several settings.
 const (
-	internalOption   = "this setting controls Pacemaker's internal operation"
-	noNodeHealth     = "picket has no node health scores; an operator or a script can run 'picket node standby NODE' instead"
-	oneInstance      = "picket runs one instance on each node of the group, and promotes at most one"
-	replicationState = "this is replication state recorded by a resource agent, and it is determined again at run time"
-	noUtilization    = "picket does not place groups by utilization; set 'max_groups' on a node to limit its number of groups"
-	noFenceRace      = "picket needs no fencing delays, because the cluster decides which node fences which"
-	noRemoteNodes    = "picket manages only machines that run picket; install it on the guest and add the guest as a node"
+	reasonInternal         = "this setting controls Pacemaker's internal operation"
+	reasonNodeHealth       = "picket has no node health scores; an operator or a script can run 'picket node standby NODE' instead"
+	reasonOneInstance      = "picket runs one instance on each node of the group, and promotes at most one"
+	reasonReplicationState = "this is replication state recorded by a resource agent, and it is determined again at run time"
+	reasonUtilization      = "picket does not place groups by utilization; set 'max_groups' on a node to limit its number of groups"
+	reasonFenceDelay       = "picket needs no fencing delays, because the cluster decides which node fences which"
+	reasonRemoteNodes      = "picket manages only machines that run picket; install it on the guest and add the guest as a node"
 )
 
-// unusedProperties maps the cluster properties that have no equivalent to the reason.
-var unusedProperties = convert.ReasonTable(
-	internalOption, `dc-version cluster-infrastructure last-lrm-refresh have-watchdog dc-deadtime election-timeout
+// droppedProperties maps the cluster properties that have no equivalent to the reason.
+var droppedProperties = convert.ReasonTable(
+	reasonInternal, `dc-version cluster-infrastructure last-lrm-refresh have-watchdog dc-deadtime election-timeout
 		shutdown-escalation cluster-delay join-integration-timeout join-finalization-timeout transition-delay
 		cluster-recheck-interval load-threshold batch-limit node-action-limit migration-limit pe-error-series-max
 		pe-warn-series-max pe-input-series-max node-pending-timeout transition-idle-timeout crmd-transition-delay
 		crmd-integration-timeout crmd-finalization-timeout expected-quorum-votes stop-orphan-resources
 		stop-orphan-actions stop-removed-resources cancel-removed-actions remove-after-stop enable-startup-probes`,
-	noNodeHealth, "node-health-strategy node-health-base node-health-green node-health-yellow node-health-red",
-	noACLs, "enable-acl",
-	noUtilization, "placement-strategy",
+	reasonNodeHealth, "node-health-strategy node-health-base node-health-green node-health-yellow node-health-red",
+	reasonACLs, "enable-acl",
+	reasonUtilization, "placement-strategy",
 	"picket always powers a node off, verifies the power state, and then powers it on again", "fencing-action",
 	"each fence device has its own 'timeout', and picket retries until fencing succeeds", "fencing-timeout",
 	"picket retries fencing indefinitely, with increasing delays", "fencing-max-attempts",
 	"a node that learns that it was fenced stops its resources, and resets itself if it cannot", "fencing-reaction fence-reaction",
 	"picket never fences without quorum", "fence-remote-without-quorum",
 	"picket fences several nodes concurrently when necessary", "concurrent-fencing",
-	noFenceRace, "priority-fencing-delay",
+	reasonFenceDelay, "priority-fencing-delay",
 	"after a failed start, picket tries the next node", "start-failure-is-fatal",
 	"picket moves a group when its node shuts down; set 'nodes: [NODE]' to keep it on one node", "shutdown-lock shutdown-lock-limit",
 )
 
-const noACLs = "picket has no ACLs: root can change the cluster, and the Unix group 'picket' can read its state " +
+const reasonACLs = "picket has no ACLs: root can change the cluster, and the Unix group 'picket' can read its state " +
 	"(see 'group' in node.yaml)"
 
-// unusedMeta maps the meta attributes that have no equivalent to the reason.
-var unusedMeta = convert.ReasonTable(
+// droppedMeta maps the meta attributes that have no equivalent to the reason.
+var droppedMeta = convert.ReasonTable(
 	"picket has no priorities for choosing among groups when not all of them can run", "priority",
 	"a failed resource affects its whole group unless it has 'on_fail: ignore'", "critical",
 	"picket starts a resource only when it has confirmed that no other node runs it", "requires",
 	"picket does not support unfencing", "provides",
 	"picket stops a resource that it finds running on a node other than the active node", "multiple-active",
 	"picket moves a group by stopping and starting it, and does not support live migration", "allow-migrate",
-	oneInstance, `interleave notify clone-max clone-node-max clone-min globally-unique promoted-max promoted-node-max
+	reasonOneInstance, `interleave notify clone-max clone-node-max clone-min globally-unique promoted-max promoted-node-max
 		master-max master-node-max`,
-	noNodeHealth, "allow-unhealthy-nodes",
-	noRemoteNodes, "remote-node remote-addr remote-port remote-connect-timeout",
+	reasonNodeHealth, "allow-unhealthy-nodes",
+	reasonRemoteNodes, "remote-node remote-addr remote-port remote-connect-timeout",
 	"picket does not support bundles", "container-attribute-target",
 )
 
-// judge reports what was unsafe in the cluster as a whole, and the settings that are known to have no equivalent.
-func (im *importer) judge() {
-	im.addFences()
-	im.judgeFencing()
-	im.judgeQuorum()
-	im.judgeClusterName()
+// audit reports what was unsafe in the cluster as a whole, and the settings that are known to have no equivalent.
+func (im *importer) audit() {
+	im.addFenceDevices()
+	im.auditFencing()
+	im.auditQuorum()
+	im.reportClusterName()
 	for _, p := range im.cib.properties {
-		if agentsNote.MatchString(p.name) {
-			im.drop(pairs{p}, replicationState)
+		if agentStateAttr.MatchString(p.name) {
+			im.drop(pairs{p}, reasonReplicationState)
 		}
 	}
-	im.dropListed(im.cib.properties, unusedProperties)
-	im.dropListed(im.cib.rscDefaults, unusedMeta)
+	im.dropListed(im.cib.properties, droppedProperties)
+	im.dropListed(im.cib.rscDefaults, droppedMeta)
 	for _, r := range im.cib.resources {
-		im.judgeMeta(r)
+		im.auditMeta(r)
 	}
-	im.judgeRest()
+	im.auditRemaining()
 }
 
 // dropListed reports the settings for which a table has a reason.
@@ -86,12 +86,12 @@ func (im *importer) dropListed(list pairs, reasons map[string]string) {
 	}
 }
 
-// judgeRest reads the parts of the configuration beside resources and constraints.
-func (im *importer) judgeRest() {
-	im.alerts = im.alertItems()
+// auditRemaining reads the parts of the configuration beside resources and constraints.
+func (im *importer) auditRemaining() {
+	im.alerts = im.convertAlerts()
 	var tags []string
 	for t := range im.cib.tags {
-		tags = append(tags, show(t))
+		tags = append(tags, printable(t))
 	}
 	slices.Sort(tags)
 	if len(tags) > 0 {
@@ -103,42 +103,42 @@ func (im *importer) judgeRest() {
 	}
 }
 
-func (im *importer) judgeMeta(r *resource) {
-	im.dropListed(r.meta, unusedMeta)
-	im.drop(r.utilization, noUtilization)
+func (im *importer) auditMeta(r *resource) {
+	im.dropListed(r.meta, droppedMeta)
+	im.drop(r.utilization, reasonUtilization)
 	for _, m := range r.members {
-		im.judgeMeta(m)
+		im.auditMeta(m)
 	}
 }
 
-func (im *importer) judgeFencing() {
+func (im *importer) auditFencing() {
 	risk := "both nodes could run the same service"
 	for _, u := range im.units {
 		if slices.ContainsFunc(u.members, func(r *resource) bool {
-			return r.is("Filesystem", "LVM", "LVM-activate") || r.isDRBD()
+			return r.usesAgent("Filesystem", "LVM", "LVM-activate") || r.isDRBD()
 		}) {
 			risk = "both nodes could write to the same disk and corrupt it"
 		}
 	}
 	p := im.cib.properties
 	line := func(name string) int {
-		i := slices.IndexFunc(p, func(x nv) bool { return x.name == name })
+		i := slices.IndexFunc(p, func(x nameValue) bool { return x.name == name })
 		if i < 0 {
 			return 0
 		}
 		return p[i].line
 	}
-	none := 0
+	unfenced := 0
 	for _, n := range im.nodes {
-		if len(n.fence) == 0 && !n.watchdog {
-			none++
+		if len(n.fenceDevices) == 0 && !n.watchdog {
+			unfenced++
 		}
 	}
 	switch {
 	case isFalse(p.takeIf(isBoolean, "fencing-enabled")):
 		im.unsafe(line("fencing-enabled"), "",
 			"with stonith-enabled=false, an unreachable node was assumed to be down; %s", risk)
-	case len(im.devices) == 0 && none > 0 && len(p) > 0: // else it is a part of a configuration
+	case len(im.fenceResources) == 0 && unfenced > 0 && len(p) > 0: // else it is a part of a configuration
 		im.unsafe(0, "",
 			"fencing is enabled but there is no fence device, so nothing failed over after a node failure unless an "+
 				"operator disabled fencing")
@@ -147,10 +147,10 @@ func (im *importer) judgeFencing() {
 		im.unsafe(line("startup-fencing"), "",
 			"with startup-fencing=false, a node that had not been seen since startup was assumed to be down; %s", risk)
 	}
-	im.NoteUnfencedNodes("", none, len(im.nodes))
+	im.NoteUnfencedNodes("", unfenced, len(im.nodes))
 }
 
-func (im *importer) judgeQuorum() {
+func (im *importer) auditQuorum() {
 	supported := oneOf("stop", "ignore", "freeze", "demote", "fence", "suicide")
 	switch p := strings.ToLower(im.cib.properties.takeIf(supported, "no-quorum-policy")); p {
 	case "ignore":
@@ -171,10 +171,10 @@ func (im *importer) judgeQuorum() {
 	im.NoteMissingWitness("", " (you can reuse a qnetd host if you have one)")
 }
 
-func (im *importer) judgeClusterName() {
+func (im *importer) reportClusterName() {
 	names := slices.Concat(im.cib.properties, im.cib.cluster.renamed("name", "cluster-name"))
 	if name := names.take("cluster-name"); name != "" {
 		im.mapped(names.effective("cluster-name")[0].line, "pass the same name to 'picket init --cluster'",
-			"the cluster name %s becomes 'cluster: %s'", show(name), im.clusterName())
+			"the cluster name %s becomes 'cluster: %s'", printable(name), im.clusterName())
 	}
 }

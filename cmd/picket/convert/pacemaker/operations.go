@@ -12,31 +12,31 @@ import (
 	"github.com/picket-ha/picket/consensus/state"
 )
 
-// inherit adds to primitives what their templates have, and the parameters of the resources around them.
-func (im *importer) inherit() {
+// inheritSettings adds to primitives what their templates have, and the parameters of the resources around them.
+func (im *importer) inheritSettings() {
 	for _, p := range im.primitives {
 		if t := im.byID[p.template]; t != nil {
 			if p.class == "" {
 				p.class, p.provider, p.agent = t.class, t.provider, t.agent
 			}
-			p.params, p.meta = append(p.params, im.copyTo(p.e, t.params)...), append(p.meta, im.copyTo(p.e, t.meta)...)
-			p.utilization = append(p.utilization, im.copyTo(p.e, t.utilization)...)
+			p.params, p.meta = append(p.params, im.copySettings(p.e, t.params)...), append(p.meta, im.copySettings(p.e, t.meta)...)
+			p.utilization = append(p.utilization, im.copySettings(p.e, t.utilization)...)
 			for _, o := range t.ops {
-				if !slices.ContainsFunc(p.ops, func(q op) bool { return q.name == o.name && interval(q) == interval(o) }) {
+				if !slices.ContainsFunc(p.ops, func(q op) bool { return q.name == o.name && opInterval(q) == opInterval(o) }) {
 					o.e = &elem{name: "op", attrs: o.e.attrs, parent: p.e}
-					o.pairs = im.copyTo(o.e, o.pairs)
+					o.pairs = im.copySettings(o.e, o.pairs)
 					p.ops = append(p.ops, o)
 				}
 			}
 		}
-		for o := p.in; o != nil; o = o.in {
+		for o := p.parent; o != nil; o = o.parent {
 			p.params = append(p.params, o.params...)
 		}
 	}
 }
 
-// copyTo returns copies of a template's settings, which are tracked as settings of another element.
-func (im *importer) copyTo(in *elem, list pairs) (out pairs) {
+// copySettings returns copies of a template's settings, which are tracked as settings of another element.
+func (im *importer) copySettings(in *elem, list pairs) (out pairs) {
 	list.markUsed()
 	for _, p := range list {
 		c := im.track(in, p.usage.name, p.value, p.line)
@@ -46,13 +46,13 @@ func (im *importer) copyTo(in *elem, list pairs) (out pairs) {
 	return out
 }
 
-func interval(o op) time.Duration {
-	d, _ := duration(o.pairs.get("interval"))
+func opInterval(o op) time.Duration {
+	d, _ := parseDuration(o.pairs.get("interval"))
 	return d
 }
 
-// duration reads a time: seconds unless a unit follows, or as in ISO 8601 (PT1M30S).
-func duration(s string) (time.Duration, bool) {
+// parseDuration reads a time: seconds unless a unit follows, or as in ISO 8601 (PT1M30S).
+func parseDuration(s string) (time.Duration, bool) {
 	if rest, ok := strings.CutPrefix(strings.ToUpper(s), "PT"); ok {
 		d, err := time.ParseDuration(strings.ToLower(rest))
 		return d, err == nil && d >= 0
@@ -62,7 +62,7 @@ func duration(s string) (time.Duration, bool) {
 
 // takeDuration returns a duration, limited to the range that picket accepts. It reports a value outside the range.
 func (im *importer) takeDuration(list pairs, name string, least, most time.Duration) (time.Duration, bool) {
-	d, ok := duration(list.takeIf(isDuration, name))
+	d, ok := parseDuration(list.takeIf(isDuration, name))
 	limited := min(max(d, least), most)
 	if ok && limited != d {
 		im.approximate(list.effective(name), "the nearest value that picket accepts is "+convert.FormatDuration(limited))
@@ -70,8 +70,8 @@ func (im *importer) takeDuration(list pairs, name string, least, most time.Durat
 	return limited, ok
 }
 
-// onFail maps the on-fail values of a monitor to values of on_fail ("" is the default), with what the translation loses.
-var onFail = map[string]struct{ value, difference string }{
+// onFailPolicies maps the on-fail values of a monitor to values of on_fail ("" is the default), with what the translation loses.
+var onFailPolicies = map[string]struct{ value, difference string }{
 	"restart": {},
 	"stop":    {value: state.OnFailStop},
 	"fence":   {value: state.OnFailFence},
@@ -81,10 +81,10 @@ var onFail = map[string]struct{ value, difference string }{
 	"demote":  {"", "picket recovers the group as for on-fail=restart instead of only demoting the resource"},
 }
 
-// repeats reports whether an operation is a monitor that is repeated while the resource runs.
-func (o op) repeats() bool {
+// isRecurringMonitor reports whether an operation is a monitor that is repeated while the resource runs.
+func (o op) isRecurringMonitor() bool {
 	role := o.pairs.get("role")
-	return o.name == "monitor" && !no(o.pairs.get("enabled")) && interval(o) != 0 &&
+	return o.name == "monitor" && !isSetAndNotTrue(o.pairs.get("enabled")) && opInterval(o) != 0 &&
 		!isUnpromoted(role) && !strings.EqualFold(role, "stopped")
 }
 
@@ -94,8 +94,8 @@ func (o op) depth() int {
 	return max(n, 0)
 }
 
-// timeKeys are the keys that bound operations: a promotion is a start, and a demotion a stop.
-var timeKeys = map[string]string{
+// timeoutKeys are the keys that bound operations: a promotion is a start, and a demotion a stop.
+var timeoutKeys = map[string]string{
 	"start": "start_timeout", "promote": "start_timeout", "stop": "stop_timeout", "demote": "stop_timeout",
 }
 
@@ -108,26 +108,26 @@ func addKey(out *convert.Resource, key, value string) bool {
 	return true
 }
 
-// times adds the keys that result from the operations of a resource.
-func (im *importer) times(r *resource, out *convert.Resource) {
+// convertOperations adds the keys that result from the operations of a resource.
+func (im *importer) convertOperations(r *resource, out *convert.Resource) {
 	// The resources that picket implements itself do not need the timeouts of their agents.
 	native := out.Conf.IP != nil || out.Conf.Copies == state.Promoted
-	copied := r.fate == everywhere || r.promotes()
+	cloned := r.disposition == dispClone || r.inPromotableClone()
 	var enabled []op
 	for _, o := range r.ops {
-		if no(o.pairs.get("enabled")) {
+		if isSetAndNotTrue(o.pairs.get("enabled")) {
 			im.drop(o.pairs, "the operation is disabled, but picket monitors every resource; set 'on_fail: ignore' to ignore failures")
 			continue
 		}
 		o.pairs.take("enabled")
 		enabled = append(enabled, o)
-		im.failurePolicy(r, o, out)
-		if copied && !native && o.repeats() && o.depth() > 0 {
+		im.convertOnFail(r, o, out)
+		if cloned && !native && o.isRecurringMonitor() && o.depth() > 0 {
 			im.lost(r.line, "check what the agent does not verify without it",
-				"%s is monitored without OCF_CHECK_LEVEL, because picket runs only the basic check on cloned resources", show(r.id))
+				"%s is monitored without OCF_CHECK_LEVEL, because picket runs only the basic check on cloned resources", printable(r.id))
 		}
 	}
-	if !slices.ContainsFunc(r.ops, func(o op) bool { return o.name == "monitor" && interval(o) != 0 }) {
+	if !slices.ContainsFunc(r.ops, func(o op) bool { return o.name == "monitor" && opInterval(o) != 0 }) {
 		im.notes = append(im.notes, note{convert.Mapped, r.e, r.line, "monitoring",
 			"Pacemaker ran no recurring monitor, but picket monitors every resource and recovers it when it fails"})
 	}
@@ -137,8 +137,8 @@ func (im *importer) times(r *resource, out *convert.Resource) {
 		}
 		return
 	}
-	im.timeouts(r, enabled, out)
-	if s := im.monitor(r, out.Conf.OCF != nil && !copied); s != "" {
+	im.addTimeouts(r, enabled, out)
+	if s := im.monitorValue(r, out.Conf.OCF != nil && !cloned); s != "" {
 		addKey(out, "monitor", s)
 	}
 	for _, o := range enabled {
@@ -150,22 +150,22 @@ func (im *importer) times(r *resource, out *convert.Resource) {
 
 // without returns the settings that have another name.
 func (p pairs) without(name string) pairs {
-	return slices.DeleteFunc(slices.Clone(p), func(x nv) bool { return x.name == name })
+	return slices.DeleteFunc(slices.Clone(p), func(x nameValue) bool { return x.name == name })
 }
 
-// failurePolicy translates the on-fail option of an operation. For a stop that blocks, see stopFails.
-func (im *importer) failurePolicy(r *resource, o op, out *convert.Resource) {
+// convertOnFail translates the on-fail option of an operation. For a stop that blocks, see onStopFailValue.
+func (im *importer) convertOnFail(r *resource, o op, out *convert.Resource) {
 	setting, fail := o.pairs.effective("on-fail"), strings.ToLower(o.pairs.get("on-fail"))
-	policy, supported := onFail[fail]
+	policy, supported := onFailPolicies[fail]
 	switch {
 	case o.name == "stop":
 		if o.pairs.takeIf(oneOf("fence", "ignore"), "on-fail"); fail == "ignore" {
 			im.unsafe(o.line, "",
-				"Pacemaker ignored a failed stop of %s, so it could run on two nodes at once; picket fences the node instead", show(r.id))
+				"Pacemaker ignored a failed stop of %s, so it could run on two nodes at once; picket fences the node instead", printable(r.id))
 		}
-	case !o.repeats() || o.depth() > 0 || !supported || fail == "restart":
+	case !o.isRecurringMonitor() || o.depth() > 0 || !supported || fail == "restart":
 		o.pairs.takeIf(oneOf("restart"), "on-fail")
-	case r.fate == everywhere:
+	case r.disposition == dispClone:
 		im.drop(setting, "picket restarts a failed clone instance, and moves the groups that depend on it to another node")
 	case policy.value != "" && !addKey(out, "on_fail", policy.value):
 		im.drop(setting, "picket has one failure policy for each resource, and the first monitor's policy was used")
@@ -180,61 +180,61 @@ func (im *importer) failurePolicy(r *resource, o op, out *convert.Resource) {
 func (im *importer) timeoutOptions(own pairs) pairs {
 	all := slices.Concat(own, im.cib.opDefaults, im.cib.properties.renamed("default-action-timeout", "timeout"))
 	// A timeout that is invalid or too short for any agent stays unused.
-	return slices.DeleteFunc(all, func(p nv) bool {
-		d, _ := duration(p.value)
+	return slices.DeleteFunc(all, func(p nameValue) bool {
+		d, _ := parseDuration(p.value)
 		return p.name != "timeout" || d < 100*time.Millisecond
 	})
 }
 
-// timeouts adds start_timeout and stop_timeout.
-func (im *importer) timeouts(r *resource, ops []op, out *convert.Resource) {
+// addTimeouts adds start_timeout and stop_timeout.
+func (im *importer) addTimeouts(r *resource, ops []op, out *convert.Resource) {
 	own := map[string]pairs{}
 	for _, o := range ops {
-		switch key := timeKeys[o.name]; {
+		switch key := timeoutKeys[o.name]; {
 		case o.name == "monitor":
-		case key == "", (o.name == "promote" || o.name == "demote") && !r.promotes():
+		case key == "", (o.name == "promote" || o.name == "demote") && !r.inPromotableClone():
 			im.drop(o.pairs, "picket has timeouts only for starting, stopping and monitoring a resource")
 		default:
-			o.pairs.takeIf(func(s string) bool { return isDuration(s) && interval(o) == 0 }, "interval")
+			o.pairs.takeIf(func(s string) bool { return isDuration(s) && opInterval(o) == 0 }, "interval")
 			own[key] = append(own[key], o.pairs.effective("timeout")...)
 		}
 	}
 	for _, key := range []string{"start_timeout", "stop_timeout"} {
-		slices.SortStableFunc(own[key], func(a, b nv) int {
-			x, _ := duration(a.value)
-			y, _ := duration(b.value)
+		slices.SortStableFunc(own[key], func(a, b nameValue) int {
+			x, _ := parseDuration(a.value)
+			y, _ := parseDuration(b.value)
 			return cmp.Compare(y, x)
 		})
 		if d, ok := im.takeDuration(im.timeoutOptions(own[key]), "timeout", 0, time.Hour); ok {
 			addKey(out, key, convert.FormatDuration(d))
 		}
-		if r.promotes() {
+		if r.inPromotableClone() {
 			im.approximate(own[key], "picket has one timeout for start and promote and one for stop and demote; the longer value is used")
 		}
 	}
 }
 
-// monitor returns the value of the monitor key: the most frequent basic monitor and, if deep is set, the monitors with an
+// monitorValue returns the value of the monitor key: the most frequent basic monitor and, if deep is set, the monitors with an
 // OCF_CHECK_LEVEL. It returns "" if the resource has no recurring monitor.
-func (im *importer) monitor(r *resource, deep bool) string {
+func (im *importer) monitorValue(r *resource, deep bool) string {
 	var basic *op
 	var deeper []string
 	seen := map[int]bool{}
 	for _, o := range r.ops {
 		switch n := o.depth(); {
-		case !o.repeats():
-		case n == 0 && (basic == nil || interval(o) < interval(*basic)):
+		case !o.isRecurringMonitor():
+		case n == 0 && (basic == nil || opInterval(o) < opInterval(*basic)):
 			basic = &o
 		case n > 0 && deep && n <= state.MaxMonitorDepth && len(deeper) < state.MaxDeepMonitors && !seen[n]:
 			seen[n] = true
 			depth := convert.Pair{Key: "depth", Value: strconv.Itoa(n)}
-			deeper = append(deeper, convert.FlowMap(append([]convert.Pair{depth}, im.frequency(r, o)...)...))
+			deeper = append(deeper, convert.FlowMap(append([]convert.Pair{depth}, im.monitorTiming(r, o)...)...))
 		}
 	}
 	var keys []convert.Pair
 	switch {
 	case basic != nil:
-		keys = im.frequency(r, *basic)
+		keys = im.monitorTiming(r, *basic)
 	case len(deeper) > 0:
 		keys = []convert.Pair{{Key: "interval", Value: convert.FormatDuration(time.Minute)}}
 	default:
@@ -246,14 +246,14 @@ func (im *importer) monitor(r *resource, deep bool) string {
 	return convert.FlowMap(keys...)
 }
 
-// frequency returns the interval and the timeout of a monitor that is imported.
-func (im *importer) frequency(r *resource, o op) []convert.Pair {
+// monitorTiming returns the interval and the timeout of a monitor that is imported.
+func (im *importer) monitorTiming(r *resource, o op) []convert.Pair {
 	o.pairs.takeIf(isInteger, "OCF_CHECK_LEVEL")
-	if role := o.pairs.takeIf(oneOf("started"), "role"); isPromoted(role) && r.promotes() {
+	if role := o.pairs.takeIf(oneOf("started"), "role"); isPromoted(role) && r.inPromotableClone() {
 		im.approximate(o.pairs.effective("role"), "picket uses the same monitor settings for all roles")
 	}
-	every, _ := im.takeDuration(o.pairs, "interval", 200*time.Millisecond, time.Hour)
-	keys := []convert.Pair{{Key: "interval", Value: convert.FormatDuration(every)}}
+	interval, _ := im.takeDuration(o.pairs, "interval", 200*time.Millisecond, time.Hour)
+	keys := []convert.Pair{{Key: "interval", Value: convert.FormatDuration(interval)}}
 	// A stop may have to wait for a running monitor.
 	if d, ok := im.takeDuration(im.timeoutOptions(o.pairs), "timeout", 0, 30*time.Minute); ok {
 		keys = append(keys, convert.Pair{Key: "timeout", Value: convert.FormatDuration(d)})
@@ -261,20 +261,20 @@ func (im *importer) frequency(r *resource, o op) []convert.Pair {
 	return keys
 }
 
-// restarts returns the value of the restarts key. With migration-threshold=N, Pacemaker moves a resource at the Nth
+// restartsValue returns the value of the restarts key. With migration-threshold=N, Pacemaker moves a resource at the Nth
 // failure, after N-1 restarts.
-func (im *importer) restarts(u *unit) string {
+func (im *importer) restartsValue(u *unit) string {
 	least, window := infinity, time.Duration(0)
 	var settings pairs
 	for _, p := range u.members {
-		meta := im.meta(p)
+		meta := im.effectiveMeta(p)
 		if s := meta.takeIf(isScore, "migration-threshold"); isScore(s) {
 			settings = append(settings, meta.effective("migration-threshold")...)
-			if n := score(s); n > 0 {
+			if n := parseScore(s); n > 0 {
 				least = min(least, n)
 			}
 		}
-		if d, ok := duration(meta.takeIf(isDuration, "failure-timeout")); ok {
+		if d, ok := parseDuration(meta.takeIf(isDuration, "failure-timeout")); ok {
 			settings = append(settings, meta.effective("failure-timeout")...)
 			window = max(window, d)
 		}
@@ -294,11 +294,11 @@ func (im *importer) restarts(u *unit) string {
 	return fmt.Sprintf("%d in %s", min(least-1, state.MaxRestarts), convert.FormatDuration(min(window, state.MaxRestartWindow)))
 }
 
-// stopFails returns the value of the on_stop_fail key.
-func (im *importer) stopFails(u *unit) (value string) {
+// onStopFailValue returns the value of the on_stop_fail key.
+func (im *importer) onStopFailValue(u *unit) (value string) {
 	for _, p := range u.members {
 		for _, o := range p.ops {
-			if o.name == "stop" && !no(o.pairs.get("enabled")) && strings.EqualFold(o.pairs.get("on-fail"), "block") {
+			if o.name == "stop" && !isSetAndNotTrue(o.pairs.get("enabled")) && strings.EqualFold(o.pairs.get("on-fail"), "block") {
 				value = state.OnStopFailBlock
 				im.approximate(o.pairs.effective("on-fail"), "this becomes 'on_stop_fail: block', which applies to all resources of the group")
 			}

@@ -9,17 +9,17 @@ import (
 
 // Reasons why the options of a constraint are only approximated.
 const (
-	noWeakConstraints = "picket has no optional or weighted constraints, so this constraint is either always enforced or dropped"
-	noPingRules       = "picket has no ping thresholds or scores: it prefers the nodes that reach the most hosts, and keeps a group " +
+	reasonWeakConstraints = "picket has no optional or weighted constraints, so this constraint is either always enforced or dropped"
+	reasonPingRules       = "picket has no ping thresholds or scores: it prefers the nodes that reach the most hosts, and keeps a group " +
 		"running even if no node reaches any"
-	noNodeScores = "picket has no scores: a negative total excludes a node, and other totals only determine the order " +
+	reasonNodeScores = "picket has no scores: a negative total excludes a node, and other totals only determine the order " +
 		"of 'nodes' and the value of 'failback'"
 )
 
 // takeScore returns the score among the options. picket has an equivalent only for infinite scores.
 func (im *importer) takeScore(options pairs, why string) int {
 	text := options.takeIf(isScore, "score")
-	n := score(text)
+	n := parseScore(text)
 	if isScore(text) && n > -infinity && n < infinity {
 		im.approximate(options.effective("score"), why)
 	}
@@ -37,17 +37,17 @@ func (im *importer) isMandatory(options pairs) bool {
 		return false
 	case kind == "":
 		name = "score"
-		mandatory = score(options.takeIf(func(s string) bool { return isScore(s) && score(s) >= 0 }, "score")) != 0
+		mandatory = parseScore(options.takeIf(func(s string) bool { return isScore(s) && parseScore(s) >= 0 }, "score")) != 0
 	}
 	if !mandatory {
-		im.approximate(options.effective(name), noWeakConstraints)
+		im.approximate(options.effective(name), reasonWeakConstraints)
 	}
 	return mandatory
 }
 
 // takeRole returns the role in which a constraint refers to a resource.
 func (im *importer) takeRole(c *constraint, options pairs, r *resource) string {
-	special := func(role string) bool { return r.promotes() && (isPromoted(role) || isUnpromoted(role)) }
+	special := func(role string) bool { return r.inPromotableClone() && (isPromoted(role) || isUnpromoted(role)) }
 	role := options.takeIf(func(s string) bool { return strings.EqualFold(s, "started") || special(s) }, "role")
 	if !special(role) {
 		im.noteAnyInstance(c, r)
@@ -58,7 +58,7 @@ func (im *importer) takeRole(c *constraint, options pairs, r *resource) string {
 // takeAction returns the action of a resource that an ordering constraint refers to.
 func (im *importer) takeAction(c *constraint, options pairs, r *resource) string {
 	special := func(action string) bool {
-		return r.promotes() && slices.Contains([]string{"promote", "demote"}, strings.ToLower(action))
+		return r.inPromotableClone() && slices.Contains([]string{"promote", "demote"}, strings.ToLower(action))
 	}
 	action := options.takeIf(func(s string) bool { return oneOf("start", "stop")(s) || special(s) }, "action")
 	if !special(action) {
@@ -69,8 +69,8 @@ func (im *importer) takeAction(c *constraint, options pairs, r *resource) string
 
 // noteAnyInstance reports a constraint that refers to all instances of a promotable resource.
 func (im *importer) noteAnyInstance(c *constraint, r *resource) {
-	if r.promotes() {
-		im.notes = append(im.notes, note{convert.Mapped, c.e, c.e.line, "the reference to " + show(r.id),
+	if r.inPromotableClone() {
+		im.notes = append(im.notes, note{convert.Mapped, c.e, c.e.line, "the reference to " + printable(r.id),
 			"it covers instances in any role, but picket's groups and constraints follow the promoted instance"})
 	}
 }

@@ -39,7 +39,7 @@ func TestNoPacemakerSettingIsSilent(t *testing.T) {
 		}
 		for _, p := range paths {
 			name := filepath.Base(p)
-			samples[filepath.Base(filepath.Dir(p))+"-"+name] = converttest.Source{name: string(read(t, p))}
+			samples[filepath.Base(filepath.Dir(p))+"-"+name] = converttest.Source{name: string(readTestFile(t, p))}
 		}
 	}
 	const attribute, nvpair = ` %s="%s"`, `<nvpair name="%s" value="%s"/>`

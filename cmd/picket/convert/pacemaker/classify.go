@@ -1,0 +1,137 @@
+package pacemaker
+
+import (
+	"cmp"
+	"slices"
+	"strings"
+)
+
+// disposition is what becomes of a primitive. The zero value is a loss, so that nothing can be forgotten in silence.
+type disposition int
+
+const (
+	dispOmitted  disposition = iota // picket cannot run it
+	dispSingle                      // it is a resource of a group; of a promotable one, the owner has the promoted instance
+	dispClone                       // it is a clone in a group of clones
+	dispFence                       // it is a fence device
+	dispPing                        // it counts the hosts that a node reaches
+	dispUnneeded                    // it served Pacemaker alone
+)
+
+// classifyPrimitives decides what each primitive becomes. A clone may still turn out to run once: see collapseBoundClones.
+func (im *importer) classifyPrimitives() {
+	for _, p := range im.primitives {
+		why, isLoss := p.exclusionReason()
+		switch {
+		case p.root().kind == "bundle":
+			p.exclusion = "it runs in a container of the bundle " + printable(p.root().id)
+		case p.class == "stonith":
+			p.disposition = dispFence
+			im.fenceResources = append(im.fenceResources, p)
+		case p.isPing():
+			p.disposition = dispPing
+		case why != "" && !isLoss:
+			p.disposition, p.exclusion = dispUnneeded, why
+		case why != "":
+			p.exclusion = why
+		case p.root().isClone():
+			im.classifyCloned(p)
+		default:
+			p.disposition = dispSingle
+		}
+	}
+}
+
+// classifyCloned decides what becomes of a primitive that ran on several nodes at once.
+func (im *importer) classifyCloned(p *resource) {
+	clone := p.root()
+	most := clone.meta.get("promoted-max", "master-max")
+	switch dual := most != "" && parseScore(most) > 1; {
+	case p.isDRBD() && dual && !im.hasSingleWriter(clone):
+		p.exclusion = "DRBD is primary on both nodes for a cluster file system, and " + reasonDLM
+	case p.isDRBD() && im.isStacked(clone):
+		p.exclusion = "it is stacked on another DRBD resource, so it has no replica on every node. With DRBD 9, add the " +
+			"other site as a third node of that resource"
+	case p.isDRBD() && dual:
+		im.unsafe(clone.line, "remove 'allow-two-primaries' from its file in /etc/drbd.d",
+			"%s was primary on both nodes although its contents allow only one writer, so a second mount would have "+
+				"corrupted it; it is now primary only on the node that uses it", printable(clone.id))
+		p.disposition = dispSingle
+	case clone.isPromotable() && dual:
+		p.exclusion = reasonMultiPrimary
+	case clone.isPromotable() && (p.class != "ocf" || p.isAddress() || p.usesAgent("Filesystem")):
+		p.exclusion = "it is part of a promotable clone, but its agent does not support promotion. Put it in a separate clone"
+	case clone.isPromotable(), p.isDRBD():
+		p.disposition = dispSingle
+	case p.isAddress() && isTrue(clone.meta.get("globally-unique")):
+		p.exclusion = "current kernels no longer support sharing one address among several nodes (CLUSTERIP). Give each " +
+			"node its own virtual IP in a separate group and publish all of them in DNS, or use a load balancer"
+	case clone.meta.get("clone-max") == "1":
+		p.disposition = dispSingle
+	case p.isAddress():
+		im.unsafe(clone.line, "", "%s configured the same address on every node at once; now only one node has it", printable(clone.id))
+		p.disposition = dispSingle
+	case p.startRank() <= rankMount && !strings.Contains(p.params.get("device"), ":/") && !strings.HasPrefix(p.params.get("device"), "//"):
+		p.exclusion = "it activates a disk or mounts a file system on every node, but picket does that on only one node. " +
+			"Configure it on each node instead (/etc/fstab or a systemd unit)"
+	case parseScore(cmp.Or(clone.meta.get("clone-node-max"), "1")) > 1 && isTrue(clone.meta.get("globally-unique")):
+		p.exclusion = "it ran several instances on one node, but picket runs one instance of a clone per node. Define a " +
+			"separate resource for each instance"
+	default:
+		p.disposition = dispClone
+	}
+}
+
+// isStacked reports whether a resource of DRBD is up only where another one is primary.
+func (im *importer) isStacked(disk *resource) bool {
+	return slices.ContainsFunc(im.relations, func(r *relation) bool {
+		return r.gatesStart && r.a.root() == disk && slices.ContainsFunc(r.b.primitives(), (*resource).isDRBD)
+	})
+}
+
+// hasSingleWriter reports whether everything on a disk runs on one node at a time.
+func (im *importer) hasSingleWriter(disk *resource) bool {
+	users := 0
+	for _, r := range im.relations {
+		if r.source == nil || r.kind != relWith || r.b.root() != disk {
+			continue
+		}
+		if users++; r.a.root().isClone() {
+			return false
+		}
+	}
+	return users > 0
+}
+
+// hasDisposition reports whether a primitive of a resource has the fate.
+func (r *resource) hasDisposition(f disposition) bool {
+	return slices.ContainsFunc(r.primitives(), func(p *resource) bool { return p.disposition == f })
+}
+
+// collapseBoundClones lets the clones run once that were bound to something that does.
+func (im *importer) collapseBoundClones() {
+	for changed := true; changed; {
+		changed = false
+		for _, c := range im.sortedResources() {
+			bound := func(r *relation) bool {
+				return r.source != nil && r.kind == relWith && r.required && r.a.root() == c && r.b.hasDisposition(dispSingle) &&
+					(r.promoted || !r.b.root().isPromotable())
+			}
+			if !c.hasDisposition(dispClone) || !slices.ContainsFunc(im.relations, bound) {
+				continue
+			}
+			for _, p := range c.primitives() {
+				if p.disposition == dispClone {
+					p.disposition, changed = dispSingle, true
+				}
+			}
+			im.mapped(c.line, "", "%s is imported as a regular resource, because a colocation constraint limited the "+
+				"clone to one instance", printable(c.id))
+		}
+	}
+}
+
+// sortedResources are the resources that are inside no other, by their names.
+func (im *importer) sortedResources() []*resource {
+	return slices.SortedFunc(slices.Values(im.cib.resources), func(a, b *resource) int { return cmp.Compare(a.id, b.id) })
+}

@@ -59,7 +59,7 @@ func faultOf(got outcome) call.Fault {
 type machine struct{ port, uuid string }
 
 // parseMachines reads the list of an agent: 'plug,alias', one of them a UUID; fence_virt has blanks between them.
-func parseMachines(list string, how known.Finding) (out []machine) {
+func parseMachines(list string, how known.LookupMethod) (out []machine) {
 	for l := range strings.Lines(list) {
 		at := aUUID.FindStringIndex(l)
 		if at == nil {

@@ -31,7 +31,7 @@ type Device struct {
 	declared func() string
 	server   call.Server
 	use      device.Params
-	off      known.Off
+	off      known.OffSemantics
 }
 
 // New makes the device of a node. It starts nothing.
@@ -42,7 +42,7 @@ func New(o Options, trusted bool, use device.Params) *Device {
 	if use.Lived == nil {
 		use.Lived = func(context.Context) bool { return false }
 	}
-	d := &Device{opts: o, trusted: trusted, declared: use.UUID, use: use, off: known.OffOf(o.Agent)}
+	d := &Device{opts: o, trusted: trusted, declared: use.UUID, use: use, off: known.OffSemanticsOf(o.Agent)}
 	d.server = call.Server{
 		Kind:       o.Agent,
 		Address:    o.where(),

@@ -78,7 +78,7 @@ type evidence struct {
 // whyNotDead says what a machine may be that its agent calls off without a command of picket's in this call; "" if it
 // is dead. A machine that was off before anybody looked is dead if nobody has known it alive since, as after a power
 // failure.
-func whyNotDead(off known.Off, w evidence) string {
+func whyNotDead(off known.OffSemantics, w evidence) string {
 	switch {
 	case w.endedBoot != nil && *w.endedBoot == w.boot:
 		return ""

@@ -185,7 +185,7 @@ func (r *reader) param(p clusterfile.Field, v string) {
 	name := p.Name
 	if new := known.Renamed[name]; new != "" {
 		name = new
-	} else if base, ok := strings.CutSuffix(name, "_file"); ok && known.Secret(known.Renamed[base]) { // passwd_file
+	} else if base, ok := strings.CutSuffix(name, "_file"); ok && known.IsSecret(known.Renamed[base]) { // passwd_file
 		name = known.Renamed[base] + "_file"
 	}
 	first, twice := r.at[name]
@@ -206,7 +206,7 @@ func (r *reader) param(p clusterfile.Field, v string) {
 		if r.o.Port == "" {
 			r.o.Port = v
 		}
-	case known.Secret(name):
+	case known.IsSecret(name):
 		r.inline = append(r.inline, device.InlineSecret{At: p.Val, Text: v, Password: v, Key: p.Name, File: inFile(name)})
 		r.e.Warn(p.Key, "store the value in a file with mode 0600 on every node, and set '"+p.Name+"_file: FILE' instead",
 			"the secret parameter '%s' is visible to anyone who can read this file", p.Name)
@@ -230,7 +230,7 @@ func inFile(name string) func(d *state.FenceDevice, path string) {
 // checkSupported refuses what no version of an agent can do.
 func (r *reader) checkSupported() {
 	for name, f := range r.at {
-		if g, both := r.at[name+"_file"]; both && known.Secret(name) {
+		if g, both := r.at[name+"_file"]; both && known.IsSecret(name) {
 			r.e.Fail(g.Key, "keep only one of them", "the parameter '%s' is given both inline and in a file", f.Name)
 		}
 		if _, ok := secretOf(name); ok && !strings.HasPrefix(r.o.get(name), "/") {
@@ -293,7 +293,7 @@ func (r *reader) identity(trusted bool) {
 			"%s cannot distinguish a machine that is suspended or running on another host from one that is off, "+
 				"so failover is blocked (HELD) unless picket itself powered the machine off", r.o.Agent)
 	}
-	if early := known.OffOf(r.o.Agent).StillOnFor; early > 0 {
+	if early := known.OffSemanticsOf(r.o.Agent).StillOnFor; early > 0 {
 		r.e.Warn(r.name.Where(), "use 'redfish: https://BMC' instead (see docs/reference/fence-devices.md)",
 			"%s may report a machine as off while it is still running, so picket waits %v before it trusts that report", r.o.Agent, early)
 	}

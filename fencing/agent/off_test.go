@@ -48,7 +48,7 @@ func TestOffByItself(t *testing.T) {
 	} {
 		t.Run(c.what, func(t *testing.T) {
 			does := honest
-			if known.OffOf(c.agent).SkipsStatus {
+			if known.OffSemanticsOf(c.agent).SkipsStatus {
 				does = blind
 			}
 			dir := install(t, c.agent, does)
@@ -203,7 +203,7 @@ func TestTables(t *testing.T) {
 	}
 	_, table, _ := strings.Cut(string(doc), "### Machines that are already off")
 	table, _, _ = strings.Cut(table, "\n**")
-	row := map[string]known.Off{}
+	row := map[string]known.OffSemantics{}
 	seen := map[string]bool{}
 	for l := range strings.Lines(table) {
 		if !strings.HasPrefix(l, "| `fence_") {

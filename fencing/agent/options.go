@@ -69,7 +69,7 @@ func (o *Options) refused() error {
 // secretOf returns which parameter a file holds, if NAME_file means that.
 func secretOf(name string) (string, bool) {
 	base, ok := strings.CutSuffix(name, "_file")
-	return base, ok && known.Secret(base)
+	return base, ok && known.IsSecret(base)
 }
 
 // snmpConf are the secrets of agents that call snmpget and snmpset with them, for everybody who can run ps (prepare_cmd

@@ -19,7 +19,7 @@ func (r *reader) pacemaker() {
 		}
 		switch f.Name {
 		case "pcmk_host_map":
-			port, there := known.HostMap(v)[string(r.node)]
+			port, there := known.ParseHostMap(v)[string(r.node)]
 			switch {
 			case r.o.Port != "":
 			case !there:
@@ -62,7 +62,7 @@ func convertedEntry(words []string, node ids.Node) string {
 			name = w
 		case !pair || strings.HasPrefix(k, "pcmk_") || !paramName.MatchString(k):
 		case known.Refused[k] != "" || known.Refused[known.Renamed[k]] != "" || known.Dropped[k] != "":
-		case known.Secret(k):
+		case known.IsSecret(k):
 			params = append(params, k+"_file: /etc/picket/"+string(node)+".pass")
 		default:
 			if v = strings.Trim(v, `"'`); strings.ContainsAny(v, `,:#{}[]&*!|>%@"'`) || v == "" {

@@ -38,7 +38,7 @@ func (o *Options) expectedTime() (least, usual time.Duration) {
 	least = o.waitTime("login_timeout") + o.waitTime("shell_timeout") + o.waitTime("power_wait") +
 		time.Duration(tries.Seconds()*float64(look))
 	least = max(least, o.waitTime("timeout")) // fence_virt and fence_xvm have this one for all
-	least += known.OffOf(o.Agent).StillOnFor
+	least += known.OffSemanticsOf(o.Agent).StillOnFor
 	usual = (least + tries/3 + extraTime).Round(time.Second)
 	return least, min(usual, maxTimeout)
 }

@@ -61,11 +61,11 @@ var Renamed = map[string]string{
 // Refused are parameters that do harm: what to do instead, behind why.
 var Refused = map[string]string{
 	"action":                  "picket chooses the action itself: remove it",
-	"verbose":                 talks,
-	"verbose_level":           talks,
-	"debug_file":              talks,
-	"password_script":         scripts,
-	"snmp_priv_passwd_script": scripts,
+	"verbose":                 logsPassword,
+	"verbose_level":           logsPassword,
+	"debug_file":              logsPassword,
+	"password_script":         runsSecretScript,
+	"snmp_priv_passwd_script": runsSecretScript,
 	"missing_as_off":          "a machine that cannot be found would count as off: remove it",
 	"network_fencing": "a machine that keeps running without its network would count as off while it can still write to " +
 		"its disks: remove it, so that the agent powers the machine off",
@@ -73,9 +73,9 @@ var Refused = map[string]string{
 }
 
 const (
-	talks = "the agent would write its password to files that other users may read: remove it, " +
+	logsPassword = "the agent would write its password to files that other users may read: remove it, " +
 		"and use 'picket fence devices' to diagnose problems"
-	scripts = "picket reads secrets itself: store the password in a file with mode 0600, and set password_file to that file"
+	runsSecretScript = "picket reads secrets itself: store the password in a file with mode 0600, and set password_file to that file"
 )
 
 // Dropped are parameters that change nothing here, and why.
@@ -85,11 +85,11 @@ var Dropped = map[string]string{
 	"quiet":  "picket shows the agent's output when the agent fails",
 }
 
-// Secret reports whether a parameter is a secret by its name.
-func Secret(s string) bool {
+// IsSecret reports whether a parameter is a secret by its name.
+func IsSecret(s string) bool {
 	s = strings.ToLower(s)
-	for _, end := range []string{"file", "script", "path"} {
-		if strings.HasSuffix(s, end) {
+	for _, suffix := range []string{"file", "script", "path"} {
+		if strings.HasSuffix(s, suffix) {
 			return false
 		}
 	}
@@ -101,36 +101,36 @@ func Secret(s string) bool {
 	return s == "pass" || s == "hexadecimal_kg"
 }
 
-// HostMap reads pcmk_host_map: 'node1:1;node2:2,3', with blanks or semicolons between nodes, ':' or '=' behind them,
+// ParseHostMap reads pcmk_host_map: 'node1:1;node2:2,3', with blanks or semicolons between nodes, ':' or '=' behind them,
 // and '\' before a character that is meant as it is.
-func HostMap(s string) map[string]string {
+func ParseHostMap(s string) map[string]string {
 	out := map[string]string{}
-	var name, word strings.Builder
-	into := &name
-	end := func() {
+	var name, port strings.Builder
+	current := &name
+	flush := func() {
 		if name.Len() > 0 {
-			out[name.String()] = word.String()
+			out[name.String()] = port.String()
 		}
 		name.Reset()
-		word.Reset()
-		into = &name
+		port.Reset()
+		current = &name
 	}
 	escaped := false
 	for _, c := range s {
 		switch {
 		case escaped:
-			into.WriteRune(c)
+			current.WriteRune(c)
 			escaped = false
 		case c == '\\':
 			escaped = true
 		case c == ';' || c == ' ' || c == '\t':
-			end()
-		case (c == ':' || c == '=') && into == &name:
-			into = &word
+			flush()
+		case (c == ':' || c == '=') && current == &name:
+			current = &port
 		default:
-			into.WriteRune(c)
+			current.WriteRune(c)
 		}
 	}
-	end()
+	flush()
 	return out
 }

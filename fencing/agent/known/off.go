@@ -2,8 +2,8 @@ package known
 
 import "time"
 
-// Off is what an agent's "off" may mean besides a dead machine. If nothing is set it means a dead machine only.
-type Off struct {
+// OffSemantics is what an agent's "off" may mean besides a dead machine. If nothing is set it means a dead machine only.
+type OffSemantics struct {
 	// MayRun says that the machine may run, on another host or in a state that the agent takes for off.
 	MayRun bool
 	// MemoryKept says that its memory may be kept, and go on when somebody resumes it.
@@ -18,26 +18,26 @@ type Off struct {
 	// is off already.
 	SkipsStatus bool
 	// SuspendedList is how to list the machines whose memory is kept, and no others.
-	SuspendedList List
+	SuspendedList ListQuery
 }
 
-// List is how to ask for a list: which agent, with which parameter besides those of the device.
-type List struct{ Agent, Param string }
+// ListQuery is how to ask for a list: which agent, with which parameter besides those of the device.
+type ListQuery struct{ Agent, Param string }
 
-// vmwareSuspended asks vCenter's REST interface, which knows the machines that its SOAP interface knows.
-var vmwareSuspended = List{"fence_vmware_rest", "filter=filter.power_states=SUSPENDED"}
+// vmwareSuspendedQuery asks vCenter's REST interface, which knows the machines that its SOAP interface knows.
+var vmwareSuspendedQuery = ListQuery{"fence_vmware_rest", "filter=filter.power_states=SUSPENDED"}
 
-// buttonTime is for how long OpenBMC holds the power button of a machine that Redfish calls off from the first moment:
+// powerButtonHoldTime is for how long OpenBMC holds the power button of a machine that Redfish calls off from the first moment:
 // the longest ForceOffPulseMs of its boards (getHostState and config/ of x86-power-control). Agents that ask Redfish
 // themselves, or a server that may, know no more than that.
-const buttonTime = 30 * time.Second
+const powerButtonHoldTime = 30 * time.Second
 
-// OffOf returns what the "off" of an agent may mean. One that is not in the table may mean anything.
-func OffOf(agent string) Off {
+// OffSemanticsOf returns what the "off" of an agent may mean. One that is not in the table may mean anything.
+func OffSemanticsOf(agent string) OffSemantics {
 	if o, ok := Offs[agent]; ok {
 		return o
 	}
-	return Off{MayRun: true, SkipsStatus: true}
+	return OffSemantics{MayRun: true, SkipsStatus: true}
 }
 
 // Better is the kind of device that can tell what the "off" of an agent leaves open.
@@ -50,7 +50,7 @@ var Better = map[string]string{
 
 // Offs are the agents of fence-agents and fence-virt 4.12.1 that can be used, and newer ones of its main branch, each
 // read at its source: the function that reads the power status. docs/reference/fence-devices.md has the same table.
-var Offs = map[string]Off{
+var Offs = map[string]OffSemantics{
 	// The one who runs the machine has ended it, and "off" is the name of that state alone. A guest that hibernates by
 	// itself is off like any machine that does.
 	"fence_aliyun":        {}, // Stopped
@@ -86,13 +86,13 @@ var Offs = map[string]Off{
 	"fence_ilo3_ssh":       {MayBeStale: true},
 	"fence_ilo4_ssh":       {MayBeStale: true},
 	"fence_ilo5_ssh":       {MayBeStale: true},
-	"fence_ironic":         {MayBeStale: true, StillOnFor: buttonTime},
+	"fence_ironic":         {MayBeStale: true, StillOnFor: powerButtonHoldTime},
 	"fence_lindypdu":       {MayBeStale: true},
 	"fence_netio":          {MayBeStale: true},
-	"fence_powerman":       {MayBeStale: true, StillOnFor: buttonTime},
+	"fence_powerman":       {MayBeStale: true, StillOnFor: powerButtonHoldTime},
 	"fence_raritan":        {MayBeStale: true},
 	"fence_raritan_px3":    {MayBeStale: true},
-	"fence_redfish":        {MayBeStale: true, StillOnFor: buttonTime},
+	"fence_redfish":        {MayBeStale: true, StillOnFor: powerButtonHoldTime},
 	"fence_rsa":            {MayBeStale: true},
 	"fence_rsb":            {MayBeStale: true},
 	"fence_shelly_gen2":    {MayBeStale: true},
@@ -109,13 +109,13 @@ var Offs = map[string]Off{
 	"fence_rhevm":          {MayBeMissing: true}, // an answer without a state is off; suspended is on
 
 	// A machine that was suspended is off, too.
-	"fence_amt":           {MemoryKept: true, MayBeStale: true},               // all but S0
-	"fence_nutanix_ahv":   {MemoryKept: true},                                 // OFF, PAUSED
-	"fence_ovm":           {MemoryKept: true},                                 // STOPPED, SUSPENDED
-	"fence_pve":           {MemoryKept: true},                                 // stopped: hibernated, too
-	"fence_vmware_rest":   {MemoryKept: true, SuspendedList: vmwareSuspended}, // POWERED_OFF, SUSPENDED
-	"fence_vmware_soap":   {MemoryKept: true, SuspendedList: vmwareSuspended}, // all but poweredOn
-	"fence_vmware_vcloud": {MemoryKept: true},                                 // 8, 3 (suspended)
+	"fence_amt":           {MemoryKept: true, MayBeStale: true},                    // all but S0
+	"fence_nutanix_ahv":   {MemoryKept: true},                                      // OFF, PAUSED
+	"fence_ovm":           {MemoryKept: true},                                      // STOPPED, SUSPENDED
+	"fence_pve":           {MemoryKept: true},                                      // stopped: hibernated, too
+	"fence_vmware_rest":   {MemoryKept: true, SuspendedList: vmwareSuspendedQuery}, // POWERED_OFF, SUSPENDED
+	"fence_vmware_soap":   {MemoryKept: true, SuspendedList: vmwareSuspendedQuery}, // all but poweredOn
+	"fence_vmware_vcloud": {MemoryKept: true},                                      // 8, 3 (suspended)
 
 	// Off is what one host, or one manager, cannot see run.
 	"fence_cisco_ucs": {MayRun: true},                    // all but on: also unknown, and a blade in another's place

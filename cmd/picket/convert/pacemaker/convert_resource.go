@@ -183,7 +183,7 @@ func (im *importer) convertParams(list pairs, owner, nodes string) convert.Pair 
 			im.dropped(p.line, "", "%s of %s was not imported, because it is not a valid parameter name", printable(p.name), printable(owner))
 		case p.value == "":
 			im.dropped(p.line, "", "%s of %s was not imported, because it is empty", p.name, printable(owner))
-		case known.Secret(p.name) || containsSecret(p.value):
+		case known.IsSecret(p.name) || containsSecret(p.value):
 			file := secretFile(owner, p.name)
 			im.todo(p.line, "write it to "+file+" (mode 0600) on "+nodes,
 				"%s of %s is a secret, so picket reads it from a file", p.name, printable(owner))

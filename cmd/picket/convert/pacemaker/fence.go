@@ -36,7 +36,7 @@ func (im *importer) bannedNodes(d *resource) []*node {
 // listedTargets are the nodes that the parameters of a fence device name.
 func listedTargets(p pairs) (out []string) {
 	split := func(r rune) bool { return strings.ContainsRune(" ,;\t", r) }
-	out = slices.Sorted(maps.Keys(known.HostMap(p.get("pcmk_host_map"))))
+	out = slices.Sorted(maps.Keys(known.ParseHostMap(p.get("pcmk_host_map"))))
 	for _, h := range strings.FieldsFunc(p.get(hostListParams...), split) {
 		if h, _, _ = strings.Cut(h, ":"); !slices.Contains(out, h) {
 			out = append(out, h)
@@ -127,7 +127,7 @@ func (im *importer) addDevice(d *resource) {
 	}
 	hosts := im.fenceTargets(d)
 	d.params.take(hostListParams...)
-	ports := known.HostMap(d.params.take("pcmk_host_map"))
+	ports := known.ParseHostMap(d.params.take("pcmk_host_map"))
 	var fenced []string
 	for _, h := range hosts {
 		n := im.findMember(h)
@@ -262,7 +262,7 @@ func (im *importer) convertFenceAgent(d *resource, n *node, port string) []conve
 				why, _, _ = strings.Cut(known.Refused[name], ": ")
 			}
 			im.drop(pairs{p}, why)
-		case known.Secret(name) || containsSecret(p.value):
+		case known.IsSecret(name) || containsSecret(p.value):
 			file := secretFile(d.id, name)
 			params.Below = append(params.Below, convert.Pair{Key: name + "_file", Value: file})
 			im.todo(p.line, "write it to "+file+" (mode 0600) on every node, because any node may have to fence",

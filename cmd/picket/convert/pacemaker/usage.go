@@ -24,7 +24,7 @@ type usage struct {
 	rejected    bool // the importer knows the setting, but not this value
 }
 
-// sensitiveName matches the names of settings whose values stay out of the report. It is broader than known.Secret, because
+// sensitiveName matches the names of settings whose values stay out of the report. It is broader than known.IsSecret, because
 // withholding a harmless value costs little here.
 var sensitiveName = regexp.MustCompile(`(?i)pass|pwd|secret|token|key|community|credential|script|_kg$`)
 

@@ -21,10 +21,25 @@ type attempt struct {
 	deadline time.Duration
 	until    time.Duration // the deadline on this node's clock, from the first question; 0 before that
 	done     bool
-	heard    bool          // the newest heartbeat of the node was of the target,
-	awake    bool          // which was not silent when the attempt began,
-	age      time.Duration // and it was so old
+	target   targetState
+	age      time.Duration // the age of the node's newest heartbeat when the attempt began
 }
+
+// targetState is what the heartbeats showed about the boot to be fenced when an attempt began. It is determined once
+// and has no transitions.
+type targetState int
+
+const (
+	// targetUnknown means that the node has sent no heartbeat, or that its newest one came from another boot. It is
+	// also the state of an attempt that an earlier process began.
+	targetUnknown targetState = iota
+
+	// targetSilent means that the newest heartbeat came from the target, but that the node counted as unreachable.
+	targetSilent
+
+	// targetAlive means that the target was still sending heartbeats.
+	targetAlive
+)
 
 // imageLeast is less than a machine takes from its last heartbeat until it is off with its memory on its disk.
 const imageLeast = 3 * time.Second
@@ -36,11 +51,13 @@ const loginLeast = 500 * time.Millisecond
 // many boards take the power away for that, and the command then keeps it off. It ran a moment before, so it does not
 // hibernate.
 func (a *attempt) resets(r fencing.Report) bool {
-	return a.awake && r.Sent > 0 && a.ran(r.Login)
+	return a.target == targetAlive && r.Sent > 0 && a.ran(r.Login)
 }
 
 // ran reports whether the target was heard less than imageLeast before its fence device was logged in to.
-func (a *attempt) ran(login time.Duration) bool { return a.heard && a.age+login < imageLeast }
+func (a *attempt) ran(login time.Duration) bool {
+	return a.target != targetUnknown && a.age+login < imageLeast
+}
 
 // gate is one power command that waits for the leader's word.
 type gate struct {
@@ -105,8 +122,13 @@ func (x *executor) step() {
 				continue
 			}
 			peer := x.peers.of(f.Target.Node)
-			heard := peer.Ever && peer.Beat.Boot == f.Target.Boot
-			x.attempt[k] = &attempt{deadline: a.Deadline, heard: heard, awake: heard && !peer.Silent, age: peer.Age}
+			target := targetAlive
+			if !peer.Ever || peer.Beat.Boot != f.Target.Boot {
+				target = targetUnknown
+			} else if peer.Silent {
+				target = targetSilent
+			}
+			x.attempt[k] = &attempt{deadline: a.Deadline, target: target, age: peer.Age}
 			if dev == nil {
 				r := fencing.Report{Op: a.Op, Outcome: fencing.OutcomeFailed, Identity: fencing.IdentityUnproven}
 				r.Detail = "the fence device was reconfigured before it was used"

@@ -11,7 +11,16 @@ import (
 	"github.com/picket-ha/picket/consensus/state"
 )
 
-// stage is how far the node has come.
+// stage is the state of the node's lifecycle. It begins as lifeCatchUp and has these transitions:
+//
+//	lifeCatchUp  -> lifeCleaning   the node has caught up with the leader's log
+//	lifeCleaning -> lifeAnnounce   no stray is left
+//	lifeAnnounce -> lifeUp         the node has applied its own NodeUp
+//	lifeUp       -> lifeAnnounce   a delayed NodeUp of another process has replaced its own
+//	any of these -> lifeLeaving    a clean shutdown is requested
+//	lifeLeaving  -> lifeLeft       the shutdown is complete, or the node has given up waiting for it
+//
+// Stages are compared with < and >=, so the order of the constants matters.
 type stage int
 
 const (

@@ -20,7 +20,7 @@ func (n *life) sayCleans() {
 	}
 	var names []ids.Group
 	for _, l := range n.owner.locals() {
-		if l.stray && !l.atRest() && n.now-l.since < l.stopTimeout {
+		if l.state == localStray && !l.atRest() && n.now-l.since < l.stopTimeout {
 			names = append(names, l.name)
 		}
 	}
@@ -35,7 +35,7 @@ func (n *life) sayCleans() {
 func (n *life) reportBlockedCleanup() {
 	for _, l := range n.owner.locals() {
 		problem, ok := l.runner.Problem(n.now)
-		if !l.stray || !ok || !n.passed(l.since, plan.SlowOperationThreshold) {
+		if l.state != localStray || !ok || !n.passed(l.since, plan.SlowOperationThreshold) {
 			continue
 		}
 		if n.leader != "" && (n.blockedAt == 0 || n.passed(n.blockedAt, n.timing.Retry)) {

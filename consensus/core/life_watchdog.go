@@ -47,10 +47,25 @@ func (n *life) waitsForFacts() bool {
 
 // awake tells a sleep of the machine from two Steps.
 type awake struct {
-	// woke and wokeRaw are the readings of the Step before, rawWas and stepped whether there were any.
-	woke, wokeRaw   time.Duration
-	rawWas, stepped bool
+	// woke and wokeRaw are the clock readings of the previous Step, and readings says which of them are valid.
+	woke, wokeRaw time.Duration
+	readings      clockReadings
 }
+
+// clockReadings says which clock readings the previous Step has left. It begins as readingsNone. Every Step then sets it
+// to readingsWithRaw if the caller has supplied the raw clock, and to readingsWithoutRaw otherwise.
+type clockReadings int
+
+const (
+	// readingsNone means that there has been no Step yet.
+	readingsNone clockReadings = iota
+
+	// readingsWithoutRaw means that the time between two Steps is known, but not whether the machine was suspended.
+	readingsWithoutRaw
+
+	// readingsWithRaw means that the raw clock was read too. It stops during a suspend, which reveals one.
+	readingsWithRaw
+)
 
 // sleepNoticed is the shortest suspend that is told from two readings that were not taken at one instant.
 const sleepNoticed = 100 * time.Millisecond
@@ -59,7 +74,7 @@ const sleepNoticed = 100 * time.Millisecond
 // may run here whose lease ended meanwhile. Another node may have it by now: an ordered stop would write what this
 // kernel still has of a disk to that disk. One with a watchdog goes by a stricter rule (asleep).
 func (n *life) sleptOver() bool {
-	if !n.stepped || !n.rawSet || !n.rawWas || n.logged() != nil {
+	if !n.rawSet || n.readings != readingsWithRaw || n.logged() != nil {
 		return false
 	}
 	gap := n.now - n.woke
@@ -80,14 +95,16 @@ func (n *life) sleptOver() bool {
 // that the machine was suspended: the hardware should have struck, and what the others wait for may be over.
 func (n *life) asleep(now time.Duration) bool {
 	gap, slept := now-n.woke, time.Duration(0)
-	if n.rawSet && n.rawWas {
+	if n.rawSet && n.readings == readingsWithRaw {
 		slept = gap - (n.raw - n.wokeRaw)
 	}
-	first := !n.stepped
+	first := n.readings == readingsNone
 	n.woke = now
 	n.wokeRaw = n.raw
-	n.rawWas = n.rawSet
-	n.stepped = true
+	n.readings = readingsWithoutRaw
+	if n.rawSet {
+		n.readings = readingsWithRaw
+	}
 	w := n.logged()
 	if first || w == nil || !n.owner.mayRun() {
 		return false

@@ -111,8 +111,8 @@ func (o *owner) adoptGrants() {
 		name, g := l.name, o.st.Group(l.name)
 		mine := g != nil && g.Epoch == l.epoch && g.Epoch != 0 && g.Owner.SameBoot(o.inc)
 		switch {
-		case l.stray:
-		case mine && toStop(g) && g.Owner == o.inc && !l.stopping && !l.final:
+		case l.state == localStray:
+		case mine && toStop(g) && g.Owner == o.inc && l.state == localActive:
 			o.stop(l, g.Why)
 		case mine:
 		case l.atRest():
@@ -120,7 +120,7 @@ func (o *owner) adoptGrants() {
 			if l.noted {
 				o.record()
 			}
-		case o.stage >= lifeUp && !l.stopping && !l.final:
+		case o.stage >= lifeUp && l.state == localActive:
 			o.stop(l, o.about(reason.RefusedNotOwner, "group", string(name), "epoch", fmt.Sprint(l.epoch)))
 		}
 	}
@@ -177,7 +177,7 @@ func (o *owner) renew() {
 	var newest time.Duration
 	need := false
 	for _, l := range o.byName {
-		if !l.stray && !l.final {
+		if l.state.holdsGrant() {
 			need = true
 			newest = max(newest, o.dog.since(l.since))
 		}
@@ -210,14 +210,14 @@ func (o *owner) driveGroup(l *local) {
 	phase := l.runner.Phase()
 	g := o.st.Group(l.name)
 	switch {
-	case l.stray:
+	case l.state == localStray:
 		if phase == resources.PhaseStopped {
 			o.forget(l.name)
 		} else if phase == resources.PhaseStopFailed {
 			o.run(l, l.runner.Stop(o.now))
 		}
-	case l.final:
-	case l.stopping:
+	case l.state.isFinal():
+	case l.state == localStopping:
 		o.driveStop(l, phase)
 	case o.halfChanged(l):
 	case g == nil || g.Owner != o.inc || g.Epoch != l.epoch:
@@ -227,7 +227,7 @@ func (o *owner) driveGroup(l *local) {
 			o.startGroup(l)
 		}
 	case phase == resources.PhaseStartFailed: // everything that may have been running is stopped, verified
-		l.mayRun, l.final = false, true
+		l.mayRun, l.state = false, localStartFailed
 		if l.runner.Late() {
 			o.slow[l.name] = min(o.slow[l.name]+1, maxSlow)
 		}
@@ -237,7 +237,7 @@ func (o *owner) driveGroup(l *local) {
 		}
 		o.reports.say("group/"+string(l.name), f)
 	case phase == resources.PhaseStopFailed:
-		l.stopping, l.began = true, o.now
+		l.state, l.began = localStopping, o.now
 		l.why = o.about(reason.StopFailed, "group", string(l.name), "why", l.runner.Failure())
 		o.driveStop(l, phase)
 	case phase == resources.PhaseRunning:
@@ -293,7 +293,7 @@ func (o *owner) writeRecord() {
 	}
 	var out []RunEntry
 	for _, l := range o.locals() {
-		if l.noted = !l.stray && !l.final && !l.atRest(); l.noted {
+		if l.noted = l.state.holdsGrant() && !l.atRest(); l.noted {
 			grace := o.timing.Lease - o.timing.StopBudget
 			if l.grace > 0 && o.st.Revision == 0 {
 				grace = l.grace
@@ -331,7 +331,7 @@ func (o *owner) ran(e Ran) {
 	o.disks.forget(e)
 	if l := o.byName[e.Result.Group]; l != nil && l.serial == e.Serial {
 		l.peace = false
-		if l.stopping && l.firstStopped == 0 && e.Result.Op == resources.OpStop && e.Result.Err == "" {
+		if l.state.hasBegunStop() && l.firstStopped == 0 && e.Result.Op == resources.OpStop && e.Result.Err == "" {
 			l.firstStopped = o.now
 		}
 		o.run(l, l.runner.Done(o.now, e.Result))
@@ -361,7 +361,7 @@ func (o *owner) viewLease() *LeaseView {
 // view is what this node runs, for status.
 func (o *owner) view() (out []LocalGroup) {
 	for _, l := range o.locals() {
-		out = append(out, LocalGroup{l.name, l.runner.Phase(), !l.stray && !l.final && !l.atRest(), o.expiredFor(l) > 0,
+		out = append(out, LocalGroup{l.name, l.runner.Phase(), l.state.holdsGrant() && !l.atRest(), o.expiredFor(l) > 0,
 			l.runner.Resources()})
 	}
 	return out
@@ -370,7 +370,7 @@ func (o *owner) view() (out []LocalGroup) {
 // mounts is a group that is still to run here, nil for one that is not.
 func (o *owner) mounts(name ids.Group, serial uint64) *local {
 	l, g := o.byName[name], o.st.Group(name)
-	if l == nil || l.serial != serial || l.stopping || l.final ||
+	if l == nil || l.serial != serial || l.state != localActive ||
 		g == nil || g.Epoch != l.epoch || l.epoch == 0 || g.Owner != o.inc {
 		return nil
 	}
@@ -380,7 +380,7 @@ func (o *owner) mounts(name ids.Group, serial uint64) *local {
 // claims reports whether the log is still to be asked for disks: the group runs here.
 func (o *owner) claims(cmd state.ClaimDisk) bool {
 	l := o.byName[cmd.Group]
-	return l != nil && l.epoch == cmd.Epoch && !l.stopping && !l.final
+	return l != nil && l.epoch == cmd.Epoch && l.state == localActive
 }
 
 // disksFree reports whether a group need not wait for a disk that another one has. It is not begun before that: a

@@ -47,7 +47,7 @@ func (o *owner) takeOver(l *local, g *state.Group, phase resources.Phase) bool {
 // settle tells the log when the resources that a new configuration took out of a group are stopped, verified: a running
 // group has none left that it does not list (resources.Runner.Update). Only then may another owner have them.
 func (o *owner) settle(l *local, g *state.Group) {
-	if l.stopping || l.final || l.stray || l.mayRun || g == nil || g.Owner != o.inc || g.Epoch != l.epoch ||
+	if l.state != localActive || l.mayRun || g == nil || g.Owner != o.inc || g.Epoch != l.epoch ||
 		l.heldAt != g.HeldAt {
 		return
 	}
@@ -110,7 +110,7 @@ func (o *owner) failures(l *local, g *state.Group) {
 	}
 	for _, m := range found {
 		switch {
-		case l.stopping || l.final || l.stray:
+		case l.state != localActive:
 		case m.State == resources.StateRunning:
 			r := reason.New(reason.MonitorUnsure, "resource", string(m.ID), "group", string(l.name),
 				"node", string(o.opt.Self), "why", m.Err)
@@ -125,7 +125,7 @@ func (o *owner) failures(l *local, g *state.Group) {
 		}
 	}
 	key := "monitor/" + string(l.name)
-	if o.reports.open(key) != nil || len(l.failed) == 0 || l.stopping || l.final ||
+	if o.reports.open(key) != nil || len(l.failed) == 0 || l.state != localActive ||
 		g == nil || g.Epoch != l.epoch || g.RestartAt > l.restarted {
 		return
 	}
@@ -158,7 +158,7 @@ func (l *local) setAdded(g *state.Group) {
 // (rule 6).
 func (o *owner) added(l *local, g *state.Group) {
 	if g == nil || len(g.Added)+l.runner.Added() == 0 || g.Epoch != l.epoch || g.Owner != o.inc ||
-		l.stopping || l.final || l.mayRun || l.runner.Phase() != resources.PhaseRunning || l.heldAt != g.HeldAt ||
+		l.state != localActive || l.mayRun || l.runner.Phase() != resources.PhaseRunning || l.heldAt != g.HeldAt ||
 		o.st.IsUnmanaged(g) {
 		return
 	}

@@ -25,7 +25,7 @@ func (o *owner) doings() []plan.GroupActivity {
 	var out []plan.GroupActivity
 	for _, l := range o.locals() {
 		x, ok := l.runner.Problem(o.now)
-		if !ok || l.stray || l.final || len(out) == maxDoings {
+		if !ok || !l.state.holdsGrant() || len(out) == maxDoings {
 			continue
 		}
 		d := plan.GroupActivity{

@@ -23,7 +23,7 @@ func (o *owner) extend() {
 	reach := lease.Reach(state.MaxLifetime)
 	for _, l := range o.byName {
 		g := o.st.Group(l.name)
-		if l.extended == at || l.stray || l.final || g == nil || g.Owner != o.inc || g.Epoch != l.epoch ||
+		if l.extended == at || !l.state.holdsGrant() || g == nil || g.Owner != o.inc || g.Epoch != l.epoch ||
 			g.LapseAt != 0 || !expires(l) {
 			continue
 		}

@@ -14,10 +14,15 @@ import (
 )
 
 // local is one group on this node, under one epoch.
+//
+// Its lifecycle is in state. The boolean fields are separate facts that do not follow from the state: parallel is
+// configuration, mayRun and untouched describe what is known about the resources, noted mirrors the record, and peace
+// caches the result of atPeace.
 type local struct {
 	serial uint64
 	name   ids.Group
 	epoch  ids.Epoch
+	state  localState
 	held   []state.ResourceConfig
 	// dropped is what may run besides, of earlier configurations, until it is stopped.
 	dropped     []state.ResourceConfig
@@ -33,16 +38,13 @@ type local struct {
 	mayRun bool
 	// grace is the record's word on how long it may run without a grant; zero if it is not of a record.
 	grace time.Duration
-	// stray: it is stopped only to be sure, before the node announces itself; right says what of it may be touched.
-	stray bool
-	right resources.Right
-	// stopping once begun is finished (rule 22); final: nothing is ever run under this epoch again (rule 3).
-	stopping, final bool
-	began           time.Duration // when the stop began
-	firstStopped    time.Duration // when the stop first removed a resource, zero before
-	why             reason.Reason
-	hurried         time.Duration        // the end of the lease for which its stop hurries
-	tries           map[ids.Resource]try // of what was added
+	// right limits which resources the stop of a stray may touch.
+	right        resources.Right
+	began        time.Duration // when the stop began
+	firstStopped time.Duration // when the stop first removed a resource, zero before
+	why          reason.Reason
+	hurried      time.Duration        // the end of the lease for which its stop hurries
+	tries        map[ids.Resource]try // of what was added
 	// untouched: what monitors found lately was not answered, since nobody is to touch the group.
 	untouched bool
 	// failed are monitors that failed and are not told yet, one per resource; restarted is the order of a restart that was
@@ -130,13 +132,14 @@ func (l *local) atRest() bool {
 // standing is how far a group has come. Where a step has taken it on, the next one may do so again, and so may whoever
 // looks at the group earlier in a step: the watchdog, a node that leaves.
 type standing struct {
-	phase                   resources.Phase
-	heldAt, restarted       uint64
-	mayRun, stopping, final bool
+	phase             resources.Phase
+	heldAt, restarted uint64
+	mayRun            bool
+	state             localState
 }
 
 func (l *local) stands() standing {
-	return standing{l.runner.Phase(), l.heldAt, l.restarted, l.mayRun, l.stopping, l.final}
+	return standing{l.runner.Phase(), l.heldAt, l.restarted, l.mayRun, l.state}
 }
 
 // find is the resource that a request of the runner is about: as it is held, or as it was.
@@ -189,7 +192,7 @@ func (s *groups) mayRun() bool {
 // back is no more a reason to be reset, whether or not the log has heard of it.
 func (s *groups) owes() bool {
 	for _, l := range s.byName {
-		if !l.stray && !l.final {
+		if l.state.holdsGrant() {
 			return true
 		}
 	}
@@ -199,13 +202,13 @@ func (s *groups) owes() bool {
 // runs reports whether something of a group runs here that is not given back.
 func (s *groups) runs(name ids.Group) bool {
 	l := s.byName[name]
-	return l != nil && !l.final && !l.atRest()
+	return l != nil && !l.state.isFinal() && !l.atRest()
 }
 
 // clean reports whether no stray is left.
 func (s *groups) clean() bool {
 	for _, l := range s.byName {
-		if l.stray {
+		if l.state == localStray {
 			return false
 		}
 	}
@@ -244,7 +247,7 @@ func (o *owner) concerns(l *local) bool {
 // atPeace reports whether nothing is to be done about a group before something happens to it, or its runner's next
 // moment comes: it runs, whole, and the log says so.
 func (o *owner) atPeace(l *local, g *state.Group) bool {
-	return l.runner.Phase() == resources.PhaseRunning && !l.stray && !l.stopping && !l.final && !l.mayRun && !l.untouched &&
+	return l.runner.Phase() == resources.PhaseRunning && l.state == localActive && !l.mayRun && !l.untouched &&
 		len(l.failed)+len(l.dropped) == 0 && g != nil && g.Owner == o.inc && g.Epoch == l.epoch && g.Phase == state.PhaseStarted &&
 		g.HeldAt <= l.heldAt && g.RestartAt <= l.restarted && len(g.Dropped)+len(g.Added) == 0 &&
 		!o.st.IsUnmanaged(g)

@@ -63,7 +63,7 @@ func (o *owner) startsLeft() int {
 	most := startsAtOnce(o.timing.Renew, max(o.tempo.took, o.lease.Waiting(o.now)))
 	busy, waiting, runs := 0, 0, false
 	for _, l := range o.locals() {
-		if l.stray || l.final || l.atRest() {
+		if !l.state.holdsGrant() || l.atRest() {
 			waiting++
 			continue
 		}
@@ -118,7 +118,7 @@ func startsAtOnce(renew, slow time.Duration) int {
 func (o *owner) prepare(g *state.Group) {
 	waiting := 0
 	for _, l := range o.locals() {
-		if l.begun == 0 && !l.stray && !l.mayRun {
+		if l.begun == 0 && l.state != localStray && !l.mayRun {
 			waiting++
 		}
 	}

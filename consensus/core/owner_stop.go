@@ -13,7 +13,9 @@ import (
 // stop begins the ordered stop of a group, once.
 func (o *owner) stop(l *local, why reason.Reason) {
 	o.allow(l)
-	l.stopping = true
+	if l.state == localActive { // A stray remains a stray while it stops.
+		l.state = localStopping
+	}
 	l.why = why
 	l.began = o.now
 	l.peace = false
@@ -27,7 +29,7 @@ func (o *owner) stop(l *local, why reason.Reason) {
 
 // hurry has a stop be done before the machine is reset for want of a lease: to kill a service costs less than that.
 func (o *owner) hurry(l *local) {
-	if l.stray || lapses(l) || !o.reached(o.stopBy(l)) {
+	if l.state == localStray || lapses(l) || !o.reached(o.stopBy(l)) {
 		return
 	}
 	if end := o.resetAt(l); end != l.hurried {
@@ -40,7 +42,7 @@ func (o *owner) hurry(l *local) {
 func (o *owner) driveStop(l *local, phase resources.Phase) {
 	switch phase {
 	case resources.PhaseStopped, resources.PhaseStartFailed:
-		l.final = true
+		l.state = localReleased
 		o.record()
 		o.reports.sayOf("group/"+string(l.name), l.began, state.Released{Group: l.name, Inc: o.inc, Epoch: l.epoch, Why: l.why})
 	case resources.PhaseStopFailed:
@@ -70,10 +72,10 @@ func (o *owner) downtime(name ids.Group) time.Duration {
 // hurry.
 func (o *owner) selfStop() {
 	for _, l := range o.locals() {
-		if l.stray || l.final || !o.reached(o.stopBy(l)) {
+		if !l.state.holdsGrant() || !o.reached(o.stopBy(l)) {
 			continue
 		}
-		if l.stopping {
+		if l.state == localStopping {
 			o.hurry(l)
 			continue
 		}
@@ -103,7 +105,7 @@ func (o *owner) leaseOver(l *local) bool {
 // process did not run, has the whole budget; where others wait for a watchdog that is no risk, it strikes by itself.
 func (o *owner) outOfTime() bool {
 	for _, l := range o.locals() {
-		if !l.stopping || l.stray || l.final || l.atRest() || lapses(l) {
+		if l.state != localStopping || l.atRest() || lapses(l) {
 			continue
 		}
 		if o.reached(o.resetAt(l)) && o.leaseOver(l) {
@@ -171,7 +173,7 @@ func (o *owner) giveBack() {
 		return
 	}
 	for _, l := range o.locals() {
-		if !l.stray && !l.stopping && !l.final && l.atRest() {
+		if l.state == localActive && l.atRest() {
 			o.stop(l, o.dog.trouble())
 		}
 	}
@@ -180,7 +182,7 @@ func (o *owner) giveBack() {
 // stopRunning begins the ordered stop of everything that runs here.
 func (o *owner) stopRunning(why reason.Reason) {
 	for _, l := range o.locals() {
-		if !l.stray && !l.stopping && !l.final && !l.atRest() {
+		if l.state == localActive && !l.atRest() {
 			o.stop(l, why)
 		}
 	}
@@ -191,7 +193,7 @@ func (o *owner) stopRunning(why reason.Reason) {
 func (o *owner) stopAll(waits func(ids.Group) bool) bool {
 	running := false
 	for _, l := range o.locals() {
-		if !l.stopping && !l.final && !waits(l.name) {
+		if l.state == localActive && !waits(l.name) {
 			o.stop(l, o.about(reason.CleanStop))
 		}
 		running = running || !l.atRest()
@@ -202,7 +204,7 @@ func (o *owner) stopAll(waits func(ids.Group) bool) bool {
 // stuck reports whether a stop has taken all of its group's time and more: whatever still runs then is not waited for.
 func (o *owner) stuck() bool {
 	for _, l := range o.byName {
-		if l.stopping && !l.atRest() && o.passed(l.began, l.stopTimeout+o.timing.Lease) {
+		if l.state.hasBegunStop() && !l.atRest() && o.passed(l.began, l.stopTimeout+o.timing.Lease) {
 			return true
 		}
 	}
@@ -229,7 +231,7 @@ type Advance struct {
 func (o *owner) advances() []Advance {
 	var out []Advance
 	for _, l := range o.locals() {
-		if at := l.runner.Began(); l.stopping && !l.stray && !l.final && at > l.began {
+		if at := l.runner.Began(); l.state == localStopping && at > l.began {
 			out = append(out, Advance{l.name, o.now - at})
 		}
 	}
@@ -279,7 +281,7 @@ func (o *owner) stray(e RunEntry, right resources.Right) {
 	}
 	e.Epoch = 0
 	l := newLocal(e, o.now, true)
-	l.stray, l.right = true, right
+	l.state, l.right = localStray, right
 	o.put(l)
 	o.stop(l, o.about(reason.CleanStop))
 }

@@ -13,7 +13,13 @@ const (
 	rearmLimit = 10 * time.Minute
 )
 
-// dogPhase is what this process knows of the watchdog's mode.
+// dogPhase is what this process knows of the watchdog's mode. It begins as dogUnknown, or as dogArmed if the process
+// has inherited the open device, and has these transitions:
+//
+//	dogUnknown, dogArmed              -> dogRelaxed   nothing runs here, and every grant has been given back
+//	dogUnknown, dogRelaxed, dogFailed -> dogAsked     a group needs the watchdog (from dogFailed, only after a pause)
+//	dogAsked                          -> dogArmed     the device has been armed
+//	dogAsked, dogArmed                -> dogFailed    the device could not be armed, or has been lost
 type dogPhase int
 
 const (

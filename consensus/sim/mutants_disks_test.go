@@ -14,7 +14,7 @@ var diskMutants = []mutant{
 	{"a claim ends with the change of a group, and not with its stop", []change{
 		{"state/cmd_settled.go", "func(d Disk) bool { return !d.belongsTo(g.Held) }", "func(d Disk) bool { return true }"}}, 64, ""},
 	{"a group that is to stop waits for a disk", []change{
-		{"core/owner.go", "	if l == nil || l.serial != serial || l.stopping || l.final ||", "	if l == nil || l.serial != serial ||"}}, 0, "core"},
+		{"core/owner.go", "	if l == nil || l.serial != serial || l.state != localActive ||", "	if l == nil || l.serial != serial ||"}}, 0, "core"},
 	{"a group is begun while another one has its disk", []change{
 		{"core/owner.go", "return l.mayRun || why.IsZero()", "return l.mayRun || why.IsZero() || true"}}, 0, "core"},
 }

@@ -36,7 +36,7 @@ var mutantList = []mutant{
 	{"a start takes a lease from before the grant", []change{
 		{"lease/lease.go", "o.granted.k != 0 && o.granted.at >= since &&", "o.granted.k != 0 &&"}}, 32, ""},
 	{"a lost lease stops nothing", []change{
-		{"core/owner_stop.go", "if l.stray || l.final || !o.reached(o.stopBy(l)) {", "if true {"}}, 16, ""},
+		{"core/owner_stop.go", "if !l.state.holdsGrant() || !o.reached(o.stopBy(l)) {", "if true {"}}, 16, ""},
 	{"a wait is slept through", []change{
 		{"core/wake.go", "	s.wake = min(s.wake, at)\n", ""}}, 0, "core"},
 	{"the leader answers an executor without asking raft", []change{
@@ -47,11 +47,11 @@ var mutantList = []mutant{
 	{"nobody else must agree that a node is lost", []change{
 		{"plan/node_view.go", "case !fact.isSilenceConfirmed(t):", "case false:"}}, 64, ""},
 	{"what was released may start again", []change{
-		{"core/owner.go", "toStop(g) && g.Owner == o.inc && !l.stopping &&",
-			"toStop(g) && g.Owner == o.inc && l.began == 0 &&"},
-		{"core/owner_stop.go", "if !l.stopping && !l.final && !waits(l.name) {",
-			"if l.began == 0 && !l.final && !waits(l.name) {"},
-		{"core/owner_stop.go", "		l.final = true\n		o.record()\n		o.reports.sayOf(\"group/\"+string(l.name), l.began, state.Released{", "		l.stopping = false\n		o.record()\n		o.reports.sayOf(\"group/\"+string(l.name), l.began, state.Released{"}}, 32, ""},
+		{"core/owner.go", "toStop(g) && g.Owner == o.inc && l.state == localActive:",
+			"toStop(g) && g.Owner == o.inc && l.began == 0 && !l.state.isFinal():"},
+		{"core/owner_stop.go", "if l.state == localActive && !waits(l.name) {",
+			"if l.began == 0 && !l.state.isFinal() && !waits(l.name) {"},
+		{"core/owner_stop.go", "		l.state = localReleased\n		o.record()\n		o.reports.sayOf(\"group/\"+string(l.name), l.began, state.Released{", "		l.state = localActive\n		o.record()\n		o.reports.sayOf(\"group/\"+string(l.name), l.began, state.Released{"}}, 32, ""},
 	{"a new boot takes over what its old boot owned", []change{
 		{"state/cmd_node_up.go", "if o.Boot == cmd.Boot {", "if true {"}}, 32, ""},
 	{"a revoke is taken for a release", []change{
@@ -90,7 +90,7 @@ var mutantList = []mutant{
 	{"a daemon that is just back gets no grace", []change{
 		{"core/peers.go", "	case r != nil:\n		r.over = true\n", "	case r != nil:\n		delete(p.refused, e.Peer)\n"}}, 128, ""},
 	{"a release is said before the stop is verified", []change{
-		{"core/owner_stop.go", "	case resources.PhaseStopped, resources.PhaseStartFailed:\n		l.final = true", "	case resources.PhaseStopped, resources.PhaseStartFailed, resources.PhaseStopping:\n		l.final = true"}}, 8, ""},
+		{"core/owner_stop.go", "	case resources.PhaseStopped, resources.PhaseStartFailed:\n		l.state = localReleased", "	case resources.PhaseStopped, resources.PhaseStartFailed, resources.PhaseStopping:\n		l.state = localReleased"}}, 8, ""},
 	{"a group is given to a node that stores nothing", []change{
 		{"plan/placement.go", "excluded = v.logExclusion(s, p.group, n)", "excluded = reason.Reason{}"},
 		{"plan/log_replication.go", "x.fact.Still < t.Lease:", "true:"}}, 64, ""},

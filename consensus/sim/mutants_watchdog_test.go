@@ -56,7 +56,7 @@ var watchdogMutants = []mutant{
 	{"the feeding loop looks at no mode", []change{
 		{"lease/feeder.go", "return f.mode == Granted && f.any && sent > f.last", "return f.any && sent > f.last"}}, 0, "lease"},
 	{"a watchdog is relaxed once a stop has begun", []change{
-		{"core/owner_local.go", "		if !l.stray && !l.final {\n			return true", "		if !l.stray && !l.final && !l.stopping {\n			return true"},
+		{"core/owner_local.go", "		if l.state.holdsGrant() {\n			return true", "		if l.state == localActive {\n			return true"},
 		{"core/owner_watchdog.go", "	case w.over.mayRun():\n		w.guardRunning()", "	case w.over.mayRun() && w.over.owes():\n		w.guardRunning()"}}, 0, ""},
 	{"a start takes a renewal from before the watchdog was held", []change{
 		{"core/owner_watchdog.go", "		return max(since, w.at)", "		return since"}}, 0, "core"},

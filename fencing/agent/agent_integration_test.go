@@ -10,24 +10,24 @@ import (
 
 func init() { useNamespaces = true }
 
-// TestLeftBehind: what an agent leaves running ends with it, also where it has left the session, and holds nobody up.
-func TestLeftBehind(t *testing.T) {
-	needs(t, "setsid")
-	for _, apart := range []bool{true, false} {
-		t.Run(fmt.Sprint("namespace ", apart), func(t *testing.T) {
-			if apart && os.Geteuid() != 0 {
+// TestChildProcessesAreKilled: what an agent leaves running ends with it, also where it has left the session, and holds nobody up.
+func TestChildProcessesAreKilled(t *testing.T) {
+	requirePrograms(t, "setsid")
+	for _, namespaced := range []bool{true, false} {
+		t.Run(fmt.Sprint("namespace ", namespaced), func(t *testing.T) {
+			if namespaced && os.Geteuid() != 0 {
 				t.Skip("pid namespaces need root")
 			}
-			ownNamespace = apart
-			defer func() { ownNamespace = true }()
-			nap := fmt.Sprint("86399.", os.Getpid()) // seconds, by which it is found
-			dir := install(t, "fence_apc", "setsid sleep "+nap+" &\nsleep "+nap+" &\n"+honest)
-			st, err := New(optionsOf("fence_apc", dir, "vm2"), true, use()).Verify(t.Context())
+			usePIDNamespace = namespaced
+			defer func() { usePIDNamespace = true }()
+			seconds := fmt.Sprint("86399.", os.Getpid()) // seconds, by which it is found
+			dir := installAgent(t, "fence_apc", "setsid sleep "+seconds+" &\nsleep "+seconds+" &\n"+workingAgent)
+			st, err := New(testOptions("fence_apc", dir, "vm2"), true, failoverParams()).Verify(t.Context())
 			if err != nil || !st.On {
 				t.Errorf("%+v, %v", st, err)
 			}
-			left := running(t, nap)
-			if apart && len(left) > 0 {
+			left := findProcesses(t, seconds)
+			if namespaced && len(left) > 0 {
 				t.Errorf("%d processes are left", len(left))
 			}
 			for _, pid := range left {

@@ -21,13 +21,13 @@ import (
 )
 
 const (
-	uuid   = "8f3a5c1e-0d2b-4e6f-9a7c-000000000002"
-	other  = "8f3a5c1e-0d2b-4e6f-9a7c-000000000003"
-	secret = "kanarien=vogel \"7'"
+	nodeUUID   = "8f3a5c1e-0d2b-4e6f-9a7c-000000000002"
+	otherUUID  = "8f3a5c1e-0d2b-4e6f-9a7c-000000000003"
+	testSecret = "kanarien=vogel \"7'"
 )
 
-// described is the metadata of the agents of these tests, as fencing.py prints it.
-const described = `<?xml version="1.0" ?>
+// testMetadata is the metadata of the agents of these tests, as fencing.py prints it.
+const testMetadata = `<?xml version="1.0" ?>
 <resource-agent name="fence_test" shortdesc="Test" >
 <parameters>
 	<parameter name="action" unique="0" required="1"><content type="string" default="reboot"  /></parameter>
@@ -45,8 +45,8 @@ const described = `<?xml version="1.0" ?>
 </resource-agent>
 `
 
-// honest is what an agent does with its machines: $dir/NAME holds on or off.
-const honest = `
+// workingAgent is what an agent does with its machines: $dir/NAME holds on or off.
+const workingAgent = `
 case $action in
 status) if [ "$(cat "$dir/$plug")" = on ]; then echo "Status: ON"; exit 0; fi; echo "Status: OFF"; exit 2 ;;
 list) cat "$dir/list" ;;
@@ -63,51 +63,51 @@ var useNamespaces bool
 
 func TestMain(m *testing.M) {
 	tempdir.UseShort()
-	ownNamespace = useNamespaces
-	if nap := os.Getenv(daemonEnv); nap != "" {
-		_, _ = run(context.Background(), job{path: "/bin/sleep", args: []string{nap}})
+	usePIDNamespace = useNamespaces
+	if seconds := os.Getenv(daemonEnv); seconds != "" {
+		_, _ = runAgent(context.Background(), invocation{path: "/bin/sleep", args: []string{seconds}})
 		return
 	}
 	os.Exit(m.Run())
 }
 
-// quick shortens the pauses of a device. Its agent is a real program, so it cannot run in virtual time.
-func quick(d *Device) *Device {
+// withShortPauses shortens the pauses of a device. Its agent is a real program, so it cannot run in virtual time.
+func withShortPauses(d *Device) *Device {
 	d.PollMin, d.PollMax, d.Settle = 10*time.Millisecond, 10*time.Millisecond, 50*time.Millisecond
 	return d
 }
 
-// endsWhen returns a context that ends once over reports true.
-func endsWhen(t *testing.T, over func() bool) context.Context {
+// contextUntil returns a context that ends once over reports true.
+func contextUntil(t *testing.T, done func() bool) context.Context {
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	t.Cleanup(cancel)
 	go func() {
 		defer cancel()
-		for ctx.Err() == nil && !over() {
+		for ctx.Err() == nil && !done() {
 			time.Sleep(5 * time.Millisecond)
 		}
 	}()
 	return ctx
 }
 
-// install makes a directory with an agent, its metadata and its machines the one that is used.
-func install(t *testing.T, name, does string) (dir string) {
+// installAgent makes a directory with an agent, its metadata and its machines the one that is used.
+func installAgent(t *testing.T, name, body string) (dir string) {
 	t.Helper()
 	dir = t.TempDir()
 	old := Dir
 	Dir = dir
 	t.Cleanup(func() { Dir = old })
-	put(t, dir, name, script(dir, does), 0o755)
-	put(t, dir, "metadata", described, 0o644)
-	put(t, dir, "vm2", "on", 0o644)
-	put(t, dir, "vm3", "on", 0o644)
-	put(t, dir, "list", "vm3,"+other+"\nvm2,"+strings.ToUpper(uuid)+"\n", 0o644)
-	put(t, dir, "secret", secret+"\n", 0o600)
+	writeFile(t, dir, name, agentScript(dir, body), 0o755)
+	writeFile(t, dir, "metadata", testMetadata, 0o644)
+	writeFile(t, dir, "vm2", "on", 0o644)
+	writeFile(t, dir, "vm3", "on", 0o644)
+	writeFile(t, dir, "list", "vm3,"+otherUUID+"\nvm2,"+strings.ToUpper(nodeUUID)+"\n", 0o644)
+	writeFile(t, dir, "secret", testSecret+"\n", 0o600)
 	return dir
 }
 
-// script is an agent that reads its parameters into variables, and goes on with what it does.
-func script(dir, does string) string {
+// agentScript is an agent that reads its parameters into variables, and goes on with what it does.
+func agentScript(dir, body string) string {
 	return "#!/bin/sh\ndir=" + dir + `
 [ "$1" != -o ] || { cat "$dir/metadata"; exit 0; }
 { echo "$0 $*"; env; } >>"$dir/seen"
@@ -120,17 +120,17 @@ while IFS= read -r line; do
 	esac
 done
 echo "$action" >>"$dir/asked"
-` + does + "\n"
+` + body + "\n"
 }
 
-func put(t *testing.T, dir, name, text string, mode os.FileMode) {
+func writeFile(t *testing.T, dir, name, text string, mode os.FileMode) {
 	t.Helper()
 	if err := os.WriteFile(filepath.Join(dir, name), []byte(text), mode); err != nil {
 		t.Fatal(err)
 	}
 }
 
-func get(t *testing.T, dir, name string) string {
+func readFile(t *testing.T, dir, name string) string {
 	t.Helper()
 	b, err := os.ReadFile(filepath.Join(dir, name))
 	if err != nil {
@@ -139,7 +139,7 @@ func get(t *testing.T, dir, name string) string {
 	return strings.TrimSpace(string(b))
 }
 
-func optionsOf(agent, dir, port string) Options {
+func testOptions(agent, dir, port string) Options {
 	return Options{
 		Agent:   agent,
 		Node:    "node2",
@@ -149,17 +149,17 @@ func optionsOf(agent, dir, port string) Options {
 	}
 }
 
-func use() device.Params {
-	return device.Params{Node: "node2", UUID: func() string { return uuid }, Takeover: true, SeenOn: true}
+func failoverParams() device.Params {
+	return device.Params{Node: "node2", UUID: func() string { return nodeUUID }, Takeover: true, SeenOn: true}
 }
 
-func open(context.Context) error { return nil }
+func openGate(context.Context) error { return nil }
 
 // TestFence: an agent that names machines by their UUID is given the right one, and the secret comes by its standard
 // input alone.
 func TestFence(t *testing.T) {
-	dir := install(t, "fence_vmware_soap", honest)
-	d := New(optionsOf("fence_vmware_soap", dir, ""), false, use())
+	dir := installAgent(t, "fence_vmware_soap", workingAgent)
+	d := New(testOptions("fence_vmware_soap", dir, ""), false, failoverParams())
 	if err := d.CheckPassword(); err != nil {
 		t.Fatal(err)
 	}
@@ -167,36 +167,36 @@ func TestFence(t *testing.T) {
 	if err != nil || !st.On || st.Identity != fencing.IdentityMatched {
 		t.Fatalf("%+v, %v", st, err)
 	}
-	if got := get(t, dir, "asked"); got != "list\nstatus" {
+	if got := readFile(t, dir, "asked"); got != "list\nstatus" {
 		t.Errorf("a check asked for %q", got)
 	}
-	r := d.Power(t.Context(), fencing.OpOff, open)
+	r := d.Power(t.Context(), fencing.OpOff, openGate)
 	if r.Outcome != fencing.OutcomeOff || r.Identity != fencing.IdentityMatched || r.Check() != nil || r.AlreadyOff {
 		t.Errorf("%+v, %v", r, r.Check())
 	}
-	if get(t, dir, "vm2") != "off" || get(t, dir, "vm3") != "on" {
+	if readFile(t, dir, "vm2") != "off" || readFile(t, dir, "vm3") != "on" {
 		t.Error("not the machine that was meant")
 	}
-	r = d.Power(t.Context(), fencing.OpOff, open) // and again, while it is off
+	r = d.Power(t.Context(), fencing.OpOff, openGate) // and again, while it is off
 	if r.Outcome != fencing.OutcomeOff || !r.AlreadyOff || r.Check() != nil {
 		t.Errorf("%+v, %v", r, r.Check())
 	}
-	if r = d.Power(t.Context(), fencing.OpOn, open); r.Outcome != fencing.OutcomeOn || get(t, dir, "vm2") != "on" {
+	if r = d.Power(t.Context(), fencing.OpOn, openGate); r.Outcome != fencing.OutcomeOn || readFile(t, dir, "vm2") != "on" {
 		t.Errorf("%+v", r)
 	}
-	if s := get(t, dir, "seen"); strings.Contains(s, "kanarien") || strings.Contains(s, dir+"/secret") {
+	if s := readFile(t, dir, "seen"); strings.Contains(s, "kanarien") || strings.Contains(s, dir+"/secret") {
 		t.Errorf("in arguments or environment: %s", s)
 	}
-	in := get(t, dir, "input")
-	for _, want := range []string{"password=" + secret, "ip=127.0.0.1", "ssl=1", "plug=vm2", "action=off"} {
+	in := readFile(t, dir, "input")
+	for _, want := range []string{"password=" + testSecret, "ip=127.0.0.1", "ssl=1", "plug=vm2", "action=off"} {
 		if !strings.Contains(in, want+"\n") {
 			t.Errorf("%q was not in its input", want)
 		}
 	}
 }
 
-// TestIdentity: what proves which machine is switched, for each way in which agents can tell.
-func TestIdentity(t *testing.T) {
+// TestIdentityByLookupMethod: what proves which machine is switched, for each way in which agents can tell.
+func TestIdentityByLookupMethod(t *testing.T) {
 	for _, c := range []struct {
 		what, agent, list, port string
 		trusted                 bool
@@ -207,25 +207,25 @@ func TestIdentity(t *testing.T) {
 		{"an outlet, trusted", "fence_apc", "", "vm2", true, fencing.IdentityTrusted, fencing.OutcomeOff},
 		{"the UUID as port", "fence_virsh", "", "", false, fencing.IdentityMatched, fencing.OutcomeOff},
 		{"a name beside it", "fence_virsh", "", "vm2", false, fencing.IdentityUnproven, fencing.OutcomeOff},
-		{"a port of the list", "fence_vbox", "vm2," + uuid, "vm2", false, fencing.IdentityMatched, fencing.OutcomeOff},
-		{"another machine's port", "fence_vbox", "vm2," + uuid + "\nvm3," + other, "vm3", false, fencing.IdentityMismatch, fencing.OutcomeRefused},
+		{"a port of the list", "fence_vbox", "vm2," + nodeUUID, "vm2", false, fencing.IdentityMatched, fencing.OutcomeOff},
+		{"another machine's port", "fence_vbox", "vm2," + nodeUUID + "\nvm3," + otherUUID, "vm3", false, fencing.IdentityMismatch, fencing.OutcomeRefused},
 		{"no list", "fence_xvm", "", "vm2", false, fencing.IdentityUnproven, fencing.OutcomeOff},
-		{"blanks", "fence_xvm", "vm2      " + uuid + " on", "", false, fencing.IdentityMatched, fencing.OutcomeOff},
-		{"UUID first", "fence_xenapi", uuid + ",vm2", "", false, fencing.IdentityMatched, fencing.OutcomeOff},
-		{"the UUID alone", "fence_openstack", uuid + ",a name", "", false, fencing.IdentityMatched, fencing.OutcomeOff},
+		{"blanks", "fence_xvm", "vm2      " + nodeUUID + " on", "", false, fencing.IdentityMatched, fencing.OutcomeOff},
+		{"UUID first", "fence_xenapi", nodeUUID + ",vm2", "", false, fencing.IdentityMatched, fencing.OutcomeOff},
+		{"the UUID alone", "fence_openstack", nodeUUID + ",a name", "", false, fencing.IdentityMatched, fencing.OutcomeOff},
 		{"bytes swapped", "fence_vmware_soap", "vm2,1e5c3a8f-2b0d-6f4e-9a7c-000000000002", "", false, fencing.IdentityMatched, fencing.OutcomeOff},
-		{"none with it", "fence_vbox", "vm3," + other, "", false, fencing.IdentityUnproven, fencing.OutcomeFailed},
-		{"two with it", "fence_vbox", "vm2," + uuid + "\nvm3," + uuid, "", false, fencing.IdentityUnproven, fencing.OutcomeFailed},
+		{"none with it", "fence_vbox", "vm3," + otherUUID, "", false, fencing.IdentityUnproven, fencing.OutcomeFailed},
+		{"two with it", "fence_vbox", "vm2," + nodeUUID + "\nvm3," + nodeUUID, "", false, fencing.IdentityUnproven, fencing.OutcomeFailed},
 	} {
 		t.Run(c.what, func(t *testing.T) {
-			dir := install(t, c.agent, honest)
-			put(t, dir, "list", c.list+"\n", 0o644)
-			put(t, dir, uuid, "on", 0o644)
-			r := New(optionsOf(c.agent, dir, c.port), c.trusted, use()).Power(t.Context(), fencing.OpOff, open)
+			dir := installAgent(t, c.agent, workingAgent)
+			writeFile(t, dir, "list", c.list+"\n", 0o644)
+			writeFile(t, dir, nodeUUID, "on", 0o644)
+			r := New(testOptions(c.agent, dir, c.port), c.trusted, failoverParams()).Power(t.Context(), fencing.OpOff, openGate)
 			if r.Identity != c.want || r.Outcome != c.outcome || r.Check() != nil {
 				t.Errorf("%+v, %v", r, r.Check())
 			}
-			if c.outcome != fencing.OutcomeOff && (get(t, dir, "vm2") != "on" || get(t, dir, "vm3") != "on") {
+			if c.outcome != fencing.OutcomeOff && (readFile(t, dir, "vm2") != "on" || readFile(t, dir, "vm3") != "on") {
 				t.Error("something was switched off")
 			}
 		})
@@ -253,14 +253,14 @@ func TestBadAgents(t *testing.T) {
 		{"is not UTF-8", `printf 'ERROR: Ger\344t 7 fehlt\r\n' >&2; exit 1`, fencing.OutcomeFailed, "Ger?t 7 fehlt", ""},
 	} {
 		t.Run(c.what, func(t *testing.T) {
-			dir := install(t, "fence_apc", c.does)
-			ctx := endsWhen(t, func() bool {
+			dir := installAgent(t, "fence_apc", c.does)
+			ctx := contextUntil(t, func() bool {
 				asked, _ := os.ReadFile(dir + "/asked")
 				return c.until != "" && strings.Contains(strings.ReplaceAll(string(asked), "\n", " "), c.until)
 			})
-			d := quick(New(optionsOf("fence_apc", dir, "vm2"), true, use()))
+			d := withShortPauses(New(testOptions("fence_apc", dir, "vm2"), true, failoverParams()))
 			d.ResendAfter = time.Hour
-			r := d.Power(ctx, fencing.OpOff, open)
+			r := d.Power(ctx, fencing.OpOff, openGate)
 			if r.Outcome != c.outcome &&
 				!(c.outcome == fencing.OutcomeFailed && r.Outcome == fencing.OutcomeExpired && c.says == "") ||
 				!strings.Contains(r.Detail, c.says) ||
@@ -277,15 +277,15 @@ func TestBadAgents(t *testing.T) {
 	}
 }
 
-// TestOutput: CRLF and megabytes of output change nothing of what an agent says.
-func TestOutput(t *testing.T) {
+// TestUnusualOutput: CRLF and megabytes of output change nothing of what an agent says.
+func TestUnusualOutput(t *testing.T) {
 	for what, c := range map[string]string{
-		"CRLF":      strings.NewReplacer("Status: ON", "Status: ON\r", "Status: OFF", "Status: OFF\r").Replace(honest),
-		"megabytes": "head -c 20000000 /dev/zero | tr '\\0' x >&2\n" + honest + "\n",
+		"CRLF":      strings.NewReplacer("Status: ON", "Status: ON\r", "Status: OFF", "Status: OFF\r").Replace(workingAgent),
+		"megabytes": "head -c 20000000 /dev/zero | tr '\\0' x >&2\n" + workingAgent + "\n",
 	} {
 		t.Run(what, func(t *testing.T) {
-			dir := install(t, "fence_apc", c)
-			r := New(optionsOf("fence_apc", dir, "vm2"), true, use()).Power(t.Context(), fencing.OpOff, open)
+			dir := installAgent(t, "fence_apc", c)
+			r := New(testOptions("fence_apc", dir, "vm2"), true, failoverParams()).Power(t.Context(), fencing.OpOff, openGate)
 			if r.Outcome != fencing.OutcomeOff {
 				t.Errorf("%+v", r)
 			}
@@ -293,8 +293,8 @@ func TestOutput(t *testing.T) {
 	}
 }
 
-// running lists the processes that have an argument.
-func running(t *testing.T, arg string) (pids []int) {
+// findProcesses lists the processes that have an argument.
+func findProcesses(t *testing.T, arg string) (pids []int) {
 	t.Helper()
 	files, err := filepath.Glob("/proc/[0-9]*/cmdline")
 	if err != nil {
@@ -310,19 +310,19 @@ func running(t *testing.T, arg string) (pids []int) {
 	return pids
 }
 
-// TestRefused: a device that takes connections and not the login is told from one that is not there.
-func TestRefused(t *testing.T) {
-	dir := install(t, "fence_apc", "echo 'ERROR: Unable to connect/login to fencing device' >&2; exit 1")
+// TestLoginRefusedOrUnreachable: a device that takes connections and not the login is told from one that is not there.
+func TestLoginRefusedOrUnreachable(t *testing.T) {
+	dir := installAgent(t, "fence_apc", "echo 'ERROR: Unable to connect/login to fencing device' >&2; exit 1")
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer l.Close()
-	o := optionsOf("fence_apc", dir, "vm2")
+	o := testOptions("fence_apc", dir, "vm2")
 	_, port, _ := net.SplitHostPort(l.Addr().String())
 	o.set("ipport", port)
 	for _, refused := range []bool{true, false} {
-		d := New(o, true, use())
+		d := New(o, true, failoverParams())
 		if _, err := d.Verify(t.Context()); err == nil || d.LoginRefused() != refused {
 			t.Errorf("%v, refused: %t", err, d.LoginRefused())
 		}
@@ -330,8 +330,8 @@ func TestRefused(t *testing.T) {
 	}
 }
 
-// TestUnusable: what keeps this node from using an agent is said without asking the device.
-func TestUnusable(t *testing.T) {
+// TestUnusableAgent: what keeps this node from using an agent is said without asking the device.
+func TestUnusableAgent(t *testing.T) {
 	for what, c := range map[string]struct {
 		spoil func(dir string) error
 		says  string
@@ -342,15 +342,15 @@ func TestUnusable(t *testing.T) {
 		"an open secret":  {func(d string) error { return os.Chmod(d+"/secret", 0o644) }, "chmod 600"},
 		"no metadata":     {func(d string) error { return os.WriteFile(d+"/metadata", []byte("usage: x"), 0o644) }, "does not return valid fence agent metadata"},
 		"other parameters": {func(d string) error {
-			return os.WriteFile(d+"/metadata", []byte(strings.ReplaceAll(described, `"ssl"`, `"tls"`)), 0o644)
+			return os.WriteFile(d+"/metadata", []byte(strings.ReplaceAll(testMetadata, `"ssl"`, `"tls"`)), 0o644)
 		}, "'ssl'"},
 	} {
 		t.Run(what, func(t *testing.T) {
-			dir := install(t, "fence_apc", honest)
+			dir := installAgent(t, "fence_apc", workingAgent)
 			if err := c.spoil(dir); err != nil {
 				t.Fatal(err)
 			}
-			d := New(optionsOf("fence_apc", dir, "vm2"), true, use())
+			d := New(testOptions("fence_apc", dir, "vm2"), true, failoverParams())
 			if err := d.CheckPassword(); err == nil || !strings.Contains(err.Error(), c.says) {
 				t.Errorf("%v", err)
 			}
@@ -364,16 +364,16 @@ func TestUnusable(t *testing.T) {
 	}
 }
 
-// TestDaemonKilled: an agent does not outlive the daemon. Its "off" could arrive when the machine works again.
-func TestDaemonKilled(t *testing.T) {
-	nap := fmt.Sprint("86398.", os.Getpid())
+// TestAgentDiesWithDaemon: an agent does not outlive the daemon. Its "off" could arrive when the machine works again.
+func TestAgentDiesWithDaemon(t *testing.T) {
+	seconds := fmt.Sprint("86398.", os.Getpid())
 	daemon := exec.Command(os.Args[0])
-	daemon.Env = append(os.Environ(), daemonEnv+"="+nap)
+	daemon.Env = append(os.Environ(), daemonEnv+"="+seconds)
 	if err := daemon.Start(); err != nil {
 		t.Fatal(err)
 	}
-	wait.Until(t, time.Minute, "the agent runs", func() bool { return len(running(t, nap)) == 1 })
+	wait.Until(t, time.Minute, "the agent runs", func() bool { return len(findProcesses(t, seconds)) == 1 })
 	_ = daemon.Process.Kill()
 	_ = daemon.Wait()
-	wait.Until(t, time.Minute, "the agent is gone", func() bool { return len(running(t, nap)) == 0 })
+	wait.Until(t, time.Minute, "the agent is gone", func() bool { return len(findProcesses(t, seconds)) == 0 })
 }

@@ -26,53 +26,53 @@ const metadataTimeout = 3 * time.Second
 // Device is one machine that an agent switches.
 type Device struct {
 	*call.Device
-	opts     Options
-	trusted  bool
-	declared func() string
-	server   call.Server
-	use      device.Params
-	off      known.OffSemantics
+	opts         Options
+	trusted      bool
+	declaredUUID func() string
+	server       call.Server
+	callParams   device.Params
+	offSemantics known.OffSemantics
 }
 
 // New makes the device of a node. It starts nothing.
-func New(o Options, trusted bool, use device.Params) *Device {
-	if use.UUID == nil {
-		use.UUID = func() string { return "" }
+func New(o Options, trusted bool, callParams device.Params) *Device {
+	if callParams.UUID == nil {
+		callParams.UUID = func() string { return "" }
 	}
-	if use.Lived == nil {
-		use.Lived = func(context.Context) bool { return false }
+	if callParams.Lived == nil {
+		callParams.Lived = func(context.Context) bool { return false }
 	}
-	d := &Device{opts: o, trusted: trusted, declared: use.UUID, use: use, off: known.OffSemanticsOf(o.Agent)}
+	d := &Device{opts: o, trusted: trusted, declaredUUID: callParams.UUID, callParams: callParams, offSemantics: known.OffSemanticsOf(o.Agent)}
 	d.server = call.Server{
 		Kind:       o.Agent,
-		Address:    o.where(),
+		Address:    o.describeTarget(),
 		Trusted:    trusted,
 		SilentHint: "check the agent's parameters and the network path to the device",
 		OtherHint:  "check 'port:'",
 		Login:      d.login,
 	}
-	d.Device = call.New(d.server, use)
+	d.Device = call.New(d.server, callParams)
 	// Each reading is a start of a program, which takes longer than any pause.
-	_, usual := o.expectedTime()
-	d.PollMin, d.Limit = 100*time.Millisecond, cmp.Or(o.Timeout, usual)
+	_, defaultTimeout := o.powerTimeouts()
+	d.PollMin, d.Limit = 100*time.Millisecond, cmp.Or(o.Timeout, defaultTimeout)
 	// Who runs the machine knows what it is doing. What its "off" is worth all the same, doubt says.
-	d.SeenOn = d.SeenOn || !d.off.MayBeStale
+	d.SeenOn = d.SeenOn || !d.offSemantics.MayBeStale
 	return d
 }
 
-// where names what the agent switches.
-func (o *Options) where() string {
-	at := o.get("ip")
+// describeTarget names what the agent switches.
+func (o *Options) describeTarget() string {
+	target := o.get("ip")
 	if o.Port != "" {
-		if at != "" {
-			at += ", "
+		if target != "" {
+			target += ", "
 		}
-		at += "port " + oneLine(o.Port)
+		target += "port " + toPrintableLine(o.Port)
 	}
-	if at == "" {
-		at = "its device"
+	if target == "" {
+		target = "its device"
 	}
-	return at
+	return target
 }
 
 // CheckPassword says why the agent could not be used on this node: it is not installed, does not know its parameters,
@@ -84,70 +84,70 @@ func (d *Device) CheckPassword() error {
 	return err
 }
 
-func (d *Device) prepare(ctx context.Context) (path string, in input, err error) {
-	if err := d.opts.refused(); err != nil { // an older version took it
-		return "", in, d.unusable(err)
+func (d *Device) prepare(ctx context.Context) (path string, in agentInput, err error) {
+	if err := d.opts.checkAllowed(); err != nil { // an older version took it
+		return "", in, d.unusableError(err)
 	}
-	if path, _, err = program(d.opts.Agent); err != nil {
-		return "", in, d.unusable(err)
+	if path, _, err = findProgram(d.opts.Agent); err != nil {
+		return "", in, d.unusableError(err)
 	}
-	m, err := describe(ctx, d.opts.Agent)
+	m, err := loadMetadata(ctx, d.opts.Agent)
 	if err != nil {
-		return "", in, d.unusable(err)
+		return "", in, d.unusableError(err)
 	}
-	if in, err = d.opts.input(m); err != nil {
-		return "", in, d.unusable(err)
+	if in, err = d.opts.buildInput(m); err != nil {
+		return "", in, d.unusableError(err)
 	}
 	return path, in, nil
 }
 
-func (d *Device) unusable(err error) error {
+func (d *Device) unusableError(err error) error {
 	return call.NewError(call.FaultPassword, err, d.opts.Agent+" "+err.Error())
 }
 
 // login finds the machine and reads its power status: an agent has no session, so only that shows whether it works.
-func (d *Device) login(ctx context.Context, begun func(call.Conn) bool) (call.Session, error) {
+func (d *Device) login(ctx context.Context, register func(call.Conn) bool) (call.Session, error) {
 	path, in, err := d.prepare(ctx)
 	if err != nil {
 		return nil, err
 	}
 	s := &session{Counter: &call.Counter{}, d: d, path: path, in: in, port: d.opts.Port}
-	if !begun(s.Counter) {
+	if !register(s.Counter) {
 		return nil, d.server.Errorf(call.FaultBusy, nil, "was not contacted because the timeout had expired")
 	}
-	if err := s.find(ctx); err != nil {
+	if err := s.findTarget(ctx); err != nil {
 		return nil, err
 	}
-	on, err := s.status(ctx)
+	on, err := s.readStatus(ctx)
 	if err != nil {
 		return nil, err
 	}
-	s.read = &on
+	s.loginReading = &on
 	return s, nil
 }
 
 // session is the agent with its parameters, for one call.
 type session struct {
 	*call.Counter
-	d    *Device
-	path string
-	in   input
-	port string
-	uuid string
-	read *bool // by the login, and not yet asked for
-	on   bool  // as read last
-	// ordered: off was asked for. From then on an "off" that proves nothing is an error.
-	ordered bool
-	gone    bool // it is off, and no memory of it is kept
+	d            *Device
+	path         string
+	in           agentInput
+	port         string
+	uuid         string
+	loginReading *bool // by the login, and not yet asked for
+	lastReadOn   bool  // as read last
+	// offRequested: off was asked for. From then on an "off" that proves nothing is an error.
+	offRequested bool
+	notSuspended bool // it is off, and no memory of it is kept
 }
 
-// find finds out which machine is switched, if the agent can tell. One with the operator's word need not be asked.
-func (s *session) find(ctx context.Context) error {
-	how := known.Finds[s.d.opts.Agent]
-	if how == known.ByPort || s.port != "" && (s.d.trusted || how == known.ByUUID) {
+// findTarget finds out which machine is switched, if the agent can tell. One with the operator's word need not be asked.
+func (s *session) findTarget(ctx context.Context) error {
+	method := known.Finds[s.d.opts.Agent]
+	if method == known.ByPort || s.port != "" && (s.d.trusted || method == known.ByUUID) {
 		return nil
 	}
-	declared, err := fencing.CanonicalUUID(s.d.declared())
+	declared, err := fencing.CanonicalUUID(s.d.declaredUUID())
 	if s.port == "" && (err != nil || fencing.IsFillerUUID(declared)) {
 		return s.d.server.Errorf(
 			call.FaultIdentity,
@@ -156,18 +156,18 @@ func (s *session) find(ctx context.Context) error {
 			s.d.opts.Node,
 		)
 	}
-	if how == known.ByUUID {
+	if method == known.ByUUID {
 		s.port, s.uuid = declared, declared // the status that follows fails if there is no such machine
 		return nil
 	}
-	got, err := s.run(ctx, "list")
+	got, err := s.runAction(ctx, "list")
 	if err != nil || got.code != 0 {
 		if s.port != "" && ctx.Err() == nil {
 			return nil // it may be able to switch all the same: the identity stays unproven
 		}
-		return s.failed(ctx, "list", got, err)
+		return s.actionError(ctx, "list", got, err)
 	}
-	m, err := findMachine(parseMachines(got.out, how), s.port, declared)
+	m, err := findMachine(parseMachines(got.stdout, method), s.port, declared)
 	if err != nil {
 		return s.d.server.Errorf(call.FaultIdentity, err, "%v", err)
 	}
@@ -180,25 +180,25 @@ func (s *session) find(ctx context.Context) error {
 	return err
 }
 
-func (s *session) run(ctx context.Context, action string, more ...string) (outcome, error) {
-	j := job{path: s.path, input: s.in.text(action, s.port, more...)}
-	if len(s.in.conf) > 0 {
-		dir, err := snmpDir(s.in.conf)
+func (s *session) runAction(ctx context.Context, action string, extra ...string) (runResult, error) {
+	j := invocation{path: s.path, input: s.in.render(action, s.port, extra...)}
+	if len(s.in.snmpConf) > 0 {
+		dir, err := writeSNMPConfig(s.in.snmpConf)
 		if err != nil {
-			return outcome{}, err
+			return runResult{}, err
 		}
 		defer os.RemoveAll(dir)
 		j.env = []string{"SNMPCONFPATH=" + dir, "SNMP_PERSISTENT_DIR=" + dir}
 	}
-	got, err := run(ctx, j)
+	got, err := runAgent(ctx, j)
 	if err == nil && got.code < 128 {
 		s.MarkAnswered()
 	}
 	return got, err
 }
 
-// snmpDir makes a directory with an snmp.conf that only this user can read, in memory where that is possible.
-func snmpDir(conf []string) (string, error) {
+// writeSNMPConfig makes a directory with an snmp.conf that only this user can read, in memory where that is possible.
+func writeSNMPConfig(conf []string) (string, error) {
 	dir, err := os.MkdirTemp("/run", "picket-snmp-")
 	if err != nil {
 		dir, err = os.MkdirTemp("", "picket-snmp-")
@@ -212,30 +212,30 @@ func snmpDir(conf []string) (string, error) {
 	return dir, nil
 }
 
-// failed makes an error of how an agent ended.
-func (s *session) failed(ctx context.Context, action string, got outcome, err error) error {
+// actionError makes an error of how an agent ended.
+func (s *session) actionError(ctx context.Context, action string, got runResult, err error) error {
 	if err != nil {
 		return s.d.server.Errorf(call.FaultTimeout, err, "ran '%s' and %v", action, err)
 	}
-	k := faultOf(got)
-	if k == call.FaultLogin && !s.listens(ctx) {
-		k = call.FaultUnreachable
+	fault := classifyFailure(got)
+	if fault == call.FaultLogin && !s.isDeviceListening(ctx) {
+		fault = call.FaultUnreachable
 	}
 	how := fmt.Sprintf("exited with code %d", got.code)
 	if got.code > 128 {
 		how = fmt.Sprintf("was killed by signal %d", got.code-128)
 	}
-	return s.d.server.Errorf(k, nil, "ran '%s' and %s: %s", action, how, errorLine(got, s.in.hide))
+	return s.d.server.Errorf(fault, nil, "ran '%s' and %s: %s", action, how, errorLine(got, s.in.secrets))
 }
 
-// listens reports whether the device takes connections. Agents have one message for a device that is not reached and
+// isDeviceListening reports whether the device takes connections. Agents have one message for a device that is not reached and
 // one that refuses the login. They need different treatment: the one is tried again soon, the other blocks addresses
 // with many refused logins.
-func (s *session) listens(ctx context.Context) bool {
+func (s *session) isDeviceListening(ctx context.Context) bool {
 	host, port := s.d.opts.get("ip"), s.d.opts.get("ipport")
-	if m, err := describe(ctx, s.d.opts.Agent); err == nil && port == "" {
-		if k := m.param("ipport"); k != nil {
-			port = k.def
+	if m, err := loadMetadata(ctx, s.d.opts.Agent); err == nil && port == "" {
+		if k := m.lookupParam("ipport"); k != nil {
+			port = k.defaultValue
 		}
 	}
 	if host == "" || port == "" {
@@ -250,17 +250,17 @@ func (s *session) listens(ctx context.Context) bool {
 	return true
 }
 
-func (s *session) status(ctx context.Context) (bool, error) {
-	got, err := s.run(ctx, "status")
+func (s *session) readStatus(ctx context.Context) (bool, error) {
+	got, err := s.runAction(ctx, "status")
 	if err == nil {
 		if on, ok := parseStatus(got); ok {
-			if s.on = on; on {
-				updateHistory(s.key(), func(p *history) { *p = history{seenOn: true} })
+			if s.lastReadOn = on; on {
+				updateHistory(s.historyKey(), func(p *history) { *p = history{seenOn: true} })
 			}
 			return on, nil
 		}
 	}
-	return false, s.failed(ctx, "status", got, err)
+	return false, s.actionError(ctx, "status", got, err)
 }
 
 // UUID is what the agent calls the machine.
@@ -269,13 +269,13 @@ func (s *session) UUID(context.Context) (string, error) { return s.uuid, nil }
 // On reads the power status.
 func (s *session) On(ctx context.Context) (bool, error) {
 	on, err := false, error(nil)
-	if s.read != nil {
-		on, s.read = *s.read, nil
-	} else if on, err = s.status(ctx); err != nil {
+	if s.loginReading != nil {
+		on, s.loginReading = *s.loginReading, nil
+	} else if on, err = s.readStatus(ctx); err != nil {
 		return false, err
 	}
-	if s.ordered && !on {
-		if early := s.d.off.StillOnFor; early > 0 && !call.Pause(ctx, early-offFor(s.key(), s.d.use.Boot)) {
+	if s.offRequested && !on {
+		if delay := s.d.offSemantics.StillOnFor; delay > 0 && !call.Pause(ctx, delay-timeSinceReportedOff(s.historyKey(), s.d.callParams.Boot)) {
 			return false, s.d.server.Errorf(call.FaultTimeout, ctx.Err(), "reports %s as off, but the machine may still be running", s.d.opts.Node)
 		}
 		err = s.checkOff(ctx)
@@ -286,75 +286,75 @@ func (s *session) On(ctx context.Context) (bool, error) {
 // checkOff returns an error if the machine is off and that proves nothing. If only the status of a board or an outlet
 // may be old, the command is sent first instead.
 func (s *session) checkOff(ctx context.Context) error {
-	if s.d.off.MayBeStale && !s.d.off.MemoryKept {
+	if s.d.offSemantics.MayBeStale && !s.d.offSemantics.MemoryKept {
 		return nil
 	}
-	if why := s.offDoubt(ctx); why != "" {
+	if why := s.unprovenOffReason(ctx); why != "" {
 		return s.d.server.Errorf(call.FaultIdentity, nil, "reports %s off without a fence command: %s; check, then run picket fence confirm %s",
 			s.d.opts.Node, why, s.d.opts.Node)
 	}
 	return nil
 }
 
-func (s *session) offDoubt(ctx context.Context) string {
-	off := s.d.off
-	off.MemoryKept = s.keepsMemory(ctx)
-	return whyNotDead(off, evidence{
-		history:      historyOf(s.key()),
-		boot:         s.d.use.Boot,
-		deviceSteady: s.d.use.Awake,
-		seenAlive:    func() bool { return s.d.use.Lived(ctx) },
+func (s *session) unprovenOffReason(ctx context.Context) string {
+	off := s.d.offSemantics
+	off.MemoryKept = s.mayKeepMemory(ctx)
+	return whyOffIsUnproven(off, offEvidence{
+		history:      historyOf(s.historyKey()),
+		boot:         s.d.callParams.Boot,
+		deviceSteady: s.d.callParams.Awake,
+		seenAlive:    func() bool { return s.d.callParams.Lived(ctx) },
 	})
 }
 
-// keepsMemory reports whether the memory of a machine that is off may be kept.
-func (s *session) keepsMemory(ctx context.Context) bool {
-	if s.d.off.MemoryKept && !s.gone {
-		is, known := s.suspended(ctx)
-		s.gone = known && !is
+// mayKeepMemory reports whether the memory of a machine that is off may be kept.
+func (s *session) mayKeepMemory(ctx context.Context) bool {
+	if s.d.offSemantics.MemoryKept && !s.notSuspended {
+		suspended, ok := s.isSuspended(ctx)
+		s.notSuspended = ok && !suspended
 	}
-	return s.d.off.MemoryKept && !s.gone
+	return s.d.offSemantics.MemoryKept && !s.notSuspended
 }
 
-// suspended reports whether the machine is among those whose memory is kept, if there is a list of them.
-func (s *session) suspended(ctx context.Context) (is, known bool) {
-	ask := s.d.off.SuspendedList
-	if ask.Agent == "" {
+// isSuspended reports whether the machine is among those whose memory is kept, if there is a list of them.
+func (s *session) isSuspended(ctx context.Context) (suspended, ok bool) {
+	query := s.d.offSemantics.SuspendedList
+	if query.Agent == "" {
 		return false, false
 	}
-	m, err := describe(ctx, ask.Agent)
+	m, err := loadMetadata(ctx, query.Agent)
 	if err != nil {
 		return false, false
 	}
-	o := Options{Agent: ask.Agent}
+	o := Options{Agent: query.Agent}
 	for _, p := range s.d.opts.Params {
 		name := p.Name
-		if base, ok := secretOf(name); ok {
+		if base, ok := secretParamOf(name); ok {
 			name = base
 		}
-		if m.param(name) != nil {
+		if m.lookupParam(name) != nil {
 			o.Params = append(o.Params, p)
 		}
 	}
-	other := session{Counter: s.Counter, d: &Device{opts: o}, port: s.port}
-	if other.path, other.in, err = other.d.prepare(ctx); err != nil {
+	lister := session{Counter: s.Counter, d: &Device{opts: o}, port: s.port}
+	if lister.path, lister.in, err = lister.d.prepare(ctx); err != nil {
 		return false, false
 	}
-	got, err := other.run(ctx, "list", ask.Param)
-	return listHas(got.out, s.port), err == nil && got.code == 0
+	got, err := lister.runAction(ctx, "list", query.Param)
+	return listContains(got.stdout, s.port), err == nil && got.code == 0
 }
 
 // Switch has the agent send one power command. Agents send none if the machine is in that state already: then no
 // command was accepted.
 func (s *session) Switch(ctx context.Context, op fencing.Op) (bool, error) {
 	if op == fencing.OpOff {
-		s.ordered = true
-		if s.on && s.d.off.SkipsStatus { // it may have moved since
-			if _, err := s.status(ctx); err != nil {
+		s.offRequested = true
+		if s.lastReadOn && s.d.offSemantics.SkipsStatus { // it may have moved since
+			if _, err := s.readStatus(ctx); err != nil {
 				return false, err
 			}
 		}
-		if !s.on {
+		if !s.lastReadOn {
 			if err := s.checkOff(ctx); err != nil {
 				return false, err
 			}
@@ -363,25 +363,25 @@ func (s *session) Switch(ctx context.Context, op fencing.Op) (bool, error) {
 	if !s.TrySend() {
 		return false, s.d.server.Errorf(call.FaultBusy, nil, "was sent no command because the timeout had expired")
 	}
-	got, err := s.run(ctx, string(op))
+	got, err := s.runAction(ctx, string(op))
 	switch {
 	case err != nil || got.code != 0:
-		return true, s.failed(ctx, string(op), got, err)
-	case saysDone.MatchString(got.out):
+		return true, s.actionError(ctx, string(op), got, err)
+	case alreadyPattern.MatchString(got.stdout):
 		if op == fencing.OpOff {
 			if err := s.checkOff(ctx); err != nil {
 				return false, err
 			}
-			if why := s.offDoubt(ctx); why != "" {
+			if why := s.unprovenOffReason(ctx); why != "" {
 				return true, s.d.server.Errorf(call.FaultTimeout, nil, "reports that the machine is already off: %s", why)
 			}
 		}
 		return true, s.d.server.Errorf(call.FaultState, nil, "reports that the machine is already %s", op)
-	case op == fencing.OpOff && s.on:
-		if is, _ := s.suspended(ctx); is { // that was under way
+	case op == fencing.OpOff && s.lastReadOn:
+		if suspended, _ := s.isSuspended(ctx); suspended { // that was under way
 			return true, s.d.server.Errorf(call.FaultIdentity, nil, "has suspended %s, which could resume from its saved memory", s.d.opts.Node)
 		}
-		updateHistory(s.key(), func(p *history) { p.endedBoot = &s.d.use.Boot })
+		updateHistory(s.historyKey(), func(p *history) { p.endedBoot = &s.d.callParams.Boot })
 	}
 	return true, nil
 }

@@ -45,28 +45,28 @@ func historyOf(key string) history {
 	return histories.of[key]
 }
 
-// offFor returns for how long a machine has been called off whose boot is to end. A reading from before that boot does
+// timeSinceReportedOff returns for how long a machine has been called off whose boot is to end. A reading from before that boot does
 // not count: it says nothing of when this one ended.
-func offFor(key string, boot ids.Boot) time.Duration {
-	var dark time.Time
+func timeSinceReportedOff(key string, boot ids.Boot) time.Duration {
+	var since time.Time
 	updateHistory(key, func(p *history) {
 		if p.offSince.IsZero() || p.offBoot != boot {
 			p.offSince, p.offBoot = time.Now(), boot
 		}
-		dark = p.offSince
+		since = p.offSince
 	})
-	return time.Since(dark)
+	return time.Since(since)
 }
 
-// key identifies a machine: everything that an agent is told, except for how long it may take.
-func (s *session) key() string {
+// historyKey identifies a machine: everything that an agent is told, except for how long it may take.
+func (s *session) historyKey() string {
 	o := s.d.opts
 	o.Timeout = 0
 	return fmt.Sprint(o, s.port)
 }
 
-// evidence is what is known of a machine that its agent calls off, besides that answer.
-type evidence struct {
+// offEvidence is what is known of a machine that its agent calls off, besides that answer.
+type offEvidence struct {
 	history
 	boot ids.Boot
 	// deviceSteady says that the device has answered for long. seenAlive reports whether any daemon knew the machine
@@ -75,24 +75,24 @@ type evidence struct {
 	seenAlive    func() bool
 }
 
-// whyNotDead says what a machine may be that its agent calls off without a command of picket's in this call; "" if it
+// whyOffIsUnproven says what a machine may be that its agent calls off without a command of picket's in this call; "" if it
 // is dead. A machine that was off before anybody looked is dead if nobody has known it alive since, as after a power
 // failure.
-func whyNotDead(off known.OffSemantics, w evidence) string {
+func whyOffIsUnproven(off known.OffSemantics, ev offEvidence) string {
 	switch {
-	case w.endedBoot != nil && *w.endedBoot == w.boot:
+	case ev.endedBoot != nil && *ev.endedBoot == ev.boot:
 		return ""
 	case off.MayRun:
 		return "it may be suspended or running elsewhere"
-	case w.seenOn && off.MemoryKept:
+	case ev.seenOn && off.MemoryKept:
 		return "it may be suspended"
-	case w.seenOn:
+	case ev.seenOn:
 		return ""
 	case off.MayBeMissing:
 		return "it was never reported as on"
-	case (off.MemoryKept || off.MayBeStale) && !w.deviceSteady:
+	case (off.MemoryKept || off.MayBeStale) && !ev.deviceSteady:
 		return "the device has not been up long enough"
-	case w.seenAlive():
+	case ev.seenAlive():
 		return "it ran but was never reported as on"
 	}
 	return ""

@@ -22,15 +22,15 @@ var Kind = device.Kind{
 	Name:  kindName,
 	ID:    kindName,
 	Keys:  []string{"params", "port", "identity", "timeout"},
-	Read:  read,
-	About: func(d state.FenceDevice) device.Info { return about(options(d)) },
+	Read:  readEntry,
+	About: func(d state.FenceDevice) device.Info { return deviceInfo(decodeOptions(d)) },
 	New: func(d state.FenceDevice, use device.Params) device.Device {
-		return New(options(d), d.Trusted(), use)
+		return New(decodeOptions(d), d.Trusted(), use)
 	},
 }
 
-// options are those of a device. One whose options cannot be read has none, and every call of it fails.
-func options(d state.FenceDevice) (o Options) {
+// decodeOptions are those of a device. One whose options cannot be read has none, and every call of it fails.
+func decodeOptions(d state.FenceDevice) (o Options) {
 	if d.Other != nil {
 		_ = d.Other.DecodeOptions(&o)
 		o.Timeout = d.Other.Timeout
@@ -38,43 +38,43 @@ func options(d state.FenceDevice) (o Options) {
 	return o
 }
 
-func about(o Options) device.Info {
-	is := device.Info{Host: o.get("ip"), Outlet: o.Port, CheckTime: o.checkDuration(), Program: true}
-	if is.Outlet == "" && known.Finds[o.Agent] != known.ByPort {
-		is.Outlet = "the machine of " + string(o.Node)
+func deviceInfo(o Options) device.Info {
+	info := device.Info{Host: o.get("ip"), Outlet: o.Port, CheckTime: o.checkTimeout(), Program: true}
+	if info.Outlet == "" && known.Finds[o.Agent] != known.ByPort {
+		info.Outlet = "the machine of " + string(o.Node)
 	}
 	all := o.Agent
 	for _, p := range o.Params {
 		all += " " + p.Name + "=" + p.Value
-		if _, ok := secretOf(p.Name); ok || p.Name == "identity_file" {
-			is.Secrets = append(is.Secrets, p.Value)
+		if _, ok := secretParamOf(p.Name); ok || p.Name == "identity_file" {
+			info.Secrets = append(info.Secrets, p.Value)
 		}
 	}
-	if is.Host == "" { // it is found in another way
-		is.Host = all
+	if info.Host == "" { // it is found in another way
+		info.Host = all
 	}
-	_, _ = fmt.Sscan(o.get("ipport"), &is.Port)
-	return is
+	_, _ = fmt.Sscan(o.get("ipport"), &info.Port)
+	return info
 }
 
-// agentName is what the name of an agent looks like.
-var agentName = regexp.MustCompile(`^fence_[a-z0-9_-]{1,60}$`)
+// agentNamePattern is what the name of an agent looks like.
+var agentNamePattern = regexp.MustCompile(`^fence_[a-z0-9_-]{1,60}$`)
 
-// read reads the keys of an agent.
-func read(e *clusterfile.Entry, node ids.Node, d *state.FenceDevice) device.InlineSecret {
-	r := reader{e: e, node: node, o: Options{Node: node}, at: map[string]clusterfile.Field{}}
+// readEntry reads the keys of an agent.
+func readEntry(e *clusterfile.Entry, node ids.Node, d *state.FenceDevice) device.InlineSecret {
+	r := entryReader{e: e, node: node, o: Options{Node: node}, paramFields: map[string]clusterfile.Field{}}
 	trusted := false
 	for f := range e.Own {
 		switch f.Name {
 		case "agent":
-			r.agent(f)
+			r.readAgentName(f)
 		case "params":
-			r.params(f)
+			r.readParams(f)
 		case "port":
 			r.o.Port, _ = e.Text(f, "port", "what the agent controls, such as an outlet or the name of a machine")
-			r.plain(f, r.o.Port)
+			r.checkPlainText(f, r.o.Port)
 		case "timeout":
-			r.o.Timeout, r.timeout = e.Duration(f, "timeout", minTimeout, minTimeout, maxTimeout), f
+			r.o.Timeout, r.timeoutField = e.Duration(f, "timeout", minTimeout, minTimeout, maxTimeout), f
 		case "identity":
 			s, _ := e.Text(f, "identity", "trusted")
 			if trusted = s == "trusted"; !trusted && s != "" {
@@ -90,55 +90,55 @@ func read(e *clusterfile.Entry, node ids.Node, d *state.FenceDevice) device.Inli
 	if e.Bad() || r.o.Agent == "" {
 		return device.InlineSecret{}
 	}
-	r.pacemaker()
+	r.readPacemakerAttributes()
 	if r.checkSupported(); e.Bad() {
 		return device.InlineSecret{}
 	}
-	r.check()
+	r.checkAgainstMetadata()
 	r.setTimeout()
-	r.identity(trusted)
+	r.warnAboutProof(trusted)
 	d.Other = state.NewOther(kindName, r.o)
 	d.Other.Trusted, d.Other.Timeout = trusted, r.o.Timeout
-	if len(r.inline) == 0 {
+	if len(r.inlineSecrets) == 0 {
 		return device.InlineSecret{}
 	}
-	first := r.inline[0]
-	first.More = r.inline[1:]
+	first := r.inlineSecrets[0]
+	first.More = r.inlineSecrets[1:]
 	return first
 }
 
-// reader gathers the options of one entry.
-type reader struct {
-	e       *clusterfile.Entry
-	node    ids.Node
-	o       Options
-	name    clusterfile.Field // of the agent
-	timeout clusterfile.Field
-	at      map[string]clusterfile.Field // parameters, by their new names
-	pcmk    []clusterfile.Field          // Pacemaker's own
-	inline  []device.InlineSecret
+// entryReader gathers the options of one entry.
+type entryReader struct {
+	e               *clusterfile.Entry
+	node            ids.Node
+	o               Options
+	agentField      clusterfile.Field // of the agent
+	timeoutField    clusterfile.Field
+	paramFields     map[string]clusterfile.Field // parameters, by their new names
+	pacemakerFields []clusterfile.Field          // Pacemaker's own
+	inlineSecrets   []device.InlineSecret
 }
 
-// agent reads the name.
-func (r *reader) agent(f clusterfile.Field) {
+// readAgentName reads the name.
+func (r *entryReader) readAgentName(f clusterfile.Field) {
 	s, ok := r.e.Text(f, "agent", "the name of a fence agent, such as fence_apc")
 	if !ok {
 		return
 	}
-	r.name = f
+	r.agentField = f
 	s = strings.TrimPrefix(strings.TrimPrefix(s, "stonith:"), "/usr/sbin/")
 	if words := strings.Fields(s); len(words) > 1 {
-		r.e.Fail(f.Val, convertedEntry(words, r.node), "'agent' accepts only the name of the agent")
+		r.e.Fail(f.Val, suggestAgentEntry(words, r.node), "'agent' accepts only the name of the agent")
 		return
 	}
-	if why, no := known.Never[s]; no {
+	if why, found := known.Never[s]; found {
 		r.e.Fail(f.Val, why[1], "%s %s", s, why[0])
 		return
 	}
-	if why, no := known.Unusable[s]; no {
+	if why, found := known.Unusable[s]; found {
 		r.e.Warn(f.Val, why[1], "%s %s, so picket does not use it", s, why[0])
 	}
-	if !agentName.MatchString(s) {
+	if !agentNamePattern.MatchString(s) {
 		r.e.Fail(f.Val, "write a name such as fence_apc; 'ls /usr/sbin/fence_*' lists the installed agents",
 			"'%s' is not the name of a fence agent", clusterfile.Clip(s))
 		return
@@ -146,7 +146,7 @@ func (r *reader) agent(f clusterfile.Field) {
 	r.o.Agent = s
 }
 
-func (r *reader) plain(f clusterfile.Field, v string) bool {
+func (r *entryReader) checkPlainText(f clusterfile.Field, v string) bool {
 	if strings.IndexFunc(v, func(c rune) bool { return c < ' ' || c == 0x7f }) >= 0 || len(v) > 1024 {
 		r.e.Fail(f.Where(), "", "the value of '%s' is longer than 1024 bytes or contains control characters",
 			clusterfile.Clip(f.Name))
@@ -158,8 +158,8 @@ func (r *reader) plain(f clusterfile.Field, v string) bool {
 // maxParams is how many parameters an agent may be given; none has as many.
 const maxParams = 100
 
-// params reads the parameters. A value is text, whatever YAML would make of it.
-func (r *reader) params(f clusterfile.Field) {
+// readParams reads the parameters. A value is text, whatever YAML would make of it.
+func (r *entryReader) readParams(f clusterfile.Field) {
 	list := r.e.Fields(f, "params of "+r.e.What, "one key per parameter, such as {ip: 10.20.30.5, username: picket}")
 	if len(list) > maxParams {
 		r.e.Fail(f.Key, "", "an agent can have at most %d parameters, not %d", maxParams, len(list))
@@ -167,34 +167,34 @@ func (r *reader) params(f clusterfile.Field) {
 	}
 	for _, p := range list {
 		if strings.HasPrefix(p.Name, "pcmk_") {
-			r.pcmk = append(r.pcmk, p)
+			r.pacemakerFields = append(r.pacemakerFields, p)
 			continue
 		}
 		v, ok := r.e.Text(p, "the parameter '"+clusterfile.Clip(p.Name)+"'", "its value")
-		if !ok || !r.plain(p, v) {
+		if !ok || !r.checkPlainText(p, v) {
 			continue
 		}
-		r.param(p, v)
+		r.addParam(p, v)
 	}
 }
 
-// paramName is what the name of a parameter looks like.
-var paramName = regexp.MustCompile(`^[A-Za-z0-9_-]{1,64}$`)
+// paramNamePattern is what the name of a parameter looks like.
+var paramNamePattern = regexp.MustCompile(`^[A-Za-z0-9_-]{1,64}$`)
 
-func (r *reader) param(p clusterfile.Field, v string) {
+func (r *entryReader) addParam(p clusterfile.Field, v string) {
 	name := p.Name
-	if new := known.Renamed[name]; new != "" {
-		name = new
+	if newName := known.Renamed[name]; newName != "" {
+		name = newName
 	} else if base, ok := strings.CutSuffix(name, "_file"); ok && known.IsSecret(known.Renamed[base]) { // passwd_file
 		name = known.Renamed[base] + "_file"
 	}
-	first, twice := r.at[name]
+	first, twice := r.paramFields[name]
 	switch why, fix, _ := strings.Cut(known.Refused[name], ": "); {
-	case !paramName.MatchString(name):
+	case !paramNamePattern.MatchString(name):
 		r.e.Fail(p.Key, "", "'%s' is not a valid parameter name", clusterfile.Clip(p.Name))
 	case twice:
 		r.e.Fail(p.Key, "keep only one of them", "'%s' and '%s' are the same parameter", first.Name, p.Name)
-	case why != "" && name != "action" && boolValue(v) == "0":
+	case why != "" && name != "action" && normalizeBool(v) == "0":
 		return // it is not wanted
 	case why != "":
 		r.e.Fail(p.Key, fix, "the parameter '%s' is not allowed: %s", p.Name, why)
@@ -207,19 +207,19 @@ func (r *reader) param(p clusterfile.Field, v string) {
 			r.o.Port = v
 		}
 	case known.IsSecret(name):
-		r.inline = append(r.inline, device.InlineSecret{At: p.Val, Text: v, Password: v, Key: p.Name, File: inFile(name)})
+		r.inlineSecrets = append(r.inlineSecrets, device.InlineSecret{At: p.Val, Text: v, Password: v, Key: p.Name, File: secretFileSetter(name)})
 		r.e.Warn(p.Key, "store the value in a file with mode 0600 on every node, and set '"+p.Name+"_file: FILE' instead",
 			"the secret parameter '%s' is visible to anyone who can read this file", p.Name)
 	default:
 		r.o.set(name, v)
 	}
-	r.at[name] = p
+	r.paramFields[name] = p
 }
 
-// inFile has a device read a secret from a file.
-func inFile(name string) func(d *state.FenceDevice, path string) {
+// secretFileSetter has a device read a secret from a file.
+func secretFileSetter(name string) func(d *state.FenceDevice, path string) {
 	return func(d *state.FenceDevice, path string) {
-		o := options(*d)
+		o := decodeOptions(*d)
 		o.set(name+"_file", path)
 		other := *d.Other // the same is in another configuration
 		other.Options = state.NewOther(kindName, o).Options
@@ -228,28 +228,28 @@ func inFile(name string) func(d *state.FenceDevice, path string) {
 }
 
 // checkSupported refuses what no version of an agent can do.
-func (r *reader) checkSupported() {
-	for name, f := range r.at {
-		if g, both := r.at[name+"_file"]; both && known.IsSecret(name) {
+func (r *entryReader) checkSupported() {
+	for name, f := range r.paramFields {
+		if g, both := r.paramFields[name+"_file"]; both && known.IsSecret(name) {
 			r.e.Fail(g.Key, "keep only one of them", "the parameter '%s' is given both inline and in a file", f.Name)
 		}
-		if _, ok := secretOf(name); ok && !strings.HasPrefix(r.o.get(name), "/") {
+		if _, ok := secretParamOf(name); ok && !strings.HasPrefix(r.o.get(name), "/") {
 			r.e.Fail(f.Where(), "write the file's full path on the nodes, such as /etc/picket/"+string(r.node)+".pass",
 				"'%s' is not an absolute path", f.Name)
 		}
 	}
 	if known.ByIPMI[r.o.Agent] {
 		r.e.Fail(
-			r.name.Where(),
-			"write "+ipmiEntry(&r.o, r.node)+": picket has built-in IPMI support, which verifies the machine's identity",
+			r.agentField.Where(),
+			"write "+suggestIPMIEntry(&r.o, r.node)+": picket has built-in IPMI support, which verifies the machine's identity",
 			"%s exposes the password to all local users (in ps) and cannot verify which machine it controls",
 			r.o.Agent,
 		)
 	}
 }
 
-// ipmiEntry is the entry that replaces fence_ipmilan.
-func ipmiEntry(o *Options, node ids.Node) string {
+// suggestIPMIEntry is the entry that replaces fence_ipmilan.
+func suggestIPMIEntry(o *Options, node ids.Node) string {
 	host, user, file := "ITS-BMC", "admin", "/etc/picket/"+string(node)+".bmc"
 	for name, v := range map[string]*string{"ip": &host, "username": &user, "password_file": &file} {
 		if s := o.get(name); s != "" && !strings.ContainsAny(s, " '\"") {
@@ -269,79 +269,79 @@ func ipmiEntry(o *Options, node ids.Node) string {
 
 // setTimeout gives the agent the time that it allows itself: one that is ended before has sent a command, and cannot
 // say what became of it.
-func (r *reader) setTimeout() {
-	least, usual := r.o.expectedTime()
+func (r *entryReader) setTimeout() {
+	minimum, byDefault := r.o.powerTimeouts()
 	if r.o.Timeout == 0 {
-		r.o.Timeout = usual
+		r.o.Timeout = byDefault
 	}
-	switch least += extraTime; {
-	case least > maxTimeout:
-		r.e.Warn(r.name.Where(), "set a shorter power_timeout and shell_timeout in 'params:'",
-			"%s allows itself %s for a power operation, but picket terminates it after %s", r.o.Agent, least, maxTimeout)
+	switch minimum += timeoutMargin; {
+	case minimum > maxTimeout:
+		r.e.Warn(r.agentField.Where(), "set a shorter power_timeout and shell_timeout in 'params:'",
+			"%s allows itself %s for a power operation, but picket terminates it after %s", r.o.Agent, minimum, maxTimeout)
 		r.o.Timeout = maxTimeout
-	case r.o.Timeout < least:
-		r.e.Warn(r.timeout.Where(), "remove 'timeout', or set a shorter power_timeout in 'params:'",
-			"timeout is %s, but %s allows itself %s, so picket uses the longer time", r.o.Timeout, r.o.Agent, least)
-		r.o.Timeout = least
+	case r.o.Timeout < minimum:
+		r.e.Warn(r.timeoutField.Where(), "remove 'timeout', or set a shorter power_timeout in 'params:'",
+			"timeout is %s, but %s allows itself %s, so picket uses the longer time", r.o.Timeout, r.o.Agent, minimum)
+		r.o.Timeout = minimum
 	}
 }
 
-// identity warns if an "off" of the agent will prove nothing.
-func (r *reader) identity(trusted bool) {
+// warnAboutProof warns if an "off" of the agent will prove nothing.
+func (r *entryReader) warnAboutProof(trusted bool) {
 	if better := known.Better[r.o.Agent]; better != "" {
-		r.e.Warn(r.name.Where(), "use "+better+" instead (see docs/reference/fence-devices.md)",
+		r.e.Warn(r.agentField.Where(), "use "+better+" instead (see docs/reference/fence-devices.md)",
 			"%s cannot distinguish a machine that is suspended or running on another host from one that is off, "+
 				"so failover is blocked (HELD) unless picket itself powered the machine off", r.o.Agent)
 	}
-	if early := known.OffSemanticsOf(r.o.Agent).StillOnFor; early > 0 {
-		r.e.Warn(r.name.Where(), "use 'redfish: https://BMC' instead (see docs/reference/fence-devices.md)",
-			"%s may report a machine as off while it is still running, so picket waits %v before it trusts that report", r.o.Agent, early)
+	if delay := known.OffSemanticsOf(r.o.Agent).StillOnFor; delay > 0 {
+		r.e.Warn(r.agentField.Where(), "use 'redfish: https://BMC' instead (see docs/reference/fence-devices.md)",
+			"%s may report a machine as off while it is still running, so picket waits %v before it trusts that report", r.o.Agent, delay)
 	}
-	how := known.Finds[r.o.Agent]
+	method := known.Finds[r.o.Agent]
 	switch {
 	case trusted:
 		r.e.Warn(r.e.At, "use this setting only after you have cut the power through the device and seen the right machine turn off",
 			"the identity of %s is trusted, not verified", r.e.What)
-	case how == known.ByUUID && r.o.Port != "":
+	case method == known.ByUUID && r.o.Port != "":
 		r.e.Warn(r.e.At, "remove 'port', so that the machine is found and verified by its UUID",
 			"%s with a port cannot verify which machine it controls, so its 'off' does not confirm fencing", r.o.Agent)
-	case how == known.ByPort:
+	case method == known.ByPort:
 		r.e.Warn(r.e.At, "cut the power through the device, check that the right machine turns off, then set 'identity: trusted'",
 			"%s cannot verify which machine it controls, so its 'off' does not confirm fencing", r.o.Agent)
 	}
 }
 
-// check compares the entry with the agent's metadata, if it is installed. The result of the reading does not depend on
+// checkAgainstMetadata compares the entry with the agent's metadata, if it is installed. The result of the reading does not depend on
 // it: the log has to say the same wherever the file is read.
-func (r *reader) check() {
+func (r *entryReader) checkAgainstMetadata() {
 	ctx, cancel := context.WithTimeout(context.Background(), metadataTimeout)
 	defer cancel()
-	m, err := describe(ctx, r.o.Agent)
+	m, err := loadMetadata(ctx, r.o.Agent)
 	if err != nil {
-		r.e.Warn(r.name.Where(), "", "%s %v; its parameters are not checked", r.o.Agent, err)
+		r.e.Warn(r.agentField.Where(), "", "%s %v; its parameters are not checked", r.o.Agent, err)
 		return
 	}
-	if !m.reboots {
-		r.e.Fail(r.name.Where(), known.SwitchPower, "%s %s", r.o.Agent, known.CutsNet)
+	if !m.canReboot {
+		r.e.Fail(r.agentField.Where(), known.SwitchPower, "%s %s", r.o.Agent, known.CutsNet)
 		return
 	}
-	for name, f := range r.at {
+	for name, f := range r.paramFields {
 		r.checkParam(m, name, f)
 	}
 	for i, p := range m.params {
-		if _, old := known.Renamed[p.name]; p.required && (!old || m.param(known.Renamed[p.name]) == &m.params[i]) {
+		if _, old := known.Renamed[p.name]; p.required && (!old || m.lookupParam(known.Renamed[p.name]) == &m.params[i]) {
 			r.requireParam(p.name)
 		}
 	}
 }
 
 // requireParam refuses an entry without a parameter that its agent needs.
-func (r *reader) requireParam(param string) {
+func (r *entryReader) requireParam(param string) {
 	name := cmp.Or(known.Renamed[param], param)
-	_, there := r.at[name]
-	_, filed := r.at[name+"_file"]
+	_, given := r.paramFields[name]
+	_, givenAsFile := r.paramFields[name+"_file"]
 	switch {
-	case there, filed, name == "action":
+	case given, givenAsFile, name == "action":
 	case name != "plug":
 		r.e.Fail(r.e.At, "add it to 'params:'", "%s requires the parameter '%s'", r.o.Agent, param)
 	case r.o.Port == "" && known.Finds[r.o.Agent] == known.ByPort:
@@ -351,23 +351,23 @@ func (r *reader) requireParam(param string) {
 }
 
 // checkParam compares one parameter.
-func (r *reader) checkParam(m *metadata, name string, f clusterfile.Field) {
-	k := m.param(name)
-	if base, ok := secretOf(name); k == nil && ok {
-		if m.param(base) != nil {
+func (r *entryReader) checkParam(m *metadata, name string, f clusterfile.Field) {
+	param := m.lookupParam(name)
+	if base, ok := secretParamOf(name); param == nil && ok {
+		if m.lookupParam(base) != nil {
 			return
 		}
 	}
-	if k == nil && (name == "plug" || known.Dropped[name] != "") {
+	if param == nil && (name == "plug" || known.Dropped[name] != "") {
 		return
 	}
-	if k == nil {
-		r.e.Known(f, "the parameters of "+r.o.Agent, m.names()...)
+	if param == nil {
+		r.e.Known(f, "the parameters of "+r.o.Agent, m.configurableNames()...)
 		return
 	}
 	if v := r.o.get(name); v != "" {
-		if should := k.wrong(v); should != "" {
-			r.e.Fail(f.Where(), "write "+should, "the parameter '%s' of %s has the invalid value '%s'", f.Name, r.o.Agent, clusterfile.Clip(v))
+		if expected := param.checkValue(v); expected != "" {
+			r.e.Fail(f.Where(), "write "+expected, "the parameter '%s' of %s has the invalid value '%s'", f.Name, r.o.Agent, clusterfile.Clip(v))
 		}
 	}
 }

@@ -20,19 +20,19 @@ import (
 // metadata is what an agent says of itself (-o metadata).
 type metadata struct {
 	params []parameter
-	// reboots reports whether it can reboot: one that cannot cuts a machine off from something, and leaves it running.
-	reboots bool
+	// canReboot reports whether it can reboot: one that cannot cuts a machine off from something, and leaves it running.
+	canReboot bool
 }
 
 // parameter is one that an agent knows.
 type parameter struct {
-	name       string
-	obsoletes  string // the name that old versions of the agent know it by
-	deprecated bool
-	required   bool
-	kind       string // string, boolean, integer, second or select
-	def        string
-	options    []string // of a select
+	name         string
+	obsoletes    string // the name that old versions of the agent know it by
+	deprecated   bool
+	required     bool
+	kind         string // string, boolean, integer, second or select
+	defaultValue string
+	options      []string // of a select
 }
 
 // parseMetadata reads the XML that an agent prints.
@@ -69,31 +69,31 @@ func parseMetadata(b []byte) (*metadata, error) {
 	m := &metadata{}
 	for _, p := range x.Params {
 		out := parameter{
-			name:       p.Name,
-			obsoletes:  p.Obsoletes,
-			deprecated: p.Deprecated == "1",
-			required:   p.Required == "1",
-			kind:       p.Content.Type,
-			def:        p.Content.Default,
+			name:         p.Name,
+			obsoletes:    p.Obsoletes,
+			deprecated:   p.Deprecated == "1",
+			required:     p.Required == "1",
+			kind:         p.Content.Type,
+			defaultValue: p.Content.Default,
 		}
 		for _, o := range p.Content.Options {
 			out.options = append(out.options, o.Value)
 		}
 		m.params = append(m.params, out)
 	}
-	does := map[string]bool{}
+	actions := map[string]bool{}
 	for _, a := range x.Actions {
-		does[a.Name] = true
+		actions[a.Name] = true
 	}
-	if !does["off"] || !does["status"] && !does["monitor"] {
+	if !actions["off"] || !actions["status"] && !actions["monitor"] {
 		return nil, errors.New("lacks the off and status actions, so it cannot serve as a fence device")
 	}
-	m.reboots = does["reboot"]
+	m.canReboot = actions["reboot"]
 	return m, nil
 }
 
-// param returns a parameter as the agent knows it: by that name, by the one that took its place, or by the old one.
-func (m *metadata) param(name string) *parameter {
+// lookupParam returns a parameter as the agent knows it: by that name, by the one that took its place, or by the old one.
+func (m *metadata) lookupParam(name string) *parameter {
 	under, dash := strings.ReplaceAll(name, "-", "_"), strings.ReplaceAll(name, "_", "-")
 	for _, n := range []string{name, known.Renamed[name], under, dash} {
 		if i := slices.IndexFunc(m.params, func(p parameter) bool { return n != "" && p.name == n }); i >= 0 {
@@ -107,8 +107,8 @@ func (m *metadata) param(name string) *parameter {
 	return &m.params[i]
 }
 
-// names are the parameters that can be written.
-func (m *metadata) names() (out []string) {
+// configurableNames are the parameters that can be written.
+func (m *metadata) configurableNames() (out []string) {
 	for _, p := range m.params {
 		if !p.deprecated && known.Renamed[p.name] == "" && known.Refused[p.name] == "" && known.Dropped[p.name] == "" {
 			out = append(out, p.name)
@@ -117,16 +117,16 @@ func (m *metadata) names() (out []string) {
 	return out
 }
 
-// wrong says what a value of the parameter should be; "" where nothing is wrong.
-func (p *parameter) wrong(v string) string {
+// checkValue says what a value of the parameter should be; "" where nothing is wrong.
+func (p *parameter) checkValue(v string) string {
 	switch {
-	case v == p.def && v != "":
+	case v == p.defaultValue && v != "":
 	case p.kind == "integer" || p.kind == "second":
 		if n, err := strconv.Atoi(v); err != nil || n < 0 {
 			return "a whole number" + map[bool]string{true: " of seconds, without a unit"}[p.kind == "second"]
 		}
 	case p.kind == "boolean":
-		if boolValue(v) == "" {
+		if normalizeBool(v) == "" {
 			return "true or false"
 		}
 	case p.kind == "select":
@@ -138,8 +138,8 @@ func (p *parameter) wrong(v string) string {
 	return ""
 }
 
-// boolValue is a boolean as agents want it, 1 or 0, or "" (fencing.py, _parse_input_stdin).
-func boolValue(v string) string {
+// normalizeBool is a boolean as agents want it, 1 or 0, or "" (fencing.py, _parse_input_stdin).
+func normalizeBool(v string) string {
 	switch strings.ToLower(v) {
 	case "1", "yes", "on", "true":
 		return "1"
@@ -157,50 +157,50 @@ var metadataCache struct {
 
 type cachedMetadata struct {
 	*metadata
-	err  error
-	size int64
-	time time.Time // of the file
-	at   time.Time
+	err     error
+	size    int64
+	modTime time.Time // of the file
+	readAt  time.Time
 }
 
 // metadataRetry is how long an agent that could not describe itself is left alone.
 const metadataRetry = 30 * time.Second
 
-// describe returns an agent's metadata. That takes a start of python, so it is asked once.
-func describe(ctx context.Context, name string) (*metadata, error) {
-	path, st, err := program(name)
+// loadMetadata returns an agent's metadata. That takes a start of python, so it is asked once.
+func loadMetadata(ctx context.Context, name string) (*metadata, error) {
+	path, st, err := findProgram(name)
 	if err != nil {
 		return nil, err
 	}
 	metadataCache.Lock()
-	t, ok := metadataCache.by[path]
+	cached, ok := metadataCache.by[path]
 	metadataCache.Unlock()
-	if ok && t.size == st.Size() && t.time.Equal(st.ModTime()) && (t.err == nil || time.Since(t.at) < metadataRetry) {
-		return t.metadata, t.err
+	if ok && cached.size == st.Size() && cached.modTime.Equal(st.ModTime()) && (cached.err == nil || time.Since(cached.readAt) < metadataRetry) {
+		return cached.metadata, cached.err
 	}
-	t = readMetadata(ctx, path, st)
-	if errors.Is(t.err, errLate) && ctx.Err() != nil && time.Since(t.at) < metadataTimeout/2 {
-		return nil, t.err // it was given less time than it may take
+	cached = readMetadata(ctx, path, st)
+	if errors.Is(cached.err, errTimedOut) && ctx.Err() != nil && time.Since(cached.readAt) < metadataTimeout/2 {
+		return nil, cached.err // it was given less time than it may take
 	}
 	metadataCache.Lock()
 	defer metadataCache.Unlock()
 	if metadataCache.by == nil {
 		metadataCache.by = map[string]cachedMetadata{}
 	}
-	metadataCache.by[path] = t
-	return t.metadata, t.err
+	metadataCache.by[path] = cached
+	return cached.metadata, cached.err
 }
 
 func readMetadata(ctx context.Context, path string, st os.FileInfo) cachedMetadata {
-	t := cachedMetadata{size: st.Size(), time: st.ModTime(), at: time.Now()}
-	got, err := run(ctx, job{path: path, args: []string{"-o", "metadata"}})
+	cached := cachedMetadata{size: st.Size(), modTime: st.ModTime(), readAt: time.Now()}
+	got, err := runAgent(ctx, invocation{path: path, args: []string{"-o", "metadata"}})
 	switch {
 	case err != nil:
-		t.err = fmt.Errorf("was run with -o metadata and %w", err)
+		cached.err = fmt.Errorf("was run with -o metadata and %w", err)
 	case got.code != 0:
-		t.err = fmt.Errorf("cannot list its parameters (-o metadata exited with code %d): %s", got.code, errorLine(got, nil))
+		cached.err = fmt.Errorf("cannot list its parameters (-o metadata exited with code %d): %s", got.code, errorLine(got, nil))
 	default:
-		t.metadata, t.err = parseMetadata([]byte(got.out))
+		cached.metadata, cached.err = parseMetadata([]byte(got.stdout))
 	}
-	return t
+	return cached
 }

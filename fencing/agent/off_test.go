@@ -15,11 +15,11 @@ import (
 	"github.com/picket-ha/picket/fencing/device"
 )
 
-// blind says yes to every command, as fence_virt does.
-var blind = strings.Replace(honest, `echo "Success: Already $action"`, ":", 1)
+// alwaysSucceedsAgent says yes to every command, as fence_virt does.
+var alwaysSucceedsAgent = strings.Replace(workingAgent, `echo "Success: Already $action"`, ":", 1)
 
-// TestOffByItself: what it proves that an agent calls a machine off that picket has not switched off.
-func TestOffByItself(t *testing.T) {
+// TestOffWithoutCommand: what it proves that an agent calls a machine off that picket has not switched off.
+func TestOffWithoutCommand(t *testing.T) {
 	lived := func(context.Context) bool { return true }
 	for _, c := range []struct {
 		what, agent string
@@ -47,43 +47,43 @@ func TestOffByItself(t *testing.T) {
 		{"an agent that nobody has read", "fence_else", true, device.Params{SeenOn: true, Awake: true}, false},
 	} {
 		t.Run(c.what, func(t *testing.T) {
-			does := honest
+			body := workingAgent
 			if known.OffSemanticsOf(c.agent).SkipsStatus {
-				does = blind
+				body = alwaysSucceedsAgent
 			}
-			dir := install(t, c.agent, does)
-			o := optionsOf(c.agent, dir, "vm2")
-			c.use.Node, c.use.UUID, c.use.Takeover = "node2", func() string { return uuid }, true
+			dir := installAgent(t, c.agent, body)
+			o := testOptions(c.agent, dir, "vm2")
+			c.use.Node, c.use.UUID, c.use.Takeover = "node2", func() string { return nodeUUID }, true
 			if c.seen {
 				if _, err := New(o, true, c.use).Verify(t.Context()); err != nil {
 					t.Fatal(err)
 				}
 			}
-			put(t, dir, "vm2", "off", 0o644)
-			r := quick(New(o, true, c.use)).Power(t.Context(), fencing.OpOff, open)
+			writeFile(t, dir, "vm2", "off", 0o644)
+			r := withShortPauses(New(o, true, c.use)).Power(t.Context(), fencing.OpOff, openGate)
 			if r.Check() != nil || (r.Outcome == fencing.OutcomeOff) != c.proves {
 				t.Errorf("%+v, %v", r, r.Check())
 			}
-			if asked := get(t, dir, "asked"); strings.HasSuffix(asked, "on") {
+			if asked := readFile(t, dir, "asked"); strings.HasSuffix(asked, "on") {
 				t.Errorf("it was switched on: %s", asked)
 			}
 		})
 	}
 }
 
-// TestMovedMeanwhile: a machine that goes off between the reading and the command has gone by something else.
-func TestMovedMeanwhile(t *testing.T) {
+// TestOffBetweenStatusAndCommand: a machine that goes off between the reading and the command has gone by something else.
+func TestOffBetweenStatusAndCommand(t *testing.T) {
 	for _, agent := range []string{"fence_virsh", "fence_xvm"} {
-		does := honest
+		body := workingAgent
 		if agent == "fence_xvm" {
-			does = blind
+			body = alwaysSucceedsAgent
 		}
-		dir := install(t, agent, does)
-		put(t, dir, uuid, "on", 0o644)
-		put(t, dir, "list", "vm2 "+uuid+" on\n", 0o644)
-		r := New(optionsOf(agent, dir, ""), false, use()).Power(t.Context(), fencing.OpOff, func(context.Context) error {
-			put(t, dir, uuid, "off", 0o644)
-			put(t, dir, "vm2", "off", 0o644)
+		dir := installAgent(t, agent, body)
+		writeFile(t, dir, nodeUUID, "on", 0o644)
+		writeFile(t, dir, "list", "vm2 "+nodeUUID+" on\n", 0o644)
+		r := New(testOptions(agent, dir, ""), false, failoverParams()).Power(t.Context(), fencing.OpOff, func(context.Context) error {
+			writeFile(t, dir, nodeUUID, "off", 0o644)
+			writeFile(t, dir, "vm2", "off", 0o644)
 			return nil
 		})
 		if r.Outcome != fencing.OutcomeFailed || r.Check() != nil {
@@ -92,31 +92,31 @@ func TestMovedMeanwhile(t *testing.T) {
 	}
 }
 
-// TestOffAfterAll: a command that failed proves nothing where the machine then is off: it was being suspended, say.
+// TestOffAfterEarlierCommand: a command that failed proves nothing where the machine then is off: it was being suspended, say.
 // A command that the agent saw work proves it also at the next attempt, and only for that boot.
-func TestOffAfterAll(t *testing.T) {
-	dir := install(t, "fence_vmware_soap", strings.Replace(honest, "on | off)",
+func TestOffAfterEarlierCommand(t *testing.T) {
+	dir := installAgent(t, "fence_vmware_soap", strings.Replace(workingAgent, "on | off)",
 		`off) echo off >"$dir/$plug"; echo "ERROR: Failed: Timed out waiting to power OFF" >&2; exit 1 ;;`+"\non)", 1))
-	o := optionsOf("fence_vmware_soap", dir, "")
-	if r := New(o, false, use()).Power(t.Context(), fencing.OpOff, open); r.Outcome != fencing.OutcomeFailed || r.Sent != 1 {
+	o := testOptions("fence_vmware_soap", dir, "")
+	if r := New(o, false, failoverParams()).Power(t.Context(), fencing.OpOff, openGate); r.Outcome != fencing.OutcomeFailed || r.Sent != 1 {
 		t.Errorf("%+v", r)
 	}
-	dir = install(t, "fence_vmware_soap", honest)
-	o = optionsOf("fence_vmware_soap", dir, "")
+	dir = installAgent(t, "fence_vmware_soap", workingAgent)
+	o = testOptions("fence_vmware_soap", dir, "")
 	for _, c := range []struct {
 		boot ids.Boot
 		want fencing.Outcome
 	}{{"a", fencing.OutcomeOff}, {"a", fencing.OutcomeOff}, {"b", fencing.OutcomeFailed}} {
-		u := use()
+		u := failoverParams()
 		u.Boot = c.boot
-		if r := New(o, false, u).Power(t.Context(), fencing.OpOff, open); r.Outcome != c.want {
+		if r := New(o, false, u).Power(t.Context(), fencing.OpOff, openGate); r.Outcome != c.want {
 			t.Errorf("boot %s: %+v", c.boot, r)
 		}
 	}
 }
 
-// TestAsleep: fence_vmware_soap calls off what is suspended, and fence_vmware_rest lists it at the same vCenter.
-func TestAsleep(t *testing.T) {
+// TestSuspendedVMwareMachine: fence_vmware_soap calls off what is suspended, and fence_vmware_rest lists it at the same vCenter.
+func TestSuspendedVMwareMachine(t *testing.T) {
 	for _, c := range []struct {
 		was, list, mode string
 		want            fencing.Outcome
@@ -128,45 +128,45 @@ func TestAsleep(t *testing.T) {
 		{"on", "vm2,\n", "", fencing.OutcomeFailed}, // its suspension was under way
 		{"on", "", "exit 1", fencing.OutcomeOff},
 	} {
-		dir := install(t, "fence_vmware_soap", honest)
-		put(t, dir, "fence_vmware_rest", script(dir, c.mode+"\n[ $action != list ] || cat $dir/asleep"), 0o755)
-		put(t, dir, "asleep", c.list, 0o644)
-		o := optionsOf("fence_vmware_soap", dir, "")
-		if _, err := New(o, false, use()).Verify(t.Context()); err != nil {
+		dir := installAgent(t, "fence_vmware_soap", workingAgent)
+		writeFile(t, dir, "fence_vmware_rest", agentScript(dir, c.mode+"\n[ $action != list ] || cat $dir/asleep"), 0o755)
+		writeFile(t, dir, "asleep", c.list, 0o644)
+		o := testOptions("fence_vmware_soap", dir, "")
+		if _, err := New(o, false, failoverParams()).Verify(t.Context()); err != nil {
 			t.Fatal(err)
 		}
-		put(t, dir, "vm2", c.was, 0o644)
-		r := New(o, false, use()).Power(t.Context(), fencing.OpOff, open)
+		writeFile(t, dir, "vm2", c.was, 0o644)
+		r := New(o, false, failoverParams()).Power(t.Context(), fencing.OpOff, openGate)
 		if r.Outcome != c.want || r.Check() != nil {
 			t.Errorf("%+v: %+v", c, r)
 		}
-		if !strings.Contains(get(t, dir, "input"), "filter=filter.power_states=SUSPENDED\n") {
+		if !strings.Contains(readFile(t, dir, "input"), "filter=filter.power_states=SUSPENDED\n") {
 			t.Errorf("%+v: it was not asked", c)
 		}
 	}
 }
 
-// TestRefusedBefore: what an older version took, and what proves nothing, is not used.
-func TestRefusedBefore(t *testing.T) {
-	dir := install(t, "fence_azure_arm", honest)
-	o := optionsOf("fence_azure_arm", dir, "vm2")
+// TestFormerlyAcceptedOptionsAreRefused: what an older version took, and what proves nothing, is not used.
+func TestFormerlyAcceptedOptionsAreRefused(t *testing.T) {
+	dir := installAgent(t, "fence_azure_arm", workingAgent)
+	o := testOptions("fence_azure_arm", dir, "vm2")
 	o.set("network_fencing", "1")
-	d := New(o, true, use())
+	d := New(o, true, failoverParams())
 	if err := d.CheckPassword(); err == nil || !strings.Contains(err.Error(), "network_fencing") {
 		t.Error(err)
 	}
-	if r := d.Power(t.Context(), fencing.OpOff, open); r.Outcome != fencing.OutcomeFailed || r.Sent != 0 {
+	if r := d.Power(t.Context(), fencing.OpOff, openGate); r.Outcome != fencing.OutcomeFailed || r.Sent != 0 {
 		t.Errorf("%+v", r)
 	}
-	dir = install(t, "fence_aws_vpc_net", honest)
-	d = New(optionsOf("fence_aws_vpc_net", dir, "vm2"), true, use())
-	if r := d.Power(t.Context(), fencing.OpOff, open); r.Outcome != fencing.OutcomeFailed || r.Sent != 0 {
+	dir = installAgent(t, "fence_aws_vpc_net", workingAgent)
+	d = New(testOptions("fence_aws_vpc_net", dir, "vm2"), true, failoverParams())
+	if r := d.Power(t.Context(), fencing.OpOff, openGate); r.Outcome != fencing.OutcomeFailed || r.Sent != 0 {
 		t.Errorf("a machine without its network is dead: %+v", r)
 	}
 }
 
-// TestTimes: an attempt is as long as what the agent allows itself.
-func TestTimes(t *testing.T) {
+// TestPowerTimeouts: an attempt is as long as what the agent allows itself.
+func TestPowerTimeouts(t *testing.T) {
 	for _, c := range []struct {
 		agent        string
 		params       []Param
@@ -181,14 +181,14 @@ func TestTimes(t *testing.T) {
 		{"fence_virt", []Param{{"timeout", "60"}}, time.Minute, 72 * time.Second},
 	} {
 		o := Options{Agent: c.agent, Params: c.params}
-		if least, usual := o.expectedTime(); least != c.least || usual != c.usual {
-			t.Errorf("%s %v: %v, %v", c.agent, c.params, least, usual)
+		if minimum, byDefault := o.powerTimeouts(); minimum != c.least || byDefault != c.usual {
+			t.Errorf("%s %v: %v, %v", c.agent, c.params, minimum, byDefault)
 		}
 	}
 }
 
-// TestTables: what is known of agents is known of each that is installed, and docs/reference/fence-devices.md says the same.
-func TestTables(t *testing.T) {
+// TestKnownAgentTables: what is known of agents is known of each that is installed, and docs/reference/fence-devices.md says the same.
+func TestKnownAgentTables(t *testing.T) {
 	files, _ := filepath.Glob("/usr/sbin/fence_*")
 	for _, f := range files {
 		name := filepath.Base(f)
@@ -211,12 +211,12 @@ func TestTables(t *testing.T) {
 		}
 		for _, name := range regexp.MustCompile("`fence_[a-z0-9_]+`").FindAllString(l, -1) {
 			name = strings.Trim(name, "`")
-			is, ok := known.Offs[name]
-			is.SkipsStatus = false
-			if was, more := row[l]; !ok || seen[name] || more && was != is {
+			semantics, ok := known.Offs[name]
+			semantics.SkipsStatus = false
+			if previous, hasPrevious := row[l]; !ok || seen[name] || hasPrevious && previous != semantics {
 				t.Errorf("%s does not belong there: %s", name, l)
 			}
-			row[l], seen[name] = is, true
+			row[l], seen[name] = semantics, true
 		}
 	}
 	for name := range known.Offs {
@@ -226,11 +226,11 @@ func TestTables(t *testing.T) {
 	}
 }
 
-// TestEarly: OpenBMC calls off what still runs. Before that time is over it proves nothing, whatever the agent saw;
+// TestPrematureOff: OpenBMC calls off what still runs. Before that time is over it proves nothing, whatever the agent saw;
 // then it does, and another attempt does not wait anew. What was said of an earlier boot does not count for this one.
-func TestEarly(t *testing.T) {
-	dir := install(t, "fence_redfish", honest)
-	o := optionsOf("fence_redfish", dir, "vm2")
+func TestPrematureOff(t *testing.T) {
+	dir := installAgent(t, "fence_redfish", workingAgent)
+	o := testOptions("fence_redfish", dir, "vm2")
 	for _, c := range []struct {
 		what string
 		boot ids.Boot
@@ -241,23 +241,23 @@ func TestEarly(t *testing.T) {
 		{"the same, later", "a", 30 * time.Second, fencing.OutcomeOff},
 		{"another boot", "b", 30 * time.Second, fencing.OutcomeExpired},
 	} {
-		u := use()
+		u := failoverParams()
 		u.Boot = c.boot
 		d := New(o, true, u)
-		key := (&session{d: d, port: "vm2"}).key()
+		key := (&session{d: d, port: "vm2"}).historyKey()
 		updateHistory(key, func(p *history) { p.offSince = p.offSince.Add(-c.age) })
 		ctx := t.Context()
 		if c.want != fencing.OutcomeOff {
 			// The time is up shortly after the machine has first been called off.
-			var called time.Time
-			ctx = endsWhen(t, func() bool {
-				if called.IsZero() && historyOf(key).offBoot == c.boot {
-					called = time.Now()
+			var reportedAt time.Time
+			ctx = contextUntil(t, func() bool {
+				if reportedAt.IsZero() && historyOf(key).offBoot == c.boot {
+					reportedAt = time.Now()
 				}
-				return !called.IsZero() && time.Since(called) > 300*time.Millisecond
+				return !reportedAt.IsZero() && time.Since(reportedAt) > 300*time.Millisecond
 			})
 		}
-		if r := d.Power(ctx, fencing.OpOff, open); r.Outcome != c.want || r.Check() != nil {
+		if r := d.Power(ctx, fencing.OpOff, openGate); r.Outcome != c.want || r.Check() != nil {
 			t.Errorf("%s: %+v", c.what, r)
 		}
 	}

@@ -33,8 +33,8 @@ type Param struct {
 
 // set adds a parameter, or gives it another value.
 func (o *Options) set(name, value string) {
-	i, there := slices.BinarySearchFunc(o.Params, name, func(p Param, n string) int { return strings.Compare(p.Name, n) })
-	if there {
+	i, found := slices.BinarySearchFunc(o.Params, name, func(p Param, n string) int { return strings.Compare(p.Name, n) })
+	if found {
 		o.Params[i].Value = value
 		return
 	}
@@ -51,94 +51,94 @@ func (o *Options) get(name string) string {
 	return ""
 }
 
-// refused says why such a device is not used, where that is so.
-func (o *Options) refused() error {
+// checkAllowed says why such a device is not used, where that is so.
+func (o *Options) checkAllowed() error {
 	for _, list := range []map[string][2]string{known.Never, known.Unusable} {
-		if why, no := list[o.Agent]; no {
+		if why, found := list[o.Agent]; found {
 			return fmt.Errorf("%s: %s", why[0], why[1])
 		}
 	}
 	for _, p := range o.Params {
-		if why := known.Refused[p.Name]; why != "" && boolValue(p.Value) != "0" {
+		if why := known.Refused[p.Name]; why != "" && normalizeBool(p.Value) != "0" {
 			return fmt.Errorf("has the parameter '%s': %s", p.Name, why)
 		}
 	}
 	return nil
 }
 
-// secretOf returns which parameter a file holds, if NAME_file means that.
-func secretOf(name string) (string, bool) {
+// secretParamOf returns which parameter a file holds, if NAME_file means that.
+func secretParamOf(name string) (string, bool) {
 	base, ok := strings.CutSuffix(name, "_file")
 	return base, ok && known.IsSecret(base)
 }
 
-// snmpConf are the secrets of agents that call snmpget and snmpset with them, for everybody who can run ps (prepare_cmd
+// snmpConfTokens are the secrets of agents that call snmpget and snmpset with them, for everybody who can run ps (prepare_cmd
 // of fencing_snmp.py), and the words of snmp.conf(5) by which these programs find them themselves.
-var snmpConf = map[string]string{
+var snmpConfTokens = map[string]string{
 	"community": "defCommunity", "password": "defAuthPassphrase", "snmp_priv_passwd": "defPrivPassphrase",
 }
 
-// input is what the agent reads from its standard input: a line for each parameter, under the name by which this
+// agentInput is what the agent reads from its standard input: a line for each parameter, under the name by which this
 // version of the agent knows it. One that it does not know is never sent: it would be written into the system's log,
 // with its value.
-type input struct {
-	lines  []string
-	hide   []string // the secrets
-	conf   []string // lines of snmp.conf
-	action string   // the names of these parameters
-	port   string
+type agentInput struct {
+	lines       []string
+	secrets     []string // the secrets
+	snmpConf    []string // lines of snmp.conf
+	actionParam string   // the names of these parameters
+	portParam   string
 }
 
-func (o *Options) input(m *metadata) (in input, err error) {
+func (o *Options) buildInput(m *metadata) (in agentInput, err error) {
 	for _, p := range o.Params {
-		k, v := m.param(p.Name), p.Value
-		if k == nil {
-			base, is := secretOf(p.Name)
-			if !is || m.param(base) == nil {
+		param, v := m.lookupParam(p.Name), p.Value
+		if param == nil {
+			base, isSecret := secretParamOf(p.Name)
+			if !isSecret || m.lookupParam(base) == nil {
 				return in, fmt.Errorf("does not support the parameter '%s' in the version that this node has", p.Name)
 			}
-			k = m.param(base)
+			param = m.lookupParam(base)
 			if v, err = call.ReadSecret(p.Value); err != nil {
 				return in, err
 			}
-			in.hide = append(in.hide, v)
-			if token := snmpConf[base]; token != "" && m.param("snmp_version") != nil {
-				in.conf = append(in.conf, token+" "+v)
+			in.secrets = append(in.secrets, v)
+			if token := snmpConfTokens[base]; token != "" && m.lookupParam("snmp_version") != nil {
+				in.snmpConf = append(in.snmpConf, token+" "+v)
 				if base != "community" {
 					continue
 				}
 				v = "" // else the agent takes a default; net-snmp takes an empty one for none
 			}
 		}
-		if t := boolValue(v); k.kind == "boolean" && t != "" {
+		if t := normalizeBool(v); param.kind == "boolean" && t != "" {
 			v = t
 		}
-		in.lines = append(in.lines, k.name+"="+quoted(v))
+		in.lines = append(in.lines, param.name+"="+quoteValue(v))
 	}
-	if len(in.conf) > 1 && o.get("snmp_sec_level") == "" && o.get("snmp_priv_passwd_file") != "" {
+	if len(in.snmpConf) > 1 && o.get("snmp_sec_level") == "" && o.get("snmp_priv_passwd_file") != "" {
 		in.lines = append(in.lines, "snmp_sec_level=authPriv") // as the agent does where it sees both (complete_missed_params)
 	}
-	in.action, in.port = "action", "plug"
-	if k := m.param("action"); k != nil {
-		in.action = k.name
+	in.actionParam, in.portParam = "action", "plug"
+	if param := m.lookupParam("action"); param != nil {
+		in.actionParam = param.name
 	}
-	if k := m.param("plug"); k != nil {
-		in.port = k.name
+	if param := m.lookupParam("plug"); param != nil {
+		in.portParam = param.name
 	}
 	return in, nil
 }
 
-// text is the whole input for an action at a port. Of a parameter that comes twice agents take the last value.
-func (in *input) text(action, port string, more ...string) string {
-	lines := append(slices.Concat(in.lines, more), in.action+"="+action)
+// render is the whole input for an action at a port. Of a parameter that comes twice agents take the last value.
+func (in *agentInput) render(action, port string, extra ...string) string {
+	lines := append(slices.Concat(in.lines, extra), in.actionParam+"="+action)
 	if port != "" {
-		lines = append(lines, in.port+"="+quoted(port))
+		lines = append(lines, in.portParam+"="+quoteValue(port))
 	}
 	return strings.Join(lines, "\n") + "\n"
 }
 
-// quoted keeps what fencing.py would take off a value: blanks around it, and one pair of quotes (_parse_input_stdin).
-func quoted(v string) string {
+// quoteValue keeps what fencing.py would take off a value: blanks around it, and one pair of quotes (_parse_input_stdin).
+func quoteValue(v string) string {
 	if v != strings.TrimSpace(v) || len(v) > 1 && v[0] == '"' && v[len(v)-1] == '"' {
 		return `"` + v + `"`
 	}

@@ -9,20 +9,20 @@ import (
 	"github.com/picket-ha/picket/fencing/agent/known"
 )
 
-// pacemaker reads what Pacemaker's own attributes say of this node: which port it has. The rest of them says how
+// readPacemakerAttributes reads what Pacemaker's own attributes say of this node: which port it has. The rest of them says how
 // Pacemaker goes about it, and is left out.
-func (r *reader) pacemaker() {
-	for _, f := range r.pcmk {
+func (r *entryReader) readPacemakerAttributes() {
+	for _, f := range r.pacemakerFields {
 		v, ok := r.e.Text(f, f.Name, "its value")
 		if !ok {
 			continue
 		}
 		switch f.Name {
 		case "pcmk_host_map":
-			port, there := known.ParseHostMap(v)[string(r.node)]
+			port, found := known.ParseHostMap(v)[string(r.node)]
 			switch {
 			case r.o.Port != "":
-			case !there:
+			case !found:
 				r.e.Fail(f.Where(), "write 'port: ...'", "pcmk_host_map has no port for %s", r.node)
 			default:
 				r.o.Port = port
@@ -51,16 +51,16 @@ func (r *reader) pacemaker() {
 
 func isSeparator(c rune) bool { return strings.ContainsRune(" ,;\t", c) }
 
-// convertedEntry is the entry that a command of pcs or crm means, or the output of one, without its secrets.
-func convertedEntry(words []string, node ids.Node) string {
+// suggestAgentEntry is the entry that a command of pcs or crm means, or the output of one, without its secrets.
+func suggestAgentEntry(words []string, node ids.Node) string {
 	name, params := "fence_NAME", []string{}
 	for _, w := range words {
 		w = strings.TrimPrefix(w, "stonith:")
 		k, v, pair := strings.Cut(w, "=")
 		switch {
-		case !pair && agentName.MatchString(w):
+		case !pair && agentNamePattern.MatchString(w):
 			name = w
-		case !pair || strings.HasPrefix(k, "pcmk_") || !paramName.MatchString(k):
+		case !pair || strings.HasPrefix(k, "pcmk_") || !paramNamePattern.MatchString(k):
 		case known.Refused[k] != "" || known.Refused[known.Renamed[k]] != "" || known.Dropped[k] != "":
 		case known.IsSecret(k):
 			params = append(params, k+"_file: /etc/picket/"+string(node)+".pass")

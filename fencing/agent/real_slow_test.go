@@ -24,7 +24,7 @@ import (
 // programs that it calls.
 func TestPDU(t *testing.T) {
 	t.Parallel()
-	needs(t, "fence_apc_snmp", "snmpd", "snmpget")
+	requirePrograms(t, "fence_apc_snmp", "snmpd", "snmpget")
 	if os.Geteuid() == 0 { // Root's secrets for SNMP are written to /run.
 		if !testns.Apart(t, unix.CLONE_NEWNS) {
 			return
@@ -35,10 +35,10 @@ func TestPDU(t *testing.T) {
 	}
 	const outlet = ".1.3.6.1.4.1.318.1.1.4.4.2.1.3."
 	dir, port := t.TempDir(), strconv.Itoa(int(freeport.Find(t)))
-	put(t, dir, "community", "kanarien1\n", 0o600)
-	put(t, dir, "auth", "kanarien vogel2\n", 0o600)
-	put(t, dir, "priv", "kanarien vogel3\n", 0o600)
-	put(
+	writeFile(t, dir, "community", "kanarien1\n", 0o600)
+	writeFile(t, dir, "auth", "kanarien vogel2\n", 0o600)
+	writeFile(t, dir, "priv", "kanarien vogel3\n", 0o600)
+	writeFile(
 		t,
 		dir,
 		"snmpd.conf",
@@ -47,7 +47,7 @@ func TestPDU(t *testing.T) {
 		0o600,
 	)
 	for _, tool := range []string{"snmpget", "snmpset", "snmpwalk"} {
-		put(t, dir, tool, "#!/bin/sh\necho \"$*\" >>"+dir+"/seen\nexec "+tool+" \"$@\"\n", 0o755)
+		writeFile(t, dir, tool, "#!/bin/sh\necho \"$*\" >>"+dir+"/seen\nexec "+tool+" \"$@\"\n", 0o755)
 	}
 	snmpd := exec.Command("snmpd", "-f", "-Lf", dir+"/log", "-C", "-c", dir+"/snmpd.conf", "udp:127.0.0.1:"+port)
 	snmpd.Env = append(os.Environ(), "SNMP_PERSISTENT_DIR="+dir, "MIBS=")
@@ -72,15 +72,15 @@ func TestPDU(t *testing.T) {
 			Param{"snmpget_path", dir + "/snmpget"}, Param{"snmpset_path", dir + "/snmpset"}, Param{"snmpwalk_path", dir + "/snmpwalk"}) {
 			o.set(p.Name, p.Value)
 		}
-		d := New(o, true, use())
+		d := New(o, true, failoverParams())
 		if st, err := d.Verify(t.Context()); err != nil || !st.On {
 			t.Fatalf("version %s: %+v, %v", version, st, err)
 		}
-		if r := d.Power(t.Context(), fencing.OpOff, open); r.Outcome != fencing.OutcomeOff || r.Sent != 1 {
+		if r := d.Power(t.Context(), fencing.OpOff, openGate); r.Outcome != fencing.OutcomeOff || r.Sent != 1 {
 			t.Errorf("version %s: %+v", version, r)
 		}
 	}
-	if s := get(t, dir, "seen"); strings.Contains(s, "kanarien") || !strings.Contains(s, "-v 3") {
+	if s := readFile(t, dir, "seen"); strings.Contains(s, "kanarien") || !strings.Contains(s, "-v 3") {
 		t.Errorf("its programs were called with\n%s", s)
 	}
 }
@@ -89,16 +89,16 @@ func TestPDU(t *testing.T) {
 // shut off there, as it is on a host that it was migrated away from, is not dead; one that the agent has ended is.
 func TestVirt(t *testing.T) {
 	t.Parallel()
-	needs(t, "fence_virt", "fence_virtd")
+	requirePrograms(t, "fence_virt", "fence_virtd")
 	modules, err := filepath.Glob("/usr/lib/*/fence-virt")
 	if err != nil || len(modules) == 0 {
 		t.Skip("fence_virtd has no modules here")
 	}
 	dir, port := t.TempDir(), strconv.Itoa(int(freeport.Find(t)))
-	put(t, dir, "key", strings.Repeat("k", 512), 0o600)
+	writeFile(t, dir, "key", strings.Repeat("k", 512), 0o600)
 	const domain = "<domain type='test' xmlns:test='http://libvirt.org/schemas/domain/test/1.0'><name>%s</name><uuid>%s</uuid><memory>65536</memory><vcpu>1</vcpu><os><type>hvm</type></os><test:runstate>%d</test:runstate></domain>"
-	put(t, dir, "node.xml", "<node>"+fmt.Sprintf(domain, "vm2", uuid, 5)+fmt.Sprintf(domain, "vm3", other, 1)+"</node>", 0o600)
-	put(t, dir, "conf", `fence_virtd { module_path = "`+modules[0]+`"; listener = "tcp"; backend = "libvirt"; }
+	writeFile(t, dir, "node.xml", "<node>"+fmt.Sprintf(domain, "vm2", nodeUUID, 5)+fmt.Sprintf(domain, "vm3", otherUUID, 1)+"</node>", 0o600)
+	writeFile(t, dir, "conf", `fence_virtd { module_path = "`+modules[0]+`"; listener = "tcp"; backend = "libvirt"; }
 listeners { tcp { address = "127.0.0.1"; port = "`+port+`"; auth = "sha256"; key_file = "`+dir+`/key"; hash = "sha256"; } }
 backends { libvirt { uri = "test://`+dir+`/node.xml"; } }
 groups { }
@@ -116,18 +116,18 @@ groups { }
 		Params:  []Param{{"ip", "127.0.0.1"}, {"ipport", port}, {"key_file", dir + "/key"}},
 	}
 	wait.Until(t, time.Minute, "fence_virtd is up", func() bool {
-		_, err := New(o, false, use()).Verify(t.Context())
+		_, err := New(o, false, failoverParams()).Verify(t.Context())
 		return err == nil
 	})
-	u := use()
+	u := failoverParams()
 	u.Awake = true
-	if r := New(o, false, u).Power(t.Context(), fencing.OpOff, open); r.Outcome != fencing.OutcomeFailed ||
+	if r := New(o, false, u).Power(t.Context(), fencing.OpOff, openGate); r.Outcome != fencing.OutcomeFailed ||
 		r.Identity != fencing.IdentityMatched || r.Sent != 0 {
 		t.Errorf("shut off there: %+v", r)
 	}
-	u.UUID = func() string { return other }
+	u.UUID = func() string { return otherUUID }
 	for range 2 { // and again, while it is off
-		if r := New(o, false, u).Power(t.Context(), fencing.OpOff, open); r.Outcome != fencing.OutcomeOff ||
+		if r := New(o, false, u).Power(t.Context(), fencing.OpOff, openGate); r.Outcome != fencing.OutcomeOff ||
 			r.Identity != fencing.IdentityMatched {
 			t.Errorf("switched off: %+v", r)
 		}

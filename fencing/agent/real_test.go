@@ -20,8 +20,8 @@ import (
 	"github.com/picket-ha/picket/integration/bmcsim"
 )
 
-// needs skips a test where this machine lacks a program.
-func needs(t *testing.T, programs ...string) {
+// requirePrograms skips a test where this machine lacks a program.
+func requirePrograms(t *testing.T, programs ...string) {
 	t.Helper()
 	for _, p := range programs {
 		if _, err := exec.LookPath(p); err != nil {
@@ -30,25 +30,25 @@ func needs(t *testing.T, programs ...string) {
 	}
 }
 
-// chassis is a machine that is on or off.
-type chassis struct{ off atomic.Bool }
+// fakeChassis is a machine that is on or off.
+type fakeChassis struct{ off atomic.Bool }
 
-func (c *chassis) On() bool        { return !c.off.Load() }
-func (c *chassis) PowerOff() error { c.off.Store(true); return nil }
-func (c *chassis) PowerOn() error  { c.off.Store(false); return nil }
+func (c *fakeChassis) On() bool        { return !c.off.Load() }
+func (c *fakeChassis) PowerOff() error { c.off.Store(true); return nil }
+func (c *fakeChassis) PowerOn() error  { c.off.Store(false); return nil }
 
 // TestIPMILan runs Debian's fence_ipmilan against a BMC. The cluster file refuses it, for its password; here it stands
 // for every agent that is made with fencing.py.
 func TestIPMILan(t *testing.T) {
 	t.Parallel()
-	needs(t, "fence_ipmilan", "ipmitool")
+	requirePrograms(t, "fence_ipmilan", "ipmitool")
 	const password = "s3cret word"
 	file := filepath.Join(t.TempDir(), "bmc")
 	if err := os.WriteFile(file, []byte(password+"\n"), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	machine := &chassis{}
-	bmc, err := bmcsim.New(bmcsim.Options{Addr: "127.0.0.1:0", User: "admin", Password: password, GUID: uuid, Chassis: machine})
+	machine := &fakeChassis{}
+	bmc, err := bmcsim.New(bmcsim.Options{Addr: "127.0.0.1:0", User: "admin", Password: password, GUID: nodeUUID, Chassis: machine})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -59,7 +59,7 @@ func TestIPMILan(t *testing.T) {
 			"cipher",
 			"17",
 		}, {"ip", "127.0.0.1"}, {"ipport", port}, {"lanplus", "true"}, {"password_file", file}, {"username", "admin"}}}
-	d := New(o, true, use())
+	d := New(o, true, failoverParams())
 	if st, err := d.Verify(t.Context()); err != nil || !st.On {
 		t.Fatalf("%+v, %v", st, err)
 	}
@@ -67,7 +67,7 @@ func TestIPMILan(t *testing.T) {
 	if err := d.CheckPassword(); err != nil {
 		t.Fatal(err)
 	}
-	r := d.Power(t.Context(), fencing.OpOff, open)
+	r := d.Power(t.Context(), fencing.OpOff, openGate)
 	if r.Outcome != fencing.OutcomeOff || machine.On() || r.AlreadyOff {
 		t.Errorf("%+v", r)
 	}
@@ -78,7 +78,7 @@ func TestIPMILan(t *testing.T) {
 // also where that was under way when the command came.
 func TestVCenter(t *testing.T) {
 	t.Parallel()
-	needs(t, "fence_vmware_rest")
+	requirePrograms(t, "fence_vmware_rest")
 	var state, stops atomic.Value
 	vc := httptest.NewTLSServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		want, now := r.URL.Query().Get("filter.power_states"), state.Load().(string)
@@ -97,7 +97,7 @@ func TestVCenter(t *testing.T) {
 	}))
 	defer vc.Close()
 	dir := t.TempDir()
-	put(t, dir, "secret", secret+"\n", 0o600)
+	writeFile(t, dir, "secret", testSecret+"\n", 0o600)
 	at, _ := url.Parse(vc.URL)
 	o := Options{Agent: "fence_vmware_rest", Node: "node2", Port: "vm 2, new", Timeout: time.Minute, Params: []Param{
 		{"ip", at.Hostname()}, {"ipport", at.Port()}, {"password_file", dir + "/secret"}, {"ssl_insecure", "1"}, {"username", "u"}}}
@@ -112,9 +112,9 @@ func TestVCenter(t *testing.T) {
 	} {
 		state.Store(c.was)
 		stops.Store(c.stops)
-		u := use()
+		u := failoverParams()
 		u.Boot = ids.Boot(c.what)
-		if r := New(o, true, u).Power(t.Context(), fencing.OpOff, open); (r.Outcome == fencing.OutcomeOff) != c.proves {
+		if r := New(o, true, u).Power(t.Context(), fencing.OpOff, openGate); (r.Outcome == fencing.OutcomeOff) != c.proves {
 			t.Errorf("%s: %+v", c.what, r)
 		} else {
 			t.Logf("%s: %v, %s", c.what, r.Took.Round(time.Millisecond), r.Detail)

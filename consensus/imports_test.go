@@ -54,7 +54,7 @@ var rules = []rule{
 	{"consensus/model/internal/search", []string{}, true, "a breadth-first search that knows no model"},
 	{"consensus/model/witness", []string{"consensus/model/internal/search"}, true, "a model of Raft and the witness vote that calls only the pure functions of package vote"},
 	{"consensus/model/replica", []string{"consensus/model/internal/search", "consensus/core", "resources"}, true, "a model of the in-sync set over the real state machine and the real replica plan"},
-	{"consensus/driver", []string{"consensus/core", "consensus/plan", "consensus/lease", "fencing", "resources", "heartbeat"}, false, "it carries out what core asks, through interfaces that app fills"},
+	{"consensus/driver", []string{"consensus/core", "consensus/plan", "consensus/lease", "fencing", "resources", "heartbeat"}, false, "it performs the actions that core requests, through interfaces that the packages of cmd/picket implement"},
 	{"consensus/raftnode", []string{}, false, "raft knows bytes and node names: it must not know what the log means"},
 	{"consensus/clusterfile", []string{}, true, "a leaf: what a package reads of its entry in the cluster file, whoever parses it"},
 	{"fencing", []string{"consensus/clusterfile"}, false, "a device decides nothing, and knows neither heartbeats nor resources"},

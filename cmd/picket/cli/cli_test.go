@@ -181,7 +181,7 @@ func (b *backend) Simulate(_ context.Context, q control.SimulateQuery) (control.
 		Settled: true,
 		Down:    []string{},
 		Quorum:  control.ForecastQuorum{Voters: 3, Reachable: 3, Left: 3 - len(q.Lose), Needed: 2, OK: len(q.Lose) < 2},
-		Steps:   []control.Step{{Kind: "lost", Node: "node1", Text: "node1 dies while it owns web"}, {Kind: "condemn", Node: "node1", Code: "LOST_SILENT", Text: "node1 must be proven dead: no heartbeat of node1 on any link and no lease tick for 1s"}},
+		Steps:   []control.Step{{Kind: "lost", Node: "node1", Text: "node1 fails while it is the active node of web"}, {Kind: "condemn", Node: "node1", Code: "LOST_SILENT", Text: "node1 is marked for fencing: node1 has not sent a heartbeat on any link or renewed its lease for 1s"}},
 		Groups:  []control.ForecastGroup{{Name: "web", Before: "node1", Owner: "node2", State: "running", Reason: control.ReasonText{Code: "ONLY_CANDIDATE", Text: "node2 is the only node that may own it now"}}},
 	}
 	if q.Proof == control.ProofNone {
@@ -234,7 +234,7 @@ func (b *backend) Operate(_ context.Context, op control.Operation) (control.Answ
 // startDaemon serves a backend on path.
 func startDaemon(path, state string) (*backend, func() error, error) {
 	b := &backend{EventLog: control.NewEventLog(16), state: state}
-	b.Append(control.Event{Time: at(0), Kind: "fence", Node: "node2", Code: "PROVEN_OFF", Text: "node2 was read back as off by ipmi-1", Args: []control.Arg{{Key: "node", Value: "node2"}}})
+	b.Append(control.Event{Time: at(0), Kind: "fence", Node: "node2", Code: "PROVEN_OFF", Text: "node2 is fenced: ipmi-1 confirmed that its power is off", Args: []control.Arg{{Key: "node", Value: "node2"}}})
 	b.Append(control.Event{Time: at(1), Kind: "group", Node: "node1", Group: "web", Text: "started\x1b[2J"})
 	ln, err := control.Listen(path, "root", slog.New(slog.DiscardHandler))
 	if err != nil {
@@ -709,7 +709,7 @@ func cannedWhy() control.Explanation {
 		Source:  control.SourceLeader,
 		Lines: []control.WhyLine{
 			{Name: "node1", Verdict: "eligible", Code: "ONLY_CANDIDATE", Text: "node1 is the only node that may own it now", Source: "leader", AgeMS: 120},
-			{Name: "node2", Verdict: "excluded", Code: "NODE_LOST", Text: "node2 is lost: no heartbeat on any link and no lease tick for 41s, as node3 agrees", Source: "log", AgeMS: 41_000},
+			{Name: "node2", Verdict: "excluded", Code: "NODE_LOST", Text: "node2 is lost: node2 has not sent a heartbeat on any link or renewed its lease for 41s", Source: "log", AgeMS: 41_000},
 			{Name: "node3", Verdict: "excluded", Code: "NODE_WITNESS", Text: "node3 is a witness: it votes and never owns", AgeMS: -1},
 		},
 	}
@@ -722,7 +722,7 @@ func cannedFences() []control.FenceRecord {
 			Node:   "node2",
 			BootID: "b",
 			Code:   "LOST_LEASE",
-			Text:   "node2 owns web and its newest lease tick is 6.6s old",
+			Text:   "node2 is the active node of web but has not renewed its lease for 6.6s",
 			State:  "open",
 			Opened: at(0),
 			Attempts: []control.FenceAttempt{{Device: "ipmi-1", Level: 1, Executor: "node3", Outcome: "failed", Text: "the BMC does not answer", TookMS: 5003},
@@ -738,7 +738,7 @@ func cannedFences() []control.FenceRecord {
 			Closed:       at(-7199),
 			Attempts:     []control.FenceAttempt{{Device: "ipmi-1", Level: 1, Executor: "node3", Outcome: "off", TookMS: 412}},
 			Evidence:     "power-off",
-			EvidenceText: "node1 was read back as off by ipmi-1",
+			EvidenceText: "node1 is fenced: ipmi-1 confirmed that its power is off",
 			Operator:     "root(uid 0)",
 			Reason:       "hangs",
 		},
@@ -746,7 +746,7 @@ func cannedFences() []control.FenceRecord {
 			Intent:       2900,
 			Node:         "node2",
 			Code:         "LOST_SILENT",
-			Text:         "no heartbeat of node2 on any link and no lease tick for 1s",
+			Text:         "node2 has not sent a heartbeat on any link or renewed its lease for 1s",
 			State:        "confirmed",
 			Opened:       at(-9000),
 			Closed:       at(-8981),
@@ -755,7 +755,7 @@ func cannedFences() []control.FenceRecord {
 			BoundSum:     "1.001 x (3 x 6s + 2s)",
 			BoundTick:    2889,
 			Evidence:     "watchdog",
-			EvidenceText: "node2 is dead: its watchdog is fed by grants of the lease only, and tick 2889, the newest, was applied 20.1s ago, longer than its bound of 20.02s = 1.001 x (3 x 6s + 2s)",
+			EvidenceText: "node2 is fenced by its watchdog: its lease, which alone feeds the watchdog, was not renewed for 20.1s, longer than the maximum reset time of 20.02s = 1.001 x (3 x 6s + 2s)",
 		},
 	}
 }

@@ -15,10 +15,10 @@ import (
 	"github.com/picket-ha/picket/integration/bmcsim"
 )
 
-// benched is a device with a BMC and a machine that take no time of their own.
-func benched(b *testing.B) (*Device, *machine) {
+// newBenchDevice is a device with a BMC and a machine that take no time of their own.
+func newBenchDevice(b *testing.B) (*Device, *fakeMachine) {
 	b.Helper()
-	m := &machine{}
+	m := &fakeMachine{}
 	sim, err := bmcsim.New(bmcsim.Options{Addr: "127.0.0.1:0", User: testUser, Password: testPass, GUID: testGUID, Chassis: m})
 	if err != nil {
 		b.Fatal(err)
@@ -36,7 +36,7 @@ func benched(b *testing.B) (*Device, *machine) {
 // BenchmarkVerify is one of the checks that every node makes of every other node's BMC while nothing happens. The time
 // of the processor is that of both ends.
 func BenchmarkVerify(b *testing.B) {
-	d, m := benched(b)
+	d, m := newBenchDevice(b)
 	m.on.Store(true)
 	var before, after unix.Rusage
 	_ = unix.Getrusage(unix.RUSAGE_SELF, &before)
@@ -53,11 +53,11 @@ func BenchmarkVerify(b *testing.B) {
 // BenchmarkOff is one whole fence against a BMC and a machine that take no time of their own: login,
 // identity, status, command, off read twice. ConfirmGap (25 ms) is in it, on purpose.
 func BenchmarkOff(b *testing.B) {
-	d, m := benched(b)
+	d, m := newBenchDevice(b)
 	var login, power time.Duration
 	for b.Loop() {
 		m.on.Store(true)
-		rep := d.Power(context.Background(), fencing.OpOff, open)
+		rep := d.Power(context.Background(), fencing.OpOff, openGate)
 		if rep.Outcome != fencing.OutcomeOff {
 			b.Fatalf("%+v", rep)
 		}

@@ -22,7 +22,7 @@ type Device struct {
 	CloseWait time.Duration
 
 	opts   state.IPMIOpts
-	use    device.Params
+	params device.Params
 	log    *slog.Logger
 	addr   string
 	server call.Server
@@ -33,7 +33,7 @@ type Device struct {
 var _ fencing.Device = (*Device)(nil)
 
 // New makes the device of a node from options as [Parse] returns them. It opens nothing.
-func New(o state.IPMIOpts, use device.Params) *Device {
+func New(o state.IPMIOpts, params device.Params) *Device {
 	if o.Port == 0 {
 		o.Port = DefaultPort
 	}
@@ -48,14 +48,14 @@ func New(o state.IPMIOpts, use device.Params) *Device {
 	}
 	o.Interval = min(o.Interval, maxInterval*time.Second)
 	o.Retries = min(max(o.Retries, 0), maxRetries)
-	if use.Log == nil {
-		use.Log = slog.New(slog.DiscardHandler)
+	if params.Log == nil {
+		params.Log = slog.New(slog.DiscardHandler)
 	}
 	d := &Device{
 		CloseWait: time.Second,
 		opts:      o,
-		use:       use,
-		log:       use.Log.With("fence", "ipmi", "node", string(use.Node)),
+		params:    params,
+		log:       params.Log.With("fence", "ipmi", "node", string(params.Node)),
 		addr:      net.JoinHostPort(o.Host, strconv.Itoa(int(o.Port))),
 	}
 	d.server = call.Server{
@@ -64,15 +64,15 @@ func New(o state.IPMIOpts, use device.Params) *Device {
 		Trusted:    o.TrustIdentity,
 		SilentHint: "check -H and -p, the cable, and that IPMI over LAN is enabled",
 		OtherHint:  "check -H, or set identity: trusted",
-		Login: func(ctx context.Context, begun func(call.Conn) bool) (call.Session, error) {
-			s, err := d.login(ctx, func(w *wire) bool { return begun(w) })
+		Login: func(ctx context.Context, register func(call.Conn) bool) (call.Session, error) {
+			s, err := d.login(ctx, func(w *guardedConn) bool { return register(w) })
 			if err != nil {
 				return nil, err
 			}
 			return s, nil
 		},
 	}
-	d.Device = call.New(d.server, use)
+	d.Device = call.New(d.server, params)
 	return d
 }
 

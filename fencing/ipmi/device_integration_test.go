@@ -18,10 +18,10 @@ func TestIPv6(t *testing.T) {
 	if err != nil {
 		t.Skip("needs IPv6 on loopback: ", err)
 	}
-	r := newRig(t, func(_ *state.IPMIOpts, b *bmcsim.Options) { b.Conn = pc })
-	rep := r.power(fencing.OpOff, time.Minute, open)
+	r := newFixture(t, func(_ *state.IPMIOpts, b *bmcsim.Options) { b.Conn = pc })
+	rep := r.power(fencing.OpOff, time.Minute, openGate)
 	r.expect(rep, fencing.OutcomeOff, fencing.IdentityMatched, 1, "", "down")
-	if want := "ipmi [::1]:"; !strings.HasPrefix(r.d.Describe(), want) || !strings.HasSuffix(r.d.Describe(), " as admin") {
-		t.Errorf("describe %q", r.d.Describe())
+	if want := "ipmi [::1]:"; !strings.HasPrefix(r.dev.Describe(), want) || !strings.HasSuffix(r.dev.Describe(), " as admin") {
+		t.Errorf("describe %q", r.dev.Describe())
 	}
 }

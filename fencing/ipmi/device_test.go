@@ -31,33 +31,33 @@ const (
 	testGUID = "8f3a5c1e-0d2b-4e6f-9a7c-1b2d3e4f5a6b"
 )
 
-type machine struct {
+type fakeMachine struct {
 	on    atomic.Bool
 	delay atomic.Int64 // nanoseconds PowerOff takes
 }
 
-func (m *machine) On() bool { return m.on.Load() }
-func (m *machine) PowerOff() error {
+func (m *fakeMachine) On() bool { return m.on.Load() }
+func (m *fakeMachine) PowerOff() error {
 	time.Sleep(time.Duration(m.delay.Load())) // the time a machine takes to die; not a synchronisation
 	m.on.Store(false)
 	return nil
 }
-func (m *machine) PowerOn() error { m.on.Store(true); return nil }
+func (m *fakeMachine) PowerOn() error { m.on.Store(true); return nil }
 
-// rig is one BMC and one device that talks to it. They are connected in memory, for tests in virtual time, unless the
+// fixture is one BMC and one device that talks to it. They are connected in memory, for tests in virtual time, unless the
 // BMC is given a socket.
-type rig struct {
-	t    *testing.T
-	b    *bmcsim.BMC
-	m    *machine
-	d    *Device
-	opts state.IPMIOpts
-	uuid string
-	logs *strings.Builder
-	net  *memnet.Network // nil with a real socket
+type fixture struct {
+	t       *testing.T
+	bmc     *bmcsim.BMC
+	machine *fakeMachine
+	dev     *Device
+	opts    state.IPMIOpts
+	uuid    string
+	logs    *strings.Builder
+	net     *memnet.Network // nil with a real socket
 }
 
-func passFile(t *testing.T, text string) string {
+func writePasswordFile(t *testing.T, text string) string {
 	t.Helper()
 	f := filepath.Join(t.TempDir(), "bmc.pass")
 	if err := os.WriteFile(f, []byte(text), 0o600); err != nil {
@@ -66,12 +66,12 @@ func passFile(t *testing.T, text string) string {
 	return f
 }
 
-func newRig(t *testing.T, change ...func(*state.IPMIOpts, *bmcsim.Options)) *rig {
+func newFixture(t *testing.T, change ...func(*state.IPMIOpts, *bmcsim.Options)) *fixture {
 	t.Helper()
-	r := &rig{t: t, m: &machine{}, uuid: testGUID, logs: &strings.Builder{}}
-	r.m.on.Store(true)
-	opt := bmcsim.Options{User: testUser, Password: testPass, GUID: testGUID, Chassis: r.m}
-	r.opts = state.IPMIOpts{User: testUser, PasswordFile: passFile(t, testPass+"\n"), Privilege: Operator, Suite: 17, Interval: 300 * time.Millisecond, Retries: 4}
+	r := &fixture{t: t, machine: &fakeMachine{}, uuid: testGUID, logs: &strings.Builder{}}
+	r.machine.on.Store(true)
+	opt := bmcsim.Options{User: testUser, Password: testPass, GUID: testGUID, Chassis: r.machine}
+	r.opts = state.IPMIOpts{User: testUser, PasswordFile: writePasswordFile(t, testPass+"\n"), Privilege: Operator, Suite: 17, Interval: 300 * time.Millisecond, Retries: 4}
 	for _, f := range change {
 		f(&r.opts, &opt)
 	}
@@ -85,21 +85,21 @@ func newRig(t *testing.T, change ...func(*state.IPMIOpts, *bmcsim.Options)) *rig
 	if err != nil {
 		t.Fatal(err)
 	}
-	r.b = b
+	r.bmc = b
 	t.Cleanup(func() { b.Close() })
 	a := b.Addr().(*net.UDPAddr)
 	r.opts.Host, r.opts.Port = a.IP.String(), uint16(a.Port)
-	r.d = r.device()
+	r.dev = r.newDevice()
 	return r
 }
 
-func (r *rig) device() *Device {
+func (r *fixture) newDevice() *Device {
 	h := slog.NewTextHandler(&lockedWriter{b: r.logs}, &slog.HandlerOptions{Level: slog.LevelDebug})
-	use := device.Params{Node: "node2", UUID: func() string { return r.uuid }, Log: slog.New(h)}
+	params := device.Params{Node: "node2", UUID: func() string { return r.uuid }, Log: slog.New(h)}
 	if r.net != nil {
-		use.Dial = r.net.Dial
+		params.Dial = r.net.Dial
 	}
-	d := New(r.opts, use)
+	d := New(r.opts, params)
 	if r.net != nil {
 		// go-ipmi starts a goroutine for each request. That of an expired request only takes the client's mutex and
 		// returns, but it may find the mutex held by the logout, and virtual time does not advance while a goroutine
@@ -128,15 +128,15 @@ func (w *lockedWriter) Write(p []byte) (int, error) {
 	return w.b.Write(p)
 }
 
-func open(context.Context) error { return nil }
+func openGate(context.Context) error { return nil }
 
 // power runs one operation, checks that the report is sound, in time and without the secret.
-func (r *rig) power(op fencing.Op, within time.Duration, gate fencing.Gate) fencing.Report {
+func (r *fixture) power(op fencing.Op, within time.Duration, gate fencing.Gate) fencing.Report {
 	r.t.Helper()
 	ctx, cancel := context.WithTimeout(r.t.Context(), within)
 	defer cancel()
 	start := time.Now()
-	rep := r.d.Power(ctx, op, gate)
+	rep := r.dev.Power(ctx, op, gate)
 	if took := time.Since(start); took > within {
 		r.t.Errorf("returned after %v: the deadline was %v", took, within)
 	}
@@ -149,21 +149,21 @@ func (r *rig) power(op fencing.Op, within time.Duration, gate fencing.Gate) fenc
 	return rep
 }
 
-// commands is the BMC's own record of power commands.
-func (r *rig) commands() string {
+// recordedCommands is the BMC's own record of power commands.
+func (r *fixture) recordedCommands() string {
 	var s []string
-	for _, e := range r.b.PowerCommands() {
+	for _, e := range r.bmc.PowerCommands() {
 		s = append(s, e.Op)
 	}
 	return strings.Join(s, " ")
 }
 
-func (r *rig) expect(rep fencing.Report, o fencing.Outcome, id fencing.Identity, sent int, detail, record string) {
+func (r *fixture) expect(rep fencing.Report, o fencing.Outcome, id fencing.Identity, sent int, detail, record string) {
 	r.t.Helper()
 	if rep.Outcome != o || rep.Identity != id || rep.Sent != sent || !strings.Contains(rep.Detail, detail) {
 		r.t.Errorf("got %+v\nwant outcome %s, identity %s, sent %d, detail with %q", rep, o, id, sent, detail)
 	}
-	if got := r.commands(); got != record {
+	if got := r.recordedCommands(); got != record {
 		r.t.Errorf("the BMC recorded %q, want %q", got, record)
 	}
 }
@@ -173,13 +173,13 @@ func TestOff(t *testing.T) {
 		for _, order := range []bmcsim.GUIDOrder{bmcsim.OrderSMBIOS, bmcsim.OrderRFC4122, bmcsim.OrderIPMI} {
 			t.Run(fmt.Sprintf("suite %d order %d", suite, order), func(t *testing.T) {
 				synctest.Test(t, func(t *testing.T) {
-					r := newRig(t, func(o *state.IPMIOpts, b *bmcsim.Options) { o.Suite, b.Order = suite, order })
-					rep := r.power(fencing.OpOff, 5*time.Second, open)
+					r := newFixture(t, func(o *state.IPMIOpts, b *bmcsim.Options) { o.Suite, b.Order = suite, order })
+					rep := r.power(fencing.OpOff, 5*time.Second, openGate)
 					r.expect(rep, fencing.OutcomeOff, fencing.IdentityMatched, 1, "reports off", "down")
 					if rep.OffReadings < 2 || rep.AlreadyOff || rep.Login <= 0 || rep.Power <= 0 || !fencing.MatchUUID(rep.GUID, testGUID) {
 						t.Errorf("%+v", rep)
 					}
-					if r.m.On() {
+					if r.machine.On() {
 						t.Error("the machine runs")
 					}
 				})
@@ -190,10 +190,10 @@ func TestOff(t *testing.T) {
 
 func TestOffSlowMachine(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		r := newRig(t)
+		r := newFixture(t)
 		const delay = 400 * time.Millisecond
-		r.m.delay.Store(int64(delay))
-		rep := r.power(fencing.OpOff, 5*time.Second, open)
+		r.machine.delay.Store(int64(delay))
+		rep := r.power(fencing.OpOff, 5*time.Second, openGate)
 		r.expect(rep, fencing.OutcomeOff, fencing.IdentityMatched, 1, "", "down")
 		if rep.Power < delay {
 			t.Errorf("off after %v: the machine took %v", rep.Power, delay)
@@ -203,28 +203,28 @@ func TestOffSlowMachine(t *testing.T) {
 
 func TestOn(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		r := newRig(t)
-		r.m.on.Store(false)
-		rep := r.power(fencing.OpOn, 5*time.Second, open)
+		r := newFixture(t)
+		r.machine.on.Store(false)
+		rep := r.power(fencing.OpOn, 5*time.Second, openGate)
 		r.expect(rep, fencing.OutcomeOn, fencing.IdentityMatched, 1, "reports on", "up")
-		rep = r.power(fencing.OpOn, 5*time.Second, open)
+		rep = r.power(fencing.OpOn, 5*time.Second, openGate)
 		r.expect(rep, fencing.OutcomeOn, fencing.IdentityMatched, 0, "already", "up")
 	})
 }
 
 func TestVerify(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		r := newRig(t)
+		r := newFixture(t)
 		for _, want := range []bool{true, false} {
-			r.m.on.Store(want)
+			r.machine.on.Store(want)
 			ctx, cancel := context.WithTimeout(t.Context(), 5*time.Second)
-			st, err := r.d.Verify(ctx)
+			st, err := r.dev.Verify(ctx)
 			cancel()
 			if err != nil || st.On != want || st.Identity != fencing.IdentityMatched || st.GUID == "" || st.Took <= 0 {
 				t.Errorf("%+v, %v", st, err)
 			}
 		}
-		if c := r.commands(); c != "" {
+		if c := r.recordedCommands(); c != "" {
 			t.Errorf("verify sent %q", c)
 		}
 	})
@@ -232,16 +232,16 @@ func TestVerify(t *testing.T) {
 
 func TestGateRefuses(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		r := newRig(t)
+		r := newFixture(t)
 		rep := r.power(fencing.OpOff, 5*time.Second, func(context.Context) error { return errors.New("not the leader any more") })
 		r.expect(rep, fencing.OutcomeRefused, fencing.IdentityMatched, 0, "not the leader any more", "")
-		if rep := r.d.Power(t.Context(), fencing.OpOff, nil); rep.Outcome != fencing.OutcomeRefused {
+		if rep := r.dev.Power(t.Context(), fencing.OpOff, nil); rep.Outcome != fencing.OutcomeRefused {
 			t.Errorf("no gate: %+v", rep)
 		}
-		if rep := r.d.Power(t.Context(), "cycle", open); rep.Outcome != fencing.OutcomeRefused {
+		if rep := r.dev.Power(t.Context(), "cycle", openGate); rep.Outcome != fencing.OutcomeRefused {
 			t.Errorf("cycle: %+v", rep)
 		}
-		if c := r.commands(); c != "" || !r.m.On() {
+		if c := r.recordedCommands(); c != "" || !r.machine.On() {
 			t.Errorf("commands %q", c)
 		}
 	})
@@ -251,12 +251,12 @@ func TestGateRefuses(t *testing.T) {
 // that changes its mind stops the rest.
 func TestGateBeforeEachCommand(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		r := newRig(t)
-		r.b.SetFaults(bmcsim.Faults{LieOK: true})
-		r.d.ResendAfter = 50 * time.Millisecond
+		r := newFixture(t)
+		r.bmc.SetFaults(bmcsim.Faults{LieOK: true})
+		r.dev.ResendAfter = 50 * time.Millisecond
 		asked := 0
 		rep := r.power(fencing.OpOff, 5*time.Second, func(context.Context) error {
-			if n := len(r.b.PowerCommands()); n != asked {
+			if n := len(r.bmc.PowerCommands()); n != asked {
 				t.Errorf("gate %d asked with %d commands on record", asked, n)
 			}
 			if asked++; asked == 3 {
@@ -271,102 +271,102 @@ func TestGateBeforeEachCommand(t *testing.T) {
 // A gate that hangs must not hold the caller, and nothing is sent when it comes round.
 func TestGateHangs(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		r := newRig(t)
+		r := newFixture(t)
 		release := make(chan struct{})
 		rep := r.power(fencing.OpOff, 300*time.Millisecond, func(context.Context) error { <-release; return nil })
 		r.expect(rep, fencing.OutcomeExpired, fencing.IdentityMatched, 0, "still authorized", "")
-		rep = r.power(fencing.OpOff, 200*time.Millisecond, open)
+		rep = r.power(fencing.OpOff, 200*time.Millisecond, openGate)
 		r.expect(rep, fencing.OutcomeExpired, fencing.IdentityUnproven, 0, "earlier request", "")
 		close(release)
-		if err := r.d.Close(t.Context()); err != nil {
+		if err := r.dev.Close(t.Context()); err != nil {
 			t.Fatal(err)
 		}
-		if c := r.commands(); c != "" || !r.m.On() {
+		if c := r.recordedCommands(); c != "" || !r.machine.On() {
 			t.Errorf("a late shot: %q", c)
 		}
 	})
 }
 
-func TestLieOK(t *testing.T) {
+func TestCommandAcceptedButIgnored(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		r := newRig(t)
-		r.b.SetFaults(bmcsim.Faults{LieOK: true})
-		r.d.ResendAfter = 100 * time.Millisecond
-		rep := r.power(fencing.OpOff, time.Second, open)
+		r := newFixture(t)
+		r.bmc.SetFaults(bmcsim.Faults{LieOK: true})
+		r.dev.ResendAfter = 100 * time.Millisecond
+		rep := r.power(fencing.OpOff, time.Second, openGate)
 		r.expect(rep, fencing.OutcomeFailed, fencing.IdentityMatched, 3, "the BMC accepted power off but still reports on", "down down down")
 	})
 }
 
 // A BMC that lies twice over (says OK, does nothing, reads off) is believed here: nothing that is
 // asked of the BMC alone can tell. The heartbeats of the machine that still runs block the confirm.
-func TestLieOffIsBelieved(t *testing.T) {
+func TestFalseOffStatusIsBelieved(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		r := newRig(t)
-		r.b.SetFaults(bmcsim.Faults{LieOff: true})
-		rep := r.power(fencing.OpOff, 5*time.Second, open)
+		r := newFixture(t)
+		r.bmc.SetFaults(bmcsim.Faults{LieOff: true})
+		rep := r.power(fencing.OpOff, 5*time.Second, openGate)
 		r.expect(rep, fencing.OutcomeOff, fencing.IdentityMatched, 1, "reports off", "down")
-		if !r.m.On() {
+		if !r.machine.On() {
 			t.Error("the machine went off")
 		}
 	})
 }
 
-func TestDead(t *testing.T) {
+func TestSilentBMC(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		r := newRig(t)
-		r.b.SetFaults(bmcsim.Faults{Dead: true})
-		rep := r.power(fencing.OpOff, 500*time.Millisecond, open)
+		r := newFixture(t)
+		r.bmc.SetFaults(bmcsim.Faults{Dead: true})
+		rep := r.power(fencing.OpOff, 500*time.Millisecond, openGate)
 		r.expect(rep, fencing.OutcomeExpired, fencing.IdentityUnproven, 0, "does not answer", "")
 		ctx, cancel := context.WithCancel(t.Context())
 		time.AfterFunc(100*time.Millisecond, cancel)
 		start := time.Now()
-		if _, err := r.d.Verify(ctx); call.FaultOf(err) != call.FaultUnreachable && call.FaultOf(err) != call.FaultBusy {
+		if _, err := r.dev.Verify(ctx); call.FaultOf(err) != call.FaultUnreachable && call.FaultOf(err) != call.FaultBusy {
 			t.Errorf("verify: %v", err)
 		}
 		if took := time.Since(start); took > 100*time.Millisecond {
 			t.Errorf("cancel took %v", took)
 		}
-		r.b.SetFaults(bmcsim.Faults{})
-		rep = r.power(fencing.OpOff, 5*time.Second, open)
+		r.bmc.SetFaults(bmcsim.Faults{})
+		rep = r.power(fencing.OpOff, 5*time.Second, openGate)
 		r.expect(rep, fencing.OutcomeOff, fencing.IdentityMatched, 1, "", "down")
 	})
 }
 
 // Without a deadline of the caller's a silent BMC still ends the call.
-func TestDeadWithoutDeadline(t *testing.T) {
+func TestSilentBMCWithoutDeadline(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		r := newRig(t)
-		r.b.SetFaults(bmcsim.Faults{Dead: true})
-		r.d.Limit = 300 * time.Millisecond
-		if rep := r.d.Power(context.Background(), fencing.OpOff, open); rep.Outcome != fencing.OutcomeExpired || rep.Took > r.d.Limit {
+		r := newFixture(t)
+		r.bmc.SetFaults(bmcsim.Faults{Dead: true})
+		r.dev.Limit = 300 * time.Millisecond
+		if rep := r.dev.Power(context.Background(), fencing.OpOff, openGate); rep.Outcome != fencing.OutcomeExpired || rep.Took > r.dev.Limit {
 			t.Errorf("%+v", rep)
 		}
 	})
 }
 
 // The BMC dies at the moment of the command: the report must not say off.
-func TestDiesAfterGate(t *testing.T) {
+func TestBMCFailsAfterGate(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		r := newRig(t)
+		r := newFixture(t)
 		rep := r.power(fencing.OpOff, 700*time.Millisecond, func(context.Context) error {
-			r.b.SetFaults(bmcsim.Faults{Dead: true})
+			r.bmc.SetFaults(bmcsim.Faults{Dead: true})
 			return nil
 		})
 		r.expect(rep, fencing.OutcomeExpired, fencing.IdentityMatched, 1, "answered, but timed out", "")
 	})
 }
 
-func TestSlow(t *testing.T) {
+func TestSlowBMC(t *testing.T) {
 	for _, slow := range []time.Duration{50 * time.Millisecond, 450 * time.Millisecond} { // below and above Interval
 		t.Run(slow.String(), func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				r := newRig(t)
-				r.b.SetFaults(bmcsim.Faults{Slow: slow})
-				rep := r.power(fencing.OpOff, 30*time.Second, open)
-				if rep.Outcome != fencing.OutcomeOff || rep.Identity != fencing.IdentityMatched || r.m.On() {
+				r := newFixture(t)
+				r.bmc.SetFaults(bmcsim.Faults{Slow: slow})
+				rep := r.power(fencing.OpOff, 30*time.Second, openGate)
+				if rep.Outcome != fencing.OutcomeOff || rep.Identity != fencing.IdentityMatched || r.machine.On() {
 					t.Errorf("%+v", rep)
 				}
-				if got := len(r.b.PowerCommands()); got != rep.Sent {
+				if got := len(r.bmc.PowerCommands()); got != rep.Sent {
 					t.Errorf("%d commands on record, %d reported", got, rep.Sent)
 				}
 			})
@@ -378,18 +378,18 @@ func TestDroppedResponses(t *testing.T) {
 	for n := 1; n <= 4; n++ {
 		t.Run(fmt.Sprintf("login %d", n), func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				r := newRig(t)
-				r.b.SetFaults(bmcsim.Faults{DropResponses: n})
-				rep := r.power(fencing.OpOff, 20*time.Second, open)
+				r := newFixture(t)
+				r.bmc.SetFaults(bmcsim.Faults{DropResponses: n})
+				rep := r.power(fencing.OpOff, 20*time.Second, openGate)
 				r.expect(rep, fencing.OutcomeOff, fencing.IdentityMatched, 1, "", "down")
 			})
 		})
 		t.Run(fmt.Sprintf("command %d", n), func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				r := newRig(t)
+				r := newFixture(t)
 				once := sync.Once{}
 				rep := r.power(fencing.OpOff, 20*time.Second, func(context.Context) error {
-					once.Do(func() { r.b.SetFaults(bmcsim.Faults{DropResponses: n}) })
+					once.Do(func() { r.bmc.SetFaults(bmcsim.Faults{DropResponses: n}) })
 					return nil
 				})
 				r.expect(rep, fencing.OutcomeOff, fencing.IdentityMatched, 1, "", "down")
@@ -400,17 +400,17 @@ func TestDroppedResponses(t *testing.T) {
 
 func TestWrongPassword(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		r := newRig(t)
-		r.b.SetFaults(bmcsim.Faults{RejectLogin: true})
-		rep := r.power(fencing.OpOff, 10*time.Second, open)
+		r := newFixture(t)
+		r.bmc.SetFaults(bmcsim.Faults{RejectLogin: true})
+		rep := r.power(fencing.OpOff, 10*time.Second, openGate)
 		r.expect(rep, fencing.OutcomeFailed, fencing.IdentityUnproven, 0, "check -U and the password file", "")
 		if rep.Took > time.Second {
 			t.Errorf("took %v", rep.Took)
 		}
-		r.b.SetFaults(bmcsim.Faults{})
+		r.bmc.SetFaults(bmcsim.Faults{})
 		r.opts.User = "nobody"
-		r.d = r.device()
-		rep = r.power(fencing.OpOff, 10*time.Second, open)
+		r.dev = r.newDevice()
+		rep = r.power(fencing.OpOff, 10*time.Second, openGate)
 		r.expect(rep, fencing.OutcomeFailed, fencing.IdentityUnproven, 0, "user nobody", "")
 	})
 }
@@ -438,15 +438,15 @@ func TestIdentity(t *testing.T) {
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				r := newRig(t, func(o *state.IPMIOpts, _ *bmcsim.Options) { o.TrustIdentity = c.trust })
-				r.b.SetFaults(c.faults)
+				r := newFixture(t, func(o *state.IPMIOpts, _ *bmcsim.Options) { o.TrustIdentity = c.trust })
+				r.bmc.SetFaults(c.faults)
 				r.uuid = c.declared
-				rep := r.power(fencing.OpOff, 5*time.Second, open)
+				rep := r.power(fencing.OpOff, 5*time.Second, openGate)
 				r.expect(rep, c.outcome, c.id, c.sent, c.detail, c.record)
 				if c.faults.NoGUID != (rep.GUID == "") {
 					t.Errorf("guid %q", rep.GUID)
 				}
-				if _, err := r.d.Verify(t.Context()); (call.FaultOf(err) == call.FaultIdentity) != (c.id == fencing.IdentityMismatch) {
+				if _, err := r.dev.Verify(t.Context()); (call.FaultOf(err) == call.FaultIdentity) != (c.id == fencing.IdentityMismatch) {
 					t.Errorf("verify: %v", err)
 				}
 			})
@@ -457,23 +457,23 @@ func TestIdentity(t *testing.T) {
 // Calls are carried out one after the other, and each sends its one command.
 func TestConcurrentCalls(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		r := newRig(t)
+		r := newFixture(t)
 		var wg sync.WaitGroup
 		for range 8 {
 			wg.Go(func() {
 				ctx, cancel := context.WithTimeout(t.Context(), 10*time.Second)
 				defer cancel()
-				if rep := r.d.Power(ctx, fencing.OpOff, open); rep.Outcome != fencing.OutcomeOff {
+				if rep := r.dev.Power(ctx, fencing.OpOff, openGate); rep.Outcome != fencing.OutcomeOff {
 					t.Errorf("%+v", rep)
 				}
 			})
 		}
 		wg.Wait()
-		if c := r.commands(); c != strings.TrimSpace(strings.Repeat("down ", 8)) {
+		if c := r.recordedCommands(); c != strings.TrimSpace(strings.Repeat("down ", 8)) {
 			t.Errorf("record %q", c)
 		}
-		if err := r.d.Close(t.Context()); err != nil || r.b.OpenSessions() != 0 {
-			t.Errorf("%v, %d sessions left open", err, r.b.OpenSessions())
+		if err := r.dev.Close(t.Context()); err != nil || r.bmc.OpenSessions() != 0 {
+			t.Errorf("%v, %d sessions left open", err, r.bmc.OpenSessions())
 		}
 	})
 }
@@ -481,19 +481,19 @@ func TestConcurrentCalls(t *testing.T) {
 // Consoles that crash without logging out must not lock the fence out.
 func TestCrashedConsoles(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		r := newRig(t)
+		r := newFixture(t)
 		for range 6 {
-			s, err := r.d.login(t.Context(), func(*wire) bool { return true })
+			s, err := r.dev.login(t.Context(), func(*guardedConn) bool { return true })
 			if err != nil {
 				t.Fatal(err)
 			}
 			s.w.shutdown() // the console is gone; the BMC does not know
 			s.Close()      // ends the library's keep-alive
 		}
-		if n := r.b.OpenSessions(); n != 4 {
+		if n := r.bmc.OpenSessions(); n != 4 {
 			t.Errorf("%d sessions on the BMC", n)
 		}
-		rep := r.power(fencing.OpOff, 5*time.Second, open)
+		rep := r.power(fencing.OpOff, 5*time.Second, openGate)
 		r.expect(rep, fencing.OutcomeOff, fencing.IdentityMatched, 1, "", "down")
 	})
 }
@@ -510,10 +510,10 @@ func TestNothingListens(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer held.Close()
-	r := newRig(t, func(_ *state.IPMIOpts, b *bmcsim.Options) { b.Conn = peer })
+	r := newFixture(t, func(_ *state.IPMIOpts, b *bmcsim.Options) { b.Conn = peer })
 	r.opts.Port = uint16(held.LocalAddr().(*net.UDPAddr).Port)
-	r.d = r.device()
-	rep := r.power(fencing.OpOff, time.Minute, open)
+	r.dev = r.newDevice()
+	rep := r.power(fencing.OpOff, time.Minute, openGate)
 	r.expect(rep, fencing.OutcomeFailed, fencing.IdentityUnproven, 0, "refuses connections", "")
 
 	r.opts.Host = "no-such-host.invalid"
@@ -531,7 +531,7 @@ func TestNothingListens(t *testing.T) {
 
 func TestPasswordSources(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		r := newRig(t)
+		r := newFixture(t)
 		verify := func(o func(*state.IPMIOpts)) error {
 			opts := r.opts
 			o(&opts)
@@ -545,7 +545,7 @@ func TestPasswordSources(t *testing.T) {
 			return err
 		}
 		file := func(text string, mode os.FileMode) func(*state.IPMIOpts) {
-			f := passFile(t, text)
+			f := writePasswordFile(t, text)
 			if err := os.Chmod(f, mode); err != nil {
 				t.Fatal(err)
 			}
@@ -586,8 +586,8 @@ func TestPasswordSources(t *testing.T) {
 	})
 }
 
-// TestUnknownName: a fence that fails for want of DNS blames that, and not the BMC.
-func TestUnknownName(t *testing.T) {
+// TestDNSFailureIsReported: a fence that fails for want of DNS blames that, and not the BMC.
+func TestDNSFailureIsReported(t *testing.T) {
 	for _, c := range []struct {
 		why  net.DNSError
 		want string
@@ -595,7 +595,7 @@ func TestUnknownName(t *testing.T) {
 		{net.DNSError{Err: "no such host", Name: "bmc1", IsNotFound: true}, "cannot be resolved: DNS cannot resolve that name"},
 		{net.DNSError{Err: "no answer", Name: "bmc1", IsTimeout: true}, "cannot be resolved: DNS does not answer this node"},
 	} {
-		d := New(state.IPMIOpts{Host: "bmc1", User: testUser, PasswordFile: passFile(t, testPass+"\n")},
+		d := New(state.IPMIOpts{Host: "bmc1", User: testUser, PasswordFile: writePasswordFile(t, testPass+"\n")},
 			device.Params{Node: "node2", Dial: func(context.Context, string, string) (net.Conn, error) {
 				return nil, &net.OpError{Op: "dial", Net: "udp", Err: &c.why}
 			}})
@@ -609,22 +609,22 @@ func TestUnknownName(t *testing.T) {
 // Refused logins keep slots of the BMC for a while. Once the password is right again, two nodes get in at once.
 func TestTwoLoginsAfterRefusals(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		r := newRig(t)
+		r := newFixture(t)
 		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 		defer cancel()
-		r.b.SetFaults(bmcsim.Faults{RejectLogin: true})
+		r.bmc.SetFaults(bmcsim.Faults{RejectLogin: true})
 		for range 4 {
-			if _, err := r.d.Verify(ctx); call.FaultOf(err) != call.FaultLogin {
+			if _, err := r.dev.Verify(ctx); call.FaultOf(err) != call.FaultLogin {
 				t.Fatalf("with a wrong password: %v", err)
 			}
 		}
-		r.b.SetFaults(bmcsim.Faults{})
-		first, err := r.d.login(ctx, func(*wire) bool { return true })
+		r.bmc.SetFaults(bmcsim.Faults{})
+		first, err := r.dev.login(ctx, func(*guardedConn) bool { return true })
 		if err != nil {
 			t.Fatal(err)
 		}
 		defer first.Close()
-		if _, err := r.device().Verify(ctx); err != nil {
+		if _, err := r.newDevice().Verify(ctx); err != nil {
 			t.Errorf("the second login: %v", err)
 		}
 		if on, err := first.On(ctx); err != nil || !on {

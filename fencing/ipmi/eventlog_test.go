@@ -11,27 +11,29 @@ import (
 	"github.com/picket-ha/picket/fencing/device"
 )
 
-// parrot answers every command with the same bytes.
-type parrot []byte
+// fixedReplyChannel answers every command with the same bytes.
+type fixedReplyChannel []byte
 
-func (p parrot) ask(context.Context, types.Command, []byte) ([]byte, error) { return p, nil }
-func (parrot) Close()                                                       {}
+func (p fixedReplyChannel) sendCommand(context.Context, types.Command, []byte) ([]byte, error) {
+	return p, nil
+}
+func (fixedReplyChannel) Close() {}
 
 // Whatever a BMC answers is an error, or the entry that was asked for.
 func FuzzEventLog(f *testing.F) {
 	f.Add(uint16(7), []byte("\xff\xff\x07\x00\xea0123456789abc"))
 	f.Add(uint16(8), []byte("\xff\xff\x07\x00\xea0123456789abc"))
-	f.Add(uint16(First), []byte("\x51\x00\x00"))
+	f.Add(uint16(FirstEntryID), []byte("\x51\x00\x00"))
 	d := New(state.IPMIOpts{Host: "127.0.0.1"}, device.Params{}) // it has no password, and so sends nothing
 	f.Fuzz(func(t *testing.T, id uint16, answer []byte) {
 		l := d.EventLog(false)
-		l.open = parrot(answer)
-		defer func() { l.idle.Stop() }()
+		l.conn = fixedReplyChannel(answer)
+		defer func() { l.idleTimer.Stop() }()
 		r, _, err := l.Entry(t.Context(), id)
-		if err == nil && (r != Record(answer[2:]) || id != First && r.ID() != id) {
+		if err == nil && (r != Record(answer[2:]) || id != FirstEntryID && r.ID() != id) {
 			t.Errorf("entry %#x: %x", id, r)
 		}
-		if n, err := l.Free(t.Context()); (call.FaultOf(err) == call.FaultProtocol) != (len(answer) < 5) || n > 0xffff/len(r) {
+		if n, err := l.FreeEntries(t.Context()); (call.FaultOf(err) == call.FaultProtocol) != (len(answer) < 5) || n > 0xffff/len(r) {
 			t.Errorf("room for %d, %v", n, err)
 		}
 	})

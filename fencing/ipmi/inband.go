@@ -13,11 +13,11 @@ import (
 	"github.com/picket-ha/picket/fencing/call"
 )
 
-// inBandWait is how long the kernel is waited for.
-const inBandWait = 2 * time.Second
+// inBandTimeout is how long the kernel is waited for.
+const inBandTimeout = 2 * time.Second
 
-// inBand is /dev/ipmi0, by which a machine asks its own BMC without a network and without a login.
-type inBand struct {
+// inBandChannel is /dev/ipmi0, by which a machine asks its own BMC without a network and without a login.
+type inBandChannel struct {
 	d   *Device
 	mu  sync.Mutex // held while the library waits, which no context ends
 	dev openipmi.DeviceBackend
@@ -25,27 +25,27 @@ type inBand struct {
 
 // openInBand returns nil where there is no such device, where it does not answer, and where it names another machine.
 // One that does not know the question is this machine's all the same.
-func (d *Device) openInBand(ctx context.Context) channel {
-	c := &inBand{d: d}
+func (d *Device) openInBand(ctx context.Context) commandChannel {
+	c := &inBandChannel{d: d}
 	if c.dev.Connect(ctx, 0) != nil {
 		return nil
 	}
-	b, err := c.ask(ctx, types.CommandGetSystemGUID, nil)
+	b, err := c.sendCommand(ctx, types.CommandGetSystemGUID, nil)
 	var refused *types.ResponseError
 	unknown := errors.As(err, &refused) && refused.CompletionCode() == types.CodeInvalidCommand
-	if unknown || len(b) >= 16 && d.belongs(fencing.FormatUUID([16]byte(b))) {
+	if unknown || len(b) >= 16 && d.isNodeGUID(fencing.FormatUUID([16]byte(b))) {
 		return c
 	}
 	go c.Close()
 	return nil
 }
 
-func (c *inBand) ask(ctx context.Context, cmd types.Command, data []byte) ([]byte, error) {
+func (c *inBandChannel) sendCommand(ctx context.Context, cmd types.Command, data []byte) ([]byte, error) {
 	answer := make(chan []byte, 1)
 	c.mu.Lock()
 	go func() {
 		defer c.mu.Unlock()
-		b, _ := c.dev.Send(ctx, &openipmi.Request{NetFn: uint8(cmd.NetFn), Cmd: cmd.ID, Data: data}, inBandWait)
+		b, _ := c.dev.Send(ctx, &openipmi.Request{NetFn: uint8(cmd.NetFn), Cmd: cmd.ID, Data: data}, inBandTimeout)
 		answer <- b
 	}()
 	var b []byte
@@ -55,14 +55,14 @@ func (c *inBand) ask(ctx context.Context, cmd types.Command, data []byte) ([]byt
 	}
 	switch {
 	case len(b) == 0:
-		return nil, c.d.fail(call.FaultTimeout, ctx.Err(), "does not answer through /dev/ipmi0; check it with: ipmitool sel info")
+		return nil, c.d.errorf(call.FaultTimeout, ctx.Err(), "does not answer through /dev/ipmi0; check it with: ipmitool sel info")
 	case b[0] != 0:
 		return nil, types.NewResponseError(types.CompletionCode(b[0]), cmd.Name)
 	}
 	return b[1:], nil
 }
 
-func (c *inBand) Close() {
+func (c *inBandChannel) Close() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	_ = c.dev.Close(context.Background())

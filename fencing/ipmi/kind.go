@@ -14,7 +14,7 @@ var Kind = device.Kind{
 	Name: "ipmitool",
 	ID:   "ipmi",
 	Keys: []string{"identity"},
-	Read: read,
+	Read: readEntry,
 	About: func(d state.FenceDevice) device.Info {
 		is := device.Info{Host: d.IPMI.Host, Port: d.IPMI.Port, PasswordEnv: d.IPMI.PasswordEnv}
 		if f := d.IPMI.PasswordFile; f != "" {
@@ -25,13 +25,13 @@ var Kind = device.Kind{
 	New: func(d state.FenceDevice, use device.Params) device.Device { return New(*d.IPMI, use) },
 }
 
-// read reads the keys of a BMC.
-func read(e *clusterfile.Entry, node ids.Node, d *state.FenceDevice) (in device.InlineSecret) {
+// readEntry reads the keys of a BMC.
+func readEntry(e *clusterfile.Entry, node ids.Node, d *state.FenceDevice) (in device.InlineSecret) {
 	trusted := false
 	for f := range e.Own {
 		switch f.Name {
 		case "ipmitool":
-			d.IPMI, in = options(e, node, f)
+			d.IPMI, in = readOptions(e, node, f)
 		case "identity":
 			s, _ := e.Text(f, "identity", "trusted")
 			if trusted = s == "trusted"; !trusted && s != "" {
@@ -48,8 +48,8 @@ func read(e *clusterfile.Entry, node ids.Node, d *state.FenceDevice) (in device.
 	return in
 }
 
-// options reads the options of ipmitool.
-func options(e *clusterfile.Entry, node ids.Node, f clusterfile.Field) (*state.IPMIOpts, device.InlineSecret) {
+// readOptions reads the options of ipmitool.
+func readOptions(e *clusterfile.Entry, node ids.Node, f clusterfile.Field) (*state.IPMIOpts, device.InlineSecret) {
 	s, ok := e.Text(f, "ipmitool",
 		"an option string such as -I lanplus -H 10.20.30.101 -U admin -f /etc/picket/node1.bmc")
 	if !ok {

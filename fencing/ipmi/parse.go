@@ -83,74 +83,74 @@ func (p Parsed) LogValue() slog.Value { return slog.StringValue(p.String()) }
 // a value of the string, because a misplaced quote makes a password out of any of them; they name
 // the option's letter and the place of the word.
 func Parse(opts string) (Parsed, error) {
-	words, err := split(opts)
+	words, err := splitWords(opts)
 	if err != nil {
 		return Parsed{}, err
 	}
-	begin := program(words)
+	begin := countProgramWords(words)
 	p := Parsed{Opts: state.IPMIOpts{Port: DefaultPort, Privilege: Operator, Suite: DefaultSuite, Interval: DefaultInterval, Retries: DefaultRetries}}
 	seen := map[byte]bool{}
 	for i := begin; i < len(words); i++ {
-		if n := command(words[i:]); n > 0 {
+		if n := countCommandWords(words[i:]); n > 0 {
 			p.Warnings = append(p.Warnings,
 				fmt.Sprintf("the command (word %d) is ignored: picket sends its own commands", i+1))
 			i += n - 1
 			continue
 		}
-		if i, err = p.option(words, i, seen); err != nil {
+		if i, err = p.parseOption(words, i, seen); err != nil {
 			return Parsed{}, fmt.Errorf("ipmitool options: %w", err)
 		}
 	}
-	if err := p.finish(seen); err != nil {
+	if err := p.validate(seen); err != nil {
 		return Parsed{}, fmt.Errorf("ipmitool options: %w", err)
 	}
 	return p, nil
 }
 
-// option takes the option that begins with word i, and returns the last word that belongs to it.
-func (p *Parsed) option(words []string, i int, seen map[byte]bool) (int, error) {
+// parseOption takes the option that begins with word i, and returns the last word that belongs to it.
+func (p *Parsed) parseOption(words []string, i int, seen map[byte]bool) (int, error) {
 	w := words[i]
 	if len(w) < 2 || w[0] != '-' {
-		if name, _, is := strings.Cut(w, "="); is && (name == "IPMI_PASSWORD" || name == "IPMITOOL_PASSWORD") {
+		if name, _, ok := strings.Cut(w, "="); ok && (name == "IPMI_PASSWORD" || name == "IPMITOOL_PASSWORD") {
 			return i, fmt.Errorf("word %d sets a shell variable: store the password in a file with mode 0600, and use -f FILE",
 				i+1)
 		}
 		return i, fmt.Errorf("word %d is not an option: quote values that contain spaces, "+
 			`and omit the command (picket adds "power off" itself)`, i+1)
 	}
-	letter, place, value := w[1], i+1, w[2:]
-	drops, takes := ignored(letter)
-	if drops && !takes && value != "" { // more options in one word
+	letter, position, value := w[1], i+1, w[2:]
+	ignored, takesValue := isIgnoredOption(letter)
+	if ignored && !takesValue && value != "" { // more options in one word
 		words[i] = "-" + value
 		i--
 	}
-	if !drops {
+	if !ignored {
 		var err error
-		if takes, err = known(letter, place); err != nil {
+		if takesValue, err = lookupOption(letter, position); err != nil {
 			return i, err
 		}
 		if seen[letter] {
 			return i, fmt.Errorf("-%c is given twice: keep only one", letter)
 		}
-		if !takes && value != "" {
-			return i, fmt.Errorf("-%c (word %d) does not accept a value", letter, place)
+		if !takesValue && value != "" {
+			return i, fmt.Errorf("-%c (word %d) does not accept a value", letter, position)
 		}
 	}
 	seen[letter] = true
-	if takes && value == "" {
+	if takesValue && value == "" {
 		if i++; i >= len(words) {
-			return i, fmt.Errorf("-%c (word %d) requires a value", letter, place)
+			return i, fmt.Errorf("-%c (word %d) requires a value", letter, position)
 		}
 		value = words[i]
 	}
-	if drops {
-		return i, p.drop(letter, value, place)
+	if ignored {
+		return i, p.ignoreOption(letter, value, position)
 	}
-	return i, p.set(letter, value)
+	return i, p.setOption(letter, value)
 }
 
-// known says whether an option takes a value, or why it is not taken.
-func known(letter byte, word int) (takes bool, err error) {
+// lookupOption says whether an option takes a value, or why it is not taken.
+func lookupOption(letter byte, word int) (takesValue bool, err error) {
 	switch letter {
 	case 'I', 'H', 'p', 'U', 'f', 'P', 'L', 'C', 'N', 'R':
 		return true, nil
@@ -159,9 +159,9 @@ func known(letter byte, word int) (takes bool, err error) {
 	case 'a':
 		return false, errors.New("-a prompts for the password, but fencing runs without a terminal: use -f FILE")
 	case 'Y':
-		return false, fmt.Errorf("-%c (word %d) %s", letter, word, noKg)
+		return false, fmt.Errorf("-%c (word %d) %s", letter, word, kgUnsupported)
 	case 'T', 'B':
-		return false, fmt.Errorf("-%c (word %d) %s", letter, word, noBridge)
+		return false, fmt.Errorf("-%c (word %d) %s", letter, word, bridgingUnsupported)
 	case '-':
 		return false, fmt.Errorf("word %d is a long option, which ipmitool does not have: use -I -H -p -U -f -E -P -L -C -N -R", word)
 	}
@@ -171,8 +171,8 @@ func known(letter byte, word int) (takes bool, err error) {
 	return false, fmt.Errorf("-%c (word %d) is unknown: use only -I -H -p -U -f -E -P -L -C -N -R", letter, word)
 }
 
-// set takes one option. Errors hold no value.
-func (p *Parsed) set(letter byte, value string) (err error) {
+// setOption takes one option. Errors hold no value.
+func (p *Parsed) setOption(letter byte, value string) (err error) {
 	o := &p.Opts
 	switch letter {
 	case 'I':
@@ -181,7 +181,7 @@ func (p *Parsed) set(letter byte, value string) (err error) {
 		o.Host, err = cleanHost(value)
 	case 'p':
 		var n int
-		n, err = number(letter, value, 1, 65535)
+		n, err = parseNumber(letter, value, 1, 65535)
 		o.Port = uint16(n)
 	case 'U':
 		o.User, err = value, checkUser(value)
@@ -194,8 +194,8 @@ func (p *Parsed) set(letter byte, value string) (err error) {
 		p.Warnings = append(p.Warnings, "-P: a password in the options is visible to anyone who can read them; "+
 			"it was moved to a file with mode 0600 and is not shown again; use -f FILE")
 	case 'L':
-		name, both := strings.CutSuffix(value, "+")
-		if o.Privilege, err = checkPrivilege(name); both {
+		name, hasPlus := strings.CutSuffix(value, "+")
+		if o.Privilege, err = checkPrivilege(name); hasPlus {
 			p.Warnings = append(p.Warnings, "-L: the '+' is ignored: the BMC looks up the user by name only")
 		}
 	case 'C':
@@ -208,22 +208,22 @@ func (p *Parsed) set(letter byte, value string) (err error) {
 		}
 	case 'N':
 		var n int
-		n, err = p.bounded(letter, value, maxInterval)
+		n, err = p.parseClamped(letter, value, maxInterval)
 		if o.Interval = time.Duration(n) * time.Second; n == 0 { // as ipmitool has it
 			o.Interval = DefaultInterval
 		}
 	case 'R':
-		o.Retries, err = p.bounded(letter, value, maxRetries)
+		o.Retries, err = p.parseClamped(letter, value, maxRetries)
 	}
 	return err
 }
 
-// finish checks what only the whole string can tell.
-func (p *Parsed) finish(seen map[byte]bool) error {
-	ways := 0
+// validate checks what only the whole string can tell.
+func (p *Parsed) validate(seen map[byte]bool) error {
+	passwordSources := 0
 	for _, l := range []byte{'f', 'E', 'P'} {
 		if seen[l] {
-			ways++
+			passwordSources++
 		}
 	}
 	switch {
@@ -231,9 +231,9 @@ func (p *Parsed) finish(seen map[byte]bool) error {
 		return errors.New("-H HOST is missing: specify the BMC's address")
 	case p.Opts.User == "":
 		return errors.New("-U USER is missing: an anonymous login cannot be trusted for fencing")
-	case ways == 0:
+	case passwordSources == 0:
 		return errors.New("no password: add -f FILE, where FILE contains the password and has mode 0600")
-	case ways > 1:
+	case passwordSources > 1:
 		return errors.New("more than one of -f, -E and -P is given: keep only one")
 	}
 	if !seen['I'] {
@@ -330,7 +330,7 @@ func checkPrivilege(v string) (string, error) {
 	return "", errors.New("-L must be OPERATOR or ADMINISTRATOR")
 }
 
-func number(letter byte, v string, low, high int) (int, error) {
+func parseNumber(letter byte, v string, low, high int) (int, error) {
 	n, err := strconv.Atoi(v)
 	if err != nil || n < low || n > high {
 		return 0, fmt.Errorf("-%c requires a whole number from %d to %d", letter, low, high)
@@ -338,15 +338,15 @@ func number(letter byte, v string, low, high int) (int, error) {
 	return n, nil
 }
 
-// bounded reads a number that picket bounds, whatever is asked for: a fence has a deadline.
-func (p *Parsed) bounded(letter byte, v string, most int) (int, error) {
-	n, err := number(letter, v, 0, math.MaxInt32)
-	if err == nil && n > most {
-		n = most
+// parseClamped reads a number that picket bounds, whatever is asked for: a fence has a deadline.
+func (p *Parsed) parseClamped(letter byte, v string, limit int) (int, error) {
+	n, err := parseNumber(letter, v, 0, math.MaxInt32)
+	if err == nil && n > limit {
+		n = limit
 		p.Warnings = append(
 			p.Warnings,
 			fmt.Sprintf("-%c: the maximum, %d, is used instead; fencing has its own timeout, regardless of this option",
-				letter, most),
+				letter, limit),
 		)
 	} else if letter == 'N' && n >= slowInterval {
 		p.Warnings = append(p.Warnings, "-N: each lost packet delays fencing by this interval; without -N, "+
@@ -368,14 +368,14 @@ func checkPassword(v string) error {
 	return nil
 }
 
-// split cuts a string into words as a POSIX shell does (2.2 Quoting), without expansions.
-func split(s string) ([]string, error) {
+// splitWords cuts a string into words as a POSIX shell does (2.2 Quoting), without expansions.
+func splitWords(s string) ([]string, error) {
 	if len(s) > MaxOptions {
 		return nil, fmt.Errorf("ipmitool options: the string is %d bytes long, but the limit is %d", len(s), MaxOptions)
 	}
 	var words []string
 	var word []byte
-	in, quote := false, byte(0)
+	inWord, quote := false, byte(0)
 	for i := 0; i < len(s); i++ {
 		c := s[i]
 		switch {
@@ -390,24 +390,24 @@ func split(s string) ([]string, error) {
 			if quote == '"' && !strings.ContainsRune("\"\\$`", rune(s[i])) {
 				word = append(word, '\\')
 			}
-			word, in = append(word, s[i]), true
+			word, inWord = append(word, s[i]), true
 		case quote == '"':
 			word = append(word, c)
 		case c == '\'' || c == '"':
-			quote, in = c, true
+			quote, inWord = c, true
 		case c == ' ' || c == '\t' || c == '\n' || c == '\r':
-			if in {
+			if inWord {
 				words = append(words, string(word))
 			}
-			word, in = word[:0], false
+			word, inWord = word[:0], false
 		default:
-			word, in = append(word, c), true
+			word, inWord = append(word, c), true
 		}
 	}
 	if quote != 0 {
 		return nil, fmt.Errorf("ipmitool options: a quote %c is not closed", quote)
 	}
-	if in {
+	if inWord {
 		words = append(words, string(word))
 	}
 	return words, nil

@@ -137,8 +137,8 @@ func TestParseBad(t *testing.T) {
 	}
 }
 
-// TestParseDocuments: lines of the documents of OpenStack, TripleO, virtualbmc and others are read as they are.
-func TestParseDocuments(t *testing.T) {
+// TestParsePublishedExamples: lines of the documents of OpenStack, TripleO, virtualbmc and others are read as they are.
+func TestParsePublishedExamples(t *testing.T) {
 	for _, c := range []struct {
 		in                string
 		port              uint16
@@ -187,8 +187,8 @@ func TestParseDocuments(t *testing.T) {
 	}
 }
 
-// leaks looks for a secret in everything that a parse gives out except Password itself.
-func leaks(p Parsed, err error, secret string) string {
+// findLeak looks for a secret in everything that a parse gives out except Password itself.
+func findLeak(p Parsed, err error, secret string) string {
 	raw, _ := json.Marshal(p.Opts)
 	all, _ := json.Marshal(p)
 	texts := append([]string{fmt.Sprint(err), p.String(), fmt.Sprintf("%v %+v %#v %s", p, p, p, p), string(all), p.LogValue().String()}, p.Warnings...)
@@ -217,7 +217,7 @@ func TestParseHidesPassword(t *testing.T) {
 		"-H ;" + secret, "-U u\x01" + secret, "-f " + secret,
 	} {
 		p, err := Parse(in)
-		if s := leaks(p, err, secret); s != "" {
+		if s := findLeak(p, err, secret); s != "" {
 			t.Errorf("%q leaks: %s", in, s)
 		}
 	}
@@ -247,7 +247,7 @@ func FuzzParse(f *testing.F) {
 			return
 		}
 		if p.Password == secret {
-			if s := leaks(p, err, secret); s != "" {
+			if s := findLeak(p, err, secret); s != "" {
 				t.Fatalf("leaks: %s", s)
 			}
 		}

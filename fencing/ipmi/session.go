@@ -25,7 +25,7 @@ const (
 type session struct {
 	d *Device
 	c *client.Client
-	w *wire
+	w *guardedConn
 }
 
 // suiteAlgorithms gives the three algorithms of a cipher suite.
@@ -43,61 +43,61 @@ func suiteAlgorithms(suite int) (algorithms, error) {
 // login opens a session. A login is repeated, on a new socket and with more patience, where the
 // failure may be the network's: the handshake has no transaction numbers, so a repeated packet can
 // make a good password look wrong.
-func (d *Device) login(ctx context.Context, onWire func(*wire) bool) (*session, error) {
+func (d *Device) login(ctx context.Context, register func(*guardedConn) bool) (*session, error) {
 	password, err := d.readPassword()
 	if err != nil {
 		return nil, err
 	}
 	for try := 1; ; try++ {
-		s, err := d.loginOnce(ctx, password, try, onWire)
+		s, err := d.loginOnce(ctx, password, try, register)
 		if err == nil || call.IsExpired(ctx) || try == maxLogins {
 			return s, err
 		}
-		again := errors.Is(err, errRepeated)
+		retry := errors.Is(err, errHandshakeRepeated)
 		if call.FaultOf(err) == call.FaultBusy {
-			again = call.Pause(ctx, loginPause)
+			retry = call.Pause(ctx, loginPause)
 		}
-		if !again {
+		if !retry {
 			return nil, err
 		}
 	}
 }
 
-// errRepeated marks a login that failed after some packet of it had gone out twice.
-var errRepeated = errors.New("a handshake packet was repeated")
+// errHandshakeRepeated marks a login that failed after some packet of it had gone out twice.
+var errHandshakeRepeated = errors.New("a handshake packet was repeated")
 
-func (d *Device) loginOnce(ctx context.Context, password string, try int, onWire func(*wire) bool) (*session, error) {
+func (d *Device) loginOnce(ctx context.Context, password string, try int, register func(*guardedConn) bool) (*session, error) {
 	alg, err := suiteAlgorithms(d.opts.Suite)
 	if err != nil {
-		return nil, d.fail(call.FaultSuite, err, "cannot be used: %v", err)
+		return nil, d.errorf(call.FaultSuite, err, "cannot be used: %v", err)
 	}
 	level := types.PrivilegeLevelOperator
 	if d.opts.Privilege == Administrator {
 		level = types.PrivilegeLevelAdministrator
 	}
-	w := &wire{alg: alg, password: password}
-	if !onWire(w) {
-		return nil, d.fail(call.FaultTimeout, nil, "was not contacted because the operation had ended")
+	w := &guardedConn{alg: alg, password: password}
+	if !register(w) {
+		return nil, d.errorf(call.FaultTimeout, nil, "was not contacted because the operation had ended")
 	}
 	c, err := client.NewClient(d.opts.Host, int(d.opts.Port), d.opts.User, password)
 	if err != nil {
-		return nil, d.fail(call.FaultLogin, err, "cannot be used: the user name is longer than %d bytes", MaxUser)
+		return nil, d.errorf(call.FaultLogin, err, "cannot be used: the user name is longer than %d bytes", MaxUser)
 	}
-	c.WithUDPProxy(&dialer{ctx: ctx, addr: d.addr, use: d.use, w: w}).
+	c.WithUDPProxy(&dialer{ctx: ctx, addr: d.addr, params: d.params, w: w}).
 		WithCipherSuiteID(types.CipherSuiteID(d.opts.Suite)).
 		WithMaxPrivilegeLevel(level).
 		WithTimeout(d.opts.Interval * time.Duration(try)).
 		WithRetry(d.opts.Retries)
 	s := &session{d: d, c: c, w: w}
 	if err := c.Connect(ctx); err != nil {
-		f := w.facts()
-		out := d.explain(ctx, w, "the login", err)
+		f := w.observations()
+		out := d.translateError(ctx, w, "the login", err)
 		if f.inSession {
 			s.Close() // the login itself worked: give the slot back
 		}
 		w.shutdown()
 		if f.repeated && f.heard {
-			out = call.NewError(call.FaultOf(out), errRepeated, out.Error())
+			out = call.NewError(call.FaultOf(out), errHandshakeRepeated, out.Error())
 		}
 		return nil, out
 	}
@@ -126,7 +126,7 @@ func (s *session) UUID(ctx context.Context) (string, error) {
 	if err != nil {
 		// The library reads until the context's deadline, and may be back before the context has ended.
 		if end, ok := ctx.Deadline(); ctx.Err() != nil || ok && !time.Now().Before(end) {
-			return "", s.d.explain(ctx, s.w, "the GUID query", err)
+			return "", s.d.translateError(ctx, s.w, "the GUID query", err)
 		}
 		s.d.log.Debug("the BMC does not report its GUID", "bmc", s.d.addr)
 		return "", nil
@@ -138,7 +138,7 @@ func (s *session) UUID(ctx context.Context) (string, error) {
 func (s *session) On(ctx context.Context) (bool, error) {
 	r, err := s.c.GetChassisStatus(ctx)
 	if err != nil {
-		return false, s.d.explain(ctx, s.w, "the power status query", err)
+		return false, s.d.translateError(ctx, s.w, "the power status query", err)
 	}
 	return r.PowerIsOn, nil
 }
@@ -152,14 +152,14 @@ func (s *session) Switch(ctx context.Context, op fencing.Op) (sent bool, err err
 	}
 	before := s.w.disarm()
 	if !s.w.arm(c) {
-		return false, s.d.fail(call.FaultTimeout, nil, "was sent no command because the operation had ended")
+		return false, s.d.errorf(call.FaultTimeout, nil, "was sent no command because the operation had ended")
 	}
 	s.c.WithRetry(0)
 	_, err = s.c.ChassisControl(ctx, c)
 	s.c.WithRetry(s.d.opts.Retries)
 	sent = s.w.disarm() > before
 	if err != nil {
-		err = s.d.explain(ctx, s.w, "the power command", err)
+		err = s.d.translateError(ctx, s.w, "the power command", err)
 	}
 	return sent, err
 }

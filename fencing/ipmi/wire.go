@@ -32,21 +32,21 @@ const (
 
 // Offsets in an RMCP+ packet (IPMI 2.0 table 13-8), counted from the RMCP header.
 const (
-	offAuthType = 4
-	offPayload  = 5 // payload type, with the flags of the session
-	offLength   = 14
-	offData     = 16
-	sessionHead = offData - offAuthType
+	offsetAuthType    = 4
+	offsetPayloadType = 5 // payload type, with the flags of the session
+	offsetLength      = 14
+	offsetData        = 16
+	sessionHeaderLen  = offsetData - offsetAuthType
 
 	flagsSession = 0xc0 // encrypted and authenticated
 )
 
 var (
-	errNotArmed = errors.New("the power command was not authorized")
-	errSilenced = errors.New("the packet was suppressed")
+	errNotArmed   = errors.New("the power command was not authorized")
+	errSuppressed = errors.New("the packet was suppressed")
 )
 
-// wire is the UDP socket under go-ipmi's client. It does what the client leaves out:
+// guardedConn is the UDP socket under go-ipmi's client. It does what the client leaves out:
 //
 //   - The client takes any datagram that carries the right command and a six bit number, with no
 //     authentication at all: one forged packet would read "off". The wire follows the handshake,
@@ -58,34 +58,34 @@ var (
 //   - The client repeats a lost request on its own. The wire lets one chassis control packet through
 //     for each permission, so that each has had its gate, and refuses any other control than the
 //     permitted one.
-type wire struct {
+type guardedConn struct {
 	net.Conn
 	alg      algorithms
 	password string
 
-	mu        sync.Mutex
-	seen      facts
-	phase     phase
-	last      []byte // the last packet of the handshake, to notice repetition
-	rakp1     []byte // payload of the RAKP message 1 sent
-	k1, k2    []byte
-	armed     bool
-	control   chassis.ChassisControl
-	commands  int // power commands written
-	forbidden bool
-	shut      bool
+	mu            sync.Mutex
+	observed      connObservations
+	phase         phase
+	lastHandshake []byte // the last packet of the handshake, to notice repetition
+	rakp1         []byte // payload of the RAKP message 1 sent
+	k1, k2        []byte
+	armed         bool
+	armedControl  chassis.ChassisControl
+	commandsSent  int // power commands written
+	forbidden     bool
+	closed        bool
 }
 
-// facts are what the wire saw of a login. The client's errors do not tell: it prints the causes of a
+// connObservations are what the wire saw of a login. The client's errors do not tell: it prints the causes of a
 // failed handshake into one text.
-type facts struct {
-	inSession bool
-	heard     bool                 // something usable came back
-	repeated  bool                 // some packet of the handshake went out twice
-	weaker    bool                 // the BMC offered other algorithms than asked for
-	late      bool                 // the newest wait for a packet ended with none
-	status    types.RmcpStatusCode // the refusal in the newest handshake packet
-	err       error                // the newest error of the socket, a timeout excepted
+type connObservations struct {
+	inSession     bool
+	heard         bool                 // something usable came back
+	repeated      bool                 // some packet of the handshake went out twice
+	suiteMismatch bool                 // the BMC offered other algorithms than asked for
+	timedOut      bool                 // the newest wait for a packet ended with none
+	status        types.RmcpStatusCode // the refusal in the newest handshake packet
+	err           error                // the newest error of the socket, a timeout excepted
 }
 
 // algorithms are what a cipher suite stands for (IPMI 2.0 table 22-20).
@@ -98,21 +98,21 @@ type algorithms struct {
 // dialer opens the one socket of one login; go-ipmi calls it in place of its own dialling, which
 // knows neither contexts nor IPv6 addresses.
 type dialer struct {
-	ctx  context.Context
-	addr string
-	use  device.Params
-	w    *wire
+	ctx    context.Context
+	addr   string
+	params device.Params
+	w      *guardedConn
 }
 
 // Dial is golang.org/x/net/proxy.Dialer; the address asked for is ours anyway.
 func (d *dialer) Dial(string, string) (net.Conn, error) {
-	c, err := d.use.Connect(d.ctx, "udp", d.addr)
+	c, err := d.params.Connect(d.ctx, "udp", d.addr)
 	if err != nil {
 		return nil, err
 	}
 	d.w.mu.Lock()
 	defer d.w.mu.Unlock()
-	if d.w.shut || d.w.Conn != nil {
+	if d.w.closed || d.w.Conn != nil {
 		c.Close()
 		return nil, net.ErrClosed
 	}
@@ -121,92 +121,92 @@ func (d *dialer) Dial(string, string) (net.Conn, error) {
 }
 
 // shutdown closes the socket, if there is one, for good. It may be called more than once.
-func (w *wire) shutdown() {
+func (w *guardedConn) shutdown() {
 	w.mu.Lock()
 	c := w.Conn
-	was := w.shut
-	w.shut = true
+	wasClosed := w.closed
+	w.closed = true
 	w.mu.Unlock()
-	if c != nil && !was {
+	if c != nil && !wasClosed {
 		c.Close()
 	}
 }
 
 // Close is shutdown for go-ipmi.
-func (w *wire) Close() error { w.shutdown(); return nil }
+func (w *guardedConn) Close() error { w.shutdown(); return nil }
 
 // arm lets exactly one chassis control packet of this kind through. It reports false after Forbid.
-func (w *wire) arm(c chassis.ChassisControl) bool {
+func (w *guardedConn) arm(c chassis.ChassisControl) bool {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	if w.shut || w.forbidden {
+	if w.closed || w.forbidden {
 		return false
 	}
-	w.armed, w.control = true, c
+	w.armed, w.armedControl = true, c
 	return true
 }
 
 // Forbid lets no power command through from now on and returns how many have been written. The
 // socket stays open for the logout.
-func (w *wire) Forbid() int {
+func (w *guardedConn) Forbid() int {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.armed, w.forbidden = false, true
-	return w.commands
+	return w.commandsSent
 }
 
 // disarm takes the permission back and returns how many power commands have been written.
-func (w *wire) disarm() int {
+func (w *guardedConn) disarm() int {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.armed = false
-	return w.commands
+	return w.commandsSent
 }
 
-// facts returns what was seen so far.
-func (w *wire) facts() facts {
+// observations returns what was seen so far.
+func (w *guardedConn) observations() connObservations {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	f := w.seen
+	f := w.observed
 	f.inSession = w.phase == phaseSession
 	return f
 }
 
 // Heard reports whether anything usable came back.
-func (w *wire) Heard() bool { return w.facts().heard }
+func (w *guardedConn) Heard() bool { return w.observations().heard }
 
-// note remembers an error of the socket. w.mu is held.
-func (w *wire) note(err error) {
+// recordError remembers an error of the socket. w.mu is held.
+func (w *guardedConn) recordError(err error) {
 	var ne net.Error
 	switch {
 	case err == nil:
 	case errors.As(err, &ne) && ne.Timeout():
-		w.seen.late = true
+		w.observed.timedOut = true
 	default:
-		w.seen.err = err
+		w.observed.err = err
 	}
 }
 
 // Write sends one packet and notes what it asks for.
-func (w *wire) Write(p []byte) (n int, err error) {
+func (w *guardedConn) Write(p []byte) (n int, err error) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	defer func() { w.note(err) }()
-	if w.shut {
+	defer func() { w.recordError(err) }()
+	if w.closed {
 		return 0, net.ErrClosed
 	}
-	if len(p) > offPayload && p[offAuthType] != byte(types.AuthTypeRMCPPlus) {
+	if len(p) > offsetPayloadType && p[offsetAuthType] != byte(types.AuthTypeRMCPPlus) {
 		w.phase = phaseCaps
 		return w.Conn.Write(p)
 	}
-	if len(p) < offData {
-		return 0, errSilenced
+	if len(p) < offsetData {
+		return 0, errSuppressed
 	}
-	switch types.PayloadType(p[offPayload] & 0x3f) {
+	switch types.PayloadType(p[offsetPayloadType] & 0x3f) {
 	case types.PayloadTypeRmcpOpenSessionRequest:
 		w.phase = phaseOpen
 	case types.PayloadTypeRAKPMessage1:
-		w.phase, w.rakp1 = phaseRAKP2, bytes.Clone(p[offData:])
+		w.phase, w.rakp1 = phaseRAKP2, bytes.Clone(p[offsetData:])
 	case types.PayloadTypeRAKPMessage3:
 		w.phase = phaseRAKP4
 	case types.PayloadTypeIPMI:
@@ -217,36 +217,36 @@ func (w *wire) Write(p []byte) (n int, err error) {
 		w.phase = phaseSession
 		n, err = w.Conn.Write(p)
 		if power && err == nil {
-			w.commands++
+			w.commandsSent++
 		}
 		return n, err
 	default:
-		return 0, errSilenced
+		return 0, errSuppressed
 	}
-	w.seen.repeated = w.seen.repeated || bytes.Equal(p, w.last)
-	w.last = bytes.Clone(p)
+	w.observed.repeated = w.observed.repeated || bytes.Equal(p, w.lastHandshake)
+	w.lastHandshake = bytes.Clone(p)
 	return w.Conn.Write(p)
 }
 
 // checkCommand looks into a packet of the session, tells whether it is a power command, and stops
 // one that is not permitted. A permission is used up by it.
-func (w *wire) checkCommand(p []byte) (power bool, err error) {
-	if p[offPayload]&flagsSession != flagsSession {
-		return false, errSilenced // nothing leaves in clear text
+func (w *guardedConn) checkCommand(p []byte) (power bool, err error) {
+	if p[offsetPayloadType]&flagsSession != flagsSession {
+		return false, errSuppressed // nothing leaves in clear text
 	}
-	n := int(binary.LittleEndian.Uint16(p[offLength:]))
-	if offData+n > len(p) {
-		return false, errSilenced
+	n := int(binary.LittleEndian.Uint16(p[offsetLength:]))
+	if offsetData+n > len(p) {
+		return false, errSuppressed
 	}
-	msg, err := w.decrypt(p[offData : offData+n])
+	msg, err := w.decrypt(p[offsetData : offsetData+n])
 	if err != nil || len(msg) < 7 { // address, function, checksum, address, sequence, command, checksum
-		return false, errSilenced
+		return false, errSuppressed
 	}
 	fn, cmd := types.NetFn(msg[1]>>2), msg[5]
 	if fn != types.CommandChassisControl.NetFn || cmd != types.CommandChassisControl.ID {
 		return false, nil
 	}
-	if !w.armed || len(msg) < 8 || chassis.ChassisControl(msg[6]) != w.control {
+	if !w.armed || len(msg) < 8 || chassis.ChassisControl(msg[6]) != w.armedControl {
 		return false, errNotArmed
 	}
 	w.armed = false
@@ -254,12 +254,12 @@ func (w *wire) checkCommand(p []byte) (power bool, err error) {
 }
 
 // Read returns the next packet that can be the answer to the last one written.
-func (w *wire) Read(b []byte) (int, error) {
+func (w *guardedConn) Read(b []byte) (int, error) {
 	for {
 		n, err := w.Conn.Read(b)
 		if err != nil {
 			w.mu.Lock()
-			w.note(err)
+			w.recordError(err)
 			w.mu.Unlock()
 			return 0, err
 		}
@@ -270,52 +270,52 @@ func (w *wire) Read(b []byte) (int, error) {
 }
 
 // accept decides whether the client may see a datagram.
-func (w *wire) accept(p []byte) bool {
+func (w *guardedConn) accept(p []byte) bool {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	if len(p) < offLength || p[0] != 6 || p[3]&0x1f != byte(types.MessageClassIPMI) {
+	if len(p) < offsetLength || p[0] != 6 || p[3]&0x1f != byte(types.MessageClassIPMI) {
 		return false
 	}
 	ok := false
 	if w.phase == phaseCaps {
 		// IPMI 1.5 format without a session: authentication type 0, length at 13, then an IPMB message.
-		ok = p[offAuthType] == 0 && p[13] >= 8 && len(p) >= offLength+int(p[13])
-	} else if p[offAuthType] == byte(types.AuthTypeRMCPPlus) && len(p) >= offData {
-		n := int(binary.LittleEndian.Uint16(p[offLength:]))
-		if offData+n > len(p) {
+		ok = p[offsetAuthType] == 0 && p[13] >= 8 && len(p) >= offsetLength+int(p[13])
+	} else if p[offsetAuthType] == byte(types.AuthTypeRMCPPlus) && len(p) >= offsetData {
+		n := int(binary.LittleEndian.Uint16(p[offsetLength:]))
+		if offsetData+n > len(p) {
 			return false
 		}
-		data := p[offData : offData+n]
+		data := p[offsetData : offsetData+n]
 		if w.phase != phaseSession && len(data) < 8 {
 			return false
 		}
 		switch w.phase {
 		case phaseOpen:
-			ok = p[offPayload] == byte(types.PayloadTypeRmcpOpenSessionResponse) && w.acceptOpen(data)
+			ok = p[offsetPayloadType] == byte(types.PayloadTypeRmcpOpenSessionResponse) && w.acceptOpen(data)
 		case phaseRAKP2:
-			ok = p[offPayload] == byte(types.PayloadTypeRAKPMessage2) && w.acceptRAKP2(data)
+			ok = p[offsetPayloadType] == byte(types.PayloadTypeRAKPMessage2) && w.acceptRAKP2(data)
 		case phaseRAKP4:
-			ok = p[offPayload] == byte(types.PayloadTypeRAKPMessage4)
+			ok = p[offsetPayloadType] == byte(types.PayloadTypeRAKPMessage4)
 		case phaseSession:
-			return w.heardIf(w.acceptSession(p, data))
+			return w.markHeardIf(w.acceptSession(p, data))
 		}
 		if ok {
-			w.seen.status = types.RmcpStatusCode(data[1])
+			w.observed.status = types.RmcpStatusCode(data[1])
 		}
 	}
-	return w.heardIf(ok)
+	return w.markHeardIf(ok)
 }
 
-func (w *wire) heardIf(ok bool) bool {
+func (w *guardedConn) markHeardIf(ok bool) bool {
 	if ok {
-		w.seen.heard, w.seen.late = true, false
+		w.observed.heard, w.observed.timedOut = true, false
 	}
 	return ok
 }
 
 // acceptOpen refuses other algorithms than those asked for: the client would use whatever it is
 // told, "none" included (IPMI 2.0 table 13-10).
-func (w *wire) acceptOpen(data []byte) bool {
+func (w *guardedConn) acceptOpen(data []byte) bool {
 	if data[1] != 0 {
 		return true // a refusal, which the client reports
 	}
@@ -323,13 +323,13 @@ func (w *wire) acceptOpen(data []byte) bool {
 		return false
 	}
 	same := data[16]&0x3f == byte(w.alg.auth) && data[24]&0x3f == byte(w.alg.integ) && data[32]&0x3f == byte(w.alg.crypt)
-	w.seen.weaker = w.seen.weaker || !same
+	w.observed.suiteMismatch = w.observed.suiteMismatch || !same
 	return same
 }
 
 // acceptRAKP2 derives the session's keys (IPMI 2.0 sections 13.31 and 13.32). Whether the BMC knows
 // the password is checked by the client, from the same packet.
-func (w *wire) acceptRAKP2(data []byte) bool {
+func (w *guardedConn) acceptRAKP2(data []byte) bool {
 	if data[1] != 0 {
 		return true
 	}
@@ -347,19 +347,19 @@ func (w *wire) acceptRAKP2(data []byte) bool {
 
 // acceptSession checks the authentication code (IPMI 2.0 section 13.28.4) and that the payload
 // decrypts to an IPMB response.
-func (w *wire) acceptSession(p, data []byte) bool {
-	if p[offPayload] != flagsSession|byte(types.PayloadTypeIPMI) || len(data) < 32 {
+func (w *guardedConn) acceptSession(p, data []byte) bool {
+	if p[offsetPayloadType] != flagsSession|byte(types.PayloadTypeIPMI) || len(data) < 32 {
 		return false
 	}
 	codeLen, ok := crypto.IntegrityAuthCodeLen(w.alg.integ)
 	if !ok || codeLen == 0 || len(w.k1) == 0 {
 		return false
 	}
-	end := offData + len(data) + types.IntegrityPadLen(sessionHead, len(data)) + 2 // pad length, next header
+	end := offsetData + len(data) + types.IntegrityPadLen(sessionHeaderLen, len(data)) + 2 // pad length, next header
 	if len(p) < end+codeLen {
 		return false
 	}
-	want, err := crypto.SessionIntegrityAuthCode(w.alg.integ, p[offAuthType:end], w.k1, w.password)
+	want, err := crypto.SessionIntegrityAuthCode(w.alg.integ, p[offsetAuthType:end], w.k1, w.password)
 	if err != nil || !hmac.Equal(want, p[end:end+codeLen]) {
 		return false
 	}
@@ -369,7 +369,7 @@ func (w *wire) acceptSession(p, data []byte) bool {
 
 // decrypt opens an AES-CBC payload, initialisation vector first (IPMI 2.0 section 13.29). The library panics
 // on one that is no whole number of blocks.
-func (w *wire) decrypt(data []byte) ([]byte, error) {
+func (w *guardedConn) decrypt(data []byte) ([]byte, error) {
 	if len(data)%aes.BlockSize != 0 {
 		return nil, fmt.Errorf("a payload of %d bytes is not a whole number of AES blocks", len(data))
 	}

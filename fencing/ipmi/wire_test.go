@@ -27,10 +27,10 @@ type relay struct {
 	wg      sync.WaitGroup
 }
 
-// tap returns a socket for the console to talk to, and a connection to the BMC.
-func (r *rig) tap() (front net.PacketConn, back net.Conn) {
+// dialBMC returns a socket for the console to talk to, and a connection to the BMC.
+func (r *fixture) dialBMC() (front net.PacketConn, back net.Conn) {
 	r.t.Helper()
-	back, err := r.net.Dial(r.t.Context(), "udp", r.b.Addr().String())
+	back, err := r.net.Dial(r.t.Context(), "udp", r.bmc.Addr().String())
 	if err != nil {
 		r.t.Fatal(err)
 	}
@@ -80,18 +80,18 @@ func newRelay(t *testing.T, front net.PacketConn, back net.Conn, before, after f
 	return r
 }
 
-func (r *rig) through(before, after func([]byte) [][]byte) {
+func (r *fixture) useRelay(before, after func([]byte) [][]byte) {
 	r.t.Helper()
-	front, back := r.tap()
+	front, back := r.dialBMC()
 	rel := newRelay(r.t, front, back, before, after)
 	r.opts.Port = uint16(rel.front.LocalAddr().(*net.UDPAddr).Port)
-	r.d = r.device()
+	r.dev = r.newDevice()
 }
 
-func none([]byte) [][]byte { return nil }
+func noPackets([]byte) [][]byte { return nil }
 
-// ipmb builds a response message (IPMI 2.0 section 13.8) with right checksums.
-func ipmb(netFn, seq, cmd byte, data ...byte) []byte {
+// ipmbResponse builds a response message (IPMI 2.0 section 13.8) with right checksums.
+func ipmbResponse(netFn, seq, cmd byte, data ...byte) []byte {
 	sum := func(b []byte) (s byte) {
 		for _, x := range b {
 			s -= x
@@ -104,12 +104,12 @@ func ipmb(netFn, seq, cmd byte, data ...byte) []byte {
 	return append(m, sum(m[3:]))
 }
 
-// forged answers "power is off" to every number the question can have, in each clear-text form that
+// forgedOffPackets answers "power is off" to every number the question can have, in each clear-text form that
 // go-ipmi's client takes for an answer.
-func forged() (all [][]byte) {
+func forgedOffPackets() (all [][]byte) {
 	off := []byte{0x60, 0x00, 0x40} // Get Chassis Status: bit 0 of the first byte is "power is on"
 	for seq := byte(0); seq < 64; seq++ {
-		m := ipmb(0x01, seq, 0x01, off...)
+		m := ipmbResponse(0x01, seq, 0x01, off...)
 		v20 := []byte{6, 0, 0xff, 7, 6, 0x00, 0xa3, 0xa2, 0xa1, 0xa0, 9, 0, 0, 0, byte(len(m)), 0}
 		v15 := []byte{6, 0, 0xff, 7, 0, 0, 0, 0, 0, 0, 0, 0, 0, byte(len(m))}
 		all = append(all, append(v20, m...), append(v15, m...))
@@ -119,11 +119,11 @@ func forged() (all [][]byte) {
 
 func TestForgedOffIsNotBelieved(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		r := newRig(t)
-		r.b.SetFaults(bmcsim.Faults{LieOK: true})
-		lies := forged()
-		r.through(func([]byte) [][]byte { return lies }, none)
-		rep := r.power(fencing.OpOff, 1500*time.Millisecond, open)
+		r := newFixture(t)
+		r.bmc.SetFaults(bmcsim.Faults{LieOK: true})
+		lies := forgedOffPackets()
+		r.useRelay(func([]byte) [][]byte { return lies }, noPackets)
+		rep := r.power(fencing.OpOff, 1500*time.Millisecond, openGate)
 		if rep.Outcome == fencing.OutcomeOff || rep.OffReadings > 0 || rep.AlreadyOff {
 			t.Errorf("believed a forger: %+v", rep)
 		}
@@ -134,34 +134,34 @@ func TestForgedOffIsNotBelieved(t *testing.T) {
 }
 
 // Packets that made go-ipmi's client panic, before each genuine one.
-func TestPoisonIsDropped(t *testing.T) {
+func TestMalformedPacketsAreDropped(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		r := newRig(t)
-		var poison [][]byte
+		r := newFixture(t)
+		var malformed [][]byte
 		for _, n := range []int{0, 1, 15, 16, 17, 31, 33, 47} {
 			p := []byte{6, 0, 0xff, 7, 6, 0xc0, 0xa3, 0xa2, 0xa1, 0xa0, 9, 0, 0, 0, byte(n), 0}
 			p = append(p, make([]byte, n)...)
-			poison = append(poison, p, append(append([]byte(nil), p...), make([]byte, 32)...))
+			malformed = append(malformed, p, append(append([]byte(nil), p...), make([]byte, 32)...))
 		}
 		for _, n := range []int{0, 1, 4, 13, 14, 15} {
-			poison = append(poison, append([]byte{6, 0, 0xff, 7, 6, 0xc0, 1, 1, 1, 1, 1, 1, 1, 1, 255, 255}, 0)[:n])
+			malformed = append(malformed, append([]byte{6, 0, 0xff, 7, 6, 0xc0, 1, 1, 1, 1, 1, 1, 1, 1, 255, 255}, 0)[:n])
 		}
 		for _, typ := range []byte{0x11, 0x13, 0x15, 0x01, 0x02, 0xc1} {
-			poison = append(poison, []byte{6, 0, 0xff, 7, 6, typ, 0, 0, 0, 0, 0, 0, 0, 0, 1, 0, 0})
+			malformed = append(malformed, []byte{6, 0, 0xff, 7, 6, typ, 0, 0, 0, 0, 0, 0, 0, 0, 1, 0, 0})
 		}
-		r.through(func([]byte) [][]byte { return poison }, none)
-		rep := r.power(fencing.OpOff, 5*time.Second, open)
+		r.useRelay(func([]byte) [][]byte { return malformed }, noPackets)
+		rep := r.power(fencing.OpOff, 5*time.Second, openGate)
 		r.expect(rep, fencing.OutcomeOff, fencing.IdentityMatched, 1, "", "down")
 	})
 }
 
 // A network that delivers everything twice, and old answers again, changes nothing.
-func TestDuplicatedAnswers(t *testing.T) {
+func TestDuplicatedResponses(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		r := newRig(t)
+		r := newFixture(t)
 		var mu sync.Mutex
 		var old [][]byte
-		r.through(func([]byte) [][]byte {
+		r.useRelay(func([]byte) [][]byte {
 			mu.Lock()
 			defer mu.Unlock()
 			return old
@@ -171,7 +171,7 @@ func TestDuplicatedAnswers(t *testing.T) {
 			old = append(old, p)
 			return [][]byte{p, p}
 		})
-		rep := r.power(fencing.OpOff, 5*time.Second, open)
+		rep := r.power(fencing.OpOff, 5*time.Second, openGate)
 		r.expect(rep, fencing.OutcomeOff, fencing.IdentityMatched, 1, "", "down")
 	})
 }
@@ -179,8 +179,8 @@ func TestDuplicatedAnswers(t *testing.T) {
 // Somebody in between talks the session down to no authentication and no encryption.
 func TestDowngradeIsRefused(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		r := newRig(t, func(o *state.IPMIOpts, _ *bmcsim.Options) { o.Interval, o.Retries = 100*time.Millisecond, 0 })
-		front, back := r.tap()
+		r := newFixture(t, func(o *state.IPMIOpts, _ *bmcsim.Options) { o.Interval, o.Retries = 100*time.Millisecond, 0 })
+		front, back := r.dialBMC()
 		var wg sync.WaitGroup
 		wg.Go(func() {
 			buf := make([]byte, 4096)
@@ -195,78 +195,78 @@ func TestDowngradeIsRefused(t *testing.T) {
 					return
 				}
 				if n > 50 && buf[5] == 0x11 {
-					buf[offData+16], buf[offData+24], buf[offData+32] = 0, 0, 0
+					buf[offsetData+16], buf[offsetData+24], buf[offsetData+32] = 0, 0, 0
 				}
 				_, _ = front.WriteTo(buf[:n], from)
 			}
 		})
 		t.Cleanup(func() { front.Close(); back.Close(); wg.Wait() })
 		r.opts.Port = uint16(front.LocalAddr().(*net.UDPAddr).Port)
-		r.d = r.device()
-		rep := r.power(fencing.OpOff, 3*time.Second, open)
+		r.dev = r.newDevice()
+		rep := r.power(fencing.OpOff, 3*time.Second, openGate)
 		r.expect(rep, fencing.OutcomeFailed, fencing.IdentityUnproven, 0, "weaker algorithms", "")
 	})
 }
 
 func TestPrivilegeAndSuite(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		r := newRig(t, func(o *state.IPMIOpts, b *bmcsim.Options) { b.OperatorOnly, b.Suites = true, []int{3}; o.Suite = 3 })
-		rep := r.power(fencing.OpOff, 5*time.Second, open)
+		r := newFixture(t, func(o *state.IPMIOpts, b *bmcsim.Options) { b.OperatorOnly, b.Suites = true, []int{3}; o.Suite = 3 })
+		rep := r.power(fencing.OpOff, 5*time.Second, openGate)
 		r.expect(rep, fencing.OutcomeOff, fencing.IdentityMatched, 1, "", "down")
 		r.opts.Privilege = Administrator
-		r.d = r.device()
-		if _, err := r.d.Verify(t.Context()); call.FaultOf(err) != call.FaultPrivilege {
+		r.dev = r.newDevice()
+		if _, err := r.dev.Verify(t.Context()); call.FaultOf(err) != call.FaultPrivilege {
 			t.Errorf("privilege: %v", err)
 		}
 		r.opts.Privilege, r.opts.Suite = Operator, 17
-		r.d = r.device()
-		if _, err := r.d.Verify(t.Context()); call.FaultOf(err) != call.FaultSuite {
+		r.dev = r.newDevice()
+		if _, err := r.dev.Verify(t.Context()); call.FaultOf(err) != call.FaultSuite {
 			t.Errorf("suite: %v", err)
 		}
 		r.opts.Suite = 0x0f
-		r.d = r.device()
-		if _, err := r.d.Verify(t.Context()); call.FaultOf(err) != call.FaultSuite {
+		r.dev = r.newDevice()
+		if _, err := r.dev.Verify(t.Context()); call.FaultOf(err) != call.FaultSuite {
 			t.Errorf("bad suite: %v", err)
 		}
 	})
 }
 
-// tape is a socket that keeps what is written.
-type tape struct {
+// recordingConn is a socket that keeps what is written.
+type recordingConn struct {
 	net.Conn
 	out [][]byte
 }
 
-func (t *tape) Write(p []byte) (int, error) { t.out = append(t.out, p); return len(p), nil }
-func (t *tape) Close() error                { return nil }
+func (t *recordingConn) Write(p []byte) (int, error) { t.out = append(t.out, p); return len(p), nil }
+func (t *recordingConn) Close() error                { return nil }
 
-func sessionWire(tb testing.TB) (*wire, *tape) {
+func newSessionConn(tb testing.TB) (*guardedConn, *recordingConn) {
 	alg, err := suiteAlgorithms(17)
 	if err != nil {
 		tb.Fatal(err)
 	}
-	t := &tape{}
+	t := &recordingConn{}
 	key := make([]byte, 32)
-	return &wire{Conn: t, alg: alg, password: "p", phase: phaseSession, k1: key, k2: key}, t
+	return &guardedConn{Conn: t, alg: alg, password: "p", phase: phaseSession, k1: key, k2: key}, t
 }
 
-// request encrypts an IPMB request as the client does.
-func request(tb testing.TB, w *wire, netFn, cmd byte, data ...byte) []byte {
+// encryptedRequest encrypts an IPMB request as the client does.
+func encryptedRequest(tb testing.TB, w *guardedConn, netFn, cmd byte, data ...byte) []byte {
 	m := append([]byte{0x20, netFn << 2, 0, 0x81, 4, cmd}, data...)
 	enc, err := crypto.EncryptAESPayload(append(m, 0), w.k2, make([]byte, 16))
 	if err != nil {
 		tb.Fatal(err)
 	}
 	p := []byte{6, 0, 0xff, 7, 6, 0xc0, 1, 0, 0, 0, 1, 0, 0, 0, 0, 0}
-	binary.LittleEndian.PutUint16(p[offLength:], uint16(len(enc)))
+	binary.LittleEndian.PutUint16(p[offsetLength:], uint16(len(enc)))
 	return append(p, enc...)
 }
 
 // One permission lets one packet of the permitted kind through, once; nothing else of the kind.
 func TestPowerNeedsPermission(t *testing.T) {
-	w, out := sessionWire(t)
-	down, reset := request(t, w, 0x00, 0x02, 0x00), request(t, w, 0x00, 0x02, 0x03)
-	status := request(t, w, 0x00, 0x01)
+	w, out := newSessionConn(t)
+	down, reset := encryptedRequest(t, w, 0x00, 0x02, 0x00), encryptedRequest(t, w, 0x00, 0x02, 0x03)
+	status := encryptedRequest(t, w, 0x00, 0x01)
 	write := func(p []byte, ok bool) {
 		t.Helper()
 		if _, err := w.Write(p); (err == nil) != ok {
@@ -302,12 +302,12 @@ func TestPowerNeedsPermission(t *testing.T) {
 
 // Any datagram in any phase: no panic, and in the session nothing without the right code.
 func FuzzAccept(f *testing.F) {
-	for _, p := range forged()[:4] {
+	for _, p := range forgedOffPackets()[:4] {
 		f.Add(p, uint8(phaseSession))
 	}
 	f.Add([]byte{6, 0, 0xff, 7, 6, 0x13, 0, 0, 0, 0, 0, 0, 0, 0, 40, 0}, uint8(phaseRAKP2))
 	f.Fuzz(func(t *testing.T, p []byte, ph uint8) {
-		w, _ := sessionWire(t)
+		w, _ := newSessionConn(t)
 		w.phase = phase(ph % 6)
 		w.rakp1 = p
 		ok := w.accept(p)

@@ -44,7 +44,7 @@ user 2 true "%s" "%s" operator 10 md5
 		must(t, cmd.Start())
 		pull = func() { _ = cmd.Process.Kill(); _ = cmd.Wait() }
 		t.Cleanup(pull)
-		if !ipmi.New(o.BMC, o.Use).Answers(wait.Context(t, time.Minute)) {
+		if !ipmi.New(o.BMC, o.Use).IsReachable(wait.Context(t, time.Minute)) {
 			t.Fatal("ipmi_sim does not answer")
 		}
 		return pull

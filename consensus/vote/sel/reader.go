@@ -47,20 +47,20 @@ func (r *reader) read(ctx context.Context, k key) (standing, error) {
 
 // readOn reads what follows the last entry that was read. Ids say nothing of the order: each entry names the next.
 func (r *reader) readOn(ctx context.Context) (err error) {
-	id, fresh := uint16(ipmi.First), r.last == ipmi.Record{}
+	id, fresh := uint16(ipmi.FirstEntryID), r.last == ipmi.Record{}
 	if !fresh {
 		if id, err = r.reread(ctx, r.last); err != nil {
 			return err
 		}
 	}
-	for n := 0; id != ipmi.End; n++ {
+	for n := 0; id != ipmi.LastEntryID; n++ {
 		e, next, err := r.log.Entry(ctx, id)
 		switch {
 		case fresh && n == 0 && errors.Is(err, ipmi.ErrNoEntry): // it is empty
 			return nil
 		case err != nil:
 			return err
-		case n == ipmi.End: // its entries name each other in a ring
+		case n == ipmi.LastEntryID: // its entries name each other in a ring
 			return errMoved
 		case bodyOf(e)[0] == recordType:
 			r.marks = append(r.marks, mark{r.last, e})

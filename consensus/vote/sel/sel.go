@@ -122,7 +122,7 @@ func (s *store) Claim(ctx context.Context, e vote.Epoch, c vote.Claim) error {
 	if by < 0 || c.Entry > maxValue {
 		return fmt.Errorf("%s cannot store a claim by %s at Raft log entry %d; %s", s.log, c.By, c.Entry, remedyOther)
 	}
-	local, err := s.log.Local(ctx)
+	local, err := s.log.IsInBand(ctx)
 	if err != nil {
 		return err
 	}
@@ -146,7 +146,7 @@ func (s *store) awaitLAN(ctx context.Context) error {
 	defer cancel()
 	answers := make(chan bool, len(s.bmcs))
 	for _, b := range s.bmcs {
-		go func() { answers <- b.Answers(wait) }()
+		go func() { answers <- b.IsReachable(wait) }()
 	}
 	if <-answers { // none says no before the time is up
 		s.waitedLast = time.Time{}
@@ -166,7 +166,7 @@ func (s *store) Check(ctx context.Context) error {
 	if _, err := s.read(ctx, s.key(0)); err != nil {
 		return err
 	}
-	free, err := s.log.Free(ctx)
+	free, err := s.log.FreeEntries(ctx)
 	if err != nil {
 		return err
 	}
@@ -177,7 +177,7 @@ func (s *store) Check(ctx context.Context) error {
 	switch {
 	case free == 0 && !s.overwrites:
 		if err = s.probe(ctx); err == nil {
-			free, err = s.log.Free(ctx) // it may have been cleared meanwhile
+			free, err = s.log.FreeEntries(ctx) // it may have been cleared meanwhile
 			s.overwrites = err == nil && free < reserve
 		}
 		return err

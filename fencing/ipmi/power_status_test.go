@@ -24,34 +24,34 @@ func TestAlreadyOff(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				r := newRig(t)
-				r.m.on.Store(false)
-				r.d.SeenOn, r.d.Awake = c.seen, c.awake
-				r.b.SetFaults(bmcsim.Faults{RefuseOff: c.refuses})
+				r := newFixture(t)
+				r.machine.on.Store(false)
+				r.dev.SeenOn, r.dev.Awake = c.seen, c.awake
+				r.bmc.SetFaults(bmcsim.Faults{RefuseOff: c.refuses})
 				asked := 0
 				rep := r.power(fencing.OpOff, 5*time.Second, func(context.Context) error { asked++; return nil })
 				r.expect(rep, fencing.OutcomeOff, fencing.IdentityMatched, 1, "already", "down")
 				if !rep.AlreadyOff || rep.OffReadings < 2 || asked != 1 {
 					t.Errorf("the gate was asked %d times: %+v", asked, rep)
 				}
-				if waited := rep.Power >= r.d.Settle; waited != c.waits {
-					t.Errorf("proven after %v: a machine is given %v", rep.Power, r.d.Settle)
+				if waited := rep.Power >= r.dev.Settle; waited != c.waits {
+					t.Errorf("proven after %v: a machine is given %v", rep.Power, r.dev.Settle)
 				}
 			})
 		})
 	}
 }
 
-// TestUnsure: a machine that may be booting is not switched off for what its BMC says, which has just come back. Once
+// TestUnreliableStatusAfterBMCRestart: a machine that may be booting is not switched off for what its BMC says, which has just come back. Once
 // that knows better it is.
-func TestUnsure(t *testing.T) {
+func TestUnreliableStatusAfterBMCRestart(t *testing.T) {
 	t.Run("it boots", func(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
-			r := newRig(t)
-			r.m.on.Store(false)
-			r.d.Unsure = true
-			time.AfterFunc(200*time.Millisecond, func() { r.m.on.Store(true) })
-			rep := r.power(fencing.OpOff, 5*time.Second, open)
+			r := newFixture(t)
+			r.machine.on.Store(false)
+			r.dev.Unsure = true
+			time.AfterFunc(200*time.Millisecond, func() { r.machine.on.Store(true) })
+			rep := r.power(fencing.OpOff, 5*time.Second, openGate)
 			if r.expect(rep, fencing.OutcomeOff, fencing.IdentityMatched, 1, "", "down"); rep.AlreadyOff {
 				t.Error("it counts as off before the command, and would not be switched on again")
 			}
@@ -59,21 +59,21 @@ func TestUnsure(t *testing.T) {
 	})
 	t.Run("it ran a moment ago", func(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
-			r := newRig(t)
-			r.b.SetFaults(deaf(bmcsim.Faults{}))
-			r.d.Unsure, r.d.Restarted, r.d.HeardLately = true, true, true
-			rep := r.power(fencing.OpOff, 5*time.Second, open)
-			if r.expect(rep, fencing.OutcomeOff, fencing.IdentityMatched, 1, "", "down"); rep.AlreadyOff || rep.Power < r.d.Settle {
+			r := newFixture(t)
+			r.bmc.SetFaults(withStaleOff(bmcsim.Faults{}))
+			r.dev.Unsure, r.dev.Restarted, r.dev.HeardLately = true, true, true
+			rep := r.power(fencing.OpOff, 5*time.Second, openGate)
+			if r.expect(rep, fencing.OutcomeOff, fencing.IdentityMatched, 1, "", "down"); rep.AlreadyOff || rep.Power < r.dev.Settle {
 				t.Errorf("it was switched off, and given the time for it: %+v", rep)
 			}
 		})
 	})
 	t.Run("it stays off", func(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
-			r := newRig(t)
-			r.m.on.Store(false)
-			r.d.Unsure = true
-			rep := r.power(fencing.OpOff, time.Second, open)
+			r := newFixture(t)
+			r.machine.on.Store(false)
+			r.dev.Unsure = true
+			rep := r.power(fencing.OpOff, time.Second, openGate)
 			if r.expect(rep, fencing.OutcomeExpired, fencing.IdentityMatched, 0, "may not know yet", ""); rep.OffReadings == 0 {
 				t.Error("it passes for a BMC that is too slow to be asked")
 			}
@@ -81,18 +81,18 @@ func TestUnsure(t *testing.T) {
 	})
 }
 
-// deaf says that it is off while it runs, until it is switched.
-func deaf(f bmcsim.Faults) bmcsim.Faults { f.StaleOff = true; return f }
+// withStaleOff says that it is off while it runs, until it is switched.
+func withStaleOff(f bmcsim.Faults) bmcsim.Faults { f.StaleOff = true; return f }
 
 // A BMC that has not learned the state since its own restart says off for a machine that runs. When off is reported,
 // the machine is off, though it took its time and the status never showed it.
 func TestStaleOff(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		r := newRig(t)
-		r.m.delay.Store(int64(200 * time.Millisecond))
-		r.b.SetFaults(deaf(bmcsim.Faults{}))
-		rep := r.power(fencing.OpOff, 5*time.Second, open)
-		if r.m.On() {
+		r := newFixture(t)
+		r.machine.delay.Store(int64(200 * time.Millisecond))
+		r.bmc.SetFaults(withStaleOff(bmcsim.Faults{}))
+		rep := r.power(fencing.OpOff, 5*time.Second, openGate)
+		if r.machine.On() {
 			t.Fatal("it was reported off and runs")
 		}
 		r.expect(rep, fencing.OutcomeOff, fencing.IdentityMatched, 1, "", "down")
@@ -103,35 +103,35 @@ func TestStaleOff(t *testing.T) {
 func TestStaleOffRefused(t *testing.T) {
 	t.Run("no privilege", func(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
-			r := newRig(t)
-			r.b.SetFaults(deaf(bmcsim.Faults{RefuseControl: 0xd4}))
-			rep := r.power(fencing.OpOff, 5*time.Second, open)
+			r := newFixture(t)
+			r.bmc.SetFaults(withStaleOff(bmcsim.Faults{RefuseControl: 0xd4}))
+			rep := r.power(fencing.OpOff, 5*time.Second, openGate)
 			r.expect(rep, fencing.OutcomeFailed, fencing.IdentityMatched, 1, "denied user admin permission", "down")
 		})
 	})
 	t.Run("off, as it believes", func(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
-			r := newRig(t)
-			r.b.SetFaults(deaf(bmcsim.Faults{RefuseControl: 0xd5}))
-			rep := r.power(fencing.OpOff, 5*time.Second, open)
+			r := newFixture(t)
+			r.bmc.SetFaults(withStaleOff(bmcsim.Faults{RefuseControl: 0xd5}))
+			rep := r.power(fencing.OpOff, 5*time.Second, openGate)
 			r.expect(rep, fencing.OutcomeFailed, fencing.IdentityMatched, 3, "does not confirm fencing", "down down down")
 		})
 	})
-	for what, code := range map[string]byte{"busy": 0xc0, "no answer now": 0xce, "it still starts": 0xd2} {
-		t.Run(what, func(t *testing.T) {
+	for operation, code := range map[string]byte{"busy": 0xc0, "no answer now": 0xce, "it still starts": 0xd2} {
+		t.Run(operation, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				r := newRig(t)
-				r.b.SetFaults(deaf(bmcsim.Faults{RefuseControl: code}))
-				rep := r.power(fencing.OpOff, 5*time.Second, open)
+				r := newFixture(t)
+				r.bmc.SetFaults(withStaleOff(bmcsim.Faults{RefuseControl: code}))
+				rep := r.power(fencing.OpOff, 5*time.Second, openGate)
 				r.expect(rep, fencing.OutcomeFailed, fencing.IdentityMatched, 3, "does not confirm fencing", "down down down")
 			})
 		})
 	}
 	t.Run("answers lost", func(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
-			r := newRig(t, func(o *state.IPMIOpts, _ *bmcsim.Options) { o.Interval = 100 * time.Millisecond })
-			r.m.on.Store(false)
-			gate := func(context.Context) error { r.b.SetFaults(bmcsim.Faults{DropResponses: 1}); return nil }
+			r := newFixture(t, func(o *state.IPMIOpts, _ *bmcsim.Options) { o.Interval = 100 * time.Millisecond })
+			r.machine.on.Store(false)
+			gate := func(context.Context) error { r.bmc.SetFaults(bmcsim.Faults{DropResponses: 1}); return nil }
 			rep := r.power(fencing.OpOff, 5*time.Second, gate)
 			r.expect(rep, fencing.OutcomeFailed, fencing.IdentityMatched, 3, "does not confirm fencing", "down down down")
 		})
@@ -142,17 +142,17 @@ func TestStaleOffRefused(t *testing.T) {
 // after three.
 func TestLoginRefused(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		r := newRig(t, func(_ *state.IPMIOpts, o *bmcsim.Options) { o.Lockout, o.BlockFor = 3, time.Hour })
-		r.b.SetFaults(bmcsim.Faults{RejectLogin: true})
+		r := newFixture(t, func(_ *state.IPMIOpts, o *bmcsim.Options) { o.Lockout, o.BlockFor = 3, time.Hour })
+		r.bmc.SetFaults(bmcsim.Faults{RejectLogin: true})
 		for i := 1; i <= 3; i++ {
-			rep := r.power(fencing.OpOff, 5*time.Second, open)
-			if rep.Outcome != fencing.OutcomeFailed || !r.d.LoginRefused() || r.b.Logins() != i {
-				t.Errorf("%d: %d logins, refused %t: %+v", i, r.b.Logins(), r.d.LoginRefused(), rep)
+			rep := r.power(fencing.OpOff, 5*time.Second, openGate)
+			if rep.Outcome != fencing.OutcomeFailed || !r.dev.LoginRefused() || r.bmc.Logins() != i {
+				t.Errorf("%d: %d logins, refused %t: %+v", i, r.bmc.Logins(), r.dev.LoginRefused(), rep)
 			}
 		}
-		r.b.SetFaults(bmcsim.Faults{})
-		if _, err := r.verify(300 * time.Millisecond); err == nil || r.d.LoginRefused() {
-			t.Errorf("a blocked address: refused %t, %v", r.d.LoginRefused(), err)
+		r.bmc.SetFaults(bmcsim.Faults{})
+		if _, err := r.verify(300 * time.Millisecond); err == nil || r.dev.LoginRefused() {
+			t.Errorf("a blocked address: refused %t, %v", r.dev.LoginRefused(), err)
 		}
 	})
 }
@@ -163,16 +163,16 @@ func TestGUIDFails(t *testing.T) {
 	for trust, want := range map[bool]fencing.Identity{false: fencing.IdentityUnproven, true: fencing.IdentityTrusted} {
 		t.Run(string(want), func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				r := newRig(t, func(o *state.IPMIOpts, _ *bmcsim.Options) { o.TrustIdentity = trust })
-				r.b.SetFaults(bmcsim.Faults{FailGUID: true})
-				r.expect(r.power(fencing.OpOff, 5*time.Second, open), fencing.OutcomeOff, want, 1, "", "down")
+				r := newFixture(t, func(o *state.IPMIOpts, _ *bmcsim.Options) { o.TrustIdentity = trust })
+				r.bmc.SetFaults(bmcsim.Faults{FailGUID: true})
+				r.expect(r.power(fencing.OpOff, 5*time.Second, openGate), fencing.OutcomeOff, want, 1, "", "down")
 			})
 		})
 	}
 }
 
-func (r *rig) verify(within time.Duration) (fencing.Status, error) {
+func (r *fixture) verify(within time.Duration) (fencing.Status, error) {
 	ctx, cancel := context.WithTimeout(r.t.Context(), within)
 	defer cancel()
-	return r.d.Verify(ctx)
+	return r.dev.Verify(ctx)
 }

@@ -1,0 +1,30 @@
+package ipmi
+
+import (
+	"context"
+)
+
+// First is the former name of [FirstEntryID].
+//
+// Deprecated: Use [FirstEntryID] instead.
+const First = FirstEntryID
+
+// End is the former name of [LastEntryID].
+//
+// Deprecated: Use [LastEntryID] instead.
+const End = LastEntryID
+
+// Answers is the former name of [Device.IsReachable].
+//
+// Deprecated: Use [Device.IsReachable] instead.
+func (d *Device) Answers(ctx context.Context) bool { return d.IsReachable(ctx) }
+
+// Free is the former name of [EventLog.FreeEntries].
+//
+// Deprecated: Use [EventLog.FreeEntries] instead.
+func (l *EventLog) Free(ctx context.Context) (int, error) { return l.FreeEntries(ctx) }
+
+// Local is the former name of [EventLog.IsInBand].
+//
+// Deprecated: Use [EventLog.IsInBand] instead.
+func (l *EventLog) Local(ctx context.Context) (bool, error) { return l.IsInBand(ctx) }

@@ -9,7 +9,7 @@ import (
 
 // A fence takes less time than the programs that agents run for it, at the same libvirtd.
 func TestFasterThanPrograms(t *testing.T) {
-	all := rivals(t, false)
+	all := fenceMethods(t, false)
 	if len(all) < 2 {
 		t.Skip("needs virsh: apt-get install --no-install-recommends libvirt-clients")
 	}

@@ -16,19 +16,19 @@ import (
 	"github.com/picket-ha/picket/integration/wait"
 )
 
-// rival fences the machine of libvirt's test driver in some way, and brings it back.
-type rival struct{ off, on func() error }
+// fenceMethod fences the machine of libvirt's test driver in some way, and brings it back.
+type fenceMethod struct{ off, on func() error }
 
-// rivals are picket and what fence agents run, at one libvirtd; with agents also fence_virsh, which takes a second.
-func rivals(t testing.TB, agents bool) map[string]rival {
-	d := newDaemon(t)
-	d.client("test:///default")
+// fenceMethods are picket and what fence agents run, at one libvirtd; with agents also fence_virsh, which takes a second.
+func fenceMethods(t testing.TB, agents bool) map[string]fenceMethod {
+	d := startLibvirtd(t)
+	d.connect("test:///default")
 	uri := "test+unix:///default?socket=" + d.socket
-	dev := d.device(uri, testUUID)
+	dev := d.newDevice(uri, testUUID)
 	power := func(op fencing.Op) func() error {
 		return func() error {
 			defer dev.Close(wait.Context(t, 10*time.Second))
-			if r := dev.Power(wait.Context(t, 30*time.Second), op, open); string(r.Outcome) != string(op) {
+			if r := dev.Power(wait.Context(t, 30*time.Second), op, openGate); string(r.Outcome) != string(op) {
 				return os.ErrInvalid
 			}
 			return nil
@@ -46,13 +46,13 @@ func rivals(t testing.TB, agents bool) map[string]rival {
 			return nil
 		}
 	}
-	all := map[string]rival{"picket": {power(fencing.OpOff), power(fencing.OpOn)}}
+	all := map[string]fenceMethod{"picket": {power(fencing.OpOff), power(fencing.OpOn)}}
 	state := []string{"virsh", "domstate", "test"}
 	if _, err := exec.LookPath("virsh"); err != nil {
 		return all
 	}
 	destroy, start := []string{"virsh", "destroy", "test"}, []string{"virsh", "start", "test"}
-	all["virsh"] = rival{run(state, destroy, state), run(start)}
+	all["virsh"] = fenceMethod{run(state, destroy, state), run(start)}
 	if _, err := exec.LookPath("fence_virsh"); err == nil && agents {
 		// Its shell without the ssh before it: that would only add to its time.
 		ssh := filepath.Join(t.TempDir(), "ssh")
@@ -63,14 +63,14 @@ func rivals(t testing.TB, agents bool) map[string]rival {
 			return []string{"fence_virsh", "-a", "127.0.0.1", "-l", "root", "-x", "-k", ssh, "-n", "test", "-o", op,
 				"--ssh-path=" + ssh}
 		}
-		all["fence_virsh"] = rival{run(agent("off")), run(agent("on"))}
+		all["fence_virsh"] = fenceMethod{run(agent("off")), run(agent("on"))}
 	}
 	return all
 }
 
 // BenchmarkOff is a whole fence, from the call to the report: login, identity, status, command, off read twice.
 func BenchmarkOff(b *testing.B) {
-	for name, r := range rivals(b, true) {
+	for name, r := range fenceMethods(b, true) {
 		b.Run(name, func(b *testing.B) {
 			var took []time.Duration
 			for b.Loop() {
@@ -92,14 +92,14 @@ func BenchmarkOff(b *testing.B) {
 
 // BenchmarkVerify is one of the checks that every node makes while nothing happens: processor time of picket alone.
 func BenchmarkVerify(b *testing.B) {
-	d := newDaemon(b)
-	d.client("test:///default")
+	d := startLibvirtd(b)
+	d.connect("test:///default")
 	for name, uri := range map[string]string{
 		"unix": "test+unix:///default?socket=" + d.socket,
 		"tls":  "test://localhost:" + d.tls + "/default?pkipath=" + d.pki.dir,
 	} {
 		b.Run(name, func(b *testing.B) {
-			dev := d.device(uri, testUUID)
+			dev := d.newDevice(uri, testUUID)
 			var before, after unix.Rusage
 			_ = unix.Getrusage(unix.RUSAGE_SELF, &before)
 			for b.Loop() {

@@ -24,23 +24,23 @@ func TestMain(m *testing.M) {
 	goleak.VerifyTestMain(m)
 }
 
-func open(context.Context) error { return nil }
+func openGate(context.Context) error { return nil }
 
-// node1 is a machine that runs.
-func node1() *guest {
-	return &guest{name: "node1-vm", uuid: nodeUUID, state: uint32(libvirt.DomainRunning), reason: 1}
+// runningGuest is a machine that runs.
+func runningGuest() *fakeGuest {
+	return &fakeGuest{name: "node1-vm", uuid: nodeUUID, state: uint32(libvirt.DomainRunning), reason: 1}
 }
 
-// at makes the device of node1 at a fake hypervisor, as for a takeover soon after a check that read on.
-func at(f *fake, domain string) *Device {
+// newTestDevice makes the device of node1 at a fake hypervisor, as for a takeover soon after a check that read on.
+func newTestDevice(f *fakeLibvirtd, domain string) *Device {
 	return New(Options{URI: "qemu+unix:///system?socket=" + f.path, Domain: domain, Node: "node1"}, false,
 		device.Params{Dial: f.dial, Node: "node1", UUID: func() string { return nodeUUID }, Takeover: true, SeenOn: true, Awake: true})
 }
 
-// power runs one attempt and holds what must be true of every report.
-func power(t *testing.T, d *Device, op fencing.Op, within time.Duration) fencing.Report {
+// runPower runs one attempt and holds what must be true of every report.
+func runPower(t *testing.T, d *Device, op fencing.Op, within time.Duration) fencing.Report {
 	t.Helper()
-	r := d.Power(wait.Context(t, within), op, open)
+	r := d.Power(wait.Context(t, within), op, openGate)
 	if err := r.Check(); err != nil {
 		t.Errorf("%v: %+v", err, r)
 	}
@@ -51,40 +51,40 @@ func power(t *testing.T, d *Device, op fencing.Op, within time.Duration) fencing
 }
 
 func TestOffAndOn(t *testing.T) {
-	g := node1()
+	g := runningGuest()
 	f := newUnixFake(t, g)
-	d := at(f, "")
+	d := newTestDevice(f, "")
 	st, err := d.Verify(wait.Context(t, time.Minute))
 	if err != nil || !st.On || st.Identity != fencing.IdentityMatched || st.GUID != nodeUUID {
 		t.Fatalf("%+v, %v", st, err)
 	}
-	r := power(t, d, fencing.OpOff, time.Minute)
+	r := runPower(t, d, fencing.OpOff, time.Minute)
 	if r.Outcome != fencing.OutcomeOff || r.Identity != fencing.IdentityMatched || r.Sent != 1 || r.AlreadyOff {
 		t.Errorf("%+v", r)
 	}
-	r = power(t, d, fencing.OpOn, time.Minute)
+	r = runPower(t, d, fencing.OpOn, time.Minute)
 	if r.Outcome != fencing.OutcomeOn || r.Sent != 1 {
 		t.Errorf("%+v", r)
 	}
-	if n := f.count(procClose); n != 3 {
+	if n := f.callCount(procClose); n != 3 {
 		t.Errorf("%d goodbyes of 3", n)
 	}
 }
 
 // The machine is found by its UUID in whatever order its node read it, and by the name that the operator wrote.
-func TestFound(t *testing.T) {
+func TestMachineLookup(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		orders := fencing.UUIDByteOrders(nodeUUID)
 		for _, o := range orders {
-			g := &guest{name: "x", uuid: fencing.FormatUUID(o), state: 1}
-			f := newFake(t, &guest{name: "other", uuid: otherUUID}, g)
-			if r := power(t, at(f, ""), fencing.OpOff, 10*time.Second); r.Outcome != fencing.OutcomeOff {
+			g := &fakeGuest{name: "x", uuid: fencing.FormatUUID(o), state: 1}
+			f := newFake(t, &fakeGuest{name: "other", uuid: otherUUID}, g)
+			if r := runPower(t, newTestDevice(f, ""), fencing.OpOff, 10*time.Second); r.Outcome != fencing.OutcomeOff {
 				t.Errorf("%+v", r)
 			}
 		}
 		for _, name := range []string{"node1-vm", nodeUUID, strings.ToUpper(nodeUUID)} {
-			f := newFake(t, node1())
-			if r := power(t, at(f, name), fencing.OpOff, 10*time.Second); r.Outcome != fencing.OutcomeOff {
+			f := newFake(t, runningGuest())
+			if r := runPower(t, newTestDevice(f, name), fencing.OpOff, 10*time.Second); r.Outcome != fencing.OutcomeOff {
 				t.Errorf("%s: %+v", name, r)
 			}
 		}
@@ -92,12 +92,12 @@ func TestFound(t *testing.T) {
 }
 
 // Another machine is never touched, whatever port: says.
-func TestAnotherMachine(t *testing.T) {
+func TestOtherMachineIsNotTouched(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		f := newFake(t, &guest{name: "node1-vm", uuid: otherUUID, state: 1})
+		f := newFake(t, &fakeGuest{name: "node1-vm", uuid: otherUUID, state: 1})
 		for _, name := range []string{"node1-vm", otherUUID, "", "node9", nodeUUID} {
-			r := power(t, at(f, name), fencing.OpOff, 10*time.Second)
-			if r.Outcome == fencing.OutcomeOff || r.Sent != 0 || f.count(procDestroy) != 0 {
+			r := runPower(t, newTestDevice(f, name), fencing.OpOff, 10*time.Second)
+			if r.Outcome == fencing.OutcomeOff || r.Sent != 0 || f.callCount(procDestroy) != 0 {
 				t.Errorf("%q: %+v", name, r)
 			}
 			t.Log(r.Detail)
@@ -106,9 +106,9 @@ func TestAnotherMachine(t *testing.T) {
 }
 
 // A node that never declared its UUID has no machine that could be searched for; one with a name is not proven.
-func TestUndeclared(t *testing.T) {
+func TestUndeclaredUUID(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		f := newFake(t, node1())
+		f := newFake(t, runningGuest())
 		for _, name := range []string{"", "node1-vm"} {
 			d := New(Options{URI: "qemu+unix:///system?socket=" + f.path, Domain: name, Node: "node1"}, false,
 				device.Params{Dial: f.dial, Node: "node1"})
@@ -122,7 +122,7 @@ func TestUndeclared(t *testing.T) {
 }
 
 // What is no proof that the machine ended on its newest host is none of its death, and nothing is sent.
-func TestOffThatProvesNothing(t *testing.T) {
+func TestInconclusiveStates(t *testing.T) {
 	for _, c := range []struct {
 		name          string
 		state, reason int32
@@ -137,19 +137,19 @@ func TestOffThatProvesNothing(t *testing.T) {
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				f := newFake(t, &guest{name: "node1-vm", uuid: nodeUUID, state: uint32(c.state), reason: uint32(c.reason)})
-				d := at(f, "")
+				f := newFake(t, &fakeGuest{name: "node1-vm", uuid: nodeUUID, state: uint32(c.state), reason: uint32(c.reason)})
+				d := newTestDevice(f, "")
 				_, err := d.Verify(wait.Context(t, 10*time.Second))
 				if call.FaultOf(err) != c.fault || len(err.Error()) > fencing.MaxDetail {
 					t.Errorf("%v (%s)", err, call.FaultOf(err))
 				}
 				t.Log(err)
 				for _, op := range []fencing.Op{fencing.OpOff, fencing.OpOn} {
-					if r := power(t, d, op, 10*time.Second); r.Outcome != fencing.OutcomeFailed || r.Sent != 0 {
+					if r := runPower(t, d, op, 10*time.Second); r.Outcome != fencing.OutcomeFailed || r.Sent != 0 {
 						t.Errorf("%+v", r)
 					}
 				}
-				if n := f.count(procDestroy) + f.count(procCreate); n != 0 {
+				if n := f.callCount(procDestroy) + f.callCount(procCreate); n != 0 {
 					t.Errorf("%d power commands", n)
 				}
 			})
@@ -160,58 +160,58 @@ func TestOffThatProvesNothing(t *testing.T) {
 // A machine that ended on this host long ago may have been started on another one since.
 func TestOffLongAgo(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		g := node1()
+		g := runningGuest()
 		g.state, g.reason = uint32(libvirt.DomainShutoff), uint32(libvirt.DomainShutoffShutdown)
 		f := newFake(t, g)
-		r := power(t, at(f, ""), fencing.OpOff, 10*time.Second)
+		r := runPower(t, newTestDevice(f, ""), fencing.OpOff, 10*time.Second)
 		if r.Outcome != fencing.OutcomeOff || !r.AlreadyOff || r.Sent != 1 {
 			t.Errorf("it was on a moment ago: %+v", r)
 		}
 		d := New(Options{URI: "qemu+unix:///system?socket=" + f.path, Node: "node1"}, false,
 			device.Params{Dial: f.dial, Node: "node1", UUID: func() string { return nodeUUID }, Takeover: true, Awake: true})
-		if r := power(t, d, fencing.OpOff, 30*time.Second); r.Outcome != fencing.OutcomeFailed || r.Sent != 0 {
+		if r := runPower(t, d, fencing.OpOff, 30*time.Second); r.Outcome != fencing.OutcomeFailed || r.Sent != 0 {
 			t.Errorf("%+v", r)
 		} else {
 			t.Log(r.Detail)
 		}
 		seen := device.Params{Dial: f.dial, Node: "node1", UUID: func() string { return nodeUUID }, Takeover: true, SeenBoot: true}
-		if r := power(t, New(Options{URI: "qemu+unix:///system?socket=" + f.path, Node: "node1"}, false, seen), fencing.OpOff,
+		if r := runPower(t, New(Options{URI: "qemu+unix:///system?socket=" + f.path, Node: "node1"}, false, seen), fencing.OpOff,
 			30*time.Second); r.Outcome != fencing.OutcomeOff {
 			t.Errorf("that boot ran there: %+v", r)
 		}
-		if r := power(t, d, fencing.OpOn, 30*time.Second); r.Outcome != fencing.OutcomeOn {
+		if r := runPower(t, d, fencing.OpOn, 30*time.Second); r.Outcome != fencing.OutcomeOn {
 			t.Errorf("%+v", r)
 		}
 	})
 }
 
 // A machine that moves has a device at each host. Only the one where it runs switches it off.
-func TestMovingMachine(t *testing.T) {
+func TestMigratedMachine(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		was, is := node1(), node1()
-		was.state, was.reason = uint32(libvirt.DomainShutoff), uint32(libvirt.DomainShutoffMigrated)
-		left, here := newFake(t, was), newFake(t, is)
-		if r := power(t, at(left, ""), fencing.OpOff, 10*time.Second); r.Outcome != fencing.OutcomeFailed || r.Sent != 0 {
+		oldGuest, newGuest := runningGuest(), runningGuest()
+		oldGuest.state, oldGuest.reason = uint32(libvirt.DomainShutoff), uint32(libvirt.DomainShutoffMigrated)
+		source, destination := newFake(t, oldGuest), newFake(t, newGuest)
+		if r := runPower(t, newTestDevice(source, ""), fencing.OpOff, 10*time.Second); r.Outcome != fencing.OutcomeFailed || r.Sent != 0 {
 			t.Errorf("%+v", r)
 		}
-		if r := power(t, at(here, ""), fencing.OpOff, 10*time.Second); r.Outcome != fencing.OutcomeOff {
+		if r := runPower(t, newTestDevice(destination, ""), fencing.OpOff, 10*time.Second); r.Outcome != fencing.OutcomeOff {
 			t.Errorf("%+v", r)
 		}
 	})
 }
 
 // The machine's memory reaches another host between the status and the command.
-func TestMovedMeanwhile(t *testing.T) {
+func TestMigrationBeforeCommand(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		g := node1()
+		g := runningGuest()
 		f := newFake(t, g)
-		r := at(f, "").Power(wait.Context(t, 10*time.Second), fencing.OpOff, func(context.Context) error {
+		r := newTestDevice(f, "").Power(wait.Context(t, 10*time.Second), fencing.OpOff, func(context.Context) error {
 			f.mu.Lock()
 			defer f.mu.Unlock()
 			g.state, g.reason = uint32(libvirt.DomainPaused), uint32(libvirt.DomainPausedMigration)
 			return nil
 		})
-		if r.Outcome != fencing.OutcomeFailed || r.Sent != 0 || f.count(procDestroy) != 0 {
+		if r.Outcome != fencing.OutcomeFailed || r.Sent != 0 || f.callCount(procDestroy) != 0 {
 			t.Errorf("%+v", r)
 		}
 	})
@@ -220,19 +220,19 @@ func TestMovedMeanwhile(t *testing.T) {
 // A transient machine is gone with its run. That proves its death only to who ended it.
 func TestTransient(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		g := node1()
+		g := runningGuest()
 		g.transient = true
 		f := newFake(t, g)
-		d := at(f, "")
-		if r := power(t, d, fencing.OpOff, 10*time.Second); r.Outcome != fencing.OutcomeOff || r.OffReadings < 2 {
+		d := newTestDevice(f, "")
+		if r := runPower(t, d, fencing.OpOff, 10*time.Second); r.Outcome != fencing.OutcomeOff || r.OffReadings < 2 {
 			t.Errorf("%+v", r)
 		}
-		if r := power(t, d, fencing.OpOff, 10*time.Second); r.Outcome != fencing.OutcomeFailed || r.Sent != 0 {
+		if r := runPower(t, d, fencing.OpOff, 10*time.Second); r.Outcome != fencing.OutcomeFailed || r.Sent != 0 {
 			t.Errorf("%+v", r)
 		}
 		f = newFake(t, g)
 		g.state = uint32(libvirt.DomainRunning)
-		r := at(f, "").Power(wait.Context(t, 2*time.Second), fencing.OpOff, func(context.Context) error {
+		r := newTestDevice(f, "").Power(wait.Context(t, 2*time.Second), fencing.OpOff, func(context.Context) error {
 			f.mu.Lock()
 			defer f.mu.Unlock()
 			f.guests = nil // another ended it, or moved it
@@ -246,11 +246,11 @@ func TestTransient(t *testing.T) {
 }
 
 // A qemu that does not die is on.
-func TestStubborn(t *testing.T) {
+func TestUnkillableMachine(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		g := node1()
-		g.stubborn = true
-		r := power(t, at(newFake(t, g), ""), fencing.OpOff, 2*time.Second)
+		g := runningGuest()
+		g.unkillable = true
+		r := runPower(t, newTestDevice(newFake(t, g), ""), fencing.OpOff, 2*time.Second)
 		if r.Outcome == fencing.OutcomeOff || r.Sent == 0 {
 			t.Errorf("%+v", r)
 		}
@@ -258,11 +258,11 @@ func TestStubborn(t *testing.T) {
 	})
 }
 
-func TestPasswordWanted(t *testing.T) {
+func TestSASLIsReported(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		f := newFake(t, node1())
+		f := newFake(t, runningGuest())
 		f.auth = []uint32{authSASL}
-		d := at(f, "")
+		d := newTestDevice(f, "")
 		_, err := d.Verify(wait.Context(t, 10*time.Second))
 		if call.FaultOf(err) != call.FaultLogin || !strings.Contains(err.Error(), "SASL") || !d.LoginRefused() {
 			t.Error(err)
@@ -275,7 +275,7 @@ func TestPasswordWanted(t *testing.T) {
 func TestBadServer(t *testing.T) {
 	hostile := func(size uint32, more ...byte) func(net.Conn, uint32, uint32) bool {
 		return func(c net.Conn, proc, serial uint32) bool {
-			p := packet(proc, serial, 0, more)
+			p := replyPacket(proc, serial, 0, more)
 			binary.BigEndian.PutUint32(p, size)
 			_, _ = c.Write(p)
 			return true
@@ -301,21 +301,21 @@ func TestBadServer(t *testing.T) {
 		"long name": {on(procLookupByUUID, hostile(headerSize+8, 0x7f, 0xff, 0xff, 0xff, 0, 0, 0, 0)),
 			call.FaultProtocol},
 		"hangs up after open": {on(procOpen, func(c net.Conn, proc, serial uint32) bool {
-			_, _ = c.Write(packet(proc, serial, 0, nil))
+			_, _ = c.Write(replyPacket(proc, serial, 0, nil))
 			c.Close()
 			return true
 		}), call.FaultUnreachable},
 		"answers twice": {on(procOpen, func(c net.Conn, proc, serial uint32) bool {
-			p := packet(proc, serial, 0, nil)
+			p := replyPacket(proc, serial, 0, nil)
 			_, _ = c.Write(append(append(p, p...), p...))
 			return true
 		}), ""},
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				f := newFake(t, node1())
-				f.answer = c.answer
-				d := at(f, "")
+				f := newFake(t, runningGuest())
+				f.intercept = c.answer
+				d := newTestDevice(f, "")
 				within := 10 * time.Second
 				if strings.HasPrefix(name, "silent") {
 					within = 200 * time.Millisecond
@@ -334,17 +334,17 @@ func TestBadServer(t *testing.T) {
 }
 
 // Who gives up while the connection is made is not followed by a command.
-func TestGivenUp(t *testing.T) {
+func TestCanceledCallSendsNothing(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		f := newFake(t, node1())
+		f := newFake(t, runningGuest())
 		ctx, cancel := context.WithCancel(context.Background())
 		cancel()
-		if r := at(f, "").Power(ctx, fencing.OpOff, open); r.Outcome != fencing.OutcomeExpired || r.Sent != 0 {
+		if r := newTestDevice(f, "").Power(ctx, fencing.OpOff, openGate); r.Outcome != fencing.OutcomeExpired || r.Sent != 0 {
 			t.Errorf("%+v", r)
 		}
-		r := at(f, "").Power(wait.Context(t, 10*time.Second), fencing.OpOff,
+		r := newTestDevice(f, "").Power(wait.Context(t, 10*time.Second), fencing.OpOff,
 			func(context.Context) error { return context.Canceled })
-		if r.Outcome != fencing.OutcomeRefused || f.count(procDestroy) != 0 {
+		if r.Outcome != fencing.OutcomeRefused || f.callCount(procDestroy) != 0 {
 			t.Errorf("%+v", r)
 		}
 	})

@@ -27,12 +27,12 @@ func (u *dialError) Unwrap() error { return u.err }
 
 // dial connects to the libvirt of a target. The library's own dialers bound the first packet only, and leave ssh
 // connections behind.
-func (t *target) dial(ctx context.Context, use device.Params) (net.Conn, error) {
+func (t *target) dial(ctx context.Context, params device.Params) (net.Conn, error) {
 	network, addr := "tcp", net.JoinHostPort(t.host, t.port)
 	if t.transport == "unix" {
 		network, addr = "unix", t.socket
 	}
-	c, err := use.Connect(ctx, network, addr)
+	c, err := params.Connect(ctx, network, addr)
 	if err != nil {
 		return nil, err
 	}
@@ -41,9 +41,9 @@ func (t *target) dial(ctx context.Context, use device.Params) (net.Conn, error) 
 	out := c
 	switch t.transport {
 	case "tls":
-		out, err = t.tls(ctx, c)
+		out, err = t.handshakeTLS(ctx, c)
 	case "ssh":
-		out, err = t.ssh(c, addr)
+		out, err = t.openSSHTunnel(c, addr)
 	}
 	if err != nil {
 		_ = c.Close()
@@ -55,8 +55,8 @@ func (t *target) dial(ctx context.Context, use device.Params) (net.Conn, error) 
 	return out, nil
 }
 
-// explainDial makes a sentence of a failed connection.
-func (h *hypervisor) explainDial(err error) error {
+// translateDialError makes a sentence of a failed connection.
+func (h *hypervisor) translateDialError(err error) error {
 	var u *dialError
 	switch {
 	case errors.As(err, &u):
@@ -64,23 +64,23 @@ func (h *hypervisor) explainDial(err error) error {
 	case names.ExplainLookupError(err) != "":
 		return h.Errorf(call.FaultUnreachable, err, "cannot be resolved: %s", names.ExplainLookupError(err))
 	case errors.Is(err, syscall.ECONNREFUSED), errors.Is(err, os.ErrNotExist):
-		return h.Errorf(call.FaultRefused, err, "is not listening on %s: %s", h.where(), h.remedy())
+		return h.Errorf(call.FaultRefused, err, "is not listening on %s: %s", h.describeEndpoint(), h.listenHint())
 	case errors.Is(err, os.ErrPermission):
 		return h.Errorf(call.FaultPrivilege, err, "allows only members of the socket's group to connect")
 	}
 	return h.Errorf(call.FaultUnreachable, err, "does not answer; %s", h.SilentHint)
 }
 
-func (t *target) where() string {
+func (t *target) describeEndpoint() string {
 	if t.transport == "unix" {
 		return "its socket"
 	}
 	return "port " + t.port
 }
 
-// remedy is the command that starts the service that listens there (remote.rst; the units of Debian's
+// listenHint is the command that starts the service that listens there (remote.rst; the units of Debian's
 // libvirt-daemon-system).
-func (t *target) remedy() string {
+func (t *target) listenHint() string {
 	switch t.transport {
 	case "tls", "tcp":
 		return "systemctl enable --now libvirtd-" + t.transport + ".socket"
@@ -90,17 +90,17 @@ func (t *target) remedy() string {
 	return "systemctl enable --now libvirtd.socket, or add ?mode=direct if only virtqemud is running"
 }
 
-// certificates are where libvirt looks for them as root, or all in one directory (tlscerts.rst).
-func (t *target) certificates() (ca, cert, key string) {
-	if in := t.pki; in != "" {
+// certificatePaths are where libvirt looks for them as root, or all in one directory (tlscerts.rst).
+func (t *target) certificatePaths() (ca, cert, key string) {
+	if in := t.pkiDir; in != "" {
 		return filepath.Join(in, "cacert.pem"), filepath.Join(in, "clientcert.pem"), filepath.Join(in, "clientkey.pem")
 	}
 	return "/etc/pki/CA/cacert.pem", "/etc/pki/libvirt/clientcert.pem", "/etc/pki/libvirt/private/clientkey.pem"
 }
 
-// identity reads this node's certificate, and the authority that the hypervisor's must come from.
-func (t *target) identity() (*tls.Config, error) {
-	caFile, certFile, keyFile := t.certificates()
+// loadTLSConfig reads this node's certificate, and the authority that the hypervisor's must come from.
+func (t *target) loadTLSConfig() (*tls.Config, error) {
+	caFile, certFile, keyFile := t.certificatePaths()
 	ca, err := readFile(caFile, 0)
 	if err != nil {
 		return nil, err
@@ -124,41 +124,41 @@ func (t *target) identity() (*tls.Config, error) {
 	return &tls.Config{Certificates: []tls.Certificate{pair}, RootCAs: pool, ServerName: t.host}, nil
 }
 
-func (t *target) tls(ctx context.Context, c net.Conn) (net.Conn, error) {
-	conf, err := t.identity()
+func (t *target) handshakeTLS(ctx context.Context, c net.Conn) (net.Conn, error) {
+	conf, err := t.loadTLSConfig()
 	if err != nil {
 		return nil, err
 	}
 	out := tls.Client(c, conf)
 	if err := out.HandshakeContext(ctx); err != nil {
-		return nil, untrusted(err)
+		return nil, translateTLSError(err)
 	}
 	// libvirt says in one byte whether it takes this node's certificate (virnettlscontext.c, virnetserverclient.c).
-	yes := []byte{0}
-	if _, err := out.Read(yes); err != nil || yes[0] != 1 {
-		return nil, &dialError{call.FaultLogin, certRefused, err}
+	ack := []byte{0}
+	if _, err := out.Read(ack); err != nil || ack[0] != 1 {
+		return nil, &dialError{call.FaultLogin, certRefusedText, err}
 	}
 	return out, nil
 }
 
-const certRefused = "refuses this node's certificate: check its authority, its dates, its key usage (encryption_key), and tls_allowed_dn_list there"
+const certRefusedText = "refuses this node's certificate: check its authority, its dates, its key usage (encryption_key), and tls_allowed_dn_list there"
 
-// untrusted explains why the hypervisor's certificate is refused.
-func untrusted(err error) error {
-	var name x509.HostnameError
-	var from x509.UnknownAuthorityError
+// translateTLSError explains why the hypervisor's certificate is refused.
+func translateTLSError(err error) error {
+	var hostErr x509.HostnameError
+	var authorityErr x509.UnknownAuthorityError
 	var invalid x509.CertificateInvalidError
 	var alert tls.AlertError
 	text := ""
 	switch {
-	case errors.As(err, &name):
+	case errors.As(err, &hostErr):
 		text = "has a certificate for another name: use a name or address from its subjectAltName in the URI"
-	case errors.As(err, &from):
+	case errors.As(err, &authorityErr):
 		text = "has a certificate that is not signed by the CA in this node's cacert.pem"
 	case errors.As(err, &invalid):
 		text = "has a certificate that is expired or not yet valid: check its dates and this node's clock"
 	case errors.As(err, &alert):
-		text = certRefused
+		text = certRefusedText
 	default:
 		return &dialError{call.FaultProtocol,
 			"does not use TLS on that port: check the port, and that libvirtd listens with TLS", err}

@@ -13,7 +13,7 @@ import (
 // Debian's own libvirtd, and certificates that do not fit.
 func TestTLSRefused(t *testing.T) {
 	t.Parallel()
-	d := newDaemon(t)
+	d := startLibvirtd(t)
 	other := newPKI(t, t.TempDir())
 	mixed := t.TempDir() // the right authority, and a certificate that it did not issue
 	for from, name := range map[string]string{d.pki.file("cacert.pem"): "cacert.pem",
@@ -23,12 +23,12 @@ func TestTLSRefused(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		write(t, filepath.Join(mixed, name), text)
+		writeFile(t, filepath.Join(mixed, name), text)
 	}
 	uri := func(host, pki string) string { return "qemu+tls://" + host + ":" + d.tls + "/system?pkipath=" + pki }
-	refusedBy(t, uri("localhost", other.dir), call.FaultLogin, "not signed by the CA")
-	refusedBy(t, uri("127.0.0.1", d.pki.dir), call.FaultLogin, "subjectAltName")
-	refusedBy(t, uri("localhost", mixed), call.FaultLogin, "refuses this node's certificate")
-	refusedBy(t, uri("localhost", t.TempDir()), call.FaultPassword, "no such file")
-	refusedBy(t, "qemu+tls://localhost:"+d.tcp+"/system?pkipath="+d.pki.dir, call.FaultProtocol, "does not use TLS")
+	expectVerifyFails(t, uri("localhost", other.dir), call.FaultLogin, "not signed by the CA")
+	expectVerifyFails(t, uri("127.0.0.1", d.pki.dir), call.FaultLogin, "subjectAltName")
+	expectVerifyFails(t, uri("localhost", mixed), call.FaultLogin, "refuses this node's certificate")
+	expectVerifyFails(t, uri("localhost", t.TempDir()), call.FaultPassword, "no such file")
+	expectVerifyFails(t, "qemu+tls://localhost:"+d.tcp+"/system?pkipath="+d.pki.dir, call.FaultProtocol, "does not use TLS")
 }

@@ -18,8 +18,8 @@ import (
 	"github.com/picket-ha/picket/integration/wait"
 )
 
-// refusedBy verifies a device and holds that it fails with a fault, a word that says what to check, and no secret.
-func refusedBy(t *testing.T, uri string, fault call.Fault, word string) {
+// expectVerifyFails verifies a device and holds that it fails with a fault, a word that says what to check, and no secret.
+func expectVerifyFails(t *testing.T, uri string, fault call.Fault, word string) {
 	t.Helper()
 	d := New(Options{URI: uri, Node: "node1"}, false, device.Params{
 		Node: "node1",
@@ -48,41 +48,41 @@ wMq0Om5AJcjxR6fA==
 `
 
 func TestSSHRefused(t *testing.T) {
-	f, dir := newUnixFake(t, node1()), t.TempDir()
+	f, dir := newUnixFake(t, runningGuest()), t.TempDir()
 	s := newSSHD(t, dir)
 	_, secret, err := ed25519.GenerateKey(rand.Reader)
 	if err != nil {
 		t.Fatal(err)
 	}
-	write(t, filepath.Join(dir, "locked"), []byte(lockedKey))
-	write(t, filepath.Join(dir, "nobody"), nil)
+	writeFile(t, filepath.Join(dir, "locked"), []byte(lockedKey))
+	writeFile(t, filepath.Join(dir, "nobody"), nil)
 	known, _ := os.ReadFile(s.known)
 	host, _, _ := strings.Cut(string(known), " ")
 	key, err := ssh.NewPublicKey(secret.Public())
 	if err != nil {
 		t.Fatal(err)
 	}
-	write(t, filepath.Join(dir, "changed"), []byte(host+" "+string(ssh.MarshalAuthorizedKey(key))))
+	writeFile(t, filepath.Join(dir, "changed"), []byte(host+" "+string(ssh.MarshalAuthorizedKey(key))))
 	uri := func(user, socket, key, known string) string {
 		return fmt.Sprintf("qemu+ssh://%s@%s/system?socket=%s&keyfile=%s&known_hosts=%s", user, s.addr, socket, key,
 			known)
 	}
-	refusedBy(t, uri("ha", f.path, s.key, filepath.Join(dir, "nobody")), call.FaultLogin, "does not know")
-	refusedBy(t, uri("ha", f.path, s.key, filepath.Join(dir, "changed")), call.FaultLogin, "changed SSH host key")
-	refusedBy(t, uri("eve", f.path, s.key, s.known), call.FaultLogin, "authorized_keys")
-	refusedBy(t, uri("ha", f.path, filepath.Join(dir, "locked"), s.known), call.FaultPassword, "passphrase")
-	refusedBy(t, uri("ha", f.path, filepath.Join(dir, "none"), s.known), call.FaultPassword, "no such file")
-	refusedBy(t, uri("ha", f.path, s.known, s.known), call.FaultPassword, "not a private key")
-	refusedBy(t, uri("ha", f.path, dir, s.known), call.FaultPassword, "is not a regular file")
+	expectVerifyFails(t, uri("ha", f.path, s.key, filepath.Join(dir, "nobody")), call.FaultLogin, "does not know")
+	expectVerifyFails(t, uri("ha", f.path, s.key, filepath.Join(dir, "changed")), call.FaultLogin, "changed SSH host key")
+	expectVerifyFails(t, uri("eve", f.path, s.key, s.known), call.FaultLogin, "authorized_keys")
+	expectVerifyFails(t, uri("ha", f.path, filepath.Join(dir, "locked"), s.known), call.FaultPassword, "passphrase")
+	expectVerifyFails(t, uri("ha", f.path, filepath.Join(dir, "none"), s.known), call.FaultPassword, "no such file")
+	expectVerifyFails(t, uri("ha", f.path, s.known, s.known), call.FaultPassword, "not a private key")
+	expectVerifyFails(t, uri("ha", f.path, dir, s.known), call.FaultPassword, "is not a regular file")
 	if err := os.Chmod(filepath.Join(dir, "nobody"), 0o644); err != nil {
 		t.Fatal(err)
 	}
-	refusedBy(t, uri("ha", f.path, filepath.Join(dir, "nobody"), s.known), call.FaultPassword, "chmod 600")
-	refusedBy(t, uri("ha", filepath.Join(dir, "none"), s.key, s.known), call.FaultRefused, "AllowStreamLocalForwarding")
+	expectVerifyFails(t, uri("ha", f.path, filepath.Join(dir, "nobody"), s.known), call.FaultPassword, "chmod 600")
+	expectVerifyFails(t, uri("ha", filepath.Join(dir, "none"), s.key, s.known), call.FaultRefused, "AllowStreamLocalForwarding")
 }
 
 func TestSocketRefused(t *testing.T) {
-	refusedBy(t, "qemu:///system?socket="+t.TempDir()+"/none", call.FaultRefused, "libvirtd.socket")
-	refusedBy(t, fmt.Sprintf("qemu+tcp://127.0.0.1:%d/system", freeport.Find(t)), call.FaultRefused,
+	expectVerifyFails(t, "qemu:///system?socket="+t.TempDir()+"/none", call.FaultRefused, "libvirtd.socket")
+	expectVerifyFails(t, fmt.Sprintf("qemu+tcp://127.0.0.1:%d/system", freeport.Find(t)), call.FaultRefused,
 		"libvirtd-tcp.socket")
 }

@@ -11,23 +11,23 @@ import (
 
 var clip = clusterfile.Clip
 
-// refusal says what an error of libvirt means (virterror.h). sasl: nobody gets in there without it.
-func refusal(code libvirt.ErrorNumber, message string, sasl bool) (call.Fault, string) {
-	said := clip(message)
+// classifyError says what an error of libvirt means (virterror.h). sasl: nobody gets in there without it.
+func classifyError(code libvirt.ErrorNumber, message string, sasl bool) (call.Fault, string) {
+	detail := clip(message)
 	switch code {
 	case libvirt.ErrOperationInvalid:
-		return call.FaultState, "refuses the operation in the machine's current state: " + said
+		return call.FaultState, "refuses the operation in the machine's current state: " + detail
 	case libvirt.ErrAccessDenied, libvirt.ErrOperationDenied:
-		return call.FaultPrivilege, "denies this login the operation; check the polkit rules on the host: " + said
+		return call.FaultPrivilege, "denies this login the operation; check the polkit rules on the host: " + detail
 	case libvirt.ErrAuthFailed, libvirt.ErrAuthCancelled, libvirt.ErrAuthUnavailable:
-		return call.FaultLogin, "refuses the login; check the polkit rules on the host: " + said
+		return call.FaultLogin, "refuses the login; check the polkit rules on the host: " + detail
 	case libvirt.ErrRPC:
 		if sasl || strings.Contains(message, "authentication required") {
 			return call.FaultLogin,
 				`requires a password (SASL), which is not supported: use ssh, or certificates with auth_tls = "none"`
 		}
 	case libvirt.ErrNoConnect, libvirt.ErrNoSupport:
-		return call.FaultProtocol, "does not support the driver or the operation: " + said
+		return call.FaultProtocol, "does not support the driver or the operation: " + detail
 	}
-	return call.FaultBusy, "could not perform the operation: " + said
+	return call.FaultBusy, "could not perform the operation: " + detail
 }

@@ -23,31 +23,31 @@ const (
 	procGetState = 212
 )
 
-// guest is a machine of a fake hypervisor.
-type guest struct {
+// fakeGuest is a machine of a fake hypervisor.
+type fakeGuest struct {
 	name, uuid    string
 	state, reason uint32
 	transient     bool
-	stubborn      bool // a destroy is answered with an error, and does nothing
+	unkillable    bool // a destroy is answered with an error, and does nothing
 }
 
-// fake is a libvirtd whose machines have whatever state a test gives them; the protocol is that of libvirt's
+// fakeLibvirtd is a libvirtd whose machines have whatever state a test gives them; the protocol is that of libvirt's
 // virnetprotocol.x and remote_protocol.x.
-type fake struct {
+type fakeLibvirtd struct {
 	t    testing.TB
 	path string
 	dial func(ctx context.Context, network, addr string) (net.Conn, error) // nil with a real socket
 
-	mu      sync.Mutex
-	guests  []*guest
-	auth    []uint32
-	calls   map[uint32]int
-	answer  func(c net.Conn, proc, serial uint32) bool // true: it answered that itself
-	packets int
+	mu        sync.Mutex
+	guests    []*fakeGuest
+	auth      []uint32
+	calls     map[uint32]int
+	intercept func(c net.Conn, proc, serial uint32) bool // true: it answered that itself
+	packets   int
 }
 
 // newFake starts a fake in memory, for tests in virtual time.
-func newFake(t testing.TB, guests ...*guest) *fake {
+func newFake(t testing.TB, guests ...*fakeGuest) *fakeLibvirtd {
 	network := &memnet.Network{}
 	l := network.Listen()
 	f := serveFake(t, l, guests)
@@ -59,7 +59,7 @@ func newFake(t testing.TB, guests ...*guest) *fake {
 }
 
 // newUnixFake starts a fake on a real socket.
-func newUnixFake(t testing.TB, guests ...*guest) *fake {
+func newUnixFake(t testing.TB, guests ...*fakeGuest) *fakeLibvirtd {
 	t.Helper()
 	l, err := net.Listen("unix", filepath.Join(t.TempDir(), "sock"))
 	if err != nil {
@@ -68,13 +68,13 @@ func newUnixFake(t testing.TB, guests ...*guest) *fake {
 	return serveFake(t, l, guests)
 }
 
-func serveFake(t testing.TB, l net.Listener, guests []*guest) *fake {
-	f := &fake{t: t, path: l.Addr().String(), guests: guests, auth: []uint32{0}, calls: map[uint32]int{}}
+func serveFake(t testing.TB, l net.Listener, guests []*fakeGuest) *fakeLibvirtd {
+	f := &fakeLibvirtd{t: t, path: l.Addr().String(), guests: guests, auth: []uint32{0}, calls: map[uint32]int{}}
 	f.serve(l)
 	return f
 }
 
-func (f *fake) serve(l net.Listener) {
+func (f *fakeLibvirtd) serve(l net.Listener) {
 	var wg sync.WaitGroup
 	var mu sync.Mutex
 	var conns []net.Conn
@@ -87,7 +87,7 @@ func (f *fake) serve(l net.Listener) {
 			mu.Lock()
 			conns = append(conns, c)
 			mu.Unlock()
-			wg.Go(func() { defer c.Close(); f.client(c) })
+			wg.Go(func() { defer c.Close(); f.serveConn(c) })
 		}
 	})
 	f.t.Cleanup(func() {
@@ -101,7 +101,7 @@ func (f *fake) serve(l net.Listener) {
 	})
 }
 
-func (f *fake) client(c net.Conn) {
+func (f *fakeLibvirtd) serveConn(c net.Conn) {
 	for {
 		h := make([]byte, headerSize)
 		if _, err := io.ReadFull(c, h); err != nil {
@@ -115,31 +115,31 @@ func (f *fake) client(c net.Conn) {
 		f.mu.Lock()
 		f.calls[proc]++
 		f.packets++
-		special := f.answer
+		special := f.intercept
 		f.mu.Unlock()
 		if special != nil && special(c, proc, serial) {
 			continue
 		}
 		f.mu.Lock()
-		out, code, text := f.call(proc, body)
+		out, code, text := f.handleCall(proc, body)
 		f.mu.Unlock()
 		status := uint32(statusOK)
 		if code != 0 {
 			status = 1
-			out = xdr(uint32(code), uint32(10), uint32(1), text, uint32(2))
+			out = encodeXDR(uint32(code), uint32(10), uint32(1), text, uint32(2))
 		}
-		if _, err := c.Write(packet(proc, serial, status, out)); err != nil || proc == procClose {
+		if _, err := c.Write(replyPacket(proc, serial, status, out)); err != nil || proc == procClose {
 			return
 		}
 	}
 }
 
-// call carries out a procedure; code is an error of virterror.h.
-func (f *fake) call(proc uint32, body []byte) (out []byte, code libvirt.ErrorNumber, text string) {
+// handleCall carries out a procedure; code is an error of virterror.h.
+func (f *fakeLibvirtd) handleCall(proc uint32, body []byte) (out []byte, code libvirt.ErrorNumber, text string) {
 	if proc == procAuthList {
-		out = xdr(uint32(len(f.auth)))
+		out = encodeXDR(uint32(len(f.auth)))
 		for _, a := range f.auth {
-			out = append(out, xdr(a)...)
+			out = append(out, encodeXDR(a)...)
 		}
 		return out, 0, ""
 	}
@@ -149,7 +149,7 @@ func (f *fake) call(proc uint32, body []byte) (out []byte, code libvirt.ErrorNum
 	if proc == procOpen || proc == procClose {
 		return nil, 0, ""
 	}
-	g := f.find(proc, body)
+	g := f.findGuest(proc, body)
 	if g == nil {
 		return nil, libvirt.ErrNoDomain, "Domain not found: no domain with matching uuid"
 	}
@@ -157,10 +157,10 @@ func (f *fake) call(proc uint32, body []byte) (out []byte, code libvirt.ErrorNum
 	switch {
 	case proc == procLookupByName, proc == procLookupByUUID:
 		u := fencing.UUIDByteOrders(g.uuid)[0]
-		return append(append(xdr(g.name), u[:]...), xdr(uint32(7))...), 0, ""
+		return append(append(encodeXDR(g.name), u[:]...), encodeXDR(uint32(7))...), 0, ""
 	case proc == procGetState:
-		return xdr(g.state, g.reason), 0, ""
-	case proc == procDestroy && g.stubborn:
+		return encodeXDR(g.state, g.reason), 0, ""
+	case proc == procDestroy && g.unkillable:
 		return nil, libvirt.ErrSystemError, "Failed to terminate process 4711 with SIGKILL: Device or resource busy"
 	case proc == procDestroy && !running:
 		return nil, libvirt.ErrOperationInvalid, "Requested operation is not valid: domain is not running"
@@ -179,8 +179,8 @@ func (f *fake) call(proc uint32, body []byte) (out []byte, code libvirt.ErrorNum
 	return nil, 0, ""
 }
 
-// find reads whom a call is about: a name, a UUID, or both and an id.
-func (f *fake) find(proc uint32, body []byte) *guest {
+// findGuest reads whom a call is about: a name, a UUID, or both and an id.
+func (f *fakeLibvirtd) findGuest(proc uint32, body []byte) *fakeGuest {
 	name, uuid := "", ""
 	if proc != procLookupByUUID {
 		n := binary.BigEndian.Uint32(body)
@@ -197,14 +197,14 @@ func (f *fake) find(proc uint32, body []byte) *guest {
 	return nil
 }
 
-func (f *fake) count(proc uint32) int {
+func (f *fakeLibvirtd) callCount(proc uint32) int {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	return f.calls[proc]
 }
 
-// xdr writes numbers and texts as RFC 4506 has them.
-func xdr(values ...any) (b []byte) {
+// encodeXDR writes numbers and texts as RFC 4506 has them.
+func encodeXDR(values ...any) (b []byte) {
 	for _, v := range values {
 		switch v := v.(type) {
 		case uint32:
@@ -218,7 +218,7 @@ func xdr(values ...any) (b []byte) {
 	return b
 }
 
-func packet(proc, serial, status uint32, body []byte) []byte {
-	return append(xdr(uint32(headerSize+len(body)), uint32(program), uint32(1), proc, uint32(typeReply), serial,
+func replyPacket(proc, serial, status uint32, body []byte) []byte {
+	return append(encodeXDR(uint32(headerSize+len(body)), uint32(remoteProgram), uint32(1), proc, uint32(typeReply), serial,
 		status), body...)
 }

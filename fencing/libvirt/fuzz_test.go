@@ -12,43 +12,43 @@ import (
 	"github.com/digitalocean/go-libvirt/socket/dialers"
 )
 
-// scripted is a connection whose other end answers each call with the next piece of an input: with a header that fits,
+// scriptedConn is a connection whose other end answers each call with the next piece of an input: with a header that fits,
 // or with nothing but the piece, behind which it hangs up.
-type scripted struct {
+type scriptedConn struct {
 	net.Conn
-	mu    sync.Mutex
-	more  *sync.Cond
-	input []byte
-	out   []byte
-	over  bool
+	mu      sync.Mutex
+	changed *sync.Cond
+	input   []byte
+	out     []byte
+	closed  bool
 }
 
-func (s *scripted) Write(p []byte) (int, error) {
+func (s *scriptedConn) Write(p []byte) (int, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	defer s.more.Broadcast()
+	defer s.changed.Broadcast()
 	if len(s.input) < 2 {
-		s.over = true
+		s.closed = true
 		return len(p), nil
 	}
 	kind, n := s.input[0], min(int(s.input[1]), len(s.input)-2)
 	body := s.input[2 : 2+n]
 	s.input = s.input[2+n:]
 	if kind < 0x80 {
-		body = packet(binary.BigEndian.Uint32(p[12:]), binary.BigEndian.Uint32(p[20:]), uint32(kind%3), body)
+		body = replyPacket(binary.BigEndian.Uint32(p[12:]), binary.BigEndian.Uint32(p[20:]), uint32(kind%3), body)
 	}
-	s.over = kind >= 0x80
+	s.closed = kind >= 0x80
 	for range 1 + kind%2 {
 		s.out = append(s.out, body...)
 	}
 	return len(p), nil
 }
 
-func (s *scripted) Read(p []byte) (int, error) {
+func (s *scriptedConn) Read(p []byte) (int, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	for len(s.out) == 0 && !s.over {
-		s.more.Wait()
+	for len(s.out) == 0 && !s.closed {
+		s.changed.Wait()
 	}
 	if len(s.out) == 0 {
 		return 0, io.EOF
@@ -58,11 +58,11 @@ func (s *scripted) Read(p []byte) (int, error) {
 	return n, nil
 }
 
-func (s *scripted) Close() error {
+func (s *scriptedConn) Close() error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.over = true
-	s.more.Broadcast()
+	s.closed = true
+	s.changed.Broadcast()
 	return nil
 }
 
@@ -76,23 +76,23 @@ func FuzzAnswers(f *testing.F) {
 		return all
 	}
 	login := join(piece(0, 0, 0, 0, 1, 0, 0, 0, 0), piece(0))
-	machine := append(xdr("vm"), make([]byte, 20)...)
+	machine := append(encodeXDR("vm"), make([]byte, 20)...)
 	f.Add(join(login, piece(0, machine...), piece(0, 0, 0, 0, 5, 0, 0, 0, 4), piece(0), piece(0)))
-	f.Add(join(login, piece(1, xdr(uint32(42), uint32(10), uint32(1), "Domain not found", uint32(2))...)))
+	f.Add(join(login, piece(1, encodeXDR(uint32(42), uint32(10), uint32(1), "Domain not found", uint32(2))...)))
 	f.Add(join(login, piece(0, 0x7f, 0xff, 0xff, 0xff)))
 	f.Add(join(login, piece(2, 0x7f, 0xff, 0xff, 0xff))) // a stream that goes on
 	f.Add(join(login, piece(0x80, 0, 0, 0, 3)))
 	f.Add(piece(0, 0xff, 0xff, 0xff, 0xff, 0, 0, 0, 1))
 	f.Fuzz(func(t *testing.T, input []byte) {
-		s := &scripted{input: input}
-		s.more = sync.NewCond(&s.mu)
-		w := newWire()
+		s := &scriptedConn{input: input}
+		s.changed = sync.NewCond(&s.mu)
+		w := newGuardedConn()
 		w.Conn = s
 		l := libvirt.NewWithDialer(dialers.NewAlreadyConnected(w))
 		late := time.AfterFunc(20*time.Second, func() { panic("the library blocks") })
 		defer late.Stop()
 		err := l.ConnectToURI("qemu:///system")
-		close(w.ready)
+		close(w.loginDone)
 		if err != nil {
 			_ = w.Close()
 			return
@@ -114,10 +114,10 @@ func FuzzParse(f *testing.F) {
 		f.Add(s)
 	}
 	f.Fuzz(func(t *testing.T, s string) {
-		switch at, _, wrong := parse(s); {
-		case wrong != nil && (wrong.text == "" || wrong.fix == ""):
+		switch at, _, inputErr := parseURI(s); {
+		case inputErr != nil && (inputErr.text == "" || inputErr.fix == ""):
 			t.Errorf("%q is refused without a word", s)
-		case wrong == nil && (at.transport == "" || at.open == "" || at.at() == "" || at.transport != "unix" && at.port == ""):
+		case inputErr == nil && (at.transport == "" || at.remoteURI == "" || at.displayAddress() == "" || at.transport != "unix" && at.port == ""):
 			t.Errorf("%q leads nowhere: %+v", s, at)
 		}
 	})

@@ -22,18 +22,18 @@ type Options struct {
 	Node ids.Node `json:"node"`
 }
 
-// maxText bounds a URI and a name: a call must fit into one write of the library, which has 4 KiB for it.
-const maxText = 1000
+// maxTextLength bounds a URI and a name: a call must fit into one write of the library, which has 4 KiB for it.
+const maxTextLength = 1000
 
 // Kind is a virtual machine's host.
 var Kind = device.Kind{
 	Name: "libvirt",
 	ID:   "libvirt",
 	Keys: []string{"port", "identity"},
-	Read: read,
+	Read: readEntry,
 	About: func(d state.FenceDevice) device.Info {
-		o := options(d)
-		t, _, _ := parse(o.URI)
+		o := decodeOptions(d)
+		t, _, _ := parseURI(o.URI)
 		port, _ := strconv.ParseUint(t.port, 10, 16)
 		is := device.Info{
 			Host:      t.host,
@@ -45,19 +45,21 @@ var Kind = device.Kind{
 		case "unix":
 			is.Host = t.socket
 		case "tls":
-			_, _, key := t.certificates()
+			_, _, key := t.certificatePaths()
 			is.Secrets = []string{key}
 		case "ssh":
-			if t.key != "" {
-				is.Secrets = []string{t.key}
+			if t.keyPath != "" {
+				is.Secrets = []string{t.keyPath}
 			}
 		}
 		return is
 	},
-	New: func(d state.FenceDevice, use device.Params) device.Device { return New(options(d), d.Trusted(), use) },
+	New: func(d state.FenceDevice, use device.Params) device.Device {
+		return New(decodeOptions(d), d.Trusted(), use)
+	},
 }
 
-func options(d state.FenceDevice) (o Options) {
+func decodeOptions(d state.FenceDevice) (o Options) {
 	if d.Other != nil {
 		_ = d.Other.DecodeOptions(&o) // what this version did not write itself leads nowhere, and says so
 	}
@@ -71,38 +73,38 @@ type Device struct {
 }
 
 // New makes the device of a node. It opens nothing.
-func New(o Options, trusted bool, use device.Params) *Device {
+func New(o Options, trusted bool, params device.Params) *Device {
 	// It says how a run has ended. That it was the run that is meant a check knows, however long ago it was.
-	use.SeenOn = use.SeenOn || use.SeenBoot
-	h := newHost(o, use)
+	params.SeenOn = params.SeenOn || params.SeenBoot
+	h := newHypervisor(o, params)
 	h.Trusted = trusted
-	return &Device{call.New(h.Server, use), h}
+	return &Device{call.New(h.Server, params), h}
 }
 
 // CheckPassword says why the key or the certificate could not be used now.
 func (d *Device) CheckPassword() (err error) {
 	switch d.host.transport {
 	case "tls":
-		_, err = d.host.target.identity()
+		_, err = d.host.target.loadTLSConfig()
 	case "ssh":
-		_, err = d.host.signer()
+		_, err = d.host.loadSigner()
 	}
 	if err != nil {
-		return d.host.explainDial(err)
+		return d.host.translateDialError(err)
 	}
 	return nil
 }
 
-// read reads the keys of a virtual machine.
-func read(e *clusterfile.Entry, node ids.Node, d *state.FenceDevice) (none device.InlineSecret) {
+// readEntry reads the keys of a virtual machine.
+func readEntry(e *clusterfile.Entry, node ids.Node, d *state.FenceDevice) (none device.InlineSecret) {
 	o, trusted := Options{Node: node}, false
 	for f := range e.Own {
 		switch f.Name {
 		case "libvirt":
-			o.URI = uri(e, f)
+			o.URI = readURI(e, f)
 		case "port":
 			s, ok := e.Text(f, "port", "the machine's name or UUID, as shown by virsh list")
-			if o.Domain = s; ok && (s == "" || len(s) > maxText) {
+			if o.Domain = s; ok && (s == "" || len(s) > maxTextLength) {
 				e.Fail(f.Val, "write the machine's name or UUID, as shown by virsh list", "port does not specify a machine")
 			}
 		case "identity":
@@ -125,24 +127,24 @@ func read(e *clusterfile.Entry, node ids.Node, d *state.FenceDevice) (none devic
 	return none
 }
 
-// uri reads where the machine's host is.
-func uri(e *clusterfile.Entry, f clusterfile.Field) string {
+// readURI reads where the machine's host is.
+func readURI(e *clusterfile.Entry, f clusterfile.Field) string {
 	s, ok := e.Text(f, "libvirt", "a URI such as "+uriExample)
 	if !ok {
 		return ""
 	}
-	t, warnings, wrong := parse(s)
-	if wrong == nil && len(s) > maxText {
-		wrong = &inputError{"the URI is too long", "write " + uriExample}
+	t, warnings, inputErr := parseURI(s)
+	if inputErr == nil && len(s) > maxTextLength {
+		inputErr = &inputError{"the URI is too long", "write " + uriExample}
 	}
-	if wrong != nil {
-		e.Fail(f.Val, clusterfile.Printable(wrong.fix), "%s: libvirt: %s", e.What, clusterfile.Printable(wrong.text))
+	if inputErr != nil {
+		e.Fail(f.Val, clusterfile.Printable(inputErr.fix), "%s: libvirt: %s", e.What, clusterfile.Printable(inputErr.text))
 		return ""
 	}
 	for _, w := range warnings {
 		e.Warn(f.Val, "", "%s: libvirt: %s", e.What, w)
 	}
-	if strings.HasPrefix(t.open, "test:") {
+	if strings.HasPrefix(t.remoteURI, "test:") {
 		e.Warn(f.Val, "write "+uriExample, "%s is libvirt's test driver, which controls no real machine", e.What)
 	}
 	switch t.transport {

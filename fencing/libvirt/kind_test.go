@@ -11,12 +11,12 @@ import (
 	"github.com/picket-ha/picket/fencing/devices"
 )
 
-func file(node1, node2 string) string {
+func clusterFile(node1, node2 string) string {
 	return "cluster: c\nnodes:\n  node1:\n    fence:\n      - " + node1 + "\n  node2:\n    fence:\n      - " + node2 +
 		"\n"
 }
 
-const other = "libvirt: qemu+tls://hv2.example.com/system"
+const otherEntry = "libvirt: qemu+tls://hv2.example.com/system"
 
 // What the cluster file says becomes a device that its readers can tell from others.
 func TestClusterFile(t *testing.T) {
@@ -57,7 +57,7 @@ func TestClusterFile(t *testing.T) {
 		{"libvirt: qemu:///system?mode=direct\n        identity: trusted", "trusted, not verified",
 			device.Info{Host: "/var/run/libvirt/virtqemud-sock", Outlet: "the machine of node1"}},
 	} {
-		got, err := config.ParseCluster("c.yaml", []byte(file(c.entry, other)))
+		got, err := config.ParseCluster("c.yaml", []byte(clusterFile(c.entry, otherEntry)))
 		if err != nil {
 			t.Errorf("%s: %v", c.entry, err)
 			continue
@@ -80,18 +80,18 @@ func TestClusterFile(t *testing.T) {
 }
 
 // Two machines of one host are two devices; one machine is not.
-func TestOneHost(t *testing.T) {
-	if _, err := config.ParseCluster("c.yaml", []byte(file(other, other))); err != nil {
+func TestMachinesOnOneHost(t *testing.T) {
+	if _, err := config.ParseCluster("c.yaml", []byte(clusterFile(otherEntry, otherEntry))); err != nil {
 		t.Error(err)
 	}
-	same := other + "\n        port: vm"
-	if _, err := config.ParseCluster("c.yaml", []byte(file(same, same))); err == nil {
+	same := otherEntry + "\n        port: vm"
+	if _, err := config.ParseCluster("c.yaml", []byte(clusterFile(same, same))); err == nil {
 		t.Error("two nodes have one machine")
 	}
 }
 
 // What cannot be is refused with its line and what to write.
-func TestRefused(t *testing.T) {
+func TestInvalidEntries(t *testing.T) {
 	for entry, want := range map[string][]string{
 		"libvirt: hv1.example.com":                                 {"not a URI", "qemu+tls://hv1.example.com/system"},
 		"libvirt: [a, b]":                                          {"", "qemu+tls://"},
@@ -114,7 +114,7 @@ func TestRefused(t *testing.T) {
 		"libvirt: qemu+tls://hv1/system\n        port: ''":         {"port", "name or UUID"},
 		"libvirt: qemu+tls://hv1/system\n        ipmitool: -I":     {"", ""},
 	} {
-		_, err := config.ParseCluster("c.yaml", []byte(file(entry, other)))
+		_, err := config.ParseCluster("c.yaml", []byte(clusterFile(entry, otherEntry)))
 		if err == nil {
 			t.Errorf("%s is taken", entry)
 			continue

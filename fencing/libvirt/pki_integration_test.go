@@ -67,9 +67,9 @@ func (p *pki) issue(certFile, keyFile string, c *x509.Certificate) (*x509.Certif
 	if err != nil {
 		p.t.Fatal(err)
 	}
-	write(p.t, p.file(certFile), pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: der}))
+	writeFile(p.t, p.file(certFile), pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: der}))
 	if keyFile != "" {
-		write(p.t, p.file(keyFile), pem.EncodeToMemory(&pem.Block{Type: "PRIVATE KEY", Bytes: secret}))
+		writeFile(p.t, p.file(keyFile), pem.EncodeToMemory(&pem.Block{Type: "PRIVATE KEY", Bytes: secret}))
 	}
 	out, err := x509.ParseCertificate(der)
 	if err != nil {

@@ -16,32 +16,32 @@ import (
 	"github.com/picket-ha/picket/integration/wait"
 )
 
-// needsQemu skips a test unless QEMU is installed. Such tests are slow: libvirtd first probes all capabilities of QEMU,
+// requireQemu skips a test unless QEMU is installed. Such tests are slow: libvirtd first probes all capabilities of QEMU,
 // which takes seconds without KVM.
-func needsQemu(t testing.TB) {
+func requireQemu(t testing.TB) {
 	t.Helper()
-	needs(t, "qemu-system-x86_64", "qemu-system-x86")
+	requireProgram(t, "qemu-system-x86_64", "qemu-system-x86")
 }
 
-// tiny is a machine without a disk, which qemu runs without KVM.
-const tiny = `<domain type='qemu'><name>node1-vm</name><uuid>` + nodeUUID + `</uuid><memory unit='MiB'>16</memory>
+// tinyDomainXML is a machine without a disk, which qemu runs without KVM.
+const tinyDomainXML = `<domain type='qemu'><name>node1-vm</name><uuid>` + nodeUUID + `</uuid><memory unit='MiB'>16</memory>
 <os><type arch='x86_64' machine='pc'>hvm</type></os><on_crash>preserve</on_crash>
 <devices><controller type='usb' model='none'/><memballoon model='none'/></devices></domain>`
 
 // Debian's own libvirtd with machines of qemu: what it calls off, and when.
 func TestRealQemu(t *testing.T) {
 	t.Parallel()
-	needsQemu(t)
-	d := newDaemon(t)
-	c := d.client("qemu:///session")
-	m, err := c.DomainDefineXML(tiny)
+	requireQemu(t)
+	d := startLibvirtd(t)
+	c := d.connect("qemu:///session")
+	m, err := c.DomainDefineXML(tinyDomainXML)
 	if err != nil {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { // libvirtd leaves its machines running
-		_ = d.client("qemu:///session").DomainDestroy(m)
+		_ = d.connect("qemu:///session").DomainDestroy(m)
 	})
-	dev := d.device("qemu+unix:///session?socket="+d.socket, nodeUUID)
+	dev := d.newDevice("qemu+unix:///session?socket="+d.socket, nodeUUID)
 	verify := func() (bool, error) {
 		st, err := dev.Verify(wait.Context(t, 60*time.Second))
 		_ = dev.Close(wait.Context(t, 10*time.Second))
@@ -67,13 +67,13 @@ func TestRealQemu(t *testing.T) {
 		if on, err := verify(); !on || err != nil {
 			t.Errorf("%s: %v, %v", state.name, on, err)
 		}
-		pid := d.qemu()
-		r := power(t, dev, fencing.OpOff, 60*time.Second)
+		pid := d.qemuPID()
+		r := runPower(t, dev, fencing.OpOff, 60*time.Second)
 		if r.Outcome != fencing.OutcomeOff || r.AlreadyOff || syscall.Kill(pid, 0) == nil {
 			t.Errorf("%s: %+v", state.name, r)
 		}
 		t.Logf("%s: off after %v", state.name, r.Took)
-		if r := power(t, dev, fencing.OpOn, 60*time.Second); r.Outcome != fencing.OutcomeOn {
+		if r := runPower(t, dev, fencing.OpOn, 60*time.Second); r.Outcome != fencing.OutcomeOn {
 			t.Errorf("%+v", r)
 		}
 	}
@@ -82,14 +82,14 @@ func TestRealQemu(t *testing.T) {
 	if on, err := verify(); !on || err != nil {
 		t.Errorf("after a restart of libvirtd: %v, %v", on, err)
 	}
-	c = d.client("qemu:///session")
+	c = d.connect("qemu:///session")
 	must("save", c.DomainManagedSave(m, 0))
 	if _, err := verify(); call.FaultOf(err) != call.FaultIdentity {
 		t.Errorf("saved: %v", err)
 	}
 	must("start again", c.DomainCreate(m))
 	must("undefine", c.DomainUndefineFlags(m, 0))
-	if r := power(t, dev, fencing.OpOff, 60*time.Second); r.Outcome != fencing.OutcomeOff || r.OffReadings < 2 {
+	if r := runPower(t, dev, fencing.OpOff, 60*time.Second); r.Outcome != fencing.OutcomeOff || r.OffReadings < 2 {
 		t.Errorf("transient: %+v", r)
 	}
 	if _, err := verify(); call.FaultOf(err) != call.FaultIdentity {
@@ -97,8 +97,8 @@ func TestRealQemu(t *testing.T) {
 	}
 }
 
-// qemu is the process of the machine.
-func (d *daemon) qemu() (pid int) {
+// qemuPID is the process of the machine.
+func (d *realLibvirtd) qemuPID() (pid int) {
 	files, _ := filepath.Glob(filepath.Join(d.dir, "libvirt/qemu/run/node1-vm.pid"))
 	for _, f := range files {
 		text, _ := os.ReadFile(f)
@@ -113,32 +113,32 @@ func (d *daemon) qemu() (pid int) {
 // A machine that has moved to another host is off on the first, by a word that must not be believed.
 func TestRealMigration(t *testing.T) {
 	t.Parallel()
-	needsQemu(t)
-	needs(t, "virsh", "libvirt-clients")
-	from, to := newDaemon(t), newDaemon(t)
-	c := from.client("qemu:///session")
-	m, err := c.DomainDefineXML(tiny)
+	requireQemu(t)
+	requireProgram(t, "virsh", "libvirt-clients")
+	from, to := startLibvirtd(t), startLibvirtd(t)
+	c := from.connect("qemu:///session")
+	m, err := c.DomainDefineXML(tinyDomainXML)
 	if err != nil {
 		t.Fatal(err)
 	}
 	if err := c.DomainCreate(m); err != nil {
 		t.Fatal(err)
 	}
-	t.Cleanup(func() { _ = from.client("qemu:///session").DomainDestroy(m) })
-	t.Cleanup(func() { _ = to.client("qemu:///session").DomainDestroy(m) })
-	uri := func(d *daemon) string { return "qemu+unix:///session?socket=" + d.socket }
+	t.Cleanup(func() { _ = from.connect("qemu:///session").DomainDestroy(m) })
+	t.Cleanup(func() { _ = to.connect("qemu:///session").DomainDestroy(m) })
+	uri := func(d *realLibvirtd) string { return "qemu+unix:///session?socket=" + d.socket }
 	out, err := exec.Command("virsh", "-c", uri(from), "migrate", "--live", "--persistent", "node1-vm", uri(to),
 		"--migrateuri", "tcp://127.0.0.1").CombinedOutput()
 	if err != nil {
 		t.Fatalf("%v: %s", err, out)
 	}
-	left, here := from.device(uri(from), nodeUUID), to.device(uri(to), nodeUUID)
-	r := power(t, left, fencing.OpOff, 30*time.Second)
+	source, destination := from.newDevice(uri(from), nodeUUID), to.newDevice(uri(to), nodeUUID)
+	r := runPower(t, source, fencing.OpOff, 30*time.Second)
 	if r.Outcome != fencing.OutcomeFailed || r.Sent != 0 {
 		t.Errorf("%+v", r)
 	}
 	t.Log(r.Detail)
-	if r := power(t, here, fencing.OpOff, 60*time.Second); r.Outcome != fencing.OutcomeOff {
+	if r := runPower(t, destination, fencing.OpOff, 60*time.Second); r.Outcome != fencing.OutcomeOff {
 		t.Errorf("%+v", r)
 	}
 }

@@ -22,16 +22,16 @@ import (
 	"github.com/picket-ha/picket/integration/wait"
 )
 
-// uuid makes one: two libvirtd with that of this machine would not migrate to each other.
-func uuid() string {
+// randomUUID makes one: two libvirtd with that of this machine would not migrate to each other.
+func randomUUID() string {
 	var b [16]byte
 	_, _ = rand.Read(b[:])
 	return fencing.FormatUUID(b)
 }
 
-// daemon is a libvirtd of the test's own, without root: it knows the test driver and machines of that user, and touches
+// realLibvirtd is a libvirtd of the test's own, without root: it knows the test driver and machines of that user, and touches
 // nothing of the host.
-type daemon struct {
+type realLibvirtd struct {
 	t        testing.TB
 	dir      string
 	socket   string
@@ -40,25 +40,25 @@ type daemon struct {
 	cmd      *exec.Cmd
 }
 
-const nobody = 65534
+const nobodyID = 65534
 
-func needs(t testing.TB, tool, debian string) {
+func requireProgram(t testing.TB, tool, debian string) {
 	t.Helper()
 	if _, err := exec.LookPath(tool); err != nil {
 		t.Skipf("needs %s: apt-get install --no-install-recommends %s", tool, debian)
 	}
 }
 
-// newDaemon starts one.
-func newDaemon(t testing.TB) *daemon {
+// startLibvirtd starts one.
+func startLibvirtd(t testing.TB) *realLibvirtd {
 	t.Helper()
-	needs(t, "libvirtd", "libvirt-daemon")
+	requireProgram(t, "libvirtd", "libvirt-daemon")
 	dir, err := os.MkdirTemp("", "picket-libvirt-") // t.TempDir is root's alone, and too long for a socket
 	if err != nil {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { _ = os.RemoveAll(dir) })
-	d := &daemon{t: t, dir: dir, socket: filepath.Join(dir, "libvirt/libvirt-sock")}
+	d := &realLibvirtd{t: t, dir: dir, socket: filepath.Join(dir, "libvirt/libvirt-sock")}
 	d.pki = newPKI(t, filepath.Join(dir, "pki"))
 	d.configure()
 	if os.Getuid() == 0 {
@@ -66,7 +66,7 @@ func newDaemon(t testing.TB) *daemon {
 			if err != nil {
 				return err
 			}
-			return os.Chown(p, nobody, nobody)
+			return os.Chown(p, nobodyID, nobodyID)
 		}); err != nil {
 			t.Fatal(err)
 		}
@@ -77,7 +77,7 @@ func newDaemon(t testing.TB) *daemon {
 }
 
 // configure writes the files of the daemon.
-func (d *daemon) configure() {
+func (d *realLibvirtd) configure() {
 	d.tcp, d.tls = fmt.Sprint(freeport.Find(d.t)), fmt.Sprint(freeport.Find(d.t))
 	own := filepath.Join(d.dir, "config/libvirt")
 	if err := os.MkdirAll(own, 0o755); err != nil {
@@ -88,7 +88,7 @@ func (d *daemon) configure() {
 			"listen_tls = 1\n"+
 			"host_uuid = %q\ntcp_port = %q\ntls_port = %q\nauth_tcp = \"none\"\nauth_unix_rw = \"none\"\n"+
 			"key_file = %q\ncert_file = %q\nca_file = %q\n",
-			uuid(), d.tcp, d.tls, d.pki.file("serverkey.pem"), d.pki.file("servercert.pem"), d.pki.file("cacert.pem")),
+			randomUUID(), d.tcp, d.tls, d.pki.file("serverkey.pem"), d.pki.file("servercert.pem"), d.pki.file("cacert.pem")),
 		filepath.Join(own, "qemu.conf"): "stdio_handler = \"file\"\n", // else it starts a virtlogd that stays
 	} {
 		if err := os.WriteFile(name, []byte(text), 0o644); err != nil {
@@ -97,7 +97,7 @@ func (d *daemon) configure() {
 	}
 }
 
-func (d *daemon) start() {
+func (d *realLibvirtd) start() {
 	log, err := os.OpenFile(filepath.Join(d.dir, "log"), os.O_CREATE|os.O_APPEND|os.O_WRONLY, 0o644)
 	if err != nil {
 		d.t.Fatal(err)
@@ -109,7 +109,7 @@ func (d *daemon) start() {
 	d.cmd.Stdout, d.cmd.Stderr, d.cmd.Dir = log, log, d.dir
 	d.cmd.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
 	if os.Getuid() == 0 {
-		d.cmd.SysProcAttr.Credential = &syscall.Credential{Uid: nobody, Gid: nobody}
+		d.cmd.SysProcAttr.Credential = &syscall.Credential{Uid: nobodyID, Gid: nobodyID}
 	}
 	if err := d.cmd.Start(); err != nil {
 		d.t.Fatal(err)
@@ -128,15 +128,15 @@ func (d *daemon) start() {
 	})
 }
 
-func (d *daemon) stop() {
+func (d *realLibvirtd) stop() {
 	_ = d.cmd.Process.Signal(syscall.SIGTERM)
 	late := time.AfterFunc(10*time.Second, func() { _ = d.cmd.Process.Kill() })
 	defer late.Stop()
 	_ = d.cmd.Wait()
 }
 
-// client is a connection of the test's own.
-func (d *daemon) client(uri string) *libvirt.Libvirt {
+// connect is a connection of the test's own.
+func (d *realLibvirtd) connect(uri string) *libvirt.Libvirt {
 	l := libvirt.NewWithDialer(dialers.NewLocal(dialers.WithSocket(d.socket)))
 	if err := l.ConnectToURI(libvirt.ConnectURI(uri)); err != nil {
 		d.t.Fatal(err)
@@ -148,7 +148,7 @@ func (d *daemon) client(uri string) *libvirt.Libvirt {
 // testUUID is that of the one machine of test:///default, which lives as long as somebody is connected to it.
 const testUUID = "6695eb01-f6a4-8304-79aa-97f2502e193f"
 
-func (d *daemon) device(uri, uuid string) *Device {
+func (d *realLibvirtd) newDevice(uri, uuid string) *Device {
 	return New(Options{URI: uri, Node: "node1"}, false,
 		device.Params{Node: "node1", UUID: func() string { return uuid }, Takeover: true, SeenOn: true})
 }
@@ -156,8 +156,8 @@ func (d *daemon) device(uri, uuid string) *Device {
 // Each way to a hypervisor ends at Debian's own libvirtd.
 func TestRealTransports(t *testing.T) {
 	t.Parallel()
-	d := newDaemon(t)
-	d.client("test:///default")
+	d := startLibvirtd(t)
+	d.connect("test:///default")
 	sshd := newSSHD(t, d.pki.dir)
 	for name, uri := range map[string]string{
 		"unix": "test+unix:///default?socket=" + d.socket,
@@ -167,12 +167,12 @@ func TestRealTransports(t *testing.T) {
 			sshd.addr, d.socket, sshd.key, sshd.known),
 	} {
 		t.Run(name, func(t *testing.T) {
-			dev := d.device(uri, testUUID)
+			dev := d.newDevice(uri, testUUID)
 			if err := dev.CheckPassword(); err != nil {
 				t.Error(err)
 			}
 			for _, op := range []fencing.Op{fencing.OpOff, fencing.OpOn} {
-				r := power(t, dev, op, 30*time.Second)
+				r := runPower(t, dev, op, 30*time.Second)
 				if string(r.Outcome) != string(op) || r.Identity != fencing.IdentityMatched || r.Sent != 1 {
 					t.Errorf("%+v", r)
 				}

@@ -14,29 +14,29 @@ import (
 	"github.com/picket-ha/picket/fencing/device"
 )
 
-// logoutWait bounds the logout: without one libvirtd writes an error into its log for every check.
-const logoutWait = 500 * time.Millisecond
+// logoutTimeout bounds the logout: without one libvirtd writes an error into its log for every check.
+const logoutTimeout = 500 * time.Millisecond
 
 // hypervisor is the libvirt that is asked for one machine.
 type hypervisor struct {
 	call.Server
 	target
 	domain string // a name or a UUID; "" where the machine is found by the UUID that its node declared
-	use    device.Params
+	params device.Params
 }
 
-func newHost(o Options, use device.Params) *hypervisor {
-	t, _, _ := parse(o.URI) // it was read before: a wrong one does not get this far
-	if use.UUID == nil {
-		use.UUID = func() string { return "" }
+func newHypervisor(o Options, params device.Params) *hypervisor {
+	t, _, _ := parseURI(o.URI) // it was read before: a wrong one does not get this far
+	if params.UUID == nil {
+		params.UUID = func() string { return "" }
 	}
-	if use.Log == nil {
-		use.Log = slog.New(slog.DiscardHandler)
+	if params.Log == nil {
+		params.Log = slog.New(slog.DiscardHandler)
 	}
-	h := &hypervisor{target: t, domain: o.Domain, use: use}
+	h := &hypervisor{target: t, domain: o.Domain, params: params}
 	h.Server = call.Server{
 		Kind:       "libvirt",
-		Address:    t.at(),
+		Address:    t.displayAddress(),
 		Login:      h.login,
 		SilentHint: "check the host, that libvirtd is listening there, and the firewall",
 		OtherHint:  "check 'port', which refers to another machine",
@@ -47,42 +47,42 @@ func newHost(o Options, use device.Params) *hypervisor {
 // session is one connection. It is used by one goroutine.
 type session struct {
 	*hypervisor
-	w       *wire
-	l       *libvirt.Libvirt
-	machine libvirt.Domain
-	seenOn  bool // it was on in this session
-	ended   bool // it was switched off by this session
-	release func() bool
+	w                 *guardedConn
+	l                 *libvirt.Libvirt
+	machine           libvirt.Domain
+	seenOn            bool // it was on in this session
+	destroyed         bool // it was switched off by this session
+	stopCloseOnCancel func() bool
 }
 
-func (h *hypervisor) login(ctx context.Context, begun func(call.Conn) bool) (call.Session, error) {
+func (h *hypervisor) login(ctx context.Context, register func(call.Conn) bool) (call.Session, error) {
 	// The line first: whoever gives up while the connection is made must find it forbidden.
-	w := newWire()
-	if !begun(w) {
+	w := newGuardedConn()
+	if !register(w) {
 		return nil, h.Errorf(call.FaultTimeout, nil, "was not contacted because the operation had ended")
 	}
-	c, err := h.dial(ctx, h.use)
+	c, err := h.dial(ctx, h.params)
 	if err != nil {
-		return nil, h.explainDial(err)
+		return nil, h.translateDialError(err)
 	}
 	w.Conn = c
 	s := &session{hypervisor: h, w: w, l: libvirt.NewWithDialer(dialers.NewAlreadyConnected(w))}
-	s.release = context.AfterFunc(ctx, func() { _ = w.Close() }) // the library knows no ctx
+	s.stopCloseOnCancel = context.AfterFunc(ctx, func() { _ = w.Close() }) // the library knows no ctx
 	err = func() error {
-		defer close(w.ready)
-		return s.l.ConnectToURI(libvirt.ConnectURI(h.open))
+		defer close(w.loginDone)
+		return s.l.ConnectToURI(libvirt.ConnectURI(h.remoteURI))
 	}()
 	if err != nil {
-		s.release()
+		s.stopCloseOnCancel()
 		_ = w.Close()
-		return nil, h.explain(ctx, w, "the login", err)
+		return nil, h.translateError(ctx, w, "the login", err)
 	}
 	return s, nil
 }
 
 // UUID finds the machine, and returns what libvirt calls it.
 func (s *session) UUID(ctx context.Context) (string, error) {
-	declared := s.use.UUID()
+	declared := s.params.UUID()
 	var err error
 	switch orders := fencing.UUIDByteOrders(s.domain); {
 	case len(orders) > 0:
@@ -91,7 +91,7 @@ func (s *session) UUID(ctx context.Context) (string, error) {
 		s.machine, err = s.l.DomainLookupByName(s.domain)
 	case fencing.IsFillerUUID(declared):
 		return "", s.Errorf(call.FaultIdentity, nil,
-			"cannot find %s, which has not reported its UUID: start picket on that node once, or set port:", s.use.Node)
+			"cannot find %s, which has not reported its UUID: start picket on that node once, or set port:", s.params.Node)
 	default:
 		for _, u := range fencing.UUIDByteOrders(declared) {
 			if s.machine, err = s.l.DomainLookupByUUID(u); !libvirt.IsNotFound(err) {
@@ -102,82 +102,82 @@ func (s *session) UUID(ctx context.Context) (string, error) {
 	if libvirt.IsNotFound(err) {
 		name := s.domain
 		if name == "" {
-			name = "with the UUID of " + string(s.use.Node)
+			name = "with the UUID of " + string(s.params.Node)
 		}
 		return "", s.Errorf(call.FaultIdentity, err,
 			"has no machine %s: it may run on another host; check virsh list --all there", clip(name))
 	}
 	if err != nil {
-		return "", s.explain(ctx, s.w, "the machine lookup", err)
+		return "", s.translateError(ctx, s.w, "the machine lookup", err)
 	}
 	return fencing.FormatUUID(s.machine.UUID), nil
 }
 
-// look reads the machine's state, and returns an error where it proves nothing.
-func (s *session) look(ctx context.Context) (bool, error) {
+// readPowerState reads the machine's state, and returns an error where it proves nothing.
+func (s *session) readPowerState(ctx context.Context) (bool, error) {
 	state, reason, err := s.l.DomainGetState(s.machine, 0)
-	r := reading{state: libvirt.DomainState(state), reason: reason, gone: libvirt.IsNotFound(err)}
-	if err != nil && !r.gone {
-		return false, s.explain(ctx, s.w, "the machine state query", err)
+	r := stateReading{state: libvirt.DomainState(state), reason: reason, notFound: libvirt.IsNotFound(err)}
+	if err != nil && !r.notFound {
+		return false, s.translateError(ctx, s.w, "the machine state query", err)
 	}
-	v := judge(r, s.ended)
-	if why, ok := inconclusive[v]; ok {
+	v := classifyState(r, s.destroyed)
+	if why, ok := inconclusiveStates[v]; ok {
 		return false, s.Errorf(why.fault, nil, why.text, clip(s.machine.Name))
 	}
-	s.seenOn = s.seenOn || v == on
-	return v == on, nil
+	s.seenOn = s.seenOn || v == machineOn
+	return v == machineOn, nil
 }
 
-func (s *session) On(ctx context.Context) (bool, error) { return s.look(ctx) }
+func (s *session) On(ctx context.Context) (bool, error) { return s.readPowerState(ctx) }
 
 // Switch reads the state once more before it destroys: a machine whose memory has just reached another host goes on
 // there. A machine that is off already is believed only if a check saw it on.
 func (s *session) Switch(ctx context.Context, op fencing.Op) (sent bool, err error) {
-	running, err := s.look(ctx)
+	running, err := s.readPowerState(ctx)
 	if err != nil {
 		return false, err
 	}
-	if op == fencing.OpOff && !running && !s.seenOn && !s.use.SeenOn {
+	if op == fencing.OpOff && !running && !s.seenOn && !s.params.SeenOn {
 		return false, s.Errorf(call.FaultIdentity, nil,
 			"reports %s as shut off for some time, so another host may have started it: check, then virsh start it",
 			clip(s.machine.Name))
 	}
-	before := s.w.sent()
+	before := s.w.commandCount()
 	if op == fencing.OpOn {
 		err = s.l.DomainCreate(s.machine)
 	} else {
 		err = s.l.DomainDestroy(s.machine)
 	}
-	sent = s.w.sent() > before
-	s.ended = op == fencing.OpOff && (s.ended || err == nil)
+	sent = s.w.commandCount() > before
+	s.destroyed = op == fencing.OpOff && (s.destroyed || err == nil)
 	if err != nil {
-		err = s.explain(ctx, s.w, "the power command", err)
-		s.use.Log.Info("libvirt did not carry out a power command", "node", s.use.Node, "op", op, "err", err)
+		err = s.translateError(ctx, s.w, "the power command", err)
+		s.params.Log.Info("libvirt did not carry out a power command", "node", s.params.Node, "op", op, "err", err)
 	}
 	return sent, err
 }
 
 // Close says goodbye, and waits until the library's goroutines have ended.
 func (s *session) Close() {
-	s.release()
-	t := time.AfterFunc(logoutWait, func() { _ = s.w.Close() })
+	s.stopCloseOnCancel()
+	t := time.AfterFunc(logoutTimeout, func() { _ = s.w.Close() })
 	defer t.Stop()
 	_ = s.l.Disconnect()
 	_ = s.w.Close()
 	<-s.l.Disconnected()
 }
 
-// explain makes a sentence of what the library returned.
-func (h *hypervisor) explain(ctx context.Context, w *wire, stage string, err error) error {
-	sasl, strange := w.facts()
+// translateError makes a sentence of what the library returned.
+func (h *hypervisor) translateError(ctx context.Context, w *guardedConn, stage string, err error) error {
+	sasl, violation := w.failureCauses()
 	var e libvirt.Error
 	switch {
-	case strange:
+	case violation:
 		return h.Errorf(call.FaultProtocol, err,
 			"sent a response that is not libvirt's protocol: check the port and the transport")
 	case errors.As(err, &e):
-		k, text := refusal(libvirt.ErrorNumber(e.Code), e.Message, sasl)
-		return h.Errorf(k, err, "%s", text)
+		fault, text := classifyError(libvirt.ErrorNumber(e.Code), e.Message, sasl)
+		return h.Errorf(fault, err, "%s", text)
 	case call.IsExpired(ctx) && !w.Heard():
 		return h.Errorf(call.FaultUnreachable, err, "does not answer; %s", h.SilentHint)
 	case call.IsExpired(ctx):

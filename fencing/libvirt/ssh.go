@@ -14,30 +14,30 @@ import (
 
 // Where ssh(1) of root looks. HOME is not set for every daemon.
 var (
-	knownFiles = []string{"/root/.ssh/known_hosts", "/etc/ssh/ssh_known_hosts"}
-	keyFiles   = []string{"/root/.ssh/id_ed25519", "/root/.ssh/id_ecdsa", "/root/.ssh/id_rsa"}
+	defaultKnownHostsFiles = []string{"/root/.ssh/known_hosts", "/etc/ssh/ssh_known_hosts"}
+	defaultKeyFiles        = []string{"/root/.ssh/id_ed25519", "/root/.ssh/id_ecdsa", "/root/.ssh/id_rsa"}
 )
 
-// tunnel is a connection through ssh; its end is the end of the login, too.
-type tunnel struct {
+// sshTunnel is a connection through ssh; its end is the end of the login, too.
+type sshTunnel struct {
 	net.Conn
-	login *ssh.Client
+	client *ssh.Client
 }
 
-func (t *tunnel) Close() error {
+func (t *sshTunnel) Close() error {
 	_ = t.Conn.Close()
-	return t.login.Close()
+	return t.client.Close()
 }
 
 // keyFile is the private key of a target, or of this node's root; "" where there is none.
 func (t *target) keyFile() string {
-	if t.key != "" {
-		return t.key
+	if t.keyPath != "" {
+		return t.keyPath
 	}
-	return firstOf(keyFiles)
+	return firstExistingFile(defaultKeyFiles)
 }
 
-func firstOf(files []string) string {
+func firstExistingFile(files []string) string {
 	for _, f := range files {
 		if _, err := os.Stat(f); err == nil {
 			return f
@@ -46,8 +46,8 @@ func firstOf(files []string) string {
 	return ""
 }
 
-// signer reads the private key.
-func (t *target) signer() (ssh.Signer, error) {
+// loadSigner reads the private key.
+func (t *target) loadSigner() (ssh.Signer, error) {
 	file := t.keyFile()
 	if file == "" {
 		return nil, localError(nil, "root has no SSH key; specify one with ?keyfile=FILE")
@@ -67,14 +67,14 @@ func (t *target) signer() (ssh.Signer, error) {
 	return s, nil
 }
 
-// hostKeys reads the known hosts.
-func (t *target) hostKeys() (ssh.HostKeyCallback, error) {
+// loadKnownHosts reads the known hosts.
+func (t *target) loadKnownHosts() (ssh.HostKeyCallback, error) {
 	var files []string
-	for _, f := range append([]string{t.known}, knownFiles...) {
+	for _, f := range append([]string{t.knownHostsPath}, defaultKnownHostsFiles...) {
 		if st, err := os.Stat(f); err == nil && st.Mode().IsRegular() {
 			files = append(files, f)
 		}
-		if f != "" && f == t.known {
+		if f != "" && f == t.knownHostsPath {
 			break
 		}
 	}
@@ -85,13 +85,13 @@ func (t *target) hostKeys() (ssh.HostKeyCallback, error) {
 	return check, nil
 }
 
-// ssh logs in over a connection and opens the socket at the other end, as ssh -L does.
-func (t *target) ssh(c net.Conn, addr string) (net.Conn, error) {
-	key, err := t.signer()
+// openSSHTunnel logs in over a connection and opens the socket at the other end, as ssh -L does.
+func (t *target) openSSHTunnel(c net.Conn, addr string) (net.Conn, error) {
+	key, err := t.loadSigner()
 	if err != nil {
 		return nil, err
 	}
-	check, err := t.hostKeys()
+	check, err := t.loadKnownHosts()
 	if err != nil {
 		return nil, err
 	}
@@ -102,11 +102,11 @@ func (t *target) ssh(c net.Conn, addr string) (net.Conn, error) {
 	conn, chans, reqs, err := ssh.NewClientConn(c, addr, &ssh.ClientConfig{
 		User:              user,
 		HostKeyCallback:   check,
-		HostKeyAlgorithms: algorithms(check, addr, c.RemoteAddr()),
+		HostKeyAlgorithms: knownHostKeyAlgorithms(check, addr, c.RemoteAddr()),
 		Auth:              []ssh.AuthMethod{ssh.PublicKeys(key)},
 	})
 	if err != nil {
-		return nil, unknownHost(err, user)
+		return nil, translateSSHError(err, user)
 	}
 	login := ssh.NewClient(conn, chans, reqs)
 	out, err := login.Dial("unix", t.socket)
@@ -115,10 +115,10 @@ func (t *target) ssh(c net.Conn, addr string) (net.Conn, error) {
 		return nil, &dialError{call.FaultRefused, "lets " + user + " log in but not connect to " + t.socket + ": check that libvirtd is " +
 			"running, the socket's mode, and sshd's AllowStreamLocalForwarding", err}
 	}
-	return &tunnel{out, login}, nil
+	return &sshTunnel{out, login}, nil
 }
 
-func unknownHost(err error, user string) error {
+func translateSSHError(err error, user string) error {
 	var known *knownhosts.KeyError
 	switch {
 	case errors.As(err, &known) && len(known.Want) > 0:
@@ -133,11 +133,11 @@ func unknownHost(err error, user string) error {
 	return &dialError{call.FaultProtocol, "does not use SSH on that port: check the port", err}
 }
 
-// algorithms are those of the host keys that are known: a server offers its favourite, which may be another of its
+// knownHostKeyAlgorithms are those of the host keys that are known: a server offers its favourite, which may be another of its
 // keys, and the package would take that for a stranger's.
-func algorithms(check ssh.HostKeyCallback, addr string, at net.Addr) (names []string) {
+func knownHostKeyAlgorithms(check ssh.HostKeyCallback, addr string, at net.Addr) (names []string) {
 	var known *knownhosts.KeyError
-	if !errors.As(check(addr, at, noKey{}), &known) {
+	if !errors.As(check(addr, at, placeholderKey{}), &known) {
 		return nil
 	}
 	for _, k := range known.Want {
@@ -150,9 +150,9 @@ func algorithms(check ssh.HostKeyCallback, addr string, at net.Addr) (names []st
 	return names
 }
 
-// noKey is nobody's.
-type noKey struct{}
+// placeholderKey is nobody's.
+type placeholderKey struct{}
 
-func (noKey) Type() string                        { return "none" }
-func (noKey) Marshal() []byte                     { return nil }
-func (noKey) Verify([]byte, *ssh.Signature) error { return errors.New("no key") }
+func (placeholderKey) Type() string                        { return "none" }
+func (placeholderKey) Marshal() []byte                     { return nil }
+func (placeholderKey) Verify([]byte, *ssh.Signature) error { return errors.New("no key") }

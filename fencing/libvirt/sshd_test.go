@@ -17,7 +17,7 @@ import (
 	"golang.org/x/crypto/ssh/knownhosts"
 )
 
-func write(t testing.TB, name string, text []byte) {
+func writeFile(t testing.TB, name string, text []byte) {
 	t.Helper()
 	if err := os.WriteFile(name, text, 0o600); err != nil {
 		t.Fatal(err)
@@ -41,7 +41,7 @@ func newSSHD(t testing.TB, dir string) *sshd {
 		if err != nil {
 			t.Fatal(err)
 		}
-		write(t, file, pem.EncodeToMemory(block))
+		writeFile(t, file, pem.EncodeToMemory(block))
 		s, err := ssh.NewSignerFromKey(secret)
 		if err != nil {
 			t.Fatal(err)
@@ -71,7 +71,7 @@ func newSSHD(t testing.TB, dir string) *sshd {
 		t.Fatal(err)
 	}
 	s.addr = l.Addr().String()
-	write(t, s.known, []byte(knownhosts.Line([]string{s.addr}, host.PublicKey())+"\n"))
+	writeFile(t, s.known, []byte(knownhosts.Line([]string{s.addr}, host.PublicKey())+"\n"))
 	var wg sync.WaitGroup
 	wg.Go(func() {
 		for {
@@ -79,15 +79,15 @@ func newSSHD(t testing.TB, dir string) *sshd {
 			if err != nil {
 				return
 			}
-			wg.Go(func() { defer c.Close(); forward(c, conf) })
+			wg.Go(func() { defer c.Close(); serveSSHConn(c, conf) })
 		}
 	})
 	t.Cleanup(func() { l.Close(); wg.Wait() })
 	return s
 }
 
-// forward serves one login.
-func forward(c net.Conn, conf *ssh.ServerConfig) {
+// serveSSHConn serves one login.
+func serveSSHConn(c net.Conn, conf *ssh.ServerConfig) {
 	conn, chans, reqs, err := ssh.NewServerConn(c, conf)
 	if err != nil {
 		return

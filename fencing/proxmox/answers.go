@@ -28,8 +28,8 @@ func (l *flexString) UnmarshalJSON(b []byte) error {
 // isTrue reads a truth value of Perl.
 func (l flexString) isTrue() bool { return l != "" && l != "0" && l != "false" && l != "null" }
 
-// data reads what an answer is about.
-func data[T any](body []byte) (T, error) {
+// decodeData reads what an answer is about.
+func decodeData[T any](body []byte) (T, error) {
 	var d struct{ Data *T }
 	if err := json.Unmarshal(body, &d); err != nil || d.Data == nil {
 		var none T
@@ -38,8 +38,8 @@ func data[T any](body []byte) (T, error) {
 	return *d.Data, nil
 }
 
-// guest is an entry of the list of all machines.
-type guest struct {
+// vmEntry is an entry of the list of all machines.
+type vmEntry struct {
 	ID       flexString `json:"vmid"`
 	Node     string
 	Type     string
@@ -47,31 +47,31 @@ type guest struct {
 }
 
 var (
-	isID   = regexp.MustCompile(`^[1-9][0-9]{0,9}$`)
-	isNode = regexp.MustCompile(`^[A-Za-z0-9][A-Za-z0-9.-]{0,62}$`)
+	vmidPattern     = regexp.MustCompile(`^[1-9][0-9]{0,9}$`)
+	nodeNamePattern = regexp.MustCompile(`^[A-Za-z0-9][A-Za-z0-9.-]{0,62}$`)
 )
 
-// machines are those that can be switched: no containers, and no templates.
-func machines(body []byte) ([]guest, error) {
-	all, err := data[[]guest](body)
-	var list []guest
+// parseVMList are those that can be switched: no containers, and no templates.
+func parseVMList(body []byte) ([]vmEntry, error) {
+	all, err := decodeData[[]vmEntry](body)
+	var list []vmEntry
 	for _, g := range all {
-		if g.Type == "qemu" && !g.Template.isTrue() && isID.MatchString(string(g.ID)) && isNode.MatchString(g.Node) {
+		if g.Type == "qemu" && !g.Template.isTrue() && vmidPattern.MatchString(string(g.ID)) && nodeNamePattern.MatchString(g.Node) {
 			list = append(list, g)
 		}
 	}
 	return list, err
 }
 
-// settings are what counts of a machine's configuration.
-type settings struct {
+// vmConfig are what counts of a machine's configuration.
+type vmConfig struct {
 	SMBIOS string `json:"smbios1"`
 	// Memory is the file that a machine's memory was saved to: the next start goes on from there.
 	Memory flexString `json:"vmstate"`
 }
 
 // uuid is what the machine itself reads as its DMI UUID, "" where none is set.
-func (s settings) uuid() string {
+func (s vmConfig) uuid() string {
 	for part := range strings.SplitSeq(s.SMBIOS, ",") {
 		if v, ok := strings.CutPrefix(strings.TrimSpace(part), "uuid="); ok {
 			if id, err := fencing.CanonicalUUID(v); err == nil {
@@ -82,46 +82,46 @@ func (s settings) uuid() string {
 	return ""
 }
 
-// status is what a machine's node says of it.
-type status struct {
+// vmStatus is what a machine's node says of it.
+type vmStatus struct {
 	Status, Lock string
 	HA           struct{ Managed flexString }
 }
 
-// on judges a status. Running is whatever has a process: paused, suspended, crashed. A machine without one whose memory
+// isOn judges a status. Running is whatever has a process: paused, suspended, crashed. A machine without one whose memory
 // is kept could go on where it was, without a word to the system in it.
-func (s status) on(saved bool) (bool, error) {
+func (s vmStatus) isOn(saved bool) (bool, error) {
 	switch {
 	case s.Status == "running":
 		return true, nil
 	case s.Status != "stopped":
 		return false, errors.New("reports a state that is neither running nor stopped")
 	case saved || s.Lock == "suspending" || s.Lock == "suspended" || s.Lock == "rollback":
-		return false, errAsleep // it has quit a moment before it is called suspended (vm_suspend of PVE::QemuServer::RunState)
+		return false, errHibernated // it has quit a moment before it is called suspended (vm_suspend of PVE::QemuServer::RunState)
 	}
 	return false, nil
 }
 
-var errAsleep = errors.New("the VM is hibernated and would resume at its next start")
+var errHibernated = errors.New("the VM is hibernated and would resume at its next start")
 
-// outcome is the result of a task: "" while it runs.
-type outcome string
+// taskResult is the result of a task: "" while it runs.
+type taskResult string
 
-func readTask(body []byte) outcome {
-	t, err := data[struct{ Status, ExitStatus string }](body)
+func parseTaskResult(body []byte) taskResult {
+	t, err := decodeData[struct{ Status, ExitStatus string }](body)
 	if err != nil || t.Status != "stopped" {
 		return ""
 	}
-	return outcome(t.ExitStatus)
+	return taskResult(t.ExitStatus)
 }
 
-func (o outcome) good() bool { return o == "OK" || strings.HasPrefix(string(o), "WARNINGS") }
+func (o taskResult) succeeded() bool { return o == "OK" || strings.HasPrefix(string(o), "WARNINGS") }
 
-var lockedBy = regexp.MustCompile(`VM is locked \(([a-z-]{1,20})\)`)
+var lockedPattern = regexp.MustCompile(`VM is locked \(([a-z-]{1,20})\)`)
 
-// why says what stopped a task, in our own words: those of a server may hold what it was sent.
-func (o outcome) why() (text string, final bool) {
-	if m := lockedBy.FindStringSubmatch(string(o)); m != nil {
+// failureReason says what stopped a task, in our own words: those of a server may hold what it was sent.
+func (o taskResult) failureReason() (text string, permanent bool) {
+	if m := lockedPattern.FindStringSubmatch(string(o)); m != nil {
 		return fmt.Sprintf("the VM is locked (%s), and Proxmox does not stop a locked VM: end that task", m[1]), true
 	}
 	if strings.Contains(string(o), "got timeout") {

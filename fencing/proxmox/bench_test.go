@@ -11,13 +11,13 @@ import (
 
 // BenchmarkVerify is one of the checks that every node makes of every other node's machine while nothing happens.
 func BenchmarkVerify(b *testing.B) {
-	r := newRig(b, func(r *rig) { r.use.Takeover = false })
+	r := newFixture(b, func(r *fixture) { r.params.Takeover = false })
 	for b.Loop() {
 		if st, err := r.d.Verify(context.Background()); err != nil || !st.On {
 			b.Fatalf("%+v, %v", st, err)
 		}
 	}
-	r.idle()
+	r.waitIdle()
 	bytes, _ := r.s.Traffic()
 	b.ReportMetric(float64(len(r.s.Asked()))/float64(b.N), "requests/op")
 	b.ReportMetric(float64(bytes)/float64(b.N), "wire-B/op")
@@ -25,11 +25,11 @@ func BenchmarkVerify(b *testing.B) {
 
 // BenchmarkOff is one whole fence, from the call to the report, of a machine that takes no time of its own.
 func BenchmarkOff(b *testing.B) {
-	r := newRig(b, nil)
+	r := newFixture(b, nil)
 	var took []time.Duration
 	for b.Loop() {
 		r.c.Change(func() { r.c.VMs[1].On = true })
-		rep := r.d.Power(context.Background(), fencing.OpOff, open)
+		rep := r.d.Power(context.Background(), fencing.OpOff, openGate)
 		if rep.Outcome != fencing.OutcomeOff {
 			b.Fatalf("%+v", rep)
 		}

@@ -25,34 +25,34 @@ import (
 )
 
 const (
-	testToken  = "picket@pve!fence"
-	testSecret = "6f0c2f6e-5a52-4c43-b6f5-4f6a4cbe4f11"
-	testUUID   = "8f3a5c1e-0d2b-4e6f-9a7c-1b2d3e4f5a6b"
-	other      = "11d7a6de-7a3a-4c64-8d0a-5cf4a70c2f5e"
-	long       = 20 * time.Second // never reached
+	testToken   = "picket@pve!fence"
+	testSecret  = "6f0c2f6e-5a52-4c43-b6f5-4f6a4cbe4f11"
+	testUUID    = "8f3a5c1e-0d2b-4e6f-9a7c-1b2d3e4f5a6b"
+	otherUUID   = "11d7a6de-7a3a-4c64-8d0a-5cf4a70c2f5e"
+	longTimeout = 20 * time.Second // never reached
 )
 
-// rig is a cluster of Proxmox, one of its nodes that answers, and a device. Tests connect them in memory and run in
+// fixture is a cluster of Proxmox, one of its nodes that answers, and a device. Tests connect them in memory and run in
 // virtual time; benchmarks use loopback.
-type rig struct {
-	t     testing.TB
-	c     *proxmoxsim.Cluster
-	s     *httpsim.Server
-	o     Options
-	use   device.Params
-	trust bool
-	d     Device
-	logs  *testlog.Log
-	net   *memnet.Network // nil on loopback
+type fixture struct {
+	t      testing.TB
+	c      *proxmoxsim.Cluster
+	s      *httpsim.Server
+	o      Options
+	params device.Params
+	trust  bool
+	d      Device
+	logs   *testlog.Log
+	net    *memnet.Network // nil on loopback
 }
 
 // TestMain fails where a goroutine is left.
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
-func newRig(t testing.TB, change func(*rig)) *rig {
+func newFixture(t testing.TB, change func(*fixture)) *fixture {
 	t.Helper()
-	r := &rig{t: t, logs: &testlog.Log{}}
-	r.use = device.Params{
+	r := &fixture{t: t, logs: &testlog.Log{}}
+	r.params = device.Params{
 		Node:     "node2",
 		UUID:     func() string { return testUUID },
 		Takeover: true,
@@ -60,10 +60,10 @@ func newRig(t testing.TB, change func(*rig)) *rig {
 	}
 	if _, bench := t.(*testing.B); !bench {
 		r.net = &memnet.Network{}
-		r.use.Dial = r.net.Dial
+		r.params.Dial = r.net.Dial
 	}
 	r.c = &proxmoxsim.Cluster{Token: testToken + "=" + testSecret, VMs: []*proxmoxsim.VM{
-		{ID: 100, Host: "pve1", UUID: other, On: true}, {ID: 101, Host: "pve2", UUID: testUUID, On: true},
+		{ID: 100, Host: "pve1", UUID: otherUUID, On: true}, {ID: 101, Host: "pve2", UUID: testUUID, On: true},
 		{ID: 102, Host: "pve2", Type: "lxc", On: true}}}
 	r.o = Options{Token: testToken, VM: "101", TokenFile: filepath.Join(t.TempDir(), "token")}
 	if err := os.WriteFile(r.o.TokenFile, []byte(testSecret+"\n"), 0o600); err != nil {
@@ -72,13 +72,13 @@ func newRig(t testing.TB, change func(*rig)) *rig {
 	if change != nil {
 		change(r)
 	}
-	r.s = r.serve()
-	r.again()
+	r.s = r.addServer()
+	r.resetDevice()
 	return r
 }
 
-// serve starts another node that answers.
-func (r *rig) serve() *httpsim.Server {
+// addServer starts another node that answers.
+func (r *fixture) addServer() *httpsim.Server {
 	serve := r.c.Serve
 	if r.net != nil {
 		serve = func() (*httpsim.Server, error) { return httpsim.On(r.net.Listen(), r.c, httpsim.Certificate{}) }
@@ -93,14 +93,14 @@ func (r *rig) serve() *httpsim.Server {
 	return s
 }
 
-// again makes a new device, as each call of the daemon does.
-func (r *rig) again() {
-	r.d = New(r.o, r.trust, r.use)
+// resetDevice makes a new device, as each call of the daemon does.
+func (r *fixture) resetDevice() {
+	r.d = New(r.o, r.trust, r.params)
 	r.d.PollMin, r.d.PollMax = 10*time.Millisecond, 30*time.Millisecond
-	r.t.Cleanup(r.idle)
+	r.t.Cleanup(r.waitIdle)
 }
 
-func (r *rig) idle() {
+func (r *fixture) waitIdle() {
 	ctx, cancel := context.WithTimeout(context.Background(), 10*time.Second)
 	defer cancel()
 	if err := r.d.Close(ctx); err != nil {
@@ -108,9 +108,9 @@ func (r *rig) idle() {
 	}
 }
 
-func open(context.Context) error { return nil }
+func openGate(context.Context) error { return nil }
 
-func (r *rig) clean(what string) {
+func (r *fixture) checkMessage(what string) {
 	r.t.Helper()
 	if strings.Contains(what+r.logs.String(), testSecret) {
 		r.t.Errorf("the secret is shown: %s\n%s", what, r.logs)
@@ -120,25 +120,25 @@ func (r *rig) clean(what string) {
 	}
 }
 
-func (r *rig) power(op fencing.Op, within time.Duration) fencing.Report {
+func (r *fixture) power(op fencing.Op, within time.Duration) fencing.Report {
 	r.t.Helper()
 	ctx, cancel := context.WithTimeout(context.Background(), within)
 	defer cancel()
-	rep := r.d.Power(ctx, op, open)
+	rep := r.d.Power(ctx, op, openGate)
 	if err := rep.Check(); err != nil {
 		r.t.Errorf("report %+v: %v", rep, err)
 	}
-	r.clean(rep.Detail)
+	r.checkMessage(rep.Detail)
 	return rep
 }
 
-const off = "stop 101 on pve2"
+const stopCommand = "stop 101 on pve2"
 
 // TestPower: what Proxmox does, and what the report says of it.
 func TestPower(t *testing.T) {
-	vm := func(f func(*proxmoxsim.VM)) func(*rig) { return func(r *rig) { f(r.c.VMs[1]) } }
+	vm := func(f func(*proxmoxsim.VM)) func(*fixture) { return func(r *fixture) { f(r.c.VMs[1]) } }
 	for name, c := range map[string]struct {
-		with     func(*rig)
+		with     func(*fixture)
 		fault    []httpsim.Fault
 		within   time.Duration
 		outcome  fencing.Outcome
@@ -146,41 +146,41 @@ func TestPower(t *testing.T) {
 		detail   string
 		commands []string
 	}{
-		"off":               {outcome: fencing.OutcomeOff, detail: "reports off after 1", commands: []string{off}},
-		"found by its UUID": {with: func(r *rig) { r.o.VM = "" }, outcome: fencing.OutcomeOff, commands: []string{off}},
+		"off":               {outcome: fencing.OutcomeOff, detail: "reports off after 1", commands: []string{stopCommand}},
+		"found by its UUID": {with: func(r *fixture) { r.o.VM = "" }, outcome: fencing.OutcomeOff, commands: []string{stopCommand}},
 		"goes off for a while": {
 			with:     vm(func(v *proxmoxsim.VM) { v.Slow = 300 * time.Millisecond }),
 			outcome:  fencing.OutcomeOff,
-			commands: []string{off},
+			commands: []string{stopCommand},
 		},
 		"off already": {
 			with:     vm(func(v *proxmoxsim.VM) { v.On = false }),
 			outcome:  fencing.OutcomeOff,
 			detail:   "was already off before",
-			commands: []string{off},
+			commands: []string{stopCommand},
 		},
 		"does not go off": {
 			with:     vm(func(v *proxmoxsim.VM) { v.Deaf = true }),
 			within:   time.Second,
 			outcome:  fencing.OutcomeFailed,
 			detail:   "accepted power off but still reports on",
-			commands: []string{off},
+			commands: []string{stopCommand},
 		},
 		"locked": {
 			with:     vm(func(v *proxmoxsim.VM) { v.Lock = "backup" }),
 			outcome:  fencing.OutcomeFailed,
 			detail:   "locked (backup)",
-			commands: []string{off},
+			commands: []string{stopCommand},
 		},
 		"held by another task": {
 			with:     vm(func(v *proxmoxsim.VM) { v.Busy = 1 }),
 			outcome:  fencing.OutcomeOff,
-			commands: []string{off, off},
+			commands: []string{stopCommand, stopCommand},
 		},
 		"moves": {
 			with:     vm(func(v *proxmoxsim.VM) { v.MovesTo = "pve1" }),
 			outcome:  fencing.OutcomeOff,
-			commands: []string{off, "stop 101 on pve1"},
+			commands: []string{stopCommand, "stop 101 on pve1"},
 		},
 		"hibernated": {
 			with:    vm(func(v *proxmoxsim.VM) { v.On, v.Lock = false, "suspended" }),
@@ -203,38 +203,38 @@ func TestPower(t *testing.T) {
 			detail:  "ha-manager set vm:101 --state ignored",
 		},
 		"its host is dead": {
-			with:     func(r *rig) { r.c.Dead = []string{"pve2"} },
+			with:     func(r *fixture) { r.c.Dead = []string{"pve2"} },
 			outcome:  fencing.OutcomeFailed,
 			identity: fencing.IdentityUnproven,
 			detail:   "no answer from its node pve2, where VM 101 may still be running",
 		},
 		"another machine": {
-			with:     func(r *rig) { r.o.VM = "100" },
+			with:     func(r *fixture) { r.o.VM = "100" },
 			outcome:  fencing.OutcomeRefused,
 			identity: fencing.IdentityMismatch,
-			detail:   "controls machine " + other,
+			detail:   "controls machine " + otherUUID,
 		},
 		"no UUID": {
 			with:     vm(func(v *proxmoxsim.VM) { v.UUID = "" }),
 			outcome:  fencing.OutcomeOff,
 			identity: fencing.IdentityUnproven,
-			commands: []string{off},
+			commands: []string{stopCommand},
 		},
 		"trusted": {
-			with:     func(r *rig) { r.trust, r.c.VMs[1].UUID = true, "" },
+			with:     func(r *fixture) { r.trust, r.c.VMs[1].UUID = true, "" },
 			outcome:  fencing.OutcomeOff,
 			identity: fencing.IdentityTrusted,
-			commands: []string{off},
+			commands: []string{stopCommand},
 		},
 		"may only look": {
-			with:    func(r *rig) { r.c.Privileges = []string{"VM.Audit"} },
+			with:    func(r *fixture) { r.c.Privileges = []string{"VM.Audit"} },
 			outcome: fencing.OutcomeFailed,
 			detail:  "give it VM.PowerMgmt on /vms/101",
 		},
 		"lost answer": {
 			fault:    []httpsim.Fault{{Path: "POST", Times: 1, Lost: true}},
 			outcome:  fencing.OutcomeOff,
-			commands: []string{off},
+			commands: []string{stopCommand},
 		},
 		"silent": {
 			fault:    []httpsim.Fault{{Silent: true}},
@@ -246,13 +246,13 @@ func TestPower(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				r := newRig(t, c.with)
+				r := newFixture(t, c.with)
 				r.s.Break(c.fault...)
 				if c.identity == "" {
 					c.identity = fencing.IdentityMatched
 				}
 				if c.within == 0 {
-					c.within = long
+					c.within = longTimeout
 				}
 				rep := r.power(fencing.OpOff, c.within)
 				if rep.Outcome != c.outcome || rep.Identity != c.identity || !strings.Contains(rep.Detail, c.detail) {
@@ -272,8 +272,8 @@ func TestPower(t *testing.T) {
 
 func TestOn(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		r := newRig(t, func(r *rig) { r.c.VMs[1].On = false })
-		if rep := r.power(fencing.OpOn, long); rep.Outcome != fencing.OutcomeOn || !r.c.Running(1) {
+		r := newFixture(t, func(r *fixture) { r.c.VMs[1].On = false })
+		if rep := r.power(fencing.OpOn, longTimeout); rep.Outcome != fencing.OutcomeOn || !r.c.Running(1) {
 			t.Errorf("%+v", rep)
 		}
 	})
@@ -282,60 +282,60 @@ func TestOn(t *testing.T) {
 // TestVerify: what a check says.
 func TestVerify(t *testing.T) {
 	for name, c := range map[string]struct {
-		with   func(*rig)
+		with   func(*fixture)
 		want   call.Fault
 		detail string
 	}{
 		"right": {},
-		"the token as Proxmox shows it": {with: func(r *rig) {
+		"the token as Proxmox shows it": {with: func(r *fixture) {
 			if err := os.WriteFile(r.o.TokenFile, []byte(r.c.Token), 0o600); err != nil {
 				t.Error(err)
 			}
 		}},
-		"wrong secret": {with: func(r *rig) { r.c.Token += "x" }, want: call.FaultLogin, detail: "refused the login"},
+		"wrong secret": {with: func(r *fixture) { r.c.Token += "x" }, want: call.FaultLogin, detail: "refused the login"},
 		"may only look": {
-			with:   func(r *rig) { r.c.Privileges = []string{"VM.Audit"} },
+			with:   func(r *fixture) { r.c.Privileges = []string{"VM.Audit"} },
 			want:   call.FaultPrivilege,
 			detail: "VM.PowerMgmt",
 		},
 		"may not look": {
-			with:   func(r *rig) { r.c.Privileges = []string{} },
+			with:   func(r *fixture) { r.c.Privileges = []string{} },
 			want:   call.FaultIdentity,
 			detail: "lists no machine 101",
 		},
 		"no such UUID": {
-			with:   func(r *rig) { r.o.VM, r.c.VMs[1].UUID = "", "" },
+			with:   func(r *fixture) { r.o.VM, r.c.VMs[1].UUID = "", "" },
 			want:   call.FaultIdentity,
 			detail: "with the UUID of node2",
 		},
 		"a container": {
-			with:   func(r *rig) { r.o.VM = "102" },
+			with:   func(r *fixture) { r.o.VM = "102" },
 			want:   call.FaultIdentity,
 			detail: "lists no machine 102",
 		},
 		"locked": {
-			with:   func(r *rig) { r.c.VMs[1].Lock = "backup" },
+			with:   func(r *fixture) { r.c.VMs[1].Lock = "backup" },
 			want:   call.FaultBusy,
 			detail: "locked (backup)",
 		},
 		"another certificate": {
-			with:   func(r *rig) { r.o.Trust.Fingerprints = []string{"x"} },
+			with:   func(r *fixture) { r.o.Trust.Fingerprints = []string{"x"} },
 			want:   call.FaultIdentity,
 			detail: "certificate that does not match",
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				r := newRig(t, c.with)
+				r := newFixture(t, c.with)
 				if name == "another certificate" {
 					r.o.Trust.Fingerprints = r.o.Trust.Fingerprints[:1]
 				}
-				r.use.Takeover = false
-				r.again()
-				ctx, cancel := context.WithTimeout(context.Background(), long)
+				r.params.Takeover = false
+				r.resetDevice()
+				ctx, cancel := context.WithTimeout(context.Background(), longTimeout)
 				defer cancel()
 				st, err := r.d.Verify(ctx)
-				r.clean(fmt.Sprint(st, err))
+				r.checkMessage(fmt.Sprint(st, err))
 				if call.FaultOf(err) != c.want || err != nil && !strings.Contains(err.Error(), c.detail) {
 					t.Errorf("got %q, %v; want %q, %q", call.FaultOf(err), err, c.want, c.detail)
 				}
@@ -350,34 +350,34 @@ func TestVerify(t *testing.T) {
 	}
 }
 
-// TestManyServers: any node of the cluster answers for all, whatever the others do.
-func TestManyServers(t *testing.T) {
+// TestFallbackToOtherServer: any node of the cluster answers for all, whatever the others do.
+func TestFallbackToOtherServer(t *testing.T) {
 	for name, f := range map[string]httpsim.Fault{"silent": {Silent: true}, "cut": {Cut: true}, "gone": {},
 		"without quorum": {Status: 500}} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				r := newRig(t, nil)
-				r.serve()
+				r := newFixture(t, nil)
+				r.addServer()
 				r.s.Break(f)
 				if name == "gone" {
 					r.s.Close()
 				}
-				r.again()
-				if rep := r.power(fencing.OpOff, long); rep.Outcome != fencing.OutcomeOff {
+				r.resetDevice()
+				if rep := r.power(fencing.OpOff, longTimeout); rep.Outcome != fencing.OutcomeOff {
 					t.Errorf("%+v", rep)
 				}
 			})
 		})
 	}
 	synctest.Test(t, func(t *testing.T) {
-		r := newRig(t, func(r *rig) { r.serve().Close(); r.serve().Close() })
+		r := newFixture(t, func(r *fixture) { r.addServer().Close(); r.addServer().Close() })
 		r.o.Servers = r.o.Servers[:2]
-		r.again()
+		r.resetDevice()
 		if _, err := r.d.Verify(context.Background()); call.FaultOf(err) != call.FaultRefused {
 			t.Error(err)
 		}
 		r.o.Servers = nil
-		r.again()
+		r.resetDevice()
 		if _, err := r.d.Verify(context.Background()); err == nil || !strings.Contains(err.Error(), "this version of picket cannot") {
 			t.Error(err)
 		}

@@ -17,24 +17,24 @@ func FuzzAnswers(f *testing.F) {
 		f.Add([]byte(s))
 	}
 	f.Fuzz(func(t *testing.T, body []byte) {
-		list, _ := machines(body)
+		list, _ := parseVMList(body)
 		for _, g := range list {
-			if !isID.MatchString(string(g.ID)) || !isNode.MatchString(g.Node) {
+			if !vmidPattern.MatchString(string(g.ID)) || !nodeNamePattern.MatchString(g.Node) {
 				t.Errorf("%+v", g)
 			}
 		}
-		conf, _ := data[settings](body)
+		conf, _ := decodeData[vmConfig](body)
 		if id := conf.uuid(); id != "" {
 			if c, err := fencing.CanonicalUUID(id); err != nil || c != id {
 				t.Errorf("UUID %q", id)
 			}
 		}
-		now, err := data[status](body)
-		if on, bad := now.on(false); err == nil && bad == nil && !on && now.Status != "stopped" {
-			t.Errorf("%+v is off", now)
+		status, err := decodeData[vmStatus](body)
+		if on, bad := status.isOn(false); err == nil && bad == nil && !on && status.Status != "stopped" {
+			t.Errorf("%+v is off", status)
 		}
-		if o := readTask(body); !o.good() {
-			_, _ = o.why()
+		if o := parseTaskResult(body); !o.succeeded() {
+			_, _ = o.failureReason()
 		}
 	})
 }

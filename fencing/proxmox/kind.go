@@ -28,19 +28,19 @@ type Options struct {
 }
 
 const (
-	name = "proxmox"
+	kindName = "proxmox"
 	// maxServers is more than a cluster needs to have one that answers.
 	maxServers = 8
 )
 
 // Kind is a machine of Proxmox VE.
 var Kind = device.Kind{
-	Name: name,
-	ID:   name,
+	Name: kindName,
+	ID:   kindName,
 	Keys: append([]string{"token", "token_file", "port", "identity", "timeout"}, https.Keys...),
-	Read: read,
+	Read: readEntry,
 	About: func(d state.FenceDevice) device.Info {
-		o := options(d)
+		o := decodeOptions(d)
 		is := device.Info{Outlet: "vm " + o.VM, Secrets: []string{o.TokenFile}, Certified: !o.Trust.Insecure, CheckTime: https.RequestTimeout(d.Other.Timeout)}
 		if o.VM == "" {
 			is.Outlet = "the machine of " + string(o.For)
@@ -51,33 +51,33 @@ var Kind = device.Kind{
 		return is
 	},
 	New: func(d state.FenceDevice, use device.Params) device.Device {
-		return New(options(d), d.Trusted(), use)
+		return New(decodeOptions(d), d.Trusted(), use)
 	},
 }
 
-// options gives an entry back. One that cannot be read, of a newer version, has no server: nothing is sent.
-func options(d state.FenceDevice) (o Options) {
+// decodeOptions gives an entry back. One that cannot be read, of a newer version, has no server: nothing is sent.
+func decodeOptions(d state.FenceDevice) (o Options) {
 	if d.Other == nil || d.Other.DecodeOptions(&o) != nil {
 		return Options{}
 	}
 	return o
 }
 
-// isToken is the id of an API token: USER@REALM!NAME.
-var isToken = regexp.MustCompile(`^[^\s:/!@=]+(@[^\s:/!@=]+)+![A-Za-z][A-Za-z0-9._-]+$`)
+// tokenIDPattern is the id of an API token: USER@REALM!NAME.
+var tokenIDPattern = regexp.MustCompile(`^[^\s:/!@=]+(@[^\s:/!@=]+)+![A-Za-z][A-Za-z0-9._-]+$`)
 
-// read reads the keys of a machine.
-func read(e *clusterfile.Entry, node ids.Node, d *state.FenceDevice) (none device.InlineSecret) {
+// readEntry reads the keys of a machine.
+func readEntry(e *clusterfile.Entry, node ids.Node, d *state.FenceDevice) (none device.InlineSecret) {
 	o := Options{For: node}
-	is, trusted, timeout := false, false, time.Duration(0)
+	hasKind, trusted, timeout := false, false, time.Duration(0)
 	for f := range e.Own {
 		switch f.Name {
-		case name:
-			is = true
-			o.Servers = servers(e, f)
+		case kindName:
+			hasKind = true
+			o.Servers = readServers(e, f)
 		case "token":
 			o.Token, _ = e.Text(f, "token", "the ID of an API token, such as picket@pve!fence")
-			if o.Token != "" && !isToken.MatchString(o.Token) {
+			if o.Token != "" && !tokenIDPattern.MatchString(o.Token) {
 				e.Fail(f.Where(), "write USER@REALM!NAME, such as picket@pve!fence, and store the secret in the token_file",
 					"token is not a valid API token ID")
 			}
@@ -85,7 +85,7 @@ func read(e *clusterfile.Entry, node ids.Node, d *state.FenceDevice) (none devic
 			o.TokenFile = https.ReadFilePath(e, f, "a file with the token's secret, such as /etc/picket/pve.token")
 		case "port":
 			o.VM, _ = e.Text(f, "port", "the number of the virtual machine, such as 101")
-			if o.VM != "" && !isID.MatchString(o.VM) {
+			if o.VM != "" && !vmidPattern.MatchString(o.VM) {
 				e.Fail(f.Where(), "write the number of the virtual machine, such as 101", "port is '%s', but must be the virtual machine's VMID",
 					clusterfile.Clip(o.VM))
 			}
@@ -97,7 +97,7 @@ func read(e *clusterfile.Entry, node ids.Node, d *state.FenceDevice) (none devic
 			o.Trust.Read(e, f)
 		}
 	}
-	if !is || e.Bad() {
+	if !hasKind || e.Bad() {
 		return none
 	}
 	if !e.Unsure && (o.Token == "" || o.TokenFile == "") {
@@ -114,18 +114,18 @@ func read(e *clusterfile.Entry, node ids.Node, d *state.FenceDevice) (none devic
 		e.Warn(e.At, "use this setting only if the machine has no UUID in its smbios1 settings",
 			"the identity of %s is trusted, not verified", e.What)
 	}
-	d.Other = state.NewOther(name, o)
+	d.Other = state.NewOther(kindName, o)
 	d.Other.Trusted, d.Other.Timeout = trusted, timeout
 	return none
 }
 
-// servers reads one address, or a list.
-func servers(e *clusterfile.Entry, f clusterfile.Field) (list []https.Address) {
+// readServers reads one address, or a list.
+func readServers(e *clusterfile.Entry, f clusterfile.Field) (list []https.Address) {
 	if f.Val == nil {
 		e.Fail(f.Key, "write https://HOST:8006, or a list of them", "proxmox has no value")
 		return nil
 	}
-	for _, s := range e.Texts(f, name, "the address of a Proxmox node, or a list, such as [https://pve1:8006, https://pve2:8006]",
+	for _, s := range e.Texts(f, kindName, "the address of a Proxmox node, or a list, such as [https://pve1:8006, https://pve2:8006]",
 		"an address") {
 		a, err := https.ParseAddress(s, 8006)
 		e.Refuse(f.Where(), err)
@@ -145,32 +145,32 @@ type Device struct {
 }
 
 // New makes a device; it opens nothing.
-func New(o Options, trusted bool, use device.Params) Device {
-	p := &cluster{o: o, use: use}
-	var at []string
+func New(o Options, trusted bool, params device.Params) Device {
+	p := &cluster{o: o, params: params}
+	var addrs []string
 	for _, a := range o.Servers {
-		at = append(at, a.String())
+		addrs = append(addrs, a.String())
 	}
 	p.server = call.Server{
 		Kind:       "Proxmox VE",
-		Address:    strings.Join(at, ", "),
+		Address:    strings.Join(addrs, ", "),
 		Trusted:    trusted,
 		Login:      p.login,
 		SilentHint: "check its address and port 8006",
 		OtherHint:  "check 'port'",
 	}
-	if len(at) > 1 { // sentences have room for one
-		p.server.Address = at[0] + " and others"
+	if len(addrs) > 1 { // sentences have room for one
+		p.server.Address = addrs[0] + " and others"
 	}
-	d := call.New(p.server, use)
-	d.Limit = max(d.Limit, use.Timeout)
+	d := call.New(p.server, params)
+	d.Limit = max(d.Limit, params.Timeout)
 	d.SeenOn = true // it does not watch the machine, it runs it
 	return Device{d, o}
 }
 
 // CheckPassword says why the token's secret, or the file of authorities, could not be used now. It sends nothing.
 func (d Device) CheckPassword() error {
-	if _, err := secret(d.o); err != nil {
+	if _, err := readTokenSecret(d.o); err != nil {
 		return err
 	}
 	return d.o.Trust.CheckFiles()

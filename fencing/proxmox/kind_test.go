@@ -9,12 +9,12 @@ import (
 )
 
 const (
-	login = "\ntoken: picket@pve!fence\ntoken_file: /etc/picket/pve.token\n"
-	whole = "proxmox: https://pve1.example.com:8006" + login
+	tokenKeys  = "\ntoken: picket@pve!fence\ntoken_file: /etc/picket/pve.token\n"
+	validEntry = "proxmox: https://pve1.example.com:8006" + tokenKeys
 )
 
-// file is a cluster file whose nodes have fence devices.
-func file(one, two string) []byte {
+// clusterFile is a cluster file whose nodes have fence devices.
+func clusterFile(one, two string) []byte {
 	entry := func(s string) string {
 		return "\n    fence:\n      - " + strings.ReplaceAll(strings.TrimSpace(s), "\n", "\n        ")
 	}
@@ -25,19 +25,19 @@ func file(one, two string) []byte {
 // TestClusterFile: what can be written, and what is said of what cannot.
 func TestClusterFile(t *testing.T) {
 	for _, c := range []struct{ one, two, want string }{
-		{whole + "port: 101", whole + "port: 102", ""},
-		{whole, whole, ""}, // each is found by its UUID
-		{"proxmox: [https://pve1, 'https://10.0.0.2:8006']" + login, whole, ""},
-		{whole + "port: 101", whole + "port: 101", "is already the fence device of node1"},
-		{whole + "port: vm101", whole, "write the number of the virtual machine, such as 101"},
-		{whole + "identity: trusted", whole, "add 'port: VMID'"},
-		{"proxmox: https://pve1", whole, "add 'token: picket@pve!fence'"},
-		{"proxmox: http://pve1" + login, whole, "write https://"},
-		{"proxmox: https://pve1\ntoken: root@pam\ntoken_file: /t", whole, "write USER@REALM!NAME"},
-		{"proxmox:" + login, whole, "write https://HOST:8006"},
-		{whole + "user: root", whole, "'user'"},
+		{validEntry + "port: 101", validEntry + "port: 102", ""},
+		{validEntry, validEntry, ""}, // each is found by its UUID
+		{"proxmox: [https://pve1, 'https://10.0.0.2:8006']" + tokenKeys, validEntry, ""},
+		{validEntry + "port: 101", validEntry + "port: 101", "is already the fence device of node1"},
+		{validEntry + "port: vm101", validEntry, "write the number of the virtual machine, such as 101"},
+		{validEntry + "identity: trusted", validEntry, "add 'port: VMID'"},
+		{"proxmox: https://pve1", validEntry, "add 'token: picket@pve!fence'"},
+		{"proxmox: http://pve1" + tokenKeys, validEntry, "write https://"},
+		{"proxmox: https://pve1\ntoken: root@pam\ntoken_file: /t", validEntry, "write USER@REALM!NAME"},
+		{"proxmox:" + tokenKeys, validEntry, "write https://HOST:8006"},
+		{validEntry + "user: root", validEntry, "'user'"},
 	} {
-		got, err := config.ParseCluster("c.yaml", file(c.one, c.two))
+		got, err := config.ParseCluster("c.yaml", clusterFile(c.one, c.two))
 		if (c.want == "") != (err == nil) || err != nil && !strings.Contains(err.Error(), c.want) {
 			t.Errorf("%s: %v; want %q", c.one, err, c.want)
 		}

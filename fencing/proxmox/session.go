@@ -17,14 +17,14 @@ import (
 )
 
 const (
-	api       = "/api2/json"
-	resources = api + "/cluster/resources?type=vm"
-	formType  = "application/x-www-form-urlencoded"
-	// maxSearch bounds the search for a machine by its UUID: a request each.
-	maxSearch = 64
-	// quitTimeout is how many seconds QEMU is given to end by itself. Then come SIGTERM and, 10 s later, SIGKILL: with
+	apiPath    = "/api2/json"
+	vmListPath = apiPath + "/cluster/resources?type=vm"
+	formType   = "application/x-www-form-urlencoded"
+	// maxSearchedVMs bounds the search for a machine by its UUID: a request each.
+	maxSearchedVMs = 64
+	// stopTimeoutParam is how many seconds QEMU is given to end by itself. Then come SIGTERM and, 10 s later, SIGKILL: with
 	// the default of 60 an attempt would be over before them.
-	quitTimeout = "timeout=2"
+	stopTimeoutParam = "timeout=2"
 	// pollMin and pollMax bound the pause between two looks at a task.
 	pollMin, pollMax = 50 * time.Millisecond, 400 * time.Millisecond
 )
@@ -32,23 +32,23 @@ const (
 // cluster is a cluster of Proxmox VE, and for whom it is asked.
 type cluster struct {
 	o      Options
-	use    device.Params
+	params device.Params
 	server call.Server
 }
 
 // session is one call.
 type session struct {
 	*cluster
-	c     *https.Client
-	id    string // VMID
-	node  string // that runs it now: it may move
-	uuid  string
-	saved bool // its memory is kept
+	c             *https.Client
+	vmid          string // VMID
+	node          string // that runs it now: it may move
+	uuid          string
+	hasSavedState bool // its memory is kept
 }
 
-// secret reads the token's secret at the moment of use. What Proxmox shows as a whole, USER@REALM!NAME=SECRET, is
+// readTokenSecret reads the token's secret at the moment of use. What Proxmox shows as a whole, USER@REALM!NAME=SECRET, is
 // taken.
-func secret(o Options) (string, error) {
+func readTokenSecret(o Options) (string, error) {
 	s, err := call.ReadSecret(o.TokenFile)
 	if err != nil {
 		return "", err
@@ -61,120 +61,122 @@ func secret(o Options) (string, error) {
 }
 
 // login finds the machine. A token needs no session.
-func (p *cluster) login(ctx context.Context, begun func(call.Conn) bool) (call.Session, error) {
+func (p *cluster) login(ctx context.Context, register func(call.Conn) bool) (call.Session, error) {
 	if len(p.o.Servers) == 0 {
 		return nil, p.server.Errorf(call.FaultProtocol, nil, "cannot be queried: this version of picket cannot parse its address")
 	}
-	key, err := secret(p.o)
+	key, err := readTokenSecret(p.o)
 	if err != nil {
 		return nil, p.server.Errorf(call.FaultPassword, err, "cannot be queried: %v", err)
 	}
-	line := &call.Counter{}
-	var all []*https.Client
+	counter := &call.Counter{}
+	var clients []*https.Client
 	for _, a := range p.o.Servers {
-		c, err := https.New(&p.server, p.use, line, a, p.o.Trust)
+		c, err := https.New(&p.server, p.params, counter, a, p.o.Trust)
 		if err != nil {
-			closeAll(all)
+			closeAll(clients)
 			return nil, err
 		}
 		c.Account = "the token, its secret, and that it has not expired"
 		c.Header.Set("Authorization", "PVEAPIToken="+p.o.Token+"="+key)
-		all = append(all, c)
+		clients = append(clients, c)
 	}
-	if !begun(line) {
-		closeAll(all)
+	if !register(counter) {
+		closeAll(clients)
 		return nil, p.server.Errorf(call.FaultTimeout, nil, "was not contacted because the operation had ended")
 	}
-	c, a, err := https.GetFirst(ctx, all, resources)
+	c, a, err := https.GetFirst(ctx, clients, vmListPath)
 	if err != nil {
 		return nil, err
 	}
 	s := &session{cluster: p, c: c}
-	if err := s.find(ctx, a); err != nil {
+	if err := s.findVM(ctx, a); err != nil {
 		s.Close()
 		return nil, err
 	}
 	return s, nil
 }
 
-func closeAll(all []*https.Client) {
-	for _, c := range all {
+func closeAll(clients []*https.Client) {
+	for _, c := range clients {
 		c.Close()
 	}
 }
 
-// vm is the path of what concerns the machine.
-func (s *session) vm(what string) string { return api + "/nodes/" + s.node + "/qemu/" + s.id + what }
+// vmPath is the path of what concerns the machine.
+func (s *session) vmPath(suffix string) string {
+	return apiPath + "/nodes/" + s.node + "/qemu/" + s.vmid + suffix
+}
 
-// find finds the machine in the list of all: the one that is named, or the one with the UUID that the node declared.
-func (s *session) find(ctx context.Context, a https.Response) error {
+// findVM finds the machine in the list of all: the one that is named, or the one with the UUID that the node declared.
+func (s *session) findVM(ctx context.Context, a https.Response) error {
 	if !a.OK() {
 		return s.c.StatusError(a, "the list of machines")
 	}
-	list, err := machines(a.Body)
+	list, err := parseVMList(a.Body)
 	if err != nil {
 		return s.server.Errorf(call.FaultProtocol, nil, "%v", err)
 	}
 	declared := ""
-	if s.use.UUID != nil {
-		declared = s.use.UUID()
+	if s.params.UUID != nil {
+		declared = s.params.UUID()
 	}
 	if s.o.VM != "" {
-		list = slices.DeleteFunc(list, func(g guest) bool { return string(g.ID) != s.o.VM })
-	} else if len(list) > maxSearch {
+		list = slices.DeleteFunc(list, func(g vmEntry) bool { return string(g.ID) != s.o.VM })
+	} else if len(list) > maxSearchedVMs {
 		return s.server.Errorf(call.FaultIdentity, nil, "lists %d machines: set 'port' to the VMID of %s", len(list),
-			s.use.Node)
+			s.params.Node)
 	}
 	for _, g := range list {
-		s.id, s.node = string(g.ID), g.Node
-		body, err := s.get(ctx, s.vm("/config?current=1"), "the machine's settings")
+		s.vmid, s.node = string(g.ID), g.Node
+		body, err := s.get(ctx, s.vmPath("/config?current=1"), "the machine's settings")
 		if err != nil && s.o.VM == "" && call.FaultOf(err) != call.FaultTimeout {
 			continue // another machine may be on a node that is dead, or have just been removed
 		} else if err != nil {
 			return err
 		}
-		conf, err := data[settings](body)
+		conf, err := decodeData[vmConfig](body)
 		if err != nil {
 			return s.server.Errorf(call.FaultProtocol, nil, "%v", err)
 		}
-		s.uuid, s.saved = conf.uuid(), conf.Memory.isTrue()
+		s.uuid, s.hasSavedState = conf.uuid(), conf.Memory.isTrue()
 		if s.o.VM != "" || fencing.MatchUUID(s.uuid, declared) {
 			return nil
 		}
 	}
-	which := "with the UUID of " + string(s.use.Node)
+	which := "with the UUID of " + string(s.params.Node)
 	if s.o.VM != "" {
 		which = s.o.VM
 	}
 	return s.server.Errorf(call.FaultIdentity, nil, "lists no machine %s: check 'port', and that the token has VM.Audit on it", which)
 }
 
-// allowed checks, in a check, that the token may switch the machine: otherwise only a fence would find that out.
-func (s *session) allowed(ctx context.Context) error {
-	path := "/vms/" + s.id
-	body, err := s.get(ctx, api+"/access/permissions?path="+url.QueryEscape(path), "the token's permissions")
+// checkPowerPermission checks, in a check, that the token may switch the machine: otherwise only a fence would find that out.
+func (s *session) checkPowerPermission(ctx context.Context) error {
+	path := "/vms/" + s.vmid
+	body, err := s.get(ctx, apiPath+"/access/permissions?path="+url.QueryEscape(path), "the token's permissions")
 	if err != nil {
 		return err
 	}
-	rights, err := data[map[string]map[string]flexString](body)
-	if _, may := rights[path]["VM.PowerMgmt"]; err == nil && !may {
-		return s.server.Errorf(call.FaultPrivilege, nil, "%s", s.denied())
+	rights, err := decodeData[map[string]map[string]flexString](body)
+	if _, granted := rights[path]["VM.PowerMgmt"]; err == nil && !granted {
+		return s.server.Errorf(call.FaultPrivilege, nil, "%s", s.permissionDeniedText())
 	}
 	return nil
 }
 
-func (s *session) denied() string {
-	return fmt.Sprintf("does not allow this token to power VM %s on or off: give it VM.PowerMgmt on /vms/%s", s.id, s.id)
+func (s *session) permissionDeniedText() string {
+	return fmt.Sprintf("does not allow this token to power VM %s on or off: give it VM.PowerMgmt on /vms/%s", s.vmid, s.vmid)
 }
 
 // get is the content of an answer. One about a machine comes from the node that runs it, which may be dead.
 func (s *session) get(ctx context.Context, path, what string) ([]byte, error) {
 	a, err := s.c.Get(ctx, path)
-	far := strings.HasPrefix(path, api+"/nodes/")
+	proxied := strings.HasPrefix(path, apiPath+"/nodes/")
 	switch {
-	case far && (call.FaultOf(err) == call.FaultTimeout || a.Status >= 595): // connections of pveproxy that failed
+	case proxied && (call.FaultOf(err) == call.FaultTimeout || a.Status >= 595): // connections of pveproxy that failed
 		return nil, s.server.Errorf(call.FaultTimeout, nil, "gets no answer from its node %s, where VM %s may still be running: "+
-			"check that node", s.node, s.id)
+			"check that node", s.node, s.vmid)
 	case err != nil:
 		return nil, err
 	case !a.OK():
@@ -188,60 +190,60 @@ func (s *session) UUID(context.Context) (string, error) { return s.uuid, nil }
 
 // On reads the status, on another node where the machine has moved.
 func (s *session) On(ctx context.Context) (bool, error) {
-	now, err := s.status(ctx)
+	status, err := s.readStatus(ctx)
 	if err != nil {
 		return false, err
 	}
-	if now.HA.Managed.isTrue() { // its commands wait for the next round, and may hit the machine after its restart
+	if status.HA.Managed.isTrue() { // its commands wait for the next round, and may hit the machine after its restart
 		return false, s.server.Errorf(call.FaultProtocol, nil, "manages VM %s with its own HA, which delays power commands: "+
-			"run ha-manager set vm:%s --state ignored", s.id, s.id)
+			"run ha-manager set vm:%s --state ignored", s.vmid, s.vmid)
 	}
-	on, err := now.on(s.saved)
+	on, err := status.isOn(s.hasSavedState)
 	switch {
-	case errors.Is(err, errAsleep):
+	case errors.Is(err, errHibernated):
 		return false, s.server.Errorf(call.FaultState, nil, "has hibernated VM %s, which could resume: "+
-			"discard its saved memory with: qm set %s --delete vmstate", s.id, s.id)
+			"discard its saved memory with: qm set %s --delete vmstate", s.vmid, s.vmid)
 	case err != nil:
 		return false, s.server.Errorf(call.FaultProtocol, nil, "%v", err)
-	case s.use.Takeover:
+	case s.params.Takeover:
 		return on, nil
-	case on && now.Lock != "":
-		return false, s.server.Errorf(call.FaultBusy, nil, "could not power off VM %s because it is locked (%s)", s.id,
-			lockName(now.Lock))
+	case on && status.Lock != "":
+		return false, s.server.Errorf(call.FaultBusy, nil, "could not power off VM %s because it is locked (%s)", s.vmid,
+			printableLockName(status.Lock))
 	}
-	return on, s.allowed(ctx)
+	return on, s.checkPowerPermission(ctx)
 }
 
-func lockName(s string) string {
-	if !isNode.MatchString(s) || len(s) > 20 {
+func printableLockName(s string) string {
+	if !nodeNamePattern.MatchString(s) || len(s) > 20 {
 		return "?"
 	}
 	return s
 }
 
-func (s *session) status(ctx context.Context) (status, error) {
-	body, err := s.get(ctx, s.vm("/status/current"), "the machine's status")
-	if err != nil && s.moved(ctx) {
-		body, err = s.get(ctx, s.vm("/status/current"), "the machine's status")
+func (s *session) readStatus(ctx context.Context) (vmStatus, error) {
+	body, err := s.get(ctx, s.vmPath("/status/current"), "the machine's status")
+	if err != nil && s.refreshNode(ctx) {
+		body, err = s.get(ctx, s.vmPath("/status/current"), "the machine's status")
 	}
 	if err != nil {
-		return status{}, err
+		return vmStatus{}, err
 	}
-	now, err := data[status](body)
+	status, err := decodeData[vmStatus](body)
 	if err != nil {
-		return now, s.server.Errorf(call.FaultProtocol, nil, "%v", err)
+		return status, s.server.Errorf(call.FaultProtocol, nil, "%v", err)
 	}
-	return now, nil
+	return status, nil
 }
 
-// moved looks for the machine again, and reports whether it is on another node than before.
-func (s *session) moved(ctx context.Context) bool {
-	body, err := s.get(ctx, resources, "")
+// refreshNode looks for the machine again, and reports whether it is on another node than before.
+func (s *session) refreshNode(ctx context.Context) bool {
+	body, err := s.get(ctx, vmListPath, "")
 	if err != nil {
 		return false
 	}
-	list, _ := machines(body)
-	i := slices.IndexFunc(list, func(g guest) bool { return string(g.ID) == s.id })
+	list, _ := parseVMList(body)
+	i := slices.IndexFunc(list, func(g vmEntry) bool { return string(g.ID) == s.vmid })
 	if i < 0 || list[i].Node == s.node {
 		return false
 	}
@@ -251,48 +253,48 @@ func (s *session) moved(ctx context.Context) bool {
 
 // Switch starts a task, and waits until it has ended or the machine is as wanted.
 func (s *session) Switch(ctx context.Context, op fencing.Op) (bool, error) {
-	path, body := s.vm("/status/stop"), quitTimeout
+	path, body := s.vmPath("/status/stop"), stopTimeoutParam
 	if op == fencing.OpOn {
-		path, body = s.vm("/status/start"), "timeout=30"
+		path, body = s.vmPath("/status/start"), "timeout=30"
 	}
-	left, a, err := s.c.SendCommand(ctx, path, formType, body)
+	sent, a, err := s.c.SendCommand(ctx, path, formType, body)
 	if err != nil {
-		return left, err
+		return sent, err
 	}
 	if !a.OK() {
 		if a.Status == http.StatusForbidden {
-			return left, s.server.Errorf(call.FaultPrivilege, nil, "%s", s.denied())
+			return sent, s.server.Errorf(call.FaultPrivilege, nil, "%s", s.permissionDeniedText())
 		}
-		return left, s.c.StatusError(a, "power control")
+		return sent, s.c.StatusError(a, "power control")
 	}
-	task, err := data[string](a.Body)
+	task, err := decodeData[string](a.Body)
 	if err != nil || !strings.HasPrefix(task, "UPID:") {
-		return left, nil // it has agreed: what became of it the status says
+		return sent, nil // it has agreed: what became of it the status says
 	}
-	return left, s.follow(ctx, op, api+"/nodes/"+s.node+"/tasks/"+url.PathEscape(task)+"/status")
+	return sent, s.waitForTask(ctx, op, apiPath+"/nodes/"+s.node+"/tasks/"+url.PathEscape(task)+"/status")
 }
 
-// follow waits for a task. The machine is off some time before its task has cleaned up.
-func (s *session) follow(ctx context.Context, op fencing.Op, task string) error {
+// waitForTask waits for a task. The machine is off some time before its task has cleaned up.
+func (s *session) waitForTask(ctx context.Context, op fencing.Op, task string) error {
 	for gap := pollMin; ; gap = min(gap*3/2, pollMax) {
-		if now, err := s.status(ctx); err == nil {
-			if on, err := now.on(s.saved); err == nil && on == (op == fencing.OpOn) {
+		if status, err := s.readStatus(ctx); err == nil {
+			if on, err := status.isOn(s.hasSavedState); err == nil && on == (op == fencing.OpOn) {
 				return nil
 			}
 		}
 		body, err := s.get(ctx, task, "the task status")
-		if end := readTask(body); err == nil && end.good() {
+		if result := parseTaskResult(body); err == nil && result.succeeded() {
 			return nil
-		} else if err == nil && end != "" {
-			why, final := end.why()
+		} else if err == nil && result != "" {
+			why, permanent := result.failureReason()
 			fault := call.FaultBusy
-			if final {
+			if permanent {
 				fault = call.FaultProtocol
 			}
-			return s.server.Errorf(fault, nil, "did not change the power state of VM %s: %s", s.id, why)
+			return s.server.Errorf(fault, nil, "did not change the power state of VM %s: %s", s.vmid, why)
 		}
 		if !call.Pause(ctx, gap) {
-			return s.server.Errorf(call.FaultTimeout, ctx.Err(), "has not yet changed the power state of VM %s", s.id)
+			return s.server.Errorf(call.FaultTimeout, ctx.Err(), "has not yet changed the power state of VM %s", s.vmid)
 		}
 	}
 }

@@ -19,8 +19,8 @@ type link struct {
 	ID string `json:"@odata.id"`
 }
 
-// system is a ComputerSystem (DSP0268).
-type system struct {
+// computerSystem is a ComputerSystem (DSP0268).
+type computerSystem struct {
 	UUID  string // canonical, or "" where it is none
 	State string
 	// Reset is where power commands go, Resets the types that are taken there, and Info the document that has them
@@ -34,7 +34,7 @@ type system struct {
 	Chassis string
 }
 
-func readSystem(body []byte) (system, error) {
+func parseSystem(body []byte) (computerSystem, error) {
 	var d struct {
 		UUID       json.RawMessage
 		PowerState json.RawMessage
@@ -49,45 +49,45 @@ func readSystem(body []byte) (system, error) {
 		SerialConsole json.RawMessage
 	}
 	if err := json.Unmarshal(body, &d); err != nil {
-		return system{}, errors.New("no ComputerSystem")
+		return computerSystem{}, errors.New("no ComputerSystem")
 	}
-	s := system{State: text(d.PowerState), Reset: d.Actions.Reset.Target, Info: text(d.Actions.Reset.Info)}
+	s := computerSystem{State: stringOrEmpty(d.PowerState), Reset: d.Actions.Reset.Target, Info: stringOrEmpty(d.Actions.Reset.Info)}
 	_ = json.Unmarshal(d.Actions.Reset.Types, &s.Resets)
-	s.Early, s.Chassis = openBMC(d.Links, d.SerialConsole)
+	s.Early, s.Chassis = detectOpenBMC(d.Links, d.SerialConsole)
 	// A filler tells nothing, and is no other machine's.
-	if id, err := fencing.CanonicalUUID(text(d.UUID)); err == nil && !fencing.IsFillerUUID(id) {
+	if id, err := fencing.CanonicalUUID(stringOrEmpty(d.UUID)); err == nil && !fencing.IsFillerUUID(id) {
 		s.UUID = id
 	}
 	return s, nil
 }
 
-// openBMC reports whether a system is one of OpenBMC's, by the name of its manager or the text of its console (bmcweb,
+// detectOpenBMC reports whether a system is one of OpenBMC's, by the name of its manager or the text of its console (bmcweb,
 // redfish-core/lib/systems.hpp), and where its chassis is. There PowerState is the state of the host, and with
 // x86-power-control that is Off from the moment when the power button is pressed, for up to 15 s before the power is
 // gone (getHostState and ForceOffPulseMs in src/power_control.cpp).
-func openBMC(links, console json.RawMessage) (is bool, chassis string) {
+func detectOpenBMC(links, console json.RawMessage) (isOpenBMC bool, chassis string) {
 	var l struct{ Chassis, ManagedBy []link }
 	var c struct {
 		SSH struct{ HotKeySequenceDisplay string }
 	}
 	_, _ = json.Unmarshal(links, &l), json.Unmarshal(console, &c)
-	is = strings.Contains(c.SSH.HotKeySequenceDisplay, "~.") ||
+	isOpenBMC = strings.Contains(c.SSH.HotKeySequenceDisplay, "~.") ||
 		slices.ContainsFunc(l.ManagedBy, func(m link) bool { return path.Base(m.ID) == "bmc" })
 	if len(l.Chassis) > 0 {
 		chassis = l.Chassis[0].ID
 	}
-	return is, chassis
+	return isOpenBMC, chassis
 }
 
-// text is a string, or "" for everything else.
-func text(raw json.RawMessage) (s string) {
+// stringOrEmpty is a string, or "" for everything else.
+func stringOrEmpty(raw json.RawMessage) (s string) {
 	_ = json.Unmarshal(raw, &s)
 	return s
 }
 
-// on judges a PowerState (DSP0268, Resource.PowerState): only Off is off. A machine that is on its way there still
+// isOn judges a PowerState (DSP0268, Resource.PowerState): only Off is off. A machine that is on its way there still
 // runs, and one that is paused could run on.
-func (s system) on() (bool, error) {
+func (s computerSystem) isOn() (bool, error) {
 	switch s.State {
 	case "Off":
 		return false, nil
@@ -103,9 +103,9 @@ func (s system) on() (bool, error) {
 // does the opposite the second time, and a restart proves nothing.
 var resetTypes = map[fencing.Op][]string{fencing.OpOff: {"ForceOff"}, fencing.OpOn: {"On", "ForceOn"}}
 
-// resetType chooses the type of reset. A machine that is off is sent the command even if its BMC offers no "off" now:
+// chooseResetType chooses the type of reset. A machine that is off is sent the command even if its BMC offers no "off" now:
 // some list only what makes sense in the state that they believe in.
-func (s system) resetType(op fencing.Op) (string, error) {
+func (s computerSystem) chooseResetType(op fencing.Op) (string, error) {
 	want := resetTypes[op]
 	for _, t := range want {
 		if len(s.Resets) == 0 || slices.Contains(s.Resets, t) {
@@ -119,9 +119,9 @@ func (s system) resetType(op fencing.Op) (string, error) {
 		strings.Join(want, " or "))
 }
 
-// readMembers reads one page of a collection, and where the next one is: "" behind the last (DSP0266, partial
+// parseMembers reads one page of a collection, and where the next one is: "" behind the last (DSP0266, partial
 // results).
-func readMembers(body []byte) (paths []string, next string) {
+func parseMembers(body []byte) (paths []string, next string) {
 	var d struct {
 		Members []link
 		Next    json.RawMessage `json:"Members@odata.nextLink"`
@@ -132,11 +132,11 @@ func readMembers(body []byte) (paths []string, next string) {
 	for _, m := range d.Members {
 		paths = append(paths, m.ID)
 	}
-	return paths, text(d.Next)
+	return paths, stringOrEmpty(d.Next)
 }
 
-// readInfo reads the types of reset from an ActionInfo.
-func readInfo(body []byte) []string {
+// parseResetActionInfo reads the types of reset from an ActionInfo.
+func parseResetActionInfo(body []byte) []string {
 	var d struct {
 		Parameters []struct {
 			Name            string
@@ -152,10 +152,10 @@ func readInfo(body []byte) []string {
 	return nil
 }
 
-// already reports whether a refusal says only that the machine is in the wanted state: iDRACs answer 409 with PSU501,
+// isAlreadyInState reports whether a refusal says only that the machine is in the wanted state: iDRACs answer 409 with PSU501,
 // which they have for both states, and iLOs 400 with an id that they also have for one that is not ready yet. The words
 // of others may mean anything: ResourceInUse, NoOperation, GeneralError.
-func already(op fencing.Op, body []byte) bool {
+func isAlreadyInState(op fencing.Op, body []byte) bool {
 	var d struct {
 		Error struct {
 			Info []struct {

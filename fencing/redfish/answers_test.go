@@ -6,8 +6,8 @@ import (
 	"github.com/picket-ha/picket/fencing"
 )
 
-// TestAlready: refusals as BMCs have sent them.
-func TestAlready(t *testing.T) {
+// TestIsAlreadyInState: refusals as BMCs have sent them.
+func TestIsAlreadyInState(t *testing.T) {
 	info := func(s string) string { return `{"error":{"@Message.ExtendedInfo":[` + s + `]}}` }
 	for body, want := range map[string]string{
 		info(`{"MessageId":"IDRAC.2.8.PSU501","Message":"Server is already powered OFF."}`):                "off",
@@ -21,7 +21,7 @@ func TestAlready(t *testing.T) {
 		`already off`:     "",
 	} {
 		for _, op := range []fencing.Op{fencing.OpOff, fencing.OpOn} {
-			if got := already(op, []byte(body)); got != (want == string(op)) {
+			if got := isAlreadyInState(op, []byte(body)); got != (want == string(op)) {
 				t.Errorf("%s %s: %v", op, body, got)
 			}
 		}
@@ -33,9 +33,9 @@ func TestOnlyOffIsOff(t *testing.T) {
 	for state, want := range map[string]string{`"Off"`: "off", `"On"`: "on", `"PoweringOn"`: "on",
 		`"PoweringOff"`: "on", `"Paused"`: "on", `"off"`: "error",
 		`""`: "error", `null`: "error", `false`: "error", `["Off"]`: "error"} {
-		s, err := readSystem([]byte(`{"PowerState":` + state + `}`))
+		s, err := parseSystem([]byte(`{"PowerState":` + state + `}`))
 		got := "error"
-		if on, bad := s.on(); err == nil && bad == nil {
+		if on, bad := s.isOn(); err == nil && bad == nil {
 			got = map[bool]string{true: "on", false: "off"}[on]
 		}
 		if got != want {

@@ -12,13 +12,13 @@ import (
 
 // BenchmarkVerify is one of the checks that every node makes of every other node's BMC while nothing happens.
 func BenchmarkVerify(b *testing.B) {
-	r := newRig(b)
+	r := newFixture(b)
 	for b.Loop() {
 		if st, err := r.d.Verify(context.Background()); err != nil || !st.On {
 			b.Fatalf("%+v, %v", st, err)
 		}
 	}
-	r.idle()
+	r.waitIdle()
 	bytes, _ := r.b.Traffic()
 	b.ReportMetric(float64(len(r.b.Asked()))/float64(b.N), "requests/op")
 	b.ReportMetric(float64(bytes)/float64(b.N), "wire-B/op")
@@ -27,11 +27,11 @@ func BenchmarkVerify(b *testing.B) {
 // BenchmarkOff is one whole fence, from the call to the report, against a BMC and a machine that take no time of their
 // own. ConfirmGap (25 ms) is in it, on purpose.
 func BenchmarkOff(b *testing.B) {
-	r := newRig(b)
+	r := newFixture(b)
 	var took []time.Duration
 	for b.Loop() {
 		r.b.Change(func(o *redfishsim.Options) { o.Systems[0].On = true })
-		rep := r.d.Power(context.Background(), fencing.OpOff, open)
+		rep := r.d.Power(context.Background(), fencing.OpOff, openGate)
 		if rep.Outcome != fencing.OutcomeOff {
 			b.Fatalf("%+v", rep)
 		}

@@ -26,28 +26,28 @@ import (
 )
 
 const (
-	testUser = "picket"
-	testPass = "s3cret-of-the-bmc"
-	testUUID = "8f3a5c1e-0d2b-4e6f-9a7c-1b2d3e4f5a6b"
-	other    = "11d7a6de-7a3a-4c64-8d0a-5cf4a70c2f5e"
+	testUser  = "picket"
+	testPass  = "s3cret-of-the-bmc"
+	testUUID  = "8f3a5c1e-0d2b-4e6f-9a7c-1b2d3e4f5a6b"
+	otherUUID = "11d7a6de-7a3a-4c64-8d0a-5cf4a70c2f5e"
 )
 
-// rig is a BMC and a device that talks to it. Tests connect them in memory and run in virtual time; benchmarks use
+// fixture is a BMC and a device that talks to it. Tests connect them in memory and run in virtual time; benchmarks use
 // loopback.
-type rig struct {
-	t     testing.TB
-	b     *redfishsim.BMC
-	o     Options
-	use   device.Params
-	d     Device
-	trust bool
-	logs  *testlog.Log
+type fixture struct {
+	t      testing.TB
+	b      *redfishsim.BMC
+	o      Options
+	params device.Params
+	d      Device
+	trust  bool
+	logs   *testlog.Log
 }
 
-func newRig(t testing.TB, change ...func(*rig, *redfishsim.Options)) *rig {
+func newFixture(t testing.TB, change ...func(*fixture, *redfishsim.Options)) *fixture {
 	t.Helper()
-	r := &rig{t: t, logs: &testlog.Log{}}
-	r.use = device.Params{
+	r := &fixture{t: t, logs: &testlog.Log{}}
+	r.params = device.Params{
 		Node:   "node2",
 		UUID:   func() string { return testUUID },
 		SeenOn: true,
@@ -60,7 +60,7 @@ func newRig(t testing.TB, change ...func(*rig, *redfishsim.Options)) *rig {
 	}
 	if _, bench := t.(*testing.B); !bench {
 		network := &memnet.Network{}
-		opt.Listener, r.use.Dial = network.Listen(), network.Dial
+		opt.Listener, r.params.Dial = network.Listen(), network.Dial
 	}
 	r.o = Options{User: testUser, PasswordFile: filepath.Join(t.TempDir(), "bmc")}
 	if err := os.WriteFile(r.o.PasswordFile, []byte(testPass+"\n"), 0o600); err != nil {
@@ -79,20 +79,20 @@ func newRig(t testing.TB, change ...func(*rig, *redfishsim.Options)) *rig {
 	if r.o.Trust.CAFile == "" && r.o.Trust.Fingerprints == nil {
 		r.o.Trust.Fingerprints = []string{b.Fingerprint()}
 	}
-	r.again()
+	r.resetDevice()
 	return r
 }
 
-// again makes a new device, as each call of the daemon does.
-func (r *rig) again() {
-	d := New(r.o, r.trust, r.use)
+// resetDevice makes a new device, as each call of the daemon does.
+func (r *fixture) resetDevice() {
+	d := New(r.o, r.trust, r.params)
 	d.PollMin, d.PollMax, d.Settle = 10*time.Millisecond, 30*time.Millisecond, 200*time.Millisecond
 	r.d = d
-	r.t.Cleanup(r.idle)
+	r.t.Cleanup(r.waitIdle)
 }
 
-// idle waits until the device has logged out.
-func (r *rig) idle() {
+// waitIdle waits until the device has logged out.
+func (r *fixture) waitIdle() {
 	ctx, cancel := context.WithTimeout(context.Background(), 10*time.Second)
 	defer cancel()
 	if err := r.d.Close(ctx); err != nil {
@@ -103,10 +103,10 @@ func (r *rig) idle() {
 // TestMain fails where a goroutine is left.
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
-func open(context.Context) error { return nil }
+func openGate(context.Context) error { return nil }
 
-// clean checks that nothing shows the password, in whatever form it was sent.
-func (r *rig) clean(what string) {
+// checkNoPassword checks that nothing shows the password, in whatever form it was sent.
+func (r *fixture) checkNoPassword(what string) {
 	r.t.Helper()
 	for _, s := range []string{testPass, "cGlja2V0OnMzY3JldC1vZi10aGUtYm1j"} { // as basic authentication has it
 		if strings.Contains(what, s) || strings.Contains(r.logs.String(), s) {
@@ -115,19 +115,19 @@ func (r *rig) clean(what string) {
 	}
 }
 
-func (r *rig) power(op fencing.Op, within time.Duration) fencing.Report {
+func (r *fixture) power(op fencing.Op, within time.Duration) fencing.Report {
 	r.t.Helper()
 	ctx, cancel := context.WithTimeout(context.Background(), within)
 	defer cancel()
-	rep := r.d.Power(ctx, op, open)
+	rep := r.d.Power(ctx, op, openGate)
 	if err := rep.Check(); err != nil {
 		r.t.Errorf("report %+v: %v", rep, err)
 	}
-	r.clean(fmt.Sprintf("%+v", rep))
+	r.checkNoPassword(fmt.Sprintf("%+v", rep))
 	return rep
 }
 
-func (r *rig) expect(rep fencing.Report, o fencing.Outcome, id fencing.Identity, detail string, commands ...string) {
+func (r *fixture) expect(rep fencing.Report, o fencing.Outcome, id fencing.Identity, detail string, commands ...string) {
 	r.t.Helper()
 	if rep.Outcome != o || rep.Identity != id || !strings.Contains(rep.Detail, detail) {
 		r.t.Errorf("got %s, %s, %q; want %s, %s, %q", rep.Outcome, rep.Identity, rep.Detail, o, id, detail)
@@ -141,14 +141,14 @@ func (r *rig) expect(rep fencing.Report, o fencing.Outcome, id fencing.Identity,
 }
 
 const (
-	off  = "ForceOff of 1"
-	long = 20 * time.Second // never reached
+	forceOffCommand = "ForceOff of 1"
+	longTimeout     = 20 * time.Second // never reached
 )
 
 func TestOffAndOn(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		r := newRig(t)
-		r.expect(r.power(fencing.OpOff, long), fencing.OutcomeOff, fencing.IdentityMatched, "reports off after 1", off)
+		r := newFixture(t)
+		r.expect(r.power(fencing.OpOff, longTimeout), fencing.OutcomeOff, fencing.IdentityMatched, "reports off after 1", forceOffCommand)
 		if r.b.Running(0) {
 			t.Error("the machine runs")
 		}
@@ -157,7 +157,7 @@ func TestOffAndOn(t *testing.T) {
 			"GET /redfish/v1/Systems/1"}; !slices.Equal(r.b.Asked(), want) {
 			t.Errorf("asked %q", r.b.Asked())
 		}
-		rep := r.power(fencing.OpOn, long)
+		rep := r.power(fencing.OpOn, longTimeout)
 		if rep.Outcome != fencing.OutcomeOn || !r.b.Running(0) {
 			t.Errorf("%+v", rep)
 		}
@@ -169,17 +169,17 @@ func TestOffAndOn(t *testing.T) {
 
 // TestPower: what a BMC does, and what the report says of it.
 func TestPower(t *testing.T) {
-	sys := func(f func(*redfishsim.System)) func(*rig, *redfishsim.Options) {
-		return func(_ *rig, o *redfishsim.Options) { f(o.Systems[0]) }
+	sys := func(f func(*redfishsim.System)) func(*fixture, *redfishsim.Options) {
+		return func(_ *fixture, o *redfishsim.Options) { f(o.Systems[0]) }
 	}
-	cold := func(awake bool, refuses string) func(*rig, *redfishsim.Options) {
-		return func(r *rig, o *redfishsim.Options) {
-			r.use.SeenOn, r.use.Awake = false, awake
+	alreadyOff := func(awake bool, refuses string) func(*fixture, *redfishsim.Options) {
+		return func(r *fixture, o *redfishsim.Options) {
+			r.params.SeenOn, r.params.Awake = false, awake
 			o.Refuses, o.Systems[0].On = refuses, false
 		}
 	}
 	for name, c := range map[string]struct {
-		with     func(*rig, *redfishsim.Options)
+		with     func(*fixture, *redfishsim.Options)
 		fault    []httpsim.Fault
 		within   time.Duration
 		outcome  fencing.Outcome
@@ -190,21 +190,21 @@ func TestPower(t *testing.T) {
 		"powers off for a while": {
 			with:     sys(func(s *redfishsim.System) { s.Slow = 300 * time.Millisecond }),
 			outcome:  fencing.OutcomeOff,
-			commands: []string{off},
+			commands: []string{forceOffCommand},
 		},
 		"says OK and does nothing": {
 			with:     sys(func(s *redfishsim.System) { s.Deaf = true }),
 			within:   time.Second,
 			outcome:  fencing.OutcomeFailed,
 			detail:   "accepted power off but still reports on",
-			commands: []string{off},
+			commands: []string{forceOffCommand},
 		},
 		"says off while the power button is held": {
 			with: sys(func(s *redfishsim.System) {
 				s.Host, s.Slow = true, 300*time.Millisecond
 			}),
 			outcome:  fencing.OutcomeOff,
-			commands: []string{off},
+			commands: []string{forceOffCommand},
 		},
 		"says off, and the power stays": {
 			with: sys(func(s *redfishsim.System) {
@@ -213,72 +213,72 @@ func TestPower(t *testing.T) {
 			within:   time.Second,
 			outcome:  fencing.OutcomeFailed,
 			detail:   "still reports on",
-			commands: []string{off},
+			commands: []string{forceOffCommand},
 		},
 		"paused is not off": {
 			with:     sys(func(s *redfishsim.System) { s.Told = "Paused" }),
 			within:   time.Second,
 			outcome:  fencing.OutcomeFailed,
 			detail:   "still reports on",
-			commands: []string{off},
+			commands: []string{forceOffCommand},
 		},
 		"off already": {
-			with:     cold(false, ""),
+			with:     alreadyOff(false, ""),
 			outcome:  fencing.OutcomeOff,
 			detail:   "was already off before",
-			commands: []string{off},
+			commands: []string{forceOffCommand},
 		},
-		"off already, says an iDRAC": {with: cold(true, "dell"), outcome: fencing.OutcomeOff, commands: []string{off}},
-		"off already, says an iLO":   {with: cold(true, "hpe"), outcome: fencing.OutcomeOff, commands: []string{off}},
+		"off already, says an iDRAC": {with: alreadyOff(true, "dell"), outcome: fencing.OutcomeOff, commands: []string{forceOffCommand}},
+		"off already, says an iLO":   {with: alreadyOff(true, "hpe"), outcome: fencing.OutcomeOff, commands: []string{forceOffCommand}},
 		"off already, says an iDRAC that may have been restarted": {
-			with:     cold(false, "dell"),
+			with:     alreadyOff(false, "dell"),
 			outcome:  fencing.OutcomeFailed,
 			detail:   "does not confirm fencing",
-			commands: []string{off, off, off},
+			commands: []string{forceOffCommand, forceOffCommand, forceOffCommand},
 		},
 		"off since a moment ago, and a refusal that may mean anything": {
-			with: func(r *rig, o *redfishsim.Options) {
+			with: func(r *fixture, o *redfishsim.Options) {
 				o.Refuses, o.Systems[0].On = "vague", false
 			},
 			outcome:  fencing.OutcomeOff,
-			commands: []string{off},
+			commands: []string{forceOffCommand},
 		},
 		"a vague refusal": {
-			with:     cold(true, "vague"),
+			with:     alreadyOff(true, "vague"),
 			outcome:  fencing.OutcomeFailed,
 			detail:   "does not confirm fencing",
-			commands: []string{off, off, off},
+			commands: []string{forceOffCommand, forceOffCommand, forceOffCommand},
 		},
 		"a refusal that may mean anything": {
-			with:     cold(true, "busy"),
+			with:     alreadyOff(true, "busy"),
 			outcome:  fencing.OutcomeFailed,
 			detail:   "does not confirm fencing",
-			commands: []string{off, off, off},
+			commands: []string{forceOffCommand, forceOffCommand, forceOffCommand},
 		},
 		"another machine": {
-			with:     sys(func(s *redfishsim.System) { s.UUID = other }),
+			with:     sys(func(s *redfishsim.System) { s.UUID = otherUUID }),
 			outcome:  fencing.OutcomeRefused,
 			identity: fencing.IdentityMismatch,
-			detail:   "controls machine " + other,
+			detail:   "controls machine " + otherUUID,
 		},
 		"another byte order": {
 			with: sys(func(s *redfishsim.System) {
 				s.UUID = "1E5C3A8F-2B0D-6F4E-9A7C-1B2D3E4F5A6B"
 			}),
 			outcome:  fencing.OutcomeOff,
-			commands: []string{off},
+			commands: []string{forceOffCommand},
 		},
 		"no UUID": {
 			with:     sys(func(s *redfishsim.System) { s.UUID = "" }),
 			outcome:  fencing.OutcomeOff,
 			identity: fencing.IdentityUnproven,
-			commands: []string{off},
+			commands: []string{forceOffCommand},
 		},
 		"trusted": {
-			with:     func(r *rig, o *redfishsim.Options) { r.trust, o.Systems[0].UUID = true, other },
+			with:     func(r *fixture, o *redfishsim.Options) { r.trust, o.Systems[0].UUID = true, otherUUID },
 			outcome:  fencing.OutcomeOff,
 			identity: fencing.IdentityTrusted,
-			commands: []string{off},
+			commands: []string{forceOffCommand},
 		},
 		"only a button": {
 			with:    sys(func(s *redfishsim.System) { s.Resets = []string{"On", "PushPowerButton"} }),
@@ -288,13 +288,13 @@ func TestPower(t *testing.T) {
 		"lost answer": {
 			fault:    []httpsim.Fault{{Path: "POST", Times: 1, Lost: true}},
 			outcome:  fencing.OutcomeOff,
-			commands: []string{off},
+			commands: []string{forceOffCommand},
 		},
 		"lost readings": {
 			fault: []httpsim.Fault{{Path: "GET /redfish/v1/Systems/1", Times: 1, Delay: time.Millisecond},
 				{Path: "GET /redfish/v1/Systems/1", Times: 3, Status: 500}},
 			outcome:  fencing.OutcomeOff,
-			commands: []string{off},
+			commands: []string{forceOffCommand},
 		},
 		"may not": {
 			fault:    []httpsim.Fault{{Path: "POST", Status: 403}},
@@ -313,15 +313,15 @@ func TestPower(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				if c.with == nil {
-					c.with = func(*rig, *redfishsim.Options) {}
+					c.with = func(*fixture, *redfishsim.Options) {}
 				}
-				r := newRig(t, c.with)
+				r := newFixture(t, c.with)
 				r.b.Break(c.fault...)
 				if c.identity == "" {
 					c.identity = fencing.IdentityMatched
 				}
 				if c.within == 0 {
-					c.within = long
+					c.within = longTimeout
 				}
 				rep := r.power(fencing.OpOff, c.within)
 				if rep.Outcome == fencing.OutcomeOff && r.b.Running(0) {
@@ -338,22 +338,22 @@ func TestPower(t *testing.T) {
 
 // TestVerify: what a check says.
 func TestVerify(t *testing.T) {
-	far := "https://127.0.0.1:1/" + testPass
+	otherServer := "https://127.0.0.1:1/" + testPass
 	for name, c := range map[string]struct {
-		with   func(*rig, *redfishsim.Options)
+		with   func(*fixture, *redfishsim.Options)
 		fault  httpsim.Fault
 		want   call.Fault
 		detail string
 	}{
 		"right": {},
 		"wrong password": {
-			with:   func(_ *rig, o *redfishsim.Options) { o.Password = "another" },
+			with:   func(_ *fixture, o *redfishsim.Options) { o.Password = "another" },
 			want:   call.FaultLogin,
 			detail: "check the user and its password",
 		},
-		"no basic authentication": {with: func(_ *rig, o *redfishsim.Options) { o.NoBasic = true }},
+		"no basic authentication": {with: func(_ *fixture, o *redfishsim.Options) { o.NoBasic = true }},
 		"all sessions taken": {
-			with:   func(_ *rig, o *redfishsim.Options) { o.NoBasic, o.MaxSessions = true, -1 },
+			with:   func(_ *fixture, o *redfishsim.Options) { o.NoBasic, o.MaxSessions = true, -1 },
 			want:   call.FaultBusy,
 			detail: "is busy",
 		},
@@ -382,7 +382,7 @@ func TestVerify(t *testing.T) {
 			detail: "larger than 4 MiB",
 		},
 		"sent away": {
-			fault:  httpsim.Fault{Status: 307, Header: map[string]string{"Location": far}},
+			fault:  httpsim.Fault{Status: 307, Header: map[string]string{"Location": otherServer}},
 			want:   call.FaultProtocol,
 			detail: "redirected the request",
 		},
@@ -397,9 +397,9 @@ func TestVerify(t *testing.T) {
 			want:   call.FaultProtocol,
 			detail: "refused",
 		},
-		"named system": {with: func(r *rig, _ *redfishsim.Options) { r.o.System = "1" }},
+		"named system": {with: func(r *fixture, _ *redfishsim.Options) { r.o.System = "1" }},
 		"no such system": {
-			with:   func(r *rig, _ *redfishsim.Options) { r.o.System = "7" },
+			with:   func(r *fixture, _ *redfishsim.Options) { r.o.System = "7" },
 			want:   call.FaultIdentity,
 			detail: "has no system '7': set 'port' to one of: 1",
 		},
@@ -413,7 +413,7 @@ func TestVerify(t *testing.T) {
 			detail: "use ipmitool",
 		},
 		"types in a document of their own": {
-			with: func(_ *rig, o *redfishsim.Options) {
+			with: func(_ *fixture, o *redfishsim.Options) {
 				o.Systems[0].Info, o.Systems[0].Resets = true, []string{"PushPowerButton"}
 			},
 			want:   call.FaultProtocol,
@@ -423,23 +423,23 @@ func TestVerify(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				if c.with == nil {
-					c.with = func(*rig, *redfishsim.Options) {}
+					c.with = func(*fixture, *redfishsim.Options) {}
 				}
-				r := newRig(t, c.with)
+				r := newFixture(t, c.with)
 				if c.fault.Status != 0 || c.fault.Cut {
 					r.b.Break(c.fault)
 				}
-				ctx, cancel := context.WithTimeout(context.Background(), long)
+				ctx, cancel := context.WithTimeout(context.Background(), longTimeout)
 				defer cancel()
 				st, err := r.d.Verify(ctx)
-				r.clean(fmt.Sprint(st, err))
+				r.checkNoPassword(fmt.Sprint(st, err))
 				if call.FaultOf(err) != c.want || err != nil && !strings.Contains(err.Error(), c.detail) {
 					t.Errorf("got %q, %v; want %q, %q", call.FaultOf(err), err, c.want, c.detail)
 				}
 				if c.want == "" && (!st.On || st.Identity != fencing.IdentityMatched) {
 					t.Errorf("%+v", st)
 				}
-				r.idle()
+				r.waitIdle()
 				if n := r.b.Sessions(); n != 0 {
 					t.Errorf("%d sessions are left", n)
 				}
@@ -454,23 +454,23 @@ func TestVerify(t *testing.T) {
 	}
 }
 
-// TestWhichSystem: with several machines the node's UUID tells, and the others are left alone.
-func TestWhichSystem(t *testing.T) {
+// TestSystemSelection: with several machines the node's UUID tells, and the others are left alone.
+func TestSystemSelection(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		blade := func(_ *rig, o *redfishsim.Options) {
-			o.Systems = []*redfishsim.System{{ID: "a", UUID: other, On: true}, {ID: "b", UUID: testUUID, On: true}}
+		blade := func(_ *fixture, o *redfishsim.Options) {
+			o.Systems = []*redfishsim.System{{ID: "a", UUID: otherUUID, On: true}, {ID: "b", UUID: testUUID, On: true}}
 		}
-		r := newRig(t, blade)
+		r := newFixture(t, blade)
 		r.b.Break(httpsim.Fault{Path: "Systems/a", Times: 1, Status: 500})
-		r.expect(r.power(fencing.OpOff, long), fencing.OutcomeOff, fencing.IdentityMatched, "", "ForceOff of b")
+		r.expect(r.power(fencing.OpOff, longTimeout), fencing.OutcomeOff, fencing.IdentityMatched, "", "ForceOff of b")
 		r.o.System = "a"
-		r.again()
-		rep := r.power(fencing.OpOff, long)
+		r.resetDevice()
+		rep := r.power(fencing.OpOff, longTimeout)
 		if rep.Outcome != fencing.OutcomeRefused || !r.b.Running(0) {
 			t.Errorf("%+v", rep)
 		}
-		r.o.System, r.use.UUID = "", func() string { return "" }
-		r.again()
+		r.o.System, r.params.UUID = "", func() string { return "" }
+		r.resetDevice()
 		_, err := r.d.Verify(context.Background())
 		if err == nil || !strings.Contains(err.Error(), "select the right one with 'port'") {
 			t.Error(err)
@@ -478,28 +478,28 @@ func TestWhichSystem(t *testing.T) {
 	})
 }
 
-// TestPages: a list that comes in pages is read whole, and no longer than it may be.
-func TestPages(t *testing.T) {
+// TestPagedSystemList: a list that comes in pages is read whole, and no longer than it may be.
+func TestPagedSystemList(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		many := func(n int) func(*rig, *redfishsim.Options) {
-			return func(_ *rig, o *redfishsim.Options) {
+		many := func(n int) func(*fixture, *redfishsim.Options) {
+			return func(_ *fixture, o *redfishsim.Options) {
 				o.Page, o.Systems = 2, nil
 				for i := range n {
-					o.Systems = append(o.Systems, &redfishsim.System{ID: fmt.Sprint("blade", i), UUID: other, On: true})
+					o.Systems = append(o.Systems, &redfishsim.System{ID: fmt.Sprint("blade", i), UUID: otherUUID, On: true})
 				}
 				o.Systems[n-1].UUID = testUUID
 			}
 		}
-		r := newRig(t, many(5))
-		r.expect(r.power(fencing.OpOff, long), fencing.OutcomeOff, fencing.IdentityMatched, "", "ForceOff of blade4")
-		r = newRig(t, many(maxSystems+1))
+		r := newFixture(t, many(5))
+		r.expect(r.power(fencing.OpOff, longTimeout), fencing.OutcomeOff, fencing.IdentityMatched, "", "ForceOff of blade4")
+		r = newFixture(t, many(maxSystems+1))
 		_, err := r.d.Verify(context.Background())
 		if want := "has more than 32 systems, but none of those that picket checked has the UUID"; err == nil ||
 			!strings.Contains(err.Error(), want) {
 			t.Errorf("got %v, want %s", err, want)
 		}
 		for _, next := range []string{"/redfish/v1/Systems", "https://elsewhere/", "/redfish/v1/nothing"} {
-			r = newRig(t)
+			r = newFixture(t)
 			r.b.Break(httpsim.Fault{Path: "Systems/1", Delay: time.Millisecond}, httpsim.Fault{
 				Path:   "Systems",
 				Status: 200,
@@ -512,38 +512,38 @@ func TestPages(t *testing.T) {
 	})
 }
 
-// TestForgets: a UUID that the BMC does not know while the machine is off makes no other machine of it.
-func TestForgets(t *testing.T) {
+// TestFillerUUIDAfterPowerOff: a UUID that the BMC does not know while the machine is off makes no other machine of it.
+func TestFillerUUIDAfterPowerOff(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		r := newRig(t)
+		r := newFixture(t)
 		const zeros = `{"UUID":"00000000-0000-0000-0000-000000000000","PowerState":"Off"}`
 		r.b.Break(httpsim.Fault{Path: "GET /redfish/v1/Systems/1", Times: 1, Delay: time.Millisecond},
 			httpsim.Fault{Path: "GET /redfish/v1/Systems/1", Status: 200, Body: zeros})
-		r.expect(r.power(fencing.OpOff, long), fencing.OutcomeOff, fencing.IdentityMatched, "", off)
+		r.expect(r.power(fencing.OpOff, longTimeout), fencing.OutcomeOff, fencing.IdentityMatched, "", forceOffCommand)
 	})
 }
 
-// TestNothingAfterTheEnd: a command that waits for its connection or its gate when the call ends is never sent.
-func TestNothingAfterTheEnd(t *testing.T) {
+// TestNoCommandAfterCallEnds: a command that waits for its connection or its gate when the call ends is never sent.
+func TestNoCommandAfterCallEnds(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		r := newRig(t)
+		r := newFixture(t)
 		ctx, cancel := context.WithTimeout(context.Background(), 300*time.Millisecond)
 		defer cancel()
 		rep := r.d.Power(ctx, fencing.OpOff, func(ctx context.Context) error { <-ctx.Done(); return nil })
-		r.idle()
+		r.waitIdle()
 		r.expect(rep, fencing.OutcomeExpired, fencing.IdentityMatched, "")
 		rep = r.d.Power(context.Background(), fencing.OpOff, func(context.Context) error { return errors.New("deposed") })
 		r.expect(rep, fencing.OutcomeRefused, fencing.IdentityMatched, "deposed")
 	})
 }
 
-// TestCertificate: the message of a certificate that is not known has what makes it known.
-func TestCertificate(t *testing.T) {
+// TestUntrustedCertificate: the message of a certificate that is not known has what makes it known.
+func TestUntrustedCertificate(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		for name, c := range map[string]httpsim.Certificate{
 			"untrusted certificate": {}, "expired": {Expired: true}, "another name": {Names: []string{"idrac-1"}},
 		} {
-			r := newRig(t, func(_ *rig, o *redfishsim.Options) { o.Certificate = c })
+			r := newFixture(t, func(_ *fixture, o *redfishsim.Options) { o.Certificate = c })
 			r.o.Trust = https.Trust{}
 			if name != "untrusted certificate" {
 				r.o.Trust.CAFile = filepath.Join(t.TempDir(), "ca.pem")
@@ -551,7 +551,7 @@ func TestCertificate(t *testing.T) {
 					t.Fatal(err)
 				}
 			}
-			r.again()
+			r.resetDevice()
 			_, err := r.d.Verify(context.Background())
 			if call.FaultOf(err) != call.FaultIdentity || !strings.Contains(err.Error(), name) {
 				t.Errorf("%s: %v", name, err)
@@ -566,7 +566,7 @@ func TestCertificate(t *testing.T) {
 				t.Fatal(err)
 			}
 			r.o.Trust = https.Trust{Fingerprints: []string{p}}
-			r.again()
+			r.resetDevice()
 			if _, err := r.d.Verify(context.Background()); err != nil {
 				t.Errorf("%s, with the fingerprint that was shown: %v", name, err)
 			}

@@ -20,19 +20,19 @@ func FuzzAnswers(f *testing.F) {
 		f.Add([]byte(s))
 	}
 	f.Fuzz(func(t *testing.T, body []byte) {
-		s, err := readSystem(body)
+		s, err := parseSystem(body)
 		if id, bad := fencing.CanonicalUUID(s.UUID); s.UUID != "" && (bad != nil || id != s.UUID) {
 			t.Errorf("UUID %q", s.UUID)
 		}
-		if on, bad := s.on(); err == nil && bad == nil && !on && s.State != "Off" {
+		if on, bad := s.isOn(); err == nil && bad == nil && !on && s.State != "Off" {
 			t.Errorf("%q is off", s.State)
 		}
 		for op, want := range resetTypes {
-			if how, err := s.resetType(op); err == nil && how != want[0] && how != want[len(want)-1] {
+			if how, err := s.chooseResetType(op); err == nil && how != want[0] && how != want[len(want)-1] {
 				t.Errorf("%s is %q", op, how)
 			}
 		}
-		_, _ = readMembers(body)
-		_, _ = readInfo(body), already(fencing.OpOff, body)
+		_, _ = parseMembers(body)
+		_, _ = parseResetActionInfo(body), isAlreadyInState(fencing.OpOff, body)
 	})
 }

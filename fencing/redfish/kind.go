@@ -23,16 +23,16 @@ type Options struct {
 	Trust        https.Trust `json:"trust"`
 }
 
-const name = "redfish"
+const kindName = "redfish"
 
 // Kind is a BMC.
 var Kind = device.Kind{
-	Name: name,
-	ID:   name,
+	Name: kindName,
+	ID:   kindName,
 	Keys: append([]string{"user", "password_file", "port", "identity", "timeout"}, https.Keys...),
-	Read: read,
+	Read: readEntry,
 	About: func(d state.FenceDevice) device.Info {
-		o := options(d)
+		o := decodeOptions(d)
 		return device.Info{
 			Host:      o.Host,
 			Port:      o.Port,
@@ -43,27 +43,27 @@ var Kind = device.Kind{
 		}
 	},
 	New: func(d state.FenceDevice, use device.Params) device.Device {
-		return New(options(d), d.Trusted(), use)
+		return New(decodeOptions(d), d.Trusted(), use)
 	},
 }
 
-// options gives an entry back. One that cannot be read, of a newer version, has no address: nothing is sent.
-func options(d state.FenceDevice) (o Options) {
+// decodeOptions gives an entry back. One that cannot be read, of a newer version, has no address: nothing is sent.
+func decodeOptions(d state.FenceDevice) (o Options) {
 	if d.Other == nil || d.Other.DecodeOptions(&o) != nil {
 		return Options{}
 	}
 	return o
 }
 
-// read reads the keys of a BMC.
-func read(e *clusterfile.Entry, node ids.Node, d *state.FenceDevice) (none device.InlineSecret) {
+// readEntry reads the keys of a BMC.
+func readEntry(e *clusterfile.Entry, node ids.Node, d *state.FenceDevice) (none device.InlineSecret) {
 	var o Options
-	is, trusted, timeout := false, false, time.Duration(0)
+	hasKind, trusted, timeout := false, false, time.Duration(0)
 	for f := range e.Own {
 		switch f.Name {
-		case name:
-			is = true
-			if s, ok := e.Text(f, name, "the address of the BMC, such as https://10.20.30.101"); ok {
+		case kindName:
+			hasKind = true
+			if s, ok := e.Text(f, kindName, "the address of the BMC, such as https://10.20.30.101"); ok {
 				a, err := https.ParseAddress(s, 443)
 				e.Refuse(f.Where(), err)
 				o.Address = a
@@ -85,7 +85,7 @@ func read(e *clusterfile.Entry, node ids.Node, d *state.FenceDevice) (none devic
 			o.Trust.Read(e, f)
 		}
 	}
-	if !is || e.Bad() {
+	if !hasKind || e.Bad() {
 		return none
 	}
 	if !e.Unsure && (o.User == "" || o.PasswordFile == "") {
@@ -98,7 +98,7 @@ func read(e *clusterfile.Entry, node ids.Node, d *state.FenceDevice) (none devic
 		e.Warn(e.At, "use this setting only if the BMC's UUID cannot match the machine's UUID",
 			"the identity of %s is trusted, not verified", e.What)
 	}
-	d.Other = state.NewOther(name, o)
+	d.Other = state.NewOther(kindName, o)
 	d.Other.Trusted, d.Other.Timeout = trusted, timeout
 	return none
 }
@@ -110,8 +110,8 @@ type Device struct {
 }
 
 // New makes a device; it opens nothing.
-func New(o Options, trusted bool, use device.Params) Device {
-	b := &bmc{o: o, use: use}
+func New(o Options, trusted bool, params device.Params) Device {
+	b := &bmc{o: o, params: params}
 	b.server = call.Server{
 		Kind:       "BMC",
 		Address:    o.Address.String(),
@@ -120,14 +120,14 @@ func New(o Options, trusted bool, use device.Params) Device {
 		SilentHint: "check its address, the cable, and that HTTPS is enabled on it",
 		OtherHint:  "check the address and 'port'",
 	}
-	d := call.New(b.server, use)
-	d.Limit = max(d.Limit, use.Timeout)
+	d := call.New(b.server, params)
+	d.Limit = max(d.Limit, params.Timeout)
 	return Device{d, o}
 }
 
 // CheckPassword says why the password, or the file of authorities, could not be used now. It sends nothing.
 func (d Device) CheckPassword() error {
-	if _, err := password(d.o); err != nil {
+	if _, err := readPassword(d.o); err != nil {
 		return err
 	}
 	return d.o.Trust.CheckFiles()

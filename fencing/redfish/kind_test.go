@@ -9,24 +9,24 @@ import (
 	"github.com/picket-ha/picket/fencing/devices"
 )
 
-// file is a cluster file whose node1 has a fence device.
-func file(entry string) []byte {
+// clusterFile is a cluster file whose node1 has a fence device.
+func clusterFile(entry string) []byte {
 	return []byte("cluster: c\nnodes:\n  node1:\n    fence:\n      - " + strings.ReplaceAll(entry, "\n", "\n        ") +
 
 		"\n  node2: {}\n  node3: {}\ngroups:\n" +
 		"  web:\n    nodes: [node1, node2]\n    resources: [{script: /etc/init.d/foo}]\n")
 }
 
-const whole = "redfish: https://10.20.30.101\nuser: picket\npassword_file: /etc/picket/node1.bmc\n"
+const validEntry = "redfish: https://10.20.30.101\nuser: picket\npassword_file: /etc/picket/node1.bmc\n"
 
 // TestClusterFile: what can be written, and what is said of what cannot.
 func TestClusterFile(t *testing.T) {
 	pin := "fingerprint: sha256:" + strings.Repeat("ab", 32)
 	for entry, want := range map[string]string{
-		whole + pin: "",
-		whole + "port: System.Embedded.1\nca_file: /etc/picket/bmc-ca.pem\nidentity: trusted": "is trusted, not verified",
-		whole + "fingerprint: [" + strings.TrimSpace(strings.Repeat("AB:", 31)) + "AB]":       "",
-		whole + "insecure: true": "could read the password",
+		validEntry + pin: "",
+		validEntry + "port: System.Embedded.1\nca_file: /etc/picket/bmc-ca.pem\nidentity: trusted": "is trusted, not verified",
+		validEntry + "fingerprint: [" + strings.TrimSpace(strings.Repeat("AB:", 31)) + "AB]":       "",
+		validEntry + "insecure: true":                                 "could read the password",
 		"redfish: 10.20.30.101:8443\nuser: picket\npassword_file: /p": "",
 		"redfish: http://10.20.30.101\nuser: a\npassword_file: /p":    "write https://",
 		"redfish: https://a:canary@b\nuser: a\npassword_file: /p":     "specify the user",
@@ -34,17 +34,17 @@ func TestClusterFile(t *testing.T) {
 		"redfish: https://b:0\nuser: a\npassword_file: /p":            "from 1 to 65535",
 		"redfish: https://10.20.30.101\nuser: picket":                 "password_file: /etc/picket/node1.bmc",
 		"redfish: https://b\nuser: a\npassword_file: pass":            "write the full path, such as /etc/picket/pass",
-		whole + "fingerprint: " + strings.Repeat("ab", 20):            "use the SHA-256 fingerprint",
-		whole + "fingerprint: sha256:abcd":                            "64 hexadecimal digits",
-		whole + "insecure: true\n" + pin:                              "remove 'insecure'",
-		whole + "ca_file: /ca\n" + pin:                                "keep one of them",
+		validEntry + "fingerprint: " + strings.Repeat("ab", 20):       "use the SHA-256 fingerprint",
+		validEntry + "fingerprint: sha256:abcd":                       "64 hexadecimal digits",
+		validEntry + "insecure: true\n" + pin:                         "remove 'insecure'",
+		validEntry + "ca_file: /ca\n" + pin:                           "keep one of them",
 		"redfish: https://b\nuser: 'a:b'\npassword_file: /p":          "use an account whose name has no colon",
-		whole + "identity: certain":                                   "write 'identity: trusted'",
-		whole + "timeout: 5s":                                         "15s",
-		whole + "insecure: maybe":                                     "write true or false",
+		validEntry + "identity: certain":                              "write 'identity: trusted'",
+		validEntry + "timeout: 5s":                                    "15s",
+		validEntry + "insecure: maybe":                                "write true or false",
 		"user: picket\npassword_file: /p":                             "",
 	} {
-		c, err := config.ParseCluster("c.yaml", file(entry))
+		c, err := config.ParseCluster("c.yaml", clusterFile(entry))
 		good := want == "" || strings.Contains(want, "trusted, not") || strings.Contains(want, "could read")
 		switch {
 		case !strings.HasPrefix(entry, "redfish"):
@@ -74,11 +74,11 @@ func TestClusterFile(t *testing.T) {
 // TestTimeout: a slow BMC is given more time for a power operation, and for each question.
 func TestTimeout(t *testing.T) {
 	for entry, want := range map[string][2]time.Duration{
-		whole:                  {0, 5 * time.Second},
-		whole + "timeout: 30s": {30 * time.Second, 7500 * time.Millisecond},
-		whole + "timeout: 60s": {time.Minute, 15 * time.Second},
+		validEntry:                  {0, 5 * time.Second},
+		validEntry + "timeout: 30s": {30 * time.Second, 7500 * time.Millisecond},
+		validEntry + "timeout: 60s": {time.Minute, 15 * time.Second},
 	} {
-		c, err := config.ParseCluster("c.yaml", file(entry))
+		c, err := config.ParseCluster("c.yaml", clusterFile(entry))
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -21,10 +21,10 @@ import (
 )
 
 const (
-	root     = "/redfish/v1"
-	systems  = root + "/Systems"
-	sessions = root + "/SessionService/Sessions"
-	jsonType = "application/json"
+	rootPath     = "/redfish/v1"
+	systemsPath  = rootPath + "/Systems"
+	sessionsPath = rootPath + "/SessionService/Sessions"
+	jsonType     = "application/json"
 	// maxSystems bounds the search for a machine by its UUID: a request each.
 	maxSystems = 32
 	// logoutTimeout bounds the logout, which happens after the answer has been given.
@@ -34,25 +34,25 @@ const (
 // bmc is a BMC, and for whom it is asked.
 type bmc struct {
 	o      Options
-	use    device.Params
+	params device.Params
 	server call.Server
 }
 
 // session is one call.
 type session struct {
 	*bmc
-	c        *https.Client
-	password string
-	path     string // of the system
-	now      system // the newest answer
-	fresh    bool   // it has not been used yet
-	uuid     string
-	opened   bool   // a session had to be opened
-	session  string // its path
+	c            *https.Client
+	password     string
+	systemPath   string         // of the system
+	system       computerSystem // the newest answer
+	systemUnused bool           // it has not been used yet
+	uuid         string
+	hasToken     bool   // a session had to be opened
+	sessionPath  string // its path
 }
 
-// password reads it at the moment of use.
-func password(o Options) (string, error) {
+// readPassword reads it at the moment of use.
+func readPassword(o Options) (string, error) {
 	p, err := call.ReadSecret(o.PasswordFile)
 	if err == nil && p == "" {
 		err = fmt.Errorf("password file %s is empty", o.PasswordFile)
@@ -61,39 +61,39 @@ func password(o Options) (string, error) {
 }
 
 // login finds the machine. It needs no session with most BMCs: see DESIGN.md.
-func (b *bmc) login(ctx context.Context, begun func(call.Conn) bool) (call.Session, error) {
+func (b *bmc) login(ctx context.Context, register func(call.Conn) bool) (call.Session, error) {
 	if b.o.Host == "" {
 		return nil, b.server.Errorf(call.FaultProtocol, nil, "cannot be queried: this version of picket cannot parse its address")
 	}
-	p, err := password(b.o)
+	p, err := readPassword(b.o)
 	if err != nil {
 		return nil, b.server.Errorf(call.FaultPassword, err, "cannot be queried: %v", err)
 	}
-	line := &call.Counter{}
-	c, err := https.New(&b.server, b.use, line, b.o.Address, b.o.Trust)
+	counter := &call.Counter{}
+	c, err := https.New(&b.server, b.params, counter, b.o.Address, b.o.Trust)
 	if err != nil {
 		return nil, err
 	}
 	c.Account = "the user and its password"
 	s := &session{bmc: b, c: c, password: p}
-	if !begun(line) {
+	if !register(counter) {
 		s.Close()
 		return nil, b.server.Errorf(call.FaultTimeout, nil, "was not contacted because the operation had ended")
 	}
 	c.Header.Set("Authorization", "Basic "+base64.StdEncoding.EncodeToString([]byte(b.o.User+":"+p)))
-	if err := s.find(ctx); err != nil {
+	if err := s.findSystem(ctx); err != nil {
 		s.Close()
 		return nil, err
 	}
 	return s, nil
 }
 
-// ask asks for a document. If basic authentication is switched off, a session is opened: such a BMC does not offer it
+// getWithLogin asks for a document. If basic authentication is switched off, a session is opened: such a BMC does not offer it
 // in its refusal (RFC 9110 section 11.6.1), and has not looked at the password yet.
-func (s *session) ask(ctx context.Context, path string) (https.Response, error) {
+func (s *session) getWithLogin(ctx context.Context, path string) (https.Response, error) {
 	a, err := s.c.Get(ctx, path)
-	if err == nil && a.Status == http.StatusUnauthorized && !s.opened && !offersBasic(a.Header) {
-		if err := s.open(ctx); err != nil {
+	if err == nil && a.Status == http.StatusUnauthorized && !s.hasToken && !offersBasic(a.Header) {
+		if err := s.createSession(ctx); err != nil {
 			return a, err
 		}
 		a, err = s.c.Get(ctx, path)
@@ -101,9 +101,9 @@ func (s *session) ask(ctx context.Context, path string) (https.Response, error) 
 	return a, err
 }
 
-// get is the content of a document.
-func (s *session) get(ctx context.Context, path, what string) ([]byte, error) {
-	a, err := s.ask(ctx, path)
+// getBody is the content of a document.
+func (s *session) getBody(ctx context.Context, path, what string) ([]byte, error) {
+	a, err := s.getWithLogin(ctx, path)
 	switch {
 	case err != nil:
 		return nil, err
@@ -122,14 +122,14 @@ func offersBasic(h http.Header) bool {
 	return false
 }
 
-// open opens a session (DSP0266, session login).
-func (s *session) open(ctx context.Context) error {
+// createSession opens a session (DSP0266, session login).
+func (s *session) createSession(ctx context.Context) error {
 	body, err := json.Marshal(map[string]string{"UserName": s.o.User, "Password": s.password})
 	if err != nil {
 		return err
 	}
 	s.c.Header.Del("Authorization")
-	a, err := s.c.Post(ctx, sessions, jsonType, string(body))
+	a, err := s.c.Post(ctx, sessionsPath, jsonType, string(body))
 	if err != nil {
 		return err
 	}
@@ -137,39 +137,39 @@ func (s *session) open(ctx context.Context) error {
 	if !a.OK() || token == "" {
 		return s.c.StatusError(a, "a session")
 	}
-	s.opened = true
+	s.hasToken = true
 	// Only a session is ended, whatever the BMC names.
 	if at, err := url.Parse(a.Header.Get("Location")); err == nil && strings.Contains(at.Path, "/Sessions/") {
-		s.session = at.Path
+		s.sessionPath = at.Path
 	}
 	s.c.Header.Set("X-Auth-Token", token)
 	return nil
 }
 
-// find finds the system: the one that is named, the only one, or the one with the UUID that the node declared.
-func (s *session) find(ctx context.Context) error {
+// findSystem finds the system: the one that is named, the only one, or the one with the UUID that the node declared.
+func (s *session) findSystem(ctx context.Context) error {
 	if s.o.System != "" {
-		s.path = systems + "/" + url.PathEscape(s.o.System)
-		return s.read(ctx)
+		s.systemPath = systemsPath + "/" + url.PathEscape(s.o.System)
+		return s.readSystem(ctx)
 	}
-	list, err := s.list(ctx)
+	list, err := s.listSystems(ctx)
 	if err != nil {
 		return err
 	}
 	if len(list) == 1 {
-		s.path = list[0]
-		return s.read(ctx)
+		s.systemPath = list[0]
+		return s.readSystem(ctx)
 	}
 	declared := ""
-	if s.use.UUID != nil {
-		declared = s.use.UUID()
+	if s.params.UUID != nil {
+		declared = s.params.UUID()
 	}
 	var busy error
-	for _, s.path = range list[:min(len(list), maxSystems)] {
-		err := s.read(ctx)
+	for _, s.systemPath = range list[:min(len(list), maxSystems)] {
+		err := s.readSystem(ctx)
 		switch call.FaultOf(err) {
 		case "":
-			if fencing.MatchUUID(s.now.UUID, declared) {
+			if fencing.MatchUUID(s.system.UUID, declared) {
 				return nil
 			}
 		case call.FaultProtocol: // a blade that is missing, or a part that is no machine, is nobody's business here
@@ -186,28 +186,28 @@ func (s *session) find(ctx context.Context) error {
 		return busy
 	}
 	return s.server.Errorf(call.FaultIdentity, nil, "%s has the UUID of %s: select the right one with 'port'", what,
-		s.use.Node)
+		s.params.Node)
 }
 
-// list is the list of the BMC's systems, which may come in pages, up to one more than are asked. A page that is
+// listSystems is the list of the BMC's systems, which may come in pages, up to one more than are asked. A page that is
 // refused, or has nothing new, is the end.
-func (s *session) list(ctx context.Context) (all []string, err error) {
-	for next := systems; next != "" && len(all) <= maxSystems; {
-		body, err := s.get(ctx, next, "the list of systems")
+func (s *session) listSystems(ctx context.Context) (all []string, err error) {
+	for next := systemsPath; next != "" && len(all) <= maxSystems; {
+		body, err := s.getBody(ctx, next, "the list of systems")
 		if call.FaultOf(err) == call.FaultProtocol && len(all) > 0 {
 			break
 		} else if err != nil {
 			return nil, err
 		}
-		known := len(all)
-		var some []string
-		some, next = readMembers(body)
-		for _, p := range some {
+		before := len(all)
+		var page []string
+		page, next = parseMembers(body)
+		for _, p := range page {
 			if !slices.Contains(all, p) {
 				all = append(all, p)
 			}
 		}
-		if len(all) == known {
+		if len(all) == before {
 			break
 		}
 	}
@@ -217,93 +217,93 @@ func (s *session) list(ctx context.Context) (all []string, err error) {
 	return all, nil
 }
 
-// read reads the system.
-func (s *session) read(ctx context.Context) error {
-	a, err := s.ask(ctx, s.path)
+// readSystem reads the system.
+func (s *session) readSystem(ctx context.Context) error {
+	a, err := s.getWithLogin(ctx, s.systemPath)
 	switch {
 	case err != nil:
 		return err
 	case a.Status == http.StatusNotFound && s.o.System != "":
 		return s.server.Errorf(call.FaultIdentity, nil, "has no system '%s': set 'port' to one of: %s", s.o.System,
-			s.ids(ctx))
+			s.formatSystemIDs(ctx))
 	case !a.OK():
 		return s.c.StatusError(a, "the system resource")
 	}
-	now, err := readSystem(a.Body)
+	sys, err := parseSystem(a.Body)
 	if err != nil {
 		return s.server.Errorf(call.FaultProtocol, nil, "sent a response that is not a Redfish system: check its address")
 	}
-	s.now, s.fresh = now, true
+	s.system, s.systemUnused = sys, true
 	return nil
 }
 
-// plain is an id that can be shown.
-var plain = regexp.MustCompile(`^[A-Za-z0-9][A-Za-z0-9._-]{0,39}$`)
+// printableIDPattern is an id that can be shown.
+var printableIDPattern = regexp.MustCompile(`^[A-Za-z0-9][A-Za-z0-9._-]{0,39}$`)
 
-// ids are those of the systems that there are. A server may send back what it was sent: a password is not shown.
-func (s *session) ids(ctx context.Context) string {
-	list, _ := s.list(ctx)
+// formatSystemIDs are those of the systems that there are. A server may send back what it was sent: a password is not shown.
+func (s *session) formatSystemIDs(ctx context.Context) string {
+	list, _ := s.listSystems(ctx)
 	var ids []string
 	for _, p := range list {
-		if id := path.Base(p); plain.MatchString(id) && !strings.Contains(id, s.password) {
+		if id := path.Base(p); printableIDPattern.MatchString(id) && !strings.Contains(id, s.password) {
 			ids = append(ids, id)
 		}
 	}
 	if len(ids) == 0 {
-		return "the systems under " + systems
+		return "the systems under " + systemsPath
 	}
 	return strings.Join(ids, ", ")
 }
 
 // UUID is that of the answer that [session.On] judges first.
 func (s *session) UUID(context.Context) (string, error) {
-	s.uuid = s.now.UUID
+	s.uuid = s.system.UUID
 	return s.uuid, nil
 }
 
 // On reads the power status.
 func (s *session) On(ctx context.Context) (bool, error) {
-	if !s.fresh {
-		if err := s.read(ctx); err != nil {
+	if !s.systemUnused {
+		if err := s.readSystem(ctx); err != nil {
 			return false, err
 		}
 	}
-	s.fresh = false
-	if s.now.UUID != "" && s.uuid != "" && s.now.UUID != s.uuid {
+	s.systemUnused = false
+	if s.system.UUID != "" && s.uuid != "" && s.system.UUID != s.uuid {
 		return false, s.server.Errorf(call.FaultIdentity, nil, "now reports a different machine than a moment ago, "+
 			"so its readings cannot be trusted")
 	}
-	on, err := s.now.on()
+	on, err := s.system.isOn()
 	if err != nil {
 		return false, s.server.Errorf(call.FaultProtocol, nil, "%v", err)
 	}
-	if s.now.Early && s.now.Chassis == "" {
+	if s.system.Early && s.system.Chassis == "" {
 		return false, s.server.Errorf(call.FaultProtocol, nil, "cannot report when the power is really off: use ipmitool")
 	}
-	if s.now.Early && !on {
-		if on, err = s.powered(ctx); err != nil {
+	if s.system.Early && !on {
+		if on, err = s.chassisHasPower(ctx); err != nil {
 			return false, err
 		}
 	}
-	if !s.use.Takeover { // a check: it says today what a fence would find out at night
-		s.resets(ctx)
-		if _, err := s.now.resetType(fencing.OpOff); err != nil {
+	if !s.params.Takeover { // a check: it says today what a fence would find out at night
+		s.loadResetTypes(ctx)
+		if _, err := s.system.chooseResetType(fencing.OpOff); err != nil {
 			return false, s.server.Errorf(call.FaultProtocol, nil, "%v", err)
 		}
 	}
 	return on, nil
 }
 
-// powered reports whether the chassis has power.
-func (s *session) powered(ctx context.Context) (bool, error) {
-	body, err := s.get(ctx, s.now.Chassis, "the chassis resource")
+// chassisHasPower reports whether the chassis has power.
+func (s *session) chassisHasPower(ctx context.Context) (bool, error) {
+	body, err := s.getBody(ctx, s.system.Chassis, "the chassis resource")
 	if err != nil {
 		return false, err
 	}
-	c, err := readSystem(body) // it has the same property
+	c, err := parseSystem(body) // it has the same property
 	on := false
 	if err == nil {
-		on, err = c.on()
+		on, err = c.isOn()
 	}
 	if err != nil {
 		return false, s.server.Errorf(call.FaultProtocol, nil, "does not report whether its chassis has power")
@@ -311,47 +311,47 @@ func (s *session) powered(ctx context.Context) (bool, error) {
 	return on, nil
 }
 
-// resets reads which types of reset there are, where they stand in a document of their own.
-func (s *session) resets(ctx context.Context) {
-	if len(s.now.Resets) > 0 || s.now.Info == "" {
+// loadResetTypes reads which types of reset there are, where they stand in a document of their own.
+func (s *session) loadResetTypes(ctx context.Context) {
+	if len(s.system.Resets) > 0 || s.system.Info == "" {
 		return
 	}
-	if body, err := s.get(ctx, s.now.Info, "the supported reset types"); err == nil {
-		s.now.Resets = readInfo(body)
+	if body, err := s.getBody(ctx, s.system.Info, "the supported reset types"); err == nil {
+		s.system.Resets = parseResetActionInfo(body)
 	}
 }
 
 // Switch sends one power command.
 func (s *session) Switch(ctx context.Context, op fencing.Op) (bool, error) {
 	if op == fencing.OpOn { // nobody waits for it, and there are two words for it
-		s.resets(ctx)
+		s.loadResetTypes(ctx)
 	}
-	how, err := s.now.resetType(op)
-	if err == nil && s.now.Reset == "" {
+	resetType, err := s.system.chooseResetType(op)
+	if err == nil && s.system.Reset == "" {
 		err = errors.New("does not provide a target for power commands: check its firmware, or use ipmitool")
 	}
 	if err != nil {
 		return false, s.server.Errorf(call.FaultProtocol, nil, "%v", err)
 	}
-	left, a, err := s.c.SendCommand(ctx, s.now.Reset, jsonType, `{"ResetType":"`+how+`"}`)
+	sent, a, err := s.c.SendCommand(ctx, s.system.Reset, jsonType, `{"ResetType":"`+resetType+`"}`)
 	switch {
 	case err != nil || a.OK():
-		return left, err
-	case a.Status >= 400 && a.Status < 500 && already(op, a.Body):
-		return left, s.server.Errorf(call.FaultState, nil, "reports that the machine is already %s", op)
-	case a.Status == http.StatusConflict, a.Status == http.StatusBadRequest && s.now.State == "Off":
+		return sent, err
+	case a.Status >= 400 && a.Status < 500 && isAlreadyInState(op, a.Body):
+		return sent, s.server.Errorf(call.FaultState, nil, "reports that the machine is already %s", op)
+	case a.Status == http.StatusConflict, a.Status == http.StatusBadRequest && s.system.State == "Off":
 		// It may have meant that. The status is read again, and says what this is worth.
-		return left, s.server.Errorf(call.FaultBusy, nil, "cannot accept the power command now (HTTP %d)", a.Status)
+		return sent, s.server.Errorf(call.FaultBusy, nil, "cannot accept the power command now (HTTP %d)", a.Status)
 	}
-	return left, s.c.StatusError(a, "power control")
+	return sent, s.c.StatusError(a, "power control")
 }
 
 // Close logs out where there was a login.
 func (s *session) Close() {
-	if s.session != "" {
+	if s.sessionPath != "" {
 		ctx, cancel := context.WithTimeout(context.Background(), logoutTimeout)
 		defer cancel()
-		_, _ = s.c.Delete(ctx, s.session) // a session that stays ends by itself, after minutes
+		_, _ = s.c.Delete(ctx, s.sessionPath) // a session that stays ends by itself, after minutes
 	}
 	s.c.Close()
 }

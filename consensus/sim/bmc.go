@@ -7,19 +7,18 @@ const imageTime = 10 * time.Second
 
 // writing reports whether a machine that hibernates still writes its memory: its power is on, and without it the image is
 // worth nothing. That takes three seconds at least (core, imageLeast).
-func (m *machine) writing() bool { return m.image && m.w.now-m.since < 3*time.Second }
+func (m *machine) writing() bool { return m.power == hibernated && m.w.now-m.since < 3*time.Second }
 
 // hibernate switches a machine off whose memory is kept on its disk. Its BMC reads off, and any power that comes back
 // wakes it as it was, with the same boot.
 func (m *machine) hibernate() {
-	if !m.on || m.frozen {
+	if !m.isOn() || m.frozen {
 		return
 	}
 	m.w.say("fault: %s hibernates", m.name)
 	m.freeze()
-	m.on = false
+	m.power = hibernated
 	m.sleeps = true
-	m.image = true
 	m.dog.armed = false
 }
 
@@ -27,12 +26,12 @@ func (m *machine) hibernate() {
 func (m *machine) goOn() {
 	m.w.say("%s resumes from its image (%s)", m.name, m.boot)
 	m.w.stats.Woken++
-	m.on, m.image = true, false
+	m.power = poweredOn
 	m.thaw()
 	late := m.dreams
 	m.dreams = nil
 	for _, do := range late {
-		if m.on {
+		if m.isOn() {
 			do()
 		}
 	}

@@ -143,7 +143,7 @@ func (m *machine) sortedRuns() []ids.Resource {
 // checkStart judges a start when it takes effect: by the truth, and by the committed log.
 func (w *World) checkStart(p *process, a core.Run, cur *running) {
 	for _, o := range w.machines {
-		if o != p.m && o.on && o.runs[a.Request.Resource] != nil {
+		if o != p.m && o.isOn() && o.runs[a.Request.Resource] != nil {
 			w.violation("TWO OWNERS: %s runs on %s and starts on %s", a.Request.Resource, o.name, p.m.name)
 		}
 	}
@@ -220,7 +220,7 @@ func (w *World) checkEntry(old, st state.State, index uint64, e state.Entry, r s
 		if cmd.Evidence.Kind == state.ByWatchdog {
 			w.checkConfirmed(index, f)
 			w.checkWaited(index, f, cmd.Evidence.Waited)
-		} else if m := w.machine(f.Target.Node); m.on && m.boot == f.Target.Boot {
+		} else if m := w.machine(f.Target.Node); m.isOn() && m.boot == f.Target.Boot {
 			w.violation("[%d] %s is confirmed down by %s but is still running", index, f.Target, cmd.Evidence.Kind)
 		}
 	case state.MonitorFailed:
@@ -244,7 +244,7 @@ func (w *World) checkCondemned(old state.State, index uint64, n ids.Node, b ids.
 // checkReleased holds an owner to its word: nothing of the group runs there.
 func (w *World) checkReleased(old state.State, index uint64, name ids.Group, inc ids.Incarnation) {
 	m := w.machine(inc.Node)
-	if !m.on || m.boot != inc.Boot {
+	if !m.isOn() || m.boot != inc.Boot {
 		return
 	}
 	for _, r := range m.sortedRuns() {
@@ -293,10 +293,10 @@ func (w *World) checkShot(at *attempt, t *machine) {
 	case f == nil:
 		w.violation("%s is powered off by %s without an intent", t.name, at.p.m.name)
 	case t.name != f.Target.Node:
-		if t.on || t.warm { // one that is off already is told all the same, and loses nothing
+		if t.isOn() || t.power == resetting { // one that is off already is told all the same, and loses nothing
 			w.violation("%s is powered off for %s", t.name, f.Target.Node)
 		}
-	case t.on && t.boot != f.Target.Boot:
+	case t.isOn() && t.boot != f.Target.Boot:
 		w.stats.Late++
 		w.say("late shot: boot %s of %s is powered off for %s", t.boot, t.name, f.Target.Boot)
 		if len(w.ledger.head.OwnedGroups(t.name, t.boot)) > 0 && !w.ledger.head.IsMarkedForFencing(t.name, t.boot) {

@@ -119,7 +119,7 @@ func (w *World) replicated(c *state.Config) {
 // serveClients runs one round of replication and writes on every primary. Clients write wherever they find one.
 func (w *World) serveClients() {
 	for _, m := range w.machines {
-		if p := m.db.primary; p != nil && m.on && !m.frozen && !m.db.hung {
+		if p := m.db.primary; p != nil && m.isOn() && !m.frozen && !m.db.hung {
 			p.ship()
 			p.acknowledge()
 			p.accept()

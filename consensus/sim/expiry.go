@@ -108,7 +108,7 @@ func (m *machine) alive(r ids.Resource, run *running, until time.Duration) bool 
 		w.say("%s: %s is back", m.name, r)
 	}
 	for _, o := range w.machines {
-		if o != m && o.on && o.runs[r] != nil {
+		if o != m && o.isOn() && o.runs[r] != nil {
 			w.violation("TWO OWNERS: %s runs on %s and is extended on %s", r, o.name, m.name)
 		}
 	}
@@ -122,7 +122,7 @@ func (m *machine) alive(r ids.Resource, run *running, until time.Duration) bool 
 	}
 	span := life + late
 	w.after(span-time.Duration(int64(span)/1_000_000*m.rawPPM), func() {
-		if m.boot == boot && m.on && m.addrs.turn[r] == turn && m.runs[r] == run {
+		if m.boot == boot && m.isOn() && m.addrs.turn[r] == turn && m.runs[r] == run {
 			w.say("%s: %s has expired", m.name, r)
 			w.stats.Lapsed++
 			m.addrs.gone[r] = run
@@ -151,7 +151,7 @@ func (p *process) shutOut(a core.Run) string {
 	w.keys[disk] = owner{p.m.name, a.Request.Epoch}
 	for _, m := range w.machines {
 		for _, r := range m.sortedRuns() {
-			if run := m.runs[r]; m != p.m && m.on && run.disk == disk && run.reserved {
+			if run := m.runs[r]; m != p.m && m.isOn() && run.disk == disk && run.reserved {
 				w.say("%s: the disk refuses %s from now on", m.name, r)
 				w.stats.ShutOut++
 				delete(m.runs, r)
@@ -198,7 +198,7 @@ func (w *World) checkLapsed(old state.State, index uint64, name ids.Group) {
 	w.stats.ByExpiry++
 	g := old.Group(name)
 	m := w.machine(g.Owner.Node)
-	if !m.on || m.boot != g.Owner.Boot {
+	if !m.isOn() || m.boot != g.Owner.Boot {
 		return
 	}
 	for _, r := range m.sortedRuns() {

@@ -164,7 +164,7 @@ func (w *World) standStill() {
 
 func (w *World) pauseFor(m *machine, d time.Duration) {
 	p := m.proc
-	if p == nil || p.paused || m.image {
+	if p == nil || p.paused || m.power == hibernated {
 		return
 	}
 	w.say("fault: %s: picket is paused for %v", m.name, d)
@@ -243,7 +243,7 @@ func (w *World) processFault() {
 	case 2:
 		w.pauseFor(m, d)
 	case 3:
-		if m.on && !m.frozen {
+		if m.isOn() && !m.frozen {
 			w.say("fault: %s is paused, including its kernel, for %v", m.name, d)
 			m.freeze()
 			w.after(d, m.thaw)

@@ -101,7 +101,7 @@ func (s *scene) end(g *state.Group, p *process) end {
 		}
 		v := views[slices.IndexFunc(views, named)]
 		out.state, out.why = v.State, v.Reason.Code
-	case m != nil && m.on && m.boot == g.Owner.Boot:
+	case m != nil && m.isOn() && m.boot == g.Owner.Boot:
 		out.state, out.why = "stopped", reason.NoQuorum
 	case m != nil:
 		out.state, out.why = "held", reason.NoQuorum

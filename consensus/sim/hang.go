@@ -30,7 +30,7 @@ func (p *process) hang(d time.Duration, watched bool) {
 	p.hung.on, p.hung.since, p.hung.clock = true, w.now, p.m.clock()
 	if most := core.Patience(w.timing()); watched && d > most {
 		w.after(w.between(most*3/4, most), func() {
-			if p.dead || p.m.image {
+			if p.dead || p.m.power == hibernated {
 				return
 			}
 			w.say("%s: the service manager kills picket, because its core hangs", p.m.name)

@@ -37,7 +37,7 @@ func (d *device) declared(tw time.Duration) time.Duration {
 // rebootByForce is `systemctl reboot --force` on a machine that hangs in it: PID 1 closes what it keeps and ends the
 // daemon, whose device is closed last and fed so, and what was started runs on until the machine reboots at last.
 func (m *machine) rebootByForce(hangs time.Duration) {
-	if !m.on || m.frozen {
+	if !m.isOn() || m.frozen {
 		return
 	}
 	m.w.say("fault: a forced reboot of %s hangs for %v", m.name, hangs)

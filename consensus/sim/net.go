@@ -23,7 +23,7 @@ type netConfig struct {
 
 // open reports whether a packet gets from one machine to another on a NIC.
 func (w *World) open(a, b *machine, i int) bool {
-	return a.on && b.on && !a.nics[i].outCut && !b.nics[i].inCut && !a.nics[i].noCarrier && !b.nics[i].noCarrier &&
+	return a.isOn() && b.isOn() && !a.nics[i].outCut && !b.nics[i].inCut && !a.nics[i].noCarrier && !b.nics[i].noCarrier &&
 		!w.blocked[pair{a.name, b.name, i}]
 }
 
@@ -164,7 +164,7 @@ func (p *process) probe() {
 		if o == p.m {
 			continue
 		}
-		is := o.on && !o.frozen && o.proc == nil && w.stream(p.m, o)
+		is := o.isOn() && !o.frozen && o.proc == nil && w.stream(p.m, o)
 		if is != p.refused[o.name] {
 			p.refused[o.name] = is
 			p.step(core.Refused{Peer: o.name, Is: is})

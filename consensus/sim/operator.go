@@ -95,9 +95,6 @@ func (w *World) givesUp(why reason.Reason) bool {
 		!slices.ContainsFunc(x.Complete, func(n ids.Node) bool { return w.machine(n).db.damage == "" })
 }
 
-// isOff reports whether a machine has no power, and no memory image from which it could resume.
-func (m *machine) isOff() bool { return !m.on && !m.warm && !m.image }
-
 // confirmOff is picket fence confirm.
 func (w *World) confirmOff(m *machine) {
 	for _, f := range w.ledger.head.Fences {

@@ -193,7 +193,7 @@ func (w *World) address() string {
 func (w *World) overrule() {
 	m := w.any()
 	o, p := w.other(m), m.proc
-	if p == nil || w.opt.Operator || len(w.machines) != 2 || o.on || o.warm || o.image || !p.raft.complete() || p.raft.speaks() {
+	if p == nil || w.opt.Operator || len(w.machines) != 2 || !o.isOff() || !p.raft.complete() || p.raft.speaks() {
 		return
 	}
 	w.say("operator: %s is off, and stays off", o.name)

@@ -52,7 +52,7 @@ func (b *bmc) isOn() bool {
 		return false
 	}
 	t := b.target()
-	return (t.on || t.writing() || t.warm && t.w.now >= t.dark) && !b.claims && !b.stale
+	return (t.isOn() || t.writing() || t.power == resetting && t.w.now >= t.dark) && !b.claims && !b.stale
 }
 
 // attemptID names one attempt.
@@ -300,7 +300,7 @@ func (at *attempt) strike(session time.Duration) {
 		return
 	}
 	t := b.target()
-	if b.stale && t.on && at.a.Op == fencing.OpOff {
+	if b.stale && t.isOn() && at.a.Op == fencing.OpOff {
 		w.stats.Unseen++
 	}
 	b.stale = false
@@ -308,16 +308,16 @@ func (at *attempt) strike(session time.Duration) {
 		return
 	}
 	if at.a.Op == fencing.OpOn {
-		if t.image && !b.tried[at.a.Fence] && !w.lostWord(at.a.Fence) && !w.givesBackUnheard(at) {
+		if t.power == hibernated && !b.tried[at.a.Fence] && !w.lostWord(at.a.Fence) && !w.givesBackUnheard(at) {
 			w.violation("%s wakes %s from its image, and no command of fence %d switched it off", at.p.m.name, t.name,
 				at.a.Fence)
 		}
-		if !t.on && !t.warm {
+		if !t.isOn() && t.power != resetting {
 			t.powerOn(w.between(4*time.Second, 10*time.Second))
 		}
 		return
 	}
-	if t.on {
+	if t.isOn() {
 		b.tried[at.a.Fence] = true
 	}
 	w.checkShot(at, t)

@@ -77,7 +77,7 @@ func powerWorld(seed uint64) *World {
 		w.run(5 * time.Second)
 	}
 	for _, m := range w.machines {
-		if !m.on && !w.helpless() && !(w.opt.Virtual && w.ledger.head.PowerConflict(m.name, fencing.OpOn) != "") {
+		if !m.isOn() && !w.helpless() && !(w.opt.Virtual && w.ledger.head.PowerConflict(m.name, fencing.OpOn) != "") {
 			w.violation("%s is left off for nothing: %s", m.name, w.wordOn(m.name))
 		}
 	}
@@ -87,7 +87,7 @@ func powerWorld(seed uint64) *World {
 // lit reports whether every machine runs and is up by the log.
 func (w *World) lit() bool {
 	for _, m := range w.machines {
-		if n := w.ledger.head.Node(m.name); !m.on || n == nil || n.Up.Boot != m.boot {
+		if n := w.ledger.head.Node(m.name); !m.isOn() || n == nil || n.Up.Boot != m.boot {
 			return false
 		}
 	}
@@ -101,7 +101,7 @@ func (w *World) helpless() bool {
 		return true
 	}
 	for _, m := range w.machines {
-		if n := w.ledger.head.Node(m.name); m.on && n != nil && n.Up.Boot == m.boot {
+		if n := w.ledger.head.Node(m.name); m.isOn() && n != nil && n.Up.Boot == m.boot {
 			return false
 		}
 	}

@@ -39,7 +39,7 @@ func (m *machine) hangs(mode string, group ids.Group) bool {
 // checkFailed finds what is restarted although it runs, where nothing but single checks had no answer.
 func (w *World) checkFailed(index uint64, cmd state.MonitorFailed) {
 	m := w.machine(cmd.Inc.Node)
-	if w.gentle && m.on && m.boot == cmd.Inc.Boot && m.runs[cmd.Resource] != nil {
+	if w.gentle && m.isOn() && m.boot == cmd.Inc.Boot && m.runs[cmd.Resource] != nil {
 		w.violation("[%d] %s failed on %s by the log, and runs: %s", index, cmd.Resource, cmd.Inc.Node, cmd.Why)
 	}
 }

@@ -118,7 +118,7 @@ func (w *World) checkMounted(p *process, a core.Run) string {
 	for _, m := range w.machines {
 		for _, r := range m.sortedRuns() {
 			switch {
-			case disk == 0 || !m.on || m.runs[r].disk != disk || m == p.m && r == a.Resource.ID:
+			case disk == 0 || !m.isOn() || m.runs[r].disk != disk || m == p.m && r == a.Resource.ID:
 			case m == p.m:
 				return fmt.Sprintf("the disk is mounted as %s already", r)
 			default:

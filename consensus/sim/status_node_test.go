@@ -78,7 +78,7 @@ func newStatusNode(p *process, peers func(*process) *statusNode) *statusNode {
 
 // responsive reports whether a process would answer a request now.
 func (p *process) responsive() bool {
-	return p != nil && !p.dead && !p.paused && !p.hung.on && p.m.on && !p.m.frozen
+	return p != nil && !p.dead && !p.paused && !p.hung.on && p.m.isOn() && !p.m.frozen
 }
 
 func (n *statusNode) Self() ids.Node                  { return n.p.m.name }

@@ -92,7 +92,7 @@ func (t *groundTruth) record(w *World) {
 	t.lossless.record(w.now, lossless)
 	var impaired []*machine
 	for _, from := range w.machines {
-		sends := from.proc != nil && !from.proc.paused && from.on && !from.frozen
+		sends := from.proc != nil && !from.proc.paused && from.isOn() && !from.frozen
 		isolated, healthy := true, from.proc.responsive() && !from.noTCP && !from.stalled()
 		for _, to := range w.machines {
 			if to == from {
@@ -108,7 +108,7 @@ func (t *groundTruth) record(w *World) {
 			reliably = reliably && w.stream(from, to) && from.proc.responsive() && to.proc.responsive()
 			t.audible.of(direction{from.name, to.name}).record(w.now, reliably)
 			t.inaudible.of(direction{from.name, to.name}).record(w.now, !some)
-			isolated, healthy = isolated && !some, healthy && (reliably || !to.on)
+			isolated, healthy = isolated && !some, healthy && (reliably || !to.isOn())
 		}
 		t.isolated.of(from.name).record(w.now, isolated)
 		t.responsive.of(from.name).record(w.now, from.proc.responsive())
@@ -134,7 +134,7 @@ func (m *machine) disrupts(group ids.Group) bool {
 // serving returns the running machine that has all resources of a group, or nil.
 func (w *World) serving(g *state.GroupConfig) *machine {
 	for _, m := range w.machines {
-		if m.on && !m.frozen && !slices.ContainsFunc(g.Resources, func(r state.ResourceConfig) bool { return m.runs[r.ID] == nil }) {
+		if m.isOn() && !m.frozen && !slices.ContainsFunc(g.Resources, func(r state.ResourceConfig) bool { return m.runs[r.ID] == nil }) {
 			return m
 		}
 	}

@@ -18,14 +18,14 @@ func (w *World) elsewhere(m *machine, d time.Duration) {
 
 // save suspends a virtual machine, memory and all, and resumes it later. It notices nothing but its clock.
 func (w *World) save(m *machine, d time.Duration) {
-	if !m.on || m.frozen {
+	if !m.isOn() || m.frozen {
 		return
 	}
 	w.say("fault: %s is suspended for %v", m.name, d)
 	m.freeze()
 	m.saved = true
 	w.after(d, func() {
-		if m.saved = false; m.on {
+		if m.saved = false; m.isOn() {
 			m.thaw()
 		}
 	})

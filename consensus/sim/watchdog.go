@@ -90,7 +90,7 @@ func (d *device) run(span time.Duration) {
 	d.due = w.now + span
 	turn, life := d.turn, d.m.life
 	w.after(span, func() {
-		if d.turn == turn && d.m.life == life && d.m.on && d.armed && (!d.m.frozen || !d.soft) {
+		if d.turn == turn && d.m.life == life && d.m.isOn() && d.armed && (!d.m.frozen || !d.soft) {
 			w.struck(d.m)
 			d.m.reset("its watchdog has run out")
 		}
@@ -356,7 +356,7 @@ func (w *World) granted(inc ids.Incarnation, k uint64) {
 // guarded reports whether the log counts on the watchdog of the boot that runs on a machine, and something runs.
 func (w *World) guarded(m *machine) bool {
 	n := w.ledger.head.Node(m.name)
-	return m.on && len(m.runs) > 0 && n != nil && n.Up.Boot == m.boot && n.Guard != nil && w.truth.newest[m.boot] != 0
+	return m.isOn() && len(m.runs) > 0 && n != nil && n.Up.Boot == m.boot && n.Guard != nil && w.truth.newest[m.boot] != 0
 }
 
 // checkFeed is S6: with something running, the last feeding comes at most one longest time after the sending of
@@ -424,7 +424,7 @@ func (w *World) struck(m *machine) {
 func (w *World) checkConfirmed(index uint64, f *state.Fence) {
 	w.stats.ByWatchdog++
 	m := w.machine(f.Target.Node)
-	if !m.on || m.boot != f.Target.Boot {
+	if !m.isOn() || m.boot != f.Target.Boot {
 		return
 	}
 	w.truth.doomed[m.boot] = true
@@ -438,7 +438,7 @@ func (w *World) watchMachine(m *machine) {
 	life := m.life
 	var turn func()
 	turn = func() {
-		if m.life == life && m.on {
+		if m.life == life && m.isOn() {
 			w.checkGuarded(m)
 			w.after(100*time.Millisecond, turn)
 		}
@@ -449,7 +449,7 @@ func (w *World) watchMachine(m *machine) {
 // suspend lets a machine sleep: nothing runs, the clock of boots goes on and the raw one stands; the hardware's
 // timer goes on, as with a firmware that leaves it running.
 func (m *machine) suspend(d time.Duration) {
-	if !m.on || m.frozen {
+	if !m.isOn() || m.frozen {
 		return
 	}
 	w := m.w
@@ -475,7 +475,7 @@ func (m *machine) reload() {
 func (w *World) owner() *machine {
 	var own []*machine
 	for _, m := range w.machines {
-		if m.on && len(m.runs) > 0 {
+		if m.isOn() && len(m.runs) > 0 {
 			own = append(own, m)
 		}
 	}

@@ -149,14 +149,31 @@ func (d *Database) noteProgress(ctx context.Context, v resources.View) error {
 	return d.remember(func(r *record) { r.Checkpoint, r.Accepted = max(r.Checkpoint, d.control.checkpoint), v.Accepted })
 }
 
+// serverState says how far the server is available. Each poll determines it anew, so any state can follow any other.
+type serverState uint8
+
+const (
+	// serverDown means that no postmaster is running.
+	serverDown serverState = iota
+	// serverUnresponsive means that a postmaster is running but the status query failed, for example because the server
+	// is still in recovery and does not accept connections yet.
+	serverUnresponsive
+	// serverResponsive means that the server answered the status query.
+	serverResponsive
+)
+
 // status is how the server is.
 type status struct {
-	runs, answers, primary bool
+	server  serverState
+	primary bool
 	// Of a standby: it has replayed all that it has; it gets WAL; it has slots from its time as a primary; somebody
 	// has paused its replay.
 	drained, streams, slots, paused bool
 	received, replayed              int64
 }
+
+func (st status) isRunning() bool    { return st.server != serverDown }
+func (st status) isResponsive() bool { return st.server == serverResponsive }
 
 func (d *Database) look(ctx context.Context) status {
 	r, err := d.query(ctx, `select pg_is_in_recovery(), pg_last_wal_receive_lsn() - '0/0', pg_last_wal_replay_lsn() - '0/0',
@@ -166,11 +183,15 @@ func (d *Database) look(ctx context.Context) status {
 		exists (select from pg_replication_slots where `+ownSlots+`),
 		case when pg_is_in_recovery() then pg_is_wal_replay_paused() end`)
 	if err != nil {
-		return status{runs: postmaster(d.procs()) != 0, primary: d.inProduction()}
+		server := serverDown
+		if postmaster(d.procs()) != 0 {
+			server = serverUnresponsive
+		}
+		return status{server: server, primary: d.inProduction()}
 	}
 	f := r[0]
 	return status{
-		runs: true, answers: true, primary: f[0] == "f",
+		server: serverResponsive, primary: f[0] == "f",
 		drained: f[3] == "t", streams: f[4] == "t", slots: f[5] == "t", paused: f[6] == "t",
 		received: max(number(f[1]), number(f[2])), replayed: number(f[2]),
 	}

@@ -81,7 +81,7 @@ func (d *Database) takeOver(ctx context.Context, v resources.View) error {
 		if err := d.start(ctx); err != nil {
 			return err
 		}
-		if _, err := d.await(ctx, func(st status) bool { return st.answers }); err != nil {
+		if _, err := d.await(ctx, status.isResponsive); err != nil {
 			return err
 		}
 	}
@@ -102,10 +102,10 @@ func (d *Database) takeOver(ctx context.Context, v resources.View) error {
 
 // await waits until the server is as wanted.
 func (d *Database) await(ctx context.Context, wanted func(status) bool) (st status, err error) {
-	if !until(ctx, func() bool { st = d.look(ctx); return !st.runs || wanted(st) }) {
+	if !until(ctx, func() bool { st = d.look(ctx); return !st.isRunning() || wanted(st) }) {
 		return st, errors.New("the server did not finish recovery in time: increase start_timeout")
 	}
-	if !st.runs {
+	if !st.isRunning() {
 		return st, d.lastWords()
 	}
 	return st, nil
@@ -131,7 +131,7 @@ func (d *Database) promote(ctx context.Context, v resources.View, epoch ids.Epoc
 		return err
 	}
 	var err error
-	if st.answers {
+	if st.isResponsive() {
 		err = d.inForce(ctx, names)
 		_, _ = d.keepSlots(ctx, others(v)) // they hold the WAL from before the promotion; lead makes those that lack
 	} else if err = d.markStandby(); err == nil {
@@ -156,13 +156,13 @@ func (d *Database) promote(ctx context.Context, v resources.View, epoch ids.Epoc
 		var err error
 		switch {
 		case asked:
-		case st.answers:
+		case st.isResponsive():
 			_, err = d.query(ctx, "select pg_promote(false)")
 		default:
 			_, err = d.run(ctx, d.id, d.program("pg_ctl"), "promote", "--no-wait", "--pgdata", d.data)
 		}
 		asked = err == nil
-		return st.answers && st.primary
+		return st.isResponsive() && st.primary
 	})
 	return err
 }

@@ -255,7 +255,7 @@ func TestPair(t *testing.T) {
 	}
 	p.sh(`pg_conftool $V a set wal_level minimal; pg_conftool $V a set max_wal_senders 0; pg_conftool $V a set max_connections 130`)
 	p.must(errors.Join(a.db.load(p.ctx()), a.db.start(p.ctx())))
-	_, err := a.db.await(p.ctx(), func(st status) bool { return st.answers })
+	_, err := a.db.await(p.ctx(), status.isResponsive)
 	p.must(err)
 	a.sql("create table public.t as select 1 as n")
 	if o := a.db.Examine(p.ctx()); o == nil || !o.Works || !strings.Contains(o.Text, "restarted once, because replication requires a change to max_wal_senders, wal_level") {
@@ -413,7 +413,7 @@ func newRunningPair(t *testing.T, maxLoss int64) *pair {
 	p.b.tend()
 	p.a.tend()
 	p.must(errors.Join(p.a.db.load(p.ctx()), p.a.db.start(p.ctx())))
-	_, err := p.a.db.await(p.ctx(), func(st status) bool { return st.answers })
+	_, err := p.a.db.await(p.ctx(), status.isResponsive)
 	p.must(err)
 	p.a.sql("create table public.t as select 1 as n")
 	p.change("a", func(p *resources.Peer) { p.Complete = true })

@@ -83,7 +83,7 @@ func (d *Database) ask(v resources.View, streams bool) (o *offer, fresh bool) {
 // follow keeps a standby running. It gets WAL only from a promoted owner whose history it was found to share.
 func (d *Database) follow(ctx context.Context, v resources.View, st status) resources.Copy {
 	if v.Passive {
-		if !st.answers {
+		if !st.isResponsive() {
 			return waits("the server is not running, and picket may not start it")
 		}
 		return resources.Copy{Is: state.CopyReady, Score: st.received}
@@ -100,28 +100,25 @@ func (d *Database) follow(ctx context.Context, v resources.View, st status) reso
 	if err := d.configureStandby(v, o); err != nil {
 		return failed(err)
 	}
-	if st.answers && fresh && d.needsRestart(ctx) {
-		st.runs = false
-	}
-	if !st.runs {
+	if !st.isRunning() || (st.isResponsive() && fresh && d.needsRestart(ctx)) {
 		if d.rec.Promoted && v.Owner == v.Self {
 			d.ended = cmp.Or(d.ended, d.lastWords())
 		}
-		if st = d.restart(ctx); !st.runs && d.rewound {
+		if st = d.restart(ctx); !st.isRunning() && d.rewound {
 			return d.mend(v, o, "the server does not start after pg_rewind", 0)
 		}
 	}
-	if st.answers {
+	if st.isResponsive() {
 		d.started, d.startErr, d.recopied = time.Time{}, nil, false
 	} else if d.active.IsZero() || busy(d.procs()) {
 		d.active = time.Now()
 	}
 	// A standby takes no connections while it lacks WAL that only a primary can give.
-	mute := st.runs && !st.answers && time.Since(d.active) > muteAfter
+	mute := st.server == serverUnresponsive && time.Since(d.active) > muteAfter
 	switch {
-	case !st.answers && !mute && d.startErr != nil:
+	case !st.isResponsive() && !mute && d.startErr != nil:
 		return d.unstarted(v, o)
-	case !st.answers && !mute:
+	case !st.isResponsive() && !mute:
 		return waits("the standby is replaying WAL")
 	case st.slots && v.Owner != v.Self:
 		_, _ = d.keepSlots(ctx, nil) // nobody uses them, and they would hold WAL
@@ -212,8 +209,8 @@ func (d *Database) restart(ctx context.Context) status {
 	_ = d.remember(func(r *record) { r.Promoted = false }) // at worst a standby is stopped once more
 	ctx, cancel := context.WithTimeout(ctx, time.Second)
 	defer cancel()
-	st, err := d.await(ctx, func(st status) bool { return st.answers })
-	if d.active = time.Now(); !st.runs {
+	st, err := d.await(ctx, status.isResponsive)
+	if d.active = time.Now(); !st.isRunning() {
 		d.startErr = err
 	}
 	return st

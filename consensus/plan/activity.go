@@ -9,50 +9,54 @@ import (
 	"github.com/picket-ha/picket/consensus/state"
 )
 
-// GroupActivity is what an owner says of a group that is not as the log has it: a resource that it restarts in place, that it
-// stops, that failed, or whose check has no answer.
+// GroupActivity is an owner's report of something that the Raft log does not show about a group: one of its
+// resources is being restarted in place, is being stopped, has failed, or has an inconclusive health check.
 type GroupActivity struct {
 	Group    ids.Group    `json:"group"`
 	Epoch    ids.Epoch    `json:"epoch"`
 	Resource ids.Resource `json:"resource"`
-	// Op is what is waited for: start, stop, or monitor for the answer of a check.
+	// Op is the operation that the owner is waiting for: "start", "stop", or "monitor" for the result of a
+	// health check.
 	Op string `json:"op,omitempty"`
-	// Failed says that something of the group failed: nobody has ordered it.
+	// Failed is true if the activity results from a failure in the group and was not requested.
 	Failed bool `json:"failed,omitempty"`
-	// Unasked says that the service could not be asked, and runs by the word of the kernel.
+	// Unasked is true if the health check could not query the service, but the kernel shows that the service is
+	// running.
 	Unasked bool `json:"unasked,omitempty"`
-	// Incomplete says that a stop has already removed at least one resource of the group.
+	// Incomplete is true if a stop has already removed at least one resource of the group.
 	Incomplete bool `json:"incomplete,omitempty"`
-	// Inherited says that the process before the owner's said it.
+	// Inherited is true if the report came from the owner's previous daemon process.
 	Inherited bool `json:"inherited,omitempty"`
-	// Why is what went wrong last; empty for nothing yet.
+	// Why is the latest error, or "" if there has been none yet.
 	Why string `json:"why,omitempty"`
-	// For is how long it has lasted.
+	// For is how long the activity has lasted.
 	For time.Duration `json:"for"`
 }
 
-// Outage is for how long, by the log, nobody has served a group. Failed says that something failed: nobody has
-// ordered it.
+// Outage records how long, according to the Raft log, no node has been serving a group. Failed is true if the
+// outage results from a failure and was not requested.
 type Outage struct {
 	Group  ids.Group     `json:"group"`
 	Age    time.Duration `json:"age"`
 	Failed bool          `json:"failed,omitempty"`
-	// Older says that it began before the leader's process did, which does not know how long ago.
+	// Older is true if the outage began before the leader's process started, so that its full length is
+	// unknown.
 	Older bool `json:"older,omitempty"`
 	// Unowned is how long the group has had no owner, as far as the leader knows.
 	Unowned time.Duration `json:"unowned,omitempty"`
 }
 
-// isReportable reports whether it is more than the moment that a move takes.
+// isReportable reports whether the outage is more than the brief interruption of a switchover.
 func (u Outage) isReportable() bool { return u.Failed || u.Older || u.Age >= briefSwitchover }
 
-// briefSwitchover is how long an ordered stop and start may take before status reports the group as down.
+// briefSwitchover is how long a requested stop and start may take before status reports the group as down.
 const briefSwitchover = 3 * time.Second
 
-// SlowOperationThreshold is the time after which an ordered start or stop is slow enough to need an operator's attention.
+// SlowOperationThreshold is the time after which a requested start or stop is slow enough to need an operator's
+// attention.
 const SlowOperationThreshold = 10 * time.Second
 
-// activity is what the owner of a group says of it beside the log, nil for nothing.
+// activity returns the owner's report on the group for the current epoch, or nil.
 func (f Facts) activity(g *state.Group) *GroupActivity {
 	for i := range f.Doings {
 		if d := &f.Doings[i]; d.Group == g.Name && d.Epoch == g.Epoch {
@@ -62,8 +66,9 @@ func (f Facts) activity(g *state.Group) *GroupActivity {
 	return nil
 }
 
-// outage is for how long nobody serves a group, by the log and by its owner. Where neither tells whether something
-// failed, its failures do.
+// outage combines the group's outage according to the Raft log with its owner's activity report. If the leader
+// has no outage on record for a group that is not started, the group's recorded failures decide whether a
+// failure is the cause.
 func (f Facts) outage(g *state.Group) Outage {
 	out := Outage{Group: g.Name}
 	if i := slices.IndexFunc(f.Unserved, func(u Outage) bool { return u.Group == g.Name }); i >= 0 {
@@ -77,7 +82,8 @@ func (f Facts) outage(g *state.Group) Outage {
 	return out
 }
 
-// IsDisplacedByFailure reports whether a group is kept from a node, or has left one, since it failed there.
+// IsDisplacedByFailure reports whether the group is excluded from a node, or has moved off one, because it
+// failed there.
 func IsDisplacedByFailure(g *state.Group) bool {
 	return slices.ContainsFunc(g.Failures, func(f state.Failure) bool { return f.ExcludesNode() || f.Away })
 }
@@ -89,11 +95,12 @@ func (d *GroupActivity) checksOldDefinition(s *state.State, g *state.Group) bool
 		slices.ContainsFunc(g.Dropped, func(r state.ResourceConfig) bool { return r.ID == d.Resource })
 }
 
-// groupStatus is how a group is that the log calls started.
+// groupStatus returns the state and reason of a group that is started according to the Raft log, but whose
+// owner reports activity d.
 func (d *GroupActivity) groupStatus(g *state.Group) (string, reason.Reason) {
 	r, owner := d.reason(g), string(g.Owner.Node)
 	switch {
-	case d.Op == "stop" && r.IsZero(): // the log is about to know
+	case d.Op == "stop" && r.IsZero(): // The Raft log will record the stop shortly.
 		return "stopping", reason.New(reason.Releasing, "node", owner, "why", "the node is shutting down or has no valid lease")
 	case d.Op == "stop":
 		return "stopping", r
@@ -107,8 +114,9 @@ func (d *GroupActivity) groupStatus(g *state.Group) (string, reason.Reason) {
 	return "starting", r
 }
 
-// reason says it of a group that the log calls running or leaving; nothing for what was ordered and has not lasted, and
-// for a stop that goes on.
+// reason describes the activity of a group that is started or revoked according to the Raft log. It returns the
+// zero Reason if d is nil, if d is a stop that has had no error, or if d was requested and has lasted less than
+// SlowOperationThreshold.
 func (d *GroupActivity) reason(g *state.Group) reason.Reason {
 	if d == nil || d.Op == "stop" && d.Why == "" || d.For < SlowOperationThreshold && !d.Failed && d.Op != "monitor" {
 		return reason.Reason{}

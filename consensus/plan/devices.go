@@ -9,7 +9,7 @@ import (
 	"github.com/picket-ha/picket/consensus/state"
 )
 
-// DeviceFact is one check of one fence device by one node.
+// DeviceFact is the result of the latest check of one of Node's fence devices, run by Executor.
 type DeviceFact struct {
 	Executor ids.Node      `json:"executor"`
 	Node     ids.Node      `json:"node"`
@@ -18,14 +18,14 @@ type DeviceFact struct {
 	Identity string        `json:"identity,omitempty"`
 	Detail   string        `json:"detail,omitempty"`
 	Age      time.Duration `json:"age"`
-	// Wait is how long after this check the node logs in again, where the device refuses its login; else 0. Many BMCs
-	// block an address after a few refused logins.
+	// Wait is how long after this check the executor will log in again, if the device rejected its login, and
+	// otherwise 0. Many BMCs block an address after a few rejected logins.
 	Wait time.Duration `json:"wait,omitempty"`
 	// NoAnswer says that the check received no reply at all. Older versions never set it.
 	NoAnswer bool `json:"no_answer,omitempty"`
 }
 
-// failurePhrase describes what a failed check observed. The name of the node that ran the check follows it.
+// failurePhrase describes what a failed check observed. In a message, the executor's name follows the phrase.
 func (d DeviceFact) failurePhrase() string {
 	switch {
 	case d.Wait > 0:
@@ -36,7 +36,7 @@ func (d DeviceFact) failurePhrase() string {
 	return "failed a check from"
 }
 
-// Why says what is wrong with the device, and when a refused login is tried again.
+// Why describes what is wrong with the device and, if it rejected the login, when the login will be retried.
 func (d DeviceFact) Why() string {
 	if d.Wait == 0 {
 		return d.detailWithNode()
@@ -45,12 +45,13 @@ func (d DeviceFact) Why() string {
 		", or immediately when the password file or the device's configuration changes"
 }
 
-// detailWithNode is Detail for a reader on any node.
+// detailWithNode returns Detail with "this node" replaced by the executor's name, so that it is correct when
+// displayed on any node.
 func (d DeviceFact) detailWithNode() string {
 	return strings.Replace(d.Detail, " on this node", " on "+string(d.Executor), 1)
 }
 
-// deviceCheck returns a node's newest check of a fence device, or nil.
+// deviceCheck returns the executor's latest check of one of node's fence devices, or nil.
 func (f Facts) deviceCheck(executor, node ids.Node, device string) *DeviceFact {
 	i := slices.IndexFunc(f.Devices, func(d DeviceFact) bool {
 		return d.Executor == executor && d.Node == node && d.Device == device
@@ -61,9 +62,10 @@ func (f Facts) deviceCheck(executor, node ids.Node, device string) *DeviceFact {
 	return &f.Devices[i]
 }
 
-// findRecoveredDevice finds a fence device that let nobody in when it was tried last, and whose check by some node has
-// succeeded since. That ends the pause of the fence. One that lets executors in and does not do what it is told keeps
-// the pause.
+// findRecoveredDevice returns a fence device whose latest attempt failed before it could log in, and an
+// executor whose check of that device has succeeded since. Such a check ends the fence's backoff. A device that
+// accepts logins but does not carry out commands passes its checks too, so it does not end the backoff. The
+// results are empty if there is no such device.
 func findRecoveredDevice(f Facts, v nodeViews, fe *state.Fence, ff FenceFact) (device string, executor ids.Node) {
 	for _, dev := range devicesByLevel(fe) {
 		attempts := slices.Clone(fe.Attempts)
@@ -87,8 +89,9 @@ func findRecoveredDevice(f Facts, v nodeViews, fe *state.Fence, ff FenceFact) (d
 	return "", ""
 }
 
-// loginRefusalReason returns why no node may try a fence device of an open fence now, where that is because they refuse every
-// login; "" while one can be tried.
+// loginRefusalReason explains why no node may try any device of an open fence now, if the cause is that the
+// devices reject the logins. It describes the login that will be retried first. It returns "" if a device can
+// be tried.
 func loginRefusalReason(f Facts, v nodeViews, fe *state.Fence) string {
 	why, left := "", time.Duration(0)
 	for _, dev := range fe.Devices {

@@ -36,8 +36,9 @@ func divergenceConditions(f Facts) (out []Condition) {
 	return out
 }
 
-// dropOpsIfDiverged removes the operations that fence a node or end its ownership while states differ, because this node's
-// state may be the wrong one. A fence that an operator has ordered goes on: it is a way to resolve the divergence.
+// dropOpsIfDiverged removes the operations that fence a node or end its ownership while states differ, because
+// this node's state may be the wrong one. A fence that an operator has ordered continues, because it is a way
+// to resolve the divergence.
 func dropOpsIfDiverged(s *state.State, f Facts, ops []Op) []Op {
 	if len(f.Diverged) == 0 {
 		return ops

@@ -9,15 +9,16 @@ import (
 	"github.com/picket-ha/picket/consensus/state"
 )
 
-// ExpiryAge is the age of something that ends by itself (state.PendingExpiry), such as an operator's order: the time since this
-// leader applied its entry, or since it was started where it found it in a snapshot. It runs by the clock, also while the
-// leader itself did not.
+// ExpiryAge is the age of a [state.PendingExpiry], such as an operator's temporary override. The age counts
+// from when this leader applied the entry, or from when its process started if the entry came in a snapshot.
+// Unlike the ages used for failure detection, it includes time during which the leader's process did not run.
 type ExpiryAge struct {
 	Entry uint64        `json:"entry"`
 	Age   time.Duration `json:"age"`
 }
 
-// entryAge is how old an order is; 0 where the leader does not know.
+// entryAge returns the age of the pending expiry that was created at the given log index, or 0 if the leader
+// does not know it.
 func (f Facts) entryAge(entry uint64) time.Duration {
 	i, ok := slices.BinarySearchFunc(f.Endings, entry, func(w ExpiryAge, e uint64) int { return cmp.Compare(w.Entry, e) })
 	if !ok {
@@ -26,7 +27,7 @@ func (f Facts) entryAge(entry uint64) time.Duration {
 	return f.Endings[i].Age
 }
 
-// expiryOps ends what has had its time.
+// expiryOps returns an Expire operation for each pending expiry that is due.
 func expiryOps(s state.State, f Facts) []Op {
 	var ops []Op
 	for _, e := range s.PendingExpiries() {
@@ -40,7 +41,7 @@ func expiryOps(s state.State, f Facts) []Op {
 			continue
 		}
 		key := fmt.Sprintf("expire/%d", e.Entry)
-		if e.Node != "" && e.Group == "" { // a fall means two things, each for a time of its own
+		if e.Node != "" && e.Group == "" { // A crash has two expiries with different durations, which need different keys.
 			key += "/" + e.For.String()
 		}
 		ops = append(ops, Op{key, state.Expire{Entry: e.Entry, Group: e.Group, Node: e.Node}})
@@ -48,8 +49,9 @@ func expiryOps(s state.State, f Facts) []Op {
 	return ops
 }
 
-// protectsPrimary reports whether the order with the given log index keeps picket from demoting a primary that an operator has
-// promoted by hand. Such an order does not expire, because the demotion can lose writes.
+// protectsPrimary reports whether the override with the given log index keeps picket from demoting a primary
+// that an operator has promoted by hand. Such an override does not expire, because the demotion can lose
+// writes.
 func protectsPrimary(s *state.State, entry uint64) bool {
 	return slices.ContainsFunc(s.UnexpectedPrimaries(), func(p state.Primary) bool {
 		return s.Group(p.Group).UnmanagedTerm.Entry == entry || s.Node(p.Node).MaintenanceTerm.Entry == entry

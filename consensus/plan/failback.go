@@ -36,7 +36,8 @@ func (p *placement) failbackCondition(owner ids.Node) string {
 	return cmp.Or(p.connectivity.failbackCondition(p.best.Node, owner), p.failbackPending)
 }
 
-// missingFailbackEvidence returns what must still be shown about the best node before a failback, or an empty string.
+// missingFailbackEvidence returns what must still be shown about the best node before a failback, or an empty
+// string.
 func (p *placement) missingFailbackEvidence(s *state.State, x *Inspection) string {
 	switch {
 	case x == nil || !p.conf.Failback:

@@ -9,14 +9,14 @@ import (
 	"github.com/picket-ha/picket/consensus/state"
 )
 
-// A start that failed is tried again for ever: what it needs may only not be there yet. The pause doubles with every
-// failure.
+// A failed start is retried indefinitely, because what it needs may simply not be available yet. The delay
+// doubles with each failure, between these bounds.
 const (
 	minStartRetryDelay = 5 * time.Second
 	maxStartRetryDelay = 5 * time.Minute
 )
 
-// StartRetryDelay is the time from the n-th failed start in a row to the next one.
+// StartRetryDelay returns the delay between the nth consecutive failed start and the next attempt.
 func StartRetryDelay(n int) time.Duration {
 	d := minStartRetryDelay
 	for i := 1; i < n && d < maxStartRetryDelay; i++ {
@@ -25,7 +25,8 @@ func StartRetryDelay(n int) time.Duration {
 	return min(d, maxStartRetryDelay)
 }
 
-// retryDelayOnNode is the time until a failed start is tried again on its node; 0 when it may be.
+// retryDelayOnNode returns the time left until the group may be started again on the node of failure fl, or 0
+// if it may be started now.
 func (f Facts) retryDelayOnNode(fl state.Failure) time.Duration {
 	for _, x := range f.Failures {
 		if x.Entry == fl.Index {
@@ -35,13 +36,15 @@ func (f Facts) retryDelayOnNode(fl state.Failure) time.Duration {
 	return StartRetryDelay(fl.Count)
 }
 
-// exceedsRestartLimit reports whether a service failed more often on a node than may be answered by a restart: then the node waits
-// for the end of the window, unless no other can run it (respite).
+// exceedsRestartLimit reports whether a running group has failed on a node more often than its restart limit
+// allows. The node is then excluded until the restart window ends, unless no other node can run the group (see
+// retryDelay).
 func exceedsRestartLimit(conf *state.GroupConfig, f state.Failure) bool {
 	return !f.Start && f.RecentCount() > max(1, conf.RestartLimit().Count)
 }
 
-// failureExclusion says why the failures of a group on a node keep it from there now, or nothing.
+// failureExclusion returns the reason why the group's failures on node n currently exclude that node, or the
+// zero Reason.
 func (f Facts) failureExclusion(conf *state.GroupConfig, g *state.Group, n ids.Node) reason.Reason {
 	for _, fl := range g.Failures {
 		if fl.Node != n || !fl.ExcludesNode() {
@@ -59,8 +62,9 @@ func (f Facts) failureExclusion(conf *state.GroupConfig, g *state.Group, n ids.N
 	return reason.Reason{}
 }
 
-// retryDelay is the time until a group that no other node can run is tried again where it failed too often; 0 when it may be. It
-// counts from the newest failure anywhere, so that the group does not go round the nodes without a pause.
+// retryDelay returns the time left until a group that no other node can run may be retried on a node where it
+// exceeded its restart limit, or 0 if it may be retried now. The delay counts from the latest failure on any
+// node, so that the group does not cycle through the nodes without a pause.
 func (f Facts) retryDelay(g *state.Group) time.Duration {
 	var left time.Duration
 	for _, fl := range g.Failures {
@@ -71,17 +75,18 @@ func (f Facts) retryDelay(g *state.Group) time.Duration {
 	return left
 }
 
-// restartLimitReason says that a group failed more often on a node than may be answered by a restart.
+// restartLimitReason returns the reason for a node on which the group has exceeded its restart limit.
 func (f Facts) restartLimitReason(conf *state.GroupConfig, g *state.Group, fl state.Failure) reason.Reason {
 	window := conf.RestartLimit().Window
 	args := []string{"group", string(g.Name), "node", string(fl.Node), "count", strconv.Itoa(fl.RecentCount()), "window", formatDuration(window), "why", fl.Why}
-	if len(fl.Recent) > 0 { // else calendars decide
+	if len(fl.Recent) > 0 { // Before format 8, wall-clock times decide instead.
 		args = append(args, "left", min(max(0, window-f.entryAge(fl.Index)), f.retryDelay(g)).Round(time.Second).String())
 	}
 	return reason.New(reason.FailedOften, args...)
 }
 
-// failureReason tells of what failed on a node: it runs there again, or other nodes come first.
+// failureReason describes a failure of the group on a node. The group was either restarted there, or now
+// prefers other nodes.
 func failureReason(s *state.State, g *state.Group, f state.Failure) reason.Reason {
 	conf := s.Config.Group(g.Name)
 	if f.Away || f.ExcludesNode() {
@@ -92,8 +97,9 @@ func failureReason(s *state.State, g *state.Group, f state.Failure) reason.Reaso
 		"window", formatDuration(l.Window), "why", f.Why)
 }
 
-// describeFailureExpiry describes the event after which the state no longer records a failure. It must agree with the rule in
-// package state, which keeps a failed start so that a failback does not repeatedly stop a working service.
+// describeFailureExpiry describes the event after which the state no longer records a failure. It must agree
+// with the rule in package state, which keeps a failed start so that a failback does not repeatedly stop a
+// working service.
 func describeFailureExpiry(s *state.State, conf *state.GroupConfig, f state.Failure) string {
 	switch {
 	case !f.Start:

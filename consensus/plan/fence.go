@@ -10,12 +10,13 @@ import (
 	"github.com/picket-ha/picket/fencing"
 )
 
-// fenceOps decides which boots to condemn and what the next step of every fence is.
+// fenceOps returns the operations that open new fences, advance open ones, and power fenced nodes back on. It
+// sets goingDown in v for the nodes that these operations will take down.
 func fenceOps(s state.State, f Facts, v nodeViews) []Op {
 	var ops []Op
 	newlyCondemned := map[ids.Node]bool{}
 	for i := range v {
-		if x := &v[i]; !x.self { // a leader that cannot stop its own group gives up its leadership first
+		if x := &v[i]; !x.self { // The leader never fences itself. If it cannot stop its own group, it gives up leadership first.
 			intentOps := fenceIntentOps(s, f, v, *x)
 			newlyCondemned[x.node.Name] = len(intentOps) > 0
 			x.goingDown = x.goingDown || len(intentOps) > 0
@@ -40,8 +41,8 @@ func fenceOps(s state.State, f Facts, v nodeViews) []Op {
 	return ops
 }
 
-// fenceIntentOps condemns the boots of one node that must die: an owner that is lost, and an owner that could
-// not stop what it was told to stop. A node that owns nothing is left alone (rule 19).
+// fenceIntentOps returns a FenceIntent for each boot of node x that must be fenced: an owner that is lost, or
+// an owner that failed to stop a group. A node that owns nothing is not fenced (rule 19).
 func fenceIntentOps(s state.State, f Facts, v nodeViews, x nodeView) []Op {
 	var ops []Op
 	for _, inc := range s.OwningBoots(x.node.Name) {
@@ -60,8 +61,9 @@ func fenceIntentOps(s state.State, f Facts, v nodeViews, x nodeView) []Op {
 	return ops
 }
 
-// isIrreplaceableOwner reports whether an owner is heard, has lost its lease since TCP does not reach it, and has only groups that no
-// other node could run. To cut its power would start nothing, and mend no firewall.
+// isIrreplaceableOwner reports whether an owner is still sending heartbeats, has lost its lease because TCP
+// traffic does not reach it, and owns only groups that no other node could run. Powering it off would neither
+// start those groups elsewhere nor fix the firewall.
 func (x *nodeView) isIrreplaceableOwner(s state.State, f Facts, v nodeViews, inc ids.Incarnation) bool {
 	if !x.lost || !x.present || inc.Boot != x.node.Up.Boot || x.fact.Mute == 0 && !x.fact.Unmuted {
 		return false
@@ -71,9 +73,10 @@ func (x *nodeView) isIrreplaceableOwner(s state.State, f Facts, v nodeViews, inc
 	})
 }
 
-// mayReconnect reports whether a node fell silent together with all others, as happens when a switch restarts, and may not have
-// had the time yet to be heard again: the port of one is ready long before that of the next. Where a group could run
-// elsewhere, if only that boot were proven dead, that time is short.
+// mayReconnect reports whether node x became unreachable together with all other nodes and may not have had
+// time to reconnect yet. This happens when a switch restarts, because one port can be ready long before the
+// next. The grace period is InitialDead, or only RestartGrace if fencing the boot would let one of its groups
+// run elsewhere.
 func (x *nodeView) mayReconnect(s state.State, f Facts, v nodeViews, inc ids.Incarnation) bool {
 	grace := timingOf(s).InitialDead
 	for i := range s.Groups {
@@ -85,6 +88,8 @@ func (x *nodeView) mayReconnect(s state.State, f Facts, v nodeViews, inc ids.Inc
 	return f.SinceAlone != 0 && f.SinceAlone < grace && x.fact.Silent && x.fact.Age >= f.SinceAlone
 }
 
+// expireAttemptOps returns a FenceEnd for each unsettled attempt whose deadline and BMC session have both
+// expired. x is the fence's target and may be nil.
 func expireAttemptOps(s *state.State, fe *state.Fence, ff FenceFact, x *nodeView) []Op {
 	var ops []Op
 	for _, a := range fe.Attempts {
@@ -105,14 +110,15 @@ func expireAttemptOps(s *state.State, fe *state.Fence, ff FenceFact, x *nodeView
 	return ops
 }
 
-// advanceFence takes an open fence one step further: confirm on proof, or try the next device.
+// advanceFence returns the next operations for an open fence: a confirmation if the evidence is sufficient, or
+// otherwise an attempt with the next device.
 func advanceFence(s state.State, f Facts, v nodeViews, x *nodeView, fe *state.Fence) []Op {
 	ff := f.fence(fe.ID)
 	confirm := func(ev state.Evidence) []Op {
 		return []Op{{fmt.Sprintf("confirm/%d", fe.ID), state.FenceConfirm{Fence: fe.ID, Evidence: ev}}}
 	}
-	// A new boot of the same machine, heard after the intent, proves the old one dead (rule 9). The drain
-	// counts from the intent at the latest.
+	// A heartbeat from a new boot of the same machine, received after the intent, proves that the old boot has
+	// ended (rule 9). The old boot ended no later than the intent, so the drain time counts from there.
 	if ff.Heard != "" && ff.Heard != fe.Target.Boot && ff.Heard == x.node.Up.Boot {
 		ev := state.Evidence{Kind: state.Rebooted, NewBoot: ff.Heard}
 		if state.WhyInadmissible(&s, fe, ev) == "" {
@@ -131,7 +137,7 @@ func advanceFence(s state.State, f Facts, v nodeViews, x *nodeView, fe *state.Fe
 		}
 		return nil
 	}
-	// The watchdog's bound runs beside the power commands: whichever proves the death first (DESIGN.md).
+	// The wait for the watchdog runs in parallel with the power commands. The first proof confirms the fence.
 	if watchdogBoundElapsed(fe, ff) && !outlivedWatchdog(s, x, fe, ff) && isTargetQuiet(s, x, fe) {
 		return confirm(state.Evidence{Kind: state.ByWatchdog, Tick: fe.TickIndex, Waited: ff.SinceTick})
 	}
@@ -141,9 +147,10 @@ func advanceFence(s state.State, f Facts, v nodeViews, x *nodeView, fe *state.Fe
 	return nextAttemptOps(s, f, v, x, fe, ff)
 }
 
-// powerOffEvidence returns the first attempt that proves the target off. What an executor of an older version read without
-// having sent a command does not count, and is asked again: a BMC may say off of a machine that runs. Nor does what a
-// later boot has overtaken.
+// powerOffEvidence returns the evidence of the first attempt that proves that the target is off, and whether
+// there is one. It ignores two kinds of attempt, so that they are repeated: one in which an older version read
+// "off" without sending a command, because a BMC may report a running machine as off, and one that raced with a
+// later boot.
 func powerOffEvidence(s state.State, ff FenceFact, x *nodeView, fe *state.Fence) (state.Evidence, bool) {
 	filtered := *fe
 	filtered.Attempts = slices.DeleteFunc(slices.Clone(fe.Attempts), func(a state.Attempt) bool {
@@ -162,17 +169,17 @@ func powerOffEvidence(s state.State, ff FenceFact, x *nodeView, fe *state.Fence)
 	return state.Evidence{}, false
 }
 
-// readOffWithoutCommand reports whether an attempt read off without having sent a command.
+// readOffWithoutCommand reports whether an attempt found the machine off without sending a command.
 func readOffWithoutCommand(a state.Attempt) bool {
 	return a.Report != nil && a.Report.Outcome == fencing.OutcomeOff && a.Report.Sent == 0
 }
 
-// isTargetQuiet reports whether nothing authenticated of the condemned boot has arrived for two heartbeat
-// intervals: a machine that talks is not off, whatever its BMC says (rule 11).
+// isTargetQuiet reports whether no authenticated packet has arrived from the fenced boot for two heartbeat
+// intervals. A machine that is sending packets is not off, whatever its BMC reports (rule 11).
 func isTargetQuiet(s state.State, x *nodeView, fe *state.Fence) bool {
 	if !x.fact.Ever {
-		// This process never heard it. If another does, and no later boot has announced itself, what it
-		// hears is the boot that should be dead.
+		// This process has never received a heartbeat from the node. If another node receives them and no later
+		// boot has announced itself, they come from the boot that should be down.
 		return !x.fact.Others || x.node.Up.Boot != fe.Target.Boot
 	}
 	if x.fact.Boot != fe.Target.Boot {
@@ -181,7 +188,9 @@ func isTargetQuiet(s state.State, x *nodeView, fe *state.Fence) bool {
 	return x.fact.Age >= 2*timingOf(s).Interval && !x.fact.Others
 }
 
-// nextAttemptOps begins the next power attempt when none is under way and the pause is over.
+// nextAttemptOps returns the operation that begins the next power-off attempt, or nil if none may begin now.
+// While an attempt is in progress and not overdue, only another device of the same level may be started. A new
+// round of attempts waits for the backoff.
 func nextAttemptOps(s state.State, f Facts, v nodeViews, x *nodeView, fe *state.Fence, ff FenceFact) []Op {
 	if len(fe.Devices) == 0 || s.NewBootOwnsGroups(fe) || s.IsFenceSuspended(fe) || isNeededForQuorum(v, x) || s.PowerConflict(fe.Target.Node, fencing.OpOff) != "" {
 		return nil
@@ -216,7 +225,8 @@ func nextAttemptOps(s state.State, f Facts, v nodeViews, x *nodeView, fe *state.
 		return nil
 	}
 	for _, dev := range devs {
-		// By rounds: each device is tried from every node. One that refuses them all is passed over.
+		// Each round uses the next executor, so that every device is tried from every node. A device that
+		// rejects all executors is skipped.
 		if exec := chooseExecutor(f, v, fe.Target.Node, dev.ID, round); exec != "" {
 			return beginAttemptOps(fe, dev.ID, exec, fencing.OpOff)
 		}
@@ -224,8 +234,9 @@ func nextAttemptOps(s state.State, f Facts, v nodeViews, x *nodeView, fe *state.
 	return nil
 }
 
-// staleReadingDevice returns the fence device that was read off too long before the last of its level, and is to be read again; ""
-// for none, or where the newest attempt did not get further.
+// staleReadingDevice returns the fence device whose "off" reading came too long before the last reading of its
+// level, and which must therefore be read again. It returns "" if there is none, or if the latest attempt
+// proved nothing.
 func staleReadingDevice(s state.State, ff FenceFact, fe *state.Fence) string {
 	n := len(fe.Attempts)
 	if n == 0 || !fe.ProvesOff(fe.Attempts[n-1]) {
@@ -237,9 +248,12 @@ func staleReadingDevice(s state.State, ff FenceFact, fe *state.Fence) string {
 	return s.StaleDevice(fe, fe.Attempts[n-1].N)
 }
 
-// apart is the longest time that may lie between the readings of a level's fence devices: from when the first was begun
-// until the last had ended. Where that is too long, one may be on again, or another leader has begun one and nobody knows
-// when it was read, it is 0, and first is the device to be read again.
+// readingSpan returns an upper bound on the time between the "off" readings of one level's fence devices,
+// measured from the beginning of the first attempt to the end of the last.
+//
+// It returns 0 and the device to read again if that time is too long, if a device may have been switched on
+// again, or if another leader began one of the attempts, so that its time is unknown. It returns 0 and "" if
+// there are fewer than two readings or format 8 is not enabled.
 func apart(s state.State, ff FenceFact, target ids.Node, readings []state.Attempt) (d time.Duration, first string) {
 	if len(readings) < 2 || !s.FormatEnabled(8) {
 		return 0, ""
@@ -259,8 +273,9 @@ func apart(s state.State, ff FenceFact, target ids.Node, readings []state.Attemp
 	return d, ""
 }
 
-// nextParallelDevice returns a fence device of the level that is being tried, for an attempt at the same time, or "": all of them
-// must be off, and a machine with two power supplies goes off with the last one.
+// nextParallelDevice returns a device of the same level as the current attempt that should be tried at the same
+// time, and its executor. The results are empty if there is none. All devices of a level must be off, because a
+// machine with two power supplies runs until it loses the last one.
 func nextParallelDevice(f Facts, v nodeViews, fe *state.Fence, current state.Attempt) (device string, executorNode ids.Node) {
 	first := fe.DeviceOf(&current)
 	if first == nil {
@@ -284,8 +299,10 @@ func nextParallelDevice(f Facts, v nodeViews, fe *state.Fence, current state.Att
 	return "", ""
 }
 
-// beginAttemptOps begins an attempt. A device that was so slow that nothing could be sent to it in time has twice as long for the next
-// one: some need more than a second for each answer. One that read off in time was waited for, and is no slow one.
+// beginAttemptOps returns the operation that begins a power attempt. The deadline doubles, up to
+// maxAttemptDeadline, for each earlier attempt that expired before it could send a command, because some
+// devices need more than a second per reply. An attempt that read "off" in time expired while waiting and does
+// not show that the device is slow.
 func beginAttemptOps(fe *state.Fence, dev string, exec ids.Node, op fencing.Op) []Op {
 	n, limit := fe.Begun+1, AttemptDeadline
 	for _, a := range fe.Attempts {
@@ -300,11 +317,11 @@ func beginAttemptOps(fe *state.Fence, dev string, exec ids.Node, op fencing.Op) 
 		state.FenceBegin{Fence: fe.ID, N: n, Executor: exec, Device: dev, Op: op, Deadline: limit}}}
 }
 
-// nextDevices lists the devices in the order of their levels, from the one whose turn it is. round counts how often
-// the whole list was walked.
+// nextDevices returns the fence's devices in level order, rotated so that the device to try next comes first.
+// round is the number of completed passes through the list.
 func nextDevices(fe *state.Fence) (devs []state.FenceDevice, round int) {
 	devs = devicesByLevel(fe)
-	n := fe.Begun - fe.Corrected // corrected devices are tried at once
+	n := fe.Begun - fe.Corrected // Corrected devices are tried immediately.
 	at := n % len(devs)
 	return slices.Concat(devs[at:], devs[:at]), n / len(devs)
 }
@@ -315,6 +332,7 @@ func devicesByLevel(fe *state.Fence) []state.FenceDevice {
 	return devs
 }
 
+// fenceBackoff returns the delay after the given number of failed rounds of attempts.
 func fenceBackoff(round int) time.Duration {
 	d := minFenceBackoff
 	for i := 1; i < round && d < maxFenceBackoff; i++ {
@@ -323,9 +341,10 @@ func fenceBackoff(round int) time.Duration {
 	return min(d, maxFenceBackoff)
 }
 
-// chooseExecutor picks who uses the device: a voter that is here and is not the target, first those whose
-// last check of the device succeeded, then those that never checked it, the leader first in each
-// class. After a failure the next one is taken. A node whose login the device refuses is not: its checks are the tries.
+// chooseExecutor returns the node that should operate a fence device, or "" if no node can. It prefers nodes
+// whose latest check of the device succeeded, then nodes that have not checked it, then the rest, with the
+// leader first in each class. tries selects the next node in that order after each failure. A node whose login
+// the device rejects is never chosen, because its periodic checks already retry the login.
 func chooseExecutor(f Facts, v nodeViews, target ids.Node, device string, tries int) ids.Node {
 	var good, unknown, bad []ids.Node
 	for _, x := range v {
@@ -353,7 +372,8 @@ func chooseExecutor(f Facts, v nodeViews, target ids.Node, device string, tries 
 	return all[tries%len(all)]
 }
 
-// canExecuteFence reports whether a node can be given a power attempt: who does not read the log never hears of it.
+// canExecuteFence reports whether node x can run a power attempt against target. It must be a present voter
+// other than the target, and it must store the Raft log, because it learns of the attempt from there.
 func (x *nodeView) canExecuteFence(target ids.Node) bool {
 	return x.node.Name != target && x.present && x.fact.Voter && x.storesLog
 }

@@ -11,99 +11,104 @@ import (
 	"github.com/picket-ha/picket/consensus/state"
 )
 
-// ProofAssumption says what a forecast assumes of the fence devices of the nodes that it takes away.
+// ProofAssumption specifies how a forecast expects the fence devices of the failed nodes to behave.
 type ProofAssumption string
 
-// Assumptions on proof.
+// The possible assumptions about fence devices.
 const (
-	ProofChecked ProofAssumption = "checked" // a device does what its newest check from the executing node says it can
-	ProofGiven   ProofAssumption = "given"   // every device answers and proves its machine off
-	ProofNone    ProofAssumption = "none"    // no device answers: node and BMC lost their power together
+	ProofChecked ProofAssumption = "checked" // a device works if its latest check by the executor succeeded
+	ProofGiven   ProofAssumption = "given"   // every device responds and proves that its machine is off
+	ProofNone    ProofAssumption = "none"    // no device responds, as when a node and its BMC lose power together
 )
 
-// Assumptions is what a forecast takes for granted beside the state and the facts.
+// Assumptions are the inputs of a forecast in addition to the state and the facts.
 type Assumptions struct {
-	// Lost are the nodes that die at this moment.
+	// Lost lists the nodes that fail at the start of the forecast.
 	Lost  []ids.Node
 	Proof ProofAssumption
-	// Cannot is what nodes were found to be unable to start of a new configuration. Simulate goes by the facts.
+	// Cannot lists the resources of a new configuration that nodes were found unable to start. Simulate ignores
+	// it and uses Facts.Cannot.
 	Cannot []StartBlocker
-	// Watchdogs says of nodes whether they will declare a watchdog once a new configuration asks for one.
+	// Watchdogs tells, for each node, whether it will declare a watchdog when a new configuration requires one.
 	Watchdogs map[ids.Node]bool
-	// Goes is asked before each round, and false ends the forecast unsettled: whoever asked may be gone, or others have to
-	// have their turn. Nil: it goes on.
+	// Goes, if not nil, is called before each round. If it returns false, the forecast ends unsettled. This
+	// lets a caller cancel a forecast that is no longer needed, or make way for other forecasts.
 	Goes func() bool
 }
 
-// Kinds of a forecast's steps.
+// The values of Step.Kind.
 const (
-	StepLost    = "lost"     // the node dies
+	StepLost    = "lost"     // the node fails
 	StepElect   = "elect"    // another leader is elected
-	StepQuorum  = "quorum"   // too few voters are left: nothing is decided any more
-	StepCondemn = "condemn"  // the node's boot is condemned
-	StepPower   = "power"    // a fence device was used, and what came of it
-	StepProof   = "proof"    // the boot counts as dead
-	StepPowerOn = "power-on" // the node is switched on again, in the background
-	StepRevoke  = "revoke"   // the owner is told to stop a group
-	StepStop    = "stop"     // it has stopped and released it
-	StepGrant   = "grant"    // a node becomes owner
-	StepStart   = "start"    // it has started the group
-	StepFail    = "fail"     // it cannot start the group, or what is new in it
-	StepChange  = "change"   // the owner of a group that goes on running stops and starts resources of it
-	StepLater   = "later"    // the same, put off until the group or its node is managed again
-	StepUnsure  = "unsure"   // at the end: where the group is depends on what cannot be known
-	StepHeld    = "held"     // at the end: the group runs nowhere, or may still run on a dead node
+	StepQuorum  = "quorum"   // quorum is lost, so no further decisions are made
+	StepCondemn = "condemn"  // the node's boot is marked for fencing
+	StepPower   = "power"    // a fence device is used; the text gives the result
+	StepProof   = "proof"    // the boot is confirmed down
+	StepPowerOn = "power-on" // the node is powered on again in the background
+	StepRevoke  = "revoke"   // the owner is asked to stop a group
+	StepStop    = "stop"     // the owner has stopped and released the group
+	StepGrant   = "grant"    // a node becomes the owner
+	StepStart   = "start"    // the owner has started the group
+	StepFail    = "fail"     // the owner cannot start the group or a resource added to it
+	StepChange  = "change"   // the owner stops and starts resources of a group that keeps running
+	StepLater   = "later"    // such a change is deferred until the group or its node is managed again
+	StepUnsure  = "unsure"   // the group's final location depends on something that cannot be predicted
+	StepHeld    = "held"     // in the end, the group runs nowhere or may still run on a failed node
 )
 
-// Step is one thing that would happen, in order.
+// Step is one predicted event in a forecast.
 type Step struct {
 	Kind  string
 	Node  ids.Node
 	Group ids.Group
-	// Reason is why; zero for what only follows from the step before.
+	// Reason is the cause of the step. It is zero if the step simply follows from the previous one.
 	Reason reason.Reason
-	// Text is one sentence for people.
+	// Text describes the step in one sentence.
 	Text string
 }
 
-// Forecast is what would happen, as far as the planner and the state machine decide it. It assumes that
-// every start and stop on a living node succeeds, and it tells no times.
+// Forecast is a prediction of what the planner and the state machine would do. It assumes that starts and stops
+// on surviving nodes succeed, except where a StartBlocker applies. It does not predict how long anything takes.
 type Forecast struct {
-	// Voters of the cluster; Reachable of them now, Left after the loss, Needed for a quorum.
+	// Voters is the number of voters in the cluster. Reachable of them are reachable now, Left remain after the
+	// failure, and Needed are required for quorum.
 	Voters, Reachable, Left, Needed int
-	// Quorum says that Left is enough.
+	// Quorum is true if Left is at least Needed.
 	Quorum bool
-	// Apart are those of Left that do not count, for another one cannot be of one majority with them.
+	// Apart lists the surviving voters that are not counted in Left, because they cannot form a quorum together
+	// with another survivor.
 	Apart []BlockedPeerFact
-	// Third says why nobody who is left has the third vote of two nodes.
+	// Third explains why no survivor of a two-node cluster can use the witness vote. It is otherwise empty.
 	Third string
 	Steps []Step
-	// Groups are all groups at the end.
+	// Groups holds the final status of every group.
 	Groups []GroupView
-	// Nodes are all nodes at the end, and State is the replicated state then. Both are empty without a quorum.
+	// Nodes holds the final status of every node, and State is the final replicated state. Both are empty if
+	// quorum is lost.
 	Nodes []NodeView
 	State state.State
-	// Owners are the owners at the end; a group without one is not in it.
+	// Owners maps each group that is served in the end to its owner.
 	Owners map[ids.Group]ids.Node
-	// Down are the groups that a living node serves now and none does at the end.
+	// Down lists the groups that are served now but are not served in the end.
 	Down []ids.Group
-	// Settled says that nothing more would happen; false where the forecast was cut off.
+	// Settled is true if nothing more would happen, and false if the forecast was cut short.
 	Settled bool
 }
 
-// maxRounds bounds a forecast: a fence of all devices by all nodes, and a start, take far fewer than the first number. Groups
-// that stop and start one after the other (`after`) take two each.
+// maxRounds returns the limit on the rounds of a forecast. Trying every fence device from every node and then
+// starting the groups takes far fewer than 200 rounds. Groups with ordering constraints (`after`) need two more
+// rounds for each stop and each start.
 func (w *world) maxRounds() int { return 200 + 4*len(w.s.Groups) }
 
-// Simulate says what would happen from here on if those nodes died now; with none, what the planner still
-// has to do. Neither the state nor the facts are changed.
+// Simulate predicts what would happen if the nodes in a.Lost failed now. If a.Lost is empty, it predicts the
+// planner's remaining work. It modifies neither s nor f.
 func Simulate(s state.State, f Facts, a Assumptions) Forecast {
 	a.Cannot = f.Cannot
 	return simulateAllOrders(func() *world { return newWorld(s, f, a) })
 }
 
-// SimulateEntry says what would happen if an entry were applied now: another configuration, say, of which nodes cannot start
-// something. Of one that the state machine refuses, only the refusal is told.
+// SimulateEntry predicts what would happen if entry e, such as a new configuration, were applied now. If the
+// state machine refuses the entry, SimulateEntry returns an empty Forecast and the refusal.
 func SimulateEntry(s state.State, f Facts, e state.Entry, a Assumptions) (Forecast, state.Result) {
 	if _, r := state.Apply(s, s.Index+1, e); !r.OK() {
 		return Forecast{}, r
@@ -116,8 +121,10 @@ func SimulateEntry(s state.State, f Facts, e state.Entry, a Assumptions) (Foreca
 	}), state.Result{}
 }
 
-// simulateAllOrders plays a world. Where several groups have to stop, it is not known which of them has stopped first, and by
-// the policies another one may then take the room that became free: what depends on that is told as such.
+// simulateAllOrders runs the forecast for the world that makeWorld returns. If several groups must stop, the
+// order in which they finish is unknown, and constraints or group limits can make the placement depend on that
+// order. In that case it repeats the forecast with different orders and adds a StepUnsure for each group whose
+// final owner varies.
 func simulateAllOrders(makeWorld func() *world) Forecast {
 	w := makeWorld()
 	out := w.run()
@@ -153,13 +160,14 @@ func simulateAllOrders(makeWorld func() *world) Forecast {
 	return out
 }
 
-// hasPlacementContention reports whether a group may have to wait for the room that another one has.
+// hasPlacementContention reports whether a group may have to wait for another group to leave a node, because of
+// anti-colocation or a limit on the node's groups.
 func hasPlacementContention(c state.Config) bool {
 	return slices.ContainsFunc(c.Groups, func(g state.GroupConfig) bool { return len(g.Apart) > 0 }) ||
 		slices.ContainsFunc(c.Nodes, func(n state.NodeConfig) bool { return n.MaxGroups > 0 })
 }
 
-// describeLocations lists where a group may end: "on n1 or nowhere".
+// describeLocations lists the possible final locations of a group, as in "on n1 or nowhere".
 func describeLocations(list []ids.Node) string {
 	var out []string
 	for _, n := range list {
@@ -172,7 +180,7 @@ func describeLocations(list []ids.Node) string {
 	return strings.Join(out, " or ")
 }
 
-// run lets a world go on until nothing happens any more.
+// run advances the world until nothing more happens, and returns the forecast.
 func (w *world) run() Forecast {
 	w.countQuorum()
 	w.settleConnectivity()
@@ -207,21 +215,22 @@ func (w *world) run() Forecast {
 	return w.out
 }
 
-// Survival is what the loss of one node would mean.
+// Survival describes the effect that the failure of one node would have.
 type Survival struct {
 	Node ids.Node
-	// OK: a quorum is left, and every group that is served now is served again.
+	// OK is true if quorum would remain and every group that is served now would be served again.
 	OK bool
-	// Reason is why not, and Groups what would not be served.
+	// If OK is false, Reason explains why, and Groups lists the groups that would not be served.
 	Reason reason.Reason
 	Groups []ids.Group
-	// Bound is how long the takeover waits for a watchdog, because no fence device would prove the node off; 0 where
-	// none is waited for.
+	// Bound is how long the failover would wait for the node's watchdog because no fence device would confirm a
+	// power-off. It is 0 if there would be no such wait.
 	Bound time.Duration
 }
 
-// PredictSurvival says for every node that is here whether the cluster would survive its loss, with proof as far as
-// the newest checks of its fence devices allow. Of the assumptions only Goes counts.
+// PredictSurvival predicts, for each node that is present and stores the Raft log, whether the cluster would
+// survive its failure. It assumes that fence devices behave as in their latest checks. Of the assumptions, it
+// uses only a.Goes.
 func PredictSurvival(s state.State, f Facts, a Assumptions) []Survival {
 	var out []Survival
 	f = sortFacts(f)
@@ -234,11 +243,12 @@ func PredictSurvival(s state.State, f Facts, a Assumptions) []Survival {
 	return out
 }
 
+// simulateNodeLoss predicts the effect of the failure of a.Lost[0].
 func simulateNodeLoss(s state.State, f Facts, a Assumptions) Survival {
 	n, w := a.Lost[0], newWorld(s, f, a)
 	w.countQuorum()
 	if w.out.Quorum && len(s.OwningBoots(n)) == 0 {
-		return Survival{Node: n, OK: true} // it votes, and that is all
+		return Survival{Node: n, OK: true} // The node owns nothing, so only its vote matters.
 	}
 	r := Simulate(s, f, a)
 	out := Survival{Node: n, OK: r.Quorum && len(r.Down) == 0, Groups: r.Down}
@@ -260,8 +270,8 @@ func simulateNodeLoss(s state.State, f Facts, a Assumptions) Survival {
 	return out
 }
 
-// reasonWithoutNode is the reason of a group that nobody serves, for a reader who knows that a node was assumed to be gone: what
-// would be said of that node then is not so.
+// reasonWithoutNode returns the reason why the group would not be served, leaving out the verdict on node n.
+// The forecast only assumed that n has failed, so its statements about n are not true of the real node.
 func (gv *GroupView) reasonWithoutNode(n ids.Node) reason.Reason {
 	if gv.Reason.Code != reason.NoCandidate && gv.Reason.Code != reason.WaitsForNewer {
 		return gv.Reason
@@ -270,7 +280,7 @@ func (gv *GroupView) reasonWithoutNode(n ids.Node) reason.Reason {
 	return reason.New(reason.NoCandidate, "why", describeExclusions(rest))
 }
 
-// countQuorum does the arithmetic of the quorum.
+// countQuorum counts the voters before and after the assumed failure, and records whether quorum remains.
 func (w *world) countQuorum() {
 	for _, x := range w.f.Nodes {
 		if !x.Voter {
@@ -291,8 +301,9 @@ func (w *world) countQuorum() {
 	w.out.Quorum = w.out.Left >= w.out.Needed
 }
 
-// blockedVoters lists the voters that are left and cannot be part of one majority with all others, each with one of those that does not speak
-// with it. Where the leader stays, it holds them together.
+// blockedVoters returns the surviving voters that cannot form a quorum with all other survivors. In each fact,
+// To is the voter that is not counted. If the leader survives, the result is nil, because the leader
+// communicates with each of them.
 func (w *world) blockedVoters() []BlockedPeerFact {
 	if !w.isLost(w.f.Self) {
 		return nil
@@ -314,7 +325,7 @@ func (w *world) blockedVoters() []BlockedPeerFact {
 	return out
 }
 
-// noQuorumReason says that too few voters are left, and why, where they are not gone.
+// noQuorumReason returns the reason for the loss of quorum, including why any surviving votes do not count.
 func (f Forecast) noQuorumReason() reason.Reason {
 	args := []string{"reachable", fmt.Sprint(f.Left), "voters", fmt.Sprint(f.Voters)}
 	if len(f.Apart) > 0 {
@@ -326,8 +337,8 @@ func (f Forecast) noQuorumReason() reason.Reason {
 	return reason.New(reason.NoQuorum, args...)
 }
 
-// recordQuorumLoss tells what happens when too few voters are left: owners stop as their leases end, and nobody
-// takes anything over.
+// recordQuorumLoss records the outcome when quorum is lost: owners stop their groups as their leases expire,
+// and no group fails over.
 func (w *world) recordQuorumLoss() {
 	for _, n := range w.assume.Lost {
 		w.addStep(Step{Kind: StepLost, Node: n, Text: fmt.Sprintf("%s fails", n)})
@@ -374,7 +385,8 @@ func (w *world) recordQuorumLoss() {
 	w.out.Settled = true
 }
 
-// failLostNodes takes the nodes away: silent everywhere, for as long as it takes to be called lost.
+// failLostNodes updates the facts so that the assumed failed nodes have been unreachable for long enough to
+// count as lost. If the leader is among them, it picks a new one.
 func (w *world) failLostNodes() {
 	t := timingOf(w.s)
 	silenceConfirmed := w.pickVoter("") != w.f.Self || w.pickVoter(w.f.Self) != "" || w.f.Vote.Counts()
@@ -402,7 +414,7 @@ func (w *world) failLostNodes() {
 		x.Refused = false
 		x.Answers = false
 		x.Age, x.TickAge = max(x.Age, t.Dead), max(x.TickAge, t.Dead)
-		if !silenceConfirmed { // then only its lease tells
+		if !silenceConfirmed { // Without a second voter to confirm the silence, only lease expiry makes the node lost.
 			x.TickAge, w.f.Settled = max(x.TickAge, t.LostTimeout()), max(w.f.Settled, t.LostTimeout())
 		}
 	}
@@ -417,7 +429,8 @@ func (w *world) failLostNodes() {
 	}
 }
 
-// pickVoter is a voter that is left and is not that one, the present leader first; "" for none.
+// pickVoter returns a surviving voter other than except, preferring the current leader. It returns "" if there
+// is none.
 func (w *world) pickVoter(except ids.Node) ids.Node {
 	if w.f.Self != except && !w.isLost(w.f.Self) {
 		return w.f.Self
@@ -430,7 +443,8 @@ func (w *world) pickVoter(except ids.Node) ids.Node {
 	return ""
 }
 
-// recordOutcome tells how everything stands at the end.
+// recordOutcome records the final status of all nodes and groups, and adds a step for each group that is held
+// or failed.
 func (w *world) recordOutcome() {
 	p := Decide(w.s, w.f)
 	w.out.Groups, w.out.Nodes, w.out.State = p.Groups, p.Nodes, w.s
@@ -451,5 +465,5 @@ func (w *world) recordOutcome() {
 	}
 }
 
-// maxAge is an age that is past every wait of the planner.
+// maxAge is an age that exceeds every timeout of the planner.
 const maxAge = 24 * time.Hour

@@ -8,7 +8,8 @@ import (
 	"github.com/picket-ha/picket/consensus/state"
 )
 
-// stepOwner lets a living owner do what it was told of a group.
+// stepOwner has the group's owner, if it survives, carry out the start, update or stop that the state requires.
+// It reports whether anything happened.
 func (w *world) stepOwner(g state.Group) bool {
 	n := g.Owner.Node
 	switch {
@@ -62,13 +63,15 @@ func (w *world) stepOwner(g state.Group) bool {
 	return false
 }
 
-// isOwnerCurrent reports whether the boot that owns a group is the one that its node runs, and not condemned.
+// isOwnerCurrent reports whether the boot that owns the group is its node's latest boot and is not marked for
+// fencing.
 func (w *world) isOwnerCurrent(g *state.Group) bool {
 	n := w.s.Node(g.Owner.Node)
 	return n != nil && n.Up.Boot == g.Owner.Boot && !w.s.IsMarkedForFencing(g.Owner.Node, g.Owner.Boot)
 }
 
-// updateInPlace lets the owner of a running group stop and start what a new configuration changed of it (state.Group.HeldAt).
+// updateInPlace has the owner of a running group stop and start the resources that a new configuration has
+// changed (see state.Group.HeldAt). It reports whether anything happened.
 func (w *world) updateInPlace(g state.Group) bool {
 	changes, added := describeResourceChanges(w.running[g.Name], g), state.ResourcesToStop(g.Held, w.running[g.Name])
 	w.running[g.Name] = g.Held
@@ -92,7 +95,8 @@ func (w *world) updateInPlace(g state.Group) bool {
 	return settled || changes != ""
 }
 
-// findStartBlocker is the first of some resources that the owner of a group cannot start, or nil.
+// findStartBlocker returns the blocker for the first resource in list that the group's owner cannot start, or
+// nil.
 func (w *world) findStartBlocker(g state.Group, list []state.ResourceConfig) *StartBlocker {
 	for _, r := range list {
 		for i, c := range w.assume.Cannot {
@@ -104,7 +108,8 @@ func (w *world) findStartBlocker(g state.Group, list []state.ResourceConfig) *St
 	return nil
 }
 
-// recordDeferredUpdate tells once what is not changed as long as nobody is to touch the group.
+// recordDeferredUpdate adds a step, once per configuration, for resource changes that are deferred because the
+// group is unmanaged or its owner is in maintenance mode.
 func (w *world) recordDeferredUpdate(g state.Group) {
 	changes := describeResourceChanges(w.running[g.Name], g)
 	if changes == "" || w.deferredAt[g.Name] == g.HeldAt {
@@ -121,7 +126,8 @@ func (w *world) recordDeferredUpdate(g state.Group) {
 	})
 }
 
-// describeResourceChanges says what an owner stops and starts to turn what runs into what the group holds now; "" for nothing.
+// describeResourceChanges describes the stops and starts that turn the running resources into those that the
+// group now holds. It returns "" if none are needed.
 func describeResourceChanges(runs []state.ResourceConfig, g state.Group) string {
 	restarted := state.ResourcesToRestart(runs, g.Held, g.HeldParallel)
 	var actions []string
@@ -136,13 +142,15 @@ func describeResourceChanges(runs []state.ResourceConfig, g state.Group) string 
 	return strings.Join(actions, " and ")
 }
 
-// inStopOrder are resources in the order in which they are stopped.
+// inStopOrder returns a reversed copy of list, which is the order in which resources are stopped.
 func inStopOrder(list []state.ResourceConfig) []state.ResourceConfig {
 	out := slices.Clone(list)
 	slices.Reverse(out)
 	return out
 }
 
+// applyAndRecord applies cmd and, if the state machine accepts it, adds step s to the forecast. It reports
+// whether cmd was accepted.
 func (w *world) applyAndRecord(cmd state.Command, s Step) bool {
 	if !w.tryApply(cmd) {
 		return false

@@ -9,7 +9,8 @@ import (
 	"github.com/picket-ha/picket/consensus/state"
 )
 
-// failLostReplicas tells what the death of nodes does to the groups of others, and lets leaders that die be elected anew.
+// failLostReplicas simulates the effect of the node failures on replicated resources. Surviving owners remove
+// the failed nodes from their in-sync sets, and a failed external leader is replaced.
 func (w *world) failLostReplicas() {
 	for _, gc := range w.s.Config.Groups {
 		for _, r := range gc.Resources {
@@ -25,7 +26,8 @@ func (w *world) failLostReplicas() {
 	}
 }
 
-// removeFromInSyncSet lets a living owner take a dead node out of the set.
+// removeFromInSyncSet has the group's owner, if it survives, remove failed node n from the in-sync set of
+// resource r.
 func (w *world) removeFromInSyncSet(g *state.Group, r ids.Resource, n ids.Node) {
 	if g.Epoch == 0 || !w.isAlive(g.Owner.Node) || !slices.Contains(w.s.Replica(r).Complete, n) ||
 		!w.tryApply(state.ReplicaSet{Resource: r, Inc: g.Owner, Epoch: g.Epoch, Node: n, Why: "the node failed"}) {
@@ -39,7 +41,8 @@ func (w *world) removeFromInSyncSet(g *state.Group, r ids.Resource, n ids.Node) 
 	})
 }
 
-// electExternalLeader takes the first living node whose check works to become the leader that a group follows.
+// electExternalLeader makes the first surviving node whose replica is not broken the external leader that the
+// group follows. The target of an operator's move is tried first. It reports whether a leader was elected.
 func (w *world) electExternalLeader(gc state.GroupConfig, r ids.Resource) bool {
 	for _, n := range moveToFront(slices.Clone(gc.Nodes), w.s.Group(gc.Name).MoveTo) {
 		if c := w.s.Copy(r, n); w.isAlive(n) && c != nil && !isReplicaBroken(c) {
@@ -54,7 +57,8 @@ func (w *world) electExternalLeader(gc state.GroupConfig, r ids.Resource) bool {
 	return false
 }
 
-// reportReplicas lets living nodes look at their copies.
+// reportReplicas has the surviving nodes report the state of their replicas. It returns true if anything
+// changed.
 func (w *world) reportReplicas() (progressed bool) {
 	for _, gc := range w.s.Config.Groups {
 		for _, r := range gc.Resources {
@@ -75,8 +79,10 @@ func (w *world) reportReplicas() (progressed bool) {
 	return progressed
 }
 
-// reportReplica lets a node say how its copy is. One that is there already is as it was. One that a new configuration brings is
-// taken to be well, and the data to be where the group runs, or else on its first node.
+// reportReplica has node n report the state of its replica of r, and returns true if that changed the state. An
+// existing replica keeps its state, except that a stopped one starts if its group is not stopped. A replica
+// that a new configuration adds is assumed to be healthy, and the data is assumed to be on the node that runs
+// the group, or otherwise on its first node.
 func (w *world) reportReplica(gc state.GroupConfig, r state.ResourceConfig, n ids.Node) bool {
 	g, previous := w.s.Group(gc.Name), w.s.Copy(r.ID, n)
 	c := *cmp.Or(previous, &state.Copy{Node: n, Boot: w.s.Node(n).Up.Boot, Is: state.CopyReady})

@@ -11,25 +11,26 @@ import (
 	"github.com/picket-ha/picket/fencing"
 )
 
-// world is a state and facts that a forecast moves on: the planner decides, the state machine applies, and
-// living nodes and fence devices do what they are told.
+// world is the simulated cluster of a forecast. In each round the planner decides, the state machine applies
+// the operations, and the surviving nodes and the fence devices carry them out.
 type world struct {
 	s      state.State
 	f      Facts
 	assume Assumptions
 	out    Forecast
-	// attemptLimits are the power attempts that a fence may still begin before it is given up.
+	// attemptLimits maps a fence ID to the number of attempts after which the forecast stops trying.
 	attemptLimits map[uint64]int
-	// initialOwners are the groups that were served when it began.
+	// initialOwners maps each group that was served at the start of the forecast to its owner.
 	initialOwners map[ids.Group]ids.Node
-	// running are the resources of each group that run, as far as owners were told, and put off is for which configuration it
-	// was told that they stay so.
+	// running holds the resources that each group's owner is running. deferredAt holds the configuration for
+	// which a deferred update of the group has already been recorded.
 	running    map[ids.Group][]state.ResourceConfig
 	deferredAt map[ids.Group]uint64
 	order      ownerOrder
 }
 
-// ownerOrder is how the owners of several groups come to an end with what they were told.
+// ownerOrder is the order in which the owners of several groups finish their starts and stops: all in the same
+// round, or one group per round beginning with the first or the last group.
 type ownerOrder int
 
 const (
@@ -38,13 +39,15 @@ const (
 	lastGroupFirst
 )
 
+// newWorld returns a world in which every wait that depends only on time is over. It copies the parts of s and
+// f that the forecast modifies.
 func newWorld(s state.State, f Facts, a Assumptions) *world {
-	f = sortFacts(f).AtSteadyState(s) // both make copies: these are changed
-	f.Revokes = nil                   // whoever is told to stop does so
-	f.Lapses = nil                    // set by expire, once the fence devices have had their turn
+	f = sortFacts(f).AtSteadyState(s) // Both calls copy slices that the forecast modifies.
+	f.Revokes = nil                   // Every owner that is asked to stop a group does so.
+	f.Lapses = nil                    // finishLapseWaits sets these after the fence devices have been tried.
 	s.Groups = slices.Clone(s.Groups)
 	for i := range s.Groups {
-		s.Groups[i].Left = nil // a node that it had to leave has been well for long enough
+		s.Groups[i].Left = nil // Nodes that the group had to leave have been healthy for long enough.
 	}
 	w := &world{
 		s:             s,
@@ -58,10 +61,10 @@ func newWorld(s state.State, f Facts, a Assumptions) *world {
 	for _, g := range s.Groups {
 		w.running[g.Name] = g.Held
 	}
-	for i := range w.f.Fences { // what is only a matter of waiting has been waited for
+	for i := range w.f.Fences { // Skip the waits of the existing fences.
 		x := &w.f.Fences[i]
 		x.SinceIntent = max(x.SinceIntent, maxAge)
-		x.SinceTick = 0 // set by power, once the fence devices have had their turn
+		x.SinceTick = 0 // stepFence sets this after the fence devices have been tried.
 		if x.SinceProof >= 0 {
 			x.SinceProof = maxAge
 		}
@@ -70,7 +73,7 @@ func newWorld(s state.State, f Facts, a Assumptions) *world {
 		}
 		x.Expired, x.Overdue = slices.Clone(x.Expired), slices.Clone(x.Overdue)
 	}
-	for i := range w.f.Devices { // no check comes after an attempt
+	for i := range w.f.Devices { // Make every check older than any attempt.
 		if d := &w.f.Devices[i]; d.Wait == 0 {
 			d.Age = maxAge
 		}
@@ -78,27 +81,27 @@ func newWorld(s state.State, f Facts, a Assumptions) *world {
 	return w
 }
 
-// declareWatchdogs lets the nodes say what they find when a configuration gives them a watchdog. What it proves is not
-// known yet: it only lets them own groups.
+// declareWatchdogs has the nodes declare their watchdogs as they would for a new configuration. Whether a newly
+// declared watchdog can serve as proof is not known yet, so it only makes the node eligible to own groups.
 func (w *world) declareWatchdogs() {
 	w.s.Nodes = slices.Clone(w.s.Nodes)
 	for i := range w.s.Nodes {
 		n := &w.s.Nodes[i]
 		if w.assume.Watchdogs[n.Name] && n.Watchdog == nil {
-			n.Watchdog = &state.Watchdog{} // without a Guard it proves no death
+			n.Watchdog = &state.Watchdog{} // Without a Guard, it cannot confirm a fence.
 		} else if has, known := w.assume.Watchdogs[n.Name]; known && !has {
 			n.Watchdog, n.Guard = nil, nil
 		}
 	}
 }
 
-// settleConnectivity lets what the nodes see of their clients' network last. Who dies sees nothing, and who has not said anything yet
-// is not waited for.
+// settleConnectivity makes the current connectivity reports old enough for every damping period to be over. It
+// drops the reports of failed nodes and does not wait for nodes that have not reported yet.
 func (w *world) settleConnectivity() {
 	w.f.Reach = slices.DeleteFunc(w.f.Reach, func(r ReachFact) bool { return r.Pending || w.isLost(r.Node) })
 	w.f.Ahead = nil
 	if x := w.f.Inspection; x != nil && x.Revision != w.s.Revision {
-		w.f.Inspection = nil // A new configuration will be inspected at once, and Assume.Cannot lists what will fail.
+		w.f.Inspection = nil // A new configuration will be inspected at once, and Assumptions.Cannot lists what will fail.
 	}
 	for i := range w.f.Reach {
 		w.f.Reach[i].Since, w.f.Reach[i].Passing = maxAge, maxAge
@@ -114,7 +117,7 @@ func (w *world) addStep(s Step) { w.out.Steps = append(w.out.Steps, s) }
 
 func (w *world) isLost(n ids.Node) bool { return slices.Contains(w.assume.Lost, n) }
 
-// isAlive reports whether a node is heard and still there.
+// isAlive reports whether node n is sending heartbeats and is not assumed to fail.
 func (w *world) isAlive(n ids.Node) bool {
 	if w.isLost(n) {
 		return false
@@ -123,7 +126,8 @@ func (w *world) isAlive(n ids.Node) bool {
 	return n == w.f.Self || (ok && x.Ever && !x.Silent)
 }
 
-// servedGroups are the groups that a living, uncondemned owner runs or is starting.
+// servedGroups returns the owner of each group that is running or starting on a node that sends heartbeats and
+// is not marked for fencing.
 func (w *world) servedGroups() map[ids.Group]ids.Node {
 	out := map[ids.Group]ids.Node{}
 	for i := range w.s.Groups {
@@ -135,13 +139,13 @@ func (w *world) servedGroups() map[ids.Group]ids.Node {
 	return out
 }
 
-// isHeard reports whether the facts, as they are now, have the node speak.
+// isHeard reports whether, according to the current facts, node n is the leader or is sending heartbeats.
 func (w *world) isHeard(n ids.Node) bool {
 	x, ok := w.f.node(n)
 	return n == w.f.Self || (ok && x.Ever && !x.Silent)
 }
 
-// stepPlanner lets the planner decide and the state machine apply. It reports whether anything happened.
+// stepPlanner runs the planner and applies its operations. It reports whether any of them was applied.
 func (w *world) stepPlanner() bool {
 	progressed := false
 	p, _, _ := decideOps(w.s, sortFacts(w.f))
@@ -151,7 +155,7 @@ func (w *world) stepPlanner() bool {
 		}
 		before := w.s
 		if !w.tryApply(op.Cmd) {
-			continue // decided together with something that came first
+			continue // An earlier operation of the same plan conflicts with this one.
 		}
 		progressed = true
 		w.recordStep(before, op.Cmd)
@@ -159,7 +163,7 @@ func (w *world) stepPlanner() bool {
 	return progressed
 }
 
-// tryApply has the state machine apply an entry.
+// tryApply applies cmd to the state and reports whether the state machine accepted it.
 func (w *world) tryApply(cmd state.Command) bool {
 	next, r := state.Apply(w.s, w.s.Index+1, state.Entry{Cmd: cmd})
 	if r.OK() {
@@ -168,7 +172,8 @@ func (w *world) tryApply(cmd state.Command) bool {
 	return r.OK()
 }
 
-// attemptsExhausted reports whether every device was tried by every node that could: one more round tells nothing.
+// attemptsExhausted reports whether every device of the fence has been tried by every possible executor, so
+// that another round would give the same result.
 func (w *world) attemptsExhausted(fence uint64) bool {
 	fe := w.s.Fence(fence)
 	if _, ok := w.attemptLimits[fence]; !ok {
@@ -185,7 +190,8 @@ func (w *world) attemptsExhausted(fence uint64) bool {
 	return fe.Begun >= w.attemptLimits[fence]
 }
 
-// recordStep writes the step of one command, and what the leader would know of it.
+// recordStep adds the step for an applied command, and updates the facts as the leader would. before is the
+// state before the command.
 func (w *world) recordStep(before state.State, cmd state.Command) {
 	switch c := cmd.(type) {
 	case state.FenceIntent:
@@ -211,7 +217,7 @@ func (w *world) recordStep(before state.State, cmd state.Command) {
 		})
 	case state.Lapsed:
 		step := Step{Kind: StepProof, Node: before.Group(c.Group).Owner.Node, Group: c.Group}
-		if g := w.s.Group(c.Group); g != nil { // one that was removed is gone with it
+		if g := w.s.Group(c.Group); g != nil { // A group that was removed from the configuration no longer exists.
 			step.Reason, step.Text = g.Why, g.Why.Text()
 		} else {
 			step.Text = fmt.Sprintf("group %s, which was removed, can no longer be active on %s", c.Group, step.Node)
@@ -238,16 +244,16 @@ func (w *world) recordStep(before state.State, cmd state.Command) {
 	}
 }
 
-// renewLease says that a node holds its lease from now on: a leader counts the age of its ticks from the grant, and what
-// it knew of one that owned nothing says nothing.
+// renewLease resets the lease age of node n after a grant. The leader counts that age from the grant, because
+// the age of a node that owned nothing is meaningless.
 func (w *world) renewLease(n ids.Node) {
 	if i := slices.IndexFunc(w.f.Nodes, func(x NodeFact) bool { return x.Name == n }); i >= 0 {
 		w.f.Nodes[i].TickAge = 0
 	}
 }
 
-// stepEnvironment lets living nodes and fence devices do what they were told, and waits end. It reports whether
-// anything happened.
+// stepEnvironment has the surviving nodes and the fence devices carry out their pending work, and ends waits
+// for proof. It reports whether anything happened.
 func (w *world) stepEnvironment() bool {
 	progressed := false
 	for i := range w.s.Fences {
@@ -267,7 +273,8 @@ func (w *world) stepEnvironment() bool {
 	return progressed
 }
 
-// stepFence ends the attempts of one fence that are under way.
+// stepFence finishes the attempts of one fence that are in progress. Once all attempts are exhausted, it lets
+// the watchdog bound elapse. It reports whether anything happened.
 func (w *world) stepFence(id uint64) bool {
 	progressed := false
 	i := slices.IndexFunc(w.f.Fences, func(x FenceFact) bool { return x.ID == id })
@@ -281,7 +288,7 @@ func (w *world) stepFence(id uint64) bool {
 		case a.End == 0 && w.isAlive(a.Executor):
 			progressed = w.finishAttempt(x, a) || progressed
 		case w.s.Unsettled(a) && !slices.Contains(x.Expired, a.N):
-			// Its executor is gone, or its command may still strike: the life of the BMC's session ends.
+			// The executor has failed, or its command may still take effect, so let the BMC session expire.
 			x.Expired, x.Overdue, progressed = append(x.Expired, a.N), append(x.Overdue, a.N), true
 		}
 	}
@@ -291,7 +298,8 @@ func (w *world) stepFence(id uint64) bool {
 	return progressed
 }
 
-// finishLapseWaits lets the wait for addresses end, where no fence device proves anything sooner.
+// finishLapseWaits ends the wait for address expiry. It is called only when the fence devices make no progress,
+// and reports whether any wait ended.
 func (w *world) finishLapseWaits() (progressed bool) {
 	for i := range w.s.Groups {
 		g := &w.s.Groups[i]
@@ -302,7 +310,8 @@ func (w *world) finishLapseWaits() (progressed bool) {
 	return progressed
 }
 
-// finishAttempt ends one attempt with what the fence device would say.
+// finishAttempt ends an attempt with the fence device's predicted report. It returns false if the state machine
+// refuses that report.
 func (w *world) finishAttempt(x *FenceFact, a state.Attempt) bool {
 	fe := w.s.Fence(x.ID)
 	target := fe.Target.Node
@@ -335,8 +344,9 @@ func (w *world) finishAttempt(x *FenceFact, a state.Attempt) bool {
 	return true
 }
 
-// markPoweredOff silences a machine that was switched off: the condemned boot, if it talked on, or a later one. One that has talked
-// on after such a command does so again.
+// markPoweredOff updates the facts so that the machine of a fence stops sending heartbeats, whether they came
+// from the fenced boot or a later one. If the fenced boot has already survived a reported power-off, it is
+// assumed to survive this one too.
 func (w *world) markPoweredOff(fe *state.Fence) {
 	offs := 0
 	for _, a := range w.s.Fence(fe.ID).Attempts {
@@ -352,10 +362,10 @@ func (w *world) markPoweredOff(fe *state.Fence) {
 	}
 }
 
-// predictReport is what a device would say to an executor.
+// predictReport returns the report that the fence device would give for attempt a.
 func (w *world) predictReport(fe *state.Fence, a state.Attempt) fencing.Report {
 	r := fencing.Report{Op: a.Op, Outcome: fencing.OutcomeFailed, Identity: fencing.IdentityUnproven}
-	if a.Op == fencing.OpOn { // it was read back off just before: it answers
+	if a.Op == fencing.OpOn { // The device has just reported the machine as off, so it responds.
 		r.Outcome, r.Sent = fencing.OutcomeOn, 1
 		return r
 	}
@@ -394,5 +404,5 @@ func (w *world) predictReport(fe *state.Fence, a state.Attempt) fencing.Report {
 	return r
 }
 
-// notCheckedPrefix begins what is said of a fence device while nothing is known of it.
+// notCheckedPrefix begins the detail of a predicted attempt on a fence device that has not been checked yet.
 const notCheckedPrefix = "the device has not been checked from "

@@ -12,35 +12,38 @@ import (
 	"github.com/picket-ha/picket/consensus/state"
 )
 
-// InputFormat is the format of a saved decision input.
+// InputFormat is the format version of a saved decision.
 const InputFormat = 1
 
-// MaxInput is the largest saved input that is read, in bytes.
+// MaxInput is the maximum size in bytes of a saved decision that is read.
 const MaxInput = 64 << 20
 
-// Input is one decision of a leader: what it was made from, and what came of it. Nothing else is needed to
-// make it again, anywhere: Decide knows no clock but the ages among the facts.
+// Input is a saved decision: the state and facts that a leader decided on, and the resulting plan. It is
+// sufficient to replay the decision on any machine, because Decide reads no clock and takes all ages from the
+// facts.
 type Input struct {
 	Format int `json:"format"`
-	// Version is the product version that decided; Node the leader, of that raft term.
+	// Version is the picket version that made the decision. Node is the leader, and Term is its Raft term.
 	Version string   `json:"version"`
 	Node    ids.Node `json:"node"`
 	Term    uint64   `json:"term"`
-	// At is the leader's wall clock (ms since 1970); for display only.
+	// At is the leader's wall-clock time in Unix milliseconds. It is for display only.
 	At int64 `json:"at"`
-	// Missed counts the decisions before this one, of the same process, that could not be saved.
+	// Missed is the number of earlier decisions of the same process that could not be saved.
 	Missed int `json:"missed,omitempty"`
-	// State is what the leader had applied, without what decides nothing here: join tokens, keys, notes, alerts and
-	// the texts of the cluster file.
+	// State is the state that the leader had applied, without the parts that do not affect the plan: join
+	// tokens, keys, notes, alerts and the texts of the cluster configuration.
 	State state.State `json:"state"`
 	Facts Facts       `json:"facts"`
-	// Decided is the plan as it was then, in the lines of Render.
+	// Decided is the original plan, as the lines that Render produced.
 	Decided []string `json:"decided"`
-	// Refused is an entry that the leader did not write after this decision, since it would break an invariant.
+	// Refused describes an entry that the leader did not propose after this decision because it would have
+	// violated an invariant.
 	Refused string `json:"refused,omitempty"`
 }
 
-// NewInput makes an input to be saved of a decision.
+// NewInput returns the Input for saving plan p, which was decided from s and f. The caller fills in the
+// version, node, term and time.
 func NewInput(s state.State, f Facts, p Plan) Input {
 	s.Tokens = nil
 	s.Notes = nil
@@ -51,7 +54,7 @@ func NewInput(s state.State, f Facts, p Plan) Input {
 	return Input{Format: InputFormat, State: s, Facts: f, Decided: renderLines(p)}
 }
 
-// EncodeInput renders an input as one JSON object.
+// EncodeInput encodes a saved decision as one JSON object.
 func EncodeInput(in Input) ([]byte, error) {
 	b, err := json.MarshalIndent(in, "", " ")
 	if err != nil {
@@ -60,8 +63,8 @@ func EncodeInput(in Input) ([]byte, error) {
 	return append(b, '\n'), nil
 }
 
-// DecodeInput reads what EncodeInput wrote. One of a version that says more than this one knows is an error:
-// what decided there would be left out here.
+// DecodeInput decodes and validates the output of EncodeInput. Unknown fields are an error, because a field
+// from a newer version may have affected the decision and a replay would ignore it.
 func DecodeInput(b []byte) (Input, error) {
 	var head struct {
 		Format  int    `json:"format"`
@@ -85,7 +88,8 @@ func DecodeInput(b []byte) (Input, error) {
 	return in, in.validate()
 }
 
-// validate refuses a state that no log can have made: the planner relies on what Apply keeps.
+// validate rejects a state that no Raft log could have produced, because the planner relies on the invariants
+// that state.Apply maintains.
 func (in Input) validate() error {
 	for _, v := range state.Check(in.State) {
 		return fmt.Errorf("decode decision input: the state violates invariant %s: %s", v.Rule, v.Text)
@@ -107,8 +111,8 @@ func (in Input) validate() error {
 	return nil
 }
 
-// Equivalent reports whether two plans differ in numbers only, such as ages: the same things to be done, and the
-// same verdicts on everything.
+// Equivalent reports whether two plans have the same operation keys, and the same states and reason codes for
+// all nodes, groups, verdicts and conditions. It ignores the arguments of reasons, such as ages.
 func (p Plan) Equivalent(q Plan) bool {
 	return slices.EqualFunc(p.Ops, q.Ops, func(a, b Op) bool { return a.Key == b.Key }) &&
 		slices.EqualFunc(p.Nodes, q.Nodes, func(a, b NodeView) bool {
@@ -123,8 +127,8 @@ func (p Plan) Equivalent(q Plan) bool {
 
 func renderLines(p Plan) []string { return strings.Split(strings.TrimSuffix(Render(p), "\n"), "\n") }
 
-// Render shows a plan, one line for each thing to do, node, group, verdict and condition, each with its
-// reason: the form of the golden stories and of saved inputs.
+// Render formats a plan with one line for each operation, node, group, verdict and condition, including their
+// reasons. Saved decisions and the golden test files use this format.
 func Render(p Plan) string {
 	var b strings.Builder
 	for _, op := range p.Ops {

@@ -8,8 +8,8 @@ import (
 	"github.com/picket-ha/picket/consensus/state"
 )
 
-// LapseFact is how long ago, for evidence, the newest grant was given that may have extended the addresses of a group
-// whose Lapse was applied.
+// LapseFact applies to a group whose Lapse has been applied. Age is a lower bound, safe to use as evidence, on
+// the time since the last lease renewal that may have extended the group's addresses.
 type LapseFact struct {
 	Group ids.Group     `json:"group"`
 	Age   time.Duration `json:"age"`
@@ -24,7 +24,8 @@ func (f Facts) lapseAge(g ids.Group) time.Duration {
 	return 0
 }
 
-// lapseOps ends the ownership of groups that end by themselves, beside all fences: whichever proves first.
+// lapseOps returns the operations that end ownerships by address expiry: a Lapse to stop the renewals, and a
+// Lapsed once the wait is over. Expiry runs in parallel with fencing, and the first proof ends the ownership.
 func lapseOps(s state.State, f Facts, v nodeViews) []Op {
 	var ops []Op
 	for i := range s.Groups {
@@ -43,8 +44,9 @@ func lapseOps(s state.State, f Facts, v nodeViews) []Op {
 	return ops
 }
 
-// expiryReason says why the addresses of a group are to be extended no more, or nothing: its owner is lost, or cannot stop
-// it, and all that it may run ends by itself.
+// expiryReason returns the reason to stop renewing the addresses of group g, or the zero Reason. Renewals stop
+// if everything that the owner may be running expires automatically, and the owner is lost, is being fenced or
+// cannot stop the group.
 func expiryReason(s state.State, f Facts, v nodeViews, g *state.Group) reason.Reason {
 	if _, ok := g.ExpiresAfter(); !ok || !s.FormatEnabled(7) || s.IsUnmanaged(g) {
 		return reason.Reason{}
@@ -59,14 +61,14 @@ func expiryReason(s state.State, f Facts, v nodeViews, g *state.Group) reason.Re
 	return stopFailureReason(s, f, g)
 }
 
-// reliesOnlyOnExpiry reports whether nobody needs the death of a boot: all that it owns ends by itself, and its node has no fence
-// device, which might prove it sooner.
+// reliesOnlyOnExpiry reports whether fencing a boot is unnecessary, because everything that it owns expires
+// automatically and its node has no fence device that could provide proof sooner.
 func reliesOnlyOnExpiry(s state.State, inc ids.Incarnation) bool {
 	nc := s.Config.Node(inc.Node)
 	return s.FormatEnabled(7) && (nc == nil || len(nc.Fence) == 0) && s.OwnsOnlyExpiringGroups(inc.Node, inc.Boot)
 }
 
-// lapseWaitReason says how far the wait for a group's addresses is.
+// lapseWaitReason describes the progress of the wait for a group's addresses to expire.
 func lapseWaitReason(f Facts, g *state.Group) reason.Reason {
 	age := f.lapseAge(g.Name)
 	return reason.New(reason.WaitsForLapse, "what", g.DescribeExpiring(), "node", string(g.Owner.Node), "waited", formatDuration(age),

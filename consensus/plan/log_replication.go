@@ -8,15 +8,15 @@ import (
 	"github.com/picket-ha/picket/consensus/state"
 )
 
-// IsReplicating reports whether the log reaches the node and is stored there, as far as the leader can tell: whoever
-// does not store entries counts for no majority and can be given nothing.
+// IsReplicating reports whether, as far as the leader can tell, the node receives and stores the Raft log. A
+// node that does not store entries cannot contribute to a quorum or be granted a group.
 func (f NodeFact) IsReplicating(t state.Timing) bool { return f.Mute < t.Dead && !f.isLogStalled(t) }
 
-// isLogStalled: it lacks entries, and has stored none for as long as a silent node is waited for.
+// isLogStalled reports whether the node has lacked entries, and has stored none, for at least the Dead timeout.
 func (f NodeFact) isLogStalled(t state.Timing) bool { return f.Lag >= t.Dead && f.Still >= t.Dead }
 
-// AtSteadyState are the facts once what is only a matter of waiting is over: a node that stores the log has all of it,
-// another one never will.
+// AtSteadyState returns a copy of the facts as they will be once replication has settled. A node that stores
+// the Raft log has caught up, and a node that is stalled or does not answer stays that way.
 func (f Facts) AtSteadyState(s state.State) Facts {
 	t := timingOf(s)
 	f.Nodes = slices.Clone(f.Nodes)
@@ -37,8 +37,8 @@ func (f Facts) AtSteadyState(s state.State) Facts {
 	return f
 }
 
-// logProblem says why a node may be given no group for what it has of the log, or nothing. A lag of the last moment is
-// none.
+// logProblem returns the reason why the node's Raft log replication prevents a grant to it, or the zero Reason.
+// A lag shorter than t.Dead is not a problem.
 func (x *nodeView) logProblem(t state.Timing) reason.Reason {
 	n := string(x.node.Name)
 	switch f := x.fact; {
@@ -54,8 +54,9 @@ func (x *nodeView) logProblem(t state.Timing) reason.Reason {
 	return reason.Reason{}
 }
 
-// logExclusion says that a node cannot be given a group for what it has of the log. Of what it owns it is never a reason: an
-// owner that does not get its ticks is lost by rule 20, and any other one is well.
+// logExclusion returns the reason why Raft log replication excludes node n from owning group g, or the zero
+// Reason. It never excludes the current owner: an owner that cannot renew its lease becomes lost under rule 20,
+// and any other owner is healthy.
 func (v nodeViews) logExclusion(s state.State, g *state.Group, n ids.Node) reason.Reason {
 	if g.Epoch != 0 && g.Owner.Node == n {
 		return reason.Reason{}
@@ -63,11 +64,15 @@ func (v nodeViews) logExclusion(s state.State, g *state.Group, n ids.Node) reaso
 	return v.get(n).logProblem(timingOf(s))
 }
 
-// chooseLastResort takes, for a group that nobody else may own, a node whose disk is nearly full, or one that is behind in the
-// log and stores it: it will have read of its grant in time. One that is behind by more than a lease could hold none.
-// Where there is none either, a quarantined node serves: it may die again, and nobody serves without it. After a
-// pause comes one on which the group failed too often: what made it fail may be over. Even a node that was found
-// to lack something is tried then, since only a start shows for sure.
+// chooseLastResort picks an excluded node for an unowned group that has no eligible node. In order of
+// preference, it accepts:
+//
+//   - a node that is low on disk space, or one that lags by less than half a lease but is storing entries and
+//     will therefore learn of the grant in time (a node that lags by more than a lease could not hold one);
+//   - a quarantined node, which may fail again, but without which the group would not run at all;
+//   - after retryDelay, a node on which the group exceeded its restart limit, because the cause may have gone
+//     away;
+//   - a node with a start blocker, because only a start can show whether the blocker is real.
 func (p *placement) chooseLastResort(s state.State, f Facts, v nodeViews, otherExclusion func(ids.Node) reason.Reason) {
 	if p.group.Epoch != 0 || !p.best.IsZero() {
 		return
@@ -103,11 +108,13 @@ func (p *placement) chooseLastResort(s state.State, f Facts, v nodeViews, otherE
 	}
 }
 
-// unconfirmedNodeReason says that the node which would get a group has yet to show that it is there and stores the log. One that has
-// missed two heartbeats may have just died, as the leader before this one has: nothing is given to it, and no group
-// that runs leaves for it, until it is heard or called lost. And where nothing was written for a while, a disk that
-// hangs is not known from one that has nothing to do. It takes one heartbeat; the leader writes something where it
-// must.
+// unconfirmedNodeReason returns a reason to wait if the best node has yet to show that it is alive and stores
+// the Raft log, and otherwise the zero Reason.
+//
+// A node that has missed two heartbeats may have just failed, as is typical of the previous leader. No group is
+// granted to it or released for it until it sends a heartbeat or is declared lost. In addition, if nothing has
+// been written for a whole lease, a hung disk looks the same as an idle one, so the leader writes an entry to
+// find out. The wait normally lasts one heartbeat.
 func (p *placement) unconfirmedNodeReason(s state.State, v nodeViews) reason.Reason {
 	x, t := v.get(p.best.Node), timingOf(s)
 	switch {
@@ -120,11 +127,12 @@ func (p *placement) unconfirmedNodeReason(s state.State, v nodeViews) reason.Rea
 	return reason.New(reason.WaitsForLog, "node", string(p.best.Node))
 }
 
-// logWarningFactor is how many times as long as it takes to exclude a node its log must stand still before an operator hears
-// of it: a machine that is busy for a moment is no news.
+// logWarningFactor is the multiple of the Dead timeout for which a node's Raft log must be stalled before a
+// condition reports it. The node is excluded after one timeout, but a machine that is briefly busy needs no
+// warning.
 const logWarningFactor = 3
 
-// logConditions names the nodes that are heard and do not store the log.
+// logConditions reports the online nodes that do not receive or store the Raft log.
 func logConditions(s state.State, v nodeViews) []Condition {
 	var out []Condition
 	t := timingOf(s)

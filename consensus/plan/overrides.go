@@ -8,7 +8,7 @@ import (
 	"github.com/picket-ha/picket/consensus/state"
 )
 
-// describeExpiry says when an order ends, for the end of a sentence.
+// describeExpiry returns a phrase that says when an operator's override ends, such as "for another 5m0s".
 func (f Facts) describeExpiry(t state.OverrideExpiry) string {
 	if t.IsZero() {
 		return "until an operator ends it"
@@ -20,7 +20,8 @@ func maintenanceReason(f Facts, n *state.Node) reason.Reason {
 	return reason.New(reason.NodeMaintenance, "node", string(n.Name), "until", f.describeExpiry(n.MaintenanceTerm))
 }
 
-// standbyReason is the reason of a node on standby; the end of it is told where there is one.
+// standbyReason returns the reason for a node on standby, including the remaining time if the standby is
+// temporary.
 func standbyReason(f Facts, n *state.Node) reason.Reason {
 	if n.StandbyTerm.IsZero() {
 		return reason.New(reason.NodeStandby, "node", string(n.Name))
@@ -32,7 +33,8 @@ func unmanagedReason(f Facts, g *state.Group) reason.Reason {
 	return reason.New(reason.GroupUnmanaged, "group", string(g.Name), "until", f.describeExpiry(g.UnmanagedTerm))
 }
 
-// banReason says that an operator keeps a group from a node, or nothing.
+// banReason returns the reason for an operator's ban of group g from node n, or the zero Reason if there is no
+// ban.
 func banReason(f Facts, g *state.Group, n ids.Node) reason.Reason {
 	b := g.Ban(n)
 	if b == nil {
@@ -41,7 +43,8 @@ func banReason(f Facts, g *state.Group, n ids.Node) reason.Reason {
 	return reason.New(reason.GroupBanned, "group", string(g.Name), "node", string(n), "until", f.describeExpiry(b.Term))
 }
 
-// suspensionReason says why nothing is done about a group although it has an owner, or nothing.
+// suspensionReason returns the reason why picket does not act on an owned group: the group is unmanaged, or its
+// owner is in maintenance mode. It returns the zero Reason if neither applies.
 func suspensionReason(s state.State, f Facts, g *state.Group) reason.Reason {
 	switch {
 	case !s.IsUnmanaged(g):
@@ -60,7 +63,9 @@ func resumeCommand(why reason.Reason) string {
 	return "picket node online " + why.Get("node")
 }
 
-// isBootUnmanaged reports whether nothing that a boot owns is worth its death for now: nobody would be given it.
+// isBootUnmanaged reports whether the boot's node is in maintenance mode or all the groups that the boot owns
+// are unmanaged. Fencing such a boot is pointless for now, because none of its groups would be granted to
+// another node.
 func isBootUnmanaged(s state.State, inc ids.Incarnation) bool {
 	if n := s.Node(inc.Node); n != nil && n.Maintenance {
 		return true

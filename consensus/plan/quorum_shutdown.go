@@ -7,17 +7,18 @@ import (
 	"github.com/picket-ha/picket/consensus/state"
 )
 
-// quorumShutdownReason says that the majority is about to end by clean stops, and names the nodes that take it along; nothing where
-// it stays. Whoever is left then could keep no group: its lease would end, perhaps in the middle of a stop that takes
-// longer than the stop budget. So every group is stopped in order while there is a majority, and none is given to
-// anybody. The nodes that leave wait for that (consensus/core, life_leave.go).
+// quorumShutdownReason returns a reason that names the nodes whose clean shutdown is about to end quorum, or
+// the zero Reason if quorum will remain. Without quorum, the remaining nodes would lose their leases, possibly
+// during a stop that takes longer than the stop budget. So every group is stopped gracefully while quorum still
+// exists, and no group is granted. Package core makes the departing nodes wait for that.
 //
-// A voter counts by its daemon, announced or not: that is what raft's majority is made of. One whose daemon is being
-// started anew is expected back, and so is one whose disk is busy for a moment.
+// A voter counts if its daemon is running, whether or not it has announced itself, because that is what Raft's
+// quorum depends on. A voter whose daemon is restarting, or whose disk is briefly busy, is expected to return
+// and also counts.
 func quorumShutdownReason(s state.State, f Facts) reason.Reason {
 	t := timingOf(s)
 	lenient := t
-	lenient.Dead = min(logWarningFactor*t.Dead, t.LostTimeout()/2) // who leaves waits for t.Lost()
+	lenient.Dead = min(logWarningFactor*t.Dead, t.LostTimeout()/2) // A departing node waits only for t.LostTimeout().
 	voters, running, staying := 0, 0, 0
 	var leaving []string
 	for _, n := range f.Nodes {

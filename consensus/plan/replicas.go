@@ -11,11 +11,13 @@ import (
 	"github.com/picket-ha/picket/consensus/state"
 )
 
-// ReplicaReportTimeout is how long a failover waits for every replica to report after the last owner has ended. Then it chooses
-// among those that have: a node whose data disk hangs never reports.
+// ReplicaReportTimeout is how long a failover waits for every replica to report after the previous ownership
+// has ended. After that, the planner chooses among the replicas that have reported, because a node whose data
+// disk hangs never reports.
 const ReplicaReportTimeout = 10 * time.Second
 
-// replicaExclusion says what speaks against a node for the copies that the group needs there.
+// replicaExclusion returns the reason why node n's replicas prevent it from owning the group, or the zero
+// Reason if they do not.
 func (p *placement) replicaExclusion(s *state.State, n ids.Node) reason.Reason {
 	if why := p.stoppedCloneReason(s); !why.IsZero() {
 		return why
@@ -32,11 +34,11 @@ func (p *placement) replicaExclusion(s *state.State, n ids.Node) reason.Reason {
 		case p.reportsOverdue && r.Copies == state.Promoted && c != nil && c.Is == state.CopyReady && c.After != p.group.LastEpoch:
 			return reason.New(reason.CopyUnheard, "node", string(n), "resource", string(r.ID))
 		case c == nil && owns, c != nil && c.Is == state.CopyReady:
-		case owns && r.Copies == state.Cloned && c.Is == state.CopyBusy: // it is new, and about to start
+		case owns && r.Copies == state.Cloned && c.Is == state.CopyBusy: // The clone is new and about to start.
 		case c == nil:
 			return reason.New(reason.CopyUnheard, "node", string(n), "resource", string(r.ID))
 		case owns && r.Copies == state.Promoted && c.Is != state.CopyLost:
-			// What is wrong with a primary its monitor says, and on_fail decides.
+			// The health check reports failures of a primary, and on_fail decides the response.
 		default:
 			return ReplicaReason(r, *c)
 		}
@@ -44,7 +46,8 @@ func (p *placement) replicaExclusion(s *state.State, n ids.Node) reason.Reason {
 	return reason.Reason{}
 }
 
-// stoppedCloneReason names a stopped group whose clones this one needs.
+// stoppedCloneReason returns a reason that names a stopped group whose clones this group needs, or the zero
+// Reason if there is none.
 func (p *placement) stoppedCloneReason(s *state.State) reason.Reason {
 	for _, name := range p.conf.Beside {
 		if g := s.Group(name); g != nil && g.Stopped {
@@ -54,7 +57,7 @@ func (p *placement) stoppedCloneReason(s *state.State) reason.Reason {
 	return reason.Reason{}
 }
 
-// ReplicaReason says how a copy is that is not well.
+// ReplicaReason describes the problem of a replica that is failed, degraded or not ready.
 func ReplicaReason(r *state.ResourceConfig, c state.Copy) reason.Reason {
 	code := reason.CopyBusy
 	switch {
@@ -68,8 +71,10 @@ func ReplicaReason(r *state.ResourceConfig, c state.Copy) reason.Reason {
 	return reason.New(code, "node", string(c.Node), "resource", string(r.ID), "why", cmp.Or(c.Why, "its state is "+string(c.Is)))
 }
 
-// replicaReleaseReason says why an owner has to give the group up for its own copy: always where the leader that it follows is
-// elsewhere or its clones are to stop, and otherwise where another node can serve.
+// replicaReleaseReason returns the reason why the owner must release the group because of its own replica, or
+// the zero Reason. The owner must always release it if the external leader that the group follows is elsewhere,
+// or if clones that it needs are being stopped. For any other replica problem, it releases the group only if
+// another node can take over.
 func (p *placement) replicaReleaseReason(s *state.State) reason.Reason {
 	if why := p.stoppedCloneReason(s); !why.IsZero() {
 		return why
@@ -86,13 +91,14 @@ func (p *placement) replicaReleaseReason(s *state.State) reason.Reason {
 	return p.replicaExclusion(s, owner)
 }
 
-// usesScores reports whether the scores of the copies choose the next owner. After a failback they do not: they might choose
-// the node that has just given way.
+// usesScores reports whether replica scores decide the next owner. They do not after a failback, because they
+// might choose the node that has just released the group.
 func (p *placement) usesScores() bool {
 	return p.group.Epoch == 0 && p.group.Why.Code != reason.Failback
 }
 
-// replicaScore is that of a node's copy of the first resource that is promoted, if it was looked at after the last owner.
+// replicaScore returns the score of node n's replica of the group's first promoted resource. It returns 0 if
+// scores are not in use, or if the replica has not been checked since the previous ownership ended.
 func (p *placement) replicaScore(s *state.State, n ids.Node) int64 {
 	for i := range p.conf.Resources {
 		if r := &p.conf.Resources[i]; r.Copies == state.Promoted {
@@ -105,7 +111,8 @@ func (p *placement) replicaScore(s *state.State, n ids.Node) int64 {
 	return 0
 }
 
-// countDegradedReplicas counts the copies of a node that the group needs, and that work with a warning.
+// countDegradedReplicas counts the replicas on node n that the group needs and that are ready but report a
+// warning.
 func (p *placement) countDegradedReplicas(s *state.State, n ids.Node) (count int) {
 	if len(s.Replicas) == 0 {
 		return 0
@@ -118,9 +125,10 @@ func (p *placement) countDegradedReplicas(s *state.State, n ids.Node) (count int
 	return count
 }
 
-// pendingReplicaReport says whose copy has yet to be looked at since the last owner ended: that of the best node, and where scores
-// choose, those of all that may have the group.
-// A new group also waits for the clones of the nodes that it prefers, which are started at the same moment.
+// pendingReplicaReport returns a reason that names a replica whose report the grant must wait for, or the zero
+// Reason. The replica on the best node must have been checked since the previous ownership ended. If scores
+// decide the owner, so must the replicas on all eligible nodes. A new group also waits for the clones on the
+// nodes that it prefers, because all clones are started at the same time.
 func (p *placement) pendingReplicaReport(s *state.State) reason.Reason {
 	for _, verdict := range p.verdicts {
 		if verdict.Is == "chosen" || p.group.LastEpoch != 0 {
@@ -145,7 +153,8 @@ func (p *placement) pendingReplicaReport(s *state.State) reason.Reason {
 	return reason.Reason{}
 }
 
-// replicaWaitStatus says how a group stands that no node may have because of its copies; "" where they are not the reason.
+// replicaWaitStatus returns the state and reason of a group that has no eligible node because of its replicas.
+// It returns an empty state if replicas are not the cause.
 func (p *placement) replicaWaitStatus(s *state.State, views nodeViews) (string, reason.Reason) {
 	findVerdict := func(codes ...reason.Code) *Verdict {
 		if i := slices.IndexFunc(p.verdicts, func(v Verdict) bool { return slices.Contains(codes, v.Reason.Code) }); i >= 0 {
@@ -157,7 +166,8 @@ func (p *placement) replicaWaitStatus(s *state.State, views nodeViews) (string, 
 		return "stopped", why
 	}
 	if v := findVerdict(reason.LeadsNot); v != nil {
-		if findVerdict(reason.StartFailedHere, reason.FailedOften) != nil { // that node may be the leader
+		// The node on which the group failed may be the leader.
+		if findVerdict(reason.StartFailedHere, reason.FailedOften) != nil {
 			return "", reason.Reason{}
 		}
 		return "stopped", reason.New(reason.NobodyLeads, "resource", v.Reason.Get("resource"), "why", describeExclusions(p.verdicts))
@@ -185,7 +195,8 @@ func (p *placement) replicaWaitStatus(s *state.State, views nodeViews) (string, 
 		return "held", reason.New(reason.DataUnknown, append(args, "why", p.describeUnknownData(s, resource)+caution)...)
 	}
 	for _, n := range nodes {
-		// Nothing has to be given up for a node that is up with its copy: what keeps the group from it is the cause.
+		// This node is up and has all the data, so no loss needs to be accepted. The real cause is whatever
+		// excludes the node.
 		if x := views.get(n); x != nil && x.present && !x.lost && !x.isCondemned() && HasUsableReplicas(s, p.conf, n) {
 			if slices.Contains(p.conf.Nodes, n) {
 				return "", reason.Reason{}
@@ -201,7 +212,8 @@ func (p *placement) replicaWaitStatus(s *state.State, views nodeViews) (string, 
 			} else if v.Reason.Code == reason.CopyBehind && c.Is == state.CopyFailed {
 				v.Reason = ReplicaReason(p.conf.Resource(resource), *c)
 			} else if x := views.get(v.Node); x != nil && !x.present && slices.Contains(operatorClearableCodes, v.Reason.Code) {
-				v.Reason = reason.New(reason.NodeLost, "node", string(v.Node), "why", x.describeAbsence()) // its standby is not the cause
+				// The node's absence is the cause, not its standby or similar state.
+				v.Reason = reason.New(reason.NodeLost, "node", string(v.Node), "why", x.describeAbsence())
 			}
 			dataHolders = append(dataHolders, v)
 		}
@@ -210,7 +222,8 @@ func (p *placement) replicaWaitStatus(s *state.State, views nodeViews) (string, 
 	return "held", reason.New(reason.WaitsForNewer, append(args, "nodes", state.JoinNodes(slices.Concat(nodes, unreported)), "why", why)...)
 }
 
-// HasUsableReplicas reports whether a node has every write of a group, and has not said that its copy is broken.
+// HasUsableReplicas reports whether node n has every acknowledged write of the group and has not reported any
+// of the group's promoted resources as failed or lost.
 func HasUsableReplicas(s *state.State, g *state.GroupConfig, n ids.Node) bool {
 	_, lacks := s.MissingWrites(g, n)
 	return lacks == nil && !slices.ContainsFunc(g.Resources, func(r state.ResourceConfig) bool {
@@ -218,18 +231,22 @@ func HasUsableReplicas(s *state.State, g *state.GroupConfig, n ids.Node) bool {
 	})
 }
 
+// isReplicaBroken reports whether a replica has failed or lost its data.
 func isReplicaBroken(c *state.Copy) bool {
 	return c != nil && (c.Is == state.CopyFailed || c.Is == state.CopyLost)
 }
 
+// isReplicaDegraded reports whether a replica is ready but reports a warning.
 func isReplicaDegraded(c *state.Copy) bool { return c != nil && c.Is == state.CopyReady && c.Why != "" }
 
-// KeepNodeListedAdvice is the remedy where the cluster file leaves out the node that has the data of a group.
+// KeepNodeListedAdvice returns the advice for a cluster configuration that omits node n from group g although n
+// has the group's data.
 func KeepNodeListedAdvice(g ids.Group, n ids.Node) string {
 	return "keep " + string(n) + " in the nodes of group " + string(g) + " until another replica has caught up, then run: picket apply FILE"
 }
 
-// SoleInSyncReplica names a resource of which only that node has every write, and its group; "" for none.
+// SoleInSyncReplica returns a resource whose only in-sync replica is on node n, and the resource's group. It
+// returns empty values if there is no such resource.
 func SoleInSyncReplica(s *state.State, n ids.Node) (ids.Group, ids.Resource) {
 	for _, r := range s.Replicas {
 		if len(r.Complete) == 1 && r.Complete[0] == n {
@@ -239,14 +256,14 @@ func SoleInSyncReplica(s *state.State, n ids.Node) (ids.Group, ids.Resource) {
 	return "", ""
 }
 
-// chosenByScore reports whether the scores of the copies have put the best node before another that may have the group.
+// chosenByScore reports whether the best node has a higher replica score than some other eligible node.
 func (p *placement) chosenByScore(s *state.State) bool {
 	return slices.ContainsFunc(p.verdicts, func(v Verdict) bool {
 		return v.Is == "eligible" && p.replicaScore(s, v.Node) < p.replicaScore(s, p.best.Node)
 	})
 }
 
-// describeUnknownData says why the copies of a resource do not agree whose data counts.
+// describeUnknownData explains why no replica of resource r is known to have the authoritative data.
 func (p *placement) describeUnknownData(s *state.State, r ids.Resource) string {
 	if s.Replica(r).Version != 0 {
 		return "the last node with an in-sync replica was removed"

@@ -21,10 +21,11 @@ const (
 	gradePrimary // It also runs as a primary.
 )
 
-// fallback is a node whose data an operator could choose to continue with.
+// fallback describes a replica outside the in-sync set, whose data an operator could choose to continue with.
 type fallback struct {
-	resource  ids.Resource
-	behind    state.OutOfSyncNode
+	resource ids.Resource
+	behind   state.OutOfSyncNode
+	// the node is present, and is neither lost nor marked for fencing
 	available bool
 	grade     int
 	// position is zero unless the node has reported it since the last owner ended, and it can be compared with others.
@@ -37,6 +38,8 @@ type fallback struct {
 	unreported bool
 }
 
+// compare returns a positive number if f is the better choice and a negative number if o is. It compares
+// grades, then positions if both are known, and then how long each replica stayed in sync.
 func (f fallback) compare(o fallback) int {
 	if f.grade == o.grade && f.position.Known() && o.position.Known() {
 		return cmp.Or(f.position.Compare(o.position), cmp.Compare(f.inSyncUntil, o.inSyncUntil))
@@ -44,7 +47,8 @@ func (f fallback) compare(o fallback) int {
 	return cmp.Or(cmp.Compare(f.grade, o.grade), cmp.Compare(f.inSyncUntil, o.inSyncUntil))
 }
 
-// fallbacks lists the nodes of the group that may lack acknowledged writes, whatever else keeps the group from them.
+// fallbacks lists the group's nodes that may lack acknowledged writes, regardless of any other reason that
+// excludes them.
 func (p *placement) fallbacks(s *state.State, views nodeViews) (out []fallback) {
 	for _, v := range p.verdicts {
 		r, b := s.MissingWrites(p.conf, v.Node)
@@ -78,8 +82,8 @@ func (p *placement) fallbacks(s *state.State, views nodeViews) (out []fallback) 
 	return out
 }
 
-// bestFallback returns the best replica on a node that is up, and the nodes whose replicas might be better. It returns nil
-// unless lacking writes is all that keeps the group from some node.
+// bestFallback returns the best replica on an available node, and the nodes whose replicas might be better. It
+// returns nil unless some node is excluded only because it may lack writes.
 func (p *placement) bestFallback(list []fallback) (best *fallback, maybeBetter []ids.Node) {
 	if !slices.ContainsFunc(p.verdicts, func(v Verdict) bool { return v.Reason.Code == reason.CopyBehind }) {
 		return nil, nil
@@ -101,7 +105,8 @@ func (p *placement) bestFallback(list []fallback) (best *fallback, maybeBetter [
 	return best, maybeBetter
 }
 
-// uncertaintyNote is the part of a message that names the replicas which might be better than the recommended one.
+// uncertaintyNote returns a message suffix that names the replicas that might be better than the recommended
+// one, or "" if there are none.
 func uncertaintyNote(best *fallback, maybeBetter []ids.Node) string {
 	if len(maybeBetter) == 0 {
 		return ""

@@ -10,11 +10,12 @@ import (
 	"github.com/picket-ha/picket/consensus/state"
 )
 
-// externalElectionTimeout is how long a group may wait for the leader that it follows before it is called down: others elect with
-// time-outs of half a minute.
+// externalElectionTimeout is how long a group may wait for the external leader that it follows before it is
+// reported as down. Other programs use election timeouts of about half a minute.
 const externalElectionTimeout = time.Minute
 
-// replicaConditions names the copies that could not take over, or soon cannot: a group that runs has fewer of them than it seems.
+// replicaConditions reports unexpected primaries, and replicas that could not take over or may soon be unable
+// to. A running group with such a replica has less redundancy than it appears to have.
 func replicaConditions(s *state.State, v nodeViews) (out []Condition) {
 	for _, p := range s.UnexpectedPrimaries() {
 		code := reason.PrimaryElsewhere
@@ -38,6 +39,7 @@ func replicaConditions(s *state.State, v nodeViews) (out []Condition) {
 	return out
 }
 
+// replicaCondition returns the problem of node n's replica of resource r, or the zero Reason if it has none.
 func replicaCondition(s *state.State, g ids.Group, r *state.ResourceConfig, n ids.Node, present bool) reason.Reason {
 	x, c := s.Replica(r.ID), s.Copy(r.ID, n)
 	switch b := x.OutOfSyncRecord(n); {
@@ -59,12 +61,13 @@ func replicaCondition(s *state.State, g ids.Group, r *state.ResourceConfig, n id
 	}
 }
 
-// isSameReplica reports whether two reasons are of the same copy.
+// isSameReplica reports whether two reasons refer to the same node and resource.
 func isSameReplica(a, b reason.Reason) bool {
 	return a.Get("node") == b.Get("node") && a.Get("resource") == b.Get("resource")
 }
 
-// primaryFailure is the fault of a primary that keeps the other copies from catching up, or none.
+// primaryFailure returns the reason for a failed replica on the group's owner, which keeps the other replicas
+// from catching up. It returns the zero Reason if the plan has no such condition.
 func primaryFailure(p Plan, g *state.Group) reason.Reason {
 	for _, c := range p.Conditions {
 		if c.Subject == string(g.Name) && c.Reason.Code == reason.CopyFailed && c.Reason.Get("node") == string(g.Owner.Node) {
@@ -74,7 +77,7 @@ func primaryFailure(p Plan, g *state.Group) reason.Reason {
 	return reason.Reason{}
 }
 
-// isOnlyInSyncNode reports whether a group has other nodes, and all of them may lack writes.
+// isOnlyInSyncNode reports whether the group has nodes other than owner and all of them may lack writes.
 func isOnlyInSyncNode(s *state.State, g ids.Group, owner ids.Node) bool {
 	conf := cmp.Or(s.Config.Group(g), &state.GroupConfig{})
 	return len(conf.Nodes) > 1 && !slices.ContainsFunc(conf.Nodes, func(n ids.Node) bool {
@@ -83,7 +86,8 @@ func isOnlyInSyncNode(s *state.State, g ids.Group, owner ids.Node) bool {
 	})
 }
 
-// NodesRunningClones are the nodes that serve a group of clones alone; nil for any other group.
+// NodesRunningClones returns the online nodes on which all of the group's clones are ready. It returns nil
+// unless the group consists only of clones.
 func NodesRunningClones(s *state.State, g ids.Group, nodes []NodeView) (out []ids.Node) {
 	conf := s.Config.Group(g)
 	if conf == nil || len(conf.Resources) == 0 {

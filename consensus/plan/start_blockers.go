@@ -17,26 +17,29 @@ type StartBlocker struct {
 	Why      string       `json:"why"`
 }
 
-// Reason says it to people.
+// Reason returns the blocker as a reason that can be shown to an operator.
 func (c StartBlocker) Reason() reason.Reason {
 	return reason.New(reason.CannotStartThere, "group", string(c.Group), "node", string(c.Node), "resource", string(c.Resource), "why", c.Why)
 }
 
-// StillApplies reports whether the log has not overtaken the finding. A group that runs there by now lacks nothing, whatever
-// was found, and neither does a copy that is ready.
+// StillApplies reports whether the blocker is consistent with the current state. It no longer applies if the
+// group no longer exists, if the group has since started on the node, or if the node's replica of the resource
+// is ready.
 func (c StartBlocker) StillApplies(s *state.State) bool {
 	g, x := s.Group(c.Group), s.Copy(c.Resource, c.Node)
 	return g != nil && (x == nil || x.Is != state.CopyReady) && (g.Phase != state.PhaseStarted || g.Owner.Node != c.Node)
 }
 
-// compareByGroupAndNode orders findings by group and node. Those of one place stay in the order of the group's resources.
+// compareByGroupAndNode orders blockers by group and then by node. A stable sort keeps the blockers of one
+// group and node in the order of the group's resources.
 func compareByGroupAndNode(a, b StartBlocker) int {
 	return cmp.Or(cmp.Compare(a.Group, b.Group), cmp.Compare(a.Node, b.Node))
 }
 
-// startBlockerReason says that a node lacks what a group needs, or nothing. A finding may be old or wrong, so it yields to an
-// operator's move, to a start that is under way, and to having no other node (lastResort). Addresses are left to
-// connectivity.go, which hears of a NIC at once.
+// startBlockerReason returns the reason for the first blocker of the group on node n, or the zero Reason if
+// there is none. A blocker may be outdated or wrong, so it is ignored for the target of an operator's move and
+// for the current owner, and chooseLastResort overrides it if there is no other node. Blockers of virtual IPs
+// are ignored too, because the connectivity reports reflect the state of a NIC immediately.
 func (p *placement) startBlockerReason(f Facts, n ids.Node) reason.Reason {
 	if p.group.MoveTo == n || p.group.Epoch != 0 && p.group.Owner.Node == n {
 		return reason.Reason{}
@@ -54,7 +57,7 @@ func (p *placement) startBlockerReason(f Facts, n ids.Node) reason.Reason {
 	return reason.Reason{}
 }
 
-// startBlockerConditions tells the first finding of each group and node.
+// startBlockerConditions returns a condition for the first blocker of each group and node.
 func startBlockerConditions(f Facts) []Condition {
 	var out []Condition
 	for i, c := range f.Cannot {

@@ -4,8 +4,9 @@ package plan_test
 
 import "testing"
 
-// TestDecisionTimeScalesWithConstraints: four times the groups that all keep apart are sixteen times the names, and a decision on
-// them may take that much longer, and some more.
+// TestDecisionTimeScalesWithConstraints checks that the decision time grows roughly in proportion to the number
+// of constraints. Four times as many mutually anti-colocated groups have sixteen times as many constraints, and
+// the limit adds a generous margin to that.
 func TestDecisionTimeScalesWithConstraints(t *testing.T) {
 	if few, all := minDecisionTime(t, apart(t, 50)), minDecisionTime(t, apart(t, 200)); all > 100*few {
 		t.Errorf("a decision on 50 groups takes %v, on 200 %v", few, all)

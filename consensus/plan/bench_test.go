@@ -14,10 +14,11 @@ import (
 	"github.com/picket-ha/picket/consensus/state"
 )
 
-// clusterWithGroups is a state of three nodes that own n groups of one address each, all running.
+// clusterWithGroups returns the state of a three-node cluster that runs n groups with one virtual IP each.
 func clusterWithGroups(t testing.TB, n int) state.State { return clusterWithAddresses(t, n, 1) }
 
-// clusterWithAddresses is the same with more addresses in each group.
+// clusterWithAddresses returns the state of a three-node cluster that runs n groups with perGroup virtual IPs
+// each.
 func clusterWithAddresses(t testing.TB, n, perGroup int) state.State {
 	t.Helper()
 	var conf strings.Builder
@@ -52,7 +53,7 @@ func clusterWithAddresses(t testing.TB, n, perGroup int) state.State {
 	return s
 }
 
-// setAddresses gives a group the addresses from number first on.
+// setAddresses replaces the group's resources with n virtual IPs, numbered from first.
 func setAddresses(g *state.GroupConfig, first, n int) {
 	template := g.Resources[0]
 	g.Resources = nil
@@ -64,8 +65,8 @@ func setAddresses(g *state.GroupConfig, first, n int) {
 	}
 }
 
-// BenchmarkThousandAddresses is what one step of a move costs with a thousand addresses in 20 groups: a decision of the
-// leader, and what every node does about a grant.
+// BenchmarkThousandAddresses measures one step of a switchover with 1,000 virtual IPs in 20 groups: the
+// leader's decision, and applying and checking the grant on each node.
 func BenchmarkThousandAddresses(b *testing.B) {
 	s := clusterWithAddresses(b, 20, 50)
 	s.Format = state.Format
@@ -101,8 +102,8 @@ func BenchmarkThousandAddresses(b *testing.B) {
 	}
 }
 
-// The leader decides after every entry and forty times a second: what it costs bounds how many groups a
-// cluster can have.
+// BenchmarkDecide measures one decision. The leader decides after every entry and up to 40 times a second, so
+// this cost limits the number of groups in a cluster.
 func BenchmarkDecide(b *testing.B) {
 	for _, n := range []int{1, 50, 200} {
 		s := clusterWithGroups(b, n)
@@ -121,7 +122,8 @@ func BenchmarkDecide(b *testing.B) {
 	}
 }
 
-// apart is many with groups of which each keeps apart from all others, put into force while they run.
+// clusterWithAntiColocation returns a cluster of n running groups to which a configuration has just been
+// applied that keeps each group apart from all others.
 func apart(t testing.TB, n int) state.State {
 	t.Helper()
 	s := clusterWithGroups(t, n)
@@ -141,7 +143,8 @@ func apart(t testing.TB, n int) state.State {
 	return s
 }
 
-// minDecisionTime is how long a decision takes at best: what else runs on the machine makes it longer, and never shorter.
+// minDecisionTime returns the shortest of several decision times, because other load on the machine can only
+// make a decision slower.
 func minDecisionTime(t testing.TB, s state.State) time.Duration {
 	t.Helper()
 	f, err := parseFacts(s, "self n3")
@@ -157,7 +160,8 @@ func minDecisionTime(t testing.TB, s state.State) time.Duration {
 	return best
 }
 
-// BenchmarkApart says how much longer a decision on 80 groups takes where each keeps apart from all others.
+// BenchmarkApart reports how many times longer a decision on 80 groups takes if each is anti-colocated with all
+// others.
 func BenchmarkApart(b *testing.B) {
 	alone, related := clusterWithGroups(b, 80), apart(b, 80)
 	ratio := 0.0
@@ -167,7 +171,7 @@ func BenchmarkApart(b *testing.B) {
 	b.ReportMetric(ratio, "times-unrelated")
 }
 
-// BenchmarkApply is what one renewal costs every node, and what a snapshot of the state takes.
+// BenchmarkApply measures applying a lease renewal entry, and encoding and decoding a snapshot.
 func BenchmarkApply(b *testing.B) {
 	s := clusterWithGroups(b, 200)
 	tick := state.Entry{At: 1, Cmd: state.LeaseTick{Ticks: []state.Tick{{Inc: s.Nodes[0].Up, K: 1 << 40}}}}

@@ -11,66 +11,77 @@ import (
 	"github.com/picket-ha/picket/consensus/state"
 )
 
-// ReachFact is the newest word of one node on its clients' network. A node without one, or whose word is old, is not
-// known: that is not the same as seeing nothing, and neither draws a group nor drives one away.
+// ReachFact is a node's latest report on its connectivity to the client network. If a node has no report, or
+// only an outdated one, its connectivity is unknown. That is not the same as having no connectivity, and it
+// neither attracts nor repels groups.
 type ReachFact struct {
 	Node ids.Node `json:"node"`
-	// Reached and Missing are ping nodes, sorted; one that is in neither is not known yet.
+	// Reached and Missing list the ping nodes that do and do not respond, sorted. The state of a ping node in
+	// neither list is not known yet.
 	Reached []string `json:"reached,omitempty"`
 	Missing []string `json:"missing,omitempty"`
-	// Up and Down are the NICs that carry service addresses, with and without carrier, sorted.
+	// Up and Down list the NICs for virtual IPs that do and do not have a carrier, sorted.
 	Up   []string `json:"up,omitempty"`
 	Down []string `json:"down,omitempty"`
-	// Off are those of Down that are set down.
+	// Off lists the NICs in Down that are administratively down.
 	Off []string `json:"off,omitempty"`
-	// Heard and Unheard are those of Up on which heartbeats pass both ways between it and other nodes, and on which none
-	// gets in, or none out, sorted; Passing is how long that has been so. One in neither has no link to a living node.
+	// Heard lists the NICs in Up on which heartbeats pass in both directions between this node and others.
+	// Unheard lists those on which none arrive or none get out. Both are sorted, and Passing is how long they
+	// have been unchanged. A NIC in neither list has no link to a live node.
 	Heard   []string      `json:"heard,omitempty"`
 	Unheard []string      `json:"unheard,omitempty"`
 	Passing time.Duration `json:"passing,omitempty"`
-	// Err is why the node cannot ask ping nodes at all; then it knows nothing of them.
+	// Err, if set, is why the node cannot send pings at all. The state of the ping nodes is then unknown.
 	Err string `json:"err,omitempty"`
-	// Absent are NICs of service addresses that the node does not have, and NICs those that it has.
+	// Absent lists the NICs for virtual IPs that do not exist on the node, and NICs lists the interfaces that
+	// it does have.
 	Absent []string `json:"absent,omitempty"`
 	NICs   []string `json:"nics,omitempty"`
-	// Since is how long it has said just this.
+	// Since is how long the report has been unchanged.
 	Since time.Duration `json:"since,omitempty"`
-	// Pending marks a node that has said nothing yet and may still: all else is empty.
+	// Pending is true if the node has not reported yet but is still expected to. All other fields except Node
+	// are then empty.
 	Pending bool `json:"pending,omitempty"`
 }
 
-// PingLeadFact is how long Node has reached strictly more ping nodes than Than, without a break.
+// PingLeadFact records how long Node has continuously reached more ping nodes than Than.
 type PingLeadFact struct {
 	Node ids.Node      `json:"node"`
 	Than ids.Node      `json:"than"`
 	For  time.Duration `json:"for"`
-	// Regained says that Node has found a ping node again since, or just before: Than may be about to.
+	// Regained is true if Node regained contact with a ping node during that time or just before it, so that
+	// Than may be about to do the same.
 	Regained bool `json:"regained,omitempty"`
 }
 
-// PingRecoverySkew is how much later than one node another may find a ping node that is back, beside the interval of their
-// questions. A kernel that has forgotten a MAC address asks for it once a second (retrans_time_ms in arp(7), RFC 4861
-// section 10), each at its own moment; a second more is for a question that is lost.
+// PingRecoverySkew is how much later than one node another may notice that a ping node is back, in addition to
+// the ping interval. A kernel that has forgotten a MAC address requests it once a second (retrans_time_ms in
+// arp(7); RFC 4861, section 10), and the nodes are not synchronized. The other second allows for a lost
+// request.
 const PingRecoverySkew = 2 * time.Second
 
-// ReachesMorePingNodes reports whether a reaches strictly more ping nodes than b. Where either is not known, it does not.
+// ReachesMorePingNodes reports whether a reaches strictly more ping nodes than b. It returns false if either
+// count is unknown.
 func ReachesMorePingNodes(c *state.Connectivity, a, b ReachFact) bool {
 	x, y := a.summarize(c, nil, false), b.summarize(c, nil, false)
 	return x.pingsKnown && y.pingsKnown && x.reached > y.reached
 }
 
-// nodeConnectivity is what one node sees, as far as one group is concerned.
+// nodeConnectivity is the part of one node's connectivity that matters to one group. Its fact is nil if the
+// node has no report.
 type nodeConnectivity struct {
 	fact          *ReachFact
-	carriersKnown bool   // it is known of every NIC of the group's addresses whether it has a carrier
-	downNICs      int    // how many of them have none
-	firstDownNIC  string // the first of those
-	pingsKnown    bool   // it is known of every ping node whether it is reached
-	reached       int    // how many are
-	// heard and unheard are the NICs on which heartbeats pass, and do not.
+	carriersKnown bool   // the carrier state of all the group's NICs is known
+	downNICs      int    // number of those NICs without a carrier
+	firstDownNIC  string // the first NIC without a carrier
+	pingsKnown    bool   // the state of every ping node is known
+	reached       int    // number of ping nodes that respond
+	// heard and unheard list the NICs on which heartbeats do and do not pass.
 	heard, unheard []string
 }
 
+// summarize evaluates the report for a group that uses the given NICs. If ignore is true, it considers only
+// carriers, and not ping nodes or heartbeats.
 func (r ReachFact) summarize(c *state.Connectivity, nics []string, ignore bool) nodeConnectivity {
 	out := nodeConnectivity{fact: &r, carriersKnown: true, pingsKnown: c != nil && !ignore && r.Err == ""}
 	for _, n := range nics {
@@ -96,7 +107,8 @@ func (r ReachFact) summarize(c *state.Connectivity, nics []string, ignore bool) 
 	for _, n := range nics {
 		switch {
 		case ignore:
-		case slices.Contains(r.Heard, n) || out.reached > 0 && c.Interface == n: // what answers there is proof enough
+		case slices.Contains(r.Heard, n) || out.reached > 0 && c.Interface == n:
+			// A ping reply on the NIC also shows that it works.
 			out.heard = append(out.heard, n)
 		case slices.Contains(r.Unheard, n):
 			out.unheard = append(out.unheard, n)
@@ -105,17 +117,18 @@ func (r ReachFact) summarize(c *state.Connectivity, nics []string, ignore bool) 
 	return out
 }
 
-// How a node sees less than another.
+// deficit is the way in which one node's connectivity is worse than another's.
 type deficit int
 
 const (
 	noDeficit        deficit = iota
-	carrierDeficit           // fewer of its NICs have one
+	carrierDeficit           // fewer of its NICs have a carrier
 	pingDeficit              // it reaches fewer ping nodes
-	heartbeatDeficit         // no heartbeat passes on a NIC, and on that of the other they do
+	heartbeatDeficit         // heartbeats pass on the other node's NIC but not on its own
 )
 
-// deficitAgainst says how a node sees less than another. Ping nodes and heartbeats that speak for one of them each say nothing.
+// deficitAgainst returns the way in which x's connectivity is worse than y's, or noDeficit. Carriers take
+// precedence. If ping nodes favor one node and heartbeats favor the other, neither is worse.
 func (x nodeConnectivity) deficitAgainst(y nodeConnectivity) deficit {
 	switch {
 	case x.fact == nil || y.fact == nil:
@@ -136,7 +149,7 @@ func (x nodeConnectivity) deficitAgainst(y nodeConnectivity) deficit {
 	return noDeficit
 }
 
-// unheardNIC is a NIC on which no heartbeat of x passes, and those of y do; "" for none.
+// unheardNIC returns a NIC on which y's heartbeats pass and x's do not, or "" if there is none.
 func (x nodeConnectivity) unheardNIC(y nodeConnectivity) string {
 	for _, n := range x.unheard {
 		if slices.Contains(y.heard, n) {
@@ -146,21 +159,23 @@ func (x nodeConnectivity) unheardNIC(y nodeConnectivity) string {
 	return ""
 }
 
-// connectivityRanking is how the nodes of one group's list compare by what they see of its clients' network.
+// connectivityRanking compares the nodes of one group by their connectivity to the group's client network.
 type connectivityRanking struct {
 	conf      *state.Connectivity
-	nodes     []ids.Node // those that may own it, in the order of preference
+	nodes     []ids.Node // the eligible nodes, in order of preference
 	byNode    map[ids.Node]nodeConnectivity
 	pingLeads []PingLeadFact
 	nics      []string
-	// carrierOnly says that neither ping nodes nor heartbeats decide where this group lives.
+	// carrierOnly is true if the group is configured to ignore ping nodes and heartbeats for its placement.
 	carrierOnly bool
-	// recovery is how long each node has been well, and has to be.
+	// recovery returns how long a node has been healthy, and how long it must be before the group returns to
+	// it.
 	recovery func(ids.Node) (is, must time.Duration)
 }
 
-// rankByConnectivity compares the nodes of a group. order is the order of preference without regard to the network, nics are the NICs
-// that it needs, with those of the groups that have to run on its node: it goes where all of them can be reached.
+// rankByConnectivity builds the group's connectivity ranking. order lists its nodes by preference, ignoring
+// connectivity. nics lists the NICs of this group and of the groups that must run with it, so that it is placed
+// where clients can reach all of them.
 func (p *placement) rankByConnectivity(s state.State, f Facts, order []ids.Node, nics []string, isEligible func(ids.Node) bool) *connectivityRanking {
 	out := &connectivityRanking{
 		conf:        s.Config.Connectivity,
@@ -184,8 +199,10 @@ func (p *placement) rankByConnectivity(s state.State, f Facts, order []ids.Node,
 	return out
 }
 
-// addressProbeExclusion keeps a group from a node on which its address would start only because nobody hears the question whether
-// it is free: the address has just failed on a node that is heard. It may be the gateway's.
+// addressProbeExclusion excludes node n if one of the group's virtual IPs has just failed to start on a node
+// whose NIC carries heartbeats, and n's NIC carries none. The address may be in use, for example by the
+// gateway, and the start would succeed on n only because nobody receives its duplicate address probe. It
+// returns the zero Reason if n is not excluded.
 func (p *placement) addressProbeExclusion(s *state.State, f Facts, n ids.Node) reason.Reason {
 	for _, fl := range p.group.Failures {
 		i := slices.IndexFunc(p.conf.Resources, func(r state.ResourceConfig) bool { return r.ID == fl.Resource && r.IP != nil })
@@ -205,7 +222,7 @@ func (p *placement) addressProbeExclusion(s *state.State, f Facts, n ids.Node) r
 	return reason.Reason{}
 }
 
-// addressInterfaces lists the NICs of a group's addresses.
+// addressInterfaces returns the NICs of a group's virtual IPs, without duplicates.
 func addressInterfaces(gc *state.GroupConfig) []string {
 	var out []string
 	for i := range gc.Resources {
@@ -216,7 +233,8 @@ func addressInterfaces(gc *state.GroupConfig) []string {
 	return out
 }
 
-// betterNodes lists the nodes that see strictly more than n and than which none sees more, in the order of preference.
+// betterNodes returns, in order of preference, the eligible nodes whose connectivity is better than n's and is
+// not worse than that of any eligible node.
 func (s *connectivityRanking) betterNodes(n ids.Node) []ids.Node {
 	var out []ids.Node
 	for _, m := range s.nodes {
@@ -227,13 +245,15 @@ func (s *connectivityRanking) betterNodes(n ids.Node) []ids.Node {
 	return out
 }
 
-// hasBetterNode reports whether any node that may own the group sees more than n.
+// hasBetterNode reports whether any eligible node has better connectivity than n.
 func (s *connectivityRanking) hasBetterNode(n ids.Node) bool {
 	return slices.ContainsFunc(s.nodes, func(m ids.Node) bool { return s.byNode[n].deficitAgainst(s.byNode[m]) != noDeficit })
 }
 
-// bestNode is who should have the group by what is seen: the most preferred node, unless that sees less than another. An
-// owner is compared with those that see more than it does; where it is gone, what it was left for is remembered.
+// bestNode returns the node that should own the group, considering connectivity, or "" if there are no reports
+// or no eligible nodes. That is the most preferred node unless another has better connectivity. If the group
+// has an owner, nodes that are better than the owner come first. If the group was just released for
+// connectivity, the node that it was released for comes first.
 func (s *connectivityRanking) bestNode(g *state.Group) ids.Node {
 	if len(s.byNode) == 0 || len(s.nodes) == 0 {
 		return ""
@@ -256,11 +276,13 @@ func (s *connectivityRanking) bestNode(g *state.Group) ids.Node {
 	return top
 }
 
+// isConnectivityReason reports whether r is a reason that deficitReason returns.
 func isConnectivityReason(r reason.Reason) bool {
 	return slices.Contains([]reason.Code{reason.ReachesLess, reason.NoCarrier, reason.NicGone, reason.NicUnheard}, r.Code)
 }
 
-// deficitReason says how n sees less than another node, or nothing.
+// deficitReason describes how n's connectivity is worse than that of node than, or returns the zero Reason if
+// it is not.
 func (s *connectivityRanking) deficitReason(n, than ids.Node) reason.Reason {
 	x, y := s.byNode[n], s.byNode[than]
 	switch x.deficitAgainst(y) {
@@ -279,7 +301,8 @@ func (s *connectivityRanking) deficitReason(n, than ids.Node) reason.Reason {
 	return reason.Reason{}
 }
 
-// nodeReason is what is to be said of a node that sees less than another which may own the group.
+// nodeReason describes how n's connectivity is worse than that of the best eligible node, or returns the zero
+// Reason if it is not.
 func (s *connectivityRanking) nodeReason(n ids.Node) reason.Reason {
 	if b := s.betterNodes(n); len(b) > 0 {
 		return s.deficitReason(n, b[0])
@@ -287,18 +310,19 @@ func (s *connectivityRanking) nodeReason(n ids.Node) reason.Reason {
 	return reason.Reason{}
 }
 
-// minUnheardTime is how long a NIC must have been without heartbeats, and that of another node not, before an owner is left:
-// both ends of a link do not notice at one moment, a busy network loses some for a while, and whether a firewall is to
-// blame is asked over TCP first.
+// minUnheardTime is how long the owner's NIC must have carried no heartbeats, while another node's NIC did,
+// before the group moves. The two ends of a link do not notice a fault at the same moment, a busy network can
+// drop heartbeats for a while, and picket first checks over TCP whether a firewall is the cause.
 const minUnheardTime = 5 * time.Second
 
-// moveReason says why an owner has to leave the group to another node: a NIC without carrier counts at once, all else once
-// the difference has lasted, and once a node that the group had to leave before is well for a while. left is how much
-// of that time is left.
+// moveReason returns the reason to move the group from owner to node to because of connectivity, and the time
+// left before the move. A missing carrier takes effect immediately. Any other difference must outlast the
+// damping period, and if the group had to leave the target before, the target must also have been healthy for a
+// while.
 func (s *connectivityRanking) moveReason(owner, to ids.Node) (why reason.Reason, left time.Duration) {
 	switch why = s.deficitReason(owner, to); why.Code {
 	case reason.ReachesLess:
-		// Each node asks at its own moment, so a ping node that dies is not missed by all at once.
+		// The nodes ping at different moments, so they do not all notice a failed ping node at once.
 		left = max(s.damping(), 2*s.conf.Interval)
 		for _, a := range s.pingLeads {
 			if a.Node == to && a.Than == owner {
@@ -317,10 +341,13 @@ func (s *connectivityRanking) moveReason(owner, to ids.Node) (why reason.Reason,
 	return why, max(0, left, min(required, baseRecoveryTime)-healthyFor)
 }
 
-// failbackCondition says what a group waits for before it goes back to a preferred node, or "". What that node sees must have
-// lasted, or a cable that comes and goes would take the group with it. And it must reach some ping node, or a group
-// that had left it for that would be sent back as soon as nobody reaches any. A leader that has just begun may know of
-// the owner nothing yet: that is no reason to leave it.
+// failbackCondition returns the connectivity or health condition that must be met before the group fails back
+// from owner to preferred node to, or "" if there is none.
+//
+// The target's connectivity must have been stable, or the group would follow a flapping cable. The target must
+// reach at least one ping node, or a group that left it for that reason would return as soon as no node reaches
+// any. The owner must have reported too, because a new leader's lack of information is no reason to move the
+// group.
 func (s *connectivityRanking) failbackCondition(to, owner ids.Node) string {
 	x, known := s.byNode[to]
 	healthyFor, required := s.recovery(to)
@@ -352,7 +379,8 @@ func (s *connectivityRanking) damping() time.Duration {
 	return s.conf.Damping
 }
 
-// nicDownEverywhere names the NIC without which every node that may own the group is, or "".
+// nicDownEverywhere returns the name of a NIC without a carrier if every eligible node lacks a carrier on one
+// of the group's NICs, and otherwise "".
 func (s *connectivityRanking) nicDownEverywhere() string {
 	nic := ""
 	for _, n := range s.nodes {
@@ -365,7 +393,8 @@ func (s *connectivityRanking) nicDownEverywhere() string {
 	return nic
 }
 
-// pendingMoveReason says that a running group will move, or go back, once what the nodes see has lasted; else nothing.
+// pendingMoveReason returns the reason for a running group that will move or fail back once a waiting period or
+// condition is over. It returns the zero Reason if no such move is pending.
 func (p *placement) pendingMoveReason(owner ids.Node) reason.Reason {
 	if p.conf == nil || p.best.IsZero() || p.best.Node == owner || !p.waitReason.IsZero() {
 		return reason.Reason{}
@@ -381,14 +410,15 @@ func (p *placement) pendingMoveReason(owner ids.Node) reason.Reason {
 	return reason.Reason{}
 }
 
-// needsNIC reports whether a node may own a group with an address on a NIC.
+// needsNIC reports whether node n is listed in a group that has a virtual IP on the given NIC.
 func needsNIC(s state.State, n ids.Node, nic string) bool {
 	return slices.ContainsFunc(s.Config.Groups, func(gc state.GroupConfig) bool {
 		return slices.Contains(gc.Nodes, n) && slices.Contains(addressInterfaces(&gc), nic)
 	})
 }
 
-// MissingNICReason says that a node lacks a NIC, and which ones it has: the name in a file is mostly what is wrong.
+// MissingNICReason returns the reason for a NIC that does not exist on node n. It lists the interfaces that the
+// node has, because the usual cause is a wrong name in the configuration.
 func MissingNICReason(n ids.Node, nic string, has []string) reason.Reason {
 	have := ""
 	if len(has) > 0 {
@@ -397,7 +427,8 @@ func MissingNICReason(n ids.Node, nic string, has []string) reason.Reason {
 	return reason.New(reason.LinkNoNIC, "node", string(n), "interface", nic, "have", have)
 }
 
-// NICDownReason says why a NIC has no carrier. off are the NICs that are set down: no cable helps those.
+// NICDownReason returns the reason for a NIC without a carrier. off lists the NICs that are administratively
+// down, which get a different code because checking the cable would not help.
 func NICDownReason(node ids.Node, nic string, off []string) reason.Reason {
 	code := reason.LinkNoCarrier
 	if slices.Contains(off, nic) {
@@ -406,7 +437,7 @@ func NICDownReason(node ids.Node, nic string, off []string) reason.Reason {
 	return reason.New(code, "node", string(node), "interface", nic)
 }
 
-// reachConditions says what the nodes miss of their clients' network.
+// reachConditions reports the online members' problems with their connectivity to the client network.
 func reachConditions(s state.State, f Facts, v nodeViews) []Condition {
 	var out []Condition
 	for i := range v {
@@ -424,7 +455,7 @@ func reachConditions(s state.State, f Facts, v nodeViews) []Condition {
 			continue
 		}
 		r := f.Reach[at]
-		// Of the NIC of a link its node tells itself.
+		// Each node reports problems with the NICs of its own links separately.
 		isLinkNIC := func(nic string) bool {
 			return slices.ContainsFunc(x.node.Links, func(l state.LinkAddr) bool { return l.Interface == nic })
 		}

@@ -9,22 +9,25 @@ import (
 	"github.com/picket-ha/picket/consensus/state"
 )
 
-// constraints are the policies between groups, by their positions in State.Groups. In a cluster without any, all but
-// order are empty. Each group is worked out once, in as many steps as policies name it or are its own.
+// constraints is the graph of constraints between groups, which are identified by their index in State.Groups.
+// If the cluster has no constraints, only order and nics are set. Each group is placed once, at a cost
+// proportional to the number of constraints that involve it.
 type constraints struct {
-	// order is the one in which groups are placed: first those whose place others depend on.
+	// order is the order in which groups are placed. A group comes after the groups that its placement depends
+	// on.
 	order []int
-	with  [][]int // on whose node it has to run
-	after [][]int // what has to run before it
-	apart [][]int // beside whom it never runs, by its own policy
-	// avoidedBy and followers are the other ends of yield and after.
+	with  [][]int // the groups on whose node each group must run
+	after [][]int // the groups that must be running before each group starts
+	apart [][]int // the groups whose nodes each group must avoid
+	// avoidedBy and followers are the reverse edges of apart and after.
 	avoidedBy, followers [][]int
-	// nics are those of the addresses of a group and of all that have to run on its node.
+	// nics lists, for each group, the NICs of its own virtual IPs and of the groups that must run with it.
 	nics [][]string
 }
 
-// buildConstraints reads the policies of a configuration. Contradictions were refused (state.CheckPolicies); a circle of apart is
-// none, and is cut where it is met.
+// buildConstraints builds the constraint graph from the groups' configurations. state.CheckPolicies has already
+// rejected contradictions. A cycle of anti-colocation constraints is valid, and the ordering breaks it where
+// the traversal finds it.
 func buildConstraints(placements []placement) constraints {
 	n := len(placements)
 	r := constraints{order: make([]int, 0, n), nics: make([][]string, n)}
@@ -80,7 +83,7 @@ func buildConstraints(placements []placement) constraints {
 	for i := range placements {
 		visit(i)
 	}
-	for _, i := range slices.Backward(r.order) { // each after those that have to run with it
+	for _, i := range slices.Backward(r.order) { // Visit each group after the groups that must run with it.
 		for _, j := range r.with[i] {
 			for _, nic := range r.nics[i] {
 				if !slices.Contains(r.nics[j], nic) {
@@ -92,7 +95,7 @@ func buildConstraints(placements []placement) constraints {
 	return r
 }
 
-// edgesOf is the entry of a group, where there are any policies.
+// edgesOf returns edges[i], or nil if the cluster has no constraints.
 func edgesOf(edges [][]int, i int) []int {
 	if edges == nil {
 		return nil
@@ -100,13 +103,13 @@ func edgesOf(edges [][]int, i int) []int {
 	return edges[i]
 }
 
-// staysOnOwner reports whether a group has an owner that goes on with it.
+// staysOnOwner reports whether the group is granted or started and its owner does not have to release it.
 func (p *placement) staysOnOwner() bool {
 	g := p.group
 	return (g.Phase == state.PhaseGranted || g.Phase == state.PhaseStarted) && p.releaseReason.IsZero()
 }
 
-// target is the node on which a group is, or is next; "" for none.
+// target returns the node on which the group stays or will run next, or "" if there is none.
 func (p *placement) target() ids.Node {
 	switch {
 	case p.staysOnOwner():
@@ -117,14 +120,15 @@ func (p *placement) target() ids.Node {
 	return p.best.Node
 }
 
-// neighbour is a group beside which another one never runs, and a node that it has or claims.
+// neighbour is a group that another group must not share a node with, and a node that it runs on or is about to
+// run on.
 type neighbour struct {
 	node  ids.Node
 	group ids.Group
 }
 
-// findNeighbours notes, before a group is placed, on which nodes it would meet groups that it is apart from: once, and not for
-// each node that it may have.
+// findNeighbours fills in the avoided and displaced lists of group i. It runs once before the group is placed,
+// so that the work is not repeated for each candidate node.
 func (r constraints) findNeighbours(placements []placement, i int) {
 	p := &placements[i]
 	add := func(list []neighbour, n ids.Node, g ids.Group) []neighbour {
@@ -145,7 +149,8 @@ func (r constraints) findNeighbours(placements []placement, i int) {
 	}
 }
 
-// exclusion says why the policies keep a group from a node now, or nothing.
+// exclusion returns the reason why a colocation or anti-colocation constraint keeps group i off node n, or the
+// zero Reason.
 func (r constraints) exclusion(placements []placement, i int, n ids.Node) reason.Reason {
 	for _, j := range edgesOf(r.with, i) {
 		o := &placements[j]
@@ -165,8 +170,8 @@ func (r constraints) exclusion(placements []placement, i int, n ids.Node) reason
 	return reason.Reason{}
 }
 
-// isIdle reports whether a group that was placed would not take its target now even if nobody were in its way: others
-// make room only for one that would.
+// isIdle reports whether group i, which has already been placed, would not start on its target now even if no
+// other group were in its way. Other groups do not make room for an idle group.
 func (r constraints) isIdle(placements []placement, i int) bool {
 	switch p := &placements[i]; {
 	case p.staysOnOwner(), p.waitReason.IsZero(), p.waitReason.Code == reason.WaitsForApart:
@@ -174,13 +179,15 @@ func (r constraints) isIdle(placements []placement, i int) bool {
 	case p.waitReason.Code == reason.WaitsForWith:
 		return slices.ContainsFunc(r.with[i], func(j int) bool { return placements[j].idle })
 	case p.waitReason.Code == reason.WaitsForAfter:
-		// One that is on its way will run in a moment: whoever took the room meanwhile would have to leave again.
+		// A prerequisite that is starting will run shortly, and any group that took the node in the meantime
+		// would have to leave again.
 		return slices.ContainsFunc(r.after[i], func(j int) bool { return placements[j].idle || placements[j].target() == "" })
 	}
 	return true
 }
 
-// displacementPenalty is 1 where a node has a group that would have to leave first, and 0 elsewhere.
+// displacementPenalty returns 1 if another group would have to leave node n before this group could start
+// there, and 0 otherwise.
 func (p *placement) displacementPenalty(n ids.Node) int {
 	if slices.ContainsFunc(p.displaced, func(x neighbour) bool { return x.node == n }) {
 		return 1
@@ -188,7 +195,8 @@ func (p *placement) displacementPenalty(n ids.Node) int {
 	return 0
 }
 
-// startWaitReason says what a group without an owner still waits for at its best node, or nothing.
+// startWaitReason returns the constraint that unowned group i is waiting for before it can start on its best
+// node, or the zero Reason.
 func (r constraints) startWaitReason(s state.State, v nodeViews, placements []placement, i int) reason.Reason {
 	p := &placements[i]
 	for _, j := range edgesOf(r.with, i) {
@@ -209,8 +217,9 @@ func (r constraints) startWaitReason(s state.State, v nodeViews, placements []pl
 	return reason.Reason{}
 }
 
-// releaseReason says why the policies make an owner give a group up, or nothing. For whoever comes after a group, that group
-// stops last, unless it has failed or its node has died: a failure knows no order.
+// releaseReason returns the reason why a constraint forces the owner to release group i, or the zero Reason. A
+// group is released when a prerequisite is about to stop or is no longer running. The prerequisite normally
+// stops last, but if it or its node fails, that order cannot be kept.
 func (r constraints) releaseReason(s state.State, placements []placement, i int, owner ids.Node) reason.Reason {
 	for _, j := range edgesOf(r.after, i) {
 		switch o := &placements[j]; {
@@ -223,8 +232,8 @@ func (r constraints) releaseReason(s state.State, placements []placement, i int,
 	return r.exclusion(placements, i, owner)
 }
 
-// orderReleases keeps every group that has to stop until those that come after it have stopped. Nothing can be asked of an owner
-// that is lost: nobody waits for that.
+// orderReleases delays the release of each group until the groups that are ordered after it have stopped. It
+// does not wait for a group whose owner is lost, because that owner cannot be asked to stop it.
 func (r constraints) orderReleases(v nodeViews, placements []placement) {
 	for j, list := range r.followers {
 		if p := &placements[j]; !p.releaseReason.IsZero() {
@@ -238,20 +247,20 @@ func (r constraints) orderReleases(v nodeViews, placements []placement) {
 	}
 }
 
-// canRevoke returns whether a group's owner can be told to stop it.
+// canRevoke reports whether the group's owner can be asked to stop it.
 func (v nodeViews) canRevoke(g *state.Group) bool {
 	x := v.get(g.Owner.Node)
 	return x != nil && !x.lost && !x.isCondemned() && g.Owner == x.node.Up
 }
 
-// isOwnerFailing reports whether a group's owner is lost or on its way to be fenced, perhaps by this very plan: what comes after the group
-// waits until it runs elsewhere.
+// isOwnerFailing reports whether the group's owner is lost or marked for fencing, possibly by the current plan.
+// Groups that are ordered after the group then wait until it runs elsewhere.
 func (v nodeViews) isOwnerFailing(g *state.Group) bool {
 	x := v.get(g.Owner.Node)
 	return !v.canRevoke(g) || x.markedForFencing
 }
 
-// countOwnedGroups counts, for nodes that may own only so many groups, what they own.
+// countOwnedGroups fills in each node's groupCount and maxGroups.
 func (v nodeViews) countOwnedGroups(s state.State) {
 	for i := range v {
 		if nc := s.Config.Node(v[i].node.Name); nc != nil {
@@ -267,7 +276,8 @@ func (v nodeViews) countOwnedGroups(s state.State) {
 	}
 }
 
-// groupLimitExclusion says that a node may own no other group, or nothing.
+// groupLimitExclusion returns a reason if the node has reached its group limit and does not already own g, and
+// otherwise the zero Reason.
 func (x *nodeView) groupLimitExclusion(g *state.Group) reason.Reason {
 	if x.maxGroups == 0 || x.groupCount < x.maxGroups || g.Owner.Node == x.node.Name {
 		return reason.Reason{}
@@ -275,7 +285,8 @@ func (x *nodeView) groupLimitExclusion(g *state.Group) reason.Reason {
 	return reason.New(reason.NodeFull, "node", string(x.node.Name), "count", strconv.Itoa(x.groupCount), "max", strconv.Itoa(x.maxGroups))
 }
 
-// reserveSlot counts a group for the node that it goes to, so that the next one finds it full.
+// reserveSlot counts the group against the limit of the node that it is about to start on, so that groups
+// placed later do not exceed that limit.
 func (p *placement) reserveSlot(v nodeViews) {
 	switch {
 	case p.best.IsZero() || p.group.Stopped || p.best.Node == p.group.Owner.Node:
@@ -284,7 +295,8 @@ func (p *placement) reserveSlot(v nodeViews) {
 	}
 }
 
-// moveToFront moves a node to the front of a list that has it.
+// moveToFront returns list with n moved to the front, or list unchanged if it does not contain n. It may
+// overwrite the elements of list.
 func moveToFront(list []ids.Node, n ids.Node) []ids.Node {
 	if n == "" || !slices.Contains(list, n) {
 		return list

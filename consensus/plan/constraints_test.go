@@ -12,7 +12,7 @@ import (
 	"github.com/picket-ha/picket/consensus/state"
 )
 
-// randomConstrainedConfig is a random cluster file of groups with policies.
+// randomConstrainedConfig returns a random cluster configuration whose groups have constraints.
 func randomConstrainedConfig(r *rand.Rand) string {
 	var b strings.Builder
 	for i := 1; i <= 3; i++ {
@@ -35,7 +35,8 @@ func randomConstrainedConfig(r *rand.Rand) string {
 	return b.String()
 }
 
-// runUntilStable has the cluster do what the planner wants until it wants nothing, and counts how often each group was stopped.
+// runUntilStable applies the planner's operations, and completes all starts and stops, until nothing more
+// happens. It returns how often each group was stopped.
 func runUntilStable(t *testing.T, s *state.State) map[ids.Group]int {
 	t.Helper()
 	stops := map[ids.Group]int{}
@@ -77,8 +78,8 @@ func runUntilStable(t *testing.T, s *state.State) map[ids.Group]int {
 	return nil
 }
 
-// TestStandbyStopsGroupAtMostOnce: whatever policies tie groups together, a node that goes on standby, or comes back from it,
-// costs no group more than one stop.
+// TestStandbyStopsGroupAtMostOnce checks that, with any constraints, putting a node on standby or bringing it
+// back stops each group at most once.
 func TestStandbyStopsGroupAtMostOnce(t *testing.T) {
 	tried := 0
 	for seed := range uint64(1500) {

@@ -14,26 +14,31 @@ import (
 	"github.com/picket-ha/picket/consensus/vote"
 )
 
-// parseFacts reads what the leader knows, one line a thing. Every admitted node that is not named is heard
-// with its newest boot, its newest tick 100 ms old; one that is silent has no newer tick unless said. self is
-// n3 unless said.
+// parseFacts parses the leader's facts from text, one fact per line. By default the leader is n3, and every
+// announced node sends heartbeats from its latest boot and renewed its lease 100 ms ago. A silent node has not
+// renewed its lease since it fell silent, unless tick is given. The main forms are:
 //
-//	self N [settled=D] [uptime=D] [alone=D]
-//	node N [never] [heard] [silent=D | age=D] [boot=B] [isSilenceConfirmed] [others] [alone] [refused] [tick=D] [nonvoter] [leaving] [lag=D still=D] [mute=D] [well=D]
-//	       [cleanup=RESOURCE [why=T]]   a resource of web that it cannot stop before it announces itself
-//	fence N [proof=D] [end=D] [intent=D] [tick=D] [heard=B] [expired=N,N] [overdue=N,N] [began=D,D]
-//	                       began: how long ago this leader began its attempts, in their order
-//	device EXECUTOR NODE DEVICE [failureExclusion] [detail=T] [age=D] [wait=D] [noanswer]
+//	self N [settled=D] [uptime=D] [alone=D] [leaderless=D] [boot=B]
+//	node N [never] [heard] [silent=D | age=D] [boot=B] [agreed] [others] [alone] [refused] [tick=D]
+//	       [nonvoter] [leaving] [lag=D still=D] [mute=D] [answers] [well=D] [short | full] [cleans=G]
+//	       [cleanup=RESOURCE [why=T]]     a resource of group web that blocks the node's announcement
+//	fence N [proof=D] [end=D] [intent=D] [tick=D] [heard=B] [expired=N,N] [overdue=N,N]
+//	       [began=D,D]                    the ages of this leader's attempts, in order
+//	device EXECUTOR NODE DEVICE [failed] [detail=T] [age=D] [wait=D] [noanswer]
 //	revoke G age=D
-//	doing G RESOURCE for=D [op=start|stop|monitor] [failureExclusion] [readOffWithoutCommand] [incomplete] [why=T]   what the owner of a group says of it
-//	unserved G for=D [failureExclusion]
-//	reach N [has=P,P] [misses=P,P] [up=NIC,NIC] [down=NIC,NIC] [heard=NIC] [unheard=NIC passing=D] [err=T] [since=D] [pending] [absent=NIC,NIC nics=NIC,NIC]
-//	ahead N M for=D
-//	inspected G [passed=N,N] [revision=R] [gen=G]   the nodes that have the storage and programs of a group
-//	vote PLACE [claim=N] [emptied] [fails=N,N]   the third vote of two nodes
-//	deaf N M               N listens to nothing that M says
-//	orders age=D           of all that ends by itself
-//	failures age=D         of all that keep a group from a node
+//	lapse G age=D
+//	doing G RESOURCE for=D [op=start|stop|monitor] [failed] [unasked] [incomplete] [why=T]
+//	unserved G for=D [failed] [older] [unowned=D]
+//	reach N [has=P,P] [misses=P,P] [up=NIC,NIC] [down=NIC,NIC] [off=NIC] [heard=NIC]
+//	       [unheard=NIC passing=D] [err=T] [since=D] [pending] [absent=NIC,NIC nics=NIC,NIC]
+//	ahead N M for=D                       N has reached more ping nodes than M
+//	cannot G N RESOURCE                   a start blocker
+//	inspected G [passed=N,N] [revision=R] [gen=G]
+//	vote PLACE [claim=N] [emptied] [fails=N,N] [overruled=N]
+//	deaf N M [tcp]                        N rejects all messages from M
+//	diverged N
+//	wishes age=D                          the age of all pending expiries
+//	failures age=D                        the age of all failures
 func parseFacts(s state.State, text string) (plan.Facts, error) {
 	f := plan.Facts{Self: "n3", Settled: time.Minute, Uptime: time.Hour}
 	for _, n := range s.Nodes {
@@ -69,7 +74,8 @@ func parseFacts(s state.State, text string) (plan.Facts, error) {
 				}
 			}
 		case "revoke":
-			f.Revokes = slices.DeleteFunc(f.Revokes, func(r plan.RevokeFact) bool { return string(r.Group) == l.Word(1) }) // core gives one a group
+			// The leader has at most one such fact per group.
+			f.Revokes = slices.DeleteFunc(f.Revokes, func(r plan.RevokeFact) bool { return string(r.Group) == l.Word(1) })
 			f.Revokes = append(f.Revokes, plan.RevokeFact{Group: ids.Group(l.Word(1)), Age: l.Dur("age", 0)})
 		case "doing":
 			d := plan.GroupActivity{Group: ids.Group(l.Word(1)), Resource: ids.Resource(l.Word(2)), Op: l.Args["op"],

@@ -9,8 +9,8 @@ import (
 	"github.com/picket-ha/picket/consensus/state"
 )
 
-// What a configuration changes of a running group is stopped and started where it runs, and is foreseen; not while
-// nobody is to touch the group.
+// TestSimulateEntryUpdatesInPlace checks that the forecast for a configuration change stops and starts the
+// changed resources on the group's owner, and defers that while the group is unmanaged.
 func TestSimulateEntryUpdatesInPlace(t *testing.T) {
 	s, f := healthyCluster(t, 1)
 	simulate := func(s state.State, resources string) []plan.Step {
@@ -44,7 +44,8 @@ func TestSimulateEntryUpdatesInPlace(t *testing.T) {
 	}
 }
 
-// A node that was found to be unable to start something is told as such, and the next one is foreseen.
+// TestSimulateEntryWithStartBlockers checks that the forecast shows a failed start on a node with a start
+// blocker, and then tries the next node.
 func TestSimulateEntryWithStartBlockers(t *testing.T) {
 	s, f := healthyCluster(t, 1)
 	for name, c := range map[string]struct {

@@ -16,7 +16,7 @@ import (
 	"github.com/picket-ha/picket/consensus/state"
 )
 
-// runForecastCommand answers the verbs simulate, promise and troubles of a story.
+// runForecastCommand returns the output of a scenario's simulate, promise or troubles command.
 func runForecastCommand(t *testing.T, d *datadriven.TestData, s state.State, f plan.Facts) string {
 	if d.Cmd == "troubles" {
 		var b strings.Builder
@@ -78,8 +78,8 @@ func renderForecast(r plan.Forecast) string {
 	return b.String()
 }
 
-// TestForecastProperties: on any state and facts a forecast settles, changes nothing, gives reasons that are in
-// the catalogue, keeps every invariant of ownership, and says the same twice.
+// TestForecastProperties checks, for random states and facts, that a forecast settles, is deterministic, does
+// not modify its inputs, uses only catalogued reasons, and never moves a group off a failed node without proof.
 func TestForecastProperties(t *testing.T) {
 	kinds := map[string]int{}
 	check := func(t *rapid.T) {
@@ -146,7 +146,8 @@ func slicesHas(list []ids.Node, n ids.Node) bool {
 	return false
 }
 
-// healthyCluster is a cluster of three nodes with that many groups, each owned and running, all devices checked.
+// healthyCluster returns the state and facts of a three-node cluster in which the given number of groups are
+// running and all fence devices have passed their checks.
 func healthyCluster(tb testing.TB, groups int) (state.State, plan.Facts) {
 	var s state.State
 	apply := func(cmd state.Command) {
@@ -193,7 +194,7 @@ func healthyCluster(tb testing.TB, groups int) (state.State, plan.Facts) {
 	return s, f
 }
 
-// BenchmarkPredictSurvival is the cost of the promise line of a cluster of 3 nodes and 200 groups, uncached.
+// BenchmarkPredictSurvival measures an uncached survival prediction for three nodes and 200 groups.
 func BenchmarkPredictSurvival(b *testing.B) {
 	s, f := healthyCluster(b, 200)
 	for _, x := range plan.PredictSurvival(s, f, plan.Assumptions{}) {

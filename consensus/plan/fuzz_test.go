@@ -7,8 +7,8 @@ import (
 	"github.com/picket-ha/picket/consensus/state"
 )
 
-// FuzzReadInput is a saved decision, which may have come by mail: what is read can be decided again, if
-// the state in it is one that commands can make.
+// FuzzReadInput checks that any saved decision that decodes to a valid state can be replayed and rendered. Such
+// a file may come from an untrusted source, such as a bug report.
 func FuzzReadInput(f *testing.F) {
 	s := clusterWithGroups(f, 2)
 	facts, err := parseFacts(s, "node n1 silent=5s agreed")

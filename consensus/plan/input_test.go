@@ -16,7 +16,7 @@ import (
 
 var update = flag.Bool("update", false, "rewrite the saved input testdata/scenarios/saved.json")
 
-// checkReplay makes a saved decision again: what was decided then must be decided now, and it must be sound.
+// checkReplay checks that the saved decision at path replays with the same result and passes checkPlan.
 func checkReplay(t *testing.T, path string) {
 	b, err := os.ReadFile(path)
 	if err != nil {
@@ -33,7 +33,8 @@ func checkReplay(t *testing.T, path string) {
 	checkPlan(t, in.State, in.Facts, p)
 }
 
-// sampleInput is a decision with everything that a state can hold.
+// sampleInput returns a saved decision whose original state included a join token, a note and configuration
+// text, which must not be saved.
 func sampleInput(t *testing.T) plan.Input {
 	s, f := healthyCluster(t, 3)
 	for _, c := range []state.Command{state.TokenMint{Hash: strings.Repeat("ab", 32), Expires: 1, By: "canary-by"}, state.NoteCmd{Operator: "ann", Text: "canary-note"}} {
@@ -49,7 +50,8 @@ func sampleInput(t *testing.T) plan.Input {
 	return in
 }
 
-// TestInputRoundTrip: a saved decision reads back as it was, decides the same, and holds nothing that it need not.
+// TestInputRoundTrip checks that a saved decision survives encoding and decoding, replays with the same result,
+// omits tokens, notes and configuration text, and matches the golden file.
 func TestInputRoundTrip(t *testing.T) {
 	in := sampleInput(t)
 	b, err := plan.EncodeInput(in)
@@ -89,7 +91,8 @@ func TestInputRoundTrip(t *testing.T) {
 	}
 }
 
-// TestDecodeInputRejectsInvalid: what this version does not know is never guessed at.
+// TestDecodeInputRejectsInvalid checks that DecodeInput rejects truncated input, trailing data, and unknown
+// formats and fields.
 func TestDecodeInputRejectsInvalid(t *testing.T) {
 	b, err := plan.EncodeInput(sampleInput(t))
 	if err != nil {
@@ -111,7 +114,8 @@ func TestDecodeInputRejectsInvalid(t *testing.T) {
 	}
 }
 
-// TestPlanEquivalent: ages alone make no new decision; everything else does.
+// TestPlanEquivalent checks that plans are equivalent if only ages differ, but not if a node's or device's
+// state differs.
 func TestPlanEquivalent(t *testing.T) {
 	s, f := healthyCluster(t, 3)
 	base := plan.Decide(s, f)
@@ -139,10 +143,11 @@ func TestPlanEquivalent(t *testing.T) {
 	}
 }
 
-// FuzzDecodeInput: whatever is in a file, it is refused or decided, and never ends the process.
+// FuzzDecodeInput checks that any input is either rejected or replayed without a panic.
 func FuzzDecodeInput(f *testing.F) {
 	s, facts := healthyCluster(f, 1)
-	b, err := json.Marshal(plan.NewInput(s, facts, plan.Plan{})) // compact: the fuzzer minimises what it keeps
+	// Use compact JSON, because the fuzzer minimizes the inputs that it keeps.
+	b, err := json.Marshal(plan.NewInput(s, facts, plan.Plan{}))
 	if err != nil {
 		f.Fatal(err)
 	}
@@ -157,7 +162,8 @@ func FuzzDecodeInput(f *testing.F) {
 	})
 }
 
-// A decision that another version worded differently is the same decision, but any other difference counts.
+// TestReplayIgnoresOnlyWording checks that Replay accepts a decision that another version worded differently,
+// but detects any other difference.
 func TestReplayIgnoresOnlyWording(t *testing.T) {
 	b, err := os.ReadFile(filepath.Join("testdata", "scenarios", "saved_older_wording.json"))
 	if err != nil {

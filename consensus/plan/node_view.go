@@ -9,55 +9,63 @@ import (
 	"github.com/picket-ha/picket/consensus/state"
 )
 
-// rebootTime is for how long a node that left in order is no news: a big server takes minutes to boot.
+// rebootTime is how long a node that shut down cleanly may be absent before that becomes a warning. A large
+// server takes minutes to boot.
 const rebootTime = 10 * time.Minute
 
-// shutdownTime is for how long after its daemon a machine that reboots may go on answering.
+// shutdownTime is how long a rebooting machine may keep refusing connections after its daemon has stopped.
 const shutdownTime = time.Minute
 
-// nodeView is the first stage's verdict on one node.
+// nodeView is the planner's assessment of one node. assessNodes creates it, and later stages add to it.
 type nodeView struct {
 	node *state.Node
 	fact NodeFact
 	self bool
-	// boot is the boot of its newest heartbeat, or the leader's own. It is "" if unknown.
+	// boot is the boot ID in the node's latest heartbeat, or the leader's own boot ID. It is "" if unknown.
 	boot ids.Boot
-	// present: its newest announced incarnation is heard now.
+	// present is true if the node's latest announced boot is sending heartbeats, or if the node is the leader,
+	// and it has not left.
 	present bool
-	// renewsLease: it owns something, and its lease is being renewed.
+	// renewsLease is true if the node owns a group and its lease is being renewed.
 	renewsLease bool
-	// storesLog: the log reaches it, and it stores what it gets.
+	// storesLog is true if the node receives and stores the Raft log.
 	storesLog bool
-	// fenceOpen: the fence of its newest announced boot waits for proof.
+	// fenceOpen is true if the node's latest announced boot has an unconfirmed fence.
 	fenceOpen bool
-	// proof: by what that boot was proven dead, nil for nothing that is known.
+	// proof is the evidence that confirmed the fence of that boot, or nil if none is known.
 	proof *state.Evidence
-	// wasAlreadyOff: the machine was off before that fence sent anything, and stays off.
+	// leftOff is true if the machine was already off before that fence sent a command, and therefore stays off.
 	leftOff bool
-	// powerOnError says why it could not be switched on again after that fence.
+	// powerOnError explains why the machine could not be powered on again after that fence.
 	powerOnError string
-	// lost: rule 20 holds for the boot it last announced; why says by which half.
+	// lost is true if the latest announced boot is lost under rule 20. lostReason tells which part of the rule
+	// applies. For a node that is not lost, it may tell what the planner is waiting for.
 	lost       bool
 	lostReason reason.Reason
-	// markedForFencing: its boot is condemned by this very plan.
+	// markedForFencing is true if the current plan opens a fence for the node's latest boot.
 	markedForFencing bool
-	// goingDown: its newest boot is condemned, its machine was read off since, or a power command may be on its way there, by
-	// this plan or before.
+	// goingDown is true if the node's latest boot is being fenced, its machine has been read as off, or a
+	// power-off may be on its way to it, because of this plan or an earlier one.
 	goingDown bool
-	// excluded says why it may own no group at all, eligible that it may: the same for every group.
+	// excluded, if set, is why the node may not own any group. eligible is the reason to give when it may. Both
+	// are computed once for all groups.
 	excluded, eligible reason.Reason
-	// quarantine says that it was fenced too often to own anything that another node can.
+	// quarantine is set if the node has been fenced so often that it receives only groups that no other node
+	// can run.
 	quarantine reason.Reason
-	// groupCount counts what it owns and is about to be given; most is how many that may be, 0 for any number.
+	// groupCount counts the groups that the node owns or is about to receive. maxGroups is its limit, or 0 for
+	// no limit.
 	groupCount, maxGroups int
-	// logUnreachable: its daemon has been heard for a while, and the log does not reach it, so that it cannot announce itself.
+	// logUnreachable is true if the node has been sending heartbeats for a while but the Raft log does not
+	// reach it, so that it cannot announce itself.
 	logUnreachable bool
-	// hasWitnessVote: it has the third vote of two nodes, or could take it.
+	// hasWitnessVote is true if the node holds the witness vote of a two-node cluster or could take it.
 	hasWitnessVote bool
 }
 
 type nodeViews []nodeView
 
+// get returns the view of node n, or nil if n has not been admitted.
 func (v nodeViews) get(n ids.Node) *nodeView {
 	for i := range v {
 		if v[i].node.Name == n {
@@ -67,7 +75,7 @@ func (v nodeViews) get(n ids.Node) *nodeView {
 	return nil
 }
 
-// assessNodes decides for every admitted node whether it is here, lost, or not to be judged yet.
+// assessNodes returns a view of every admitted node, which tells whether it is present, lost, or neither yet.
 func assessNodes(s state.State, f Facts) nodeViews {
 	var out nodeViews
 	t := timingOf(s)
@@ -101,8 +109,8 @@ func assessNodes(s state.State, f Facts) nodeViews {
 		if v.lost {
 			v.lostReason = withLeaderlessTime(v.lostReason, f, fact, t)
 		}
-		// Rule 20: while its ticks are applied it is not lost, however silent its links. One that is missing
-		// may have needed a new connection.
+		// Rule 20: a node that renews its lease is not lost, even if its heartbeats do not arrive. One missed
+		// renewal is tolerated, because it may have needed a new connection.
 		v.renewsLease = len(s.OwnedGroups(n.Name, n.Up.Boot)) > 0 && !fact.Refused &&
 			(fact.Answers || fact.TickAge >= 0 && fact.TickAge < t.Dead+t.Renew)
 		out = append(out, v)
@@ -110,7 +118,8 @@ func assessNodes(s state.State, f Facts) nodeViews {
 	return out
 }
 
-// markForFencing marks the nodes that the plan's own intents condemn: nothing is given to them any more.
+// markForFencing marks the nodes whose latest boot is the target of a FenceIntent in ops, so that the same plan
+// grants them nothing.
 func (v nodeViews) markForFencing(ops []Op) {
 	for _, op := range ops {
 		if in, ok := op.Cmd.(state.FenceIntent); ok {
@@ -120,18 +129,20 @@ func (v nodeViews) markForFencing(ops []Op) {
 	}
 }
 
-// isConfirmedSilent reports whether a node is silent on every link, here and for another quorate member, and not
-// only because this process has just started.
+// isConfirmedSilent reports whether the node is silent on every link, the silence is confirmed, and it is not
+// merely because this process has just started.
 func (x *nodeView) isConfirmedSilent(f Facts, t state.Timing) bool {
 	return x.fact.Silent && x.fact.isSilenceConfirmed(t) && (x.fact.Ever || f.Uptime >= t.InitialDead)
 }
 
-// isSilenceConfirmed reports whether the silence of a node is more than the leader's own deafness: another quorate member says so,
-// or none of them could, and it has lasted for as long as an owner may go without a tick.
+// isSilenceConfirmed reports whether the node's silence is more than a fault of the leader's own network.
+// Either another voter has confirmed it, or no voter could and the silence has lasted as long as an owner may
+// go without renewing its lease.
 func (f NodeFact) isSilenceConfirmed(t state.Timing) bool {
 	return f.Agreed || f.Alone && f.Age >= t.LostTimeout()
 }
 
+// timingOf returns the configured timing, or the default profile if no configuration has been applied yet.
 func timingOf(s state.State) state.Timing {
 	if s.Revision == 0 {
 		t, _ := state.Profile("default")
@@ -140,15 +151,17 @@ func timingOf(s state.State) state.Timing {
 	return s.Config.Timing
 }
 
-// detectLoss is rule 20 for a node that is not heard: every link silent, no tick, and another quorate member
-// says so too; or, for an owner, its newest tick too old. An owner that answers raft is heard: a firewall that drops
-// heartbeats and a renewal that is late are no death.
+// detectLoss applies rule 20 to a node that is not present, and returns whether it is lost and why. A node is
+// lost if it is silent on every link, has not renewed its lease, and another voter confirms the silence. An
+// owner is also lost if its latest renewal is too old. An owner that answers Raft messages does not count as
+// silent, because a firewall that drops heartbeats and one late renewal do not amount to a failure. For a node
+// that is not lost, the reason may tell what the planner is waiting for.
 func detectLoss(s state.State, f Facts, n *state.Node, fact NodeFact, t state.Timing) (bool, reason.Reason) {
 	if ok, why := detectLeaseLoss(s, f, n, fact, t); ok {
 		return true, why
 	}
 	if fact.Ever && !fact.Silent {
-		return false, reason.Reason{} // it talks, with a boot that it has not announced yet
+		return false, reason.Reason{} // It is sending heartbeats from a boot that it has not announced yet.
 	}
 	after := t.Dead
 	if fact.Refused {
@@ -161,11 +174,11 @@ func detectLoss(s state.State, f Facts, n *state.Node, fact NodeFact, t state.Ti
 	tick := fact.TickAge
 	switch {
 	case tick < 0 && s.LeasesByRounds() && f.Settled < t.Dead/2:
-		tick = f.Settled // a leader that is new has granted nothing; whoever lives answers it soon
+		tick = f.Settled // A new leader has granted no renewal yet, and a live node will answer it soon.
 	case tick < 0:
-		tick = f.Uptime // none since this process could have granted one
+		tick = f.Uptime // There has been no renewal since this process could first have granted one.
 	case tick >= f.Settled && f.Settled >= t.Dead/2:
-		tick = max(tick, t.Dead) // found in the log by a leader that is new; whoever lives has answered it since
+		tick = max(tick, t.Dead) // A new leader found this renewal in the log, and a live node would have answered since.
 	}
 	name := string(n.Name)
 	switch {
@@ -190,8 +203,8 @@ func withLeaderlessTime(why reason.Reason, f Facts, fact NodeFact, t state.Timin
 	return why
 }
 
-// silenceReason says which silence it is: a machine whose kernel refuses connections runs, and picket on it
-// does not.
+// silenceReason returns the reason for a silent node. If its kernel refuses connections, the machine is up and
+// only the daemon is down.
 func silenceReason(name string, age time.Duration, fact NodeFact) reason.Reason {
 	if fact.Refused {
 		return reason.New(reason.LostDaemon, "node", name, "age", formatDuration(age))
@@ -199,14 +212,15 @@ func silenceReason(name string, age time.Duration, fact NodeFact) reason.Reason 
 	return reason.New(reason.LostSilent, "node", name, "age", formatDuration(age))
 }
 
-// detectLeaseLoss is the second half of rule 20: an owner whose ticks stopped is lost even while its links
-// still speak. Nothing from before this leader settled is held against it.
+// detectLeaseLoss applies the second part of rule 20: an owner that has stopped renewing its lease is lost even
+// if its heartbeats still arrive. Time before this leader settled does not count.
 func detectLeaseLoss(s state.State, f Facts, n *state.Node, fact NodeFact, t state.Timing) (bool, reason.Reason) {
 	owned := s.OwnedGroups(n.Name, n.Up.Boot)
 	if len(owned) == 0 {
 		return false, reason.Reason{}
 	}
-	// A grant begins an ownership without a tick: its own age bounds how old the tick may seem.
+	// An ownership begins without a renewal, so the age is capped at the time since this leader settled. The
+	// leader has already capped TickAge at the age of the grant.
 	age := fact.TickAge
 	if age < 0 || age > f.Settled {
 		age = f.Settled
@@ -217,7 +231,7 @@ func detectLeaseLoss(s state.State, f Facts, n *state.Node, fact NodeFact, t sta
 	return true, reason.New(reason.LostLease, "node", string(n.Name), "groups", joinGroups(owned), "age", formatDuration(age))
 }
 
-// export renders the stage for status.
+// export converts the views to the form that a Plan reports.
 func (v nodeViews) export(f Facts) []NodeView {
 	var out []NodeView
 	for _, x := range v {
@@ -226,6 +240,7 @@ func (v nodeViews) export(f Facts) []NodeView {
 	return out
 }
 
+// state returns the node's NodeView.State.
 func (x nodeView) state() string {
 	n := x.node
 	switch {
@@ -245,7 +260,7 @@ func (x nodeView) state() string {
 	return "joining"
 }
 
-// isCondemned reports whether the node's newest announced boot has an intent.
+// isCondemned reports whether the Raft log has marked the node's latest announced boot for fencing.
 func (x nodeView) isCondemned() bool {
 	for _, b := range x.node.Condemned {
 		if b == x.node.Up.Boot {
@@ -255,7 +270,7 @@ func (x nodeView) isCondemned() bool {
 	return false
 }
 
-// fencedReason is the reason of a node whose newest boot was proven dead.
+// fencedReason returns the reason for a node whose latest announced boot is confirmed down.
 func (x nodeView) fencedReason() reason.Reason {
 	if x.hasUnannouncedBoot() {
 		return x.rejoinReason()
@@ -272,6 +287,7 @@ func (x nodeView) fencedReason() reason.Reason {
 	return reason.New(reason.NodeConfirmed, "node", string(x.node.Name), "operator", x.proof.Operator)
 }
 
+// reason returns the reason for the node's state, or the zero Reason for an online node without an override.
 func (x nodeView) reason(f Facts) reason.Reason {
 	name := string(x.node.Name)
 	if r := x.rejoinReason(); !r.IsZero() {
@@ -304,10 +320,11 @@ func (x nodeView) reason(f Facts) reason.Reason {
 	return reason.Reason{}
 }
 
-// conditionReason is the reason of a node as a condition: of one that reboots, a quiet line.
+// conditionReason returns the node's reason for use in a condition. A node that is probably just rebooting gets
+// an informational reason instead of a warning.
 func (x nodeView) conditionReason(f Facts) reason.Reason {
 	r := x.reason(f)
-	daemonDown := x.fact.Refused && x.fact.Age > shutdownTime // its machine is up, and nobody starts the daemon
+	daemonDown := x.fact.Refused && x.fact.Age > shutdownTime // The machine is up, but the daemon is not being started.
 	away := r.Code == reason.NodeLeft || r.Code == reason.NodeRejoining && x.state() == "left"
 	if away && (x.fact.Ever || x.self) && x.fact.Age < rebootTime && !daemonDown {
 		return reason.New(reason.NodeAway, "node", string(x.node.Name))
@@ -323,7 +340,7 @@ func joinGroups(g []ids.Group) string {
 	return strings.Join(s, ",")
 }
 
-// formatDuration rounds a duration for people: milliseconds below ten seconds, seconds above.
+// formatDuration formats d for messages. It rounds to milliseconds below ten seconds, and to seconds otherwise.
 func formatDuration(d time.Duration) string {
 	if d < 10*time.Second {
 		return d.Round(time.Millisecond).String()

@@ -15,28 +15,31 @@ import (
 type placement struct {
 	group *state.Group
 	conf  *state.GroupConfig // nil if the group has been removed from the configuration
-	// best is the node that should own it; zero when none may, or when it is better to wait.
+	// best is the node that should own the group, or zero if no node may. bestReason explains the choice.
 	best       ids.Incarnation
 	bestReason reason.Reason
-	// waitReason says that nobody gets it yet although somebody could have it.
+	// waitReason, if set, explains why the group is not granted or moved to best yet.
 	waitReason reason.Reason
-	// releaseReason is why its owner has to stop it, hold what must stop before it does.
+	// releaseReason, if set, is why the owner must release the group. releaseWait, if set, names a dependent
+	// group that must stop first.
 	releaseReason, releaseWait reason.Reason
-	// quorumShutdown says that no majority will be left (quorum_shutdown.go).
+	// quorumShutdown is set if clean shutdowns are about to end quorum (see quorumShutdownReason).
 	quorumShutdown reason.Reason
 	verdicts       []Verdict
 	connectivity   *connectivityRanking
 	// failbackPending is what must still be shown about the best node before the group may fail back to it.
 	failbackPending string
-	// reportsOverdue says that the group has had no owner for longer than replicas take to report.
+	// reportsOverdue is true if the group has had no owner for at least ReplicaReportTimeout.
 	reportsOverdue bool
-	// avoided and crowd are the nodes of groups from which it is apart: by its own policy, and by theirs. idle says that
-	// it takes nothing even where there is room.
+	// avoided lists the nodes that run or are about to run a group that this group's anti-colocation
+	// constraints name. displaced lists the nodes that run a group whose constraints name this group, and which
+	// would therefore have to leave. idle is true if this group would not start even if its node were free (see
+	// constraints.isIdle).
 	avoided, displaced []neighbour
 	idle               bool
 }
 
-// computePlacements finds the best node for every group, owned or not.
+// computePlacements returns a placement for every group, owned or not, in the order of s.Groups.
 func computePlacements(s state.State, f Facts, v nodeViews) []placement {
 	v.computeExclusions(s, f)
 	v.countOwnedGroups(s)
@@ -63,10 +66,12 @@ func computePlacements(s state.State, f Facts, v nodeViews) []placement {
 	return out
 }
 
-// candidateOrder lists the group's nodes as they are tried.
+// candidateOrder returns the group's nodes in order of preference, ignoring connectivity. The target of an
+// operator's move comes first. The rest are ordered by recent failures, replica score, degraded replicas, the
+// need to displace another group, and finally their configured order.
 func (p *placement) candidateOrder(s *state.State) []ids.Node {
-	// A node on which it failed lately comes after those on which it did not: a service that lost its NIC
-	// must not be tried first where the NIC is gone.
+	// Nodes on which the group recently failed come last. For example, a service that lost its NIC must not be
+	// tried first on the node where the NIC is missing.
 	order := slices.Clone(p.conf.Nodes)
 	slices.SortStableFunc(order, func(a, b ids.Node) int {
 		if d := failurePenalty(p.group, a) - failurePenalty(p.group, b); d != 0 {
@@ -77,8 +82,10 @@ func (p *placement) candidateOrder(s *state.State) []ids.Node {
 	return moveToFront(order, p.group.MoveTo)
 }
 
+// chooseNode gives each of the group's nodes a verdict, selects the best one, and determines whether the grant
+// must wait. at is the index of p in all.
 func (p *placement) chooseNode(s state.State, f Facts, v nodeViews, reserved state.Reserved, r constraints, all []placement, at int) {
-	// besides is what speaks against a node apart from its own state and from what failed there.
+	// otherExclusion covers the exclusions that groupExclusion does not.
 	otherExclusion := func(n ids.Node) reason.Reason {
 		excluded := banReason(f, p.group, n)
 		if excluded.IsZero() && len(s.Replicas) > 0 {
@@ -93,7 +100,7 @@ func (p *placement) chooseNode(s state.State, f Facts, v nodeViews, reserved sta
 		if excluded.IsZero() {
 			excluded = v.logExclusion(s, p.group, n)
 		}
-		if excluded.IsZero() { // nothing that the log has speaks against it then
+		if excluded.IsZero() { // Checked this late so that it implies that the Raft log has no other objection to the node.
 			excluded = v.get(n).quarantine
 		}
 		if excluded.IsZero() {
@@ -157,7 +164,7 @@ func (p *placement) chooseNode(s state.State, f Facts, v nodeViews, reserved sta
 	}
 }
 
-// choiceReason says why its best node is that, of so many that may have it.
+// choiceReason explains why the best node was chosen. eligible is the number of eligible nodes.
 func (p *placement) choiceReason(s *state.State, v nodeViews, eligible int) reason.Reason {
 	best := p.best.Node
 	switch {
@@ -172,7 +179,7 @@ func (p *placement) choiceReason(s *state.State, v nodeViews, eligible int) reas
 	case eligible > 1 && p.connectivity.nodes != nil && p.connectivity.nodes[0] != best:
 		less := p.connectivity.nodeReason(p.connectivity.nodes[0])
 		if less.IsZero() {
-			less = p.group.Why // what it was left for, which may be over
+			less = p.group.Why // The difference that caused the release may no longer exist.
 		}
 		return reason.New(reason.ReachesMore, "node", string(best), "instead", string(p.connectivity.nodes[0]), "why", less.Text())
 	case eligible > 1:
@@ -181,7 +188,8 @@ func (p *placement) choiceReason(s *state.State, v nodeViews, eligible int) reas
 	return reason.New(reason.OnlyCandidate, "node", string(best))
 }
 
-// failurePenalty is 1 where the group left a node because it failed there, and 0 elsewhere.
+// failurePenalty returns 1 if the group left node n or is excluded from it because of a failure, and 0
+// otherwise.
 func failurePenalty(g *state.Group, n ids.Node) int {
 	if slices.ContainsFunc(g.Failures, penalizesNode(n)) {
 		return 1
@@ -189,13 +197,14 @@ func failurePenalty(g *state.Group, n ids.Node) int {
 	return 0
 }
 
-// penalizesNode returns a function that reports whether a failure ranks a node after the others.
+// penalizesNode returns a function that reports whether a failure ranks node n after the other nodes.
 func penalizesNode(n ids.Node) func(state.Failure) bool {
 	return func(f state.Failure) bool { return f.Node == n && (f.Away || f.ExcludesNode()) }
 }
 
-// grantWaitReason says why a group without an owner is not granted although a node could have it: a node that
-// it needs has not joined, a more preferred one may still be booting, a node still stops a copy, or a resource is reserved.
+// grantWaitReason returns the reason why the group must not be granted to its best node yet, or the zero
+// Reason. For example, one of its nodes has not joined, a more preferred node may still be booting, a node is
+// still stopping a leftover instance, or a resource is still reserved.
 func (p *placement) grantWaitReason(s state.State, f Facts, v nodeViews, order []ids.Node, reserved state.Reserved) reason.Reason {
 	if why := f.divergenceReason(); !why.IsZero() {
 		return why
@@ -216,7 +225,8 @@ func (p *placement) grantWaitReason(s state.State, f Facts, v nodeViews, order [
 		if name == p.best.Node || x == nil {
 			break
 		}
-		// Only at the cluster's first start of the group: later, service comes before preference.
+		// Wait for a preferred node only before the group's first start. After that, availability matters more
+		// than preference.
 		if p.group.LastEpoch == 0 && x.node.Up.Gen == 0 && f.Uptime < t.InitialDead {
 			return reason.New(reason.WaitsForInitial, "node", string(name), "left", formatDuration((t.InitialDead - f.Uptime).Round(time.Second)))
 		}
@@ -237,7 +247,8 @@ func (p *placement) grantWaitReason(s state.State, f Facts, v nodeViews, order [
 	return p.unconfirmedNodeReason(s, v)
 }
 
-// groupExclusion says why a node may not own a group now, or nothing if it may.
+// groupExclusion returns the reason why the named node may not own the group because of the node's own state,
+// the group's failures there, or the node's group limit. It returns the zero Reason if none of these applies.
 func groupExclusion(f Facts, v nodeViews, conf *state.GroupConfig, g *state.Group, name ids.Node) reason.Reason {
 	x := v.get(name)
 	if x == nil {
@@ -252,7 +263,8 @@ func groupExclusion(f Facts, v nodeViews, conf *state.GroupConfig, g *state.Grou
 	return x.groupLimitExclusion(g)
 }
 
-// computeExclusions says of every node, once for all groups, why it may own none of them.
+// computeExclusions fills in each node's excluded, eligible and quarantine reasons, which are the same for all
+// groups.
 func (v nodeViews) computeExclusions(s state.State, f Facts) {
 	for i := range v {
 		v[i].excluded, v[i].eligible = v[i].exclusion(s, f), reason.New(reason.Eligible, "node", string(v[i].node.Name))
@@ -260,6 +272,7 @@ func (v nodeViews) computeExclusions(s state.State, f Facts) {
 	}
 }
 
+// exclusion returns the reason why the node may not own any group, or the zero Reason.
 func (x *nodeView) exclusion(s state.State, f Facts) reason.Reason {
 	name := x.node.Name
 	n := string(name)
@@ -292,9 +305,10 @@ func (x *nodeView) exclusion(s state.State, f Facts) reason.Reason {
 	return reason.Reason{}
 }
 
-// mayBePoweredOff reports whether an earlier boot of the node is not proven dead yet and has a fence device:
-// the machine may have to be switched off for it, which is refused once its new boot owns something.
-// The proof by the new boot's own packet takes one heartbeat; until then it gets nothing.
+// mayBePoweredOff reports whether the node has an open fence with a fence device. The machine may still have to
+// be powered off to confirm the fence of an earlier boot, and that is refused once the new boot owns a group.
+// So the new boot is granted nothing until the fence is confirmed, which normally takes only one of its
+// heartbeats.
 func mayBePoweredOff(s state.State, name ids.Node) bool {
 	for i := range s.Fences {
 		if f := &s.Fences[i]; f.Open() && f.Target.Node == name && len(f.Devices) > 0 {
@@ -304,12 +318,13 @@ func mayBePoweredOff(s state.State, name ids.Node) bool {
 	return false
 }
 
-// Why a node is not here.
+// Explanations of why a node is not present.
 const (
 	neverHeardText  = "no heartbeat has been received from it yet"
 	unannouncedText = "it has rebooted and has not rejoined the cluster yet"
 )
 
+// describeAbsence explains why the node is lost or not present.
 func (x nodeView) describeAbsence() string {
 	if !x.lostReason.IsZero() {
 		return x.lostReason.Text()
@@ -323,14 +338,16 @@ func (x nodeView) describeAbsence() string {
 	return "no heartbeat for " + formatDuration(x.fact.Age)
 }
 
-// revokeOps decides which owners must stop what they have.
+// revokeOps returns a Revoke for each group that must be released and is not waiting for a dependent group to
+// stop.
 func revokeOps(placements []placement) []Op {
 	var ops []Op
 	for _, p := range placements {
 		if g := p.group; !p.releaseReason.IsZero() && p.releaseWait.IsZero() {
 			timeout := max(g.HeldStop, time.Second)
 			if p.conf != nil {
-				timeout = max(timeout, p.conf.StopTimeout) // the owner takes more time over while it runs
+				// The owner of a running group adopts a longer timeout from a new configuration.
+				timeout = max(timeout, p.conf.StopTimeout)
 			}
 			ops = append(ops, Op{"revoke/" + string(g.Name), state.Revoke{Group: g.Name, Epoch: g.Epoch, Why: p.releaseReason, For: timeout}})
 		}
@@ -338,7 +355,8 @@ func revokeOps(placements []placement) []Op {
 	return ops
 }
 
-// switchoverTargets are the next owners of what is released although it is well where it is: they may make ready before.
+// switchoverTargets returns the next owner of each healthy group that is being revoked, so that the next owner
+// can prepare in advance.
 func switchoverTargets(placements []placement) map[ids.Group]ids.Node {
 	out := map[ids.Group]ids.Node{}
 	for _, p := range placements {
@@ -353,7 +371,8 @@ func switchoverTargets(placements []placement) map[ids.Group]ids.Node {
 	return out
 }
 
-// findReleaseReason says why the owner must give the group up, or nothing if it keeps it.
+// findReleaseReason returns the reason why owner x must release the group, or the zero Reason if it keeps the
+// group.
 func (p *placement) findReleaseReason(s state.State, f Facts, x *nodeView, reserved state.Reserved, r constraints, all []placement, at int) reason.Reason {
 	owner := string(x.node.Name)
 	switch {
@@ -386,7 +405,7 @@ func (p *placement) findReleaseReason(s state.State, f Facts, x *nodeView, reser
 	case p.best.IsZero() || p.best.Node == x.node.Name || !p.waitReason.IsZero():
 		return reason.Reason{}
 	case !x.self && x.fact.Age > 2*timingOf(s).Interval:
-		return reason.Reason{} // it may have just died: others would stop for a move that never comes
+		return reason.Reason{} // The owner may have just failed, and other groups would stop for a move that never happens.
 	case p.group.MoveTo == p.best.Node:
 		return reason.New(reason.Moved, "node", string(p.best.Node))
 	}
@@ -405,7 +424,8 @@ func (p *placement) findReleaseReason(s state.State, f Facts, x *nodeView, reser
 	return reason.Reason{}
 }
 
-// isPreferred reports whether a stands before b in the group's list, or b has been moved away from.
+// isPreferred reports whether the group prefers node a to node b, by recent failures and then by configured
+// order. It returns false if an operator has moved the group to b.
 func (p *placement) isPreferred(a, b ids.Node) bool {
 	if p.group.MoveTo == b {
 		return false
@@ -416,7 +436,7 @@ func (p *placement) isPreferred(a, b ids.Node) bool {
 	return slices.Index(p.conf.Nodes, a) < slices.Index(p.conf.Nodes, b)
 }
 
-// grantOps gives every group without an owner to its best node.
+// grantOps returns a Grant to the best node for each unowned group that should run and has nothing to wait for.
 func grantOps(s state.State, placements []placement) []Op {
 	var ops []Op
 	for _, p := range placements {

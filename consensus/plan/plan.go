@@ -1,6 +1,11 @@
-// Package plan decides what the leader wants done: Decide(State, Facts) Plan. It is pure and leader
-// only; what it decides is proposed as log entries, and the state machine verifies each of them
-// again. Every decision, and every thing not done, carries a reason.
+// Package plan is the leader's decision logic. [Decide] takes the replicated state and the leader's
+// observations ([Facts]) and returns a [Plan]: the commands to propose, and the status of every node and group.
+// Each action, and each decision not to act, has a reason. The state machine validates every proposed command
+// again.
+//
+// The package is pure: it reads no clock and performs no I/O. A decision can therefore be saved and replayed
+// ([Input]), and the planner can be run on hypothetical failures ([Simulate]). [Troubles] summarizes a plan for
+// operators.
 package plan
 
 import (
@@ -15,130 +20,148 @@ import (
 	"github.com/picket-ha/picket/consensus/vote"
 )
 
-// Facts is what the leader knows and the log does not. All ages are on the leader's own clock. Facts
-// are values: the same facts give the same plan, in whatever order they were collected.
+// Facts holds what the leader has observed and the Raft log does not record. All ages are measured on the
+// leader's clock. The same facts always give the same plan, regardless of the order in which they were
+// collected.
 type Facts struct {
+	// Self is the leader's name.
 	Self ids.Node `json:"self"`
-	// Boot is the leader's own, which it may not have announced yet. It affects only reasons and troubles.
+	// Boot is the leader's own boot, which it may not have announced yet. It affects only reasons and troubles.
 	Boot ids.Boot `json:"boot,omitempty"`
-	// Settled is the time since this leader's first applied entry of its term: nothing older is held
-	// against anybody. Here, and in Uptime, Age, TickAge and the age of a revoke, the time does not
-	// count during which this process itself did not run (rule 20).
+	// Settled is the time since this leader applied the first entry of its term. Earlier time does not count
+	// against any node.
+	//
+	// Settled, Uptime, NodeFact.Age, NodeFact.TickAge and RevokeFact.Age exclude time during which this process
+	// did not run (rule 20).
 	Settled time.Duration `json:"settled"`
 	// Leaderless is how long this process knew of no leader before it was elected. It affects only reasons.
 	Leaderless time.Duration `json:"leaderless,omitempty"`
-	// Uptime is the time since this process could first hear others: initial_dead counts from it.
+	// Uptime is the time since this process was first able to receive heartbeats. The initial_dead timeout
+	// counts from then.
 	Uptime time.Duration `json:"uptime"`
-	// SinceAlone is the time since this process last heard nobody at all; 0: that never happened.
+	// SinceAlone is the time since this process last had no contact with any other node, or 0 if that has never
+	// happened.
 	SinceAlone time.Duration `json:"since_alone,omitempty"`
 	Nodes      []NodeFact    `json:"nodes"`
 	Fences     []FenceFact   `json:"fences,omitempty"`
-	// Devices are the newest checks of fence devices by the nodes that may use them.
+	// Devices holds the latest check of each fence device by each node that may use it.
 	Devices []DeviceFact `json:"devices,omitempty"`
 	Revokes []RevokeFact `json:"revokes,omitempty"`
 	Lapses  []LapseFact  `json:"lapses,omitempty"`
-	// Reach is what the nodes say of their clients' network, Ahead who has seen more of it than whom, and for how long.
+	// Reach holds each node's report on its connectivity to the client network. Ahead records which nodes have
+	// reached more ping nodes than others, and for how long.
 	Reach []ReachFact    `json:"reach,omitempty"`
 	Ahead []PingLeadFact `json:"ahead,omitempty"`
-	// Failures are the ages of failures that keep a group from a node.
+	// Failures holds the ages of the failures that exclude a node from a group.
 	Failures []FailureFact `json:"failures,omitempty"`
-	// Deaf are the nodes that listen to nothing that some other says.
+	// Deaf lists the pairs of nodes that cannot communicate with each other.
 	Deaf []BlockedPeerFact `json:"deaf,omitempty"`
-	// Endings are the ages of what ends by itself.
+	// Endings holds the ages of the state's pending expiries.
 	Endings []ExpiryAge `json:"wishes,omitempty"`
-	// Doings are what owners say of their groups beside the log.
+	// Doings holds the owners' reports of activity that the Raft log does not show.
 	Doings []GroupActivity `json:"doings,omitempty"`
-	// Unserved are the groups that nobody serves, by the log.
+	// Unserved lists the groups that no node is serving according to the Raft log.
 	Unserved []Outage `json:"unserved,omitempty"`
-	// Cannot is what nodes were found to be unable to start.
+	// Cannot lists the resources that nodes were found unable to start.
 	Cannot []StartBlocker `json:"cannot,omitempty"`
 	// Inspection tells which nodes are known to be ready for a failback. If it is nil, a failback requires no proof, as in
 	// shadow clusters and in decisions that older versions have recorded.
 	Inspection *Inspection `json:"inspection,omitempty"`
-	// Vote is the third one of two nodes; nil where the cluster has no such witness.
+	// Vote is the status of a two-node cluster's witness vote, or nil if the cluster has no witness store.
 	Vote *vote.Standing `json:"vote,omitempty"`
 	// Diverged lists the nodes whose state differs from the leader's, sorted by name.
 	Diverged []Divergence `json:"diverged,omitempty"`
 }
 
-// NodeFact is what the leader knows of one node.
+// NodeFact holds the leader's observations of one node.
 type NodeFact struct {
 	Name   ids.Node `json:"name"`
-	Ever   bool     `json:"ever"`   // heard by this process at least once
-	Silent bool     `json:"silent"` // dead on every link
-	// Age is the time since its newest heartbeat; meaningless unless Ever.
+	Ever   bool     `json:"ever"`   // this process has received a heartbeat from it
+	Silent bool     `json:"silent"` // its heartbeats have timed out on every link
+	// Age is the time since the node's latest heartbeat. It is meaningful only if Ever is true.
 	Age time.Duration `json:"age"`
-	// Boot is the boot of its newest heartbeat.
+	// Boot is the boot ID in the node's latest heartbeat.
 	Boot ids.Boot `json:"boot,omitempty"`
-	// Refused says that its kernel refuses connections: the daemon is dead and the machine is not.
+	// Refused is true if the node's kernel refuses connections, which means that the machine is up but the
+	// daemon is not running.
 	Refused bool `json:"refused,omitempty"`
-	// Agreed says that another quorate member reported it silent, since it fell silent here.
+	// Agreed is true if another voter has reported the node silent since the leader last received a heartbeat
+	// from it.
 	Agreed bool `json:"agreed,omitempty"`
-	// Others says that another quorate member still hears it.
+	// Others is true if another voter still receives the node's heartbeats.
 	Others bool `json:"others,omitempty"`
-	// Alone says that no other quorate member has a link to it, so that none has a word on its silence.
+	// Alone is true if no other voter has a link to the node, so that none can confirm its silence.
 	Alone bool `json:"alone,omitempty"`
-	// TickAge is the age of its newest tick by the leader's own stamp; -1 where none was applied here.
+	// TickAge is the time since the node's latest lease renewal, by the leader's own timestamp. It is -1 if
+	// this process has seen none.
 	TickAge time.Duration `json:"tick_age"`
 	Voter   bool          `json:"voter"`
-	// Lag is for how long it has lacked entries of the log that the leader has, 0 while it lacks none, and Still for how
-	// long it has not taken in a new one. Mute is for how long the leader's raft has had no answer from it; 0 while it
-	// answers.
+	// Lag is how long the node has lacked Raft log entries that the leader has, or 0 if it lacks none. Still is
+	// how long it has not stored a new entry. Mute is how long it has not answered the leader's Raft messages,
+	// or 0 if it is answering.
 	Lag   time.Duration `json:"lag,omitempty"`
 	Still time.Duration `json:"still,omitempty"`
 	Mute  time.Duration `json:"mute,omitempty"`
-	// Unmuted says that Mute has ended so shortly ago that it may not have had the time to renew its lease.
+	// Unmuted is true if the node resumed answering Raft messages so recently that it may not have had time to
+	// renew its lease.
 	Unmuted bool `json:"unmuted,omitempty"`
-	// Answers says that it has just answered the leader's raft, whatever becomes of heartbeats.
+	// Answers is true if the node has just answered a Raft message from the leader, whether or not its
+	// heartbeats arrive.
 	Answers bool `json:"answers,omitempty"`
-	// Well is for how long nothing has happened to it that would drive a group away.
+	// Well is how long the node has been free of problems that would make a group leave it.
 	Well time.Duration `json:"well,omitempty"`
-	// Leaving says that its process is stopping cleanly.
+	// Leaving is true if the node's daemon is shutting down cleanly.
 	Leaving bool `json:"leaving,omitempty"`
-	// Cleans are the groups, sorted by name, that its daemon is stopping there before it announces itself.
+	// Cleans lists the groups, sorted by name, that the node's daemon is stopping before it announces itself.
 	Cleans []ids.Group `json:"cleans,omitempty"`
-	// Cleanup is the stop that has kept it from announcing itself for a long time, or nil.
+	// Cleanup is the stop that has kept the node from announcing itself for a long time, or nil.
 	Cleanup *BlockedCleanup `json:"cleanup,omitempty"`
-	// DiskShort says that its log has little room left on its disk, DiskFull that it has none but its own reserve.
+	// DiskShort is true if the disk that holds the node's Raft log is low on space. DiskFull is true if only
+	// the log's own reserve is left.
 	DiskShort bool `json:"disk_short,omitempty"`
 	DiskFull  bool `json:"disk_full,omitempty"`
 }
 
-// FenceFact is what the leader knows of one fence.
+// FenceFact holds the leader's observations of one fence.
 type FenceFact struct {
 	ID uint64 `json:"id"`
-	// SinceProof is the time since the leader learned of the newest attempt that read off, or -1.
+	// SinceProof is the time since the leader learned of the latest attempt that read "off", or -1 if there is
+	// none.
 	SinceProof time.Duration `json:"since_proof"`
-	// Began are the ages of the attempts that this leader has begun itself, in its term: nothing was read before.
+	// Began holds the ages of the attempts that this leader began in its current term. An attempt's readings
+	// cannot be older than its age.
 	Began []AttemptFact `json:"began,omitempty"`
-	// SinceEnd is the time since the newest attempt ended, or -1 while none has.
+	// SinceEnd is the time since the latest attempt ended, or -1 if none has ended.
 	SinceEnd time.Duration `json:"since_end"`
 	// SinceIntent is the time since the leader applied the intent.
 	SinceIntent time.Duration `json:"since_intent"`
-	// SinceTick is the age, for evidence, of this process's own stamp of the tick of exactly Fence.TickIndex; where it
-	// never stamped that one, the time since it first wanted to know. -1, and 0, never end a wait.
+	// SinceTick is how long the leader has waited for the watchdog bound, measured so that it is safe to use as
+	// evidence. It counts from this process's own timestamp of exactly the lease renewal at Fence.TickIndex or,
+	// if there is no such timestamp, from when the process first looked for one. The values -1 and 0 never end
+	// the wait.
 	SinceTick time.Duration `json:"since_tick,omitempty"`
-	// Heard is the boot of the newest heartbeat that arrived after the intent was applied; "" for none.
+	// Heard is the boot ID in the latest heartbeat that arrived after the intent was applied, or "" if none has
+	// arrived.
 	Heard ids.Boot `json:"heard,omitempty"`
-	// Expired are the attempts whose deadline, and the life of the BMC session after it, have passed.
+	// Expired lists the attempts whose deadline passed more than BMCSessionLifetime ago.
 	Expired []int `json:"expired,omitempty"`
-	// Overdue are the open attempts that need not be waited for: their deadline is over, or their
-	// executor is gone. Another attempt may begin beside them.
+	// Overdue lists the unfinished attempts that are no longer worth waiting for, because their deadline has
+	// passed or their executor has failed. Another attempt may begin while they are open.
 	Overdue []int `json:"overdue,omitempty"`
 }
 
-// AttemptFact is how long ago an attempt was begun.
+// AttemptFact records how long ago fence attempt N began.
 type AttemptFact struct {
 	N   int           `json:"n"`
 	Age time.Duration `json:"age"`
 }
 
-// BlockedPeerFact is a node that refuses whatever another one says, or that cannot speak with it over TCP though each hears the other: without a
-// third that has both, the two are no majority.
+// BlockedPeerFact records that Node rejects all messages from To, or that the two nodes exchange heartbeats but
+// cannot connect over TCP. They cannot be part of the same quorum unless a third node communicates with both.
 type BlockedPeerFact struct {
 	Node ids.Node `json:"node"`
 	To   ids.Node `json:"to"`
-	TCP  bool     `json:"tcp,omitempty"` // neither reaches the other
+	TCP  bool     `json:"tcp,omitempty"` // neither node can connect to the other
 }
 
 func (d BlockedPeerFact) text() string {
@@ -155,43 +178,45 @@ func (d BlockedPeerFact) remedy() string {
 	return fmt.Sprintf("see what picket status reports about %s", d.To)
 }
 
-// RevokeFact is how long ago the leader applied the revoke of a group.
+// RevokeFact records how long ago the leader applied the revocation of a group.
 type RevokeFact struct {
 	Group ids.Group     `json:"group"`
 	Age   time.Duration `json:"age"`
 }
 
-// FailureFact is how long ago the leader applied the newest failure of a group on a node, that of a log index.
+// FailureFact records how long ago the leader applied the latest failure of a group on a node. Entry is the
+// failure's log index.
 type FailureFact struct {
 	Entry uint64        `json:"entry"`
 	Age   time.Duration `json:"age"`
 }
 
-// Op is one thing to be done: the command to propose. Key is stable: while an op of that key is on its
-// way it is not proposed again.
+// Op is a command that the leader should propose. Key is the same in every plan that asks for the same
+// operation, so that the leader does not propose it again while it is in flight.
 type Op struct {
 	Key string
 	Cmd state.Command
 }
 
-// Verdict is what is true of one node with respect to one group.
+// Verdict is the planner's assessment of one node as a location for one group.
 type Verdict struct {
 	Node ids.Node `json:"node"`
-	// Is is owner, chosen, eligible or excluded.
+	// Is is one of "owner", "chosen", "eligible" and "excluded".
 	Is     string        `json:"is"`
 	Reason reason.Reason `json:"reason"`
 }
 
-// GroupView is one group as the plan sees it.
+// GroupView is the status of one group in a plan.
 type GroupView struct {
 	Name ids.Group `json:"name"`
-	// State is running, starting, stopping, stopped, held or failed.
+	// State is one of "running", "starting", "stopping", "stopped", "unmanaged", "held" and "failed".
 	State  string        `json:"state"`
 	Reason reason.Reason `json:"reason"`
 	Nodes  []Verdict     `json:"nodes"`
 }
 
-// FailoverTarget is the node that gets the group once its owner is proven dead, or "".
+// FailoverTarget returns the node that will receive the group once its owner is confirmed down, or "" if there
+// is none.
 func (g GroupView) FailoverTarget() ids.Node {
 	for _, x := range g.Nodes {
 		if x.Reason.Code == reason.NextAfterFence {
@@ -201,48 +226,50 @@ func (g GroupView) FailoverTarget() ids.Node {
 	return ""
 }
 
-// NodeView is one node as the plan sees it.
+// NodeView is the status of one node in a plan.
 type NodeView struct {
 	Name ids.Node `json:"name"`
-	// State is online, joining, lost, fencing, fenced or left.
+	// State is one of "online", "joining", "lost", "fencing", "fenced" and "left".
 	State  string        `json:"state"`
 	Reason reason.Reason `json:"reason"`
 }
 
-// Condition is something an operator should know; the most damaging comes first.
+// Condition is something about a node, group or other subject that an operator should know.
 type Condition struct {
 	Subject string        `json:"subject"`
 	Reason  reason.Reason `json:"reason"`
 }
 
-// Plan is one decision: what to do, and how everything stands and why.
+// Plan is the result of one decision: the operations to propose, the status of every node and group, and the
+// conditions to report.
 type Plan struct {
 	Ops        []Op
 	Nodes      []NodeView
 	Groups     []GroupView
 	Conditions []Condition
-	// Next is who gets each group that Ops revoke although it is well where it is.
+	// Next maps each healthy group that Ops revokes to the node that will receive it.
 	Next map[ids.Group]ids.Node
-	// Yield says that the leader itself is to be fenced: another has to lead, since nobody condemns itself.
+	// Yield is true if the leader itself needs to be fenced. It must hand over leadership, because a leader
+	// never fences itself.
 	Yield bool
 }
 
-// Timing of the fence ladder.
+// Timing of fence attempts.
 const (
-	// AttemptDeadline is how long one power attempt may take.
+	// AttemptDeadline is the default time limit of one power attempt.
 	AttemptDeadline = 15 * time.Second
-	// maxAttemptDeadline is how long one may take at a device that was too slow for that.
+	// maxAttemptDeadline is the limit up to which the deadline grows for a slow device.
 	maxAttemptDeadline = time.Minute
-	// BMCSessionLifetime is how long a BMC may keep acting on a session that was given up: 60 s is the
-	// session inactivity timeout of IPMI 2.0 section 6.12.15.
+	// BMCSessionLifetime is how long a BMC may keep acting on an abandoned session. The session inactivity
+	// timeout of IPMI 2.0, section 6.12.15, is 60 seconds.
 	BMCSessionLifetime = 63 * time.Second
-	// minFenceBackoff and maxFenceBackoff bound the pause between two attempts.
+	// minFenceBackoff and maxFenceBackoff bound the delay between rounds of attempts.
 	minFenceBackoff = 1 * time.Second
 	maxFenceBackoff = 30 * time.Second
 )
 
-// Decide is the whole planner, as stages that each return a new value: how the nodes are, what must be
-// fenced, what must be released, where the rest belongs.
+// Decide returns the plan for state s and facts f, and modifies neither. It assesses the nodes, decides on
+// fencing, places the groups, and then derives the status from the same intermediate results.
 func Decide(s state.State, f Facts) Plan {
 	f = sortFacts(f)
 	p, v, placements := decideOps(s, f)
@@ -258,7 +285,8 @@ func Decide(s state.State, f Facts) Plan {
 	return p
 }
 
-// decideOps is the part of a decision that does something: all of it that a forecast needs on its way.
+// decideOps runs the stages of Decide that produce operations, and also returns their intermediate results. A
+// forecast calls it directly, because it needs the status only at the end. The facts must be sorted.
 func decideOps(s state.State, f Facts) (Plan, nodeViews, []placement) {
 	v := assessNodes(s, f)
 	p := Plan{Ops: slices.Concat(expiryOps(s, f), quarantineOps(s))}
@@ -275,7 +303,8 @@ func decideOps(s state.State, f Facts) (Plan, nodeViews, []placement) {
 	return p, v, placements
 }
 
-// sortFacts sorts the facts, so that the order in which they were collected does not matter.
+// sortFacts returns a copy of f with its lists sorted, so that the order in which they were collected does not
+// affect the plan.
 func sortFacts(f Facts) Facts {
 	f.Nodes = sortedBy(f.Nodes, func(n NodeFact) string { return string(n.Name) })
 	f.Devices = sortedBy(f.Devices, func(d DeviceFact) string {
@@ -320,6 +349,8 @@ func sortedBy[T any](in []T, key func(T) string) []T {
 	return out
 }
 
+// node returns the facts about node n and whether the leader has any. If it has none, the result describes a
+// node that has never sent a heartbeat.
 func (f Facts) node(n ids.Node) (NodeFact, bool) {
 	for _, x := range f.Nodes {
 		if x.Name == n {
@@ -329,6 +360,8 @@ func (f Facts) node(n ids.Node) (NodeFact, bool) {
 	return NodeFact{Name: n, TickAge: -1}, false
 }
 
+// fence returns the facts about a fence. If the leader has none, the result describes a fence in which no
+// attempt has ended.
 func (f Facts) fence(id uint64) FenceFact {
 	for _, x := range f.Fences {
 		if x.ID == id {

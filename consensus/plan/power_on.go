@@ -9,15 +9,19 @@ import (
 	"github.com/picket-ha/picket/fencing"
 )
 
-// poweredOffDevices lists the fence devices that switched the machine off, the last one first. Where the watchdog's bound was
-// over first, a power command may have switched it off all the same. A human's word says to leave it off, and so does a
-// machine that was off before. Neither was said of a later boot, which a slow device has hit.
+// poweredOffDevices returns the fence devices that powered off the machine of a confirmed fence, most recent
+// first. A power command may have taken effect even if the watchdog bound confirmed the fence first.
+//
+// It returns nil if the machine was already off before the fence, because such a machine is left off. It also
+// returns nil if the fence was confirmed in another way, such as by an operator, unless a later boot has
+// announced itself. That confirmation does not apply to the later boot, which a slow device may have powered
+// off.
 func poweredOffDevices(s *state.State, fe *state.Fence) []string {
 	if fe.Evidence == nil || wasAlreadyOff(fe) {
 		return nil
 	}
 	var devices []string
-	found := "" // the device that found it off: the answer to another one's command may have been lost
+	found := "" // A device that only found the machine off; the reply to another device's command may have been lost.
 	for _, a := range slices.Backward(fe.Attempts) {
 		if !reportsOff(a) || fe.DeviceOf(&a) == nil || slices.Contains(devices, a.Device) {
 			continue
@@ -40,30 +44,36 @@ func poweredOffDevices(s *state.State, fe *state.Fence) []string {
 	return devices
 }
 
+// reportsOff reports whether a is a power-off attempt that ended with the machine read as off.
 func reportsOff(a state.Attempt) bool {
 	return a.Op == fencing.OpOff && a.Report != nil && a.Report.Outcome == fencing.OutcomeOff
 }
 
-// wasAlreadyOff reports whether the machine was off before any command of its fence: somebody switched it off, or it
-// hibernates. What the fence did not switch off it does not switch on: a machine that hibernated would go on with
-// file systems mounted that another node has written to since. An attempt that sent its command and lost the answer
-// did it, where the next one finds the machine off.
+// wasAlreadyOff reports whether the machine was off before the fence sent any command, because it had been
+// switched off manually or was hibernating. picket does not power such a machine on: if it was hibernating, it
+// would resume with file systems mounted that another node has since written to. If an attempt sent its command
+// but lost the reply, and the next attempt found the machine off, the fence is considered to have powered it
+// off.
 func wasAlreadyOff(fe *state.Fence) bool {
 	return fe.Evidence != nil && (fe.Evidence.Kind == state.PowerOff || fe.Evidence.Kind == state.ByWatchdog) &&
 		slices.ContainsFunc(fe.Attempts, reportsOff) && !slices.ContainsFunc(fe.Attempts, didPowerOff)
 }
 
-// didPowerOff reports whether an attempt switched something off. A device that was corrected since may have been another
-// machine's.
+// didPowerOff reports whether an attempt sent a power-off command to a machine that was not already off. If the
+// device's configuration has been corrected since, it may have belonged to another machine, so the attempt
+// counts only if the identity matched.
 func didPowerOff(a state.Attempt) bool {
 	r := a.Report
 	return a.Op == fencing.OpOff && r != nil && r.Sent > 0 && !r.AlreadyOff &&
 		(!a.Former || r.Identity == fencing.IdentityMatched)
 }
 
-// PendingPowerOn reports whether something that was powered off by a fence still waits to be switched on again, by which
-// fence device, and how often that was tried. It follows from the log alone: whoever leads next owes it too. A machine
-// that is back has power, but may have two power supplies. A command that came late may have hit the next boot.
+// PendingPowerOn returns a device that the fence switched off and that must still be switched on again, and the
+// number of attempts made so far. It returns "" if there is none. The result depends only on the Raft log, so a
+// new leader inherits the obligation.
+//
+// A power-on can be pending even after the node has rejoined: the machine may have a second power supply, or a
+// delayed command may have powered off the new boot.
 func PendingPowerOn(s *state.State, fe *state.Fence) (device string, tries int) {
 	n := s.Node(fe.Target.Node)
 	if n == nil || fe.Open() {
@@ -84,8 +94,8 @@ func PendingPowerOn(s *state.State, fe *state.Fence) (device string, tries int) 
 	return "", 0
 }
 
-// powerOnAttempts counts the attempts to switch a machine on by a fence device since an entry of the log, and reports whether
-// it was read on after one.
+// powerOnAttempts counts the power-on attempts with device dev that began after log index since, and reports
+// whether any of them read the machine as on.
 func powerOnAttempts(fe *state.Fence, dev string, since uint64) (tries int, on bool) {
 	for _, a := range fe.Attempts {
 		if a.Op == fencing.OpOn && a.Device == dev && a.Begin > since {
@@ -96,7 +106,8 @@ func powerOnAttempts(fe *state.Fence, dev string, since uint64) (tries int, on b
 	return tries, on
 }
 
-// powerOnFailure says why the machine of a fence could not be switched on again, or "".
+// powerOnFailure explains why the latest attempt at the fence's pending power-on failed, or returns "" if none
+// has failed.
 func powerOnFailure(s *state.State, fe *state.Fence) string {
 	dev, _ := PendingPowerOn(s, fe)
 	for _, a := range slices.Backward(fe.Attempts) {
@@ -107,9 +118,10 @@ func powerOnFailure(s *state.State, fe *state.Fence) string {
 	return ""
 }
 
-// PowerToRestore returns the fence device by which a node may have lost its power, by the log of a node that is left alone: its newest
-// fence has switched it off, or its command may still have struck. Nil for none, and where it has two power supplies: to
-// switch one on could spoil the proof of others.
+// PowerToRestore returns node n's latest fence and the device through which that fence has powered n off, or
+// may have done so with a delayed command. A node that is left alone without quorum uses it to power its peer
+// back on. The results are nil if there is no such device, if the machine is meant to stay off, or if it has
+// several power supplies, because switching one on could invalidate another node's proof.
 func PowerToRestore(s *state.State, n ids.Node) (*state.Fence, *state.FenceDevice) {
 	for i := range slices.Backward(s.Fences) {
 		fe := &s.Fences[i]
@@ -131,8 +143,8 @@ func PowerToRestore(s *state.State, n ids.Node) (*state.Fence, *state.FenceDevic
 	return nil, nil
 }
 
-// isSupersededByLaterFence reports whether a later fence of the node has the last word on a fence device: it has switched it off itself,
-// or leaves the machine off.
+// isSupersededByLaterFence reports whether a later, confirmed fence of the same node is now responsible for
+// device dev, because that fence switched the device off itself or leaves the machine off.
 func isSupersededByLaterFence(s *state.State, fe *state.Fence, dev string) bool {
 	return slices.ContainsFunc(s.Fences, func(o state.Fence) bool {
 		if !s.FormatEnabled(8) || o.ID <= fe.ID || o.Target.Node != fe.Target.Node || o.Open() {
@@ -143,7 +155,8 @@ func isSupersededByLaterFence(s *state.State, fe *state.Fence, dev string) bool 
 	})
 }
 
-// powerOnOps switches a node that was powered off on again, in the background of the takeover.
+// powerOnOps returns the operation that powers a fenced node back on, or nil if no attempt should begin now.
+// The failover does not wait for it.
 func powerOnOps(s state.State, f Facts, v nodeViews, x *nodeView, fe *state.Fence) []Op {
 	dev, tries := PendingPowerOn(&s, fe)
 	isInProgress := func(a state.Attempt) bool { return a.End == 0 }
@@ -151,7 +164,7 @@ func powerOnOps(s state.State, f Facts, v nodeViews, x *nodeView, fe *state.Fenc
 		return nil
 	}
 	if x.fact.Ever && !x.fact.Silent && x.fact.Boot != fe.Target.Boot && !s.HasBootedSincePowerOff(fe) {
-		return nil // it is back already and about to announce itself
+		return nil // The node is already back and about to announce itself.
 	}
 	if ff := f.fence(fe.ID); tries > 0 && ff.SinceEnd < fenceBackoff(tries) {
 		return nil

@@ -37,7 +37,8 @@ var factTemplates = []string{"self n1", "self n3 settled=S uptime=S", "self n2 u
 	"fence n1 tick=S", "fence n2 tick=S", "fence n1 overdue=N expired=N", "fence n2 end=S overdue=N", "device n2 n1 ipmi-1 failed", "device n3 n1 ipmi-1", "device n3 n2 ipmi-1 failed", "revoke web age=S", "revoke db age=S", "node n3 nonvoter",
 	"lapse web age=S", "lapse api age=5s"}
 
-// fillTemplate replaces the capitals of a template by small random values.
+// fillTemplate replaces the placeholders B (boot), S (duration or session) and N (number) in a template with
+// small random values.
 func fillTemplate(t *rapid.T, s string) string {
 	one := func(of ...string) string { return rapid.SampledFrom(of).Draw(t, "value") }
 	w := strings.Fields(s)
@@ -68,8 +69,8 @@ func fillTemplate(t *rapid.T, s string) string {
 	return strings.Join(w, " ")
 }
 
-// TestDecideProperties: on any state that commands can make, and any facts, the plan does not depend on the
-// order of the facts, is never refused, asks for nothing twice, and gives a reason for everything.
+// TestDecideProperties checks, for random reachable states and random facts, that the plan does not depend on
+// the order of the facts, that its operations are accepted and not repeated, and that everything has a reason.
 func TestDecideProperties(t *testing.T) {
 	ops := map[string]int{}
 	check := func(t *rapid.T) {
@@ -95,8 +96,9 @@ func TestDecideProperties(t *testing.T) {
 		"state.FenceConfirm")
 }
 
-// checkUntilCovered checks a property many more times than rapid's hundred, for a plan takes microseconds, and goes on until each
-// of the wanted kinds has been there: one in some hundred runs would lack the rarest.
+// checkUntilCovered checks a property for several times rapid's default of 100 cases, which is cheap because a
+// plan takes microseconds. It then continues until every wanted key has been counted in seen, because one run
+// in a few hundred would otherwise miss the rarest.
 func checkUntilCovered(t *testing.T, check func(*rapid.T), seen map[string]int, wanted ...string) {
 	t.Helper()
 	firstMissing := func() string {
@@ -149,8 +151,8 @@ func randomState(t *rapid.T) state.State {
 	return s
 }
 
-// checkReasons checks that nothing stands without a reason and that every reason is in the catalogue with
-// all its arguments.
+// checkReasons checks that every status that needs a reason has one, and that the reasons are in the catalogue
+// and have no unfilled placeholders.
 func checkReasons(t *rapid.T, p plan.Plan) {
 	for _, g := range p.Groups {
 		if g.Reason.IsZero() && g.State != "running" {

@@ -6,7 +6,8 @@ import (
 	"github.com/picket-ha/picket/consensus/state"
 )
 
-// quarantineOps takes the right to own from nodes that were fenced too often.
+// quarantineOps returns a NodeQuarantine for each node that has been fenced too often and is not quarantined
+// yet.
 func quarantineOps(s state.State) []Op {
 	var ops []Op
 	for i := range s.Nodes {
@@ -19,7 +20,8 @@ func quarantineOps(s state.State) []Op {
 	return ops
 }
 
-// lastResortReason says that a quarantined node is given a group since there is no other.
+// lastResortReason returns the reason for granting a group to quarantined node n because there is no other
+// node.
 func (v nodeViews) lastResortReason(n ids.Node) reason.Reason {
 	q := v.get(n).quarantine
 	return reason.New(reason.LastResort, "node", string(n), "count", q.Get("count"), "window", q.Get("window"), "why", q.Get("why"))

@@ -5,7 +5,8 @@ import (
 	"github.com/picket-ha/picket/consensus/state"
 )
 
-// rebootEvidenceProblem says why a later boot that talks does not prove the target of a fence dead, or "".
+// rebootEvidenceProblem explains why the node's later boot does not prove that the fenced boot has ended. It
+// returns "" if it does prove that, or if no later boot is present.
 func rebootEvidenceProblem(s *state.State, x *nodeView, fe *state.Fence) string {
 	if !x.present || x.node.Up.Boot == fe.Target.Boot {
 		return ""
@@ -13,20 +14,23 @@ func rebootEvidenceProblem(s *state.State, x *nodeView, fe *state.Fence) string 
 	return state.WhyInadmissible(s, fe, state.Evidence{Kind: state.Rebooted, NewBoot: x.node.Up.Boot})
 }
 
-// shouldDeferPowerOff reports whether a fence begins no power command for now: the new boot is expected to speak, or has spoken
-// and would be switched off for nothing.
+// shouldDeferPowerOff reports whether a fence should not begin a power-off now. That is the case if a heartbeat
+// of the new boot is expected to confirm the fence, or if the new boot is present and powering it off is
+// unnecessary or impossible.
 func shouldDeferPowerOff(s state.State, f Facts, v nodeViews, x *nodeView, fe *state.Fence) bool {
 	if s.FormatEnabled(7) && rebootEvidenceProblem(&s, x, fe) != "" {
-		watchdogPending := fe.Bound > 0 && !watchdogBoundElapsed(fe, f.fence(fe.ID)) // its watchdog proves it without a reboot
+		// The watchdog bound will confirm the fence without another reboot.
+		watchdogPending := fe.Bound > 0 && !watchdogBoundElapsed(fe, f.fence(fe.ID))
 		return x.self || watchdogPending || powerOffSkipReason(s, v, x, fe) != ""
 	}
-	// A boot that has just announced itself has to be heard first.
+	// Give a boot that has just announced itself time to send a heartbeat.
 	return fe.NoPower && (!x.isConfirmedSilent(f, timingOf(s)) || f.fence(fe.ID).SinceIntent < timingOf(s).Dead)
 }
 
-// powerOffSkipReason says why the machine of a fence is not switched off although its new boot proves nothing, or "". Off is off
-// for every boot of a machine, so a device of which an operator says that it is this machine's proves the old one dead,
-// too. Without that word the machine would lose its power time and again, and nothing be proven.
+// powerOffSkipReason explains why a machine is not powered off although its new boot does not confirm the
+// fence, or returns "" if it may be powered off. A power-off ends every boot of a machine, so a device that the
+// operator has marked as trusted also confirms the fence of the old boot. Without a trusted device, the machine
+// would be powered off repeatedly and the fence would never be confirmed.
 func powerOffSkipReason(s state.State, v nodeViews, x *nodeView, fe *state.Fence) string {
 	switch {
 	case !hasTrustedLevel(fe):
@@ -39,7 +43,7 @@ func powerOffSkipReason(s state.State, v nodeViews, x *nodeView, fe *state.Fence
 	return ""
 }
 
-// hasTrustedLevel reports whether the operator vouches for all fence devices of one level.
+// hasTrustedLevel reports whether all fence devices of some level have 'identity: trusted'.
 func hasTrustedLevel(fe *state.Fence) bool {
 	levels := map[int]bool{}
 	for _, d := range fe.Devices {
@@ -54,8 +58,8 @@ func hasTrustedLevel(fe *state.Fence) bool {
 	return false
 }
 
-// survivedPowerOff reports whether a later boot, which was up when the machine was read off, is still heard: then it was not
-// this machine that was switched off.
+// survivedPowerOff reports whether a later boot that was already up when the attempt read "off" is still
+// sending heartbeats. If so, the device powered off a different machine.
 func survivedPowerOff(s state.State, x *nodeView, fe *state.Fence, attempt int) bool {
 	if !s.FormatEnabled(7) || x.node.Up.Boot == fe.Target.Boot {
 		return false
@@ -68,23 +72,25 @@ func survivedPowerOff(s state.State, x *nodeView, fe *state.Fence, attempt int) 
 	return x.isNewestBootHeard()
 }
 
-// isNewestBootHeard reports whether the newest boot that a node has announced is still heard.
+// isNewestBootHeard reports whether the node's latest announced boot is still sending heartbeats to the leader
+// or to another voter.
 func (x *nodeView) isNewestBootHeard() bool {
 	if x.fact.Ever && x.fact.Boot != x.node.Up.Boot {
-		return false // a boot that has not announced itself yet: somebody has switched it on
+		return false // The heartbeats come from an unannounced boot, so the machine has been powered on again.
 	}
 	return x.self || !x.fact.Silent || x.fact.Others
 }
 
-// racedWithReboot reports whether a later boot, which is heard, has announced itself between the begin of an attempt and its
-// report, which may come late where there was no majority. Nobody can say which was first: it is asked again.
+// racedWithReboot reports whether a later boot, which is still sending heartbeats, announced itself between the
+// beginning of attempt a and its report. The report can be delayed by a loss of quorum. It is then unknown
+// whether the power-off or the boot came first, so the attempt must be repeated.
 func racedWithReboot(s state.State, x *nodeView, fe *state.Fence, a state.Attempt) bool {
 	return s.FormatEnabled(7) && x != nil && x.node.Up.Boot != fe.Target.Boot && a.End != 0 &&
 		a.Begin < x.node.Up.Gen && x.node.Up.Gen <= a.End && x.isNewestBootHeard()
 }
 
-// mustYieldForPowerOff reports whether the leader's own machine is to be switched off for what an earlier boot of it owned: another
-// has to lead for that.
+// mustYieldForPowerOff reports whether the leader's own machine must be powered off to confirm the fence of an
+// earlier boot. Another node must become leader to do that.
 func mustYieldForPowerOff(s state.State, v nodeViews, x *nodeView) bool {
 	for i := range s.Fences {
 		if fe := &s.Fences[i]; fe.Open() && fe.Target.Node == x.node.Name && s.FormatEnabled(7) && !s.IsFenceSuspended(fe) &&
@@ -95,7 +101,8 @@ func mustYieldForPowerOff(s state.State, v nodeViews, x *nodeView) bool {
 	return false
 }
 
-// rebootWaitReason is the reason of a fence whose target's machine is back with a boot that proves nothing, or none.
+// rebootWaitReason returns the reason for a fence whose machine is back with a new boot that does not confirm
+// the fence. It returns the zero Reason in any other case.
 func rebootWaitReason(s state.State, f Facts, v nodeViews, x *nodeView, fe *state.Fence, groups string) reason.Reason {
 	why := ""
 	if heard := f.fence(fe.ID).Heard; x != nil && heard != "" && heard != fe.Target.Boot && heard == x.node.Up.Boot {

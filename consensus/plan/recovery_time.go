@@ -7,12 +7,13 @@ import (
 	"github.com/picket-ha/picket/consensus/state"
 )
 
-// baseRecoveryTime is how long a node has to be well before a group goes back there of itself that had to leave it, whatever for:
-// a NIC or a machine that comes and goes moves a group once. After the second time it is twice that, and so on, until the
-// node has been well for state.EvictionRetention.
+// baseRecoveryTime is how long a node must be healthy before a group that had to leave it, for any reason,
+// returns automatically. This keeps a flapping NIC or machine from moving a group repeatedly. The time doubles
+// with each further eviction, and resets once the node has been healthy for state.EvictionRetention.
 const baseRecoveryTime = 10 * time.Second
 
-// recoveryTime is how long a node has been well since a group had to leave it, and how long it has to be.
+// recoveryTime returns how long node n has been healthy since group g had to leave it, and how long it must be
+// before the group returns. Both are 0 if no eviction is recorded.
 func (f Facts) recoveryTime(g *state.Group, n ids.Node) (healthyFor, required time.Duration) {
 	l := g.EvictionFrom(n)
 	if l == nil || l.Count == 0 {

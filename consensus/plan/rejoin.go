@@ -7,8 +7,8 @@ import (
 	"github.com/picket-ha/picket/consensus/reason"
 )
 
-// BlockedCleanup is a resource that a starting node has been unable to stop for at least Lasting. The node cannot
-// announce itself until the stop succeeds.
+// BlockedCleanup is a resource that a starting node has been unable to stop for at least
+// SlowOperationThreshold. The node cannot announce itself until the stop succeeds.
 type BlockedCleanup struct {
 	Group    ids.Group    `json:"group"`
 	Resource ids.Resource `json:"resource"`
@@ -24,8 +24,8 @@ func (x *nodeView) hasUnannouncedBoot() bool {
 	return x.isHeard() && x.boot != "" && x.boot != x.node.Up.Boot
 }
 
-// rejoinReason returns the reason why a node whose daemon is running has not announced itself. It returns the zero value
-// if the node has announced itself or is not heard.
+// rejoinReason returns the reason why a node whose daemon is running has not announced itself. It returns the
+// zero Reason if the node has announced itself or is not sending heartbeats.
 func (x *nodeView) rejoinReason() reason.Reason {
 	restarted := x.isHeard() && (x.node.Up.Gen == 0 || x.node.Left && !x.fact.Leaving)
 	if !restarted && !x.hasUnannouncedBoot() {
@@ -42,7 +42,7 @@ func (x *nodeView) rejoinReason() reason.Reason {
 	return reason.New(reason.NodeRejoining, "node", name)
 }
 
-// isRejoining reports whether a reason is one that rejoining returns.
+// isRejoining reports whether r is a reason that rejoinReason returns.
 func isRejoining(r reason.Reason) bool {
 	return r.Code == reason.NodeRejoining || r.Code == reason.CleanupBlocksRejoin || r.Code == reason.LogUnreached
 }

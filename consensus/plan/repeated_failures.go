@@ -8,11 +8,13 @@ import (
 	"github.com/picket-ha/picket/consensus/state"
 )
 
-// repeatedFailureThreshold is how many failures within the window of restarts, on all nodes together, are more than bad luck: the
-// group may run at the moment, and its clients are cut off again and again.
+// repeatedFailureThreshold is the number of failures within the restart window, across all nodes, at which a
+// group is reported as repeatedly failing. It may be running at the moment, but its clients are interrupted
+// again and again.
 const repeatedFailureThreshold = 3
 
-// repeatedFailureTrouble says that a group which runs has failed time and again.
+// repeatedFailureTrouble returns the trouble for a running group that has reached repeatedFailureThreshold, and
+// otherwise the zero Trouble.
 func repeatedFailureTrouble(s state.State, g *state.Group) Trouble {
 	var nodes []string
 	count, newest := 0, state.Failure{}

@@ -61,7 +61,7 @@ func TestScenarios(t *testing.T) {
 					}
 					var r state.Result
 					if s, r = state.Apply(s, s.Index+1, state.Entry{Cmd: cmd}); !r.OK() {
-						return line + ": " + r.Refused.String() + "\n" // a story that is not told as it was meant
+						return line + ": " + r.Refused.String() + "\n" // Show the refusal in the scenario's output.
 					}
 				}
 				return ""
@@ -104,7 +104,9 @@ func mustApply(t failer, s state.State, cmd state.Command) state.State {
 	return s
 }
 
-// checkPlan checks what is true of every decision and returns the state after its ops.
+// checkPlan checks the properties that every plan must have, and returns the state after its operations. The
+// plan must not depend on the order of the facts. Its operations must have unique keys, be accepted both alone
+// and in sequence, preserve the state's invariants, and not be requested again afterward.
 func checkPlan(t failer, s state.State, f plan.Facts, p plan.Plan) state.State {
 	t.Helper()
 	rng := rand.New(rand.NewSource(1))
@@ -145,7 +147,7 @@ func checkPlan(t failer, s state.State, f plan.Facts, p plan.Plan) state.State {
 	return next
 }
 
-// TestScenariosCoverEveryCode makes sure that every code that this package gives is told in a story.
+// TestScenariosCoverEveryCode checks that each reason code that this package uses appears in a scenario.
 func TestScenariosCoverEveryCode(t *testing.T) {
 	stories, err := filepath.Glob("testdata/scenarios/*.txt")
 	if err != nil || len(stories) == 0 {
@@ -181,7 +183,7 @@ func readFiles(t *testing.T, files []string) string {
 	return out
 }
 
-// parseReasonCodes maps the names of the catalogue's constants to the codes, read from its source.
+// parseReasonCodes reads the source of package reason and returns its codes by constant name.
 func parseReasonCodes(t *testing.T) map[string]reason.Code {
 	t.Helper()
 	out := map[string]reason.Code{}

@@ -10,7 +10,8 @@ import (
 	"github.com/picket-ha/picket/consensus/state"
 )
 
-// TestStartBlockersPutGroupAtRisk: a service that runs and could start nowhere else is in danger, and it is said for what.
+// TestStartBlockersPutGroupAtRisk checks that a running group that could start on no other node is reported as
+// at risk, with the blocker as the cause.
 func TestStartBlockersPutGroupAtRisk(t *testing.T) {
 	s, f := healthyCluster(t, 1)
 	g := s.Groups[0]
@@ -37,7 +38,8 @@ func TestStartBlockersPutGroupAtRisk(t *testing.T) {
 	}
 }
 
-// A finding may be wrong: it does not cost a group the last node, on which it has failed too often.
+// TestStartBlockerAllowsLastResort checks that a start blocker, which may be wrong, does not prevent a retry
+// when the group has exceeded its restart limit on every node.
 func TestStartBlockerAllowsLastResort(t *testing.T) {
 	s, f := healthyCluster(t, 1)
 	s = mustApply(t, s, state.Released{Group: s.Groups[0].Name, Inc: s.Groups[0].Owner, Epoch: s.Groups[0].Epoch})

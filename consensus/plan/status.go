@@ -10,7 +10,8 @@ import (
 	"github.com/picket-ha/picket/fencing"
 )
 
-// groupViews says of every group how it stands and why, from the same values the ops came from.
+// groupViews returns the status of every group. It uses the placements that produced the operations, so that
+// the two always agree.
 func groupViews(s state.State, f Facts, v nodeViews, placements []placement) []GroupView {
 	out := make([]GroupView, 0, len(placements))
 	for _, p := range placements {
@@ -34,11 +35,13 @@ func groupViews(s state.State, f Facts, v nodeViews, placements []placement) []G
 	return out
 }
 
+// isExclusion reports whether r is not one of the reasons given for a chosen or eligible node.
 func isExclusion(r reason.Reason) bool {
 	return r.Code != reason.Eligible && r.Code != reason.PreferredNode && r.Code != reason.OnlyCandidate && r.Code != reason.Moved && r.Code != reason.ReachesMore &&
 		r.Code != reason.BestCopy
 }
 
+// groupStatus returns the group's GroupView.State and its reason.
 func (p *placement) groupStatus(s state.State, f Facts, v nodeViews) (string, reason.Reason) {
 	g := p.group
 	if g.Epoch == 0 {
@@ -115,8 +118,9 @@ func (p *placement) groupStatus(s state.State, f Facts, v nodeViews) (string, re
 	return "stopping", reason.New(reason.Releasing, "node", owner, "why", g.Why.Text())
 }
 
-// ownershipReason is why a group was given to its owner. That no other node was there may be over, and so may the owner's
-// quarantine.
+// ownershipReason returns the reason why the group was granted to its owner. It returns a neutral reason
+// instead if the original one is outdated, because other nodes have become eligible or the owner's quarantine
+// has ended.
 func (p *placement) ownershipReason(s *state.State) reason.Reason {
 	owner := p.group.Owner.Node
 	other := func(x Verdict) bool { return x.Is != "excluded" && x.Node != owner }
@@ -128,7 +132,8 @@ func (p *placement) ownershipReason(s *state.State) reason.Reason {
 	return p.group.Why
 }
 
-// stoppedReason says who wanted a group to be stopped.
+// stoppedReason returns the reason for a stopped group: an operator's command, or 'start: false' on the group
+// or on one that it depends on.
 func stoppedReason(c *state.Config, g *state.Group) reason.Reason {
 	switch origin := c.StartDisabledBy(g.Name); origin {
 	case "":
@@ -140,6 +145,7 @@ func stoppedReason(c *state.Config, g *state.Group) reason.Reason {
 	}
 }
 
+// unownedStatus implements groupStatus for a group without an owner.
 func (p *placement) unownedStatus(s *state.State, f Facts, v nodeViews) (string, reason.Reason) {
 	g := p.group
 	switch {
@@ -158,7 +164,7 @@ func (p *placement) unownedStatus(s *state.State, f Facts, v nodeViews) (string,
 	case !p.best.IsZero():
 		return "starting", reason.New(reason.Starting, "node", string(p.best.Node))
 	}
-	for _, n := range p.verdicts { // the group that it runs with says why, and this one only follows
+	for _, n := range p.verdicts { // The group that this one must run with reports the root cause.
 		if n.Reason.Code == reason.WithNowhere {
 			return "held", n.Reason
 		}
@@ -176,7 +182,8 @@ func (p *placement) unownedStatus(s *state.State, f Facts, v nodeViews) (string,
 	return "held", reason.New(reason.NoCandidate, "why", describeExclusions(p.verdicts))
 }
 
-// heldReason says what a group waits for while its owner is condemned.
+// heldReason returns what a group is waiting for while its owner is marked for fencing or has been replaced by
+// a later boot.
 func (p *placement) heldReason(s state.State, f Facts, v nodeViews) reason.Reason {
 	g := p.group
 	fe := s.OpenFence(g.Owner.Node, g.Owner.Boot)
@@ -186,8 +193,9 @@ func (p *placement) heldReason(s state.State, f Facts, v nodeViews) reason.Reaso
 	return fenceWaitReason(s, f, v, fe)
 }
 
-// fenceWaitReason says why an open fence is not confirmed yet. It does not recommend picket fence confirm while the node is
-// sending heartbeats, because the command is refused then.
+// fenceWaitReason returns the reason why an open fence is not confirmed yet, with advice that fits the node's
+// state. It does not recommend picket fence confirm while the node is sending heartbeats, because the command
+// is refused then.
 func fenceWaitReason(s state.State, f Facts, v nodeViews, fe *state.Fence) reason.Reason {
 	r, x := fenceObstacle(s, f, v, fe), v.get(fe.Target.Node)
 	node := string(fe.Target.Node)
@@ -249,7 +257,7 @@ func fenceObstacle(s state.State, f Facts, v nodeViews, fe *state.Fence) reason.
 	return power
 }
 
-// powerOffWaitReason says how far the power commands of an open fence have come.
+// powerOffWaitReason describes the progress of an open fence's power-off attempts.
 func powerOffWaitReason(s state.State, f Facts, v nodeViews, fe *state.Fence, groups string) reason.Reason {
 	node := string(fe.Target.Node)
 	if why := loginRefusalReason(f, v, fe); why != "" {
@@ -258,7 +266,7 @@ func powerOffWaitReason(s state.State, f Facts, v nodeViews, fe *state.Fence, gr
 	for i := len(fe.Attempts) - 1; i >= 0; i-- {
 		a := fe.Attempts[i]
 		if a.Report == nil || a.Former || !readOffWithoutCommand(a) && fe.ProvesOff(a) {
-			continue // one that proves its part waits for the others of its level
+			continue // A successful attempt is waiting for the other devices of its level.
 		}
 		why := a.Report.Detail
 		if readOffWithoutCommand(a) {
@@ -287,8 +295,8 @@ func powerOffWaitReason(s state.State, f Facts, v nodeViews, fe *state.Fence, gr
 	return reason.New(reason.WaitsForFence, "node", node)
 }
 
-// fenceCondition is what an operator should know of a fence: why it is not confirmed yet, or that a machine which is back lacks a
-// power supply since.
+// fenceCondition returns the reason why a fence is not confirmed yet, or why a power supply of a machine that
+// has rejoined is still off. It returns the zero Reason if there is nothing to report.
 func fenceCondition(s state.State, f Facts, v nodeViews, fe *state.Fence) reason.Reason {
 	if fe.Open() {
 		return fenceWaitReason(s, f, v, fe)
@@ -301,14 +309,15 @@ func fenceCondition(s state.State, f Facts, v nodeViews, fe *state.Fence) reason
 	return reason.New(reason.PowerSupplyOff, "node", string(fe.Target.Node), "device", dev, "why", why)
 }
 
-// noteworthyGroupCodes are the reasons for which a group that runs, or is on its way, is news.
+// noteworthyGroupCodes lists the reasons that are reported as conditions even if the group is neither held nor
+// failed.
 var noteworthyGroupCodes = []reason.Code{reason.LastResort, reason.RestartLasts, reason.StopLasts, reason.MonitorUnsure,
 	reason.FailedIgnored, reason.NobodyLeads}
 
-// collectConditions collects what an operator should know, the most damaging first.
+// collectConditions returns the conditions of fences, groups, replicas, nodes and devices, most severe first.
 func collectConditions(s state.State, f Facts, v nodeViews, groups []GroupView) []Condition {
 	var out []Condition
-	reported := map[string]bool{} // a group that is held for a fence has nothing to add to it
+	reported := map[string]bool{} // A group that is held for a fence does not repeat the fence's condition.
 	add := func(subject string, r reason.Reason) {
 		out = append(out, Condition{subject, r})
 		reported[r.String()] = true
@@ -339,7 +348,7 @@ func collectConditions(s state.State, f Facts, v nodeViews, groups []GroupView) 
 	for _, x := range v {
 		name := string(x.node.Name)
 		if st := x.state(); st == "fencing" {
-			continue // its open fence is told already
+			continue // Its open fence has already been reported.
 		} else if st != "online" && !x.reason(f).IsZero() {
 			add(name, x.conditionReason(f))
 		} else if x.node.Standby && !x.node.Maintenance {
@@ -353,7 +362,7 @@ func collectConditions(s state.State, f Facts, v nodeViews, groups []GroupView) 
 		}
 	}
 	for _, c := range deviceConditions(s, f, v) {
-		// An open fence says the same, with the remedy for a node that is lost.
+		// An open fence reports the same problem, with advice that fits a lost node.
 		same := func(x Condition) bool { return x.Subject == c.Subject && x.Reason.Code == c.Reason.Code }
 		if c.Reason.Code != reason.FenceNoDevice || !slices.ContainsFunc(out, same) {
 			out = append(out, c)
@@ -371,7 +380,7 @@ func collectConditions(s state.State, f Facts, v nodeViews, groups []GroupView) 
 	return slices.CompactFunc(out, func(a, b Condition) bool { return a.Subject == b.Subject && a.Reason.String() == b.Reason.String() })
 }
 
-// groupConditions are what people want of groups, and what failed of them.
+// groupConditions reports operators' overrides on groups, and the groups' recorded failures.
 func groupConditions(s state.State, f Facts) []Condition {
 	var out []Condition
 	add := func(subject string, r reason.Reason) { out = append(out, Condition{subject, r}) }
@@ -384,14 +393,15 @@ func groupConditions(s state.State, f Facts) []Condition {
 			add(string(g.Name), reason.New(reason.CheckOutdated, "group", string(g.Name), "node", string(g.Owner.Node),
 				"resource", string(d.Resource)))
 		}
-		if g.Stopped && s.Config.Group(g.Name) != nil && s.Config.StartDisabledBy(g.Name) == "" { // what the file says is no condition
+		// A group that the configuration stops is not a condition.
+		if g.Stopped && s.Config.Group(g.Name) != nil && s.Config.StartDisabledBy(g.Name) == "" {
 			add(string(g.Name), stoppedReason(&s.Config, g))
 		}
 	}
 	for _, g := range s.Groups {
 		for _, fl := range g.Failures {
 			if once := fl.RecentCount() < 2 && !fl.Away && !fl.ExcludesNode(); once && g.Phase == state.PhaseStarted {
-				continue // it was restarted, and that was that: the events have it
+				continue // A single successful restart appears only in the events.
 			}
 			add(string(g.Name), failureReason(&s, &g, fl))
 		}
@@ -404,9 +414,9 @@ func groupConditions(s state.State, f Facts) []Condition {
 	return out
 }
 
-// IsExcusedCheckFailure reports whether a failed check of a fence device is no fault: that of a witness, while a
-// member that is here and is not the target has proven the device. A witness often has one NIC and no
-// way to the BMCs. What it says of a wrong machine counts all the same.
+// IsExcusedCheckFailure reports whether failed check df should not be reported as a fault. That is the case if
+// a witness node ran it and the device passed a check by a present member other than the target. A witness node
+// often has one NIC and no route to the BMCs. An identity mismatch is never excused.
 func IsExcusedCheckFailure(s state.State, all []DeviceFact, df DeviceFact, isPresent func(ids.Node) bool) bool {
 	if df.OK || df.Identity == string(fencing.IdentityMismatch) || s.Node(df.Executor) == nil || s.Node(df.Executor).Role != state.Witness {
 		return false
@@ -417,16 +427,18 @@ func IsExcusedCheckFailure(s state.State, all []DeviceFact, df DeviceFact, isPre
 	})
 }
 
-// trustWarning goes with the advice to trust a fence device: OpenBMC names itself where others name the machine.
+// trustWarning is appended to an identity mismatch. OpenBMC, for example, reports its own identity where other
+// BMCs report the machine's.
 const trustWarning = "; some BMCs report their own identity instead of the machine's: for those, set 'identity: trusted' after you have cut the power through that BMC and seen the right machine turn off"
 
-// deviceConditions names fence devices that no node can use, and owners without one.
+// deviceConditions reports fence devices that failed a check or are configured as trusted, and potential owners
+// that have neither a fence device nor a usable watchdog.
 func deviceConditions(s state.State, f Facts, v nodeViews) []Condition {
 	var out []Condition
 	owners := map[ids.Node]bool{}
 	for _, g := range s.Config.Groups {
 		if _, lapses := g.ExpiresAfter(); lapses {
-			continue // nobody waits for the death of its owner
+			continue // The group can fail over without fencing.
 		}
 		for _, n := range g.Nodes {
 			owners[n] = true
@@ -443,7 +455,7 @@ func deviceConditions(s state.State, f Facts, v nodeViews) []Condition {
 			}
 			for _, df := range f.Devices {
 				if df.Node != nc.Name || df.Device != d.ID || df.Executor == nc.Name || !isPresent(df.Executor) || IsExcusedCheckFailure(s, f.Devices, df, isPresent) {
-					continue // what a node that is gone once saw is no news
+					continue // Skip irrelevant checks, such as the old results of a node that is not present.
 				}
 				if df.Identity == string(fencing.IdentityMismatch) {
 					r := reason.New(reason.FenceIdentity, "node", string(nc.Name), "why", df.Detail+trustWarning)

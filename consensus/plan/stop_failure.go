@@ -8,8 +8,8 @@ import (
 	"github.com/picket-ha/picket/consensus/state"
 )
 
-// stopFailureReason says why a group counts as one that could not be stopped, or nothing: its owner said so, or its revoke is
-// long past its deadline (rule 22).
+// stopFailureReason returns the reason why the stop of group g counts as failed, or the zero Reason. A stop has
+// failed if the owner reported so, or if the revocation is long past its deadline (rule 22).
 func stopFailureReason(s state.State, f Facts, g *state.Group) reason.Reason {
 	if g.Phase == state.PhaseStopFailed {
 		return g.Why
@@ -24,8 +24,8 @@ func stopFailureReason(s state.State, f Facts, g *state.Group) reason.Reason {
 	return reason.Reason{}
 }
 
-// stopFailureFenceReason returns why a boot is to be fenced for a group that it could not stop, or nothing where every such group
-// is blocked.
+// stopFailureFenceReason returns the reason to fence a boot because it failed to stop a group. It returns the
+// zero Reason if no stop has failed, or if an exemption applies to every such group.
 func stopFailureFenceReason(s state.State, f Facts, v nodeViews, inc ids.Incarnation) reason.Reason {
 	for i := range s.Groups {
 		g := &s.Groups[i]
@@ -33,7 +33,7 @@ func stopFailureFenceReason(s state.State, f Facts, v nodeViews, inc ids.Incarna
 			continue
 		}
 		if _, lapses := g.ExpiresAfter(); lapses && s.FormatEnabled(7) {
-			continue // it ends by itself
+			continue // Address expiry ends the ownership without fencing.
 		}
 		if why := stopFailureReason(s, f, g); !why.IsZero() && fenceExemptionReason(s, f, v, g) == "" {
 			return why
@@ -42,8 +42,9 @@ func stopFailureFenceReason(s state.State, f Facts, v nodeViews, inc ids.Incarna
 	return reason.Reason{}
 }
 
-// fenceExemptionReason says why the owner of a group that could not be stopped keeps its power all the same, or "". Nothing starts
-// elsewhere either way: to cut the power must be worth more than it costs.
+// fenceExemptionReason explains why the owner of a group that could not be stopped is not fenced, or returns ""
+// if it should be. The group does not start elsewhere without fencing, so an exemption costs only availability:
+// the node is fenced only if that gains more than it costs.
 func fenceExemptionReason(s state.State, f Facts, v nodeViews, g *state.Group) string {
 	conf, owner := s.Config.Group(g.Name), g.Owner.Node
 	fence := conf != nil && conf.OnStopFail == state.OnStopFailFence
@@ -72,8 +73,9 @@ func fenceExemptionReason(s state.State, f Facts, v nodeViews, g *state.Group) s
 	return ""
 }
 
-// losesQuorumWithout reports whether the voters that are here, store the log and keep their power are no majority without a
-// node. So one machine after the other is switched off for what it did, never two that the cluster needs.
+// losesQuorumWithout reports whether the cluster would lose quorum without the given node. It counts only
+// voters that are present, store the Raft log and are not going down, so that faulty nodes are fenced one at a
+// time and never two that quorum depends on.
 func losesQuorumWithout(v nodeViews, without ids.Node) bool {
 	voters, available := 0, 0
 	for i := range v {
@@ -91,22 +93,25 @@ func losesQuorumWithout(v nodeViews, without ids.Node) bool {
 	return voters > 0 && available*2 <= voters
 }
 
-// isNeededForQuorum reports whether the leader has its majority only with the machine of a fence, whose daemon answers raft: a
-// new boot of it is about to announce itself, or the condemned one to reset itself. With its power the majority would
-// go, and nobody could switch it on again.
+// isNeededForQuorum reports whether node x answers Raft messages and the leader would lose quorum without it.
+// If such a node is the target of a fence, either its new boot is about to announce itself or the fenced boot
+// is about to reset itself. Powering it off would end quorum, and no node could power it on again.
 func isNeededForQuorum(v nodeViews, x *nodeView) bool {
 	return x.fact.Answers && losesQuorumWithout(v, x.node.Name)
 }
 
-// QuorumDependsOn is the same for the last word before a power command, which may have been decided when the machine was dead.
+// QuorumDependsOn reports whether node n answers Raft messages and the leader would lose quorum without it. The
+// leader checks this immediately before it authorizes a power-off, because the machine may have been down when
+// the attempt was planned.
 func QuorumDependsOn(s state.State, f Facts, n ids.Node) bool {
 	v := assessNodes(s, f)
 	x := v.get(n)
 	return x != nil && isNeededForQuorum(v, x)
 }
 
-// hasFailoverTarget reports whether another node than its owner could run a group: one where it failed to start is none, nor
-// one whose copy could not take over.
+// hasFailoverTarget reports whether a node other than the owner could run group g, which must still be
+// configured. A node does not count if a failure of the group excludes it or if its replica could not take
+// over.
 func hasFailoverTarget(s state.State, f Facts, v nodeViews, g *state.Group) bool {
 	conf := s.Config.Group(g.Name)
 	return slices.ContainsFunc(conf.Nodes, func(n ids.Node) bool {
@@ -126,7 +131,8 @@ func hasFailoverTarget(s state.State, f Facts, v nodeViews, g *state.Group) bool
 	})
 }
 
-// stopBlockedReason is the reason of a group that stays where it could not be stopped, or nothing where its owner is fenced for it.
+// stopBlockedReason returns the reason for a group that stays on its owner after a failed stop. It returns the
+// zero Reason if no stop has failed or if the owner will be fenced.
 func stopBlockedReason(s state.State, f Facts, v nodeViews, g *state.Group) reason.Reason {
 	why := stopFailureReason(s, f, g)
 	if why.IsZero() {

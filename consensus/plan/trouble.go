@@ -12,21 +12,22 @@ import (
 	"github.com/picket-ha/picket/consensus/state"
 )
 
-// Trouble is what somebody who was woken has to know first: which services, how they are, the first cause, and what to
-// do.
+// Trouble summarizes a problem for an on-call operator: the affected groups, the impact, the root cause and the
+// remedy.
 type Trouble struct {
-	// Groups share one cause.
+	// Groups lists the groups that share the cause.
 	Groups []ids.Group
-	// Down: nobody serves them. Silent: their check has no answer, so nobody knows. Else they run, and would not survive
-	// the next fault.
+	// Down is true if no node serves the groups. Silent is true if it is unknown whether they are served, for
+	// example because a health check gets no answer. If neither is set, the groups are running but at risk.
 	Down, Silent bool
-	// For is how long they have been down, or silent; 0 where that is not known.
+	// For is how long the groups have been down or silent, or 0 if that is unknown.
 	For time.Duration
-	// Ordered says that somebody wants it so: a start or a stop that takes long, a group that is left to people.
+	// Ordered is true if the trouble results from a request and not from a failure, as with a slow switchover
+	// or an unmanaged group.
 	Ordered bool
-	// Where is "on all nodes", or "".
+	// Where is "on all nodes" or "".
 	Where string
-	// Cause is told once for all groups, Action what helps, "" where nothing is needed.
+	// Cause describes the cause for all the groups. Action is the remedy, or "" if none is needed.
 	Cause, Action string
 	Code          reason.Code
 	// Node is the node that Cause is about, or "". Summary is the beginning of Cause if that names the root cause on
@@ -35,7 +36,7 @@ type Trouble struct {
 	Summary string
 }
 
-// Text is the whole of it in one sentence.
+// Text describes the groups, the impact and the cause in one sentence.
 func (t Trouble) Text() string {
 	is := map[bool]string{true: " is ", false: " are "}[len(t.Groups) == 1]
 	return FormatGroups(t.Groups) + is + t.Impact() + ": " + t.Cause
@@ -50,7 +51,7 @@ func (t Trouble) Impact() string {
 	return strings.TrimSpace(how + " " + t.Where)
 }
 
-// rank is how bad it is.
+// rank returns the severity: 2 for down, 1 for silent and 0 for at risk.
 func (t Trouble) rank() int {
 	switch {
 	case t.Down:
@@ -61,10 +62,11 @@ func (t Trouble) rank() int {
 	return 0
 }
 
-// maxListedGroups bounds the groups that one sentence names.
+// maxListedGroups is the number of group names after which FormatGroups abbreviates a list.
 const maxListedGroups = 5
 
-// FormatGroups lists groups in a sentence, the first few by their names.
+// FormatGroups formats group names for a sentence, as in "a, b and c". It abbreviates a long list to its first
+// names and a count of the rest.
 func FormatGroups(list []ids.Group) string {
 	names := strings.Split(joinGroups(list), ",")
 	if more := len(names) - maxListedGroups; more > 1 {
@@ -76,9 +78,10 @@ func FormatGroups(list []ids.Group) string {
 	return names[0]
 }
 
-// Troubles says of every service that is wanted whether it is down or in danger, by the views of a plan and the facts
-// that it was made from, and by what the loss of each node would mean. What waits for another group has that one's
-// cause. The services that are down come first.
+// Troubles returns the troubles of all groups that should be running and are down, silent or at risk, in that
+// order. p must be the plan for s and f, and survivals is the result of PredictSurvival. A group that is
+// waiting for another group has that group's cause, and groups with the same cause and impact share one
+// Trouble.
 func Troubles(s state.State, f Facts, p Plan, survivals []Survival) []Trouble {
 	var out []Trouble
 	add := func(g ids.Group, t Trouble) {
@@ -106,7 +109,8 @@ func Troubles(s state.State, f Facts, p Plan, survivals []Survival) []Trouble {
 	return out
 }
 
-// RootCauseGroup is the view of the group whose trouble a group has: its own, unless it waits for another; nil for an unknown group.
+// RootCauseGroup returns the view of the group that is the root cause of g's status. That is g itself unless a
+// constraint makes it wait for another group. It returns nil if g is unknown.
 func RootCauseGroup(p Plan, g ids.Group) *GroupView {
 	i := slices.IndexFunc(p.Groups, func(x GroupView) bool { return x.Name == g })
 	if i < 0 {
@@ -115,9 +119,9 @@ func RootCauseGroup(p Plan, g ids.Group) *GroupView {
 	return followDependencies(p.Groups, &p.Groups[i])
 }
 
-// followDependencies follows a group that waits for another one to that one.
+// followDependencies follows the chain of groups that gv is waiting for and returns the last one.
 func followDependencies(all []GroupView, gv *GroupView) *GroupView {
-	for range all { // there are no circles, and none would hold it up
+	for range all { // Cycles cannot occur, but the loop is bounded anyway.
 		i := -1
 		switch gv.Reason.Code {
 		case reason.WithNowhere, reason.WaitsForWith, reason.WaitsForAfter, reason.AfterGone:
@@ -131,7 +135,8 @@ func followDependencies(all []GroupView, gv *GroupView) *GroupView {
 	return gv
 }
 
-// groupTrouble is that of a group, or of the one that it waits for. own is the outage of the first.
+// groupTrouble returns the trouble of a group, or the zero Trouble if it has none. gv is the view of its root
+// cause group, and ownOutage is the outage of the group itself.
 func groupTrouble(s state.State, f Facts, p Plan, gv *GroupView, ownOutage Outage, survivals []Survival) Trouble {
 	g := s.Group(gv.Name)
 	if g == nil {
@@ -141,7 +146,7 @@ func groupTrouble(s state.State, f Facts, p Plan, gv *GroupView, ownOutage Outag
 	inTransition := gv.State == "starting" || gv.State == "stopping"
 	switch {
 	case len(NodesRunningClones(&s, g.Name, p.Nodes)) > 0:
-		return Trouble{} // its clones serve, whoever owns it
+		return Trouble{} // Its clones are serving, regardless of the owner.
 	case r.Code == reason.NobodyLeads && outage.Age >= externalElectionTimeout:
 		return Trouble{Down: true, Cause: r.Text(), Action: "check the service that elects the leader; the group only follows that leader", Code: r.Code}
 	case gv.State == "unmanaged" && (g.Epoch == 0 || g.Phase != state.PhaseStarted && outage.isReportable()):
@@ -222,14 +227,16 @@ func groupTrouble(s state.State, f Facts, p Plan, gv *GroupView, ownOutage Outag
 	return Trouble{}
 }
 
-// isInRestartGrace reports whether the machine of an owner runs, and its daemon still has time to come back.
+// isInRestartGrace reports whether the owner's machine is up and its daemon still has time to restart before
+// the node is fenced.
 func isInRestartGrace(s state.State, f Facts, owner ids.Incarnation) bool {
 	x, _ := f.node(owner.Node)
 	return x.Refused && x.Boot == owner.Boot && x.Age < timingOf(s).RestartGrace && !s.IsMarkedForFencing(owner.Node, owner.Boot)
 }
 
-// unheardOwnerTrouble is for the seconds after a power failure in which the log still calls a group running or stopping: its owner has not been
-// heard yet.
+// unheardOwnerTrouble returns a trouble if the leader has had no sign of life from the group's owner since it
+// started, and otherwise the zero Trouble. It covers the seconds after a power failure in which the Raft log
+// still shows the group as running or stopping.
 func unheardOwnerTrouble(s state.State, f Facts, g *state.Group) Trouble {
 	x, known := f.node(g.Owner.Node)
 	if dead := timingOf(s).Dead; known && g.Owner.Node != f.Self && !x.Ever && !x.Answers && (x.TickAge < 0 || x.TickAge >= dead) &&
@@ -240,7 +247,8 @@ func unheardOwnerTrouble(s state.State, f Facts, g *state.Group) Trouble {
 	return Trouble{}
 }
 
-// describeWait names what a start or a stop waits for. A start is not cut short for a stop: it may be a recovery.
+// describeWait describes the resource that a start or stop is waiting for. A stop does not interrupt a start,
+// because the start may be performing a recovery.
 func describeWait(activity *GroupActivity, r reason.Reason) string {
 	if activity.Op == "start" && r.Code == reason.Releasing {
 		return "the start of resource " + string(activity.Resource) + " must first finish or exceed its start_timeout"
@@ -248,8 +256,8 @@ func describeWait(activity *GroupActivity, r reason.Reason) string {
 	return "picket is waiting for resource " + string(activity.Resource)
 }
 
-// slowStopTrouble says what an ordered stop waits for. The group is down once one of its resources has stopped. Until then,
-// picket cannot tell whether it still serves clients.
+// slowStopTrouble returns the trouble for a requested stop that is taking long. The group is down once one of
+// its resources has stopped. Until then, picket cannot tell whether it still serves clients.
 func slowStopTrouble(g *state.Group, activity *GroupActivity, r reason.Reason) Trouble {
 	owner := g.Owner.Node
 	t := Trouble{
@@ -268,13 +276,13 @@ func slowStopTrouble(g *state.Group, activity *GroupActivity, r reason.Reason) T
 	return t
 }
 
-// downTrouble says why nobody serves a group.
+// downTrouble returns the trouble for a group that is held or failed.
 func downTrouble(s state.State, facts Facts, p Plan, g *state.Group, gv *GroupView) Trouble {
 	r := gv.Reason
 	t := Trouble{Down: true, Cause: r.Text(), Action: r.Action(), Code: r.Code, Node: ids.Node(r.Get("node"))}
 	switch {
 	case r.Code == reason.WaitsForInitial:
-		return Trouble{} // the cluster has just begun: nothing is known against anybody
+		return Trouble{} // The cluster has just started, and no failure is known.
 	case r.Code == reason.NoCandidate || r.Code == reason.GroupFailed:
 		return noCandidateTrouble(s, g, gv)
 	case g.Epoch == 0 || r.Code == reason.StopFailed || isRejoining(r):
@@ -290,7 +298,7 @@ func downTrouble(s state.State, facts Facts, p Plan, g *state.Group, gv *GroupVi
 		t.Node = owner
 		t.Cause = cause + "; " + describeFenceWait(r, owner)
 		for _, x := range gv.Nodes {
-			if x.Reason.Code == reason.NextAfterFence && r.Code == reason.WaitsForDrain { // it is proven
+			if x.Reason.Code == reason.NextAfterFence && r.Code == reason.WaitsForDrain { // The power-off is already proven.
 				t.Cause += "; then " + string(x.Node) + " takes over"
 			} else if x.Reason.Code == reason.NextAfterFence {
 				t.Cause += "; once fencing is confirmed, " + string(x.Node) + " takes over"
@@ -310,7 +318,7 @@ func downTrouble(s state.State, facts Facts, p Plan, g *state.Group, gv *GroupVi
 	return t
 }
 
-// describeFenceWait says in few words what the end of an owner waits for.
+// describeFenceWait briefly describes what the fence of owner is waiting for, given the fence's reason r.
 func describeFenceWait(r reason.Reason, owner ids.Node) string {
 	switch r.Code {
 	case reason.FenceUnproven, reason.FenceIdentity, reason.RebootUnproven:
@@ -321,13 +329,13 @@ func describeFenceWait(r reason.Reason, owner ids.Node) string {
 	return r.Text()
 }
 
-// failureCause is one reason why a group fails, and the nodes on which it does.
+// failureCause is one cause of a group's failures, its remedy if known, and the nodes on which it occurred.
 type failureCause struct {
 	text, fix string
 	nodes     []string
 }
 
-// String is the cause with its nodes, and the remedy where the resource names one.
+// String returns the cause and its nodes, followed by the remedy if there is one.
 func (c failureCause) String() string {
 	s := c.text + " on " + strings.Join(c.nodes, ", ")
 	if c.fix != "" {
@@ -336,12 +344,14 @@ func (c failureCause) String() string {
 	return s
 }
 
-// remedyPrefixes are what the commands begin with that resources name as the way out, after the cause and a colon.
+// remedyPrefixes lists the beginnings of the commands that a resource may suggest in an error message, after
+// the cause and a colon.
 var remedyPrefixes = []string{"chmod ", "chown ", "systemctl ", "install "}
 
-// splitCause shortens what was said of a failed resource, and takes the remedy off.
+// splitCause splits a resource's error message into a shortened cause and the suggested command, which is "" if
+// there is none.
 func splitCause(why string) (text, fix string) {
-	why = strings.Replace(why, " on this node", "", 1) // its name follows
+	why = strings.Replace(why, " on this node", "", 1) // The caller appends the node's name.
 	text = why
 	if id, rest, ok := strings.Cut(strings.TrimPrefix(why, "resource "), " failed to start: "); ok && rest != "" {
 		if _, name, _ := strings.Cut(id, ":"); !strings.Contains(rest, name) {
@@ -357,8 +367,9 @@ func splitCause(why string) (text, fix string) {
 	return text, ""
 }
 
-// classifyExclusions says why none of a group's nodes may own it: what failed, each cause once, then why others are barred. again
-// is when the first of them is tried again, "" for not by itself.
+// classifyExclusions sorts the verdicts on a group's nodes into failures, merged by cause, and other
+// exclusions. It skips witness nodes and nodes that the group does not list. nextRetry is the time until the
+// earliest automatic retry, or "" if there will be none.
 func classifyExclusions(nodes []Verdict) (failed []failureCause, barred []Verdict, nextRetry string) {
 	for _, x := range nodes {
 		r := x.Reason
@@ -386,14 +397,15 @@ func classifyExclusions(nodes []Verdict) (failed []failureCause, barred []Verdic
 	return failed, barred, nextRetry
 }
 
-// isSooner reports whether a time is the shorter one of two that may be "", for never.
+// isSooner reports whether formatted duration a is shorter than b. An empty string means never.
 func isSooner(a, b string) bool {
 	x, errA := time.ParseDuration(a)
 	y, errB := time.ParseDuration(b)
 	return errA == nil && (errB != nil || x < y)
 }
 
-// describeExclusions is causes as one text, for the reason of a group without an owner.
+// describeExclusions explains in one message why the given nodes are excluded, for the reason of an unowned
+// group.
 func describeExclusions(nodes []Verdict) string {
 	var out []string
 	failed, barred, nextRetry := classifyExclusions(nodes)
@@ -404,7 +416,7 @@ func describeExclusions(nodes []Verdict) string {
 		out = append(out, x.Reason.Text())
 	}
 	if len(out) == 0 {
-		for _, x := range nodes { // witnesses, and nodes that are not listed
+		for _, x := range nodes { // Only witness nodes and unlisted nodes remain.
 			out = append(out, x.Reason.Text())
 		}
 	}
@@ -414,12 +426,13 @@ func describeExclusions(nodes []Verdict) string {
 	return strings.Join(out, "; ")
 }
 
-// noCandidateTrouble says why none of a group's nodes may own it, and what to do.
+// noCandidateTrouble returns the trouble for a group whose nodes are all excluded, with the causes and the
+// recommended remedy.
 func noCandidateTrouble(s state.State, g *state.Group, gv *GroupView) Trouble {
 	t := Trouble{Down: true, Code: gv.Reason.Code}
 	failed, barred, nextRetry := classifyExclusions(gv.Nodes)
 	if len(failed) == 0 {
-		for _, f := range g.Failures { // of a node that is tried again just now
+		for _, f := range g.Failures { // The failed node is being retried, so no verdict has the cause.
 			if text, fix := splitCause(f.Why); text != "" {
 				failed = append(failed, failureCause{text, fix, []string{string(f.Node)}})
 				break
@@ -458,7 +471,7 @@ func noCandidateTrouble(s state.State, g *state.Group, gv *GroupView) Trouble {
 			nextRetry = "a moment"
 		}
 		then := "picket retries automatically"
-		if gv.State == "running" { // nothing is tried while it runs elsewhere
+		if gv.State == "running" { // Nothing is retried while the group runs elsewhere.
 			then = "the group may use that node again"
 		}
 		t.Action += fmt.Sprintf("; %s in %s, or immediately if you run: picket group start %s", then, nextRetry, g.Name)
@@ -472,11 +485,13 @@ func noCandidateTrouble(s state.State, g *state.Group, gv *GroupView) Trouble {
 	return t
 }
 
-// operatorClearableCodes are the reasons that one harmless command ends: with it the group is served at once.
+// operatorClearableCodes lists the exclusions that one harmless command removes, after which the group can
+// start immediately.
 var operatorClearableCodes = []reason.Code{reason.GroupBanned, reason.NodeStandby, reason.NodeStandbyFor, reason.NodeMaintenance,
 	reason.NodeQuarantined}
 
-// quickestToClear is the reason that is ended soonest, of those that keep a group from its nodes.
+// quickestToClear returns the exclusion with a remedy that is quickest to remove. It prefers the codes in
+// operatorClearableCodes, in that order.
 func quickestToClear(barred []Verdict) reason.Reason {
 	var best reason.Reason
 	rank := len(operatorClearableCodes) + 1
@@ -492,14 +507,15 @@ func quickestToClear(barred []Verdict) reason.Reason {
 	return best
 }
 
-// setDefaultCode takes the code of the first reason.
+// setDefaultCode sets t.Code to the code of r unless it is already set.
 func (t *Trouble) setDefaultCode(r reason.Reason) {
 	if t.Code == "" {
 		t.Code = r.Code
 	}
 }
 
-// fenceCauseSuffix adds to a node that is out for a fence what that was for.
+// fenceCauseSuffix returns the cause of the node's latest fence in parentheses if the verdict excludes the node
+// because of fencing, and otherwise "".
 func fenceCauseSuffix(s state.State, x Verdict) string {
 	for i := len(s.Fences) - 1; i >= 0; i-- {
 		if f := &s.Fences[i]; f.Target.Node == x.Node &&
@@ -510,7 +526,8 @@ func fenceCauseSuffix(s state.State, x Verdict) string {
 	return ""
 }
 
-// addRollbackAdvice names the cluster file that a failure began with, and the way back.
+// addRollbackAdvice adds the current configuration revision to the cause, and a rollback to the action, if that
+// revision changed the group and all the group's recorded failures came after it.
 func (t *Trouble) addRollbackAdvice(s state.State, g *state.Group) {
 	n := len(s.History)
 	if n < 2 || len(g.Failures) == 0 ||
@@ -518,30 +535,32 @@ func (t *Trouble) addRollbackAdvice(s state.State, g *state.Group) {
 		return
 	}
 	now, before := s.History[n-1], s.History[n-2]
-	if now.IsRollback() { // to what worked, from what did not
+	if now.IsRollback() { // Undoing a rollback would restore the configuration that did not work.
 		return
 	}
 	concernsGroup := func(l string) bool { return strings.HasPrefix(l, "group "+string(g.Name)+" ") }
 	if slices.ContainsFunc(now.Summary, func(l string) bool { return concernsGroup(l) && !strings.HasSuffix(l, " is new") }) {
 		t.Cause += fmt.Sprintf("; the failures began with configuration revision %d, applied by %s", now.Revision, now.Operator)
 		t.Action += fmt.Sprintf("; to undo that change, run: picket config rollback %d", before.Revision)
-		if slices.ContainsFunc(now.Summary, func(l string) bool { return !concernsGroup(l) }) { // a group that is new since would end
+		// For example, a group added by that revision would be stopped.
+		if slices.ContainsFunc(now.Summary, func(l string) bool { return !concernsGroup(l) }) {
 			t.Action += " (add --dry-run to see what else it would undo)"
 		}
 	}
 }
 
-// quorumRiskTrouble says why the cluster would not survive the loss of one more voter.
+// quorumRiskTrouble returns the trouble for a cluster that would lose quorum if one more voter failed. It
+// returns the zero Trouble if a node is expected back from a reboot.
 func quorumRiskTrouble(p Plan) Trouble {
 	const next = "the cluster cannot tolerate another node failure"
 	for _, c := range p.Conditions {
 		if c.Reason.Code == reason.LogUnreached ||
-			c.Reason.Code == reason.LogStands { // it is not missing, and yet of no help
+			c.Reason.Code == reason.LogStands { // The node is online but does not contribute to quorum.
 			return Trouble{Code: c.Reason.Code, Cause: c.Reason.Text() + "; " + next, Action: c.Reason.Action()}
 		}
 	}
 	if slices.ContainsFunc(p.Conditions, func(x Condition) bool { return x.Reason.Code == reason.NodeAway }) {
-		return Trouble{} // a reboot is no event
+		return Trouble{} // A planned reboot is not a trouble.
 	}
 	t := Trouble{Code: reason.VoterDown, Cause: next, Action: "bring back the missing nodes"}
 	if !slices.ContainsFunc(p.Nodes, func(x NodeView) bool { return x.State != "online" }) {
@@ -554,7 +573,7 @@ func quorumRiskTrouble(p Plan) Trouble {
 	for _, x := range p.Nodes {
 		if x.State != "online" && !x.Reason.IsZero() {
 			cause := x.Reason.Brief(string(x.Name))
-			if x.Reason.Code == reason.WaitsForFence { // its text is that of a group that waits
+			if x.Reason.Code == reason.WaitsForFence { // The text of this code is worded for a waiting group.
 				cause = describeFenceWait(x.Reason, x.Name)
 			}
 			t.Cause = cause + "; " + t.Cause
@@ -567,7 +586,8 @@ func quorumRiskTrouble(p Plan) Trouble {
 	return t
 }
 
-// failoverRiskTrouble says why a group that runs would not survive the loss of its node, where it could if all were well.
+// failoverRiskTrouble returns the trouble for a running group that would not survive the failure of its owner.
+// It returns the zero Trouble if the group would survive, or if it could not even in a healthy cluster.
 func failoverRiskTrouble(s state.State, p Plan, g *state.Group, gv *GroupView, survivals []Survival) Trouble {
 	if c := s.Config.Group(g.Name); len(c.Nodes) < 2 {
 		return Trouble{}
@@ -578,14 +598,14 @@ func failoverRiskTrouble(s state.State, p Plan, g *state.Group, gv *GroupView, s
 	}
 	r, owner := survivals[i].Reason, string(g.Owner.Node)
 	if r.Code == reason.MajorityLeaves {
-		return Trouble{} // a node is being stopped in order: no event, as its reboot is none
+		return Trouble{} // A graceful shutdown, like a planned reboot, is not a trouble.
 	}
 	if r.Code == reason.WaitsForCleanup {
 		return Trouble{} // The cleanup ends within seconds. Otherwise CLEANUP_BLOCKS_REJOIN reports it.
 	}
 	if r.Code == reason.NoQuorum {
 		if voters := r.Get("voters"); voters == "1" || voters == "2" {
-			return Trouble{} // a cluster that is still being made
+			return Trouble{} // The cluster is still being set up.
 		}
 		if apart := r.Get("apart"); apart != "" {
 			return Trouble{Code: r.Code, Cause: apart + "; the cluster loses quorum if " + owner + " fails", Action: r.Get("remedy")}
@@ -596,7 +616,7 @@ func failoverRiskTrouble(s state.State, p Plan, g *state.Group, gv *GroupView, s
 	others.Nodes = slices.DeleteFunc(slices.Clone(gv.Nodes), func(x Verdict) bool { return x.Node == g.Owner.Node })
 	prefix := "no node can take over if " + owner + " fails: "
 	summary := strings.TrimSuffix(prefix, ": ")
-	for i, x := range others.Nodes { // its condition knows whether it is a first copy, and what helps
+	for i, x := range others.Nodes { // A replica's condition distinguishes an initial sync and has the right advice.
 		for _, c := range p.Conditions {
 			if x.Reason.Code == reason.CopyBehind && c.Subject == string(g.Name) && isSameReplica(c.Reason, x.Reason) {
 				others.Nodes[i].Reason = c.Reason
@@ -613,7 +633,7 @@ func failoverRiskTrouble(s state.State, p Plan, g *state.Group, gv *GroupView, s
 	}
 	switch why := r.Get("why"); {
 	case strings.HasPrefix(why, notCheckedPrefix):
-		return Trouble{} // it will be, in some seconds
+		return Trouble{} // The device will be checked within seconds.
 	case r.Code == reason.FenceUnproven || r.Code == reason.FenceIdentity:
 		return Trouble{
 			Node: g.Owner.Node, Summary: summary,
@@ -622,7 +642,7 @@ func failoverRiskTrouble(s state.State, p Plan, g *state.Group, gv *GroupView, s
 			Cause:  prefix + "its fence device cannot confirm a power-off: " + why,
 			Action: "fix the problem, then run: picket fence test " + owner,
 		}
-	case r.Code == reason.FenceNoDevice: // the owner runs: nobody is to say that it is off
+	case r.Code == reason.FenceNoDevice: // The owner is running, so drop the advice to confirm that it is off.
 		r = reason.New(r.Code, "node", owner)
 	}
 	return Trouble{Code: r.Code, Cause: prefix + r.Text(), Action: r.Action(), Summary: summary}

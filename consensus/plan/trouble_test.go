@@ -8,8 +8,8 @@ import (
 	"github.com/picket-ha/picket/consensus/state"
 )
 
-// TestTroubleSuggestsRollback: a service that keeps failing since a new cluster file is told with the way back. Who has just
-// gone back is not sent to what did not work.
+// TestTroubleSuggestsRollback checks that the trouble of a group that has kept failing since a configuration
+// change suggests a rollback, unless that change was itself a rollback.
 func TestTroubleSuggestsRollback(t *testing.T) {
 	for _, c := range []struct {
 		operator string

@@ -10,20 +10,21 @@ import (
 	"github.com/picket-ha/picket/consensus/state"
 )
 
-// watchdogBoundElapsed reports whether the bound of the target's watchdog has passed since the leader applied its newest tick.
+// watchdogBoundElapsed reports whether the target's watchdog bound has elapsed since its latest lease renewal.
 func watchdogBoundElapsed(fe *state.Fence, ff FenceFact) bool {
 	return fe.Bound > 0 && ff.SinceTick >= fe.Bound
 }
 
-// outlivedWatchdog reports whether the condemned boot was heard after its watchdog's bound was over, by more than a packet may be
-// late: then the watchdog does not do what was declared, and its bound proves nothing any more, however silent the
-// machine is later.
+// outlivedWatchdog reports whether a heartbeat from the fenced boot arrived after its watchdog bound had
+// elapsed, by more than a packet can be delayed. The watchdog then does not work as declared, so its bound
+// proves nothing, even if the machine falls silent later.
 func outlivedWatchdog(s state.State, x *nodeView, fe *state.Fence, ff FenceFact) bool {
 	return watchdogBoundElapsed(fe, ff) && x.fact.Ever && x.fact.Boot == fe.Target.Boot && ff.SinceTick-fe.Bound-x.fact.Age > 2*timingOf(s).Interval
 }
 
-// watchdogWaitReason says how an open fence stands with its watchdog's bound: when it is over, or why it never will be. power is
-// what the fence devices have come to. Nothing is returned where there is no watchdog to speak of.
+// watchdogWaitReason describes an open fence's wait for the watchdog bound: when it ends, or that the node has
+// outlived it. power describes the progress of the fence devices. It returns the zero Reason if the fence has
+// no watchdog bound.
 func watchdogWaitReason(s state.State, f Facts, x *nodeView, fe *state.Fence, power string) reason.Reason {
 	node, ff := string(fe.Target.Node), f.fence(fe.ID)
 	if fe.Bound == 0 || x == nil {
@@ -36,7 +37,8 @@ func watchdogWaitReason(s state.State, f Facts, x *nodeView, fe *state.Fence, po
 		"sum", fe.BoundFormula(), "left", formatDuration(max(0, fe.Bound-max(0, ff.SinceTick))), "power", power)
 }
 
-// unusableWatchdogReason says why the fence's watchdog proves nothing; "" where its node has none at all.
+// unusableWatchdogReason explains why the target's watchdog cannot confirm the fence. It returns "" if the
+// watchdog can, or if the node has none.
 func unusableWatchdogReason(s state.State, fe *state.Fence) string {
 	ok, doubts := fe.Watchdog.Admissible(fe.WatchdogAny)
 	nc := s.Config.Node(fe.Target.Node)
@@ -63,8 +65,8 @@ func joinReasonTexts(doubts []reason.Code, n ids.Node) string {
 	return strings.Join(out, "; ")
 }
 
-// watchdogConditions tells of nodes whose watchdog would count and does not yet. What else is to be said of
-// watchdogs, every node says by itself.
+// watchdogConditions reports nodes whose watchdog is acceptable as proof but is not armed yet. Each node
+// reports other watchdog problems itself.
 func watchdogConditions(s state.State, v nodeViews) []Condition {
 	var out []Condition
 	for _, x := range v {
@@ -76,7 +78,7 @@ func watchdogConditions(s state.State, v nodeViews) []Condition {
 	return out
 }
 
-// hasWatchdogProof reports whether the bound of a node's watchdog would prove the death of its newest boot.
+// hasWatchdogProof reports whether the node's watchdog bound could confirm a fence of its latest boot.
 func hasWatchdogProof(s state.State, name ids.Node) bool {
 	n := s.Node(name)
 	if n == nil || n.Guard == nil {
@@ -86,7 +88,8 @@ func hasWatchdogProof(s state.State, name ids.Node) bool {
 	return ok
 }
 
-// lacksRequiredWatchdog reports whether a node may own nothing because it has declared no watchdog and should.
+// lacksRequiredWatchdog reports whether the node is configured with a watchdog but has not declared one. Such a
+// node may not own any group.
 func lacksRequiredWatchdog(s state.State, n *state.Node) bool {
 	nc := s.Config.Node(n.Name)
 	return nc != nil && nc.Watchdog != nil && n.Watchdog == nil

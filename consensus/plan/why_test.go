@@ -16,9 +16,9 @@ import (
 	"github.com/picket-ha/picket/consensus/state"
 )
 
-// checkWhyAnswers asks picket why of every group and node, as the leader answers it and as a node without a leader
-// does, and returns how many answers it got: each has a verdict, codes that the catalogue explains, and no
-// empty line.
+// checkWhyAnswers runs picket why for every node and group, both as the leader and as a node without a leader.
+// It checks that each answer has a verdict, only catalogued codes and no empty lines. It returns the number of
+// subjects.
 func checkWhyAnswers(t failer, s state.State, f plan.Facts, p plan.Plan) int {
 	t.Helper()
 	var subjects []string
@@ -54,8 +54,8 @@ func checkWhyAnswers(t failer, s state.State, f plan.Facts, p plan.Plan) int {
 	return len(subjects)
 }
 
-// TestWhyInStateScenarios asks why of everything after every entry of the state machine's own stories, with all
-// nodes heard, with one silent, and with everything silent.
+// TestWhyInStateScenarios runs checkWhyAnswers after every entry of package state's scenarios, with no node
+// silent, with one silent, and with both of the leader's peers silent.
 func TestWhyInStateScenarios(t *testing.T) {
 	asked := 0
 	datadriven.Walk(t, "../state/testdata/scenarios", func(t *testing.T, path string) {
@@ -96,7 +96,7 @@ func TestWhyInStateScenarios(t *testing.T) {
 			case "repeat":
 				lines(strings.ReplaceAll(d.Input, "{i}", "1"))
 			}
-			return d.Expected // what comes of it is the state's own test
+			return d.Expected // Package state's own test checks the output.
 		})
 	})
 	if asked < 1000 {

@@ -8,7 +8,8 @@ import (
 	"github.com/picket-ha/picket/consensus/vote"
 )
 
-// VoteConditions says what is wrong with the third vote, as one of two nodes sees it; heard is whether it hears the other.
+// VoteConditions reports problems with the witness vote of a two-node cluster, from the point of view of node
+// self. heard tells whether self receives heartbeats from other.
 func VoteConditions(t *vote.Standing, self, other ids.Node, heard bool) []Condition {
 	if t == nil {
 		return nil
@@ -34,7 +35,7 @@ func VoteConditions(t *vote.Standing, self, other ids.Node, heard bool) []Condit
 		return out
 	}
 	for _, o := range t.Obstacles {
-		// Of a machine that is gone nobody needs the BMC for a vote.
+		// A witness store in the BMC of an unreachable peer matters only if it holds the current vote.
 		if heard || o.Place == t.Place || o.Place.Host() != other {
 			add(string(o.Node)+":"+o.Place.Shown(), reason.WitnessFails, "node", string(o.Node), "place", o.Place.Shown(), "why", o.Why)
 		}
@@ -42,7 +43,8 @@ func VoteConditions(t *vote.Standing, self, other ids.Node, heard bool) []Condit
 	return out
 }
 
-// voteUnavailableReason says why a node could not take the third vote now, or with "" why neither could; "" where it could.
+// voteUnavailableReason explains why node n could not take the witness vote now, or returns "" if it could. If
+// n is empty, it explains why the vote is not available to both nodes.
 func voteUnavailableReason(t *vote.Standing, n ids.Node) string {
 	switch {
 	case t.Holder != "" && t.Holder != n:
@@ -59,7 +61,7 @@ func voteUnavailableReason(t *vote.Standing, n ids.Node) string {
 	return ""
 }
 
-// voteConditions are those that a leader sees.
+// voteConditions returns VoteConditions from the leader's point of view.
 func voteConditions(f Facts) []Condition {
 	for _, n := range f.Nodes {
 		if n.Name != f.Self && (n.Voter || len(f.Nodes) == 2) {
@@ -69,7 +71,7 @@ func voteConditions(f Facts) []Condition {
 	return nil
 }
 
-// countWitnessVote adds the third vote to the arithmetic of the quorum.
+// countWitnessVote adds the witness vote of a two-node cluster to the voter counts.
 func (w *world) countWitnessVote() {
 	t := w.f.Vote
 	if !t.Counts() {

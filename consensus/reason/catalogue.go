@@ -5,7 +5,7 @@ import (
 	"sort"
 )
 
-// catalogue is sorted by code at package initialisation; it is never written again.
+// catalogue holds every entry. It is sorted by code during package initialization and is read-only afterward.
 var catalogue = mergeSorted(logCatalogue, []Entry{
 	{ResourceAcquiring, Info, "acquiring {what}", ""},
 	{ResourceAcquired, Info, "acquired {what} in {ms} ms", ""},

@@ -1,6 +1,6 @@
 package reason
 
-// What a node does with one resource, in the words of the log.
+// Codes for a node's actions on a single resource, which appear in its log.
 const (
 	ResourceAcquiring Code = "RESOURCE_ACQUIRING"
 	ResourceAcquired  Code = "RESOURCE_ACQUIRED"
@@ -12,13 +12,14 @@ const (
 	ResourcePutBack   Code = "RESOURCE_PUT_BACK"
 	ResourceAdvancing Code = "RESOURCE_ADVANCING"
 	ResourceHurried   Code = "RESOURCE_HURRIED"
-	// PlaceTaken is said of what others have where a group's node would run one of its resources, NotOfGroup of the same
-	// on any other node. Neither is touched.
+	// PlaceTaken reports something that does not belong to a group but occupies the place of one of its
+	// resources, on a node that could run the group. NotOfGroup reports the same on any other node. picket
+	// leaves it untouched in both cases.
 	PlaceTaken Code = "PLACE_TAKEN"
 	NotOfGroup Code = "NOT_OF_GROUP"
 )
 
-// Placement and ownership.
+// Codes for placement and ownership.
 const (
 	PreferredNode  Code = "PREFERRED_NODE"
 	OnlyCandidate  Code = "ONLY_CANDIDATE"
@@ -33,7 +34,7 @@ const (
 	NodeWitness    Code = "NODE_WITNESS"
 	NodeNotUp      Code = "NODE_NOT_UP"
 	NodeLeft       Code = "NODE_LEFT"
-	// NodeAway is said of a node that left a moment ago: most come back from a reboot.
+	// NodeAway reports a node that shut down cleanly a short time ago and is probably rebooting.
 	NodeAway            Code = "NODE_AWAY"
 	NodeLost            Code = "NODE_LOST"
 	NodeFenced          Code = "NODE_FENCED"
@@ -88,7 +89,7 @@ const (
 	Adopted             Code = "ADOPTED"
 )
 
-// Policies between groups, and limits of nodes.
+// Codes for constraints between groups, node limits and operators' overrides.
 const (
 	WithElsewhere     Code = "WITH_ELSEWHERE"
 	WithNowhere       Code = "WITH_NOWHERE"
@@ -110,7 +111,7 @@ const (
 	OwnerUnreached    Code = "OWNER_UNREACHED"
 )
 
-// Detection and fencing.
+// Codes for failure detection and fencing.
 const (
 	LostSilent        Code = "LOST_SILENT"
 	LostLease         Code = "LOST_LEASE"
@@ -147,7 +148,8 @@ const (
 	LoopLate          Code = "LOOP_LATE"
 )
 
-// Watchdogs: why the evidence of one is not taken, and what waits for it.
+// Codes for watchdogs, including why one is not accepted as proof, and for groups that wait for a watchdog
+// bound or for address expiry.
 const (
 	WatchdogSoft       Code = "WATCHDOG_SOFT"
 	WatchdogVirtual    Code = "WATCHDOG_VIRTUAL"
@@ -160,7 +162,7 @@ const (
 	WatchdogAny        Code = "WATCHDOG_EVIDENCE_ANY"
 	WatchdogUndrilled  Code = "WATCHDOG_NOT_DRILLED"
 	WatchdogNotFed     Code = "WATCHDOG_NOT_FED"
-	// Drills: begun, ended in the reset, in none, or in nothing that tells.
+	// A watchdog drill is in progress, has reset the machine, has failed to reset it, or was inconclusive.
 	WatchdogDrill       Code = "WATCHDOG_DRILL"
 	WatchdogDrilled     Code = "WATCHDOG_DRILLED"
 	WatchdogDrillFailed Code = "WATCHDOG_DRILL_FAILED"
@@ -172,7 +174,7 @@ const (
 	WaitsForLapse        Code = "WAITS_FOR_EXPIRY"
 )
 
-// Diagnosis of links.
+// Codes for the diagnosis of links.
 const (
 	LinkNoNIC      Code = "LINK_NO_NIC"
 	LinkDown       Code = "LINK_DOWN"
@@ -190,7 +192,7 @@ const (
 	LinkMended     Code = "LINK_MENDED"
 )
 
-// What the nodes see of their clients' network.
+// Codes for the nodes' connectivity to the client network.
 const (
 	ReachesLess   Code = "REACHES_LESS"
 	ReachesMore   Code = "REACHES_MORE"
@@ -206,7 +208,7 @@ const (
 	PingRefused   Code = "PING_REFUSED"
 )
 
-// Refusals of the state machine: each names the rule that refused.
+// Codes for refused commands, each of which names the rule that was violated, and for web UI logins.
 const (
 	RefusedOwned      Code = "REFUSED_OWNED"
 	RefusedNotOwner   Code = "REFUSED_NOT_OWNER"
@@ -241,7 +243,8 @@ const (
 	RefusedStartFalse  Code = "REFUSED_START_FALSE"
 )
 
-// What a node has of the log, and who keeps a cluster from having a leader.
+// Codes for Raft log replication, local storage problems, the lack of a leader, and resources that also run on
+// a node other than their owner.
 const (
 	Leaderless   Code = "LEADERLESS"
 	LogUnreached Code = "LOG_UNREACHED"
@@ -252,7 +255,7 @@ const (
 	NetworkHangs Code = "NETWORK_HANGS"
 	DiskFull     Code = "DISK_FULL"
 	DiskReadOnly Code = "DISK_READ_ONLY"
-	// Somebody deletes what the next start of a daemon needs.
+	// Files that the daemon needs for its next start were deleted while it was running.
 	FilesGone      Code = "FILES_GONE"
 	FilesRewritten Code = "FILES_REWRITTEN"
 	NoRoom         Code = "NO_ROOM"
@@ -262,7 +265,7 @@ const (
 	CopyEnded      Code = "SECOND_COPY_ENDED"
 )
 
-// What a shadow cluster says of the services that another cluster manager runs.
+// Codes with which a shadow cluster reports on the services of another cluster manager.
 const (
 	ShadowDiffers Code = "SHADOW_DIFFERS"
 	ShadowIdle    Code = "SHADOW_IDLE"
@@ -276,7 +279,7 @@ const (
 	RefusedShadow Code = "REFUSED_SHADOW"
 )
 
-// Cluster conditions.
+// Codes for cluster-wide conditions, replicas and alerts.
 const (
 	NoQuorum          Code = "NO_QUORUM"
 	NoLeader          Code = "NO_LEADER"
@@ -287,8 +290,10 @@ const (
 	VoterDown         Code = "VOTER_DOWN"
 	LastKnown         Code = "LAST_KNOWN"
 	OwnerRebooted     Code = "OWNER_REBOOTED"
-	// GoesOnAlone, AloneByWord and VoteOffered tell what becomes of the third vote of two nodes. The others are
-	// conditions: a node cannot use the witness, only one of the two could go on alone, and why this one does not.
+	// GoesOnAlone, AloneByWord and VoteOffered report changes to the witness vote of a two-node cluster.
+	// WitnessFails reports that a node cannot use the witness store, and VoteSpent that the vote is not
+	// available to both nodes. VoteWaits, OtherWentOn and VoteUnbelieved explain why a node does not continue
+	// without its peer.
 	GoesOnAlone    Code = "GOES_ON_ALONE"
 	AloneByWord    Code = "ALONE_BY_WORD"
 	VoteOffered    Code = "VOTE_OFFERED"
@@ -299,9 +304,10 @@ const (
 	NodeOverruled  Code = "NODE_OVERRULED"
 	StateDiverged  Code = "STATE_DIVERGED"
 	VoteUnbelieved Code = "VOTE_NOT_FOUND"
-	// LeaveMajority is said once by a node that stops cleanly although the majority goes with it.
+	// LeaveMajority is reported once by a node whose clean shutdown will end quorum.
 	LeaveMajority Code = "LEAVE_TAKES_MAJORITY"
-	// MajorityLeaves is why every group is stopped before such a node goes, LeaveWaits what it waits for.
+	// MajorityLeaves is the reason why every group is stopped before such a node exits. LeaveWaits names the
+	// groups that the node is waiting for.
 	MajorityLeaves Code = "MAJORITY_LEAVES"
 	LeaveWaits     Code = "LEAVE_WAITS"
 	AllWell        Code = "ALL_WELL"

@@ -5,7 +5,8 @@ import (
 	"time"
 )
 
-// WithDuration adds to the first clause of a sentence for how long it has been so: "web is DOWN for 12s: ...".
+// WithDuration appends duration d to the first clause of text, as in "web is DOWN for 12s: ...". It returns
+// text unchanged if d is less than a second.
 func WithDuration(text string, d time.Duration) string {
 	first, rest, more := strings.Cut(text, ": ")
 	if first += durationSuffix(d); more {
@@ -14,7 +15,7 @@ func WithDuration(text string, d time.Duration) string {
 	return first
 }
 
-// WithoutDuration takes that off again.
+// WithoutDuration removes the duration d that WithDuration added to text.
 func WithoutDuration(text string, d time.Duration) string {
 	return strings.Replace(text, durationSuffix(d), "", 1)
 }

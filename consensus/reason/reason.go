@@ -1,6 +1,6 @@
-// Package reason is the closed catalogue of why picket did, or did not do, something. The same
-// codes feed the log, status, why, events, metrics and the golden files, so that an answer is never
-// "unknown". It is a pure leaf.
+// Package reason is the catalogue of codes that explain why picket did or did not do something. The log, picket
+// status, picket why, events, metrics and the golden test files all use these codes, so that every answer has
+// an explanation. The package is pure and imports no other picket package.
 package reason
 
 import (
@@ -10,21 +10,21 @@ import (
 	"strings"
 )
 
-// Code names one reason, in capitals. Codes are part of the JSON contract: they may be added, never
-// renamed.
+// Code identifies a kind of reason, such as "NODE_LOST". Codes are part of the JSON output, so new ones may be
+// added but existing ones must never be renamed.
 type Code string
 
-// Severity orders conditions: the most damaging is shown first.
+// Severity ranks conditions, so that the most severe is shown first.
 type Severity int
 
-// Severities, mildest first.
+// The severities, in increasing order.
 const (
 	Info     Severity = iota // nothing is wrong
-	Warning                  // redundancy is reduced, the service is not touched
+	Warning                  // redundancy is reduced, but no service is affected
 	Critical                 // a service is held, stopped or at risk
 )
 
-// Arg is one named argument of a reason: {Key: "node", Value: "node2"}.
+// Arg is a named argument of a reason, such as {Key: "node", Value: "node2"}.
 type Arg struct {
 	Key   string `json:"key"`
 	Value string `json:"value"`
@@ -36,7 +36,8 @@ type Reason struct {
 	Args []Arg `json:"args,omitempty"`
 }
 
-// New builds a reason from a code and alternating keys and values. A key without a value is dropped.
+// New returns a reason with code c and the arguments in kv, which alternates keys and values. A trailing key
+// without a value is dropped.
 func New(c Code, kv ...string) Reason {
 	r := Reason{Code: c}
 	for i := 0; i+1 < len(kv); i += 2 {
@@ -45,10 +46,10 @@ func New(c Code, kv ...string) Reason {
 	return r
 }
 
-// IsZero reports whether no reason was given.
+// IsZero reports whether r has no code, which means that no reason was given.
 func (r Reason) IsZero() bool { return r.Code == "" }
 
-// Get returns the value of an argument, or "".
+// Get returns the value of the first argument with the given key, or "" if there is none.
 func (r Reason) Get(key string) string {
 	for _, a := range r.Args {
 		if a.Key == key {
@@ -58,12 +59,12 @@ func (r Reason) Get(key string) string {
 	return ""
 }
 
-// Text renders the reason as one sentence for a human. A code outside the catalogue renders as the
-// code itself, so that nothing is ever silent.
+// Text returns the reason as a human-readable sentence. For a code that is not in the catalogue, it returns the
+// code itself, so that the message is never empty.
 func (r Reason) Text() string { return r.expand(Explain(r.Code).Text) }
 
-// Action renders what the operator may do about it, or "" when nothing is needed. Whoever gave the reason may know
-// better than the catalogue: the argument "do" goes before it.
+// Action returns the recommended action for an operator, or "" if none is needed. An argument with the key "do"
+// overrides the catalogue's action, because the code that created the reason may have more specific advice.
 func (r Reason) Action() string {
 	if do := r.Get("do"); do != "" {
 		return do
@@ -71,7 +72,8 @@ func (r Reason) Action() string {
 	return r.expand(Explain(r.Code).Action)
 }
 
-// Brief says in few words what happened to a node that was lost.
+// Brief returns a short description of why the given node was lost or is being fenced. For other codes, it
+// returns Text.
 func (r Reason) Brief(node string) string {
 	switch r.Code {
 	case LostSilent:
@@ -88,7 +90,7 @@ func (r Reason) Brief(node string) string {
 	return r.Text()
 }
 
-// BriefPast is Brief in the past tense, for a node that may have recovered since.
+// BriefPast is like Brief but uses the past tense, for a node that may have recovered since.
 func (r Reason) BriefPast(node string) string {
 	switch r.Code {
 	case LostSilent:
@@ -105,7 +107,7 @@ func (r Reason) With(key, value string) Reason {
 	return r
 }
 
-// String is the compact form used in logs and golden files: CODE key=value ...
+// String returns the compact form used in logs and golden files: "CODE key=value ...".
 func (r Reason) String() string {
 	var b strings.Builder
 	b.WriteString(string(r.Code))
@@ -115,7 +117,8 @@ func (r Reason) String() string {
 	return b.String()
 }
 
-// expand puts the arguments into their places. A place may stay empty: an older node does not give every argument.
+// expand replaces each {key} placeholder in template with that argument's value. A missing argument expands to
+// "", because an older node may not supply every argument.
 func (r Reason) expand(template string) string {
 	var b strings.Builder
 	for {
@@ -130,10 +133,11 @@ func (r Reason) expand(template string) string {
 	}
 }
 
-// maxListedGroups is how many groups a sentence names.
+// maxListedGroups is the number of group names after which formatArg abbreviates a list.
 const maxListedGroups = 5
 
-// formatArg is an argument as a sentence has it: of many groups it names the first ones.
+// formatArg formats an argument for a message. It abbreviates a long "groups" argument to its first names and a
+// count of the rest.
 func formatArg(key, value string) string {
 	if names := strings.Split(value, ","); key == "groups" && len(names) > maxListedGroups+1 {
 		return strings.Join(names[:maxListedGroups], ",") + " and " + strconv.Itoa(len(names)-maxListedGroups) + " more"
@@ -141,17 +145,17 @@ func formatArg(key, value string) string {
 	return value
 }
 
-// Entry is the catalogue's page on one code.
+// Entry is the catalogue's description of one code.
 type Entry struct {
 	Code     Code
 	Severity Severity
-	// Text is one sentence with {argument} places.
+	// Text is a sentence with {key} placeholders for the reason's arguments.
 	Text string
-	// Action is what the operator may do, or "" when nothing is needed.
+	// Action is the recommended action, or "" if none is needed. It may also contain placeholders.
 	Action string
 }
 
-// Explain returns the catalogue's entry for a code. An unknown code gives an entry whose text is the
+// Explain returns the catalogue entry for c. For an unknown code, it returns an Info entry whose text is the
 // code.
 func Explain(c Code) Entry {
 	i := sort.Search(len(catalogue), func(i int) bool { return catalogue[i].Code >= c })
@@ -161,5 +165,5 @@ func Explain(c Code) Entry {
 	return Entry{Code: c, Severity: Info, Text: string(c)}
 }
 
-// All returns the whole catalogue, sorted by code.
+// All returns a copy of the catalogue, sorted by code.
 func All() []Entry { return append([]Entry(nil), catalogue...) }

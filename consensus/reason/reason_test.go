@@ -16,7 +16,7 @@ import (
 	"github.com/picket-ha/picket/consensus/reason"
 )
 
-// parseCodeConstants reads the code constants of this package from its source: name -> code.
+// parseCodeConstants parses this package's source and returns its codes by constant name.
 func parseCodeConstants(t *testing.T) map[string]reason.Code {
 	t.Helper()
 	out := map[string]reason.Code{}
@@ -49,7 +49,8 @@ func parseCodeConstants(t *testing.T) map[string]reason.Code {
 	return out
 }
 
-// TestCatalogue: every constant is in the catalogue once, and nothing else is; no text is empty.
+// TestCatalogue checks that the catalogue has exactly one entry for each code constant and no others, and that
+// codes and texts are well formed.
 func TestCatalogue(t *testing.T) {
 	known := map[reason.Code]bool{}
 	for name, c := range parseCodeConstants(t) {
@@ -81,8 +82,8 @@ func TestCatalogue(t *testing.T) {
 	}
 }
 
-// TestEveryCodeIsUsed looks for codes that the catalogue explains and nothing ever says: an explanation
-// of what cannot happen misleads. And for codes written out by hand: they would have no explanation.
+// TestEveryCodeIsUsed checks that the product uses every code, because documenting an impossible condition
+// would mislead. It also checks that no code is written as a string literal, which would bypass the catalogue.
 func TestEveryCodeIsUsed(t *testing.T) {
 	used, literalCode, files := map[string]bool{}, regexp.MustCompile(`reason\.Code\("|reason\.New\("`), 0
 	err := filepath.WalkDir("../..", func(path string, d fs.DirEntry, err error) error {
@@ -112,6 +113,7 @@ func TestEveryCodeIsUsed(t *testing.T) {
 	}
 }
 
+// TestReason checks the formatting and accessors of a reason, including one with an unknown code.
 func TestReason(t *testing.T) {
 	r := reason.New(reason.NodeLost, "node", "n1", "why", "no heartbeat", "odd")
 	if got, want := r.Text(), "n1 is lost: no heartbeat"; got != want {
@@ -134,8 +136,8 @@ func TestReason(t *testing.T) {
 
 var placeholderPattern = regexp.MustCompile(`\{([a-z_]+)\}`)
 
-// TestCallsSupplyPlaceholders looks at every reason.New(...) of the deciding packages: each argument that the text or the
-// action has a place for is given there.
+// TestCallsSupplyPlaceholders checks that each call that builds a reason in packages state, plan and core
+// supplies every argument that the code's text and action refer to.
 func TestCallsSupplyPlaceholders(t *testing.T) {
 	consts, calls := parseCodeConstants(t), 0
 	for _, pkg := range []string{"../state", "../plan", "../core"} {
@@ -192,7 +194,7 @@ func calleeName(c *ast.CallExpr) string {
 	return ""
 }
 
-// reasonSelector returns X of reason.X, or "".
+// reasonSelector returns X if e is the expression reason.X, and otherwise "".
 func reasonSelector(e ast.Expr) string {
 	s, ok := e.(*ast.SelectorExpr)
 	if !ok {
@@ -204,7 +206,7 @@ func reasonSelector(e ast.Expr) string {
 	return s.Sel.Name
 }
 
-// literalKeys lists the keys of alternating keys and values.
+// literalKeys returns the keys that are string literals in a list of alternating keys and values.
 func literalKeys(args []ast.Expr) []string {
 	var out []string
 	for i := 0; i < len(args); i += 2 {

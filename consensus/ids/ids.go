@@ -1,6 +1,5 @@
-// Package ids holds the identifiers that every package of picket shares: node, boot,
-// incarnation, group, resource and epoch. It is a pure leaf: it imports nothing of picket
-// and reads neither clock nor system.
+// Package ids defines the identifiers that picket's packages share: node, boot, incarnation, group, resource
+// and epoch. It imports no other picket package, reads no clock and performs no I/O.
 package ids
 
 import (
@@ -8,12 +7,13 @@ import (
 	"strings"
 )
 
-// Limits on names. They are allow-lists on purpose: a name ends up in file names, in
-// certificates and in log lines.
+// Length limits for identifiers. CheckName and CheckBoot also allow only a small set of characters, because
+// identifiers appear in file names, certificates and log lines.
 const (
-	// MaxName is the longest node, group or cluster name, in bytes (a DNS label, RFC 1035 2.3.4).
+	// MaxName is the maximum length in bytes of a node, group or cluster name. It is the limit for a DNS label
+	// (RFC 1035, section 2.3.4).
 	MaxName = 63
-	// MaxBoot is the longest boot id accepted, in bytes (the kernel's are 36).
+	// MaxBoot is the maximum length in bytes of a boot ID. The kernel's boot IDs have 36 bytes.
 	MaxBoot = 64
 )
 
@@ -23,33 +23,34 @@ type Node string
 // Group is the name of a resource group, unique in its cluster.
 type Group string
 
-// Resource names one resource as KIND:WHAT, for example "ip:192.168.60.200".
-// A resource id belongs to one group only.
+// Resource identifies a resource in the form KIND:NAME, such as "ip:192.168.60.200". Each resource belongs to
+// exactly one group.
 type Resource string
 
-// Boot is the identity of one boot of one machine: the content of
-// /proc/sys/kernel/random/boot_id (see random(4)).
+// Boot identifies one boot of a machine. It is the content of /proc/sys/kernel/random/boot_id (see random(4)).
 type Boot string
 
-// Epoch is the log index of a Grant: the fencing token of one ownership. Zero means none.
+// Epoch is the Raft log index of a Grant, and serves as the fencing token of that ownership. Zero means that
+// there is no owner.
 type Epoch uint64
 
-// Incarnation is one life of one node: the machine's boot, and the generation the log gave to
-// the process that announced itself on it (the log index of its NodeUp; zero before that).
+// Incarnation identifies one run of the daemon on one boot of a node. Gen is the Raft log index of the NodeUp
+// entry with which the process announced itself, or zero before it has done so.
 type Incarnation struct {
 	Node Node   `json:"node"`
 	Boot Boot   `json:"boot"`
 	Gen  uint64 `json:"gen"`
 }
 
-// IsZero reports whether the incarnation names nobody.
+// IsZero reports whether i is the zero Incarnation, which identifies no node.
 func (i Incarnation) IsZero() bool { return i == Incarnation{} }
 
-// SameBoot reports whether two incarnations are lives of the same boot of the same node: what
-// a fence kills is a boot, whatever the generation (rule 10).
+// SameBoot reports whether two incarnations belong to the same boot of the same node. A fence applies to a
+// boot, regardless of the generation (rule 10).
 func (i Incarnation) SameBoot(o Incarnation) bool { return i.Node == o.Node && i.Boot == o.Boot }
 
-// String renders an incarnation as node/boot/generation with the boot id shortened to eight bytes.
+// String formats i as node/boot/generation, with the boot ID shortened to eight bytes. It formats the zero
+// Incarnation as "-".
 func (i Incarnation) String() string {
 	if i.IsZero() {
 		return "-"
@@ -70,9 +71,9 @@ func Strings[T ~string](names []T) []string {
 	return out
 }
 
-// CheckName returns an error that says what is wrong with a node, group or cluster name, or nil.
-// A name is 1 to 63 bytes of a-z, 0-9 and '-', begins with a letter and does not end with '-'
-// (the letters-digits-hyphen rule of RFC 1035 2.3.1, lower case only).
+// CheckName returns an error if name is not a valid node, group or cluster name. The error begins with label,
+// such as "node name". A valid name has 1 to 63 characters from a-z, 0-9 and '-', begins with a letter and does
+// not end with '-'. This is the rule of RFC 1035, section 2.3.1, restricted to lowercase.
 func CheckName(label, name string) error {
 	switch {
 	case name == "":
@@ -92,7 +93,7 @@ func CheckName(label, name string) error {
 	return nil
 }
 
-// CheckBoot returns an error that says what is wrong with a boot id, or nil.
+// CheckBoot returns an error unless b has 1 to MaxBoot characters from a-z, 0-9 and '-'.
 func CheckBoot(b Boot) error {
 	if b == "" || len(b) > MaxBoot {
 		return fmt.Errorf("boot id is %d bytes long: 1 to %d are allowed", len(b), MaxBoot)
@@ -105,6 +106,7 @@ func CheckBoot(b Boot) error {
 	return nil
 }
 
+// truncate shortens s for use in an error message.
 func truncate(s string) string {
 	if len(s) > 40 {
 		return s[:40] + "..."

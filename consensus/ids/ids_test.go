@@ -7,6 +7,7 @@ import (
 	"github.com/picket-ha/picket/consensus/ids"
 )
 
+// TestCheckName checks which names are valid, and that errors stay short for very long names.
 func TestCheckName(t *testing.T) {
 	for name, ok := range map[string]bool{
 		"n": true, "node1": true, "a-b": true, strings.Repeat("a", ids.MaxName): true,
@@ -23,6 +24,7 @@ func TestCheckName(t *testing.T) {
 	}
 }
 
+// TestCheckBoot checks which boot IDs are valid.
 func TestCheckBoot(t *testing.T) {
 	for boot, ok := range map[ids.Boot]bool{
 		"5c0a7e32-7d9c-4b0c-9df4-6d7b2b6d4a11": true, "a": true,
@@ -34,6 +36,7 @@ func TestCheckBoot(t *testing.T) {
 	}
 }
 
+// TestIncarnation checks the comparison and formatting of incarnations.
 func TestIncarnation(t *testing.T) {
 	a := ids.Incarnation{Node: "n1", Boot: "5c0a7e32-7d9c", Gen: 7}
 	b := a

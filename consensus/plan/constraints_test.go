@@ -52,12 +52,12 @@ func runUntilStable(t *testing.T, s *state.State) map[ids.Group]int {
 		if err != nil {
 			t.Fatal(err)
 		}
-		acted := false
+		progressed := false
 		for _, op := range plan.Decide(*s, f).Ops {
 			if !tryApply(op.Cmd) {
 				continue
 			}
-			acted = true
+			progressed = true
 			if r, ok := op.Cmd.(state.Revoke); ok {
 				stops[r.Group]++
 			}
@@ -65,12 +65,12 @@ func runUntilStable(t *testing.T, s *state.State) map[ids.Group]int {
 		for _, g := range s.Groups {
 			switch g.Phase {
 			case state.PhaseGranted:
-				acted = tryApply(state.Started{Group: g.Name, Inc: g.Owner, Epoch: g.Epoch}) || acted
+				progressed = tryApply(state.Started{Group: g.Name, Inc: g.Owner, Epoch: g.Epoch}) || progressed
 			case state.PhaseRevoked:
-				acted = tryApply(state.Released{Group: g.Name, Inc: g.Owner, Epoch: g.Epoch, Why: g.Why}) || acted
+				progressed = tryApply(state.Released{Group: g.Name, Inc: g.Owner, Epoch: g.Epoch, Why: g.Why}) || progressed
 			}
 		}
-		if !acted {
+		if !progressed {
 			return stops
 		}
 	}

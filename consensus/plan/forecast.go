@@ -355,10 +355,10 @@ func (w *world) recordQuorumLoss() {
 		Text: fmt.Sprintf("%d of %d voters remain%s, and quorum requires %d: no group is started and no node is fenced until enough nodes return",
 			w.out.Left, w.out.Voters, detail, w.out.Needed),
 	})
-	views := Decide(w.s, w.f).Groups
+	groups := Decide(w.s, w.f).Groups
 	for i, g := range w.s.Groups {
 		if g.Epoch == 0 {
-			w.out.Groups = append(w.out.Groups, views[i])
+			w.out.Groups = append(w.out.Groups, groups[i])
 			continue
 		}
 		v := GroupView{Name: g.Name, State: "held", Reason: why}

@@ -66,20 +66,20 @@ func TestInputRoundTrip(t *testing.T) {
 	if strings.Contains(string(b), "canary") || strings.Contains(string(b), strings.Repeat("ab", 32)) {
 		t.Error("a token, a note or the cluster file is in it")
 	}
-	back, err := plan.DecodeInput(b)
+	decoded, err := plan.DecodeInput(b)
 	if err != nil {
 		t.Fatal(err)
 	}
-	again, err := plan.EncodeInput(back)
-	if err != nil || string(again) != string(b) {
+	reencoded, err := plan.EncodeInput(decoded)
+	if err != nil || string(reencoded) != string(b) {
 		t.Errorf("read back and written, it is another: %v", err)
 	}
-	p, same := back.Replay()
+	p, same := decoded.Replay()
 	if !same || len(p.Ops) != 1 || !strings.HasPrefix(p.Ops[0].Key, "intent/n1") {
 		t.Errorf("same %t: %s", same, plan.Render(p))
 	}
-	back.Decided[0] = "do something else"
-	if _, same := back.Replay(); same {
+	decoded.Decided[0] = "do something else"
+	if _, same := decoded.Replay(); same {
 		t.Error("another decision passes for the same")
 	}
 	golden, err := os.ReadFile(filepath.Join("testdata", "scenarios", "saved.json"))

@@ -325,8 +325,8 @@ func (x nodeView) reason(f Facts) reason.Reason {
 func (x nodeView) conditionReason(f Facts) reason.Reason {
 	r := x.reason(f)
 	daemonDown := x.fact.Refused && x.fact.Age > shutdownTime // The machine is up, but the daemon is not being started.
-	away := r.Code == reason.NodeLeft || r.Code == reason.NodeRejoining && x.state() == "left"
-	if away && (x.fact.Ever || x.self) && x.fact.Age < rebootTime && !daemonDown {
+	rebooting := r.Code == reason.NodeLeft || r.Code == reason.NodeRejoining && x.state() == "left"
+	if rebooting && (x.fact.Ever || x.self) && x.fact.Age < rebootTime && !daemonDown {
 		return reason.New(reason.NodeAway, "node", string(x.node.Name))
 	}
 	return r

@@ -154,8 +154,8 @@ func (p *placement) chooseNode(s state.State, f Facts, v nodeViews, reserved sta
 			if at := slices.IndexFunc(p.group.Failures, penalizesNode(p.verdicts[i].Node)); at >= 0 && (p.group.Epoch == 0 || p.group.Owner.Node != p.verdicts[i].Node) {
 				p.verdicts[i].Reason = failureReason(&s, p.group, p.group.Failures[at])
 			}
-			if less := p.connectivity.nodeReason(p.verdicts[i].Node); !less.IsZero() {
-				p.verdicts[i].Reason = less
+			if worse := p.connectivity.nodeReason(p.verdicts[i].Node); !worse.IsZero() {
+				p.verdicts[i].Reason = worse
 			}
 		}
 		if p.verdicts[i].Is == "chosen" {
@@ -177,11 +177,11 @@ func (p *placement) choiceReason(s *state.State, v nodeViews, eligible int) reas
 	case p.chosenByScore(s):
 		return reason.New(reason.BestCopy, "node", string(best))
 	case eligible > 1 && p.connectivity.nodes != nil && p.connectivity.nodes[0] != best:
-		less := p.connectivity.nodeReason(p.connectivity.nodes[0])
-		if less.IsZero() {
-			less = p.group.Why // The difference that caused the release may no longer exist.
+		worse := p.connectivity.nodeReason(p.connectivity.nodes[0])
+		if worse.IsZero() {
+			worse = p.group.Why // The difference that caused the release may no longer exist.
 		}
-		return reason.New(reason.ReachesMore, "node", string(best), "instead", string(p.connectivity.nodes[0]), "why", less.Text())
+		return reason.New(reason.ReachesMore, "node", string(best), "instead", string(p.connectivity.nodes[0]), "why", worse.Text())
 	case eligible > 1:
 		return reason.New(reason.PreferredNode, "node", string(best))
 	}
@@ -412,11 +412,11 @@ func (p *placement) findReleaseReason(s state.State, f Facts, x *nodeView, reser
 	if full := x.diskSpaceExclusion(p.group); !full.IsZero() {
 		return full
 	}
-	if less, left := p.connectivity.moveReason(x.node.Name, p.best.Node); !less.IsZero() {
+	if worse, left := p.connectivity.moveReason(x.node.Name, p.best.Node); !worse.IsZero() {
 		if left > 0 {
 			return reason.Reason{}
 		}
-		return less
+		return worse
 	}
 	if p.conf.Failback && p.isPreferred(p.best.Node, x.node.Name) && p.failbackCondition(x.node.Name) == "" {
 		return reason.New(reason.Failback, "node", string(p.best.Node))

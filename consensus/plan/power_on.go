@@ -84,9 +84,9 @@ func PendingPowerOn(s *state.State, fe *state.Fence) (device string, tries int) 
 			return late.Device, tries
 		}
 	}
-	dark, back := fe.PoweredOffDevices(), s.HasBootedSincePowerOff(fe)
+	offDevices, rejoined := fe.PoweredOffDevices(), s.HasBootedSincePowerOff(fe)
 	for _, dev := range poweredOffDevices(s, fe) {
-		if slices.Contains(dark, dev) && !isSupersededByLaterFence(s, fe, dev) && (!back || s.FormatEnabled(7) && fe.SharesLevel(dev)) {
+		if slices.Contains(offDevices, dev) && !isSupersededByLaterFence(s, fe, dev) && (!rejoined || s.FormatEnabled(7) && fe.SharesLevel(dev)) {
 			tries, _ := powerOnAttempts(fe, dev, 0)
 			return dev, tries
 		}

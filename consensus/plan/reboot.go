@@ -112,8 +112,8 @@ func rebootWaitReason(s state.State, f Facts, v nodeViews, x *nodeView, fe *stat
 		return reason.Reason{}
 	}
 	if s.FormatEnabled(7) {
-		if excluded := powerOffSkipReason(s, v, x, fe); excluded != "" {
-			why += "; " + excluded
+		if skip := powerOffSkipReason(s, v, x, fe); skip != "" {
+			why += "; " + skip
 		} else if p := powerOffWaitReason(s, f, v, fe, groups); p.Code == reason.FenceUnproven {
 			why += "; its fence device has not confirmed it yet either: " + p.Get("why")
 		} else {

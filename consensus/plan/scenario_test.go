@@ -149,22 +149,22 @@ func checkPlan(t failer, s state.State, f plan.Facts, p plan.Plan) state.State {
 
 // TestScenariosCoverEveryCode checks that each reason code that this package uses appears in a scenario.
 func TestScenariosCoverEveryCode(t *testing.T) {
-	stories, err := filepath.Glob("testdata/scenarios/*.txt")
-	if err != nil || len(stories) == 0 {
+	scenarios, err := filepath.Glob("testdata/scenarios/*.txt")
+	if err != nil || len(scenarios) == 0 {
 		t.Fatal("no stories", err)
 	}
 	src, err := filepath.Glob("*.go")
 	if err != nil {
 		t.Fatal(err)
 	}
-	told, source := readFiles(t, stories), ""
+	scenarioText, source := readFiles(t, scenarios), ""
 	for _, f := range src {
 		if !strings.HasSuffix(f, "_test.go") {
 			source += readFiles(t, []string{f})
 		}
 	}
 	for name, code := range parseReasonCodes(t) {
-		if strings.Contains(source, "reason."+name) && !strings.Contains(told, "["+string(code)) {
+		if strings.Contains(source, "reason."+name) && !strings.Contains(scenarioText, "["+string(code)) {
 			t.Errorf("no story shows %s", code)
 		}
 	}

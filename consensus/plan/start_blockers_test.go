@@ -32,8 +32,8 @@ func TestStartBlockersPutGroupAtRisk(t *testing.T) {
 		if x.OK == (x.Node == ids.Node(g.Owner.Node)) {
 			t.Errorf("the loss of %s: %+v", x.Node, x)
 		}
-		if says := x.Reason.Text(); strings.Contains(says, string(x.Node)) {
-			t.Errorf("the loss of %s is told as if it had happened: %s", x.Node, says)
+		if text := x.Reason.Text(); strings.Contains(text, string(x.Node)) {
+			t.Errorf("the loss of %s is told as if it had happened: %s", x.Node, text)
 		}
 	}
 }

@@ -245,13 +245,13 @@ func fenceObstacle(s state.State, f Facts, v nodeViews, fe *state.Fence) reason.
 		return reason.New(reason.FenceNoDevice, "node", node)
 	}
 	power := powerOffWaitReason(s, f, v, fe, groups)
-	how := "in progress"
+	progress := "in progress"
 	if power.Code == reason.FenceUnproven || power.Code == reason.FenceIdentity {
-		how = power.Get("why")
+		progress = power.Get("why")
 	} else if power.Code != reason.WaitsForFence {
-		how = power.Text()
+		progress = power.Text()
 	}
-	if r := watchdogWaitReason(s, f, x, fe, how); !r.IsZero() {
+	if r := watchdogWaitReason(s, f, x, fe, progress); !r.IsZero() {
 		return r
 	}
 	return power
@@ -280,8 +280,8 @@ func powerOffWaitReason(s state.State, f Facts, v nodeViews, fe *state.Fence, gr
 		if why == "" {
 			why = string(a.Report.Outcome)
 		}
-		if excluded := unusableWatchdogReason(s, fe); excluded != "" {
-			why += "; " + excluded
+		if watchdogProblem := unusableWatchdogReason(s, fe); watchdogProblem != "" {
+			why += "; " + watchdogProblem
 		}
 		return reason.New(reason.FenceUnproven, "node", node, "why", why, "groups", groups)
 	}

@@ -260,7 +260,7 @@ func describeWait(activity *GroupActivity, r reason.Reason) string {
 // its resources has stopped. Until then, picket cannot tell whether it still serves clients.
 func slowStopTrouble(g *state.Group, activity *GroupActivity, r reason.Reason) Trouble {
 	owner := g.Owner.Node
-	t := Trouble{
+	trouble := Trouble{
 		Silent:  true,
 		Cause:   fmt.Sprintf("%s; %s, and the service may still respond", r.Text(), describeWait(activity, r)),
 		Action:  fmt.Sprintf("find out what is blocking %s on %s, and fix it", activity.Resource, owner),
@@ -268,12 +268,12 @@ func slowStopTrouble(g *state.Group, activity *GroupActivity, r reason.Reason) T
 		Ordered: true,
 	}
 	if activity.Incomplete {
-		t.Down, t.Silent, t.Cause = true, false, r.Text()+"; "+describeWait(activity, r)
+		trouble.Down, trouble.Silent, trouble.Cause = true, false, r.Text()+"; "+describeWait(activity, r)
 	}
 	if g.RevokeFor > 0 {
-		t.Action += fmt.Sprintf("; a stop that takes longer than %s counts as failed, and %s may then be fenced", formatDuration(g.RevokeFor), owner)
+		trouble.Action += fmt.Sprintf("; a stop that takes longer than %s counts as failed, and %s may then be fenced", formatDuration(g.RevokeFor), owner)
 	}
-	return t
+	return trouble
 }
 
 // downTrouble returns the trouble for a group that is held or failed.

@@ -57,7 +57,7 @@ func checkWhyAnswers(t failer, s state.State, f plan.Facts, p plan.Plan) int {
 // TestWhyInStateScenarios runs checkWhyAnswers after every entry of package state's scenarios, with no node
 // silent, with one silent, and with both of the leader's peers silent.
 func TestWhyInStateScenarios(t *testing.T) {
-	asked := 0
+	answers := 0
 	datadriven.Walk(t, "../state/testdata/scenarios", func(t *testing.T, path string) {
 		var s state.State
 		apply := func(cmd state.Command) {
@@ -67,7 +67,7 @@ func TestWhyInStateScenarios(t *testing.T) {
 				if err != nil {
 					t.Fatal(err)
 				}
-				asked += checkWhyAnswers(t, s, f, plan.Decide(s, f))
+				answers += checkWhyAnswers(t, s, f, plan.Decide(s, f))
 			}
 		}
 		lines := func(input string) {
@@ -99,7 +99,7 @@ func TestWhyInStateScenarios(t *testing.T) {
 			return d.Expected // Package state's own test checks the output.
 		})
 	})
-	if asked < 1000 {
-		t.Fatalf("only %d answers: the stories were not found", asked)
+	if answers < 1000 {
+		t.Fatalf("only %d answers: the stories were not found", answers)
 	}
 }

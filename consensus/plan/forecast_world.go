@@ -39,8 +39,8 @@ const (
 	lastGroupFirst
 )
 
-// newWorld returns a world in which every wait that depends only on time is over. It copies the parts of s and
-// f that the forecast modifies.
+// newWorld returns a world in which every wait that depends only on time has elapsed. It copies the parts of s
+// and f that the forecast modifies.
 func newWorld(s state.State, f Facts, a Assumptions) *world {
 	f = sortFacts(f).AtSteadyState(s) // Both calls copy slices that the forecast modifies.
 	f.Revokes = nil                   // Every owner that is asked to stop a group does so.

@@ -25,7 +25,8 @@ func (f Facts) lapseAge(g ids.Group) time.Duration {
 }
 
 // lapseOps returns the operations that end ownerships by address expiry: a Lapse to stop the renewals, and a
-// Lapsed once the wait is over. Expiry runs in parallel with fencing, and the first proof ends the ownership.
+// Lapsed once the wait has elapsed. Expiry runs in parallel with fencing, and the first proof ends the
+// ownership.
 func lapseOps(s state.State, f Facts, v nodeViews) []Op {
 	var ops []Op
 	for i := range s.Groups {

@@ -10,7 +10,7 @@ import (
 
 // repeatedFailureThreshold is the number of failures within the restart window, across all nodes, at which a
 // group is reported as repeatedly failing. It may be running at the moment, but its clients are interrupted
-// again and again.
+// each time.
 const repeatedFailureThreshold = 3
 
 // repeatedFailureTrouble returns the trouble for a running group that has reached repeatedFailureThreshold, and

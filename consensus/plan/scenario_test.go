@@ -17,20 +17,20 @@ import (
 	"github.com/picket-ha/picket/consensus/state"
 )
 
-// TestScenarios runs the golden stories in testdata/scenarios. Verbs:
+// TestScenarios runs the golden scenarios in testdata/scenarios. The commands are:
 //
-//	config  [running=(GROUP,NODE)] a ConfigSet of the input (scenario.Config)
-//	apply   one command a line (scenario.Command)
-//	decide  the facts in the input (parseFacts), answered by the plan
-//	do      the same, and the plan's ops are applied
-//	simulate [lose=N,N] [proof=given|none] what would happen from here on, by the facts in the input
-//	promise what the loss of each node would mean
-//	troubles what somebody who is woken is told first
+//	config [running=(GROUP,NODE)]           apply the input as a ConfigSet (scenario.Config)
+//	apply                                   apply one command per input line (scenario.Command)
+//	decide                                  print the plan for the facts in the input (parseFacts)
+//	do                                      like decide, but also apply the plan's operations
+//	simulate [lose=N,N] [proof=given|none]  print the forecast for the facts in the input
+//	promise                                 print the result of PredictSurvival
+//	troubles                                print the result of Troubles
 //
-// A decision input that a daemon saved (state directory, decisions/) is a story as it is: put the file here.
+// A decision that a daemon has saved in the decisions directory of its state directory can be added as a
+// scenario without changes.
 //
-// Every decision is made again from shuffled facts, its ops are applied to the very state they were
-// decided on, and deciding after that must not ask for any of them again.
+// The plans of decide and do must also pass checkPlan and checkWhyAnswers.
 func TestScenarios(t *testing.T) {
 	datadriven.Walk(t, "testdata/scenarios", func(t *testing.T, path string) {
 		if strings.HasSuffix(path, ".json") {

@@ -17,7 +17,7 @@ func watchdogBoundElapsed(fe *state.Fence, ff FenceFact) bool {
 
 // outlivedWatchdog reports whether a heartbeat from the fenced boot arrived after its watchdog bound had
 // elapsed, by more than a packet can be delayed. The watchdog then does not work as declared, so its bound
-// proves nothing, even if the machine falls silent later.
+// proves nothing, even if the heartbeats stop later.
 func outlivedWatchdog(s state.State, x *nodeView, fe *state.Fence, ff FenceFact) bool {
 	return watchdogBoundElapsed(fe, ff) && x.fact.Ever && x.fact.Boot == fe.Target.Boot && ff.SinceTick-fe.Bound-x.fact.Age > 2*timingOf(s).Interval
 }

@@ -6,7 +6,7 @@ import (
 	"strings"
 )
 
-// ClusterFile is the text of the cluster file.
+// ClusterFile renders the result as a cluster configuration in YAML.
 func (r Result) ClusterFile() string {
 	var b strings.Builder
 	fmt.Fprintf(&b, "# Generated from %s by picket import %s.\n# Review this file, then run:\n",
@@ -113,11 +113,11 @@ func (g Group) write(b *strings.Builder) {
 	}
 }
 
-// writeItem writes keys as one entry of a list, each line behind the indent.
+// writeItem writes keys as one item of a YAML block sequence, with indent before each line.
 func writeItem(b *strings.Builder, indent string, keys []Pair) {
 	for i, p := range keys {
 		switch {
-		case p.Key == "": // a comment in the place of an entry
+		case p.Key == "": // a comment that replaces the item
 			writePair(b, indent, p)
 		case i == 0:
 			writePair(b, indent+"- ", p)
@@ -127,6 +127,7 @@ func writeItem(b *strings.Builder, indent string, keys []Pair) {
 	}
 }
 
+// writePair writes p and its nested keys in block style. The first line starts with prefix.
 func writePair(b *strings.Builder, prefix string, p Pair) {
 	b.WriteString(prefix)
 	switch {

@@ -1,6 +1,9 @@
-// Package convert makes a cluster file of what another cluster manager was configured with. Each cluster manager has a
-// reader in a package below this one, which fills a Result; the cluster file and the steps from the one cluster to the
-// other are written here. All of it is pure: texts in, texts out.
+// Package convert holds the code shared by the importers that translate another cluster manager's configuration
+// into a picket cluster configuration.
+//
+// Each importer is a subpackage that fills in a [Result]. This package renders the cluster configuration and
+// the migration steps from that result, and collects the findings that the importers report. Neither this
+// package nor the importers perform I/O.
 package convert
 
 import (
@@ -11,80 +14,86 @@ import (
 	"github.com/picket-ha/picket/consensus/state"
 )
 
-// Result is what becomes of another cluster manager's configuration. It holds no secret.
+// Result is the outcome of importing another cluster manager's configuration. It never contains a secret.
 type Result struct {
-	Manager string // the other cluster manager, as it calls itself
-	Source  string // what was read, as the first line of the cluster file names it
+	Manager string // name of the old cluster manager
+	Source  string // description of the input, for the header comment
 	Cluster string
 	Nodes   []Node
-	Links   []string // the NICs of the heartbeats, as far as they are known
+	Links   []string // network interfaces for heartbeats, if known
 
-	Timing      string        // the profile, "" for the default
-	InitialDead time.Duration // 0 for that of the profile
+	Timing      string        // timing profile, or "" for the default
+	InitialDead time.Duration // 0 to use the profile's value
 	Pings       []Ping
-	Damping     time.Duration // of connectivity, 0 for the default
+	Damping     time.Duration // connectivity damping, or 0 for the default
 
 	Groups  []Group
 	Alerts  [][]Pair
-	LeftOut []string // resources that the cluster file lacks
+	LeftOut []string // IDs of resources that were not imported
 
-	// Fencing says that a node without a fence device lacks one. It does not where all that a lost node has expires.
+	// Fencing is true if failover requires every node to have a fence device. It is false if all groups fail
+	// over by address expiry.
 	Fencing bool
-	// Stop says how to end the other cluster manager for good. It is "" if picket takes over nothing.
+	// Stop is the migration step that permanently stops the old cluster manager. It is "" if there is nothing
+	// for picket to take over.
 	Stop string
 	// Disable lists the systemd units that ran on every node and that picket starts from now on.
 	Disable []string
-	// Unserved are replicated services that ran, and that the cluster file does not run: the other cluster manager has
-	// to stay.
+	// Unserved lists the replicated services that the old cluster ran but the generated configuration does not.
+	// If it is not empty, the old cluster manager must keep running.
 	Unserved []string
 	// Findings are sorted by grade, file and line.
 	Findings []Finding
 }
 
-// HasLosses reports whether the cluster file lacks something that matters.
+// HasLosses reports whether any finding has the grade [Lost], which means that the generated configuration is
+// incomplete.
 func (r Result) HasLosses() bool {
 	return slices.ContainsFunc(r.Findings, func(f Finding) bool { return f.Grade == Lost })
 }
 
-// Node is a machine of the other cluster.
+// Node is a node of the imported cluster.
 type Node struct {
-	Host  string // as it is called there
-	Name  string // in picket
+	Host string // host name in the original configuration
+	Name string // node name in picket
+	// Fence has the YAML keys of each fence device.
 	Fence [][]Pair
 }
 
-// hasBMC reports whether a fence device of the node reads its password from PasswordFile.
+// hasBMC reports whether the node has an IPMI fence device, whose password must be stored in PasswordFile.
 func (n Node) hasBMC() bool {
 	return slices.ContainsFunc(n.Fence, func(keys []Pair) bool { return keys[0].Key == ipmitoolKey })
 }
 
-// Group is a group of the cluster file.
+// Group is a resource group of the generated configuration.
 type Group struct {
-	Was      []string // comments above it: what it was before
+	Was      []string // comment lines that describe the group's origin
 	Name     string
-	Nodes    []string // the most preferred first
+	Nodes    []string // in order of preference
 	Failback bool
-	Stopped  string // why it has 'start: false'; "" if it starts
+	Stopped  string // reason for 'start: false', or "" if the group starts
 
-	With, Apart, After, Beside []string // other groups
+	With, Apart, After, Beside []string // names of other groups, by constraint
 
-	Settings  []Pair // all other keys
+	Settings  []Pair // all remaining keys of the group
 	Resources []Resource
 }
 
-// Ping is a host that nodes ping to find out whether they are connected, or several of which any will do.
+// Ping is a target of the connectivity check: either one host, or a named set of hosts of which at least one
+// must answer.
 type Ping struct {
-	Name  string // the address if it is one host
+	Name  string // for a single host, its address
 	Addrs []netip.Addr
 }
 
-// PingHost makes a Ping of one host.
+// PingHost returns a Ping for the single host a.
 func PingHost(a netip.Addr) Ping { return Ping{Name: a.String(), Addrs: []netip.Addr{a}} }
 
-// IsSingleHost reports whether it is one host.
+// IsSingleHost reports whether p is a single host rather than a named set.
 func (p Ping) IsSingleHost() bool { return len(p.Addrs) == 1 && p.Name == p.Addrs[0].String() }
 
-// Pingable reports whether an address can be that of another machine, as the reader of cluster files asks for.
+// Pingable reports whether a cluster configuration accepts a as a ping target, that is, whether a can be the
+// address of another machine.
 func Pingable(a netip.Addr) bool {
 	return state.CheckConnectivity(&state.Connectivity{
 		Targets:  []state.PingTarget{{Name: a.String(), Addrs: []netip.Addr{a}}},

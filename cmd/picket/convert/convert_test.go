@@ -8,7 +8,7 @@ import (
 	"github.com/goccy/go-yaml"
 )
 
-// FuzzScalar: whatever a text holds, YAML reads it back from one line of ASCII.
+// FuzzScalar checks that Scalar produces one line of ASCII from which YAML reads back the original string.
 func FuzzScalar(f *testing.F) {
 	for _, s := range []string{"", "eth0", "yes", "1.5", "0x1f", "-", "a: b #c", `"\`, "Zürich\t\n", "\U0001f600", "~", "null", "1e3"} {
 		f.Add(s)
@@ -29,7 +29,8 @@ func FuzzScalar(f *testing.F) {
 	})
 }
 
-// TestLogSortsFindings: grades first, then the files in the order of the importer, then lines; errors likewise, 20 at most.
+// TestLogSortsFindings checks that findings are sorted by grade, then by the importer's file order, then by
+// line, and that at most 20 errors are kept.
 func TestLogSortsFindings(t *testing.T) {
 	l := Log{Files: []string{"b", "a"}}
 	l.Dropped("b", 1, "", "four")
@@ -52,7 +53,8 @@ func TestLogSortsFindings(t *testing.T) {
 	}
 }
 
-// TestMigrationSteps: two nodes get a third voter, and the service is stopped right before the file is applied.
+// TestMigrationSteps checks that two nodes get a witness, and that the old cluster manager is stopped just
+// before the configuration is applied.
 func TestMigrationSteps(t *testing.T) {
 	bmc := BMC{Host: "h", User: "u", Port: 623}
 	r := Result{
@@ -78,7 +80,8 @@ func TestMigrationSteps(t *testing.T) {
 	}
 }
 
-// TestBMCValid: an address or a login that is more than a word would be read as further options, or break the file.
+// TestBMCValid checks that a host or user name that is not a plain word is rejected, because it would be read
+// as further options or corrupt the file.
 func TestBMCValid(t *testing.T) {
 	for host, want := range map[string]bool{
 		"10.0.0.1": true, "bmc-1.example.org": true, "fd00::1": true,

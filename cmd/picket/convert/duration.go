@@ -6,7 +6,8 @@ import (
 	"time"
 )
 
-// durationUnits of the times of Heartbeat and Pacemaker (cl_get_msec of cluster-glue), with what people write instead.
+// durationUnits maps the time units of Heartbeat and Pacemaker (cl_get_msec in cluster-glue), and common
+// variants of them, to their values.
 var durationUnits = map[string]time.Duration{
 	"": time.Second, "s": time.Second, "sec": time.Second, "secs": time.Second, "second": time.Second,
 	"seconds": time.Second, "ms": time.Millisecond, "msec": time.Millisecond, "us": time.Microsecond,
@@ -14,7 +15,8 @@ var durationUnits = map[string]time.Duration{
 	"hr": time.Hour,
 }
 
-// ParseDuration reads such a time: seconds unless a unit follows, a week at most.
+// ParseDuration parses a duration in the syntax of Heartbeat and Pacemaker. A number without a unit is in
+// seconds. Longer durations are capped at one week.
 func ParseDuration(s string) (time.Duration, bool) {
 	suffix := strings.TrimLeft(s, "0123456789.")
 	number := s[:len(s)-len(suffix)]

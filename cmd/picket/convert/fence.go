@@ -5,26 +5,27 @@ import (
 	"net/netip"
 )
 
-// PasswordFile is where the password of a node's BMC belongs, on every machine.
+// PasswordFile returns the path of the file that holds the password of the given node's BMC. The file must
+// exist on every machine.
 func PasswordFile(node string) string { return "/etc/picket/" + node + ".bmc" }
 
-// BMC is a baseboard management controller that speaks IPMI.
+// BMC describes a baseboard management controller that is accessed through IPMI.
 type BMC struct {
 	Host, User, Privilege string
-	Port                  int  // 0 for 623
-	Old                   bool // it supports cipher suite 3 only
+	Port                  int  // 0 for the default, 623
+	Old                   bool // the BMC supports only cipher suite 3
 }
 
-// ipmitoolKey is the key of a fence device that is a BMC.
+// ipmitoolKey is the configuration key of an IPMI fence device.
 const ipmitoolKey = "ipmitool"
 
-// Valid reports whether address and login can stand among options without quotes.
+// Valid reports whether the host and the user name can appear unquoted in a string of ipmitool options.
 func (c BMC) Valid() bool {
 	a, err := netip.ParseAddr(c.Host)
 	return (IsPlainWord(c.Host) || err == nil && a.Zone() == "") && IsPlainWord(c.User) && len(c.User) <= 16
 }
 
-// Fence is the entry of the BMC under the fence devices of a node.
+// Fence returns the YAML keys that configure the BMC as a fence device of the given node.
 func (c BMC) Fence(node string) []Pair {
 	s := "-I lanplus -H " + c.Host
 	if c.Port != 0 && c.Port != 623 {
@@ -40,10 +41,11 @@ func (c BMC) Fence(node string) []Pair {
 	return []Pair{{Key: ipmitoolKey, Value: s, YAML: true}}
 }
 
-// Watchdog is the fence device of a node with a hardware watchdog.
+// Watchdog holds the YAML keys that configure a node's hardware watchdog as a fence device.
 var Watchdog = []Pair{{Key: "watchdog", Value: "{}", YAML: true}}
 
-// SelfService are stonith types of cluster-glue that prove nothing, and why.
+// SelfService maps the cluster-glue STONITH types that cannot confirm that a node is down to an explanation of
+// why they are unsafe.
 var SelfService = map[string]string{
 	"ssh":          "asks the failed node to reset itself, but a hung node cannot do that and may keep writing data",
 	"external/ssh": "asks the failed node to reset itself, but a hung node cannot do that and may keep writing data",
@@ -51,14 +53,14 @@ var SelfService = map[string]string{
 	"suicide":      "relies on the failed node to reset itself",
 }
 
-// replacementAgents are the fence agents that switch what other types of cluster-glue do.
+// replacementAgents maps cluster-glue STONITH types to the fence agents that control the same devices.
 var replacementAgents = map[string]string{
 	"apcmaster": "fence_apc", "apcmastersnmp": "fence_apc_snmp", "external/rackpdu": "fence_apc_snmp",
 	"wti_nps": "fence_wti", "wti_mpc": "fence_wti", "external/drac5": "fence_drac5", "external/riloe": "fence_ilo",
 	"external/ibmrsa-telnet": "fence_rsa", "external/vcenter": "fence_vmware_soap", "external/libvirt": "fence_virsh",
 }
 
-// StonithRemedy is what to do about a stonith type of cluster-glue that picket does not run.
+// StonithRemedy returns advice on replacing a cluster-glue STONITH type that picket does not support.
 func StonithRemedy(kind string) string {
 	if a := replacementAgents[kind]; a != "" {
 		return "add the fence device 'agent: " + a + "' to each node, with its outlet or virtual machine as 'port:' " +

@@ -9,37 +9,37 @@ import (
 	"github.com/picket-ha/picket/cmd/picket/plaintext"
 )
 
-// Limits of a report: nobody reads more than that line by line.
+// Limits on the size of a report. Nobody would read a longer one line by line.
 const (
 	maxErrors   = 20
 	maxFindings = 1000
 )
 
-// Grade says of which kind a finding is.
+// Grade is the category of a finding.
 type Grade string
 
-// The grades, in the order in which they are shown.
+// The grades, in the order in which a report lists them.
 const (
-	Lost    Grade = "lost"    // what ran there, or always held there, and does not with the cluster file
-	Unsafe  Grade = "unsafe"  // what could destroy data, or lose the service, there
-	Todo    Grade = "to do"   // what a person has to decide or to do
-	Mapped  Grade = "becomes" // what is said in another way
-	Dropped Grade = "dropped" // what has no counterpart, and why
+	Lost    Grade = "lost"    // a service or a guarantee of the old cluster is missing
+	Unsafe  Grade = "unsafe"  // the old configuration risked data loss or an outage
+	Todo    Grade = "to do"   // the administrator must decide or do something
+	Mapped  Grade = "becomes" // a setting was translated or approximated
+	Dropped Grade = "dropped" // a setting has no equivalent in picket
 )
 
-// Grades lists them in order.
+// Grades lists all grades in report order.
 var Grades = []Grade{Lost, Unsafe, Todo, Mapped, Dropped}
 
-// Finding is one sentence about one place.
+// Finding is a one-sentence remark about one location in the original configuration.
 type Finding struct {
 	Grade Grade
-	File  string // "" where there is only one
-	Line  int    // from 1; 0 for the file as a whole
+	File  string // "" if the input is a single file
+	Line  int    // 1-based, or 0 for the whole file
 	Text  string
-	Fix   string // how to mend it, "" where nothing is to be done
+	Fix   string // remedy, or "" if no action is needed
 }
 
-// Location is FILE:LINE, or the part of it that is known.
+// Location returns FILE:LINE, or whichever of the two is known.
 func (f Finding) Location() string {
 	switch {
 	case f.Line == 0:
@@ -50,7 +50,7 @@ func (f Finding) Location() string {
 	return fmt.Sprintf("%s:%d", f.File, f.Line)
 }
 
-// Sentence is the text with its remedy, without the place.
+// Sentence returns the text followed by the remedy, without the location.
 func (f Finding) Sentence() string {
 	if f.Fix == "" {
 		return f.Text
@@ -58,7 +58,7 @@ func (f Finding) Sentence() string {
 	return f.Text + "; " + f.Fix
 }
 
-// String is the finding in one line.
+// String formats the finding as one line with its grade, location, text and remedy.
 func (f Finding) String() string { return string(f.Grade) + " " + f.withLocation() }
 
 func (f Finding) withLocation() string {
@@ -68,10 +68,10 @@ func (f Finding) withLocation() string {
 	return f.Sentence()
 }
 
-// Errors are places that cannot be read, in order.
+// Errors lists the locations at which the input could not be parsed, sorted by file and line.
 type Errors []Finding
 
-// Error gives one line per place.
+// Error returns one line for each error.
 func (e Errors) Error() string {
 	var lines []string
 	for _, f := range e {
@@ -80,55 +80,59 @@ func (e Errors) Error() string {
 	return strings.Join(lines, "\n")
 }
 
-// Log gathers findings and errors. Files are the names of the files in the order in which they are reported.
+// Log collects the findings and errors of an import. Its methods translate the line numbers of a [Text] into
+// those of the user's file. The zero value is ready to use.
 type Log struct {
+	// Files lists the file names in the order in which their findings are reported.
 	Files       []string
 	Findings    []Finding
-	Unserved    []string // for Result
+	Unserved    []string // collected for Result.Unserved
 	errs        Errors
-	sourceLines map[string][]int // of the lines that Read has found, by file
+	sourceLines map[string][]int // for each file, the original number of each line that Read returned
 }
 
-// Fail notes a place that cannot be read.
+// Fail records an error at a location that cannot be parsed. Only the first maxErrors errors are kept.
 func (l *Log) Fail(file string, line int, fix, format string, args ...any) {
 	if len(l.errs) < maxErrors {
 		l.errs = append(l.errs, Finding{File: file, Line: l.SourceLine(file, line), Text: fmt.Sprintf(format, args...), Fix: fix})
 	}
 }
 
-// Unreadable refuses a file that is no text.
+// Unreadable records an error for a file that could not be decoded as configuration text.
 func (l *Log) Unreadable(file string, e *plaintext.Error) { l.Fail(file, e.Line, e.Fix, "%s", e.Text) }
 
-// Lost notes something that ran there and would not run here, or a relation that always held there and would not hold
-// here. The text says what the loss means. An import with such a finding has failed.
+// Lost records that the generated configuration lacks a service that the old cluster ran, or a constraint that
+// it always enforced. The text should state the consequence. Such a finding makes the import fail.
 func (l *Log) Lost(file string, line int, fix, format string, args ...any) {
 	l.addFinding(Lost, file, line, fix, fmt.Sprintf(format, args...))
 }
 
-// Unsafe notes what was unsafe there.
+// Unsafe records something that was unsafe in the old configuration.
 func (l *Log) Unsafe(file string, line int, fix, format string, args ...any) {
 	l.addFinding(Unsafe, file, line, fix, fmt.Sprintf(format, args...))
 }
 
-// Todo notes what is left to a person; fix says what to do.
+// Todo records a task for the administrator. fix says what to do.
 func (l *Log) Todo(file string, line int, fix, format string, args ...any) {
 	l.addFinding(Todo, file, line, fix, fmt.Sprintf(format, args...))
 }
 
-// Mapped notes what is said in another way.
+// Mapped records a setting that was translated or approximated.
 func (l *Log) Mapped(file string, line int, fix, format string, args ...any) {
 	l.addFinding(Mapped, file, line, fix, fmt.Sprintf(format, args...))
 }
 
-// Dropped notes what has no counterpart, with the reason.
+// Dropped records a setting that has no equivalent. The text should give the reason.
 func (l *Log) Dropped(file string, line int, fix, format string, args ...any) {
 	l.addFinding(Dropped, file, line, fix, fmt.Sprintf(format, args...))
 }
 
+// addFinding records a finding unless an identical one exists. Once the limit is reached, it records a single
+// notice that the report is incomplete instead.
 func (l *Log) addFinding(g Grade, file string, line int, fix, text string) {
 	f := Finding{Grade: g, File: file, Line: l.SourceLine(file, line), Text: text, Fix: fix}
 	limit := maxFindings
-	if g == Lost { // lesser findings must not crowd out a loss
+	if g == Lost { // less important findings must not crowd out a loss
 		limit *= 2
 	}
 	if len(l.Findings) >= limit {
@@ -142,16 +146,16 @@ func (l *Log) addFinding(g Grade, file string, line int, fix, text string) {
 	}
 }
 
-// Failed reports whether some place could not be read.
+// Failed reports whether any error has been recorded.
 func (l *Log) Failed() bool { return len(l.errs) > 0 }
 
-// Errors are the places that could not be read, in order.
+// Errors returns the recorded errors, sorted by file and line.
 func (l *Log) Errors() Errors {
 	slices.SortStableFunc(l.errs, l.compareLocations)
 	return l.errs
 }
 
-// Sorted are the findings by grade, file and line.
+// Sorted sorts the findings in place by grade, file and line, and returns them.
 func (l *Log) Sorted() []Finding {
 	slices.SortStableFunc(l.Findings, func(a, b Finding) int {
 		if d := slices.Index(Grades, a.Grade) - slices.Index(Grades, b.Grade); d != 0 {
@@ -169,7 +173,8 @@ func (l *Log) compareLocations(a, b Finding) int {
 	return a.Line - b.Line
 }
 
-// ReasonTable is a table of words of which nothing is made: each reason comes before the words that it is for.
+// ReasonTable builds a map from keywords to the reason why they are not imported. The arguments alternate
+// between a reason and a space-separated list of the keywords that it applies to.
 func ReasonTable(pairs ...string) map[string]string {
 	out := map[string]string{}
 	for i := 0; i < len(pairs); i += 2 {
@@ -180,9 +185,9 @@ func ReasonTable(pairs ...string) map[string]string {
 	return out
 }
 
-// Findings that readers have in common.
+// The following methods record findings that several importers share.
 
-// NoteRenamedNode tells the administrator that a node has another name in picket.
+// NoteRenamedNode records a task for the administrator if a node's name in picket differs from its host name.
 func (l *Log) NoteRenamedNode(file string, line int, host, name string) {
 	if name != host {
 		l.Todo(file, line, "pass '--name "+name+"' to 'picket init' or 'picket join' on that node",
@@ -190,7 +195,8 @@ func (l *Log) NoteRenamedNode(file string, line int, host, name string) {
 	}
 }
 
-// ParsePingAddr reads the address of a host that is pinged. In the message, what stands before the host.
+// ParsePingAddr parses the address of a ping target. If host is not an IP address without a zone, it records a
+// finding that describes the host as label, and returns false.
 func (l *Log) ParsePingAddr(file string, line int, label, host string) (a netip.Addr, ok bool) {
 	a, err := netip.ParseAddr(host)
 	if err != nil || a.Zone() != "" {
@@ -202,7 +208,7 @@ func (l *Log) ParsePingAddr(file string, line int, label, host string) (a netip.
 	return a.Unmap(), true
 }
 
-// NoteUnfencedNodes notes how many of the nodes have no fence device.
+// NoteUnfencedNodes records how many nodes have no fence device, if there are any.
 func (l *Log) NoteUnfencedNodes(file string, unfenced, total int) {
 	if unfenced > 0 {
 		l.Todo(file, 0, "add a BMC ('fence: [{ipmitool: ...}]'), a hardware watchdog ('watchdog: {}'), or both",
@@ -211,11 +217,11 @@ func (l *Log) NoteUnfencedNodes(file string, unfenced, total int) {
 	}
 }
 
-// WitnessRemedy is the remedy for two nodes.
+// WitnessRemedy is the advice given to a two-node cluster, which needs a tie-breaker.
 const WitnessRemedy = "add a witness vote stored in the BMCs, on a file share or on a small server ('picket witness use'), " +
 	"or join a third machine with --role witness"
 
-// NoteMissingWitness asks for a third voter; more is added to the remedy.
+// NoteMissingWitness records that the cluster needs a witness vote. extraRemedy is appended to [WitnessRemedy].
 func (l *Log) NoteMissingWitness(file, extraRemedy string) {
 	l.Todo(file, 0, WitnessRemedy+extraRemedy,
 		"picket requires quorum, so a cluster with only two votes cannot tolerate the loss of either node")

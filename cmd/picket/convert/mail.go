@@ -5,17 +5,17 @@ import (
 	"strings"
 )
 
-// MaxRecipients is how many recipients the alerts of a cluster file may have.
+// MaxRecipients is the maximum number of alert recipients in a cluster configuration.
 const MaxRecipients = 32
 
-// Mail is an entry of 'alerts' that sends mail.
+// Mail is an entry of 'alerts' that sends email.
 type Mail struct {
 	To           []string
 	From, Server string   // "" for the defaults
-	Groups       []string // that it is about; none for all groups and the nodes
+	Groups       []string // groups to send alerts about; empty for all groups and nodes
 }
 
-// Keys are the keys of the entry.
+// Keys returns the YAML keys of the entry.
 func (m Mail) Keys() []Pair {
 	mail := ListPair("mail", m.To)
 	if m.From+m.Server != "" {
@@ -34,8 +34,9 @@ func (m Mail) Keys() []Pair {
 	return []Pair{mail, ListPair("groups", m.Groups)}
 }
 
-// MailAddress returns an address as a cluster file takes it, or "". local says that the mail server runs on the node
-// itself: there the name of a user is enough.
+// MailAddress returns s as an email address that a cluster configuration accepts, or "" if s is invalid. If
+// local is true, the mail server runs on the node itself, so a bare user name is accepted and gets the domain
+// localhost.
 func MailAddress(s string, local bool) string {
 	s = strings.Trim(s, `<>"',;`)
 	if local && !strings.Contains(s, "@") {

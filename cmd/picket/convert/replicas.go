@@ -9,13 +9,15 @@ import (
 	"github.com/picket-ha/picket/consensus/state"
 )
 
-// drbdDevice matches the names that DRBD and its rules for udev give: /dev/drbd0, /dev/drbd_r0, /dev/drbd/by-res/r0.
+// drbdDevice matches the device names that DRBD and its udev rules create, such as /dev/drbd0, /dev/drbd_r0 and
+// /dev/drbd/by-res/r0.
 var drbdDevice = regexp.MustCompile(`^/dev/drbd(\d+$|_[^/]+$|/)`)
 
-// IsDRBDDevice reports whether a device is one of DRBD's.
+// IsDRBDDevice reports whether device is the path of a DRBD device.
 func IsDRBDDevice(device string) bool { return drbdDevice.MatchString(path.Clean(device)) }
 
-// Promoted makes a resource of a kind that picket replicates itself.
+// Promoted returns a replicated resource of a kind that picket manages natively, such as "drbd" or
+// "postgresql".
 func Promoted(kind, name string) Resource {
 	return Resource{
 		Keys: []Pair{{Key: kind, Value: name}},
@@ -23,7 +25,8 @@ func Promoted(kind, name string) Resource {
 	}
 }
 
-// DRBD makes a resource of one of DRBD. Its name is "" where the configuration has none.
+// DRBD returns a resource for the DRBD resource with the given name. If the name is "" or "all", it assumes r0
+// and records a loss.
 func (l *Log) DRBD(file string, line int, name string) Resource {
 	if name != "" && name != "all" {
 		return Promoted("drbd", name)
@@ -36,7 +39,8 @@ func (l *Log) DRBD(file string, line int, name string) Resource {
 	return r
 }
 
-// NoteUnmanagedDRBD notes a device of DRBD whose resource the configuration does not name.
+// NoteUnmanagedDRBD records a loss for a DRBD device whose DRBD resource the configuration does not name, and
+// adds the device to Unserved.
 func (l *Log) NoteUnmanagedDRBD(file string, line int, device string) {
 	l.Unserved = append(l.Unserved, Printable(device))
 	l.Lost(file, line, "add 'drbd: RESOURCE' before it, using the name from 'drbdadm sh-resources'",
@@ -44,33 +48,35 @@ func (l *Log) NoteUnmanagedDRBD(file string, line int, device string) {
 		Printable(device))
 }
 
-// hasResourceKey reports whether a resource of the group has a key.
+// hasResourceKey reports whether any resource of the group has the given YAML key.
 func (g Group) hasResourceKey(key string) bool {
 	return slices.ContainsFunc(g.Resources, func(r Resource) bool {
 		return slices.ContainsFunc(r.Keys, func(p Pair) bool { return p.Key == key })
 	})
 }
 
-// hasResourceKey reports whether a resource of any group has a key.
+// hasResourceKey reports whether any resource of any group has the given YAML key.
 func (r Result) hasResourceKey(key string) bool {
 	return slices.ContainsFunc(r.Groups, func(g Group) bool { return g.hasResourceKey(key) })
 }
 
-// drbdConfigStep is what resources/drbd asks of DRBD's files. drbdadm reads a handler anew at each call, so they must not
-// change while the other cluster manager relies on its own.
+// drbdConfigStep is the migration step that changes DRBD's configuration as resources/drbd requires. drbdadm
+// rereads the handlers on every call, so the files must not change while the old cluster manager still relies
+// on its own handlers.
 const drbdConfigStep = "on every node, edit the files in /etc/drbd.d. Set handlers { fence-peer \"/usr/bin/picket drbd " +
 	"fence-peer\"; } and net { protocol C; }. For DRBD 8.4, also set disk { fencing resource-and-stonith; }. For DRBD " +
 	"9, set net { fencing resource-and-stonith; } and options { auto-promote no; }. Remove the handlers that call " +
 	"crm-fence-peer, crm-unfence-peer or drbd-peer-outdater, and fix anything else that the dry run reported"
 
-// replicationSteps is what replicated data needs before the other cluster manager ends, and between that and the apply.
+// replicationSteps returns the migration steps for replicated data. The steps in before precede the stop of the
+// old cluster manager, and those in after come between that stop and the apply.
 func (r Result) replicationSteps() (before, after []string) {
 	if r.hasResourceKey("drbd") {
 		before = append(before, "on every node, check that 'drbdadm dstate all' reports UpToDate/UpToDate for each resource")
 		after = append(after, drbdConfigStep, "on every node, run 'systemctl disable drbd' (without --now), because picket "+
 			"brings up DRBD itself")
 	}
-	if r.hasResourceKey("postgresql") { // they stand behind the line that reads picket's file
+	if r.hasResourceKey("postgresql") { // These settings come after the line that includes picket's file, so they override it.
 		after = append(after, "on every node, remove primary_conninfo, synchronous_standby_names and the lines that "+
 			"end in 'added by pgsql RA' from postgresql.conf, because they would override picket's settings. Do not "+
 			"reload or restart PostgreSQL")

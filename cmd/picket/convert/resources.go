@@ -13,21 +13,24 @@ import (
 	"github.com/picket-ha/picket/consensus/state"
 )
 
-// Resource is a resource of a group.
+// Resource is a resource of a generated group.
 type Resource struct {
 	Keys []Pair
-	// Conf has as much of its configuration as tells what it uses.
+	// Conf holds just enough of the resource's configuration to identify what it uses, so that importers can
+	// detect conflicts between resources.
 	Conf state.ResourceConfig
 }
 
-// Omitted is a comment in the place of a resource.
+// Omitted returns a placeholder for a resource that was not imported. It is rendered as a comment that gives
+// the reason.
 func Omitted(reason string) Resource { return Resource{Keys: []Pair{{Note: reason}}} }
 
-// IsImported reports whether it is a resource and not a comment.
+// IsImported reports whether r is a real resource rather than a placeholder from [Omitted].
 func (r Resource) IsImported() bool { return len(r.Keys) > 0 && r.Keys[0].Key != "" }
 
-// Address makes a resource of a service address. What is not known of its network (bits is 0) and its NIC is left to
-// the administrator; by names who had found it out.
+// Address returns a virtual IP resource. If the prefix length (bits is 0) or the interface is unknown, it
+// records a task for the administrator instead of guessing. resolvedBy names the program that used to look up
+// these values in the routing table.
 func (l *Log) Address(file string, line int, a netip.Addr, bits int, iface, resolvedBy string) Resource {
 	ip := &state.IPResource{Prefix: netip.PrefixFrom(a, a.BitLen()), Interface: iface}
 	r := Resource{Conf: state.ResourceConfig{ID: ids.Resource("ip:" + a.String()), IP: ip}}
@@ -58,7 +61,7 @@ func (l *Log) Address(file string, line int, a netip.Addr, bits int, iface, reso
 	return r
 }
 
-// MaskBits reads a prefix length, or a netmask in four numbers.
+// MaskBits parses a prefix length or a dotted IPv4 netmask, and reports whether it is valid for the address a.
 func MaskBits(s string, a netip.Addr) (int, bool) {
 	if n, err := strconv.ParseUint(s, 10, 8); err == nil {
 		return int(n), n >= 1 && int(n) <= a.BitLen()
@@ -77,8 +80,9 @@ func MaskBits(s string, a netip.Addr) (int, bool) {
 	return 0, false
 }
 
-// What the agent Filesystem mounts, and picket does not: what lies on no block device and on no NFS server, mounts with
-// these options, and file systems on directories that belong to the machine itself (resources/filesystem, options.go).
+// The Filesystem agent supports these mounts, but picket's built-in resource does not (see
+// resources/filesystem/options.go): types that use neither a block device nor an NFS server, certain mount
+// options, and mount points that belong to the operating system.
 var (
 	agentOnlyTypes = []string{
 		"bind", "ceph", "cifs", "fuse", "glusterfs", "lustre", "none", "overlay", "ramfs", "smb3", "smbfs", "tmpfs",
@@ -88,26 +92,29 @@ var (
 	agentOnlyDirs    = []string{"/home", "/opt", "/tmp", "/usr", "/var"}
 )
 
-// knownFSTypes are the file systems of Linux that clusters have on disks and servers. Another word is most often a slip.
+// knownFSTypes lists the Linux file system types that clusters use on disks and file servers. Any other type is
+// usually a typo.
 var knownFSTypes = []string{
 	"btrfs", "bcachefs", "exfat", "ext2", "ext3", "ext4", "f2fs", "gfs", "gfs2", "jfs", "nfs", "nfs4", "nilfs2", "ntfs",
 	"ntfs3", "ocfs2", "reiserfs", "vfat", "xfs",
 }
 
-// unstableDiskName matches the names that the kernel gives to disks in the order in which it finds them.
+// unstableDiskName matches the disk names that the kernel assigns in order of discovery.
 var unstableDiskName = regexp.MustCompile(`^/dev/((sd|hd|vd|xvd)[a-z]+\d*|nvme\d+n\d+(p\d+)?|dm-\d+)$`)
 
-// nfsExport matches the begin of SERVER:/PATH.
+// nfsExport matches the beginning of SERVER:/PATH.
 var nfsExport = regexp.MustCompile(`^([\w.-]+|\[[\w:.%]+\]):/`)
 
-// unjournaledType is what the agent Filesystem gives to 'fsck -p' before each mount (is_fsck_needed, resource-agents
-// 4.12), of the types that picket can check.
+// unjournaledType is the only file system type that picket can check and that the Filesystem agent passes to
+// 'fsck -p' before every mount (is_fsck_needed in resource-agents 4.12).
 const unjournaledType = "ext2"
 
-// Mount is a file system as the agent Filesystem takes it. By is the cluster manager that ran the agent.
+// Mount holds the parameters of the Filesystem agent. By names the program that performed the mount, for use in
+// findings.
 type Mount struct{ Device, Dir, Type, Options, By string }
 
-// normalize says it in the words of the cluster file, and reports whether picket mounts such a file system itself.
+// normalize returns m in the form that a cluster configuration uses, and reports whether picket's built-in
+// resource can mount it.
 func (m Mount) normalize() (Mount, bool) {
 	m.Dir, m.Type = path.Clean(m.Dir), strings.ToLower(m.Type)
 	if m.Type == "auto" {
@@ -124,7 +131,8 @@ func (m Mount) normalize() (Mount, bool) {
 		!slices.ContainsFunc(strings.Split(m.Options, ","), needsAgent)
 }
 
-// Mount makes a resource of a file system. It is not ok if only the agent can mount it: then m is what the agent needs.
+// Mount returns a filesystem resource and the normalized parameters m. If only the Filesystem agent can perform
+// the mount, ok is false, and the caller can pass m to the agent.
 func (l *Log) Mount(file string, line int, original Mount) (r Resource, m Mount, ok bool) {
 	if m, ok = original.normalize(); !ok {
 		return r, m, false
@@ -169,7 +177,7 @@ func (l *Log) Mount(file string, line int, original Mount) (r Resource, m Mount,
 	return r, m, true
 }
 
-// Unit makes a resource of a service of systemd.
+// Unit returns a resource for a systemd service.
 func Unit(unit string) Resource {
 	return Resource{
 		Keys: []Pair{{Key: "systemd", Value: unit}},
@@ -177,7 +185,7 @@ func Unit(unit string) Resource {
 	}
 }
 
-// Script makes a resource of an init script, or of one of Heartbeat's scripts with its arguments.
+// Script returns a resource for an init script, or for a Heartbeat resource script with its arguments.
 func Script(path, style string, args []string) Resource {
 	r := Resource{
 		Keys: []Pair{{Key: "script", Value: path}, {Key: "style", Value: style}},

@@ -5,10 +5,11 @@ import (
 	"strings"
 )
 
-// setupCommand makes a node; on is the machine on which it is run.
+// setupCommand is a command line that creates a picket node, with the host on which to run it.
 type setupCommand struct{ host, line string }
 
-// setupCommands are those that make the nodes, in order.
+// setupCommands returns the commands that create the nodes, in order. A two-node cluster also gets a witness
+// node.
 func (r Result) setupCommands() []setupCommand {
 	links := " --link IF=ADDRESS"
 	if len(r.Links) > 0 {
@@ -28,7 +29,8 @@ func (r Result) setupCommands() []setupCommand {
 	return out
 }
 
-// FencingWarning says which nodes lack a fence device and what that means, "" if none does.
+// FencingWarning returns a warning that names the nodes without a fence device and states the consequence. It
+// returns "" if no node needs one.
 func (r Result) FencingWarning() string {
 	var unfenced []string
 	for _, n := range r.Nodes {
@@ -46,7 +48,7 @@ func (r Result) FencingWarning() string {
 	return "until " + subject + " a fence device, the groups of a failed node without one do not fail over automatically"
 }
 
-// fenceRemedy says how a node that dies comes to be taken over.
+// fenceRemedy returns advice on making failover automatic for the nodes that have no fence device.
 func (r Result) fenceRemedy() string {
 	fix := "add 'fence:' to each of those nodes in the cluster configuration (docs/how-to/fencing.md)"
 	var expiring []string
@@ -63,8 +65,8 @@ func (r Result) fenceRemedy() string {
 	return fix
 }
 
-// MigrationSteps is what the administrator does from here on, in order, a sentence or a command each. The service is down between
-// the stop of the other cluster manager and the apply, and at no other time.
+// MigrationSteps returns the steps that the administrator must follow, in order. Each step is a sentence or a
+// command. The services are down only between the stop of the old cluster manager and the apply.
 func (r Result) MigrationSteps() []string {
 	if r.Stop == "" {
 		return []string{"keep " + r.Manager + " as it is, because there is nothing for picket to take over"}
@@ -116,7 +118,7 @@ func (r Result) MigrationSteps() []string {
 	steps = slices.Concat(steps, before, []string{r.Stop}, after)
 	steps = append(steps, "run 'picket apply FILE', and then check the result with 'picket status'")
 	for _, g := range r.Groups {
-		// Some agents need a new copy of the data after each move.
+		// Promotable resources are excluded because some agents must reinitialize a replica after every move.
 		if g.Stopped == "" && len(g.With) == 0 && !g.hasResourceKey("clone") && !g.hasResourceKey("promote") && !g.hasResourceKey("follow") && len(g.Nodes) > 1 {
 			return append(steps, "test a switchover: picket group move "+g.Name+" --to "+g.Nodes[1])
 		}

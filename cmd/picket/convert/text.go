@@ -10,17 +10,22 @@ import (
 	"github.com/picket-ha/picket/consensus/ids"
 )
 
-// Text is the text of a configuration.
+// Text is a decoded configuration file.
 type Text struct {
-	// Lines have ASCII again for the quotes, blanks and hyphens that word processors and web pages have made.
+	// Lines holds the lines of the file. Quotes, spaces and hyphens that a word processor or a web page
+	// replaced are converted back to ASCII.
 	Lines []string
-	// Exact is the same lines with those characters, for a syntax in which they may be meant.
+	// Exact holds the same lines without that conversion, for syntaxes in which such characters may be
+	// intended.
 	Exact string
 }
 
-// Read finds the configuration in a file as people save and capture it (packages plaintext and captured); a comment in
-// an old code page does no harm. name is what the file is called on the nodes, "" if that is not known. Readers count
-// the Lines from 1, and the log turns their numbers into those of the user's file. What cannot be read is a failure.
+// Read decodes data and extracts the configuration from it, however it was saved or captured (see the packages
+// plaintext and captured). Comments in a legacy code page are harmless. file is the label used in findings, and
+// name is the file's name on the nodes, or "" if that is unknown.
+//
+// Importers number the returned Lines from 1, and the Log translates those numbers into lines of the user's
+// file. If the data cannot be read, Read records an error and returns false.
 func (l *Log) Read(file, name string, data []byte) (Text, bool) {
 	s, err := plaintext.Decode(data)
 	var bad *plaintext.Error
@@ -54,7 +59,7 @@ func (l *Log) Read(file, name string, data []byte) (Text, bool) {
 	return Text{Lines: strings.Split(plaintext.Plain(exact), "\n"), Exact: exact}, true
 }
 
-// SourceLine is the number that a line of a Text has in the user's file.
+// SourceLine translates a 1-based line number of a [Text] into the line number in the user's file.
 func (l *Log) SourceLine(file string, line int) int {
 	if numbers := l.sourceLines[file]; line > 0 && len(numbers) > 0 {
 		return numbers[min(line, len(numbers))-1]
@@ -62,10 +67,11 @@ func (l *Log) SourceLine(file string, line int) int {
 	return line
 }
 
-// Printable makes a word of the files printable, and short enough for a message.
+// Printable prepares a value from the input for use in a message. It is [PrintableN] with a limit of 80 bytes.
 func Printable(s string) string { return PrintableN(s, 80) }
 
-// PrintableN makes a text of the files printable, and cuts it to n bytes at most.
+// PrintableN replaces every character of s that is not printable ASCII with '?', and truncates the result to at
+// most n bytes.
 func PrintableN(s string, n int) string {
 	s = strings.Map(func(r rune) rune {
 		if r < ' ' || r > '~' {
@@ -79,7 +85,8 @@ func PrintableN(s string, n int) string {
 	return s
 }
 
-// SanitizeName makes a name for picket of a text: its lower-case letters, digits and hyphens. It is "" if none is left.
+// SanitizeName turns s into a valid picket name, which consists of lower-case letters, digits and hyphens. It
+// returns "" if s has no letter or digit.
 func SanitizeName(s string) string {
 	var b strings.Builder
 	for _, r := range strings.ToLower(s) {
@@ -94,13 +101,13 @@ func SanitizeName(s string) string {
 	if out != "" && out[0] <= '9' {
 		out = "n" + out
 	}
-	if len(out) > ids.MaxName-4 { // room for a number behind it
+	if len(out) > ids.MaxName-4 { // leave space for the suffix that UniqueName adds
 		out = strings.Trim(out[:ids.MaxName-4], "-")
 	}
 	return out
 }
 
-// JoinAnd is "a", "a and b" or "a, b and c".
+// JoinAnd joins words as an English list: "a", "a and b" or "a, b and c".
 func JoinAnd(words []string) string {
 	if len(words) < 2 {
 		return strings.Join(words, "")
@@ -108,14 +115,15 @@ func JoinAnd(words []string) string {
 	return strings.Join(words[:len(words)-1], ", ") + " and " + words[len(words)-1]
 }
 
-// IsPlainWord says whether a text can stand in an option string, or a command line, without quotes.
+// IsPlainWord reports whether s can appear unquoted in an option string or a command line.
 func IsPlainWord(s string) bool {
 	return s != "" && len(s) <= 253 && s[0] != '-' && strings.IndexFunc(s, func(r rune) bool {
 		return !(r >= 'a' && r <= 'z' || r >= 'A' && r <= 'Z' || r >= '0' && r <= '9' || strings.ContainsRune("._-:@", r))
 	}) < 0
 }
 
-// NodeNames gives hosts their names in picket: the first labels of the host names, as long as they differ.
+// NodeNames returns a distinct picket node name for each host. It uses the first label of the host name if
+// possible, then the whole host name, and otherwise nodeN.
 func NodeNames(hosts []string) []string {
 	var out []string
 	used := map[string]bool{}
@@ -134,7 +142,7 @@ func NodeNames(hosts []string) []string {
 	return out
 }
 
-// UniqueName returns a name that is not used yet: the given one, or that with a number behind it.
+// UniqueName returns name, with a numeric suffix if name is already in used. It adds the result to used.
 func UniqueName(name string, used map[string]bool) string {
 	out := name
 	for n := 2; used[out]; n++ {
@@ -144,7 +152,8 @@ func UniqueName(name string, used map[string]bool) string {
 	return out
 }
 
-// ClusterName is the name that the administrator gave, or else the first one of the configuration that can be used.
+// ClusterName returns the name that the administrator requested, or else the first usable candidate from the
+// configuration, or else "picket".
 func ClusterName(requested string, candidates ...string) string {
 	if requested != "" {
 		return requested

@@ -6,12 +6,12 @@ import (
 	"time"
 )
 
-// Pair is a key of the cluster file with its value.
+// Pair is a YAML key of the cluster configuration with its value.
 type Pair struct {
 	Key, Value string
-	YAML       bool   // the value is written as YAML already
-	Below      []Pair // the keys of a mapping, in the place of a value
-	Note       string // a comment behind it; without a key the comment stands alone
+	YAML       bool   // Value is already YAML and must not be quoted
+	Below      []Pair // nested keys, used instead of Value
+	Note       string // trailing comment; if Key is "", a comment on its own line
 }
 
 func (p Pair) inline() string {
@@ -21,7 +21,7 @@ func (p Pair) inline() string {
 	return p.Key + ": " + Scalar(p.Value)
 }
 
-// FlowMap writes a mapping in one line.
+// FlowMap formats pairs as a YAML mapping on one line.
 func FlowMap(pairs ...Pair) string {
 	var all []string
 	for _, p := range pairs {
@@ -30,7 +30,7 @@ func FlowMap(pairs ...Pair) string {
 	return "{" + strings.Join(all, ", ") + "}"
 }
 
-// ListPair is a key with a list of texts, in one line.
+// ListPair returns a Pair whose value is a one-line YAML list of strings.
 func ListPair(key string, words []string) Pair {
 	var quoted []string
 	for _, w := range words {
@@ -39,8 +39,8 @@ func ListPair(key string, words []string) Pair {
 	return Pair{Key: key, Value: "[" + strings.Join(quoted, ", ") + "]", YAML: true}
 }
 
-// Scalar writes a text as YAML, in one line of ASCII: as it is where nothing in it means anything to YAML, else between
-// double quotes.
+// Scalar formats s as a YAML scalar on one line of ASCII. It adds double quotes unless s consists only of
+// characters that have no special meaning in YAML.
 func Scalar(s string) string {
 	plain := s != "" && strings.IndexFunc(s, func(r rune) bool {
 		return !(r >= 'a' && r <= 'z' || r >= 'A' && r <= 'Z' || r >= '0' && r <= '9' || strings.ContainsRune("/._-=+", r))
@@ -65,7 +65,7 @@ func Scalar(s string) string {
 	return b.String() + `"`
 }
 
-// FormatDuration writes a duration as a cluster file has it.
+// FormatDuration formats d for a cluster configuration, without trailing zero units: 1h30m instead of 1h30m0s.
 func FormatDuration(d time.Duration) string {
 	s := d.String()
 	if strings.HasSuffix(s, "m0s") {

@@ -11,21 +11,24 @@ import (
 )
 
 var (
-	// adHocHeader matches the head of what a command has printed on a host; behind it comes all of that with 'ansible -o'.
+	// adHocHeader matches the line that precedes the output of an ad hoc command on one host. With 'ansible
+	// -o', the output follows on the same line.
 	adHocHeader = regexp.MustCompile(`^\S+ \| (?:CHANGED|SUCCESS|success|FAILED!?) \| rc=(-?\d+) (?:>>\s*|\| \(stdout\) ?(.*))$`)
-	// resultHeader matches the head of any other result, of a task or of a play.
+	// resultHeader matches the first line of any other result, of a task or of a play.
 	resultHeader = regexp.MustCompile(`^(\S+ \| [A-Z]+!? =>|(ok|changed|fatal|failed|skipping): \[|(TASK|PLAY) \[|PLAY RECAP )`)
-	// logPrefix matches what log_path has before the first line of an entry.
+	// logPrefix matches the prefix that Ansible writes before the first line of each entry in its log_path
+	// file.
 	logPrefix      = regexp.MustCompile(`^\d{4}-\d\d-\d\d \d\d:\d\d:\d\d,\d+ p=\d+ u=\S+ +(n=\S+ )?([A-Z]+)?\| +`)
 	ansibleWarning = regexp.MustCompile(`^\[(DEPRECATION )?WARNING\]: `)
-	// Keys that hold what was printed or read, as the callbacks for JSON and for YAML write them.
+	// jsonKey and yamlKey match the keys that hold command output or file contents, as Ansible's JSON and YAML
+	// callbacks write them.
 	jsonKey      = regexp.MustCompile(`"(?:[\w.]*\.)?(stdout_lines|stdout|msg|content)": ?`)
 	yamlKey      = regexp.MustCompile(`^( *)(?:[\w.]*\.)?(stdout_lines|stdout|msg|content):(?: +|$)`)
 	stdoutKey    = regexp.MustCompile(`"(?:[\w.]*\.)?stdout(?:_lines)?": ?["\[]|^ *(?:[\w.]*\.)?stdout(?:_lines)?:( |$)`)
 	failedResult = regexp.MustCompile(`^(fatal|failed): \[|^\S+ \| (FAILED|UNREACHABLE)`)
 )
 
-// stripAnsible leaves what a task of Ansible's has printed.
+// stripAnsible reduces an Ansible log to the output of its task.
 func (r *reader) stripAnsible() bool {
 	for i, l := range r.Lines {
 		r.Lines[i].Text = l.Text[len(logPrefix.FindString(l.Text)):]
@@ -52,7 +55,8 @@ func (r *reader) stripAnsible() bool {
 	return ok
 }
 
-// resultOutputs returns what one result holds. A command that has failed may have printed a part only: that is no output.
+// resultOutputs returns the outputs contained in one Ansible result. It ignores a failed command, whose output
+// may be incomplete.
 func (r *reader) resultOutputs(lines []Line) [][]Line {
 	m := adHocHeader.FindStringSubmatch(lines[0].Text)
 	switch {
@@ -69,12 +73,13 @@ func (r *reader) resultOutputs(lines []Line) [][]Line {
 	if len(values) == 0 {
 		values = r.yamlValues(lines)
 	}
-	for _, v := range values["content"] { // of the module slurp
+	for _, v := range values["content"] { // from the slurp module
 		if text, err := base64.StdEncoding.DecodeString(strings.Join(allWords(v), "")); err == nil {
 			values["stdout"] = append(values["stdout"], splitLines(v[0].Number, strings.ToValidUTF8(string(text), "\ufffd")))
 		}
 	}
-	for _, key := range []string{"stdout_lines", "stdout", "msg"} { // the first has a line of the log for each line
+	// stdout_lines is preferred because each of its lines is a separate line of the log.
+	for _, key := range []string{"stdout_lines", "stdout", "msg"} {
 		if len(values[key]) > 0 {
 			return values[key]
 		}
@@ -84,7 +89,7 @@ func (r *reader) resultOutputs(lines []Line) [][]Line {
 
 const completeLogRemedy = "import the complete log as Ansible wrote it, without wrapping its lines"
 
-// jsonValues are the texts and the lists of texts behind the keys of jsonKey.
+// jsonValues returns the strings and string lists that follow the keys matched by jsonKey, indexed by key.
 func (r *reader) jsonValues(lines []Line) map[string][][]Line {
 	var b strings.Builder
 	var starts []int
@@ -123,8 +128,8 @@ func (r *reader) jsonValues(lines []Line) map[string][][]Line {
 	return values
 }
 
-// yamlValues are the texts and the lists of texts behind the keys of yamlKey. A log is no document of YAML, so each
-// value is cut out by its indentation.
+// yamlValues returns the strings and string lists that follow the keys matched by yamlKey, indexed by key. A
+// log is not a valid YAML document, so each value is delimited by its indentation.
 func (r *reader) yamlValues(lines []Line) map[string][][]Line {
 	values := map[string][][]Line{}
 	for i := 0; i < len(lines); i++ {
@@ -147,7 +152,7 @@ func (r *reader) yamlValues(lines []Line) map[string][][]Line {
 	return values
 }
 
-// yamlValue reads a scalar, or a list of them.
+// yamlValue parses a YAML scalar or a list of scalars.
 func (r *reader) yamlValue(value []Line) []Line {
 	if !value[0].isBlank() {
 		return r.yamlScalar(value)
@@ -168,7 +173,7 @@ func (r *reader) yamlValue(value []Line) []Line {
 	return out
 }
 
-// yamlScalar reads a literal, a quoted or a plain scalar.
+// yamlScalar parses a literal, quoted or plain YAML scalar.
 func (r *reader) yamlScalar(value []Line) []Line {
 	first := value[0]
 	switch {
@@ -199,7 +204,8 @@ func (r *reader) yamlScalar(value []Line) []Line {
 	return []Line{{first.Number, strings.Join(allWords(value), " ")}}
 }
 
-// quotedScalar matches one quoted scalar, which leaves the parser of YAML nothing to recurse into.
+// quotedScalar matches exactly one quoted scalar. Such input has no nesting that could make the YAML parser
+// recurse.
 var quotedScalar = regexp.MustCompile(`(?s)^("([^"\\]|\\.)*"|'([^']|'')*')\s*$`)
 
 func indentWidth(s string) int { return len(s) - len(strings.TrimLeft(s, " ")) }

@@ -1,6 +1,9 @@
-// Package captured finds a configuration in a text as people capture it: from a terminal, a mail, a page of Markdown or
-// a log of Ansible. Each of these is a layer around the lines, and layers are taken off until none is left. What has one
-// meaning is read, and what has two is refused. It is pure.
+// Package captured extracts a configuration file from text that was captured from a terminal, an email, a
+// Markdown page or an Ansible log.
+//
+// Each of these adds a layer around the original lines, such as prompts, quoting or line numbers. [Read]
+// removes layers until none is left. It accepts input that has only one interpretation and rejects ambiguous
+// input. The package performs no I/O.
 package captured
 
 import (
@@ -12,38 +15,43 @@ import (
 	"github.com/picket-ha/picket/cmd/picket/plaintext"
 )
 
-// Line is a line of the configuration. Number, from 1, is that of the line of the captured text in which it begins.
+// Line is a line of the configuration. Number is the 1-based number of the line of the captured text on which
+// it begins.
 type Line struct {
 	Number int
 	Text   string
 }
 
-// Text is a configuration without what was around it.
+// Text is a configuration with all surrounding layers removed.
 type Text struct {
 	Lines []Line
-	// Around are the numbers of the lines that were taken for talk about the configuration.
+	// Around lists the numbers of the lines that were ignored as text around the configuration.
 	Around []int
-	// Gap is the number of the first line before which the numbers of 'grep -n' or 'cat -n' skip some, 0 for none.
+	// Gap is the number of the first line at which the numbering from 'grep -n' or 'cat -n' skips lines, or 0
+	// if no lines are skipped.
 	Gap int
 }
 
-// maxLayers is more than a quoted mail about a numbered listing from a terminal has.
+// maxLayers limits how many layers Read removes. It exceeds the number needed for a quoted email that contains
+// a numbered listing from a terminal.
 const maxLayers = 8
 
-// conflictMarker matches the markers with which version control systems begin and end a merge conflict. The line of equals signs
-// between them could also underline a heading.
+// conflictMarker matches the lines that begin and end a merge conflict. It does not match the row of equals
+// signs between them, which could also underline a heading.
 var conflictMarker = regexp.MustCompile(`^(<{7}(\s|$)|>{7} \w)`)
 
-// reader takes the layers off.
+// reader holds the state of Read. Each of its strip methods removes one kind of layer from Lines, and reports
+// whether it removed anything.
 type reader struct {
 	Text
-	wantedFile string // of the file that is wanted, "" for any
-	fromMail   bool   // a mail program has had the text, and may have folded its lines
+	wantedFile string // name of the file to extract, or "" for any
+	fromMail   bool   // the text passed through a mail program, which may have folded its lines
 	err        *plaintext.Error
 }
 
-// Read takes the layers off a text. name is that of the file which is wanted, such as ha.cf, where a session shows
-// several; "" takes all. A text without any layer comes back line by line.
+// Read removes all layers from text and returns the configuration. If the text shows several files, name (such
+// as "ha.cf") selects one of them; "" does not select by name. Text that has no layers is returned line by
+// line.
 func Read(text, name string) (Text, *plaintext.Error) {
 	r := &reader{wantedFile: name}
 	for i, s := range strings.Split(text, "\n") {
@@ -54,7 +62,8 @@ func Read(text, name string) (Text, *plaintext.Error) {
 			"this line is a merge conflict marker, so the file contains two versions of the configuration")
 		return Text{}, r.err
 	}
-	// The outermost first. Each reports whether it has taken something off.
+	// The layers are listed from the outermost to the innermost. After removing one, start again with the
+	// outermost.
 	layers := []func() bool{r.stripMailHeaders, r.stripQuotedPrintable, r.stripQuoting, r.stripTerminalCodes, r.stripStyleTags, r.stripCodeFences, r.stripAnsible, r.stripSession, r.stripPrefixes}
 	for range maxLayers {
 		if !slices.ContainsFunc(layers, func(strip func() bool) bool { return strip() || r.err != nil }) {
@@ -69,7 +78,8 @@ func Read(text, name string) (Text, *plaintext.Error) {
 	return r.Text, nil
 }
 
-// fail ends the reading at a line. It returns false, for layers to return.
+// fail records an error at line l, which ends Read. Only the first error is kept. It returns false so that a
+// strip method can return its result.
 func (r *reader) fail(l Line, fix, format string, args ...any) bool {
 	if r.err == nil {
 		r.err = &plaintext.Error{Line: l.Number, Text: fmt.Sprintf(format, args...), Fix: fix}
@@ -77,7 +87,7 @@ func (r *reader) fail(l Line, fix, format string, args ...any) bool {
 	return false
 }
 
-// ignore notes lines that are no part of the configuration.
+// ignore records that the lines are not part of the configuration.
 func (r *reader) ignore(lines ...Line) {
 	for _, l := range lines {
 		if !l.isBlank() {
@@ -86,7 +96,7 @@ func (r *reader) ignore(lines ...Line) {
 	}
 }
 
-// anyLineMatches reports whether a line matches.
+// anyLineMatches reports whether re matches any of the current lines.
 func (r *reader) anyLineMatches(re *regexp.Regexp) bool { return indexMatch(r.Lines, re) >= 0 }
 
 func indexMatch(lines []Line, re *regexp.Regexp) int {
@@ -99,10 +109,11 @@ func allBlank(lines []Line) bool {
 	return !slices.ContainsFunc(lines, func(l Line) bool { return !l.isBlank() })
 }
 
-// normalizeSpaces has blanks for the no-break spaces of mails and web pages.
+// normalizeSpaces replaces the no-break spaces of emails and web pages with ordinary spaces.
 func normalizeSpaces(s string) string { return strings.ReplaceAll(s, "\u00a0", " ") }
 
-// splitLines makes lines of a text that was packed into one.
+// splitLines splits text that was packed into one line of the input. Every resulting line gets the given
+// number.
 func splitLines(number int, text string) []Line {
 	var out []Line
 	for s := range strings.SplitSeq(text, "\n") {
@@ -111,8 +122,8 @@ func splitLines(number int, text string) []Line {
 	return out
 }
 
-// configStatement matches lines that only a configuration of Pacemaker, keepalived or Heartbeat has, and no sentence about one.
-// The name of a file and the number of the line may still stand before it.
+// configStatement matches lines that occur in a Pacemaker, keepalived or Heartbeat configuration but not in
+// prose about one. The line may still have a file name and a line number as its prefix.
 var configStatement = regexp.MustCompile(`^[\s>]*([\w./-]+:)?\s*(\d+[\t :-])?\s*(` + strings.Join([]string{
 	`<[a-z_]+( [\w-]+=".*)?/?>`,
 	`primitive \S+ \S*[:A-Z]\S*`,
@@ -127,8 +138,9 @@ var configStatement = regexp.MustCompile(`^[\s>]*([\w./-]+:)?\s*(\d+[\t :-])?\s*
 	`[\w.-]+\s+\d+\.\d+\.\d+\.\d+/\d+`,
 }, "|") + `)`)
 
-// selectConfig returns the one among several parts of a text that is the configuration. Parts that say the same are one. what
-// names a part in a message.
+// selectConfig returns the part of a text that is the configuration. If any part contains a configuration
+// statement, the parts without one are ignored. It fails unless all remaining parts have the same words. what
+// names the kind of part in the error message.
 func (r *reader) selectConfig(parts [][]Line, what, fix string) ([]Line, bool) {
 	parts = slices.DeleteFunc(parts, allBlank)
 	if slices.ContainsFunc(parts, func(p []Line) bool { return indexMatch(p, configStatement) >= 0 }) {

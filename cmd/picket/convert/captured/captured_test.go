@@ -21,7 +21,7 @@ func readTestFile(t testing.TB, path string) string {
 	return strings.ReplaceAll(string(b), "\r\n", "\n")
 }
 
-// normalizedLines is what the lines say, whatever their blanks and empty lines.
+// normalizedLines returns the text of the non-blank lines with their white space collapsed.
 func normalizedLines(lines []Line) []string {
 	var out []string
 	for _, l := range lines {
@@ -32,7 +32,8 @@ func normalizedLines(lines []Line) []string {
 	return out
 }
 
-// formatEachLine writes every line in a format, which may use its number and its text.
+// formatEachLine returns a function that rewrites every line with format, whose arguments are the line number
+// and the text.
 func formatEachLine(format string) func(string) string {
 	return func(s string) string {
 		var b strings.Builder
@@ -51,7 +52,7 @@ func encodeQuotedPrintable(s string) string {
 	var b strings.Builder
 	for l := range strings.Lines(s) {
 		w := quotedprintable.NewWriter(&b)
-		w.Binary = true // a carriage return alone ends no line
+		w.Binary = true // a lone carriage return must not end a line
 		w.Write([]byte(strings.TrimSuffix(l, "\n")))
 		w.Close()
 		b.WriteByte('\n')
@@ -59,7 +60,7 @@ func encodeQuotedPrintable(s string) string {
 	return strings.ReplaceAll(b.String(), "\r\n", "\n")
 }
 
-// Ways to capture a text. Those of the first list happen at a terminal, those of the second afterwards.
+// terminalCaptures are ways to capture a text at a terminal, and transports are ways to pass it on afterward.
 var (
 	terminalCaptures = map[string]func(string) string{
 		"as it is":        surroundWith("", ""),
@@ -102,7 +103,8 @@ var (
 	}
 )
 
-// TestReadStripsLayers: however a configuration was shown and then sent, it says the same.
+// TestReadStripsLayers checks that Read recovers the same configuration from every combination of a terminal
+// capture and a transport.
 func TestReadStripsLayers(t *testing.T) {
 	plain := readTestFile(t, "testdata/plain.txt")
 	for a, show := range terminalCaptures {
@@ -116,8 +118,8 @@ func TestReadStripsLayers(t *testing.T) {
 	}
 }
 
-// TestReadRecordings: the files are what script(1) and ansible-core 2.14 have made of plain.txt. The number of a line is
-// that of a line of the recording which has it.
+// TestReadRecordings checks Read against recordings of plain.txt made with script(1) and ansible-core 2.14, and
+// checks that line numbers refer to the right line of the recording.
 func TestReadRecordings(t *testing.T) {
 	files, _ := filepath.Glob("testdata/*.txt")
 	if len(files) < 10 {
@@ -138,7 +140,7 @@ func TestReadRecordings(t *testing.T) {
 	}
 }
 
-// TestReadKeepsPlainConfig: what configurations have by themselves is no layer.
+// TestReadKeepsPlainConfig checks that ordinary configuration text is not mistaken for a layer.
 func TestReadKeepsPlainConfig(t *testing.T) {
 	for _, text := range []string{
 		"# cat /etc/ha.d/ha.cf\n# ls\nnode a b\n",
@@ -162,6 +164,7 @@ func TestReadKeepsPlainConfig(t *testing.T) {
 	}
 }
 
+// TestReadLineNumbers checks the line numbers, ignored lines and gaps that Read reports.
 func TestReadLineNumbers(t *testing.T) {
 	const long = "primitive fs Filesystem params device=/dev/disk/by-id/wwn-0x5000"
 	for text, want := range map[string]Text{
@@ -188,7 +191,8 @@ func TestReadLineNumbers(t *testing.T) {
 	}
 }
 
-// TestReadRejectsAmbiguousInput: what has two meanings, or may be a part only, is refused at its line, with a remedy.
+// TestReadRejectsAmbiguousInput checks that ambiguous or possibly incomplete input is rejected with the right
+// line number and a remedy.
 func TestReadRejectsAmbiguousInput(t *testing.T) {
 	for text, want := range map[string]string{
 		"node a\n\x1b[?1049h\x1b[5;1Hnode b":                                   "line 2: this line contains screen output",
@@ -212,7 +216,7 @@ func TestReadRejectsAmbiguousInput(t *testing.T) {
 	}
 }
 
-// FuzzRead: whatever a text holds, each line and each refusal is at a line that the text has.
+// FuzzRead checks that every returned line and every error refers to a line that exists in the input.
 func FuzzRead(f *testing.F) {
 	files, _ := filepath.Glob("testdata/*.txt")
 	for _, file := range files {

@@ -6,13 +6,13 @@ import (
 	"strings"
 )
 
-// codeFence matches a line that begins or ends a block of code: in Markdown, in forums, in Jira and in wikis.
+// codeFence matches a line that begins or ends a code block in Markdown, a forum, Jira or a wiki.
 var codeFence = regexp.MustCompile("^\\s*(```+ ?[\\w-]*|~~~[\\w ]*|(?i:\\[/?code(=\\w+)?\\]|\\{(code(:\\w+)?|noformat)\\}|</?pre>))\\s*$")
 
-// inlineFence matches a line of text that has a fence of Markdown at its begin, at its end, or at both.
+// inlineFence matches a line of text that starts or ends with a Markdown fence, or both.
 var inlineFence = regexp.MustCompile("^(\\s*```+)?([^`]+)(```+\\s*)?$")
 
-// splitInlineFences gives such fences lines of their own.
+// splitInlineFences moves the fences matched by inlineFence onto their own lines.
 func splitInlineFences(lines []Line) (out []Line) {
 	for _, l := range lines {
 		var m []string
@@ -32,13 +32,14 @@ func splitInlineFences(lines []Line) (out []Line) {
 	return out
 }
 
-// style matches the tags by which a forum sets colours and letters, and styled those that nothing else would write.
+// styleTag matches the forum tags that set colors and fonts. styleEndTag matches the closing tags that only a
+// forum would produce.
 var (
 	styleTag    = regexp.MustCompile(`(?i)\[(color|font|size)=[^\]]*\]|\[/(color|font|size)\]|\[/?([biu]|left|indent)\]`)
 	styleEndTag = regexp.MustCompile(`(?i)\[/(color|font|size)\]`)
 )
 
-// stripStyleTags takes those tags out.
+// stripStyleTags removes forum style tags.
 func (r *reader) stripStyleTags() bool {
 	if !r.anyLineMatches(styleEndTag) {
 		return false
@@ -49,12 +50,12 @@ func (r *reader) stripStyleTags() bool {
 	return true
 }
 
-// stripCodeFences leaves the block of code that has the configuration.
+// stripCodeFences keeps only the code block that contains the configuration.
 func (r *reader) stripCodeFences() bool {
 	if r.Lines = splitInlineFences(r.Lines); !r.anyLineMatches(codeFence) {
 		return false
 	}
-	parts := [][]Line{nil} // outside and inside by turns
+	parts := [][]Line{nil} // alternately outside and inside a block
 	for _, l := range r.Lines {
 		if codeFence.MatchString(l.Text) {
 			parts = append(parts, nil)
@@ -63,12 +64,14 @@ func (r *reader) stripCodeFences() bool {
 		}
 	}
 	var blocks [][]Line
-	var session []Line // the blocks that begin with a prompt: their commands say whether they belong together
+	// Blocks that begin with a shell prompt are joined, because their commands determine whether they belong
+	// together.
+	var session []Line
 	for i, p := range parts {
 		switch at := indexMatch(p, configStatement); {
 		case at >= 0 && prompt.MatchString(p[slices.IndexFunc(p, func(l Line) bool { return !l.isBlank() })].Text):
 			session = append(session, p...)
-		case i%2 == 1 || len(parts) == 2: // one fence alone may be the first or the last
+		case i%2 == 1 || len(parts) == 2: // a single fence may open or close the block
 			blocks = append(blocks, p)
 		case at >= 0:
 			return r.fail(p[at], "move the line into the block if it is part of the configuration, or else remove it",

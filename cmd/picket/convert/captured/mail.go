@@ -18,7 +18,8 @@ var (
 	unsupportedEncoding = regexp.MustCompile(`content-transfer-encoding: base64|content-type: (multipart|text/html)`)
 )
 
-// stripMailHeaders takes the head off a mail, and undoes what that says was done to the body.
+// stripMailHeaders removes the headers and the signature of an email, and undoes the encodings that the headers
+// declare.
 func (r *reader) stripMailHeaders() bool {
 	if len(r.Lines) == 0 || !firstHeader.MatchString(r.Lines[0].Text) {
 		return false
@@ -48,20 +49,20 @@ func (r *reader) stripMailHeaders() bool {
 
 var (
 	signatureSeparator = regexp.MustCompile(`^(-- ?|_{20,})$`)
-	// qpEvidence matches what no text has but in quoted-printable: 'timeout=20' could be either. unencoded matches what that
-	// never has.
+	// qpEvidence matches sequences that occur only in quoted-printable text; something like 'timeout=20' would
+	// be ambiguous. qpViolation matches sequences that never occur in quoted-printable text.
 	qpEvidence  = regexp.MustCompile(`=3D|=C2=A0|^(=09|=20)|=0D$`)
 	qpViolation = regexp.MustCompile(`=([^0-9A-F]|.[^0-9A-F]|.$)`)
 )
 
-// stripQuotedPrintable decodes quoted-printable (RFC 2045) that no header announces.
+// stripQuotedPrintable decodes quoted-printable text (RFC 2045) that no header declares.
 func (r *reader) stripQuotedPrintable() bool {
 	if !r.anyLineMatches(qpEvidence) || r.anyLineMatches(qpViolation) {
 		return false
 	}
 	for i, l := range r.Lines[1:] {
 		if strings.HasSuffix(r.Lines[i].Text, "=") && quotePrefix.MatchString(l.Text) && quotePrefix.MatchString(r.Lines[i].Text) {
-			return false // it was quoted afterwards, and the quotes come off first
+			return false // The text was quoted after it was encoded, so the quoting must be removed first.
 		}
 	}
 	r.decodeQuotedPrintable()
@@ -79,10 +80,10 @@ func (r *reader) decodeQuotedPrintable() {
 		}
 		b.WriteString(r.Lines[i].Text)
 		text, err := io.ReadAll(quotedprintable.NewReader(strings.NewReader(b.String())))
-		if err != nil { // a line that is not encoded
+		if err != nil { // the line is not encoded
 			text = []byte(b.String())
 		}
-		if !utf8.Valid(text) { // of Latin-1 only the no-break space matters
+		if !utf8.Valid(text) { // the only Latin-1 character that matters is the no-break space
 			text = bytes.ReplaceAll(text, []byte{0xa0}, []byte{' '})
 		}
 		out = append(out, splitLines(number, strings.ToValidUTF8(string(text), "\ufffd"))...)
@@ -90,7 +91,8 @@ func (r *reader) decodeQuotedPrintable() {
 	r.Lines = out
 }
 
-// joinFlowed joins the lines of format=flowed (RFC 3676): one that ends with a blank goes on in the next of the same depth.
+// joinFlowed joins the lines of format=flowed text (RFC 3676), in which a line that ends with a space continues
+// on the next line with the same quoting depth. If deleteSpace is true (delsp=yes), that space is removed.
 func (r *reader) joinFlowed(deleteSpace bool) {
 	var out []Line
 	for i := 0; i < len(r.Lines); i++ {
@@ -116,28 +118,31 @@ func (r *reader) joinFlowed(deleteSpace bool) {
 	r.Lines = out
 }
 
-// splitFlowedLine splits a line of format=flowed into the marks of its quote and its text.
+// splitFlowedLine splits a line of format=flowed text into its quote marks and its text, and removes space
+// stuffing.
 func splitFlowedLine(s string) (marks, text string) {
 	text = strings.TrimLeft(s, ">")
 	return s[:len(s)-len(text)], strings.TrimPrefix(text, " ")
 }
 
-// quotePrefix matches the marks before a quoted line.
+// quotePrefix matches the marks that precede a quoted line in an email.
 var quotePrefix = regexp.MustCompile(`^ ?>(?: {0,2}>)* ?`)
 
-// openTag matches a line of XML whose tag goes on in the next one.
+// openTag matches a line of XML whose tag continues on the next line.
 var openTag = regexp.MustCompile(`^\s*(<\w[^>]*|[\w-]+="[^>]*")$`)
 
-// minFoldWidth is the least width at which mail programs fold lines.
+// minFoldWidth is the smallest width at which mail programs fold lines.
 const minFoldWidth = 65
 
-// mayBeFolded reports whether a line may be the rest of the one before it: its first word did not fit there.
+// mayBeFolded reports whether rest could have been folded from the line before it, because its first word would
+// not have fit there.
 func mayBeFolded(before, rest string) bool {
 	w := strings.Fields(rest)
 	return len(w) > 0 && strings.TrimSpace(before) != "" && len(before)+1+len(w[0]) > minFoldWidth
 }
 
-// stripQuoting leaves the lines of the depth of quoting that has the configuration, without their marks.
+// stripQuoting keeps the lines at the quoting depth that contains the configuration, and removes their quote
+// marks.
 func (r *reader) stripQuoting() bool {
 	if !r.anyLineMatches(quotePrefix) {
 		return false
@@ -148,7 +153,7 @@ func (r *reader) stripQuoting() bool {
 		marks := quotePrefix.FindString(l.Text)
 		depths[i], bare[i].Text = strings.Count(marks, ">"), l.Text[len(marks):]
 		if i > 0 && depths[i] > depths[i-1] && strings.HasSuffix(bare[i-1].Text, `\`) {
-			depths[i] = depths[i-1] // the mark is the prompt of a shell for the rest of a command
+			depths[i] = depths[i-1] // the '>' is a shell's continuation prompt
 		}
 		if configStatement.MatchString(bare[i].Text) {
 			statements[depths[i]]++
@@ -160,7 +165,7 @@ func (r *reader) stripQuoting() bool {
 	if len(used) == 0 {
 		return false
 	}
-	// The deepest, unless another has more of a configuration.
+	// Use the deepest level, unless another level has more configuration statements.
 	depth := slices.Max(slices.Collect(maps.Keys(used)))
 	for _, d := range slices.Sorted(maps.Keys(statements)) {
 		if statements[d] > statements[depth] {
@@ -175,7 +180,7 @@ func (r *reader) stripQuoting() bool {
 		case depths[i] == depth:
 			out = append(out, l)
 		case depth == 0 && inside && openTag.MatchString(bare[i-1].Text):
-			return false // the mark ends a tag of XML
+			return false // the '>' closes an XML tag
 		case l.isBlank():
 		case depths[i] < depth && inside && mayBeFolded(r.Lines[i-1].Text, l.Text) && (quoteResumes || strings.ContainsAny(l.Text, `=\`)):
 			out[len(out)-1].Text = strings.TrimRight(out[len(out)-1].Text, " ") + " " + strings.TrimSpace(l.Text)
@@ -192,14 +197,16 @@ func (r *reader) stripQuoting() bool {
 }
 
 var (
-	// paramContinuation matches the begin of a line with which no statement begins: a parameter, or a backslash alone.
+	// paramContinuation matches text that cannot begin a statement: a parameter or a lone backslash.
 	paramContinuation = regexp.MustCompile(`^([\w.-]+=\S|\\$)`)
-	// mailContinuation matches more of the kind, which a file that somebody has typed may have by mistake: a resource of
-	// Heartbeat's, the id of an operation of pcs.
+	// mailContinuation matches a Heartbeat resource or the ID of a pcs operation. These cannot begin a
+	// statement either, but they may do so by mistake in a hand-written file, so they count as continuations
+	// only in emails.
 	mailContinuation = regexp.MustCompile(`^(\w+::[\w/]|\(\S+\)$)`)
 )
 
-// unfold joins the lines that a mail program or an archive has folded, where the rest cannot be a line of its own.
+// unfold rejoins lines that a mail program or a list archive has folded, provided that the continuation cannot
+// be a line of its own.
 func (r *reader) unfold() {
 	var out []Line
 	for i := 0; i < len(r.Lines); i++ {
@@ -215,7 +222,8 @@ func (r *reader) unfold() {
 	r.Lines = out
 }
 
-// isContinuation reports whether a line is the rest of the one before it, at whose end a quote may be open.
+// isContinuation reports whether rest is the folded remainder of the line before. inQuote is true if a double
+// quote is still open at the end of before.
 func (r *reader) isContinuation(before, rest string, inQuote bool) bool {
 	before = strings.TrimRight(before, " ")
 	if !mayBeFolded(before, rest) || strings.HasSuffix(before, `\`) || strings.ContainsAny(strings.TrimSpace(before)[:1], "#!<") {

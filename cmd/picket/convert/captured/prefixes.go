@@ -9,28 +9,30 @@ import (
 )
 
 var (
-	// lineNumberPrefix matches what 'cat -n', nl, 'grep -n' and editors write before a line.
+	// lineNumberPrefix matches the line numbers added by 'cat -n', nl, 'grep -n' and editors.
 	lineNumberPrefix = regexp.MustCompile(`^ *(\d+)(?:[\t :-]|$)`)
-	// filePrefix matches what 'grep -H' writes there, and hosted what pdsh and clush do.
+	// filePrefix matches the file name added by 'grep -H', and hostPrefix matches the host name added by pdsh
+	// and clush.
 	filePrefix = regexp.MustCompile(`^((?:[\w.~-]*/)+[\w.-]+|[\w.-]+\.(?:cf|conf|xml|txt)|haresources|authkeys):`)
 	hostPrefix = regexp.MustCompile(`^([a-z][\w.-]*):(?: |$)`)
-	// fileTitle matches what head and tail write above each file.
+	// fileTitle matches the title that head and tail print above each file.
 	fileTitle = regexp.MustCompile(`^==> (\S+) <==$`)
 )
 
-// stripPrefixes takes off what a program has written before every line, or above every file.
+// stripPrefixes removes text that a program added before every line or above every file.
 func (r *reader) stripPrefixes() bool {
 	return r.stripLineNumbers() || r.stripSourcePrefixes(filePrefix, 1) || r.stripSourcePrefixes(hostPrefix, 3) || r.stripFileTitles()
 }
 
-// contentLines are the lines that have a prefix if any has: not the empty ones, those by which grep separates, or vi's tildes.
+// contentLines returns the lines that must carry a prefix if any line does. It omits blank lines, grep's
+// separators and vi's tildes.
 func (r *reader) contentLines() []Line {
 	return slices.DeleteFunc(slices.Clone(r.Lines), func(l Line) bool {
 		return l.isBlank() || l.Text == "--" || strings.TrimSpace(l.Text) == "~"
 	})
 }
 
-// stripLineNumbers takes off numbers that rise from line to line.
+// stripLineNumbers removes line numbers, provided that every line has one and that they increase.
 func (r *reader) stripLineNumbers() bool {
 	lines, last, gap := r.contentLines(), 0, 0
 	for i, l := range lines {
@@ -54,7 +56,8 @@ func (r *reader) stripLineNumbers() bool {
 	return true
 }
 
-// stripSourcePrefixes takes off the names of files or hosts, if each stands before some lines at least.
+// stripSourcePrefixes removes file or host names that match prefix, provided that every line has one and that
+// each name precedes at least minLines lines.
 func (r *reader) stripSourcePrefixes(prefix *regexp.Regexp, minLines int) bool {
 	var names []string
 	bySource := map[string][]Line{}
@@ -71,7 +74,7 @@ func (r *reader) stripSourcePrefixes(prefix *regexp.Regexp, minLines int) bool {
 	return !slices.ContainsFunc(names, func(n string) bool { return len(bySource[n]) < minLines }) && r.selectSource(names, bySource)
 }
 
-// stripFileTitles takes off the names that stand above files.
+// stripFileTitles removes the titles that head and tail print above files.
 func (r *reader) stripFileTitles() bool {
 	var names []string
 	bySource := map[string][]Line{}
@@ -87,7 +90,8 @@ func (r *reader) stripFileTitles() bool {
 	return r.selectSource(names, bySource)
 }
 
-// selectSource leaves the lines of the source that is meant.
+// selectSource keeps the lines of one file or host. It prefers the sources that have the wanted file name, and
+// lets selectConfig choose among the candidates.
 func (r *reader) selectSource(names []string, bySource map[string][]Line) bool {
 	if len(names) == 0 {
 		return false

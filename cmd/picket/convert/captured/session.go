@@ -8,30 +8,31 @@ import (
 )
 
 var (
-	// prompt matches those of Red Hat, Debian, Gentoo and SUSE, that of a bare bash, and a dollar, alone or behind a host.
-	// A '#' alone is none: it begins a comment.
+	// prompt matches the shell prompts of Red Hat, Debian, Gentoo, SUSE and plain bash, and a dollar sign with
+	// or without a host name. It does not match a lone '#', which begins a comment.
 	prompt = regexp.MustCompile(`^\s*(?:\([\w.-]+\) )?(\[[\w.-]+@[\w.-]+[ :][^\]]*\] ?[#$]|[\w.-]+@[\w.-]+[: ][~/]\S* ?[#$]|` +
 		`[\w.-]+:[~/]\S* ?#|-?(?:ba)?sh-\d\.\d[#$]|(?:\w[\w.-]*)?\$(?: |$))\s*`)
-	// loginNoise matches what ssh and sudo say beside a command.
+	// loginNoise matches the messages that ssh and sudo print around a command.
 	loginNoise = regexp.MustCompile(`^(Last (failed )?login: |\[sudo\] password for |(Shared c|C)onnection to \S+ closed|` +
 		`Warning: Permanently added |\S+@\S+'s password:|Pseudo-terminal will not be allocated)`)
-	// configCommand matches commands that are a part of a configuration themselves, for the reader of Pacemaker's.
+	// configCommand matches the crm and pcs commands that are themselves part of a configuration. They are kept
+	// for the Pacemaker importer.
 	configCommand = regexp.MustCompile(`^(sudo )?((crm (-F )?)?configure (primitive|group|clone|ms|master|location|colocation|order|` +
 		`property|rsc_defaults|op_defaults|node|fencing_topology)\b|pcs .*\b(create|add|set|prefers|avoids)\b)`)
-	// unrelatedCommand matches commands that print no configuration.
+	// unrelatedCommand matches commands that never print a configuration.
 	unrelatedCommand = regexp.MustCompile(`^(sudo )?(cd|ls|ll|pwd|id|date|uname|hostname|uptime|ip|ifconfig|ping|ps|df|mount|exit|logout|` +
 		`clear|su|rpm|dpkg|yum|dnf|apt|apt-get|systemctl|service|journalctl|chmod|chown|cp|scp|drbdadm|crm_mon|cl_status|` +
 		`(crm|pcs) status|cat /proc/\S+)( [^;&|]*)?$`)
 	hereDocument = regexp.MustCompile(`<<-?\s*['"\\]?(\w+)`)
 )
 
-// command is what was typed behind a prompt, with what it printed.
+// command is a line that was typed at a prompt, together with its output.
 type command struct {
 	Line
 	output []Line
 }
 
-// stripSession leaves what the commands of a session have printed of the configuration.
+// stripSession reduces a shell session to the configuration that its commands printed.
 func (r *reader) stripSession() bool {
 	if !r.anyLineMatches(prompt) && !r.anyLineMatches(loginNoise) {
 		return false
@@ -61,13 +62,14 @@ func (r *reader) stripSession() bool {
 	return true
 }
 
-// splitCommands splits the lines at the prompts. The first command is empty, and has what comes before the first prompt.
+// splitCommands splits the lines at the prompts. The first command has no text, and its output is whatever
+// precedes the first prompt.
 func (r *reader) splitCommands() []command {
 	all := []command{{}}
-	last, end := "", "" // the last prompt, and the word that ends a here-document
+	last, end := "", "" // the last prompt, and the delimiter of an open here-document
 	for _, l := range r.Lines {
 		c := &all[len(all)-1]
-		// The prompt stands behind the last line of a file that does not end with a line feed.
+		// If a file does not end with a newline, the next prompt appears on its last line.
 		if at := strings.Index(l.Text, last); len(last) > 2 && at > 0 && !prompt.MatchString(l.Text) {
 			c.output = append(c.output, Line{l.Number, l.Text[:at]})
 			l.Text = l.Text[at:]
@@ -93,15 +95,15 @@ func (r *reader) splitCommands() []command {
 	return all
 }
 
-// mentionsWantedFile reports whether a command has the file that is wanted among its words.
+// mentionsWantedFile reports whether any word of the command is a path to the wanted file.
 func (r *reader) mentionsWantedFile(command string) bool {
 	return r.wantedFile != "" && slices.ContainsFunc(strings.Fields(command), func(w string) bool {
 		return path.Base(strings.Trim(w, `"'<>;|`)) == r.wantedFile
 	})
 }
 
-// joinOutputs joins what all commands have printed that may print a configuration. Where there is no other, it leaves the
-// rest, so that the reader can say what that is.
+// joinOutputs concatenates the output of all commands that may print a configuration. If there is no such
+// output, it returns that of the unrelated commands, so that the importer can tell the user what the input is.
 func (r *reader) joinOutputs(all []command) ([]Line, bool) {
 	var out, rest []Line
 	printed := map[string][]Line{}

@@ -8,22 +8,23 @@ import (
 )
 
 var (
-	// escapeSequence matches a sequence of ECMA-48 at the begin of a text: a control sequence with its parameters and its final
-	// letter, a string such as the title of the window, or a short one.
+	// escapeSequence matches an ECMA-48 sequence at the start of a string: a control sequence (capturing its
+	// parameters and final byte), a control string such as a window title, or a short escape.
 	escapeSequence = regexp.MustCompile(`^\x1b(?:\[([0-?]*)[ -/]*([@-~])|[\]Pk_^][^\x07\x1b]*(?:\x07|\x1b\\)?|[ -/]*[0-~])`)
-	// visibleEscape matches colours whose escape was made visible, by 'cat -v', less, syslog or a console of Windows.
+	// visibleEscape matches color codes whose escape character was made visible by 'cat -v', less, syslog or a
+	// Windows console.
 	visibleEscape = regexp.MustCompile(`(?:\^\[|ESC|#033|[←␛\x{fffd}])(\[[\d;?]*[mKhl])`)
-	// bareColorCode matches colours whose escape was lost on the way, and reset the one that ends them. Behind \033 or \e they are
-	// part of a command.
+	// bareColorCode matches color codes whose escape character was lost, and bareResetCode matches the code
+	// that resets the color. A code that follows a literal \033 or \e is part of a command and must be kept.
 	bareColorCode = regexp.MustCompile(`(\\033|\\e|\\x1[bB])?\[(?:\d{1,3}(?:;\d{1,3})*)?m`)
 	bareResetCode = regexp.MustCompile(`(?:^|[^3ebB]|[^\\31][3ebB])\[0?0m`)
-	// recorderBanner matches what script(1) and PuTTY write around a session.
+	// recorderBanner matches the lines that script(1) and PuTTY write around a recorded session.
 	recorderBanner = regexp.MustCompile(`^(Script (started|done) on |(=~){5,}= PuTTY log )`)
 )
 
 const redirectRemedy = "redirect the output to a file (COMMAND | cat > FILE), and import that file"
 
-// stripTerminalCodes makes of each line what a terminal has shown of it.
+// stripTerminalCodes replaces each line with the text that a terminal would have displayed.
 func (r *reader) stripTerminalCodes() bool {
 	hasReset := func(l Line) bool { return strings.Contains(l.Text, "0m") && bareResetCode.MatchString(l.Text) }
 	changed, escapesLost, session := false, slices.ContainsFunc(r.Lines, hasReset), r.anyLineMatches(recorderBanner)
@@ -52,7 +53,8 @@ func (r *reader) stripTerminalCodes() bool {
 	return changed
 }
 
-// renderLine plays a line as a terminal does. It is not ok if the cursor leaves the line.
+// renderLine applies the control characters and escape sequences in s as a terminal would. It returns false if
+// the cursor leaves the line.
 func renderLine(s string) (string, bool) {
 	var row []rune
 	cursor, next := 0, 0
@@ -85,10 +87,11 @@ func renderLine(s string) (string, bool) {
 	return string(row), true
 }
 
-// maxRowLength is longer than any line that somebody edits at a prompt.
+// maxRowLength is longer than any line that someone would edit at a prompt.
 const maxRowLength = 4096
 
-// applyControl does what a control sequence does to a row and the place of the cursor in it.
+// applyControl applies one control sequence to a row, and returns the new row and cursor position. It returns
+// false if the sequence cannot be rendered within one row.
 func applyControl(row []rune, cursor int, params, final string) ([]rune, int, bool) {
 	n, _ := strconv.ParseUint(params, 10, 8)
 	count := max(int(n), 1)
@@ -114,9 +117,9 @@ func applyControl(row []rune, cursor int, params, final string) ([]rune, int, bo
 	case "@":
 		row = slices.Insert(row, cursor, []rune(strings.Repeat(" ", count))...)
 	case "H":
-		return nil, 0, params == "" // that of clear(1)
+		return nil, 0, params == "" // clear(1) sends this without parameters
 	case "h":
-		return row, cursor, !slices.Contains([]string{"?47", "?1047", "?1049"}, params) // the other screen
+		return row, cursor, !slices.Contains([]string{"?47", "?1047", "?1049"}, params) // the alternate screen
 	case "A", "B", "d", "f", "L", "M":
 		return row, cursor, false
 	}

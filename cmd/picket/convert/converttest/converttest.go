@@ -1,4 +1,5 @@
-// Package converttest is what the tests of all readers check.
+// Package converttest provides the checks that the tests of all importers share: golden files, properties that
+// hold for any input, and mutation tests.
 package converttest
 
 import (
@@ -33,7 +34,7 @@ func compareGolden(t *testing.T, path, got string) {
 	}
 }
 
-// FormatFindings are those of a result, one per line.
+// FormatFindings returns the findings of r, one per line.
 func FormatFindings(r convert.Result) string {
 	var b strings.Builder
 	for _, f := range r.Findings {
@@ -42,8 +43,9 @@ func FormatFindings(r convert.Result) string {
 	return b.String()
 }
 
-// CheckGolden compares a result with cluster.yaml and findings.txt of a directory. No secret may be in it: those of the test
-// files have the word canary. It returns what the reader of cluster files says against the cluster file.
+// CheckGolden compares the outcome of an import with the files cluster.yaml and findings.txt in dir. It also
+// checks that the output contains no secret; every secret in the test data contains the word "canary". It
+// returns the error, if any, from parsing the generated cluster configuration.
 func CheckGolden(t *testing.T, dir string, r convert.Result, err error) error {
 	t.Helper()
 	report, file := FormatFindings(r), ""
@@ -67,8 +69,8 @@ func CheckGolden(t *testing.T, dir string, r convert.Result, err error) error {
 	return err
 }
 
-// CheckPrintable checks what holds for any input: the cluster file is YAML, and each finding, error and step is one printable
-// line.
+// CheckPrintable checks the properties that hold for any input: the generated configuration is valid YAML, and
+// every finding, error and migration step is one line of printable ASCII.
 func CheckPrintable(t *testing.T, r convert.Result, err error) {
 	t.Helper()
 	var lines []string

@@ -172,7 +172,7 @@ func (a Addition) forEachMutation(file, text string, add func(start, end int, fr
 		return
 	}
 	for _, at := range regexp.MustCompile(a.After).FindAllStringIndex(text, -1) {
-		end := len(strings.TrimRight(text[:at[1]], " \t")) // before a comment, which has been blanked out
+		end := len(strings.TrimRight(text[:at[1]], " \t")) // insert before a comment, which has been blanked out
 		for setting := range strings.FieldsSeq(a.Settings) {
 			name, values, _ := strings.Cut(strings.ReplaceAll(setting, "~", " "), "=")
 			previous := ""

@@ -1,7 +1,7 @@
 // Package words tracks which words of a configuration line an importer has used, so that it can report the others.
 package words
 
-// List is the words of a line. Every word starts out unused.
+// List holds the words of a line and records which of them have been used. Every word starts out unused.
 type List struct {
 	words []string
 	used  []bool

@@ -7,7 +7,8 @@ import (
 	"github.com/picket-ha/picket/cmd/picket/convert"
 )
 
-// audit notes what was unsafe in the cluster as a whole, and what becomes of its times.
+// audit reports what was unsafe in the cluster as a whole, and how its timing and failback settings are
+// translated.
 func (im *importer) audit() {
 	im.auditFencing()
 	im.auditLinks()
@@ -92,8 +93,9 @@ func (im *importer) auditFencing() {
 	im.auditWitness()
 }
 
-// auditWitness asks for a third voter. It has to share a network with both nodes: where Heartbeat used no NIC of the
-// services, that is most often a cable between the two.
+// auditWitness reports that a cluster of at most two nodes needs a witness. The witness must share a network
+// with both nodes. If Heartbeat used none of the interfaces of the virtual IPs, its links are usually a direct
+// cable between the nodes, so another link is needed.
 func (im *importer) auditWitness() {
 	if len(im.cf.nodes) > 2 {
 		return
@@ -117,7 +119,7 @@ func (im *importer) auditWitness() {
 		over)
 }
 
-// effectiveDeadtime is deadtime, or Heartbeat's default.
+// effectiveDeadtime returns deadtime, or Heartbeat's default if it is not set.
 func (c haConfig) effectiveDeadtime() time.Duration {
 	if c.deadtime == 0 {
 		return 30 * time.Second

@@ -7,12 +7,12 @@ import (
 	"github.com/picket-ha/picket/cmd/picket/convert"
 )
 
-// minKeyLength is the length in bytes below which a shared key counts as guessed: 16 bytes of a password have about 50 bits
-// at best.
+// minKeyLength is the length in bytes below which a shared key is considered guessable. A 16-byte password has
+// at best about 50 bits of entropy.
 const minKeyLength = 16
 
-// auditAuthkeys judges authkeys. Nothing of it is taken over: picket makes keys and certificates of its own. No finding
-// holds a key.
+// auditAuthkeys reports weaknesses in the authkeys file. Nothing in the file is imported, because picket
+// generates its own keys and certificates. No finding contains a key.
 func (im *importer) auditAuthkeys() {
 	if im.files.Authkeys == nil {
 		im.Unsafe("authkeys", 0, "",
@@ -29,7 +29,7 @@ func (im *importer) auditAuthkeys() {
 		length int
 	}
 	found, activeKey := map[int]key{}, 0
-	var keyLog convert.Log // the import needs no keys, and does not fail for them
+	var keyLog convert.Log // A separate log keeps an unreadable authkeys from failing the import, which needs no keys.
 	file, ok := keyLog.Read("authkeys", "authkeys", im.files.Authkeys)
 	if !ok {
 		bad := keyLog.Errors()[0]

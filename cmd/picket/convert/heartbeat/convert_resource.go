@@ -14,17 +14,17 @@ import (
 	"github.com/picket-ha/picket/consensus/state"
 )
 
-// Scripts of Heartbeat's that become resources of picket.
+// Heartbeat scripts that are replaced by picket's built-in resources.
 const (
 	scriptIP = "IPaddr"
 	scriptFS = "Filesystem"
 )
 
-// addressScripts are the scripts that set an address. All take the same argument.
+// addressScripts lists the scripts that configure an IP address. They all take the same argument.
 var addressScripts = []string{scriptIP, "IPaddr2", "IPv6addr"}
 
-// splitResourceSpec splits a word of haresources into a script and its arguments. The name of the script is in its own
-// spelling: Heartbeat finds a file by its exact name only.
+// splitResourceSpec splits a resource in haresources into a script name and its arguments. It corrects the
+// capitalization of a standard script's name, because the file can be found only under its exact name.
 func (im *importer) splitResourceSpec(w string) (script string, args []string) {
 	addr, _, _ := strings.Cut(w, "/")
 	if _, err := netip.ParseAddr(addr); err == nil || isBareAddress(w) {
@@ -32,7 +32,7 @@ func (im *importer) splitResourceSpec(w string) (script string, args []string) {
 	}
 	script, rest, _ := strings.Cut(w, "::")
 	if before, after, ok := strings.Cut(script, ":"); ok && strings.HasPrefix(strings.ToLower(before), "ipaddr") {
-		script, rest = before, strings.Trim(after+rest, ":") // one colon instead of two
+		script, rest = before, strings.Trim(after+rest, ":") // tolerate one colon instead of two
 	}
 	if _, exact := im.files.Scripts[script]; !exact {
 		if i := slices.IndexFunc(shippedScripts, func(o string) bool { return strings.EqualFold(o, script) }); i >= 0 {
@@ -41,7 +41,7 @@ func (im *importer) splitResourceSpec(w string) (script string, args []string) {
 	}
 	addr, _, _ = strings.Cut(rest, "/")
 	if a, err := netip.ParseAddr(addr); err == nil && a.Is6() && slices.Contains(addressScripts, script) {
-		return script, []string{rest} // its '::' separates nothing
+		return script, []string{rest} // the '::' in an IPv6 address is not a separator
 	}
 	for _, a := range strings.Split(rest, "::") {
 		if a = strings.Trim(a, `"'`); a != "" {
@@ -51,8 +51,8 @@ func (im *importer) splitResourceSpec(w string) (script string, args []string) {
 	return script, args
 }
 
-// isBareAddress reports whether a word is an address without a script before it, as the glob [0-9]*.[0-9]*.[0-9]*.[0-9]*
-// of Heartbeat has it.
+// isBareAddress reports whether w is an address without a script name, according to Heartbeat's glob
+// [0-9]*.[0-9]*.[0-9]*.[0-9]*.
 func isBareAddress(w string) bool {
 	n := 0
 	for part := range strings.SplitSeq(w, ".") {
@@ -64,6 +64,7 @@ func isBareAddress(w string) bool {
 	return n >= 4
 }
 
+// convertResource converts one resource of a haresources line. After an error, it returns the zero resource.
 func (im *importer) convertResource(line int, w string) resource {
 	script, args := im.splitResourceSpec(w)
 	switch {
@@ -81,10 +82,10 @@ func (im *importer) convertResource(line int, w string) resource {
 	return im.convertScript(line, script, args)
 }
 
-// leadingZeros matches the zeros in front of a number.
+// leadingZeros matches the leading zeros of a number.
 var leadingZeros = regexp.MustCompile(`\b0+(\d)`)
 
-// convertAddress reads addr[/masklen[/iface[:label]][/broadcast]].
+// convertAddress converts addr[/masklen[/iface[:label]][/broadcast]] into a virtual IP resource.
 func (im *importer) convertAddress(line int, spec string) resource {
 	parts := strings.FieldsFunc(spec, func(r rune) bool { return r == '/' })
 	if len(parts) == 0 {
@@ -135,7 +136,8 @@ func (im *importer) convertAddress(line int, spec string) resource {
 	return resource{Resource: im.Address("haresources", line, a, bits, iface, "Heartbeat")}
 }
 
-// convertFilesystem reads device, mount point, type and options.
+// convertFilesystem converts the arguments of the Filesystem script: device, mount point, and optionally type
+// and options.
 func (im *importer) convertFilesystem(line int, args []string) resource {
 	m := convert.Mount{Device: args[0], Dir: args[1], By: "Heartbeat"}
 	if len(args) > 2 {
@@ -151,8 +153,8 @@ func (im *importer) convertFilesystem(line int, args []string) resource {
 	return resource{Resource: r}
 }
 
-// convertAgentMount makes a resource of a mount that picket does not do itself. Heartbeat's script Filesystem called the same
-// agent.
+// convertAgentMount returns an OCF resource for a mount that picket's built-in resource does not support.
+// Heartbeat's Filesystem script called the same agent.
 func (im *importer) convertAgentMount(line int, m convert.Mount) resource {
 	keys := []convert.Pair{{Key: "device", Value: m.Device}, {Key: "directory", Value: m.Dir}}
 	if m.Type != "" {

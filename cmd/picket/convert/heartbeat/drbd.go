@@ -8,18 +8,18 @@ import (
 	"github.com/picket-ha/picket/consensus/state"
 )
 
-// isScript reports whether the resource is a script with one of the names.
+// isScript reports whether the resource is a script with one of the given base names.
 func (r resource) isScript(names ...string) bool {
 	return r.Conf.Script != nil && slices.Contains(names, path.Base(r.Conf.Script.Path))
 }
 
-// drbdDevice is the device of DRBD that a resource uses, "" for none.
+// drbdDevice returns the DRBD device that the resource uses, or "" if it uses none.
 func (r resource) drbdDevice() string {
 	var words []string
 	switch c := r.Conf; {
 	case c.Filesystem != nil:
 		words = []string{c.Filesystem.Device}
-	case c.OCF != nil: // a mount that is left to the agent; the device is its first parameter
+	case c.OCF != nil: // a mount by the Filesystem agent, whose first parameter is the device
 		words = []string{c.OCF.Params[0].Value}
 	case c.Script != nil:
 		words = c.Script.Args
@@ -30,14 +30,15 @@ func (r resource) drbdDevice() string {
 	return ""
 }
 
-// auditDRBD finds what uses DRBD on a node where no 'drbd' comes before it.
+// auditDRBD reports resources that use DRBD although no 'drbd' resource precedes them in their own group or in
+// a colocated one.
 func (im *importer) auditDRBD() {
-	promoted := map[*group]bool{} // by the group that leads
+	promoted := map[*group]bool{} // keyed by the anchor group
 	for _, g := range im.groups {
 		for _, r := range g.resources {
 			switch {
 			case promoted[g.anchor()]:
-			case r.isScript("drbdupper", "drbdlinks", "datadisk"): // drbdupper names its own resource, and not the one below
+			case r.isScript("drbdupper", "drbdlinks", "datadisk"): // drbdupper names the stacked resource, not the one below it
 				im.NoteUnmanagedDRBD("haresources", g.line, r.spec)
 			case r.drbdDevice() != "":
 				im.NoteUnmanagedDRBD("haresources", g.line, r.drbdDevice())

@@ -7,7 +7,7 @@ import (
 	"unicode/utf16"
 )
 
-// encodeUTF16 is a text as Notepad saves it under "Unicode".
+// encodeUTF16 encodes s as Notepad does when it saves a file as "Unicode".
 func encodeUTF16(s string) string {
 	var b strings.Builder
 	for _, u := range utf16.Encode([]rune("\ufeff" + s)) {
@@ -17,7 +17,8 @@ func encodeUTF16(s string) string {
 	return b.String()
 }
 
-// TestFileEncodings: the same files, saved by other programs, give the same cluster file.
+// TestFileEncodings checks that the encoding and the line endings of the files do not affect the generated
+// configuration.
 func TestFileEncodings(t *testing.T) {
 	const cf, res = "auto_failback off\nnode ha1 ha2 # Zürich\nbcast eth0 eth1\n", "ha1 10.1.0.1/24/eth0 \\\n  httpd\n"
 	const keys = "auth 1\n1 sha1 0123456789abcdef0123\n"
@@ -46,7 +47,7 @@ func TestFileEncodings(t *testing.T) {
 	}
 }
 
-// TestRejectsBinaryFiles: what is no text is named with its file.
+// TestRejectsBinaryFiles checks that a file that is not plain text causes an error that names the file.
 func TestRejectsBinaryFiles(t *testing.T) {
 	good := []byte("node a b\nbcast eth0\n")
 	for _, x := range []struct {
@@ -65,7 +66,8 @@ func TestRejectsBinaryFiles(t *testing.T) {
 	}
 }
 
-// TestManners: which scripts picket may ask for their status, by their text.
+// TestClassifyScript checks which scripts are considered safe for status checks, and that the others are
+// omitted or reported.
 func TestClassifyScript(t *testing.T) {
 	const acts = "case \"$1\" in\nstart) a ;;\nstop) b ;;\n"
 	for text, want := range map[string]scriptBehavior{
@@ -113,7 +115,7 @@ func TestClassifyScript(t *testing.T) {
 	}
 }
 
-// TestMigrationSteps: the steps are in the order in which the service is down for the shortest time.
+// TestMigrationSteps checks that the steps are in the order that minimizes downtime.
 func TestMigrationSteps(t *testing.T) {
 	r, err := Import(Files{
 		HACF:      []byte("node ha1 ha2\nbcast eth1\nstonith_host * external/ipmi ha1 10.2.0.1 admin canary lan\n"),

@@ -9,16 +9,16 @@ import (
 	"github.com/picket-ha/picket/cmd/picket/convert/internal/words"
 )
 
-// bmcDevice is a BMC that a stonith_host line names.
+// bmcDevice is a BMC defined by a stonith_host line.
 type bmcDevice struct {
-	node string // as the line names it
+	node string // host name as written on the line
 	convert.BMC
 	line int
 }
 
-// parseStonith reads the directives stonith and stonith_host.
+// parseStonith parses a stonith or stonith_host directive.
 func (im *importer) parseStonith(line int, key string, args *words.List) {
-	first := 1 // the index of the first parameter, which follows the type
+	first := 1 // index of the first parameter, which follows the type
 	if key == "stonith_host" {
 		if first = 2; args.Len() < 2 {
 			im.Fail("ha.cf", line, "write 'stonith_host * external/ipmi node1 10.20.30.101 ...'",
@@ -59,15 +59,16 @@ func (im *importer) parseStonith(line int, key string, args *words.List) {
 	}
 }
 
-// parseBMC reads the parameters of one BMC. The password is left where it is. They stand in this order:
+// parseBMC parses the parameters of one BMC. The password is never copied. The order of the parameters depends
+// on the type:
 //
 //	external/ipmi  node, address, login, password, interface
 //	ipmilan        node, address, port, auth, privilege, login, password, method
 func (im *importer) parseBMC(line int, kind string, args *words.List) {
 	const first = 2 // after the host and the type
 	take := func(i int) string { return args.Take(first + i) }
-	// differs reports a parameter that has another value in picket. The value is shown only if it is a known one, because
-	// a misplaced password could be in its position.
+	// reportDifference reports a parameter for which picket uses a different value. The value is shown only if
+	// it is a known one, because a misplaced password could be in its position.
 	reportDifference := func(i int, name, same, known, why string) {
 		switch v := strings.ToLower(take(i)); {
 		case v == "" || slices.Contains(strings.Fields(same), v):
@@ -85,7 +86,7 @@ func (im *importer) parseBMC(line int, kind string, args *words.List) {
 		return
 	}
 	f.node, f.Host, f.User = take(0), take(1), take(2)
-	take(need - 1) // the password, which judge reports
+	take(need - 1) // the password, which audit reports
 	if kind == "external/ipmi" {
 		reportDifference(4, "interface", "lanplus", "lan open", lanplus)
 	} else {
@@ -113,7 +114,8 @@ func (im *importer) parseBMC(line int, kind string, args *words.List) {
 	im.cf.bmcs = append(im.cf.bmcs, f)
 }
 
-// assignBMCs gives the BMCs to their nodes. ha.cf may name those after them.
+// assignBMCs assigns each BMC to its node. It runs after all of ha.cf is parsed, because a 'node' line may
+// follow the stonith_host line that refers to it.
 func (im *importer) assignBMCs() {
 	for _, f := range im.cf.bmcs {
 		n := im.findNode(f.node)

@@ -7,11 +7,13 @@ import (
 	"github.com/picket-ha/picket/consensus/state"
 )
 
-// notificationScripts are scripts that tell people something, or wait. A line may lose one that another line has, too.
+// notificationScripts lists the scripts that only notify people or wait. If two lines use the same one, it can
+// be dropped from the second without colocating them.
 var notificationScripts = []string{"AudibleAlarm", "Delay", "WinPopup"}
 
-// resolveGroups makes groups of the lines. What two lines name is started by one of them, and the lines of a node stay
-// together, as Heartbeat had them (mach_down took over all lines of a node, one after the other).
+// resolveGroups turns the lines of haresources into the final groups. A resource that appears on two lines is
+// kept only on the first. The lines of one node stay together, because Heartbeat's mach_down failed over all
+// lines of a node, one after another.
 func (im *importer) resolveGroups() {
 	all := im.groups
 	im.groups = nil
@@ -51,7 +53,8 @@ func (im *importer) resolveGroups() {
 	im.colocateNodeLines()
 }
 
-// dropSharedResources removes from a line what it names twice, or what an earlier line has already.
+// dropSharedResources removes the resources of g that are duplicated on its own line or conflict with an
+// earlier line. In the latter case, it colocates the two lines.
 func (im *importer) dropSharedResources(g *group) {
 	var kept []resource
 	for _, r := range g.resources {
@@ -77,7 +80,7 @@ func (im *importer) dropSharedResources(g *group) {
 		g.colocateWith(o)
 		im.reportSharedLoss(g, r, kept, o)
 		note := im.Todo
-		if r.isStorage() && g.preferredNode != o.preferredNode { // each node had it, and one of them has it no more
+		if r.isStorage() && g.preferredNode != o.preferredNode { // both nodes used this storage, and now only one can
 			note = im.Lost
 		}
 		note("haresources", g.line, sharedRemedy(r),
@@ -90,8 +93,8 @@ func (im *importer) dropSharedResources(g *group) {
 	g.resources = kept
 }
 
-// reportSharedLoss notes what a line loses with a resource that the group of an earlier line has. before is what the line
-// starts before it.
+// reportSharedLoss reports what the line g loses because its resource r stays in the earlier group o. before
+// holds the resources that g starts ahead of r.
 func (im *importer) reportSharedLoss(g *group, r resource, before []resource, o *group) {
 	same := func(x resource) bool { return x.Conf.ID == r.Conf.ID && state.SameParameters(x.Conf, r.Conf) }
 	if r.Conf.IP == nil && !slices.ContainsFunc(o.resources, same) {
@@ -99,7 +102,8 @@ func (im *importer) reportSharedLoss(g *group, r resource, before []resource, o 
 			"%s was not imported, because it conflicts with a different resource on line %d", printable(r.spec), im.resourceLineNumber(o.line))
 		return
 	}
-	// Of the lines of one node, Heartbeat had started it with the earlier one, too.
+	// If both lines belong to the same node, nothing is lost: Heartbeat also started the resource with the
+	// earlier line.
 	if i := slices.IndexFunc(before, func(x resource) bool { return x.IsImported() && x.Conf.IP == nil }); i >= 0 && g.preferredNode != o.preferredNode {
 		im.Lost("haresources", g.line, "move the earlier resource into the other line's group, ahead of the shared one",
 			"%s started after %s, but now starts with line %d and does not wait for it",
@@ -107,16 +111,16 @@ func (im *importer) reportSharedLoss(g *group, r resource, before []resource, o 
 	}
 }
 
-// diskScripts are the scripts that give a node a disk.
+// diskScripts lists the scripts that give a node access to a disk.
 var diskScripts = []string{"drbddisk", "drbdupper", "Filesystem", "LinuxSCSI", "LVM", "Raid1", "ServeRAID"}
 
-// isStorage reports whether a resource is a disk or a file system.
+// isStorage reports whether the resource is a disk or a file system.
 func (r resource) isStorage() bool {
 	script, _, _ := strings.Cut(r.spec, "::")
 	return r.drbdDevice() != "" || slices.Contains(diskScripts, script)
 }
 
-// sharedRemedy is what to do about a resource that two lines name.
+// sharedRemedy returns advice for a resource that appears on two lines.
 func sharedRemedy(r resource) string {
 	if r.isStorage() {
 		return "using it on two nodes at once corrupts its data, so list it on only one line or give each line its own disk"
@@ -128,7 +132,7 @@ func sharedRemedy(r resource) string {
 		"so that picket moves only the virtual IPs; or give each line its own instance"
 }
 
-// groupUsing is the group of an earlier line that uses what a resource uses.
+// groupUsing returns the earlier group that has r or a resource that conflicts with r, or nil.
 func (im *importer) groupUsing(r resource) *group {
 	for _, g := range im.groups {
 		for _, o := range g.resources {
@@ -140,8 +144,8 @@ func (im *importer) groupUsing(r resource) *group {
 	return nil
 }
 
-// groupWithNestedMount is the group with a mount point that lies inside one of this group, or the other way round. One group has to
-// mount both.
+// groupWithNestedMount returns an earlier group that has a mount point inside or around one of g's, or nil.
+// Nested mount points must belong to the same group.
 func (im *importer) groupWithNestedMount(g *group) *group {
 	for _, o := range im.groups {
 		for _, a := range g.resources {
@@ -159,7 +163,7 @@ func (im *importer) groupWithNestedMount(g *group) *group {
 	return nil
 }
 
-// anchor is the group whose node decides for this one.
+// anchor returns the group at the end of the follows chain, which determines the node of g.
 func (g *group) anchor() *group {
 	for g.follows != nil {
 		g = g.follows
@@ -167,7 +171,7 @@ func (g *group) anchor() *group {
 	return g
 }
 
-// colocateWith keeps two groups on one node. The earlier line decides which.
+// colocateWith keeps g and o on the same node. The group from the earlier line determines that node.
 func (g *group) colocateWith(o *group) {
 	a, b := g.anchor(), o.anchor()
 	switch {
@@ -179,7 +183,7 @@ func (g *group) colocateWith(o *group) {
 	}
 }
 
-// colocateNodeLines keeps the lines of a node on one node, in their order.
+// colocateNodeLines keeps all lines of one node together and preserves their start order.
 func (im *importer) colocateNodeLines() {
 	first := map[*node]*group{}
 	for _, g := range im.groups {
@@ -197,12 +201,12 @@ func (im *importer) colocateNodeLines() {
 	im.orderGroups()
 }
 
-// orderGroups makes the groups of a node start in the order of their lines. Groups with nothing but addresses start at the
-// same time.
+// orderGroups makes colocated groups start in the order of their lines. Consecutive groups that contain only
+// virtual IPs start concurrently.
 func (im *importer) orderGroups() {
 	type tail struct {
 		service   *group
-		addresses []*group // behind that service
+		addresses []*group // groups with only virtual IPs that follow that service
 	}
 	last := map[*group]tail{}
 	for _, g := range im.groups {

@@ -11,13 +11,13 @@ import (
 	"github.com/picket-ha/picket/cmd/picket/convert/internal/words"
 )
 
-// medium is a link that Heartbeat sends its packets over.
+// medium is a communication link over which Heartbeat sends its packets.
 type medium struct {
 	kind, device string
 	line         int
 }
 
-// haConfig is what ha.cf says. Lines are 0 where the directive is not there.
+// haConfig holds the settings of ha.cf. A line number is 0 if the directive is absent.
 type haConfig struct {
 	cluster string
 	nodes   []node
@@ -26,29 +26,30 @@ type haConfig struct {
 
 	keepalive, deadtime, warntime, initdead time.Duration
 
-	failback     string // on, off, legacy; "" where nothing is said
+	failback     string // "on", "off", "legacy", or "" if not set
 	failbackLine int
 	watchdog     string
 	watchdogLine int
-	crmLine      int // crm or pacemaker, where it is on
+	crmLine      int // the line that enables Pacemaker (crm)
 	ipfailLine   int
 
 	quorumServer bool
-	stonithCount int // how many lines name a device, whatever it is
-	passwordLine int // a stonith_host with a password
+	stonithCount int // number of lines that define a real fence device, supported or not
+	passwordLine int // a stonith_host line that contains a password
 	bmcs         []bmcDevice
 
 	lastSettings map[string]directiveOccurrence // the last occurrence of each directive in lastWins
 }
 
-// handledDirectives are the directives that become something, or whose value decides. All others are in dropped.
+// handledDirectives lists the directives that are translated, or whose value determines what is reported. All
+// other known directives are in droppedDirectives.
 var handledDirectives = []string{
 	"auto_failback", "autojoin", "bcast", "cluster", "crm", "failfast", "mcast", "mcast6", "nice_failback", "node",
 	"pacemaker", "ping", "ping6", "ping_group", "quorum_server", "realtime", "respawn", "serial", "stonith",
 	"stonith_host", "ucast", "udp", "watchdog", "initdead", "deadtime",
 }
 
-// droppedDirectives are the directives that have no counterpart, and why.
+// droppedDirectives maps the directives that have no equivalent to the reason.
 var droppedDirectives = convert.ReasonTable("picket does not use serial links",
 	"baud", "picket nodes do not forward each other's packets", "hopfudge",
 	"picket uses UDP and TCP port 6940 on every node; open that port in your firewalls", "udpport",
@@ -76,8 +77,9 @@ var droppedDirectives = convert.ReasonTable("picket does not use serial links",
 	"picket does not check Fibre Channel adapters; use a resource's health check to detect a lost disk", "hbaping",
 	"picket has its own network transport", "openais rds")
 
-// splitDirective returns the name of the directive that a line begins with, in the spelling of Heartbeat, and a value that
-// is written against it. Heartbeat itself takes names in lower case with a blank behind them only.
+// splitDirective splits the first word of a line into the canonical name of a directive and any value attached
+// with '=' or ':'. It is more lenient than Heartbeat, which accepts only a lower-case name followed by white
+// space.
 func splitDirective(w string) (key, value string) {
 	known := func(k string) bool { return droppedDirectives[k] != "" || slices.Contains(handledDirectives, k) }
 	if known(w) {
@@ -91,7 +93,8 @@ func splitDirective(w string) (key, value string) {
 	return key, strings.TrimLeft(w[i:], "=:")
 }
 
-// parseHAConfig reads ha.cf as Heartbeat does: a directive per line, '#' begins a comment anywhere.
+// parseHAConfig parses ha.cf. As in Heartbeat, each line holds one directive, and '#' begins a comment
+// anywhere.
 func (im *importer) parseHAConfig() {
 	file, ok := im.Read("ha.cf", "ha.cf", im.files.HACF)
 	if !ok {
@@ -124,7 +127,8 @@ func (im *importer) parseHAConfig() {
 	im.assignBMCs()
 }
 
-// parseDirective reads one line. The values of most directives may have commas between them, too (Heartbeat's DELIMS).
+// parseDirective parses one line of ha.cf. The values of most directives may also be separated by commas
+// (DELIMS in Heartbeat's source).
 func (im *importer) parseDirective(line int, key string, args []string) {
 	list := strings.FieldsFunc(strings.Join(args, " "), func(r rune) bool { return r == ' ' || r == ',' })
 	for i, v := range list {
@@ -147,7 +151,7 @@ func (im *importer) parseDirective(line int, key string, args []string) {
 	}
 }
 
-// translateDirective translates or reports a directive. It takes the values that it has dealt with.
+// translateDirective translates or reports a directive, and marks the values that it handles as used.
 func (im *importer) translateDirective(line int, key string, values *words.List) {
 	switch key {
 	case "node":
@@ -206,9 +210,9 @@ func (im *importer) translateDirective(line int, key string, values *words.List)
 	default:
 		text := key + " " + printable(strings.Join(values.TakeFrom(0), " "))
 		switch why := droppedDirectives[key]; {
-		case why == "": // its values may be secrets
+		case why == "": // the values of an unknown directive may be secrets
 			im.Dropped("ha.cf", line, "", "%s is not a known Heartbeat 3 directive, and was ignored", printable(key))
-		case key == "env": // so may these
+		case key == "env": // environment variables may be secrets
 			im.Dropped("ha.cf", line, "", "%s: %s", key, why)
 		default:
 			im.Dropped("ha.cf", line, "", "%s: %s", text, why)
@@ -216,7 +220,9 @@ func (im *importer) translateDirective(line int, key string, values *words.List)
 	}
 }
 
-// parseCRMDirective reads who has the resources, in all the words of set_pcmk_support (config.c). Once it is on, it stays on.
+// parseCRMDirective parses the crm or pacemaker directive, which says whether Pacemaker manages the resources.
+// It accepts the same values as set_pcmk_support in Heartbeat's config.c. Once Pacemaker is enabled, a later
+// value cannot disable it.
 func (im *importer) parseCRMDirective(line int, key string, list []string) {
 	for _, v := range list {
 		on, ok := parseBool(v)
@@ -235,7 +241,8 @@ func (im *importer) parseCRMDirective(line int, key string, list []string) {
 	}
 }
 
-// parseMedium notes the links. They are not in the cluster file, but in the commands that make the nodes.
+// parseMedium records the communication links of a directive. Links are not part of the cluster configuration;
+// they become --link flags of 'picket init' and 'picket join'.
 func (im *importer) parseMedium(line int, key string, values *words.List) {
 	var devices []string
 	switch key {
@@ -282,7 +289,7 @@ func (im *importer) parseMedium(line int, key string, values *words.List) {
 		key, links[1:])
 }
 
-// parseTimeDirective reads one of Heartbeat's times. The unit may be a word of its own.
+// parseTimeDirective parses a directive whose value is a duration. The unit may be a separate word.
 func (im *importer) parseTimeDirective(line int, key string, values *words.List) {
 	last := values.Len() - 1
 	value := values.Take(last)
@@ -300,7 +307,7 @@ func (im *importer) parseTimeDirective(line int, key string, values *words.List)
 		im.cf.keepalive = d
 	case "deadtime":
 		im.cf.deadtime = d
-		return // judge says what becomes of it
+		return // auditTiming reports how it is translated
 	case "warntime":
 		im.cf.warntime = d
 	case "initdead":
@@ -310,8 +317,8 @@ func (im *importer) parseTimeDirective(line int, key string, values *words.List)
 	im.Dropped("ha.cf", line, "", "%s %s: %s", key, printable(value), droppedDirectives[key])
 }
 
-// parseFailback reads auto_failback, and its old negative nice_failback. The last word counts, but Heartbeat has to know all
-// of them.
+// parseFailback parses auto_failback or its obsolete inverse, nice_failback. The last value wins, but every
+// value must be one that Heartbeat accepts.
 func (im *importer) parseFailback(line int, key string, values *words.List) {
 	values.Take(values.Len() - 1)
 	for i := range values.Len() {
@@ -334,7 +341,8 @@ func (im *importer) parseFailback(line int, key string, values *words.List) {
 	im.cf.failbackLine = line
 }
 
-// parseRespawn reads a program that Heartbeat starts: its own, or a service that something else has to run from now on.
+// parseRespawn parses a respawn or failfast directive. The program is either a component of Heartbeat or a
+// service that must now be started in another way.
 func (im *importer) parseRespawn(line int, key string, values *words.List) {
 	user, program := values.Take(0), values.Take(1)
 	if !strings.HasPrefix(program, "/") {
@@ -348,7 +356,7 @@ func (im *importer) parseRespawn(line int, key string, values *words.List) {
 	case "dopd":
 		im.Dropped("ha.cf", line, "", "dopd is not needed: it marked the peer's DRBD data as outdated, which picket "+
 			"records in its Raft log")
-	case "crmd": // 'crm on' stands for this line, among others
+	case "crmd": // 'crm on' is shorthand for this respawn line and several others
 		im.cf.crmLine = cmp.Or(im.cf.crmLine, line)
 	case "ccm", "cib", "lrmd", "stonithd", "attrd", "pengine", "hbagent", "mgmtd", "pingd", "apphbd":
 		im.Dropped("ha.cf", line, "", "%s %s is not needed, because the program is part of Heartbeat or Pacemaker", key, base)
@@ -359,7 +367,7 @@ func (im *importer) parseRespawn(line int, key string, values *words.List) {
 	}
 }
 
-// parseBool reads Heartbeat's words for yes and no.
+// parseBool parses a boolean in any of the spellings that Heartbeat accepts.
 func parseBool(s string) (v, ok bool) {
 	switch strings.ToLower(s) {
 	case "true", "on", "yes", "y", "1":

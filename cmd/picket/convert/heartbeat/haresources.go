@@ -9,28 +9,31 @@ import (
 	"github.com/picket-ha/picket/cmd/picket/convert"
 )
 
-// group is a line of haresources, with the lines that were joined to it.
+// group is a line of haresources, together with any lines that were merged into it.
 type group struct {
 	name          string
-	preferredNode *node // the preferred one
+	preferredNode *node
 	line          int
-	sourceLines   []string // the lines, with their numbers
+	sourceLines   []string // original lines, with their numbers
 	resources     []resource
 	mailEntries   []mailEntry
-	// follows is the group on whose node this one always is, nil for none. after are the groups that start before it.
+	// follows is the group on whose node this group must run, or nil. after lists the groups that must start
+	// before it.
 	follows *group
 	after   []*group
 }
 
-// resource is one word of the line.
+// resource is one converted resource of a haresources line. spec is its original text.
 type resource struct {
 	convert.Resource
 	spec string
-	// findings are those about the resource. They count only if it stays in its group.
+	// findings holds the findings about this resource. They are reported only if the resource stays in its
+	// group.
 	findings []convert.Finding
 }
 
-// parseHAResources reads haresources: logical lines of a node and its resources.
+// parseHAResources parses haresources. Each logical line, which may be continued with backslashes, names a node
+// followed by its resources.
 func (im *importer) parseHAResources() {
 	file, ok := im.Read("haresources", "haresources", im.files.Resources)
 	if !ok {
@@ -69,9 +72,11 @@ func (im *importer) parseHAResources() {
 	}
 }
 
-// resourceLineNumber is that of a line of haresources in the user's file, for the text of a message.
+// resourceLineNumber translates a line number of haresources into the number in the user's file, for use in the
+// text of a message.
 func (im *importer) resourceLineNumber(line int) int { return im.SourceLine("haresources", line) }
 
+// parseResourceLine adds a group for one logical line of haresources.
 func (im *importer) parseResourceLine(line int, words []string) {
 	text := fmt.Sprintf("haresources:%d: %s", im.resourceLineNumber(line), convert.PrintableN(strings.Join(words, " "), 200))
 	g := &group{line: line, sourceLines: []string{text}, preferredNode: im.findNode(words[0])}
@@ -112,7 +117,8 @@ func (im *importer) parseResourceLine(line int, words []string) {
 	im.groups = append(im.groups, g)
 }
 
-// failUnknownNode notes why a line that begins with no node is wrong. Most often it belongs to the line before it.
+// failUnknownNode records an error for a line that does not begin with a node. The usual cause is a missing
+// backslash on the previous line.
 func (im *importer) failUnknownNode(line int, words []string) {
 	w := words[0]
 	script, args := im.splitResourceSpec(w)
@@ -133,7 +139,8 @@ func (im *importer) failUnknownNode(line int, words []string) {
 	im.Fail("haresources", line, fix, "%s is not a node in ha.cf", printable(w))
 }
 
-// nameGroups names each group after its last script, else after its last file system, else by its number.
+// nameGroups names each group after its last service (a systemd unit or a non-standard script), or else after
+// its last file system, or else by its position.
 func (im *importer) nameGroups() {
 	used := map[string]bool{}
 	for i, g := range im.groups {

@@ -1,6 +1,9 @@
-// Package heartbeat reads the configuration of a Linux-HA Heartbeat cluster (ha.cf, haresources, authkeys; Heartbeat 1
-// to 3 in haresources mode) and says it as a cluster file, with findings on what was unsafe there and on what has no
-// counterpart, and with what is to be done next. It is pure: it is given the texts of the files and touches nothing.
+// Package heartbeat converts the configuration of a Linux-HA Heartbeat cluster into a picket cluster
+// configuration.
+//
+// It reads ha.cf, haresources and authkeys from Heartbeat 1 to 3 in haresources mode. The result also reports
+// what was unsafe, what has no equivalent in picket, and how to migrate. The package performs no I/O: the
+// caller supplies the contents of the files.
 package heartbeat
 
 import (
@@ -10,65 +13,68 @@ import (
 	"github.com/picket-ha/picket/consensus/state"
 )
 
-// Bounds on what is read. Heartbeat itself knows 100 nodes and two that share resources.
+// Limits on the input. Heartbeat itself supports 100 nodes, of which two can share resources.
 const (
-	MaxFile           = 1 << 20 // bytes of one file
+	MaxFile           = 1 << 20 // maximum size of one file in bytes
 	maxNodes          = state.MaxNodes
 	maxGroups         = 256
-	maxGroupResources = 64 // resources of one line
+	maxGroupResources = 64 // maximum number of resources on one line
 )
 
-// Files are the texts of the directory /etc/ha.d. A nil text is a file that is not there.
+// Files holds the contents of the files in /etc/ha.d. A nil slice means that the file does not exist.
 type Files struct {
 	HACF, Resources, Authkeys []byte
-	// OpenCF and OpenKeys report that somebody but the owner can read ha.cf and authkeys.
+	// OpenCF and OpenKeys are true if users other than the owner can read ha.cf and authkeys, respectively.
 	OpenCF, OpenKeys bool
-	// Scripts are the files of the sub-directory resource.d by their names, nil where there is none: Heartbeat's own are
-	// then taken to be there.
+	// Scripts maps the names of the files in resource.d to their contents. If it is nil, the directory was not
+	// available, and the importer assumes that it contains the standard scripts.
 	Scripts map[string][]byte
 }
 
-// Options are what the files do not say.
+// Options supplies values that the files do not specify.
 type Options struct {
 	// Cluster is the name of the cluster. If it is "", the name is taken from ha.cf.
 	Cluster string
-	// Interface and Bits are the NIC and the prefix length of IPv4 service addresses that have none: Heartbeat took them
-	// from the routing table of the machine.
+	// Interface is the default network interface of virtual IPs, and Bits is the default prefix length of IPv4
+	// ones. Heartbeat looked up missing values in the node's routing table.
 	Interface string
 	Bits      int
 }
 
-// PacemakerError says that Pacemaker has the resources, and not haresources.
+// PacemakerError is returned if Pacemaker manages the resources instead of haresources. Line is the line of
+// ha.cf that enables Pacemaker.
 type PacemakerError struct{ Line int }
 
-// Error is a sentence with the place and the way out.
+// Error returns a message with the location and the remedy.
 func (e PacemakerError) Error() string {
 	return fmt.Sprintf("ha.cf:%d: Pacemaker (crm) manages this cluster, so its resources are in the CIB and not in "+
 		"haresources; %s",
 		e.Line, importCIBRemedy)
 }
 
-// importCIBRemedy is the way to the import from Pacemaker. A machine of Heartbeat 2's time may be too old for picket.
+// importCIBRemedy explains how to import the Pacemaker configuration instead. It offers to import a copy of the
+// CIB because a machine that runs Heartbeat 2 may be too old to run picket.
 const importCIBRemedy = "run 'cibadmin -Q | picket import pacemaker -' on one of the nodes, or run 'picket import pacemaker' " +
 	"on a copy of /var/lib/heartbeat/crm/cib.xml"
 
 func printable(s string) string { return convert.Printable(s) }
 
-// importer is the state of an import.
+// importer holds the state of one import.
 type importer struct {
 	convert.Log
 	files    Files
 	opts     Options
 	cf       haConfig
 	groups   []*group
-	mailOnly []*group // lines of nothing but MailTo
+	mailOnly []*group // lines whose only resources are MailTo
 	alerts   []convert.Mail
 
-	servesNFS bool // the line that is being read starts an NFS server
+	servesNFS bool // the line being parsed starts an NFS server
 }
 
-// Import reads the files. The error is convert.Errors, or a PacemakerError. It never panics, and neither findings nor
-// errors hold a key or a password of the files.
+// Import converts a Heartbeat configuration. A non-nil error is either a [convert.Errors] or a
+// [PacemakerError]. Import never panics, and neither findings nor errors contain a key or a password from the
+// files.
 func Import(f Files, o Options) (convert.Result, error) {
 	im := &importer{files: f, opts: o, Log: convert.Log{Files: []string{"ha.cf", "haresources", "authkeys"}}}
 	im.cf.lastSettings = map[string]directiveOccurrence{}
@@ -94,7 +100,7 @@ func Import(f Files, o Options) (convert.Result, error) {
 		return convert.Result{}, im.Errors()
 	}
 	if im.nameNodes(); len(im.cf.nodes) == 0 {
-		return convert.Result{}, im.Errors() // else every line of haresources would be at fault
+		return convert.Result{}, im.Errors() // without nodes, every line of haresources would be an error
 	}
 	im.parseHAResources()
 	if im.Failed() {
@@ -107,5 +113,5 @@ func Import(f Files, o Options) (convert.Result, error) {
 	return im.buildResult(), nil
 }
 
-// clusterName is what the cluster file begins with.
+// clusterName returns the name of the cluster in the generated configuration.
 func (im *importer) clusterName() string { return convert.ClusterName(im.opts.Cluster, im.cf.cluster) }

@@ -14,7 +14,8 @@ import (
 	"github.com/picket-ha/picket/consensus/ids"
 )
 
-// loadFiles reads one directory of testdata/clusters. All but the seed's can be read by others.
+// loadFiles reads one directory of testdata/clusters. Except in the directory "seed", the files are marked as
+// readable by other users.
 func loadFiles(t testing.TB, dir string) Files {
 	t.Helper()
 	read := func(name string) []byte {
@@ -30,8 +31,9 @@ func loadFiles(t testing.TB, dir string) Files {
 	}
 }
 
-// TestImport: each directory gives its golden cluster file and findings, no key or password of it (they hold the word
-// canary), and the reader of cluster files takes it; of sample, the addresses without network and NIC are refused.
+// TestImport checks that each test cluster yields its golden configuration and findings, without any key or
+// password. The configuration must be valid, except for "sample", whose addresses lack a prefix length and an
+// interface.
 func TestImport(t *testing.T) {
 	dirs, err := filepath.Glob("testdata/clusters/*")
 	if err != nil || len(dirs) < 7 {
@@ -48,7 +50,8 @@ func TestImport(t *testing.T) {
 	}
 }
 
-// TestImportTypicalPair: the line of the guide is taken over whole, and in force.
+// TestImportTypicalPair checks that the resource line of a typical two-node tutorial is imported completely,
+// and that its unsafe settings are reported.
 func TestImportTypicalPair(t *testing.T) {
 	r, err := Import(loadFiles(t, "testdata/clusters/seed"), Options{})
 	if err != nil {
@@ -76,8 +79,8 @@ func TestImportTypicalPair(t *testing.T) {
 	}
 }
 
-// allDirectives are all that Heartbeat 3.0.5 takes in ha.cf (config.c: Directives, WLdirectives; plugins of HBcomm), and
-// the old alias udp.
+// allDirectives lists every directive that Heartbeat 3.0.5 accepts in ha.cf (Directives and WLdirectives in
+// config.c, and the HBcomm plugins), plus the obsolete alias udp.
 const allDirectives = `cluster node hopfudge keepalive deadtime deadping initdead warntime watchdog baud udpport
 logfacility logfile debugfile nice_failback auto_failback rtprio hbgenmethod realtime debug normalpoll msgfmt use_logd
 conn_logd_time use_apphbd log_badpack syslogmsgfmt coredumps coreroot crm pacemaker autojoin uuidfrom compression
@@ -85,7 +88,8 @@ compression_threshold traditional_compression env max_rexmit_delay record_config
 enable_config_writes memreserve quorum_server stonith stonith_host apiauth respawn failfast bcast mcast mcast6 ucast
 serial ping ping6 ping_group hbaping openais rds udp`
 
-// TestEveryDirective: each is mapped or named, with its line; none is called unknown.
+// TestEveryDirective checks that every directive is translated or reported, and that none is reported as
+// unknown.
 func TestEveryDirective(t *testing.T) {
 	value := map[string]string{
 		"ucast": "eth1 10.0.0.2", "respawn": "root /bin/x", "failfast": "root /bin/x", "stonith": "ipmilan /f",
@@ -117,7 +121,8 @@ func TestEveryDirective(t *testing.T) {
 	}
 }
 
-// TestUnspecifiedNetwork: what haresources left to the routing table is asked for, or taken from the options.
+// TestUnspecifiedNetwork checks that a prefix length and an interface that haresources omits are taken from the
+// options, and are never guessed.
 func TestUnspecifiedNetwork(t *testing.T) {
 	f := Files{HACF: []byte("node a b\nbcast eth0\n"), Resources: []byte("a 10.0.0.7\n")}
 	r, err := Import(f, Options{})
@@ -144,7 +149,7 @@ func TestUnspecifiedNetwork(t *testing.T) {
 	}
 }
 
-// TestParseDuration: Heartbeat's spelling of times.
+// TestParseDuration checks the parsing of Heartbeat's duration syntax.
 func TestParseDuration(t *testing.T) {
 	for s, want := range map[string]string{
 		"30": "30s", "1500ms": "1.5s", "1.5": "1.5s", "2m": "2m0s", "1h": "1h0m0s", "0": "0s", "999999999": "168h0m0s",
@@ -157,7 +162,7 @@ func TestParseDuration(t *testing.T) {
 	}
 }
 
-// FuzzImport: whatever the files hold, the answer is YAML of one mapping, and every finding is one printable line.
+// FuzzImport checks that any input yields valid YAML or an error, and that every finding is one printable line.
 func FuzzImport(f *testing.F) {
 	for _, dir := range []string{"seed", "classic", "fenced", "sample", "everything", "broken"} {
 		x := loadFiles(f, "testdata/clusters/"+dir)

@@ -11,9 +11,11 @@ import (
 	"github.com/picket-ha/picket/consensus/state"
 )
 
-// TestLines: configurations as administrators have them become groups that do what Heartbeat did. Each cluster file is
-// read by the reader of cluster files, and what that makes of it is compared. In testdata/lines the lines of ha.cf come
-// first, then those of haresources behind 'haresources'; 'say=WORD' shows the findings with that word, too.
+// TestLines checks that realistic configurations become groups that behave as they did under Heartbeat. It
+// parses each generated configuration and compares a summary of it.
+//
+// Each input in testdata/lines holds the lines of ha.cf, then the line 'haresources', then the lines of that
+// file. The argument 'say=WORD' adds the findings that contain WORD to the output.
 func TestLines(t *testing.T) {
 	n := 0
 	datadriven.Walk(t, "testdata/lines", func(t *testing.T, path string) {
@@ -52,7 +54,7 @@ func TestLines(t *testing.T) {
 	}
 }
 
-// writeSummary is what a cluster file does, in a few lines.
+// writeSummary writes a short description of a cluster configuration to b.
 func writeSummary(b *strings.Builder, c state.Config) {
 	if c.Connectivity != nil {
 		b.WriteString("ping")

@@ -8,19 +8,19 @@ import (
 	"github.com/picket-ha/picket/cmd/picket/convert/internal/words"
 )
 
-// scriptMail is the script that sends a mail when the resources of a line start and stop.
+// scriptMail is the script that sends an email when the resources of a line start or stop.
 const scriptMail = "MailTo"
 
-// maxAlerts is how many entries 'alerts' may have.
+// maxAlerts is the maximum number of entries in 'alerts'.
 const maxAlerts = 16
 
-// mailEntry is a word of haresources that calls scriptMail. Recipients have commas between them.
+// mailEntry is a MailTo resource in haresources. The field to holds its comma-separated recipients.
 type mailEntry struct {
 	line int
 	to   string
 }
 
-// recordMailTo notes a word that calls scriptMail. It reports whether it is one.
+// recordMailTo reports whether w is a MailTo resource, and if so adds it to g.
 func (im *importer) recordMailTo(g *group, w string) bool {
 	script, args := im.splitResourceSpec(w)
 	if script != scriptMail {
@@ -32,7 +32,8 @@ func (im *importer) recordMailTo(g *group, w string) bool {
 	return true
 }
 
-// buildAlerts makes entries of alerts: each address is in one, and addresses that are told of the same groups share one.
+// buildAlerts turns the MailTo resources into entries of 'alerts'. Each address appears in one entry, and
+// addresses that receive alerts about the same groups share an entry.
 func (im *importer) buildAlerts() {
 	var order []string
 	groupsByAddress := map[string][]string{}
@@ -76,8 +77,9 @@ func (im *importer) buildAlerts() {
 	}
 }
 
-// alertGroups are the groups that the mails of a line are about. If the line has nothing else, these are all groups of
-// its node, since Heartbeat took over all lines of a node together.
+// alertGroups returns the names of the groups that the MailTo resources of g refer to. If the line has no other
+// resources, it returns all groups of the line's node, because Heartbeat failed over all lines of a node
+// together.
 func (im *importer) alertGroups(g *group) []string {
 	if g.name != "" {
 		return []string{g.name}
@@ -91,7 +93,8 @@ func (im *importer) alertGroups(g *group) []string {
 	return names
 }
 
-// validRecipients are the addresses of a notice that a cluster file can have.
+// validRecipients returns the addresses of n that a cluster configuration accepts, and reports the others. If
+// first is true, the finding also explains how to set up mail delivery.
 func (im *importer) validRecipients(n mailEntry, first bool) []string {
 	var out []string
 	for s := range strings.SplitSeq(n.to, ",") {

@@ -9,7 +9,8 @@ import (
 	"github.com/picket-ha/picket/cmd/picket/convert/converttest"
 )
 
-// TestAlertLimits: more addresses than a cluster file takes, and more sets of groups, are named, and the rest is written.
+// TestAlertLimits checks that recipients beyond the limits on alert entries and on recipients are reported, and
+// that the others are imported.
 func TestAlertLimits(t *testing.T) {
 	for _, x := range []struct{ lines, each, want int }{{20, 1, maxAlerts}, {2, 20, 32}} {
 		res := ""

@@ -9,7 +9,8 @@ import (
 	"github.com/picket-ha/picket/integration/tier"
 )
 
-// TestNoHeartbeatSettingIsSilent changes and adds directives, resources and their arguments.
+// TestNoHeartbeatSettingIsSilent checks that changing or adding a directive, a resource or an argument always
+// changes the output.
 func TestNoHeartbeatSettingIsSilent(t *testing.T) {
 	samples := map[string]converttest.Source{}
 	for _, name := range []string{"seed", "classic", "fenced", "sample", "everything"} {

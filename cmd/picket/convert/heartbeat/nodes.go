@@ -8,13 +8,14 @@ import (
 
 // node is a member of the cluster.
 type node struct {
-	host string // as uname -n says it, in lower case
-	name string // in picket
+	host string // output of 'uname -n', in lower case
+	name string // node name in picket
 	line int
 	bmcs []bmcDevice
 }
 
-// addNode adds a name of ha.cf's 'node' lines. A machine with and without its domain is one node.
+// addNode adds a host from a 'node' line of ha.cf. A host name with and without its domain denotes the same
+// node.
 func (im *importer) addNode(line int, host string) {
 	host = strings.TrimSuffix(strings.ToLower(host), ".")
 	if strings.Trim(host, "abcdefghijklmnopqrstuvwxyz0123456789-_.") != "" || host == "" {
@@ -32,7 +33,8 @@ func (im *importer) addNode(line int, host string) {
 	}
 }
 
-// findNode finds a node by its name, in upper or lower case, and with or without its domain if only one node fits.
+// findNode returns the node with the given host name, or nil. The comparison ignores case, and either name may
+// omit the domain if only one node matches.
 func (im *importer) findNode(host string) *node {
 	host = strings.TrimSuffix(strings.ToLower(host), ".")
 	label, domain, _ := strings.Cut(host, ".")
@@ -53,7 +55,7 @@ func (im *importer) findNode(host string) *node {
 	return found
 }
 
-// nameNodes gives every node its name in picket.
+// nameNodes checks the number of nodes and assigns each node its name in picket.
 func (im *importer) nameNodes() {
 	if len(im.cf.nodes) == 0 && !im.Failed() {
 		im.Fail("ha.cf", 0, "add a 'node' line for each node", "the file does not define any nodes")

@@ -10,7 +10,7 @@ import (
 	"github.com/picket-ha/picket/consensus/state"
 )
 
-// pingNode is a ping node, or a group of which any will do.
+// pingNode is a Heartbeat ping node, or a ping group of which at least one host must answer.
 type pingNode struct {
 	convert.Ping
 	line int
@@ -24,7 +24,7 @@ func (p pingNode) String() string {
 	return fmt.Sprintf("%s %v", p.Name, p.Addrs)
 }
 
-// addPingNode adds a ping node, or a group of them with its name.
+// addPingNode adds a ping node, or a ping group if group is not empty.
 func (im *importer) addPingNode(line int, group string, hosts ...string) {
 	p := pingNode{Ping: convert.Ping{Name: convert.SanitizeName(group)}, line: line}
 	for _, h := range hosts {
@@ -47,7 +47,8 @@ func (im *importer) addPingNode(line int, group string, hosts ...string) {
 	im.cf.pings = append(im.cf.pings, p)
 }
 
-// selectPingNodes keeps the ping nodes that connectivity can have: each address once, and none of the services.
+// selectPingNodes keeps the ping nodes that can be used for 'connectivity'. Each address is pinged at most
+// once, and virtual IPs are excluded.
 func (im *importer) selectPingNodes() {
 	all := im.cf.pings
 	im.cf.pings = nil
@@ -63,7 +64,7 @@ func (im *importer) selectPingNodes() {
 		im.Dropped("ha.cf", im.cf.ipfailLine, "", "ipfail had no effect, because there are no ping nodes")
 		return
 	}
-	// Groups first: a host that is in one of them need not be asked alone.
+	// Handle ping groups first, because a host in a group need not also be pinged separately.
 	slices.SortStableFunc(all, func(a, b pingNode) int {
 		switch {
 		case a.IsSingleHost() == b.IsSingleHost():
@@ -86,7 +87,8 @@ func (im *importer) selectPingNodes() {
 	}
 }
 
-// filterPingAddrs removes the addresses of a ping node that cannot be asked, or are asked already.
+// filterPingAddrs returns p without the addresses that cannot be pinged or are already in pinged. It adds the
+// remaining addresses to pinged.
 func (im *importer) filterPingAddrs(p pingNode, pinged map[netip.Addr]string) pingNode {
 	var addrs []netip.Addr
 	for _, a := range p.Addrs {
@@ -118,7 +120,7 @@ func (im *importer) filterPingAddrs(p pingNode, pinged map[netip.Addr]string) pi
 	return p
 }
 
-// groupWithVIP is the group that has a service address.
+// groupWithVIP returns the group that has the virtual IP a, or nil.
 func (im *importer) groupWithVIP(a netip.Addr) *group {
 	for _, g := range im.groups {
 		for _, r := range g.resources {

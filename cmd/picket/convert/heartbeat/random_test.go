@@ -12,7 +12,8 @@ import (
 	"github.com/picket-ha/picket/integration/tier"
 )
 
-// words are resources as haresources has them; a %d is one of three numbers, so that lines often share something.
+// typicalResources lists resources in haresources syntax. Each %d is replaced with one of only three numbers,
+// so that lines often share a resource.
 var typicalResources = []string{
 	"10.1.0.1%d/24/eth0", "IPaddr::10.1.0.1%d/255.255.255.0/eth0:0", "IPaddr2::10.1.0.1%d/24/eth1/10.1.0.255",
 	"httpd", "mysqld", "postfix%d", "drbddisk::r%d", "drbddisk", "LVM::vg%d", "ldirectord::l%d.cf", "killnfsd",
@@ -22,11 +23,12 @@ var typicalResources = []string{
 	"Filesystem::nas:/web%d::/web/%[1]d::nfs", "Filesystem::nas:/home::/home::nfs::hard", "site::a::%d",
 }
 
-// inheritedOrderError is what Heartbeat did, too: a file system was mounted over one that lies inside it, or before DRBD was primary.
+// inheritedOrderError matches validation errors for an order that was already wrong under Heartbeat: a file
+// system is mounted over a nested one, or before DRBD is promoted.
 var inheritedOrderError = regexp.MustCompile("which would hide it|which needs a primary")
 
-// TestRandomResourceLines: whatever lines are made of such words, the cluster file is one that can be applied, and nothing is lost
-// but for what the findings name.
+// TestRandomResourceLines checks that random lines built from typicalResources yield a valid cluster
+// configuration, and that every resource appears in the configuration or in a finding.
 func TestRandomResourceLines(t *testing.T) {
 	seeds := uint64(150)
 	if tier.Slow {
@@ -64,7 +66,8 @@ func TestRandomResourceLines(t *testing.T) {
 	}
 }
 
-// searchKey is the part of a word that the cluster file has, too: an address, a mount point, the name of a script or a node.
+// searchKey returns the part of a haresources word that also appears in the cluster configuration: an address,
+// a mount point, a script name or a node name.
 func searchKey(w string) string {
 	parts := strings.Split(w, "::")
 	switch {

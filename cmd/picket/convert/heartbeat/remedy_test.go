@@ -5,8 +5,8 @@ import (
 	"testing"
 )
 
-// TestRemedies: whoever does what a message says gets a cluster file. Each row is a configuration, the remedy that its
-// message names, and the configuration after it.
+// TestRemedies checks that following the remedy in an error message makes the import succeed. Each case has a
+// faulty configuration, the expected remedy and the corrected configuration.
 func TestRemedies(t *testing.T) {
 	const cf = "node ha1 ha2\nbcast eth0\n"
 	for _, x := range []struct{ cf, res, remedy, cf2, res2 string }{

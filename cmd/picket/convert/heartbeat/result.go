@@ -9,7 +9,7 @@ import (
 	"github.com/picket-ha/picket/consensus/state"
 )
 
-// buildResult makes the result of what was read.
+// buildResult assembles the result of the import.
 func (im *importer) buildResult() convert.Result {
 	r := convert.Result{
 		Manager: "Heartbeat",
@@ -64,7 +64,8 @@ func (im *importer) buildResult() convert.Result {
 	return r
 }
 
-// timingProfile is the timing of the cluster file. own says that its initial_dead is not that of the profile.
+// timingProfile returns the timing of the generated configuration. customInitialDead is true if initial_dead
+// differs from the profile's value.
 func (im *importer) timingProfile() (t state.Timing, customInitialDead bool) {
 	t, _ = state.Profile("default")
 	if im.cf.deadtime > 30*time.Second {
@@ -76,7 +77,7 @@ func (im *importer) timingProfile() (t state.Timing, customInitialDead bool) {
 	return t, customInitialDead
 }
 
-// convertGroup makes the group of the cluster file, without its times.
+// convertGroup returns g as a group of the cluster configuration, without its timeouts.
 func (im *importer) convertGroup(g *group) convert.Group {
 	top := g.anchor()
 	out := convert.Group{Was: g.sourceLines, Name: g.name, Nodes: []string{top.preferredNode.name}, Failback: im.cf.failback != "off"}
@@ -97,8 +98,9 @@ func (im *importer) convertGroup(g *group) convert.Group {
 	return out
 }
 
-// timeouts are the start_timeout and the stop_timeout of a group, "" where it has nothing but addresses. They are long:
-// crash recovery of a database, the writing back of a machine's memory and a check of a whole file system take minutes.
+// timeouts returns the start_timeout and stop_timeout of the group, or empty strings if it contains only
+// virtual IPs. The values are long because a database's crash recovery, flushing a machine's page cache, and a
+// full file system check can each take minutes.
 func (g *group) timeouts() (start, stop string) {
 	for _, r := range g.resources {
 		switch {
@@ -111,7 +113,7 @@ func (g *group) timeouts() (start, stop string) {
 	return start, stop
 }
 
-// serviceNICs are the NICs that clients reach the services by, as far as haresources names them.
+// serviceNICs returns the known network interfaces of the virtual IPs.
 func (im *importer) serviceNICs() []string {
 	var out []string
 	for _, g := range im.groups {
@@ -124,7 +126,7 @@ func (im *importer) serviceNICs() []string {
 	return out
 }
 
-// heartbeatNICs are the NICs that Heartbeat sent its packets over.
+// heartbeatNICs returns the network interfaces over which Heartbeat sent its packets.
 func (im *importer) heartbeatNICs() []string {
 	var out []string
 	for _, m := range im.cf.media {
@@ -135,7 +137,8 @@ func (im *importer) heartbeatNICs() []string {
 	return out
 }
 
-// linkNICs are the NICs for init and join: those of Heartbeat's packets, and those of the services.
+// linkNICs returns the interfaces for the --link flags of 'picket init' and 'picket join': Heartbeat's
+// interfaces, followed by those of the virtual IPs.
 func (im *importer) linkNICs() []string {
 	nics := im.heartbeatNICs()
 	for _, n := range im.serviceNICs() {
@@ -146,7 +149,7 @@ func (im *importer) linkNICs() []string {
 	return nics
 }
 
-// usesScripts reports whether a group has a script of resource.d.
+// usesScripts reports whether any group uses a script in resource.d.
 func (im *importer) usesScripts() bool {
 	return slices.ContainsFunc(im.groups, func(g *group) bool {
 		return slices.ContainsFunc(g.resources, func(r resource) bool {

@@ -9,20 +9,20 @@ import (
 	"github.com/picket-ha/picket/consensus/state"
 )
 
-// shippedScripts are the scripts that Heartbeat, resource-agents and DRBD put into resource.d.
+// shippedScripts lists the standard scripts that Heartbeat, resource-agents and DRBD install in resource.d.
 var shippedScripts = []string{
 	"apache", "AudibleAlarm", "db2", "Delay", "drbddisk", "drbdlinks", "drbdupper", "Filesystem", "hto-mapfuncs", "ICP",
 	"ids", "IPaddr", "IPaddr2", "IPsrcaddr", "IPv6addr", "ldirectord", "LinuxSCSI", "LVM", "LVSSyncDaemonSwap", "MailTo",
 	"OCF", "portblock", "Raid1", "SendArp", "ServeRAID", "WAS", "WinPopup", "Xinetd",
 }
 
-// Directories of scripts, in the order in which Heartbeat searches them.
+// Script directories, in the order in which Heartbeat searches them.
 const (
 	resourceDir = "/etc/ha.d/resource.d/"
 	initDir     = "/etc/init.d/"
 )
 
-// scriptAdvice is what to use in picket instead of a script of Heartbeat's.
+// scriptAdvice maps Heartbeat scripts to advice on what to use in picket instead.
 var scriptAdvice = map[string]string{
 	"LVM": "for shared disks, use the agent 'ocf: heartbeat:LVM-activate', which ensures that only one node " +
 		"activates the volume group",
@@ -30,7 +30,8 @@ var scriptAdvice = map[string]string{
 	"OCF":       "alternatively, use the agent directly as 'ocf: heartbeat:NAME' with its 'params'",
 }
 
-// inResourceDir reports whether a script is in resource.d. Only those take arguments.
+// inResourceDir reports whether a script is in resource.d. A standard script is assumed to be there if the
+// directory was not available, or if it has arguments, which only the scripts in resource.d accept.
 func (im *importer) inResourceDir(script string, hasArgs bool) bool {
 	if _, ok := im.files.Scripts[script]; ok {
 		return true
@@ -38,7 +39,8 @@ func (im *importer) inResourceDir(script string, hasArgs bool) bool {
 	return (im.files.Scripts == nil || hasArgs) && slices.Contains(shippedScripts, script)
 }
 
-// convertScript makes a resource of a script of resource.d, or of an init script.
+// convertScript converts a script in resource.d or an init script. The drbddisk script and systemd units become
+// built-in resources.
 func (im *importer) convertScript(line int, script string, args []string) resource {
 	if script == "" || strings.ContainsRune(script, '/') || strings.HasPrefix(script, ".") {
 		im.Fail("haresources", line, "use the name of a script in "+resourceDir+" or "+initDir,
@@ -80,15 +82,16 @@ func (im *importer) convertScript(line int, script string, args []string) resour
 	return resource{Resource: convert.Script(path, state.StyleHeartbeat, args)}
 }
 
-// killNFSScript is a script that most instructions for NFS on DRBD have. It runs 'killall -9 nfsd', whatever the action
-// is.
+// killNFSScript is a script found in most tutorials for NFS on DRBD. It runs 'killall -9 nfsd' regardless of
+// the action.
 const killNFSScript = "killnfsd"
 
-// nfsServers are the names that distributions have for the service of the NFS server.
+// nfsServers lists the service names that distributions use for the NFS server.
 var nfsServers = []string{"nfs", "nfs-kernel-server", "nfs-server", "nfsserver"}
 
-// omitUnusableScript inspects a script, and reports whether it has to be left out. A script that does the same for each action
-// must not be asked for its status, which picket does every few seconds.
+// omitUnusableScript inspects a script and reports whether it must be omitted, in which case it also returns a
+// placeholder. A script that ignores its action would do its work on every status check, which picket runs
+// every few seconds.
 func (im *importer) omitUnusableScript(line int, script string) (resource, bool) {
 	text, exists := im.files.Scripts[script]
 	h := scriptUsable
@@ -126,29 +129,31 @@ func (im *importer) omitUnusableScript(line int, script string) (resource, bool)
 	return resource{}, false
 }
 
-// scriptBehavior is what the text of a script says of its actions.
+// scriptBehavior describes how a script handles its actions, as far as its text shows.
 type scriptBehavior int
 
 const (
-	scriptUsable        scriptBehavior = iota // nothing speaks against it
-	scriptLacksStatus                         // it has start and stop, and no status
-	scriptIgnoresAction                       // it does the same for each action
+	scriptUsable        scriptBehavior = iota // no problem was found
+	scriptLacksStatus                         // it implements start and stop, but not status
+	scriptIgnoresAction                       // it does the same for every action
 )
 
 var (
 	shellComment   = regexp.MustCompile(`(?m)(^|\s)#.*$`)
 	readsArguments = regexp.MustCompile(`\$[1-9@*#]|\$\{[1-9@*#]|(?i:argv)|\bshift\b|\bgetopts?\b`)
 	delegates      = regexp.MustCompile(`(?m)^\s*(\.|source|exec)\s|\$[@*]|["'=\s]\$\{?[1-9]\}?["']?\s*([;&|]|$)`)
-	shellFuncs     = regexp.MustCompile(`(?m)^\s*(\.|source)\s+\S*shellfuncs\b`) // Heartbeat's library answers no action
+	// sourcing Heartbeat's library does not handle any action
+	shellFuncs     = regexp.MustCompile(`(?m)^\s*(\.|source)\s+\S*shellfuncs\b`)
 	mentionsStart  = regexp.MustCompile(`\bstart\b`)
 	mentionsStatus = regexp.MustCompile(`(?i)status|monitor`)
 	emptyStatus    = regexp.MustCompile(`(?s)\bstatus["']?\)\s*(exit\s+\d+|true|:|return\s+\d+)?\s*;;`)
 )
 
-// classifyScript looks through a shell script. It counts against a script only what leaves no doubt.
+// classifyScript examines the text of a shell script. It returns scriptUsable unless the text clearly shows a
+// problem.
 func classifyScript(text string) scriptBehavior {
 	if len(text) == 0 || strings.ContainsRune(text, 0) {
-		return scriptUsable // nothing to read, or a program
+		return scriptUsable // empty or binary
 	}
 	text = shellComment.ReplaceAllString(text, "")
 	own := shellFuncs.ReplaceAllString(text, "")

@@ -11,7 +11,8 @@ func withoutComment(line string) string {
 	return strings.TrimRight(text, " \t\r\f\v")
 }
 
-// firstInvalidRune is the first character that no name, address or path of Heartbeat's files can have, or "".
+// firstInvalidRune returns, in the form U+XXXX, the first character of s that cannot occur in a name, address
+// or path in Heartbeat's files. It returns "" if there is none.
 func firstInvalidRune(s string) string {
 	for _, r := range s {
 		if r < ' ' || r > '~' {

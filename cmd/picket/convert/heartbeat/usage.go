@@ -35,7 +35,7 @@ func (im *importer) reportUnusedArguments(line int, resource string, args *words
 // lastWins lists the directives with a single value that is imported. A later occurrence replaces an earlier one.
 var lastWins = []string{"deadtime", "initdead", "auto_failback", "nice_failback", "watchdog", "cluster"}
 
-// directiveOccurrence is an occurrence of such a directive.
+// directiveOccurrence is one occurrence of a directive in lastWins.
 type directiveOccurrence struct {
 	line int
 	text string

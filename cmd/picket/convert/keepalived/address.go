@@ -7,13 +7,15 @@ import (
 	"strings"
 )
 
-// Options of 'ip address add' behind an address, with and without a value (alloc_ipaddress, vrrp_ipaddress.c).
+// The options of 'ip address add' that may follow an address, with and without a value (alloc_ipaddress in
+// keepalived's vrrp_ipaddress.c).
 var (
 	valueOptions = []string{"dev", "scope", "brd", "broadcast", "label", "peer", "preferred_lft", "track_group"}
 	flagOptions  = []string{"home", "-nodad", "mngtmpaddr", "noprefixroute", "autojoin", "no_track", "use_vmac"}
 )
 
-// parseAddress reads a line of virtual_ipaddress. As for keepalived, an address without a length is one host.
+// parseAddress parses a line of virtual_ipaddress and adds the address to i. As in keepalived, an address
+// without a prefix length is a host address.
 func (im *importer) parseAddress(i *instance, e *entry) {
 	word := strings.TrimSuffix(e.take(0), ",")
 	p, err := netip.ParsePrefix(word)
@@ -57,7 +59,7 @@ const (
 	reasonTracksAll    = "picket monitors every address and route, and recovers one that is removed"
 )
 
-// parseAddressOption reads an option that has a value.
+// parseAddressOption parses an address option that has a value.
 func (im *importer) parseAddressOption(a *address, key, value string) {
 	switch key {
 	case "dev":
@@ -84,7 +86,8 @@ func (im *importer) parseAddressOption(a *address, key, value string) {
 	}
 }
 
-// failInvalidAddress refuses a line that has no address, and names the most likely mistake.
+// failInvalidAddress records an error for a line that does not begin with an address, and suggests a remedy for
+// the most likely mistake.
 func (im *importer) failInvalidAddress(e *entry) {
 	w := e.key()
 	fix := "write it in the form 192.168.60.200/24"
@@ -99,7 +102,8 @@ func (im *importer) failInvalidAddress(e *entry) {
 	im.fail(e.at, fix, "%s is not a valid IP address", printable(w))
 }
 
-// parseRoute reads a line of virtual_routes: '[src A] [to] NET via GATEWAY dev NIC table N'.
+// parseRoute parses a line of virtual_routes, which has the form '[src A] [to] NET via GATEWAY dev NIC table
+// N'.
 func (im *importer) parseRoute(i *instance, e *entry) {
 	e.usage.TakeFrom(0) // the finding below quotes the whole line
 	r := map[string]string{}
@@ -118,7 +122,7 @@ func (im *importer) parseRoute(i *instance, e *entry) {
 			r["destination"] = w
 		case w == "no_track":
 			im.dropped(e.at, "", "no_track of the route %s: %s", printable(e.text), reasonTracksAll)
-		case w == "scope" && (e.arg(k+1) == "link" || e.arg(k+1) == "global"): // as the kernel chooses
+		case w == "scope" && (e.arg(k+1) == "link" || e.arg(k+1) == "global"): // the kernel chooses these scopes anyway
 			k++
 		default:
 			im.lost(e.at, "write a script with start, stop and status actions that sets the route, and add it to the group",

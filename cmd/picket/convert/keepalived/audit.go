@@ -10,10 +10,11 @@ import (
 	"github.com/picket-ha/picket/consensus/state"
 )
 
-// allNodes is the place of findings about the cluster as a whole.
+// allNodes is the position used for findings about the cluster as a whole.
 var allNodes = position{file: "all nodes"}
 
-// audit notes what was unsafe in the cluster as a whole, and what is left to do.
+// audit reports what was unsafe in the cluster as a whole and what the administrator must still do. It also
+// builds the alert and chooses the timing profile.
 func (im *importer) audit() {
 	for _, l := range im.droppedByReason {
 		im.dropped(l.at, "", "%s: %s", convert.JoinAnd(l.settings), l.why)
@@ -49,7 +50,7 @@ func (im *importer) audit() {
 	im.chooseTiming()
 }
 
-// auditAuth notes how strangers were kept out.
+// auditAuth reports how an instance authenticated its advertisements.
 func (im *importer) auditAuth(i *instance) {
 	switch i.auth {
 	case "PASS":
@@ -65,7 +66,7 @@ func (im *importer) auditAuth(i *instance) {
 	}
 }
 
-// auditDuplicateVRIDs finds instances of one node that take each other's adverts for their own.
+// auditDuplicateVRIDs reports instances of one node that mistake each other's advertisements for their own.
 func (im *importer) auditDuplicateVRIDs(n *node) {
 	for k, i := range n.instances {
 		for _, o := range n.instances[:k] {
@@ -80,7 +81,7 @@ func (im *importer) auditDuplicateVRIDs(n *node) {
 	}
 }
 
-// auditUntrackedChecks notes checks that nothing depends on, on any node.
+// auditUntrackedChecks reports the checks of n that no instance or sync group on any node tracks.
 func (im *importer) auditUntrackedChecks(n *node) {
 	for _, c := range n.checks {
 		tracks := func(t track) bool { return t.trackedObject == c.trackedObject }
@@ -96,7 +97,8 @@ func (im *importer) auditUntrackedChecks(n *node) {
 	}
 }
 
-// chooseTiming chooses the profile by the adverts: a master is dead after three of them, and a part of one.
+// chooseTiming chooses the timing profile from the longest advertisement interval. VRRP declares a master down
+// after three intervals plus a fraction of a fourth.
 func (im *importer) chooseTiming() {
 	advert := time.Duration(0)
 	for _, n := range im.nodes {
@@ -115,18 +117,18 @@ func (im *importer) chooseTiming() {
 		advert, 3*advert+advert/2, im.timing, expiryFailoverTime(t))
 }
 
-// expiryFailoverTime is how long a takeover by expiry takes (docs/timing.md).
+// expiryFailoverTime returns how long a failover by address expiry takes (see docs/timing.md).
 func expiryFailoverTime(t state.Timing) time.Duration {
 	x := t.AddressLifetime()
 	return (x*115/100 + 1100*time.Millisecond).Round(100 * time.Millisecond)
 }
 
-// hasVirtualServer reports whether a group carries the address of a virtual server.
+// hasVirtualServer reports whether g has the address of an LVS virtual server.
 func (im *importer) hasVirtualServer(g *group) bool {
 	return slices.ContainsFunc(im.lvsBlocks, func(e *entry) bool { return g.hasAddress(e.arg(1)) })
 }
 
-// hasAddress reports whether a word is an address of the group.
+// hasAddress reports whether word is one of the group's virtual IPs.
 func (g *group) hasAddress(word string) bool {
 	addr, _ := netip.ParseAddr(word)
 	return slices.ContainsFunc(g.members(), func(m member) bool {
@@ -134,21 +136,22 @@ func (g *group) hasAddress(word string) bool {
 	})
 }
 
-// findDirector finds the group that has the addresses of all virtual servers. There keepalived becomes a resource, for LVS
-// alone.
+// findDirector sets im.director if one group has the addresses of all virtual servers. That group runs
+// keepalived as a resource, for LVS only.
 func (im *importer) findDirector() {
 	with := slices.DeleteFunc(slices.Clone(im.groups), func(g *group) bool { return !im.hasVirtualServer(g) })
 	if len(with) != 1 {
 		return
 	}
-	// What is balanced on an address that does not move, or by a mark or a list, may be needed on every node.
+	// A virtual server that uses a static address, a firewall mark or a server group may be needed on every
+	// node.
 	if !slices.ContainsFunc(im.lvsBlocks, func(e *entry) bool { return e.key() == "virtual_server" && !with[0].hasAddress(e.arg(1)) }) {
 		im.director = with[0]
 	}
 }
 
-// auditLVSNotify notes the programs by which a node ends its own keepalived when a real server, most often itself, is down. That
-// moved the addresses.
+// auditLVSNotify reports the notify programs with which a node stops its own keepalived when a real server,
+// usually the node itself, is down. Under keepalived, that moved the virtual IPs.
 func (im *importer) auditLVSNotify(n *node, virtual *entry) {
 	servers := virtual.children("real_server")
 	for _, r := range append(servers, virtual) {
@@ -175,7 +178,8 @@ func (im *importer) auditLVSNotify(n *node, virtual *entry) {
 	}
 }
 
-// reportVirtualServers notes the blocks of LVS, and what to do with keepalived.
+// reportVirtualServers reports that the LVS blocks stay in keepalived.conf, and explains how to keep running
+// keepalived for them.
 func (im *importer) reportVirtualServers() {
 	for _, e := range im.lvsBlocks {
 		if e.key() != "virtual_server" {

@@ -11,22 +11,24 @@ import (
 	"time"
 )
 
-// check is a vrrp_script, a vrrp_track_process, a track_file or a bfd_instance.
+// check is the definition of a vrrp_script, vrrp_track_process, track_file or bfd_instance.
 type check struct {
 	trackedObject
 	at                position
-	command           string // for a shell; the exit code 0 is success
+	command           string // shell command; exit status 0 means success
 	interval, timeout time.Duration
 	weight            int
-	reverse           bool           // its success counts as a failure
-	commands          []shellCommand // of the command, and of the scripts that it calls
-	// What the command asks for: whether a process or a unit of systemd runs, or whether hosts answer.
+	reverse           bool           // success counts as failure
+	commands          []shellCommand // simple commands in command and in the scripts that it calls
+	// process, unit and pings identify what the command tests: whether a process or a systemd unit is running,
+	// or whether hosts answer.
 	process, unit string
 	pings         []netip.Addr
-	// script is the file that the command calls.
+	// script is the path of the script that the command calls, if any.
 	script                      string
 	stopsKeepalived, scriptRead bool
-	// block is the definition. Whether its interval, timeout and weight are imported depends on how the check is used.
+	// block is the entry that defines the check. Whether its interval, timeout and weight are imported depends
+	// on how the check is used.
 	block *entry
 }
 
@@ -62,7 +64,8 @@ func (im *importer) parseCheck(n *node, block *entry) {
 func (im *importer) parseCheckSetting(c *check, e *entry) {
 	switch e.key() {
 	case "script":
-		// Other quotes and braces cut the command short. A check without one is a loss.
+		// Other quotes and braces truncate the command. A check that ends up without a command is reported as a
+		// loss.
 		if e.take(1); !hasQuotedCommand(e) || !strings.Contains(e.text, `"`) {
 			e.discard()
 		}
@@ -70,13 +73,13 @@ func (im *importer) parseCheckSetting(c *check, e *entry) {
 			c.command = entryCommand(e, false)
 		}
 	case "process":
-		if c.command == "" { // keepalived ignores a second one
+		if c.command == "" { // keepalived ignores a second 'process' line
 			c.process = path.Base(e.take(1))
 			c.command = "pidof " + c.process
 		}
 	case "file":
 		if c.command == "" {
-			c.command = "! grep -qs '[1-9]' " + e.take(1) // a file that is not there counts as 0
+			c.command = "! grep -qs '[1-9]' " + e.take(1) // a missing file counts as 0
 		}
 	case "init_file":
 		if v, _ := strconv.Atoi(e.arg(1)); v != 0 {
@@ -92,13 +95,14 @@ func (im *importer) parseCheckSetting(c *check, e *entry) {
 			c.pings = append(c.pings, a)
 		}
 	case "interval":
-		if d, ok := parseSeconds(e.arg(1)); ok && d > 0 { // otherwise keepalived uses the default, too
+		if d, ok := parseSeconds(e.arg(1)); ok && d > 0 { // otherwise keepalived also uses the default
 			c.interval = d
 		}
 	case "timeout":
 		c.timeout, _ = parseSeconds(e.arg(1))
 	case "weight":
-		if c.kind == "script" || e == c.block.children("weight")[0] { // a script keeps its last weight, the others their first
+		// a script uses its last weight; other checks use their first
+		if c.kind == "script" || e == c.block.children("weight")[0] {
 			c.weight, _ = strconv.Atoi(e.arg(1))
 			c.reverse = e.arg(2) == "reverse"
 		}
@@ -108,8 +112,8 @@ func (im *importer) parseCheckSetting(c *check, e *entry) {
 	}
 }
 
-// entryCommand is the program that a line calls, for a shell. Behind the program of a notify line a user and a group may
-// stand.
+// entryCommand returns the shell command that an entry runs. If notify is true, the entry is a notify line, in
+// which a user and a group may follow the program.
 func entryCommand(e *entry, notify bool) string {
 	if notify || strings.Contains(e.text, `"`) {
 		return strings.TrimSpace(e.arg(1))
@@ -117,13 +121,14 @@ func entryCommand(e *entry, notify bool) string {
 	return strings.Join(e.words[1:], " ")
 }
 
-// hasQuotedCommand reports whether a line has its command between one pair of double quotes, and at most a user and a group behind.
+// hasQuotedCommand reports whether the entry's command is enclosed in one pair of double quotes and is followed
+// by at most a user and a group.
 func hasQuotedCommand(e *entry) bool {
 	before, _, _ := strings.Cut(e.text, `"`)
 	return strings.TrimSpace(before) == e.key() && strings.Count(e.text, `"`) <= 2 && len(e.words) <= 4
 }
 
-// analyzeCommand finds out what a command asks for.
+// analyzeCommand determines what the check's command tests, using the scripts that s provides.
 func (c *check) analyzeCommand(s Source) {
 	line := parseShell(c.command)
 	all, unread := s.expandScripts(c.command)
@@ -135,17 +140,18 @@ func (c *check) analyzeCommand(s Source) {
 		c.analyzeKillScript()
 		return
 	}
-	// A command that asks for more than one thing, or for the opposite, stays what it is.
+	// A command that tests several things, or negates its test, is not analyzed further and is imported
+	// unchanged.
 	line = parseShell(exitSuffix.ReplaceAllString(c.command, ""))
 	if c.script == "" && len(line) == 1 && !strings.Contains(c.command, "!") {
 		c.recordTarget(line[0])
 	}
 }
 
-// exitSuffix matches the end of a command that only passes on how it has ended.
+// exitSuffix matches a suffix of a command that only passes on the exit status, such as '&& exit 0 || exit 1'.
 var exitSuffix = regexp.MustCompile(`\s*(&&\s*exit 0\s*)?(\|\|\s*exit [1-9]\d*\s*)?["']?$`)
 
-// recordTarget notes the unit, the process or the hosts that one command asks for.
+// recordTarget records the unit, process or hosts that the simple command x tests.
 func (c *check) recordTarget(x shellCommand) {
 	verb, names := x.serviceAction()
 	switch {
@@ -162,14 +168,14 @@ func (c *check) recordTarget(x shellCommand) {
 	}
 }
 
-// analyzeKillScript finds out what a script asks for that ends keepalived where it fails. That counts if it is one proxy, or
-// hosts and nothing else.
+// analyzeKillScript determines what is tested by a script that stops keepalived on failure. It records the
+// target only if the script tests exactly one service, or only hosts.
 func (c *check) analyzeKillScript() {
 	var targets []string
 	var pings []netip.Addr
 	for _, x := range c.commands {
 		var one check
-		if one.recordTarget(x); x.runsProgram("grep", "egrep") { // 'ps aux | grep [h]aproxy', and the like
+		if one.recordTarget(x); x.runsProgram("grep", "egrep") { // for example, 'ps aux | grep [h]aproxy'
 			for _, w := range x.operands() {
 				if w = path.Base(strings.NewReplacer("[", "", "]", "").Replace(strings.TrimSuffix(w, ":"))); proxyUnits[w] != "" {
 					one.process = w
@@ -180,7 +186,7 @@ func (c *check) analyzeKillScript() {
 			targets = append(targets, cmp.Or(proxyUnits[name], name))
 		}
 		if x.runsProgram("docker", "podman", "kubectl", "ssh") {
-			return // it is no unit of this machine
+			return // the service is not a unit on this machine
 		}
 		pings = append(pings, one.pings...)
 	}
@@ -192,8 +198,8 @@ func (c *check) analyzeKillScript() {
 	}
 }
 
-// mayTestService reports whether the check may depend on a service: it is a process, or a script that does more than to look
-// at files and hosts.
+// mayTestService reports whether the check may depend on a service. That is the case for a process check, and
+// for a script that could not be read or does more than examine files and hosts.
 func (c *check) mayTestService() bool {
 	other := func(x shellCommand) bool {
 		return x[0] != c.script && !x.runsProgram("test", "[", "[[", "exit", "echo", "fi", "true", "false", "ls", "cat", "grep", "ping")
@@ -202,7 +208,8 @@ func (c *check) mayTestService() bool {
 		(c.kind == "process" || c.kind == "script" && (c.script != "" && !c.scriptRead || slices.ContainsFunc(c.commands, other)))
 }
 
-// probesAddress reports whether the check asks at an address, without looking first whether the node has it.
+// probesAddress reports whether the check refers to the address a without first testing whether the node has
+// that address.
 func (c *check) probesAddress(a netip.Addr) bool {
 	has := func(w string) bool {
 		return slices.Contains(strings.FieldsFunc(w, func(r rune) bool {
@@ -213,8 +220,8 @@ func (c *check) probesAddress(a netip.Addr) bool {
 		!slices.ContainsFunc(c.commands, func(x shellCommand) bool { return x.runsProgram("ip", "ifconfig", "hostname") })
 }
 
-// proxyUnits are the units of servers that hold no data, by the names of their processes and units. Such a server may run
-// on one node only, and be started there with the address. All others run on every node, as before.
+// proxyUnits maps the process and unit names of stateless servers to their systemd units. Such a server can run
+// on only one node and be started together with the virtual IP. All other servers keep running on every node.
 var proxyUnits = map[string]string{
 	"haproxy":  "haproxy",
 	"nginx":    "nginx",
@@ -231,7 +238,7 @@ var proxyUnits = map[string]string{
 	"hitch":    "hitch",
 }
 
-// proxyUnit is the unit of the proxy that a check asks for, "" if it asks for something else.
+// proxyUnit returns the unit of the proxy that the check tests, or "" if it tests something else.
 func (c *check) proxyUnit() string {
 	if c.reverse {
 		return ""

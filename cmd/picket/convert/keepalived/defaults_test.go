@@ -6,7 +6,8 @@ import (
 	"testing"
 )
 
-// TestSingleFileNodeOrder: the order of the nodes is guessed from state and priority, and the guess is told with its effect.
+// TestSingleFileNodeOrder checks that, with only one file, the order of the nodes is inferred from state and
+// priority, and that the report states this assumption and its effect.
 func TestSingleFileNodeOrder(t *testing.T) {
 	for _, x := range []struct{ lines, first, effect string }{
 		{"priority 100", "node1", "moves back"},
@@ -30,7 +31,8 @@ func TestSingleFileNodeOrder(t *testing.T) {
 	}
 }
 
-// TestAddressInterface: the NIC of an address is never guessed, and is never one that goes with keepalived.
+// TestAddressInterface checks that the interface of a virtual IP is never guessed, and is never one that exists
+// only while keepalived runs.
 func TestAddressInterface(t *testing.T) {
 	for _, x := range []struct{ lines, flag, want string }{
 		{"virtual_ipaddress { 10.0.0.1 }", "", ""},

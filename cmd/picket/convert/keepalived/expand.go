@@ -7,31 +7,31 @@ import (
 	"strings"
 )
 
-// expander expands the files of a node as keepalived does (lib/parser.c): comments, conditions, definitions, sequences,
-// lists and included files.
+// expander preprocesses the files of a node as keepalived does (lib/parser.c), and passes the resulting lines
+// to its tree. It handles comments, conditions, definitions, sequences, lists and included files.
 type expander struct {
 	tree
-	nodeID       string // that '@ID' lines are compared with
+	nodeID       string // ID that '@ID' conditions are compared with
 	include      func(at position, pattern string) []configFile
 	defs         map[string]definition
-	mentionedIDs []string // all that such lines name
+	mentionedIDs []string // all IDs that appear in conditions
 	lineCount    int
-	limitReached bool // the limits are reached, and the rest was not read
+	limitReached bool // a limit was reached, so the remaining input was not read
 }
 
-// configFile is a file.
+// configFile is a decoded configuration file.
 type configFile struct {
 	name  string
 	lines []string
 }
 
-// definition is the value of a $NAME, in lines.
+// definition holds the lines of the value of a $NAME parameter.
 type definition []string
 
-// assignment matches a line that defines something.
+// assignment matches a line that defines a parameter, as in $NAME=VALUE.
 var assignment = regexp.MustCompile(`^\$([A-Za-z_][A-Za-z0-9_]*)=[ \t]*(.*)$`)
 
-// expandFile reads the lines of a file.
+// expandFile expands all lines of f. depth is the current nesting depth, which maxDepth limits.
 func (r *expander) expandFile(f configFile, depth int) {
 	for i := 0; i < len(f.lines) && !r.limitReached; i++ {
 		at := position{f.name, i + 1}
@@ -52,7 +52,8 @@ func (r *expander) expandFile(f configFile, depth int) {
 	}
 }
 
-// stripConditions removes '@ID' and '@^ID' from a line. It is not ok if the line is for other nodes.
+// stripConditions removes the leading '@ID' and '@^ID' conditions from a line. It returns false if the line
+// does not apply to this node.
 func (r *expander) stripConditions(s string) (string, bool) {
 	for strings.HasPrefix(s, "@") {
 		i := strings.IndexAny(s, blanks)
@@ -71,7 +72,7 @@ func (r *expander) stripConditions(s string) (string, bool) {
 	return s, true
 }
 
-// expandLine reads one line; rest are further lines of a definition.
+// expandLine expands one line. If the line is a definition, rest holds its continuation lines.
 func (r *expander) expandLine(at position, s string, rest []string, depth int) {
 	if r.lineCount++; r.lineCount > maxLines || depth > maxDepth || len(s) > maxLineLength {
 		if !r.limitReached {
@@ -117,7 +118,8 @@ func (r *expander) expandLine(at position, s string, rest []string, depth int) {
 	}
 }
 
-// emitLine reads a line in which nothing is left to be replaced.
+// emitLine handles a fully expanded line: it either expands the files that the line includes or adds the line
+// to the tree.
 func (r *expander) emitLine(at position, s string, depth int) {
 	word, pattern, _ := strings.Cut(strings.ReplaceAll(s, "\t", " "), " ")
 	if !isInclude(word) || pattern == "" {
@@ -129,7 +131,8 @@ func (r *expander) emitLine(at position, s string, depth int) {
 	}
 }
 
-// isInclude reports whether a keyword includes files. A letter behind it says what keepalived takes for an error.
+// isInclude reports whether w is one of the include keywords. An optional suffix letter selects the conditions
+// that keepalived treats as errors.
 func isInclude(w string) bool {
 	rest, ok := strings.CutPrefix(w, "include")
 	return ok && (rest == "" || len(rest) == 1 && strings.Contains("rmwba", rest))
@@ -138,8 +141,9 @@ func isInclude(w string) bool {
 // definitionRef matches $NAME and ${NAME}.
 var definitionRef = regexp.MustCompile(`\$(?:\{([A-Za-z_][A-Za-z0-9_]*)\}|([A-Za-z_][A-Za-z0-9_]*)([ \t,)]|$))`)
 
-// substitute replaces the definitions in a line once. Definitions in their values are replaced when the result is read. A
-// definition of several lines ends the line that it stands on.
+// substitute replaces the parameter references in s in a single pass. References within the substituted values
+// are replaced when the caller expands the result. A multi-line definition ends the line, and any text after
+// the reference is ignored.
 func (r *expander) substitute(at position, s string) []string {
 	var b strings.Builder
 	for {
@@ -172,7 +176,7 @@ func (r *expander) substitute(at position, s string) []string {
 	}
 }
 
-// expandRepetition reads '~SEQ(var, start, step, end) LINE', '~SEQx(...)' and '~LST(var, a, b) LINE'.
+// expandRepetition expands '~SEQ(var, start, step, end) LINE', '~SEQx(...) LINE' and '~LST(var, a, b) LINE'.
 func (r *expander) expandRepetition(at position, s string, depth int) {
 	head, rest, ok := strings.Cut(s, ")")
 	kind, inside, ok2 := strings.Cut(head, "(")
@@ -205,7 +209,8 @@ func (r *expander) expandRepetition(at position, s string, depth int) {
 	}
 }
 
-// parseSequence gives the values of NAME, FIRST, STEP, LAST, of which STEP and FIRST may be missing.
+// parseSequence parses the arguments 'NAME, FIRST, STEP, LAST' of ~SEQ, in which FIRST and STEP are optional.
+// It returns the parameter name and its value for each iteration, or nil if the arguments are invalid.
 func parseSequence(s string, hex bool) ([]string, [][]string) {
 	parts := strings.Split(s, ",")
 	var n []int64
@@ -245,7 +250,8 @@ func parseSequence(s string, hex bool) ([]string, [][]string) {
 	return []string{strings.TrimSpace(parts[0])}, out
 }
 
-// parseList gives the values of NAME, A, B and of {N, M}, {A, B}, {C, D}.
+// parseList parses the arguments of ~LST, which are either 'NAME, A, B' or '{N, M}, {A, B}, {C, D}'. It returns
+// the parameter names and their values for each iteration, or nil if there are no values.
 func parseList(s string) ([]string, [][]string) {
 	var out [][]string
 	for s = strings.TrimSpace(s); s != ""; s = strings.TrimLeft(s, ", \t") {

@@ -9,15 +9,17 @@ import (
 )
 
 var (
-	// patroniLeaderURL matches the URLs at which Patroni answers 200 on the leader alone (docs/rest_api.rst of Patroni).
+	// patroniLeaderURL matches the URLs at which Patroni answers with status 200 only on the leader (see
+	// docs/rest_api.rst in Patroni).
 	patroniLeaderURL = regexp.MustCompile(`^(http://)?((localhost|127\.0\.0\.1|\[::1\]):8008(/|/primary|/master|/leader|/read-write)?)$`)
-	// leaderCheckHint matches what other checks of a leader have in them.
+	// leaderCheckHint matches text that suggests that a check tests for a leader in some other way.
 	leaderCheckHint = regexp.MustCompile(
 		`(?i):8008/(primary|master|leader|read-write)|patronictl|pg_is_in_recovery|role:master|@@(global\.)?read_only|wsrep_local_index|is(master|WritablePrimary)\b`)
 )
 
-// convertFollowCheck makes a resource of a check that does nothing but ask Patroni. Of other checks of a leader it says what they
-// could be: their commands are for a shell, and 'follow' takes a script.
+// convertFollowCheck converts a check that only queries Patroni into a 'follow' resource, and reports whether
+// it did. Other leader checks only get a suggestion in the report, because they are shell commands and 'follow'
+// requires a script.
 func (im *importer) convertFollowCheck(c *check) (convert.Resource, bool) {
 	if c.reverse || c.kind != "script" {
 		return convert.Resource{}, false
@@ -25,7 +27,7 @@ func (im *importer) convertFollowCheck(c *check) (convert.Resource, bool) {
 	if line := parseShell(exitSuffix.ReplaceAllString(c.command, "")); len(line) == 1 && line[0].runsProgram("curl", "wget") && !strings.Contains(c.command, "!") {
 		if i := slices.IndexFunc(line[0], patroniLeaderURL.MatchString); i >= 0 {
 			if url := "http://" + patroniLeaderURL.FindStringSubmatch(line[0][i])[2]; !slices.Contains(im.followedURLs, url) {
-				im.followedURLs = append(im.followedURLs, url) // two groups cannot have one resource
+				im.followedURLs = append(im.followedURLs, url) // two groups cannot share a resource
 				im.mapped(c.at, "script %s becomes 'follow: %s', so the virtual IPs follow the Patroni leader", printable(c.name), url)
 				return convert.Resource{Keys: []convert.Pair{{Key: "follow", Value: url}}}, true
 			}

@@ -10,36 +10,38 @@ import (
 	"github.com/picket-ha/picket/cmd/picket/convert"
 )
 
-// adapter is the script that runs keepalived's checks and notify programs as resources.
+// The adapter is the script that runs keepalived's checks and notify programs as resources. The administrator
+// copies it from adapterSourcePath to adapterPath.
 const (
 	adapterPath       = "/etc/picket/scripts/keepalived"
 	adapterSourcePath = "/usr/share/picket/keepalived.sh"
 )
 
-// group is a group of the cluster file.
+// group is a resource group of the generated configuration.
 type group struct {
-	name            string
-	at              position
-	services        []*service
-	nodes           []*node
-	failback        bool
-	hasData         bool // it may write data that two nodes must not write at once
+	name     string
+	at       position
+	services []*service
+	nodes    []*node
+	failback bool
+	// address expiry is not enough: the group may write data that only one node may write, or has no virtual IP
+	hasData         bool
 	with            *group
-	maxCheckTimeout time.Duration // of its checks
+	maxCheckTimeout time.Duration
 
 	resources []convert.Resource
 }
 
-// member is an instance of one of the services of a group.
+// member is an instance of one of a group's services, together with its node.
 type member struct {
 	*instance
 	node *node
 }
 
-// nicOf is the NIC of an address, "" where nothing names one.
+// nicOf returns the network interface of the address a, or "" if none is specified.
 func (m member) nicOf(a address) string { return cmp.Or(a.nic, m.nic, m.node.nic) }
 
-// members are the instances of all services on all nodes.
+// members returns the instances of all the group's services on all of its nodes.
 func (g *group) members() []member {
 	var out []member
 	for _, s := range g.services {
@@ -52,7 +54,8 @@ func (g *group) members() []member {
 	return out
 }
 
-// buildGroups makes the groups: one of each service, or of all services of a sync group.
+// buildGroups creates the groups: one for each sync group, and one for each service that is not in a sync
+// group.
 func (im *importer) buildGroups() {
 	bySyncGroup := map[*syncGroup]*group{}
 	used := map[string]bool{}
@@ -92,7 +95,7 @@ func (im *importer) buildGroups() {
 	})
 }
 
-// decidePlacement says which nodes may have a group, and whether it goes back.
+// decidePlacement finalizes the order of the group's nodes and decides whether the group fails back.
 func (im *importer) decidePlacement(g *group) {
 	s := g.services[0]
 	top := s.instances[g.nodes[0]]
@@ -107,7 +110,7 @@ func (im *importer) decidePlacement(g *group) {
 	equal := len(g.nodes) > 1 && s.instances[g.nodes[1]] != nil && s.instances[g.nodes[1]].priority == top.priority
 	if im.singleFile {
 		g.nodes = append(g.nodes, im.nodes[1:]...)
-		// Where all have nopreempt they are all BACKUP, and the priority alone tells.
+		// With nopreempt, every node has state BACKUP, so only the priority shows which node is preferred.
 		if top.state != "MASTER" && top.priority < defaultPriority ||
 			top.state == "BACKUP" && top.priority == defaultPriority && !top.nopreempt {
 			g.nodes = append(g.nodes[1:], g.nodes[0])
@@ -137,7 +140,8 @@ func (im *importer) decidePlacement(g *group) {
 	}
 }
 
-// addResources adds the resources of a group in the order in which they start.
+// addResources adds the resources of a group in start order. Virtual IPs that do not fit are put in additional,
+// colocated groups.
 func (im *importer) addResources(g *group) {
 	notifiers, effects := im.convertNotifiers(g)
 	servers, last := im.convertChecks(g, effects)
@@ -182,7 +186,8 @@ func (im *importer) addResources(g *group) {
 	}
 }
 
-// convertAddress makes a resource of an address. It is not ok if the cluster file has the address already.
+// convertAddress converts an address into a virtual IP resource. It returns false if the generated
+// configuration already has that address.
 func (im *importer) convertAddress(g *group, m member, a address) (convert.Resource, bool) {
 	nic := m.nicOf(a)
 	keys := []convert.Pair{{Key: "ip", Value: a.prefix.String()}, {Key: "interface", Value: nic}}
@@ -212,20 +217,21 @@ func (im *importer) convertAddress(g *group, m member, a address) (convert.Resou
 	return convert.Resource{Keys: keys}, true
 }
 
-// vipAssignment is where the cluster file has an address.
+// vipAssignment records the group, interface and prefix length with which a virtual IP was imported.
 type vipAssignment struct {
 	group *group
 	nic   string
 	bits  int
 }
 
-// addRoutes adds a resource of the agent Route for each route, as long as the group has less than most.
+// addRoutes adds a resource of the Route agent for each route, as long as the group has fewer than limit
+// resources.
 func (im *importer) addRoutes(g *group, limit int) {
 	type taken struct {
 		params string
 		node   *node
 	}
-	seen := map[string]taken{} // by what the kernel tells routes apart by
+	seen := map[string]taken{} // keyed by the attributes that identify a route in the kernel
 	for _, m := range g.members() {
 		for _, r := range m.routes {
 			var keys []convert.Pair
@@ -259,7 +265,8 @@ func (im *importer) addRoutes(g *group, limit int) {
 	}
 }
 
-// adapterResource makes a resource that runs commands. It is not ok if they cannot be arguments of a script.
+// adapterResource returns a resource that runs the adapter script with args. It returns false if any of them is
+// not valid as a script argument.
 func adapterResource(args ...string) (convert.Resource, bool) {
 	for _, a := range args {
 		if len(a) > 256 || strings.Contains(a, "::") ||
@@ -273,7 +280,8 @@ func adapterResource(args ...string) (convert.Resource, bool) {
 	}}, true
 }
 
-// normalizeInterval is an interval as a cluster file takes it.
+// normalizeInterval returns d as an interval that a cluster configuration accepts: at least 200 ms, rounded to
+// milliseconds.
 func normalizeInterval(d time.Duration) time.Duration {
 	return max(d, 200*time.Millisecond).Round(time.Millisecond)
 }

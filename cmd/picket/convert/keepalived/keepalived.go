@@ -1,6 +1,8 @@
-// Package keepalived reads the keepalived.conf of all nodes of a pair or a cluster and says them as one cluster file,
-// with findings on what was unsafe there and on what has no counterpart, and with what is to be done next. It is pure:
-// it is given the texts of the files and touches nothing.
+// Package keepalived converts the keepalived.conf files of all nodes of a cluster into one picket cluster
+// configuration.
+//
+// The result also reports what was unsafe, what has no equivalent in picket, and how to migrate. The package
+// performs no I/O: the caller supplies the contents of the files.
 package keepalived
 
 import (
@@ -14,62 +16,63 @@ import (
 	"github.com/picket-ha/picket/consensus/state"
 )
 
-// Bounds on what is read.
+// Limits on the input.
 const (
-	MaxFile           = 1 << 20 // bytes of one file
+	MaxFile           = 1 << 20 // maximum size of one file in bytes
 	maxGroups         = 256
-	maxGroupResources = 64 // resources of one group
+	maxGroupResources = 64
 )
 
-// confName is what the file is called on the nodes.
+// confName is the name of the configuration file on the nodes.
 const confName = "keepalived.conf"
 
-// Source is the configuration of a node.
+// Source is the keepalived configuration of one node.
 type Source struct {
-	Node string // its name, where somebody said it
+	Node string // node name, if the administrator specified one
 	Path string
 	Text []byte
-	// Beside are the files in the directory of Path and below it that the configuration includes or calls, by their paths
-	// from there.
+	// Beside holds the files in or below the directory of Path that the configuration includes or calls, keyed
+	// by their paths relative to that directory. See [ReferencedFiles].
 	Beside map[string][]byte
 }
 
-// Options are what the files do not say.
+// Options supplies values that the files do not specify.
 type Options struct {
-	// Cluster is the name of the cluster, "" for the default.
+	// Cluster is the name of the cluster, or "" for the default.
 	Cluster string
-	// Interface is the NIC of the addresses for which the files name none.
+	// Interface is the network interface for virtual IPs that have none in the files.
 	Interface string
-	// Host is the name of this machine. A file alone gets it if nothing else tells whose it is.
+	// Host is the name of the local machine. It becomes the node name of a single file whose node is not
+	// otherwise known.
 	Host string
 }
 
-// importer is the state of an import.
+// importer holds the state of one import.
 type importer struct {
 	convert.Log
 	opts  Options
 	nodes []*node
-	// singleFile says that only one file was given. The other nodes are guessed from it.
+	// singleFile is true if only one node's file was given, so that the other nodes are inferred from it.
 	singleFile      bool
 	services        []*service
 	groups          []*group
 	pings           []convert.Ping
 	droppedByReason []*droppedSettings
-	lvsBlocks       []*entry // blocks of LVS
-	director        *group   // the one that has the addresses of all virtual servers
+	lvsBlocks       []*entry
+	director        *group // the group that has the addresses of all virtual servers, or nil
 	mail            mailSettings
 	alerts          convert.Mail
 
 	vips           map[netip.Addr]vipAssignment
-	runsEverywhere map[string]bool // servers that have to run on all nodes
-	adapterNames   map[string]bool // the names of the resources that the script adapter runs
-	followedURLs   []string        // the URLs of resources that follow a leader
-	startedUnits   []string        // the units of the proxies that picket starts
+	runsEverywhere map[string]bool // proxy units that must keep running on every node
+	adapterNames   map[string]bool // names of the resources that the adapter script runs
+	followedURLs   []string        // URLs of the 'follow' resources
+	startedUnits   []string        // proxy units that picket starts
 	timing         string
 }
 
-// Import reads the files. The error is convert.Errors. It never panics, and neither findings nor errors hold a
-// password of the files.
+// Import converts the keepalived configurations of a cluster's nodes. A non-nil error is a [convert.Errors].
+// Import never panics, and neither findings nor errors contain a password from the files.
 func Import(sources []Source, o Options) (convert.Result, error) {
 	im := &importer{opts: o, vips: map[netip.Addr]vipAssignment{}, adapterNames: map[string]bool{}}
 	im.loadSources(sources)
@@ -96,8 +99,8 @@ func Import(sources []Source, o Options) (convert.Result, error) {
 	return im.buildResult(), nil
 }
 
-// loadSources reads the files into entries, and finds out which nodes they belong to. One file with '@NODE' lines is that of
-// all nodes that they name.
+// loadSources parses the sources into entries and creates their nodes. A single file with '@NODE' conditions
+// serves as the file of every node that it names.
 func (im *importer) loadSources(sources []Source) {
 	names, guessed := nodeNames(sources, im.opts.Host)
 	for i, s := range sources {
@@ -107,7 +110,7 @@ func (im *importer) loadSources(sources []Source) {
 		}
 		label, _, _ := strings.Cut(names[i], ".")
 		if len(sources) == 1 {
-			label = "" // places are lines of the one file
+			label = "" // with a single file, findings need only a line number
 		}
 		im.Files = append(im.Files, label)
 		if len(s.Text) > MaxFile {
@@ -160,13 +163,15 @@ func (im *importer) loadSources(sources []Source) {
 	}
 }
 
-// shortPath is the name of a file with that of its directory, which is what tells the files of nodes apart.
+// shortPath returns the file name together with its parent directory, which often distinguishes the files of
+// different nodes.
 func shortPath(p string) string { return path.Join(path.Base(path.Dir(p)), path.Base(p)) }
 
-// shellVariable matches what envsubst and the shell replace. keepalived replaces only what the file defines.
+// shellVariable matches variables that envsubst or a shell would replace. keepalived replaces only the
+// parameters that the file defines.
 var shellVariable = regexp.MustCompile(`\$\{([A-Za-z]\w*)\}|\{\$([A-Za-z][\w-]*)\}`)
 
-// firstTemplateLine is the first line that only a template program can read, 0 for none.
+// firstTemplateLine returns the number of the first line that contains template syntax, or 0 if there is none.
 func firstTemplateLine(lines []string) int {
 	all := strings.Join(lines, "\n")
 	for i, l := range lines {
@@ -185,7 +190,7 @@ func firstTemplateLine(lines []string) int {
 	return 0
 }
 
-// Each of these notes something about a place.
+// The following methods record an error or a finding at a position.
 
 func (im *importer) fail(at position, fix, format string, args ...any) {
 	im.Fail(at.file, at.line, fix, format, args...)
@@ -211,8 +216,8 @@ func (im *importer) dropped(at position, fix, format string, args ...any) {
 	im.Dropped(at.file, at.line, fix, format, args...)
 }
 
-// uniqueFindings are the sorted findings. Those that differ in their place only are there once, since the files of a cluster
-// are much the same.
+// uniqueFindings returns the sorted findings. It keeps only the first of those that have the same grade and
+// text, because the files of a cluster's nodes are nearly identical.
 func (im *importer) uniqueFindings() []convert.Finding {
 	seen := map[string]bool{}
 	return slices.DeleteFunc(im.Sorted(), func(f convert.Finding) bool {

@@ -12,7 +12,8 @@ import (
 	"github.com/picket-ha/picket/cmd/picket/convert/converttest"
 )
 
-// loadSources reads one directory of testdata/clusters: the files of its nodes, and what lies beside each.
+// loadSources reads one directory of testdata/clusters: the file of each node, and the scripts and included
+// files in its subdirectory "beside".
 func loadSources(t testing.TB, dir string) []Source {
 	t.Helper()
 	beside := map[string][]byte{}
@@ -35,8 +36,8 @@ func loadSources(t testing.TB, dir string) []Source {
 	return out
 }
 
-// TestImport: each directory gives its golden cluster file and findings, and no password (they hold the word canary).
-// The reader of cluster files takes every one.
+// TestImport checks that each test cluster yields its golden configuration and findings, that the configuration
+// is valid, and that the output contains no password.
 func TestImport(t *testing.T) {
 	dirs, err := filepath.Glob("testdata/clusters/*")
 	if err != nil || len(dirs) < 7 {
@@ -68,7 +69,8 @@ func TestStepsDisableProxy(t *testing.T) {
 	}
 }
 
-// flattenEntries are the entries of a text as keepalived reads it, one behind the other, with their braces.
+// flattenEntries parses s for the node id, and returns the text of all entries in order, with braces around
+// blocks.
 func flattenEntries(id, s string) []string {
 	n := &node{source: Source{Path: "keepalived.conf"}, file: configFile{"", strings.Split(s, "\n")}}
 	n.parse(id)
@@ -88,7 +90,8 @@ func flattenEntries(id, s string) []string {
 	return out
 }
 
-// TestSyntax: what keepalived.conf(5) says of its syntax, with its own results where it has some.
+// TestSyntax checks the syntax described in keepalived.conf(5), using the manual's own examples where it has
+// them.
 func TestSyntax(t *testing.T) {
 	for in, want := range map[string][]string{
 		"a b # c\n! d\n  e ! f\n":                              {"a b", "e"},
@@ -118,7 +121,8 @@ func TestSyntax(t *testing.T) {
 	}
 }
 
-// TestInclude: files beside it are read, in order and from within one another, with their own places.
+// TestInclude checks that included files are read in order, that they can be nested, and that errors refer to
+// the included file's own lines.
 func TestInclude(t *testing.T) {
 	const instance = "vrrp_instance %s {\ninterface eth0\nvirtual_ipaddress {\n%s\n}\n}\n"
 	fill := func(name, addr string) []byte {

@@ -2,7 +2,7 @@ package keepalived
 
 import "github.com/picket-ha/picket/cmd/picket/convert"
 
-// Reasons why keywords have no counterpart.
+// Reasons why keywords have no equivalent in picket.
 const (
 	reasonVRRP       = "picket does not use VRRP; its nodes exchange encrypted messages on UDP and TCP port 6940"
 	reasonGARP       = "picket announces a virtual IP when it adds it, and then every 10 s (see 'refresh' of the address)"
@@ -23,8 +23,9 @@ const (
 	reasonIgnored       = "keepalived ignores this setting"
 )
 
-// knownKeywords are the keywords of each block, and why there is no counterpart; "" for those that become something. Keywords
-// of older versions are there, too (install_keyword in the sources of keepalived 0.5 to 2.4).
+// knownKeywords maps each block type ("" for the top level) to its keywords, and each keyword to the reason why
+// it has no equivalent. The reason is "" for keywords that the importer handles. The table includes the
+// keywords of older versions (see install_keyword in keepalived 0.5 to 2.4).
 var knownKeywords = map[string]map[string]string{
 	"": convert.ReasonTable("", `global_defs vrrp_instance vrrp_sync_group vrrp_script vrrp_track_process track_file vrrp_track_file
 		bfd_instance virtual_server virtual_server_group SSL static_ipaddress static_routes static_rules`,
@@ -96,10 +97,10 @@ var knownKeywords = map[string]map[string]string{
 		hoplimit max_hops multihop vrrp checker`),
 }
 
-// keywordLoss is what the loss of a keyword means, and what to do about it.
+// keywordLoss describes the effect of not importing a keyword, and the remedy.
 type keywordLoss struct{ effect, fix string }
 
-// keywordLosses are those of the keywords without a counterpart whose loss matters.
+// keywordLosses holds the keywords without an equivalent whose omission counts as a loss.
 var keywordLosses = map[string]keywordLoss{
 	"net_namespace":           otherNetworkLoss,
 	"vrf":                     otherNetworkLoss,
@@ -120,7 +121,8 @@ const (
 	reasonBFD          = "'connectivity' uses ICMP echo requests and has its own timing settings"
 )
 
-// acceptKeyword reports whether a keyword becomes something. If not, it notes why.
+// acceptKeyword reports whether the importer handles the keyword of e in the given block type. If it does not,
+// acceptKeyword records the reason.
 func (im *importer) acceptKeyword(block string, e *entry) bool {
 	why, ok := knownKeywords[block][e.key()]
 	if !ok && block != "" && im.failIfUnclosed(e, block) {
@@ -153,8 +155,8 @@ func (im *importer) acceptKeyword(block string, e *entry) bool {
 	return false
 }
 
-// failIfUnclosed refuses a block that only stands at the top inside another one: a brace is missing, and keepalived ignores
-// all up to the next one that fits.
+// failIfUnclosed records an error and returns true if e is a top-level block that appears inside another block.
+// In that case a closing brace is missing, and keepalived ignores everything up to the next matching one.
 func (im *importer) failIfUnclosed(e *entry, block string) bool {
 	_, top := knownKeywords[""][e.key()]
 	if top = top && e.hasBlock; top {

@@ -11,8 +11,8 @@ import (
 	"testing"
 )
 
-// manualPath is keepalived.conf(5) of the package keepalived. Its keywords are bold at the begin of a line; what it shows
-// besides in that way is prose.
+// manualPath is the location of keepalived.conf(5) in the keepalived package. The manual prints keywords in
+// bold at the start of a line; nonKeywords lists the other words that it formats that way.
 const manualPath = "/usr/share/man/man5/keepalived.conf.5.gz"
 
 var (
@@ -20,7 +20,7 @@ var (
 	nonKeywords = []string{"keepalived", "include", "includer", "includem", "includew", "includeb", "includea", "or", "start", "val1"}
 )
 
-// TestManualKeywords: the installed version has no keyword that is not known here.
+// TestManualKeywords checks that the importer knows every keyword in the manual of the installed keepalived.
 func TestManualKeywords(t *testing.T) {
 	f, err := os.Open(manualPath)
 	if err != nil {

@@ -8,7 +8,8 @@ import (
 	"github.com/picket-ha/picket/cmd/picket/convert"
 )
 
-// allKeywords are all that keepalived 2.4.3 takes (install_keyword in its sources), and what older versions took.
+// allKeywords lists every keyword that keepalived 2.4.3 accepts (see install_keyword in its source), and those
+// of older versions.
 const allKeywords = `BFD_CHECK DNS_CHECK FILE_CHECK MISC_CHECK PING_CHECK SMTP_CHECK SSL TCP_CHECK UDP_CHECK accept active_key 
 advert_int alpha anti_replay auth_hmac auth_pass auth_type authentication bfd_cpu_affinity bfd_instance 
 bfd_no_swap bfd_priority bfd_process_name bfd_rlimit_rtime bfd_rlimit_rttime bfd_rt_priority bind_if 
@@ -65,8 +66,8 @@ vrrp_track_file vrrp_track_process vrrp_version vrrp_vmac_garp_intvl warmup weig
 lvs_id nat_mask plugin_dir lvs_sync_daemon_inteface neighbor_ip neighbour_ip source_ip min_rx min_tx idle_tx multiplier
 passive ttl hoplimit max_hops`
 
-// nestedKeywords are the keywords inside of blocks that are dealt with as a whole: those of LVS, which stay in keepalived.conf as
-// they are, of garp_group and of auth_hmac.
+// nestedKeywords holds the keywords inside blocks that the importer handles as a whole: garp_group, auth_hmac,
+// and the LVS blocks, which stay in keepalived.conf unchanged.
 var nestedKeywords = convert.ReasonTable("", `garp_interval gna_interval interfaces active_key time_window anti_replay mode
 	ip_family retry delay_before_retry warmup connect_timeout delay_loop inhibit_on_failure lb_algo
 	lvs_sched hashed ops flag-1 flag-2 flag-3 sh-port sh-fallback mh-port mh-fallback lb_kind lvs_method
@@ -79,7 +80,7 @@ var nestedKeywords = convert.ReasonTable("", `garp_interval gna_interval interfa
 	helo_name host TCP_CHECK UDP_CHECK payload require_reply min_reply_length max_reply_length dynamic password ca
 	certificate key`)
 
-// isKnownKeyword reports whether a keyword is in a table.
+// isKnownKeyword reports whether w is in knownKeywords or nestedKeywords.
 func isKnownKeyword(w string) bool {
 	for _, block := range knownKeywords {
 		if _, ok := block[w]; ok {
@@ -90,7 +91,8 @@ func isKnownKeyword(w string) bool {
 	return ok
 }
 
-// TestEveryKeyword: each is known, and in each block that it may stand in something is said of it or made of it.
+// TestEveryKeyword checks that the importer knows every keyword, and that it reports each dropped keyword in
+// every block where it may appear.
 func TestEveryKeyword(t *testing.T) {
 	for w := range strings.FieldsSeq(allKeywords) {
 		if !isKnownKeyword(w) {

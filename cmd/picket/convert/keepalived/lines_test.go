@@ -12,9 +12,12 @@ import (
 	"github.com/picket-ha/picket/cmd/picket/convert"
 )
 
-// TestLines: what depends on what is kept, or told as lost. In testdata/lines both nodes, a and b, have the same file, in
-// which 'instance NAME N {' stands for the head of an instance with the address 10.0.0.N. Behind '== NAME' comes a file
-// beside it. The answer is the groups and what is lost; 'say=WORD' adds the findings with that word.
+// TestLines checks that dependencies between checks, notify programs and virtual IPs are either preserved or
+// reported as lost.
+//
+// In testdata/lines, the nodes a and b share one file, in which 'instance NAME N {' abbreviates the start of an
+// instance with the address 10.0.0.N. A line '== NAME' starts another file in the same directory. The output
+// lists the groups and the losses, and the argument 'say=WORD' adds the findings that contain WORD.
 func TestLines(t *testing.T) {
 	head := regexp.MustCompile(`(?m)^instance (\w+) (\d+) \{`)
 	datadriven.Walk(t, "testdata/lines", func(t *testing.T, path string) {

@@ -11,17 +11,17 @@ import (
 	"github.com/picket-ha/picket/cmd/picket/convert"
 )
 
-// mailSettings is what the files say about mail.
+// mailSettings collects the email settings from the files of all nodes.
 type mailSettings struct {
-	at                position // of the first of these
-	keywords          []string // the keywords
-	settings          []string // the keywords with their values
+	at                position // position of the first setting
+	keywords          []string
+	settings          []string // keywords with their values, for findings
 	to                []string
-	from, server      []string // each different one
-	alertOn, alertOff bool     // smtp_alert, of VRRP
+	from, server      []string // distinct values
+	alertOn, alertOff bool     // whether smtp_alert for VRRP is enabled, or disabled, anywhere
 }
 
-// parseMailSetting reads a keyword about the recipients, the sender or the mail server.
+// parseMailSetting parses an entry that sets the recipients, the sender or the mail server.
 func (im *importer) parseMailSetting(e *entry) {
 	m := &im.mail
 	if len(m.keywords) == 0 {
@@ -57,7 +57,7 @@ func (im *importer) parseMailSetting(e *entry) {
 	}
 }
 
-// mailServer returns HOST:PORT, or "" if that is none.
+// mailServer returns the mail server as HOST:PORT, or "" if the host or the port is invalid.
 func mailServer(host, port string) string {
 	if h, p, ok := strings.Cut(host, ":"); ok && port == "" && !strings.Contains(p, ":") {
 		host, port = h, p
@@ -76,7 +76,8 @@ func mailServer(host, port string) string {
 	return fmt.Sprintf("%s:%d", host, n)
 }
 
-// recordSMTPAlert notes whether keepalived sends mail about VRRP: it does with smtp_alert only.
+// recordSMTPAlert records the value of e if it is an smtp_alert entry. Without that setting, keepalived sends
+// no email about VRRP.
 func (im *importer) recordSMTPAlert(e *entry) {
 	if e.key() == "smtp_alert" || e.key() == "smtp_alert_vrrp" {
 		off := slices.Contains([]string{"false", "off", "no"}, strings.ToLower(e.arg(1)))
@@ -84,11 +85,12 @@ func (im *importer) recordSMTPAlert(e *entry) {
 	}
 }
 
-// sampleDomain is the domain of the addresses in keepalived's own example, which many files still have.
+// sampleDomain is the domain of the email addresses in keepalived's sample configuration, which many files
+// still contain.
 const sampleDomain = "@firewall.loc"
 
-// buildAlert makes an entry of alerts. It does so, too, if keepalived never sent mail for want of smtp_alert: whoever
-// names people wants them told.
+// buildAlert creates the entry of 'alerts'. It does so even if keepalived never sent email because smtp_alert
+// was missing, since listing recipients shows the intent to notify them.
 func (im *importer) buildAlert() {
 	m := &im.mail
 	switch {
@@ -134,7 +136,7 @@ func (im *importer) buildAlert() {
 		convert.JoinAnd(m.keywords), convert.PrintableN(convert.JoinAnd(im.alerts.To), 200), remark)
 }
 
-// addRecipients adds the recipients that a cluster file can have.
+// addRecipients adds the recipients that a cluster configuration accepts, and reports the others.
 func (im *importer) addRecipients() {
 	m := &im.mail
 	host := strings.Trim(im.alerts.Server[:max(strings.LastIndex(im.alerts.Server, ":"), 0)], "[]")
@@ -171,7 +173,8 @@ func (im *importer) addRecipients() {
 	}
 }
 
-// chooseSender takes the sender if all nodes have the same. If each has its own, the default does that.
+// chooseSender uses the configured sender if it is the same on all nodes. Otherwise it keeps picket's default,
+// which also gives each node its own sender.
 func (im *importer) chooseSender() {
 	m := &im.mail
 	const own = "the sender is picket@HOSTNAME"

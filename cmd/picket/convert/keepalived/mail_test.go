@@ -9,7 +9,8 @@ import (
 	"github.com/picket-ha/picket/cmd/picket/convert/converttest"
 )
 
-// TestMail: whom the files name is told by picket, as far as the reader of cluster files takes it; all else is named.
+// TestMail checks that valid recipients, senders and servers are imported into 'alerts', and that all other
+// email settings are reported.
 func TestMail(t *testing.T) {
 	many := ""
 	for i := range 40 {

@@ -9,15 +9,15 @@ import (
 	"github.com/picket-ha/picket/cmd/picket/convert"
 )
 
-// service is what carries the same addresses on all nodes: an instance on each.
+// service is a set of corresponding VRRP instances, at most one on each node, that manage the same virtual IPs.
 type service struct {
 	name      string
 	instances map[*node]*instance
 	sync      *syncGroup
 }
 
-// matchInstances finds the instances of the nodes that belong together: by an address, else by the virtual_router_id, else by
-// the name.
+// matchInstances groups the instances of all nodes into services. It matches them by a shared address, or else
+// by virtual_router_id and interface, or else by name.
 func (im *importer) matchInstances() {
 	for _, n := range im.nodes {
 		findUnmatched := func(same func(s *service, o *instance) bool) *service {
@@ -59,7 +59,7 @@ func (im *importer) matchInstances() {
 	}
 }
 
-// matchSyncGroups gives one sync group to the services that any node keeps together.
+// matchSyncGroups assigns the same sync group to all services that any node keeps together.
 func (im *importer) matchSyncGroups() {
 	for _, n := range im.nodes {
 		for _, y := range n.syncGroups {
@@ -108,7 +108,7 @@ func sharesAddress(a, b []address) bool {
 	})
 }
 
-// firstInstance is the instance on the first node that has one.
+// firstInstance returns the service's instance on the first of nodes that has one, or nil.
 func (s *service) firstInstance(nodes []*node) *instance {
 	for _, n := range nodes {
 		if i := s.instances[n]; i != nil {
@@ -118,8 +118,8 @@ func (s *service) firstInstance(nodes []*node) *instance {
 	return nil
 }
 
-// rankedNodes are the nodes that may have the service, the most preferred first: by priority, then by state, then in the
-// given order.
+// rankedNodes returns the nodes that have an instance of the service, most preferred first. They are ordered by
+// priority, then by state, then as in nodes.
 func (s *service) rankedNodes(nodes []*node) []*node {
 	var out []*node
 	for _, n := range nodes {
@@ -137,6 +137,7 @@ func (s *service) rankedNodes(nodes []*node) []*node {
 	return out
 }
 
+// masterRank returns 1 if the instance has 'state MASTER', and 0 otherwise.
 func masterRank(i *instance) int {
 	if i.state == "MASTER" {
 		return 1
@@ -144,8 +145,8 @@ func masterRank(i *instance) int {
 	return 0
 }
 
-// reportElection reports the settings by which the instances of a service elected their master, and the interfaces that
-// carried only their advertisements.
+// reportElection reports the settings by which the instances of a service elected their master, and the
+// interfaces that carried only their advertisements.
 func (im *importer) reportElection(s *service) {
 	var all []string
 	for _, n := range s.rankedNodes(im.nodes) {
@@ -173,7 +174,7 @@ func (im *importer) reportElection(s *service) {
 			"node's settings determine 'failback'", printable(s.name), convert.JoinAnd(all))
 }
 
-// auditDifferences notes what differs between the nodes of a service, and what follows from that.
+// auditDifferences reports the differences between the instances of a service, and their consequences.
 func (im *importer) auditDifferences(s *service) {
 	nodes := s.rankedNodes(im.nodes)
 	if len(nodes) == 1 && len(im.nodes) > 1 && !im.singleFile {
@@ -227,7 +228,7 @@ func (im *importer) auditDifferences(s *service) {
 	}
 }
 
-// auditMissingAddresses notes the addresses that only one of two nodes has.
+// auditMissingAddresses reports the addresses of a service that only one of the nodes a and b has.
 func (im *importer) auditMissingAddresses(s *service, a, b *node) {
 	lacks := func(has, not *node) {
 		var list []string
@@ -246,7 +247,8 @@ func (im *importer) auditMissingAddresses(s *service, a, b *node) {
 	lacks(b, a)
 }
 
-// isClusterAddress reports whether an address is that of a node, or moves with a group: whoever has it always reaches it.
+// isClusterAddress reports whether a is a node's address or a virtual IP. Such an address is useless as a ping
+// target, because the node that has it can always reach it.
 func (im *importer) isClusterAddress(a netip.Addr) bool {
 	for _, n := range im.nodes {
 		for _, i := range n.instances {

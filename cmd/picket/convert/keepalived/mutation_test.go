@@ -12,7 +12,8 @@ import (
 	"github.com/picket-ha/picket/integration/tier"
 )
 
-// TestNoKeepalivedSettingIsSilent changes and adds keywords and values in the file of each node in turn.
+// TestNoKeepalivedSettingIsSilent checks that changing or adding a keyword or a value in any one node's file
+// always changes the output.
 func TestNoKeepalivedSettingIsSilent(t *testing.T) {
 	features, err := os.ReadFile("testdata/mutations/features.conf")
 	if err != nil {

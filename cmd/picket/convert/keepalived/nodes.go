@@ -11,23 +11,23 @@ import (
 	"github.com/picket-ha/picket/cmd/picket/convert"
 )
 
-// node is a machine with its configuration.
+// node is a machine together with its keepalived configuration.
 type node struct {
-	host   string // as its file calls it
-	name   string // in picket
+	host   string // host name in the original configuration
+	name   string // node name in picket
 	source Source
 	file   configFile
 	parsed *expander
-	log    *convert.Log // reads the files that are included
+	log    *convert.Log // used to decode included files
 
-	nic        string // default_interface
+	nic        string // default_interface, or else Options.Interface
 	nicEntry   *entry
 	instances  []*instance
 	syncGroups []*syncGroup
 	checks     []*check
 }
 
-// findCheck is the one of that name, nil for none.
+// findCheck returns the node's definition of the check for s, or nil.
 func (n *node) findCheck(s trackedObject) *check {
 	for _, c := range n.checks {
 		if c.trackedObject == s {
@@ -37,7 +37,8 @@ func (n *node) findCheck(s trackedObject) *check {
 	return nil
 }
 
-// syncGroupOf is the sync group of an instance, nil for none. Of two that name it, keepalived heeds the first.
+// syncGroupOf returns the sync group of an instance, or nil. If several sync groups list the instance,
+// keepalived uses the first.
 func (n *node) syncGroupOf(i *instance) *syncGroup {
 	for _, g := range n.syncGroups {
 		if slices.Contains(g.members, i.name) {
@@ -47,14 +48,15 @@ func (n *node) syncGroupOf(i *instance) *syncGroup {
 	return nil
 }
 
-// parse reads the file as keepalived does if it is started with '-i ID'.
+// parse parses the node's file as keepalived does when it is started with '-i ID'.
 func (n *node) parse(id string) {
 	n.parsed = &expander{nodeID: id, defs: map[string]definition{"_INSTANCE": {id}, "_PWD": {"/etc/keepalived"}}}
 	n.parsed.include = n.readIncludes
 	n.parsed.expandFile(n.file, 0)
 }
 
-// readIncludes finds the files that match a pattern among those beside the node's own.
+// readIncludes returns the files in Source.Beside that match an include pattern, sorted by name. It records a
+// loss if none matches.
 func (n *node) readIncludes(at position, pattern string) []configFile {
 	var names []string
 	for name := range n.source.Beside {
@@ -78,8 +80,8 @@ func (n *node) readIncludes(at position, pattern string) []configFile {
 	return out
 }
 
-// relativePath is the path of a file or a pattern from the directory of keepalived.conf. On the nodes that is
-// /etc/keepalived.
+// relativePath returns a path or pattern relative to the directory of keepalived.conf, which is /etc/keepalived
+// on the nodes.
 func relativePath(p string) string {
 	if rest, ok := strings.CutPrefix(path.Clean(p), "/etc/keepalived/"); ok {
 		return rest
@@ -87,7 +89,8 @@ func relativePath(p string) string {
 	return strings.TrimPrefix(path.Clean(p), "/")
 }
 
-// findScript is the text of a file that a command calls. It is found by its path below /etc/keepalived, or by its name.
+// findScript returns the contents of the script at path p. It looks in Beside for the path relative to
+// /etc/keepalived, and then for the base name.
 func (s Source) findScript(p string) ([]byte, bool) {
 	if b, ok := s.Beside[relativePath(p)]; ok {
 		return b, true
@@ -101,7 +104,8 @@ var (
 	absolutePath     = regexp.MustCompile(`(?m)(?:^|[\s"'=;&|(])(/[\w./-]*\w)`)
 )
 
-// ReferencedFiles returns the files that a text includes or calls, as patterns from the directory of keepalived.conf.
+// ReferencedFiles returns the files that a configuration or script includes or calls, as glob patterns relative
+// to the directory of keepalived.conf.
 func ReferencedFiles(b []byte) []string {
 	file, _ := new(convert.Log).Read("", confName, b)
 	s := strings.Join(file.Lines, "\n")
@@ -116,7 +120,8 @@ func ReferencedFiles(b []byte) []string {
 	return slices.Compact(out)
 }
 
-// Words in paths that do not tell one node from another. Roles change, so they are no names either.
+// commonWords matches the parts of a path that do not distinguish nodes. roleWord matches role names, which are
+// unsuitable as node names because roles change.
 var (
 	commonWords = regexp.MustCompile(
 		`(?i)keepalived?|ke*palived|\.(conf|cfg|txt|orig|bak|old|sample)\b|\b(etc|conf|configs?|files|templates|src)\b`,
@@ -124,8 +129,9 @@ var (
 	roleWord = regexp.MustCompile(`(?i)^(master|main|primary|active|backup|slave|secondary|standby|passive)$`)
 )
 
-// nodeNames are the names of the nodes: as the administrator says, or else by what differs in the paths of the files.
-// guessed says that nothing does.
+// nodeNames returns a node name for each source. It uses the name that the administrator specified, or else the
+// part of the path that differs between the files, or host if there is only one file. guessed is true if one of
+// several sources had to be given a generic name.
 func nodeNames(sources []Source, host string) (out []string, guessed bool) {
 	out = make([]string, len(sources))
 	for depth := 0; depth < 3 && len(sources) > 1 && slices.Contains(out, ""); depth++ {
@@ -158,7 +164,8 @@ func nodeNames(sources []Source, host string) (out []string, guessed bool) {
 	return out, guessed
 }
 
-// guessNodes adds the nodes of which no file was given: one for each unicast peer, else one.
+// guessNodes adds the missing nodes if only one node's file was given. It adds one node for each unicast peer,
+// or one node if there are no peers.
 func (im *importer) guessNodes() {
 	if len(im.nodes) != 1 || len(im.services) == 0 {
 		return

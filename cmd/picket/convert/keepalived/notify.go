@@ -15,19 +15,21 @@ import (
 type notifier struct {
 	notifyPrograms
 	name string
-	args string // the words by which keepalived names it to them
-	node *node  // whose programs these are
-	// priority is what keepalived tells them: that of the instance on the node, 0 for a sync group.
+	args string // the first arguments of a 'notify' program, such as "INSTANCE VI_1"
+	node *node  // the node whose programs are used
+	// priority is the priority argument that keepalived passes to the programs: the instance's priority on that
+	// node, or 0 for a sync group.
 	priority int
 }
 
-// notifyEffects are what the notify programs of a group do, as far as their texts tell.
+// notifyEffects describes what the notify programs of a group do, as far as their text shows.
 type notifyEffects struct {
-	starts, stops   []string // services
+	starts, stops   []string // service names
 	hasUnreadScript bool
 }
 
-// notifiers are those of a group: keepalived calls the programs of each instance, and those of their sync group.
+// notifiers returns the notifiers of a group, and reports differences between nodes. keepalived calls the
+// programs of each instance and those of the sync group.
 func (im *importer) notifiers(g *group) []notifier {
 	var out []notifier
 	add := func(kind, name string, on map[*node]notifyPrograms, instances map[*node]*instance) {
@@ -42,7 +44,7 @@ func (im *importer) notifiers(g *group) []notifier {
 		out = append(out, f)
 		for _, n := range g.nodes {
 			switch p := on[n]; {
-			case n.parsed == nil: // its file was not given
+			case n.parsed == nil: // the node's file was not given
 			case len(p.commands) == 0:
 				im.todo(f.at, "check that they are installed on that node and are correct for it",
 					"%s has notify programs on %s but not on %s, and the group runs them on every node",
@@ -71,7 +73,7 @@ func (im *importer) notifiers(g *group) []notifier {
 	return out
 }
 
-// convertNotifiers makes the resources that run the notify programs of a group.
+// convertNotifiers returns the resources that run the notify programs of a group, and what those programs do.
 func (im *importer) convertNotifiers(g *group) (out []convert.Resource, effects notifyEffects) {
 	for _, f := range im.notifiers(g) {
 		start, stop := im.notifyCommands(f)
@@ -100,7 +102,8 @@ func (im *importer) convertNotifiers(g *group) (out []convert.Resource, effects 
 	return out, effects
 }
 
-// notifyCommands are what is run as the group starts and as it stops. picket knows one way to stop, and keepalived three.
+// notifyCommands returns the shell commands to run when the group starts and when it stops. keepalived
+// distinguishes three ways to stop (backup, fault and stop), but picket has only one.
 func (im *importer) notifyCommands(f notifier) (start, stop string) {
 	c := f.commands
 	start, stop = c["notify_master"], cmp.Or(c["notify_backup"], c["notify_stop"], c["notify_fault"])
@@ -133,25 +136,27 @@ func (im *importer) notifyCommands(f notifier) (start, stop string) {
 	return start, stop
 }
 
-// programName is the first word of a command: its arguments may hold a password.
+// programName returns the first word of a command. Findings omit the arguments, which may contain a password.
 func programName(command string) string {
 	name, _, _ := strings.Cut(command, " ")
 	return name
 }
 
-// mayControlService reports whether a command starts or stops a service, or may do so.
+// mayControlService reports whether a command starts or stops a service, or calls a script that could not be
+// read.
 func (s Source) mayControlService(command string) bool {
 	all, unread := s.expandScripts(command)
 	return len(unread) > 0 || slices.ContainsFunc(all, func(c shellCommand) bool { return len(c.startedServices())+len(c.stoppedServices()) > 0 })
 }
 
-// analyzeNotifier finds out what notify programs do.
+// analyzeNotifier adds the services that command starts and stops to effects. If the command appears to switch
+// over stored data, it marks the group as requiring fencing.
 func (im *importer) analyzeNotifier(g *group, f notifier, command string, effects *notifyEffects) {
 	all, unread := f.node.source.expandScripts(command)
 	for _, script := range unread {
 		effects.hasUnreadScript = true
 		if path.Base(path.Dir(script)) == "bin" && path.Ext(script) == "" && (shellCommand{script}).dataStore() != "" {
-			continue // the client of a database, which is told below
+			continue // a database client, which is reported below
 		}
 		im.todo(f.at, "if it is a script, copy it next to "+confName+" and import again",
 			"the importer could not read %s, which may start a service that a check depends on, or switch over data "+
@@ -170,7 +175,8 @@ func (im *importer) analyzeNotifier(g *group, f notifier, command string, effect
 	}
 }
 
-// auditNotifyEffects tells of the services that notify programs start and stop. units are those that picket runs.
+// auditNotifyEffects reports problems with the services that the notify programs start and stop. units lists
+// the units that picket now manages.
 func (im *importer) auditNotifyEffects(g *group, effects notifyEffects, units []string) {
 	for _, s := range slices.Compact(slices.Sorted(slices.Values(slices.Concat(effects.starts, effects.stops)))) {
 		switch {
@@ -188,8 +194,11 @@ func (im *importer) auditNotifyEffects(g *group, effects notifyEffects, units []
 	}
 }
 
-// mayAffect reports whether a check may succeed only after the notify programs have run. keepalived lets a node whose check
-// fails become master if the check has a weight; without one it has succeeded there before, until they stopped something.
+// mayAffect reports whether the check c may succeed only after the notify programs have run.
+//
+// If the check has a weight, keepalived lets a node become master even while the check fails, so the check may
+// depend on anything that the programs start. A check without a weight must have succeeded before the node
+// became master, so it depends on the programs only if they stop something.
 func (effects notifyEffects) mayAffect(c *check) bool {
 	if !c.mayTestService() {
 		return false

@@ -11,24 +11,24 @@ import (
 	"github.com/picket-ha/picket/cmd/picket/convert"
 )
 
-// Defaults of keepalived (vrrp.h, vrrp_complete_instance in vrrp.c).
+// keepalived's defaults (see vrrp.h, and vrrp_complete_instance in vrrp.c).
 const (
 	ownerPriority   = 255
 	defaultPriority = 100
 	defaultAdvert   = time.Second
 )
 
-// instance is a vrrp_instance of a node.
+// instance is a vrrp_instance on one node.
 type instance struct {
 	at                 position
 	name               string
-	state              string // MASTER, BACKUP or ""
+	state              string // "MASTER", "BACKUP" or ""
 	nic                string
 	vrid, priority     int
 	version            int
 	advert             time.Duration
-	auth               string // PASS, AH, HMAC or ""
-	secret             string // is compared, and never printed
+	auth               string // "PASS", "AH", "HMAC" or ""
+	secret             string // only compared, never printed
 	authAt             position
 	addrs              []address
 	routes             []route
@@ -40,53 +40,54 @@ type instance struct {
 	preemptAt, stateAt position
 }
 
-// address is a virtual address.
+// address is a virtual IP of an instance.
 type address struct {
 	at     position
 	prefix netip.Prefix
 	nic    string
 }
 
-// route is a route that moves with the addresses, as parameters of the agent Route.
+// route is a route that moves with the virtual IPs, expressed as parameters of the Route agent.
 type route struct {
 	at     position
 	params map[string]string
 }
 
-// trackedObject is what is tracked.
+// trackedObject identifies something that an instance or a sync group can track.
 type trackedObject struct {
-	kind string // script, process, file, bfd or interface
+	kind string // "script", "process", "file", "bfd" or "interface"
 	name string
 }
 
-// track is something that the place of an instance depends on.
+// track is an entry of a track_* block. It makes the placement of an instance depend on a tracked object.
 type track struct {
 	trackedObject
 	at        position
 	weight    int
-	hasWeight bool   // else the weight is that of the check
-	reverse   string // "reverse", "noreverse", or "" for what the check says
+	hasWeight bool   // if false, the check's own weight applies
+	reverse   string // "reverse", "noreverse", or "" to use the check's setting
 }
 
-// notifyPrograms are what keepalived calls when the state changes.
+// notifyPrograms holds the programs that keepalived calls on state changes.
 type notifyPrograms struct {
 	at       position
-	commands map[string]string // by their keywords, such as notify_master; those of a list 'notify' a line each
+	commands map[string]string // keyed by keyword, such as notify_master; a 'notify' list has one program per line
 }
 
-// syncGroup is a group of instances that stay on one node.
+// syncGroup is a vrrp_sync_group: a set of instances that stay on the same node.
 type syncGroup struct {
 	at      position
 	name    string
 	members []string
 	block   *entry
-	// usesWeights says that the weights of its instances' checks count: sync_group_tracking_weight, or global_tracking.
+	// usesWeights is true if the weights of the instances' checks take effect, which requires
+	// sync_group_tracking_weight or global_tracking.
 	usesWeights bool
 	tracks      []track
 	notify      notifyPrograms
 }
 
-// parseNode reads the entries of a node.
+// parseNode reports the syntax problems in a node's file and interprets its top-level entries.
 func (im *importer) parseNode(n *node) {
 	for _, o := range n.parsed.problems {
 		if n.parsed.limitReached && o == n.parsed.problems[len(n.parsed.problems)-1] {
@@ -122,7 +123,7 @@ func (im *importer) parseNode(n *node) {
 				im.lost(b.at, staticNetworkRemedy, "%s %s was not imported, and keepalived removes it when it stops", e.key(), printable(b.text))
 			}
 		default:
-			e.discard() // reportVirtualServers reports that it stays with keepalived
+			e.discard() // reportVirtualServers reports that the block stays with keepalived
 			im.lvsBlocks = append(im.lvsBlocks, e)
 			im.auditLVSNotify(n, e)
 		}
@@ -184,7 +185,8 @@ func (im *importer) parseInstance(n *node, block *entry) {
 	n.instances = append(n.instances, i)
 }
 
-// replaceVMAC puts the NIC of an instance in the place of the macvlan that keepalived makes on it, and removes as it ends.
+// replaceVMAC replaces references to the instance's macvlan or ipvlan interface with the underlying interface.
+// keepalived creates that virtual interface and removes it when it exits.
 func (im *importer) replaceVMAC(n *node, i *instance, block *entry) {
 	for _, e := range slices.Concat(block.children("use_vmac"), block.children("use_ipvlan")) {
 		replace := func(nic string) string {
@@ -210,7 +212,8 @@ func (im *importer) replaceVMAC(n *node, i *instance, block *entry) {
 	}
 }
 
-// parseNumber reads a number from 1 to most.
+// parseNumber parses the entry's argument as a number from 1 to limit. If that fails, it records an error and
+// returns 0.
 func (im *importer) parseNumber(e *entry, limit int) int {
 	v, err := strconv.Atoi(e.take(1))
 	if err != nil || v < 1 || v > limit {
@@ -221,13 +224,13 @@ func (im *importer) parseNumber(e *entry, limit int) int {
 	return v
 }
 
-// parseSeconds reads a time such as 2 or 0.5. It is an hour at most.
+// parseSeconds parses a number of seconds, such as 2 or 0.5. The result is capped at one hour.
 func parseSeconds(s string) (time.Duration, bool) {
 	d, err := time.ParseDuration(s + "s")
 	return min(d, time.Hour), err == nil && strings.Trim(s, "0123456789.") == ""
 }
 
-// parseInstanceSetting reads a keyword of an instance, apart from those that it shares with sync groups.
+// parseInstanceSetting parses an entry of an instance, other than those that parseTrackOrNotify handles.
 func (im *importer) parseInstanceSetting(i *instance, e *entry) {
 	switch e.key() {
 	case "state":
@@ -317,8 +320,8 @@ func (im *importer) parseAuthentication(i *instance, e *entry) {
 	}
 }
 
-// parseTrackOrNotify reads the keywords that instances and sync groups share: what they depend on, and which programs are called.
-// It reports whether the keyword is one of them.
+// parseTrackOrNotify parses the track_* and notify* entries that instances and sync groups have in common. It
+// reports whether e is such an entry.
 func (im *importer) parseTrackOrNotify(e *entry, tracks *[]track, c *notifyPrograms) bool {
 	kind, ok := strings.CutPrefix(e.key(), "track_")
 	if ok {
@@ -337,7 +340,7 @@ func (im *importer) parseTrackOrNotify(e *entry, tracks *[]track, c *notifyProgr
 				}
 			}
 			*tracks = append(*tracks, t)
-			for k, w := range b.words { // several on one line
+			for k, w := range b.words { // a line may list several names
 				if k > 0 && kind != "interface" && !t.hasWeight && w != "reverse" && w != "noreverse" && w != "no_reverse" {
 					*tracks = append(*tracks, track{at: b.at, trackedObject: trackedObject{kind, b.take(k)}})
 				}
@@ -371,8 +374,9 @@ func (im *importer) parseTrackOrNotify(e *entry, tracks *[]track, c *notifyProgr
 	return true
 }
 
-// notifyCommand is what a notify line runs. Some versions take a list of programs in braces behind 'notify'. It is not ok
-// for other braces, nor for words behind a program without quotes: they may be meant as arguments, or be a user.
+// notifyCommand returns the command that a notify entry runs. Some keepalived versions accept a list of
+// programs in braces after 'notify'. It returns false for any other use of braces, and for words after an
+// unquoted program, which could be either arguments or a user.
 func notifyCommand(e *entry) (string, bool) {
 	if !e.hasBlock {
 		asRoot := !slices.ContainsFunc(e.words[min(2, len(e.words)):], func(w string) bool { return w != "root" })
@@ -403,5 +407,5 @@ func (im *importer) parseSyncGroup(n *node, block *entry) {
 	n.syncGroups = append(n.syncGroups, g)
 }
 
-// printable makes a word of the files printable.
+// printable prepares a value from the input for use in a message.
 func printable(s string) string { return convert.Printable(s) }

@@ -11,7 +11,8 @@ import (
 	"github.com/picket-ha/picket/integration/tier"
 )
 
-// instanceLines are lines of an instance; a %d is one of three numbers, so that instances and nodes often share something.
+// instanceLines lists typical lines of an instance. Each %d is replaced with one of only three numbers, so that
+// instances and nodes often share values.
 var instanceLines = []string{
 	"state MASTER", "state BACKUP", "nopreempt", "preempt_delay 30", "priority 1%d0", "virtual_router_id 5%d", "advert_int %d.5",
 	"virtual_ipaddress {\n10.0.0.%d\n10.0.1.%[1]d/24 dev eth%[1]d label eth%[1]d:1\n}",
@@ -40,8 +41,8 @@ vrrp_track_process web { process nginx }
 track_file flag { file /run/flag }
 `
 
-// TestRandomInstances: whatever instances are made of such lines, on two nodes, the cluster file can be applied, and no
-// address is lost but for what the findings name.
+// TestRandomInstances checks that random instances on two nodes yield a valid cluster configuration, that their
+// addresses appear in the configuration or in a finding, and that no password does.
 func TestRandomInstances(t *testing.T) {
 	seeds := uint64(150)
 	if tier.Slow {
@@ -94,7 +95,7 @@ func TestRandomInstances(t *testing.T) {
 	}
 }
 
-// FuzzImport: whatever the files hold, the answer is YAML, and every finding is one printable line.
+// FuzzImport checks that any input yields valid YAML or an error, and that every finding is one printable line.
 func FuzzImport(f *testing.F) {
 	for _, dir := range []string{"pair", "gateways", "onefile", "balancer", "mistakes", "broken", "kubernetes"} {
 		s := loadSources(f, "testdata/clusters/"+dir)

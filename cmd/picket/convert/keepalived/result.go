@@ -8,7 +8,7 @@ import (
 	"github.com/picket-ha/picket/cmd/picket/convert"
 )
 
-// buildResult makes the result of what was read.
+// buildResult assembles the result of the import.
 func (im *importer) buildResult() convert.Result {
 	r := convert.Result{
 		Manager:  "keepalived",
@@ -42,7 +42,8 @@ func (im *importer) buildResult() convert.Result {
 	return r
 }
 
-// stopStep says how to end keepalived, or to leave only LVS to it.
+// stopStep returns the migration step that stops keepalived or restricts it to LVS. It returns "" if there are
+// no groups.
 func (im *importer) stopStep() string {
 	switch {
 	case len(im.groups) == 0:

@@ -10,7 +10,7 @@ import (
 	"github.com/picket-ha/picket/cmd/picket/convert"
 )
 
-// shellCommand is a simple command of a shell: a program with its arguments.
+// shellCommand is a simple shell command: a program followed by its arguments. It is never empty.
 type shellCommand []string
 
 var (
@@ -18,12 +18,14 @@ var (
 	redirection     = regexp.MustCompile(`(\d|&)?>>?&?\s*[^\s;|&)]+`)
 	shellAssignment = regexp.MustCompile(`(?m)^\s*(?:export |local |readonly )?(\w+)=(?:"([^"$` + "`" + `]*)"|([\w./-]+)\s*$)`)
 	shellReference  = regexp.MustCompile(`\$(\w+|\{\w+\})`)
-	// commandPrefix matches the words that may stand before a program.
+	// commandPrefix matches the words that may precede a program, such as shell keywords, assignments and
+	// wrappers like sudo.
 	commandPrefix = regexp.MustCompile(`^(if|then|elif|else|while|until|do|!|\{|\w+=.*|-.*|\d+s?|` +
 		`(/(usr/)?bin/)?(sudo|exec|nohup|env|timeout|bash|sh|python\d?|perl))$`)
 )
 
-// parseShell finds the commands of a text for a shell. It takes no notice of quotes, and so finds those of 'sh -c', too.
+// parseShell returns the simple commands in shell text. It ignores quotes, so it also finds the commands passed
+// to 'sh -c'.
 func parseShell(text string) []shellCommand {
 	text = redirection.ReplaceAllString(substituteVariables(shellComment.ReplaceAllString(text, "")), "")
 	text = strings.NewReplacer(`"`, "", "'", "", "\\\n", " ").Replace(text)
@@ -40,7 +42,7 @@ func parseShell(text string) []shellCommand {
 	return out
 }
 
-// substituteVariables puts in the variables that a script sets to a fixed text, such as the path of a program.
+// substituteVariables expands the variables that a script sets to a constant, such as the path of a program.
 func substituteVariables(text string) string {
 	values := map[string]string{}
 	for _, m := range shellAssignment.FindAllStringSubmatch(text, -1) {
@@ -51,17 +53,17 @@ func substituteVariables(text string) string {
 	})
 }
 
-// runsProgram reports whether the program has one of the names, in whatever directory.
+// runsProgram reports whether the base name of the command's program is one of names.
 func (c shellCommand) runsProgram(names ...string) bool {
 	return slices.Contains(names, path.Base(c[0]))
 }
 
-// operands are the arguments that are no options.
+// operands returns the arguments that are not options.
 func (c shellCommand) operands() []string {
 	return slices.DeleteFunc(slices.Clone(c[1:]), func(w string) bool { return w[0] == '-' })
 }
 
-// isScript reports whether the program is one of the administrator's, and none that every machine has.
+// isScript reports whether the program is a custom script rather than a standard system program.
 func (c shellCommand) isScript() bool {
 	system := slices.Contains([]string{"/bin", "/sbin", "/usr/bin", "/usr/sbin"}, path.Dir(c[0])) || c.isInitScript()
 	return path.IsAbs(c[0]) && !system || slices.Contains([]string{".sh", ".py", ".pl"}, path.Ext(c[0]))
@@ -69,7 +71,8 @@ func (c shellCommand) isScript() bool {
 
 func (c shellCommand) isInitScript() bool { return path.Base(path.Dir(c[0])) == "init.d" }
 
-// serviceAction returns what a command asks a manager of services to do, and with which.
+// serviceAction returns the action that the command requests from a service manager, and the services that it
+// applies to.
 func (c shellCommand) serviceAction() (verb string, names []string) {
 	args := c.operands()
 	switch {
@@ -87,16 +90,16 @@ func (c shellCommand) serviceAction() (verb string, names []string) {
 	return "", nil
 }
 
-// targetProcess is the name of the process that a command looks for or signals, "" for none.
+// targetProcess returns the name of the process that the command looks for or signals, or "".
 func (c shellCommand) targetProcess() string {
-	args := slices.DeleteFunc(c.operands(), func(w string) bool { return w == "0" }) // of '-s 0'
+	args := slices.DeleteFunc(c.operands(), func(w string) bool { return w == "0" }) // the signal number in '-s 0'
 	if len(args) == 1 && (c.runsProgram("killall", "pkill", "pidof", "pgrep") || c.runsProgram("ps") && slices.Contains(c, "-C")) {
 		return args[0]
 	}
 	return ""
 }
 
-// stoppedServices are the services and processes that a command ends.
+// stoppedServices returns the services and processes that the command stops.
 func (c shellCommand) stoppedServices() []string {
 	verb, names := c.serviceAction()
 	switch {
@@ -105,12 +108,12 @@ func (c shellCommand) stoppedServices() []string {
 	case c.runsProgram("killall", "pkill") && !slices.Contains(c, "-0") && !slices.Contains(c, "0"):
 		return c.operands()
 	case len(c) > 1 && slices.Contains([]string{"stop", "quit", "shutdown"}, c[len(c)-1]) && !c.runsProgram("echo", "logger"):
-		return []string{path.Base(c[0])} // nginx -s stop, apachectl stop
+		return []string{path.Base(c[0])} // for example, 'nginx -s stop' or 'apachectl stop'
 	}
 	return nil
 }
 
-// startedServices are the services that a command starts.
+// startedServices returns the services that the command starts.
 func (c shellCommand) startedServices() []string {
 	verb, names := c.serviceAction()
 	switch {
@@ -123,14 +126,14 @@ func (c shellCommand) startedServices() []string {
 	return nil
 }
 
-// stopsKeepalived reports whether a command stops or restarts keepalived.
+// stopsKeepalived reports whether the command stops or restarts keepalived.
 func (c shellCommand) stopsKeepalived() bool {
 	verb, names := c.serviceAction()
 	return slices.Contains(c.stoppedServices(), "keepalived") || verb == "restart" && slices.Contains(names, "keepalived")
 }
 
-// expandScripts returns the commands of a command line and of the scripts that it calls, and the scripts that are not beside
-// the configuration.
+// expandScripts returns the simple commands of a command line and, recursively, of the scripts that it calls.
+// unread lists the called scripts that are not in Beside.
 func (s Source) expandScripts(command string) (all []shellCommand, unread []string) {
 	seen := map[string]bool{}
 	all = parseShell(command)
@@ -147,15 +150,16 @@ func (s Source) expandScripts(command string) (all []shellCommand, unread []stri
 	return all, unread
 }
 
-// dataStorePattern matches the names of programs and services that give a node data that it alone may write.
+// dataStorePattern matches the names of programs and services that manage data that only one node may write.
 var dataStorePattern = regexp.MustCompile(
 	`(?i)(?:^|[^a-z])(mysql|mariadb|postgres|pgsql|psql|pg_|repmgr|redis|mongo|drbd|u?mount$|nfs|exportfs|rabbit|oracle|s?ldap|slapd)`)
 
-// dataStore is the program or the service of a command that holds data, "" for none. Directories, and the files that it
-// works on, say nothing.
+// dataStore returns the name of the data store that the command runs or controls, or "". It considers only
+// program and service names, because directories and file arguments are not reliable evidence.
 func (c shellCommand) dataStore() string {
 	_, names := c.serviceAction()
-	if c.runsProgram("su", "runuser", "ssh", "import", "from", "use") { // commands in turn, and the modules of Python and Perl
+	// the operands are nested commands, or Python or Perl modules
+	if c.runsProgram("su", "runuser", "ssh", "import", "from", "use") {
 		names = c.operands()
 	}
 	for _, n := range slices.Concat([]string{c[0]}, names, c.stoppedServices()) {

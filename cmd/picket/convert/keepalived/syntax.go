@@ -7,26 +7,27 @@ import (
 	"github.com/picket-ha/picket/cmd/picket/convert/internal/words"
 )
 
-// Limits of a configuration: a definition can be used, and a sequence repeated, thousands of times.
+// Limits on the expanded configuration. They are needed because a definition can be used, and a sequence
+// repeated, thousands of times.
 const (
-	maxLines      = 50000 // of a node, after definitions and sequences
+	maxLines      = 50000 // per node, after expansion
 	maxLineLength = 16 << 10
-	maxDepth      = 24 // definitions, sequences and included files inside one another
+	maxDepth      = 24 // nesting of definitions, sequences and included files
 )
 
-// position is a line of a file.
+// position identifies a line of a file.
 type position struct {
 	file string
 	line int
 }
 
-// entry is a line of the configuration, with the block in braces behind it.
+// entry is a line of the configuration, together with the block in braces that follows it.
 type entry struct {
 	at       position
-	text     string   // as it stands, without its comment
-	words    []string // what is between double quotes is one word
+	text     string   // as written, without its comment
+	words    []string // a double-quoted string is one word
 	block    []*entry
-	hasBlock bool // it has a block, maybe an empty one
+	hasBlock bool // true even if the block is empty
 
 	usage     *words.List // see usage.go
 	discarded bool
@@ -34,7 +35,7 @@ type entry struct {
 
 func (e *entry) key() string { return e.words[0] }
 
-// arg is the n-th word behind the keyword, "" where there is none.
+// arg returns the nth word after the keyword, or "" if there is none. It does not mark the word as used.
 func (e *entry) arg(n int) string {
 	if n < len(e.words) {
 		return e.words[n]
@@ -42,7 +43,7 @@ func (e *entry) arg(n int) string {
 	return ""
 }
 
-// children returns the entries of the block that have a keyword.
+// children returns the entries in e's block that have the given keyword.
 func (e *entry) children(key string) []*entry {
 	var out []*entry
 	for _, c := range e.block {
@@ -53,20 +54,20 @@ func (e *entry) children(key string) []*entry {
 	return out
 }
 
-// tree puts lines into blocks as read_line of keepalived does (lib/parser.c): a brace outside of double quotes ends a
-// line, wherever it stands. Single quotes mean nothing to it.
+// tree assembles lines into nested blocks, as keepalived's read_line does (lib/parser.c). A brace outside
+// double quotes ends an entry wherever it appears. Single quotes have no special meaning.
 type tree struct {
 	root     entry
-	stack    []*entry // the open blocks, without the root
-	last     *entry   // the entry that a brace opens a block for
+	stack    []*entry // open blocks, excluding the root
+	last     *entry   // the entry whose block the next '{' opens
 	problems []syntaxProblem
 }
 
-// syntaxProblem is something that keepalived reads in another way than was most likely meant.
+// syntaxProblem is text that keepalived interprets differently from what its author probably intended.
 type syntaxProblem struct {
 	at        position
 	text, fix string
-	lost      bool // a part of the configuration was not read
+	lost      bool // part of the configuration was not read
 }
 
 func (t *tree) top() *entry {
@@ -80,13 +81,13 @@ func (t *tree) addProblem(at position, fix, format string, args ...any) {
 	t.problems = append(t.problems, syntaxProblem{at: at, text: fmt.Sprintf(format, args...), fix: fix})
 }
 
-// addLoss notes a part of the configuration that was not read.
+// addLoss records a syntax problem that left part of the configuration unread.
 func (t *tree) addLoss(at position, fix, format string, args ...any) {
 	t.addProblem(at, fix, format, args...)
 	t.problems[len(t.problems)-1].lost = true
 }
 
-// addLine adds a line without its comment.
+// addLine adds a line, whose comment has already been removed, to the tree.
 func (t *tree) addLine(at position, s string) {
 	for s = strings.TrimSpace(s); s != ""; s = strings.TrimSpace(s) {
 		i := indexBrace(s)
@@ -108,7 +109,7 @@ func (t *tree) addLine(at position, s string) {
 	}
 }
 
-// indexBrace is the index of the first brace outside of double quotes, or -1.
+// indexBrace returns the index of the first brace outside double quotes, or -1.
 func indexBrace(s string) int {
 	quoted := false
 	for i, r := range s {
@@ -154,7 +155,8 @@ func (t *tree) closeBlock(at position) {
 	t.stack = t.stack[:len(t.stack)-1]
 }
 
-// splitWords splits a line into words. Blanks separate them, and double quotes begin and end one (alloc_strvec_r).
+// splitWords splits a line into words, as keepalived's alloc_strvec_r does. White space separates words, and
+// double quotes begin and end a word.
 func splitWords(s string) []string {
 	var out []string
 	for s = strings.TrimLeft(s, blanks); s != ""; s = strings.TrimLeft(s, blanks) {
@@ -176,8 +178,8 @@ func splitWords(s string) []string {
 
 const blanks = " \t\r\f\v"
 
-// stripComment removes a comment, which '#' or '!' begins outside of double quotes. more says that the line ends with a
-// backslash: then a definition goes on in the next line.
+// stripComment removes a comment, which begins with '#' or '!' outside double quotes. continued is true if the
+// line ends with a backslash, which continues a definition on the next line.
 func stripComment(s string) (text string, continued bool) {
 	var b strings.Builder
 	quoted := false

@@ -10,20 +10,21 @@ import (
 	"github.com/picket-ha/picket/cmd/picket/convert"
 )
 
-// defaultStopTimeout is the default stop_timeout of a group. A check may last half of it.
+// defaultStopTimeout is the default stop_timeout of a group. A health check may take up to half of it.
 const defaultStopTimeout = 10 * time.Second
 
-// watchStartTimeout is how long a service that notify programs have started may take to pass its check.
+// watchStartTimeout is how long a check that runs last in its group may take to succeed, for example while a
+// service started by the notify programs comes up.
 const watchStartTimeout = 30 * time.Second
 
-// groupTrack is something that a group depends on, with the node and the service that say so.
+// groupTrack is a track of a group, together with the node and the service that specify it.
 type groupTrack struct {
 	track
 	node    *node
 	service *service
 }
 
-// tracksOf are what an instance of the node depends on, by itself or by its sync group.
+// tracksOf returns the tracks of an instance, including those of its sync group.
 func (n *node) tracksOf(i *instance) []track {
 	if y := n.syncGroupOf(i); y != nil {
 		return slices.Concat(i.tracks, y.tracks)
@@ -31,7 +32,8 @@ func (n *node) tracksOf(i *instance) []track {
 	return i.tracks
 }
 
-// resolveCheck is what is tracked, with the weight that it has here; nil if nothing defines it.
+// resolveCheck returns a copy of the tracked check with the weight and reverse settings of this track. It
+// returns nil if the check is not defined.
 func (t groupTrack) resolveCheck() *check {
 	c := check{trackedObject: t.trackedObject, at: t.at, interval: time.Second, command: "grep -qsx 1 /sys/class/net/" + t.name + "/carrier"}
 	if t.kind != "interface" {
@@ -50,7 +52,7 @@ func (t groupTrack) resolveCheck() *check {
 	return &c
 }
 
-// tracks returns what a group depends on, each subject once.
+// tracks returns the tracks of a group, with one entry for each tracked object.
 func (g *group) tracks() []groupTrack {
 	var out []groupTrack
 	add := func(n *node, s *service, list []track) {
@@ -70,9 +72,10 @@ func (g *group) tracks() []groupTrack {
 	return out
 }
 
-// sharedProxies are the proxies that more than one group may ask for. They have to run on all nodes.
+// sharedProxies returns the proxies that must keep running on every node, because more than one group may test
+// them or because LVS is in use.
 func (im *importer) sharedProxies() map[string]bool {
-	groups := map[string]map[*group]bool{} // by the proxy; "" for scripts that may ask for any
+	groups := map[string]map[*group]bool{} // keyed by proxy unit; "" is for scripts that may test any proxy
 	for _, g := range im.groups {
 		for _, t := range g.tracks() {
 			if c := t.resolveCheck(); c != nil && (c.proxyUnit() != "" || c.mayTestService() && c.unit+c.process == "") {
@@ -91,11 +94,13 @@ func (im *importer) sharedProxies() map[string]bool {
 	return out
 }
 
-// convertChecks makes a resource of each check. It adds those that come before the addresses, which then come up only where the
-// checks succeed. The servers that it returns start behind the addresses, and the last checks behind all that they may
-// ask for.
+// convertChecks converts the checks that a group tracks into resources.
+//
+// It adds ordinary health checks directly to the group, ahead of the virtual IPs, so that these start only on a
+// node where the checks succeed. It returns the proxies, which start after the virtual IPs, and the checks that
+// must come last because they may depend on other resources of the group.
 func (im *importer) convertChecks(g *group, effects notifyEffects) (servers, last []convert.Resource) {
-	done := map[string]bool{} // commands
+	done := map[string]bool{} // commands that were already imported
 	var units []string
 	watched := im.hasVirtualServer(g)
 	im.reportWeights(g)
@@ -165,7 +170,7 @@ func (im *importer) convertChecks(g *group, effects notifyEffects) (servers, las
 	return servers, last
 }
 
-// allNodesTrack reports whether every node of the group tracks something.
+// allNodesTrack reports whether every instance of t's service in the group tracks the same object as t.
 func (g *group) allNodesTrack(t groupTrack) bool {
 	return !slices.ContainsFunc(g.nodes, func(n *node) bool {
 		i := t.service.instances[n]
@@ -173,15 +178,15 @@ func (g *group) allNodesTrack(t groupTrack) bool {
 	})
 }
 
-// usesNIC reports whether an address of the group is on a NIC.
+// usesNIC reports whether the group has a virtual IP on the given network interface.
 func (g *group) usesNIC(nic string) bool {
 	return slices.ContainsFunc(g.members(), func(m member) bool {
 		return slices.ContainsFunc(m.addrs, func(a address) bool { return m.nicOf(a) == nic })
 	})
 }
 
-// checkDependency says what of the group itself a check may ask for, "" for nothing. Before that it would never succeed on a
-// node that is to take over.
+// checkDependency describes the part of the group that the check may depend on, or returns "" if there is none.
+// If such a check ran before its dependency started, it could never succeed on the node that takes over.
 func (im *importer) checkDependency(g *group, c *check, effects notifyEffects) string {
 	if effects.mayAffect(c) {
 		return "a service that the notify programs start"
@@ -201,7 +206,8 @@ func (im *importer) checkDependency(g *group, c *check, effects notifyEffects) s
 	return ""
 }
 
-// effectiveCommand is the command that succeeds on a node that may have the group.
+// effectiveCommand returns the command that succeeds on a node that may run the group. It is negated for a
+// check with 'reverse'.
 func (c *check) effectiveCommand() string {
 	if c.reverse && c.command != "" && (c.kind != "file" || c.weight == 0) {
 		return "! (" + c.command + ")"
@@ -209,7 +215,8 @@ func (c *check) effectiveCommand() string {
 	return c.command
 }
 
-// compareKept notes a check that was made on some nodes only, or differs between nodes: a group makes it on each.
+// compareKept reports the nodes on which a check that is imported as a command was missing or different. A
+// group runs the same check on every node.
 func (im *importer) compareKept(g *group, t groupTrack) {
 	command := t.resolveCheck().effectiveCommand()
 	for _, n := range g.nodes {
@@ -259,8 +266,8 @@ func (im *importer) compareReplaced(g *group, t groupTrack, same func(*check) bo
 	}
 }
 
-// markTimeUsed records that the cluster configuration has an interval or a timeout of a check. A node that specifies another
-// value keeps it unused.
+// markTimeUsed records that the given interval or timeout of a check was imported. On a node that specifies a
+// different value, the setting stays unused and is therefore reported.
 func (g *group) markTimeUsed(c *check, keyword string, value time.Duration) {
 	for _, n := range g.nodes {
 		if own := n.findCheck(c.trackedObject); own != nil {
@@ -303,7 +310,7 @@ func (im *importer) reportWeights(g *group) {
 	}
 }
 
-// convertProxy makes a resource of a proxy that runs where the addresses are.
+// convertProxy returns a systemd resource that runs a proxy on the node that has the virtual IPs.
 func (im *importer) convertProxy(c *check, unit string) convert.Resource {
 	im.startedUnits = append(im.startedUnits, unit)
 	ended := ""
@@ -323,7 +330,9 @@ func (im *importer) convertProxy(c *check, unit string) convert.Resource {
 	}}
 }
 
-// convertCheck makes a resource that runs a check as it is, the n-th of its group. behind is what it has to wait for.
+// convertCheck returns a resource that runs a check's command unchanged, or false if the check cannot be
+// imported. dependency is the result of checkDependency, and n is the 1-based position of the check in its
+// group.
 func (im *importer) convertCheck(g *group, c *check, dependency string, n int) (convert.Resource, bool) {
 	verb := "check"
 	if dependency != "" {
@@ -385,7 +394,7 @@ func (im *importer) convertCheck(g *group, c *check, dependency string, n int) (
 	return r, true
 }
 
-// addPingHosts adds the hosts that a check pings to connectivity.
+// addPingHosts adds the hosts that a check pings to 'connectivity'.
 func (im *importer) addPingHosts(c *check) {
 	for _, a := range c.pings {
 		switch {
@@ -402,8 +411,9 @@ func (im *importer) addPingHosts(c *check) {
 	}
 }
 
-// auditWeight notes what a weight meant: a failed check only lowered the priority, and often that moved nothing. A
-// backup with nopreempt, for one, leaves the addresses to a master of lower priority.
+// auditWeight reports how a weighted check behaves differently under picket. In keepalived, a failure only
+// lowered the priority, which often moved nothing. For example, a backup with nopreempt leaves the virtual IPs
+// with a master that has a lower priority.
 func (im *importer) auditWeight(t groupTrack, c *check) {
 	w := c.weight
 	if w == 0 || c.kind == "file" {

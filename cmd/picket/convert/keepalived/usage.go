@@ -41,7 +41,7 @@ func (e *entry) String() string {
 	return printable(strings.Join(e.words, " ")) + " { " + convert.PrintableN(strings.Join(inside, ", "), 400) + " }"
 }
 
-// droppedSettings are settings that have no equivalent for the same reason.
+// droppedSettings lists settings that have no equivalent for the same reason. They share one finding.
 type droppedSettings struct {
 	at       position
 	why      string

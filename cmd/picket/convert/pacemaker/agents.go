@@ -9,7 +9,7 @@ import (
 	"github.com/picket-ha/picket/cmd/picket/convert"
 )
 
-// Reasons why agents are not used.
+// Reasons why agents are not imported.
 const (
 	reasonDLM = "it requires DLM, which depends on Corosync. If only one node writes at a time, you do not need a " +
 		"cluster file system: use ext4 or xfs as a 'filesystem' resource in the group that needs it"
@@ -20,7 +20,7 @@ const (
 		"on the disk fails"
 )
 
-// unneededAgents are agents without which everything else runs, and why.
+// unneededAgents maps the agents that no service depends on under picket to the reason for omitting them.
 var unneededAgents = convert.ReasonTable(
 	reasonNodeAttribute, `SysInfo HealthCPU HealthSMART HealthIOWait SystemHealth ifspeed attribute NodeUtilization drbd-attr
 		SAPHanaFilesystem`,
@@ -29,7 +29,7 @@ var unneededAgents = convert.ReasonTable(
 	"not needed, because picket monitors the link state of every interface that has a virtual IP", "ethmonitor",
 )
 
-// unsupportedAgents are agents that picket cannot run, and why.
+// unsupportedAgents maps the agents that picket cannot run to the reason.
 var unsupportedAgents = convert.ReasonTable(
 	reasonDLM, "controld dlm o2cb clvm clvmd lvmlockd cmirrord gfs_controld ocfs2",
 	"it adds a node through pacemaker_remote. Install picket on that machine and add it as a regular node", "remote",
@@ -37,13 +37,14 @@ var unsupportedAgents = convert.ReasonTable(
 	reasonMultiPrimary, "galera rabbitmq-cluster",
 )
 
-// clusterFS are file systems that several nodes mount at once.
+// clusterFS lists the file system types that several nodes mount at once.
 var clusterFS = []string{"gfs2", "gfs", "ocfs2"}
 
-// nonServiceSuffixes are the endings of units of systemd that are no services.
+// nonServiceSuffixes lists the suffixes of systemd units that are not services.
 var nonServiceSuffixes = []string{".socket", ".timer", ".mount", ".target", ".path"}
 
-// exclusionReason is the reason why a primitive becomes nothing, "" if it becomes something, and whether it is missed.
+// exclusionReason returns the reason why a primitive cannot be imported, or "" if it can. If there is a reason,
+// isLoss reports whether the omission loses a service.
 func (r *resource) exclusionReason() (why string, isLoss bool) {
 	switch {
 	case r.class == "" && r.template != "":
@@ -54,7 +55,7 @@ func (r *resource) exclusionReason() (why string, isLoss bool) {
 	case r.agent == "", !r.isSystemdUnit() && !slices.Contains([]string{"ocf", "lsb", "heartbeat"}, r.class):
 		return "picket does not support the resource class '" + printable(r.class) + "'. Create a systemd unit for it and " +
 			"add that to a group ('systemd: NAME.service')", true
-	case r.class != "ocf": // a unit or a script may be called as an agent is
+	case r.class != "ocf": // a unit or a script may have the same name as an OCF agent
 		return "", false
 	case r.usesAgent("Filesystem") && slices.Contains(clusterFS, strings.ToLower(r.params.get("fstype"))),
 		r.usesAgent("LVM-activate") && r.params.get("vg_access_mode") == "lvmlockd":
@@ -67,7 +68,7 @@ func (r *resource) exclusionReason() (why string, isLoss bool) {
 	return unsupportedAgents[r.agent], true
 }
 
-// usesAgent reports whether it is one of these agents of OCF.
+// usesAgent reports whether the resource uses one of the given OCF agents.
 func (r *resource) usesAgent(agents ...string) bool {
 	return r.class == "ocf" && slices.Contains(agents, r.agent)
 }
@@ -94,7 +95,7 @@ func (r *resource) isAddress() bool {
 	return r.usesAgent("IPaddr", "IPaddr2", "IPv6addr") && r.provider == "heartbeat"
 }
 
-// address is that of such a primitive; it is not valid if it cannot be read.
+// address returns the IP address of an address primitive, or the zero Addr if it cannot be parsed.
 func (r *resource) address() netip.Addr {
 	text, _, _ := strings.Cut(r.params.get("ip", "ipv6addr"), "/")
 	a, err := netip.ParseAddr(strings.TrimSpace(text))
@@ -104,8 +105,8 @@ func (r *resource) address() netip.Addr {
 	return a.Unmap()
 }
 
-// isPing reports whether it pings hosts, and counts them in an attribute of the node.
+// isPing reports whether the resource pings hosts and stores the number of reachable ones in a node attribute.
 func (r *resource) isPing() bool { return r.usesAgent("ping", "pingd") }
 
-// isDRBD reports whether its promotion makes a replicated disk writable.
+// isDRBD reports whether the resource uses the DRBD agent, whose promotion makes a replicated disk writable.
 func (r *resource) isDRBD() bool { return r.usesAgent("drbd") }

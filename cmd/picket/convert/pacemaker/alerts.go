@@ -8,7 +8,7 @@ import (
 	"github.com/picket-ha/picket/cmd/picket/convert"
 )
 
-// alert is a program that Pacemaker calls when something happens.
+// alert is an alert agent: a program that Pacemaker calls on cluster events.
 type alert struct {
 	id, path     string
 	recipients   []string
@@ -41,10 +41,10 @@ func (im *importer) readAlert(e *elem) {
 	im.cib.alerts = append(im.cib.alerts, a)
 }
 
-// maxAlerts and maxRecipients are the limits of a cluster file (docs/reference/alerts.md).
+// maxAlerts and maxRecipients are the limits of a cluster configuration (see docs/reference/alerts.md).
 const maxAlerts, maxRecipients = 16, 32
 
-// convertAlerts makes the entries of alerts. Pacemaker's alert agents run under picket as they are.
+// convertAlerts returns the entries of 'alerts'. picket runs Pacemaker's alert agents unchanged.
 func (im *importer) convertAlerts() (out [][]convert.Pair) {
 	recipients, seen := 0, map[string]bool{}
 	for _, a := range im.cib.alerts {

@@ -58,7 +58,8 @@ var droppedMeta = convert.ReasonTable(
 	"picket does not support bundles", "container-attribute-target",
 )
 
-// audit reports what was unsafe in the cluster as a whole, and the settings that are known to have no equivalent.
+// audit converts the fence devices and alerts. It reports what was unsafe in the cluster as a whole, and the
+// settings that are known to have no equivalent.
 func (im *importer) audit() {
 	im.addFenceDevices()
 	im.auditFencing()
@@ -77,7 +78,7 @@ func (im *importer) audit() {
 	im.auditRemaining()
 }
 
-// dropListed reports the settings for which a table has a reason.
+// dropListed reports each setting in list that has an entry in reasons.
 func (im *importer) dropListed(list pairs, reasons map[string]string) {
 	for _, p := range list {
 		if why := reasons[p.name]; why != "" {
@@ -86,7 +87,7 @@ func (im *importer) dropListed(list pairs, reasons map[string]string) {
 	}
 }
 
-// auditRemaining reads the parts of the configuration beside resources and constraints.
+// auditRemaining converts the alerts, reports the tags, and reports a result that has no groups.
 func (im *importer) auditRemaining() {
 	im.alerts = im.convertAlerts()
 	var tags []string
@@ -138,7 +139,8 @@ func (im *importer) auditFencing() {
 	case isFalse(p.takeIf(isBoolean, "fencing-enabled")):
 		im.unsafe(line("fencing-enabled"), "",
 			"with stonith-enabled=false, an unreachable node was assumed to be down; %s", risk)
-	case len(im.fenceResources) == 0 && unfenced > 0 && len(p) > 0: // else it is a part of a configuration
+	case len(im.fenceResources) == 0 && unfenced > 0 && len(p) > 0:
+		// without any properties, the input is probably only part of a configuration
 		im.unsafe(0, "",
 			"fencing is enabled but there is no fence device, so nothing failed over after a node failure unless an "+
 				"operator disabled fencing")

@@ -7,19 +7,20 @@ import (
 	"github.com/picket-ha/picket/cmd/picket/convert"
 )
 
-// cib is the configuration, whatever form it came in.
+// cib is the parsed Pacemaker configuration, independent of the input format.
 type cib struct {
-	cluster                             pairs // the name that pcs prints
+	cluster                             pairs // holds the cluster name that pcs prints
 	nodes                               []*node
-	resources                           []*resource // in the order of the text; those inside others are not here
+	resources                           []*resource // top-level resources, in source order
 	constraints                         []*constraint
 	levels                              []fencingLevel
 	properties, rscDefaults, opDefaults pairs
 	alerts                              []alert
 	tags                                map[string][]string
-	quorumDevice                        bool // pcs shows a quorum device
+	quorumDevice                        bool // the pcs output shows a quorum device
 }
 
+// node is a node of the Pacemaker cluster. host is its original name, and name is its name in picket.
 type node struct {
 	host, name, kind   string
 	line               int
@@ -28,10 +29,10 @@ type node struct {
 	watchdog           bool
 }
 
-// resource is a primitive, or a group, clone or bundle that holds some.
+// resource is a Pacemaker primitive, a template, or a group, clone or bundle that contains primitives.
 type resource struct {
 	e                         *elem
-	kind                      string // primitive, group, clone, master, bundle, template
+	kind                      string // "primitive", "group", "clone", "master", "bundle" or "template"
 	id                        string
 	line                      int
 	class, provider, agent    string
@@ -40,18 +41,19 @@ type resource struct {
 	ops                       []op
 	members                   []*resource
 	parent                    *resource
-	container                 string // of a bundle
+	container                 string // container runtime and image of a bundle
 
-	// What becomes of a primitive:
-	nodes         []*node // on which it may run, or be promoted
-	instanceNodes []*node // on which an instance of it may run, promoted or not
+	// The remaining fields hold the results of the import for a primitive.
+	nodes         []*node // where it may run or, if it is promotable, be promoted
+	instanceNodes []*node // where an instance may run in any role
 	startDecision
 	disposition disposition
-	exclusion   string // why it is left out, or needless
+	exclusion   string // why it is omitted or unneeded
 	converted   convert.Resource
 	unit        *unit
 }
 
+// op is an operation of a primitive, such as start or monitor. pairs holds its options.
 type op struct {
 	e     *elem
 	name  string
@@ -59,7 +61,7 @@ type op struct {
 	pairs pairs
 }
 
-// primitives are the primitives of a resource, itself included.
+// primitives returns the primitives that r contains, or r itself if it is a primitive.
 func (r *resource) primitives() []*resource {
 	if r.kind == "primitive" {
 		return []*resource{r}
@@ -71,7 +73,7 @@ func (r *resource) primitives() []*resource {
 	return out
 }
 
-// root is the outermost resource around this one.
+// root returns the top-level resource that contains r, which may be r itself.
 func (r *resource) root() *resource {
 	for r.parent != nil {
 		r = r.parent
@@ -79,22 +81,22 @@ func (r *resource) root() *resource {
 	return r
 }
 
-// isClone reports whether it runs on several nodes at once.
+// isClone reports whether r is a clone, which runs on several nodes at once.
 func (r *resource) isClone() bool { return r.kind == "clone" || r.kind == "master" }
 
-// isPromotable reports whether some of its instances are promoted.
+// isPromotable reports whether r is a promotable clone.
 func (r *resource) isPromotable() bool {
 	return r.kind == "master" || r.kind == "clone" && isTrue(r.meta.takeIf(isBoolean, "promotable"))
 }
 
-// isTrue reads one of Pacemaker's booleans (crm_str_to_boolean).
+// isTrue reports whether s is one of Pacemaker's spellings of true (crm_str_to_boolean).
 func isTrue(s string) bool {
 	return slices.Contains([]string{"true", "on", "yes", "y", "1"}, strings.ToLower(s))
 }
 
 func isSetAndNotTrue(s string) bool { return s != "" && !isTrue(s) }
 
-// Roles have other names since Pacemaker 2.1.
+// isPromoted reports whether role is the promoted role, which was called Master before Pacemaker 2.1.
 
 func isPromoted(role string) bool {
 	return strings.EqualFold(role, "master") || strings.EqualFold(role, "promoted")
@@ -104,18 +106,21 @@ func isUnpromoted(role string) bool {
 	return strings.EqualFold(role, "slave") || strings.EqualFold(role, "unpromoted")
 }
 
-// isStop reports whether an action ends something.
+// isStop reports whether action is a stop or a demotion.
 func isStop(action string) bool {
 	return strings.EqualFold(action, "stop") || strings.EqualFold(action, "demote")
 }
 
+// fencingLevel is one level of the fencing topology. target is a host name, "*" for all nodes, or "" if the
+// level selects nodes by a pattern or an attribute.
 type fencingLevel struct {
 	target, index string
 	devices       []string
 	line          int
 }
 
-// normalizeNames gives options the names that they have today: formerly they had underscores, and fencing was stonith.
+// normalizeNames rewrites option names in place to their current spelling. Older versions used underscores
+// instead of hyphens, and the prefix "stonith-" instead of "fencing-".
 func normalizeNames(list pairs) pairs {
 	for i := range list {
 		n := strings.ReplaceAll(list[i].name, "_", "-")
@@ -127,7 +132,7 @@ func normalizeNames(list pairs) pairs {
 	return list
 }
 
-// readElement reads an element of the CIB.
+// readElement reads an element of the CIB and its descendants into im.cib.
 func (im *importer) readElement(e *elem) {
 	e.read = true
 	switch e.name {
@@ -140,7 +145,7 @@ func (im *importer) readElement(e *elem) {
 		if r := im.readResource(e, nil); r != nil {
 			im.cib.resources = append(im.cib.resources, r)
 		}
-	case "nvpair": // the first CIBs had properties outside of any set
+	case "nvpair": // the earliest CIBs had properties outside any set
 		im.cib.properties = append(im.cib.properties, normalizeNames(im.readNVPair(e, e))...)
 	case "cluster_property_set":
 		im.cib.properties = append(im.cib.properties, normalizeNames(im.readNVPairs(e))...)
@@ -196,22 +201,23 @@ func (im *importer) readChildren(e *elem) {
 	}
 }
 
-// wrappers are elements that the tools put around a CIB.
+// wrappers lists the elements that Pacemaker's tools put around a CIB.
 var wrappers = []string{
 	"pacemaker-result", "crm_simulate", "crm_mon", "cib_result", "cib_update", "diff", "change-result",
 }
 
-// reportUnknownElement notes an element that no configuration has.
+// reportUnknownElement reports an unrecognized element as a loss.
 func (im *importer) reportUnknownElement(e *elem) {
 	e.discard()
 	im.lost(e.line, "check whether the cluster configuration needs it",
 		"the element %s was not imported, because the importer does not recognize it here", printable(e.name))
 }
 
-// runStateSettings are the settings that say whether something is started.
+// runStateSettings lists the settings that determine whether a resource is started.
 var runStateSettings = []string{"target-role", "is-managed", "maintenance", "maintenance-mode", "stop-all-resources"}
 
-// readNVPairs are the values of a block.
+// readNVPairs returns the settings in a block such as instance_attributes. If the block has a rule, it reports
+// that the settings are imported unconditionally.
 func (im *importer) readNVPairs(e *elem) (out pairs) {
 	hasRule := false
 	if id := e.get("id-ref"); id != "" && len(e.children) == 0 {
@@ -224,7 +230,7 @@ func (im *importer) readNVPairs(e *elem) (out pairs) {
 		case "rule":
 			hasRule = true
 			k.discard()
-		case "attributes": // of Heartbeat 2
+		case "attributes": // Heartbeat 2 syntax
 			out = append(out, im.readNVPairs(k)...)
 		}
 	}
@@ -239,8 +245,8 @@ func (im *importer) readNVPairs(e *elem) (out pairs) {
 	return out
 }
 
-// readNVPair returns the setting that an nvpair element gives to a block. Blocks share such elements by id-ref, so each block
-// tracks a copy.
+// readNVPair returns the setting that an nvpair element gives to a block. Blocks share such elements by id-ref,
+// so each block tracks a copy.
 func (im *importer) readNVPair(block, e *elem) pairs {
 	if e.take("name") == "" {
 		im.lost(e.line, "import the complete configuration", "this value refers to another value that is not in the input")
@@ -270,7 +276,7 @@ func (im *importer) readNode(e *elem) {
 	im.cib.nodes = append(im.cib.nodes, n)
 }
 
-// findNode finds a node by its name.
+// findNode returns the node with the given host name, or nil. Unlike findMember, it also finds remote nodes.
 func (im *importer) findNode(host string) *node {
 	for _, n := range im.cib.nodes {
 		if strings.EqualFold(n.host, host) {
@@ -280,6 +286,7 @@ func (im *importer) findNode(host string) *node {
 	return nil
 }
 
+// readResource reads a resource element and its members. It returns nil if the ID is already defined.
 func (im *importer) readResource(e *elem, parent *resource) *resource {
 	r := &resource{
 		e: e, kind: e.name, id: e.get("id"), line: e.line, parent: parent,
@@ -291,7 +298,7 @@ func (im *importer) readResource(e *elem, parent *resource) *resource {
 	if old := im.byID[r.id]; old != nil {
 		e.discard()
 		if r.class == "stonith" && old.class == r.class && old.agent == r.agent {
-			return nil // pcs 0.11.5 shows a fence device within its clone, and once more
+			return nil // pcs 0.11.5 shows a cloned fence device twice: inside its clone and on its own
 		}
 		im.lost(e.line, "remove one of the definitions", "%s is also defined on line %d, and only the first definition is used",
 			printable(r.id), im.SourceLine("", old.line))
@@ -328,7 +335,7 @@ func (im *importer) readResource(e *elem, parent *resource) *resource {
 			im.lost(k.line, "import the complete configuration",
 				"%s, a member of %s, is not defined in the input or already belongs to another resource",
 				printable(k.get("id")), printable(r.id))
-		case "network", "storage": // the bundle is left out as a whole
+		case "network", "storage": // the whole bundle is omitted
 			k.read = r.kind == "bundle"
 		default:
 			im.reportUnknownElement(k)
@@ -336,7 +343,7 @@ func (im *importer) readResource(e *elem, parent *resource) *resource {
 	}
 	r.moveLegacyMeta(e)
 	im.replaceHeartbeatScript(r)
-	// The tools print them in different orders.
+	// Sort the parameters, because the tools print them in different orders.
 	slices.SortStableFunc(r.params, func(a, b nameValue) int { return strings.Compare(a.name, b.name) })
 	if r.kind == "primitive" {
 		im.primitives = append(im.primitives, r)
@@ -348,7 +355,7 @@ func (im *importer) readOperation(e *elem) op {
 	o := op{e: e, name: e.take("name"), line: e.line}
 	o.pairs = e.attrs.unused()
 	for _, k := range e.takeChildren("instance_attributes", "meta_attributes", "nvpair") {
-		if k.name == "nvpair" { // as pcs 0.9 wrote OCF_CHECK_LEVEL
+		if k.name == "nvpair" { // pcs 0.9 wrote OCF_CHECK_LEVEL this way
 			o.pairs = append(o.pairs, im.readNVPair(e, k)...)
 		} else {
 			o.pairs = append(o.pairs, im.readNVPairs(k)...)

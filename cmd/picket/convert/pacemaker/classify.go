@@ -6,19 +6,21 @@ import (
 	"strings"
 )
 
-// disposition is what becomes of a primitive. The zero value is a loss, so that nothing can be forgotten in silence.
+// disposition says how a primitive is imported. The zero value is a loss, so a primitive that no step
+// classifies is reported.
 type disposition int
 
 const (
 	dispOmitted  disposition = iota // picket cannot run it
-	dispSingle                      // it is a resource of a group; of a promotable one, the owner has the promoted instance
-	dispClone                       // it is a clone in a group of clones
-	dispFence                       // it is a fence device
-	dispPing                        // it counts the hosts that a node reaches
-	dispUnneeded                    // it served Pacemaker alone
+	dispSingle                      // it runs, or is promoted, on the active node of a group
+	dispClone                       // it runs on every node of a group of clones
+	dispFence                       // it becomes a fence device
+	dispPing                        // it is a ping agent, which 'connectivity' replaces
+	dispUnneeded                    // only Pacemaker needed it
 )
 
-// classifyPrimitives decides what each primitive becomes. A clone may still turn out to run once: see collapseBoundClones.
+// classifyPrimitives sets the disposition of every primitive. collapseBoundClones may later change dispClone to
+// dispSingle.
 func (im *importer) classifyPrimitives() {
 	for _, p := range im.primitives {
 		why, isLoss := p.exclusionReason()
@@ -42,7 +44,7 @@ func (im *importer) classifyPrimitives() {
 	}
 }
 
-// classifyCloned decides what becomes of a primitive that ran on several nodes at once.
+// classifyCloned sets the disposition of a primitive that is part of a clone.
 func (im *importer) classifyCloned(p *resource) {
 	clone := p.root()
 	most := clone.meta.get("promoted-max", "master-max")
@@ -82,14 +84,15 @@ func (im *importer) classifyCloned(p *resource) {
 	}
 }
 
-// isStacked reports whether a resource of DRBD is up only where another one is primary.
+// isStacked reports whether a DRBD resource runs only where another DRBD resource is primary.
 func (im *importer) isStacked(disk *resource) bool {
 	return slices.ContainsFunc(im.relations, func(r *relation) bool {
 		return r.gatesStart && r.a.root() == disk && slices.ContainsFunc(r.b.primitives(), (*resource).isDRBD)
 	})
 }
 
-// hasSingleWriter reports whether everything on a disk runs on one node at a time.
+// hasSingleWriter reports whether some resources are colocated with the disk, and each of them runs on only one
+// node at a time.
 func (im *importer) hasSingleWriter(disk *resource) bool {
 	users := 0
 	for _, r := range im.relations {
@@ -103,12 +106,13 @@ func (im *importer) hasSingleWriter(disk *resource) bool {
 	return users > 0
 }
 
-// hasDisposition reports whether a primitive of a resource has the fate.
+// hasDisposition reports whether any primitive of r has the given disposition.
 func (r *resource) hasDisposition(f disposition) bool {
 	return slices.ContainsFunc(r.primitives(), func(p *resource) bool { return p.disposition == f })
 }
 
-// collapseBoundClones lets the clones run once that were bound to something that does.
+// collapseBoundClones turns a clone into a regular resource if a mandatory colocation ties it to a resource
+// that runs on only one node.
 func (im *importer) collapseBoundClones() {
 	for changed := true; changed; {
 		changed = false
@@ -131,7 +135,7 @@ func (im *importer) collapseBoundClones() {
 	}
 }
 
-// sortedResources are the resources that are inside no other, by their names.
+// sortedResources returns the top-level resources, sorted by ID.
 func (im *importer) sortedResources() []*resource {
 	return slices.SortedFunc(slices.Values(im.cib.resources), func(a, b *resource) int { return cmp.Compare(a.id, b.id) })
 }

@@ -9,21 +9,25 @@ import (
 	"github.com/picket-ha/picket/cmd/picket/convert"
 )
 
-// inPromotableClone reports whether one instance of a primitive is promoted.
+// inPromotableClone reports whether r is, or is part of, a promotable clone.
 func (r *resource) inPromotableClone() bool { return r.root().isPromotable() }
 
-// isReplicated reports whether a primitive keeps copies of data on several nodes. A bundle does not say so of its own.
+// isReplicated reports whether a primitive keeps replicas of its data on several nodes. A bundle does not
+// declare this, so a primitive in a bundle is recognized by its agent.
 func (r *resource) isReplicated() bool {
 	return r.inPromotableClone() || r.usesAgent("drbd", "galera", "rabbitmq-cluster") || r.root().kind == "bundle" && r.usesAgent("redis", "ovndb-servers")
 }
 
-// agentStateAttr matches the attributes in which agents keep the state of a replication. Their values are of one moment.
+// agentStateAttr matches the attributes in which agents record replication state. Their values are only a
+// snapshot.
 var agentStateAttr = regexp.MustCompile(`^(master-|hana[_-]|lpa_)|(-data-status|[_-]REPL[_-]INFO|_mysql_master_IP)$`)
 
-// debianDataDir matches the directory in which pg_createcluster puts the data of VERSION/NAME, from version 13 on.
+// debianDataDir matches the data directory that pg_createcluster creates for PostgreSQL 13 or later, and
+// captures VERSION/NAME.
 var debianDataDir = regexp.MustCompile(`^/var/lib/postgresql/((?:1[3-9]|[2-9]\d)/\w[\w.-]*)$`)
 
-// convertPostgreSQL makes picket's own resource of a database that replicates. It is not ok where that has to stay with its agent.
+// convertPostgreSQL converts a replicated PostgreSQL into picket's built-in resource. It returns false if the
+// database must keep its resource agent.
 func (im *importer) convertPostgreSQL(r *resource) (convert.Resource, bool) {
 	m := debianDataDir.FindStringSubmatch(path.Clean(r.params.get("datadir", "pgdata")))
 	if m == nil {
@@ -44,7 +48,8 @@ func (im *importer) convertPostgreSQL(r *resource) (convert.Resource, bool) {
 	return convert.Promoted("postgresql", m[1]), true
 }
 
-// verifyReplicas compares the nodes that have a copy of a resource with those that had an instance.
+// verifyReplicas compares the nodes on which each clone or replicated resource now runs with the nodes that had
+// an instance under Pacemaker. It also reports file systems on DRBD devices that no resource promotes.
 func (im *importer) verifyReplicas() {
 	for _, p := range im.primitives {
 		if p.unit == nil || p.state == stateStopped {
@@ -72,17 +77,20 @@ func (im *importer) verifyReplicas() {
 	}
 }
 
-// usesDRBD reports whether a primitive makes DRBD primary, as an agent or as Heartbeat's script.
+// usesDRBD reports whether a primitive promotes DRBD, either as the OCF agent or as Heartbeat's drbddisk
+// script.
 func (r *resource) usesDRBD() bool { return r.isDRBD() || r.agent == "drbddisk" }
 
-// followsPrimary reports whether a colocation, or another one of the same two resources, is about a promoted instance.
+// followsPrimary reports whether r, or another colocation between the same two top-level resources, refers to
+// the promoted instance. It is always true for a relation within a group.
 func (im *importer) followsPrimary(r *relation) bool {
 	return r.source == nil || slices.ContainsFunc(im.relations, func(o *relation) bool {
 		return o.kind == relWith && o.promoted && o.a.root() == r.a.root() && o.b.root() == r.b.root()
 	})
 }
 
-// cloneVerdict says whether a relation holds between two primitives of which one at least is a clone.
+// cloneVerdict returns the verdict on relation r between the primitives x and y, at least one of which is a
+// clone.
 func cloneVerdict(r *relation, x, y *resource) verdict {
 	a, b, u, o := printable(r.a.id), printable(r.b.id), x.unit, y.unit
 	switch {

@@ -26,8 +26,8 @@ func (im *importer) takeScore(options pairs, why string) int {
 	return n
 }
 
-// isMandatory reports whether an ordering constraint with these options always applies. The kind overrides the score,
-// which is an older way to say the same.
+// isMandatory reports whether an ordering constraint with these options always applies. The kind option
+// overrides the score, which is its older equivalent.
 func (im *importer) isMandatory(options pairs) bool {
 	name, mandatory := "kind", strings.EqualFold(options.get("kind"), "mandatory")
 	switch kind := options.takeIf(oneOf("mandatory", "optional", "serialize"), "kind"); {

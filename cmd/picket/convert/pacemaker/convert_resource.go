@@ -12,7 +12,7 @@ import (
 	"github.com/picket-ha/picket/fencing/agent/known"
 )
 
-// convertResource makes a resource of picket of a primitive.
+// convertResource converts a primitive into a picket resource.
 func (im *importer) convertResource(r *resource) convert.Resource {
 	it := im.convertKind(r)
 	switch {
@@ -50,7 +50,7 @@ func (im *importer) convertKind(r *resource) convert.Resource {
 		return im.DRBD("", r.line, r.params.take("1"))
 	case r.class == "heartbeat":
 		var args []string
-		for _, p := range r.params { // named 1, 2, ...
+		for _, p := range r.params { // the parameters are named 1, 2, and so on
 			args = append(args, p.value)
 		}
 		r.params.markUsed()
@@ -59,10 +59,11 @@ func (im *importer) convertKind(r *resource) convert.Resource {
 	return im.convertOCF(r)
 }
 
-// agentOnlyIPParams are parameters with which IPaddr2 does more than to set an address.
+// agentOnlyIPParams lists the parameters with which IPaddr2 does more than configure an address.
 var agentOnlyIPParams = []string{"lvs_support", "network_namespace", "mac", "unique_clone_address"}
 
-// convertAddress makes a resource of an address. It is not ok if the agent does more.
+// convertAddress converts an address primitive into a built-in virtual IP resource. It returns false if the
+// primitive uses a feature that only the agent has.
 func (im *importer) convertAddress(r *resource) (convert.Resource, bool) {
 	_, prefix, _ := strings.Cut(r.params.get("ip", "ipv6addr"), "/")
 	for _, p := range agentOnlyIPParams {
@@ -92,6 +93,8 @@ func (im *importer) convertAddress(r *resource) (convert.Resource, bool) {
 	return im.Address("", r.line, a, bits, cmp.Or(nic, im.opts.Interface), "the agent"), true
 }
 
+// convertFilesystem converts a Filesystem primitive into a built-in resource. It returns false if the mount
+// must keep its agent.
 func (im *importer) convertFilesystem(r *resource) (convert.Resource, bool) {
 	m := convert.Mount{
 		Device: r.params.get("device"), Dir: r.params.get("directory"), Type: r.params.get("fstype"),
@@ -100,7 +103,7 @@ func (im *importer) convertFilesystem(r *resource) (convert.Resource, bool) {
 	if m.Device == "" || m.Dir == "" || containsSecret(m.Options) {
 		return convert.Resource{}, false
 	}
-	if strings.HasPrefix(path.Clean(m.Dir), "/etc/") { // resources/filesystem, CheckMount
+	if strings.HasPrefix(path.Clean(m.Dir), "/etc/") { // see CheckMount in resources/filesystem
 		im.mapped(r.line, "", "%s keeps its resource agent, because picket's built-in filesystem "+
 			"resource does not mount at %s", printable(r.id), printable(m.Dir))
 		return convert.Resource{}, false
@@ -132,7 +135,7 @@ func (im *importer) convertService(r *resource) convert.Resource {
 	return convert.Unit(unit)
 }
 
-// initScriptPath is the file of a primitive of the class lsb.
+// initScriptPath returns the path of the script of an LSB primitive.
 func initScriptPath(r *resource) string {
 	if strings.Contains(r.agent, "/") {
 		return r.agent
@@ -148,7 +151,8 @@ func (im *importer) convertScript(r *resource) convert.Resource {
 	return convert.Script(path, state.StyleLSB, nil)
 }
 
-// containsSecret reports whether a value has a password in it, as options of CIFS, URLs and command lines may.
+// containsSecret reports whether a value appears to contain a password, as CIFS options, URLs and command lines
+// may.
 func containsSecret(v string) bool {
 	if v == secretReference {
 		return true
@@ -164,12 +168,13 @@ func containsSecret(v string) bool {
 	return url && at && strings.Contains(login, ":") && !strings.Contains(login, "/")
 }
 
-// secretFile is the file from which a secret parameter is read.
+// secretFile returns the path of the file from which picket reads a secret parameter of owner.
 func secretFile(owner, param string) string {
 	return "/etc/picket/" + convert.SanitizeName(owner) + "." + strings.ReplaceAll(param, "_", "-")
 }
 
-// convertParams are the parameters of an agent. Secrets are read from files on the given nodes.
+// convertParams returns the 'params' key for the agent of owner. It replaces each secret with a reference to a
+// file; nodes describes where the administrator must create that file.
 func (im *importer) convertParams(list pairs, owner, nodes string) convert.Pair {
 	params := convert.Pair{Key: "params"}
 	for _, p := range list {
@@ -203,7 +208,7 @@ func (im *importer) convertOCF(r *resource) convert.Resource {
 	}
 	keys := []convert.Pair{{
 		Key: "ocf", Value: r.provider + ":" + r.agent,
-		YAML: convert.IsPlainWord(r.provider) && convert.IsPlainWord(r.agent), // the colon between them needs no quotes
+		YAML: convert.IsPlainWord(r.provider) && convert.IsPlainWord(r.agent), // the colon between them does not require quoting
 	}}
 	if name != "" {
 		keys = append(keys, convert.Pair{Key: "name", Value: name})
@@ -223,7 +228,7 @@ func (im *importer) convertOCF(r *resource) convert.Resource {
 	return convert.Resource{Keys: keys, Conf: conf}
 }
 
-// isValidParamName reports whether a parameter can have that name (resources/ocf, CheckParam).
+// isValidParamName reports whether s is a valid name for an agent parameter (see CheckParam in resources/ocf).
 func isValidParamName(s string) bool {
 	return s != "" && len(s) <= 63 && (s[0] < '0' || s[0] > '9') && !strings.HasPrefix(s, "CRM_") &&
 		strings.Trim(strings.ToLower(s), "abcdefghijklmnopqrstuvwxyz0123456789_") == ""

@@ -9,31 +9,32 @@ import (
 	"github.com/picket-ha/picket/cmd/picket/plaintext"
 )
 
-// crmPrompt matches what stands before a line that was typed, or copied from a terminal.
+// crmPrompt matches the shell prompt, crm prompt or 'crm configure' prefix of a line that was typed or copied
+// from a terminal.
 var crmPrompt = regexp.MustCompile(
 	`^\s*(\S*[#$]\s+)?(sudo\s+)?(crm\s*\(live[^)]*\)\s*\S*[#>]\s*)?(crm\s+(-F\s+)?configure\s+)?(configure\s+)?`,
 )
 
-// rootPromptCommand matches a line behind the prompt of root, which looks like a comment.
+// rootPromptCommand matches a crm command after root's '#' prompt, which would otherwise look like a comment.
 var rootPromptCommand = regexp.MustCompile(`^\s*#\s+crm\s+configure\s`)
 
-// crmKeywords are the words that a line of 'crm configure show' begins with.
+// crmKeywords lists the words that can begin a statement in the output of 'crm configure show'.
 var crmKeywords = []string{
 	"node", "primitive", "group", "clone", "ms", "master", "bundle", "rsc_template", "location", "colocation",
 	"collocation", "order", "rsc_ticket", "property", "rsc_defaults", "op_defaults", "fencing_topology", "tag", "alert",
 	"role", "user", "acl_target", "acl_group", "xml", "monitor", "schema",
 }
 
-// crmShellCommands are the commands of crm that say nothing of the configuration.
+// crmShellCommands lists the crm commands that do not define any configuration.
 var crmShellCommands = []string{"commit", "exit", "quit", "bye", "end", "up", "verify", "edit", "show", "crm", "configure"}
 
-// statementStarters are the first words that no statement has within it.
+// statementStarters lists the keywords that begin a statement and do not occur within one.
 var statementStarters = []string{
 	"node", "primitive", "group", "clone", "ms", "location", "colocation", "order", "property", "rsc_defaults",
 	"op_defaults", "rsc_ticket", "rsc_template", "fencing_topology",
 }
 
-// splitWords splits a line into words as a shell does: with quotes and backslashes.
+// splitWords splits s into words as a shell does, honoring quotes and backslashes.
 func splitWords(s string) (out []string) {
 	var b strings.Builder
 	var quote rune
@@ -69,15 +70,17 @@ func splitWords(s string) (out []string) {
 	return out
 }
 
-// crmParser reads what 'crm configure show' prints (crmsh 4 and 5, parse.py), and what is typed there.
+// crmParser parses the syntax that 'crm configure show' prints and 'crm configure' accepts (see parse.py in
+// crmsh 4 and 5). It builds the equivalent CIB elements under root.
 type crmParser struct {
 	root         *elem
 	line         int
-	words        []string // what is left of the line
-	hasStrayWord bool     // it had a word that means nothing where it stands
+	words        []string // the unparsed words of the current statement
+	hasStrayWord bool     // the statement has a word that is not valid in its position
 }
 
-// parseCRM returns the tree of the text, and the numbers of the lines that it does not know.
+// parseCRM parses crm syntax. It returns the element tree and the numbers of the lines that it did not
+// recognize.
 func (im *importer) parseCRM(lines []string) (root *elem, unknown []int, bad *plaintext.Error) {
 	p := &crmParser{root: &elem{}}
 	for i := 0; i < len(lines); i++ {
@@ -127,10 +130,12 @@ func (im *importer) parseCRM(lines []string) (root *elem, unknown []int, bad *pl
 	return p.root, unknown, nil
 }
 
-// flattenedText matches a text whose line feeds a web page has made blanks: it has a backslash, or a second statement, within it.
+// flattenedText matches text whose newlines a web page has replaced with spaces, so that a backslash or a
+// second statement appears in the middle of a line.
 var flattenedText = regexp.MustCompile(`\s\\\s|\s(primitive \S+ \S+|(location|colocation|order) \S+ (\S+ )?[\w+-]+:) `)
 
-// splitStatements returns the words of each statement of a text.
+// splitStatements returns the words of each statement in text. There is more than one statement only if the
+// text matches flattenedText.
 func splitStatements(text string) (out [][]string) {
 	several := flattenedText.MatchString(text) && !strings.HasPrefix(text, "bundle ")
 	for i, w := range splitWords(strings.ReplaceAll(text, ` \ `, " ")) {
@@ -142,7 +147,8 @@ func splitStatements(text string) (out [][]string) {
 	return out
 }
 
-// addXML adds an element that crm shows as XML. Of defaults it shows the block alone, without saying whose they are.
+// addXML adds an element that crm prints as raw XML. For defaults, crm prints only the meta_attributes block,
+// so the names of the settings determine whether they are resource or operation defaults.
 func (p *crmParser) addXML(e *elem) {
 	in := p.root
 	if e.name == "meta_attributes" {
@@ -155,11 +161,12 @@ func (p *crmParser) addXML(e *elem) {
 	in.children = append(in.children, e)
 }
 
-// opOnlyDefaults are the defaults that only operations have.
+// opOnlyDefaults lists the defaults that apply only to operations.
 var opOnlyDefaults = []string{"timeout", "interval", "on-fail", "record-pending"}
 
-// joinStatement returns the statement that begins at a line, without comments, and the index of its last line. It is broken if a
-// quote is open where a line ends without a backslash: nobody knows whether a blank stood there.
+// joinStatement returns the statement that begins at lines[first], without comments, and the index of its last
+// line. broken is true if a line ends inside quotes without a backslash, because it is then unknown whether the
+// value had a space at that point.
 func joinStatement(lines []string, first int) (text string, last int, broken bool) {
 	var parts []string
 	open := false
@@ -174,7 +181,7 @@ func joinStatement(lines []string, first int) (text string, last int, broken boo
 		if cut := crmPrompt.FindString(l); len(parts) == 0 && cut != l {
 			l = l[len(cut):]
 		}
-		if len(parts) > 0 { // the prompt of a line that goes on
+		if len(parts) > 0 { // remove the continuation prompt
 			l = strings.TrimPrefix(strings.TrimSpace(l), "> ")
 		}
 		l, more := strings.CutSuffix(strings.TrimSpace(stripComment(l)), `\`)
@@ -202,19 +209,20 @@ func joinStatement(lines []string, first int) (text string, last int, broken boo
 	return strings.TrimSpace(strings.Join(parts, " ")), last, broken || open
 }
 
-// nonDelimitingQuote matches what opens and closes no double quote: one behind a backslash, or within a value in single quotes.
+// nonDelimitingQuote matches text in which a double quote neither opens nor closes a string: an escaped
+// character, or a value in single quotes.
 var nonDelimitingQuote = regexp.MustCompile(`\\.|='[^']*'`)
 
 func hasOddQuotes(line string) bool {
 	return strings.Count(nonDelimitingQuote.ReplaceAllString(line, ""), `"`)%2 == 1
 }
 
-// builtinAttr matches the attributes of nodes that look like comments.
+// builtinAttr matches Pacemaker's built-in node attributes, such as #uname, which look like comments.
 var builtinAttr = regexp.MustCompile(`^#(uname|id|kind|is_dc|cluster-name|site-name|role|ra-version|health\S*)(\s|$)`)
 
 func isComment(s string) bool { return strings.HasPrefix(s, "#") && !builtinAttr.MatchString(s) }
 
-// stripComment is a line without what people write behind it, and behind its backslash, to explain it.
+// stripComment removes a trailing comment from a line, including one that follows a continuation backslash.
 func stripComment(line string) string {
 	var quote rune
 	for i, r := range line {
@@ -232,7 +240,8 @@ func stripComment(line string) string {
 	return line
 }
 
-// startsStatement reports whether a line is a statement of its own, though the one before it ends with a backslash.
+// startsStatement reports whether line begins a new statement even if the previous line ends with a backslash.
+// above is the first line of the current statement.
 func startsStatement(line, above string) bool {
 	indent := func(s string) int { return len(s) - len(strings.TrimLeft(s, " \t")) }
 	w := strings.Fields(line)
@@ -240,8 +249,8 @@ func startsStatement(line, above string) bool {
 		(len(w) > 1 && slices.Contains(statementStarters, w[0]) || len(w) == 1 && w[0] == "commit")
 }
 
-// isContinuation reports whether a line can only be the rest of the one before it, whose backslash a mail or a web page has
-// lost.
+// isContinuation reports whether line can only continue the previous line, whose backslash an email or a web
+// page must then have lost.
 func isContinuation(line string) bool {
 	w := strings.Fields(line)
 	if len(w) == 0 {
@@ -262,7 +271,7 @@ func shiftLines(e *elem, by int) {
 	}
 }
 
-// next removes and returns the next word, "" at the end.
+// next removes and returns the next word, or "" at the end of the statement.
 func (p *crmParser) next() string {
 	if len(p.words) == 0 {
 		return ""
@@ -279,13 +288,13 @@ func (p *crmParser) peek() string {
 	return p.words[0]
 }
 
-// splitOption splits NAME=VALUE.
+// splitOption splits a word of the form NAME=VALUE.
 func splitOption(w string) (name, value string, ok bool) {
 	name, value, ok = strings.Cut(w, "=")
 	return name, value, ok && name != "" && !strings.ContainsAny(name, " /:(")
 }
 
-// parseOptions returns each NAME=VALUE of a text.
+// parseOptions returns every NAME=VALUE word in text.
 func parseOptions(text string, line int) (out pairs) {
 	for _, w := range splitWords(text) {
 		if n, v, ok := splitOption(w); ok {
@@ -295,14 +304,15 @@ func parseOptions(text string, line int) (out pairs) {
 	return out
 }
 
-// parseAlert ID PATH [attributes N=V ...] [meta N=V ...] [select ...] [to RECIPIENT | to { RECIPIENT ... }] ...
+// parseAlert parses 'alert ID PATH [attributes N=V ...] [meta N=V ...] [select ...] [to RECIPIENT | to {
+// RECIPIENT ... }] ...'.
 func (p *crmParser) parseAlert() {
 	e := p.root.addChild(p.line, "alert", "id", p.next(), "path", p.next())
 	in, list, owner := "", e, e // options that follow a recipient belong to it
 	for len(p.words) > 0 {
 		switch w := p.next(); w {
 		case "attributes", "meta":
-			if w == "attributes" && in == "select" && p.peek() == "{" { // the node attributes to be alerted about
+			if w == "attributes" && in == "select" && p.peek() == "{" { // skip the list of node attributes that trigger the alert
 				p.words = p.words[max(slices.Index(p.words, "}"), 0):]
 				continue
 			}
@@ -380,7 +390,7 @@ func (p *crmParser) parseMonitor() {
 	p.root.children[i].addChild(p.line, "op", "name", "monitor", "role", role, "interval", interval, "timeout", timeout)
 }
 
-// parseNode is 'node [$id=ID | ID:] NAME[:TYPE] [attributes ...] [utilization ...]'.
+// parseNode parses 'node [$id=ID | ID:] NAME[:TYPE] [attributes ...] [utilization ...]'.
 func (p *crmParser) parseNode() {
 	w := p.next()
 	if strings.HasPrefix(w, "$id=") || strings.HasSuffix(w, ":") {
@@ -391,13 +401,13 @@ func (p *crmParser) parseNode() {
 	p.parseBlocks(e)
 }
 
-// blockNames are the words that begin a block of values, with the names of the blocks in the CIB.
+// blockNames maps the crm keywords that begin a block of settings to the block's element name in the CIB.
 var blockNames = map[string]string{
 	"params": "instance_attributes", "attributes": "instance_attributes", "meta": "meta_attributes",
 	"utilization": "utilization",
 }
 
-// parseBlocks reads blocks of values, and operations.
+// parseBlocks parses the rest of the statement as blocks of settings and operations, and adds them to e.
 func (p *crmParser) parseBlocks(e *elem) {
 	block := "instance_attributes"
 	if e.name == "clone" || e.name == "master" || e.name == "group" {
@@ -455,7 +465,8 @@ func (p *crmParser) parseBlocks(e *elem) {
 	}
 }
 
-// setLabel reads the word with a colon that can begin a block of values: its score or its id.
+// setLabel interprets the word with a trailing colon that may begin a block of settings, and stores it as the
+// block's score or ID.
 func (e *elem) setLabel(line int, word string) {
 	if word = strings.TrimSuffix(word, ":"); isScore(word) {
 		e.addAttrs(line, "score", word)
@@ -480,16 +491,16 @@ func (p *crmParser) parseOp(e *elem) {
 	}
 }
 
-// agentClasses are the classes of agents. A name without one is of OCF.
+// agentClasses lists the resource agent classes. An agent name without a class denotes an OCF agent.
 var agentClasses = []string{"ocf", "lsb", "systemd", "service", "stonith", "upstart", "nagios", "heartbeat"}
 
-// pacemakerAgents are agents that only Pacemaker ships. crm prints them without their provider.
+// pacemakerAgents lists the agents that only Pacemaker ships. crm prints them without their provider.
 var pacemakerAgents = []string{
 	"ping", "pingd", "controld", "ClusterMon", "SysInfo", "HealthCPU", "HealthIOWait", "HealthSMART",
 	"Stateful", "remote", "o2cb", "attribute", "SystemHealth", "ifspeed", "booth-site",
 }
 
-// splitAgentName splits [CLASS:[PROVIDER:]]TYPE.
+// splitAgentName splits [CLASS:[PROVIDER:]]TYPE, and fills in the default class and provider.
 func splitAgentName(s string) (class, provider, agent string) {
 	parts := strings.SplitN(strings.Replace(s, "::", ":", 1), ":", 3)
 	switch {
@@ -507,7 +518,8 @@ func splitAgentName(s string) (class, provider, agent string) {
 	return "ocf", parts[0], parts[1]
 }
 
-// parsePrimitive is 'primitive ID AGENT ...'. Within a bundle it comes last.
+// parsePrimitive parses 'primitive ID AGENT ...' or a resource template. Within a bundle statement, the
+// primitive comes last.
 func (p *crmParser) parsePrimitive(in *elem, verb string) {
 	id, agent := strings.TrimPrefix(p.next(), "id="), p.next()
 	name := map[string]string{"primitive": "primitive", "rsc_template": "template"}[verb]
@@ -516,7 +528,7 @@ func (p *crmParser) parsePrimitive(in *elem, verb string) {
 		e.addAttrs(p.line, "template", t)
 	} else {
 		class, provider, kind := splitAgentName(agent)
-		if class == "stonith" { // the name of a plugin may have colons
+		if class == "stonith" { // the name of a STONITH plugin may contain colons
 			_, kind, _ = strings.Cut(agent, ":")
 			provider = ""
 		}
@@ -525,7 +537,8 @@ func (p *crmParser) parsePrimitive(in *elem, verb string) {
 	p.parseBlocks(e)
 }
 
-// parseGroupOrClone reads a group or a clone. Its members may be defined later: see nest.
+// parseGroupOrClone parses a group or clone statement. Its members may be defined later, so they are stored as
+// references for nestMembers to resolve.
 func (p *crmParser) parseGroupOrClone(verb string) {
 	name := verb
 	if verb == "ms" {
@@ -560,7 +573,7 @@ func (p *crmParser) parseBundle() {
 	}
 }
 
-// nestMembers moves the members of groups and clones into them.
+// nestMembers moves the members of groups, clones and bundles from the top level into their parents.
 func nestMembers(root *elem) {
 	byID := map[string]*elem{}
 	for _, e := range root.children {
@@ -571,7 +584,8 @@ func nestMembers(root *elem) {
 	inside := map[*elem]bool{}
 	for _, e := range root.children {
 		for i, k := range e.children {
-			if m := byID[k.get("id")]; m != nil && m.name == k.name { // within what is shown as XML, and alone, too
+			// crm prints the member both inside its parent's raw XML and on its own
+			if m := byID[k.get("id")]; m != nil && m.name == k.name {
 				inside[m] = true
 			}
 			if k.name != "crmsh-ref" {
@@ -586,7 +600,8 @@ func nestMembers(root *elem) {
 	root.children = slices.DeleteFunc(root.children, func(e *elem) bool { return inside[e] })
 }
 
-// parseDefaults are '[$id=ID | ID:] [rule ...] NAME=VALUE ...'.
+// parseDefaults parses a property, rsc_defaults or op_defaults statement, whose arguments are '[$id=ID | ID:]
+// [rule ...] NAME=VALUE ...'.
 func (p *crmParser) parseDefaults(verb string) {
 	at := p.root
 	name := "cluster_property_set"
@@ -610,7 +625,8 @@ func (p *crmParser) parseDefaults(verb string) {
 	}
 }
 
-// parseTopology is 'fencing_topology [NODE:] DEVICE[,DEVICE]... ...': a level for each word. Without a node it is for all.
+// parseTopology parses 'fencing_topology [NODE:] DEVICE[,DEVICE]... ...'. Each list of devices is one level.
+// Levels without a node apply to all nodes.
 func (p *crmParser) parseTopology() {
 	target, n := "*", 0
 	for len(p.words) > 0 {

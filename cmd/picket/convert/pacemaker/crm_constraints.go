@@ -7,7 +7,8 @@ import (
 	"strings"
 )
 
-// scorePrefix reads a word such as 'inf:' or 'Mandatory:', which is a score or a kind.
+// scorePrefix parses a word such as 'inf:' or 'Mandatory:' into a score or an order kind, and reports whether
+// the word ends with a colon.
 func scorePrefix(w string) (string, bool) {
 	s, ok := strings.CutSuffix(w, ":")
 	lower := strings.ToLower(s)
@@ -23,7 +24,7 @@ func scorePrefix(w string) (string, bool) {
 	return s, ok
 }
 
-// parseLocation is 'location ID RSC [OPTIONS] {SCORE: NODE | rule ...}'.
+// parseLocation parses 'location ID RSC [OPTIONS] {SCORE: NODE | rule ...}'.
 func (p *crmParser) parseLocation() {
 	e := p.root.addChild(p.line, "rsc_location", "id", p.next())
 	if w := p.peek(); w == "{" {
@@ -59,10 +60,10 @@ func (p *crmParser) parseLocation() {
 	}
 }
 
-// unaryOperators are operations that take an attribute only.
+// unaryOperators lists the rule operators that take only an attribute.
 var unaryOperators = []string{"defined", "not_defined"}
 
-// parseRule is '[$id=..] [$role=..] [SCORE:] EXPRESSION [and|or EXPRESSION]...'.
+// parseRule parses '[$id=..] [$role=..] [SCORE:] EXPRESSION [and|or EXPRESSION]...'.
 func (p *crmParser) parseRule() *elem {
 	r := &elem{name: "rule", line: p.line}
 	for len(p.words) > 0 {
@@ -96,12 +97,12 @@ func (p *crmParser) parseRule() *elem {
 		default:
 			operation := p.next()
 			e := r.addChild(p.line, "expression", "attribute", w, "value", p.next())
-			if kind, o, ok := strings.Cut(operation, ":"); ok { // number:gt
+			if kind, o, ok := strings.Cut(operation, ":"); ok { // for example, number:gt
 				e.addAttrs(p.line, "type", kind)
 				operation = o
 			}
 			e.addAttrs(p.line, "operation", operation)
-			if source, _, ok := strings.Cut(e.get("value"), "{"); ok { // param{NAME}
+			if source, _, ok := strings.Cut(e.get("value"), "{"); ok { // for example, param{NAME}
 				e.addAttrs(p.line, "value-source", source)
 			}
 		}
@@ -113,11 +114,12 @@ func (p *crmParser) parseRule() *elem {
 	return r
 }
 
-// dateParts are the settings that belong to a date.
+// dateParts lists the options that belong to a date expression.
 var dateParts = strings.Fields(
 	"start end years months weeks days hours minutes seconds monthdays weekdays yeardays weekyears moon")
 
-// endsDate reports whether a word is a setting of what the rule is for.
+// endsDate reports whether w is an option that belongs to the enclosing statement rather than to a date
+// expression.
 func endsDate(w string) bool {
 	name, _, ok := splitOption(w)
 	return ok && !slices.Contains(dateParts, name)
@@ -162,7 +164,7 @@ func (p *crmParser) parseOrder() {
 	p.parseSets(e, "action")
 }
 
-// isPair reports whether two resources follow, and no set.
+// isPair reports whether the words name exactly two resources, without set brackets.
 func isPair(w []string) bool {
 	n := 0
 	for _, x := range w {
@@ -178,8 +180,9 @@ func isPair(w []string) bool {
 
 var bracketSpacer = strings.NewReplacer("(", " ( ", ")", " ) ", "[", " [ ", "]", " ] ")
 
-// parseSets reads resource sets and the options behind them. Brackets are around resources without an order; of those in
-// square ones any will do.
+// parseSets parses resource sets and the options that follow them. Parentheses enclose an unordered set, and
+// square brackets enclose an unordered set of which any one member is sufficient. attr names the attribute,
+// "role" or "action", that receives the qualifier in RSC:QUALIFIER.
 func (p *crmParser) parseSets(e *elem, attr string) {
 	p.words = strings.Fields(bracketSpacer.Replace(strings.Join(p.words, " ")))
 	var s *elem
@@ -203,11 +206,12 @@ func (p *crmParser) parseSets(e *elem, attr string) {
 			if s != nil && (n == "sequential" || n == "require-all") {
 				at = s
 			}
-			at.attrs = slices.Insert(at.attrs, 0, nameValue{name: n, value: v, line: p.line}) // the last word counts
+			// insert at the front so that the last value wins
+			at.attrs = slices.Insert(at.attrs, 0, nameValue{name: n, value: v, line: p.line})
 			continue
 		}
 		id, qualifier := splitRef(w)
-		if s == nil || !open && s.get(attr) != qualifier { // one set has one role
+		if s == nil || !open && s.get(attr) != qualifier { // all members of a set share one role or action
 			s = e.addChild(p.line, "resource_set")
 		}
 		if qualifier != "" && attr != "" && s.get(attr) == "" {

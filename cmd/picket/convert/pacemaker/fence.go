@@ -13,19 +13,20 @@ import (
 	"github.com/picket-ha/picket/fencing/agent/known"
 )
 
-// fenceDevice is a fence device of one node.
+// fenceDevice is a converted fence device of one node.
 type fenceDevice struct {
-	id    string // of the device
+	id    string // ID of the Pacemaker resource
 	keys  []convert.Pair
 	level string
 }
 
-// bannedNodes are the nodes on which a fence device must not run. Most often that is the node that it switches.
+// bannedNodes returns the nodes on which the fence resource d does not run. Usually that is the node that it
+// fences.
 func (im *importer) bannedNodes(d *resource) []*node {
 	for _, r := range im.relations {
 		for _, n := range im.nodes {
 			if r.kind == relLocation && r.a == d && len(im.nodes) == 2 && r.location.scores[n] >= infinity {
-				// It runs on one node, to switch the other.
+				// In a two-node cluster, a device that is pinned to one node fences the other.
 				return slices.DeleteFunc(slices.Clone(im.nodes), func(o *node) bool { return o == n })
 			}
 		}
@@ -33,7 +34,7 @@ func (im *importer) bannedNodes(d *resource) []*node {
 	return slices.DeleteFunc(slices.Clone(im.nodes), func(n *node) bool { return slices.Contains(d.nodes, n) })
 }
 
-// listedTargets are the nodes that the parameters of a fence device name.
+// listedTargets returns the hosts that the parameters of a fence resource list as its targets.
 func listedTargets(p pairs) (out []string) {
 	split := func(r rune) bool { return strings.ContainsRune(" ,;\t", r) }
 	out = slices.Sorted(maps.Keys(known.ParseHostMap(p.get("pcmk_host_map"))))
@@ -45,10 +46,10 @@ func listedTargets(p pairs) (out []string) {
 	return out
 }
 
-// hostListParams are the parameters that can list the targets of a fence device, in order of precedence.
+// hostListParams lists the parameters that can name the targets of a fence device, in order of precedence.
 var hostListParams = []string{"pcmk_host_list", "hostlist", "hostname", "nodename"}
 
-// addFenceDevices gives each node its fence devices.
+// addFenceDevices converts the fence resources and assigns them to their nodes.
 func (im *importer) addFenceDevices() {
 	slices.SortStableFunc(im.fenceResources, func(a, b *resource) int { return strings.Compare(a.id, b.id) })
 	for _, d := range im.fenceResources {
@@ -86,7 +87,7 @@ func (l fencingLevel) appliesTo(n *node) bool {
 	return l.target == "*" || strings.EqualFold(l.target, n.host)
 }
 
-// enableWatchdogs gives every node a watchdog.
+// enableWatchdogs gives every node a watchdog as a fence device.
 func (im *importer) enableWatchdogs() {
 	for _, n := range im.nodes {
 		n.watchdog = true
@@ -147,7 +148,7 @@ func (im *importer) addDevice(d *resource) {
 		}
 	}
 	if len(fenced) == 0 {
-		d.e.discard() // it was reported as left out
+		d.e.discard() // a finding already says that it was not imported
 		return
 	}
 	im.mapped(d.line,
@@ -157,8 +158,8 @@ func (im *importer) addDevice(d *resource) {
 	im.dropFenceOptions(d)
 }
 
-// fenceTargets are the nodes that a fence device switches. Without a list of hosts Pacemaker asks the agent, so they are
-// guessed.
+// fenceTargets returns the hosts that a fence resource can fence. If the resource lists none, Pacemaker queries
+// the agent, so the importer must infer them. It returns nil if it cannot.
 func (im *importer) fenceTargets(d *resource) []string {
 	if hosts := listedTargets(d.params); len(hosts) > 0 {
 		return hosts
@@ -195,7 +196,8 @@ func (im *importer) dropFenceOptions(d *resource) {
 	}
 }
 
-// convertFenceDevice makes the entry of a device under a node, nil if that cannot be. port is the name of the node in the host map.
+// convertFenceDevice returns the YAML keys that make d a fence device of n, or nil if d cannot be imported.
+// port is the node's entry in pcmk_host_map.
 func (im *importer) convertFenceDevice(d *resource, n *node, port string) []convert.Pair {
 	kind := d.agent
 	switch {
@@ -281,8 +283,8 @@ func (im *importer) convertFenceAgent(d *resource, n *node, port string) []conve
 		if port != "" {
 			im.approximate(d.params.effective("pcmk_host_map"), "picket identifies each virtual machine by its UUID instead of this name")
 		}
-		port = "" // picket finds the machine by its UUID, which proves it
-	case port == "" && len(hosts) != 1: // Pacemaker gives the agent the name of the node
+		port = "" // picket finds the machine by its UUID, which also confirms its identity
+	case port == "" && len(hosts) != 1: // Pacemaker passes the node name to the agent
 		port = n.host
 	}
 	if port != "" {
@@ -296,8 +298,8 @@ func (im *importer) convertFenceAgent(d *resource, n *node, port string) []conve
 	return keys
 }
 
-// applyFencingLevels puts the devices of a node in the order of the fencing topology. Pacemaker did not use those that are not in
-// it.
+// applyFencingLevels orders the fence devices of a node by the fencing topology, if the node has one. Devices
+// that are in no level are removed, because Pacemaker did not use them.
 func (im *importer) applyFencingLevels(n *node) {
 	var out []fenceDevice
 	named := false

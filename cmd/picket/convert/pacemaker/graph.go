@@ -8,54 +8,58 @@ import (
 	"strings"
 )
 
-// relationKind says what a relation asks for.
+// relationKind is the type of a relation between the resources a and b.
 type relationKind int
 
 const (
-	relWith        relationKind = iota // a runs on the node of b
-	relApart                           // a does not run on the node of b
-	relAfter                           // a starts when b runs, and stops before it
-	relLocation                        // a has scores for nodes
-	relTicket                          // a runs at the site that has a ticket
-	relUnsupported                     // something between a and b for which picket has no word
+	relWith        relationKind = iota // a runs on the same node as b
+	relApart                           // a does not run on the same node as b
+	relAfter                           // a starts after b and stops before it
+	relLocation                        // a has location scores for nodes
+	relTicket                          // a runs at the site that holds a ticket
+	relUnsupported                     // picket cannot express the relation between a and b
 )
 
-// relation is an edge of the graph, whose vertices are the resources. Sets, tags, templates and patterns are resolved,
-// and an order of stops is turned round.
+// relation is an edge of the graph whose vertices are the resources. Sets, tags, templates and patterns are
+// already resolved, and an order between two stops is reversed into an order between starts.
 type relation struct {
 	kind   relationKind
 	a, b   *resource
-	source *constraint // nil for what holds between the members of a group
-	// mandatory is set if it always held. The others were wishes.
+	source *constraint // nil for an implicit relation between the members of a group
+	// mandatory is true if the relation must always hold, and false if it is only a preference.
 	mandatory bool
-	// score is that of a colocation.
+	// score is the score of a colocation.
 	score int
-	// required is set if a does not run without b, or without one of oneOf where that has any.
+	// required is true if a cannot run without b or, if oneOf is not empty, without at least one of those
+	// resources.
 	required bool
 	oneOf    []*resource
-	// promoted is set if it is about the promoted instance of b.
+	// promoted is true if the relation refers to the promoted instance of b.
 	promoted bool
-	// gatesStart is set if it is about the start of a promotable a, and not about its promotion alone.
+	// gatesStart is true if a is promotable and the relation restricts the start of its instances, not only
+	// their promotion.
 	gatesStart bool
-	// withUnpromoted is set if a is with an instance of b that is not promoted.
+	// withUnpromoted is true if a is colocated with an unpromoted instance of b.
 	withUnpromoted bool
-	// detail is the name of the ticket, or what an exotic relation says.
+	// detail is the name of the ticket for relTicket, or a description for relUnsupported.
 	detail   string
 	location *locationInfo
 }
 
-// constraint is a statement of the configuration about resources.
+// constraint is a location, colocation, order or ticket constraint, together with the relations derived from
+// it.
 type constraint struct {
 	e         *elem
 	relations []*relation
-	// missing are the names in it that the text does not define.
+	// missing lists the resource names in the constraint that the input does not define.
 	missing []string
 }
 
-// infinity is the score that nothing outweighs (CRM_SCORE_INFINITY).
+// infinity is Pacemaker's INFINITY score (CRM_SCORE_INFINITY), which no finite score outweighs.
 const infinity = 1_000_000
 
-// parseScore reads a score. A constraint without one always holds.
+// parseScore parses a score and clamps it to ±infinity. An empty score is infinity, because a constraint
+// without a score is mandatory. An invalid score is 0.
 func parseScore(s string) int {
 	switch strings.ToLower(strings.TrimLeft(s, "+-")) {
 	case "inf", "infinity", "mandatory", "":
@@ -71,11 +75,11 @@ func parseScore(s string) int {
 	return min(max(n, -infinity), infinity)
 }
 
-// maxRelations bounds the graph: sets and tags multiply.
+// maxRelations limits the size of the graph, because sets and tags multiply the number of relations.
 const maxRelations = 50_000
 
-// buildGraph makes the relations of all groups and constraints. They are sorted, since the tools print them in different
-// orders and under different names.
+// buildGraph creates the relations of all groups and constraints. It sorts them, because the tools print
+// constraints in different orders and with different IDs.
 func (im *importer) buildGraph() {
 	for _, r := range im.cib.resources {
 		im.relateMembers(r)
@@ -122,7 +126,7 @@ func (im *importer) addRelation(r relation) {
 	}
 }
 
-// relateMembers ties each member of a group to the one before it.
+// relateMembers adds the implicit colocation and order between each member of a group and its predecessor.
 func (im *importer) relateMembers(g *resource) {
 	for i, m := range g.members {
 		im.relateMembers(m)
@@ -138,8 +142,8 @@ func (im *importer) relateMembers(g *resource) {
 	}
 }
 
-// resolveName returns the resources that a name in a constraint stands for: one, those of a tag, or those that are made of a
-// template.
+// resolveName returns the resources that a name in a constraint denotes: one resource, the members of a tag, or
+// the primitives based on a template. It adds undefined names to c.missing.
 func (im *importer) resolveName(c *constraint, id string) (out []*resource) {
 	names, tagged := im.cib.tags[id]
 	if !tagged || im.byID[id] != nil {
@@ -171,7 +175,7 @@ type resourceSet struct {
 	sequential bool
 }
 
-// first and last are the resources at an end of a set: all of them, if they have no order.
+// first returns the first resource of a sequential set, or all resources of an unordered set.
 
 func (s resourceSet) first() []*resource {
 	if s.sequential && len(s.refs) > 0 {
@@ -180,6 +184,7 @@ func (s resourceSet) first() []*resource {
 	return s.refs
 }
 
+// last returns the last resource of a sequential set, or all resources of an unordered set.
 func (s resourceSet) last() []*resource {
 	if s.sequential && len(s.refs) > 0 {
 		return s.refs[len(s.refs)-1:]
@@ -198,12 +203,14 @@ func (im *importer) readSets(c *constraint) (out []resourceSet) {
 	return out
 }
 
-// singletonSet makes a set of the resource that an attribute of a constraint names, with its role or its action.
+// singletonSet returns a set for the resource name in the constraint's attribute attr. attrs holds its role or
+// action.
 func (im *importer) singletonSet(c *constraint, attr string, attrs pairs) resourceSet {
 	return resourceSet{refs: im.resolveName(c, c.e.take(attr)), attrs: attrs}
 }
 
-// constraintSubjects are the resources that a location or a ticket is about. A pattern is for those that are inside no other.
+// constraintSubjects returns the resources that a location or ticket constraint applies to. A pattern matches
+// only top-level resources.
 func (im *importer) constraintSubjects(c *constraint) (out []*resource) {
 	for _, s := range im.readSets(c) {
 		out = append(out, s.refs...)
@@ -228,8 +235,10 @@ func (im *importer) constraintSubjects(c *constraint) (out []*resource) {
 	return out
 }
 
-// relateColocation makes the relations of a colocation (pcmk_sched_colocation.c of Pacemaker 3.0). In a set each resource is
-// with the one before it, or apart from all before it. Of two sets the first of the one is with the last of the other.
+// relateColocation adds the relations of a colocation constraint (see pcmk_sched_colocation.c in Pacemaker
+// 3.0). Within a set, each resource is colocated with its predecessor or, for a negative score, kept apart from
+// all earlier resources. Between adjacent sets, the first resource of the earlier set is colocated with the
+// last resource of the later set.
 func (im *importer) relateColocation(c *constraint) {
 	all := im.readSets(c)
 	if len(all) == 0 {
@@ -266,13 +275,16 @@ func (im *importer) relateColocation(c *constraint) {
 	}
 }
 
+// addColocation adds a colocation of a with b that has the score n. x and y are the sets that supply their
+// roles.
 func (im *importer) addColocation(c *constraint, a, b *resource, x, y resourceSet, n int) {
 	if n == 0 || a == b {
 		return
 	}
 	aRole, bRole := im.takeRole(c, x.attrs, a), im.takeRole(c, y.attrs, b)
 	r := relation{kind: relWith, a: a, b: b, source: c, score: n, promoted: isPromoted(bRole) && b.root().isPromotable()}
-	// An address that merely likes the promoted instance is of no use anywhere else, nor is one for readers.
+	// Treat any positive score for a promoted or unpromoted instance as mandatory: a virtual IP for the
+	// primary, or one for readers, is useless on any other node.
 	r.mandatory = n >= infinity || n <= -infinity || n > 0 && (r.promoted || isUnpromoted(bRole) && b.root().isPromotable())
 	r.required = r.mandatory && n > 0
 	r.gatesStart = r.required && r.promoted && a.root().isPromotable() && !isPromoted(aRole)
@@ -293,7 +305,7 @@ func (im *importer) addColocation(c *constraint, a, b *resource, x, y resourceSe
 	im.addRelation(r)
 }
 
-// isUniquePerNode reports whether each node has its own value of an attribute.
+// isUniquePerNode reports whether every node has a different value of the attribute.
 func (im *importer) isUniquePerNode(attr string) bool {
 	seen := map[string]bool{}
 	for _, n := range im.nodes {
@@ -303,7 +315,7 @@ func (im *importer) isUniquePerNode(attr string) bool {
 	return len(seen) == len(im.nodes)
 }
 
-// relateOrder makes the relations of an order (pcmk_sched_ordering.c of Pacemaker 3.0).
+// relateOrder adds the relations of an order constraint (see pcmk_sched_ordering.c in Pacemaker 3.0).
 func (im *importer) relateOrder(c *constraint) {
 	all := im.readSets(c)
 	if len(all) == 0 {
@@ -330,7 +342,8 @@ func (im *importer) relateOrder(c *constraint) {
 	}
 }
 
-// addOrder completes the relation in which something happens to b, of the set first, and then to a.
+// addOrder completes and adds the relation r, in which an action of r.b, from the set first, precedes an action
+// of r.a, from the set then.
 func (im *importer) addOrder(r relation, first, then resourceSet, options pairs) {
 	if r.a == r.b {
 		return

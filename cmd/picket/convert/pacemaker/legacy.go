@@ -6,8 +6,8 @@ import (
 	"strings"
 )
 
-// modernize says in today's words what a CIB of Heartbeat 2 or of Pacemaker 0.6 says (crm.dtd; upgrade06.xsl of
-// Pacemaker 1).
+// modernize rewrites a CIB of Heartbeat 2 or Pacemaker 0.6 in place to use current element and attribute names
+// (see crm.dtd, and upgrade06.xsl in Pacemaker 1).
 func modernize(e *elem) {
 	for i := range e.attrs {
 		if a := &e.attrs[i]; !strings.HasPrefix(a.name, "OCF_") {
@@ -44,12 +44,13 @@ func modernize(e *elem) {
 	}
 }
 
-// legacyMetaParams are meta attributes that Heartbeat 2, and Pacemaker 1, also took from the parameters of a resource and
-// from its element.
+// legacyMetaParams lists the meta attributes that Heartbeat 2 and Pacemaker 1 also accepted as resource
+// parameters or as attributes of the resource element.
 var legacyMetaParams = strings.Fields(`target-role is-managed resource-stickiness resource-failure-stickiness multiple-active
 	migration-threshold restart-type clone-max clone-node-max master-max master-node-max globally-unique`)
 
-// moveLegacyMeta moves them to where they are today. No agent is asked by a group or a clone, so more of theirs are meant so.
+// moveLegacyMeta moves the settings in legacyMetaParams to r.meta. A group or a clone has no agent that could
+// receive parameters, so a few more of its parameters count as meta attributes.
 func (r *resource) moveLegacyMeta(e *elem) {
 	isMeta := func(p nameValue) bool {
 		name := strings.ReplaceAll(p.name, "_", "-")
@@ -64,7 +65,8 @@ func (r *resource) moveLegacyMeta(e *elem) {
 	r.params = slices.DeleteFunc(r.params, isMeta)
 }
 
-// replaceHeartbeatScript makes the agent of a script of Heartbeat that only calls it. Its parameters are named 1, 2, ...
+// replaceHeartbeatScript replaces a Heartbeat script that only wraps an OCF agent with that agent. The script's
+// positional parameters are named 1, 2, and so on.
 func (im *importer) replaceHeartbeatScript(r *resource) {
 	var params pairs
 	switch {
@@ -90,7 +92,7 @@ func (im *importer) replaceHeartbeatScript(r *resource) {
 	r.class, r.provider, r.params = "ocf", "heartbeat", params
 }
 
-// resolveRefs gives each element with an id-ref what the element of that id has.
+// resolveRefs gives each element with an id-ref the attributes and children of the element that it refers to.
 func resolveRefs(root *elem) {
 	byID := map[string]*elem{}
 	var refs []*elem
@@ -103,7 +105,8 @@ func resolveRefs(root *elem) {
 		for _, k := range e.children {
 			plain = walk(k) && plain
 		}
-		if plain && e.get("id") != "" { // one that has references itself could lead back to itself
+		// an element that contains references is not a valid target, because it could form a cycle
+		if plain && e.get("id") != "" {
 			byID[e.name+" "+e.get("id")] = e
 		}
 		return plain

@@ -8,7 +8,7 @@ import (
 	"github.com/picket-ha/picket/consensus/state"
 )
 
-// The edges between units that a walk may follow.
+// The following functions select the edges between units that a graph traversal follows.
 
 func withEdges(u *unit) []*unit  { return u.with }
 func afterEdges(u *unit) []*unit { return u.after }
@@ -16,7 +16,7 @@ func cloneEdges(u *unit) []*unit { return u.clones }
 func waitEdges(u *unit) []*unit  { return slices.Concat(u.with, u.after) }
 func allEdges(u *unit) []*unit   { return slices.Concat(u.with, u.after, u.apart) }
 
-// reachableFrom returns a vertex, and all to which edges lead from it.
+// reachableFrom returns from, followed by all vertices that can be reached from it, in breadth-first order.
 func reachableFrom[T comparable](from T, edges func(T) []T) []T {
 	all, seen := []T{from}, map[T]bool{from: true}
 	for i := 0; i < len(all); i++ {
@@ -35,29 +35,32 @@ func (u *unit) reaches(o *unit, edges func(*unit) []*unit) bool {
 	return slices.Contains(u.reachable(edges), o)
 }
 
-// anchors are the units that decide on which node this one runs.
+// anchors returns the units at the ends of u's 'with' chains, which determine the node of u. A unit without
+// 'with' is its own anchor.
 func (u *unit) anchors() []*unit {
 	return slices.DeleteFunc(u.reachable(withEdges), func(o *unit) bool { return len(o.with) > 0 })
 }
 
-// isColocatedWith reports whether two units are on one node whenever both run.
+// isColocatedWith reports whether u and o are on the same node whenever both run.
 func (u *unit) isColocatedWith(o *unit) bool {
 	return slices.ContainsFunc(u.reachable(withEdges), func(l *unit) bool { return o.reaches(l, withEdges) })
 }
 
-// link is a mandatory relation between two units.
+// link is a relation applied to the units that contain its resources.
 type link struct {
 	a, b *unit
 	*relation
 }
 
-// links are the mandatory relations of a kind that tie the owners of two units. Who owns a group of clones means nothing.
+// links returns the mandatory relations of kind k between different units. It excludes units of clones, whose
+// active node is irrelevant.
 func (im *importer) links(k relationKind) []link {
 	return slices.DeleteFunc(im.allLinks(k), func(l link) bool { return l.a.isCloned() || l.b.isCloned() })
 }
 
-// linkClones gives each unit the clones that it needs, and those that they need, as far as they are on all of its nodes.
-// A colocation has seen to that; an order asked for an instance on any node.
+// linkClones records for each unit the clones that it requires, directly or indirectly, provided that they run
+// on all of the unit's nodes. A colocation already guarantees that, but an order constraint was satisfied by an
+// instance on any node.
 func (im *importer) linkClones() {
 	for _, l := range slices.Concat(im.allLinks(relWith), im.allLinks(relAfter)) {
 		nodes := im.preferredNodes(l.a)
@@ -70,6 +73,7 @@ func (im *importer) linkClones() {
 	}
 }
 
+// allLinks is like links, but includes units of clones.
 func (im *importer) allLinks(k relationKind) (out []link) {
 	for _, r := range im.relations {
 		if r.kind != k || !r.mandatory || r.oneOf != nil {
@@ -86,22 +90,24 @@ func (im *importer) allLinks(k relationKind) (out []link) {
 	return out
 }
 
-// mergeUnits makes one unit of those that always ran on one node: a failure of either moved both, which 'with' does not
-// say. Groups of Pacemaker stay what they are, unless they wait for each other.
+// mergeUnits merges units that always ran on the same node. Under Pacemaker, a failure of either moved both,
+// which 'with' cannot express. Two Pacemaker groups stay separate unless they would have to wait for each
+// other.
 func (im *importer) mergeUnits() {
 	im.markSharedUnits()
 	for im.mergeOnePair() {
 	}
 }
 
-// mergeOnePair merges two units, and reports whether it found any.
+// mergeOnePair merges one pair of units, and reports whether it found such a pair.
 func (im *importer) mergeOnePair() bool {
 	before := map[*unit][]*unit{}
 	for _, l := range im.links(relAfter) {
 		before[l.a] = append(before[l.a], l.b)
 	}
 	earlier := func(u *unit) []*unit { return reachableFrom(u, func(o *unit) []*unit { return before[o] })[1:] }
-	// between reports whether a third unit starts after the one and before the other. One group would wait for itself.
+	// between reports whether a third unit starts after first and before last. If those two were merged, the
+	// group would wait for itself.
 	between := func(first, last *unit) bool {
 		return slices.ContainsFunc(earlier(last), func(o *unit) bool { return o != first && slices.Contains(earlier(o), first) })
 	}
@@ -110,7 +116,8 @@ func (im *importer) mergeOnePair() bool {
 		if a.state != b.state || len(a.members)+len(b.members) > maxMembers || len(commonNodes(a.allowedNodes(), b.allowedNodes())) == 0 {
 			continue
 		}
-		// Where b may have more nodes than a, one group would take them from it. Without influence a must not move b.
+		// If b is allowed on more nodes than a, merging would remove those nodes from b. With influence=false,
+		// a must not cause b to move.
 		oneService := (a.group == nil && !a.shared || b.group == nil && !b.shared || a.group == b.group) &&
 			slices.Equal(a.allowedNodes(), b.allowedNodes()) && (l.source == nil || !isSetAndNotTrue(l.source.e.get("influence")))
 		if (oneService || slices.Contains(earlier(b), a)) && !between(a, b) && !between(b, a) {
@@ -121,12 +128,13 @@ func (im *importer) mergeOnePair() bool {
 	return false
 }
 
-// maxMembers is the limit of a group in the cluster file.
+// maxMembers is the maximum number of resources in a picket group.
 const maxMembers = 64
 
-// markSharedUnits finds the single resources that several groups stand on. They stay groups of their own.
+// markSharedUnits marks the ungrouped resources that are colocated with more than one Pacemaker group. They
+// remain groups of their own.
 func (im *importer) markSharedUnits() {
-	firstUser := map[*unit]*unit{} // the first group that stands on a single resource
+	firstUser := map[*unit]*unit{} // for each ungrouped resource, the first group that is colocated with it
 	for _, l := range im.links(relWith) {
 		a, b := l.a, l.b
 		if a.group == nil {
@@ -142,6 +150,7 @@ func (im *importer) markSharedUnits() {
 	}
 }
 
+// merge moves the members of a into b and removes a.
 func (im *importer) merge(a, b *unit) {
 	for _, p := range a.members {
 		p.unit = b
@@ -154,9 +163,11 @@ func (im *importer) merge(a, b *unit) {
 	im.units = slices.DeleteFunc(im.units, func(u *unit) bool { return u == a })
 }
 
-// linkUnits says the relations between units by after, with and apart. Pacemaker places by one kind of constraint and
-// starts by another; in picket a group also waits for those that it is with. So orders come first, and a colocation
-// that runs against them is turned round. What is started never waits for what is not.
+// linkUnits expresses the relations between units as 'after', 'with' and 'apart'.
+//
+// Pacemaker treats placement and start order independently, but in picket a group also waits for the groups in
+// its 'with'. Orders are therefore added first, and a colocation that conflicts with them is reversed. A
+// started unit never waits for one that is not started.
 func (im *importer) linkUnits() {
 	for _, needs := range []bool{true, false} {
 		for _, l := range im.links(relAfter) {
@@ -168,11 +179,11 @@ func (im *importer) linkUnits() {
 	for _, l := range im.links(relWith) {
 		top := slices.MaxFunc(l.a.members, byRank).startRank()
 		if top <= rankMount && top < slices.MinFunc(l.b.members, byRank).startRank() {
-			l.a, l.b = l.b, l.a // storage does not wait for what may be on it
+			l.a, l.b = l.b, l.a // storage must not wait for a service that may use it
 		}
 		im.colocateUnits(l.a, l.b)
 	}
-	for _, u := range im.units { // two leaders would not know of each other
+	for _, u := range im.units { // colocate a unit's anchors, which would otherwise be placed independently
 		for i, all := 1, u.anchors(); i < len(all); i++ {
 			if all[i].state == u.state && all[0].state == u.state {
 				im.colocateUnits(all[i], all[0])
@@ -182,7 +193,7 @@ func (im *importer) linkUnits() {
 	for _, l := range im.links(relApart) {
 		switch a, b := l.a, l.b; {
 		case a.isColocatedWith(b), slices.Contains(a.apart, b), slices.Contains(b.apart, a):
-		case b.reaches(a, allEdges): // a group cannot give way to one that needs it
+		case b.reaches(a, allEdges): // a group cannot avoid a group that depends on it
 			b.apart = append(b.apart, a)
 		default:
 			a.apart = append(a.apart, b)
@@ -190,11 +201,14 @@ func (im *importer) linkUnits() {
 	}
 }
 
+// mayWaitFor reports whether u can wait for o without creating a cycle and without blocking a started unit on
+// one that is not started.
 func (u *unit) mayWaitFor(o *unit) bool {
 	return (u.state != stateStarted || o.state == stateStarted) && !o.reaches(u, waitEdges)
 }
 
-// colocateUnits puts a on the node of b, or else b on that of a.
+// colocateUnits adds b to the 'with' of a or, if a may not wait for b, the reverse. It does nothing if they are
+// already linked or have no node in common.
 func (im *importer) colocateUnits(a, b *unit) {
 	nodes := im.nodes
 	for _, u := range slices.Concat(a.reachable(withEdges), b.reachable(withEdges)) {
@@ -209,8 +223,9 @@ func (im *importer) colocateUnits(a, b *unit) {
 	}
 }
 
-// orderMembers puts the members of a unit in order: that of their groups and orders. Where those leave it open, it goes
-// by what they are, and then what others are with comes first.
+// orderMembers sorts the members of a unit into start order. The order within Pacemaker groups takes
+// precedence, followed by order constraints. Where these leave the order open, the resource types decide, and
+// finally the target of a colocation starts first.
 func (im *importer) orderMembers(u *unit) {
 	before := map[*resource][]*resource{}
 	follows := func(a, b *resource) bool {
@@ -258,8 +273,8 @@ func (im *importer) orderMembers(u *unit) {
 	}
 }
 
-// isParallel reports whether the members of a unit start side by side: it is a group without an order, and none of them
-// has to wait.
+// isParallel reports whether the members of a unit start concurrently. That requires a Pacemaker group with
+// ordered=false that has no order constraints between its members.
 func (im *importer) isParallel(u *unit) bool {
 	return len(u.members) > 1 && u.group != nil && isSetAndNotTrue(u.group.meta.get("ordered")) &&
 		!slices.ContainsFunc(u.members, func(p *resource) bool { return p.parent != u.group }) &&
@@ -268,8 +283,8 @@ func (im *importer) isParallel(u *unit) bool {
 		})
 }
 
-// dropInvalidLinks takes out the keys that picket refuses as a whole, though each seemed right when it was added. The
-// account of the constraints names what is lost by that.
+// dropInvalidLinks removes 'with', 'apart' and 'after' keys until picket accepts the configuration. Links that
+// were each valid when added can be invalid in combination. verifyConstraints reports the resulting losses.
 func (im *importer) dropInvalidLinks() {
 	list := func(all []*unit) (out []ids.Group) {
 		for _, name := range unitNames(all) {

@@ -8,10 +8,10 @@ import (
 	"github.com/picket-ha/picket/cmd/picket/convert"
 )
 
-// The account is drawn up when the groups are finished, and looks at them alone: it does not ask what the steps before it
-// meant to do. What it does not find kept is lost.
+// This file verifies the finished groups against the original resources and constraints. It examines only the
+// result, not what the earlier steps intended, and reports anything that it does not find preserved as lost.
 
-// verdict is what has become of a resource or a relation.
+// verdict describes how a resource or a relation was imported. It is reported as a finding.
 type verdict struct {
 	grade     convert.Grade
 	text, fix string
@@ -25,9 +25,10 @@ func droppedVerdict(format string, args ...any) verdict {
 	return verdict{grade: convert.Dropped, text: fmt.Sprintf(format, args...)}
 }
 
+// severity returns a number that is higher for more serious grades.
 func (v verdict) severity() int { return -slices.Index(convert.Grades, v.grade) }
 
-// reportVerdict makes one finding of a verdict on some names.
+// reportVerdict records one finding that applies v to all of the given names.
 func (im *importer) reportVerdict(line int, names []string, v verdict) {
 	report := map[convert.Grade]func(int, string, string, ...any){
 		convert.Lost: im.lost, convert.Todo: im.todo, convert.Mapped: im.mapped, convert.Dropped: im.dropped,
@@ -35,7 +36,7 @@ func (im *importer) reportVerdict(line int, names []string, v verdict) {
 	report[v.grade](line, v.fix, "%s: %s", convert.JoinAnd(names), v.text)
 }
 
-// verifyResources names each primitive that the cluster file does not start.
+// verifyResources reports every primitive that the generated configuration does not start.
 func (im *importer) verifyResources() {
 	for _, r := range im.byID {
 		imported := func(p *resource) bool { return p.disposition != dispOmitted && p.disposition != dispUnneeded }
@@ -76,8 +77,8 @@ func (im *importer) verifyResources() {
 	}
 }
 
-// resourceVerdict says what has become of a primitive. There is nothing to tell of one that a group starts, and fence
-// devices and ping agents are told of where they are converted.
+// resourceVerdict returns the verdict on a primitive, and whether it should be reported. A primitive that a
+// group starts needs no finding, and fence devices and ping agents are reported where they are converted.
 func (im *importer) resourceVerdict(p *resource) (v verdict, report bool) {
 	switch {
 	case p.unit != nil && p.state == stateStarted, p.disposition == dispFence, p.disposition == dispPing:
@@ -101,8 +102,9 @@ func (im *importer) resourceVerdict(p *resource) (v verdict, report bool) {
 	return verdict{convert.Lost, "not imported, and will not run: " + p.exclusion, ""}, true
 }
 
-// verifyConstraints gives each constraint one finding, by the worst that has become of its relations. Those with the
-// same words share one.
+// verifyConstraints reports each constraint once, with the most serious verdict among its relations.
+// Constraints with identical verdicts share a finding. It also reports lost relations between the members of
+// Pacemaker groups.
 func (im *importer) verifyConstraints() {
 	var order []verdict
 	byVerdict := map[verdict][]*constraint{}
@@ -134,7 +136,7 @@ func (im *importer) verifyConstraints() {
 	}
 }
 
-// maxVerdictTexts is how many relations of one constraint are spelt out.
+// maxVerdictTexts limits how many relations of one constraint a finding describes.
 const maxVerdictTexts = 6
 
 func (im *importer) constraintVerdict(c *constraint) verdict {
@@ -156,7 +158,7 @@ func (im *importer) constraintVerdict(c *constraint) verdict {
 	worst := slices.MaxFunc(all, func(a, b verdict) int { return a.severity() - b.severity() })
 	var texts []string
 	for _, v := range all {
-		// What is kept is no reason to be silent about what is dropped.
+		// Mention the dropped relations even if others were preserved.
 		if v.grade == worst.grade || v.grade == convert.Dropped && worst.grade == convert.Mapped {
 			texts = append(texts, v.text)
 		}
@@ -174,7 +176,8 @@ func (im *importer) constraintVerdict(c *constraint) verdict {
 	return worst
 }
 
-// brokenVerdict is the verdict on a relation that does not hold. The text says what may happen.
+// brokenVerdict returns the verdict on a relation that is not enforced. The text should describe what can now
+// happen. The verdict is a loss only if the relation is mandatory and its resource was not stopped.
 func (r *relation) brokenVerdict(fix, format string, args ...any) verdict {
 	text := fmt.Sprintf(format, args...)
 	switch {
@@ -234,8 +237,8 @@ func (im *importer) relationVerdict(r *relation) verdict {
 	return worst
 }
 
-// pairVerdict says whether a relation holds between a primitive of a group and another one. It does not count if nobody
-// misses the other.
+// pairVerdict returns the verdict on relation r between x, a primitive that is in a group, and the primitive y.
+// counts is false if the pair is irrelevant, for example because y is a fence device.
 func (im *importer) pairVerdict(r *relation, x, y *resource) (v verdict, counts bool) {
 	a, b, u, o := printable(r.a.id), printable(r.b.id), x.unit, y.unit
 	switch {
@@ -319,10 +322,11 @@ func (im *importer) pairVerdict(r *relation, x, y *resource) (v verdict, counts 
 		"%s can start before %s and stop after it", a, b), true
 }
 
-// manualMovePrefixes begin the ids that crm_resource gives to what a move by hand leaves behind.
+// manualMovePrefixes lists the ID prefixes of the constraints that crm_resource leaves behind after a manual
+// move.
 var manualMovePrefixes = []string{"cli-prefer-", "cli-ban-", "cli-standby-", "cli-move-"}
 
-// locationVerdict says what has become of a location.
+// locationVerdict returns the verdict on a location relation.
 func (im *importer) locationVerdict(r *relation) verdict {
 	p, u, a := r.location, r.a.units()[0], printable(r.a.id)
 	manualMove := slices.ContainsFunc(manualMovePrefixes, func(s string) bool { return strings.HasPrefix(r.source.e.get("id"), s) })

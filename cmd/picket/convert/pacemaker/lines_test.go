@@ -10,9 +10,9 @@ import (
 	"github.com/picket-ha/picket/cmd/picket/config"
 )
 
-// TestLines: configurations as administrators have them become groups that do what Pacemaker did. Of each cluster file
-// in testdata/lines the groups are shown, what the reader of cluster files says against it, and the findings that hold
-// 'say=WORD'.
+// TestLines checks that realistic configurations become groups that behave as they did under Pacemaker. For
+// each case in testdata/lines, the output shows the groups, any validation errors, and the findings that
+// contain a word given as 'say=WORD'.
 func TestLines(t *testing.T) {
 	n := 0
 	datadriven.Walk(t, "testdata/lines", func(t *testing.T, path string) {

@@ -9,28 +9,30 @@ import (
 	"github.com/picket-ha/picket/cmd/picket/convert"
 )
 
-// locationInfo is what a location says of the nodes.
+// locationInfo is the result of evaluating a location constraint for one resource.
 type locationInfo struct {
-	scores   map[*node]int // of the nodes that it is about
-	usesPing bool          // a rule asks how many hosts a node reaches
-	nic      string        // a rule asks whether this NIC has a carrier
-	// unknown is what a rule asks that cannot be known here, and maybe are the nodes that such a rule may be in favour of.
+	scores   map[*node]int // only for the nodes that the constraint applies to
+	usesPing bool          // a rule tests how many hosts a node can reach
+	nic      string        // a rule tests the link state of this interface
+	// unknown describes the conditions in the rules that the importer cannot evaluate. maybeNodes lists the
+	// nodes that such a rule may favor.
 	unknown    string
 	maybeNodes []*node
-	// nonMember is a machine that it names, and that is no member.
+	// nonMember is a host that the constraint names but that is not a cluster member.
 	nonMember string
-	// unpromoted is set if it is about instances that are not promoted.
+	// unpromoted is true if the constraint refers to unpromoted instances.
 	unpromoted bool
-	// promoted is set if it is about the promoted one alone.
+	// promoted is true if the constraint refers only to the promoted instance.
 	promoted bool
 }
 
-// isFromDRBDHandler reports whether crm-fence-peer.sh has left a location, to keep a copy of DRBD with old data from promotion.
+// isFromDRBDHandler reports whether crm-fence-peer.sh created the constraint to prevent the promotion of an
+// outdated DRBD replica.
 func (c *constraint) isFromDRBDHandler() bool {
 	return strings.HasPrefix(c.e.get("id"), "drbd-fence-by-")
 }
 
-// relateLocation makes the relations of a location (pcmk_sched_location.c of Pacemaker 3.0).
+// relateLocation adds the relations of a location constraint (see pcmk_sched_location.c in Pacemaker 3.0).
 func (im *importer) relateLocation(c *constraint) {
 	subjects := im.constraintSubjects(c)
 	if len(subjects) == 0 {
@@ -67,17 +69,19 @@ func (im *importer) relateLocation(c *constraint) {
 	}
 }
 
-// isOptIn reports whether a resource runs only on the nodes that a location names for it.
+// isOptIn reports whether the cluster has symmetric-cluster=false, in which case a resource runs only on the
+// nodes that its location constraints name.
 func (im *importer) isOptIn() bool {
 	return isSetAndNotTrue(im.cib.properties.takeIf(isBoolean, "symmetric-cluster"))
 }
 
-// isBindingScore reports whether a score says where a resource may run, and not merely where it likes to.
+// isBindingScore reports whether a location score determines where a resource may run, rather than only
+// expressing a preference.
 func (im *importer) isBindingScore(score int) bool {
 	return score < 0 || score >= infinity || im.isOptIn()
 }
 
-// findMember finds a member of the cluster by its name.
+// findMember returns the cluster member with the given host name, or nil.
 func (im *importer) findMember(host string) *node {
 	for _, n := range im.nodes {
 		if strings.EqualFold(n.host, host) {
@@ -87,7 +91,7 @@ func (im *importer) findMember(host string) *node {
 	return nil
 }
 
-// remoteHosts are the machines that pacemaker_remote made nodes.
+// remoteHosts returns the names of the remote and guest nodes, which are managed through pacemaker_remote.
 func (im *importer) remoteHosts() (out []string) {
 	for _, n := range im.cib.nodes {
 		if !slices.Contains(im.nodes, n) {
@@ -106,7 +110,8 @@ func (im *importer) remoteHosts() (out []string) {
 
 func (im *importer) isRemote(host string) bool { return slices.Contains(im.remoteHosts(), host) }
 
-// addScores adds two scores. The sum stays between the infinities, and minus infinity wins.
+// addScores adds two scores as Pacemaker does: the sum is clamped to ±infinity, and negative infinity
+// overrides positive infinity.
 func addScores(a, b int) int {
 	switch {
 	case a <= -infinity || b <= -infinity:
@@ -117,7 +122,7 @@ func addScores(a, b int) int {
 	return min(max(a+b, -infinity), infinity)
 }
 
-// applyRule adds the score of a rule to the nodes for which it holds.
+// applyRule adds the score of the rule r to every node for which the rule holds.
 func (im *importer) applyRule(rel *relation, r *elem) {
 	p := rel.location
 	role := im.takeRole(rel.source, slices.Concat(r.attrs, rel.source.e.attrs), rel.a)
@@ -168,8 +173,8 @@ func (im *importer) applyRule(rel *relation, r *elem) {
 	}
 }
 
-// followedPrimary is the resource whose promoted instance a rule is in favour of, by the score that the agents of SAP HANA
-// give to their primary; nil for any other rule.
+// followedPrimary recognizes a rule that favors the primary of SAP HANA by testing for the promotion score that
+// its agents assign. It returns the promotable resource, or nil for any other rule.
 func (im *importer) followedPrimary(r *elem) *resource {
 	if len(r.children) != 1 || parseScore(r.get("score")) <= 0 {
 		return nil
@@ -181,7 +186,8 @@ func (im *importer) followedPrimary(r *elem) *resource {
 	return nil
 }
 
-// joinUnknowns joins two lists of things that cannot be known here.
+// joinUnknowns merges two " or "-separated lists of conditions that cannot be evaluated, sorted and without
+// duplicates.
 func joinUnknowns(a, b string) string {
 	const or = " or "
 	all := slices.Concat(strings.Split(a, or), strings.Split(b, or))
@@ -189,7 +195,8 @@ func joinUnknowns(a, b string) string {
 	return strings.TrimPrefix(strings.Join(slices.Compact(all), or), or)
 }
 
-// evalRule reports whether a rule holds for a node. why is what cannot be known here, if that decides.
+// evalRule reports whether the rule r holds for node n. If the result depends on conditions that the importer
+// cannot evaluate, undecided describes them.
 func (im *importer) evalRule(r *elem, n *node, rel *relation) (holds bool, undecided string) {
 	if len(r.children) == 0 {
 		return false, "a condition that is not in the input"
@@ -220,7 +227,7 @@ func (im *importer) evalRule(r *elem, n *node, rel *relation) (holds bool, undec
 	return !or, undecided
 }
 
-// attribute is the value that a node has of an attribute.
+// attribute returns the value of a node attribute, including the built-in attributes #uname and #kind.
 func (n *node) attribute(name string) (value string, exists bool) {
 	switch name {
 	case "#uname":
@@ -232,7 +239,8 @@ func (n *node) attribute(name string) (value string, exists bool) {
 	return value, value != ""
 }
 
-// isStaticAttr reports whether the configuration gives some node an attribute. Agents set others while they run.
+// isStaticAttr reports whether the configuration sets the attribute on some node. Other attributes are set by
+// agents at run time.
 func (im *importer) isStaticAttr(name string) bool {
 	return !agentStateAttr.MatchString(name) && slices.ContainsFunc(im.nodes, func(n *node) bool {
 		_, exists := n.attribute(name)
@@ -240,8 +248,9 @@ func (im *importer) isStaticAttr(name string) bool {
 	})
 }
 
-// evalExpression compares an attribute of a node. What a ping agent or an ethmonitor counts is taken as it is if all is
-// well: picket watches both itself.
+// evalExpression evaluates an attribute expression for node n. If it cannot, unknown describes the missing
+// information. The attributes of ping agents and of ethmonitor are assumed to have their healthy values,
+// because picket monitors connectivity and link state itself.
 func (im *importer) evalExpression(e *elem, n *node, rel *relation) (holds bool, unknown string) {
 	name, op, want := e.take("attribute"), strings.ToLower(e.take("operation")), e.take("value")
 	e.attrs.takeIf(oneOf("string", "number", "integer"), "type")
@@ -253,7 +262,7 @@ func (im *importer) evalExpression(e *elem, n *node, rel *relation) (holds bool,
 	text := strings.TrimSpace(printable(name) + " " + printable(op) + " " + printable(want))
 	im.notes = append(im.notes, note{convert.Mapped, rel.source.e, e.line, "'" + text + "'", how})
 	have, exists := n.attribute(name)
-	resourceID, promotion := strings.CutPrefix(name, "master-") // the score by which Pacemaker promotes a resource
+	resourceID, promotion := strings.CutPrefix(name, "master-") // the promotion score of a resource
 	switch nic := im.watchedNIC(name); {
 	case im.isPingAttr(name):
 		rel.location.usesPing = true
@@ -295,7 +304,8 @@ func (im *importer) evalExpression(e *elem, n *node, rel *relation) (holds bool,
 	return false, "'" + printable(op) + "'"
 }
 
-// watchedNIC is the NIC whose state an ethmonitor writes to an attribute, "" if none does.
+// watchedNIC returns the network interface whose state an ethmonitor resource writes to attr, or "" if there is
+// none.
 func (im *importer) watchedNIC(attr string) string {
 	for _, p := range im.primitives {
 		if nic := p.params.get("interface"); p.usesAgent("ethmonitor") && attr == cmp.Or(p.params.get("name"), "ethmonitor-"+nic) {
@@ -305,8 +315,8 @@ func (im *importer) watchedNIC(attr string) string {
 	return ""
 }
 
-// findAllowedNodes gives each primitive the nodes on which it may run: those on which its scores add up to 0 or more, and on
-// which all may run that it has to be with.
+// findAllowedNodes determines the nodes on which each primitive may run. Its scores for the node must add up to
+// at least 0, and every resource that it must be colocated with must be allowed there as well.
 func (im *importer) findAllowedNodes() {
 	type pairKey struct {
 		p *resource
@@ -319,7 +329,7 @@ func (im *importer) findAllowedNodes() {
 		}
 		for i, p := range r.a.primitives() {
 			for n, s := range r.location.scores {
-				if i > 0 && s > -infinity { // the score of a group is that of its first member
+				if i > 0 && s > -infinity { // a group's score applies only to its first member
 					s = 0
 				}
 				if sum[pairKey{p, n}] = addScores(sum[pairKey{p, n}], s); !r.location.promoted {
@@ -359,12 +369,13 @@ func (im *importer) findAllowedNodes() {
 	}
 }
 
-// commonNodes are the nodes that are in both lists.
+// commonNodes returns the nodes of a that are also in b.
 func commonNodes(a, b []*node) []*node {
 	return slices.DeleteFunc(slices.Clone(a), func(n *node) bool { return !slices.Contains(b, n) })
 }
 
-// allowedNodes are those on which all members of a unit may run.
+// allowedNodes returns the nodes on which all members of the unit may run, limited to restrictedTo if that is
+// set.
 func (u *unit) allowedNodes() []*node {
 	out := u.members[0].nodes
 	for _, p := range u.members {
@@ -376,9 +387,9 @@ func (u *unit) allowedNodes() []*node {
 	return out
 }
 
-// narrowUnits keeps each unit off the nodes to which those that are with it cannot follow: Pacemaker went there only
-// when no other was left, and picket places a group without asking its followers. A unit that would have no node to
-// fail over to keeps all.
+// narrowUnits excludes from each unit the nodes on which the units colocated with it cannot run. Pacemaker used
+// such a node only as a last resort, but picket places a group without considering its dependents. A unit keeps
+// all of its nodes if it would otherwise have none to fail over to.
 func (im *importer) narrowUnits() {
 	links := im.links(relWith)
 	influenced := func(u *unit) []*unit {
@@ -418,8 +429,8 @@ func (im *importer) narrowUnits() {
 	}
 }
 
-// scoreUnits adds up the scores of the nodes for each unit. As in Pacemaker, a unit heeds the wishes of those that
-// follow it.
+// scoreUnits sums the location scores of each unit. As in Pacemaker, a unit also takes on the preferences of
+// the units that are colocated with it.
 func (im *importer) scoreUnits() {
 	for _, r := range im.relations {
 		if r.kind != relLocation {
@@ -441,7 +452,8 @@ func (im *importer) scoreUnits() {
 	}
 }
 
-// separateUnits lets units that wished to be apart begin on different nodes, unless their locations weigh more.
+// separateUnits makes units with an optional anti-colocation start on different nodes, unless their location
+// scores outweigh it.
 func (im *importer) separateUnits() {
 	var optional []link
 	for _, r := range im.relations {
@@ -464,11 +476,11 @@ func (im *importer) separateUnits() {
 	}
 }
 
-// initialNode is the node on which a unit begins.
+// initialNode returns the node on which a unit first starts.
 func (im *importer) initialNode(u *unit) *node { return im.preferredNodes(u.anchors()[0])[0] }
 
-// preferredNodes are the nodes that may own a unit, the most preferred first. One that may run nowhere has 'start: false', and
-// the cluster file wants nodes all the same.
+// preferredNodes returns the nodes that may run a unit, most preferred first. If no node is allowed, it returns
+// all nodes: the group then has 'start: false', but the cluster configuration still requires a node list.
 func (im *importer) preferredNodes(u *unit) []*node {
 	out := u.allowedNodes()
 	if len(out) == 0 {
@@ -478,7 +490,8 @@ func (im *importer) preferredNodes(u *unit) []*node {
 	return out
 }
 
-// failsBack reports whether a unit went back to the node that it prefers: its score there outweighs its stickiness.
+// failsBack reports whether Pacemaker moved the unit back to its preferred node, which it did if the score
+// difference outweighed the stickiness.
 func (im *importer) failsBack(u *unit) bool {
 	all := im.preferredNodes(u)
 	if len(all) < 2 || u.isCloned() {
@@ -504,7 +517,8 @@ func (r *resource) inheritedMeta() (out pairs) {
 	return out
 }
 
-// effectiveMeta returns all meta attributes that apply to a resource, including the defaults, in order of precedence.
+// effectiveMeta returns all meta attributes that apply to a resource, including the defaults, in order of
+// precedence.
 func (im *importer) effectiveMeta(r *resource) pairs {
 	return append(r.inheritedMeta(), im.cib.rscDefaults...)
 }

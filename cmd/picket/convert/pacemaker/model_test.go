@@ -7,8 +7,8 @@ import (
 	"strings"
 )
 
-// A model is a configuration that was drawn at random. It is written in each syntax, as the tools print it, and knows
-// nothing of the code under test.
+// model is a random Pacemaker configuration that can be formatted in each syntax as the tools print it. It is
+// independent of the code under test.
 type model struct {
 	nodes       []string
 	weights     []int // the attribute 'weight' of each node
@@ -18,17 +18,17 @@ type model struct {
 }
 
 type modelResource struct {
-	kind, id, agent string // agent is class:provider:type
+	kind, id, agent string // agent has the form class:provider:type
 	meta            [2]string
 	members         []*modelResource
 	parent          *modelResource
 }
 
 type modelConstraint struct {
-	kind, id, score string // kind is colocation, order, location or rule
+	kind, id, score string // kind is "colocation", "order", "location" or "rule"
 	refs            []*modelResource
 	node            string
-	unorderedSet    bool // the refs but the last are a set without an order, and the last is another set
+	unorderedSet    bool // all refs but the last form an unordered set, and the last is a second set
 }
 
 const (
@@ -57,7 +57,7 @@ func randomModel(rnd *rand.Rand) *model {
 		m.defaultRole = "Stopped"
 	}
 	var named []*modelResource
-	unused := rnd.Perm(100) // so that the order of the names says nothing
+	unused := rnd.Perm(100) // shuffle the IDs so that their order is not significant
 	draw := func(kind, agent string, members ...*modelResource) *modelResource {
 		it := &modelResource{kind: kind, id: fmt.Sprintf("%c%02d", kind[0], unused[0]), agent: agent, members: members}
 		unused = unused[1:]
@@ -126,7 +126,8 @@ func (m *model) randomConstraint(rnd *rand.Rand, id string, named []*modelResour
 	return s
 }
 
-// pairs are what a statement says of two resources each: the first depends on the second.
+// pairs returns the pairs of resources that the constraint relates. The first of each pair depends on the
+// second.
 func (s modelConstraint) pairs() (out [][2]*modelResource) {
 	r := s.refs
 	switch {
@@ -147,7 +148,7 @@ func (s modelConstraint) pairs() (out [][2]*modelResource) {
 	return out
 }
 
-// sets are the names in each set of a statement with three resources.
+// sets returns the IDs in each resource set of a constraint with three resources.
 func (s modelConstraint) sets() [][]string {
 	if s.unorderedSet {
 		return [][]string{{s.refs[0].id, s.refs[1].id}, {s.refs[2].id}}
@@ -155,7 +156,7 @@ func (s modelConstraint) sets() [][]string {
 	return [][]string{{s.refs[0].id, s.refs[1].id, s.refs[2].id}}
 }
 
-// scoreName is what the score of a colocation or an order is called.
+// scoreName returns the name of the attribute that holds the constraint's score or kind.
 func (s modelConstraint) scoreName() string {
 	if s.kind == "order" {
 		return "kind"
@@ -163,7 +164,7 @@ func (s modelConstraint) scoreName() string {
 	return "score"
 }
 
-// agentAttrs says the agent of a primitive as the CIB and pcs do, with q around each value.
+// agentAttrs formats the agent of a primitive as the CIB and pcs do, with the quote q around each value.
 func (it *modelResource) agentAttrs(q string) string {
 	if it.agent == "systemd" {
 		return "class=" + q + "systemd" + q + " type=" + q + it.id + q
@@ -175,7 +176,8 @@ type lineWriter struct{ strings.Builder }
 
 func (p *lineWriter) line(format string, args ...any) { fmt.Fprintf(p, format+"\n", args...) }
 
-// formatCIB writes XML, of today or of Heartbeat 2. That had no sets and no defaults.
+// formatCIB returns the model as XML. If old is true, it uses the syntax of Heartbeat 2, except for sets and
+// defaults, which that version lacked.
 func (m *model) formatCIB(old bool) string {
 	var p lineWriter
 	name := func(s string) string {
@@ -255,7 +257,8 @@ func (m *model) formatCIB(old bool) string {
 	return p.String()
 }
 
-// formatCRM writes what 'crm configure show' prints: all in another order.
+// formatCRM returns the model as 'crm configure show' prints it, with the resources and constraints in reverse
+// order.
 func (m *model) formatCRM() string {
 	var p lineWriter
 	for i, n := range m.nodes {
@@ -300,7 +303,7 @@ func (m *model) formatCRM() string {
 	return p.String()
 }
 
-// formatPCS writes what 'pcs config' prints, in 0.10 or in 0.11.12.
+// formatPCS returns the model as 'pcs config' prints it in version 0.11.12, or in 0.10 if old is true.
 func (m *model) formatPCS(old bool) string {
 	var p lineWriter
 	p.line("Pacemaker Nodes:\n %s\nResources:", strings.Join(m.nodes, " "))

@@ -29,7 +29,8 @@ const (
 		pcmk_off_timeout=7s|77s|77min|78min pcmk_host_check=none dampen=77s|77min|78min|bogus`
 )
 
-// TestNoPacemakerSettingIsSilent changes and adds attributes and values in all three syntaxes.
+// TestNoPacemakerSettingIsSilent checks that changing or adding an attribute or a value always changes the
+// output, in all three syntaxes.
 func TestNoPacemakerSettingIsSilent(t *testing.T) {
 	samples := map[string]converttest.Source{}
 	for _, pattern := range []string{"clusters/*/cib.xml", "clusters/*/*-*.txt", "mutations/*"} {

@@ -12,7 +12,8 @@ import (
 	"github.com/picket-ha/picket/consensus/state"
 )
 
-// inheritSettings adds to primitives what their templates have, and the parameters of the resources around them.
+// inheritSettings adds to each primitive the settings of its template and the parameters of its enclosing
+// resources.
 func (im *importer) inheritSettings() {
 	for _, p := range im.primitives {
 		if t := im.byID[p.template]; t != nil {
@@ -51,7 +52,8 @@ func opInterval(o op) time.Duration {
 	return d
 }
 
-// parseDuration reads a time: seconds unless a unit follows, or as in ISO 8601 (PT1M30S).
+// parseDuration parses a Pacemaker duration: a number with an optional unit (seconds by default), or an ISO
+// 8601 duration such as PT1M30S.
 func parseDuration(s string) (time.Duration, bool) {
 	if rest, ok := strings.CutPrefix(strings.ToUpper(s), "PT"); ok {
 		d, err := time.ParseDuration(strings.ToLower(rest))
@@ -70,7 +72,8 @@ func (im *importer) takeDuration(list pairs, name string, least, most time.Durat
 	return limited, ok
 }
 
-// onFailPolicies maps the on-fail values of a monitor to values of on_fail ("" is the default), with what the translation loses.
+// onFailPolicies maps the on-fail values of a monitor to values of on_fail ("" is the default), with a
+// description of any difference in behavior.
 var onFailPolicies = map[string]struct{ value, difference string }{
 	"restart": {},
 	"stop":    {value: state.OnFailStop},
@@ -81,20 +84,22 @@ var onFailPolicies = map[string]struct{ value, difference string }{
 	"demote":  {"", "picket recovers the group as for on-fail=restart instead of only demoting the resource"},
 }
 
-// isRecurringMonitor reports whether an operation is a monitor that is repeated while the resource runs.
+// isRecurringMonitor reports whether the operation is an enabled, recurring monitor for a running or promoted
+// instance.
 func (o op) isRecurringMonitor() bool {
 	role := o.pairs.get("role")
 	return o.name == "monitor" && !isSetAndNotTrue(o.pairs.get("enabled")) && opInterval(o) != 0 &&
 		!isUnpromoted(role) && !strings.EqualFold(role, "stopped")
 }
 
-// depth is the depth of a monitor, 0 for the usual one.
+// depth returns the OCF_CHECK_LEVEL of a monitor, which is 0 for the basic check.
 func (o op) depth() int {
 	n, _ := strconv.Atoi(o.pairs.get("OCF_CHECK_LEVEL"))
 	return max(n, 0)
 }
 
-// timeoutKeys are the keys that bound operations: a promotion is a start, and a demotion a stop.
+// timeoutKeys maps operations to the configuration keys that limit their duration. picket treats a promotion as
+// a start and a demotion as a stop.
 var timeoutKeys = map[string]string{
 	"start": "start_timeout", "promote": "start_timeout", "stop": "stop_timeout", "demote": "stop_timeout",
 }
@@ -108,7 +113,7 @@ func addKey(out *convert.Resource, key, value string) bool {
 	return true
 }
 
-// convertOperations adds the keys that result from the operations of a resource.
+// convertOperations translates the operations of a primitive into timeout, monitor and on_fail keys of out.
 func (im *importer) convertOperations(r *resource, out *convert.Resource) {
 	// The resources that picket implements itself do not need the timeouts of their agents.
 	native := out.Conf.IP != nil || out.Conf.Copies == state.Promoted
@@ -148,12 +153,13 @@ func (im *importer) convertOperations(r *resource, out *convert.Resource) {
 	}
 }
 
-// without returns the settings that have another name.
+// without returns the settings except those with the given name.
 func (p pairs) without(name string) pairs {
 	return slices.DeleteFunc(slices.Clone(p), func(x nameValue) bool { return x.name == name })
 }
 
-// convertOnFail translates the on-fail option of an operation. For a stop that blocks, see onStopFailValue.
+// convertOnFail translates the on-fail option of an operation. onStopFailValue handles on-fail=block for a
+// stop.
 func (im *importer) convertOnFail(r *resource, o op, out *convert.Resource) {
 	setting, fail := o.pairs.effective("on-fail"), strings.ToLower(o.pairs.get("on-fail"))
 	policy, supported := onFailPolicies[fail]
@@ -186,7 +192,7 @@ func (im *importer) timeoutOptions(own pairs) pairs {
 	})
 }
 
-// addTimeouts adds start_timeout and stop_timeout.
+// addTimeouts adds start_timeout and stop_timeout to out.
 func (im *importer) addTimeouts(r *resource, ops []op, out *convert.Resource) {
 	own := map[string]pairs{}
 	for _, o := range ops {
@@ -214,8 +220,8 @@ func (im *importer) addTimeouts(r *resource, ops []op, out *convert.Resource) {
 	}
 }
 
-// monitorValue returns the value of the monitor key: the most frequent basic monitor and, if deep is set, the monitors with an
-// OCF_CHECK_LEVEL. It returns "" if the resource has no recurring monitor.
+// monitorValue returns the value of the monitor key: the most frequent basic monitor and, if deep is set, the
+// monitors with an OCF_CHECK_LEVEL. It returns "" if the resource has no recurring monitor.
 func (im *importer) monitorValue(r *resource, deep bool) string {
 	var basic *op
 	var deeper []string
@@ -246,7 +252,7 @@ func (im *importer) monitorValue(r *resource, deep bool) string {
 	return convert.FlowMap(keys...)
 }
 
-// monitorTiming returns the interval and the timeout of a monitor that is imported.
+// monitorTiming returns the interval and timeout keys of an imported monitor.
 func (im *importer) monitorTiming(r *resource, o op) []convert.Pair {
 	o.pairs.takeIf(isInteger, "OCF_CHECK_LEVEL")
 	if role := o.pairs.takeIf(oneOf("started"), "role"); isPromoted(role) && r.inPromotableClone() {
@@ -261,8 +267,8 @@ func (im *importer) monitorTiming(r *resource, o op) []convert.Pair {
 	return keys
 }
 
-// restartsValue returns the value of the restarts key. With migration-threshold=N, Pacemaker moves a resource at the Nth
-// failure, after N-1 restarts.
+// restartsValue returns the value of the restarts key, or "" for the default. With migration-threshold=N,
+// Pacemaker moves a resource at the Nth failure, after N-1 restarts.
 func (im *importer) restartsValue(u *unit) string {
 	least, window := infinity, time.Duration(0)
 	var settings pairs
@@ -294,7 +300,7 @@ func (im *importer) restartsValue(u *unit) string {
 	return fmt.Sprintf("%d in %s", min(least-1, state.MaxRestarts), convert.FormatDuration(min(window, state.MaxRestartWindow)))
 }
 
-// onStopFailValue returns the value of the on_stop_fail key.
+// onStopFailValue returns the value of the on_stop_fail key, or "" for the default.
 func (im *importer) onStopFailValue(u *unit) (value string) {
 	for _, p := range u.members {
 		for _, o := range p.ops {

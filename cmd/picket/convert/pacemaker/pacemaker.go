@@ -1,6 +1,8 @@
-// Package pacemaker reads the configuration of a Pacemaker cluster, as XML (the CIB), or as pcs or crm print it, and says
-// it as a cluster file, with findings on what was unsafe there and on what has no counterpart, and with what is to be
-// done next. It is pure: it is given the text and touches nothing.
+// Package pacemaker converts the configuration of a Pacemaker cluster into a picket cluster configuration.
+//
+// It accepts the CIB as XML, or the output of pcs or crm. The result also reports what was unsafe, what has no
+// equivalent in picket, and how to migrate. The package performs no I/O: the caller supplies the text.
+// DESIGN.md in the parent directory describes the stages of the conversion.
 package pacemaker
 
 import (
@@ -13,47 +15,49 @@ import (
 	"github.com/picket-ha/picket/consensus/state"
 )
 
-// MaxFile is the limit of the text in bytes. The CIB of a large cluster, with its status, has a few MiB.
+// MaxFile is the maximum size of the input in bytes. The CIB of a large cluster, including its status section,
+// is a few MiB.
 const MaxFile = 16 << 20
 
-// Options are what the configuration does not say.
+// Options supplies values that the configuration does not specify.
 type Options struct {
 	// Cluster is the name of the cluster. If it is "", the name is taken from the configuration.
 	Cluster string
-	// Interface and Bits are the NIC and the prefix length of IPv4 service addresses that have none.
+	// Interface is the default network interface of virtual IPs, and Bits is the default prefix length of IPv4
+	// ones.
 	Interface string
 	Bits      int
-	// Nodes are the members, if the text names none.
+	// Nodes lists the cluster members. It is used only if the input has no node list.
 	Nodes []string
 }
 
-// importer is the state of an import.
+// importer holds the state of one import.
 type importer struct {
 	convert.Log
 	opts       Options
 	cib        cib
-	nodes      []*node // members
-	noNodeList bool    // the text has no list of them
+	nodes      []*node // cluster members, excluding remote nodes
+	noNodeList bool    // the input has no node list, so nodes may be incomplete
 
-	// The graph.
+	// The graph of resources and relations.
 	byID       map[string]*resource
 	primitives []*resource
 	relations  []*relation
 
-	// What is made of it.
+	// The results derived from the graph.
 	units []*unit
 	pings []pingAgent
 	notes []note
 	// usages has an entry for every attribute and nvpair of the source.
 	usages []*usage
-	// fenceResources are the fence devices.
+	// fenceResources holds the primitives of the class stonith.
 	fenceResources []*resource
 	alerts         [][]convert.Pair
 }
 
 func printable(s string) string { return convert.Printable(s) }
 
-// Each of these notes something about a line of the text.
+// The following methods record an error or a finding for a line of the input.
 
 func (im *importer) fail(line int, fix, format string, args ...any) {
 	im.Fail("", line, fix, format, args...)
@@ -79,8 +83,8 @@ func (im *importer) dropped(line int, fix, format string, args ...any) {
 	im.Dropped("", line, fix, format, args...)
 }
 
-// Import reads the text. The error is convert.Errors. It never panics, and neither findings nor errors hold a password
-// of the text.
+// Import converts a Pacemaker configuration. A non-nil error is a [convert.Errors]. Import never panics, and
+// neither findings nor errors contain a password from the input.
 func Import(text []byte, o Options) (convert.Result, error) {
 	im := &importer{
 		Log: convert.Log{Files: []string{""}}, opts: o, byID: map[string]*resource{}, cib: cib{tags: map[string][]string{}},
@@ -140,7 +144,8 @@ func Import(text []byte, o Options) (convert.Result, error) {
 	return r, nil
 }
 
-// parse reads the text in the form that it has. unknown are the numbers of the lines of which nothing was made.
+// parse detects the format of the input and parses it into an element tree. unknown lists the numbers of the
+// lines that were not recognized. If parsing fails, it records an error and returns a nil root.
 func (im *importer) parse(file convert.Text) (root *elem, unknown []int) {
 	lines := file.Lines
 	all := strings.Join(lines, "\n")
@@ -149,7 +154,7 @@ func (im *importer) parse(file convert.Text) (root *elem, unknown []int) {
 	switch form {
 	case "xml":
 		if root, bad = parseXML(file.Exact); bad != nil {
-			if plainRoot, plainErr := parseXML(all); plainErr == nil { // quotes that a word processor has made
+			if plainRoot, plainErr := parseXML(all); plainErr == nil { // a word processor may have replaced the quotes
 				root, bad = plainRoot, nil
 			}
 		}
@@ -179,14 +184,16 @@ func (im *importer) parse(file convert.Text) (root *elem, unknown []int) {
 	return root, unknown
 }
 
-// haCFDirective matches lines of Heartbeat's ha.cf, whose 'node' lines look like those of crmsh.
+// haCFDirective matches lines that identify Heartbeat's ha.cf, whose 'node' lines could be mistaken for crm
+// syntax.
 var haCFDirective = regexp.MustCompile(`^\s*((crm|pacemaker)\s+(on|yes|true|respawn)\b|([bum]cast|deadtime|auto_failback)\s)`)
 
-// showCommand matches a command that prints the configuration, with its prompt.
+// showCommand matches a command that prints the configuration, including its prompt.
 var showCommand = regexp.MustCompile(
 	`^([^=]*[#$>])?\s*(sudo )?(pcs|crm|cd|configure)( +(config|configure|resource|constraint|stonith|property|show|--\w+))*\s*$`)
 
-// looksLikeConfig reports whether a line has a setting, an agent or a name of the configuration, or begins like a statement.
+// looksLikeConfig reports whether a line contains a setting, an agent, or the name of a resource or node, or
+// begins like a crm statement.
 func (im *importer) looksLikeConfig(line string) bool {
 	all := strings.FieldsFunc(line, func(r rune) bool { return strings.ContainsRune(" \t\"'`*>()[]{},:;", r) })
 	for i, w := range all {
@@ -201,8 +208,8 @@ func (im *importer) looksLikeConfig(line string) bool {
 
 const unknownLineRemedy = "if it is part of the configuration, correct it or import the output of 'cibadmin -Q'; otherwise remove it"
 
-// reportUnknownLines names the lines of which nothing was made. Those that cannot be a part of the configuration are what people
-// write around it.
+// reportUnknownLines reports the lines that the parser did not recognize. A line that looks like configuration
+// is a loss. The other lines are assumed to be text around the configuration.
 func (im *importer) reportUnknownLines(lines []string, unknown []int) {
 	var others []int
 	for _, l := range unknown {
@@ -224,7 +231,7 @@ func (im *importer) reportUnknownLines(lines []string, unknown []int) {
 	}
 }
 
-// detectFormat is the form of the text, "" if it is none of the three.
+// detectFormat returns "xml", "pcs" or "crm", or "" if the input is in none of these formats.
 func detectFormat(lines []string) string {
 	crm := 0
 	for _, l := range lines {
@@ -255,7 +262,8 @@ func detectFormat(lines []string) string {
 	return ""
 }
 
-// describeUnknownInput says what a text is that is no configuration.
+// describeUnknownInput returns an error message that says what the input appears to be, given that it is not a
+// configuration.
 func describeUnknownInput(s string) string {
 	has := func(words ...string) bool {
 		return slices.ContainsFunc(words, func(w string) bool { return strings.Contains(s, w) })
@@ -273,7 +281,7 @@ func describeUnknownInput(s string) string {
 	return "the input is not a Pacemaker configuration"
 }
 
-// findMembers finds the members of the cluster and names them.
+// findMembers determines the cluster members, assigns their names in picket, and reports their attributes.
 func (im *importer) findMembers() {
 	if im.noNodeList = len(im.cib.nodes) == 0; im.noNodeList {
 		for _, n := range im.opts.Nodes {
@@ -332,7 +340,7 @@ func (im *importer) findMembers() {
 	}
 }
 
-// guessNodes takes the nodes from constraints and fence devices, if the text has no list of them.
+// guessNodes infers the nodes from location constraints and fence devices, for input that has no node list.
 func (im *importer) guessNodes() {
 	add := func(host string, line int) {
 		if host != "" && im.findNode(host) == nil {

@@ -21,8 +21,8 @@ func readTestFile(t testing.TB, path string) []byte {
 	return b
 }
 
-// TestFormatsAgree: the same configuration, as the CIB and as crm (4.4) and pcs (0.9, 0.10, 0.11) print it, gives the same
-// cluster file, which can be applied, and no password of it (they hold the word canary).
+// TestFormatsAgree checks that a configuration yields the same valid cluster configuration whether it is given
+// as a CIB or as the output of crm 4.4 or pcs 0.9, 0.10 or 0.11, and that the output contains no password.
 func TestFormatsAgree(t *testing.T) {
 	dirs, err := filepath.Glob("testdata/clusters/*")
 	if err != nil || len(dirs) < 2 {
@@ -59,7 +59,7 @@ func TestFormatsAgree(t *testing.T) {
 	}
 }
 
-// TestBlankLines: a web page that puts a blank line behind each line changes nothing.
+// TestBlankLines checks that a blank line after every line, as some web pages add, does not change the result.
 func TestBlankLines(t *testing.T) {
 	files, _ := filepath.Glob("testdata/clusters/*/*-*.txt")
 	if len(files) == 0 {
@@ -75,7 +75,8 @@ func TestBlankLines(t *testing.T) {
 	}
 }
 
-// TestEverySettingHasReason: each setting of Pacemaker 3.0 (options.c) is mapped or named with a reason, in the defaults, too.
+// TestEverySettingHasReason checks that every cluster property and meta attribute of Pacemaker 3.0 (options.c)
+// is translated or reported with a specific reason.
 func TestEverySettingHasReason(t *testing.T) {
 	options := strings.Fields(`batch-limit cluster-delay cluster-infrastructure cluster-name cluster-recheck-interval
 		dc-deadtime dc-version election-timeout enable-acl fence-remote-without-quorum stonith-action stonith-enabled
@@ -117,7 +118,8 @@ func TestEverySettingHasReason(t *testing.T) {
 	}
 }
 
-// TestRejectsOtherInput: other texts are refused with what they are, and what to give.
+// TestRejectsOtherInput checks that input that is not a usable configuration is rejected with a message that
+// says what it is or what to provide.
 func TestRejectsOtherInput(t *testing.T) {
 	for text, want := range map[string]string{
 		"":                  "empty",
@@ -141,7 +143,7 @@ func TestRejectsOtherInput(t *testing.T) {
 	}
 }
 
-// FuzzImport: whatever the text is, the answer is YAML of one mapping, and every finding is one printable line.
+// FuzzImport checks that any input yields valid YAML or an error, and that every finding is one printable line.
 func FuzzImport(f *testing.F) {
 	files, _ := filepath.Glob("testdata/clusters/*/*")
 	for _, p := range files {

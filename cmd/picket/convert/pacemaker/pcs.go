@@ -6,7 +6,7 @@ import (
 	"strings"
 )
 
-// row is a line of the output, with the lines that are indented below it.
+// row is a line of pcs output, together with the lines that are indented below it.
 type row struct {
 	text     string
 	line     int
@@ -14,6 +14,7 @@ type row struct {
 	children []*row
 }
 
+// parseOutline arranges lines into a tree of rows by their indentation, and returns the root.
 func parseOutline(lines []string) *row {
 	root := &row{indent: -1}
 	stack := []*row{root}
@@ -36,17 +37,19 @@ func parseOutline(lines []string) *row {
 }
 
 var (
-	// openAgent matches the line of a resource that ends within its brackets, and restOfAgent what may go on from there.
+	// openAgent matches a resource line that ends inside its parentheses, and restOfAgent matches a line that
+	// may continue it.
 	openAgent   = regexp.MustCompile(`^Resource: \S+ \([^)]*$`)
 	restOfAgent = regexp.MustCompile(`^[^(]*\)$`)
-	// openValue matches a line that ends behind a hyphen of a value, and restOfValue one that begins with no name.
+	// openValue matches a line that ends with a hyphen inside a value, and restOfValue matches a line that does
+	// not begin with NAME=.
 	openValue   = regexp.MustCompile(`=\S*\w-$`)
 	restOfValue = regexp.MustCompile(`^\w[^\s=]*(\s|$)`)
 	labelled    = regexp.MustCompile(`^[\w -]+:(\s|$)`)
 )
 
-// joinWrapped adds a line to the row if it is the rest of it, and reports whether it is. pcs wraps at blanks and behind
-// hyphens, and a terminal anywhere.
+// joinWrapped appends next to the row if it is the wrapped remainder of the row, and reports whether it did.
+// pcs wraps lines at spaces and after hyphens, and a terminal wraps them anywhere.
 func (r *row) joinWrapped(next string) bool {
 	agent := openAgent.MatchString(r.text) && restOfAgent.MatchString(next)
 	if !agent && (!openValue.MatchString(r.text) || !restOfValue.MatchString(next) || labelled.MatchString(next)) {
@@ -59,8 +62,8 @@ func (r *row) joinWrapped(next string) bool {
 	return true
 }
 
-// restoreNesting restores an indentation that web pages have lost: the description of a resource belongs to the resource before
-// it, and resources behind an empty group or clone belong into that.
+// restoreNesting repairs the tree if a web page has removed the indentation. Attributes and operations are
+// moved under the preceding resource, and resources that follow an empty group or clone are moved into it.
 func (r *row) restoreNesting() {
 	var out []*row
 	var last, holder *row
@@ -95,7 +98,8 @@ func (r *row) restoreNesting() {
 	r.children = out
 }
 
-// splitLabel splits 'Label: rest'.
+// splitLabel splits a row of the form 'Label: rest', and returns the label in lower case. The label is "" if
+// the row has no colon.
 func (r *row) splitLabel() (label, rest string) {
 	label, rest, ok := strings.Cut(r.text, ":")
 	if !ok {
@@ -104,7 +108,7 @@ func (r *row) splitLabel() (label, rest string) {
 	return strings.ToLower(strings.TrimSpace(label)), strings.TrimSpace(rest)
 }
 
-// fullText is the text with that of the rows below. Terminals wrap lines so.
+// fullText returns the text of the row and all of its descendants, which rejoins a line that was wrapped.
 func (r *row) fullText() string {
 	s := r.text
 	for _, k := range r.children {
@@ -113,14 +117,14 @@ func (r *row) fullText() string {
 	return s
 }
 
-// pcsParser reads what 'pcs config' prints, or parts of it (pcs 0.9 to 0.12: config.py, cli/resource/output.py,
-// cli/constraint/output).
+// pcsParser parses all or part of the output of 'pcs config', and builds the equivalent CIB elements under
+// root. It supports pcs 0.9 to 0.12 (see config.py, cli/resource/output.py and cli/constraint/output in pcs).
 type pcsParser struct {
 	root    *elem
 	unknown []int
 }
 
-// pcsSections are the parts of the text, by the begin of their titles.
+// pcsSections maps the title prefix of each section of the output to its parser. The first match wins.
 var pcsSections = []struct {
 	title string
 	read  func(*pcsParser, *row)
@@ -144,7 +148,7 @@ var pcsSections = []struct {
 	{"quorum", (*pcsParser).parseQuorum},
 }
 
-// pcsResourceKinds are the labels of resources.
+// pcsResourceKinds maps the labels of resource rows to CIB element names.
 var pcsResourceKinds = map[string]string{
 	"resource": "primitive", "group": "group", "clone": "clone", "master": "master", "bundle": "bundle",
 }
@@ -185,13 +189,15 @@ next:
 func (p *pcsParser) parseClusterName(r *row) {
 	_, name := r.splitLabel()
 	p.root.addChild(r.line, "cluster", "name", name)
-	p.parseSections(r) // the first line of a pasted text often has less indentation than the others
+	p.parseSections(r) // the first line of pasted text is often indented less than the others
 }
 
 func (p *pcsParser) parseNodes(r *row) {
-	// This is 'pcs config', which may leave out the titles of empty parts.
+	// A node list shows that this is the output of 'pcs config', which may omit the titles of empty sections.
+	// Missing constraints are therefore not a sign of incomplete input.
 	p.root.addChild(r.line, "constraints")
-	if label, _ := r.splitLabel(); label == "pacemaker nodes" && r.children != nil { // what only Corosync has is no member
+	// a node that only Corosync lists is not a member
+	if label, _ := r.splitLabel(); label == "pacemaker nodes" && r.children != nil {
 		members := strings.Fields(r.fullText())
 		for _, e := range p.root.children {
 			if e.name == "node" && !slices.Contains(members, e.get("uname")) {
@@ -217,12 +223,13 @@ func (p *pcsParser) parseResources(r *row) {
 	}
 }
 
-// parseResource reads 'Resource: ID (class=ocf provider=heartbeat type=IPaddr2)' and what is below it.
+// parseResource parses a row such as 'Resource: ID (class=ocf provider=heartbeat type=IPaddr2)' and the rows
+// below it.
 func (p *pcsParser) parseResource(in *elem, r *row) {
 	label, rest := r.splitLabel()
 	id, about, _ := strings.Cut(rest, " ")
 	about, more, _ := strings.Cut(about, ")")
-	if more != "" || openAgent.MatchString(r.text) { // the lines below it have been joined to it, or its end is missing
+	if more != "" || openAgent.MatchString(r.text) { // later lines were joined to this one, or it is truncated
 		p.unknown = append(p.unknown, r.line)
 	}
 	e := in.addChild(r.line, pcsResourceKinds[label], "id", id)
@@ -252,7 +259,7 @@ func (p *pcsParser) parseResource(in *elem, r *row) {
 	}
 }
 
-// markRules gives a block of values a rule, if one stands below the row.
+// markRules adds an empty rule element to block for each rule below the row.
 func (r *row) markRules(block *elem) {
 	for _, k := range r.children {
 		if label, _ := k.splitLabel(); label == "rule" || strings.HasPrefix(label, "rule ") {
@@ -262,11 +269,11 @@ func (r *row) markRules(block *elem) {
 	}
 }
 
-// secretReference is what the CIB has instead of a value that cibsecret keeps.
+// secretReference is the placeholder that the CIB contains for a value stored by cibsecret.
 const secretReference = "lrm://"
 
-// parseRowValues reads each NAME=VALUE behind a label, or in the rows below it. What a terminal wrapped belongs to the row
-// above.
+// parseRowValues returns every NAME=VALUE after the row's label and in the rows below it. A word that is not an
+// option continues the previous value, which may have been wrapped.
 func parseRowValues(r *row) (out pairs) {
 	_, rest := r.splitLabel()
 	take := func(line int, text string) {
@@ -278,7 +285,8 @@ func parseRowValues(r *row) (out pairs) {
 			}
 		}
 	}
-	if first, _, _ := strings.Cut(rest, " "); strings.Contains(first, "=") { // else it is the id of the block, and its score
+	// otherwise the rest of the row is the block's ID and score
+	if first, _, _ := strings.Cut(rest, " "); strings.Contains(first, "=") {
 		take(r.line, rest)
 	}
 	for _, k := range r.children {
@@ -286,7 +294,7 @@ func parseRowValues(r *row) (out pairs) {
 		if label == "rule" || strings.HasPrefix(label, "rule ") {
 			continue
 		}
-		if label == "secret attributes" { // names alone: their values are on the nodes
+		if label == "secret attributes" { // only the names are listed; the values are stored on the nodes
 			for _, n := range k.children {
 				out = append(out, nameValue{name: n.text, value: secretReference, line: n.line})
 			}
@@ -297,8 +305,9 @@ func parseRowValues(r *row) (out pairs) {
 	return out
 }
 
-// parseOperations are 'monitor interval=10s (ID)' in a row each, the first behind the label; since 0.11 'monitor: ID' with a
-// row for each value.
+// parseOperations parses the operations of a resource. Older versions of pcs print one row such as 'monitor
+// interval=10s (ID)' for each, with the first on the label's row. Since 0.11, pcs prints 'monitor: ID' followed
+// by a row for each option.
 func (p *pcsParser) parseOperations(e *elem, r *row) {
 	_, rest := r.splitLabel()
 	all := r.children
@@ -312,12 +321,13 @@ func (p *pcsParser) parseOperations(e *elem, r *row) {
 	}
 }
 
-// parseLevels are 'Target: NODE' or 'Node: NODE' with 'Level 1 - DEVICE,DEVICE' below.
+// parseLevels parses the fencing levels: rows such as 'Target: NODE' or 'Node: NODE', each followed by rows
+// such as 'Level 1 - DEVICE,DEVICE'.
 func (p *pcsParser) parseLevels(r *row) {
 	for _, t := range r.children {
 		label, target := t.splitLabel()
 		if !slices.Contains([]string{"target", "node", "target (node)"}, label) {
-			target = "" // a pattern or an attribute
+			target = "" // the target is a pattern or an attribute
 		}
 		for _, k := range t.children {
 			f := strings.FieldsFunc(k.text, func(r rune) bool { return strings.ContainsRune(" ,:", r) })
@@ -334,10 +344,12 @@ func (p *pcsParser) parseLevels(r *row) {
 	}
 }
 
-// parenthesized are the options behind a constraint: '(score:INFINITY)', '(id: order-1)', '(non-symmetrical)'.
+// parenthesized matches an option that follows a constraint, such as '(score:INFINITY)', '(id: order-1)' or
+// '(non-symmetrical)'.
 var parenthesized = regexp.MustCompile(`\(([^()]*)\)`)
 
-// parseRowOptions reads the options of a row, in brackets and in the rows below. text is the rest.
+// parseRowOptions returns the options of a row, which appear in parentheses or in the rows below it. text is
+// the row without those options.
 func parseRowOptions(r *row) (text string, out pairs) {
 	for _, m := range parenthesized.FindAllStringSubmatch(r.text, -1) {
 		n, v, _ := strings.Cut(strings.Replace(m[1], "=", ":", 1), ":")
@@ -374,7 +386,7 @@ func (p *pcsParser) parseConstraints(name string, r *row) {
 	}
 }
 
-// parseLocations are those of one resource, as pcs printed them up to 0.11.
+// parseLocations parses the location constraints of one resource, in the format that pcs used up to 0.11.
 func (p *pcsParser) parseLocations(label, rsc string, r *row) {
 	at := "rsc"
 	if strings.Contains(label, "pattern") {
@@ -405,7 +417,7 @@ func (p *pcsParser) parseLocations(label, rsc string, r *row) {
 	}
 }
 
-// parseRules are 'Rule: score=.. boolean-op=..' with 'Expression: ...' below.
+// parseRules parses rows such as 'Rule: score=.. boolean-op=..', each followed by 'Expression: ...' rows.
 func (p *pcsParser) parseRules(e *elem, r *row) {
 	for _, k := range r.children {
 		label, rest := k.splitLabel()
@@ -431,8 +443,9 @@ func (p *pcsParser) parseRules(e *elem, r *row) {
 	}
 }
 
-// parseSimpleConstraint reads a constraint that is a sentence: 'start A then start B', 'A with B (score:INFINITY)', and since 0.11.5
-// "Started resource 'A' with Promoted resource 'B'", "resource 'A' prefers node 'N' with score 50".
+// parseSimpleConstraint parses a constraint that is written as a sentence, such as 'start A then start B' or 'A
+// with B (score:INFINITY)'. Since 0.11.5, pcs prints forms such as "Started resource 'A' with Promoted resource
+// 'B'" and "resource 'A' prefers node 'N' with score 50".
 func (p *pcsParser) parseSimpleConstraint(name string, r *row) {
 	text, opts := parseRowOptions(r)
 	e := &elem{name: name, line: r.line, attrs: opts}
@@ -494,7 +507,8 @@ func (p *pcsParser) subjectAttr(w []string) string {
 	return "rsc"
 }
 
-// parseSetLine is 'set A B sequential=false (id:..) set C (id:..) setoptions score=INFINITY (id:..)'.
+// parseSetLine parses a set constraint on one line, such as 'set A B sequential=false (id:..) set C (id:..)
+// setoptions score=INFINITY (id:..)'.
 func (p *pcsParser) parseSetLine(name string, r *row) {
 	e := p.root.addChild(r.line, name)
 	var s *elem
@@ -514,11 +528,11 @@ func (p *pcsParser) parseSetLine(name string, r *row) {
 		}
 	}
 	_, opts := parseRowOptions(&row{text: r.fullText(), line: r.line})
-	slices.Reverse(opts) // the last id is that of the constraint
+	slices.Reverse(opts) // the last ID belongs to the constraint itself
 	e.attrs = append(e.attrs, opts...)
 }
 
-// parseSetRows is the same in rows, since 0.11.5.
+// parseSetRows parses a set constraint in the multi-row format that pcs has used since 0.11.5.
 func (p *pcsParser) parseSetRows(name, id string, r *row) {
 	e := p.root.addChild(r.line, name, "id", id)
 	for _, k := range r.children {
@@ -542,7 +556,8 @@ func (p *pcsParser) parseSetRows(name, id string, r *row) {
 
 var trailingID = regexp.MustCompile(` \(id: ?[^()]*\)$`)
 
-// parseNamedValues reads each 'NAME: VALUE' or 'NAME=VALUE', also in blocks.
+// parseNamedValues returns the 'NAME: VALUE' and 'NAME=VALUE' rows below r, including those inside blocks of
+// meta attributes.
 func parseNamedValues(r *row) (out pairs) {
 	for _, k := range r.children {
 		label, _ := k.splitLabel()
@@ -569,7 +584,8 @@ func (p *pcsParser) parseProperties(r *row) {
 	p.root.addBlock(r.line, "cluster_property_set", parseNamedValues(r))
 }
 
-// parseNodeAttributes are 'NODE: NAME=VALUE ...', or 'Node: NODE' with a row for each.
+// parseNodeAttributes parses rows of the form 'NODE: NAME=VALUE ...', or 'Node: NODE' followed by a row for
+// each attribute.
 func (p *pcsParser) parseNodeAttributes(block string, r *row) {
 	for _, k := range r.children {
 		host, rest, _ := strings.Cut(k.text, ":")

@@ -21,8 +21,8 @@ var (
 	pcsWord    = regexp.MustCompile(`[a-z0-9]+`)
 )
 
-// partlyParsedLines returns the lines with a word that did not reach the tree. pcs output has no grammar that the parser could
-// enforce, so this check is what keeps the parser from skipping a setting silently.
+// partlyParsedLines returns the lines with a word that did not reach the tree. pcs output has no grammar that
+// the parser could enforce, so this check keeps the parser from skipping a setting silently.
 func (p *pcsParser) partlyParsedLines(all *row) (lines []int) {
 	type word struct {
 		line int
@@ -50,7 +50,7 @@ func (p *pcsParser) partlyParsedLines(all *row) (lines []int) {
 	var check func(r *row, enclosing []int)
 	check = func(r *row, enclosing []int) {
 		if label, _ := r.splitLabel(); pcsCovered.MatchString(r.text) || slices.Contains(p.unknown, r.line) ||
-			strings.HasPrefix(label, "rule") && !below(r, "score") { // ruled keeps only the fact that a block has a rule
+			strings.HasPrefix(label, "rule") && !below(r, "score") { // markRules keeps only the fact that a block has a rule
 			return
 		}
 		skipped := func(w string) bool {

@@ -11,16 +11,16 @@ import (
 	"github.com/picket-ha/picket/consensus/state"
 )
 
-// pingAgent is an agent that counts the hosts that a node reaches.
+// pingAgent is a ping resource, which counts the hosts that a node can reach.
 type pingAgent struct {
-	attr    string // the attribute of the node that has the count
+	attr    string // node attribute that holds the count
 	hosts   []string
-	addrs   []netip.Addr // those of the hosts that picket asks
+	addrs   []netip.Addr // the hosts that picket will ping
 	damping time.Duration
 	line    int
 	id      string
 
-	dampen pairs // the source of damp
+	dampen pairs // the setting from which damping was parsed
 	e      *elem
 }
 
@@ -37,12 +37,12 @@ func (im *importer) findPings() {
 	slices.SortFunc(im.pings, func(a, b pingAgent) int { return strings.Compare(a.id, b.id) })
 }
 
-// isPingAttr reports whether an attribute has the count of a ping agent.
+// isPingAttr reports whether the named node attribute holds the count of a ping agent.
 func (im *importer) isPingAttr(name string) bool {
 	return name == "pingd" || slices.ContainsFunc(im.pings, func(p pingAgent) bool { return p.attr == name })
 }
 
-// choosePings chooses the hosts that picket pings, and notes what becomes of the ping agents.
+// choosePings selects the hosts that picket pings, and reports how each ping agent was imported.
 func (im *importer) choosePings() {
 	used := slices.ContainsFunc(im.units, func(u *unit) bool { return u.usesPing })
 	chosen := map[netip.Addr]bool{}
@@ -84,7 +84,7 @@ func (im *importer) choosePings() {
 	}
 }
 
-// isVIP reports whether an address is one of the services.
+// isVIP reports whether a is a virtual IP of the cluster.
 func (im *importer) isVIP(a netip.Addr) bool {
 	return slices.ContainsFunc(im.primitives, func(p *resource) bool { return p.isAddress() && p.address() == a })
 }

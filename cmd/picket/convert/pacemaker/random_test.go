@@ -27,9 +27,9 @@ func defaultSeeds() uint64 {
 	return 200
 }
 
-// TestRandomConfigurations: of a random configuration all syntaxes give one valid cluster file; each resource and each
-// constraint is kept in it or named as lost; and it starts what ran, and nothing else. The file is judged as the reader of
-// cluster files has it.
+// TestRandomConfigurations checks that a random configuration yields the same valid cluster configuration in
+// every syntax. Each resource and constraint must be preserved or reported as lost, and only the resources that
+// ran under Pacemaker may start. The checks examine the parsed cluster configuration.
 func TestRandomConfigurations(t *testing.T) {
 	seen := map[string]int{}
 	for seed := range *seeds {
@@ -61,7 +61,7 @@ func TestRandomConfigurations(t *testing.T) {
 	}
 }
 
-// importChecker is one import before the judge.
+// importChecker compares the result of one import with the model that it was generated from.
 type importChecker struct {
 	*model
 	result   convert.Result
@@ -74,7 +74,7 @@ func (j *importChecker) fail(format string, args ...any) {
 	j.failures = append(j.failures, fmt.Sprintf(format, args...))
 }
 
-// gradesFor are those of the findings that are verdicts on a name.
+// gradesFor returns the grades of the findings that give a verdict on the named resource or constraint.
 func gradesFor(r convert.Result, name string) (out []convert.Grade) {
 	for _, f := range r.Findings {
 		head, _, _ := strings.Cut(f.Text, ": ")
@@ -106,7 +106,8 @@ func (j *importChecker) compareFormats() {
 	}
 }
 
-// findResource returns the group that has a primitive, and its place there.
+// findResource returns the group that contains a primitive and the primitive's index in it. The group is nil if
+// there is none.
 func (j *importChecker) findResource(it *modelResource) (*state.GroupConfig, int) {
 	for i := range j.file.Groups {
 		for k, r := range j.file.Groups[i].Resources {
@@ -118,7 +119,8 @@ func (j *importChecker) findResource(it *modelResource) (*state.GroupConfig, int
 	return nil, 0
 }
 
-// metaValue is a meta attribute of a primitive, or of what is around it.
+// metaValue returns the value of a meta attribute of the resource or of its nearest ancestor that sets it, or
+// else otherwise.
 func (it *modelResource) metaValue(name, otherwise string) string {
 	for ; it != nil; it = it.parent {
 		if it.meta[0] == name {
@@ -128,7 +130,8 @@ func (it *modelResource) metaValue(name, otherwise string) string {
 	return otherwise
 }
 
-// stoppedPrimitives are the primitives that Pacemaker did not run, for want of a wish, a node, or something that they need.
+// stoppedPrimitives returns the primitives that Pacemaker would not run, because of their target-role, because
+// no node is allowed, or because a dependency is stopped.
 func (m *model) stoppedPrimitives() map[*modelResource]bool {
 	idle, banned := map[*modelResource]bool{}, map[*modelResource]map[string]bool{}
 	var needs, beside [][2]*modelResource
@@ -206,7 +209,7 @@ func (j *importChecker) checkResources() {
 	}
 }
 
-// closure are a group and those to which a key leads from it.
+// closure returns g and all groups that can be reached from it through key.
 func (j *importChecker) closure(g *state.GroupConfig, key func(*state.GroupConfig) []ids.Group) []*state.GroupConfig {
 	all := []*state.GroupConfig{g}
 	for _, name := range key(g) {
@@ -215,7 +218,8 @@ func (j *importChecker) closure(g *state.GroupConfig, key func(*state.GroupConfi
 	return all
 }
 
-// relationHolds reports whether the file keeps a mandatory relation of a, which it starts, to b.
+// relationHolds reports whether the generated configuration enforces a mandatory relation from a, which it
+// starts, to b.
 func (j *importChecker) relationHolds(score string, a, b *modelResource) bool {
 	ga, ia := j.findResource(a)
 	gb, ib := j.findResource(b)

@@ -7,19 +7,20 @@ import (
 	"github.com/picket-ha/picket/consensus/state"
 )
 
-// clusterName is what the cluster file begins with.
+// clusterName returns the name of the cluster in the generated configuration.
 func (im *importer) clusterName() string {
 	return convert.ClusterName(im.opts.Cluster, im.cib.properties.get("cluster-name"), im.cib.cluster.get("name"))
 }
 
-// maintenanceStopStep ends Pacemaker where something is promoted. A plain stop would promote it on the node that ends last, and then
-// demote it. Pacemaker's unit has KillMode=process, so what its agents have started outlives it.
+// maintenanceStopStep is the migration step that stops Pacemaker in a cluster with a promoted resource. A plain
+// stop would promote the resource on the node that stops last, and then demote it. Pacemaker's unit has
+// KillMode=process, so the services that its agents started keep running.
 const maintenanceStopStep = "on one node, run 'crm_attribute --name maintenance-mode --update true'. Then, on every node, run " +
 	"'systemctl disable --now pacemaker corosync' (and sbd, if it is used). All resources, including the primary, keep " +
 	"running but are not monitored until you apply the cluster configuration, so do not reboot any node before then. " +
 	"Keep resource-agents and fence-agents installed"
 
-// buildResult makes the result of what was read.
+// buildResult assembles the result of the import.
 func (im *importer) buildResult() convert.Result {
 	r := convert.Result{
 		Manager: "Pacemaker",
@@ -65,7 +66,7 @@ func (im *importer) buildResult() convert.Result {
 		node := convert.Node{Host: n.host, Name: n.name}
 		for _, f := range n.fenceDevices {
 			keys := f.keys
-			if f.level != "" && len(n.fenceDevices) > 1 { // a device may be in two levels
+			if f.level != "" && len(n.fenceDevices) > 1 { // copy the keys, because a device may be in two levels
 				keys = append(slices.Clip(keys), convert.Pair{Key: "level", Value: f.level})
 			}
 			node.Fence = append(node.Fence, keys)
@@ -81,7 +82,8 @@ func (im *importer) buildResult() convert.Result {
 	return r
 }
 
-// convertUnit makes the group of the cluster file. pings says that nodes are asked for their connectivity.
+// convertUnit returns u as a group of the cluster configuration. hasPings is true if the configuration has a
+// connectivity check.
 func (im *importer) convertUnit(u *unit, hasPings bool) convert.Group {
 	g := convert.Group{
 		Name: u.name, Failback: im.failsBack(u),

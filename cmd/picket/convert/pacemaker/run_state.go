@@ -5,16 +5,18 @@ import (
 	"strings"
 )
 
-// runState says whether the cluster file starts a resource.
+// runState says whether the generated configuration starts a resource, and whether the resource ran under
+// Pacemaker.
 type runState int
 
 const (
 	stateStarted runState = iota
-	stateHeld             // it ran there, or may have, and must not start before a person has looked at it
-	stateStopped          // it did not run there
+	stateHeld             // it may have been running, but must not start until an administrator reviews it
+	stateStopped          // it was not running under Pacemaker
 )
 
-// startDecision is why a resource is not started.
+// startDecision holds the run state of a primitive. If the primitive is not started, it also holds the reason
+// and the remedy.
 type startDecision struct {
 	state    runState
 	why, fix string
@@ -22,16 +24,17 @@ type startDecision struct {
 
 const startRemedy = "to start it, remove 'start: false' from its group and apply the configuration"
 
-// markStopped finds what Pacemaker did not run.
+// markStopped sets stateStopped on the primitives that Pacemaker did not run.
 func (im *importer) markStopped() {
-	// Where machines are missing here, a resource without a node may have run on one of them.
+	// If some nodes may be missing from the import, a resource with no allowed node may have run on one of
+	// them.
 	nowhere := startDecision{stateStopped, "the location constraints exclude every node", "set its 'nodes' and remove 'start: false'"}
 	if im.noNodeList || len(im.remoteHosts()) > 0 {
 		nowhere.state = stateHeld
 	}
 	for _, p := range im.primitives {
 		switch role := im.effectiveMeta(p).takeIf(p.supportsTargetRole, "target-role"); {
-		case !im.isManaged(p): // target-role means nothing to it
+		case !im.isManaged(p): // target-role has no effect on an unmanaged resource
 		case isTrue(im.cib.properties.takeIf(isBoolean, "stop-all-resources")):
 			p.startDecision = startDecision{stateStopped, "stop-all-resources is set", startRemedy}
 		case strings.EqualFold(role, "stopped"):
@@ -52,23 +55,24 @@ func (im *importer) markStopped() {
 	}
 }
 
-// supportsTargetRole reports whether the import gives a primitive the role.
+// supportsTargetRole reports whether the importer can honor the given target-role for this primitive.
 func (r *resource) supportsTargetRole(role string) bool {
 	return oneOf("started")(role) || oneOf("stopped")(role) && !r.isPing() || r.inPromotableClone() && (isPromoted(role) || isUnpromoted(role))
 }
 
-// allNodesHave reports whether there are nodes, and each has an attribute switched on.
+// allNodesHave reports whether nodes is not empty and the boolean attribute attr is true on each of them.
 func allNodesHave(nodes []*node, attr string) bool {
 	return len(nodes) > 0 && !slices.ContainsFunc(nodes, func(n *node) bool { return !isTrue(n.attrs.get(attr)) })
 }
 
-// isNeverPromoted reports whether all instances of a promotable resource stay unpromoted.
+// isNeverPromoted reports whether r is promotable but configured so that no instance is promoted.
 func (im *importer) isNeverPromoted(r *resource) bool {
 	return r.root().isPromotable() && (r.root().meta.get("promoted-max", "master-max") == "0" ||
 		slices.ContainsFunc(r.primitives(), func(p *resource) bool { return isUnpromoted(im.effectiveMeta(p).get("target-role")) }))
 }
 
-// isManaged reports whether Pacemaker started and stopped a primitive.
+// isManaged reports whether Pacemaker started and stopped the primitive, which it does not do in maintenance
+// mode or with is-managed=false.
 func (im *importer) isManaged(p *resource) bool {
 	// A fence device or a ping resource is imported whether it was managed or not.
 	exact := p.class != "stonith" && !p.isPing()
@@ -81,7 +85,8 @@ func (im *importer) isManaged(p *resource) bool {
 	return !isSetAndNotTrue(is) && !isTrue(own) && !allNodesHave(p.nodes, "maintenance") && !isTrue(all)
 }
 
-// markHeld finds what may have run there, and must not simply be started here.
+// markHeld sets stateHeld on the primitives that may have been running but that picket must not start
+// automatically.
 func (im *importer) markHeld() {
 	const remedy = "if picket should run it, remove 'start: false' from its group"
 	hold := func(r *resource, why, fix string) {
@@ -113,8 +118,9 @@ func (im *importer) markHeld() {
 	im.propagateState(stateHeld)
 }
 
-// propagateState gives a state to all that needs something in that state. What is left out holds those that need it: an address
-// without its database would answer for nobody.
+// propagateState gives the state s to every primitive that requires a resource in that state. A resource that
+// is omitted also puts its dependents in stateHeld, because a virtual IP without its database, for example,
+// would serve nothing.
 func (im *importer) propagateState(s runState) {
 	blocker := func(r *resource) *resource {
 		for _, p := range r.primitives() {
@@ -144,7 +150,7 @@ func (im *importer) propagateState(s runState) {
 				continue
 			}
 			for _, a := range r.a.primitives() {
-				// What Pacemaker does not manage may run whatever it needs.
+				// An unmanaged resource may be running even if its dependencies are stopped.
 				if a.state != stateStopped && a.state != s && (s == stateHeld || im.isManaged(a)) {
 					a.startDecision, changed = h, true
 				}

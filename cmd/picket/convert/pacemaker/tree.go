@@ -11,8 +11,8 @@ import (
 	"github.com/picket-ha/picket/cmd/picket/plaintext"
 )
 
-// elem is an element of the CIB. All three forms of a configuration are read into such a tree, so that they have one
-// meaning.
+// elem is an element of the CIB. All three input formats are parsed into a tree of elements, so that they are
+// interpreted in the same way.
 type elem struct {
 	name     string
 	line     int
@@ -23,17 +23,18 @@ type elem struct {
 	read, discarded bool // see usage.go
 }
 
-// nameValue is a name with its value.
+// nameValue is an attribute or an nvpair.
 type nameValue struct {
 	name, value string
 	line        int
 	usage       *usage // set by track
 }
 
-// pairs are names with values, in the order of the text.
+// pairs is a list of settings in source order.
 type pairs []nameValue
 
-// get returns the first value that one of the names has, or "". The value still counts as unused: see take.
+// get returns the first non-empty value of the first of names that has one, or "". It does not mark the value
+// as used; see take.
 func (p pairs) get(names ...string) string {
 	for _, n := range names {
 		for _, x := range p {
@@ -49,18 +50,19 @@ func (e *elem) get(name string) string { return e.attrs.get(name) }
 
 func (e *elem) take(name string) string { return e.attrs.take(name) }
 
-// hasChild reports whether an element of that name is directly inside.
+// hasChild reports whether e has a direct child with the given name.
 func (e *elem) hasChild(name string) bool {
 	return slices.ContainsFunc(e.children, func(k *elem) bool { return k.name == name })
 }
 
-// hasConstraintsSection reports whether the text has a constraint, or a part that would hold them: a whole configuration does.
+// hasConstraintsSection reports whether the tree contains a constraint or a section that would hold
+// constraints, as a complete configuration does.
 func (e *elem) hasConstraintsSection() bool {
 	return slices.Contains([]string{"configuration", "constraints", "rsc_location", "rsc_colocation", "rsc_order"}, e.name) ||
 		slices.ContainsFunc(e.children, (*elem).hasConstraintsSection)
 }
 
-// addChild appends a new element.
+// addChild appends a child element with the given attributes (see addAttrs), and returns it.
 func (e *elem) addChild(line int, name string, attrs ...string) *elem {
 	k := &elem{name: name, line: line}
 	k.addAttrs(line, attrs...)
@@ -68,7 +70,7 @@ func (e *elem) addChild(line int, name string, attrs ...string) *elem {
 	return k
 }
 
-// addAttrs adds attributes: names, each with its value. Those without a value are left out.
+// addAttrs adds attributes, given as alternating names and values. It skips those with an empty value.
 func (e *elem) addAttrs(line int, attrs ...string) {
 	for i := 0; i+1 < len(attrs); i += 2 {
 		if attrs[i+1] != "" {
@@ -77,7 +79,7 @@ func (e *elem) addAttrs(line int, attrs ...string) {
 	}
 }
 
-// addBlock appends values in a block of their own.
+// addBlock appends a child element named block that has an nvpair for each setting in list, and returns it.
 func (e *elem) addBlock(line int, block string, list pairs) *elem {
 	b := e.addChild(line, block)
 	for _, p := range list {
@@ -86,17 +88,18 @@ func (e *elem) addBlock(line int, block string, list pairs) *elem {
 	return b
 }
 
-// Limits of a tree. The CIB of hundreds of resources on 32 nodes has 100,000 elements, most of them in its status.
+// Limits on the element tree. The CIB of hundreds of resources on 32 nodes has 100,000 elements, most of them
+// in its status section.
 const (
 	maxElems     = 400_000
 	maxTreeDepth = 64
 )
 
-// parseXML reads a CIB, whatever is around it, without the status of the cluster.
+// parseXML parses a CIB in XML. It ignores the status section and any text around the XML.
 func parseXML(text string) (*elem, *plaintext.Error) {
 	const whole = "import the complete output of 'cibadmin -Q'"
 	if i := strings.Index(text, "<"); i > 0 {
-		text = strings.Repeat("\n", strings.Count(text[:i], "\n")) + text[i:] // the lines before it are what a tool said
+		text = strings.Repeat("\n", strings.Count(text[:i], "\n")) + text[i:] // skip a tool's messages, but keep the line numbers
 	}
 	d := xml.NewDecoder(strings.NewReader(text))
 	d.CharsetReader = func(_ string, r io.Reader) (io.Reader, error) { return r, nil } // the text is UTF-8 already

@@ -10,32 +10,34 @@ import (
 	"github.com/picket-ha/picket/consensus/state"
 )
 
-// unit is what always runs on one node, or is not started at all. It becomes a group of the cluster file.
+// unit is a set of primitives that run on the same node and share a run state. Each unit becomes a group of the
+// cluster configuration.
 type unit struct {
 	name         string
 	state        runState
-	members      []*resource // primitives, in order
-	group        *resource   // the group of Pacemaker that it is, or is a part of
-	shared       bool        // several groups stand on it
-	usesPing     bool        // a rule asks how many hosts a node reaches
-	orderGuessed bool        // the configuration leaves the order of some members open
-	restrictedTo []*node     // the nodes to which its followers confine it, if they do
+	members      []*resource // primitives, in start order
+	group        *resource   // the Pacemaker group that the unit comes from, or nil
+	shared       bool        // several Pacemaker groups are colocated with the unit
+	usesPing     bool        // a location rule tests how many hosts a node can reach
+	orderGuessed bool        // the importer had to choose the order of some members
+	restrictedTo []*node     // the nodes on which its dependents can also run, or nil for no restriction
 	score        map[*node]int
-	apartPenalty map[*node]int // scores for the nodes on which those begin that it would rather not be beside
+	apartPenalty map[*node]int // negative scores for the initial nodes of units that it prefers to avoid
 
 	with, apart, after []*unit
-	clones             []*unit // those that it needs on its node
+	clones             []*unit // units of clones that must run on its node
 }
 
-// isCloned reports whether its members run on all of its nodes. No unit has both those and others.
+// isCloned reports whether the members of the unit run on all of its nodes. A unit never mixes clones with
+// other resources.
 func (u *unit) isCloned() bool { return u.members[0].disposition == dispClone }
 
-// isGroupMember reports whether a primitive is one of a group.
+// isGroupMember reports whether the primitive becomes a resource of a group.
 func (r *resource) isGroupMember() bool {
 	return r.disposition == dispSingle || r.disposition == dispClone
 }
 
-// units are those that hold the primitives of a resource.
+// units returns the units that contain the primitives of r.
 func (r *resource) units() (out []*unit) {
 	for _, p := range r.primitives() {
 		if p.unit != nil && !slices.Contains(out, p.unit) {
@@ -45,8 +47,9 @@ func (r *resource) units() (out []*unit) {
 	return out
 }
 
-// convertPrimitives says what runs in the words of picket. A file must not give one thing to two groups, started or
-// not, so that of a stopped resource and its successor only the latter is kept.
+// convertPrimitives converts every primitive that becomes a group member. A cluster configuration must not
+// assign the same address or device to two groups, even if one is not started. A stopped resource that
+// conflicts with another, such as its replacement, is therefore omitted.
 func (im *importer) convertPrimitives() {
 	var all []*resource
 	for _, p := range im.primitives {
@@ -73,8 +76,8 @@ func (im *importer) convertPrimitives() {
 	}
 }
 
-// makeUnits makes a unit of each primitive, and of each group. Of a group that is started in part, each
-// part is a unit.
+// makeUnits creates a unit for each Pacemaker group and for each ungrouped primitive. If only part of a group
+// is started, each part becomes a unit.
 func (im *importer) makeUnits() {
 	for _, r := range im.sortedResources() {
 		var u *unit
@@ -88,7 +91,7 @@ func (im *importer) makeUnits() {
 			}
 			if u == nil || group == nil || u.state != p.state || u.members[0].disposition != p.disposition {
 				u = &unit{state: p.state, group: group, score: map[*node]int{}}
-				if r.isPromotable() { // it is no service of its own, but the head of one
+				if r.isPromotable() { // a promotable group is only the first part of a service, so it may be merged
 					u.group = nil
 				}
 				im.units = append(im.units, u)
@@ -98,8 +101,8 @@ func (im *importer) makeUnits() {
 	}
 }
 
-// The ranks are the order of starts where the configuration has none. Clients that reach an address before its exports
-// get errors, and other services may bind the address.
+// The ranks determine the start order where the configuration specifies none. Addresses come after exports,
+// because clients that connect earlier get errors, and before other services, which may bind to them.
 const (
 	rankDisk = iota
 	rankVolume
@@ -129,7 +132,8 @@ func (r *resource) startRank() int {
 	return rankService
 }
 
-// startsAfterByType reports whether a primitive, by what it is, starts after another one.
+// startsAfterByType reports whether r should start after o, judging by their ranks or, for two file systems, by
+// whether r is mounted inside o.
 func (r *resource) startsAfterByType(o *resource) bool {
 	if r.startRank() == rankMount && o.startRank() == rankMount {
 		return strings.HasPrefix(r.params.get("directory"), path.Clean(o.params.get("directory"))+"/")
@@ -141,8 +145,9 @@ func byRank(a, b *resource) int {
 	return cmp.Or(a.startRank()-b.startRank(), strings.Compare(a.id, b.id))
 }
 
-// baseName is the name of the group that a unit is, with its first member if it is a later part; or else of its database, or
-// of its last member.
+// baseName returns the name of a unit before it is made unique. That is the ID of its Pacemaker group, followed
+// by the unit's first member if the unit is not the first part of the group. Without a group, it is the ID of
+// the unit's database, or else of its highest-ranked member.
 func (u *unit) baseName() string {
 	best := slices.MaxFunc(u.members, byRank).id
 	if i := slices.IndexFunc(u.members, func(p *resource) bool { return p.inPromotableClone() && !p.isDRBD() }); i >= 0 {
@@ -157,7 +162,7 @@ func (u *unit) baseName() string {
 	return cmp.Or(convert.SanitizeName(best), "group")
 }
 
-// firstLine is the first one of the text that is about a unit.
+// firstLine returns the first line of the input that defines a member of the unit or its enclosing resource.
 func (u *unit) firstLine() int {
 	line := u.members[0].root().line
 	for _, p := range u.members {
@@ -166,7 +171,7 @@ func (u *unit) firstLine() int {
 	return line
 }
 
-// nameUnits names the units, and sorts them by name, since their order in the text means nothing.
+// nameUnits names the units and sorts them by name, because their order in the input is not significant.
 func (im *importer) nameUnits() {
 	slices.SortStableFunc(im.units, func(a, b *unit) int { return strings.Compare(a.baseName(), b.baseName()) })
 	used := map[string]bool{}
@@ -191,7 +196,7 @@ func (im *importer) nameUnits() {
 	}
 }
 
-// coveringIDs are the fewest names that stand for exactly these primitives, sorted.
+// coveringIDs returns the smallest sorted list of resource IDs that covers exactly the given primitives.
 func coveringIDs(all []*resource) (out []string) {
 	outside := func(p *resource) bool { return !slices.Contains(all, p) }
 	for _, r := range all {

@@ -15,7 +15,7 @@ import (
 // unused, and get leaves it so. Code that translates a value calls take or takeIf; code that cannot translate it exactly
 // calls approximate or drop. reportUnused reports whatever is left, so forgetting a setting costs a line in the report.
 
-// usage records what the importer did with one attribute or nvpair. All copies of an nv share it.
+// usage records what the importer did with one attribute or nvpair. All copies of a nameValue share it.
 type usage struct {
 	name, value string // as written in the source
 	line        int
@@ -24,8 +24,8 @@ type usage struct {
 	rejected    bool // the importer knows the setting, but not this value
 }
 
-// sensitiveName matches the names of settings whose values stay out of the report. It is broader than known.IsSecret, because
-// withholding a harmless value costs little here.
+// sensitiveName matches the names of settings whose values stay out of the report. It is broader than
+// known.Secret, because withholding a harmless value costs little here.
 var sensitiveName = regexp.MustCompile(`(?i)pass|pwd|secret|token|key|community|credential|script|_kg$`)
 
 // String returns NAME=VALUE, or only the name if the value may be a secret.
@@ -148,7 +148,7 @@ func (e *elem) discard() { e.discarded = true }
 
 func (e *elem) isDiscarded() bool { return e != nil && (e.discarded || e.parent.isDiscarded()) }
 
-// note says that a part of an element was approximated or dropped. Notes with the same reason share findings.
+// note records that part of an element was approximated or dropped. Notes with the same reason share findings.
 type note struct {
 	grade     convert.Grade
 	owner     *elem
@@ -159,7 +159,7 @@ type note struct {
 // approximate reports settings that were translated inexactly.
 func (im *importer) approximate(list pairs, why string) { im.noteSettings(convert.Mapped, list, why) }
 
-// drop reports those of the settings that nothing has used.
+// drop reports the settings in list that are still unused.
 func (im *importer) drop(list pairs, why string) {
 	im.noteSettings(convert.Dropped, list.unused(), why)
 }
@@ -171,7 +171,7 @@ func (im *importer) noteSettings(grade convert.Grade, list pairs, why string) {
 	}
 }
 
-// reasonNoEquivalent is the reason given for a setting that no part of the importer asked for.
+// reasonNoEquivalent is the reason given for a setting that no part of the importer used.
 const reasonNoEquivalent = "picket has no equivalent, or the setting has no effect here"
 
 // reportUnused reports every element and every setting that was neither translated nor reported, and then all notes.

@@ -8,7 +8,7 @@ import "testing"
 // of constraints. Four times as many mutually anti-colocated groups have sixteen times as many constraints, and
 // the limit adds a generous margin to that.
 func TestDecisionTimeScalesWithConstraints(t *testing.T) {
-	if few, all := minDecisionTime(t, apart(t, 50)), minDecisionTime(t, apart(t, 200)); all > 100*few {
+	if few, all := minDecisionTime(t, clusterWithAntiColocation(t, 50)), minDecisionTime(t, clusterWithAntiColocation(t, 200)); all > 100*few {
 		t.Errorf("a decision on 50 groups takes %v, on 200 %v", few, all)
 	}
 }

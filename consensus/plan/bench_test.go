@@ -124,7 +124,7 @@ func BenchmarkDecide(b *testing.B) {
 
 // clusterWithAntiColocation returns a cluster of n running groups to which a configuration has just been
 // applied that keeps each group apart from all others.
-func apart(t testing.TB, n int) state.State {
+func clusterWithAntiColocation(t testing.TB, n int) state.State {
 	t.Helper()
 	s := clusterWithGroups(t, n)
 	c := s.Config
@@ -163,7 +163,7 @@ func minDecisionTime(t testing.TB, s state.State) time.Duration {
 // BenchmarkApart reports how many times longer a decision on 80 groups takes if each is anti-colocated with all
 // others.
 func BenchmarkApart(b *testing.B) {
-	alone, related := clusterWithGroups(b, 80), apart(b, 80)
+	alone, related := clusterWithGroups(b, 80), clusterWithAntiColocation(b, 80)
 	ratio := 0.0
 	for b.Loop() {
 		ratio = float64(minDecisionTime(b, related)) / float64(minDecisionTime(b, alone))

@@ -6,7 +6,9 @@ import (
 	"time"
 
 	"github.com/picket-ha/picket/consensus/ids"
+	"github.com/picket-ha/picket/consensus/reason"
 	"github.com/picket-ha/picket/consensus/state"
+	"github.com/picket-ha/picket/fencing"
 )
 
 // DeviceFact is the result of the latest check of one of Node's fence devices, run by Executor.
@@ -106,4 +108,61 @@ func loginRefusalReason(f Facts, v nodeViews, fe *state.Fence) string {
 		}
 	}
 	return why
+}
+
+// IsExcusedCheckFailure reports whether failed check df should not be reported as a fault. That is the case if
+// a witness node ran it and the device passed a check by a present member other than the target. A witness node
+// often has one NIC and no route to the BMCs. An identity mismatch is never excused.
+func IsExcusedCheckFailure(s state.State, all []DeviceFact, df DeviceFact, isPresent func(ids.Node) bool) bool {
+	if df.OK || df.Identity == string(fencing.IdentityMismatch) || s.Node(df.Executor) == nil || s.Node(df.Executor).Role != state.Witness {
+		return false
+	}
+	return slices.ContainsFunc(all, func(o DeviceFact) bool {
+		x := s.Node(o.Executor)
+		return o.Node == df.Node && o.Device == df.Device && o.OK && o.Executor != df.Node && x != nil && x.Role != state.Witness && isPresent(x.Name)
+	})
+}
+
+// trustWarning is appended to an identity mismatch. OpenBMC, for example, reports its own identity where other
+// BMCs report the machine's.
+const trustWarning = "; some BMCs report their own identity instead of the machine's: for those, set 'identity: trusted' after you have cut the power through that BMC and seen the right machine turn off"
+
+// deviceConditions reports fence devices that failed a check or are configured as trusted, and potential owners
+// that have neither a fence device nor a usable watchdog.
+func deviceConditions(s state.State, f Facts, v nodeViews) []Condition {
+	var out []Condition
+	owners := map[ids.Node]bool{}
+	for _, g := range s.Config.Groups {
+		if _, lapses := g.ExpiresAfter(); lapses {
+			continue // The group can fail over without fencing.
+		}
+		for _, n := range g.Nodes {
+			owners[n] = true
+		}
+	}
+	isPresent := func(n ids.Node) bool { x := v.get(n); return x != nil && x.present }
+	for _, nc := range s.Config.Nodes {
+		if owners[nc.Name] && len(nc.Fence) == 0 && !hasWatchdogProof(s, nc.Name) {
+			out = append(out, Condition{string(nc.Name), reason.New(reason.FenceNoDevice, "node", string(nc.Name))})
+		}
+		for _, d := range nc.Fence {
+			if d.Trusted() {
+				out = append(out, Condition{string(nc.Name), reason.New(reason.FenceTrusted, "device", d.ID, "node", string(nc.Name))})
+			}
+			for _, df := range f.Devices {
+				if df.Node != nc.Name || df.Device != d.ID || df.Executor == nc.Name || !isPresent(df.Executor) || IsExcusedCheckFailure(s, f.Devices, df, isPresent) {
+					continue // Skip irrelevant checks, such as the old results of a node that is not present.
+				}
+				if df.Identity == string(fencing.IdentityMismatch) {
+					r := reason.New(reason.FenceIdentity, "node", string(nc.Name), "why", df.Detail+trustWarning)
+					out = append(out, Condition{string(nc.Name), r})
+				} else if !df.OK {
+					r := reason.New(reason.FenceDeviceFailed, "device", d.ID, "node", string(nc.Name),
+						"executor", string(df.Executor), "why", df.Why(), "result", df.failurePhrase())
+					out = append(out, Condition{string(nc.Name), r})
+				}
+			}
+		}
+	}
+	return out
 }

@@ -16,7 +16,7 @@ import (
 
 // parseFacts parses the leader's facts from text, one fact per line. By default the leader is n3, and every
 // announced node sends heartbeats from its latest boot and renewed its lease 100 ms ago. A silent node has not
-// renewed its lease since it fell silent, unless tick is given. The main forms are:
+// renewed its lease since its last heartbeat, unless tick is given. The main forms are:
 //
 //	self N [settled=D] [uptime=D] [alone=D] [leaderless=D] [boot=B]
 //	node N [never] [heard] [silent=D | age=D] [boot=B] [agreed] [others] [alone] [refused] [tick=D]
@@ -196,5 +196,3 @@ func parseInts(s string) []int {
 	}
 	return out
 }
-
-func render(p plan.Plan) string { return plan.Render(p) }

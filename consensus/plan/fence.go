@@ -161,7 +161,7 @@ func powerOffEvidence(s state.State, ff FenceFact, x *nodeView, fe *state.Fence)
 			continue
 		}
 		ev := state.Evidence{Kind: state.PowerOff, Attempt: a.N}
-		ev.Apart, _ = apart(s, ff, fe.Target.Node, filtered.LevelProofs(a.N))
+		ev.Apart, _ = readingSpan(s, ff, fe.Target.Node, filtered.LevelProofs(a.N))
 		if state.WhyInadmissible(&s, &filtered, ev) == "" {
 			return ev, true
 		}
@@ -242,7 +242,7 @@ func staleReadingDevice(s state.State, ff FenceFact, fe *state.Fence) string {
 	if n == 0 || !fe.ProvesOff(fe.Attempts[n-1]) {
 		return ""
 	}
-	if _, first := apart(s, ff, fe.Target.Node, fe.LevelProofs(fe.Attempts[n-1].N)); first != "" {
+	if _, first := readingSpan(s, ff, fe.Target.Node, fe.LevelProofs(fe.Attempts[n-1].N)); first != "" {
 		return first
 	}
 	return s.StaleDevice(fe, fe.Attempts[n-1].N)
@@ -254,7 +254,7 @@ func staleReadingDevice(s state.State, ff FenceFact, fe *state.Fence) string {
 // It returns 0 and the device to read again if that time is too long, if a device may have been switched on
 // again, or if another leader began one of the attempts, so that its time is unknown. It returns 0 and "" if
 // there are fewer than two readings or format 8 is not enabled.
-func apart(s state.State, ff FenceFact, target ids.Node, readings []state.Attempt) (d time.Duration, first string) {
+func readingSpan(s state.State, ff FenceFact, target ids.Node, readings []state.Attempt) (d time.Duration, first string) {
 	if len(readings) < 2 || !s.FormatEnabled(8) {
 		return 0, ""
 	}

@@ -2,6 +2,7 @@ package plan_test
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 	"testing"
 
@@ -98,9 +99,9 @@ func TestForecastProperties(t *testing.T) {
 				a.Lost = append(a.Lost, n.Name)
 			}
 		}
-		was, before := s.Digest(), render(plan.Decide(s, f))
+		was, before := s.Digest(), plan.Render(plan.Decide(s, f))
 		r := plan.Simulate(s, f, a)
-		if s.Digest() != was || render(plan.Decide(s, f)) != before {
+		if s.Digest() != was || plan.Render(plan.Decide(s, f)) != before {
 			t.Fatal("the state or the facts were changed")
 		}
 		if diff := cmp.Diff(renderForecast(r), renderForecast(plan.Simulate(s, f, a))); diff != "" {
@@ -116,16 +117,16 @@ func TestForecastProperties(t *testing.T) {
 				t.Fatalf("%+v", x)
 			}
 			proven[x.Node] = proven[x.Node] || x.Kind == plan.StepProof
-			if x.Kind == plan.StepPower && a.Proof == plan.ProofNone && strings.Contains(x.Text, "read back") && slicesHas(a.Lost, x.Node) {
+			if x.Kind == plan.StepPower && a.Proof == plan.ProofNone && strings.Contains(x.Text, "read back") && slices.Contains(a.Lost, x.Node) {
 				t.Fatalf("a device that is dead answers: %s", x.Text)
 			}
 		}
 		for g, n := range r.Owners {
 			old := s.Group(g)
-			if slicesHas(a.Lost, n) {
+			if slices.Contains(a.Lost, n) {
 				t.Fatalf("dead %s serves %s", n, g)
 			}
-			if old.Epoch != 0 && old.Owner.Node != n && slicesHas(a.Lost, old.Owner.Node) && !proven[old.Owner.Node] {
+			if old.Epoch != 0 && old.Owner.Node != n && slices.Contains(a.Lost, old.Owner.Node) && !proven[old.Owner.Node] {
 				t.Fatalf("%s goes from dead %s to %s without proof:\n%s", g, old.Owner.Node, n, renderForecast(r))
 			}
 		}
@@ -135,15 +136,6 @@ func TestForecastProperties(t *testing.T) {
 	}
 	checkUntilCovered(t, check, kinds, plan.StepLost, plan.StepElect, plan.StepQuorum, plan.StepCondemn, plan.StepPower,
 		plan.StepProof, plan.StepPowerOn, plan.StepRevoke, plan.StepStop, plan.StepGrant, plan.StepStart, plan.StepHeld)
-}
-
-func slicesHas(list []ids.Node, n ids.Node) bool {
-	for _, x := range list {
-		if x == n {
-			return true
-		}
-	}
-	return false
 }
 
 // healthyCluster returns the state and facts of a three-node cluster in which the given number of groups are

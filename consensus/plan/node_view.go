@@ -1,7 +1,6 @@
 package plan
 
 import (
-	"strings"
 	"time"
 
 	"github.com/picket-ha/picket/consensus/ids"
@@ -330,20 +329,4 @@ func (x nodeView) conditionReason(f Facts) reason.Reason {
 		return reason.New(reason.NodeAway, "node", string(x.node.Name))
 	}
 	return r
-}
-
-func joinGroups(g []ids.Group) string {
-	s := make([]string, len(g))
-	for i := range g {
-		s[i] = string(g[i])
-	}
-	return strings.Join(s, ",")
-}
-
-// formatDuration formats d for messages. It rounds to milliseconds below ten seconds, and to seconds otherwise.
-func formatDuration(d time.Duration) string {
-	if d < 10*time.Second {
-		return d.Round(time.Millisecond).String()
-	}
-	return d.Round(time.Second).String()
 }

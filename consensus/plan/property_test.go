@@ -23,7 +23,7 @@ var configTemplates = []string{
 	"node n1 ipmi-1 max=2\nnode n2 ipmi-1\nnode n3 ipmi-1 max=1\ngroup api n3,n1 ip2 apart=web\ngroup db n1,n2 disk1 failback\ngroup web n2,n1 ip1 with=db after=db\ngroup zoo n1,n2,n3 ip3 after=web apart=db failback\n",
 }
 
-var operatorClearableCodes = []string{"up n1 boot=B session=S uuid=1", "up n2 boot=B session=S uuid=2", "up n2 boot=B session=S", "grant web n1", "grant web n2", "grant db n1", "grant db n2",
+var commandTemplates = []string{"up n1 boot=B session=S uuid=1", "up n2 boot=B session=S uuid=2", "up n2 boot=B session=S", "grant web n1", "grant web n2", "grant db n1", "grant db n2",
 	"grant api n2", "started web", "started db", "revoke web why=CONFIG_CHANGED", "revoke db why=CONFIG_CHANGED", "released web", "startfailed web cause=x", "stopfailed web cause=x", "stopfailed db cause=x",
 	"monitor web ip1 cause=x", "standby n1", "standby n1 off", "standby n2 off", "leave n1", "leave n2 done", "want web stopped", "want web started", "move web n1", "move db n2",
 	"intent n1 why=OPERATOR_FENCE op=ann", "intent n2 why=LOST_SILENT", "intent n1 why=LOST_SILENT", "begin n1 exec=n2 dev=ipmi-1", "begin n2 exec=n3 dev=ipmi-1", "begin n1 exec=n3 dev=ipmi-2",
@@ -146,7 +146,7 @@ func randomState(t *rapid.T) state.State {
 		try(line)
 	}
 	for range rapid.IntRange(20, 60).Draw(t, "steps") {
-		try(fillTemplate(t, rapid.SampledFrom(operatorClearableCodes).Draw(t, "command")))
+		try(fillTemplate(t, rapid.SampledFrom(commandTemplates).Draw(t, "command")))
 	}
 	return s
 }

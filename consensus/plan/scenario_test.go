@@ -76,7 +76,7 @@ func TestScenarios(t *testing.T) {
 				if d.Cmd == "do" {
 					s = next
 				}
-				return render(p)
+				return plan.Render(p)
 			case "simulate", "promise", "troubles":
 				f, err := parseFacts(s, d.Input)
 				if err != nil {
@@ -123,7 +123,7 @@ func checkPlan(t failer, s state.State, f plan.Facts, p plan.Plan) state.State {
 	g.Lapses = slices.Clone(f.Lapses)
 	rng.Shuffle(len(g.Lapses), func(i, j int) { g.Lapses[i], g.Lapses[j] = g.Lapses[j], g.Lapses[i] })
 	rng.Shuffle(len(g.Revokes), func(i, j int) { g.Revokes[i], g.Revokes[j] = g.Revokes[j], g.Revokes[i] })
-	if a, b := render(p), render(plan.Decide(s, g)); a != b {
+	if a, b := plan.Render(p), plan.Render(plan.Decide(s, g)); a != b {
 		t.Fatalf("the order of the facts matters:\n%s\nor\n%s", a, b)
 	}
 	next, keys := s, map[string]bool{}

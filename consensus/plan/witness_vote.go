@@ -70,34 +70,3 @@ func voteConditions(f Facts) []Condition {
 	}
 	return nil
 }
-
-// countWitnessVote adds the witness vote of a two-node cluster to the voter counts.
-func (w *world) countWitnessVote() {
-	t := w.f.Vote
-	if !t.Counts() {
-		return
-	}
-	w.out.Voters++
-	reachable, left := false, false
-	for _, x := range w.f.Nodes {
-		if !x.Voter || !w.isHeard(x.Name) {
-			continue
-		}
-		reachable = reachable || t.Serves(x.Name)
-		switch storeLost := w.assume.Proof == ProofNone && w.isLost(t.Place.Host()) && t.Holder == ""; {
-		case w.isLost(x.Name):
-		case storeLost:
-			w.out.Third = "it is stored at " + t.Place.Shown()
-		case t.Serves(x.Name):
-			left = true
-		default:
-			w.out.Third = voteUnavailableReason(t, x.Name)
-		}
-	}
-	if reachable {
-		w.out.Reachable++
-	}
-	if left {
-		w.out.Left, w.out.Third = w.out.Left+1, ""
-	}
-}

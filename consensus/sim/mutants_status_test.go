@@ -16,7 +16,7 @@ var statusMutants = []mutant{
 		{"plan/rejoin.go", "return x.isHeard() && x.boot != \"\"", `return false && x.boot != ""`},
 		{"plan/trouble.go", "x.Silent && owner != facts.Self", "x.Silent || true"}}, 0, inStatus},
 	{"status: fence confirm is recommended for a running node", []change{
-		{"plan/status.go", "running := x != nil &&", "running := false &&"}}, 0, inStatus},
+		{"plan/fence_status.go", "running := x != nil &&", "running := false &&"}}, 0, inStatus},
 	{"status: a past recovery is reported as the present location", []change{
 		{statusDir + "returns.go", "failed and recovered on %s: %s", "failed and runs on %s again: %s"}}, 0, inStatus},
 	{"status: an election is reported as a loss of quorum", []change{
@@ -24,7 +24,7 @@ var statusMutants = []mutant{
 	{"status: an unconfirmed answer is called healthy", []change{
 		{statusDir + "status.go", "	warnIfUnconfirmed(&s)\n", ""}}, 0, inStatus},
 	{"status: a correct fence is called contradicted", []change{
-		{"plan/status.go", "if ff.SinceProof < 2*timingOf(s).Dead {", "if false {"}}, 0, inStatus},
+		{"plan/fence_status.go", "if ff.SinceProof < 2*timingOf(s).Dead {", "if false {"}}, 0, inStatus},
 	{"status: a dead link is said to carry heartbeats", []change{
 		{statusDir + "why.go", "case l.State == heartbeat.LinkUp:", "case true:"}}, 0, inStatus},
 	{"status: an outdated definition is reported as an outage", []change{

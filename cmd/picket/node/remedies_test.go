@@ -220,8 +220,12 @@ func TestRemediesHarmNobody(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	doctor = slices.DeleteFunc(doctor, func(f string) bool { return strings.HasSuffix(f, "_test.go") })
-	texts = append(texts, advice(t, append(doctor, "../../../consensus/plan/trouble.go")...)...)
+	troubles, err := filepath.Glob("../../../consensus/plan/trouble*.go")
+	if err != nil || len(troubles) == 0 {
+		t.Fatal("the planner's trouble files were not found", err)
+	}
+	files := slices.DeleteFunc(slices.Concat(doctor, troubles), func(f string) bool { return strings.HasSuffix(f, "_test.go") })
+	texts = append(texts, advice(t, files...)...)
 
 	done := map[string]bool{}
 	for _, text := range texts {

@@ -1,6 +1,7 @@
-// Package fencing is the contract between those who decide that a node must be provably dead and the devices that make
-// it so. It is pure: it reads no clock, opens nothing and starts nothing, so that the state machine can import it and
-// judge a [Report] the same way on every node. The devices are in the packages below it.
+// Package fencing defines the contract between the code that decides to fence a node and the devices that power
+// it off. The package is pure: it reads no clock, opens no file or connection and starts no process, so the
+// state machine can import it and evaluate a [Report] identically on every node. The device implementations are
+// in the subpackages.
 package fencing
 
 import (
@@ -12,84 +13,91 @@ import (
 	"unicode/utf8"
 )
 
-// Op is a power operation. Only idempotent ones exist: a BMC that gets the same command twice,
-// because an answer was lost on the way, must end in the same state. Cycle and reset are missing
-// on purpose: a lost answer would run them again, and "on" afterwards proves nothing.
+// Op is a power operation. All operations are idempotent: a BMC that receives a command twice, because a
+// response was lost, must end up in the same state. Power cycle and reset are deliberately missing, because a
+// lost response would make them run again and a later "on" reading proves nothing.
 type Op string
 
-// The operations.
+// The power operations.
 const (
 	OpOff Op = "off" // IPMI chassis control 0, power down (IPMI 2.0 section 28.3)
 	OpOn  Op = "on"  // IPMI chassis control 1, power up
 )
 
-// Identity says how sure we are that the device belongs to the node we mean.
+// Identity states how certain it is that a device controls the intended node.
 type Identity string
 
-// The identities, from best to worst.
+// The Identity values, from most to least certain.
 const (
-	// IdentityMatched: the device named itself in the same session and it is the node's machine.
+	// IdentityMatched means that the device reported its machine's UUID in the same session, and the UUID is
+	// the node's.
 	IdentityMatched Identity = "matched"
-	// IdentityTrusted: the operator's word in the configuration stands in for a match.
+	// IdentityTrusted means that the configuration declares the device to be the right one, which replaces a
+	// UUID match.
 	IdentityTrusted Identity = "trusted"
-	// IdentityUnproven: the device does not tell, or the node never declared its machine's UUID.
+	// IdentityUnproven means that the device reports no usable UUID, or that the node has never declared one.
 	IdentityUnproven Identity = "unproven"
-	// IdentityMismatch: the device named another machine. Nothing is ever sent to it.
+	// IdentityMismatch means that the device reported another machine's UUID. No power command is ever sent to
+	// such a device.
 	IdentityMismatch Identity = "mismatch"
 )
 
-// Outcome is how one attempt ended.
+// Outcome is the result of one power attempt.
 type Outcome string
 
-// The outcomes. Only OutcomeOff can ever become evidence of death.
+// The Outcome values. Only OutcomeOff can become evidence that a node is down.
 const (
-	OutcomeOff     Outcome = "off"     // read back off at least twice in a row
-	OutcomeOn      Outcome = "on"      // read back on
-	OutcomeFailed  Outcome = "failed"  // the device did not answer, refused, or did not do it
-	OutcomeRefused Outcome = "refused" // the gate said no, or the identity mismatched; no command was sent after that
-	OutcomeExpired Outcome = "expired" // the deadline came first; a command may or may not have arrived
+	OutcomeOff     Outcome = "off"     // the status was off at least twice in a row
+	OutcomeOn      Outcome = "on"      // the status was on
+	OutcomeFailed  Outcome = "failed"  // the device was silent, refused, or did not act
+	OutcomeRefused Outcome = "refused" // the gate refused or the identity mismatched; no command followed
+	OutcomeExpired Outcome = "expired" // the deadline passed; a command may or may not have arrived
 )
 
-// Limits on a [Report], so that one attempt is a small log entry whatever a device says.
+// Limits on a [Report]. They keep the Raft log entry of an attempt small, whatever a device returns.
 const (
-	// MaxDetail is the longest Detail, in bytes.
+	// MaxDetail is the maximum length of Report.Detail, in bytes.
 	MaxDetail = 200
-	// MaxSent is the largest number of power commands one attempt may send.
+	// MaxSent is the maximum number of power commands that one attempt may send.
 	MaxSent = 3
-	// NeedOffReadings is how many consecutive "off" readings make OutcomeOff.
+	// NeedOffReadings is the number of consecutive "off" readings that OutcomeOff requires.
 	NeedOffReadings = 2
 )
 
-// Report is what one attempt at one device did. It travels in the log as JSON; durations are in
+// Report describes one power attempt on one device. It is stored in the Raft log as JSON, with durations in
 // nanoseconds.
 type Report struct {
-	Op      Op      `json:"op"`
+	// Op is the operation that was requested.
+	Op Op `json:"op"`
+	// Outcome is the result of the attempt.
 	Outcome Outcome `json:"outcome"`
-	// Detail is one sentence for people, at most MaxDetail bytes, never a secret.
+	// Detail is a human-readable sentence of at most MaxDetail bytes. It never contains a secret.
 	Detail string `json:"detail,omitempty"`
-	// GUID is what the BMC called itself in this session (Get System GUID, IPMI 2.0 section 22.14),
-	// in the byte order it sent, as 8-4-4-4-12 lower case hex. Empty when it could not be read.
-	// Compare it with MatchUUID, never with ==.
-	GUID     string   `json:"guid,omitempty"`
+	// GUID is the machine UUID that the device reported in this session (for a BMC, by Get System GUID, IPMI
+	// 2.0 section 22.14). It is in the byte order that the device sent, formatted as 8-4-4-4-12 lowercase hex,
+	// and is empty if it could not be read. Compare it with MatchUUID, never with ==.
+	GUID string `json:"guid,omitempty"`
+	// Identity states whether the device is known to control the intended node.
 	Identity Identity `json:"identity"`
-	// OffReadings counts the consecutive "off" readings at the end, after the last command.
+	// OffReadings is the number of consecutive "off" readings at the end of the attempt, after the last
+	// command.
 	OffReadings int `json:"off_readings"`
-	// AlreadyOff is true when the first reading was off, and none was on: what switched the machine off was no command
-	// of this attempt.
+	// AlreadyOff is true if the first reading was off and no reading was on, which means that no command of
+	// this attempt powered the machine off.
 	AlreadyOff bool `json:"already_off,omitempty"`
-	// Sent counts the power commands put on the wire, retransmissions excluded. A command whose
-	// answer never came counts.
+	// Sent is the number of power commands that were transmitted, excluding retransmissions. It includes
+	// commands that were never answered.
 	Sent int `json:"sent"`
-	// Took is the whole attempt; Login the time until the session was open; Power the time from the
-	// first power command (or the first reading, if none was needed) to the end.
+	// Took is the duration of the whole attempt. Login is the time until the session was open. Power is the
+	// time from the first power command, or from the first reading if no command was needed, until the end.
 	Took  time.Duration `json:"took_ns"`
 	Login time.Duration `json:"login_ns"`
 	Power time.Duration `json:"power_ns"`
 }
 
-// Check returns an error that says what makes no sense in a report, or nil. Whoever takes a report
-// from another node calls it before believing a word: it bounds every field and refuses an
-// "off" that was not read back NeedOffReadings times, or that comes with a mismatch.
+// Check returns an error if the report is malformed or inconsistent. Call it on every report from another node
+// before using any field. It checks the bounds of every field, and it rejects an "off" outcome that has fewer
+// than NeedOffReadings readings or an identity mismatch.
 func (r Report) Check() error {
 	switch {
 	case r.Op != OpOff && r.Op != OpOn:
@@ -117,7 +125,7 @@ func (r Report) Check() error {
 	return r.checkConsistency()
 }
 
-// checkConsistency refuses combinations of fields that no honest device can report.
+// checkConsistency rejects combinations of fields that a correct device cannot report.
 func (r Report) checkConsistency() error {
 	switch {
 	case r.Outcome == OutcomeOff && r.Op != OpOff, r.Outcome == OutcomeOn && r.Op != OpOn:
@@ -151,32 +159,33 @@ func (i Identity) isKnown() bool {
 	return false
 }
 
-// Gate is asked immediately before each power command. An error means: do not send. It is how a
-// late shot is stopped: the caller checks there that its leadership and the intent still stand.
-// It must return when ctx ends.
+// Gate authorizes a power command. A device calls it immediately before each command and does not send the
+// command if it returns an error. This prevents late commands: the caller uses the gate to check that its
+// leadership and the decision to fence are still valid. A Gate must return when ctx is done.
 type Gate func(ctx context.Context) error
 
-// Status is what a device answers when asked, with no power command sent.
+// Status is the result of querying a device without sending a power command.
 type Status struct {
 	On       bool
-	GUID     string // as Report.GUID
+	GUID     string // same format as Report.GUID
 	Identity Identity
-	Took     time.Duration // from the call to the answer
+	Took     time.Duration // time from the call to the response
 }
 
-// Device is one way to switch one node. An implementation may be called from many goroutines.
+// Device controls the power of one node. An implementation must be safe for concurrent use.
 type Device interface {
-	// Describe names the device for people, for example "ipmi 10.0.0.1:623 as admin". No secrets.
+	// Describe returns a human-readable name for the device, such as "ipmi 10.0.0.1:623 as admin". The name
+	// contains no secrets.
 	Describe() string
-	// Verify logs in, reads the identity and the power status, and sends no power command. On a
-	// mismatch it returns what it read together with an error.
+	// Verify logs in and reads the identity and the power status. It sends no power command. If the identity
+	// does not match, Verify returns both the status that it read and an error.
 	Verify(ctx context.Context) (Status, error)
-	// Power performs one operation and reads the result back. It asks gate immediately before each
-	// power command. It never panics and always returns by ctx's deadline (plus 100 ms at most).
+	// Power performs one operation and reads the power status back. It calls gate immediately before each power
+	// command. It never panics, and it returns at most 100 ms after ctx's deadline.
 	Power(ctx context.Context, op Op, gate Gate) Report
 }
 
-// ClipDetail makes any text fit Report.Detail: one line, valid UTF-8, at most MaxDetail bytes.
+// ClipDetail converts s to a valid Report.Detail: a single line of valid UTF-8 with at most MaxDetail bytes.
 func ClipDetail(s string) string {
 	s = strings.ToValidUTF8(s, "?")
 	s = strings.Map(func(r rune) rune {

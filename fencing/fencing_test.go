@@ -14,6 +14,8 @@ const (
 	ipmiOrderUUID    = "6b5a4f3e-2d1b-7c9a-6f4e-2b0d1e5c3a8f"
 )
 
+// TestMatchUUID checks that UUIDs match in any byte order and spelling, and that invalid UUIDs and fillers
+// never match.
 func TestMatchUUID(t *testing.T) {
 	for _, c := range []struct {
 		guid, uuid string
@@ -40,7 +42,7 @@ func TestMatchUUID(t *testing.T) {
 		{"00020003-0004-0005-0006-000700080009", "03000200-0400-0500-0006-000700080009", false},
 		{"09000800-0700-0600-0005-000400020003", "03000200-0400-0500-0006-000700080009", false},
 		{"4c4c4544-0000-2010-8020-80c04f202020", "4c4c4544-0000-2010-8020-80c04f202020", false},
-		// Supermicro builds the UUID from the MAC address: mostly zeros, and still one machine's own.
+		// Supermicro derives the UUID from the MAC address. It is mostly zeros but still unique.
 		{"00000000-0000-0000-0000-0cc47a123456", "00000000-0000-0000-0000-0cc47a123456", true},
 	} {
 		if got := MatchUUID(c.guid, c.uuid); got != c.want {
@@ -49,6 +51,8 @@ func TestMatchUUID(t *testing.T) {
 	}
 }
 
+// TestCanonicalUUID checks that all accepted spellings have the same canonical form, and that invalid input
+// gives a short error.
 func TestCanonicalUUID(t *testing.T) {
 	for _, in := range []string{networkOrderUUID, strings.ToUpper(networkOrderUUID), strings.ReplaceAll(networkOrderUUID, "-", ""), "\t" + networkOrderUUID + "\n"} {
 		if got, err := CanonicalUUID(in); err != nil || got != networkOrderUUID {
@@ -62,6 +66,7 @@ func TestCanonicalUUID(t *testing.T) {
 	}
 }
 
+// FuzzMatchUUID checks that matching is symmetric, covers all three byte orders and excludes fillers.
 func FuzzMatchUUID(f *testing.F) {
 	f.Add(networkOrderUUID, smbiosOrderUUID)
 	f.Add(networkOrderUUID, ipmiOrderUUID)
@@ -111,6 +116,7 @@ func validReport() Report {
 	}
 }
 
+// TestReportCheck checks that Report.Check accepts valid reports and rejects malformed or inconsistent ones.
 func TestReportCheck(t *testing.T) {
 	for name, f := range map[string]func(*Report){
 		"as it is":     func(*Report) {},
@@ -152,7 +158,8 @@ func TestReportCheck(t *testing.T) {
 	}
 }
 
-// The JSON form is in logs on disk: it may grow and never change.
+// TestReportJSON checks the JSON encoding of a Report. Raft logs on disk contain this encoding, so fields may
+// be added but existing ones must not change.
 func TestReportJSON(t *testing.T) {
 	raw, err := json.Marshal(validReport())
 	if err != nil {
@@ -169,6 +176,7 @@ func TestReportJSON(t *testing.T) {
 	}
 }
 
+// FuzzClipDetail checks that ClipDetail is idempotent and always returns a valid detail.
 func FuzzClipDetail(f *testing.F) {
 	f.Add("a\nb\xff" + strings.Repeat("ä", 150))
 	f.Fuzz(func(t *testing.T, s string) {

@@ -6,9 +6,9 @@ import (
 	"strings"
 )
 
-// CanonicalUUID returns a UUID as 8-4-4-4-12 lower case hex (RFC 9562 section 4). It takes either
-// case, surrounding blanks (files under /sys end in a newline) and dashes at any place or none;
-// anything that is not 32 hexadecimal digits is an error.
+// CanonicalUUID returns the UUID s as 8-4-4-4-12 lowercase hex (RFC 9562 section 4). It accepts either case,
+// surrounding white space (files under /sys end in a newline) and any number of dashes in any position. It
+// returns an error unless the rest is exactly 32 hexadecimal digits.
 func CanonicalUUID(s string) (string, error) {
 	b, err := parseUUID(s)
 	if err != nil {
@@ -17,20 +17,19 @@ func CanonicalUUID(s string) (string, error) {
 	return FormatUUID(b), nil
 }
 
-// FormatUUID writes 16 bytes, in the order given, as 8-4-4-4-12 lower case hex.
+// FormatUUID formats 16 bytes, in the given order, as 8-4-4-4-12 lowercase hex.
 func FormatUUID(b [16]byte) string {
 	h := hex.EncodeToString(b[:])
 	return h[:8] + "-" + h[8:12] + "-" + h[12:16] + "-" + h[16:20] + "-" + h[20:]
 }
 
-// MatchUUID reports whether a BMC's GUID and a machine's DMI UUID name the same machine.
+// MatchUUID reports whether a BMC's GUID and a machine's DMI UUID identify the same machine.
 //
-// The same sixteen bytes are in use in three orders, and a BMC does not say which it sends:
-// network order (RFC 9562 section 4); the mixed order of SMBIOS (DSP0134 section 7.2.1), where the
-// first three fields are little-endian; and least significant byte first (IPMI 2.0 section 20.8).
-// All three are tried. Case and dashes do not matter. An unreadable or filler UUID (see
-// [IsFillerUUID]) matches nothing, not even itself: boards that ship with the same filler would all
-// pass for each other.
+// Three byte orders are in use, and a BMC does not indicate which one it sends: network order (RFC 9562 section
+// 4); the mixed order of SMBIOS (DSP0134 section 7.2.1), in which the first three fields are little-endian; and
+// least significant byte first (IPMI 2.0 section 20.8). MatchUUID tries all three, and ignores case and dashes.
+// An invalid UUID or a filler (see [IsFillerUUID]) matches nothing, not even itself, because boards that ship
+// with the same filler would otherwise be mistaken for each other.
 func MatchUUID(guid, uuid string) bool {
 	g, err := parseUUID(guid)
 	if err != nil {
@@ -43,14 +42,16 @@ func MatchUUID(guid, uuid string) bool {
 	return g == u || swapSMBIOSFields(g) == u || reverseBytes(g) == u
 }
 
-// IsFillerUUID reports whether a string is no UUID at all or one that vendors leave in many boards:
-// all bytes alike (zeros, ones, fe...), or one of the well-known templates, in any byte order.
+// IsFillerUUID reports whether s is not a valid UUID or is a filler. A filler is a placeholder that vendors
+// leave in many boards: either 16 identical bytes (such as 00, ff or fe), or a well-known template in any byte
+// order.
 func IsFillerUUID(s string) bool {
 	b, err := parseUUID(s)
 	return err != nil || isFiller(b)
 }
 
-// maxUUIDLength bounds what is looked at; 32 digits, 4 dashes, braces and blanks fit well.
+// maxUUIDLength is the length of the longest string that parseUUID examines. It leaves ample space for 32
+// digits, 4 dashes, braces and white space.
 const maxUUIDLength = 64
 
 func parseUUID(s string) (b [16]byte, err error) {
@@ -64,7 +65,7 @@ func parseUUID(s string) (b [16]byte, err error) {
 	return b, nil
 }
 
-// clipTo32Bytes keeps hex.Decode inside its 16 byte destination.
+// clipTo32Bytes truncates s so that hex.Decode cannot overrun its 16-byte destination.
 func clipTo32Bytes(s string) string {
 	if len(s) > 32 {
 		return s[:32]
@@ -72,7 +73,8 @@ func clipTo32Bytes(s string) string {
 	return s
 }
 
-// swapSMBIOSFields swaps the first three fields: network order to SMBIOS order and back.
+// swapSMBIOSFields reverses the bytes of each of the first three fields, which converts between network order
+// and SMBIOS order.
 func swapSMBIOSFields(b [16]byte) [16]byte {
 	b[0], b[1], b[2], b[3] = b[3], b[2], b[1], b[0]
 	b[4], b[5] = b[5], b[4]
@@ -80,7 +82,7 @@ func swapSMBIOSFields(b [16]byte) [16]byte {
 	return b
 }
 
-// reverseBytes turns all sixteen bytes round: network order to IPMI order and back.
+// reverseBytes reverses all 16 bytes, which converts between network order and IPMI order.
 func reverseBytes(b [16]byte) [16]byte {
 	for i, j := 0, len(b)-1; i < j; i, j = i+1, j-1 {
 		b[i], b[j] = b[j], b[i]
@@ -88,16 +90,16 @@ func reverseBytes(b [16]byte) [16]byte {
 	return b
 }
 
-// fillerUUIDs are templates that vendors leave in many boards, in every byte order.
+// fillerUUIDs contains the template UUIDs that vendors leave in many boards, in every byte order.
 var fillerUUIDs = func() map[[16]byte]bool {
 	all := map[[16]byte]bool{}
 	for _, s := range []string{
-		"03000200-0400-0500-0006-000700080009", // AMI template, the most common of all
+		"03000200-0400-0500-0006-000700080009", // the most common AMI template
 		"12345678-1234-5678-90ab-cddeefaabbcc", // AMI template
 		"12345678-1234-5678-1234-567812345678",
 		"12345678-1234-1234-1234-123456789abc",
 		"12345678-9abc-def0-1234-56789abcdef0",
-		"00010203-0405-0607-0809-0a0b0c0d0e0f", // counting bytes
+		"00010203-0405-0607-0809-0a0b0c0d0e0f", // ascending bytes
 		"01020304-0506-0708-090a-0b0c0d0e0f10",
 		"00112233-4455-6677-8899-aabbccddeeff",
 		"11111111-2222-3333-4444-555555555555",
@@ -111,7 +113,7 @@ var fillerUUIDs = func() map[[16]byte]bool {
 	return all
 }()
 
-// isFiller knows the values that name no machine.
+// isFiller reports whether b is a placeholder that does not identify a machine.
 func isFiller(b [16]byte) bool {
 	for _, x := range b[1:] {
 		if x != b[0] {
@@ -121,8 +123,8 @@ func isFiller(b [16]byte) bool {
 	return true
 }
 
-// UUIDByteOrders are the values that the sixteen bytes of a UUID have in the three orders of [MatchUUID], the given one first;
-// none where it cannot be read.
+// UUIDByteOrders returns the 16 bytes of uuid in each of the three byte orders that [MatchUUID] tries, starting
+// with the given order. It returns nil if uuid is invalid.
 func UUIDByteOrders(uuid string) [][16]byte {
 	b, err := parseUUID(uuid)
 	if err != nil {

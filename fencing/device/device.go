@@ -1,5 +1,6 @@
-// Package device is what a kind of fence device says of itself: how its entry of the cluster file is read, and how the
-// device is made of that. Package devices lists the kinds.
+// Package device defines what each kind of fence device must provide: a parser for its entry in the cluster
+// configuration, and a constructor that creates the device from that entry. Package devices lists the supported
+// kinds.
 package device
 
 import (
@@ -14,87 +15,99 @@ import (
 	"github.com/picket-ha/picket/fencing"
 )
 
-// Kind is a kind of fence device.
+// Kind describes one kind of fence device, such as IPMI or libvirt.
 type Kind struct {
-	// Name is the key of the cluster file that says what an entry of a fence list is, ID what the ids of such devices
-	// begin with.
+	// Name is the configuration key that selects this kind in an entry of a fence list. ID is the prefix of the
+	// IDs of such devices.
 	Name, ID string
-	// Keys are the others that go with it.
+	// Keys lists the other keys that an entry of this kind may have.
 	Keys []string
-	// Read reads an entry of a node's list. What is wrong it refuses there.
+	// Read parses one entry of a node's fence list into d and reports any errors through e. It returns the
+	// secrets that the entry contains inline, if any.
 	Read func(e *clusterfile.Entry, node ids.Node, d *state.FenceDevice) InlineSecret
-	// About says of a device what others have to know.
+	// About returns the facts that other packages need to know about a device.
 	About func(d state.FenceDevice) Info
-	// New makes the device; it opens nothing.
+	// New creates a device. It does not open any file or connection.
 	New func(d state.FenceDevice, use Params) Device
 }
 
-// InlineSecret is a password that stands in the cluster file itself, which can name a file instead.
+// InlineSecret is a password that is written directly in the cluster configuration and could be moved to a
+// file.
 type InlineSecret struct {
-	// At is where Text stands, which holds the password: options of ipmitool, or the value of a key.
+	// At is the position of Text in the configuration. Text is the value that contains Password: either an
+	// ipmitool option string or the value of a key.
 	At       clusterfile.Place
 	Text     string
 	Password string
-	// Key is that key, and "" for options: KEY_file takes its place. File has the device read the password from a file.
+	// Key is the key whose value is the password, or "" for an ipmitool option string. When the password moves
+	// to a file, KEY_file replaces the key. File changes d so that the device reads the password from the file
+	// at path.
 	Key  string
 	File func(d *state.FenceDevice, path string)
-	// More are other secrets of the same device.
+	// More lists the other inline secrets of the same device.
 	More []InlineSecret
 }
 
-// Info is where a device is, and what its login needs.
+// Info describes where a device is and what is needed to log in to it.
 type Info struct {
-	// Host and Port are where it is reached, and Outlet what it switches there, "" if that is one machine. Two nodes
-	// cannot have the same.
+	// Host and Port are the device's address. Outlet identifies the outlet or machine to control at that
+	// address, and is "" if there is only one. No two nodes may have the same Host, Port and Outlet.
 	Host   string
 	Port   uint16
 	Outlet string
-	// Secrets are files that are read on the node that fences, at the moment of use; PasswordEnv: its environment has
-	// the password.
+	// Secrets lists the files that the fencing node reads each time it uses the device. PasswordEnv is true if
+	// the password comes from that node's environment.
 	Secrets     []string
 	PasswordEnv bool
-	// Certified says that the server proves by a key of its own that it is the one meant.
+	// Certified is true if the server authenticates itself with its own key.
 	Certified bool
-	// CheckTime is how long a check may take; 0 stands for 5 s. Program says that it starts a program.
+	// CheckTime is the time limit for a check of the device; zero means 5 s. Program is true if using the
+	// device starts an external program.
 	CheckTime time.Duration
 	Program   bool
 }
 
-// AwakeFor is for how long a BMC must have answered every login before its status is trusted: after a restart it may
-// call off a running machine for up to a minute.
+// AwakeFor is how long a BMC must have answered every login before its power status is trusted. For up to a
+// minute after it restarts, a BMC may report a running machine as off.
 const AwakeFor = 90 * time.Second
 
-// AwaitingStatus names the stage of a power attempt that waits for AwakeFor to pass. The status report looks for it in
-// the attempt's error, because such an attempt succeeds later without an operator.
+// AwaitingStatus names the stage in which a power attempt waits for AwakeFor to pass. The status report
+// searches the attempt's error for this text, because such an attempt succeeds later without an operator's
+// help.
 const AwaitingStatus = "the wait for a reliable status"
 
-// Params says for whom a device is made.
+// Params holds the caller's parameters for one use of a device: the node to fence, and what is known about that
+// node and the device.
 type Params struct {
-	// Node is the one that it fences, and UUID asks for the DMI UUID that this one declared, "" if it never did.
+	// Node is the node that the device fences. UUID returns the DMI UUID that the node has declared, or "" if
+	// it never declared one.
 	Node ids.Node
 	UUID func() string
 	Log  *slog.Logger
-	// Takeover says that somebody waits for the end of a command, SeenOn that the device read on a moment ago, so that
-	// an "off" now is credible. Awake says that it has answered for long, so that its status does not date from before
-	// a restart.
+	// Takeover is true if a caller, such as a failover, is waiting for the power command to finish. SeenOn is
+	// true if the device reported the machine as on a moment ago, which makes an "off" reading credible. Awake
+	// is true if the device has been answering for long enough that its status cannot be a leftover from a
+	// restart.
 	Takeover, SeenOn, Awake bool
-	// Unsure says that neither is so: the device may call off a machine that runs. Restarted says that it did not
-	// answer a while ago, and so was surely restarted. HeardLately says that the machine was heard a moment ago;
-	// otherwise power may have come back to both, and it boots.
+	// Unsure is true if neither SeenOn nor Awake is, so that the device may report a running machine as off.
+	// Restarted is true if the device recently failed to answer and is therefore taken to have restarted.
+	// HeardLately is true if the machine was sending heartbeats a moment ago. Otherwise, power may just have
+	// returned to both the device and the machine, and the machine may be booting.
 	Unsure, Restarted, HeardLately bool
-	// Boot is the one that is to end, and SeenBoot says that the device read on since that one began. Lived asks
-	// whether any daemon knows that the machine was alive since that daemon began: then a machine that this device has
-	// called off all the time may not be dead. Nil stands for no.
+	// Boot is the boot of the node that is being fenced. SeenBoot is true if the device has reported the
+	// machine as on since that boot began. Lived reports whether any daemon knows that the machine has been
+	// alive since that daemon started. If so, the machine may still be running even though this device has
+	// always reported it as off. A nil Lived is treated as returning false.
 	Boot     ids.Boot
 	SeenBoot bool
 	Lived    func(ctx context.Context) bool
-	// Timeout is how long one power operation may take; 0: as long as usual.
+	// Timeout is the time limit for one power operation. Zero selects the default.
 	Timeout time.Duration
-	// Dial connects to the device by its name or address; nil stands for net.Dialer.
+	// Dial connects to the device by name or address. If Dial is nil, a net.Dialer is used.
 	Dial func(ctx context.Context, network, addr string) (net.Conn, error)
 }
 
-// Connect connects by Dial, or by net.Dialer.
+// Connect connects to addr with p.Dial, or with a net.Dialer if p.Dial is nil.
 func (p Params) Connect(ctx context.Context, network, addr string) (net.Conn, error) {
 	if p.Dial == nil {
 		return (&net.Dialer{}).DialContext(ctx, network, addr)
@@ -102,25 +115,26 @@ func (p Params) Connect(ctx context.Context, network, addr string) (net.Conn, er
 	return p.Dial(ctx, network, addr)
 }
 
-// Device is a fencing.Device with what the daemon asks of its login.
+// Device extends [fencing.Device] with the methods that the daemon needs to manage logins.
 type Device interface {
 	fencing.Device
-	// CheckPassword says why the password could not be used now. It sends nothing.
+	// CheckPassword returns an error if the credentials cannot be used at the moment. It does not contact the
+	// device.
 	CheckPassword() error
-	// LoginRefused reports whether the newest call ended at a login that was refused.
+	// LoginRefused reports whether the most recent call failed because the device refused the login.
 	LoginRefused() bool
-	// Close waits until the device is not spoken to any more, for as long as ctx allows.
+	// Close waits until all communication with the device has finished or ctx is done.
 	Close(ctx context.Context) error
 }
 
-// NoLogin is embedded by a Device without a login.
+// NoLogin implements the login-related methods of [Device]. Embed it in a device that needs no login.
 type NoLogin struct{}
 
-// CheckPassword finds nothing wrong.
+// CheckPassword always returns nil.
 func (NoLogin) CheckPassword() error { return nil }
 
-// LoginRefused is never so.
+// LoginRefused always returns false.
 func (NoLogin) LoginRefused() bool { return false }
 
-// Close has nothing to wait for.
+// Close returns nil immediately.
 func (NoLogin) Close(context.Context) error { return nil }

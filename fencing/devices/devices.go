@@ -1,4 +1,4 @@
-// Package devices lists the kinds of fence devices.
+// Package devices lists the supported kinds of fence device and creates devices from their configuration.
 package devices
 
 import (
@@ -16,7 +16,7 @@ import (
 	"github.com/picket-ha/picket/fencing/redfish"
 )
 
-// All are the kinds of fence devices. A new one is a package and a line here.
+// All lists the supported kinds of fence device. To add a kind, write a package for it and add its Kind here.
 var All = []device.Kind{
 	ipmi.Kind,
 	agent.Kind,
@@ -25,11 +25,13 @@ var All = []device.Kind{
 	proxmox.Kind,
 }
 
+// kindIndex returns the index of d's kind in All, or -1 if this version does not support the kind.
 func kindIndex(d state.FenceDevice) int {
 	return slices.IndexFunc(All, func(k device.Kind) bool { return k.ID == d.Kind() })
 }
 
-// InfoOf says where a device is, and what its login needs.
+// InfoOf returns the address and the login requirements of d. It returns the zero Info if this version does not
+// support d's kind.
 func InfoOf(d state.FenceDevice) device.Info {
 	if i := kindIndex(d); i >= 0 {
 		return All[i].About(d)
@@ -37,7 +39,8 @@ func InfoOf(d state.FenceDevice) device.Info {
 	return device.Info{}
 }
 
-// New makes a device. One of a kind that this version does not have fails whatever is asked of it.
+// New creates the device that d configures. If this version does not support d's kind, New returns a device on
+// which every check and power operation fails.
 func New(d state.FenceDevice, params device.Params) device.Device {
 	if i := kindIndex(d); i >= 0 {
 		if d.Other != nil {
@@ -48,6 +51,7 @@ func New(d state.FenceDevice, params device.Params) device.Device {
 	return unsupportedDevice{}
 }
 
+// unsupportedDevice is the device for a kind that this version does not support.
 type unsupportedDevice struct{ device.NoLogin }
 
 var errUnsupportedKind = errors.New("this version of picket does not support this kind of fence device")

@@ -1,7 +1,7 @@
-// Package memnet is an in-memory network for tests of fence devices.
+// Package memnet provides an in-memory network for tests of fence devices.
 //
-// A goroutine that waits on one of its connections is durably blocked in the sense of [testing/synctest], so a device
-// and its simulated server can run in virtual time. Unlike with [net.Pipe], writes never block.
+// A goroutine that waits on one of its connections is durably blocked in the sense of [testing/synctest], so a
+// device and its simulated server can run in virtual time. Unlike with [net.Pipe], writes never block.
 package memnet
 
 import (
@@ -16,17 +16,17 @@ import (
 	"time"
 )
 
-// dialTime is how long Dial takes, so that a login has a duration in virtual time.
+// dialTime is how long Dial takes. It gives a login a nonzero duration in virtual time.
 const dialTime = time.Millisecond
 
-// A Network connects the sockets that are made by its methods. The zero value is ready to use.
+// A Network connects the sockets that its methods create. The zero value is ready to use.
 type Network struct {
 	mu       sync.Mutex
 	lastPort uint16
 	sockets  map[string]*socket
 }
 
-// A message is a datagram, a part of a stream, or a connection that waits to be accepted.
+// A message is a datagram, a chunk of a stream, or a connection that is waiting to be accepted.
 type message struct {
 	data []byte
 	from *socket
@@ -46,7 +46,7 @@ type socket struct {
 	deadline    time.Time
 }
 
-// newSocket returns a socket with a new port of 127.0.0.1.
+// newSocket returns a socket that is bound to a new port on 127.0.0.1.
 func (n *Network) newSocket(stream bool) *socket {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -70,14 +70,14 @@ func (n *Network) lookup(addr string) *socket {
 	return n.sockets[addr]
 }
 
-// Listen returns a listener for streams.
+// Listen returns a listener for stream connections.
 func (n *Network) Listen() net.Listener { return n.newSocket(true) }
 
 // ListenPacket returns a datagram socket.
 func (n *Network) ListenPacket() net.PacketConn { return n.newSocket(false) }
 
-// Dial connects to the socket at addr, whose kind determines that of the connection. It fails with ECONNREFUSED if
-// there is none.
+// Dial connects to the socket at addr. The type of that socket, not the network argument, determines whether
+// the result is a stream or a datagram connection. Dial fails with ECONNREFUSED if there is no such socket.
 func (n *Network) Dial(ctx context.Context, network, addr string) (net.Conn, error) {
 	select {
 	case <-ctx.Done():
@@ -98,7 +98,7 @@ func (n *Network) Dial(ctx context.Context, network, addr string) (net.Conn, err
 	return nil, &net.OpError{Op: "dial", Net: network, Err: syscall.ECONNREFUSED}
 }
 
-// update changes the socket and wakes its readers.
+// update calls f with the socket locked, and then wakes the socket's readers.
 func (s *socket) update(f func()) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -106,7 +106,7 @@ func (s *socket) update(f func()) {
 	s.changed.Broadcast()
 }
 
-// deliver queues a message and reports whether the socket is open.
+// deliver queues m and returns true, or returns false if the socket is closed.
 func (s *socket) deliver(m message) (ok bool) {
 	s.update(func() {
 		if ok = !s.closed; ok {
@@ -116,7 +116,7 @@ func (s *socket) deliver(m message) (ok bool) {
 	return ok
 }
 
-// receive waits for a message and copies its data to p. The rest of a stream's message stays in the queue.
+// receive waits for a message and copies its data to p. On a stream, data that does not fit stays in the queue.
 func (s *socket) receive(p []byte) (n int, from *socket, err error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -145,7 +145,7 @@ func (s *socket) receive(p []byte) (n int, from *socket, err error) {
 	}
 }
 
-// send passes a copy of p to another socket. It is lost if that one is nil or closed.
+// send delivers a copy of p to the given socket. The data is silently dropped if that socket is nil or closed.
 func (s *socket) send(p []byte, to *socket) (int, error) {
 	s.mu.Lock()
 	closed := s.closed

@@ -1,6 +1,6 @@
-// Package call is what every fence device does in one call, whatever protocol it uses: a login, the question which
-// machine it switches, the gate, one power command, the status read back, and a verdict. A kind of device brings a
-// [Server], which says how each of these is done there.
+// Package call implements the protocol-independent steps of a call to a fence device: it logs in, identifies
+// the machine, consults the gate, sends a power command, reads the status back and determines the outcome. Each
+// kind of device supplies a [Server] that performs these steps in its own protocol.
 package call
 
 import (
@@ -17,81 +17,90 @@ import (
 	"github.com/picket-ha/picket/fencing/device"
 )
 
-// Server is where the power of a machine is switched.
+// Server describes the endpoint that controls a machine's power, such as a BMC or a hypervisor.
 type Server struct {
-	// Kind and At name it in messages: "BMC" at "10.0.0.1:623".
+	// Kind and Address name the server in messages, as in "BMC at 10.0.0.1:623".
 	Kind, Address string
-	// SilentHint says what to check if it does not answer, and OtherHint if it switches another machine.
+	// SilentHint tells the operator what to check if the server does not answer. OtherHint does the same for a
+	// server that controls a different machine.
 	SilentHint, OtherHint string
-	// Trusted says that, by the operator's word, it switches the right machine.
+	// Trusted is true if the configuration declares that the server controls the right machine.
 	Trusted bool
-	// Login opens a session for one call. Before it sends anything it passes its connection to begun; if that reports
-	// false the call is over. Its errors are [Error].
+	// Login opens a session for one call. Before it sends anything, Login must pass its connection to the
+	// callback. If the callback returns false, the call has already ended. Login returns errors of type
+	// [*Error].
 	Login func(ctx context.Context, begun func(Conn) bool) (Session, error)
 }
 
-// Session is one login. It is used by one goroutine.
+// Session is one login to a server. Only one goroutine uses it.
 type Session interface {
-	// UUID is what the server calls the machine that this session switches, in any byte order; "" where it does not
-	// tell. An error means that the session is over.
+	// UUID returns the UUID of the machine that this session controls, in any byte order, or "" if the server
+	// does not report one. An error means that the session is no longer usable.
 	UUID(ctx context.Context) (string, error)
-	// On reads the power status. A machine that still has a memory that could run on is on: paused, suspended, crashed.
+	// On reads the power status. A machine counts as on while it has memory from which it could resume, for
+	// example if it is paused, suspended or crashed.
 	On(ctx context.Context) (bool, error)
-	// Switch sends one power command, which is never repeated by itself, and waits for the answer. sent tells whether
-	// it left; a nil error that it was accepted, [FaultState] that the machine is in that state already.
+	// Switch sends one power command and waits for the response. It never retransmits the command. sent reports
+	// whether the command was transmitted. A nil error means that the server accepted the command, and an error
+	// with [FaultState] means that the machine is already in the requested state.
 	Switch(ctx context.Context, op fencing.Op) (sent bool, err error)
-	// Close logs out, in bounded time whatever the server does.
+	// Close logs out. It returns within a bounded time, whatever the server does.
 	Close()
 }
 
-// Conn is the connection that power commands leave by. It is used by two goroutines: a call that is over forbids what
-// is under way.
+// Conn is the connection over which a session sends power commands. It must be safe for concurrent use: when a
+// call ends, the caller's goroutine uses it to stop the worker goroutine from sending commands.
 type Conn interface {
-	// Forbid lets no power command out from now on, and returns how many have left.
+	// Forbid blocks all further power commands and returns the number that have been sent.
 	Forbid() int
-	// Heard reports whether the server has answered anything.
+	// Heard reports whether the server has sent any response.
 	Heard() bool
 }
 
-// Device is one machine at one server. It may be used from many goroutines: calls are carried out one at a time, each
-// in a session of its own, so that a BMC with four session slots is never exhausted. The exported fields are set before
-// the first call and not changed after.
+// Device controls one machine through one [Server]. It is safe for concurrent use. Calls run one at a time,
+// each in its own session, so that they never exhaust the four session slots of a BMC. The exported fields must
+// not be changed after the first call.
 type Device struct {
-	// PollMin and PollMax bound the pause between two readings of the power status: 100 ms, growing
-	// to 500 ms. The first reading follows the command at once.
+	// PollMin and PollMax bound the pause between two readings of the power status. By default, the pause
+	// starts at 100 ms (20 ms during a failover) and grows to 500 ms. The first reading immediately follows the
+	// command.
 	PollMin, PollMax time.Duration
-	// ConfirmGap is the pause between the first "off" and the reading that must agree; 25 ms.
+	// ConfirmGap is the pause between the first "off" reading and the reading that must confirm it. The default
+	// is 25 ms.
 	ConfirmGap time.Duration
-	// SeenOn says that this device read on a moment ago: it follows the machine's state, and an "off" now is credible.
+	// SeenOn is true if the device reported the machine as on a moment ago. Such a device is tracking the
+	// machine's state, so an "off" reading is credible.
 	SeenOn bool
-	// Awake says that this device has not been restarted lately: if it refuses to switch off a machine because that is
-	// off, it has looked.
+	// Awake is true if the device has not restarted recently. If such a device refuses to power off a machine
+	// because it is already off, the device has checked the real state.
 	Awake bool
-	// Unsure says that this device may call off a machine that runs, since it may have been restarted lately. A machine
-	// that was HeardLately is switched off at once; if the device was Restarted, the machine counts as one that was on.
-	// Any other may be booting by now, and is left alone until the device knows: to switch it off would prove the death
-	// no sooner than its boot does.
+	// Unsure is true if the device may have restarted recently and may therefore report a running machine as
+	// off. In that case, a machine for which HeardLately is true is powered off immediately, and if Restarted
+	// is also true, the machine is reported as having been on. Any other machine may already be booting, so it
+	// is left alone until the device knows its state: powering it off would not confirm the fence any sooner
+	// than its new boot does.
 	Unsure, Restarted, HeardLately bool
-	// Settle is how long a machine that a device without SeenOn calls off is given to go off after the command, since
-	// that status would not show it; 4.5 s: a power button that is held cuts the power after 4 s (ACPI, power button
-	// override).
+	// Settle is how long to wait after a power-off command if the device reported off before the command and
+	// SeenOn is false, because such a status would not show when the machine goes off. The default is 4.5 s,
+	// because holding the power button cuts the power after 4 s (the ACPI power button override).
 	Settle time.Duration
-	// ResendAfter is how long a command that was accepted is given before it is sent again; 5 s.
+	// ResendAfter is how long to wait for an accepted command to take effect before sending it again. The
+	// default is 5 s.
 	ResendAfter time.Duration
-	// Limit bounds a call whose context has no earlier deadline; 1 min.
+	// Limit is the maximum duration of a call whose context has no earlier deadline. The default is 1 minute.
 	Limit time.Duration
 
 	server       Server
 	node         ids.Node
 	declaredUUID func() string
 	log          *slog.Logger
-	slot         chan struct{} // held by the one call that is being carried out, and by its logout
-	loginRefused atomic.Bool   // the newest call ended at the login, which was refused
+	slot         chan struct{} // held by the current call until it has logged out
+	loginRefused atomic.Bool   // whether the most recent call's login was refused
 }
 
 var _ fencing.Device = (*Device)(nil)
 
-// New makes the device of a node. It opens nothing.
+// New returns a device that controls params.Node through s. It does not contact the server.
 func New(s Server, params device.Params) *Device {
 	if params.UUID == nil {
 		params.UUID = func() string { return "" }
@@ -118,31 +127,31 @@ func New(s Server, params device.Params) *Device {
 		slot:         make(chan struct{}, 1),
 	}
 	if params.Takeover {
-		d.PollMin = 20 * time.Millisecond // a machine that is off is off: every poll waits on the way to a takeover
+		d.PollMin = 20 * time.Millisecond // every pause between readings delays the failover
 	}
 	return d
 }
 
-// Describe names the device: "BMC at 10.0.0.1:623".
+// Describe returns the name of the device, such as "BMC at 10.0.0.1:623".
 func (d *Device) Describe() string { return d.server.describe() }
 
 func (s *Server) describe() string { return s.Kind + " at " + s.Address }
 
-// LoginRefused reports whether the login of the newest call was refused: user, password or privilege. Many devices
-// block an address for some minutes after a few of these.
+// LoginRefused reports whether the most recent call's login was refused because of the user name, the password
+// or the privilege level. Many devices block a client address for several minutes after a few refusals.
 func (d *Device) LoginRefused() bool { return d.loginRefused.Load() }
 
-// CheckPassword finds nothing wrong: a kind with a password has its own.
+// CheckPassword always returns nil. Kinds of device that use a password override it.
 func (d *Device) CheckPassword() error { return nil }
 
-// recordLoginRefusal notes how a call ended.
+// recordLoginRefusal records whether the attempt ended with a refused login.
 func (d *Device) recordLoginRefusal(a *attempt) {
 	fault := FaultOf(a.err)
 	d.loginRefused.Store(a.report.Login == 0 && (fault == FaultLogin || fault == FaultPrivilege))
 }
 
-// Close waits until no call and no logout is under way, or until ctx ends, which is its only error.
-// The device can be used again afterwards.
+// Close waits until no call or logout is in progress. It returns an error only if ctx is done first. The device
+// remains usable afterward.
 func (d *Device) Close(ctx context.Context) error {
 	select {
 	case d.slot <- struct{}{}:
@@ -153,27 +162,28 @@ func (d *Device) Close(ctx context.Context) error {
 	}
 }
 
-// attempt is what one call has found so far. The worker fills it; the caller takes a copy when the
-// worker is done or when time is up, whichever is first.
+// attempt holds the progress of one call. The worker goroutine updates it. The caller seals and reads it when
+// the worker has finished or the deadline has passed, whichever happens first.
 type attempt struct {
 	start time.Time
 
 	mu                 sync.Mutex
 	report             fencing.Report
 	err                error
-	lastReadOn         bool // the newest reading
-	hasReading         bool // there was one
-	accepted           int  // commands that were accepted
-	refusedAsRedundant bool // it refused the command because the machine is in that state already
-	statusUnreliable   bool // it has read off from the start, and may be wrong
+	lastReadOn         bool // the most recent reading
+	hasReading         bool // whether lastReadOn is valid
+	accepted           int  // number of commands that the server accepted
+	refusedAsRedundant bool // the server refused a command because the machine is already in that state
+	statusUnreliable   bool // every reading so far was off, and may be wrong
 	stage              string
 	conn               Conn
-	powerStart         time.Time // the first power command, or the first reading
+	powerStart         time.Time // time of the first power command, or else the first reading
 	sealed             bool
 	done               chan struct{}
 }
 
-// update changes the attempt; it reports false, and does nothing, when the caller has gone.
+// update calls f with the attempt locked and returns true. If the attempt is already sealed, update does
+// nothing and returns false.
 func (a *attempt) update(f func()) bool {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -184,12 +194,13 @@ func (a *attempt) update(f func()) bool {
 	return true
 }
 
-// finish sets the outcome.
+// finish sets the outcome, unless the attempt is already sealed.
 func (a *attempt) finish(o fencing.Outcome, detail string, err error) {
 	a.update(func() { a.report.Outcome, a.report.Detail, a.err = o, detail, err })
 }
 
-// seal ends the attempt for the caller. From here on the worker can send no power command.
+// seal ends the attempt on behalf of the caller. After seal, the worker can neither change the attempt nor send
+// a power command.
 func (a *attempt) seal() {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -204,9 +215,9 @@ func (a *attempt) seal() {
 	}
 }
 
-// runInSession runs work in a session, in a goroutine of its own, and returns when it has set an outcome or when ctx ends.
-// Everything in a library that can hang or panic runs there. The goroutine holds the slot until it has finished, so at
-// most one is ever left behind per device.
+// runInSession opens a session and calls work with it in a new worker goroutine. It returns when the worker is
+// done with the attempt or ctx is done. All library code that could hang or panic runs in the worker. The
+// worker holds d.slot until it exits, so each device leaves at most one goroutine behind.
 func (d *Device) runInSession(ctx context.Context, a *attempt, work func(context.Context, Session)) {
 	ctx, cancel := context.WithTimeout(ctx, d.Limit)
 	a.stage = "waiting for an earlier request to finish"
@@ -226,7 +237,7 @@ func (d *Device) runInSession(ctx context.Context, a *attempt, work func(context
 			return
 		}
 		defer d.logout(s)
-		defer d.releaseCaller(a) // before the logout
+		defer d.releaseCaller(a) // release the caller before logging out
 		work(ctx, s)
 	}()
 	select {
@@ -236,7 +247,8 @@ func (d *Device) runInSession(ctx context.Context, a *attempt, work func(context
 	a.seal()
 }
 
-// releaseCaller releases the caller, and turns a panic of a library into a failure. It is deferred.
+// releaseCaller unblocks the caller and converts a panic in a client library into a failed outcome. It must be
+// called directly by a defer statement.
 func (d *Device) releaseCaller(a *attempt) {
 	if p := recover(); p != nil {
 		d.log.Error("a fence device library panicked", "code", reason.InternalError, "at", d.server.Address, "panic", fmt.Sprint(p))
@@ -250,7 +262,8 @@ func (d *Device) releaseCaller(a *attempt) {
 	}
 }
 
-// logout logs out. A panic of the library here has no caller to tell any more.
+// logout closes the session. It only logs a panic in the client library, because there is no longer a caller to
+// report it to.
 func (d *Device) logout(s Session) {
 	defer func() {
 		if p := recover(); p != nil {
@@ -261,8 +274,9 @@ func (d *Device) logout(s Session) {
 	s.Close()
 }
 
-// openSession logs in and reads the identity. On failure it sets the outcome and returns nil. On a
-// mismatch it logs out and returns nil: nobody gets a session with the wrong machine.
+// openSession logs in and checks the machine's identity. On failure, it sets the outcome and returns nil. An
+// identity mismatch is a failure, and openSession then logs out, so that no other code ever gets a session for
+// the wrong machine.
 func (d *Device) openSession(ctx context.Context, a *attempt) Session {
 	a.update(func() { a.stage = "the login" })
 	s, err := d.server.Login(ctx, func(c Conn) bool { return a.update(func() { a.conn = c }) })
@@ -291,14 +305,14 @@ func (d *Device) openSession(ctx context.Context, a *attempt) Session {
 	return nil
 }
 
-// checkIdentity compares what the server calls the machine with what the node declared.
+// checkIdentity compares the UUID that the server reports with the one that the node declared.
 func (d *Device) checkIdentity(uuid, declared string) fencing.Identity {
 	switch {
 	case fencing.MatchUUID(uuid, declared):
 		return fencing.IdentityMatched
 	case d.server.Trusted:
 		return fencing.IdentityTrusted
-	case fencing.IsFillerUUID(uuid), fencing.IsFillerUUID(declared): // nothing to compare
+	case fencing.IsFillerUUID(uuid), fencing.IsFillerUUID(declared): // a filler can neither match nor mismatch
 		return fencing.IdentityUnproven
 	}
 	return fencing.IdentityMismatch

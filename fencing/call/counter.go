@@ -2,14 +2,16 @@ package call
 
 import "sync"
 
-// Counter is a [Conn] for a kind that counts its power commands itself.
+// Counter implements [Conn] for kinds of device that report each power command to it. The zero value is ready
+// to use.
 type Counter struct {
 	mu                  sync.Mutex
 	sent                int
 	forbidden, answered bool
 }
 
-// TrySend is called immediately before a power command leaves. If it reports false the call is over, and none may.
+// TrySend must be called immediately before a power command is transmitted. It counts the command and returns
+// true, or returns false if the call has ended and the command must not be sent.
 func (c *Counter) TrySend() bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -19,14 +21,14 @@ func (c *Counter) TrySend() bool {
 	return !c.forbidden
 }
 
-// MarkAnswered notes that the server has answered.
+// MarkAnswered records that the server has responded.
 func (c *Counter) MarkAnswered() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.answered = true
 }
 
-// Forbid lets no command out from now on.
+// Forbid makes all later calls to TrySend return false. It returns the number of commands that have been sent.
 func (c *Counter) Forbid() int {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -34,7 +36,7 @@ func (c *Counter) Forbid() int {
 	return c.sent
 }
 
-// Heard reports whether the server has answered.
+// Heard reports whether MarkAnswered has been called.
 func (c *Counter) Heard() bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()

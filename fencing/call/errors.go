@@ -7,43 +7,45 @@ import (
 	"time"
 )
 
-// Fault classifies what went wrong with a server.
+// Fault classifies an error in the communication with a server.
 type Fault string
 
-// The kinds.
+// The Fault values.
 const (
-	FaultUnreachable Fault = "unreachable" // nothing came back, or there is no route or no such name
-	FaultRefused     Fault = "refused"     // the machine answers, but nothing listens on the port
-	FaultLogin       Fault = "login"       // wrong user or password
-	FaultPrivilege   Fault = "privilege"   // the account may not do this
-	FaultSuite       Fault = "suite"       // no common cipher
-	FaultBusy        Fault = "busy"        // no session slot is free, or an earlier call still runs
-	FaultTimeout     Fault = "timeout"     // it answered at first and not in time later
-	FaultPassword    Fault = "password"    // our own password file or environment is not usable
-	FaultIdentity    Fault = "identity"    // it switches another machine, or none that is meant
-	FaultState       Fault = "state"       // the machine's state allows no such command: it is so already
-	FaultProtocol    Fault = "protocol"    // it answered something that makes no sense, or cannot do what is asked
+	FaultUnreachable Fault = "unreachable" // no response, no route, or an unresolvable name
+	FaultRefused     Fault = "refused"     // the host is up, but nothing listens on the port
+	FaultLogin       Fault = "login"       // wrong user name or password
+	FaultPrivilege   Fault = "privilege"   // the account lacks the permission
+	FaultSuite       Fault = "suite"       // no common cipher suite
+	FaultBusy        Fault = "busy"        // no free session slot, or an earlier call is still running
+	FaultTimeout     Fault = "timeout"     // the server responded at first, and then timed out
+	FaultPassword    Fault = "password"    // the local password file or environment is unusable
+	FaultIdentity    Fault = "identity"    // the server controls another machine or lacks the intended one
+	FaultState       Fault = "state"       // the machine is already in the requested state
+	FaultProtocol    Fault = "protocol"    // an invalid response, or an unsupported request
 )
 
-// Error is one sentence that names the server and what to check. It holds no secret.
+// Error is an error from a call to a server. Its message is one sentence that names the server and tells the
+// operator what to check. The message contains no secrets.
 type Error struct {
+	// Fault classifies the error.
 	Fault Fault
 	msg   string
 	err   error
 }
 
-// NewError makes an error of a whole sentence.
+// NewError returns an Error whose complete message is msg. cause may be nil.
 func NewError(fault Fault, cause error, msg string) *Error {
 	return &Error{Fault: fault, err: cause, msg: msg}
 }
 
-// Error is the sentence.
+// Error returns the message.
 func (e *Error) Error() string { return e.msg }
 
-// Unwrap is the cause, or nil.
+// Unwrap returns the underlying error, or nil if there is none.
 func (e *Error) Unwrap() error { return e.err }
 
-// FaultOf is the kind of an error of this package, or "".
+// FaultOf returns the Fault of the first [*Error] in err's tree, or "" if there is none.
 func FaultOf(err error) Fault {
 	var e *Error
 	if errors.As(err, &e) {
@@ -52,20 +54,21 @@ func FaultOf(err error) Fault {
 	return ""
 }
 
-// Errorf makes an error whose sentence begins with the server's name.
+// Errorf returns an Error whose message is the server's name followed by the formatted text. cause may be nil.
 func (s *Server) Errorf(fault Fault, cause error, format string, args ...any) *Error {
 	return &Error{Fault: fault, err: cause, msg: s.describe() + " " + fmt.Sprintf(format, args...)}
 }
 
-// IsExpired reports whether ctx has ended or is about to: a socket's deadline set from ctx's fires a
-// little before ctx itself does.
+// IsExpired reports whether ctx is done or within 5 ms of its deadline. The margin is needed because a socket
+// deadline that is copied from ctx fires slightly before ctx does.
 func IsExpired(ctx context.Context) bool {
 	at, ok := ctx.Deadline()
 	return ctx.Err() != nil || ok && time.Until(at) < 5*time.Millisecond
 }
 
-// LoginBackoff is the pause after that many refused logins in a row. The first is short, because lost packets can look
-// like a refusal. The others keep it at two refusals a minute: an iDRAC blocks an address after three or more.
+// LoginBackoff returns how long to wait after the given number of consecutive refused logins. The first pause
+// is short, because packet loss can look like a refusal. Later pauses allow at most two refusals a minute,
+// because an iDRAC blocks an address after three or more.
 func LoginBackoff(refusals int) time.Duration {
 	if refusals <= 1 {
 		return 10 * time.Second

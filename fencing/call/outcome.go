@@ -8,7 +8,7 @@ import (
 	"github.com/picket-ha/picket/fencing"
 )
 
-// finishWithError sets the outcome of an error: expired when time was up, failed otherwise.
+// finishWithError sets the outcome for err: OutcomeExpired if ctx has expired, and OutcomeFailed otherwise.
 func (d *Device) finishWithError(ctx context.Context, a *attempt, err error) {
 	o := fencing.OutcomeFailed
 	if IsExpired(ctx) {
@@ -17,9 +17,10 @@ func (d *Device) finishWithError(ctx context.Context, a *attempt, err error) {
 	a.finish(o, err.Error(), err)
 }
 
-// setTimeoutOutcome writes the verdict on an attempt that was sealed before it had an outcome.
+// setTimeoutOutcome sets the outcome and the error of an attempt that was sealed before the worker set an
+// outcome.
 func (d *Device) setTimeoutOutcome(a *attempt) {
-	oldState := fencing.OpOn // what it reads if nothing happened
+	oldState := fencing.OpOn // the state if the command had no effect
 	if a.report.Op == fencing.OpOn {
 		oldState = fencing.OpOff
 	}
@@ -61,8 +62,8 @@ func newAttempt(op fencing.Op) *attempt {
 	}
 }
 
-// Verify logs in, reads the identity and the power status, and logs out. Errors are [Error]; on a
-// mismatch the status holds what was read.
+// Verify logs in, reads the identity and the power status, and logs out. It returns errors of type [*Error].
+// After an identity mismatch, the returned status holds what was read.
 func (d *Device) Verify(ctx context.Context) (fencing.Status, error) {
 	a := newAttempt("")
 	d.runInSession(ctx, a, func(ctx context.Context, s Session) {
@@ -84,9 +85,9 @@ func (d *Device) Verify(ctx context.Context) (fencing.Status, error) {
 	return fencing.Status{On: a.lastReadOn, GUID: a.report.GUID, Identity: a.report.Identity, Took: a.report.Took}, a.err
 }
 
-// Power performs op and reads the result back; see [fencing.Device]. ctx should leave it 10 s or
-// more: many machines take 5 s to go off. The gate is asked before each of at most
-// [fencing.MaxSent] commands; each command is sent once, and never repeated on its own.
+// Power performs op and reads the status back; see [fencing.Device]. ctx should allow at least 10 s, because
+// many machines take 5 s to power off. Power sends at most [fencing.MaxSent] commands and calls gate before
+// each one. No command is retransmitted without a new call to gate.
 func (d *Device) Power(ctx context.Context, op fencing.Op, gate fencing.Gate) fencing.Report {
 	a := newAttempt(op)
 	switch {
@@ -106,7 +107,7 @@ func (d *Device) Power(ctx context.Context, op fencing.Op, gate fencing.Gate) fe
 	return a.report
 }
 
-// finishWithSuccess writes the outcome of an operation that was read back.
+// finishWithSuccess sets the outcome of an operation that the power status has confirmed.
 func (d *Device) finishWithSuccess(a *attempt, sent int) {
 	o, state := fencing.OutcomeOff, "off"
 	if a.report.Op == fencing.OpOn {

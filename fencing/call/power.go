@@ -9,10 +9,10 @@ import (
 	"github.com/picket-ha/picket/fencing/device"
 )
 
-// readPower asks for the power status once and notes the answer.
+// readPower reads the power status once and records the reading in the attempt.
 func (d *Device) readPower(ctx context.Context, a *attempt, s Session) (bool, error) {
 	a.update(func() {
-		if a.report.OffReadings == 0 { // else the stage says what the question is repeated for
+		if a.report.OffReadings == 0 { // otherwise keep the stage, which explains why the query is repeated
 			a.stage = "the power status query"
 		}
 		if a.powerStart.IsZero() {
@@ -22,7 +22,7 @@ func (d *Device) readPower(ctx context.Context, a *attempt, s Session) (bool, er
 	on, err := s.On(ctx)
 	a.update(func() {
 		switch {
-		case err != nil && IsExpired(ctx): // cut short by the caller: the readings before it stand
+		case err != nil && IsExpired(ctx): // The deadline interrupted this query, so the earlier readings remain valid.
 		case err != nil:
 			a.report.OffReadings = 0
 		case on:
@@ -36,8 +36,9 @@ func (d *Device) readPower(ctx context.Context, a *attempt, s Session) (bool, er
 	return on, err
 }
 
-// readInitialPower reads the status before any command. A device that may not know yet that its machine boots is asked
-// until it does.
+// readInitialPower reads the power status before any command is sent. If the device reports off but may not
+// know yet that the machine is booting, readInitialPower polls until the device reports on, a reading fails or
+// ctx is done.
 func (d *Device) readInitialPower(ctx context.Context, a *attempt, s Session) (on bool, err error) {
 	for on, err = d.readPower(ctx, a, s); err == nil && !on && a.report.Op == fencing.OpOff && d.Unsure && !d.HeardLately; on, err = d.readPower(ctx, a, s) {
 		a.update(func() {
@@ -51,12 +52,13 @@ func (d *Device) readInitialPower(ctx context.Context, a *attempt, s Session) (o
 	return on, err
 }
 
-// switchPower is Power within a session of the right machine. Off is sent whatever the status says: a BMC that has just
-// been restarted, or whose machine has just been switched on, says off for one that runs.
+// switchPower implements Power once a session for the right machine is open. It sends the off command even if
+// the status is already off, because a BMC that has just restarted, or whose machine has just been powered on,
+// may report a running machine as off.
 func (d *Device) switchPower(ctx context.Context, a *attempt, s Session, gate fencing.Gate) {
 	on, err := d.readInitialPower(ctx, a, s)
 	switch {
-	case err == nil && ctx.Err() != nil, err != nil && a.report.OffReadings > 0: // it answered until the time was up
+	case err == nil && ctx.Err() != nil, err != nil && a.report.OffReadings > 0: // the device kept answering until the deadline
 		return
 	case err != nil:
 		d.finishWithError(ctx, a, err)
@@ -66,7 +68,7 @@ func (d *Device) switchPower(ctx context.Context, a *attempt, s Session, gate fe
 		return
 	}
 	a.update(func() {
-		a.powerStart = time.Time{} // counted from the first command
+		a.powerStart = time.Time{} // measure from the first command instead
 		a.report.AlreadyOff = !on && a.report.Op == fencing.OpOff && !(d.Unsure && d.Restarted)
 		a.statusUnreliable = !on && a.report.Op == fencing.OpOff && !d.SeenOn
 	})
@@ -89,13 +91,14 @@ func (d *Device) switchPower(ctx context.Context, a *attempt, s Session, gate fe
 				a.accepted++
 			}
 		})
-		// Not accepted, or lost on the way: read back all the same, for it may have arrived.
+		// Read the status back even if the command was refused or unanswered, because it may have taken effect
+		// anyway.
 		wait := d.ResendAfter
 		if err != nil {
 			wait = d.PollMax
 		}
 		if sent == fencing.MaxSent {
-			wait = d.Limit // nothing left to send: watch until time is up
+			wait = d.Limit // no commands are left, so poll until the deadline
 		}
 		if !d.awaitReliableStatus(ctx, a, s) {
 			continue
@@ -105,7 +108,7 @@ func (d *Device) switchPower(ctx context.Context, a *attempt, s Session, gate fe
 		case reached:
 			d.finishWithSuccess(a, sent)
 			return
-		case FaultOf(err) == FaultIdentity: // it would be sent to another machine, or to none
+		case FaultOf(err) == FaultIdentity: // another command would reach the wrong machine, or none
 			d.finishWithError(ctx, a, err)
 			return
 		}
@@ -121,7 +124,8 @@ func (d *Device) switchPower(ctx context.Context, a *attempt, s Session, gate fe
 	}
 }
 
-// checkGate asks the gate before a command. Without a yes it sets the outcome and reports false.
+// checkGate consults the gate and reports whether the next command may be sent. If the gate refuses before ctx
+// is done, checkGate also sets the outcome.
 func (d *Device) checkGate(ctx context.Context, a *attempt, gate fencing.Gate, sent int) bool {
 	a.update(func() { a.stage = "the check that the attempt is still authorized" })
 	if err := gate(ctx); err != nil {
@@ -147,10 +151,10 @@ func (d *Device) checkGate(ctx context.Context, a *attempt, gate fencing.Gate, s
 	return true
 }
 
-// awaitReliableStatus waits until the status can prove that a command took effect, and reports false if it will not. A doubtful
-// status proves nothing unless the command was accepted, and then only after the machine has had the time to go off. A
-// BMC that refuses the command because the machine is off has looked for itself, unless it may have been restarted a
-// moment ago.
+// awaitReliableStatus waits until a status reading can prove that a command took effect, and returns false if
+// that will not happen. An unreliable status counts only if the server accepted a command, and only after the
+// machine has had d.Settle to go off. No wait is needed if a BMC refused the command because the machine is
+// already off: such a BMC has checked the real state, unless it may have restarted recently.
 func (d *Device) awaitReliableStatus(ctx context.Context, a *attempt, s Session) bool {
 	for end := time.Now().Add(d.Settle); a.statusUnreliable && !a.refusedAsRedundant; {
 		if a.accepted > 0 && !time.Now().Before(end) {
@@ -159,7 +163,7 @@ func (d *Device) awaitReliableStatus(ctx context.Context, a *attempt, s Session)
 		if !Pause(ctx, d.PollMax) {
 			return false
 		}
-		_, _ = d.readPower(ctx, a, s) // one that fails says nothing, and the next one may
+		_, _ = d.readPower(ctx, a, s) // ignore a failed reading; the next one may succeed
 		if a.accepted == 0 && a.statusUnreliable {
 			return false
 		}
@@ -167,7 +171,8 @@ func (d *Device) awaitReliableStatus(ctx context.Context, a *attempt, s Session)
 	return true
 }
 
-// confirmState reports whether the machine is already in the wanted state: on once, or off twice.
+// confirmState reports whether the machine is in the requested state, which requires one "on" reading or two
+// consecutive "off" readings.
 func (d *Device) confirmState(ctx context.Context, a *attempt, s Session) (bool, error) {
 	want := a.report.Op == fencing.OpOn
 	on, err := d.readPower(ctx, a, s)
@@ -188,9 +193,10 @@ func (d *Device) confirmState(ctx context.Context, a *attempt, s Session) (bool,
 	return true, nil
 }
 
-// pollUntilState reads the status until it is as wanted (true), or until wait is over with the machine still in the other state,
-// or it turns out that the machine is elsewhere, or ctx ends. Any other reading that fails is not the end: at the
-// moment of power-off many BMCs that share the machine's network port lose their link for seconds.
+// pollUntilState polls the power status and returns true once the machine is in the requested state. It returns
+// false if the machine is still in the other state after wait, if a reading fails with FaultIdentity, or if ctx
+// is done. It tolerates all other failed readings, because many BMCs that share the machine's network port lose
+// their link for several seconds at power-off.
 func (d *Device) pollUntilState(ctx context.Context, a *attempt, s Session, wait time.Duration) (bool, error) {
 	end := time.Now().Add(wait)
 	gap := d.PollMin
@@ -207,7 +213,7 @@ func (d *Device) pollUntilState(ctx context.Context, a *attempt, s Session, wait
 	return false, nil
 }
 
-// Pause waits, and reports false when ctx ended first.
+// Pause sleeps for d and returns true, or returns false as soon as ctx is done.
 func Pause(ctx context.Context, d time.Duration) bool {
 	t := time.NewTimer(d)
 	defer t.Stop()

@@ -12,8 +12,9 @@ import (
 	"github.com/picket-ha/picket/fencing/device"
 )
 
-// expiringSession is a server that reads off some times, and the context of the call to it. The time of the call is up
-// during the next question, which a socket notices a moment before the context does.
+// expiringSession is both a Session and the context of the call that uses it. It reports off offReadings times.
+// The next query fails with the deadline reached but the context not yet done, as happens when a socket notices
+// the deadline first.
 type expiringSession struct {
 	context.Context
 	offReadings int
@@ -36,8 +37,8 @@ func (*expiringSession) Close()                                           {}
 func (*expiringSession) Forbid() int                                      { return 0 }
 func (*expiringSession) Heard() bool                                      { return true }
 
-// A device that has answered all along is not blamed for the question during which the time was up: one without a
-// reading counts as too slow to be asked.
+// TestDeadlineDuringStatusQuery checks that a device that has answered every earlier query is not blamed for
+// the query that the deadline interrupts. Only a device without any reading is reported as too slow.
 func TestDeadlineDuringStatusQuery(t *testing.T) {
 	for answers, want := range map[int]string{0: "stopped answering", 3: "may not know yet"} {
 		q := &expiringSession{Context: t.Context(), offReadings: answers}

@@ -9,16 +9,17 @@ import (
 	"syscall"
 )
 
-// ReadSecret reads one line from a regular file that only its owner may read, at the moment of use: a changed file
-// needs no restart. Errors name the file and hold nothing of its content.
+// ReadSecret returns the single line in the file at path, which must be a regular file that only its owner can
+// access. Devices call it on every use, so that a changed file takes effect without a restart. Errors name the
+// file but never include its content.
 func ReadSecret(path string) (string, error) {
-	// O_NONBLOCK: opening a pipe that nobody writes must not hang a fence.
+	// O_NONBLOCK prevents a named pipe without a writer from blocking the fence.
 	f, err := os.OpenFile(path, os.O_RDONLY|syscall.O_NONBLOCK|syscall.O_CLOEXEC, 0)
 	if err != nil {
 		return "", fmt.Errorf("password file cannot be opened on this node: %w", err)
 	}
 	defer f.Close()
-	st, err := f.Stat() // of the open file: what was checked is what is read
+	st, err := f.Stat() // stat the open file, so that the file checked is the file read
 	if err != nil {
 		return "", fmt.Errorf("password file: %w", err)
 	}
@@ -35,7 +36,7 @@ func ReadSecret(path string) (string, error) {
 	if bytes.HasPrefix(raw, []byte("\xff\xfe")) || bytes.HasPrefix(raw, []byte("\xfe\xff")) {
 		return "", fmt.Errorf("password file %s is UTF-16: save it as UTF-8", path)
 	}
-	pass := strings.TrimPrefix(string(raw), "\ufeff") // the mark of some editors
+	pass := strings.TrimPrefix(string(raw), "\ufeff") // some editors write a byte order mark
 	pass = strings.TrimSuffix(strings.TrimSuffix(pass, "\n"), "\r")
 	if strings.ContainsAny(pass, "\r\n") {
 		return "", fmt.Errorf("password file %s has more than one line: keep only the password in it", path)

@@ -1,6 +1,6 @@
-// Package https is what fence devices with an interface over HTTPS have in common: which servers they trust, requests
-// whose time and size are bounded, power commands that leave once or not at all, and how the cluster file says where a
-// server is.
+// Package https provides what fence devices with an HTTPS API have in common: server authentication, requests
+// with time and size limits, power commands that are sent at most once, and parsers for the related keys of the
+// cluster configuration.
 package https
 
 import (
@@ -18,31 +18,32 @@ import (
 )
 
 const (
-	// requestTimeout bounds one request, unless the device is given more. It is the time of a whole check; in a power
-	// attempt another request, on a connection of its own, follows one that hangs.
+	// requestTimeout is the time limit for one request, unless the device has a longer timeout. It equals the
+	// time limit of a whole check. In a power attempt, a request that hangs is followed by another one on a new
+	// connection.
 	requestTimeout = 5 * time.Second
-	// maxBody is many times the largest answer that is asked for: a ComputerSystem, or the list of a cluster's
-	// machines.
+	// maxBody limits the size of a response body. It is many times the size of the largest expected response,
+	// which is a ComputerSystem or the list of a cluster's machines.
 	maxBody   = 4 << 20
 	maxHeader = 64 << 10
-	// maxRedirects is for servers that put a slash behind a path.
+	// maxRedirects allows for servers that redirect to add a trailing slash to a path.
 	maxRedirects = 3
 )
 
-// RequestTimeout is how long one request may take at a device with that timeout for power operations: a BMC that is
-// slow is slow at everything.
+// RequestTimeout returns the time limit for one request to a device that has the given timeout for power
+// operations. The limit grows with that timeout, because a slow BMC is slow for every request.
 func RequestTimeout(timeout time.Duration) time.Duration { return max(requestTimeout, timeout/4) }
 
-// Client speaks to one server during one call.
+// Client sends requests to one server for the duration of one call.
 type Client struct {
-	// Header goes with each request: it proves who asks.
+	// Header is sent with every request. It carries the credentials.
 	Header http.Header
-	// Account is what to check where it is refused.
+	// Account names the credentials that the operator should check if the server refuses the login.
 	Account string
 
 	server  *call.Server
 	params  device.Params
-	timeout time.Duration // for one request
+	timeout time.Duration // limit for one request
 	counter *call.Counter
 	baseURL string
 	http    http.Client
@@ -50,7 +51,8 @@ type Client struct {
 	cancel  context.CancelFunc
 }
 
-// New makes a client; it reads the file of authorities, and sends nothing.
+// New returns a client for the server at a. It reads the CA file, if there is one, but does not contact the
+// server.
 func New(s *call.Server, params device.Params, counter *call.Counter, a Address, t Trust) (*Client, error) {
 	roots, err := t.loadRoots()
 	if err != nil {
@@ -67,7 +69,7 @@ func New(s *call.Server, params device.Params, counter *call.Counter, a Address,
 	c.ctx, c.cancel = context.WithCancel(context.Background())
 	c.http = http.Client{
 		CheckRedirect: c.checkRedirect,
-		Transport: &http.Transport{ // no Proxy: the environment does not decide who sees a password
+		Transport: &http.Transport{ // Proxy is unset, so that the environment cannot route a password to another host.
 			DialContext:            c.dial,
 			TLSClientConfig:        t.tlsConfig(a.Host, roots),
 			TLSHandshakeTimeout:    c.timeout,
@@ -79,7 +81,7 @@ func New(s *call.Server, params device.Params, counter *call.Counter, a Address,
 	return c, nil
 }
 
-// dial opens a connection that ends with the client at the latest, whatever is under way on it.
+// dial opens a connection that is closed at the latest when the client is, even if a request is in progress.
 func (c *Client) dial(ctx context.Context, network, addr string) (net.Conn, error) {
 	ctx, cancel := context.WithTimeout(ctx, c.timeout)
 	defer cancel()
@@ -92,6 +94,7 @@ func (c *Client) dial(ctx context.Context, network, addr string) (net.Conn, erro
 	return &boundConn{Conn: conn, stop: context.AfterFunc(c.ctx, func() { _ = conn.Close() })}, nil
 }
 
+// boundConn is a connection whose lifetime is bound to that of a Client.
 type boundConn struct {
 	net.Conn
 	stop func() bool
@@ -102,14 +105,14 @@ func (e *boundConn) Close() error {
 	return e.Conn.Close()
 }
 
-// Close ends all connections. Whatever was not sent is not sent any more.
+// Close closes all connections. Data that has not been sent yet is discarded.
 func (c *Client) Close() {
 	c.cancel()
 	c.http.CloseIdleConnections()
 }
 
-// checkRedirect lets a question go on to another path of the same server. Other servers never see who asks, and a command is
-// not sent twice.
+// checkRedirect follows redirects only for GET requests and only within the same server. Other servers
+// therefore never see the credentials, and a command is never sent twice.
 func (c *Client) checkRedirect(next *http.Request, via []*http.Request) error {
 	if next.Method != http.MethodGet || len(via) > maxRedirects || origin(next.URL) != origin(via[0].URL) {
 		return http.ErrUseLastResponse
@@ -125,36 +128,37 @@ func origin(u *url.URL) string {
 	return u.Scheme + " " + strings.ToLower(u.Hostname()) + " " + port
 }
 
-// Response is what a server said.
+// Response is an HTTP response whose body has been read.
 type Response struct {
 	Status int
 	Header http.Header
 	Body   []byte
 }
 
-// OK reports whether the server agreed.
+// OK reports whether the status code is 2xx.
 func (a Response) OK() bool { return a.Status >= 200 && a.Status < 300 }
 
-// Get asks. An error means that there was no answer, or not all of one.
+// Get sends a GET request. It returns an error only if no complete response arrived, not for an HTTP error
+// status.
 func (c *Client) Get(ctx context.Context, path string) (Response, error) {
 	return c.do(ctx, http.MethodGet, path, "", nil, 0)
 }
 
-// Delete ends a session.
+// Delete sends a DELETE request, which devices use to end a session.
 func (c *Client) Delete(ctx context.Context, path string) (Response, error) {
 	return c.do(ctx, http.MethodDelete, path, "", nil, 0)
 }
 
-// Post sends what may be sent again.
+// Post sends a POST request that is safe to repeat. Use [Client.SendCommand] for power commands.
 func (c *Client) Post(ctx context.Context, path, contentType, body string) (Response, error) {
 	return c.do(ctx, http.MethodPost, path, contentType, strings.NewReader(body), len(body))
 }
 
-// SendCommand sends a power command, once or not at all; left says which. It counts as sent when its body is written: a
-// connection may have to be opened before that, and the call may be over by then. An error means that there was no
-// answer.
+// SendCommand sends a power command at most once, and sent reports whether it did. The command counts as sent
+// only when its body is written, because a connection may have to be opened first and the call may end in the
+// meantime. An error means that there was no response.
 func (c *Client) SendCommand(ctx context.Context, path, contentType, body string) (sent bool, a Response, err error) {
-	for range 2 { // a connection that was idle may be closed: then nothing has left, and there is another one
+	for range 2 { // Retry once if nothing was sent, which happens when the server has closed an idle connection.
 		s := &commandBody{counter: c.counter, reader: strings.NewReader(body)}
 		a, err = c.do(ctx, http.MethodPost, path, contentType, s, len(body))
 		if sent = s.stop(); sent || a.Status != 0 || ctx.Err() != nil {
@@ -162,12 +166,12 @@ func (c *Client) SendCommand(ctx context.Context, path, contentType, body string
 		}
 	}
 	if a.Status != 0 {
-		err = nil // it has been judged, whatever became of the words about it
+		err = nil // the status code is enough, even if the body could not be read
 	}
 	return sent, a, err
 }
 
-// commandBody is the body of a power command.
+// commandBody is the request body of a power command. It counts the command when the transport first reads it.
 type commandBody struct {
 	mu            sync.Mutex
 	counter       *call.Counter
@@ -175,7 +179,7 @@ type commandBody struct {
 	sent, stopped bool
 }
 
-// Read gives the body to the transport, unless the call is over.
+// Read implements io.Reader. It fails if the call ended before the first read, or after stop.
 func (s *commandBody) Read(p []byte) (int, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -189,7 +193,8 @@ func (s *commandBody) Read(p []byte) (int, error) {
 	return s.reader.Read(p)
 }
 
-// stop lets nothing more out, since the transport may go on reading for a while, and reports whether anything has left.
+// stop makes further reads fail and reports whether the command was sent. It is needed because the transport
+// may continue to read the body after the request has returned.
 func (s *commandBody) stop() bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -197,11 +202,12 @@ func (s *commandBody) stop() bool {
 	return s.sent
 }
 
-// do is one request. The status is set as soon as the server has said one.
+// do performs one request. Once the server has sent a status code, the response contains it even if do returns
+// an error.
 func (c *Client) do(ctx context.Context, method, path, contentType string, body io.Reader, length int) (a Response, err error) {
 	ctx, cancel := context.WithTimeout(ctx, c.timeout)
 	defer cancel()
-	if !strings.HasPrefix(path, "/") { // paths come from the server, too
+	if !strings.HasPrefix(path, "/") { // paths may come from the server
 		return a, c.server.Errorf(call.FaultProtocol, nil, "returned a path that points to another server: check its firmware")
 	}
 	req, err := http.NewRequestWithContext(ctx, method, c.baseURL+path, body)
@@ -209,7 +215,7 @@ func (c *Client) do(ctx context.Context, method, path, contentType string, body 
 		return a, c.server.Errorf(call.FaultProtocol, nil, "returned an invalid path: check its firmware")
 	}
 	req.Header = c.Header.Clone()
-	req.Header.Set("Accept", "application/json") // a browser would be sent to a page to log in
+	req.Header.Set("Accept", "application/json") // some servers redirect browsers to a login page
 	req.Header.Set("User-Agent", "picket")
 	if body != nil {
 		req.Header.Set("Content-Type", contentType)

@@ -25,13 +25,14 @@ import (
 	"github.com/picket-ha/picket/fencing/internal/memnet"
 )
 
-// TestMain fails where a goroutine is left.
+// TestMain fails the run if a test leaks a goroutine.
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
-// longTimeout lifts the limit on a request, for tests in real time that are not about that limit.
+// longTimeout effectively removes the request timeout, for tests that run in real time and do not test that
+// timeout.
 var longTimeout = device.Params{Timeout: time.Hour}
 
-// newTestClient speaks to a server that shows what it likes.
+// newTestClient returns a client that accepts any certificate, together with its command counter.
 func newTestClient(t *testing.T, at net.Addr, params device.Params) (*Client, *call.Counter) {
 	t.Helper()
 	counter := &call.Counter{}
@@ -45,7 +46,7 @@ func newTestClient(t *testing.T, at net.Addr, params device.Params) (*Client, *c
 	return c, counter
 }
 
-// bodyRecorder is a server that notes the bodies that came whole.
+// bodyRecorder is an HTTP handler that records every POST body that it receives completely.
 type bodyRecorder struct {
 	mu     sync.Mutex
 	bodies []string
@@ -66,8 +67,8 @@ func (h *bodyRecorder) joined() string {
 	return strings.Join(h.bodies, " ")
 }
 
-// TestCommandIsSentAtMostOnce: a power command leaves once, on a new connection where the old one has ended, and never after the end of
-// the call.
+// TestCommandIsSentAtMostOnce checks that a power command is never duplicated, even if the server has closed
+// the previous connection, and that it is never sent after the call has ended.
 func TestCommandIsSentAtMostOnce(t *testing.T) {
 	h := &bodyRecorder{}
 	s := httptest.NewTLSServer(h)
@@ -79,7 +80,7 @@ func TestCommandIsSentAtMostOnce(t *testing.T) {
 		if _, err := c.Get(ctx, "/"); err != nil {
 			t.Fatal(err)
 		}
-		s.CloseClientConnections() // the client may notice before it sends, or after
+		s.CloseClientConnections() // the client may notice this before or after it sends
 		h.mu.Lock()
 		h.bodies = nil
 		h.mu.Unlock()
@@ -100,7 +101,7 @@ func TestCommandIsSentAtMostOnce(t *testing.T) {
 	}
 }
 
-// TestBadServerErrors: what is no HTTPS server, or a bad one, is named.
+// TestBadServerErrors checks the errors for servers that do not speak HTTPS or that misbehave.
 func TestBadServerErrors(t *testing.T) {
 	plain := httptest.NewServer(http.NotFoundHandler())
 	defer plain.Close()
@@ -109,7 +110,7 @@ func TestBadServerErrors(t *testing.T) {
 	oldTLS.TLS = &tls.Config{MinVersion: tls.VersionTLS10, MaxVersion: tls.VersionTLS11}
 	oldTLS.StartTLS()
 	defer oldTLS.Close()
-	// The local port of a connection stays reserved, and nothing listens on it.
+	// The local port of a connection stays reserved, but nothing listens on it.
 	closedPort, err := net.Dial("tcp", plain.Listener.Addr().String())
 	if err != nil {
 		t.Fatal(err)
@@ -147,7 +148,7 @@ func TestBadServerErrors(t *testing.T) {
 			t.Errorf("%s: %q, %v; want %q, %q", name, call.FaultOf(err), err, c.want, c.text)
 		}
 	}
-	// In virtual time the connection is always made before the request times out.
+	// In virtual time, the connection is always established before the request times out.
 	synctest.Test(t, func(t *testing.T) {
 		network := &memnet.Network{}
 		silent := network.Listen()
@@ -160,7 +161,7 @@ func TestBadServerErrors(t *testing.T) {
 	})
 }
 
-// TestInvalidPathsAreRejected: a path that a server has given leads nowhere else.
+// TestInvalidPathsAreRejected checks that a path supplied by a server cannot send a request to another server.
 func TestInvalidPathsAreRejected(t *testing.T) {
 	h := &bodyRecorder{}
 	s := httptest.NewTLSServer(h)
@@ -176,6 +177,7 @@ func TestInvalidPathsAreRejected(t *testing.T) {
 	}
 }
 
+// TestCAFile checks the errors for a CA file that is missing, is not a regular file or contains no certificate.
 func TestCAFile(t *testing.T) {
 	dir := t.TempDir()
 	write := func(text string) string {
@@ -196,7 +198,8 @@ func TestCAFile(t *testing.T) {
 	}
 }
 
-// TestDNSFailureIsReported: a server that cannot be found for want of DNS is not called silent.
+// TestDNSFailureIsReported checks that a failed name lookup is reported as a DNS problem, not as an
+// unresponsive server.
 func TestDNSFailureIsReported(t *testing.T) {
 	params := device.Params{Dial: func(context.Context, string, string) (net.Conn, error) {
 		return nil, &net.OpError{Op: "dial", Net: "tcp", Err: &net.DNSError{Err: "no answer", Name: "bmc1", IsTimeout: true}}

@@ -13,19 +13,20 @@ import (
 	"github.com/picket-ha/picket/consensus/clusterfile"
 )
 
-// Address is where a server is.
+// Address is the host and port of a server.
 type Address struct {
 	Host string `json:"host"`
 	Port uint16 `json:"port"`
 }
 
-// String is the address as a URL has it.
+// String returns the address in the host:port form that URLs use.
 func (a Address) String() string { return net.JoinHostPort(a.Host, strconv.Itoa(int(a.Port))) }
 
 var hostNamePattern = regexp.MustCompile(`^[A-Za-z0-9_]([A-Za-z0-9_.-]{0,251}[A-Za-z0-9_])?$`)
 
-// ParseAddress reads https://HOST or https://HOST:PORT; a bare HOST means the same. An error is a
-// *clusterfile.ValueError and does not quote the input, because people put passwords there.
+// ParseAddress parses https://HOST or https://HOST:PORT. The scheme is optional, and port is the default port.
+// Errors have type *clusterfile.ValueError and do not quote the input, because users sometimes put a password
+// in it.
 func ParseAddress(s string, port uint16) (Address, error) {
 	if !strings.Contains(s, "://") {
 		s = "https://" + s
@@ -63,10 +64,10 @@ func ParseAddress(s string, port uint16) (Address, error) {
 	return a, nil
 }
 
-// Keys are those of the cluster file that [Trust.Read] reads.
+// Keys lists the configuration keys that [Trust.Read] handles.
 var Keys = []string{"ca_file", "fingerprint", "insecure"}
 
-// Read reads one of Keys.
+// Read parses f into t if f is one of [Keys].
 func (t *Trust) Read(e *clusterfile.Entry, f clusterfile.Field) {
 	switch f.Name {
 	case "ca_file":
@@ -85,7 +86,8 @@ func (t *Trust) Read(e *clusterfile.Entry, f clusterfile.Field) {
 	}
 }
 
-// Check looks at the keys together.
+// Check reports an error for conflicting keys and a warning for 'insecure'. Call it after all keys have been
+// read.
 func (t *Trust) Check(e *clusterfile.Entry) {
 	switch {
 	case t.Insecure && (t.CAFile != "" || len(t.Fingerprints) > 0):
@@ -99,7 +101,8 @@ func (t *Trust) Check(e *clusterfile.Entry) {
 	}
 }
 
-// ReadFilePath reads the name of a file that is read on each node.
+// ReadFilePath parses f as the absolute path of a file that each node reads locally. If the value is invalid,
+// it reports an error and returns "".
 func ReadFilePath(e *clusterfile.Entry, f clusterfile.Field, example string) string {
 	s, ok := e.Text(f, f.Name, example)
 	if !ok {
@@ -113,7 +116,7 @@ func ReadFilePath(e *clusterfile.Entry, f clusterfile.Field, example string) str
 	return filepath.Clean(s)
 }
 
-// ReadTrusted reads 'identity: trusted'.
+// ReadTrusted parses the 'identity' key and reports whether its value is "trusted".
 func ReadTrusted(e *clusterfile.Entry, f clusterfile.Field) bool {
 	s, _ := e.Text(f, "identity", "trusted")
 	if s != "trusted" && s != "" {
@@ -123,19 +126,20 @@ func ReadTrusted(e *clusterfile.Entry, f clusterfile.Field) bool {
 	return s == "trusted"
 }
 
-// ReadTimeout reads how long one power operation may take; 0 where that is not said. Less than the usual time is no use.
+// ReadTimeout parses the time limit for one power operation, and returns 0 if none is given. It rejects values
+// below 15 s, because a limit shorter than the usual one is of no use, and values above 5 minutes.
 func ReadTimeout(e *clusterfile.Entry, f clusterfile.Field) time.Duration {
 	return e.Duration(f, "timeout", 0, 15*time.Second, 5*time.Minute)
 }
 
-// sha256HexPattern is a SHA-256 sum in hex.
+// sha256HexPattern matches a SHA-256 sum in lowercase hex.
 var sha256HexPattern = regexp.MustCompile(`^[0-9a-f]{64}$`)
 
-// ParseFingerprint reads a fingerprint as this program, browsers or openssl write it. An error is a
-// *clusterfile.ValueError.
+// ParseFingerprint parses a SHA-256 fingerprint in the format of picket, a browser or openssl, and returns it
+// as lowercase hex. Errors have type *clusterfile.ValueError.
 func ParseFingerprint(s string) (string, error) {
 	p := strings.ToLower(s)
-	if _, after, ok := strings.Cut(p, "="); ok { // openssl x509 -fingerprint
+	if _, after, ok := strings.Cut(p, "="); ok { // the output of openssl x509 -fingerprint
 		p = after
 	}
 	p = strings.TrimPrefix(strings.TrimSpace(p), "sha256:")

@@ -14,8 +14,8 @@ import (
 	"github.com/picket-ha/picket/fencing/names"
 )
 
-// translateError says why there was no answer. Errors of net/http are not passed on: they hold what a server has sent, and a
-// server can send back what it was sent.
+// translateError converts a transport error into a message for the operator. It neither wraps nor quotes errors
+// from net/http, because they can contain data from the server, and a server can echo the password.
 func (c *Client) translateError(ctx context.Context, err error) *call.Error {
 	var untrusted *untrustedError
 	var notTLS tls.RecordHeaderError
@@ -27,7 +27,7 @@ func (c *Client) translateError(ctx context.Context, err error) *call.Error {
 		return s.Errorf(call.FaultIdentity, nil, "%s; verify it, then set fingerprint: sha256:%s", untrusted.reason, untrusted.fingerprint)
 	case errors.As(err, &notTLS), errors.Is(err, http.ErrSchemeMismatch):
 		return s.Errorf(call.FaultProtocol, nil, "does not use TLS: check the port")
-	case errors.As(err, &op) && op.Op == "remote error", strings.Contains(err.Error(), ": tls: "): // no common version
+	case errors.As(err, &op) && op.Op == "remote error", strings.Contains(err.Error(), ": tls: "): // no common TLS version
 		return s.Errorf(call.FaultSuite, nil, "has no cipher in common with picket, which requires TLS 1.2 with AES: update its firmware")
 	case errors.Is(err, syscall.ECONNREFUSED):
 		return s.Errorf(call.FaultRefused, nil, "refuses connections: check the port, and that HTTPS is enabled there")
@@ -47,7 +47,8 @@ func (c *Client) translateError(ctx context.Context, err error) *call.Error {
 	return s.Errorf(call.FaultProtocol, nil, "sent an invalid response; %s", s.SilentHint)
 }
 
-// StatusError says what a status other than success means. what is what was asked for.
+// StatusError returns the error for a response with an unsuccessful status code. what describes the requested
+// resource or action for the message.
 func (c *Client) StatusError(a Response, what string) *call.Error {
 	s := c.server
 	switch {

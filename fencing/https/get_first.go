@@ -6,11 +6,12 @@ import (
 	"time"
 )
 
-// staggerDelay is how long a server is waited for before the next one is asked, too.
+// staggerDelay is how long GetFirst waits for a server before it also queries the next one.
 const staggerDelay = 300 * time.Millisecond
 
-// GetFirst asks servers that can stand in for each other, one after the other, until one gives an answer, and ends the
-// others. Where none does, it says why the first did not.
+// GetFirst requests path from interchangeable servers, starting the requests in order with a short delay, until
+// one server responds with a status below 500. It returns that server's client and closes the others. If no
+// server does, GetFirst returns the result from the first one.
 func GetFirst(ctx context.Context, clients []*Client, path string) (*Client, Response, error) {
 	type result struct {
 		i   int
@@ -46,7 +47,7 @@ func GetFirst(ctx context.Context, clients []*Client, path string) (*Client, Res
 				best = s
 			}
 		}
-		if best.err == nil && best.a.Status < 500 { // a refusal counts: all know the same accounts
+		if best.err == nil && best.a.Status < 500 { // a 4xx status is final, because all servers share the same accounts
 			break
 		}
 		next.Reset(0)

@@ -14,31 +14,33 @@ import (
 	"syscall"
 )
 
-// Trust is how a server proves that it is the one meant: by a certificate that a file vouches for, by one that is known
-// itself, or, with neither, by one that the system's authorities vouch for.
+// Trust specifies how a server is authenticated: by a certificate that a CA in CAFile has issued, by a pinned
+// certificate, or, if neither is configured, by a certificate that one of the system's CAs has issued.
 type Trust struct {
+	// CAFile is the path of a file of PEM-encoded CA certificates.
 	CAFile string `json:"ca_file,omitempty"`
-	// Fingerprints are SHA-256 sums of certificates, in lower case hex.
+	// Fingerprints lists the SHA-256 sums of the pinned certificates, in lowercase hex.
 	Fingerprints []string `json:"fingerprints,omitempty"`
-	// Insecure takes any certificate.
+	// Insecure accepts any certificate.
 	Insecure bool `json:"insecure,omitempty"`
 }
 
-// CheckFiles says why the file of authorities could not be used now, or nil.
+// CheckFiles returns an error if the CA file is needed and cannot be used at the moment.
 func (t Trust) CheckFiles() error {
 	_, err := t.loadRoots()
 	return err
 }
 
-// maxCAFile is larger than the list of authorities of a system.
+// maxCAFile limits how much of a CA file is read. It exceeds the size of a system's CA bundle.
 const maxCAFile = 1 << 20
 
-// loadRoots reads the authorities at the moment of use: a changed file needs no restart. nil are the system's.
+// loadRoots reads the CA file. It is called on every use, so that a changed file takes effect without a
+// restart. If t uses no CA file, loadRoots returns a nil pool, which selects the system's CAs.
 func (t Trust) loadRoots() (*x509.CertPool, error) {
 	if t.CAFile == "" || len(t.Fingerprints) > 0 || t.Insecure {
 		return nil, nil
 	}
-	// O_NONBLOCK: opening a pipe that nobody writes must not hang a fence.
+	// O_NONBLOCK prevents a named pipe without a writer from blocking the fence.
 	f, err := os.OpenFile(t.CAFile, os.O_RDONLY|syscall.O_NONBLOCK|syscall.O_CLOEXEC, 0)
 	if err != nil {
 		return nil, fmt.Errorf("ca_file cannot be opened on this node: %w", err)
@@ -58,19 +60,20 @@ func (t Trust) loadRoots() (*x509.CertPool, error) {
 	return pool, nil
 }
 
-// untrustedError says that a server did not prove to be the one meant.
+// untrustedError reports that a server's certificate failed verification.
 type untrustedError struct{ reason, fingerprint string }
 
 func (s *untrustedError) Error() string { return s.reason }
 
-// Fingerprint is the SHA-256 sum of a certificate, as the cluster file has it behind "sha256:".
+// Fingerprint returns the SHA-256 sum of a certificate, in the form that follows "sha256:" in the cluster
+// configuration.
 func Fingerprint(c *x509.Certificate) string {
 	sum := sha256.Sum256(c.Raw)
 	return hex.EncodeToString(sum[:])
 }
 
-// tlsConfig makes the rules of a handshake with host. All of the proof is in VerifyConnection, so that what was wrong can
-// be said together with the fingerprint that was seen.
+// tlsConfig returns the TLS configuration for a connection to host. All verification happens in
+// VerifyConnection, so that an error can give both the reason and the fingerprint that the server presented.
 func (t Trust) tlsConfig(host string, roots *x509.CertPool) *tls.Config {
 	return &tls.Config{
 		MinVersion:   tls.VersionTLS12,
@@ -87,8 +90,9 @@ func (t Trust) tlsConfig(host string, roots *x509.CertPool) *tls.Config {
 	}
 }
 
-// cipherSuites are those of crypto/tls and, after them, AES with a key exchange by RSA, which proves the server as well, and
-// is all that old BMCs know. Whoever has recorded a session and steals the BMC's key later can read it.
+// cipherSuites lists the secure suites of crypto/tls, followed by the AES suites with RSA key exchange. The RSA
+// suites also authenticate the server, and they are the only ones that old BMCs support. They lack forward
+// secrecy: an attacker who records a session and later steals the BMC's key can decrypt it.
 var cipherSuites = func() (ids []uint16) {
 	for _, s := range tls.CipherSuites() {
 		ids = append(ids, s.ID)
@@ -101,8 +105,9 @@ var cipherSuites = func() (ids []uint16) {
 	return ids
 }()
 
-// verifyChain judges what a server has shown. A certificate that is known itself may be expired, and made for any name: BMCs
-// come with such ones, and at 3 a.m. nobody renews them.
+// verifyChain verifies the certificate chain that a server presented. A pinned certificate is accepted even if
+// it has expired or was issued for another name, because BMCs ship with such certificates and nobody can renew
+// one in the middle of a failover.
 func (t Trust) verifyChain(host string, roots *x509.CertPool, chain []*x509.Certificate) error {
 	leaf := chain[0]
 	fingerprint := Fingerprint(leaf)

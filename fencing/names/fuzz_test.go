@@ -7,7 +7,7 @@ import (
 	"testing"
 )
 
-// FuzzOpen: whatever is left in the file, the book opens.
+// FuzzOpen checks that Open returns a usable cache whatever the file contains.
 func FuzzOpen(f *testing.F) {
 	f.Add([]byte(`{"bmc1.example.net":"10.0.0.1"}`))
 	f.Add([]byte(`{"bmc1.example.net":"10.0.0`))

@@ -1,7 +1,10 @@
-// Package names finds fence devices that are given by name, also while no name server answers: the one that does may
-// run on the machine that is to be fenced. It remembers the address of a device that passed a check, and not what DNS
-// said last: a resolver that answers every question with its own address would replace a good one. Only the connection
-// uses the remembered address; certificates and known hosts are compared with the name.
+// Package names resolves the host names of fence devices even while DNS is unavailable, which can happen
+// because the name server runs on the machine that is being fenced.
+//
+// The package caches the address at which a device last passed a check. It does not cache the latest DNS
+// response, because a resolver that answers every query with its own address would then overwrite a good entry.
+// The cached address is used only to connect; certificates and SSH host keys are still verified against the
+// name.
 package names
 
 import (
@@ -25,25 +28,27 @@ import (
 )
 
 const (
-	// lookupTimeout is how long name servers are waited for if an address is remembered, and shortLookupTimeout how long once
-	// they have not answered.
+	// lookupTimeout limits a DNS lookup of a name that has a cached address. shortLookupTimeout replaces it
+	// after a lookup has failed.
 	lookupTimeout, shortLookupTimeout = 500 * time.Millisecond, 50 * time.Millisecond
-	// maxNames is how many names are remembered. A cluster has fewer devices; a larger file is begun anew.
+	// maxNames is the maximum number of cached names. No cluster has that many devices, so the old entries are
+	// discarded when the cache would exceed it.
 	maxNames = 256
 )
 
-// Cache has the address at which each device last passed a check.
+// Cache is a persistent map from the host name of each device to the address at which the device last passed a
+// check.
 type Cache struct {
 	file     string
 	log      *slog.Logger
-	resolver *net.Resolver // nil: that of the machine
+	resolver *net.Resolver // nil means the system's resolver
 
 	mu               sync.Mutex
 	addrs            map[string]netip.Addr
-	lastLookupFailed bool // name servers have not answered the newest question
+	lastLookupFailed bool // whether the most recent lookup failed
 }
 
-// Open reads the cache. A missing or damaged file is an empty one: the next checks fill it.
+// Open loads the cache from file. A missing or damaged file gives an empty cache, which later checks refill.
 func Open(file string, log *slog.Logger) *Cache {
 	b := &Cache{file: file, log: log, addrs: map[string]netip.Addr{}}
 	text, err := os.ReadFile(file)
@@ -60,16 +65,17 @@ func Open(file string, log *slog.Logger) *Cache {
 	return b
 }
 
-// Maker makes a fence device for one use.
+// Maker creates a fence device for one use.
 type Maker func(state.FenceDevice, device.Params) device.Device
 
-// AlwaysLookUp reports whether a device has to be looked up each time: an old address may be another machine's by now,
-// and neither the server nor the machine that it switches would show that.
+// AlwaysLookUp reports whether the device must be resolved through DNS on every use. That is the case if it
+// runs an external program, or if a cached address could by now belong to another machine and neither the
+// server's key nor the machine's UUID would reveal that.
 func AlwaysLookUp(d state.FenceDevice, info device.Info) bool {
 	return info.Program || d.Trusted() && !info.Certified
 }
 
-// WrapMaker makes devices that are found by this cache.
+// WrapMaker returns a Maker that calls newDevice and makes the resulting device connect through the cache.
 func (b *Cache) WrapMaker(newDevice Maker, infoOf func(state.FenceDevice) device.Info) Maker {
 	return func(d state.FenceDevice, params device.Params) device.Device {
 		v := &addrTracker{cache: b, alwaysLookUp: AlwaysLookUp(d, infoOf(d))}
@@ -78,8 +84,9 @@ func (b *Cache) WrapMaker(newDevice Maker, infoOf func(state.FenceDevice) device
 	}
 }
 
-// Dial connects to something else that is needed when a node is lost, and that proves who it is: call proven once it
-// has. A nil Cache remembers nothing.
+// Dial connects to a service other than a fence device that is needed when a node fails and that can
+// authenticate itself. Once the service has done so, the caller calls confirm to cache its address. A nil Cache
+// dials normally and caches nothing.
 func (b *Cache) Dial(ctx context.Context, network, addr string) (c net.Conn, confirm func(), err error) {
 	if b == nil {
 		c, err = (&net.Dialer{}).DialContext(ctx, network, addr)
@@ -90,7 +97,8 @@ func (b *Cache) Dial(ctx context.Context, network, addr string) (c net.Conn, con
 	return c, v.saveAddrs, err
 }
 
-// trackedDevice remembers the address of a device that passed a check.
+// trackedDevice wraps a device and caches its address whenever it passes a check with a matched or trusted
+// identity.
 type trackedDevice struct {
 	device.Device
 	tracker *addrTracker
@@ -104,17 +112,17 @@ func (d trackedDevice) Verify(ctx context.Context) (fencing.Status, error) {
 	return st, err
 }
 
-// addrTracker notes the addresses of one use of a device.
+// addrTracker records the addresses to which one use of a device has connected.
 type addrTracker struct {
 	cache        *Cache
-	alwaysLookUp bool // what is remembered is not used
+	alwaysLookUp bool // never fall back to a cached address
 
 	mu       sync.Mutex
-	resolved map[string]netip.Addr // where each name has led
+	resolved map[string]netip.Addr // the address that each name resolved to
 }
 
-// dial is net.Dialer.DialContext, with the remembered address if the name cannot be looked up. It says so before the
-// time is up.
+// dial is like net.Dialer.DialContext, but falls back to the cached address if the name cannot be resolved. It
+// reports a failed lookup before ctx's deadline.
 func (v *addrTracker) dial(ctx context.Context, network, addr string) (net.Conn, error) {
 	host, port, err := net.SplitHostPort(addr)
 	if _, parseErr := netip.ParseAddr(host); err != nil || parseErr == nil {
@@ -143,22 +151,23 @@ func (v *addrTracker) dial(ctx context.Context, network, addr string) (net.Conn,
 	return c, err
 }
 
-// isDNSError reports whether a name was not found. "No such name" counts, too: if the first name server is dead, the
-// second one, often a public one, is asked for a name of the site.
+// isDNSError reports whether err is a failed name lookup. This includes "no such name", because when the first
+// name server is down, the query for an internal name goes to the second one, which is often a public resolver.
 func isDNSError(err error) bool {
 	var dns *net.DNSError
 	return errors.As(err, &dns)
 }
 
-// saveAddrs remembers the addresses of this use.
+// saveAddrs stores the recorded addresses in the cache.
 func (v *addrTracker) saveAddrs() {
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	v.cache.save(v.resolved)
 }
 
-// cachedAddr is the address of a name, if any, and how long name servers are waited for. If none is remembered that is
-// most of the time that is left, so that the error still blames the name servers and not the device.
+// cachedAddr returns the cached address of host, if any, and the time limit for a DNS lookup. Without a cached
+// address, the limit is most, but not all, of the remaining time, so that the error blames the name servers
+// instead of the device.
 func (b *Cache) cachedAddr(ctx context.Context, host string) (netip.Addr, time.Duration) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -175,7 +184,8 @@ func (b *Cache) cachedAddr(ctx context.Context, host string) (netip.Addr, time.D
 	return cached, time.Minute
 }
 
-// resolveAndDial connects, and gives up where the name is not found within wait. A connection may take longer.
+// resolveAndDial connects to addr. It fails if the name is not resolved within wait, but establishing the
+// connection may take longer.
 func (b *Cache) resolveAndDial(ctx context.Context, network, addr string, wait time.Duration) (net.Conn, error) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
@@ -186,7 +196,7 @@ func (b *Cache) resolveAndDial(ctx context.Context, network, addr string, wait t
 	resolved, done := make(chan bool, 1), make(chan dialResult, 1)
 	d := net.Dialer{Resolver: b.resolver, ControlContext: func(context.Context, string, string, syscall.RawConn) error {
 		select {
-		case resolved <- true: // there is an address to connect to
+		case resolved <- true: // the name has been resolved
 		default:
 		}
 		return nil
@@ -217,7 +227,7 @@ func (b *Cache) resolveAndDial(ctx context.Context, network, addr string, wait t
 	return result.c, result.err
 }
 
-// save writes down what is new.
+// save merges resolved into the cache and writes the file if anything has changed.
 func (b *Cache) save(resolved map[string]netip.Addr) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -240,7 +250,7 @@ func (b *Cache) save(resolved map[string]netip.Addr) {
 	}
 }
 
-// ExplainLookupError says why a device could not be found by its name; "" where that was not the reason.
+// ExplainLookupError returns an explanation for the operator if err is a failed name lookup, and "" otherwise.
 func ExplainLookupError(err error) string {
 	var dns *net.DNSError
 	switch {

@@ -22,12 +22,13 @@ import (
 	"github.com/picket-ha/picket/integration/wait"
 )
 
-// TestMain fails where a goroutine is left.
+// TestMain fails the run if a test leaks a goroutine.
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
 const bmcName = "bmc1.example.net"
 
-// fakeDNS is a name server on loopback that knows one name; how says what it does with a question.
+// fakeDNS is a name server on the loopback interface that knows only bmcName. mode selects how it handles
+// queries.
 type fakeDNS struct {
 	net.PacketConn
 	mode atomic.Value // "answers", "silent" or "denies"
@@ -80,12 +81,12 @@ func (s *fakeDNS) respond(question []byte) []byte {
 	return b
 }
 
-// openCache reads a cache that asks this server.
+// openCache opens a cache that resolves names through s.
 func (s *fakeDNS) openCache(t *testing.T, file string) *Cache {
 	b := Open(file, slog.New(slog.DiscardHandler))
 	b.resolver = &net.Resolver{PreferGo: true, Dial: func(ctx context.Context, _, _ string) (net.Conn, error) {
 		c, err := (&net.Dialer{}).DialContext(ctx, "udp", s.LocalAddr().String())
-		if err == nil { // a question that nobody waits for any more goes on until its time is up
+		if err == nil { // an abandoned query would otherwise run until its timeout
 			context.AfterFunc(t.Context(), func() { _ = c.Close() })
 		}
 		return c, err
@@ -93,7 +94,7 @@ func (s *fakeDNS) openCache(t *testing.T, file string) *Cache {
 	return b
 }
 
-// dialingDevice is a device that is well where it can be connected to.
+// dialingDevice is a device that passes a check whenever it can connect to its address.
 type dialingDevice struct {
 	device.NoLogin
 	params device.Params
@@ -115,13 +116,13 @@ func (p dialingDevice) Power(context.Context, fencing.Op, fencing.Gate) fencing.
 	return fencing.Report{}
 }
 
-// nearDeadline is a context whose deadline is always near, but which ends only with its parent.
+// nearDeadline is a context whose deadline is always close, but which is done only when its parent is.
 type nearDeadline struct{ context.Context }
 
 func (nearDeadline) Deadline() (time.Time, bool) { return time.Now().Add(200 * time.Millisecond), true }
 
-// TestCachedAddressIsUsedWithoutDNS: the address of a device that was seen to be the right one is used while no name server knows better,
-// also after a restart.
+// TestCachedAddressIsUsedWithoutDNS checks that the address of a device with a verified identity is used while
+// DNS fails, even after a restart.
 func TestCachedAddressIsUsedWithoutDNS(t *testing.T) {
 	dns := startFakeDNS(t)
 	l, err := net.Listen("tcp", "127.0.0.1:0")
@@ -133,7 +134,7 @@ func TestCachedAddressIsUsedWithoutDNS(t *testing.T) {
 	file := filepath.Join(t.TempDir(), "devices.json")
 	check := func(d state.FenceDevice, id fencing.Identity) error {
 		t.Helper()
-		b := dns.openCache(t, file) // each time as after a restart
+		b := dns.openCache(t, file) // reopen the cache each time, as a restart would
 		dev := b.WrapMaker(func(_ state.FenceDevice, params device.Params) device.Device {
 			return dialingDevice{params: params, addr: net.JoinHostPort(bmcName, port), id: id}
 		}, func(d state.FenceDevice) device.Info { return device.Info{Certified: d.IPMI == nil} })(d, device.Params{})
@@ -180,14 +181,15 @@ func TestCachedAddressIsUsedWithoutDNS(t *testing.T) {
 	}
 }
 
-// TestExplainLookupError: only a name that was not found is blamed on DNS.
+// TestExplainLookupError checks that errors other than failed lookups are not blamed on DNS.
 func TestExplainLookupError(t *testing.T) {
 	if got := ExplainLookupError(errors.New("no route")); got != "" {
 		t.Error(got)
 	}
 }
 
-// TestNameServers: the name servers of a machine are those of resolv.conf, or what its own stub asks.
+// TestNameServers checks that the name servers come from resolv.conf, or from systemd-resolved if resolv.conf
+// lists only its stub.
 func TestNameServers(t *testing.T) {
 	root := t.TempDir()
 	write := func(file, text string) {
@@ -214,7 +216,7 @@ func TestNameServers(t *testing.T) {
 	expect("10.0.0.1", "fe80::1")
 }
 
-// TestNotInHostsFile: names of /etc/hosts need no name server.
+// TestNotInHostsFile checks that names in /etc/hosts are recognized as not needing a name server.
 func TestNotInHostsFile(t *testing.T) {
 	root := t.TempDir()
 	text := "127.0.0.1 localhost\n10.20.30.101\tBMC1.example.net bmc1 # bmc2\n"
@@ -226,7 +228,8 @@ func TestNotInHostsFile(t *testing.T) {
 	}
 }
 
-// TestDialCachesConfirmedAddress: an address is remembered once what answers there has proven who it is.
+// TestDialCachesConfirmedAddress checks that Dial caches an address only after the caller has confirmed the
+// peer's identity.
 func TestDialCachesConfirmedAddress(t *testing.T) {
 	dns, file := startFakeDNS(t), filepath.Join(t.TempDir(), "devices.json")
 	l, err := net.Listen("tcp", "127.0.0.1:0")

@@ -7,7 +7,8 @@ import (
 	"strings"
 )
 
-// NameServers are the name servers of this machine (resolv.conf(5)), also those behind the stub of systemd-resolved.
+// NameServers returns the non-loopback name servers in this machine's resolv.conf(5). If there are none, it
+// returns those behind the systemd-resolved stub.
 func NameServers() []netip.Addr { return readNameServers("") }
 
 func readNameServers(root string) (out []netip.Addr) {
@@ -29,7 +30,7 @@ func readNameServers(root string) (out []netip.Addr) {
 	return out
 }
 
-// NotInHostsFile are those of some names that /etc/hosts of this machine does not have (hosts(5)).
+// NotInHostsFile returns the names in hosts that this machine's /etc/hosts does not list (see hosts(5)).
 func NotInHostsFile(hosts []string) []string { return notInHostsFile("", hosts) }
 
 func notInHostsFile(root string, hosts []string) (out []string) {

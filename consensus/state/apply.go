@@ -9,21 +9,21 @@ import (
 	"github.com/picket-ha/picket/consensus/reason"
 )
 
-// Result is what an entry came to. A refused entry changes nothing but State.Index.
+// Result is the outcome of applying an entry. A refused entry changes only State.Index.
 type Result struct {
-	// Refused is why the entry was refused; zero when it applied.
+	// Refused is the reason why the entry was refused, or the zero Reason if it was applied.
 	Refused reason.Reason
-	// Accepted are the renewals that a LeaseTick granted: only these are answered (rule 12).
+	// Accepted lists the renewals that a LeaseTick granted. The leader replies only to these (rule 12).
 	Accepted []Tick
 }
 
-// OK reports whether the entry applied.
+// OK reports whether the entry was applied and not refused.
 func (r Result) OK() bool { return r.Refused.IsZero() }
 
 func refuse(c reason.Code, kv ...string) Result { return Result{Refused: reason.New(c, kv...)} }
 
-// Apply applies the committed entry with the given log index. It is total: any command on any state
-// gives a state and a result, and never a panic. s itself is not changed.
+// Apply applies the committed entry e, which has the given log index, and returns the next state. It does not
+// modify s. Apply is total: every command yields a state and a result on every state, and never a panic.
 func Apply(s State, index uint64, e Entry) (State, Result) {
 	s.Index = index
 	if e.Cmd == nil {
@@ -48,14 +48,16 @@ func Apply(s State, index uint64, e Entry) (State, Result) {
 	return next, r
 }
 
-// applyContext is one application: the state being made, the entry's index and wall clock.
+// applyContext holds the state that Apply is building, and the log index and wall-clock time of the entry being
+// applied.
 type applyContext struct {
 	s     *State
 	index uint64
 	at    int64
 }
 
-// mutableNode returns a node of a cloned list, ready to be changed.
+// mutableNode clones the list of nodes and returns a pointer to node n in the clone, which the caller may
+// modify. It returns nil if there is no such node.
 func (c applyContext) mutableNode(n ids.Node) *Node {
 	if c.s.Node(n) == nil {
 		return nil
@@ -64,6 +66,7 @@ func (c applyContext) mutableNode(n ids.Node) *Node {
 	return c.s.Node(n)
 }
 
+// mutableGroup is like mutableNode, for a group.
 func (c applyContext) mutableGroup(g ids.Group) *Group {
 	if c.s.Group(g) == nil {
 		return nil
@@ -72,6 +75,7 @@ func (c applyContext) mutableGroup(g ids.Group) *Group {
 	return c.s.Group(g)
 }
 
+// mutableFence is like mutableNode, for a fence.
 func (c applyContext) mutableFence(id uint64) *Fence {
 	if c.s.Fence(id) == nil {
 		return nil
@@ -80,8 +84,8 @@ func (c applyContext) mutableFence(id uint64) *Fence {
 	return c.s.Fence(id)
 }
 
-// requireCurrent checks that inc is the newest incarnation of its node and is not condemned: rule 3 and
-// rule 10 in one place.
+// requireCurrent refuses the command unless inc is the latest incarnation of its node, has not shut down and is
+// not marked for fencing. It enforces rule 3 and rule 10.
 func (c applyContext) requireCurrent(inc ids.Incarnation) Result {
 	n := c.s.Node(inc.Node)
 	switch {
@@ -95,7 +99,7 @@ func (c applyContext) requireCurrent(inc ids.Incarnation) Result {
 	return Result{}
 }
 
-// requireEpoch checks that the group has an owner, of that epoch.
+// requireEpoch refuses the command unless group g is owned in epoch e.
 func (c applyContext) requireEpoch(g ids.Group, e ids.Epoch) Result {
 	gr := c.s.Group(g)
 	if gr == nil {
@@ -107,7 +111,7 @@ func (c applyContext) requireEpoch(g ids.Group, e ids.Epoch) Result {
 	return Result{}
 }
 
-// requireOwner checks that inc owns the group at that epoch.
+// requireOwner refuses the command unless inc owns group g in epoch e.
 func (c applyContext) requireOwner(g ids.Group, inc ids.Incarnation, e ids.Epoch) Result {
 	gr := c.s.Group(g)
 	if gr == nil {
@@ -121,8 +125,8 @@ func (c applyContext) requireOwner(g ids.Group, inc ids.Incarnation, e ids.Epoch
 
 func itoa(n uint64) string { return strconv.FormatUint(n, 10) }
 
-// clip bounds a text and keeps it valid UTF-8: what JSON cannot carry unchanged would give a node that
-// restored a snapshot another digest than one that applied the log.
+// clip truncates s to MaxReason bytes and removes invalid UTF-8. JSON does not preserve invalid UTF-8, so a
+// node that restored a snapshot would otherwise have a different digest than one that applied the log.
 func clip(s string) string {
 	if len(s) > MaxReason {
 		s = s[:MaxReason]
@@ -130,7 +134,7 @@ func clip(s string) string {
 	return strings.ToValidUTF8(s, "")
 }
 
-// clipReason bounds a reason that came with an entry.
+// clipReason limits the number of arguments and the length of the strings in a reason from an entry.
 func clipReason(r reason.Reason) reason.Reason {
 	out := reason.Reason{Code: reason.Code(clip(string(r.Code)))}
 	for i, a := range r.Args {
@@ -142,6 +146,7 @@ func clipReason(r reason.Reason) reason.Reason {
 	return out
 }
 
+// keepLast returns the last n elements of s, or s itself if it has no more than n.
 func keepLast[T any](s []T, n int) []T {
 	if len(s) > n {
 		return slices.Clone(s[len(s)-n:])

@@ -9,205 +9,222 @@ import (
 	"github.com/picket-ha/picket/consensus/ids"
 )
 
-// Config is the clean, replicated cluster configuration. It is produced by cmd/picket/config from
-// the cluster file and travels whole in a ConfigSet entry. Slices are sorted by name, except where
-// order carries meaning (GroupConfig.Nodes, GroupConfig.Resources, NodeConfig.Fence).
+// Config is the validated, replicated cluster configuration. Package cmd/picket/config produces it from the
+// cluster file, and a ConfigSet entry carries all of it. Slices are sorted by name, except where their order is
+// significant (GroupConfig.Nodes, GroupConfig.Resources, NodeConfig.Fence and Alerts).
 type Config struct {
-	// Cluster is the cluster's name; it must match the one the node was initialised with.
+	// Cluster is the cluster's name. It must match the name with which the node was initialized.
 	Cluster string `json:"cluster"`
-	// Timing holds every interval that the safety argument or the detector uses.
+	// Timing holds every interval on which the safety argument or the failure detector depends.
 	Timing Timing `json:"timing"`
-	// SingleNode is "accepted" where the operator allows grants while a node named in a group is not
-	// admitted yet (consensus/DESIGN.md, rule 23: "single_node: accepted").
+	// SingleNode is set by "single_node: accepted". It allows a group to be granted although a node that it
+	// lists has not been admitted yet (consensus/DESIGN.md, rule 23).
 	SingleNode bool `json:"single_node,omitempty"`
-	// WatchdogEvidence is EvidenceAny where software and virtual watchdogs count as evidence of death, too;
-	// otherwise "".
+	// WatchdogEvidence is EvidenceAny if software and virtual watchdogs are also accepted as evidence that a
+	// node is down, and "" otherwise.
 	WatchdogEvidence string `json:"watchdog_evidence,omitempty"`
-	// Connectivity says which hosts tell whether a node still reaches its clients; nil: nothing is asked.
+	// Connectivity configures the hosts that a node pings to determine whether it can still reach its clients.
+	// If it is nil, no host is pinged.
 	Connectivity *Connectivity `json:"connectivity,omitempty"`
-	// Quarantine is how many fences of one node within a window end its right to own anything until it is cleared;
-	// nil stands for DefaultQuarantine, a Count of 0 for never.
+	// Quarantine is the number of fences within a window after which a node is quarantined until an operator
+	// clears it. A nil value means DefaultQuarantine, and a Count of 0 disables quarantine.
 	Quarantine *Limit        `json:"quarantine,omitempty"`
 	Nodes      []NodeConfig  `json:"nodes"`
 	Groups     []GroupConfig `json:"groups"`
-	// Alerts are those who are told what is wrong, in the order of the file.
+	// Alerts lists the alert targets in the order of the cluster file.
 	Alerts []AlertTarget `json:"alerts,omitempty"`
-	// Source is the text of the cluster file as the operator wrote it, kept so that `config show`
-	// gives back comments and order. At most MaxConfigSource bytes. Never holds a secret: passwords
-	// live in files that the config names.
+	// Source is the original text of the cluster file, kept so that `config show` preserves comments and order.
+	// It is at most MaxConfigSource bytes long. It holds no passwords, which are stored in files that the
+	// configuration names.
 	Source string `json:"source,omitempty"`
 }
 
 // MaxConfigSource is the largest cluster file accepted, in bytes.
 const MaxConfigSource = 1 << 20
 
-// NodeConfig is what the cluster file says of one node.
+// NodeConfig is the part of the cluster configuration that describes one node.
 type NodeConfig struct {
 	Name ids.Node `json:"name"`
-	// Fence holds the node's fence devices in the order of their levels.
+	// Fence lists the node's fence devices, ordered by level.
 	Fence []FenceDevice `json:"fence,omitempty"`
-	// Watchdog is set where whatever the node runs is guarded by a hardware watchdog: then it gets no group before it
-	// has declared one.
+	// Watchdog is set if a hardware watchdog must protect the node's resources. The node then receives no group
+	// until it has declared a watchdog.
 	Watchdog *WatchdogConfig `json:"watchdog,omitempty"`
-	// MaxGroups is how many groups the node may own at a time; 0: as many as there are.
+	// MaxGroups limits how many groups the node may own at once. The value 0 means no limit.
 	MaxGroups int `json:"max_groups,omitempty"`
 }
 
-// WatchdogConfig is what the cluster file asks of a node's hardware watchdog.
+// WatchdogConfig holds the requested settings of a node's hardware watchdog.
 type WatchdogConfig struct {
-	// Device is the device to use; "" lets the node choose (fencing/watchdog).
+	// Device is the device to use. If it is "", the node chooses one (see package fencing/watchdog).
 	Device string `json:"device,omitempty"`
-	// Timeout is Tw in whole seconds, where it is not the profile's.
+	// Timeout is Tw in whole seconds. If it is 0, Timing.Watchdog applies.
 	Timeout time.Duration `json:"timeout,omitempty"`
-	// Pretimeout is how long before the reset the kernel is told to panic, where the device offers it; 0 asks for none.
+	// Pretimeout is how long before the reset the kernel should panic, if the device supports that. The value 0
+	// disables it.
 	Pretimeout time.Duration `json:"pretimeout,omitempty"`
 }
 
-// FenceDevice is one configured way to make a node provably dead. Exactly one of the kinds is set.
+// FenceDevice is a configured device that can power a node off. Exactly one of IPMI and Other is set.
 type FenceDevice struct {
-	// ID names the device within its node: "ipmi-1" is the first. Stable across applies of the same list.
+	// ID identifies the device within its node, such as "ipmi-1" for the first one. Applying the same list of
+	// devices again yields the same IDs.
 	ID string `json:"id"`
-	// Level orders devices: lower levels are tried first, all devices of a level must succeed.
+	// Level orders the devices. Lower levels are tried first, and all devices of a level must succeed.
 	Level int       `json:"level"`
 	IPMI  *IPMIOpts `json:"ipmi,omitempty"`
 	Other *Other    `json:"other,omitempty"`
 }
 
-// IPMIOpts is the clean form of an ipmitool-style option string (ipmitool(1)).
+// IPMIOpts holds the parsed form of an option string in the style of ipmitool(1).
 type IPMIOpts struct {
 	Host string `json:"host"` // -H: address or name of the BMC
-	Port uint16 `json:"port"` // -p: UDP port, 623 unless given
+	Port uint16 `json:"port"` // -p: UDP port, 623 by default
 	User string `json:"user"` // -U
-	// PasswordFile (-f) is read on the node that executes, at the moment of use. PasswordEnv (-E) takes
-	// the password from IPMITOOL_PASSWORD or IPMI_PASSWORD of the daemon's environment.
+	// PasswordFile (-f) is read on the executing node each time it is needed. PasswordEnv (-E) takes the
+	// password from IPMITOOL_PASSWORD or IPMI_PASSWORD in the daemon's environment.
 	PasswordFile string `json:"password_file,omitempty"`
 	PasswordEnv  bool   `json:"password_env,omitempty"`
-	// Privilege (-L) is USER, OPERATOR or ADMINISTRATOR; OPERATOR unless given.
+	// Privilege (-L) is USER, OPERATOR (the default) or ADMINISTRATOR.
 	Privilege string `json:"privilege"`
-	// Suite (-C) is the RMCP+ cipher suite: 3 or 17; 17 unless given.
+	// Suite (-C) is the RMCP+ cipher suite: 3 or 17 (the default).
 	Suite int `json:"suite"`
-	// Interval (-N) is the time between retransmissions and Retries (-R) their number.
+	// Interval (-N) is the time between retransmissions, and Retries (-R) is their number.
 	Interval time.Duration `json:"interval"`
 	Retries  int           `json:"retries"`
-	// TrustIdentity is the operator's word (`identity: trusted`) that this BMC belongs to this node,
-	// where its GUID does not match the machine's DMI uuid. Loud in status.
+	// TrustIdentity is set by `identity: trusted`, with which the operator asserts that the BMC belongs to this
+	// node even if its GUID does not match the machine's DMI UUID. The status output shows it prominently.
 	TrustIdentity bool `json:"trust_identity,omitempty"`
 }
 
-// GroupConfig is one group: resources that live together on one node.
+// GroupConfig describes a resource group, a list of resources that run together on one node.
 type GroupConfig struct {
 	Name ids.Group `json:"name"`
-	// Nodes is the preference order; only these may own the group.
+	// Nodes lists the nodes that may own the group, in order of preference.
 	Nodes []ids.Node `json:"nodes"`
-	// Stopped is 'start: false': the file keeps Group.Stopped set, of this group and of all that need it.
+	// Stopped is set by 'start: false'. It keeps Group.Stopped set for this group and for all groups that
+	// depend on it.
 	Stopped bool `json:"stopped,omitempty"`
-	// Failback moves the group to a more preferred node when one is free; the default is to stay.
+	// Failback moves the group to a more preferred node when one becomes available. By default, the group stays
+	// where it is.
 	Failback  bool             `json:"failback,omitempty"`
 	Resources []ResourceConfig `json:"resources"`
-	// StopTimeout bounds an orderly stop; past it the stop has failed (consensus/DESIGN.md, rule 22).
+	// StopTimeout limits a graceful stop. A stop that takes longer has failed (consensus/DESIGN.md, rule 22).
 	StopTimeout time.Duration `json:"stop_timeout"`
-	// StartTimeout bounds a start.
+	// StartTimeout limits a start.
 	StartTimeout time.Duration `json:"start_timeout"`
-	// Parallel starts and stops the resources of the group side by side instead of one after the other.
+	// Parallel starts and stops the group's resources concurrently instead of in order.
 	Parallel bool `json:"parallel,omitempty"`
-	// With names groups on whose node this one has to run; Apart those on whose node it never runs; After those that must
-	// run, wherever, before it starts, and that stop after it. Sorted.
+	// With lists the groups with which this group must share a node, and Apart lists those with which it must
+	// not. After lists the groups that must be running, on any node, before it starts, and that stop after it.
+	// All three are sorted.
 	With  []ids.Group `json:"with,omitempty"`
 	Apart []ids.Group `json:"apart,omitempty"`
 	After []ids.Group `json:"after,omitempty"`
-	// Beside names groups whose clones have to be well on its node, whoever owns those. Sorted.
+	// Beside lists the groups whose clones must be healthy on this group's node, regardless of which node owns
+	// those groups. It is sorted.
 	Beside []ids.Group `json:"beside,omitempty"`
-	// Restarts is how many failures within a window are answered by a restart on the same node, before the group moves; nil stands
-	// for DefaultRestarts, a Count of 0 for none.
+	// Restarts is the number of failures within a window that lead to a restart on the same node before the
+	// group moves. A nil value means DefaultRestarts, and a Count of 0 means no restarts.
 	Restarts *Limit `json:"restarts,omitempty"`
-	// OnStopFail is what a stop that failed comes to, one of the OnStopFail constants; "" stands for one fence at most.
+	// OnStopFail is the response to a failed stop: OnStopFailFence, OnStopFailBlock, or "" for at most one
+	// fence.
 	OnStopFail string `json:"on_stop_fail,omitempty"`
-	// Connectivity is ConnectivityIgnore where ping nodes do not decide where the group lives; otherwise "".
+	// Connectivity is ConnectivityIgnore if the ping nodes do not affect the group's placement, and ""
+	// otherwise.
 	Connectivity string `json:"connectivity,omitempty"`
 }
 
-// ConnectivityIgnore is GroupConfig.Connectivity of a group that stays wherever it is, whatever the ping nodes say.
+// ConnectivityIgnore is the value of GroupConfig.Connectivity for a group that never moves because of ping
+// results.
 const ConnectivityIgnore = "ignore"
 
-// Limit is a number of events within a window of time, written "3 in 10m".
+// Limit is a number of events within a time window. The cluster file writes it as "3 in 10m".
 type Limit struct {
 	Count  int           `json:"count"`
 	Window time.Duration `json:"window"`
 }
 
-// Defaults of the limits.
+// The defaults for GroupConfig.Restarts and Config.Quarantine.
 var (
 	DefaultRestarts   = Limit{Count: 3, Window: 10 * time.Minute}
 	DefaultQuarantine = Limit{Count: 3, Window: time.Hour}
 )
 
-// DefaultDamping is Connectivity.Damping where the cluster file names no ping nodes: then it is for how long a carrier must
-// have been back before a group follows.
+// DefaultDamping replaces Connectivity.Damping if the configuration has no ping nodes. It is then the time for
+// which an interface must have had its carrier back before a group moves to that node.
 const DefaultDamping = 500 * time.Millisecond
 
-// Connectivity is the cluster's view of its clients' network: every member asks the same ping nodes (ICMP echo, RFC 792 and
-// RFC 4443) and a group moves only to a node that reaches strictly more of them (heartbeat/ping).
+// Connectivity configures how nodes test their connection to the clients' network. Every member pings the same
+// ping nodes (ICMP echo, RFC 792 and RFC 4443), and a group moves only to a node that reaches strictly more of
+// them. See package heartbeat/ping.
 type Connectivity struct {
-	// Targets are the ping nodes, sorted by name. One with several addresses counts as reached when any of them answers.
+	// Targets lists the ping nodes, sorted by name. A target with several addresses is reachable if any of them
+	// replies.
 	Targets []PingTarget `json:"targets"`
-	// Interface is the NIC through which they are asked, e.g. eth0; "" leaves it to the routing table.
+	// Interface is the network interface to ping through, such as eth0. If it is "", the routing table decides.
 	Interface string `json:"interface,omitempty"`
-	// Interval is the time between two questions to one address, Timeout how long an answer counts.
+	// Interval is the time between two pings to one address, and Timeout is how long a reply remains valid.
 	Interval time.Duration `json:"interval"`
 	Timeout  time.Duration `json:"timeout"`
-	// Damping is how long a difference between two nodes must last before anything moves.
+	// Damping is how long a difference between two nodes must last before a group moves.
 	Damping time.Duration `json:"damping"`
 }
 
-// PingTarget is one ping node, or a group of them of which any will do.
+// PingTarget is a ping node, or a set of ping nodes of which any one suffices.
 type PingTarget struct {
 	Name  string       `json:"name"`
 	Addrs []netip.Addr `json:"addrs"`
 }
 
-// The answers to a failed monitor, ResourceConfig.OnFail.
+// The values of ResourceConfig.OnFail, which determines the response to a failed health check.
 const (
-	OnFailRestart = "restart" // also "": restart here, within GroupConfig.Restarts, then move
-	OnFailMove    = "move"    // to another node at once
-	OnFailStop    = "stop"    // stop the group and leave it stopped until an operator's cleanup
-	OnFailFence   = "fence"   // the node is fenced, and another takes over
-	OnFailIgnore  = "ignore"  // tell, and do nothing
+	OnFailRestart = "restart" // the default: restart in place within GroupConfig.Restarts, then move
+	OnFailMove    = "move"    // move to another node immediately
+	OnFailStop    = "stop"    // stop the group until an operator's cleanup
+	OnFailFence   = "fence"   // fence the node and fail over
+	OnFailIgnore  = "ignore"  // report the failure and do nothing else
 )
 
-// ResourceConfig is one resource of a group. Exactly one of the kinds is set.
+// ResourceConfig describes one resource of a group. Exactly one of IP, Filesystem, Systemd, Script, OCF and
+// Other is set.
 type ResourceConfig struct {
 	ID ids.Resource `json:"id"`
-	// Monitor is the interval between two checks of a running resource.
+	// Monitor is the interval between two health checks of the running resource.
 	Monitor time.Duration `json:"monitor"`
 	IP      *IPResource   `json:"ip,omitempty"`
-	// Filesystem is a file system of a disk that the nodes share.
+	// Filesystem describes a file system on a disk that the nodes share.
 	Filesystem *FilesystemResource `json:"filesystem,omitempty"`
 	Systemd    *SystemdResource    `json:"systemd,omitempty"`
 	Script     *ScriptResource     `json:"script,omitempty"`
 	OCF        *OCFResource        `json:"ocf,omitempty"`
 	Other      *Other              `json:"other,omitempty"`
-	// Copies says that each node of the group has a copy of it; "": only the owner runs it.
+	// Copies is set if each node of the group has a replica of the resource. If it is "", only the owner runs
+	// the resource.
 	Copies ReplicationMode `json:"copies,omitempty"`
-	// Twice is the operator's word that it may run on two nodes at once: it holds no data.
+	// Twice is the operator's assertion that the resource holds no data and may run on two nodes at once.
 	Twice bool `json:"twice,omitempty"`
-	// OnFail is what a failed monitor comes to, one of the OnFail constants; "" is OnFailRestart.
+	// OnFail is the response to a failed health check, one of the OnFail constants. The value "" means
+	// OnFailRestart.
 	OnFail string `json:"on_fail,omitempty"`
-	// StartTimeout, StopTimeout and MonitorTimeout bound one operation of this resource; 0 leaves them to the group's.
+	// StartTimeout, StopTimeout and MonitorTimeout each limit one operation on this resource. With the value 0,
+	// the group's timeouts apply.
 	StartTimeout   time.Duration `json:"start_timeout,omitempty"`
 	StopTimeout    time.Duration `json:"stop_timeout,omitempty"`
 	MonitorTimeout time.Duration `json:"monitor_timeout,omitempty"`
-	// Deep are further monitors with a depth and an interval of their own, e.g. OCF_CHECK_LEVEL 10 every minute.
+	// Deep lists additional health checks with their own depth and interval, such as OCF_CHECK_LEVEL 10 every
+	// minute.
 	Deep []DeepMonitor `json:"deep,omitempty"`
 }
 
-// DeepMonitor is a costlier check at a longer interval (OCF 1.1, OCF_CHECK_LEVEL).
+// DeepMonitor is a more expensive health check that runs at a longer interval (OCF 1.1, OCF_CHECK_LEVEL).
 type DeepMonitor struct {
-	Depth    int           `json:"depth"` // 1 to 100; 0 is the plain monitor
+	Depth    int           `json:"depth"` // 1 to 100; depth 0 is the ordinary health check
 	Interval time.Duration `json:"interval"`
 	Timeout  time.Duration `json:"timeout,omitempty"`
 }
 
-// Kind names the resource's kind as users write it.
+// Kind returns the name of the resource's type as the cluster file spells it.
 func (r ResourceConfig) Kind() string {
 	switch {
 	case r.IP != nil:
@@ -226,78 +243,84 @@ func (r ResourceConfig) Kind() string {
 	return "unknown"
 }
 
-// NeedsDrain reports whether writes of a dead owner may still land after its death, so that a takeover
-// must wait Timing.Drain after a power-off was read back. An address holds no data: it does not.
+// NeedsDrain reports whether the resource's writes may still reach storage after its owner has gone down, so
+// that a failover must wait for Timing.Drain after the power-off was read back. It is false for an IP address,
+// which holds no data, and for a resource that may run on several nodes.
 func (r ResourceConfig) NeedsDrain() bool { return r.IP == nil && !r.Twice && !r.RunsEverywhere() }
 
-// RunsEverywhere reports whether the owner has nothing of the resource that the other nodes of its group have not.
+// RunsEverywhere reports whether the resource runs in the same way on every node of its group, so that the
+// owner has no special role for it.
 func (r ResourceConfig) RunsEverywhere() bool { return r.Copies == Cloned || r.Copies == Followed }
 
-// IPResource is a service address (resources/ip).
+// IPResource describes a virtual IP address (see package resources/ip).
 type IPResource struct {
 	Prefix    netip.Prefix `json:"prefix"`    // address and prefix length, e.g. 192.168.60.200/24 or fd00:60::200/64
 	Interface string       `json:"interface"` // e.g. eth0
-	// ProbeWait is how long the duplicate-address probe waits for an answer; 40 ms unless given. RFC
-	// 5227 1.1 asks for 1-2 s, which no failover can afford.
+	// ProbeWait is how long the duplicate-address probe waits for a reply, 40 ms by default. RFC 5227, section
+	// 1.1, specifies 1 to 2 s, which is too slow for a failover.
 	ProbeWait time.Duration `json:"probe_wait"`
-	// Refresh is the interval of the periodic gratuitous ARP or neighbour advertisements; 10 s unless given.
+	// Refresh is the interval between gratuitous ARP packets or neighbor advertisements, 10 s by default.
 	Refresh time.Duration `json:"refresh"`
-	// DAD is who asks for duplicates before the address is used: probe (also where it is empty),
-	// kernel (IPv6) or off; resources/ip.DAD.
+	// DAD selects the duplicate address detection that runs before the address is used: "probe" (the default),
+	// "kernel" (IPv6 only) or "off". See resources/ip.DAD.
 	DAD string `json:"dad,omitempty"`
-	// Lifetime is after how many seconds the kernel removes the address unless a granted renewal extends it; 0: never.
+	// Lifetime is the time, in whole seconds, after which the kernel removes the address unless a granted lease
+	// renewal extends it. With the value 0, the address never expires.
 	Lifetime time.Duration `json:"lifetime,omitempty"`
-	// Source lets the node use an IPv6 address as the source of what it sends by itself.
+	// Source allows the node to use an IPv6 address as the source address of traffic that it originates.
 	Source bool `json:"source,omitempty"`
 }
 
-// FilesystemResource is a file system on a block device (resources/filesystem).
+// FilesystemResource describes a file system on a block device (see package resources/filesystem).
 type FilesystemResource struct {
 	Mount  string `json:"mount"`  // the mount point, an absolute path without symbolic links, e.g. /webdata
 	Device string `json:"device"` // a path below /dev, UUID=... or LABEL=...
 	Type   string `json:"type"`   // as in /proc/filesystems, e.g. ext4
-	// Options are those of mount(8), with commas between them; empty for the defaults.
+	// Options holds comma-separated options as for mount(8), or "" for the defaults.
 	Options string `json:"options,omitempty"`
-	// Fsck is "preen" where fsck -p runs before each mount; otherwise "" (resources/filesystem).
+	// Fsck is "preen" if fsck -p runs before each mount, and "" otherwise.
 	Fsck string `json:"fsck,omitempty"`
-	// DeviceWait is how long a start waits for a device that is not there yet; 0: as long as resources/filesystem does by itself.
+	// DeviceWait is how long a start waits for a missing device to appear. The value 0 selects the default of
+	// package resources/filesystem.
 	DeviceWait time.Duration `json:"device_wait,omitempty"`
-	// Reserve has the disk refuse all other machines (resources/reservation).
+	// Reserve places a reservation on the disk, so that it rejects writes from all other machines (see package
+	// resources/reservation).
 	Reserve bool `json:"reserve,omitempty"`
-	// ReserveLife is Timing.AddressLifetime where the reservation is what proves an owner harmless, and 0 elsewhere.
-	// Nothing expires on the disk: it is how long a machine may still register with it.
+	// ReserveLife is Timing.AddressLifetime if the reservation serves as the proof that a former owner is
+	// harmless, and 0 otherwise. The reservation itself does not expire. ReserveLife limits how long a machine
+	// may still register with the disk.
 	ReserveLife time.Duration `json:"reserve_life,omitempty"`
 }
 
-// SystemdResource is a unit of systemd (resources/systemd).
+// SystemdResource describes a systemd unit (see package resources/systemd).
 type SystemdResource struct {
-	Unit string `json:"unit"` // with its type, e.g. nginx.service
+	Unit string `json:"unit"` // including its suffix, e.g. nginx.service
 }
 
-// ScriptResource is an init script or a Heartbeat resource.d script (resources/script).
+// ScriptResource describes an init script or a Heartbeat resource.d script (see package resources/script).
 type ScriptResource struct {
-	// Path is absolute, below one of resources/script's directories.
+	// Path is an absolute path below one of the directories that package resources/script allows.
 	Path string `json:"path"`
 	// Style is StyleLSB or StyleHeartbeat.
 	Style string   `json:"style"`
-	Args  []string `json:"args,omitempty"` // before the action, as Heartbeat passes them; Heartbeat style only
+	Args  []string `json:"args,omitempty"` // passed before the action; StyleHeartbeat only
 }
 
-// The styles of scripts.
+// The values of ScriptResource.Style.
 const (
-	StyleLSB       = "lsb"       // SCRIPT start|stop|status, judged by exit codes (LSB 5.0, Init Script Actions)
-	StyleHeartbeat = "heartbeat" // SCRIPT ARGS... start|stop|status, status judged by its text (Heartbeat 1.x)
+	StyleLSB       = "lsb"       // SCRIPT start|stop|status; the exit code is the result (LSB 5.0, Init Script Actions)
+	StyleHeartbeat = "heartbeat" // SCRIPT ARGS... start|stop|status; the output is the status (Heartbeat 1.x)
 )
 
-// OCFResource is an OCF agent (OCF Resource Agent API 1.1; resources/ocf).
+// OCFResource describes an OCF agent (OCF Resource Agent API 1.1; see package resources/ocf).
 type OCFResource struct {
 	Provider string  `json:"provider"` // e.g. heartbeat
 	Agent    string  `json:"agent"`    // e.g. apache
 	Params   []Param `json:"params,omitempty"`
 }
 
-// Param is one parameter of an agent. Exactly one of Value and File is set; File names a file of the node, read at the moment of
-// use, whose text is a secret.
+// Param is a parameter of an agent. Exactly one of Value and File is set. File names a file on the node that
+// holds a secret value and is read each time the value is needed.
 type Param struct {
 	Name  string `json:"name"`
 	Value string `json:"value,omitempty"`
@@ -327,8 +350,9 @@ func (c *Config) Group(g ids.Group) *GroupConfig {
 	return nil
 }
 
-// StartDisabledBy names the group whose 'start: false' keeps a group stopped: the group itself, or one that it needs by
-// 'with' or 'after', however indirectly. It is "" for a group that the file lets run.
+// StartDisabledBy returns the group whose 'start: false' keeps g stopped. That is g itself, or a group on which
+// g depends directly or indirectly through 'with' or 'after'. It returns "" if the configuration allows g to
+// run.
 func (c *Config) StartDisabledBy(g ids.Group) ids.Group {
 	if !slices.ContainsFunc(c.Groups, func(gc GroupConfig) bool { return gc.Stopped }) {
 		return ""
@@ -341,7 +365,8 @@ func (c *Config) StartDisabledBy(g ids.Group) ids.Group {
 	return ""
 }
 
-// GroupAndDependencies yields a group, and then all groups without which it does not run ('with', 'after'), the nearest first.
+// GroupAndDependencies yields g and then, in breadth-first order, every group on which g depends through 'with'
+// or 'after'.
 func (c *Config) GroupAndDependencies(g ids.Group) iter.Seq[*GroupConfig] {
 	return func(yield func(*GroupConfig) bool) {
 		seen := map[ids.Group]bool{g: true}
@@ -362,7 +387,7 @@ func (c *Config) GroupAndDependencies(g ids.Group) iter.Seq[*GroupConfig] {
 	}
 }
 
-// Device returns a node's fence device by id, or nil.
+// Device returns the node's fence device with the given ID, or nil.
 func (n *NodeConfig) Device(id string) *FenceDevice {
 	for i := range n.Fence {
 		if n.Fence[i].ID == id {

@@ -8,17 +8,17 @@ import (
 	"github.com/picket-ha/picket/consensus/ids"
 )
 
-// Bounds of Connectivity.
+// Limits on the fields of Connectivity.
 const (
 	MaxPingTargets  = 16 // ping nodes
-	MaxPingAddrs    = 8  // addresses of one ping node
+	MaxPingAddrs    = 8  // addresses per ping node
 	MinPingInterval = 50 * time.Millisecond
 	MaxPingInterval = 10 * time.Second
 	MaxPingTimeout  = time.Minute
 	MaxDamping      = 10 * time.Minute
 )
 
-// CheckConnectivity returns an error that says what is wrong with the ping nodes and their timings, or nil.
+// CheckConnectivity validates the ping nodes and their timing. A nil c is valid.
 func CheckConnectivity(c *Connectivity) error {
 	if c == nil {
 		return nil
@@ -65,7 +65,8 @@ func checkPingTimes(c *Connectivity) error {
 	return nil
 }
 
-// checkPingName takes what is a name, or an address: a ping node without a name is called by its address.
+// checkPingName accepts a valid name or an IP address, because an unnamed ping node uses its address as its
+// name.
 func checkPingName(name string) error {
 	if _, err := netip.ParseAddr(name); err == nil {
 		return nil

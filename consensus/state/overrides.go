@@ -9,28 +9,31 @@ import (
 	"github.com/picket-ha/picket/consensus/reason"
 )
 
-// MaxOverrideDuration bounds how long an order of an operator may last that has an end.
+// MaxOverrideDuration is the longest time limit that an operator override may have.
 const MaxOverrideDuration = 366 * 24 * time.Hour
 
-// OverrideExpiry bounds an operator's order in time. It ends by an entry of the leader (Expire), which waits on a clock that only runs
-// forwards; no node looks at its own calendar. A leader that has not applied the order itself, because it was started anew since,
-// counts from its start: an order may last longer than asked for, and never shorter.
+// OverrideExpiry is the time limit of an operator override: standby, maintenance mode, unmanaged mode, a move
+// or a ban.
+//
+// The leader ends the override with an Expire entry, after waiting on a monotonic clock. No node consults its
+// wall clock. A leader that has restarted since it applied the override measures from its own start, so an
+// override may last longer than requested but never shorter.
 type OverrideExpiry struct {
-	Entry uint64        `json:"entry"` // log index of the order
+	Entry uint64        `json:"entry"` // log index of the override
 	For   time.Duration `json:"for"`
-	At    int64         `json:"at,omitempty"` // wall clock of the order, ms; display only
+	At    int64         `json:"at,omitempty"` // time of the override in Unix ms; display only
 }
 
-// IsZero reports whether the order has no end.
+// IsZero reports whether the override has no time limit.
 func (t OverrideExpiry) IsZero() bool { return t == OverrideExpiry{} }
 
-// Ban keeps a group from one node.
+// Ban forbids a group to run on one node.
 type Ban struct {
 	Node ids.Node       `json:"node"`
 	Term OverrideExpiry `json:"term,omitzero"`
 }
 
-// Ban returns the group's ban of a node, or nil.
+// Ban returns the group's ban from node n, or nil.
 func (g *Group) Ban(n ids.Node) *Ban {
 	for i := range g.Bans {
 		if g.Bans[i].Node == n {
@@ -40,7 +43,8 @@ func (g *Group) Ban(n ids.Node) *Ban {
 	return nil
 }
 
-// OverrideExpiries returns every term that runs, in the order of the nodes and groups.
+// OverrideExpiries returns the time limits of all active overrides, first those of nodes and then those of
+// groups.
 func (s *State) OverrideExpiries() []OverrideExpiry {
 	var out []OverrideExpiry
 	add := func(t OverrideExpiry) {
@@ -63,8 +67,9 @@ func (s *State) OverrideExpiries() []OverrideExpiry {
 	return out
 }
 
-// IsUnmanaged reports whether nothing of an owned group is started, stopped or fenced for now: it is unmanaged, or its owner's
-// machine is in maintenance. A node that leaves gives up what it has all the same.
+// IsUnmanaged reports whether g has an owner and picket must currently not start, stop or fence anything for
+// it, because g is in unmanaged mode or its owner is in maintenance mode. It returns false if the owner is
+// shutting down, because such a node releases its groups regardless.
 func (s *State) IsUnmanaged(g *Group) bool {
 	n := s.Node(g.Owner.Node)
 	if g.Epoch == 0 || n == nil || n.Leaving {
@@ -73,7 +78,8 @@ func (s *State) IsUnmanaged(g *Group) bool {
 	return g.Unmanaged || n.Maintenance
 }
 
-// overrideExpiry makes the term of an order that is being applied; zero where it has no end.
+// overrideExpiry returns the time limit for an override of duration d that the current entry creates. It
+// returns the zero value if d is 0.
 func (c applyContext) overrideExpiry(d time.Duration) OverrideExpiry {
 	if d == 0 {
 		return OverrideExpiry{}
@@ -88,7 +94,7 @@ func checkOverrideDuration(d time.Duration) Result {
 	return Result{}
 }
 
-// requireManaged refuses what would touch a group that nobody is to touch.
+// requireManaged refuses the command if State.IsUnmanaged is true for g.
 func (c applyContext) requireManaged(g *Group) Result {
 	switch {
 	case !c.s.IsUnmanaged(g):
@@ -99,7 +105,8 @@ func (c applyContext) requireManaged(g *Group) Result {
 	return refuse(reason.RefusedMaintenance, "node", string(g.Owner.Node))
 }
 
-// requireControllable refuses an operator's start, stop or move of a group that is not touched for now: it would lie in wait.
+// requireControllable is like requireManaged, but also refuses an unmanaged group that has no owner. It guards
+// an operator's start, stop and move requests, which would otherwise stay pending and take effect later.
 func (c applyContext) requireControllable(g *Group) Result {
 	if g.Unmanaged {
 		return refuse(reason.RefusedUnmanaged, "group", string(g.Name))
@@ -107,7 +114,8 @@ func (c applyContext) requireControllable(g *Group) Result {
 	return c.requireManaged(g)
 }
 
-// nilIfEmpty keeps one form of nothing: a state that was decoded has no empty lists.
+// nilIfEmpty returns nil if s is empty, and s otherwise. Empty lists need a single representation, because an
+// omitted list is nil in a decoded state.
 func nilIfEmpty[T any](s []T) []T {
 	if len(s) == 0 {
 		return nil
@@ -115,14 +123,14 @@ func nilIfEmpty[T any](s []T) []T {
 	return s
 }
 
-// dropUnlistedBans drops the bans from nodes that a new configuration does not list for the group any more.
+// dropUnlistedBans removes the bans from nodes that the new configuration gc no longer lists for the group.
 func (g *Group) dropUnlistedBans(gc *GroupConfig) {
 	if gc != nil && slices.ContainsFunc(g.Bans, func(b Ban) bool { return !slices.Contains(gc.Nodes, b.Node) }) {
 		g.Bans = nilIfEmpty(slices.DeleteFunc(slices.Clone(g.Bans), func(b Ban) bool { return !slices.Contains(gc.Nodes, b.Node) }))
 	}
 }
 
-// checkOverrides re-checks what is kept of operators' orders.
+// checkOverrides checks the invariants of operator overrides and quarantines.
 func checkOverrides(s State, violate func(rule, f string, a ...any)) {
 	for _, t := range s.OverrideExpiries() {
 		if t.Entry == 0 || t.Entry > s.Index || t.For <= 0 || t.For > MaxOverrideDuration {

@@ -2,11 +2,11 @@ package state
 
 import "time"
 
-// defaultProbeWait is how long the probe of an address takes that names no time (IPResource.ProbeWait).
+// defaultProbeWait applies if IPResource.ProbeWait is 0.
 const defaultProbeWait = 40 * time.Millisecond
 
-// ProbeDuration is how long a start of the resource asks the network whether another machine has what it is about to take; 0 for
-// one that does not.
+// ProbeDuration returns how long a start of the resource probes the network for another machine that has the
+// same address. It returns 0 if the resource does not probe.
 func (r *ResourceConfig) ProbeDuration() time.Duration {
 	switch {
 	case r.IP == nil || r.IP.DAD != "" && r.IP.DAD != "probe":

@@ -1,9 +1,13 @@
-// Package state is the replicated state machine of picket: Apply(State, Command) (State, Result),
-// the invariants it enforces, and the codec of log entries and snapshots. It is pure: the same
-// entries in the same order give the same bytes on every node, whatever its clock or locale.
+// Package state implements picket's replicated state machine. It defines the cluster state and configuration,
+// the commands of the Raft log, the encoding of entries and snapshots, and the checks of the safety invariants.
 //
-// Apply never mutates its input: every slice that a command changes is cloned first, so a State
-// may be read freely while the next one is made.
+// [Apply] is deterministic: the same entries in the same order produce the same bytes on every node, regardless
+// of its clock or locale. Apply never modifies its input. A command clones each slice before changing it, so a
+// State may be read while the next one is being computed.
+//
+// The owner of a resource group is its active node. A boot is one run of a machine's kernel, and an incarnation
+// is one daemon process within a boot. A format is a version of the state machine's rules and fields; see
+// [Format]. Numbered rules refer to consensus/DESIGN.md.
 package state
 
 import (
@@ -15,356 +19,396 @@ import (
 	"github.com/picket-ha/picket/fencing"
 )
 
-// Bounds on what the state remembers.
+// Limits on the size of the state.
 const (
 	MaxNodes            = 16  // nodes in a cluster
-	MaxFences           = 64  // closed fences kept as history
-	MaxAttempts         = 32  // attempts kept per fence, beside those under way and those that prove
-	MaxAttemptsInFlight = 16  // attempts of one fence under way at once
-	MaxRememberedBoots  = 128 // condemned boots, and past boots, remembered per node
-	MaxTokens           = 64  // join tokens kept, the newest
+	MaxFences           = 64  // confirmed fences kept as history
+	MaxAttempts         = 32  // attempts kept per fence, except those in flight or needed as proof
+	MaxAttemptsInFlight = 16  // concurrent attempts per fence
+	MaxRememberedBoots  = 128 // entries in each of Node.Condemned and Node.Past
+	MaxTokens           = 64  // most recent join tokens kept
 	MaxNotes            = 64  // operator notes kept
 	MaxLinks            = 8   // links per node
-	MaxReason           = 512 // bytes of one free text in an entry
+	MaxReason           = 512 // bytes in one free-form string of an entry
 	MaxArgs             = 16  // arguments of one reason
-	MaxGroupsLimit      = 4096
-	// MaxTimeout bounds every start, stop and revoke: sums of durations stay far from overflowing.
+	// MaxGroupsLimit is the largest number of groups that CheckConfig accepts.
+	MaxGroupsLimit = 4096
+	// MaxTimeout limits every start, stop and revoke timeout, so that sums of durations cannot overflow.
 	MaxTimeout = time.Hour
 )
 
-// State is everything that the log decides.
+// State is the replicated cluster state, which results from applying the Raft log. The zero value is the state
+// before the first entry.
 type State struct {
 	// Index is the log index of the last applied entry.
 	Index uint64 `json:"index"`
-	// Revision is the log index of the ConfigSet that Config came from; zero means none yet.
+	// Revision is the log index of the ConfigSet that installed Config, or 0 if there has been none.
 	Revision uint64 `json:"revision"`
 	Config   Config `json:"config"`
-	// History are the newest applied configurations, oldest first; the last one is that in force.
+	// History lists the most recently applied configurations, oldest first. The last one is the current
+	// configuration.
 	History []Revision `json:"history,omitempty"`
 	Nodes   []Node     `json:"nodes"`  // sorted by name
 	Groups  []Group    `json:"groups"` // sorted by name
-	Fences  []Fence    `json:"fences"` // in the order of their intents
-	Tokens  []Token    `json:"tokens"` // in the order they were minted
-	Notes   []Note     `json:"notes"`  // newest last
-	// Keys is the ring of heartbeat keys; zero before the first rotation.
+	Fences  []Fence    `json:"fences"` // in order of creation
+	Tokens  []Token    `json:"tokens"` // in order of creation
+	Notes   []Note     `json:"notes"`  // oldest first
+	// Keys holds the heartbeat keys. It is zero until the first rotation is due or begins.
 	Keys KeyRing `json:"keys,omitzero"`
-	// CA is the cluster's; zero before it was first replaced.
+	// CA identifies the cluster's certificate authority. It is zero until the CA is first replaced.
 	CA Authority `json:"ca,omitzero"`
-	// Format is the set of rules in force (format.go); 0 stands for 1.
+	// Format is the log format that the cluster has enabled; see the constant [Format]. The value 0 means
+	// format 1.
 	Format int `json:"format,omitempty"`
-	// Alerts is what was told to those whom Config.Alerts names.
+	// Alerts records the alerts for the targets in Config.Alerts.
 	Alerts Alerts `json:"alerts,omitzero"`
-	// Done are the newest commands of operators that came with an id, oldest first.
+	// Done lists the most recently applied operator commands that had an ID, oldest first.
 	Done []AppliedCommand `json:"done,omitempty"`
-	// Replicas are the resources of which each node of a group has a copy, sorted; Attributes what their agents tell each other.
+	// Replicas has one record for each replicated or cloned resource, sorted by resource. Attributes holds the
+	// values that resource agents share with each other.
 	Replicas   []Replica   `json:"replicas,omitempty"`
 	Attributes []Attribute `json:"attributes,omitempty"`
-	// Witness is the address of where two nodes have their third vote (consensus/vote); "" for none.
+	// Witness is the address of the witness store of a two-node cluster (see package consensus/vote), or "" if
+	// there is none.
 	Witness string `json:"witness,omitempty"`
 	// Votes records the witness votes that were replaced or overruled.
 	Votes VoteRecord `json:"votes,omitzero"`
 }
 
-// Role says what a node may do.
+// Role determines whether a node may own groups.
 type Role string
 
-// Roles: a member votes and may own; a witness votes and never owns.
+// The roles of a node. A member votes and may own groups. A witness votes but never owns a group.
 const (
 	Member  Role = "member"
 	Witness Role = "witness"
 )
 
-// LinkAddr is one NIC of a node and its address on it, without a port.
+// LinkAddr is a network interface of a node and the node's IP address on it, without a port.
 type LinkAddr struct {
 	Interface string `json:"interface"`
-	Addr      string `json:"addr"` // netip.Addr in text
+	Addr      string `json:"addr"` // text form of a netip.Addr
 }
 
-// Node is one admitted node.
+// Node is the state of a node that has been admitted to the cluster.
 type Node struct {
 	Name     ids.Node   `json:"name"`
 	Role     Role       `json:"role"`
 	Links    []LinkAddr `json:"links"`
 	Admitted uint64     `json:"admitted"` // log index of its NodeAdmit
-	// Key is the hash of the key that it was admitted with: another machine that shows a certificate of the
-	// same name is not this node. "" where an older version admitted it: then any key will do.
+	// Key is the hash of the public key with which the node was admitted. A machine that presents a certificate
+	// with the same name but another key is not this node. Key is "" if an older version admitted the node, and
+	// any key is then accepted.
 	Key string `json:"key,omitempty"`
-	// Up is the newest incarnation that announced itself; zero before the first NodeUp.
+	// Up is the latest incarnation that has announced itself. It is zero before the first NodeUp.
 	Up ids.Incarnation `json:"up"`
-	// Session is the announcing process's own mark: the same announcement twice is one.
+	// Session is the identifier that the announcing process chose for itself. It makes a repeated NodeUp
+	// idempotent.
 	Session uint64 `json:"session"`
-	// Start is the highest start counter of its state directory that ever announced itself: one behind
-	// it comes from a restored backup (rule 18).
+	// Start is the highest start counter that the node has announced. An announcement that does not exceed it
+	// comes from a state directory that was restored from a backup (rule 18).
 	Start uint64 `json:"start,omitempty"`
-	// UUID is the machine's DMI product uuid as that incarnation declared it; "" where unreadable.
+	// UUID is the machine's DMI product UUID as reported by Up, or "" if it was unreadable.
 	UUID string `json:"uuid"`
-	// Version is the product version that incarnation declared.
+	// Version is the version string that Up reported; see [VersionWithFormat].
 	Version string `json:"version,omitempty"`
-	// Watchdog is what that incarnation declares of its hardware watchdog; nil: none. Guard is what counts of it
-	// as evidence; nil: nothing.
+	// Watchdog is the hardware watchdog that Up has declared, or nil. Guard holds the watchdog settings on
+	// which fencing may rely, or nil if it may rely on none.
 	Watchdog *Watchdog `json:"watchdog,omitempty"`
 	Guard    *Guard    `json:"guard,omitempty"`
-	// UpAt is the proposer's wall clock (ms since 1970) at NodeUp; for display only.
+	// UpAt is the proposer's wall-clock time of the NodeUp, in Unix milliseconds. It is for display only.
 	UpAt int64 `json:"up_at"`
-	// Leaving is set by the first half of a clean stop, Left by the second. Both are cleared by NodeUp.
+	// Leaving is set by the first step of a clean shutdown, and Left by the second; see [NodeLeave]. NodeUp
+	// clears both.
 	Leaving bool `json:"leaving,omitempty"`
 	Left    bool `json:"left,omitempty"`
-	// Standby is the operator's order that the node owns nothing.
+	// Standby is set while an operator has put the node on standby, so that it must not own groups. StandbyTerm
+	// is the time limit of that override, if any.
 	Standby     bool           `json:"standby,omitempty"`
 	StandbyTerm OverrideExpiry `json:"standby_term,omitzero"`
-	// Quarantined is the log index at which it lost the right to own, 0 while it has it: it was fenced too often. Cleared is the
-	// index at which an operator gave that back last.
+	// Quarantined is the log index at which the node was quarantined for being fenced too often, or 0 if it is
+	// not quarantined. Cleared is the log index at which an operator last cleared its quarantine.
 	Quarantined uint64 `json:"quarantined,omitempty"`
 	Cleared     uint64 `json:"cleared,omitempty"`
-	// Falls are the newest ends of its boots that nobody asked for (format 8), oldest first.
+	// Falls lists the node's most recent crashes, oldest first (format 8).
 	Falls []Crash `json:"falls,omitempty"`
-	// Maintenance is the operator's order that nothing of the node is started, stopped or fenced.
+	// Maintenance is set while an operator has put the node in maintenance mode, in which its resources are not
+	// started or stopped and it is not fenced. MaintenanceTerm is the time limit of that override, if any.
 	Maintenance     bool           `json:"maintenance,omitempty"`
 	MaintenanceTerm OverrideExpiry `json:"maintenance_term,omitzero"`
-	// TickK and TickIndex are the newest accepted lease renewal of any generation of the current boot
-	// (consensus/DESIGN.md, rule 8) and the log index of its tick.
+	// TickK is the sequence number of the latest renewal that a LeaseTick accepted from the current process.
+	// TickIndex is the log index of the latest LeaseTick that renewed the lease of any generation of the
+	// current boot (consensus/DESIGN.md, rule 8).
 	TickK     uint64 `json:"tick_k"`
 	TickIndex uint64 `json:"tick_index"`
-	// Condemned are the boots with an intent, open or closed, newest last (rule 10).
+	// Condemned lists the boots that have been marked for fencing, whether or not the fence is confirmed,
+	// oldest first (rule 10).
 	Condemned []ids.Boot `json:"condemned,omitempty"`
-	// Past are the boots that a NodeUp of a later one replaced, newest last: they never come back.
+	// Past lists the boots that the NodeUp of a later boot has replaced, oldest first. They can never announce
+	// themselves again.
 	Past []ids.Boot `json:"past,omitempty"`
-	// Cuts say when each of its fence devices was last seen to cut its power, sorted by device; none: never.
+	// Cuts records when each fence device was last seen to cut the node's power, sorted by device. A device
+	// that has never done so has no element.
 	Cuts []PowerCut `json:"cuts,omitempty"`
 }
 
-// Phase says how far the owner of a group has come, as the log knows it.
+// Phase is the stage of a group's ownership, as recorded in the Raft log.
 type Phase string
 
-// Phases of an owned group. A group without an owner has phase "".
+// The phases of an owned group. A group without an owner has the phase "".
 const (
-	PhaseGranted    Phase = "granted"     // the owner may start it
-	PhaseStarted    Phase = "started"     // the owner said that everything runs
-	PhaseRevoked    Phase = "revoked"     // the owner must stop it
-	PhaseStopFailed Phase = "stop-failed" // the owner could not stop it: it is to be fenced
+	PhaseGranted    Phase = "granted"     // the owner may start the group
+	PhaseStarted    Phase = "started"     // the owner reported that all resources run
+	PhaseRevoked    Phase = "revoked"     // the owner must stop the group
+	PhaseStopFailed Phase = "stop-failed" // the owner could not stop the group and is to be fenced
 )
 
-// Group is the ownership of one group.
+// Group is the state of a resource group: its owner, the resources reserved for that owner, operator overrides
+// and failure history.
 type Group struct {
 	Name ids.Group `json:"name"`
-	// Owner and Epoch are set by Grant and cleared only by Released of that owner and epoch, by
-	// FenceConfirm of that owner's boot, or by Lapsed of that epoch (rules 1 and 2).
+	// Owner and Epoch are set by Grant. They are cleared only by a Released or StartFailed from that owner in
+	// that epoch, by a FenceConfirm for the owner's boot, or by a Lapsed for that epoch (rules 1 and 2).
 	Owner ids.Incarnation `json:"owner"`
 	Epoch ids.Epoch       `json:"epoch"`
 	Phase Phase           `json:"phase"`
-	// Held is what the owner may have running: the resources of the configuration at the grant. They
-	// stay reserved to it until it has released them, whatever the configuration says since (rule 4).
+	// Held lists the resources that the owner may be running. A grant sets it from the configuration. The
+	// resources stay reserved for the owner until it has released them, regardless of later configurations
+	// (rule 4).
 	Held []ResourceConfig `json:"held,omitempty"`
-	// Dropped is what the owner may still have running besides, of configurations that were in force earlier in this epoch: gone
-	// from the group since, or with other parameters. It stays reserved as Held does, until the owner says that it is stopped
-	// (Settled).
+	// Dropped lists additional resources that the owner may still be running: those that a configuration change
+	// in this epoch removed from the group or gave different parameters. Like Held, they stay reserved until
+	// the owner reports with Settled that they are stopped.
 	Dropped []ResourceConfig `json:"dropped,omitempty"`
-	// Disks are what the owner has found its devices to be, and claimed, before it mounted them in this epoch. They are
-	// reserved until it says that they are unmounted.
+	// Disks lists the disks that the owner has identified and claimed in this epoch before mounting them. They
+	// stay reserved until the owner reports that they are unmounted.
 	Disks []Disk `json:"disks,omitempty"`
-	// HeldStart and HeldStop are the timeouts that go with Held.
+	// HeldStart and HeldStop are the group's start and stop timeouts at the time of the grant.
 	HeldStart time.Duration `json:"held_start,omitempty"`
 	HeldStop  time.Duration `json:"held_stop,omitempty"`
-	// HeldParallel says that they are started and stopped side by side.
+	// HeldParallel is set if the resources in Held start and stop in parallel.
 	HeldParallel bool `json:"held_parallel,omitempty"`
-	// HeldAt is the log index of the configuration that changed Held since the grant, in a way that the owner takes over while it
-	// runs; zero for none.
+	// HeldAt is the log index of the entry that last changed Held after the grant, or 0 if none has. The owner
+	// applies such a change while the group keeps running.
 	HeldAt uint64 `json:"held_at,omitempty"`
-	// LastEpoch is the newest epoch ever granted.
+	// LastEpoch is the epoch of the most recent grant. It remains set when the group has no owner.
 	LastEpoch ids.Epoch `json:"last_epoch"`
-	// Why is the reason of the last change of ownership.
+	// Why is the reason for the last change of ownership.
 	Why reason.Reason `json:"why"`
-	// RevokeAt is the log index of the Revoke, RevokeFor its deadline from the moment it is applied.
+	// RevokeAt is the log index of the entry that revoked the group. RevokeFor is the time that the owner has
+	// to stop it, measured from when the owner applies that entry.
 	RevokeAt  uint64        `json:"revoke_at,omitempty"`
 	RevokeFor time.Duration `json:"revoke_for,omitempty"`
-	// LapseAt is the log index of the Lapse, after which no grant extends its addresses; LapseFor how long after the
-	// newest grant nothing of it can do harm any more.
+	// LapseAt is the log index of the Lapse, after which lease renewals no longer extend the group's addresses.
+	// LapseFor is how long after the last renewal the group's resources are certain to be harmless.
 	LapseAt  uint64        `json:"lapse_at,omitempty"`
 	LapseFor time.Duration `json:"lapse_for,omitempty"`
-	// Stopped is the order that nobody runs it: an operator's, or that of the cluster file.
+	// Stopped is set if an operator or the cluster configuration requires that no node runs the group.
 	Stopped bool `json:"stopped,omitempty"`
-	// StoppedBy is the operator who ordered it. Of a group that the file keeps stopped it is "" unless an operator's
-	// order stands, too.
+	// StoppedBy names the operator who stopped the group. For a group that the configuration keeps stopped, it
+	// is "" unless an operator has stopped the group as well.
 	StoppedBy string `json:"stopped_by,omitempty"`
-	// MoveTo is where an operator sent it; cleared when it has started there and failback is off,
-	// when it does not start there, or when its term ends.
+	// MoveTo is the node to which an operator moved the group. It is cleared when the group starts there
+	// (unless the group has failback or the move has a time limit), when the group fails to start there, or
+	// when the time limit in MoveTerm expires.
 	MoveTo   ids.Node       `json:"move_to,omitempty"`
 	MoveTerm OverrideExpiry `json:"move_term,omitzero"`
-	// Unmanaged is the operator's order that nothing of it is started or stopped.
+	// Unmanaged is set while an operator has forbidden picket to start or stop the group's resources.
+	// UnmanagedTerm is the time limit of that override, if any.
 	Unmanaged     bool           `json:"unmanaged,omitempty"`
 	UnmanagedTerm OverrideExpiry `json:"unmanaged_term,omitzero"`
-	// Bans are the nodes that an operator keeps it from, sorted by node.
+	// Bans lists the nodes from which an operator has banned the group, sorted by node.
 	Bans []Ban `json:"bans,omitempty"`
-	// Failures are the nodes on which it failed since the last cleanup, sorted by node.
+	// Failures lists the nodes on which the group has failed since the last cleanup, sorted by node.
 	Failures []Failure `json:"failures,omitempty"`
-	// Left are the nodes that it had to leave and has not been forgiven (format 8), sorted by node.
+	// Left lists the group's unexpired evictions, sorted by node (format 8).
 	Left []Eviction `json:"left,omitempty"`
-	// Fenced is the fence that a failed stop of it has cost; nil: none, or its stops go well again.
+	// Fenced records the fence that a failed stop of the group caused. It is nil if there was none, or if a
+	// stop has succeeded since.
 	Fenced *StopFence `json:"fenced,omitempty"`
-	// Added are its resources that have not run since they were added to it while it ran.
+	// Added lists the resources that were added to the running group and have not run yet.
 	Added []AddedResource `json:"added,omitempty"`
 	// HaltedBy is the resource whose failure stopped the group.
 	HaltedBy ids.Resource `json:"halted_by,omitempty"`
-	// Halted says why a failure stopped the group (on_fail: stop): nobody runs it before a cleanup.
+	// Halted describes the failure that stopped the group under "on_fail: stop". While it is set, the group is
+	// not granted to any node. A cleanup clears it.
 	Halted string `json:"halted,omitempty"`
-	// MonitorSeen is the number of the newest failed monitor of this epoch that was counted.
+	// MonitorSeen is the sequence number of the last MonitorFailed report that was counted in this epoch.
 	MonitorSeen uint64 `json:"monitor_seen,omitempty"`
-	// Restart is the resource that the owner restarts in place under this epoch ("": all), RestartAt the log index of that order; it is
-	// carried out once, and only while the owner's lease holds.
+	// Restart is the resource that the owner must restart in place in this epoch, or "" for all resources.
+	// RestartAt is the log index of that request. The owner performs the restart once, and only while its lease
+	// is valid.
 	Restart   ids.Resource `json:"restart,omitempty"`
 	RestartAt uint64       `json:"restart_at,omitempty"`
-	// Since is the proposer's wall clock (ms since 1970) of the last change; for display only.
+	// Since is the proposer's wall-clock time of the last change, in Unix milliseconds. It is for display only.
 	Since int64 `json:"since"`
 }
 
-// Failure counts what went wrong with a group on one node. It is forgotten by a cleanup, and, unless a start failed, when
-// the window of GroupConfig.Restarts has passed since the last one.
+// Failure records the failures of a group on one node. A cleanup removes the record. Unless a start failed, it
+// is also removed when the window of GroupConfig.Restarts has passed since the last failure.
 type Failure struct {
 	Node  ids.Node `json:"node"`
-	Count int      `json:"count"` // all since the last cleanup
-	// Times are when (ms since 1970 on the leader's calendar) it failed within the window, oldest first. From format 8 on
-	// no calendar decides, and Recent has the log indexes of those failures instead: each ends by an entry (Ending).
+	Count int      `json:"count"` // total since the last cleanup
+	// Times lists the failures within the window by the leader's wall clock, in Unix milliseconds, oldest
+	// first. From format 8 on, wall clocks decide nothing, and Recent lists the log indexes of those failures
+	// instead. Each of them is removed by an Expire entry; see [PendingExpiry].
 	Times  []int64  `json:"times,omitempty"`
 	Recent []uint64 `json:"recent,omitempty"`
-	// Start says that a start failed: the node is not tried again before a cleanup.
+	// Start is set if a start failed. The node is then excluded until a cleanup.
 	Start bool `json:"start,omitempty"`
-	// Barred says that it failed more often than GroupConfig.Restarts allows, or could not be restarted in place: the node
-	// is not tried again within the window. Away says that the group left the node because of it: other nodes come first.
+	// Barred is set if the group failed more often than GroupConfig.Restarts allows, or could not be restarted
+	// in place. The node is then excluded for the duration of the window. Away is set if the group left the
+	// node because of the failure, in which case other nodes are preferred.
 	Barred bool   `json:"barred,omitempty"`
 	Away   bool   `json:"away,omitempty"`
 	Why    string `json:"why"`
 	Index  uint64 `json:"index"`
-	// Resource is the one that failed last; "" where that is not known.
+	// Resource is the resource that failed last, or "" if that is unknown.
 	Resource ids.Resource `json:"resource,omitempty"`
 }
 
-// RecentCount counts its failures within the window.
+// RecentCount returns the number of failures within the restart window.
 func (f Failure) RecentCount() int { return len(f.Times) + len(f.Recent) }
 
-// ExcludesNode reports whether the node may not own the group for what failed there.
+// ExcludesNode reports whether the failures forbid the node to own the group.
 func (f Failure) ExcludesNode() bool { return f.Start || f.Barred }
 
-// MaxRestarts is the largest Count of GroupConfig.Restarts.
+// MaxRestarts is the largest valid Count in GroupConfig.Restarts.
 const MaxRestarts = 100
 
-// Fence is one decision to make a boot provably dead, with everything that was tried.
+// Fence records the decision to fence one boot of a node, the power attempts made for it, and the evidence that
+// confirmed it.
 type Fence struct {
-	ID     uint64          `json:"id"` // log index of the intent
+	ID     uint64          `json:"id"` // log index of the intent (the entry that opened the fence)
 	Target ids.Incarnation `json:"target"`
-	// UUID is what the target's machine declared at NodeUp: the identity its fence device must show.
+	// UUID is the machine UUID that the target reported in its NodeUp. A fence device must report the same
+	// identity.
 	UUID string `json:"uuid"`
-	// Devices are those of the configuration in force while the fence is open, and of its proof since (devices.go).
-	// Before format 7 they are those of the intent (rule 11).
+	// Devices lists the target's fence devices. It follows the configuration while the fence is open, and no
+	// longer changes after the confirmation (see devices.go). Before format 7, it is fixed when the fence is
+	// opened (rule 11).
 	Devices []FenceDevice `json:"devices,omitempty"`
-	// Corrected is how many attempts had begun when they last changed.
+	// Corrected is the value that Begun had when Devices last changed.
 	Corrected int           `json:"corrected,omitempty"`
 	Revision  uint64        `json:"revision"`
 	Reason    reason.Reason `json:"reason"`
 	Operator  string        `json:"operator,omitempty"`
-	// Drill is the fence device that is tried out by this fence, with those of its level; "": it is no drill. Back is
-	// the wall clock of the announcement that ended the drill, ms; display only.
+	// Drill is the fence device that this fence tests, together with the other devices of its level, or "" if
+	// the fence is not a drill. Back is the wall-clock time of the NodeUp that ended the drill, in Unix
+	// milliseconds, for display only.
 	Drill string `json:"drill,omitempty"`
 	Back  int64  `json:"back,omitempty"`
-	// NoPower marks the intent that a new boot's NodeUp opened: the new boot is the proof, and no power
-	// command is needed unless that boot falls silent before it is heard again.
+	// NoPower is set if the NodeUp of a new boot opened the fence. The new boot is the evidence, so no power
+	// command is needed unless that boot stops responding before another heartbeat from it arrives.
 	NoPower bool `json:"no_power,omitempty"`
-	// Drain is how long after the proof a takeover waits for writes on their way; zero where no owned
-	// resource holds data.
+	// Drain is how long a failover waits after the evidence for in-flight writes to reach storage. It is 0 if
+	// none of the target's resources holds data.
 	Drain time.Duration `json:"drain"`
-	// Watchdog is what the target's boot had declared at the intent, with the longest time and the hold that
-	// count; WatchdogAny whether software and virtual ones are taken. Nil: that boot declared none.
+	// Watchdog is the watchdog that the target's boot had declared when the fence was opened, or nil if it had
+	// declared none. If the fence has a Bound, Longest and Held are the values from which it was computed.
+	// WatchdogAny is set if software and virtual watchdogs are accepted.
 	Watchdog    *Watchdog `json:"watchdog,omitempty"`
 	WatchdogAny bool      `json:"watchdog_any,omitempty"`
-	// TickIndex is the entry from whose application on the bound counts: the intent itself from format 7 on, and before
-	// that the boot's newest tick, or a newer declaration of its watchdog.
+	// TickIndex is the log index of the entry from whose application Bound is measured. From format 7 on, that
+	// entry is the intent itself. Before format 7, it is the boot's latest LeaseTick or watchdog declaration,
+	// whichever is later.
 	TickIndex uint64 `json:"tick_index,omitempty"`
-	// Bound is W, and BoundDrain the drain time in it: after the bound, counted on the clock of the voter that
-	// waits, nothing of that boot runs. Zero: no watchdog whose evidence is taken.
+	// Bound is the watchdog bound W, and BoundDrain is the drain time that it includes. Once Bound has elapsed
+	// on the clock of the waiting voter, the target's boot is no longer running. Bound is 0 if the target has
+	// no watchdog that is acceptable as evidence.
 	Bound      time.Duration `json:"bound,omitempty"`
 	BoundDrain time.Duration `json:"bound_drain,omitempty"`
-	// Groups are those the target owned at the intent.
+	// Groups lists the groups that the target owned when the fence was opened.
 	Groups   []ids.Group `json:"groups,omitempty"`
 	Attempts []Attempt   `json:"attempts,omitempty"`
-	// Begun counts all attempts ever begun: the next one is Begun+1.
+	// Begun counts all attempts that were ever begun, so the next attempt has the number Begun+1.
 	Begun     int       `json:"begun"`
-	Confirmed uint64    `json:"confirmed,omitempty"` // log index of the FenceConfirm; zero while open
+	Confirmed uint64    `json:"confirmed,omitempty"` // log index of the FenceConfirm, or 0 while open
 	Evidence  *Evidence `json:"evidence,omitempty"`
-	At        int64     `json:"at"`      // wall clock of the intent, ms; display only
-	DoneAt    int64     `json:"done_at"` // wall clock of the confirm, ms; display only
+	At        int64     `json:"at"`      // time of the intent in Unix ms; display only
+	DoneAt    int64     `json:"done_at"` // time of the confirmation in Unix ms; display only
 }
 
-// Open reports whether the fence still waits for proof.
+// Open reports whether the fence has not been confirmed yet.
 func (f *Fence) Open() bool { return f.Confirmed == 0 }
 
-// Attempt is one try of one executor at one fence device.
+// Attempt records one attempt by one node, the executor, to switch the power with one fence device.
 type Attempt struct {
 	N        int      `json:"n"`
 	Begin    uint64   `json:"begin"` // log index
 	Executor ids.Node `json:"executor"`
 	Device   string   `json:"device"`
-	// Former says that the fence has another device of that id by now, or none.
+	// Former is set if the device has since been removed from the fence or reconfigured.
 	Former   bool          `json:"former,omitempty"`
 	Op       fencing.Op    `json:"op"`
-	Deadline time.Duration `json:"deadline"` // on the executor's clock, from its question to the leader
+	Deadline time.Duration `json:"deadline"` // measured by the executor from its request to the leader
 	End      uint64        `json:"end,omitempty"`
-	// Report is what the executor saw; nil while the attempt runs.
+	// Report is the result that the executor observed, or nil while the attempt is in flight.
 	Report *fencing.Report `json:"report,omitempty"`
-	// Settled is the log index at which the life of the BMC's session was waited out, for an attempt that
-	// ended with a command sent and nothing read off: until then the command may still strike.
+	// Settled applies to an attempt that sent a command but did not read back the requested power state. Such a
+	// command may take effect until the BMC's session has expired. Settled is the log index at which the leader
+	// finished waiting for that, or 0.
 	Settled uint64 `json:"settled,omitempty"`
-	// EndedBy is a moment at which the attempt had ended, on the clock of the machine that waits for that (format 8).
+	// EndedBy is a time by which the attempt had ended, on the clock of the machine that waits for the command
+	// to expire (format 8).
 	EndedBy Uptime `json:"ended_by,omitzero"`
-	// Struck is the log index at which a later boot was found silent when the command was over: it may have been hit.
+	// Struck is the log index at which a later boot was found unreachable after the command had finished or
+	// expired, or 0. The command may have powered that boot off.
 	Struck uint64 `json:"struck,omitempty"`
 	At     int64  `json:"at"`
 	DoneAt int64  `json:"done_at,omitempty"`
 }
 
-// EvidenceKind says why a boot is believed dead.
+// EvidenceKind identifies how a boot was confirmed to be down.
 type EvidenceKind string
 
 // The admissible kinds of evidence (rule 9).
 const (
-	PowerOff EvidenceKind = "power-off" // sent, then read back off twice, identity proven in the same session
-	Rebooted EvidenceKind = "rebooted"  // same machine, new boot id, heard after the intent
-	Human    EvidenceKind = "human"     // an operator's audited word
-	// ByWatchdog: the bound of the boot's grant-fed watchdog has passed since its newest tick was applied.
+	PowerOff EvidenceKind = "power-off" // command sent, off read back twice, identity verified in the same session
+	Rebooted EvidenceKind = "rebooted"  // the same machine responds with a new boot ID after the intent
+	Human    EvidenceKind = "human"     // an operator's audited manual confirmation
+	// ByWatchdog means that the bound of the boot's watchdog, which only lease renewals feed, has elapsed since
+	// the entry Fence.TickIndex was applied.
 	ByWatchdog EvidenceKind = "watchdog"
 )
 
-// Evidence is the proof in a FenceConfirm.
+// Evidence supports the claim in a FenceConfirm that a boot is down. Which fields are set depends on Kind.
 type Evidence struct {
 	Kind EvidenceKind `json:"kind"`
-	// Attempt is the attempt that read off (power-off). Where several devices of its level had to, Apart is the longest
-	// time that may lie between their readings, on the proposer's clock (format 8).
+	// Attempt is the number of the attempt that read the power state as off (PowerOff). If its level has
+	// several devices, Apart is an upper bound on the time between their readings, on the proposer's clock
+	// (format 8).
 	Attempt int           `json:"attempt,omitempty"`
 	Apart   time.Duration `json:"apart,omitempty"`
-	// NewBoot is the boot heard since (rebooted).
+	// NewBoot is the boot that has replaced the target (Rebooted).
 	NewBoot ids.Boot `json:"new_boot,omitempty"`
-	// Operator and Why are the human's name and reason (human).
+	// Operator and Why are the name and the justification of the person who confirmed (Human).
 	Operator string `json:"operator,omitempty"`
 	Why      string `json:"why,omitempty"`
-	// Tick is the log index of the tick that was timed, Waited its age on the proposer's clock (watchdog); of a power-off
-	// the time since it was read (format 8).
+	// Tick is the log index of the entry from which the wait was measured, and Waited is the length of the wait
+	// on the proposer's clock (ByWatchdog). For PowerOff, Waited is the time since the power state was read
+	// (format 8).
 	Tick   uint64        `json:"tick,omitempty"`
 	Waited time.Duration `json:"waited,omitempty"`
 }
 
-// Token is a join token: only its hash is ever stored.
+// Token is a join token. Only the hash of its secret is stored.
 type Token struct {
 	Hash    string   `json:"hash"`    // hex SHA-256 of the secret
-	Expires int64    `json:"expires"` // ms since 1970, on the leader's wall clock at use
+	Expires int64    `json:"expires"` // Unix ms, compared with the leader's wall clock at use
 	By      string   `json:"by"`
 	UsedBy  ids.Node `json:"used_by,omitempty"`
 	Used    uint64   `json:"used,omitempty"` // log index
-	// Key is the key of the node that used it: the same machine may repeat a join that was cut short.
+	// Key is the key hash of the node that used the token. It allows the same machine to retry an interrupted
+	// join.
 	Key string `json:"key,omitempty"`
-	// Ended is the log index of the entry that ended it unused, EndedBy who did (format 8).
+	// Ended is the log index of the entry that revoked the unused token, and EndedBy names who revoked it
+	// (format 8).
 	Ended   uint64 `json:"ended,omitempty"`
 	EndedBy string `json:"ended_by,omitempty"`
 }
 
-// Note is an operator's audited action that has no other place in the state.
+// Note is the audit record of an operator action that is recorded nowhere else in the state.
 type Note struct {
 	Index    uint64 `json:"index"`
 	At       int64  `json:"at"`
@@ -372,7 +416,7 @@ type Note struct {
 	Text     string `json:"text"`
 }
 
-// Node returns the node of that name, or nil.
+// Node returns the named node, or nil. The caller must not modify it.
 func (s *State) Node(n ids.Node) *Node {
 	i := searchByName(len(s.Nodes), string(n), func(i int) string { return string(s.Nodes[i].Name) })
 	if i < 0 {
@@ -381,7 +425,7 @@ func (s *State) Node(n ids.Node) *Node {
 	return &s.Nodes[i]
 }
 
-// Group returns the group of that name, or nil.
+// Group returns the named group, or nil. The caller must not modify it.
 func (s *State) Group(g ids.Group) *Group {
 	i := searchByName(len(s.Groups), string(g), func(i int) string { return string(s.Groups[i].Name) })
 	if i < 0 {
@@ -390,7 +434,7 @@ func (s *State) Group(g ids.Group) *Group {
 	return &s.Groups[i]
 }
 
-// Fence returns the fence with that intent index, or nil.
+// Fence returns the fence with the given ID, or nil. The caller must not modify it.
 func (s *State) Fence(id uint64) *Fence {
 	for i := range s.Fences {
 		if s.Fences[i].ID == id {
@@ -400,7 +444,7 @@ func (s *State) Fence(id uint64) *Fence {
 	return nil
 }
 
-// OpenFence returns the open fence of that boot, or nil.
+// OpenFence returns the open fence for boot b of node n, or nil.
 func (s *State) OpenFence(n ids.Node, b ids.Boot) *Fence {
 	for i := range s.Fences {
 		f := &s.Fences[i]
@@ -411,7 +455,7 @@ func (s *State) OpenFence(n ids.Node, b ids.Boot) *Fence {
 	return nil
 }
 
-// OwnedGroups returns the groups that any generation of that boot owns, sorted by name.
+// OwnedGroups returns the groups that any generation of boot b of node n owns, sorted by name.
 func (s *State) OwnedGroups(n ids.Node, b ids.Boot) []ids.Group {
 	var out []ids.Group
 	for i := range s.Groups {
@@ -422,7 +466,7 @@ func (s *State) OwnedGroups(n ids.Node, b ids.Boot) []ids.Group {
 	return out
 }
 
-// OwningBoots returns the boots of a node that own something, in order of their groups.
+// OwningBoots returns one incarnation for each boot of node n that owns a group, in the order of the groups.
 func (s *State) OwningBoots(n ids.Node) []ids.Incarnation {
 	var out []ids.Incarnation
 	for i := range s.Groups {
@@ -437,7 +481,8 @@ func (s *State) OwningBoots(n ids.Node) []ids.Incarnation {
 	return out
 }
 
-// IsMarkedForFencing reports whether that boot has an intent, open or closed (rule 10).
+// IsMarkedForFencing reports whether a fence has been opened for boot b of node n, whether or not it is
+// confirmed (rule 10).
 func (s *State) IsMarkedForFencing(n ids.Node, b ids.Boot) bool {
 	node := s.Node(n)
 	return node != nil && slices.Contains(node.Condemned, b)

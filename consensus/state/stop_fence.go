@@ -5,22 +5,24 @@ import (
 	"github.com/picket-ha/picket/consensus/reason"
 )
 
-// The answers to a stop that failed, GroupConfig.OnStopFail. Where none is given, the node is fenced once for the
-// group, and not where that would cost another group its last node.
+// The values of GroupConfig.OnStopFail, which determines the response to a failed stop. By default, at most one
+// node is fenced for the group, and none if that would leave another group without a node.
 const (
-	OnStopFailFence = "fence" // the node is fenced each time
-	OnStopFailBlock = "block" // the group stays where it is until somebody stops it
+	OnStopFailFence = "fence" // fence the node every time
+	OnStopFailBlock = "block" // leave the group in place until an operator stops it
 )
 
-// StopFence is the fence that a failed stop of a group has cost. Until a stop of the group goes well, or its
-// configuration is another one, it costs no second one: what cannot be stopped here cannot be stopped there.
+// StopFence records the fence that a failed stop of a group caused. The group causes no second fence until one
+// of its stops succeeds or its configuration changes, because a group that cannot be stopped on one node is
+// unlikely to stop on the next.
 type StopFence struct {
-	Fence uint64   `json:"fence"` // log index of the intent
+	Fence uint64   `json:"fence"` // the fence's ID
 	Node  ids.Node `json:"node"`
 	Why   string   `json:"why"`
 }
 
-// costs remembers of every group of a dead boot whether its own failed stop was why that was fenced.
+// noteStopFence sets g.Fenced if g's own failed stop, or its "on_fail: fence" policy, was the reason for the
+// confirmed fence f.
 func (c applyContext) noteStopFence(f *Fence, g *Group) {
 	if !c.formatEnabled(7) || (f.Reason.Code != reason.StopFailed && f.Reason.Code != reason.FailedFence) ||
 		f.Reason.Get("group") != string(g.Name) {

@@ -1,10 +1,11 @@
-// Package known is what picket knows of fence agents without running one: which of them prove nothing, what their
-// parameters are called, which of these are secrets, and how Pacemaker's own attributes are read. It is pure.
+// Package known contains the facts about fence agents that picket knows without running them: which agents
+// cannot confirm fencing, what their parameters are called, which parameters are secrets, and how to parse
+// Pacemaker's own attributes. The package is pure: it performs no I/O.
 package known
 
 import "strings"
 
-// Never are agents that are refused: why, and what to write instead.
+// Never maps each agent that picket rejects to the reason (element 0) and a suggested alternative (element 1).
 var Never = map[string][2]string{
 	"fence_ack_manual":      {"asks an operator for confirmation", "remove it, and use 'picket fence confirm NODE' instead"},
 	"fence_heuristics_ping": {"only pings and does not control power", "remove it; see connectivity in docs/reference/cluster-configuration.md"},
@@ -30,35 +31,35 @@ var Never = map[string][2]string{
 	},
 }
 
-// Unusable are agents that earlier versions accepted by mistake. A cluster file that names them loads with a warning,
-// and they are not started. Why, and what to write, as in [Never].
+// Unusable lists the agents that earlier versions accepted by mistake. A cluster configuration that names one
+// still loads, with a warning, but picket never runs the agent. The values have the same form as in [Never].
 var Unusable = map[string][2]string{
-	// It has an action "reboot" as those that switch power, and calls a machine off whose security groups it has taken
-	// away.
+	// This agent has a "reboot" action like the agents that control power, but it reports a machine as off
+	// after merely removing its security groups.
 	"fence_aws_vpc_net": {CutsNet, "use fence_aws"},
 }
 
-// Why an agent is refused, and what to use.
+// Reasons for rejecting an agent, and the suggested alternative.
 const (
 	cutsDisk    = "cuts off a node's disk access but leaves the node running with its virtual IPs"
 	CutsNet     = "cuts off one of a node's connections but leaves the node running"
 	SwitchPower = "use an agent that controls the node's power"
 )
 
-// ByIPMI are fence_ipmilan and its other names. It gives the password to ipmitool with -P, for everybody who can run ps
-// (create_command of fence_ipmilan).
+// ByIPMI contains fence_ipmilan and its aliases. These agents pass the password to ipmitool with -P, where
+// anyone who can run ps can read it (see create_command in fence_ipmilan).
 var ByIPMI = map[string]bool{
 	"fence_ipmilan": true, "fence_ipmilanplus": true, "fence_idrac": true, "fence_ilo3": true, "fence_ilo4": true,
 	"fence_ilo5": true, "fence_imm": true,
 }
 
-// Renamed are the old names of parameters, of all agents, with the new ones (all_opt of fencing.py).
+// Renamed maps old parameter names to their current names, for all agents (see all_opt in fencing.py).
 var Renamed = map[string]string{
 	"ipaddr": "ip", "login": "username", "passwd": "password", "port": "plug", "option": "action", "secure": "ssh",
 	"cmd_prompt": "command_prompt", "sudo": "use_sudo", "passwd_script": "password_script", "debug": "debug_file",
 }
 
-// Refused are parameters that do harm: what to do instead, behind why.
+// Refused maps each harmful parameter to a message of the form "reason: remedy".
 var Refused = map[string]string{
 	"action":                  "picket chooses the action itself: remove it",
 	"verbose":                 logsPassword,
@@ -78,14 +79,14 @@ const (
 	runsSecretScript = "picket reads secrets itself: store the password in a file with mode 0600, and set password_file to that file"
 )
 
-// Dropped are parameters that change nothing here, and why.
+// Dropped maps each parameter that has no effect in picket to the reason.
 var Dropped = map[string]string{
 	"delay":  "the cluster decides which node is fenced, so there is no fence race to break",
 	"method": "picket sends only the off and on actions",
 	"quiet":  "picket shows the agent's output when the agent fails",
 }
 
-// IsSecret reports whether a parameter is a secret by its name.
+// IsSecret reports whether the parameter name s indicates that the value is a secret.
 func IsSecret(s string) bool {
 	s = strings.ToLower(s)
 	for _, suffix := range []string{"file", "script", "path"} {
@@ -101,8 +102,9 @@ func IsSecret(s string) bool {
 	return s == "pass" || s == "hexadecimal_kg"
 }
 
-// ParseHostMap reads pcmk_host_map: 'node1:1;node2:2,3', with blanks or semicolons between nodes, ':' or '=' behind them,
-// and '\' before a character that is meant as it is.
+// ParseHostMap parses a pcmk_host_map value, such as 'node1:1;node2:2,3', into a map from node name to port.
+// White space or semicolons separate the nodes, ':' or '=' follows each node name, and a backslash escapes the
+// next character.
 func ParseHostMap(s string) map[string]string {
 	out := map[string]string{}
 	var name, port strings.Builder

@@ -2,37 +2,44 @@ package known
 
 import "time"
 
-// OffSemantics is what an agent's "off" may mean besides a dead machine. If nothing is set it means a dead machine only.
+// OffSemantics describes what an agent's "off" status may mean other than that the machine is down. The zero
+// value means that "off" always proves that the machine is down.
 type OffSemantics struct {
-	// MayRun says that the machine may run, on another host or in a state that the agent takes for off.
+	// MayRun is true if the machine may still be running, either on another host or in a state that the agent
+	// reports as off.
 	MayRun bool
-	// MemoryKept says that its memory may be kept, and go on when somebody resumes it.
+	// MemoryKept is true if the machine may be suspended, so that it continues from its saved memory when it is
+	// resumed.
 	MemoryKept bool
-	// MayBeMissing says that there may be no such outlet or machine.
+	// MayBeMissing is true if the outlet or machine may not exist.
 	MayBeMissing bool
-	// MayBeStale says that the device may have been restarted, and not know yet.
+	// MayBeStale is true if the device may have restarted and may not know the real state yet.
 	MayBeStale bool
-	// StillOnFor is for how long a machine may run on after the agent calls it off.
+	// StillOnFor is how long the machine may keep running after the agent first reports it as off.
 	StillOnFor time.Duration
-	// SkipsStatus says that the agent does not read the status before it sends: it reports success for a machine that
-	// is off already.
+	// SkipsStatus is true if the agent does not read the status before it sends a command, so that it reports
+	// success for a machine that is already off.
 	SkipsStatus bool
-	// SuspendedList is how to list the machines whose memory is kept, and no others.
+	// SuspendedList, if set, is a query that lists exactly the suspended machines.
 	SuspendedList ListQuery
 }
 
-// ListQuery is how to ask for a list: which agent, with which parameter besides those of the device.
+// ListQuery specifies a run of the list action: the agent to run, and a parameter to pass in addition to the
+// device's own.
 type ListQuery struct{ Agent, Param string }
 
-// vmwareSuspendedQuery asks vCenter's REST interface, which knows the machines that its SOAP interface knows.
+// vmwareSuspendedQuery lists the suspended machines through vCenter's REST API, which knows the same machines
+// as its SOAP API.
 var vmwareSuspendedQuery = ListQuery{"fence_vmware_rest", "filter=filter.power_states=SUSPENDED"}
 
-// powerButtonHoldTime is for how long OpenBMC holds the power button of a machine that Redfish calls off from the first moment:
-// the longest ForceOffPulseMs of its boards (getHostState and config/ of x86-power-control). Agents that ask Redfish
-// themselves, or a server that may, know no more than that.
+// powerButtonHoldTime is the longest time for which OpenBMC holds a machine's power button, while Redfish
+// already reports the machine as off. It is the largest ForceOffPulseMs of any board (see getHostState and
+// config/ in x86-power-control). Agents that query Redfish, directly or possibly through a server, have no
+// better information.
 const powerButtonHoldTime = 30 * time.Second
 
-// OffSemanticsOf returns what the "off" of an agent may mean. One that is not in the table may mean anything.
+// OffSemanticsOf returns what the agent's "off" status may mean. For an agent that is not in [Offs], it assumes
+// the worst.
 func OffSemanticsOf(agent string) OffSemantics {
 	if o, ok := Offs[agent]; ok {
 		return o
@@ -40,7 +47,8 @@ func OffSemanticsOf(agent string) OffSemantics {
 	return OffSemantics{MayRun: true, SkipsStatus: true}
 }
 
-// Better is the kind of device that can tell what the "off" of an agent leaves open.
+// Better maps agents with an ambiguous "off" status to the built-in kind of device that can resolve the
+// ambiguity.
 var Better = map[string]string{
 	"fence_pve":   "'proxmox: https://HOST:8006'",
 	"fence_virsh": "'libvirt: qemu+ssh://USER@HOST/system'",
@@ -48,11 +56,12 @@ var Better = map[string]string{
 	"fence_xvm":   "'libvirt: qemu+tls://HOST/system'",
 }
 
-// Offs are the agents of fence-agents and fence-virt 4.12.1 that can be used, and newer ones of its main branch, each
-// read at its source: the function that reads the power status. docs/reference/fence-devices.md has the same table.
+// Offs gives the meaning of "off" for each usable agent in fence-agents and fence-virt 4.12.1, and for newer
+// agents on the fence-agents main branch. Each entry is based on the agent's source code, namely the function
+// that reads the power status. docs/reference/fence-devices.md contains the same table.
 var Offs = map[string]OffSemantics{
-	// The one who runs the machine has ended it, and "off" is the name of that state alone. A guest that hibernates by
-	// itself is off like any machine that does.
+	// The platform that runs the machine has stopped it, and "off" means only that state. A guest that
+	// hibernates on its own counts as off, like any other machine that does so.
 	"fence_aliyun":        {}, // Stopped
 	"fence_aws":           {}, // stopped
 	"fence_azure_arm":     {}, // stopped, deallocated
@@ -61,11 +70,11 @@ var Offs = map[string]OffSemantics{
 	"fence_ibm_powervs":   {}, // SHUTOFF
 	"fence_ibm_vpc":       {}, // stopped
 	"fence_openstack":     {}, // SHUTOFF
-	"fence_xenapi":        {}, // Halted, of the whole pool
+	"fence_xenapi":        {}, // Halted, across the whole pool
 
-	// An outlet or a board has no power. One that does not exist is an error.
+	// An outlet or a board has no power. The agent reports an error for one that does not exist.
 	"fence_alom":           {MayBeStale: true},
-	"fence_amt_ws":         {MayBeStale: true}, // S5 alone
+	"fence_amt_ws":         {MayBeStale: true}, // only S5
 	"fence_apc":            {MayBeStale: true},
 	"fence_bladecenter":    {MayBeStale: true},
 	"fence_cdu":            {MayBeStale: true},
@@ -98,36 +107,36 @@ var Offs = map[string]OffSemantics{
 	"fence_shelly_gen2":    {MayBeStale: true},
 	"fence_wti":            {MayBeStale: true},
 
-	// The same, but whatever the answer is, it is "off" unless it is the word for on: an error of SNMP, and "unknown",
-	// too.
+	// As above, but the agent treats every response other than "on" as "off", including SNMP errors and
+	// "unknown".
 	"fence_apc_snmp":       {MayBeStale: true, MayBeMissing: true},
 	"fence_emerson":        {MayBeStale: true, MayBeMissing: true},
 	"fence_ibmblade":       {MayBeStale: true, MayBeMissing: true},
 	"fence_intelmodular":   {MayBeStale: true, MayBeMissing: true},
 	"fence_ipdu":           {MayBeStale: true, MayBeMissing: true},
 	"fence_tripplite_snmp": {MayBeStale: true, MayBeMissing: true},
-	"fence_rhevm":          {MayBeMissing: true}, // an answer without a state is off; suspended is on
+	"fence_rhevm":          {MayBeMissing: true}, // a response without a state is off; suspended is on
 
-	// A machine that was suspended is off, too.
-	"fence_amt":           {MemoryKept: true, MayBeStale: true},                    // all but S0
+	// These agents also report a suspended machine as off.
+	"fence_amt":           {MemoryKept: true, MayBeStale: true},                    // any state but S0
 	"fence_nutanix_ahv":   {MemoryKept: true},                                      // OFF, PAUSED
 	"fence_ovm":           {MemoryKept: true},                                      // STOPPED, SUSPENDED
-	"fence_pve":           {MemoryKept: true},                                      // stopped: hibernated, too
+	"fence_pve":           {MemoryKept: true},                                      // stopped, which includes hibernated
 	"fence_vmware_rest":   {MemoryKept: true, SuspendedList: vmwareSuspendedQuery}, // POWERED_OFF, SUSPENDED
-	"fence_vmware_soap":   {MemoryKept: true, SuspendedList: vmwareSuspendedQuery}, // all but poweredOn
+	"fence_vmware_soap":   {MemoryKept: true, SuspendedList: vmwareSuspendedQuery}, // any state but poweredOn
 	"fence_vmware_vcloud": {MemoryKept: true},                                      // 8, 3 (suspended)
 
-	// Off is what one host, or one manager, cannot see run.
-	"fence_cisco_ucs": {MayRun: true},                    // all but on: also unknown, and a blade in another's place
-	"fence_ecloud":    {MayRun: true},                    // all that is not online, also what is not known
-	"fence_ibmz":      {MayRun: true},                    // all but active: also degraded, and no contact
-	"fence_kubevirt":  {MayRun: true},                    // no instance is known: one whose host is cut off may run
-	"fence_ldom":      {MayRun: true},                    // bound: also where it moves to
-	"fence_lpar":      {MayRun: true},                    // all but four states: also Not Available, Migrating
-	"fence_skalar":    {MayRun: true},                    // also NODE_OFFLINE, STARTING
-	"fence_vbox":      {MayRun: true},                    // not among runningvms: also saved, and teleported to another host
-	"fence_virsh":     {MayRun: true},                    // all but five states: also migrated, saved, pmsuspended
-	"fence_virt":      {MayRun: true, SkipsStatus: true}, // shut off, also by a migration; a machine that it does not know
+	// These agents report off whenever one host or manager does not see the machine running.
+	"fence_cisco_ucs": {MayRun: true},                    // any state but on, including unknown and a blade in the wrong slot
+	"fence_ecloud":    {MayRun: true},                    // any state but online, including unknown states
+	"fence_ibmz":      {MayRun: true},                    // any state but active, including degraded and no contact
+	"fence_kubevirt":  {MayRun: true},                    // no known instance, but one on an isolated host may be running
+	"fence_ldom":      {MayRun: true},                    // bound, which is also the state on a migration target
+	"fence_lpar":      {MayRun: true},                    // all but four states, including Not Available and Migrating
+	"fence_skalar":    {MayRun: true},                    // includes NODE_OFFLINE and STARTING
+	"fence_vbox":      {MayRun: true},                    // not in runningvms, including saved and teleported machines
+	"fence_virsh":     {MayRun: true},                    // all but five states, including migrated, saved and pmsuspended
+	"fence_virt":      {MayRun: true, SkipsStatus: true}, // shut off (also after a migration), or unknown to the agent
 	"fence_xvm":       {MayRun: true, SkipsStatus: true},
-	"fence_zvmip":     {MayRun: true}, // not active on this member of its cluster
+	"fence_zvmip":     {MayRun: true}, // not active on this member of the z/VM cluster
 }

@@ -1,13 +1,14 @@
 package known
 
-// Usual is how long agents allow themselves, in seconds, where neither the operator nor the agent says else (all_opt of
-// fencing.py): for the login, for an answer, after a power command, and until the machine has followed it, which they
-// look at again after each stonith_status_sleep.
+// Usual holds the default timeouts of agents, in seconds, which apply unless the operator or the agent
+// overrides them (see all_opt in fencing.py). login_timeout limits the login and shell_timeout the wait for a
+// response. power_wait is a pause after a power command. power_timeout limits the wait for the machine to
+// change state, during which the agent polls every stonith_status_sleep.
 var Usual = map[string]int{
 	"login_timeout": 5, "shell_timeout": 3, "power_wait": 0, "power_timeout": 20, "stonith_status_sleep": 1,
 }
 
-// Times are the agents of [Offs] that say else.
+// Times holds the timeouts of the agents in [Offs] that override the defaults in [Usual].
 var Times = map[string]map[string]int{
 	"fence_aliyun":        {"power_timeout": 60},
 	"fence_aws":           {"power_timeout": 60},

@@ -10,68 +10,74 @@ import (
 	"github.com/picket-ha/picket/consensus/reason"
 )
 
-// Bounds on what is remembered of alerts. They travel in every snapshot.
+// Limits on the alert history, which is part of every snapshot.
 const (
-	MaxAlertTargets             = 32  // of one cluster file, each recipient counted
-	MaxAlerts                   = 32  // messages kept, the newest
-	MaxAlertItems               = 12  // of one message
-	MaxAlertTopics              = 320 // of what was told, as long as it is not over, and for a while after that: every group, and more
-	maxAlertGroups              = 256 // that one item names, as many as a cluster file has
-	maxAlertGroupsBeforeFormat8 = 16  // the same before format 8
+	MaxAlertTargets             = 32  // targets per configuration, counting each recipient
+	MaxAlerts                   = 32  // most recent messages kept
+	MaxAlertItems               = 12  // items per message
+	MaxAlertTopics              = 320 // open and recently resolved topics; exceeds the number of groups
+	maxAlertGroups              = 256 // groups per item; as many as a cluster file may have
+	maxAlertGroupsBeforeFormat8 = 16  // groups per item before format 8
 )
 
-// AlertTopicRetention is how long it counts that something was told before: what comes again is told, and its end later.
+// AlertTopicRetention is how long a resolved topic is remembered. If the problem recurs within that time, it is
+// reported again, but the report of its resolution is delayed.
 const AlertTopicRetention = 24 * time.Hour
 
-// AlertTarget is one place that alerts go to: one recipient of a mail, one URL, one recipient of a program. One of the
-// kinds is set.
+// AlertTarget is one destination for alerts: a mail recipient, a URL, or a recipient of an alert program.
+// Exactly one of Mail, Webhook, Program and RCD is set.
 type AlertTarget struct {
-	// ID says what it is: "mail:admin@example.org". Unique. People are shown RedactTargets of it.
+	// ID identifies the target uniquely, as in "mail:admin@example.org". It may contain a secret URL, so pass
+	// it through RedactTargets before displaying it.
 	ID string `json:"id"`
-	// Least is the mildest severity that goes there; zero stands for warnings. Groups are those that it is about; none: all.
+	// Least is the lowest severity that the target receives, where zero means warnings. Groups restricts the
+	// target to alerts about those groups, unless it is empty.
 	Least  reason.Severity `json:"least,omitempty"`
 	Groups []ids.Group     `json:"groups,omitempty"`
-	// Link is the address of the page that its alerts name; "": that of the sending node, if it serves one (format 8).
+	// Link is the URL of the web UI to include in the alerts (format 8). If it is "", alerts link to the
+	// sending node, provided that it serves the web UI.
 	Link string `json:"link,omitempty"`
 
 	Mail    *AlertMail    `json:"mail,omitempty"`
 	Webhook *AlertWebhook `json:"webhook,omitempty"`
 	Program *AlertProgram `json:"program,omitempty"`
-	// RCD is the directory of Heartbeat's notification scripts. Each node runs its own when a node's status changes.
+	// RCD is the directory of Heartbeat-style notification scripts. Each node runs its own scripts when the
+	// status of a node changes.
 	RCD string `json:"rcd,omitempty"`
 }
 
-// AlertMail is a recipient of mail.
+// AlertMail describes a mail recipient and the server through which to reach it.
 type AlertMail struct {
 	To     string `json:"to"`
-	From   string `json:"from,omitempty"` // "": picket@ and the name of the sending node's machine
+	From   string `json:"from,omitempty"` // defaults to picket@ and the sending node's host name
 	Server string `json:"server"`         // HOST:PORT
 	// TLS is one of the MailTLS constants.
 	TLS string `json:"tls"`
-	// User logs in with what PasswordFile holds on the node that sends.
+	// User is the login name. The password is read from PasswordFile on the sending node.
 	User         string `json:"user,omitempty"`
 	PasswordFile string `json:"password_file,omitempty"`
 }
 
-// How a mail goes to its server.
+// The values of AlertMail.TLS.
 const (
-	MailTLSNone          = "none"     // in the clear
-	MailTLSOpportunistic = "may"      // STARTTLS where the server offers it, whatever its certificate
-	MailTLSRequired      = "starttls" // STARTTLS, by a certificate that is valid
-	MailTLSImplicit      = "tls"      // TLS from the first byte, by a certificate that is valid
+	MailTLSNone          = "none"     // no encryption
+	MailTLSOpportunistic = "may"      // STARTTLS if the server offers it, with any certificate
+	MailTLSRequired      = "starttls" // STARTTLS with a valid certificate
+	MailTLSImplicit      = "tls"      // TLS from the first byte, with a valid certificate
 )
 
-// AlertWebhook is an address that alerts are posted to. What is secret of it is in files of the node that sends.
+// AlertWebhook describes a URL to which alerts are posted. Its secrets are kept in files on the sending node.
 type AlertWebhook struct {
 	URL        string `json:"url,omitempty"`
-	URLFile    string `json:"url_file,omitempty"`    // instead of URL, where that is a secret itself
+	URLFile    string `json:"url_file,omitempty"`    // replaces URL if the URL itself is a secret
 	HeaderFile string `json:"header_file,omitempty"` // one line: "Name: value"
-	// Format is one of HookFormats, "" for picket's own JSON. RoutingKeyFile holds PagerDuty's key (both format 8).
+	// Format is one of HookFormats, or "" for picket's own JSON. RoutingKeyFile names the file that holds the
+	// PagerDuty routing key. Both require format 8.
 	Format         string `json:"format,omitempty"`
 	RoutingKeyFile string `json:"routing_key_file,omitempty"`
 }
 
-// What a webhook may speak besides picket's own JSON.
+// The payload formats that a webhook may use instead of picket's own JSON.
 const (
 	HookSlack        = "slack"
 	HookTeams        = "teams"
@@ -80,87 +86,91 @@ const (
 	HookNtfy         = "ntfy"
 )
 
-// HookFormats are all of them.
+// HookFormats lists all webhook payload formats other than picket's own.
 var HookFormats = []string{HookSlack, HookTeams, HookPagerDuty, HookAlertmanager, HookNtfy}
 
-// UsesHookFormat reports whether the target is a webhook of that format.
+// UsesHookFormat reports whether the target is a webhook with the given payload format.
 func (t *AlertTarget) UsesHookFormat(format string) bool {
 	return t.Webhook != nil && t.Webhook.Format == format
 }
 
-// KeepsIncidents reports whether the target holds open what it was told, until it is told the end.
+// KeepsIncidents reports whether the target keeps an incident open until it is notified of the resolution.
 func (t *AlertTarget) KeepsIncidents() bool {
 	return t.UsesHookFormat(HookPagerDuty) || t.UsesHookFormat(HookAlertmanager)
 }
 
-// AlertProgram is an alert agent of Pacemaker, or one that reads the same environment.
+// AlertProgram describes a Pacemaker alert agent, or another program that reads the same environment variables.
 type AlertProgram struct {
 	Path      string        `json:"path"`
 	Recipient string        `json:"recipient,omitempty"`
-	Params    []Param       `json:"params,omitempty"` // of its environment, sorted by name
+	Params    []Param       `json:"params,omitempty"` // environment variables, sorted by name
 	Timeout   time.Duration `json:"timeout"`
 }
 
-// Wants reports whether an item is for the target.
+// Wants reports whether item i should be sent to the target.
 func (t *AlertTarget) Wants(i AlertItem) bool {
 	if t.RCD != "" || i.Severity < max(t.Least, reason.Warning) || t.ID != "" && i.Subject == t.ID {
-		return false // a target that cannot be reached need not be told so
+		return false // In particular, a target is not notified that it is itself unreachable.
 	}
 	return len(t.Groups) == 0 ||
 		slices.ContainsFunc(i.Groups, func(g ids.Group) bool { return slices.Contains(t.Groups, g) })
 }
 
-// AlertItem is one thing that a message tells.
+// AlertItem is one event or problem in an alert message.
 type AlertItem struct {
-	// Kind is one of the Alert constants.
+	// Kind is AlertDown, AlertProblem, AlertFence, AlertService or AlertResolved.
 	Kind     string          `json:"kind"`
 	Code     reason.Code     `json:"code"`
 	Severity reason.Severity `json:"severity"`
 	Text     string          `json:"text"`
 	Action   string          `json:"action,omitempty"`
-	// Subject is what it is about: a node, a group, a link. Node is that where it happened; both may be "".
+	// Subject is the node, group or link that the item is about, and Node is the node on which the event
+	// occurred. Either may be "".
 	Subject string      `json:"subject,omitempty"`
 	Node    ids.Node    `json:"node,omitempty"`
 	Groups  []ids.Group `json:"groups,omitempty"`
 }
 
-// Kinds of items.
+// The values of AlertItem.Kind.
 const (
-	AlertDown     = "down"    // services that should run and do not
-	AlertProblem  = "wrong"   // anything else that lasts
-	AlertFence    = "fence"   // a node was proven dead
-	AlertService  = "service" // services failed and run again
-	AlertResolved = "over"    // what was told has ended
+	AlertDown     = "down"    // services that should be running are down
+	AlertProblem  = "wrong"   // any other ongoing problem
+	AlertFence    = "fence"   // a node was confirmed down
+	AlertService  = "service" // services failed and are running again
+	AlertResolved = "over"    // a reported problem has been resolved
 )
 
-// AlertTopic is something that was told, so that its end is told once, too, whoever leads then.
+// AlertTopic records a problem that has been reported, so that its resolution is reported exactly once even if
+// the leader changes.
 type AlertTopic struct {
 	Key string `json:"key"`
-	// Thread is the first message of it, 0 once its end was told, which was at Over (ms since 1970).
+	// Thread is the ID of the first message about the problem, or 0 once its resolution has been reported. Over
+	// is the time of that report, in Unix milliseconds.
 	Thread uint64 `json:"thread,omitempty"`
 	Over   int64  `json:"over,omitempty"`
-	// Times counts how often it came since it was forgotten last.
+	// Times counts the occurrences of the problem since the topic was created.
 	Times int `json:"times"`
-	// Item is how it was told last. Stale says that alerts go to others since: while it lasts it is to be told again.
+	// Item is the latest report of the problem. Stale is set if the alert targets have changed since, so that
+	// the problem must be reported again if it is still open.
 	Item  AlertItem `json:"item"`
 	Stale bool      `json:"stale,omitempty"`
 }
 
-// AlertMessage is one message to all targets that it is for.
+// AlertMessage is one alert, together with its delivery status for each target that should receive it.
 type AlertMessage struct {
-	ID uint64 `json:"id"` // log index of its entry
-	At int64  `json:"at"` // the proposer's wall clock, ms since 1970; for display
-	// Thread is the message that it goes on with; its own ID where it begins something.
+	ID uint64 `json:"id"` // log index of the Alert entry
+	At int64  `json:"at"` // proposer's wall clock in Unix ms; display only
+	// Thread is the ID of the message that this one follows up on, or its own ID if it begins a thread.
 	Thread uint64 `json:"thread"`
-	// Well says that nothing is wrong any more.
+	// Well is set if no problems remain.
 	Well  bool        `json:"well,omitempty"`
 	Items []AlertItem `json:"items"`
-	// More is how many items there were besides.
+	// More is the number of items that were omitted from Items.
 	More       int             `json:"more,omitempty"`
 	Deliveries []AlertDelivery `json:"deliveries"`
 }
 
-// AlertDelivery is what became of a message at one target.
+// AlertDelivery is the delivery status of a message for one target.
 type AlertDelivery struct {
 	Target string `json:"target"`
 	// State is one of the Delivery constants.
@@ -168,35 +178,36 @@ type AlertDelivery struct {
 	At    int64    `json:"at,omitempty"`
 	By    ids.Node `json:"by,omitempty"`
 	Why   string   `json:"why,omitempty"`
-	// Closes are the incidents that end with it, as long as it is pending (format 8). The topics no longer tell: they
-	// forget their thread when they end.
+	// Closes lists the incidents that the message resolves (format 8). It is kept only while the delivery is
+	// pending. It cannot be derived from the topics, because a resolved topic no longer records its thread.
 	Closes []AlertIncident `json:"closes,omitempty"`
 }
 
-// AlertIncident is a thread as a target has it that keeps incidents: all that lasts of one cause. It is another one when
-// it gets worse, since receivers choose whom to wake when it begins.
+// AlertIncident represents a thread at a target that keeps incidents, and covers all open problems with one
+// cause. A rise in severity creates a new incident, because receivers decide whom to page when an incident
+// opens.
 type AlertIncident struct {
 	Thread   uint64          `json:"thread"`
 	Severity reason.Severity `json:"severity"`
 }
 
-// What became of a message. Whoever leads sends what is pending; if it did not make the message, somebody else may have
-// sent it and died before that was noted.
+// The values of AlertDelivery.State. The current leader sends all pending messages. A message from an earlier
+// leader may be delivered twice, because that leader may have sent it and failed before recording the delivery.
 const (
 	DeliveryPending = ""
 	DeliverySent    = "sent"
 	DeliveryGivenUp = "given-up"
 )
 
-// Alerts is what operators were told.
+// Alerts records the alerts that have been raised.
 type Alerts struct {
-	// Told is the newest log index whose happenings were told, or were no news.
+	// Told is the log index up to which all events have been reported or needed no report.
 	Told     uint64         `json:"told,omitempty"`
 	Topics   []AlertTopic   `json:"topics,omitempty"`   // sorted by key
 	Messages []AlertMessage `json:"messages,omitempty"` // oldest first
 }
 
-// LastMessageID is the newest message, 0 for none.
+// LastMessageID returns the ID of the latest message, or 0 if there is none.
 func (a *Alerts) LastMessageID() uint64 {
 	if len(a.Messages) == 0 {
 		return 0
@@ -204,7 +215,7 @@ func (a *Alerts) LastMessageID() uint64 {
 	return a.Messages[len(a.Messages)-1].ID
 }
 
-// Topic returns what was told under a key, or nil.
+// Topic returns the topic with the given key, or nil.
 func (a *Alerts) Topic(key string) *AlertTopic {
 	i := searchByName(len(a.Topics), key, func(i int) string { return a.Topics[i].Key })
 	if i < 0 {
@@ -213,7 +224,7 @@ func (a *Alerts) Topic(key string) *AlertTopic {
 	return &a.Topics[i]
 }
 
-// OpenIncidents are those that are open for a target.
+// OpenIncidents returns the incidents that are open for target t.
 func (a *Alerts) OpenIncidents(t *AlertTarget) (open []AlertIncident) {
 	for _, x := range a.Topics {
 		if x.Thread == 0 || !t.Wants(x.Item) {
@@ -228,7 +239,8 @@ func (a *Alerts) OpenIncidents(t *AlertTarget) (open []AlertIncident) {
 	return open
 }
 
-// closeIncidents notes in the newest message which incidents it has ended. No target keeps any before format 8.
+// closeIncidents records in the latest message which incidents it resolves, by comparing the open incidents
+// with those in was. No target keeps incidents before format 8.
 func (c applyContext) closeIncidents(was *Alerts) {
 	m := &c.s.Alerts.Messages[len(c.s.Alerts.Messages)-1]
 	for i := range c.s.Config.Alerts {
@@ -248,7 +260,8 @@ func (c applyContext) closeIncidents(was *Alerts) {
 	}
 }
 
-// Delivery returns what became of the message at a target, or nil where it is not for that one.
+// Delivery returns the message's delivery status for a target, or nil if the message is not addressed to that
+// target.
 func (m *AlertMessage) Delivery(target string) *AlertDelivery {
 	if i := slices.IndexFunc(m.Deliveries, func(d AlertDelivery) bool { return d.Target == target }); i >= 0 {
 		return &m.Deliveries[i]
@@ -256,19 +269,19 @@ func (m *AlertMessage) Delivery(target string) *AlertDelivery {
 	return nil
 }
 
-// Pending reports whether a message has not reached all its targets, nor was given up.
+// Pending reports whether any delivery of the message has been neither completed nor abandoned.
 func (m *AlertMessage) Pending() bool {
 	return slices.ContainsFunc(m.Deliveries, func(d AlertDelivery) bool { return d.State == DeliveryPending })
 }
 
-// Full reports whether there is no room for a further message before one of those that wait is sent or given up. What
-// happens meanwhile is told then.
+// Full reports whether the history is full of pending messages. No message can be added until one of them is
+// sent or abandoned, and events that occur in the meantime are reported then.
 func (a *Alerts) Full() bool {
 	return len(a.Messages) >= MaxAlerts &&
 		!slices.ContainsFunc(a.Messages, func(m AlertMessage) bool { return !m.Pending() })
 }
 
-// Alert returns the target of that id, or nil.
+// Alert returns the alert target with the given ID, or nil.
 func (c *Config) Alert(id string) *AlertTarget {
 	for i := range c.Alerts {
 		if c.Alerts[i].ID == id {
@@ -278,8 +291,9 @@ func (c *Config) Alert(id string) *AlertTarget {
 	return nil
 }
 
-// reconcileAlerts brings what was told in step with a new configuration. Where its targets are others, what is wrong now is told
-// anew: some of them know nothing of it.
+// reconcileAlerts updates the alert history after the configuration has changed from was. If the targets have
+// changed, it marks all topics as stale, because some targets have not been notified of the open problems, and
+// abandons pending deliveries to removed targets.
 func (c applyContext) reconcileAlerts(was *Config) {
 	now := &c.s.Config
 	if len(now.Alerts) == 0 {
@@ -309,7 +323,8 @@ func (c applyContext) reconcileAlerts(was *Config) {
 	}
 }
 
-// checkAlertTargets re-checks what apply rests on; what a person may have written wrongly is refused with its line before.
+// checkAlertTargets checks the properties of alert targets on which Apply relies. The configuration parser
+// reports user errors earlier, with line numbers.
 func checkAlertTargets(c *Config) error {
 	if len(c.Alerts) > MaxAlertTargets {
 		return fmt.Errorf("the configuration has %d alert targets: at most %d are allowed", len(c.Alerts), MaxAlertTargets)
@@ -340,7 +355,7 @@ func checkAlertTargets(c *Config) error {
 	return nil
 }
 
-// checkAlerts re-checks what the state remembers of alerts.
+// checkAlerts checks the invariants of the alert history.
 func checkAlerts(s *State, violate func(rule, f string, a ...any)) {
 	a := &s.Alerts
 	if len(s.Config.Alerts) == 0 && (a.Told != 0 || a.Topics != nil || a.Messages != nil) {

@@ -9,7 +9,8 @@ import (
 	"strings"
 )
 
-// DetectHookFormat is the format that an address plainly asks for, by its host and path; "" where it does not tell.
+// DetectHookFormat returns the webhook format that the host and path of a URL clearly imply, or "" if they
+// imply none.
 func DetectHookFormat(host, path string) string {
 	host = "." + strings.ToLower(host)
 	under := func(domain string) bool { return strings.HasSuffix(host, "."+domain) }
@@ -28,24 +29,24 @@ func DetectHookFormat(host, path string) string {
 	return ""
 }
 
-// redactedPath stands for the path and the query of a secret address.
+// redactedPath replaces the path and query of a secret URL.
 const redactedPath = "/***"
 
 var (
-	// urlParts are the scheme with the authority, the host, and the rest.
+	// urlParts captures the scheme and authority of a URL, its host, and the remainder.
 	urlParts = regexp.MustCompile(`(?i)^(https?://(?:[^/?#]*@)?([^/?#:]*)[^/?#]*)(.*)$`)
-	// secretHosts let everybody post who knows the path.
+	// secretHosts matches services that accept posts from anyone who knows the path.
 	secretHosts = regexp.MustCompile(`(?i)(^|\.)(hooks\.slack\.com|discord(app)?\.com|api\.telegram\.org|chat\.googleapis\.com|` +
 		`hooks\.zapier\.com|maker\.ifttt\.com|hc-ping\.com)$`)
-	// secretParts are a parameter that is named like a key, and a UUID.
+	// secretParts matches a UUID, or a query parameter whose name suggests a credential.
 	secretParts = regexp.MustCompile(`(?i)[?&][\w-]*(key|token|secret|sig|signature|auth|code)=|[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}`)
 	longToken   = regexp.MustCompile(`[A-Za-z0-9]{16,}`)
-	// webhookTargetID is the id of a webhook, alone or in a sentence.
+	// webhookTargetID matches the ID of a webhook target, alone or within a sentence.
 	webhookTargetID = regexp.MustCompile(`webhook:(?i:https?)://\S*[^\s:,;)]`)
 )
 
-// IsSecretURL reports whether the path or the query of an address seems to be what lets somebody post to it: by its
-// receiver, by the name of a parameter, or by a word that nobody would choose.
+// IsSecretURL reports whether the path or query of a URL appears to contain the credential for posting to it.
+// It judges by the receiving service, the names of the parameters, and long tokens that look random.
 func IsSecretURL(address string) bool {
 	m := urlParts.FindStringSubmatch(address)
 	if m == nil || strings.Trim(m[3], "/") == "" || strings.HasPrefix(m[3], redactedPath) {
@@ -59,17 +60,18 @@ func IsSecretURL(address string) bool {
 		slices.ContainsFunc(longToken.FindAllString(rest, -1), random)
 }
 
-// urlIsCredential reports whether receivers of a format take a message from everybody who knows the address.
+// urlIsCredential reports whether receivers of the given format accept messages from anyone who knows the URL.
 func urlIsCredential(format string) bool {
 	return format == HookSlack || format == HookTeams || format == HookNtfy
 }
 
-// HasSecretURL reports whether the address that stands in the cluster file is a secret.
+// HasSecretURL reports whether the URL in the cluster configuration is a secret.
 func (w *AlertWebhook) HasSecretURL() bool {
 	return w.URL != "" && (urlIsCredential(w.Format) || IsSecretURL(w.URL))
 }
 
-// RedactURL is an address without its path and query. Some digits of a hash tell two of one host apart.
+// RedactURL replaces the path and query of a URL with a placeholder. The placeholder ends in a few digits of a
+// hash, which distinguish URLs with the same host.
 func RedactURL(address string) string {
 	m := urlParts.FindStringSubmatch(address)
 	if m == nil {
@@ -79,8 +81,9 @@ func RedactURL(address string) string {
 	return fmt.Sprintf("%s%s%x", m[1], redactedPath, sum[:3])
 }
 
-// RedactTargets hides the secret addresses in the id of a target, or in a text that names some. The log has such ids
-// whole, and all nodes must go on finding the same target by them.
+// RedactTargets redacts the secret URLs in a target ID, or in a text that contains target IDs. It is for
+// display only: the Raft log holds the complete IDs, which all nodes must continue to resolve to the same
+// targets.
 func RedactTargets(text string) string {
 	return webhookTargetID.ReplaceAllStringFunc(text, func(id string) string {
 		if address := strings.TrimPrefix(id, "webhook:"); IsSecretURL(address) {
@@ -90,15 +93,15 @@ func RedactTargets(text string) string {
 	})
 }
 
-// IsLoopback reports whether a host is this machine, so that nothing that is sent there passes a network.
+// IsLoopback reports whether host refers to the local machine, so that traffic to it crosses no network.
 func IsLoopback(host string) bool {
 	a, err := netip.ParseAddr(host)
 	return host == "localhost" || err == nil && a.IsLoopback()
 }
 
-// PlaintextHeaderWarning is what a node says of a webhook with a secret header and an address of plain http. Only the node can
-// read an address that is in a file.
+// PlaintextHeaderWarning is the warning that a node reports for a webhook that has a secret header and a plain
+// HTTP URL. The node must make this check, because only it can read a URL that is stored in a file.
 const PlaintextHeaderWarning = "its secret header is sent over unencrypted HTTP, where others can read it: " + PlaintextHeaderRemedy
 
-// PlaintextHeaderRemedy is the remedy for that.
+// PlaintextHeaderRemedy is the remedy that PlaintextHeaderWarning suggests.
 const PlaintextHeaderRemedy = "use an https address, or the address of a proxy on localhost"

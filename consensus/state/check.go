@@ -10,8 +10,9 @@ import (
 	"github.com/picket-ha/picket/consensus/reason"
 )
 
-// CheckConfig re-checks what Apply relies on, whoever made the configuration: names, references,
-// unique resources and the timing inequalities. The friendly errors are cmd/picket/config's.
+// CheckConfig checks the properties of a configuration on which Apply relies, regardless of its origin: names,
+// references, uniqueness of resources and the timing inequalities. Package cmd/picket/config produces the
+// user-friendly errors.
 func CheckConfig(c *Config) error {
 	if err := ids.CheckName("cluster name", c.Cluster); err != nil {
 		return err
@@ -102,7 +103,7 @@ func checkGroups(c *Config) error {
 	return checkLimits(c)
 }
 
-// checkLimits bounds the numbers that the configuration gives.
+// checkLimits checks the ranges of the max_groups and quarantine settings.
 func checkLimits(c *Config) error {
 	for _, n := range c.Nodes {
 		if n.MaxGroups < 0 || n.MaxGroups > MaxGroupsLimit {
@@ -115,13 +116,13 @@ func checkLimits(c *Config) error {
 	return nil
 }
 
-// Violation is one broken invariant.
+// Violation describes a violated invariant.
 type Violation struct {
 	Rule string // a safety rule of consensus/DESIGN.md, such as "rule 4"
 	Text string
 }
 
-// Check re-checks every invariant that one state can show. It returns nothing on a sound state.
+// Check checks every invariant that can be verified from a single state. It returns nil if all of them hold.
 func Check(s State) []Violation {
 	var v []Violation
 	violate := func(rule, f string, a ...any) { v = append(v, Violation{rule, fmt.Sprintf(f, a...)}) }
@@ -172,7 +173,7 @@ func Check(s State) []Violation {
 		for i := range g.Held {
 			hold(&g.Held[i], false)
 		}
-		for i := range g.Dropped { // a resource with other parameters is held twice by one group: as it was, and as it shall be
+		for i := range g.Dropped { // A reconfigured resource appears twice in its group, with the old and the new parameters.
 			hold(&g.Dropped[i], true)
 		}
 	}
@@ -226,7 +227,7 @@ func checkNodesAndFences(s State) []Violation {
 	return v
 }
 
-// endsOwnership reports whether a command may end an ownership (rule 2).
+// endsOwnership reports whether cmd is allowed to end an ownership (rule 2).
 func endsOwnership(cmd Command) bool {
 	switch cmd.(type) {
 	case Released, StartFailed, FenceConfirm, Lapsed:
@@ -235,8 +236,9 @@ func endsOwnership(cmd Command) bool {
 	return false
 }
 
-// CheckStep re-checks what one step may do to ownership: an owner is only ever replaced by nobody,
-// by a later generation of its own boot, or, from nobody, at a strictly greater epoch.
+// CheckStep checks the invariants of the transition from old to new that cmd caused. In particular, an owner
+// may be replaced only by no owner or by a later generation of the same boot, and a group without an owner may
+// be granted only with a strictly greater epoch.
 func CheckStep(old, new State, cmd Command) []Violation {
 	var v []Violation
 	violate := func(rule, f string, a ...any) { v = append(v, Violation{rule, fmt.Sprintf(f, a...)}) }
@@ -279,7 +281,8 @@ func CheckStep(old, new State, cmd Command) []Violation {
 	return append(append(v, checkStepNodes(old, new, cmd)...), checkStepWatchdogs(old, new, cmd)...)
 }
 
-// checkStepHeld re-checks that what an owner may have running stays reserved to it until it has said that it is stopped (rule 4).
+// checkStepHeld checks that every resource that an owner may be running stays reserved until the owner has
+// reported it stopped (rule 4).
 func checkStepHeld(old, new State, cmd Command) []Violation {
 	var v []Violation
 	for i := range old.Groups {
@@ -296,7 +299,7 @@ func checkStepHeld(old, new State, cmd Command) []Violation {
 	return v
 }
 
-// checkStepNodes re-checks what one step may do to incarnations and fences.
+// checkStepNodes checks the changes that one transition makes to incarnations and fences.
 func checkStepNodes(old, new State, cmd Command) []Violation {
 	var v []Violation
 	violate := func(rule, f string, a ...any) { v = append(v, Violation{rule, fmt.Sprintf(f, a...)}) }
@@ -327,8 +330,8 @@ func checkStepNodes(old, new State, cmd Command) []Violation {
 	return v
 }
 
-// checkHistory re-checks what is remembered of applied configurations: in order, bounded, and the last
-// one in force.
+// checkHistory checks that the configuration history is ordered, is within its limits and ends with the current
+// revision. It returns a description of the violation, or "".
 func checkHistory(s State) string {
 	size := 0
 	for i, r := range s.History {

@@ -5,22 +5,23 @@ import (
 	"strings"
 )
 
-// claimUse is something that the owner of a group may be using, for checkStepClaims.
+// claimUse records that the owner of a group may be using a claim through one of its resources.
 type claimUse struct {
-	group    int // the place in State.Groups
+	group    int // index into State.Groups
 	resource *ResourceConfig
 	claim    Claim
 }
 
-// checkStepClaims re-checks that no step lets the owner of a group use what another group's owner may still be using
-// (rule 4). What two groups had before that counted is left to them.
+// checkStepClaims checks that a transition does not let the owner of a group use something that the owner of
+// another group may still be using (rule 4). It tolerates conflicts that existed before the transition, because
+// they may predate format 7.
 func checkStepClaims(old, new State, cmd Command) []Violation {
 	var v []Violation
 	if !old.FormatEnabled(7) {
 		return nil
 	}
 	var changed []int
-	wanted := map[string]bool{} // what the groups that have changed use
+	wanted := map[string]bool{} // claims of the changed groups
 	for i := range new.Groups {
 		n, o := &new.Groups[i], old.groupAt(i, new.Groups[i].Name)
 		if len(n.Held) == 0 || o != nil && o.Epoch == n.Epoch && SameResources(o.Held, n.Held) {
@@ -58,8 +59,8 @@ func checkStepClaims(old, new State, cmd Command) []Violation {
 	return v
 }
 
-// countHeldResources is how many resources the owners of all groups have: maps that are made for them after every entry need not
-// grow.
+// countHeldResources returns the number of resources that all owners may be running. It is used to presize maps
+// that are built after every entry.
 func (s *State) countHeldResources() int {
 	n := 0
 	for i := range s.Groups {
@@ -68,7 +69,8 @@ func (s *State) countHeldResources() int {
 	return n
 }
 
-// claimUses lists what of some things the owners of all groups may be using, by any configuration of their epochs.
+// claimUses returns the uses of the wanted claims by the owners of all groups, under any configuration of their
+// current epochs. The result is keyed by Claim.What.
 func claimUses(s *State, wanted map[string]bool) map[string][]claimUse {
 	out := make(map[string][]claimUse, len(wanted))
 	for i := range s.Groups {

@@ -6,13 +6,14 @@ import (
 	"time"
 )
 
-// MaxMonitorDepth is the deepest check that can be asked for, MaxDeepMonitors how many checks of a depth one resource may have.
+// MaxMonitorDepth is the greatest depth of a health check, and MaxDeepMonitors is the largest number of deep
+// health checks per resource.
 const (
 	MaxMonitorDepth = 100
 	MaxDeepMonitors = 8
 )
 
-// checkRestarts says what is wrong with how failures are answered.
+// checkRestarts validates the group's restart limit and the on_fail settings of its resources.
 func checkRestarts(g *GroupConfig) error {
 	if l := g.Restarts; l != nil && (l.Count < 0 || l.Count > MaxRestarts || l.Window <= 0 || l.Window > MaxRestartWindow) {
 		return fmt.Errorf("group %s: restarts must be 0 to %d within at most %v", g.Name, MaxRestarts, MaxRestartWindow)
@@ -27,11 +28,11 @@ func checkRestarts(g *GroupConfig) error {
 	return nil
 }
 
-// MaxRestartWindow is the longest window in which failures are counted.
+// MaxRestartWindow is the longest valid Window in GroupConfig.Restarts.
 const MaxRestartWindow = 7 * 24 * time.Hour
 
-// hasLongMonitor reports whether a check may take more than half of the group's time for a stop. Before format 8 a stop waited
-// for a check that was under way, and such a configuration was refused.
+// hasLongMonitor reports whether a health check may take more than half of the group's stop timeout. Before
+// format 8, a stop waited for a running health check, so such a configuration was refused.
 func hasLongMonitor(g *GroupConfig) bool {
 	return slices.ContainsFunc(g.Resources, func(r ResourceConfig) bool {
 		return r.MonitorTimeout > g.StopTimeout/2 ||
@@ -39,7 +40,8 @@ func hasLongMonitor(g *GroupConfig) bool {
 	})
 }
 
-// checkOperationTimeouts says what is wrong with the times of one resource's operations: starts and stops lie within its group's.
+// checkOperationTimeouts validates the timeouts and deep health checks of a resource. Its start and stop
+// timeouts must not exceed the group's.
 func checkOperationTimeouts(g *GroupConfig, r *ResourceConfig) error {
 	for _, t := range []struct {
 		what    string

@@ -7,10 +7,11 @@ import (
 	"github.com/picket-ha/picket/consensus/ids"
 )
 
-// MaxReplicas is how many resources of a configuration may have copies: each keeps every node of its group busy.
+// MaxReplicas is the largest number of replicated or cloned resources in a configuration. Each of them causes
+// work on every node of its group.
 const MaxReplicas = 64
 
-// checkReplicationConfig re-checks what a configuration says of copies.
+// checkReplicationConfig validates the replication modes and the 'beside' constraints of a configuration.
 func checkReplicationConfig(c *Config) error {
 	count := 0
 	for i := range c.Groups {
@@ -38,8 +39,9 @@ func checkReplicationConfig(c *Config) error {
 	return nil
 }
 
-// checkStepReplicas re-checks rule 24: only a node of the set becomes an owner, and the set grows only by the word of an owner
-// that is in it or adds only itself, or of an operator while nobody is promoted.
+// checkStepReplicas checks rule 24. Only a node in the in-sync set may become the owner. The set may grow only
+// by a report from an owner that is in the set or adds only itself, or by an operator's decision while no
+// replica is promoted.
 func checkStepReplicas(old, new State, cmd Command) (v []Violation) {
 	violate := func(f string, a ...any) { v = append(v, Violation{"rule 24", fmt.Sprintf(f, a...)}) }
 	for i := range new.Replicas {
@@ -62,7 +64,7 @@ func checkStepReplicas(old, new State, cmd Command) (v []Violation) {
 	return v
 }
 
-// promotingGroup is the group whose owner may have a resource promoted, or nil.
+// promotingGroup returns the group whose owner may have promoted resource r, or nil.
 func (s *State) promotingGroup(r ids.Resource) *Group {
 	for i := range s.Groups {
 		if g := &s.Groups[i]; hasPromotable(g.Held, r) || hasPromotable(g.Dropped, r) {

@@ -7,7 +7,8 @@ import (
 	"github.com/picket-ha/picket/consensus/lease"
 )
 
-// checkWatchdogs re-checks what one state shows of watchdogs and their evidence (rules 8, 9 and 12).
+// checkWatchdogs checks the invariants of watchdog declarations and watchdog evidence in a state (rules 8, 9
+// and 12).
 func checkWatchdogs(s State, violate func(rule, f string, a ...any)) {
 	for i := range s.Fences {
 		f := &s.Fences[i]
@@ -45,8 +46,9 @@ func checkWatchdogs(s State, violate func(rule, f string, a ...any)) {
 	}
 }
 
-// checkStepWatchdogs re-checks what one step may do to watchdogs: what counts of an owner's never becomes less by
-// itself, and what an intent pinned never changes.
+// checkStepWatchdogs checks the changes that one transition makes to watchdogs. An owner's Guard must not be
+// created or shortened unless the owner reports that the watchdog is armed, and the values that a fence
+// recorded when it was opened must never change.
 func checkStepWatchdogs(old, new State, cmd Command) []Violation {
 	var v []Violation
 	violate := func(rule, f string, a ...any) { v = append(v, Violation{rule, fmt.Sprintf(f, a...)}) }

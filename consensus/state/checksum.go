@@ -11,9 +11,9 @@ import (
 // the definition needs a new number.
 const ChecksumVersion = 1
 
-// Checksum is a hash of everything in the state that decides who may run a resource. Nodes compare it to detect that their
-// states have diverged. Unlike Digest it names each field that it covers, so a new field or a reworded message does not
-// change it between versions.
+// Checksum returns a hash of everything in the state that decides which node may run a resource. Nodes compare
+// it to detect that their states have diverged. Unlike Digest, it names each field that it covers, so a new
+// field or a reworded message does not change it between versions.
 func (s *State) Checksum() string {
 	h := sha256.New()
 	line := func(values ...any) { fmt.Fprintln(h, values...) }

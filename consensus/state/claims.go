@@ -6,19 +6,21 @@ import (
 	"strings"
 )
 
-// Claim is one thing that a resource uses, in one spelling: whatever a cluster file calls a disk, an address or an
-// export, who uses the same has the same claim.
+// Claim identifies something that a resource uses, such as a disk, an address or an NFS export. Names are
+// normalized, so resources that spell the same thing differently in the cluster file have equal claims.
 type Claim struct {
-	// What is the kind of thing and its name, such as "device /dev/vdb", for people too.
+	// What is the kind and name of the claimed object, such as "device /dev/vdb". It also appears in messages.
 	What string `json:"what"`
-	// Shared says that others may use it at the same time, as long as each of them shares it.
+	// Shared is set if other groups may use the object at the same time, provided that their claims are shared
+	// as well.
 	Shared bool `json:"shared,omitempty"`
 }
 
-// ConflictsWith reports whether two claims of two groups cannot both hold.
+// ConflictsWith reports whether two different groups cannot hold c and o at the same time.
 func (c Claim) ConflictsWith(o Claim) bool { return c.What == o.What && !(c.Shared && o.Shared) }
 
-// ConflictingClaim is something that two resources cannot both have, in two groups of one configuration; "" for nothing.
+// ConflictingClaim returns the name of an object that a and b cannot both use if they are in different groups
+// of one configuration. It returns "" if there is none.
 func ConflictingClaim(a, b *ResourceConfig) string {
 	theirs := b.Claims()
 	for _, c := range a.Claims() {
@@ -29,29 +31,31 @@ func ConflictingClaim(a, b *ResourceConfig) string {
 	return ""
 }
 
-// The kinds of claims.
+// The prefixes of Claim.What, one for each kind of object.
 const (
 	devicePrefix      = "device "
 	uuidPrefix        = "file system UUID "
 	labelPrefix       = "file system label "
 	partitionPrefix   = "partition "
 	exportPrefix      = "export "
-	addressPrefix     = "ip:"      // as the ids of addresses begin,
-	unitPrefix        = "systemd:" // and those of units
+	addressPrefix     = "ip:"      // same prefix as the IDs of IP resources
+	unitPrefix        = "systemd:" // same prefix as the IDs of systemd resources
 	volumeGroupPrefix = "volume group "
 	drbdPrefix        = "DRBD resource "
-	// directoryPrefix is the data of a program. A directory may be on a disk of each node, so a configuration that names
-	// it in two groups means two; what an owner has of an earlier one is reserved all the same (State.Reserved).
+	// directoryPrefix marks a program's data directory. Each node may have such a directory on a local disk, so
+	// two groups in one configuration that name the same path do not conflict. A directory that an owner still
+	// uses under an earlier configuration is reserved nevertheless (see State.Reserved).
 	directoryPrefix = "directory "
 )
 
-// Claims are what the parameters of a resource say that it uses: the resource itself first.
+// Claims returns the objects that the resource uses according to its parameters. The first claim is the
+// resource's own ID.
 func (r *ResourceConfig) Claims() []Claim {
 	return slices.DeleteFunc(r.unfilteredClaims(), Claim.isDeviceDirectory)
 }
 
-// isDeviceDirectory reports whether a claim is of a directory in which programs look for disks, such as /dev/disk/by-id in
-// the options of 'zpool import'. Nobody uses that up.
+// isDeviceDirectory reports whether the claim names a directory in which programs search for disks, such as
+// /dev/disk/by-id in the options of 'zpool import'. No resource uses such a directory exclusively.
 func (c Claim) isDeviceDirectory() bool {
 	name, ok := strings.CutPrefix(c.What, devicePrefix+"/dev/")
 	if !ok {
@@ -61,18 +65,18 @@ func (c Claim) isDeviceDirectory() bool {
 	return name == "drbd" || (dir == "disk/" || dir == "drbd/") && strings.HasPrefix(last, "by-")
 }
 
-// unfilteredClaims are the claims as format 7 counts them: with the directories of devices.
+// unfilteredClaims returns the claims as format 7 defines them, which includes device directories.
 func (r *ResourceConfig) unfilteredClaims() []Claim {
 	out := []Claim{{What: string(r.ID)}}
 	switch {
 	case r.IP != nil:
-		var text [64]byte // of hundreds of addresses each is named by its id: none is made to be thrown away
+		var text [64]byte // Avoids an allocation for each of possibly hundreds of addresses whose claim equals their ID.
 		if a := r.IP.Prefix.Addr().Unmap().AppendTo(append(text[:0], addressPrefix...)); string(a) != string(r.ID) {
 			out = append(out, Claim{What: string(a)})
 		}
 	case r.Filesystem != nil:
 		for _, c := range mountSourceClaims(r.Filesystem.Device, isReadOnly(r.Filesystem.Options)) {
-			c.Shared = c.Shared && !r.Filesystem.Reserve // a reservation is of the whole disk
+			c.Shared = c.Shared && !r.Filesystem.Reserve // A reservation covers the whole disk.
 			out = append(out, c)
 		}
 	case r.Systemd != nil:
@@ -87,7 +91,7 @@ func (r *ResourceConfig) unfilteredClaims() []Claim {
 	return out
 }
 
-// isReadOnly reports whether the options of mount(8) end in ro: the last word counts.
+// isReadOnly reports whether mount(8) options select a read-only mount. The last "ro" or "rw" wins.
 func isReadOnly(options string) bool {
 	ro := false
 	for _, w := range strings.Split(options, ",") {
@@ -96,8 +100,8 @@ func isReadOnly(options string) bool {
 	return ro
 }
 
-// mountSourceClaims are those of what is mounted: a device, or what an NFS server exports. Many may read an export; a
-// device that is mounted read-only is written all the same, where its journal is replayed.
+// mountSourceClaims returns the claims for the source of a mount, which is a device or an NFS export. A
+// read-only export is shared. A read-only device is not, because replaying its journal still writes to it.
 func mountSourceClaims(source string, ro bool) []Claim {
 	server, dir, ok := strings.Cut(source, ":/")
 	if ok && !strings.HasPrefix(source, "/") && !strings.Contains(server, "=") {
@@ -106,19 +110,20 @@ func mountSourceClaims(source string, ro bool) []Claim {
 	return deviceClaims(source)
 }
 
-// deviceTags are the ways to name a device by what is on it, as mount(8) takes them and as udev links them, and what they
-// become.
+// deviceTags lists the ways to identify a device by a UUID or label. Each element has the mount(8) tag, the
+// directory of udev's links and the claim prefix.
 var deviceTags = []struct{ tag, dir, kind string }{
 	{"UUID=", "/dev/disk/by-uuid/", uuidPrefix},
 	{"LABEL=", "/dev/disk/by-label/", labelPrefix},
 	{"PARTUUID=", "/dev/disk/by-partuuid/", partitionPrefix},
 	{"PARTLABEL=", "/dev/disk/by-partlabel/", partitionPrefix},
-	{"-U", "", uuidPrefix}, // as the OCF agent Filesystem takes them
+	{"-U", "", uuidPrefix}, // syntax of the OCF agent Filesystem
 	{"-L", "", labelPrefix},
 }
 
-// deviceClaims are those of a device by one of its names. A partition shares its disk: it may be used beside another
-// one, and not beside the whole. That two names of different kinds mean one disk only the machine can tell (Disk).
+// deviceClaims returns the claims for a device name. A partition also has a shared claim on its disk, so it
+// conflicts with the whole disk but not with another partition. Only the node can detect that names of
+// different kinds refer to the same disk; see [Disk].
 func deviceClaims(name string) []Claim {
 	name = strings.TrimSpace(name)
 	for _, t := range deviceTags {
@@ -143,17 +148,17 @@ func deviceClaims(name string) []Claim {
 	return out
 }
 
-// mapperDir is where the device mapper shows its devices by name.
+// mapperDir is the directory in which the device mapper lists its devices by name.
 const mapperDir = "/dev/mapper/"
 
-// nonLVMDirs are directories of /dev that are no volume groups.
+// nonLVMDirs lists the subdirectories of /dev that are not LVM volume groups.
 var nonLVMDirs = []string{
 	"block", "bsg", "bus", "char", "cpu", "disk", "drbd", "dri", "fd", "hugepages", "infiniband", "input", "mapper",
 	"md", "mqueue", "net", "pts", "rbd", "serial", "shm", "snd", "usb", "v4l", "vfio", "zvol",
 }
 
-// canonicalDevicePath is a path below /dev in one spelling: a logical volume by its name in the device mapper, in which the
-// hyphens of its parts are doubled.
+// canonicalDevicePath normalizes a path below /dev. It converts a logical volume to its device mapper path, in
+// which hyphens in the volume group and volume names are doubled.
 func canonicalDevicePath(name string) string {
 	name = path.Clean(name)
 	if v, ok := strings.CutPrefix(name, "/dev/disk/by-id/dm-name-"); ok {
@@ -171,8 +176,8 @@ func logicalVolumePath(group, volume string) string {
 	return mapperDir + double.Replace(group) + "-" + double.Replace(volume)
 }
 
-// parentDisk is the whole disk of a partition by their names, "" where the name is none of a partition's: sdb1,
-// nvme0n1p1, ...-part1.
+// parentDisk returns the path of the disk that contains a partition such as sdb1, nvme0n1p1 or ...-part1. It
+// judges only by the name, and returns "" if that is not a partition name.
 func parentDisk(name string) string {
 	rest := strings.TrimRight(name, "0123456789")
 	if rest == name {
@@ -195,14 +200,14 @@ func parentDisk(name string) string {
 	return ""
 }
 
-// ClaimUUID is the claim of whoever uses a file system by its UUID.
+// ClaimUUID returns the claim on the file system with the given UUID.
 func ClaimUUID(uuid string) Claim { return Claim{What: uuidPrefix + strings.ToLower(uuid)} }
 
-// ClaimExport is the claim of whoever mounts what a server exports.
+// ClaimExport returns the claim on a directory that a server exports. The claim is shared if ro is true.
 func ClaimExport(server, dir string, ro bool) Claim {
 	server = strings.ToLower(strings.TrimSuffix(strings.Trim(server, "[]"), "."))
 	return Claim{What: exportPrefix + server + ":" + path.Clean("/"+dir), Shared: ro}
 }
 
-// ClaimDRBD is the claim of whoever promotes a DRBD resource.
+// ClaimDRBD returns the claim for promoting the named DRBD resource.
 func ClaimDRBD(name string) Claim { return Claim{What: drbdPrefix + name} }

@@ -7,8 +7,9 @@ import (
 	"strings"
 )
 
-// scriptClaims are what a script says that it uses: one of init's is the unit that systemd makes of it, and
-// Heartbeat's own take their address, device or volume group as their first argument.
+// scriptClaims returns the claims of a script resource. An init script claims the unit that systemd generates
+// for it. Heartbeat's own scripts take their address, device or volume group as the first argument. Other
+// scripts claim the disks named in their arguments.
 func scriptClaims(s *ScriptResource) []Claim {
 	name := path.Base(s.Path)
 	switch {
@@ -34,10 +35,10 @@ func scriptClaims(s *ScriptResource) []Claim {
 	return out
 }
 
-// filesystemAgent is the agent, and the script of Heartbeat, that mounts a file system.
+// filesystemAgent is the name of both the OCF agent and the Heartbeat script that mount a file system.
 const filesystemAgent = "Filesystem"
 
-// param is the value of a parameter, "" where it is not given.
+// param returns the value of the named parameter, or "" if it is not set.
 func (o *OCFResource) param(name string) string {
 	if i := slices.IndexFunc(o.Params, func(p Param) bool { return p.Name == name }); i >= 0 {
 		return o.Params[i].Value
@@ -45,11 +46,11 @@ func (o *OCFResource) param(name string) string {
 	return ""
 }
 
-// dataDirParams are parameters of agents that name the directory of a program's data.
+// dataDirParams lists the agent parameters that name a program's data directory.
 var dataDirParams = []string{"datadir", "data_dir", "pgdata", "dbpath", "db_path"}
 
-// agentClaims are what the parameters of an OCF agent say that it uses. Those of agents that are not known here count
-// where they name a device or the directory of a database.
+// agentClaims returns the claims that the parameters of an OCF agent imply. The parameters of an unknown agent
+// yield a claim if they name a disk or a database directory.
 func agentClaims(o *OCFResource) []Claim {
 	var out []Claim
 	for _, p := range o.Params {
@@ -59,7 +60,7 @@ func agentClaims(o *OCFResource) []Claim {
 			out = append(out, mountSourceClaims(v, isReadOnly(o.param("options")))...)
 		case strings.HasPrefix(o.Agent, "IP") && (p.Name == "ip" || p.Name == "ipv6addr"):
 			out = append(out, addressClaims(v)...)
-		case p.Name == "vgname" || p.Name == "volgrpname": // of one group two volumes may be activated on two nodes
+		case p.Name == "vgname" || p.Name == "volgrpname": // Two volumes of one volume group may be active on different nodes.
 			lv := o.param("lvname")
 			if out = append(out, Claim{What: volumeGroupPrefix + v, Shared: lv != ""}); lv != "" {
 				out = append(out, Claim{What: devicePrefix + logicalVolumePath(v, lv)})
@@ -75,7 +76,8 @@ func agentClaims(o *OCFResource) []Claim {
 	return out
 }
 
-// addressClaims reads an address as agents take it, with or without a prefix length and more behind it.
+// addressClaims returns the claim for an IP address in agent syntax, in which a slash, a prefix length and
+// further fields may follow.
 func addressClaims(s string) []Claim {
 	s, _, _ = strings.Cut(s, "/")
 	a, err := netip.ParseAddr(strings.TrimSpace(s))
@@ -85,7 +87,8 @@ func addressClaims(s string) []Claim {
 	return []Claim{{What: addressPrefix + a.Unmap().String()}}
 }
 
-// diskNamePrefixes begin the names of disks directly below /dev, and diskDirs are directories of nothing but disks.
+// diskNamePrefixes lists the prefixes of disk names directly below /dev. diskDirs lists the subdirectories of
+// /dev that contain only disks.
 var (
 	diskNamePrefixes = []string{
 		"bcache", "dasd", "dm-", "drbd", "hd", "loop", "md", "mmcblk", "nbd", "nvme", "pmem", "rbd", "sd", "vd", "xvd",
@@ -94,8 +97,8 @@ var (
 	diskDirs = []string{"block", "disk", "drbd", "mapper", "md", "rbd", "zvol"}
 )
 
-// isDiskName reports whether a path below /dev is that of a disk or a volume, and not of a terminal, a watchdog or the
-// like.
+// isDiskName reports whether a path relative to /dev names a disk or a volume, as opposed to a terminal, a
+// watchdog or another device.
 func isDiskName(name string) bool {
 	dir, rest, inside := strings.Cut(name, "/")
 	if !inside {
@@ -104,7 +107,7 @@ func isDiskName(name string) bool {
 	return slices.Contains(diskDirs, dir) || !slices.Contains(nonLVMDirs, dir) && !strings.Contains(rest, "/")
 }
 
-// deviceClaimsInText are the disks that a text names, with blanks between them.
+// deviceClaimsInText returns the claims for all disk paths among the space-separated words of text.
 func deviceClaimsInText(text string) []Claim {
 	var out []Claim
 	for _, w := range strings.Fields(text) {

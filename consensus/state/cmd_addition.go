@@ -7,8 +7,9 @@ import (
 	"github.com/picket-ha/picket/consensus/reason"
 )
 
-// Addition is the owner's word on a resource that was added to its running group (Group.Added): it runs, or Why it does
-// not. The others run on.
+// Addition is an owner's report on a resource that was added to its running group (see Group.Added). If Why is
+// empty, the resource is running. Otherwise Why explains why it failed to start, and the other resources keep
+// running.
 type Addition struct {
 	Group    ids.Group       `json:"group"`
 	Inc      ids.Incarnation `json:"inc"`
@@ -17,7 +18,7 @@ type Addition struct {
 	Why      string          `json:"why,omitempty"`
 }
 
-// apply takes the owner's word on an added resource: it runs, or why it does not.
+// apply removes the resource from Group.Added, or records why it failed to start.
 func (cmd Addition) apply(c applyContext) Result {
 	if r := c.requireOwner(cmd.Group, cmd.Inc, cmd.Epoch); !r.OK() {
 		return r
@@ -54,7 +55,8 @@ func (cmd Addition) isReflected(_ *State, g *Group) bool { return g.ReflectsAddi
 
 func (cmd Addition) withIncarnation(inc ids.Incarnation) Command { cmd.Inc = inc; return cmd }
 
-// ReflectsAddition reports whether the group shows what an addition says.
+// ReflectsAddition reports whether applying cmd would change nothing in g, because g already records the
+// outcome or no longer lists the resource as added.
 func (g *Group) ReflectsAddition(cmd Addition) bool {
 	a := g.FindAdded(cmd.Resource)
 	return a == nil || (cmd.Why != "" && a.Why == clip(cmd.Why))

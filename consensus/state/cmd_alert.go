@@ -8,26 +8,29 @@ import (
 	"github.com/picket-ha/picket/consensus/reason"
 )
 
-// Alert makes one message of what happened and of what is wrong. It is sent by whoever leads once this is committed: so
-// it is lost with no leader.
+// Alert creates one alert message about recent events and current problems. The current leader sends the
+// message once the entry is committed, so the failure of a leader does not lose it.
 type Alert struct {
-	// After is the newest message that the proposer knew. Of two leaders that tell the same, one is refused.
+	// After is the ID of the latest message known to the proposer. If two leaders propose the same alert, the
+	// second entry is therefore refused.
 	After uint64 `json:"after"`
-	// Told is the newest log index that it takes account of.
+	// Told is the highest log index that the message covers.
 	Told uint64 `json:"told"`
-	// Thread is the message that it goes on with, 0 for none.
+	// Thread is the ID of the message that this one follows up on, or 0.
 	Thread uint64      `json:"thread,omitempty"`
 	Well   bool        `json:"well,omitempty"`
 	Items  []AlertItem `json:"items"`
 	More   int         `json:"more,omitempty"`
-	// Begun are the keys of what lasts, with how it is told; Over those of what has ended.
+	// Begun lists the ongoing problems that the message reports, and Over lists the keys of the topics that it
+	// resolves.
 	Begun []OpenAlertTopic `json:"begun,omitempty"`
 	Over  []string         `json:"over,omitempty"`
-	// Forget are the keys of what has been over for longer than AlertTopicRetention, on the proposer's clock (format 8).
+	// Forget lists the keys of topics that have been resolved for longer than AlertTopicRetention, on the
+	// proposer's clock (format 8).
 	Forget []string `json:"forget,omitempty"`
 }
 
-// OpenAlertTopic is something that is told and lasts.
+// OpenAlertTopic is an ongoing problem that an Alert reports.
 type OpenAlertTopic struct {
 	Key  string    `json:"key"`
 	Item AlertItem `json:"item"`
@@ -59,7 +62,7 @@ func (cmd Alert) apply(c applyContext) Result {
 	}
 	a.Told = cmd.Told
 	a.Messages = append(slices.Clone(a.Messages), m)
-	if over := len(a.Messages) - MaxAlerts; over > 0 { // the oldest that waits for nobody
+	if over := len(a.Messages) - MaxAlerts; over > 0 { // Drop the oldest message that is not pending.
 		i := slices.IndexFunc(a.Messages, func(m AlertMessage) bool { return !m.Pending() })
 		a.Messages = slices.Delete(a.Messages, i, i+1)
 	}
@@ -69,7 +72,8 @@ func (cmd Alert) apply(c applyContext) Result {
 	return Result{}
 }
 
-// updateTopics notes what has begun and what is over, and forgets what was over long ago.
+// updateTopics removes the topics that were resolved long ago, and then opens and resolves the topics that cmd
+// lists.
 func (cmd Alert) updateTopics(c applyContext, thread uint64) {
 	list := slices.DeleteFunc(slices.Clone(c.s.Alerts.Topics), func(t AlertTopic) bool {
 		if c.formatEnabled(8) {
@@ -86,7 +90,7 @@ func (cmd Alert) updateTopics(c applyContext, thread uint64) {
 		if !known && len(list) == MaxAlertTopics {
 			old := slices.IndexFunc(list, func(t AlertTopic) bool { return t.Thread == 0 })
 			if old < 0 {
-				continue // its end is not told
+				continue // The list is full of open topics, so the resolution of this one will not be reported.
 			}
 			list = slices.Delete(list, old, old+1)
 			i, _ = at(key)
@@ -109,7 +113,7 @@ func (cmd Alert) updateTopics(c applyContext, thread uint64) {
 	c.s.Alerts.Topics = nilIfEmpty(list)
 }
 
-// clipAlertItem bounds what came with an entry.
+// clipAlertItem limits the size of an item from an entry.
 func (c applyContext) clipAlertItem(i AlertItem) AlertItem {
 	i.Kind, i.Code = clip(i.Kind), reason.Code(clip(string(i.Code)))
 	i.Text, i.Action, i.Subject, i.Node = clip(i.Text), clip(i.Action), clip(i.Subject), ids.Node(clip(string(i.Node)))

@@ -7,11 +7,11 @@ import (
 	"github.com/picket-ha/picket/consensus/reason"
 )
 
-// Alerted notes what became of a message at one target.
+// Alerted records the outcome of delivering an alert message to one target.
 type Alerted struct {
 	Message uint64 `json:"message"`
 	Target  string `json:"target"`
-	// Why is why it was given up; "": it was sent.
+	// Why explains why the delivery was abandoned. It is "" if the message was sent.
 	Why string   `json:"why,omitempty"`
 	By  ids.Node `json:"by"`
 }

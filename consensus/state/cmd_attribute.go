@@ -9,15 +9,17 @@ import (
 	"github.com/picket-ha/picket/consensus/reason"
 )
 
-// MaxAttributes is how many attributes the log keeps.
+// MaxAttributes is the largest number of attributes that the state holds.
 const MaxAttributes = 1024
 
-// Attribute is a value by which the agents of several nodes speak to each other. It decides nothing here.
+// Attribute is a named value that resource agents on different nodes share. The state machine stores it but
+// bases no decision on it.
 type Attribute struct {
-	// Node is whom it is about; "" for the cluster.
+	// Node is the node that the attribute describes, or "" for a cluster-wide attribute.
 	Node ids.Node `json:"node,omitempty"`
 	Name string   `json:"name"`
-	// Boot is the boot of that node with which it ends; "" for none. A name may have a value of each sort.
+	// Boot is the boot of Node to which the attribute is limited, or "" for a permanent attribute. One name may
+	// have both a permanent and a per-boot value.
 	Boot  ids.Boot `json:"boot,omitempty"`
 	Value string   `json:"value"`
 }
@@ -26,13 +28,14 @@ func (a Attribute) compare(b Attribute) int {
 	return cmp.Or(cmp.Compare(a.Node, b.Node), cmp.Compare(a.Name, b.Name), cmp.Compare(a.Boot, b.Boot))
 }
 
-// IsAttributeValid reports whether an attribute is still valid: its boot is its node's newest, and not condemned.
+// IsAttributeValid reports whether a is permanent, or belongs to the latest boot of its node and that boot is
+// not marked for fencing.
 func (s *State) IsAttributeValid(a Attribute) bool {
 	n := s.Node(a.Node)
 	return a.Boot == "" || n != nil && n.Up.Boot == a.Boot && !s.IsMarkedForFencing(a.Node, a.Boot)
 }
 
-// AttributeSet sets or deletes an attribute for an agent on a node.
+// AttributeSet sets or deletes an attribute on behalf of a resource agent.
 type AttributeSet struct {
 	By        ids.Incarnation `json:"by"`
 	Attribute Attribute       `json:"attribute"`
@@ -42,7 +45,7 @@ type AttributeSet struct {
 func (cmd AttributeSet) apply(c applyContext) Result {
 	a := cmd.Attribute
 	switch n := c.s.Node(cmd.By.Node); {
-	case n == nil || n.Up != cmd.By: // one that has left still stops its copies
+	case n == nil || n.Up != cmd.By: // A node that has left is accepted, because it is still stopping its replicas.
 		return refuse(reason.RefusedStale, "node", clip(string(cmd.By.Node)))
 	case c.s.IsMarkedForFencing(cmd.By.Node, cmd.By.Boot):
 		return refuse(reason.RefusedFenced, "node", string(cmd.By.Node))
@@ -69,5 +72,5 @@ func (cmd AttributeSet) describe() string { return "attribute " + clip(cmd.Attri
 
 func (cmd AttributeSet) event(*State, uint64) Event { return Event{} }
 
-// Author is the only node that may say it.
+// Author returns the only node that may submit the command.
 func (cmd AttributeSet) Author() ids.Node { return cmd.By.Node }

@@ -7,27 +7,29 @@ import (
 	"github.com/picket-ha/picket/consensus/reason"
 )
 
-// Authority names the cluster's CA. Its zero value means the one that init made. Its key is never in the log.
+// Authority identifies the cluster's certificate authority. The zero value denotes the CA that init created.
+// The CA's private key is never in the Raft log.
 type Authority struct {
-	// Generation is how often the CA has been replaced.
+	// Generation is the number of times that the CA has been replaced.
 	Generation uint32 `json:"generation"`
-	// Fingerprint is the hex SHA-256 of its certificate.
+	// Fingerprint is the hex SHA-256 hash of the CA's certificate.
 	Fingerprint string `json:"fingerprint"`
 }
 
-// CARotate replaces the cluster's CA by one that most nodes have on disk already.
+// CARotate replaces the cluster's CA with one that a majority of the nodes already have on disk.
 type CARotate struct {
 	Authority
 	Operator string `json:"operator,omitempty"`
 }
 
-// apply also ends what rests on the old CA: join tokens pin it, and the heartbeat keys of the log are sealed under it.
+// apply also invalidates everything that depends on the old CA. It removes the join tokens, which pin that CA,
+// and requests a rotation of the heartbeat keys, which are sealed under it.
 func (cmd CARotate) apply(c applyContext) Result {
 	if b, err := hex.DecodeString(cmd.Fingerprint); err != nil || len(b) != 32 || cmd.Generation != c.s.CA.Generation+1 {
 		return refuse(reason.RefusedConfig,
 			"why", fmt.Sprintf("CA %d does not follow CA %d, or has no fingerprint", cmd.Generation, c.s.CA.Generation))
 	}
-	// Until a node has the new CA, it and the others know each other by their keys alone.
+	// Until a node has the new CA, it and its peers can authenticate each other only by their recorded keys.
 	for i := range c.s.Nodes {
 		if n := &c.s.Nodes[i]; n.Key == "" {
 			return refuse(reason.RefusedOpen, "what", "the recorded node keys",

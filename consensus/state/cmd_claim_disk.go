@@ -7,8 +7,8 @@ import (
 	"github.com/picket-ha/picket/consensus/reason"
 )
 
-// ClaimDisk asks for disks that the owner of a group is about to mount. It has one once Group.Disks lists it and
-// nobody is waited for.
+// ClaimDisk requests the disks that the owner of a group is about to mount. The owner may use a disk once
+// Group.Disks lists it with an empty Waits field.
 type ClaimDisk struct {
 	Group ids.Group       `json:"group"`
 	Inc   ids.Incarnation `json:"inc"`
@@ -26,7 +26,7 @@ func (cmd ClaimDisk) apply(c applyContext) Result {
 	g := c.mutableGroup(cmd.Group)
 	g.Disks = slices.Clone(g.Disks)
 	refused, anyClaimed := Result{}, false
-	for _, d := range cmd.Disks { // one that cannot be claimed keeps no other from it
+	for _, d := range cmd.Disks { // A refused disk does not prevent the others from being claimed.
 		if r := c.claimDisk(g, d); !r.OK() {
 			refused = r
 			continue
@@ -41,7 +41,7 @@ func (cmd ClaimDisk) apply(c applyContext) Result {
 
 func (cmd ClaimDisk) describe() string { return "claim of disks for group " + string(cmd.Group) }
 
-// event tells only of a disk that has to be waited for.
+// event returns an event only if the owner must wait for a disk.
 func (cmd ClaimDisk) event(s *State, _ uint64) Event {
 	if g := s.Group(cmd.Group); g != nil {
 		if r := s.DiskWaitReason(g); !r.IsZero() {
@@ -55,13 +55,15 @@ var _ ownerReport = ClaimDisk{}
 
 func (cmd ClaimDisk) ownership() ownershipRef { return ownershipRef{cmd.Group, cmd.Inc, cmd.Epoch, 0} }
 
-// isReflected reports whether the log has an answer for every one of the disks.
+// isReflected reports whether every requested disk is either recorded or no longer needed by the group.
 func (cmd ClaimDisk) isReflected(_ *State, g *Group) bool {
 	return !slices.ContainsFunc(cmd.Disks, func(d Disk) bool { return g.ClaimedDisk(d) == nil && g.MayHaveMounted(d) })
 }
 
 func (cmd ClaimDisk) withIncarnation(inc ids.Incarnation) Command { cmd.Inc = inc; return cmd }
 
+// claimDisk appends d to g.Disks, which the caller must have cloned, and records which group it has to wait
+// for, if any.
 func (c applyContext) claimDisk(g *Group, d Disk) Result {
 	same := 0
 	for i := range g.Disks {

@@ -5,7 +5,7 @@ import (
 	"github.com/picket-ha/picket/consensus/reason"
 )
 
-// Cleanup forgets the failures of a group.
+// Cleanup clears the failure history of a group, as well as its move and its bans.
 type Cleanup struct {
 	Group    ids.Group `json:"group"`
 	Operator string    `json:"operator"`
@@ -23,7 +23,7 @@ func (cmd Cleanup) apply(c applyContext) Result {
 	g.Bans = nil
 	g.Halted = ""
 	g.HaltedBy = ""
-	if g.Phase != PhaseStopFailed { // there it would cut the power of a node that somebody is looking at
+	if g.Phase != PhaseStopFailed { // In that phase, clearing Fenced would power off a node that an operator is inspecting.
 		g.Fenced = nil
 	}
 	return Result{}

@@ -10,20 +10,22 @@ import (
 	"github.com/picket-ha/picket/consensus/reason"
 )
 
-// ConfigSet replaces the cluster configuration. Base is the revision it was edited from.
+// ConfigSet replaces the cluster configuration. It is refused unless Base, the revision on which the edit was
+// based, is still the current revision.
 type ConfigSet struct {
 	Base     uint64 `json:"base"`
 	Config   Config `json:"config"`
 	Operator string `json:"operator"`
-	// Summary says in sentences what it changes (Changes). The proposer makes it, for display only: were it
-	// made where the entry is applied, two versions of picket would make two states of one log.
+	// Summary describes the changes in sentences, for display only (see [State.Changes]). The proposer
+	// generates it. If Apply did, two versions of picket could derive different states from the same log.
 	Summary []string `json:"summary,omitempty"`
-	// Running says where groups run already although the cluster has not started them: each is taken over there.
+	// Running maps groups to the nodes on which they already run, although picket did not start them. Each
+	// group is adopted on that node.
 	Running map[ids.Group]ids.Node `json:"running,omitempty"`
 }
 
-// apply replaces the configuration whole. A group that is owned stays in the state, with what it
-// holds, until its owner has released it (rule 4).
+// apply replaces the entire configuration. An owned group stays in the state, with its reserved resources,
+// until its owner has released it (rule 4).
 func (cmd ConfigSet) apply(c applyContext) Result {
 	if cmd.Base != c.s.Revision {
 		return refuse(reason.RefusedRevision, "have", itoa(c.s.Revision), "want", itoa(cmd.Base))
@@ -64,7 +66,8 @@ func (cmd ConfigSet) apply(c applyContext) Result {
 	return Result{}
 }
 
-// pinRunningGroup sends a group to where it runs already, by the entry that brings it: no grant can come before.
+// pinRunningGroup directs an unowned group to the node on which it already runs. This happens in the entry that
+// introduces the group, so that no grant can precede it.
 func (cmd ConfigSet) pinRunningGroup(c applyContext, g *Group) {
 	to, gc := cmd.Running[g.Name], cmd.Config.Group(g.Name)
 	if c.formatEnabled(8) && g.Epoch == 0 && gc != nil && slices.Contains(gc.Nodes, to) && cmd.Config.StartDisabledBy(g.Name) == "" {
@@ -72,12 +75,13 @@ func (cmd ConfigSet) pinRunningGroup(c applyContext, g *Group) {
 	}
 }
 
-// applyStartSetting orders a group to be stopped when 'start: false' comes into the file, and takes that order back when the
-// line goes. An operator's order outlasts it, so that going back to a former file starts nothing that was stopped then.
+// applyStartSetting stops a group when 'start: false' begins to apply to it, and allows it to run when the
+// setting no longer does. An operator's stop outlasts the setting, so that restoring an earlier configuration
+// does not start a group that was stopped at that time.
 func (cmd ConfigSet) applyStartSetting(c applyContext, g *Group) {
 	switch was, is := c.s.Config.StartDisabledBy(g.Name) != "", cmd.Config.StartDisabledBy(g.Name) != ""; {
 	case is && !was && g.Stopped:
-		g.StoppedBy = cmp.Or(g.StoppedBy, "an operator") // an order of before format 8 has no name
+		g.StoppedBy = cmp.Or(g.StoppedBy, "an operator") // A stop from before format 8 has no operator name.
 	case is && !was:
 		g.setStopped(true)
 	case was && !is && g.StoppedBy == "":

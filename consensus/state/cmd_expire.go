@@ -8,17 +8,17 @@ import (
 	"github.com/picket-ha/picket/consensus/reason"
 )
 
-// Expire ends what the entry with that index began for a while (Ending). The leader proposes it when that time is over by
-// its own clock.
+// Expire ends the time-limited override or record that the entry with index Entry created; see [PendingExpiry].
+// The leader proposes it when the time has elapsed on its own clock.
 type Expire struct {
 	Entry uint64 `json:"entry"`
-	// Group and Node are what it is about, where it is no order; for display only.
+	// Group and Node identify the subject of a record other than an override. They are for display only.
 	Group ids.Group `json:"group,omitempty"`
 	Node  ids.Node  `json:"node,omitempty"`
 }
 
-// apply ends the order of one entry, if it is still in force: one that an operator has undone or renewed since is
-// another.
+// apply is refused if nothing from cmd.Entry is still active. An override that an operator has renewed has a
+// different index and is not affected.
 func (cmd Expire) apply(c applyContext) Result {
 	matches := func(t OverrideExpiry) bool { return !t.IsZero() && t.Entry == cmd.Entry }
 	for i := range c.s.Nodes {

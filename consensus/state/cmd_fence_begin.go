@@ -10,7 +10,8 @@ import (
 	"github.com/picket-ha/picket/fencing"
 )
 
-// FenceBegin precedes every power command: who, with which device, until when.
+// FenceBegin starts a power attempt and records its executor, device and deadline. It must be committed before
+// any power command is sent.
 type FenceBegin struct {
 	Fence    uint64        `json:"fence"`
 	N        int           `json:"n"`
@@ -20,11 +21,11 @@ type FenceBegin struct {
 	Deadline time.Duration `json:"deadline"`
 }
 
-// MaxDeadline bounds one power attempt.
+// MaxDeadline is the longest deadline of a power attempt.
 const MaxDeadline = 5 * time.Minute
 
-// apply records a power attempt before its command: off while the fence is open, on after it was
-// confirmed and before a new boot has announced itself.
+// apply records the attempt. A power-off is allowed while the fence is open. A power-on is allowed after the
+// confirmation and until a new boot has announced itself, or later for a device that is or may still be off.
 func (cmd FenceBegin) apply(c applyContext) Result {
 	f := c.s.Fence(cmd.Fence)
 	if f == nil {
@@ -95,23 +96,25 @@ func (cmd FenceBegin) describePlanned() string {
 	return fmt.Sprintf("%s powers it %s with %s within %v", cmd.Executor, cmd.Op, cmd.Device, cmd.Deadline)
 }
 
-// NewBootOwnsGroups reports whether a later boot of the target's machine owns something: a power command
-// for the old boot would hit an owner that nobody condemned (rule 15).
+// NewBootOwnsGroups reports whether a later boot of the target's machine owns a group. A power command for the
+// old boot would then hit an owner that is not marked for fencing (rule 15).
 func (s *State) NewBootOwnsGroups(f *Fence) bool {
 	n := s.Node(f.Target.Node)
 	return n != nil && n.Up.Boot != f.Target.Boot && len(s.OwnedGroups(n.Name, n.Up.Boot)) > 0
 }
 
-// IsFenceSuspended reports whether a fence sends no power command for now: nobody asked for it, and the machine is in
-// maintenance. Its new boot may still prove the old one dead.
+// IsFenceSuspended reports whether the open fence f must currently not power off its target, because the node
+// is in maintenance mode and no operator requested the fence. A new boot of the node can still confirm the
+// fence.
 func (s *State) IsFenceSuspended(f *Fence) bool {
 	n := s.Node(f.Target.Node)
 	return f.Open() && f.Operator == "" && n != nil && n.Maintenance
 }
 
-// trimAttempts forgets the oldest attempts beyond MaxAttempts. One that is under way stays, and so
-// does, for each fence device, the first that proves its part of the death. What has switched a machine off says that it is
-// to be switched on again, however often that is tried.
+// trimAttempts removes the oldest attempts in excess of MaxAttempts. It keeps unsettled attempts, the attempt
+// that the evidence names, and the first attempt that proves each device off. From format 8 on, it also keeps
+// all power-off attempts of a confirmed fence, because they show that the power must be restored, however many
+// power-on attempts follow.
 func (s *State) trimAttempts(f *Fence) {
 	proved := map[string]bool{}
 	keep := func(a Attempt) bool {

@@ -6,13 +6,13 @@ import (
 	"github.com/picket-ha/picket/consensus/reason"
 )
 
-// FenceConfirm is the proof of death: it ends every ownership of that boot.
+// FenceConfirm confirms that the target of a fence is down, which ends its ownership of all groups.
 type FenceConfirm struct {
 	Fence    uint64   `json:"fence"`
 	Evidence Evidence `json:"evidence"`
 }
 
-// apply is where death is accepted, and only on admissible evidence (rule 9).
+// apply accepts the confirmation only with admissible evidence (rule 9).
 func (cmd FenceConfirm) apply(c applyContext) Result {
 	f := c.s.Fence(cmd.Fence)
 	if f == nil {
@@ -47,7 +47,7 @@ func (cmd FenceConfirm) event(s *State, _ uint64) Event {
 		return Event{}
 	}
 	if ev.Kind == ByWatchdog {
-		return s.fenceEvent(f.ID, ConfirmationReason(f), "") // with its arithmetic
+		return s.fenceEvent(f.ID, ConfirmationReason(f), "") // This reason includes the calculation of the bound.
 	}
 	dev := ""
 	if a := f.findAttempt(ev.Attempt); a != nil {
@@ -70,7 +70,7 @@ func (cmd FenceConfirm) describePlanned() string {
 	return fmt.Sprintf("proof %s attempt %d boot %q", ev.Kind, ev.Attempt, ev.NewBoot)
 }
 
-// sanitizeEvidence keeps of an evidence what its kind needs, bounded.
+// sanitizeEvidence keeps only the fields that belong to the kind of ev, and limits the length of its strings.
 func sanitizeEvidence(ev Evidence) Evidence {
 	switch ev.Kind {
 	case PowerOff:

@@ -10,12 +10,13 @@ import (
 	"github.com/picket-ha/picket/fencing"
 )
 
-// FenceEnd closes an attempt with what the executor saw, or as expired.
+// FenceEnd ends a power attempt with the executor's report, or marks it as expired.
 type FenceEnd struct {
 	Fence  uint64         `json:"fence"`
 	N      int            `json:"n"`
 	Report fencing.Report `json:"report"`
-	// Silent says, of an attempt that the leader has waited out, that nothing is heard of the machine (format 8).
+	// Silent is set if the machine is sending no heartbeats when the leader has finished waiting for the
+	// attempt (format 8).
 	Silent bool `json:"silent,omitempty"`
 }
 
@@ -25,7 +26,7 @@ func (cmd FenceEnd) apply(c applyContext) Result {
 		return refuse(reason.RefusedUnknown, "what", "fence", "name", itoa(cmd.Fence))
 	}
 	i := slices.IndexFunc(f.Attempts, func(a Attempt) bool { return a.N == cmd.N })
-	// A second end is the leader's, who has waited out the life of the BMC's session.
+	// A second FenceEnd comes from the leader, after it has waited for the BMC's session to expire.
 	settles := i >= 0 && f.Attempts[i].End != 0 && c.s.Unsettled(f.Attempts[i]) &&
 		cmd.Report.Outcome == fencing.OutcomeExpired &&
 		cmd.Report.Sent == 0
@@ -70,7 +71,7 @@ func (cmd FenceEnd) describePlanned() string {
 
 var _ selfReport = FenceEnd{}
 
-// reporter is who was to do it: it alone knows how it ended.
+// reporter returns the executor of the attempt, which is the only node that knows the outcome.
 func (cmd FenceEnd) reporter(s *State) ids.Node {
 	if a := s.Fence(cmd.Fence).findAttempt(cmd.N); a != nil {
 		return a.Executor
@@ -85,7 +86,7 @@ func (cmd FenceEnd) isReflected(s *State, _ ids.Incarnation) bool {
 	return a == nil || a.End != 0
 }
 
-// findAttempt returns the attempt of that number, or nil: also of no fence.
+// findAttempt returns the attempt with number n, or nil. The receiver may be nil.
 func (f *Fence) findAttempt(n int) *Attempt {
 	for i := 0; f != nil && i < len(f.Attempts); i++ {
 		if f.Attempts[i].N == n {

@@ -9,17 +9,18 @@ import (
 	"github.com/picket-ha/picket/consensus/reason"
 )
 
-// FenceIntent condemns a boot: from here on it gets no tick, no grant and no NodeUp.
+// FenceIntent opens a fence and marks the target's boot for fencing. From then on, that boot receives no lease
+// renewal and no grant, and its NodeUp is refused.
 type FenceIntent struct {
 	Target   ids.Incarnation `json:"target"`
 	Reason   reason.Reason   `json:"reason"`
 	Operator string          `json:"operator,omitempty"`
-	// Drill is the fence device that an operator tries out: only it, and those of its level, are used.
+	// Drill is the fence device that an operator wants to test. Only the devices of its level are used.
 	Drill string `json:"drill,omitempty"`
 }
 
-// apply condemns a boot. Without an operator's word only a boot that owns something may be
-// condemned (rule 19).
+// apply opens the fence. Unless an operator requested it, only a boot that owns a group may be fenced (rule
+// 19).
 func (cmd FenceIntent) apply(c applyContext) Result {
 	n := c.s.Node(cmd.Target.Node)
 	switch {
@@ -65,7 +66,7 @@ func (cmd FenceIntent) describePlanned() string {
 	return fmt.Sprintf("fence %s [%s]", cmd.Target, cmd.Reason)
 }
 
-// openFence appends the intent and condemns the boot.
+// openFence appends a new fence and marks the target's boot for fencing.
 func (c applyContext) openFence(target ids.Incarnation, uuid string, why reason.Reason, operator string, noPower bool) {
 	f := Fence{
 		ID:       c.index,
@@ -88,8 +89,8 @@ func (c applyContext) openFence(target ids.Incarnation, uuid string, why reason.
 	n.Condemned = c.s.trimMarkedBoots(target.Node, append(slices.Clone(n.Condemned), target.Boot))
 }
 
-// trimMarkedBoots forgets the oldest condemned boots beyond MaxRememberedBoots, but never one that is not
-// proven dead yet.
+// trimMarkedBoots removes the oldest boots in excess of MaxRememberedBoots, but never one whose fence is still
+// open.
 func (s *State) trimMarkedBoots(node ids.Node, boots []ids.Boot) []ids.Boot {
 	for i := 0; len(boots) > MaxRememberedBoots && i < len(boots); {
 		if s.OpenFence(node, boots[i]) != nil {
@@ -101,6 +102,8 @@ func (s *State) trimMarkedBoots(node ids.Node, boots []ids.Boot) []ids.Boot {
 	return boots
 }
 
+// drainTime returns Timing.Drain if any resource that the groups' owners may be running needs it, and 0
+// otherwise.
 func (c applyContext) drainTime(groups []ids.Group) time.Duration {
 	for _, name := range groups {
 		g := c.s.Group(name)
@@ -113,7 +116,8 @@ func (c applyContext) drainTime(groups []ids.Group) time.Duration {
 	return 0
 }
 
-// trimFences forgets the oldest closed fences beyond MaxFences. One with an attempt under way stays.
+// trimFences sets s.Fences to f, without the oldest confirmed fences in excess of MaxFences. It keeps a fence
+// that has an unsettled attempt, and it modifies f in place.
 func (s *State) trimFences(f []Fence) {
 	for i := 0; len(f) > MaxFences && i < len(f); {
 		if f[i].Open() || slices.ContainsFunc(f[i].Attempts, s.Unsettled) {

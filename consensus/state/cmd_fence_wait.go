@@ -8,14 +8,16 @@ import (
 	"github.com/picket-ha/picket/consensus/reason"
 )
 
-// Uptime is a reading of the clock of one boot, CLOCK_BOOTTIME. It is compared with later readings of that boot only.
+// Uptime is a reading of CLOCK_BOOTTIME during one boot. It may be compared only with other readings from the
+// same boot.
 type Uptime struct {
 	Boot  ids.Boot      `json:"boot"`
 	Clock time.Duration `json:"clock"`
 }
 
-// FenceWait notes by when an attempt had ended whose command may still strike, on the clock of the machine that it bars.
-// So the wait for that command goes on across restarts of daemons and changes of leader (rule 16).
+// FenceWait records a time by which a power attempt had ended whose command may still take effect. The time is
+// on the clock of the machine that the command blocks from owning groups, so the wait continues across daemon
+// restarts and leader changes (rule 16).
 type FenceWait struct {
 	Fence uint64 `json:"fence"`
 	N     int    `json:"n"`
@@ -37,8 +39,9 @@ func (cmd FenceWait) apply(c applyContext) Result {
 	return Result{}
 }
 
-// NeedsFenceWait reports whether an attempt that has ended bars that boot, the newest of its machine, and has no reading of
-// its clock yet.
+// NeedsFenceWait reports whether a FenceWait should be recorded for attempt a: the attempt has ended but still
+// blocks boot, which is the latest boot of the target's machine, and it has no reading of that boot's clock
+// yet.
 func (s *State) NeedsFenceWait(f *Fence, a Attempt, boot ids.Boot) bool {
 	n := s.Node(f.Target.Node)
 	return s.FormatEnabled(8) && a.End != 0 && a.MayStillPowerOff() && n != nil && n.Up.Boot == boot && boot != f.Target.Boot &&

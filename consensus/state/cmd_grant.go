@@ -8,7 +8,7 @@ import (
 	"github.com/picket-ha/picket/consensus/reason"
 )
 
-// Grant makes an incarnation the owner of a group; the entry's index is the epoch.
+// Grant makes an incarnation the owner of a group. The log index of the entry becomes the epoch.
 type Grant struct {
 	Group    ids.Group       `json:"group"`
 	To       ids.Incarnation `json:"to"`
@@ -16,7 +16,8 @@ type Grant struct {
 	Why      reason.Reason   `json:"why"`
 }
 
-// apply is the only way to own. Rules 1 and 2 live here: no owner, or no grant.
+// apply is the only way for a group to get an owner. It enforces rules 1 and 2 by refusing a group that already
+// has one.
 func (cmd Grant) apply(c applyContext) Result {
 	g, gc := c.s.Group(cmd.Group), c.s.Config.Group(cmd.Group)
 	if g == nil || gc == nil {
@@ -104,8 +105,9 @@ func (cmd Grant) apply(c applyContext) Result {
 	return Result{}
 }
 
-// noteFailedSwitchover cancels a move, or delays the next failback, if the group was released for another node than the one that
-// gets it. A replica shows only after the demotion whether it can take over, so every further attempt is another outage.
+// noteFailedSwitchover cancels a move, or delays the next failback, if the group was released for one node but
+// is granted to another. Whether a replica can take over is known only after the demotion, so every further
+// attempt would cause another outage.
 func (c applyContext) noteFailedSwitchover(g *Group, to ids.Node) {
 	switch target := ids.Node(g.Why.Get("node")); {
 	case g.Why.Code == reason.Moved && target != to && g.MoveTo == target:

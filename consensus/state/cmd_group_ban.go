@@ -10,7 +10,8 @@ import (
 	"github.com/picket-ha/picket/consensus/reason"
 )
 
-// GroupBan keeps a group from a node, or lifts that; an empty Node lifts all of the group's bans.
+// GroupBan bans a group from a node or, if Lift is set, removes the ban. Lift with an empty Node removes all of
+// the group's bans.
 type GroupBan struct {
 	Group    ids.Group     `json:"group"`
 	Node     ids.Node      `json:"node"`

@@ -7,7 +7,7 @@ import (
 	"github.com/picket-ha/picket/consensus/reason"
 )
 
-// GroupManage takes picket's hands off a group, or puts it back in charge.
+// GroupManage puts a group into unmanaged mode or returns it to picket's control.
 type GroupManage struct {
 	Group     ids.Group     `json:"group"`
 	Unmanaged bool          `json:"unmanaged"`

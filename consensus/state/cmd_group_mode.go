@@ -5,7 +5,7 @@ import (
 	"github.com/picket-ha/picket/consensus/reason"
 )
 
-// GroupMode sets what the operator wants of a group. Starting one clears its failures.
+// GroupMode records an operator's request to stop or start a group. Starting a group clears its failures.
 type GroupMode struct {
 	Group    ids.Group `json:"group"`
 	Stopped  bool      `json:"stopped"`
@@ -30,7 +30,8 @@ func (cmd GroupMode) apply(c applyContext) Result {
 	return Result{}
 }
 
-// CheckStartAllowed refuses an order to start or move a group that the cluster file keeps stopped.
+// CheckStartAllowed returns a refusal if the cluster configuration keeps group g stopped, in which case an
+// operator may not start, restart or move it.
 func (s *State) CheckStartAllowed(g ids.Group) Result {
 	if disabledBy := s.Config.StartDisabledBy(g); disabledBy != "" {
 		return refuse(reason.RefusedStartFalse, "name", string(g), "group", string(disabledBy))

@@ -8,15 +8,16 @@ import (
 	"github.com/picket-ha/picket/consensus/reason"
 )
 
-// GroupRestart has the owner of a running group stop and start it in place, under the epoch that it has.
+// GroupRestart asks the owner of a running group to stop and start it in place, within the current epoch.
 type GroupRestart struct {
 	Group ids.Group `json:"group"`
-	// Resource is the one to restart, with what stands on it; "" for all.
+	// Resource is the resource to restart, together with those that depend on it. If it is "", all resources
+	// are restarted.
 	Resource ids.Resource `json:"resource,omitempty"`
 	Operator string       `json:"operator"`
 }
 
-// apply has an operator's restart carried out where the group runs. It counts as no failure.
+// apply records the restart request. The restart does not count as a failure.
 func (cmd GroupRestart) apply(c applyContext) Result {
 	g := c.s.Group(cmd.Group)
 	if g == nil || c.s.Config.Group(cmd.Group) == nil {

@@ -8,34 +8,34 @@ import (
 	"github.com/picket-ha/picket/consensus/reason"
 )
 
-// KeyStep is one step of a rotation of the heartbeat key.
+// KeyStep is one step of a heartbeat key rotation.
 type KeyStep string
 
-// The steps, in their order.
+// The steps of a rotation, in order.
 const (
-	KeyOffer KeyStep = "offer" // the new key is known: every node opens with it, nobody seals
-	KeyUse   KeyStep = "use"   // every node seals with it; the old one still opens
-	KeyDrop  KeyStep = "drop"  // the old one is forgotten
+	KeyOffer KeyStep = "offer" // every node accepts the new key, but none sends with it
+	KeyUse   KeyStep = "use"   // every node sends with the new key and still accepts the old one
+	KeyDrop  KeyStep = "drop"  // the old key is removed
 )
 
-// KeyRotate moves a rotation of the heartbeat key one step on. ID is the new key's.
+// KeyRotate advances a heartbeat key rotation by one step. ID is the ID of the new key.
 type KeyRotate struct {
 	Step KeyStep `json:"step"`
 	ID   uint32  `json:"id"`
-	// Sealed is the new key, sealed under the cluster CA's key (offer only).
+	// Sealed is the new key, sealed under the key of the cluster's CA. It is used only by KeyOffer.
 	Sealed []byte `json:"sealed,omitempty"`
 	// CA is the generation of that CA.
 	CA uint32 `json:"ca,omitempty"`
-	// Held are the nodes that have said that they are ready for the step (use and drop). Refused unless
-	// every owner is among them.
+	// Held lists the nodes that have reported that they are ready for a KeyUse or KeyDrop step. The step is
+	// refused unless the list includes every owner.
 	Held     []ids.Node `json:"held,omitempty"`
 	Operator string     `json:"operator,omitempty"`
 }
 
-// apply moves the ring one step on. A key is offered first, sealed with when all hold it, and the old one
-// dropped when all seal with the new one. A packet that is not understood is no sign of life, so the steps
-// that can make one so wait for every owner, and for every open fence: a condemned boot that still talks
-// must be understood until it is proven dead (rule 11).
+// apply advances the rotation. A node that cannot open a heartbeat does not count it as a sign of life. The use
+// and drop steps could cause that, so they wait for every owner to be ready and for every open fence to be
+// confirmed: the heartbeats of a boot that is marked for fencing must remain readable until it is confirmed
+// down (rule 11).
 func (cmd KeyRotate) apply(c applyContext) Result {
 	r := c.cloneKeyRing()
 	deny := func(f string, a ...any) Result {
@@ -50,7 +50,7 @@ func (cmd KeyRotate) apply(c applyContext) Result {
 			return refuse(reason.RefusedConfig,
 				"why", fmt.Sprintf("heartbeat key %d does not follow key %d", cmd.ID, r.Newest()))
 		}
-		if cmd.CA != c.s.CA.Generation { // whoever has the old CA could read it
+		if cmd.CA != c.s.CA.Generation { // Anyone who has the old CA's key could unseal the new heartbeat key.
 			return deny("the CA is being replaced, and a new key follows automatically")
 		}
 		r.Keys, r.Due = append(r.Keys, SealedKey{ID: cmd.ID, Sealed: slices.Clone(cmd.Sealed)}), false
@@ -76,7 +76,8 @@ func (KeyRotate) describe() string { return genericDescription }
 
 func (KeyRotate) event(*State, uint64) Event { return Event{} }
 
-// keyRotationBlocker says what the next step of a rotation waits for, or "". held are the nodes that are ready.
+// keyRotationBlocker describes what prevents the next step of a rotation, or returns "" if nothing does. held
+// lists the nodes that are ready.
 func (c applyContext) keyRotationBlocker(held []ids.Node) string {
 	for i := range c.s.Fences {
 		if f := &c.s.Fences[i]; f.Open() {

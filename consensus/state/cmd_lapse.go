@@ -8,8 +8,8 @@ import (
 	"github.com/picket-ha/picket/consensus/reason"
 )
 
-// Lapse says that no grant extends the addresses of a group any more under that epoch: its owner is lost, or cannot
-// stop it. An owner that hears of it stops the group.
+// Lapse begins address expiry for a group whose owner is unreachable or cannot stop it. Lease renewals no
+// longer extend the group's addresses in that epoch, and an owner that applies the entry stops the group.
 type Lapse struct {
 	Group ids.Group     `json:"group"`
 	Epoch ids.Epoch     `json:"epoch"`

@@ -8,12 +8,13 @@ import (
 	"github.com/picket-ha/picket/consensus/reason"
 )
 
-// Lapsed ends an ownership without a word of the owner and without its death: all that it may run of the group has
-// ended by itself, or does no harm (rule 2).
+// Lapsed ends an ownership without a release and without fencing, because all resources that the owner may be
+// running have expired or are harmless (rule 2).
 type Lapsed struct {
 	Group ids.Group `json:"group"`
 	Epoch ids.Epoch `json:"epoch"`
-	// At is the log index of the Lapse whose age was timed, Waited that age on the proposer's own clock.
+	// At is the log index of the Lapse from which the wait was measured, and Waited is the length of the wait
+	// on the proposer's clock.
 	At     uint64        `json:"at"`
 	Waited time.Duration `json:"waited"`
 }
@@ -34,7 +35,8 @@ func (cmd Lapsed) apply(c applyContext) Result {
 	return Result{}
 }
 
-// whyUnproven says why the wait proves nothing, or "".
+// whyUnproven explains why the wait does not prove that the resources of g have expired. It returns "" if the
+// wait does prove it.
 func (cmd Lapsed) whyUnproven(g *Group) string {
 	_, ok := g.ExpiresAfter()
 	switch {

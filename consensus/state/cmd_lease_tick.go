@@ -4,23 +4,25 @@ import (
 	"github.com/picket-ha/picket/consensus/ids"
 )
 
-// LeasesByRounds reports whether the leader grants leases by a round of the voters, and not by LeaseTick entries.
+// LeasesByRounds reports whether the leader grants leases after a round of confirmations from the voters, as
+// opposed to through LeaseTick entries.
 func (s *State) LeasesByRounds() bool { return s.FormatEnabled(7) }
 
-// Tick is one accepted renewal.
+// Tick is one lease renewal. K is its sequence number within the incarnation.
 type Tick struct {
 	Inc ids.Incarnation `json:"inc"`
 	K   uint64          `json:"k"`
 }
 
-// LeaseTick is the batch of renewals granted by one entry.
+// LeaseTick grants a batch of lease renewals. It has no effect from format 7 on.
 type LeaseTick struct {
 	Ticks []Tick `json:"ticks,omitempty"`
 }
 
-// apply grants renewals. A tick of a condemned boot, of an older generation, of a node that left,
-// or one that does not rise, is not accepted; the others of the batch are. From format 7 on none is: the leader grants
-// without an entry, and the two ways never go side by side.
+// apply grants the renewals. It skips a renewal whose boot is marked for fencing, whose generation is outdated,
+// whose node has left, or whose sequence number does not increase, and accepts the rest of the batch. From
+// format 7 on it accepts none, because the leader then grants leases without log entries, and the two
+// mechanisms must never be active together.
 func (cmd LeaseTick) apply(c applyContext) Result {
 	var r Result
 	if c.formatEnabled(7) {

@@ -7,22 +7,24 @@ import (
 	"github.com/picket-ha/picket/consensus/reason"
 )
 
-// MonitorFailed says that a running resource was found broken. What follows from it is decided where it is applied, by
-// the resource's OnFail and the group's Restarts.
+// MonitorFailed is an owner's report that a running resource failed its health check. Apply decides the
+// response from the resource's OnFail setting and the group's restart limit.
 type MonitorFailed struct {
 	Group    ids.Group       `json:"group"`
 	Inc      ids.Incarnation `json:"inc"`
 	Epoch    ids.Epoch       `json:"epoch"`
 	Resource ids.Resource    `json:"resource"`
 	Why      string          `json:"why"`
-	// N counts the reports of one epoch, from 1: said twice, it is counted once. 0 stands for the next one.
+	// N numbers the reports of one epoch from 1, so that a repeated report is counted once. The value 0 means
+	// the next number.
 	N uint64 `json:"n,omitempty"`
-	// Ago is how long it had been broken, where it was left alone before; 0 for no time.
+	// Ago is how long the resource had already been failing, if picket did not act on the failure at first.
+	// Otherwise it is 0.
 	Ago time.Duration `json:"ago,omitempty"`
 }
 
-// apply counts the failure and says what follows: the resource is restarted in place, or the group is revoked, or
-// its owner is to be fenced. Where it starts next is the planner's.
+// apply counts the failure and selects the response: restart the resource in place, revoke the group, or have
+// its owner fenced. The planner decides where the group starts next.
 func (cmd MonitorFailed) apply(c applyContext) Result {
 	if r := c.requireOwner(cmd.Group, cmd.Inc, cmd.Epoch); !r.OK() {
 		return r
@@ -43,7 +45,7 @@ func (cmd MonitorFailed) apply(c applyContext) Result {
 	args := []string{"resource", clip(string(cmd.Resource)), "node", string(cmd.Inc.Node),
 		"group", string(cmd.Group), "why", clip(cmd.Why)}
 	f := c.recordFailure(cmd.Group, cmd.Inc.Node, cmd.Resource, cmd.Why)
-	g = c.s.Group(cmd.Group) // a copy of this step's own since
+	g = c.s.Group(cmd.Group) // recordFailure has cloned the groups, so g may be modified.
 	g.MonitorSeen = max(g.MonitorSeen+1, cmd.N)
 	f.Barred = f.Barred || f.RecentCount() > limit.Count
 	if policy == OnFailRestart && !f.Barred {
@@ -52,12 +54,13 @@ func (cmd MonitorFailed) apply(c applyContext) Result {
 	}
 	f.Away = true
 	g.Since, g.Why = c.at, reason.New(reason.MonitorFailed, args...)
-	if policy == OnFailFence && g.Fenced == nil { // a group costs one node its power, and not the next
+	if policy == OnFailFence && g.Fenced == nil { // A group may cause one node to be fenced, but not the next one as well.
 		g.Phase, g.Why = PhaseStopFailed, reason.New(reason.FailedFence, args...)
 		return Result{}
 	}
 	if policy == OnFailStop {
-		// The nodes compare a hash of their state across versions, so this text must not follow the catalogue.
+		// Nodes compare a hash of their state across versions, so this text must not depend on the reason
+		// catalogue.
 		g.Halted = "resource " + g.Why.Get("resource") + " failed on " + g.Why.Get("node") + ": " + g.Why.Get("why")
 		if c.formatEnabled(7) {
 			g.HaltedBy = cmd.Resource
@@ -71,7 +74,7 @@ func (cmd MonitorFailed) describe() string {
 	return "failed health check of group " + string(cmd.Group)
 }
 
-// event tells what followed, too.
+// event also describes the response to the failure.
 func (cmd MonitorFailed) event(s *State, index uint64) Event {
 	then := ""
 	if g := s.Group(cmd.Group); g != nil && g.Epoch == cmd.Epoch {
@@ -105,5 +108,6 @@ func (cmd MonitorFailed) isReflected(s *State, g *Group) bool {
 
 func (cmd MonitorFailed) withIncarnation(inc ids.Incarnation) Command { cmd.Inc = inc; return cmd }
 
-// heard: each failure is put into the log, where its number tells whether it is counted.
+// isRedundant always returns false. Every report is appended to the log, where N determines whether it is
+// counted.
 func (MonitorFailed) isRedundant(*State) bool { return false }

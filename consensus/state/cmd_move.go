@@ -8,8 +8,9 @@ import (
 	"github.com/picket-ha/picket/consensus/reason"
 )
 
-// Move sends a group to a node; an empty To clears an earlier move. Within For that node comes first, whatever the
-// configuration prefers; 0: until the group has started there, and with failback until a cleanup.
+// Move moves a group to node To, or cancels an earlier move if To is empty. For the duration For, that node
+// takes precedence over the configured preference. If For is 0, the move lasts until the group has started
+// there or, for a group with failback, until a cleanup.
 type Move struct {
 	Group    ids.Group     `json:"group"`
 	To       ids.Node      `json:"to"`
@@ -73,7 +74,7 @@ func (cmd Move) apply(c applyContext) Result {
 	}
 	g := c.mutableGroup(cmd.Group)
 	g.MoveTo, g.MoveTerm = cmd.To, c.overrideExpiry(cmd.For)
-	// An owner that is stopping the group has to get it anew.
+	// An owner that is stopping the group needs a new grant, so the move must be kept.
 	stays := g.Owner.Node == cmd.To && (g.Phase != PhaseRevoked || !c.formatEnabled(8))
 	if cmd.To == "" || (stays && !gc.Failback && cmd.For == 0) {
 		g.MoveTo, g.MoveTerm = "", OverrideExpiry{}

@@ -10,14 +10,15 @@ import (
 	"github.com/picket-ha/picket/consensus/reason"
 )
 
-// NodeAdmit makes a node part of the cluster. The first one needs no token; every other consumes one.
+// NodeAdmit adds a node to the cluster. The first node needs no join token, and every later one consumes a
+// token.
 type NodeAdmit struct {
 	Name      ids.Node   `json:"name"`
 	Role      Role       `json:"role"`
 	Links     []LinkAddr `json:"links"`
 	TokenHash string     `json:"token_hash,omitempty"`
-	// Key is the hex SHA-256 of the public key of the node's certificate (PKIX DER). "" in entries of
-	// versions that did not know it.
+	// Key is the hex SHA-256 hash of the public key (PKIX DER) in the node's certificate. It is "" in entries
+	// from versions that did not record it.
 	Key string `json:"key,omitempty"`
 }
 
@@ -67,8 +68,8 @@ func (cmd NodeAdmit) event(*State, uint64) Event {
 	return nodeEvent(cmd.Name, "%s was admitted as a %s", cmd.Name, cmd.Role)
 }
 
-// previouslyMarkedBoots returns the boots that were condemned under a name that was removed since: a node
-// that is admitted again does not wash its boot clean (rule 10).
+// previouslyMarkedBoots returns the boots that the recorded fences have targeted under a node name. They stay
+// marked for fencing if the node is removed and admitted again (rule 10).
 func (s *State) previouslyMarkedBoots(name ids.Node) []ids.Boot {
 	var out []ids.Boot
 	for i := range s.Fences {
@@ -84,7 +85,7 @@ func checkLinks(s *State, name ids.Node, links []LinkAddr) Result {
 		return refuse(reason.RefusedConfig, "why", "a node needs 1 to 8 links")
 	}
 	for i, l := range links {
-		// One spelling for one address (RFC 5952 gives IPv6 one): they are compared as text.
+		// Addresses are compared as text, so they must be in canonical form (RFC 5952 for IPv6).
 		if a, err := netip.ParseAddr(l.Addr); err != nil || a.Zone() != "" || a.String() != l.Addr || l.Interface == "" ||
 			len(l.Interface) > 15 {
 			return refuse(reason.RefusedConfig, "why", "link "+clip(l.Interface+"="+l.Addr)+" is not INTERFACE=ADDRESS")
@@ -105,9 +106,9 @@ func checkLinks(s *State, name ids.Node, links []LinkAddr) Result {
 	return Result{}
 }
 
-// useToken consumes a join token: single use, and expired by the proposing leader's wall clock. A machine
-// that never heard the answer may ask again with the token and the key it was admitted with, until its
-// daemon is up.
+// useToken consumes a join token. A token can be used once, and it expires by the wall clock of the proposing
+// leader. A machine that did not receive the response may retry with the same token and key until its daemon
+// has announced itself.
 func (c applyContext) useToken(cmd NodeAdmit) Result {
 	i := slices.IndexFunc(c.s.Tokens, func(t Token) bool { return t.Hash == cmd.TokenHash && t.Hash != "" })
 	switch {
@@ -127,7 +128,7 @@ func (c applyContext) useToken(cmd NodeAdmit) Result {
 	return Result{}
 }
 
-// isRetriedAdmission reports whether an admission is the one that used the token, asked for again.
+// isRetriedAdmission reports whether cmd repeats the admission that consumed token t.
 func (s *State) isRetriedAdmission(t Token, cmd NodeAdmit) bool {
 	n := s.Node(cmd.Name)
 	return t.Used != 0 && t.UsedBy == cmd.Name && t.Key != "" && t.Key == cmd.Key && n != nil && n.Admitted == t.Used &&

@@ -5,8 +5,8 @@ import (
 	"github.com/picket-ha/picket/consensus/reason"
 )
 
-// NodeLeave is a clean stop in two steps: Done false says that the node wants to own nothing, Done
-// true that it owns nothing and goes.
+// NodeLeave announces a clean shutdown in two steps. With Done false, the node asks to give up its groups. With
+// Done true, it reports that it owns no groups and is exiting.
 type NodeLeave struct {
 	Inc  ids.Incarnation `json:"inc"`
 	Done bool            `json:"done,omitempty"`

@@ -8,18 +8,19 @@ import (
 	"github.com/picket-ha/picket/consensus/reason"
 )
 
-// NodeLinks says under which addresses a node is reached from now on: its node file has changed. The
-// whole list is replaced, or nothing is.
+// NodeLinks replaces the addresses of a node after its node configuration has changed. The list is replaced
+// completely or not at all.
 type NodeLinks struct {
 	Inc   ids.Incarnation `json:"inc"`
 	Links []LinkAddr      `json:"links"`
 }
 
-// apply replaces the addresses under which a node is reached.
 func (cmd NodeLinks) apply(c applyContext) Result {
 	n := c.s.Node(cmd.Inc.Node)
 	isNewest := c.formatEnabled(7) && n != nil &&
-		n.Up == cmd.Inc // it left or was fenced: its next process must be found before it can announce itself
+		// Accept the latest incarnation even if it has left or was fenced, because its successor must be
+		// reachable before it can announce itself.
+		n.Up == cmd.Inc
 	if r := c.requireCurrent(cmd.Inc); !r.OK() && !isNewest {
 		return r
 	}

@@ -8,7 +8,8 @@ import (
 	"github.com/picket-ha/picket/consensus/reason"
 )
 
-// NodeMode sets standby, or clears it and maintenance. For is how long standby lasts; 0: until it is cleared.
+// NodeMode puts a node on standby or, if Standby is false, ends both standby and maintenance mode. For limits
+// the duration of standby, where 0 means no limit.
 type NodeMode struct {
 	Node     ids.Node      `json:"node"`
 	Standby  bool          `json:"standby"`

@@ -9,14 +9,15 @@ import (
 	"github.com/picket-ha/picket/consensus/reason"
 )
 
-// NodeQuarantine takes the right to own from a node that was fenced too often; with Clear an operator gives it back.
+// NodeQuarantine quarantines a node that was fenced too often or, if Clear is set, lifts the quarantine at an
+// operator's request.
 type NodeQuarantine struct {
 	Node     ids.Node `json:"node"`
 	Clear    bool     `json:"clear,omitempty"`
 	Operator string   `json:"operator,omitempty"`
 }
 
-// apply takes from a node the right to own, or gives it back. What it owns, and its vote, it keeps.
+// apply sets or clears the quarantine. A quarantined node keeps its current groups and its vote.
 func (cmd NodeQuarantine) apply(c applyContext) Result {
 	n := c.s.Node(cmd.Node)
 	switch {
@@ -50,7 +51,8 @@ func (cmd NodeQuarantine) describePlanned() string {
 	return fmt.Sprintf("quarantine %s", cmd.Node)
 }
 
-// QuarantineReason says that a node was fenced too often to own anything, and why it was the last time; or nothing.
+// QuarantineReason returns a reason that states how often n was fenced and why it was fenced last. It returns
+// the zero Reason if n is not quarantined and has not reached the limit.
 func (s *State) QuarantineReason(n *Node) reason.Reason {
 	count, window, exceeded := s.ExceedsFenceLimit(n.Name)
 	if n.Quarantined == 0 && !exceeded {
@@ -66,11 +68,11 @@ func (s *State) QuarantineReason(n *Node) reason.Reason {
 		window.String(), "why", why)
 }
 
-// MaxQuarantineCount bounds the number of fences that a quarantine is configured for: more are not remembered for every
-// node.
+// MaxQuarantineCount is the largest valid Count in Config.Quarantine. It bounds the number of crashes that the
+// state must keep per node.
 const MaxQuarantineCount = 16
 
-// quarantineLimit is how many fences within which window are too many; a Count of 0 for no number.
+// quarantineLimit returns the configured or default quarantine limit. A Count of 0 disables quarantine.
 func (c *Config) quarantineLimit() Limit {
 	if c.Quarantine == nil {
 		return DefaultQuarantine
@@ -78,9 +80,9 @@ func (c *Config) quarantineLimit() Limit {
 	return *c.Quarantine
 }
 
-// ExceedsFenceLimit reports whether a node was fenced so often within the window of the configuration that it is to own nothing
-// until an operator clears it, and how often. Fences that an operator asked for do not count, nor those before the last
-// clearing.
+// ExceedsFenceLimit reports whether node n was fenced often enough within the configured window to be
+// quarantined. It also returns the number of fences and the window. Fences that an operator requested, and
+// those from before the quarantine was last cleared, do not count.
 func (s *State) ExceedsFenceLimit(n ids.Node) (count int, window time.Duration, exceeded bool) {
 	l, node := s.Config.quarantineLimit(), s.Node(n)
 	if l.Count <= 0 || node == nil {
@@ -90,7 +92,7 @@ func (s *State) ExceedsFenceLimit(n ids.Node) (count int, window time.Duration, 
 	return count, l.Window, count >= l.Count
 }
 
-// countedFences are the fences that count against a node, newest first.
+// countedFences returns the IDs of the fences that count toward the node's quarantine, newest first.
 func (s *State) countedFences(node *Node) []uint64 {
 	var out []uint64
 	if s.FormatEnabled(8) {
@@ -101,7 +103,8 @@ func (s *State) countedFences(node *Node) []uint64 {
 		}
 		return out
 	}
-	// Before format 8 the time between two fences is that of their intents, as their proposers' calendars had it.
+	// Before format 8, the time between two fences is the difference between the wall-clock times of their
+	// intents.
 	newest, window := int64(0), s.Config.quarantineLimit().Window
 	for i := len(s.Fences) - 1; i >= 0; i-- {
 		f := &s.Fences[i]
@@ -111,7 +114,7 @@ func (s *State) countedFences(node *Node) []uint64 {
 		if len(out) == 0 {
 			newest = f.At
 		}
-		// A clock that was set between the two makes the distance meaningless: then the node is not excused by it.
+		// If the wall clock was turned back between two fences, d is negative and the fence still counts.
 		if d := time.Duration(newest-f.At) * time.Millisecond; d > window {
 			break
 		}

@@ -7,7 +7,8 @@ import (
 	"github.com/picket-ha/picket/consensus/reason"
 )
 
-// NodeRemove takes a node out of the cluster. Refused for an owner or with an intent open (rule 4).
+// NodeRemove removes a node from the cluster. It is refused if the node owns a group, has an open fence or a
+// pending power-off, or is the last node (rule 4).
 type NodeRemove struct {
 	Name     ids.Node `json:"name"`
 	Operator string   `json:"operator"`

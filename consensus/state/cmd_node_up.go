@@ -10,26 +10,27 @@ import (
 	"github.com/picket-ha/picket/fencing"
 )
 
-// NodeUp announces a process on a boot; the entry's index becomes its generation.
+// NodeUp announces a new daemon process on a boot. The log index of the entry becomes the generation of the
+// incarnation.
 type NodeUp struct {
 	Node ids.Node `json:"node"`
 	Boot ids.Boot `json:"boot"`
-	// Session tells the process its own announcement from an older one of the same boot.
+	// Session lets the process distinguish its own announcement from an earlier one on the same boot.
 	Session uint64 `json:"session"`
 	UUID    string `json:"uuid,omitempty"`
 	Version string `json:"version,omitempty"`
-	// Start is the start counter of the node's state directory: it rises with every start of a process.
+	// Start is the start counter of the node's state directory, which increases each time the daemon starts.
 	Start uint64 `json:"start,omitempty"`
-	// Watchdog is the hardware watchdog that guards whatever this boot runs; nil means none.
+	// Watchdog is the hardware watchdog that protects the resources of this boot, or nil.
 	Watchdog *Watchdog `json:"watchdog,omitempty"`
-	// Away is how long ago the process before it was last known to run, by the node's calendar; 0 where nobody knows.
-	// It decides nothing: it tells people how long a power failure was (format 8).
+	// Away is how long ago the previous process was last known to be running, by the node's wall clock, or 0 if
+	// unknown (format 8). It is for display only, and shows for example how long a power failure lasted.
 	Away time.Duration `json:"away,omitempty"`
 }
 
-// apply makes the entry's index the generation of a process. On the boot of its predecessor it
-// inherits what that owned (the daemon was restarted); on a new boot, what the old boot owned gets a
-// fence that needs no power command (rule 16).
+// apply records the new incarnation. If only the daemon has restarted, the new process inherits the groups of
+// its predecessor. If the machine has rebooted while the old boot owned groups, apply opens a fence for the old
+// boot that needs no power command (rule 16).
 func (cmd NodeUp) apply(c applyContext) Result {
 	old := c.s.Node(cmd.Node)
 	if old == nil {
@@ -41,20 +42,20 @@ func (cmd NodeUp) apply(c applyContext) Result {
 	if slices.Contains(old.Condemned, cmd.Boot) {
 		return refuse(reason.RefusedFenced, "node", string(cmd.Node))
 	}
-	// A late announcement of an earlier boot, or of a process that left, must not take the place of
-	// the living one, and even less condemn the boot that owns now (rule 3).
+	// A delayed announcement from an earlier boot, or from a process that has left, must not replace the
+	// running incarnation, let alone mark the boot that now owns groups for fencing (rule 3).
 	if slices.Contains(old.Past, cmd.Boot) || (old.Left && old.Up.Boot == cmd.Boot && old.Session == cmd.Session) {
 		return refuse(reason.RefusedStale, "node", string(cmd.Node))
 	}
 	if old.Up.Boot == cmd.Boot && old.Session == cmd.Session {
-		return Result{} // the same announcement again, after an unknown outcome
+		return Result{} // The proposer retried because it did not learn the outcome.
 	}
 	if cmd.Start != 0 && cmd.Start <= old.Start {
 		return refuse(reason.RefusedRestored, "node", string(cmd.Node), "have", itoa(old.Start), "start", itoa(cmd.Start))
 	}
 	uuid, err := fencing.CanonicalUUID(cmd.UUID)
 	if err != nil || fencing.IsFillerUUID(uuid) {
-		uuid = "" // an unreadable identity is none: evidence that needs one is refused later
+		uuid = "" // Treat the identity as unknown. Evidence that needs it is refused later.
 	}
 	prev := *old
 	inc := ids.Incarnation{Node: cmd.Node, Boot: cmd.Boot, Gen: c.index}
@@ -72,7 +73,7 @@ func (cmd NodeUp) apply(c applyContext) Result {
 	c.recordDrillReturn(cmd)
 	declared := cmd.Watchdog.clone()
 	if declared != nil && CheckWatchdog(declared) != nil {
-		declared = nil // nonsense is no promise, and no reason to keep a node out
+		declared = nil // An invalid declaration guarantees nothing, but is no reason to refuse the node.
 	}
 	n := c.mutableNode(cmd.Node)
 	n.Guard, n.Watchdog = c.nextGuard(n, cmd.Boot, declared), declared
@@ -82,8 +83,8 @@ func (cmd NodeUp) apply(c applyContext) Result {
 			n.Past = keepLast(append(slices.Clone(n.Past), n.Up.Boot), MaxRememberedBoots)
 		}
 	}
-	// Renewals count from one in every process; TickIndex stays, since the ticks of all generations
-	// of a boot count for how long that boot may act (rule 8).
+	// Each process numbers its renewals from 1. TickIndex is kept within a boot, because the renewals of all
+	// its generations determine how long it may act (rule 8).
 	n.TickK, n.Session, n.Start = 0, cmd.Session, max(n.Start, cmd.Start)
 	n.Up = inc
 	n.UUID = uuid
@@ -91,7 +92,7 @@ func (cmd NodeUp) apply(c applyContext) Result {
 	n.UpAt = c.at
 	n.Leaving, n.Left = false, false
 	if prev.UUID != "" && uuid != "" && uuid != prev.UUID {
-		n.Cuts = nil // it was another machine whose power was cut
+		n.Cuts = nil // The recorded power cuts belong to a different machine.
 	}
 	return Result{}
 }
@@ -102,7 +103,7 @@ func (cmd NodeUp) event(s *State, index uint64) Event {
 	event := nodeEvent(cmd.Node, "%s is up (boot %.8s, generation %d)", cmd.Node, cmd.Boot, index)
 	event.Line = fmt.Sprintf("Status update for node %s: status active (boot %.8s, generation %d)", cmd.Node,
 		cmd.Boot, index)
-	if f := s.Fence(index); f != nil { // nobody had noticed that it was gone
+	if f := s.Fence(index); f != nil { // The node rebooted before its failure was detected.
 		event.Reason = reason.Reason{Code: f.Reason.Code, Args: slices.Clone(f.Reason.Args)}
 	}
 	if cmd.Away > 0 {
@@ -125,14 +126,14 @@ func (cmd NodeUp) isRedundant(s *State) bool {
 	return cmd.isReflected(s, ids.Incarnation{}) && !s.Node(cmd.Node).Left
 }
 
-// adoptGroups hands the groups of an older generation of the same boot to the newest one: same machine,
-// same kernel, so what runs there is still exactly one copy (rule 5).
+// adoptGroups transfers the groups of an older generation to inc, the latest generation of the same boot. The
+// machine and kernel are the same, so each resource still runs exactly once (rule 5).
 func (c applyContext) adoptGroups(old, inc ids.Incarnation) {
 	c.s.Groups = slices.Clone(c.s.Groups)
 	for i := range c.s.Groups {
 		if g := &c.s.Groups[i]; g.Epoch != 0 && g.Owner.SameBoot(old) {
 			if g.Owner = inc; g.Phase == PhaseStopFailed && c.formatEnabled(7) {
-				continue // why is still true
+				continue // Keep Why, which still explains the failed stop.
 			}
 			g.Why = reason.New(reason.Adopted, "node", string(inc.Node))
 		}

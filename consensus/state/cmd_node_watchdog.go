@@ -7,13 +7,12 @@ import (
 	"github.com/picket-ha/picket/consensus/reason"
 )
 
-// NodeWatchdog says that a node's declaration has changed. Nil takes it back.
+// NodeWatchdog replaces a node's watchdog declaration. A nil Watchdog withdraws it.
 type NodeWatchdog struct {
 	Inc      ids.Incarnation `json:"inc"`
 	Watchdog *Watchdog       `json:"watchdog,omitempty"`
 }
 
-// apply replaces what a node declares of its watchdog.
 func (cmd NodeWatchdog) apply(c applyContext) Result {
 	if r := c.requireCurrent(cmd.Inc); !r.OK() {
 		return r
@@ -56,13 +55,13 @@ func (cmd NodeWatchdog) isRedundant(s *State) bool {
 	return n != nil && n.Up == cmd.Inc && n.HasDeclaredWatchdog(cmd.Watchdog)
 }
 
-// HasDeclaredWatchdog reports whether the log says already what a node wants to declare. That the watchdog is armed is worth an
-// entry only where what is declared does not count for want of it.
+// HasDeclaredWatchdog reports whether the state already reflects the declaration w. That the watchdog is now
+// armed requires a new entry only if the current declaration has no Guard because it was not armed.
 func (n *Node) HasDeclaredWatchdog(w *Watchdog) bool {
 	return w.SameSettings(n.Watchdog) && (w == nil || !w.Armed || n.Watchdog.Armed || n.Guard != nil)
 }
 
-// SameSettings compares what is declared, not whether it is armed just now.
+// SameSettings reports whether w and o are equal, ignoring Armed. Either may be nil.
 func (w *Watchdog) SameSettings(o *Watchdog) bool {
 	if w == nil || o == nil {
 		return w == o
@@ -71,13 +70,15 @@ func (w *Watchdog) SameSettings(o *Watchdog) bool {
 		w.Measured == o.Measured && w.Held == o.Held && slices.Equal(w.Doubts, o.Doubts)
 }
 
-// nextGuard returns what counts once w is declared for a boot of n, where n still holds what was declared before.
+// nextGuard returns the Guard that applies once w is declared for the given boot of n. The node must still hold
+// its previous declaration.
 //
-// A boot that owns nothing runs nothing, and before it starts something it arms what it declares: a new
-// declaration stands for itself. One that owns something may run it under what was armed before, by this process or by
-// one before it. There a declaration counts from its own index where it says that it is armed. One that is not armed
-// yet (a restarted daemon opens nothing before it has a grant) only goes on with what was armed before, and with the
-// longer of the two; where nothing was, it counts for nothing.
+// A boot that owns no groups runs nothing, and it arms the declared watchdog before it starts a resource, so
+// its declaration takes effect as given. A boot that owns groups may be running them under settings that this
+// or an earlier process armed. Its declaration therefore takes effect, from the current index, only if it
+// states that the watchdog is armed. An unarmed declaration (a restarted daemon does not open the device until
+// its lease is renewed) only continues the existing Guard, with the longer of the two reset times. If there is
+// no Guard to continue, the result is nil.
 func (c applyContext) nextGuard(n *Node, boot ids.Boot, w *Watchdog) *Guard {
 	if w == nil {
 		return nil
@@ -96,7 +97,8 @@ func (c applyContext) nextGuard(n *Node, boot ids.Boot, w *Watchdog) *Guard {
 	return nil
 }
 
-// hasClearedDoubt reports whether a doubt of before is gone: what was doubtful until now begins to count now.
+// hasClearedDoubt reports whether the new declaration lacks a doubt that the old one had. Such a watchdog
+// counts as evidence only from now on.
 func hasClearedDoubt(was, is *Watchdog) bool {
 	return slices.ContainsFunc(was.Doubts, func(d reason.Code) bool { return !slices.Contains(is.Doubts, d) })
 }

@@ -4,7 +4,7 @@ import (
 	"slices"
 )
 
-// NoteCmd records an operator's action.
+// NoteCmd appends an audit record of an operator's action to State.Notes.
 type NoteCmd struct {
 	Operator string `json:"operator"`
 	Text     string `json:"text"`

@@ -7,7 +7,8 @@ import (
 	"github.com/picket-ha/picket/consensus/reason"
 )
 
-// Raise puts a format in force for all nodes. There is no way back: an older version does not read the log any more.
+// Raise enables a log format for the whole cluster. It cannot be undone, and older versions of picket can no
+// longer read the log afterward.
 type Raise struct {
 	To int `json:"to"`
 }
@@ -20,7 +21,7 @@ func (cmd Raise) apply(c applyContext) Result {
 		return Result{Refused: c.s.TooNewReason("Raft log format "+strconv.Itoa(cmd.To), cmd.To)}
 	}
 	if cmd.To >= 7 && !c.formatEnabled(7) {
-		c.s.Format = 7 // what has happened is judged as it was noted: by calendars
+		c.s.Format = 7 // Evaluate past fences under format 7, because they were recorded with wall-clock times.
 		c.refreshFenceDevices()
 		for i := range c.s.Fences {
 			c.recordPowerCuts(c.s.Fences[i].ID)
@@ -36,13 +37,14 @@ func (cmd Raise) apply(c applyContext) Result {
 func (Raise) describe() string { return "upgrade of the Raft log format" }
 
 func (Raise) event(s *State, _ uint64) Event {
-	if len(s.Nodes) == 0 { // a new cluster was not upgraded
+	if len(s.Nodes) == 0 { // Setting the format of a new cluster is not an upgrade.
 		return Event{}
 	}
 	return Event{Kind: "config", Text: "the upgrade is finalized: every node must run picket " + s.OldestVersion() + " or later"}
 }
 
-// readable refuses a format that this version does not know: what follows in the log would be misread.
+// checkSupported rejects a format that this version does not support, because it would misinterpret the entries
+// that follow.
 func (cmd Raise) checkSupported() error {
 	if cmd.To > Format {
 		return fmt.Errorf("format %d is not supported (this version supports up to %d): upgrade picket on this node", cmd.To, Format)

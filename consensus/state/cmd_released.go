@@ -8,13 +8,15 @@ import (
 	"github.com/picket-ha/picket/consensus/reason"
 )
 
-// Released is the owner's word that nothing of the group runs under that epoch, and never will.
+// Released is an owner's report that none of the group's resources is running, and that none will run again in
+// this epoch.
 type Released struct {
 	Group ids.Group       `json:"group"`
 	Inc   ids.Incarnation `json:"inc"`
 	Epoch ids.Epoch       `json:"epoch"`
 	Why   reason.Reason   `json:"why"`
-	// Down is how long ago the first resource of the group was stopped, or 0 if unknown. It is only reported (format 9).
+	// Down is how long ago the first resource of the group was stopped, or 0 if unknown. It is used only in
+	// events (format 9).
 	Down time.Duration `json:"down,omitempty"`
 }
 
@@ -35,15 +37,15 @@ func (cmd Released) isReflected(*State, *Group) bool { return false }
 
 func (cmd Released) withIncarnation(inc ids.Incarnation) Command { cmd.Inc = inc; return cmd }
 
-// applyRelease ends an ownership by the owner's own word. A condemned owner's word counts too: a clean
-// stop that was already on its way is the truth, and shortens the hold.
+// applyRelease ends an ownership at the owner's own request. It also accepts an owner that is marked for
+// fencing, because a clean stop that was already in progress is still valid, and it unblocks the group sooner.
 func (c applyContext) applyRelease(name ids.Group, inc ids.Incarnation, e ids.Epoch, why reason.Reason) Result {
 	if r := c.requireOwner(name, inc, e); !r.OK() {
 		return r
 	}
 	g := c.mutableGroup(name)
 	if g.Phase == PhaseRevoked || g.Phase == PhaseStarted {
-		g.Fenced = nil // a stop that went well
+		g.Fenced = nil // The stop succeeded.
 	}
 	c.endOwnership(g, clipReason(why))
 	c.dropIfUnconfigured(name)
@@ -51,7 +53,8 @@ func (c applyContext) applyRelease(name ids.Group, inc ids.Incarnation, e ids.Ep
 	return Result{}
 }
 
-// endOwnership ends an ownership. A group that the configuration no longer names leaves the state with it.
+// endOwnership removes the owner of g and its reservations, and records an eviction if the reason calls for
+// one.
 func (c applyContext) endOwnership(g *Group, why reason.Reason) {
 	c.recordEviction(g, why)
 	g.Owner = ids.Incarnation{}
@@ -72,6 +75,7 @@ func (c applyContext) endOwnership(g *Group, why reason.Reason) {
 	g.MonitorSeen, g.Restart, g.RestartAt = 0, "", 0
 }
 
+// dropIfUnconfigured removes a group from the state if it has no owner and is no longer in the configuration.
 func (c applyContext) dropIfUnconfigured(name ids.Group) {
 	if g := c.s.Group(name); g != nil && g.Epoch == 0 && c.s.Config.Group(name) == nil {
 		c.s.Groups = slices.DeleteFunc(slices.Clone(c.s.Groups), func(x Group) bool { return x.Name == name })

@@ -7,8 +7,9 @@ import (
 	"github.com/picket-ha/picket/consensus/reason"
 )
 
-// ReplicaAccept is an operator's word that the data of a group is what one node has, and the rest is lost. Loss is the
-// number of what that node lacks (State.DataLoss): who names it has read what it costs.
+// ReplicaAccept is an operator's decision to use one node's replicas as the group's data and to lose any writes
+// that they lack. Loss must equal the number that [State.DataLoss] returns, which shows that the operator has
+// seen what will be lost.
 type ReplicaAccept struct {
 	Group    ids.Group `json:"group"`
 	Node     ids.Node  `json:"node"`

@@ -7,7 +7,7 @@ import (
 	"github.com/picket-ha/picket/consensus/reason"
 )
 
-// ReplicaReport is the word of a node on its own copy of a resource.
+// ReplicaReport is a node's report on its own replica of a resource.
 type ReplicaReport struct {
 	Resource ids.Resource `json:"resource"`
 	Copy     Copy         `json:"copy"`
@@ -29,14 +29,14 @@ func (cmd ReplicaReport) apply(c applyContext) Result {
 		return refuse(reason.RefusedUnknown, "what", "replicated resource", "name", clip(string(cmd.Resource)))
 	}
 	r.Copies = upsertByNode(r.Copies, report, func(c Copy) ids.Node { return c.Node })
-	// The last one stays: its disk may come back, and nobody else has what was on it.
+	// The last in-sync replica stays in the set, because its disk may return and no other node has its data.
 	if report.Is == CopyLost && len(r.Complete) > 1 && slices.Contains(r.Complete, report.Node) {
 		c.removeFromSync(r, report.Node, report.Why, 0)
 	}
 	return Result{}
 }
 
-// Clipped is the word as the log keeps it.
+// Clipped returns c with its strings truncated as they are in the state.
 func (c Copy) Clipped() Copy {
 	c.Why, c.Origin = clip(c.Why), clip(c.Origin)
 	return c
@@ -46,8 +46,9 @@ func (cmd ReplicaReport) describe() string {
 	return "report from " + string(cmd.Copy.Node) + " on its replica of " + string(cmd.Resource)
 }
 
-// event is nothing: an entry does not know what was before it, so the node itself tells what has changed.
+// event returns no event. The previous status is not available here, so the reporting node logs the change
+// itself.
 func (cmd ReplicaReport) event(*State, uint64) Event { return Event{} }
 
-// Author is the only node that may say it.
+// Author returns the only node that may submit the command.
 func (cmd ReplicaReport) Author() ids.Node { return cmd.Copy.Node }

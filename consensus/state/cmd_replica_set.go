@@ -8,18 +8,19 @@ import (
 	"github.com/picket-ha/picket/consensus/reason"
 )
 
-// ReplicaSet is the owner's word that another node has every acknowledged write, or may lack some from now on (rule 24).
-// From format 9 on, a primary that has lost its disk and has all data again can also add itself.
+// ReplicaSet is an owner's report that another node has every acknowledged write, or may lack some from now on
+// (rule 24). From format 9 on, a primary that lost its disk and has recovered all data can also add itself.
 type ReplicaSet struct {
 	Resource ids.Resource    `json:"resource"`
 	Inc      ids.Incarnation `json:"inc"`
 	Epoch    ids.Epoch       `json:"epoch"`
 	Node     ids.Node        `json:"node"`
-	// Complete puts the node into the set, if that is still of the Version that the owner knew before it looked: a word
-	// that comes late must not undo a newer one.
+	// Complete adds the node to the in-sync set, and its absence removes the node. An addition requires that
+	// the set still has the Version that the owner read before it checked the replica, so that a delayed report
+	// cannot undo a newer one.
 	Complete bool   `json:"complete,omitempty"`
 	Version  uint64 `json:"version,omitempty"`
-	// Why it leaves, and how much it lacks at least.
+	// Why is the reason for a removal, and Bytes is a lower bound on the data that the node lacks.
 	Why   string `json:"why,omitempty"`
 	Bytes int64  `json:"bytes,omitempty"`
 }
@@ -32,7 +33,7 @@ func (cmd ReplicaSet) apply(c applyContext) Result {
 	if r := c.requireOwner(g.Name, cmd.Inc, cmd.Epoch); !r.OK() {
 		return r
 	}
-	// An owner that is about to lose its power would take with it the only copy that counts.
+	// An owner that is about to be powered off must not become the only in-sync replica.
 	if c.s.IsMarkedForFencing(cmd.Inc.Node, cmd.Inc.Boot) {
 		return refuse(reason.RefusedFenced, "node", string(cmd.Inc.Node))
 	}
@@ -70,13 +71,13 @@ func (cmd ReplicaSet) event(s *State, index uint64) Event {
 	return Event{}
 }
 
-// Author is the only node that may say it.
+// Author returns the only node that may submit the command.
 func (cmd ReplicaSet) Author() ids.Node { return cmd.Inc.Node }
 
 // storedLossAccepted follows the operator's name in Behind.Why. It is part of the replicated state and cannot be reworded.
 const storedLossAccepted = " gave its newer writes up"
 
-// Cause returns Why in the wording that is shown to people.
+// Cause returns Why in the wording that is used for display.
 func (b OutOfSyncNode) Cause() string {
 	if operator, ok := strings.CutSuffix(b.Why, storedLossAccepted); ok {
 		return operator + " accepted the loss of its newer writes"
@@ -84,7 +85,8 @@ func (b OutOfSyncNode) Cause() string {
 	return b.Why
 }
 
-// Reason says that the node cannot take the group over.
+// Reason returns a reason that explains why the node cannot take over group g, whose resource r is out of sync
+// there.
 func (b OutOfSyncNode) Reason(g ids.Group, r ids.Resource) reason.Reason {
 	why := b.Cause()
 	if why == "" {

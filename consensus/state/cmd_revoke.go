@@ -8,7 +8,8 @@ import (
 	"github.com/picket-ha/picket/consensus/reason"
 )
 
-// Revoke tells the owner to stop a group within For of applying it.
+// Revoke instructs the owner to stop a group within the duration For, measured from when the owner applies the
+// entry.
 type Revoke struct {
 	Group ids.Group     `json:"group"`
 	Epoch ids.Epoch     `json:"epoch"`

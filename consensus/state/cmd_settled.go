@@ -7,17 +7,17 @@ import (
 	"github.com/picket-ha/picket/consensus/reason"
 )
 
-// Settled says that the owner of a group has put a new configuration in place without giving the group up: what
-// Group.Dropped lists is stopped, verified, and no longer reserved to it.
+// Settled is an owner's report that it has applied a configuration change without releasing the group. It has
+// stopped the resources in Group.Dropped and verified that, so they no longer need to be reserved.
 type Settled struct {
 	Group ids.Group       `json:"group"`
 	Inc   ids.Incarnation `json:"inc"`
 	Epoch ids.Epoch       `json:"epoch"`
-	// At is the log index of that configuration, Group.HeldAt.
+	// At is the value of Group.HeldAt that the owner has applied.
 	At uint64 `json:"at"`
 }
 
-// apply ends the reservation of what an owner has stopped for a new configuration.
+// apply releases the reservations of the dropped resources and of their disks.
 func (cmd Settled) apply(c applyContext) Result {
 	if r := c.requireOwner(cmd.Group, cmd.Inc, cmd.Epoch); !r.OK() {
 		return r

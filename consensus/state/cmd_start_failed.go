@@ -5,22 +5,23 @@ import (
 	"github.com/picket-ha/picket/consensus/reason"
 )
 
-// StartFailed is the owner's word that a start failed and everything was stopped again, verified: it
-// releases the group.
+// StartFailed is an owner's report that a start failed, and that it has stopped all resources again and
+// verified that. It releases the group.
 type StartFailed struct {
 	Group ids.Group       `json:"group"`
 	Inc   ids.Incarnation `json:"inc"`
 	Epoch ids.Epoch       `json:"epoch"`
 	Why   string          `json:"why"`
-	// Resource is the one that did not start; "" where several did not, or before format 7.
+	// Resource is the resource that failed to start. It is "" if several failed, and before format 7.
 	Resource ids.Resource `json:"resource,omitempty"`
-	// At is the Group.HeldAt of what was started.
+	// At is the value that Group.HeldAt had for the resources that were started.
 	At uint64 `json:"at,omitempty"`
 }
 
 func (cmd StartFailed) apply(c applyContext) Result {
-	// One that ran already could not be restarted in place: that passes with the window, as what it was restarted for.
-	// What was started may be another content than the one in force by now: that counts against nobody.
+	// If the group was already running, this was a failed restart in place, which expires with the restart
+	// window like the failure that triggered it. If the resources have been reconfigured since the start began,
+	// the failure is not counted against the node.
 	first, outdated := true, false
 	if g := c.s.Group(cmd.Group); g != nil {
 		first, outdated = g.Phase == PhaseGranted, c.formatEnabled(7) && cmd.At != g.HeldAt
@@ -30,7 +31,8 @@ func (cmd StartFailed) apply(c applyContext) Result {
 	if r.OK() && c.s.Group(cmd.Group) != nil && !outdated {
 		f := c.recordFailure(cmd.Group, cmd.Inc.Node, cmd.Resource, cmd.Why)
 		f.Start, f.Barred, f.Away = f.Start || first, true, true
-		// An order to move is carried out once: a service that runs elsewhere is not stopped again and again to try.
+		// A move is attempted only once, so that a service that runs elsewhere is not stopped repeatedly for
+		// further attempts.
 		if g := c.mutableGroup(cmd.Group); c.formatEnabled(8) && first && g.MoveTo == cmd.Inc.Node {
 			g.MoveTo, g.MoveTerm = "", OverrideExpiry{}
 		}

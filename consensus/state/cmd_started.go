@@ -5,12 +5,13 @@ import (
 	"github.com/picket-ha/picket/consensus/reason"
 )
 
-// Started says that the owner has everything of the group running, for the first time or after a restart in place.
+// Started is an owner's report that all resources of the group are running, after the first start or after a
+// restart in place.
 type Started struct {
 	Group ids.Group       `json:"group"`
 	Inc   ids.Incarnation `json:"inc"`
 	Epoch ids.Epoch       `json:"epoch"`
-	// Restart is the log index of the order to restart that was carried out, 0 for the first start.
+	// Restart is the log index of the restart request that was completed, or 0 for the first start.
 	Restart uint64 `json:"restart,omitempty"`
 }
 
@@ -29,7 +30,7 @@ func (cmd Started) apply(c applyContext) Result {
 	g.Phase, g.Since = PhaseStarted, c.at
 	c.clearExclusion(g)
 	if gc := c.s.Config.Group(cmd.Group); g.MoveTo == cmd.Inc.Node && gc != nil && !gc.Failback && g.MoveTerm.IsZero() {
-		g.MoveTo = "" // a move leaves no residue behind
+		g.MoveTo = "" // A completed move leaves no constraint behind.
 	}
 	return Result{}
 }

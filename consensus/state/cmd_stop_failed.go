@@ -7,13 +7,15 @@ import (
 	"github.com/picket-ha/picket/consensus/reason"
 )
 
-// StopFailed says that something of the group may still run: the node is to be fenced.
+// StopFailed is an owner's report that a resource of the group may still be running after a stop, so that the
+// node is to be fenced.
 type StopFailed struct {
 	Group ids.Group       `json:"group"`
 	Inc   ids.Incarnation `json:"inc"`
 	Epoch ids.Epoch       `json:"epoch"`
 	Why   string          `json:"why"`
-	// Down is how long ago the first resource of the group was stopped, or 0 if unknown. It is only reported (format 9).
+	// Down is how long ago the first resource of the group was stopped, or 0 if unknown. It is used only in
+	// events (format 9).
 	Down time.Duration `json:"down,omitempty"`
 }
 

@@ -6,10 +6,10 @@ import (
 	"github.com/picket-ha/picket/consensus/reason"
 )
 
-// TokenEnd ends a join token that nobody has used.
+// TokenEnd revokes an unused join token.
 type TokenEnd struct {
 	Hash string `json:"hash"`
-	// By is an operator, or the join that was refused.
+	// By names the operator, or the refused join, that revokes the token.
 	By string `json:"by"`
 }
 
@@ -34,14 +34,16 @@ func (cmd TokenEnd) event(*State, uint64) Event {
 	return nodeEvent("", "join token %s was revoked by %s", TokenID(cmd.Hash), cmd.By)
 }
 
-// TokenID is what people call the token with that hash.
+// TokenID returns the short identifier that is displayed for the token with the given hash.
 func TokenID(hash string) string { return hash[:min(len(hash), 8)] }
 
-// revocationNote is the text of the note that RevokeTokenCommand makes. Logs hold it: it cannot be reworded.
+// revocationNote returns the text of the note that RevokeTokenCommand creates. Existing logs contain this text,
+// so it cannot be reworded.
 func revocationNote(hash string) string { return "join token " + TokenID(hash) + " was ended" }
 
-// RevokeTokenCommand is the command that ends a token. Before format 8 it is a note, which Apply does not heed: a leader of this
-// version does (TokenRevokedBy), and one of an older version admits with the token all the same.
+// RevokeTokenCommand returns the command that revokes a join token. Before format 8, that is a note, which
+// Apply does not enforce. A leader of this version enforces it through TokenRevokedBy, but a leader of an older
+// version still accepts the token.
 func (s *State) RevokeTokenCommand(hash, by string) Command {
 	if !s.FormatEnabled(8) {
 		return NoteCmd{Operator: by, Text: revocationNote(hash)}
@@ -49,7 +51,8 @@ func (s *State) RevokeTokenCommand(hash, by string) Command {
 	return TokenEnd{Hash: hash, By: by}
 }
 
-// TokenRevokedBy says who has ended a token by either command of RevokeTokenCommand, if anybody has.
+// TokenRevokedBy reports whether t was revoked by either of the commands that RevokeTokenCommand returns, and
+// by whom.
 func (s *State) TokenRevokedBy(t Token) (by string, ended bool) {
 	if i := slices.IndexFunc(s.Notes, func(n Note) bool { return n.Text == revocationNote(t.Hash) }); i >= 0 {
 		return s.Notes[i].Operator, true
@@ -57,7 +60,7 @@ func (s *State) TokenRevokedBy(t Token) (by string, ended bool) {
 	return t.EndedBy, t.Ended != 0
 }
 
-// UsableTokens lists the tokens that would admit a new machine at a time, in ms since 1970.
+// UsableTokens returns the tokens that would admit a new machine at the given time, in Unix milliseconds.
 func (s *State) UsableTokens(at int64) []Token {
 	return slices.DeleteFunc(slices.Clone(s.Tokens), func(t Token) bool {
 		_, ended := s.TokenRevokedBy(t)
@@ -65,7 +68,7 @@ func (s *State) UsableTokens(at int64) []Token {
 	})
 }
 
-// RevokedTokenReason is why a token that somebody has ended is refused.
+// RevokedTokenReason returns the reason for refusing a token that by has revoked.
 func RevokedTokenReason(by string) reason.Reason {
 	return reason.New(reason.RefusedToken, "why", "it was revoked by "+by+"; create a new one with picket token create")
 }

@@ -11,12 +11,12 @@ import (
 // MaxRetiredVotes is the number of replaced witness votes whose offers are remembered until they have been withdrawn.
 const MaxRetiredVotes = 8
 
-// VoteRecord is what must outlive a reboot about the witness vote of two nodes (format 9). The vote itself is part of
-// Raft's configuration, and this record gives it to nobody.
+// VoteRecord holds the facts about a two-node cluster's witness vote that must survive a reboot (format 9). The
+// vote itself is part of the Raft configuration, and this record does not assign it to any node.
 type VoteRecord struct {
 	// Index is the log index of the entry that wrote the record.
 	Index uint64 `json:"index,omitempty"`
-	// Current is the vote of Raft's configuration at that time.
+	// Current is the vote in the Raft configuration at that time.
 	Current vote.Vote `json:"current,omitzero"`
 	// Retired lists earlier votes whose offers may still be in their stores, oldest first.
 	Retired []vote.Vote `json:"retired,omitempty"`

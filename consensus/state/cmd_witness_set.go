@@ -8,7 +8,8 @@ import (
 	"github.com/picket-ha/picket/consensus/vote"
 )
 
-// WitnessSet says where two nodes have their third vote; "" is nowhere. The leader then changes the voters.
+// WitnessSet sets the address of a two-node cluster's witness store, or removes it if Address is "". The leader
+// then updates the Raft voters.
 type WitnessSet struct {
 	Address  string `json:"address,omitempty"`
 	Operator string `json:"operator,omitempty"`

@@ -10,7 +10,8 @@ import (
 
 func init() { useNamespaces = true }
 
-// TestChildProcessesAreKilled: what an agent leaves running ends with it, also where it has left the session, and holds nobody up.
+// TestChildProcessesAreKilled checks that processes that an agent leaves running do not block the call, and
+// that a PID namespace kills them even if they have left the agent's session.
 func TestChildProcessesAreKilled(t *testing.T) {
 	requirePrograms(t, "setsid")
 	for _, namespaced := range []bool{true, false} {
@@ -20,7 +21,7 @@ func TestChildProcessesAreKilled(t *testing.T) {
 			}
 			usePIDNamespace = namespaced
 			defer func() { usePIDNamespace = true }()
-			seconds := fmt.Sprint("86399.", os.Getpid()) // seconds, by which it is found
+			seconds := fmt.Sprint("86399.", os.Getpid()) // a unique duration that identifies the processes
 			dir := installAgent(t, "fence_apc", "setsid sleep "+seconds+" &\nsleep "+seconds+" &\n"+workingAgent)
 			st, err := New(testOptions("fence_apc", dir, "vm2"), true, failoverParams()).Verify(t.Context())
 			if err != nil || !st.On {

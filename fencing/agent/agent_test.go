@@ -26,7 +26,7 @@ const (
 	testSecret = "kanarien=vogel \"7'"
 )
 
-// testMetadata is the metadata of the agents of these tests, as fencing.py prints it.
+// testMetadata is the metadata of the fake agents, in the format that fencing.py prints.
 const testMetadata = `<?xml version="1.0" ?>
 <resource-agent name="fence_test" shortdesc="Test" >
 <parameters>
@@ -45,7 +45,8 @@ const testMetadata = `<?xml version="1.0" ?>
 </resource-agent>
 `
 
-// workingAgent is what an agent does with its machines: $dir/NAME holds on or off.
+// workingAgent is the script body of an agent that behaves correctly. The file $dir/NAME holds the state of
+// each machine, on or off.
 const workingAgent = `
 case $action in
 status) if [ "$(cat "$dir/$plug")" = on ]; then echo "Status: ON"; exit 0; fi; echo "Status: OFF"; exit 2 ;;
@@ -55,10 +56,11 @@ on | off) [ "$(cat "$dir/$plug")" != $action ] || { echo "Success: Already $acti
 *) exit 1 ;;
 esac`
 
-// daemonEnv makes the test program a daemon that runs sleep, with the value as its argument, as an agent.
+// daemonEnv is the environment variable that makes the test binary act as a daemon. That daemon runs sleep as
+// its agent, with the variable's value as the argument.
 const daemonEnv = "PICKET_TEST_AGENT"
 
-// useNamespaces says that agents get pid namespaces, as they do outside of tests. The integration tier sets it.
+// useNamespaces gives agents PID namespaces, as in production. Only builds with the integration tag set it.
 var useNamespaces bool
 
 func TestMain(m *testing.M) {
@@ -71,13 +73,14 @@ func TestMain(m *testing.M) {
 	os.Exit(m.Run())
 }
 
-// withShortPauses shortens the pauses of a device. Its agent is a real program, so it cannot run in virtual time.
+// withShortPauses shortens the pauses of d and returns d. Agents are real programs, so these tests cannot use
+// virtual time.
 func withShortPauses(d *Device) *Device {
 	d.PollMin, d.PollMax, d.Settle = 10*time.Millisecond, 10*time.Millisecond, 50*time.Millisecond
 	return d
 }
 
-// contextUntil returns a context that ends once over reports true.
+// contextUntil returns a context that is canceled once done returns true, or after a minute.
 func contextUntil(t *testing.T, done func() bool) context.Context {
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	t.Cleanup(cancel)
@@ -90,7 +93,8 @@ func contextUntil(t *testing.T, done func() bool) context.Context {
 	return ctx
 }
 
-// installAgent makes a directory with an agent, its metadata and its machines the one that is used.
+// installAgent creates a directory with a fake agent, its metadata and its machines, and points Dir at it for
+// the duration of the test.
 func installAgent(t *testing.T, name, body string) (dir string) {
 	t.Helper()
 	dir = t.TempDir()
@@ -106,7 +110,7 @@ func installAgent(t *testing.T, name, body string) (dir string) {
 	return dir
 }
 
-// agentScript is an agent that reads its parameters into variables, and goes on with what it does.
+// agentScript returns a shell script that reads its parameters into variables and then runs body.
 func agentScript(dir, body string) string {
 	return "#!/bin/sh\ndir=" + dir + `
 [ "$1" != -o ] || { cat "$dir/metadata"; exit 0; }
@@ -155,8 +159,8 @@ func failoverParams() device.Params {
 
 func openGate(context.Context) error { return nil }
 
-// TestFence: an agent that names machines by their UUID is given the right one, and the secret comes by its standard
-// input alone.
+// TestFence checks that an agent that lists machines with their UUIDs switches the right one, and that it
+// receives the secret only on standard input.
 func TestFence(t *testing.T) {
 	dir := installAgent(t, "fence_vmware_soap", workingAgent)
 	d := New(testOptions("fence_vmware_soap", dir, ""), false, failoverParams())
@@ -177,7 +181,7 @@ func TestFence(t *testing.T) {
 	if readFile(t, dir, "vm2") != "off" || readFile(t, dir, "vm3") != "on" {
 		t.Error("not the machine that was meant")
 	}
-	r = d.Power(t.Context(), fencing.OpOff, openGate) // and again, while it is off
+	r = d.Power(t.Context(), fencing.OpOff, openGate) // repeat while the machine is off
 	if r.Outcome != fencing.OutcomeOff || !r.AlreadyOff || r.Check() != nil {
 		t.Errorf("%+v, %v", r, r.Check())
 	}
@@ -195,7 +199,8 @@ func TestFence(t *testing.T) {
 	}
 }
 
-// TestIdentityByLookupMethod: what proves which machine is switched, for each way in which agents can tell.
+// TestIdentityByLookupMethod checks the identity that is reported for each way in which agents identify
+// machines.
 func TestIdentityByLookupMethod(t *testing.T) {
 	for _, c := range []struct {
 		what, agent, list, port string
@@ -232,14 +237,15 @@ func TestIdentityByLookupMethod(t *testing.T) {
 	}
 }
 
-// TestBadAgents: an agent that fails, in whichever way, proves nothing, holds nobody up and tells no secret.
+// TestBadAgents checks that an agent that fails in any way does not confirm fencing, block the device or leak a
+// secret.
 func TestBadAgents(t *testing.T) {
 	const on = "[ $action != status ] || { echo Status: ON; exit 0; }\n"
 	for _, c := range []struct {
 		what, does string
 		outcome    fencing.Outcome
 		says       string
-		until      string // The time is up once the agent was asked for these actions; empty if the call ends by itself.
+		until      string // The context is canceled once the agent has received these actions. Empty if the call ends on its own.
 	}{
 		{"hangs", "sleep 1000", fencing.OutcomeExpired, "", "status"},
 		{"ignores SIGTERM", "trap '' TERM; echo deaf >>$dir/asked; while :; do sleep 1; done", fencing.OutcomeExpired, "", "deaf"},
@@ -277,7 +283,7 @@ func TestBadAgents(t *testing.T) {
 	}
 }
 
-// TestUnusualOutput: CRLF and megabytes of output change nothing of what an agent says.
+// TestUnusualOutput checks that CRLF line endings and megabytes of output do not affect the result.
 func TestUnusualOutput(t *testing.T) {
 	for what, c := range map[string]string{
 		"CRLF":      strings.NewReplacer("Status: ON", "Status: ON\r", "Status: OFF", "Status: OFF\r").Replace(workingAgent),
@@ -293,7 +299,7 @@ func TestUnusualOutput(t *testing.T) {
 	}
 }
 
-// findProcesses lists the processes that have an argument.
+// findProcesses returns the IDs of the processes that have arg as an argument.
 func findProcesses(t *testing.T, arg string) (pids []int) {
 	t.Helper()
 	files, err := filepath.Glob("/proc/[0-9]*/cmdline")
@@ -310,7 +316,8 @@ func findProcesses(t *testing.T, arg string) (pids []int) {
 	return pids
 }
 
-// TestLoginRefusedOrUnreachable: a device that takes connections and not the login is told from one that is not there.
+// TestLoginRefusedOrUnreachable checks that a device that accepts connections but refuses the login is
+// distinguished from an unreachable one.
 func TestLoginRefusedOrUnreachable(t *testing.T) {
 	dir := installAgent(t, "fence_apc", "echo 'ERROR: Unable to connect/login to fencing device' >&2; exit 1")
 	l, err := net.Listen("tcp", "127.0.0.1:0")
@@ -330,7 +337,7 @@ func TestLoginRefusedOrUnreachable(t *testing.T) {
 	}
 }
 
-// TestUnusableAgent: what keeps this node from using an agent is said without asking the device.
+// TestUnusableAgent checks that local problems with an agent are reported without contacting the device.
 func TestUnusableAgent(t *testing.T) {
 	for what, c := range map[string]struct {
 		spoil func(dir string) error
@@ -364,7 +371,8 @@ func TestUnusableAgent(t *testing.T) {
 	}
 }
 
-// TestAgentDiesWithDaemon: an agent does not outlive the daemon. Its "off" could arrive when the machine works again.
+// TestAgentDiesWithDaemon checks that an agent does not outlive the daemon. Otherwise, its "off" command could
+// arrive after the machine is back in service.
 func TestAgentDiesWithDaemon(t *testing.T) {
 	seconds := fmt.Sprint("86398.", os.Getpid())
 	daemon := exec.Command(os.Args[0])

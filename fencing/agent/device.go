@@ -1,6 +1,6 @@
-// Package agent switches a node's power by a fence agent: a program fence_NAME, as Debian's fence-agents and
-// Pacemaker's users have them. It reads what it is to do from its standard input. What it says is not believed before
-// the status was read back.
+// Package agent controls a node's power through a fence agent, which is a fence_NAME program of the kind that
+// Debian's fence-agents package installs and Pacemaker uses. The agent reads its action and parameters from
+// standard input. A success that the agent reports is trusted only after the power status has been read back.
 package agent
 
 import (
@@ -20,10 +20,10 @@ import (
 	"github.com/picket-ha/picket/fencing/device"
 )
 
-// metadataTimeout is how long an agent may take to describe itself.
+// metadataTimeout is the time limit for an agent to print its metadata.
 const metadataTimeout = 3 * time.Second
 
-// Device is one machine that an agent switches.
+// Device controls one machine through a fence agent.
 type Device struct {
 	*call.Device
 	opts         Options
@@ -34,7 +34,7 @@ type Device struct {
 	offSemantics known.OffSemantics
 }
 
-// New makes the device of a node. It starts nothing.
+// New returns the device for a node. It does not run the agent.
 func New(o Options, trusted bool, callParams device.Params) *Device {
 	if callParams.UUID == nil {
 		callParams.UUID = func() string { return "" }
@@ -52,15 +52,16 @@ func New(o Options, trusted bool, callParams device.Params) *Device {
 		Login:      d.login,
 	}
 	d.Device = call.New(d.server, callParams)
-	// Each reading is a start of a program, which takes longer than any pause.
+	// Every reading starts a program, which takes longer than any pause between readings.
 	_, defaultTimeout := o.powerTimeouts()
 	d.PollMin, d.Limit = 100*time.Millisecond, cmp.Or(o.Timeout, defaultTimeout)
-	// Who runs the machine knows what it is doing. What its "off" is worth all the same, doubt says.
+	// A platform that runs the machine always knows its current state. unprovenOffReason separately decides
+	// whether its "off" proves anything.
 	d.SeenOn = d.SeenOn || !d.offSemantics.MayBeStale
 	return d
 }
 
-// describeTarget names what the agent switches.
+// describeTarget returns the address and the port that the agent controls, for use in messages.
 func (o *Options) describeTarget() string {
 	target := o.get("ip")
 	if o.Port != "" {
@@ -75,8 +76,9 @@ func (o *Options) describeTarget() string {
 	return target
 }
 
-// CheckPassword says why the agent could not be used on this node: it is not installed, does not know its parameters,
-// or has no secret. Nothing is sent.
+// CheckPassword returns an error if the agent cannot be used on this node, for example because it is not
+// installed, does not support a configured parameter, or needs a secret that cannot be read. It does not
+// contact the device.
 func (d *Device) CheckPassword() error {
 	ctx, cancel := context.WithTimeout(context.Background(), metadataTimeout)
 	defer cancel()
@@ -84,8 +86,9 @@ func (d *Device) CheckPassword() error {
 	return err
 }
 
+// prepare checks that the agent can be used on this node, and returns its path and its input.
 func (d *Device) prepare(ctx context.Context) (path string, in agentInput, err error) {
-	if err := d.opts.checkAllowed(); err != nil { // an older version took it
+	if err := d.opts.checkAllowed(); err != nil { // an older version may have accepted these options
 		return "", in, d.unusableError(err)
 	}
 	if path, _, err = findProgram(d.opts.Agent); err != nil {
@@ -105,7 +108,8 @@ func (d *Device) unusableError(err error) error {
 	return call.NewError(call.FaultPassword, err, d.opts.Agent+" "+err.Error())
 }
 
-// login finds the machine and reads its power status: an agent has no session, so only that shows whether it works.
+// login finds the machine and reads its power status. Agents have no sessions, so a status query is the only
+// way to learn whether the login works.
 func (d *Device) login(ctx context.Context, register func(call.Conn) bool) (call.Session, error) {
 	path, in, err := d.prepare(ctx)
 	if err != nil {
@@ -126,7 +130,7 @@ func (d *Device) login(ctx context.Context, register func(call.Conn) bool) (call
 	return s, nil
 }
 
-// session is the agent with its parameters, for one call.
+// session holds the agent's path and parameters for one call. It implements [call.Session].
 type session struct {
 	*call.Counter
 	d            *Device
@@ -134,14 +138,16 @@ type session struct {
 	in           agentInput
 	port         string
 	uuid         string
-	loginReading *bool // by the login, and not yet asked for
-	lastReadOn   bool  // as read last
-	// offRequested: off was asked for. From then on an "off" that proves nothing is an error.
+	loginReading *bool // the status that login read, until On consumes it
+	lastReadOn   bool  // the most recent reading
+	// offRequested is true once Switch has been asked to power the machine off. From then on, an "off" status
+	// that proves nothing is an error.
 	offRequested bool
-	notSuspended bool // it is off, and no memory of it is kept
+	notSuspended bool // the machine is known to be off without saved memory
 }
 
-// findTarget finds out which machine is switched, if the agent can tell. One with the operator's word need not be asked.
+// findTarget determines the port and the UUID of the machine, if the agent can identify machines. It skips the
+// lookup for a trusted device with a configured port.
 func (s *session) findTarget(ctx context.Context) error {
 	method := known.Finds[s.d.opts.Agent]
 	if method == known.ByPort || s.port != "" && (s.d.trusted || method == known.ByUUID) {
@@ -157,13 +163,13 @@ func (s *session) findTarget(ctx context.Context) error {
 		)
 	}
 	if method == known.ByUUID {
-		s.port, s.uuid = declared, declared // the status that follows fails if there is no such machine
+		s.port, s.uuid = declared, declared // the status query fails if there is no such machine
 		return nil
 	}
 	got, err := s.runAction(ctx, "list")
 	if err != nil || got.code != 0 {
 		if s.port != "" && ctx.Err() == nil {
-			return nil // it may be able to switch all the same: the identity stays unproven
+			return nil // the configured port may still work, but the identity stays unproven
 		}
 		return s.actionError(ctx, "list", got, err)
 	}
@@ -180,6 +186,7 @@ func (s *session) findTarget(ctx context.Context) error {
 	return err
 }
 
+// runAction runs the agent with the given action. extra holds additional lines of input.
 func (s *session) runAction(ctx context.Context, action string, extra ...string) (runResult, error) {
 	j := invocation{path: s.path, input: s.in.render(action, s.port, extra...)}
 	if len(s.in.snmpConf) > 0 {
@@ -197,7 +204,8 @@ func (s *session) runAction(ctx context.Context, action string, extra ...string)
 	return got, err
 }
 
-// writeSNMPConfig makes a directory with an snmp.conf that only this user can read, in memory where that is possible.
+// writeSNMPConfig writes conf to an snmp.conf file that only the current user can read, in a new temporary
+// directory, and returns that directory. It prefers /run, so that the secrets stay in memory.
 func writeSNMPConfig(conf []string) (string, error) {
 	dir, err := os.MkdirTemp("/run", "picket-snmp-")
 	if err != nil {
@@ -212,7 +220,7 @@ func writeSNMPConfig(conf []string) (string, error) {
 	return dir, nil
 }
 
-// actionError makes an error of how an agent ended.
+// actionError returns the error for a failed run of the agent.
 func (s *session) actionError(ctx context.Context, action string, got runResult, err error) error {
 	if err != nil {
 		return s.d.server.Errorf(call.FaultTimeout, err, "ran '%s' and %v", action, err)
@@ -228,9 +236,9 @@ func (s *session) actionError(ctx context.Context, action string, got runResult,
 	return s.d.server.Errorf(fault, nil, "ran '%s' and %s: %s", action, how, errorLine(got, s.in.secrets))
 }
 
-// isDeviceListening reports whether the device takes connections. Agents have one message for a device that is not reached and
-// one that refuses the login. They need different treatment: the one is tried again soon, the other blocks addresses
-// with many refused logins.
+// isDeviceListening reports whether the device accepts TCP connections. Agents print the same message for an
+// unreachable device and for a refused login, but the two cases need different handling: an unreachable device
+// is retried soon, whereas repeated refused logins can get this node's address blocked.
 func (s *session) isDeviceListening(ctx context.Context) bool {
 	host, port := s.d.opts.get("ip"), s.d.opts.get("ipport")
 	if m, err := loadMetadata(ctx, s.d.opts.Agent); err == nil && port == "" {
@@ -250,6 +258,7 @@ func (s *session) isDeviceListening(ctx context.Context) bool {
 	return true
 }
 
+// readStatus runs the 'status' action. An "on" result resets the machine's history.
 func (s *session) readStatus(ctx context.Context) (bool, error) {
 	got, err := s.runAction(ctx, "status")
 	if err == nil {
@@ -263,10 +272,11 @@ func (s *session) readStatus(ctx context.Context) (bool, error) {
 	return false, s.actionError(ctx, "status", got, err)
 }
 
-// UUID is what the agent calls the machine.
+// UUID returns the machine's UUID according to the agent, or "" if it is unknown.
 func (s *session) UUID(context.Context) (string, error) { return s.uuid, nil }
 
-// On reads the power status.
+// On reads the power status. After a power-off request, it reports off only once the machine must have stopped,
+// and returns an error for an "off" that proves nothing.
 func (s *session) On(ctx context.Context) (bool, error) {
 	on, err := false, error(nil)
 	if s.loginReading != nil {
@@ -283,8 +293,8 @@ func (s *session) On(ctx context.Context) (bool, error) {
 	return on, err
 }
 
-// checkOff returns an error if the machine is off and that proves nothing. If only the status of a board or an outlet
-// may be old, the command is sent first instead.
+// checkOff returns an error if the machine's "off" status does not prove that it is down. It returns nil if the
+// only doubt is a stale status from a board or an outlet, because sending the command resolves that doubt.
 func (s *session) checkOff(ctx context.Context) error {
 	if s.d.offSemantics.MayBeStale && !s.d.offSemantics.MemoryKept {
 		return nil
@@ -296,6 +306,8 @@ func (s *session) checkOff(ctx context.Context) error {
 	return nil
 }
 
+// unprovenOffReason returns the reason why the machine's "off" status does not prove that it is down, or "" if
+// it does.
 func (s *session) unprovenOffReason(ctx context.Context) string {
 	off := s.d.offSemantics
 	off.MemoryKept = s.mayKeepMemory(ctx)
@@ -307,7 +319,7 @@ func (s *session) unprovenOffReason(ctx context.Context) string {
 	})
 }
 
-// mayKeepMemory reports whether the memory of a machine that is off may be kept.
+// mayKeepMemory reports whether a machine that is reported as off may be suspended with its memory saved.
 func (s *session) mayKeepMemory(ctx context.Context) bool {
 	if s.d.offSemantics.MemoryKept && !s.notSuspended {
 		suspended, ok := s.isSuspended(ctx)
@@ -316,7 +328,8 @@ func (s *session) mayKeepMemory(ctx context.Context) bool {
 	return s.d.offSemantics.MemoryKept && !s.notSuspended
 }
 
-// isSuspended reports whether the machine is among those whose memory is kept, if there is a list of them.
+// isSuspended reports whether the machine is in the list of suspended machines. ok is false if there is no such
+// list for this agent or the query failed.
 func (s *session) isSuspended(ctx context.Context) (suspended, ok bool) {
 	query := s.d.offSemantics.SuspendedList
 	if query.Agent == "" {
@@ -344,12 +357,12 @@ func (s *session) isSuspended(ctx context.Context) (suspended, ok bool) {
 	return listContains(got.stdout, s.port), err == nil && got.code == 0
 }
 
-// Switch has the agent send one power command. Agents send none if the machine is in that state already: then no
-// command was accepted.
+// Switch runs the agent to send one power command. If the machine is already in the requested state, an agent
+// sends nothing, so Switch does not report the command as accepted.
 func (s *session) Switch(ctx context.Context, op fencing.Op) (bool, error) {
 	if op == fencing.OpOff {
 		s.offRequested = true
-		if s.lastReadOn && s.d.offSemantics.SkipsStatus { // it may have moved since
+		if s.lastReadOn && s.d.offSemantics.SkipsStatus { // the machine may have migrated since the last reading
 			if _, err := s.readStatus(ctx); err != nil {
 				return false, err
 			}
@@ -378,7 +391,7 @@ func (s *session) Switch(ctx context.Context, op fencing.Op) (bool, error) {
 		}
 		return true, s.d.server.Errorf(call.FaultState, nil, "reports that the machine is already %s", op)
 	case op == fencing.OpOff && s.lastReadOn:
-		if suspended, _ := s.isSuspended(ctx); suspended { // that was under way
+		if suspended, _ := s.isSuspended(ctx); suspended { // a suspend was already in progress
 			return true, s.d.server.Errorf(call.FaultIdentity, nil, "has suspended %s, which could resume from its saved memory", s.d.opts.Node)
 		}
 		updateHistory(s.historyKey(), func(p *history) { p.endedBoot = &s.d.callParams.Boot })
@@ -386,5 +399,5 @@ func (s *session) Switch(ctx context.Context, op fencing.Op) (bool, error) {
 	return true, nil
 }
 
-// Close has nothing to log out of.
+// Close does nothing, because agents have no session to close.
 func (s *session) Close() {}

@@ -9,25 +9,26 @@ import (
 	"github.com/picket-ha/picket/fencing/agent/known"
 )
 
-// history is what this process knows of a machine at an agent.
+// history holds what this process has observed about one machine through one agent.
 type history struct {
-	// seenOn says that it was read on.
+	// seenOn is true if the agent has reported the machine as on.
 	seenOn bool
-	// endedBoot is the boot that a command of picket's ended: the agent saw the machine on, sent the command, and saw
-	// it go off.
+	// endedBoot is the boot that a command from picket ended: the agent saw the machine on, sent the command,
+	// and saw the machine go off.
 	endedBoot *ids.Boot
-	// offSince is when the agent first called the machine off whose boot offBoot is to end.
+	// offSince is the time at which the agent first reported the machine as off while boot offBoot was being
+	// fenced.
 	offSince time.Time
 	offBoot  ids.Boot
 }
 
-// histories are those of all machines.
+// histories holds the history of every machine, indexed by session.historyKey.
 var histories struct {
 	sync.Mutex
 	of map[string]history
 }
 
-// updateHistory changes what is known of a machine.
+// updateHistory applies change to the history of the machine with the given key.
 func updateHistory(key string, change func(p *history)) {
 	histories.Lock()
 	defer histories.Unlock()
@@ -45,8 +46,9 @@ func historyOf(key string) history {
 	return histories.of[key]
 }
 
-// timeSinceReportedOff returns for how long a machine has been called off whose boot is to end. A reading from before that boot does
-// not count: it says nothing of when this one ended.
+// timeSinceReportedOff returns the time since the machine was first reported as off while boot was being
+// fenced. The first call for a boot starts the clock. Earlier readings do not count, because they reveal
+// nothing about when this boot ended.
 func timeSinceReportedOff(key string, boot ids.Boot) time.Duration {
 	var since time.Time
 	updateHistory(key, func(p *history) {
@@ -58,25 +60,28 @@ func timeSinceReportedOff(key string, boot ids.Boot) time.Duration {
 	return time.Since(since)
 }
 
-// historyKey identifies a machine: everything that an agent is told, except for how long it may take.
+// historyKey returns the key of the machine in histories. The key consists of the port and all options except
+// the timeout.
 func (s *session) historyKey() string {
 	o := s.d.opts
 	o.Timeout = 0
 	return fmt.Sprint(o, s.port)
 }
 
-// offEvidence is what is known of a machine that its agent calls off, besides that answer.
+// offEvidence holds everything else that is known about a machine that its agent reports as off.
 type offEvidence struct {
 	history
 	boot ids.Boot
-	// deviceSteady says that the device has answered for long. seenAlive reports whether any daemon knew the machine
-	// alive since this process began, or whether it was missed before that.
+	// deviceSteady is true if the device has been answering for a long time. seenAlive reports whether any
+	// daemon has seen the machine alive since this process started, or whether the machine had already been
+	// found missing before then.
 	deviceSteady bool
 	seenAlive    func() bool
 }
 
-// whyOffIsUnproven says what a machine may be that its agent calls off without a command of picket's in this call; "" if it
-// is dead. A machine that was off before anybody looked is dead if nobody has known it alive since, as after a power
+// whyOffIsUnproven returns the reason why a machine may not be down although its agent reports it as off
+// without a command from picket in this call. It returns "" if the machine is certainly down. A machine that
+// was already off at the first reading is down if no daemon has seen it alive since, as happens after a power
 // failure.
 func whyOffIsUnproven(off known.OffSemantics, ev offEvidence) string {
 	switch {

@@ -14,10 +14,10 @@ import (
 	"github.com/picket-ha/picket/fencing/device"
 )
 
-// kindName is what the kind is called in the cluster file, in ids and in the log.
+// kindName is the name of this kind in the cluster configuration, in device IDs and in the Raft log.
 const kindName = "agent"
 
-// Kind is a fence agent.
+// Kind is the kind of fence device that runs a fence agent.
 var Kind = device.Kind{
 	Name:  kindName,
 	ID:    kindName,
@@ -29,7 +29,8 @@ var Kind = device.Kind{
 	},
 }
 
-// decodeOptions are those of a device. One whose options cannot be read has none, and every call of it fails.
+// decodeOptions returns the options stored in d. If they cannot be decoded, the options are empty and every
+// call to the device fails.
 func decodeOptions(d state.FenceDevice) (o Options) {
 	if d.Other != nil {
 		_ = d.Other.DecodeOptions(&o)
@@ -50,17 +51,17 @@ func deviceInfo(o Options) device.Info {
 			info.Secrets = append(info.Secrets, p.Value)
 		}
 	}
-	if info.Host == "" { // it is found in another way
+	if info.Host == "" { // without an ip parameter, the parameters as a whole identify the device
 		info.Host = all
 	}
 	_, _ = fmt.Sscan(o.get("ipport"), &info.Port)
 	return info
 }
 
-// agentNamePattern is what the name of an agent looks like.
+// agentNamePattern matches a valid agent name.
 var agentNamePattern = regexp.MustCompile(`^fence_[a-z0-9_-]{1,60}$`)
 
-// readEntry reads the keys of an agent.
+// readEntry parses an agent entry of the cluster configuration into d. It implements Kind.Read.
 func readEntry(e *clusterfile.Entry, node ids.Node, d *state.FenceDevice) device.InlineSecret {
 	r := entryReader{e: e, node: node, o: Options{Node: node}, paramFields: map[string]clusterfile.Field{}}
 	trusted := false
@@ -107,19 +108,19 @@ func readEntry(e *clusterfile.Entry, node ids.Node, d *state.FenceDevice) device
 	return first
 }
 
-// entryReader gathers the options of one entry.
+// entryReader collects the options of one configuration entry.
 type entryReader struct {
 	e               *clusterfile.Entry
 	node            ids.Node
 	o               Options
-	agentField      clusterfile.Field // of the agent
+	agentField      clusterfile.Field // the 'agent' key
 	timeoutField    clusterfile.Field
-	paramFields     map[string]clusterfile.Field // parameters, by their new names
-	pacemakerFields []clusterfile.Field          // Pacemaker's own
+	paramFields     map[string]clusterfile.Field // the parameters, by their current names
+	pacemakerFields []clusterfile.Field          // Pacemaker's pcmk_* attributes
 	inlineSecrets   []device.InlineSecret
 }
 
-// readAgentName reads the name.
+// readAgentName parses and validates the 'agent' key.
 func (r *entryReader) readAgentName(f clusterfile.Field) {
 	s, ok := r.e.Text(f, "agent", "the name of a fence agent, such as fence_apc")
 	if !ok {
@@ -146,6 +147,7 @@ func (r *entryReader) readAgentName(f clusterfile.Field) {
 	r.o.Agent = s
 }
 
+// checkPlainText reports an error and returns false if v is too long or contains control characters.
 func (r *entryReader) checkPlainText(f clusterfile.Field, v string) bool {
 	if strings.IndexFunc(v, func(c rune) bool { return c < ' ' || c == 0x7f }) >= 0 || len(v) > 1024 {
 		r.e.Fail(f.Where(), "", "the value of '%s' is longer than 1024 bytes or contains control characters",
@@ -155,10 +157,10 @@ func (r *entryReader) checkPlainText(f clusterfile.Field, v string) bool {
 	return true
 }
 
-// maxParams is how many parameters an agent may be given; none has as many.
+// maxParams is the maximum number of parameters in an entry. No agent has that many.
 const maxParams = 100
 
-// readParams reads the parameters. A value is text, whatever YAML would make of it.
+// readParams parses the 'params' key. It treats every value as a string, whatever its YAML type.
 func (r *entryReader) readParams(f clusterfile.Field) {
 	list := r.e.Fields(f, "params of "+r.e.What, "one key per parameter, such as {ip: 10.20.30.5, username: picket}")
 	if len(list) > maxParams {
@@ -178,14 +180,16 @@ func (r *entryReader) readParams(f clusterfile.Field) {
 	}
 }
 
-// paramNamePattern is what the name of a parameter looks like.
+// paramNamePattern matches a valid parameter name.
 var paramNamePattern = regexp.MustCompile(`^[A-Za-z0-9_-]{1,64}$`)
 
+// addParam validates one parameter and records it under its current name.
 func (r *entryReader) addParam(p clusterfile.Field, v string) {
 	name := p.Name
 	if newName := known.Renamed[name]; newName != "" {
 		name = newName
-	} else if base, ok := strings.CutSuffix(name, "_file"); ok && known.IsSecret(known.Renamed[base]) { // passwd_file
+	} else if base, ok := strings.CutSuffix(name, "_file"); ok && known.IsSecret(known.Renamed[base]) {
+		// for example, passwd_file
 		name = known.Renamed[base] + "_file"
 	}
 	first, twice := r.paramFields[name]
@@ -195,7 +199,7 @@ func (r *entryReader) addParam(p clusterfile.Field, v string) {
 	case twice:
 		r.e.Fail(p.Key, "keep only one of them", "'%s' and '%s' are the same parameter", first.Name, p.Name)
 	case why != "" && name != "action" && normalizeBool(v) == "0":
-		return // it is not wanted
+		return // a refused parameter that is set to false is harmless
 	case why != "":
 		r.e.Fail(p.Key, fix, "the parameter '%s' is not allowed: %s", p.Name, why)
 	case name == "method" && v != "onoff":
@@ -216,18 +220,18 @@ func (r *entryReader) addParam(p clusterfile.Field, v string) {
 	r.paramFields[name] = p
 }
 
-// secretFileSetter has a device read a secret from a file.
+// secretFileSetter returns a function that changes a device to read the secret parameter name from a file.
 func secretFileSetter(name string) func(d *state.FenceDevice, path string) {
 	return func(d *state.FenceDevice, path string) {
 		o := decodeOptions(*d)
 		o.set(name+"_file", path)
-		other := *d.Other // the same is in another configuration
+		other := *d.Other // copy it, because another configuration shares the original
 		other.Options = state.NewOther(kindName, o).Options
 		d.Other = &other
 	}
 }
 
-// checkSupported refuses what no version of an agent can do.
+// checkSupported reports the errors that do not depend on the installed version of the agent.
 func (r *entryReader) checkSupported() {
 	for name, f := range r.paramFields {
 		if g, both := r.paramFields[name+"_file"]; both && known.IsSecret(name) {
@@ -248,7 +252,7 @@ func (r *entryReader) checkSupported() {
 	}
 }
 
-// suggestIPMIEntry is the entry that replaces fence_ipmilan.
+// suggestIPMIEntry returns the ipmitool entry that is equivalent to the fence_ipmilan options o.
 func suggestIPMIEntry(o *Options, node ids.Node) string {
 	host, user, file := "ITS-BMC", "admin", "/etc/picket/"+string(node)+".bmc"
 	for name, v := range map[string]*string{"ip": &host, "username": &user, "password_file": &file} {
@@ -267,8 +271,8 @@ func suggestIPMIEntry(o *Options, node ids.Node) string {
 		clusterfile.Clip(file), clusterfile.Clip(more))
 }
 
-// setTimeout gives the agent the time that it allows itself: one that is ended before has sent a command, and cannot
-// say what became of it.
+// setTimeout makes the timeout at least as long as the agent's own timeouts, up to maxTimeout. An agent that is
+// killed earlier may already have sent a command, and cannot report the result.
 func (r *entryReader) setTimeout() {
 	minimum, byDefault := r.o.powerTimeouts()
 	if r.o.Timeout == 0 {
@@ -286,7 +290,8 @@ func (r *entryReader) setTimeout() {
 	}
 }
 
-// warnAboutProof warns if an "off" of the agent will prove nothing.
+// warnAboutProof warns if the agent's "off" status cannot confirm fencing, does so only after a delay, or
+// relies on a trusted identity.
 func (r *entryReader) warnAboutProof(trusted bool) {
 	if better := known.Better[r.o.Agent]; better != "" {
 		r.e.Warn(r.agentField.Where(), "use "+better+" instead (see docs/reference/fence-devices.md)",
@@ -311,8 +316,9 @@ func (r *entryReader) warnAboutProof(trusted bool) {
 	}
 }
 
-// checkAgainstMetadata compares the entry with the agent's metadata, if it is installed. The result of the reading does not depend on
-// it: the log has to say the same wherever the file is read.
+// checkAgainstMetadata validates the entry against the agent's metadata, if the agent is installed. It only
+// reports errors and warnings. The parsed options must not depend on the metadata, because the Raft log entry
+// has to be the same wherever the file is read.
 func (r *entryReader) checkAgainstMetadata() {
 	ctx, cancel := context.WithTimeout(context.Background(), metadataTimeout)
 	defer cancel()
@@ -335,7 +341,7 @@ func (r *entryReader) checkAgainstMetadata() {
 	}
 }
 
-// requireParam refuses an entry without a parameter that its agent needs.
+// requireParam reports an error if the entry lacks the required parameter param.
 func (r *entryReader) requireParam(param string) {
 	name := cmp.Or(known.Renamed[param], param)
 	_, given := r.paramFields[name]
@@ -350,7 +356,7 @@ func (r *entryReader) requireParam(param string) {
 	}
 }
 
-// checkParam compares one parameter.
+// checkParam validates the name and the value of one parameter against the agent's metadata.
 func (r *entryReader) checkParam(m *metadata, name string, f clusterfile.Field) {
 	param := m.lookupParam(name)
 	if base, ok := secretParamOf(name); param == nil && ok {

@@ -1,6 +1,6 @@
 package agent
 
-// debianPackageOf is the Debian package that has an agent.
+// debianPackageOf returns the name of the Debian package that contains the agent.
 func debianPackageOf(name string) string {
 	if name == "fence_virt" || name == "fence_xvm" {
 		return "fence-virt"

@@ -17,25 +17,27 @@ import (
 	"github.com/picket-ha/picket/fencing/agent/known"
 )
 
-// metadata is what an agent says of itself (-o metadata).
+// metadata is the description that an agent prints when it is run with -o metadata.
 type metadata struct {
 	params []parameter
-	// canReboot reports whether it can reboot: one that cannot cuts a machine off from something, and leaves it running.
+	// canReboot is true if the agent has a reboot action. An agent without one only cuts a machine off from a
+	// network or from storage, and leaves it running.
 	canReboot bool
 }
 
-// parameter is one that an agent knows.
+// parameter describes one parameter that an agent supports.
 type parameter struct {
 	name         string
-	obsoletes    string // the name that old versions of the agent know it by
+	obsoletes    string // the name in older versions of the agent
 	deprecated   bool
 	required     bool
 	kind         string // string, boolean, integer, second or select
 	defaultValue string
-	options      []string // of a select
+	options      []string // the valid values, if kind is select
 }
 
-// parseMetadata reads the XML that an agent prints.
+// parseMetadata parses the XML metadata of an agent. It returns an error if the agent lacks the actions that
+// fencing requires.
 func parseMetadata(b []byte) (*metadata, error) {
 	var x struct {
 		XMLName xml.Name `xml:"resource-agent"`
@@ -56,11 +58,12 @@ func parseMetadata(b []byte) (*metadata, error) {
 			Name string `xml:"name,attr"`
 		} `xml:"actions>action"`
 	}
-	if i := bytes.IndexByte(b, '<'); i > 0 { // a warning of its interpreter
+	if i := bytes.IndexByte(b, '<'); i > 0 { // skip any warning from the agent's interpreter
 		b = b[i:]
 	}
 	d := xml.NewDecoder(bytes.NewReader(b))
-	// It is printed by hand: HTML's entities occur, and encodings that are ASCII in fact.
+	// Agents print the XML without an encoder, so it can contain HTML entities and can declare another encoding
+	// although it is plain ASCII.
 	d.Strict, d.Entity = false, xml.HTMLEntity
 	d.CharsetReader = func(_ string, in io.Reader) (io.Reader, error) { return in, nil }
 	if err := d.Decode(&x); err != nil {
@@ -92,7 +95,8 @@ func parseMetadata(b []byte) (*metadata, error) {
 	return m, nil
 }
 
-// lookupParam returns a parameter as the agent knows it: by that name, by the one that took its place, or by the old one.
+// lookupParam returns the agent's parameter with the given name, or else the one with the corresponding newer
+// or older name. It returns nil if there is none.
 func (m *metadata) lookupParam(name string) *parameter {
 	under, dash := strings.ReplaceAll(name, "-", "_"), strings.ReplaceAll(name, "_", "-")
 	for _, n := range []string{name, known.Renamed[name], under, dash} {
@@ -107,7 +111,7 @@ func (m *metadata) lookupParam(name string) *parameter {
 	return &m.params[i]
 }
 
-// configurableNames are the parameters that can be written.
+// configurableNames returns the names of the parameters that the cluster configuration may set.
 func (m *metadata) configurableNames() (out []string) {
 	for _, p := range m.params {
 		if !p.deprecated && known.Renamed[p.name] == "" && known.Refused[p.name] == "" && known.Dropped[p.name] == "" {
@@ -117,7 +121,8 @@ func (m *metadata) configurableNames() (out []string) {
 	return out
 }
 
-// checkValue says what a value of the parameter should be; "" where nothing is wrong.
+// checkValue returns "" if v is a valid value for the parameter, and otherwise a description of the valid
+// values.
 func (p *parameter) checkValue(v string) string {
 	switch {
 	case v == p.defaultValue && v != "":
@@ -138,7 +143,8 @@ func (p *parameter) checkValue(v string) string {
 	return ""
 }
 
-// normalizeBool is a boolean as agents want it, 1 or 0, or "" (fencing.py, _parse_input_stdin).
+// normalizeBool converts a boolean to "1" or "0", as agents expect (see _parse_input_stdin in fencing.py). It
+// returns "" if v is not a boolean.
 func normalizeBool(v string) string {
 	switch strings.ToLower(v) {
 	case "1", "yes", "on", "true":
@@ -149,7 +155,7 @@ func normalizeBool(v string) string {
 	return ""
 }
 
-// metadataCache has the descriptions of agents by their files. A file that changes is read again.
+// metadataCache holds the metadata of agents, by path. An entry is reloaded when the agent's file changes.
 var metadataCache struct {
 	sync.Mutex
 	by map[string]cachedMetadata
@@ -159,14 +165,15 @@ type cachedMetadata struct {
 	*metadata
 	err     error
 	size    int64
-	modTime time.Time // of the file
+	modTime time.Time // modification time of the agent's file
 	readAt  time.Time
 }
 
-// metadataRetry is how long an agent that could not describe itself is left alone.
+// metadataRetry is how long a failure to read an agent's metadata stays cached.
 const metadataRetry = 30 * time.Second
 
-// loadMetadata returns an agent's metadata. That takes a start of python, so it is asked once.
+// loadMetadata returns the metadata of the named agent. It caches the result, because reading the metadata
+// requires starting Python.
 func loadMetadata(ctx context.Context, name string) (*metadata, error) {
 	path, st, err := findProgram(name)
 	if err != nil {
@@ -180,7 +187,7 @@ func loadMetadata(ctx context.Context, name string) (*metadata, error) {
 	}
 	cached = readMetadata(ctx, path, st)
 	if errors.Is(cached.err, errTimedOut) && ctx.Err() != nil && time.Since(cached.readAt) < metadataTimeout/2 {
-		return nil, cached.err // it was given less time than it may take
+		return nil, cached.err // do not cache a timeout that the caller's short deadline caused
 	}
 	metadataCache.Lock()
 	defer metadataCache.Unlock()

@@ -15,15 +15,17 @@ import (
 	"github.com/picket-ha/picket/fencing/device"
 )
 
-// alwaysSucceedsAgent says yes to every command, as fence_virt does.
+// alwaysSucceedsAgent is the script body of an agent that reports success for every command, as fence_virt
+// does.
 var alwaysSucceedsAgent = strings.Replace(workingAgent, `echo "Success: Already $action"`, ":", 1)
 
-// TestOffWithoutCommand: what it proves that an agent calls a machine off that picket has not switched off.
+// TestOffWithoutCommand checks in which cases an "off" status confirms fencing although picket did not power
+// the machine off.
 func TestOffWithoutCommand(t *testing.T) {
 	lived := func(context.Context) bool { return true }
 	for _, c := range []struct {
 		what, agent string
-		seen        bool // this process has read it on
+		seen        bool // this process has seen the machine on
 		use         device.Params
 		proves      bool
 	}{
@@ -71,7 +73,8 @@ func TestOffWithoutCommand(t *testing.T) {
 	}
 }
 
-// TestOffBetweenStatusAndCommand: a machine that goes off between the reading and the command has gone by something else.
+// TestOffBetweenStatusAndCommand checks that fencing is not confirmed if a virtual machine goes off between the
+// reading and the command, because something else, such as a migration, stopped it.
 func TestOffBetweenStatusAndCommand(t *testing.T) {
 	for _, agent := range []string{"fence_virsh", "fence_xvm"} {
 		body := workingAgent
@@ -92,8 +95,9 @@ func TestOffBetweenStatusAndCommand(t *testing.T) {
 	}
 }
 
-// TestOffAfterEarlierCommand: a command that failed proves nothing where the machine then is off: it was being suspended, say.
-// A command that the agent saw work proves it also at the next attempt, and only for that boot.
+// TestOffAfterEarlierCommand checks that an "off" status after a failed command proves nothing, because the
+// machine may have been suspending. It also checks that a successful command confirms fencing in later attempts
+// too, but only for the same boot.
 func TestOffAfterEarlierCommand(t *testing.T) {
 	dir := installAgent(t, "fence_vmware_soap", strings.Replace(workingAgent, "on | off)",
 		`off) echo off >"$dir/$plug"; echo "ERROR: Failed: Timed out waiting to power OFF" >&2; exit 1 ;;`+"\non)", 1))
@@ -115,7 +119,8 @@ func TestOffAfterEarlierCommand(t *testing.T) {
 	}
 }
 
-// TestSuspendedVMwareMachine: fence_vmware_soap calls off what is suspended, and fence_vmware_rest lists it at the same vCenter.
+// TestSuspendedVMwareMachine checks that a suspended machine, which fence_vmware_soap reports as off, is
+// detected by running fence_vmware_rest against the same vCenter.
 func TestSuspendedVMwareMachine(t *testing.T) {
 	for _, c := range []struct {
 		was, list, mode string
@@ -125,7 +130,7 @@ func TestSuspendedVMwareMachine(t *testing.T) {
 		{"off", "vm3,\nvm2,\n", "", fencing.OutcomeFailed},
 		{"off", "", "exit 1", fencing.OutcomeFailed}, // an ESXi host without vCenter
 		{"on", "vm3,\n", "", fencing.OutcomeOff},
-		{"on", "vm2,\n", "", fencing.OutcomeFailed}, // its suspension was under way
+		{"on", "vm2,\n", "", fencing.OutcomeFailed}, // a suspend was already in progress
 		{"on", "", "exit 1", fencing.OutcomeOff},
 	} {
 		dir := installAgent(t, "fence_vmware_soap", workingAgent)
@@ -146,7 +151,8 @@ func TestSuspendedVMwareMachine(t *testing.T) {
 	}
 }
 
-// TestFormerlyAcceptedOptionsAreRefused: what an older version took, and what proves nothing, is not used.
+// TestFormerlyAcceptedOptionsAreRefused checks that agents and parameters that cannot confirm fencing are not
+// used, even though an older version accepted them.
 func TestFormerlyAcceptedOptionsAreRefused(t *testing.T) {
 	dir := installAgent(t, "fence_azure_arm", workingAgent)
 	o := testOptions("fence_azure_arm", dir, "vm2")
@@ -165,7 +171,7 @@ func TestFormerlyAcceptedOptionsAreRefused(t *testing.T) {
 	}
 }
 
-// TestPowerTimeouts: an attempt is as long as what the agent allows itself.
+// TestPowerTimeouts checks that the timeout of an attempt follows from the agent's own timeouts.
 func TestPowerTimeouts(t *testing.T) {
 	for _, c := range []struct {
 		agent        string
@@ -187,7 +193,8 @@ func TestPowerTimeouts(t *testing.T) {
 	}
 }
 
-// TestKnownAgentTables: what is known of agents is known of each that is installed, and docs/reference/fence-devices.md says the same.
+// TestKnownAgentTables checks that package known covers every installed agent, and that the table in
+// docs/reference/fence-devices.md matches known.Offs.
 func TestKnownAgentTables(t *testing.T) {
 	files, _ := filepath.Glob("/usr/sbin/fence_*")
 	for _, f := range files {
@@ -226,15 +233,16 @@ func TestKnownAgentTables(t *testing.T) {
 	}
 }
 
-// TestPrematureOff: OpenBMC calls off what still runs. Before that time is over it proves nothing, whatever the agent saw;
-// then it does, and another attempt does not wait anew. What was said of an earlier boot does not count for this one.
+// TestPrematureOff checks the delay for OpenBMC, which reports off while the machine is still running. An "off"
+// status confirms fencing only after the delay, whatever the agent saw, and a later attempt does not wait
+// again. Readings for an earlier boot do not count.
 func TestPrematureOff(t *testing.T) {
 	dir := installAgent(t, "fence_redfish", workingAgent)
 	o := testOptions("fence_redfish", dir, "vm2")
 	for _, c := range []struct {
 		what string
 		boot ids.Boot
-		age  time.Duration // of what the agent said before
+		age  time.Duration // time since the agent first reported off
 		want fencing.Outcome
 	}{
 		{"switched off a moment ago", "a", 0, fencing.OutcomeExpired},
@@ -248,7 +256,7 @@ func TestPrematureOff(t *testing.T) {
 		updateHistory(key, func(p *history) { p.offSince = p.offSince.Add(-c.age) })
 		ctx := t.Context()
 		if c.want != fencing.OutcomeOff {
-			// The time is up shortly after the machine has first been called off.
+			// Cancel the context shortly after the machine is first reported as off.
 			var reportedAt time.Time
 			ctx = contextUntil(t, func() bool {
 				if reportedAt.IsZero() && historyOf(key).offBoot == c.boot {

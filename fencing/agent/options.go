@@ -11,27 +11,31 @@ import (
 	"github.com/picket-ha/picket/fencing/call"
 )
 
-// Options are what an entry of the cluster file says of an agent. They are the same on every node, whether the agent is
-// installed there or not.
+// Options is the configuration of one agent entry. It is the same on every node, whether or not the agent is
+// installed there.
 type Options struct {
+	// Agent is the name of the program, such as fence_apc.
 	Agent string `json:"agent"`
-	// Params are sorted by name, each under its new name. Secrets are never among them, only the names of their files.
+	// Params holds the parameters under their current names, sorted by name. It never contains secrets, only
+	// the paths of the files that hold them.
 	Params []Param `json:"params,omitempty"`
-	// Port is what the agent switches: an outlet, a machine. Without one that is the machine that has the node's UUID,
-	// or the only one that there is.
-	Port string   `json:"port,omitempty"`
+	// Port is the outlet or machine that the agent controls. If Port is empty, the agent controls the machine
+	// with the node's UUID, or the only machine that the device has.
+	Port string `json:"port,omitempty"`
+	// Node is the node that the agent fences.
 	Node ids.Node `json:"node"`
-	// Timeout is how long one power operation may take. The log has it beside the options.
+	// Timeout is the time limit for one power operation. The Raft log stores it separately from the options.
 	Timeout time.Duration `json:"-"`
 }
 
-// Param is one parameter of the agent, or NAME_file for a secret called NAME.
+// Param is one parameter of an agent. For a secret called NAME, Name is NAME_file and Value is the path of the
+// file.
 type Param struct {
 	Name  string `json:"name"`
 	Value string `json:"value"`
 }
 
-// set adds a parameter, or gives it another value.
+// set adds a parameter or replaces its value.
 func (o *Options) set(name, value string) {
 	i, found := slices.BinarySearchFunc(o.Params, name, func(p Param, n string) int { return strings.Compare(p.Name, n) })
 	if found {
@@ -41,7 +45,7 @@ func (o *Options) set(name, value string) {
 	o.Params = slices.Insert(slices.Clone(o.Params), i, Param{name, value})
 }
 
-// get returns the value of a parameter, "" where it has none.
+// get returns the value of a parameter, or "" if it is not set.
 func (o *Options) get(name string) string {
 	for _, p := range o.Params {
 		if p.Name == name {
@@ -51,7 +55,7 @@ func (o *Options) get(name string) string {
 	return ""
 }
 
-// checkAllowed says why such a device is not used, where that is so.
+// checkAllowed returns an error if picket refuses to use the agent or one of its parameters.
 func (o *Options) checkAllowed() error {
 	for _, list := range []map[string][2]string{known.Never, known.Unusable} {
 		if why, found := list[o.Agent]; found {
@@ -66,29 +70,31 @@ func (o *Options) checkAllowed() error {
 	return nil
 }
 
-// secretParamOf returns which parameter a file holds, if NAME_file means that.
+// secretParamOf reports whether name has the form NAME_file for a secret parameter NAME, and returns NAME.
 func secretParamOf(name string) (string, bool) {
 	base, ok := strings.CutSuffix(name, "_file")
 	return base, ok && known.IsSecret(base)
 }
 
-// snmpConfTokens are the secrets of agents that call snmpget and snmpset with them, for everybody who can run ps (prepare_cmd
-// of fencing_snmp.py), and the words of snmp.conf(5) by which these programs find them themselves.
+// snmpConfTokens maps the secret parameters of SNMP agents to the equivalent snmp.conf(5) directives. These
+// agents would pass the secrets to snmpget and snmpset as arguments, which anyone who can run ps can read (see
+// prepare_cmd in fencing_snmp.py). With the directives, the programs read the secrets from a file instead.
 var snmpConfTokens = map[string]string{
 	"community": "defCommunity", "password": "defAuthPassphrase", "snmp_priv_passwd": "defPrivPassphrase",
 }
 
-// agentInput is what the agent reads from its standard input: a line for each parameter, under the name by which this
-// version of the agent knows it. One that it does not know is never sent: it would be written into the system's log,
-// with its value.
+// agentInput is the standard input of an agent. It has one line per parameter, under the name that the
+// installed version of the agent uses. A parameter that the agent does not support is never sent, because the
+// agent would write its name and value to the system log.
 type agentInput struct {
 	lines       []string
-	secrets     []string // the secrets
+	secrets     []string // values to keep out of messages
 	snmpConf    []string // lines of snmp.conf
-	actionParam string   // the names of these parameters
+	actionParam string   // the agent's names for these two parameters
 	portParam   string
 }
 
+// buildInput reads the secret files and returns the input for the agent that m describes.
 func (o *Options) buildInput(m *metadata) (in agentInput, err error) {
 	for _, p := range o.Params {
 		param, v := m.lookupParam(p.Name), p.Value
@@ -107,7 +113,7 @@ func (o *Options) buildInput(m *metadata) (in agentInput, err error) {
 				if base != "community" {
 					continue
 				}
-				v = "" // else the agent takes a default; net-snmp takes an empty one for none
+				v = "" // without the parameter the agent would use a default; net-snmp ignores an empty community
 			}
 		}
 		if t := normalizeBool(v); param.kind == "boolean" && t != "" {
@@ -116,7 +122,8 @@ func (o *Options) buildInput(m *metadata) (in agentInput, err error) {
 		in.lines = append(in.lines, param.name+"="+quoteValue(v))
 	}
 	if len(in.snmpConf) > 1 && o.get("snmp_sec_level") == "" && o.get("snmp_priv_passwd_file") != "" {
-		in.lines = append(in.lines, "snmp_sec_level=authPriv") // as the agent does where it sees both (complete_missed_params)
+		// the agent does this itself when it sees both secrets (complete_missed_params)
+		in.lines = append(in.lines, "snmp_sec_level=authPriv")
 	}
 	in.actionParam, in.portParam = "action", "plug"
 	if param := m.lookupParam("action"); param != nil {
@@ -128,7 +135,8 @@ func (o *Options) buildInput(m *metadata) (in agentInput, err error) {
 	return in, nil
 }
 
-// render is the whole input for an action at a port. Of a parameter that comes twice agents take the last value.
+// render returns the complete input for an action on a port. If a parameter occurs twice, agents use the last
+// value.
 func (in *agentInput) render(action, port string, extra ...string) string {
 	lines := append(slices.Concat(in.lines, extra), in.actionParam+"="+action)
 	if port != "" {
@@ -137,7 +145,8 @@ func (in *agentInput) render(action, port string, extra ...string) string {
 	return strings.Join(lines, "\n") + "\n"
 }
 
-// quoteValue keeps what fencing.py would take off a value: blanks around it, and one pair of quotes (_parse_input_stdin).
+// quoteValue quotes v if fencing.py would otherwise change it. fencing.py strips surrounding white space and
+// one pair of quotes (see _parse_input_stdin).
 func quoteValue(v string) string {
 	if v != strings.TrimSpace(v) || len(v) > 1 && v[0] == '"' && v[len(v)-1] == '"' {
 		return `"` + v + `"`

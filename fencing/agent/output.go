@@ -25,9 +25,9 @@ var (
 	uuidPattern           = regexp.MustCompile(`(?i)\b[0-9a-f]{8}-[0-9a-f]{4}-[0-9a-f]{4}-[0-9a-f]{4}-[0-9a-f]{12}\b`)
 )
 
-// parseStatus reads an agent's answer to 'status'; ok is false if it says nothing. Code 2 means off, but wrong
-// arguments end so, too (EC_BAD_ARGS of fencing.py, and shells): it counts only with the word, or from an agent that
-// prints nothing else.
+// parseStatus interprets the result of the 'status' action. ok is false if the result is inconclusive. Exit
+// code 2 means off, but it also signals invalid arguments (EC_BAD_ARGS in fencing.py, and in shells). It
+// therefore counts as off only if the output contains the word "off" or the agent printed nothing.
 func parseStatus(got runResult) (on, ok bool) {
 	switch got.code {
 	case 0:
@@ -38,8 +38,8 @@ func parseStatus(got runResult) (on, ok bool) {
 	return false, false
 }
 
-// classifyFailure classifies how an agent failed, by the codes of fencing.py and by its words: version 4.12.1 ends with 1
-// whatever happened.
+// classifyFailure classifies a failed run by the exit codes of fencing.py and by the agent's output. The output
+// is needed because version 4.12.1 exits with code 1 for every failure.
 func classifyFailure(got runResult) call.Fault {
 	text := got.stdout + got.stderr
 	switch {
@@ -55,10 +55,11 @@ func classifyFailure(got runResult) call.Fault {
 	return call.FaultTimeout
 }
 
-// listedMachine is an entry of an agent's list.
+// listedMachine is one entry in the output of the 'list' action.
 type listedMachine struct{ port, uuid string }
 
-// parseMachines reads the list of an agent: 'plug,alias', one of them a UUID; fence_virt has blanks between them.
+// parseMachines parses the output of the 'list' action. Each line has the form 'plug,alias', where one of the
+// two is a UUID; fence_virt separates them with spaces instead. Lines without a UUID are skipped.
 func parseMachines(list string, method known.LookupMethod) (out []listedMachine) {
 	for l := range strings.Lines(list) {
 		loc := uuidPattern.FindStringIndex(l)
@@ -77,7 +78,8 @@ func parseMachines(list string, method known.LookupMethod) (out []listedMachine)
 	return out
 }
 
-// listContains reports whether a machine is in the list of an agent, 'plug,alias'. Its name may have a comma.
+// listContains reports whether the 'plug,alias' lines in list include the machine at port. The machine's name
+// may itself contain a comma.
 func listContains(list, port string) bool {
 	for l := range strings.Lines(list) {
 		l = strings.ToLower(strings.TrimSpace(l))
@@ -88,8 +90,9 @@ func listContains(list, port string) bool {
 	return false
 }
 
-// findMachine finds a node's machine in a list: the one at the port that the operator wrote, else the one with the UUID
-// that the node declared. Two with the same UUID count as none: the wrong one could be hit.
+// findMachine returns the node's machine from list: the one at the configured port or, if port is empty, the
+// one with the UUID that the node declared. More than one match is an error, because the wrong machine could be
+// fenced. If a configured port is not listed, findMachine returns the zero value and no error.
 func findMachine(list []listedMachine, port, declared string) (found listedMachine, err error) {
 	n := 0
 	for _, m := range list {
@@ -114,8 +117,8 @@ func findMachine(list []listedMachine, port, declared string) (found listedMachi
 	return listedMachine{}, fmt.Errorf("lists %d machines with the node's UUID %s: set 'port:'", n, declared)
 }
 
-// errorLine is the line of an agent's output that says most of an error, without what its logger puts before it. A line
-// that holds a part of a secret is not shown at all.
+// errorLine returns the line of an agent's output that best describes an error, without the prefix that the
+// agent's logger adds. If that line contains part of a secret, errorLine returns a placeholder instead.
 func errorLine(got runResult, secrets []string) string {
 	best := ""
 	for _, s := range []string{got.stdout, got.stderr} {
@@ -138,10 +141,11 @@ func errorLine(got runResult, secrets []string) string {
 	return best
 }
 
-// minLeakLength is how many characters in a row of a secret are too many to show.
+// minLeakLength is the length of the shortest part of a secret that must not be shown.
 const minLeakLength = 5
 
-// containsSecret reports whether a text holds a part of a secret, as it is or as programs write it.
+// containsSecret reports whether text contains part of any of the secrets, either verbatim or in a common
+// encoding.
 func containsSecret(text string, secrets []string) bool {
 	text = strings.ToLower(text)
 	for _, secret := range secrets {
@@ -155,7 +159,7 @@ func containsSecret(text string, secrets []string) bool {
 			fmt.Sprintf("%x", secret),
 			strings.ReplaceAll(secret, "'", `'\''`),
 		}
-		for i := range 3 { // behind a user's name it may begin at any of three places
+		for i := range 3 { // after a user name, the secret can have any of the three base64 alignments
 			forms = append(forms, base64.StdEncoding.EncodeToString([]byte(secret + "   ")[min(i, len(secret)):]))
 		}
 		for _, f := range forms {
@@ -173,7 +177,7 @@ func containsSecret(text string, secrets []string) bool {
 	return false
 }
 
-// toPrintableLine makes one short printable line of a text of others.
+// toPrintableLine converts untrusted text to a single short line of printable characters.
 func toPrintableLine(s string) string {
 	s = strings.TrimSpace(strings.Map(func(r rune) rune {
 		switch {

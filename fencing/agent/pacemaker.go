@@ -9,8 +9,8 @@ import (
 	"github.com/picket-ha/picket/fencing/agent/known"
 )
 
-// readPacemakerAttributes reads what Pacemaker's own attributes say of this node: which port it has. The rest of them says how
-// Pacemaker goes about it, and is left out.
+// readPacemakerAttributes takes the node's port from the pcmk_* attributes and checks that they apply to the
+// node. The remaining attributes only control Pacemaker's own behavior, so they are ignored with a warning.
 func (r *entryReader) readPacemakerAttributes() {
 	for _, f := range r.pacemakerFields {
 		v, ok := r.e.Text(f, f.Name, "its value")
@@ -51,7 +51,8 @@ func (r *entryReader) readPacemakerAttributes() {
 
 func isSeparator(c rune) bool { return strings.ContainsRune(" ,;\t", c) }
 
-// suggestAgentEntry is the entry that a command of pcs or crm means, or the output of one, without its secrets.
+// suggestAgentEntry converts a pcs or crm command, or its output, to the equivalent configuration entry, and
+// returns it as a hint. It replaces secrets with references to a file.
 func suggestAgentEntry(words []string, node ids.Node) string {
 	name, params := "fence_NAME", []string{}
 	for _, w := range words {

@@ -20,12 +20,12 @@ import (
 	"github.com/picket-ha/picket/integration/wait"
 )
 
-// TestPDU runs Debian's fence_apc_snmp against a PDU that snmpd plays. Its secrets must not be in the arguments of the
-// programs that it calls.
+// TestPDU runs Debian's fence_apc_snmp against a PDU that snmpd simulates. It checks that no secret appears in
+// the arguments of the programs that the agent runs.
 func TestPDU(t *testing.T) {
 	t.Parallel()
 	requirePrograms(t, "fence_apc_snmp", "snmpd", "snmpget")
-	if os.Geteuid() == 0 { // Root's secrets for SNMP are written to /run.
+	if os.Geteuid() == 0 { // As root, the SNMP secrets are written to /run.
 		if !testns.Apart(t, unix.CLONE_NEWNS) {
 			return
 		}
@@ -85,8 +85,9 @@ func TestPDU(t *testing.T) {
 	}
 }
 
-// TestVirt runs Debian's fence_virt against its fence_virtd, with libvirt's test driver behind it: a machine that is
-// shut off there, as it is on a host that it was migrated away from, is not dead; one that the agent has ended is.
+// TestVirt runs Debian's fence_virt against fence_virtd with libvirt's test driver. It checks that fencing is
+// confirmed for a machine that the agent powered off, but not for one that was already shut off, as it would be
+// on a host that it has migrated away from.
 func TestVirt(t *testing.T) {
 	t.Parallel()
 	requirePrograms(t, "fence_virt", "fence_virtd")
@@ -126,7 +127,7 @@ groups { }
 		t.Errorf("shut off there: %+v", r)
 	}
 	u.UUID = func() string { return otherUUID }
-	for range 2 { // and again, while it is off
+	for range 2 { // repeat while the machine is off
 		if r := New(o, false, u).Power(t.Context(), fencing.OpOff, openGate); r.Outcome != fencing.OutcomeOff ||
 			r.Identity != fencing.IdentityMatched {
 			t.Errorf("switched off: %+v", r)

@@ -20,7 +20,7 @@ import (
 	"github.com/picket-ha/picket/integration/bmcsim"
 )
 
-// requirePrograms skips a test where this machine lacks a program.
+// requirePrograms skips the test unless all the programs are installed.
 func requirePrograms(t *testing.T, programs ...string) {
 	t.Helper()
 	for _, p := range programs {
@@ -30,15 +30,15 @@ func requirePrograms(t *testing.T, programs ...string) {
 	}
 }
 
-// fakeChassis is a machine that is on or off.
+// fakeChassis is a simulated machine that is either on or off.
 type fakeChassis struct{ off atomic.Bool }
 
 func (c *fakeChassis) On() bool        { return !c.off.Load() }
 func (c *fakeChassis) PowerOff() error { c.off.Store(true); return nil }
 func (c *fakeChassis) PowerOn() error  { c.off.Store(false); return nil }
 
-// TestIPMILan runs Debian's fence_ipmilan against a BMC. The cluster file refuses it, for its password; here it stands
-// for every agent that is made with fencing.py.
+// TestIPMILan runs Debian's fence_ipmilan against a simulated BMC. The cluster configuration rejects this agent
+// because it exposes the password, but here it represents all agents that are built on fencing.py.
 func TestIPMILan(t *testing.T) {
 	t.Parallel()
 	requirePrograms(t, "fence_ipmilan", "ipmitool")
@@ -63,7 +63,8 @@ func TestIPMILan(t *testing.T) {
 	if st, err := d.Verify(t.Context()); err != nil || !st.On {
 		t.Fatalf("%+v, %v", st, err)
 	}
-	// Verify has cached the metadata. CheckPassword alone gives Python only three seconds to print it.
+	// Verify has cached the metadata. On its own, CheckPassword would give Python only three seconds to print
+	// it.
 	if err := d.CheckPassword(); err != nil {
 		t.Fatal(err)
 	}
@@ -74,8 +75,8 @@ func TestIPMILan(t *testing.T) {
 	t.Logf("off, and read twice, in %v: %s", r.Took.Round(time.Millisecond), r.Detail)
 }
 
-// TestVCenter runs Debian's fence_vmware_rest against a vCenter that knows one machine: what is suspended is not dead,
-// also where that was under way when the command came.
+// TestVCenter runs Debian's fence_vmware_rest against a simulated vCenter with one machine. It checks that a
+// suspended machine does not count as down, even if the suspend was still in progress when the command arrived.
 func TestVCenter(t *testing.T) {
 	t.Parallel()
 	requirePrograms(t, "fence_vmware_rest")

@@ -14,40 +14,43 @@ import (
 	"github.com/picket-ha/picket/consensus/launcher"
 )
 
-// Dir is where fence agents are installed. Tests have others.
+// Dir is the directory in which fence agents are installed. Tests override it.
 var Dir = "/usr/sbin"
 
-// usePIDNamespace says that an agent gets a pid namespace. Tests also do without, as some machines have to.
+// usePIDNamespace makes each agent run in its own PID namespace. Tests turn it off to cover machines that
+// cannot create namespaces.
 var usePIDNamespace = true
 
 const (
-	// maxStdout is how much is kept of what an agent prints: the begin, since a list of machines is read from it; maxStderr
-	// of its errors: the end. The rest is read and dropped.
+	// maxStdout and maxStderr limit how much of an agent's output is kept. For standard output the beginning is
+	// kept, because the list of machines is parsed from it, and for standard error the end. The rest is read
+	// and discarded.
 	maxStdout, maxStderr = 1 << 20, 16 << 10
-	// killTimeout is how long after SIGKILL an agent that hangs in the kernel is waited for.
+	// killTimeout is how long to wait after SIGKILL for an agent that is blocked in the kernel.
 	killTimeout = time.Second
 )
 
-// invocation is one run of an agent.
+// invocation specifies one run of an agent.
 type invocation struct {
 	path  string
-	args  []string // never a secret: everybody on the machine can read them
+	args  []string // never a secret, because every local user can read arguments
 	input string
 	env   []string
 }
 
-// runResult is how it ended.
+// runResult holds the exit code and the output of an agent.
 type runResult struct {
-	code           int // 128 and more: a signal
+	code           int // 128 or more if a signal killed the agent
 	stdout, stderr string
 }
 
-// errTimedOut says that an agent was ended because its time was over. It is never a success.
+// errTimedOut reports that an agent was killed because its deadline passed. Such a run never counts as a
+// success.
 var errTimedOut = errors.New("timed out and was killed")
 
-// runAgent runs an agent until it ends or ctx does, and then ends whatever it has started. The agent is the first process of
-// a pid namespace, so the kernel kills all the others with it (pid_namespaces(7)). If namespaces cannot be made, its
-// process group is killed.
+// runAgent runs an agent until it exits or ctx is done, and then kills every process that the agent started.
+// The agent is the first process in a new PID namespace, so the kernel kills all the others when it exits (see
+// pid_namespaces(7)). If no namespace can be created, its process group is killed instead.
 func runAgent(ctx context.Context, j invocation) (runResult, error) {
 	if ctx.Err() != nil {
 		return runResult{}, errTimedOut
@@ -56,8 +59,8 @@ func runAgent(ctx context.Context, j invocation) (runResult, error) {
 	done := make(chan error, 1)
 	var code int
 	go func() {
-		// It is tied to the daemon. A power command must not outlive who ordered it: it could arrive when the machine
-		// works again.
+		// The launcher ties the agent's lifetime to the daemon's. A power command must not outlive the daemon
+		// that ordered it, because it could arrive after the machine is back in service.
 		env := []string{"PATH=/usr/sbin:/usr/bin:/sbin:/bin", "HOME=/root", "LC_ALL=C.UTF-8", "PYTHONWARNINGS=ignore"}
 		p := launcher.Program{Path: j.path, Args: append([]string{j.path}, j.args...), Env: append(env, j.env...), Apart: usePIDNamespace}
 		var err error
@@ -86,7 +89,7 @@ func runAgent(ctx context.Context, j invocation) (runResult, error) {
 	return runResult{code: code, stdout: stdout.text(), stderr: stderr.text()}, nil
 }
 
-// headBuffer keeps the begin of a stream.
+// headBuffer is an io.Writer that keeps the first limit bytes of a stream.
 type headBuffer struct {
 	limit     int
 	buf       bytes.Buffer
@@ -100,7 +103,7 @@ func (h *headBuffer) Write(b []byte) (int, error) {
 	return len(b), nil
 }
 
-// text is what is kept, in whole lines.
+// text returns the kept output as valid UTF-8. If the output was truncated, it omits the incomplete last line.
 func (h *headBuffer) text() string {
 	s := h.buf.String()
 	if h.truncated {
@@ -109,7 +112,7 @@ func (h *headBuffer) text() string {
 	return strings.ToValidUTF8(s, "?")
 }
 
-// tailBuffer keeps the end of a stream.
+// tailBuffer is an io.Writer that keeps the last limit bytes of a stream.
 type tailBuffer struct {
 	limit     int
 	buf       []byte
@@ -136,10 +139,11 @@ func (t *tailBuffer) text() string {
 	return strings.ToValidUTF8(s, "?")
 }
 
-// errNotInstalled says that an agent is not installed.
+// errNotInstalled reports that an agent is not installed.
 var errNotInstalled = errors.New("is not installed on this node")
 
-// findProgram returns the path of an agent, or why it must not be run as root.
+// findProgram returns the path and the file information of the named agent. It returns an error if the agent is
+// missing or is not safe to run as root.
 func findProgram(name string) (string, os.FileInfo, error) {
 	path := filepath.Join(Dir, name)
 	st, err := os.Stat(path)

@@ -8,21 +8,25 @@ import (
 	"github.com/picket-ha/picket/fencing/agent/known"
 )
 
-// How long a power operation may be given. The log takes no attempt that is longer.
+// minTimeout and maxTimeout bound the timeout of a power operation. The state machine rejects an attempt that
+// is longer than maxTimeout.
 const (
 	minTimeout = 5 * time.Second
 	maxTimeout = state.MaxDeadline
-	// baseCheckTimeout bounds a check: two starts of python at most, and the answers of a management server.
+	// baseCheckTimeout is the usual time limit for a check, and maxCheckTimeout the largest. A check starts
+	// Python at most twice and waits for the responses of a management server.
 	baseCheckTimeout, maxCheckTimeout = 20 * time.Second, time.Minute
 )
 
-// timeoutMargin is for the starts of python, and the readings before and after the command.
+// timeoutMargin is the time that is added for starting Python and for the readings before and after the
+// command.
 const timeoutMargin = 5 * time.Second
 
-// secondsParam is how long an agent allows itself for one of its waits: by the operator's word, else by its own.
+// secondsParam returns the value of one of the agent's timing parameters: the configured value if there is one,
+// and otherwise the agent's default.
 func (o *Options) secondsParam(name string) time.Duration {
 	n, err := strconv.Atoi(o.get(name))
-	if err != nil || n <= 0 { // 0 stands for no bound
+	if err != nil || n <= 0 { // to the agent, 0 means no limit
 		own, ok := known.Times[o.Agent][name]
 		if n = own; !ok {
 			n = known.Usual[name]
@@ -31,20 +35,21 @@ func (o *Options) secondsParam(name string) time.Duration {
 	return time.Duration(min(n, 86400)) * time.Second
 }
 
-// powerTimeouts is how long an agent may take for a power operation by its own account, and how long it is given if the
-// operator says nothing: it looks at the machine between its pauses, which takes a while, too.
+// powerTimeouts returns how long the agent's own timeouts allow a power operation to take, and the timeout that
+// picket uses if none is configured. The second value is larger, up to maxTimeout, because the agent's status
+// queries between its pauses also take time.
 func (o *Options) powerTimeouts() (minimum, byDefault time.Duration) {
 	pollInterval, powerTimeout := o.secondsParam("stonith_status_sleep"), o.secondsParam("power_timeout")
 	minimum = o.secondsParam("login_timeout") + o.secondsParam("shell_timeout") + o.secondsParam("power_wait") +
 		time.Duration(powerTimeout.Seconds()*float64(pollInterval))
-	minimum = max(minimum, o.secondsParam("timeout")) // fence_virt and fence_xvm have this one for all
+	minimum = max(minimum, o.secondsParam("timeout")) // fence_virt and fence_xvm have only this one timeout
 	minimum += known.OffSemanticsOf(o.Agent).StillOnFor
 	byDefault = (minimum + powerTimeout/3 + timeoutMargin).Round(time.Second)
 	return minimum, min(byDefault, maxTimeout)
 }
 
-// checkTimeout is how long a check may take, which asks for a list and for the status: longer if the agent waits
-// longer.
+// checkTimeout returns the time limit for a check, which runs the 'list' and 'status' actions. The limit grows
+// if the agent's own timeouts are longer than usual.
 func (o *Options) checkTimeout() time.Duration {
 	defaults := Options{}
 	extra := o.secondsParam("login_timeout") + o.secondsParam("shell_timeout") -

@@ -6,15 +6,15 @@ import (
 	"github.com/picket-ha/picket/consensus/ids"
 )
 
-// AddedResource is a resource that was added to a group while that ran, and that has not run since. It never takes the others
-// down with it: where it does not start they run on without it, also after a takeover.
+// AddedResource is a resource that was added to a running group and has not run yet. If it fails to start, the
+// other resources keep running without it, even after a failover.
 type AddedResource struct {
 	Resource ids.Resource `json:"resource"`
-	// Why is why it did not start; "" while it was not tried.
+	// Why explains why the resource failed to start. It is "" until a start has been attempted.
 	Why string `json:"why,omitempty"`
 }
 
-// FindAdded returns the entry of a resource that has not run in the group yet, or nil.
+// FindAdded returns the element of g.Added for the given resource, or nil.
 func (g *Group) FindAdded(id ids.Resource) *AddedResource {
 	for i := range g.Added {
 		if g.Added[i].Resource == id {
@@ -24,8 +24,9 @@ func (g *Group) FindAdded(id ids.Resource) *AddedResource {
 	return nil
 }
 
-// clearFailuresOfChanged forgets what went wrong with resources that a new configuration changes or takes out: a failure counts for
-// the content that failed. Where it is not known which resource it was, any change of the group's counts.
+// clearFailuresOfChanged clears the failures of resources that a new configuration changes or removes, because
+// a failure applies only to the parameters that failed. A failure of an unknown resource is cleared by any
+// change to the group's resources.
 func (c applyContext) clearFailuresOfChanged(g *Group, old, now *GroupConfig) {
 	if !c.formatEnabled(7) || old == nil || now == nil || SameResources(old.Resources, now.Resources) {
 		return
@@ -48,7 +49,7 @@ func (c applyContext) clearFailuresOfChanged(g *Group, old, now *GroupConfig) {
 	}
 }
 
-// isResourceUnchanged reports whether two lists have a resource with the same parameters, or neither has it.
+// isResourceUnchanged reports whether the resource has the same parameters in both lists, or is in neither.
 func isResourceUnchanged(a, b []ResourceConfig, id ids.Resource) bool {
 	x, y := findResource(a, id), findResource(b, id)
 	return (x == nil && y == nil) || (x != nil && y != nil && SameParameters(*x, *y))
@@ -62,10 +63,10 @@ func findResource(list []ResourceConfig, id ids.Resource) *ResourceConfig {
 	return &list[i]
 }
 
-// Resource returns the resource of that id, or nil.
+// Resource returns the group's resource with the given ID, or nil.
 func (g *GroupConfig) Resource(id ids.Resource) *ResourceConfig { return findResource(g.Resources, id) }
 
-// recordAdded notes what a running group is given besides what it ran.
+// recordAdded records in g.Added the resources in now that are new to the running group.
 func (c applyContext) recordAdded(g *Group, now []ResourceConfig) {
 	if !c.formatEnabled(7) || g.Phase != PhaseStarted {
 		return
@@ -77,8 +78,9 @@ func (c applyContext) recordAdded(g *Group, now []ResourceConfig) {
 	}
 }
 
-// recordAddedDuringMove does the same for a group that is on its way from one owner to the next, for what is put at the end of its
-// list. What stands before another resource may be needed by that, and is started in its order.
+// recordAddedDuringMove is like recordAdded for a group that is moving between owners, but records only
+// resources that were appended to the list. A resource that precedes another may be needed by it, and is
+// started in the normal order.
 func (c applyContext) recordAddedDuringMove(g *Group, old, now *GroupConfig) {
 	if !c.formatEnabled(8) || g.Phase != PhaseRevoked && g.Phase != PhaseGranted || g.Stopped || old == nil || now == nil {
 		return

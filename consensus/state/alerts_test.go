@@ -42,7 +42,7 @@ func (g generator) alertCommand() state.Command {
 	return cmd
 }
 
-// alertCluster is a cluster of one node whose alerts go to two places.
+// alertCluster is a one-node cluster whose configuration has two alert targets.
 type alertCluster struct {
 	t *testing.T
 	s state.State
@@ -89,7 +89,7 @@ func (x *alertCluster) applyConfig() state.Result {
 	return x.apply(state.ConfigSet{Base: x.s.Revision, Config: x.c, Operator: "ann"})
 }
 
-// deliveries are those of the newest message: "mail:ann mail:bob=sent".
+// deliveries formats the deliveries of the latest message, as in "mail:ann mail:bob=sent".
 func (x *alertCluster) deliveries() string {
 	var out []string
 	for _, d := range x.s.Alerts.Messages[len(x.s.Alerts.Messages)-1].Deliveries {
@@ -101,7 +101,8 @@ func (x *alertCluster) deliveries() string {
 	return strings.Join(out, " ")
 }
 
-// TestAlerts: what is told waits for its targets in the log, and of two leaders one tells it.
+// TestAlerts checks that the state tracks the delivery of a message to each target, and that only one of two
+// identical alerts from different leaders is accepted.
 func TestAlerts(t *testing.T) {
 	x := newAlertCluster(t)
 	if x.applyConfig().OK() {
@@ -144,8 +145,8 @@ func TestAlerts(t *testing.T) {
 	}
 }
 
-// TestAlertsBounded: a target that never answers costs no more than so many messages, and none of those that wait is
-// dropped for a newer one.
+// TestAlertsBounded checks that an unresponsive target cannot grow the alert history beyond its limit, and that
+// no pending message is dropped for a newer one.
 func TestAlertsBounded(t *testing.T) {
 	x := newAlertCluster(t)
 	x.applyLine("raise")
@@ -175,7 +176,8 @@ func repeatValue[T any](v T, n int) []T {
 	return out
 }
 
-// TestAlertTopics: what was told ends once, and how often it came is remembered for a day.
+// TestAlertTopics checks that a topic is opened and resolved once per occurrence, and that it is removed only
+// by Alert.Forget and not by a jump of the wall clock.
 func TestAlertTopics(t *testing.T) {
 	x := newAlertCluster(t)
 	x.applyLine("raise")
@@ -217,7 +219,8 @@ func TestAlertTopics(t *testing.T) {
 	}
 }
 
-// TestFormatOfWebhooks: a program of format 7 does not know these fields, so they wait for format 8.
+// TestFormatOfWebhooks checks that webhook formats, routing keys and links require format 8, because a program
+// that supports only format 7 does not know these fields.
 func TestFormatOfWebhooks(t *testing.T) {
 	for want, targets := range map[int][]state.AlertTarget{
 		7: {{Webhook: &state.AlertWebhook{URL: "a"}}},

@@ -35,7 +35,8 @@ func systemdResource(name string) state.ResourceConfig {
 	return state.ResourceConfig{Systemd: &state.SystemdResource{Unit: name}}
 }
 
-// TestClaims holds pairs of resources against one another: can two nodes have them at the same time?
+// TestClaims checks, for pairs of resources, whether their claims conflict, and that CheckStep agrees with
+// ConflictingClaim.
 func TestClaims(t *testing.T) {
 	const hb = "/etc/ha.d/resource.d/"
 	for _, c := range []struct {
@@ -100,7 +101,8 @@ func TestClaims(t *testing.T) {
 	}
 }
 
-// TestDirectoryOfDevices: nodes of format 7 keep it for one group, so all do until format 8 is in force.
+// TestDirectoryOfDevices checks that a device directory stays reserved for one group until format 8 is enabled,
+// because nodes that support only format 7 reserve it.
 func TestDirectoryOfDevices(t *testing.T) {
 	a, b := ocfResource("ZFS", "importargs:=-d /dev/disk/by-id"), ocfResource("ZFS", "importargs:=-d /dev/disk/by-id")
 	a.ID, b.ID = "a", "b"
@@ -112,7 +114,8 @@ func TestDirectoryOfDevices(t *testing.T) {
 	}
 }
 
-// doubleGrantViolations is what CheckStep says to a grant of one resource while another group's owner has the other.
+// doubleGrantViolations returns the violations that CheckStep finds in a grant of resource a while the owner of
+// another group holds b.
 func doubleGrantViolations(a, b state.ResourceConfig) (out []state.Violation) {
 	n := state.Node{Name: "n1", Up: ids.Incarnation{Node: "n1", Boot: "b", Gen: 1}}
 	before := state.State{Format: state.Format, Index: 2, Nodes: []state.Node{n}, Groups: []state.Group{

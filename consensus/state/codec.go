@@ -10,16 +10,18 @@ import (
 	"reflect"
 )
 
-// Version is the format of entries and snapshots. A newer one is refused, never guessed at.
+// Version is the version of the encoding of entries, and of snapshots before format 8. The decoders reject an
+// unknown version instead of guessing its meaning.
 const Version = 1
 
-// MaxEntry is the largest encoded entry, in bytes: room for a whole configuration with its source.
+// MaxEntry is the size limit of an encoded entry, in bytes. It is large enough for a complete configuration
+// with its source text.
 const MaxEntry = 8 << 20
 
 const entryMagic = 'P'
 
-// Encode renders an entry: magic 'P', version, kind, then the command as JSON with its time. The
-// bytes are stable: golden files hold them.
+// Encode encodes an entry as the magic byte 'P', the version byte, the kind byte, and a JSON object with the
+// time, command and ID. The encoding must not change, and golden files verify that.
 func Encode(e Entry) ([]byte, error) {
 	if e.Cmd == nil {
 		return nil, fmt.Errorf("encode entry: no command")
@@ -42,8 +44,8 @@ func Encode(e Entry) ([]byte, error) {
 	return append([]byte{entryMagic, Version, number}, body...), nil
 }
 
-// Decode parses an entry strictly: unknown fields, kinds or versions and trailing bytes are errors. A
-// committed entry that does not decode must stop the process (rule 17).
+// Decode decodes an entry strictly: unknown fields, kinds or versions and trailing bytes are errors. The caller
+// must stop the process if a committed entry cannot be decoded (rule 17).
 func Decode(b []byte) (Entry, error) {
 	switch {
 	case len(b) < 3 || b[0] != entryMagic:
@@ -71,8 +73,8 @@ func Decode(b []byte) (Entry, error) {
 	return Entry{At: env.At, Cmd: cmd, ID: env.ID}, nil
 }
 
-// unmarshalStrict parses one JSON object. A null, or nothing at all, is not one: it would leave v as it is,
-// and a command of zeros is not what somebody committed.
+// unmarshalStrict decodes exactly one JSON object into v and rejects unknown fields. It also rejects null and
+// empty input, which would leave v unchanged and so yield a zero command that was never committed.
 func unmarshalStrict(b []byte, v any) error {
 	if len(b) == 0 || b[0] != '{' {
 		return fmt.Errorf("not a JSON object")
@@ -88,8 +90,8 @@ func unmarshalStrict(b []byte, v any) error {
 	return nil
 }
 
-// EncodeState renders the whole state for a snapshot; DecodeState reads it back. Equal states give
-// equal bytes.
+// EncodeState encodes the complete state as a snapshot that DecodeState can read. Equal states produce equal
+// bytes.
 func EncodeState(s State) ([]byte, error) {
 	b, err := json.Marshal(s)
 	if err != nil {
@@ -98,8 +100,9 @@ func EncodeState(s State) ([]byte, error) {
 	return append([]byte{entryMagic, snapshotVersion(s.Format), 0}, b...), nil
 }
 
-// snapshotVersion is the format in force, from format 8 on. A snapshot takes the place of the Raise on which an older
-// program would end, and need not have a field that it does not know: it would go on, by other rules than the others.
+// snapshotVersion returns the version byte of a snapshot, which from format 8 on is the enabled format. A
+// snapshot replaces the Raise entry that would stop an older program, and it may contain no field unknown to
+// that program. Without this byte, the program would continue under different rules than the other nodes.
 func snapshotVersion(format int) byte {
 	if format < 8 {
 		return Version
@@ -107,7 +110,8 @@ func snapshotVersion(format int) byte {
 	return byte(format)
 }
 
-// DecodeState parses what EncodeState wrote, strictly.
+// DecodeState decodes a snapshot written by EncodeState. It rejects unknown fields, unknown versions and
+// trailing bytes.
 func DecodeState(b []byte) (State, error) {
 	if len(b) < 3 || b[0] != entryMagic || b[2] != 0 {
 		return State{}, fmt.Errorf("decode state: not a picket snapshot")
@@ -125,7 +129,7 @@ func DecodeState(b []byte) (State, error) {
 	return s, nil
 }
 
-// Digest is the hex SHA-256 of the encoded state: equal on every node at an equal index.
+// Digest returns the hex SHA-256 hash of the encoded state. It is the same on every node at the same log index.
 func (s State) Digest() string {
 	b, err := EncodeState(s)
 	if err != nil {

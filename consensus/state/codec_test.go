@@ -28,13 +28,13 @@ func typeName(v any) string { return fmt.Sprintf("%T", v) }
 
 func equalPrefix(a, b netip.Prefix) bool { return a == b }
 
-// fullWatchdog is a declaration with every field set.
+// fullWatchdog returns a watchdog declaration with every field set.
 func fullWatchdog() *state.Watchdog {
 	return &state.Watchdog{Device: "/dev/watchdog0", Identity: "iTCO_wdt", Timeout: 3 * time.Second, Longest: 4 * time.Second, Measured: 3200 * time.Millisecond,
 		Held: true, Armed: true, Doubts: []reason.Code{reason.WatchdogSoft, reason.WatchdogSystemd}}
 }
 
-// sampleCommands is one full command of every kind. A field that is added must be set here, too.
+// sampleCommands returns one populated command of every kind. The golden files record their encoding.
 func sampleCommands(t testing.TB) []state.Command {
 	c, err := scenario.Config("node n1 ipmi-1@2 trusted\nnode n2\ngroup web n1,n2 ip1,disk1 failback\nsingle\n")
 	if err != nil {
@@ -106,7 +106,8 @@ func sampleCommands(t testing.TB) []state.Command {
 	}
 }
 
-// sampleState is a state in which every kind of thing occurs.
+// sampleState returns a state that contains nodes, groups, fences, tokens, keys, notes and a configuration
+// history.
 func sampleState(t testing.TB) state.State {
 	var s state.State
 	lines := "admit n1 member eth0=10.0.0.1 eth1=10.1.0.1|mint a ttl=1800000000000|admit n2 member eth0=10.0.0.2 tok=a key=b|up n1 boot=a uuid=1|up n2 boot=b uuid=2|CONFIG|grant web n1 why=PREFERRED_NODE|started web|tick n1 k=4|revoke web why=NODE_STANDBY|standby n1|released web|grant web n2|monitor web ip1 cause=gone|move db n2|grant db n2|startfailed db cause=no_disk|want db stopped|intent n2 why=LOST_SILENT|begin n2 exec=n1 dev=ipmi-1|end n2 1 off guid=2|confirm n2 off=1|standby n1 off|grant web n1|up n1 boot=a2 uuid=1|leave n1|key offer sealed=x|note hello|CONFIG"
@@ -133,7 +134,8 @@ func sampleState(t testing.TB) state.State {
 	return s
 }
 
-// checkGolden compares bytes with a file of their hex and text form: three bytes of head, then JSON.
+// checkGolden compares b with a golden file, which holds the three header bytes in hex followed by the JSON
+// text.
 func checkGolden(t *testing.T, name string, b []byte) {
 	t.Helper()
 	file := filepath.Join("testdata", "codec", name+".golden")
@@ -155,7 +157,7 @@ func checkGolden(t *testing.T, name string, b []byte) {
 	}
 }
 
-// TestGoldenBytes holds the bytes of every kind of entry and of a snapshot.
+// TestGoldenBytes checks that the encoding of every kind of entry, and of a snapshot, does not change.
 func TestGoldenBytes(t *testing.T) {
 	kinds := map[byte]bool{}
 	for _, cmd := range sampleCommands(t) {
@@ -184,14 +186,16 @@ func TestGoldenBytes(t *testing.T) {
 	checkGolden(t, "state", b)
 }
 
-// TestEncodeRejectsUnregisteredType: what is not in the table of commands never gets into a log, where it would stop every node.
+// TestEncodeRejectsUnregisteredType checks that a type missing from the command table cannot be encoded. In the
+// log, it would stop every node.
 func TestEncodeRejectsUnregisteredType(t *testing.T) {
 	if b, err := state.Encode(state.Entry{Cmd: &state.NoteCmd{}}); err == nil {
 		t.Errorf("encoded as %x", b)
 	}
 }
 
-// TestPreWatchdogBytesRoundTrip: entries and a snapshot that were written before watchdogs were known mean what they meant, byte for byte.
+// TestPreWatchdogBytesRoundTrip checks that entries and a snapshot written before watchdog support still
+// decode, and encode to the same bytes.
 func TestPreWatchdogBytesRoundTrip(t *testing.T) {
 	files, err := filepath.Glob("testdata/codec/before_watchdog/*.golden")
 	if err != nil || len(files) != 4 {
@@ -234,7 +238,8 @@ func TestPreWatchdogBytesRoundTrip(t *testing.T) {
 	}
 }
 
-// TestDecodeRefuses: a committed entry is taken as it was meant, or not at all.
+// TestDecodeRefuses checks that malformed, unknown and oversized entries and snapshots are rejected instead of
+// being partly decoded.
 func TestDecodeRefuses(t *testing.T) {
 	for name, in := range map[string]string{
 		"nothing":             "",
@@ -276,7 +281,7 @@ func TestDecodeRefuses(t *testing.T) {
 	}
 }
 
-// TestDigest: equal states have equal digests, and any difference shows.
+// TestDigest checks that equal states have equal digests, and that different states do not.
 func TestDigest(t *testing.T) {
 	a, b := sampleState(t), sampleState(t)
 	if a.Digest() != b.Digest() || len(a.Digest()) != 64 {
@@ -296,7 +301,7 @@ func TestDigest(t *testing.T) {
 	}
 }
 
-// TestBatchOrder: the order of the renewals in a batch does not matter.
+// TestBatchOrder checks that the order of the renewals in a LeaseTick does not affect the state.
 func TestBatchOrder(t *testing.T) {
 	s := sampleState(t)
 	s, _ = state.Apply(s, s.Index+1, state.Entry{Cmd: state.NodeUp{Node: "n2", Boot: "b9", Session: 4}})
@@ -324,7 +329,7 @@ func FuzzDecode(f *testing.F) {
 		}
 		once, err := state.Encode(e)
 		if err != nil {
-			return // it grew by escapes beyond the limit
+			return // Escaping made the entry exceed the size limit.
 		}
 		again, err := state.Decode(once)
 		if err != nil {
@@ -352,7 +357,7 @@ func FuzzDecodeState(f *testing.F) {
 		if err != nil {
 			return
 		}
-		_ = state.Check(s) // whatever it is, nothing panics
+		_ = state.Check(s) // Check must not panic on any decodable state.
 		once, err := state.EncodeState(s)
 		if err != nil {
 			t.Fatal(err)

@@ -6,19 +6,21 @@ import (
 	"github.com/picket-ha/picket/consensus/ids"
 )
 
-// Command is what an entry of the log says is to be done: a closed set. Each is in a file of its own (cmd_*.go), with
-// all that is asked of every command; who reports what to the leader says more of it (report.go).
+// Command is the operation in a Raft log entry. The set of commands is closed, and each is defined in its own
+// file, cmd_*.go. Commands that nodes report to the leader also implement the interfaces in report.go.
 type Command interface {
-	// apply changes the state, or refuses.
+	// apply updates c.s or returns a refusal. After a refusal, Apply discards any changes.
 	apply(c applyContext) Result
-	// describe names the command where it is refused, in an operator's words.
+	// describe returns a noun phrase that names the command in a refusal message for operators.
 	describe() string
-	// event is what it did, as the state shows it after the entry with that index.
+	// event describes the effect of the command. s is the state after the entry with the given index was
+	// applied.
 	event(s *State, index uint64) Event
 }
 
-// commands are all kinds of commands, by the byte that names each on disk, with the format that each came with. A new one
-// comes last, with the newest Format; DESIGN.md has the recipe. A byte is never used anew.
+// commands lists all kinds of commands, indexed by the byte that identifies each on disk, with the format that
+// introduced it. Append a new command with the newest Format, as DESIGN.md describes, and never reuse a number.
+// packaging/release.sh parses this table.
 var commands = [...]commandKind{
 	1:  kindOf[NodeAdmit](1),
 	2:  kindOf[NodeRemove](1),
@@ -53,7 +55,9 @@ var commands = [...]commandKind{
 	31: kindOf[NodeQuarantine](1),
 	32: kindOf[Settled](1),
 	33: kindOf[GroupRestart](1),
-	34: kindOf[Raise](1), // it came with 7, and is what puts that in force: apply asks what every node knows
+	// Raise was added with format 7, but must be usable before it. Its apply method checks what every node
+	// supports.
+	34: kindOf[Raise](1),
 	35: kindOf[Addition](7),
 	36: kindOf[ClaimDisk](7),
 	37: kindOf[Lapse](7),
@@ -72,15 +76,15 @@ var commands = [...]commandKind{
 	50: kindOf[Renumber](9),
 }
 
-// NewestKind is the newest kind that this version knows. A log may hold any kind up to it.
+// NewestKind is the highest command kind that this version supports. A log may contain any kind up to it.
 const NewestKind = len(commands) - 1
 
-// LogKinds is what a program must count to, as `picket daemon --check --log-kinds` counts, to read a log in which that
-// format is in force: the kinds of commands, and one more for each format after 7. The programs of 0.1.0 compare this
-// number alone, and know nothing of formats there.
+// LogKinds returns the value that a program must support in `picket daemon --check --log-kinds` to read a log
+// with the given format. It is the number of command kinds, plus one for each format after 7. Version 0.1.0
+// compares only this number and does not consider formats in that check.
 func LogKinds(format int) int {
 	if format <= 1 {
-		return 33 // Raise is not in such a log
+		return 33 // A log of format 1 contains no Raise.
 	}
 	newest := 0
 	for i, k := range commands {
@@ -91,10 +95,10 @@ func LogKinds(format int) int {
 	return newest + max(0, format-7)
 }
 
-// commandKind is how the commands of one kind are known and read.
+// commandKind describes one command type and how to decode it.
 type commandKind struct {
 	typ    reflect.Type
-	format int // no entry has the command before that is in force
+	format int // the format that must be enabled before the command is used
 	decode func([]byte) (Command, error)
 }
 
@@ -102,7 +106,7 @@ func kindOf[T Command](format int) commandKind {
 	return commandKind{reflect.TypeFor[T](), format, decodeCommand[T]}
 }
 
-// kindByType are the bytes of the kinds.
+// kindByType maps each command type to its kind byte.
 var kindByType = func() map[reflect.Type]byte {
 	out := map[reflect.Type]byte{}
 	for i, k := range commands[1:] {
@@ -111,7 +115,7 @@ var kindByType = func() map[reflect.Type]byte {
 	return out
 }()
 
-// decodeCommand is the command of one type.
+// decodeCommand decodes a command of type T, and validates it if T has a checkSupported method.
 func decodeCommand[T Command](b []byte) (Command, error) {
 	var c T
 	err := unmarshalStrict(b, &c)
@@ -121,22 +125,23 @@ func decodeCommand[T Command](b []byte) (Command, error) {
 	return c, err
 }
 
-// Holds reports whether an encoded entry has a command of that kind, without a look at the rest.
+// Holds reports whether the encoded entry b contains a command of type T. It reads only the header.
 func Holds[T Command](b []byte) bool {
 	return len(b) > 2 && b[0] == entryMagic && b[2] == kindByType[reflect.TypeFor[T]()]
 }
 
-// Entry is a command with the proposer's wall clock (ms since 1970), which is used for display, for
-// the life of join tokens, and where it can only delay something; nothing is safe because of it.
+// Entry is a Raft log entry. At is the proposer's wall-clock time in Unix milliseconds. It is used for display,
+// for the expiry of join tokens, and where it can only cause a delay. Safety never depends on it.
 type Entry struct {
 	At  int64
 	Cmd Command
-	// ID names the command of an operator, which is carried out once however often it is in the log (dedup.go).
+	// ID optionally identifies an operator's command, so that it is applied only once even if it appears in the
+	// log several times (see dedup.go).
 	ID string
 }
 
-// AffectedGroup is the one group for whose owner an entry may have changed something; "" where it may be any. What is given back
-// may be taken over by another group.
+// AffectedGroup returns the only group whose owner cmd can affect, or "" if it may affect any group. A command
+// that releases resources is of the second sort, because another group may take them over.
 func AffectedGroup(cmd Command) ids.Group {
 	if c, ok := cmd.(interface{ affectedGroup() ids.Group }); ok {
 		return c.affectedGroup()

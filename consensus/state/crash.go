@@ -7,22 +7,25 @@ import (
 	"github.com/picket-ha/picket/consensus/ids"
 )
 
-// commonCauseWindow is how long after the fall of one node that of another may have the same cause. Machines that lost their
-// power together are back one after the other: a big one takes minutes to boot, and the log stands still until there is a
-// majority.
+// commonCauseWindow is the time within which the crashes of different nodes are assumed to have the same cause.
+// Machines that lose power together return at different times, because a large server takes minutes to boot,
+// and nothing is committed until there is quorum.
 const commonCauseWindow = 10 * time.Minute
 
-// Crash is an end of a boot that nobody asked for.
+// Crash records that a node went down without a clean shutdown or an operator's request, for example because it
+// lost power or was fenced automatically.
 type Crash struct {
-	Entry uint64 `json:"entry"` // log index at which it was known: that of its fence, where it has one
-	// Fresh says that another node which falls now falls with it.
+	Entry uint64 `json:"entry"` // log index at which it was recorded; the fence's ID, if it has one
+	// Fresh is set while a crash of another node would be attributed to the same cause.
 	Fresh bool `json:"fresh,omitempty"`
-	// Alone says that it counts against the node: it was fenced, and no other node fell at about that time.
+	// Alone is set if the crash counts toward quarantine, because the node was fenced and no other node crashed
+	// at about the same time.
 	Alone bool `json:"alone,omitempty"`
 }
 
-// recordCrash notes that a boot of a node has ended, or must. What happens to several nodes at once speaks against none of them:
-// somebody cut the power of the site. That is once for each: a node that falls again has done so alone.
+// recordCrash records that a boot of the named node has crashed or is being fenced. Crashes of several nodes at
+// about the same time count against none of them, because they suggest a site-wide power failure. Each node is
+// excused only once per incident: if it crashes again, that crash counts.
 func (c applyContext) recordCrash(name ids.Node, fenced bool) {
 	if !c.formatEnabled(8) || c.s.Config.quarantineLimit().Count <= 0 {
 		return
@@ -44,12 +47,14 @@ func (c applyContext) recordCrash(name ids.Node, fenced bool) {
 			o.Quarantined = 0
 		}
 	}
-	// Of those that do not count the newest is enough: who fell with an earlier one has been told so.
+	// Of the crashes that do not count, only the latest is needed. Nodes that crashed together with an earlier
+	// one have already been excused.
 	crashes := slices.DeleteFunc(slices.Clone(n.Falls), func(f Crash) bool { return !f.Alone })
 	n.Falls = keepLast(append(crashes, Crash{Entry: c.index, Fresh: true, Alone: fenced && alone}), MaxQuarantineCount+1)
 }
 
-// nextExpiry is how long after its entry a fall loses a meaning, and what is left of it then. It counts within a window.
+// nextExpiry returns how long after its entry the crash next loses one of its flags, and the crash that remains
+// then. Fresh lasts for commonCauseWindow, and Alone lasts for the given quarantine window.
 func (f Crash) nextExpiry(window time.Duration) (time.Duration, Crash) {
 	d := commonCauseWindow
 	if f.Alone && (!f.Fresh || window < d) {
@@ -59,7 +64,8 @@ func (f Crash) nextExpiry(window time.Duration) (time.Duration, Crash) {
 	return d, f
 }
 
-// expireCrash ends what the fall of an entry means.
+// expireCrash clears the next flag of the crash with the given log index, and removes the crash if no flag
+// remains. It reports whether it found the crash.
 func (c applyContext) expireCrash(entry uint64) bool {
 	for i := range c.s.Nodes {
 		for j, f := range c.s.Nodes[i].Falls {

@@ -6,16 +6,17 @@ import (
 	"github.com/picket-ha/picket/consensus/reason"
 )
 
-// MaxAppliedCommands is how many commands of operators are remembered by their id, the newest.
+// MaxAppliedCommands is the number of recent command IDs that the state keeps for deduplication.
 const MaxAppliedCommands = 1024
 
-// AppliedCommand is an operator's command that was carried out: its id, and the index of its entry.
+// AppliedCommand records the ID of an operator command and the log index at which it was applied.
 type AppliedCommand struct {
 	ID    string `json:"id"`
 	Index uint64 `json:"index"`
 }
 
-// IndexOfCommand is the index of the entry that carried out the command with that id; 0 where none is remembered.
+// IndexOfCommand returns the log index at which the command with the given ID was applied, or 0 if the state
+// has no record of it.
 func (s *State) IndexOfCommand(id string) uint64 {
 	if i := slices.IndexFunc(s.Done, func(d AppliedCommand) bool { return d.ID == id }); i >= 0 {
 		return s.Done[i].Index
@@ -23,8 +24,9 @@ func (s *State) IndexOfCommand(id string) uint64 {
 	return 0
 }
 
-// deduplicate refuses an entry whose id was carried out before, and otherwise remembers the id in the state that is being made.
-// Only the log can tell: both entries may be under way at once, and come from two leaders.
+// deduplicate refuses an entry whose ID has already been applied, and otherwise records the ID in the new
+// state. Only the state machine can detect a duplicate, because both entries may be in flight at once and come
+// from different leaders.
 func (c applyContext) deduplicate(e Entry) Result {
 	if e.ID == "" {
 		return Result{}

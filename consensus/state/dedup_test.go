@@ -8,7 +8,8 @@ import (
 	"github.com/picket-ha/picket/consensus/state"
 )
 
-// TestCommandIDAppliesOnce: of the entries with one id the first that applies counts, also after a snapshot, until it is forgotten.
+// TestCommandIDAppliesOnce checks that only the first accepted entry with a given ID is applied, even across a
+// snapshot, until the ID drops out of State.Done.
 func TestCommandIDAppliesOnce(t *testing.T) {
 	s := state.State{Format: 7, Nodes: []state.Node{{Name: "n1", Role: state.Member, Version: "0.1.0+format7"}}}
 	do := func(id string, cmd state.Command) reason.Code {
@@ -57,7 +58,8 @@ func TestCommandIDAppliesOnce(t *testing.T) {
 	}
 }
 
-// TestCommandIDGoldenBytes: they are on disks for good.
+// TestCommandIDGoldenBytes checks that the encoding of an entry with an ID does not change, because existing
+// logs contain it.
 func TestCommandIDGoldenBytes(t *testing.T) {
 	b, err := state.Encode(state.Entry{At: 1700000000123, Cmd: state.NodeMode{Node: "n1", Operator: "op"}, ID: "a"})
 	if err != nil {

@@ -7,10 +7,12 @@ import (
 	"github.com/picket-ha/picket/fencing"
 )
 
-// refreshFenceDevices gives every open fence the fence devices that the configuration in force has for its target. What was
-// tried with a device that is another one by now, or gone, never says anything of those that the fence has: ids such as
-// "ipmi-1" are given anew, an address may lead to another machine, and an operator's word on whose a device is was not
-// given for what was read before. A configuration that does not name the node says nothing of its devices.
+// refreshFenceDevices updates the devices of every open fence from the current configuration. A fence whose
+// target is missing from the configuration keeps its devices.
+//
+// An attempt whose device was removed or reconfigured is marked as Former and no longer proves anything. IDs
+// such as "ipmi-1" are reassigned, an address may lead to a different machine, and an operator's assertion that
+// a device belongs to the node does not cover earlier readings.
 func (c applyContext) refreshFenceDevices() {
 	if !c.formatEnabled(7) {
 		return
@@ -32,8 +34,8 @@ func (c applyContext) refreshFenceDevices() {
 	}
 }
 
-// DeviceOf returns the fence device that an attempt used, nil where that is not among those of the fence any more: then
-// the attempt proves nothing.
+// DeviceOf returns the fence device that attempt a used. It returns nil if the fence no longer has that device,
+// in which case the attempt proves nothing.
 func (f *Fence) DeviceOf(a *Attempt) *FenceDevice {
 	if a.Former {
 		return nil
@@ -41,8 +43,8 @@ func (f *Fence) DeviceOf(a *Attempt) *FenceDevice {
 	return (&NodeConfig{Fence: f.Devices}).Device(a.Device)
 }
 
-// PoweredOffDevices lists the fence devices that a fence has read off and not on again since, the last one first: a machine with two
-// power supplies needs both of them.
+// PoweredOffDevices returns the IDs of the devices whose latest reading in this fence is off, most recent
+// first. All of them must be switched on again, because a machine with two power supplies needs both.
 func (f *Fence) PoweredOffDevices() []string {
 	var seen, out []string
 	for i := len(f.Attempts) - 1; i >= 0; i-- {
@@ -62,8 +64,8 @@ func (f *Fence) PoweredOffDevices() []string {
 	return out
 }
 
-// HasBootedSincePowerOff reports whether a boot of the target's machine has announced itself since a fence switched it off. Before format
-// 7, any later boot counts as one.
+// HasBootedSincePowerOff reports whether a new boot of the target's machine has announced itself since f
+// powered it off. Before format 7, any later boot counts.
 func (s *State) HasBootedSincePowerOff(f *Fence) bool {
 	n := s.Node(f.Target.Node)
 	if n == nil || n.Up.Boot == f.Target.Boot {
@@ -72,7 +74,8 @@ func (s *State) HasBootedSincePowerOff(f *Fence) bool {
 	return !s.FormatEnabled(7) || n.Up.Gen > f.lastPowerOffIndex()
 }
 
-// lastPowerOffIndex is the log index at which the newest attempt ended that read the machine off; 0 for none.
+// lastPowerOffIndex returns the log index at which the latest successful power-off attempt ended, or 0 if there
+// is none.
 func (f *Fence) lastPowerOffIndex() uint64 {
 	at := uint64(0)
 	for _, a := range f.Attempts {
@@ -83,13 +86,14 @@ func (f *Fence) lastPowerOffIndex() uint64 {
 	return at
 }
 
-// IsPoweredOff reports whether a node's machine was read off, and no boot has announced itself since.
+// IsPoweredOff reports whether a fence device reported the node's machine as off and the node has not announced
+// itself since.
 func (s *State) IsPoweredOff(n *Node) bool {
 	return slices.ContainsFunc(s.Fences, func(f Fence) bool { return f.Target.Node == n.Name && f.lastPowerOffIndex() > n.Up.Gen })
 }
 
-// checkStepDevices re-checks that the devices of a fence change by a configuration only, and that no attempt ever says
-// anything of another device than the one that it used.
+// checkStepDevices checks that only a ConfigSet or a Raise changes the devices of a fence, and that no attempt
+// is attributed to a device other than the one that it used.
 func checkStepDevices(old, new State, cmd Command) []Violation {
 	var v []Violation
 	for i := range new.Fences {

@@ -10,10 +10,11 @@ import (
 	"github.com/picket-ha/picket/consensus/ids"
 )
 
-// maxListed is how many resources one sentence lists.
+// maxListed is the number of items to which joinLimited shortens a long list.
 const maxListed = 6
 
-// JoinResources names resources in a sentence, in their order; more than six are counted.
+// JoinResources returns the IDs of the resources, in order and separated by commas. If there are more than
+// seven, it lists the first six and counts the rest.
 func JoinResources(list []ResourceConfig) string {
 	var out []string
 	for _, r := range list {
@@ -29,8 +30,8 @@ func joinLimited(parts []string) string {
 	return strings.Join(parts, ", ")
 }
 
-// resourceDiffs says how a list of resources differs from an older one, resource by resource: what goes, what is new, what changes and in
-// which keys. Empty where nothing differs.
+// resourceDiffs describes how list differs from old: which resources were removed, added or reordered, and
+// which keys changed. It returns "" if the lists are equal.
 func resourceDiffs(old, list []ResourceConfig) string {
 	var out []string
 	var was, is []ids.Resource
@@ -58,8 +59,9 @@ func resourceDiffs(old, list []ResourceConfig) string {
 	return joinLimited(out)
 }
 
-// changedKeys names what differs between two resources of one id, in the words of the log's encoding, which are those of the cluster file
-// with few exceptions. The parameters of a kind stand for themselves.
+// changedKeys returns the sorted keys that differ between two versions of a resource. They are the JSON keys of
+// the log encoding, which match the keys of the cluster file with few exceptions. Type-specific parameters have
+// no prefix.
 func changedKeys(a, b ResourceConfig) []string {
 	x, y := flattenResource(a), flattenResource(b)
 	var out []string
@@ -77,7 +79,7 @@ func changedKeys(a, b ResourceConfig) []string {
 	return out
 }
 
-// flattenResource is a resource as one mapping of keys to values: those of its kind beside its own.
+// flattenResource returns the common and the type-specific fields of a resource in a single map.
 func flattenResource(r ResourceConfig) map[string]any {
 	out := map[string]any{}
 	raw, err := json.Marshal(r)

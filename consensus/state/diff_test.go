@@ -8,7 +8,8 @@ import (
 	"github.com/picket-ha/picket/consensus/ids"
 )
 
-// TestResourceDiffs: resource by resource, with the keys that differ.
+// TestResourceDiffs checks the description of added, removed, reordered and changed resources, and the
+// truncation of long lists.
 func TestResourceDiffs(t *testing.T) {
 	addr := func(last, nic string, m time.Duration) ResourceConfig {
 		p := netip.MustParsePrefix("10.0.0." + last + "/24")

@@ -10,27 +10,27 @@ import (
 	"github.com/picket-ha/picket/consensus/reason"
 )
 
-// Disk is what a device of a resource was found to be by the owner of its group, before anything was mounted: names
-// that no node, cable or link in /dev changes. Only the machine can tell that two names in a cluster file mean one
-// disk.
+// Disk is the identity of a resource's device, as determined by the group's owner before mounting it. Its
+// claims use names that do not depend on the node, the cabling or the links in /dev. Only the node can detect
+// that two names in a cluster file refer to the same disk.
 type Disk struct {
 	Resource ids.Resource `json:"resource"`
-	// Device is its name in the cluster file.
+	// Device is the device's name in the cluster file.
 	Device string  `json:"device"`
 	Claims []Claim `json:"claims"`
-	// Waits is a group whose owner may still be using it: until that has given it back, the disk is not this owner's.
-	// Set by the state machine.
+	// Waits names another group whose owner may still be using the disk. This owner must not use the disk until
+	// that group has released it. The state machine sets this field.
 	Waits ids.Group `json:"waits,omitempty"`
 }
 
-// Bounds of what an owner may claim.
+// Limits on the disks that an owner may claim.
 const (
-	maxDiskClaims       = 64  // of one disk
+	maxDiskClaims       = 64  // claims per disk
 	maxClaimLen         = 512 // bytes of Claim.What
-	maxDisksPerResource = 8   // that one resource was found to be in one epoch
+	maxDisksPerResource = 8   // distinct disks recorded for one resource in one epoch
 )
 
-// Device is the name of the device that a resource mounts, "" for none.
+// Device returns the name of the device that the resource mounts, or "" if it mounts none.
 func (r *ResourceConfig) Device() string {
 	switch {
 	case r.Filesystem != nil:
@@ -43,16 +43,16 @@ func (r *ResourceConfig) Device() string {
 	return ""
 }
 
-// belongsTo reports whether a disk is of a resource in a list.
+// belongsTo reports whether d is the device of a resource in list.
 func (d *Disk) belongsTo(list []ResourceConfig) bool {
 	return d.Device != "" &&
 		slices.ContainsFunc(list, func(r ResourceConfig) bool { return r.ID == d.Resource && r.Device() == d.Device })
 }
 
-// MayHaveMounted reports whether the owner of a group may have a disk mounted, by any configuration of this epoch.
+// MayHaveMounted reports whether the group's owner may have d mounted under any configuration of this epoch.
 func (g *Group) MayHaveMounted(d Disk) bool { return d.belongsTo(g.Held) || d.belongsTo(g.Dropped) }
 
-// ClaimedDisk returns what the log says of a disk that an owner has asked for, or nil.
+// ClaimedDisk returns the recorded claim that matches the requested disk d, or nil.
 func (g *Group) ClaimedDisk(d Disk) *Disk {
 	for i := range g.Disks {
 		x := &g.Disks[i]
@@ -67,7 +67,8 @@ func isInvalidClaim(c Claim) bool {
 	return c.What == "" || len(c.What) > maxClaimLen || !utf8.ValidString(c.What)
 }
 
-// conflictingGroup is another group whose owner may be using one of some things, or "".
+// conflictingGroup returns a group other than g whose owner holds a claim that conflicts with one of claims, or
+// "" if there is none.
 func (r Reserved) conflictingGroup(g ids.Group, claims []Claim) ids.Group {
 	for _, c := range claims {
 		for _, k := range r[c.What] {
@@ -79,9 +80,9 @@ func (r Reserved) conflictingGroup(g ids.Group, claims []Claim) ids.Group {
 	return ""
 }
 
-// grantWaitingDisks gives disks to the owners that wait for them, as far as they are free by now.
+// grantWaitingDisks updates Disk.Waits for all waiting disks, which grants those that have become free.
 func (c applyContext) grantWaitingDisks() {
-	var reserved Reserved // made where a disk waits, and anew once one was given
+	var reserved Reserved // built on demand, and again after each change
 	for i := range c.s.Groups {
 		name := c.s.Groups[i].Name
 		for j, d := range c.s.Groups[i].Disks {
@@ -101,7 +102,8 @@ func (c applyContext) grantWaitingDisks() {
 	}
 }
 
-// DiskWaitReason says which disk the owner of a group waits for, and who has it; nothing where it waits for none.
+// DiskWaitReason returns a reason that names the disk for which the owner of g is waiting and the group that
+// holds it. It returns the zero Reason if the owner is not waiting.
 func (s *State) DiskWaitReason(g *Group) reason.Reason {
 	for i := range g.Disks {
 		d := &g.Disks[i]
@@ -115,7 +117,7 @@ func (s *State) DiskWaitReason(g *Group) reason.Reason {
 				as = x.Device
 			}
 		}
-		if as == "" { // reserved by its name alone
+		if as == "" { // The other group reserves the disk only by name.
 			as = d.Device
 		}
 		return reason.New(reason.DiskKept, "device", d.Device, "node", string(g.Owner.Node), "group", string(o.Name),
@@ -124,8 +126,8 @@ func (s *State) DiskWaitReason(g *Group) reason.Reason {
 	return reason.Reason{}
 }
 
-// checkDisks re-checks that no disk is given to the owners of two groups, and that nothing of format 7 is there
-// before it is in force.
+// checkDisks checks that no disk is granted to the owners of two groups, and that disks are claimed only by
+// owned groups and only from format 7 on.
 func checkDisks(s *State, violate func(rule, f string, a ...any)) {
 	type has struct {
 		group ids.Group

@@ -8,13 +8,14 @@ import (
 	"github.com/picket-ha/picket/consensus/reason"
 )
 
-// Event is what an applied entry tells an operator; the zero value tells nothing.
+// Event describes the effect of an entry to an operator. The zero value means that there is nothing to report.
 type Event struct {
-	Kind    string // node, fence, group or config
-	Subject string // the node or group that it is about
+	Kind    string // node, fence, group, config, alert or refused
+	Subject string // the node or group concerned
 	Reason  reason.Reason
-	Text    string // "" for that of Reason
-	// Line is what the log says instead of Text, in the words that an administrator of Heartbeat knows; "" for Text.
+	Text    string // if empty, use the text of Reason
+	// Line, if set, replaces Text in the daemon's log. It uses wording that is familiar to administrators of
+	// Heartbeat.
 	Line string
 	// Step is set for the entries that programs need to recognize and whose reason code does not identify them.
 	Step Step
@@ -31,13 +32,14 @@ const (
 	StepPowerFailed Step = "power-failed" // an attempt to power a node off or on has failed, was refused or has expired
 )
 
-// withStep returns the news with its step set.
+// withStep returns the event with its Step set.
 func (n Event) withStep(step Step) Event {
 	n.Step = step
 	return n
 }
 
-// EventFor is what an entry with that index did, or why it was refused. s is the state after it.
+// EventFor returns the event that describes the effect or the refusal of the entry with the given index. s is
+// the state after that entry.
 func EventFor(s *State, index uint64, cmd Command, r Result) Event {
 	if r.OK() {
 		return cmd.event(s, index)
@@ -45,11 +47,12 @@ func EventFor(s *State, index uint64, cmd Command, r Result) Event {
 	return Event{Kind: "refused", Reason: r.Refused, Text: "refused: " + cmd.describe() + ": " + r.Refused.Text()}
 }
 
-// DescribeCommand names a command in an operator's words.
+// DescribeCommand returns a noun phrase that names cmd in messages for operators.
 func DescribeCommand(cmd Command) string { return cmd.describe() }
 
-// DescribePlanned is what a leader wants with a command, as golden stories and saved decisions show it. plan.Replay
-// compares these descriptions across versions, so a reworded one needs an entry in its table of former wordings.
+// DescribePlanned describes a command that the leader plans to propose, as it appears in golden test scenarios
+// and saved decisions. plan.Replay compares these descriptions across versions, so a reworded one needs an
+// entry in its table of former wordings.
 func DescribePlanned(cmd Command) string {
 	if c, ok := cmd.(interface{ describePlanned() string }); ok {
 		return c.describePlanned()
@@ -57,7 +60,7 @@ func DescribePlanned(cmd Command) string {
 	return fmt.Sprintf("%#v", cmd)
 }
 
-// genericDescription is what a command is called that no operator asks for.
+// genericDescription is the description of commands that no operator requests directly.
 const genericDescription = "an entry"
 
 func nodeEvent(n ids.Node, text string, args ...any) Event {
@@ -68,7 +71,7 @@ func groupEvent(g ids.Group, why reason.Reason, text string, args ...any) Event 
 	return Event{Kind: "group", Subject: string(g), Reason: why, Text: fmt.Sprintf(text, args...)}
 }
 
-// withDowntime adds to the reason of an event how long the group has already been down, if that is known.
+// withDowntime adds to an event's reason how long the group has already been down, if that is known.
 func withDowntime(why reason.Reason, down time.Duration) reason.Reason {
 	if down <= 0 {
 		return why
@@ -76,7 +79,8 @@ func withDowntime(why reason.Reason, down time.Duration) reason.Reason {
 	return why.With("down", down.String())
 }
 
-// fenceEvent is about the target of a fence.
+// fenceEvent returns an event whose subject is the target of the given fence, or the zero Event if there is no
+// such fence.
 func (s *State) fenceEvent(id uint64, why reason.Reason, text string, args ...any) Event {
 	f := s.Fence(id)
 	if f == nil {
@@ -85,7 +89,7 @@ func (s *State) fenceEvent(id uint64, why reason.Reason, text string, args ...an
 	return Event{Kind: "fence", Subject: string(f.Target.Node), Reason: why, Text: fmt.Sprintf(text, args...)}
 }
 
-// durationSuffix says for how long an operator wants something; "" for no end.
+// durationSuffix returns " for " followed by d, or "" for an override without a time limit.
 func durationSuffix(d time.Duration) string {
 	if d == 0 {
 		return ""

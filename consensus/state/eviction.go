@@ -9,19 +9,20 @@ import (
 	"github.com/picket-ha/picket/consensus/reason"
 )
 
-// EvictionRetention is how long a node has to be well before it is forgotten that a group had to leave it.
+// EvictionRetention is how long a node must be healthy before the evictions from it are cleared.
 const EvictionRetention = time.Hour
 
-// Eviction is a node that a group had to leave, whatever the cause: its machine died, its cable came out, its disk was full.
-// A group that is drawn back there and driven away again and again does more harm than one that stays where it is well.
+// Eviction records that a group had to leave a node, for example because the machine failed, a cable was
+// unplugged or a disk was full. Evictions delay failback, because a group that repeatedly returns to a node and
+// is driven off again does more harm than one that stays on a healthy node.
 type Eviction struct {
 	Node  ids.Node `json:"node"`
-	Count int      `json:"count"` // since it was last forgotten
-	Entry uint64   `json:"entry"` // log index of the newest
+	Count int      `json:"count"` // evictions since the record was created
+	Entry uint64   `json:"entry"` // log index of the latest eviction
 }
 
-// recordEviction notes that a group had to leave its owner. Of a node that stops in order the first time does not count: that
-// is how planned work begins.
+// recordEviction records that g had to leave its owner, if the reason is a fault or a shutdown. The first clean
+// shutdown is recorded with a count of 0, because that is how planned maintenance begins.
 func (c applyContext) recordEviction(g *Group, why reason.Reason) {
 	if !c.formatEnabled(8) {
 		return
@@ -33,13 +34,13 @@ func (c applyContext) recordEviction(g *Group, why reason.Reason) {
 	case reason.NoCarrier, reason.NicGone, reason.NicUnheard, reason.ReachesLess, reason.NoRoom, reason.MonitorFailed,
 		reason.LeaseLost, reason.ProvenOff, reason.ProvenRebooted, reason.ProvenWatchdog, reason.ProvenHuman, reason.ProvenLapsed:
 	default:
-		return // somebody wants it so, or it follows another group
+		return // The move was requested, or the group follows another group.
 	}
 	c.delayFailback(g, g.Owner.Node, counts)
 }
 
-// delayFailback doubles the time for which a node must be healthy before a group fails back to it. first is the count if
-// this is the first time.
+// delayFailback counts an eviction, which doubles the time for which the node must be healthy before the group
+// fails back to it. first is the initial count if there is no record for the node yet.
 func (c applyContext) delayFailback(g *Group, node ids.Node, first int) {
 	g.Left = slices.Clone(g.Left)
 	i, known := slices.BinarySearchFunc(g.Left, node, func(l Eviction, n ids.Node) int { return strings.Compare(string(l.Node), string(n)) })
@@ -50,12 +51,13 @@ func (c applyContext) delayFailback(g *Group, node ids.Node, first int) {
 	g.Left[i].Count, g.Left[i].Entry = g.Left[i].Count+1, c.index
 }
 
-// clearEvictionsFrom forgets that a group had to leave a node; "": all nodes.
+// clearEvictionsFrom removes the group's eviction record for node n, or for all nodes if n is "".
 func (g *Group) clearEvictionsFrom(n ids.Node) {
 	g.Left = nilIfEmpty(slices.DeleteFunc(slices.Clone(g.Left), func(l Eviction) bool { return n == "" || l.Node == n }))
 }
 
-// clearEvictions forgets that groups had to leave a node at an entry.
+// clearEvictions removes the eviction records of all groups whose latest eviction has the given log index. It
+// reports whether there were any.
 func (c applyContext) clearEvictions(entry uint64) (found bool) {
 	for i := range c.s.Groups {
 		for _, l := range c.s.Groups[i].Left {
@@ -68,7 +70,7 @@ func (c applyContext) clearEvictions(entry uint64) (found bool) {
 	return found
 }
 
-// EvictionFrom is what is remembered of a group that had to leave a node; nil: nothing.
+// EvictionFrom returns the group's eviction record for node n, or nil.
 func (g *Group) EvictionFrom(n ids.Node) *Eviction {
 	for i := range g.Left {
 		if g.Left[i].Node == n {

@@ -9,7 +9,8 @@ import (
 	"github.com/picket-ha/picket/fencing"
 )
 
-// ConfirmationReason says in an operator's words why the target of a confirmed fence counts as dead.
+// ConfirmationReason explains to an operator why the target of f is considered down. It returns the zero Reason
+// if f is not confirmed.
 func ConfirmationReason(f *Fence) reason.Reason {
 	if f.Evidence == nil {
 		return reason.Reason{}
@@ -37,13 +38,14 @@ func evidenceReason(f *Fence, ev Evidence) reason.Reason {
 	return reason.New(reason.ProvenOff, "node", node, "device", dev)
 }
 
-// displayPrecision is what durations are rounded to in sentences; the evidence and the fence keep them exactly.
+// displayPrecision is the unit to which durations are rounded in messages. Evidence and Fence keep the exact
+// values.
 const displayPrecision = 10 * time.Millisecond
 
 func formatDuration(d time.Duration) string { return d.Round(displayPrecision).String() }
 
-// DescribeOutcome says in one clause what became of a machine that was proven dead by that evidence; nil for evidence that is
-// not kept any more.
+// DescribeOutcome returns a clause that describes what happened to a machine that ev confirmed down. The
+// receiver may be nil if the evidence is no longer in the state.
 func (ev *Evidence) DescribeOutcome() string {
 	switch {
 	case ev == nil:
@@ -58,8 +60,8 @@ func (ev *Evidence) DescribeOutcome() string {
 	return "it is considered off on the manual confirmation of " + ev.Operator
 }
 
-// WhyInadmissible returns "" when the evidence proves the fence's target dead (rules 9, 11 and
-// 16), and otherwise one clause that says why not.
+// WhyInadmissible returns a clause that explains why ev does not prove that the target of f is down. It returns
+// "" if the evidence is admissible (rules 9, 11 and 16).
 func WhyInadmissible(s *State, f *Fence, ev Evidence) string {
 	switch ev.Kind {
 	case PowerOff:
@@ -93,8 +95,8 @@ func WhyInadmissible(s *State, f *Fence, ev Evidence) string {
 	return "the kind of evidence is not known"
 }
 
-// withoutUnsentAttempts is the fence without what was read off and no command was sent: a BMC may say off of a machine that runs.
-// Before format 7 executors sent none then.
+// withoutUnsentAttempts returns a copy of f without the attempts that read off but sent no command, because a
+// BMC may report a running machine as off. Before format 7, executors sent no command in that case.
 func (f *Fence) withoutUnsentAttempts() *Fence {
 	out := *f
 	out.Attempts = slices.DeleteFunc(slices.Clone(f.Attempts), func(a Attempt) bool {
@@ -103,11 +105,12 @@ func (f *Fence) withoutUnsentAttempts() *Fence {
 	return &out
 }
 
-// defaultReadingGap is how far apart the fence devices of one level may have been read off: one that was off long ago may be
-// on again, and the machine with it. What takes its time to switch has more.
+// defaultReadingGap is the longest allowed time between the off readings of the devices in one level. A device
+// that was off long ago may be on again, and the machine with it. MaxReadingGap allows more time for slow
+// devices.
 const defaultReadingGap = time.Minute
 
-// wereOffTogether reports whether the devices of a level were read off at about the same time.
+// wereOffTogether reports whether all devices in the level of ev.Attempt reported off at about the same time.
 func (s *State) wereOffTogether(f *Fence, ev Evidence) bool {
 	parts := f.LevelProofs(ev.Attempt)
 	switch {
@@ -121,8 +124,8 @@ func (s *State) wereOffTogether(f *Fence, ev Evidence) bool {
 	return ok
 }
 
-// MayBePoweredOnSince reports whether a fence device that was read off may have been switched on since: an earlier fence of the node
-// owed it that power.
+// MayBePoweredOnSince reports whether the device of attempt off may have been switched on since that attempt
+// began. This happens when an earlier fence of node n restores the power.
 func (s *State) MayBePoweredOnSince(n ids.Node, off Attempt) bool {
 	return slices.ContainsFunc(s.Fences, func(f Fence) bool {
 		return f.Target.Node == n && slices.ContainsFunc(f.Attempts, func(a Attempt) bool {
@@ -131,7 +134,8 @@ func (s *State) MayBePoweredOnSince(n ids.Node, off Attempt) bool {
 	})
 }
 
-// MaxReadingGap is how far apart the readings of a level may be.
+// MaxReadingGap returns the longest allowed time between the off readings of the given attempts, which belong
+// to one level.
 func MaxReadingGap(parts []Attempt) time.Duration {
 	d := defaultReadingGap
 	for _, a := range parts {
@@ -140,7 +144,8 @@ func MaxReadingGap(parts []Attempt) time.Duration {
 	return d
 }
 
-// LevelProofs returns the newest proof of each fence device that is of the level of an attempt.
+// LevelProofs returns, for each device in the level of the given attempt, the latest attempt that proves the
+// device off. Devices without such an attempt are omitted.
 func (f *Fence) LevelProofs(attempt int) []Attempt {
 	i := slices.IndexFunc(f.Attempts, func(a Attempt) bool { return a.N == attempt })
 	if i < 0 || f.DeviceOf(&f.Attempts[i]) == nil {
@@ -161,8 +166,9 @@ func (f *Fence) LevelProofs(attempt int) []Attempt {
 	return out
 }
 
-// StaleDevice returns, for an attempt that proves its level off, the fence device of it that was read off too long before the
-// others; "" for none. It goes by the times of the entries, and says nothing from format 8 on.
+// StaleDevice returns the device in the level of the given attempt whose off reading is too much older than the
+// others, or "" if there is none. It uses the wall-clock times of the entries, and always returns "" outside
+// format 7.
 func (s *State) StaleDevice(f *Fence, attempt int) string {
 	if oldest, ok := withinGapByWallClock(f.LevelProofs(attempt)); !ok && s.FormatEnabled(7) && !s.FormatEnabled(8) {
 		return oldest
@@ -170,8 +176,8 @@ func (s *State) StaleDevice(f *Fence, attempt int) string {
 	return ""
 }
 
-// withinGapByWallClock reports whether parts were read off at about the same time by the times of the entries, and which was the
-// first.
+// withinGapByWallClock reports whether the attempts ended within defaultReadingGap of each other by the
+// wall-clock times of their entries. It also returns the device of the oldest attempt.
 func withinGapByWallClock(parts []Attempt) (oldest string, ok bool) {
 	first, last := int64(0), int64(0)
 	for _, a := range parts {
@@ -183,9 +189,10 @@ func withinGapByWallClock(parts []Attempt) (oldest string, ok bool) {
 	return oldest, last-first <= defaultReadingGap.Milliseconds()
 }
 
-// whyPowerOffUnproven demands, for the level of the named attempt, an ended attempt of this very fence for
-// every device of the level, each read back off twice with the machine's identity proven in the same
-// session, or trusted by the operator's word for that device.
+// whyPowerOffUnproven explains why the level of the given attempt is not confirmed off, or returns "" if it is.
+// Every device of the level needs a finished attempt in this fence that read off twice. That attempt must also
+// have verified the machine's identity in the same session, unless the operator has marked the device as
+// trusted.
 func whyPowerOffUnproven(f *Fence, attempt int) string {
 	i := slices.IndexFunc(f.Attempts, func(a Attempt) bool { return a.N == attempt })
 	if i < 0 {
@@ -201,7 +208,8 @@ func whyPowerOffUnproven(f *Fence, attempt int) string {
 		}
 		why, ended := "fence device "+d.ID+" of the same level was not tried", false
 		for _, a := range f.Attempts {
-			if a.Device != d.ID || a.Former || ended && a.End == 0 { // one that is under way says less
+			// A finished attempt gives a better explanation than one in flight.
+			if a.Device != d.ID || a.Former || ended && a.End == 0 {
 				continue
 			}
 			ended = a.End != 0
@@ -216,8 +224,8 @@ func whyPowerOffUnproven(f *Fence, attempt int) string {
 	return ""
 }
 
-// ProvesOff reports whether an attempt proves off what its own fence device switches: where a level has several, that is a
-// part.
+// ProvesOff reports whether attempt a proves that its own device is off. If the level has several devices, that
+// is only part of the required evidence.
 func (f *Fence) ProvesOff(a Attempt) bool {
 	d := f.DeviceOf(&a)
 	return d != nil && whyAttemptUnproven(f, *d, a) == ""

@@ -7,7 +7,8 @@ import (
 	"github.com/picket-ha/picket/fencing"
 )
 
-// TestPowerSuppliesOffTogether: a machine with two power supplies is off when both are off at the same time.
+// TestPowerSuppliesOffTogether checks that a machine with two power supplies is confirmed off only if both
+// reported off at about the same time.
 func TestPowerSuppliesOffTogether(t *testing.T) {
 	const uuid = "8f3a5c1e-0d2b-4e6f-9a7c-000000000002"
 	off := func(n int, dev string, at time.Duration) Attempt {

@@ -7,19 +7,23 @@ import (
 	"github.com/picket-ha/picket/consensus/ids"
 )
 
-// PendingExpiry is something that counts for a while after the entry with that index: what an operator wants, a failure of a
-// group on a node, the fall of a node, that a group had to leave one. It ends by an entry of the leader (Expire), which waits on a clock that only runs
-// forwards, from the moment at which it applied the first entry or found it. So a new leader makes it longer, never shorter.
+// PendingExpiry describes something that lasts for a limited time after the entry that created it: an operator
+// override, a failure of a group on a node, a crash or an eviction.
+//
+// The leader ends it with an Expire entry. The leader waits on a monotonic clock, from when it applied the
+// original entry or first found it in the state. A change of leader can therefore lengthen the wait but never
+// shorten it.
 type PendingExpiry struct {
 	Entry uint64
 	For   time.Duration
-	Group ids.Group // of a failure
-	Node  ids.Node  // of a failure, a fall, or one that a group had to leave
-	// Well says that the node has to have been well for as long, too, while there is one.
+	Group ids.Group // set for a failure
+	Node  ids.Node  // set for a failure, a crash or an eviction
+	// Well is set if the node must also have been healthy for the duration For, provided that the node still
+	// exists.
 	Well bool
 }
 
-// PendingExpiries returns all that ends by itself.
+// PendingExpiries returns everything in the state that is waiting for an Expire entry.
 func (s *State) PendingExpiries() []PendingExpiry {
 	var out []PendingExpiry
 	for _, t := range s.OverrideExpiries() {
@@ -30,7 +34,7 @@ func (s *State) PendingExpiries() []PendingExpiry {
 		for _, f := range g.Failures {
 			recent := f.Recent
 			if n := len(recent); f.ExcludesNode() && n > 0 {
-				recent = recent[n-1:] // the node is out until the last of them is over
+				recent = recent[n-1:] // The node stays excluded until the last failure expires.
 			}
 			for _, entry := range slices.Compact(slices.Clone(recent)) {
 				out = append(out, PendingExpiry{Entry: entry, For: s.Config.Group(g.Name).RestartLimit().Window, Group: g.Name, Node: f.Node})
@@ -38,7 +42,7 @@ func (s *State) PendingExpiries() []PendingExpiry {
 		}
 		for _, l := range g.Left {
 			if e := (PendingExpiry{Entry: l.Entry, For: EvictionRetention, Node: l.Node, Well: true}); !slices.Contains(out, e) {
-				out = append(out, e) // the death of a node is one entry for all its groups
+				out = append(out, e) // One entry evicts all groups of a failed node.
 			}
 		}
 	}
@@ -48,7 +52,7 @@ func (s *State) PendingExpiries() []PendingExpiry {
 		for _, f := range n.Falls {
 			d, left := f.nextExpiry(s.Config.quarantineLimit().Window)
 			if f.Alone && !left.Alone && (overLimit || n.Quarantined != 0) {
-				continue // it says why
+				continue // Keep the crash, because it justifies the quarantine.
 			}
 			out = append(out, PendingExpiry{Entry: f.Entry, For: d, Node: n.Name})
 		}
@@ -56,7 +60,8 @@ func (s *State) PendingExpiries() []PendingExpiry {
 	return out
 }
 
-// expireFailure takes the failure of an entry, and those before it, out of what counts against a node.
+// expireFailure removes the failure with the given log index, and all earlier ones in the same record, from
+// Failure.Recent. It reports whether it found the failure.
 func (c applyContext) expireFailure(entry uint64) bool {
 	for i := range c.s.Groups {
 		for j, f := range c.s.Groups[i].Failures {
@@ -71,8 +76,9 @@ func (c applyContext) expireFailure(entry uint64) bool {
 	return false
 }
 
-// migrateTimeWindows keeps what counted by calendars when format 8 comes in force. The moments of single failures are not
-// known: they end with the newest.
+// migrateTimeWindows converts the failures and quarantines that were based on wall-clock times when format 8 is
+// enabled. The log indexes of individual failures are unknown, so all failures in a record expire with the
+// latest one.
 func (c applyContext) migrateTimeWindows() {
 	for i := range c.s.Groups {
 		if len(c.s.Groups[i].Failures) == 0 {

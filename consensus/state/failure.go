@@ -8,7 +8,7 @@ import (
 	"github.com/picket-ha/picket/consensus/ids"
 )
 
-// OnFail is what a failed monitor of a resource that the group holds comes to.
+// OnFail returns the response to a failed health check of a resource in g.Held. The default is OnFailRestart.
 func (g *Group) OnFail(id ids.Resource) string {
 	for _, r := range g.Held {
 		if r.ID == id && r.OnFail != "" {
@@ -18,7 +18,8 @@ func (g *Group) OnFail(id ids.Resource) string {
 	return OnFailRestart
 }
 
-// RestartLimit is how many failures within a window are answered by a restart in place.
+// RestartLimit returns how many failures within a window lead to a restart in place. The receiver may be nil,
+// which yields the default.
 func (g *GroupConfig) RestartLimit() Limit {
 	if g == nil || g.Restarts == nil {
 		return DefaultRestarts
@@ -26,7 +27,8 @@ func (g *GroupConfig) RestartLimit() Limit {
 	return *g.Restarts
 }
 
-// recordFailure counts a failure of a group on a node, and what of its failures lies within the window.
+// recordFailure counts a failure of a group on a node and updates the list of failures within the restart
+// window. The caller may modify the returned record.
 func (c applyContext) recordFailure(name ids.Group, node ids.Node, id ids.Resource, why string) *Failure {
 	g := c.mutableGroup(name)
 	g.Failures = slices.Clone(g.Failures)
@@ -51,12 +53,14 @@ func (c applyContext) recordFailure(name ids.Group, node ids.Node, id ids.Resour
 	return f
 }
 
-// isOlderThan reports whether a moment lies further back than a window, on the calendars of the leaders: before format 8.
+// isOlderThan reports whether t precedes the current entry by more than window, according to the leaders' wall
+// clocks. It is used only before format 8.
 func (c applyContext) isOlderThan(t int64, window time.Duration) bool {
 	return c.at-t > window.Milliseconds()
 }
 
-// clearExclusion ends what a failed start said of a node: the group has started there.
+// clearExclusion removes the failure record that excludes the owner of g, because the group has now started on
+// that node.
 func (c applyContext) clearExclusion(g *Group) {
 	if c.formatEnabled(7) {
 		g.Failures = nilIfEmpty(
@@ -64,9 +68,10 @@ func (c applyContext) clearExclusion(g *Group) {
 	}
 }
 
-// pruneFailures drops failures whose window has passed since the last one. A start that failed stays: nothing says that it
-// would go better, and a group that goes back to its preferred node would be taken down to try. Where none goes back,
-// and it runs, there is nothing to remember.
+// pruneFailures removes the failure records whose window has passed since the last failure. It keeps the record
+// of a failed start, because nothing suggests that the next start would succeed, and a group with failback
+// would be stopped in order to try. Such a record is removed only once the group is running and has no
+// failback.
 func (c applyContext) pruneFailures() {
 	for i := range c.s.Groups {
 		expired := func(f Failure) bool {

@@ -2,8 +2,8 @@ package state
 
 import "github.com/picket-ha/picket/consensus/ids"
 
-// searchByName is the place of a name among n sorted ones, or -1. The elements stay where they are: a Group is large, and is
-// looked for hundreds of times for each entry.
+// searchByName returns the index of name among n sorted names, or -1. Unlike slices.BinarySearchFunc, it does
+// not copy the elements, which matters because a Group is large and is looked up hundreds of times per entry.
 func searchByName(n int, name string, at func(int) string) int {
 	lo, hi := 0, n
 	for lo < hi {
@@ -20,7 +20,8 @@ func searchByName(n int, name string, at func(int) string) int {
 	return -1
 }
 
-// groupAt is Group for who walks another state's groups beside it: nearly always the name stands in the same place.
+// groupAt is like Group, but tries index i first. It is for callers that iterate over the groups of another
+// state, in which a group nearly always has the same index.
 func (s *State) groupAt(i int, g ids.Group) *Group {
 	if i < len(s.Groups) && s.Groups[i].Name == g {
 		return &s.Groups[i]
@@ -28,8 +29,9 @@ func (s *State) groupAt(i int, g ids.Group) *Group {
 	return s.Group(g)
 }
 
-// Untouched reports whether a list of one state is the very list of another. Apply copies a list before it changes it,
-// so nothing in it differs then. Two lists that are not one may be equal all the same.
+// Untouched reports whether a and b are the same slice in memory. Apply clones a slice before changing it, so a
+// true result for slices from two states means that their contents are equal. A false result does not imply
+// that they differ.
 func Untouched[T any](a, b []T) bool {
 	return len(a) == len(b) && (len(a) == 0 || &a[0] == &b[0])
 }

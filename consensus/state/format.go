@@ -11,40 +11,65 @@ import (
 	"github.com/picket-ha/picket/consensus/reason"
 )
 
-// Format is the newest set of rules and fields that this program knows. Nodes of several versions make one state of one
-// log: what came with a format is inert, and no entry has its fields or commands, until every node has declared that it
-// knows the format, and an operator puts it in force (Raise). Until then every node can go back to its older version.
-// A log has format 1 until it is raised; a founder does that first of all. The numbers between 1 and 7 were never
-// released.
+// Format is the newest log format that this program supports. A format is a set of rules, commands and fields.
 //
-//	7  leases are granted by a round of the voters, without an entry, and a watchdog's bound counts from the intent;
-//	   an owner has what its resources use, not their names; fence devices are corrected while a fence is open, drilled,
-//	   and each switched on again; groups whose addresses expire are taken over without the death of their owner; kinds
-//	   of resources and fence devices that the log has no fields for; alerts; a failure counts for the content that failed
-//	8  no calendar decides: what counts for a while ends by an entry of the leader, on its own clock; groups remember
-//	   which nodes they had to leave; a new group begins where it runs already; checks may take longer than half of
-//	   their group's time for a stop; power supplies are proven off side by side; an alert names all its groups;
-//	   an entry has the id of an operator's command, which is carried out once; webhooks have formats, and alerts a link;
-//	   the CA can be replaced; a join token can be ended; the cluster file can keep a group stopped;
-//	   nobody reserves a directory of devices; resources with a copy on each node, and who of those has every write;
-//	   the third vote of two nodes lies in a store; the wait for a late power command outlasts its leader
-//	9  replicas report to the leader in the same way as owners do, and report their position; an owner can return to the
-//	   in-sync set; the log remembers when a node that joins again left that set; no grant beside an unexpected primary;
-//	   a switchover of a replicated resource is tried once; an owner reports when a stop removed its first resource;
-//	   the loss of a damaged replica has its own number; replaced and overruled witness votes are recorded;
-//	   several nodes can be given new addresses in one entry
+// Nodes that run different versions must compute the same state from the same log. The additions of a format
+// therefore stay inactive, and appear in no entry, until every node has declared support for the format and an
+// operator enables it with [Raise]. Until then, every node can be downgraded. A log begins in format 1, and the
+// founding node of a new cluster raises the format first. Formats 2 to 6 were never released.
+//
+// Format 7 made these changes:
+//
+//   - Leases are granted after a round of confirmations from the voters, without a log entry, and the watchdog
+//     bound is measured from the fence intent.
+//   - Reservations cover the objects that resources use, not only their IDs.
+//   - Fence devices follow the configuration while a fence is open, can be tested by a drill, and are each
+//     switched on again.
+//   - Groups whose addresses expire can fail over without fencing.
+//   - Resources and fence devices can have types for which the log has no fields.
+//   - Alerts were added.
+//   - A failure applies only to the parameters that failed.
+//
+// Format 8 made these changes:
+//
+//   - Wall clocks decide nothing. The leader ends time-limited records with an entry, timed on its own clock.
+//   - Groups record their evictions, and a new group can be adopted where it already runs.
+//   - Health checks may take longer than half of the group's stop timeout.
+//   - Several power supplies are confirmed off in parallel.
+//   - An alert lists all its groups and has a link, and webhooks have payload formats.
+//   - An entry can carry the ID of an operator command, which is then applied only once.
+//   - The CA can be replaced, and a join token can be revoked.
+//   - The cluster configuration can keep a group stopped.
+//   - Device directories are no longer reserved.
+//   - Resources can have a replica on each node, and the log records the in-sync set.
+//   - A two-node cluster can keep its witness vote in a store.
+//   - The wait for a delayed power command survives a change of leader.
+//
+// Format 9 made these changes:
+//
+//   - Replicas report to the leader in the same way as owners do, and report their position.
+//   - An owner can return to the in-sync set.
+//   - The log remembers when a node that joins again left that set.
+//   - A group is not granted while there is an unexpected primary.
+//   - A switchover of a replicated resource is attempted only once.
+//   - An owner reports when a stop removed its first resource.
+//   - The data loss of a damaged replica has its own number.
+//   - Replaced and overruled witness votes are recorded.
+//   - Several nodes can be given new addresses in one entry.
 const Format = 9
 
-// ReleasedFormat is the format of the newest release, ReleasedKind the newest command that it knows. Where Format is
-// above ReleasedFormat, what is new belongs to it; where they are equal, raise Format first.
+// ReleasedFormat is the format of the latest release, and ReleasedKind is the highest command kind that the
+// release supports. If Format exceeds ReleasedFormat, new commands and fields belong to Format. If the two are
+// equal, raise Format first.
 //
-// The released commits are ad1f0a1 (format 1), c1918b1 (format 7) and 31651f6 (format 8). Their formats are frozen.
+// The released commits are ad1f0a1 (format 1), c1918b1 (format 7) and 31651f6 (format 8). Their formats are
+// frozen.
 const ReleasedFormat, ReleasedKind = 8, 48
 
-// firstVersionByFormat name the first version that knows each format.
+// firstVersionByFormat maps each format to the first version of picket that supports it.
 var firstVersionByFormat = map[int]string{1: "0.1.0-dev", 7: "0.1.0", 8: "0.2.0", 9: "0.3.0"}
 
-// OldestVersion is the oldest version of picket that reads the log.
+// OldestVersion returns the oldest version of picket that can read the log in its current format.
 func (s *State) OldestVersion() string {
 	f := s.Format
 	for f > 1 && firstVersionByFormat[f] == "" {
@@ -53,10 +78,12 @@ func (s *State) OldestVersion() string {
 	return firstVersionByFormat[max(f, 1)]
 }
 
-// formatTag precedes the format in the version that a node declares: the only text of NodeUp that format 1 can carry.
+// formatTag precedes the format number in the version that a node declares. The version is the only string in a
+// format 1 NodeUp that can carry this information.
 const formatTag = "format"
 
-// VersionWithFormat adds the format that this program knows to its version, as semver's build metadata.
+// VersionWithFormat appends the format that this program supports to version, as semantic versioning build
+// metadata.
 func VersionWithFormat(version string) string {
 	sep := "+"
 	if strings.Contains(version, "+") {
@@ -65,7 +92,8 @@ func VersionWithFormat(version string) string {
 	return version + sep + formatTag + strconv.Itoa(Format)
 }
 
-// SplitVersion splits what a node declared into its version and the format that it knows: 1 where it names none.
+// SplitVersion splits a string from VersionWithFormat into the product version and the supported format. The
+// format is 1 if the string names none.
 func SplitVersion(version string) (product string, format int) {
 	if i := strings.LastIndexAny(version, "+."); i >= 0 {
 		if n, ok := strings.CutPrefix(version[i+1:], formatTag); ok {
@@ -77,14 +105,14 @@ func SplitVersion(version string) (product string, format int) {
 	return version, 1
 }
 
-// FormatEnabled reports whether the rules and fields of a format are in force.
+// FormatEnabled reports whether the cluster has enabled the given format or a later one.
 func (s *State) FormatEnabled(format int) bool { return format <= max(s.Format, 1) }
 
-// NextFormat is the newest format that every node knows, if it is not in force yet; 0 for none.
+// NextFormat returns the newest format that every node supports, or 0 if that format is already enabled.
 func (s *State) NextFormat() int {
 	to := Format
 	for i := range s.Nodes {
-		_, f := SplitVersion(s.Nodes[i].Version) // of one that was never up: 1
+		_, f := SplitVersion(s.Nodes[i].Version) // 1 for a node that has never been up
 		to = min(to, f)
 	}
 	if s.FormatEnabled(to) {
@@ -95,7 +123,8 @@ func (s *State) NextFormat() int {
 
 func (c applyContext) formatEnabled(format int) bool { return c.s.FormatEnabled(format) }
 
-// DescribeOlderNodes names the nodes whose program does not know a format, with their versions.
+// DescribeOlderNodes returns a comma-separated list of the nodes that do not support the given format, with
+// their versions. It returns "" if all nodes support it.
 func (s *State) DescribeOlderNodes(format int) string {
 	var out []string
 	for i := range s.Nodes {
@@ -106,14 +135,15 @@ func (s *State) DescribeOlderNodes(format int) string {
 	return strings.Join(out, ", ")
 }
 
-// SupportsFormat reports whether the node's newest process knows a format. One that was never up has declared nothing.
+// SupportsFormat reports whether the node's latest process supports the given format. A node that has never
+// been up supports only format 1.
 func (n *Node) SupportsFormat(format int) bool {
 	_, f := SplitVersion(n.Version)
 	return f >= format
 }
 
-// checkCommandFormat refuses a command of a format that is not in force: the program of a node that does not know it would end on
-// such an entry.
+// checkCommandFormat refuses a command whose format is not enabled, because a node that does not support the
+// command would exit on such an entry.
 func (s *State) checkCommandFormat(cmd Command) Result {
 	if f := commands[kindByType[reflect.TypeOf(cmd)]].format; !s.FormatEnabled(f) {
 		return Result{Refused: s.TooNewReason(cmd.describe(), f)}
@@ -121,7 +151,9 @@ func (s *State) checkCommandFormat(cmd Command) Result {
 	return Result{}
 }
 
-// TooNewReason is why what belongs to a format that is not in force is refused: nodes do not know it, or may still go back.
+// TooNewReason returns the reason for refusing a feature, described by what, whose format is not enabled.
+// Either some nodes do not support the format, or the upgrade is not finalized and they may still be
+// downgraded.
 func (s *State) TooNewReason(what string, format int) reason.Reason {
 	if older := s.DescribeOlderNodes(format); older != "" {
 		return reason.New(reason.RefusedOlder, "what", what, "nodes", older)
@@ -129,14 +161,14 @@ func (s *State) TooNewReason(what string, format int) reason.Reason {
 	return reason.New(reason.RefusedNotFinal, "what", what, "version", s.OldestVersion())
 }
 
-// ProductVersion is the version of picket that the node's newest incarnation declared.
+// ProductVersion returns the version of picket that the node's latest incarnation declared, without the format.
 func (n *Node) ProductVersion() string {
 	p, _ := SplitVersion(n.Version)
 	return p
 }
 
-// RequiredFormat is the format that a configuration belongs to, and what of it: an older version would end on an entry that
-// holds it.
+// RequiredFormat returns the lowest format that can hold the configuration, and the name of a feature that
+// requires it. An older version would exit on an entry that contains the configuration.
 func RequiredFormat(c *Config) (format int, what string) {
 	format = 1
 	needs := func(f int, w string) {
@@ -190,7 +222,7 @@ func RequiredFormat(c *Config) (format int, what string) {
 	return format, what
 }
 
-// checkFormat re-checks that nothing of a format is there before it is in force.
+// checkFormat checks that the state contains no fields of a format that is not enabled.
 func checkFormat(s *State, violate func(rule, f string, a ...any)) {
 	if f, _ := RequiredFormat(&s.Config); !s.FormatEnabled(f) {
 		violate("format", "the configuration requires a newer format than the cluster uses")

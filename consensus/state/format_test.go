@@ -9,7 +9,8 @@ import (
 	"github.com/picket-ha/picket/consensus/state"
 )
 
-// TestSplitVersion: what a node declares carries its format where format 1 has a text, and is told apart from any version.
+// TestSplitVersion checks that the format in a declared version can be separated from any product version, and
+// that it defaults to 1.
 func TestSplitVersion(t *testing.T) {
 	for _, c := range []struct {
 		in, product string
@@ -29,7 +30,8 @@ func TestSplitVersion(t *testing.T) {
 	}
 }
 
-// TestRaise: a format is in force once every node that was ever up has declared it, and never before.
+// TestRaise checks that a format can be enabled only once every node has declared support for it, and that its
+// commands are refused until then.
 func TestRaise(t *testing.T) {
 	var s state.State
 	do := func(cmd state.Command) state.Result {
@@ -79,7 +81,7 @@ func TestRaise(t *testing.T) {
 	}
 }
 
-// TestUnknownFormat: a log that was raised beyond what this version knows is not read on.
+// TestUnknownFormat checks that Decode rejects a Raise to a format that this version does not support.
 func TestUnknownFormat(t *testing.T) {
 	b, err := state.Encode(state.Entry{Cmd: state.Raise{To: state.Format + 1}})
 	if err != nil {
@@ -90,8 +92,8 @@ func TestUnknownFormat(t *testing.T) {
 	}
 }
 
-// TestSnapshotOfFormat: a program refuses the snapshot of a format that it does not know, although it knows every field.
-// The releases up to 0.1.0 take those whose second byte is 1.
+// TestSnapshotOfFormat checks that a snapshot of an unsupported format is rejected even if all its fields are
+// known. Releases up to 0.1.0 accept only snapshots whose second byte is 1.
 func TestSnapshotOfFormat(t *testing.T) {
 	for format, want := range map[int]byte{0: 1, 7: 1, 8: 8, state.Format + 1: state.Format + 1} {
 		b, err := state.EncodeState(state.State{Format: format})

@@ -5,14 +5,17 @@ import (
 	"slices"
 )
 
-// maxDropped bounds what a group waits for from earlier configurations: one that changes faster than its owner can
-// follow is stopped and started as a whole.
+// maxDropped limits the length of Group.Dropped. A group whose configuration changes faster than its owner can
+// follow is stopped and started as a whole instead.
 const maxDropped = 256
 
-// reconcileHeld has owners put the configuration in place while their groups run. From here on an owner may have the new
-// resources running, so they are reserved to it as the others are (rule 4). What goes, or comes back with other
-// parameters, stays reserved until the owner has said that it is stopped (Settled). One that another owner still holds
-// follows when that has given it back: this is called whenever something became free.
+// reconcileHeld updates Group.Held of running groups to match the configuration, so that their owners apply the
+// change without stopping the group.
+//
+// An owner may run the new resources from this entry on, so they are reserved for it (rule 4). Removed and
+// reconfigured resources stay reserved in Group.Dropped until the owner reports with Settled that they are
+// stopped. A resource that another owner still holds is added later, so reconcileHeld must be called whenever a
+// reservation ends.
 func (c applyContext) reconcileHeld() {
 	var reserved Reserved
 	for i := range c.s.Groups {
@@ -27,7 +30,7 @@ func (c applyContext) reconcileHeld() {
 		}
 		now := slices.DeleteFunc(slices.Clone(gc.Resources), func(r ResourceConfig) bool { return reserved.mustWaitFor(c.s, g, r) })
 		if len(now) == len(gc.Resources) {
-			now = gc.Resources // the very list, as at a grant (SameResources)
+			now = gc.Resources // Share the slice, as a grant does, for the fast path of SameResources.
 		}
 		dropped := ResourcesToStop(slices.Concat(g.Dropped, g.Held), now)
 		if len(dropped) > maxDropped || addsPromotable(g.Held, now) || (SameResources(g.Held, now) && g.HeldParallel == gc.Parallel) {
@@ -44,8 +47,8 @@ func (c applyContext) reconcileHeld() {
 	c.grantWaitingDisks()
 }
 
-// AwaitsResources reports whether an owned group lacks a resource of its configuration that another owner has not given back
-// yet. kept is what all owners have.
+// AwaitsResources reports whether the owned group g lacks a configured resource because another owner has not
+// released it yet. reserved is the result of State.Reserved.
 func (s *State) AwaitsResources(g *Group, reserved Reserved) bool {
 	gc := s.Config.Group(g.Name)
 	if gc == nil {
@@ -54,8 +57,9 @@ func (s *State) AwaitsResources(g *Group, reserved Reserved) bool {
 	return slices.ContainsFunc(gc.Resources, func(r ResourceConfig) bool { return reserved.mustWaitFor(s, g, r) })
 }
 
-// ResourcesToStop lists the resources that a group has to stop, as they are, on its way from one list to another: those that are
-// no longer in it, and those that are with other parameters. Nil for none; no resource is listed twice.
+// ResourcesToStop returns the resources in old that must be stopped when a group changes to the list now,
+// because they were removed or their parameters changed. The result has no duplicates, and is nil if there are
+// none.
 func ResourcesToStop(old, now []ResourceConfig) (out []ResourceConfig) {
 	for _, o := range old {
 		same := func(n ResourceConfig) bool { return n.ID == o.ID && SameParameters(o, n) }
@@ -66,8 +70,9 @@ func ResourcesToStop(old, now []ResourceConfig) (out []ResourceConfig) {
 	return out
 }
 
-// ResourcesToRestart lists the resources of a running group that are stopped and started again for a new list although they are
-// the same: those that come after one with other parameters in an ordered group, since they may stand on it.
+// ResourcesToRestart returns the unchanged resources that a running group must restart when it changes from old
+// to now. In an ordered group, those are the resources that follow a reconfigured one, because they may depend
+// on it.
 func ResourcesToRestart(old, now []ResourceConfig, parallel bool) (out []ResourceConfig) {
 	afterChanged := false
 	for _, n := range now {
@@ -83,14 +88,14 @@ func ResourcesToRestart(old, now []ResourceConfig, parallel bool) (out []Resourc
 	return out
 }
 
-// SameParameters reports whether two resources are the same thing on the machine: they differ at most in when they are
-// checked, how long that and a start or stop may take, and what a failure comes to.
+// SameParameters reports whether a and b describe the same object on the machine; see
+// [ResourceConfig.Parameters].
 func SameParameters(a, b ResourceConfig) bool {
 	return reflect.DeepEqual(a.Parameters(), b.Parameters())
 }
 
-// Parameters are what makes a resource what it is on the machine: all of it but when it is checked, how long that and a
-// start or stop may take, and what a failure comes to.
+// Parameters returns r with only the fields that define the object on the machine. It clears the health check
+// settings, the timeouts, OnFail and Twice.
 func (r ResourceConfig) Parameters() ResourceConfig {
 	r.Monitor = 0
 	r.MonitorTimeout = 0

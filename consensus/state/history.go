@@ -6,31 +6,33 @@ import (
 	"strings"
 )
 
-// Bounds on the cluster files that are remembered. They travel in every snapshot.
+// Limits on the configuration history, which is part of every snapshot.
 const (
-	MaxHistory = 10 // applied cluster files, the one in force included
-	// MaxHistoryBytes bounds the texts of those that are no longer in force, all together: two of the
-	// largest size, or nine of a normal one.
+	MaxHistory = 10 // revisions kept, including the current one
+	// MaxHistoryBytes limits the total size of the source texts of past revisions. It allows two files of the
+	// maximum size, or nine of a typical size.
 	MaxHistoryBytes = 2 * MaxConfigSource
-	// maxSummary bounds Revision.Summary, in sentences; each is cut to MaxReason bytes.
+	// maxSummary limits the number of sentences in Revision.Summary. Each is truncated to MaxReason bytes.
 	maxSummary = 8
 )
 
-// Revision is one applied cluster file.
+// Revision records one applied cluster configuration.
 type Revision struct {
 	// Revision is the log index of its ConfigSet.
 	Revision uint64 `json:"revision"`
-	// At is the proposer's wall clock (ms since 1970), Operator who applied it; both are for display only,
-	// and zero for one that was applied before they were kept.
+	// At is the proposer's wall-clock time in Unix milliseconds, and Operator names who applied the
+	// configuration. Both are for display only, and are zero for a revision that predates the history.
 	At       int64  `json:"at"`
 	Operator string `json:"operator,omitempty"`
-	// Summary says in sentences what it changed against the one before.
+	// Summary describes the changes from the previous revision in sentences.
 	Summary []string `json:"summary,omitempty"`
-	// Source is its text; "" for the one in force, whose text is State.Config.Source.
+	// Source is the text of the cluster file. It is "" for the current revision, whose text is in
+	// State.Config.Source.
 	Source string `json:"source,omitempty"`
 }
 
-// FindRevision returns the cluster file of a revision that is still remembered. It reports false where it is not.
+// FindRevision returns the given revision, including its source text. It returns false if the revision is not
+// in the history.
 func (s *State) FindRevision(revision uint64) (Revision, bool) {
 	for _, r := range s.History {
 		if r.Revision == revision {
@@ -40,14 +42,14 @@ func (s *State) FindRevision(revision uint64) (Revision, bool) {
 			return r, true
 		}
 	}
-	if revision != 0 && revision == s.Revision { // applied before a history was kept
+	if revision != 0 && revision == s.Revision { // The revision predates the history.
 		return Revision{Revision: revision, Source: s.Config.Source}, true
 	}
 	return Revision{}, false
 }
 
-// appendHistory returns the history with a new configuration at its end. The oldest ones go when there are
-// too many, or when their texts together are too long.
+// appendHistory returns a copy of the history with the new configuration appended. It drops the oldest
+// revisions to stay within MaxHistory and MaxHistoryBytes.
 func (s *State) appendHistory(cmd ConfigSet, index uint64, at int64) []Revision {
 	h := slices.Clone(s.History)
 	if s.Revision != 0 {
@@ -78,13 +80,13 @@ func limitSummary(all []string) []string {
 	return out
 }
 
-// rollbackMarker stands in the name of who applied a former cluster file again.
+// rollbackMarker follows the operator's name in a revision that restores an earlier configuration.
 const rollbackMarker = ", back to revision "
 
-// RollbackOperator is how an operator is named who goes back to a former revision.
+// RollbackOperator returns the value of ConfigSet.Operator for an operator who restores the given revision.
 func RollbackOperator(operator string, revision uint64) string {
 	return fmt.Sprint(operator, rollbackMarker, revision)
 }
 
-// IsRollback reports whether a revision is a former one that was applied again.
+// IsRollback reports whether r restored an earlier revision.
 func (r *Revision) IsRollback() bool { return strings.Contains(r.Operator, rollbackMarker) }

@@ -14,7 +14,7 @@ import (
 	"github.com/picket-ha/picket/consensus/state"
 )
 
-// applyFile puts a configuration with that text into force.
+// applyFile applies the configuration described by text, with the given source, and returns the new state.
 func applyFile(t *testing.T, s state.State, text, source string) state.State {
 	t.Helper()
 	c, err := scenario.Config(text)
@@ -33,13 +33,14 @@ func applyFile(t *testing.T, s state.State, text, source string) state.State {
 	return next
 }
 
-// summaryOf is what a proposer says of a new configuration.
+// summaryOf returns the summary that a proposer would attach to the new configuration c.
 func summaryOf(s state.State, c state.Config) []string {
 	return s.Changes(&c)
 }
 
-// TestHistory: the newest files are remembered with who, when and what; a refused one is not; all of it
-// survives a snapshot, and no step changes what an older state shows.
+// TestHistory checks that the latest configurations are recorded with their operator, time and summary, that a
+// refused one is not, that the history survives a snapshot, and that Apply does not modify the history of an
+// older state.
 func TestHistory(t *testing.T) {
 	var s state.State
 	var texts []string
@@ -82,8 +83,8 @@ func TestHistory(t *testing.T) {
 	}
 }
 
-// TestHistoryBytes: files of the largest size leave the snapshot bounded, and the one before that in force
-// can always be gone back to.
+// TestHistoryBytes checks that files of the maximum size keep the snapshot within its limit, and that the
+// previous revision is always available for a rollback.
 func TestHistoryBytes(t *testing.T) {
 	var s state.State
 	for i := range state.MaxHistory + 2 {
@@ -107,8 +108,8 @@ func TestHistoryBytes(t *testing.T) {
 	}
 }
 
-// TestHistoryOfOldSnapshot: a state from before the history was kept still gives the file in force, and
-// remembers it when the next one is applied.
+// TestHistoryOfOldSnapshot checks that a state that predates the history still returns the current revision,
+// and records it when the next one is applied.
 func TestHistoryOfOldSnapshot(t *testing.T) {
 	s := applyFile(t, state.State{}, "node n1\ngroup web n1 ip1\n", "# first\n")
 	first := s.Revision
@@ -122,7 +123,8 @@ func TestHistoryOfOldSnapshot(t *testing.T) {
 	}
 }
 
-// TestChanges: every kind of change is said, and nothing where nothing changed.
+// TestChanges checks that each kind of configuration change is described, and that equal configurations yield
+// no description.
 func TestChanges(t *testing.T) {
 	read := func(text string) *state.Config {
 		c, err := scenario.Config(text)
@@ -162,7 +164,7 @@ func TestChanges(t *testing.T) {
 	}
 }
 
-// Only a group that runs is said to go on running.
+// TestChangesOfRunningGroup checks that only a running group is described as "keeps running".
 func TestChangesOfRunningGroup(t *testing.T) {
 	old, err1 := scenario.Config("node n1\ngroup app n1 ip3,ip4,ip5\n")
 	c, err2 := scenario.Config("node n1\ngroup app n1 ip3',ip4,ip5\n")

@@ -4,33 +4,34 @@ import (
 	"slices"
 )
 
-// FirstKey is the id of the heartbeat key that init makes. It never travels through the log.
+// FirstKey is the ID of the heartbeat key that init creates. That key is never stored in the Raft log.
 const FirstKey uint32 = 1
 
-// MaxSealed is the largest sealed key in an entry, in bytes.
+// MaxSealed is the size limit of a sealed key in an entry, in bytes.
 const MaxSealed = 256
 
-// KeyRing is the heartbeat keys as the log knows them. Its zero value means the one key of init.
+// KeyRing holds the heartbeat keys that are recorded in the Raft log. The zero value stands for the single key
+// that init created.
 type KeyRing struct {
-	// Use is the id of the key that seals heartbeats. Every key of the ring opens them.
+	// Use is the ID of the key that seals outgoing heartbeats. Incoming heartbeats may use any key in the ring.
 	Use uint32 `json:"use"`
-	// Keys are in rising order of their ids: one, or two while a rotation is under way.
+	// Keys holds one key, or two during a rotation, sorted by ID.
 	Keys []SealedKey `json:"keys"`
-	// Changed is the log index of the newest change.
+	// Changed is the log index of the latest rotation step.
 	Changed uint64 `json:"changed"`
-	// Due says that a node was removed or the CA replaced since the newest key was made: others know the keys, and the
-	// leader begins a rotation.
+	// Due is set if a node was removed or the CA was replaced since the newest key was created. Outsiders then
+	// know the keys, so the leader begins a rotation.
 	Due bool `json:"due,omitempty"`
 }
 
-// SealedKey is one heartbeat key. The log holds it only sealed under the cluster CA's key, which every
-// node has; the state machine cannot read it. Sealed is empty for the key of init.
+// SealedKey is a heartbeat key, sealed under the key of the cluster's CA. Every node has the CA's key, but the
+// state machine cannot unseal the heartbeat key. Sealed is empty for the key that init created.
 type SealedKey struct {
 	ID     uint32 `json:"id"`
 	Sealed []byte `json:"sealed,omitempty"`
 }
 
-// Newest is the highest id ever put into the ring.
+// Newest returns the highest key ID that has been added to the ring.
 func (r *KeyRing) Newest() uint32 {
 	if len(r.Keys) == 0 {
 		return FirstKey
@@ -38,10 +39,12 @@ func (r *KeyRing) Newest() uint32 {
 	return r.Keys[len(r.Keys)-1].ID
 }
 
-// Rotating reports whether a rotation is under way: a new key is offered, or the old one not yet dropped.
+// Rotating reports whether a rotation is in progress, which it is from the offer of a new key until the old one
+// is dropped.
 func (r *KeyRing) Rotating() bool { return len(r.Keys) > 1 }
 
-// cloneKeyRing returns the ring, ready to be changed.
+// cloneKeyRing returns a copy of the key ring that the caller may modify. It expands the zero ring to one that
+// lists FirstKey.
 func (c applyContext) cloneKeyRing() KeyRing {
 	r := c.s.Keys
 	r.Keys = slices.Clone(r.Keys)

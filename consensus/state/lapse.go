@@ -9,19 +9,21 @@ import (
 	"github.com/picket-ha/picket/consensus/lease"
 )
 
-// MaxLifetime is the longest lifetime of an address that expires.
+// MaxLifetime is the longest lifetime of an expiring address.
 const MaxLifetime = time.Minute
 
-// AddressLifetime is the lifetime that addresses get which expire unless a granted renewal extends them: whole seconds, as
-// the kernel counts them, and long enough for the owner to outlive the death of the leader.
+// AddressLifetime returns the lifetime for addresses that expire unless a granted lease renewal extends them.
+// It is in whole seconds, as the kernel requires, and is long enough for the owner to keep its addresses
+// through a failure of the leader.
 func (t Timing) AddressLifetime() time.Duration {
 	gap := t.Renew + t.GrantLatency + t.Retry + t.Dead + t.RaftElection
 	return min((gap + time.Second - 1).Truncate(time.Second), MaxLifetime)
 }
 
-// ExpiresAfter returns how long after its last extension nothing of a resource can do harm any more, whatever became of its
-// owner: an address that the kernel removes, a file system whose disk refuses it, or 0 for what may run twice. ok is
-// false for anything else.
+// ExpiresAfter returns how long after its last extension the resource is harmless, regardless of the state of
+// its owner. This applies to an address that the kernel removes and to a file system whose disk rejects the
+// former owner. The lifetime is 0 for a resource that may run on several nodes. For all other resources, ok is
+// false.
 func (r ResourceConfig) ExpiresAfter() (lifetime time.Duration, ok bool) {
 	if t := r.Lifetime(); r.IP != nil || r.Filesystem != nil {
 		return t, t > 0
@@ -29,8 +31,8 @@ func (r ResourceConfig) ExpiresAfter() (lifetime time.Duration, ok bool) {
 	return 0, r.Twice || r.RunsEverywhere()
 }
 
-// Lifetime is how long what a grant of the lease lets the owner do with a resource lasts: an address that is extended, a
-// disk that it may register with; 0 where no grant is needed.
+// Lifetime returns how long one lease renewal allows the owner to keep the resource's address or to register
+// with its disk. It returns 0 if the resource does not depend on renewals.
 func (r ResourceConfig) Lifetime() time.Duration {
 	switch {
 	case r.IP != nil:
@@ -41,8 +43,9 @@ func (r ResourceConfig) Lifetime() time.Duration {
 	return 0
 }
 
-// expiresAfter is the longest lifetime of some resources, if all of them lapse and one has a lifetime. The owner of
-// clones alone has nothing to wait for, and nobody is fenced for them: they count with the least that there is.
+// expiresAfter returns the longest lifetime in list. ok is true if all resources expire and at least one has a
+// lifetime. A list that contains only resources that run everywhere needs neither a wait nor fencing, so it
+// gets the minimum lifetime of one second.
 func expiresAfter(list []ResourceConfig) (lifetime time.Duration, ok bool) {
 	if len(list) > 0 && !slices.ContainsFunc(list, func(r ResourceConfig) bool { return !r.RunsEverywhere() }) {
 		return time.Second, true
@@ -57,8 +60,9 @@ func expiresAfter(list []ResourceConfig) (lifetime time.Duration, ok bool) {
 	return lifetime, lifetime > 0
 }
 
-// ExpiresAfter returns the same for all that the owner of a group may have running. It has no disk but those that refuse it
-// once another owner has taken them.
+// ExpiresAfter returns how long after their last extension all resources that the group's owner may be running
+// are harmless. ok is false if the group has no owner, if a resource does not expire, or if the owner has
+// claimed a disk that would not reject it after a failover.
 func (g *Group) ExpiresAfter() (lifetime time.Duration, ok bool) {
 	if g.Epoch == 0 || slices.ContainsFunc(g.Disks, func(d Disk) bool { return !g.hasExpiringReservation(d) }) {
 		return 0, false
@@ -66,7 +70,8 @@ func (g *Group) ExpiresAfter() (lifetime time.Duration, ok bool) {
 	return expiresAfter(slices.Concat(g.Held, g.Dropped))
 }
 
-// hasExpiringReservation reports whether a disk refuses the owner of the group once another one has taken it.
+// hasExpiringReservation reports whether disk d will reject the group's owner once another node has reserved
+// it.
 func (g *Group) hasExpiringReservation(d Disk) bool {
 	matches := func(r ResourceConfig) bool {
 		return r.Filesystem != nil && r.Lifetime() > 0 && r.ID == d.Resource && r.Device() == d.Device
@@ -74,13 +79,13 @@ func (g *Group) hasExpiringReservation(d Disk) bool {
 	return slices.ContainsFunc(g.Held, matches) || slices.ContainsFunc(g.Dropped, matches)
 }
 
-// ExpiresAfter returns the same for a group as it is configured.
+// ExpiresAfter is like [Group.ExpiresAfter] for the configured resources of the group.
 func (g *GroupConfig) ExpiresAfter() (lifetime time.Duration, ok bool) {
 	return expiresAfter(g.Resources)
 }
 
-// DescribeExpiring names for people what a wait for the group is for: its addresses, or where it has none what lets its owner
-// register with disks.
+// DescribeExpiring returns the noun that messages use for the things that expire in g. It is "addresses" if the
+// group has any, and otherwise "leases", which allow the owner to register with disks.
 func (g *Group) DescribeExpiring() string {
 	isAddress := func(r ResourceConfig) bool { return r.IP != nil }
 	if slices.ContainsFunc(g.Held, isAddress) || slices.ContainsFunc(g.Dropped, isAddress) {
@@ -89,20 +94,22 @@ func (g *Group) DescribeExpiring() string {
 	return "leases"
 }
 
-// LapseFormula spells out the arithmetic of a group's LapseFor.
+// LapseFormula returns the calculation of g.LapseFor as text.
 func (g *Group) LapseFormula() string {
 	life, _ := g.ExpiresAfter()
 	return lease.LapseSum(life)
 }
 
-// OwnsOnlyExpiringGroups reports whether all that a boot owns lapses by itself.
+// OwnsOnlyExpiringGroups reports whether boot b of node n owns at least one group, and all of its groups expire
+// automatically.
 func (s *State) OwnsOnlyExpiringGroups(n ids.Node, b ids.Boot) bool {
 	owned := s.OwnedGroups(n, b)
 	return len(owned) > 0 &&
 		!slices.ContainsFunc(owned, func(g ids.Group) bool { _, ok := s.Group(g).ExpiresAfter(); return !ok })
 }
 
-// checkLifetime refuses lifetimes that the kernel does not count.
+// checkLifetime checks that the resource's lifetime is at most MaxLifetime and in whole seconds, as the kernel
+// requires, and that a file system has a lifetime only with a reservation.
 func checkLifetime(g *GroupConfig, r *ResourceConfig) error {
 	var t time.Duration
 	switch {
@@ -120,7 +127,7 @@ func checkLifetime(g *GroupConfig, r *ResourceConfig) error {
 	return nil
 }
 
-// checkLapses re-checks what one state shows of groups that are waited for.
+// checkLapses checks the invariants of groups that are waiting for address expiry.
 func checkLapses(s State, violate func(rule, f string, a ...any)) {
 	for i := range s.Groups {
 		g := &s.Groups[i]

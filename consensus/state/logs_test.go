@@ -11,9 +11,10 @@ import (
 	"github.com/picket-ha/picket/consensus/state"
 )
 
-// TestReleasedLogs replays logs that the released versions wrote; the first line of each file gives its origin. Each entry
-// must give the state that those versions made of it: in an upgrade, nodes of both read one log. The digest is the hash
-// of the snapshot, so this also shows that the snapshots of those versions can be restored.
+// TestReleasedLogs replays logs that the released versions wrote. The first line of each file gives its origin.
+// It checks that each entry produces the same state as it did in that version, because old and new nodes read
+// the same log during an upgrade. The digest is the hash of the snapshot, so this also shows that the snapshots
+// of those versions can be restored.
 func TestReleasedLogs(t *testing.T) {
 	files, err := filepath.Glob("testdata/logs/*.txt")
 	if err != nil || len(files) == 0 {
@@ -41,7 +42,8 @@ func TestReleasedLogs(t *testing.T) {
 	}
 }
 
-// replayLine applies an entry in a line of such a file: its index, the digest of the state after it, its kind, its command.
+// replayLine applies and checks the entry on one line of a recorded log. The line holds the index, the digest
+// of the resulting state, the kind and the JSON body.
 func replayLine(t *testing.T, s state.State, line string) state.State {
 	t.Helper()
 	var index uint64

@@ -7,33 +7,34 @@ import (
 	"time"
 )
 
-// Other is a resource or a fence device of a kind that the log has no field of its own for. Its
-// options are the affair of its package; what the state machine has to know stands beside them, so that it judges every
-// kind alike, and an entry of a kind that this version does not run can be read.
+// Other describes a resource or fence device whose type has no dedicated field in the log. Only the type's own
+// package interprets Options. The other fields hold what the state machine needs to know, so that it treats all
+// types alike and can apply an entry even if this version cannot run the type.
 type Other struct {
 	Kind    string          `json:"kind"`
 	Options json.RawMessage `json:"options"`
-	// Claims are what a resource uses, beside itself.
+	// Claims lists the objects that a resource uses, in addition to its own ID.
 	Claims []Claim `json:"claims,omitempty"`
-	// Trusted is the operator's word that a fence device belongs to its node.
+	// Trusted is the operator's assertion that a fence device belongs to its node.
 	Trusted bool `json:"trusted,omitempty"`
-	// Timeout is how long one power attempt with a fence device may take, where the usual time is not enough.
+	// Timeout is the time allowed for one power attempt, for a fence device that needs longer than the default.
 	Timeout time.Duration `json:"timeout,omitempty"`
 }
 
-// NewOther keeps the options of a kind: a value that JSON gives back as it was.
+// NewOther returns an Other of the given kind. The options must survive a JSON round trip unchanged. NewOther
+// panics if they cannot be encoded.
 func NewOther(kind string, options any) *Other {
 	b, err := json.Marshal(options)
 	if err != nil {
-		panic(fmt.Sprintf("the options of %s: %v", kind, err)) // a type that JSON does not know: no input leads here
+		panic(fmt.Sprintf("the options of %s: %v", kind, err)) // This is a programming error that no input can cause.
 	}
 	return &Other{Kind: kind, Options: b}
 }
 
-// DecodeOptions gives the options back.
+// DecodeOptions decodes o.Options into the value that options points to. Unknown fields are errors.
 func (o *Other) DecodeOptions(options any) error { return unmarshalStrict(o.Options, options) }
 
-// Kind names the device's kind, as its id begins.
+// Kind returns the name of the device's type, which is also the prefix of its ID.
 func (d FenceDevice) Kind() string {
 	switch {
 	case d.IPMI != nil:
@@ -44,12 +45,14 @@ func (d FenceDevice) Kind() string {
 	return ""
 }
 
-// Trusted reports whether the operator's word stands in for the proof that the device powers its node.
+// Trusted reports whether the operator has asserted that the device powers its node, which replaces the
+// identity check.
 func (d FenceDevice) Trusted() bool {
 	return d.IPMI != nil && d.IPMI.TrustIdentity || d.Other != nil && d.Other.Trusted
 }
 
-// Options are all that makes the device what it is, whatever its id and level, as text that can be compared.
+// Options returns all settings of the device except its ID and level, as a string that is suitable for
+// comparison.
 func (d FenceDevice) Options() string {
 	d.ID, d.Level = "", 0
 	b, err := json.Marshal(d)
@@ -59,7 +62,7 @@ func (d FenceDevice) Options() string {
 	return string(b)
 }
 
-// SameOptions reports whether two devices are one, whatever their ids and levels.
+// SameOptions reports whether d and o are the same device, ignoring their IDs and levels.
 func (d FenceDevice) SameOptions(o FenceDevice) bool {
 	return d.Kind() != "" && reflect.DeepEqual(d.IPMI, o.IPMI) && reflect.DeepEqual(d.Other, o.Other)
 }

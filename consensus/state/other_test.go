@@ -19,8 +19,8 @@ func otherResource(o flagOptions, claims ...Claim) ResourceConfig {
 	return ResourceConfig{ID: "flag:/run/a", Other: x}
 }
 
-// TestOther: the state machine judges a resource of a kind that it does not know by what stands beside its options, and
-// gives these back as they were.
+// TestOther checks that the state machine handles a resource of an unknown type by its generic fields, and
+// preserves its options.
 func TestOther(t *testing.T) {
 	r := otherResource(flagOptions{Path: "/run/<a>"}, Claim{What: devicePrefix + "/dev/sdb"})
 	if !reflect.DeepEqual(r.Claims(), []Claim{{What: "flag:/run/a"}, {What: "device /dev/sdb"}}) || r.Kind() != "flag" {
@@ -73,7 +73,7 @@ func TestOther(t *testing.T) {
 	}
 }
 
-// TestOtherDevice: the same of a fence device.
+// TestOtherDevice checks the type, trust, comparison and required format of a fence device of an unknown type.
 func TestOtherDevice(t *testing.T) {
 	a := FenceDevice{ID: "pdu-1", Level: 1, Other: NewOther("pdu", flagOptions{Path: "7"})}
 	b := FenceDevice{ID: "pdu-2", Level: 2, Other: NewOther("pdu", flagOptions{Path: "7"})}

@@ -8,18 +8,19 @@ import (
 	"github.com/picket-ha/picket/consensus/ids"
 )
 
-// PolicyError is a contradiction in the policies between groups: no order of starts could ever keep all of them.
+// PolicyError describes placement or ordering constraints that are invalid, or that no sequence of starts could
+// satisfy.
 type PolicyError struct {
-	Group ids.Group // whose policy it is
+	Group ids.Group // the group that has the constraint
 	Key   string    // with, apart or after
-	Text  string    // one sentence, without the group's file and line
+	Text  string    // one sentence, without file name or line number
 }
 
-// Error is the sentence.
+// Error returns e.Text.
 func (e *PolicyError) Error() string { return e.Text }
 
-// CheckPolicies checks what with, apart and after say together. The error names the group and the key at fault; it is
-// the first in the order of the groups.
+// CheckPolicies checks that the 'with', 'apart' and 'after' constraints of all groups are consistent with each
+// other. It returns the first error in the order of the groups, or nil.
 func CheckPolicies(c *Config) *PolicyError {
 	if !slices.ContainsFunc(c.Groups, func(g GroupConfig) bool { return len(g.With)+len(g.Apart)+len(g.After) > 0 }) {
 		return nil
@@ -56,7 +57,7 @@ func (g *GroupConfig) policies() []policyList {
 	return []policyList{{"with", g.With}, {"apart", g.Apart}, {"after", g.After}}
 }
 
-// checkPolicyEntry checks the group that stands at a place of a list.
+// checkPolicyEntry checks element i of a constraint list of g. known states whether the named group exists.
 func checkPolicyEntry(g *GroupConfig, l policyList, i int, known bool) *PolicyError {
 	switch n := l.names[i]; {
 	case n == g.Name:
@@ -69,7 +70,8 @@ func checkPolicyEntry(g *GroupConfig, l policyList, i int, known bool) *PolicyEr
 	return nil
 }
 
-// cycleError names the groups of a circle of with and after, the first one twice.
+// cycleError returns the error for a cycle of 'with' and 'after' constraints. path holds the indexes of the
+// groups, with the first one repeated at the end, and keys holds the constraint for each edge.
 func cycleError(c *Config, path []int, keys []string) *PolicyError {
 	var steps []string
 	for i, key := range keys {
@@ -78,7 +80,7 @@ func cycleError(c *Config, path []int, keys []string) *PolicyError {
 	return &PolicyError{c.Groups[path[0]].Name, keys[0], "groups that depend on each other could never start: " + strings.Join(steps, ", ")}
 }
 
-// colocatedGroups are a group and everything that its node has to own besides it.
+// colocatedGroups returns g and all groups that its node must also own, following 'with' transitively.
 func (c *Config) colocatedGroups(g *GroupConfig) []*GroupConfig {
 	all := []*GroupConfig{g}
 	for i := 0; i < len(all); i++ {
@@ -91,7 +93,7 @@ func (c *Config) colocatedGroups(g *GroupConfig) []*GroupConfig {
 	return all
 }
 
-// checkColocation refuses groups that would have to share a node, and cannot.
+// checkColocation returns an error if the groups that must share a node with g cannot do so.
 func checkColocation(c *Config, g *GroupConfig) *PolicyError {
 	all := c.colocatedGroups(g)
 	common := slices.Clone(g.Nodes)
@@ -118,8 +120,8 @@ func checkColocation(c *Config, g *GroupConfig) *PolicyError {
 	return nil
 }
 
-// whyPolicyDenies says why the policies of a configuration forbid that a node is granted a group now; "" where they do
-// not. They only ever restrict what the rules of ownership allow.
+// whyPolicyDenies explains why the constraints or the node's group limit currently forbid granting a group to a
+// node. It returns "" if they do not. Constraints only ever restrict what the ownership rules allow.
 func (s *State) whyPolicyDenies(gc *GroupConfig, to ids.Node) string {
 	for _, n := range gc.With {
 		if o := s.Group(n); o == nil || o.Owner.Node != to || (o.Phase != PhaseGranted && o.Phase != PhaseStarted) {
@@ -148,13 +150,14 @@ func (s *State) whyPolicyDenies(gc *GroupConfig, to ids.Node) string {
 	return ""
 }
 
-// listsApart reports whether a group names another one in 'apart'.
+// listsApart reports whether g lists group n under 'apart'.
 func (g *GroupConfig) listsApart(n ids.Group) bool {
 	_, ok := slices.BinarySearch(g.Apart, n)
 	return ok
 }
 
-// antiColocatedGroups returns the groups that never run beside a group, whichever of the two says so.
+// antiColocatedGroups returns the groups that must not share a node with gc, regardless of which side declares
+// the constraint.
 func (c *Config) antiColocatedGroups(gc *GroupConfig) []ids.Group {
 	out := slices.Clone(gc.Apart)
 	for i := range c.Groups {
@@ -165,7 +168,8 @@ func (c *Config) antiColocatedGroups(gc *GroupConfig) []ids.Group {
 	return out
 }
 
-// IsRunning reports whether a group runs as far as the log knows: started, by an owner that is not condemned.
+// IsRunning reports whether g is running according to the Raft log: it has started, and its owner is not marked
+// for fencing.
 func (s *State) IsRunning(g *Group) bool {
 	return g.Phase == PhaseStarted && !s.IsMarkedForFencing(g.Owner.Node, g.Owner.Boot)
 }

@@ -6,17 +6,19 @@ import (
 	"github.com/picket-ha/picket/consensus/ids"
 )
 
-// policyGraph are the policies of a configuration by the places of its groups. What they say together is worked out for all
-// groups at once, in about as many steps as the file names groups.
+// policyGraph holds the constraints of a configuration as adjacency lists, indexed like Config.Groups. Their
+// combined effects are computed for all groups at once, in a number of steps that is roughly proportional to
+// the number of constraints.
 type policyGraph struct {
 	with, apart, after [][]int
-	// requires are a group and all that its node has to own besides it, above those of which it is one.
+	// requires[i] contains group i and all groups that its node must also own. requiredBy is the inverse
+	// relation.
 	requires, requiredBy []bitSet
-	// unplaceable are the groups that no node could have together with those below them.
+	// unplaceable contains the groups that no node can own together with all the groups that they require.
 	unplaceable bitSet
 }
 
-// bitSet is a set of small numbers.
+// bitSet is a set of small non-negative integers.
 type bitSet []uint64
 
 func newBitSet(n int) bitSet { return make(bitSet, (n+63)/64) }
@@ -24,14 +26,14 @@ func newBitSet(n int) bitSet { return make(bitSet, (n+63)/64) }
 func (s bitSet) has(i int) bool { return s[i/64]&(1<<(i%64)) != 0 }
 func (s bitSet) add(i int)      { s[i/64] |= 1 << (i % 64) }
 
-// union adds what is in o.
+// union adds the elements of o to s.
 func (s bitSet) union(o bitSet) {
 	for i := range s {
 		s[i] |= o[i]
 	}
 }
 
-// intersect leaves what is in o, too, and reports whether that is anything.
+// intersect removes the elements of s that are not in o, and reports whether any remain.
 func (s bitSet) intersect(o bitSet) (any bool) {
 	for i := range s {
 		s[i] &= o[i]
@@ -49,7 +51,8 @@ func (s bitSet) overlaps(o bitSet) bool {
 	return false
 }
 
-// newPolicyGraph reads the policies, and refuses names that are no other group's.
+// newPolicyGraph builds the graph for c. It returns an error if a constraint list is unsorted, or names its own
+// group or an unknown one.
 func newPolicyGraph(c *Config) (*policyGraph, *PolicyError) {
 	n := len(c.Groups)
 	at := make(map[ids.Group]int, n)
@@ -74,11 +77,11 @@ func newPolicyGraph(c *Config) (*policyGraph, *PolicyError) {
 	return t, nil
 }
 
-// topologicalOrder lists the groups so that each comes after those that it needs. A circle of with and after has no such order:
-// each of its groups would wait for another one for ever.
+// topologicalOrder orders the groups so that each follows those on which it depends. It returns an error for a
+// cycle of 'with' and 'after', in which each group would wait for another forever.
 func (t *policyGraph) topologicalOrder(c *Config) ([]int, *PolicyError) {
 	order := make([]int, 0, len(t.with))
-	depth := make([]int, len(t.with)) // on the path, from 1 on; -1 for what is in order
+	depth := make([]int, len(t.with)) // 1-based position on the current path, or -1 once ordered
 	var path []int
 	var keys []string
 	var visit func(i int) *PolicyError
@@ -116,7 +119,7 @@ func (t *policyGraph) topologicalOrder(c *Config) ([]int, *PolicyError) {
 	return order, nil
 }
 
-// computeClosures follows with through all groups.
+// computeClosures computes requires, requiredBy and unplaceable from the transitive closure of 'with'.
 func (t *policyGraph) computeClosures(c *Config, order []int) {
 	n, node := len(order), map[ids.Node]int{}
 	t.requires, t.requiredBy, t.unplaceable = make([]bitSet, n), make([]bitSet, n), newBitSet(n)
@@ -130,7 +133,7 @@ func (t *policyGraph) computeClosures(c *Config, order []int) {
 			}
 		}
 	}
-	eligible := make([]bitSet, n) // the nodes that may own all below a group
+	eligible := make([]bitSet, n) // the nodes that may own all groups in requires[i]
 	for _, i := range order {
 		eligible[i] = newBitSet(len(node))
 		for _, x := range c.Groups[i].Nodes {
@@ -150,7 +153,7 @@ func (t *policyGraph) computeClosures(c *Config, order []int) {
 	}
 }
 
-// colocationConflicts are the groups of which checkColocation finds something.
+// colocationConflicts returns the groups for which checkColocation returns an error.
 func (t *policyGraph) colocationConflicts() bitSet {
 	out := slices.Clone(t.unplaceable)
 	for i, list := range t.apart {
@@ -168,8 +171,9 @@ func (t *policyGraph) colocationConflicts() bitSet {
 	return out
 }
 
-// livelockedGroups are the groups that are in a circle of policies in which one gives way and one needs another: on a single node
-// those would take turns for ever. Groups that only give way to each other are fine.
+// livelockedGroups returns the groups in a cycle of constraints that contains both an 'apart' edge and a 'with'
+// or 'after' edge. On a single node, such groups would displace each other forever. A cycle of only 'apart'
+// edges is harmless.
 func (t *policyGraph) livelockedGroups() bitSet {
 	component := t.components()
 	hasApart, hasDependency := map[int]bool{}, map[int]bool{}
@@ -194,8 +198,9 @@ func (t *policyGraph) livelockedGroups() bitSet {
 	return out
 }
 
-// components numbers the groups so that two have one number where each is reached from the other by policies: the strongly
-// connected components, by Tarjan's algorithm (SIAM J. Comput. 1, 1972).
+// components returns a number for each group, such that two groups have the same number if each is reachable
+// from the other through constraints. It finds these strongly connected components with Tarjan's algorithm
+// (SIAM J. Comput. 1, 1972).
 func (t *policyGraph) components() []int {
 	n := len(t.apart)
 	seen, low, component := make([]int, n), make([]int, n), make([]int, n)
@@ -232,16 +237,17 @@ func (t *policyGraph) components() []int {
 	return component
 }
 
-// yieldsToDependent is the first group to which a group gives way although that one needs it, on whatever way, or -1.
+// yieldsToDependent returns the first group to which g yields through 'apart' although that group depends on g,
+// directly or indirectly. It returns -1 if there is none.
 func (t *policyGraph) yieldsToDependent(g int, livelocked bitSet) int {
 	if !livelocked.has(g) {
 		return -1
 	}
 	type step struct {
 		at    int
-		needs bool // with or after was on the way here
+		needs bool // the path includes a 'with' or 'after' edge
 	}
-	from := make([][]step, len(t.apart)) // the ways back
+	from := make([][]step, len(t.apart)) // reversed edges
 	for k, of := range [][][]int{t.apart, t.with, t.after} {
 		for i, list := range of {
 			for _, j := range list {

@@ -10,7 +10,8 @@ import (
 	"github.com/picket-ha/picket/consensus/ids"
 )
 
-// mutuallyApartConfig are n groups of which each keeps apart from all others, or none from any.
+// mutuallyApartConfig returns a configuration with n groups. If apart is true, each group lists all others
+// under 'apart'.
 func mutuallyApartConfig(n int, apart bool) *Config {
 	c := &Config{}
 	for i := range n {
@@ -26,8 +27,9 @@ func mutuallyApartConfig(n int, apart bool) *Config {
 	return c
 }
 
-// TestCheckPoliciesScalesWithInput: four times the groups that all keep apart are sixteen times the names, and may take that
-// much longer, and some more.
+// TestCheckPoliciesScalesWithInput checks that the running time is roughly proportional to the number of
+// constraints. Four times as many groups have sixteen times as many constraints, and the test allows a generous
+// margin beyond that.
 func TestCheckPoliciesScalesWithInput(t *testing.T) {
 	cost := func(n int) time.Duration {
 		c, best := mutuallyApartConfig(n, true), time.Hour

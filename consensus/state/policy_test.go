@@ -9,8 +9,8 @@ import (
 	"github.com/picket-ha/picket/consensus/ids"
 )
 
-// naiveCheckPolicies finds what CheckPolicies finds by walking the policies anew from each group, and from each that it names:
-// nothing is remembered.
+// naiveCheckPolicies is a reference implementation of CheckPolicies. It searches the constraints separately
+// from each group and from each group that it lists, without caching.
 func naiveCheckPolicies(c *Config) *PolicyError {
 	if t, err := newPolicyGraph(c); err != nil {
 		return err
@@ -31,7 +31,8 @@ func naiveCheckPolicies(c *Config) *PolicyError {
 	return nil
 }
 
-// naiveDependsOn reports whether policies lead from a group to another, one of them being with or after.
+// naiveDependsOn reports whether a path of constraints leads from one group to another and includes a 'with' or
+// 'after' edge.
 func naiveDependsOn(c *Config, from, to ids.Group, needs bool, path []string) bool {
 	at := fmt.Sprint(from, needs)
 	if from == to || slices.Contains(path, at) {
@@ -48,7 +49,7 @@ func naiveDependsOn(c *Config, from, to ids.Group, needs bool, path []string) bo
 	return false
 }
 
-// randomPolicyConfig are a few groups with policies that need not make sense.
+// randomPolicyConfig returns a few groups with random constraints, which may be contradictory.
 func randomPolicyConfig(r *rand.Rand) *Config {
 	c := &Config{}
 	n := 2 + r.IntN(5)
@@ -71,7 +72,8 @@ func randomPolicyConfig(r *rand.Rand) *Config {
 	return c
 }
 
-// TestCheckPoliciesMatchesNaiveSearch: what is worked out for all groups at once is what a walk from each of them finds.
+// TestCheckPoliciesMatchesNaiveSearch checks that CheckPolicies agrees with naiveCheckPolicies on random
+// configurations.
 func TestCheckPoliciesMatchesNaiveSearch(t *testing.T) {
 	kinds := map[string]int{}
 	for seed := range uint64(5000) {

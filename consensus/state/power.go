@@ -7,10 +7,13 @@ import (
 	"github.com/picket-ha/picket/fencing"
 )
 
-// PowerConflict says why a power command would cross another one of the same machine, or "". A machine is switched off or on,
-// never both at a time: two outlets that are read off one after the other prove nothing where an earlier fence switches
-// the first on again. Several may be switched the same way side by side. A power-off that comes late, after its attempt has
-// ended, costs the machine one more boot (LatePowerOff).
+// PowerConflict explains why a power command for node n would conflict with another one, or returns "" if it
+// would not.
+//
+// A machine must not be switched off and on at the same time: consecutive off readings from two outlets prove
+// nothing if an earlier fence switches the first one on again. Several devices may be switched in the same
+// direction in parallel. A power-off that takes effect after its attempt has ended only costs the machine
+// another boot; see [State.LatePowerOff].
 func (s *State) PowerConflict(n ids.Node, op fencing.Op) string {
 	if !s.FormatEnabled(8) {
 		return ""
@@ -32,15 +35,17 @@ func (s *State) PowerConflict(n ids.Node, op fencing.Op) string {
 	return ""
 }
 
-// SharesLevel reports whether other fence devices than this one have to be off, too, for the machine to be off. Where there are
-// none a late power-on does no harm: the machine was off, and begins anew.
+// SharesLevel reports whether other devices in the same level must also be off for the machine to be off. If
+// there are none, a delayed power-on is harmless, because the machine was completely off and simply boots
+// again.
 func (f *Fence) SharesLevel(device string) bool {
 	d := (&NodeConfig{Fence: f.Devices}).Device(device)
 	return d != nil && slices.ContainsFunc(f.Devices, func(o FenceDevice) bool { return o.ID != d.ID && o.Level == d.Level })
 }
 
-// mayTakeEffect reports whether the attempt's power command may still take effect: the attempt has not ended, or it ended with
-// a command sent that was not read back, and that is not settled yet.
+// mayTakeEffect reports whether the attempt's power command may still take effect. That is the case until the
+// attempt ends. If it sent a command but did not read back the requested state, it remains the case until the
+// attempt is settled.
 func (a Attempt) mayTakeEffect() bool {
 	if a.End == 0 || a.Report == nil {
 		return true
@@ -52,17 +57,17 @@ func (a Attempt) mayTakeEffect() bool {
 	return a.Settled == 0 && a.Report.Sent > 0 && a.Report.Outcome != done
 }
 
-// MayStillPowerOff reports whether the attempt's power-off may still take effect.
+// MayStillPowerOff reports whether a is a power-off attempt whose command may still take effect.
 func (a Attempt) MayStillPowerOff() bool { return a.Op == fencing.OpOff && a.mayTakeEffect() }
 
-// Unsettled reports whether the leader still has to wait for the end of an attempt, or of what it may have on its way.
-// Before format 8 a power-on counted as over when its attempt was.
+// Unsettled reports whether the leader must still wait for attempt a to end or for its command to expire.
+// Before format 8, a power-on command is considered finished as soon as its attempt has ended.
 func (s *State) Unsettled(a Attempt) bool {
 	return a.End == 0 || a.MayStillPowerOff() || s.FormatEnabled(8) && a.mayTakeEffect()
 }
 
-// HasPendingPowerOff reports whether a power-off attempt against the node may still strike: its command may
-// be on its way, so no boot of that node may own anything (rule 16).
+// HasPendingPowerOff reports whether a power-off command for node n may still take effect. While it may, no
+// boot of the node can be granted a group (rule 16).
 func (s *State) HasPendingPowerOff(n ids.Node) bool {
 	for i := range s.Fences {
 		if s.Fences[i].Target.Node != n {
@@ -77,16 +82,16 @@ func (s *State) HasPendingPowerOff(n ids.Node) bool {
 	return false
 }
 
-// hasTargetRestarted reports whether the machine of a fence runs again by all that is known: another boot of it was up, or it was
-// switched on.
+// hasTargetRestarted reports whether the machine of the confirmed fence f is presumably running again, because
+// another boot has announced itself or the power was restored. It is always false before format 8.
 func (s *State) hasTargetRestarted(f *Fence) bool {
 	n := s.Node(f.Target.Node)
 	return s.FormatEnabled(8) && !f.Open() && n != nil && (n.Up.Boot != f.Target.Boot ||
 		slices.ContainsFunc(f.Attempts, func(a Attempt) bool { return a.Report != nil && a.Report.Outcome == fencing.OutcomeOn }))
 }
 
-// LatePowerOff returns the attempt whose command may have switched off a later boot than the one it was for, or nil: that boot
-// was silent when the command was over, and none has announced itself since.
+// LatePowerOff returns the attempt whose command may have powered off a later boot than its target, or nil.
+// That boot was unreachable when the command finished or expired, and the node has not announced itself since.
 func (s *State) LatePowerOff(f *Fence) *Attempt {
 	n := s.Node(f.Target.Node)
 	for i := range f.Attempts {
@@ -97,7 +102,8 @@ func (s *State) LatePowerOff(f *Fence) *Attempt {
 	return nil
 }
 
-// countPendingPowerOffs counts the attempts whose command may still take effect: none of them is ever forgotten.
+// countPendingPowerOffs counts the power-off attempts whose command may still take effect. trimAttempts never
+// removes these.
 func countPendingPowerOffs(f *Fence) int {
 	n := 0
 	for _, a := range f.Attempts {
@@ -108,7 +114,7 @@ func countPendingPowerOffs(f *Fence) int {
 	return n
 }
 
-// countInFlight counts the attempts that have begun and not ended.
+// countInFlight counts the attempts that have begun but not ended.
 func countInFlight(f *Fence) int {
 	n := 0
 	for _, a := range f.Attempts {

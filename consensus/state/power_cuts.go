@@ -6,26 +6,27 @@ import (
 	"time"
 )
 
-// PowerCut is the newest proof that a fence device cuts the power of its node. Fences are forgotten one day; this is not.
+// PowerCut records the latest evidence that a fence device cuts the power of its node. It outlives the fence,
+// which is eventually removed from the history.
 type PowerCut struct {
 	Device string `json:"device"`
 	Fence  uint64 `json:"fence"`
-	At     int64  `json:"at"` // wall clock at which it was read off, ms; display only
-	// Took is the time from the command until the machine was read off twice.
+	At     int64  `json:"at"` // time of the off reading in Unix ms; display only
+	// Took is the time from sending the command to the second off reading.
 	Took time.Duration `json:"took"`
 }
 
-// maxSilenceDelay is how soon after it was read off a machine must have fallen silent. One that talked on and died later did
-// not die of that device.
+// maxSilenceDelay is how soon after an off reading the machine must have stopped responding. If it went down
+// later than that, the device was not the cause.
 const maxSilenceDelay = 10 * time.Second
 
-// ProvesPowerCut reports whether an attempt was seen to cut the power: its device was told to, the machine was on before, off
-// after it, and silent.
+// ProvesPowerCut reports whether attempt a demonstrably cut the power: the command was sent, the machine was on
+// before and off afterward, and it stopped responding.
 func (s *State) ProvesPowerCut(f *Fence, a Attempt) bool {
 	if !f.ProvesOff(a) || a.Report.Sent == 0 || a.Report.AlreadyOff || f.Evidence == nil || f.Evidence.Kind == Rebooted {
 		return false
 	}
-	last, end := a.DoneAt, a.End // of several power supplies the last one counts
+	last, end := a.DoneAt, a.End // With several power supplies, the last one to go off matters.
 	for _, o := range f.Attempts {
 		if f.ProvesOff(o) {
 			last, end = max(last, o.DoneAt), max(end, o.End)
@@ -37,7 +38,8 @@ func (s *State) ProvesPowerCut(f *Fence, a Attempt) bool {
 	return f.DoneAt-last <= (f.Drain + maxSilenceDelay).Milliseconds()
 }
 
-// LastPowerCut returns when a fence device of the configuration in force was last seen to cut its node's power, or nil.
+// LastPowerCut returns the latest power cut by the given device of the current configuration, or nil if none
+// was observed.
 func (n *Node) LastPowerCut(device string) *PowerCut {
 	for i := range n.Cuts {
 		if n.Cuts[i].Device == device {
@@ -47,7 +49,7 @@ func (n *Node) LastPowerCut(device string) *PowerCut {
 	return nil
 }
 
-// recordPowerCuts remembers what a fence that is over has shown of its fence devices.
+// recordPowerCuts updates Node.Cuts from the attempts of a confirmed fence.
 func (c applyContext) recordPowerCuts(fence uint64) {
 	f := c.s.Fence(fence)
 	if !c.formatEnabled(7) || f.Open() {
@@ -76,7 +78,8 @@ func (c applyContext) recordPowerCuts(fence uint64) {
 	}
 }
 
-// reconcilePowerCuts forgets the fence devices that left the configuration or changed, and follows those that have another id.
+// reconcilePowerCuts updates Node.Cuts after the configuration has changed from was. It drops the records of
+// devices that were removed or reconfigured, and renames those of devices whose ID has changed.
 func (c applyContext) reconcilePowerCuts(was *Config) {
 	for i := range c.s.Nodes {
 		n := &c.s.Nodes[i]
@@ -100,7 +103,8 @@ func (c applyContext) reconcilePowerCuts(was *Config) {
 	}
 }
 
-// findEquivalentDevice returns the fence device of a node that has the options of d, first that of its id; nil for none.
+// findEquivalentDevice returns the node's fence device that has the same options as d, preferring the one with
+// d's ID. It returns nil if there is none or d is nil.
 func (n *NodeConfig) findEquivalentDevice(d *FenceDevice) *FenceDevice {
 	if d == nil {
 		return nil

@@ -20,11 +20,13 @@ import (
 	"github.com/picket-ha/picket/fencing"
 )
 
-// initialState is a cluster of three nodes and a witness with two groups, as every random walk begins.
+// initialState returns the state from which every random walk begins: a cluster of three members and a witness,
+// with two groups.
 func initialState(t *rapid.T) state.State {
 	var s state.State
 	lines := "admit n1 member eth0=10.0.0.1\nmint a\nmint b\nmint c\nadmit n2 member eth0=10.0.0.2 tok=a\nadmit n3 member eth0=10.0.0.3 tok=b\nadmit w witness eth0=10.0.0.4 tok=c\nmint d\nmint e\nup n1 boot=a uuid=1\nup n2 boot=b uuid=2\nup w boot=c uuid=3"
-	// The newest format is in force, or every node knows it and it is about to be; otherwise n3 was never up, and it is not.
+	// There are three cases: the newest format is enabled, every node supports it but it is not enabled yet, or
+	// n3 has never been up and blocks it.
 	if newest := rapid.SampledFrom([]string{"", "known", "in force", "in force", "in force"}).Draw(t, "newest"); newest != "" {
 		lines = strings.ReplaceAll(lines, " uuid", " newest uuid") + "\nup n3 boot=d newest uuid=4"
 		if newest == "in force" {
@@ -53,7 +55,7 @@ func initialState(t *rapid.T) state.State {
 	return s
 }
 
-// sampleConfig is one of a few configurations that take groups and resources from each other.
+// sampleConfig returns the nth of several configurations, between which groups and resources move.
 func sampleConfig(t *rapid.T, n int) state.Config {
 	text := []string{
 		"node n1 ipmi-1 ipmi-2\nnode n2 ipmi-1 trusted\nnode n3\ngroup db n1,n2 disk1\ngroup web n2,n1 ip1,ip2\n",
@@ -74,7 +76,7 @@ func sampleConfig(t *rapid.T, n int) state.Config {
 	return c
 }
 
-// generator draws commands that make sense on a state, and ones that do not.
+// generator draws random commands for a state, both valid and invalid ones.
 type generator struct {
 	t *rapid.T
 	s state.State
@@ -82,10 +84,10 @@ type generator struct {
 
 func pick[T any](g generator, of ...T) T { return rapid.SampledFrom(of).Draw(g.t, "pick") }
 
-// oneIn is true once in n draws.
+// oneIn returns true with probability 1/n.
 func (g generator) oneIn(n int) bool { return g.intN(n) == n-1 }
 
-// intN draws evenly from 0 to n-1 (rapid.IntRange prefers the ends).
+// intN draws uniformly from 0 to n-1, unlike rapid.IntRange, which favors the ends of the range.
 func (g generator) intN(n int) int {
 	of := make([]int, n)
 	for i := range of {
@@ -127,7 +129,7 @@ func (g generator) group() state.Group {
 	return g.s.Groups[rapid.IntRange(0, len(g.s.Groups)-1).Draw(g.t, "group")]
 }
 
-// groupAndOwner is a group, and mostly its true owner and epoch.
+// groupAndOwner draws a group, usually with its actual owner and epoch.
 func (g generator) groupAndOwner() (ids.Group, ids.Incarnation, ids.Epoch) {
 	gr := g.group()
 	inc, e := gr.Owner, gr.Epoch
@@ -161,7 +163,7 @@ func (g generator) dur() time.Duration {
 	return pick(g, 10*time.Second, time.Minute, time.Second, time.Millisecond, 4*time.Minute, 0, 1<<63-1, -1<<63)
 }
 
-// watchdog is mostly one that counts.
+// watchdog draws a watchdog declaration, which may be nil or invalid.
 func (g generator) watchdog() *state.Watchdog {
 	if g.oneIn(4) {
 		return nil
@@ -172,14 +174,15 @@ func (g generator) watchdog() *state.Watchdog {
 	return w
 }
 
-// overrideDuration is how long an operator's order lasts.
+// overrideDuration draws a time limit for an operator override.
 func (g generator) overrideDuration() time.Duration {
 	return pick(g, 0, time.Minute, time.Hour, -1, 1<<62)
 }
 
 func (g generator) num() int { return rapid.IntRange(-1, 5).Draw(g.t, "n") }
 
-// replicaCommand is a word on a resource that each node has, mostly one that lets its group go on.
+// replicaCommand draws a command about replicas, attributes or the witness, usually one that lets a replicated
+// group make progress.
 func (g generator) replicaCommand() state.Command {
 	r, n := g.s.Replicas[g.intN(len(g.s.Replicas))], pick(g, "n1", "n2", g.node())
 	gr, by := g.s.Group(g.s.GroupOf(r.Resource)), scenario.Inc(g.s, string(n))
@@ -381,13 +384,14 @@ func (g generator) ownershipCommand() state.Command {
 		state.Evidence{Kind: state.ByWatchdog, Tick: f.TickIndex, Waited: f.Bound - time.Duration(pick(g, 0, 0, 1))}, state.Evidence{Kind: state.ByWatchdog, Tick: f.TickIndex - 1, Waited: time.Hour})}
 }
 
-// TestApplyRandomCommands walks at random and re-checks after every step: no panic, every invariant, no change
-// of the state that was given, refusals that change nothing but the index, entries and states that
-// survive their encoding, and the same state on a node that restored a snapshot.
+// TestApplyRandomCommands applies random commands and checks after every step that Apply does not panic or
+// modify its input, that all invariants hold, that a refusal changes only the index, that entries and states
+// survive encoding, and that a restored snapshot yields the same state.
 func TestApplyRandomCommands(t *testing.T) {
 	applied := map[string]int{}
-	// A property that never reaches the interesting commands proves nothing: the walks go on until each was applied. Some need
-	// several others before them, and one in a few hundred runs of 100 walks has none of one kind.
+	// The test proves nothing unless it reaches the important commands, so it continues until each has been
+	// applied. Some need several others before them, and about one in a few hundred runs of 100 walks misses a
+	// kind.
 	missing := func() (out []string) {
 		for _, k := range []string{"Grant", "Released", "FenceIntent", "FenceBegin", "FenceEnd", "FenceConfirm", "NodeUp", "ConfigSet", "StopFailed", "NodeRemove", "KeyRotate",
 			"NodeWatchdog", "Raise", "ClaimDisk", "Lapse", "Lapsed", "Alert", "Alerted"} {
@@ -405,7 +409,7 @@ func TestApplyRandomCommands(t *testing.T) {
 				g := generator{t, s}
 				cmd := g.command()
 				if len(old) > 0 && g.oneIn(8) {
-					cmd = pick(g, old...) // a replay
+					cmd = pick(g, old...) // Replay an earlier command.
 				}
 				old = append(old, cmd)
 				s = applyAndCheck(t, s, cmd, applied)

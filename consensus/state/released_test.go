@@ -2,8 +2,8 @@ package state
 
 import "testing"
 
-// TestFormatsOfCommands: a command that the newest release does not know has a later format, or the programs of that
-// release would end on it.
+// TestFormatsOfCommands checks that every command unknown to the latest release belongs to a later format.
+// Otherwise that release would exit on it.
 func TestFormatsOfCommands(t *testing.T) {
 	if Format < ReleasedFormat {
 		t.Errorf("format %d is older than that of the newest release", Format)
@@ -26,7 +26,8 @@ func TestFormatsOfCommands(t *testing.T) {
 	}
 }
 
-// TestLogKinds: release 0.1.0 reads its own logs, and not those of a later format.
+// TestLogKinds checks that the values of LogKinds let release 0.1.0 read its own logs, but not those of a later
+// format.
 func TestLogKinds(t *testing.T) {
 	for format, reads := range map[int]bool{1: true, 7: true, 8: false} {
 		if got := LogKinds(format); got <= 40 != reads {

@@ -11,84 +11,90 @@ import (
 	"github.com/picket-ha/picket/consensus/ids"
 )
 
-// ReplicationMode says of a resource that each node of its group has a copy, and what the owner's has that the others have not.
+// ReplicationMode applies to a resource that has a replica on each node of its group. It states how the owner's
+// replica differs from the others.
 type ReplicationMode string
 
 // The values of ResourceConfig.Copies.
 const (
-	// Promoted: the owner's copy is the primary, and the others replicate it.
+	// Promoted means that the owner's replica is the primary, and the others replicate from it.
 	Promoted ReplicationMode = "promoted"
-	// Cloned: all copies are alike, and the owner needs its own.
+	// Cloned means that all instances are equivalent, and the owner needs its local one.
 	Cloned ReplicationMode = "cloned"
-	// Followed: somebody else runs the copies and elects one, and the group is only where that one is.
+	// Followed means that another program runs the instances and elects one of them, and the group runs only on
+	// the node of the elected instance.
 	Followed ReplicationMode = "followed"
 )
 
-// Replica is what the log knows of the copies of one resource. It belongs to the resource and not to its group, so that
-// it outlasts a group's new name.
+// Replica records the status of all replicas of one resource. It is keyed by the resource and not by its group,
+// so that it survives a renaming of the group.
 type Replica struct {
 	Resource ids.Resource `json:"resource"`
-	// Since is the log index of the configuration that brought the resource.
+	// Since is the log index of the configuration that introduced the resource.
 	Since uint64 `json:"since"`
-	// Complete are the nodes that have every acknowledged write, sorted (rule 24). Version is the log index of the newest entry
-	// that spoke of it; 0 before the first grant, and for ever where nothing is promoted.
+	// Complete is the in-sync set: the sorted list of nodes that have every acknowledged write (rule 24).
+	// Version is the log index of the latest entry that updated the set. It is 0 before the first grant, and
+	// always 0 unless the mode is Promoted.
 	Complete []ids.Node `json:"complete,omitempty"`
 	Version  uint64     `json:"version,omitempty"`
-	// Accepted is the log index at which an operator last gave writes up.
+	// Accepted is the log index at which an operator last accepted data loss.
 	Accepted uint64 `json:"accepted,omitempty"`
-	// Behind are the nodes that have left that set, sorted.
+	// Behind lists the nodes that have left the in-sync set, sorted by node.
 	Behind []OutOfSyncNode `json:"behind,omitempty"`
-	// Copies are what the nodes say of their own, sorted by node.
+	// Copies holds each node's latest report on its own replica, sorted by node.
 	Copies []Copy `json:"copies,omitempty"`
 }
 
-// OutOfSyncNode is a node that may lack acknowledged writes.
+// OutOfSyncNode describes a node whose replica may lack acknowledged writes.
 type OutOfSyncNode struct {
 	Node ids.Node `json:"node"`
-	// Since is the log index at which it left the set: the number by which an operator accepts the loss. At is the
-	// proposer's wall clock then (ms since 1970), for display only.
+	// Since is the log index at which the node left the in-sync set. An operator quotes this number to accept
+	// the data loss. At is the proposer's wall-clock time of that entry in Unix milliseconds, for display only.
 	Since uint64 `json:"since"`
 	At    int64  `json:"at"`
 	Why   string `json:"why"`
-	// Bytes is the largest lag that an owner has reported for it since, or 0.
+	// Bytes is the largest lag that an owner has reported for the node since then, or 0.
 	Bytes int64 `json:"bytes,omitempty"`
-	// Rejoined says that the node was removed from the cluster since, so its data may have been replaced (format 9).
+	// Rejoined is set if the node has been removed from the cluster since then, so that its data may have been
+	// replaced (format 9).
 	Rejoined bool `json:"rejoined,omitempty"`
 }
 
-// CopyState is how a copy is on its node.
+// CopyState is the status of one node's replica.
 type CopyState string
 
-// The states of a copy. The group goes to no node whose copy is not ready.
+// The states of a replica. A group is not placed on a node whose replica is not ready.
 const (
 	CopyReady   CopyState = "ready"
-	CopyBusy    CopyState = "busy"    // no fault: it starts or catches up, or another one leads
-	CopyFailed  CopyState = "failed"  // its data may be whole
-	CopyLost    CopyState = "lost"    // its data is not whole: the node leaves the set, unless it is the last one
-	CopyStopped CopyState = "stopped" // as was ordered
+	CopyBusy    CopyState = "busy"    // starting, catching up, or not the elected instance; no fault
+	CopyFailed  CopyState = "failed"  // failed, but its data may be intact
+	CopyLost    CopyState = "lost"    // data damaged; the node leaves the in-sync set unless it is the last
+	CopyStopped CopyState = "stopped" // stopped on request
 )
 
-// Copy is the newest word of a node on its copy. It holds for that boot.
+// Copy is a node's latest report on its replica of a resource. It is valid only for the boot that made it.
 type Copy struct {
 	Node ids.Node  `json:"node"`
 	Boot ids.Boot  `json:"boot"`
 	Is   CopyState `json:"is"`
 	Why  string    `json:"why,omitempty"`
-	// Primary says that it is promoted.
+	// Primary is set if the replica is promoted.
 	Primary bool `json:"primary,omitempty"`
-	// Origin names its data before the first grant, if that may be the newest: equal copies have equal names.
+	// Origin identifies the replica's data before the first grant, if that data may be the newest. Replicas
+	// with equal data report equal values.
 	Origin string `json:"origin,omitempty"`
-	// After is the newest epoch whose end it had seen when it was looked at, Score how it compared then: higher is newer,
-	// or better.
+	// After is the latest epoch that the node knew to have ended when it checked the replica. Score ranks the
+	// replica at that time, and a higher score means newer or better.
 	After ids.Epoch `json:"after,omitempty"`
 	Score int64     `json:"score,omitempty"`
-	// Position is where its data ended at that time, if the resource type can tell (format 9).
+	// Position is where the replica's data ended at that time, if the resource type can determine it (format
+	// 9).
 	Position Position `json:"position,omitzero"`
 }
 
 // Position is the end of a replica's data. Unlike a score, it can be compared between replicas outside the in-sync set.
 type Position struct {
-	// Epoch is that of the primary that made the newest write, and Offset grows with every write.
+	// Epoch is the epoch of the primary that made the latest write, and Offset grows with every write.
 	Epoch  ids.Epoch `json:"epoch"`
 	Offset int64     `json:"offset"`
 }
@@ -101,7 +107,7 @@ func (p Position) Compare(o Position) int {
 	return cmp.Or(cmp.Compare(p.Epoch, o.Epoch), cmp.Compare(p.Offset, o.Offset))
 }
 
-// Replica returns what is known of the copies of a resource, or nil.
+// Replica returns the record of the replicas of resource r, or nil.
 func (s *State) Replica(r ids.Resource) *Replica {
 	i := searchByName(len(s.Replicas), string(r), func(i int) string { return string(s.Replicas[i].Resource) })
 	if i < 0 {
@@ -110,7 +116,8 @@ func (s *State) Replica(r ids.Resource) *Replica {
 	return &s.Replicas[i]
 }
 
-// Copy returns what the newest boot of a node has said of its copy, or nil.
+// Copy returns the report of the latest boot of node n on its replica of r, or nil if that boot has not
+// reported.
 func (s *State) Copy(r ids.Resource, n ids.Node) *Copy {
 	x, node := s.Replica(r), s.Node(n)
 	if x == nil || node == nil {
@@ -122,7 +129,8 @@ func (s *State) Copy(r ids.Resource, n ids.Node) *Copy {
 	return nil
 }
 
-// RequiredReplicas yields the resources of which a group needs the copy on its owner: its own, and the clones that it runs beside.
+// RequiredReplicas yields the resources of which the owner of g needs a local replica: the group's own
+// replicated resources, and the clones of the groups in g.Beside.
 func (c *Config) RequiredReplicas(g *GroupConfig) iter.Seq[*ResourceConfig] {
 	return func(yield func(*ResourceConfig) bool) {
 		for i := range g.Resources {
@@ -140,9 +148,12 @@ func (c *Config) RequiredReplicas(g *GroupConfig) iter.Seq[*ResourceConfig] {
 	}
 }
 
-// PromotionCandidates are the nodes that may be promoted. Before the first grant the copies have to agree: every node has spoken,
-// and all that claim the newest data claim the same. Where some are promoted, only those count. unheard are the nodes that
-// have yet to speak.
+// PromotionCandidates returns the nodes on which resource r may be promoted. After the first grant, that is the
+// in-sync set.
+//
+// Before the first grant, the replicas must agree: every admitted node must have reported, and all that claim
+// to have the newest data must report the same Origin. If some of them are already primaries, only those are
+// considered. unreported lists the nodes whose reports are still missing.
 func (s *State) PromotionCandidates(g *GroupConfig, r ids.Resource) (nodes, unreported []ids.Node) {
 	if x := s.Replica(r); x != nil && x.Version != 0 {
 		return x.Complete, nil
@@ -169,8 +180,9 @@ func (s *State) PromotionCandidates(g *GroupConfig, r ids.Resource) (nodes, unre
 	return nodes, nil
 }
 
-// MissingWrites says what a node may lack of the data of a group, or nil if it has all of it. Of several resources it is the
-// one that the node has lacked longest.
+// MissingWrites returns a resource of g whose replica on node n may lack acknowledged writes, and the record of
+// that. If there are several, it returns the one that has been out of sync longest. The record is nil if the
+// node has all of the group's data.
 func (s *State) MissingWrites(g *GroupConfig, n ids.Node) (ids.Resource, *OutOfSyncNode) {
 	var which ids.Resource
 	var oldest *OutOfSyncNode
@@ -189,7 +201,8 @@ func (s *State) MissingWrites(g *GroupConfig, n ids.Node) (ids.Resource, *OutOfS
 	return which, oldest
 }
 
-// OutOfSyncRecord is what is known of a node that is not in the set. Of one that never was, At is zero.
+// OutOfSyncRecord returns the record for node n, which must not be in the in-sync set. If the node never was in
+// the set, At is 0. The receiver may be nil.
 func (r *Replica) OutOfSyncRecord(n ids.Node) OutOfSyncNode {
 	if r == nil {
 		return OutOfSyncNode{Node: n}
@@ -200,7 +213,7 @@ func (r *Replica) OutOfSyncRecord(n ids.Node) OutOfSyncNode {
 	return OutOfSyncNode{Node: n, Since: r.Since}
 }
 
-// DescribeLoss says what is lost if the node is promoted.
+// DescribeLoss describes the data that is lost if the node is promoted.
 func (b OutOfSyncNode) DescribeLoss() string {
 	if b.At == 0 {
 		return "all data that other nodes have and " + string(b.Node) + " does not"
@@ -215,8 +228,9 @@ func (b OutOfSyncNode) DescribeLoss() string {
 	return cost
 }
 
-// DataLoss returns what is lost if a node outside the in-sync set is promoted, and the number by which an operator accepts
-// that. A replica whose data is damaged may lack anything, whenever it left the set.
+// DataLoss describes what is lost if node n, which is outside the in-sync set, is promoted. It also returns the
+// number with which an operator accepts that loss. A replica whose data is damaged may lack anything,
+// regardless of when it left the set.
 func (s *State) DataLoss(r ids.Resource, n ids.Node) (number uint64, cost string) {
 	x := s.Replica(r)
 	b := x.OutOfSyncRecord(n)
@@ -229,7 +243,7 @@ func (s *State) DataLoss(r ids.Resource, n ids.Node) (number uint64, cost string
 	return b.Since, OutOfSyncNode{Node: n}.DescribeLoss()
 }
 
-// FormatBytes is a number of bytes for people, rounded down.
+// FormatBytes formats a number of bytes with a binary unit, rounding down.
 func FormatBytes(bytes int64) string {
 	units := []string{"bytes", "KiB", "MiB", "GiB", "TiB"}
 	for len(units) > 1 && bytes >= 10<<10 {
@@ -238,7 +252,7 @@ func FormatBytes(bytes int64) string {
 	return fmt.Sprintf("%d %s", bytes, units[0])
 }
 
-// JoinNodes lists nodes in a sentence.
+// JoinNodes returns the node names separated by commas.
 func JoinNodes(nodes []ids.Node) string {
 	out := make([]string, len(nodes))
 	for i, n := range nodes {
@@ -247,7 +261,7 @@ func JoinNodes(nodes []ids.Node) string {
 	return strings.Join(out, ", ")
 }
 
-// mutableReplica returns one of a cloned list, ready to be changed.
+// mutableReplica is like mutableNode, for the replica record of a resource.
 func (c applyContext) mutableReplica(r ids.Resource) *Replica {
 	if c.s.Replica(r) == nil {
 		return nil
@@ -256,7 +270,8 @@ func (c applyContext) mutableReplica(r ids.Resource) *Replica {
 	return c.s.Replica(r)
 }
 
-// cloneWithout is a list less what matches, and nil where nothing is left: a state is the same after a snapshot.
+// cloneWithout returns a copy of list without the elements that match. It returns nil if none remain, so that
+// the state is identical after a snapshot is restored.
 func cloneWithout[T any](list []T, match func(T) bool) []T {
 	if list = slices.DeleteFunc(slices.Clone(list), match); len(list) == 0 {
 		return nil
@@ -264,14 +279,14 @@ func cloneWithout[T any](list []T, match func(T) bool) []T {
 	return list
 }
 
-// upsertByNode adds to a list that is sorted by node, in the place of what it has of that node.
+// upsertByNode returns a copy of list, sorted by node, in which x replaces any element for the same node.
 func upsertByNode[T any](list []T, x T, node func(T) ids.Node) []T {
 	list = append(cloneWithout(list, func(o T) bool { return node(o) == node(x) }), x)
 	slices.SortFunc(list, func(a, b T) int { return cmp.Compare(node(a), node(b)) })
 	return list
 }
 
-// removeFromSync takes a node out of the set, or says anew how much it lacks.
+// removeFromSync removes node n from the in-sync set, or updates its lag if it is already out of sync.
 func (c applyContext) removeFromSync(r *Replica, n ids.Node, why string, bytes int64) {
 	b := r.OutOfSyncRecord(n)
 	if slices.Contains(r.Complete, n) {
@@ -282,13 +297,14 @@ func (c applyContext) removeFromSync(r *Replica, n ids.Node, why string, bytes i
 	r.Behind = upsertByNode(r.Behind, b, func(b OutOfSyncNode) ids.Node { return b.Node })
 }
 
-// addToSync puts a node into the set.
+// addToSync adds node n to the in-sync set.
 func (c applyContext) addToSync(r *Replica, n ids.Node) {
 	r.Complete, r.Version = upsertByNode(r.Complete, n, func(n ids.Node) ids.Node { return n }), c.index
 	r.Behind = cloneWithout(r.Behind, func(b OutOfSyncNode) bool { return b.Node == n })
 }
 
-// initInSyncSets makes the first sets of a group of what its copies have agreed on.
+// initInSyncSets creates the first in-sync set for each promotable resource of g from the replicas that agree
+// on their data.
 func (c applyContext) initInSyncSets(g *GroupConfig) {
 	for _, r := range g.Resources {
 		if r.Copies == Promoted && c.s.Replica(r.ID).Version == 0 {
@@ -300,7 +316,8 @@ func (c applyContext) initInSyncSets(g *GroupConfig) {
 	}
 }
 
-// reconcileReplicas keeps one Replica for each resource with copies that the configuration names or an owner may run.
+// reconcileReplicas rebuilds State.Replicas, so that it has exactly one record for each replicated resource
+// that is configured or that an owner may still be running.
 func (c applyContext) reconcileReplicas() {
 	var list []Replica
 	add := func(resources []ResourceConfig) {
@@ -321,15 +338,16 @@ func (c applyContext) reconcileReplicas() {
 	c.s.Replicas = slices.CompactFunc(list, func(a, b Replica) bool { return a.Resource == b.Resource })
 }
 
-// dropNodeReplicas takes a node that leaves the cluster out of every in-sync set, because another machine may join under its
-// name. While the configuration lists the node, the log remembers when it left the set: it may come back with the best data.
+// dropNodeReplicas removes a node that leaves the cluster from every in-sync set, because another machine may
+// join under its name. It also drops the node's reports and attributes. While the configuration lists the node,
+// the state remembers when it left the set, because it may return with the best data.
 func (c applyContext) dropNodeReplicas(n ids.Node) {
 	for _, old := range c.s.Replicas {
 		r := c.mutableReplica(old.Resource)
 		if slices.Contains(r.Complete, n) {
 			c.removeFromSync(r, n, "", 0)
 		} else if c.formatEnabled(9) && r.Version != 0 {
-			r.Version = c.index // An Include that is on its way was meant for the old machine.
+			r.Version = c.index // Invalidate any addition in flight, which was meant for the old machine.
 		}
 		gc := c.s.Config.Group(c.s.GroupOf(r.Resource))
 		r.Behind = cloneWithout(r.Behind, func(b OutOfSyncNode) bool {
@@ -343,18 +361,19 @@ func (c applyContext) dropNodeReplicas(n ids.Node) {
 	c.s.Attributes = cloneWithout(c.s.Attributes, func(a Attribute) bool { return a.Node == n })
 }
 
-// hasPromotable reports whether a list has that resource as one that is promoted.
+// hasPromotable reports whether list contains the given resource with the mode Promoted.
 func hasPromotable(list []ResourceConfig, id ids.Resource) bool {
 	return slices.ContainsFunc(list, func(r ResourceConfig) bool { return r.ID == id && r.Copies == Promoted })
 }
 
-// addsPromotable reports whether a new list of a group has something to promote that the old one has not. Only a grant
-// asks who may be promoted, so an owner never takes that over while it runs.
+// addsPromotable reports whether now contains a promotable resource that old does not. Only a grant checks the
+// in-sync set, so such a change is never applied to a running group.
 func addsPromotable(old, now []ResourceConfig) bool {
 	return slices.ContainsFunc(now, func(r ResourceConfig) bool { return r.Copies == Promoted && !hasPromotable(old, r.ID) })
 }
 
-// GroupOf names the group that has a resource: by the configuration, or else by what its owner may still run.
+// GroupOf returns the group to which resource r belongs in the configuration or, failing that, the group whose
+// owner may still be running it. It returns "" if there is none.
 func (s *State) GroupOf(r ids.Resource) ids.Group {
 	matches := func(c ResourceConfig) bool { return c.ID == r }
 	for i := range s.Config.Groups {

@@ -19,7 +19,7 @@ func (p Primary) Reason(code reason.Code) reason.Reason {
 	return reason.New(code, "resource", string(p.Resource), "node", string(p.Node), "group", string(p.Group))
 }
 
-// IsPrimaryUnmanaged reports whether unmanaged mode or maintenance keeps picket from demoting a primary.
+// IsPrimaryUnmanaged reports whether unmanaged mode or maintenance mode keeps picket from demoting p.
 func (s *State) IsPrimaryUnmanaged(p Primary) bool {
 	return s.Group(p.Group).Unmanaged || s.Node(p.Node).Maintenance
 }
@@ -39,12 +39,12 @@ func (s *State) UnexpectedPrimaries() (out []Primary) {
 	return out
 }
 
-// UnexpectedPrimary returns the report of a node other than except which says that its replica of a resource is a primary,
-// although the node does not own the group. It returns nil if there is none.
+// UnexpectedPrimary returns a report from a node other than except which states that its replica of r is a
+// primary, although the node does not own g. It returns nil if there is none.
 //
-// A node marks such a report by setting After to the group's newest epoch. The last report of a former owner also says
-// Primary until it is replaced, but has an older After. A report counts until its boot is proven dead, whether or not the node
-// is heard.
+// A node marks such a report by setting After to the group's latest epoch. The last report of a former owner
+// also has Primary set until it is replaced, but has an older After. A report counts until its boot is
+// confirmed down, whether or not the node is reachable.
 func (s *State) UnexpectedPrimary(g *Group, r ids.Resource, except ids.Node) *Copy {
 	x := s.Replica(r)
 	for i := 0; x != nil && i < len(x.Copies); i++ {
@@ -57,7 +57,7 @@ func (s *State) UnexpectedPrimary(g *Group, r ids.Resource, except ids.Node) *Co
 
 func (s *State) isUnexpectedPrimary(g *Group, x *Replica, c *Copy) bool {
 	if x.Version == 0 {
-		return false // Before the first grant, Candidates chooses among the primaries.
+		return false // Before the first grant, PromotionCandidates chooses among the primaries.
 	}
 	if !c.Primary || c.After != g.LastEpoch || c.Node == g.Owner.Node || s.Copy(x.Resource, c.Node) == nil {
 		return false
@@ -68,8 +68,8 @@ func (s *State) isUnexpectedPrimary(g *Group, x *Replica, c *Copy) bool {
 	return !s.IsMarkedForFencing(c.Node, c.Boot) || s.OpenFence(c.Node, c.Boot) != nil
 }
 
-// PrimaryElsewhere says why a node must not be given a group, because it would promote its replica while another node reports
-// that it is a primary. It returns the zero Reason otherwise.
+// PrimaryElsewhere returns a reason not to grant a group to node n if n would promote its replica while another
+// node reports that it is a primary. It returns the zero Reason otherwise.
 func (s *State) PrimaryElsewhere(gc *GroupConfig, n ids.Node) reason.Reason {
 	g := s.Group(gc.Name)
 	for i := range gc.Resources {
@@ -78,7 +78,7 @@ func (s *State) PrimaryElsewhere(gc *GroupConfig, n ids.Node) reason.Reason {
 			continue
 		}
 		if own := s.Copy(r.ID, n); own != nil && own.Primary && own.After == g.LastEpoch {
-			continue // It would adopt its own primary, after which the other one is demoted.
+			continue // The node would adopt its own primary, after which the other one is demoted.
 		}
 		if c := s.UnexpectedPrimary(g, r.ID, n); c != nil {
 			return Primary{gc.Name, r.ID, c.Node}.Reason(reason.PrimaryElsewhere)
@@ -87,7 +87,8 @@ func (s *State) PrimaryElsewhere(gc *GroupConfig, n ids.Node) reason.Reason {
 	return reason.Reason{}
 }
 
-// carryPrimaries keeps the reports of unexpected primaries in force across a grant, which is about to change the newest epoch.
+// carryPrimaries keeps the reports of unexpected primaries valid across a grant, which is about to change the
+// group's latest epoch.
 func (c applyContext) carryPrimaries(gc *GroupConfig) {
 	if !c.formatEnabled(9) {
 		return

@@ -12,21 +12,24 @@ import (
 	"github.com/picket-ha/picket/consensus/state"
 )
 
-// replicationModel is a world of three copies under a writer. The owner keeps the contract of resources.Cluster; its words reach
-// the log late, twice, or after its death, and anybody may be proposed as the next owner.
+// replicationModel simulates three replicas with a client that writes. The owner follows the contract of
+// resources.Cluster. Its reports reach the log late, twice or after it has failed, and any node may be proposed
+// as the next owner.
 type replicationModel struct {
 	t   *testing.T
 	rng *rand.Rand
 	s   state.State
-	// newestWrite is the number of the newest write on each node's disk, acked that of the newest acknowledged one.
+	// newestWrite is the number of the latest write on each node's disk, and acked is the number of the latest
+	// acknowledged write.
 	newestWrite map[ids.Node]int
 	acked       int
-	// syncNodes are the nodes for which the owner's writes wait, and sent the words that are on their way.
+	// syncNodes lists the nodes for which the owner's writes wait, and sent lists the reports in flight.
 	syncNodes []ids.Node
 	sent      []state.ReplicaSet
-	// newestReport is the newest word of the owner on each node: only the answer to that one lets it stop waiting.
+	// newestReport is the index in sent of the owner's latest report on each node. Only the response to that
+	// report lets the owner stop waiting for the node.
 	newestReport map[ids.Node]int
-	// fault is a rule that is taken out.
+	// fault names a rule that is deliberately broken, or is "".
 	fault  string
 	grants int
 }
@@ -48,7 +51,7 @@ func (w *replicationModel) applyLine(format string, args ...any) bool {
 	return w.apply(cmd)
 }
 
-// step reports whether an acknowledged write was lost.
+// step performs one random action and reports whether an acknowledged write was lost.
 func (w *replicationModel) step() bool {
 	n := ids.Node(fmt.Sprint("n", 1+w.rng.Intn(3)))
 	g, r := w.s.Group("db"), w.s.Replica("data1")
@@ -91,7 +94,8 @@ func (w *replicationModel) step() bool {
 	return false
 }
 
-// TestNoAcknowledgedWriteIsLost holds rule 24, and shows that this world notices a missing rule.
+// TestNoAcknowledgedWriteIsLost checks rule 24, and that the model detects a loss if a part of that rule is
+// broken.
 func TestNoAcknowledgedWriteIsLost(t *testing.T) {
 	for _, fault := range []string{"", "a late word counts", "the owner does not wait for the log"} {
 		lost, grants := -1, 0

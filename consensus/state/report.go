@@ -2,37 +2,39 @@ package state
 
 import "github.com/picket-ha/picket/consensus/ids"
 
-// nodeReport is a command that a node has to say, and repeats until its own state shows it.
+// nodeReport is a command that a node sends to the leader, and resends until its own state reflects it.
 type nodeReport interface {
-	// withIncarnation is the same, said by a newer incarnation: it is as true as before.
+	// withIncarnation returns the same report as made by a newer incarnation of the node, for which it is
+	// equally true.
 	withIncarnation(inc ids.Incarnation) Command
 }
 
-// selfReport is what a node says of itself.
+// selfReport is a node's report about itself or its own actions.
 type selfReport interface {
 	nodeReport
 	reporter(s *State) ids.Node
-	// isReflected reports whether the state shows it, or that it can have no effect any more.
+	// isReflected reports whether s reflects the report, or the report can no longer have an effect.
 	isReflected(s *State, inc ids.Incarnation) bool
 }
 
-// ownerReport is what the owner of a group says of that.
+// ownerReport is an owner's report about its group.
 type ownerReport interface {
 	nodeReport
 	ownership() ownershipRef
-	// isReflected is asked while the group has that owner and that epoch.
+	// isReflected is like selfReport.isReflected. It is called only while g still has the owner and epoch of
+	// the report.
 	isReflected(s *State, g *Group) bool
 }
 
-// ownershipRef says whose word it is, on which group.
+// ownershipRef identifies the group, owner and epoch to which an ownerReport refers.
 type ownershipRef struct {
 	group ids.Group
 	inc   ids.Incarnation
 	epoch ids.Epoch
-	at    uint64 // the log index of the configuration, or the order, that it speaks of, where that counts
+	at    uint64 // log index of the configuration change or restart request that the report refers to, if any
 }
 
-// Reporter returns the node that may say a command, or "" for a command that no node reports.
+// Reporter returns the node that is allowed to submit cmd, or "" if cmd is not a command that nodes report.
 func (s *State) Reporter(cmd Command) ids.Node {
 	switch cmd := cmd.(type) {
 	case ownerReport:
@@ -51,7 +53,8 @@ func Author(cmd Command) ids.Node {
 	return ""
 }
 
-// WithIncarnation puts the newest incarnation of its speaker into a command.
+// WithIncarnation returns cmd as reported by inc, the latest incarnation of its reporter. Other commands are
+// returned unchanged.
 func WithIncarnation(inc ids.Incarnation, cmd Command) Command {
 	if c, ok := cmd.(nodeReport); ok {
 		return c.withIncarnation(inc)
@@ -59,7 +62,8 @@ func WithIncarnation(inc ids.Incarnation, cmd Command) Command {
 	return cmd
 }
 
-// ReflectsReport reports whether the state shows what a node has said, or has gone on since. inc is its newest incarnation.
+// ReflectsReport reports whether s reflects a node's report or has made it obsolete. inc is the latest
+// incarnation of that node.
 func (s *State) ReflectsReport(cmd Command, inc ids.Incarnation) bool {
 	switch cmd := cmd.(type) {
 	case ownerReport:
@@ -72,8 +76,9 @@ func (s *State) ReflectsReport(cmd Command, inc ids.Incarnation) bool {
 	return Author(cmd) == "" // A replica waits for the entry itself, not for its effect.
 }
 
-// IsRedundantReport reports whether a leader need not propose what it is told: the state shows it already. A busy node would fill
-// the log with what it repeats. What this node has not read yet it cannot judge.
+// IsRedundantReport reports whether the leader need not propose a report, because s already reflects it.
+// Otherwise a busy node would fill the log with retransmissions. An owner's report that refers to entries
+// beyond s.Index is never redundant, because s cannot judge it.
 func (s *State) IsRedundantReport(cmd Command) bool {
 	if c, ok := cmd.(interface{ isRedundant(s *State) bool }); ok {
 		return c.isRedundant(s)
@@ -86,7 +91,7 @@ func (s *State) IsRedundantReport(cmd Command) bool {
 	return max(uint64(w.epoch), w.at, w.inc.Gen) <= s.Index && s.ReflectsReport(cmd, w.inc)
 }
 
-// IsPerGroup reports whether there may be hundreds of such entries at once, one for each group.
+// IsPerGroup reports whether cmd is of a kind of which hundreds may be pending at once, one for each group.
 func IsPerGroup(cmd Command) bool {
 	_, report := cmd.(ownerReport)
 	return report || AffectedGroup(cmd) != ""

@@ -8,17 +8,19 @@ import (
 	"github.com/picket-ha/picket/consensus/reason"
 )
 
-// Reserved is what the owners of groups may be using, by Claim.What (rule 4). It is made once for many questions.
+// Reserved indexes the objects that the owners of groups may be using, by Claim.What (rule 4). Build it once
+// with [State.Reserved] and reuse it for many lookups.
 type Reserved map[string][]holder
 
-// holder is a group whose owner may be using something.
+// holder is a group whose owner may be using a reserved object.
 type holder struct {
 	group  ids.Group
 	node   ids.Node
 	shared bool
 }
 
-// Reserved lists what the owners of all groups may be using, by any configuration of their epochs.
+// Reserved returns the objects that the owners of all groups may be using, under any configuration of their
+// current epochs.
 func (s *State) Reserved() Reserved {
 	r := make(Reserved, s.countHeldResources())
 	for i := range s.Groups {
@@ -27,7 +29,7 @@ func (s *State) Reserved() Reserved {
 	return r
 }
 
-// add lists what the owner of a group may be using. What is listed of it already stays.
+// add adds the objects that the owner of g may be using. It does not remove the group's existing reservations.
 func (r Reserved) add(s *State, g *Group) {
 	if g.Epoch == 0 {
 		return
@@ -50,7 +52,8 @@ func (r Reserved) add(s *State, g *Group) {
 	}
 }
 
-// effectiveClaims are those of a resource that count: before format 7 its id alone.
+// effectiveClaims returns the claims of r under the enabled format. Before format 7, that is only the
+// resource's ID.
 func (s *State) effectiveClaims(r *ResourceConfig) []Claim {
 	switch {
 	case !s.FormatEnabled(7):
@@ -61,14 +64,15 @@ func (s *State) effectiveClaims(r *ResourceConfig) []Claim {
 	return r.Claims()
 }
 
-// configHasClaim reports whether the configuration in force gives a group something with that claim.
+// configHasClaim reports whether the current configuration gives group g a resource with claim c.
 func (s *State) configHasClaim(g ids.Group, c Claim) bool {
 	gc := s.Config.Group(g)
 	return gc != nil &&
 		slices.ContainsFunc(gc.Resources, func(r ResourceConfig) bool { return slices.Contains(r.Claims(), c) })
 }
 
-// ConflictReason says which other group's owner may still be using what a resource of a group needs, or nothing.
+// ConflictReason returns a reason that names the other owner which may still be using something that res, a
+// resource of group g, needs. It returns the zero Reason if there is no conflict.
 func (r Reserved) ConflictReason(s *State, g ids.Group, res *ResourceConfig) reason.Reason {
 	for _, c := range s.effectiveClaims(res) {
 		for _, k := range r[c.What] {
@@ -85,14 +89,14 @@ func (r Reserved) ConflictReason(s *State, g ids.Group, res *ResourceConfig) rea
 	return reason.Reason{}
 }
 
-// mustWaitFor reports whether a group has to do without a resource until another owner has given back what it needs. What
-// it has already is not taken from it.
+// mustWaitFor reports whether g must run without res until another owner has released something that res needs.
+// It is false for a resource that g already holds.
 func (r Reserved) mustWaitFor(s *State, g *Group, res ResourceConfig) bool {
 	why := r.ConflictReason(s, g.Name, &res)
 	return !why.IsZero() && !containsResource(g.Held, res)
 }
 
-// containsResource reports whether a resource is in a list, as it is.
+// containsResource reports whether list contains a resource with the ID and the parameters of r.
 func containsResource(list []ResourceConfig, r ResourceConfig) bool {
 	return slices.ContainsFunc(list, func(h ResourceConfig) bool { return h.ID == r.ID && SameParameters(h, r) })
 }

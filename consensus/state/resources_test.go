@@ -9,8 +9,7 @@ import (
 	"github.com/picket-ha/picket/consensus/state"
 )
 
-// TestFilesystemBytes holds the form of a file system in a log entry, and that an older reader's form of an
-// address is as it was.
+// TestFilesystemBytes checks that the encoding of a file system resource in a log entry does not change.
 func TestFilesystemBytes(t *testing.T) {
 	g := state.GroupConfig{Name: "web", Nodes: nil, StopTimeout: time.Second, StartTimeout: time.Second, Resources: []state.ResourceConfig{{
 		ID: "filesystem:/webdata", Monitor: 5 * time.Second,
@@ -30,7 +29,7 @@ func TestFilesystemBytes(t *testing.T) {
 	}
 }
 
-// TestSameResources: any parameter that differs makes another resource of it.
+// TestSameResources checks that a difference in any parameter makes two resources unequal.
 func TestSameResources(t *testing.T) {
 	a := state.ResourceConfig{ID: "filesystem:/webdata", Filesystem: &state.FilesystemResource{Mount: "/webdata", Device: "/dev/sdb5", Type: "ext3"}}
 	if a.Kind() != "filesystem" || !a.NeedsDrain() {
@@ -59,7 +58,8 @@ func TestSameResources(t *testing.T) {
 	}
 }
 
-// TestSameSlice: a list that an entry left alone is the very one of the state before.
+// TestSameSlice checks that a list which an entry does not change is shared with the previous state, as
+// Untouched reports.
 func TestSameSlice(t *testing.T) {
 	s := sampleState(t)
 	next, r := state.Apply(s, s.Index+1, state.Entry{Cmd: state.NodeMode{Node: "n1", Standby: true, Operator: "ann"}})

@@ -16,17 +16,16 @@ import (
 	"github.com/picket-ha/picket/consensus/state"
 )
 
-// TestScenarios runs the golden stories in testdata/scenarios. Verbs:
+// TestScenarios runs the data-driven scenarios in testdata/scenarios and checks every invariant after every
+// entry. The directives are:
 //
-//	new     an empty state
-//	config  [base=N] [running=(GROUP,NODE)] a ConfigSet of the configuration in the input (scenario.Config)
-//	apply   [at=MS] [id=ID] one command a line (scenario.Command); each is answered by its index and ok, or by why it
-//	        was refused
-//	repeat  n=N the same, N times, with {i} in the lines replaced; answered by the last of each
-//	show    the state
-//	links   the links of every node
-//
-// Every invariant is re-checked after every entry.
+//	new     reset to an empty state
+//	config  [base=N] [running=(GROUP,NODE)] apply the input as a ConfigSet (see scenario.Config)
+//	apply   [at=MS] [id=ID] apply one command per line (see scenario.Command), and print its
+//	        index followed by "ok" or the reason for its refusal
+//	repeat  n=N apply the input N times, replacing {i}, and print the results of the last pass
+//	show    print the state
+//	links   print the links of every node
 func TestScenarios(t *testing.T) {
 	datadriven.Walk(t, "testdata/scenarios", func(t *testing.T, path string) {
 		w := scenarioRunner{}
@@ -93,7 +92,7 @@ func (w *scenarioRunner) applyLines(t *testing.T, e state.Entry, input string) s
 	return b.String()
 }
 
-// apply applies one command at the next index and re-checks everything.
+// apply applies one entry at the next index, checks all invariants, and returns the line to print for it.
 func (w *scenarioRunner) apply(t *testing.T, e state.Entry) string {
 	t.Helper()
 	before, was, cmd := w.s, w.s.Digest(), e.Cmd
@@ -114,7 +113,7 @@ func (w *scenarioRunner) apply(t *testing.T, e state.Entry) string {
 	return fmt.Sprintf("%d ok\n", after.Index)
 }
 
-// TestScenariosCoverEveryRefusal makes sure that no refusal of this package goes untold.
+// TestScenariosCoverEveryRefusal checks that every refusal code of this package appears in a scenario.
 func TestScenariosCoverEveryRefusal(t *testing.T) {
 	files, err := filepath.Glob("testdata/scenarios/*.txt")
 	if err != nil || len(files) == 0 {
@@ -128,7 +127,8 @@ func TestScenariosCoverEveryRefusal(t *testing.T) {
 		}
 		all.Write(b)
 	}
-	own := []reason.Code{reason.RefusedAlive, reason.RefusedShadow, reason.RefusedInvariant} // the daemon refuses before it proposes
+	// The daemon returns these before it proposes an entry.
+	own := []reason.Code{reason.RefusedAlive, reason.RefusedShadow, reason.RefusedInvariant}
 	for _, e := range reason.All() {
 		refusal := strings.HasPrefix(string(e.Code), "REFUSED_") && !slices.Contains(own, e.Code)
 		if (refusal || e.Code == reason.ResourceKept || e.Code == reason.NodeNotAdmitted) && !strings.Contains(all.String(), " "+string(e.Code)+" ") {

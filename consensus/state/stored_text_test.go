@@ -8,7 +8,8 @@ import (
 	"github.com/picket-ha/picket/consensus/state"
 )
 
-// Nodes compare a hash of their state across versions, so the text that Apply stores must not follow the catalogue.
+// TestHaltedKeepsItsWording checks the exact text of Group.Halted. Nodes compare a hash of their state across
+// versions, so the text that Apply stores must not depend on the reason catalogue.
 func TestHaltedKeepsItsWording(t *testing.T) {
 	c, err := scenario.Config("node n1 bmc\ngroup shop n1 ip2 onfail=stop")
 	if err != nil {

@@ -8,7 +8,7 @@ import (
 	"github.com/picket-ha/picket/consensus/state"
 )
 
-// TestTimingProfiles: the profiles hold every inequality, and D_lost is what the table says.
+// TestTimingProfiles checks that every profile satisfies the timing inequalities and has the expected D_lost.
 func TestTimingProfiles(t *testing.T) {
 	const ms = time.Millisecond
 	for i, lost := range []time.Duration{3800 * ms, 3800 * ms, 6600 * ms, 12_000 * ms} {
@@ -29,7 +29,8 @@ func TestTimingProfiles(t *testing.T) {
 	}
 }
 
-// TestTimingInequalities: each inequality has a set of timings that only it refuses, in numbers.
+// TestTimingInequalities checks that CheckTiming reports each violated inequality or range with the expected
+// message.
 func TestTimingInequalities(t *testing.T) {
 	for want, change := range map[string]func(*state.Timing){
 		"raft lease <= raft heartbeat":    func(x *state.Timing) { x.RaftLease = x.RaftHeartbeat + 1 },
@@ -57,8 +58,8 @@ func TestTimingInequalities(t *testing.T) {
 	}
 }
 
-// TestTimingImplied: the rows on a failed transfer and on D_lost follow from others as long as those
-// hold; they stay in the check, because it is what an operator is shown.
+// TestTimingImplied checks that the inequalities for a failed leadership transfer and for D_lost follow from
+// the others in every profile. CheckTiming keeps them because its rows are shown to operators.
 func TestTimingImplied(t *testing.T) {
 	for _, name := range state.Profiles {
 		p, _ := state.Profile(name)

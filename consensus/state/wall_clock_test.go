@@ -12,10 +12,10 @@ import (
 	"github.com/picket-ha/picket/consensus/state"
 )
 
-// wallClockFields are the fields that hold a calendar.
+// wallClockFields lists the JSON keys that hold wall-clock times.
 var wallClockFields = []string{"at", "done_at", "up_at", "since", "over", "back"}
 
-// withoutWallClocks is a state without what calendars only show.
+// withoutWallClocks returns the JSON form of s without the fields in wallClockFields.
 func withoutWallClocks(t *rapid.T, s state.State) any {
 	b, err := json.Marshal(s)
 	if err != nil {
@@ -45,8 +45,8 @@ func withoutWallClocks(t *rapid.T, s state.State) any {
 	return v
 }
 
-// TestWallClockDoesNotAffectState: from format 8 on the same entries make the same state, whatever the calendars of their proposers say.
-// Join tokens alone end by a date.
+// TestWallClockDoesNotAffectState checks that, from format 8 on, the same entries produce the same state
+// regardless of their proposers' wall clocks. It skips NodeAdmit, because join tokens do expire by date.
 func TestWallClockDoesNotAffectState(t *testing.T) {
 	const hour = int64(3600_000)
 	applied := map[string]int{}

@@ -10,41 +10,48 @@ import (
 	"github.com/picket-ha/picket/consensus/reason"
 )
 
-// Watchdog is what a node says of its hardware watchdog, at NodeUp and whenever it changes. It is a promise:
-// from the moment at which the entry is applied, this boot runs nothing unless that watchdog is armed with
-// that timeout and fed by grants only. A longer timeout is logged before it is set; a shorter one is set,
-// read back, and then logged (rule 12).
+// Watchdog is a node's declaration of its hardware watchdog, sent with NodeUp and whenever it changes.
+//
+// The declaration is a guarantee: once the entry is applied, the boot runs no resource unless that watchdog is
+// armed with that timeout and is fed only on granted lease renewals. A longer timeout is committed to the log
+// before it is set. A shorter one is set, read back and then committed (rule 12).
 type Watchdog struct {
 	Device   string `json:"device"`   // e.g. /dev/watchdog0
-	Identity string `json:"identity"` // the driver's own name for it (WDIOC_GETSUPPORT)
-	// Timeout is Tw, as it was read back from the driver.
+	Identity string `json:"identity"` // the name that the driver reports (WDIOC_GETSUPPORT)
+	// Timeout is Tw, as read back from the driver.
 	Timeout time.Duration `json:"timeout"`
-	// Longest is Tw*: the longest real time from a feed to the stop of the machine. At least Timeout.
+	// Longest is Tw*, the longest real time from a feed until the machine stops. It is at least Timeout.
 	Longest time.Duration `json:"longest"`
-	// Measured is the time from the last feed to the reset in the last drill; 0 means that there was none.
+	// Measured is the time from the last feed to the reset in the latest drill, or 0 if there has been no
+	// drill.
 	Measured time.Duration `json:"measured,omitempty"`
-	// Held says that process 1 holds a duplicate of the descriptor and keeps it whatever the daemon does:
-	// then no death of the daemon closes, and so feeds, the device (c = 0).
+	// Held is set if PID 1 holds a duplicate of the file descriptor, regardless of what the daemon does. The
+	// daemon's exit then does not close the device, which would feed it.
 	Held bool `json:"held,omitempty"`
-	// Armed says that the device was open, with this timeout, and fed by grants only, when this was said. A node
-	// that owns something already must say so before a watchdog that is new, another, or shorter counts.
+	// Armed is set if, at the time of the declaration, the device was open with this timeout and was fed only
+	// on granted renewals. For a node that already owns groups, a new, different or shorter watchdog counts as
+	// evidence only once it is declared as armed.
 	Armed bool `json:"armed,omitempty"`
-	// Doubts is why its evidence is not taken, sorted. Empty: hardware on bare metal, everything verified.
+	// Doubts lists the reasons not to accept the watchdog as evidence, sorted. It is empty for a fully verified
+	// hardware watchdog on bare metal.
 	Doubts []reason.Code `json:"doubts,omitempty"`
 }
 
-// Guard is what counts of a boot's watchdog as evidence: never less than what may still be armed.
+// Guard holds the watchdog settings on which fencing may rely for a boot. Its reset time is never shorter than
+// that of any setting that may still be armed.
 type Guard struct {
-	// Since is the log index from which on it holds. Where no tick is newer, the wait counts from it.
+	// Since is the log index from which the settings apply. Before format 7, the bound is measured from that
+	// entry unless there is a later LeaseTick.
 	Since   uint64        `json:"since"`
 	Longest time.Duration `json:"longest"`
 	Held    bool          `json:"held,omitempty"`
 }
 
-// EvidenceAny is the value of Config.WatchdogEvidence that takes software and virtual watchdogs, too.
+// EvidenceAny is the value of Config.WatchdogEvidence that also accepts software and virtual watchdogs.
 const EvidenceAny = "any"
 
-// The doubts, and whether watchdog_evidence: any overrides them.
+// doubtOverridable has a key for each valid element of Watchdog.Doubts. The value is true if
+// "watchdog_evidence: any" overrides that doubt.
 var doubtOverridable = map[reason.Code]bool{
 	reason.WatchdogSoft:       true,
 	reason.WatchdogVirtual:    true,
@@ -53,9 +60,9 @@ var doubtOverridable = map[reason.Code]bool{
 	reason.WatchdogUnverified: false,
 }
 
-// Admissible reports whether the watchdog's bound is evidence of death, and otherwise the doubts that stand in the
-// way. takeAny is the operator's word that software and virtual watchdogs count (EvidenceAny). A nil watchdog is
-// none.
+// Admissible reports whether the watchdog's bound is acceptable as evidence that a node is down. If it is not,
+// why lists the doubts that prevent it. acceptAny also accepts software and virtual watchdogs (see
+// EvidenceAny). A nil watchdog is not admissible.
 func (w *Watchdog) Admissible(acceptAny bool) (ok bool, why []reason.Code) {
 	if w == nil {
 		return false, nil
@@ -68,11 +75,11 @@ func (w *Watchdog) Admissible(acceptAny bool) (ok bool, why []reason.Code) {
 	return len(why) == 0, why
 }
 
-// MaxDoubts bounds the doubts of one watchdog.
+// MaxDoubts limits the length of Watchdog.Doubts.
 const MaxDoubts = 8
 
-// CheckWatchdog checks what a node may declare: a device, 1 s <= Timeout <= Longest <= MaxTimeout, a drill that is not
-// longer than Longest, and known doubts in order.
+// CheckWatchdog validates a watchdog declaration. It requires a device name, 1 s <= Timeout <= Longest <=
+// MaxTimeout, Measured <= Longest, and a sorted list of known doubts.
 func CheckWatchdog(w *Watchdog) error {
 	switch {
 	case w.Device == "" || w.Device != clip(w.Device) || w.Identity != clip(w.Identity):
@@ -92,8 +99,8 @@ func CheckWatchdog(w *Watchdog) error {
 	return nil
 }
 
-// WatchdogTimeout returns the timeout asked of a node's watchdog: its own, or that of the profile; 0 where the
-// node has none configured.
+// WatchdogTimeout returns the timeout that is configured for the watchdog of node n, which defaults to
+// Timing.Watchdog. It returns 0 if the node has no watchdog configured.
 func (c *Config) WatchdogTimeout(n ids.Node) time.Duration {
 	nc := c.Node(n)
 	switch {
@@ -125,8 +132,9 @@ func (w *Watchdog) clone() *Watchdog {
 	return &x
 }
 
-// pinWatchdogBound writes into a new fence what the target's watchdog proves, and when: whatever the configuration or
-// another boot of the node says later changes nothing. A boot that owns nothing feeds freely: no bound.
+// pinWatchdogBound records the target's watchdog and its bound in the new fence f, so that later configurations
+// and later boots cannot change them. A boot that owns no groups feeds its watchdog unconditionally, so it gets
+// no bound.
 func (c applyContext) pinWatchdogBound(f *Fence, n *Node) {
 	if n.Up.Boot != f.Target.Boot || n.Watchdog == nil {
 		return
@@ -140,12 +148,12 @@ func (c applyContext) pinWatchdogBound(f *Fence, n *Node) {
 	f.Watchdog.Held = n.Guard.Held
 	f.TickIndex, f.BoundDrain = max(n.TickIndex, n.Guard.Since), t.Drain
 	if c.formatEnabled(7) {
-		f.TickIndex = f.ID // nothing is granted to a boot from here on: the intent itself is what is timed
+		f.TickIndex = f.ID // The boot gets no lease renewal after this entry, so the bound is measured from it.
 	}
 	f.Bound = lease.Bound(f.Watchdog.Longest, f.BoundDrain, f.Watchdog.Held)
 }
 
-// BoundFormula spells out the arithmetic of the fence's bound; "" where it has none.
+// BoundFormula returns the calculation of f.Bound as text, or "" if the fence has no bound.
 func (f *Fence) BoundFormula() string {
 	if f.Bound == 0 || f.Watchdog == nil {
 		return ""
@@ -153,8 +161,9 @@ func (f *Fence) BoundFormula() string {
 	return lease.Sum(f.Watchdog.Longest.Round(displayPrecision), f.BoundDrain, f.Watchdog.Held)
 }
 
-// whyWatchdogUnproven accepts the bound of the watchdog: it is pinned, the tick is the newest of that boot, and the
-// proposer waited the whole of it on its own clock since it applied that tick (rules 8 and 12).
+// whyWatchdogUnproven explains why the watchdog evidence ev is insufficient, or returns "" if it suffices. The
+// fence must have a bound from an admissible watchdog, and the proposer must have waited for the entire bound
+// on its own clock since it applied the entry f.TickIndex (rules 8 and 12).
 func whyWatchdogUnproven(f *Fence, ev Evidence) string {
 	if f.Bound <= 0 || f.Watchdog == nil {
 		return "the node has no watchdog that can be used for fencing"

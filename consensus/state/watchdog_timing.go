@@ -8,15 +8,18 @@ import (
 	"github.com/picket-ha/picket/consensus/lease"
 )
 
-// MaxWatchdogTimeout is the longest timeout that may be asked of a watchdog. The bound is about three times that.
+// MaxWatchdogTimeout is the longest configurable watchdog timeout. The resulting bound is about three times as
+// long.
 const MaxWatchdogTimeout = 10 * time.Minute
 
-// daemonRestartTime is how long a daemon that was killed takes to come back: RestartSec=100ms of the unit, and its start.
+// daemonRestartTime is how long a killed daemon takes to return: the unit's RestartSec=100ms plus the startup
+// time.
 const daemonRestartTime = 600 * time.Millisecond
 
-// CheckWatchdogTiming checks the timing against the watchdog of one node, whose timeout is tw (consensus/DESIGN.md, "Timing"):
-// the watchdog outlasts the lease that feeds it, and the time in which a restarted daemon takes over what runs. The
-// error says the inequality that does not hold, in numbers.
+// CheckWatchdogTiming checks the timing against tw, the watchdog timeout of one node (see "Timing" in
+// consensus/DESIGN.md). The timeout must cover both the lease that feeds the watchdog and the time that a
+// restarted daemon has to adopt the running resources. The error states the violated inequality with its
+// values.
 func CheckWatchdogTiming(t Timing, node ids.Node, tw time.Duration) error {
 	switch {
 	case tw < time.Second || tw > MaxWatchdogTimeout || tw%time.Second != 0:
@@ -33,7 +36,7 @@ func CheckWatchdogTiming(t Timing, node ids.Node, tw time.Duration) error {
 	return nil
 }
 
-// CheckWatchdogs checks what a configuration asks of the watchdogs of its nodes, all of them together.
+// CheckWatchdogs validates the watchdog settings of all nodes in the configuration.
 func CheckWatchdogs(c *Config) error {
 	if e := c.WatchdogEvidence; e != "" && e != EvidenceAny {
 		return fmt.Errorf("watchdog_evidence is %q: the only valid value is %s", clip(e), EvidenceAny)
@@ -54,8 +57,8 @@ func CheckWatchdogs(c *Config) error {
 	return nil
 }
 
-// WatchdogBound is the bound W of a node's watchdog as configured, before a drill has measured it: held says
-// that process 1 keeps a duplicate of its descriptor. 0 where the node has none configured.
+// WatchdogBound returns the bound W that follows from the configuration of node n, without any measurement from
+// a drill. held has the meaning of Watchdog.Held. It returns 0 if the node has no watchdog configured.
 func (c *Config) WatchdogBound(n ids.Node, held bool) time.Duration {
 	tw := c.WatchdogTimeout(n)
 	if tw == 0 {

@@ -8,8 +8,8 @@ import (
 	"github.com/picket-ha/picket/consensus/state"
 )
 
-// TestWatchdogTiming: the timeout of every node that has a watchdog is held against the timing, and the refusal names the
-// node and the numbers.
+// TestWatchdogTiming checks that the watchdog timeout of every node is validated against the timing, and that
+// the error names the node and the values.
 func TestWatchdogTiming(t *testing.T) {
 	const s = time.Second
 	for want, change := range map[string]func(*state.Config){

@@ -15,7 +15,7 @@ import (
 	"github.com/picket-ha/picket/integration/bmcsim"
 )
 
-// newBenchDevice is a device with a BMC and a machine that take no time of their own.
+// newBenchDevice returns a device and its machine. The simulated BMC and the machine add no delay.
 func newBenchDevice(b *testing.B) (*Device, *fakeMachine) {
 	b.Helper()
 	m := &fakeMachine{}
@@ -33,8 +33,8 @@ func newBenchDevice(b *testing.B) (*Device, *fakeMachine) {
 		device.Params{Node: "node2", UUID: func() string { return testGUID }}), m
 }
 
-// BenchmarkVerify is one of the checks that every node makes of every other node's BMC while nothing happens. The time
-// of the processor is that of both ends.
+// BenchmarkVerify measures one of the periodic checks that every node makes of every other node's BMC. The CPU
+// time includes both the client and the simulated BMC.
 func BenchmarkVerify(b *testing.B) {
 	d, m := newBenchDevice(b)
 	m.on.Store(true)
@@ -50,8 +50,9 @@ func BenchmarkVerify(b *testing.B) {
 	b.ReportMetric(float64(used)/1e6/float64(b.N), "cpu-ms/op")
 }
 
-// BenchmarkOff is one whole fence against a BMC and a machine that take no time of their own: login,
-// identity, status, command, off read twice. ConfirmGap (25 ms) is in it, on purpose.
+// BenchmarkOff measures a complete power-off with a BMC and a machine that add no delay: the login, the
+// identity and status queries, the command, and two "off" readings. It deliberately includes ConfirmGap (25
+// ms).
 func BenchmarkOff(b *testing.B) {
 	d, m := newBenchDevice(b)
 	var login, power time.Duration

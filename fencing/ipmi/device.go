@@ -1,5 +1,6 @@
-// Package ipmi switches a node's power through its BMC: RMCP+ (IPMI 2.0, "lanplus"), configured in
-// ipmitool's words, spoken by bougou/go-ipmi behind guards of our own (see DESIGN.md).
+// Package ipmi controls a node's power through its BMC, using RMCP+ (IPMI 2.0, "lanplus"). Devices are
+// configured with ipmitool options. The protocol is implemented by bougou/go-ipmi, which this package wraps in
+// the safeguards that DESIGN.md describes.
 package ipmi
 
 import (
@@ -15,10 +16,11 @@ import (
 	"github.com/picket-ha/picket/fencing/device"
 )
 
-// Device is one BMC.
+// Device controls one machine through its BMC.
 type Device struct {
 	*call.Device
-	// CloseWait bounds the logout, which happens after the answer has been given; 1 s.
+	// CloseWait is the time limit for the logout, which happens after the call has returned. The default is 1
+	// s.
 	CloseWait time.Duration
 
 	opts   state.IPMIOpts
@@ -32,7 +34,7 @@ type Device struct {
 
 var _ fencing.Device = (*Device)(nil)
 
-// New makes the device of a node from options as [Parse] returns them. It opens nothing.
+// New returns the device for a node, given options as [Parse] returns them. It does not contact the BMC.
 func New(o state.IPMIOpts, params device.Params) *Device {
 	if o.Port == 0 {
 		o.Port = DefaultPort
@@ -76,5 +78,5 @@ func New(o state.IPMIOpts, params device.Params) *Device {
 	return d
 }
 
-// Describe names the device, for example "ipmi 10.0.0.1:623 as admin".
+// Describe returns the name of the device, such as "ipmi 10.0.0.1:623 as admin".
 func (d *Device) Describe() string { return "ipmi " + d.addr + " as " + d.opts.User }

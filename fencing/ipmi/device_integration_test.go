@@ -13,6 +13,7 @@ import (
 	"github.com/picket-ha/picket/integration/bmcsim"
 )
 
+// TestIPv6 checks that a BMC can be reached at an IPv6 address.
 func TestIPv6(t *testing.T) {
 	pc, err := net.ListenPacket("udp", "[::1]:0")
 	if err != nil {

@@ -33,19 +33,19 @@ const (
 
 type fakeMachine struct {
 	on    atomic.Bool
-	delay atomic.Int64 // nanoseconds PowerOff takes
+	delay atomic.Int64 // duration of PowerOff, in nanoseconds
 }
 
 func (m *fakeMachine) On() bool { return m.on.Load() }
 func (m *fakeMachine) PowerOff() error {
-	time.Sleep(time.Duration(m.delay.Load())) // the time a machine takes to die; not a synchronisation
+	time.Sleep(time.Duration(m.delay.Load())) // simulates a slow power-off; this is not synchronization
 	m.on.Store(false)
 	return nil
 }
 func (m *fakeMachine) PowerOn() error { m.on.Store(true); return nil }
 
-// fixture is one BMC and one device that talks to it. They are connected in memory, for tests in virtual time, unless the
-// BMC is given a socket.
+// fixture holds a simulated BMC and a device that talks to it. Unless a test gives the BMC a real socket, they
+// are connected in memory, so that the test can run in virtual time.
 type fixture struct {
 	t       *testing.T
 	bmc     *bmcsim.BMC
@@ -101,9 +101,9 @@ func (r *fixture) newDevice() *Device {
 	}
 	d := New(r.opts, params)
 	if r.net != nil {
-		// go-ipmi starts a goroutine for each request. That of an expired request only takes the client's mutex and
-		// returns, but it may find the mutex held by the logout, and virtual time does not advance while a goroutine
-		// waits for a mutex. Any sleep lets it finish first.
+		// go-ipmi starts a goroutine for each request. The goroutine of an expired request only locks the
+		// client's mutex and returns, but the logout may be holding that mutex, and virtual time does not
+		// advance while a goroutine waits for a mutex. A sleep of any length lets the goroutine finish first.
 		d.beforeLogout = func() { time.Sleep(time.Nanosecond) }
 	}
 	d.PollMin, d.PollMax, d.Settle = 20*time.Millisecond, 60*time.Millisecond, 300*time.Millisecond
@@ -130,7 +130,8 @@ func (w *lockedWriter) Write(p []byte) (int, error) {
 
 func openGate(context.Context) error { return nil }
 
-// power runs one operation, checks that the report is sound, in time and without the secret.
+// power performs one operation and checks that it returns in time, with a valid report that does not contain
+// the password.
 func (r *fixture) power(op fencing.Op, within time.Duration, gate fencing.Gate) fencing.Report {
 	r.t.Helper()
 	ctx, cancel := context.WithTimeout(r.t.Context(), within)
@@ -149,7 +150,7 @@ func (r *fixture) power(op fencing.Op, within time.Duration, gate fencing.Gate) 
 	return rep
 }
 
-// recordedCommands is the BMC's own record of power commands.
+// recordedCommands returns the power commands that the BMC has received, separated by spaces.
 func (r *fixture) recordedCommands() string {
 	var s []string
 	for _, e := range r.bmc.PowerCommands() {
@@ -168,6 +169,7 @@ func (r *fixture) expect(rep fencing.Report, o fencing.Outcome, id fencing.Ident
 	}
 }
 
+// TestOff checks a power-off with each cipher suite and each GUID byte order.
 func TestOff(t *testing.T) {
 	for _, suite := range []int{3, 17} {
 		for _, order := range []bmcsim.GUIDOrder{bmcsim.OrderSMBIOS, bmcsim.OrderRFC4122, bmcsim.OrderIPMI} {
@@ -247,8 +249,8 @@ func TestGateRefuses(t *testing.T) {
 	})
 }
 
-// The gate is asked before each command, with exactly the earlier commands on record; and a gate
-// that changes its mind stops the rest.
+// TestGateBeforeEachCommand checks that the gate is called before each command, after all earlier commands have
+// arrived, and that a refusal stops the remaining commands.
 func TestGateBeforeEachCommand(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newFixture(t)
@@ -268,7 +270,8 @@ func TestGateBeforeEachCommand(t *testing.T) {
 	})
 }
 
-// A gate that hangs must not hold the caller, and nothing is sent when it comes round.
+// TestGateHangs checks that a blocked gate does not block the caller past its deadline, and that no command is
+// sent when the gate finally returns.
 func TestGateHangs(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newFixture(t)
@@ -287,6 +290,8 @@ func TestGateHangs(t *testing.T) {
 	})
 }
 
+// TestCommandAcceptedButIgnored checks that the attempt fails after three commands if the BMC accepts them but
+// the machine stays on.
 func TestCommandAcceptedButIgnored(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newFixture(t)
@@ -297,8 +302,9 @@ func TestCommandAcceptedButIgnored(t *testing.T) {
 	})
 }
 
-// A BMC that lies twice over (says OK, does nothing, reads off) is believed here: nothing that is
-// asked of the BMC alone can tell. The heartbeats of the machine that still runs block the confirm.
+// TestFalseOffStatusIsBelieved checks that a BMC is believed if it accepts the command, does nothing and then
+// reports off. No query to the BMC could detect this. Instead, the heartbeats of the running machine prevent
+// the fence from being confirmed.
 func TestFalseOffStatusIsBelieved(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newFixture(t)
@@ -332,7 +338,8 @@ func TestSilentBMC(t *testing.T) {
 	})
 }
 
-// Without a deadline of the caller's a silent BMC still ends the call.
+// TestSilentBMCWithoutDeadline checks that a call to an unresponsive BMC ends even if the context has no
+// deadline.
 func TestSilentBMCWithoutDeadline(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newFixture(t)
@@ -344,7 +351,8 @@ func TestSilentBMCWithoutDeadline(t *testing.T) {
 	})
 }
 
-// The BMC dies at the moment of the command: the report must not say off.
+// TestBMCFailsAfterGate checks that the outcome is not "off" if the BMC stops answering just before the
+// command.
 func TestBMCFailsAfterGate(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newFixture(t)
@@ -454,7 +462,8 @@ func TestIdentity(t *testing.T) {
 	}
 }
 
-// Calls are carried out one after the other, and each sends its one command.
+// TestConcurrentCalls checks that concurrent calls run one at a time, that each sends one command, and that no
+// session is left open.
 func TestConcurrentCalls(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newFixture(t)
@@ -478,7 +487,7 @@ func TestConcurrentCalls(t *testing.T) {
 	})
 }
 
-// Consoles that crash without logging out must not lock the fence out.
+// TestCrashedConsoles checks that sessions left open by crashed clients do not prevent fencing.
 func TestCrashedConsoles(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newFixture(t)
@@ -487,8 +496,8 @@ func TestCrashedConsoles(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			s.w.shutdown() // the console is gone; the BMC does not know
-			s.Close()      // ends the library's keep-alive
+			s.w.shutdown() // the client disappears without notifying the BMC
+			s.Close()      // stops go-ipmi's keepalive
 		}
 		if n := r.bmc.OpenSessions(); n != 4 {
 			t.Errorf("%d sessions on the BMC", n)
@@ -499,7 +508,7 @@ func TestCrashedConsoles(t *testing.T) {
 }
 
 func TestNothingListens(t *testing.T) {
-	// A connected socket holds the port, and the kernel refuses datagrams from anyone but its peer.
+	// A connected socket reserves the port, and the kernel refuses datagrams from any sender but its peer.
 	peer, err := net.ListenPacket("udp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
@@ -586,7 +595,8 @@ func TestPasswordSources(t *testing.T) {
 	})
 }
 
-// TestDNSFailureIsReported: a fence that fails for want of DNS blames that, and not the BMC.
+// TestDNSFailureIsReported checks that a failed name lookup is reported as a DNS problem, not as a problem with
+// the BMC.
 func TestDNSFailureIsReported(t *testing.T) {
 	for _, c := range []struct {
 		why  net.DNSError
@@ -606,7 +616,8 @@ func TestDNSFailureIsReported(t *testing.T) {
 	}
 }
 
-// Refused logins keep slots of the BMC for a while. Once the password is right again, two nodes get in at once.
+// TestTwoLoginsAfterRefusals checks that two nodes can log in at the same time once the password is correct
+// again, although refused logins occupy the BMC's session slots for a while.
 func TestTwoLoginsAfterRefusals(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newFixture(t)

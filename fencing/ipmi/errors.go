@@ -17,8 +17,8 @@ func (d *Device) errorf(fault call.Fault, cause error, format string, args ...an
 	return d.server.Errorf(fault, cause, format, args...)
 }
 
-// translateError turns an error of the library into one of ours. ctx is the call's: its state counts for
-// more than the error, which is not reliably context.DeadlineExceeded.
+// translateError converts an error from go-ipmi to a [*call.Error]. It detects a timeout from the call's ctx
+// instead of from err, because go-ipmi does not reliably return context.DeadlineExceeded.
 func (d *Device) translateError(ctx context.Context, w *guardedConn, operation string, err error) error {
 	var own *call.Error
 	if errors.As(err, &own) {
@@ -67,7 +67,8 @@ func (d *Device) translateError(ctx context.Context, w *guardedConn, operation s
 	return d.errorf(call.FaultProtocol, err, "sent a response to %s that is not valid IPMI 2.0; check -H, -p and its firmware", operation)
 }
 
-// handshakeError explains a refusal of the handshake (IPMI 2.0 table 13-15).
+// handshakeError returns the error for an RMCP+ status code with which the BMC refused the handshake (IPMI 2.0
+// table 13-15).
 func (d *Device) handshakeError(code types.RmcpStatusCode, e error) error {
 	switch code {
 	case types.RmcpStatusCodeUnauthorizedName,
@@ -106,7 +107,7 @@ func (d *Device) handshakeError(code types.RmcpStatusCode, e error) error {
 	return d.errorf(call.FaultProtocol, e, "refused the login with RMCP+ status %#02x; check its IPMI settings", uint8(code))
 }
 
-// completionCodeError explains a completion code (IPMI 2.0 table 5-2).
+// completionCodeError returns the error for a command's completion code (IPMI 2.0 table 5-2).
 func (d *Device) completionCodeError(operation string, e *types.ResponseError) error {
 	switch cc := e.CompletionCode(); cc {
 	case types.CodeInsufficientPrivilege,
@@ -121,7 +122,8 @@ func (d *Device) completionCodeError(operation string, e *types.ResponseError) e
 			d.opts.Privilege,
 		)
 	case types.CodeNodeBusy, types.CodeOutOfSpace, types.CodeProcessTimeout, types.CodeCannotProvideResponse,
-		types.CodeCannotProvideResponseFirmwareUpdate, types.CodeCannotProvideResponseBMCInitialize: // it may have acted
+		// the BMC may still have executed the command
+		types.CodeCannotProvideResponseFirmwareUpdate, types.CodeCannotProvideResponseBMCInitialize:
 		return d.errorf(call.FaultBusy, e, "is too busy for %s (completion code %#02x); check its load", operation, uint8(cc))
 	case types.CodeNotSupported:
 		return d.errorf(call.FaultState, e, "does not allow %s in the machine's current state (completion code %#02x)", operation, uint8(cc))

@@ -14,35 +14,40 @@ import (
 	"github.com/picket-ha/picket/fencing/call"
 )
 
-// Record is one entry of an event log (IPMI 2.0 section 32): two bytes of id, its type, and what the type says.
+// Record is one entry in a BMC's system event log (IPMI 2.0 section 32). It consists of a two-byte ID, a type
+// byte and type-specific data.
 type Record [16]byte
 
-// ID is the number by which the BMC knows the entry.
+// ID returns the ID that the BMC assigned to the entry.
 func (r Record) ID() uint16 { return binary.LittleEndian.Uint16(r[:]) }
 
-// FirstEntryID stands for the id of the oldest entry, and End for the one after the newest.
+// FirstEntryID and LastEntryID are special IDs that select the oldest and the newest entry. As the ID of the
+// next entry, LastEntryID marks the end of the log.
 const FirstEntryID, LastEntryID = 0x0000, 0xffff
 
-// What an event log answers. These errors do not name the BMC.
+// Errors that an [EventLog] returns. Unlike the other errors, they do not name the BMC.
 var (
 	ErrNoEntry = errors.New("no such entry")
 	ErrFull    = errors.New("the event log is full")
 	ErrClosed  = errors.New("the event log does not accept entries from other software")
 )
 
-// sessionIdleTimeout is how long a session waits for the next command. A BMC has few, and a fence needs one.
+// sessionIdleTimeout is how long an idle event log session stays open. It is short because a BMC has few
+// session slots and fencing needs one.
 const sessionIdleTimeout = 2 * time.Second
 
-// commandChannel carries commands to a BMC.
+// commandChannel carries IPMI commands to a BMC, either over the LAN or through the kernel.
 type commandChannel interface {
-	// sendCommand returns the answer without its completion code, which is a [types.ResponseError] unless it is 0.
+	// sendCommand sends a command and returns the response data without the completion code. It returns a
+	// nonzero completion code as a [types.ResponseError].
 	sendCommand(ctx context.Context, c types.Command, data []byte) ([]byte, error)
-	// Close may take a while.
+	// Close closes the channel. It may block for some time.
 	Close()
 }
 
-// EventLog reads the event log of a BMC and adds to it (IPMI 2.0 section 31). It sends no other command: it cannot delete,
-// clear or switch. A login is made when one is needed, and kept for commands that follow each other.
+// EventLog reads and appends to the system event log of a BMC (IPMI 2.0 section 31). It cannot delete entries,
+// clear the log or control the power. It logs in on demand and reuses the session for commands that follow each
+// other closely.
 type EventLog struct {
 	d        *Device
 	isOwnBMC bool
@@ -50,21 +55,21 @@ type EventLog struct {
 	mu                  sync.Mutex
 	conn                commandChannel
 	idleTimer           *time.Timer
-	skipInBand          bool // the kernel has used up the time of a call
-	refusals            int  // logins in a row
+	skipInBand          bool // the last in-band attempt used up its caller's deadline
+	refusals            int  // number of consecutive refused logins
 	refusalErr          error
-	refusedPasswordHash [sha256.Size]byte // the one that was refused
+	refusedPasswordHash [sha256.Size]byte // hash of the password that was last refused
 	nextLogin           time.Time
 }
 
-// EventLog returns the BMC's event log, and opens nothing. own says that the BMC is this machine's: then it is asked
-// through the kernel, where that has a driver for it.
+// EventLog returns the BMC's event log without contacting the BMC. isOwnBMC indicates that the BMC belongs to
+// this machine, in which case commands go through the kernel's IPMI driver if one is available.
 func (d *Device) EventLog(isOwnBMC bool) *EventLog { return &EventLog{d: d, isOwnBMC: isOwnBMC} }
 
-// String names the BMC.
+// String returns the name of the BMC.
 func (l *EventLog) String() string { return l.d.Device.Describe() }
 
-// FreeEntries is the number of entries that the log has room for.
+// FreeEntries returns the number of entries that still fit in the log.
 func (l *EventLog) FreeEntries(ctx context.Context) (int, error) {
 	b, err := l.runCommand(ctx, types.CommandGetSELInfo, nil, 5)
 	if err != nil {
@@ -73,10 +78,12 @@ func (l *EventLog) FreeEntries(ctx context.Context) (int, error) {
 	return int(binary.LittleEndian.Uint16(b[3:])) / len(Record{}), nil
 }
 
-// Entry reads an entry, and the id of the one after it. Whole entries are read without a reservation.
+// Entry returns the entry with the given ID and the ID of the next entry. It reads whole entries, which
+// requires no reservation.
 func (l *EventLog) Entry(ctx context.Context, id uint16) (r Record, next uint16, err error) {
-	// Some firmware names 0 as the next entry, at the end of the log or at random. Following it would start again at the
-	// first entry, and taking it for the end could hide entries, so only the last entry may pass with it.
+	// Some firmware returns 0 as the next ID, either at the end of the log or at random. Following that ID
+	// would start over at the first entry, and treating it as the end could hide entries, so accept it only for
+	// the last entry.
 	for range maxZeroNextReads {
 		if r, next, err = l.readEntry(ctx, id); err != nil || next != FirstEntryID {
 			return r, next, err
@@ -89,13 +96,14 @@ func (l *EventLog) Entry(ctx context.Context, id uint16) (r Record, next uint16,
 		r.ID())
 }
 
-// maxZeroNextReads is how often an entry is read while the BMC names 0 as the next one.
+// maxZeroNextReads is the maximum number of times that Entry reads an entry for which the BMC returns 0 as the
+// next ID.
 const maxZeroNextReads = 3
 
 func (l *EventLog) readEntry(ctx context.Context, id uint16) (r Record, next uint16, err error) {
 	b, err := l.runCommand(ctx, types.CommandGetSELEntry, []byte{0, 0, byte(id), byte(id >> 8), 0, 0xff}, 2+len(r))
 	var refused *types.ResponseError
-	if id == FirstEntryID && errors.As(err, &refused) { // an empty log may answer with any code
+	if id == FirstEntryID && errors.As(err, &refused) { // an empty log may return any completion code
 		if info, _ := l.runCommand(ctx, types.CommandGetSELInfo, nil, 5); len(info) >= 5 && info[1]|info[2] == 0 {
 			err = ErrNoEntry
 		}
@@ -109,13 +117,15 @@ func (l *EventLog) readEntry(ctx context.Context, id uint16) (r Record, next uin
 	return r, binary.LittleEndian.Uint16(b), nil
 }
 
-// Add appends an entry, whose id the BMC chooses. It may be stored twice, later, or never.
+// Add appends an entry, for which the BMC chooses the ID. The BMC may store the entry twice, late or not at
+// all.
 func (l *EventLog) Add(ctx context.Context, r Record) error {
 	_, err := l.runCommand(ctx, types.CommandAddSELEntry, r[:], 0)
 	return err
 }
 
-// IsInBand reports whether the BMC is asked through the kernel.
+// IsInBand connects to the BMC if necessary, and reports whether commands go through the kernel's IPMI driver
+// instead of the LAN.
 func (l *EventLog) IsInBand(ctx context.Context) (bool, error) {
 	l.mu.Lock()
 	defer l.resetIdleAndUnlock()
@@ -124,7 +134,7 @@ func (l *EventLog) IsInBand(ctx context.Context) (bool, error) {
 	return local, err
 }
 
-// Close logs out, in the background.
+// Close logs out in the background.
 func (l *EventLog) Close() { go l.closeSession() }
 
 func (l *EventLog) closeSession() {
@@ -133,18 +143,18 @@ func (l *EventLog) closeSession() {
 	l.closeSessionLocked()
 }
 
-// closeSessionLocked ends the session. l.mu is held.
+// closeSessionLocked closes the current session, if any, in the background. The caller must hold l.mu.
 func (l *EventLog) closeSessionLocked() {
 	if l.conn != nil {
 		go func(c commandChannel) {
-			defer func() { _ = recover() }() // of the library, with nobody to tell
+			defer func() { _ = recover() }() // there is no caller to report a library panic to
 			c.Close()
 		}(l.conn)
 	}
 	l.conn = nil
 }
 
-// resetIdleAndUnlock unlocks l.mu, and gives the session its time.
+// resetIdleAndUnlock restarts the session's idle timer and unlocks l.mu.
 func (l *EventLog) resetIdleAndUnlock() {
 	if l.idleTimer == nil {
 		l.idleTimer = time.AfterFunc(sessionIdleTimeout, l.closeSession)
@@ -153,7 +163,8 @@ func (l *EventLog) resetIdleAndUnlock() {
 	l.mu.Unlock()
 }
 
-// runCommand sends one command, whose answer has at least that many bytes.
+// runCommand sends one command, connecting first if necessary. It returns an error if the response has fewer
+// than minLen bytes.
 func (l *EventLog) runCommand(ctx context.Context, c types.Command, data []byte, minLen int) (b []byte, err error) {
 	l.mu.Lock()
 	defer l.resetIdleAndUnlock()
@@ -174,7 +185,8 @@ func (l *EventLog) runCommand(ctx context.Context, c types.Command, data []byte,
 	return b, err
 }
 
-// recoverPanic turns a panic of the library into an error. It is deferred.
+// recoverPanic converts a panic in go-ipmi into an error and closes the session. It must be called directly by
+// a defer statement.
 func (l *EventLog) recoverPanic(err *error) {
 	if recover() != nil {
 		l.closeSessionLocked()
@@ -182,7 +194,8 @@ func (l *EventLog) recoverPanic(err *error) {
 	}
 }
 
-// completionCodeError explains the completion codes that have a meaning of their own here (IPMI 2.0 tables 5-2, 31-5 and 31-6).
+// completionCodeError returns the error for a completion code, including the codes that have a special meaning
+// for event log commands (IPMI 2.0 tables 5-2, 31-5 and 31-6).
 func (l *EventLog) completionCodeError(c types.Command, e *types.ResponseError) error {
 	const typeNotSupported, erasing, notPresent = 0x80, 0x81, 0xcb
 	add := c == types.CommandAddSELEntry
@@ -196,11 +209,14 @@ func (l *EventLog) completionCodeError(c types.Command, e *types.ResponseError) 
 	case add && (cc == typeNotSupported || cc == types.CodeInvalidCommand):
 		return ErrClosed
 	}
-	l.closeSessionLocked() // the kernel makes up a code where it has lost the BMC, which may answer over LAN
+	// The kernel synthesizes a completion code when it loses contact with the BMC, which may still answer over
+	// the LAN.
+	l.closeSessionLocked()
 	return l.d.completionCodeError(c.Name, e)
 }
 
-// connect opens a channel to the right BMC, unless one is open. l.mu is held.
+// connect opens a channel, unless one is already open, and verifies that the BMC belongs to the node. The
+// caller must hold l.mu.
 func (l *EventLog) connect(ctx context.Context) (err error) {
 	defer l.recoverPanic(&err)
 	if l.conn != nil {
@@ -228,14 +244,16 @@ func (l *EventLog) connect(ctx context.Context) (err error) {
 	return err
 }
 
-// isNodeGUID reports whether a BMC with that GUID is the node's.
+// isNodeGUID reports whether a BMC with the given GUID belongs to the node. It always does if the identity is
+// trusted.
 func (d *Device) isNodeGUID(guid string) bool {
 	return d.opts.TrustIdentity || fencing.MatchUUID(guid, d.params.UUID())
 }
 
-// login opens a session that lets no power command out. After a refusal it pauses, unless the password has changed.
+// login opens a session that cannot send power commands. After a refused login, it returns the same error
+// without contacting the BMC until the backoff has passed or the password has changed.
 func (l *EventLog) login(ctx context.Context) (*session, error) {
-	password, _ := l.d.readPassword() // the login says what is wrong with it
+	password, _ := l.d.readPassword() // Device.login reports any error
 	sum := sha256.Sum256([]byte(password))
 	if sum == l.refusedPasswordHash && time.Now().Before(l.nextLogin) {
 		return nil, l.refusalErr
@@ -259,11 +277,11 @@ func (s *session) sendCommand(ctx context.Context, c types.Command, data []byte)
 	return r.Response, nil
 }
 
-// authCapabilitiesRequest is Get Channel Authentication Capabilities outside of a session, which is how every login begins (IPMI
-// 2.0 sections 13.15 and 22.13).
+// authCapabilitiesRequest is a Get Channel Authentication Capabilities request outside a session, which is the
+// first packet of every login (IPMI 2.0 sections 13.15 and 22.13).
 const authCapabilitiesRequest = "\x06\x00\xff\x07" + "\x00\x00\x00\x00\x00\x00\x00\x00\x00\x09" + "\x20\x18\xc8\x81\x00\x38\x8e\x03\xb6"
 
-// IsReachable reports whether anything comes back from the BMC over LAN before the context ends. It does not log in.
+// IsReachable reports whether the BMC sends any response over the LAN before ctx is done. It does not log in.
 func (d *Device) IsReachable(ctx context.Context) bool {
 	const every = 200 * time.Millisecond
 	for {

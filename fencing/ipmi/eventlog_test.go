@@ -11,7 +11,7 @@ import (
 	"github.com/picket-ha/picket/fencing/device"
 )
 
-// fixedReplyChannel answers every command with the same bytes.
+// fixedReplyChannel is a commandChannel that returns the same bytes for every command.
 type fixedReplyChannel []byte
 
 func (p fixedReplyChannel) sendCommand(context.Context, types.Command, []byte) ([]byte, error) {
@@ -19,12 +19,12 @@ func (p fixedReplyChannel) sendCommand(context.Context, types.Command, []byte) (
 }
 func (fixedReplyChannel) Close() {}
 
-// Whatever a BMC answers is an error, or the entry that was asked for.
+// FuzzEventLog checks that any response from a BMC results in either an error or the requested entry.
 func FuzzEventLog(f *testing.F) {
 	f.Add(uint16(7), []byte("\xff\xff\x07\x00\xea0123456789abc"))
 	f.Add(uint16(8), []byte("\xff\xff\x07\x00\xea0123456789abc"))
 	f.Add(uint16(FirstEntryID), []byte("\x51\x00\x00"))
-	d := New(state.IPMIOpts{Host: "127.0.0.1"}, device.Params{}) // it has no password, and so sends nothing
+	d := New(state.IPMIOpts{Host: "127.0.0.1"}, device.Params{}) // without a password, the device never sends anything
 	f.Fuzz(func(t *testing.T, id uint16, answer []byte) {
 		l := d.EventLog(false)
 		l.conn = fixedReplyChannel(answer)

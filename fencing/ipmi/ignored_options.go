@@ -6,17 +6,20 @@ import (
 	"strings"
 )
 
-// Options of ipmitool(1) that change nothing about how a BMC is reached by lanplus, or only say what is so anyway (what
-// each does: ipmi_main in its lib/ipmi_main.c). People paste a line that works; these are taken with a warning and
-// dropped.
+// These ipmitool(1) options do not affect how a BMC is reached over lanplus, or only restate a default (see
+// ipmi_main in ipmitool's lib/ipmi_main.c). Users paste command lines that work for them, so Parse accepts
+// these options with a warning and ignores them.
 const (
-	// More output, comma separated, times in UTC; the family of the address that is given; see without.
+	// ignoredFlags lists the ignored options without a value: verbose output, comma-separated output, UTC
+	// times, the address family, and those in ignoredOptionWarnings.
 	ignoredFlags = "vcZ46Kgs"
-	// A cache, the console's escape character, logs, sizes, local devices, the authentication of IPMI 1.5; see without.
+	// ignoredValueOptions lists the ignored options with a value: a cache file, the console escape character,
+	// log settings, sizes, local devices, the IPMI 1.5 authentication type, and one in ignoredOptionWarnings.
 	ignoredValueOptions = "SeOzdDAo"
 )
 
-// defaultOnlyOptions are options that may name only what is used anyway: the BMC itself, not one behind it, and no Kg.
+// defaultOnlyOptions lists the options that are accepted only with their default value, which means no bridging
+// to a controller behind the BMC and no BMC key (Kg). Each function reports whether a value is the default.
 var defaultOnlyOptions = map[byte]func(string) bool{
 	't': matchesOneOf("0x20", "32"), // the BMC's own address (IPMI 2.0 section 5.5)
 	'm': matchesOneOf("0x20", "32"),
@@ -37,7 +40,7 @@ func matchesOneOf(list ...string) func(string) bool {
 	}
 }
 
-// isIgnoredOption reports whether an option is dropped, and whether it takes a value.
+// isIgnoredOption reports whether an option is ignored, and whether it requires a value.
 func isIgnoredOption(letter byte) (ignored, takesValue bool) {
 	_, named := defaultOnlyOptions[letter]
 	takesValue = named || strings.IndexByte(ignoredValueOptions, letter) >= 0
@@ -49,7 +52,7 @@ const (
 	bridgingUnsupported = "bridges to a controller behind the BMC, which is not supported: specify the machine's own BMC with -H"
 )
 
-// ignoredOptionWarnings are the warnings for options that are dropped although they may matter.
+// ignoredOptionWarnings holds specific warnings for the ignored options that may matter for some BMCs.
 var ignoredOptionWarnings = map[byte]string{
 	'K': "picket does not use a BMC key (Kg) from the environment; if the BMC refuses the login, clear its Kg",
 	'o': workaroundWarning, 'g': workaroundWarning, 's': workaroundWarning,
@@ -57,7 +60,8 @@ var ignoredOptionWarnings = map[byte]string{
 
 const workaroundWarning = "picket does not support login workarounds for old firmware; if the BMC refuses the login, update its firmware"
 
-// ignoreOption leaves an option out. Neither the error nor the warning holds its value.
+// ignoreOption adds a warning for an ignored option, or returns an error if the option has an unsupported
+// value. Neither message includes the value.
 func (p *Parsed) ignoreOption(letter byte, value string, word int) error {
 	if isDefault := defaultOnlyOptions[letter]; isDefault != nil && !isDefault(value) {
 		why := bridgingUnsupported
@@ -74,7 +78,8 @@ func (p *Parsed) ignoreOption(letter byte, value string, word int) error {
 	return nil
 }
 
-// countProgramWords counts the words before the options of a line that was pasted as a whole.
+// countProgramWords returns the number of words that precede the options in a pasted command line, such as "$
+// sudo ipmitool".
 func countProgramWords(words []string) int {
 	for i, w := range words {
 		switch {
@@ -87,7 +92,7 @@ func countProgramWords(words []string) int {
 	return 0
 }
 
-// ipmitoolCommands are those of ipmitool that people try a BMC with, and what follows their first word.
+// ipmitoolCommands maps the ipmitool commands that users typically test a BMC with to their subcommands.
 var ipmitoolCommands = map[string]string{
 	"power":   "status on off cycle reset diag soft",
 	"chassis": "status power bootdev identify poh policy",
@@ -104,7 +109,8 @@ var ipmitoolCommands = map[string]string{
 	"channel": "info getciphers",
 }
 
-// countCommandWords counts the words of a command of ipmitool, up to the next option; 0 where there is none.
+// countCommandWords returns the length of the ipmitool command at the start of words, up to the next option. It
+// returns 0 if words does not start with a known command.
 func countCommandWords(words []string) int {
 	n := slices.IndexFunc(words, func(w string) bool { return strings.HasPrefix(w, "-") })
 	if n < 0 {

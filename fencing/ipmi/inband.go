@@ -13,18 +13,20 @@ import (
 	"github.com/picket-ha/picket/fencing/call"
 )
 
-// inBandTimeout is how long the kernel is waited for.
+// inBandTimeout is how long to wait for the kernel driver to return a response.
 const inBandTimeout = 2 * time.Second
 
-// inBandChannel is /dev/ipmi0, by which a machine asks its own BMC without a network and without a login.
+// inBandChannel sends commands to this machine's own BMC through /dev/ipmi0, which needs neither a network nor
+// a login.
 type inBandChannel struct {
 	d   *Device
-	mu  sync.Mutex // held while the library waits, which no context ends
+	mu  sync.Mutex // held during a library call, which no context can interrupt
 	dev openipmi.DeviceBackend
 }
 
-// openInBand returns nil where there is no such device, where it does not answer, and where it names another machine.
-// One that does not know the question is this machine's all the same.
+// openInBand opens /dev/ipmi0. It returns nil if the device does not exist, does not answer or reports another
+// machine's GUID. A BMC that does not support the GUID command is accepted, because it is necessarily this
+// machine's.
 func (d *Device) openInBand(ctx context.Context) commandChannel {
 	c := &inBandChannel{d: d}
 	if c.dev.Connect(ctx, 0) != nil {

@@ -9,7 +9,7 @@ import (
 	"github.com/picket-ha/picket/fencing/device"
 )
 
-// Kind is a BMC.
+// Kind is the kind of fence device that controls a BMC through IPMI.
 var Kind = device.Kind{
 	Name: "ipmitool",
 	ID:   "ipmi",
@@ -25,7 +25,7 @@ var Kind = device.Kind{
 	New: func(d state.FenceDevice, use device.Params) device.Device { return New(*d.IPMI, use) },
 }
 
-// readEntry reads the keys of a BMC.
+// readEntry parses an ipmitool entry of the cluster configuration into d. It implements Kind.Read.
 func readEntry(e *clusterfile.Entry, node ids.Node, d *state.FenceDevice) (in device.InlineSecret) {
 	trusted := false
 	for f := range e.Own {
@@ -48,7 +48,7 @@ func readEntry(e *clusterfile.Entry, node ids.Node, d *state.FenceDevice) (in de
 	return in
 }
 
-// readOptions reads the options of ipmitool.
+// readOptions parses the ipmitool option string in f. It returns nil options if the string is invalid.
 func readOptions(e *clusterfile.Entry, node ids.Node, f clusterfile.Field) (*state.IPMIOpts, device.InlineSecret) {
 	s, ok := e.Text(f, "ipmitool",
 		"an option string such as -I lanplus -H 10.20.30.101 -U admin -f /etc/picket/node1.bmc")
@@ -61,7 +61,7 @@ func readOptions(e *clusterfile.Entry, node ids.Node, f clusterfile.Field) (*sta
 		return nil, device.InlineSecret{}
 	}
 	for _, w := range p.Warnings {
-		if !strings.HasPrefix(w, "-P") { // said below, in terms of this file
+		if !strings.HasPrefix(w, "-P") { // replaced below by a warning specific to the cluster configuration
 			e.Warn(f.Val, "", "fence device of %s: %s", node, w)
 		}
 	}

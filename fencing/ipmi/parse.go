@@ -14,47 +14,52 @@ import (
 	"github.com/picket-ha/picket/consensus/state"
 )
 
-// Limits and defaults of an option string.
+// Limits and defaults for an option string.
 const (
-	// MaxOptions is the longest option string accepted, in bytes.
+	// MaxOptions is the maximum length of an option string, in bytes.
 	MaxOptions = 4096
-	// MaxUser and MaxPassword are the longest user name and password, in bytes (IPMI 2.0 sections
-	// 22.28 and 22.30). A longer password is never cut: what is cut here is cut nowhere else.
+	// MaxUser and MaxPassword are the maximum lengths of a user name and a password, in bytes (IPMI 2.0
+	// sections 22.28 and 22.30). A longer password is rejected instead of truncated, because other software
+	// would not truncate it in the same way.
 	MaxUser     = 16
 	MaxPassword = 20
-	// DefaultPort is the RMCP port (IPMI 2.0 section 13.1.2).
+	// DefaultPort is the standard RMCP port (IPMI 2.0 section 13.1.2).
 	DefaultPort = 623
-	// DefaultSuite is HMAC-SHA256 with AES-CBC-128 (IPMI 2.0 table 22-20).
+	// DefaultSuite is the cipher suite that combines HMAC-SHA256 with AES-CBC-128 (IPMI 2.0 table 22-20).
 	DefaultSuite = 17
-	// DefaultInterval and DefaultRetries are ipmitool's for lanplus (-N and -R).
+	// DefaultInterval and DefaultRetries are ipmitool's defaults for -N and -R with lanplus.
 	DefaultInterval = time.Second
 	DefaultRetries  = 4
 
 	maxInterval = 30
-	// slowInterval is where one lost packet takes a good part of the time that an attempt has.
+	// slowInterval is the retransmission interval, in seconds, from which one lost packet uses up a significant
+	// part of an attempt's time.
 	slowInterval = 5
 	maxRetries   = 10
 	maxHost      = 253
 )
 
-// Privilege levels (-L) that may switch power (IPMI 2.0 table G-1: Chassis Control needs Operator).
+// The privilege levels (-L) that can control power. Chassis Control requires at least Operator (IPMI 2.0 table
+// G-1).
 const (
 	Operator      = "OPERATOR"
 	Administrator = "ADMINISTRATOR"
 )
 
-// Parsed is an option string in clean form.
+// Parsed is the result of parsing an option string.
 type Parsed struct {
+	// Opts holds the validated options, with defaults filled in.
 	Opts state.IPMIOpts
-	// Password is the value of -P, empty when it was not given. The configuration is replicated and
-	// shown, so it must not stay in it: the caller writes it to a file of mode 0600, names that in
-	// Opts.PasswordFile, and forgets it. Until then Opts has neither PasswordFile nor PasswordEnv.
+	// Password is the value of -P, or empty if -P was not given. The password must not remain in the
+	// configuration, which is replicated and displayed. The caller must write it to a file with mode 0600, set
+	// Opts.PasswordFile to that file, and discard it. Until then, Opts has neither PasswordFile nor PasswordEnv
+	// set.
 	Password string `json:"-"`
-	// Warnings are sentences for the operator; they hold no value of the option string.
+	// Warnings holds messages for the operator. They contain no values from the option string.
 	Warnings []string
 }
 
-// String shows the options without the password.
+// String formats the options without the password.
 func (p Parsed) String() string {
 	secret := "no password"
 	switch {
@@ -69,19 +74,19 @@ func (p Parsed) String() string {
 		p.Opts.Privilege, p.Opts.Suite, p.Opts.Interval/time.Second, p.Opts.Retries, secret)
 }
 
-// GoString keeps the password out of %#v too.
+// GoString keeps the password out of %#v output.
 func (p Parsed) GoString() string { return "ipmi.Parsed{" + p.String() + "}" }
 
 // LogValue keeps the password out of structured logs.
 func (p Parsed) LogValue() slog.Value { return slog.StringValue(p.String()) }
 
-// Parse reads the options of ipmitool(1) that say how to reach a BMC:
+// Parse parses the ipmitool(1) options that specify how to reach a BMC:
 //
 //	-I lanplus -H HOST [-p PORT] -U USER (-f FILE | -E | -P PASSWORD) [-L LEVEL] [-C 3|17] [-N SECONDS] [-R COUNT]
 //
-// Values may be quoted as in a shell and may be attached to their letter. No error or warning holds
-// a value of the string, because a misplaced quote makes a password out of any of them; they name
-// the option's letter and the place of the word.
+// Values may be quoted as in a shell, and may directly follow the option letter. Errors and warnings never
+// include a value, because a misplaced quote can turn any value into part of a password. They give the option
+// letter and the position of the word instead.
 func Parse(opts string) (Parsed, error) {
 	words, err := splitWords(opts)
 	if err != nil {
@@ -107,7 +112,8 @@ func Parse(opts string) (Parsed, error) {
 	return p, nil
 }
 
-// parseOption takes the option that begins with word i, and returns the last word that belongs to it.
+// parseOption parses the option that starts at words[i] and returns the index of the last word that it
+// consumed.
 func (p *Parsed) parseOption(words []string, i int, seen map[byte]bool) (int, error) {
 	w := words[i]
 	if len(w) < 2 || w[0] != '-' {
@@ -120,7 +126,7 @@ func (p *Parsed) parseOption(words []string, i int, seen map[byte]bool) (int, er
 	}
 	letter, position, value := w[1], i+1, w[2:]
 	ignored, takesValue := isIgnoredOption(letter)
-	if ignored && !takesValue && value != "" { // more options in one word
+	if ignored && !takesValue && value != "" { // several options are combined in one word
 		words[i] = "-" + value
 		i--
 	}
@@ -149,7 +155,8 @@ func (p *Parsed) parseOption(words []string, i int, seen map[byte]bool) (int, er
 	return i, p.setOption(letter, value)
 }
 
-// lookupOption says whether an option takes a value, or why it is not taken.
+// lookupOption reports whether a supported option requires a value. It returns an error for an unsupported
+// option.
 func lookupOption(letter byte, word int) (takesValue bool, err error) {
 	switch letter {
 	case 'I', 'H', 'p', 'U', 'f', 'P', 'L', 'C', 'N', 'R':
@@ -171,7 +178,7 @@ func lookupOption(letter byte, word int) (takesValue bool, err error) {
 	return false, fmt.Errorf("-%c (word %d) is unknown: use only -I -H -p -U -f -E -P -L -C -N -R", letter, word)
 }
 
-// setOption takes one option. Errors hold no value.
+// setOption validates and stores one option. Errors do not include the value.
 func (p *Parsed) setOption(letter byte, value string) (err error) {
 	o := &p.Opts
 	switch letter {
@@ -209,7 +216,7 @@ func (p *Parsed) setOption(letter byte, value string) (err error) {
 	case 'N':
 		var n int
 		n, err = p.parseClamped(letter, value, maxInterval)
-		if o.Interval = time.Duration(n) * time.Second; n == 0 { // as ipmitool has it
+		if o.Interval = time.Duration(n) * time.Second; n == 0 { // as in ipmitool
 			o.Interval = DefaultInterval
 		}
 	case 'R':
@@ -218,7 +225,7 @@ func (p *Parsed) setOption(letter byte, value string) (err error) {
 	return err
 }
 
-// validate checks what only the whole string can tell.
+// validate performs the checks that require all options to have been parsed.
 func (p *Parsed) validate(seen map[byte]bool) error {
 	passwordSources := 0
 	for _, l := range []byte{'f', 'E', 'P'} {
@@ -239,7 +246,7 @@ func (p *Parsed) validate(seen map[byte]bool) error {
 	if !seen['I'] {
 		p.Warnings = append(p.Warnings, "-I is missing: lanplus is used (ipmitool itself would use the local interface)")
 	}
-	a, _ := netip.ParseAddr(p.Opts.Host) // of a name: neither
+	a, _ := netip.ParseAddr(p.Opts.Host) // for a host name, a is neither IPv4 nor IPv6
 	if seen['4'] && !a.Is4() || seen['6'] && !a.Is6() {
 		return errors.New("-4 and -6 are not supported: to choose the address family, specify the IP address with -H")
 	}
@@ -266,7 +273,7 @@ func checkInterface(v string) error {
 	return errors.New("-I must be lanplus")
 }
 
-// cleanHost takes a name or an address; an IPv6 address may be in brackets or not.
+// cleanHost validates a host name or an IP address. It removes the optional brackets around an IPv6 address.
 func cleanHost(v string) (string, error) {
 	h := v
 	if strings.HasPrefix(h, "[") && strings.HasSuffix(h, "]") {
@@ -317,7 +324,7 @@ func checkFile(v string) error {
 	return nil
 }
 
-// checkPrivilege takes a level in any case.
+// checkPrivilege validates a privilege level, ignoring case, and returns its canonical name.
 func checkPrivilege(v string) (string, error) {
 	switch u := strings.ToUpper(v); u {
 	case Operator, Administrator:
@@ -338,7 +345,8 @@ func parseNumber(letter byte, v string, low, high int) (int, error) {
 	return n, nil
 }
 
-// parseClamped reads a number that picket bounds, whatever is asked for: a fence has a deadline.
+// parseClamped parses a nonnegative number. It reduces a value above limit to limit, with a warning, because
+// fencing has its own deadline.
 func (p *Parsed) parseClamped(letter byte, v string, limit int) (int, error) {
 	n, err := parseNumber(letter, v, 0, math.MaxInt32)
 	if err == nil && n > limit {
@@ -355,7 +363,7 @@ func (p *Parsed) parseClamped(letter byte, v string, limit int) (int, error) {
 	return n, err
 }
 
-// checkPassword says what is wrong with a password, without it.
+// checkPassword returns an error if v is not a valid IPMI password. The error does not include the password.
 func checkPassword(v string) error {
 	switch {
 	case v == "":
@@ -368,7 +376,7 @@ func checkPassword(v string) error {
 	return nil
 }
 
-// splitWords cuts a string into words as a POSIX shell does (2.2 Quoting), without expansions.
+// splitWords splits s into words as a POSIX shell does (section 2.2, Quoting), but without any expansion.
 func splitWords(s string) ([]string, error) {
 	if len(s) > MaxOptions {
 		return nil, fmt.Errorf("ipmitool options: the string is %d bytes long, but the limit is %d", len(s), MaxOptions)

@@ -137,7 +137,8 @@ func TestParseBad(t *testing.T) {
 	}
 }
 
-// TestParsePublishedExamples: lines of the documents of OpenStack, TripleO, virtualbmc and others are read as they are.
+// TestParsePublishedExamples checks that command lines from the documentation of OpenStack, TripleO, virtualbmc
+// and others are accepted unchanged.
 func TestParsePublishedExamples(t *testing.T) {
 	for _, c := range []struct {
 		in                string
@@ -187,12 +188,13 @@ func TestParsePublishedExamples(t *testing.T) {
 	}
 }
 
-// findLeak looks for a secret in everything that a parse gives out except Password itself.
+// findLeak searches every output of Parse except the Password field for secret. It returns the first text that
+// contains the secret, or "".
 func findLeak(p Parsed, err error, secret string) string {
 	raw, _ := json.Marshal(p.Opts)
 	all, _ := json.Marshal(p)
 	texts := append([]string{fmt.Sprint(err), p.String(), fmt.Sprintf("%v %+v %#v %s", p, p, p, p), string(all), p.LogValue().String()}, p.Warnings...)
-	if p.Password == secret { // parsed as meant: then the clean options must not hold it either
+	if p.Password == secret { // the secret was parsed as the password, so the options must not contain it either
 		texts = append(texts, string(raw))
 	}
 	for _, s := range texts {
@@ -229,7 +231,7 @@ func FuzzParse(f *testing.F) {
 	f.Add("-I lanplus -H h -U 'u", "'")
 	f.Add("-H", "\\")
 	f.Fuzz(func(t *testing.T, before, after string) {
-		p, err := Parse(before + after) // any string: no panic, clean result
+		p, err := Parse(before + after) // any input must give an error or valid options
 		if err == nil {
 			if p.Opts.Host == "" || p.Opts.User == "" || (p.Opts.Suite != 3 && p.Opts.Suite != 17) || p.Opts.Port == 0 ||
 				p.Opts.Interval <= 0 || len(p.Password) > MaxPassword {

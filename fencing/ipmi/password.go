@@ -8,8 +8,8 @@ import (
 	"github.com/picket-ha/picket/fencing/call"
 )
 
-// readPassword gets the password at the moment of use: a changed file needs no restart. Errors name
-// the file and hold nothing of its content.
+// readPassword reads the password from its file or from the environment. It is called on every use, so that a
+// changed file takes effect without a restart. Errors name the file but never include its content.
 func (d *Device) readPassword() (string, error) {
 	o := d.opts
 	var pass string
@@ -40,7 +40,7 @@ func (d *Device) readPassword() (string, error) {
 	return pass, nil
 }
 
-// CheckPassword reports why the password could not be used now, or nil. It sends nothing.
+// CheckPassword returns an error if the password cannot be read or is invalid. It does not contact the BMC.
 func (d *Device) CheckPassword() error {
 	_, err := d.readPassword()
 	return err

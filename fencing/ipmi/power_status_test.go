@@ -11,7 +11,8 @@ import (
 	"github.com/picket-ha/picket/integration/bmcsim"
 )
 
-// A machine that is off gets the command all the same, behind its gate: what its BMC says may be old.
+// TestAlreadyOff checks that the gate is consulted and the command is sent even if the machine is already off,
+// because the BMC's status may be stale.
 func TestAlreadyOff(t *testing.T) {
 	for name, c := range map[string]struct {
 		refuses, seen, awake bool
@@ -42,8 +43,8 @@ func TestAlreadyOff(t *testing.T) {
 	}
 }
 
-// TestUnreliableStatusAfterBMCRestart: a machine that may be booting is not switched off for what its BMC says, which has just come back. Once
-// that knows better it is.
+// TestUnreliableStatusAfterBMCRestart checks that a machine that may be booting is not powered off while its
+// restarted BMC reports off, but is powered off once the BMC reports on.
 func TestUnreliableStatusAfterBMCRestart(t *testing.T) {
 	t.Run("it boots", func(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
@@ -81,11 +82,12 @@ func TestUnreliableStatusAfterBMCRestart(t *testing.T) {
 	})
 }
 
-// withStaleOff says that it is off while it runs, until it is switched.
+// withStaleOff adds the fault that makes the BMC report a running machine as off until the machine is switched.
 func withStaleOff(f bmcsim.Faults) bmcsim.Faults { f.StaleOff = true; return f }
 
-// A BMC that has not learned the state since its own restart says off for a machine that runs. When off is reported,
-// the machine is off, though it took its time and the status never showed it.
+// TestStaleOff uses a BMC that has not learned the power state since its restart and reports a running machine
+// as off. It checks that the machine really is off when Power reports success, although powering off takes time
+// and the status never shows the change.
 func TestStaleOff(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newFixture(t)
@@ -99,7 +101,8 @@ func TestStaleOff(t *testing.T) {
 	})
 }
 
-// While the status is in doubt, a command that was not taken proves nothing, whatever the readings say.
+// TestStaleOffRefused checks that while the status is unreliable, "off" readings do not confirm fencing unless
+// the BMC accepted a command.
 func TestStaleOffRefused(t *testing.T) {
 	t.Run("no privilege", func(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
@@ -138,8 +141,8 @@ func TestStaleOffRefused(t *testing.T) {
 	})
 }
 
-// TestLoginRefused: a refusal is told from silence, and one call costs one refused login: many BMCs block an address
-// after three.
+// TestLoginRefused checks that a refused login is distinguished from an unresponsive BMC, and that one call
+// causes only one refused login. Many BMCs block an address after three.
 func TestLoginRefused(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newFixture(t, func(_ *state.IPMIOpts, o *bmcsim.Options) { o.Lockout, o.BlockFor = 3, time.Hour })
@@ -157,8 +160,8 @@ func TestLoginRefused(t *testing.T) {
 	})
 }
 
-// TestGUIDFails: a BMC that answers the question for its GUID by an error proves nothing, unless the operator trusts
-// it.
+// TestGUIDFails checks that the identity is unproven if the BMC returns an error for the GUID query, unless the
+// device is trusted.
 func TestGUIDFails(t *testing.T) {
 	for trust, want := range map[bool]fencing.Identity{false: fencing.IdentityUnproven, true: fencing.IdentityTrusted} {
 		t.Run(string(want), func(t *testing.T) {

@@ -15,20 +15,20 @@ import (
 )
 
 const (
-	// maxLogins bounds the logins of one call, each on a socket of its own.
+	// maxLogins is the maximum number of login attempts in one call. Each attempt uses a new socket.
 	maxLogins = 3
-	// loginPause is the pause before another login where the BMC had no free session.
+	// loginPause is the pause before a login is retried because the BMC had no free session slot.
 	loginPause = 300 * time.Millisecond
 )
 
-// session is one login. It is used by one goroutine.
+// session is one login to a BMC. It implements [call.Session], and only one goroutine uses it.
 type session struct {
 	d *Device
 	c *client.Client
 	w *guardedConn
 }
 
-// suiteAlgorithms gives the three algorithms of a cipher suite.
+// suiteAlgorithms returns the three algorithms of a cipher suite, or an error if the suite is not supported.
 func suiteAlgorithms(suite int) (algorithms, error) {
 	if suite != 3 && suite != 17 {
 		return algorithms{}, fmt.Errorf("cipher suite %d is not supported: use 3 or 17", suite)
@@ -40,9 +40,10 @@ func suiteAlgorithms(suite int) (algorithms, error) {
 	return algorithms{a, i, c}, nil
 }
 
-// login opens a session. A login is repeated, on a new socket and with more patience, where the
-// failure may be the network's: the handshake has no transaction numbers, so a repeated packet can
-// make a good password look wrong.
+// login opens a session. If the network may have caused a failure, login retries on a new socket with a longer
+// timeout. This is necessary because the handshake has no transaction numbers, so a retransmitted packet can
+// make a correct password look wrong. login also retries if the BMC is busy. It passes each new connection to
+// register, and gives up if register returns false.
 func (d *Device) login(ctx context.Context, register func(*guardedConn) bool) (*session, error) {
 	password, err := d.readPassword()
 	if err != nil {
@@ -63,7 +64,7 @@ func (d *Device) login(ctx context.Context, register func(*guardedConn) bool) (*
 	}
 }
 
-// errHandshakeRepeated marks a login that failed after some packet of it had gone out twice.
+// errHandshakeRepeated marks a login that failed after one of its packets had been retransmitted.
 var errHandshakeRepeated = errors.New("a handshake packet was repeated")
 
 func (d *Device) loginOnce(ctx context.Context, password string, try int, register func(*guardedConn) bool) (*session, error) {
@@ -93,7 +94,7 @@ func (d *Device) loginOnce(ctx context.Context, password string, try int, regist
 		f := w.observations()
 		out := d.translateError(ctx, w, "the login", err)
 		if f.inSession {
-			s.Close() // the login itself worked: give the slot back
+			s.Close() // the handshake succeeded, so free the BMC's session slot
 		}
 		w.shutdown()
 		if f.repeated && f.heard {
@@ -104,8 +105,9 @@ func (d *Device) loginOnce(ctx context.Context, password string, try int, regist
 	return s, nil
 }
 
-// Close logs out and closes the socket, in bounded time whatever the BMC does. The client's Close
-// panics when called twice and waits for an answer as long as it is let: it is called once, here.
+// Close logs out and closes the socket within a bounded time, whatever the BMC does. It is the only caller of
+// the go-ipmi client's Close method, which panics if it is called twice and waits for a response for as long as
+// its context allows.
 func (s *session) Close() {
 	defer s.w.shutdown()
 	if s.d.beforeLogout != nil {
@@ -119,12 +121,12 @@ func (s *session) Close() {
 	}
 }
 
-// UUID reads the System GUID (IPMI 2.0 section 22.14), in the byte order sent. Empty: the BMC does
-// not tell. An error: the session or the call is over.
+// UUID reads the System GUID (IPMI 2.0 section 22.14) and returns it in the byte order that the BMC sent. It
+// returns "" if the BMC does not report a GUID, and an error only if the call has ended.
 func (s *session) UUID(ctx context.Context) (string, error) {
 	r, err := s.c.GetSystemGUID(ctx)
 	if err != nil {
-		// The library reads until the context's deadline, and may be back before the context has ended.
+		// go-ipmi reads until the context's deadline, and may return before the context is done.
 		if end, ok := ctx.Deadline(); ctx.Err() != nil || ok && !time.Now().Before(end) {
 			return "", s.d.translateError(ctx, s.w, "the GUID query", err)
 		}
@@ -134,7 +136,7 @@ func (s *session) UUID(ctx context.Context) (string, error) {
 	return fencing.FormatUUID(r.GUID), nil
 }
 
-// On reads the power status (IPMI 2.0 section 28.2).
+// On reads the power status with Get Chassis Status (IPMI 2.0 section 28.2).
 func (s *session) On(ctx context.Context) (bool, error) {
 	r, err := s.c.GetChassisStatus(ctx)
 	if err != nil {
@@ -143,8 +145,8 @@ func (s *session) On(ctx context.Context) (bool, error) {
 	return r.PowerIsOn, nil
 }
 
-// Switch sends one power command, in one packet that is never repeated, and waits for the answer.
-// sent tells whether it left; a nil error that the BMC accepted it.
+// Switch sends one power command in a single packet, which is never retransmitted, and waits for the response.
+// sent reports whether the packet was transmitted. A nil error means that the BMC accepted the command.
 func (s *session) Switch(ctx context.Context, op fencing.Op) (sent bool, err error) {
 	c := chassis.ChassisControlPowerDown
 	if op == fencing.OpOn {

@@ -18,22 +18,22 @@ import (
 	"github.com/picket-ha/picket/fencing/device"
 )
 
-// phase is what the last packet written asks for, and so what may be read.
+// phase is the protocol step of the packet that was written last. It determines which packets may be read.
 type phase int
 
 const (
 	phaseNone    phase = iota
 	phaseCaps          // Get Channel Authentication Capabilities, in IPMI 1.5 format
 	phaseOpen          // RMCP+ Open Session
-	phaseRAKP2         // RAKP message 1 was written
-	phaseRAKP4         // RAKP message 3 was written
-	phaseSession       // in the session: everything is encrypted and authenticated
+	phaseRAKP2         // waiting for RAKP message 2
+	phaseRAKP4         // waiting for RAKP message 4
+	phaseSession       // session established; all packets are encrypted and authenticated
 )
 
-// Offsets in an RMCP+ packet (IPMI 2.0 table 13-8), counted from the RMCP header.
+// Offsets in an RMCP+ packet, counted from the start of the RMCP header (IPMI 2.0 table 13-8).
 const (
 	offsetAuthType    = 4
-	offsetPayloadType = 5 // payload type, with the flags of the session
+	offsetPayloadType = 5 // also holds the session flags
 	offsetLength      = 14
 	offsetData        = 16
 	sessionHeaderLen  = offsetData - offsetAuthType
@@ -46,18 +46,19 @@ var (
 	errSuppressed = errors.New("the packet was suppressed")
 )
 
-// guardedConn is the UDP socket under go-ipmi's client. It does what the client leaves out:
+// guardedConn wraps the UDP socket of go-ipmi's client and compensates for the following weaknesses of that
+// client:
 //
-//   - The client takes any datagram that carries the right command and a six bit number, with no
-//     authentication at all: one forged packet would read "off". The wire follows the handshake,
-//     derives the same keys and passes on only packets whose authentication code is right.
-//   - The client panics in a goroutine of its own on a ciphertext of odd length, where nobody can
-//     recover. The wire passes on only what decrypts.
-//   - An answer that comes after its question was repeated would be taken for the answer to the next
-//     question of the handshake. The wire passes on only the type that is waited for.
-//   - The client repeats a lost request on its own. The wire lets one chassis control packet through
-//     for each permission, so that each has had its gate, and refuses any other control than the
-//     permitted one.
+//   - The client accepts any datagram with the right command and six-bit sequence number, without
+//     authentication, so a single forged packet could report "off". guardedConn follows the handshake, derives
+//     the same keys, and passes on only packets with a valid authentication code.
+//   - A ciphertext that is not a whole number of blocks makes the client panic in its own goroutine, where the
+//     panic cannot be recovered. guardedConn passes on only packets that decrypt.
+//   - A response that arrives after its request was retransmitted would be mistaken for the response to the
+//     next step of the handshake. guardedConn passes on only the expected type of packet.
+//   - The client retransmits unanswered requests automatically. guardedConn allows one Chassis Control packet
+//     for each call to arm, so that every command has passed the gate, and it blocks any control other than the
+//     armed one.
 type guardedConn struct {
 	net.Conn
 	alg      algorithms
@@ -66,37 +67,37 @@ type guardedConn struct {
 	mu            sync.Mutex
 	observed      connObservations
 	phase         phase
-	lastHandshake []byte // the last packet of the handshake, to notice repetition
-	rakp1         []byte // payload of the RAKP message 1 sent
+	lastHandshake []byte // the last handshake packet, to detect retransmissions
+	rakp1         []byte // payload of the RAKP message 1 that was sent
 	k1, k2        []byte
 	armed         bool
 	armedControl  chassis.ChassisControl
-	commandsSent  int // power commands written
+	commandsSent  int // number of power commands written
 	forbidden     bool
 	closed        bool
 }
 
-// connObservations are what the wire saw of a login. The client's errors do not tell: it prints the causes of a
-// failed handshake into one text.
+// connObservations holds what a guardedConn has observed. The client's errors do not provide this information,
+// because the client flattens the causes of a failed handshake into a string.
 type connObservations struct {
 	inSession     bool
-	heard         bool                 // something usable came back
-	repeated      bool                 // some packet of the handshake went out twice
-	suiteMismatch bool                 // the BMC offered other algorithms than asked for
-	timedOut      bool                 // the newest wait for a packet ended with none
-	status        types.RmcpStatusCode // the refusal in the newest handshake packet
-	err           error                // the newest error of the socket, a timeout excepted
+	heard         bool                 // a usable response arrived
+	repeated      bool                 // a handshake packet was retransmitted
+	suiteMismatch bool                 // the BMC offered algorithms other than the requested ones
+	timedOut      bool                 // the most recent read timed out
+	status        types.RmcpStatusCode // status in the most recent handshake response
+	err           error                // the most recent socket error other than a timeout
 }
 
-// algorithms are what a cipher suite stands for (IPMI 2.0 table 22-20).
+// algorithms holds the algorithms that make up a cipher suite (IPMI 2.0 table 22-20).
 type algorithms struct {
 	auth  types.AuthAlg
 	integ types.IntegrityAlg
 	crypt types.CryptAlg
 }
 
-// dialer opens the one socket of one login; go-ipmi calls it in place of its own dialling, which
-// knows neither contexts nor IPv6 addresses.
+// dialer opens the single socket of one login. It replaces go-ipmi's own dialing, which supports neither
+// contexts nor IPv6 addresses.
 type dialer struct {
 	ctx    context.Context
 	addr   string
@@ -104,7 +105,7 @@ type dialer struct {
 	w      *guardedConn
 }
 
-// Dial is golang.org/x/net/proxy.Dialer; the address asked for is ours anyway.
+// Dial implements golang.org/x/net/proxy.Dialer. It ignores its arguments and always connects to d.addr.
 func (d *dialer) Dial(string, string) (net.Conn, error) {
 	c, err := d.params.Connect(d.ctx, "udp", d.addr)
 	if err != nil {
@@ -120,7 +121,7 @@ func (d *dialer) Dial(string, string) (net.Conn, error) {
 	return d.w, nil
 }
 
-// shutdown closes the socket, if there is one, for good. It may be called more than once.
+// shutdown closes the socket, if there is one, and prevents a later dial. It may be called more than once.
 func (w *guardedConn) shutdown() {
 	w.mu.Lock()
 	c := w.Conn
@@ -132,10 +133,10 @@ func (w *guardedConn) shutdown() {
 	}
 }
 
-// Close is shutdown for go-ipmi.
+// Close calls shutdown. It exists for go-ipmi.
 func (w *guardedConn) Close() error { w.shutdown(); return nil }
 
-// arm lets exactly one chassis control packet of this kind through. It reports false after Forbid.
+// arm allows exactly one Chassis Control packet with the control c. It returns false after Forbid or shutdown.
 func (w *guardedConn) arm(c chassis.ChassisControl) bool {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -146,8 +147,8 @@ func (w *guardedConn) arm(c chassis.ChassisControl) bool {
 	return true
 }
 
-// Forbid lets no power command through from now on and returns how many have been written. The
-// socket stays open for the logout.
+// Forbid blocks all further power commands and returns the number that have been written. The socket stays open
+// for the logout.
 func (w *guardedConn) Forbid() int {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -155,7 +156,7 @@ func (w *guardedConn) Forbid() int {
 	return w.commandsSent
 }
 
-// disarm takes the permission back and returns how many power commands have been written.
+// disarm revokes an unused permission from arm and returns the number of power commands that have been written.
 func (w *guardedConn) disarm() int {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -163,7 +164,7 @@ func (w *guardedConn) disarm() int {
 	return w.commandsSent
 }
 
-// observations returns what was seen so far.
+// observations returns what the connection has observed so far.
 func (w *guardedConn) observations() connObservations {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -172,10 +173,10 @@ func (w *guardedConn) observations() connObservations {
 	return f
 }
 
-// Heard reports whether anything usable came back.
+// Heard reports whether a usable response has arrived.
 func (w *guardedConn) Heard() bool { return w.observations().heard }
 
-// recordError remembers an error of the socket. w.mu is held.
+// recordError records a socket error, if err is not nil. The caller must hold w.mu.
 func (w *guardedConn) recordError(err error) {
 	var ne net.Error
 	switch {
@@ -187,7 +188,8 @@ func (w *guardedConn) recordError(err error) {
 	}
 }
 
-// Write sends one packet and notes what it asks for.
+// Write sends one packet and records the protocol phase. It returns an error for a packet that must not be
+// sent.
 func (w *guardedConn) Write(p []byte) (n int, err error) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -228,11 +230,11 @@ func (w *guardedConn) Write(p []byte) (n int, err error) {
 	return w.Conn.Write(p)
 }
 
-// checkCommand looks into a packet of the session, tells whether it is a power command, and stops
-// one that is not permitted. A permission is used up by it.
+// checkCommand decrypts an outgoing session packet and reports whether it is a power command. It returns an
+// error for a power command that arm has not allowed. An allowed command uses up the permission.
 func (w *guardedConn) checkCommand(p []byte) (power bool, err error) {
 	if p[offsetPayloadType]&flagsSession != flagsSession {
-		return false, errSuppressed // nothing leaves in clear text
+		return false, errSuppressed // never send a session packet in clear text
 	}
 	n := int(binary.LittleEndian.Uint16(p[offsetLength:]))
 	if offsetData+n > len(p) {
@@ -253,7 +255,8 @@ func (w *guardedConn) checkCommand(p []byte) (power bool, err error) {
 	return true, nil
 }
 
-// Read returns the next packet that can be the answer to the last one written.
+// Read returns the next packet that is a plausible response to the last packet written. It discards all other
+// packets.
 func (w *guardedConn) Read(b []byte) (int, error) {
 	for {
 		n, err := w.Conn.Read(b)
@@ -269,7 +272,7 @@ func (w *guardedConn) Read(b []byte) (int, error) {
 	}
 }
 
-// accept decides whether the client may see a datagram.
+// accept reports whether the datagram p may be passed to the client.
 func (w *guardedConn) accept(p []byte) bool {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -278,7 +281,8 @@ func (w *guardedConn) accept(p []byte) bool {
 	}
 	ok := false
 	if w.phase == phaseCaps {
-		// IPMI 1.5 format without a session: authentication type 0, length at 13, then an IPMB message.
+		// This is the sessionless IPMI 1.5 format: authentication type 0, the length at offset 13, and then an
+		// IPMB message.
 		ok = p[offsetAuthType] == 0 && p[13] >= 8 && len(p) >= offsetLength+int(p[13])
 	} else if p[offsetAuthType] == byte(types.AuthTypeRMCPPlus) && len(p) >= offsetData {
 		n := int(binary.LittleEndian.Uint16(p[offsetLength:]))
@@ -313,8 +317,8 @@ func (w *guardedConn) markHeardIf(ok bool) bool {
 	return ok
 }
 
-// acceptOpen refuses other algorithms than those asked for: the client would use whatever it is
-// told, "none" included (IPMI 2.0 table 13-10).
+// acceptOpen rejects an Open Session response that selects algorithms other than the requested ones (IPMI 2.0
+// table 13-10). The client would use whatever the response selects, including "none".
 func (w *guardedConn) acceptOpen(data []byte) bool {
 	if data[1] != 0 {
 		return true // a refusal, which the client reports
@@ -327,8 +331,8 @@ func (w *guardedConn) acceptOpen(data []byte) bool {
 	return same
 }
 
-// acceptRAKP2 derives the session's keys (IPMI 2.0 sections 13.31 and 13.32). Whether the BMC knows
-// the password is checked by the client, from the same packet.
+// acceptRAKP2 derives the session keys from RAKP message 2 (IPMI 2.0 sections 13.31 and 13.32). The client uses
+// the same packet to check that the BMC knows the password.
 func (w *guardedConn) acceptRAKP2(data []byte) bool {
 	if data[1] != 0 {
 		return true
@@ -345,8 +349,8 @@ func (w *guardedConn) acceptRAKP2(data []byte) bool {
 	return true
 }
 
-// acceptSession checks the authentication code (IPMI 2.0 section 13.28.4) and that the payload
-// decrypts to an IPMB response.
+// acceptSession reports whether a session packet has a valid authentication code (IPMI 2.0 section 13.28.4) and
+// its payload decrypts to an IPMB response.
 func (w *guardedConn) acceptSession(p, data []byte) bool {
 	if p[offsetPayloadType] != flagsSession|byte(types.PayloadTypeIPMI) || len(data) < 32 {
 		return false
@@ -367,8 +371,8 @@ func (w *guardedConn) acceptSession(p, data []byte) bool {
 	return err == nil && len(msg) >= 8
 }
 
-// decrypt opens an AES-CBC payload, initialisation vector first (IPMI 2.0 section 13.29). The library panics
-// on one that is no whole number of blocks.
+// decrypt decrypts an AES-CBC payload that starts with the initialization vector (IPMI 2.0 section 13.29). It
+// checks the length first, because go-ipmi panics on a payload that is not a whole number of blocks.
 func (w *guardedConn) decrypt(data []byte) ([]byte, error) {
 	if len(data)%aes.BlockSize != 0 {
 		return nil, fmt.Errorf("a payload of %d bytes is not a whole number of AES blocks", len(data))

@@ -18,8 +18,8 @@ import (
 	"github.com/picket-ha/picket/integration/bmcsim"
 )
 
-// relay is a bad network between console and BMC: it passes everything on, and lets evil add to
-// what goes to the console, before and after each genuine answer.
+// relay simulates a hostile network between the client and the BMC. It forwards every packet, and lets a test
+// inject packets to the client before and after each genuine response.
 type relay struct {
 	front   net.PacketConn
 	mu      sync.Mutex
@@ -27,7 +27,7 @@ type relay struct {
 	wg      sync.WaitGroup
 }
 
-// dialBMC returns a socket for the console to talk to, and a connection to the BMC.
+// dialBMC returns a new socket for the client to send to, and a connection to the BMC.
 func (r *fixture) dialBMC() (front net.PacketConn, back net.Conn) {
 	r.t.Helper()
 	back, err := r.net.Dial(r.t.Context(), "udp", r.bmc.Addr().String())
@@ -90,7 +90,7 @@ func (r *fixture) useRelay(before, after func([]byte) [][]byte) {
 
 func noPackets([]byte) [][]byte { return nil }
 
-// ipmbResponse builds a response message (IPMI 2.0 section 13.8) with right checksums.
+// ipmbResponse builds a response message with valid checksums (IPMI 2.0 section 13.8).
 func ipmbResponse(netFn, seq, cmd byte, data ...byte) []byte {
 	sum := func(b []byte) (s byte) {
 		for _, x := range b {
@@ -104,8 +104,8 @@ func ipmbResponse(netFn, seq, cmd byte, data ...byte) []byte {
 	return append(m, sum(m[3:]))
 }
 
-// forgedOffPackets answers "power is off" to every number the question can have, in each clear-text form that
-// go-ipmi's client takes for an answer.
+// forgedOffPackets returns "power is off" responses for every possible sequence number, in each clear-text
+// format that go-ipmi's client accepts.
 func forgedOffPackets() (all [][]byte) {
 	off := []byte{0x60, 0x00, 0x40} // Get Chassis Status: bit 0 of the first byte is "power is on"
 	for seq := byte(0); seq < 64; seq++ {
@@ -117,6 +117,8 @@ func forgedOffPackets() (all [][]byte) {
 	return all
 }
 
+// TestForgedOffIsNotBelieved checks that unauthenticated "off" responses are ignored and do not disrupt the
+// session.
 func TestForgedOffIsNotBelieved(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newFixture(t)
@@ -133,7 +135,8 @@ func TestForgedOffIsNotBelieved(t *testing.T) {
 	})
 }
 
-// Packets that made go-ipmi's client panic, before each genuine one.
+// TestMalformedPacketsAreDropped checks that fencing succeeds if each genuine response is preceded by packets
+// that made go-ipmi's client panic.
 func TestMalformedPacketsAreDropped(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newFixture(t)
@@ -155,7 +158,8 @@ func TestMalformedPacketsAreDropped(t *testing.T) {
 	})
 }
 
-// A network that delivers everything twice, and old answers again, changes nothing.
+// TestDuplicatedResponses checks that fencing succeeds on a network that duplicates every response and replays
+// old ones.
 func TestDuplicatedResponses(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newFixture(t)
@@ -176,7 +180,8 @@ func TestDuplicatedResponses(t *testing.T) {
 	})
 }
 
-// Somebody in between talks the session down to no authentication and no encryption.
+// TestDowngradeIsRefused checks that the login fails if a man in the middle downgrades the session to no
+// authentication and no encryption.
 func TestDowngradeIsRefused(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newFixture(t, func(o *state.IPMIOpts, _ *bmcsim.Options) { o.Interval, o.Retries = 100*time.Millisecond, 0 })
@@ -231,7 +236,7 @@ func TestPrivilegeAndSuite(t *testing.T) {
 	})
 }
 
-// recordingConn is a socket that keeps what is written.
+// recordingConn is a net.Conn that records the packets written to it.
 type recordingConn struct {
 	net.Conn
 	out [][]byte
@@ -250,7 +255,7 @@ func newSessionConn(tb testing.TB) (*guardedConn, *recordingConn) {
 	return &guardedConn{Conn: t, alg: alg, password: "p", phase: phaseSession, k1: key, k2: key}, t
 }
 
-// encryptedRequest encrypts an IPMB request as the client does.
+// encryptedRequest builds an encrypted IPMB request as go-ipmi's client does.
 func encryptedRequest(tb testing.TB, w *guardedConn, netFn, cmd byte, data ...byte) []byte {
 	m := append([]byte{0x20, netFn << 2, 0, 0x81, 4, cmd}, data...)
 	enc, err := crypto.EncryptAESPayload(append(m, 0), w.k2, make([]byte, 16))
@@ -262,7 +267,8 @@ func encryptedRequest(tb testing.TB, w *guardedConn, netFn, cmd byte, data ...by
 	return append(p, enc...)
 }
 
-// One permission lets one packet of the permitted kind through, once; nothing else of the kind.
+// TestPowerNeedsPermission checks that each call to arm allows exactly one power command, and only the one with
+// the armed control.
 func TestPowerNeedsPermission(t *testing.T) {
 	w, out := newSessionConn(t)
 	down, reset := encryptedRequest(t, w, 0x00, 0x02, 0x00), encryptedRequest(t, w, 0x00, 0x02, 0x03)
@@ -288,7 +294,7 @@ func TestPowerNeedsPermission(t *testing.T) {
 		t.Error("armed after forbid")
 	}
 	write(down, false)
-	write(status, true) // the logout still goes out
+	write(status, true) // other commands, such as the logout, are still allowed
 	clear := append([]byte(nil), down...)
 	clear[5] = 0
 	write(clear, false)
@@ -300,7 +306,8 @@ func TestPowerNeedsPermission(t *testing.T) {
 	}
 }
 
-// Any datagram in any phase: no panic, and in the session nothing without the right code.
+// FuzzAccept checks that no datagram causes a panic in any phase, and that none is accepted in a session
+// without a valid authentication code.
 func FuzzAccept(f *testing.F) {
 	for _, p := range forgedOffPackets()[:4] {
 		f.Add(p, uint8(phaseSession))
@@ -314,7 +321,7 @@ func FuzzAccept(f *testing.F) {
 		if ok && w.phase == phaseSession {
 			t.Fatalf("accepted %x", p)
 		}
-		if ok && w.phase != phaseSession { // what is passed on must not panic the client's parser
+		if ok && w.phase != phaseSession { // an accepted packet must not make the client's parser panic
 			_ = (&types.Rmcp{}).Unpack(p)
 		}
 		_, _ = w.Write(p)

@@ -7,14 +7,15 @@ import (
 	"time"
 )
 
-// A fence takes less time than the programs that agents run for it, at the same libvirtd.
+// TestFasterThanPrograms checks that picket fences a machine faster than the programs that fence agents run,
+// against the same libvirtd.
 func TestFasterThanPrograms(t *testing.T) {
 	all := fenceMethods(t, false)
 	if len(all) < 2 {
 		t.Skip("needs virsh: apt-get install --no-install-recommends libvirt-clients")
 	}
 	best := map[string]time.Duration{}
-	for range 3 { // by turns: what else the machine does hits each
+	for range 3 { // alternate the methods, so that other load affects them equally
 		for name, r := range all {
 			start := time.Now()
 			if err := r.off(); err != nil {

@@ -16,10 +16,11 @@ import (
 	"github.com/picket-ha/picket/integration/wait"
 )
 
-// fenceMethod fences the machine of libvirt's test driver in some way, and brings it back.
+// fenceMethod is one way to power the machine of libvirt's test driver off and on again.
 type fenceMethod struct{ off, on func() error }
 
-// fenceMethods are picket and what fence agents run, at one libvirtd; with agents also fence_virsh, which takes a second.
+// fenceMethods starts a libvirtd and returns picket's method and, if it is installed, virsh as fence agents run
+// it. If agents is true, it also includes fence_virsh, which takes a second.
 func fenceMethods(t testing.TB, agents bool) map[string]fenceMethod {
 	d := startLibvirtd(t)
 	d.connect("test:///default")
@@ -54,7 +55,7 @@ func fenceMethods(t testing.TB, agents bool) map[string]fenceMethod {
 	destroy, start := []string{"virsh", "destroy", "test"}, []string{"virsh", "start", "test"}
 	all["virsh"] = fenceMethod{run(state, destroy, state), run(start)}
 	if _, err := exec.LookPath("fence_virsh"); err == nil && agents {
-		// Its shell without the ssh before it: that would only add to its time.
+		// Replace ssh with a local shell, because a real SSH login would only make the agent slower.
 		ssh := filepath.Join(t.TempDir(), "ssh")
 		if err := os.WriteFile(ssh, []byte("#!/bin/bash\nexec bash -c \"${@: -1}\"\n"), 0o755); err != nil {
 			t.Fatal(err)
@@ -68,7 +69,8 @@ func fenceMethods(t testing.TB, agents bool) map[string]fenceMethod {
 	return all
 }
 
-// BenchmarkOff is a whole fence, from the call to the report: login, identity, status, command, off read twice.
+// BenchmarkOff measures a complete power-off, from the call to the report: the login, the identity and status
+// queries, the command, and two "off" readings.
 func BenchmarkOff(b *testing.B) {
 	for name, r := range fenceMethods(b, true) {
 		b.Run(name, func(b *testing.B) {
@@ -90,7 +92,7 @@ func BenchmarkOff(b *testing.B) {
 	}
 }
 
-// BenchmarkVerify is one of the checks that every node makes while nothing happens: processor time of picket alone.
+// BenchmarkVerify measures one of the periodic checks that every node makes. The CPU time is picket's only.
 func BenchmarkVerify(b *testing.B) {
 	d := startLibvirtd(b)
 	d.connect("test:///default")

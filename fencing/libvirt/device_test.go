@@ -26,18 +26,19 @@ func TestMain(m *testing.M) {
 
 func openGate(context.Context) error { return nil }
 
-// runningGuest is a machine that runs.
+// runningGuest returns the virtual machine of node1 in the running state.
 func runningGuest() *fakeGuest {
 	return &fakeGuest{name: "node1-vm", uuid: nodeUUID, state: uint32(libvirt.DomainRunning), reason: 1}
 }
 
-// newTestDevice makes the device of node1 at a fake hypervisor, as for a takeover soon after a check that read on.
+// newTestDevice returns the device for node1 on a fake libvirtd, set up as for a failover shortly after a check
+// that saw the machine on.
 func newTestDevice(f *fakeLibvirtd, domain string) *Device {
 	return New(Options{URI: "qemu+unix:///system?socket=" + f.path, Domain: domain, Node: "node1"}, false,
 		device.Params{Dial: f.dial, Node: "node1", UUID: func() string { return nodeUUID }, Takeover: true, SeenOn: true, Awake: true})
 }
 
-// runPower runs one attempt and holds what must be true of every report.
+// runPower performs one operation, checks that the report is valid, and waits for the logout.
 func runPower(t *testing.T, d *Device, op fencing.Op, within time.Duration) fencing.Report {
 	t.Helper()
 	r := d.Power(wait.Context(t, within), op, openGate)
@@ -71,7 +72,8 @@ func TestOffAndOn(t *testing.T) {
 	}
 }
 
-// The machine is found by its UUID in whatever order its node read it, and by the name that the operator wrote.
+// TestMachineLookup checks that the machine is found by the node's UUID in any byte order, and by the
+// configured name or UUID.
 func TestMachineLookup(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		orders := fencing.UUIDByteOrders(nodeUUID)
@@ -91,7 +93,8 @@ func TestMachineLookup(t *testing.T) {
 	})
 }
 
-// Another machine is never touched, whatever port: says.
+// TestOtherMachineIsNotTouched checks that a machine with another UUID receives no command, whatever the 'port'
+// key specifies.
 func TestOtherMachineIsNotTouched(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := newFake(t, &fakeGuest{name: "node1-vm", uuid: otherUUID, state: 1})
@@ -105,7 +108,8 @@ func TestOtherMachineIsNotTouched(t *testing.T) {
 	})
 }
 
-// A node that never declared its UUID has no machine that could be searched for; one with a name is not proven.
+// TestUndeclaredUUID checks that if a node has never declared its UUID, its machine can be found only by name,
+// and the identity is then unproven.
 func TestUndeclaredUUID(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := newFake(t, runningGuest())
@@ -121,7 +125,8 @@ func TestUndeclaredUUID(t *testing.T) {
 	})
 }
 
-// What is no proof that the machine ended on its newest host is none of its death, and nothing is sent.
+// TestInconclusiveStates checks that no command is sent and fencing is not confirmed if the state does not
+// prove that the machine's latest run ended on this host.
 func TestInconclusiveStates(t *testing.T) {
 	for _, c := range []struct {
 		name          string
@@ -157,7 +162,8 @@ func TestInconclusiveStates(t *testing.T) {
 	}
 }
 
-// A machine that ended on this host long ago may have been started on another one since.
+// TestOffLongAgo checks that a machine that is already shut off counts as down only if it was seen on recently
+// or in the same boot. Otherwise, another host may have started it since.
 func TestOffLongAgo(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		g := runningGuest()
@@ -185,7 +191,8 @@ func TestOffLongAgo(t *testing.T) {
 	})
 }
 
-// A machine that moves has a device at each host. Only the one where it runs switches it off.
+// TestMigratedMachine checks that if a machine has a device on each of two hosts, only the device on the host
+// where it runs powers it off.
 func TestMigratedMachine(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		oldGuest, newGuest := runningGuest(), runningGuest()
@@ -200,7 +207,8 @@ func TestMigratedMachine(t *testing.T) {
 	})
 }
 
-// The machine's memory reaches another host between the status and the command.
+// TestMigrationBeforeCommand checks that no command is sent if the machine's memory reaches another host
+// between the status query and the command.
 func TestMigrationBeforeCommand(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		g := runningGuest()
@@ -217,7 +225,8 @@ func TestMigrationBeforeCommand(t *testing.T) {
 	})
 }
 
-// A transient machine is gone with its run. That proves its death only to who ended it.
+// TestTransient checks that the disappearance of a transient machine confirms fencing only for the session that
+// destroyed it.
 func TestTransient(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		g := runningGuest()
@@ -235,7 +244,7 @@ func TestTransient(t *testing.T) {
 		r := newTestDevice(f, "").Power(wait.Context(t, 2*time.Second), fencing.OpOff, func(context.Context) error {
 			f.mu.Lock()
 			defer f.mu.Unlock()
-			f.guests = nil // another ended it, or moved it
+			f.guests = nil // another client destroyed or migrated it
 			return nil
 		})
 		if r.Outcome == fencing.OutcomeOff {
@@ -245,7 +254,7 @@ func TestTransient(t *testing.T) {
 	})
 }
 
-// A qemu that does not die is on.
+// TestUnkillableMachine checks that a machine whose QEMU process cannot be killed is not reported as off.
 func TestUnkillableMachine(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		g := runningGuest()
@@ -271,7 +280,8 @@ func TestSASLIsReported(t *testing.T) {
 	})
 }
 
-// Whatever the server sends or does not send, a call ends in time, with a sentence, and leaves nothing behind.
+// TestBadServer checks that whatever the server sends or fails to send, the call ends in time, reports the
+// right fault and leaks no goroutine.
 func TestBadServer(t *testing.T) {
 	hostile := func(size uint32, more ...byte) func(net.Conn, uint32, uint32) bool {
 		return func(c net.Conn, proc, serial uint32) bool {
@@ -333,7 +343,8 @@ func TestBadServer(t *testing.T) {
 	}
 }
 
-// Who gives up while the connection is made is not followed by a command.
+// TestCanceledCallSendsNothing checks that no command is sent if the caller gives up before the connection is
+// established or the gate refuses.
 func TestCanceledCallSendsNothing(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := newFake(t, runningGuest())

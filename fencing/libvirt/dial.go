@@ -15,7 +15,7 @@ import (
 	"github.com/picket-ha/picket/fencing/names"
 )
 
-// dialError is why a connection could not be made, and what to check.
+// dialError is a failure to connect. Its text gives the cause and tells the operator what to check.
 type dialError struct {
 	fault call.Fault
 	text  string
@@ -25,8 +25,8 @@ type dialError struct {
 func (u *dialError) Error() string { return u.text }
 func (u *dialError) Unwrap() error { return u.err }
 
-// dial connects to the libvirt of a target. The library's own dialers bound the first packet only, and leave ssh
-// connections behind.
+// dial connects to the target's libvirt daemon. It replaces go-libvirt's dialers, which apply their timeout
+// only to the first packet and leak SSH connections.
 func (t *target) dial(ctx context.Context, params device.Params) (net.Conn, error) {
 	network, addr := "tcp", net.JoinHostPort(t.host, t.port)
 	if t.transport == "unix" {
@@ -48,14 +48,14 @@ func (t *target) dial(ctx context.Context, params device.Params) (net.Conn, erro
 	if err != nil {
 		_ = c.Close()
 		if ctx.Err() != nil {
-			return nil, ctx.Err() // what broke, we broke
+			return nil, ctx.Err() // the handshake failed because ctx closed the connection
 		}
 		return nil, err
 	}
 	return out, nil
 }
 
-// translateDialError makes a sentence of a failed connection.
+// translateDialError converts a failure to connect into a [*call.Error].
 func (h *hypervisor) translateDialError(err error) error {
 	var u *dialError
 	switch {
@@ -78,8 +78,8 @@ func (t *target) describeEndpoint() string {
 	return "port " + t.port
 }
 
-// listenHint is the command that starts the service that listens there (remote.rst; the units of Debian's
-// libvirt-daemon-system).
+// listenHint returns the command that starts or inspects the service that should be listening at the target
+// (see libvirt's remote.rst and the units in Debian's libvirt-daemon-system).
 func (t *target) listenHint() string {
 	switch t.transport {
 	case "tls", "tcp":
@@ -90,7 +90,9 @@ func (t *target) listenHint() string {
 	return "systemctl enable --now libvirtd.socket, or add ?mode=direct if only virtqemud is running"
 }
 
-// certificatePaths are where libvirt looks for them as root, or all in one directory (tlscerts.rst).
+// certificatePaths returns the paths of the CA certificate, the client certificate and the client key. They are
+// in t.pkiDir if that is set, and otherwise in libvirt's default locations for root (see libvirt's
+// tlscerts.rst).
 func (t *target) certificatePaths() (ca, cert, key string) {
 	if in := t.pkiDir; in != "" {
 		return filepath.Join(in, "cacert.pem"), filepath.Join(in, "clientcert.pem"), filepath.Join(in, "clientkey.pem")
@@ -98,7 +100,8 @@ func (t *target) certificatePaths() (ca, cert, key string) {
 	return "/etc/pki/CA/cacert.pem", "/etc/pki/libvirt/clientcert.pem", "/etc/pki/libvirt/private/clientkey.pem"
 }
 
-// loadTLSConfig reads this node's certificate, and the authority that the hypervisor's must come from.
+// loadTLSConfig reads this node's client certificate and key, and the CA that must have issued the hypervisor's
+// certificate.
 func (t *target) loadTLSConfig() (*tls.Config, error) {
 	caFile, certFile, keyFile := t.certificatePaths()
 	ca, err := readFile(caFile, 0)
@@ -109,7 +112,7 @@ func (t *target) loadTLSConfig() (*tls.Config, error) {
 	if err != nil {
 		return nil, err
 	}
-	key, err := readFile(keyFile, 0o007) // a group of administrators may have it: libvirt's own tools run as them
+	key, err := readFile(keyFile, 0o007) // Allow group access, because administrators run libvirt's own tools with this key.
 	if err != nil {
 		return nil, err
 	}
@@ -133,7 +136,8 @@ func (t *target) handshakeTLS(ctx context.Context, c net.Conn) (net.Conn, error)
 	if err := out.HandshakeContext(ctx); err != nil {
 		return nil, translateTLSError(err)
 	}
-	// libvirt says in one byte whether it takes this node's certificate (virnettlscontext.c, virnetserverclient.c).
+	// After the handshake, libvirt sends one byte that indicates whether it accepts the client certificate (see
+	// virnettlscontext.c and virnetserverclient.c).
 	ack := []byte{0}
 	if _, err := out.Read(ack); err != nil || ack[0] != 1 {
 		return nil, &dialError{call.FaultLogin, certRefusedText, err}
@@ -143,7 +147,7 @@ func (t *target) handshakeTLS(ctx context.Context, c net.Conn) (net.Conn, error)
 
 const certRefusedText = "refuses this node's certificate: check its authority, its dates, its key usage (encryption_key), and tls_allowed_dn_list there"
 
-// translateTLSError explains why the hypervisor's certificate is refused.
+// translateTLSError converts a failed TLS handshake into a dialError.
 func translateTLSError(err error) error {
 	var hostErr x509.HostnameError
 	var authorityErr x509.UnknownAuthorityError

@@ -10,12 +10,12 @@ import (
 	"github.com/picket-ha/picket/fencing/call"
 )
 
-// Debian's own libvirtd, and certificates that do not fit.
+// TestTLSRefused checks the errors for unsuitable certificates, against Debian's libvirtd.
 func TestTLSRefused(t *testing.T) {
 	t.Parallel()
 	d := startLibvirtd(t)
 	other := newPKI(t, t.TempDir())
-	mixed := t.TempDir() // the right authority, and a certificate that it did not issue
+	mixed := t.TempDir() // the right CA, with a client certificate from another CA
 	for from, name := range map[string]string{d.pki.file("cacert.pem"): "cacert.pem",
 		other.file("clientcert.pem"): "clientcert.pem",
 		other.file("clientkey.pem"):  "clientkey.pem"} {

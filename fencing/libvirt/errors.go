@@ -11,7 +11,8 @@ import (
 
 var clip = clusterfile.Clip
 
-// classifyError says what an error of libvirt means (virterror.h). sasl: nobody gets in there without it.
+// classifyError returns the fault and the message for a libvirt error code (see virterror.h). sasl indicates
+// that the server requires SASL authentication.
 func classifyError(code libvirt.ErrorNumber, message string, sasl bool) (call.Fault, string) {
 	detail := clip(message)
 	switch code {

@@ -23,16 +23,16 @@ const (
 	procGetState = 212
 )
 
-// fakeGuest is a machine of a fake hypervisor.
+// fakeGuest is a virtual machine on a fakeLibvirtd.
 type fakeGuest struct {
 	name, uuid    string
 	state, reason uint32
 	transient     bool
-	unkillable    bool // a destroy is answered with an error, and does nothing
+	unkillable    bool // a destroy request fails and has no effect
 }
 
-// fakeLibvirtd is a libvirtd whose machines have whatever state a test gives them; the protocol is that of libvirt's
-// virnetprotocol.x and remote_protocol.x.
+// fakeLibvirtd is a libvirt daemon whose machines are in whatever state a test sets. It implements the protocol
+// in libvirt's virnetprotocol.x and remote_protocol.x.
 type fakeLibvirtd struct {
 	t    testing.TB
 	path string
@@ -42,11 +42,11 @@ type fakeLibvirtd struct {
 	guests    []*fakeGuest
 	auth      []uint32
 	calls     map[uint32]int
-	intercept func(c net.Conn, proc, serial uint32) bool // true: it answered that itself
+	intercept func(c net.Conn, proc, serial uint32) bool // returns true if it has handled the request
 	packets   int
 }
 
-// newFake starts a fake in memory, for tests in virtual time.
+// newFake starts a fakeLibvirtd on an in-memory network, for tests in virtual time.
 func newFake(t testing.TB, guests ...*fakeGuest) *fakeLibvirtd {
 	network := &memnet.Network{}
 	l := network.Listen()
@@ -58,7 +58,7 @@ func newFake(t testing.TB, guests ...*fakeGuest) *fakeLibvirtd {
 	return f
 }
 
-// newUnixFake starts a fake on a real socket.
+// newUnixFake starts a fakeLibvirtd on a real Unix socket.
 func newUnixFake(t testing.TB, guests ...*fakeGuest) *fakeLibvirtd {
 	t.Helper()
 	l, err := net.Listen("unix", filepath.Join(t.TempDir(), "sock"))
@@ -134,7 +134,7 @@ func (f *fakeLibvirtd) serveConn(c net.Conn) {
 	}
 }
 
-// handleCall carries out a procedure; code is an error of virterror.h.
+// handleCall executes a procedure. A nonzero code is an error code from virterror.h.
 func (f *fakeLibvirtd) handleCall(proc uint32, body []byte) (out []byte, code libvirt.ErrorNumber, text string) {
 	if proc == procAuthList {
 		out = encodeXDR(uint32(len(f.auth)))
@@ -179,7 +179,8 @@ func (f *fakeLibvirtd) handleCall(proc uint32, body []byte) (out []byte, code li
 	return nil, 0, ""
 }
 
-// findGuest reads whom a call is about: a name, a UUID, or both and an id.
+// findGuest returns the machine that a request refers to, or nil. The request body contains a name, a UUID, or
+// both followed by an ID.
 func (f *fakeLibvirtd) findGuest(proc uint32, body []byte) *fakeGuest {
 	name, uuid := "", ""
 	if proc != procLookupByUUID {
@@ -203,7 +204,7 @@ func (f *fakeLibvirtd) callCount(proc uint32) int {
 	return f.calls[proc]
 }
 
-// encodeXDR writes numbers and texts as RFC 4506 has them.
+// encodeXDR encodes uint32 and string values as specified in RFC 4506.
 func encodeXDR(values ...any) (b []byte) {
 	for _, v := range values {
 		switch v := v.(type) {

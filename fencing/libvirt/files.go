@@ -9,13 +9,14 @@ import (
 	"github.com/picket-ha/picket/fencing/call"
 )
 
-// maxFileSize is far above any key or certificate.
+// maxFileSize limits how much of a key or certificate file is read. Real files are much smaller.
 const maxFileSize = 1 << 20
 
-// readFile reads a key or a certificate at the moment of use: a changed one needs no restart. closed are the bits of
-// its mode that must be clear. Errors name the file and hold nothing of its content.
+// readFile reads a key or a certificate. It is called on every use, so that a changed file takes effect without
+// a restart. It returns an error if the file's mode has any of the bits in forbiddenPerm. Errors name the file
+// but never include its content.
 func readFile(path string, forbiddenPerm os.FileMode) ([]byte, error) {
-	// O_NONBLOCK: opening a pipe that nobody writes must not hang a fence.
+	// O_NONBLOCK prevents a named pipe without a writer from blocking the fence.
 	f, err := os.OpenFile(path, os.O_RDONLY|syscall.O_NONBLOCK|syscall.O_CLOEXEC, 0)
 	if err != nil {
 		return nil, localError(err, "%v", err)
@@ -38,7 +39,7 @@ func readFile(path string, forbiddenPerm os.FileMode) ([]byte, error) {
 	return b, nil
 }
 
-// localError is an error whose cause is on this node.
+// localError returns a dialError for a problem on this node, such as an unreadable key.
 func localError(err error, format string, args ...any) error {
 	return &dialError{call.FaultPassword, "cannot be used from this node: " + fmt.Sprintf(format, args...), err}
 }

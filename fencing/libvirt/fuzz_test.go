@@ -12,8 +12,8 @@ import (
 	"github.com/digitalocean/go-libvirt/socket/dialers"
 )
 
-// scriptedConn is a connection whose other end answers each call with the next piece of an input: with a header that fits,
-// or with nothing but the piece, behind which it hangs up.
+// scriptedConn is a connection that answers each request with the next piece of its input. It sends the piece
+// either with a matching header, or raw and followed by the end of the connection.
 type scriptedConn struct {
 	net.Conn
 	mu      sync.Mutex
@@ -66,7 +66,7 @@ func (s *scriptedConn) Close() error {
 	return nil
 }
 
-// FuzzAnswers: whatever a server answers, the library neither panics in its own goroutines nor blocks.
+// FuzzAnswers checks that no response can make go-libvirt block or panic in its own goroutines.
 func FuzzAnswers(f *testing.F) {
 	piece := func(kind byte, body ...byte) []byte { return append([]byte{kind, byte(len(body))}, body...) }
 	join := func(p ...[]byte) (all []byte) {
@@ -80,7 +80,7 @@ func FuzzAnswers(f *testing.F) {
 	f.Add(join(login, piece(0, machine...), piece(0, 0, 0, 0, 5, 0, 0, 0, 4), piece(0), piece(0)))
 	f.Add(join(login, piece(1, encodeXDR(uint32(42), uint32(10), uint32(1), "Domain not found", uint32(2))...)))
 	f.Add(join(login, piece(0, 0x7f, 0xff, 0xff, 0xff)))
-	f.Add(join(login, piece(2, 0x7f, 0xff, 0xff, 0xff))) // a stream that goes on
+	f.Add(join(login, piece(2, 0x7f, 0xff, 0xff, 0xff))) // stream data
 	f.Add(join(login, piece(0x80, 0, 0, 0, 3)))
 	f.Add(piece(0, 0xff, 0xff, 0xff, 0xff, 0, 0, 0, 1))
 	f.Fuzz(func(t *testing.T, input []byte) {
@@ -107,7 +107,8 @@ func FuzzAnswers(f *testing.F) {
 	})
 }
 
-// FuzzParse: a URI that is taken leads to one place, and one that is refused says what to write.
+// FuzzParse checks that every accepted URI gives a complete target, and that every rejected URI gives an error
+// with a suggested fix.
 func FuzzParse(f *testing.F) {
 	for _, s := range []string{uriExample, "qemu:///system", "qemu+ssh://a@b:22/system?keyfile=/k&known_hosts=/h",
 		"test+tcp://[::1]:1/d"} {

@@ -1,4 +1,4 @@
-// Package libvirt switches virtual machines by the libvirt of the host that they run on.
+// Package libvirt controls the power of a virtual machine through the libvirt daemon on its host.
 package libvirt
 
 import (
@@ -13,19 +13,22 @@ import (
 	"github.com/picket-ha/picket/fencing/device"
 )
 
-// Options are what the log keeps of such a device.
+// Options is the configuration of a libvirt device, as stored in the Raft log.
 type Options struct {
+	// URI is the libvirt connection URI of the host, as for virsh -c.
 	URI string `json:"uri"`
-	// Domain is the machine's name or UUID there; without it, it is found by the UUID that its node declared.
+	// Domain is the name or UUID of the virtual machine. If Domain is empty, the machine is found by the UUID
+	// that its node declared.
 	Domain string `json:"domain,omitempty"`
-	// Node is whose machine it is: it tells two without Domain apart.
+	// Node is the node that runs in the virtual machine. It distinguishes two devices that have no Domain.
 	Node ids.Node `json:"node"`
 }
 
-// maxTextLength bounds a URI and a name: a call must fit into one write of the library, which has 4 KiB for it.
+// maxTextLength is the maximum length of a URI or a machine name. A request must fit in a single write by
+// go-libvirt, whose buffer holds 4 KiB.
 const maxTextLength = 1000
 
-// Kind is a virtual machine's host.
+// Kind is the kind of fence device that controls a virtual machine through libvirt.
 var Kind = device.Kind{
 	Name: "libvirt",
 	ID:   "libvirt",
@@ -61,27 +64,29 @@ var Kind = device.Kind{
 
 func decodeOptions(d state.FenceDevice) (o Options) {
 	if d.Other != nil {
-		_ = d.Other.DecodeOptions(&o) // what this version did not write itself leads nowhere, and says so
+		_ = d.Other.DecodeOptions(&o) // undecodable options leave the URI empty, so every call fails with an error
 	}
 	return o
 }
 
-// Device is a machine at its host.
+// Device controls one virtual machine on one host.
 type Device struct {
 	*call.Device
 	host *hypervisor
 }
 
-// New makes the device of a node. It opens nothing.
+// New returns the device for a node. It does not contact the host.
 func New(o Options, trusted bool, params device.Params) *Device {
-	// It says how a run has ended. That it was the run that is meant a check knows, however long ago it was.
+	// libvirt reports how the machine's last run ended. Any check that saw this boot running on this host,
+	// however long ago, shows that the last run was the one to fence.
 	params.SeenOn = params.SeenOn || params.SeenBoot
 	h := newHypervisor(o, params)
 	h.Trusted = trusted
 	return &Device{call.New(h.Server, params), h}
 }
 
-// CheckPassword says why the key or the certificate could not be used now.
+// CheckPassword returns an error if the SSH key or the TLS certificates cannot be used at the moment. It does
+// not contact the host.
 func (d *Device) CheckPassword() (err error) {
 	switch d.host.transport {
 	case "tls":
@@ -95,7 +100,7 @@ func (d *Device) CheckPassword() (err error) {
 	return nil
 }
 
-// readEntry reads the keys of a virtual machine.
+// readEntry parses a libvirt entry of the cluster configuration into d. It implements Kind.Read.
 func readEntry(e *clusterfile.Entry, node ids.Node, d *state.FenceDevice) (none device.InlineSecret) {
 	o, trusted := Options{Node: node}, false
 	for f := range e.Own {
@@ -127,7 +132,8 @@ func readEntry(e *clusterfile.Entry, node ids.Node, d *state.FenceDevice) (none 
 	return none
 }
 
-// readURI reads where the machine's host is.
+// readURI validates the connection URI in f and returns it. If the URI is invalid, it reports an error and
+// returns "".
 func readURI(e *clusterfile.Entry, f clusterfile.Field) string {
 	s, ok := e.Text(f, "libvirt", "a URI such as "+uriExample)
 	if !ok {

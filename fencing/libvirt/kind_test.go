@@ -18,7 +18,7 @@ func clusterFile(node1, node2 string) string {
 
 const otherEntry = "libvirt: qemu+tls://hv2.example.com/system"
 
-// What the cluster file says becomes a device that its readers can tell from others.
+// TestClusterFile checks the device information and the warnings that result from valid entries.
 func TestClusterFile(t *testing.T) {
 	for _, c := range []struct {
 		entry, warning string
@@ -79,7 +79,8 @@ func TestClusterFile(t *testing.T) {
 	}
 }
 
-// Two machines of one host are two devices; one machine is not.
+// TestMachinesOnOneHost checks that two nodes may use different machines on the same host, but not the same
+// machine.
 func TestMachinesOnOneHost(t *testing.T) {
 	if _, err := config.ParseCluster("c.yaml", []byte(clusterFile(otherEntry, otherEntry))); err != nil {
 		t.Error(err)
@@ -90,7 +91,7 @@ func TestMachinesOnOneHost(t *testing.T) {
 	}
 }
 
-// What cannot be is refused with its line and what to write.
+// TestInvalidEntries checks that an invalid entry is rejected with its location and a suggested fix.
 func TestInvalidEntries(t *testing.T) {
 	for entry, want := range map[string][]string{
 		"libvirt: hv1.example.com":                                 {"not a URI", "qemu+tls://hv1.example.com/system"},

@@ -16,7 +16,7 @@ import (
 	"time"
 )
 
-// pki is a directory with the certificates of libvirt's docs/kbase/tlscerts.rst, for localhost.
+// pki is a directory with certificates for localhost, laid out as in libvirt's docs/kbase/tlscerts.rst.
 type pki struct {
 	t   testing.TB
 	dir string
@@ -41,7 +41,7 @@ func newPKI(t testing.TB, dir string) *pki {
 		ExtKeyUsage: []x509.ExtKeyUsage{x509.ExtKeyUsageServerAuth},
 	})
 	p.issue("clientcert.pem", "clientkey.pem", &x509.Certificate{
-		KeyUsage:    x509.KeyUsageDigitalSignature | x509.KeyUsageKeyEncipherment, // libvirt 9.0 wants both
+		KeyUsage:    x509.KeyUsageDigitalSignature | x509.KeyUsageKeyEncipherment, // libvirt 9.0 requires both
 		ExtKeyUsage: []x509.ExtKeyUsage{x509.ExtKeyUsageClientAuth}})
 	return p
 }

@@ -16,19 +16,20 @@ import (
 	"github.com/picket-ha/picket/integration/wait"
 )
 
-// requireQemu skips a test unless QEMU is installed. Such tests are slow: libvirtd first probes all capabilities of QEMU,
-// which takes seconds without KVM.
+// requireQemu skips the test unless QEMU is installed. Such tests are slow, because libvirtd first probes all
+// of QEMU's capabilities, which takes seconds without KVM.
 func requireQemu(t testing.TB) {
 	t.Helper()
 	requireProgram(t, "qemu-system-x86_64", "qemu-system-x86")
 }
 
-// tinyDomainXML is a machine without a disk, which qemu runs without KVM.
+// tinyDomainXML defines a diskless machine that QEMU can run without KVM.
 const tinyDomainXML = `<domain type='qemu'><name>node1-vm</name><uuid>` + nodeUUID + `</uuid><memory unit='MiB'>16</memory>
 <os><type arch='x86_64' machine='pc'>hvm</type></os><on_crash>preserve</on_crash>
 <devices><controller type='usb' model='none'/><memballoon model='none'/></devices></domain>`
 
-// Debian's own libvirtd with machines of qemu: what it calls off, and when.
+// TestRealQemu checks, against Debian's libvirtd and real QEMU machines, in which states a machine counts as
+// off.
 func TestRealQemu(t *testing.T) {
 	t.Parallel()
 	requireQemu(t)
@@ -38,7 +39,7 @@ func TestRealQemu(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	t.Cleanup(func() { // libvirtd leaves its machines running
+	t.Cleanup(func() { // libvirtd leaves its machines running when it exits
 		_ = d.connect("qemu:///session").DomainDestroy(m)
 	})
 	dev := d.newDevice("qemu+unix:///session?socket="+d.socket, nodeUUID)
@@ -97,7 +98,7 @@ func TestRealQemu(t *testing.T) {
 	}
 }
 
-// qemuPID is the process of the machine.
+// qemuPID returns the ID of the machine's QEMU process.
 func (d *realLibvirtd) qemuPID() (pid int) {
 	files, _ := filepath.Glob(filepath.Join(d.dir, "libvirt/qemu/run/node1-vm.pid"))
 	for _, f := range files {
@@ -110,7 +111,8 @@ func (d *realLibvirtd) qemuPID() (pid int) {
 	return pid
 }
 
-// A machine that has moved to another host is off on the first, by a word that must not be believed.
+// TestRealMigration checks that after a live migration, the "shut off" state on the source host does not
+// confirm fencing.
 func TestRealMigration(t *testing.T) {
 	t.Parallel()
 	requireQemu(t)

@@ -22,15 +22,16 @@ import (
 	"github.com/picket-ha/picket/integration/wait"
 )
 
-// randomUUID makes one: two libvirtd with that of this machine would not migrate to each other.
+// randomUUID returns a random host UUID. Two libvirt daemons that shared this machine's UUID would refuse to
+// migrate to each other.
 func randomUUID() string {
 	var b [16]byte
 	_, _ = rand.Read(b[:])
 	return fencing.FormatUUID(b)
 }
 
-// realLibvirtd is a libvirtd of the test's own, without root: it knows the test driver and machines of that user, and touches
-// nothing of the host.
+// realLibvirtd is a private, unprivileged libvirtd process. It sees only the test driver and its user's
+// machines, and does not affect the host.
 type realLibvirtd struct {
 	t        testing.TB
 	dir      string
@@ -49,11 +50,11 @@ func requireProgram(t testing.TB, tool, debian string) {
 	}
 }
 
-// startLibvirtd starts one.
+// startLibvirtd starts a realLibvirtd and stops it when the test ends.
 func startLibvirtd(t testing.TB) *realLibvirtd {
 	t.Helper()
 	requireProgram(t, "libvirtd", "libvirt-daemon")
-	dir, err := os.MkdirTemp("", "picket-libvirt-") // t.TempDir is root's alone, and too long for a socket
+	dir, err := os.MkdirTemp("", "picket-libvirt-") // t.TempDir is accessible only to root, and its path is too long for a socket
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -76,7 +77,7 @@ func startLibvirtd(t testing.TB) *realLibvirtd {
 	return d
 }
 
-// configure writes the files of the daemon.
+// configure writes the daemon's configuration files.
 func (d *realLibvirtd) configure() {
 	d.tcp, d.tls = fmt.Sprint(freeport.Find(d.t)), fmt.Sprint(freeport.Find(d.t))
 	own := filepath.Join(d.dir, "config/libvirt")
@@ -89,7 +90,7 @@ func (d *realLibvirtd) configure() {
 			"host_uuid = %q\ntcp_port = %q\ntls_port = %q\nauth_tcp = \"none\"\nauth_unix_rw = \"none\"\n"+
 			"key_file = %q\ncert_file = %q\nca_file = %q\n",
 			randomUUID(), d.tcp, d.tls, d.pki.file("serverkey.pem"), d.pki.file("servercert.pem"), d.pki.file("cacert.pem")),
-		filepath.Join(own, "qemu.conf"): "stdio_handler = \"file\"\n", // else it starts a virtlogd that stays
+		filepath.Join(own, "qemu.conf"): "stdio_handler = \"file\"\n", // otherwise libvirtd starts a virtlogd that outlives it
 	} {
 		if err := os.WriteFile(name, []byte(text), 0o644); err != nil {
 			d.t.Fatal(err)
@@ -135,7 +136,7 @@ func (d *realLibvirtd) stop() {
 	_ = d.cmd.Wait()
 }
 
-// connect is a connection of the test's own.
+// connect returns a connection to the daemon for the test's own use.
 func (d *realLibvirtd) connect(uri string) *libvirt.Libvirt {
 	l := libvirt.NewWithDialer(dialers.NewLocal(dialers.WithSocket(d.socket)))
 	if err := l.ConnectToURI(libvirt.ConnectURI(uri)); err != nil {
@@ -145,7 +146,8 @@ func (d *realLibvirtd) connect(uri string) *libvirt.Libvirt {
 	return l
 }
 
-// testUUID is that of the one machine of test:///default, which lives as long as somebody is connected to it.
+// testUUID is the UUID of the only machine in test:///default. That machine exists for as long as a client is
+// connected.
 const testUUID = "6695eb01-f6a4-8304-79aa-97f2502e193f"
 
 func (d *realLibvirtd) newDevice(uri, uuid string) *Device {
@@ -153,7 +155,7 @@ func (d *realLibvirtd) newDevice(uri, uuid string) *Device {
 		device.Params{Node: "node1", UUID: func() string { return uuid }, Takeover: true, SeenOn: true})
 }
 
-// Each way to a hypervisor ends at Debian's own libvirtd.
+// TestRealTransports checks every transport against Debian's libvirtd.
 func TestRealTransports(t *testing.T) {
 	t.Parallel()
 	d := startLibvirtd(t)

@@ -14,19 +14,20 @@ import (
 	"github.com/picket-ha/picket/fencing/device"
 )
 
-// logoutTimeout bounds the logout: without one libvirtd writes an error into its log for every check.
+// logoutTimeout is the time limit for the logout. Without a logout, libvirtd would log an error for every
+// check.
 const logoutTimeout = 500 * time.Millisecond
 
-// hypervisor is the libvirt that is asked for one machine.
+// hypervisor describes the libvirt daemon that controls one machine.
 type hypervisor struct {
 	call.Server
 	target
-	domain string // a name or a UUID; "" where the machine is found by the UUID that its node declared
+	domain string // a name or UUID, or "" to find the machine by the node's declared UUID
 	params device.Params
 }
 
 func newHypervisor(o Options, params device.Params) *hypervisor {
-	t, _, _ := parseURI(o.URI) // it was read before: a wrong one does not get this far
+	t, _, _ := parseURI(o.URI) // the URI was validated when the configuration was read
 	if params.UUID == nil {
 		params.UUID = func() string { return "" }
 	}
@@ -44,19 +45,20 @@ func newHypervisor(o Options, params device.Params) *hypervisor {
 	return h
 }
 
-// session is one connection. It is used by one goroutine.
+// session is one connection to libvirt. It implements [call.Session], and only one goroutine uses it.
 type session struct {
 	*hypervisor
 	w                 *guardedConn
 	l                 *libvirt.Libvirt
 	machine           libvirt.Domain
-	seenOn            bool // it was on in this session
-	destroyed         bool // it was switched off by this session
+	seenOn            bool // this session has seen the machine on
+	destroyed         bool // this session has powered the machine off
 	stopCloseOnCancel func() bool
 }
 
 func (h *hypervisor) login(ctx context.Context, register func(call.Conn) bool) (call.Session, error) {
-	// The line first: whoever gives up while the connection is made must find it forbidden.
+	// Register the connection before dialing, so that a caller who gives up during the dial can still forbid
+	// commands on it.
 	w := newGuardedConn()
 	if !register(w) {
 		return nil, h.Errorf(call.FaultTimeout, nil, "was not contacted because the operation had ended")
@@ -67,7 +69,7 @@ func (h *hypervisor) login(ctx context.Context, register func(call.Conn) bool) (
 	}
 	w.Conn = c
 	s := &session{hypervisor: h, w: w, l: libvirt.NewWithDialer(dialers.NewAlreadyConnected(w))}
-	s.stopCloseOnCancel = context.AfterFunc(ctx, func() { _ = w.Close() }) // the library knows no ctx
+	s.stopCloseOnCancel = context.AfterFunc(ctx, func() { _ = w.Close() }) // go-libvirt does not support contexts
 	err = func() error {
 		defer close(w.loginDone)
 		return s.l.ConnectToURI(libvirt.ConnectURI(h.remoteURI))
@@ -80,7 +82,7 @@ func (h *hypervisor) login(ctx context.Context, register func(call.Conn) bool) (
 	return s, nil
 }
 
-// UUID finds the machine, and returns what libvirt calls it.
+// UUID looks up the machine and returns its UUID according to libvirt.
 func (s *session) UUID(ctx context.Context) (string, error) {
 	declared := s.params.UUID()
 	var err error
@@ -113,7 +115,7 @@ func (s *session) UUID(ctx context.Context) (string, error) {
 	return fencing.FormatUUID(s.machine.UUID), nil
 }
 
-// readPowerState reads the machine's state, and returns an error where it proves nothing.
+// readPowerState reports whether the machine is on. It returns an error if the machine's state is inconclusive.
 func (s *session) readPowerState(ctx context.Context) (bool, error) {
 	state, reason, err := s.l.DomainGetState(s.machine, 0)
 	r := stateReading{state: libvirt.DomainState(state), reason: reason, notFound: libvirt.IsNotFound(err)}
@@ -130,8 +132,9 @@ func (s *session) readPowerState(ctx context.Context) (bool, error) {
 
 func (s *session) On(ctx context.Context) (bool, error) { return s.readPowerState(ctx) }
 
-// Switch reads the state once more before it destroys: a machine whose memory has just reached another host goes on
-// there. A machine that is off already is believed only if a check saw it on.
+// Switch destroys or starts the machine. It first reads the state again, because a machine whose memory has
+// just reached another host continues to run there. A machine that is already off counts as down only if this
+// session or an earlier check saw it on.
 func (s *session) Switch(ctx context.Context, op fencing.Op) (sent bool, err error) {
 	running, err := s.readPowerState(ctx)
 	if err != nil {
@@ -157,7 +160,7 @@ func (s *session) Switch(ctx context.Context, op fencing.Op) (sent bool, err err
 	return sent, err
 }
 
-// Close says goodbye, and waits until the library's goroutines have ended.
+// Close logs out and waits until go-libvirt's goroutines have exited.
 func (s *session) Close() {
 	s.stopCloseOnCancel()
 	t := time.AfterFunc(logoutTimeout, func() { _ = s.w.Close() })
@@ -167,7 +170,7 @@ func (s *session) Close() {
 	<-s.l.Disconnected()
 }
 
-// translateError makes a sentence of what the library returned.
+// translateError converts an error from go-libvirt into a [*call.Error]. stage names the step that failed.
 func (h *hypervisor) translateError(ctx context.Context, w *guardedConn, stage string, err error) error {
 	sasl, violation := w.failureCauses()
 	var e libvirt.Error

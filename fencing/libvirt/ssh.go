@@ -12,13 +12,14 @@ import (
 	"github.com/picket-ha/picket/fencing/call"
 )
 
-// Where ssh(1) of root looks. HOME is not set for every daemon.
+// These are the files that ssh(1) uses by default for root. The paths are absolute because the daemon may run
+// without HOME.
 var (
 	defaultKnownHostsFiles = []string{"/root/.ssh/known_hosts", "/etc/ssh/ssh_known_hosts"}
 	defaultKeyFiles        = []string{"/root/.ssh/id_ed25519", "/root/.ssh/id_ecdsa", "/root/.ssh/id_rsa"}
 )
 
-// sshTunnel is a connection through ssh; its end is the end of the login, too.
+// sshTunnel is a connection that is forwarded through SSH. Closing it also closes the SSH client.
 type sshTunnel struct {
 	net.Conn
 	client *ssh.Client
@@ -29,7 +30,8 @@ func (t *sshTunnel) Close() error {
 	return t.client.Close()
 }
 
-// keyFile is the private key of a target, or of this node's root; "" where there is none.
+// keyFile returns the path of the private key: the one in the URI, or else root's default key on this node. It
+// returns "" if there is none.
 func (t *target) keyFile() string {
 	if t.keyPath != "" {
 		return t.keyPath
@@ -46,13 +48,13 @@ func firstExistingFile(files []string) string {
 	return ""
 }
 
-// loadSigner reads the private key.
+// loadSigner reads the SSH private key.
 func (t *target) loadSigner() (ssh.Signer, error) {
 	file := t.keyFile()
 	if file == "" {
 		return nil, localError(nil, "root has no SSH key; specify one with ?keyfile=FILE")
 	}
-	raw, err := readFile(file, 0o077) // as ssh(1) has it
+	raw, err := readFile(file, 0o077) // the same permission check as in ssh(1)
 	if err != nil {
 		return nil, err
 	}
@@ -67,7 +69,7 @@ func (t *target) loadSigner() (ssh.Signer, error) {
 	return s, nil
 }
 
-// loadKnownHosts reads the known hosts.
+// loadKnownHosts reads the known_hosts file that the URI specifies, or else the default files.
 func (t *target) loadKnownHosts() (ssh.HostKeyCallback, error) {
 	var files []string
 	for _, f := range append([]string{t.knownHostsPath}, defaultKnownHostsFiles...) {
@@ -85,7 +87,7 @@ func (t *target) loadKnownHosts() (ssh.HostKeyCallback, error) {
 	return check, nil
 }
 
-// openSSHTunnel logs in over a connection and opens the socket at the other end, as ssh -L does.
+// openSSHTunnel logs in over c and connects to the libvirt socket on the remote host, as ssh -L does.
 func (t *target) openSSHTunnel(c net.Conn, addr string) (net.Conn, error) {
 	key, err := t.loadSigner()
 	if err != nil {
@@ -127,14 +129,15 @@ func translateSSHError(err error, user string) error {
 	case errors.As(err, &known):
 		return &dialError{call.FaultLogin,
 			"has an SSH host key that this node does not know: connect to it once from this node with ssh, as root", err}
-	case strings.Contains(err.Error(), "unable to authenticate"): // the package has no type for it
+	case strings.Contains(err.Error(), "unable to authenticate"): // package ssh has no error type for this
 		return &dialError{call.FaultLogin, "refuses this node's key for " + user + ": add the key to authorized_keys on the host", err}
 	}
 	return &dialError{call.FaultProtocol, "does not use SSH on that port: check the port", err}
 }
 
-// knownHostKeyAlgorithms are those of the host keys that are known: a server offers its favourite, which may be another of its
-// keys, and the package would take that for a stranger's.
+// knownHostKeyAlgorithms returns the algorithms of the keys that are known for the host. Without this
+// restriction, the server could present a different one of its keys, which package knownhosts would treat as a
+// changed key.
 func knownHostKeyAlgorithms(check ssh.HostKeyCallback, addr string, at net.Addr) (names []string) {
 	var known *knownhosts.KeyError
 	if !errors.As(check(addr, at, placeholderKey{}), &known) {
@@ -150,7 +153,8 @@ func knownHostKeyAlgorithms(check ssh.HostKeyCallback, addr string, at net.Addr)
 	return names
 }
 
-// placeholderKey is nobody's.
+// placeholderKey is a public key that matches no host. Checking it yields an error that lists the host's known
+// keys.
 type placeholderKey struct{}
 
 func (placeholderKey) Type() string                        { return "none" }

@@ -24,8 +24,9 @@ func writeFile(t testing.TB, name string, text []byte) {
 	}
 }
 
-// sshd is a server that lets the user "ha" in with one key, and through to unix sockets, as OpenSSH's does (PROTOCOL,
-// section 2.4). It has two host keys, and known has the one that it does not prefer.
+// sshd is an SSH server that accepts the user "ha" with one key and forwards connections to Unix sockets, as
+// OpenSSH does (see its PROTOCOL file, section 2.4). It has two host keys, and the known_hosts file at known
+// contains only the less preferred one.
 type sshd struct {
 	addr, key, known string
 }
@@ -86,7 +87,7 @@ func newSSHD(t testing.TB, dir string) *sshd {
 	return s
 }
 
-// serveSSHConn serves one login.
+// serveSSHConn serves one SSH connection.
 func serveSSHConn(c net.Conn, conf *ssh.ServerConfig) {
 	conn, chans, reqs, err := ssh.NewServerConn(c, conf)
 	if err != nil {

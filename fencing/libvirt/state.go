@@ -6,35 +6,39 @@ import (
 	"github.com/picket-ha/picket/fencing/call"
 )
 
-// stateReading is what libvirt says of a machine.
+// stateReading is the state of a machine as libvirt reports it.
 type stateReading struct {
 	state  libvirt.DomainState
 	reason int32
-	// notFound: libvirt knows no such machine any more.
+	// notFound is true if libvirt no longer knows the machine.
 	notFound bool
 }
 
-// machineState is what a reading proves.
+// machineState is the conclusion that can be drawn from a stateReading.
 type machineState int
 
 const (
-	// machineOn: it runs, or has a memory that could run on.
+	// machineOn means that the machine is running or has memory from which it could resume.
 	machineOn machineState = iota
-	// machineOff: its newest run on this host has ended.
+	// machineOff means that the machine's most recent run on this host has ended.
 	machineOff
-	// machineMigrating: it comes from another host or goes to one, and which of the two has it is not settled.
+	// machineMigrating means that the machine is starting or is migrating to or from this host, so it is not
+	// yet certain which host runs it.
 	machineMigrating
-	// machineMigrated: it went on on another host.
+	// machineMigrated means that the machine has migrated to another host.
 	machineMigrated
-	// machineSaved: its memory is in a file, and could run on.
+	// machineSaved means that the machine's memory is saved in a file, from which it could resume.
 	machineSaved
-	// machineUnknown: libvirt does not know that it ever ran here. Another host may have it.
+	// machineUnknown means that libvirt has no record that the machine ever ran on this host. Another host may
+	// be running it.
 	machineUnknown
-	// machineVanished: there is no such machine, and it was not this session that ended it.
+	// machineVanished means that the machine no longer exists on this host, and that this session did not
+	// destroy it.
 	machineVanished
 )
 
-// inconclusiveStates says why a verdict proves nothing, of the machine %s, and what to do.
+// inconclusiveStates holds the fault and the message for each state that proves neither on nor off. Each
+// message explains the state and what to do, with %s for the machine's name.
 var inconclusiveStates = map[machineState]struct {
 	fault call.Fault
 	text  string
@@ -51,10 +55,11 @@ var inconclusiveStates = map[machineState]struct {
 		"no longer has %s, which may be running on another host: virsh define it where it runs"},
 }
 
-// classifyState says what a reading proves. ended says that this session has switched the machine off here.
+// classifyState returns what r proves about the machine. destroyed indicates that this session has powered the
+// machine off.
 func classifyState(r stateReading, destroyed bool) machineState {
 	switch {
-	case r.notFound && destroyed: // a transient machine has no more than its run
+	case r.notFound && destroyed: // a transient machine disappears when it stops
 		return machineOff
 	case r.notFound:
 		return machineVanished
@@ -66,7 +71,7 @@ func classifyState(r stateReading, destroyed bool) machineState {
 		}
 		return machineOn
 	case r.state != libvirt.DomainShutoff:
-		return machineOn // also crashed: <on_crash>preserve</on_crash> keeps qemu and its memory
+		return machineOn // includes crashed: <on_crash>preserve</on_crash> keeps QEMU and its memory
 	}
 	switch libvirt.DomainShutoffReason(r.reason) {
 	case libvirt.DomainShutoffMigrated:

@@ -8,28 +8,30 @@ import (
 	"strings"
 )
 
-// target is where a URI leads, as virsh -c reads it (libvirt's docs/uri.rst).
+// target is a connection URI, parsed as virsh -c does (see libvirt's docs/uri.rst).
 type target struct {
-	// remoteURI is the URI that the libvirt there is asked for, without its transport.
+	// remoteURI is the URI that is passed to the libvirt daemon. It omits the transport and the host.
 	remoteURI string
 	transport string // unix, tcp, tls or ssh
 	host      string
 	port      string
-	// socket is a path on the host that is reached: this one, or the other end of ssh.
+	// socket is the path of libvirt's Unix socket, on this host or at the far end of the SSH connection.
 	socket string
-	// user, key and known belong to ssh: the login there, a private key, and the file of known host keys.
+	// user, keyPath and knownHostsPath are the login name, the private key and the known_hosts file for the ssh
+	// transport.
 	user, keyPath, knownHostsPath string
-	// pkiDir has the certificates of tls in one directory, "" where libvirt looks for them.
+	// pkiDir is the directory with the certificates for the tls transport, or "" for libvirt's default
+	// locations.
 	pkiDir string
 }
 
-// inputError is what is wrong with a value of the cluster file, and what to write instead.
+// inputError describes an invalid value in the cluster configuration and how to correct it.
 type inputError struct{ text, fix string }
 
-// uriExample is one that can be copied.
+// uriExample is the sample URI that messages suggest.
 const uriExample = "qemu+tls://hv1.example.com/system"
 
-// keepVerificationHint is why nobody is trusted without a certificate.
+// keepVerificationHint is the hint for URI parameters that would disable verification of the host.
 const keepVerificationHint = "remove it, because an attacker who impersonates the hypervisor could report a machine as off"
 
 const (
@@ -37,15 +39,16 @@ const (
 	defaultSocket = socketDir + "libvirt-sock"
 )
 
-// defaultPorts are those that libvirt listens on (remote.rst), and ssh's.
+// defaultPorts holds the default port of each network transport (see libvirt's remote.rst).
 var defaultPorts = map[string]string{"tcp": "16509", "tls": "16514", "ssh": "22"}
 
-// transports are the transports as a URI writes them. libssh and libssh2 are other programs for the same.
+// transports maps each transport name in a URI to the transport that picket uses. libssh and libssh2 are merely
+// other SSH implementations.
 var transports = map[string]string{
 	"unix": "unix", "tcp": "tcp", "tls": "tls", "ssh": "ssh", "libssh": "ssh", "libssh2": "ssh",
 }
 
-// parseURI reads a URI. Warnings name what has no effect here.
+// parseURI parses a libvirt connection URI. The warnings name the parameters that have no effect in picket.
 func parseURI(uri string) (t target, warnings []string, inputErr *inputError) {
 	u, err := url.Parse(uri)
 	if err != nil || u.Scheme == "" || u.Opaque != "" {
@@ -92,7 +95,7 @@ func parseURI(uri string) (t target, warnings []string, inputErr *inputError) {
 	return t, warnings, inputErr
 }
 
-// checkHost checks the host against the transport.
+// checkHost checks that the host, user, port and path are valid for the transport.
 func (t *target) checkHost(u *url.URL) *inputError {
 	switch {
 	case t.transport == "unix" && t.host != "":
@@ -115,7 +118,7 @@ func isValidPort(s string) bool {
 	return err == nil && n > 0
 }
 
-// parseQuery reads what stands behind the question mark.
+// parseQuery parses the URI's query parameters into t.
 func (t *target) parseQuery(u *url.URL) (warnings []string, inputErr *inputError) {
 	q, err := url.ParseQuery(u.RawQuery)
 	if err != nil {
@@ -160,7 +163,7 @@ func (t *target) parseQuery(u *url.URL) (warnings []string, inputErr *inputError
 	return warnings, nil
 }
 
-// displayAddress names the place in messages.
+// displayAddress returns the host name, or the socket path of a local connection, for use in messages.
 func (t *target) displayAddress() string {
 	if t.transport == "unix" {
 		return t.socket

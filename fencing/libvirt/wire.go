@@ -10,7 +10,8 @@ import (
 	"github.com/picket-ha/picket/fencing/call"
 )
 
-// The calls that are told apart on the wire (remote_protocol.x, enum remote_procedure).
+// The procedure numbers that guardedConn needs to recognize (see enum remote_procedure in libvirt's
+// remote_protocol.x).
 const (
 	procOpen         = 1
 	procCreate       = 9
@@ -26,27 +27,29 @@ const (
 	typeReply     = 1
 	statusOK      = 0
 	statusError   = 1
-	// maxPacket is far above every answer to what is asked here. libvirt's own limit is 32 MiB.
+	// maxPacket is the maximum size of a response. It far exceeds any response to the requests of this package.
+	// libvirt's own limit is 32 MiB.
 	maxPacket = 64 << 10
 	authSASL  = 1
 )
 
-// guardedConn is the connection as the library sees it. The library trusts what it reads (DESIGN.md). So it is shown only
-// whole answers of sane size to calls that wait, and every power command is counted when it leaves.
+// guardedConn is the connection that go-libvirt uses. go-libvirt does not validate what it reads (see
+// DESIGN.md), so guardedConn passes on only complete responses of a reasonable size to pending requests. It
+// also counts each power command as it is sent.
 type guardedConn struct {
 	net.Conn
 	call.Counter
 
 	closeOnce sync.Once
-	loginDone chan struct{} // closed when the library is through with its login
-	unread    []byte        // of an answer that was checked; the reader's alone
+	loginDone chan struct{} // closed when go-libvirt has finished its login
+	unread    []byte        // rest of a validated response; used only by Read
 
 	mu                sync.Mutex
-	pending           map[uint32]uint32 // calls without an answer: their procedures
-	commandsSent      int               // power commands
+	pending           map[uint32]uint32 // procedure of each unanswered request, by serial number
+	commandsSent      int               // number of power commands written
 	opened            bool
-	needsSASL         bool // the server takes nobody without SASL
-	protocolViolation bool // it sent what libvirt does not
+	needsSASL         bool // the server requires SASL
+	protocolViolation bool // the server sent data that libvirt never would
 }
 
 var errProtocol = errors.New("the response is not in libvirt's protocol")
@@ -55,13 +58,15 @@ func newGuardedConn() *guardedConn {
 	return &guardedConn{loginDone: make(chan struct{}), pending: map[uint32]uint32{}}
 }
 
-// Close may be called again, and is no error then: the library would leave its socket half open.
+// Close closes the connection and always returns nil, even if it is called again. After an error, go-libvirt
+// would leave its socket half open.
 func (w *guardedConn) Close() error {
 	w.closeOnce.Do(func() { _ = w.Conn.Close() })
 	return nil
 }
 
-// Write sends a call, which the library hands over in one piece.
+// Write sends one request, which go-libvirt must pass in a single call. It refuses a power command after the
+// call has ended.
 func (w *guardedConn) Write(p []byte) (int, error) {
 	if len(p) < headerSize || binary.BigEndian.Uint32(p) != uint32(len(p)) {
 		return 0, errors.New("a request was written in several parts")
@@ -79,12 +84,13 @@ func (w *guardedConn) Write(p []byte) (int, error) {
 	w.mu.Unlock()
 	n, err := w.Conn.Write(p)
 	if err != nil {
-		_ = w.Close() // half a call: nothing that comes now can be trusted to be its answer
+		_ = w.Close() // after a partial request, no later response can be trusted
 	}
 	return n, err
 }
 
-// Read gives the library the next answer. Every end is an EOF: it would read on after a timeout for ever.
+// Read returns data from the next validated response. It reports every failure as io.EOF, because go-libvirt
+// would keep reading forever after a timeout.
 func (w *guardedConn) Read(p []byte) (int, error) {
 	for len(w.unread) == 0 {
 		b, err := w.readPacket()
@@ -95,7 +101,9 @@ func (w *guardedConn) Read(p []byte) (int, error) {
 		if err != nil {
 			_ = w.Close()
 			if w.recordReadError(err) {
-				<-w.loginDone // the library writes a field after its login that it reads, without a lock, after the end
+				// Avoid a data race: go-libvirt writes a field after its login, and reads it without a lock
+				// when the connection ends.
+				<-w.loginDone
 			}
 			return 0, io.EOF
 		}
@@ -109,6 +117,8 @@ func (w *guardedConn) Read(p []byte) (int, error) {
 	return n, nil
 }
 
+// recordReadError records whether err is a protocol violation, and reports whether the server had already
+// accepted the login.
 func (w *guardedConn) recordReadError(err error) (opened bool) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -116,7 +126,7 @@ func (w *guardedConn) recordReadError(err error) (opened bool) {
 	return w.opened
 }
 
-// readPacket reads one, whatever it is.
+// readPacket reads the next packet of any type. It returns errProtocol if the packet's size is out of range.
 func (w *guardedConn) readPacket() ([]byte, error) {
 	b := make([]byte, headerSize, 256)
 	if _, err := io.ReadFull(w.Conn, b); err != nil {
@@ -133,7 +143,8 @@ func (w *guardedConn) readPacket() ([]byte, error) {
 	return b, nil
 }
 
-// matchPendingCall reports whether a packet answers a call that waits: a second answer would block the library for ever.
+// matchPendingCall reports whether the packet b answers a pending request, and if so marks that request as
+// answered. A second response to the same request would block go-libvirt forever.
 func (w *guardedConn) matchPendingCall(b []byte) bool {
 	serial, status := binary.BigEndian.Uint32(b[20:]), binary.BigEndian.Uint32(b[24:])
 	w.mu.Lock()
@@ -152,29 +163,30 @@ func (w *guardedConn) matchPendingCall(b []byte) bool {
 	return true
 }
 
-// commandCount counts the power commands that have left.
+// commandCount returns the number of power commands that have been sent.
 func (w *guardedConn) commandCount() int {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	return w.commandsSent
 }
 
-// failureCauses says why a connection is of no use.
+// failureCauses reports whether the server requires SASL and whether it has violated the protocol.
 func (w *guardedConn) failureCauses() (sasl, violation bool) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	return w.needsSASL, w.protocolViolation
 }
 
-// checkLength refuses an answer whose text or list claims to be longer than the answer: the library allocates what is
-// claimed before it reads. What has neither is numbers alone.
+// checkLength returns an error if a string or list in the response claims to be longer than the response
+// itself, because go-libvirt allocates the claimed length before it reads. The responses that are not checked
+// contain only numbers.
 func checkLength(b []byte) error {
 	offset, elemSize := -1, 1
 	switch proc, status := binary.BigEndian.Uint32(b[12:]), binary.BigEndian.Uint32(b[24:]); {
-	case status > statusError: // a stream goes on, and none was asked for
+	case status > statusError: // stream data, which picket never requests
 		return errProtocol
 	case status == statusError:
-		offset = 12 // code, domain, whether there is a message, its length
+		offset = 12 // the message length follows the code, the domain and a presence flag
 	case proc == procAuthList:
 		offset, elemSize = 0, 4
 	case proc == procLookupByName, proc == procLookupByUUID:

@@ -10,9 +10,10 @@ import (
 	"github.com/picket-ha/picket/fencing"
 )
 
-// What Proxmox VE says: each answer is {"data": ...}. Perl decides from case to case whether a number is one or a text.
+// This file parses the responses of Proxmox VE. Every response has the form {"data": ...}. The server is
+// written in Perl, and encodes a number sometimes as a JSON number and sometimes as a string.
 
-// flexString is a text, a number or a truth value, as text.
+// flexString decodes a JSON string, number or boolean as a string.
 type flexString string
 
 func (l *flexString) UnmarshalJSON(b []byte) error {
@@ -25,10 +26,10 @@ func (l *flexString) UnmarshalJSON(b []byte) error {
 	return nil
 }
 
-// isTrue reads a truth value of Perl.
+// isTrue interprets l as a Perl boolean.
 func (l flexString) isTrue() bool { return l != "" && l != "0" && l != "false" && l != "null" }
 
-// decodeData reads what an answer is about.
+// decodeData decodes the "data" member of a response.
 func decodeData[T any](body []byte) (T, error) {
 	var d struct{ Data *T }
 	if err := json.Unmarshal(body, &d); err != nil || d.Data == nil {
@@ -38,7 +39,7 @@ func decodeData[T any](body []byte) (T, error) {
 	return *d.Data, nil
 }
 
-// vmEntry is an entry of the list of all machines.
+// vmEntry is one entry in the cluster's list of machines.
 type vmEntry struct {
 	ID       flexString `json:"vmid"`
 	Node     string
@@ -51,7 +52,8 @@ var (
 	nodeNamePattern = regexp.MustCompile(`^[A-Za-z0-9][A-Za-z0-9.-]{0,62}$`)
 )
 
-// parseVMList are those that can be switched: no containers, and no templates.
+// parseVMList returns the machines in the list whose power can be controlled. It omits containers, templates,
+// and entries with an invalid ID or node name.
 func parseVMList(body []byte) ([]vmEntry, error) {
 	all, err := decodeData[[]vmEntry](body)
 	var list []vmEntry
@@ -63,14 +65,15 @@ func parseVMList(body []byte) ([]vmEntry, error) {
 	return list, err
 }
 
-// vmConfig are what counts of a machine's configuration.
+// vmConfig holds the parts of a machine's configuration that matter for fencing.
 type vmConfig struct {
 	SMBIOS string `json:"smbios1"`
-	// Memory is the file that a machine's memory was saved to: the next start goes on from there.
+	// Memory is the file to which the machine's memory was saved, if any. The next start resumes from that
+	// file.
 	Memory flexString `json:"vmstate"`
 }
 
-// uuid is what the machine itself reads as its DMI UUID, "" where none is set.
+// uuid returns the DMI UUID that the guest sees, or "" if none is set.
 func (s vmConfig) uuid() string {
 	for part := range strings.SplitSeq(s.SMBIOS, ",") {
 		if v, ok := strings.CutPrefix(strings.TrimSpace(part), "uuid="); ok {
@@ -82,14 +85,15 @@ func (s vmConfig) uuid() string {
 	return ""
 }
 
-// vmStatus is what a machine's node says of it.
+// vmStatus is the status of a machine, as reported by the Proxmox node that hosts it.
 type vmStatus struct {
 	Status, Lock string
 	HA           struct{ Managed flexString }
 }
 
-// isOn judges a status. Running is whatever has a process: paused, suspended, crashed. A machine without one whose memory
-// is kept could go on where it was, without a word to the system in it.
+// isOn reports whether the machine is on. Proxmox reports every machine that has a process as running, even if
+// it is paused, suspended or crashed. For a stopped machine whose memory is saved, isOn returns errHibernated,
+// because the machine could resume without its operating system noticing the interruption.
 func (s vmStatus) isOn(saved bool) (bool, error) {
 	switch {
 	case s.Status == "running":
@@ -97,14 +101,16 @@ func (s vmStatus) isOn(saved bool) (bool, error) {
 	case s.Status != "stopped":
 		return false, errors.New("reports a state that is neither running nor stopped")
 	case saved || s.Lock == "suspending" || s.Lock == "suspended" || s.Lock == "rollback":
-		return false, errHibernated // it has quit a moment before it is called suspended (vm_suspend of PVE::QemuServer::RunState)
+		// QEMU exits shortly before the lock changes to "suspended" (see vm_suspend in
+		// PVE/QemuServer/RunState.pm).
+		return false, errHibernated
 	}
 	return false, nil
 }
 
 var errHibernated = errors.New("the VM is hibernated and would resume at its next start")
 
-// taskResult is the result of a task: "" while it runs.
+// taskResult is the exit status of a Proxmox task, or "" while the task is running.
 type taskResult string
 
 func parseTaskResult(body []byte) taskResult {
@@ -119,7 +125,8 @@ func (o taskResult) succeeded() bool { return o == "OK" || strings.HasPrefix(str
 
 var lockedPattern = regexp.MustCompile(`VM is locked \(([a-z-]{1,20})\)`)
 
-// failureReason says what stopped a task, in our own words: those of a server may hold what it was sent.
+// failureReason explains why a task failed, and reports whether a retry is pointless. It does not quote the
+// server's message, which could echo the secret.
 func (o taskResult) failureReason() (text string, permanent bool) {
 	if m := lockedPattern.FindStringSubmatch(string(o)); m != nil {
 		return fmt.Sprintf("the VM is locked (%s), and Proxmox does not stop a locked VM: end that task", m[1]), true

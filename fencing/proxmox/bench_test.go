@@ -9,7 +9,7 @@ import (
 	"github.com/picket-ha/picket/fencing"
 )
 
-// BenchmarkVerify is one of the checks that every node makes of every other node's machine while nothing happens.
+// BenchmarkVerify measures one of the periodic checks that every node makes of every other node's machine.
 func BenchmarkVerify(b *testing.B) {
 	r := newFixture(b, func(r *fixture) { r.params.Takeover = false })
 	for b.Loop() {
@@ -23,7 +23,7 @@ func BenchmarkVerify(b *testing.B) {
 	b.ReportMetric(float64(bytes)/float64(b.N), "wire-B/op")
 }
 
-// BenchmarkOff is one whole fence, from the call to the report, of a machine that takes no time of its own.
+// BenchmarkOff measures a complete power-off, from the call to the report, of a machine that stops instantly.
 func BenchmarkOff(b *testing.B) {
 	r := newFixture(b, nil)
 	var took []time.Duration

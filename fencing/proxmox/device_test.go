@@ -29,11 +29,11 @@ const (
 	testSecret  = "6f0c2f6e-5a52-4c43-b6f5-4f6a4cbe4f11"
 	testUUID    = "8f3a5c1e-0d2b-4e6f-9a7c-1b2d3e4f5a6b"
 	otherUUID   = "11d7a6de-7a3a-4c64-8d0a-5cf4a70c2f5e"
-	longTimeout = 20 * time.Second // never reached
+	longTimeout = 20 * time.Second // a timeout that is never reached
 )
 
-// fixture is a cluster of Proxmox, one of its nodes that answers, and a device. Tests connect them in memory and run in
-// virtual time; benchmarks use loopback.
+// fixture holds a simulated Proxmox cluster, one of its API servers, and a device. Tests connect them in memory
+// and run in virtual time, whereas benchmarks use the loopback interface.
 type fixture struct {
 	t      testing.TB
 	c      *proxmoxsim.Cluster
@@ -46,7 +46,7 @@ type fixture struct {
 	net    *memnet.Network // nil on loopback
 }
 
-// TestMain fails where a goroutine is left.
+// TestMain fails the run if a test leaks a goroutine.
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
 func newFixture(t testing.TB, change func(*fixture)) *fixture {
@@ -77,7 +77,7 @@ func newFixture(t testing.TB, change func(*fixture)) *fixture {
 	return r
 }
 
-// addServer starts another node that answers.
+// addServer starts another API server for the cluster and adds it to the options.
 func (r *fixture) addServer() *httpsim.Server {
 	serve := r.c.Serve
 	if r.net != nil {
@@ -93,7 +93,7 @@ func (r *fixture) addServer() *httpsim.Server {
 	return s
 }
 
-// resetDevice makes a new device, as each call of the daemon does.
+// resetDevice creates a new device from the current options, as the daemon does for each call.
 func (r *fixture) resetDevice() {
 	r.d = New(r.o, r.trust, r.params)
 	r.d.PollMin, r.d.PollMax = 10*time.Millisecond, 30*time.Millisecond
@@ -110,6 +110,8 @@ func (r *fixture) waitIdle() {
 
 func openGate(context.Context) error { return nil }
 
+// checkMessage checks that neither the message nor the log contains the secret, and that the message was not
+// truncated.
 func (r *fixture) checkMessage(what string) {
 	r.t.Helper()
 	if strings.Contains(what+r.logs.String(), testSecret) {
@@ -134,7 +136,7 @@ func (r *fixture) power(op fencing.Op, within time.Duration) fencing.Report {
 
 const stopCommand = "stop 101 on pve2"
 
-// TestPower: what Proxmox does, and what the report says of it.
+// TestPower checks the report and the commands sent for various behaviors of Proxmox.
 func TestPower(t *testing.T) {
 	vm := func(f func(*proxmoxsim.VM)) func(*fixture) { return func(r *fixture) { f(r.c.VMs[1]) } }
 	for name, c := range map[string]struct {
@@ -279,7 +281,8 @@ func TestOn(t *testing.T) {
 	})
 }
 
-// TestVerify: what a check says.
+// TestVerify checks the result of Verify for various tokens, machines and certificates, and that Verify sends
+// no power command.
 func TestVerify(t *testing.T) {
 	for name, c := range map[string]struct {
 		with   func(*fixture)
@@ -350,7 +353,8 @@ func TestVerify(t *testing.T) {
 	}
 }
 
-// TestFallbackToOtherServer: any node of the cluster answers for all, whatever the others do.
+// TestFallbackToOtherServer checks that fencing succeeds through another Proxmox node, however the first one
+// fails.
 func TestFallbackToOtherServer(t *testing.T) {
 	for name, f := range map[string]httpsim.Fault{"silent": {Silent: true}, "cut": {Cut: true}, "gone": {},
 		"without quorum": {Status: 500}} {

@@ -6,7 +6,8 @@ import (
 	"github.com/picket-ha/picket/fencing"
 )
 
-// FuzzAnswers: whatever a server sends, nothing panics, and what goes into a path of ours can stand there.
+// FuzzAnswers checks that no response causes a panic, and that the values that are inserted into request paths
+// are valid.
 func FuzzAnswers(f *testing.F) {
 	for _, s := range []string{
 		`{"data":[{"vmid":101,"node":"pve1","type":"qemu","template":0},{"vmid":"102","node":"..","type":"qemu"}]}`,

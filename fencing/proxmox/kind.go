@@ -1,4 +1,4 @@
-// Package proxmox switches a node that is a virtual machine of Proxmox VE, through the API of its cluster.
+// Package proxmox controls the power of a Proxmox VE virtual machine through the API of its cluster.
 package proxmox
 
 import (
@@ -14,26 +14,31 @@ import (
 	"github.com/picket-ha/picket/fencing/https"
 )
 
-// Options are an entry of the cluster file.
+// Options is the configuration of a Proxmox device, as stored in the Raft log.
 type Options struct {
-	// Servers are nodes of the Proxmox cluster: each answers for all.
+	// Servers lists nodes of the Proxmox cluster. Any one of them can answer for the whole cluster.
 	Servers []https.Address `json:"servers"`
-	// VM is the machine's number; "": the one with the node's UUID.
+	// VM is the machine's VMID. If VM is empty, the machine is found by the node's UUID.
 	VM string `json:"vm,omitempty"`
-	// For is the node that it fences: two nodes may be found by their UUIDs at one address.
-	For       ids.Node    `json:"for"`
-	Token     string      `json:"token"`
-	TokenFile string      `json:"token_file"`
-	Trust     https.Trust `json:"trust"`
+	// For is the node that the device fences. It distinguishes two devices at the same address that both find
+	// their machine by UUID.
+	For ids.Node `json:"for"`
+	// Token is the ID of the API token, in the form USER@REALM!NAME.
+	Token string `json:"token"`
+	// TokenFile is the path of the file that holds the token's secret.
+	TokenFile string `json:"token_file"`
+	// Trust specifies how the servers' certificates are verified.
+	Trust https.Trust `json:"trust"`
 }
 
 const (
 	kindName = "proxmox"
-	// maxServers is more than a cluster needs to have one that answers.
+	// maxServers is the maximum number of addresses in an entry. It is more than enough for one of them to be
+	// reachable.
 	maxServers = 8
 )
 
-// Kind is a machine of Proxmox VE.
+// Kind is the kind of fence device that controls a Proxmox VE virtual machine.
 var Kind = device.Kind{
 	Name: kindName,
 	ID:   kindName,
@@ -55,7 +60,8 @@ var Kind = device.Kind{
 	},
 }
 
-// decodeOptions gives an entry back. One that cannot be read, of a newer version, has no server: nothing is sent.
+// decodeOptions returns the options stored in d. If they cannot be decoded, for example because a newer version
+// wrote them, the result has no servers and the device sends nothing.
 func decodeOptions(d state.FenceDevice) (o Options) {
 	if d.Other == nil || d.Other.DecodeOptions(&o) != nil {
 		return Options{}
@@ -63,10 +69,10 @@ func decodeOptions(d state.FenceDevice) (o Options) {
 	return o
 }
 
-// tokenIDPattern is the id of an API token: USER@REALM!NAME.
+// tokenIDPattern matches the ID of an API token, USER@REALM!NAME.
 var tokenIDPattern = regexp.MustCompile(`^[^\s:/!@=]+(@[^\s:/!@=]+)+![A-Za-z][A-Za-z0-9._-]+$`)
 
-// readEntry reads the keys of a machine.
+// readEntry parses a proxmox entry of the cluster configuration into d. It implements Kind.Read.
 func readEntry(e *clusterfile.Entry, node ids.Node, d *state.FenceDevice) (none device.InlineSecret) {
 	o := Options{For: node}
 	hasKind, trusted, timeout := false, false, time.Duration(0)
@@ -119,7 +125,7 @@ func readEntry(e *clusterfile.Entry, node ids.Node, d *state.FenceDevice) (none 
 	return none
 }
 
-// readServers reads one address, or a list.
+// readServers parses one address or a list of addresses.
 func readServers(e *clusterfile.Entry, f clusterfile.Field) (list []https.Address) {
 	if f.Val == nil {
 		e.Fail(f.Key, "write https://HOST:8006, or a list of them", "proxmox has no value")
@@ -138,13 +144,13 @@ func readServers(e *clusterfile.Entry, f clusterfile.Field) (list []https.Addres
 	return list
 }
 
-// Device is a call.Device with a token.
+// Device controls one virtual machine, using an API token.
 type Device struct {
 	*call.Device
 	o Options
 }
 
-// New makes a device; it opens nothing.
+// New returns the device for a node. It does not contact any server.
 func New(o Options, trusted bool, params device.Params) Device {
 	p := &cluster{o: o, params: params}
 	var addrs []string
@@ -159,16 +165,17 @@ func New(o Options, trusted bool, params device.Params) Device {
 		SilentHint: "check its address and port 8006",
 		OtherHint:  "check 'port'",
 	}
-	if len(addrs) > 1 { // sentences have room for one
+	if len(addrs) > 1 { // messages have space for only one address
 		p.server.Address = addrs[0] + " and others"
 	}
 	d := call.New(p.server, params)
 	d.Limit = max(d.Limit, params.Timeout)
-	d.SeenOn = true // it does not watch the machine, it runs it
+	d.SeenOn = true // Proxmox runs the machine itself, so its status is never stale
 	return Device{d, o}
 }
 
-// CheckPassword says why the token's secret, or the file of authorities, could not be used now. It sends nothing.
+// CheckPassword returns an error if the token's secret or the CA file cannot be used at the moment. It does not
+// contact any server.
 func (d Device) CheckPassword() error {
 	if _, err := readTokenSecret(d.o); err != nil {
 		return err

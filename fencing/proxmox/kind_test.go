@@ -13,7 +13,7 @@ const (
 	validEntry = "proxmox: https://pve1.example.com:8006" + tokenKeys
 )
 
-// clusterFile is a cluster file whose nodes have fence devices.
+// clusterFile returns a cluster configuration in which node1 and node2 have the given fence entries.
 func clusterFile(one, two string) []byte {
 	entry := func(s string) string {
 		return "\n    fence:\n      - " + strings.ReplaceAll(strings.TrimSpace(s), "\n", "\n        ")
@@ -22,11 +22,11 @@ func clusterFile(one, two string) []byte {
 		"\n  node3: {}\ngroups:\n  web:\n    nodes: [node1, node2]\n    resources: [{script: /etc/init.d/foo}]\n")
 }
 
-// TestClusterFile: what can be written, and what is said of what cannot.
+// TestClusterFile checks that valid entries are accepted and that invalid ones give a helpful error.
 func TestClusterFile(t *testing.T) {
 	for _, c := range []struct{ one, two, want string }{
 		{validEntry + "port: 101", validEntry + "port: 102", ""},
-		{validEntry, validEntry, ""}, // each is found by its UUID
+		{validEntry, validEntry, ""}, // each machine is found by its UUID
 		{"proxmox: [https://pve1, 'https://10.0.0.2:8006']" + tokenKeys, validEntry, ""},
 		{validEntry + "port: 101", validEntry + "port: 101", "is already the fence device of node1"},
 		{validEntry + "port: vm101", validEntry, "write the number of the virtual machine, such as 101"},

@@ -20,34 +20,34 @@ const (
 	apiPath    = "/api2/json"
 	vmListPath = apiPath + "/cluster/resources?type=vm"
 	formType   = "application/x-www-form-urlencoded"
-	// maxSearchedVMs bounds the search for a machine by its UUID: a request each.
+	// maxSearchedVMs is the maximum number of machines to search for a UUID. Each machine costs one request.
 	maxSearchedVMs = 64
-	// stopTimeoutParam is how many seconds QEMU is given to end by itself. Then come SIGTERM and, 10 s later, SIGKILL: with
-	// the default of 60 an attempt would be over before them.
+	// stopTimeoutParam sets how many seconds QEMU has to exit. Proxmox then sends SIGTERM, and SIGKILL 10 s
+	// later. With the default of 60, the attempt would time out before either signal.
 	stopTimeoutParam = "timeout=2"
-	// pollMin and pollMax bound the pause between two looks at a task.
+	// pollMin and pollMax bound the pause between two polls of a task.
 	pollMin, pollMax = 50 * time.Millisecond, 400 * time.Millisecond
 )
 
-// cluster is a cluster of Proxmox VE, and for whom it is asked.
+// cluster holds the configuration of a Proxmox VE cluster and the parameters of the caller.
 type cluster struct {
 	o      Options
 	params device.Params
 	server call.Server
 }
 
-// session is one call.
+// session holds the state of one call. It implements [call.Session].
 type session struct {
 	*cluster
 	c             *https.Client
-	vmid          string // VMID
-	node          string // that runs it now: it may move
+	vmid          string
+	node          string // the Proxmox node that currently hosts the machine
 	uuid          string
-	hasSavedState bool // its memory is kept
+	hasSavedState bool // the machine's memory is saved in a file
 }
 
-// readTokenSecret reads the token's secret at the moment of use. What Proxmox shows as a whole, USER@REALM!NAME=SECRET, is
-// taken.
+// readTokenSecret reads the token's secret from its file. It is called on every use. It also accepts the
+// complete form that Proxmox displays, USER@REALM!NAME=SECRET.
 func readTokenSecret(o Options) (string, error) {
 	s, err := call.ReadSecret(o.TokenFile)
 	if err != nil {
@@ -60,7 +60,7 @@ func readTokenSecret(o Options) (string, error) {
 	return s, nil
 }
 
-// login finds the machine. A token needs no session.
+// login selects a server that answers and finds the machine. An API token requires no session on the server.
 func (p *cluster) login(ctx context.Context, register func(call.Conn) bool) (call.Session, error) {
 	if len(p.o.Servers) == 0 {
 		return nil, p.server.Errorf(call.FaultProtocol, nil, "cannot be queried: this version of picket cannot parse its address")
@@ -103,12 +103,13 @@ func closeAll(clients []*https.Client) {
 	}
 }
 
-// vmPath is the path of what concerns the machine.
+// vmPath returns the API path of the machine with suffix appended.
 func (s *session) vmPath(suffix string) string {
 	return apiPath + "/nodes/" + s.node + "/qemu/" + s.vmid + suffix
 }
 
-// findVM finds the machine in the list of all: the one that is named, or the one with the UUID that the node declared.
+// findVM finds the machine in the response a, which lists all machines. It selects the machine with the
+// configured VMID or, if there is none, the one with the UUID that the node declared.
 func (s *session) findVM(ctx context.Context, a https.Response) error {
 	if !a.OK() {
 		return s.c.StatusError(a, "the list of machines")
@@ -131,7 +132,7 @@ func (s *session) findVM(ctx context.Context, a https.Response) error {
 		s.vmid, s.node = string(g.ID), g.Node
 		body, err := s.get(ctx, s.vmPath("/config?current=1"), "the machine's settings")
 		if err != nil && s.o.VM == "" && call.FaultOf(err) != call.FaultTimeout {
-			continue // another machine may be on a node that is dead, or have just been removed
+			continue // another machine may be on a failed node or may just have been removed
 		} else if err != nil {
 			return err
 		}
@@ -151,7 +152,8 @@ func (s *session) findVM(ctx context.Context, a https.Response) error {
 	return s.server.Errorf(call.FaultIdentity, nil, "lists no machine %s: check 'port', and that the token has VM.Audit on it", which)
 }
 
-// checkPowerPermission checks, in a check, that the token may switch the machine: otherwise only a fence would find that out.
+// checkPowerPermission returns an error if the token may not control the machine's power. Checks call it so
+// that the problem is found before a fence fails.
 func (s *session) checkPowerPermission(ctx context.Context) error {
 	path := "/vms/" + s.vmid
 	body, err := s.get(ctx, apiPath+"/access/permissions?path="+url.QueryEscape(path), "the token's permissions")
@@ -169,12 +171,14 @@ func (s *session) permissionDeniedText() string {
 	return fmt.Sprintf("does not allow this token to power VM %s on or off: give it VM.PowerMgmt on /vms/%s", s.vmid, s.vmid)
 }
 
-// get is the content of an answer. One about a machine comes from the node that runs it, which may be dead.
+// get returns the body of a successful response. A request about a machine is forwarded to the Proxmox node
+// that hosts it, and that node may be down.
 func (s *session) get(ctx context.Context, path, what string) ([]byte, error) {
 	a, err := s.c.Get(ctx, path)
 	proxied := strings.HasPrefix(path, apiPath+"/nodes/")
 	switch {
-	case proxied && (call.FaultOf(err) == call.FaultTimeout || a.Status >= 595): // connections of pveproxy that failed
+	case proxied && (call.FaultOf(err) == call.FaultTimeout || a.Status >= 595):
+		// pveproxy uses these codes for failed connections
 		return nil, s.server.Errorf(call.FaultTimeout, nil, "gets no answer from its node %s, where VM %s may still be running: "+
 			"check that node", s.node, s.vmid)
 	case err != nil:
@@ -185,16 +189,19 @@ func (s *session) get(ctx context.Context, path, what string) ([]byte, error) {
 	return a.Body, nil
 }
 
-// UUID is the one that QEMU gives the machine.
+// UUID returns the UUID that QEMU presents to the guest, or "" if none is set.
 func (s *session) UUID(context.Context) (string, error) { return s.uuid, nil }
 
-// On reads the status, on another node where the machine has moved.
+// On reads the power status, from another Proxmox node if the machine has migrated. Outside a failover, it also
+// checks that the machine could be powered off.
 func (s *session) On(ctx context.Context) (bool, error) {
 	status, err := s.readStatus(ctx)
 	if err != nil {
 		return false, err
 	}
-	if status.HA.Managed.isTrue() { // its commands wait for the next round, and may hit the machine after its restart
+	// Proxmox HA queues commands for its next round, so a stop could arrive after the machine has been
+	// restarted.
+	if status.HA.Managed.isTrue() {
 		return false, s.server.Errorf(call.FaultProtocol, nil, "manages VM %s with its own HA, which delays power commands: "+
 			"run ha-manager set vm:%s --state ignored", s.vmid, s.vmid)
 	}
@@ -236,7 +243,8 @@ func (s *session) readStatus(ctx context.Context) (vmStatus, error) {
 	return status, nil
 }
 
-// refreshNode looks for the machine again, and reports whether it is on another node than before.
+// refreshNode looks the machine up again and updates s.node. It reports whether the machine has moved to
+// another node.
 func (s *session) refreshNode(ctx context.Context) bool {
 	body, err := s.get(ctx, vmListPath, "")
 	if err != nil {
@@ -251,7 +259,8 @@ func (s *session) refreshNode(ctx context.Context) bool {
 	return true
 }
 
-// Switch starts a task, and waits until it has ended or the machine is as wanted.
+// Switch starts a stop or start task, and waits until the task has ended or the machine is in the requested
+// state.
 func (s *session) Switch(ctx context.Context, op fencing.Op) (bool, error) {
 	path, body := s.vmPath("/status/stop"), stopTimeoutParam
 	if op == fencing.OpOn {
@@ -269,12 +278,13 @@ func (s *session) Switch(ctx context.Context, op fencing.Op) (bool, error) {
 	}
 	task, err := decodeData[string](a.Body)
 	if err != nil || !strings.HasPrefix(task, "UPID:") {
-		return sent, nil // it has agreed: what became of it the status says
+		return sent, nil // the command was accepted, and the status will show the result
 	}
 	return sent, s.waitForTask(ctx, op, apiPath+"/nodes/"+s.node+"/tasks/"+url.PathEscape(task)+"/status")
 }
 
-// waitForTask waits for a task. The machine is off some time before its task has cleaned up.
+// waitForTask waits until the task has ended or the machine is in the requested state. It checks both because
+// the machine is off some time before the task has finished its cleanup.
 func (s *session) waitForTask(ctx context.Context, op fencing.Op, task string) error {
 	for gap := pollMin; ; gap = min(gap*3/2, pollMax) {
 		if status, err := s.readStatus(ctx); err == nil {
@@ -299,5 +309,5 @@ func (s *session) waitForTask(ctx context.Context, op fencing.Op, task string) e
 	}
 }
 
-// Close has nobody to log out.
+// Close closes the connections. There is no session to log out of.
 func (s *session) Close() { s.c.Close() }
